@@ -20,6 +20,7 @@ void pfs_proposer_init(struct pfs_proposer *p, const struct pfs_proposer_start *
     p->commit = start->trim; /* until a quorum has reported a higher one */
     p->trim = start->trim;
     p->complete = start->complete;
+    p->bare = start->bare;
     pfs_proposer_set_peers(p);
     pfs_proposer_ask(p, out);
     pfs_proposer_audit(p);

@@ -58,6 +58,7 @@ struct pfs_proposer {
     pfs_term seen; /* the highest seen anywhere */
     pfs_lsn first; /* where the local journal begins */
     bool complete; /* the local journal is complete: see pfs_proposer_start */
+    bool bare;     /* there is no local journal: see pfs_proposer_start */
     /* Before the election: end of the local journal that is known to be committed. */
     pfs_lsn have;
     pfs_lsn start;   /* LEAD: where this term began */
@@ -97,6 +98,10 @@ struct pfs_proposer_start {
      * report. This is how a journal without acceptors moves to a quorum; it holds until the quorum
      * first acknowledges anything. */
     bool complete;
+    /* There is no local journal, and nothing will be written; `first` and `have` are
+     * PFS_LSN_FIRST. The leader fetches nothing, and acceptors get what they lack from each
+     * other. */
+    bool bare;
 };
 
 /* Initialize a proposer, and send HELLO. */

@@ -107,6 +107,12 @@ static bool is_better(const struct pfs_proposer *p, const struct pfs_message *m)
 /* A quorum has voted for us. The donor alone decides where the journal continues. */
 static void win(struct pfs_proposer *p, struct pfs_actions *out)
 {
+    if (p->bare && p->history.n == 0) {
+        pfs_proposer_break(p, "the acceptors don't have this journal", out);
+        return;
+    }
+    if (p->bare)
+        p->first = p->have = p->donor_flush;
     if (p->history.n == 0 || (p->complete && p->donor_flush <= p->have)) {
         p->donor_flush =
             p->have; /* nobody else has ever led: continue at the end of the local journal */

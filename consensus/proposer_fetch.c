@@ -17,7 +17,8 @@ void pfs_proposer_fetch(struct pfs_proposer *p, struct pfs_actions *out)
     pfs_proposer_enter(p, PFS_PROPOSER_FETCH);
     /* What follows may come from a writer that failed, and may have been dropped. */
     p->written = p->have;
-    pfs_actions_add(out, PFS_ACT_TRUNCATE, p->have);
+    if (!p->bare)
+        pfs_actions_add(out, PFS_ACT_TRUNCATE, p->have);
     if (p->written == p->start) {
         pfs_proposer_lead(p, out);
     } else if (p->donor_first > p->written) {

@@ -7,7 +7,8 @@
  * isn't known to be committed is dropped, and the rest is fetched from the quorum.
  *
  *     acquire ──▶ recovery reads the local files ──▶ attach ──▶ written, wait … ──▶ release
- *     fetch ──▶ the local files have more of what another process writes */
+ *     fetch ──▶ the local files have more of what another process writes
+ *     hold ──▶ nobody writes, and the journal's end is known ──▶ let_go */
 #ifndef PFS_WAL_REPLICA_H
 #define PFS_WAL_REPLICA_H
 
@@ -19,6 +20,12 @@
 
 struct pfs_journal;
 struct pfs_replica; /* of one branch's journal */
+
+/* What to do if the journal has a writer. */
+enum pfs_acquire_mode {
+    PFS_ACQUIRE_TAKEOVER, /* fence it */
+    PFS_ACQUIRE_IF_FREE,  /* fail with PFS_EBUSY, without disturbing it */
+};
 
 struct pfs_acquire {
     struct pfs_io *io;
@@ -34,6 +41,7 @@ struct pfs_acquire {
     /* The quorum has never acknowledged any of this journal: the local one is complete, and the
      * quorum takes it over. */
     bool fresh;
+    enum pfs_acquire_mode mode;
 };
 
 /* The replication of a volume: one object for all of its branches. */
@@ -48,10 +56,21 @@ struct pfs_replication_ops {
      * is no quorum, unless the object is being stopped. Errors: PFS_EFENCED a newer writer is
      * active; PFS_ENOENT the quorum no longer has a part that is missing here (the message names
      * the range): its journal begins at *end_out, 0 if that isn't known; PFS_EBUSY already
-     * acquired; PFS_ECANCELED stopped; PFS_EIO, PFS_ENOSPC, PFS_ECORRUPT, PFS_ENOMEM.
+     * acquired here, or see how->mode (the message says where the writer is); PFS_ECANCELED
+     * stopped; PFS_EIO, PFS_ENOSPC, PFS_ECORRUPT, PFS_ENOMEM.
      * Ownership: the caller ends *out with ops->release. */
     int (*acquire)(struct pfs_replication *all, const struct pfs_acquire *how,
                    struct pfs_replica **out, pfs_lsn *end_out);
+    /* Become the leader of a journal that the safekeepers have, without its files and without
+     * writing to it. On return it ends at *end_out, all of it is committed, and nobody can acquire
+     * it IF_FREE until the caller lets go. It may be fetched meanwhile. Threads of one process
+     * share a hold. Waits while there is no quorum, unless the object is being stopped. Errors:
+     * PFS_EBUSY acquired here, or see mode; PFS_EFENCED, PFS_ESTALE, PFS_ECANCELED, PFS_EIO,
+     * PFS_ENOMEM. Threads: any. */
+    int (*hold)(struct pfs_replication *all, const struct pfs_segment_id *id,
+                enum pfs_acquire_mode mode, pfs_lsn *end_out);
+    /* End a successful hold. Never waits. */
+    void (*let_go)(struct pfs_replication *all, uint32_t branch);
     /* Fetch committed journal without becoming its writer and without disturbing the current one.
      * On return the local files hold it from how->from to *end_out, the end of a record at or past
      * `to` (0: as far as a quorum of the safekeepers knows now). What was here before stays, and

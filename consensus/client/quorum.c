@@ -205,6 +205,8 @@ static void *run(void *ctx)
 /* --- the object ------------------------------------------------------------------------------- */
 
 static const struct pfs_replication_ops replication_ops = {.acquire = pfs_quorum_acquire,
+                                                           .hold = pfs_quorum_hold,
+                                                           .let_go = pfs_quorum_let_go,
                                                            .fetch = pfs_quorum_fetch,
                                                            .committed = pfs_quorum_committed,
                                                            .live = pfs_quorum_live};

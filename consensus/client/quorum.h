@@ -68,10 +68,10 @@ int pfs_quorum_resend(struct pfs_quorum *q, const struct pfs_acquire *how,
 int pfs_quorum_learn(struct pfs_quorum *q, unsigned timeout_ms,
                      struct pfs_members *out) PFS_MUST_USE;
 
-/* Change the members of an open branch, and wait until the change is complete. Errors: PFS_EINVAL;
- * PFS_EBUSY another change is in progress, or timeout_ms has passed: the message says whether
- * nothing was changed, or the change continues and can be waited for again; PFS_EFENCED, PFS_EIO,
- * PFS_ECANCELED. */
+/* Change the members of an acquired or held branch, and wait until the change is complete. Errors:
+ * PFS_EINVAL; PFS_EBUSY another change is in progress, or timeout_ms has passed: the message says
+ * whether nothing was changed, or the change continues and can be waited for again; PFS_EFENCED,
+ * PFS_EIO, PFS_ECANCELED. */
 int pfs_quorum_change(struct pfs_quorum *q, uint32_t branch, const struct pfs_members *members,
                       unsigned timeout_ms) PFS_MUST_USE;
 /* Whether the branch is open, or being acquired. */

@@ -61,7 +61,7 @@ static int become_leader(struct q_branch *b)
     return err;
 }
 
-static int begin(struct pfs_quorum *q, struct q_branch *b)
+int pfs_quorum_begin(struct pfs_quorum *q, struct q_branch *b)
 {
     int err;
 
@@ -69,7 +69,9 @@ static int begin(struct pfs_quorum *q, struct q_branch *b)
         return pfs_fail(PFS_EFENCED, "%s", q->why);
     if (q->stopped)
         return pfs_fail(PFS_ECANCELED, "no longer waiting for a quorum of the safekeepers");
-    err = pfs_quorum_branch_check_free(q, b->id.branch);
+    err = b->holders ? 0 : pfs_quorum_branch_check_free(q, b->id.branch);
+    if (!err && pfs_quorum_branch_find(q, b->id.branch))
+        err = pfs_fail(PFS_EBUSY, "it is open already");
     if (err)
         return err;
     q->now_ms = pfs_mono_ms();
@@ -112,6 +114,7 @@ static int make_branch(struct pfs_quorum *q, const struct pfs_acquire *how, bool
     b->q = q;
     b->id = how->id;
     b->fresh = how->fresh;
+    b->mode = how->mode;
     b->from = how->from;
     b->resends = resends;
     err = resends ? open_whole(how, b)
@@ -149,12 +152,14 @@ int pfs_quorum_acquire(struct pfs_replication *all, const struct pfs_acquire *ho
                             how->id.uuid, how->id.branch);
 
     assert(memcmp(how->id.uuid, q->config.uuid, 16) == 0);
+    if (!err && how->mode == PFS_ACQUIRE_IF_FREE)
+        err = pfs_quorum_poll_writer(q, how->id.branch);
     if (!err)
         err = make_branch(q, how, false, &b);
     if (err)
         return pfs_context(err, "branch %u", how->id.branch);
     pthread_mutex_lock(&q->mu);
-    err = begin(q, b);
+    err = pfs_quorum_begin(q, b);
     begun = !err;
     if (!err)
         err = become_leader(b);
@@ -215,7 +220,7 @@ int pfs_quorum_resend(struct pfs_quorum *q, const struct pfs_acquire *how, uint6
         return pfs_context(err, "branch %u", how->id.branch);
     if (pfs_rawlog_end(b->log) > b->have) {
         pthread_mutex_lock(&q->mu);
-        err = begin(q, b);
+        err = pfs_quorum_begin(q, b);
         begun = !err;
         if (!err)
             err = resend(b, term);

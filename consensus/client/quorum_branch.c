@@ -43,35 +43,41 @@ void pfs_quorum_branch_add(struct q_branch *b)
 
 int pfs_quorum_branch_check_free(struct pfs_quorum *q, uint32_t branch)
 {
+    const struct q_branch *b = pfs_quorum_branch_find(q, branch);
     const struct q_learner *l = q->learners;
 
     while (l && (l->asks || l->id.branch != branch))
         l = l->next;
     if (l)
         return pfs_fail(PFS_EBUSY, "its journal is being fetched");
-    return pfs_quorum_branch_find(q, branch) ? pfs_fail(PFS_EBUSY, "it is open already") : 0;
+    return b && !b->holders ? pfs_fail(PFS_EBUSY, "it is open already") : 0;
 }
 
 static void leave(struct q_branch *b);
 
-void pfs_quorum_branch_free(struct q_branch *b, bool listed)
+void pfs_quorum_branch_remove(struct q_branch *b)
 {
     struct pfs_quorum *q = b->q;
     struct q_branch **at = &q->branches;
 
-    pthread_mutex_lock(&q->mu);
     assert(!b->waiters);
     /* mu is held until the branch is off the list. If the loop sent anything more for it, the
      * safekeepers would count us as its writer for as long as the connection lasts. */
     leave(b);
-    while (listed && *at != b)
+    while (*at != b)
         at = &(*at)->next;
-    if (listed) {
-        *at = b->next;
-        *place_of(q, b->id.branch) = b->next_in_bucket;
-    }
+    *at = b->next;
+    *place_of(q, b->id.branch) = b->next_in_bucket;
     pfs_quorum_links_update(q);
-    pthread_mutex_unlock(&q->mu);
+}
+
+void pfs_quorum_branch_free(struct q_branch *b, bool listed)
+{
+    if (listed) {
+        pthread_mutex_lock(&b->q->mu);
+        pfs_quorum_branch_remove(b);
+        pthread_mutex_unlock(&b->q->mu);
+    }
     if (b->log)
         pfs_rawlog_close(b->log);
     pthread_cond_destroy(&b->turned);
@@ -280,7 +286,8 @@ void pfs_quorum_branch_start(struct q_branch *b)
                                      .first = b->first,
                                      .have = b->have,
                                      .trim = b->fresh ? b->from : 0,
-                                     .complete = b->fresh};
+                                     .complete = b->fresh,
+                                     .bare = b->holders > 0};
 
     if (b->err || b->busy || n <= b->n_asked || (b->started && b->p.phase != PFS_PROPOSER_ASK))
         return;

@@ -5,6 +5,8 @@
  *   quorum_branch.c   runs a branch's proposer: passes events, carries out actions
  *   quorum_stream.c   journal out, batch by batch
  *   quorum_acquire.c  becoming the writer of a branch
+ *   quorum_hold.c     becoming its leader, without its files
+ *   quorum_writer_poll.c  whether it has a writer, from the safekeepers' reports
  *   quorum_local.c    a branch's files before it is open
  *   quorum_fetch.c    reading a branch that others write
  *   quorum_replica.c  the functions that the journal calls
@@ -72,6 +74,8 @@ struct q_branch {
     struct q_branch *next, *next_in_bucket;
     struct pfs_segment_id id;
     bool fresh;
+    enum pfs_acquire_mode mode;
+    unsigned holders; /* it is only held (quorum_hold.c), by so many threads */
     bool resends;     /* the local files have all that the safekeepers have, and more */
     pfs_lsn first;    /* where the local journal begins; nothing below is read */
     pfs_lsn have;     /* where it ended before it was acquired */
@@ -216,14 +220,17 @@ void pfs_quorum_branch_lose(struct q_branch *b, int err, const char *why);
 /* Add a branch to the quorum. */
 void pfs_quorum_branch_add(struct q_branch *b);
 struct q_branch *pfs_quorum_branch_find(struct pfs_quorum *q, uint32_t branch);
-/* Check whether the branch's files may be opened. Errors: PFS_EBUSY it is open, or being fetched.
- * The caller holds mu. */
+/* Check whether the branch's files may be opened. Errors: PFS_EBUSY it is acquired, or being
+ * fetched. The caller holds mu. */
 int pfs_quorum_branch_check_free(struct pfs_quorum *q, uint32_t branch) PFS_MUST_USE;
 /* Whether requested data is still arriving from there, however slowly. Requesting it again would
  * send it twice. */
 bool pfs_quorum_is_receiving(struct pfs_quorum *q, struct pfs_peer_id node,
                              struct q_transfer *transfer);
-/* A leader first announces its last commit, and that it no longer writes. Takes mu. */
+/* Take a branch off the quorum. A leader first announces its last commit, and that it no longer
+ * writes. The caller holds mu. */
+void pfs_quorum_branch_remove(struct q_branch *b);
+/* Free a branch. If it is listed, take mu and remove it first. */
 void pfs_quorum_branch_free(struct q_branch *b, bool listed);
 
 /* --- quorum_stream.c -------------------------------------------------------------------------- */
@@ -243,6 +250,19 @@ int pfs_quorum_wait(struct pfs_replica *base, pfs_lsn lsn) PFS_MUST_USE;
 void pfs_quorum_wake_waiters(struct q_branch *b);
 /* Wake a waiting thread to become the driver. Returns false if none is waiting. */
 bool pfs_quorum_pass_on(struct pfs_quorum *q);
+
+/* Add the branch to the quorum, and start its proposer. The caller holds mu. */
+int pfs_quorum_begin(struct pfs_quorum *q, struct q_branch *b) PFS_MUST_USE;
+
+/* --- quorum_hold.c, quorum_writer_poll.c ------------------------------------------------------ */
+
+/* pfs_replication_ops.hold and let_go. */
+int pfs_quorum_hold(struct pfs_replication *all, const struct pfs_segment_id *id,
+                    enum pfs_acquire_mode mode, pfs_lsn *end_out) PFS_MUST_USE;
+void pfs_quorum_let_go(struct pfs_replication *all, uint32_t branch);
+/* Ask a majority whether the branch has a writer. Errors: PFS_EBUSY it has; PFS_ECANCELED. The
+ * caller holds no lock. */
+int pfs_quorum_poll_writer(struct pfs_quorum *q, uint32_t branch) PFS_MUST_USE;
 
 /* --- quorum_local.c --------------------------------------------------------------------------- */
 

@@ -160,7 +160,7 @@ int pfs_quorum_change(struct pfs_quorum *q, uint32_t branch, const struct pfs_me
 
     pthread_mutex_lock(&q->mu);
     b = pfs_quorum_branch_find(q, branch);
-    if (!b || !b->journal)
+    if (!b || !(b->journal || (b->holders && b->leads)))
         err = pfs_fail(PFS_EINVAL, "branch %u isn't open", branch);
     else if (b->err)
         err = pfs_fail(b->err, "branch %u: %s", branch, b->why);

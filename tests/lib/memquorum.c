@@ -17,7 +17,9 @@ struct branch {
     pfs_lsn first, end;                     /* what it holds */
     pfs_lsn base;                           /* of bytes[0] */
     unsigned char *bytes;
-    bool dropped; /* it was said to be no more */
+    bool dropped;     /* it was said to be no more */
+    bool written;     /* its leader hasn't released it */
+    unsigned holders; /* its leader only holds it, so many times */
 };
 
 struct memquorum {
@@ -199,6 +201,14 @@ static int bring(struct branch *b, const struct pfs_acquire *how)
     return err ? err : move(how, how->from, b->end, b->bytes + (how->from - b->base), true);
 }
 
+static int check_free(const struct branch *b, const struct memquorum_machine *m,
+                      enum pfs_acquire_mode mode)
+{
+    if (b && mode == PFS_ACQUIRE_IF_FREE && (b->written || (b->holders && b->leader != m)))
+        return pfs_fail(PFS_EBUSY, "another mount writes to it");
+    return 0;
+}
+
 static int acquire(struct pfs_replication *all, const struct pfs_acquire *how,
                    struct pfs_replica **out, pfs_lsn *end_out)
 {
@@ -212,6 +222,8 @@ static int acquire(struct pfs_replication *all, const struct pfs_acquire *how,
     err = wait_up(m);
     b = find(m->q, how->id.branch);
     assert(!b || !b->dropped);
+    if (!err)
+        err = check_free(b, m, how->mode);
     if (!err && !b && !how->fresh)
         err = pfs_fail(PFS_ENOENT, "the quorum has no branch %u", how->id.branch);
     if (!err && !b) {
@@ -243,12 +255,50 @@ static int acquire(struct pfs_replication *all, const struct pfs_acquire *how,
                               .written = b->end,
                               .committed = b->end};
         b->leader = m;
+        b->written = true;
+        b->holders = 0;
         m->replicas++;
         *out = &r->base;
         *end_out = b->end;
     }
     pthread_mutex_unlock(&m->q->mu);
     return err;
+}
+
+static int hold(struct pfs_replication *all, const struct pfs_segment_id *id,
+                enum pfs_acquire_mode mode, pfs_lsn *end_out)
+{
+    struct memquorum_machine *m = (struct memquorum_machine *)all;
+    struct branch *b;
+    int err;
+
+    pthread_mutex_lock(&m->q->mu);
+    err = wait_up(m);
+    b = find(m->q, id->branch);
+    if (!err)
+        err = b ? check_free(b, m, mode) : pfs_fail(PFS_EIO, "the quorum has no such branch");
+    if (!err && b) {
+        if (b->leader != m)
+            b->holders = 0;
+        b->term += b->holders++ == 0;
+        b->leader = m;
+        b->written = false;
+        *end_out = b->end;
+    }
+    pthread_mutex_unlock(&m->q->mu);
+    return err;
+}
+
+static void let_go(struct pfs_replication *all, uint32_t branch)
+{
+    struct memquorum_machine *m = (struct memquorum_machine *)all;
+    struct branch *b;
+
+    pthread_mutex_lock(&m->q->mu);
+    b = find(m->q, branch);
+    if (b->leader == m && b->holders)
+        b->holders--;
+    pthread_mutex_unlock(&m->q->mu);
 }
 
 static int fetch(struct pfs_replication *all, const struct pfs_acquire *how, pfs_lsn to,
@@ -410,6 +460,8 @@ static void release(struct pfs_replica *base)
 
     pthread_mutex_lock(&r->machine->q->mu);
     r->machine->replicas--;
+    if (r->term == r->branch->term)
+        r->branch->written = false;
     pthread_mutex_unlock(&r->machine->q->mu);
     free(r);
 }
@@ -485,8 +537,12 @@ bool memquorum_dropped(struct memquorum *q, uint32_t branch)
 
 struct memquorum_machine *memquorum_machine(struct memquorum *q)
 {
-    static const struct pfs_replication_ops ops = {
-        .acquire = acquire, .fetch = fetch, .committed = committed_now, .live = live};
+    static const struct pfs_replication_ops ops = {.acquire = acquire,
+                                                   .hold = hold,
+                                                   .let_go = let_go,
+                                                   .fetch = fetch,
+                                                   .committed = committed_now,
+                                                   .live = live};
     struct memquorum_machine *m = need(calloc(1, sizeof(*m)));
 
     m->base.ops = &ops;

@@ -481,6 +481,41 @@ static void test_quorum_fetch__commit_of_a_writer_that_stalls(void **state)
     qmachine_down(&b);
 }
 
+static void test_quorum_fetch__hold_settles_the_tail_of_a_dead_writer(void **state)
+{
+    struct skwriter *w = skwriter_create(world.uuid, world.branch, NULL);
+    struct pfs_segment_id id = {.branch = world.branch};
+    struct pfs_replication *all;
+    struct pfs_members members;
+    struct qmachine b;
+    pfs_lsn acknowledged, end, again;
+
+    (void)state;
+    memcpy(id.uuid, world.uuid, 16);
+    for (unsigned i = 1; i <= 3; i++)
+        skwriter_connect(w, nodes.at[i].address);
+    sknodes_until(sk_connected, NULL, w, NULL);
+    members = skwriter_members(w);
+    skwriter_start(w, &members, 1);
+    sknodes_until(sk_leads, NULL, w, NULL);
+    commit_quietly(w);
+    acknowledged = w->end;
+    start(&b, "b");
+    all = pfs_quorum_replication(b.quorum);
+    assert_int_equal(all->ops->hold(all, &id, PFS_ACQUIRE_IF_FREE, &end), PFS_EBUSY);
+    skwriter_destroy(w);
+    assert_int_equal(all->ops->hold(all, &id, PFS_ACQUIRE_TAKEOVER, &end), 0);
+    assert_int_equal(end, acknowledged);
+    assert_int_equal(all->ops->hold(all, &id, PFS_ACQUIRE_IF_FREE, &again), 0);
+    assert_int_equal(again, end);
+    all->ops->let_go(all, id.branch);
+    assert_int_equal(fetch(&b, end, &again), 0);
+    assert_int_equal(again, end);
+    all->ops->let_go(all, id.branch);
+    assert_false(pfs_quorum_has(b.quorum, id.branch));
+    qmachine_down(&b);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -492,6 +527,7 @@ int main(void)
         TEST(many_readers_and_a_writer),
         TEST(from_a_damaged_disk),
         TEST(commit_of_a_writer_that_stalls),
+        TEST(hold_settles_the_tail_of_a_dead_writer),
         cmocka_unit_test(test_quorum_fetch__what_is_gone),
     };
 

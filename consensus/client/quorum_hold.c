@@ -1,0 +1,113 @@
+/* Holding a branch: leading it without its files, and without writing. The election settles the
+ * tail that the last writer left, and the term keeps other writers out. */
+#include <assert.h>
+#include <stdlib.h>
+
+#include "base/clock.h"
+#include "consensus/client/quorum_impl.h"
+
+static int add_held(struct pfs_quorum *q, const struct pfs_segment_id *id,
+                    enum pfs_acquire_mode mode, struct q_branch **out)
+{
+    struct q_branch *b = calloc(1, sizeof(*b));
+    int err;
+
+    if (!b)
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    b->q = q;
+    b->id = *id;
+    b->mode = mode;
+    b->holders = 1;
+    b->first = b->have = PFS_LSN_FIRST;
+    pthread_cond_init(&b->turned, NULL);
+    err = pfs_quorum_begin(q, b);
+    if (err)
+        pfs_quorum_branch_free(b, false);
+    else
+        *out = b;
+    return err;
+}
+
+/* The caller holds mu. */
+static void put(struct q_branch *b)
+{
+    assert(b->holders > 0);
+    if (--b->holders > 0)
+        return;
+    pfs_quorum_branch_remove(b);
+    pfs_quorum_branch_free(b, false);
+}
+
+/* The tail may be on the donor's disk alone. Without the donor, another election has to find a tail
+ * that can be committed. */
+static void elect_again(struct q_branch *b)
+{
+    pfs_proposer_leave(&b->p, &b->actions);
+    pfs_quorum_branch_carry_out(b);
+    b->started = b->leads = false;
+    b->n_asked = 0;
+    atomic_store(&b->committed, 0);
+    pfs_quorum_branch_start(b);
+    pfs_quorum_wake(b->q);
+}
+
+static bool has_donor(struct q_branch *b)
+{
+    struct pfs_link *link = pfs_links_to(&b->q->links, b->p.donor);
+
+    return link && pfs_quorum_link_alive(b->q, link);
+}
+
+/* Wait until the branch is led, and all of its journal is committed. Called with mu. */
+static int settle(struct q_branch *b)
+{
+    struct pfs_quorum *q = b->q;
+
+    for (;;) {
+        if (b->err)
+            return pfs_fail(b->err, "%s", b->why);
+        if (b->leads && b->p.commit >= b->p.start)
+            return 0;
+        if (q->stopped)
+            return pfs_fail(PFS_ECANCELED, "no longer waiting for a quorum of the safekeepers");
+        if (!pfs_cond_wait_until(&b->turned, &q->mu, pfs_mono_ns() + PFS_NS_PER_S) && b->leads &&
+            !b->err && b->p.commit < b->p.start && !has_donor(b))
+            elect_again(b);
+    }
+}
+
+int pfs_quorum_hold(struct pfs_replication *all, const struct pfs_segment_id *id,
+                    enum pfs_acquire_mode mode, pfs_lsn *end_out)
+{
+    struct pfs_quorum *q = (struct pfs_quorum *)all;
+    struct q_branch *b;
+    int err = pfs_tls_check(q->config.tls, PFS_MAY_WRITE, id->uuid, id->branch);
+
+    if (!err && mode == PFS_ACQUIRE_IF_FREE && !pfs_quorum_has(q, id->branch))
+        err = pfs_quorum_poll_writer(q, id->branch);
+    if (err)
+        return err;
+    pthread_mutex_lock(&q->mu);
+    b = pfs_quorum_branch_find(q, id->branch);
+    if (b && b->holders)
+        b->holders++;
+    else
+        err = add_held(q, id, mode, &b);
+    if (!err) {
+        err = settle(b);
+        *end_out = b->p.start;
+        if (err)
+            put(b);
+    }
+    pthread_mutex_unlock(&q->mu);
+    return err;
+}
+
+void pfs_quorum_let_go(struct pfs_replication *all, uint32_t branch)
+{
+    struct pfs_quorum *q = (struct pfs_quorum *)all;
+
+    pthread_mutex_lock(&q->mu);
+    put(pfs_quorum_branch_find(q, branch));
+    pthread_mutex_unlock(&q->mu);
+}
