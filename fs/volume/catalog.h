@@ -90,6 +90,8 @@ struct pfs_catalog {
 #define PFS_SETTING_FIELD(type, field, name, unit, help) type field;
     PFS_VOLUME_SETTINGS(PFS_SETTING_FIELD)
     struct pfs_members safekeepers; /* of a replicated volume; otherwise n is 0 */
+    /* While the branches move to other safekeepers: these; otherwise n is 0. */
+    struct pfs_members next_safekeepers;
     struct pfs_grants grants;
     unsigned n_branches, n_snapshots;
     struct pfs_branch_ref *branches;    /* sorted by id */

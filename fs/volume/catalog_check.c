@@ -121,7 +121,7 @@ int pfs_catalog_check(const struct pfs_catalog *c)
     if (c->next_id == 0 || c->next_id > PFS_BRANCH_ID_MAX + 1)
         return pfs_fail(PFS_ECORRUPT, "next_id %u is out of range", c->next_id);
     err = check_branches(c);
-    if (!err && c->safekeepers.n > 0 && !pfs_members_valid(&c->safekeepers))
+    if (!err && !(pfs_members_valid(&c->safekeepers) && pfs_members_valid(&c->next_safekeepers)))
         err = pfs_fail(PFS_ECORRUPT, "the list of safekeepers makes no sense");
     if (!err && (!first || !*first->name))
         err = pfs_fail(PFS_ECORRUPT, "the default branch (%u) doesn't exist", c->default_branch);

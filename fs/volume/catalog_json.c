@@ -157,6 +157,9 @@ int pfs_catalog_text(const struct pfs_catalog *c, char **text_out, size_t *len_o
         err = json_object_set_new(doc, "grants", pfs_grants_json(&c->grants));
     if (replicated && !err)
         err = json_object_set_new(doc, "safekeepers", safekeepers_to_json(&c->safekeepers));
+    if (replicated && c->next_safekeepers.n && !err)
+        err =
+            json_object_set_new(doc, "next_safekeepers", safekeepers_to_json(&c->next_safekeepers));
     for (unsigned i = 0; i < c->n_branches && !err; i++)
         err = json_array_append_new(branches, branch_to_json(&c->branches[i]));
     for (unsigned i = 0; i < c->n_snapshots && !err; i++)
@@ -334,16 +337,16 @@ static int lists_from_json(const json_t *doc, struct pfs_catalog *c)
     return err;
 }
 
-static int safekeepers_from_json(const json_t *doc, struct pfs_members *members)
+static int safekeepers_from_json(const json_t *doc, const char *key, struct pfs_members *members)
 {
-    const json_t *list = json_object_get(doc, "safekeepers");
+    const json_t *list = json_object_get(doc, key);
     int err = 0;
 
     if (!list)
         return 0;
     if (!json_is_array(list) || json_array_size(list) == 0 ||
         json_array_size(list) > PFS_MEMBERS_MAX)
-        return pfs_fail(PFS_ECORRUPT, "'safekeepers' is not a list, or is empty or too long");
+        return pfs_fail(PFS_ECORRUPT, "'%s' is not a list, or is empty or too long", key);
     for (size_t i = 0; i < json_array_size(list) && !err; i++) {
         const json_t *j = json_array_get(list, i);
         struct pfs_member *m = &members->at[members->n++];
@@ -382,7 +385,9 @@ static int catalog_from_json(const json_t *doc, struct pfs_catalog *c)
         !(err = get_uint32(doc, "default_branch", &c->default_branch)) &&
         !(err = settings_from_json(doc, c)) &&
         !(err = pfs_grants_from_json(json_object_get(doc, "grants"), &c->grants)) &&
-        !(err = safekeepers_from_json(doc, &c->safekeepers)) && !(err = lists_from_json(doc, c)))
+        !(err = safekeepers_from_json(doc, "safekeepers", &c->safekeepers)) &&
+        !(err = safekeepers_from_json(doc, "next_safekeepers", &c->next_safekeepers)) &&
+        !(err = lists_from_json(doc, c)))
         err = pfs_catalog_check(c);
     if (err)
         pfs_catalog_release(c);

@@ -29,7 +29,13 @@ int pfs_mirror_opened(struct pfs_volume *vol, uint32_t **ids, unsigned *n) PFS_M
 
 /* Tasks that are nudged when a branch is opened or written, and when its layers or the catalog
  * change. They live in the volume, so that writers reach them without a lock. */
-enum pfs_watcher { PFS_WATCH_JOURNAL, PFS_WATCH_LAYERS, PFS_WATCH_INGEST, PFS_WATCHERS };
+enum pfs_watcher {
+    PFS_WATCH_JOURNAL,
+    PFS_WATCH_LAYERS,
+    PFS_WATCH_INGEST,
+    PFS_WATCH_MEMBERS,
+    PFS_WATCHERS
+};
 /* Start one, which first runs after a period. The caller stops *out before the volume is closed.
  * Errors: those of pfs_task_start(). */
 int pfs_mirror_watch(struct pfs_volume *vol, enum pfs_watcher which, uint64_t (*run)(void *arg),
