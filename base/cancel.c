@@ -7,10 +7,16 @@
 #include "base/clock.h"
 
 static _Thread_local const atomic_bool *canceled_by;
+static _Thread_local uint64_t canceled_at_ns;
 
 void pfs_cancel_by(const atomic_bool *flag)
 {
     canceled_by = flag;
+}
+
+void pfs_cancel_at(uint64_t ns)
+{
+    canceled_at_ns = ns;
 }
 
 const atomic_bool *pfs_cancel_flag(void)
@@ -20,6 +26,8 @@ const atomic_bool *pfs_cancel_flag(void)
 
 int pfs_canceled(void)
 {
+    if (canceled_at_ns && pfs_mono_ns() >= canceled_at_ns)
+        return pfs_fail(PFS_ECANCELED, "no answer in time");
     return canceled_by && *canceled_by ? pfs_fail(PFS_ECANCELED, "canceled") : 0;
 }
 

@@ -14,6 +14,9 @@
 /* Cancel this thread's work as soon as *flag is set. The flag is borrowed; NULL unregisters it. */
 void pfs_cancel_by(const atomic_bool *flag);
 
+/* Also cancel it from this moment on (pfs_mono_ns()); 0: no longer. */
+void pfs_cancel_at(uint64_t ns);
+
 /* This thread's flag, to be handed to threads that share the work, and to requests that wait. NULL
  * if it has none. */
 const atomic_bool *pfs_cancel_flag(void);

@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "base/cancel.h"
 #include "base/clock.h"
 #include "consensus/client/quorum_impl.h"
 
@@ -68,7 +69,7 @@ static int settle(struct q_branch *b)
             return pfs_fail(b->err, "%s", b->why);
         if (b->leads && b->p.commit >= b->p.start)
             return 0;
-        if (q->stopped)
+        if (q->stopped || pfs_canceled())
             return pfs_fail(PFS_ECANCELED, "no longer waiting for a quorum of the safekeepers");
         if (!pfs_cond_wait_until(&b->turned, &q->mu, pfs_mono_ns() + PFS_NS_PER_S) && b->leads &&
             !b->err && b->p.commit < b->p.start && !has_donor(b))

@@ -1,6 +1,7 @@
 /* Finds out from the reports of a majority whether a branch has a writer. */
 #include <stdio.h>
 
+#include "base/cancel.h"
 #include "base/json.h"
 #include "consensus/client/quorum_impl.h"
 #include "consensus/client/safekeeper_reports.h"
@@ -39,7 +40,8 @@ int pfs_quorum_poll_writer(struct pfs_quorum *q, uint32_t branch)
         members = q->config.members;
         pthread_mutex_unlock(&q->mu);
         err = pfs_reports_ask_majority(&members, q->config.tls, q->config.uuid, &reports);
-    } while (err == PFS_EAGAIN && (err = pfs_quorum_pause(q, AGAIN_MS)) == 0);
+    } while (err == PFS_EAGAIN && (err = pfs_canceled()) == 0 &&
+             (err = pfs_quorum_pause(q, AGAIN_MS)) == 0);
     if (err)
         return err;
     writer = find_writer(&reports, q->config.uuid, branch);

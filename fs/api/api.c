@@ -39,8 +39,7 @@ static int carry_out(struct pfs_node *node, const struct pfs_operation *op, cons
     if (err || !op)
         return err;
     /* The catalog says which branches were written at all. */
-    if (node->served && op->place == PFS_AT_READER &&
-        (err = pfs_served_volume_request(node->served, node->volume, NULL, NULL)))
+    if (op->place == PFS_AT_READER && (err = pfs_served_volume_refresh(node->served, node->volume)))
         return err;
     return op->stream ? op->stream(node, request, answer, list ? list : &in_answer)
                       : op->run(node, request, answer);

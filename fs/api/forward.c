@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "fs/store/store_mirror.h"
+#include "fs/volume/branch_names.h"
 
 int pfs_forward_ask(struct pfs_served_volume *served, struct pfs_volume *vol, const json_t *request,
                     json_t *answer)
@@ -59,9 +60,15 @@ struct forwarded {
 static int commit_and_ask(void *ctx)
 {
     const struct forwarded *f = ctx;
-    const int err = commit_all(f->node);
+    int err = commit_all(f->node);
 
-    return err ? err : pfs_forward_ask(f->node->served, f->node->volume, f->request, f->answer);
+    if (!err)
+        err = pfs_forward_ask(f->node->served, f->node->volume, f->request, f->answer);
+    /* A working directory follows a branch that gets a new name from here, as after mv(1). */
+    if (!err && pfs_arg_given(f->answer, "id") && pfs_arg_text(f->answer, "name"))
+        pfs_branch_note_name(f->node->volume, (uint32_t)pfs_json_uint(f->answer, "id"),
+                             pfs_arg_text(f->answer, "name"));
+    return err;
 }
 
 static void parent_of(struct pfs_node *node, const char *name, char out[PFS_REF_NAME_MAX + 1])
@@ -84,6 +91,10 @@ int pfs_forward(struct pfs_node *node, const struct pfs_operation *op, const jso
 
     if (!op || op->takes == PFS_TAKES_NOTHING || !name)
         return commit_and_ask(&f);
+    /* The name may be new, or mean another branch than it did here. */
+    err = pfs_served_volume_refresh(node->served, node->volume);
+    if (err)
+        return err;
     if (op->takes == PFS_TAKES_AND_PARENT)
         parent_of(node, name, parent);
     err = commit_all(node);

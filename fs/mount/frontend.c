@@ -13,6 +13,7 @@
 #include "fs/mount/newest_state.h"
 #include "fs/mount/resume.h"
 #include "fs/mount/supervisor.h"
+#include "fs/volume/branch_names.h"
 #include "pg/files/fenced_servers.h"
 
 /* --- the root --------------------------------------------------------------------------------- */
@@ -66,6 +67,7 @@ static int find_root(struct pfs_mount *m, uint32_t *id)
         if (m->node->opt->branch) {
             err = pfs_catalog_get_branch(c, m->node->opt->branch, &ref);
             *id = err ? 0 : ref->id;
+            pfs_branch_note_name(vol, *id, m->node->opt->branch);
         }
         pfs_volume_catalog_put(vol, c);
     }

@@ -11,6 +11,7 @@
 #include "fs/mount/invalidator.h"
 #include "fs/mount/mount.h"
 #include "fs/mount/resume.h"
+#include "fs/volume/branch_names.h"
 
 #define STALE_MAX ((size_t)64 << 20)
 
@@ -95,8 +96,10 @@ static void follow_root(struct pfs_mount *m, const struct pfs_catalog *c)
     if (!heir) {
         if (ref)
             snprintf(n->root_name, sizeof(n->root_name), "%s", ref->name);
+        pfs_branch_note_name(m->node->volume, m->root, n->root_name);
         return;
     }
+    pfs_branch_note_name(m->node->volume, heir->id, n->root_name);
     pfs_branches_let_go(m->node->volume, m->root);
     pfs_branches_hold(m->node->volume, heir->id,
                       m->node->opt->mountpoint); /* the next user opens it */

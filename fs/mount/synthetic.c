@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "fs/node/mountpoint.h"
+#include "fs/volume/branch_names.h"
 
 /* A branch that was never opened is shown as its parent was at the fork. Its first opening may
  * change that, which must be seen soon after. */
@@ -117,6 +118,7 @@ static int branch_entry(struct pfs_mount *m, const struct pfs_catalog *c, const 
         pfs_synthetic_entry(m, PFS_SYNTHETIC_SELF, e);
         return 0;
     }
+    pfs_branch_note_name(m->node->volume, ref->id, name);
     return pfs_synthetic_root_entry(m, ref->id, e);
 }
 
@@ -223,14 +225,21 @@ static int catalog_entry(struct pfs_mount *m, enum pfs_synthetic dir, const char
     return err;
 }
 
-/* Has another machine just created it? True: look it up again. */
-static bool is_news(struct pfs_mount *m, const char *name)
+/* Whether another machine may have changed what the name means. It can't take away a branch that is
+ * written here, whose users so don't depend on a pageserver. */
+static bool may_have_changed(struct pfs_mount *m, enum pfs_synthetic dir, const char *name)
 {
-    const uint64_t known = pfs_volume_generation(m->node->volume);
+    const struct pfs_branch_ref *ref;
+    const struct pfs_catalog *c;
+    bool is_ours;
 
-    return m->node->served && !strchr(name, '@') &&
-           pfs_served_volume_request(m->node->served, m->node->volume, NULL, NULL) == 0 &&
-           pfs_volume_generation(m->node->volume) != known;
+    if (!m->node->served)
+        return false;
+    c = pfs_volume_catalog(m->node->volume);
+    ref = dir == PFS_SYNTHETIC_BRANCHES ? pfs_catalog_find_branch(c, name) : NULL;
+    is_ours = ref && pfs_branch_is_written_here(m->node->volume, ref->id);
+    pfs_volume_catalog_put(m->node->volume, c);
+    return !is_ours;
 }
 
 int pfs_synthetic_lookup(struct pfs_mount *m, enum pfs_synthetic dir, const char *name,
@@ -240,8 +249,13 @@ int pfs_synthetic_lookup(struct pfs_mount *m, enum pfs_synthetic dir, const char
 
     if (err != PFS_ENOENT || (dir != PFS_SYNTHETIC_BRANCHES && dir != PFS_SYNTHETIC_SNAPSHOTS))
         return err;
-    err = catalog_entry(m, dir, name, thread, e);
-    return err == PFS_ENOENT && is_news(m, name) ? catalog_entry(m, dir, name, thread, e) : err;
+    if (!may_have_changed(m, dir, name))
+        return catalog_entry(m, dir, name, thread, e);
+    err = pfs_served_volume_refresh(m->node->served, m->node->volume);
+    if (!err)
+        err = catalog_entry(m, dir, name, thread, e);
+    e->entry_timeout = 0;
+    return err;
 }
 
 /* --- listing --------------------------------------------------------------------------------- */

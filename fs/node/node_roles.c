@@ -250,6 +250,13 @@ static int note_prepared(void *ctx, const char *branch)
         node, json_pack("{s:s, s:s, s:b}", "op", "branch.set", "name", branch, "rewound", 0));
 }
 
+static int confirm_catalog(void *ctx)
+{
+    struct pfs_node *node = ctx;
+
+    return pfs_served_volume_confirm(node->served, node->volume);
+}
+
 static int open_volume(struct pfs_node *node)
 {
     const struct pfs_mount_options *opt = node->opt;
@@ -269,6 +276,7 @@ static int open_volume(struct pfs_node *node)
         .server = pfs_served_volume_server(node->served),
         .may_write = is_service(node) && node->role != PFS_NODE_STANDBY ? may_write : NULL,
         .prepared = note_prepared,
+        .confirm_catalog = confirm_catalog,
         .ctx = node,
     };
     const struct pfs_catalog *c;

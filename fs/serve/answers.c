@@ -5,6 +5,7 @@
 
 #include "base/clock.h"
 #include "consensus/message.h"
+#include "fs/volume/branch_names.h"
 #include "fs/volume/volume_dir.h"
 
 /* --- reads from a store ----------------------------------------------------------------------- */
@@ -178,7 +179,9 @@ static int carry_out(struct pfs_answerer *a, const struct pfs_call *call)
 
     if (call->text_len && !config->request)
         return pfs_fail(PFS_ENOTSUP, "this pageserver takes no requests");
-    if (call->text_len)
+    if (call->count & PFS_REQUEST_CONFIRMED)
+        err = pfs_volume_confirm_owner(config->volume);
+    if (!err && call->text_len)
         err = config->request(config->ctx, a->rights, call->text, call->text_len, &text);
     if (!err)
         err = pfs_answer_begin(&a->answer);

@@ -17,7 +17,7 @@
  *   REACH    lsn, below which everything is committed    empty, as soon as all of it can be read
  *   REQUEST  lsn: the generation of the mount's          the answer; the catalog, if it is newer
  *            catalog; text: a request of the control
- *            socket, or nothing
+ *            socket, or nothing; count: PFS_REQUEST_…
  *
  * A call has 64 bytes: kind u8, from.type u8, to.type u8, 0 u8, count u32, lsn_from u64, lsn u64,
  * from.a, from.b, to.a, to.b u64 each, and zeros. In a REQUEST, the text follows.
@@ -47,6 +47,9 @@
 #define PFS_STATE_HERE      1
 #define PFS_CALL_PAGES_MAX  256
 #define PFS_CALL_SCAN_BYTES (UINT32_C(1) << 20)
+
+/* Bits of a REQUEST's count, which older pageservers ignore. */
+#define PFS_REQUEST_CONFIRMED 1 /* check with a quorum first that you still have the volume */
 
 #define PFS_STANDS_BY     "it stands by, and another has the volume"
 #define PFS_STANDS_BY_FOR PFS_STANDS_BY ": "

@@ -224,11 +224,12 @@ int pfs_served_volume_reach(struct pfs_served_volume *v, uint32_t branch, pfs_ls
 }
 
 /* Make a request. If there is a newer catalog than `generation`, `take` gets its text. */
-static int request(struct pfs_served_volume *v, uint64_t generation, const char *text,
+static int request(struct pfs_served_volume *v, uint64_t generation, unsigned how, const char *text,
                    char **answer, int (*take)(void *ctx, const struct pfs_version *catalog),
                    void *ctx)
 {
     const struct pfs_call call = {.kind = PFS_CALL_REQUEST,
+                                  .count = how,
                                   .lsn = generation,
                                   .text = text,
                                   .text_len = text ? strlen(text) : 0};
@@ -259,7 +260,18 @@ static int give_to_volume(void *vol, const struct pfs_version *text)
 int pfs_served_volume_request(struct pfs_served_volume *v, struct pfs_volume *vol, const char *text,
                               char **answer)
 {
-    return request(v, vol ? pfs_volume_generation(vol) : UINT64_MAX, text, answer, give_to_volume,
+    return request(v, vol ? pfs_volume_generation(vol) : UINT64_MAX, 0, text, answer,
+                   give_to_volume, vol);
+}
+
+int pfs_served_volume_refresh(struct pfs_served_volume *v, struct pfs_volume *vol)
+{
+    return v ? pfs_served_volume_request(v, vol, NULL, NULL) : 0;
+}
+
+int pfs_served_volume_confirm(struct pfs_served_volume *v, struct pfs_volume *vol)
+{
+    return request(v, pfs_volume_generation(vol), PFS_REQUEST_CONFIRMED, NULL, NULL, give_to_volume,
                    vol);
 }
 
@@ -278,7 +290,7 @@ static int replace_catalog(void *ctx, const struct pfs_version *text)
 int pfs_served_volume_ask(struct pfs_served_volume *v, struct pfs_catalog *catalog,
                           const char *text, char **answer)
 {
-    return request(v, catalog->generation, text, answer, replace_catalog, catalog);
+    return request(v, catalog->generation, 0, text, answer, replace_catalog, catalog);
 }
 
 const uint8_t *pfs_served_volume_uuid(const struct pfs_served_volume *v)

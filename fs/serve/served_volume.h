@@ -60,7 +60,13 @@ int pfs_served_volume_reach(struct pfs_served_volume *v, uint32_t branch, pfs_ls
 int pfs_served_volume_request(struct pfs_served_volume *v, struct pfs_volume *vol, const char *text,
                               char **answer) PFS_MUST_USE;
 
-/* The same for a program that mounts nothing, and has neither directory nor history. It keeps the
+/* Bring the volume's catalog up to date: on return it has all changes that were complete before the
+ * call. Waits while no owner answers. v may be NULL. Errors: PFS_ECANCELED, PFS_ECORRUPT. */
+int pfs_served_volume_refresh(struct pfs_served_volume *v, struct pfs_volume *vol) PFS_MUST_USE;
+/* The same, even if the owner was replaced and doesn't know yet. This needs a quorum. */
+int pfs_served_volume_confirm(struct pfs_served_volume *v, struct pfs_volume *vol) PFS_MUST_USE;
+
+/* Requests for a program that mounts nothing, and has neither directory nor history. It keeps the
  * catalog itself, which is all zeros at first. */
 int pfs_served_volume_connect(const struct pfs_served_volume_config *config,
                               struct pfs_served_volume **out) PFS_MUST_USE;

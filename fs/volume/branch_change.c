@@ -1,18 +1,25 @@
 #include "fs/volume/branch_change.h"
 
 #include <stdlib.h>
+#include <string.h>
 #include <time.h>
 
 #include "base/array.h"
 #include "base/blocking.h"
+#include "base/cancel.h"
 #include "base/clock.h"
 #include "base/epoch.h"
 #include "base/failpoint.h"
 #include "base/log.h"
 
-#define RELEASE_NS      (2 * PFS_NS_PER_S) /* for the RELEASE of a file that was just closed */
-#define REVOKE_NS       (2 * PFS_NS_PER_S) /* for calls of other machines that are under way */
+/* How long a change waits before it fails. Whether it may go on is checked afterwards. */
+#define RELEASE_NS (2 * PFS_NS_PER_S)  /* for the RELEASE of a file that was just closed */
+#define REVOKE_NS  (2 * PFS_NS_PER_S)  /* for calls of other machines that are under way */
+#define LEAVE_NS   (3 * PFS_NS_PER_S)  /* for a writer that is just letting go */
+#define QUORUM_NS  (10 * PFS_NS_PER_S) /* for the safekeepers */
+
 #define RELEASE_LOOK_NS (5 * 1000 * 1000)
+#define LEAVE_LOOK_NS   (PFS_NS_PER_S / 10)
 
 void pfs_branch_change_begin(struct pfs_volume *vol, struct pfs_branch_change *change)
 {
@@ -121,13 +128,25 @@ static uint64_t shut(struct pfs_volume *vol, struct pfs_branch_change *change)
     return epoch;
 }
 
+/* Let calls of other machines end that were under way when the branch was shut. The caller holds
+ * mu, which is released meanwhile. */
+static void await_calls(struct pfs_volume *vol, const struct pfs_branch_entry *entry)
+{
+    const uint64_t until = pfs_mono_ns() + REVOKE_NS;
+
+    while (vol->revoke && entry->users > 0 && pfs_mono_ns() < until)
+        (void)pfs_cond_wait_until(&vol->settled, &vol->mu, pfs_mono_ns() + RELEASE_LOOK_NS);
+}
+
 /* Close the trees of a shut branch, which no request uses any more. The caller holds mu, which is
  * released meanwhile. */
 static int close_trees(struct pfs_volume *vol, uint32_t id)
 {
     struct pfs_branch_entry *entry = pfs_entry_find(vol, id);
-    int err = each_of(vol, id, check_unused);
+    int err;
 
+    await_calls(vol, entry);
+    err = each_of(vol, id, check_unused);
     if (!err && entry->users > 0)
         err = pfs_fail(PFS_EBUSY, "somebody is using it");
     if (err)
@@ -167,6 +186,46 @@ static int check_all(struct pfs_volume *vol, const struct pfs_branch_change *cha
     }
 }
 
+/* --- keeping writers on other machines out ---------------------------------------------------- */
+
+/* Become the leader of a shut branch, unless it has a writer. One whose journal hasn't begun needs
+ * no leader: only the owner begins it, and not while it is shut. */
+static int hold(struct pfs_volume *vol, struct pfs_taken_branch *taken)
+{
+    const struct pfs_catalog *c = pfs_volume_catalog(vol);
+    const struct pfs_branch_ref *ref = pfs_catalog_branch(c, taken->id);
+    const bool begun = ref && ref->replicated;
+    const uint64_t began_ns = pfs_mono_ns();
+    struct pfs_replication *all = vol->config.replication;
+    struct pfs_segment_id id = {.branch = taken->id};
+    pfs_lsn end;
+    int err;
+
+    pfs_volume_catalog_put(vol, c);
+    if (!begun)
+        return 0;
+    memcpy(id.uuid, pfs_volume_dir_info(vol->config.volume_dir)->uuid, sizeof(id.uuid));
+    pfs_blocking();
+    pfs_cancel_at(began_ns + QUORUM_NS);
+    do {
+        err = all->ops->hold(all, &id, PFS_ACQUIRE_IF_FREE, &end);
+    } while (err == PFS_EBUSY && pfs_mono_ns() < began_ns + LEAVE_NS &&
+             (err = pfs_cancel_sleep(LEAVE_LOOK_NS)) == 0);
+    pfs_cancel_at(0);
+    taken->held = !err;
+    if (err == PFS_ECANCELED && pfs_mono_ns() >= began_ns + QUORUM_NS)
+        return pfs_fail(PFS_EAGAIN, "no majority of its safekeepers has said that it has no "
+                                    "writer; `pagefs safekeeper list` shows who is missing");
+    return err;
+}
+
+static void let_go(struct pfs_volume *vol, const struct pfs_branch_change *change)
+{
+    for (unsigned i = 0; i < change->n_taken; i++)
+        if (change->taken[i].held)
+            vol->config.replication->ops->let_go(vol->config.replication, change->taken[i].id);
+}
+
 int pfs_branch_change_shut(struct pfs_volume *vol, struct pfs_branch_change *change, bool goes)
 {
     uint64_t epoch = 0;
@@ -184,11 +243,10 @@ int pfs_branch_change_shut(struct pfs_volume *vol, struct pfs_branch_change *cha
             err = close_trees(vol, change->taken[i].id);
     }
     pthread_mutex_unlock(&vol->mu);
-    /* Check that nobody writes to them elsewhere. Whoever is about to begin there asks for the
-     * branch once more, and has to wait now. */
-    if (!err && vol->role->follows && vol->config.may_write)
+    /* Only now: whoever takes a held branch over asks for it once more, and has to wait. */
+    if (!err && vol->config.role == PFS_AS_OWNER)
         for (i = 0; i < change->n_taken && !err; i++)
-            err = vol->config.may_write(vol->config.ctx, change->taken[i].id);
+            err = hold(vol, &change->taken[i]);
     if (err == PFS_EAGAIN)
         return pfs_context(err, "branch '%s' may be in use, so nothing was changed",
                            change->taken[i - 1].name);
@@ -279,6 +337,7 @@ static void open_up(struct pfs_volume *vol, const struct pfs_branch_change *chan
 
 int pfs_branch_change_end(struct pfs_volume *vol, struct pfs_branch_change *change, int err)
 {
+    let_go(vol, change);
     for (unsigned i = 0; i < change->n_deleting && !err; i++)
         remove_branch(vol, change->deleting[i]);
     if (change->n_deleting && !err)

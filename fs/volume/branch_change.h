@@ -3,7 +3,8 @@
  *
  *   begin    one change at a time; names can't change meanwhile
  *   shut     new users of the branches wait from now on. When earlier requests have ended and no
- *            file is open, the trees of the branches and of their views are closed
+ *            file is open, the trees of the branches and of their views are closed. The owner of a
+ *            served volume then holds their journals (wal/replica.h) until the end
  *   mark     branches to be deleted become invisible to internal users, too
  *   commit   the catalog is replaced
  *   end      deleted branches are removed, the others are available again, and waiting users
@@ -18,6 +19,7 @@
 struct pfs_taken_branch {
     uint32_t id;
     const char *name; /* for messages; borrowed */
+    bool held;
 };
 
 struct pfs_branch_change {
@@ -38,8 +40,8 @@ int pfs_branch_change_take(struct pfs_branch_change *change, uint32_t id,
                            const char *name) PFS_MUST_USE;
 /* Shut all added branches together; call this only once, or the change could wait for a request
  * that waits for the first of them. goes: they are removed completely, instead of only giving their
- * names away. Errors: PFS_EBUSY; the message says who uses them. PFS_EAGAIN it can't be found out
- * whether other machines do. */
+ * names away. Errors: PFS_EBUSY; the message says who uses them. PFS_EAGAIN without a quorum it
+ * can't be found out whether other machines do; PFS_ECANCELED. */
 int pfs_branch_change_shut(struct pfs_volume *vol, struct pfs_branch_change *change,
                            bool goes) PFS_MUST_USE;
 /* The shut branches are to be deleted: release what is pinned of them for other machines

@@ -63,6 +63,8 @@ struct pfs_branch_entry {
     uint64_t lookups;       /* for a view: how often the kernel was told its root */
     bool for_root;          /* for a view: see pfs_branches_view() */
 
+    char reached_as[PFS_REF_NAME_MAX + 1]; /* branch_names.h; "": not known */
+
     /* A change of a branch (branch_change.h). */
     bool shut;           /* new users wait */
     uint64_t shut_epoch; /* requests of this epoch or earlier don't wait */

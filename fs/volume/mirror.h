@@ -34,6 +34,7 @@ enum pfs_watcher {
     PFS_WATCH_LAYERS,
     PFS_WATCH_INGEST,
     PFS_WATCH_MEMBERS,
+    PFS_WATCH_MOUNTS,
     PFS_WATCHERS
 };
 /* Start one, which first runs after a period. The caller stops *out before the volume is closed.

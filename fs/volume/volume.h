@@ -60,7 +60,10 @@ struct pfs_volume_config {
     /* Record in the authoritative catalog that a branch's clusters were prepared: pfs_branch_set()
      * with PFS_BRANCH_SET_PREPARED. */
     int (*prepared)(void *ctx, const char *branch);
-    void *ctx; /* for both functions */
+    /* For a compute: fetch the catalog from an owner that has checked that it still is the owner.
+     * Called without locks. NULL: the catalog here is always current. */
+    int (*confirm_catalog)(void *ctx);
+    void *ctx; /* for these functions */
 };
 
 /* Opens no stores yet, except branch 0 of a replicated volume, which waits for the quorum. Errors:

@@ -107,6 +107,11 @@ static int take_record(struct pfs_volume_log *log, const struct pfs_record *rec,
     return err;
 }
 
+pfs_lsn pfs_volume_log_end(const struct pfs_volume_log *log)
+{
+    return pfs_journal_end(log->journal);
+}
+
 const struct pfs_volume_texts *pfs_volume_log_last(const struct pfs_volume_log *log)
 {
     return log->any ? &log->last : NULL;

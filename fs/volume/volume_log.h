@@ -50,6 +50,9 @@ struct pfs_volume_texts {
 };
 const struct pfs_volume_texts *pfs_volume_log_last(const struct pfs_volume_log *log);
 
+/* The end of what this process has read or appended. Threads: any. */
+pfs_lsn pfs_volume_log_end(const struct pfs_volume_log *log);
+
 /* Append a record. Durable on return. Errors: PFS_ENOSPC, also if it is too long: nothing has
  * changed; PFS_EFENCED, PFS_ECANCELED, PFS_EIO: it isn't known whether it was written. */
 int pfs_volume_log_append(struct pfs_volume_log *log,

@@ -1,7 +1,7 @@
 #include "fs/volume/volume_roles.h"
 
 #include "base/blocking.h"
-#include "fs/store/layers.h"
+#include "fs/volume/branch_names.h"
 #include "fs/volume/volume_impl.h"
 
 /* --- the role of a store ---------------------------------------------------------------------- */
@@ -51,18 +51,6 @@ static int may_write(struct pfs_volume *vol, uint32_t id)
     return err;
 }
 
-/* Check that the branch still exists. It may have been deleted before this process became its
- * writer; from now on nobody can delete it. */
-static int is_there(struct pfs_volume *vol, uint32_t id)
-{
-    struct pfs_layers_state state;
-    int err = vol->config.server->state(vol->config.server, id, PFS_LSN_MAX, false, &state);
-
-    if (!err)
-        pfs_layers_put(state.layers);
-    return err;
-}
-
 /* Open a second store for writing, which replaces the one for reading. This is for a branch that a
  * pageserver has. Users of the old store keep it. */
 static int write_served(struct pfs_volume *vol, struct pfs_branch_entry *entry)
@@ -75,7 +63,7 @@ static int write_served(struct pfs_volume *vol, struct pfs_branch_entry *entry)
         err = pfs_entry_open_writer(vol, entry, &store);
     if (err)
         return err;
-    err = is_there(vol, entry->id);
+    err = pfs_branch_confirm_name(vol, entry->id);
     if (err) {
         pfs_store_abandon(store);
         return err;

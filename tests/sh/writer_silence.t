@@ -29,7 +29,7 @@ kill -STOP "$writer"
 end_process KILL "${sk_pid[@]}"
 spawn elsewhere second branch=dev
 mounting=$!
-fails 1 "'dev' may be in use, so nothing was changed.*only 0 of 3 answer" \
+fails 1 "'dev' may be in use, so nothing was changed.*no majority" \
     'a branch is not deleted without a majority' timeout 60 pagefs branch delete dev -V "$v"
 for name in reader second; do
     ok "mount '$name' says that it lacks them" wait_for 60 grep -q 'no quorum' "$T/$name.log"

@@ -40,16 +40,6 @@ static void on_request(void *ctx, const char *what, const char *name)
 
 /* --- beginning and ending --------------------------------------------------------------------- */
 
-static int may_write(void *ctx, uint32_t branch)
-{
-    const struct owner *o = ctx;
-
-    for (unsigned i = 0; i < MOUNTS; i++)
-        if (mount_writes(&o->w->mounts[i], branch))
-            return pfs_fail(PFS_EBUSY, "mount %u writes it", i);
-    return 0;
-}
-
 void owner_init(struct world *w, unsigned id)
 {
     struct owner *o = &w->owners[id];
@@ -79,9 +69,7 @@ bool owner_begin(struct owner *o, bool first)
     o->machine.how =
         (struct pfs_volume_config){.replication = memquorum_replication(o->safekeepers),
                                    .safekeepers = first ? &members : NULL,
-                                   .role = PFS_AS_OWNER,
-                                   .may_write = may_write,
-                                   .ctx = o};
+                                   .role = PFS_AS_OWNER};
     o->busy = true;
     err = machine_start(&o->machine, &config);
     o->busy = false;

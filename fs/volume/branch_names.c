@@ -1,0 +1,106 @@
+#include "fs/volume/branch_names.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "fs/store/layers.h"
+#include "fs/volume/volume_impl.h"
+
+void pfs_branch_note_name(struct pfs_volume *vol, uint32_t id, const char *name)
+{
+    struct pfs_branch_entry *entry;
+
+    if (vol->config.role != PFS_AS_COMPUTE)
+        return;
+    pthread_mutex_lock(&vol->mu);
+    entry = pfs_catalog_branch(&vol->shown->catalog, id) ? pfs_entry_find_or_add(vol, id) : NULL;
+    if (entry)
+        snprintf(entry->reached_as, sizeof(entry->reached_as), "%s", name);
+    pthread_mutex_unlock(&vol->mu);
+}
+
+bool pfs_branch_is_written_here(struct pfs_volume *vol, uint32_t id)
+{
+    const struct pfs_branch_entry *entry;
+    bool written;
+
+    pthread_mutex_lock(&vol->mu);
+    entry = pfs_entry_find_open(vol, id);
+    written = entry && pfs_store_role(entry->store) == PFS_STORE_WRITER &&
+              !pfs_store_is_fenced(entry->store);
+    pthread_mutex_unlock(&vol->mu);
+    return written;
+}
+
+/* The name that was noted or, if there is none, the one that the branch has here. */
+static void get_name(struct pfs_volume *vol, uint32_t id, char name[PFS_REF_NAME_MAX + 1])
+{
+    const struct pfs_branch_entry *entry;
+    const struct pfs_branch_ref *ref;
+
+    pthread_mutex_lock(&vol->mu);
+    entry = pfs_entry_find(vol, id);
+    ref = pfs_catalog_branch(&vol->shown->catalog, id);
+    if (entry && *entry->reached_as)
+        memcpy(name, entry->reached_as, PFS_REF_NAME_MAX + 1);
+    else
+        snprintf(name, PFS_REF_NAME_MAX + 1, "%s", ref ? ref->name : "");
+    pthread_mutex_unlock(&vol->mu);
+}
+
+/* The owner answers for a branch only when no change is taking it away. A change that held it
+ * before our election is over then, and a later one finds that it has a writer. */
+static int await_changes(struct pfs_volume *vol, uint32_t id)
+{
+    struct pfs_layers_state state;
+    const int err = vol->config.server->state(vol->config.server, id, PFS_LSN_MAX, false, &state);
+
+    if (!err)
+        pfs_layers_put(state.layers);
+    return err;
+}
+
+static int check_name(const struct pfs_catalog *c, uint32_t id, const char *name)
+{
+    const struct pfs_branch_ref *ref = pfs_catalog_branch(c, id);
+
+    if (!ref || !*ref->name)
+        return pfs_fail(PFS_ESTALE, "the branch '%s' was deleted or replaced", name);
+    if (strcmp(ref->name, name) != 0)
+        return pfs_fail(PFS_ESTALE, "the branch that was '%s' is '%s' now", name, ref->name);
+    return 0;
+}
+
+int pfs_branch_confirm_name(struct pfs_volume *vol, uint32_t id)
+{
+    char name[PFS_REF_NAME_MAX + 1];
+    const struct pfs_catalog *c;
+    int err;
+
+    get_name(vol, id, name);
+    err = await_changes(vol, id);
+    if (!err && vol->config.confirm_catalog)
+        err = vol->config.confirm_catalog(vol->config.ctx);
+    if (err)
+        return err;
+    c = pfs_volume_catalog(vol);
+    err = check_name(c, id, name);
+    pfs_volume_catalog_put(vol, c);
+    return err;
+}
+
+int pfs_volume_confirm_owner(struct pfs_volume *vol)
+{
+    struct pfs_replication *all = vol->config.replication;
+    struct pfs_segment_id id = {.branch = 0};
+    pfs_lsn committed;
+
+    if (!vol->log)
+        return 0;
+    memcpy(id.uuid, pfs_volume_dir_info(vol->config.volume_dir)->uuid, sizeof(id.uuid));
+    if (all->ops->committed(all, &id, &committed))
+        return pfs_fail(PFS_EAGAIN, "%s", pfs_err_message());
+    if (committed > pfs_volume_log_end(vol->log))
+        return pfs_fail(PFS_EAGAIN, "another pageserver has taken the volume over");
+    return 0;
+}
