@@ -146,7 +146,7 @@ static void replace_default(struct recovery *r, const struct pfs_catalog *before
     const struct pfs_branch_ref *old = was;
     struct pfs_branch_ref *now;
 
-    while (old && !(now = pfs_catalog_branch(&r->catalog, old->id)))
+    while (old && !(now = pfs_catalog_edit_branch(&r->catalog, old->id)))
         old = pfs_catalog_branch(before, old->parent);
     if (!old || old == was)
         return;

@@ -43,7 +43,10 @@ static void add_named(const struct pfs_catalog *c, const struct pfs_branch_ref *
 int pfs_branch_check_needed(const struct pfs_catalog *c, uint32_t id, const char *name)
 {
     struct names children = {0}, snapshots = {0};
+    const struct pfs_branch_uses uses = pfs_catalog_uses(c, id);
 
+    if (uses.forks + uses.snapshots == 0)
+        return 0;
     for (unsigned i = 0; i < c->n_branches; i++)
         if (c->branches[i].parent == id && !c->branches[i].succeeds)
             add_named(c, &c->branches[i], &children);
@@ -65,7 +68,6 @@ int pfs_branch_take_line(struct pfs_branch_change *change, const struct pfs_cata
                          const char *name)
 {
     const struct pfs_branch_ref *ref;
-    unsigned children;
     int err;
 
     do {
@@ -73,25 +75,23 @@ int pfs_branch_take_line(struct pfs_branch_change *change, const struct pfs_cata
         ref = pfs_catalog_branch(c, id);
         ref = ref ? pfs_catalog_branch(c, ref->parent) : NULL;
         id = ref ? ref->id : 0;
-        children = 0;
-        for (unsigned i = 0; i < c->n_branches; i++)
-            children += c->branches[i].parent == id;
-    } while (!err && ref && !*ref->name && children == 1);
+    } while (!err && ref && !*ref->name && pfs_catalog_uses(c, id).children == 1);
     return err;
 }
 
 int pfs_branch_discard(struct pfs_volume *vol, struct pfs_branch_change *change,
                        struct pfs_catalog *draft, uint32_t id, const char *name)
 {
-    struct pfs_branch_ref *ref = pfs_catalog_branch(draft, id);
+    struct pfs_branch_ref *named = pfs_catalog_edit_branch(draft, id);
+    const struct pfs_branch_ref *ref = named;
     int err = pfs_branch_check_needed(draft, id, name);
 
     if (err)
         return err;
-    ref->name[0] = '\0';
+    named->name[0] = '\0';
     if (pfs_catalog_has_child(draft, id)) {
-        ref->protect = false;
-        ref->expires_ns = 0;
+        named->protect = false;
+        named->expires_ns = 0;
         return 0;
     }
     while (ref && !*ref->name && !pfs_catalog_has_child(draft, ref->id)) {

@@ -1,4 +1,4 @@
-/* Operations on branches. Each of them replaces the catalog once. */
+/* Operations on branches. Each of them is one change of the catalog. */
 #include <stdio.h>
 #include <string.h>
 
@@ -69,7 +69,7 @@ static int add_branch(struct pfs_catalog *draft, uint32_t from, pfs_lsn lsn,
     ref.first_ino = pfs_max64(stats.next_ino, parent->first_ino);
     err = pfs_catalog_add_branch(draft, &ref);
     if (!err)
-        *out = pfs_catalog_branch(draft, ref.id);
+        *out = pfs_catalog_edit_branch(draft, ref.id);
     return err;
 }
 
@@ -144,7 +144,7 @@ static int rename_branch(struct pfs_catalog *draft, const char *name, const char
     if (!err && strcmp(name, to) != 0)
         err = pfs_catalog_new_name(draft, to);
     if (!err)
-        snprintf(pfs_catalog_branch(draft, ref->id)->name, sizeof(ref->name), "%s", to);
+        snprintf(pfs_catalog_edit_branch(draft, ref->id)->name, sizeof(ref->name), "%s", to);
     return err;
 }
 
@@ -181,7 +181,7 @@ int pfs_branch_set(struct pfs_volume *vol, const char *name, unsigned what,
         found->id == draft.default_branch)
         err = pfs_fail(PFS_EINVAL, "'%s' is the default branch, it can't expire", name);
     if (!err) {
-        ref = pfs_catalog_branch(&draft, found->id);
+        ref = pfs_catalog_edit_branch(&draft, found->id);
         if (what & PFS_BRANCH_SET_PROTECT)
             ref->protect = in->protect;
         if (what & PFS_BRANCH_SET_EXPIRES)
@@ -214,14 +214,14 @@ int pfs_volume_set_retention(struct pfs_volume *vol, uint64_t retention_ns,
 /* --- taking another branch's place ------------------------------------------------------------ */
 
 static int check_promote(const struct pfs_catalog *c, const char *child, const char *retired_name,
-                         struct pfs_branch_ref **ref, struct pfs_branch_ref **parent)
+                         const struct pfs_branch_ref **ref, const struct pfs_branch_ref **parent)
 {
     const struct pfs_branch_ref *found;
     int err = pfs_catalog_get_branch(c, child, &found);
 
     if (err)
         return err;
-    *ref = pfs_catalog_branch(c, found->id);
+    *ref = found;
     if (found->id == c->default_branch)
         return pfs_fail(PFS_EINVAL, "branch '%s' is the default branch already", child);
     if (found->succeeds || found->replaced)
@@ -255,13 +255,27 @@ static void rewind_branch(struct pfs_branch_ref *ref, const struct pfs_branch_re
     ref->timeline = timeline > before->timeline ? timeline : before->timeline;
 }
 
+/* Make ref the upstream of the branches whose upstream `from` is. */
+static void pass_followers(struct pfs_catalog *draft, const struct pfs_branch_ref *ref,
+                           const struct pfs_branch_ref *from)
+{
+    const struct pfs_branch_uses uses = pfs_catalog_uses(draft, from->id);
+
+    if (uses.forks + uses.followers == 0)
+        return;
+    for (unsigned i = 0; i < draft->n_branches; i++) {
+        const struct pfs_branch_ref *b = &draft->branches[i];
+
+        if (b != ref && !b->succeeds && pfs_catalog_upstream(draft, b) == from->id)
+            pfs_catalog_edit_branch(draft, b->id)->upstream = ref->id;
+    }
+}
+
 /* Give ref the name of `from`, and all that goes with it; `from` gets retired_name. */
 static void pass_name(struct pfs_catalog *draft, struct pfs_branch_ref *ref,
                       struct pfs_branch_ref *from, const char *retired_name, uint32_t timeline)
 {
-    for (struct pfs_branch_ref *b = draft->branches; b < draft->branches + draft->n_branches; b++)
-        if (b != ref && !b->succeeds && pfs_catalog_upstream(draft, b) == from->id)
-            b->upstream = ref->id;
+    pass_followers(draft, ref, from);
     if (draft->default_branch == from->id)
         draft->default_branch = ref->id;
     memcpy(ref->name, from->name, sizeof(ref->name));
@@ -288,7 +302,7 @@ static int shut_both(struct pfs_volume *vol, struct pfs_branch_change *change, c
                      const char *retired_name, uint32_t timeline)
 {
     const struct pfs_catalog *c = pfs_volume_catalog(vol);
-    struct pfs_branch_ref *ref, *parent;
+    const struct pfs_branch_ref *ref, *parent;
     int err = check_promote(c, child, retired_name, &ref, &parent);
 
     if (!err)
@@ -304,7 +318,7 @@ static int shut_both(struct pfs_volume *vol, struct pfs_branch_change *change, c
 static int promote(struct pfs_volume *vol, struct pfs_branch_change *change, const char *child,
                    const char *retired_name, uint32_t timeline)
 {
-    struct pfs_branch_ref *ref, *parent;
+    const struct pfs_branch_ref *ref, *parent;
     char name[PFS_REF_NAME_MAX + 1] = "";
     struct pfs_catalog draft;
     uint32_t old = 0;
@@ -318,7 +332,8 @@ static int promote(struct pfs_volume *vol, struct pfs_branch_change *change, con
     if (!err) {
         old = parent->id;
         memcpy(name, parent->name, sizeof(name));
-        take_over(&draft, ref, parent, retired_name, timeline);
+        take_over(&draft, pfs_catalog_edit_branch(&draft, ref->id),
+                  pfs_catalog_edit_branch(&draft, old), retired_name, timeline);
     }
     err = pfs_branch_change_commit(vol, change, &draft, err);
     if (!err)
@@ -406,15 +421,15 @@ static int reset_in(struct pfs_volume *vol, struct pfs_branch_change *change,
         err = add_branch(draft, r->to->branch, r->to->lsn, r->pin, &ref);
     if (err)
         return err;
-    take_place(draft, ref, pfs_catalog_branch(draft, *old), r->retired_name ? r->retired_name : "",
-               r->timeline);
+    take_place(draft, ref, pfs_catalog_edit_branch(draft, *old),
+               r->retired_name ? r->retired_name : "", r->timeline);
     /* No limit stands in the way of the volume's owner, who may have to save the day. */
     if (r->user)
         err = check_reserved(draft, r->retired_name);
     if (!err && !r->retired_name)
         err = pfs_branch_discard(vol, change, draft, *old, r->name);
     else if (!err && r->user)
-        err = charge_kept(draft, pfs_catalog_branch(draft, *old), r->user);
+        err = charge_kept(draft, pfs_catalog_edit_branch(draft, *old), r->user);
     return err ? err : pfs_quota_mark_new(vol, draft, draft->next_id - 1);
 }
 
@@ -542,8 +557,8 @@ static int succeed(struct pfs_volume *vol, struct pfs_branch_change *change, uin
         return err == DONE_ALREADY ? 0 : err;
     err = pfs_catalog_new_name(&draft, retired_name);
     if (!err)
-        hand_down(&draft, pfs_catalog_branch(&draft, old), pfs_catalog_branch(&draft, heir),
-                  retired_name);
+        hand_down(&draft, pfs_catalog_edit_branch(&draft, old),
+                  pfs_catalog_edit_branch(&draft, heir), retired_name);
     err = pfs_branch_change_commit(vol, change, &draft, err);
     if (!err)
         pfs_volume_moved(vol, old, name);

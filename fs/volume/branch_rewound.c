@@ -12,7 +12,8 @@ int pfs_branches_rewound(struct pfs_volume *vol)
     if (err)
         return err;
     for (unsigned i = 0; i < draft.n_branches; i++)
-        draft.branches[i].rewound |= *draft.branches[i].name != '\0';
+        if (*draft.branches[i].name)
+            pfs_catalog_edit_branch(&draft, draft.branches[i].id)->rewound = true;
     return pfs_volume_commit(vol, &draft);
 }
 
@@ -38,7 +39,7 @@ static int clear_rewound(struct pfs_volume *vol, const struct pfs_branch_ref *pr
     err = pfs_volume_edit(vol, &draft);
     if (err)
         return err;
-    ref = pfs_catalog_branch(&draft, prepared->id);
+    ref = pfs_catalog_edit_branch(&draft, prepared->id);
     if (ref)
         ref->rewound = false;
     return pfs_volume_commit(vol, &draft);
@@ -120,6 +121,8 @@ void pfs_branches_open_rewound(struct pfs_volume *vol, const struct pfs_catalog 
     struct pfs_tree *tree;
 
     if (!vol->config.trees || !vol->role->manages) /* others may write them */
+        return;
+    if (pfs_catalog_counts(c).rewound == 0)
         return;
     for (unsigned i = 0; i < c->n_branches; i++) {
         if (!c->branches[i].rewound || !*c->branches[i].name)

@@ -40,6 +40,8 @@ static void *copy_of(const void *from, unsigned n, size_t size)
 int pfs_catalog_copy(const struct pfs_catalog *from, struct pfs_catalog *to)
 {
     *to = *from;
+    to->branch_room = to->snapshot_room = (struct pfs_catalog_room){.after = 1};
+    to->index = NULL;
     to->branches = copy_of(from->branches, from->n_branches, sizeof(*to->branches));
     to->snapshots = copy_of(from->snapshots, from->n_snapshots, sizeof(*to->snapshots));
     if (to->branches && to->snapshots)
@@ -48,10 +50,17 @@ int pfs_catalog_copy(const struct pfs_catalog *from, struct pfs_catalog *to)
     return pfs_fail(PFS_ENOMEM, "out of memory for a catalog of %u branches", from->n_branches);
 }
 
+static void free_array(void *first, const struct pfs_catalog_room *room, size_t size)
+{
+    if (first)
+        free((char *)first - room->before * size);
+}
+
 void pfs_catalog_release(struct pfs_catalog *c)
 {
-    free(c->branches);
-    free(c->snapshots);
+    pfs_catalog_unindex(c);
+    free_array(c->branches, &c->branch_room, sizeof(*c->branches));
+    free_array(c->snapshots, &c->snapshot_room, sizeof(*c->snapshots));
     *c = (struct pfs_catalog){0};
 }
 
@@ -87,24 +96,15 @@ static unsigned snapshot_place(const struct pfs_catalog *c, const char *name)
     return lo;
 }
 
-struct pfs_branch_ref *pfs_catalog_branch(const struct pfs_catalog *c, uint32_t id)
+const struct pfs_branch_ref *pfs_catalog_branch(const struct pfs_catalog *c, uint32_t id)
 {
     unsigned at = branch_place(c, id);
 
     return at < c->n_branches && c->branches[at].id == id ? &c->branches[at] : NULL;
 }
 
-struct pfs_branch_ref *pfs_catalog_find_branch(const struct pfs_catalog *c, const char *name)
-{
-    if (!*name)
-        return NULL;
-    for (unsigned i = 0; i < c->n_branches; i++)
-        if (strcmp(c->branches[i].name, name) == 0)
-            return &c->branches[i];
-    return NULL;
-}
-
-struct pfs_snapshot_ref *pfs_catalog_find_snapshot(const struct pfs_catalog *c, const char *name)
+const struct pfs_snapshot_ref *pfs_catalog_find_snapshot(const struct pfs_catalog *c,
+                                                         const char *name)
 {
     unsigned at = snapshot_place(c, name);
 
@@ -114,10 +114,7 @@ struct pfs_snapshot_ref *pfs_catalog_find_snapshot(const struct pfs_catalog *c, 
 
 bool pfs_catalog_has_child(const struct pfs_catalog *c, uint32_t id)
 {
-    for (unsigned i = branch_place(c, id + 1); i < c->n_branches; i++)
-        if (c->branches[i].parent == id)
-            return true;
-    return false;
+    return pfs_catalog_uses(c, id).children > 0;
 }
 
 uint32_t pfs_catalog_origin(const struct pfs_catalog *c, uint32_t id, pfs_lsn *lsn)
@@ -166,72 +163,140 @@ pfs_lsn pfs_catalog_reach(const struct pfs_catalog *c, uint32_t id)
 
 /* --- changing --------------------------------------------------------------------------------- */
 
-/* Make room for one more than n elements. Growing by one each time is good enough: their number is
- * limited, and each change copies the catalog anyway. */
-static int grow(void *array, unsigned n, size_t size)
-{
-    void **at = array, *grown = realloc(*at, ((size_t)n + 1) * size);
+/* One of the two sorted arrays. An element is added or removed by moving the shorter part, so
+ * neither the oldest nor the newest entries move any others. */
+struct array {
+    void *first_at; /* points to the pointer to the first element */
+    unsigned *n;
+    struct pfs_catalog_room *room;
+    size_t size;
+};
 
-    if (!grown)
+static struct array branches_of(struct pfs_catalog *c)
+{
+    return (struct array){&c->branches, &c->n_branches, &c->branch_room, sizeof(*c->branches)};
+}
+
+static struct array snapshots_of(struct pfs_catalog *c)
+{
+    return (struct array){&c->snapshots, &c->n_snapshots, &c->snapshot_room, sizeof(*c->snapshots)};
+}
+
+static char *first_of(struct array a)
+{
+    char *first;
+
+    memcpy(&first, a.first_at, sizeof(first));
+    return first;
+}
+
+static void set_first(struct array a, char *first)
+{
+    memcpy(a.first_at, &first, sizeof(first));
+}
+
+/* Move the elements to new memory, with room at both ends. */
+static int make_room(struct array a)
+{
+    const unsigned room = *a.n / 4 + 1;
+    char *all = malloc(((size_t)*a.n + 2 * (size_t)room) * a.size);
+
+    if (!all)
         return pfs_fail(PFS_ENOMEM, "out of memory for the catalog");
-    *at = grown;
+    if (*a.n)
+        memcpy(all + room * a.size, first_of(a), *a.n * a.size);
+    free_array(first_of(a), a.room, a.size);
+    set_first(a, all + room * a.size);
+    *a.room = (struct pfs_catalog_room){room, room};
     return 0;
+}
+
+static int insert(struct array a, unsigned at, const void *element)
+{
+    const bool front = at < *a.n - at;
+    char *first;
+
+    if ((front ? a.room->before : a.room->after) == 0 && make_room(a))
+        return PFS_ENOMEM;
+    first = first_of(a);
+    if (front) {
+        first = memmove(first - a.size, first, at * a.size);
+        a.room->before--;
+    } else {
+        memmove(first + (at + 1) * a.size, first + at * a.size, (*a.n - at) * a.size);
+        a.room->after--;
+    }
+    memcpy(first + at * a.size, element, a.size);
+    set_first(a, first);
+    ++*a.n;
+    return 0;
+}
+
+static void take_out(struct array a, unsigned at)
+{
+    char *first = first_of(a);
+
+    --*a.n;
+    if (at < *a.n - at) {
+        set_first(a, memmove(first + a.size, first, at * a.size));
+        a.room->before++;
+    } else {
+        memmove(first + at * a.size, first + (at + 1) * a.size, (*a.n - at) * a.size);
+        a.room->after++;
+    }
+}
+
+struct pfs_branch_ref *pfs_catalog_edit_branch(struct pfs_catalog *c, uint32_t id)
+{
+    const struct pfs_branch_ref *ref = pfs_catalog_branch(c, id);
+
+    if (!ref)
+        return NULL;
+    pfs_catalog_touch_branch(c, id);
+    return &c->branches[ref - c->branches];
+}
+
+struct pfs_snapshot_ref *pfs_catalog_edit_snapshot(struct pfs_catalog *c, const char *name)
+{
+    const struct pfs_snapshot_ref *ref = pfs_catalog_find_snapshot(c, name);
+
+    if (!ref)
+        return NULL;
+    pfs_catalog_touch_snapshot(c, name);
+    return &c->snapshots[ref - c->snapshots];
 }
 
 int pfs_catalog_add_branch(struct pfs_catalog *c, const struct pfs_branch_ref *ref)
 {
-    unsigned at = branch_place(c, ref->id);
-    int err;
-
     if (c->n_branches >= PFS_BRANCHES_MAX)
         return pfs_fail(PFS_ENOSPC, "the volume has %u branches, the maximum; delete some",
                         c->n_branches);
-    err = grow(&c->branches, c->n_branches, sizeof(*ref));
-    if (err)
-        return err;
-    memmove(&c->branches[at + 1], &c->branches[at], (c->n_branches - at) * sizeof(*ref));
-    c->branches[at] = *ref;
-    c->n_branches++;
-    return 0;
+    pfs_catalog_touch_branch(c, ref->id);
+    return insert(branches_of(c), branch_place(c, ref->id), ref);
 }
 
 int pfs_catalog_add_snapshot(struct pfs_catalog *c, const struct pfs_snapshot_ref *ref)
 {
-    unsigned at = snapshot_place(c, ref->name);
-    int err;
-
     if (c->n_snapshots >= PFS_SNAPSHOTS_MAX)
         return pfs_fail(PFS_ENOSPC, "the volume has %u snapshots, the maximum; delete some",
                         c->n_snapshots);
-    err = grow(&c->snapshots, c->n_snapshots, sizeof(*ref));
-    if (err)
-        return err;
-    memmove(&c->snapshots[at + 1], &c->snapshots[at], (c->n_snapshots - at) * sizeof(*ref));
-    c->snapshots[at] = *ref;
-    c->n_snapshots++;
-    return 0;
+    pfs_catalog_touch_snapshot(c, ref->name);
+    return insert(snapshots_of(c), snapshot_place(c, ref->name), ref);
 }
 
 void pfs_catalog_remove_branch(struct pfs_catalog *c, uint32_t id)
 {
-    unsigned at = branch_place(c, id);
-
-    if (at == c->n_branches || c->branches[at].id != id)
-        return;
-    c->n_branches--;
-    memmove(&c->branches[at], &c->branches[at + 1], (c->n_branches - at) * sizeof(*c->branches));
+    if (pfs_catalog_edit_branch(c, id))
+        take_out(branches_of(c), branch_place(c, id));
 }
 
 void pfs_catalog_remove_snapshot(struct pfs_catalog *c, const char *name)
 {
-    unsigned at = snapshot_place(c, name);
-
-    if (at == c->n_snapshots || strcmp(c->snapshots[at].name, name) != 0)
-        return;
-    c->n_snapshots--;
-    memmove(&c->snapshots[at], &c->snapshots[at + 1],
-            (c->n_snapshots - at) * sizeof(*c->snapshots));
+    if (pfs_catalog_edit_snapshot(c, name))
+        take_out(snapshots_of(c), snapshot_place(c, name));
 }
+
+/* --- lines of succession ---------------------------------------------------------------------- */
 
 const struct pfs_branch_ref *pfs_catalog_heir(const struct pfs_catalog *c, uint32_t id)
 {

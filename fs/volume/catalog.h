@@ -1,10 +1,9 @@
 /* The catalog of a volume: its branches and snapshots, their names, where each branch was forked
- * from its parent, and how much history is kept. It is one small file (VOLUME/refs, sealed JSON)
- * that is replaced atomically. So creating, renaming, resetting and deleting take one rename(2)
- * each, whatever the size of the data.
+ * from its parent, and how much history is kept. It is one file (VOLUME/refs, catalog_file.h), so
+ * creating, renaming, resetting and deleting are atomic, whatever the size of the data.
  *
- * A catalog in memory is immutable: a change creates a new one (pfs_volume_edit()), writes it, and
- * then publishes it.
+ * A catalog that is in use is immutable: a change alters a draft (pfs_volume_edit()), writes it,
+ * and then publishes it. What is written and sent is only what has changed (catalog_change.h).
  *
  * Invariants, checked after reading and before writing:
  * - ids are unique and never used again (next_id only grows); names are unique among branches and
@@ -83,7 +82,13 @@ struct pfs_snapshot_ref {
     char holds[PFS_HOLDS_MAX][PFS_HOLD_NAME_MAX + 1];
 };
 
+/* Unused elements at both ends of an array. */
+struct pfs_catalog_room {
+    unsigned before, after;
+};
+
 struct pfs_catalog {
+    /* The head, which each change contains in full. */
     uint64_t generation; /* incremented by each change */
     uint32_t next_id;
     uint32_t default_branch; /* used by mkdir branches/x and by a bare @-5min: main */
@@ -93,9 +98,14 @@ struct pfs_catalog {
     /* While the branches move to other safekeepers: these; otherwise n is 0. */
     struct pfs_members next_safekeepers;
     struct pfs_grants grants;
+
+    /* The entries. */
     unsigned n_branches, n_snapshots;
     struct pfs_branch_ref *branches;    /* sorted by id */
     struct pfs_snapshot_ref *snapshots; /* sorted by name */
+    struct pfs_catalog_room branch_room, snapshot_room;
+    /* A volume's catalog has one (catalog_index.c). NULL: queries look at all entries. */
+    struct pfs_catalog_index *index;
 };
 
 /* Create the first catalog of a volume, with one branch "main", id 1. Ownership: the caller
@@ -104,21 +114,22 @@ int pfs_catalog_init(struct pfs_catalog *c, uint64_t now_ns) PFS_MUST_USE;
 int pfs_catalog_copy(const struct pfs_catalog *from, struct pfs_catalog *to) PFS_MUST_USE;
 void pfs_catalog_release(struct pfs_catalog *c);
 
-/* Read or write VOLUME/refs. Reading: PFS_ENOENT, PFS_ECORRUPT, PFS_EVERSION. Writing asserts the
+/* Read or replace VOLUME/refs. Reading: PFS_ENOENT, PFS_ECORRUPT, PFS_EVERSION. Writing asserts the
  * invariants, and is durable on return; after an error it isn't known which catalog is on disk. */
 int pfs_catalog_read(struct pfs_io *io, struct pfs_catalog *c) PFS_MUST_USE;
 int pfs_catalog_write(struct pfs_io *io, const struct pfs_catalog *c) PFS_MUST_USE;
-/* Encode the file's text, which the caller frees, and decode it. Branch 0 of a replicated volume
- * contains this text. */
+/* Encode the whole catalog as a text, which the caller frees. Decode such a text, and the changes
+ * that may follow it. */
 int pfs_catalog_text(const struct pfs_catalog *c, char **text_out, size_t *len_out) PFS_MUST_USE;
 int pfs_catalog_parse(const void *text, size_t len, struct pfs_catalog *c) PFS_MUST_USE;
 /* Replace VOLUME/refs by such a text. */
 int pfs_catalog_write_text(struct pfs_io *io, const char *text, size_t len) PFS_MUST_USE;
 
 /* Find by id (including nameless branches) or by name; NULL if there is none. Borrowed from c. */
-struct pfs_branch_ref *pfs_catalog_branch(const struct pfs_catalog *c, uint32_t id);
-struct pfs_branch_ref *pfs_catalog_find_branch(const struct pfs_catalog *c, const char *name);
-struct pfs_snapshot_ref *pfs_catalog_find_snapshot(const struct pfs_catalog *c, const char *name);
+const struct pfs_branch_ref *pfs_catalog_branch(const struct pfs_catalog *c, uint32_t id);
+const struct pfs_branch_ref *pfs_catalog_find_branch(const struct pfs_catalog *c, const char *name);
+const struct pfs_snapshot_ref *pfs_catalog_find_snapshot(const struct pfs_catalog *c,
+                                                         const char *name);
 
 /* The same, but if there is none: PFS_ENOENT, and a message with the existing names and the most
  * similar one. */
@@ -150,6 +161,27 @@ pfs_lsn pfs_catalog_common(const struct pfs_catalog *c, uint32_t a, pfs_lsn a_ls
  * 0: there is none. */
 pfs_lsn pfs_catalog_reach(const struct pfs_catalog *c, uint32_t id);
 bool pfs_catalog_has_child(const struct pfs_catalog *c, uint32_t id);
+
+/* What refers to a branch. */
+struct pfs_branch_uses {
+    unsigned children;
+    unsigned forks;     /* children that haven't taken its place */
+    unsigned followers; /* branches whose `upstream` it is */
+    unsigned snapshots;
+};
+struct pfs_branch_uses pfs_catalog_uses(const struct pfs_catalog *c, uint32_t id);
+
+/* How many branches have a name or a property. */
+struct pfs_catalog_counts {
+    unsigned named, replicated, rewound, with_quota, over_quota;
+    unsigned expiring; /* includes snapshots */
+};
+struct pfs_catalog_counts pfs_catalog_counts(const struct pfs_catalog *c);
+
+/* Get an entry in order to alter it, except for a branch's id and a snapshot's name. NULL if there
+ * is none. Entries of a draft must not be altered in any other way. */
+struct pfs_branch_ref *pfs_catalog_edit_branch(struct pfs_catalog *c, uint32_t id);
+struct pfs_snapshot_ref *pfs_catalog_edit_snapshot(struct pfs_catalog *c, const char *name);
 
 /* Add a copy of ref; pointers to other entries become invalid. The name must be unused. Errors:
  * PFS_ENOMEM; PFS_ENOSPC there are too many. */

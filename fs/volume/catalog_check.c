@@ -38,26 +38,43 @@ static int check_branch(const struct pfs_catalog *c, const struct pfs_branch_ref
     return 0;
 }
 
+static int check_name_and_journal(const struct pfs_catalog *c, const struct pfs_branch_ref *ref)
+{
+    const int err = *ref->name ? check_name("branch", ref->name) : 0;
+
+    if (!err && ref->replicated && (c->safekeepers.n == 0 || !ref->made))
+        return pfs_fail(PFS_ECORRUPT, "branch %u is replicated, but %s", ref->id,
+                        ref->made ? "the volume has no safekeepers" : "not there yet");
+    return err;
+}
+
+/* ref may be NULL. */
+static int check_needed(const struct pfs_catalog *c, const struct pfs_branch_ref *ref)
+{
+    if (ref && !*ref->name && !pfs_catalog_has_child(c, ref->id))
+        return pfs_fail(PFS_ECORRUPT, "branch %u has neither a name nor children", ref->id);
+    return 0;
+}
+
 static int check_branches(const struct pfs_catalog *c)
 {
-    uint32_t before = 0;
+    bool *has_child = calloc((size_t)c->n_branches + 1, sizeof(bool));
     int err = 0;
 
+    if (!has_child)
+        return pfs_fail(PFS_ENOMEM, "out of memory");
     for (unsigned i = 0; i < c->n_branches && !err; i++) {
         const struct pfs_branch_ref *ref = &c->branches[i];
 
-        err = check_branch(c, ref, before);
-        if (!err && *ref->name)
-            err = check_name("branch", ref->name);
-        if (!err && ref->replicated && (c->safekeepers.n == 0 || !ref->made))
-            err = pfs_fail(PFS_ECORRUPT, "branch %u is replicated, but %s", ref->id,
-                           ref->made ? "the volume has no safekeepers" : "not there yet");
-        before = ref->id;
+        err = check_branch(c, ref, i ? c->branches[i - 1].id : 0);
+        if (!err)
+            err = check_name_and_journal(c, ref);
+        if (!err && ref->parent)
+            has_child[pfs_catalog_branch(c, ref->parent) - c->branches] = true;
     }
     for (unsigned i = 0; i < c->n_branches && !err; i++)
-        if (!*c->branches[i].name && !pfs_catalog_has_child(c, c->branches[i].id))
-            err = pfs_fail(PFS_ECORRUPT, "branch %u has neither a name nor children",
-                           c->branches[i].id);
+        err = has_child[i] ? 0 : check_needed(c, &c->branches[i]);
+    free(has_child);
     return err;
 }
 
@@ -111,24 +128,84 @@ static int check_unique(const struct pfs_catalog *c)
     return err;
 }
 
-int pfs_catalog_check(const struct pfs_catalog *c)
+static int check_numbers(const struct pfs_catalog *c)
 {
-    const struct pfs_branch_ref *first = pfs_catalog_branch(c, c->default_branch);
-    int err;
-
     if (c->generation == 0)
         return pfs_fail(PFS_ECORRUPT, "generation 0 makes no sense");
     if (c->next_id == 0 || c->next_id > PFS_BRANCH_ID_MAX + 1)
         return pfs_fail(PFS_ECORRUPT, "next_id %u is out of range", c->next_id);
-    err = check_branches(c);
-    if (!err && !(pfs_members_valid(&c->safekeepers) && pfs_members_valid(&c->next_safekeepers)))
-        err = pfs_fail(PFS_ECORRUPT, "the list of safekeepers makes no sense");
-    if (!err && (!first || !*first->name))
-        err = pfs_fail(PFS_ECORRUPT, "the default branch (%u) doesn't exist", c->default_branch);
+    return 0;
+}
+
+static int check_head(const struct pfs_catalog *c)
+{
+    const struct pfs_branch_ref *first = pfs_catalog_branch(c, c->default_branch);
+
+    if (!pfs_members_valid(&c->safekeepers) || !pfs_members_valid(&c->next_safekeepers))
+        return pfs_fail(PFS_ECORRUPT, "the list of safekeepers makes no sense");
+    if (!first || !*first->name)
+        return pfs_fail(PFS_ECORRUPT, "the default branch (%u) doesn't exist", c->default_branch);
+    return 0;
+}
+
+int pfs_catalog_check(const struct pfs_catalog *c)
+{
+    int err = check_numbers(c);
+
+    if (!err)
+        err = check_branches(c);
+    if (!err)
+        err = check_head(c);
     for (unsigned i = 0; i < c->n_snapshots && !err; i++) {
         err = check_snapshot(c, &c->snapshots[i]);
         if (!err && i > 0 && strcmp(c->snapshots[i - 1].name, c->snapshots[i].name) >= 0)
             err = pfs_fail(PFS_ECORRUPT, "snapshot %s is out of order", c->snapshots[i].name);
     }
     return err ? err : check_unique(c);
+}
+
+/* --- drafts ----------------------------------------------------------------------------------- */
+
+static int check_touched_branch(const struct pfs_catalog *c, const struct pfs_catalog_key *key)
+{
+    const struct pfs_branch_ref *ref = pfs_catalog_branch(c, key->id);
+    const struct pfs_branch_uses uses = pfs_catalog_uses(c, key->id);
+    int err = check_needed(c, pfs_catalog_branch(c, key->parent));
+
+    if (!err && !ref && (uses.children || uses.snapshots))
+        err = pfs_fail(PFS_ECORRUPT, "branch %u is removed, but still needed", key->id);
+    if (err || !ref)
+        return err;
+    if ((err = check_branch(c, ref, 0)) || (err = check_name_and_journal(c, ref)))
+        return err;
+    if (pfs_catalog_namesake(c, ref->name, ref->id) || pfs_catalog_find_snapshot(c, ref->name))
+        return pfs_fail(PFS_ECORRUPT, "the name '%s' is used twice", ref->name);
+    return check_needed(c, ref);
+}
+
+static int check_touched_snapshot(const struct pfs_catalog *c, const char *name)
+{
+    const struct pfs_snapshot_ref *ref = pfs_catalog_find_snapshot(c, name);
+
+    if (ref && pfs_catalog_find_branch(c, name))
+        return pfs_fail(PFS_ECORRUPT, "the name '%s' is used twice", name);
+    return ref ? check_snapshot(c, ref) : 0;
+}
+
+int pfs_catalog_check_draft(const struct pfs_catalog *c)
+{
+    const struct pfs_catalog_keys *keys = pfs_catalog_touched(c);
+    int err;
+
+    if (!keys)
+        return pfs_catalog_check(c);
+    if ((err = check_numbers(c)) || (err = check_head(c)))
+        return err;
+    if (c->branches[c->n_branches - 1].id >= c->next_id ||
+        (c->safekeepers.n == 0 && pfs_catalog_counts(c).replicated))
+        return pfs_catalog_check(c); /* which finds the entry */
+    for (unsigned i = 0; i < keys->n && !err; i++)
+        err = keys->at[i].id ? check_touched_branch(c, &keys->at[i])
+                             : check_touched_snapshot(c, keys->at[i].name);
+    return err;
 }

@@ -1,4 +1,4 @@
-/* The catalog as the file VOLUME/refs: sealed JSON. Default values are left out, so that a
+/* A whole catalog as text: sealed JSON. Default values are left out, so that a
  * branch takes a line or two: no parent, no expiry, not protected, the volume's retention.
  *
  *   {"generation": 7, "next_id": 4, "default_branch": 1, "keep_ns": 604800000000000,
@@ -25,9 +25,6 @@
 #include "fs/store/sealed.h"
 #include "fs/volume/catalog_impl.h"
 #include "fs/volume/volume_settings.h"
-
-#define MAGIC "pagefs-refs"
-#define NAME  "refs"
 
 /* Other catalogs keep version 1, which older programs can use, too. */
 #define REFS_VERSION       2
@@ -142,55 +139,59 @@ static json_t *safekeepers_to_json(const struct pfs_members *members)
     return whole(list, failed);
 }
 
-int pfs_catalog_text(const struct pfs_catalog *c, char **text_out, size_t *len_out)
+static bool add_entries(const struct pfs_catalog *c, const struct pfs_catalog_keys *keys,
+                        json_t *branches, json_t *snapshots)
+{
+    int err = 0;
+
+    for (unsigned i = 0; !keys && i < c->n_branches && !err; i++)
+        err = json_array_append_new(branches, branch_to_json(&c->branches[i]));
+    for (unsigned i = 0; !keys && i < c->n_snapshots && !err; i++)
+        err = json_array_append_new(snapshots, snapshot_to_json(&c->snapshots[i]));
+    for (unsigned i = 0; keys && i < keys->n && !err; i++) {
+        const struct pfs_branch_ref *branch = pfs_catalog_branch(c, keys->at[i].id);
+        const struct pfs_snapshot_ref *snapshot = pfs_catalog_find_snapshot(c, keys->at[i].name);
+
+        if (branch)
+            err = json_array_append_new(branches, branch_to_json(branch));
+        else if (snapshot)
+            err = json_array_append_new(snapshots, snapshot_to_json(snapshot));
+    }
+    return !err;
+}
+
+json_t *pfs_catalog_to_json(const struct pfs_catalog *c, const struct pfs_catalog_keys *keys)
 {
     json_t *doc = json_object(), *branches = json_array(), *snapshots = json_array();
-    const bool replicated = c->safekeepers.n > 0;
+    bool failed = set_uint(doc, "generation", c->generation) ||
+                  set_uint(doc, "next_id", c->next_id) ||
+                  set_uint(doc, "default_branch", c->default_branch) || set_settings(doc, c);
+
+    if (c->grants.n && !failed)
+        failed = json_object_set_new(doc, "grants", pfs_grants_json(&c->grants));
+    if (c->safekeepers.n > 0 && !failed)
+        failed = json_object_set_new(doc, "safekeepers", safekeepers_to_json(&c->safekeepers));
+    if (c->safekeepers.n > 0 && c->next_safekeepers.n && !failed)
+        failed =
+            json_object_set_new(doc, "next_safekeepers", safekeepers_to_json(&c->next_safekeepers));
+    failed = failed || !add_entries(c, keys, branches, snapshots);
+    /* These take the lists over even if they fail. */
+    failed |= json_object_set_new(doc, "branches", branches) != 0;
+    failed |= json_object_set_new(doc, "snapshots", snapshots) != 0;
+    return whole(doc, failed);
+}
+
+int pfs_catalog_text(const struct pfs_catalog *c, char **text_out, size_t *len_out)
+{
+    const unsigned version = c->safekeepers.n > 0 ? REFS_VERSION : REFS_VERSION_LOCAL;
     int err = pfs_catalog_check(c);
-    bool failed;
+    json_t *doc = err ? NULL : pfs_catalog_to_json(c, NULL);
 
     assert(err == 0 || err == PFS_ENOMEM);
-    if (!err)
-        err = set_uint(doc, "generation", c->generation) || set_uint(doc, "next_id", c->next_id) ||
-              set_uint(doc, "default_branch", c->default_branch) || set_settings(doc, c);
-    if (c->grants.n && !err)
-        err = json_object_set_new(doc, "grants", pfs_grants_json(&c->grants));
-    if (replicated && !err)
-        err = json_object_set_new(doc, "safekeepers", safekeepers_to_json(&c->safekeepers));
-    if (replicated && c->next_safekeepers.n && !err)
-        err =
-            json_object_set_new(doc, "next_safekeepers", safekeepers_to_json(&c->next_safekeepers));
-    for (unsigned i = 0; i < c->n_branches && !err; i++)
-        err = json_array_append_new(branches, branch_to_json(&c->branches[i]));
-    for (unsigned i = 0; i < c->n_snapshots && !err; i++)
-        err = json_array_append_new(snapshots, snapshot_to_json(&c->snapshots[i]));
-    failed = json_object_set_new(doc, "branches", branches) != 0;
-    failed |=
-        json_object_set_new(doc, "snapshots", snapshots) != 0; /* takes it over even if it fails */
-    if (failed || err)
-        err = pfs_fail(PFS_ENOMEM, "%s: out of memory", NAME);
-    else
-        err = pfs_sealed_text(NAME, MAGIC, replicated ? REFS_VERSION : REFS_VERSION_LOCAL, doc,
-                              text_out, len_out);
+    if (!doc)
+        return pfs_fail(PFS_ENOMEM, "%s: out of memory", PFS_REFS_NAME);
+    err = pfs_sealed_text(PFS_REFS_NAME, PFS_REFS_MAGIC, version, doc, text_out, len_out);
     json_decref(doc);
-    return err;
-}
-
-int pfs_catalog_write_text(struct pfs_io *io, const char *text, size_t len)
-{
-    return pfs_io_replace_file(io, ".", NAME, text, len);
-}
-
-int pfs_catalog_write(struct pfs_io *io, const struct pfs_catalog *c)
-{
-    size_t len;
-    char *text;
-    int err = pfs_catalog_text(c, &text, &len);
-
-    if (err)
-        return err;
-    err = pfs_catalog_write_text(io, text, len);
-    free(text);
     return err;
 }
 
@@ -375,7 +376,7 @@ static int settings_from_json(const json_t *doc, struct pfs_catalog *c)
     return err;
 }
 
-static int catalog_from_json(const json_t *doc, struct pfs_catalog *c)
+int pfs_catalog_from_json(const json_t *doc, struct pfs_catalog *c)
 {
     int err;
 
@@ -386,34 +387,27 @@ static int catalog_from_json(const json_t *doc, struct pfs_catalog *c)
         !(err = settings_from_json(doc, c)) &&
         !(err = pfs_grants_from_json(json_object_get(doc, "grants"), &c->grants)) &&
         !(err = safekeepers_from_json(doc, "safekeepers", &c->safekeepers)) &&
-        !(err = safekeepers_from_json(doc, "next_safekeepers", &c->next_safekeepers)) &&
-        !(err = lists_from_json(doc, c)))
-        err = pfs_catalog_check(c);
+        !(err = safekeepers_from_json(doc, "next_safekeepers", &c->next_safekeepers)))
+        err = lists_from_json(doc, c);
     if (err)
         pfs_catalog_release(c);
     return err;
 }
 
-int pfs_catalog_parse(const void *text, size_t len, struct pfs_catalog *c)
+int pfs_catalog_parse_whole(const void *text, size_t len, struct pfs_catalog *c)
 {
     json_t *doc;
-    int err = pfs_sealed_parse(NAME, text, len, MAGIC, REFS_VERSION, &doc);
+    int err =
+        pfs_sealed_parse(PFS_REFS_NAME, text, len, PFS_REFS_MAGIC, PFS_REFS_VERSION_CHANGES, &doc);
 
     if (err)
         return err;
-    err = catalog_from_json(doc, c);
+    if (pfs_catalog_is_change(text, len))
+        err = pfs_fail(PFS_ECORRUPT, "a change without the catalog that it belongs to");
+    else
+        err = pfs_catalog_from_json(doc, c);
+    if (!err && (err = pfs_catalog_check(c)) != 0)
+        pfs_catalog_release(c);
     json_decref(doc);
-    return err ? pfs_context(err, "%s", NAME) : 0;
-}
-
-int pfs_catalog_read(struct pfs_io *io, struct pfs_catalog *c)
-{
-    json_t *doc;
-    int err = pfs_sealed_read(io, NAME, MAGIC, REFS_VERSION, &doc);
-
-    if (err)
-        return err;
-    err = catalog_from_json(doc, c);
-    json_decref(doc);
-    return err ? pfs_context(err, "%s", NAME) : 0;
+    return err ? pfs_context(err, "%s", PFS_REFS_NAME) : 0;
 }

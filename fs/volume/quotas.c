@@ -19,6 +19,9 @@ int pfs_quota_check_count(const struct pfs_catalog *draft, const char *owner)
 {
     uint64_t all = 0, owned = 0;
 
+    if (!(draft->max_branches && pfs_catalog_counts(draft).named > draft->max_branches) &&
+        !(draft->user_branches && *owner))
+        return 0;
     for (const struct pfs_branch_ref *b = draft->branches; b < draft->branches + draft->n_branches;
          b++) {
         all += *b->name && (*owner || !*b->owner);
@@ -139,9 +142,9 @@ static bool is_over(const struct usage *u, const struct pfs_branch_ref *ref)
            ((u->c->quota_bytes && sum > u->c->quota_bytes) || (quota && size_of(u, ref) > quota));
 }
 
-/* Count the marks that are wrong. If c is a draft, correct them. Errors: PFS_ENOMEM. */
-static int mark(const struct pfs_volume *vol, const struct pfs_catalog *c, bool is_draft,
-                unsigned *wrong)
+/* Count the marks that are wrong. If c is also given as `draft`, correct them. Errors: PFS_ENOMEM. */
+static int mark(const struct pfs_volume *vol, const struct pfs_catalog *c,
+                struct pfs_catalog *draft, unsigned *wrong)
 {
     struct usage u;
     const int err = usage_init(&u, vol, c);
@@ -149,15 +152,15 @@ static int mark(const struct pfs_volume *vol, const struct pfs_catalog *c, bool 
     *wrong = 0;
     if (err)
         return err;
-    for (struct pfs_branch_ref *ref = c->branches; ref < c->branches + c->n_branches; ref++) {
+    for (const struct pfs_branch_ref *ref = c->branches; ref < c->branches + c->n_branches; ref++) {
         const bool over = is_over(&u, ref);
 
         if (over == ref->over_quota)
             continue;
         ++*wrong;
-        if (!is_draft)
+        if (!draft)
             continue;
-        ref->over_quota = over;
+        pfs_catalog_edit_branch(draft, ref->id)->over_quota = over;
         if (*ref->name)
             pfs_log_warn("volume", "branch '%s' is %s", ref->name,
                          over ? "over its quota or the volume's: writes fail" : "writable again");
@@ -166,14 +169,22 @@ static int mark(const struct pfs_volume *vol, const struct pfs_catalog *c, bool 
     return 0;
 }
 
+/* A new branch is empty, but deleted ancestors and the volume's other branches count for it. */
+static bool may_begin_over(const struct pfs_catalog *c, const struct pfs_branch_ref *ref)
+{
+    const struct pfs_branch_ref *parent = pfs_catalog_branch(c, ref->parent);
+
+    return c->quota_bytes || (quota_of(c, ref) && parent && !*parent->name);
+}
+
 /* Otherwise each restore would give a branch that is over its quota another second to write. */
 int pfs_quota_mark_new(struct pfs_volume *vol, struct pfs_catalog *draft, uint32_t id)
 {
-    struct pfs_branch_ref *ref = pfs_catalog_branch(draft, id);
+    struct pfs_branch_ref *ref = pfs_catalog_edit_branch(draft, id);
     struct usage u;
     int err;
 
-    if (!vol->sizes)
+    if (!vol->sizes || !may_begin_over(draft, ref))
         return 0;
     err = usage_init(&u, vol, draft);
     if (!err)
@@ -198,11 +209,11 @@ int pfs_quota_watch(struct pfs_volume *vol)
         else
             vol->sizes[ref->id] = 0;
     }
-    err = mark(vol, c, false, &wrong);
+    err = mark(vol, c, NULL, &wrong);
     pfs_volume_catalog_put(vol, c);
     if (!err && wrong)
         err = pfs_volume_edit(vol, &draft);
     if (err || !wrong)
         return err;
-    return pfs_volume_finish(vol, &draft, mark(vol, &draft, true, &wrong));
+    return pfs_volume_finish(vol, &draft, mark(vol, &draft, &draft, &wrong));
 }

@@ -130,7 +130,7 @@ static int hold_in(struct pfs_catalog *draft, const char *name, const char *tag)
         err = pfs_hold_name_check(tag);
     if (err)
         return err;
-    ref = pfs_catalog_find_snapshot(draft, name);
+    ref = pfs_catalog_edit_snapshot(draft, name);
     if (find_hold(ref, tag) < ref->n_holds)
         return pfs_fail(PFS_EEXIST, "snapshot '%s' is held by '%s' already", name, tag);
     if (ref->n_holds == PFS_HOLDS_MAX)
@@ -148,7 +148,7 @@ static int unhold_in(struct pfs_catalog *draft, const char *name, const char *ta
 
     if (err)
         return err;
-    ref = pfs_catalog_find_snapshot(draft, name);
+    ref = pfs_catalog_edit_snapshot(draft, name);
     at = find_hold(ref, tag);
     if (at == ref->n_holds)
         return pfs_fail(PFS_ENOENT, "snapshot '%s' is not held by '%s'", name, tag);

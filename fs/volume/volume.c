@@ -13,56 +13,6 @@
 
 /* --- the current catalog ---------------------------------------------------------------------- */
 
-static void put_shown(struct pfs_shared_catalog *shown)
-{
-    if (atomic_fetch_sub(&shown->refs, 1) == 1) {
-        pfs_catalog_release(&shown->catalog);
-        free(shown);
-    }
-}
-
-int pfs_volume_show(struct pfs_volume *vol, struct pfs_catalog *catalog)
-{
-    struct pfs_shared_catalog *shown = malloc(sizeof(*shown)), *old;
-    bool over = false;
-
-    if (!shown) {
-        pfs_catalog_release(catalog);
-        return pfs_fail(PFS_ENOMEM, "out of memory");
-    }
-    for (unsigned i = 0; i < catalog->n_branches; i++)
-        over |= catalog->branches[i].over_quota;
-    shown->catalog = *catalog;
-    atomic_init(&shown->refs, 1);
-    pthread_mutex_lock(&vol->mu);
-    old = vol->shown;
-    vol->shown = shown;
-    vol->generation = catalog->generation;
-    vol->any_over_quota = over;
-    pthread_mutex_unlock(&vol->mu);
-    if (old)
-        put_shown(old);
-    pfs_volume_nudge(vol);
-    return 0;
-}
-
-const struct pfs_catalog *pfs_volume_catalog(struct pfs_volume *vol)
-{
-    struct pfs_shared_catalog *shown;
-
-    pthread_mutex_lock(&vol->mu);
-    shown = vol->shown;
-    atomic_fetch_add(&shown->refs, 1);
-    pthread_mutex_unlock(&vol->mu);
-    return &shown->catalog;
-}
-
-void pfs_volume_catalog_put(struct pfs_volume *vol, const struct pfs_catalog *catalog)
-{
-    (void)vol;
-    put_shown((struct pfs_shared_catalog *)(uintptr_t)catalog);
-}
-
 int pfs_volume_unless_deleted(struct pfs_volume *vol, uint32_t id, int err)
 {
     bool there;
@@ -129,8 +79,8 @@ int pfs_volume_edit(struct pfs_volume *vol, struct pfs_catalog *draft)
                        "%s/refs could not be written, and its state on disk is unknown; unmount "
                        "the volume and mount it again",
                        pfs_volume_dir_path(vol->config.volume_dir));
-    else /* h->shown changes only under edit_mu */
-        err = pfs_catalog_copy(&vol->shown->catalog, draft);
+    else
+        err = pfs_volume_draft(vol, draft);
     if (err)
         pthread_mutex_unlock(&vol->edit_mu);
     else
@@ -140,7 +90,7 @@ int pfs_volume_edit(struct pfs_volume *vol, struct pfs_catalog *draft)
 
 int pfs_volume_abort(struct pfs_volume *vol, struct pfs_catalog *draft, int err)
 {
-    pfs_catalog_release(draft);
+    pfs_volume_draft_drop(vol, draft);
     pthread_mutex_unlock(&vol->edit_mu);
     return err;
 }
@@ -225,8 +175,7 @@ int pfs_volume_finish(struct pfs_volume *vol, struct pfs_catalog *draft, int err
 
 static void destroy(struct pfs_volume *vol)
 {
-    if (vol->shown)
-        put_shown(vol->shown);
+    pfs_volume_catalogs_release(vol);
     if (vol->cache != vol->config.cache)
         pfs_block_cache_destroy(vol->cache);
     pfs_volume_log_close(vol->log);
@@ -236,6 +185,7 @@ static void destroy(struct pfs_volume *vol)
     pthread_mutex_destroy(&vol->change_mu);
     pthread_mutex_destroy(&vol->clock_mu);
     pthread_mutex_destroy(&vol->edit_mu);
+    pthread_mutex_destroy(&vol->past.mu);
     pthread_mutex_destroy(&vol->retain_mu);
     pthread_mutex_destroy(&vol->mu);
     pthread_cond_destroy(&vol->settled);
@@ -252,6 +202,7 @@ static void init(struct pfs_volume *vol, const struct pfs_volume_config *config)
     pthread_mutex_init(&vol->change_mu, NULL);
     pthread_mutex_init(&vol->clock_mu, NULL);
     pthread_mutex_init(&vol->edit_mu, NULL);
+    pthread_mutex_init(&vol->past.mu, NULL);
     pthread_mutex_init(&vol->retain_mu, NULL);
     pthread_mutex_init(&vol->mu, NULL);
     pthread_cond_init(&vol->settled, NULL);

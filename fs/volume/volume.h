@@ -89,8 +89,23 @@ uint64_t pfs_volume_generation(const struct pfs_volume *vol); /* of the catalog;
  * the branch was deleted. */
 int pfs_volume_unless_deleted(struct pfs_volume *vol, uint32_t id, int err) PFS_MUST_USE;
 
-/* For a volume that another process manages: text is its current catalog. If that is newer than
- * ours, use it, and call the hooks. Errors: PFS_ECORRUPT. */
+/* Visit the entries that differ between two catalogs of this volume. That takes as long as the
+ * changes between them are, unless `old` is very old. */
+struct pfs_catalog_visitor;
+void pfs_volume_compare(struct pfs_volume *vol, const struct pfs_catalog *old,
+                        const struct pfs_catalog *new, const struct pfs_catalog_visitor *visitor);
+
+/* Encode what a catalog of generation `since` lacks: a change (catalog_change.h), or the whole
+ * catalog if that is no longer known, as for 0. *text is NULL if it lacks nothing; the caller frees
+ * it. *generation (may be NULL) is the one that the text leads to. Errors: PFS_ENOMEM. */
+int pfs_volume_catalog_since(struct pfs_volume *vol, uint64_t since, char **text, size_t *len,
+                             uint64_t *generation) PFS_MUST_USE;
+/* The same up to c, which is a later catalog of this volume. */
+int pfs_volume_change_text(struct pfs_volume *vol, uint64_t since, const struct pfs_catalog *c,
+                           char **text, size_t *len) PFS_MUST_USE;
+/* For a volume that another process manages: text is its current catalog, or a change. If that is
+ * newer than ours, use it, and call the hooks. Errors: PFS_ECORRUPT; PFS_ESTALE the change is for a
+ * later generation than ours. */
 int pfs_volume_take_catalog(struct pfs_volume *vol, const void *text, size_t len) PFS_MUST_USE;
 
 /* For a volume on a pageserver, which keeps a state only for a while after it was requested:

@@ -68,18 +68,18 @@ static int put_off(struct pfs_volume *vol, uint64_t until_ns, uint64_t by_ns)
     if (err)
         return err;
     for (unsigned i = 0; i < draft.n_branches; i++) {
-        struct pfs_branch_ref *ref = &draft.branches[i];
+        const struct pfs_branch_ref *ref = &draft.branches[i];
 
         if (ref->expires_ns && ref->created_ns >= vol->set_wall_ns && ref->created_ns <= until_ns) {
-            ref->expires_ns += by_ns;
+            pfs_catalog_edit_branch(&draft, ref->id)->expires_ns += by_ns;
             n++;
         }
     }
     for (unsigned i = 0; i < draft.n_snapshots; i++) {
-        struct pfs_snapshot_ref *ref = &draft.snapshots[i];
+        const struct pfs_snapshot_ref *ref = &draft.snapshots[i];
 
         if (ref->expires_ns && ref->created_ns >= vol->set_wall_ns && ref->created_ns <= until_ns) {
-            ref->expires_ns += by_ns;
+            pfs_catalog_edit_snapshot(&draft, ref->name)->expires_ns += by_ns;
             n++;
         }
     }

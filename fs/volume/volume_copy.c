@@ -1,5 +1,6 @@
 /* The catalog of a volume that another process manages: this is a copy, which follows that one. */
 #include "fs/volume/branch_change.h"
+#include "fs/volume/catalog_impl.h"
 #include "fs/volume/volume_impl.h"
 
 /* Whether the branch `was` has given its name to another branch. That one is new, or has just taken
@@ -17,16 +18,50 @@ static bool gave_name(const struct pfs_catalog *old, const struct pfs_catalog *n
     return !before || (heir->succeeds && !before->succeeds);
 }
 
+struct news {
+    struct pfs_volume *vol;
+    const struct pfs_catalog *old, *new;
+    bool deleted; /* a branch was */
+};
+
+static void tell_branch(void *ctx, const struct pfs_branch_ref *was,
+                        const struct pfs_branch_ref *is)
+{
+    struct news *news = ctx;
+
+    if (was && gave_name(news->old, news->new, was))
+        pfs_volume_moved(news->vol, was->id, was->name);
+    news->deleted |= !is || !*is->name;
+}
+
 static void tell_changes(struct pfs_volume *vol, const struct pfs_catalog *old)
 {
-    const struct pfs_catalog *new = pfs_volume_catalog(vol);
+    struct news news = {.vol = vol, .old = old, .new = pfs_volume_catalog(vol)};
+    const struct pfs_catalog_visitor visitor = {.branch = tell_branch, .ctx = &news};
 
-    for (unsigned i = 0; i < old->n_branches; i++)
-        if (gave_name(old, new, &old->branches[i]))
-            pfs_volume_moved(vol, old->branches[i].id, old->branches[i].name);
-    pfs_volume_catalog_put(vol, new);
-    pfs_volume_tell_live(vol);
+    pfs_volume_compare(vol, old, news.new, &visitor);
+    pfs_volume_catalog_put(vol, news.new);
+    if (news.deleted)
+        pfs_volume_tell_live(vol);
     pfs_volume_changed(vol);
+}
+
+/* Make the catalog that the text describes. The caller holds edit_mu. */
+static int decode(struct pfs_volume *vol, const void *text, size_t len, struct pfs_catalog *out)
+{
+    int err;
+
+    if (!pfs_catalog_is_change(text, len))
+        return pfs_catalog_parse(text, len, out);
+    err = pfs_volume_draft(vol, out);
+    if (err)
+        return err;
+    err = pfs_catalog_apply(out, text, len);
+    if (!err)
+        err = pfs_catalog_check_draft(out);
+    if (err)
+        pfs_volume_draft_drop(vol, out);
+    return err;
 }
 
 int pfs_volume_take_catalog(struct pfs_volume *vol, const void *text, size_t len)
@@ -34,22 +69,21 @@ int pfs_volume_take_catalog(struct pfs_volume *vol, const void *text, size_t len
     const struct pfs_catalog *old;
     struct pfs_catalog catalog;
     bool newer;
-    int err = pfs_catalog_parse(text, len, &catalog);
+    int err;
 
-    if (err)
-        return pfs_context(err, "the volume's current catalog");
     pthread_mutex_lock(&vol->edit_mu);
     old = pfs_volume_catalog(vol);
-    newer = catalog.generation > old->generation;
+    err = decode(vol, text, len, &catalog);
+    newer = !err && catalog.generation > old->generation;
     if (newer)
         err = pfs_volume_show(vol, &catalog);
-    else
-        pfs_catalog_release(&catalog);
+    else if (!err)
+        pfs_volume_draft_drop(vol, &catalog);
     pthread_mutex_unlock(&vol->edit_mu);
     if (newer && !err)
         tell_changes(vol, old);
     pfs_volume_catalog_put(vol, old);
-    return err;
+    return err ? pfs_context(err, "the volume's current catalog") : 0;
 }
 
 /* --- changes that take branches away ---------------------------------------------------------- */

@@ -26,6 +26,7 @@
 #include "fs/store/block_cache.h"
 #include "fs/store/memtable.h"
 #include "fs/volume/branch_entry.h"
+#include "fs/volume/catalog_file.h"
 #include "fs/volume/volume.h"
 #include "fs/volume/volume_log.h"
 #include "fs/volume/volume_roles.h"
@@ -34,6 +35,19 @@
 struct pfs_shared_catalog {
     struct pfs_catalog catalog; /* must be first: users have a pointer to it */
     atomic_uint refs;
+};
+
+#define PFS_SPARE_CATALOGS 3
+
+/* What is kept of earlier catalogs (volume_catalog.c). */
+struct pfs_catalog_past {
+    pthread_mutex_t mu; /* guards all of this; no other lock is taken while it is held */
+    /* The entries that each generation after `since` has changed, oldest first. */
+    struct pfs_catalog_keys keys;
+    uint64_t since;
+    /* Catalogs that nobody uses any more, oldest first. They become drafts. */
+    struct pfs_catalog *spares[PFS_SPARE_CATALOGS];
+    unsigned n_spares;
 };
 
 #define PFS_CHUNK_IDS 1024
@@ -73,6 +87,8 @@ struct pfs_volume {
 
     pthread_mutex_t edit_mu;
     atomic_bool broken; /* written under edit_mu: writing the catalog has failed half way */
+    struct pfs_catalog_chain stored; /* guarded by edit_mu: in the file, and in `log` */
+    struct pfs_catalog_past past;
 
     pthread_mutex_t retain_mu; /* held while telling a store what to keep */
 
@@ -114,6 +130,17 @@ struct pfs_volume {
     int quota_err, schedule_err;
 };
 
+/* --- the current catalog (volume_catalog.c); the caller holds edit_mu, or is alone --- */
+
+/* Get a catalog that equals the current one and may be altered. Errors: PFS_ENOMEM. */
+int pfs_volume_draft(struct pfs_volume *vol, struct pfs_catalog *draft) PFS_MUST_USE;
+/* Discard a draft. */
+void pfs_volume_draft_drop(struct pfs_volume *vol, struct pfs_catalog *draft);
+/* Make this the current catalog. Takes it over, and releases it on an error. */
+int pfs_volume_show(struct pfs_volume *vol, struct pfs_catalog *catalog) PFS_MUST_USE;
+/* Free the current catalog, and what is kept of earlier ones. */
+void pfs_volume_catalogs_release(struct pfs_volume *vol);
+
 /* --- changing the catalog (volume.c) --- */
 
 /* Begin a change of the catalog: *draft is a copy to work on. Then commit or abort it. Takes
@@ -121,8 +148,6 @@ struct pfs_volume {
 int pfs_volume_edit(struct pfs_volume *vol, struct pfs_catalog *draft) PFS_MUST_USE;
 /* Write and publish the draft; takes it over. After an error the old catalog stays. */
 int pfs_volume_commit(struct pfs_volume *vol, struct pfs_catalog *draft) PFS_MUST_USE;
-/* Make this the current catalog. Takes it over, and releases it on an error. */
-int pfs_volume_show(struct pfs_volume *vol, struct pfs_catalog *catalog) PFS_MUST_USE;
 /* Discard the draft. Returns err, whose message is preserved. */
 int pfs_volume_abort(struct pfs_volume *vol, struct pfs_catalog *draft, int err);
 /* End a change: commit the draft, or discard it if err is set, and call the hooks. Returns the

@@ -15,7 +15,7 @@ static int note_opened(struct pfs_volume *vol, uint32_t id)
 
     if (err)
         return err;
-    ref = pfs_catalog_branch(&draft, id);
+    ref = pfs_catalog_edit_branch(&draft, id);
     if (!ref)
         return pfs_volume_abort(vol, &draft, pfs_fail(PFS_ENOENT, "the branch was deleted"));
     ref->made = true;
