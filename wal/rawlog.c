@@ -32,8 +32,9 @@ struct pfs_rawlog {
     pfs_lsn reserved;       /* space is reserved up to here; the writer's */
     _Atomic pfs_lsn synced; /* everything below is on disk */
     atomic_bool poisoned;
-    unsigned char *zeros; /* CHUNK zero bytes */
 };
+
+static unsigned char zeros[CHUNK]; /* never written, so it takes no memory */
 
 static int poisoned(void)
 {
@@ -67,9 +68,8 @@ static int alloc(struct pfs_io *io, const char *dir, const struct pfs_segment_id
     log->io = io;
     log->id = *id;
     log->dir = strdup(dir);
-    log->zeros = calloc(1, CHUNK);
     *out = log;
-    if (!log->dir || !log->zeros) {
+    if (!log->dir) {
         pfs_rawlog_close(log);
         return pfs_fail(PFS_ENOMEM, "out of memory");
     }
@@ -81,7 +81,6 @@ void pfs_rawlog_close(struct pfs_rawlog *log)
     if (log->pool)
         pfs_segment_pool_close(log->pool);
     pthread_mutex_destroy(&log->cut_mu);
-    free(log->zeros);
     free(log->dir);
     free(log);
 }
@@ -127,10 +126,10 @@ static int find_end(struct pfs_rawlog *log, pfs_lsn first, pfs_lsn from, pfs_lsn
 }
 
 /* Overwrite a range with zeros. */
-static int put_zeros(struct pfs_rawlog *log, struct pfs_file *file, uint64_t off, uint64_t len)
+static int put_zeros(struct pfs_file *file, uint64_t off, uint64_t len)
 {
     while (len > 0) {
-        struct iovec iov = {.iov_base = log->zeros, .iov_len = (size_t)pfs_min64(len, CHUNK)};
+        struct iovec iov = {.iov_base = zeros, .iov_len = (size_t)pfs_min64(len, CHUNK)};
         int err = file->ops->pwritev(file, &iov, 1, off);
 
         if (err)
@@ -142,25 +141,25 @@ static int put_zeros(struct pfs_rawlog *log, struct pfs_file *file, uint64_t off
 }
 
 /* Erase each header in [lsn, lsn + len), a piece of a segment, that names its own place. */
-static int wipe_piece(struct pfs_rawlog *log, struct pfs_file *file, uint64_t off, pfs_lsn lsn,
-                      unsigned char *buf, size_t len)
+static int wipe_piece(struct pfs_file *file, uint64_t off, pfs_lsn lsn, unsigned char *buf,
+                      size_t len)
 {
     int err = file->ops->pread(file, buf, len, off);
 
     for (size_t at = 0; at + 16 <= len && !err; at += 8)
         if (pfs_get64(buf + at + 8) == lsn + at)
-            err = put_zeros(log, file, off + at, 16);
+            err = put_zeros(file, off + at, 16);
     return err;
 }
 
 /* Make sure that nothing from lsn on can be taken for a record. Durable on return. */
 static int wipe_from(struct pfs_rawlog *log, pfs_lsn lsn)
 {
-    uint64_t left = pfs_segment_size(&log->id) - pfs_segment_offset(&log->id, lsn);
+    const uint64_t used = pfs_segment_offset(&log->id, lsn);
     pfs_lsn next = pfs_segment_start(&log->id, lsn + pfs_segment_size(&log->id) - 1);
     unsigned char *buf;
     struct pfs_file *file;
-    uint64_t off;
+    uint64_t off, left;
     int err = pfs_segment_pool_cut(log->pool, next);
 
     if (err || next == lsn)
@@ -168,12 +167,13 @@ static int wipe_from(struct pfs_rawlog *log, pfs_lsn lsn)
     err = segment_of(log, lsn, &file, &off);
     if (err)
         return err;
-    buf = malloc(CHUNK + 16);
+    left = pfs_max64(pfs_segment_filled(&log->id, file), used) - used;
+    buf = malloc(pfs_min64(left, CHUNK) + 16);
     if (!buf)
         return pfs_fail(PFS_ENOMEM, "out of memory");
     /* The pieces overlap, so that each header is whole in one of them. */
     for (uint64_t done = 0; done < left && !err; done += CHUNK)
-        err = wipe_piece(log, file, off + done, lsn + done, buf,
+        err = wipe_piece(file, off + done, lsn + done, buf,
                          (size_t)pfs_min64(left - done, CHUNK + 16));
     free(buf);
     return err ? err : file->ops->sync(file);
@@ -183,7 +183,7 @@ static int wipe_from(struct pfs_rawlog *log, pfs_lsn lsn)
  * shows bytes that it will never write to disk (see rewrite() in journal.c). */
 static int make_durable(struct pfs_rawlog *log, pfs_lsn from, pfs_lsn to)
 {
-    unsigned char *buf = from < to ? malloc(CHUNK) : NULL;
+    unsigned char *buf = from < to ? malloc(pfs_min64(to - from, CHUNK)) : NULL;
     struct pfs_file *file = NULL, *last = NULL;
     int err = from < to && !buf ? pfs_fail(PFS_ENOMEM, "out of memory") : 0;
 
@@ -249,18 +249,18 @@ pfs_lsn pfs_rawlog_end(const struct pfs_rawlog *log)
 
 /* --- write ------------------------------------------------------------------------------------ */
 
-static int write_bytes(struct pfs_rawlog *log, struct pfs_file *file, uint64_t off,
-                       const void *data, uint32_t data_len, uint64_t n_zeros)
+static int write_bytes(struct pfs_file *file, uint64_t off, const void *data, uint32_t data_len,
+                       uint64_t n_zeros)
 {
     struct iovec iov[2] = {
         {.iov_base = (void *)(uintptr_t)data, .iov_len = data_len},
-        {.iov_base = log->zeros, .iov_len = (size_t)pfs_min64(n_zeros, CHUNK)},
+        {.iov_base = zeros, .iov_len = (size_t)pfs_min64(n_zeros, CHUNK)},
     };
     int from = data_len ? 0 : 1, to = n_zeros ? 2 : 1;
     int err = from < to ? file->ops->pwritev(file, iov + from, to - from, off) : 0;
 
     if (!err && n_zeros > CHUNK)
-        err = put_zeros(log, file, off + data_len + CHUNK, n_zeros - CHUNK);
+        err = put_zeros(file, off + data_len + CHUNK, n_zeros - CHUNK);
     return err;
 }
 
@@ -303,7 +303,7 @@ int pfs_rawlog_write(struct pfs_rawlog *log, const void *data, uint32_t data_len
         err = pfs_segment_pool_reserve(log->pool, file, end, &log->reserved);
     if (err)
         return err == PFS_ENOSPC ? err : poison(log, "reserving space failed");
-    err = write_bytes(log, file, off, data, data_len, end - begin - data_len);
+    err = write_bytes(file, off, data, data_len, end - begin - data_len);
     if (err == PFS_ENOSPC && !wipe_from(log, begin))
         return pfs_fail(PFS_ENOSPC, "%s: no space for more journal", log->dir);
     if (err)

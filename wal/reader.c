@@ -9,52 +9,75 @@
 #include "base/bytes.h"
 #include "base/checksum.h"
 
+/* Reads begin small and double, because most branches are written only a few bytes. */
+#define READ_MIN (UINT64_C(16) << 10)
+#define READ_MAX (UINT64_C(4) << 20)
+
 struct pfs_reader {
     struct pfs_io *io;
     char *dir;
     struct pfs_segment_id id;
-    pfs_lsn pos;               /* where the next record begins */
-    uint64_t prev;             /* checksum of the last record; 0: not known */
-    pfs_lsn known_end;         /* a record is known to end here; 0: none is */
-    uint64_t known;            /* the checksum of that record */
-    pfs_lsn limit;             /* the journal ends here; 0: not known */
-    pfs_lsn loaded;            /* start of the segment in buf; 0: none */
-    unsigned char *buf;        /* a segment's journal bytes */
-    uint64_t filled;           /* everything in buf from here on is zeros */
-    struct pfs_entry *entries; /* PFS_RECORD_ENTRIES_MAX of them */
+    pfs_lsn pos;       /* where the next record begins */
+    uint64_t prev;     /* checksum of the last record; 0: not known */
+    pfs_lsn known_end; /* a record is known to end here; 0: none is */
+    uint64_t known;    /* the checksum of that record */
+    pfs_lsn limit;     /* the journal ends here; 0: not known */
+
+    struct pfs_file *file; /* the open segment; NULL: none */
+    pfs_lsn start;         /* its first LSN */
+    pfs_lsn filled;        /* it has only zeros from here on */
+    unsigned char *buf;    /* has the journal [from, to) */
+    pfs_lsn from, to;
+    uint64_t cap_bytes, read_bytes; /* of buf, and of the next read */
+    struct pfs_entry *entries;
+    unsigned cap_entries;
 };
 
-/* How much of the segment must be read: most branches are written only a few bytes. */
-static uint64_t filled(const struct pfs_reader *r, struct pfs_file *file)
-{
-    const uint64_t size = pfs_segment_size(&r->id);
-    const uint64_t end = r->io->ops->filled ? r->io->ops->filled(file) : UINT64_MAX;
-
-    return end < PFS_SEGMENT_HEADER ? 0 : pfs_min64(end - PFS_SEGMENT_HEADER, size);
-}
-
-/* Load the segment that begins at `start` into buf. */
-static int load(struct pfs_reader *r, pfs_lsn start)
+static int open_segment(struct pfs_reader *r, pfs_lsn start)
 {
     struct pfs_file *file;
-    uint64_t len;
     int err;
 
-    if (r->loaded == start)
+    if (r->file && r->start == start)
         return 0;
-    r->loaded = 0;
     err = pfs_segment_open(r->io, r->dir, &r->id, start, PFS_IO_RDONLY, &file);
     if (err)
         return err;
-    len = filled(r, file);
-    if (len < r->filled)
-        memset(r->buf + len, 0, r->filled - len);
-    r->filled = len;
-    err = len ? r->io->ops->pread(file, r->buf, len, PFS_SEGMENT_HEADER) : 0;
-    r->io->ops->close(file);
-    if (!err)
-        r->loaded = start;
-    return err;
+    if (r->file)
+        r->io->ops->close(r->file);
+    r->file = file;
+    r->start = start;
+    r->filled = start + pfs_segment_filled(&r->id, file);
+    return 0;
+}
+
+/* Get len bytes of the open segment. They are valid until the next call. */
+static int bytes_at(struct pfs_reader *r, pfs_lsn lsn, uint64_t len, const unsigned char **out)
+{
+    if (lsn < r->from || lsn + len > r->to) {
+        const uint64_t left = r->filled - pfs_min64(lsn, r->filled);
+        const uint64_t want = pfs_max64(len, pfs_min64(r->read_bytes, left));
+        const uint64_t data = pfs_min64(want, left);
+        int err;
+
+        r->from = r->to = lsn;
+        if (want > r->cap_bytes) {
+            free(r->buf);
+            r->buf = malloc(want);
+            r->cap_bytes = r->buf ? want : 0;
+        }
+        if (!r->buf)
+            return pfs_fail(PFS_ENOMEM, "out of memory");
+        err = data ? r->io->ops->pread(r->file, r->buf, data, PFS_SEGMENT_HEADER + lsn - r->start)
+                   : 0;
+        if (err)
+            return err;
+        memset(r->buf + data, 0, want - data);
+        r->to = lsn + want;
+        r->read_bytes = pfs_min64(2 * want + READ_MIN, READ_MAX);
+    }
+    *out = r->buf + (lsn - r->from);
+    return 0;
 }
 
 int pfs_reader_create(struct pfs_io *io, const char *dir, const struct pfs_segment_id *id,
@@ -70,9 +93,8 @@ int pfs_reader_create(struct pfs_io *io, const char *dir, const struct pfs_segme
     r->pos = lsn;
     r->prev = prev;
     r->dir = strdup(dir);
-    r->buf = calloc(1, pfs_segment_size(id));
-    r->entries = malloc(PFS_RECORD_ENTRIES_MAX * sizeof(*r->entries));
-    if (!r->dir || !r->buf || !r->entries) {
+    r->read_bytes = READ_MIN;
+    if (!r->dir) {
         pfs_reader_destroy(r);
         return pfs_fail(PFS_ENOMEM, "out of memory");
     }
@@ -82,6 +104,8 @@ int pfs_reader_create(struct pfs_io *io, const char *dir, const struct pfs_segme
 
 void pfs_reader_destroy(struct pfs_reader *r)
 {
+    if (r->file)
+        r->io->ops->close(r->file);
     free(r->dir);
     free(r->buf);
     free(r->entries);
@@ -128,11 +152,25 @@ static int torn(struct pfs_reader *r, const char *why)
                     pfs_lsn_print(r->pos).s);
 }
 
+/* Read the rest of the record whose header is rec, and verify it. */
+static int read_entries(struct pfs_reader *r, const struct pfs_record *rec)
+{
+    const unsigned char *bytes;
+    int err = pfs_record_entries_reserve(rec, &r->entries, &r->cap_entries);
+
+    if (!err)
+        err = bytes_at(r, rec->lsn, rec->len, &bytes);
+    if (!err && pfs_record_decode(bytes, rec, r->entries))
+        return torn(r, "checksum mismatch in the record");
+    return err;
+}
+
 int pfs_reader_next(struct pfs_reader *r, struct pfs_record *rec, struct pfs_entry **entries_out)
 {
     for (;;) {
         uint64_t off = pfs_segment_offset(&r->id, r->pos);
         uint64_t left = pfs_segment_size(&r->id) - off;
+        const unsigned char *header;
         int err;
 
         if (r->limit && r->pos >= r->limit)
@@ -141,17 +179,20 @@ int pfs_reader_next(struct pfs_reader *r, struct pfs_record *rec, struct pfs_ent
             r->pos += left;
             continue;
         }
-        err = load(r, r->pos - off);
+        err = open_segment(r, r->pos - off);
         if (err == PFS_ENOENT)
             return torn(r, "no such segment");
+        if (!err)
+            err = bytes_at(r, r->pos, PFS_RECORD_HEADER, &header);
         if (err)
             return err;
-        if (pfs_record_decode_header(r->buf + off, r->pos, rec) || rec->len > left)
+        if (pfs_record_decode_header(header, r->pos, rec) || rec->len > left)
             return torn(r, "no valid record");
         if ((r->prev != 0 && rec->prev != r->prev) || is_another(r, rec))
             return torn(r, "an old record, from before the segment was reused");
-        if (pfs_record_decode(r->buf + off, rec, r->entries))
-            return torn(r, "checksum mismatch in the record");
+        err = rec->op == PFS_OP_PAD ? 0 : read_entries(r, rec);
+        if (err)
+            return err;
         r->pos += rec->len;
         r->prev = rec->checksum;
         if (rec->op == PFS_OP_PAD)
@@ -190,34 +231,37 @@ int pfs_reader_find_prev(struct pfs_io *io, const char *dir, const struct pfs_se
     return err;
 }
 
-/* Whether a valid record in the loaded segment, at or after offset off, proves that lsn was
+/* Find out whether a valid record in the open segment, at or after lsn, proves that lsn was
  * durable. */
-static bool proves_durable(struct pfs_reader *r, uint64_t off, pfs_lsn lsn)
+static int proves_durable(struct pfs_reader *r, pfs_lsn lsn, bool *proves)
 {
-    const uint64_t size = pfs_segment_size(&r->id);
+    const pfs_lsn end = r->start + pfs_segment_size(&r->id);
+    int err = 0;
 
-    for (; off < r->filled && off + PFS_RECORD_HEADER <= size; off += 8) {
-        const unsigned char *h = r->buf + off;
+    *proves = false;
+    for (pfs_lsn at = pfs_max64(lsn, r->start);
+         !err && !*proves && at < r->filled && at + PFS_RECORD_HEADER <= end; at += 8) {
+        const unsigned char *h;
         struct pfs_record rec;
         uint64_t len;
 
-        if (pfs_get64(h + 8) != r->loaded + off)
-            continue;
-        if (pfs_record_decode_header(h, r->loaded + off, &rec))
+        err = bytes_at(r, at, PFS_RECORD_HEADER, &h);
+        if (err || pfs_get64(h + 8) != at || pfs_record_decode_header(h, at, &rec))
             continue;
         len = PFS_RECORD_HEADER + (uint64_t)rec.n_entries * PFS_RECORD_ENTRY;
-        if (off + len > size || pfs_checksum(h + 8, len - 8) != rec.checksum)
+        if (at + len > end)
             continue;
-        if (rec.durable > lsn)
-            return true;
+        err = bytes_at(r, at, len, &h);
+        *proves = !err && pfs_checksum(h + 8, len - 8) == rec.checksum && rec.durable > lsn;
     }
-    return false;
+    return err;
 }
 
 int pfs_reader_check_tail(struct pfs_reader *r)
 {
     char name[PFS_SEGMENT_NAME];
     pfs_lsn *starts, bad = r->pos;
+    bool damaged;
     unsigned n;
     int err = pfs_segment_list(r->io, r->dir, &r->id, &starts, &n);
 
@@ -226,8 +270,10 @@ int pfs_reader_check_tail(struct pfs_reader *r)
     for (unsigned i = 0; i < n && !err; i++) {
         if (starts[i] + pfs_segment_size(&r->id) <= bad)
             continue;
-        err = load(r, starts[i]);
-        if (!err && proves_durable(r, starts[i] < bad ? bad - starts[i] : 0, bad)) {
+        err = open_segment(r, starts[i]);
+        if (!err)
+            err = proves_durable(r, bad, &damaged);
+        if (!err && damaged) {
             pfs_segment_name(name, r->dir, pfs_segment_start(&r->id, bad));
             err = pfs_fail(PFS_ECORRUPT,
                            "%s: damaged or missing at offset %" PRIu64

@@ -2,6 +2,7 @@
 
 #include <assert.h>
 #include <stdbool.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/bytes.h"
@@ -134,6 +135,17 @@ static bool are_zeros(const unsigned char *data, uint32_t len)
         if (data[i])
             return false;
     return true;
+}
+
+int pfs_record_entries_reserve(const struct pfs_record *rec, struct pfs_entry **entries,
+                               unsigned *cap)
+{
+    if (*entries && rec->n_entries <= *cap)
+        return 0;
+    free(*entries);
+    *cap = 2 * (unsigned)rec->n_entries + 1;
+    *entries = malloc(*cap * sizeof(**entries));
+    return *entries ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
 }
 
 int pfs_record_decode(const void *buf, const struct pfs_record *rec, struct pfs_entry *entries)

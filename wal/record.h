@@ -115,4 +115,9 @@ int pfs_record_decode_header(const void *buf, pfs_lsn lsn, struct pfs_record *re
 int pfs_record_decode(const void *buf, const struct pfs_record *rec,
                       struct pfs_entry *entries) PFS_MUST_USE;
 
+/* Make a work area large enough for the entries of rec. *entries has room for *cap of them, is NULL
+ * at first, and is freed by the caller. Errors: PFS_ENOMEM. */
+int pfs_record_entries_reserve(const struct pfs_record *rec, struct pfs_entry **entries,
+                               unsigned *cap) PFS_MUST_USE;
+
 #endif

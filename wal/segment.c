@@ -102,6 +102,13 @@ int pfs_segment_open(struct pfs_io *io, const char *dir, const struct pfs_segmen
     return 0;
 }
 
+uint64_t pfs_segment_filled(const struct pfs_segment_id *id, struct pfs_file *file)
+{
+    const uint64_t end = file->ops->filled ? file->ops->filled(file) : UINT64_MAX;
+
+    return end < PFS_SEGMENT_HEADER ? 0 : pfs_min64(end - PFS_SEGMENT_HEADER, pfs_segment_size(id));
+}
+
 struct listing {
     const struct pfs_segment_id *id;
     pfs_lsn *starts;

@@ -75,6 +75,9 @@ int pfs_segment_check_header(const unsigned char buf[PFS_SEGMENT_HEADER],
 int pfs_segment_open(struct pfs_io *io, const char *dir, const struct pfs_segment_id *id,
                      pfs_lsn start, int flags, struct pfs_file **out) PFS_MUST_USE;
 
+/* The number of journal bytes in an open segment after which it is known to have only zeros. */
+uint64_t pfs_segment_filled(const struct pfs_segment_id *id, struct pfs_file *file);
+
 /* The first LSNs of a directory's segments, ascending. *starts_out is the caller's to free(). */
 int pfs_segment_list(struct pfs_io *io, const char *dir, const struct pfs_segment_id *id,
                      pfs_lsn **starts_out, unsigned *n_out) PFS_MUST_USE;

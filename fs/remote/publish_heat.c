@@ -1,16 +1,19 @@
 /* Tracks how much layers are read.
  *
  * Layers created on this machine stay here, because new data is likely to be read soon, until they
- * exceed their limit. Then the coldest are removed, if the current root refers to them, so that
+ * exceed their limit or fill the disk. Then the coldest are removed, if the current root refers to them, so that
  * they can be fetched again. And a machine that mounts the volume later fetches the hottest layers
  * first (hot_layers.h). */
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/array.h"
+#include "base/bytes.h"
 #include "base/log.h"
 #include "fs/remote/hot_layers.h"
 #include "fs/remote/publish_impl.h"
+#include "fs/store/reserve.h"
+#include "fs/volume/volume_dir.h"
 
 #define COOLING 8 /* each time a layer loses 1/COOLING of its heat */
 
@@ -73,10 +76,24 @@ static void evict(struct pfs_publisher *p, const struct local *l)
     pfs_mirror_look_end(p->config.volume, store);
 }
 
+bool pfs_pub_lacks_room(struct pfs_publisher *p)
+{
+    return p->config.local_bytes &&
+           pfs_volume_dir_reserve(pfs_volume_get_dir(p->config.volume))->scarce;
+}
+
+/* How much the local layers may take. On a disk that is nearly full, half of them go. */
+static uint64_t limit_bytes(struct pfs_publisher *p, const struct look *look)
+{
+    return pfs_pub_lacks_room(p) ? pfs_min64(look->bytes / 2, p->config.local_bytes)
+                                 : p->config.local_bytes;
+}
+
 void pfs_pub_take_heat(struct pfs_publisher *p)
 {
     struct look look = {0};
     struct pfs_store *store;
+    uint64_t limit;
 
     for (struct pub_branch *b = pfs_pub_branches(p); b; b = b->next) {
         const struct pfs_root_branch *ref = pfs_root_find(&p->root, b->id);
@@ -92,9 +109,10 @@ void pfs_pub_take_heat(struct pfs_publisher *p)
         pthread_mutex_unlock(&p->mu);
         pfs_mirror_look_end(p->config.volume, store);
     }
-    if (p->config.local_bytes && look.bytes > p->config.local_bytes) {
+    limit = limit_bytes(p, &look);
+    if (p->config.local_bytes && look.n > 0 && look.bytes > limit) {
         qsort(look.at, look.n, sizeof(*look.at), cmp_heat);
-        for (size_t i = 0; i < look.n && look.bytes > p->config.local_bytes; i++) {
+        for (size_t i = 0; i < look.n && look.bytes > limit; i++) {
             evict(p, &look.at[i]);
             look.bytes -= look.at[i].size_bytes;
         }

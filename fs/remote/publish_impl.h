@@ -190,6 +190,8 @@ int pfs_pub_copy_root(struct pfs_publisher *p, const struct pfs_root *next) PFS_
 /* Record which layers were read, and remove local ones above local_bytes. The caller holds
  * round_mu. */
 void pfs_pub_take_heat(struct pfs_publisher *p);
+/* Whether the disk is so full that this should be done after each round. */
+bool pfs_pub_lacks_room(struct pfs_publisher *p);
 /* Store the list of hot layers. */
 int pfs_pub_put_heat(struct pfs_publisher *p) PFS_MUST_USE;
 

@@ -59,7 +59,7 @@ static int tidy(struct pfs_publisher *p)
             err = 0;
         done->owner_ns = now;
     }
-    if (now - done->heat_ns >= HEAT_NS) {
+    if (now - done->heat_ns >= HEAT_NS || pfs_pub_lacks_room(p)) {
         pfs_pub_take_heat(p);
         done->heat_ns = now;
     }

@@ -80,7 +80,7 @@ int pfs_remote_refresh(struct pfs_remote *r, struct pfs_volume *vol, pfs_written
                        void *ctx) PFS_MUST_USE;
 /* Whether such a reader should be opened anew: what it has made since is a burden for this disk, or
  * what it reads for the store (lease.h). */
-bool pfs_remote_is_old(const struct pfs_remote *r);
+bool pfs_remote_is_old(struct pfs_remote *r);
 /* End all waiting for the store. Threads: any. */
 void pfs_remote_cancel(struct pfs_remote *r);
 

@@ -63,6 +63,7 @@ static int fetch(struct pfs_remote_branches *remote_branches, const struct pfs_s
 
     if (err)
         return err;
+    r->grown = true;
     err = pfs_fetch_manifest(r->store, &call, &branch, &manifest);
     if (!err) {
         manifest.next_layer = pfs_max64(manifest.next_layer, first_layer(r));

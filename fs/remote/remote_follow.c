@@ -2,14 +2,16 @@
  * else from here. */
 #include <ftw.h>
 #include <string.h>
+#include <sys/statvfs.h>
 
 #include "base/cancel.h"
 #include "base/clock.h"
 #include "fs/remote/fetch.h"
 #include "fs/remote/remote_impl.h"
 
-#define OLD_NS (3600 * PFS_NS_PER_S)
-#define N_OPEN 8 /* directories that the walk keeps open */
+#define OLD_NS      (3600 * PFS_NS_PER_S)
+#define SMALL_BYTES (UINT64_C(32) << 20) /* so little isn't what fills a disk */
+#define N_OPEN      8                    /* directories that the walk keeps open */
 
 /* A catalog is immutable, so it is fetched only if the root names a newer one. */
 static int follow_catalog(struct pfs_remote *r, const struct pfs_root *root, struct pfs_volume *vol)
@@ -85,6 +87,15 @@ static void advance_lease(struct pfs_remote *r, const struct pfs_root *root)
         pfs_lease_advance(r->lease, root->sequence);
 }
 
+/* The root names every branch, so it is fetched and compared only if it has changed. */
+static bool is_current(struct pfs_remote *r, const struct pfs_obj_call *call)
+{
+    struct pfs_obj_info info;
+
+    return pfs_obj_head(r->store, call, PFS_OBJECT_ROOT, &info) == 0 && *info.etag &&
+           strcmp(info.etag, r->etag) == 0;
+}
+
 /* --- interface -------------------------------------------------------------------------------- */
 
 int pfs_remote_refresh(struct pfs_remote *r, struct pfs_volume *vol, pfs_written_cb *written,
@@ -93,8 +104,12 @@ int pfs_remote_refresh(struct pfs_remote *r, struct pfs_volume *vol, pfs_written
     const struct pfs_obj_call call = {.cancel = pfs_cancel_flag()};
     char etag[PFS_OBJ_ETAG_MAX];
     struct pfs_root root, old;
-    int err = pfs_root_get(r->store, &call, &root, etag);
+    int err;
 
+    if (is_current(r, &call))
+        return 0;
+    r->grown = true;
+    err = pfs_root_get(r->store, &call, &root, etag);
     if (err)
         return err;
     err = follow_catalog(r, &root, vol);
@@ -104,8 +119,10 @@ int pfs_remote_refresh(struct pfs_remote *r, struct pfs_volume *vol, pfs_written
     }
     pthread_mutex_lock(&r->mu);
     old = err ? root : r->root;
-    if (!err)
+    if (!err) {
         r->root = root;
+        strcpy(r->etag, etag);
+    }
     pthread_mutex_unlock(&r->mu);
     pfs_root_release(&old);
     return err;
@@ -120,13 +137,23 @@ static int add_size(const char *path, const struct stat *st, int kind, struct FT
     return 0;
 }
 
-bool pfs_remote_is_old(const struct pfs_remote *r)
+/* Whether the directory takes more than the cache may, or more than it leaves free on its disk. */
+static bool is_large(const struct pfs_remote *r)
 {
+    struct statvfs sv;
+
     dir_bytes = 0;
+    return nftw(r->dir, add_size, N_OPEN, FTW_PHYS) == 0 &&
+           (dir_bytes > r->cache_bytes || (dir_bytes > SMALL_BYTES && statvfs(r->dir, &sv) == 0 &&
+                                           dir_bytes > (uint64_t)sv.f_bavail * sv.f_frsize));
+}
+
+bool pfs_remote_is_old(struct pfs_remote *r)
+{
     /* Garbage stays for a while anyway, so a lease that is less behind than that costs nothing. */
     return pfs_mono_ns() - r->opened_ns > OLD_NS ||
            (r->outdated_ns && pfs_mono_ns() - r->outdated_ns > pfs_remote_garbage_ns() / 2) ||
-           (nftw(r->dir, add_size, N_OPEN, FTW_PHYS) == 0 && dir_bytes > r->cache_bytes);
+           (atomic_exchange(&r->grown, false) && is_large(r));
 }
 
 void pfs_remote_cancel(struct pfs_remote *r)

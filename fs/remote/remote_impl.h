@@ -46,6 +46,7 @@ struct pfs_remote {
     struct pfs_lease *lease;   /* for readers */
     uint64_t opened_ns;        /* monotonic */
     uint64_t outdated_ns;      /* monotonic: since then a reader may use garbage; 0: it doesn't */
+    atomic_bool grown;         /* a reader's directory may have, since it was last measured */
     bool new_here;             /* this machine has no data of the volume yet */
     pthread_mutex_t warm_mu;   /* a leaf lock, except that it is held during requests */
     struct pfs_warmer *warmer; /* guarded by warm_mu; NULL: not running */

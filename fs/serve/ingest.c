@@ -23,7 +23,8 @@ struct branch {
     bool fetches;      /* the stream can't deliver what comes next; this was logged */
     bool failed;       /* fetching it has failed, too; this was logged */
     bool lags;         /* it is far behind; this was logged */
-    uint64_t retry_ns; /* monotonic; no new attempt before this */
+    pfs_lsn missing;   /* with fetches: the stream can continue from here; 0: not known */
+    uint64_t retry_ns; /* monotonic; no new attempt before this; PFS_NEVER: until it is opened */
 };
 
 struct pfs_ingest {
@@ -40,6 +41,7 @@ struct pfs_ingest {
     /* Used only by the lister. */
     uint64_t generation; /* of the catalog from which the list was made */
     struct pfs_members members;
+    bool any_put_off;
 };
 
 /* The caller holds mu. */
@@ -92,9 +94,9 @@ static void note_lag(struct branch *b, uint64_t bytes)
     b->lags = !b->lags;
 }
 
-/* Stop following a branch. Before it is followed again, what is missing is fetched, with as many
- * attempts as it takes. */
-static void give_up(struct pfs_ingest *in, uint32_t id)
+/* Stop following a branch. Before it is followed again, the journal up to `missing` is fetched,
+ * with as many attempts as it takes. */
+static void give_up(struct pfs_ingest *in, uint32_t id, pfs_lsn missing)
 {
     struct branch *b;
 
@@ -115,6 +117,7 @@ static void give_up(struct pfs_ingest *in, uint32_t id)
         b->followed = false;
         b->failed = b->fetches;
         b->fetches = true;
+        b->missing = missing;
         b->retry_ns = b->failed ? pfs_mono_ns() + RETRY_NS : 0;
     }
     pthread_mutex_unlock(&in->mu);
@@ -128,7 +131,7 @@ static void take(struct pfs_ingest *in, const struct pfs_followed *piece)
     struct branch *b;
 
     if (err)
-        give_up(in, id);
+        give_up(in, id, pfs_max64(piece->end, piece->first));
     pfs_follower_done(in->follower, piece);
     if (err) {
         pfs_task_wake(in->lister);
@@ -146,21 +149,21 @@ static void take(struct pfs_ingest *in, const struct pfs_followed *piece)
 /* --- the list of branches --------------------------------------------------------------------- */
 
 /* Fetch what the stream can't deliver. */
-static int fetch(struct pfs_ingest *in, uint32_t id)
+static int fetch(struct pfs_ingest *in, const struct branch *b)
 {
     static const struct pfs_mirrored nothing;
     struct pfs_store *store;
-    int err = pfs_mirror_look(in->volume, id, &nothing, &store);
+    int err = pfs_mirror_look(in->volume, b->id, &nothing, &store);
 
     if (err)
         return err;
-    err = pfs_store_follow(store, 0);
+    err = pfs_store_follow(store, b->missing);
     pfs_mirror_look_end(in->volume, store);
     return err;
 }
 
-/* The branch isn't on this disk, so try again later. Whoever wants to write to it asks for it
- * first, which opens it. */
+/* The branch isn't on this disk, so it is followed only after it was opened. Whoever wants to
+ * write to it asks for it first, which does that. */
 static void put_off(struct pfs_ingest *in, uint32_t id)
 {
     struct branch *b;
@@ -169,15 +172,37 @@ static void put_off(struct pfs_ingest *in, uint32_t id)
     b = find(in, id);
     if (b) {
         b->followed = false;
-        b->retry_ns = pfs_mono_ns() + RETRY_NS;
+        b->retry_ns = PFS_NEVER;
+        in->any_put_off = true;
     }
     pthread_mutex_unlock(&in->mu);
+}
+
+/* Take up the branches that were put off, and have been opened since. Opening nudges the lister. */
+static int take_up_opened(struct pfs_ingest *in)
+{
+    uint32_t *ids;
+    unsigned n;
+    const int err = pfs_mirror_opened(in->volume, &ids, &n);
+
+    if (err)
+        return err;
+    pthread_mutex_lock(&in->mu);
+    for (unsigned i = 0; i < n; i++) {
+        struct branch *b = find(in, ids[i]);
+
+        if (b && b->retry_ns == PFS_NEVER)
+            b->retry_ns = 0;
+    }
+    pthread_mutex_unlock(&in->mu);
+    free(ids);
+    return 0;
 }
 
 static void follow(struct pfs_ingest *in, const struct branch *b)
 {
     struct pfs_followed_lsns lsns;
-    int err = b->fetches ? fetch(in, b->id) : 0;
+    int err = b->fetches ? fetch(in, b) : 0;
 
     if (!err)
         err = pfs_volume_followed(in->volume, b->id, &lsns);
@@ -188,20 +213,21 @@ static void follow(struct pfs_ingest *in, const struct branch *b)
     if (!err)
         err = pfs_follower_add(in->follower, b->id, lsns.applied);
     if (err)
-        give_up(in, b->id);
+        give_up(in, b->id, b->missing);
 }
 
-/* Find the next branch after `id` that should be followed now. */
-static bool next_due(struct pfs_ingest *in, uint32_t id, struct branch *out)
+/* Find the next branch, from index *i on, that should be followed now. Only the lister changes the
+ * list, so the index stays valid. */
+static bool next_due(struct pfs_ingest *in, unsigned *i, struct branch *out)
 {
     const uint64_t now_ns = pfs_mono_ns();
     bool found = false;
 
     pthread_mutex_lock(&in->mu);
-    for (unsigned i = 0; i < in->n && !found; i++) {
-        struct branch *b = &in->branches[i];
+    while (*i < in->n && !found) {
+        struct branch *b = &in->branches[(*i)++];
 
-        found = b->id > id && !b->followed && b->retry_ns <= now_ns;
+        found = !b->followed && b->retry_ns <= now_ns;
         if (found) {
             b->followed = true;
             *out = *b;
@@ -265,7 +291,9 @@ static uint64_t look_after(void *arg)
         follow_members(in, &c->safekeepers);
         pfs_volume_catalog_put(in->volume, c);
     }
-    while (next_due(in, due.id, &due))
+    if (in->any_put_off && take_up_opened(in))
+        next_ns = 0;
+    for (unsigned i = 0; next_due(in, &i, &due);)
         follow(in, &due);
     pthread_mutex_lock(&in->mu);
     for (unsigned i = 0; i < in->n; i++)

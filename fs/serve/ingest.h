@@ -4,8 +4,8 @@
  *     safekeepers ──▶ pfs_follower ──▶ a few threads ──▶ stores: journal, memtables, layers
  *
  * If a branch can't continue this way (the safekeepers no longer have the next record, or a disk is
- * full), its journal is fetched instead, and then followed again. This is retried every few
- * seconds.
+ * full), the piece that failed is fetched instead, and then the branch is followed again. This is
+ * retried every few seconds.
  *
  * Memory is bounded by the follower's buffer and the stores' memtables. Backpressure slows down
  * writers that are faster than this: they keep whatever hasn't arrived here, and wait when that is

@@ -217,6 +217,13 @@ static void mark_at_close(struct pfs_store *s)
     (void)!pfs_store_commit(s, PFS_OP_TIMES, &none, 0, &lsn);
 }
 
+/* Whether the manifest has the end of a follower that was only looked at. */
+static bool is_recorded(const struct pfs_store *s)
+{
+    return s->role == PFS_STORE_FOLLOWER && s->manifest.durable == s->head &&
+           s->manifest.durable_prev == pfs_journal_prev(s->journal);
+}
+
 int pfs_store_close(struct pfs_store *s)
 {
     int err = 0;
@@ -229,7 +236,7 @@ int pfs_store_close(struct pfs_store *s)
          * space. */
         (void)pfs_journal_drop_spares(s->journal);
         err = pfs_journal_sync(s->journal, s->head);
-        if (!err && !s->served) {
+        if (!err && !s->served && !is_recorded(s)) {
             s->manifest.durable = s->head;
             s->manifest.durable_prev = pfs_journal_prev(s->journal);
             s->manifest.next_ino = s->next_ino;

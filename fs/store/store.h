@@ -124,8 +124,10 @@ void pfs_store_abandon(struct pfs_store *store);
 /* Ask a quorum of safekeepers for the commit LSN of a follower's journal (wal/replica.h). Waits
  * while no quorum is available. Errors: PFS_ECANCELED, PFS_ENOMEM. Threads: any. */
 int pfs_store_committed(struct pfs_store *store, pfs_lsn *out) PFS_MUST_USE;
-/* Fetch and apply committed records, at least up to lsn (0: up to the commit LSN known now).
- * Errors: those of fetching (wal/replica.h) and of recovery. Threads: any, alongside readers. */
+/* Fetch and apply committed records, at least up to lsn (0: up to the commit LSN known now). A long
+ * way is made in pieces, each of which is flushed before the next. Errors: those of fetching
+ * (wal/replica.h) and of recovery; PFS_ENOSPC the next piece doesn't fit now. Threads: any,
+ * alongside readers. */
 int pfs_store_follow(struct pfs_store *store, pfs_lsn lsn) PFS_MUST_USE;
 /* Apply a piece of committed journal that the caller has: [begin, end), verified whole records and
  * pads of one segment; len bytes of data, followed by zeros. Records that the store already has are
@@ -135,6 +137,9 @@ int pfs_store_follow(struct pfs_store *store, pfs_lsn lsn) PFS_MUST_USE;
  * can be repeated. Threads: any, alongside readers. */
 int pfs_store_receive(struct pfs_store *store, pfs_lsn begin, pfs_lsn end, const void *data,
                       size_t len) PFS_MUST_USE;
+/* Whether closing an unused follower would cost more than it saves: its branch is being written, or
+ * opening it again would replay much journal. Upkeep flushes that within minutes. Threads: any. */
+bool pfs_store_stays_open(const struct pfs_store *store);
 /* For a store that reads through a pageserver: move its head to the pageserver's current one.
  * Errors: those of the server. Threads: one at a time, alongside readers. */
 int pfs_store_follow_server(struct pfs_store *store) PFS_MUST_USE;
@@ -275,6 +280,9 @@ void pfs_store_layers(struct pfs_store *store, pfs_store_layer_cb *cb, void *ctx
  * Threads: any, alongside all other calls. */
 int pfs_store_evict_layer(struct pfs_store *store, uint64_t number) PFS_MUST_USE;
 
+/* The disk is short of room: flush if that frees some, and stop running merges. The store has a
+ * reserve, and isn't a reader. Threads: any. */
+void pfs_store_free_space(struct pfs_store *store);
 /* Delete the files that the journal keeps for reuse. Returns whether there were any. */
 bool pfs_store_drop_spares(struct pfs_store *store);
 

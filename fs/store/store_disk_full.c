@@ -3,6 +3,7 @@
  * little data is on disk twice: in the journal, and in the layers made from it. */
 #include "base/blocking.h"
 #include "base/bytes.h"
+#include "base/log.h"
 #include "fs/store/reserve.h"
 #include "fs/store/store_impl.h"
 
@@ -87,6 +88,48 @@ int pfs_store_check_room(struct pfs_store *s, enum pfs_op op)
         PFS_ENOSPC,
         "%s: the disk is full; what is left is reserved for removing files and collecting history",
         s->dir);
+}
+
+void pfs_store_free_space(struct pfs_store *s)
+{
+    pfs_mutex_lock(&s->room_mu);
+    if (flush_helps(s) && pfs_store_flush(s))
+        pfs_log_debug("store", "%s: %s", s->dir, pfs_err_message());
+    pthread_mutex_unlock(&s->room_mu);
+    (void)pfs_store_stream_trim(s);
+    (void)pfs_reserve_claim(s->config.reserve);
+}
+
+/* Whether the journal and the layer made from it fit without the reserve. */
+static bool has_room_for(struct pfs_store *s, uint64_t bytes)
+{
+    if (has_room(s) && s->config.reserve->room >= 2 * bytes)
+        return true;
+    s->room_until = 0;
+    return false;
+}
+
+/* These records are committed, and those that free space may be waiting behind them. So they may
+ * take from the reserve, as long as all of them can still be flushed. If the volume is in object
+ * storage, uploads make room instead. */
+static bool fits_into_reserve(struct pfs_store *s, uint64_t bytes)
+{
+    uint64_t have, total;
+
+    return !s->config.remote_io &&
+           (s->io->ops->space(s->io, &have, &total) || have >= s->head - s->flushed + 2 * bytes);
+}
+
+int pfs_store_check_intake(struct pfs_store *s, uint64_t bytes)
+{
+    if (!s->journaled.head || s->head + bytes <= s->room_until || has_room_for(s, bytes))
+        return 0;
+    pfs_store_free_space(s);
+    pfs_store_stream_trim_locked(s);
+    if (has_room_for(s, bytes) || fits_into_reserve(s, bytes))
+        return 0;
+    return pfs_fail(PFS_ENOSPC, "%s: the disk is full, so the journal waits on the safekeepers",
+                    s->dir);
 }
 
 uint64_t pfs_store_flush_bytes(const struct pfs_store *s)

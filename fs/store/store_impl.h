@@ -59,6 +59,8 @@ struct pfs_store {
     struct pfs_rawlog *incoming;
     /* Guarded by follow_mu: work area for the entries of a record. */
     struct pfs_entry *incoming_entries;
+    unsigned cap_incoming_entries;
+    _Atomic uint64_t received_ns; /* monotonic: when journal last arrived; 0: none has */
 
     /* Never held while syncing, or waiting for a sync: all writers of the branch would wait for the
      * disk. Appends to the journal don't sync; pfs_journal_settle() does, without this lock. */
@@ -233,8 +235,9 @@ pfs_lsn pfs_store_files_begin(struct pfs_store *store);
 /* Close the files that pfs_store_receive() has open, because other code will write them. The caller
  * holds follow_mu. */
 void pfs_store_stream_end(struct pfs_store *store);
-/* Close files whose names pfs_store_trim() has removed. Returns false if the caller has to try
- * again later. */
+/* Close files whose names pfs_store_trim() has removed. The caller holds follow_mu. */
+void pfs_store_stream_trim_locked(struct pfs_store *store);
+/* The same for others. Returns false if the caller has to try again later. */
 bool pfs_store_stream_trim(struct pfs_store *store);
 /* Add a record of the journal to the memtable (store_recover.c); prev: the checksum of the previous
  * record. */
@@ -274,6 +277,9 @@ void pfs_store_room_leave(struct pfs_store *store);
 /* Check whether there is space for a record of this kind. The caller holds no lock. Errors:
  * PFS_ENOSPC, without waiting. */
 int pfs_store_check_room(struct pfs_store *store, enum pfs_op op) PFS_MUST_USE;
+/* The same before a follower adds so many bytes to its journal. It flushes if that makes room. The
+ * caller holds follow_mu. */
+int pfs_store_check_intake(struct pfs_store *store, uint64_t bytes) PFS_MUST_USE;
 /* Whether the operation frees space, or needs almost none. */
 bool pfs_op_frees_space(enum pfs_op op);
 /* The amount of journal after which a memtable is frozen: less if there is little disk space. */

@@ -214,17 +214,52 @@ int pfs_store_committed(struct pfs_store *s, pfs_lsn *out)
     return all->ops->committed(all, &s->segment_id, out);
 }
 
-int pfs_store_follow(struct pfs_store *s, pfs_lsn lsn)
+/* Where the next piece on the way to lsn ends: it is as long as one memtable's journal. */
+static pfs_lsn piece_end(const struct pfs_store *s, pfs_lsn lsn)
 {
-    pfs_lsn committed;
-    int err;
+    return pfs_min64(lsn, s->head + pfs_store_flush_bytes(s));
+}
 
-    assert(s->role == PFS_STORE_FOLLOWER);
-    pthread_mutex_lock(&s->follow_mu);
-    pfs_store_stream_end(s);
-    err = fetch(s, pfs_store_files_begin(s), lsn, &committed);
+static int follow_piece(struct pfs_store *s, pfs_lsn lsn)
+{
+    const pfs_lsn head = s->head, to = piece_end(s, lsn);
+    pfs_lsn committed;
+    int err = pfs_store_check_intake(s, to - head);
+
+    if (!err)
+        err = fetch(s, pfs_store_files_begin(s), to, &committed);
     if (!err)
         err = apply_up_to(s, committed);
+    if (!err && s->head == head)
+        err = pfs_fail(PFS_ECORRUPT, "%s: the journal ends at LSN %s, but was durable up to %s",
+                       s->journal_dir, pfs_lsn_print(head).s, pfs_lsn_print(lsn).s);
+    return err;
+}
+
+/* Flushing between the pieces bounds the journal on this disk, which each fetch reads again. */
+static int follow_in_pieces(struct pfs_store *s, pfs_lsn lsn)
+{
+    int err = 0;
+
+    while (!err && s->head < lsn) {
+        err = follow_piece(s, lsn);
+        if (!err && s->head < lsn)
+            err = pfs_store_flush(s);
+    }
+    return err;
+}
+
+int pfs_store_follow(struct pfs_store *s, pfs_lsn lsn)
+{
+    int err = lsn ? 0 : pfs_store_committed(s, &lsn);
+
+    assert(s->role == PFS_STORE_FOLLOWER);
+    if (err)
+        return err;
+    pthread_mutex_lock(&s->follow_mu);
+    if (s->head < lsn) /* the stream may have delivered it meanwhile */
+        pfs_store_stream_end(s);
+    err = follow_in_pieces(s, lsn);
     pthread_mutex_unlock(&s->follow_mu);
     return err;
 }
@@ -233,8 +268,11 @@ static int recover_to_follow(struct pfs_store *s, struct pfs_journal_open *how)
 {
     const pfs_lsn known = pfs_store_known_end(s);
     pfs_lsn committed;
-    int err = fetch(s, how->start, known, &committed);
+    int err;
 
+    if (s->config.reserve) /* the size of a piece depends on it */
+        (void)pfs_reserve_room(s->config.reserve, s->io);
+    err = fetch(s, how->start, piece_end(s, known), &committed);
     if (err)
         return err;
     how->start = pfs_store_journal_start(s);
@@ -244,10 +282,7 @@ static int recover_to_follow(struct pfs_store *s, struct pfs_journal_open *how)
     err = pfs_store_open_journal(s, how);
     if (!err)
         err = apply_up_to(s, committed);
-    if (!err && s->head < known)
-        err = pfs_fail(PFS_ECORRUPT, "%s: the journal ends at LSN %s, but was durable up to %s",
-                       s->journal_dir, pfs_lsn_print(s->head).s, pfs_lsn_print(known).s);
-    return err;
+    return err ? err : follow_in_pieces(s, known);
 }
 
 /* Replace the journal that was only read by one for appending. Whoever still reads from the old one

@@ -230,8 +230,8 @@ static int close_store(struct pfs_volume *vol, struct pfs_branch_entry *entry, b
 }
 
 /* The open store that has been unused for longest, or one that is to be closed at once: then
- * *n_idle is over any limit. The caller holds mu. */
-static struct pfs_branch_entry *longest_idle(struct pfs_volume *vol, unsigned *n_idle)
+ * *n_idle is over any limit. `all`: also followers that should stay open. The caller holds mu. */
+static struct pfs_branch_entry *longest_idle(struct pfs_volume *vol, bool all, unsigned *n_idle)
 {
     struct pfs_branch_entry *found = NULL;
 
@@ -243,6 +243,8 @@ static struct pfs_branch_entry *longest_idle(struct pfs_volume *vol, unsigned *n
             *n_idle = UINT_MAX;
             return e;
         }
+        if (vol->role->follows && !all && pfs_store_stays_open(e->store))
+            continue;
         ++*n_idle;
         if (!found || e->idle_ns < found->idle_ns)
             found = e;
@@ -278,7 +280,7 @@ static int close_idle(struct pfs_volume *vol, unsigned keep, bool sync)
     int err = 0, one;
 
     pthread_mutex_lock(&vol->mu);
-    while ((entry = longest_idle(vol, &n_idle)) != NULL && n_idle > keep) {
+    while ((entry = longest_idle(vol, keep == 0, &n_idle)) != NULL && n_idle > keep) {
         entry->state = PFS_ENTRY_BUSY;
         pthread_mutex_unlock(&vol->mu);
         one = close_store(vol, entry, sync);
