@@ -8,7 +8,9 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/problems.h"
+#include "fs/mount/request_slot.h"
 #include "fs/store/store_mirror.h"
+#include "fs/tree/provisional.h"
 
 #define SHARED_S 0.5
 
@@ -57,6 +59,51 @@ bool pfs_fuse_node_in_tree(fuse_req_t req, uint64_t nodeid, int errno_of_synthet
     return !err && out->tree;
 }
 
+int pfs_fuse_node_acquire(struct pfs_mount *m, struct pfs_fuse_node *node)
+{
+    int err;
+
+    if (!pfs_tree_is_provisional(node->tree))
+        return 0;
+    err = pfs_branches_tree_to_change(m->node->volume, node->branch, &node->tree);
+    if (!err) /* files that are open may have another content now */
+        pfs_notifier_wait_for(&m->notifier, PFS_NS_PER_S);
+    return err == PFS_ENOENT ? PFS_ESTALE : err;
+}
+
+bool pfs_fuse_node_to_change(fuse_req_t req, uint64_t nodeid, int errno_of_synthetic,
+                             struct pfs_fuse_node *out)
+{
+    int err;
+
+    if (!pfs_fuse_node_in_tree(req, nodeid, errno_of_synthetic, out))
+        return false;
+    err = pfs_fuse_node_acquire(pfs_mount_of(req), out);
+    if (err)
+        pfs_reply_result(req, "acquiring a branch", err);
+    return !err;
+}
+
+/* A request that an earlier process may have carried out can't be refused. */
+bool pfs_fuse_node_is_current(const struct pfs_mount *m, const struct pfs_fuse_node *node)
+{
+    if (!pfs_fuse_node_is_shared(m, node->branch) || pfs_tree_has_told(node->tree, node->ino) ||
+        pfs_request_is_repeated())
+        return true;
+    (void)fuse_lowlevel_notify_inval_inode(m->se, pfs_tree_st_ino(node->branch, node->ino), -1, 0);
+    return false;
+}
+
+bool pfs_fuse_dir_to_change(fuse_req_t req, uint64_t nodeid, struct pfs_fuse_node *out)
+{
+    if (!pfs_fuse_node_to_change(req, nodeid, EPERM, out))
+        return false;
+    if (pfs_fuse_node_is_current(pfs_mount_of(req), out))
+        return true;
+    fuse_reply_err(req, ESTALE);
+    return false;
+}
+
 bool pfs_fuse_node_is_closed_root(struct pfs_mount *m, uint64_t nodeid, uint32_t *branch)
 {
     *branch = (uint32_t)(nodeid >> PFS_INO_BITS);
@@ -88,7 +135,8 @@ void pfs_fuse_node_end(struct pfs_mount *m, const struct pfs_fuse_node *node)
 
 bool pfs_handle_is_lost(const struct pfs_mount *m, const struct pfs_open_handle *open)
 {
-    return m->node->served && open->tree && pfs_store_is_fenced(pfs_tree_store(open->tree));
+    return m->node->served && open->tree && !pfs_tree_is_provisional(open->tree) &&
+           pfs_store_is_fenced(pfs_tree_store(open->tree));
 }
 
 /* --- answers --------------------------------------------------------------------------------- */

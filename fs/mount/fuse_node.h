@@ -50,6 +50,20 @@ void pfs_fuse_node_accessed(const struct pfs_mount *m, uint64_t nodeid,
 bool pfs_fuse_node_in_tree(fuse_req_t req, uint64_t nodeid, int errno_of_synthetic,
                            struct pfs_fuse_node *out);
 
+/* Like pfs_fuse_node_in_tree(), for an operation that changes the tree: on a served volume this
+ * acquires the branch. Nodes that the request has found before are no longer valid. */
+bool pfs_fuse_node_to_change(fuse_req_t req, uint64_t nodeid, int errno_of_synthetic,
+                             struct pfs_fuse_node *out);
+/* The same for a node that was found, without answering. Errors: PFS_EROFS another machine writes
+ * the branch; PFS_ESTALE it is gone; those of acquiring. */
+int pfs_fuse_node_acquire(struct pfs_mount *m, struct pfs_fuse_node *node) PFS_MUST_USE;
+/* Whether the kernel has prepared this request with the present state of a file that it opens, or
+ * of a directory whose names it changes. If not, it is made to ask again, and the caller answers
+ * ESTALE, upon which the kernel repeats the whole system call. */
+bool pfs_fuse_node_is_current(const struct pfs_mount *m, const struct pfs_fuse_node *node);
+/* pfs_fuse_node_to_change() for a directory whose names change, which must be current. */
+bool pfs_fuse_dir_to_change(fuse_req_t req, uint64_t nodeid, struct pfs_fuse_node *out);
+
 /* Like pfs_fuse_node_in_tree(), for operations that only read a node. It doesn't open a branch just
  * for its root directory, so that `ls -l branches/` doesn't open all branches. The node's tree is
  * valid until pfs_fuse_node_end(). */
@@ -106,9 +120,8 @@ bool pfs_log_limit_pass(struct pfs_log_limit *limit);
 #define PFS_CACHE_FOREVER_S 86400.0 /* only the kernel's own requests change them */
 
 /* Whether other machines can write the branch while this mount runs: pageservers serve it, and it
- * isn't the mount's root. If this mount only reads it, it is closed a second after its last use
- * (fs/volume/idle_trees.c). What the kernel caches of it expires sooner, and pages are dropped at
- * the next open(). */
+ * isn't the mount's root. Its tree may be replaced by a newer one (branches.h). So what the kernel
+ * caches of it expires soon, and pages are dropped at the next open(). */
 static inline bool pfs_fuse_node_is_shared(const struct pfs_mount *m, uint32_t branch)
 {
     return m->node->served && branch > 0 && branch < PFS_VIEW_ID_MIN && branch != m->root;

@@ -4,8 +4,10 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "fs/mount/fuse_node.h"
 #include "fs/mount/fuse_wire.h"
 #include "fs/mount/handover.h"
+#include "fs/tree/provisional.h"
 
 void pfs_handles_init(struct pfs_handles *h, struct pfs_volume *volume)
 {
@@ -29,6 +31,7 @@ static void add(struct pfs_handles *h, struct pfs_open_handle *open)
 {
     if (!open->tree)
         open->listed = pfs_volume_catalog(h->volume);
+    open->provisional = open->tree && pfs_tree_is_provisional(open->tree);
     pthread_mutex_lock(&h->mu);
     open->next = h->head.next;
     open->prev = &h->head;
@@ -152,13 +155,25 @@ bool pfs_handles_add(struct pfs_handles *h, struct pfs_open_handle *open, fuse_r
     return false;
 }
 
+/* The handle at this address, once its tree may be used. */
+static struct pfs_open_handle *await(struct pfs_handles *h, uint64_t address)
+{
+    struct pfs_open_handle *open = (struct pfs_open_handle *)(uintptr_t)address;
+
+    if (open && open->tree && pfs_tree_is_provisional(open->tree))
+        pfs_branches_await(h->volume, (uint32_t)(open->nodeid >> PFS_INO_BITS));
+    return open;
+}
+
 struct pfs_open_handle *pfs_handles_get(fuse_req_t req, uint64_t fh)
 {
-    const uint64_t open = pfs_handover ? pfs_handover->handles[(uint32_t)fh].open : fh;
+    struct pfs_open_handle *open = await(
+        &pfs_mount_of(req)->handles, pfs_handover ? pfs_handover->handles[(uint32_t)fh].open : fh);
 
-    if (!open)
-        fuse_reply_err(req, ESTALE);
-    return (struct pfs_open_handle *)(uintptr_t)open;
+    if (open && !(open->tree && pfs_file_is_stale(open->handle)))
+        return open;
+    fuse_reply_err(req, ESTALE);
+    return NULL;
 }
 
 void pfs_handles_close(struct pfs_handles *h, uint64_t fh)
@@ -166,5 +181,5 @@ void pfs_handles_close(struct pfs_handles *h, uint64_t fh)
     const uint64_t open = pfs_handover ? drop(h, fh) : fh;
 
     if (open)
-        close_one(h, (struct pfs_open_handle *)(uintptr_t)open);
+        close_one(h, await(h, open));
 }

@@ -20,6 +20,9 @@ struct pfs_open_handle {
     struct pfs_tree *tree;               /* NULL: a listing of branches or snapshots */
     struct pfs_handle *handle;
     uint64_t nodeid;
+    /* The kernel may have cached its content from a provisional tree; guarded by the list's mu. */
+    bool provisional;
+    atomic_bool has_appended; /* at the right place, see ops_file.c */
     struct pfs_written_ahead ahead;
     /* For a listing: the catalog that it shows, even if that is replaced meanwhile. */
     const struct pfs_catalog *listed;
@@ -45,8 +48,8 @@ void pfs_open_handle_free(struct pfs_open_handle *open); /* not on the list */
  * are too many: then it is closed, and the request is answered. */
 bool pfs_handles_add(struct pfs_handles *h, struct pfs_open_handle *open, fuse_req_t req,
                      struct fuse_file_info *fi);
-/* The handle of a request. NULL: it was lost with an earlier process, and the request is
- * answered. */
+/* The handle of a request. NULL: it was lost with an earlier process, or another machine has deleted
+ * the file, and the request is answered. */
 struct pfs_open_handle *pfs_handles_get(fuse_req_t req, uint64_t fh);
 /* Restart a listing of branches and snapshots. */
 void pfs_handles_relist(struct pfs_handles *h, struct pfs_open_handle *open);

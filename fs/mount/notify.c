@@ -11,6 +11,7 @@
 #include "fs/mount/invalidator.h"
 #include "fs/mount/mount.h"
 #include "fs/mount/resume.h"
+#include "fs/tree/provisional.h"
 #include "fs/volume/branch_names.h"
 
 #define STALE_MAX ((size_t)64 << 20)
@@ -226,9 +227,19 @@ static void tell_renewed(struct pfs_mount *m)
     pfs_buf_release(&all);
 }
 
-/* Make the kernel forget the content of files that are open in branches which other machines have
- * taken over, or it would go on showing it. */
-static void tell_lost(struct pfs_mount *m)
+/* Whether other machines may have written an open file since the kernel read it. The caller holds
+ * the mu of the handles. */
+static bool is_outdated(const struct pfs_mount *m, struct pfs_open_handle *open, bool resumed)
+{
+    if (!open->provisional)
+        return pfs_handle_is_lost(m, open);
+    open->provisional = pfs_tree_is_provisional(open->tree);
+    return !open->provisional || resumed;
+}
+
+/* Make the kernel forget the content of such files, or it would go on showing it. resumed: the
+ * provisional trees are newer than those of the earlier process. */
+static void tell_outdated(struct pfs_mount *m, bool resumed)
 {
     struct pfs_handles *h = &m->handles;
     struct pfs_buf nodes;
@@ -237,7 +248,8 @@ static void tell_lost(struct pfs_mount *m)
     pfs_buf_init(&nodes, STALE_MAX);
     pthread_mutex_lock(&h->mu);
     for (struct pfs_open_handle *open = h->head.next; open != &h->head; open = open->next)
-        if (pfs_handle_is_lost(m, open) && pfs_buf_add(&nodes, &open->nodeid, sizeof(open->nodeid)))
+        if (is_outdated(m, open, resumed) &&
+            pfs_buf_add(&nodes, &open->nodeid, sizeof(open->nodeid)))
             pfs_log_error("mount", "open files may show an old state: %s", pfs_err_message());
     pthread_mutex_unlock(&h->mu);
     for (size_t at = 0; at < nodes.len; at += sizeof(node)) {
@@ -271,7 +283,7 @@ static void tell(struct pfs_notifier *n, bool root, struct pfs_buf *names)
     pfs_branches_open_rewound(n->m->node->volume, c);
     tell_renewed(n->m);
     tell_names(n->known, c);
-    tell_lost(n->m);
+    tell_outdated(n->m, false);
     if (root)
         tell_root(n->m, c, names);
     pfs_volume_catalog_put(n->m->node->volume, n->known);
@@ -283,7 +295,10 @@ static void tell_missed(struct pfs_notifier *n)
 {
     struct pfs_catalog before;
 
-    if (!n->m->node->opt->resumes || pfs_resume_catalog(&before))
+    if (!n->m->node->opt->resumes)
+        return;
+    tell_outdated(n->m, true);
+    if (pfs_resume_catalog(&before))
         return;
     tell_names(&before, n->known);
     pfs_catalog_release(&before);
@@ -439,9 +454,7 @@ int pfs_notifier_replace_root(struct pfs_mount *m, uint32_t view)
 void pfs_notifier_forget_range(struct pfs_notifier *n, uint64_t node, uint64_t off, uint64_t len,
                                uint64_t wait_ns)
 {
-    const uint64_t until = pfs_mono_ns() + wait_ns;
     const struct range r = {node, off, len};
-    uint64_t wanted;
 
     if (len == 0)
         return;
@@ -449,8 +462,19 @@ void pfs_notifier_forget_range(struct pfs_notifier *n, uint64_t node, uint64_t o
     pthread_mutex_lock(&n->mu);
     if (pfs_buf_add(&n->stale_ranges, &r, sizeof(r)))
         pfs_log_error("mount", "a file may show what wasn't written: %s", pfs_err_message());
-    wanted = ++n->wanted;
+    n->wanted++;
     pthread_cond_broadcast(&n->cond);
+    pthread_mutex_unlock(&n->mu);
+    pfs_notifier_wait_for(n, wait_ns);
+}
+
+void pfs_notifier_wait_for(struct pfs_notifier *n, uint64_t wait_ns)
+{
+    const uint64_t until = pfs_mono_ns() + wait_ns;
+    uint64_t wanted;
+
+    pthread_mutex_lock(&n->mu);
+    wanted = n->wanted;
     while (n->done < wanted && pfs_cond_wait_until(&n->cond, &n->mu, until))
         continue;
     pthread_mutex_unlock(&n->mu);

@@ -12,6 +12,7 @@
 #include "fs/mount/statx.h"
 #include "fs/mount/synthetic.h"
 #include "fs/store/reserve.h"
+#include "fs/tree/provisional.h"
 
 static void reply_stat(fuse_req_t req, const struct stat *st, struct timespec made,
                        double timeout_s)
@@ -37,6 +38,19 @@ static void reply_closed_root(fuse_req_t req, struct pfs_mount *m, uint32_t bran
         pfs_reply_result(req, "getattr", err);
     else
         reply_stat(req, &e.attr, e.attr.st_mtim, e.attr_timeout);
+}
+
+/* If another machine has deleted the file, ESTALE makes the kernel look its name up again. */
+static int get_attributes(const struct pfs_mount *m, const struct pfs_fuse_node *node,
+                          struct pfs_attr *attr)
+{
+    const bool shared = pfs_fuse_node_is_shared(m, node->branch);
+    int err;
+
+    if (shared)
+        pfs_tree_tell(node->tree, node->ino);
+    err = pfs_tree_getattr(node->tree, node->ino, attr);
+    return err == PFS_ENOENT && shared ? PFS_ESTALE : err;
 }
 
 /* GETATTR and STATX. */
@@ -65,7 +79,7 @@ void pfs_op_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi
         return;
     }
     if (!err)
-        err = pfs_tree_getattr(node.tree, node.ino, &attr);
+        err = get_attributes(m, &node, &attr);
     if (err) {
         pfs_reply_result(req, "getattr", err);
         return;
@@ -121,7 +135,7 @@ void pfs_op_setattr(fuse_req_t req, fuse_ino_t nodeid, struct stat *st, int to_s
     int err;
 
     (void)fi;
-    if (!pfs_fuse_node_in_tree(req, nodeid, EPERM, &node))
+    if (!pfs_fuse_node_to_change(req, nodeid, EPERM, &node))
         return;
     if (pfs_wire_request()->kill_priv)
         what |= PFS_SET_KILL_PRIV;

@@ -82,6 +82,21 @@ static int check_exec(fuse_req_t req, const struct pfs_fuse_node *node, int flag
                : 0;
 }
 
+/* Acquire the branch if a file is opened to be changed, by the caller or for it. */
+static int acquire_to_open(struct pfs_mount *m, struct pfs_fuse_node *node, int flags)
+{
+    const bool writes = (flags & O_ACCMODE) != O_RDONLY || flags & O_TRUNC;
+    int err;
+
+    if (!writes &&
+        !pfs_branches_is_unprepared(m->node->volume, node->branch, node->tree, node->ino))
+        return 0;
+    err = pfs_fuse_node_acquire(m, node);
+    if (err == PFS_EROFS && !writes) /* its writer prepares it */
+        return pfs_branches_tree(m->node->volume, node->branch, &node->tree);
+    return err || pfs_fuse_node_is_current(m, node) ? err : PFS_ESTALE;
+}
+
 void pfs_op_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 {
     struct pfs_open_handle *open;
@@ -95,7 +110,9 @@ void pfs_op_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
         fuse_reply_err(req, ENOMEM);
         return;
     }
-    err = check_exec(req, &node, fi->flags);
+    err = acquire_to_open(pfs_mount_of(req), &node, fi->flags);
+    if (!err)
+        err = check_exec(req, &node, fi->flags);
     if (!err && pfs_wire_request()->kill_priv && fi->flags & O_TRUNC)
         err = kill_priv(node.tree, node.ino);
     if (!err)
@@ -128,7 +145,8 @@ void pfs_op_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t m
     struct pfs_fuse_node dir;
     int err;
 
-    if (!pfs_fuse_node_in_tree(req, parent, EPERM, &dir))
+    if (pfs_wire_request()->is_tmpfile ? !pfs_fuse_node_to_change(req, parent, EPERM, &dir)
+                                       : !pfs_fuse_dir_to_change(req, parent, &dir))
         return;
     open = pfs_open_handle_new();
     if (!open) {
@@ -240,6 +258,20 @@ static void refuse_write(fuse_req_t req, fuse_ino_t nodeid, uint64_t off, size_t
     pfs_notifier_forget_range(n, nodeid, off + unlocked, cached - unlocked, 0);
 }
 
+/* The kernel appends at the size that it knows. Opening has checked that it was told the present
+ * one, but perhaps in an answer to another process, which has yet to take note of it. */
+static bool appends_amiss(const struct pfs_mount *m, struct pfs_open_handle *open, uint64_t off)
+{
+    const uint64_t ino = open->nodeid & ((UINT64_C(1) << PFS_INO_BITS) - 1);
+    struct pfs_attr attr;
+
+    if (open->has_appended || pfs_request_is_repeated() ||
+        !pfs_fuse_node_is_shared(m, (uint32_t)(open->nodeid >> PFS_INO_BITS)))
+        return false;
+    open->has_appended = pfs_tree_getattr(open->tree, ino, &attr) == 0 && attr.size == off;
+    return !open->has_appended;
+}
+
 void pfs_op_write(fuse_req_t req, fuse_ino_t nodeid, const char *data, size_t size, off_t off,
                   struct fuse_file_info *fi)
 {
@@ -257,7 +289,9 @@ void pfs_op_write(fuse_req_t req, fuse_ino_t nodeid, const char *data, size_t si
     /* Write what fits below the largest file size: a short write. The next one fails. */
     if ((uint64_t)off < PFS_FILE_MAX && size > PFS_FILE_MAX - (uint64_t)off)
         size = (size_t)(PFS_FILE_MAX - (uint64_t)off);
-    if (pfs_handle_is_lost(pfs_mount_of(req), open)) {
+    if (pfs_handle_is_lost(pfs_mount_of(req), open) ||
+        (fi->flags & O_APPEND && !fi->writepage &&
+         appends_amiss(pfs_mount_of(req), open, (uint64_t)off))) {
         err = PFS_ESTALE;
     } else if (in_parts) {
         done = written_ahead(open, data, size, (uint64_t)off, how);

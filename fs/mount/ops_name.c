@@ -8,6 +8,7 @@
 #include "fs/mount/request_slot.h"
 #include "fs/mount/synthetic.h"
 #include "fs/node/mountpoint.h"
+#include "fs/tree/provisional.h"
 
 static struct pfs_cred cred_of(fuse_req_t req)
 {
@@ -71,6 +72,8 @@ void pfs_op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
     struct pfs_fuse_node dir;
     int err = pfs_fuse_node_find(m, parent, &dir);
 
+    if (!err && pfs_fuse_node_is_shared(m, dir.branch))
+        pfs_tree_tell(dir.tree, dir.ino);
     if (err)
         fuse_reply_err(req, err == PFS_ENOENT ? ESTALE : pfs_err_errno(err));
     else if (!dir.tree)
@@ -130,7 +133,7 @@ void pfs_op_mknod(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mo
     struct pfs_fuse_node dir;
     int err;
 
-    if (!pfs_fuse_node_in_tree(req, parent, EPERM, &dir))
+    if (!pfs_fuse_dir_to_change(req, parent, &dir))
         return;
     err = pfs_tree_mknod(dir.tree, dir.ino, name, mode, (uint32_t)rdev, &cred, &attr);
     reply_made(req, "mknod", err, &dir, name, &attr);
@@ -162,7 +165,7 @@ void pfs_op_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mo
         make_view(req, (enum pfs_synthetic)dir.ino, name);
         return;
     }
-    if (!pfs_fuse_node_in_tree(req, parent, EPERM, &dir))
+    if (!pfs_fuse_dir_to_change(req, parent, &dir))
         return;
     err = pfs_tree_mkdir(dir.tree, dir.ino, name, mode, &cred, &attr);
     reply_made(req, "mkdir", err, &dir, name, &attr);
@@ -175,22 +178,36 @@ void pfs_op_symlink(fuse_req_t req, const char *target, fuse_ino_t parent, const
     struct pfs_fuse_node dir;
     int err;
 
-    if (!pfs_fuse_node_in_tree(req, parent, EPERM, &dir))
+    if (!pfs_fuse_dir_to_change(req, parent, &dir))
         return;
     err = pfs_tree_symlink(dir.tree, dir.ino, name, target, &cred, &attr);
     reply_made(req, "symlink", err, &dir, name, &attr);
 }
 
-/* Find two nodes of one branch, or else answer the request: each branch is its own filesystem. */
+/* Find a node and a directory of one branch in order to change them, or else answer the request:
+ * each branch is its own filesystem. */
 static bool find_both(fuse_req_t req, uint64_t x, uint64_t y, struct pfs_fuse_node *nx,
                       struct pfs_fuse_node *ny)
 {
+    struct pfs_mount *m = pfs_mount_of(req);
+    int err;
+
     if (!pfs_fuse_node_in_tree(req, x, EPERM, nx) || !pfs_fuse_node_in_tree(req, y, EPERM, ny))
         return false;
-    if (nx->branch == ny->branch)
-        return true;
-    fuse_reply_err(req, EXDEV);
-    return false;
+    if (nx->branch != ny->branch) {
+        fuse_reply_err(req, EXDEV);
+        return false;
+    }
+    err = pfs_fuse_node_acquire(m, nx);
+    ny->tree = nx->tree;
+    if (!err) { /* both are checked, since the kernel repeats a call only once */
+        const bool current = pfs_fuse_node_is_current(m, nx);
+
+        err = pfs_fuse_node_is_current(m, ny) && current ? 0 : PFS_ESTALE;
+    }
+    if (err)
+        pfs_reply_result(req, "acquiring a branch", err);
+    return !err;
 }
 
 void pfs_op_link(fuse_req_t req, fuse_ino_t nodeid, fuse_ino_t new_parent, const char *name)
@@ -217,7 +234,7 @@ void pfs_op_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     struct pfs_fuse_node dir;
 
-    if (pfs_fuse_node_in_tree(req, parent, EPERM, &dir))
+    if (pfs_fuse_dir_to_change(req, parent, &dir))
         reply_removed(req, "unlink", pfs_tree_unlink(dir.tree, dir.ino, name));
 }
 
@@ -228,7 +245,7 @@ void pfs_op_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 
     if (pfs_fuse_node_find(m, parent, &dir) == 0 && !dir.tree)
         reply_removed(req, "rmdir", pfs_synthetic_rmdir(m, (enum pfs_synthetic)dir.ino, name));
-    else if (!pfs_fuse_node_in_tree(req, parent, EPERM, &dir))
+    else if (!pfs_fuse_dir_to_change(req, parent, &dir))
         return;
     else if (is_hidden(m, &dir, name))
         fuse_reply_err(req, EPERM);

@@ -45,7 +45,7 @@ void pfs_op_setxattr(fuse_req_t req, fuse_ino_t nodeid, const char *name, const 
         fuse_reply_err(req, EINVAL);
     else if (pfs_info_xattr_is(r->xattr_name))
         fuse_reply_err(req, EPERM);
-    else if (pfs_fuse_node_in_tree(req, nodeid, EPERM, &node))
+    else if (pfs_fuse_node_to_change(req, nodeid, EPERM, &node))
         pfs_reply_result(req, "setxattr",
                          was_done(&node, r->xattr_name)
                              ? 0
@@ -140,7 +140,7 @@ void pfs_op_removexattr(fuse_req_t req, fuse_ino_t nodeid, const char *name)
         return;
     if (pfs_info_xattr_is(name))
         fuse_reply_err(req, EPERM);
-    else if (pfs_fuse_node_in_tree(req, nodeid, EPERM, &node))
+    else if (pfs_fuse_node_to_change(req, nodeid, EPERM, &node))
         pfs_reply_result(req, "removexattr",
                          was_done(&node, name) ? 0
                                                : pfs_tree_removexattr(node.tree, node.ino, name));

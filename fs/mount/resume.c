@@ -121,8 +121,14 @@ static int reopen(struct pfs_mount *m, const struct pfs_kept_handle *kept,
     struct pfs_fuse_node node;
     int err;
 
-    if (pfs_fuse_node_is_shared(m, branch) && !pfs_handover->journals[branch].term)
-        return pfs_fail(PFS_ESTALE, "another machine writes its branch");
+    /* Only what the earlier process had acquired. Files that it only read get the newest state. */
+    if (pfs_fuse_node_is_shared(m, branch) && pfs_handover->journals[branch].term) {
+        err = pfs_mount_trees_acquire(m->node->volume, branch, PFS_ACQUIRE_IF_FREE);
+        if (err) {
+            pfs_handover->journals[branch].term = 0; /* its other files need not wait again */
+            return err;
+        }
+    }
     pfs_epoch_begin();
     err = pfs_fuse_node_find(m, kept->nodeid, &node);
     open->tree = node.tree;

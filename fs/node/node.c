@@ -80,6 +80,13 @@ void pfs_node_ending(struct pfs_node *node)
         pfs_safekeepers_ending(node->safekeepers);
 }
 
+/* The volume stays open from being ready to ending. The caller holds mu. */
+static void tell_volume_of_losses(struct pfs_node *node)
+{
+    if (node->ready && !node->ending && node->role == PFS_NODE_COMPUTE)
+        pfs_volume_lost(node->volume);
+}
+
 void pfs_node_lose(void *ctx, uint32_t branch, int err, const char *why)
 {
     struct pfs_node *node = ctx;
@@ -91,6 +98,9 @@ void pfs_node_lose(void *ctx, uint32_t branch, int err, const char *why)
     if (err == PFS_EFENCED || err == PFS_ESTALE)
         node->frontend->lost(node->frontend_ctx, branch);
     if (branch != 0) {
+        pthread_mutex_lock(&node->mu);
+        tell_volume_of_losses(node);
+        pthread_mutex_unlock(&node->mu);
         pfs_log_error("mount", "volume %s, branch number %u: %s (%s): it can't be written here",
                       volume, (unsigned)branch, what, why);
         return;
@@ -171,6 +181,7 @@ int pfs_node_become(struct pfs_node *node, enum pfs_node_role role)
     if (!err && node->stopped)
         err = pfs_fail(PFS_ECANCELED, "ended before it was ready");
     node->ready = !err;
+    tell_volume_of_losses(node); /* of any that came too early */
     pthread_mutex_unlock(&node->mu);
     return err ? leave(node, err) : 0;
 }

@@ -222,21 +222,12 @@ static enum pfs_volume_role volume_role(const struct pfs_node *node)
     }
 }
 
-/* A branch is taken over from another machine only while mounting, with the option takeover. */
 static int may_write(void *ctx, uint32_t branch)
 {
     struct pfs_node *node = ctx;
-    const bool is_owner = node->role == PFS_NODE_OWNER, is_mounting = !is_owner && !node->ready;
-    const struct pfs_catalog *c;
-    int err;
+    const struct pfs_catalog *c = pfs_volume_catalog(node->volume);
+    const int err = pfs_safekeepers_written(node->safekeepers, &c->safekeepers, branch, true);
 
-    if (node->opt->takeover && is_mounting)
-        return 0;
-    c = pfs_volume_catalog(node->volume);
-    /* A mount that has only looked at the branch is about to let go of it. Whoever looks at it here
-     * doesn't wait for that. */
-    err = pfs_safekeepers_written(node->safekeepers, &c->safekeepers, branch,
-                                  is_mounting || is_owner);
     pfs_volume_catalog_put(node->volume, c);
     return err;
 }

@@ -72,6 +72,7 @@ struct pfs_store_config {
     /* The journal is replicated, even if it is only read, without `replication`. Then only what is
      * known to be committed is shown. */
     bool replicated;
+    bool if_free;     /* a writer fails with PFS_EBUSY instead of fencing another one */
     bool fresh;       /* the start of its journal wasn't recorded there yet */
     uint64_t mark_ns; /* minimum time between time marks (0: 100 ms; UINT64_MAX: no marks) */
     pfs_lsn hold; /* keep journal from here on until it was uploaded (store_mirror.h); 0: don't */

@@ -25,7 +25,9 @@ static struct pfs_acquire what_is_here(struct pfs_store *s, pfs_lsn start)
                                 /* Everything below is in layers, or was committed. */
                                 .from = s->head,
                                 .known = pfs_store_known_end(s),
-                                .fresh = s->config.fresh};
+                                .fresh = s->config.fresh,
+                                .mode =
+                                    s->config.if_free ? PFS_ACQUIRE_IF_FREE : PFS_ACQUIRE_TAKEOVER};
 }
 
 /* --- writers ---------------------------------------------------------------------------------- */

@@ -32,6 +32,8 @@ static int emit_entry(struct pfs_tree *tree, struct pfs_inode *dir, const struct
         return err;
     memcpy(name, d.name, d.name_len);
     name[d.name_len] = '\0';
+    if (pfs_tree_hides(tree, name, d.child))
+        return 0;
     attr.ino = d.child;
     attr.mode = (uint32_t)d.type << 12;
     if (want_attr) {

@@ -135,7 +135,7 @@ bool pfs_dir_may_be_kept(struct pfs_tree *tree, struct pfs_handle *handle)
     pfs_mutex_lock(&handle->inode->mu);
     alone = handle->inode->opens == 1;
     pthread_mutex_unlock(&handle->inode->mu);
-    return alone || tree->readonly;
+    return alone || (tree->readonly && !tree->provisional);
 }
 
 void pfs_tree_release(struct pfs_tree *tree, struct pfs_handle *handle)

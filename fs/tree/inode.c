@@ -51,6 +51,16 @@ static int load(struct pfs_tree *tree, struct pfs_inode *inode)
     return !err || err == PFS_ENOENT ? err : pfs_context(err, "inode %" PRIu64, inode->ino);
 }
 
+void pfs_inode_reload(struct pfs_tree *tree, struct pfs_inode *inode)
+{
+    pfs_ivalue_release(&inode->v);
+    inode->v = (struct pfs_ivalue){0};
+    inode->epoch = pfs_recent_epoch(tree->recent);
+    inode->no_caps = false;
+    inode->load_error = load(tree, inode);
+    inode->gone = inode->load_error != 0;
+}
+
 int pfs_inode_get(struct pfs_tree *tree, uint64_t ino, struct pfs_inode **out)
 {
     struct pfs_icache_stripe *stripe = pfs_icache_stripe(&tree->icache, ino);
@@ -171,6 +181,7 @@ void pfs_inode_put(struct pfs_tree *tree, struct pfs_inode *inode, uint64_t coun
 
 void pfs_inode_hand_out(struct pfs_inode *inode)
 {
+    atomic_store_explicit(&inode->told, true, memory_order_relaxed);
     atomic_fetch_add_explicit(&inode->lookups, 1, memory_order_relaxed);
 }
 

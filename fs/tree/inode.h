@@ -24,6 +24,7 @@ struct pfs_inode {
     struct pfs_inode *next;   /* next in the hash chain; guarded by the stripe */
     uint64_t refs;            /* guarded by the stripe */
     _Atomic uint64_t lookups; /* the kernel's references; decreased only while holding the stripe */
+    atomic_bool told;         /* see provisional.h */
     pthread_mutex_t mu;
     struct pfs_ivalue v;   /* guarded by mu, like all fields below */
     pfs_lsn last_lsn;      /* end of the last record about it: fsync must cover this */
@@ -44,6 +45,8 @@ struct pfs_tree {
     struct pfs_store *store;
     uint32_t page_size;
     bool readonly;
+    atomic_bool provisional;
+    bool lacked_root; /* it was opened as provisional on an empty store */
     struct pfs_recent_pages *recent;
     pthread_mutex_t names_mu; /* held during any change of names */
     /* End of the last record of an inode that left the cache without a note of its change. */
@@ -71,6 +74,18 @@ static inline unsigned pfs_observe_mark(struct pfs_tree *tree, uint64_t dir, con
 {
     return tree->config.observer && tree->config.observer->mark(tree, dir, name, entry);
 }
+
+/* The steps by which a writer begins (tree.c): find out whether all that the branch has is
+ * inherited; create the root directory if it is missing; delete files that were unlinked but still
+ * open when the last writer ended. */
+bool pfs_tree_is_fresh(struct pfs_tree *tree);
+int pfs_tree_ensure_root(struct pfs_tree *tree) PFS_MUST_USE;
+int pfs_tree_reap_orphans(struct pfs_tree *tree) PFS_MUST_USE;
+/* Whether a provisional tree leaves out this name of an inode, since its writer will remove it. */
+bool pfs_tree_hides(struct pfs_tree *tree, const char *name, uint64_t ino);
+
+/* Load a cached inode again, or set its load_error. Nobody else may use the tree meanwhile. */
+void pfs_inode_reload(struct pfs_tree *tree, struct pfs_inode *inode);
 
 /* Get an inode and take a reference. Errors: PFS_ENOENT and the store's. */
 int pfs_inode_get(struct pfs_tree *tree, uint64_t ino, struct pfs_inode **out) PFS_MUST_USE;

@@ -54,6 +54,8 @@ static int lookup_ino(struct pfs_tree *tree, struct pfs_inode *dir, const char *
     err = pfs_name_check(name);
     if (!err)
         err = pfs_dentry_find(tree, dir->ino, name, PFS_LSN_MAX, &slot);
+    if (!err && pfs_tree_hides(tree, name, slot.child))
+        err = PFS_ENOENT;
     if (!err)
         *ino_out = slot.child;
     return err;

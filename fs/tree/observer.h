@@ -32,6 +32,11 @@ struct pfs_tree_observer {
      * (fs/store/marks.h), is to be a part of that record. */
     bool (*mark)(struct pfs_tree *tree, uint64_t dir, const char *name, struct pfs_entry *entry);
 
+    /* Whether `opened` removes inherited files of this name. */
+    bool (*drops)(const char *name);
+    /* Whether the application begins its start by reading this file, which `rewound` changes. */
+    bool (*begins_start)(struct pfs_tree *tree, uint64_t ino);
+
     /* The two below may change the tree, which nobody else uses yet. After a crash or an error they
      * are called again. */
 

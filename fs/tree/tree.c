@@ -9,18 +9,24 @@
 #include "base/log.h"
 #include "fs/tree/inode.h"
 
+static struct pfs_ivalue new_root(void)
+{
+    const uint64_t now = pfs_wall_ns();
+
+    return (struct pfs_ivalue){.mode = S_IFDIR | 0755,
+                               .nlink = 2,
+                               .uid = geteuid(),
+                               .gid = getegid(),
+                               .parent = PFS_ROOT_INO,
+                               .atime_ns = now,
+                               .mtime_ns = now,
+                               .ctime_ns = now,
+                               .btime_ns = now};
+}
+
 static int make_root(struct pfs_tree *tree)
 {
-    uint64_t now = pfs_wall_ns();
-    struct pfs_ivalue v = {.mode = S_IFDIR | 0755,
-                           .nlink = 2,
-                           .uid = geteuid(),
-                           .gid = getegid(),
-                           .parent = PFS_ROOT_INO,
-                           .atime_ns = now,
-                           .mtime_ns = now,
-                           .ctime_ns = now,
-                           .btime_ns = now};
+    const struct pfs_ivalue v = new_root();
     unsigned char bytes[PFS_IVALUE_MAX];
     struct pfs_entry entry = {.key = pfs_key(PFS_KEY_INODE, PFS_ROOT_INO, 0),
                               .kind = PFS_KIND_VALUE,
@@ -32,12 +38,26 @@ static int make_root(struct pfs_tree *tree)
     return err ? err : pfs_store_sync(tree->store, lsn);
 }
 
+int pfs_tree_ensure_root(struct pfs_tree *tree)
+{
+    struct pfs_attr attr;
+    const int err = pfs_tree_root_attr(tree->store, &attr);
+
+    return err == PFS_ENOENT ? make_root(tree) : err;
+}
+
 /* Keep the root inode in memory as long as the tree. */
 static int hold_root(struct pfs_tree *tree)
 {
     struct pfs_inode *root;
     int err = pfs_inode_get(tree, PFS_ROOT_INO, &root);
 
+    if (err == PFS_ENOENT && tree->provisional) {
+        struct pfs_ivalue v = new_root();
+
+        tree->lacked_root = true;
+        return pfs_inode_new(tree, PFS_ROOT_INO, &v, 0) ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
+    }
     if (err == PFS_ENOENT && tree->readonly)
         return pfs_fail(
             PFS_ENOENT,
@@ -51,8 +71,7 @@ static int hold_root(struct pfs_tree *tree)
     return err;
 }
 
-/* Delete files that were unlinked but still open when the last mount ended. */
-static int reap_orphans(struct pfs_tree *tree)
+int pfs_tree_reap_orphans(struct pfs_tree *tree)
 {
     struct pfs_key from = pfs_key(PFS_KEY_ORPHAN, 0, 0);
     struct pfs_key to = pfs_key(PFS_KEY_ORPHAN, UINT64_MAX, UINT64_MAX);
@@ -84,8 +103,7 @@ static int reap_orphans(struct pfs_tree *tree)
     return err == PFS_ENOENT ? 0 : err;
 }
 
-/* Whether nothing was written to the branch yet: all that it has is inherited. */
-static bool is_fresh(struct pfs_tree *tree)
+bool pfs_tree_is_fresh(struct pfs_tree *tree)
 {
     struct pfs_store_stats stats;
 
@@ -107,12 +125,13 @@ int pfs_tree_open(const struct pfs_tree_config *config, struct pfs_tree **out)
     tree->store = config->store;
     tree->page_size = pfs_store_page_size(config->store);
     tree->readonly = pfs_store_role(config->store) == PFS_STORE_READER;
+    tree->provisional = config->provisional;
     /* Records that an earlier tree on this store wrote may not be durable yet, and it isn't known
      * which inodes they belong to. */
     tree->unnoted = pfs_store_head(config->store);
     pthread_mutex_init(&tree->names_mu, NULL);
     pfs_icache_init(&tree->icache);
-    fresh = is_fresh(tree);
+    fresh = pfs_tree_is_fresh(tree);
     tree->recent = config->recent;
     err = config->recent ? 0 : pfs_recent_create(PFS_RECENT_BYTES, tree->page_size, &tree->recent);
     if (!err)
@@ -120,7 +139,7 @@ int pfs_tree_open(const struct pfs_tree_config *config, struct pfs_tree **out)
     if (!err && fresh && config->observer)
         err = config->observer->opened(tree);
     if (!err && !tree->readonly)
-        err = reap_orphans(tree);
+        err = pfs_tree_reap_orphans(tree);
     if (err) {
         pfs_tree_close(tree);
         return err;

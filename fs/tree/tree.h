@@ -82,6 +82,11 @@ struct pfs_tree_config {
     const struct pfs_tree_observer *observer; /* see observer.h; may be NULL */
     /* Nudged when the first handle is opened, and when the last one is closed. May be NULL. */
     struct pfs_task *on_use;
+    /* The store is read-only, but the tree shows what a writer would (provisional.h): a root
+     * directory even if there is none, and no files that the observer drops. fork: the LSN up to
+     * which the branch's history is inherited. */
+    bool provisional;
+    pfs_lsn fork;
 };
 
 /* Open the tree of a store. If the store is empty and writable, creates the root directory (mode

@@ -53,11 +53,13 @@ struct pfs_branch_entry {
 
     /* The tree, if files were requested. */
     enum pfs_entry_state tree_state;
-    struct pfs_tree *tree;  /* while open, like all fields below */
-    struct pfs_pin *pin;    /* for a view, which has no store of its own */
-    bool shown;             /* requests find it in the volume's table */
-    uint64_t hidden_epoch;  /* if not shown: the epoch in which it was hidden */
-    uint64_t hidden_ns;     /* monotonic: when it was hidden */
+    struct pfs_tree *tree; /* while open, like all fields below */
+    struct pfs_pin *pin;   /* for a view or a provisional tree */
+    bool shown;            /* requests find it in the volume's table */
+    uint64_t hidden_epoch; /* if not shown: the epoch in which it was hidden */
+    uint64_t hidden_ns;    /* monotonic: when it was hidden */
+    /* Not 0: a provisional tree is about to be confirmed, and requests of later epochs wait. */
+    uint64_t draining_epoch;
     bool held;              /* it must stay open */
     const char *mounted_on; /* NULL, or where it is mounted as the root, so it can't be deleted */
     uint64_t lookups;       /* for a view: how often the kernel was told its root */
@@ -133,10 +135,13 @@ int pfs_entry_acquire(struct pfs_volume *vol, uint32_t id,
  * pfs_store_follow(). */
 enum pfs_catch_up {
     PFS_TO_READ, /* becomes the writer only if the branch can't have another one */
-    PFS_TO_WRITE /* may replace entry->store */
+    PFS_TO_WRITE /* on a compute the same: it only writes what it has acquired */
 };
 int pfs_entry_catch_up(struct pfs_volume *vol, struct pfs_branch_entry *entry,
                        enum pfs_catch_up what) PFS_MUST_USE;
+/* Become the writer, unless this process is (volume_roles.c). May replace entry->store. */
+int pfs_entry_lead(struct pfs_volume *vol, struct pfs_branch_entry *entry,
+                   enum pfs_acquire_mode mode) PFS_MUST_USE;
 /* Take a reference if the entry is open and not shut; else returns NULL. */
 struct pfs_branch_entry *pfs_entry_peek(struct pfs_volume *vol, uint32_t id);
 void pfs_entry_put(struct pfs_volume *vol, struct pfs_branch_entry *entry);
@@ -191,7 +196,7 @@ void pfs_view_put_back(struct pfs_volume *vol, struct pfs_store *view);
 int pfs_trees_init(struct pfs_volume *vol) PFS_MUST_USE;
 void pfs_trees_release(struct pfs_volume *vol);
 
-/* Whether the branch is served, and was opened for writing but only read. The caller holds mu. */
+/* Whether the branch is served, and was acquired but not written. The caller holds mu. */
 bool pfs_entry_only_reads(const struct pfs_volume *vol, const struct pfs_branch_entry *entry);
 /* Whether the branch is served, and another machine has taken it over from this one. What is open
  * of it shows an old state: nobody gets it any more, and it is closed as soon as it is unused. The
@@ -207,13 +212,16 @@ void pfs_entry_hide_tree(struct pfs_volume *vol, struct pfs_branch_entry *entry)
 bool pfs_entry_tree_is_free(const struct pfs_branch_entry *entry);
 /* Close an open, hidden tree that no request can know. Releases mu meanwhile. */
 void pfs_entry_close_tree(struct pfs_volume *vol, struct pfs_branch_entry *entry);
-/* Wait while the tree is being opened or closed. Releases mu meanwhile. */
+/* Wait while the tree is being opened, confirmed or closed. Releases mu meanwhile. */
 void pfs_entry_settle_tree(struct pfs_volume *vol, struct pfs_branch_entry *entry);
+/* The same, and while the branch is shut. Errors: those of pfs_entry_admit(). */
+int pfs_entry_await_tree(struct pfs_volume *vol, struct pfs_branch_entry *entry) PFS_MUST_USE;
 
 /* If a branch whose tree was just opened shows an older state than before, have the observer
  * prepare its files for that before anybody sees them (branch_rewound.c). If this fails, the branch
- * is opened nevertheless, and the next open tries again. The caller holds no locks. */
-void pfs_rewound_prepare(struct pfs_volume *vol, uint32_t id, struct pfs_tree *tree);
+ * is opened nevertheless, and the next open tries again. Returns whether files may have changed.
+ * The caller holds no locks. */
+bool pfs_rewound_prepare(struct pfs_volume *vol, uint32_t id, struct pfs_tree *tree);
 
 /* The task that closes unused trees (idle_trees.c). pfs_idle_trees_close_one() closes one at
  * once, or returns false if that isn't possible now. The caller holds mu, which is released

@@ -87,7 +87,7 @@ static void tell_invalidated(void *ctx, const char *name)
         r->trees->invalidated(r->trees->ctx, r->branch, name);
 }
 
-void pfs_rewound_prepare(struct pfs_volume *vol, uint32_t id, struct pfs_tree *tree)
+bool pfs_rewound_prepare(struct pfs_volume *vol, uint32_t id, struct pfs_tree *tree)
 {
     const struct pfs_trees_config *trees = vol->config.trees;
     struct pfs_rewind rewind = {.renewed = tell_renewed,
@@ -96,10 +96,12 @@ void pfs_rewound_prepare(struct pfs_volume *vol, uint32_t id, struct pfs_tree *t
     struct pfs_store *store = pfs_tree_store(tree);
     struct pfs_branch_ref ref;
     bool must_recover = false;
+    pfs_lsn head;
     int err;
 
     if (!trees->observer || !is_rewound(vol, id, &ref))
-        return;
+        return false;
+    head = pfs_store_head(store);
     rewind.timeline = ref.timeline;
     if (ref.before && open_head(vol, ref.before, &rewind.before))
         rewind.before = NULL; /* it was deleted, or can't be read */
@@ -114,6 +116,7 @@ void pfs_rewound_prepare(struct pfs_volume *vol, uint32_t id, struct pfs_tree *t
                      pfs_err_message());
     else if (must_recover && trees->must_recover)
         trees->must_recover(trees->ctx, &ref);
+    return pfs_store_head(store) != head;
 }
 
 void pfs_branches_open_rewound(struct pfs_volume *vol, const struct pfs_catalog *c)

@@ -8,8 +8,6 @@
 #include "fs/tree/recent_pages.h"
 #include "fs/volume/volume_impl.h"
 
-#define SAME_CALL_NS (PFS_NS_PER_S / 50)
-
 int pfs_trees_init(struct pfs_volume *vol)
 {
     const uint32_t page_size = pfs_volume_dir_info(vol->config.volume_dir)->page_size;
@@ -46,7 +44,7 @@ int pfs_entry_show_tree(struct pfs_volume *vol, struct pfs_branch_entry *entry)
             pfs_entry_hide_tree(vol, entry);
         return pfs_fail(PFS_ESTALE, "another machine has taken the branch over");
     }
-    if (entry->shown)
+    if (entry->shown || entry->draining_epoch)
         return 0;
     if (branch && branch->shut) { /* only requests that began earlier may still use it */
         entry->hidden_ns = pfs_mono_ns();
@@ -89,8 +87,8 @@ static int open_to_read(struct pfs_volume *vol, struct pfs_branch_entry *entry,
     return err == PFS_ERANGE ? PFS_ENOENT : err;
 }
 
-/* Get the store for an entry's tree, with a reference. A branch of a served volume that another
- * machine writes can only be read here. */
+/* Get the store for an entry's tree, with a reference. A compute gets a view of a branch that it
+ * hasn't acquired, unless that is held: a mount whose root has moved to another branch writes it. */
 static int open_store(struct pfs_volume *vol, struct pfs_branch_entry *entry,
                       struct pfs_store **store)
 {
@@ -102,12 +100,25 @@ static int open_store(struct pfs_volume *vol, struct pfs_branch_entry *entry,
     err = pfs_entry_get(vol, entry->id, &own);
     if (err)
         return err;
-    err = pfs_entry_catch_up(vol, own, PFS_TO_WRITE);
+    if (!vol->role->served || entry->held)
+        err = pfs_entry_lead(vol, own, PFS_ACQUIRE_IF_FREE);
     *store = own->store;
-    if (err)
-        pfs_entry_put(vol, own);
-    return err == PFS_EBUSY && vol->role->served && !entry->held ? open_to_read(vol, entry, store)
-                                                                 : err;
+    if (!err && (!vol->role->served || pfs_store_role(*store) == PFS_STORE_WRITER))
+        return 0;
+    if (!err)
+        err = open_to_read(vol, entry, store);
+    pfs_entry_put(vol, own);
+    return err;
+}
+
+static pfs_lsn fork_of(struct pfs_volume *vol, uint32_t id)
+{
+    const struct pfs_catalog *c = pfs_volume_catalog(vol);
+    const struct pfs_branch_ref *ref = pfs_catalog_branch(c, id);
+    const pfs_lsn fork = ref ? ref->fork : 0;
+
+    pfs_volume_catalog_put(vol, c);
+    return fork;
 }
 
 static void put_store(struct pfs_volume *vol, struct pfs_branch_entry *entry)
@@ -136,11 +147,13 @@ static int open_tree(struct pfs_volume *vol, struct pfs_branch_entry *entry, str
     if (err)
         return err;
     config.atime = reads ? PFS_ATIME_NOATIME : trees->atime;
+    config.provisional = entry->pin && !pfs_entry_is_view(entry);
+    config.fork = fork_of(vol, entry->id);
     err = pfs_tree_open(&config, out);
     if (err)
         put_store(vol, entry);
     else if (!reads)
-        pfs_rewound_prepare(vol, entry->id, *out);
+        (void)pfs_rewound_prepare(vol, entry->id, *out);
     return err;
 }
 
@@ -191,13 +204,20 @@ void pfs_entry_close_tree(struct pfs_volume *vol, struct pfs_branch_entry *entry
     pthread_cond_broadcast(&vol->settled);
 }
 
+/* Whether the calling thread must wait for the tree. */
+static bool is_busy(const struct pfs_branch_entry *entry)
+{
+    return entry->tree_state == PFS_ENTRY_BUSY ||
+           (entry->draining_epoch && !pfs_epoch_is_within(entry->draining_epoch));
+}
+
 void pfs_entry_settle_tree(struct pfs_volume *vol, struct pfs_branch_entry *entry)
 {
-    if (entry->tree_state != PFS_ENTRY_BUSY)
+    if (!is_busy(entry))
         return;
     pfs_blocking();
     entry->waiting++;
-    while (entry->tree_state == PFS_ENTRY_BUSY)
+    while (is_busy(entry))
         pthread_cond_wait(&vol->settled, &vol->mu);
     entry->waiting--;
 }
@@ -217,9 +237,7 @@ static int find(struct pfs_volume *vol, uint32_t id, struct pfs_branch_entry **o
     return *out ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
 }
 
-/* Wait until the branch isn't shut, and the tree is neither being opened nor closed. The caller
- * holds mu, which is released meanwhile. */
-static int wait_for(struct pfs_volume *vol, struct pfs_branch_entry *entry)
+int pfs_entry_await_tree(struct pfs_volume *vol, struct pfs_branch_entry *entry)
 {
     int err;
 
@@ -227,19 +245,17 @@ static int wait_for(struct pfs_volume *vol, struct pfs_branch_entry *entry)
     do {
         pfs_entry_settle_tree(vol, entry);
         err = pfs_entry_admit(vol, entry->branch, true);
-    } while (!err && entry->tree_state == PFS_ENTRY_BUSY);
+    } while (!err && is_busy(entry));
     entry->waiting--;
     return err;
 }
 
 /* The tree shows a branch as it was when the tree was opened, and another machine may have written
- * since. It stays for a moment after its last request, which may belong to the same system call as
- * the next. The caller holds mu. */
+ * since. The caller holds mu. */
 static bool is_old(const struct pfs_volume *vol, const struct pfs_branch_entry *entry)
 {
     return entry->tree_state == PFS_ENTRY_OPEN && !pfs_entry_is_view(entry) &&
-           (entry->pin ? pfs_mono_ns() - entry->hidden_ns >= SAME_CALL_NS
-                       : pfs_entry_is_lost(vol, entry) && !entry->held) &&
+           (entry->pin || (pfs_entry_is_lost(vol, entry) && !entry->held)) &&
            pfs_entry_tree_is_free(entry);
 }
 
@@ -254,11 +270,11 @@ int pfs_branches_tree(struct pfs_volume *vol, uint32_t id, struct pfs_tree **out
     pfs_mutex_lock(&vol->mu);
     err = find(vol, id, &entry);
     if (!err)
-        err = wait_for(vol, entry);
+        err = pfs_entry_await_tree(vol, entry);
     if (!err && is_old(vol, entry)) {
         entry->waiting++; /* keeps the entry in the table */
         pfs_entry_close_tree(vol, entry);
-        err = wait_for(vol, entry);
+        err = pfs_entry_await_tree(vol, entry);
         entry->waiting--;
     }
     if (!err && entry->tree_state == PFS_ENTRY_CLOSED)
@@ -283,12 +299,25 @@ struct pfs_tree *pfs_branches_peek(struct pfs_volume *vol, uint32_t id)
     if (entry) {
         entry->waiting++;
         if (pfs_entry_admit(vol, entry->branch, true) == 0 && entry->tree_state == PFS_ENTRY_OPEN &&
-            !is_old(vol, entry) && pfs_entry_show_tree(vol, entry) == 0)
+            !is_busy(entry) && !is_old(vol, entry) && pfs_entry_show_tree(vol, entry) == 0)
             tree = entry->tree;
         entry->waiting--;
     }
     pthread_mutex_unlock(&vol->mu);
     return tree;
+}
+
+void pfs_branches_await(struct pfs_volume *vol, uint32_t id)
+{
+    struct pfs_branch_entry *entry;
+
+    if (pfs_branches_shown(vol, id))
+        return;
+    pfs_mutex_lock(&vol->mu);
+    entry = pfs_entry_find(vol, id);
+    if (entry)
+        pfs_entry_settle_tree(vol, entry);
+    pthread_mutex_unlock(&vol->mu);
 }
 
 /* Get a store with the same content, without opening a branch that wasn't opened before. */
@@ -315,8 +344,8 @@ int pfs_branches_root_attr(struct pfs_volume *vol, uint32_t id, struct pfs_attr 
         return err;
     err = pfs_tree_root_attr(store, attr);
     pfs_volume_put(vol, store);
-    /* A pageserver makes no root directory: that is left to the first machine that looks. */
-    if (err == PFS_ENOENT && vol->config.role == PFS_AS_COMPUTE && id <= PFS_BRANCH_ID_MAX) {
+    /* A pageserver makes no root directory: a provisional tree stands in for it. */
+    if (err == PFS_ENOENT && vol->role->served && id <= PFS_BRANCH_ID_MAX) {
         err = pfs_branches_tree(vol, id, &tree);
         if (!err)
             err = pfs_tree_getattr(tree, PFS_ROOT_INO, attr);
@@ -331,7 +360,8 @@ int pfs_branches_preview(struct pfs_volume *vol, uint32_t id, struct pfs_tree **
                                      .name_seed =
                                          pfs_volume_dir_info(vol->config.volume_dir)->name_seed,
                                      .atime = PFS_ATIME_NOATIME,
-                                     .recent = vol->trees.recent};
+                                     .recent = vol->trees.recent,
+                                     .provisional = vol->role->served && id <= PFS_BRANCH_ID_MAX};
     int err;
 
     *preview = NULL;

@@ -12,6 +12,10 @@
  * are over (base/epoch.h), nobody can know it, and it is closed. So tracking the use of trees costs
  * requests nothing.
  *
+ * On a compute, reading never makes this process a branch's writer. The tree of a branch that it
+ * hasn't acquired is provisional (fs/tree/provisional.h): it shows what was committed when it was
+ * opened, and is replaced by a newer one when it is found hidden and unused.
+ *
  * Threads: any. The volume must have been opened with a pfs_trees_config. */
 #ifndef PFS_VOLUME_BRANCHES_H
 #define PFS_VOLUME_BRANCHES_H
@@ -21,6 +25,7 @@
 
 #include "fs/tree/tree.h"
 #include "fs/volume/catalog.h"
+#include "wal/replica.h"
 
 struct pfs_volume;
 
@@ -61,7 +66,18 @@ struct pfs_tree *pfs_branches_shown(const struct pfs_volume *vol, uint32_t id);
  * another machine has taken the branch over, and its old state is still in use here; those of
  * pfs_volume_branch(), pfs_volume_at() and pfs_tree_open(). */
 int pfs_branches_tree(struct pfs_volume *vol, uint32_t id, struct pfs_tree **out) PFS_MUST_USE;
-/* The same only if the tree is open; else NULL. */
+/* The same for an operation that changes the tree: acquires the branch if it is free. Then what
+ * the request has looked up before is no longer valid. Errors also: PFS_EROFS another machine
+ * writes it; those of pfs_branch_acquire(). */
+int pfs_branches_tree_to_change(struct pfs_volume *vol, uint32_t id,
+                                struct pfs_tree **out) PFS_MUST_USE;
+/* Whether opening this file counts as a change: the branch went back in time, and the application
+ * is starting with a file that the first writer has yet to prepare. */
+bool pfs_branches_is_unprepared(struct pfs_volume *vol, uint32_t id, struct pfs_tree *tree,
+                                uint64_t ino);
+/* Call this before using a handle of a provisional tree: waits while that is being confirmed. */
+void pfs_branches_await(struct pfs_volume *vol, uint32_t id);
+/* Like pfs_branches_tree(), but only if the tree is open; else NULL. */
 struct pfs_tree *pfs_branches_peek(struct pfs_volume *vol, uint32_t id);
 /* The attributes of its root for stat(2). Doesn't open the tree. */
 int pfs_branches_root_attr(struct pfs_volume *vol, uint32_t id, struct pfs_attr *attr) PFS_MUST_USE;
@@ -71,6 +87,21 @@ int pfs_branches_root_attr(struct pfs_volume *vol, uint32_t id, struct pfs_attr 
 int pfs_branches_preview(struct pfs_volume *vol, uint32_t id, struct pfs_tree **out,
                          struct pfs_tree **preview) PFS_MUST_USE;
 void pfs_branches_close_preview(struct pfs_volume *vol, struct pfs_tree *preview);
+
+/* --- the writer of a branch ------------------------------------------------------------------- */
+
+/* Become the writer of a branch, unless this process is. A provisional tree goes on as the writer's
+ * tree. The branch is released by itself if its tree is closed with nothing written. Waits while
+ * there is no quorum. A request must not use anything that it looked up before; the volume needs no
+ * pfs_trees_config. Errors: PFS_EBUSY see mode; PFS_EROFS; those of pfs_branches_tree(). */
+int pfs_branch_acquire(struct pfs_volume *vol, uint32_t id,
+                       enum pfs_acquire_mode mode) PFS_MUST_USE;
+/* Sync and close what is open of a branch, so that another machine can acquire it. Errors:
+ * PFS_EBUSY it is in use here; those of the sync. */
+int pfs_branch_release(struct pfs_volume *vol, uint32_t id) PFS_MUST_USE;
+/* Another machine has taken a branch over: close what is open of it, and call the hook `changed` if
+ * files are. Never waits. */
+void pfs_volume_lost(struct pfs_volume *vol);
 
 /* --- views ------------------------------------------------------------------------------------ */
 

@@ -44,7 +44,7 @@ static uint64_t round_ns(const struct pfs_volume *vol)
  * until it ends. */
 bool pfs_entry_tree_is_free(const struct pfs_branch_entry *entry)
 {
-    return !entry->shown && pfs_epoch_passed(entry->hidden_epoch) &&
+    return !entry->shown && !entry->draining_epoch && pfs_epoch_passed(entry->hidden_epoch) &&
            pfs_tree_handles(entry->tree) == 0;
 }
 
@@ -123,20 +123,19 @@ bool pfs_idle_trees_close_one(struct pfs_volume *vol)
     return true;
 }
 
-/* When a round may have something to do with an entry; 0: the next one. On a served volume, rounds
- * also find out whether another machine has taken a branch over. The caller holds mu. */
+/* When a round may have something to do with an entry; 0: the next one. The caller holds mu. */
 static uint64_t due_at(const struct pfs_volume *vol, const struct pfs_branch_entry *e)
 {
     if (vol->role->served && e->state == PFS_ENTRY_OPEN && e->refs == 0 &&
         pfs_store_role(e->store) == PFS_STORE_READER)
         return e->idle_ns + READER_IDLE_NS;
     if (e->tree_state == PFS_ENTRY_OPEN && pfs_tree_handles(e->tree) > 0)
-        return vol->role->served ? 0 : PFS_NEVER;
+        return PFS_NEVER;
     if (e->held)
         return PFS_NEVER;
     if (e->tree_state == PFS_ENTRY_CLOSED)
         return pfs_entry_is_view(e) && e->lookups == 0 ? 0 : PFS_NEVER;
-    if (e->tree_state == PFS_ENTRY_BUSY || e->shown || vol->role->served || is_crowded(vol))
+    if (e->tree_state == PFS_ENTRY_BUSY || e->shown || is_crowded(vol))
         return 0;
     return unused_at(vol, e);
 }

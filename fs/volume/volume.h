@@ -181,7 +181,8 @@ struct pfs_volume_hooks {
     void (*leaving)(void *ctx, uint32_t branch, struct pfs_tree *tree);
     /* This branch's name now refers to another one. Users of the old one are still waiting. */
     void (*moved)(void *ctx, uint32_t branch, const char *name);
-    /* The catalog has changed, or another machine has taken over a branch that is open here. */
+    /* The catalog has changed, or open files have: another machine has taken their branch over, or
+     * wrote it before this one acquired it. */
     void (*changed)(void *ctx);
     void *ctx;
 };

@@ -150,7 +150,7 @@ static void configure(struct pfs_volume *vol, const struct pfs_catalog *c,
 }
 
 int pfs_entry_open_writer(struct pfs_volume *vol, struct pfs_branch_entry *entry,
-                          struct pfs_store **out)
+                          enum pfs_acquire_mode mode, struct pfs_store **out)
 {
     const struct pfs_catalog *c = pfs_volume_catalog(vol);
     const struct pfs_branch_ref *ref = pfs_catalog_branch(c, entry->id);
@@ -161,7 +161,10 @@ int pfs_entry_open_writer(struct pfs_volume *vol, struct pfs_branch_entry *entry
     if (!err) {
         configure(vol, c, ref, &config, dir);
         config.role = PFS_STORE_WRITER;
+        config.if_free = mode == PFS_ACQUIRE_IF_FREE;
         err = pfs_entry_open_served(vol, c, entry, &config, out);
+        if (err)
+            err = pfs_context(err, "branch %s", ref->name);
     }
     pfs_volume_catalog_put(vol, c);
     return err;

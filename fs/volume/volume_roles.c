@@ -36,31 +36,15 @@ static enum pfs_store_role only_read(const struct pfs_volume *vol, const struct 
 
 /* --- catching up ------------------------------------------------------------------------------ */
 
-static int may_write(struct pfs_volume *vol, uint32_t id)
-{
-    int err = vol->config.may_write ? vol->config.may_write(vol->config.ctx, id) : 0;
-    const struct pfs_branch_ref *ref;
-    const struct pfs_catalog *c;
-
-    if (!err)
-        return 0;
-    c = pfs_volume_catalog(vol);
-    ref = pfs_catalog_branch(c, id);
-    err = pfs_context(err, "branch %s", ref ? ref->name : "");
-    pfs_volume_catalog_put(vol, c);
-    return err;
-}
-
 /* Open a second store for writing, which replaces the one for reading. This is for a branch that a
  * pageserver has. Users of the old store keep it. */
-static int write_served(struct pfs_volume *vol, struct pfs_branch_entry *entry)
+static int write_served(struct pfs_volume *vol, struct pfs_branch_entry *entry,
+                        enum pfs_acquire_mode mode)
 {
-    struct pfs_store *store;
-    int err = vol->role->writes ? may_write(vol, entry->id)
+    struct pfs_store *store = NULL;
+    int err = vol->role->writes ? pfs_entry_open_writer(vol, entry, mode, &store)
                                 : pfs_fail(PFS_EROFS, "the volume is mounted read-only");
 
-    if (!err)
-        err = pfs_entry_open_writer(vol, entry, &store);
     if (err)
         return err;
     err = pfs_branch_confirm_name(vol, entry->id);
@@ -76,12 +60,11 @@ static int write_served(struct pfs_volume *vol, struct pfs_branch_entry *entry)
     return 0;
 }
 
-/* Unless this process is the branch's writer, take a step, while no other thread does. */
-static int unless_writer(struct pfs_volume *vol, struct pfs_branch_entry *entry,
-                         int (*step)(struct pfs_volume *vol, struct pfs_branch_entry *entry))
+/* Begin a step that only one thread takes at a time. False: this process is the branch's writer,
+ * and needs none. */
+static bool begin_step(struct pfs_volume *vol, struct pfs_branch_entry *entry)
 {
     bool behind;
-    int err;
 
     pthread_mutex_lock(&vol->mu);
     if (entry->catching_up)
@@ -91,10 +74,14 @@ static int unless_writer(struct pfs_volume *vol, struct pfs_branch_entry *entry,
     behind = pfs_store_role(entry->store) != PFS_STORE_WRITER;
     entry->catching_up = behind;
     pthread_mutex_unlock(&vol->mu);
-    if (!behind)
-        return 0;
-    pfs_blocking();
-    err = step(vol, entry);
+    if (behind)
+        pfs_blocking();
+    return behind;
+}
+
+/* Returns err. */
+static int end_step(struct pfs_volume *vol, struct pfs_branch_entry *entry, int err)
+{
     pthread_mutex_lock(&vol->mu);
     entry->catching_up = false;
     pthread_mutex_unlock(&vol->mu);
@@ -102,30 +89,26 @@ static int unless_writer(struct pfs_volume *vol, struct pfs_branch_entry *entry,
     return err;
 }
 
-static int lead(struct pfs_volume *vol, struct pfs_branch_entry *entry)
-{
-    (void)vol;
-    return pfs_store_lead(entry->store);
-}
-
-static int read_served(struct pfs_volume *vol, struct pfs_branch_entry *entry)
-{
-    (void)vol;
-    return pfs_store_follow_server(entry->store);
-}
-
 static int become_writer(struct pfs_volume *vol, struct pfs_branch_entry *entry,
                          enum pfs_catch_up what, pfs_lsn lsn)
 {
     (void)what, (void)lsn;
-    return unless_writer(vol, entry, lead);
+    return begin_step(vol, entry) ? end_step(vol, entry, pfs_store_lead(entry->store)) : 0;
 }
 
 static int ask_server(struct pfs_volume *vol, struct pfs_branch_entry *entry,
                       enum pfs_catch_up what, pfs_lsn lsn)
 {
-    (void)lsn;
-    return unless_writer(vol, entry, what == PFS_TO_WRITE ? write_served : read_served);
+    (void)what, (void)lsn;
+    return begin_step(vol, entry) ? end_step(vol, entry, pfs_store_follow_server(entry->store)) : 0;
+}
+
+int pfs_entry_lead(struct pfs_volume *vol, struct pfs_branch_entry *entry,
+                   enum pfs_acquire_mode mode)
+{
+    if (!vol->role->served)
+        return pfs_entry_catch_up(vol, entry, PFS_TO_WRITE);
+    return begin_step(vol, entry) ? end_step(vol, entry, write_served(vol, entry, mode)) : 0;
 }
 
 static int stay(struct pfs_volume *vol, struct pfs_branch_entry *entry, enum pfs_catch_up what,
@@ -146,7 +129,7 @@ static int own_marks(struct pfs_volume *vol, const struct pfs_branch_ref *ref,
                      : pfs_volume_at(vol, ref->id, ref->fork, out);
 }
 
-/* The catalog here may be old, and opening the branch itself would make this process its writer. */
+/* The catalog here may be old: it may not know that the branch was written. */
 static int served_marks(struct pfs_volume *vol, const struct pfs_branch_ref *ref,
                         struct pfs_store **out)
 {

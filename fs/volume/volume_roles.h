@@ -41,7 +41,7 @@ int pfs_entry_open_served(struct pfs_volume *vol, const struct pfs_catalog *c,
                           struct pfs_store **out) PFS_MUST_USE;
 /* Open another store, which writes a served branch. The caller holds no locks. */
 int pfs_entry_open_writer(struct pfs_volume *vol, struct pfs_branch_entry *entry,
-                          struct pfs_store **out) PFS_MUST_USE;
+                          enum pfs_acquire_mode mode, struct pfs_store **out) PFS_MUST_USE;
 /* catch_up for branches that others write (volume_follow.c). */
 int pfs_entry_follow(struct pfs_volume *vol, struct pfs_branch_entry *entry, enum pfs_catch_up what,
                      pfs_lsn lsn) PFS_MUST_USE;

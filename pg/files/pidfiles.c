@@ -1,6 +1,7 @@
 #include "pg/files/pidfiles.h"
 
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 
 #include "base/clock.h"
@@ -89,6 +90,11 @@ static int add(void *ctx, uint64_t dir)
     d->entries[d->n_entries++] = pfs_inode_change_entry(&p->change);
     d->all[d->n++] = p;
     return 0;
+}
+
+bool pfs_pidfiles_is_name(const char *name)
+{
+    return strcmp(name, PIDFILE) == 0;
 }
 
 int pfs_pidfiles_drop(struct pfs_tree *tree)

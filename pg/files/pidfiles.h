@@ -9,5 +9,7 @@
  * one record, the branch's first. After a crash before it is durable, the branch is still new, and
  * the next open repeats this. */
 int pfs_pidfiles_drop(struct pfs_tree *tree) PFS_MUST_USE;
+/* Whether this is the name of such a file. */
+bool pfs_pidfiles_is_name(const char *name);
 
 #endif

@@ -73,7 +73,7 @@ ok 'who writes it goes on' sync "$T/b/f"
 
 ok 'a branch that nobody writes' on a pagefs branch create free --from main
 is "$(<"$T/a/.pagefs/branches/free/f")" main '... is looked at by one machine'
-ok '... and can be written by another, soon after' elsewhere d branch=free
+ok '... and can be written by another' elsewhere d branch=free
 is "$(<"$T/a/.pagefs/branches/free/f")" main '... while the first one looks at it'
 not_ok '... and writes nothing' touch "$T/a/.pagefs/branches/free/f"
 write "$T/d/f" changed
@@ -83,7 +83,7 @@ has() { test "$(cat "$1" 2>&1)" = "$2"; }
 ok '... whose changes the first one sees' wait_for 60 has "$T/a/.pagefs/branches/free/f" changed
 is "$(<"$T/a/.pagefs/branches/free/g")" new '... and new files'
 write_there() { write "$T/a/.pagefs/branches/free/f" back 2>"$T/.err"; }
-ok '... and which it can write again' wait_for 60 write_there
+ok '... and which it can write again' write_there
 fails 32 'branch free: another mount, at 127.0.0.1:' '... then it keeps it for itself' \
     elsewhere d branch=free
 
@@ -188,9 +188,9 @@ exec {old}<"$log"
 echo two >>"$T/d/log" && umount_vol "$T/d"
 append() { echo three >>"$log"; }
 stat "$log" >"$T/.out"
-exec {old}<&-
-ok 'a reader appends as soon as it may' wait_for 60 append
+ok 'a reader appends at once' append
 is "$(xargs <"$log")" 'one two three' '... behind what the other machine has written'
+exec {old}<&-
 
 sync "$log" && elsewhere t ro,branch=turns
 ok '... a mount follows it' wait_for 60 cmp "$log" "$T/t/log"

@@ -39,15 +39,12 @@ static bool is_writer(const struct mount *m)
     return m->client.w->branches[m->branch].writer == m;
 }
 
-static int may_write(void *ctx, uint32_t branch)
+static bool has_writer(const struct world *w, uint32_t branch)
 {
-    const struct mount *m = ctx;
-    const struct world *w = m->client.w;
-
     for (unsigned i = 0; i < MOUNTS; i++)
-        if (&w->mounts[i] != m && mount_writes(&w->mounts[i], branch))
-            return pfs_fail(PFS_EBUSY, "mount %u writes it", i);
-    return 0;
+        if (mount_writes(&w->mounts[i], branch))
+            return true;
+    return false;
 }
 
 static int acquire(struct pfs_replication *all, const struct pfs_acquire *how,
@@ -94,7 +91,7 @@ static void begin(struct mount *m)
     static const struct pfs_replication_ops ops = {.acquire = acquire};
     struct world *w = m->client.w;
     struct owner *o = owner_at_work(w);
-    struct pfs_volume_config config = {.segment_bytes = MACHINE_SEGMENT, .may_write = may_write};
+    struct pfs_volume_config config = {.segment_bytes = MACHINE_SEGMENT};
     int err;
 
     if (!o)
@@ -120,7 +117,10 @@ static void begin(struct mount *m)
         return;
     }
     m->cut_off = true; /* until it writes */
-    err = pfs_volume_branch(m->volume, m->branch, &m->store);
+    err = pfs_branch_acquire(m->volume, m->branch,
+                             has_writer(w, m->branch) ? PFS_ACQUIRE_IF_FREE : PFS_ACQUIRE_TAKEOVER);
+    if (!err)
+        err = pfs_volume_branch(m->volume, m->branch, &m->store);
     m->cut_off = false;
     m->asked_ns = pfs_mono_ns();
     world_trace(w, "mount %u %s branch %u%s%s", (unsigned)(m - w->mounts),

@@ -1,0 +1,125 @@
+#include "fs/tree/provisional.h"
+
+#include "fs/tree/inode.h"
+
+bool pfs_tree_is_provisional(const struct pfs_tree *tree)
+{
+    return tree->provisional;
+}
+
+/* An inherited file is one that the branch hasn't changed. */
+bool pfs_tree_hides(struct pfs_tree *tree, const char *name, uint64_t ino)
+{
+    const struct pfs_tree_observer *observer = tree->config.observer;
+    struct pfs_ivalue v;
+    pfs_lsn version;
+
+    if (!tree->readonly || !tree->config.provisional || !observer || !observer->drops(name) ||
+        pfs_ivalue_get(tree->store, ino, PFS_LSN_MAX, &v, &version))
+        return false;
+    pfs_ivalue_release(&v);
+    return version <= tree->config.fork;
+}
+
+/* --- becoming the writer's tree --------------------------------------------------------------- */
+
+/* Whether files may have changed after lsn. Heads can't be compared: every election moves one. */
+static bool has_changed(struct pfs_store *store, pfs_lsn lsn)
+{
+    const struct pfs_key from = pfs_key(PFS_KEY_INODE, 0, 0);
+    const struct pfs_key to = pfs_key(PFS_KEY_PAGE, UINT64_MAX, UINT64_MAX);
+    const pfs_lsn head = pfs_store_head(store);
+    struct pfs_version v;
+    struct pfs_scan *scan;
+    int err;
+
+    if (head == lsn)
+        return false;
+    if (head < lsn || pfs_scan_changes_begin(store, &from, &to, lsn, head, &scan))
+        return true;
+    err = pfs_scan_next(scan, &v);
+    pfs_scan_end(scan);
+    return err != PFS_ENOENT;
+}
+
+/* An inode that isn't open leaves the cache. The others are loaded again. */
+static int renew(void *ctx, struct pfs_inode *inode)
+{
+    struct pfs_tree *tree = ctx;
+
+    if (inode->refs == inode->lookups)
+        pfs_tree_forget(tree, inode->ino, inode->lookups);
+    else
+        pfs_inode_reload(tree, inode);
+    return 0;
+}
+
+int pfs_tree_take_store(struct pfs_tree *tree, struct pfs_store *store, enum pfs_atime atime,
+                        bool *changed)
+{
+    bool fresh;
+    int err;
+
+    *changed = has_changed(store, pfs_store_head(tree->store));
+    tree->store = tree->config.store = store;
+    tree->config.atime = atime;
+    tree->readonly = false;
+    tree->unnoted = pfs_store_head(store);
+    fresh = pfs_tree_is_fresh(tree);
+    err = pfs_tree_ensure_root(tree);
+    if (!err)
+        err = pfs_tree_reap_orphans(tree);
+    if (!err && (*changed || tree->lacked_root))
+        (void)pfs_icache_each(&tree->icache, renew, tree);
+    return !err && fresh && tree->config.observer ? tree->config.observer->opened(tree) : err;
+}
+
+static int untell(void *ctx, struct pfs_inode *inode)
+{
+    (void)ctx;
+    inode->told = false;
+    return 0;
+}
+
+void pfs_tree_confirm(struct pfs_tree *tree, bool changed)
+{
+    if (changed)
+        (void)pfs_icache_each(&tree->icache, untell, NULL);
+    tree->provisional = false;
+}
+
+bool pfs_file_is_stale(const struct pfs_handle *handle)
+{
+    return handle->inode->load_error != 0;
+}
+
+/* --- what the user was told ------------------------------------------------------------------- */
+
+/* The note lasts only while the inode is in memory. If the user's reference is from before the tree
+ * was opened, it is counted from now on. */
+void pfs_tree_tell(struct pfs_tree *tree, uint64_t ino)
+{
+    struct pfs_inode *inode;
+
+    if (pfs_inode_get(tree, ino, &inode))
+        return;
+    if (inode->lookups == 0) {
+        pfs_inode_hand_out(inode);
+        return;
+    }
+    inode->told = true;
+    pfs_inode_put(tree, inode, 1);
+}
+
+bool pfs_tree_has_told(struct pfs_tree *tree, uint64_t ino)
+{
+    struct pfs_icache_stripe *stripe = pfs_icache_stripe(&tree->icache, ino);
+    const struct pfs_inode *inode;
+    bool told;
+
+    pthread_mutex_lock(&stripe->mu);
+    inode = pfs_icache_find(stripe, ino);
+    told = inode && inode->told;
+    pthread_mutex_unlock(&stripe->mu);
+    return told;
+}

@@ -1,0 +1,77 @@
+#!/bin/bash
+# Reading branches/NAME of a served volume never makes a machine its writer. The first change does,
+# and goes on from all that others have written, whatever the machine has open or cached.
+. "$(dirname "$0")/lib.sh"
+. "$(dirname "$0")/quorum.sh"
+. "$(dirname "$0")/served.sh"
+need_mounts
+need pagefs-pageserver pagefs-safekeeper jq perl
+
+ok 'a pageserver serves the volume' served_plain_up || bail 'nothing to test'
+elsewhere r supervise || bail 'no mount'
+adopt "$(json_of .supervisor.pid pagefs status "$T/r")"
+main=$T/r/branches/main
+
+leads() { json_of '[.replication.branches[]] | length' pagefs status "$T/r"; }
+# shellcheck disable=SC2016 # Perl's variables
+reread() { perl -e 'sysseek STDIN, 0, 0; print defined sysread(STDIN, $b, 99) ? $b : "$!"'; }
+
+# ---- a volume that was never written -------------------------------------------------------------
+
+mkdir "$T/r/branches/empty"
+outputs 'a branch of a main that was never written has a root' directory \
+    stat -c %F "$T/r/branches/empty"
+outputs '... and so has main' '' ls -A "$main"
+is "$(leads)" 0 '... without an election'
+ok '... which can be written' mkdir "$T/r/branches/empty/dir"
+is "$(leads)" 1 '... by its writer'
+
+# ---- a reader with open files, while others write ------------------------------------------------
+
+elsewhere w branch=main
+mkdir -p "$T/w/pg/global"
+for name in log changed deleted pg/postmaster.pid pg/postgresql.auto.conf; do
+    echo one >"$T/w/$name"
+done
+umount_vol "$T/w"
+wait_for 60 test -e "$main/log"
+exec {changed}<"$main/changed" {deleted}<"$main/deleted"
+is "$(reread <&"$changed") $(cat "$main/log")" 'one one' 'files are read'
+ok '... and synced' sync "$main/log" "$main"
+ok 'a restart' pagefs restart "$T/r"
+is "$(reread <&"$changed")" one '... keeps them open'
+is "$(leads)" 0 'nothing of that has acquired the branch'
+ok 'another machine mounts it' elsewhere w branch=main
+fails 1 'Read-only file system' '... and is its only writer' touch "$main/new"
+echo two >>"$T/w/log"
+echo TWO >"$T/w/changed"
+echo two >"$T/w/new"
+rm "$T/w/deleted"
+mkdir "$T/w/.pagefs/branches/copy"
+umount_vol "$T/w"
+
+is "$(cat "$main/log")" one 'with files open, the reader still has its old state'
+cd "$main" || bail 'no directory'
+ok 'it appends at once' eval 'echo three >>log'
+is "$(xargs <log)" 'one two three' '... behind what the other has written'
+is "$(reread <&"$changed")" TWO '... its open files have the new content'
+is "$(reread <&"$deleted")" 'Stale file handle' '... unless they were deleted'
+ok '... it appends to a file that it took for missing' eval 'echo three >>new'
+is "$(echo * pg/*) $(xargs <new)" \
+    'changed log new pg pg/global pg/postgresql.auto.conf pg/postmaster.pid two three' \
+    '... and its working directory is the new one'
+cd / && exec {changed}<&- {deleted}<&-
+
+# ---- a new branch --------------------------------------------------------------------------------
+
+copy=$T/r/branches/copy
+is "$(ls "$copy/pg")" $'global\npostgresql.auto.conf' "a reader sees no lock file of the parent's"
+exec {changed}<"$copy/changed"
+# shellcheck disable=SC2016 # Perl's variables
+ok 'a call that the kernel would not repeat acquires a branch that nobody has changed' \
+    perl -MIO::Socket::UNIX -e 'IO::Socket::UNIX->new(Local => shift) or die $!' "$copy/socket"
+ok '... where Postgres can make its own lock file' eval "(set -C && : >'$copy/pg/postmaster.pid')"
+is "$(reread <&"$changed")" TWO '... and files stay open'
+exec {changed}<&-
+ok 'all is saved' pagefs umount "$T/r"
+done_testing
