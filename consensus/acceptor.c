@@ -101,13 +101,16 @@ void pfs_acceptor_receive(struct pfs_acceptor *a, const struct pfs_message *m,
                                               struct pfs_actions *) = {
         [PFS_MSG_HELLO] = pfs_acceptor_on_hello,
         [PFS_MSG_VOTE_REQUEST] = pfs_acceptor_on_vote_request,
+        [PFS_MSG_PROBE] = pfs_acceptor_on_probe,
+        [PFS_MSG_CLAIM] = pfs_acceptor_on_vote_request,
         [PFS_MSG_ELECTED] = pfs_acceptor_on_elected,
         [PFS_MSG_CONFIGURE] = pfs_acceptor_on_configure,
         [PFS_MSG_APPEND] = pfs_acceptor_on_append,
         [PFS_MSG_READ] = pfs_acceptor_on_read,
         [PFS_MSG_DATA] = pfs_acceptor_on_data,
     };
-    bool for_us = m->type == PFS_MSG_HELLO || pfs_peer_id_same(m->to, a->state.node);
+    bool for_us = m->type == PFS_MSG_HELLO || m->type == PFS_MSG_PROBE ||
+                  pfs_peer_id_same(m->to, a->state.node);
     pfs_lsn commit = a->state.commit;
 
     pfs_acceptor_audit(a);

@@ -5,6 +5,8 @@
  *
  * - It grants a vote iff the requested term is greater than its own and its own configuration isn't
  *   newer. Before answering it syncs the journal and persists the term (acceptor_vote.c).
+ * - It grants a CLAIM only if its leader is gone, too. The caller finds that out (presence.h), and
+ *   says it in the flags of the CLAIM, or of a PROBE, which changes nothing.
  * - On ELECTED it truncates the journal where it diverges from the leader's, never below commit,
  *   then persists the leader's history and configuration (acceptor_follow.c).
  * - It accepts an append only in its own term, after adopting that term's history, and only at the

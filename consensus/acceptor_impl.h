@@ -30,6 +30,8 @@ void pfs_acceptor_fetch_failed(struct pfs_acceptor *a);
  * acceptor_fetch.c). */
 void pfs_acceptor_on_hello(struct pfs_acceptor *a, const struct pfs_message *m,
                            struct pfs_actions *out);
+void pfs_acceptor_on_probe(struct pfs_acceptor *a, const struct pfs_message *m,
+                           struct pfs_actions *out);
 void pfs_acceptor_on_vote_request(struct pfs_acceptor *a, const struct pfs_message *m,
                                   struct pfs_actions *out);
 void pfs_acceptor_on_elected(struct pfs_acceptor *a, const struct pfs_message *m,

@@ -1,4 +1,4 @@
-/* Handles the messages of proposers that want to lead: HELLO, VOTE_REQUEST. */
+/* Handles the messages of proposers that want to lead: HELLO, PROBE, VOTE_REQUEST, CLAIM. */
 #include "consensus/acceptor_impl.h"
 
 /* Answered even if it was addressed to another node: a proposer with an old list of members learns
@@ -11,6 +11,17 @@ void pfs_acceptor_on_hello(struct pfs_acceptor *a, const struct pfs_message *m,
     answer->config = &a->state.config;
     answer->commit = a->state.commit;
     answer->flush = a->flush;
+}
+
+void pfs_acceptor_on_probe(struct pfs_acceptor *a, const struct pfs_message *m,
+                           struct pfs_actions *out)
+{
+    struct pfs_message *answer = pfs_acceptor_send(a, PFS_MSG_PRESENCE, m->from, out);
+
+    answer->term = m->term;
+    answer->own_term = a->state.term;
+    answer->flags = m->flags;
+    answer->config = &a->state.config;
 }
 
 /* Whether to vote for this proposer. Not in a term that was already promised, even to the same
@@ -26,7 +37,7 @@ static bool may_lead(const struct pfs_acceptor_state *state, const struct pfs_me
 void pfs_acceptor_on_vote_request(struct pfs_acceptor *a, const struct pfs_message *m,
                                   struct pfs_actions *out)
 {
-    bool granted = may_lead(&a->state, m);
+    bool granted = may_lead(&a->state, m) && !(m->flags & (PFS_MSG_WRITTEN | PFS_MSG_UNSURE));
     struct pfs_message *vote;
 
     if (granted) {

@@ -37,6 +37,14 @@ static const struct {
     [PFS_MSG_ANSWER] = {"answer", F(TERM) | F(DATA), 0},
     [PFS_MSG_FOLLOW] = {"follow", F(BEGIN) | F(END), 0},
     [PFS_MSG_JOURNAL] = {"journal", F(FIRST) | F(COMMIT) | F(BEGIN) | F(END) | F(DATA), 0},
+    [PFS_MSG_PROBE] = {"probe", F(TERM) | F(OWN_TERM) | F(SILENCE), 0},
+    [PFS_MSG_PRESENCE] = {"presence",
+                          F(TERM) | F(OWN_TERM) | F(SILENCE) | F(FLAGS) | F(CONFIG) | F(DATA),
+                          PFS_MSG_WRITTEN | PFS_MSG_UNSURE},
+    [PFS_MSG_CLAIM] = {"claim", F(TERM) | F(OWN_TERM) | F(CONFIG_TERM) | F(GENERATION) | F(SILENCE),
+                       0},
+    [PFS_MSG_BEAT] = {"beat", F(FLAGS), PFS_MSG_ENDING},
+    [PFS_MSG_ECHO] = {"echo", F(TERM), 0},
 };
 
 uint32_t pfs_message_fields(unsigned type)
@@ -77,6 +85,7 @@ uint64_t *pfs_message_number(struct pfs_message *m, enum pfs_message_field field
         [PFS_FIELD_END] = &m->end,
         [PFS_FIELD_WRITE] = &m->write,
         [PFS_FIELD_FLUSH] = &m->flush,
+        [PFS_FIELD_SILENCE] = &m->silence_ms,
     };
 
     assert(field < PFS_FIELD_NUMBERS);
@@ -99,7 +108,8 @@ static int check_nodes(const struct pfs_message *m)
 {
     bool from_acceptor = m->type == PFS_MSG_WELCOME || m->type == PFS_MSG_VOTE ||
                          m->type == PFS_MSG_POSITION || m->type == PFS_MSG_DATA ||
-                         m->type == PFS_MSG_REFUSED || m->type == PFS_MSG_JOURNAL;
+                         m->type == PFS_MSG_REFUSED || m->type == PFS_MSG_JOURNAL ||
+                         m->type == PFS_MSG_PRESENCE || m->type == PFS_MSG_ECHO;
     bool from_any = m->type == PFS_MSG_READ;
     bool to_unknown = m->type == PFS_MSG_HELLO && m->to.id == 0 && m->to.incarnation == 0;
 
@@ -154,6 +164,8 @@ static int check_sets(const struct pfs_message *m)
         return wrong(m, "the history is of another term");
     if (m->type == PFS_MSG_VOTE && m->flags & PFS_MSG_GRANTED && m->own_term != m->term)
         return wrong(m, "the vote is granted for another term");
+    if (m->type == PFS_MSG_PRESENCE && m->config->term > m->own_term)
+        return wrong(m, "its configuration is from a later term than its own");
     if (m->type == PFS_MSG_VOTE &&
         (pfs_terms_last(m->history) > m->own_term || m->config->term > m->own_term ||
          pfs_terms_term_at(m->history, m->flush) != pfs_terms_last(m->history)))
@@ -176,8 +188,9 @@ int pfs_message_check(const struct pfs_message *m)
         return wrong(m, "the term is impossibly high");
     if (m->type == PFS_MSG_CALL || m->type == PFS_MSG_ANSWER)
         return 0;
-    if (m->term == 0 && (m->type == PFS_MSG_VOTE_REQUEST || m->type == PFS_MSG_ELECTED ||
-                         m->type == PFS_MSG_APPEND || m->type == PFS_MSG_CONFIGURE))
+    if (m->term == 0 &&
+        (m->type == PFS_MSG_VOTE_REQUEST || m->type == PFS_MSG_CLAIM ||
+         m->type == PFS_MSG_ELECTED || m->type == PFS_MSG_APPEND || m->type == PFS_MSG_CONFIGURE))
         return wrong(m, "no term");
     if (fields & F(TRIM) && m->trim > m->commit)
         return wrong(m, "trimmed past commit");

@@ -24,6 +24,14 @@
  *                            Send committed journal as it comes, up to `end` (0: send no more)
  *   JOURNAL       a     f    committed journal [begin, end). Empty: it may not send more now, or
  *                            its journal begins only at `first`, or it lacks the branch (commit 0)
+ *   PROBE         p     a    instead of HELLO: is your leader gone? It counts as gone if its term is
+ *                            at most own_term, or after silence_ms (0: while connected, never)
+ *   PRESENCE      a     p    answer to the PROBE that had `term`: own term, configuration. WRITTEN:
+ *                            it is there, at the address in the data, heard silence_ms ago; UNSURE:
+ *                            ask again; neither: the branch is free (presence.h)
+ *   CLAIM         p     a    a VOTE_REQUEST, only for an acceptor that finds the branch free
+ *   BEAT          p     a    all who lead by this connection are there. ENDING: not for long
+ *   ECHO          a     p    answer to a BEAT
  *
  * Journal bytes follow APPEND, DATA and JOURNAL: data_len of them; the rest up to `end` are zeros.
  * They always end at the end of a record, so the journal of an acceptor always ends with a whole
@@ -31,7 +39,8 @@
  *
  * A follower (f) is a node like a proposer. FOLLOW and JOURNAL are handled by the code that runs
  * acceptors (feed.h, subscription.h), not by the state machines, and need connections of
- * version 2.
+ * version 2. The types from PROBE on need version 3. BEAT and ECHO are about the connection, and
+ * aren't handled by the state machines either.
  *
  * LIVE is about the whole volume, is sent for branch 0, and isn't handled by the state machines.
  * Branch ids are never reused, so a LIVE message stays true however late it arrives and whoever
@@ -78,12 +87,24 @@ enum pfs_message_type {
     PFS_MSG_ANSWER = 14,
     PFS_MSG_FOLLOW = 15,
     PFS_MSG_JOURNAL = 16,
-    PFS_MSG_LIMIT = 17,
+    PFS_MSG_PROBE = 17,
+    PFS_MSG_PRESENCE = 18,
+    PFS_MSG_CLAIM = 19,
+    PFS_MSG_BEAT = 20,
+    PFS_MSG_ECHO = 21,
+    PFS_MSG_LIMIT = 22,
 };
 
 #define PFS_MSG_GRANTED UINT32_C(1)
 #define PFS_MSG_ADOPTED UINT32_C(2)
 #define PFS_MSG_MISFIT  UINT32_C(4)
+#define PFS_MSG_WRITTEN UINT32_C(8)
+#define PFS_MSG_UNSURE  UINT32_C(16)
+#define PFS_MSG_ENDING  UINT32_C(32)
+
+/* On a connection of version 3, this bit of a proposer's id says that it leads only for a moment,
+ * without writing. */
+#define PFS_ID_HOLDER UINT64_C(1)
 
 enum pfs_refusal {
     PFS_REFUSED_TERM = 1,   /* the acceptor is in a higher term: the sender is fenced */
@@ -100,7 +121,7 @@ struct pfs_message {
     uint32_t reason; /* enum pfs_refusal */
     struct pfs_peer_id from, to;
     pfs_term term, own_term, config_term;
-    uint64_t generation, leader;
+    uint64_t generation, leader, silence_ms;
     pfs_lsn first, trim, commit, begin, end, write, flush;
     const struct pfs_config *config;
     const struct pfs_terms *history;
@@ -122,6 +143,7 @@ enum pfs_message_field {
     PFS_FIELD_END,
     PFS_FIELD_WRITE,
     PFS_FIELD_FLUSH,
+    PFS_FIELD_SILENCE,
     PFS_FIELD_NUMBERS, /* all fields before this one are 64-bit numbers */
     PFS_FIELD_FLAGS = PFS_FIELD_NUMBERS,
     PFS_FIELD_REASON,

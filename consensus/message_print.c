@@ -95,6 +95,10 @@ void pfs_message_print(const struct pfs_message *m, char text[PFS_MESSAGE_STR_MA
         add(&line, " adopted");
     if (m->flags & PFS_MSG_MISFIT)
         add(&line, " misfit");
+    if (m->flags & PFS_MSG_WRITTEN)
+        add(&line, " written");
+    if (m->flags & PFS_MSG_UNSURE)
+        add(&line, " unsure");
     if (fields & UINT32_C(1) << PFS_FIELD_GENERATION)
         add(&line, " config=%" PRIu64 ".%" PRIu64, m->config_term, m->generation);
     if (fields & UINT32_C(1) << PFS_FIELD_CONFIG && m->config) {

@@ -21,6 +21,9 @@ void pfs_proposer_init(struct pfs_proposer *p, const struct pfs_proposer_start *
     p->trim = start->trim;
     p->complete = start->complete;
     p->bare = start->bare;
+    p->if_free = start->if_free;
+    p->overruled = start->overruled;
+    p->silence_ms = start->silence_ms;
     pfs_proposer_set_peers(p);
     pfs_proposer_ask(p, out);
     pfs_proposer_audit(p);
@@ -186,6 +189,9 @@ void pfs_proposer_receive(struct pfs_proposer *p, const struct pfs_message *m,
     case PFS_MSG_WELCOME:
         pfs_proposer_on_welcome(p, m, out);
         break;
+    case PFS_MSG_PRESENCE:
+        pfs_proposer_on_presence(p, m, out);
+        break;
     case PFS_MSG_VOTE:
         pfs_proposer_on_vote(p, m, out);
         break;
@@ -232,6 +238,7 @@ void pfs_proposer_connected(struct pfs_proposer *p, struct pfs_peer_id node,
 
         if (peer->node.id != node.id) /* send to other incarnations, too: only the id counts */
             continue;
+        peer->commit = 0;
         if (p->phase == PFS_PROPOSER_LEAD)
             pfs_proposer_remind(p, peer, out);
         else if (p->phase == PFS_PROPOSER_FETCH && pfs_peer_id_same(node, p->donor))

@@ -14,6 +14,9 @@
  * proposers should tick at random times, so that one of them wins. A leader that hears of a higher
  * term is fenced permanently.
  *
+ * With `if_free`, it asks by PROBE and campaigns by CLAIM (proposer_probe.c). It requests a new term
+ * only after a quorum has reached the one before, and has found its leader gone.
+ *
  * - Votes and positions count only from members with the right incarnation (config.h).
  * - A newer configuration is adopted before an election is won (proposer_elect.c).
  * - The leader's history is the donor's plus (term, the donor's flush) (proposer_elect.c).
@@ -40,13 +43,16 @@ enum pfs_proposer_phase {
 /* An acceptor as the proposer sees it. */
 struct pfs_peer {
     struct pfs_peer_id node;
-    bool welcomed;       /* has answered HELLO since ASK began */
+    bool welcomed;       /* has answered HELLO or PROBE since ASK began */
+    uint32_t finding;    /* then, the flags of its PRESENCE, */
+    pfs_term term;       /* and its term */
     bool granted;        /* has given us its vote in this term */
     bool adopted;        /* follows us in this term; the fields below are valid only then */
     bool rewound;        /* `next` was moved back since the last tick */
     uint64_t generation; /* of the configuration that it has on disk, if from our term */
     pfs_lsn write;       /* end of its journal, as last reported */
     pfs_lsn flush;       /* end of its durable journal; never decreases */
+    pfs_lsn commit;      /* as last reported on the current connection */
     pfs_lsn next;        /* the LSN to send from next */
     uint64_t stranger;   /* another incarnation of this node has answered: its number */
 };
@@ -59,6 +65,10 @@ struct pfs_proposer {
     pfs_lsn first; /* where the local journal begins */
     bool complete; /* the local journal is complete: see pfs_proposer_start */
     bool bare;     /* there is no local journal: see pfs_proposer_start */
+    bool if_free;  /* see pfs_proposer_start, also for the next two */
+    pfs_term overruled;
+    uint64_t silence_ms;
+    bool levels; /* CAMPAIGN: it only brings acceptors that lag to the term of the others */
     /* Before the election: end of the local journal that is known to be committed. */
     pfs_lsn have;
     pfs_lsn start;   /* LEAD: where this term began */
@@ -102,6 +112,10 @@ struct pfs_proposer_start {
      * PFS_LSN_FIRST. The leader fetches nothing, and acceptors get what they lack from each
      * other. */
     bool bare;
+    /* Don't disturb a leader that is still there: stay in ASK until a quorum finds it gone. */
+    bool if_free;
+    pfs_term overruled;  /* then: the leaders of this and earlier terms don't count */
+    uint64_t silence_ms; /* nor one that is connected, but silent for longer; 0: no limit */
 };
 
 /* Initialize a proposer, and send HELLO. */
@@ -115,6 +129,10 @@ void pfs_proposer_receive(struct pfs_proposer *p, const struct pfs_message *m,
 /* Call this regularly. Repeats messages that may have been lost, and gives up what is stuck. */
 void pfs_proposer_tick(struct pfs_proposer *p, struct pfs_actions *out);
 
+/* With `if_free`, before a tick: whether the answers to the last PROBE say that the branch has a
+ * writer. The caller may then give up, or let the proposer go on asking. */
+bool pfs_proposer_finds_writer(const struct pfs_proposer *p);
+
 /* A new connection to this node was made, so earlier messages may be lost. Repeats at once what the
  * node must know, instead of at a later tick. */
 void pfs_proposer_connected(struct pfs_proposer *p, struct pfs_peer_id node,
@@ -126,8 +144,7 @@ void pfs_proposer_disconnected(struct pfs_proposer *p, struct pfs_peer_id node);
  * others who read from the acceptors wait for it. */
 void pfs_proposer_tell_commit(struct pfs_proposer *p, struct pfs_actions *out);
 
-/* LEAD: announce that nothing more will be written, by a HELLO, which a leader never sends
- * otherwise. */
+/* Announce that this proposer ends, by a HELLO, which a leader never sends otherwise. */
 void pfs_proposer_leave(struct pfs_proposer *p, struct pfs_actions *out);
 
 /* LEAD: the local journal was appended to, up to lsn, the end of a record. */

@@ -2,6 +2,23 @@
 #include "base/bytes.h"
 #include "consensus/proposer_impl.h"
 
+/* Add a message of this type, or with `if_free` of the other. */
+static struct pfs_message *send_either(struct pfs_proposer *p, enum pfs_message_type type,
+                                       enum pfs_message_type if_free, struct pfs_peer_id node,
+                                       struct pfs_actions *out)
+{
+    struct pfs_message *m = pfs_proposer_send(p, p->if_free ? if_free : type, node, out);
+
+    m->own_term = p->overruled;
+    m->silence_ms = p->silence_ms;
+    return m;
+}
+
+static void greet(struct pfs_proposer *p, struct pfs_peer_id node, struct pfs_actions *out)
+{
+    send_either(p, PFS_MSG_HELLO, PFS_MSG_PROBE, node, out);
+}
+
 void pfs_proposer_ask(struct pfs_proposer *p, struct pfs_actions *out)
 {
     /* Journal that was fetched and is committed needn't be fetched again. */
@@ -10,7 +27,7 @@ void pfs_proposer_ask(struct pfs_proposer *p, struct pfs_actions *out)
     pfs_proposer_enter(p, PFS_PROPOSER_ASK);
     for (unsigned i = 0; i < p->n_peers; i++) {
         p->peers[i].welcomed = false;
-        pfs_proposer_send(p, PFS_MSG_HELLO, p->peers[i].node, out);
+        greet(p, p->peers[i].node, out);
     }
 }
 
@@ -40,20 +57,21 @@ static uint64_t say_granted(const void *ctx, struct pfs_peer_id node)
 
 static void request_vote(struct pfs_proposer *p, struct pfs_peer_id node, struct pfs_actions *out)
 {
-    struct pfs_message *m = pfs_proposer_send(p, PFS_MSG_VOTE_REQUEST, node, out);
+    struct pfs_message *m = send_either(p, PFS_MSG_VOTE_REQUEST, PFS_MSG_CLAIM, node, out);
 
     m->config_term = p->config.term;
     m->generation = p->config.generation;
 }
 
-static void campaign(struct pfs_proposer *p, struct pfs_actions *out)
+void pfs_proposer_campaign(struct pfs_proposer *p, pfs_term term, struct pfs_actions *out)
 {
-    if (p->seen >= PFS_TERM_MAX) {
+    if (term > PFS_TERM_MAX) {
         pfs_proposer_break(p, "all possible terms have been used", out);
         return;
     }
     pfs_proposer_enter(p, PFS_PROPOSER_CAMPAIGN);
-    p->term = ++p->seen;
+    p->term = term;
+    p->seen = pfs_max64(p->seen, term);
     p->votes_commit = 0;
     p->donor = (struct pfs_peer_id){0, 0};
     p->donor_first = p->donor_flush = 0;
@@ -68,32 +86,37 @@ static void campaign(struct pfs_proposer *p, struct pfs_actions *out)
 void pfs_proposer_ask_one(struct pfs_proposer *p, struct pfs_peer *peer, struct pfs_actions *out)
 {
     if (p->phase == PFS_PROPOSER_ASK && !peer->welcomed)
-        pfs_proposer_send(p, PFS_MSG_HELLO, peer->node, out);
+        greet(p, peer->node, out);
     else if (p->phase == PFS_PROPOSER_CAMPAIGN && !peer->granted &&
              pfs_config_has(&p->config, peer->node))
         request_vote(p, peer->node, out);
 }
 
-void pfs_proposer_on_welcome(struct pfs_proposer *p, const struct pfs_message *m,
-                             struct pfs_actions *out)
+struct pfs_peer *pfs_proposer_welcome(struct pfs_proposer *p, const struct pfs_message *m,
+                                      struct pfs_actions *out)
 {
-    struct pfs_peer *peer;
-    bool changed;
+    const bool changed = take_config(p, m->config);
+    struct pfs_peer *peer = pfs_proposer_find(p, m->from);
 
-    if (p->phase != PFS_PROPOSER_ASK)
-        return;
-    p->seen = pfs_max64(p->seen, m->term);
-    changed = take_config(p, m->config);
-    peer = pfs_proposer_find(p, m->from);
     if (peer)
         peer->welcomed = true;
     else
         pfs_proposer_see_stranger(p, m->from);
     for (unsigned i = 0; changed && i < p->n_peers; i++)
         if (!p->peers[i].welcomed)
-            pfs_proposer_send(p, PFS_MSG_HELLO, p->peers[i].node, out);
+            greet(p, p->peers[i].node, out);
+    return peer;
+}
+
+void pfs_proposer_on_welcome(struct pfs_proposer *p, const struct pfs_message *m,
+                             struct pfs_actions *out)
+{
+    if (p->phase != PFS_PROPOSER_ASK || p->if_free)
+        return;
+    p->seen = pfs_max64(p->seen, m->term);
+    pfs_proposer_welcome(p, m, out);
     if (p->config.generation > 0 && pfs_config_agreed(&p->config, say_welcomed, p))
-        campaign(p, out);
+        pfs_proposer_campaign(p, p->seen + 1, out);
 }
 
 /* Whether this vote's journal is ahead of the best one so far. */
@@ -154,6 +177,9 @@ void pfs_proposer_on_vote(struct pfs_proposer *p, const struct pfs_message *m,
     if (p->refused || !pfs_config_has(&p->config, m->from))
         return;
     peer->granted = true;
+    /* The last leader is fenced now, if only by one acceptor, so giving up would help nobody. */
+    if (p->if_free && !p->levels)
+        p->overruled = pfs_max64(p->overruled, p->term - 1);
     p->votes_commit = pfs_max64(p->votes_commit, m->commit);
     if (is_better(p, m)) {
         p->donor = m->from;
@@ -163,4 +189,6 @@ void pfs_proposer_on_vote(struct pfs_proposer *p, const struct pfs_message *m,
     }
     if (pfs_config_agreed(&p->config, say_granted, p))
         win(p, out);
+    else if (p->levels)
+        pfs_proposer_ask(p, out);
 }

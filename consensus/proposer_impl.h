@@ -27,6 +27,14 @@ void pfs_proposer_on_welcome(struct pfs_proposer *p, const struct pfs_message *m
                              struct pfs_actions *out);
 void pfs_proposer_on_vote(struct pfs_proposer *p, const struct pfs_message *m,
                           struct pfs_actions *out);
+/* Note that an acceptor has answered in ASK. Returns its peer, or NULL if it is none. */
+struct pfs_peer *pfs_proposer_welcome(struct pfs_proposer *p, const struct pfs_message *m,
+                                      struct pfs_actions *out);
+/* Request votes in this term. */
+void pfs_proposer_campaign(struct pfs_proposer *p, pfs_term term, struct pfs_actions *out);
+/* proposer_probe.c */
+void pfs_proposer_on_presence(struct pfs_proposer *p, const struct pfs_message *m,
+                              struct pfs_actions *out);
 /* proposer_fetch.c */
 void pfs_proposer_fetch(struct pfs_proposer *p, struct pfs_actions *out);
 void pfs_proposer_read(struct pfs_proposer *p, struct pfs_actions *out);

@@ -98,6 +98,7 @@ void pfs_proposer_on_position(struct pfs_proposer *p, const struct pfs_message *
     peer->adopted = true;
     peer->stranger = 0;
     peer->write = m->write;
+    peer->commit = m->commit;
     peer->flush = pfs_max64(peer->flush, m->flush);
     peer->generation = pfs_max64(peer->generation, m->generation);
     advance_commit(p, out);
@@ -133,7 +134,7 @@ void pfs_proposer_tell_commit(struct pfs_proposer *p, struct pfs_actions *out)
 
 void pfs_proposer_leave(struct pfs_proposer *p, struct pfs_actions *out)
 {
-    for (unsigned i = 0; i < p->n_peers && p->phase == PFS_PROPOSER_LEAD; i++)
+    for (unsigned i = 0; i < p->n_peers && p->term > 0; i++)
         pfs_proposer_send(p, PFS_MSG_HELLO, p->peers[i].node, out);
 }
 

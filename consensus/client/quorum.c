@@ -53,8 +53,14 @@ static void cork_links(struct pfs_quorum *q, bool corked)
 static uint64_t run_timers(struct pfs_quorum *q)
 {
     uint64_t due_ms = q->config.tls ? q->now_ms + FILES_MS : UINT64_MAX;
-    bool corked = false;
+    bool corked = q->branches && q->now_ms >= q->next_beat_ms;
 
+    if (corked) {
+        cork_links(q, true);
+        pfs_quorum_beat(q);
+    }
+    if (q->branches)
+        due_ms = pfs_min64(due_ms, q->next_beat_ms);
     for (struct q_branch *b = q->branches; b; b = b->next) {
         if (q->now_ms >= b->tick_ms) {
             if (!corked)
@@ -255,6 +261,7 @@ int pfs_quorum_create(const struct pfs_quorum_config *config, struct pfs_quorum 
     if (q->config.behind_bytes == 0)
         q->config.behind_bytes = BEHIND_BYTES;
     q->poller = PFS_POLLER_CLOSED;
+    q->patience_ms = PFS_QUORUM_PATIENCE_MS;
     q->beat_ms = (unsigned)pfs_random_below(1000);
     q->now_ms = pfs_mono_ms();
     q->missed_ms = q->now_ms;

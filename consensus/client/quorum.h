@@ -53,14 +53,29 @@ void pfs_quorum_stop(struct pfs_quorum *q);
  * stopped, before or meanwhile. */
 int pfs_quorum_pause(struct pfs_quorum *q, unsigned ms) PFS_MUST_USE;
 
+/* Tell the safekeepers that all branches are about to be released, so that whoever wants one waits
+ * for that, instead of failing. */
+void pfs_quorum_leaving(struct pfs_quorum *q);
+/* For how long PFS_ACQUIRE_IF_FREE waits for a writer to end, before it fails. At first
+ * PFS_QUORUM_PATIENCE_MS. */
+#define PFS_QUORUM_PATIENCE_MS 1000
+void pfs_quorum_set_patience(struct pfs_quorum *q, unsigned ms);
+/* From now on branch 0 is acquired only if it is free, whatever the mode. Its leaders up to
+ * own_term don't count, nor one that is silent for three seconds. */
+void pfs_quorum_spare_owner(struct pfs_quorum *q, uint64_t own_term);
+/* Wait until branch 0 is free, or its leader hangs, and hold it in *term_out. End that with
+ * let_go. Errors: those of `hold`, but never PFS_EBUSY. */
+int pfs_quorum_await_volume(struct pfs_quorum *q, uint64_t *term_out) PFS_MUST_USE;
+
 /* The replication object for the volume's stores. Lives as long as the quorum. */
 struct pfs_replication *pfs_quorum_replication(struct pfs_quorum *q);
 
 /* A process on this machine led the journal in `term`, and has died. Get everything committed that
  * it wrote to the local files, which acquiring the journal would drop. how->from is known to be
- * committed. Errors: PFS_EFENCED another writer came between; those of `acquire`. */
-int pfs_quorum_resend(struct pfs_quorum *q, const struct pfs_acquire *how,
-                      uint64_t term) PFS_MUST_USE;
+ * committed. `doubted`: there are later terms. Their leaders don't matter if they are gone, and
+ * wrote nothing. Errors: PFS_EFENCED another writer came between; those of `acquire`. */
+int pfs_quorum_resend(struct pfs_quorum *q, const struct pfs_acquire *how, uint64_t term,
+                      bool doubted) PFS_MUST_USE;
 
 /* Learn the nodes (ids, incarnations) at the addresses, and wait until all have answered. For a new
  * volume, whose first configuration they become. Errors: PFS_ECANCELED; PFS_EBUSY some haven't

@@ -10,6 +10,9 @@
 #include "base/log.h"
 #include "consensus/client/quorum_impl.h"
 
+#define OWNER_SILENCE_MS 3000
+#define HOLDER_NS        (10 * PFS_NS_PER_S) /* to wait for a hold of this process */
+
 /* Called with mu, which is released during the work. */
 static int do_work(struct q_branch *b)
 {
@@ -56,7 +59,7 @@ static int become_leader(struct q_branch *b)
         else if (b->busy)
             err = do_work(b);
         else
-            pthread_cond_wait(&b->turned, &q->mu);
+            err = pfs_quorum_await_turn(b);
     }
     return err;
 }
@@ -81,6 +84,31 @@ int pfs_quorum_begin(struct pfs_quorum *q, struct q_branch *b)
     pfs_quorum_branch_start(b);
     pfs_quorum_wake(q);
     return 0;
+}
+
+void pfs_quorum_spare_owner(struct pfs_quorum *q, uint64_t own_term)
+{
+    pthread_mutex_lock(&q->mu);
+    q->spares_owner = true;
+    q->own_term = own_term;
+    pthread_mutex_unlock(&q->mu);
+}
+
+/* The same as pfs_quorum_begin(), but a hold of this process is waited for, like any other. */
+static int begin_acquiring(struct pfs_quorum *q, struct q_branch *b)
+{
+    const uint64_t until_ns = pfs_mono_ns() + HOLDER_NS;
+    const struct q_branch *held;
+
+    while ((held = pfs_quorum_branch_find(q, b->id.branch)) && held->holders && !q->stopped &&
+           pfs_cond_wait_until(&q->changed, &q->mu, until_ns))
+        continue;
+    if (b->id.branch == 0 && q->spares_owner) {
+        b->mode = PFS_ACQUIRE_IF_FREE;
+        b->overruled = q->own_term;
+        b->silence_ms = OWNER_SILENCE_MS;
+    }
+    return pfs_quorum_begin(q, b);
 }
 
 /* Open the local files with all their records. What was trimmed here was committed. */
@@ -152,14 +180,12 @@ int pfs_quorum_acquire(struct pfs_replication *all, const struct pfs_acquire *ho
                             how->id.uuid, how->id.branch);
 
     assert(memcmp(how->id.uuid, q->config.uuid, 16) == 0);
-    if (!err && how->mode == PFS_ACQUIRE_IF_FREE)
-        err = pfs_quorum_poll_writer(q, how->id.branch);
     if (!err)
         err = make_branch(q, how, false, &b);
     if (err)
         return pfs_context(err, "branch %u", how->id.branch);
     pthread_mutex_lock(&q->mu);
-    err = pfs_quorum_begin(q, b);
+    err = begin_acquiring(q, b);
     begun = !err;
     if (!err)
         err = become_leader(b);
@@ -171,14 +197,23 @@ int pfs_quorum_acquire(struct pfs_replication *all, const struct pfs_acquire *ho
     assert(err || pfs_rawlog_end(b->log) == *end_out);
     pthread_mutex_unlock(&q->mu);
     if (err) {
+        const bool written = b->err == PFS_EBUSY; /* the caller knows the branch's name */
+
         pfs_quorum_branch_free(b, begun);
-        return pfs_context(err, "branch %u", how->id.branch);
+        return written ? err : pfs_context(err, "branch %u", how->id.branch);
     }
     *out = &b->base;
     return 0;
 }
 
-/* The new leader's journal must be a prefix of the one here. Called with mu. */
+/* Where the local journal of a branch that resends ends. */
+static pfs_lsn local_end(const struct q_branch *b)
+{
+    return pfs_max64(pfs_rawlog_end(b->log), b->have);
+}
+
+/* The new leader's journal must be a prefix of the one here. A term without records, such as a
+ * holder's, isn't in the history (terms.h). Called with mu. */
 static int check_nobody_between(const struct q_branch *b, uint64_t term)
 {
     const struct pfs_terms *history = &b->p.history;
@@ -186,9 +221,8 @@ static int check_nobody_between(const struct q_branch *b, uint64_t term)
     for (unsigned i = 0; i < history->n; i++)
         if (history->at[i].term > term && history->at[i].term < b->p.term)
             return pfs_fail(PFS_EFENCED, "another mount has taken over");
-    return b->p.start <= pfs_rawlog_end(b->log)
-               ? 0
-               : pfs_fail(PFS_ECORRUPT, "the journal here is incomplete");
+    return b->p.start <= local_end(b) ? 0
+                                      : pfs_fail(PFS_ECORRUPT, "the journal here is incomplete");
 }
 
 /* Called with mu. */
@@ -197,20 +231,23 @@ static int resend(struct q_branch *b, uint64_t term)
     const uint64_t began_ns = pfs_mono_ns();
     int err = become_leader(b);
 
+    if (err == PFS_EBUSY)
+        return pfs_fail(PFS_EFENCED, "another mount has taken over");
     if (!err)
         err = check_nobody_between(b, term);
     if (err)
         return err;
     note_success(b, pfs_mono_ns() - began_ns);
     pfs_log_info("quorum", "branch %u: sending %llu bytes that the last process left", b->id.branch,
-                 (unsigned long long)(pfs_rawlog_end(b->log) - b->p.start));
-    atomic_store(&b->end, pfs_rawlog_end(b->log));
+                 (unsigned long long)(local_end(b) - b->p.start));
+    atomic_store(&b->end, local_end(b));
     atomic_store(&b->q->news, true);
     pfs_quorum_wake(b->q);
     return become_leader(b); /* now waits for the commit */
 }
 
-int pfs_quorum_resend(struct pfs_quorum *q, const struct pfs_acquire *how, uint64_t term)
+int pfs_quorum_resend(struct pfs_quorum *q, const struct pfs_acquire *how, uint64_t term,
+                      bool doubted)
 {
     struct q_branch *b = NULL;
     bool begun = false;
@@ -218,7 +255,9 @@ int pfs_quorum_resend(struct pfs_quorum *q, const struct pfs_acquire *how, uint6
 
     if (err)
         return pfs_context(err, "branch %u", how->id.branch);
-    if (pfs_rawlog_end(b->log) > b->have) {
+    b->mode = PFS_ACQUIRE_IF_FREE;
+    b->overruled = term;
+    if (doubted || pfs_rawlog_end(b->log) > b->have) {
         pthread_mutex_lock(&q->mu);
         err = pfs_quorum_begin(q, b);
         begun = !err;

@@ -13,7 +13,7 @@
 #define ELECT_JITTER    200
 #define FETCH_MS        2000 /* a message with journal may take long */
 #define RECEIVING_TICKS 60
-#define BEAT_MS         1000
+#define WATCH_MS        250  /* while waiting for a writer to end; every second tick asks */
 #define ANNOUNCE_MS     10   /* journal that is sent sooner also carries the commit LSN */
 #define ASK_ALL_MS      1000 /* wait so long for all nodes to be known before asking only some */
 #define QUEUE_LIMIT     ((size_t)4 << 20)
@@ -63,11 +63,14 @@ void pfs_quorum_branch_remove(struct q_branch *b)
     assert(!b->waiters);
     /* mu is held until the branch is off the list. If the loop sent anything more for it, the
      * safekeepers would count us as its writer for as long as the connection lasts. */
-    leave(b);
+    pfs_quorum_announce_commit(b);
+    if (!b->err)
+        leave(b);
     while (*at != b)
         at = &(*at)->next;
     *at = b->next;
     *place_of(q, b->id.branch) = b->next_in_bucket;
+    pthread_cond_broadcast(&q->changed); /* acquire() may wait for a holder */
     pfs_quorum_links_update(q);
 }
 
@@ -91,6 +94,8 @@ static void lose(struct q_branch *b, int err, const char *why)
 {
     if (b->err)
         return;
+    if (err != PFS_ESTALE) /* a HELLO would make a deleted journal anew */
+        leave(b);
     b->err = err;
     b->base.fenced = err == PFS_EFENCED || err == PFS_ESTALE;
     snprintf(b->why, sizeof(b->why), "%s", why);
@@ -145,7 +150,9 @@ static void send_message(struct q_branch *b, const struct pfs_message *m)
     struct pfs_message with = *m;
     struct pfs_config config;
 
-    if (!link || pfs_conn_queued(link->conn) >= QUEUE_LIMIT)
+    if (!link || (pfs_conn_queued(link->conn) >= QUEUE_LIMIT && m->type != PFS_MSG_HELLO))
+        return;
+    if (!pfs_link_speaks(link, PFS_GREETING_PROBE) && !pfs_quorum_to_older(b, &with))
         return;
     if (m->config) {
         config = *m->config;
@@ -226,11 +233,11 @@ static unsigned pace_ms(const struct q_branch *b)
     switch (b->p.phase) {
     case PFS_PROPOSER_ASK:
     case PFS_PROPOSER_CAMPAIGN:
-        return ELECT_MS + (unsigned)pfs_random_below(ELECT_JITTER);
+        return (b->endless ? WATCH_MS : ELECT_MS) + (unsigned)pfs_random_below(ELECT_JITTER);
     case PFS_PROPOSER_FETCH:
         return FETCH_MS;
-    default: /* the same moment for all branches, so that they share one wake-up */
-        return BEAT_MS - (unsigned)((b->q->now_ms + b->q->beat_ms) % BEAT_MS);
+    default:
+        return (unsigned)(pfs_quorum_next_beat_ms(b->q) - b->q->now_ms);
     }
 }
 
@@ -287,11 +294,17 @@ void pfs_quorum_branch_start(struct q_branch *b)
                                      .have = b->have,
                                      .trim = b->fresh ? b->from : 0,
                                      .complete = b->fresh,
-                                     .bare = b->holders > 0};
+                                     .bare = b->holders > 0,
+                                     .if_free = b->mode == PFS_ACQUIRE_IF_FREE,
+                                     .overruled = b->overruled,
+                                     .silence_ms = b->silence_ms};
 
     if (b->err || b->busy || n <= b->n_asked || (b->started && b->p.phase != PFS_PROPOSER_ASK))
         return;
-    how.id = pfs_random_id();
+    if (b->started)
+        leave(b);
+    how.id = (pfs_random_id() | 2) & ~PFS_ID_HOLDER; /* never 0 */
+    how.id |= b->holders ? PFS_ID_HOLDER : 0;
     b->started = true;
     b->n_asked = n;
     b->actions.n = b->carried = 0;
@@ -345,6 +358,8 @@ void pfs_quorum_branch_receive(struct q_branch *b, const struct pfs_message *m)
 
     if (!b->started || b->busy || b->err || !keep_data(b, m, &kept))
         return; /* messages may get lost */
+    if (m->flags & PFS_MSG_WRITTEN)
+        pfs_quorum_note_writer(b, m);
     pfs_proposer_receive(&b->p, &kept, &b->actions);
     if (pfs_config_cmp(b->p.config.term, b->p.config.generation, term, generation) != 0)
         pfs_quorum_links_update(b->q);
@@ -369,7 +384,7 @@ void pfs_quorum_branch_tick(struct q_branch *b)
          pfs_quorum_is_receiving(b->q, b->p.donor, &b->transfer)))
         return;
     pfs_quorum_branch_start(b);
-    if (!b->started)
+    if (!b->started || pfs_quorum_branch_rests(b) || pfs_quorum_give_up_if_written(b))
         return;
     pfs_proposer_tick(&b->p, &b->actions);
     do_actions(b, before);
@@ -384,11 +399,14 @@ void pfs_quorum_announce_commit(struct q_branch *b)
     do_actions(b, b->p.phase);
 }
 
+/* This may happen among the branch's own actions. */
 static void leave(struct q_branch *b)
 {
-    pfs_quorum_announce_commit(b);
-    if (!b->leads || b->busy || b->err)
-        return;
-    pfs_proposer_leave(&b->p, &b->actions);
-    do_actions(b, b->p.phase);
+    struct pfs_actions actions;
+
+    actions.n = 0;
+    if (b->started)
+        pfs_proposer_leave(&b->p, &actions);
+    for (unsigned i = 0; i < actions.n; i++)
+        send_message(b, &actions.at[i].msg);
 }

@@ -2,13 +2,15 @@
  * tail that the last writer left, and the term keeps other writers out. */
 #include <assert.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/cancel.h"
 #include "base/clock.h"
 #include "consensus/client/quorum_impl.h"
+#include "consensus/presence.h"
 
 static int add_held(struct pfs_quorum *q, const struct pfs_segment_id *id,
-                    enum pfs_acquire_mode mode, struct q_branch **out)
+                    enum pfs_acquire_mode mode, bool endless, struct q_branch **out)
 {
     struct q_branch *b = calloc(1, sizeof(*b));
     int err;
@@ -19,6 +21,8 @@ static int add_held(struct pfs_quorum *q, const struct pfs_segment_id *id,
     b->id = *id;
     b->mode = mode;
     b->holders = 1;
+    b->endless = endless;
+    b->silence_ms = endless ? PFS_PRESENCE_HUNG_MS : 0;
     b->first = b->have = PFS_LSN_FIRST;
     pthread_cond_init(&b->turned, NULL);
     err = pfs_quorum_begin(q, b);
@@ -47,6 +51,7 @@ static void elect_again(struct q_branch *b)
     pfs_quorum_branch_carry_out(b);
     b->started = b->leads = false;
     b->n_asked = 0;
+    b->overruled = b->p.term;
     atomic_store(&b->committed, 0);
     pfs_quorum_branch_start(b);
     pfs_quorum_wake(b->q);
@@ -63,18 +68,25 @@ static bool has_donor(struct q_branch *b)
 static int settle(struct q_branch *b)
 {
     struct pfs_quorum *q = b->q;
+    uint64_t look_ms = 0; /* when to look for the donor */
+    int err = 0;
 
-    for (;;) {
+    while (!err) {
         if (b->err)
             return pfs_fail(b->err, "%s", b->why);
         if (b->leads && b->p.commit >= b->p.start)
             return 0;
         if (q->stopped || pfs_canceled())
             return pfs_fail(PFS_ECANCELED, "no longer waiting for a quorum of the safekeepers");
-        if (!pfs_cond_wait_until(&b->turned, &q->mu, pfs_mono_ns() + PFS_NS_PER_S) && b->leads &&
-            !b->err && b->p.commit < b->p.start && !has_donor(b))
+        if (!b->leads || !look_ms)
+            look_ms = pfs_mono_ms() + 1000;
+        else if (pfs_mono_ms() >= look_ms && !has_donor(b))
             elect_again(b);
+        err = pfs_quorum_await_turn(b);
+        if (!err && b->leads && b->p.commit < b->p.start)
+            err = pfs_canceled();
     }
+    return err;
 }
 
 int pfs_quorum_hold(struct pfs_replication *all, const struct pfs_segment_id *id,
@@ -84,8 +96,6 @@ int pfs_quorum_hold(struct pfs_replication *all, const struct pfs_segment_id *id
     struct q_branch *b;
     int err = pfs_tls_check(q->config.tls, PFS_MAY_WRITE, id->uuid, id->branch);
 
-    if (!err && mode == PFS_ACQUIRE_IF_FREE && !pfs_quorum_has(q, id->branch))
-        err = pfs_quorum_poll_writer(q, id->branch);
     if (err)
         return err;
     pthread_mutex_lock(&q->mu);
@@ -93,10 +103,30 @@ int pfs_quorum_hold(struct pfs_replication *all, const struct pfs_segment_id *id
     if (b && b->holders)
         b->holders++;
     else
-        err = add_held(q, id, mode, &b);
+        err = add_held(q, id, mode, false, &b);
     if (!err) {
         err = settle(b);
         *end_out = b->p.start;
+        if (err)
+            put(b);
+    }
+    pthread_mutex_unlock(&q->mu);
+    return err;
+}
+
+int pfs_quorum_await_volume(struct pfs_quorum *q, uint64_t *term_out)
+{
+    struct pfs_segment_id id = {.branch = 0};
+    struct q_branch *b = NULL;
+    int err = pfs_tls_check(q->config.tls, PFS_MAY_OWN, q->config.uuid, 0);
+
+    memcpy(id.uuid, q->config.uuid, sizeof(id.uuid));
+    pthread_mutex_lock(&q->mu);
+    if (!err)
+        err = add_held(q, &id, PFS_ACQUIRE_IF_FREE, true, &b);
+    if (b) {
+        err = settle(b);
+        *term_out = b->p.term;
         if (err)
             put(b);
     }

@@ -6,7 +6,8 @@
  *   quorum_stream.c   journal out, batch by batch
  *   quorum_acquire.c  becoming the writer of a branch
  *   quorum_hold.c     becoming its leader, without its files
- *   quorum_writer_poll.c  whether it has a writer, from the safekeepers' reports
+ *   quorum_presence.c heartbeats of the connections; waiting for another writer to end
+ *   quorum_writer_poll.c  whether there is one, from the reports of older safekeepers
  *   quorum_local.c    a branch's files before it is open
  *   quorum_fetch.c    reading a branch that others write
  *   quorum_replica.c  the functions that the journal calls
@@ -67,6 +68,21 @@ struct q_transfer {
     unsigned ticks; /* number of ticks since the request */
 };
 
+/* What a safekeeper last said about another writer. */
+struct q_writer {
+    uint64_t witness, silence_ms;
+    char address[PFS_ADDRESS_MAX];
+};
+
+/* What stands in for the PRESENCE of older safekeepers. */
+struct q_poll {
+    bool wanted; /* the thread that waits for the election is to poll */
+    bool silent; /* the writer is connected, but was silent for too long */
+    uint32_t finding;
+    uint64_t silence_ms;
+    char writer[PFS_ADDRESS_MAX];
+};
+
 /* A branch that is open, or is being acquired. */
 struct q_branch {
     struct pfs_replica base;
@@ -75,6 +91,15 @@ struct q_branch {
     struct pfs_segment_id id;
     bool fresh;
     enum pfs_acquire_mode mode;
+    pfs_term overruled; /* see pfs_proposer_start, also for the next */
+    uint64_t silence_ms;
+    bool endless;        /* it waits for another writer however long that takes */
+    bool logged_waiting; /* the log says that it waits */
+    struct q_writer writer;
+    struct q_poll poll;
+    unsigned rested;   /* heartbeats left out since the last one, */
+    pfs_lsn told_trim; /* which told this */
+
     unsigned holders; /* it is only held (quorum_hold.c), by so many threads */
     bool resends;     /* the local files have all that the safekeepers have, and more */
     pfs_lsn first;    /* where the local journal begins; nothing below is read */
@@ -160,7 +185,12 @@ struct pfs_quorum {
     bool unreported; /* config.lost must be called for a branch */
     bool more;       /* the last turn left something to send */
     uint64_t now_ms;
-    unsigned beat_ms;  /* heartbeats are sent this many milliseconds before each full second */
+    unsigned beat_ms; /* heartbeats are sent this many milliseconds before each full second */
+    uint64_t next_beat_ms;
+    bool leaving;         /* see pfs_quorum_leaving() */
+    unsigned patience_ms; /* see pfs_quorum_set_patience() */
+    bool spares_owner;    /* see pfs_quorum_spare_owner(), also for the next */
+    pfs_term own_term;
     uint64_t check_ms; /* the earliest time to check again whether there is a quorum */
     bool unchecked;    /* links or members have changed since the last check */
     struct pfs_links links;
@@ -260,9 +290,26 @@ int pfs_quorum_begin(struct pfs_quorum *q, struct q_branch *b) PFS_MUST_USE;
 int pfs_quorum_hold(struct pfs_replication *all, const struct pfs_segment_id *id,
                     enum pfs_acquire_mode mode, pfs_lsn *end_out) PFS_MUST_USE;
 void pfs_quorum_let_go(struct pfs_replication *all, uint32_t branch);
-/* Ask a majority whether the branch has a writer. Errors: PFS_EBUSY it has; PFS_ECANCELED. The
- * caller holds no lock. */
-int pfs_quorum_poll_writer(struct pfs_quorum *q, uint32_t branch) PFS_MUST_USE;
+/* Poll, since b->poll.wanted is set. Called with mu, which is released meanwhile. */
+void pfs_quorum_poll_writer(struct q_branch *b);
+/* Translate a message to an older safekeeper (false: don't send it), or one from it. */
+bool pfs_quorum_to_older(struct q_branch *b, struct pfs_message *m);
+void pfs_quorum_from_older(const struct q_branch *b, struct pfs_message *m);
+
+/* --- quorum_presence.c ------------------------------------------------------------------------ */
+
+/* When heartbeats are due next: at the same moment for all, so that they share one wake-up. */
+uint64_t pfs_quorum_next_beat_ms(const struct pfs_quorum *q);
+/* Send a BEAT on each connection. There must be a branch. */
+void pfs_quorum_beat(struct pfs_quorum *q);
+/* Whether the BEAT is enough for this branch now, since its safekeepers know all there is. */
+bool pfs_quorum_branch_rests(struct q_branch *b);
+/* Remember the writer that a PRESENCE names. */
+void pfs_quorum_note_writer(struct q_branch *b, const struct pfs_message *m);
+/* Fail with PFS_EBUSY if the branch has a writer and our patience is over. Returns whether so. */
+bool pfs_quorum_give_up_if_written(struct q_branch *b);
+/* Wait a moment for the branch's election to get on. Called with mu. Errors: PFS_ECANCELED. */
+int pfs_quorum_await_turn(struct q_branch *b) PFS_MUST_USE;
 
 /* --- quorum_local.c --------------------------------------------------------------------------- */
 

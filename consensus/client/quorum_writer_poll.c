@@ -1,55 +1,113 @@
-/* Finds out from the reports of a majority whether a branch has a writer. */
+/* Safekeepers that speak an older version of the protocol know neither PROBE nor CLAIM. The reports
+ * of a majority stand in for their answers: after a poll they are sent a HELLO, and their WELCOME
+ * counts as a PRESENCE with the finding of the poll. */
 #include <stdio.h>
+#include <string.h>
 
-#include "base/cancel.h"
+#include "base/clock.h"
 #include "base/json.h"
 #include "consensus/client/quorum_impl.h"
 #include "consensus/client/safekeeper_reports.h"
+#include "consensus/presence.h"
 
-#define AGAIN_MS 200
+#define RETURN_MS 8000 /* a writer connects to safekeepers that are back within this time */
 
-/* Only the safekeepers that know the newest term count. */
-static const char *find_writer(const struct pfs_reports *reports, const uint8_t uuid[16],
-                               uint32_t id)
+/* The report of the safekeeper that knows most about the newest term's leader. */
+static const json_t *find_witness(const struct pfs_reports *reports,
+                                  const struct pfs_segment_id *id)
 {
-    const char *writer = NULL;
-    uint64_t newest = 0;
+    const json_t *best = NULL;
 
     for (unsigned i = 0; i < reports->n; i++) {
-        const json_t *branch = pfs_report_branch_of(&reports->at[i], uuid, id);
-        const uint64_t term = pfs_json_uint(branch, "term");
-        const bool connected = pfs_json_bool(branch, "connected");
+        const json_t *branch = pfs_report_branch_of(&reports->at[i], id->uuid, id->branch);
+        const uint64_t term = pfs_json_uint(branch, "term"), newest = pfs_json_uint(best, "term");
 
-        if (term < newest || (term == newest && !connected))
-            continue;
-        newest = term;
-        writer = connected ? pfs_json_string(branch, "writer") : NULL;
+        if (term > newest ||
+            (term == newest && pfs_json_bool(branch, "connected") &&
+             (!pfs_json_bool(best, "connected") ||
+              pfs_json_uint(branch, "heard_ms") < pfs_json_uint(best, "heard_ms"))))
+            best = branch;
     }
-    return writer;
+    return best;
 }
 
-int pfs_quorum_poll_writer(struct pfs_quorum *q, uint32_t branch)
+static void judge(struct q_branch *b, const json_t *branch)
 {
-    struct pfs_members members;
+    const struct pfs_quorum *q = b->q;
+    const json_int_t heard_ms = json_integer_value(json_object_get(branch, "heard_ms"));
+    const bool was_silent = b->poll.silent;
+    struct q_poll *poll = &b->poll;
+
+    *poll = (struct q_poll){0};
+    if (pfs_json_uint(branch, "term") <= b->p.overruled)
+        return;
+    if (!pfs_json_bool(branch, "connected")) {
+        if (heard_ms < 0 &&
+            (q->missed_logged || (q->regained_ms && pfs_mono_ms() < q->regained_ms + RETURN_MS)))
+            poll->finding = PFS_MSG_UNSURE;
+    } else if (b->silence_ms == 0 || heard_ms <= PFS_PRESENCE_LATE_MS) {
+        poll->finding = PFS_MSG_WRITTEN;
+        poll->silence_ms = (uint64_t)heard_ms;
+        snprintf(poll->writer, sizeof(poll->writer), "%s", pfs_json_string(branch, "writer"));
+    } else { /* Look twice: the safekeeper may have stood still itself. */
+        poll->silent = (uint64_t)heard_ms > b->silence_ms;
+        poll->finding = poll->silent && was_silent ? 0 : PFS_MSG_UNSURE;
+    }
+}
+
+static void greet_older(struct q_branch *b)
+{
+    for (unsigned i = 0; i < b->p.n_peers; i++) {
+        const struct pfs_message hello = {
+            .type = PFS_MSG_HELLO, .from.id = b->p.id, .to = b->p.peers[i].node, .term = b->p.term};
+        struct pfs_link *link = pfs_links_to(&b->q->links, hello.to);
+
+        if (link && !pfs_link_speaks(link, PFS_GREETING_PROBE))
+            pfs_quorum_link_send(b->q, link, &b->id, &hello);
+    }
+    pfs_quorum_wake(b->q);
+}
+
+void pfs_quorum_poll_writer(struct q_branch *b)
+{
+    struct pfs_quorum *q = b->q;
+    struct pfs_members members = q->config.members;
     struct pfs_reports reports;
-    const char *writer;
     int err;
 
-    do {
-        pthread_mutex_lock(&q->mu);
-        members = q->config.members;
-        pthread_mutex_unlock(&q->mu);
-        err = pfs_reports_ask_majority(&members, q->config.tls, q->config.uuid, &reports);
-    } while (err == PFS_EAGAIN && (err = pfs_canceled()) == 0 &&
-             (err = pfs_quorum_pause(q, AGAIN_MS)) == 0);
-    if (err)
-        return err;
-    writer = find_writer(&reports, q->config.uuid, branch);
-    if (writer)
-        err = pfs_fail(
-            PFS_EBUSY,
-            "another mount, at %s, writes to it; unmount it there, or take over with -o takeover",
-            writer);
+    b->poll.wanted = false;
+    pthread_mutex_unlock(&q->mu);
+    err = pfs_reports_ask_majority(&members, q->config.tls, q->config.uuid, &reports);
+    pthread_mutex_lock(&q->mu);
+    if (err) /* the proposer asks again */
+        return;
+    if (b->p.phase == PFS_PROPOSER_ASK) {
+        judge(b, find_witness(&reports, &b->id));
+        greet_older(b);
+    }
     pfs_reports_release(&reports);
-    return err;
+}
+
+bool pfs_quorum_to_older(struct q_branch *b, struct pfs_message *m)
+{
+    if (m->type == PFS_MSG_CLAIM)
+        m->type = PFS_MSG_VOTE_REQUEST;
+    if (m->type != PFS_MSG_PROBE)
+        return true;
+    b->poll.wanted = true;
+    pthread_cond_broadcast(&b->turned);
+    return false;
+}
+
+void pfs_quorum_from_older(const struct q_branch *b, struct pfs_message *m)
+{
+    if (m->type != PFS_MSG_WELCOME || !b->p.if_free)
+        return;
+    m->type = PFS_MSG_PRESENCE;
+    m->own_term = m->term;
+    m->term = b->p.term;
+    m->flags = b->poll.finding;
+    m->silence_ms = b->poll.silence_ms;
+    m->data = b->poll.writer;
+    m->data_len = (uint32_t)strlen(b->poll.writer);
 }

@@ -29,11 +29,11 @@ int pfs_greeting_decode(const unsigned char buf[PFS_GREETING_BYTES], struct pfs_
         return pfs_fail(PFS_ECORRUPT, buf[0] == 0x16 && buf[1] == 3
                                           ? "it speaks TLS, but no certificate is set up here"
                                           : "it didn't send a pagefs greeting");
-    if (buf[16] < PFS_GREETING_VERSION || buf[16] > PFS_GREETING_FOLLOW)
+    if (buf[16] < PFS_GREETING_VERSION || buf[16] > PFS_GREETING_PROBE)
         return pfs_fail(PFS_EVERSION,
                         "it speaks protocol version %u, and this program version %d: update the "
                         "older of the two",
-                        buf[16], PFS_GREETING_FOLLOW);
+                        buf[16], PFS_GREETING_PROBE);
     if (pfs_get64(buf) != pfs_checksum(buf + 8, PFS_GREETING_BYTES - 8))
         return pfs_fail(PFS_ECORRUPT, "its greeting was damaged in transit");
     if (buf[17] < PFS_ROLE_WRITER || buf[17] > PFS_ROLE_FOLLOWER ||

@@ -204,9 +204,11 @@ static void take_answer(struct pfs_conn *c, enum pfs_conn_refusal refused)
         take_pageserver(c, refused);
     else if (c->greeting.version < c->own.version)
         pfs_conn_fail(c,
-                      "it speaks protocol version %u, but following journals needs version %u: "
-                      "update that pagefs-safekeeper",
-                      c->greeting.version, c->own.version);
+                      "it speaks protocol version %u, but %s needs version %u: update that "
+                      "pagefs-safekeeper",
+                      c->greeting.version,
+                      c->own.role == PFS_ROLE_FOLLOWER ? "following journals" : "this",
+                      c->own.version);
     else if (c->greeting.role != PFS_ROLE_SAFEKEEPER)
         pfs_conn_fail(c, "the program at that address is not a safekeeper");
     else if (!c->rights.safekeeper)

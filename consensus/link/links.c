@@ -100,10 +100,20 @@ static void retry_later(struct pfs_links *links, struct pfs_link *link, const ch
 
 static void dial(struct pfs_links *links, struct pfs_link *link, uint64_t now_ms)
 {
+    struct pfs_greeting own = links->config.own;
+
+    if (link->older)
+        own.version = PFS_GREETING_VERSION;
     if (pfs_dial_would_block(link->address))
         link->dial_ms = now_ms + PFS_DIAL_POLL_MS;
-    else if (pfs_conn_connect(link->address, links->config.tls, &links->config.own, &link->conn))
+    else if (pfs_conn_connect(link->address, links->config.tls, &own, &link->conn))
         retry_later(links, link, pfs_err_message(), now_ms);
+}
+
+/* Whether the other side has greeted with an older version than we offered. */
+static bool is_older(const struct pfs_conn *conn)
+{
+    return conn->greeting.version != 0 && conn->greeting.version < conn->own.version;
 }
 
 static void hang_up(struct pfs_links *links, struct pfs_link *link, uint64_t now_ms)
@@ -113,7 +123,9 @@ static void hang_up(struct pfs_links *links, struct pfs_link *link, uint64_t now
 
     if (was_open && now_ms >= link->opened_ms + USEFUL_MS)
         link->retries = 0;
-    retry_later(links, link, pfs_conn_why(link->conn), now_ms);
+    link->older = links->config.any_version && is_older(link->conn);
+    if (!link->older)
+        retry_later(links, link, pfs_conn_why(link->conn), now_ms);
     pfs_conn_counted(link->conn, &in, &out);
     link->in_bytes += in;
     link->out_bytes += out;
@@ -208,6 +220,11 @@ uint64_t pfs_links_settle(struct pfs_links *links, uint64_t now_ms)
 }
 
 /* --- properties ------------------------------------------------------------------------------- */
+
+bool pfs_link_speaks(const struct pfs_link *link, unsigned version)
+{
+    return link->open && pfs_conn_greeting(link->conn)->version >= version;
+}
 
 const char *pfs_link_state(const struct pfs_link *link)
 {

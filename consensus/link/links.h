@@ -20,6 +20,7 @@
 #define PFS_CONSENSUS_LINK_LINKS_H
 
 #include "consensus/link/conn.h"
+#include "consensus/link/conn_greeting.h"
 #include "consensus/members.h"
 #include "net/poller.h"
 
@@ -39,6 +40,7 @@ struct pfs_link {
 
     uint32_t watched;
     bool logged_missing;
+    bool older; /* it has just refused our version, so the next connection offers the first one */
     unsigned retries;
     uint64_t dial_ms;   /* when to dial next */
     uint64_t opened_ms; /* when it became open */
@@ -50,6 +52,7 @@ struct pfs_links_config {
     struct pfs_poller *poller; /* a link's tag there is its struct pfs_link */
     struct pfs_tls *tls;       /* NULL: plain */
     struct pfs_greeting own;
+    bool any_version;      /* the first version of the protocol will do, too */
     unsigned pause_max_ms; /* at most PFS_LINKS_PAUSE_MAX_MS */
     size_t link_bytes;     /* size of the user's struct, which begins with a struct pfs_link */
     /* link->open has changed. */
@@ -95,6 +98,8 @@ void pfs_links_serve(struct pfs_links *links, struct pfs_link *link, uint64_t no
  * That is now_ms if there may have been callbacks, so that the user can act on them. */
 uint64_t pfs_links_settle(struct pfs_links *links, uint64_t now_ms);
 
+/* Whether the link is open, with at least this version of the protocol. */
+bool pfs_link_speaks(const struct pfs_link *link, unsigned version);
 /* "open", "connecting" or "closed". */
 const char *pfs_link_state(const struct pfs_link *link);
 /* Bytes received and sent on all connections that the link has had. */

@@ -13,9 +13,11 @@
 static void send_cb(void *ctx, struct pfs_disk_acceptor *hosted, const struct pfs_message *m)
 {
     struct sk_branch *b = ctx;
+    struct pfs_message full = *m;
 
     (void)hosted;
-    sk_send(b->sk, b, m);
+    sk_presence_describe(b, &full);
+    sk_send(b->sk, b, &full);
 }
 
 #define AHEAD_PART 16 /* the next segments are made once 1/16 of one is written */
@@ -216,46 +218,30 @@ static void learn_route(struct sk_branch *b, struct pfs_peer_id node, struct sk_
 
 static void note(struct sk_branch *b, const struct sk_client *client, const struct pfs_message *m)
 {
-    const struct pfs_acceptor_state *state = &pfs_disk_acceptor_core(b->hosted)->state;
     struct sk_counts *counts = &b->sk->counts;
 
     if (m->type == PFS_MSG_APPEND && m->end > m->begin) {
         counts->appends++;
         counts->append_bytes += m->data_len;
     }
-    if (m->from.id == state->leader && m->type == PFS_MSG_HELLO && b->heard_on == client)
-        b->heard_on = NULL;
-    if (m->from.id == state->leader && m->term == state->term &&
-        (m->type == PFS_MSG_ELECTED || m->type == PFS_MSG_APPEND || m->type == PFS_MSG_CONFIGURE)) {
-        b->heard_ms = b->sk->now_ms;
-        b->heard_term = state->term;
-        b->heard_on = client;
-        if (strcmp(b->heard_at, pfs_conn_peer(client->conn)) != 0)
-            snprintf(b->heard_at, sizeof(b->heard_at), "%s", pfs_conn_peer(client->conn));
-    }
-}
-
-int64_t sk_branch_heard(const struct sk_branch *b)
-{
-    bool heard = b->hosted && b->heard_term != 0 &&
-                 b->heard_term == pfs_disk_acceptor_core(b->hosted)->state.term;
-
-    return heard ? (int64_t)(b->sk->now_ms - b->heard_ms) : -1;
+    sk_presence_after(b, client, m);
 }
 
 void sk_branch_receive(struct sk_branch *b, struct sk_client *client, const struct pfs_message *m)
 {
+    struct pfs_message judged = *m;
     int err;
 
     assert(b->hosted);
     b->used_ms = b->sk->now_ms;
     /* These are answered at once, so they don't take one of the routes, which the writer needs. */
-    if (m->type == PFS_MSG_HELLO || m->type == PFS_MSG_READ)
+    if (m->type == PFS_MSG_HELLO || m->type == PFS_MSG_PROBE || m->type == PFS_MSG_READ)
         b->asker = (struct sk_route){.node = m->from, .client = client};
     else if (client)
         learn_route(b, m->from, client);
+    sk_presence_before(b, client, &judged);
     err = pfs_disk_acceptor_receive(
-        b->hosted, m,
+        b->hosted, &judged,
         client && pfs_rights_allow(pfs_conn_rights(client->conn), PFS_MAY_OWN, b->whose.uuid, 0));
     b->asker.client = NULL;
     if (err) {

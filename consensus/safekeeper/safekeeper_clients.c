@@ -114,6 +114,9 @@ static bool fits_role(const struct sk_client *client, const struct pfs_message *
     switch (m->type) {
     case PFS_MSG_HELLO:
     case PFS_MSG_VOTE_REQUEST:
+    case PFS_MSG_PROBE:
+    case PFS_MSG_CLAIM:
+    case PFS_MSG_BEAT:
     case PFS_MSG_ELECTED:
     case PFS_MSG_APPEND:
     case PFS_MSG_CONFIGURE:
@@ -137,9 +140,10 @@ static int check_message(const struct sk_client *client, const struct pfs_segmen
 {
     if (!fits_role(client, m))
         return pfs_fail(PFS_EACCES, "it may not send a '%s' message", pfs_message_name(m->type));
-    if (pfs_conn_greeting(client->conn)->role == PFS_ROLE_SAFEKEEPER)
+    if (pfs_conn_greeting(client->conn)->role == PFS_ROLE_SAFEKEEPER || m->type == PFS_MSG_BEAT)
         return 0;
-    if (m->type == PFS_MSG_HELLO || m->type == PFS_MSG_READ || m->type == PFS_MSG_FOLLOW)
+    if (m->type == PFS_MSG_HELLO || m->type == PFS_MSG_PROBE || m->type == PFS_MSG_READ ||
+        m->type == PFS_MSG_FOLLOW)
         return pfs_rights_check(pfs_conn_rights(client->conn), PFS_MAY_READ, whose->uuid,
                                 whose->branch);
     return check_leader(client, whose->uuid, m->type == PFS_MSG_LIVE ? 0 : whose->branch);
@@ -177,8 +181,9 @@ void sk_deliver(struct pfs_safekeeper *sk, struct sk_client *client,
 static void take(struct pfs_safekeeper *sk, struct sk_client *client,
                  const struct pfs_segment_id *whose, const struct pfs_message *m)
 {
-    const bool may_create =
-        m->type == PFS_MSG_HELLO || m->type == PFS_MSG_VOTE_REQUEST || m->type == PFS_MSG_ELECTED;
+    const bool may_create = m->type == PFS_MSG_HELLO || m->type == PFS_MSG_PROBE ||
+                            m->type == PFS_MSG_VOTE_REQUEST || m->type == PFS_MSG_CLAIM ||
+                            m->type == PFS_MSG_ELECTED;
 
     sk->counts.messages[m->type]++;
     if (check_message(client, whose, m)) {
@@ -186,6 +191,8 @@ static void take(struct pfs_safekeeper *sk, struct sk_client *client,
         drop(sk, SK_DROP_ROLE);
     } else if (m->type == PFS_MSG_LIVE && pfs_peer_id_same(m->to, sk->node)) {
         sk_branches_live(sk, whose->uuid, m);
+    } else if (m->type == PFS_MSG_BEAT) {
+        sk_presence_beat(sk, client, whose, m);
     } else if (m->type == PFS_MSG_FOLLOW) {
         sk_feed_follow(sk, client, whose, m);
     } else {
@@ -266,8 +273,7 @@ static void forget_routes(void *ctx, struct sk_branch *b)
     for (unsigned i = 0; i < SK_ROUTES; i++)
         if (b->routes[i].client == ctx)
             b->routes[i].client = NULL;
-    if (b->heard_on == ctx)
-        b->heard_on = NULL;
+    sk_presence_hang_up(b, ctx);
 }
 
 static void end_feeds(void *ctx, struct sk_branch *b)

@@ -6,6 +6,7 @@
  *   safekeeper_peers.c     connections to other safekeepers
  *   safekeeper_volumes.c   tables of volumes and branches
  *   safekeeper_branches.c  opens, serves and closes branches, and handles damaged ones
+ *   safekeeper_presence.c  whether their leaders are still there
  *   safekeeper_sync.c      syncs all journals that need it
  *   safekeeper_feeds.c     sends committed journal to followers
  *   safekeeper_space.c     quota and reserve
@@ -26,6 +27,7 @@
 #include "base/io.h"
 #include "base/uuid.h"
 #include "consensus/link/links.h"
+#include "consensus/presence.h"
 #include "consensus/safekeeper/disk_acceptor.h"
 #include "consensus/safekeeper/safekeeper.h"
 
@@ -93,9 +95,11 @@ struct sk_client {
     uint32_t watched; /* the events that epoll waits for */
     struct pfs_idle_socket socket;
     bool greeted;
-    bool routed;     /* a route may refer to it */
-    bool follows;    /* it has feeds */
-    const char *cut; /* why we end it; NULL: we don't */
+    bool routed;      /* a route may refer to it */
+    bool follows;     /* it has feeds */
+    bool ending;      /* its leaders are about to leave */
+    uint64_t beat_ms; /* when its last BEAT came, by sk->awake_ms */
+    const char *cut;  /* why we end it; NULL: we don't */
 };
 
 struct sk_volume {
@@ -131,8 +135,9 @@ struct sk_branch {
     uint64_t retry_ms, logged_ms;
     char *why; /* NULL: unknown */
 
-    pfs_term heard_term; /* term of the leader from which a message last came, at heard_ms */
-    uint64_t heard_ms;
+    struct pfs_presence presence;
+    pfs_term heard_term; /* term of the leader from which a message last came; 0: a candidate */
+    uint64_t heard_from, heard_ms;    /* its id; when that was, by sk->awake_ms */
     char heard_at[PFS_ADDRESS_MAX];   /* address of that leader */
     const struct sk_client *heard_on; /* NULL: that connection has ended, or the leader has left */
     struct sk_route routes[SK_ROUTES];
@@ -182,6 +187,8 @@ struct pfs_safekeeper {
     atomic_bool stop, reload;
 
     uint64_t now_ms;
+    uint64_t awake_ms;           /* a clock that stands still when the loop does */
+    uint64_t doubt_ms;           /* see struct pfs_hearing */
     uint64_t tick_ms;            /* the earliest time for the next one */
     bool bad;                    /* a disk failure was found in this tick */
     uint64_t accept_from_ms;     /* no connections are accepted before */
@@ -275,6 +282,23 @@ void sk_branches_live(struct pfs_safekeeper *sk, const uint8_t uuid[16],
 /* Remove its files. Errors: those of the files; may be repeated. */
 int sk_branch_remove(struct sk_branch *b) PFS_MUST_USE;
 void sk_branches_tick(struct pfs_safekeeper *sk);
+
+/* --- safekeeper_presence.c -------------------------------------------------------------------- */
+
+/* Set the clocks at the beginning of a turn. */
+void sk_presence_turn(struct pfs_safekeeper *sk, uint64_t now_ms);
+/* Handle a BEAT. */
+void sk_presence_beat(struct pfs_safekeeper *sk, struct sk_client *client,
+                      const struct pfs_segment_id *whose, const struct pfs_message *m);
+/* Call these before and after the acceptor handles a client's message. The first puts the finding
+ * into a PROBE or CLAIM. */
+void sk_presence_before(struct sk_branch *b, const struct sk_client *client, struct pfs_message *m);
+void sk_presence_after(struct sk_branch *b, const struct sk_client *client,
+                       const struct pfs_message *m);
+/* Add to a PRESENCE what is known of the writer. */
+void sk_presence_describe(const struct sk_branch *b, struct pfs_message *answer);
+/* The client's connection has ended. */
+void sk_presence_hang_up(struct sk_branch *b, const struct sk_client *client);
 /* Milliseconds since a message of its term's leader; -1: there was none. */
 int64_t sk_branch_heard(const struct sk_branch *b);
 

@@ -94,7 +94,7 @@ static uint64_t turn(struct pfs_safekeeper *sk, void *const *tags, int n)
     uint64_t due_ms;
     bool ticks, feeding;
 
-    sk->now_ms = pfs_mono_ms();
+    sk_presence_turn(sk, pfs_mono_ms());
     sk->turn_ms = sk->now_ms;
     reload(sk);
     for (int i = 0; i < n; i++)

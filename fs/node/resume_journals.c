@@ -36,10 +36,12 @@ static int ask_quorum(const struct pfs_members *members, struct pfs_tls *tls,
     return err;
 }
 
-/* The terms are looked at before any election, which would fence a writer that has replaced us. */
+/* A later term of a branch may be that of a holder, who wrote nothing; the election tells, without
+ * disturbing a writer that has replaced us. Nobody holds branch 0 but to take the volume. */
 static int resume_journal(const struct pfs_kept_journal *kept, struct pfs_volume_dir *volume_dir,
                           struct pfs_quorum *quorum, const struct pfs_reports *reports, uint32_t id)
 {
+    bool doubted = false;
     char dir[64];
     struct pfs_acquire how = {
         .io = pfs_volume_dir_io(volume_dir), .dir = dir, .id.branch = id, .from = kept->from};
@@ -51,13 +53,14 @@ static int resume_journal(const struct pfs_kept_journal *kept, struct pfs_volume
         const char *commit = json_string_value(json_object_get(branch, "commit"));
         pfs_lsn lsn;
 
-        if (pfs_json_uint(branch, "term") > kept->term)
-            return pfs_fail(PFS_EFENCED, "another mount has taken over");
+        doubted |= pfs_json_uint(branch, "term") > kept->term;
         if (commit && pfs_lsn_parse(commit, &lsn) == 0)
             how.from = pfs_max64(how.from, lsn);
     }
+    if (id == 0 && doubted)
+        return pfs_fail(PFS_EFENCED, "another mount has taken over");
     /* Changes of the catalog are answered only when they are committed. */
-    return id == 0 ? 0 : pfs_quorum_resend(quorum, &how, kept->term);
+    return id == 0 ? 0 : pfs_quorum_resend(quorum, &how, kept->term, doubted);
 }
 
 int pfs_resume_journals(const struct pfs_node_handover *from, struct pfs_volume_dir *volume_dir,

@@ -95,6 +95,7 @@ void pfs_safekeepers_ready(struct pfs_safekeepers *sk)
     if (!sk)
         return;
     pfs_quorum_wait_stop(&sk->wait);
+    pfs_quorum_set_patience(sk->quorum, PFS_QUORUM_PATIENCE_MS);
     if (sk->node->role != PFS_NODE_COMPUTE)
         write_term(sk);
     pfs_tls_files_save(&sk->files, sk->opt->volume);
@@ -105,6 +106,7 @@ void pfs_safekeepers_ending(struct pfs_safekeepers *sk)
     if (!sk || !sk->quorum)
         return;
     pfs_quorum_wait_stop(&sk->wait);
+    pfs_quorum_leaving(sk->quorum);
     if (pfs_quorum_wait_start(&sk->wait, sk->quorum, NULL, PFS_ENDING_MS))
         pfs_log_warn("mount", "%s", pfs_err_message());
 }
@@ -115,7 +117,10 @@ void pfs_safekeepers_close(struct pfs_safekeepers *sk)
         return;
     pfs_quorum_wait_stop(&sk->wait);
     if (sk->quorum) {
-        pfs_node_set_quorum(sk->node, NULL);
+        if (sk->holds)
+            pfs_quorum_replication(sk->quorum)->ops->let_go(pfs_quorum_replication(sk->quorum), 0);
+        if (sk->node->quorum == sk->quorum)
+            pfs_node_set_quorum(sk->node, NULL);
         pfs_quorum_destroy(sk->quorum);
     }
     pfs_tls_free(sk->tls);

@@ -9,8 +9,8 @@
  *   ending  no new requests come; code that still waits for a quorum gives up after 10 s
  *   close
  *
- * Another writer is fenced off only if the user wants that: before the volume's own journal is
- * acquired, the safekeepers are asked whether they hear from another writer. An earlier daemon on
+ * Another writer is fenced off only if the user wants that: otherwise the volume's own journal is
+ * acquired only if it is free. An earlier daemon on
  * this directory doesn't count: it held the lock that we hold now, and VOLUME/branches/0/term has
  * its term.
  *
@@ -37,9 +37,12 @@ struct pfs_safekeepers; /* NULL: a local volume without safekeepers; all functio
 int pfs_safekeepers_look(struct pfs_node *node, const uint8_t uuid[16],
                          const struct pfs_members *members) PFS_MUST_USE;
 
-/* Wait until nobody writes to the volume, see pfs_writer_await_end(). */
-int pfs_safekeepers_await_end(struct pfs_node *node, const uint8_t uuid[16],
-                              const struct pfs_members *members, bool *waited) PFS_MUST_USE;
+/* Wait until the volume's owner is gone or hangs, and hold branch 0 in *term_out, which keeps other
+ * standbys out. Ownership: the caller closes *out, which ends the hold. Errors: PFS_ECANCELED;
+ * those of TLS files. */
+int pfs_safekeepers_await_volume(struct pfs_node *node, const uint8_t uuid[16],
+                                 const struct pfs_members *members, struct pfs_safekeepers **out,
+                                 uint64_t *term_out) PFS_MUST_USE;
 
 /* Connect to a volume's safekeepers only to follow its branches' journals. Errors: those of TLS
  * files. */

@@ -17,6 +17,7 @@ struct pfs_safekeepers {
     uint8_t uuid[16];
     struct pfs_members members; /* as known to the catalog, or the safekeepers, at the start */
     bool first;                 /* the volume is to become replicated */
+    bool holds;                 /* it only holds branch 0, for a standby */
     struct pfs_tls_files files;
     struct pfs_tls *tls; /* NULL: no TLS */
     struct pfs_quorum *quorum;

@@ -4,16 +4,18 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/bytes.h"
 #include "base/json.h"
 #include "base/log.h"
 #include "base/path.h"
 #include "base/uuid.h"
 #include "consensus/client/safekeeper_reports.h"
 #include "fs/node/safekeepers_impl.h"
-#include "fs/node/writer_watch.h"
+#include "fs/node/standby.h"
 #include "fs/store/manifest.h"
 
-#define LEARN_MS 10000
+#define LEARN_MS             10000
+#define MOUNTING_PATIENCE_MS 3000 /* the last mount may still be ending */
 
 /* --- creation --------------------------------------------------------------------------------- */
 
@@ -80,22 +82,19 @@ static int open_quorum(struct pfs_safekeepers *sk)
 {
     int err = connect_quorum(sk);
 
-    return err ? err : pfs_quorum_wait_start(&sk->wait, sk->quorum, sk->node->config.tell, 0);
+    if (err)
+        return err;
+    pfs_quorum_set_patience(sk->quorum, MOUNTING_PATIENCE_MS);
+    return pfs_quorum_wait_start(&sk->wait, sk->quorum, sk->node->config.tell, 0);
 }
 
-/* Check that no other mount writes to the volume. Waits until a majority can tell. */
-static int check_no_writer(struct pfs_safekeepers *sk, uint64_t own_term)
+/* Unless the user wants a takeover, have the election of branch 0 fail if another mount writes to
+ * the volume. Our own leaders don't count: the last one in this directory, and a standby's hold. */
+static void spare_owner(struct pfs_safekeepers *sk, uint64_t own_term)
 {
-    struct pfs_writer_query query = {
-        .members = sk->members, .tls = sk->tls, .uuid = sk->uuid, .own_term = own_term};
-    int err;
-
-    if (sk->opt->takeover || sk->node->role == PFS_NODE_COMPUTE) /* its pageserver has branch 0 */
-        return 0;
-    do {
-        err = pfs_writer_watch(&query);
-    } while (err == PFS_EAGAIN && (err = pfs_quorum_pause(sk->quorum, AGAIN_MS)) == 0);
-    return err;
+    if (!sk->opt->takeover)
+        pfs_quorum_spare_owner(sk->quorum,
+                               pfs_max64(own_term, pfs_standby_term(sk->node->standby)));
 }
 
 /* --- a directory without a volume ------------------------------------------------------------- */
@@ -155,9 +154,10 @@ int pfs_safekeepers_find(struct pfs_node *node)
         err = choose(sk);
     if (!err)
         err = open_quorum(sk);
-    if (!err)
-        err = check_no_writer(sk, 0);
-    return err ? err : fetch(sk);
+    if (err)
+        return err;
+    spare_owner(sk, 0);
+    return fetch(sk);
 }
 
 /* --- a volume --------------------------------------------------------------------------------- */
@@ -256,17 +256,23 @@ int pfs_safekeepers_look(struct pfs_node *node, const uint8_t uuid[16],
     return err;
 }
 
-int pfs_safekeepers_await_end(struct pfs_node *node, const uint8_t uuid[16],
-                              const struct pfs_members *members, bool *waited)
+int pfs_safekeepers_await_volume(struct pfs_node *node, const uint8_t uuid[16],
+                                 const struct pfs_members *members, struct pfs_safekeepers **out,
+                                 uint64_t *term_out)
 {
     struct pfs_safekeepers *sk;
     int err = find_members(node, uuid, members, &sk);
 
     if (err)
         return err;
-    err = pfs_writer_await_end(
-        &(struct pfs_writer_query){.members = sk->members, .tls = sk->tls, .uuid = uuid}, waited);
-    pfs_safekeepers_close(sk);
+    err = connect_quorum(sk);
+    if (!err)
+        err = pfs_quorum_await_volume(sk->quorum, term_out);
+    sk->holds = !err;
+    if (err)
+        pfs_safekeepers_close(sk);
+    else
+        *out = sk;
     return err;
 }
 
@@ -315,7 +321,7 @@ static int start(struct pfs_safekeepers *sk, struct pfs_volume_dir *volume_dir,
     if (!err && !replicated)
         err = learn(sk, volume_dir, c);
     if (!err)
-        err = check_no_writer(sk, read_term(volume_dir));
+        spare_owner(sk, read_term(volume_dir));
     if (!err && sk->opt->resumes)
         err = pfs_resume_journals(&sk->node->config.handover, volume_dir, sk->quorum, &sk->members,
                                   sk->tls);

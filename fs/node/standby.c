@@ -3,6 +3,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/cancel.h"
 #include "base/clock.h"
@@ -16,6 +17,7 @@
 #define LOOK_NS    (PFS_NS_PER_S / 4) /* how soon a branch that was asked for is opened */
 #define REFRESH_NS (5 * PFS_NS_PER_S)
 #define RETRY_NS   (5 * PFS_NS_PER_S)
+#define YIELD_NS   PFS_NS_PER_S /* to a new owner, between its root and its election */
 #define LIST_MAX   64
 
 struct list { /* of branches; if there are more, they wait until they are asked for again */
@@ -30,6 +32,8 @@ struct pfs_standby {
     struct pfs_task task;
     uint64_t due_ns; /* for the task: when to refresh the copy, or to try to open it again */
     bool failed;     /* for the task: the last attempt to open it has */
+    struct pfs_safekeepers *held; /* for the node's thread: its hold on branch 0, or NULL, */
+    uint64_t term;                /* and the term of that */
 
     pthread_mutex_t mu;
     atomic_bool stop;   /* written under mu */
@@ -246,6 +250,7 @@ void pfs_standby_stop(struct pfs_standby *s)
     pthread_mutex_unlock(&s->mu);
     pfs_task_stop(&s->task);
     close_copy(s);
+    pfs_safekeepers_close(s->held);
     pthread_mutex_destroy(&s->mu);
     free(s);
 }
@@ -282,19 +287,32 @@ int pfs_standby_begin(struct pfs_node *node)
     return err ? err : look(node, &owner);
 }
 
+uint64_t pfs_standby_term(const struct pfs_standby *s)
+{
+    return s && s->held ? s->term : 0;
+}
+
 int pfs_standby_await_turn(struct pfs_node *node)
 {
-    struct owner owner;
-    bool waited;
-    int err;
+    struct owner owner, now;
+    int err = look(node, &owner);
 
-    while ((err = look(node, &owner)) == 0 && owner.who[0]) {
+    while (!err && owner.who[0]) {
+        struct pfs_standby *s = node->standby;
+
         pfs_log_info("pageserver", "standing by while %s has the volume", owner.who);
-        err = pfs_safekeepers_await_end(node, owner.uuid, &owner.members, &waited);
-        if (!err && waited) /* the root is an old one */
+        err = pfs_safekeepers_await_volume(node, owner.uuid, &owner.members, &s->held, &s->term);
+        if (!err) /* the root is an old one */
             err = pfs_node_open_home(node);
-        if (err || !waited)
+        if (!err)
+            err = look(node, &now);
+        if (err || !now.who[0] || strcmp(now.who, owner.who) == 0)
             break;
+        /* Another has taken the root meanwhile, and may be about to be elected. */
+        pfs_safekeepers_close(s->held);
+        s->held = NULL;
+        owner = now;
+        err = pfs_cancel_sleep(YIELD_NS);
     }
     return err;
 }

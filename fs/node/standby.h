@@ -15,8 +15,11 @@ struct pfs_standby;
  * the address of the option listen as soon as that is possible: whatever fails there is logged, and
  * tried again. Errors: PFS_EINVAL the volume has no safekeepers; those of the store. */
 int pfs_standby_begin(struct pfs_node *node) PFS_MUST_USE;
-/* Wait until the writer that node->remote names is gone. Errors: the same; PFS_ECANCELED. */
+/* Wait until the writer that node->remote names is gone, and hold the volume's own journal until
+ * pfs_standby_stop(). Errors: the same; PFS_ECANCELED. */
 int pfs_standby_await_turn(struct pfs_node *node) PFS_MUST_USE;
+/* The term of that hold; 0: there is none, or s is NULL. */
+uint64_t pfs_standby_term(const struct pfs_standby *s);
 /* This pageserver has the volume now, as h: open the branches there that are being read, so that
  * reads needn't wait when this ends. */
 void pfs_standby_hand_over(struct pfs_standby *s, struct pfs_volume *vol); /* s may be NULL */

@@ -21,19 +21,10 @@ struct pfs_writer_query {
     uint64_t away_ms;           /* monotonic: when no majority answered last; 0: never */
 };
 
-/* Is another writer at work on the volume? Yes, if a safekeeper hears from the leader of branch 0
- * during this call, which takes a moment if a leader was heard from recently. Errors: PFS_EBUSY;
- * the message says what is known of the writer. PFS_EAGAIN the safekeepers can't tell now. */
-int pfs_writer_watch(struct pfs_writer_query *q) PFS_MUST_USE;
 /* Does anybody write this branch now? patient: give the writer a few seconds to end, and the
  * safekeepers to answer. Errors: PFS_EBUSY yes; the message says from where. PFS_EAGAIN the
  * safekeepers can't tell now. */
 int pfs_writer_at(struct pfs_writer_query *q, uint32_t branch, bool patient) PFS_MUST_USE;
-
-/* Wait until the volume has no writer: most safekeepers answer, and none of them has a connection
- * to the leader of branch 0, or heard from it lately. *waited: there was one at first. Errors:
- * PFS_ECANCELED (base/cancel.h). */
-int pfs_writer_await_end(struct pfs_writer_query *q, bool *waited) PFS_MUST_USE;
 
 enum pfs_writer_state {
     PFS_WRITER_UNKNOWN, /* too few safekeepers answer, or agree */
