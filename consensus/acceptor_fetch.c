@@ -6,16 +6,48 @@
  * the new leader's term and accepts no appends, so its journal doesn't change. */
 #include "base/bytes.h"
 #include "consensus/acceptor_impl.h"
+#include "consensus/survey.h"
 
 /* Number of ticks to wait for an answer. Journal takes time on a slow link, and asking again would
  * have it sent twice. A peer that refuses, has nothing or can't be reached isn't waited for. */
 #define FETCH_TICKS 10
+
+static void ask_next_peer(struct pfs_acceptor *a, struct pfs_actions *out)
+{
+    a->fetch_ticks = 0;
+    a->fetch_peer++;
+    pfs_acceptor_fetch(a, out);
+}
+
+static void on_survey(struct pfs_acceptor *a, const struct pfs_message *m, struct pfs_actions *out)
+{
+    struct pfs_message *answer = pfs_acceptor_send(a, PFS_MSG_VOTE, m->from, out);
+
+    a->scratch = a->state.history;
+    pfs_terms_cut(&a->scratch, a->flush);
+    answer->term = 0;
+    answer->own_term = a->state.term;
+    answer->config = &a->state.config;
+    answer->history = &a->scratch;
+    answer->first = a->state.first;
+    answer->commit = a->state.commit;
+    answer->flush = a->flush;
+    if (m->begin <= a->write || !pfs_acceptor_adopted(a))
+        return;
+    if (a->fetch_end != 0 && a->fetch_ticks >= FETCH_TICKS)
+        ask_next_peer(a, out);
+    pfs_acceptor_heed_first(a, pfs_max64(m->begin, a->fetch_end), out);
+}
 
 void pfs_acceptor_on_read(struct pfs_acceptor *a, const struct pfs_message *m,
                           struct pfs_actions *out)
 {
     struct pfs_message *data;
 
+    if (pfs_is_survey(m)) {
+        on_survey(a, m, out);
+        return;
+    }
     /* An acceptor that has voted but not adopted the leader's history may have a different journal
      * than its peers, so it refuses them. The leader, which has no incarnation, may still read from
      * it as its donor. */
@@ -102,9 +134,7 @@ void pfs_acceptor_tick(struct pfs_acceptor *a, struct pfs_actions *out)
     if (a->fetch_end == 0 || a->write != a->fetch_seen) {
         a->fetch_ticks = 0;
     } else if (++a->fetch_ticks >= FETCH_TICKS) {
-        a->fetch_ticks = 0;
-        a->fetch_peer++;
-        pfs_acceptor_fetch(a, out);
+        ask_next_peer(a, out);
     }
     a->fetch_seen = a->write;
 }

@@ -4,6 +4,10 @@
 #include <string.h>
 
 #include "base/bytes.h"
+#include "consensus/learner_impl.h"
+#include "consensus/survey.h"
+
+#define LEADER_TICKS 8 /* how many ticks a leader gets to announce a commit, or to complete it */
 
 void pfs_learner_init(struct pfs_learner *l, uint64_t id, pfs_lsn have, pfs_lsn goal)
 {
@@ -14,6 +18,13 @@ void pfs_learner_init(struct pfs_learner *l, uint64_t id, pfs_lsn have, pfs_lsn 
     l->goal = goal;
     if (goal != 0 && goal <= have)
         l->phase = PFS_LEARNER_DONE;
+}
+
+void pfs_learner_init_barrier(struct pfs_learner *l, uint64_t id)
+{
+    pfs_learner_init(l, id, PFS_LSN_MAX, 0);
+    l->barrier = true;
+    l->bound = PFS_LSN_MAX;
 }
 
 static struct pfs_learner_peer *find(const struct pfs_learner *l, struct pfs_peer_id node)
@@ -30,12 +41,17 @@ const struct pfs_learner_peer *pfs_learner_peer(const struct pfs_learner *l,
     return find(l, node);
 }
 
+static bool is_done(const struct pfs_learner *l)
+{
+    return l->barrier ? l->committed >= l->bound : l->goal != 0 && l->have >= l->goal;
+}
+
 void pfs_learner_audit(const struct pfs_learner *l)
 {
     const struct pfs_learner_peer *source = find(l, l->source);
 
     assert(l->source.id == 0 || (source && source->welcomed && source->commit > l->have));
-    assert(l->phase != PFS_LEARNER_DONE || (l->goal != 0 && l->have >= l->goal));
+    assert(l->phase != PFS_LEARNER_DONE || is_done(l));
     assert(l->phase != PFS_LEARNER_GONE || l->gone > l->have);
 }
 
@@ -52,10 +68,30 @@ static struct pfs_message *send(struct pfs_learner *l, enum pfs_message_type typ
     return m;
 }
 
-/* Send an empty READ in term 0. Every acceptor that has ever been in a term refuses it. */
-static void knock(struct pfs_learner *l, struct pfs_peer_id node, struct pfs_actions *out)
+/* A member that was down whenever the branch was written has no such branch, and is silent. If a
+ * barrier needs its answer, a HELLO makes it create an empty one. */
+static bool may_lack_branch(const struct pfs_learner *l, const struct pfs_learner_peer *peer)
 {
-    (void)send(l, PFS_MSG_READ, node, out);
+    return l->barrier && l->may_lead && l->ticks >= 2 * LEADER_TICKS && !peer->welcomed &&
+           pfs_config_has(&l->config, peer->node) && !pfs_learner_has_quorum(l);
+}
+
+/* Ask what the acceptor holds. Once the leader has had its time, also have it fetch what it lacks.
+ * The WELCOME of an older acceptor has no history, but its refusal of a vote has: it is in term 1
+ * at least, and has a configuration, so it can't grant this one. */
+static void survey(struct pfs_learner *l, const struct pfs_learner_peer *peer,
+                   struct pfs_actions *out)
+{
+    struct pfs_message *m = send(l, PFS_MSG_READ, peer->node, out);
+
+    m->end = PFS_SURVEY_END;
+    if (may_lack_branch(l, peer))
+        (void)send(l, PFS_MSG_HELLO, peer->node, out);
+    if (l->waited < LEADER_TICKS)
+        return;
+    m->begin = pfs_learner_awaited(l);
+    if (l->may_lead && !peer->surveyed && peer->adopted != 0 && !peer->in_term)
+        send(l, PFS_MSG_VOTE_REQUEST, peer->node, out)->term = 1;
 }
 
 static void read_from(struct pfs_learner *l, const struct pfs_learner_peer *peer,
@@ -70,13 +106,6 @@ static void read_from(struct pfs_learner *l, const struct pfs_learner_peer *peer
 }
 
 /* --- decisions -------------------------------------------------------------------------------- */
-
-static uint64_t say_welcomed(const void *ctx, struct pfs_peer_id node)
-{
-    const struct pfs_learner_peer *peer = find(ctx, node);
-
-    return peer && peer->welcomed;
-}
 
 /* Whether this acceptor has dropped the journal that comes next here. */
 static uint64_t say_lacks(const void *ctx, struct pfs_peer_id node)
@@ -110,7 +139,7 @@ static const struct pfs_learner_peer *choose_source(const struct pfs_learner *l)
 
 static void find_goal(struct pfs_learner *l)
 {
-    if (l->goal != 0 || !pfs_config_agreed(&l->config, say_welcomed, l))
+    if (l->barrier || l->goal != 0 || !pfs_learner_has_quorum(l))
         return;
     l->goal = l->have;
     for (unsigned i = 0; i < l->n_peers; i++)
@@ -124,7 +153,8 @@ static void proceed(struct pfs_learner *l, struct pfs_actions *out)
     const struct pfs_learner_peer *peer;
 
     find_goal(l);
-    if (l->goal != 0 && l->have >= l->goal) {
+    pfs_learner_conclude(l);
+    if (is_done(l)) {
         l->phase = PFS_LEARNER_DONE;
         l->source.id = 0;
     } else if (l->source.id == 0 && (peer = choose_source(l)) != NULL) {
@@ -134,14 +164,22 @@ static void proceed(struct pfs_learner *l, struct pfs_actions *out)
 
 /* --- answers ---------------------------------------------------------------------------------- */
 
-static void on_welcome(struct pfs_learner *l, struct pfs_learner_peer *peer,
-                       const struct pfs_message *m)
+/* A WELCOME or a VOTE. An acceptor gets its configuration together with a leader's history, so the
+ * configuration's term is the one that it has adopted. */
+static void on_state(struct pfs_learner *l, struct pfs_learner_peer *peer,
+                     const struct pfs_message *m)
 {
+    const bool vote = m->type == PFS_MSG_VOTE;
+
     if (pfs_config_cmp(m->config->term, m->config->generation, l->config.term,
                        l->config.generation) > 0)
         l->config = *m->config;
     peer->welcomed = true;
-    peer->term = m->term;
+    peer->surveyed |= vote && m->term == 0;
+    peer->in_term = vote ? pfs_terms_last(m->history) == m->config->term
+                         : peer->in_term && peer->adopted == m->config->term;
+    peer->term = vote ? m->own_term : m->term;
+    peer->adopted = m->config->term;
     peer->commit = pfs_max64(peer->commit, m->commit);
     peer->flush = m->flush;
 }
@@ -151,7 +189,7 @@ static void on_refused(struct pfs_learner *l, struct pfs_learner_peer *peer,
 {
     if (m->reason != PFS_REFUSED_TERM && m->reason != PFS_REFUSED_BEHIND)
         return;
-    if (m->term != peer->term) { /* otherwise it answers the first, empty READ */
+    if (m->term != peer->term) { /* otherwise it answers a survey */
         peer->welcomed = false;
         if (pfs_peer_id_same(peer->node, l->source))
             l->source.id = 0;
@@ -190,8 +228,8 @@ void pfs_learner_receive(struct pfs_learner *l, const struct pfs_message *m,
     if (l->phase != PFS_LEARNER_READ || !peer ||
         !pfs_peer_id_same(m->to, (struct pfs_peer_id){l->id, 0}))
         return;
-    if (m->type == PFS_MSG_WELCOME)
-        on_welcome(l, peer, m);
+    if (m->type == PFS_MSG_WELCOME || m->type == PFS_MSG_VOTE)
+        on_state(l, peer, m);
     else if (m->type == PFS_MSG_REFUSED)
         on_refused(l, peer, m, out);
     else if (m->type == PFS_MSG_DATA)
@@ -220,7 +258,7 @@ void pfs_learner_connected(struct pfs_learner *l, struct pfs_peer_id node, struc
     forget(l, node);
     if (l->phase == PFS_LEARNER_READ && l->n_peers < PFS_PEERS_MAX) {
         l->peers[l->n_peers++] = (struct pfs_learner_peer){.node = node};
-        knock(l, node, out);
+        survey(l, find(l, node), out);
         proceed(l, out);
     }
     pfs_learner_audit(l);
@@ -265,9 +303,10 @@ void pfs_learner_tick(struct pfs_learner *l, struct pfs_actions *out)
         l->gone = lowest_first(l);
         return;
     }
+    l->waited = pfs_learner_awaited(l) ? l->waited + 1 : 0;
     proceed(l, out);
     for (unsigned i = 0; i < l->n_peers; i++)
         if (!pfs_peer_id_same(l->peers[i].node, l->source))
-            knock(l, l->peers[i].node, out);
+            survey(l, &l->peers[i], out);
     pfs_learner_audit(l);
 }

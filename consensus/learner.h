@@ -4,20 +4,24 @@
  * A pure state machine, like the acceptor (acceptor.h).
  *
  * - Whatever an acceptor holds below its stated commit LSN is committed, whatever term the acceptor
- *   is in, and never changes. So a learner needs neither a vote nor a quorum, and takes journal
- *   only from below the commit LSN that the same acceptor has stated.
+ *   is in, and never changes. So a learner needs no vote, and takes journal
+ *   only from below what is known to be committed on that same acceptor.
  * - It uses only members of the newest configuration that it has heard of. Others may have been
  *   left behind long ago.
  * - READ names the acceptor's term. An acceptor that has moved to another term refuses, and the
  *   learner sends it HELLO again.
- * - On HELLO, an acceptor creates a branch that it doesn't have; on READ it doesn't. So the learner
- *   first sends an empty READ in term 0, and a HELLO only after that was refused.
+ * - It begins with a survey (survey.h), which never creates a branch. An older acceptor refuses
+ *   that, and is then sent HELLO.
  *
- *     READ term 0, nothing  ──▶ REFUSED ──▶ HELLO ──▶ WELCOME: term, commit ──▶ READ … DATA …
+ *     survey ──▶ VOTE: term, commit, flush ──▶ READ … DATA …
+ *     survey ──▶ REFUSED ──▶ HELLO ──▶ WELCOME: term, commit, flush ──▶ READ … DATA …
  *
- * With a goal of 0 the learner first finds out how much is committed: the highest commit LSN that a
- * quorum states. Acceptors hear of a commit with the leader's next message, at the latest with its
- * next heartbeat. */
+ * Acceptors hear of a commit with the leader's next message, and never if it dies first. So if the
+ * goal lies past their commit LSNs, the learner proves from a quorum's answers that it is committed
+ * (learner_barrier.c). With a goal of 0 it reads up to the highest commit LSN that a quorum states.
+ *
+ * A barrier is a learner that reads no journal. It finds an LSN that is committed, and is at or
+ * past everything that was committed when it began. */
 #ifndef PFS_CONSENSUS_LEARNER_H
 #define PFS_CONSENSUS_LEARNER_H
 
@@ -25,7 +29,7 @@
 
 enum pfs_learner_phase {
     PFS_LEARNER_READ, /* reading */
-    PFS_LEARNER_DONE, /* the local journal has reached the goal */
+    PFS_LEARNER_DONE, /* the local journal has reached the goal, or the barrier has its result */
     PFS_LEARNER_GONE, /* a quorum has dropped the part that comes next; it now begins at `gone` */
 };
 
@@ -35,10 +39,13 @@ struct pfs_learner_peer {
     bool welcomed; /* the fields below are known, and no other term was heard of since */
     /* It had nothing to give, or took too long: not asked again before the next tick. */
     bool failed;
+    bool surveyed; /* it answers surveys */
+    bool in_term;  /* `flush` is known to be at or past the start of the term `adopted` */
     pfs_term term;
-    pfs_lsn commit;
-    pfs_lsn flush; /* end of its data on disk at its last WELCOME, committed or not */
-    pfs_lsn first; /* where its journal begins; 0: not known */
+    pfs_term adopted; /* the last term whose history it has adopted */
+    pfs_lsn commit;   /* what it holds below this is committed, as it says or as was proven */
+    pfs_lsn flush;    /* end of its data on disk at its last answer, committed or not */
+    pfs_lsn first;    /* where its journal begins; 0: not known */
 };
 
 struct pfs_learner {
@@ -47,7 +54,16 @@ struct pfs_learner {
     pfs_lsn have; /* end of the local journal, all of which is committed */
     pfs_lsn goal; /* 0: not known yet */
     pfs_lsn gone;
-    struct pfs_config config;  /* the newest one known; generation 0: none */
+    bool barrier;
+    /* Set by the caller if it has the right to lead: older acceptors are then asked for their
+     * history, with a request for a vote that they can only refuse. */
+    bool may_lead;
+    pfs_lsn committed; /* everything below is committed; the result of a barrier */
+    pfs_lsn bound;     /* of a barrier: nothing above was committed when it began */
+    pfs_lsn proven;    /* a quorum has flushed this much in proven_term */
+    pfs_term proven_term;
+    unsigned waited;          /* number of ticks for which a quorum's answers haven't been enough */
+    struct pfs_config config; /* the newest one known; generation 0: none */
     struct pfs_peer_id source; /* the acceptor that was asked for journal; id 0: none */
     unsigned ticks;            /* number of ticks without progress */
     unsigned n_peers;
@@ -57,6 +73,8 @@ struct pfs_learner {
 /* Initialize a learner. id: random, not 0, never used before. The local journal ends at `have`, the
  * end of a record, and is known to be committed. */
 void pfs_learner_init(struct pfs_learner *l, uint64_t id, pfs_lsn have, pfs_lsn goal);
+/* Initialize a barrier. */
+void pfs_learner_init_barrier(struct pfs_learner *l, uint64_t id);
 
 /* A connection to this acceptor was made, or was lost. */
 void pfs_learner_connected(struct pfs_learner *l, struct pfs_peer_id node, struct pfs_actions *out);
@@ -74,6 +92,10 @@ void pfs_learner_receive(struct pfs_learner *l, const struct pfs_message *m,
 /* Call this when no journal has come for a while. Repeats questions, and asks another acceptor for
  * journal. */
 void pfs_learner_tick(struct pfs_learner *l, struct pfs_actions *out);
+
+/* Whether the learner can't go on before a leader has settled the journal's tail. If the journal
+ * has none, the caller should have one elected. */
+bool pfs_learner_needs_leader(const struct pfs_learner *l);
 
 /* Assert all invariants of a learner. Every step calls this. */
 void pfs_learner_audit(const struct pfs_learner *l);

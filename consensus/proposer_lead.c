@@ -100,6 +100,10 @@ void pfs_proposer_on_position(struct pfs_proposer *p, const struct pfs_message *
     peer->write = m->write;
     peer->commit = m->commit;
     peer->flush = pfs_max64(peer->flush, m->flush);
+    /* A learner may have counted what this acceptor flushed under the last configuration
+     * (learner_barrier.c), so the new members must have it before the old ones are dismissed. */
+    if (pfs_config_joint(&p->config) && m->generation > peer->generation)
+        p->barrier = pfs_max64(p->barrier, m->flush);
     peer->generation = pfs_max64(peer->generation, m->generation);
     advance_commit(p, out);
     pfs_proposer_advance_config(p, out);

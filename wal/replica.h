@@ -81,11 +81,12 @@ struct pfs_replication_ops {
      * it; PFS_ECANCELED, PFS_EIO, PFS_ENOSPC, PFS_ECORRUPT, PFS_ENOMEM. */
     int (*fetch)(struct pfs_replication *all, const struct pfs_acquire *how, pfs_lsn to,
                  pfs_lsn *end_out);
-    /* Ask a quorum for a journal's commit LSN. It covers everything that was acknowledged before
-     * the call, except the last moments of a writer that has no successor yet, and has lost its
-     * connection or has been silent for five seconds. Waits while no quorum is available, unless
-     * the object is being stopped. Errors: PFS_ECANCELED, PFS_ENOMEM. Threads: any. */
-    int (*committed)(struct pfs_replication *all, const struct pfs_segment_id *id, pfs_lsn *out);
+    /* Find an LSN that is committed, can be fetched, and covers everything that was acknowledged
+     * before the call, whether the writer lives, stalls or is dead. Never disturbs a writer. If
+     * there is none, and only an election can settle the tail, holds the journal for a moment.
+     * Waits while it can't find out, unless the object is being stopped. Errors: PFS_ECANCELED,
+     * PFS_ENOMEM. Threads: any. */
+    int (*barrier)(struct pfs_replication *all, const struct pfs_segment_id *id, pfs_lsn *out);
     /* Report which branches still exist among those with ids below `limit` (ascending, never 0;
      * copied). The others can't be written here any more. If this process leads branch 0,
      * safekeepers may delete their journals for good; those that can't be reached now are told at a

@@ -214,7 +214,7 @@ static const struct pfs_replication_ops replication_ops = {.acquire = pfs_quorum
                                                            .hold = pfs_quorum_hold,
                                                            .let_go = pfs_quorum_let_go,
                                                            .fetch = pfs_quorum_fetch,
-                                                           .committed = pfs_quorum_committed,
+                                                           .barrier = pfs_quorum_barrier,
                                                            .live = pfs_quorum_live};
 
 static int start(struct pfs_quorum *q)

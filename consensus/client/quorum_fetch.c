@@ -1,28 +1,27 @@
-/* Copies the journal of a branch that others write to the local files. The loop drives a learner
- * (consensus/learner.h), and the thread that called fetch() writes the files.
+/* Copies the journal of a branch that others write to the local files, and runs barriers. The loop
+ * drives a learner (consensus/learner.h), and the calling thread does the slow work: it writes the
+ * files, and settles the journal's tail if that takes an election.
  *
  * While that thread writes, the learner can't be told of new and lost connections. So whenever it
  * is free, sync_peers() compares its list with the actual connections. */
 #include <assert.h>
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include "base/backoff.h"
 #include "base/bytes.h"
 #include "base/clock.h"
-#include "base/json.h"
 #include "base/log.h"
+#include "base/problems.h"
 #include "consensus/client/quorum_impl.h"
-#include "consensus/client/report.h"
 
-#define ASK_MS          5 /* first pause; later pauses are half the time waited so far */
-#define ASK_MAX_MS      500
-#define READ_MS         2000 /* a large message takes long on a slow link */
-#define LOG_AFTER_MS    5000
-#define WRITER_CHECK_MS 200  /* a writer announces a commit within 10 ms (quorum_branch.c) */
-#define SILENT_MS       5000 /* a writer that is silent for longer counts as dead */
+#define ASK_MS        5 /* first pause; later pauses are half the time waited so far */
+#define ASK_MAX_MS    500
+#define READ_MS       2000 /* a large message takes long on a slow link */
+#define LOG_AFTER_MS  5000
+#define HOLD_AGAIN_MS 2000
 
 /* --- the loop's part -------------------------------------------------------------------------- */
 
@@ -58,7 +57,7 @@ static void carry_out(struct q_learner *l)
     }
     if (!l->busy)
         l->actions.n = l->carried = 0;
-    if (l->busy || l->core.phase != PFS_LEARNER_READ)
+    if (l->busy || l->core.phase != PFS_LEARNER_READ || pfs_learner_needs_leader(&l->core))
         pthread_cond_broadcast(&l->turned);
     l->tick_ms = l->q->now_ms + pace_ms(l);
 }
@@ -140,14 +139,24 @@ void pfs_quorum_learners_receive(struct pfs_quorum *q, uint32_t branch, const st
 
 static void log_waiting(struct q_learner *l)
 {
-    if (l->logged_waiting || l->asks || l->core.source.id ||
-        l->q->now_ms - l->moved_ms < LOG_AFTER_MS)
+    char text[200];
+
+    if (l->logged_waiting || l->core.source.id || l->q->now_ms - l->moved_ms < LOG_AFTER_MS)
         return;
     l->logged_waiting = true;
-    pfs_log_info(
-        "quorum",
-        "branch %u: waiting for journal after LSN %s, which no reachable safekeeper has yet",
-        l->id.branch, pfs_lsn_print(l->core.have).s);
+    if (l->asks)
+        snprintf(text, sizeof(text), "%s",
+                 l->core.waited ? "waiting for its writer, or for more safekeepers, to find out "
+                                  "which of its last writes are committed"
+                                : "waiting for a quorum to say what is committed");
+    else
+        snprintf(text, sizeof(text),
+                 "waiting for journal after LSN %s, which no reachable safekeeper has yet",
+                 pfs_lsn_print(l->core.have).s);
+    pfs_log_info("quorum", "branch %u: %s", l->id.branch, text);
+    if (l->asks)
+        pfs_problem_set(l->q->config.problems, PFS_PROBLEM_QUORUM, l, 0, "branch %u: %s",
+                        l->id.branch, text);
 }
 
 static void tick(struct q_learner *l)
@@ -199,12 +208,30 @@ static int write_journal(struct q_learner *l)
     return 0;
 }
 
-/* Wait until the journal is here, and write it as it arrives. Called with mu. */
+/* Have an election settle the journal's tail, unless it has a writer. Either way the learner sees
+ * the result in the safekeepers' answers. Called with mu, which is released meanwhile. */
+static void settle_tail(struct q_learner *l)
+{
+    struct pfs_replication *all = &l->q->base;
+    pfs_lsn end;
+
+    pthread_mutex_unlock(&l->q->mu);
+    if (pfs_quorum_hold(all, &l->id, PFS_ACQUIRE_IF_FREE, &end) == 0) {
+        pfs_quorum_let_go(all, l->id.branch);
+        pfs_log_info("quorum", "branch %u has no writer; its journal was settled at LSN %s",
+                     l->id.branch, pfs_lsn_print(end).s);
+    }
+    pthread_mutex_lock(&l->q->mu);
+}
+
+/* Run the learner until it is done, and write journal as it arrives. Called with mu. */
 static int learn(struct q_learner *l)
 {
     struct pfs_quorum *q = l->q;
+    uint64_t hold_ms = 0;
     int err = 0;
 
+    l->core.may_lead = l->may_lead;
     l->started = true;
     q->now_ms = l->moved_ms = pfs_mono_ms();
     carry_out(l);
@@ -212,12 +239,16 @@ static int learn(struct q_learner *l)
         sync_peers(l);
     pfs_quorum_wake(q);
     while (!err && (l->busy || l->core.phase == PFS_LEARNER_READ)) {
-        if (l->busy)
+        if (l->busy) {
             err = write_journal(l);
-        else if (q->stopped)
+        } else if (q->stopped) {
             err = pfs_fail(PFS_ECANCELED, "no longer waiting for the safekeepers");
-        else
+        } else if (l->may_lead && pfs_learner_needs_leader(&l->core) && q->now_ms >= hold_ms) {
+            settle_tail(l);
+            hold_ms = pfs_mono_ms() + HOLD_AGAIN_MS;
+        } else {
             pthread_cond_wait(&l->turned, &q->mu);
+        }
     }
     if (!err && l->core.phase == PFS_LEARNER_GONE)
         err = pfs_fail(PFS_ENOENT,
@@ -249,6 +280,8 @@ static int new_learner(struct pfs_quorum *q, const struct pfs_segment_id *id,
     assert(memcmp(id->uuid, q->config.uuid, 16) == 0);
     l->q = q;
     l->id = *id;
+    l->may_lead = pfs_tls_check(q->config.tls, id->branch ? PFS_MAY_WRITE : PFS_MAY_OWN, id->uuid,
+                                id->branch) == 0;
     pthread_cond_init(&l->turned, NULL);
     *out = l;
     return 0;
@@ -276,6 +309,8 @@ static void unlist(struct q_learner *l)
     while (*at != l)
         at = &(*at)->next;
     *at = l->next;
+    if (l->logged_waiting)
+        pfs_problem_clear(l->q->config.problems, PFS_PROBLEM_QUORUM, l);
     pfs_quorum_links_update(l->q);
 }
 
@@ -306,95 +341,22 @@ int pfs_quorum_fetch(struct pfs_replication *all, const struct pfs_acquire *how,
     return err ? pfs_context(err, "branch %u", how->id.branch) : 0;
 }
 
-/* --- the commit LSN --------------------------------------------------------------------------- */
-
-struct commit_answers {
-    pfs_lsn commit, flush;
-    struct pfs_members by; /* the addresses of the quorum that has answered */
-};
-
-/* Ask for the commit LSN. A learner that lacks nothing is done when a quorum has answered. */
-static int ask(struct pfs_quorum *q, const struct pfs_segment_id *id, struct commit_answers *out)
+int pfs_quorum_barrier(struct pfs_replication *all, const struct pfs_segment_id *id, pfs_lsn *out)
 {
+    struct pfs_quorum *q = (struct pfs_quorum *)all;
     struct q_learner *l;
     int err = new_learner(q, id, &l);
 
-    *out = (struct commit_answers){0};
     if (err)
         return err;
     l->asks = true;
-    pfs_learner_init(&l->core, pfs_random_id(), PFS_LSN_MAX, 0);
+    pfs_learner_init_barrier(&l->core, pfs_random_id());
     pthread_mutex_lock(&q->mu);
     list(l);
     err = learn(l);
-    for (unsigned i = 0; i < l->core.n_peers; i++) {
-        const struct pfs_learner_peer *peer = &l->core.peers[i];
-        const struct pfs_link *link = pfs_links_to(&q->links, peer->node);
-
-        if (link && peer->welcomed && out->by.n < PFS_MEMBERS_MAX)
-            memcpy(out->by.at[out->by.n++].address, link->address, PFS_ADDRESS_MAX);
-        out->commit = pfs_max64(out->commit, peer->commit);
-        out->flush = pfs_max64(out->flush, peer->flush);
-    }
+    *out = l->core.committed;
     unlist(l);
     pthread_mutex_unlock(&q->mu);
     free_learner(l);
-    return err;
-}
-
-/* Whether this safekeeper says that the writer has disconnected, or has long been silent. */
-static bool misses_writer(struct pfs_quorum *q, const char *address,
-                          const struct pfs_segment_id *id)
-{
-    const json_t *branch;
-    json_t *report;
-    char *text;
-    bool gone;
-
-    if (pfs_conn_ask_report(address, q->config.tls, id->uuid, READ_MS, &text))
-        return false;
-    report = json_loads(text, 0, NULL);
-    branch = pfs_report_find_branch(pfs_report_find_volume(report, id->uuid), id->branch);
-    gone = branch &&
-           (!pfs_json_bool(branch, "connected") || pfs_json_uint(branch, "heard_ms") > SILENT_MS);
-    json_decref(report);
-    free(text);
-    return gone;
-}
-
-/* A writer that has lost one safekeeper goes on with the others, so the whole quorum must agree. */
-static bool writer_is_gone(struct pfs_quorum *q, const struct pfs_members *quorum,
-                           const struct pfs_segment_id *id)
-{
-    bool gone = quorum->n > 0;
-
-    for (unsigned i = 0; i < quorum->n && gone; i++)
-        gone = misses_writer(q, quorum->at[i].address, id);
-    return gone;
-}
-
-/* Acknowledged journal is on at least one disk of any quorum, but the safekeepers may hear only a
- * moment later that it is committed, or seconds later from a busy machine. So wait for that. It
- * never comes if the writer has died. */
-int pfs_quorum_committed(struct pfs_replication *all, const struct pfs_segment_id *id, pfs_lsn *out)
-{
-    struct pfs_quorum *q = (struct pfs_quorum *)all;
-    struct commit_answers now;
-    int err = ask(q, id, &now);
-    const uint64_t began_ms = pfs_mono_ms();
-    uint64_t check_ms = began_ms + WRITER_CHECK_MS;
-    pfs_lsn acknowledged = now.flush; /* at most */
-    bool last = false;
-
-    while (!err && now.commit < acknowledged && !last) {
-        (void)nanosleep(&(struct timespec){.tv_nsec = ASK_MS * 1000000}, NULL);
-        if (pfs_mono_ms() >= check_ms) {
-            last = pfs_mono_ms() > began_ms + SILENT_MS || writer_is_gone(q, &now.by, id);
-            check_ms = pfs_mono_ms() + WRITER_CHECK_MS;
-        }
-        err = ask(q, id, &now);
-        acknowledged = pfs_min64(acknowledged, now.flush); /* a new writer may have cut it off */
-    }
-    *out = now.commit;
     return err;
 }

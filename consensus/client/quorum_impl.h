@@ -133,14 +133,15 @@ struct q_branch {
     bool unreported; /* config.lost must still be called */
 };
 
-/* A branch that is being fetched, or whose commit LSN a caller wants to know. A separate thread
+/* A branch that is being fetched, or on which a caller waits at a barrier. A separate thread
  * does the slow work. */
 struct q_learner {
     struct pfs_quorum *q;
     struct q_learner *next;
     struct pfs_segment_id id;
-    bool asks;    /* only asks for the commit LSN */
-    bool started; /* `core` was started */
+    bool asks;     /* it is a barrier, and has no files */
+    bool may_lead; /* the certificate allows it */
+    bool started;  /* `core` was started */
     struct pfs_learner core;
     struct pfs_actions actions;
     unsigned carried; /* number of actions already carried out */
@@ -324,9 +325,9 @@ int pfs_quorum_local_open(const struct pfs_acquire *how, bool keep, struct pfs_r
 /* pfs_replication_ops.fetch. */
 int pfs_quorum_fetch(struct pfs_replication *all, const struct pfs_acquire *how, pfs_lsn to,
                      pfs_lsn *end_out) PFS_MUST_USE;
-/* pfs_replication_ops.committed. */
-int pfs_quorum_committed(struct pfs_replication *all, const struct pfs_segment_id *id,
-                         pfs_lsn *out) PFS_MUST_USE;
+/* pfs_replication_ops.barrier. */
+int pfs_quorum_barrier(struct pfs_replication *all, const struct pfs_segment_id *id,
+                       pfs_lsn *out) PFS_MUST_USE;
 /* Call these after connections were made or lost, for each message, and regularly; the last one
  * returns when to call it again. */
 void pfs_quorum_learners_sync_peers(struct pfs_quorum *q);

@@ -122,10 +122,10 @@ int pfs_store_close(struct pfs_store *store);
 /* For tests of recovery: free the store without writing anything, as after a power failure. */
 void pfs_store_abandon(struct pfs_store *store);
 
-/* Ask a quorum of safekeepers for the commit LSN of a follower's journal (wal/replica.h). Waits
- * while no quorum is available. Errors: PFS_ECANCELED, PFS_ENOMEM. Threads: any. */
-int pfs_store_committed(struct pfs_store *store, pfs_lsn *out) PFS_MUST_USE;
-/* Fetch and apply committed records, at least up to lsn (0: up to the commit LSN known now). A long
+/* Find a committed LSN of a follower's journal that covers all that was acknowledged before the
+ * call (wal/replica.h). Waits while it can't. Errors: PFS_ECANCELED, PFS_ENOMEM. Threads: any. */
+int pfs_store_barrier(struct pfs_store *store, pfs_lsn *out) PFS_MUST_USE;
+/* Fetch and apply committed records, at least up to lsn (0: up to a barrier). A long
  * way is made in pieces, each of which is flushed before the next. Errors: those of fetching
  * (wal/replica.h) and of recovery; PFS_ENOSPC the next piece doesn't fit now. Threads: any,
  * alongside readers. */

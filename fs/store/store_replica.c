@@ -209,11 +209,11 @@ pfs_lsn pfs_store_files_begin(struct pfs_store *s)
     return stats.start ? stats.start : s->head;
 }
 
-int pfs_store_committed(struct pfs_store *s, pfs_lsn *out)
+int pfs_store_barrier(struct pfs_store *s, pfs_lsn *out)
 {
     struct pfs_replication *all = s->config.replication;
 
-    return all->ops->committed(all, &s->segment_id, out);
+    return all->ops->barrier(all, &s->segment_id, out);
 }
 
 /* Where the next piece on the way to lsn ends: it is as long as one memtable's journal. */
@@ -253,7 +253,7 @@ static int follow_in_pieces(struct pfs_store *s, pfs_lsn lsn)
 
 int pfs_store_follow(struct pfs_store *s, pfs_lsn lsn)
 {
-    int err = lsn ? 0 : pfs_store_committed(s, &lsn);
+    int err = lsn ? 0 : pfs_store_barrier(s, &lsn);
 
     assert(s->role == PFS_STORE_FOLLOWER);
     if (err)

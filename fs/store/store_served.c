@@ -7,6 +7,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/bytes.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "fs/store/store_impl.h"
@@ -60,6 +61,10 @@ static void retire(struct pfs_store *s, pfs_lsn end)
 /* Replace the pageserver's old state by its new one. The caller holds flush_mu. */
 static int take_over(struct pfs_store *s, struct pfs_layers_state *state)
 {
+    /* A barrier may have shown the pageserver a commit that its writer hasn't heard of yet. */
+    const pfs_lsn end = s->role == PFS_STORE_WRITER
+                            ? pfs_min64(state->end, pfs_journal_durable(s->journal))
+                            : state->end;
     struct pfs_memtable_ref **retired;
     struct pfs_layers *old;
     int err;
@@ -74,7 +79,7 @@ static int take_over(struct pfs_store *s, struct pfs_layers_state *state)
     s->retired = retired;
     old = s->served;
     s->served = state->layers;
-    retire(s, state->end);
+    retire(s, end);
     err = pfs_store_publish(s);
     if (err) {
         pfs_log_error("store", "%s: out of memory, ending", s->dir);

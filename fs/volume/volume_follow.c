@@ -87,7 +87,7 @@ int pfs_entry_follow(struct pfs_volume *vol, struct pfs_branch_entry *entry, enu
         return pfs_fail(PFS_EAGAIN, "this branch isn't followed here yet");
     pfs_blocking();
     if (lsn == 0) {
-        err = pfs_store_committed(entry->store, &committed);
+        err = pfs_store_barrier(entry->store, &committed);
         lsn = committed;
     }
     if (err || lsn <= pfs_store_head(entry->store))
@@ -96,7 +96,7 @@ int pfs_entry_follow(struct pfs_volume *vol, struct pfs_branch_entry *entry, enu
         return 0;
     /* A fetch holds up the stream until it is done, so it must not wait for what may never come. */
     if (lsn > committed)
-        err = pfs_store_committed(entry->store, &committed);
+        err = pfs_store_barrier(entry->store, &committed);
     if (!err && lsn > committed)
         err = pfs_fail(PFS_EAGAIN, "LSN %s isn't committed yet", pfs_lsn_print(lsn).s);
     return err || lsn <= pfs_store_head(entry->store) ? err : pfs_store_follow(entry->store, lsn);

@@ -325,7 +325,7 @@ static int fetch(struct pfs_replication *all, const struct pfs_acquire *how, pfs
     return err;
 }
 
-static int committed_now(struct pfs_replication *all, const struct pfs_segment_id *id, pfs_lsn *out)
+static int barrier(struct pfs_replication *all, const struct pfs_segment_id *id, pfs_lsn *out)
 {
     struct memquorum_machine *m = (struct memquorum_machine *)all;
     int err;
@@ -541,7 +541,7 @@ struct memquorum_machine *memquorum_machine(struct memquorum *q)
                                                    .hold = hold,
                                                    .let_go = let_go,
                                                    .fetch = fetch,
-                                                   .committed = committed_now,
+                                                   .barrier = barrier,
                                                    .live = live};
     struct memquorum_machine *m = need(calloc(1, sizeof(*m)));
 

@@ -95,7 +95,8 @@ static void check_commit(struct world *w, unsigned node, pfs_lsn lsn)
         w->truth.end = lsn;
         trace(w, "committed below %" PRIx64, lsn);
     }
-    w->nodes[node].commit = w->commits[p->core.term] = lsn;
+    w->nodes[node].commit = lsn;
+    w->commits[p->core.term] = pfs_max64(w->commits[p->core.term], lsn); /* or a learner's proof */
 }
 
 /* --- acceptors -------------------------------------------------------------------------------- */

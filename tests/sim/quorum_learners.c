@@ -1,9 +1,11 @@
 /* Those who only read: they begin again and again, where they were or earlier, and whatever they
- * get has to be what was committed. */
+ * get has to be what was committed. A barrier has to find all that was committed when it began.
+ * What a learner proves counts as committed from then on, like a leader's commit. */
 #include <inttypes.h>
 #include <string.h>
 
 #include "base/bytes.h"
+#include "consensus/survey.h"
 #include "tests/sim/quorum_world_impl.h"
 
 /* It goes on to somewhere: as far as is known, to what is committed, or to what is yet to come. */
@@ -30,7 +32,43 @@ static void check_write(struct world *w, unsigned node, const struct pfs_action 
     log->end = action->end;
 }
 
-static void check_result(struct world *w, unsigned node)
+/* Take the newly proven journal from an acceptor that was counted for it. If they have all lost it
+ * already, the proof was wrong. */
+static void note_proof(struct world *w, unsigned node)
+{
+    const struct pfs_learner *core = &learner_of(w, node)->core;
+    const pfs_lsn end = w->truth.end;
+
+    if (core->proven == 0 || core->proven_term >= TERMS_MAX)
+        return;
+    for (unsigned i = 0; i < w->n_acceptors && w->truth.end < core->proven; i++) {
+        struct qacceptor *a = &w->acceptors[i];
+        const struct pfs_learner_peer *peer = pfs_learner_peer(core, a->node);
+
+        if (!peer || peer->commit < core->proven || a->log.end < core->proven || a->log.first > end)
+            continue;
+        memcpy(qlog_at(&w->truth, end), qlog_at(&a->log, end), core->proven - end);
+        w->truth.end = core->proven;
+        trace(w, "%s proves that all below %" PRIx64 " is committed", node_name(w, node),
+              core->proven);
+    }
+    if (w->truth.end < core->proven && !w->wiped)
+        fail(w, "%s proves %" PRIx64 ", which nobody has", node_name(w, node), core->proven);
+    else if (w->truth.end >= core->proven)
+        w->commits[core->proven_term] = pfs_max64(w->commits[core->proven_term], core->proven);
+}
+
+static void check_barrier(struct world *w, unsigned node)
+{
+    const struct qlearner *l = learner_of(w, node);
+
+    trace(w, "%s passes its barrier at %" PRIx64, node_name(w, node), l->core.committed);
+    if (l->core.committed < l->before)
+        fail(w, "%s passes a barrier at %" PRIx64 ", but %" PRIx64 " was committed before",
+             node_name(w, node), l->core.committed, l->before);
+}
+
+static void check_fetch(struct world *w, unsigned node)
 {
     struct qlearner *l = learner_of(w, node);
 
@@ -41,8 +79,27 @@ static void check_result(struct world *w, unsigned node)
         fail(w, "%s doesn't know its end", node_name(w, node));
     if (l->core.phase == PFS_LEARNER_GONE && l->core.gone > w->stored)
         fail(w, "%s is told to skip what isn't stored", node_name(w, node));
+}
+
+static void check_result(struct world *w, unsigned node)
+{
+    struct qlearner *l = learner_of(w, node);
+
+    if (l->core.barrier)
+        check_barrier(w, node);
+    else
+        check_fetch(w, node);
     w->result->learned++;
-    l->done |= l->late;
+    l->done |= l->late && !l->core.barrier;
+    l->passed |= l->late && l->core.barrier;
+}
+
+/* In some worlds, some acceptors are of a version that sees only a READ in a survey. */
+static void send_message(struct world *w, unsigned node, struct pfs_message m)
+{
+    if (pfs_is_survey(&m) && w->options.seed % 4 == 0 && m.to.id % 3 != 0)
+        m.begin = m.end = 0;
+    net_send(w, node, &m);
 }
 
 static void carry_out(struct world *w, unsigned node)
@@ -51,7 +108,7 @@ static void carry_out(struct world *w, unsigned node)
 
     for (unsigned i = 0; i < actions->n && !w->result->failure[0]; i++)
         if (actions->at[i].kind == PFS_ACT_SEND)
-            net_send(w, node, &actions->at[i].msg);
+            send_message(w, node, actions->at[i].msg);
         else
             check_write(w, node, &actions->at[i]);
     actions->n = 0;
@@ -97,8 +154,15 @@ static void begin(struct world *w, unsigned node)
     l->log.end = have;
     l->up = true;
     l->late = w->healing;
-    pfs_learner_init(&l->core, id, have, choose_goal(w));
-    trace(w, "%s reads from %" PRIx64 " to %" PRIx64, node_name(w, node), have, l->core.goal);
+    l->before = w->truth.end > QLOG_FIRST ? w->truth.end : 0;
+    if (w->healing ? l->done : rng_one_in(&w->rng, 2)) {
+        pfs_learner_init_barrier(&l->core, id);
+        trace(w, "%s begins a barrier", node_name(w, node));
+    } else {
+        pfs_learner_init(&l->core, id, have, choose_goal(w));
+        trace(w, "%s reads from %" PRIx64 " to %" PRIx64, node_name(w, node), have, l->core.goal);
+    }
+    l->core.may_lead = true;
 }
 
 void learner_begin(struct world *w, unsigned node)
@@ -120,6 +184,7 @@ static void receive(struct world *w, unsigned node, const struct event *ev)
         return;
     }
     pfs_learner_receive(&learner_of(w, node)->core, &m, &w->nodes[node].actions);
+    note_proof(w, node);
 }
 
 void learner_event(struct world *w, const struct event *ev)
@@ -145,7 +210,7 @@ void learner_event(struct world *w, const struct event *ev)
 bool learners_are_well(const struct world *w)
 {
     for (unsigned i = 0; i < w->n_learners; i++)
-        if (!w->learners[i].done)
+        if (!w->learners[i].done || !w->learners[i].passed)
             return false;
     return true;
 }

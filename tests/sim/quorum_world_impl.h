@@ -33,8 +33,10 @@ struct qlearner {
     bool up;
     struct pfs_learner core;
     struct qlog log;
-    bool late; /* it began when all was well again */
-    bool done; /* and such a one came to its end */
+    bool late;      /* it began when all was well again */
+    bool done;      /* and such a one came to its end */
+    bool passed;    /* and such a barrier */
+    pfs_lsn before; /* what was committed when it began */
 };
 
 /* A machine: acceptor i at i, proposer i behind all acceptors, then the learners, then the

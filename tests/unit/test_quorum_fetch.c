@@ -396,33 +396,29 @@ static void test_quorum_fetch__what_is_gone(void **state)
     sknodes_end(&t.nodes);
 }
 
-/* --- the commit LSN --------------------------------------------------------------------------- */
+/* --- barriers --------------------------------------------------------------------------------- */
 
-struct asking {
-    struct qmachine *m;
-    atomic_bool done;
-    pfs_lsn committed;
-    int result;
-};
-
-static void *run_asking(void *ctx)
+static struct skwriter *elect_writer(void)
 {
-    struct asking *a = ctx;
-    struct pfs_replication *all = pfs_quorum_replication(a->m->quorum);
-    struct pfs_segment_id id = {.branch = world.branch};
+    struct skwriter *w = skwriter_create(world.uuid, world.branch, NULL);
+    struct pfs_members members;
 
-    memcpy(id.uuid, world.uuid, 16);
-    a->result = all->ops->committed(all, &id, &a->committed);
-    a->done = true;
-    return NULL;
+    for (unsigned id = 1; id <= 3; id++)
+        skwriter_connect(w, nodes.at[id].address);
+    sknodes_until(sk_connected, NULL, w, NULL);
+    members = skwriter_members(w);
+    skwriter_start(w, &members, 1);
+    sknodes_until(sk_leads, NULL, w, NULL);
+    return w;
 }
 
-static bool has_answer(struct skwriter *w, void *ctx)
+static bool all_follow(struct skwriter *w, void *ctx)
 {
-    const struct asking *a = ctx;
-
-    (void)w;
-    return a->done;
+    (void)ctx;
+    for (unsigned i = 0; i < w->core.n_peers; i++)
+        if (w->core.peers[i].flush != w->end)
+            return false;
+    return true;
 }
 
 /* Commit a record, without telling the safekeepers so: a writer does that at its ticks. */
@@ -433,51 +429,87 @@ static void commit_quietly(struct skwriter *w)
     sknodes_until(sk_committed, NULL, w, NULL);
 }
 
-static void test_quorum_fetch__commit_of_a_writer_that_stalls(void **state)
+/* The barrier finds `end`, and the journal can be read up to there. */
+static void check_barrier(struct qmachine *m, pfs_lsn end)
+{
+    struct pfs_replication *all = pfs_quorum_replication(m->quorum);
+    struct pfs_segment_id id = {.branch = world.branch};
+    pfs_lsn lsn;
+
+    memcpy(id.uuid, world.uuid, 16);
+    assert_int_equal(all->ops->barrier(all, &id, &lsn), 0);
+    assert_int_equal(lsn, end);
+    assert_int_equal(fetch(m, end, &lsn), 0);
+    assert_int_equal(lsn, end);
+}
+
+static void test_quorum_fetch__barrier_needs_no_writer(void **state)
+{
+    struct skwriter *w = elect_writer();
+    struct qmachine b;
+    pfs_lsn end;
+
+    (void)state;
+    start(&b, "b");
+    commit_quietly(w);
+    check_barrier(&b, w->end); /* the writer stalls meanwhile */
+    commit_quietly(w);
+    end = w->end;
+    skwriter_destroy(w);
+    check_barrier(&b, end);
+    qmachine_down(&b);
+}
+
+/* Safekeepers 1 and 3 commit a record, and 3 fails. */
+static void commit_past_the_second(struct skwriter *w)
+{
+    skwriter_append(w, 1000);
+    sknodes_until(all_follow, NULL, w, NULL);
+    skwriter_disconnect(w, nodes.at[2].address);
+    commit_quietly(w);
+    skproc_kill(&nodes, 3);
+}
+
+static void test_quorum_fetch__barrier_has_safekeepers_fetch_from_each_other(void **state)
+{
+    struct skwriter *w = elect_writer();
+    struct qmachine b;
+
+    (void)state;
+    commit_past_the_second(w);
+    start(&b, "b");
+    check_barrier(&b, w->end);
+    skwriter_connect(w, nodes.at[2].address); /* it wasn't fenced */
+    w->tick_ms = 0;
+    skwriter_append(w, 1000);
+    sknodes_until(sk_committed, NULL, w, NULL);
+    skwriter_destroy(w);
+    qmachine_down(&b);
+}
+
+/* The second safekeeper never hears of the branch, so it can't fetch it either. */
+static void test_quorum_fetch__barrier_settles_by_an_election_if_it_must(void **state)
 {
     struct skwriter *w = skwriter_create(world.uuid, world.branch, NULL);
-    struct qmachine b;
-    struct asking a = {.m = &b};
     struct pfs_members members;
-    uint64_t began_ms;
-    pthread_t thread;
-    pfs_lsn told;
+    struct qmachine b;
+    pfs_lsn end;
 
     (void)state;
     for (unsigned id = 1; id <= 3; id++)
         skwriter_connect(w, nodes.at[id].address);
     sknodes_until(sk_connected, NULL, w, NULL);
     members = skwriter_members(w);
+    skwriter_disconnect(w, nodes.at[2].address);
     skwriter_start(w, &members, 1);
     sknodes_until(sk_leads, NULL, w, NULL);
-    start(&b, "b");
-    /* After five seconds any answer is right, so a machine that is that slow begins again. */
-    do {
-        began_ms = pfs_mono_ms();
-        commit_quietly(w);
-        a.done = false;
-        assert_int_equal(pthread_create(&thread, NULL, run_asking, &a), 0);
-        usleep(600000); /* the stall */
-        w->tick_ms = 0;
-        sknodes_until(has_answer, &a, w, NULL);
-        pthread_join(thread, NULL);
-        assert_int_equal(a.result, 0);
-    } while (a.committed != w->end && pfs_mono_ms() > began_ms + 5000);
-    assert_int_equal(a.committed, w->end);
-
-    /* One that has died is not waited for. */
-    told = w->end;
     commit_quietly(w);
+    end = w->end;
     skwriter_destroy(w);
-    for (unsigned tries = 0;; tries++) { /* one slow answer may be the machine's fault */
-        assert_true(tries < 5);
-        began_ms = pfs_mono_ms();
-        run_asking(&a);
-        assert_int_equal(a.result, 0);
-        assert_int_equal(a.committed, told);
-        if (pfs_mono_ms() < began_ms + 5000)
-            break;
-    }
+    skproc_kill(&nodes, 3);
+    start(&b, "b");
+    check_barrier(&b, end);
+    assert_false(pfs_quorum_has(b.quorum, world.branch));
     qmachine_down(&b);
 }
 
@@ -526,7 +558,9 @@ int main(void)
         TEST(over_segments_with_one_away),
         TEST(many_readers_and_a_writer),
         TEST(from_a_damaged_disk),
-        TEST(commit_of_a_writer_that_stalls),
+        TEST(barrier_needs_no_writer),
+        TEST(barrier_has_safekeepers_fetch_from_each_other),
+        TEST(barrier_settles_by_an_election_if_it_must),
         TEST(hold_settles_the_tail_of_a_dead_writer),
         cmocka_unit_test(test_quorum_fetch__what_is_gone),
     };

@@ -1,0 +1,24 @@
+/* A survey is how a learner asks an acceptor what it holds. It is a READ in term 0 that ends at
+ * PFS_SURVEY_END, so it needs no new version of the protocol: an older acceptor refuses it, like
+ * any READ in term 0.
+ *
+ * The answer is a VOTE for term 0, which is never granted, and says what every VOTE says: term,
+ * configuration, commit, flush, and the history up to flush.
+ *
+ * If `begin` is past the acceptor's end, it also fetches the journal up to there from peers that
+ * follow the same leader. That is safe whoever asks, as the leader would send the same bytes. */
+#ifndef PFS_CONSENSUS_SURVEY_H
+#define PFS_CONSENSUS_SURVEY_H
+
+#include <stdbool.h>
+
+#include "consensus/message.h"
+
+#define PFS_SURVEY_END (UINT64_C(1) << 62)
+
+static inline bool pfs_is_survey(const struct pfs_message *m)
+{
+    return m->type == PFS_MSG_READ && m->term == 0 && m->end == PFS_SURVEY_END;
+}
+
+#endif
