@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/bytes.h"
+#include "consensus/survey.h"
 #include "tests/sim/quorum_world_impl.h"
 
 static void run_actions(struct world *w, unsigned node);
@@ -329,18 +330,19 @@ bool is_up(struct world *w, unsigned node)
     return is_acceptor(w, node) ? w->acceptors[node].up : proposer_of(w, node)->up;
 }
 
-/* Who only asks and reads leaves no trace. */
+/* Who only asks and reads leaves no trace, except that a survey may start a fetch. */
 static void acceptor_receive(struct world *w, unsigned node, const struct pfs_message *m)
 {
     static unsigned char before[sizeof(struct pfs_acceptor)];
     struct pfs_acceptor *core = &w->acceptors[node].core;
     const unsigned char *bytes = (const unsigned char *)core;
     const bool asks = m->type == PFS_MSG_HELLO || m->type == PFS_MSG_READ;
+    const size_t len = pfs_is_survey(m) ? offsetof(struct pfs_acceptor, fetch_end) : sizeof(before);
 
     if (asks)
         memcpy(before, bytes, sizeof(before));
     pfs_acceptor_receive(core, m, &w->nodes[node].actions);
-    if (asks && memcmp(before, bytes, sizeof(before)) != 0)
+    if (asks && memcmp(before, bytes, len) != 0)
         fail(w, "%s is another after a question", node_name(w, node));
 }
 
