@@ -23,6 +23,7 @@ void pfs_learner_init(struct pfs_learner *l, uint64_t id, pfs_lsn have, pfs_lsn 
 void pfs_learner_init_barrier(struct pfs_learner *l, uint64_t id)
 {
     pfs_learner_init(l, id, PFS_LSN_MAX, 0);
+    l->id |= (uint32_t)id == 0; /* so that it never becomes 0 */
     l->barrier = true;
     l->bound = PFS_LSN_MAX;
 }
@@ -164,16 +165,33 @@ static void proceed(struct pfs_learner *l, struct pfs_actions *out)
 
 /* --- answers ---------------------------------------------------------------------------------- */
 
+static void take_config(struct pfs_learner *l, const struct pfs_config *config)
+{
+    l->config = *config;
+    for (unsigned i = 0; i < l->n_peers; i++)
+        l->peers[i].current = false;
+    if (l->barrier)
+        l->id += UINT64_C(1) << 32;
+}
+
+static bool is_addressee(const struct pfs_learner *l, struct pfs_peer_id to)
+{
+    return to.incarnation == 0 &&
+           (l->barrier ? (uint32_t)to.id == (uint32_t)l->id : to.id == l->id);
+}
+
 /* A WELCOME or a VOTE. An acceptor gets its configuration together with a leader's history, so the
  * configuration's term is the one that it has adopted. */
 static void on_state(struct pfs_learner *l, struct pfs_learner_peer *peer,
                      const struct pfs_message *m)
 {
     const bool vote = m->type == PFS_MSG_VOTE;
+    const int age = pfs_config_cmp(m->config->term, m->config->generation, l->config.term,
+                                   l->config.generation);
 
-    if (pfs_config_cmp(m->config->term, m->config->generation, l->config.term,
-                       l->config.generation) > 0)
-        l->config = *m->config;
+    if (age > 0)
+        take_config(l, m->config);
+    peer->current = age >= 0 || m->to.id == l->id;
     peer->welcomed = true;
     peer->surveyed |= vote && m->term == 0;
     peer->in_term = vote ? pfs_terms_last(m->history) == m->config->term
@@ -225,8 +243,7 @@ void pfs_learner_receive(struct pfs_learner *l, const struct pfs_message *m,
     const pfs_lsn have = l->have;
 
     pfs_learner_audit(l);
-    if (l->phase != PFS_LEARNER_READ || !peer ||
-        !pfs_peer_id_same(m->to, (struct pfs_peer_id){l->id, 0}))
+    if (l->phase != PFS_LEARNER_READ || !peer || !is_addressee(l, m->to))
         return;
     if (m->type == PFS_MSG_WELCOME || m->type == PFS_MSG_VOTE)
         on_state(l, peer, m);

@@ -41,6 +41,7 @@ struct pfs_learner_peer {
     bool failed;
     bool surveyed; /* it answers surveys */
     bool in_term;  /* `flush` is known to be at or past the start of the term `adopted` */
+    bool current;  /* it answered when the learner's configuration existed already */
     pfs_term term;
     pfs_term adopted; /* the last term whose history it has adopted */
     pfs_lsn commit;   /* what it holds below this is committed, as it says or as was proven */
@@ -49,6 +50,7 @@ struct pfs_learner_peer {
 };
 
 struct pfs_learner {
+    /* A barrier changes the upper half with each configuration, to know later answers by it. */
     uint64_t id;
     enum pfs_learner_phase phase;
     pfs_lsn have; /* end of the local journal, all of which is committed */

@@ -7,7 +7,8 @@
  *    name, which must be of the same term. The leader may have replaced it meanwhile, but hands on
  *    whatever an acceptor had flushed before it heard of that (pfs_proposer_on_position()).
  * 2. What was committed before a quorum answered is on the disk of one of them. So it ends at or
- *    below the highest flush in that quorum, and any quorum will do.
+ *    below the highest flush in that quorum, and any quorum will do. Answers from before the
+ *    configuration existed don't count: its members may still have been catching up.
  *
  * With all answers the limits meet at once, unless an election is under way. If an acceptor is
  * missing, it may have helped to commit what only one of the others has. That must then reach a
@@ -66,7 +67,12 @@ static uint64_t say_at_most(const void *ctx, struct pfs_peer_id node)
 {
     const struct pfs_learner_peer *peer = pfs_learner_peer(ctx, node);
 
-    return peer && peer->welcomed ? peer->flush : PFS_LSN_MAX;
+    return peer && peer->current ? peer->flush : PFS_LSN_MAX;
+}
+
+static uint64_t say_current(const void *ctx, struct pfs_peer_id node)
+{
+    return say_at_most(ctx, node) != PFS_LSN_MAX;
 }
 
 /* Either set of a joint configuration may have committed alone, before it or after it. */
@@ -75,7 +81,7 @@ static void find_bound(struct pfs_learner *l)
     const pfs_lsn now = pfs_members_agreed(&l->config.now, say_at_most, l);
     const pfs_lsn next = pfs_members_agreed(&l->config.next, say_at_most, l);
 
-    if (pfs_learner_has_quorum(l))
+    if (pfs_config_agreed(&l->config, say_current, l))
         l->bound = pfs_min64(l->bound, pfs_max64(now, next));
 }
 
@@ -109,7 +115,8 @@ pfs_lsn pfs_learner_awaited(const struct pfs_learner *l)
 {
     const pfs_lsn lsn = l->barrier ? l->bound : l->goal;
 
-    if (l->phase != PFS_LEARNER_READ || lsn <= l->committed || !pfs_learner_has_quorum(l))
+    if (l->phase != PFS_LEARNER_READ || lsn <= l->committed || lsn == PFS_LSN_MAX ||
+        !pfs_learner_has_quorum(l))
         return 0;
     return l->barrier || lsn <= longest(l, false) ? lsn : 0; /* else it isn't written yet */
 }

@@ -98,7 +98,7 @@ int pfs_volume_confirm_owner(struct pfs_volume *vol)
     if (!vol->log)
         return 0;
     memcpy(id.uuid, pfs_volume_dir_info(vol->config.volume_dir)->uuid, sizeof(id.uuid));
-    if (all->ops->committed(all, &id, &committed))
+    if (all->ops->barrier(all, &id, &committed))
         return pfs_fail(PFS_EAGAIN, "%s", pfs_err_message());
     if (committed > pfs_volume_log_end(vol->log))
         return pfs_fail(PFS_EAGAIN, "another pageserver has taken the volume over");

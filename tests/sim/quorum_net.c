@@ -16,7 +16,8 @@ static unsigned find_node(const struct world *w, struct pfs_peer_id node)
         if (node.incarnation == 0 && w->proposers[i].up && w->proposers[i].core.id == node.id)
             return w->n_acceptors + i;
     for (unsigned i = 0; i < w->n_learners; i++)
-        if (node.incarnation == 0 && w->learners[i].up && w->learners[i].core.id == node.id)
+        if (node.incarnation == 0 && w->learners[i].up &&
+            (uint32_t)w->learners[i].core.id == (uint32_t)node.id)
             return w->n_acceptors + w->n_proposers + i;
     return NODES_MAX;
 }
