@@ -87,6 +87,8 @@ static void find_bound(struct pfs_learner *l)
 
 void pfs_learner_conclude(struct pfs_learner *l)
 {
+    if (!l->barrier) /* the acceptor that knew it may be gone, and others must be read instead */
+        l->committed = 0;
     for (unsigned i = 0; i < l->n_peers; i++)
         l->committed = pfs_max64(l->committed, l->peers[i].commit);
     if (l->barrier || l->goal > l->committed)

@@ -12,6 +12,7 @@
 
 #include "base/backoff.h"
 #include "base/bytes.h"
+#include "base/cancel.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/problems.h"
@@ -247,7 +248,8 @@ static int learn(struct q_learner *l)
             settle_tail(l);
             hold_ms = pfs_mono_ms() + HOLD_AGAIN_MS;
         } else {
-            pthread_cond_wait(&l->turned, &q->mu);
+            (void)pfs_cond_wait_until(&l->turned, &q->mu, pfs_mono_ns() + PFS_NS_PER_S);
+            err = l->asks && is_at_work(l) ? pfs_canceled() : 0;
         }
     }
     if (!err && l->core.phase == PFS_LEARNER_GONE)
