@@ -40,6 +40,42 @@ void pfs_members_locate(struct pfs_members *members, const struct pfs_members *k
                 members->at[i] = known->at[k];
 }
 
+const struct pfs_member *pfs_members_at(const struct pfs_members *members, const char *address)
+{
+    for (unsigned i = 0; i < members->n; i++)
+        if (strcmp(members->at[i].address, address) == 0)
+            return &members->at[i];
+    return NULL;
+}
+
+bool pfs_members_identical(const struct pfs_members *x, const struct pfs_members *y)
+{
+    for (unsigned i = 0; i < x->n; i++) {
+        const struct pfs_member *other = pfs_members_at(y, x->at[i].address);
+
+        if (!other || !pfs_peer_id_same(other->node, x->at[i].node))
+            return false;
+    }
+    return x->n == y->n;
+}
+
+void pfs_members_both(const struct pfs_members *now, const struct pfs_members *next,
+                      struct pfs_members *out)
+{
+    struct pfs_members old = *now;
+
+    pfs_members_locate(&old, next);
+    *out = (struct pfs_members){0};
+    for (unsigned i = 0; i < old.n; i++) /* an address that both have is the new member's */
+        if (pfs_members_have(next, old.at[i].node) || !pfs_members_at(next, old.at[i].address))
+            out->at[out->n++] = old.at[i];
+    for (unsigned i = 0; i < next->n && out->n < PFS_MEMBERS_MAX; i++) {
+        out->at[out->n++] = next->at[i];
+        if (!pfs_members_valid(out)) /* its id is there already */
+            out->n--;
+    }
+}
+
 bool pfs_config_has(const struct pfs_config *config, struct pfs_peer_id node)
 {
     return pfs_members_have(&config->now, node) || pfs_members_have(&config->next, node);

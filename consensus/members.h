@@ -35,6 +35,15 @@ static inline bool pfs_peer_id_same(struct pfs_peer_id x, struct pfs_peer_id y)
 bool pfs_members_same(const struct pfs_members *x, const struct pfs_members *y);
 bool pfs_members_have(const struct pfs_members *members, struct pfs_peer_id node);
 
+/* Whether both sets have the same nodes at the same addresses. */
+bool pfs_members_identical(const struct pfs_members *x, const struct pfs_members *y);
+/* The member at this address, or NULL. */
+const struct pfs_member *pfs_members_at(const struct pfs_members *members, const char *address);
+/* Whom to connect to while `now` changes to `next`, which may be empty: the members of both, as far
+ * as they fit into one valid set. */
+void pfs_members_both(const struct pfs_members *now, const struct pfs_members *next,
+                      struct pfs_members *out);
+
 /* Copy the addresses of nodes that are also in `known` from there. */
 void pfs_members_locate(struct pfs_members *members, const struct pfs_members *known);
 

@@ -52,6 +52,12 @@ void cmd_status_print_pageservers(const json_t *j)
     }
 }
 
+void cmd_status_print_change(const json_t *j)
+{
+    if (*pfs_json_string(j, "change"))
+        printf("changing   the safekeepers: %s\n", pfs_shown(pfs_json_string(j, "change")));
+}
+
 static void print(const struct cmd_output *o)
 {
     const json_t *safekeepers = json_object_get(o->reply, "safekeepers"), *sk;
@@ -69,6 +75,7 @@ static void print(const struct cmd_output *o)
         printf("safekeeper %-22s %s%s%s\n", pfs_shown(pfs_json_string(sk, "address")),
                cmd_safekeeper_state(sk), *why ? ": " : "", pfs_shown(why));
     }
+    cmd_status_print_change(o->reply);
 }
 
 const struct cmd cmd_cluster_status = {

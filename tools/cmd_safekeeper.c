@@ -1,8 +1,14 @@
 /* pagefs safekeeper list | add | remove | replace: manages the safekeepers of a replicated
  * volume. */
+#include <stdio.h>
 #include <string.h>
 
 #include "base/bytes.h"
+#include "base/cancel.h"
+#include "base/clock.h"
+#include "base/human_text.h"
+#include "base/workers.h"
+#include "fs/client/client.h"
 #include "tools/cli/op_command.h"
 #include "tools/cli/status_print.h"
 #include "tools/cli/table.h"
@@ -117,7 +123,68 @@ static void print_list(const struct cmd_output *o)
             add_safekeeper(&t, list, sk);
     }
     cmd_table_print(&t);
+    if (!o->script)
+        cmd_status_print_change(o->reply);
 }
+
+/* --- progress of a change --------------------------------------------------------------------- */
+
+#define PROGRESS_NS (2 * PFS_NS_PER_S)
+
+/* While the command waits for its answer, a task asks how far the change is. */
+static struct {
+    struct pfs_task task;
+    struct pfs_path volume, shown;
+} progress;
+
+static uint64_t show_progress(void *unused)
+{
+    struct pfs_client *client = NULL;
+    json_t *reply = NULL;
+    const char *text;
+
+    (void)unused;
+    pfs_cancel_by(&progress.task.stopping);
+    if (pfs_client_open(progress.volume.s, &client) == 0)
+        (void)!pfs_client_call_op(client, "safekeeper.list", 10, &reply);
+    text = pfs_json_string(reply, "change");
+    if (*text && strcmp(text, progress.shown.s) != 0 && !progress.task.stopping) {
+        fprintf(stderr, "pagefs safekeeper: %s\n", pfs_shown(text));
+        progress.shown = pfs_path("%s", text);
+    }
+    json_decref(reply);
+    pfs_client_close(client);
+    return pfs_mono_ns() + PROGRESS_NS;
+}
+
+static int start_progress(const char *volume, const json_t *request)
+{
+    const struct pfs_task_config config = {.lane = PFS_LANE_VOLUME, .run = show_progress};
+
+    (void)request;
+    progress.volume = pfs_path("%s", volume);
+    return pfs_task_start(&progress.task, &config, pfs_mono_ns() + PROGRESS_NS);
+}
+
+static int run_change(const struct cmd *cmd, int argc, char **argv)
+{
+    const int code = cmd_op_run(cmd, argc, argv);
+
+    pfs_task_stop(&progress.task);
+    return code;
+}
+
+/* Like CMD_OP; the arguments are the operands. */
+#define CHANGE_OP(name, ...)                                                                       \
+    .takes_url = true, .run = run_change, .op = &(const struct cmd_op)                             \
+    {                                                                                              \
+        .op = (name), .operands = {__VA_ARGS__}, .table = true, .check = start_progress,           \
+        .print = print_list                                                                        \
+    }
+
+#define CHANGE_HELP                                                                                \
+    "Commits continue meanwhile. Keep the old safekeepers running until the command succeeds.\n"   \
+    "If it is interrupted, the change continues, and repeating the command waits for it.\n"
 
 /* --- the commands ----------------------------------------------------------------------------- */
 
@@ -139,19 +206,18 @@ static const struct cmd add_command = {
     .name = "safekeeper add",
     .summary = "add a safekeeper",
     .usage = "HOST:PORT",
-    .help =
-        "Add the safekeeper at HOST:PORT to the volume's. It first receives all existing journal;\n"
-        "commits continue meanwhile. If the command is interrupted, it can be repeated.\n",
-    CMD_OP("safekeeper.add", .operands = {"address"}, .table = true, .print = print_list),
+    .help = "Add the safekeeper at HOST:PORT to the volume's. It receives all existing "
+            "journal.\n" CHANGE_HELP,
+    CHANGE_OP("safekeeper.add", "address"),
 };
 
 static const struct cmd remove_command = {
     .name = "safekeeper remove",
     .summary = "remove a safekeeper",
     .usage = "ID",
-    .help = "Remove a safekeeper from those of the volume. Its data stays on its disk.\n"
-            "If the command is interrupted, it can be repeated.\n",
-    CMD_OP("safekeeper.remove", .operands = {"id"}, .table = true, .print = print_list),
+    .help =
+        "Remove a safekeeper from those of the volume. Its data stays on its disk.\n" CHANGE_HELP,
+    CHANGE_OP("safekeeper.remove", "id"),
 };
 
 static const struct cmd replace_command = {
@@ -161,8 +227,8 @@ static const struct cmd replace_command = {
     .help =
         "Replace the safekeeper with this id by the one at HOST:PORT, in one step. One that has\n"
         "lost its disk has forgotten its votes, and doesn't count until it is replaced, perhaps\n"
-        "by itself at the same address. If the command is interrupted, it can be repeated.\n",
-    CMD_OP("safekeeper.replace", .operands = {"id", "address"}, .table = true, .print = print_list),
+        "by itself at the same address.\n" CHANGE_HELP,
+    CHANGE_OP("safekeeper.replace", "id", "address"),
 };
 
 const struct cmd *const cmd_safekeeper[] = {&list_command, &add_command, &remove_command,

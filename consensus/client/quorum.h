@@ -94,6 +94,17 @@ bool pfs_quorum_has(struct pfs_quorum *q, uint32_t branch);
 /* Set the current members: connect to them, and disconnect from all others except those that an
  * open branch's configuration still has. Unknown nodes are learned. Errors: PFS_EINVAL. */
 int pfs_quorum_set_members(struct pfs_quorum *q, const struct pfs_members *members) PFS_MUST_USE;
+/* The same while the members change to `next`, which may be empty: connect to both sets, and begin
+ * new branches with `next`. */
+int pfs_quorum_set_change(struct pfs_quorum *q, const struct pfs_members *members,
+                          const struct pfs_members *next) PFS_MUST_USE;
+/* Mark the branches that are led here now. Returns whether any of them wasn't marked in its
+ * term. */
+bool pfs_quorum_mark_led(struct pfs_quorum *q);
+/* Begin to change the members of all marked branches, without waiting. *left: a branch that is led,
+ * or about to be, doesn't have these members yet; call this again later. Errors: PFS_EFENCED. */
+int pfs_quorum_move(struct pfs_quorum *q, const struct pfs_members *members,
+                    bool *left) PFS_MUST_USE;
 /* Fill in the addresses at which known members answer, which may be newer than those in a
  * configuration. */
 void pfs_quorum_locate(struct pfs_quorum *q, struct pfs_members *members);

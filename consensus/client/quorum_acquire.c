@@ -72,6 +72,8 @@ int pfs_quorum_begin(struct pfs_quorum *q, struct q_branch *b)
         return pfs_fail(PFS_EFENCED, "%s", q->why);
     if (q->stopped)
         return pfs_fail(PFS_ECANCELED, "no longer waiting for a quorum of the safekeepers");
+    if (pfs_quorum_is_deleted(q, b->id.branch))
+        return pfs_fail(PFS_ESTALE, "the branch was deleted");
     err = b->holders ? 0 : pfs_quorum_branch_check_free(q, b->id.branch);
     if (!err && pfs_quorum_branch_find(q, b->id.branch))
         err = pfs_fail(PFS_EBUSY, "it is open already");

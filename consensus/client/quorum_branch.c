@@ -272,7 +272,8 @@ static void do_actions(struct q_branch *b, enum pfs_proposer_phase before)
  * and some of them will tell. */
 static unsigned first_config(const struct q_branch *b, struct pfs_config *config)
 {
-    const struct pfs_members *members = &b->q->config.members;
+    const struct pfs_members *members =
+        b->fresh && b->q->next.n ? &b->q->next : &b->q->config.members;
 
     *config = (struct pfs_config){.generation = b->fresh ? 1 : 0};
     for (unsigned i = 0; i < members->n; i++)

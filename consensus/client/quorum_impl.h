@@ -83,6 +83,13 @@ struct q_poll {
     char writer[PFS_ADDRESS_MAX];
 };
 
+/* A safekeeper that has refused a branch's journal for lack of room. */
+struct q_full {
+    struct pfs_peer_id node; /* id 0: this entry is unused */
+    uint64_t probe_ms;       /* when it may get the next probe */
+    pfs_lsn probe_end;       /* it has room again when it has this much */
+};
+
 /* A branch that is open, or is being acquired. */
 struct q_branch {
     struct pfs_replica base;
@@ -128,7 +135,9 @@ struct q_branch {
     _Atomic pfs_lsn streamed;    /* the loop has noticed the journal up to here */
     _Atomic pfs_lsn committed;   /* the proposer's commit LSN, once it leads */
     struct q_waiter *waiters;
-    int err; /* why it is lost permanently */
+    struct q_full full[PFS_PEERS_MAX];
+    pfs_term marked; /* by pfs_quorum_mark_led(), in this term */
+    int err;         /* why it is lost permanently */
     char why[256];
     bool unreported; /* config.lost must still be called */
 };
@@ -173,6 +182,7 @@ struct pfs_quorum {
     atomic_bool wanted;   /* a thread is about to need the role of the driver */
     pthread_mutex_t mu;
     struct pfs_quorum_config config; /* with the current members */
+    struct pfs_members next;         /* during a change of them: the new set */
     /* A node was learned, a change is complete, or an end; monotonic clock. */
     pthread_cond_t changed;
     pthread_cond_t idle; /* our thread has something to do; monotonic clock */
@@ -268,6 +278,8 @@ void pfs_quorum_branch_free(struct q_branch *b, bool listed);
 
 /* Send available journal, as much as the connections accept. */
 void pfs_quorum_stream(struct pfs_quorum *q);
+/* This safekeeper has no room for the branch's journal: only probe it until it has. */
+void pfs_quorum_stream_refused(struct q_branch *b, struct pfs_peer_id node);
 
 /* --- quorum_acquire.c, quorum_replica.c, quorum_wait.c ---------------------------------------- */
 
@@ -339,6 +351,8 @@ uint64_t pfs_quorum_learners_tick(struct pfs_quorum *q);
 
 /* pfs_replication_ops.live. */
 void pfs_quorum_live(struct pfs_replication *all, const uint32_t *ids, uint32_t n, uint32_t limit);
+/* Whether the last call of it said that this branch was deleted. The caller holds mu. */
+bool pfs_quorum_is_deleted(const struct pfs_quorum *q, uint32_t branch);
 /* Send LIVE to safekeepers that haven't received it yet. */
 void pfs_quorum_send_live(struct pfs_quorum *q);
 

@@ -12,7 +12,7 @@ bool pfs_quorum_link_alive(const struct pfs_quorum *q, struct pfs_link *link)
     return link->open && (!asked_ms || q->now_ms < asked_ms + SILENT_MS);
 }
 
-/* A full safekeeper refuses again and again, since we keep sending. So old refusals don't count. */
+/* A full safekeeper refuses again and again, since we keep probing. So old refusals don't count. */
 bool pfs_quorum_link_full(const struct pfs_quorum *q, struct pfs_link *link)
 {
     const uint64_t full_ms = q_link_of(link)->full_ms;
@@ -52,6 +52,7 @@ void pfs_quorum_links_update(struct pfs_quorum *q)
         link->wanted = false;
     for (unsigned i = 0; i < q->config.members.n; i++)
         want(q, &q->config.members.at[i]);
+    want_others(q, &q->next);
     for (struct q_branch *b = q->branches; b; b = b->next) {
         if (!b->started)
             continue;
@@ -113,6 +114,8 @@ static void receive(void *ctx, struct pfs_link *link, const struct pfs_segment_i
     if (m->type == PFS_MSG_REFUSED && m->reason == PFS_REFUSED_SPACE) {
         q_link_of(link)->full_ms = q->now_ms;
         q->unchecked = true;
+        if (b)
+            pfs_quorum_stream_refused(b, link->node);
     }
     if (m->type == PFS_MSG_ECHO)
         return;

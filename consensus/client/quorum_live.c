@@ -6,18 +6,31 @@
 #include "base/log.h"
 #include "consensus/client/quorum_impl.h"
 
+bool pfs_quorum_is_deleted(const struct pfs_quorum *q, uint32_t branch)
+{
+    uint32_t low = 0, high = q->live_len / 4;
+
+    while (low < high) {
+        const uint32_t middle = low + (high - low) / 2;
+        const uint32_t id = pfs_get32(q->live + (size_t)middle * 4);
+
+        if (id == branch)
+            return false;
+        if (id < branch)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return branch != 0 && branch < q->live_end;
+}
+
 /* Safekeepers ignore the writer of a deleted branch, which would wait for them for ever. Called
  * with mu. */
-static void lose_deleted(struct pfs_quorum *q, const uint32_t *ids, uint32_t n, uint32_t limit)
+static void lose_deleted(struct pfs_quorum *q)
 {
-    for (struct q_branch *b = q->branches; b; b = b->next) {
-        uint32_t i = 0;
-
-        while (i < n && ids[i] != b->id.branch)
-            i++;
-        if (i == n && b->id.branch != 0 && b->id.branch < limit)
+    for (struct q_branch *b = q->branches; b; b = b->next)
+        if (pfs_quorum_is_deleted(q, b->id.branch))
             pfs_quorum_branch_lose(b, PFS_ESTALE, "the branch was deleted");
-    }
 }
 
 void pfs_quorum_live(struct pfs_replication *all, const uint32_t *ids, uint32_t n, uint32_t limit)
@@ -34,11 +47,11 @@ void pfs_quorum_live(struct pfs_replication *all, const uint32_t *ids, uint32_t 
     for (uint32_t i = 0; i < n; i++)
         pfs_put32(data + (size_t)i * 4, ids[i]);
     pthread_mutex_lock(&q->mu);
-    lose_deleted(q, ids, n, limit);
     free(q->live);
     q->live = data;
     q->live_len = n * 4;
     q->live_end = limit;
+    lose_deleted(q);
     for (struct pfs_link *link = q->links.first; link; link = link->next)
         q_link_of(link)->live_sent = false;
     pfs_quorum_wake(q);

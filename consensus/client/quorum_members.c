@@ -2,6 +2,8 @@
 #include "base/clock.h"
 #include "consensus/client/quorum_impl.h"
 
+#define SPREAD_NS (PFS_NS_PER_S / 500)
+
 /* --- learning --------------------------------------------------------------------------------- */
 
 static bool all_known(const struct pfs_quorum *q)
@@ -59,16 +61,30 @@ bool pfs_quorum_has(struct pfs_quorum *q, uint32_t branch)
 
 int pfs_quorum_set_members(struct pfs_quorum *q, const struct pfs_members *members)
 {
-    const int err = pfs_links_check_members(members);
+    return pfs_quorum_set_change(q, members, &(struct pfs_members){0});
+}
 
+int pfs_quorum_set_change(struct pfs_quorum *q, const struct pfs_members *now,
+                          const struct pfs_members *next)
+{
+    struct pfs_members both;
+    int err;
+
+    pfs_members_both(now, next, &both);
+    err = pfs_links_check_members(&both);
     if (err)
         return err;
     pthread_mutex_lock(&q->mu);
-    q->config.members = *members;
-    for (unsigned i = 0; i < members->n; i++) {
-        const struct pfs_link *link = pfs_links_at(&q->links, members->at[i].address);
+    /* An election that still looks for the members begins again, and asks these. */
+    if (!pfs_members_same(&both, &q->config.members))
+        for (struct q_branch *b = q->branches; b; b = b->next)
+            b->n_asked = 0;
+    q->config.members = both;
+    q->next = *next;
+    for (unsigned i = 0; i < both.n; i++) {
+        const struct pfs_link *link = pfs_links_at(&q->links, both.at[i].address);
 
-        if (members->at[i].node.id == 0 && link && link->open)
+        if (both.at[i].node.id == 0 && link && link->open)
             q->config.members.at[i].node = link->node;
     }
     pfs_quorum_links_update(q);
@@ -124,6 +140,20 @@ static int give_up(struct q_branch *b, const struct pfs_members *members)
                     b->id.branch, *missing ? "; missing: " : "", missing);
 }
 
+/* Whether a member that answers doesn't have the configuration yet. */
+static bool is_spreading(struct q_branch *b)
+{
+    for (unsigned i = 0; i < b->p.n_peers; i++) {
+        const struct pfs_peer *peer = &b->p.peers[i];
+        struct pfs_link *link = pfs_links_to(&b->q->links, peer->node);
+
+        if (link && pfs_peer_id_same(link->node, peer->node) && pfs_quorum_link_alive(b->q, link) &&
+            peer->generation < b->p.config.generation)
+            return true;
+    }
+    return false;
+}
+
 /* Wait until the change is complete. Called with mu. */
 static int wait_for_change(struct pfs_quorum *q, uint32_t branch, const struct pfs_members *members,
                            unsigned timeout_ms)
@@ -138,8 +168,13 @@ static int wait_for_change(struct pfs_quorum *q, uint32_t branch, const struct p
             return pfs_fail(PFS_ECANCELED, "branch %u was closed", branch);
         if (b->err)
             return pfs_fail(b->err, "branch %u: %s", branch, b->why);
-        if (is_complete(b, members))
-            return 0;
+        if (is_complete(b, members)) {
+            /* A holder is about to let go, and nobody would tell the others afterwards. */
+            if (!b->holders || !is_spreading(b) || pfs_mono_ns() >= end_ns)
+                return 0;
+            (void)pfs_cond_wait_until(&q->changed, &q->mu, pfs_mono_ns() + SPREAD_NS);
+            continue;
+        }
         if (!b->p.changing)
             return pfs_fail(PFS_EBUSY,
                             "branch %u: another change of its safekeepers replaced this one",
@@ -170,6 +205,39 @@ int pfs_quorum_change(struct pfs_quorum *q, uint32_t branch, const struct pfs_me
         err = ask_for(b, members);
     if (!err)
         err = wait_for_change(q, branch, members, timeout_ms);
+    pthread_mutex_unlock(&q->mu);
+    return err;
+}
+
+bool pfs_quorum_mark_led(struct pfs_quorum *q)
+{
+    bool any = false;
+
+    pthread_mutex_lock(&q->mu);
+    for (struct q_branch *b = q->branches; b; b = b->next)
+        if (b->leads && b->marked != b->p.term) {
+            b->marked = b->p.term;
+            any = true;
+        }
+    pthread_mutex_unlock(&q->mu);
+    return any;
+}
+
+int pfs_quorum_move(struct pfs_quorum *q, const struct pfs_members *members, bool *left)
+{
+    int err;
+
+    *left = false;
+    pthread_mutex_lock(&q->mu);
+    for (struct q_branch *b = q->branches; b; b = b->next) {
+        if (b->err || (b->leads && is_complete(b, members)))
+            continue;
+        *left = true;
+        /* This fails while an earlier change is past the point of no return. */
+        if (b->leads && b->marked == b->p.term && !(b->p.changing && leads_to(b, members)))
+            (void)!ask_for(b, members);
+    }
+    err = q->fenced ? pfs_fail(PFS_EFENCED, "%s", q->why) : 0;
     pthread_mutex_unlock(&q->mu);
     return err;
 }

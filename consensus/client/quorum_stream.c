@@ -2,7 +2,11 @@
  *
  * Batches are small, so that new journal doesn't wait behind a lot of old. Safekeepers that are up
  * to date come first; of the others, each gets one batch per turn. The queue of a connection is
- * bounded, so a safekeeper that accepts nothing costs no more memory than that. */
+ * bounded, so a safekeeper that accepts nothing costs no more memory than that.
+ *
+ * A safekeeper that has refused journal for lack of room gets one small batch now and then, as a
+ * probe, until it has taken one. Each branch probes by itself, since a small record may fit where a
+ * large one doesn't. */
 #include <stdio.h>
 
 #include "base/bytes.h"
@@ -11,6 +15,8 @@
 #include "wal/journal.h"
 
 #define BATCH_BYTES ((size_t)256 << 10)
+#define PROBE_BYTES ((size_t)16 << 10) /* or one record, if that is longer */
+#define PROBE_MS    1500               /* so with every other heartbeat */
 
 /* --- reading ---------------------------------------------------------------------------------- */
 
@@ -74,15 +80,68 @@ static void handle_read_error(struct q_branch *b, pfs_lsn begin)
 
 /* --- sending ---------------------------------------------------------------------------------- */
 
-/* Send one batch to one safekeeper. False: it needs none, or can't take one now. */
-static bool send_batch(struct q_branch *b, struct pfs_peer_id node)
+/* The entry of this node; with zeros, a free one. NULL: there is none. */
+static struct q_full *find_full(struct q_branch *b, struct pfs_peer_id node)
 {
+    for (unsigned i = 0; i < PFS_PEERS_MAX; i++)
+        if (pfs_peer_id_same(b->full[i].node, node))
+            return &b->full[i];
+    return NULL;
+}
+
+void pfs_quorum_stream_refused(struct q_branch *b, struct pfs_peer_id node)
+{
+    struct q_full *full;
+
+    if (find_full(b, node))
+        return;
+    for (unsigned i = 0; i < PFS_PEERS_MAX; i++)
+        if (!pfs_proposer_peer(&b->p, b->full[i].node)) /* it is no longer a member */
+            b->full[i] = (struct q_full){0};
+    full = find_full(b, (struct pfs_peer_id){0});
+    if (full)
+        *full = (struct q_full){.node = node, .probe_end = PFS_LSN_MAX};
+}
+
+/* The node's entry if it still counts as full, else NULL. */
+static struct q_full *still_full(struct q_branch *b, const struct pfs_peer *peer)
+{
+    struct q_full *full = find_full(b, peer->node);
+
+    if (!full || peer->write < full->probe_end)
+        return full;
+    *full = (struct q_full){0};
+    return NULL;
+}
+
+/* Shorten the batch in m to a probe. */
+static void cut_to_probe(const struct q_branch *b, struct pfs_message *m)
+{
+    struct pfs_span span;
+
+    for (size_t len = PROBE_BYTES; len < m->data_len; len *= 2)
+        if (pfs_span_find(&b->id, m->data, len, false, m->begin, m->end, &span) == 0) {
+            m->end = span.end;
+            m->data_len = span.data_len;
+            return;
+        }
+}
+
+/* Send one batch to one safekeeper. False: it needs none, or can't take one now. */
+static bool send_batch(struct q_branch *b, const struct pfs_peer *peer)
+{
+    const struct pfs_peer_id node = peer->node;
+    struct q_full *full;
     struct pfs_link *link = pfs_links_to(&b->q->links, node);
     struct pfs_message m;
 
     if (!link || !pfs_peer_id_same(link->node, node) ||
         pfs_conn_queued(link->conn) >= PFS_CONN_QUEUE_MAX || !pfs_proposer_pull(&b->p, node, &m) ||
         m.begin < b->first)
+        return false;
+    full = still_full(b, peer);
+    /* After a refusal, the next heartbeat moves `next` back to where its journal ends. */
+    if (full && (m.begin != peer->write || b->q->now_ms < full->probe_ms))
         return false;
     if (load(b, m.begin, m.end)) {
         handle_read_error(b, m.begin);
@@ -91,6 +150,11 @@ static bool send_batch(struct q_branch *b, struct pfs_peer_id node)
     m.end = b->q->batch.span.end;
     m.data = b->q->batch.data;
     m.data_len = b->q->batch.span.data_len;
+    if (full) {
+        cut_to_probe(b, &m);
+        full->probe_end = m.end;
+        full->probe_ms = b->q->now_ms + PROBE_MS;
+    }
     pfs_quorum_link_send(b->q, link, &b->id, &m);
     pfs_proposer_sent(&b->p, node, m.end);
     return true;
@@ -103,7 +167,7 @@ static bool send_to_all(struct q_branch *b, bool late)
 
     for (unsigned i = 0; i < b->p.n_peers && !b->err; i++)
         if ((b->p.peers[i].next < b->p.commit) == late)
-            any |= send_batch(b, b->p.peers[i].node);
+            any |= send_batch(b, &b->p.peers[i]);
     return any;
 }
 

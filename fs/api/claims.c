@@ -10,7 +10,7 @@
 
 static pthread_mutex_t claims_mu = PTHREAD_MUTEX_INITIALIZER; /* leaf; guards node->claims */
 
-bool pfs_claim_try(struct pfs_node *node, struct pfs_claim *claim)
+static bool try_claim(struct pfs_node *node, struct pfs_claim *claim)
 {
     const struct pfs_claim *other;
 
@@ -30,7 +30,7 @@ int pfs_claim_wait(struct pfs_node *node, struct pfs_claim *claim)
 {
     int err;
 
-    while (!(err = pfs_canceled()) && !pfs_claim_try(node, claim))
+    while (!(err = pfs_canceled()) && !try_claim(node, claim))
         (void)poll(NULL, 0, RETRY_MS);
     return err;
 }

@@ -4,6 +4,7 @@
 
 #include "base/bytes.h"
 #include "fs/api/forward.h"
+#include "fs/node/member_change.h"
 #include "fs/node/safekeepers.h"
 #include "fs/volume/volume_follow.h"
 
@@ -173,6 +174,7 @@ static int cluster_status(struct pfs_node *node, const json_t *request, json_t *
 {
     if (node->served)
         return pfs_cluster_status_ask(node->served, node->volume, request, answer);
+    pfs_member_change_status(node->member_change, answer);
     return json_object_update_new(answer, describe(node)) ? pfs_fail(PFS_ENOMEM, "out of memory")
                                                           : 0;
 }

@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "base/problems.h"
 #include "base/program_version.h"
+#include "fs/node/member_change.h"
 #include "fs/node/safekeepers.h"
 #include "fs/serve/ingest.h"
 #include "fs/store/stats_json.h"
@@ -180,6 +181,7 @@ json_t *pfs_status_json(struct pfs_node *node)
         json_object_set_new(j, "pageservers", pfs_served_volume_status(node->served));
     if (node->safekeepers)
         json_object_set_new(j, "replication", pfs_safekeepers_status(node->safekeepers));
+    pfs_member_change_status(node->member_change, json_object_get(j, "replication"));
     if (node->ingest)
         json_object_set_new(j, "followed", pfs_ingest_status(node->ingest));
     return j;

@@ -106,13 +106,14 @@ struct pfs_node {
     /* The parts of the role; NULL where it has none. A standby has only `remote` and `standby`. */
     struct pfs_volume_dir *volume_dir;
     struct pfs_volume *volume;
-    struct pfs_remote *remote;           /* the volume's home in object storage */
-    struct pfs_served_volume *served;    /* the pageservers that have the volume's files */
-    struct pfs_safekeepers *safekeepers; /* a reader has none */
-    struct pfs_ingest *ingest;           /* follows the journals that others write */
-    struct pfs_pageserver *pageserver;   /* serves the volume to other machines */
-    struct pfs_standby *standby;         /* answers reads until this node has the volume */
-    struct pfs_claim *claims;            /* of the requests that are under way (fs/api) */
+    struct pfs_remote *remote;               /* the volume's home in object storage */
+    struct pfs_served_volume *served;        /* the pageservers that have the volume's files */
+    struct pfs_safekeepers *safekeepers;     /* a reader has none */
+    struct pfs_member_change *member_change; /* follows changes of the safekeepers */
+    struct pfs_ingest *ingest;               /* follows the journals that others write */
+    struct pfs_pageserver *pageserver;       /* serves the volume to other machines */
+    struct pfs_standby *standby;             /* answers reads until this node has the volume */
+    struct pfs_claim *claims;                /* of the requests that are under way (fs/api) */
     uint32_t page_size;
     bool writes_lost; /* it was taken over from another machine, whose last writes are missing */
 

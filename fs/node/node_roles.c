@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "consensus/client/follower.h"
 #include "fs/node/absent_branches.h"
+#include "fs/node/member_change.h"
 #include "fs/node/mountpoint.h"
 #include "fs/node/node_impl.h"
 #include "fs/node/safekeepers.h"
@@ -270,7 +271,6 @@ static int open_volume(struct pfs_node *node)
         .confirm_catalog = confirm_catalog,
         .ctx = node,
     };
-    const struct pfs_catalog *c;
     int err;
 
     pfs_safekeepers_configure(node->safekeepers, &config);
@@ -278,12 +278,9 @@ static int open_volume(struct pfs_node *node)
     if (err)
         return err;
     node->page_size = pfs_volume_dir_info(node->volume_dir)->page_size;
-    c = pfs_volume_catalog(node->volume);
-    err = pfs_safekeepers_follow(node->safekeepers, &c->safekeepers);
-    pfs_volume_catalog_put(node->volume, c);
-    if (!err && node->served && opt->resumes) /* the file has the catalog of the first process */
+    if (node->served && opt->resumes) /* the file has an older catalog */
         err = pfs_served_volume_request(node->served, node->volume, NULL, NULL);
-    return err;
+    return err ? err : pfs_member_change_start(node);
 }
 
 /* --- what runs -------------------------------------------------------------------------------- */
@@ -315,11 +312,13 @@ static int start_ingest(struct pfs_node *node)
 {
     const struct pfs_catalog *c;
     struct pfs_follower_config config;
+    struct pfs_members members;
 
     if (!follows(node))
         return 0;
     c = pfs_volume_catalog(node->volume);
-    pfs_safekeepers_follower(node->safekeepers, &c->safekeepers, &config);
+    pfs_members_both(&c->safekeepers, &c->next_safekeepers, &members);
+    pfs_safekeepers_follower(node->safekeepers, &members, &config);
     pfs_volume_catalog_put(node->volume, c);
     return pfs_ingest_start(node->volume, &config, &node->ingest);
 }
@@ -434,6 +433,7 @@ static int close_volume(struct pfs_node *node)
     node->frontend->detach(node->frontend_ctx);
     pfs_pageserver_stop(node->pageserver);
     pfs_served_volume_stop_in(node->served, PFS_ENDING_MS);
+    pfs_member_change_close(node->member_change);
     pfs_served_volume_unfollow(node->served);
     pfs_ingest_stop(node->ingest);
     if (node->role == PFS_NODE_STANDBY) { /* nothing of a copy is worth saving */

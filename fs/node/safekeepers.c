@@ -10,8 +10,6 @@
 #include "fs/node/safekeepers_impl.h"
 #include "fs/node/writer_watch.h"
 
-#define CHANGE_MS 600000 /* new members get the whole journal first */
-
 void pfs_safekeepers_configure(struct pfs_safekeepers *sk, struct pfs_volume_config *config)
 {
     if (!sk)
@@ -80,16 +78,6 @@ static void write_term(struct pfs_safekeepers *sk)
         pfs_log_warn("mount", "%s: %s", TERM_FILE, pfs_err_message());
 }
 
-int pfs_safekeepers_follow(struct pfs_safekeepers *sk, const struct pfs_members *members)
-{
-    struct pfs_members located = *members;
-
-    if (!sk || members->n == 0 || pfs_members_same(members, &sk->members))
-        return 0;
-    pfs_quorum_locate(sk->quorum, &located);
-    return pfs_quorum_set_members(sk->quorum, &located);
-}
-
 void pfs_safekeepers_ready(struct pfs_safekeepers *sk)
 {
     if (!sk)
@@ -156,20 +144,9 @@ int pfs_safekeepers_who(struct pfs_safekeepers *sk, const char *address, struct 
     return err;
 }
 
-int pfs_safekeepers_change(struct pfs_safekeepers *sk, uint32_t branch,
-                           const struct pfs_members *members)
-{
-    return pfs_quorum_change(sk->quorum, branch, members, CHANGE_MS);
-}
-
 bool pfs_safekeepers_has(struct pfs_safekeepers *sk, uint32_t branch)
 {
     return pfs_quorum_has(sk->quorum, branch);
-}
-
-int pfs_safekeepers_connect(struct pfs_safekeepers *sk, const struct pfs_members *members)
-{
-    return pfs_quorum_set_members(sk->quorum, members);
 }
 
 int pfs_safekeepers_reach(struct pfs_safekeepers *sk, const struct pfs_members *members)

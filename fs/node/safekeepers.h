@@ -68,10 +68,6 @@ void pfs_safekeepers_configure(struct pfs_safekeepers *sk, struct pfs_volume_con
 int pfs_safekeepers_written(struct pfs_safekeepers *sk, const struct pfs_members *members,
                             uint32_t branch, bool patient) PFS_MUST_USE;
 
-/* Use these members, recorded in branch 0, which may be newer than those in this directory. New
- * branches begin with them. Errors: PFS_EINVAL. */
-int pfs_safekeepers_follow(struct pfs_safekeepers *sk,
-                           const struct pfs_members *members) PFS_MUST_USE;
 /* ready: everything is acquired. ending: the node is about to leave its role. */
 void pfs_safekeepers_ready(struct pfs_safekeepers *sk);
 void pfs_safekeepers_ending(struct pfs_safekeepers *sk);
@@ -101,11 +97,6 @@ json_t *pfs_safekeepers_list(struct pfs_safekeepers *sk, const struct pfs_member
 /* Which safekeeper answers at an address? Errors: PFS_ENOENT none. */
 int pfs_safekeepers_who(struct pfs_safekeepers *sk, const char *address,
                         struct pfs_member *out) PFS_MUST_USE;
-/* pfs_quorum_change() and pfs_quorum_set_members(). */
-int pfs_safekeepers_change(struct pfs_safekeepers *sk, uint32_t branch,
-                           const struct pfs_members *members) PFS_MUST_USE;
 bool pfs_safekeepers_has(struct pfs_safekeepers *sk, uint32_t branch); /* pfs_quorum_has() */
-int pfs_safekeepers_connect(struct pfs_safekeepers *sk,
-                            const struct pfs_members *members) PFS_MUST_USE;
 
 #endif

@@ -215,7 +215,9 @@ static int locate(struct pfs_safekeepers *sk)
         return err;
     for (unsigned i = 0; i < reports.n; i++)
         known |= pfs_report_node(&reports.at[i], &node) && pfs_members_have(&sk->members, node);
-    if (!known && pfs_reports_members(&reports, sk->uuid, &found) == 0)
+    /* Or it is the option that names former members, whose idea of the others is an old one. */
+    if (!known && pfs_reports_members(&reports, sk->uuid, &found) == 0 &&
+        pfs_reports_quorum(&sk->members, sk->tls, sk->uuid) != 0)
         sk->members = found;
     pfs_reports_locate(&reports, &sk->members);
     pfs_reports_release(&reports);

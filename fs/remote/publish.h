@@ -63,6 +63,8 @@ int pfs_publisher_stop(struct pfs_publisher *p) PFS_MUST_USE;
 /* Publish everything written so far, including layers, but keep owning the copy. Errors: the
  * same. */
 int pfs_publish_all(struct pfs_publisher *p) PFS_MUST_USE;
+/* Publish the current catalog, with as little else as possible. Errors: the same. */
+int pfs_publish_catalog(struct pfs_publisher *p) PFS_MUST_USE;
 /* Publish the current state of one branch, including layers. Errors: PFS_EFENCED, those of both
  * sides. */
 int pfs_publish_branch(struct pfs_publisher *p, uint32_t branch) PFS_MUST_USE;

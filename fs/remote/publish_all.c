@@ -159,3 +159,15 @@ int pfs_publish_collect(struct pfs_publisher *p, bool now, uint64_t *removed)
     pthread_mutex_unlock(&p->round_mu);
     return err;
 }
+
+int pfs_publish_catalog(struct pfs_publisher *p)
+{
+    const uint64_t generation = pfs_volume_generation(p->config.volume);
+    bool shown;
+
+    pthread_mutex_lock(&p->round_mu);
+    shown = p->root.catalog >= generation ||
+            (pfs_pub_round(p, true, false) == 0 && p->root.catalog >= generation);
+    pthread_mutex_unlock(&p->round_mu);
+    return shown ? 0 : pfs_publish_all(p); /* it refers to journal that is only in layers */
+}

@@ -106,6 +106,10 @@ struct pfs_remote_stats {
 };
 bool pfs_remote_stats(struct pfs_remote *r, struct pfs_remote_stats *out);
 
+/* Return when the store has the current catalog. Errors: PFS_EFENCED, those of the store. Threads:
+ * any. */
+int pfs_remote_publish_catalog(struct pfs_remote *r) PFS_MUST_USE;
+
 /* How far a branch is in the store; 0: not at all, or not known. r must not be NULL. */
 pfs_lsn pfs_remote_published(struct pfs_remote *r, uint32_t branch);
 

@@ -235,6 +235,18 @@ static int settle(struct pfs_remote_branches *remote_branches, uint32_t branch)
     return err;
 }
 
+int pfs_remote_publish_catalog(struct pfs_remote *r)
+{
+    int err;
+
+    if (!r)
+        return 0;
+    pthread_rwlock_rdlock(&r->publisher_lock);
+    err = r->publisher ? pfs_publish_catalog(r->publisher) : no_writer(r);
+    pthread_rwlock_unlock(&r->publisher_lock);
+    return err;
+}
+
 static int collect(struct pfs_remote_branches *remote_branches, bool now, uint64_t *removed)
 {
     struct pfs_remote *r = remote_of(remote_branches);

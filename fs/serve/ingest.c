@@ -265,13 +265,16 @@ static int list(struct pfs_ingest *in, const struct pfs_catalog *c)
     return 0;
 }
 
-static void follow_members(struct pfs_ingest *in, const struct pfs_members *members)
+static void follow_members(struct pfs_ingest *in, const struct pfs_catalog *c)
 {
-    if (pfs_members_same(members, &in->members))
+    struct pfs_members members;
+
+    pfs_members_both(&c->safekeepers, &c->next_safekeepers, &members);
+    if (pfs_members_identical(&members, &in->members))
         return;
-    if (pfs_follower_set_members(in->follower, members))
+    if (pfs_follower_set_members(in->follower, &members))
         pfs_log_warn("pageserver", "can't connect to the new safekeepers: %s", pfs_err_message());
-    in->members = *members;
+    in->members = members;
 }
 
 static uint64_t look_after(void *arg)
@@ -288,7 +291,7 @@ static uint64_t look_after(void *arg)
             in->generation = c->generation;
         else
             next_ns = 0;
-        follow_members(in, &c->safekeepers);
+        follow_members(in, c);
         pfs_volume_catalog_put(in->volume, c);
     }
     if (in->any_put_off && take_up_opened(in))
@@ -349,7 +352,7 @@ int pfs_ingest_start(struct pfs_volume *vol, const struct pfs_follower_config *s
     }
     in->volume = vol;
     c = pfs_volume_catalog(vol);
-    in->members = c->safekeepers;
+    pfs_members_both(&c->safekeepers, &c->next_safekeepers, &in->members);
     pfs_volume_catalog_put(vol, c);
     pthread_mutex_init(&in->mu, NULL);
     pfs_volume_streams(vol);

@@ -15,7 +15,9 @@
  * write it. Each branch whose journal is on the safekeepers has "replicated": true, and there
  * is also:
  *
- *    "safekeepers": [{"id": 1, "incarnation": "16 hex digits", "address": "host:port"}] */
+ *    "safekeepers": [{"id": 1, "incarnation": "16 hex digits", "address": "host:port"}]
+ *
+ * and, while the branches move to other safekeepers, "next_safekeepers" in the same form. */
 #include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>

@@ -30,7 +30,8 @@ uint64_t pfs_volume_generation(const struct pfs_volume *vol)
     return vol->generation;
 }
 
-int pfs_volume_set_safekeepers(struct pfs_volume *vol, const struct pfs_members *members)
+int pfs_volume_set_safekeepers(struct pfs_volume *vol, const struct pfs_members *members,
+                               const struct pfs_members *next)
 {
     struct pfs_catalog draft;
     int err = pfs_volume_edit(vol, &draft);
@@ -38,6 +39,7 @@ int pfs_volume_set_safekeepers(struct pfs_volume *vol, const struct pfs_members 
     if (err)
         return err;
     draft.safekeepers = *members;
+    draft.next_safekeepers = next ? *next : (struct pfs_members){0};
     return pfs_volume_finish(vol, &draft, 0);
 }
 

@@ -120,9 +120,9 @@ void pfs_volume_renew_pins(struct pfs_volume *vol, uint64_t every_ns);
 int pfs_volume_release(struct pfs_volume *vol, const char *name, const char *other, bool goes,
                        int (*call)(void *ctx), void *ctx) PFS_MUST_USE;
 
-/* Set the volume's safekeepers, from the next time it is opened. */
-int pfs_volume_set_safekeepers(struct pfs_volume *vol,
-                               const struct pfs_members *members) PFS_MUST_USE;
+/* Record the safekeepers, and those to which the branches move (NULL: none). */
+int pfs_volume_set_safekeepers(struct pfs_volume *vol, const struct pfs_members *members,
+                               const struct pfs_members *next) PFS_MUST_USE;
 
 /* As configured. */
 struct pfs_volume_dir *pfs_volume_get_dir(struct pfs_volume *vol);

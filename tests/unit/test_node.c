@@ -227,7 +227,7 @@ static void test_node__a_stop_ends_the_wait_for_safekeepers(void **state)
 
     strcpy(members.at[0].address, address);
     assert_int_equal(pfs_node_open_dir(f->opt[0].volume, NULL, NULL, true, &command), 0);
-    assert_int_equal(pfs_volume_set_safekeepers(command->volume, &members), 0);
+    assert_int_equal(pfs_volume_set_safekeepers(command->volume, &members, NULL), 0);
     assert_int_equal(pfs_node_close(command), 0);
     f->config[0].tell = stop_when_told;
     assert_int_equal(pfs_node_open(&f->config[0], PFS_NODE_CLOSED, &f->node[0]), 0);

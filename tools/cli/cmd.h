@@ -34,7 +34,7 @@ struct cmd {
     bool options_first;       /* what follows the first operand is for another program */
     /* argv[0] is the command as the user called it. Returns the exit code. */
     int (*run)(const struct cmd *cmd, int argc, char **argv);
-    const struct cmd_op *op; /* if the command is a single request; run is then cmd_op_run */
+    const struct cmd_op *op; /* if the command is a single request; run then calls cmd_op_run */
 };
 
 static inline int cmd_usage_code(const struct cmd *cmd)

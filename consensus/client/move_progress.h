@@ -1,0 +1,52 @@
+/* How far the branches of a volume have moved to new safekeepers, judged from the safekeepers'
+ * reports alone. A branch has moved when
+ *
+ * - a majority of the new set has the newest configuration of the branch, which consists of that
+ *   set. No election can then lead back to the old set, or need it (consensus/config.h); and
+ * - each member that joins has this configuration, too, and all that was committed when the branch
+ *   was first seen. Nobody would complete the copy of a branch that has no writer later on.
+ *
+ * A safekeeper that doesn't answer has nothing. Threads: one at a time. */
+#ifndef PFS_CONSENSUS_CLIENT_MOVE_PROGRESS_H
+#define PFS_CONSENSUS_CLIENT_MOVE_PROGRESS_H
+
+#include "consensus/client/safekeeper_reports.h"
+#include "consensus/config.h"
+
+struct pfs_branch_move {
+    pfs_lsn goal;      /* what joining members need; stays from one look to the next */
+    uint64_t lacked;   /* lack_bytes at the previous look */
+    uint64_t retry_ms; /* for the user, like the next */
+    unsigned attempts;
+    struct pfs_move_seen {
+        pfs_term term, config_term;
+        uint64_t generation; /* 0: no safekeeper knows the branch */
+        pfs_lsn first, commit;
+        bool is_final; /* the newest configuration is the new set */
+        bool is_joint;
+        unsigned have, joined; /* new members that have it; joining ones that also have the goal */
+        uint64_t lack_bytes;   /* of the goal, in all joining members */
+        bool feeds;            /* the leader of the newest term has reached a joining member */
+        const char *writer;    /* borrowed from the reports; NULL: none is connected */
+        uint64_t heard_ms;     /* how long it has been silent */
+    } seen;
+};
+
+/* Set the first two fields, and leave zeros in the rest. */
+struct pfs_move_progress {
+    struct pfs_members from, to;
+    struct pfs_branch_move *branches; /* by id */
+    uint32_t n;
+};
+
+/* Whom to ask for reports. */
+void pfs_move_progress_members(const struct pfs_move_progress *p, struct pfs_members *out);
+/* Take in new reports about the branches with ids below `limit`. Errors: PFS_ENOMEM. */
+int pfs_move_progress_look(struct pfs_move_progress *p, const struct pfs_reports *reports,
+                           const uint8_t uuid[16], uint32_t limit) PFS_MUST_USE;
+/* Whether a branch below the limit of the last look has moved. */
+bool pfs_move_progress_done(const struct pfs_move_progress *p, uint32_t branch);
+/* Forget all branches. */
+void pfs_move_progress_release(struct pfs_move_progress *p);
+
+#endif

@@ -1,0 +1,37 @@
+/* Changes of a volume's safekeepers. Each node that has safekeepers runs a task for them.
+ *
+ *   1. The owner records the new set in the catalog, as next_safekeepers. Every node then connects
+ *      to both sets, and new branches begin with the new one.
+ *   2. The writer of each branch moves it there (consensus/proposer_members.c). The owner leads
+ *      each branch that has no writer for a moment, and moves it.
+ *   3. When the safekeepers report that all branches have moved (consensus/client/move_progress.h),
+ *      the owner makes the new set the catalog's.
+ *
+ * The catalog and the safekeepers have all the state of a change, so whoever has the volume next
+ * completes it. A compute moves a branch only by a catalog that it has fetched since it became its
+ * writer: an older one might lead back to safekeepers that have been switched off.
+ * Threads: any, except start and close. */
+#ifndef PFS_NODE_MEMBER_CHANGE_H
+#define PFS_NODE_MEMBER_CHANGE_H
+
+#include "fs/node/node.h"
+
+struct pfs_member_change; /* NULL: the node has no safekeepers */
+
+/* Connect to the safekeepers in the catalog of node->volume, and follow their changes. Sets
+ * node->member_change. Errors: PFS_EINVAL, PFS_ENOMEM, PFS_EIO (no thread). */
+int pfs_member_change_start(struct pfs_node *node) PFS_MUST_USE;
+/* Call this when no more requests come, before the volume is closed. NULL is fine. */
+void pfs_member_change_close(struct pfs_member_change *mc);
+
+/* Remove the safekeeper *id, add the one at `address`, or both; either may be NULL. Returns when
+ * the old members are no longer needed. Only for the node that has the volume. Errors: PFS_ENOENT,
+ * PFS_EEXIST, PFS_EINVAL nothing was changed; PFS_EBUSY the message says whether nothing was
+ * changed, or what holds the change up; PFS_ECANCELED, PFS_EFENCED the change continues. */
+int pfs_member_change_run(struct pfs_member_change *mc, const uint64_t *id,
+                          const char *address) PFS_MUST_USE;
+
+/* While this node completes a change, set the field "change" of j to how far it is. */
+void pfs_member_change_status(struct pfs_member_change *mc, json_t *j);
+
+#endif
