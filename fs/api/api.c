@@ -45,6 +45,20 @@ static int carry_out(struct pfs_node *node, const struct pfs_operation *op, cons
                       : op->run(node, request, answer);
 }
 
+/* The checks here have used a copy of the catalog, and keep no other machine from giving a name to
+ * another user's branch. So the owner repeats them, and adds the user's name itself. */
+static int name_user(struct pfs_node *node, const struct pfs_user *user,
+                     const struct pfs_operation *op, json_t *request)
+{
+    if (!user->identity || op->place != PFS_AT_OWNER ||
+        !pfs_served_volume_checks_users(node->served))
+        return 0;
+    if (op->grant.user)
+        json_object_del(request, op->grant.user);
+    return json_object_set(request, "as", user->identity) ? pfs_fail(PFS_ENOMEM, "out of memory")
+                                                          : 0;
+}
+
 int pfs_api_stream(struct pfs_node *node, const struct pfs_principal *principal,
                    const json_t *request, const struct pfs_api_list *list, json_t **answer)
 {
@@ -57,6 +71,8 @@ int pfs_api_stream(struct pfs_node *node, const struct pfs_principal *principal,
     err = *answer && admitted ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
     if (!err && principal)
         err = pfs_principal_admit(node, principal, op, admitted, &claim);
+    if (!err && principal && principal->user)
+        err = name_user(node, principal->user, op, admitted);
     if (!err)
         err = carry_out(node, op, admitted, list, *answer);
     pfs_claim_release(node, &claim);
@@ -85,16 +101,34 @@ int pfs_api_change(struct pfs_node *node, json_t *request)
     return err;
 }
 
+/* Check the user for whom a mount asks, and remove the field that names it. */
+static int admit_named_user(struct pfs_node *node, json_t *request, struct pfs_claim *claim)
+{
+    const struct pfs_operation *op = pfs_operation_find(pfs_json_string(request, "op"));
+    struct pfs_user user;
+    const int err = pfs_principal_user(node, json_object_get(request, "as"), &user);
+
+    json_object_del(request, "as");
+    return err ? err
+               : pfs_principal_admit(node, &(struct pfs_principal){.user = &user}, op, request,
+                                     claim);
+}
+
 int pfs_api_serve(void *ctx, const struct pfs_rights *rights, const char *text, size_t len,
                   char **out)
 {
     json_error_t error;
-    json_t *request = json_loadb(text, len, JSON_REJECT_DUPLICATES, &error), *answer;
-    int err;
+    json_t *request = json_loadb(text, len, JSON_REJECT_DUPLICATES, &error), *answer = NULL;
+    struct pfs_claim claim = {.name = ""};
+    int err = 0;
 
     if (!request)
         return pfs_fail(PFS_EINVAL, "the request is not JSON: %s", error.text);
-    err = pfs_api_call(ctx, &(struct pfs_principal){.certificate = rights}, request, &answer);
+    if (json_object_get(request, "as"))
+        err = admit_named_user(ctx, request, &claim);
+    if (!err)
+        err = pfs_api_call(ctx, &(struct pfs_principal){.certificate = rights}, request, &answer);
+    pfs_claim_release(ctx, &claim);
     answer = pfs_api_answer(err, answer);
     *out = answer ? json_dumps(answer, JSON_COMPACT) : NULL;
     json_decref(answer);

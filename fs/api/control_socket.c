@@ -71,7 +71,7 @@ static json_t *answer(const struct client *client, const char *line,
     const bool delegated = client->control->delegated;
     json_t *request = NULL, *reply = NULL;
     const struct pfs_operation *op;
-    struct pfs_user user;
+    struct pfs_user user = {0};
     const struct pfs_principal other = {.user = &user};
     int err = parse(line, &request);
 
@@ -83,6 +83,7 @@ static json_t *answer(const struct client *client, const char *line,
     op = pfs_operation_find(pfs_json_string(request, "op"));
     if (!op || op->place < PFS_AT_DAEMON) /* a status must come even while the kernel hangs */
         node->frontend->settle(node->frontend_ctx);
+    json_decref(user.identity);
     json_decref(request);
     return reply;
 }

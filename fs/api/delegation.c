@@ -42,41 +42,50 @@ static bool is_in(const struct user *u, gid_t gid)
     return false;
 }
 
-static bool is_meant(struct user *u, const char *who)
+static bool is_member(struct user *u, const char *group)
 {
     struct group entry, *found;
 
-    if (*who != '@')
-        return strcmp(who, u->name) == 0;
-    return getgrnam_r(who + 1, &entry, u->scratch, sizeof(u->scratch), &found) == 0 && found &&
+    return getgrnam_r(group, &entry, u->scratch, sizeof(u->scratch), &found) == 0 && found &&
            is_in(u, found->gr_gid);
 }
 
-static unsigned rights_of(struct pfs_node *node, struct user *u)
+/* Describe the user as principal.h says, with those of its groups that have a grant. */
+static json_t *identity_of(struct pfs_node *node, struct user *u)
 {
     const struct pfs_catalog *c = pfs_volume_catalog(node->volume);
-    unsigned rights = 0;
+    json_t *groups = json_array();
+    int rights = 0;
     struct stat st;
 
     if (fstat(pfs_volume_dir_fd(node->volume_dir), &st) == 0 && st.st_mode & S_IWGRP &&
         is_in(u, st.st_gid))
         rights = PFS_GRANT_USUAL;
-    for (unsigned i = 0; i < c->grants.n; i++)
-        if (is_meant(u, c->grants.at[i].who))
-            rights |= c->grants.at[i].rights;
+    for (const struct pfs_user_grant *g = c->grants.at; g < c->grants.at + c->grants.n; g++)
+        if (*g->who == '@' && is_member(u, g->who + 1))
+            json_array_append_new(groups, json_string(g->who));
     pfs_volume_catalog_put(node->volume, c);
-    return rights;
+    return json_pack("{s:o, s:o, s:i}", "user", pfs_json_text(u->name), "groups", groups, "rights",
+                     rights);
 }
 
 int pfs_delegation_identify(struct pfs_node *node, int fd, struct pfs_user *out)
 {
     struct user *u = malloc(sizeof(*u));
-    const int err = u ? identify(fd, u) : pfs_fail(PFS_ENOMEM, "out of memory");
+    json_t *identity = NULL;
+    int err = u ? identify(fd, u) : pfs_fail(PFS_ENOMEM, "out of memory");
 
+    if (!err) /* a grant may just have been given or revoked on another machine */
+        err = pfs_served_volume_refresh(node->served, node->volume);
     if (u && !err) {
-        memcpy(out->name, u->name, sizeof(out->name));
-        out->rights = rights_of(node, u);
+        identity = identity_of(node, u);
+        err = identity ? pfs_principal_user(node, identity, out)
+                       : pfs_fail(PFS_ENOMEM, "out of memory");
     }
+    if (err)
+        json_decref(identity);
+    else
+        out->identity = identity;
     free(u);
     return err;
 }

@@ -1,5 +1,6 @@
 #include "fs/api/principal.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include "base/log.h"
@@ -97,6 +98,33 @@ static int admit_certificate(struct pfs_node *node, const struct pfs_rights *rig
 }
 
 /* --- other users ------------------------------------------------------------------------------ */
+
+static bool is_listed(const json_t *groups, const char *who)
+{
+    for (size_t i = 0; i < json_array_size(groups); i++)
+        if (json_is_string(json_array_get(groups, i)) &&
+            strcmp(json_string_value(json_array_get(groups, i)), who) == 0)
+            return true;
+    return false;
+}
+
+int pfs_principal_user(struct pfs_node *node, const json_t *as, struct pfs_user *out)
+{
+    const char *name = pfs_json_string(as, "user");
+    const struct pfs_catalog *c;
+
+    if (!*name || strlen(name) > PFS_USER_NAME_MAX)
+        return pfs_fail(PFS_EINVAL, "the request names no valid user");
+    *out = (struct pfs_user){.rights = (unsigned)(pfs_json_uint(as, "rights") & PFS_GRANT_USUAL)};
+    snprintf(out->name, sizeof(out->name), "%s", name);
+    c = pfs_volume_catalog(node->volume);
+    for (const struct pfs_user_grant *g = c->grants.at; g < c->grants.at + c->grants.n; g++)
+        if (*g->who == '@' ? is_listed(json_object_get(as, "groups"), g->who)
+                           : strcmp(g->who, name) == 0)
+            out->rights |= g->rights;
+    pfs_volume_catalog_put(node->volume, c);
+    return 0;
+}
 
 static int check_right(const struct pfs_user *u, unsigned right)
 {

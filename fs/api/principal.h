@@ -11,7 +11,14 @@
  *
  * Whatever another user is granted, its requests change neither the default branch nor a protected
  * one, nor any setting. Of files it learns only where Postgres servers run, and what they say if
- * they don't start. */
+ * they don't start.
+ *
+ * A mount of a served volume passes such a request on with the field
+ *
+ *     "as": {"user": "ann", "groups": ["@dev"], "rights": 0}
+ *
+ * and the owner checks the grants of that user and these groups in its own catalog, besides the
+ * mount's certificate. "rights" are those that the user has on that machine without a grant. */
 #ifndef PFS_API_PRINCIPAL_H
 #define PFS_API_PRINCIPAL_H
 
@@ -21,7 +28,11 @@
 struct pfs_user {
     char name[PFS_USER_NAME_MAX + 1]; /* or its number */
     unsigned rights;                  /* enum pfs_granted */
+    json_t *identity; /* for the field "as"; may be NULL. Whoever has filled it in releases it */
 };
+
+/* Fill in a user from such a field, with the rights that it has here. Errors: PFS_EINVAL. */
+int pfs_principal_user(struct pfs_node *node, const json_t *as, struct pfs_user *out) PFS_MUST_USE;
 
 /* Check that the principal may send this request, which may get a further field. op is NULL if the
  * operation is unknown. The caller releases the claim when the request is done, also after an

@@ -32,7 +32,7 @@ int pfs_newest_state_find(struct pfs_mount *m, uint32_t *id)
     return err;
 }
 
-static void look(void *mount)
+static void look(void *mount, struct pfs_point *shown)
 {
     struct pfs_mount *m = mount;
     uint32_t id;
@@ -47,6 +47,7 @@ static void look(void *mount)
     if (err && err != PFS_ECANCELED)
         pfs_log_warn("mount", "can't show what was written to branch %s: %s", m->node->opt->branch,
                      pfs_err_message());
+    (void)pfs_branches_state(m->node->volume, m->root, &shown->branch, &shown->lsn);
 }
 
 void pfs_newest_state_begin(struct pfs_mount *m)

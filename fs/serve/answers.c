@@ -136,20 +136,19 @@ static int add_text(struct pfs_buf *answer, const char *text, size_t len)
     return pfs_answer_add(answer, &v);
 }
 
-static int add_catalog(struct pfs_answerer *a, uint64_t newer_than)
+/* Add what a catalog of this generation lacks. Older mounts only understand a whole catalog. */
+static int add_catalog(struct pfs_answerer *a, uint64_t generation, bool as_changes)
 {
-    const struct pfs_catalog *catalog = pfs_volume_catalog(a->config->volume);
-    char *refs = NULL;
+    struct pfs_volume *vol = a->config->volume;
+    char *text = NULL;
     size_t len;
     int err = 0;
 
-    if (catalog->generation > newer_than) {
-        err = pfs_catalog_text(catalog, &refs, &len);
-        if (!err)
-            err = add_text(&a->answer, refs, len);
-    }
-    pfs_volume_catalog_put(a->config->volume, catalog);
-    free(refs);
+    if (pfs_volume_generation(vol) > generation)
+        err = pfs_volume_catalog_since(vol, as_changes ? generation : 0, &text, &len, NULL);
+    if (!err && text)
+        err = add_text(&a->answer, text, len);
+    free(text);
     return err;
 }
 
@@ -167,7 +166,7 @@ static int add_volume(struct pfs_answerer *a)
     if (!err)
         err = add_text(&a->answer, text, len);
     free(text);
-    return err ? err : add_catalog(a, 0);
+    return err ? err : add_catalog(a, 0, false);
 }
 
 /* Carry out a request. The answer contains its result, and the catalog after it. */
@@ -188,7 +187,11 @@ static int carry_out(struct pfs_answerer *a, const struct pfs_call *call)
     if (!err)
         err = add_text(&a->answer, text, text ? strlen(text) : 0);
     free(text);
-    return err ? err : add_catalog(a, call->lsn);
+    if (err)
+        return err;
+    pfs_answer_more(&a->answer);
+    a->watches = pfs_call_watches(call);
+    return add_catalog(a, call->lsn, call->count & PFS_REQUEST_CHANGES);
 }
 
 static int read_branch(struct pfs_answerer *a, uint32_t branch, const struct pfs_call *call)

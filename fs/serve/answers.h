@@ -13,6 +13,7 @@ struct pfs_answerer {
     struct pfs_kept_states *kept;
     const struct pfs_rights *rights;
     bool ending;           /* set by the user: send the client to another pageserver */
+    bool watches;          /* the client's further calls are for catalog_push.h */
     struct pfs_buf answer; /* to the last call */
     /* The state that the client read last, pinned for further reads; NULL: none. */
     struct pfs_store *store;

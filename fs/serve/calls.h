@@ -25,6 +25,11 @@
  * bit means that there are more. An error is followed by its text. A version has 32 bytes: lsn, a
  * and b u64, len u32, type, kind and depth u8, 0 u8; then its data.
  *
+ * A REQUEST with PFS_REQUEST_WATCH is answered when the catalog is newer, when the message's branch
+ * (0: none) has grown beyond lsn_from, or after from.a ms. The first one on a connection is answered
+ * at once, and only such calls may follow there. A pageserver that knows this, and the field "as"
+ * of requests (fs/api/principal.h), sets the bit "more" in its answers to all REQUESTs.
+ *
  * A pageserver that stands by answers GET, PAGES, SCAN and ROUND if it can, and everything else
  * with PFS_EAGAIN: ask another one. If it knows which, the text is PFS_STANDS_BY_FOR and an
  * address.
@@ -50,6 +55,8 @@
 
 /* Bits of a REQUEST's count, which older pageservers ignore. */
 #define PFS_REQUEST_CONFIRMED 1 /* check with a quorum first that you still have the volume */
+#define PFS_REQUEST_WATCH     2 /* wait for news; only without text and PFS_REQUEST_CONFIRMED */
+#define PFS_REQUEST_CHANGES   4 /* instead of the catalog, its changes will do (catalog_change.h) */
 
 #define PFS_STANDS_BY     "it stands by, and another has the volume"
 #define PFS_STANDS_BY_FOR PFS_STANDS_BY ": "
@@ -88,6 +95,13 @@ struct pfs_served_state {
 static inline bool pfs_call_reads(enum pfs_call_kind kind)
 {
     return kind >= PFS_CALL_GET && kind <= PFS_CALL_ROUND;
+}
+
+/* Whether it is a REQUEST that only waits for news. */
+static inline bool pfs_call_watches(const struct pfs_call *call)
+{
+    return call->kind == PFS_CALL_REQUEST && call->text_len == 0 &&
+           (call->count & (PFS_REQUEST_WATCH | PFS_REQUEST_CONFIRMED)) == PFS_REQUEST_WATCH;
 }
 
 /* Encode a call without its text. Decode a call with its text, which points into data. */

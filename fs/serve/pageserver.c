@@ -17,6 +17,7 @@
 #include "base/thread.h"
 #include "consensus/link/conn.h"
 #include "fs/serve/answers.h"
+#include "fs/serve/catalog_push.h"
 #include "fs/serve/kept_states.h"
 #include "fs/volume/volume_dir.h"
 #include "net/address.h"
@@ -37,6 +38,7 @@ struct pfs_pageserver {
     pthread_t thread;
     struct pfs_idle_sockets idle; /* connections that haven't greeted */
     struct pfs_kept_states *kept;
+    struct pfs_catalog_push *push; /* NULL: it stands by */
     _Atomic uint64_t calls, refused_calls, bytes_out;
 
     pthread_mutex_t mu;
@@ -99,7 +101,7 @@ static void serve_calls(struct client *c)
     struct pfs_segment_id whose;
     struct pfs_message m;
 
-    while (pfs_conn_state(c->conn) != PFS_CONN_CLOSED && !is_drained(c)) {
+    while (pfs_conn_state(c->conn) != PFS_CONN_CLOSED && !is_drained(c) && !c->answerer.watches) {
         fds[1].events = (short)pfs_conn_events(c->conn);
         (void)poll(fds, 2, pfs_timeout_ms(pfs_mono_ms(), due_ms(c)));
         if (fds[0].revents) {
@@ -118,8 +120,13 @@ static void serve_calls(struct client *c)
             if (m.type == PFS_MSG_CALL)
                 serve_call(c, &whose, &m);
     }
-    pfs_log_debug("pageserver", "connection from %s has ended: %s", pfs_conn_peer(c->conn),
-                  pfs_conn_why(c->conn));
+    if (c->answerer.watches) {
+        pfs_catalog_push_take(c->server->push, c->conn);
+        c->conn = NULL;
+    } else {
+        pfs_log_debug("pageserver", "connection from %s has ended: %s", pfs_conn_peer(c->conn),
+                      pfs_conn_why(c->conn));
+    }
 }
 
 static void free_client(struct client *c)
@@ -259,11 +266,14 @@ static int start(struct pfs_pageserver *s, const struct pfs_pageserver_config *c
     s->stop_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     if (s->stop_fd < 0)
         return pfs_fail_errno(errno, "eventfd");
+    if (!config->has && (err = pfs_catalog_push_start(&s->config, &s->push)))
+        return err;
     return pfs_kept_states_create(config->volume, &s->kept);
 }
 
 static void release(struct pfs_pageserver *s)
 {
+    pfs_catalog_push_stop(s->push);
     pfs_kept_states_destroy(s->kept);
     if (s->listen_fd >= 0)
         close(s->listen_fd);
@@ -342,6 +352,6 @@ void pfs_pageserver_stats(struct pfs_pageserver *s, struct pfs_pageserver_stats 
                                          .bytes_out = s->bytes_out,
                                          .kept_states = pfs_kept_states_count(s->kept)};
     pthread_mutex_lock(&s->mu);
-    out->connections = s->n_connections;
+    out->connections = s->n_connections + pfs_catalog_push_count(s->push);
     pthread_mutex_unlock(&s->mu);
 }

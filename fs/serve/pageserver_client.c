@@ -1,67 +1,25 @@
-#include "fs/serve/pageserver_client.h"
+#include "fs/serve/pageserver_client_impl.h"
 
-#include <errno.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/eventfd.h>
 #include <unistd.h>
 
 #include "base/backoff.h"
 #include "base/blocking.h"
-#include "base/bytes.h"
 #include "base/cancel.h"
 #include "base/clock.h"
 #include "base/log.h"
-#include "base/path.h"
 #include "base/problems.h"
-#include "base/waiting.h"
 #include "fs/store/stats_json.h"
 
-#define SILENT_MS  10000 /* after this long without an answer, ask again */
-#define SLOW_MS    1000  /* the same for reads at first, if there are others to ask */
+#define SLOW_MS    1000  /* the same as SILENT_MS for reads at first, if there are others to ask */
 #define AVOID_MS   10000 /* a silent server isn't asked for so long, if there are others */
 #define BEHIND_MS  250   /* nor is one that can't answer reads at the moment */
 #define REFUSED_MS 1000  /* a server that refuses us does so within this time */
 #define PROBE_MS   200   /* for a server that was away to show that it is back */
-#define PAUSE_MS   100   /* before trying all servers again */
 #define SPARE      2     /* requests fill a pool only up to so many connections */
-
-struct server {
-    const char *address; /* points into `addresses`, or is `named` */
-    struct pfs_pool *pool;
-    _Atomic uint64_t not_before_ms;       /* monotonic: don't ask it earlier, */
-    _Atomic uint64_t reads_not_before_ms; /* or not for reads */
-    _Atomic uint64_t calls;               /* that it has answered */
-    atomic_bool away;                     /* it didn't answer the last one */
-};
-
-struct pfs_pageservers {
-    struct pfs_caller base;
-    char *addresses;
-    char named[300]; /* the owner, if only a standby has named it */
-    struct pfs_pool_config pool;
-    struct server servers[PFS_PAGESERVERS_MAX];
-    unsigned n;
-    struct pfs_greeting own;
-    struct pfs_wait_end end;
-    atomic_uint owner; /* index of the server that had the volume last */
-    unsigned near;     /* the one to ask first for reads, so that mounts share them */
-    _Atomic uint64_t numbers;
-    atomic_bool outage; /* it was logged that no pageserver answers */
-    _Atomic uint64_t tidied_ms;
-    struct pfs_problems *problems;
-};
-
-/* Something to ask one server after the other. */
-struct question {
-    uint32_t branch;
-    const struct pfs_call *call;
-    struct pfs_reply *reply;
-    bool reads;             /* any server may answer it */
-    uint64_t patience_ms;   /* how long to wait for each */
-    struct pfs_path *owner; /* NULL, or gets the address that a standby names */
-};
 
 /* --- one server ------------------------------------------------------------------------------- */
 
@@ -75,7 +33,7 @@ static int take_answer(const struct pfs_message *m, struct pfs_reply *reply)
 }
 
 static int send_call(const struct pfs_pageservers *ps, struct pfs_pooled *pooled,
-                     const struct question *q, uint64_t number)
+                     const struct pfs_question *q, uint64_t number)
 {
     const struct pfs_call *call = q->call;
     unsigned char small[PFS_CALL_BYTES];
@@ -100,49 +58,59 @@ static int send_call(const struct pfs_pageservers *ps, struct pfs_pooled *pooled
     return 0;
 }
 
+/* Read what has arrived. *answered: the return value is the result of the call with this number. */
+static int receive(struct pfs_conn *conn, uint64_t number, struct pfs_reply *reply, bool *answered)
+{
+    struct pfs_segment_id whose;
+    struct pfs_message m;
+
+    pfs_conn_step(conn, pfs_mono_ms());
+    while (pfs_conn_next(conn, &whose, &m)) {
+        *answered = m.type == PFS_MSG_ANSWER && m.term == number;
+        if (*answered)
+            return take_answer(&m, reply);
+    }
+    return pfs_conn_state(conn) == PFS_CONN_CLOSED ? pfs_fail(PFS_EIO, "%s", pfs_conn_why(conn))
+                                                   : 0;
+}
+
 /* Send a call and wait for its answer. A call with text is a request, which may take any time.
  * *answered: the connection can be used again, and the return value is the call's result. */
-static int ask(struct pfs_pageservers *ps, struct pfs_pooled *pooled, const struct question *q,
-               bool *answered)
+static int ask(struct pfs_pageservers *ps, const struct pfs_known_server *s,
+               struct pfs_pooled *pooled, const struct pfs_question *q, bool *answered)
 {
     const uint64_t until_ms = q->call->text_len ? UINT64_MAX : pfs_mono_ms() + q->patience_ms;
     const uint64_t number = ++ps->numbers;
-    struct pfs_segment_id whose;
-    struct pfs_message m;
+    const unsigned owner = ps->owner;
     int err = send_call(ps, pooled, q, number);
 
     *answered = false;
-    while (!err && pfs_mono_ms() < until_ms) {
+    while (!err && !*answered && pfs_mono_ms() < until_ms) {
         err = pfs_wait_for(&ps->end, pooled->conn, 1000);
         if (!err && q->call->text_len)
             err = pfs_canceled();
         if (!err)
-            pfs_conn_step(pooled->conn, pfs_mono_ms());
-        while (!err && pfs_conn_next(pooled->conn, &whose, &m)) {
-            if (m.type != PFS_MSG_ANSWER || m.term != number)
-                continue;
-            *answered = true;
-            return take_answer(&m, q->reply);
-        }
-        if (!err && pfs_conn_state(pooled->conn) == PFS_CONN_CLOSED)
-            err = pfs_fail(PFS_EIO, "%s", pfs_conn_why(pooled->conn));
+            err = receive(pooled->conn, number, q->reply, answered);
+        if (!err && !*answered && !q->reads && ps->owner != owner && s != &ps->servers[ps->owner])
+            err = pfs_fail(PFS_EIO, "it doesn't answer, and another has taken the volume over");
     }
-    return err ? err : pfs_fail(PFS_EIO, "no answer");
+    return err || *answered ? err : pfs_fail(PFS_EIO, "no answer");
 }
 
 /* The server hangs or can't be reached: ask only the others for a while. */
-static void avoid(struct server *s)
+static void avoid(struct pfs_known_server *s)
 {
     s->not_before_ms = pfs_mono_ms() + AVOID_MS;
     s->away = true;
     pfs_pool_empty(s->pool);
 }
 
-static int connect_to(struct server *s, const struct question *q, struct pfs_pooled **pooled)
+int pfs_pageservers_connect(struct pfs_known_server *s, const struct pfs_question *q,
+                            struct pfs_pooled **pooled)
 {
     const uint64_t began_ms = pfs_mono_ms();
     const bool apart = q->call->text_len != 0; /* one in the pool may have been closed */
-    int err = pfs_pool_take(s->pool, apart, q->patience_ms, pooled);
+    int err = pfs_pool_take(s->pool, apart, q->is_hasty ? GREET_MS : q->patience_ms, pooled);
 
     s->away = err && err != PFS_ECANCELED;
     if (s->away) {
@@ -154,10 +122,8 @@ static int connect_to(struct server *s, const struct question *q, struct pfs_poo
     return err;
 }
 
-/* Ask one server. *over: the return value is the call's result. Otherwise another may answer. A
- * request, which may change something, is sent only once. */
-static int call_one(struct pfs_pageservers *ps, struct server *s, const struct question *q,
-                    bool *over)
+int pfs_pageservers_call_one(struct pfs_pageservers *ps, struct pfs_known_server *s,
+                             const struct pfs_question *q, bool *over)
 {
     const bool once = q->call->text_len != 0;
     bool answered, again;
@@ -165,11 +131,11 @@ static int call_one(struct pfs_pageservers *ps, struct server *s, const struct q
     int err;
 
     do {
-        err = connect_to(s, q, &pooled);
+        err = pfs_pageservers_connect(s, q, &pooled);
         *over = err == PFS_ECANCELED;
         if (err)
             return err;
-        err = ask(ps, pooled, q, &answered);
+        err = ask(ps, s, pooled, q, &answered);
         if (answered) {
             /* Each request makes a new connection, which takes a thread there while it is idle. */
             pfs_pool_put(s->pool, pooled, !once || pfs_pool_count(s->pool) <= SPARE);
@@ -209,11 +175,11 @@ static void log_outage(struct pfs_pageservers *ps, bool outage)
                         pfs_err_message());
     } else {
         pfs_log_info("mount", "a pageserver answers again");
+        pfs_problem_clear(ps->problems, PFS_PROBLEM_PAGESERVER, ps);
     }
 }
 
-/* Ask one after the other. */
-static int call_each(struct pfs_pageservers *ps, const struct question *q, bool *over)
+int pfs_pageservers_call_each(struct pfs_pageservers *ps, const struct pfs_question *q, bool *over)
 {
     const unsigned first = q->reads ? ps->near : ps->owner;
     int err = pfs_fail(PFS_EIO, "none has answered lately"), damage = 0;
@@ -221,19 +187,20 @@ static int call_each(struct pfs_pageservers *ps, const struct question *q, bool 
 
     for (unsigned i = 0; i < ps->n && !*over; i++) {
         const unsigned at = (first + i) % ps->n;
-        struct server *s = &ps->servers[at];
+        struct pfs_known_server *s = &ps->servers[at];
         const uint64_t now_ms = pfs_mono_ms();
 
         if (ps->n > 1 &&
             (now_ms < s->not_before_ms || (q->reads && now_ms < s->reads_not_before_ms)))
             continue;
         q->reply->bytes.len = 0;
-        err = call_one(ps, s, q, over);
+        err = pfs_pageservers_call_one(ps, s, q, over);
         if (err == PFS_EAGAIN && q->owner &&
             strncmp(pfs_err_message(), PFS_STANDS_BY_FOR, strlen(PFS_STANDS_BY_FOR)) == 0)
             *q->owner = pfs_path("%s", pfs_err_message() + strlen(PFS_STANDS_BY_FOR));
         if (*over && !q->reads && err != PFS_ECANCELED) {
-            ps->owner = at;
+            if (atomic_exchange(&ps->owner, at) != at)
+                pfs_pageservers_interrupt(ps);
         } else if (!*over && q->reads && err == PFS_EAGAIN) {
             s->reads_not_before_ms = pfs_mono_ms() + BEHIND_MS;
         } else if (*over && q->reads && is_damage(err)) {
@@ -256,21 +223,21 @@ static void tidy(struct pfs_pageservers *ps)
     if (now_ms - ps->tidied_ms < 1000)
         return;
     ps->tidied_ms = now_ms;
-    if (!ps->outage) /* not in log_outage(), where another thread might set it afterwards */
+    if (!ps->outage) /* another thread may have set it after log_outage() has cleared it */
         pfs_problem_clear(ps->problems, PFS_PROBLEM_PAGESERVER, ps);
     for (unsigned i = 0; i < ps->n; i++)
         pfs_pool_tidy(ps->servers[i].pool);
 }
 
-static int call_any(struct pfs_caller *caller, uint32_t branch, const struct pfs_call *call,
-                    struct pfs_reply *reply)
+int pfs_pageservers_call(struct pfs_caller *caller, uint32_t branch, const struct pfs_call *call,
+                         struct pfs_reply *reply)
 {
     struct pfs_pageservers *ps = (struct pfs_pageservers *)caller;
-    struct question q = {.branch = branch,
-                         .call = call,
-                         .reply = reply,
-                         .reads = pfs_call_reads(call->kind),
-                         .patience_ms = SILENT_MS};
+    struct pfs_question q = {.branch = branch,
+                             .call = call,
+                             .reply = reply,
+                             .reads = pfs_call_reads(call->kind),
+                             .patience_ms = SILENT_MS};
     bool over = false;
     int err;
 
@@ -279,7 +246,7 @@ static int call_any(struct pfs_caller *caller, uint32_t branch, const struct pfs
     for (unsigned retries = 0;; retries++) {
         if (q.reads && ps->n > 1) /* if none has answered, maybe they are only slow */
             q.patience_ms = pfs_backoff(retries, SLOW_MS, SILENT_MS);
-        err = call_each(ps, &q, &over);
+        err = pfs_pageservers_call_each(ps, &q, &over);
         if (over)
             break;
         log_outage(ps, true);
@@ -297,179 +264,64 @@ static int call_any(struct pfs_caller *caller, uint32_t branch, const struct pfs
     return err;
 }
 
-/* --- the object ------------------------------------------------------------------------------- */
+/* --- waiting for news ------------------------------------------------------------------------- */
 
-static int add_server(struct pfs_pageservers *ps, const char *address)
+/* Like ask(), but this sleeps until something happens. */
+static int await_news(struct pfs_pageservers *ps, const struct pfs_question *q)
 {
-    struct server *s = &ps->servers[ps->n];
-    int err;
+    const uint64_t until_ms = pfs_mono_ms() + q->patience_ms, number = ++ps->numbers;
+    struct pfs_conn *conn = ps->line->conn;
+    struct pollfd fds[3] = {{.fd = ps->end.fd, .events = POLLIN},
+                            {.fd = ps->interrupt_fd, .events = POLLIN},
+                            {.fd = pfs_conn_fd(conn)}};
+    bool answered = false;
+    uint64_t count;
+    int err = send_call(ps, ps->line, q, number);
 
-    *s = (struct server){.address = ps->pool.address = address};
-    err = pfs_pool_create(&ps->pool, &s->pool);
-    ps->n += !err;
+    while (!err && !answered) {
+        if (pfs_mono_ms() >= until_ms) {
+            avoid(&ps->servers[ps->line_to]);
+            return pfs_fail(PFS_EIO, "no answer");
+        }
+        fds[2].events = (short)pfs_conn_events(conn);
+        (void)poll(fds, 3, pfs_timeout_ms(pfs_mono_ms(), until_ms));
+        err = pfs_wait_for(&ps->end, NULL, 0);
+        if (!err && fds[1].revents && read(ps->interrupt_fd, &count, sizeof(count)) > 0)
+            err = pfs_fail(PFS_EAGAIN, "interrupted");
+        if (!err)
+            err = receive(conn, number, q->reply, &answered);
+    }
     return err;
 }
 
-static int add_servers(struct pfs_pageservers *ps, const struct pfs_pageservers_config *config)
+int pfs_pageservers_watch(struct pfs_pageservers *ps, uint32_t branch, const struct pfs_call *call,
+                          struct pfs_reply *reply)
 {
-    char *save = NULL;
+    const struct pfs_question q = {
+        .branch = branch, .call = call, .reply = reply, .patience_ms = call->from.a + SILENT_MS};
     int err = 0;
 
-    ps->pool = (struct pfs_pool_config){
-        .tls = config->tls, .own = &ps->own, .end = &ps->end, .size = config->pool};
-    if (!ps->pool.size.max)
-        ps->pool.size = (struct pfs_pool_size){PFS_POOL_MIN, PFS_POOL_MAX, PFS_POOL_IDLE_S};
-    ps->addresses = strdup(config->addresses);
-    if (!ps->addresses)
-        return pfs_fail(PFS_ENOMEM, "out of memory");
-    for (char *at = strtok_r(ps->addresses, "+", &save); at && !err;
-         at = strtok_r(NULL, "+", &save)) {
-        if (ps->n == PFS_PAGESERVERS_MAX)
-            return pfs_fail(PFS_EINVAL, "more than %d pageservers: %s", PFS_PAGESERVERS_MAX,
-                            config->addresses);
-        err = add_server(ps, at);
+    pfs_buf_init(&reply->bytes, PFS_MESSAGE_DATA_MAX);
+    if (!ps->line) {
+        ps->line_to = ps->owner;
+        err = pfs_pool_dial(ps->servers[ps->line_to].pool, SILENT_MS, &ps->line);
     }
-    if (!err && !ps->n)
-        err = pfs_fail(PFS_EINVAL, "no pageserver address in '%s'", config->addresses);
-    return err;
-}
-
-/* Learn from any of them which volume it is. Connections that name it are made later. */
-static int learn_volume(struct pfs_pageservers *ps)
-{
-    static const struct pfs_call call;
-    const struct question q = {.call = &call, .patience_ms = SILENT_MS};
-    int err = PFS_EIO;
-
-    for (unsigned i = 0; i < ps->n && err && err != PFS_ECANCELED; i++) {
-        struct pfs_pooled *pooled;
-
-        err = connect_to(&ps->servers[i], &q, &pooled);
-        if (err)
-            continue;
-        memcpy(ps->own.uuid, pfs_conn_greeting(pooled->conn)->uuid, 16);
-        pfs_pool_put(ps->servers[i].pool, pooled, false);
-    }
-    return err;
-}
-
-/* Ask the one that a standby has named, if it is new. It stays in the list only if it answers.
- * err: why none in the list has. */
-static int ask_named(struct pfs_pageservers *ps, const struct question *q, int err, bool *over)
-{
-    for (unsigned i = 0; i < ps->n; i++)
-        if (strcmp(ps->servers[i].address, q->owner->s) == 0)
-            return err;
-    if (!*q->owner->s || ps->n == PFS_PAGESERVERS_MAX)
-        return err;
-    snprintf(ps->named, sizeof(ps->named), "%.290s", q->owner->s);
-    err = add_server(ps, ps->named);
-    if (err)
-        return err;
-    q->reply->bytes.len = 0;
-    err = call_one(ps, &ps->servers[ps->n - 1], q, over);
-    if (*over) {
-        ps->owner = ps->n - 1;
-        return err;
-    }
-    pfs_pool_destroy(ps->servers[--ps->n].pool);
-    return pfs_fail(PFS_EIO, "%s", pfs_path(PFS_STANDS_BY_FOR "%s", pfs_err_message()).s);
-}
-
-/* Wait until one of them has the volume. One that stands by may be about to replace an owner that
- * hangs, and gets its time for that after the wait for the silent one. */
-static int find_owner(struct pfs_pageservers *ps, uint64_t until_ms,
-                      const struct pfs_pageservers_config *config)
-{
-    const struct pfs_call call = {.kind = PFS_CALL_REQUEST, .lsn = PFS_LSN_MAX};
-    struct pfs_reply reply;
-    struct pfs_path owner = {""};
-    const struct question q = {
-        .call = &call, .reply = &reply, .patience_ms = SILENT_MS, .owner = &owner};
-    bool over = false;
-    int err;
-
-    pfs_buf_init(&reply.bytes, PFS_MESSAGE_DATA_MAX);
-    for (bool first = true;; first = false) {
-        err = call_each(ps, &q, &over);
-        if (!over && !config->only_these)
-            err = ask_named(ps, &q, err, &over);
-        if (first && ps->n > 1)
-            until_ms = pfs_max64(until_ms, pfs_mono_ms()) + 2 * config->wait_ms;
-        if (over || pfs_mono_ms() >= until_ms || pfs_wait_for(&ps->end, NULL, PAUSE_MS))
-            break;
-    }
-    pfs_buf_release(&reply.bytes);
-    return err == PFS_EAGAIN ? pfs_fail(PFS_EIO, "%s", pfs_err_message()) : err;
-}
-
-int pfs_pageservers_open(const struct pfs_pageservers_config *config, struct pfs_pageservers **out)
-{
-    struct pfs_pageservers *ps = calloc(1, sizeof(*ps));
-    const uint64_t until_ms = pfs_mono_ms() + config->wait_ms;
-    int err;
-
-    if (!ps)
-        return pfs_fail(PFS_ENOMEM, "out of memory");
-    ps->base.call = call_any;
-    ps->problems = config->problems;
-    ps->own = (struct pfs_greeting){.role = PFS_ROLE_WRITER, .want = PFS_WANT_CALLS};
-    memcpy(ps->own.uuid, config->uuid, 16);
-    ps->end.fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-    err = ps->end.fd < 0 ? pfs_fail_errno(errno, "eventfd") : add_servers(ps, config);
     if (!err)
-        err = learn_volume(ps);
-    while (err == PFS_EIO && pfs_mono_ms() < until_ms &&
-           pfs_wait_for(&ps->end, NULL, PAUSE_MS) == 0) {
-        pfs_waiting_for((until_ms - config->wait_ms) * 1000000, until_ms * 1000000,
-                        "a pageserver: %s", pfs_err_message());
-        err = learn_volume(ps);
-    }
-    pfs_waiting_over();
-    if (!err)
-        err = find_owner(ps, until_ms, config);
+        err = await_news(ps, &q);
     if (err) {
-        pfs_pageservers_close(ps);
-        return err;
+        pfs_pool_hang_up(ps->line);
+        ps->line = NULL;
+        pfs_buf_release(&reply->bytes);
     }
-    ps->near = config->near ? config->near - 1 : (unsigned)pfs_random_below(ps->n);
-    *out = ps;
-    return 0;
+    tidy(ps);
+    return err;
 }
 
-void pfs_pageservers_stop(struct pfs_pageservers *ps)
+void pfs_pageservers_interrupt(struct pfs_pageservers *ps)
 {
     const uint64_t one = 1;
 
-    if (ps && write(ps->end.fd, &one, sizeof(one)) != sizeof(one))
-        pfs_log_warn("mount", "eventfd: %s", strerror(errno));
-}
-
-void pfs_pageservers_stop_in(struct pfs_pageservers *ps, unsigned ms)
-{
-    ps->end.ms = pfs_mono_ms() + ms;
-}
-
-void pfs_pageservers_close(struct pfs_pageservers *ps)
-{
-    if (!ps)
-        return;
-    for (unsigned i = 0; i < ps->n; i++)
-        pfs_pool_destroy(ps->servers[i].pool);
-    if (ps->end.fd >= 0)
-        close(ps->end.fd);
-    free(ps->addresses);
-    free(ps);
-}
-
-struct pfs_caller *pfs_pageservers_caller(struct pfs_pageservers *ps)
-{
-    return &ps->base;
-}
-
-const uint8_t *pfs_pageservers_uuid(const struct pfs_pageservers *ps)
-{
-    return ps->own.uuid;
+    (void)!write(ps->interrupt_fd, &one, sizeof(one));
 }
 
 /* --- status ----------------------------------------------------------------------------------- */
@@ -488,7 +340,7 @@ const struct pfs_metric pfs_pageserver_metrics[] = {
 
 void pfs_pageservers_probe(struct pfs_pageservers *ps)
 {
-    for (struct server *s = ps->servers; s < ps->servers + ps->n; s++) {
+    for (struct pfs_known_server *s = ps->servers; s < ps->servers + ps->n; s++) {
         struct pfs_pooled *pooled;
 
         if (s->away && pfs_pool_take(s->pool, true, PROBE_MS, &pooled) == 0) {
@@ -503,7 +355,7 @@ json_t *pfs_pageservers_status(struct pfs_pageservers *ps)
     json_t *list = json_array();
 
     for (unsigned i = 0; i < ps->n; i++) {
-        struct server *s = &ps->servers[i];
+        struct pfs_known_server *s = &ps->servers[i];
         const struct pfs_pageserver_use use = {.calls = s->calls,
                                                .connections = pfs_pool_count(s->pool),
                                                .has_volume = i == ps->owner,

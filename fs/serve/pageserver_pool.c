@@ -47,9 +47,10 @@ int pfs_pool_create(const struct pfs_pool_config *config, struct pfs_pool **out)
     return 0;
 }
 
-static void hang_up(struct pfs_pooled *pooled)
+void pfs_pool_hang_up(struct pfs_pooled *pooled)
 {
-    pfs_conn_free(pooled->conn);
+    if (pooled)
+        pfs_conn_free(pooled->conn);
     free(pooled);
 }
 
@@ -58,7 +59,7 @@ static void hang_up_all(struct pfs_pooled *pooled)
     while (pooled) {
         struct pfs_pooled *next = pooled->next;
 
-        hang_up(pooled);
+        pfs_pool_hang_up(pooled);
         pooled = next;
     }
 }
@@ -97,8 +98,9 @@ unsigned pfs_pool_count(struct pfs_pool *pool)
     return n;
 }
 
-static int dial(const struct pfs_pool_config *c, uint64_t patience_ms, struct pfs_pooled **out)
+int pfs_pool_dial(struct pfs_pool *pool, uint64_t patience_ms, struct pfs_pooled **out)
 {
+    const struct pfs_pool_config *c = &pool->config;
     const uint64_t until_ms = pfs_mono_ms() + patience_ms;
     struct pfs_pooled *pooled = calloc(1, sizeof(*pooled));
     uint64_t received, sent;
@@ -119,7 +121,7 @@ static int dial(const struct pfs_pool_config *c, uint64_t patience_ms, struct pf
         err = pfs_fail(received || sent ? PFS_EACCES : PFS_EIO, "%s: %s", c->address,
                        pfs_conn_why(pooled->conn));
     if (err)
-        hang_up(pooled);
+        pfs_pool_hang_up(pooled);
     else
         *out = pooled;
     return err;
@@ -161,7 +163,7 @@ int pfs_pool_take(struct pfs_pool *pool, bool apart, uint64_t patience_ms, struc
     pthread_mutex_unlock(&pool->mu);
     if (err || *out)
         return err;
-    err = dial(&pool->config, patience_ms, out);
+    err = pfs_pool_dial(pool, patience_ms, out);
     if (err) {
         pthread_mutex_lock(&pool->mu);
         pool->n--;
@@ -187,7 +189,7 @@ void pfs_pool_put(struct pfs_pool *pool, struct pfs_pooled *pooled, bool good)
     pthread_cond_signal(&pool->back);
     pthread_mutex_unlock(&pool->mu);
     if (!good)
-        hang_up(pooled);
+        pfs_pool_hang_up(pooled);
 }
 
 void pfs_pool_tidy(struct pfs_pool *pool)

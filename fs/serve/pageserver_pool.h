@@ -56,6 +56,10 @@ int pfs_pool_take(struct pfs_pool *pool, bool apart, uint64_t patience_ms,
                   struct pfs_pooled **out) PFS_MUST_USE;
 /* Give it back: to be used again, or to be closed. */
 void pfs_pool_put(struct pfs_pool *pool, struct pfs_pooled *pooled, bool good);
+/* Make a connection that the pool doesn't count, and close it again (NULL: none). */
+int pfs_pool_dial(struct pfs_pool *pool, uint64_t patience_ms,
+                  struct pfs_pooled **out) PFS_MUST_USE;
+void pfs_pool_hang_up(struct pfs_pooled *pooled);
 /* Call this every now and then: closes what was idle for too long. */
 void pfs_pool_tidy(struct pfs_pool *pool);
 /* Close all that nobody uses. */

@@ -16,12 +16,15 @@
 #include "base/uuid.h"
 #include "base/workers.h"
 #include "fs/serve/served_layers.h"
-#include "fs/volume/catalog.h"
+#include "fs/volume/catalog_change.h"
 #include "fs/volume/scratch_dir.h"
 #include "net/tls.h"
 
 #define RENEW_NS (PFS_SERVED_KEEP_S * PFS_NS_PER_S / 4)
-#define LOOK_NS  (2 * PFS_NS_PER_S) /* how often to look for a newer catalog */
+#define WATCH_MS 10000              /* the owner shows that it lives after so long without news */
+#define POLL_NS  (2 * PFS_NS_PER_S) /* how often to ask an owner that is too old to push changes */
+#define AGAIN_NS (PFS_NS_PER_S / 4) /* pause before looking for the owner again */
+#define LOOK_NS  (2 * PFS_NS_PER_S) /* shortest time between two calls of `look` */
 #define FIRST_MS 10000              /* how long to wait for a pageserver that is just starting */
 #define URL_FILE "url"              /* in the directory: where it was fetched from */
 
@@ -34,10 +37,16 @@ struct pfs_served_volume {
     struct pfs_workers *workers;
     struct pfs_task follower; /* updates the catalog, and has the states kept that are read */
     struct pfs_volume *volume;
+    atomic_bool unfollowed;   /* cancels that task */
+    atomic_bool owner_pushes; /* according to its last answer */
+    bool has_owner;           /* only for the task: its last call was answered */
 
-    pthread_mutex_t look_mu; /* held during a call of look */
-    void (*look)(void *ctx); /* guarded by look_mu */
-    void *look_ctx;          /* guarded by look_mu */
+    pthread_mutex_t look_mu;  /* held during a call of look */
+    pfs_served_look_fn *look; /* guarded by look_mu, like all below */
+    void *look_ctx;
+    struct pfs_point shown;     /* by the last look */
+    uint64_t looked_generation; /* of the catalog before that; 0: another look is due */
+    uint64_t next_look_ns;      /* monotonic: not earlier */
 };
 
 bool pfs_served_is_url(const char *text)
@@ -223,33 +232,42 @@ int pfs_served_volume_reach(struct pfs_served_volume *v, uint32_t branch, pfs_ls
     return err;
 }
 
-/* Make a request. If there is a newer catalog than `generation`, `take` gets its text. */
-static int request(struct pfs_served_volume *v, uint64_t generation, unsigned how, const char *text,
-                   char **answer, int (*take)(void *ctx, const struct pfs_version *catalog),
-                   void *ctx)
-{
-    const struct pfs_call call = {.kind = PFS_CALL_REQUEST,
-                                  .count = how,
-                                  .lsn = generation,
-                                  .text = text,
-                                  .text_len = text ? strlen(text) : 0};
-    struct pfs_caller *caller = pfs_pageservers_caller(v->ps);
-    struct pfs_version said, catalog;
-    struct pfs_reply reply;
-    int err = caller->call(caller, 0, &call, &reply);
+typedef int take_fn(void *ctx, const struct pfs_version *catalog);
 
-    if (err)
-        return err;
-    if (pfs_answer_next(&reply.answer, &said))
-        err = pfs_fail(PFS_ECORRUPT, "the pageserver's answer makes no sense");
-    else if (pfs_answer_next(&reply.answer, &catalog) == 0)
+/* Read the answer to a REQUEST, and release it. If it has a catalog, `take` gets its text. */
+static int read_reply(struct pfs_served_volume *v, struct pfs_reply *reply, char **answer,
+                      take_fn *take, void *ctx)
+{
+    struct pfs_version said, catalog;
+    int err = 0;
+
+    v->owner_pushes = reply->answer.more;
+    if (pfs_answer_next(&reply->answer, &said))
+        err = pfs_answer_senseless();
+    else if (pfs_answer_next(&reply->answer, &catalog) == 0)
         err = take(ctx, &catalog);
     if (!err && answer) {
         *answer = pfs_text_of(said.data, said.len);
         err = *answer ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
     }
-    pfs_buf_release(&reply.bytes);
+    pfs_buf_release(&reply->bytes);
     return err;
+}
+
+/* Make a request, for which the catalog here has this generation. how: PFS_REQUEST_… */
+static int request(struct pfs_served_volume *v, uint64_t generation, unsigned how, const char *text,
+                   char **answer, take_fn *take, void *ctx)
+{
+    const struct pfs_call call = {.kind = PFS_CALL_REQUEST,
+                                  .count = how | PFS_REQUEST_CHANGES,
+                                  .lsn = generation,
+                                  .text = text,
+                                  .text_len = text ? strlen(text) : 0};
+    struct pfs_caller *caller = pfs_pageservers_caller(v->ps);
+    struct pfs_reply reply;
+    const int err = caller->call(caller, 0, &call, &reply);
+
+    return err ? err : read_reply(v, &reply, answer, take, ctx);
 }
 
 static int give_to_volume(void *vol, const struct pfs_version *text)
@@ -275,22 +293,20 @@ int pfs_served_volume_confirm(struct pfs_served_volume *v, struct pfs_volume *vo
                    vol);
 }
 
-static int replace_catalog(void *ctx, const struct pfs_version *text)
+static int give_to_catalog(void *catalog, const struct pfs_version *text)
 {
-    struct pfs_catalog *catalog = ctx, newer;
-    const int err = pfs_catalog_parse(text->data, text->len, &newer);
-
-    if (!err) {
-        pfs_catalog_release(catalog);
-        *catalog = newer;
-    }
-    return err;
+    return pfs_catalog_take(catalog, text->data, text->len);
 }
 
 int pfs_served_volume_ask(struct pfs_served_volume *v, struct pfs_catalog *catalog,
                           const char *text, char **answer)
 {
-    return request(v, catalog->generation, 0, text, answer, replace_catalog, catalog);
+    return request(v, catalog->generation, 0, text, answer, give_to_catalog, catalog);
+}
+
+bool pfs_served_volume_checks_users(const struct pfs_served_volume *v)
+{
+    return v && v->owner_pushes; /* one bit stands for both */
 }
 
 const uint8_t *pfs_served_volume_uuid(const struct pfs_served_volume *v)
@@ -300,31 +316,77 @@ const uint8_t *pfs_served_volume_uuid(const struct pfs_served_volume *v)
 
 /* --- in the background ------------------------------------------------------------------------ */
 
+/* Wait until the catalog has changed, the branch that is looked at has grown, or it is time to
+ * look. */
+static int await_news(struct pfs_served_volume *v)
+{
+    struct pfs_call call = {.kind = PFS_CALL_REQUEST,
+                            .count = PFS_REQUEST_WATCH | PFS_REQUEST_CHANGES,
+                            .lsn = pfs_volume_generation(v->volume),
+                            .from.a = WATCH_MS};
+    const uint64_t now_ns = pfs_mono_ns();
+    struct pfs_reply reply;
+    uint32_t branch = 0;
+    int err;
+
+    pthread_mutex_lock(&v->look_mu);
+    if (v->look && now_ns < v->next_look_ns) {
+        call.from.a = (v->next_look_ns - now_ns) / 1000000 + 1;
+    } else if (v->look) {
+        branch = v->shown.branch;
+        call.lsn_from = v->shown.lsn;
+        call.from.a = v->looked_generation == call.lsn ? WATCH_MS : 0;
+        /* Look even without news: a writer may have died before it has announced a commit. */
+        v->looked_generation = 0;
+    }
+    pthread_mutex_unlock(&v->look_mu);
+    err = pfs_pageservers_watch(v->ps, branch, &call, &reply);
+    return err ? err : read_reply(v, &reply, NULL, give_to_volume, v->volume);
+}
+
+static void look_if_due(struct pfs_served_volume *v, bool has_polled)
+{
+    const uint64_t generation = pfs_volume_generation(v->volume);
+
+    pthread_mutex_lock(&v->look_mu);
+    if (has_polled)
+        v->looked_generation = 0;
+    if (v->look && v->looked_generation != generation && pfs_mono_ns() >= v->next_look_ns) {
+        v->looked_generation = generation;
+        v->next_look_ns = pfs_mono_ns() + LOOK_NS;
+        v->look(v->look_ctx, &v->shown);
+    }
+    pthread_mutex_unlock(&v->look_mu);
+}
+
+/* An ordinary call finds the owner, whoever that is by now. From then on the owner is watched. */
 static uint64_t follow(void *arg)
 {
     struct pfs_served_volume *v = arg;
+    const bool polls = !v->has_owner || !v->owner_pushes;
     int err;
 
-    pfs_cancel_by(&v->follower.stopping);
-    err = pfs_served_volume_request(v, v->volume, NULL, NULL);
-    pfs_tls_refresh(v->tls);
-    if (err && err != PFS_ECANCELED)
+    pfs_cancel_by(&v->unfollowed);
+    err = polls ? pfs_served_volume_refresh(v, v->volume) : await_news(v);
+    v->has_owner = !err;
+    if (err && polls && err != PFS_ECANCELED)
         pfs_log_warn("mount", "can't get changes of branches and snapshots from the pageserver: %s",
                      pfs_err_message());
-    pthread_mutex_lock(&v->look_mu);
-    if (v->look)
-        v->look(v->look_ctx);
-    pthread_mutex_unlock(&v->look_mu);
+    pfs_tls_refresh(v->tls);
+    if (err && !polls)
+        return pfs_mono_ns() + AGAIN_NS;
+    look_if_due(v, polls);
     pfs_volume_renew_pins(v->volume, RENEW_NS);
-    return pfs_mono_ns() + LOOK_NS;
+    return !err && v->owner_pushes ? 0 : pfs_mono_ns() + POLL_NS;
 }
 
-void pfs_served_volume_watch(struct pfs_served_volume *v, void (*look)(void *ctx), void *ctx)
+void pfs_served_volume_watch(struct pfs_served_volume *v, pfs_served_look_fn *look, void *ctx)
 {
     pthread_mutex_lock(&v->look_mu);
     v->look = look;
     v->look_ctx = ctx;
     pthread_mutex_unlock(&v->look_mu);
+    pfs_pageservers_interrupt(v->ps);
 }
 
 int pfs_served_volume_follow(struct pfs_served_volume *v, struct pfs_volume *vol)
@@ -332,13 +394,17 @@ int pfs_served_volume_follow(struct pfs_served_volume *v, struct pfs_volume *vol
     const struct pfs_task_config config = {v->workers, PFS_LANE_VOLUME, follow, v, 0};
 
     v->volume = vol;
-    return pfs_task_start(&v->follower, &config, pfs_mono_ns() + LOOK_NS);
+    v->unfollowed = false;
+    return pfs_task_start(&v->follower, &config, 0);
 }
 
 void pfs_served_volume_unfollow(struct pfs_served_volume *v)
 {
-    if (v)
-        pfs_task_stop(&v->follower);
+    if (!v || !v->volume)
+        return;
+    v->unfollowed = true;
+    pfs_pageservers_interrupt(v->ps);
+    pfs_task_stop(&v->follower);
 }
 
 void pfs_served_volume_probe(struct pfs_served_volume *v)

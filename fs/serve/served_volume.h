@@ -47,9 +47,12 @@ int pfs_served_volume_keep(struct pfs_served_volume *v, uint32_t branch, pfs_lsn
  * pinned here. End this, or close the volume, before the volume is closed. Errors: PFS_EIO no
  * thread can be started. */
 int pfs_served_volume_follow(struct pfs_served_volume *v, struct pfs_volume *vol) PFS_MUST_USE;
-/* Call this every now and then, in the task that follows. NULL: not any more; waits until a call
- * that is under way has ended. */
-void pfs_served_volume_watch(struct pfs_served_volume *v, void (*look)(void *ctx), void *ctx);
+/* Have `look` called in the task that follows: soon, and again when the catalog has changed or the
+ * branch has grown beyond the point that it has set. NULL: not any more; waits until a call that is
+ * under way has ended. */
+typedef void pfs_served_look_fn(void *ctx, struct pfs_point *shown);
+void pfs_served_volume_watch(struct pfs_served_volume *v, pfs_served_look_fn *look, void *ctx);
+/* Stop following. v may be NULL. */
 void pfs_served_volume_unfollow(struct pfs_served_volume *v);
 /* Wait until a pageserver has all records of a branch below lsn, which must be committed. */
 int pfs_served_volume_reach(struct pfs_served_volume *v, uint32_t branch, pfs_lsn lsn) PFS_MUST_USE;
@@ -65,6 +68,8 @@ int pfs_served_volume_request(struct pfs_served_volume *v, struct pfs_volume *vo
 int pfs_served_volume_refresh(struct pfs_served_volume *v, struct pfs_volume *vol) PFS_MUST_USE;
 /* The same, even if the owner was replaced and doesn't know yet. This needs a quorum. */
 int pfs_served_volume_confirm(struct pfs_served_volume *v, struct pfs_volume *vol) PFS_MUST_USE;
+/* Whether the owner that has answered last knows the field "as" of requests. v may be NULL. */
+bool pfs_served_volume_checks_users(const struct pfs_served_volume *v);
 
 /* Requests for a program that mounts nothing, and has neither directory nor history. It keeps the
  * catalog itself, which is all zeros at first. */

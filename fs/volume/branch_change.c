@@ -16,7 +16,7 @@
 #define RELEASE_NS (2 * PFS_NS_PER_S)  /* for the RELEASE of a file that was just closed */
 #define REVOKE_NS  (2 * PFS_NS_PER_S)  /* for calls of other machines that are under way */
 #define LEAVE_NS   (3 * PFS_NS_PER_S)  /* for a writer that is just letting go */
-#define QUORUM_NS  (10 * PFS_NS_PER_S) /* for the safekeepers */
+#define QUORUM_NS  (20 * PFS_NS_PER_S) /* for the safekeepers */
 
 #define RELEASE_LOOK_NS (5 * 1000 * 1000)
 #define LEAVE_LOOK_NS   (PFS_NS_PER_S / 10)

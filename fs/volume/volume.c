@@ -120,7 +120,7 @@ static void look_what_is_there(struct pfs_volume *vol, bool unknown)
                       "%s/refs: %s; branches and snapshots can't be changed until the volume is "
                       "mounted again",
                       pfs_volume_dir_path(vol->config.volume_dir), why);
-    pfs_fail(PFS_EIO, "%s", why);
+    pfs_fail(PFS_EIO, "%s%s", unknown ? "it is unknown whether the change was made: " : "", why);
 }
 
 int pfs_volume_commit(struct pfs_volume *vol, struct pfs_catalog *draft)

@@ -39,7 +39,40 @@ ok 'and deleted by another machine' on a pagefs snapshot delete before
 like "$(on a pagefs branch list)" 'test +main' 'branches are listed'
 ok 'a branch is renamed' on a pagefs branch rename test trial
 ok 'and deleted' rmdir "$T/a/.pagefs/branches/trial"
-ok 'for all' wait_for 60 test ! -e "$T/b/.pagefs/branches/trial"
+ok 'for all' test ! -e "$T/b/.pagefs/branches/trial"
+
+# ---- names are current ---------------------------------------------------------------------------
+
+here=$T/a/.pagefs there=$T/b/.pagefs
+mkdir "$here/branches/moves" "$here/snapshots/brief"
+outputs 'a listing has what was just made elsewhere' brief ls "$there/snapshots"
+test -e "$there/snapshots/brief/f" && rmdir "$here/snapshots/brief"
+not_ok 'a snapshot that was just deleted elsewhere is gone' test -e "$there/snapshots/brief"
+write_behind_reset() (
+    cd "$there/branches/moves" && on a pagefs branch reset moves --keep-as retired && write stray 1
+)
+fails 1 'Stale file handle' 'a working directory leads no write into a retired branch' \
+    write_behind_reset
+ok 'its path leads to the new one' write "$there/branches/moves/g" new
+ok 'the retired one is written by its own name' write "$there/branches/retired/h" old
+is "$(cd "$there/branches" && echo moves/[gh] retired/[ghs]*)" 'moves/g retired/h' '... each its own'
+write_behind_mv() (cd "$there/branches/moves" && mv "$PWD" "$there/branches/moved" && write g on)
+ok 'a working directory follows mv' write_behind_mv
+ok 'a machine deletes what it has just written' rmdir "$there/branches/"{moved,retired}
+on a pagefs branch create unheard >"$T/.out"
+ok '... and what it has not heard of' on b pagefs branch delete unheard
+
+cp "$(command -v pagefs)" "$T/pagefs"
+ann() { on b setpriv --reuid nobody --regid nogroup --clear-groups "$T/pagefs" "$@"; }
+if ((EUID == 0)); then
+    quietly on a pagefs allow @nogroup
+    ok 'a grant that was given elsewhere works at once' ann branch create hers
+    json '.branches[] | select(.name == "hers").owner' nobody '... in her name' \
+        on a pagefs branch list --json
+    quietly on a pagefs unallow @nogroup
+    fails 1 'Permission denied' 'one that was revoked is refused at once' ann branch delete hers
+    rmdir "$here/branches/hers"
+fi
 
 # ---- who does what -------------------------------------------------------------------------------
 
@@ -121,7 +154,7 @@ ok 'a branch that is reset' on a pagefs branch create again --from main
 ok '... to another state' on a pagefs branch reset again --to dev
 ok '... is mounted by another machine' elsewhere b branch=again
 ok '... while a third one learns of changes' on a pagefs branch create more
-wait_for 60 test -e "$T/c/.pagefs/branches/more"
+test -e "$T/c/.pagefs/branches/more"
 write "$T/b/f" again
 ok '... and keeps its writer' sync "$T/b/f"
 umount_vol "$T/b"
@@ -174,8 +207,8 @@ umount_vol "$T/d"
 elsewhere t ro,branch=young
 spawn sh -c "while dd if='$T/t/large' of=/dev/null bs=64k iflag=direct status=none; do :; done"
 reader=$!
-deleted() { on c pagefs branch delete young; }
-ok '... which is deleted, though it was just written, and is being read' wait_for 60 deleted
+ok '... which is deleted, though it was just written, and is being read' \
+    on c pagefs branch delete young
 ok '... then its reader gets an error, not zeros' wait_for 60 ended "$reader"
 umount_vol "$T/t"
 

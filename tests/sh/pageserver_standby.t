@@ -51,7 +51,7 @@ for how in KILL STOP TERM; do
         kill -"$how" "${pid[$now]}"
     fi
     ok "$how: the other takes over" wait_for 60 serves $next "$before" || diag "$(<"$T/$next.log")"
-    ok '... branches can be made' wait_for 60 mkdir "$T/m/.pagefs/branches/$how"
+    ok '... branches can be made' mkdir "$T/m/.pagefs/branches/$how"
     ok '... money moves on' goes_on
     if test "$how" = STOP; then
         kill -CONT "${pid[$now]}"

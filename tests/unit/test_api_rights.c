@@ -3,6 +3,7 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include <cmocka.h>
@@ -110,7 +111,7 @@ static void check(struct hist *x, const struct pfs_operation *row, const char *r
             fail_msg("%s: role %d", request, role);
     }
     for (unsigned right = PFS_GRANT_LIST; right <= PFS_GRANT_OTHERS; right *= 2) {
-        const struct pfs_user user = {"somebody", right | PFS_GRANT_OTHERS};
+        const struct pfs_user user = {.name = "somebody", .rights = right | PFS_GRANT_OTHERS};
 
         if (admits(x, (struct pfs_principal){.user = &user}, row, request) != (right == grant))
             fail_msg("%s: grant %u", request, right);
@@ -134,12 +135,47 @@ static void test_api_rights__a_row_without_rights_is_the_owners(void **state)
     check(*state, &(struct pfs_operation){.name = "new", .reads = true}, "'new'", OWNER, 0);
 }
 
+/* Whether the owner's answer to a mount with this role, which asks for ann, contains a text. */
+static bool answers_ann(struct hist *x, enum pfs_right role, const char *op, const char *name,
+                        const char *expected)
+{
+    struct pfs_node node = {.volume = x->volume,
+                            .volume_dir = pfs_volume_get_dir(x->volume),
+                            .frontend = &(struct pfs_frontend){.root = no_root}};
+    const struct pfs_rights rights = {.n = 1, .grants = {{.right = role, .all_volumes = true}}};
+    const struct pfs_path text = pfs_path(
+        "{\"op\": \"%s\", \"name\": \"%s\", \"as\": {\"user\": \"ann\", \"groups\": [\"@dev\"]}}",
+        op, name);
+    char *answer;
+    bool found;
+
+    assert_int_equal(pfs_api_serve(&node, &rights, text.s, strlen(text.s), &answer), 0);
+    found = strstr(answer, expected) != NULL;
+    free(answer);
+    return found;
+}
+
+static void test_api_rights__the_owner_checks_the_user_of_a_mount(void **state)
+{
+    struct hist *x = *state;
+
+    assert_true(answers_ann(x, PFS_MAY_OWN, "branch.create", "hers", "EACCES"));
+    assert_int_equal(pfs_volume_grant(x->volume, "@dev", PFS_GRANT_USUAL, 0), 0);
+    assert_true(answers_ann(x, PFS_MAY_READ, "branch.create", "hers", "EACCES"));
+    assert_true(answers_ann(x, PFS_MAY_WRITE, "branch.create", "hers", "fork"));
+    assert_int_equal(hist_create(x, "theirs", "main"), 0);
+    assert_true(answers_ann(x, PFS_MAY_OWN, "branch.delete", "theirs", "belongs to"));
+    assert_true(answers_ann(x, PFS_MAY_WRITE, "branch.delete", "hers", "{}"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_api_rights__of_each_operation, hist_setup,
                                         hist_teardown),
         cmocka_unit_test_setup_teardown(test_api_rights__a_row_without_rights_is_the_owners,
+                                        hist_setup, hist_teardown),
+        cmocka_unit_test_setup_teardown(test_api_rights__the_owner_checks_the_user_of_a_mount,
                                         hist_setup, hist_teardown),
     };
 

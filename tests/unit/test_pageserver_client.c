@@ -45,6 +45,7 @@ enum how {
     ANSWERS,
     IGNORES_CALLS, /* connections are accepted */
     HANGS,         /* only the kernel accepts connections */
+    HANGS_BRIEFLY, /* the same, but each connection lets only 0.6 s pass */
     REFUSES,       /* one connection, and then it answers */
 };
 
@@ -76,6 +77,9 @@ static void accept_one(struct server *s)
     if (s->how == REFUSES) {
         s->how = ANSWERS;
         close(fd);
+    } else if (s->how == HANGS_BRIEFLY && s->connections < PATIENCE) {
+        s->fds[s->n_fds++] = fd;
+        now_ns += 6 * PFS_NS_PER_S / 10;
     } else if (s->how == HANGS && s->connections < PATIENCE) {
         s->fds[s->n_fds++] = fd;
         time_passes();
@@ -223,6 +227,17 @@ static void test_pageserver_client__one_that_hangs_is_left_alone_for_a_while(voi
     finish(&x);
 }
 
+static void test_pageserver_client__one_that_hangs_doesnt_hold_up_a_command(void **state)
+{
+    struct fixture x;
+
+    (void)state;
+    begin(&x, HANGS_BRIEFLY);
+    call(&x, "{}");
+    assert_int_equal(x.a.connections, 1);
+    finish(&x);
+}
+
 static void test_pageserver_client__requests_dont_fill_the_pool(void **state)
 {
     struct fixture x;
@@ -243,6 +258,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_pageserver_client__a_silent_one_is_asked_once),
         cmocka_unit_test(test_pageserver_client__one_that_hangs_is_left_alone_for_a_while),
+        cmocka_unit_test(test_pageserver_client__one_that_hangs_doesnt_hold_up_a_command),
         cmocka_unit_test(test_pageserver_client__requests_dont_fill_the_pool),
     };
 

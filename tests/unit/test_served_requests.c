@@ -1,5 +1,6 @@
 /* A mount elsewhere and its pageserver, over a socket: who makes changes, and how the catalog comes
  * back. */
+#include <poll.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -14,6 +15,7 @@
 #include "fs/api/api.h"
 #include "fs/serve/pageserver.h"
 #include "fs/serve/served_volume.h"
+#include "fs/volume/branch_names.h"
 #include "fs/volume/volume_impl.h"
 #include "tests/lib/history_fixture.h"
 
@@ -23,7 +25,7 @@ struct fixture {
     struct pfs_served_volume *served;
     struct pfs_volume_dir *volume_dir; /* the copy */
     struct pfs_volume *copy;
-    unsigned changes;
+    atomic_uint changes;
     uint32_t moved; /* the last that gave its name away */
 };
 
@@ -54,6 +56,13 @@ static void on_moved(void *ctx, uint32_t branch, const char *name)
     ((struct fixture *)ctx)->moved = branch;
 }
 
+static int confirm_catalog(void *ctx)
+{
+    struct fixture *x = ctx;
+
+    return pfs_served_volume_confirm(x->served, x->copy);
+}
+
 static void mount_elsewhere(struct fixture *x)
 {
     const struct pfs_volume_hooks hooks = {.changed = on_changed, .moved = on_moved, .ctx = x};
@@ -71,6 +80,8 @@ static void mount_elsewhere(struct fixture *x)
     assert_int_equal(
         pfs_volume_open(&(struct pfs_volume_config){.volume_dir = x->volume_dir,
                                                     .role = PFS_AS_COMPUTE,
+                                                    .confirm_catalog = confirm_catalog,
+                                                    .ctx = x,
                                                     .server = pfs_served_volume_server(x->served)},
                         &x->copy),
         0);
@@ -98,6 +109,7 @@ static int teardown(void **state)
     struct fixture *x = *state;
     void *owner = x->owner;
 
+    pfs_served_volume_unfollow(x->served);
     assert_int_equal(pfs_volume_close(x->copy), 0);
     pfs_volume_dir_close(x->volume_dir);
     pfs_served_volume_close(x->served);
@@ -216,6 +228,90 @@ static void test_served_requests__idle_readers_are_closed(void **state)
     assert_false(is_open(x, 1));
 }
 
+static void test_served_requests__a_name_is_confirmed_with_the_owner(void **state)
+{
+    struct fixture *x = *state;
+
+    assert_int_equal(pfs_branch_confirm_name(x->copy, 1), 0);
+    pfs_branch_note_name(x->copy, 1, "main");
+    assert_int_equal(hist_reset(x->owner, "main", "main", "old"), 0);
+    assert_int_equal(pfs_branch_confirm_name(x->copy, 1), PFS_ESTALE);
+    assert_int_equal(pfs_branch_confirm_name(x->copy, 1), PFS_ESTALE); /* with the new catalog */
+    assert_int_equal(pfs_branch_confirm_name(x->copy, 2), 0);
+    pfs_branch_note_name(x->copy, 1, "old");
+    assert_int_equal(pfs_branch_confirm_name(x->copy, 1), 0);
+    assert_int_equal(pfs_branch_rename(x->owner->volume, "old", "older"), 0);
+    assert_int_equal(pfs_branch_confirm_name(x->copy, 1), PFS_ESTALE);
+}
+
+static uint64_t calls_so_far(struct fixture *x)
+{
+    struct pfs_pageserver_stats stats;
+
+    pfs_pageserver_stats(x->server, &stats);
+    return stats.calls;
+}
+
+static uint64_t bytes_to_catch_up(struct fixture *x)
+{
+    struct pfs_pageserver_stats before, after;
+
+    pfs_pageserver_stats(x->server, &before);
+    assert_int_equal(pfs_served_volume_refresh(x->served, x->copy), 0);
+    pfs_pageserver_stats(x->server, &after);
+    return after.bytes_out - before.bytes_out;
+}
+
+static void test_served_requests__only_what_has_changed_is_sent(void **state)
+{
+    struct fixture *x = *state;
+    uint64_t for_many;
+
+    for (char name[] = "a"; *name <= 'z'; ++*name)
+        assert_int_equal(hist_create(x->owner, name, "main"), 0);
+    for_many = bytes_to_catch_up(x);
+    assert_int_equal(hist_create(x->owner, "last", "main"), 0);
+    assert_true(bytes_to_catch_up(x) < for_many / 2);
+    assert_int_not_equal(id_of(x, "last"), 0);
+}
+
+static void await_branch(struct fixture *x, const char *name)
+{
+    while (!id_of(x, name))
+        (void)poll(NULL, 0, 1);
+}
+
+/* Only the calls that find the owner and begin the watch are counted. */
+static void test_served_requests__changes_are_pushed(void **state)
+{
+    struct fixture *x = *state;
+    const uint64_t calls = calls_so_far(x) + 2;
+
+    assert_int_equal(pfs_served_volume_follow(x->served, x->copy), 0);
+    for (char name[] = "a"; *name < 'e'; ++*name) {
+        assert_int_equal(hist_create(x->owner, name, "main"), 0);
+        await_branch(x, name);
+    }
+    assert_true(calls_so_far(x) <= calls);
+}
+
+static void test_served_requests__pushing_goes_on_with_the_next_pageserver(void **state)
+{
+    struct fixture *x = *state;
+    const struct pfs_path address = pfs_path("%s", pfs_pageserver_address(x->server));
+    const struct pfs_pageserver_config config = {.listen = address.s, .volume = x->owner->volume};
+
+    assert_int_equal(pfs_served_volume_follow(x->served, x->copy), 0);
+    assert_int_equal(hist_create(x->owner, "before", "main"), 0);
+    await_branch(x, "before");
+    pfs_pageserver_stop(x->server);
+    assert_int_equal(hist_create(x->owner, "between", "main"), 0);
+    assert_int_equal(pfs_pageserver_start(&config, &x->server), 0);
+    await_branch(x, "between");
+    assert_int_equal(hist_create(x->owner, "after", "main"), 0);
+    await_branch(x, "after");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -228,6 +324,13 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_served_requests__points_are_found_after_following,
                                         setup, teardown),
         cmocka_unit_test_setup_teardown(test_served_requests__idle_readers_are_closed, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_served_requests__a_name_is_confirmed_with_the_owner,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(test_served_requests__changes_are_pushed, setup, teardown),
+        cmocka_unit_test_setup_teardown(
+            test_served_requests__pushing_goes_on_with_the_next_pageserver, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_served_requests__only_what_has_changed_is_sent, setup,
                                         teardown),
     };
 

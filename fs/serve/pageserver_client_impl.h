@@ -1,0 +1,67 @@
+/* Internals of pageserver_client.h. Private to fs/serve. */
+#ifndef PFS_SERVE_PAGESERVER_CLIENT_IMPL_H
+#define PFS_SERVE_PAGESERVER_CLIENT_IMPL_H
+
+#include "base/path.h"
+#include "fs/serve/pageserver_client.h"
+
+#define SILENT_MS 10000 /* after this long without an answer, ask again */
+#define GREET_MS  500   /* the same for a greeting, while the volume is first looked for */
+#define PAUSE_MS  100   /* before trying all servers again */
+
+struct pfs_known_server {
+    const char *address; /* points into `addresses`, or is `named` */
+    struct pfs_pool *pool;
+    _Atomic uint64_t not_before_ms;       /* monotonic: don't ask it earlier, */
+    _Atomic uint64_t reads_not_before_ms; /* or not for reads */
+    _Atomic uint64_t calls;               /* that it has answered */
+    atomic_bool away;                     /* it didn't answer the last one */
+};
+
+struct pfs_pageservers {
+    struct pfs_caller base;
+    char *addresses;
+    char named[300]; /* the owner, if only a standby has named it */
+    struct pfs_pool_config pool;
+    struct pfs_known_server servers[PFS_PAGESERVERS_MAX];
+    unsigned n;
+    struct pfs_greeting own;
+    struct pfs_wait_end end;
+    atomic_uint owner; /* index of the server that had the volume last */
+    unsigned near;     /* the one to ask first for reads, so that mounts share them */
+    _Atomic uint64_t numbers;
+    atomic_bool outage; /* it was logged that no pageserver answers */
+    _Atomic uint64_t tidied_ms;
+    struct pfs_problems *problems;
+
+    /* For pfs_pageservers_watch(). */
+    struct pfs_pooled *line; /* NULL: none */
+    unsigned line_to;        /* index of its server */
+    int interrupt_fd;
+};
+
+/* Something to ask one server after the other. */
+struct pfs_question {
+    uint32_t branch;
+    const struct pfs_call *call;
+    struct pfs_reply *reply;
+    bool reads;             /* any server may answer it */
+    uint64_t patience_ms;   /* how long to wait for each */
+    bool is_hasty;          /* wait only GREET_MS for a new connection */
+    struct pfs_path *owner; /* NULL, or gets the address that a standby names */
+};
+
+/* Get a connection for a question, and note whether the server is away. */
+int pfs_pageservers_connect(struct pfs_known_server *s, const struct pfs_question *q,
+                            struct pfs_pooled **pooled);
+/* Ask one server. *over: the return value is the call's result. Otherwise another may answer. A
+ * request, which may change something, is sent only once. */
+int pfs_pageservers_call_one(struct pfs_pageservers *ps, struct pfs_known_server *s,
+                             const struct pfs_question *q, bool *over);
+/* The same for one after the other. */
+int pfs_pageservers_call_each(struct pfs_pageservers *ps, const struct pfs_question *q, bool *over);
+/* The call of struct pfs_caller: ask until one of them answers. */
+int pfs_pageservers_call(struct pfs_caller *caller, uint32_t branch, const struct pfs_call *call,
+                         struct pfs_reply *reply);
+
+#endif
