@@ -204,19 +204,31 @@ void pfs_op_read(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t off,
     }
 }
 
+static bool is_ending(void *mount)
+{
+    const struct pfs_mount *m = mount;
+
+    return fuse_session_exited(m->se);
+}
+
 /* Write what the kernel has sent of the caller's data and, if that is only the first part, the rest
  * with it. */
 static int write_whole(fuse_req_t req, struct pfs_open_handle *open, const char *data, size_t size,
                        uint64_t off, unsigned how)
 {
+    struct pfs_mount *m = pfs_mount_of(req);
     const struct pfs_write_part part = {.pid = pfs_wire_request()->pid,
                                         .off = off,
                                         .size = size,
                                         .max = pfs_min64(pfs_min64(PFS_IO_MAX, PFS_FILE_MAX - off),
                                                          size + pfs_wire_room(data + size)),
-                                        .data = (char *)(uintptr_t)data};
-    const size_t whole = pfs_whole_write(&part, pfs_mount_of(req)->node->page_size);
-    const int err = pfs_file_write(open->tree, open->handle, data, whole, off, how);
+                                        .data = (char *)(uintptr_t)data,
+                                        .problems = m->node->problems,
+                                        .is_ending = is_ending,
+                                        .ctx = m};
+    const size_t whole = pfs_whole_write(&part, m->node->page_size);
+    const int err = whole ? pfs_file_write(open->tree, open->handle, data, whole, off, how)
+                          : pfs_fail(PFS_EIO, "the mount is ending");
 
     if (!err) {
         open->ahead.from = off + size;

@@ -5,22 +5,24 @@
 #include <inttypes.h>
 #include <limits.h>
 #include <sched.h>
+#include <signal.h>
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/syscall.h>
 #include <sys/uio.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "base/blocking.h"
 #include "base/bytes.h"
-#include "base/clock.h"
+#include "base/epoch.h"
 #include "base/log.h"
 
-/* The caller has sent its request and is about to sleep, but may have lost its CPU before. */
-#define SLEEP_WAIT_NS PFS_NS_PER_S
-
+#define YIELDS     200 /* looks at a running caller before there are pauses between them */
+#define PAUSE_NS   500000
+#define USER_TICKS 3  /* more than rounding can add to a thread's time outside the kernel */
 #define PIECES_MAX 64 /* pieces of the caller's memory read by one system call */
 
 /* A system call that writes, as its caller made it. */
@@ -89,41 +91,108 @@ static ssize_t read_syscall(uint32_t pid, char *text, size_t size)
     return n;
 }
 
-/* Find the system call in which the thread waits. Errors: negative errno. */
-static int read_call(uint32_t pid, struct call *call)
+/* The thread's CPU time outside the kernel, in ticks; UINT64_MAX if that can't be read. */
+static uint64_t user_ticks(uint32_t pid)
 {
-    const uint64_t until = pfs_mono_ns() + SLEEP_WAIT_NS;
-    char text[256];
-    ssize_t n;
+    char name[48], text[512];
+    const char *rest;
+    uint64_t ticks;
 
-    for (unsigned tries = 0;; tries++) {
-        n = read_syscall(pid, text, sizeof(text));
-        if (n < 0)
-            return (int)n;
-        if (strncmp(text, "running", 7) != 0)
-            break;
-        if (pfs_mono_ns() > until)
-            return -ETIMEDOUT;
-        if (tries == 0)
+    snprintf(name, sizeof(name), "task/%u/stat", pid);
+    rest = read_proc(pid, name, text, sizeof(text)) > 0 ? strrchr(text, ')') : NULL;
+    return rest && sscanf(rest, ") %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %" SCNu64, &ticks) ==
+                       1
+               ? ticks
+               : UINT64_MAX;
+}
+
+static bool is_running(const char *text)
+{
+    return strncmp(text, "running", 7) == 0;
+}
+
+/* Read /proc/PID/syscall when the thread sleeps. It is about to, but may have no CPU for any time.
+ * The text is empty if it runs its own code instead: its write was asynchronous, or was aborted.
+ * Errors: negative errno; -ECANCELED the mount is ending. */
+static ssize_t await_sleep(const struct pfs_write_part *part, char *text, size_t size)
+{
+    const struct timespec pause = {.tv_nsec = PAUSE_NS};
+    ssize_t n = read_syscall(part->pid, text, size);
+    uint64_t before;
+
+    for (unsigned i = 0; i < YIELDS && is_running(text); i++) {
+        if (i == 0)
             pfs_blocking();
         sched_yield();
+        n = read_syscall(part->pid, text, size);
     }
+    if (!is_running(text))
+        return n;
+    before = user_ticks(part->pid);
+    pfs_epoch_pause();
+    while (n > 0 && is_running(text)) {
+        const uint64_t ticks = user_ticks(part->pid);
+
+        nanosleep(&pause, NULL);
+        if (part->is_ending && part->is_ending(part->ctx))
+            n = -ECANCELED;
+        else if (ticks != UINT64_MAX && ticks > before && ticks - before >= USER_TICKS)
+            *text = '\0';
+        else
+            n = read_syscall(part->pid, text, size);
+    }
+    pfs_epoch_resume();
+    return n;
+}
+
+/* Find the system call in which the caller waits. Errors: those of await_sleep(). */
+static int read_call(const struct pfs_write_part *part, struct call *call)
+{
+    char text[256] = "";
+    const ssize_t n = await_sleep(part, text, sizeof(text));
+
+    if (n < 0)
+        return (int)n;
     if (sscanf(text, "%ld %llx %llx %llx %llx %llx %llx", &call->nr, &call->arg[0], &call->arg[1],
                &call->arg[2], &call->arg[3], &call->arg[4], &call->arg[5]) != 7)
-        call->nr = -1; /* a kernel thread */
+        call->nr = -1; /* none, or a kernel thread */
     return 0;
 }
 
+/* The caller can't be inspected. That is no problem if it is dead. */
+static void cannot_tell(const struct pfs_write_part *part, int err)
+{
+    static atomic_bool told;
+    const char *why = part->pid ? strerror(err) : "it is in another pid namespace";
+
+    if (told || (part->pid && kill((pid_t)part->pid, 0) != 0 && errno == ESRCH) ||
+        atomic_exchange(&told, true))
+        return;
+    pfs_problem_set(part->problems, PFS_PROBLEM_UNSEEN, &told, 0,
+                    "can't see how much a program writes at a time (%s), so a page that it writes "
+                    "may be journaled in two halves",
+                    why);
+    pfs_log_warn("mount",
+                 "can't see how much a program writes at a time (%s), so a page that it writes "
+                 "may be journaled in two halves: leave full_page_writes on for servers in "
+                 "other containers, or on mounts that aren't root's",
+                 why);
+}
+
 /* Copy from the thread's memory. Returns the number of bytes copied, 0 after a failure. */
-static size_t read_memory(uint32_t pid, const struct iovec *from, size_t n, void *to, size_t size)
+static size_t read_memory(const struct pfs_write_part *part, const struct iovec *from, size_t n,
+                          void *to, size_t size)
 {
     const struct iovec local = {.iov_base = to, .iov_len = size};
-    const ssize_t got = process_vm_readv((pid_t)pid, &local, 1, from, n, 0);
+    const ssize_t got = process_vm_readv((pid_t)part->pid, &local, 1, from, n, 0);
 
+    if (got < 0 && errno != EFAULT)
+        cannot_tell(part, errno);
     return got > 0 ? (size_t)got : 0;
 }
 
-static bool find_source(uint32_t pid, const struct call *call, struct source *source)
+static bool find_source(const struct pfs_write_part *part, const struct call *call,
+                        struct source *source)
 {
     switch (call->nr) {
     case SYS_write:
@@ -137,7 +206,7 @@ static bool find_source(uint32_t pid, const struct call *call, struct source *so
         const size_t bytes = call->arg[2] * sizeof(struct iovec);
         const struct iovec array = {(void *)(uintptr_t)call->arg[1], bytes};
 
-        if (call->arg[2] > IOV_MAX || read_memory(pid, &array, 1, source->pieces, bytes) != bytes)
+        if (call->arg[2] > IOV_MAX || read_memory(part, &array, 1, source->pieces, bytes) != bytes)
             return false;
         source->n = call->arg[2];
         break;
@@ -217,18 +286,6 @@ static uint64_t room_for(const struct pfs_write_part *part, uint64_t rest, uint3
     return until > end ? until - end : 0;
 }
 
-static void cannot_tell(int err)
-{
-    static atomic_flag logged = ATOMIC_FLAG_INIT;
-
-    if (!atomic_flag_test_and_set(&logged))
-        pfs_log_warn("mount",
-                     "can't see how much a program writes at a time (%s), so a page that it writes "
-                     "may be journaled in two halves: leave full_page_writes on for servers in "
-                     "other containers, or on mounts that aren't root's",
-                     strerror(err));
-}
-
 size_t pfs_whole_write(const struct pfs_write_part *part, uint32_t page_size)
 {
     struct source source;
@@ -239,12 +296,14 @@ size_t pfs_whole_write(const struct pfs_write_part *part, uint32_t page_size)
 
     if ((part->off + part->size) % page_size == 0)
         return part->size; /* all pages in it are whole */
-    err = part->pid ? read_call(part->pid, &call) : -ESRCH;
+    err = part->pid ? read_call(part, &call) : -ESRCH;
+    if (err == -ECANCELED)
+        return 0;
     if (err) {
-        cannot_tell(-err);
+        cannot_tell(part, -err);
         return part->size;
     }
-    if (!find_source(part->pid, &call, &source) || source.total <= part->size)
+    if (!find_source(part, &call, &source) || source.total <= part->size)
         return part->size;
     if (!find_start(part->pid, &call, &start) || start > part->off)
         return part->size;
@@ -254,7 +313,7 @@ size_t pfs_whole_write(const struct pfs_write_part *part, uint32_t page_size)
     rest = room_for(part, source.total - done, page_size);
     skip_bytes(&source, done);
     for (size_t got = 1; n < rest && source.n > 0 && got > 0; n += got) {
-        got = read_memory(part->pid, source.pieces, pfs_min64(source.n, PIECES_MAX),
+        got = read_memory(part, source.pieces, pfs_min64(source.n, PIECES_MAX),
                           part->data + part->size + n, rest - n);
         skip_bytes(&source, got);
     }

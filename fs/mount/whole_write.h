@@ -14,8 +14,11 @@
 #define PFS_MOUNT_WHOLE_WRITE_H
 
 #include <stdatomic.h>
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+
+#include "base/problems.h"
 
 /* A WRITE request as it arrived. */
 struct pfs_write_part {
@@ -24,6 +27,9 @@ struct pfs_write_part {
     size_t size;  /* bytes at data */
     size_t max;   /* size of the buffer at data, and the maximum for one record */
     char *data;
+    struct pfs_problems *problems; /* may be NULL */
+    bool (*is_ending)(void *ctx);  /* whether the mount is; asked while waiting; may be NULL */
+    void *ctx;
 };
 
 /* Of an open file: what was written with a part before the kernel has sent it. The kernel holds the
@@ -37,10 +43,14 @@ struct pfs_written_ahead {
  * number of bytes at part->data: part->size if nothing was missing, or if that can't be determined.
  * If the rest doesn't fit into part->max, the data ends at a multiple of page_size.
  *
+ * A caller that has lost its CPU before it went to sleep can't be inspected, so this waits for it
+ * without a limit. Meanwhile the request is outside its epoch (base/epoch.h). If the mount ends
+ * first, the result is 0, and nothing must be written.
+ *
  * The caller must be waiting for this very request. So don't use this for writeback; for O_DIRECT,
  * which may be asynchronous; or for O_APPEND, where the offset at which the call began is unknown.
  * The rest also can't be determined for writes by io_uring, io_submit and 32-bit programs, or if
- * this process may not inspect the caller; then the log warns once. */
+ * this process may not inspect the caller; that is a problem until the unmount. */
 size_t pfs_whole_write(const struct pfs_write_part *part, uint32_t page_size);
 
 #endif

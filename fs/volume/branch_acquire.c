@@ -81,6 +81,7 @@ int pfs_branch_acquire(struct pfs_volume *vol, uint32_t id, enum pfs_acquire_mod
     err = pfs_entry_acquire(vol, id, &entry);
     if (!err) {
         err = pfs_entry_lead(vol, entry, mode);
+        pfs_epoch_pause(); /* taking a new catalog may have resumed it */
         if (!err && vol->config.trees)
             err = write_tree(vol, entry);
         pfs_entry_put(vol, entry);

@@ -167,6 +167,64 @@ static void whole_write__leaves_alone_what_is_whole(void **state)
     assert_int_equal(pfs_whole_write(&part, PAGE), 1000);
 }
 
+/* A child that never sleeps. */
+static void begin_running(struct fixture *f)
+{
+    f->writer = fork();
+    assert_true(f->writer >= 0);
+    for (volatile unsigned spin = 0; f->writer == 0;)
+        spin++;
+}
+
+static bool ends_now(void *ctx)
+{
+    (void)ctx;
+    return true;
+}
+
+static void whole_write__writes_nothing_if_the_mount_ends_first(void **state)
+{
+    struct fixture *f = *state;
+    struct pfs_write_part part = {.size = 100, .max = ROOM, .data = f->data, .is_ending = ends_now};
+    size_t whole = 100;
+
+    begin_running(f);
+    part.pid = (uint32_t)f->writer;
+    for (int tries = 0; tries < 60000 && whole == 100; tries++) /* it may have slept by chance */
+        whole = pfs_whole_write(&part, PAGE);
+    assert_int_equal(whole, 0);
+}
+
+static void count_unseen(void *ctx, enum pfs_problem_kind kind, unsigned count, uint64_t lasts_ns,
+                         const char *text)
+{
+    (void)lasts_ns, (void)text;
+    *(unsigned *)ctx += kind == PFS_PROBLEM_UNSEEN ? count : 0;
+}
+
+static void whole_write__only_a_caller_that_is_unseen_is_a_problem(void **state)
+{
+    struct fixture *f = *state;
+    struct pfs_write_part part = {.size = 100, .max = ROOM, .data = f->data};
+    unsigned n = 0;
+
+    assert_int_equal(pfs_problems_create(&part.problems), 0);
+    begin_running(f);
+    part.pid = (uint32_t)f->writer;
+    assert_int_equal(pfs_whole_write(&part, PAGE), 100); /* it has left its call */
+    kill(f->writer, SIGKILL);
+    waitpid(f->writer, NULL, 0);
+    f->writer = 0;
+    assert_int_equal(pfs_whole_write(&part, PAGE), 100); /* it is dead */
+    pfs_problems_each(part.problems, count_unseen, &n);
+    assert_int_equal(n, 0);
+    part.pid = 0;
+    assert_int_equal(pfs_whole_write(&part, PAGE), 100);
+    pfs_problems_each(part.problems, count_unseen, &n);
+    assert_int_equal(n, 1);
+    pfs_problems_destroy(part.problems);
+}
+
 int main(void)
 {
 #define T(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
@@ -177,6 +235,8 @@ int main(void)
         T(whole_write__ends_where_memory_ends),
         T(whole_write__ends_where_a_file_may_end),
         T(whole_write__leaves_alone_what_is_whole),
+        T(whole_write__writes_nothing_if_the_mount_ends_first),
+        T(whole_write__only_a_caller_that_is_unseen_is_a_problem),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
