@@ -103,8 +103,8 @@ static int open_root(struct pfs_mount *m)
         return 0;
     pfs_branches_hold(m->node->volume, id, m->root ? opt->mountpoint : NULL);
     if (m->node->served && !opt->readonly && id < PFS_VIEW_ID_MIN)
-        return pfs_mount_trees_acquire(m->node->volume, id,
-                                       opt->takeover ? PFS_ACQUIRE_TAKEOVER : PFS_ACQUIRE_IF_FREE);
+        return pfs_branch_acquire(m->node->volume, id,
+                                  opt->takeover ? PFS_ACQUIRE_TAKEOVER : PFS_ACQUIRE_IF_FREE);
     return pfs_branches_tree(m->node->volume, id, &tree);
 }
 

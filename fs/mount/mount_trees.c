@@ -2,8 +2,6 @@
 
 #include <string.h>
 
-#include "base/cancel.h"
-#include "base/clock.h"
 #include "base/daemon.h"
 #include "base/log.h"
 #include "fs/mount/caller.h"
@@ -11,8 +9,6 @@
 #include "pg/files/pgfiles.h"
 
 #define RENEWED_MAX ((size_t)64 << 20)
-#define PATIENCE_NS (3 * PFS_NS_PER_S)
-#define AGAIN_NS    (PFS_NS_PER_S / 5)
 
 /* The kernel may have cached names of a branch that was used before; for example, that there is no
  * recovery.signal. Note which names it must be told about. */
@@ -74,21 +70,6 @@ void pfs_mount_trees_init(struct pfs_mount_trees *t, const struct pfs_mount_opti
     };
     pthread_mutex_init(&t->mu, NULL);
     pfs_buf_init(&t->renewed, RENEWED_MAX);
-}
-
-int pfs_mount_trees_acquire(struct pfs_volume *vol, uint32_t id, enum pfs_acquire_mode mode)
-{
-    const uint64_t until_ns = pfs_mono_ns() + PATIENCE_NS;
-
-    for (;;) {
-        int err = pfs_branch_acquire(vol, id, mode);
-
-        if (err != PFS_EBUSY || pfs_mono_ns() >= until_ns)
-            return err;
-        err = pfs_cancel_sleep(AGAIN_NS);
-        if (err)
-            return err;
-    }
 }
 
 void pfs_mount_trees_release(struct pfs_mount_trees *t)

@@ -30,9 +30,4 @@ void pfs_mount_trees_release(struct pfs_mount_trees *t);
  * them. */
 void pfs_mount_trees_take_renewed(struct pfs_mount_trees *t, struct pfs_buf *out);
 
-/* Acquire a branch while mounting. A writer elsewhere gets a few seconds to end: it may have been
- * unmounted just now. Errors: those of pfs_branch_acquire(). */
-int pfs_mount_trees_acquire(struct pfs_volume *vol, uint32_t id,
-                            enum pfs_acquire_mode mode) PFS_MUST_USE;
-
 #endif

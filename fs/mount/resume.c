@@ -123,7 +123,7 @@ static int reopen(struct pfs_mount *m, const struct pfs_kept_handle *kept,
 
     /* Only what the earlier process had acquired. Files that it only read get the newest state. */
     if (pfs_fuse_node_is_shared(m, branch) && pfs_handover->journals[branch].term) {
-        err = pfs_mount_trees_acquire(m->node->volume, branch, PFS_ACQUIRE_IF_FREE);
+        err = pfs_branch_acquire(m->node->volume, branch, PFS_ACQUIRE_IF_FREE);
         if (err) {
             pfs_handover->journals[branch].term = 0; /* its other files need not wait again */
             return err;

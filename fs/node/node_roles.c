@@ -223,16 +223,6 @@ static enum pfs_volume_role volume_role(const struct pfs_node *node)
     }
 }
 
-static int may_write(void *ctx, uint32_t branch)
-{
-    struct pfs_node *node = ctx;
-    const struct pfs_catalog *c = pfs_volume_catalog(node->volume);
-    const int err = pfs_safekeepers_written(node->safekeepers, &c->safekeepers, branch, true);
-
-    pfs_volume_catalog_put(node->volume, c);
-    return err;
-}
-
 /* Record at the owner that the clusters of a branch that went back in time are prepared. */
 static int note_prepared(void *ctx, const char *branch)
 {
@@ -266,7 +256,6 @@ static int open_volume(struct pfs_node *node)
         .archive_ns = opt->archive_ns,
         .trees = node->config.trees,
         .server = pfs_served_volume_server(node->served),
-        .may_write = is_service(node) && node->role != PFS_NODE_STANDBY ? may_write : NULL,
         .prepared = note_prepared,
         .confirm_catalog = confirm_catalog,
         .ctx = node,

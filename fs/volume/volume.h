@@ -53,10 +53,6 @@ struct pfs_volume_config {
     uint64_t archive_ns; /* branches unused for this long are removed from this disk; 0: never */
     const struct pfs_trees_config *trees; /* for branches.h; NULL: files aren't needed */
     struct pfs_layers_server *server;     /* the pageserver that has the layers of a compute */
-    /* May this process become the writer of a branch that others may be writing? NULL: yes. Errors:
-     * PFS_EBUSY another process writes it; PFS_EAGAIN that can't be found out now. Called without
-     * locks. */
-    int (*may_write)(void *ctx, uint32_t branch);
     /* Record in the authoritative catalog that a branch's clusters were prepared: pfs_branch_set()
      * with PFS_BRANCH_SET_PREPARED. */
     int (*prepared)(void *ctx, const char *branch);

@@ -102,6 +102,18 @@ all_moves_there $next
 ok 'pg_amcheck' amcheck
 ok 'Postgres stops' pg_stop "$T/$next"
 umount_vol "$T/$next"
+
+# ---- Postgres reads its settings before its first write acquires the branch ----------------------
+
+ok 'main is restored where it is not mounted' pagefs branch restore -V "$v" main --to main@-0s
+elsewhere other
+ok '... Postgres starts in branches/' pg_start "$T/other/branches/main" "$port" "${settings[@]}"
+is_primary() { test "$(sql "$port" 'select pg_is_in_recovery()')" = f; }
+wait_for 60 is_primary
+is "$(sql "$port" 'select left(pg_walfile_name(pg_current_wal_lsn()), 8)')" 00000002 \
+    '... on a new timeline'
+ok '... and stops' pg_stop "$T/other/branches/main"
+umount_vol "$T/other"
 ok 'the pageserver ends when told to' end_process TERM "$ps_pid"
 ok 'the volume is clean' pagefs check "$v"
 done_testing
