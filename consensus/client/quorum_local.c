@@ -74,10 +74,26 @@ static int drop_segments(const struct pfs_acquire *how, pfs_lsn lsn)
     return err ? err : how->io->ops->sync_dir(how->io, how->dir);
 }
 
-static int look(const struct pfs_acquire *how, pfs_lsn *first, pfs_lsn *have)
+/* Whether all segments are there, up to the one that how->from is in the middle of. */
+static bool reaches_from(const struct pfs_acquire *how)
+{
+    struct pfs_file *file;
+
+    for (pfs_lsn start = how->first; start < how->from; start += pfs_segment_size(&how->id)) {
+        if (pfs_segment_open(how->io, how->dir, &how->id, start, PFS_IO_RDONLY, &file))
+            return false;
+        how->io->ops->close(file);
+    }
+    return pfs_segment_offset(&how->id, how->from) != 0;
+}
+
+/* A writer may have to send the records below how->from to a safekeeper. A follower has applied
+ * them, and doesn't read them again. */
+static int look(const struct pfs_acquire *how, bool follows, pfs_lsn *first, pfs_lsn *have)
 {
     struct scan scan;
-    int err = scan_to(how, how->first, PFS_LSN_MAX, &scan);
+    int err =
+        scan_to(how, follows && reaches_from(how) ? how->from : how->first, PFS_LSN_MAX, &scan);
 
     if (err == PFS_ECORRUPT && !how->fresh) {
         pfs_log_warn("quorum", "%s; fetching the journal from the safekeepers", pfs_err_message());
@@ -106,13 +122,13 @@ static pfs_lsn look_from(const struct pfs_acquire *how, pfs_lsn first, pfs_lsn h
 {
     if (have == first || pfs_segment_offset(&how->id, have) != 0)
         return have;
-    return pfs_max64(first, pfs_segment_start(&how->id, have - 1));
+    return pfs_max64(have > how->from ? how->from : first, pfs_segment_start(&how->id, have - 1));
 }
 
 int pfs_quorum_local_open(const struct pfs_acquire *how, bool keep, struct pfs_rawlog **out,
                           pfs_lsn *first_out, pfs_lsn *have_out)
 {
-    int err = look(how, first_out, have_out);
+    int err = look(how, keep, first_out, have_out);
 
     assert(how->first <= how->from && pfs_segment_offset(&how->id, how->first) == 0);
     if (!err)

@@ -11,7 +11,9 @@
 #include "fs/mount/ops.h"
 #include "fs/mount/statx.h"
 #include "fs/mount/synthetic.h"
+#include "fs/store/layers.h"
 #include "fs/store/reserve.h"
+#include "fs/store/room.h"
 #include "fs/tree/provisional.h"
 
 static void reply_stat(fuse_req_t req, const struct stat *st, struct timespec made,
@@ -197,7 +199,23 @@ static void sync_before_umount(fuse_req_t req)
     pfs_volume_catalog_put(vol, c);
 }
 
-/* All branches share the disk, so the answer is the same for each. Inodes use the same space; one
+/* A served mount shows the room of the volume. Its own disk has only a bounded amount of journal,
+ * so that counts only when it is full. */
+static void show_served_room(struct pfs_mount *m, fuse_ino_t nodeid, struct statvfs *sv)
+{
+    const struct pfs_layers_server *server = pfs_served_volume_server(m->node->served);
+    const uint32_t branch = nodeid >> PFS_INO_BITS ? (uint32_t)(nodeid >> PFS_INO_BITS) : m->root;
+    const bool is_full = sv->f_blocks > 0 && sv->f_bavail == 0;
+    struct pfs_room room;
+
+    if (!server || !server->room->look(server->room, branch < PFS_VIEW_ID_MIN ? branch : 0, &room))
+        return;
+    sv->f_files = sv->f_blocks = room.total_bytes / sv->f_frsize;
+    sv->f_ffree = sv->f_favail = sv->f_bfree = room.free_bytes / sv->f_frsize;
+    sv->f_bavail = is_full ? 0 : room.room_bytes / sv->f_frsize;
+}
+
+/* All branches share the disk, so its size is the same for each. Inodes use the same space; one
  * page is a fair guess of what an inode costs. */
 void pfs_op_statfs(fuse_req_t req, fuse_ino_t nodeid)
 {
@@ -207,7 +225,6 @@ void pfs_op_statfs(fuse_req_t req, fuse_ino_t nodeid)
     struct statvfs sv = {.f_bsize = unit, .f_frsize = unit, .f_namemax = PFS_NAME_MAX};
     uint64_t free_bytes, total_bytes, room;
 
-    (void)nodeid;
     sync_before_umount(req);
     if (io->ops->space(io, &free_bytes, &total_bytes) == 0) {
         sv.f_blocks = total_bytes / unit;
@@ -217,5 +234,6 @@ void pfs_op_statfs(fuse_req_t req, fuse_ino_t nodeid)
         sv.f_ffree = sv.f_favail = sv.f_bfree;
         sv.f_files = sv.f_blocks;
     }
+    show_served_room(m, nodeid, &sv);
     fuse_reply_statfs(req, &sv);
 }

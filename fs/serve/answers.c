@@ -5,6 +5,7 @@
 
 #include "base/clock.h"
 #include "consensus/message.h"
+#include "fs/serve/room_calls.h"
 #include "fs/volume/branch_names.h"
 #include "fs/volume/volume_dir.h"
 
@@ -235,6 +236,10 @@ static int answer(struct pfs_answerer *a, uint32_t branch, const void *data, siz
         return add_volume(a);
     if (call.kind == PFS_CALL_REQUEST)
         return carry_out(a, &call);
+    if (call.kind == PFS_CALL_ROOM) {
+        err = call.lsn ? pfs_rights_check(a->rights, PFS_MAY_WRITE, uuid, branch) : 0;
+        return err ? err : pfs_room_answer(a->grants, branch, &call, &a->answer);
+    }
     if (call.kind == PFS_CALL_REACH) {
         err = pfs_volume_reach(a->config->volume, branch, call.lsn);
         return err ? err : pfs_answer_begin(&a->answer);
@@ -256,9 +261,10 @@ int pfs_answerer_call(struct pfs_answerer *a, uint32_t branch, const void *data,
 }
 
 void pfs_answerer_init(struct pfs_answerer *a, const struct pfs_pageserver_config *config,
-                       struct pfs_kept_states *kept, const struct pfs_rights *rights)
+                       struct pfs_kept_states *kept, struct pfs_room_grants *grants,
+                       const struct pfs_rights *rights)
 {
-    *a = (struct pfs_answerer){.config = config, .kept = kept, .rights = rights};
+    *a = (struct pfs_answerer){.config = config, .kept = kept, .grants = grants, .rights = rights};
     pfs_buf_init(&a->answer, (size_t)2 * PFS_MESSAGE_DATA_MAX);
 }
 

@@ -6,11 +6,13 @@
 #include "fs/serve/kept_states.h"
 #include "fs/serve/pageserver.h"
 #include "fs/store/store.h"
+#include "fs/volume/room_grants.h"
 
 /* Answers the calls of one client. Threads: one at a time. */
 struct pfs_answerer {
     const struct pfs_pageserver_config *config;
     struct pfs_kept_states *kept;
+    struct pfs_room_grants *grants;
     const struct pfs_rights *rights;
     bool ending;           /* set by the user: send the client to another pageserver */
     bool watches;          /* the client's further calls are for catalog_push.h */
@@ -24,7 +26,8 @@ struct pfs_answerer {
 
 /* Borrows its arguments. */
 void pfs_answerer_init(struct pfs_answerer *a, const struct pfs_pageserver_config *config,
-                       struct pfs_kept_states *kept, const struct pfs_rights *rights);
+                       struct pfs_kept_states *kept, struct pfs_room_grants *grants,
+                       const struct pfs_rights *rights);
 void pfs_answerer_release(struct pfs_answerer *a);
 /* Check and carry out an encoded call. a->answer is then to be sent in any case. Returns the error
  * that it contains, or 0. */

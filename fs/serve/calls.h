@@ -18,6 +18,7 @@
  *   REQUEST  lsn: the generation of the mount's          the answer; the catalog, if it is newer
  *            catalog; text: a request of the control
  *            socket, or nothing; count: PFS_REQUEST_…
+ *   ROOM     room on its disk: see room_calls.h          how far the branch may be written
  *
  * A call has 64 bytes: kind u8, from.type u8, to.type u8, 0 u8, count u32, lsn_from u64, lsn u64,
  * from.a, from.b, to.a, to.b u64 each, and zeros. In a REQUEST, the text follows.
@@ -70,7 +71,8 @@ enum pfs_call_kind {
     PFS_CALL_ROUND = 6,
     PFS_CALL_REACH = 7,
     PFS_CALL_REQUEST = 8,
-    PFS_CALL_LIMIT = 9,
+    PFS_CALL_ROOM = 11,
+    PFS_CALL_LIMIT = 12,
 };
 
 struct pfs_call {

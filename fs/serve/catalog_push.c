@@ -83,7 +83,7 @@ static void answer(const struct pfs_catalog_push *push, struct mount *m)
     struct pfs_answerer answerer;
 
     pfs_call_encode(&m->call, call);
-    pfs_answerer_init(&answerer, push->config, NULL, pfs_conn_rights(m->conn));
+    pfs_answerer_init(&answerer, push->config, NULL, NULL, pfs_conn_rights(m->conn));
     (void)pfs_answerer_call(&answerer, 0, call, sizeof(call)); /* the answer has any error */
     reply.data = answerer.answer.data;
     reply.data_len = (uint32_t)answerer.answer.len;

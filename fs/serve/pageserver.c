@@ -39,6 +39,7 @@ struct pfs_pageserver {
     struct pfs_idle_sockets idle; /* connections that haven't greeted */
     struct pfs_kept_states *kept;
     struct pfs_catalog_push *push; /* NULL: it stands by */
+    struct pfs_room_grants *grants;
     _Atomic uint64_t calls, refused_calls, bytes_out;
 
     pthread_mutex_t mu;
@@ -149,7 +150,7 @@ static void *serve_client(void *arg)
     struct client *c = arg;
     struct pfs_pageserver *s = c->server;
 
-    pfs_answerer_init(&c->answerer, &s->config, s->kept, pfs_conn_rights(c->conn));
+    pfs_answerer_init(&c->answerer, &s->config, s->kept, s->grants, pfs_conn_rights(c->conn));
     serve_calls(c);
     pfs_answerer_release(&c->answerer);
     free_client(c);
@@ -268,13 +269,15 @@ static int start(struct pfs_pageserver *s, const struct pfs_pageserver_config *c
         return pfs_fail_errno(errno, "eventfd");
     if (!config->has && (err = pfs_catalog_push_start(&s->config, &s->push)))
         return err;
-    return pfs_kept_states_create(config->volume, &s->kept);
+    err = pfs_room_grants_create(config->volume, &s->grants);
+    return err ? err : pfs_kept_states_create(config->volume, &s->kept);
 }
 
 static void release(struct pfs_pageserver *s)
 {
     pfs_catalog_push_stop(s->push);
     pfs_kept_states_destroy(s->kept);
+    pfs_room_grants_destroy(s->grants);
     if (s->listen_fd >= 0)
         close(s->listen_fd);
     if (s->stop_fd >= 0)

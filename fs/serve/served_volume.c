@@ -15,6 +15,7 @@
 #include "base/log.h"
 #include "base/uuid.h"
 #include "base/workers.h"
+#include "fs/serve/room_calls.h"
 #include "fs/serve/served_layers.h"
 #include "fs/volume/catalog_change.h"
 #include "fs/volume/scratch_dir.h"
@@ -196,6 +197,8 @@ int pfs_served_volume_open(const struct pfs_served_volume_config *config, const 
     v->dir = strdup(dir);
     err = v->dir ? pfs_served_init(&v->served, pfs_pageservers_caller(v->ps))
                  : pfs_fail(PFS_ENOMEM, "out of memory");
+    if (!err)
+        err = pfs_room_client_create(v->served.caller, config->workers, &v->served.base.room);
     if (err)
         pfs_served_volume_close(v);
     else
@@ -439,7 +442,9 @@ void pfs_served_volume_close(struct pfs_served_volume *v)
         return;
     snprintf(why, sizeof(why), "%s", pfs_err_message()); /* the caller may still need the message */
     pfs_served_volume_unfollow(v);
+    pfs_room_client_drain(v->served.base.room);
     pfs_pageservers_stop(v->ps);
+    pfs_room_client_destroy(v->served.base.room);
     pfs_served_release(&v->served);
     pfs_pageservers_close(v->ps);
     pfs_tls_free(v->tls);

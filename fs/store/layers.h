@@ -98,6 +98,7 @@ struct pfs_layers_server {
      * branch; PFS_ERANGE the state is no longer kept; PFS_ECANCELED. Threads: any. */
     int (*state)(struct pfs_layers_server *server, uint32_t branch, pfs_lsn lsn, bool all,
                  struct pfs_layers_state *out);
+    struct pfs_room_source *room; /* grants room on its disk (room.h); NULL: there is no limit */
 };
 
 #endif

@@ -60,6 +60,7 @@ int pfs_store_create(const struct pfs_store_config *config)
 static void destroy(struct pfs_store *s)
 {
     pfs_store_room_leave(s);
+    pfs_store_grant_end(s);
     pfs_store_stream_end(s);
     if (s->replica)
         s->replica->ops->release(s->replica);
@@ -156,6 +157,8 @@ int pfs_store_open(const struct pfs_store_config *config, struct pfs_store **out
     err = init(s, config);
     if (!err)
         err = pfs_store_recover(s);
+    if (!err)
+        err = pfs_store_grant_begin(s);
     if (!err)
         pfs_store_room_join(s);
     if (!err && config->background && (config->role != PFS_STORE_READER || config->server))
@@ -353,16 +356,21 @@ static int append(struct pfs_store *s, enum pfs_op op, struct pfs_entry *entries
     return err;
 }
 
-/* Try once, under the commit lock. Errors: also those that pfs_journal_settle() handles. */
+/* Try once. Errors: also PFS_EAGAIN, try again. */
 static int try_commit(struct pfs_store *s, enum pfs_op op, struct pfs_entry *entries,
                       unsigned n_entries, pfs_lsn *before, pfs_lsn *end)
 {
+    const uint32_t bytes = s->config.server ? pfs_record_len(entries, n_entries) : 0;
     unsigned char mark[PFS_TIME_MARK_BYTES];
     uint64_t payload = 0;
     int err;
 
     pfs_mutex_lock(&s->commit_mu);
     err = make_room(s, op);
+    if (!err && !pfs_store_is_granted(s, op, bytes)) {
+        pthread_mutex_unlock(&s->commit_mu);
+        return pfs_store_await_grant(s, op, bytes);
+    }
     *before = s->head;
     if (!err)
         err = append(s, op, entries, &n_entries, mark, end);
@@ -377,7 +385,7 @@ static int try_commit(struct pfs_store *s, enum pfs_op op, struct pfs_entry *ent
     }
     s->head = pfs_journal_end(s->journal); /* a failed append may have left an empty record */
     pthread_mutex_unlock(&s->commit_mu);
-    return err;
+    return err ? pfs_journal_settle(s->journal, err) : 0;
 }
 
 int pfs_store_commit(struct pfs_store *s, enum pfs_op op, const struct pfs_entry *given,
@@ -408,11 +416,9 @@ int pfs_store_commit(struct pfs_store *s, enum pfs_op op, const struct pfs_entry
     if (!err)
         err = pfs_journal_throttle(s->journal);
     if (!err)
-        do {
+        do
             err = try_commit(s, op, entries, n_entries, &before, &end);
-            if (err)
-                err = pfs_journal_settle(s->journal, err);
-        } while (err == PFS_EAGAIN || (err == PFS_ENOSPC && pfs_store_use_reserve(s, op)));
+        while (err == PFS_EAGAIN || (err == PFS_ENOSPC && pfs_store_use_reserve(s, op)));
 
     if (!err) {
         *lsn_out = end;

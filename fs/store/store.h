@@ -127,7 +127,7 @@ void pfs_store_abandon(struct pfs_store *store);
 int pfs_store_barrier(struct pfs_store *store, pfs_lsn *out) PFS_MUST_USE;
 /* Fetch and apply committed records, at least up to lsn (0: up to a barrier). A long
  * way is made in pieces, each of which is flushed before the next. Errors: those of fetching
- * (wal/replica.h) and of recovery; PFS_ENOSPC the next piece doesn't fit now. Threads: any,
+ * (wal/replica.h) and of recovery; PFS_EAGAIN the disk has no room for it now. Threads: any,
  * alongside readers. */
 int pfs_store_follow(struct pfs_store *store, pfs_lsn lsn) PFS_MUST_USE;
 /* Apply a piece of committed journal that the caller has: [begin, end), verified whole records and
@@ -281,6 +281,9 @@ void pfs_store_layers(struct pfs_store *store, pfs_store_layer_cb *cb, void *ctx
  * Threads: any, alongside all other calls. */
 int pfs_store_evict_layer(struct pfs_store *store, uint64_t number) PFS_MUST_USE;
 
+/* For a writer whose layers are on a pageserver: check that its disk has room for so many bytes.
+ * Errors: PFS_ENOSPC; those of the pageserver. Threads: any. */
+int pfs_store_check_granted(struct pfs_store *store, uint64_t bytes) PFS_MUST_USE;
 /* The disk is short of room: flush if that frees some, and stop running merges. The store has a
  * reserve, and isn't a reader. Threads: any. */
 void pfs_store_free_space(struct pfs_store *store);

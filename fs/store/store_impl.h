@@ -144,6 +144,12 @@ struct pfs_store {
     _Atomic pfs_lsn room_until;         /* ordinary writes have enough space up to here */
     /* Held by the writer that makes room; taken before flush_mu. */
     pthread_mutex_t room_mu;
+    struct {                   /* of room on a pageserver (store_room.c); written under room_mu */
+        _Atomic pfs_lsn until; /* ordinary records end at or below; PFS_LSN_MAX: no limit */
+        pfs_lsn since;         /* the head when the store was opened */
+        pfs_lsn asked_head;    /* the head at the last request, and its time */
+        uint64_t asked_ns, requests;
+    } grant;
     /* Guarded by flush_mu: with this much free space, the last flush found too little. */
     uint64_t starved_bytes;
 
@@ -290,6 +296,17 @@ uint64_t pfs_store_merge_room(const struct pfs_store *store);
 /* A record of this kind got PFS_ENOSPC: release some of the reserve if allowed. Returns whether to
  * try again. */
 bool pfs_store_use_reserve(struct pfs_store *store, enum pfs_op op);
+
+/* Room on a pageserver (store_room.c): get the first grant after recovery; give back the rest. */
+int pfs_store_grant_begin(struct pfs_store *store) PFS_MUST_USE;
+void pfs_store_grant_end(struct pfs_store *store);
+/* Whether a record of this kind and length may be appended. To rely on it, hold commit_mu. */
+bool pfs_store_is_granted(const struct pfs_store *store, enum pfs_op op, uint64_t bytes);
+/* Wait until it may, and return PFS_EAGAIN. The caller holds no lock. Errors: PFS_ENOSPC; those of
+ * the pageserver and of a sync. */
+int pfs_store_await_grant(struct pfs_store *store, enum pfs_op op, uint32_t bytes) PFS_MUST_USE;
+/* Ask for another grant if that is due. Returns when it next is. */
+uint64_t pfs_store_renew_grant(struct pfs_store *store);
 
 /* Start and stop all tasks of the store (store_upkeep.c). kick: there is upkeep to do now. */
 int pfs_store_upkeep_start(struct pfs_store *store) PFS_MUST_USE;

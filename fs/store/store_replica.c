@@ -263,7 +263,7 @@ int pfs_store_follow(struct pfs_store *s, pfs_lsn lsn)
         pfs_store_stream_end(s);
     err = follow_in_pieces(s, lsn);
     pthread_mutex_unlock(&s->follow_mu);
-    return err;
+    return err == PFS_ENOSPC ? PFS_EAGAIN : err; /* readers wait for room */
 }
 
 static int recover_to_follow(struct pfs_store *s, struct pfs_journal_open *how)

@@ -12,6 +12,7 @@
 #include "base/bytes.h"
 #include "base/epoch.h"
 #include "base/log.h"
+#include "fs/store/room.h"
 #include "fs/volume/branch_impl.h"
 #include "fs/volume/volume_impl.h"
 
@@ -140,6 +141,31 @@ static bool is_over(const struct usage *u, const struct pfs_branch_ref *ref)
 
     return *ref->name &&
            ((u->c->quota_bytes && sum > u->c->quota_bytes) || (quota && size_of(u, ref) > quota));
+}
+
+static void limit_room(struct pfs_room *room, uint64_t quota, uint64_t used)
+{
+    const uint64_t left = quota - pfs_min64(quota, used);
+
+    if (quota && left < room->room_bytes) {
+        room->total_bytes = quota;
+        room->free_bytes = room->room_bytes = left;
+    }
+}
+
+void pfs_quota_limit_room(struct pfs_volume *vol, uint32_t id, struct pfs_room *room)
+{
+    const struct pfs_catalog *c = pfs_volume_catalog(vol);
+    const struct pfs_branch_ref *ref = pfs_catalog_branch(c, id);
+    const uint64_t quota = ref ? quota_of(c, ref) : 0;
+    struct usage u;
+
+    if (vol->sizes && (quota || c->quota_bytes) && usage_init(&u, vol, c) == 0) {
+        limit_room(room, c->quota_bytes, ref && !*ref->owner ? u.owners : u.all);
+        limit_room(room, quota, ref ? size_of(&u, ref) : 0);
+        free(u.has_heir);
+    }
+    pfs_volume_catalog_put(vol, c);
 }
 
 /* Count the marks that are wrong. If c is also given as `draft`, correct them. Errors: PFS_ENOMEM. */

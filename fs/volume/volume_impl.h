@@ -200,6 +200,9 @@ void pfs_volume_archive_old(struct pfs_volume *vol, uint64_t for_ns);
 
 /* Measure the branches, and mark those that are over a quota (quotas.c). */
 int pfs_quota_watch(struct pfs_volume *vol) PFS_MUST_USE;
+/* Lower the sizes to what the quotas leave for a branch (0: none), if that is less. */
+struct pfs_room;
+void pfs_quota_limit_room(struct pfs_volume *vol, uint32_t id, struct pfs_room *room);
 /* A store's may_grow(). Errors: PFS_EDQUOT. */
 int pfs_quota_check_write(void *volume, uint32_t id) PFS_MUST_USE;
 

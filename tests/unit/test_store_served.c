@@ -343,6 +343,53 @@ static void test_store_served__a_gap_is_fetched(void **state)
     history_check_all(&x->h, 10);
 }
 
+static int (*fetch_all)(struct pfs_replication *all, const struct pfs_acquire *how, pfs_lsn to,
+                        pfs_lsn *end_out);
+static pfs_lsn longest_fetch;
+
+static int fetch_and_measure(struct pfs_replication *all, const struct pfs_acquire *how, pfs_lsn to,
+                             pfs_lsn *end_out)
+{
+    longest_fetch = pfs_max64(longest_fetch, to ? to - pfs_min64(to, how->from) : PFS_LSN_MAX);
+    return fetch_all(all, how, to, end_out);
+}
+
+static void test_store_served__a_backlog_is_fetched_in_pieces(void **state)
+{
+    struct fixture *x = *state;
+    struct pfs_store_config config = x->follower->config;
+    const struct pfs_replication_ops *ops = config.replication->ops;
+    struct pfs_replication_ops measuring = *ops;
+
+    fetch_all = ops->fetch;
+    measuring.fetch = fetch_and_measure;
+    config.replication->ops = &measuring;
+    config.dir = "branches/1";
+    config.flush_journal_bytes = 4096;
+    x->hangs = true;
+    commit_durably(x, 30);
+    config.reaches = pfs_store_head(x->h.store);
+    assert_true(config.reaches > pfs_store_head(x->follower) + 2 * config.flush_journal_bytes);
+    pfs_store_abandon(x->follower);
+    assert_int_equal(pfs_store_open(&config, &x->follower), 0);
+    assert_int_equal(pfs_store_head(x->follower), config.reaches);
+    commit_durably(x, 30);
+    assert_int_equal(pfs_store_follow(x->follower, 0), 0);
+    assert_int_equal(pfs_store_head(x->follower), pfs_store_head(x->h.store));
+    assert_in_range(longest_fetch, 1, config.flush_journal_bytes);
+    config.replication->ops = ops;
+}
+
+static void test_store_served__a_follower_stays_open_while_it_is_written(void **state)
+{
+    struct fixture *x = *state;
+
+    assert_false(pfs_store_stays_open(x->follower));
+    commit_durably(x, 1);
+    stream(x);
+    assert_true(pfs_store_stays_open(x->follower));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -350,6 +397,8 @@ int main(void)
         TEST(test_store_served__reads_agree_wherever_the_pageserver_is),
         TEST(test_store_served__a_compute_holds_no_state),
         TEST(test_store_served__a_gap_is_fetched),
+        TEST(test_store_served__a_backlog_is_fetched_in_pieces),
+        TEST(test_store_served__a_follower_stays_open_while_it_is_written),
         TEST(test_store_served__memtables_go_when_the_pageserver_has_them),
         TEST(test_store_served__safekeepers_drop_what_is_published),
         TEST(test_store_served__a_slow_pageserver_slows_writers),

@@ -1,0 +1,31 @@
+/* The call ROOM (calls.h), by which mounts get room on the owner's disk (fs/store/room.h).
+ *
+ *   field of the call   of struct pfs_room_request
+ *   lsn_from, to.a      since, number
+ *   lsn, from.a         head, holds
+ *   count, from.b       needs_bytes, wants_bytes
+ *   to.b                1: leaves
+ *
+ * The answer is one version whose LSN is `until`. Its data are four u64: total_bytes, free_bytes,
+ * room_bytes, and 1 if `full`. Older pageservers refuse the call; older mounts don't make it, and
+ * write without a limit. */
+#ifndef PFS_SERVE_ROOM_CALLS_H
+#define PFS_SERVE_ROOM_CALLS_H
+
+#include "base/workers.h"
+#include "fs/serve/calls.h"
+#include "fs/volume/room_grants.h"
+
+/* Answer the call. Errors: those of pfs_room_grants_ask(). */
+int pfs_room_answer(struct pfs_room_grants *grants, uint32_t branch, const struct pfs_call *call,
+                    struct pfs_buf *answer) PFS_MUST_USE;
+
+/* Create the mount's side. Borrows its arguments. Errors: PFS_ENOMEM. */
+int pfs_room_client_create(struct pfs_caller *caller, struct pfs_workers *workers,
+                           struct pfs_room_source **out) PFS_MUST_USE;
+/* Wait for what is being sent in the background, a second at most. source may be NULL. */
+void pfs_room_client_drain(struct pfs_room_source *source);
+/* Cancel all calls before. source may be NULL. */
+void pfs_room_client_destroy(struct pfs_room_source *source);
+
+#endif

@@ -1,0 +1,27 @@
+/* The owner's side of grants of room (fs/store/room.h).
+ *
+ * What is promised is kept in the file VOLUME/granted, a sealed document (fs/store/sealed.h) with
+ * the magic "pagefs-granted" and version 1:
+ *
+ *   { "branches": [ { "id", "applied", "until" } ] }
+ *
+ * A volume in object storage needs no grants: uploads empty its disk, and until then the journal
+ * waits on the safekeepers. Threads: any. */
+#ifndef PFS_VOLUME_ROOM_GRANTS_H
+#define PFS_VOLUME_ROOM_GRANTS_H
+
+#include "fs/store/room.h"
+#include "fs/volume/volume.h"
+
+struct pfs_room_grants;
+
+/* Borrows the volume. Errors: PFS_ENOMEM. */
+int pfs_room_grants_create(struct pfs_volume *vol, struct pfs_room_grants **out) PFS_MUST_USE;
+void pfs_room_grants_destroy(struct pfs_room_grants *g); /* g may be NULL */
+
+/* Answer a request for a branch. If the record that waits doesn't fit, the branch is flushed first.
+ * Errors: PFS_ENOENT there is no such branch; PFS_EINVAL, PFS_ENOMEM. */
+int pfs_room_grants_ask(struct pfs_room_grants *g, uint32_t branch,
+                        const struct pfs_room_request *request, struct pfs_room *out) PFS_MUST_USE;
+
+#endif
