@@ -5,6 +5,7 @@
 
 #include "fs/store/store_mirror.h"
 #include "fs/volume/branch_names.h"
+#include "fs/volume/mirror.h"
 
 int pfs_forward_ask(struct pfs_served_volume *served, struct pfs_volume *vol, const json_t *request,
                     json_t *answer)
@@ -30,11 +31,14 @@ int pfs_forward_ask(struct pfs_served_volume *served, struct pfs_volume *vol, co
 /* A branch's head includes what was acknowledged here, even for requests handled elsewhere. */
 static int commit_all(struct pfs_node *node)
 {
-    const struct pfs_catalog *c = pfs_volume_catalog(node->volume);
-    int err = 0;
+    uint32_t *ids;
+    unsigned n;
+    int err = pfs_mirror_opened(node->volume, &ids, &n);
 
-    for (unsigned i = 0; i < c->n_branches && !err; i++) {
-        struct pfs_store *store = pfs_volume_peek(node->volume, c->branches[i].id);
+    for (unsigned i = 0; i < n && !err; i++) {
+        struct pfs_store *store = ids[i] <= PFS_BRANCH_ID_MAX
+                                      ? pfs_volume_peek(node->volume, ids[i])
+                                      : NULL; /* no view */
 
         if (!store)
             continue;
@@ -43,11 +47,11 @@ static int commit_all(struct pfs_node *node)
 
             err = pfs_store_sync(store, head);
             if (!err)
-                err = pfs_served_volume_reach(node->served, c->branches[i].id, head);
+                err = pfs_served_volume_reach(node->served, ids[i], head);
         }
         pfs_volume_put(node->volume, store);
     }
-    pfs_volume_catalog_put(node->volume, c);
+    free(ids);
     return err;
 }
 

@@ -13,6 +13,7 @@
 #include "fs/mount/resume.h"
 #include "fs/tree/provisional.h"
 #include "fs/volume/branch_names.h"
+#include "fs/volume/catalog_change.h"
 
 #define STALE_MAX ((size_t)64 << 20)
 
@@ -166,23 +167,29 @@ static void forget_inode(uint64_t node)
                       (unsigned long long)node, strerror(-err));
 }
 
-/* Make the kernel forget names that now lead elsewhere, or nowhere. */
-static void tell_names(const struct pfs_catalog *old, const struct pfs_catalog *new)
+static void tell_branch(void *ctx, const struct pfs_branch_ref *was,
+                        const struct pfs_branch_ref *is)
 {
-    for (unsigned i = 0; i < old->n_branches; i++) {
-        const struct pfs_branch_ref *was = &old->branches[i];
-        const struct pfs_branch_ref *is = pfs_catalog_branch(new, was->id);
+    (void)ctx;
+    if (was && *was->name && (!is || strcmp(is->name, was->name) != 0))
+        forget_name(PFS_SYNTHETIC_BRANCHES, was->name);
+}
 
-        if (*was->name && (!is || strcmp(is->name, was->name) != 0))
-            forget_name(PFS_SYNTHETIC_BRANCHES, was->name);
-    }
-    for (unsigned i = 0; i < old->n_snapshots; i++) {
-        const struct pfs_snapshot_ref *was = &old->snapshots[i];
-        const struct pfs_snapshot_ref *is = pfs_catalog_find_snapshot(new, was->name);
+static void tell_snapshot(void *ctx, const struct pfs_snapshot_ref *was,
+                          const struct pfs_snapshot_ref *is)
+{
+    (void)ctx;
+    if (was && (!is || is->branch != was->branch || is->lsn != was->lsn))
+        forget_name(PFS_SYNTHETIC_SNAPSHOTS, was->name);
+}
 
-        if (!is || is->branch != was->branch || is->lsn != was->lsn)
-            forget_name(PFS_SYNTHETIC_SNAPSHOTS, was->name);
-    }
+/* Make the kernel forget names that now lead elsewhere, or nowhere. */
+static void tell_names(struct pfs_mount *m, const struct pfs_catalog *old,
+                       const struct pfs_catalog *new)
+{
+    static const struct pfs_catalog_visitor visitor = {tell_branch, tell_snapshot, NULL};
+
+    pfs_volume_compare(m->node->volume, old, new, &visitor);
     forget_inode(PFS_SYNTHETIC_BRANCHES);
     forget_inode(PFS_SYNTHETIC_SNAPSHOTS);
 }
@@ -282,7 +289,7 @@ static void tell(struct pfs_notifier *n, bool root, struct pfs_buf *names)
     tell_ranges(n);
     pfs_branches_open_rewound(n->m->node->volume, c);
     tell_renewed(n->m);
-    tell_names(n->known, c);
+    tell_names(n->m, n->known, c);
     tell_outdated(n->m, false);
     if (root)
         tell_root(n->m, c, names);
@@ -300,7 +307,7 @@ static void tell_missed(struct pfs_notifier *n)
     tell_outdated(n->m, true);
     if (pfs_resume_catalog(&before))
         return;
-    tell_names(&before, n->known);
+    tell_names(n->m, &before, n->known);
     pfs_catalog_release(&before);
 }
 
@@ -316,7 +323,7 @@ static void *run(void *arg)
     while (!n->stop) {
         if (n->done == n->wanted) {
             if (!n->root_is_stale)
-                pfs_resume_keep_catalog(n->known, n->m->root);
+                pfs_resume_keep_catalog(n->m->node->volume, n->known, n->m->root);
             while (!n->stop && n->done == n->wanted)
                 pthread_cond_wait(&n->cond, &n->mu);
             continue;
@@ -360,7 +367,7 @@ int pfs_notifier_start(struct pfs_mount *m)
     ref = pfs_catalog_branch(n->known, m->root);
     snprintf(n->root_name, sizeof(n->root_name), "%s", ref ? ref->name : "");
     if (!m->node->opt->resumes)
-        pfs_resume_keep_catalog(n->known, m->root);
+        pfs_resume_keep_catalog(m->node->volume, n->known, m->root);
     err = pfs_thread_start(&n->thread, "notifier", run, n);
     if (err) {
         pfs_volume_catalog_put(m->node->volume, n->known);

@@ -10,6 +10,7 @@
 #include "fs/mount/request_slot.h"
 #include "fs/mount/supervisor.h"
 #include "fs/node/safekeepers.h"
+#include "fs/volume/catalog_file.h"
 
 /* --- keeping ---------------------------------------------------------------------------------- */
 
@@ -46,19 +47,51 @@ void pfs_resume_keep_view(const struct pfs_known_view *view)
     pfs_handover->views[i].lookups = view->lookups;
 }
 
-void pfs_resume_keep_catalog(const struct pfs_catalog *catalog, uint32_t root)
+/* What this process has written to the catalog that counts. Only for the notifier. */
+static struct pfs_catalog_chain kept_chain;
+
+/* Add what has changed to the catalog that counts, if it is large and there is room. */
+static bool keep_change(struct pfs_volume *vol, const struct pfs_catalog *catalog, uint32_t root)
+{
+    struct pfs_kept_catalog *known = &pfs_handover->known[pfs_handover->current];
+    bool fits;
+    char *text;
+    size_t len;
+
+    if (known->root != root || !pfs_catalog_chain_goes_on(&kept_chain, catalog))
+        return false;
+    if (catalog->generation == kept_chain.generation)
+        return true;
+    if (pfs_volume_change_text(vol, kept_chain.generation, catalog, &text, &len))
+        return false;
+    fits = pfs_catalog_is_change(text, len) && len <= kept_chain.room;
+    if (fits) {
+        memcpy(known->text + known->len, text, len);
+        atomic_signal_fence(memory_order_release);
+        known->len += (uint32_t)len;
+        pfs_catalog_chain_add(&kept_chain, catalog, text, len);
+    }
+    free(text);
+    return fits;
+}
+
+void pfs_resume_keep_catalog(struct pfs_volume *vol, const struct pfs_catalog *catalog,
+                             uint32_t root)
 {
     struct pfs_kept_catalog *next;
     char *text = NULL;
     size_t len;
 
-    if (!pfs_handover)
+    if (!pfs_handover || keep_change(vol, catalog, root))
         return;
+    kept_chain = (struct pfs_catalog_chain){0};
     next = &pfs_handover->known[!pfs_handover->current];
     if (pfs_catalog_text(catalog, &text, &len) || len > sizeof(next->text))
         len = 0; /* which no process can resume from */
     else
         memcpy(next->text, text, len);
+    if (len)
+        pfs_catalog_chain_add(&kept_chain, catalog, text, len);
     next->len = (uint32_t)len;
     next->root = root;
     pfs_handover->current = !pfs_handover->current;

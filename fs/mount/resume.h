@@ -18,7 +18,8 @@ struct pfs_node_handover pfs_resume_handover(void);
 /* See `view_known` in branches.h. */
 void pfs_resume_keep_view(const struct pfs_known_view *view);
 /* The kernel knows this catalog, and this root. */
-void pfs_resume_keep_catalog(const struct pfs_catalog *catalog, uint32_t root);
+void pfs_resume_keep_catalog(struct pfs_volume *vol, const struct pfs_catalog *catalog,
+                             uint32_t root);
 
 /* --- resuming, in this order, after fs/node/resume_journals.h --------------------------------- */
 

@@ -19,15 +19,6 @@
 
 /* --- attributes ------------------------------------------------------------------------------ */
 
-static unsigned n_named(const struct pfs_catalog *c)
-{
-    unsigned n = 0;
-
-    for (unsigned i = 0; i < c->n_branches; i++)
-        n += *c->branches[i].name != '\0';
-    return n;
-}
-
 static unsigned n_below(struct pfs_mount *m, enum pfs_synthetic dir)
 {
     const struct pfs_catalog *c;
@@ -35,7 +26,7 @@ static unsigned n_below(struct pfs_mount *m, enum pfs_synthetic dir)
 
     if (dir == PFS_SYNTHETIC_BRANCHES || dir == PFS_SYNTHETIC_SNAPSHOTS) {
         c = pfs_volume_catalog(m->node->volume);
-        n = dir == PFS_SYNTHETIC_BRANCHES ? n_named(c) : c->n_snapshots;
+        n = dir == PFS_SYNTHETIC_BRANCHES ? pfs_catalog_counts(c).named : c->n_snapshots;
         pfs_volume_catalog_put(m->node->volume, c);
     }
     return n;

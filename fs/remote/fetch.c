@@ -22,15 +22,66 @@ int pfs_fetch_text(struct pfs_objstore *store, const struct pfs_obj_call *call, 
                : err;
 }
 
+/* Remove the first line of a change, and set `base` to the tag in it. */
+static int take_base(struct pfs_buf *text, char base[PFS_TAG_MAX])
+{
+    const size_t begin = strlen(PFS_REFS_AFTER);
+    const char *all = (const char *)text->data, *eol;
+    size_t len;
+
+    *base = '\0';
+    if (text->len < begin || memcmp(all, PFS_REFS_AFTER, begin) != 0)
+        return 0;
+    eol = memchr(all + begin, '\n', text->len - begin);
+    len = eol ? (size_t)(eol - all) - begin : 0;
+    if (len == 0 || len >= PFS_TAG_MAX || strspn(all + begin, "0123456789abcdef-") != len ||
+        eol + 1 == all + text->len)
+        return pfs_fail(PFS_ECORRUPT, "refs: its first line is damaged, or nothing follows it");
+    memcpy(base, all + begin, len);
+    base[len] = '\0';
+    text->len -= begin + len + 1;
+    memmove(text->data, eol + 1, text->len);
+    return 0;
+}
+
+int pfs_fetch_refs(struct pfs_objstore *store, const struct pfs_obj_call *call, const char *tag,
+                   struct pfs_buf *out, char base[PFS_TAG_MAX])
+{
+    char name[PFS_OBJ_NAME_ROOM];
+    int err;
+
+    pfs_object_refs(name, tag);
+    err = pfs_fetch_text(store, call, name, out);
+    if (!err && (err = take_base(out, base)) != 0)
+        pfs_buf_release(out);
+    return err;
+}
+
+int pfs_fetch_chain(struct pfs_objstore *store, const struct pfs_obj_call *call, const char *tag,
+                    struct pfs_buf *out, char base[PFS_TAG_MAX])
+{
+    char name[PFS_OBJ_NAME_ROOM];
+    struct pfs_buf change;
+    int err = pfs_fetch_refs(store, call, tag, out, base);
+
+    if (err || !*base)
+        return err;
+    change = *out;
+    pfs_object_refs(name, base);
+    err = pfs_fetch_text(store, call, name, out);
+    if (!err && (err = pfs_buf_add(out, change.data, change.len)) != 0)
+        pfs_buf_release(out);
+    pfs_buf_release(&change);
+    return err;
+}
+
 int pfs_fetch_catalog(struct pfs_objstore *store, const struct pfs_obj_call *call,
                       const struct pfs_root *root, struct pfs_catalog *out)
 {
-    char name[PFS_OBJ_NAME_ROOM];
+    char base[PFS_TAG_MAX];
     struct pfs_buf text;
-    int err;
+    int err = pfs_fetch_chain(store, call, root->refs, &text, base);
 
-    pfs_object_refs(name, root->refs);
-    err = pfs_fetch_text(store, call, name, &text);
     if (err)
         return err;
     err = pfs_catalog_parse(text.data, text.len, out);
@@ -120,28 +171,21 @@ int pfs_fetch_branch(struct pfs_objstore *store, const struct pfs_obj_call *call
 int pfs_fetch_volume(struct pfs_objstore *store, const struct pfs_obj_call *call,
                      const struct pfs_root *root, struct pfs_io *io)
 {
-    struct pfs_buf refs, volume;
     struct pfs_catalog catalog;
-    char name[PFS_OBJ_NAME_ROOM];
-    int err;
+    struct pfs_buf volume;
+    int err = pfs_fetch_catalog(store, call, root, &catalog);
 
-    pfs_object_refs(name, root->refs);
-    err = pfs_fetch_text(store, call, name, &refs);
     if (err)
         return err;
     err = pfs_fetch_text(store, call, PFS_OBJECT_VOLUME, &volume);
     if (!err) {
-        err = pfs_catalog_parse(refs.data, refs.len, &catalog);
-        if (!err) {
-            pfs_catalog_release(&catalog);
-            err = pfs_catalog_write_text(io, (const char *)refs.data, refs.len);
-        }
+        err = pfs_catalog_write(io, &catalog);
         if (!err)
             err = PFS_FAILPOINT("clone-refs-written");
         if (!err)
             err = pfs_io_replace_file(io, ".", "volume", volume.data, volume.len);
         pfs_buf_release(&volume);
     }
-    pfs_buf_release(&refs);
+    pfs_catalog_release(&catalog);
     return err;
 }

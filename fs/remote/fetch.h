@@ -11,6 +11,13 @@
 int pfs_fetch_text(struct pfs_objstore *store, const struct pfs_obj_call *call, const char *name,
                    struct pfs_buf *out) PFS_MUST_USE;
 
+/* Fetch the object refs-TAG, as pfs_fetch_text() does. If it is a change, `base` is set to the tag
+ * of the catalog before it, otherwise to "". Errors: PFS_ENOENT, PFS_ECORRUPT. */
+int pfs_fetch_refs(struct pfs_objstore *store, const struct pfs_obj_call *call, const char *tag,
+                   struct pfs_buf *out, char base[PFS_TAG_MAX]) PFS_MUST_USE;
+/* The same, but a change is preceded by that catalog, as pfs_catalog_parse() wants it. */
+int pfs_fetch_chain(struct pfs_objstore *store, const struct pfs_obj_call *call, const char *tag,
+                    struct pfs_buf *out, char base[PFS_TAG_MAX]) PFS_MUST_USE;
 /* Fetch the catalog. Ownership: the caller releases *out. Errors: PFS_ENOENT, PFS_ECORRUPT. */
 int pfs_fetch_catalog(struct pfs_objstore *store, const struct pfs_obj_call *call,
                       const struct pfs_root *root, struct pfs_catalog *out) PFS_MUST_USE;

@@ -125,8 +125,11 @@ static int add_catalog(struct examine *x)
     struct pfs_catalog c;
     int err;
 
+    pfs_object_refs(one.name, x->root.base);
+    err = *x->root.base ? add(x, &one) : 0;
     pfs_object_refs(one.name, x->root.refs);
-    err = add(x, &one);
+    if (!err)
+        err = add(x, &one);
     if (err)
         return err;
     err = pfs_fetch_catalog(x->store, NULL, &x->root, &c);

@@ -32,13 +32,15 @@ struct pub_branch *pfs_pub_branch(struct pfs_publisher *p, uint32_t id)
     struct pub_branch *b;
 
     pthread_mutex_lock(&p->mu);
-    for (b = p->branches; b && b->id != id; b = b->next)
+    for (b = p->by_id[id % PUB_BUCKETS]; b && b->id != id; b = b->next_in_bucket)
         continue;
     if (!b && (b = calloc(1, sizeof(*b))) != NULL) {
         b->id = id;
         pthread_mutex_init(&b->layers_mu, NULL);
         b->next = p->branches;
         p->branches = b;
+        b->next_in_bucket = p->by_id[id % PUB_BUCKETS];
+        p->by_id[id % PUB_BUCKETS] = b;
     }
     pthread_mutex_unlock(&p->mu);
     return b;
@@ -123,9 +125,6 @@ struct ids {
 
 static int add_id(struct ids *ids, uint32_t id)
 {
-    for (unsigned i = 0; i < ids->n; i++)
-        if (ids->at[i] == id)
-            return 0;
     if (pfs_array_grow(&ids->at, ids->n, 1, sizeof(*ids->at)))
         return PFS_ENOMEM;
     ids->at[ids->n++] = id;
@@ -199,7 +198,10 @@ int pfs_pub_busy(struct pfs_publisher *p, uint32_t **out, unsigned *n)
     if (ids.n > 1)
         qsort(ids.at, ids.n, sizeof(*ids.at), cmp_id);
     *out = ids.at;
-    *n = ids.n;
+    *n = 0;
+    for (unsigned i = 0; i < ids.n; i++)
+        if (i == 0 || ids.at[i] != ids.at[i - 1])
+            ids.at[(*n)++] = ids.at[i];
     return 0;
 }
 
@@ -306,7 +308,9 @@ static uint64_t lag_of_catalog(struct pfs_publisher *p, const struct pfs_catalog
     pthread_mutex_lock(&p->mu);
     sent = p->stats.catalog;
     pthread_mutex_unlock(&p->mu);
-    if (sent != c->generation && pfs_catalog_text(c, &text, &len) == 0)
+    if (sent != c->generation &&
+        pfs_volume_change_text(p->config.volume, pfs_catalog_is_large(c) ? sent : 0, c, &text,
+                               &len) == 0)
         free(text);
     return len;
 }

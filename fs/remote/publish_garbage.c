@@ -309,7 +309,7 @@ static bool is_named(const struct sweep *s, const struct pfs_object_id *id)
     if (id->kind == PFS_OBJECT_OTHER || id->kind == PFS_OBJECT_FIXED)
         return true;
     if (id->kind == PFS_OBJECT_REFS)
-        return strcmp(id->tag, root->refs) == 0;
+        return pfs_root_has_refs(root, id->tag);
     if (id->kind == PFS_OBJECT_COPY)
         return !s->batch.p->copy[0] || strcmp(id->tag, s->batch.p->copy) == 0;
     if (!ref) /* the branch was deleted, or just created */

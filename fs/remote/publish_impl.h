@@ -5,7 +5,8 @@
  *     publish_all.c      publishing until everything is uploaded: once, a branch, the end
  *     publish_layers.c   layers and manifests
  *     publish_journal.c  pieces of journal
- *     publish_root.c     catalog and root
+ *     publish_refs.c     the catalog
+ *     publish_root.c     rounds, and the root
  *     publish_copy.c     a copy of the root, in case it is lost
  *     publish_heat.c     which layers are read most: to keep locally, and to prefetch elsewhere
  *     publish_garbage.c  unreferenced objects
@@ -19,7 +20,7 @@
 #include <pthread.h>
 
 #include "fs/remote/publish.h"
-#include "fs/volume/catalog.h"
+#include "fs/volume/catalog_file.h"
 
 /* A layer in the store. */
 struct pub_layer {
@@ -41,7 +42,7 @@ struct pub_manifest {
 };
 
 struct pub_branch {
-    struct pub_branch *next;
+    struct pub_branch *next, *next_in_bucket;
     uint32_t id;
     pthread_mutex_t layers_mu; /* held while its layers are uploaded */
     struct pub_manifest sent;  /* guarded by mu; changed only while also holding layers_mu */
@@ -74,6 +75,8 @@ struct pub_garbage {
     char name[PFS_OBJ_NAME_ROOM];
 };
 
+#define PUB_BUCKETS 256
+
 enum pub_work { PUB_JOURNAL, PUB_LAYERS, PUB_WORKS };
 
 /* When the less urgent parts of a round were last done; monotonic. */
@@ -94,6 +97,11 @@ struct pfs_publisher {
     bool compared;       /* for a clone: the catalog there is known to come from this volume's */
     bool keeps;          /* keep pieces that are in layers, as the catalog demands */
     atomic_bool settled; /* branches that aren't opened are uploaded */
+    /* The last whole catalog that this process has uploaded: its tag, or "", and its generation.
+     * Each later one is uploaded as a change since then, until all these have used up the room. */
+    char base[PFS_TAG_MAX];
+    uint64_t base_generation;
+    struct pfs_catalog_chain chain;
     /* Tag of the root's copy, and a hash of its contents; "": none was uploaded yet. */
     char copy[PFS_TAG_MAX];
     uint64_t copied;
@@ -102,7 +110,8 @@ struct pfs_publisher {
 
     pthread_mutex_t mu;
     struct pub_branch *branches; /* the list is guarded by mu; entries stay until the end */
-    struct pub_garbage *dropped; /* guarded by mu: no future root will refer to it */
+    struct pub_branch *by_id[PUB_BUCKETS]; /* guarded by mu */
+    struct pub_garbage *dropped;           /* guarded by mu: no future root will refer to it */
     /* Guarded by mu, like `errors`, which has each task's problem. */
     struct pfs_publisher_stats stats;
     char errors[PUB_WORKS][256];
@@ -169,6 +178,15 @@ int pfs_pub_state(const struct pub_branch *b, struct pfs_root_branch *out) PFS_M
 /* A root now refers to a manifest that covers everything up to `flushed`: earlier pieces are no
  * longer needed. */
 void pfs_pub_drop_pieces(struct pfs_publisher *p, struct pub_branch *b, pfs_lsn flushed);
+
+/* --- publish_refs.c --- */
+
+/* Make the next root refer to this catalog, and upload it if necessary. The caller holds
+ * round_mu. */
+int pfs_pub_send_refs(struct pfs_publisher *p, const struct pfs_catalog *c,
+                      struct pfs_root *next) PFS_MUST_USE;
+/* Drop the objects of an old root's catalog that the current root doesn't need. */
+void pfs_pub_drop_refs(struct pfs_publisher *p, const struct pfs_root *old);
 
 /* --- publish_root.c --- */
 

@@ -9,7 +9,6 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/failpoint.h"
-#include "fs/remote/fetch.h"
 #include "fs/remote/publish_impl.h"
 #include "fs/remote/writer.h"
 
@@ -54,12 +53,7 @@ static int adopt(struct pfs_publisher *p, struct pfs_root *next)
         if (!pfs_root_find(next, old.branches[i].id)) /* the branch was deleted */
             err = pfs_pub_drop_all(p, prefix);
     }
-    if (old.refs[0] && strcmp(old.refs, next->refs) != 0) {
-        char name[PFS_OBJ_NAME_ROOM];
-
-        pfs_object_refs(name, old.refs);
-        pfs_pub_drop(p, name);
-    }
+    pfs_pub_drop_refs(p, &old);
     pfs_root_release(&old);
     if (p->config.replaced)
         p->config.replaced(p->config.replaced_ctx, &p->root);
@@ -152,6 +146,15 @@ static int send_journals(struct pfs_publisher *p, const struct pfs_catalog *c, b
     return err;
 }
 
+/* False if the root has the branch that wrote a state, but doesn't show that state yet. */
+static bool covers(const struct pfs_root *root, const struct pfs_catalog *c, uint32_t id,
+                   pfs_lsn lsn)
+{
+    const struct pfs_root_branch *origin = pfs_root_find(root, pfs_catalog_origin(c, id, &lsn));
+
+    return !origin || pfs_root_branch_end(origin) >= lsn;
+}
+
 /* Add the branches of the catalog as they are in the store. *covered is false if one isn't there
  * yet, or not up to the LSN that the catalog needs. */
 static int add_branches(struct pfs_publisher *p, const struct pfs_catalog *c, struct pfs_root *next,
@@ -184,9 +187,12 @@ static int add_branches(struct pfs_publisher *p, const struct pfs_catalog *c, st
         err = pfs_pub_state(b, &state);
         if (err)
             return err;
-        *covered &= pfs_root_branch_end(&state) >= pfs_catalog_reach(c, id);
         err = pfs_root_add(next, &state);
     }
+    for (unsigned i = 0; i < c->n_branches; i++)
+        *covered &= covers(next, c, c->branches[i].parent, c->branches[i].fork);
+    for (unsigned i = 0; i < c->n_snapshots; i++)
+        *covered &= covers(next, c, c->snapshots[i].branch, c->snapshots[i].lsn);
     return err;
 }
 
@@ -224,24 +230,6 @@ static int keep_branches(struct pfs_publisher *p, struct pfs_root *next)
     return err;
 }
 
-static int put_refs(struct pfs_publisher *p, const struct pfs_catalog *c, struct pfs_root *next)
-{
-    const struct pfs_obj_call call = pfs_pub_call(p, 0);
-    char name[PFS_OBJ_NAME_ROOM], *text;
-    size_t len;
-    int err = pfs_tag_make(next->refs, next->sequence);
-
-    if (!err)
-        err = pfs_catalog_text(c, &text, &len);
-    if (err)
-        return err;
-    pfs_object_refs(name, next->refs);
-    err = pfs_obj_put(p->config.store, &call, name, text, len, PFS_OBJ_IF_ABSENT, NULL, NULL);
-    free(text);
-    next->catalog = c->generation;
-    return err ? err : PFS_FAILPOINT("publish-refs-put");
-}
-
 static bool same_branch(const struct pfs_root_branch *a, const struct pfs_root_branch *b)
 {
     return a->id == b->id && strcmp(a->manifest, b->manifest) == 0 && a->n_pieces == b->n_pieces &&
@@ -258,36 +246,11 @@ static bool same_root(const struct pfs_root *a, const struct pfs_root *b)
     return same;
 }
 
-/* The clone may have been mounted, and its catalog may have changed as often as ours. */
-static int compare_refs(struct pfs_publisher *p, const struct pfs_catalog *c, bool *same)
-{
-    const struct pfs_obj_call call = pfs_pub_call(p, 0);
-    char name[PFS_OBJ_NAME_ROOM], *text;
-    struct pfs_buf there;
-    size_t len;
-    int err;
-
-    *same = p->root.refs[0] && c->generation == p->root.catalog;
-    if (!*same || p->config.hold != PFS_HOLD_CLONE || p->compared)
-        return 0;
-    err = pfs_catalog_text(c, &text, &len);
-    if (err)
-        return err;
-    pfs_object_refs(name, p->root.refs);
-    err = pfs_fetch_text(p->config.store, &call, name, &there);
-    *same = !err && there.len == len && memcmp(there.data, text, len) == 0;
-    if (!err)
-        pfs_buf_release(&there);
-    free(text);
-    p->compared = *same;
-    return err == PFS_ENOENT ? 0 : err;
-}
-
 /* Prepare everything except the root itself. */
 static int make_root(struct pfs_publisher *p, const struct pfs_catalog *c, struct pfs_root *next,
                      bool *old_names)
 {
-    bool covered, same;
+    bool covered;
     int err;
 
     *next = p->root;
@@ -305,10 +268,8 @@ static int make_root(struct pfs_publisher *p, const struct pfs_catalog *c, struc
     if (err)
         return err;
     p->behind = !covered;
-    if (covered) {
-        err = compare_refs(p, c, &same);
-        return err || same ? err : put_refs(p, c, next);
-    }
+    if (covered)
+        return pfs_pub_send_refs(p, c, next);
     if (!p->root.refs[0])
         return pfs_fail(PFS_EBUSY, "branches keep changing");
     for (unsigned i = 0; i < next->n_branches; i++)
@@ -373,19 +334,38 @@ static int replace(struct pfs_publisher *p, struct pfs_root *next, bool *replace
     return adopt(p, next);
 }
 
-static int read_catalog(struct pfs_publisher *p, struct pfs_catalog *out)
+/* Copy the catalog for a clone that has no safekeepers. */
+static int copy_alone(const struct pfs_catalog *c, struct pfs_catalog *out)
 {
-    const struct pfs_catalog *c = pfs_volume_catalog(p->config.volume);
-    int err = pfs_catalog_copy(c, out);
+    const int err = pfs_catalog_copy(c, out);
 
-    p->keeps = c->keep_journal;
-    pfs_volume_catalog_put(p->config.volume, c);
-    if (err || !p->config.alone)
+    if (err)
         return err;
     out->safekeepers = (struct pfs_members){0};
     for (unsigned i = 0; i < out->n_branches; i++)
         out->branches[i].replicated = false;
     return 0;
+}
+
+/* Upload everything that the next root needs. */
+static int send_parts(struct pfs_publisher *p, bool sync, struct pfs_root *next, bool *old_names)
+{
+    const struct pfs_catalog *current = pfs_volume_catalog(p->config.volume);
+    struct pfs_catalog alone = {0};
+    const struct pfs_catalog *c = p->config.alone ? &alone : current;
+    int err = p->config.alone ? copy_alone(current, &alone) : 0;
+
+    p->keeps = current->keep_journal;
+    for (struct pub_branch *b = pfs_pub_branches(p); b; b = b->next)
+        if (!pfs_catalog_branch(current, b->id)) /* it was deleted, whether uploaded or not */
+            pfs_pub_forget_damage(p, b);
+    if (!err)
+        err = send_journals(p, c, sync);
+    if (!err)
+        err = make_root(p, c, next, old_names);
+    pfs_catalog_release(&alone);
+    pfs_volume_catalog_put(p->config.volume, current);
+    return err;
 }
 
 bool pfs_pub_is_whole(const struct pfs_root *root, const struct pub_branch *b)
@@ -420,21 +400,10 @@ struct outcome {
 static int make_round(struct pfs_publisher *p, bool sync, bool leave, struct outcome *out)
 {
     struct pfs_root next = {0};
-    struct pfs_catalog catalog;
     int err;
 
     plan_manifests(p);
-    err = read_catalog(p, &catalog);
-    if (err)
-        return err;
-    for (struct pub_branch *b = pfs_pub_branches(p); b; b = b->next)
-        /* The branch was deleted, whether uploaded or not. */
-        if (!pfs_catalog_branch(&catalog, b->id))
-            pfs_pub_forget_damage(p, b);
-    err = send_journals(p, &catalog, sync);
-    if (!err)
-        err = make_root(p, &catalog, &next, &out->old_names);
-    pfs_catalog_release(&catalog);
+    err = send_parts(p, sync, &next, &out->old_names);
     leave = leave && !err && p->etag[0] /* the first root must have an owner: see is_ours() */ &&
             all_whole(p, &next);
     if (leave)

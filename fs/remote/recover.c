@@ -136,6 +136,7 @@ static int put_catalog(struct recovery *r)
     size_t len;
     int err = pfs_tag_make(r->next.refs, r->next.sequence);
 
+    r->next.base[0] = '\0';
     r->catalog.generation++;
     r->next.catalog = r->catalog.generation;
     if (!err)

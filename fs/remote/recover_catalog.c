@@ -15,14 +15,18 @@
 /* *found is false if it is missing or damaged. */
 static int try_catalog(struct recovery *r, const char *tag, bool *found)
 {
-    struct pfs_root root = {0};
-    int err;
+    char base[PFS_TAG_MAX];
+    struct pfs_buf text;
+    int err = pfs_fetch_chain(r->store, NULL, tag, &text, base);
 
-    snprintf(root.refs, sizeof(root.refs), "%s", tag);
-    err = pfs_fetch_catalog(r->store, NULL, &root, &r->catalog);
+    if (!err) {
+        err = pfs_catalog_parse(text.data, text.len, &r->catalog);
+        pfs_buf_release(&text);
+    }
     *found = !err;
     if (!err) {
-        strcpy(r->next.refs, root.refs);
+        snprintf(r->next.refs, sizeof(r->next.refs), "%s", tag);
+        strcpy(r->next.base, base);
         r->next.catalog = r->catalog.generation;
     }
     return err == PFS_ENOENT || err == PFS_ECORRUPT ? 0 : err;

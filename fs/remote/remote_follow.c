@@ -13,23 +13,30 @@
 #define SMALL_BYTES (UINT64_C(32) << 20) /* so little isn't what fills a disk */
 #define N_OPEN      8                    /* directories that the walk keeps open */
 
-/* A catalog is immutable, so it is fetched only if the root names a newer one. */
-static int follow_catalog(struct pfs_remote *r, const struct pfs_root *root, struct pfs_volume *vol)
+/* Take the root's catalog. Unless `whole` is set, a change is fetched without the catalog before
+ * it. */
+static int take_catalog(struct pfs_remote *r, const struct pfs_root *root, struct pfs_volume *vol,
+                        bool whole)
 {
     const struct pfs_obj_call call = {.cancel = pfs_cancel_flag()};
-    char name[PFS_OBJ_NAME_ROOM];
+    char base[PFS_TAG_MAX];
     struct pfs_buf text;
-    int err;
+    int err = (whole ? pfs_fetch_chain : pfs_fetch_refs)(r->store, &call, root->refs, &text, base);
 
-    if (root->catalog <= pfs_volume_generation(vol))
-        return 0;
-    pfs_object_refs(name, root->refs);
-    err = pfs_fetch_text(r->store, &call, name, &text);
     if (err)
         return err;
     err = pfs_volume_take_catalog(vol, text.data, text.len);
     pfs_buf_release(&text);
     return err;
+}
+
+/* A catalog is immutable, so it is fetched only if the root names a newer one. */
+static int follow_catalog(struct pfs_remote *r, const struct pfs_root *root, struct pfs_volume *vol)
+{
+    const int err =
+        root->catalog > pfs_volume_generation(vol) ? take_catalog(r, root, vol, false) : 0;
+
+    return err == PFS_ESTALE ? take_catalog(r, root, vol, true) : err;
 }
 
 static void report_written(const struct pfs_root *old, const struct pfs_root *new,

@@ -13,11 +13,18 @@
 #include "fs/volume/catalog.h"
 
 #define MAGIC   "pagefs-root"
-#define VERSION 1
+#define VERSION 2
+/* A root without `base` keeps version 1, which older programs can use, too. */
+#define VERSION_WHOLE 1
 
 pfs_lsn pfs_root_branch_end(const struct pfs_root_branch *b)
 {
     return b->n_pieces ? b->pieces[b->n_pieces - 1].to : b->flushed;
+}
+
+bool pfs_root_has_refs(const struct pfs_root *root, const char *tag)
+{
+    return strcmp(tag, root->refs) == 0 || (*root->base && strcmp(tag, root->base) == 0);
 }
 
 struct pfs_root_branch *pfs_root_find(const struct pfs_root *root, uint32_t id)
@@ -130,10 +137,13 @@ int pfs_root_text(const struct pfs_root *root, char **text, size_t *len)
                     "refs", root->refs, "catalog", (json_int_t)root->catalog, "branches", branches);
     if (doc && root->writer)
         err |= json_object_set_new(doc, "writer", json_loads(root->writer, 0, NULL));
+    if (doc && *root->base)
+        err |= json_object_set_new(doc, "base", json_string(root->base));
     if (!doc || err)
         err = pfs_fail(PFS_ENOMEM, "out of memory");
     else
-        err = pfs_sealed_text(PFS_OBJECT_ROOT, MAGIC, VERSION, doc, text, len);
+        err = pfs_sealed_text(PFS_OBJECT_ROOT, MAGIC, *root->base ? VERSION : VERSION_WHOLE, doc,
+                              text, len);
     json_decref(doc);
     return err;
 }
@@ -255,6 +265,8 @@ static int get_fields(const json_t *doc, struct pfs_root *root)
         err = pfs_json_get_uint(doc, "written_ns", &root->written_ns);
     if (!err)
         err = get_tag(doc, "refs", root->refs);
+    if (!err && json_object_get(doc, "base"))
+        err = get_tag(doc, "base", root->base);
     if (!err)
         err = pfs_json_get_uint(doc, "catalog", &root->catalog);
     if (!err && writer && !(root->writer = json_dumps(writer, JSON_COMPACT | JSON_SORT_KEYS)))

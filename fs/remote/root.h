@@ -10,12 +10,15 @@
  *         writer, written_ns            the writer (host, pid, mount), and when it last said so;
  *                                       `leaving`: it was unmounted, and is uploading the rest
  *         refs                          tag of the catalog
+ *         base                          if that is a change: tag of the whole catalog before it.
+ *                                       Only such a root has version 2, and older programs refuse it
  *         catalog                       generation of the catalog
  *         branches              array:  id, manifest (a tag), flushed (LSN), journal (array of
  *                                       [from, to, checksum]), generation (of the writer that last
  *                                       uploaded journal; 0 is omitted)
  *     root-TAG                          a copy of the root without journal (publish_copy.c)
- *     refs-TAG                          the catalog
+ *     refs-TAG                          the whole catalog; or, for a large one, the line
+ *                                       "pagefs-refs 3 after BASE" and one change since refs-BASE
  *     branches/ID/manifest-TAG          the list of a branch's layers
  *     branches/ID/layers/N-SUM.delta    a layer, by number and checksum. The checksum keeps the
  *                                       layers apart of volumes that were made from one and have
@@ -44,6 +47,7 @@
 #define PFS_OBJECT_ROOT   "root"
 #define PFS_OBJECT_VOLUME "volume"
 #define PFS_ROOT_TEXT_MAX ((size_t)64 << 20)
+#define PFS_REFS_AFTER    "pagefs-refs 3 after "
 /* Per branch; normally a few, except after its layers were lost. */
 #define PFS_ROOT_PIECE_MAX (1 << 17)
 
@@ -69,6 +73,7 @@ struct pfs_root {
     char *writer; /* heap: JSON; NULL: not given */
     uint64_t written_ns;
     char refs[PFS_TAG_MAX];
+    char base[PFS_TAG_MAX]; /* "": refs is a whole catalog */
     uint64_t catalog;
     unsigned n_branches;
     struct pfs_root_branch *branches; /* heap: sorted by id */
@@ -76,6 +81,8 @@ struct pfs_root {
 
 /* The LSN up to which the root shows the branch. */
 pfs_lsn pfs_root_branch_end(const struct pfs_root_branch *branch);
+/* Whether the object refs-TAG is part of the root's catalog. */
+bool pfs_root_has_refs(const struct pfs_root *root, const char *tag);
 /* Find a branch; NULL if it isn't there. */
 struct pfs_root_branch *pfs_root_find(const struct pfs_root *root, uint32_t id);
 /* Append a branch; ids must ascend. Takes over its pieces, even after an error. Errors:

@@ -2,13 +2,16 @@
 
 #include <pthread.h>
 #include <stdlib.h>
+#include <string.h>
 
+#include "base/array.h"
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/problems.h"
 #include "base/thread.h"
 #include "fs/store/stats_json.h"
+#include "fs/volume/catalog_change.h"
 #include "fs/volume/mirror.h"
 #include "fs/volume/volume_follow.h"
 
@@ -39,7 +42,8 @@ struct pfs_ingest {
     unsigned n;              /* guarded by mu */
 
     /* Used only by the lister. */
-    uint64_t generation; /* of the catalog from which the list was made */
+    const struct pfs_catalog *listed; /* the list agrees with it; a reference, or NULL */
+    bool incomplete;                  /* except for branches for which there was no memory */
     struct pfs_members members;
     bool any_put_off;
 };
@@ -237,32 +241,59 @@ static bool next_due(struct pfs_ingest *in, unsigned *i, struct branch *out)
     return found;
 }
 
-/* Update the list from the catalog: it has the branches whose journal is on the safekeepers. */
+/* The caller holds mu. */
+static int add_branch(struct pfs_ingest *in, uint32_t id)
+{
+    unsigned at = in->n;
+
+    if (pfs_array_grow(&in->branches, in->n, 1, sizeof(*in->branches)))
+        return PFS_ENOMEM;
+    for (; at > 0 && in->branches[at - 1].id > id; at--)
+        in->branches[at] = in->branches[at - 1];
+    in->branches[at] = (struct branch){.id = id};
+    in->n++;
+    return 0;
+}
+
+struct listing {
+    struct pfs_ingest *in;
+    int err;
+};
+
+static void list_branch(void *ctx, const struct pfs_branch_ref *was,
+                        const struct pfs_branch_ref *is)
+{
+    struct listing *l = ctx;
+    struct pfs_ingest *in = l->in;
+    struct branch *b;
+
+    pthread_mutex_lock(&in->mu);
+    b = find(in, is ? is->id : was->id);
+    if (is && is->replicated && !b && add_branch(in, is->id))
+        l->err = PFS_ENOMEM;
+    if (!is && b)
+        memmove(b, b + 1, (size_t)(in->branches + --in->n - b) * sizeof(*b));
+    pthread_mutex_unlock(&in->mu);
+    if (!is && b)
+        pfs_follower_remove(in->follower, was->id);
+}
+
+/* Update the list from the catalog: it has the branches whose journal is on the safekeepers. Takes
+ * over the reference to c. */
 static int list(struct pfs_ingest *in, const struct pfs_catalog *c)
 {
-    struct branch *all = calloc(c->n_branches + 1, sizeof(*all)), *old;
-    unsigned n = 0, n_old;
+    static const struct pfs_catalog none;
+    struct listing l = {.in = in};
+    const struct pfs_catalog_visitor visitor = {.branch = list_branch, .ctx = &l};
 
-    if (!all)
-        return pfs_fail(PFS_ENOMEM, "out of memory");
-    pthread_mutex_lock(&in->mu);
-    for (unsigned i = 0; i < c->n_branches; i++) {
-        const struct pfs_branch_ref *ref = &c->branches[i];
-        const struct branch *b = find(in, ref->id);
-
-        if (ref->made && ref->replicated)
-            all[n++] = b ? *b : (struct branch){.id = ref->id};
-    }
-    old = in->branches;
-    n_old = in->n;
-    in->branches = all;
-    in->n = n;
-    pthread_mutex_unlock(&in->mu);
-    for (unsigned i = 0; i < n_old; i++)
-        if (!pfs_catalog_branch(c, old[i].id))
-            pfs_follower_remove(in->follower, old[i].id);
-    free(old);
-    return 0;
+    pfs_volume_compare(in->volume, in->listed ? in->listed : &none, c, &visitor);
+    if (in->incomplete)
+        pfs_catalog_compare(&none, c, NULL, &visitor);
+    in->incomplete = l.err != 0;
+    if (in->listed)
+        pfs_volume_catalog_put(in->volume, in->listed);
+    in->listed = c;
+    return l.err;
 }
 
 static void follow_members(struct pfs_ingest *in, const struct pfs_catalog *c)
@@ -285,14 +316,12 @@ static uint64_t look_after(void *arg)
     uint64_t next_ns = PFS_NEVER;
     bool failed = false;
 
-    if (pfs_volume_generation(in->volume) != in->generation) {
+    if (!in->listed || in->incomplete ||
+        pfs_volume_generation(in->volume) != in->listed->generation) {
         c = pfs_volume_catalog(in->volume);
-        if (list(in, c) == 0)
-            in->generation = c->generation;
-        else
+        if (list(in, c))
             next_ns = 0;
         follow_members(in, c);
-        pfs_volume_catalog_put(in->volume, c);
     }
     if (in->any_put_off && take_up_opened(in))
         next_ns = 0;
@@ -334,6 +363,8 @@ void pfs_ingest_stop(struct pfs_ingest *in)
         pthread_join(in->threads[i], NULL);
     pfs_follower_destroy(in->follower);
     pthread_mutex_destroy(&in->mu);
+    if (in->listed)
+        pfs_volume_catalog_put(in->volume, in->listed);
     free(in->branches);
     free(in);
 }

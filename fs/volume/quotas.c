@@ -222,11 +222,19 @@ int pfs_quota_mark_new(struct pfs_volume *vol, struct pfs_catalog *draft, uint32
 int pfs_quota_watch(struct pfs_volume *vol)
 {
     const struct pfs_catalog *c = pfs_volume_catalog(vol);
+    const struct pfs_catalog_counts counts = pfs_catalog_counts(c);
+    const bool were_set = vol->has_quotas;
     struct pfs_catalog draft;
     bool any = false;
     unsigned wrong;
     int err;
 
+    vol->has_quotas =
+        c->quota_bytes || c->branch_quota_bytes || counts.with_quota || counts.over_quota;
+    if (!vol->has_quotas && !were_set) { /* after the last quota, the sizes are forgotten once */
+        pfs_volume_catalog_put(vol, c);
+        return 0;
+    }
     for (unsigned i = 0; i < c->n_branches; i++)
         any |= quota_of(c, &c->branches[i]) > 0;
     for (const struct pfs_branch_ref *ref = c->branches; ref < c->branches + c->n_branches; ref++) {

@@ -54,6 +54,10 @@ void pfs_volume_expire(struct pfs_volume *vol, bool dry_run, pfs_expired_cb *cb,
     }
     c = pfs_volume_catalog(vol);
     now = pfs_volume_now(vol);
+    if (pfs_catalog_counts(c).expiring == 0) {
+        pfs_volume_catalog_put(vol, c);
+        return;
+    }
     for (unsigned i = 0; i < c->n_snapshots; i++)
         if (pfs_has_expired(c->snapshots[i].expires_ns, now) && c->snapshots[i].n_holds == 0)
             expire(vol, "snapshot", c->snapshots[i].name, dry_run, pfs_snapshot_expire, cb, ctx);
@@ -69,14 +73,15 @@ static uint64_t next_by_clock(struct pfs_volume *vol)
 {
     const struct pfs_catalog *c = pfs_volume_catalog(vol);
     const uint64_t now = pfs_volume_now(vol);
+    const bool any = pfs_catalog_counts(c).expiring > 0;
     uint64_t at = PFS_NEVER;
 
     if (c->hourly || c->daily || c->weekly)
         at = now + HOUR_NS - pfs_wall_ns() % HOUR_NS;
-    for (unsigned i = 0; i < c->n_snapshots; i++)
+    for (unsigned i = 0; any && i < c->n_snapshots; i++)
         if (c->snapshots[i].expires_ns && c->snapshots[i].n_holds == 0)
             at = pfs_min64(at, c->snapshots[i].expires_ns);
-    for (const struct pfs_branch_ref *b = c->branches; b < c->branches + c->n_branches; b++)
+    for (const struct pfs_branch_ref *b = c->branches; any && b < c->branches + c->n_branches; b++)
         if (b->expires_ns && *b->name && !b->protect)
             at = pfs_min64(at, b->expires_ns);
     pfs_volume_catalog_put(vol, c);
@@ -91,9 +96,18 @@ static bool is_used(const struct pfs_branch_entry *entry)
     return entry->refs > entry->children;
 }
 
-static void count_children(struct pfs_volume *vol)
+/* Whether the open branch is in use, and its reads may search too many stores. The caller holds
+ * mu. */
+static bool is_long(const struct pfs_branch_entry *entry)
+{
+    return is_used(entry) && pfs_store_chain(entry->store) > STORES_MAX;
+}
+
+/* Count the children of each open branch, and return whether any chain is too long. */
+static bool any_long(struct pfs_volume *vol)
 {
     struct pfs_branch_entry *e = NULL;
+    bool any = false;
 
     pthread_mutex_lock(&vol->mu);
     while ((e = pfs_entry_next(vol, e)) != NULL)
@@ -101,17 +115,20 @@ static void count_children(struct pfs_volume *vol)
     while ((e = pfs_entry_next(vol, e)) != NULL)
         if (e->state == PFS_ENTRY_OPEN && e->parent)
             e->parent->children++;
+    while (!any && (e = pfs_entry_next(vol, e)) != NULL)
+        any = e->id <= PFS_BRANCH_ID_MAX && pfs_entry_find_open(vol, e->id) && is_long(e);
     pthread_mutex_unlock(&vol->mu);
+    return any;
 }
 
-/* Get a branch for a short look, if it is in use and its reads may search too many stores. */
+/* Get a branch for a short look, if its chain is too long. */
 static struct pfs_branch_entry *get_long(struct pfs_volume *vol, uint32_t id)
 {
     struct pfs_branch_entry *entry;
 
     pthread_mutex_lock(&vol->mu);
     entry = pfs_entry_find_open(vol, id);
-    if (entry && is_used(entry) && pfs_store_chain(entry->store) > STORES_MAX) {
+    if (entry && is_long(entry)) {
         entry->refs++;
         entry->looks++;
     } else {
@@ -128,7 +145,8 @@ static bool shorten_chains(struct pfs_volume *vol)
     const struct pfs_catalog *c;
     bool any = false;
 
-    count_children(vol);
+    if (!any_long(vol))
+        return false;
     c = pfs_volume_catalog(vol);
     for (unsigned i = c->n_branches; i-- > 0;) {
         struct pfs_branch_entry *entry = get_long(vol, c->branches[i].id);

@@ -18,8 +18,8 @@ static int write_files(struct pfs_io *io, const struct pfs_volume_texts *texts)
 
     if (err)
         return err;
+    err = pfs_catalog_write(io, &catalog);
     pfs_catalog_release(&catalog);
-    err = pfs_catalog_write_text(io, texts->refs, texts->refs_len);
     if (!err)
         err = pfs_io_replace_file(io, ".", "volume", texts->volume, texts->volume_len);
     return err;

@@ -128,6 +128,7 @@ struct pfs_volume {
      * it last looked for old branches. */
     uint64_t moved_ns, movable_ns, looked_ns;
     int quota_err, schedule_err;
+    bool has_quotas; /* when it last looked */
 };
 
 /* --- the current catalog (volume_catalog.c); the caller holds edit_mu, or is alone --- */

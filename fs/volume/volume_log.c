@@ -5,13 +5,16 @@
 #include <zstd.h>
 
 #include "base/buf.h"
+#include "base/bytes.h"
 #include "fs/store/sealed.h"
+#include "fs/volume/catalog_change.h"
 #include "wal/journal.h"
 #include "wal/reader.h"
 
 #define DIR     "branches/0"
 #define JOURNAL DIR "/journal"
 #define N_FILES 3
+#define REFS    1 /* index of the catalog among them */
 #define PLAIN   UINT64_C(0)
 #define ZSTD    UINT64_C(1)
 
@@ -32,6 +35,7 @@ struct pfs_volume_log {
     struct pfs_volume_texts last;
     bool any;
     pfs_lsn trimmed; /* the first byte of a segment */
+    size_t room;     /* pfs_volume_log_room() */
 };
 
 /* --- a record's contents ---------------------------------------------------------------------- */
@@ -69,6 +73,29 @@ static int unpack(struct file *f, const void *data, size_t len)
     return 0;
 }
 
+/* Take a file from its entry. A change of the catalog is added to the texts before it. */
+static int take_file(struct pfs_volume_log *log, const struct pfs_entry *e)
+{
+    struct file *f = &log->files[e->key.a - 1], new = {0};
+    const int err = e->key.b == ZSTD ? unpack(&new, e->data, e->len) : keep(&new, e->data, e->len);
+    char *all;
+
+    if (err)
+        return err;
+    if (f != &log->files[REFS] || !pfs_catalog_is_change(new.text, new.len)) {
+        free(f->text);
+        *f = new;
+        return 0;
+    }
+    all = realloc(f->text, f->len + new.len + 1);
+    if (all) {
+        memcpy(all + f->len, new.text, new.len + 1);
+        *f = (struct file){.text = all, .len = f->len + new.len};
+    }
+    free(new.text);
+    return all ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
+}
+
 static int take_record(struct pfs_volume_log *log, const struct pfs_record *rec,
                        const struct pfs_entry *entries)
 {
@@ -87,9 +114,7 @@ static int take_record(struct pfs_volume_log *log, const struct pfs_record *rec,
                 PFS_EVERSION,
                 "a file is compressed in a way that this program doesn't know; use a newer pagefs");
         else if (e->key.a <= N_FILES) { /* newer programs rely on others being skipped */
-            struct file *f = &log->files[e->key.a - 1];
-
-            err = e->key.b == ZSTD ? unpack(f, e->data, e->len) : keep(f, e->data, e->len);
+            err = take_file(log, e);
             there[e->key.a - 1] = true;
         }
     }
@@ -159,7 +184,7 @@ static int find_first(struct pfs_volume_log *log, pfs_lsn *first)
     return err;
 }
 
-/* Read all local records. The last one counts. */
+/* Read all local records. */
 static int replay(struct pfs_volume_log *log, pfs_lsn first, pfs_lsn end)
 {
     struct pfs_entry *entries;
@@ -220,7 +245,7 @@ static int begin_anew(struct pfs_volume_log *log, pfs_lsn first)
     return err ? err : pfs_journal_create(log->io, JOURNAL, &log->id, first);
 }
 
-/* Acquire the journal. Safekeepers keep the last record, and trim the segments before it. If the
+/* Acquire the journal. Safekeepers trim the segments before the last whole catalog. If the
  * local journal ends before theirs begins, start again where theirs begins. */
 static int acquire(struct pfs_volume_log *log, struct pfs_replication *all, struct pfs_acquire *how,
                    pfs_lsn *end)
@@ -341,7 +366,7 @@ static int encode(const struct pfs_volume_texts *texts, struct packed *p)
     return err;
 }
 
-/* Trim the journal here and on the safekeepers, because only the last record is needed. A failure
+/* Trim the journal here and on the safekeepers, up to a whole catalog that ends at `end`. A failure
  * only costs space. */
 static void trim(struct pfs_volume_log *log, pfs_lsn end)
 {
@@ -370,9 +395,18 @@ int pfs_volume_log_append(struct pfs_volume_log *log, const struct pfs_volume_te
     }
     if (!err)
         err = pfs_journal_sync(log->journal, end);
-    if (!err)
+    if (!err && pfs_catalog_is_change(texts->refs, texts->refs_len)) {
+        log->room -= pfs_min64(log->room, texts->refs_len);
+    } else if (!err) {
+        log->room = (PFS_RECORD_MAX - pfs_record_len(p.entries, N_FILES)) / 2;
         trim(log, end);
+    }
     for (unsigned i = 0; i < N_FILES; i++)
         free(p.memory[i]);
     return err ? pfs_context(err, "the volume's own journal") : 0;
+}
+
+size_t pfs_volume_log_room(const struct pfs_volume_log *log)
+{
+    return log->room;
 }

@@ -1,19 +1,20 @@
 /* Branch 0: the journal of a replicated volume itself. Its leader is the volume's only writer. Its
- * last record defines the volume; the local files are copies.
+ * last records define the volume; the local files are copies.
  *
  *   VOLUME/branches/0/journal/    segments, as any branch has; no manifest, no layers
  *
- * Each record (PFS_OP_VOLUME) holds all of it, as entries of kind VALUE with these keys:
+ * Each record (PFS_OP_VOLUME) has entries of kind VALUE with these keys:
  *
  *   key       payload
  *   V 1 0     the file VOLUME/volume
- *   V 2 0     the file VOLUME/refs (catalog.h)
+ *   V 2 0     the whole catalog (catalog.h), or a change of it (catalog_change.h)
  *   V 3 0     the writer: JSON, {"host": …, "pid": …, "mount": …}
  *   V f 1     the file f compressed with zstd, if the record would be long otherwise
  *
  * A catalog that doesn't fit even when compressed can't be replicated; 2 MiB are enough for tens of
- * thousands of branches and snapshots. Only the last record counts, so earlier ones are dropped
- * when the journal reaches another segment.
+ * thousands of branches and snapshots. Only the last whole catalog and the changes after it count
+ * (catalog_file.h), so earlier records are dropped when a whole one reaches another segment.
+ * Programs that know no changes read only the last record, and refuse one by its version.
  *
  * Every change of the catalog is first written here, waits for the quorum, and is then made in the
  * local file. Threads: one at a time. */
@@ -43,7 +44,8 @@ int pfs_volume_log_open(const struct pfs_volume_log_config *config,
                         struct pfs_volume_log **out) PFS_MUST_USE;
 void pfs_volume_log_close(struct pfs_volume_log *log); /* log may be NULL */
 
-/* The contents of the last record when the log was opened, borrowed; NULL: there was none. */
+/* The contents of the last record when the log was opened, borrowed; NULL: there was none.
+ * `refs` is the last whole catalog, followed by its changes. */
 struct pfs_volume_texts {
     const char *volume, *refs, *writer;
     size_t volume_len, refs_len, writer_len;
@@ -57,5 +59,8 @@ pfs_lsn pfs_volume_log_end(const struct pfs_volume_log *log);
  * changed; PFS_EFENCED, PFS_ECANCELED, PFS_EIO: it isn't known whether it was written. */
 int pfs_volume_log_append(struct pfs_volume_log *log,
                           const struct pfs_volume_texts *texts) PFS_MUST_USE;
+/* How many bytes of changes may follow the last whole catalog that was appended. The catalog then
+ * still fits into a record, as it must when the next writer opens the volume. */
+size_t pfs_volume_log_room(const struct pfs_volume_log *log);
 
 #endif

@@ -1,10 +1,13 @@
-/* The catalog of a replicated volume, which is written to branch 0 (volume_log.h). */
+/* Writes the catalog: to its file, and before that to branch 0 (volume_log.h) if the volume is a
+ * replicated one. Both get the same texts. */
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/bytes.h"
 #include "base/log.h"
 #include "fs/store/reserve.h"
+#include "fs/volume/catalog_impl.h"
 #include "fs/volume/volume_impl.h"
 
 /* --- writing ---------------------------------------------------------------------------------- */
@@ -30,11 +33,47 @@ static bool grows(const struct pfs_volume *vol, const struct pfs_catalog *c)
            c->n_snapshots > vol->shown->catalog.n_snapshots;
 }
 
+/* Encode the draft's change if the stored chain has room for it, otherwise the whole catalog. */
+static int encode(const struct pfs_volume *vol, const struct pfs_catalog *c, char **text,
+                  size_t *len)
+{
+    const struct pfs_catalog_keys *keys = pfs_catalog_touched(c);
+
+    if (keys && pfs_catalog_chain_goes_on(&vol->stored, c)) {
+        int err = pfs_catalog_check_draft(c);
+
+        assert(err == 0 || err == PFS_ENOMEM);
+        if (!err)
+            err = pfs_catalog_change_text(c, vol->stored.generation, keys, text, len);
+        if (err || *len <= vol->stored.room)
+            return err;
+        free(*text);
+    }
+    return pfs_catalog_text(c, text, len);
+}
+
+static int write_file(struct pfs_volume *vol, const struct pfs_catalog *c, const char *text,
+                      size_t len)
+{
+    int err = pfs_catalog_store(vol->io, &vol->stored, c, text, len);
+
+    if (err == PFS_ENOSPC && !grows(vol, c) && pfs_reserve_release(vol->io, PFS_RESERVE_STEP))
+        err = pfs_catalog_store(vol->io, &vol->stored, c, text, len);
+    if (err) {
+        vol->stored = (struct pfs_catalog_chain){0};
+        return err;
+    }
+    pfs_catalog_chain_add(&vol->stored, c, text, len);
+    if (vol->log)
+        vol->stored.room = pfs_min64(vol->stored.room, pfs_volume_log_room(vol->log));
+    return 0;
+}
+
 int pfs_volume_write(struct pfs_volume *vol, const struct pfs_catalog *c, bool *unknown_out)
 {
     size_t len;
     char *text;
-    int err = pfs_catalog_text(c, &text, &len);
+    int err = encode(vol, c, &text, &len);
 
     *unknown_out = false;
     if (err)
@@ -44,9 +83,7 @@ int pfs_volume_write(struct pfs_volume *vol, const struct pfs_catalog *c, bool *
         *unknown_out = err && err != PFS_ENOSPC && err != PFS_ENOMEM;
     }
     if (!err) {
-        err = pfs_catalog_write_text(vol->io, text, len);
-        if (err == PFS_ENOSPC && !grows(vol, c) && pfs_reserve_release(vol->io, PFS_RESERVE_STEP))
-            err = pfs_catalog_write_text(vol->io, text, len);
+        err = write_file(vol, c, text, len);
         if (err && vol->log && vol->shown) { /* the safekeepers have it, and this file is a copy */
             pfs_log_warn("volume",
                          "%s/refs can't be written and is older than the safekeepers' copy: %s",

@@ -280,7 +280,7 @@ static void test_remote_root__damaged_or_newer(void **state)
         assert_int_equal(pfs_root_parse("root", text, i, &out), PFS_ECORRUPT);
     }
     newer = strstr(text, " 1 ");
-    newer[1] = '2';
+    newer[1] = '3';
     assert_int_equal(pfs_root_parse("root", text, len, &out), PFS_EVERSION);
     free(text);
 }
