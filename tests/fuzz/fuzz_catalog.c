@@ -1,10 +1,11 @@
 /* Any bytes as a volume's catalog. One that is accepted is written again (which asserts that it is
- * in order) and reads the same. */
+ * in order) and reads the same. Also as a change of a catalog, where checking the touched entries
+ * must give the same result as checking all. */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "fs/volume/catalog.h"
+#include "fs/volume/catalog_impl.h"
 #include "tests/fuzz/mend_sealed.h"
 #include "tests/lib/memio.h"
 
@@ -37,6 +38,35 @@ static void use(const struct pfs_catalog *c)
     assert(pfs_catalog_no_name(c, PFS_REF_ANY, "mian") == PFS_ENOENT);
 }
 
+static void as_change(char *text, size_t len)
+{
+    struct pfs_branch_ref ref = {.parent = 1, .fork = 8, .start = 1 << 24, .first_ino = 2};
+    const struct pfs_snapshot_ref snapshot = {.name = "s", .branch = 3, .lsn = 8};
+    struct pfs_catalog c;
+
+    assert(pfs_catalog_init(&c, 1) == 0);
+    ref.id = c.next_id++;
+    assert(pfs_catalog_add_branch(&c, &ref) == 0);
+    ref.parent = ref.id;
+    ref.id = c.next_id++;
+    strcpy(ref.name, "dev");
+    assert(pfs_catalog_add_branch(&c, &ref) == 0 && pfs_catalog_add_snapshot(&c, &snapshot) == 0);
+    assert(pfs_catalog_check(&c) == 0);
+    pfs_catalog_index(&c);
+    if (len > strlen(PFS_REFS_MAGIC " 1"))
+        text[strlen(PFS_REFS_MAGIC " ")] = '3';
+    if (pfs_catalog_apply(&c, text, len) == 0) {
+        const int err = pfs_catalog_check_draft(&c);
+
+        assert(err == pfs_catalog_check(&c));
+        if (!err) {
+            pfs_catalog_index(&c);
+            use(&c);
+        }
+    }
+    pfs_catalog_release(&c);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct pfs_io *io = memio_create();
@@ -45,6 +75,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     char *text = mend_sealed("pagefs-refs", data, size, &len);
 
     memio_put(io, "refs", text, len);
+    as_change(text, len);
     free(text);
     if (!pfs_catalog_read(io, &c)) {
         use(&c);

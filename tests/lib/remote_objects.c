@@ -44,6 +44,9 @@ void objects_check_named(struct pfs_objstore *store)
     must(pfs_root_get(store, NULL, &root, etag));
     pfs_object_refs(name, root.refs);
     check_object(store, name);
+    pfs_object_refs(name, root.base);
+    if (*root.base)
+        check_object(store, name);
     for (unsigned i = 0; i < root.n_branches; i++) {
         const struct pfs_root_branch *b = &root.branches[i];
 
@@ -81,7 +84,7 @@ static int is_named(void *ctx, const char *name, const struct pfs_obj_info *info
     pfs_object_parse(name, &id);
     b = pfs_root_find(root, id.branch);
     named = id.kind == PFS_OBJECT_FIXED || id.kind == PFS_OBJECT_COPY ||
-            (id.kind == PFS_OBJECT_REFS && strcmp(id.tag, root->refs) == 0) ||
+            (id.kind == PFS_OBJECT_REFS && pfs_root_has_refs(root, id.tag)) ||
             (id.kind == PFS_OBJECT_MANIFEST && b && strcmp(id.tag, b->manifest) == 0);
     if (id.kind == PFS_OBJECT_PIECE && b && id.piece.to <= b->flushed)
         named |= in->keeps_journal;

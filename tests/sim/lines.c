@@ -8,6 +8,7 @@
 
 #include "base/bytes.h"
 #include "base/log.h"
+#include "fs/volume/catalog_file.h"
 #include "tests/sim/simclock.h"
 #include "tests/sim/simdisk_impl.h"
 
@@ -315,6 +316,7 @@ void lines_run(const struct crash_options *options, struct crash_result *result)
 
     pfs_log_set_level((enum pfs_log_level)(options->trace ? PFS_LOG_INFO : -1));
     simclock_set(UINT64_C(1700000000000000000) + options->seed % 1000 * UINT64_C(7000000));
+    setenv(PFS_CATALOG_SMALL_VARIABLE, options->seed % 2 ? "2" : "", 1); /* changes, or whole */
     l->options = options;
     l->result = result;
     l->rng = rng_make(options->seed);

@@ -11,6 +11,7 @@
 #include <cmocka.h>
 
 #include "base/log.h"
+#include "fs/volume/catalog_file.h"
 #include "tests/lib/history_fixture.h"
 #include "tests/lib/memquorum.h"
 
@@ -147,6 +148,38 @@ static void test_history_replicated__another_machine_has_everything(void **state
     hist_write(&f->x, dev, 2, 10);
     hist_reopen(&f->x);
     hist_check(&f->x, dev, 2, 10);
+    hist_close(&f->x);
+}
+
+/* The changes of a large catalog fill several segments of branch 0, which are all needed. */
+static void test_history_replicated__a_large_catalog(void **state)
+{
+    struct fixture *f = *state;
+    uint64_t written;
+    char name[16];
+
+    replicate(f);
+    for (unsigned i = 0; i < PFS_CATALOG_SMALL + 100; i++) {
+        if (i == PFS_CATALOG_SMALL)
+            unsetenv(PFS_CATALOG_SMALL_VARIABLE);
+        else if (i == 0) /* only to get there quickly */
+            setenv(PFS_CATALOG_SMALL_VARIABLE, "0", 1);
+        snprintf(name, sizeof(name), "b%u", i);
+        assert_int_equal(hist_create(&f->x, name, "main"), 0);
+    }
+    for (unsigned round = 0; round < 2; round++) {
+        hist_reopen(&f->x); /* which writes the whole catalog */
+        written = memio_written(f->x.io);
+        for (unsigned i = 0; i < 80; i++) {
+            snprintf(name, sizeof(name), "c%u-%u", round, i);
+            assert_int_equal(hist_create(&f->x, name, "main"), 0);
+        }
+        assert_in_range(memio_written(f->x.io) - written, 1, 80 * 8192);
+        die(f);
+        empty_disk(f);
+        hist_open(&f->x);
+        assert_int_equal(hist_id(&f->x, name), PFS_CATALOG_SMALL + 101 + 80 * (round + 1));
+    }
     hist_close(&f->x);
 }
 
@@ -428,6 +461,7 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
         TEST(test_history_replicated__another_machine_has_everything),
+        TEST(test_history_replicated__a_large_catalog),
         TEST(test_history_replicated__says_what_is_left),
         TEST(test_history_replicated__is_never_written_alone),
         TEST(test_history_replicated__branch_0_wins),

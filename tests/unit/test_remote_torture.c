@@ -23,6 +23,7 @@
 #include "fs/remote/home.h"
 #include "fs/remote/recover.h"
 #include "fs/remote/remote.h"
+#include "fs/volume/catalog_file.h"
 #include "tests/lib/envnum.h"
 #include "tests/lib/faultstore.h"
 #include "tests/lib/history_fixture.h"
@@ -463,6 +464,7 @@ static void begin(uint64_t seed)
     assert_int_equal(mkdir(name, 0700), 0);
     must(pfs_objstore_open(name, NULL, &w.store));
     w.keeps = seed & 1;
+    setenv(PFS_CATALOG_SMALL_VARIABLE, seed & 2 ? "2" : "", 1); /* uploaded as changes, or whole */
     machine_make_volume(w.store, w.keeps);
     for (unsigned i = 0; i < MACHINES; i++) {
         snprintf(machines[i].dir, sizeof(machines[i].dir), "%s/%u", w.top, i);
