@@ -109,9 +109,6 @@ int pfs_quorum_move(struct pfs_quorum *q, const struct pfs_members *members,
  * configuration. */
 void pfs_quorum_locate(struct pfs_quorum *q, struct pfs_members *members);
 
-/* When a quorum was last missing, for more than a moment; monotonic. 0: never. */
-uint64_t pfs_quorum_last_missed_ms(struct pfs_quorum *q);
-
 /* The status as JSON: { "quorum": true, "safekeepers": [ { "id", "address", "state": "open"
  * ("silent": it doesn't answer; "connecting", "closed"), "why", "sent_bytes", "received_bytes",
  * "queued_bytes", "lag_bytes" } ], "branches": [ { "branch", "phase", "term", "written", "commit",

@@ -145,16 +145,6 @@ uint64_t pfs_quorum_check(struct pfs_quorum *q)
     return is_steady(q) ? UINT64_MAX : q->check_ms;
 }
 
-uint64_t pfs_quorum_last_missed_ms(struct pfs_quorum *q)
-{
-    uint64_t ms;
-
-    pthread_mutex_lock(&q->mu);
-    ms = q->missed_logged ? pfs_mono_ms() : q->regained_ms;
-    pthread_mutex_unlock(&q->mu);
-    return ms;
-}
-
 /* --- status ----------------------------------------------------------------------------------- */
 
 /* How many bytes this safekeeper lags behind, in its slowest branch. */

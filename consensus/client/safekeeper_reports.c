@@ -17,12 +17,20 @@
 int pfs_reports_ask(const struct pfs_members *members, struct pfs_tls *tls, const uint8_t uuid[16],
                     unsigned timeout_ms, struct pfs_reports *out)
 {
+    return pfs_reports_await(members, tls, uuid,
+                             &(struct pfs_report_wait){.timeout_ms = timeout_ms}, out);
+}
+
+int pfs_reports_await(const struct pfs_members *members, struct pfs_tls *tls,
+                      const uint8_t uuid[16], const struct pfs_report_wait *wait,
+                      struct pfs_reports *out)
+{
     struct pfs_report_request requests[PFS_MEMBERS_MAX] = {0};
     int err = 0;
 
     for (unsigned i = 0; i < members->n; i++)
         requests[i].address = members->at[i].address;
-    pfs_conn_ask_reports(requests, members->n, tls, uuid, timeout_ms);
+    pfs_conn_ask_reports(requests, members->n, tls, uuid, wait);
     *out = (struct pfs_reports){.n = members->n};
     for (unsigned i = 0; i < members->n; i++) {
         struct pfs_report *report = &out->at[i];

@@ -27,6 +27,11 @@ struct pfs_reports {
  * answers are no error. */
 int pfs_reports_ask(const struct pfs_members *members, struct pfs_tls *tls, const uint8_t uuid[16],
                     unsigned timeout_ms, struct pfs_reports *out) PFS_MUST_USE;
+/* The same, with more say in how long to wait (consensus/link/conn.h). */
+struct pfs_report_wait;
+int pfs_reports_await(const struct pfs_members *members, struct pfs_tls *tls,
+                      const uint8_t uuid[16], const struct pfs_report_wait *wait,
+                      struct pfs_reports *out) PFS_MUST_USE;
 void pfs_reports_release(struct pfs_reports *reports);
 
 /* Do more than half of these members answer now, with their original disk? Errors: PFS_EBUSY no;

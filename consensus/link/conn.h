@@ -133,8 +133,15 @@ struct pfs_report_request {
     int err;             /* because of this error */
     char why[256];
 };
+struct pfs_report_wait {
+    uint64_t timeout_ms;
+    uint64_t minority_ms; /* the timeout once most have answered; 0: the same */
+    /* Called at least ten times a second; false ends the wait. May be NULL. */
+    bool (*meanwhile)(void *ctx);
+    void *ctx;
+};
 /* The same for up to PFS_MEMBERS_MAX safekeepers at once. */
 void pfs_conn_ask_reports(struct pfs_report_request *requests, unsigned n, struct pfs_tls *tls,
-                          const uint8_t uuid[16], unsigned timeout_ms);
+                          const uint8_t uuid[16], const struct pfs_report_wait *wait);
 
 #endif

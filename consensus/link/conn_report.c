@@ -10,6 +10,8 @@
 #include "consensus/link/conn_impl.h"
 #include "consensus/members.h"
 
+#define MEANWHILE_MS 100
+
 /* Connect, or go on receiving. Errors: PFS_EAGAIN the report hasn't arrived yet. */
 static int advance(struct pfs_report_request *r, struct pfs_conn **conn, struct pfs_tls *tls,
                    const struct pfs_greeting *own, bool late)
@@ -40,11 +42,13 @@ static int advance(struct pfs_report_request *r, struct pfs_conn **conn, struct 
 }
 
 void pfs_conn_ask_reports(struct pfs_report_request *requests, unsigned n, struct pfs_tls *tls,
-                          const uint8_t uuid[16], unsigned timeout_ms)
+                          const uint8_t uuid[16], const struct pfs_report_wait *wait)
 {
     struct pfs_greeting own = {.role = PFS_ROLE_TOOL, .want = PFS_WANT_REPORT};
     struct pfs_conn *conns[PFS_MEMBERS_MAX] = {0};
-    const uint64_t end_ms = pfs_mono_ms() + timeout_ms;
+    const uint64_t began_ms = pfs_mono_ms();
+    uint64_t end_ms = began_ms + wait->timeout_ms;
+    unsigned answered = 0;
     unsigned done = 0; /* a bit for each request */
 
     assert(n <= PFS_MEMBERS_MAX);
@@ -52,7 +56,7 @@ void pfs_conn_ask_reports(struct pfs_report_request *requests, unsigned n, struc
     for (;;) {
         const uint64_t now_ms = pfs_mono_ms();
         struct pollfd fds[PFS_MEMBERS_MAX];
-        uint64_t until_ms = end_ms;
+        uint64_t until_ms = wait->meanwhile ? now_ms + MEANWHILE_MS : UINT64_MAX;
         unsigned n_fds = 0;
 
         for (unsigned i = 0; i < n; i++) {
@@ -65,6 +69,7 @@ void pfs_conn_ask_reports(struct pfs_report_request *requests, unsigned n, struc
                 snprintf(r->why, sizeof(r->why), "%s", r->err ? pfs_err_message() : "");
                 pfs_conn_free(conns[i]);
                 done |= 1U << i;
+                answered += !r->err;
             } else if (conns[i]) {
                 fds[n_fds++] = (struct pollfd){conns[i]->fd, (short)pfs_conn_events(conns[i]), 0};
                 until_ms = pfs_min64(until_ms, pfs_conn_due_ms(conns[i]));
@@ -74,7 +79,11 @@ void pfs_conn_ask_reports(struct pfs_report_request *requests, unsigned n, struc
         }
         if (done == (1U << n) - 1)
             return;
-        (void)poll(fds, n_fds, pfs_timeout_ms(pfs_mono_ms(), until_ms));
+        if (wait->minority_ms && answered > n / 2)
+            end_ms = pfs_min64(end_ms, began_ms + wait->minority_ms);
+        if (wait->meanwhile && !wait->meanwhile(wait->ctx))
+            end_ms = 0;
+        (void)poll(fds, n_fds, pfs_timeout_ms(pfs_mono_ms(), pfs_min64(until_ms, end_ms)));
     }
 }
 
@@ -83,7 +92,8 @@ int pfs_conn_ask_report(const char *address, struct pfs_tls *tls, const uint8_t 
 {
     struct pfs_report_request request = {.address = address};
 
-    pfs_conn_ask_reports(&request, 1, tls, uuid, timeout_ms);
+    pfs_conn_ask_reports(&request, 1, tls, uuid,
+                         &(struct pfs_report_wait){.timeout_ms = timeout_ms});
     *text_out = request.text;
     return request.err; /* its message is still this thread's */
 }

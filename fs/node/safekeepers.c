@@ -8,7 +8,6 @@
 #include "consensus/client/follower.h"
 #include "consensus/client/safekeeper_reports.h"
 #include "fs/node/safekeepers_impl.h"
-#include "fs/node/writer_watch.h"
 
 void pfs_safekeepers_configure(struct pfs_safekeepers *sk, struct pfs_volume_config *config)
 {
@@ -25,26 +24,6 @@ void pfs_safekeepers_follower(struct pfs_safekeepers *sk, const struct pfs_membe
     *out = (struct pfs_follower_config){.members = *members, .tls = sk->tls};
     memcpy(out->uuid, sk->uuid, sizeof(out->uuid));
     pfs_quorum_locate(sk->quorum, &out->members);
-}
-
-int pfs_safekeepers_written(struct pfs_safekeepers *sk, const struct pfs_members *members,
-                            uint32_t branch, bool patient)
-{
-    struct pfs_writer_query query;
-    int err;
-
-    if (!sk)
-        return 0;
-    query = (struct pfs_writer_query){.members = *members, .tls = sk->tls, .uuid = sk->uuid};
-    pfs_quorum_locate(sk->quorum, &query.members);
-    /* The request may have spent their absence waiting for the pageserver. */
-    if (sk->node->role == PFS_NODE_COMPUTE)
-        query.away_ms = pfs_quorum_last_missed_ms(sk->quorum);
-    do {
-        err = pfs_writer_at(&query, branch, patient);
-    } while (err == PFS_EAGAIN && sk->node->role == PFS_NODE_COMPUTE &&
-             (err = pfs_quorum_pause(sk->quorum, AGAIN_MS)) == 0);
-    return err;
 }
 
 json_t *pfs_safekeepers_status(struct pfs_safekeepers *sk)

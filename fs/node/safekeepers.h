@@ -15,7 +15,7 @@
  * its term.
  *
  * find, start and join set node->safekeepers, which the node closes also after an error.
- * Threads: one at a time, except for written, status and change. */
+ * Threads: one at a time, except for status and change. */
 #ifndef PFS_NODE_SAFEKEEPERS_H
 #define PFS_NODE_SAFEKEEPERS_H
 
@@ -61,12 +61,6 @@ int pfs_safekeepers_start(struct pfs_node *node) PFS_MUST_USE;
 /* Fill in a volume's `replication`, `safekeepers` and `writer`, which are borrowed from sk. */
 struct pfs_volume_config;
 void pfs_safekeepers_configure(struct pfs_safekeepers *sk, struct pfs_volume_config *config);
-/* Does another mount write this branch? members: those in the catalog. patient: wait for a few
- * seconds for it to end. While no majority answers, a mount waits, as its programs would for an
- * election; a pageserver fails, since it asks while the branch's readers have to wait. Errors:
- * PFS_EBUSY yes; the message says where it is. PFS_EAGAIN too few answer; PFS_ECANCELED. */
-int pfs_safekeepers_written(struct pfs_safekeepers *sk, const struct pfs_members *members,
-                            uint32_t branch, bool patient) PFS_MUST_USE;
 
 /* ready: everything is acquired. ending: the node is about to leave its role. */
 void pfs_safekeepers_ready(struct pfs_safekeepers *sk);

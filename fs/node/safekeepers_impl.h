@@ -8,7 +8,6 @@
 #include "fs/node/tls_files.h"
 
 #define ASK_MS    5000
-#define AGAIN_MS  200 /* between questions while no majority answers */
 #define TERM_FILE "branches/0/term"
 
 struct pfs_safekeepers {

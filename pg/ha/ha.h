@@ -2,6 +2,7 @@
 #ifndef PFS_PG_HA_HA_H
 #define PFS_PG_HA_HA_H
 
+#include "consensus/link/conn.h"
 #include "fs/client/compute_mount.h"
 #include "fs/serve/served_volume.h"
 #include "fs/volume/catalog.h"
@@ -25,6 +26,8 @@ struct pfs_ha {
 /* ha_host.c. Connect to the pageservers. Call pfs_ha_release() in any case. */
 int pfs_ha_connect(struct pfs_ha *ha) PFS_MUST_USE;
 void pfs_ha_release(struct pfs_ha *ha);
+/* How long the safekeepers get for their reports. */
+struct pfs_report_wait pfs_ha_report_wait(const struct pfs_ha *ha);
 /* Get the current catalog, and the id of the branch. Waits while no pageserver answers. */
 int pfs_ha_look(struct pfs_ha *ha, uint32_t *named) PFS_MUST_USE;
 /* Mount the branch itself, or a new replica of it. After an error nothing is mounted. */

@@ -142,6 +142,8 @@ static enum pfs_server_role ask_server(struct agent *a)
 {
     char state[32];
 
+    if (a->watch.cut_off) /* it is paused */
+        return a->f.server;
     if (a->conn && pfs_mono_ms() > a->probed_ms + a->ha->timeout_ms)
         probe_postmaster(a);
     if (!a->conn) {

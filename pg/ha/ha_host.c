@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/bytes.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "fs/api/api.h"
@@ -42,6 +43,12 @@ void pfs_ha_release(struct pfs_ha *ha)
     pfs_tls_free(ha->tls);
     pfs_catalog_release(&ha->catalog);
     pfs_pg_settings_release(&ha->settings);
+}
+
+struct pfs_report_wait pfs_ha_report_wait(const struct pfs_ha *ha)
+{
+    return (struct pfs_report_wait){.timeout_ms = ha->timeout_ms,
+                                    .minority_ms = pfs_min64(ha->timeout_ms / 10, 1000)};
 }
 
 int pfs_ha_look(struct pfs_ha *ha, uint32_t *named)

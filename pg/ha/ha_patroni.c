@@ -10,12 +10,11 @@
 
 #include "base/clock.h"
 #include "fs/client/locate.h"
-#include "fs/node/writer_watch.h"
 #include "pg/ha/ha.h"
 #include "pg/ha/pg_replica.h"
 #include "pg/ha/succession.h"
+#include "pg/ha/writer_news.h"
 
-#define ASK_MS  2000
 #define LOOK_MS 200
 #define LOG     "/var/log/pagefs.log"
 
@@ -24,11 +23,12 @@
 static int ask_about_writer(struct pfs_ha *ha, struct pfs_writer_news *out)
 {
     const uint8_t *uuid = pfs_served_volume_uuid(ha->pageservers);
+    const struct pfs_report_wait wait = pfs_ha_report_wait(ha);
     struct pfs_reports reports;
     uint32_t named;
     int err = pfs_ha_look(ha, &named);
 
-    if (err || (err = pfs_reports_ask(&ha->catalog.safekeepers, ha->tls, uuid, ASK_MS, &reports)))
+    if (err || (err = pfs_reports_await(&ha->catalog.safekeepers, ha->tls, uuid, &wait, &reports)))
         return err;
     pfs_writer_judge(&reports, uuid, named, ha->timeout_ms, out);
     pfs_reports_release(&reports);

@@ -1,5 +1,7 @@
 #include "pg/ha/ha_watch.h"
 
+#include <sys/wait.h>
+
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/interrupt.h"
@@ -9,7 +11,7 @@
 #include "base/thread.h"
 
 #define LOOK_NS (200 * 1000 * 1000)
-#define ASK_MS  1000
+#define STEP_MS 1000 /* if this process was paused for longer, that time doesn't count */
 /* In timeouts: how long the mount may be unheard, and one turn of the agent may take. */
 #define UNHEARD_MAX 2
 #define STUCK_MAX   6
@@ -28,30 +30,6 @@ void pfs_ha_watch_signals(void)
 
 /* --- the thread ------------------------------------------------------------------------------- */
 
-/* Returns whether the mount is heard, if there is one. */
-static bool ask(struct pfs_ha_watch *w)
-{
-    const uint8_t *uuid = pfs_served_volume_uuid(w->ha->pageservers);
-    const uint64_t now_ms = pfs_mono_ms();
-    const uint32_t mounted = w->ha->own.branch;
-    struct pfs_members members;
-    struct pfs_reports reports;
-    struct pfs_writer_news news;
-
-    pthread_mutex_lock(&w->mu);
-    members = w->members;
-    pthread_mutex_unlock(&w->mu);
-    if (pfs_reports_ask(&members, w->ha->tls, uuid, ASK_MS, &reports))
-        return false;
-    pfs_writer_judge(&reports, uuid, mounted, w->ha->timeout_ms, &news);
-    pthread_mutex_lock(&w->mu);
-    pfs_reports_release(&w->reports);
-    w->reports = reports;
-    w->asked_ms = now_ms;
-    pthread_mutex_unlock(&w->mu);
-    return !mounted || news.state == PFS_WRITER_HEARD;
-}
-
 static void end_all(struct pfs_ha_watch *w, const char *why)
 {
     const pid_t mount = w->ha->own.pid, fence = w->fence.pid, server = w->server;
@@ -61,6 +39,7 @@ static void end_all(struct pfs_ha_watch *w, const char *why)
         return;
     w->role = PFS_HA_SPARE;
     pfs_log_warn("ha", "ending the server and its mount: %s", why);
+    pfs_server_resume(&w->pause, SIGQUIT);
     if (server && kill(server, SIGQUIT) == 0)
         kill(server, SIGCONT);
     if (fence)
@@ -68,30 +47,114 @@ static void end_all(struct pfs_ha_watch *w, const char *why)
     kill(mount, SIGKILL);
 }
 
+/* Doesn't reap it. */
+static bool has_ended(pid_t pid)
+{
+    siginfo_t info = {0};
+
+    return waitid(P_PID, (id_t)pid, &info, WEXITED | WNOHANG | WNOWAIT) != 0 || info.si_pid != 0;
+}
+
+/* Pause the primary while another host may be taking over. */
+static void keep_lease(struct pfs_ha_watch *w)
+{
+    const pid_t server = w->role == PFS_HA_PRIMARY ? w->server : 0;
+    const bool cut_off = server && pfs_mono_ms() >= w->lease_ms;
+
+    if (w->pause.server && (!cut_off || w->pause.server != server)) {
+        if (!cut_off && server)
+            pfs_log_info("ha", "the safekeepers hear from this host again: the server goes on");
+        pfs_server_resume(&w->pause, 0);
+    }
+    w->cut_off = cut_off;
+    /* The agent may be waiting for the paused server, and then doesn't notice these. */
+    if (w->pause.server && (w->replaced || has_ended(w->mount)))
+        end_all(w, "the mount was fenced, or has ended");
+    if (!cut_off || w->pause.server || w->role != PFS_HA_PRIMARY)
+        return;
+    pfs_log_warn("ha",
+                 "pausing the server: no quorum of safekeepers says that it hears from this host");
+    if (pfs_server_pause(&w->pause, server))
+        end_all(w, pfs_err_message());
+}
+
+/* Take a signal, waiting so long for it, and do what is due. Returns whether to go on. */
+static bool look(struct pfs_ha_watch *w, long wait_ns)
+{
+    const int signal = sigtimedwait(&taken, NULL, &(struct timespec){.tv_nsec = wait_ns});
+    const uint64_t now_ms = pfs_mono_ms(), ms = pfs_min64(now_ms - w->looked_ms, STEP_MS);
+
+    w->looked_ms = now_ms;
+    if (signal == PFS_HA_STEP_DOWN)
+        w->step_down = true;
+    else if (signal == PFS_HA_STEP_UP)
+        w->step_up = true;
+    else if (signal > 0)
+        w->stop = true;
+    keep_lease(w);
+    w->unheard_ms += ms;
+    if (w->unheard_ms > UNHEARD_MAX * w->ha->timeout_ms)
+        end_all(w, "no quorum of safekeepers hears from this host");
+    if (!w->reads && atomic_fetch_add(&w->stuck_ms, ms) > STUCK_MAX * w->ha->timeout_ms)
+        end_all(w, "they don't answer");
+    if (wait_ns || now_ms / STEP_MS != (now_ms - ms) / STEP_MS)
+        pfs_process_notify("WATCHDOG=1");
+    return !w->ends;
+}
+
+static bool look_meanwhile(void *ctx)
+{
+    return look(ctx, 0);
+}
+
+static void ask(struct pfs_ha_watch *w)
+{
+    const uint8_t *uuid = pfs_served_volume_uuid(w->ha->pageservers);
+    const uint64_t now_ms = pfs_mono_ms();
+    const uint32_t mounted = w->ha->own.branch;
+    const pid_t mount = w->ha->own.pid;
+    struct pfs_report_wait wait = pfs_ha_report_wait(w->ha);
+    struct pfs_members members;
+    struct pfs_reports reports;
+    struct pfs_writer_news news;
+
+    wait.meanwhile = look_meanwhile;
+    wait.ctx = w;
+    pthread_mutex_lock(&w->mu);
+    members = w->members;
+    pthread_mutex_unlock(&w->mu);
+    if (pfs_reports_await(&members, w->ha->tls, uuid, &wait, &reports))
+        return;
+    pfs_writer_judge(&reports, uuid, mounted, w->ha->timeout_ms, &news);
+    pthread_mutex_lock(&w->mu);
+    pfs_reports_release(&w->reports);
+    w->reports = reports;
+    w->asked_ms = now_ms;
+    pthread_mutex_unlock(&w->mu);
+    if (!mounted || mount != w->mount)
+        w->term = 0;
+    w->mount = mount;
+    if (mounted && !w->term && news.state == PFS_WRITER_HEARD)
+        w->term = news.term;
+    w->replaced = w->term && news.term > w->term;
+    if (!mounted || (news.state == PFS_WRITER_HEARD && !w->replaced)) {
+        w->unheard_ms = 0;
+        w->lease_ms = now_ms + w->ha->timeout_ms - (mounted ? news.silence_ms : 0);
+    } else { /* a host whose connections have ended is replaced without the timeout */
+        w->lease_ms = 0;
+    }
+    keep_lease(w);
+}
+
 static void *watch(void *arg)
 {
     struct pfs_ha_watch *w = arg;
 
-    while (!w->ends) {
-        const uint64_t began_ms = pfs_mono_ms();
-        const bool heard = ask(w);
-        const int signal = sigtimedwait(&taken, NULL, &(struct timespec){.tv_nsec = LOOK_NS});
-        /* If this process was paused, that time doesn't count. */
-        const uint64_t ms = pfs_min64(pfs_mono_ms() - began_ms, ASK_MS + LOOK_NS / 1000000);
-
-        if (signal == PFS_HA_STEP_DOWN)
-            w->step_down = true;
-        else if (signal == PFS_HA_STEP_UP)
-            w->step_up = true;
-        else if (signal > 0)
-            w->stop = true;
-        w->unheard_ms = heard ? 0 : w->unheard_ms + ms;
-        if (w->unheard_ms > UNHEARD_MAX * w->ha->timeout_ms)
-            end_all(w, "no quorum of safekeepers hears from this host");
-        if (!w->reads && atomic_fetch_add(&w->stuck_ms, ms) > STUCK_MAX * w->ha->timeout_ms)
-            end_all(w, "they don't answer");
-        pfs_process_notify("WATCHDOG=1");
-    }
+    w->looked_ms = pfs_mono_ms();
+    do
+        ask(w);
+    while (look(w, LOOK_NS));
+    pfs_server_resume(&w->pause, 0);
     return NULL;
 }
 
@@ -116,7 +179,7 @@ static const char *why_not_primary(void *ctx)
 
     if (w->role != PFS_HA_PRIMARY)
         return w->role == PFS_HA_STANDBY ? "standby\n" : "no server\n";
-    return w->unheard_ms > w->ha->timeout_ms ? "cut off\n" : NULL;
+    return w->cut_off ? "cut off\n" : NULL;
 }
 
 static char *metrics_text(void *ctx)

@@ -1,14 +1,20 @@
 /* The agent's second thread. It asks the safekeepers whom they hear from, takes signals, and feeds
  * systemd's watchdog. It never touches a mount or a server, so it can end them when they hang, or
- * this host is cut off. That is for the clients' sake; safety doesn't depend on it. */
+ * this host is cut off.
+ *
+ * Another host takes over when most safekeepers haven't heard the primary's mount for the timeout.
+ * So the primary runs only until a timeout after the moment at which most of them say they heard
+ * it. Then it is paused, since it may be they who are silent, and ended if that lasts. That is for
+ * the clients' sake; no commit depends on it. */
 #ifndef PFS_PG_HA_HA_WATCH_H
 #define PFS_PG_HA_HA_WATCH_H
 
 #include <pthread.h>
 
-#include "fs/node/writer_watch.h"
 #include "net/metrics_http.h"
 #include "pg/ha/ha.h"
+#include "pg/ha/server_pause.h"
+#include "pg/ha/writer_news.h"
 
 enum pfs_ha_role { PFS_HA_SPARE, PFS_HA_STARTING, PFS_HA_STANDBY, PFS_HA_PRIMARY };
 extern const char *const pfs_ha_roles[];
@@ -24,7 +30,14 @@ struct pfs_ha_watch {
 
     /* Written by the thread. */
     atomic_bool stop, step_down, step_up;
-    _Atomic uint64_t unheard_ms; /* for so long, no quorum was known to hear from the mount */
+    atomic_bool cut_off; /* the primary is paused */
+    struct pfs_server_pause pause;
+    uint64_t lease_ms;   /* until then, no other host takes over for the mount's silence */
+    uint64_t unheard_ms; /* for so long, no quorum was known to hear from the mount */
+    uint64_t looked_ms;
+    pid_t mount;   /* the one that was last seen, */
+    uint64_t term; /* and its term; 0: not known yet */
+    bool replaced; /* its branch has a later one */
 
     struct pfs_ha *ha;
     struct pfs_metrics_http *http;

@@ -249,7 +249,8 @@ int qmachine_acquire(struct qmachine *m)
                               .id = {.branch = m->world->branch},
                               .first = PFS_LSN_FIRST,
                               .from = PFS_LSN_FIRST,
-                              .fresh = !m->world->begun};
+                              .fresh = !m->world->begun,
+                              .mode = m->mode};
     struct pfs_journal_open open = {.io = m->io,
                                     .dir = m->name,
                                     .first = PFS_LSN_FIRST,

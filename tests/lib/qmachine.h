@@ -29,6 +29,7 @@ struct qmachine {
     char top[64], name[16];
     struct pfs_io *io; /* of top */
     struct pfs_members members;
+    enum pfs_acquire_mode mode;
     struct pfs_quorum *quorum;
     struct pfs_replica *replica;
     struct pfs_journal *journal;

@@ -22,6 +22,7 @@ linger() {
     wait_for 60 test -e "$T/linger.waits"
 }
 has_moved() { holds any "pg_postmaster_start_time() <> '$since'"; }
+is_halted() { ! ps -o stat= -p "$1" | grep -q '^[RSD]'; }
 moved() { wait_for 180 has_moved || hosts_fail 'no other server takes over'; }
 
 for trouble in 'host is paused' 'host is cut off' 'mount is paused' 'server hangs'; do
@@ -34,6 +35,8 @@ for trouble in 'host is paused' 'host is cut off' 'mount is paused' 'server hang
     *) signal_part STOP "$victim" "${trouble%% *}" ;;
     esac
     moved
+    test "$trouble" != 'host is cut off' ||
+        ok 'the host that is cut off answers nothing by then' is_halted "$server"
     touch "$T/linger.go"
     client_check "the $trouble"
     test "$trouble" != 'host is paused' || signal_part CONT "$victim" host

@@ -19,7 +19,7 @@ void start_proposer(struct world *w, unsigned node)
     struct qproposer *p = proposer_of(w, node);
     struct node *n = &w->nodes[node];
     struct pfs_config hint = {.generation = 0};
-    struct pfs_proposer_start start = {.id = w->next_id++, .trim = w->stored};
+    struct pfs_proposer_start start = {.id = w->next_id++, .trim = w->stored, .if_free = w->polite};
     pfs_lsn known = pfs_max64(n->commit, w->stored);
 
     known = w->stored + rng_below(&w->rng, known - w->stored + 1);
@@ -44,6 +44,7 @@ void start_proposer(struct world *w, unsigned node)
     p->up = true;
     trace(w, "%s starts as %" PRIu64 ": first=%" PRIx64 " have=%" PRIx64, node_name(w, node),
           start.id, start.first, start.have);
+    presence_begin(w, node);
     pfs_proposer_init(&p->core, &start, &n->actions);
     run_actions(w, node);
     event_push(w, event_make(w, EV_TICK, node, 1000));
@@ -204,6 +205,7 @@ static void proposer_action(struct world *w, unsigned node, struct pfs_action *a
 {
     switch (action->kind) {
     case PFS_ACT_SEND:
+        presence_check_claim(w, node, &action->msg);
         net_send(w, node, &action->msg);
         break;
     case PFS_ACT_WRITE:
@@ -309,6 +311,7 @@ void node_begin(struct world *w, unsigned node)
     }
     n->life++;
     n->slow = 1;
+    presence_begin(w, node);
     if (qacceptor_start(&w->acceptors[node])) {
         fail(w, "%s doesn't start: %s", node_name(w, node), pfs_err_message());
         return;
@@ -336,12 +339,13 @@ static void acceptor_receive(struct world *w, unsigned node, const struct pfs_me
     static unsigned char before[sizeof(struct pfs_acceptor)];
     struct pfs_acceptor *core = &w->acceptors[node].core;
     const unsigned char *bytes = (const unsigned char *)core;
-    const bool asks = m->type == PFS_MSG_HELLO || m->type == PFS_MSG_READ;
+    const bool asks =
+        m->type == PFS_MSG_HELLO || m->type == PFS_MSG_PROBE || m->type == PFS_MSG_READ;
     const size_t len = pfs_is_survey(m) ? offsetof(struct pfs_acceptor, fetch_end) : sizeof(before);
 
     if (asks)
         memcpy(before, bytes, sizeof(before));
-    pfs_acceptor_receive(core, m, &w->nodes[node].actions);
+    presence_receive(w, node, m);
     if (asks && memcmp(before, bytes, len) != 0)
         fail(w, "%s is another after a question", node_name(w, node));
 }
@@ -421,6 +425,11 @@ void node_event(struct world *w, struct event *ev)
     if (n->busy && ev->kind != EV_DISK) { /* it waits */
         ev->at = w->now + (n->slow ? 200 : 5000);
         event_push(w, ev);
+        return;
+    }
+    if (ev->kind == EV_TICK && presence_gives_up(w, node)) {
+        event_free(ev);
+        end_proposer(w, node);
         return;
     }
     switch (ev->kind) {

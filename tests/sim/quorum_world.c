@@ -101,6 +101,8 @@ static void reset(struct world *w, const struct quorum_options *options,
     w->n_proposers = 1 + (unsigned)rng_below(&w->rng, PROPOSERS_MAX);
     w->n_learners = options->seed % 4 == 0 ? LEARNERS_MAX : 0;
     w->follows = options->seed % 4 == 1;
+    w->polite = options->seed % 3 == 2;
+    w->claimed = 0;
     w->fight = rng_one_in(&w->rng, 3);
     if (w->fight) {
         w->n_acceptors = 3;

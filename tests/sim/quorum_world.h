@@ -15,6 +15,8 @@
  *   - nothing committed is cut off
  *   - what a learner reads or a follower is sent is a beginning of what is committed, and no
  *     acceptor is another for it
+ *   - where proposers take only a free branch: a term is claimed only on a quorum's word that the
+ *     leader of the one before is gone, and no acceptor votes while its leader is there
  * and nobody finds an invariant broken. */
 #ifndef PFS_TESTS_SIM_QUORUM_WORLD_H
 #define PFS_TESTS_SIM_QUORUM_WORLD_H

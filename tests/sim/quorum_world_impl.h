@@ -3,6 +3,7 @@
 #define PFS_TESTS_SIM_QUORUM_WORLD_IMPL_H
 
 #include "consensus/learner.h"
+#include "consensus/presence.h"
 #include "consensus/wire.h"
 #include "tests/lib/qnode.h"
 #include "tests/sim/quorum_world.h"
@@ -77,6 +78,14 @@ struct world {
     pfs_lsn stored;   /* elsewhere: durable without any acceptor */
     struct pfs_config first_config;
 
+    bool polite; /* proposers disturb no writer (quorum_presence.c) */
+    struct pfs_presence presences[ACCEPTORS_MAX];
+    uint64_t doubts_ms[ACCEPTORS_MAX];
+    /* For each proposer and acceptor: the highest term in which that has told it that the branch is
+     * free, plus one. */
+    pfs_term words[PROPOSERS_MAX][ACCEPTORS_MAX];
+    pfs_term claimed; /* the highest term that anybody has */
+
     /* what is true for ever */
     struct qlog truth;           /* [QLOG_FIRST, end): committed */
     pfs_lsn commits[TERMS_MAX];  /* by the leader of each term */
@@ -145,6 +154,15 @@ void follower_hang_up(struct world *w, unsigned acceptor);
 void follower_feed(struct world *w, unsigned acceptor);
 void follower_asks(struct world *w, unsigned acceptor, const struct event *ev);
 bool follower_is_well(const struct world *w);
+
+/* quorum_presence.c */
+void presence_begin(struct world *w, unsigned node);
+/* Let an acceptor handle a message, with what it knows of its leader. */
+void presence_receive(struct world *w, unsigned node, const struct pfs_message *m);
+/* Call this for each message that a proposer sends. */
+void presence_check_claim(struct world *w, unsigned node, const struct pfs_message *m);
+/* Whether a proposer is refused, and ends. */
+bool presence_gives_up(struct world *w, unsigned node);
 
 /* quorum_faults.c */
 void fault_event(struct world *w);
