@@ -1,8 +1,7 @@
 #include "pg/ha/ha_watch.h"
 
-#include <sys/wait.h>
-
 #include "base/bytes.h"
+#include "base/child.h"
 #include "base/clock.h"
 #include "base/interrupt.h"
 #include "base/log.h"
@@ -47,14 +46,6 @@ static void end_all(struct pfs_ha_watch *w, const char *why)
     kill(mount, SIGKILL);
 }
 
-/* Doesn't reap it. */
-static bool has_ended(pid_t pid)
-{
-    siginfo_t info = {0};
-
-    return waitid(P_PID, (id_t)pid, &info, WEXITED | WNOHANG | WNOWAIT) != 0 || info.si_pid != 0;
-}
-
 /* Pause the primary while another host may be taking over. */
 static void keep_lease(struct pfs_ha_watch *w)
 {
@@ -68,7 +59,7 @@ static void keep_lease(struct pfs_ha_watch *w)
     }
     w->cut_off = cut_off;
     /* The agent may be waiting for the paused server, and then doesn't notice these. */
-    if (w->pause.server && (w->replaced || has_ended(w->mount)))
+    if (w->pause.server && (w->replaced || pfs_child_has_ended(w->mount)))
         end_all(w, "the mount was fenced, or has ended");
     if (!cut_off || w->pause.server || w->role != PFS_HA_PRIMARY)
         return;

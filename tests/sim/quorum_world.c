@@ -101,7 +101,6 @@ static void reset(struct world *w, const struct quorum_options *options,
     w->n_proposers = 1 + (unsigned)rng_below(&w->rng, PROPOSERS_MAX);
     w->n_learners = options->seed % 4 == 0 ? LEARNERS_MAX : 0;
     w->follows = options->seed % 4 == 1;
-    w->polite = options->seed % 3 == 2;
     w->claimed = 0;
     w->fight = rng_one_in(&w->rng, 3);
     if (w->fight) {
@@ -144,13 +143,14 @@ static void step(struct world *w, struct event *ev)
     }
 }
 
-void quorum_run(const struct quorum_options *options, struct quorum_result *result)
+static void run(const struct quorum_options *options, bool polite, struct quorum_result *result)
 {
     struct world *w = &world;
     struct event *ev;
 
     result->failure[0] = 0;
     reset(w, options, result);
+    w->polite = polite;
     begin(w);
     while (!result->failure[0] && (ev = event_pop(w))) {
         step(w, ev);
@@ -165,4 +165,11 @@ void quorum_run(const struct quorum_options *options, struct quorum_result *resu
         check_end(w);
     while ((ev = event_pop(w)))
         event_free(ev);
+}
+
+void quorum_run(const struct quorum_options *options, struct quorum_result *result)
+{
+    run(options, false, result);
+    if (!result->failure[0] && options->seed % 5 == 2)
+        run(options, true, result);
 }
