@@ -263,7 +263,9 @@ static int learn(struct q_learner *l)
 static int open_files(struct q_learner *l, const struct pfs_acquire *how, pfs_lsn to)
 {
     pfs_lsn first, have;
-    int err = pfs_quorum_local_open(how, true, &l->log, &first, &have);
+    int err = to && pfs_quorum_local_has(how, to, &have)
+                  ? 0
+                  : pfs_quorum_local_open(how, true, &l->log, &first, &have);
 
     if (err)
         return err;

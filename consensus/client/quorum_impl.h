@@ -326,6 +326,9 @@ int pfs_quorum_await_turn(struct q_branch *b) PFS_MUST_USE;
 
 /* --- quorum_local.c --------------------------------------------------------------------------- */
 
+/* Whether the files have committed journal up to *have_out >= lsn. Then a fetch needn't open them
+ * for writing, which reads the rest of a segment and syncs it. */
+bool pfs_quorum_local_has(const struct pfs_acquire *how, pfs_lsn lsn, pfs_lsn *have_out);
 /* Open the existing files. They then contain [*first_out, *have_out), all of which is known to be
  * committed. What follows is removed, unless `keep` is set because it may be committed, too.
  * *first_out <= how->from <= *have_out. */

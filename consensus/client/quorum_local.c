@@ -125,6 +125,14 @@ static pfs_lsn look_from(const struct pfs_acquire *how, pfs_lsn first, pfs_lsn h
     return pfs_max64(have > how->from ? how->from : first, pfs_segment_start(&how->id, have - 1));
 }
 
+bool pfs_quorum_local_has(const struct pfs_acquire *how, pfs_lsn lsn, pfs_lsn *have_out)
+{
+    pfs_lsn first;
+
+    return look(how, true, &first, have_out) == 0 && *have_out >= lsn && first == how->first &&
+           (*have_out > how->from || reaches_from(how));
+}
+
 int pfs_quorum_local_open(const struct pfs_acquire *how, bool keep, struct pfs_rawlog **out,
                           pfs_lsn *first_out, pfs_lsn *have_out)
 {

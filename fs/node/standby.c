@@ -11,6 +11,7 @@
 #include "base/workers.h"
 #include "fs/node/node_impl.h"
 #include "fs/node/safekeepers.h"
+#include "fs/serve/ingest.h"
 #include "fs/volume/mirror.h"
 #include "fs/volume/volume_follow.h"
 
@@ -199,7 +200,8 @@ static void refresh(struct pfs_standby *s)
 {
     if (pfs_remote_refresh(s->copy->remote, s->copy->volume, want, s) && !s->stop)
         pfs_log_debug("pageserver", "%s", pfs_err_message());
-    if (pfs_remote_is_old(s->copy->remote))
+    /* What the safekeepers have dropped is in the store, where a new copy finds it. */
+    if (pfs_remote_is_old(s->copy->remote) || pfs_ingest_is_cut_off(s->copy->ingest))
         close_copy(s);
 }
 

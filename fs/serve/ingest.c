@@ -1,6 +1,7 @@
 #include "fs/serve/ingest.h"
 
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -36,6 +37,8 @@ struct pfs_ingest {
     pthread_t threads[THREADS];
     unsigned n_threads;
     struct pfs_task *lister; /* updates the list of branches; it may wait for a quorum */
+
+    atomic_bool cut_off; /* pfs_ingest_is_cut_off() */
 
     pthread_mutex_t mu;
     struct branch *branches; /* guarded by mu; sorted by id */
@@ -162,6 +165,8 @@ static int fetch(struct pfs_ingest *in, const struct branch *b)
     if (err)
         return err;
     err = pfs_store_follow(store, b->missing);
+    if (err == PFS_ENOENT)
+        in->cut_off = true;
     pfs_mirror_look_end(in->volume, store);
     return err;
 }
@@ -396,6 +401,11 @@ int pfs_ingest_start(struct pfs_volume *vol, const struct pfs_follower_config *s
     else
         *out = in;
     return err;
+}
+
+bool pfs_ingest_is_cut_off(const struct pfs_ingest *in)
+{
+    return in && in->cut_off;
 }
 
 /* --- status ----------------------------------------------------------------------------------- */

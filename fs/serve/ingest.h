@@ -28,6 +28,9 @@ int pfs_ingest_start(struct pfs_volume *vol, const struct pfs_follower_config *s
  * with pfs_quorum_stop(). NULL is fine. */
 void pfs_ingest_stop(struct pfs_ingest *in);
 
+/* Whether the safekeepers have dropped journal that is missing here. `in` may be NULL. */
+bool pfs_ingest_is_cut_off(const struct pfs_ingest *in);
+
 struct pfs_ingest_lsns {
     uint64_t committed, applied, flushed, lag_bytes, stores;
 };
