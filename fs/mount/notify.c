@@ -118,6 +118,8 @@ static void on_moved(void *ctx, uint32_t branch, const char *name)
     const struct pfs_catalog *c;
 
     pthread_mutex_lock(&n->mu);
+    if (branch == m->root || m->node->opt->resumes) /* its users may not have come by a lookup */
+        pfs_branch_note_name(m->node->volume, branch, name);
     if (branch == m->root) {
         n->gave = branch;
         /* A change in between may have been mistaken for a renaming. */

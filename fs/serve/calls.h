@@ -27,9 +27,9 @@
  * and b u64, len u32, type, kind and depth u8, 0 u8; then its data.
  *
  * A REQUEST with PFS_REQUEST_WATCH is answered when the catalog is newer, when the message's branch
- * (0: none) has grown beyond lsn_from, or after from.a ms. The first one on a connection is answered
- * at once, and only such calls may follow there. A pageserver that knows this, and the field "as"
- * of requests (fs/api/principal.h), sets the bit "more" in its answers to all REQUESTs.
+ * (0: none) has grown beyond lsn_from, or after from.a ms. The first one on a connection is
+ * answered at once, and only such calls may follow there. A pageserver that knows this, and the
+ * field "as" of requests (fs/api/principal.h), sets the bit "more" in its answers to all REQUESTs.
  *
  * A pageserver that stands by answers GET, PAGES, SCAN and ROUND if it can, and everything else
  * with PFS_EAGAIN: ask another one. If it knows which, the text is PFS_STANDS_BY_FOR and an

@@ -1,9 +1,10 @@
 /* A pageserver: answers the calls of mounts on other machines (calls.h) from an open volume.
  *
- * Each connection has a thread, which answers one call after the other; only those that wait for changes share one (catalog_push.h). Every state is read through
- * a pin, so garbage collection can't interfere; a state that can no longer be pinned is refused. A
- * mount requests its state (PFS_CALL_STATE) again before PFS_SERVED_KEEP_S have passed, so that it
- * is kept. After a restart nothing is collected for that long, to give all mounts time for this.
+ * Each connection has a thread, which answers one call after the other; only those that wait for
+ * changes share one (catalog_push.h). Every state is read through a pin, so garbage collection
+ * can't interfere; a state that can no longer be pinned is refused. A mount requests its state
+ * (PFS_CALL_STATE) again before PFS_SERVED_KEEP_S have passed, so that it is kept. After a restart
+ * nothing is collected for that long, to give all mounts time for this.
  *
  * Threads: any, except start and stop. */
 #ifndef PFS_SERVE_PAGESERVER_H

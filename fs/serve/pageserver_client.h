@@ -50,9 +50,10 @@ const uint8_t *pfs_pageservers_uuid(const struct pfs_pageservers *ps);
 /* The object for making calls. */
 struct pfs_caller *pfs_pageservers_caller(struct pfs_pageservers *ps);
 
-/* Make a call that waits for news (PFS_REQUEST_WATCH), to the one that had the volume last. It has a
- * connection of its own, and isn't repeated. Errors: PFS_ECANCELED; any other if that pageserver no
- * longer has the volume, or is silent for long beyond the call's time, or the call was interrupted.
+/* Make a call that waits for news (PFS_REQUEST_WATCH), to the one that had the volume last. It has
+ * a connection of its own, and isn't repeated. Errors: PFS_ECANCELED; any other if that pageserver
+ * no longer has the volume, or is silent for long beyond the call's time, or the call was
+ * interrupted.
  * Threads: one at a time. */
 int pfs_pageservers_watch(struct pfs_pageservers *ps, uint32_t branch, const struct pfs_call *call,
                           struct pfs_reply *reply) PFS_MUST_USE;

@@ -69,7 +69,8 @@ static int greet_each(struct pfs_pageservers *ps, bool is_hasty)
     return err;
 }
 
-/* One that hangs must not hold up the others, so all get a short turn before any gets a long one. */
+/* One that hangs must not hold up the others, so all get a short turn before any gets a long
+ * one. */
 static int learn_volume(struct pfs_pageservers *ps)
 {
     const uint64_t began_ms = pfs_mono_ms();

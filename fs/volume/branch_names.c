@@ -94,13 +94,15 @@ int pfs_volume_confirm_owner(struct pfs_volume *vol)
     struct pfs_replication *all = vol->config.replication;
     struct pfs_segment_id id = {.branch = 0};
     pfs_lsn committed;
+    bool has_all;
 
     if (!vol->log)
         return 0;
     memcpy(id.uuid, pfs_volume_dir_info(vol->config.volume_dir)->uuid, sizeof(id.uuid));
     if (all->ops->barrier(all, &id, &committed))
         return pfs_fail(PFS_EAGAIN, "%s", pfs_err_message());
-    if (committed > pfs_volume_log_end(vol->log))
-        return pfs_fail(PFS_EAGAIN, "another pageserver has taken the volume over");
-    return 0;
+    pthread_mutex_lock(&vol->edit_mu); /* a record that is being written may be refused */
+    has_all = !vol->broken && committed <= pfs_volume_log_end(vol->log);
+    pthread_mutex_unlock(&vol->edit_mu);
+    return has_all ? 0 : pfs_fail(PFS_EAGAIN, "another pageserver may have taken the volume over");
 }

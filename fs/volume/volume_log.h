@@ -52,7 +52,7 @@ struct pfs_volume_texts {
 };
 const struct pfs_volume_texts *pfs_volume_log_last(const struct pfs_volume_log *log);
 
-/* The end of what this process has read or appended. Threads: any. */
+/* The end of what this process has read or appended. */
 pfs_lsn pfs_volume_log_end(const struct pfs_volume_log *log);
 
 /* Append a record. Durable on return. Errors: PFS_ENOSPC, also if it is too long: nothing has

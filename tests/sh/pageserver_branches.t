@@ -55,7 +55,8 @@ fails 1 'Stale file handle' 'a working directory leads no write into a retired b
     write_behind_reset
 ok 'its path leads to the new one' write "$there/branches/moves/g" new
 ok 'the retired one is written by its own name' write "$there/branches/retired/h" old
-is "$(cd "$there/branches" && echo moves/[gh] retired/[ghs]*)" 'moves/g retired/h' '... each its own'
+is "$(cd "$there/branches" && echo moves/[gh] retired/[ghs]*)" 'moves/g retired/h' \
+    '... each its own'
 write_behind_mv() (cd "$there/branches/moves" && mv "$PWD" "$there/branches/moved" && write g on)
 ok 'a working directory follows mv' write_behind_mv
 ok 'a machine deletes what it has just written' rmdir "$there/branches/"{moved,retired}

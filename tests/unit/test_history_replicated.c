@@ -11,6 +11,7 @@
 #include <cmocka.h>
 
 #include "base/log.h"
+#include "fs/volume/branch_names.h"
 #include "fs/volume/catalog_file.h"
 #include "tests/lib/history_fixture.h"
 #include "tests/lib/memquorum.h"
@@ -302,11 +303,16 @@ static void test_history_replicated__a_fenced_one_changes_nothing(void **state)
     hist_write(&f->x, 1, 3, 7);
     wait_durable(f, 1);
     before = generation_on_disk(f);
+    assert_int_equal(pfs_volume_confirm_owner(f->x.volume), 0);
     g.x.io = memio_create();
     empty_disk(&g);
     hist_open(&g.x);
     hist_check(&g.x, 1, 3, 7);
+    assert_int_equal(pfs_volume_confirm_owner(f->x.volume), PFS_EAGAIN);
     assert_int_equal(hist_create(&f->x, "too-late", "main"), PFS_EFENCED);
+    assert_non_null(strstr(pfs_err_message(), "unknown whether"));
+    assert_int_equal(pfs_volume_confirm_owner(f->x.volume), PFS_EAGAIN);
+    assert_int_equal(pfs_volume_confirm_owner(g.x.volume), 0);
     assert_int_equal(generation_on_disk(f), before);
     assert_int_equal(hist_create(&f->x, "still", "main"), PFS_EIO);
     assert_int_equal(hist_create(&g.x, "fine", "main"), 0);
