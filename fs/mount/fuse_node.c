@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/problems.h"
+#include "fs/mount/fuse_wire.h"
 #include "fs/mount/request_slot.h"
 #include "fs/store/store_mirror.h"
 #include "fs/tree/provisional.h"
@@ -84,10 +85,17 @@ bool pfs_fuse_node_to_change(fuse_req_t req, uint64_t nodeid, int errno_of_synth
     return !err;
 }
 
+void pfs_fuse_node_tell(const struct pfs_mount *m, const struct pfs_fuse_node *node, uint64_t ino)
+{
+    if (pfs_fuse_node_is_shared(m, node->branch))
+        pfs_tree_tell(node->tree, ino, pfs_wire_request()->pid);
+}
+
 /* A request that an earlier process may have carried out can't be refused. */
 bool pfs_fuse_node_is_current(const struct pfs_mount *m, const struct pfs_fuse_node *node)
 {
-    if (!pfs_fuse_node_is_shared(m, node->branch) || pfs_tree_has_told(node->tree, node->ino) ||
+    if (!pfs_fuse_node_is_shared(m, node->branch) ||
+        pfs_tree_has_told(node->tree, node->ino, pfs_wire_request()->pid) ||
         pfs_request_is_repeated())
         return true;
     (void)fuse_lowlevel_notify_inval_inode(m->se, pfs_tree_st_ino(node->branch, node->ino), -1, 0);

@@ -14,7 +14,6 @@
 #include "fs/store/layers.h"
 #include "fs/store/reserve.h"
 #include "fs/store/room.h"
-#include "fs/tree/provisional.h"
 
 static void reply_stat(fuse_req_t req, const struct stat *st, struct timespec made,
                        double timeout_s)
@@ -46,13 +45,11 @@ static void reply_closed_root(fuse_req_t req, struct pfs_mount *m, uint32_t bran
 static int get_attributes(const struct pfs_mount *m, const struct pfs_fuse_node *node,
                           struct pfs_attr *attr)
 {
-    const bool shared = pfs_fuse_node_is_shared(m, node->branch);
     int err;
 
-    if (shared)
-        pfs_tree_tell(node->tree, node->ino);
+    pfs_fuse_node_tell(m, node, node->ino);
     err = pfs_tree_getattr(node->tree, node->ino, attr);
-    return err == PFS_ENOENT && shared ? PFS_ESTALE : err;
+    return err == PFS_ENOENT && pfs_fuse_node_is_shared(m, node->branch) ? PFS_ESTALE : err;
 }
 
 /* GETATTR and STATX. */

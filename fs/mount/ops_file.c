@@ -271,7 +271,7 @@ static void refuse_write(fuse_req_t req, fuse_ino_t nodeid, uint64_t off, size_t
 }
 
 /* The kernel appends at the size that it knows. Opening has checked that it was told the present
- * one, but perhaps in an answer to another process, which has yet to take note of it. */
+ * one, but can't tell all threads apart. So the first append is checked, too. */
 static bool appends_amiss(const struct pfs_mount *m, struct pfs_open_handle *open, uint64_t off)
 {
     const uint64_t ino = open->nodeid & ((UINT64_C(1) << PFS_INO_BITS) - 1);

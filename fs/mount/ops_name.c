@@ -8,7 +8,6 @@
 #include "fs/mount/request_slot.h"
 #include "fs/mount/synthetic.h"
 #include "fs/node/mountpoint.h"
-#include "fs/tree/provisional.h"
 
 static struct pfs_cred cred_of(fuse_req_t req)
 {
@@ -65,6 +64,18 @@ static bool reply_root(fuse_req_t req, struct pfs_mount *m, const struct pfs_fus
     return true;
 }
 
+static int look_up(const struct pfs_mount *m, const struct pfs_fuse_node *dir, const char *name,
+                   struct pfs_attr *attr)
+{
+    int err;
+
+    pfs_fuse_node_tell(m, dir, dir->ino);
+    err = pfs_tree_lookup(dir->tree, dir->ino, name, attr);
+    if (!err)
+        pfs_fuse_node_tell(m, dir, attr->ino);
+    return err;
+}
+
 void pfs_op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
     struct pfs_mount *m = pfs_mount_of(req);
@@ -72,15 +83,13 @@ void pfs_op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
     struct pfs_fuse_node dir;
     int err = pfs_fuse_node_find(m, parent, &dir);
 
-    if (!err && pfs_fuse_node_is_shared(m, dir.branch))
-        pfs_tree_tell(dir.tree, dir.ino);
     if (err)
         fuse_reply_err(req, err == PFS_ENOENT ? ESTALE : pfs_err_errno(err));
     else if (!dir.tree)
         reply_view(req, (enum pfs_synthetic)dir.ino, name);
     else if (dir.ino == PFS_ROOT_INO && name[0] == '.' && reply_root(req, m, &dir, name))
         return;
-    else if ((err = pfs_tree_lookup(dir.tree, dir.ino, name, &attr)) == PFS_ENOENT)
+    else if ((err = look_up(m, &dir, name, &attr)) == PFS_ENOENT)
         pfs_reply_no_entry(req, dir.branch);
     else
         reply_inode(req, "lookup", err, dir.branch, &attr);
@@ -185,8 +194,8 @@ void pfs_op_symlink(fuse_req_t req, const char *target, fuse_ino_t parent, const
 }
 
 /* Find a node and a directory of one branch in order to change them, or else answer the request:
- * each branch is its own filesystem. */
-static bool find_both(fuse_req_t req, uint64_t x, uint64_t y, struct pfs_fuse_node *nx,
+ * each branch is its own filesystem. moves: the first is a directory whose names change, too. */
+static bool find_both(fuse_req_t req, uint64_t x, uint64_t y, bool moves, struct pfs_fuse_node *nx,
                       struct pfs_fuse_node *ny)
 {
     struct pfs_mount *m = pfs_mount_of(req);
@@ -201,7 +210,7 @@ static bool find_both(fuse_req_t req, uint64_t x, uint64_t y, struct pfs_fuse_no
     err = pfs_fuse_node_acquire(m, nx);
     ny->tree = nx->tree;
     if (!err) { /* both are checked, since the kernel repeats a call only once */
-        const bool current = pfs_fuse_node_is_current(m, nx);
+        const bool current = !moves || pfs_fuse_node_is_current(m, nx);
 
         err = pfs_fuse_node_is_current(m, ny) && current ? 0 : PFS_ESTALE;
     }
@@ -216,7 +225,7 @@ void pfs_op_link(fuse_req_t req, fuse_ino_t nodeid, fuse_ino_t new_parent, const
     struct pfs_attr attr;
     int err;
 
-    if (!find_both(req, nodeid, new_parent, &node, &dir))
+    if (!find_both(req, nodeid, new_parent, false, &node, &dir))
         return;
     err = pfs_tree_link(dir.tree, node.ino, dir.ino, name, &attr);
     reply_made(req, "link", err, &dir, name, &attr);
@@ -282,7 +291,7 @@ void pfs_op_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino
     if (parent == new_parent && pfs_fuse_node_find(m, parent, &from) == 0 && !from.tree)
         reply_removed(req, "rename",
                       pfs_synthetic_rename(m, (enum pfs_synthetic)from.ino, name, new_name, flags));
-    else if (!find_both(req, parent, new_parent, &from, &to))
+    else if (!find_both(req, parent, new_parent, true, &from, &to))
         return;
     else if (is_hidden(m, &from, name) || is_hidden(m, &to, new_name))
         fuse_reply_err(req, EPERM);

@@ -132,6 +132,7 @@ struct pfs_inode *pfs_inode_new(struct pfs_tree *tree, uint64_t ino, struct pfs_
     inode = enter(tree, stripe, ino);
     if (inode) {
         inode->v = *v;
+        inode->told = PFS_TOLD_ALL; /* it has no earlier state */
         inode->last_lsn = lsn;
         inode->journaled_ns = v->mtime_ns;
     }
@@ -181,7 +182,6 @@ void pfs_inode_put(struct pfs_tree *tree, struct pfs_inode *inode, uint64_t coun
 
 void pfs_inode_hand_out(struct pfs_inode *inode)
 {
-    atomic_store_explicit(&inode->told, true, memory_order_relaxed);
     atomic_fetch_add_explicit(&inode->lookups, 1, memory_order_relaxed);
 }
 

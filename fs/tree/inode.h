@@ -19,12 +19,14 @@
 #include "fs/tree/recent_pages.h"
 #include "fs/tree/tree.h"
 
+#define PFS_TOLD_ALL UINT64_MAX
+
 struct pfs_inode {
     uint64_t ino;
     struct pfs_inode *next;   /* next in the hash chain; guarded by the stripe */
     uint64_t refs;            /* guarded by the stripe */
     _Atomic uint64_t lookups; /* the kernel's references; decreased only while holding the stripe */
-    atomic_bool told;         /* see provisional.h */
+    _Atomic uint64_t told;    /* a bit for each thread, see provisional.h */
     pthread_mutex_t mu;
     struct pfs_ivalue v;   /* guarded by mu, like all fields below */
     pfs_lsn last_lsn;      /* end of the last record about it: fsync must cover this */

@@ -77,7 +77,7 @@ int pfs_tree_take_store(struct pfs_tree *tree, struct pfs_store *store, enum pfs
 static int untell(void *ctx, struct pfs_inode *inode)
 {
     (void)ctx;
-    inode->told = false;
+    inode->told = 0;
     return 0;
 }
 
@@ -95,31 +95,37 @@ bool pfs_file_is_stale(const struct pfs_handle *handle)
 
 /* --- what the user was told ------------------------------------------------------------------- */
 
+static uint64_t bit_of(uint32_t thread)
+{
+    return UINT64_C(1) << thread % 64;
+}
+
 /* The note lasts only while the inode is in memory. If the user's reference is from before the tree
  * was opened, it is counted from now on. */
-void pfs_tree_tell(struct pfs_tree *tree, uint64_t ino)
+void pfs_tree_tell(struct pfs_tree *tree, uint64_t ino, uint32_t thread)
 {
     struct pfs_inode *inode;
 
     if (pfs_inode_get(tree, ino, &inode))
         return;
-    if (inode->lookups == 0) {
+    inode->told |= bit_of(thread);
+    if (inode->lookups == 0)
         pfs_inode_hand_out(inode);
-        return;
-    }
-    inode->told = true;
-    pfs_inode_put(tree, inode, 1);
+    else
+        pfs_inode_put(tree, inode, 1);
 }
 
-bool pfs_tree_has_told(struct pfs_tree *tree, uint64_t ino)
+bool pfs_tree_has_told(struct pfs_tree *tree, uint64_t ino, uint32_t thread)
 {
     struct pfs_icache_stripe *stripe = pfs_icache_stripe(&tree->icache, ino);
-    const struct pfs_inode *inode;
+    struct pfs_inode *inode;
     bool told;
 
     pthread_mutex_lock(&stripe->mu);
     inode = pfs_icache_find(stripe, ino);
-    told = inode && inode->told;
+    told = inode && inode->told & bit_of(thread);
+    if (told)
+        inode->told = PFS_TOLD_ALL;
     pthread_mutex_unlock(&stripe->mu);
     return told;
 }

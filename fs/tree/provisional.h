@@ -20,11 +20,13 @@ int pfs_tree_take_store(struct pfs_tree *tree, struct pfs_store *store, enum pfs
 /* From now on it is an ordinary tree. changed: what its user was told so far is out of date. */
 void pfs_tree_confirm(struct pfs_tree *tree, bool changed);
 
-/* Note that the user, who has a reference to the inode, is told its attributes, or what a name in
- * it means. Handing out a reference does that, too. */
-void pfs_tree_tell(struct pfs_tree *tree, uint64_t ino);
-/* Whether that has happened in the present state. */
-bool pfs_tree_has_told(struct pfs_tree *tree, uint64_t ino);
+/* Note that a thread of the user, who has a reference to the inode, is told its attributes, or what
+ * a name in it means. */
+void pfs_tree_tell(struct pfs_tree *tree, uint64_t ino, uint32_t thread);
+/* Whether a thread that now asks for a change knows the inode's present state. Having told another
+ * one isn't enough: that may have yet to take note of it. After the first yes, all know it. Threads
+ * whose numbers are equal modulo 64 count as one. */
+bool pfs_tree_has_told(struct pfs_tree *tree, uint64_t ino, uint32_t thread);
 
 /* Whether an open file was deleted by another machine before this one became the writer. It must
  * only be released. */

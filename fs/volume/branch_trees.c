@@ -8,6 +8,8 @@
 #include "fs/tree/recent_pages.h"
 #include "fs/volume/volume_impl.h"
 
+#define PAUSE_NS (PFS_NS_PER_S / 50)
+
 int pfs_trees_init(struct pfs_volume *vol)
 {
     const uint32_t page_size = pfs_volume_dir_info(vol->config.volume_dir)->page_size;
@@ -251,11 +253,13 @@ int pfs_entry_await_tree(struct pfs_volume *vol, struct pfs_branch_entry *entry)
 }
 
 /* The tree shows a branch as it was when the tree was opened, and another machine may have written
- * since. The caller holds mu. */
+ * since. A program that reads one file after another keeps its state until it pauses; no change
+ * depends on that (branch_acquire.c). The caller holds mu. */
 static bool is_old(const struct pfs_volume *vol, const struct pfs_branch_entry *entry)
 {
     return entry->tree_state == PFS_ENTRY_OPEN && !pfs_entry_is_view(entry) &&
-           (entry->pin || (pfs_entry_is_lost(vol, entry) && !entry->held)) &&
+           (entry->pin ? pfs_mono_ns() - entry->hidden_ns >= PAUSE_NS
+                       : pfs_entry_is_lost(vol, entry) && !entry->held) &&
            pfs_entry_tree_is_free(entry);
 }
 
