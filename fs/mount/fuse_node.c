@@ -91,14 +91,15 @@ void pfs_fuse_node_tell(const struct pfs_mount *m, const struct pfs_fuse_node *n
         pfs_tree_tell(node->tree, ino, pfs_wire_request()->pid);
 }
 
-/* A request that an earlier process may have carried out can't be refused. */
+/* When the kernel repeats a call, it asks for all that it doesn't have from a writer's tree, so one
+ * refusal is enough. A request that an earlier process may have carried out can't be refused. */
 bool pfs_fuse_node_is_current(const struct pfs_mount *m, const struct pfs_fuse_node *node)
 {
     if (!pfs_fuse_node_is_shared(m, node->branch) ||
         pfs_tree_has_told(node->tree, node->ino, pfs_wire_request()->pid) ||
         pfs_request_is_repeated())
         return true;
-    (void)fuse_lowlevel_notify_inval_inode(m->se, pfs_tree_st_ino(node->branch, node->ino), -1, 0);
+    pfs_fuse_node_tell(m, node, node->ino);
     return false;
 }
 

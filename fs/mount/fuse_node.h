@@ -60,8 +60,8 @@ int pfs_fuse_node_acquire(struct pfs_mount *m, struct pfs_fuse_node *node) PFS_M
 /* Note that this request's answer tells the kernel about an inode of the node's tree. */
 void pfs_fuse_node_tell(const struct pfs_mount *m, const struct pfs_fuse_node *node, uint64_t ino);
 /* Whether the kernel has prepared this request with the present state of a file that it opens, or
- * of a directory whose names it changes. If not, it is made to ask again, and the caller answers
- * ESTALE, upon which the kernel repeats the whole system call. */
+ * of a directory whose names it changes. If not, the caller must answer ESTALE,
+ * upon which the kernel repeats the whole system call. */
 bool pfs_fuse_node_is_current(const struct pfs_mount *m, const struct pfs_fuse_node *node);
 /* pfs_fuse_node_to_change() for a directory whose names change, which must be current. */
 bool pfs_fuse_dir_to_change(fuse_req_t req, uint64_t nodeid, struct pfs_fuse_node *out);

@@ -312,6 +312,19 @@ static void test_served_requests__pushing_goes_on_with_the_next_pageserver(void 
     await_branch(x, "after");
 }
 
+static void test_served_requests__only_an_unused_branch_is_released(void **state)
+{
+    struct fixture *x = *state;
+    struct pfs_store *store;
+
+    assert_int_equal(pfs_volume_branch(x->copy, 1, &store), 0);
+    assert_int_equal(pfs_store_role(store), PFS_STORE_READER); /* it wasn't acquired */
+    assert_int_equal(pfs_branch_release(x->copy, 1), PFS_EBUSY);
+    pfs_volume_put(x->copy, store);
+    assert_int_equal(pfs_branch_release(x->copy, 1), 0);
+    assert_false(is_open(x, 1));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -332,6 +345,8 @@ int main(void)
             test_served_requests__pushing_goes_on_with_the_next_pageserver, setup, teardown),
         cmocka_unit_test_setup_teardown(test_served_requests__only_what_has_changed_is_sent, setup,
                                         teardown),
+        cmocka_unit_test_setup_teardown(test_served_requests__only_an_unused_branch_is_released,
+                                        setup, teardown),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
