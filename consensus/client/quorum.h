@@ -64,7 +64,7 @@ void pfs_quorum_set_patience(struct pfs_quorum *q, unsigned ms);
  * own_term don't count, nor one that is silent for three seconds. */
 void pfs_quorum_spare_owner(struct pfs_quorum *q, uint64_t own_term);
 /* Wait until branch 0 is free, or its leader hangs, and hold it in *term_out. End that with
- * let_go. Errors: those of `hold`, but never PFS_EBUSY. */
+ * let_go. Errors: those of `hold`, but never PFS_EBUSY; PFS_EAGAIN there has been no quorum for long. */
 int pfs_quorum_await_volume(struct pfs_quorum *q, uint64_t *term_out) PFS_MUST_USE;
 
 /* The replication object for the volume's stores. Lives as long as the quorum. */
@@ -72,10 +72,9 @@ struct pfs_replication *pfs_quorum_replication(struct pfs_quorum *q);
 
 /* A process on this machine led the journal in `term`, and has died. Get everything committed that
  * it wrote to the local files, which acquiring the journal would drop. how->from is known to be
- * committed. `doubted`: there are later terms. Their leaders don't matter if they are gone, and
- * wrote nothing. Errors: PFS_EFENCED another writer came between; those of `acquire`. */
+ * committed. The leaders of later terms don't matter if they are gone, and wrote nothing. `always`: have an election even if there is nothing to send. Errors: PFS_EFENCED another writer came between; those of `acquire`. */
 int pfs_quorum_resend(struct pfs_quorum *q, const struct pfs_acquire *how, uint64_t term,
-                      bool doubted) PFS_MUST_USE;
+                      bool always) PFS_MUST_USE;
 
 /* Learn the nodes (ids, incarnations) at the addresses, and wait until all have answered. For a new
  * volume, whose first configuration they become. Errors: PFS_ECANCELED; PFS_EBUSY some haven't

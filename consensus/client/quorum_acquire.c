@@ -249,7 +249,7 @@ static int resend(struct q_branch *b, uint64_t term)
 }
 
 int pfs_quorum_resend(struct pfs_quorum *q, const struct pfs_acquire *how, uint64_t term,
-                      bool doubted)
+                      bool always)
 {
     struct q_branch *b = NULL;
     bool begun = false;
@@ -259,7 +259,7 @@ int pfs_quorum_resend(struct pfs_quorum *q, const struct pfs_acquire *how, uint6
         return pfs_context(err, "branch %u", how->id.branch);
     b->mode = PFS_ACQUIRE_IF_FREE;
     b->overruled = term;
-    if (doubted || pfs_rawlog_end(b->log) > b->have) {
+    if (always || pfs_rawlog_end(b->log) > b->have) {
         pthread_mutex_lock(&q->mu);
         err = pfs_quorum_begin(q, b);
         begun = !err;

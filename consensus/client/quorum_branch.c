@@ -233,7 +233,8 @@ static unsigned pace_ms(const struct q_branch *b)
     switch (b->p.phase) {
     case PFS_PROPOSER_ASK:
     case PFS_PROPOSER_CAMPAIGN:
-        return (b->endless ? WATCH_MS : ELECT_MS) + (unsigned)pfs_random_below(ELECT_JITTER);
+        return (b->endless && pfs_proposer_finds_writer(&b->p) ? WATCH_MS : ELECT_MS) +
+               (unsigned)pfs_random_below(ELECT_JITTER);
     case PFS_PROPOSER_FETCH:
         return FETCH_MS;
     default:

@@ -39,9 +39,10 @@ static int ask_quorum(const struct pfs_members *members, struct pfs_tls *tls,
 /* A later term of a branch may be that of a holder, who wrote nothing; the election tells, without
  * disturbing a writer that has replaced us. Nobody holds branch 0 but to take the volume. */
 static int resume_journal(const struct pfs_kept_journal *kept, struct pfs_volume_dir *volume_dir,
-                          struct pfs_quorum *quorum, const struct pfs_reports *reports, uint32_t id)
+                          struct pfs_quorum *quorum, const struct pfs_reports *reports, uint32_t id,
+                          bool served)
 {
-    bool doubted = false;
+    bool doubted = false, exists = false;
     char dir[64];
     struct pfs_acquire how = {
         .io = pfs_volume_dir_io(volume_dir), .dir = dir, .id.branch = id, .from = kept->from};
@@ -53,14 +54,19 @@ static int resume_journal(const struct pfs_kept_journal *kept, struct pfs_volume
         const char *commit = json_string_value(json_object_get(branch, "commit"));
         pfs_lsn lsn;
 
+        exists |= branch != NULL;
         doubted |= pfs_json_uint(branch, "term") > kept->term;
         if (commit && pfs_lsn_parse(commit, &lsn) == 0)
             how.from = pfs_max64(how.from, lsn);
     }
     if (id == 0 && doubted)
         return pfs_fail(PFS_EFENCED, "another mount has taken over");
-    /* Changes of the catalog are answered only when they are committed. */
-    return id == 0 ? 0 : pfs_quorum_resend(quorum, &how, kept->term, doubted);
+    /* Changes of the catalog are answered only when they are committed. That a branch was deleted
+     * is noticed when it is opened. */
+    if (id == 0 || !exists)
+        return 0;
+    /* The election also spares a served mount the wait for its old connections to return. */
+    return pfs_quorum_resend(quorum, &how, kept->term, doubted || served);
 }
 
 int pfs_resume_journals(const struct pfs_node_handover *from, struct pfs_volume_dir *volume_dir,
@@ -74,7 +80,8 @@ int pfs_resume_journals(const struct pfs_node_handover *from, struct pfs_volume_
         return err;
     for (uint32_t id = 0; id < from->n_journals && !err; id++)
         if (from->journals[id].term)
-            err = resume_journal(&from->journals[id], volume_dir, quorum, &reports, id);
+            err = resume_journal(&from->journals[id], volume_dir, quorum, &reports, id,
+                                 from->journals[0].term == 0);
     pfs_reports_release(&reports);
     return err;
 }
