@@ -76,8 +76,8 @@ struct q_writer {
 
 /* What stands in for the PRESENCE of older safekeepers. */
 struct q_poll {
-    bool wanted; /* the thread that waits for the election is to poll */
-    bool silent; /* the writer is connected, but was silent for too long */
+    bool wanted;           /* the thread that waits for the election is to poll */
+    uint64_t suspected_ms; /* since when the writer seems gone; 0: it doesn't */
     uint32_t finding;
     uint64_t silence_ms;
     char writer[PFS_ADDRESS_MAX];

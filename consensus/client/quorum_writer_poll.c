@@ -31,27 +31,38 @@ static const json_t *find_witness(const struct pfs_reports *reports,
     return best;
 }
 
+/* The finding for a writer that seems gone, which counts only if it lasts: it may be connecting
+ * again, or the safekeeper may have stood still itself. */
+static uint32_t suspect(struct q_poll *poll, uint64_t since_ms)
+{
+    poll->suspected_ms = since_ms ? since_ms : pfs_mono_ms();
+    return pfs_mono_ms() < poll->suspected_ms + PFS_PRESENCE_REDIAL_MS ? PFS_MSG_UNSURE : 0;
+}
+
 static void judge(struct q_branch *b, const json_t *branch)
 {
     const struct pfs_quorum *q = b->q;
     const json_int_t heard_ms = json_integer_value(json_object_get(branch, "heard_ms"));
-    const bool was_silent = b->poll.silent;
+    const uint64_t suspected_ms = b->poll.suspected_ms;
+    const bool were_away =
+        q->missed_logged || (q->regained_ms && pfs_mono_ms() < q->regained_ms + RETURN_MS);
     struct q_poll *poll = &b->poll;
 
     *poll = (struct q_poll){0};
     if (pfs_json_uint(branch, "term") <= b->p.overruled)
         return;
     if (!pfs_json_bool(branch, "connected")) {
-        if (heard_ms < 0 &&
-            (q->missed_logged || (q->regained_ms && pfs_mono_ms() < q->regained_ms + RETURN_MS)))
+        if (heard_ms < 0 && were_away)
             poll->finding = PFS_MSG_UNSURE;
+        else if (b->endless)
+            poll->finding = suspect(poll, suspected_ms);
     } else if (b->silence_ms == 0 || heard_ms <= PFS_PRESENCE_LATE_MS) {
         poll->finding = PFS_MSG_WRITTEN;
         poll->silence_ms = (uint64_t)heard_ms;
         snprintf(poll->writer, sizeof(poll->writer), "%s", pfs_json_string(branch, "writer"));
-    } else { /* Look twice: the safekeeper may have stood still itself. */
-        poll->silent = (uint64_t)heard_ms > b->silence_ms;
-        poll->finding = poll->silent && was_silent ? 0 : PFS_MSG_UNSURE;
+    } else {
+        poll->finding =
+            (uint64_t)heard_ms > b->silence_ms ? suspect(poll, suspected_ms) : PFS_MSG_UNSURE;
     }
 }
 

@@ -332,7 +332,7 @@ static void tick(void *ctx, struct sk_branch *b)
         sk->bad = true;
     if (!b->hosted)
         return;
-    if (sk->now_ms - b->used_ms > idle_ms && !b->dirty) {
+    if (sk->now_ms - b->used_ms > idle_ms && !b->dirty && !b->heard_on) {
         err = pfs_disk_acceptor_settle(b->hosted);
         if (!err) {
             sk_branch_close(b);
