@@ -44,7 +44,8 @@
  *
  * LIVE is about the whole volume, is sent for branch 0, and isn't handled by the state machines.
  * Branch ids are never reused, so a LIVE message stays true however late it arrives and whoever
- * sent it. Its data: ids of 4 bytes, ascending.
+ * sent it. Its data: ids of 4 bytes, ascending. If it is sent for another branch, with `end` 0, it
+ * says that this one no longer exists; safekeepers of version 2 would ignore that.
  *
  *   field        meaning
  *   -----------  ---------------------------------------------------------------------------------

@@ -91,6 +91,8 @@ struct pfs_replication_ops {
      * safekeepers may delete their journals for good; those that can't be reached now are told at a
      * later call. Never waits. */
     void (*live)(struct pfs_replication *all, const uint32_t *ids, uint32_t n, uint32_t limit);
+    /* The same for one more branch that no longer exists. */
+    void (*deleted)(struct pfs_replication *all, uint32_t id);
 };
 
 struct pfs_replica {

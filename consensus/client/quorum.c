@@ -215,7 +215,8 @@ static const struct pfs_replication_ops replication_ops = {.acquire = pfs_quorum
                                                            .let_go = pfs_quorum_let_go,
                                                            .fetch = pfs_quorum_fetch,
                                                            .barrier = pfs_quorum_barrier,
-                                                           .live = pfs_quorum_live};
+                                                           .live = pfs_quorum_live,
+                                                           .deleted = pfs_quorum_deleted};
 
 static int start(struct pfs_quorum *q)
 {

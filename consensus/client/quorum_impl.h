@@ -211,7 +211,8 @@ struct pfs_quorum {
     struct q_batch batch;
     unsigned char *live; /* data of the LIVE message (message.h), for all links; NULL: none yet */
     uint32_t live_len, live_end;
-    bool fenced; /* branch 0 was fenced: nothing can be written any more */
+    uint32_t deleted; /* a branch that is still in what the links have sent as `live`, or 0 */
+    bool fenced;      /* branch 0 was fenced: nothing can be written any more */
     char why[256];
     uint64_t missed_ms; /* since when the quorum is missing; 0: it isn't */
     bool missed_logged;
@@ -356,6 +357,8 @@ uint64_t pfs_quorum_learners_tick(struct pfs_quorum *q);
 void pfs_quorum_live(struct pfs_replication *all, const uint32_t *ids, uint32_t n, uint32_t limit);
 /* Whether the last call of it said that this branch was deleted. The caller holds mu. */
 bool pfs_quorum_is_deleted(const struct pfs_quorum *q, uint32_t branch);
+/* pfs_replication_ops.deleted. */
+void pfs_quorum_deleted(struct pfs_replication *all, uint32_t id);
 /* Send LIVE to safekeepers that haven't received it yet. */
 void pfs_quorum_send_live(struct pfs_quorum *q);
 

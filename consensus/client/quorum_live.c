@@ -1,12 +1,15 @@
 /* Tells the safekeepers which branches still exist, so that they delete the other journals. The
- * writer of branch 0 sends this once on each connection, and again after a change. */
+ * writer of branch 0 sends this once on each connection, and after that names each branch that is
+ * deleted. Safekeepers of version 2 get the whole list again instead. */
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/bytes.h"
 #include "base/log.h"
 #include "consensus/client/quorum_impl.h"
 
-bool pfs_quorum_is_deleted(const struct pfs_quorum *q, uint32_t branch)
+/* The branch's place in the list, or NULL. */
+static unsigned char *find(const struct pfs_quorum *q, uint32_t branch)
 {
     uint32_t low = 0, high = q->live_len / 4;
 
@@ -15,13 +18,18 @@ bool pfs_quorum_is_deleted(const struct pfs_quorum *q, uint32_t branch)
         const uint32_t id = pfs_get32(q->live + (size_t)middle * 4);
 
         if (id == branch)
-            return false;
+            return q->live + (size_t)middle * 4;
         if (id < branch)
             low = middle + 1;
         else
             high = middle;
     }
-    return branch != 0 && branch < q->live_end;
+    return NULL;
+}
+
+bool pfs_quorum_is_deleted(const struct pfs_quorum *q, uint32_t branch)
+{
+    return branch != 0 && branch < q->live_end && !find(q, branch);
 }
 
 /* Safekeepers ignore the writer of a deleted branch, which would wait for them for ever. Called
@@ -31,6 +39,12 @@ static void lose_deleted(struct pfs_quorum *q)
     for (struct q_branch *b = q->branches; b; b = b->next)
         if (pfs_quorum_is_deleted(q, b->id.branch))
             pfs_quorum_branch_lose(b, PFS_ESTALE, "the branch was deleted");
+}
+
+static void send_again(struct pfs_quorum *q)
+{
+    for (struct pfs_link *link = q->links.first; link; link = link->next)
+        q_link_of(link)->live_sent = false;
 }
 
 void pfs_quorum_live(struct pfs_replication *all, const uint32_t *ids, uint32_t n, uint32_t limit)
@@ -52,29 +66,77 @@ void pfs_quorum_live(struct pfs_replication *all, const uint32_t *ids, uint32_t 
     q->live_len = n * 4;
     q->live_end = limit;
     lose_deleted(q);
-    for (struct pfs_link *link = q->links.first; link; link = link->next)
-        q_link_of(link)->live_sent = false;
+    send_again(q);
     pfs_quorum_wake(q);
     pthread_mutex_unlock(&q->mu);
+}
+
+/* Make the list reach up to this id. The new ids count as existing, which does no harm. */
+static bool extend(struct pfs_quorum *q, uint32_t id)
+{
+    const uint32_t from = q->live_end ? q->live_end : 1;
+    const size_t len = q->live_len + ((size_t)id + 1 - from) * 4;
+    unsigned char *data = len <= PFS_MESSAGE_DATA_MAX ? realloc(q->live, len) : NULL;
+
+    if (!data)
+        return false;
+    for (uint32_t next = from; next <= id; next++, q->live_len += 4)
+        pfs_put32(data + q->live_len, next);
+    q->live = data;
+    q->live_end = id + 1;
+    return true;
+}
+
+void pfs_quorum_deleted(struct pfs_replication *all, uint32_t id)
+{
+    struct pfs_quorum *q = (struct pfs_quorum *)all;
+    unsigned char *at;
+
+    pthread_mutex_lock(&q->mu);
+    if (id >= q->live_end && !extend(q, id))
+        pfs_log_warn("quorum", "can't tell the safekeepers that branch %u was deleted", id);
+    at = find(q, id);
+    if (at) {
+        q->live_len -= 4;
+        memmove(at, at + 4, q->live_len - (size_t)(at - q->live));
+        lose_deleted(q);
+        if (q->deleted)
+            send_again(q);
+        q->deleted = id;
+        pfs_quorum_wake(q);
+    }
+    pthread_mutex_unlock(&q->mu);
+}
+
+/* Bring a safekeeper up to date. */
+static void send_to(struct pfs_quorum *q, const struct q_branch *volume, struct pfs_link *link)
+{
+    struct pfs_message m = {
+        .type = PFS_MSG_LIVE, .from.id = volume->p.id, .to = link->node, .term = volume->p.term};
+    struct pfs_segment_id whose = volume->id;
+
+    if (q_link_of(link)->live_sent && pfs_conn_greeting(link->conn)->version >= 3) {
+        whose.branch = q->deleted;
+    } else {
+        m.end = q->live_end;
+        m.data = q->live_len ? q->live : NULL;
+        m.data_len = q->live_len;
+    }
+    pfs_conn_send(link->conn, &whose, &m);
 }
 
 void pfs_quorum_send_live(struct pfs_quorum *q)
 {
     const struct q_branch *volume = q->live ? pfs_quorum_branch_find(q, 0) : NULL;
-    struct pfs_message m = {.type = PFS_MSG_LIVE,
-                            .end = q->live_end,
-                            .data = q->live_len ? q->live : NULL,
-                            .data_len = q->live_len};
 
     if (!volume || volume->err || !volume->leads)
         return;
-    m.from.id = volume->p.id;
-    m.term = volume->p.term;
     for (struct pfs_link *link = q->links.first; link; link = link->next) {
-        if (!link->open || !link->wanted || q_link_of(link)->live_sent)
+        if (q_link_of(link)->live_sent && !q->deleted)
             continue;
-        m.to = link->node;
-        pfs_conn_send(link->conn, &volume->id, &m);
-        q_link_of(link)->live_sent = true;
+        if (link->open && link->wanted)
+            send_to(q, volume, link);
+        q_link_of(link)->live_sent = link->open && link->wanted;
     }
+    q->deleted = 0;
 }

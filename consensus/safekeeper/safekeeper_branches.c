@@ -279,24 +279,32 @@ static bool is_listed(const struct pfs_message *m, uint32_t id)
     return false;
 }
 
-static void mark_deleted(void *ctx, struct sk_branch *b)
+static void mark_deleted(struct sk_branch *b)
 {
-    const struct live_list *live_list = ctx;
-    uint32_t id = b->whose.branch;
-
-    if (id == 0 || id >= live_list->m->end || memcmp(b->whose.uuid, live_list->uuid, 16) != 0 ||
-        is_listed(live_list->m, id))
-        return;
     b->deleted = b->sk->deleted = true;
     b->retry_ms = 0;
 }
 
-void sk_branches_live(struct pfs_safekeeper *sk, const uint8_t uuid[16],
+static void mark_unlisted(void *ctx, struct sk_branch *b)
+{
+    const struct live_list *live_list = ctx;
+    uint32_t id = b->whose.branch;
+
+    if (id != 0 && id < live_list->m->end && memcmp(b->whose.uuid, live_list->uuid, 16) == 0 &&
+        !is_listed(live_list->m, id))
+        mark_deleted(b);
+}
+
+void sk_branches_live(struct pfs_safekeeper *sk, const struct pfs_segment_id *whose,
                       const struct pfs_message *m)
 {
-    struct live_list live_list = {uuid, m};
+    struct live_list live_list = {whose->uuid, m};
+    struct sk_branch *b;
 
-    sk_table_each(sk, mark_deleted, &live_list);
+    if (m->end > 0)
+        sk_table_each(sk, mark_unlisted, &live_list);
+    else if (whose->branch != 0 && (b = sk_table_find(sk, whose)) != NULL)
+        mark_deleted(b);
 }
 
 int sk_branch_remove(struct sk_branch *b)

@@ -190,7 +190,7 @@ static void take(struct pfs_safekeeper *sk, struct sk_client *client,
         sk_warn(sk, "%s: %s", pfs_conn_peer(client->conn), pfs_err_message());
         drop(sk, SK_DROP_ROLE);
     } else if (m->type == PFS_MSG_LIVE && pfs_peer_id_same(m->to, sk->node)) {
-        sk_branches_live(sk, whose->uuid, m);
+        sk_branches_live(sk, whose, m);
     } else if (m->type == PFS_MSG_BEAT) {
         sk_presence_beat(sk, client, whose, m);
     } else if (m->type == PFS_MSG_FOLLOW) {

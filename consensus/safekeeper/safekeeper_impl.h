@@ -277,7 +277,7 @@ void sk_branch_give_up(struct sk_branch *b, int err, const char *why);
 /* client NULL: the message is a peer's answer. */
 void sk_branch_receive(struct sk_branch *b, struct sk_client *client, const struct pfs_message *m);
 /* Handle a LIVE message: mark the branches that the volume has deleted. */
-void sk_branches_live(struct pfs_safekeeper *sk, const uint8_t uuid[16],
+void sk_branches_live(struct pfs_safekeeper *sk, const struct pfs_segment_id *whose,
                       const struct pfs_message *m);
 /* Remove its files. Errors: those of the files; may be repeated. */
 int sk_branch_remove(struct sk_branch *b) PFS_MUST_USE;

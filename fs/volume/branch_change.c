@@ -340,8 +340,8 @@ int pfs_branch_change_end(struct pfs_volume *vol, struct pfs_branch_change *chan
     let_go(vol, change);
     for (unsigned i = 0; i < change->n_deleting && !err; i++)
         remove_branch(vol, change->deleting[i]);
-    if (change->n_deleting && !err)
-        pfs_volume_tell_live(vol);
+    for (unsigned i = 0; i < change->n_deleting && !err; i++)
+        pfs_volume_tell_deleted(vol, change->deleting[i]);
     open_up(vol, change);
     free(change->deleting);
     free(change->taken);

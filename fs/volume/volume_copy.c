@@ -21,7 +21,6 @@ static bool gave_name(const struct pfs_catalog *old, const struct pfs_catalog *n
 struct news {
     struct pfs_volume *vol;
     const struct pfs_catalog *old, *new;
-    bool deleted; /* a branch was */
 };
 
 static void tell_branch(void *ctx, const struct pfs_branch_ref *was,
@@ -31,7 +30,9 @@ static void tell_branch(void *ctx, const struct pfs_branch_ref *was,
 
     if (was && gave_name(news->old, news->new, was))
         pfs_volume_moved(news->vol, was->id, was->name);
-    news->deleted |= !is || !*is->name;
+    /* A deleted parent has no name. It needs its journal, but nobody may write to it. */
+    if (!is || !*is->name)
+        pfs_volume_tell_deleted(news->vol, is ? is->id : was->id);
 }
 
 static void tell_changes(struct pfs_volume *vol, const struct pfs_catalog *old)
@@ -41,8 +42,6 @@ static void tell_changes(struct pfs_volume *vol, const struct pfs_catalog *old)
 
     pfs_volume_compare(vol, old, news.new, &visitor);
     pfs_volume_catalog_put(vol, news.new);
-    if (news.deleted)
-        pfs_volume_tell_live(vol);
     pfs_volume_changed(vol);
 }
 

@@ -161,9 +161,10 @@ int pfs_volume_write(struct pfs_volume *vol, const struct pfs_catalog *c,
 /* Open branch 0, and replace *catalog, read from the file, by what it contains; or make the volume
  * a replicated one (volume_replicated.c). After an error *catalog still belongs to the caller. */
 int pfs_volume_open_log(struct pfs_volume *vol, struct pfs_catalog *catalog) PFS_MUST_USE;
-/* Tell the safekeepers of a replicated volume which branches still exist. A mount of a served
- * volume stops writing the others. */
+/* Tell the safekeepers of a replicated volume which branches still exist. */
 void pfs_volume_tell_live(struct pfs_volume *vol);
+/* Tell them that one more is deleted. A mount of a served volume stops writing it. */
+void pfs_volume_tell_deleted(struct pfs_volume *vol, uint32_t id);
 
 /* Call the hooks after a commit. The caller holds no locks. */
 void pfs_volume_changed(struct pfs_volume *vol);

@@ -100,19 +100,21 @@ void pfs_volume_tell_live(struct pfs_volume *vol)
     const struct pfs_catalog *c;
     uint32_t *ids, n = 0;
 
-    if (!vol->log && !(vol->config.role == PFS_AS_COMPUTE && vol->config.replication))
-        return;
     c = pfs_volume_catalog(vol);
     ids = malloc((c->n_branches + 1) * sizeof(*ids));
     if (ids) {
-        /* A deleted parent has no name. It needs its journal, but nobody may write to it. */
-        for (unsigned i = 0; i < c->n_branches; i++) /* sorted by id */
-            if (vol->log || *c->branches[i].name)
-                ids[n++] = c->branches[i].id;
+        for (; n < c->n_branches; n++) /* sorted by id */
+            ids[n] = c->branches[n].id;
         vol->config.replication->ops->live(vol->config.replication, ids, n, c->next_id);
     }
     free(ids);
     pfs_volume_catalog_put(vol, c);
+}
+
+void pfs_volume_tell_deleted(struct pfs_volume *vol, uint32_t id)
+{
+    if (vol->log || (vol->config.role == PFS_AS_COMPUTE && vol->config.replication))
+        vol->config.replication->ops->deleted(vol->config.replication, id);
 }
 
 /* --- opening ---------------------------------------------------------------------------------- */

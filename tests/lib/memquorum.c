@@ -516,6 +516,17 @@ static void live(struct pfs_replication *all, const uint32_t *ids, uint32_t n, u
     pthread_mutex_unlock(&q->mu);
 }
 
+static void deleted(struct pfs_replication *all, uint32_t id)
+{
+    struct memquorum *q = ((struct memquorum_machine *)all)->q;
+
+    assert(id > 0);
+    pthread_mutex_lock(&q->mu);
+    for (struct branch *b = q->deaf ? NULL : q->branches; b; b = b->next)
+        b->dropped |= b->id == id;
+    pthread_mutex_unlock(&q->mu);
+}
+
 void memquorum_deaf(struct memquorum *q, bool deaf)
 {
     pthread_mutex_lock(&q->mu);
@@ -542,7 +553,8 @@ struct memquorum_machine *memquorum_machine(struct memquorum *q)
                                                    .let_go = let_go,
                                                    .fetch = fetch,
                                                    .barrier = barrier,
-                                                   .live = live};
+                                                   .live = live,
+                                                   .deleted = deleted};
     struct memquorum_machine *m = need(calloc(1, sizeof(*m)));
 
     m->base.ops = &ops;

@@ -71,6 +71,21 @@ for step in refs-written refs-renamed; do
     killed promote "$step" $wanted pagefs branch promote leaf --keep-as kept
     killed snapshot "$step" $wanted pagefs snapshot create s --of leaf
 done
+# A large catalog: the first change after opening writes all of it, and later ones are appended.
+for step in refs-appended refs-committed; do
+    again
+    PAGEFS_SMALL_CATALOG=0 PAGEFS_FAILPOINT=$step:2 mount_vol "$v" "$m" || bail "$step: no mount"
+    quietly pagefs branch create whole && quietly pagefs branch create appended ||
+        bail "$step: no branches"
+    not_ok "$step: the mount is killed" quietly pagefs branch create last
+    umount_vol "$m"
+    wanted='whole appended'
+    test $step = refs-appended || wanted+=' last'
+    is "$(pagefs branch list --json | jq -r '[.branches[3:][].name] | join(" ")')" "$wanted" \
+        "$step: the catalog has what was committed"
+    ok "$step: the volume is whole" quietly pagefs check "$v"
+    ok "$step: it can be changed" quietly pagefs branch create next
+done
 killed delete branch-removal after pagefs branch delete leaf
 
 # ---- the first open of a new branch --------------------------------------------------------------
