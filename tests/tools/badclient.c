@@ -116,6 +116,19 @@ static void send_nonsense(void)
                                       .to = odd_key(end)};
 
         whose.branch = i < 20 || random() % 8 ? 1 : (uint32_t)odd_number(end);
+        if (!pfs_call_watches(&call))
+            (void)ask(&call, &answer);
+    }
+    /* These come last, since no other call may follow them. */
+    for (int i = 0; i < 100; i++) {
+        const struct pfs_call call = {.kind = PFS_CALL_REQUEST,
+                                      .count =
+                                          PFS_REQUEST_WATCH | (i % 2 ? PFS_REQUEST_CHANGES : 0),
+                                      .lsn_from = odd_number(end),
+                                      .lsn = odd_number(end),
+                                      .from.a = (uint64_t)i % 3};
+
+        whose.branch = (uint32_t)odd_number(end);
         (void)ask(&call, &answer);
     }
 }
