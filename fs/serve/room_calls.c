@@ -20,10 +20,11 @@ int pfs_room_answer(struct pfs_room_grants *grants, uint32_t branch, const struc
     const struct pfs_room_request request = {.since = call->lsn_from,
                                              .number = call->to.a,
                                              .head = call->lsn,
+                                             .committed = pfs_min64(call->to.b, call->lsn),
                                              .holds = call->from.a,
                                              .needs_bytes = call->count,
                                              .wants_bytes = call->from.b,
-                                             .leaves = call->to.b & 1};
+                                             .leaves = call->to.type & 1};
     unsigned char bytes[ROOM_BYTES];
     struct pfs_version v = {.kind = PFS_KIND_VALUE, .len = sizeof(bytes), .data = bytes};
     struct pfs_room room;
@@ -83,12 +84,13 @@ static int ask(struct pfs_room_source *source, uint32_t branch,
                const struct pfs_room_request *request, struct pfs_room *out)
 {
     struct pfs_caller *caller = ((struct room_client *)source)->caller;
-    const struct pfs_call call = {.kind = PFS_CALL_ROOM,
-                                  .count = request->needs_bytes,
-                                  .lsn_from = request->since,
-                                  .lsn = request->head,
-                                  .from = {.a = request->holds, .b = request->wants_bytes},
-                                  .to = {.a = request->number, .b = request->leaves}};
+    const struct pfs_call call = {
+        .kind = PFS_CALL_ROOM,
+        .count = request->needs_bytes,
+        .lsn_from = request->since,
+        .lsn = request->head,
+        .from = {.a = request->holds, .b = request->wants_bytes},
+        .to = {.a = request->number, .b = request->committed, .type = request->leaves}};
     struct pfs_reply reply;
     int err = caller->call(caller, branch, &call, &reply);
 

@@ -4,7 +4,7 @@
  *   lsn_from, to.a      since, number
  *   lsn, from.a         head, holds
  *   count, from.b       needs_bytes, wants_bytes
- *   to.b                1: leaves
+ *   to.b, to.type       committed, leaves
  *
  * The answer is one version whose LSN is `until`. Its data are four u64: total_bytes, free_bytes,
  * room_bytes, and 1 if `full`. Older pageservers refuse the call; older mounts don't make it, and

@@ -30,6 +30,7 @@ struct pfs_room_request {
     pfs_lsn since;
     uint64_t number;
     pfs_lsn head;         /* of its journal; 0: the caller only wants to know the sizes */
+    pfs_lsn committed;    /* so much of it is sure to reach the owner */
     pfs_lsn holds;        /* it writes no further, unless the answer allows that */
     uint32_t needs_bytes; /* of a record that is waiting; 0: none is */
     uint64_t wants_bytes; /* how much it expects to write soon */

@@ -93,7 +93,7 @@ int pfs_store_check_room(struct pfs_store *s, enum pfs_op op)
 void pfs_store_free_space(struct pfs_store *s)
 {
     pfs_mutex_lock(&s->room_mu);
-    if (flush_helps(s) && pfs_store_flush(s))
+    if (flush_helps(s) ? pfs_store_flush(s) : pfs_store_trim(s))
         pfs_log_debug("store", "%s: %s", s->dir, pfs_err_message());
     pthread_mutex_unlock(&s->room_mu);
     (void)pfs_store_stream_trim(s);

@@ -26,6 +26,7 @@ static struct pfs_room_request next_request(struct pfs_store *s)
     pthread_mutex_lock(&s->commit_mu); /* no commit still goes by an earlier grant */
     request.head = s->head;
     pthread_mutex_unlock(&s->commit_mu);
+    request.committed = pfs_min64(pfs_store_durable(s), request.head);
     request.holds = s->grant.until == PFS_LSN_MAX ? 0 : s->grant.until;
     request.wants_bytes = 2 * (request.head - s->grant.asked_head);
     return request;

@@ -111,7 +111,7 @@ static void update(struct pfs_room_grants *g, bool all)
 
         if (!exists(g->vol, p->branch))
             p->until = 0;
-        else if ((all || p->applied < p->head) &&
+        else if ((all || p->applied < p->committed) &&
                  pfs_volume_followed(g->vol, p->branch, &lsns) == 0)
             p->applied = pfs_max64(p->applied, lsns.applied);
     }
@@ -159,6 +159,24 @@ static int grant(struct pfs_room_grants *g, uint32_t branch, const struct pfs_ro
     return 0;
 }
 
+/* The waiting writer relies on it that backlogs shrink, but that of a writer that has died may only
+ * arrive when somebody asks for it. */
+static void apply_backlog(struct pfs_room_grants *g, uint32_t except)
+{
+    struct pfs_promise *p, lagging = {0};
+
+    pthread_mutex_lock(&g->mu);
+    if ((p = pfs_room_ledger_lagging(&g->ledger, except)) != NULL)
+        lagging = *p;
+    pthread_mutex_unlock(&g->mu);
+    if (!p || pfs_volume_reach(g->vol, lagging.branch, lagging.committed) == 0)
+        return;
+    pthread_mutex_lock(&g->mu);
+    if (pfs_room_ledger_get(&g->ledger, lagging.branch, 0, &p) == 0)
+        p->committed = 0; /* it stays counted, but nobody waits for it */
+    pthread_mutex_unlock(&g->mu);
+}
+
 static void free_space(struct pfs_volume *vol, uint32_t branch)
 {
     struct pfs_store *store;
@@ -198,6 +216,7 @@ int pfs_room_grants_ask(struct pfs_room_grants *g, uint32_t branch,
         pthread_mutex_unlock(&g->mu);
         if (err || thorough || request->head + request->needs_bytes <= out->until)
             return err;
+        apply_backlog(g, branch);
         free_space(g->vol, branch);
     }
 }

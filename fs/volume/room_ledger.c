@@ -3,9 +3,10 @@
 #include "base/array.h"
 #include "base/bytes.h"
 
-#define MIB   (UINT64_C(1) << 20)
-#define COST  2         /* a byte takes room in the journal, and again in a layer */
-#define SLACK (2 * MIB) /* segments get their space in steps */
+#define MIB       (UINT64_C(1) << 20)
+#define COST      2         /* a byte takes room in the journal, and again in a layer */
+#define SLACK     (2 * MIB) /* segments get their space in steps */
+#define APPLY_MIN (8 * MIB) /* with less room, the next piece of a backlog may not be applied */
 
 /* Writers get room in advance, so that they can go on while the owner is away. A writer that dies
  * keeps its part, so all of them together get only 1/ADVANCE_PART of the room like this. */
@@ -44,6 +45,14 @@ void pfs_room_ledger_tidy(struct pfs_room_ledger *l)
     for (size_t i = l->n; i-- > 0;)
         if (l->at[i].until <= l->at[i].applied)
             l->at[i] = l->at[--l->n];
+}
+
+struct pfs_promise *pfs_room_ledger_lagging(const struct pfs_room_ledger *l, uint32_t branch)
+{
+    for (size_t i = 0; i < l->n; i++)
+        if (l->at[i].branch != branch && l->at[i].applied < l->at[i].committed)
+            return &l->at[i];
+    return NULL;
 }
 
 /* Bytes of journal that may still come for the other branches. */
@@ -87,8 +96,10 @@ void pfs_room_ledger_offer(const struct pfs_room_ledger *l, const struct pfs_pro
                        has <= pfs_min64(2 * share, left);
 
     out->until = request->head + (request->leaves ? 0 : stays ? has : share);
-    /* In layers, the backlog may take much less than was counted for it. */
-    out->full = request->needs_bytes > left && (backlog == 0 || backlog > fits);
+    /* Once it is applied and flushed, a backlog takes half of what was counted for it, or less. */
+    out->full =
+        request->needs_bytes > left &&
+        (room_bytes < APPLY_MIN || (backlog == 0 && !pfs_room_ledger_lagging(l, p->branch)));
 }
 
 void pfs_room_ledger_note(struct pfs_promise *p, const struct pfs_room_request *request,
@@ -102,6 +113,6 @@ void pfs_room_ledger_note(struct pfs_promise *p, const struct pfs_room_request *
     }
     p->since = request->since;
     p->number = request->number;
-    p->head = request->head;
+    p->committed = request->committed;
     p->until = until;
 }

@@ -10,11 +10,11 @@
 
 struct pfs_promise {
     uint32_t branch;
-    pfs_lsn applied; /* the journal below is on the owner's disk; there may be more */
-    pfs_lsn head;    /* the journal is known to be written up to here */
-    pfs_lsn until;   /* no writer holds more */
-    pfs_lsn saved;   /* `until` as the owner would find it after a restart */
-    pfs_lsn since;   /* of the newest request, like number */
+    pfs_lsn applied;   /* the journal below is on the owner's disk; there may be more */
+    pfs_lsn committed; /* the journal below will be applied; there may be more */
+    pfs_lsn until;     /* no writer holds more */
+    pfs_lsn saved;     /* `until` as the owner would find it after a restart */
+    pfs_lsn since;     /* of the newest request, like number */
     uint64_t number;
 };
 
@@ -30,6 +30,9 @@ int pfs_room_ledger_get(struct pfs_room_ledger *l, uint32_t branch, pfs_lsn lsn,
                         struct pfs_promise **out) PFS_MUST_USE;
 /* Remove the promises whose journal is all applied. */
 void pfs_room_ledger_tidy(struct pfs_room_ledger *l);
+
+/* Find another branch whose committed journal isn't all applied. NULL: there is none. */
+struct pfs_promise *pfs_room_ledger_lagging(const struct pfs_room_ledger *l, uint32_t branch);
 
 /* How much of room_bytes, the disk's room for ordinary writes, isn't promised to other branches. */
 uint64_t pfs_room_ledger_left(const struct pfs_room_ledger *l, uint32_t branch,

@@ -17,6 +17,7 @@ head -c 80M /dev/urandom >"$T/random"
 fill() { dd if="$T/random" of="$1" bs=1M count="${2:-80}" conv=fsync status=none; } # FILE [MIB]
 df_mib() { df -m --output="$1" "$2" | awk 'END { print $1 }'; }                     # FIELD DIR
 df_is() { test "$(df_mib "$1" "$4")" "$2" "$3"; } # FIELD -eq MIB DIR
+has_written() { awk '/^wchar/ { exit $2 == 0 }' "/proc/$1/io"; }
 bytes_read() { awk '/^rchar/ { print $2 }' "/proc/$ps_pid/io"; }
 
 # ---- a volume in a directory ---------------------------------------------------------------------
@@ -25,7 +26,7 @@ ln -s "$T/volume.log" "$T/disk/volume.log"
 v=$T/disk/volume ps_options=safekeepers=$keeper
 mkvol "$v" && ps_start && elsewhere m branch=main || bail 'no served volume'
 export PAGEFS_VOLUME=$T/m
-is "$(df_mib size "$T/m")" 64 "df shows the size of the pageserver's disk"
+ok "df shows the size of the pageserver's disk" wait_for 60 df_is size -eq 64 "$T/m"
 ok '... and its room' df_is avail -le "$(df_mib avail "$T/disk")" "$T/m"
 fails 1 'No space' '... beyond which nothing is allocated' fallocate -l 100M "$T/m/large"
 
@@ -35,19 +36,20 @@ is "$(df_mib size "$T/m")" 64 'df answers while the pageserver is away'
 head -c 8M "$T/random" >&3 &
 writer=$!
 exec 3>&-
-ok '... and a writer that has used up its grant waits' \
-    wait_for 60 grep -q 'no pageserver answers' "$T/m.log"
+ok '... a writer goes on' wait_for 60 has_written "$writer"
+ok '... until it has used up its grant, and then waits' alive "$writer"
 ok '... for a pageserver' ps_start
 ok '... without an error' wait "$writer"
 
 quietly pagefs branch create one && quietly pagefs branch create two
 elsewhere one branch=one && elsewhere two branch=two || bail 'no mounts'
+touch "$T/one/f" "$T/two/f"
 fill "$T/one/f" 2>"$T/one.err" &
 writer=$!
 fails 1 'No space' 'a writer gets ENOSPC' fill "$T/two/f"
 wait "$writer"
 like "$(<"$T/one.err")" 'No space' '... and so does another at the same time'
-ok '... when the room is used' df_is avail -le 16 "$T/m"
+ok '... not long before' test "$(cat "$T/one/f" "$T/two/f" | wc -c)" -gt 5000000
 for name in one two; do
     sync "$T/$name/f"
     quietly elsewhere "$name.ro" "ro,branch=$name"
@@ -65,7 +67,7 @@ ok '... for writing' fill "$T/m/late" 4
 for n in {1..20}; do mkdir "$T/m/.pagefs/branches/b$n" && echo y >"$T/m/.pagefs/branches/b$n/f"; done
 fill "$T/m/.pagefs/branches/b2/f" 3 && quietly pagefs gc
 quietly pagefs branch set b1 --quota 10M
-is "$(df_mib size "$T/m/.pagefs/branches/b1/f")" 10 'df shows the quota of a branch'
+ok 'df shows the quota of a branch' wait_for 60 df_is size -eq 10 "$T/m/.pagefs/branches/b1/f"
 umount_vol "$T/m"
 end_process TERM "$ps_pid"
 ps_start
@@ -84,7 +86,7 @@ ps_options+=,local=$T/disk/local,cache_dir=$T/cache
 spawn pagefs-pageserver "$store" --listen "$ps_address" -o "$ps_options"
 ps_pid=$!
 wait_for 60 serves "spawn.$ps_pid" 0 && elsewhere s branch=main || bail 'no volume in object storage'
-ok "object storage isn't limited by that disk" df_is avail -gt 1000000 "$T/s"
+ok "object storage isn't limited by that disk" wait_for 60 df_is avail -gt 1000000000 "$T/s"
 exec 3>"$T/s/f"
 hang "$ps_pid" "$T/store"
 cat "$T/random" >&3

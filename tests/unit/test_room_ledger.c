@@ -17,7 +17,6 @@
 struct writer {
     struct pfs_room_request last; /* it may arrive again */
     pfs_lsn head, holds, applied;
-    bool full;
 };
 
 struct world {
@@ -62,14 +61,13 @@ static void write_some(struct world *w, uint32_t i)
     x->last = (struct pfs_room_request){.since = START,
                                         .number = earlier.number + 1,
                                         .head = x->head,
+                                        .committed = x->head,
                                         .holds = x->holds,
                                         .needs_bytes = bytes,
                                         .wants_bytes = below(w, 2) * below(w, 100 * MIB)};
     room = ask(w, i, x->applied, &x->last);
-    if (below(w, 8) > 0) {
+    if (below(w, 8) > 0)
         x->holds = room.until;
-        x->full = room.full;
-    }
     if (earlier.number && below(w, 4) == 0)
         (void)ask(w, i, x->applied, &earlier);
 }
@@ -124,6 +122,26 @@ static void test_room_ledger__idle_writers_leave_room(void **state)
     free(w.ledger.at);
 }
 
+/* Applied and flushed, it will take less than is counted for it. */
+static void test_room_ledger__writers_wait_for_a_backlog(void **state)
+{
+    const pfs_lsn end = START + 60 * MIB;
+    const struct pfs_room_request ahead = {
+        .since = START, .number = 1, .head = end, .committed = end, .needs_bytes = MIB};
+    const struct pfs_room_request other = {
+        .since = START, .number = 1, .head = START, .committed = START, .needs_bytes = MIB};
+    struct world w = {.room_bytes = 100 * MIB};
+    struct pfs_room room = ask(&w, 1, START, &ahead);
+
+    (void)state;
+    assert_true(room.until == end && !room.full);
+    room = ask(&w, 2, START, &other);
+    assert_true(room.until == START && !room.full);
+    w.room_bytes = 0; /* another program has filled the disk */
+    assert_true(ask(&w, 1, START, &ahead).full && ask(&w, 2, START, &other).full);
+    free(w.ledger.at);
+}
+
 /* A writer that was replaced may still ask. */
 static void test_room_ledger__only_the_newest_writer_lowers_a_grant(void **state)
 {
@@ -144,6 +162,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_room_ledger__what_writers_hold_fits_the_disk),
         cmocka_unit_test(test_room_ledger__idle_writers_leave_room),
+        cmocka_unit_test(test_room_ledger__writers_wait_for_a_backlog),
         cmocka_unit_test(test_room_ledger__only_the_newest_writer_lowers_a_grant),
     };
 
