@@ -136,6 +136,7 @@ static json_t *pageserver_json(struct pfs_pageserver *server)
 
     pfs_pageserver_stats(server, &s);
     pfs_json_set_metrics(j, pfs_serving_metrics, &s);
+    json_object_set_new(j, "holders", pfs_pageserver_holders(server));
     return j;
 }
 

@@ -224,7 +224,8 @@ static int answer(struct pfs_answerer *a, uint32_t branch, const void *data, siz
     struct pfs_call call;
     int err = pfs_call_decode(data, len, &call);
 
-    if (!err && call.kind != PFS_CALL_VOLUME && call.kind != PFS_CALL_REQUEST)
+    if (!err && call.kind != PFS_CALL_VOLUME && call.kind != PFS_CALL_REQUEST &&
+        call.kind != PFS_CALL_KEEP)
         err = pfs_rights_check(a->rights, PFS_MAY_READ, uuid, branch);
     if (err)
         return err;
@@ -244,6 +245,10 @@ static int answer(struct pfs_answerer *a, uint32_t branch, const void *data, siz
         err = pfs_volume_reach(a->config->volume, branch, call.lsn);
         return err ? err : pfs_answer_begin(&a->answer);
     }
+    if ((call.kind == PFS_CALL_STATE || call.kind == PFS_CALL_KEEP) && call.from.a)
+        pfs_kept_states_connect(a->kept, &a->lease, call.from.a);
+    if (call.kind == PFS_CALL_KEEP)
+        return pfs_kept_states_list(a->kept, a->rights, &call, &a->answer);
     if (call.kind == PFS_CALL_STATE)
         return pfs_kept_states_ask(a->kept, branch, &call, &a->answer);
     return read_branch(a, branch, &call);
@@ -271,5 +276,6 @@ void pfs_answerer_init(struct pfs_answerer *a, const struct pfs_pageserver_confi
 void pfs_answerer_release(struct pfs_answerer *a)
 {
     pfs_answerer_unpin(a);
+    pfs_kept_states_connect(a->kept, &a->lease, 0);
     pfs_buf_release(&a->answer);
 }

@@ -12,6 +12,7 @@
 struct pfs_answerer {
     const struct pfs_pageserver_config *config;
     struct pfs_kept_states *kept;
+    uint64_t lease; /* that this connection keeps from expiring; 0: none */
     struct pfs_room_grants *grants;
     const struct pfs_rights *rights;
     bool ending;           /* set by the user: send the client to another pageserver */

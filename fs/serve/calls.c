@@ -26,7 +26,7 @@ int pfs_call_decode(const void *data, size_t len, struct pfs_call *out)
     const unsigned char *buf = data;
 
     if (len < PFS_CALL_BYTES || buf[0] == 0 || buf[0] >= PFS_CALL_LIMIT ||
-        (len > PFS_CALL_BYTES && buf[0] != PFS_CALL_REQUEST))
+        (len > PFS_CALL_BYTES && buf[0] != PFS_CALL_REQUEST && buf[0] != PFS_CALL_KEEP))
         return pfs_fail(PFS_EINVAL, "a call that this pageserver doesn't know: is the mount's "
                                     "program newer?");
     *out = (struct pfs_call){

@@ -18,10 +18,14 @@
  *   REQUEST  lsn: the generation of the mount's          the answer; the catalog, if it is newer
  *            catalog; text: a request of the control
  *            socket, or nothing; count: PFS_REQUEST_…
+ *   KEEP     from.a, from.b: lease and epoch; to.b: the  a version whose LSN is the epoch that was
+ *            settled epoch; text: the mount's name in    known (0: none); one with a message for
+ *            64 bytes, then branch u32 and LSN u64 of    each state that is no longer there
+ *            each state that it reads
  *   ROOM     room on its disk: see room_calls.h          how far the branch may be written
  *
  * A call has 64 bytes: kind u8, from.type u8, to.type u8, 0 u8, count u32, lsn_from u64, lsn u64,
- * from.a, from.b, to.a, to.b u64 each, and zeros. In a REQUEST, the text follows.
+ * from.a, from.b, to.a, to.b u64 each, and zeros. Then the text follows, if any.
  * An answer begins with 8 bytes: error i32 (enum pfs_err), number of versions u32, whose highest
  * bit means that there are more. An error is followed by its text. A version has 32 bytes: lsn, a
  * and b u64, len u32, type, kind and depth u8, 0 u8; then its data.
@@ -35,8 +39,13 @@
  * with PFS_EAGAIN: ask another one. If it knows which, the text is PFS_STANDS_BY_FOR and an
  * address.
  *
- * A state is kept for PFS_SERVED_KEEP_S after it was last requested. Reading a state that is no
- * longer kept gives PFS_ERANGE, never wrong data. */
+ * A state is kept for PFS_SERVED_KEEP_S after a STATE call, and for as long as a mount's lease has
+ * it. A lease is a random number, and its epoch counts the lists that the mount has made. A STATE
+ * call names both as KEEP does, which adds its state to the lease. A KEEP adds its list, and removes
+ * what was last wanted before the settled epoch, so a call that arrives late does no harm. A lease
+ * lasts while a connection that has carried it is open, and PFS_SERVED_KEEP_S longer. Each list is
+ * complete, so the next one restores a lease that has expired or was lost with its pageserver.
+ * Reading a state that is no longer kept gives PFS_ERANGE, never wrong data. */
 #ifndef PFS_SERVE_CALLS_H
 #define PFS_SERVE_CALLS_H
 
@@ -50,6 +59,8 @@
 #define PFS_ANSWER_HEAD     8
 #define PFS_ANSWER_VERSION  32
 #define PFS_ANSWER_MORE     (UINT32_C(1) << 31)
+#define PFS_KEEP_NAME       64
+#define PFS_KEEP_ENTRY      12
 #define PFS_STATE_HERE      1
 #define PFS_CALL_PAGES_MAX  256
 #define PFS_CALL_SCAN_BYTES (UINT32_C(1) << 20)
@@ -71,6 +82,7 @@ enum pfs_call_kind {
     PFS_CALL_ROUND = 6,
     PFS_CALL_REACH = 7,
     PFS_CALL_REQUEST = 8,
+    PFS_CALL_KEEP = 10,
     PFS_CALL_ROOM = 11,
     PFS_CALL_LIMIT = 12,
 };
@@ -80,7 +92,7 @@ struct pfs_call {
     uint32_t count;
     pfs_lsn lsn_from, lsn;
     struct pfs_key from, to;
-    const char *text; /* for REQUEST: borrowed, not NUL-terminated */
+    const char *text; /* for REQUEST and KEEP: borrowed, not NUL-terminated */
     size_t text_len;
 };
 
@@ -104,6 +116,12 @@ static inline bool pfs_call_watches(const struct pfs_call *call)
 {
     return call->kind == PFS_CALL_REQUEST && call->text_len == 0 &&
            (call->count & (PFS_REQUEST_WATCH | PFS_REQUEST_CONFIRMED)) == PFS_REQUEST_WATCH;
+}
+
+/* Whether it may change something, and must therefore be sent only once. */
+static inline bool pfs_call_changes(const struct pfs_call *call)
+{
+    return call->kind == PFS_CALL_REQUEST && call->text_len != 0;
 }
 
 /* Encode a call without its text. Decode a call with its text, which points into data. */

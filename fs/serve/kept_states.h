@@ -1,24 +1,39 @@
-/* Keeps the states of branches that mounts on other machines read. Each state is pinned until it
- * wasn't requested for PFS_SERVED_KEEP_S, or its branch is deleted. Threads: any. */
+/* Keeps the states of branches that mounts on other machines read. Each is pinned for one
+ * mount, as long as calls.h says, or until its branch is deleted. Threads: any. */
 #ifndef PFS_SERVE_KEPT_STATES_H
 #define PFS_SERVE_KEPT_STATES_H
 
+#include <jansson.h>
+
 #include "fs/serve/calls.h"
 #include "fs/volume/volume.h"
+#include "net/rights.h"
 
 struct pfs_kept_states;
 
 /* Borrows the volume. Its horizons don't pass a kept state, nor move before mounts had time to
  * request the states again that an earlier process kept for them, here or on another machine. */
 int pfs_kept_states_create(struct pfs_volume *vol, struct pfs_kept_states **out) PFS_MUST_USE;
-void pfs_kept_states_destroy(struct pfs_kept_states *ks); /* ks may be NULL */
+void pfs_kept_states_destroy(struct pfs_kept_states *ks); /* ks may be NULL; no connections */
 
 /* Keep the state that a call of kind STATE requests, and add its description to the answer. Errors:
  * those of pfs_volume_at(). */
 int pfs_kept_states_ask(struct pfs_kept_states *ks, uint32_t branch, const struct pfs_call *call,
                         struct pfs_buf *answer) PFS_MUST_USE;
 
-/* Release states that weren't requested for too long. Call this every few seconds. */
+/* Carry out a call of kind KEEP. States that the rights don't cover aren't kept. Errors: PFS_EINVAL
+ * the call is malformed; PFS_ENOMEM. */
+int pfs_kept_states_list(struct pfs_kept_states *ks, const struct pfs_rights *rights,
+                         const struct pfs_call *call, struct pfs_buf *answer) PFS_MUST_USE;
+/* A connection has carried a call of this lease, which therefore can't expire. *held is the lease
+ * that the connection holds, 0 at first. When it ends, call this with lease 0. */
+void pfs_kept_states_connect(struct pfs_kept_states *ks, uint64_t *held, uint64_t lease);
+
+/* A list with an object for each mount and branch: "mount", "connected", "branch", "lsn" of its
+ * oldest state, and "holds_back": whether collecting history has stopped there. */
+json_t *pfs_kept_states_holders(struct pfs_kept_states *ks);
+
+/* Release what has expired. Call this every few seconds. */
 void pfs_kept_states_expire(struct pfs_kept_states *ks);
 unsigned pfs_kept_states_count(struct pfs_kept_states *ks);
 

@@ -358,3 +358,8 @@ void pfs_pageserver_stats(struct pfs_pageserver *s, struct pfs_pageserver_stats 
     out->connections = s->n_connections + pfs_catalog_push_count(s->push);
     pthread_mutex_unlock(&s->mu);
 }
+
+json_t *pfs_pageserver_holders(struct pfs_pageserver *s)
+{
+    return pfs_kept_states_holders(s->kept);
+}

@@ -2,14 +2,15 @@
  *
  * Each connection has a thread, which answers one call after the other; only those that wait for
  * changes share one (catalog_push.h). Every state is read through a pin, so garbage collection
- * can't interfere; a state that can no longer be pinned is refused. A mount requests its state
- * (PFS_CALL_STATE) again before PFS_SERVED_KEEP_S have passed, so that it is kept. After a restart
- * nothing is collected for that long, to give all mounts time for this.
+ * can't interfere; a state that can no longer be pinned is refused. A mount has its states kept by
+ * a lease (PFS_CALL_KEEP). After a restart nothing is collected for PFS_SERVED_KEEP_S, to give all
+ * mounts time to register theirs again.
  *
  * Threads: any, except start and stop. */
 #ifndef PFS_SERVE_PAGESERVER_H
 #define PFS_SERVE_PAGESERVER_H
 
+#include <jansson.h>
 #include <stdbool.h>
 
 #include "base/metrics.h"
@@ -53,5 +54,7 @@ struct pfs_pageserver_stats {
 extern const struct pfs_metric pfs_serving_metrics[]; /* the last row has no name */
 /* Counters since the start. */
 void pfs_pageserver_stats(struct pfs_pageserver *server, struct pfs_pageserver_stats *out);
+/* pfs_kept_states_holders(). */
+json_t *pfs_pageserver_holders(struct pfs_pageserver *s);
 
 #endif

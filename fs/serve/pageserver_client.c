@@ -79,7 +79,8 @@ static int receive(struct pfs_conn *conn, uint64_t number, struct pfs_reply *rep
 static int ask(struct pfs_pageservers *ps, const struct pfs_known_server *s,
                struct pfs_pooled *pooled, const struct pfs_question *q, bool *answered)
 {
-    const uint64_t until_ms = q->call->text_len ? UINT64_MAX : pfs_mono_ms() + q->patience_ms;
+    const uint64_t until_ms =
+        pfs_call_changes(q->call) ? UINT64_MAX : pfs_mono_ms() + q->patience_ms;
     const uint64_t number = ++ps->numbers;
     const unsigned owner = ps->owner;
     int err = send_call(ps, pooled, q, number);
@@ -87,7 +88,7 @@ static int ask(struct pfs_pageservers *ps, const struct pfs_known_server *s,
     *answered = false;
     while (!err && !*answered && pfs_mono_ms() < until_ms) {
         err = pfs_wait_for(&ps->end, pooled->conn, 1000);
-        if (!err && q->call->text_len)
+        if (!err && pfs_call_changes(q->call))
             err = pfs_canceled();
         if (!err)
             err = receive(pooled->conn, number, q->reply, answered);
@@ -109,7 +110,7 @@ int pfs_pageservers_connect(struct pfs_known_server *s, const struct pfs_questio
                             struct pfs_pooled **pooled)
 {
     const uint64_t began_ms = pfs_mono_ms();
-    const bool apart = q->call->text_len != 0; /* one in the pool may have been closed */
+    const bool apart = pfs_call_changes(q->call); /* one in the pool may have been closed */
     int err = pfs_pool_take(s->pool, apart, q->is_hasty ? GREET_MS : q->patience_ms, pooled);
 
     s->away = err && err != PFS_ECANCELED;
@@ -125,7 +126,7 @@ int pfs_pageservers_connect(struct pfs_known_server *s, const struct pfs_questio
 int pfs_pageservers_call_one(struct pfs_pageservers *ps, struct pfs_known_server *s,
                              const struct pfs_question *q, bool *over)
 {
-    const bool once = q->call->text_len != 0;
+    const bool once = pfs_call_changes(q->call);
     bool answered, again;
     struct pfs_pooled *pooled;
     int err;
@@ -251,7 +252,7 @@ int pfs_pageservers_call(struct pfs_caller *caller, uint32_t branch, const struc
             break;
         log_outage(ps, true);
         err = pfs_wait_for(&ps->end, NULL, PAUSE_MS);
-        if (!err && call->text_len) /* its command was interrupted: it must not happen later */
+        if (!err && pfs_call_changes(call)) /* if it was interrupted, it must not happen later */
             err = pfs_canceled();
         if (err)
             break;

@@ -13,6 +13,8 @@ struct served {
     struct pfs_read_ahead *pages;
     uint32_t branch;
     pfs_lsn end;
+    struct pfs_state_lease *lease;
+    struct pfs_leased leased;
 };
 
 static const struct served *of(const struct pfs_layers *layers)
@@ -215,10 +217,13 @@ static int round_down(const struct pfs_layers *layers, pfs_lsn lsn, pfs_lsn *out
 
 static void release(struct pfs_layers *layers)
 {
-    free((struct served *)layers);
+    struct served *s = (struct served *)layers;
+
+    pfs_state_lease_drop(s->lease, &s->leased);
+    free(s);
 }
 
-static struct pfs_layers *create(const struct pfs_served *server, uint32_t branch, pfs_lsn up_to)
+static struct pfs_layers *create(struct pfs_served *server, uint32_t branch, pfs_lsn up_to)
 {
     static const struct pfs_layers_ops ops = {.find = find,
                                               .find_older = find_older,
@@ -236,21 +241,19 @@ static struct pfs_layers *create(const struct pfs_served *server, uint32_t branc
     s->pages = server->pages;
     s->branch = branch;
     s->end = up_to;
+    s->lease = &server->lease;
+    s->leased = (struct pfs_leased){.branch = branch, .lsn = up_to};
     return &s->base;
 }
 
 /* --- the server object ------------------------------------------------------------------------ */
 
-static int state(struct pfs_layers_server *server, uint32_t branch, pfs_lsn lsn, bool all,
-                 struct pfs_layers_state *out)
+static int ask_state(struct pfs_served *served, uint32_t branch, const struct pfs_call *call,
+                     struct pfs_layers_state *out)
 {
-    const struct pfs_served *served = (const struct pfs_served *)server;
-    struct pfs_caller *caller = served->caller;
-    const struct pfs_call call = {
-        .kind = PFS_CALL_STATE, .lsn = lsn, .count = all ? 0 : PFS_STATE_HERE};
     struct pfs_served_state served_state;
     struct pfs_reply reply;
-    int err = caller->call(caller, branch, &call, &reply);
+    int err = served->caller->call(served->caller, branch, call, &reply);
 
     if (err)
         return err;
@@ -267,14 +270,36 @@ static int state(struct pfs_layers_server *server, uint32_t branch, pfs_lsn lsn,
     return out->layers ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
 }
 
+static int state(struct pfs_layers_server *server, uint32_t branch, pfs_lsn lsn, bool all,
+                 struct pfs_layers_state *out)
+{
+    struct pfs_served *served = (struct pfs_served *)server;
+    struct pfs_call call = {.kind = PFS_CALL_STATE, .lsn = lsn, .count = all ? 0 : PFS_STATE_HERE};
+    int err;
+
+    pfs_state_lease_asks(&served->lease, &call);
+    err = ask_state(served, branch, &call, out);
+    pfs_state_lease_asked(&served->lease, err ? NULL : &((struct served *)out->layers)->leased);
+    return err;
+}
+
+static void pins_changed(struct pfs_layers_server *server)
+{
+    pfs_state_lease_changed(&((struct pfs_served *)server)->lease);
+}
+
 int pfs_served_init(struct pfs_served *served, struct pfs_caller *caller)
 {
     *served = (struct pfs_served){
         .base.state = state, .caller = caller, .pages = pfs_read_ahead_create(caller)};
+    served->base.pins_changed = pins_changed;
+    pfs_state_lease_init(&served->lease, caller);
     return served->pages ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
 }
 
 void pfs_served_release(struct pfs_served *served)
 {
     pfs_read_ahead_destroy(served->pages);
+    if (served->caller)
+        pfs_state_lease_release(&served->lease);
 }

@@ -5,6 +5,7 @@
 #define PFS_SERVE_SERVED_LAYERS_H
 
 #include "fs/serve/calls.h"
+#include "fs/serve/state_lease.h"
 #include "fs/store/layers.h"
 
 /* A volume's pageserver, as its stores use it (config.server). */
@@ -12,6 +13,7 @@ struct pfs_served {
     struct pfs_layers_server base;
     struct pfs_caller *caller;
     struct pfs_read_ahead *pages;
+    struct pfs_state_lease lease;
 };
 /* Borrows the caller. */
 int pfs_served_init(struct pfs_served *served, struct pfs_caller *caller) PFS_MUST_USE;

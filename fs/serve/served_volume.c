@@ -21,7 +21,6 @@
 #include "fs/volume/scratch_dir.h"
 #include "net/tls.h"
 
-#define RENEW_NS (PFS_SERVED_KEEP_S * PFS_NS_PER_S / 4)
 #define WATCH_MS 10000              /* the owner shows that it lives after so long without news */
 #define POLL_NS  (2 * PFS_NS_PER_S) /* how often to ask an owner that is too old to push changes */
 #define AGAIN_NS (PFS_NS_PER_S / 4) /* pause before looking for the owner again */
@@ -36,7 +35,7 @@ struct pfs_served_volume {
     char *dir;
 
     struct pfs_workers *workers;
-    struct pfs_task follower; /* updates the catalog, and has the states kept that are read */
+    struct pfs_task follower; /* updates the catalog */
     struct pfs_volume *volume;
     atomic_bool unfollowed;   /* cancels that task */
     atomic_bool owner_pushes; /* according to its last answer */
@@ -379,7 +378,6 @@ static uint64_t follow(void *arg)
     if (err && !polls)
         return pfs_mono_ns() + AGAIN_NS;
     look_if_due(v, polls);
-    pfs_volume_renew_pins(v->volume, RENEW_NS);
     return !err && v->owner_pushes ? 0 : pfs_mono_ns() + POLL_NS;
 }
 
@@ -395,10 +393,11 @@ void pfs_served_volume_watch(struct pfs_served_volume *v, pfs_served_look_fn *lo
 int pfs_served_volume_follow(struct pfs_served_volume *v, struct pfs_volume *vol)
 {
     const struct pfs_task_config config = {v->workers, PFS_LANE_VOLUME, follow, v, 0};
+    const int err = pfs_state_lease_start(&v->served.lease, vol, v->workers);
 
     v->volume = vol;
     v->unfollowed = false;
-    return pfs_task_start(&v->follower, &config, 0);
+    return err ? err : pfs_task_start(&v->follower, &config, 0);
 }
 
 void pfs_served_volume_unfollow(struct pfs_served_volume *v)
@@ -408,6 +407,7 @@ void pfs_served_volume_unfollow(struct pfs_served_volume *v)
     v->unfollowed = true;
     pfs_pageservers_interrupt(v->ps);
     pfs_task_stop(&v->follower);
+    pfs_state_lease_stop(&v->served.lease);
 }
 
 void pfs_served_volume_probe(struct pfs_served_volume *v)

@@ -93,11 +93,13 @@ struct pfs_layers_state {
 };
 struct pfs_layers_server {
     /* Get the server's state of the branch at lsn; PFS_LSN_MAX: its newest. `all`: include
-     * everything committed before the call, which may take a wait. The server keeps the state for a
-     * while after each request for it. Waits while no server answers. Errors: PFS_ENOENT no such
+     * everything committed before the call, which may take a wait. The server keeps the state while
+     * its layers are held. Waits while no server answers. Errors: PFS_ENOENT no such
      * branch; PFS_ERANGE the state is no longer kept; PFS_ECANCELED. Threads: any. */
     int (*state)(struct pfs_layers_server *server, uint32_t branch, pfs_lsn lsn, bool all,
                  struct pfs_layers_state *out);
+    /* An older state has been pinned or released here. Never waits. May be NULL. */
+    void (*pins_changed)(struct pfs_layers_server *server);
     struct pfs_room_source *room; /* grants room on its disk (room.h); NULL: there is no limit */
 };
 

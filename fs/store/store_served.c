@@ -12,7 +12,7 @@
 #include "base/log.h"
 #include "fs/store/store_impl.h"
 
-#define RENEW_NS (10 * PFS_NS_PER_S) /* the server keeps a state for a minute (fs/serve/calls.h) */
+#define RENEW_NS (10 * PFS_NS_PER_S) /* how often a store moves on to the server's newest state */
 #define BUSY_NS  PFS_NS_PER_S
 #define NAP_NS   20000000 /* pause while writers wait for the pageserver */
 
@@ -97,7 +97,7 @@ static int take_over(struct pfs_store *s, struct pfs_layers_state *state)
 
 /* Ask for the pageserver's newest state, and make it the head of a reader. A store that stayed at
  * its first state would keep the pageserver from collecting anything after that; whoever reads an
- * older one has it kept (pfs_volume_renew_pins()). The caller holds flush_mu. */
+ * older one has it kept (fs/serve/state_lease.h). The caller holds flush_mu. */
 static int ask_again(struct pfs_store *s, bool all)
 {
     struct pfs_layers_server *server = s->config.server;

@@ -80,7 +80,7 @@ struct pfs_pin {
     struct pfs_branch_entry *entry; /* referenced: the branch that wrote this state */
     pfs_lsn lsn;
     struct pfs_store *view; /* NULL: a pin without a view */
-    uint64_t renew_ns; /* monotonic: when the pageserver, if any, is to be asked to keep it again */
+    bool old_root;          /* a pageserver isn't asked to keep it (served_pins.c) */
 };
 
 static inline bool pfs_entry_is_view(const struct pfs_branch_entry *entry)

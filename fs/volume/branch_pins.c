@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/timetext.h"
+#include "fs/store/layers.h"
 #include "fs/store/marks.h"
 #include "fs/volume/volume_impl.h"
 
@@ -77,6 +78,14 @@ static int out_of_range(struct pfs_branch_entry *entry, pfs_lsn lsn)
                     time_at(entry->store, head).s);
 }
 
+static void tell_server(struct pfs_volume *vol)
+{
+    struct pfs_layers_server *server = vol->config.server;
+
+    if (server && server->pins_changed)
+        server->pins_changed(server);
+}
+
 static int take_pin(struct pfs_volume *vol, uint32_t branch, pfs_lsn lsn, struct pfs_pin **out)
 {
     struct pfs_pin *pin = calloc(1, sizeof(*pin));
@@ -112,6 +121,7 @@ static int take_pin(struct pfs_volume *vol, uint32_t branch, pfs_lsn lsn, struct
         free(pin);
         return err;
     }
+    tell_server(vol);
     *out = pin;
     return 0;
 }
@@ -148,6 +158,7 @@ void pfs_pin_drop(struct pfs_volume *vol, struct pfs_pin *pin)
     *at = pin->next;
     pthread_mutex_unlock(&vol->mu);
     pfs_task_nudge(&vol->chores); /* its store need not keep the state any more */
+    tell_server(vol);
     pfs_entry_put(vol, pin->entry);
     free(pin);
 }

@@ -104,11 +104,6 @@ int pfs_volume_change_text(struct pfs_volume *vol, uint64_t since, const struct 
  * later generation than ours. */
 int pfs_volume_take_catalog(struct pfs_volume *vol, const void *text, size_t len) PFS_MUST_USE;
 
-/* For a volume on a pageserver, which keeps a state only for a while after it was requested:
- * request those that are read here, unless that was done in the last every_ns. Call this often, so
- * that new ones are soon kept. Waits while no pageserver answers. Threads: one at a time. */
-void pfs_volume_renew_pins(struct pfs_volume *vol, uint64_t every_ns);
-
 /* Let another process change what a branch's name leads to, or two names (`other`; may be NULL).
  * Meanwhile nobody uses the branches here, and their stores are closed. `goes`: the first one will
  * be deleted. call returns when the catalog here is the new one. Errors: PFS_ENOENT, PFS_EBUSY;

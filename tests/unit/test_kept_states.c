@@ -5,11 +5,13 @@
 #include <stdatomic.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <string.h>
 #include <time.h>
 
 #include <cmocka.h>
 
 #include "base/clock.h"
+#include "base/json.h"
 #include "fs/serve/answers.h"
 #include "fs/serve/kept_states.h"
 #include "fs/serve/served_layers.h"
@@ -158,34 +160,40 @@ struct mount {
     struct pfs_served served;
     struct hist *pageserver;
     struct pfs_volume *volume;
+    struct pfs_pageserver_config config;
+    struct pfs_answerer connection;
+    bool old_server; /* it knows no leases */
 };
 
-static int answer(struct pfs_volume *vol, uint32_t branch, const struct pfs_call *call,
-                  struct pfs_buf *bytes)
+static void connect_mount(struct mount *m)
 {
-    struct pfs_store *store;
-    int err;
+    static const struct pfs_rights all = {.n = 1,
+                                          .grants = {{.all_volumes = true, .right = PFS_MAY_OWN}}};
 
-    if (call->kind == PFS_CALL_STATE)
-        return pfs_kept_states_ask(kept, branch, call, bytes);
-    err = pfs_volume_at(vol, branch, call->lsn, &store);
-    if (err)
-        return err;
-    err = pfs_answer_from(store, call, bytes);
-    pfs_volume_put(vol, store);
-    return err;
+    m->config = (struct pfs_pageserver_config){.volume = m->pageserver->volume};
+    pfs_answerer_init(&m->connection, &m->config, kept, &all);
 }
 
 static int call_pageserver(struct pfs_caller *caller, uint32_t branch, const struct pfs_call *call,
                            struct pfs_reply *reply)
 {
-    const struct mount *m = (const struct mount *)caller;
+    struct mount *m = (struct mount *)caller;
+    const struct pfs_buf *answer = &m->connection.answer;
+    unsigned char bytes[1024];
     int err;
 
+    if (m->old_server && call->kind == PFS_CALL_KEEP)
+        return pfs_fail(PFS_EINVAL, "unknown call");
+    pfs_call_encode(call, bytes);
+    if (m->old_server && call->kind == PFS_CALL_STATE)
+        memset(bytes + 24, 0, 16); /* it ignores the lease */
+    if (call->text_len)
+        memcpy(bytes + PFS_CALL_BYTES, call->text, call->text_len);
+    (void)pfs_answerer_call(&m->connection, branch, bytes, PFS_CALL_BYTES + call->text_len);
+    pfs_answerer_unpin(&m->connection);
     pfs_buf_init(&reply->bytes, 1 << 20);
-    err = answer(m->pageserver->volume, branch, call, &reply->bytes);
-    if (!err)
-        err = pfs_answer_read(reply->bytes.data, reply->bytes.len, &reply->answer);
+    assert_int_equal(pfs_buf_add(&reply->bytes, answer->data, answer->len), 0);
+    err = pfs_answer_read(reply->bytes.data, reply->bytes.len, &reply->answer);
     if (err)
         pfs_buf_release(&reply->bytes);
     return err;
@@ -197,14 +205,17 @@ static void mount_begin(struct mount *m, struct hist *x)
         .volume_dir = x->volume_dir, .role = PFS_AS_COMPUTE_READER, .server = &m->served.base};
 
     *m = (struct mount){.caller.call = call_pageserver, .pageserver = x};
+    connect_mount(m);
     assert_int_equal(pfs_served_init(&m->served, &m->caller), 0);
     assert_int_equal(pfs_volume_open(&config, &m->volume), 0);
+    pfs_state_lease_begin(&m->served.lease, m->volume);
 }
 
 static void mount_end(struct mount *m)
 {
     assert_int_equal(pfs_volume_close(m->volume), 0);
     pfs_served_release(&m->served);
+    pfs_answerer_release(&m->connection);
 }
 
 /* For two minutes main is overwritten, and the mount does what its threads would. Returns how far
@@ -216,7 +227,7 @@ static pfs_lsn stay_mounted(struct mount *m)
 
     for (unsigned i = 0; i < 8; i++) {
         pfs_store_renew_served(store);
-        pfs_volume_renew_pins(m->volume, 10 * PFS_NS_PER_S);
+        (void)pfs_state_lease_renew(&m->served.lease);
         hist_write(m->pageserver, 1, 5, 100 + i);
         now_ns += 15 * PFS_NS_PER_S;
         collect(m->pageserver);
@@ -226,9 +237,8 @@ static pfs_lsn stay_mounted(struct mount *m)
     return horizon;
 }
 
-static void test_kept_states__a_mount_holds_only_what_it_reads(void **state)
+static void check_holds_only_what_it_reads(struct hist *x, bool old_server)
 {
-    struct hist *x = *state;
     struct pfs_store *view;
     struct mount m;
     pfs_lsn past, mounted;
@@ -238,11 +248,94 @@ static void test_kept_states__a_mount_holds_only_what_it_reads(void **state)
     hist_write(x, 1, 5, 2);
     mounted = hist_head(x, 1);
     mount_begin(&m, x);
+    m.old_server = old_server;
     assert_int_equal(pfs_volume_at(m.volume, 1, past, &view), 0);
     assert_true(stay_mounted(&m) == past);
     hist_expect(view, 5, 1);
     pfs_volume_put(m.volume, view);
     assert_true(stay_mounted(&m) > mounted);
+    mount_end(&m);
+}
+
+static void test_kept_states__a_mount_holds_only_what_it_reads(void **state)
+{
+    check_holds_only_what_it_reads(*state, false);
+}
+
+static void test_kept_states__also_with_an_older_pageserver(void **state)
+{
+    check_holds_only_what_it_reads(*state, true);
+}
+
+/* A mount begins to read a past state, in which block 5 is 1. */
+static struct pfs_store *read_the_past(struct mount *m, struct hist *x, pfs_lsn *past)
+{
+    struct pfs_store *view;
+
+    hist_write(x, 1, 5, 1);
+    *past = hist_head(x, 1);
+    hist_write(x, 1, 5, 2);
+    mount_begin(m, x);
+    assert_int_equal(pfs_volume_at(m->volume, 1, *past, &view), 0);
+    (void)pfs_state_lease_renew(&m->served.lease);
+    return view;
+}
+
+static void pause_mount(struct hist *x)
+{
+    time_passes();
+    hist_write(x, 1, 5, 3);
+    time_passes();
+    collect(x);
+}
+
+static void test_kept_states__a_paused_mount_keeps_its_states(void **state)
+{
+    struct hist *x = *state;
+    struct mount m;
+    pfs_lsn past;
+    struct pfs_store *view = read_the_past(&m, x, &past);
+    json_t *holders;
+
+    pause_mount(x);
+    hist_expect(view, 5, 1);
+    holders = pfs_kept_states_holders(kept);
+    assert_int_equal(json_array_size(holders), 1);
+    assert_true(pfs_json_bool(json_array_get(holders, 0), "holds_back"));
+    assert_non_null(strstr(pfs_json_string(json_array_get(holders, 0), "mount"), "process "));
+    json_decref(holders);
+
+    /* What it releases is released at once. */
+    pfs_volume_put(m.volume, view);
+    (void)pfs_state_lease_renew(&m.served.lease);
+    collect(x);
+    assert_int_equal(request(past), PFS_ERANGE);
+    mount_end(&m);
+}
+
+static void test_kept_states__a_lease_is_restored_or_expires(void **state)
+{
+    struct hist *x = *state;
+    struct mount m;
+    pfs_lsn past;
+    struct pfs_store *view = read_the_past(&m, x, &past);
+
+    pfs_answerer_release(&m.connection);
+    restart(x);
+    connect_mount(&m);
+    now_ns += PFS_SERVED_KEEP_S * PFS_NS_PER_S / 2;
+    (void)pfs_state_lease_renew(&m.served.lease);
+    pause_mount(x);
+    hist_expect(view, 5, 1);
+
+    pfs_answerer_release(&m.connection);
+    pause_mount(x);
+    assert_int_equal(pfs_kept_states_count(kept), 0);
+    connect_mount(&m);
+    (void)pfs_state_lease_renew(&m.served.lease);
+    assert_true(m.served.lease.lost > 0);
+    assert_int_equal(request(past), PFS_ERANGE);
+    pfs_volume_put(m.volume, view);
     mount_end(&m);
 }
 
@@ -277,6 +370,12 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(test_kept_states__a_mounted_snapshot_holds_nothing_else,
                                         setup, teardown),
+        cmocka_unit_test_setup_teardown(test_kept_states__also_with_an_older_pageserver, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_kept_states__a_paused_mount_keeps_its_states, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_kept_states__a_lease_is_restored_or_expires, setup,
+                                        teardown),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -336,6 +336,21 @@ void cmd_status_print_problems(FILE *f, const json_t *j)
     }
 }
 
+/* The mounts at whose states collecting history has stopped. */
+static void print_holders(const json_t *pageserver)
+{
+    const json_t *h;
+    size_t i;
+
+    json_array_foreach(json_object_get(pageserver, "holders"), i, h)
+    {
+        if (!json_is_true(json_object_get(h, "holds_back")))
+            continue;
+        printf("history    of %s is kept from %s on", string(h, "branch"), string(h, "lsn"));
+        printf(" for %s\n", *string(h, "mount") ? string(h, "mount") : "a mount");
+    }
+}
+
 void cmd_status_print(const json_t *j)
 {
     const json_t *branches = json_object_get(j, "branches"), *first = json_array_get(branches, 0);
@@ -354,6 +369,7 @@ void cmd_status_print(const json_t *j)
     print_replication(j);
     cmd_status_print_change(json_object_get(j, has(j, "cluster") ? "cluster" : "replication"));
     cmd_status_print_pageservers(j);
+    print_holders(json_object_get(j, "pageserver"));
     if (has(store, "disk_total"))
         print_room(store, string(j, "volume"));
     for (size_t i = 0; i < json_array_size(branches); i++)

@@ -1,0 +1,65 @@
+/* A mount's lease on the states that it reads through a pageserver (calls.h, KEEP): those that its
+ * stores stand on, and those that are pinned in its volume. One call names them all, whenever they
+ * have changed, and every quarter of PFS_SERVED_KEEP_S. Threads: any, except where noted. */
+#ifndef PFS_SERVE_STATE_LEASE_H
+#define PFS_SERVE_STATE_LEASE_H
+
+#include <pthread.h>
+
+#include "base/workers.h"
+#include "fs/serve/calls.h"
+
+struct pfs_volume;
+
+/* A state that a store stands on; embedded in its user. */
+struct pfs_leased {
+    struct pfs_leased *next, **prev;
+    uint32_t branch;
+    pfs_lsn lsn;
+};
+
+struct pfs_state_lease {
+    struct pfs_caller *caller;
+    pthread_mutex_t mu; /* a leaf; guards the next five */
+    uint64_t id;        /* 0: not begun */
+    uint64_t epoch;     /* of the last list */
+    uint64_t settled;   /* all STATE calls of earlier epochs have ended */
+    unsigned asking;    /* STATE calls under way */
+    struct pfs_leased *states;
+
+    /* Used only by whoever renews. */
+    struct pfs_volume *volume;
+    struct pfs_task task;
+    struct pfs_buf sent;  /* the last list that was answered */
+    uint64_t sent_epoch;  /* its epoch; 0: none */
+    uint64_t renew_ns;    /* monotonic: when it is to be sent even if nothing has changed */
+    bool unknown_to_them; /* the pageserver is of a version without leases */
+    unsigned lost;        /* states that the last answer refused */
+};
+
+/* Borrows the caller. */
+void pfs_state_lease_init(struct pfs_state_lease *l, struct pfs_caller *caller);
+void pfs_state_lease_release(struct pfs_state_lease *l);
+
+/* Begin the lease for this volume, which is borrowed. Until then, each state is kept only for
+ * PFS_SERVED_KEEP_S after it was asked for. Threads: one. */
+void pfs_state_lease_begin(struct pfs_state_lease *l, struct pfs_volume *vol);
+/* Send the list of states, if it has changed or is due. Returns when it is due next. Waits while no
+ * pageserver answers. Threads: one at a time. */
+uint64_t pfs_state_lease_renew(struct pfs_state_lease *l);
+/* Begin the lease, and renew it in a task until it is stopped, which must be before the volume is
+ * closed. Errors: PFS_EIO no thread can be started. */
+int pfs_state_lease_start(struct pfs_state_lease *l, struct pfs_volume *vol,
+                          struct pfs_workers *workers) PFS_MUST_USE;
+void pfs_state_lease_stop(struct pfs_state_lease *l);
+/* A pin of the volume has come or gone. Never waits. */
+void pfs_state_lease_changed(struct pfs_state_lease *l);
+
+/* Put the lease into a STATE call that is about to be made. When it has ended, call
+ * pfs_state_lease_asked() with the state that it has brought, or NULL. */
+void pfs_state_lease_asks(struct pfs_state_lease *l, struct pfs_call *call);
+void pfs_state_lease_asked(struct pfs_state_lease *l, struct pfs_leased *state);
+/* That state is no longer needed. */
+void pfs_state_lease_drop(struct pfs_state_lease *l, struct pfs_leased *state);
+
+#endif
