@@ -220,7 +220,7 @@ int pfs_clone_in(struct pfs_objstore *from, const char *path, pfs_clone_progress
     pthread_mutex_init(&in.mu, NULL);
     err = pfs_volume_dir_begin(path, &in.io, &lock_fd);
     if (!err) {
-        err = pfs_lease_take(from, in.root.sequence, NULL, &lease);
+        err = pfs_lease_take(from, &in.root, etag, NULL, &lease);
         if (!err)
             err = fill(&in);
         if (err == PFS_ENOENT)

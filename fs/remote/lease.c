@@ -4,14 +4,16 @@
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
+#include "base/cancel.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "fs/remote/writer.h"
 
 #define PREFIX    "readers/"
 #define NAME_ROOM 64
-#define FIRST_NS  (PFS_NS_PER_S / 5)
+#define FIRST_NS  (5 * PFS_NS_PER_S) /* time limit for the first attempt; pause after a failed one */
 #define RENEW_NS  (120 * PFS_NS_PER_S)
 /* The lease has expired; allows for small differences of clocks. */
 #define DEAD_NS (900 * PFS_NS_PER_S)
@@ -45,14 +47,13 @@ static void give_back(const struct pfs_lease *l, uint64_t sequence)
 }
 
 /* Store the lease for this root, and only then remove the one for an earlier root. */
-static int put(struct pfs_lease *l, uint64_t sequence)
+static int put(struct pfs_lease *l, const struct pfs_obj_call *call, uint64_t sequence)
 {
-    const struct pfs_obj_call call = {.cancel = &l->renewal.stopping};
     char name[NAME_ROOM];
     int err;
 
     name_of(l, sequence, name);
-    err = pfs_obj_put(l->store, &call, name, "", 0, PFS_OBJ_ALWAYS, NULL, NULL);
+    err = pfs_obj_put(l->store, call, name, "", 0, PFS_OBJ_ALWAYS, NULL, NULL);
     if (err == PFS_ECANCELED) /* it may have been stored */
         give_back(l, sequence);
     if (err)
@@ -67,35 +68,70 @@ static int put(struct pfs_lease *l, uint64_t sequence)
 static uint64_t renew(void *arg)
 {
     struct pfs_lease *l = arg;
+    const struct pfs_obj_call call = {.cancel = &l->renewal.stopping};
+    const int err = put(l, &call, l->wanted);
 
-    l->failures = put(l, l->wanted) ? l->failures + 1 : 0;
-    if (l->failures == 2) /* not at the first failure: many readers are finished by then */
+    l->failures = err ? l->failures + 1 : 0;
+    if (l->failures == 2 && err != PFS_ECANCELED) /* many readers are finished by then */
         pfs_log_warn("remote",
                      "can't record in %s that it is being read, so objects that its writer "
                      "removes may be missing here in some minutes: %s",
                      l->store->url, pfs_err_message());
-    return pfs_mono_ns() + RENEW_NS;
+    return pfs_mono_ns() + (l->failures == 1 ? FIRST_NS : RENEW_NS);
 }
 
-int pfs_lease_take(struct pfs_objstore *store, uint64_t sequence, struct pfs_workers *workers,
-                   struct pfs_lease **out)
+/* Whoever removes objects lists the leases first. If ours was too late for that, the root that
+ * made them garbage was in place before, so the root that we read now doesn't refer to them. */
+static int read_root_again(struct pfs_lease *l, struct pfs_root *root, char etag[PFS_OBJ_ETAG_MAX])
+{
+    const struct pfs_obj_call call = {.cancel = pfs_cancel_flag()};
+    char new_etag[PFS_OBJ_ETAG_MAX];
+    struct pfs_root again;
+    const int err = pfs_root_get(l->store, &call, &again, new_etag);
+
+    if (err)
+        return err;
+    pfs_root_release(root);
+    *root = again;
+    memcpy(etag, new_etag, sizeof(new_etag));
+    return 0;
+}
+
+static int begin(struct pfs_lease *l, struct pfs_root *root, char etag[PFS_OBJ_ETAG_MAX])
+{
+    const struct pfs_obj_call call = {.deadline_ns = pfs_mono_ns() + FIRST_NS,
+                                      .cancel = pfs_cancel_flag()};
+    int err = pfs_writer_id_make(&l->id);
+
+    if (err)
+        return err;
+    l->failures = put(l, &call, root->sequence) != 0;
+    err = l->made ? read_root_again(l, root, etag) : 0;
+    l->wanted = root->sequence;
+    return err;
+}
+
+int pfs_lease_take(struct pfs_objstore *store, struct pfs_root *root, char etag[PFS_OBJ_ETAG_MAX],
+                   struct pfs_workers *workers, struct pfs_lease **out)
 {
     struct pfs_lease *l = calloc(1, sizeof(*l));
     const struct pfs_task_config config = {workers, PFS_LANE_VOLUME, renew, l, 0};
+    char why[1024];
     int err;
 
     if (!l)
         return pfs_fail(PFS_ENOMEM, "out of memory");
     l->store = store;
-    l->wanted = sequence;
-    err = pfs_writer_id_make(&l->id);
+    err = begin(l, root, etag);
     if (!err)
-        err = pfs_task_start(&l->renewal, &config, pfs_mono_ns() + FIRST_NS);
-    if (err)
-        free(l);
-    else
+        err = pfs_task_start(&l->renewal, &config, pfs_mono_ns() + (l->made ? RENEW_NS : FIRST_NS));
+    if (!err) {
         *out = l;
-    return err;
+        return 0;
+    }
+    snprintf(why, sizeof(why), "%s", pfs_err_message());
+    pfs_lease_end(l);
+    return pfs_fail(err, "%s", why);
 }
 
 void pfs_lease_advance(struct pfs_lease *l, uint64_t sequence)

@@ -1,4 +1,4 @@
-/* Leases of processes that read a volume in object storage for a longer time: objects
+/* Leases of processes that read a volume in object storage: objects
  * `readers/ID-SEQUENCE`, which their owners renew. While a lease exists, the publisher removes
  * nothing to which a root with that SEQUENCE or a later one refers. Without leases, garbage of a
  * volume in use stays for ten minutes, but that of a clone is removed at once. */
@@ -9,14 +9,18 @@
 
 #include "base/err.h"
 #include "base/workers.h"
+#include "fs/remote/root.h"
 #include "objstore/objstore.h"
 
 struct pfs_lease;
 
-/* Take a lease, and renew it until pfs_lease_end(). sequence: of the root being read. The store is
- * borrowed, like the workers, which may be NULL. Errors: PFS_ENOMEM, PFS_EIO (no thread). */
-int pfs_lease_take(struct pfs_objstore *store, uint64_t sequence, struct pfs_workers *workers,
-                   struct pfs_lease **out) PFS_MUST_USE;
+/* Take a lease for reading *root, and renew it until pfs_lease_end(). The writer may have moved on
+ * before the lease was there, so the root is read again afterwards, and *root and its etag are
+ * replaced. A reader that can't write its lease goes on without: objects may then be missing, but
+ * are never wrong. The store is borrowed, like the workers, which may be NULL. Errors: those of
+ * pfs_root_get(); PFS_ENOMEM, PFS_EIO (no thread). */
+int pfs_lease_take(struct pfs_objstore *store, struct pfs_root *root, char etag[PFS_OBJ_ETAG_MAX],
+                   struct pfs_workers *workers, struct pfs_lease **out) PFS_MUST_USE;
 /* The reader needs nothing any more that this root doesn't refer to. Doesn't wait. lease may be
  * NULL. */
 void pfs_lease_advance(struct pfs_lease *lease, uint64_t sequence);

@@ -156,8 +156,6 @@ int pfs_remote_open(const struct pfs_remote_config *config, struct pfs_remote **
     }
     if (!err)
         err = pfs_remote_prepare_dir(r);
-    if (!err && r->own_dir)
-        err = pfs_lease_take(r->store, r->root.sequence, config->workers, &r->lease);
     if (err)
         pfs_remote_close(r);
     else

@@ -91,6 +91,8 @@ int pfs_remote_prepare_dir(struct pfs_remote *r)
     free(parent);
     if (!err && r->config.readonly)
         err = make_own_dir(r);
+    if (!err && r->own_dir)
+        err = pfs_lease_take(r->store, &r->root, r->etag, r->config.workers, &r->lease);
     if (!err && !is_volume(r->dir))
         err = make_volume(r);
     return err;

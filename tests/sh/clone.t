@@ -169,7 +169,7 @@ mount.pagefs "$s" "$T/am" -o "ro,branch=main,local=$T/reader,cache_dir=$T/cold,c
 daemon_of[$T/am]=$(daemon_pid "$T/reader")
 adopt "${daemon_of[$T/am]}"
 says_so() { ls "$T/store/readers/"* >/dev/null 2>&1; }
-ok 'who reads a clone says so' wait_for 60 says_so
+ok 'who reads a clone says so' says_so
 mount_vol "$T/r" "$T/rm" -o ro,branch=main || bail 'no mount of what was cloned'
 was=$(cat "$T/rm/new" "$T/rm/old" | sha256sum)
 umount_vol "$T/rm"

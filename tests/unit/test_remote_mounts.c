@@ -7,6 +7,7 @@
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 #include <utime.h>
@@ -388,16 +389,62 @@ static void test_remote_mounts__a_lease_that_ends_as_it_moves_is_gone(void **sta
 {
     struct fixture *f = *state;
     struct pfs_lease *lease;
+    char etag[PFS_OBJ_ETAG_MAX];
+    struct pfs_root root;
 
+    assert_int_equal(pfs_root_get(f->store, NULL, &root, etag), 0);
     for (unsigned i = 0; i < 40; i++) {
-        assert_int_equal(pfs_lease_take(f->store, 1, NULL, &lease), 0);
-        pfs_lease_advance(lease, 2);
-        await_lease(f, 2);
-        pfs_lease_advance(lease, 3);
+        assert_int_equal(pfs_lease_take(f->store, &root, etag, NULL, &lease), 0);
+        pfs_lease_advance(lease, root.sequence + 1);
+        await_lease(f, root.sequence + 1);
+        pfs_lease_advance(lease, root.sequence + 2);
         usleep(i * 25); /* to end at each of its steps */
         pfs_lease_end(lease);
         assert_int_equal(leased(f), UINT64_MAX);
     }
+    pfs_root_release(&root);
+}
+
+/* Just before the reader's lease arrives, the writer replaces its layers and removes the old. */
+static void overtake_lease(void *ctx, const char *what, const char *name)
+{
+    struct fixture *f = ctx;
+    struct pfs_store *store;
+    uint64_t removed;
+
+    (void)what;
+    if (strncmp(name, "readers/", 8) != 0)
+        return;
+    faultstore_on_request(f->b.store, NULL, NULL);
+    hist_write(hist_of(&f->a), MAIN, 5, 77);
+    assert_int_equal(pfs_volume_branch(f->a.volume, MAIN, &store), 0);
+    assert_int_equal(pfs_store_flush(store), 0);
+    assert_int_equal(pfs_store_compact(store, PFS_COMPACT_FULL, NULL, NULL), 0);
+    pfs_volume_put(f->a.volume, store);
+    assert_int_equal(pfs_publish_collect(f->a.remote->publisher, true, &removed), 0);
+}
+
+static void test_remote_mounts__a_reader_reads_the_root_after_its_lease(void **state)
+{
+    struct fixture *f = *state;
+
+    faultstore_on_request(f->b.store, overtake_lease, f);
+    start_both(f);
+    assert_true(leased(f) <= f->b.remote->root.sequence);
+    hist_check_at(hist_of(&f->b), MAIN, PFS_LSN_MAX, 5, 77);
+    machine_leave(&f->b);
+    machine_leave(&f->a);
+}
+
+static void test_remote_mounts__a_reader_goes_on_without_a_lease(void **state)
+{
+    struct fixture *f = *state;
+
+    faultstore_at(f->b.store, 1, "readers/", FAULTSTORE_REFUSED);
+    start_both(f);
+    assert_true(faultstore_met(f->b.store));
+    machine_leave(&f->b);
+    machine_leave(&f->a);
 }
 
 static int age(void *top, const char *name, const struct pfs_obj_info *info)
@@ -475,6 +522,8 @@ int main(void)
         TEST(one_of_two_takes_over),
         TEST(a_lease_follows_until_a_layer_goes),
         TEST(a_lease_that_ends_as_it_moves_is_gone),
+        TEST(a_reader_reads_the_root_after_its_lease),
+        TEST(a_reader_goes_on_without_a_lease),
         TEST(a_reader_that_lags_prevents_no_sweep),
         TEST(reads_before_the_first_round_count),
     };
