@@ -171,7 +171,7 @@ static void connect_mount(struct mount *m)
                                           .grants = {{.all_volumes = true, .right = PFS_MAY_OWN}}};
 
     m->config = (struct pfs_pageserver_config){.volume = m->pageserver->volume};
-    pfs_answerer_init(&m->connection, &m->config, kept, &all);
+    pfs_answerer_init(&m->connection, &m->config, kept, NULL, &all);
 }
 
 static int call_pageserver(struct pfs_caller *caller, uint32_t branch, const struct pfs_call *call,
