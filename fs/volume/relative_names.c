@@ -1,8 +1,10 @@
 #include "fs/volume/relative_names.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
+#include "base/blocking.h"
 #include "base/clock.h"
 #include "fs/volume/branches.h"
 
@@ -34,6 +36,72 @@ pid_t pfs_relative_process(pid_t thread)
     return process;
 }
 
+/* When a process was started, in ticks since boot; 0: there is no such process. */
+static uint64_t start_of(pid_t process)
+{
+    char path[64], line[1024];
+    const char *at;
+    FILE *f;
+
+    snprintf(path, sizeof(path), "/proc/%d/stat", (int)process);
+    f = fopen(path, "re");
+    if (!f)
+        return 0;
+    line[fread(line, 1, sizeof(line) - 1, f)] = '\0';
+    fclose(f);
+    at = strrchr(line, ')'); /* ends field 2; the start is field 22 */
+    for (int field = 2; field < 22 && at; field++)
+        at = strchr(at + 1, ' ');
+    return at ? strtoull(at, NULL, 10) : 0;
+}
+
+static bool path_has(const char *path, const char *name)
+{
+    const size_t len = strlen(name);
+
+    for (const char *at = path; (at = strstr(at, name)) != NULL; at++)
+        if ((at == path || at[-1] == '/' || at[-1] == '=') && (at[len] == '/' || at[len] == '\0'))
+            return true;
+    return false;
+}
+
+/* Whether the process still lives, and has the name in one of its arguments. */
+static bool is_argument(const struct pfs_relative_name *n)
+{
+    char path[64], *argument = NULL;
+    bool found = false;
+    size_t size = 0;
+    FILE *f;
+
+    pfs_blocking();
+    if (n->started == 0 || start_of(n->process) != n->started)
+        return false;
+    snprintf(path, sizeof(path), "/proc/%d/cmdline", (int)n->process);
+    f = fopen(path, "re");
+    if (!f)
+        return false;
+    while (!found && getdelim(&argument, &size, '\0', f) > 0)
+        found = path_has(argument, n->name);
+    free(argument);
+    fclose(f);
+    return found;
+}
+
+/* Find an entry to reuse. Called with mu. */
+static struct pfs_relative_name *find_room(struct pfs_relative_names *r)
+{
+    for (unsigned tries = 1;; tries++) {
+        struct pfs_relative_name *n = &r->names[0];
+
+        for (unsigned i = 1; i < PFS_RELATIVE_MAX; i++)
+            if (r->names[i].used_ns < n->used_ns)
+                n = &r->names[i];
+        if (!n->used_ns || tries == PFS_RELATIVE_MAX || !is_argument(n))
+            return n;
+        n->used_ns = pfs_mono_ns() + tries;
+    }
+}
+
 /* Called with mu. */
 static struct pfs_relative_name *find(struct pfs_relative_names *r, const char *name, pid_t process)
 {
@@ -51,11 +119,11 @@ bool pfs_relative_recall(struct pfs_relative_names *r, struct pfs_volume *vol, c
     struct pfs_relative_name *n;
     bool fresh = false;
 
-    pthread_mutex_lock(&r->mu);
+    pfs_mutex_lock(&r->mu);
     n = find(r, name, process);
     if (n) {
         *out = (struct pfs_point){.branch = n->branch, .lsn = n->lsn};
-        fresh = now - n->used_ns < PFS_RELATIVE_S * PFS_NS_PER_S ||
+        fresh = now < n->used_ns + PFS_RELATIVE_S * PFS_NS_PER_S || is_argument(n) ||
                 pfs_branches_in_use(vol, n->branch, n->lsn);
         n->used_ns = fresh ? now : 0;
     }
@@ -66,18 +134,16 @@ bool pfs_relative_recall(struct pfs_relative_names *r, struct pfs_volume *vol, c
 void pfs_relative_remember(struct pfs_relative_names *r, const char *name, pid_t process,
                            const struct pfs_point *point)
 {
+    const uint64_t started = start_of(process);
     struct pfs_relative_name *n;
 
-    pthread_mutex_lock(&r->mu);
+    pfs_mutex_lock(&r->mu);
     n = find(r, name, process);
-    if (!n) {
-        n = &r->names[0];
-        for (unsigned i = 1; i < PFS_RELATIVE_MAX; i++)
-            if (r->names[i].used_ns < n->used_ns)
-                n = &r->names[i];
-    }
+    if (!n)
+        n = find_room(r);
     snprintf(n->name, sizeof(n->name), "%s", name);
     n->process = process;
+    n->started = started;
     n->branch = point->branch;
     n->lsn = point->lsn;
     n->used_ns = pfs_mono_ns();

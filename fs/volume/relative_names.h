@@ -1,9 +1,12 @@
 /* Remembers which state a relative name like @-5min stands for.
  *
  * Such a name means another state each time it is looked up, and a program that copies a directory
- * looks it up for every file. To give the program one consistent state, a name keeps its meaning
- * for a process until the process has neither used the name nor had a file of that state open for
- * PFS_RELATIVE_S seconds. */
+ * looks it up for every file. So a name in a process's arguments is resolved once, and means the
+ * same LSN for as long as that process lives, however long it pauses.
+ *
+ * A shell or a daemon comes up with the name itself, and expects a new state when it does so again
+ * later. For these it keeps its meaning until the process has neither used it nor had a file of
+ * that state open for PFS_RELATIVE_S seconds. */
 #ifndef PFS_VOLUME_RELATIVE_NAMES_H
 #define PFS_VOLUME_RELATIVE_NAMES_H
 
@@ -13,13 +16,14 @@
 
 #include "fs/volume/volume.h"
 
-/* Maximum number of remembered names; the least recently used one is dropped. */
-#define PFS_RELATIVE_MAX 64
+/* Maximum number of remembered names; the least recently used one is dropped, unless it is an argument. */
+#define PFS_RELATIVE_MAX 256
 #define PFS_RELATIVE_S   10
 
 struct pfs_relative_name {
     char name[PFS_REF_NAME_MAX + 1];
     pid_t process;
+    uint64_t started; /* tells the process from a later one with its id; 0: not known */
     uint32_t branch;
     pfs_lsn lsn;
     uint64_t used_ns; /* monotonic; 0: unused entry */
