@@ -12,6 +12,7 @@
 #include "fs/node/node_impl.h"
 #include "fs/node/safekeepers.h"
 #include "fs/node/standby.h"
+#include "fs/node/unsettled_branches.h"
 #include "fs/serve/ingest.h"
 #include "fs/tree/tree_liveness.h"
 
@@ -166,14 +167,26 @@ static int open_to_write(struct pfs_node *node)
     return err;
 }
 
+/* Without its safekeepers, a directory may be all that is left of a volume, and must be readable. */
+static void settle_or_warn(struct pfs_node *node)
+{
+    if (!node->remote && !node->opt->resumes && pfs_unsettled_branches_fetch(node->opt))
+        pfs_log_warn("mount",
+                     "%s wasn't unmounted cleanly, and its last commits may be missing in what is "
+                     "read now, since they can't be fetched from its safekeepers: %s",
+                     node->opt->volume, pfs_err_message());
+}
+
 static int open_to_read(struct pfs_node *node)
 {
     const char *dir = node->opt->volume;
     char why[1024];
     int err = is_service(node) || node->remote ? 0 : pfs_absent_branches_fetch(dir);
 
-    if (!err)
+    if (!err) {
+        settle_or_warn(node);
         err = open_dir(node, PFS_VOLUME_READ);
+    }
     if (err != PFS_EBUSY || !is_service(node))
         return err;
     snprintf(why, sizeof(why), "%s", pfs_err_message());
