@@ -304,20 +304,6 @@ void pfs_quorum_stop(struct pfs_quorum *q)
     pthread_mutex_unlock(&q->mu);
 }
 
-int pfs_quorum_pause(struct pfs_quorum *q, unsigned ms)
-{
-    const uint64_t until_ns = pfs_mono_ns() + ms * UINT64_C(1000000);
-    bool stopped;
-
-    pthread_mutex_lock(&q->mu);
-    while (!q->stopped && pfs_cond_wait_until(&q->changed, &q->mu, until_ns))
-        continue;
-    stopped = q->stopped;
-    pthread_mutex_unlock(&q->mu);
-    return stopped ? pfs_fail(PFS_ECANCELED, "no longer waiting for a quorum of the safekeepers")
-                   : 0;
-}
-
 struct pfs_replication *pfs_quorum_replication(struct pfs_quorum *q)
 {
     return &q->base;

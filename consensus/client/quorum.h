@@ -49,9 +49,6 @@ void pfs_quorum_destroy(struct pfs_quorum *q);
 /* From now on, threads that wait for a quorum, or would have to, get PFS_ECANCELED. This lets a
  * mount end without a quorum. */
 void pfs_quorum_stop(struct pfs_quorum *q);
-/* Sleep between two attempts at something that needs a quorum. Errors: PFS_ECANCELED it was
- * stopped, before or meanwhile. */
-int pfs_quorum_pause(struct pfs_quorum *q, unsigned ms) PFS_MUST_USE;
 
 /* Tell the safekeepers that all branches are about to be released, so that whoever wants one waits
  * for that, instead of failing. */

@@ -49,6 +49,7 @@ done
 server=$(part_of "$primary" server)
 sk_kill 1 && sk_kill 2
 ok 'without a quorum of safekeepers, the primary is stopped' wait_for 120 ended "$server"
+ok '... and was paused before' grep -q 'pausing the server' "$T/$primary.log"
 sk_start 1 --reserve 64M && sk_start 2 --reserve 64M
 client_check '... they are back'
 settle
