@@ -24,8 +24,8 @@
  *                            Send committed journal as it comes, up to `end` (0: send no more)
  *   JOURNAL       a     f    committed journal [begin, end). Empty: it may not send more now, or
  *                            its journal begins only at `first`, or it lacks the branch (commit 0)
- *   PROBE         p     a    instead of HELLO: is your leader gone? It counts as gone if its term is
- *                            at most own_term, or after silence_ms (0: while connected, never)
+ *   PROBE         p     a    instead of HELLO: is your leader gone? Count it as gone if its term
+ *                            is at most own_term, or after silence_ms (0: no limit)
  *   PRESENCE      a     p    answer to the PROBE that had `term`: own term, configuration. WRITTEN:
  *                            it is there, at the address in the data, heard silence_ms ago; UNSURE:
  *                            ask again; neither: the branch is free (presence.h)

@@ -14,8 +14,8 @@
  * proposers should tick at random times, so that one of them wins. A leader that hears of a higher
  * term is fenced permanently.
  *
- * With `if_free`, it asks by PROBE and campaigns by CLAIM (proposer_probe.c). It requests a new term
- * only after a quorum has reached the one before, and has found its leader gone.
+ * With `if_free`, it asks by PROBE and campaigns by CLAIM (proposer_probe.c). It requests a new
+ * term only after a quorum has reached the one before, and has found its leader gone.
  *
  * - Votes and positions count only from members with the right incarnation (config.h).
  * - A newer configuration is adopted before an election is won (proposer_elect.c).

@@ -60,8 +60,8 @@ void pfs_quorum_set_patience(struct pfs_quorum *q, unsigned ms);
 /* From now on branch 0 is acquired only if it is free, whatever the mode. Its leaders up to
  * own_term don't count, nor one that is silent for three seconds. */
 void pfs_quorum_spare_owner(struct pfs_quorum *q, uint64_t own_term);
-/* Wait until branch 0 is free, or its leader hangs, and hold it in *term_out. End that with
- * let_go. Errors: those of `hold`, but never PFS_EBUSY; PFS_EAGAIN there has been no quorum for long. */
+/* Wait until branch 0 is free, or its leader hangs, and hold it in *term_out. End that with let_go.
+ * Errors: those of `hold`, but never PFS_EBUSY; PFS_EAGAIN there has been no quorum for long. */
 int pfs_quorum_await_volume(struct pfs_quorum *q, uint64_t *term_out) PFS_MUST_USE;
 
 /* The replication object for the volume's stores. Lives as long as the quorum. */
@@ -69,7 +69,9 @@ struct pfs_replication *pfs_quorum_replication(struct pfs_quorum *q);
 
 /* A process on this machine led the journal in `term`, and has died. Get everything committed that
  * it wrote to the local files, which acquiring the journal would drop. how->from is known to be
- * committed. The leaders of later terms don't matter if they are gone, and wrote nothing. `always`: have an election even if there is nothing to send. Errors: PFS_EFENCED another writer came between; those of `acquire`. */
+ * committed. The leaders of later terms don't matter if they are gone, and wrote nothing. `always`:
+ * have an election even if there is nothing to send. Errors: PFS_EFENCED another writer came
+ * between; those of `acquire`. */
 int pfs_quorum_resend(struct pfs_quorum *q, const struct pfs_acquire *how, uint64_t term,
                       bool always) PFS_MUST_USE;
 

@@ -78,7 +78,7 @@ struct world {
     pfs_lsn stored;   /* elsewhere: durable without any acceptor */
     struct pfs_config first_config;
 
-    bool polite; /* proposers disturb no writer (quorum_presence.c) */
+    bool polite; /* proposers disturb no writer (quorum_polite.c) */
     struct pfs_presence presences[ACCEPTORS_MAX];
     uint64_t doubts_ms[ACCEPTORS_MAX];
     /* For each proposer and acceptor: the highest term in which that has told it that the branch is
@@ -155,7 +155,7 @@ void follower_feed(struct world *w, unsigned acceptor);
 void follower_asks(struct world *w, unsigned acceptor, const struct event *ev);
 bool follower_is_well(const struct world *w);
 
-/* quorum_presence.c */
+/* quorum_polite.c */
 void presence_begin(struct world *w, unsigned node);
 /* Let an acceptor handle a message, with what it knows of its leader. */
 void presence_receive(struct world *w, unsigned node, const struct pfs_message *m);
