@@ -147,10 +147,11 @@ static void limit_room(struct pfs_room *room, uint64_t quota, uint64_t used)
 {
     const uint64_t left = quota - pfs_min64(quota, used);
 
-    if (quota && left < room->room_bytes) {
-        room->total_bytes = quota;
-        room->free_bytes = room->room_bytes = left;
-    }
+    if (!quota)
+        return;
+    room->total_bytes = pfs_min64(room->total_bytes, quota);
+    room->free_bytes = pfs_min64(room->free_bytes, left);
+    room->room_bytes = pfs_min64(room->room_bytes, left);
 }
 
 void pfs_quota_limit_room(struct pfs_volume *vol, uint32_t id, struct pfs_room *room)
@@ -168,7 +169,8 @@ void pfs_quota_limit_room(struct pfs_volume *vol, uint32_t id, struct pfs_room *
     pfs_volume_catalog_put(vol, c);
 }
 
-/* Count the marks that are wrong. If c is also given as `draft`, correct them. Errors: PFS_ENOMEM. */
+/* Count the marks that are wrong. If c is also given as `draft`, correct them.
+ * Errors: PFS_ENOMEM. */
 static int mark(const struct pfs_volume *vol, const struct pfs_catalog *c,
                 struct pfs_catalog *draft, unsigned *wrong)
 {

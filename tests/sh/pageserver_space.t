@@ -64,7 +64,7 @@ ok 'the branches can be deleted' pagefs branch delete two
 ok '... which makes room' wait_for 60 df_is avail -ge 30 "$T/m"
 ok '... for writing' fill "$T/m/late" 4
 
-for n in {1..20}; do mkdir "$T/m/.pagefs/branches/b$n" && echo y >"$T/m/.pagefs/branches/b$n/f"; done
+for dir in "$T"/m/.pagefs/branches/b{1..20}; do mkdir "$dir" && echo y >"$dir/f"; done
 fill "$T/m/.pagefs/branches/b2/f" 3 && quietly pagefs gc
 quietly pagefs branch set b1 --quota 10M
 ok 'df shows the quota of a branch' wait_for 60 df_is size -eq 10 "$T/m/.pagefs/branches/b1/f"
@@ -85,7 +85,7 @@ mkfs.pagefs -q "$store"
 ps_options+=,local=$T/disk/local,cache_dir=$T/cache
 spawn pagefs-pageserver "$store" --listen "$ps_address" -o "$ps_options"
 ps_pid=$!
-wait_for 60 serves "spawn.$ps_pid" 0 && elsewhere s branch=main || bail 'no volume in object storage'
+wait_for 60 serves "spawn.$ps_pid" 0 && elsewhere s branch=main || bail 'no volume in a store'
 ok "object storage isn't limited by that disk" wait_for 60 df_is avail -gt 1000000000 "$T/s"
 exec 3>"$T/s/f"
 hang "$ps_pid" "$T/store"
