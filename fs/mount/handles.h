@@ -48,8 +48,8 @@ void pfs_open_handle_free(struct pfs_open_handle *open); /* not on the list */
  * are too many: then it is closed, and the request is answered. */
 bool pfs_handles_add(struct pfs_handles *h, struct pfs_open_handle *open, fuse_req_t req,
                      struct fuse_file_info *fi);
-/* The handle of a request. NULL: it was lost with an earlier process, or another machine has deleted
- * the file, and the request is answered. */
+/* The handle of a request. NULL: it was lost with an earlier process, or another machine has
+ * deleted the file, and the request is answered. */
 struct pfs_open_handle *pfs_handles_get(fuse_req_t req, uint64_t fh);
 /* Restart a listing of branches and snapshots. */
 void pfs_handles_relist(struct pfs_handles *h, struct pfs_open_handle *open);

@@ -90,7 +90,7 @@ static int open_to_read(struct pfs_volume *vol, struct pfs_branch_entry *entry,
 }
 
 /* Get the store for an entry's tree, with a reference. A compute gets a view of a branch that it
- * hasn't acquired, unless that is held: a mount whose root has moved to another branch writes it. */
+ * hasn't acquired, unless that is held: a mount writes the branch to which its root has moved. */
 static int open_store(struct pfs_volume *vol, struct pfs_branch_entry *entry,
                       struct pfs_store **store)
 {
@@ -348,8 +348,9 @@ int pfs_branches_root_attr(struct pfs_volume *vol, uint32_t id, struct pfs_attr 
         return err;
     err = pfs_tree_root_attr(store, attr);
     pfs_volume_put(vol, store);
-    /* A pageserver makes no root directory: a provisional tree stands in for it. */
-    if (err == PFS_ENOENT && vol->role->served && id <= PFS_BRANCH_ID_MAX) {
+    /* A branch that was never written gets its root directory with its tree, if only a provisional
+     * one. */
+    if (err == PFS_ENOENT && id <= PFS_BRANCH_ID_MAX) {
         err = pfs_branches_tree(vol, id, &tree);
         if (!err)
             err = pfs_tree_getattr(tree, PFS_ROOT_INO, attr);

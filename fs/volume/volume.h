@@ -121,11 +121,11 @@ struct pfs_problems *pfs_volume_problems(struct pfs_volume *vol); /* that of the
 /* NULL: the volume is in a local directory. */
 struct pfs_remote_branches *pfs_volume_remote_branches(struct pfs_volume *vol);
 
-/* Get the store of a branch, writable unless the volume is read-only, with a reference. Like all
- * outside users, this waits while the branch is being taken away (branch_change.h). The first open
- * of a new branch creates its directory. Its first record is written when a tree is opened on it,
- * and removes inherited postmaster.pid files (pg/files/pidfiles.h). Errors: PFS_ENOENT no such id;
- * those of pfs_store_open(). */
+/* Get the store of a branch, with a reference; writable unless the volume is read-only, or a
+ * compute hasn't acquired it. Like all outside users, this waits while the branch is being taken
+ * away (branch_change.h). The first open of a new branch creates its directory. Its first record is
+ * written when a tree is opened on it, and removes inherited postmaster.pid files
+ * (pg/files/pidfiles.h). Errors: PFS_ENOENT no such id; those of pfs_store_open(). */
 int pfs_volume_branch(struct pfs_volume *vol, uint32_t id, struct pfs_store **out) PFS_MUST_USE;
 /* Get a read-only store of the branch's state at lsn, which stays readable until it is released.
  * Errors: PFS_ENOENT; PFS_ERANGE it isn't written yet, or no longer kept: the message has the valid

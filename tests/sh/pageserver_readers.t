@@ -25,6 +25,10 @@ outputs '... and so has main' '' ls -A "$main"
 is "$(leads)" 0 '... without an election'
 ok '... which can be written' mkdir "$T/r/branches/empty/dir"
 is "$(leads)" 1 '... by its writer'
+mkvol "$T/local" && quietly pagefs branch create -V "$T/local" empty && mount_vol "$T/local" "$T/l"
+outputs 'such a branch has a root without a pageserver, too' directory \
+    stat -c %F "$T/l/branches/empty"
+umount_vol "$T/l"
 
 # ---- a reader with open files, while others write ------------------------------------------------
 
