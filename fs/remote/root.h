@@ -11,7 +11,7 @@
  *                                       `leaving`: it was unmounted, and is uploading the rest
  *         refs                          tag of the catalog
  *         base                          if that is a change: tag of the whole catalog before it.
- *                                       Only such a root has version 2, and older programs refuse it
+ *                                       Only such a root has version 2
  *         catalog                       generation of the catalog
  *         branches              array:  id, manifest (a tag), flushed (LSN), journal (array of
  *                                       [from, to, checksum]), generation (of the writer that last
