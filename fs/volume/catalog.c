@@ -199,14 +199,15 @@ static void set_first(struct array a, char *first)
 static int make_room(struct array a)
 {
     const unsigned room = *a.n / 4 + 1;
-    char *all = malloc(((size_t)*a.n + 2 * (size_t)room) * a.size);
+    char *all = malloc(((size_t)*a.n + 2 * (size_t)room) * a.size), *first;
 
     if (!all)
         return pfs_fail(PFS_ENOMEM, "out of memory for the catalog");
+    first = all + room * a.size;
     if (*a.n)
-        memcpy(all + room * a.size, first_of(a), *a.n * a.size);
+        memcpy(first, first_of(a), *a.n * a.size);
     free_array(first_of(a), a.room, a.size);
-    set_first(a, all + room * a.size);
+    set_first(a, first);
     *a.room = (struct pfs_catalog_room){room, room};
     return 0;
 }
