@@ -108,8 +108,9 @@ static int ask_again(struct pfs_store *s, bool all)
     err = server->state(server, s->config.branch_id, PFS_LSN_MAX, all, &state);
     if (err)
         return err;
-    /* A pageserver that has just started may be behind what was read here. */
-    if (s->role == PFS_STORE_READER && state.end < s->head) {
+    /* A pageserver that has just started may be behind the last state, and no memtable has what
+     * lies between the two. */
+    if (state.end < s->served_end) {
         pfs_layers_put(state.layers);
         return 0;
     }
