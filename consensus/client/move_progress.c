@@ -101,8 +101,9 @@ static void count(const struct pfs_move_progress *p, struct pfs_branch_move *b,
     const uint64_t heard_ms = pfs_json_uint(said->branch, "heard_ms");
     const pfs_lsn flush = lsn_of(said->branch, "flush");
 
-    if (in_term && pfs_json_bool(said->branch, "connected") &&
-        (!s->writer || heard_ms < s->heard_ms)) {
+    /* A safekeeper that is no longer a member isn't told when the writer leaves. */
+    if (in_term && compare(&said->config, s) == 0 && pfs_config_has(&said->config, said->node) &&
+        pfs_json_bool(said->branch, "connected") && (!s->writer || heard_ms < s->heard_ms)) {
         s->writer = pfs_json_string(said->branch, "writer");
         s->heard_ms = heard_ms;
     }
