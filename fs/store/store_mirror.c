@@ -117,7 +117,7 @@ pfs_lsn pfs_store_hold_journal(struct pfs_store *s, enum pfs_hold who, pfs_lsn l
     s->holds[who] = lsn;
     pfs_journal_stats(s->journal, &stats);
     pthread_mutex_unlock(&s->flush_mu);
-    return pfs_max64(lsn, stats.start);
+    return pfs_max64(lsn, stats.start ? stats.start : stats.end); /* it may have no segment yet */
 }
 
 pfs_lsn pfs_store_journal_first(const struct pfs_store *s)
