@@ -64,7 +64,8 @@ MAN      := $(sort $(wildcard man/*.[1-9]))
 
 TESTLIB_SRC := $(sort $(wildcard tests/lib/*.c))
 SIM_SRC     := $(sort $(wildcard tests/sim/sim_*.c))
-SIMLIB_SRC  := $(filter-out $(SIM_SRC),$(sort $(wildcard tests/sim/*.c)))
+CLUSTER_SRC := $(sort $(wildcard tests/sim/cluster_*.c))
+SIMLIB_SRC  := $(filter-out $(SIM_SRC) $(CLUSTER_SRC),$(sort $(wildcard tests/sim/*.c)))
 UNIT_SRC    := $(sort $(wildcard tests/unit/test_*.c))
 FUZZ_SRC    := $(sort $(wildcard tests/fuzz/fuzz_*.c))
 TOOL_SRC    := $(sort $(wildcard tests/tools/*.c))
@@ -77,7 +78,7 @@ SH_TESTS    := $(LATE_TESTS) $(filter-out $(LATE_TESTS),$(sort $(wildcard tests/
 SAN_SH_TESTS := $(if $(SH_TESTS),$(shell \
     grep -lxE '\# sanitizers: (yes$(if $(filter thread,$(SAN)),,|address))' $(SH_TESTS)))
 ALL_SRC     := $(LIB_SRC) $(PROGRAMS:%=tools/%.c) $(CMD_SRC) $(TESTLIB_SRC) $(SIM_SRC) \
-    $(SIMLIB_SRC) $(UNIT_SRC) $(FUZZ_SRC) $(TOOL_SRC)
+    $(SIMLIB_SRC) $(CLUSTER_SRC) $(UNIT_SRC) $(FUZZ_SRC) $(TOOL_SRC)
 
 obj = $(patsubst %.c,$(OUT)/obj/%.o,$(1))
 bin = $(patsubst %.c,$(OUT)/%,$(1))
@@ -170,27 +171,34 @@ $(NAMES:%=$(BIN)/%): $(BIN)/pagefs
 $(UNIT_BIN) $(SIM_BIN) $(TOOL_BIN): $(OUT)/%: $(OUT)/obj/%.o $(TESTLIB) $(LIB)
 	@mkdir -p $(@D)
 	$(call say,LINK,$@)
-	$(Q)$(LINK) -o $@ $(filter %.o,$^) $(TESTLIB) $(LIB) $(PKG_LIBS) $(TEST_LIBS)
+	$(Q)$(LINK) $(WRAPS) -o $@ $(filter %.o,$^) $(TESTLIB) $(LIB) $(PKG_LIBS) $(TEST_LIBS)
 
-$(SIM_BIN): $(call obj,$(SIMLIB_SRC))
+$(filter-out %/sim_cluster,$(SIM_BIN)): $(call obj,$(SIMLIB_SRC))
 
-# A simulation again for each fault that it must find: one source is another. Those of takeovers
-# and fail-overs for those named so, and that of the consensus for the others.
+# A simulation again for each fault that it must find: one source is another. Those of takeovers,
+# fail-overs and clusters for those named so, and that of the consensus for the others.
 PLANTS    := $(shell awk '/^[a-z]/ { print $$1 }' tests/sim/plants)
 PLANT_BIN := $(PLANTS:%=$(OUT)/tests/sim/plants/%)
 TAKEOVERS := $(filter $(OUT)/tests/sim/plants/takeover-%,$(PLANT_BIN))
 FAILOVERS := $(filter $(OUT)/tests/sim/plants/failover-%,$(PLANT_BIN))
+CLUSTERS  := $(filter $(OUT)/tests/sim/plants/cluster-%,$(PLANT_BIN))
 
 $(OUT)/tests/sim/sim_consensus_plants: $(PLANT_BIN) | $(OUT)/tests/sim/sim_consensus
 $(TAKEOVERS): $(call obj,tests/sim/sim_takeover.c)
 $(FAILOVERS): $(call obj,tests/sim/sim_failover.c)
-$(filter-out $(TAKEOVERS) $(FAILOVERS),$(PLANT_BIN)): $(call obj,tests/sim/sim_consensus.c)
-$(PLANT_BIN): $(call obj,$(SIMLIB_SRC)) $(TESTLIB) $(LIB) tests/sim/plants tests/sim/plant.sh
+$(filter-out $(TAKEOVERS) $(FAILOVERS) $(CLUSTERS),$(PLANT_BIN)): $(call obj,tests/sim/sim_consensus.c)
+$(filter-out $(CLUSTERS),$(PLANT_BIN)): $(call obj,$(SIMLIB_SRC))
+$(PLANT_BIN): $(TESTLIB) $(LIB) tests/sim/plants tests/sim/plant.sh
 	@mkdir -p $(@D)
 	$(call say,PLANT,$(@F))
 	$(Q)tests/sim/plant.sh $(@F) > $@.c
 	$(Q)$(CC) $(ALL_CFLAGS) -c -o $@.o $@.c
-	$(Q)$(LINK) -o $@ $@.o $(filter %.o,$^) $(TESTLIB) $(LIB) $(PKG_LIBS) $(TEST_LIBS)
+	$(Q)$(LINK) $(WRAPS) -o $@ $@.o $(filter %.o,$^) $(TESTLIB) $(LIB) $(PKG_LIBS) $(TEST_LIBS)
+
+# In sim_cluster, the product calls a simulated operating system (tests/sim/cluster_os.h).
+$(OUT)/tests/sim/sim_cluster $(CLUSTERS): $(call obj,tests/sim/sim_cluster.c $(CLUSTER_SRC))
+$(OUT)/tests/sim/sim_cluster $(CLUSTERS): private WRAPS = -Wl,--export-dynamic-symbol='pfs_*' \
+    $(shell sed -n 's/^WRAP.[^,]*, \(\w*\),.*/-Wl,--wrap=\1/p' $(CLUSTER_SRC))
 
 $(FUZZ_BIN): $(OUT)/%: $(OUT)/obj/%.o $(if $(FUZZING),,$(OUT)/obj/tests/fuzz/driver.o) \
     $(call obj,tests/lib/memio.c) $(LIB)
@@ -258,7 +266,7 @@ ONE_THREAD := $(filter-out %/sim_threads %/sim_takeover,$(SIM_BIN)) $(FUZZ_BIN) 
     $(addprefix %/test_,clock_steps delta diff history_replicated marks reader retention sealed \
     store store_ancestry store_compact tree_attr tree_check tree_check_names tree_files tree_names \
     volume_log)
-NOT_SANITIZED := %_plants $(if $(filter thread,$(SAN)),$(ONE_THREAD))
+NOT_SANITIZED := %_plants $(if $(filter thread,$(SAN)),$(ONE_THREAD) %/sim_cluster)
 check-san-run: export SIM_SECONDS ?= 8
 check-san-run: all tests
 	$(call prove,$(filter-out $(NOT_SANITIZED),$(UNIT_BIN) $(SIM_BIN) $(FUZZ_BIN)) $(SAN_SH_TESTS))

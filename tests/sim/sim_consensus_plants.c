@@ -15,6 +15,7 @@
 #define SEEDS          40000
 #define SEEDS_HONEST   2000
 #define SEEDS_TAKEOVER 300 /* each does more */
+#define SEEDS_CLUSTER  400
 
 /* Run the program with this environment; its output to text. Returns its exit code, -1 for a
  * signal. */
@@ -92,10 +93,18 @@ static void run_runtime_plants(const char *dir)
     }
 }
 
+static unsigned seeds_for(const char *plant)
+{
+    return strncmp(plant, "takeover-", 9) == 0  ? SEEDS_TAKEOVER
+           : strncmp(plant, "cluster-", 8) == 0 ? SEEDS_CLUSTER
+                                                : SEEDS;
+}
+
 static void run_core_plants(const char *dir)
 {
     FILE *file = fopen("tests/sim/plants", "r");
-    char line[1024], name[64], program[PATH_MAX + 128], text[4096];
+    char line[1024], name[64], scenario[32], program[PATH_MAX + 128];
+    static char text[1 << 17]; /* sim_cluster prints the end of its trace */
 
     if (!file) {
         perror("tests/sim/plants");
@@ -105,10 +114,9 @@ static void run_core_plants(const char *dir)
         if (line[0] == '#' || sscanf(line, "%63s", name) != 1)
             continue;
         snprintf(program, sizeof(program), "%s/plants/%s", dir, name);
-        report(name, true,
-               run(program, "honest", strncmp(name, "takeover-", 9) == 0 ? SEEDS_TAKEOVER : SEEDS,
-                   text, sizeof(text)),
-               text);
+        if (sscanf(name, "cluster-%31[a-z]", scenario) == 1)
+            setenv("SCENARIO", scenario, 1);
+        report(name, true, run(program, "honest", seeds_for(name), text, sizeof(text)), text);
     }
     fclose(file);
 }

@@ -1,0 +1,108 @@
+/* The object store: a directory, at the end of a network. A request takes time on its way there and
+ * back, and is carried out in one step. If the way back is cut, the caller doesn't learn that. */
+#include "base/clock.h"
+#include "objstore/objstore_impl.h"
+#include "tests/sim/cluster_os.h"
+
+#define TIMEOUT_NS (60 * SEC)
+
+static const struct pfs_objstore_ops *dir_ops;
+
+static int travel(const struct pfs_obj_call *call, unsigned from, unsigned to)
+{
+    const uint64_t until_ns = call->deadline_ns ? call->deadline_ns : os->now_ns + TIMEOUT_NS;
+
+    os_step();
+    os_sleep(os_span(os->latency_ns, 20 * os->latency_ns) +
+             os_below(os->machines[os_self->machine].slow_ns + 1));
+    while (os->blocked[from][to]) {
+        if (pfs_obj_canceled(call))
+            return PFS_ECANCELED;
+        if (os->now_ns >= until_ns)
+            return pfs_fail(PFS_EIO, "the store doesn't answer");
+        os_sleep(200 * MS);
+    }
+    return 0;
+}
+
+static int arrive(const struct pfs_obj_call *call)
+{
+    const int err = travel(call, os_self->machine, OS_CONTROL);
+
+    os_atomic = !err;
+    return err;
+}
+
+/* lost: the error if the answer doesn't come. */
+static int come_back(const struct pfs_obj_call *call, int result, int lost)
+{
+    int err;
+
+    os_atomic = false;
+    err = travel(call, OS_CONTROL, os_self->machine);
+    return err ? pfs_fail(err == PFS_EIO ? lost : err, "the store's answer hasn't come") : result;
+}
+
+static int put(struct pfs_objstore *store, const struct pfs_obj_call *call, const char *name,
+               const void *data, size_t len, enum pfs_obj_if cond, const char *etag,
+               struct pfs_obj_info *info)
+{
+    const int err = arrive(call);
+
+    return err ? err
+               : come_back(call, dir_ops->put(store, call, name, data, len, cond, etag, info),
+                           PFS_EUNKNOWN);
+}
+
+static int get(struct pfs_objstore *store, const struct pfs_obj_call *call, const char *name,
+               uint64_t off, uint64_t len, struct pfs_buf *out, struct pfs_obj_info *info)
+{
+    const int err = arrive(call);
+
+    return err ? err
+               : come_back(call, dir_ops->get(store, call, name, off, len, out, info), PFS_EIO);
+}
+
+static int head(struct pfs_objstore *store, const struct pfs_obj_call *call, const char *name,
+                struct pfs_obj_info *info)
+{
+    const int err = arrive(call);
+
+    return err ? err : come_back(call, dir_ops->head(store, call, name, info), PFS_EIO);
+}
+
+static int list(struct pfs_objstore *store, const struct pfs_obj_call *call, const char *prefix,
+                const char *after, pfs_obj_list_cb *cb, void *ctx)
+{
+    const int err = arrive(call);
+
+    os_atomic = false; /* cb may do anything */
+    return err ? err : come_back(call, dir_ops->list(store, call, prefix, after, cb, ctx), PFS_EIO);
+}
+
+static int remove_some(struct pfs_objstore *store, const struct pfs_obj_call *call,
+                       const char *const *names, unsigned n)
+{
+    const int err = arrive(call);
+
+    return err ? err : come_back(call, dir_ops->remove(store, call, names, n), PFS_EIO);
+}
+
+WRAP(int, pfs_obj_dir_open, const char *path, const struct pfs_obj_options *options,
+     struct pfs_objstore **out)
+{
+    static struct pfs_objstore_ops ops;
+    const int err = REAL(pfs_obj_dir_open)(path, options, out);
+
+    if (err)
+        return err;
+    dir_ops = (*out)->ops;
+    ops = *dir_ops;
+    ops.put = put;
+    ops.get = get;
+    ops.head = head;
+    ops.list = list;
+    ops.remove = remove_some;
+    (*out)->ops = &ops;
+    return 0;
+}

@@ -1,0 +1,225 @@
+/* The director: it starts the servers, gives jobs to the clients, and causes faults. Then it ends
+ * all faults, and has the volume verified. */
+#include <jansson.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/bytes.h"
+#include "tests/sim/cluster_world.h"
+
+#define TICK_NS     (250 * MS)
+#define PATIENCE_NS (180 * SEC) /* for progress, when there are no faults */
+
+struct world *world;
+
+/* clang-format off */
+static const struct scenario scenarios[] = {
+    /*            write monitor   snapshot branch reset     stall kill stop       safekeepers
+     *            view mixed admin  restore promote delete  power-cut partition   pageservers
+     *                              members                 cut slow disk-full    clients */
+    {"all",      {4, 2, 2, 2, 3}, {4, 2, 2, 1, 1, 1, 1}, {4, 2, 1, 2, 3, 2, 1, 1}, {3, 2, 3}, 3, 5},
+    {"writers",  {6, 2, 1, 1, 0}, {0, 0, 0, 0, 0, 0, 0}, {6, 1, 1, 1, 2, 2, 2, 0}, {3, 0, 1}, 1, 0},
+    {"now",      {4, 0, 3, 0, 3}, {6, 1, 1, 0, 0, 0, 0}, {4, 3, 0, 2, 2, 0, 0, 0}, {1, 0, 5}, 1, 0},
+    {"names",    {2, 1, 1, 4, 4}, {2, 2, 4, 2, 2, 2, 0}, {6, 1, 1, 1, 2, 1, 2, 0}, {1, 2, 3}, 2, 0},
+    {"members",  {4, 1, 1, 1, 3}, {1, 1, 0, 0, 0, 0, 6}, {3, 2, 1, 2, 2, 1, 1, 0}, {2, 2, 2}, 2, 8},
+    {"owners",   {4, 2, 2, 1, 3}, {4, 2, 1, 1, 1, 2, 0}, {4, 2, 1, 2, 3, 1, 1, 1}, {1, 5, 0}, 3, 0},
+    {"takeover", {8, 1, 1, 1, 1}, {1, 0, 0, 0, 0, 0, 0}, {3, 2, 1, 4, 3, 2, 1, 1}, {4, 1, 2}, 1, 2},
+};
+/* clang-format on */
+#define SCENARIOS (sizeof(scenarios) / sizeof(scenarios[0]))
+
+unsigned world_choose(const unsigned *weights, unsigned n)
+{
+    unsigned sum = 0, chosen = 0;
+
+    for (unsigned i = 0; i < n; i++) {
+        sum += weights[i];
+        if (weights[i] && os_below(sum) < weights[i])
+            chosen = i;
+    }
+    return chosen;
+}
+
+static void set_up(uint64_t seed, const char *scenario)
+{
+    static const unsigned entry_bytes[] = {16, 200, 1000, 4096, 5000};
+
+    world->scenario = &scenarios[seed % SCENARIOS];
+    for (size_t i = 0; scenario && i < SCENARIOS; i++)
+        if (strcmp(scenarios[i].name, scenario) == 0)
+            world->scenario = &scenarios[i];
+    for (unsigned i = 1; i < OS_MACHINES; i++)
+        snprintf(os->machines[i].name, sizeof(os->machines[i].name), "%s%u",
+                 i < FIRST_SERVER   ? "sk"
+                 : i < FIRST_CLIENT ? "ps"
+                                    : "c",
+                 i);
+    os->switch_in = (unsigned)os_span(4, 256);
+    os->latency_ns = os_span(20 * US, 2 * MS);
+    os->sync_ns = os_span(50 * US, 2 * MS);
+    world->members = ((1u << (os_one_in(4) ? 4 + os_below(2) : 3)) - 1) << FIRST_KEEPER;
+    world->flush_bytes = os_span(32 << 10, 1 << 20);
+    world->idle_s = (unsigned)os_span(1, 64);
+    world->model.entry_bytes = entry_bytes[os_below(5)];
+    os_say("scenario %s, %d safekeepers, entries of %u bytes", world->scenario->name,
+           __builtin_popcount(world->members), world->model.entry_bytes);
+}
+
+/* --- processes -------------------------------------------------------------------------------- */
+
+static void start(unsigned machine)
+{
+    struct host *h = &world->hosts[machine];
+
+    h->start_ns = os->now_ns;
+    if (machine >= FIRST_CLIENT && !world->calm) {
+        h->job = world_choose(world->scenario->jobs, JOBS);
+        h->name = (unsigned)os_below(world->scenario->names);
+        if (!(world->model.known.had[h->name] & ~world->model.known.lost[h->name]))
+            h->name = 0;
+        h->takeover = h->job == JOB_WRITE && os_one_in(world->scenario->takeover_in);
+    }
+    os_spawn(machine, machine < FIRST_SERVER   ? run_safekeeper
+                      : machine < FIRST_CLIENT ? run_pageserver
+                                               : run_mount);
+}
+
+static bool is_needed(unsigned machine)
+{
+    if (machine < FIRST_SERVER)
+        return world->members >> machine & 1 || machine == world->change.joins;
+    if (machine < FIRST_CLIENT)
+        return world->served || machine == FIRST_SERVER;
+    return world->served && !world->calm;
+}
+
+static void replace_disk(unsigned machine)
+{
+    os_say("FAULT %s loses its disk", os->machines[machine].name);
+    if (os->machines[machine].pid)
+        faults_kill(machine, 0);
+    os_disk_wipe(machine);
+    os_trouble(machine, os->now_ns + PATIENCE_NS);
+    world->hosts[machine].wipe = false;
+}
+
+/* Let time pass, and do what is due. */
+static void tick(uint64_t until_ns)
+{
+    until_ns = pfs_min64(until_ns, os->now_ns + TICK_NS);
+    for (unsigned i = 1; i < OS_MACHINES; i++) {
+        struct host *h = &world->hosts[i];
+
+        if (os->machines[i].ended)
+            faults_kill(i,
+                        world->calm && i >= FIRST_CLIENT ? 15 * SEC : os_span(200 * MS, 4 * SEC));
+        if (h->wipe)
+            replace_disk(i);
+        if (h->mend_ns && h->mend_ns <= os->now_ns)
+            faults_mend(i);
+        if (!os->machines[i].pid && is_needed(i) && h->start_ns <= os->now_ns)
+            start(i);
+    }
+    os_wait(os, until_ns);
+}
+
+static void wait_until(bool (*done)(void), const char *what)
+{
+    const uint64_t until_ns = os->now_ns + PATIENCE_NS;
+
+    while (!done()) {
+        if (os->now_ns >= until_ns) {
+            os_say_threads();
+            os_fail("progress: %s within %u s without faults", what, (unsigned)(PATIENCE_NS / SEC));
+        }
+        tick(NEVER);
+    }
+}
+
+/* --- a run ------------------------------------------------------------------------------------ */
+
+static bool is_served(void)
+{
+    return world->served;
+}
+
+static bool jobs_are_over(void)
+{
+    for (unsigned i = FIRST_CLIENT; i < OS_MACHINES; i++)
+        if (os->machines[i].pid)
+            return false;
+    return true;
+}
+
+/* A mount may be refused for a while, as long as the safekeepers hear from an earlier writer. */
+static bool is_verified(void)
+{
+    struct host *h = &world->hosts[FIRST_CLIENT];
+
+    if (!os->machines[FIRST_CLIENT].pid && !h->succeeded && h->start_ns <= os->now_ns) {
+        h->job = JOB_VERIFY;
+        start(FIRST_CLIENT);
+    }
+    return h->succeeded;
+}
+
+static void make_volume(void)
+{
+    os_spawn(FIRST_CLIENT, run_mkfs);
+    while (!os->machines[FIRST_CLIENT].ended)
+        os_wait(os, os->now_ns + SEC);
+    os_kill(FIRST_CLIENT);
+    wait_until(is_served, "the volume isn't served");
+}
+
+static void cause_faults(void)
+{
+    const uint64_t end_ns = os->now_ns + os_span(20 * SEC, 60 * SEC);
+    const uint64_t gap_ns = os_span(2 * SEC, 16 * SEC);
+
+    os->stall_in = os_one_in(4) ? 0 : (unsigned)os_span(300, 10000);
+    os->stall_max_ns = os_one_in(3) ? 16 * SEC : 200 * MS;
+    os->stall_in *= os->stall_max_ns > SEC ? 8 : 1;
+    while (os->now_ns < end_ns) {
+        const uint64_t next_ns = pfs_min64(os->now_ns + os_below(gap_ns), end_ns);
+
+        while (os->now_ns < next_ns)
+            tick(next_ns);
+        if (os->now_ns < end_ns)
+            faults_inject();
+    }
+    os->stall_in = 0;
+}
+
+/* The long ones last as long as they were meant to. */
+static void outlast_faults(void)
+{
+    uint64_t until_ns = 0;
+
+    for (unsigned i = 1; i < OS_MACHINES; i++) {
+        until_ns = pfs_max64(until_ns, world->hosts[i].mend_ns);
+        if (!os->machines[i].ended)
+            until_ns = pfs_max64(until_ns, os->machines[i].stalled_ns);
+        if (i < FIRST_CLIENT)
+            until_ns = pfs_max64(until_ns, world->hosts[i].start_ns);
+    }
+    while (os->now_ns < until_ns)
+        tick(until_ns);
+}
+
+void world_run(uint64_t seed, const char *scenario)
+{
+    json_object_seed(1);
+    os_begin(seed);
+    set_up(seed, scenario);
+    make_volume();
+    cause_faults();
+    world->calm = true;
+    os_say("no new faults or jobs begin");
+    outlast_faults();
+    wait_until(jobs_are_over, "a mount doesn't end its job");
+    world->hosts[FIRST_CLIENT].start_ns = 0;
+    wait_until(is_verified, "the branches can't be written, or the safekeepers changed,");
+    if (!world->counts[ELECTIONS] || !world->counts[OWNERS])
+        os_fail("limit: the log no longer tells of elections");
+}

@@ -1,0 +1,208 @@
+/* The shipped safekeepers, pageservers and mounts of a served volume under faults: runs seeds as
+ * the environment says. cluster_os.h tells how, and cluster_model.h what is checked.
+ *
+ *   SEED=n                     replay this one, and print its trace
+ *   DETAIL=ms                  ... with each step in the half second from this time on
+ *   SEEDS, SIM_SECONDS         how many to run from SEED_BASE on, or for how much CPU time
+ *   SCENARIO=name              one of cluster_world.c, whatever the seed
+ *   SURVEY=1                   go on after failures, with one line for each
+ *   EXCEPT="rule…"             go on within a run if one of these is broken */
+#include <inttypes.h>
+#include <malloc.h>
+#include <sched.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/resource.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "tests/sim/cluster_world.h"
+
+#define STUCK_S    120 /* of real time without a step */
+#define TAIL_LINES 50
+
+static struct {
+    uint64_t seeds, failures, steps, switches, stalls, simulated_ns, counts[COUNTS];
+} total;
+
+static uint64_t number(const char *name, uint64_t otherwise)
+{
+    const char *text = getenv(name);
+
+    return text && *text ? strtoull(text, NULL, 10) : otherwise;
+}
+
+static uint64_t cpu_ms(void)
+{
+    struct rusage r;
+
+    getrusage(RUSAGE_CHILDREN, &r);
+    return (uint64_t)((r.ru_utime.tv_sec + r.ru_stime.tv_sec) * 1000 +
+                      (r.ru_utime.tv_usec + r.ru_stime.tv_usec) / 1000);
+}
+
+/* --- one seed --------------------------------------------------------------------------------- */
+
+/* Passing the baton is cheapest on one CPU, and if a thread that is woken doesn't interrupt. */
+static _Noreturn void direct(uint64_t seed, const char *dir)
+{
+    cpu_set_t one;
+
+    CPU_ZERO(&one);
+    CPU_SET(sched_getcpu(), &one);
+    (void)sched_setaffinity(0, sizeof(one), &one);
+    (void)sched_setscheduler(0, SCHED_BATCH, &(struct sched_param){0});
+    mallopt(M_ARENA_MAX, 1);
+    mallopt(M_MMAP_THRESHOLD, 256 << 10); /* calloc() needn't touch what is never used */
+    prctl(PR_SET_PDEATHSIG, SIGKILL);
+    sigprocmask(SIG_SETMASK, &(sigset_t){0}, NULL);
+    os->detail_ns = getenv("DETAIL") ? OS_BOOT_NS + number("DETAIL", 0) * MS : 0;
+    if (chdir(dir) == 0) {
+        world_run(seed, getenv("SCENARIO"));
+        os->finished = true;
+    }
+    _exit(EXIT_SUCCESS);
+}
+
+/* Wait for all processes of a run. SIGCHLD is blocked. */
+static void watch(pid_t director, const sigset_t *child)
+{
+    uint64_t steps = 0;
+    pid_t pid;
+
+    for (unsigned idle_s = 0; (pid = waitpid(-1, NULL, WNOHANG)) >= 0;) {
+        if (pid > 0 || sigtimedwait(child, NULL, &(struct timespec){.tv_sec = 1}) > 0)
+            continue;
+        idle_s = steps == os->steps ? idle_s + 1 : 0;
+        steps = os->steps;
+        if (idle_s == STUCK_S) {
+            const struct os_thread *t = &os->threads[os->running];
+
+            snprintf(os->failure, sizeof(os->failure),
+                     "stuck: thread %s of %s takes no step. It spins, or waits in a function of "
+                     "the C library that needs a WRAP() in tests/sim/cluster_*.c",
+                     t->name, os->machines[t->machine].name);
+            kill(director, SIGKILL);
+        }
+    }
+    if (!os->finished && !os->failure[0])
+        strcpy(os->failure, "crash: the director has ended");
+}
+
+/* Leaves the result in `os` and `world`. */
+static void run_seed(uint64_t seed)
+{
+    char dir[] = "/dev/shm/pagefs-sim.XXXXXX";
+    sigset_t child;
+    pid_t pid;
+
+    if (os) {
+        munmap(os, sizeof(*os));
+        munmap(world, sizeof(*world));
+    }
+    os = os_share(sizeof(*os));
+    world = os_share(sizeof(*world));
+    sigemptyset(&child);
+    sigaddset(&child, SIGCHLD);
+    sigprocmask(SIG_BLOCK, &child, NULL);
+    fflush(stdout);
+    if (!mkdtemp(dir) || (pid = fork()) < 0) {
+        perror(dir);
+        exit(2);
+    }
+    if (pid == 0)
+        direct(seed, dir);
+    watch(pid, &child);
+    os_remove_tree(dir);
+}
+
+static void print_trace(unsigned lines)
+{
+    size_t from = os->trace_len;
+
+    while (from > 0 && (os->trace[from - 1] != '\n' || lines-- > 0))
+        from--;
+    fwrite(os->trace + from, 1, os->trace_len - from, stdout);
+}
+
+/* --- many ------------------------------------------------------------------------------------- */
+
+static void count(void)
+{
+    total.seeds++;
+    total.failures += os->failure[0] != 0;
+    total.steps += os->steps;
+    total.switches += os->switches;
+    total.stalls += os->stalls;
+    total.simulated_ns += os->now_ns - OS_BOOT_NS;
+    for (int i = 0; i < COUNTS; i++)
+        total.counts[i] += world->counts[i];
+}
+
+static void print_totals(void)
+{
+    static const char *const names[COUNTS] = {"fsyncs", "reads",    "elections",          "owners",
+                                              "fenced", "requests", "changes of members", "faults"};
+
+    printf("# %" PRIu64 " seeds in %" PRIu64 " ms of CPU: %" PRIu64 " simulated seconds, %" PRIu64
+           " steps, %" PRIu64 " switches, %" PRIu64 " stalls of threads\n#",
+           total.seeds, cpu_ms(), total.simulated_ns / SEC, total.steps, total.switches,
+           total.stalls);
+    for (int i = 0; i < COUNTS; i++)
+        printf(" %" PRIu64 " %s%c", total.counts[i], names[i], i + 1 < COUNTS ? ',' : '\n');
+}
+
+/* Run a seed again in a new process, whose addresses are different. */
+static bool replays(uint64_t seed, uint64_t hash)
+{
+    char text[32];
+    int status;
+    pid_t pid;
+
+    fflush(stdout);
+    pid = fork();
+    if (pid == 0) {
+        snprintf(text, sizeof(text), "%" PRIu64, seed);
+        setenv("SEED", text, 1);
+        snprintf(text, sizeof(text), "%" PRIu64, hash);
+        execl("/proc/self/exe", "sim_cluster", text, (char *)NULL);
+        _exit(127);
+    }
+    return pid > 0 && waitpid(pid, &status, 0) == pid && status == 0;
+}
+
+int main(int argc, char **argv)
+{
+    const bool one = getenv("SEED"), survey = number("SURVEY", 0);
+    const uint64_t first = number("SEED", number("SEED_BASE", 1));
+    const uint64_t seeds = one ? 1 : number("SEEDS", 0), ms = number("SIM_SECONDS", 15) * 1000;
+    uint64_t hash = 0;
+    bool same;
+
+    prctl(PR_SET_CHILD_SUBREAPER, 1);
+    for (uint64_t seed = first; seeds ? total.seeds < seeds : cpu_ms() < ms; seed++) {
+        run_seed(seed);
+        if (argc > 1) /* from replays() */
+            return os->hash != strtoull(argv[1], NULL, 10);
+        count();
+        hash = seed == first ? os->hash : hash;
+        if (one || (os->failure[0] && !survey))
+            print_trace(one ? UINT32_MAX : TAIL_LINES);
+        if (os->failure[0] && survey) {
+            printf("# %" PRIu64 " %s %s\n", seed, world->scenario->name, os->failure);
+        } else if (os->failure[0]) {
+            printf("# %s\n# replay with SEED=%" PRIu64 "\n", os->failure, seed);
+            break;
+        }
+    }
+    print_totals();
+    printf("%sok 1 - no rule of served volumes is broken\n", total.failures ? "not " : "");
+    same = total.failures || replays(first, hash);
+    printf("%sok 2 - seed %" PRIu64 " replays exactly%s\n1..2\n", same ? "" : "not ", first,
+           total.failures ? " # SKIP" : "");
+    return total.failures || !same ? EXIT_FAILURE : EXIT_SUCCESS;
+}
