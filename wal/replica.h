@@ -84,7 +84,8 @@ struct pfs_replication_ops {
     /* Find an LSN that is committed, can be fetched, and covers everything that was acknowledged
      * before the call, whether the writer lives, stalls or is dead. Never disturbs a writer. If
      * there is none, and only an election can settle the tail, holds the journal for a moment.
-     * Waits while it can't find out, unless the object is being stopped or the caller is canceled. Errors: PFS_ECANCELED, PFS_ENOMEM. Threads: any. */
+     * Waits while it can't find out, unless the object is being stopped or the caller is canceled.
+     * Errors: PFS_ECANCELED, PFS_ENOMEM. Threads: any. */
     int (*barrier)(struct pfs_replication *all, const struct pfs_segment_id *id, pfs_lsn *out);
     /* Report which branches still exist among those with ids below `limit` (ascending, never 0;
      * copied). The others can't be written here any more. If this process leads branch 0,

@@ -7,6 +7,7 @@
 #include "fs/remote/object_check.h"
 #include "fs/remote/publish.h"
 #include "fs/remote/writer.h"
+#include "fs/volume/volume_follow.h"
 #include "objstore/conditions.h"
 
 /* --- existing objects ------------------------------------------------------------------------- */
@@ -118,6 +119,22 @@ static int check_earlier(struct pfs_volume *vol, struct pfs_objstore *to)
                     to->url);
 }
 
+/* A clone has all that was acknowledged before it began, also on other machines. */
+static int pass_barriers(struct pfs_volume *vol)
+{
+    const struct pfs_catalog *c = pfs_volume_catalog(vol);
+    int err = 0;
+
+    for (unsigned i = 0; i < c->n_branches && !err; i++) {
+        const struct pfs_branch_ref *ref = &c->branches[i];
+
+        if (*ref->name && ref->made && ref->replicated)
+            err = pfs_volume_unless_deleted(vol, ref->id, pfs_branch_barrier(vol, ref->id));
+    }
+    pfs_volume_catalog_put(vol, c);
+    return err;
+}
+
 int pfs_clone_out(struct pfs_volume *vol, struct pfs_objstore *to, pfs_clone_progress *progress,
                   void *ctx, struct pfs_clone_stats *stats)
 {
@@ -130,7 +147,9 @@ int pfs_clone_out(struct pfs_volume *vol, struct pfs_objstore *to, pfs_clone_pro
     int err;
 
     memset(stats, 0, sizeof(*stats));
-    err = find_root(vol, to, &call, &root, etag);
+    err = pass_barriers(vol);
+    if (!err)
+        err = find_root(vol, to, &call, &root, etag);
     earlier = *etag != '\0';
     if (!err && earlier && is_put_out(vol))
         err = pfs_fail(PFS_EFENCED,

@@ -16,7 +16,7 @@
 
 #include "fs/volume/volume.h"
 
-/* Maximum number of remembered names; the least recently used one is dropped, unless it is an argument. */
+/* Of so many names, the least recently used one that isn't an argument is dropped. */
 #define PFS_RELATIVE_MAX 256
 #define PFS_RELATIVE_S   10
 

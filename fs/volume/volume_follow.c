@@ -99,5 +99,24 @@ int pfs_entry_follow(struct pfs_volume *vol, struct pfs_branch_entry *entry, enu
         err = pfs_store_barrier(entry->store, &committed);
     if (!err && lsn > committed)
         err = pfs_fail(PFS_EAGAIN, "LSN %s isn't committed yet", pfs_lsn_print(lsn).s);
-    return err || lsn <= pfs_store_head(entry->store) ? err : pfs_store_follow(entry->store, lsn);
+    if (!err && lsn > pfs_store_head(entry->store))
+        err = pfs_store_follow(entry->store, lsn);
+    /* Readers wait until there is room again; they must neither fail nor get less. */
+    return err == PFS_ENOSPC ? pfs_context(PFS_EAGAIN, "the newest commits don't fit here now")
+                             : err;
+}
+
+int pfs_branch_barrier(struct pfs_volume *vol, uint32_t id)
+{
+    struct pfs_branch_entry *entry;
+    int err;
+
+    if (!vol->role->follows)
+        return 0;
+    err = pfs_entry_acquire(vol, id, &entry);
+    if (err)
+        return err;
+    err = pfs_entry_follow(vol, entry, PFS_TO_READ, 0);
+    pfs_entry_put(vol, entry);
+    return err;
 }

@@ -21,6 +21,11 @@ int pfs_volume_followed(struct pfs_volume *vol, uint32_t id,
 /* Whether a branch is open, and has everything up to lsn, or will have in a moment. */
 bool pfs_volume_has(struct pfs_volume *vol, uint32_t id, pfs_lsn lsn);
 
+/* Wait until this volume has all that was acknowledged on a branch before the call, wherever it was
+ * written. Pinning a branch's head does the same. Does nothing in a role that doesn't follow.
+ * Errors: those of opening the branch, and of pfs_store_follow(). */
+int pfs_branch_barrier(struct pfs_volume *vol, uint32_t id) PFS_MUST_USE;
+
 /* From now on streams deliver everything that is committed, so callers that need it first wait for
  * the streams. */
 void pfs_volume_streams(struct pfs_volume *vol);

@@ -1,6 +1,6 @@
 #!/bin/bash
-# "Now" has the last commit that was acknowledged, although its writer never announced it: the writer
-# is stopped or killed the moment that fsync returns.
+# "Now" has the last commit that was acknowledged, although its writer never announced it: the
+# writer is stopped or killed the moment that fsync returns.
 . "$(dirname "$0")/lib.sh"
 . "$(dirname "$0")/quorum.sh"
 . "$(dirname "$0")/served.sh"
@@ -32,7 +32,10 @@ kill -CONT "$writer"
 ok '... and the writer goes on' dd of="$T/one/f" conv=fsync status=none <<<on
 
 commit_and_signal "$T/one/f" killed KILL "$writer"
-ok 'a writer dies: a branch is made' pagefs branch create dev --from main -V "$url"
+ok 'a writer dies: a clone is made' pagefs clone -q "$v" "file://$T/clone"
+ok '... and cloned back' pagefs clone -q "file://$T/clone" "$T/cloned"
+outputs '... which has its last commit' killed pagefs cat main:f -V "$T/cloned"
+ok '... a branch is made' pagefs branch create dev --from main -V "$url"
 outputs '... which has its last commit' killed pagefs cat dev:f -V "$url"
 outputs '... as has a time' killed pagefs cat main@-0s:f -V "$url"
 elsewhere two ro,branch=main || bail 'no reader'
