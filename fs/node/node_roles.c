@@ -167,7 +167,7 @@ static int open_to_write(struct pfs_node *node)
     return err;
 }
 
-/* Without its safekeepers, a directory may be all that is left of a volume, and must be readable. */
+/* Without its safekeepers, a directory may be all that is left, and must be readable. */
 static void settle_or_warn(struct pfs_node *node)
 {
     if (!node->remote && !node->opt->resumes && pfs_unsettled_branches_fetch(node->opt))

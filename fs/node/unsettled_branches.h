@@ -7,8 +7,8 @@
 #include "fs/node/mount_options.h"
 
 /* Bring such branches of opt->volume up to a barrier (wal/replica.h), without becoming anything's
- * writer. Does nothing while a writer has the directory. Errors: PFS_EBUSY another reader has it; too few safekeepers answer;
- * those of opening a volume and its branches. */
+ * writer. Does nothing while a writer has the directory. Errors: PFS_EBUSY another reader has it;
+ * too few safekeepers answer; those of opening a volume and its branches. */
 int pfs_unsettled_branches_fetch(const struct pfs_mount_options *opt) PFS_MUST_USE;
 
 #endif

@@ -13,7 +13,7 @@
 
 #define PREFIX    "readers/"
 #define NAME_ROOM 64
-#define FIRST_NS  (5 * PFS_NS_PER_S) /* time limit for the first attempt; pause after a failed one */
+#define FIRST_NS  (5 * PFS_NS_PER_S) /* limit for the first attempt; pause after a failure */
 #define RENEW_NS  (120 * PFS_NS_PER_S)
 /* The lease has expired; allows for small differences of clocks. */
 #define DEAD_NS (900 * PFS_NS_PER_S)

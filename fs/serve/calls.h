@@ -41,11 +41,11 @@
  *
  * A state is kept for PFS_SERVED_KEEP_S after a STATE call, and for as long as a mount's lease has
  * it. A lease is a random number, and its epoch counts the lists that the mount has made. A STATE
- * call names both as KEEP does, which adds its state to the lease. A KEEP adds its list, and removes
- * what was last wanted before the settled epoch, so a call that arrives late does no harm. A lease
- * lasts while a connection that has carried it is open, and PFS_SERVED_KEEP_S longer. Each list is
- * complete, so the next one restores a lease that has expired or was lost with its pageserver.
- * Reading a state that is no longer kept gives PFS_ERANGE, never wrong data. */
+ * call names both as KEEP does, which adds its state to the lease. A KEEP adds its list, and
+ * removes what was last wanted before the settled epoch, so a call that arrives late does no harm.
+ * A lease lasts while a connection that has carried it is open, and PFS_SERVED_KEEP_S longer. Each
+ * list is complete, so the next one restores a lease that has expired or was lost with its
+ * pageserver. Reading a state that is no longer kept gives PFS_ERANGE, never wrong data. */
 #ifndef PFS_SERVE_CALLS_H
 #define PFS_SERVE_CALLS_H
 

@@ -31,6 +31,7 @@ outputs '... which has it' stalls pagefs cat s1:f -V "$url"
 kill -CONT "$writer"
 ok '... and the writer goes on' dd of="$T/one/f" conv=fsync status=none <<<on
 
+mkdir "$T/clone"
 commit_and_signal "$T/one/f" killed KILL "$writer"
 ok 'a writer dies: a clone is made' pagefs clone -q "$v" "file://$T/clone"
 ok '... and cloned back' pagefs clone -q "file://$T/clone" "$T/cloned"
