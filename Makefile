@@ -211,7 +211,7 @@ $(FUZZ_BIN): $(OUT)/%: $(OUT)/obj/%.o $(if $(FUZZING),,$(OUT)/obj/tests/fuzz/dri
 
 # ---- tests -------------------------------------------------------------------------------------
 .PHONY: unit sim fuzz-replay sh check check-run check-uring check-s3-full check-san check-san-run lint \
-    format fuzz fuzz-run soak plateau check-postgres postgres-samples
+    format fuzz fuzz-run soak plateau soak-served check-postgres postgres-samples
 
 # Those of $(1) with $(TESTS) in their names.
 chosen = $(strip $(if $(TESTS),$(foreach t,$(1),$(if $(findstring $(TESTS),$(t)),$(t))),$(1)))
@@ -292,11 +292,15 @@ fuzz-run: $(FUZZ_BIN)
 	        -artifact_prefix=$$new- $$new $$(test ! -d $$old || echo $$old); \
 	done
 
+soak = SOAK_TESTS='$(1)' SOAK_MINUTES=$(SOAK_MINUTES) $(TEST_ENV) tests/soak.sh
 soak: all tests $(SIM_BIN) ## simulations and crash tests with new seeds for SOAK_MINUTES
-	SOAK_MINUTES=$(SOAK_MINUTES) $(TEST_ENV) tests/soak.sh $(SIM_BIN) $(SH_TESTS)
+	$(call soak,plateau served_faults) $(SIM_BIN) $(SH_TESTS)
 
 plateau: all ## of `make soak` only this: no disk keeps growing under steady writing
-	SOAK_MINUTES=$(SOAK_MINUTES) $(TEST_ENV) tests/soak.sh
+	$(call soak,plateau)
+
+soak-served: all $(TOOL_BIN) ## ... or only this: random faults against a served volume
+	$(call soak,served_faults)
 
 # ---- to see it -----------------------------------------------------------------------------------
 .PHONY: quickstart quickstart-stop bench

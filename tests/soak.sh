@@ -1,9 +1,9 @@
 #!/bin/bash
 # Simulations and crash tests again and again, with new seeds, for SOAK_MINUTES. Ends at the first
-# failure; the seed and the test's log say how to see it again. Beside them runs
-# soak/plateau.t, which mostly waits.
+# failure; the seed and the test's log say how to see it again. Beside them run the long tests of
+# tests/soak that SOAK_TESTS names, which mostly wait.
 #
-#     tests/soak.sh [SIMULATION... TEST.t...]
+#     SOAK_TESTS='NAME...' tests/soak.sh [SIMULATION... TEST.t...]
 set -eu
 
 export SOAK_MINUTES=${SOAK_MINUTES:-30}
@@ -11,9 +11,12 @@ end=$((SECONDS + SOAK_MINUTES * 60))
 round=0
 export SOAK=1
 mkdir -p "${TEST_LOGS:?is set by the Makefile}"
-bash tests/soak/plateau.t >"$TEST_LOGS/plateau.t.log" 2>&1 &
-plateau=$!
-trap 'kill "$plateau"; wait' EXIT
+declare -A running
+for name in ${SOAK_TESTS:?is set by the Makefile}; do
+    bash "tests/soak/$name.t" >"$TEST_LOGS/$name.t.log" 2>&1 &
+    running[$name]=$!
+done
+trap 'kill "${running[@]}"; wait' EXIT
 while test $# -gt 0 && test $SECONDS -lt $end; do
     round=$((round + 1))
     for file in "$@"; do
@@ -25,9 +28,11 @@ while test $# -gt 0 && test $SECONDS -lt $end; do
     done
 done
 code=0
-wait "$plateau" || code=$?
+for name in "${!running[@]}"; do
+    wait "${running[$name]}" || code=$?
+    echo "== $name.t"
+    grep -E '^(ok|not ok|#)' "$TEST_LOGS/$name.t.log"
+done
 trap - EXIT
-echo '== plateau.t'
-grep -E '^(ok|not ok|#)' "$TEST_LOGS/plateau.t.log"
 test "$code" = 0
 echo "$round rounds, no failure"
