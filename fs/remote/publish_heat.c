@@ -1,9 +1,9 @@
 /* Tracks how much layers are read.
  *
  * Layers created on this machine stay here, because new data is likely to be read soon, until they
- * exceed their limit or fill the disk. Then the coldest are removed, if the current root refers to them, so that
- * they can be fetched again. And a machine that mounts the volume later fetches the hottest layers
- * first (hot_layers.h). */
+ * exceed their limit or fill the disk. Then the coldest are removed, if the current root refers
+ * to them, so that they can be fetched again. And a machine that mounts the volume later fetches
+ * the hottest layers first (hot_layers.h). */
 #include <stdlib.h>
 #include <string.h>
 

@@ -6,8 +6,8 @@
 #include <string.h>
 
 #include "base/bytes.h"
+#include "tests/lib/segfiles.h"
 #include "wal/journal.h"
-#include "wal/reader.h"
 
 struct branch {
     struct branch *next;
@@ -84,104 +84,19 @@ static int wait_up(struct memquorum_machine *m)
     return m->stopped ? pfs_fail(PFS_ECANCELED, "stopped") : 0;
 }
 
-/* --- the files of a machine ------------------------------------------------------------------- */
-
-static int open_segment(const struct pfs_acquire *how, pfs_lsn start, struct pfs_file **out)
-{
-    unsigned char header[PFS_SEGMENT_HEADER];
-    struct iovec iov = {.iov_base = header, .iov_len = sizeof(header)};
-    char name[PFS_SEGMENT_NAME];
-    int err = pfs_segment_open(how->io, how->dir, &how->id, start, PFS_IO_RDWR, out);
-
-    if (err != PFS_ENOENT)
-        return err;
-    pfs_segment_name(name, how->dir, start);
-    err = how->io->ops->open(how->io, name, PFS_IO_RDWR | PFS_IO_CREATE, out);
-    if (err)
-        return err;
-    pfs_segment_encode_header(header, &how->id, start);
-    err = how->io->ops->allocate(*out, PFS_SEGMENT_HEADER + pfs_segment_size(&how->id));
-    if (!err)
-        err = how->io->ops->pwritev(*out, &iov, 1, 0);
-    if (err)
-        how->io->ops->close(*out);
-    return err;
-}
-
-/* Read or write [from, to) of the local files. */
-static int move(const struct pfs_acquire *how, pfs_lsn from, pfs_lsn to, unsigned char *bytes,
-                bool write)
-{
-    int err = 0;
-
-    while (from < to && !err) {
-        const uint64_t off = pfs_segment_offset(&how->id, from);
-        const size_t len = (size_t)pfs_min64(to - from, pfs_segment_size(&how->id) - off);
-        struct iovec iov = {.iov_base = bytes, .iov_len = len};
-        struct pfs_file *file;
-
-        err = open_segment(how, from - off, &file);
-        if (err)
-            return err;
-        err = write ? file->ops->pwritev(file, &iov, 1, PFS_SEGMENT_HEADER + off)
-                    : file->ops->pread(file, bytes, len, PFS_SEGMENT_HEADER + off);
-        file->ops->close(file);
-        from += len;
-        bytes += len;
-    }
-    return err;
-}
-
-/* Nothing stands behind lsn any more. */
-static int wipe(const struct pfs_acquire *how, pfs_lsn lsn)
-{
-    const uint64_t size = pfs_segment_size(&how->id);
-    unsigned char *zeros = need(calloc(1, (size_t)size));
-    char name[PFS_SEGMENT_NAME];
-    pfs_lsn *starts = NULL;
-    unsigned n = 0;
-    int err = pfs_segment_list(how->io, how->dir, &how->id, &starts, &n);
-
-    for (unsigned i = 0; i < n && !err; i++) {
-        pfs_segment_name(name, how->dir, starts[i]);
-        if (starts[i] >= lsn && starts[i] != how->first)
-            err = how->io->ops->unlink(how->io, name);
-        else if (starts[i] + size > lsn)
-            err = move(how, pfs_max64(lsn, starts[i]), starts[i] + size, zeros, true);
-    }
-    free(starts);
-    free(zeros);
-    return err;
-}
+/* --- acquiring and fetching ------------------------------------------------------------------- */
 
 static const struct pfs_replica_ops replica_ops;
-
-/* The end of what is here. */
-static int find_end(const struct pfs_acquire *how, pfs_lsn *end)
-{
-    struct pfs_entry *entries;
-    struct pfs_reader *reader;
-    struct pfs_record rec;
-    int err = pfs_reader_create(how->io, how->dir, &how->id, how->from, 0, &reader);
-
-    if (err)
-        return err;
-    while ((err = pfs_reader_next(reader, &rec, &entries)) == 0)
-        continue;
-    *end = pfs_reader_position(reader);
-    pfs_reader_destroy(reader);
-    return err == PFS_ETORN ? 0 : err;
-}
 
 /* What the branch begins with, or the rest of it, out of the local files. */
 static int begin(struct branch *b, const struct pfs_acquire *how)
 {
     pfs_lsn from = b->end, end;
-    int err = find_end(how, &end);
+    int err = segfiles_end(how, &end);
 
     if (err || from >= end)
         return err;
-    err = move(how, from, end, grow(b, end), false);
+    err = segfiles_move(how, from, end, grow(b, end), false);
     if (err)
         b->end = from;
     return err;
@@ -190,15 +105,16 @@ static int begin(struct branch *b, const struct pfs_acquire *how)
 static int bring(struct branch *b, const struct pfs_acquire *how)
 {
     struct pfs_file *file;
-    int err = wipe(how, b->end);
+    int err = segfiles_wipe(how, b->end);
 
     if (!err &&
         pfs_segment_offset(&how->id, b->end) != 0) { /* it is there, though nothing is new */
-        err = open_segment(how, pfs_segment_start(&how->id, b->end), &file);
+        err = segfiles_open(how, pfs_segment_start(&how->id, b->end), &file);
         if (!err)
             file->ops->close(file);
     }
-    return err ? err : move(how, how->from, b->end, b->bytes + (how->from - b->base), true);
+    return err ? err
+               : segfiles_move(how, how->from, b->end, b->bytes + (how->from - b->base), true);
 }
 
 static int check_free(const struct branch *b, const struct memquorum_machine *m,
@@ -318,7 +234,7 @@ static int fetch(struct pfs_replication *all, const struct pfs_acquire *how, pfs
     }
     /* What is here already is written again, as it is. */
     if (!err && how->from < b->end)
-        err = move(how, how->from, b->end, b->bytes + (how->from - b->base), true);
+        err = segfiles_move(how, how->from, b->end, b->bytes + (how->from - b->base), true);
     if (!err)
         *end_out = pfs_max64(b->end, how->from);
     pthread_mutex_unlock(&m->q->mu);

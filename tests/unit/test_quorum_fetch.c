@@ -53,17 +53,24 @@ static void start_writer(struct qmachine *m, const char *name)
     assert_int_equal(qmachine_acquire(m), 0);
 }
 
-static int fetch(struct qmachine *m, pfs_lsn to, pfs_lsn *end)
+/* `known` is where an earlier fetch has ended, as a store would tell. */
+static int fetch_after(struct qmachine *m, pfs_lsn known, pfs_lsn to, pfs_lsn *end)
 {
     struct pfs_replication *all = pfs_quorum_replication(m->quorum);
     struct pfs_acquire how = {.io = m->io,
                               .dir = m->name,
                               .id = {.branch = world.branch},
                               .first = PFS_LSN_FIRST,
-                              .from = PFS_LSN_FIRST};
+                              .from = PFS_LSN_FIRST,
+                              .known = known};
 
     memcpy(how.id.uuid, world.uuid, 16);
     return all->ops->fetch(all, &how, to, end);
+}
+
+static int fetch(struct qmachine *m, pfs_lsn to, pfs_lsn *end)
+{
+    return fetch_after(m, 0, to, end);
 }
 
 /* Has the reader's journal the same bytes as the writer's up to `end`, and do they end a record? */
@@ -148,7 +155,7 @@ static void test_quorum_fetch__beside_a_writer(void **state)
     for (unsigned i = 0; i < 20; i++) {
         pfs_lsn to = i % 2 ? w.committed : 0;
 
-        assert_int_equal(fetch(&b, to, &end), 0);
+        assert_int_equal(fetch_after(&b, last, to, &end), 0);
         assert_true(end >= to && end >= last);
         last = end;
     }
