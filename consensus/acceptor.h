@@ -64,6 +64,10 @@ void pfs_acceptor_receive(struct pfs_acceptor *a, const struct pfs_message *m,
 void pfs_acceptor_full(struct pfs_acceptor *a, const struct pfs_message *m,
                        struct pfs_actions *out);
 
+/* Everything below lsn is durable elsewhere, says somebody other than the leader: drop as much of
+ * it as is known to be committed here. */
+void pfs_acceptor_trim(struct pfs_acceptor *a, pfs_lsn lsn, struct pfs_actions *out);
+
 /* A FLUSH has finished: the journal is durable up to lsn. Calls for an older epoch, and repeated
  * calls, are harmless. */
 void pfs_acceptor_flushed(struct pfs_acceptor *a, pfs_lsn lsn, uint64_t epoch,

@@ -19,6 +19,22 @@ void pfs_acceptor_learn_commit(struct pfs_acceptor *a, pfs_lsn leader_commit,
     pfs_actions_add(out, PFS_ACT_COMMIT, commit);
 }
 
+static void begin_at(struct pfs_acceptor *a, pfs_lsn lsn, bool reset, struct pfs_actions *out)
+{
+    lsn = pfs_min64(lsn, a->state.commit);
+    if (lsn <= a->state.first)
+        return;
+    a->state.first = lsn;
+    pfs_actions_add(out, PFS_ACT_PERSIST, 0);
+    pfs_actions_add(out, reset ? PFS_ACT_RESET : PFS_ACT_TRIM, lsn);
+}
+
+void pfs_acceptor_trim(struct pfs_acceptor *a, pfs_lsn lsn, struct pfs_actions *out)
+{
+    begin_at(a, lsn, false, out);
+    pfs_acceptor_audit(a);
+}
+
 void pfs_acceptor_heed_trim(struct pfs_acceptor *a, pfs_lsn trim, struct pfs_actions *out)
 {
     bool reset = a->write < trim;
@@ -28,12 +44,7 @@ void pfs_acceptor_heed_trim(struct pfs_acceptor *a, pfs_lsn trim, struct pfs_act
         a->state.commit = a->write = a->flush = trim;
         a->epoch++;
     }
-    trim = pfs_min64(trim, a->state.commit);
-    if (trim <= a->state.first)
-        return;
-    a->state.first = trim;
-    pfs_actions_add(out, PFS_ACT_PERSIST, 0);
-    pfs_actions_add(out, reset ? PFS_ACT_RESET : PFS_ACT_TRIM, trim);
+    begin_at(a, trim, reset, out);
 }
 
 /* Write the leader's journal, which begins at the end of ours. */

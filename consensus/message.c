@@ -45,6 +45,8 @@ static const struct {
                        0},
     [PFS_MSG_BEAT] = {"beat", F(FLAGS), PFS_MSG_ENDING},
     [PFS_MSG_ECHO] = {"echo", F(TERM), 0},
+    [PFS_MSG_PUBLISHED] = {"published", F(END), 0},
+    [PFS_MSG_TRIMMING] = {"trimming", F(FLAGS), PFS_MSG_GRANTED},
 };
 
 uint32_t pfs_message_fields(unsigned type)
@@ -106,10 +108,10 @@ static bool is_acceptor(struct pfs_peer_id node)
 
 static int check_nodes(const struct pfs_message *m)
 {
-    bool from_acceptor = m->type == PFS_MSG_WELCOME || m->type == PFS_MSG_VOTE ||
-                         m->type == PFS_MSG_POSITION || m->type == PFS_MSG_DATA ||
-                         m->type == PFS_MSG_REFUSED || m->type == PFS_MSG_JOURNAL ||
-                         m->type == PFS_MSG_PRESENCE || m->type == PFS_MSG_ECHO;
+    bool from_acceptor =
+        m->type == PFS_MSG_WELCOME || m->type == PFS_MSG_VOTE || m->type == PFS_MSG_POSITION ||
+        m->type == PFS_MSG_DATA || m->type == PFS_MSG_REFUSED || m->type == PFS_MSG_JOURNAL ||
+        m->type == PFS_MSG_PRESENCE || m->type == PFS_MSG_ECHO || m->type == PFS_MSG_TRIMMING;
     bool from_any = m->type == PFS_MSG_READ;
     bool to_unknown = m->type == PFS_MSG_HELLO && m->to.id == 0 && m->to.incarnation == 0;
 

@@ -32,6 +32,9 @@
  *   CLAIM         p     a    a VOTE_REQUEST, only for an acceptor that finds the branch free
  *   BEAT          p     a    all who lead by this connection are there. ENDING: not for long
  *   ECHO          a     p    answer to a BEAT
+ *   PUBLISHED     p     a    from the volume's owner, whoever leads the branch: everything below
+ *                            `end` is in layers in object storage. For branch 0 only a question:
+ *   TRIMMING      a     p    the answer. GRANTED: I drop what is published
  *
  * Journal bytes follow APPEND, DATA and JOURNAL: data_len of them; the rest up to `end` are zeros.
  * They always end at the end of a record, so the journal of an acceptor always ends with a whole
@@ -93,7 +96,9 @@ enum pfs_message_type {
     PFS_MSG_CLAIM = 19,
     PFS_MSG_BEAT = 20,
     PFS_MSG_ECHO = 21,
-    PFS_MSG_LIMIT = 22,
+    PFS_MSG_PUBLISHED = 22,
+    PFS_MSG_TRIMMING = 23,
+    PFS_MSG_LIMIT = 24,
 };
 
 #define PFS_MSG_GRANTED UINT32_C(1)

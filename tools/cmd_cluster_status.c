@@ -52,8 +52,11 @@ void cmd_status_print_pageservers(const json_t *j)
     }
 }
 
-void cmd_status_print_change(const json_t *j)
+void cmd_status_print_notes(const json_t *j)
 {
+    if (pfs_json_bool(j, "trim_off"))
+        printf("trimming   off, so the journal only grows: %s\n",
+               pfs_shown(pfs_json_string(j, "trim_why")));
     if (*pfs_json_string(j, "change"))
         printf("changing   the safekeepers: %s\n", pfs_shown(pfs_json_string(j, "change")));
 }
@@ -75,7 +78,7 @@ static void print(const struct cmd_output *o)
         printf("safekeeper %-22s %s%s%s\n", pfs_shown(pfs_json_string(sk, "address")),
                cmd_safekeeper_state(sk), *why ? ": " : "", pfs_shown(why));
     }
-    cmd_status_print_change(o->reply);
+    cmd_status_print_notes(o->reply);
 }
 
 const struct cmd cmd_cluster_status = {

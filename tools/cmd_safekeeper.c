@@ -124,7 +124,7 @@ static void print_list(const struct cmd_output *o)
     }
     cmd_table_print(&t);
     if (!o->script)
-        cmd_status_print_change(o->reply);
+        cmd_status_print_notes(o->reply);
 }
 
 /* --- progress of a change --------------------------------------------------------------------- */

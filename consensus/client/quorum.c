@@ -104,6 +104,7 @@ static void turn(struct pfs_quorum *q, const bool *over)
     q->now_ms = pfs_mono_ms();
     due_ms = run_timers(q);
     pfs_quorum_send_live(q);
+    pfs_quorum_send_published(q);
     pfs_quorum_stream(q);
     due_ms = pfs_min64(due_ms, pfs_links_settle(&q->links, q->now_ms));
     due_ms = pfs_min64(due_ms, pfs_quorum_check(q));
@@ -240,6 +241,7 @@ static void release(struct pfs_quorum *q)
     pfs_poller_release(&q->poller);
     free(q->batch.data);
     free(q->live);
+    free(q->published);
     free(q->batch.entries);
     pthread_cond_destroy(&q->changed);
     pthread_cond_destroy(&q->idle);

@@ -107,6 +107,16 @@ int pfs_quorum_move(struct pfs_quorum *q, const struct pfs_members *members,
  * configuration. */
 void pfs_quorum_locate(struct pfs_quorum *q, struct pfs_members *members);
 
+/* Everything of the branch below lsn is in layers in object storage: have the safekeepers drop it,
+ * whoever writes the branch. Only for the process that has the volume, which calls this once with
+ * zeros, too, to have them asked whether they drop journal at all. Never waits. */
+void pfs_quorum_published(struct pfs_quorum *q, uint32_t branch, pfs_lsn lsn);
+/* List the connected safekeepers that don't: "safekeeper 2 runs without --trim; …", or "". */
+void pfs_quorum_name_keeping(struct pfs_quorum *q, char *text, size_t size);
+
+/* Whether too few safekeepers answer at the moment. */
+bool pfs_quorum_is_missing(struct pfs_quorum *q);
+
 /* The status as JSON: { "quorum": true, "safekeepers": [ { "id", "address", "state": "open"
  * ("silent": it doesn't answer; "connecting", "closed"), "why", "sent_bytes", "received_bytes",
  * "queued_bytes", "lag_bytes" } ], "branches": [ { "branch", "phase", "term", "written", "commit",

@@ -14,6 +14,7 @@
  *   quorum_wait.c     waiting for a commit
  *   quorum_members.c  learns and changes the members
  *   quorum_live.c     tells the safekeepers which branches still exist
+ *   quorum_published.c  tells them what they may drop
  *   quorum_status.c   watches whether there is a quorum, for log and status
  *
  * All state is guarded by mu, except atomics. One thread at a time is the driver (quorum.c): only
@@ -42,8 +43,10 @@
 /* What the quorum keeps for each of its links. */
 struct q_link {
     struct pfs_link base;
-    bool live_sent;    /* q->live was sent on this connection */
-    uint64_t full_ms;  /* when it last refused journal because its disk was full; 0: never */
+    bool live_sent;          /* q->live was sent on this connection */
+    uint64_t published_sent; /* q->published was sent on it up to this serial number */
+    bool keeps_all;          /* it has answered that it drops no journal */
+    uint64_t full_ms;        /* when it last refused journal because its disk was full; 0: never */
     uint64_t asked_ms; /* when the oldest unanswered message was sent; 0: none is unanswered */
 };
 
@@ -175,6 +178,12 @@ struct q_batch {
     struct pfs_entry *entries; /* for verifying records: PFS_RECORD_ENTRIES_MAX */
 };
 
+/* How much of a branch is in layers in object storage. */
+struct q_published {
+    pfs_lsn lsn;
+    uint64_t serial; /* counts the changes of all branches; 0: nothing is known */
+};
+
 struct pfs_quorum {
     struct pfs_replication base;
     atomic_bool sleeping; /* the driver is waiting in epoll, or about to */
@@ -212,7 +221,10 @@ struct pfs_quorum {
     unsigned char *live; /* data of the LIVE message (message.h), for all links; NULL: none yet */
     uint32_t live_len, live_end;
     uint32_t deleted; /* a branch that is still in what the links have sent as `live`, or 0 */
-    bool fenced;      /* branch 0 was fenced: nothing can be written any more */
+    struct q_published *published; /* by branch id */
+    uint32_t n_published;
+    uint64_t published_serial;
+    bool fenced; /* branch 0 was fenced: nothing can be written any more */
     char why[256];
     uint64_t missed_ms; /* since when the quorum is missing; 0: it isn't */
     bool missed_logged;
@@ -362,6 +374,14 @@ bool pfs_quorum_is_deleted(const struct pfs_quorum *q, uint32_t branch);
 void pfs_quorum_deleted(struct pfs_replication *all, uint32_t id);
 /* Send LIVE to safekeepers that haven't received it yet. */
 void pfs_quorum_send_live(struct pfs_quorum *q);
+
+/* --- quorum_published.c ----------------------------------------------------------------------- */
+
+/* Send PUBLISHED to safekeepers that haven't received the newest yet. */
+void pfs_quorum_send_published(struct pfs_quorum *q);
+/* A POSITION says where a member's journal begins. What it has dropped is durable elsewhere, so
+ * members that lag must skip it: they couldn't fetch it. */
+void pfs_quorum_see_first(struct q_branch *b, const struct pfs_message *position);
 
 /* --- quorum_status.c -------------------------------------------------------------------------- */
 

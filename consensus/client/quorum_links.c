@@ -89,6 +89,8 @@ static void changed(void *ctx, struct pfs_link *link)
     struct pfs_quorum *q = ctx;
 
     q_link_of(link)->live_sent = false;
+    q_link_of(link)->published_sent = 0;
+    q_link_of(link)->keeps_all = false;
     q_link_of(link)->asked_ms = 0;
     q->unchecked = true;
     if (link->open)
@@ -117,7 +119,9 @@ static void receive(void *ctx, struct pfs_link *link, const struct pfs_segment_i
         if (b)
             pfs_quorum_stream_refused(b, link->node);
     }
-    if (m->type == PFS_MSG_ECHO)
+    if (m->type == PFS_MSG_TRIMMING)
+        q_link_of(link)->keeps_all = !(m->flags & PFS_MSG_GRANTED);
+    if (m->type == PFS_MSG_ECHO || m->type == PFS_MSG_TRIMMING)
         return;
     if (b) {
         struct pfs_message current = *m;
@@ -125,6 +129,8 @@ static void receive(void *ctx, struct pfs_link *link, const struct pfs_segment_i
         if (!pfs_link_speaks(link, PFS_GREETING_PROBE))
             pfs_quorum_from_older(b, &current);
         pfs_quorum_branch_receive(b, &current);
+        if (m->type == PFS_MSG_POSITION)
+            pfs_quorum_see_first(b, m);
     }
     pfs_quorum_learners_receive(q, whose->branch, m);
 }

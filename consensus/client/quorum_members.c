@@ -81,6 +81,9 @@ int pfs_quorum_set_change(struct pfs_quorum *q, const struct pfs_members *now,
             b->n_asked = 0;
     q->config.members = both;
     q->next = *next;
+    /* A member that has joined had no branches yet when it was first told. */
+    for (struct pfs_link *link = q->links.first; link; link = link->next)
+        q_link_of(link)->published_sent = 0;
     for (unsigned i = 0; i < both.n; i++) {
         const struct pfs_link *link = pfs_links_at(&q->links, both.at[i].address);
 

@@ -145,6 +145,16 @@ uint64_t pfs_quorum_check(struct pfs_quorum *q)
     return is_steady(q) ? UINT64_MAX : q->check_ms;
 }
 
+bool pfs_quorum_is_missing(struct pfs_quorum *q)
+{
+    bool missing;
+
+    pthread_mutex_lock(&q->mu);
+    missing = find_lacking(q) != NULL;
+    pthread_mutex_unlock(&q->mu);
+    return missing;
+}
+
 /* --- status ----------------------------------------------------------------------------------- */
 
 /* How many bytes this safekeeper lags behind, in its slowest branch. */

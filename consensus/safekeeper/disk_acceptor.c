@@ -324,6 +324,13 @@ int pfs_disk_acceptor_receive(struct pfs_disk_acceptor *h, const struct pfs_mess
     return carry_out_all(h);
 }
 
+int pfs_disk_acceptor_trim(struct pfs_disk_acceptor *h, pfs_lsn lsn)
+{
+    h->actions.n = 0;
+    pfs_acceptor_trim(&h->core, lsn, &h->actions);
+    return carry_out_all(h);
+}
+
 int pfs_disk_acceptor_settle(struct pfs_disk_acceptor *h)
 {
     return h->core.state.commit == h->persisted_commit ? 0 : persist(h);

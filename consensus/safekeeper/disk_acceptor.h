@@ -53,6 +53,8 @@ int pfs_disk_acceptor_peek(const struct pfs_disk_acceptor_config *config,
 int pfs_disk_acceptor_receive(struct pfs_disk_acceptor *hosted, const struct pfs_message *m,
                               bool may_trim) PFS_MUST_USE;
 int pfs_disk_acceptor_tick(struct pfs_disk_acceptor *hosted, bool *rests) PFS_MUST_USE;
+/* See pfs_acceptor_trim(). Takes a sync. */
+int pfs_disk_acceptor_trim(struct pfs_disk_acceptor *hosted, pfs_lsn lsn) PFS_MUST_USE;
 /* See pfs_acceptor_unreachable(). May be called from `send`. */
 void pfs_disk_acceptor_unreachable(struct pfs_disk_acceptor *hosted, struct pfs_peer_id node);
 /* Record the commit LSN on disk, so that a loss of committed journal is noticed. Call this when the

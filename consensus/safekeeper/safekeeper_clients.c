@@ -122,6 +122,7 @@ static bool fits_role(const struct sk_client *client, const struct pfs_message *
     case PFS_MSG_CONFIGURE:
     case PFS_MSG_READ:
     case PFS_MSG_LIVE:
+    case PFS_MSG_PUBLISHED:
         return pfs_conn_greeting(client->conn)->role == PFS_ROLE_WRITER;
     default:
         return false;
@@ -146,7 +147,9 @@ static int check_message(const struct sk_client *client, const struct pfs_segmen
         m->type == PFS_MSG_FOLLOW)
         return pfs_rights_check(pfs_conn_rights(client->conn), PFS_MAY_READ, whose->uuid,
                                 whose->branch);
-    return check_leader(client, whose->uuid, m->type == PFS_MSG_LIVE ? 0 : whose->branch);
+    return check_leader(client, whose->uuid,
+                        m->type == PFS_MSG_LIVE || m->type == PFS_MSG_PUBLISHED ? 0
+                                                                                : whose->branch);
 }
 
 static void drop(struct pfs_safekeeper *sk, enum sk_drop why)
@@ -191,6 +194,8 @@ static void take(struct pfs_safekeeper *sk, struct sk_client *client,
         drop(sk, SK_DROP_ROLE);
     } else if (m->type == PFS_MSG_LIVE && pfs_peer_id_same(m->to, sk->node)) {
         sk_branches_live(sk, whose, m);
+    } else if (m->type == PFS_MSG_PUBLISHED) {
+        sk_trim_published(sk, client, whose, m);
     } else if (m->type == PFS_MSG_BEAT) {
         sk_presence_beat(sk, client, whose, m);
     } else if (m->type == PFS_MSG_FOLLOW) {

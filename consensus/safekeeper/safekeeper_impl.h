@@ -10,6 +10,7 @@
  *   safekeeper_sync.c      syncs all journals that need it
  *   safekeeper_feeds.c     sends committed journal to followers
  *   safekeeper_space.c     quota and reserve
+ *   safekeeper_trim.c      drops journal that is in object storage
  *   safekeeper_threads.c   threads for slow operations
  *   safekeeper_report.c    the report as JSON; safekeeper_metrics.c: for Prometheus
  *
@@ -129,7 +130,9 @@ struct sk_branch {
     struct pfs_disk_acceptor *hosted; /* NULL: closed */
     pfs_lsn left_write, left_flush;   /* where its journal ended when it was closed; 0: unknown */
     uint64_t used_ms;
-    uint64_t bytes; /* of journal; an estimate while it is closed */
+    uint64_t bytes;    /* of journal; an estimate while it is closed */
+    pfs_lsn published; /* everything below is in object storage, says the volume's owner */
+    bool trim_due;     /* it wasn't trimmed since that was said */
 
     int err; /* why it is out of service; try again at retry_ms */
     uint64_t retry_ms, logged_ms;
@@ -331,6 +334,14 @@ void sk_space_measure(struct sk_branch *b);
 /* pfs_disk_acceptor_config.may_grow */
 bool sk_space_may_grow(void *ctx, struct pfs_disk_acceptor *hosted, uint64_t bytes);
 void sk_space_check(struct pfs_safekeeper *sk);
+
+/* --- safekeeper_trim.c ------------------------------------------------------------------------ */
+
+/* Handle a PUBLISHED. */
+void sk_trim_published(struct pfs_safekeeper *sk, struct sk_client *client,
+                       const struct pfs_segment_id *whose, const struct pfs_message *m);
+/* Trim some of the branches that need it. */
+void sk_trim_tick(struct pfs_safekeeper *sk);
 
 /* --- safekeeper_report.c, safekeeper_metrics.c ------------------------------------------------ */
 

@@ -38,6 +38,7 @@ static void tick(struct pfs_safekeeper *sk)
     pfs_tls_refresh(sk->tls);
     sk_space_check(sk);
     sk_branches_tick(sk);
+    sk_trim_tick(sk);
     sk->failing = sk->bad;
     sk_peers_tick(sk);
     /* Notice missing greetings, and what the kernel has found out about connections. */

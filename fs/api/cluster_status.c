@@ -174,6 +174,7 @@ static int cluster_status(struct pfs_node *node, const json_t *request, json_t *
 {
     if (node->served)
         return pfs_cluster_status_ask(node->served, node->volume, request, answer);
+    pfs_safekeepers_trim_status(node->safekeepers, answer);
     pfs_member_change_status(node->member_change, answer);
     return json_object_update_new(answer, describe(node)) ? pfs_fail(PFS_ENOMEM, "out of memory")
                                                           : 0;

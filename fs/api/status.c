@@ -182,6 +182,7 @@ json_t *pfs_status_json(struct pfs_node *node)
         json_object_set_new(j, "pageservers", pfs_served_volume_status(node->served));
     if (node->safekeepers)
         json_object_set_new(j, "replication", pfs_safekeepers_status(node->safekeepers));
+    pfs_safekeepers_trim_status(node->safekeepers, json_object_get(j, "replication"));
     pfs_member_change_status(node->member_change, json_object_get(j, "replication"));
     if (node->ingest)
         json_object_set_new(j, "followed", pfs_ingest_status(node->ingest));

@@ -26,6 +26,13 @@ static bool is_service(const struct pfs_node *node)
 
 /* --- where the volume comes from -------------------------------------------------------------- */
 
+static void note_published(void *ctx, uint32_t branch, pfs_lsn lsn)
+{
+    const struct pfs_node *node = ctx;
+
+    pfs_safekeepers_published(node->safekeepers, branch, lsn);
+}
+
 static int open_remote(struct pfs_node *node, struct pfs_remote_config config)
 {
     struct pfs_remote *remote = node->remote;
@@ -34,6 +41,8 @@ static int open_remote(struct pfs_node *node, struct pfs_remote_config config)
     pfs_node_set_remote(node, NULL);
     pfs_remote_close(remote);
     config.problems = node->problems;
+    config.published = note_published;
+    config.ctx = node;
     config.url = node->opt->home;
     config.options = node->opt->home_options;
     config.dir = node->opt->volume;

@@ -31,6 +31,24 @@ json_t *pfs_safekeepers_status(struct pfs_safekeepers *sk)
     return sk ? pfs_quorum_status(sk->quorum) : NULL;
 }
 
+void pfs_safekeepers_published(struct pfs_safekeepers *sk, uint32_t branch, pfs_lsn lsn)
+{
+    if (sk)
+        pfs_quorum_published(sk->quorum, branch, lsn);
+}
+
+void pfs_safekeepers_trim_status(struct pfs_safekeepers *sk, json_t *j)
+{
+    char why[512] = "the volume is in a directory, and only the journal can restore it";
+
+    if (!sk || (sk->node->role != PFS_NODE_OWNER && sk->node->role != PFS_NODE_EMBEDDED))
+        return;
+    if (sk->node->remote)
+        pfs_quorum_name_keeping(sk->quorum, why, sizeof(why));
+    json_object_set_new(j, "trim_off", json_boolean(*why));
+    pfs_json_set_text(j, "trim_why", why);
+}
+
 /* Record the term in which we lead the volume, for the next mount on this machine. */
 static void write_term(struct pfs_safekeepers *sk)
 {

@@ -77,6 +77,12 @@ void pfs_safekeepers_follower(struct pfs_safekeepers *sk, const struct pfs_membe
 /* The result of pfs_quorum_status(); NULL: no safekeepers. */
 json_t *pfs_safekeepers_status(struct pfs_safekeepers *sk);
 
+/* pfs_quorum_published(). */
+void pfs_safekeepers_published(struct pfs_safekeepers *sk, uint32_t branch, pfs_lsn lsn);
+/* On the node that has the volume, set the fields "trim_off" and "trim_why" of j: whether any of
+ * the safekeepers keeps all journal, and why. */
+void pfs_safekeepers_trim_status(struct pfs_safekeepers *sk, json_t *j);
+
 /* Do more than half of these members answer? Errors: PFS_EBUSY; the message names the others. */
 int pfs_safekeepers_reach(struct pfs_safekeepers *sk,
                           const struct pfs_members *members) PFS_MUST_USE;

@@ -10,6 +10,7 @@
 #include "base/path.h"
 #include "base/uuid.h"
 #include "consensus/client/safekeeper_reports.h"
+#include "fs/node/member_search.h"
 #include "fs/node/safekeepers_impl.h"
 #include "fs/node/standby.h"
 #include "fs/store/manifest.h"
@@ -262,14 +263,19 @@ int pfs_safekeepers_await_volume(struct pfs_node *node, const uint8_t uuid[16],
                                  const struct pfs_members *members, struct pfs_safekeepers **out,
                                  uint64_t *term_out)
 {
+    struct pfs_member_search search = {.node = node};
     struct pfs_safekeepers *sk;
     int err = find_members(node, uuid, members, &sk);
 
     if (err)
         return err;
     err = connect_quorum(sk);
+    search.quorum = sk->quorum;
+    if (!err)
+        err = pfs_member_search_start(&search);
     if (!err)
         err = pfs_quorum_await_volume(sk->quorum, term_out);
+    pfs_member_search_stop(&search);
     sk->holds = !err;
     if (err)
         pfs_safekeepers_close(sk);

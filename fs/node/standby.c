@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/workers.h"
+#include "consensus/client/quorum.h"
 #include "fs/node/node_impl.h"
 #include "fs/node/safekeepers.h"
 #include "fs/serve/ingest.h"
@@ -147,6 +148,22 @@ static void set_copy(struct pfs_standby *s, struct pfs_node *copy)
     pthread_mutex_lock(&s->mu); /* pfs_standby_stop() ends its waits */
     s->copy = copy;
     pthread_mutex_unlock(&s->mu);
+}
+
+int pfs_standby_set_members(struct pfs_standby *s, const struct pfs_members *members)
+{
+    int err = 0;
+
+    if (!s)
+        return 0;
+    pthread_mutex_lock(&s->mu);
+    if (s->copy) { /* the task may be waiting for the old ones, and can't refresh it then */
+        pthread_mutex_lock(&s->copy->mu);
+        err = s->copy->quorum ? pfs_quorum_set_members(s->copy->quorum, members) : 0;
+        pthread_mutex_unlock(&s->copy->mu);
+    }
+    pthread_mutex_unlock(&s->mu);
+    return err;
 }
 
 static int open_copy(struct pfs_standby *s)

@@ -200,6 +200,26 @@ int pfs_remote_members(struct pfs_remote *r, uint8_t uuid[16], struct pfs_member
     return 0;
 }
 
+int pfs_remote_newer_members(struct pfs_remote *r, uint64_t *generation, struct pfs_members *out)
+{
+    const struct pfs_obj_call call = {.cancel = pfs_cancel_flag()};
+    char etag[PFS_OBJ_ETAG_MAX];
+    struct pfs_catalog catalog;
+    struct pfs_root root;
+    int err = pfs_root_get(r->store, &call, &root, etag);
+
+    if (err)
+        return err;
+    if (root.catalog != *generation &&
+        (err = pfs_fetch_catalog(r->store, &call, &root, &catalog)) == 0) {
+        *generation = root.catalog;
+        *out = catalog.safekeepers;
+        pfs_catalog_release(&catalog);
+    }
+    pfs_root_release(&root);
+    return err;
+}
+
 bool pfs_remote_left_behind(const struct pfs_remote *r)
 {
     return r && !r->home.settled && !pfs_remote_wrote_last(&r->home, &r->root);
@@ -267,11 +287,21 @@ uint64_t pfs_remote_garbage_ns(void)
     return (s > 0 && s < GARBAGE_S ? s : GARBAGE_S) * PFS_NS_PER_S;
 }
 
+static void tell_published(const struct pfs_remote *r, const struct pfs_root *root)
+{
+    if (!r->config.published)
+        return;
+    r->config.published(r->config.ctx, 0, 0);
+    for (unsigned i = 0; i < root->n_branches; i++)
+        r->config.published(r->config.ctx, root->branches[i].id, root->branches[i].flushed);
+}
+
 static void on_root(void *ctx, const struct pfs_root *root)
 {
     struct pfs_remote *r = ctx;
     struct pfs_root copy;
 
+    tell_published(r, root);
     if (pfs_root_copy(root, &copy))
         return; /* then slightly older data is fetched */
     pthread_mutex_lock(&r->mu);
@@ -317,6 +347,7 @@ int pfs_remote_publish(struct pfs_remote *r)
                                                 .replaced_ctx = r};
     int err;
 
+    tell_published(r, &r->root);
     pthread_rwlock_wrlock(&r->publisher_lock);
     err = pfs_publisher_create(&config, &r->publisher);
     r->owned &= err != 0;

@@ -45,6 +45,10 @@ struct pfs_remote_config {
     bool offline;  /* if the store doesn't answer, use only local data until it does */
     bool cold;     /* don't prefetch anything */
     struct pfs_problems *problems; /* borrowed, or NULL */
+    /* Told how much of each branch is in the root's layers, when a writer starts and after each of
+     * its roots; first with zeros. Must not wait. May be NULL. */
+    void (*published)(void *ctx, uint32_t branch, pfs_lsn lsn);
+    void *ctx;
 };
 
 /* *out is NULL if the directory itself is the volume. Errors: PFS_ENOENT there is no volume;
@@ -68,6 +72,11 @@ struct pfs_path pfs_remote_writer_address(struct pfs_remote *r);
  * those of the store. */
 int pfs_remote_members(struct pfs_remote *r, uint8_t uuid[16],
                        struct pfs_members *out) PFS_MUST_USE;
+
+/* The same from the root that the store has now, unless its catalog has the generation *catalog,
+ * which is updated. Otherwise *out stays as it is. Threads: any. */
+int pfs_remote_newer_members(struct pfs_remote *r, uint64_t *catalog,
+                             struct pfs_members *out) PFS_MUST_USE;
 
 /* Whether the volume has continued without unsent data of this machine. */
 bool pfs_remote_left_behind(const struct pfs_remote *r);

@@ -43,6 +43,13 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: '{{ $labels.instance }} has a safekeeper that is far behind: pagefs safekeeper list'
+      - alert: PagefsTrimmingOff
+        # Only volumes in object storage have the second metric; the others are never trimmed.
+        expr: pagefs_replication_trim_off > 0 and on (instance) pagefs_home_lag_bytes
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} has a safekeeper that keeps journal which is in object storage: pagefs status says why'
       - alert: PagefsIngestLags
         expr: pagefs_ingest_lag_bytes > 2^28
         for: 5m

@@ -23,7 +23,7 @@ static bool from_acceptor(unsigned type)
 {
     return type == PFS_MSG_WELCOME || type == PFS_MSG_VOTE || type == PFS_MSG_POSITION ||
            type == PFS_MSG_DATA || type == PFS_MSG_REFUSED || type == PFS_MSG_PRESENCE ||
-           type == PFS_MSG_ECHO || type == PFS_MSG_JOURNAL;
+           type == PFS_MSG_ECHO || type == PFS_MSG_JOURNAL || type == PFS_MSG_TRIMMING;
 }
 
 struct pfs_message sample_message(unsigned type)
@@ -51,6 +51,7 @@ struct pfs_message sample_message(unsigned type)
         m.flush = m.write;
     if (fields & UINT32_C(1) << PFS_FIELD_FLAGS)
         m.flags = type == PFS_MSG_VOTE       ? PFS_MSG_GRANTED
+                  : type == PFS_MSG_TRIMMING ? PFS_MSG_GRANTED
                   : type == PFS_MSG_PRESENCE ? PFS_MSG_WRITTEN
                   : type == PFS_MSG_BEAT     ? PFS_MSG_ENDING
                   : type == PFS_MSG_POSITION ? PFS_MSG_ADOPTED | PFS_MSG_MISFIT

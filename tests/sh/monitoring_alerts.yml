@@ -13,6 +13,8 @@ tests:
       - {series: 'pagefs_request_seconds_bucket{op="fsync",le="+Inf",instance="a"}', values: 0+9x40}
       - {series: 'pagefs_home_lag_bytes{instance="a"}', values: 9x9 1e9x30}
       - {series: 'pagefs_replication_lag_bytes{instance="a"}', values: 9x9 1e9x30}
+      - {series: 'pagefs_replication_trim_off{instance="a"}', values: 0x9 1x30}
+      - {series: 'pagefs_replication_trim_off{instance="in-a-directory"}', values: 1x40}
       - {series: 'pagefs_ingest_lag_bytes{instance="a"}', values: 9x9 1e9x30}
       - {series: 'pagefs_safekeeper_disk_free_bytes{instance="a"}', values: 50x9 5x30}
       - {series: 'pagefs_safekeeper_disk_total_bytes{instance="a"}', values: 100x40}
@@ -29,6 +31,7 @@ tests:
           - {labels: '{alertname="PagefsSlowCommits"}', value: 1}
           - {labels: '{alertname="PagefsUploadLags"}', value: 1}
           - {labels: '{alertname="PagefsSafekeeperLags"}', value: 1}
+          - {labels: '{alertname="PagefsTrimmingOff"}', value: 1}
           - {labels: '{alertname="PagefsIngestLags"}', value: 1}
           - {labels: '{alertname="PagefsSafekeeperNearlyFull"}', value: 1}
           - {labels: '{alertname="PagefsSafekeeperDamaged"}', value: 1}

@@ -227,6 +227,7 @@ umount_vol "$mnt3"
 start_sk 6 --quota 2M || fail 'no safekeeper with a quota'
 mkvol "$T/small"
 mount_vol "$T/small" "$mnt3" -o "safekeepers=$(address 6)" || fail 'no volume on it'
+began=$SECONDS
 spawn dd if=/dev/urandom of="$mnt3/branches/main/much" bs=1M count=20 conv=fsync status=none
 waiting=$!
 says_full() { pagefs status -V "$T/small" >"$T/.full" && grep -q 'full.*no room' "$T/.full"; }
@@ -236,6 +237,9 @@ spawn pagefs branch create waits -V "$T/small"
 creating=$!
 ok '... who waits for it is told' \
     wait_for 60 grep -q 'waiting for the mount' "$T/spawn.$creating.log"
+sent=$(json_of '.replication.safekeepers[0].sent_bytes' pagefs status -V "$T/small")
+ok '... and it is only probed, with one record at a time' \
+    test "$((sent >> 20))" -le $((22 + SECONDS - began))
 kill_sk 6
 start_sk 6 --quota 0 || fail 'no safekeeper without'
 ok '... with more room all goes on' wait "$waiting"

@@ -367,7 +367,7 @@ void cmd_status_print(const json_t *j)
     cmd_status_print_problems(stdout, j);
     print_home(j);
     print_replication(j);
-    cmd_status_print_change(json_object_get(j, has(j, "cluster") ? "cluster" : "replication"));
+    cmd_status_print_notes(json_object_get(j, has(j, "cluster") ? "cluster" : "replication"));
     cmd_status_print_pageservers(j);
     print_holders(json_object_get(j, "pageserver"));
     if (has(store, "disk_total"))

@@ -15,8 +15,8 @@ void cmd_status_print_problems(FILE *f, const json_t *status);
 /* Parts of it that `pagefs cluster status` has, too: the table of that request's answer, and the
  * field "pageservers" of an object. */
 void cmd_status_print_stages(const json_t *cluster, bool script);
-/* How far a change of safekeepers is, if j says that one is under way. */
-void cmd_status_print_change(const json_t *j);
+/* What j says about the safekeepers as a whole: that they are changing, or keep all journal. */
+void cmd_status_print_notes(const json_t *j);
 void cmd_status_print_pageservers(const json_t *j);
 
 /* The state of a safekeeper in the words that people see; JSON and -H keep their own. */

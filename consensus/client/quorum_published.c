@@ -1,0 +1,96 @@
+/* Tells the safekeepers how much of each branch is in layers in object storage, so that they drop
+ * that journal. Only the process that has the volume knows this, and only its certificate is
+ * believed. It takes no election, and doesn't concern the branch's writer.
+ *
+ * Each connection gets all branches once, and from then on those that change. Branch 0 is never
+ * trimmed this way: its PUBLISHED only asks whether the safekeeper drops journal at all. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/bytes.h"
+#include "consensus/client/quorum_impl.h"
+
+/* Called with mu. */
+static bool make_room(struct pfs_quorum *q, uint32_t branch)
+{
+    const uint32_t n = branch + branch / 2 + 16;
+    struct q_published *all;
+
+    if (branch < q->n_published)
+        return true;
+    all = realloc(q->published, n * sizeof(*all));
+    if (!all)
+        return false;
+    memset(all + q->n_published, 0, (n - q->n_published) * sizeof(*all));
+    q->published = all;
+    q->n_published = n;
+    return true;
+}
+
+void pfs_quorum_published(struct pfs_quorum *q, uint32_t branch, pfs_lsn lsn)
+{
+    pthread_mutex_lock(&q->mu);
+    /* If memory is short, the next call tries again. */
+    if (make_room(q, branch) && (!q->published[branch].serial || lsn > q->published[branch].lsn)) {
+        q->published[branch] = (struct q_published){lsn, ++q->published_serial};
+        pfs_quorum_wake(q);
+    }
+    pthread_mutex_unlock(&q->mu);
+}
+
+static void send_news(struct pfs_quorum *q, struct pfs_link *link)
+{
+    struct pfs_message m = {.type = PFS_MSG_PUBLISHED, .from = {.id = 1}, .to = link->node};
+    struct pfs_segment_id whose = {0};
+
+    memcpy(whose.uuid, q->config.uuid, sizeof(whose.uuid));
+    pfs_conn_cork(link->conn, true);
+    for (; whose.branch < q->n_published; whose.branch++) {
+        m.end = q->published[whose.branch].lsn;
+        if (q->published[whose.branch].serial > q_link_of(link)->published_sent &&
+            !pfs_quorum_is_deleted(q, whose.branch))
+            pfs_conn_send(link->conn, &whose, &m);
+    }
+    pfs_conn_cork(link->conn, false);
+    q_link_of(link)->published_sent = q->published_serial;
+}
+
+void pfs_quorum_send_published(struct pfs_quorum *q)
+{
+    for (struct pfs_link *link = q->links.first; link; link = link->next)
+        if (q_link_of(link)->published_sent < q->published_serial && link->wanted &&
+            pfs_link_speaks(link, PFS_GREETING_PROBE) &&
+            pfs_conn_queued(link->conn) < PFS_CONN_QUEUE_MAX)
+            send_news(q, link);
+}
+
+void pfs_quorum_see_first(struct q_branch *b, const struct pfs_message *position)
+{
+    const pfs_lsn lsn = pfs_min64(position->first, b->p.commit);
+
+    if (b->leads && !b->err && position->term == b->p.term && lsn > b->p.trim &&
+        pfs_proposer_peer(&b->p, position->from))
+        pfs_proposer_trim(&b->p, b->p.first, lsn);
+}
+
+void pfs_quorum_name_keeping(struct pfs_quorum *q, char *text, size_t size)
+{
+    size_t len = 0;
+
+    text[0] = '\0';
+    pthread_mutex_lock(&q->mu);
+    for (struct pfs_link *link = q->links.first; link && len < size; link = link->next) {
+        const char *why = !link->wanted || !link->open ? NULL
+                          : !pfs_link_speaks(link, PFS_GREETING_PROBE)
+                              ? "is too old to be told what is published"
+                          : q_link_of(link)->keeps_all ? "runs without --trim"
+                                                       : NULL;
+
+        if (why)
+            len += (size_t)snprintf(text + len, size - len, "%ssafekeeper %" PRIu64 " %s",
+                                    len ? "; " : "", link->node.id, why);
+    }
+    pthread_mutex_unlock(&q->mu);
+}
