@@ -11,6 +11,7 @@
 #include <cmocka.h>
 
 #include "base/bytes.h"
+#include "base/clock.h"
 #include "fs/serve/answers.h"
 #include "fs/serve/served_layers.h"
 #include "fs/store/store_impl.h"
@@ -31,7 +32,8 @@ struct fixture {
     struct history h; /* the compute's store */
     pfs_lsn streamed; /* so far journal was streamed to the follower */
     unsigned calls;
-    bool hangs; /* the pageserver applies nothing */
+    bool hangs;      /* the pageserver applies nothing */
+    pfs_lsn back_at; /* it has just started, and has come only so far; 0: no */
 };
 
 /* All that the quorum has by now comes in pieces, some of it for the second time. */
@@ -75,6 +77,8 @@ static int tell_state(struct fixture *x, const struct pfs_call *call, struct pfs
     pfs_store_end(x->follower, &state.end, &state.end_prev);
     if (call->lsn != PFS_LSN_MAX)
         state.end = call->lsn;
+    else if (x->back_at)
+        state.end = x->back_at;
     state.horizon = pfs_store_horizon(x->follower);
     state.published = pfs_store_elsewhere(x->follower);
     state.next_ino = stats.next_ino;
@@ -257,6 +261,22 @@ static void test_store_served__memtables_go_when_the_pageserver_has_them(void **
     history_check_all(&x->h, 30);
 }
 
+static void test_store_served__a_writer_keeps_its_state_if_the_pageserver_goes_back(void **state)
+{
+    struct fixture *x = *state;
+    pfs_lsn early;
+
+    commit_durably(x, 20);
+    early = pfs_store_head(x->h.store);
+    commit_durably(x, 200);
+    stream(x);
+    assert_int_equal(pfs_store_flush(x->h.store), 0);
+    x->back_at = early;
+    x->h.store->asked_ns = pfs_mono_ns() - 3600 * PFS_NS_PER_S;
+    (void)pfs_store_renew_served(x->h.store);
+    history_check_all(&x->h, 30);
+}
+
 /* The pageserver knows what is in object storage, and the safekeepers listen to the writer. */
 static void test_store_served__safekeepers_drop_what_is_published(void **state)
 {
@@ -400,6 +420,7 @@ int main(void)
         TEST(test_store_served__a_backlog_is_fetched_in_pieces),
         TEST(test_store_served__a_follower_stays_open_while_it_is_written),
         TEST(test_store_served__memtables_go_when_the_pageserver_has_them),
+        TEST(test_store_served__a_writer_keeps_its_state_if_the_pageserver_goes_back),
         TEST(test_store_served__safekeepers_drop_what_is_published),
         TEST(test_store_served__a_slow_pageserver_slows_writers),
         TEST(test_store_served__reads_ahead),
