@@ -61,5 +61,7 @@ uint32_t pfs_presence_judge(const struct pfs_presence *p, const struct pfs_accep
         return judge_connected(p, m, hearing);
     if (p->state == PFS_PRESENCE_LOST && hearing->now_ms < p->lost_ms + PFS_PRESENCE_REDIAL_MS)
         return PFS_MSG_UNSURE;
+    if (p->state == PFS_PRESENCE_UNSEEN && hearing->now_ms < hearing->return_ms)
+        return PFS_MSG_UNSURE;
     return hearing->now_ms < hearing->doubt_ms ? PFS_MSG_UNSURE : 0;
 }

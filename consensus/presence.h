@@ -38,8 +38,8 @@ struct pfs_presence {
 /* What the caller knows about time and about the leader's connection. */
 struct pfs_hearing {
     uint64_t now_ms;
-    /* Until then, leaders may not have found us yet: we have just started, or stood still. */
-    uint64_t doubt_ms;
+    uint64_t return_ms;  /* we have started: until then, an unseen leader may still find us */
+    uint64_t doubt_ms;   /* we stood still: until then, any leader may be connecting again */
     uint64_t silence_ms; /* since the leader was heard, without the time in which we stood still */
     bool brief;          /* it only holds the branch, or has said that it is ending */
 };

@@ -195,13 +195,13 @@ static void add_members(struct pfs_members *to, const struct pfs_members *from)
             to->at[to->n++] = from->at[i];
 }
 
-/* The newest configuration of branch 0 in the reports. It has no members if there is none. */
-static struct pfs_config newest_config(const struct pfs_reports *reports, const uint8_t uuid[16])
+struct pfs_config pfs_reports_config(const struct pfs_reports *reports, const uint8_t uuid[16],
+                                     uint32_t id)
 {
     struct pfs_config newest = {0}, config;
 
     for (unsigned i = 0; i < reports->n; i++) {
-        const json_t *branch = pfs_report_branch_of(&reports->at[i], uuid, 0);
+        const json_t *branch = pfs_report_branch_of(&reports->at[i], uuid, id);
 
         if (!branch || pfs_report_read_config(json_object_get(branch, "config"), &config))
             continue;
@@ -214,7 +214,7 @@ static struct pfs_config newest_config(const struct pfs_reports *reports, const 
 int pfs_reports_members(const struct pfs_reports *reports, const uint8_t uuid[16],
                         struct pfs_members *out)
 {
-    const struct pfs_config newest = newest_config(reports, uuid);
+    const struct pfs_config newest = pfs_reports_config(reports, uuid, 0);
 
     if (newest.now.n == 0)
         return pfs_fail(PFS_ENOENT, "no safekeeper has a list of the volume's safekeepers");
@@ -284,7 +284,7 @@ static int check_set(const struct pfs_reports *reports, const struct pfs_members
  * from majorities of both its sets. If they have none, those that were asked count. */
 static int check_majority(const struct pfs_reports *reports, const uint8_t uuid[16])
 {
-    const struct pfs_config config = newest_config(reports, uuid);
+    const struct pfs_config config = pfs_reports_config(reports, uuid, 0);
     int err;
 
     if (config.now.n == 0)

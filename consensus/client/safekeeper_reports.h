@@ -7,7 +7,7 @@
 #include <stdint.h>
 
 #include "base/err.h"
-#include "consensus/members.h"
+#include "consensus/config.h"
 #include "net/tls.h"
 
 struct pfs_report {
@@ -60,6 +60,9 @@ const json_t *pfs_report_branch_of(const struct pfs_report *report, const uint8_
  * Errors: PFS_ENOENT; PFS_EINVAL there are several, and the message lists them. */
 int pfs_reports_choose(const struct pfs_reports *reports, bool given,
                        uint8_t uuid[16]) PFS_MUST_USE;
+/* The newest configuration of branch `id` in the reports; zeros if there is none. */
+struct pfs_config pfs_reports_config(const struct pfs_reports *reports, const uint8_t uuid[16],
+                                     uint32_t id);
 /* The members of a volume according to the newest configuration of its branch 0; both sets if that
  * is a joint configuration. Members that answered get the address at which they did. Errors:
  * PFS_ENOENT. */

@@ -190,13 +190,13 @@ struct pfs_safekeeper {
     atomic_bool stop, reload;
 
     uint64_t now_ms;
-    uint64_t awake_ms;           /* a clock that stands still when the loop does */
-    uint64_t doubt_ms;           /* see struct pfs_hearing */
-    uint64_t tick_ms;            /* the earliest time for the next one */
-    bool bad;                    /* a disk failure was found in this tick */
-    uint64_t accept_from_ms;     /* no connections are accepted before */
-    unsigned warnings;           /* since the last tick */
-    uint64_t stranger_logged_ms; /* when it was last logged that the wrong peer answers */
+    uint64_t awake_ms;            /* a clock that stands still when the loop does */
+    uint64_t return_ms, doubt_ms; /* see struct pfs_hearing */
+    uint64_t tick_ms;             /* the earliest time for the next one */
+    bool bad;                     /* a disk failure was found in this tick */
+    uint64_t accept_from_ms;      /* no connections are accepted before */
+    unsigned warnings;            /* since the last tick */
+    uint64_t stranger_logged_ms;  /* when it was last logged that the wrong peer answers */
     struct sk_client *clients;
     unsigned n_clients;
     struct pfs_idle_sockets idle; /* accepted clients that haven't greeted */

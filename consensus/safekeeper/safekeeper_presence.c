@@ -11,7 +11,9 @@
 
 void sk_presence_turn(struct pfs_safekeeper *sk, uint64_t now_ms)
 {
-    if (!sk->doubt_ms || now_ms - sk->now_ms > STALL_MS)
+    if (!sk->return_ms)
+        sk->return_ms = now_ms + RETURN_MS;
+    else if (now_ms - sk->now_ms > STALL_MS)
         sk->doubt_ms = now_ms + RETURN_MS;
     sk->awake_ms += pfs_min64(now_ms - sk->now_ms, TURN_MS);
     sk->now_ms = now_ms;
@@ -66,8 +68,11 @@ void sk_presence_before(struct sk_branch *b, const struct sk_client *client, str
             disconnect(b);
     }
     if (m->type == PFS_MSG_PROBE || m->type == PFS_MSG_CLAIM) {
-        const struct pfs_hearing hearing = {b->sk->now_ms, b->sk->doubt_ms, silence_ms(b),
-                                            is_brief(b->heard_on, state->leader)};
+        const struct pfs_hearing hearing = {.now_ms = b->sk->now_ms,
+                                            .return_ms = b->sk->return_ms,
+                                            .doubt_ms = b->sk->doubt_ms,
+                                            .silence_ms = silence_ms(b),
+                                            .brief = is_brief(b->heard_on, state->leader)};
 
         m->flags = pfs_presence_judge(&b->presence, state, m, &hearing);
     }

@@ -455,12 +455,16 @@ static void turn(struct agent *a)
     int err;
 
     a->watch.stuck_ms = 0;
+    a->watch.named = a->f.named;
     if (atomic_exchange(&a->watch.step_down, false) && role_now(a) == PFS_HA_PRIMARY)
         step_down(a);
     look_at_host(a);
     err = a->f.lost ? 0 : look_at_writer(a);
     a->f.replica &= a->f.own != a->f.named;
     publish(a);
+    /* All safekeepers that we know may have been replaced. With a server, don't wait for that. */
+    if (!err && !a->f.own && a->writer.state == PFS_WRITER_UNKNOWN)
+        err = pfs_ha_look(a->ha, &(uint32_t){0});
     if (!err) {
         action = pfs_failover_choose(&a->f);
         a->watch.reads = action == PFS_FAILOVER_TAKE || action == PFS_FAILOVER_COPY;

@@ -49,10 +49,14 @@ static void end_all(struct pfs_ha_watch *w, const char *why)
 /* Pause the primary while another host may be taking over. */
 static void keep_lease(struct pfs_ha_watch *w)
 {
-    const pid_t server = w->role == PFS_HA_PRIMARY ? w->server : 0;
+    const enum pfs_ha_role role = w->role;
+    /* If the pause has made a query of the agent time out, it takes the server for starting. */
+    const bool is_primary = role == PFS_HA_PRIMARY || (role == PFS_HA_STARTING && w->pause.server);
+    const pid_t server = is_primary ? w->server : 0;
     const bool cut_off = server && pfs_mono_ms() >= w->lease_ms;
 
-    if (w->pause.server && (!cut_off || w->pause.server != server)) {
+    if (w->pause.server &&
+        (!cut_off || w->pause.server != server || pfs_server_pause_has_lapsed(&w->pause))) {
         if (!cut_off && server)
             pfs_log_info("ha", "the safekeepers hear from this host again: the server goes on");
         pfs_server_resume(&w->pause, 0);
@@ -98,6 +102,29 @@ static bool look_meanwhile(void *ctx)
     return look(ctx, 0);
 }
 
+/* The safekeepers may be replaced while the server runs, and the agent reads the catalog only when
+ * something happens. So go by the named branch's own configuration. Returns whether that has other
+ * members than those that were asked. Called with mu. */
+static bool follow_members(struct pfs_ha_watch *w, const struct pfs_reports *reports)
+{
+    const uint32_t named = w->named;
+    const uint8_t *uuid = pfs_served_volume_uuid(w->ha->pageservers);
+    struct pfs_config config = pfs_reports_config(reports, uuid, named);
+
+    if (named != w->config_of)
+        w->config_term = w->generation = 0;
+    w->config_of = named;
+    if (pfs_config_cmp(config.term, config.generation, w->config_term, w->generation) <= 0)
+        return false;
+    w->config_term = config.term;
+    w->generation = config.generation;
+    if (pfs_members_same(&config.now, &w->members))
+        return false;
+    pfs_members_locate(&config.now, &w->members);
+    w->members = config.now;
+    return true;
+}
+
 static void ask(struct pfs_ha_watch *w)
 {
     const uint8_t *uuid = pfs_served_volume_uuid(w->ha->pageservers);
@@ -118,6 +145,11 @@ static void ask(struct pfs_ha_watch *w)
         return;
     pfs_writer_judge(&reports, uuid, mounted, w->ha->timeout_ms, &news);
     pthread_mutex_lock(&w->mu);
+    if (follow_members(w, &reports)) { /* former members miss every writer */
+        pthread_mutex_unlock(&w->mu);
+        pfs_reports_release(&reports);
+        return;
+    }
     pfs_reports_release(&w->reports);
     w->reports = reports;
     w->asked_ms = now_ms;
@@ -154,7 +186,10 @@ uint64_t pfs_ha_watch_writer(struct pfs_ha_watch *w, uint32_t branch, struct pfs
     uint64_t asked_ms;
 
     pthread_mutex_lock(&w->mu);
-    w->members = w->ha->catalog.safekeepers;
+    if (!pfs_members_identical(&w->listed, &w->ha->catalog.safekeepers)) {
+        w->members = w->listed = w->ha->catalog.safekeepers;
+        w->config_of = 0;
+    }
     pfs_writer_judge(&w->reports, pfs_served_volume_uuid(w->ha->pageservers), branch,
                      w->ha->timeout_ms, out);
     asked_ms = w->asked_ms;
@@ -203,7 +238,7 @@ int pfs_ha_watch_start(struct pfs_ha_watch *w, struct pfs_ha *ha)
     int err;
 
     w->ha = ha;
-    w->members = ha->catalog.safekeepers;
+    w->members = w->listed = ha->catalog.safekeepers;
     if (ha->health && (err = pfs_metrics_http_start(ha->health, &source, &w->http)))
         return pfs_context(err, "--health");
     pthread_mutex_init(&w->mu, NULL);

@@ -23,7 +23,8 @@ struct pfs_ha_watch {
     /* Written by the agent. */
     struct pfs_compute fence;
     _Atomic pid_t server;
-    atomic_bool reads; /* its turn reads much WAL, and may take any time */
+    _Atomic uint32_t named; /* the branch that has the name */
+    atomic_bool reads;      /* its turn reads much WAL, and may take any time */
     _Atomic enum pfs_ha_role role;
     _Atomic uint64_t takeovers;
     _Atomic uint64_t stuck_ms; /* the thread counts, and the agent sets it to 0 at each turn */
@@ -43,10 +44,13 @@ struct pfs_ha_watch {
     struct pfs_metrics_http *http;
     pthread_t thread;
     atomic_bool ends;
-    pthread_mutex_t mu;
-    struct pfs_members members; /* guarded by mu */
-    struct pfs_reports reports; /* guarded by mu */
-    uint64_t asked_ms;          /* guarded by mu: when they were asked for */
+    pthread_mutex_t mu;               /* guards the rest */
+    struct pfs_members listed;        /* in the agent's catalog */
+    struct pfs_members members;       /* those that are asked: the same, or by a configuration */
+    uint32_t config_of;               /* of this branch, */
+    uint64_t config_term, generation; /* which is named by these */
+    struct pfs_reports reports;
+    uint64_t asked_ms; /* when they were asked for */
 };
 
 /* Blocks the signals that the thread takes; call this before any other thread starts. */

@@ -3,39 +3,51 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <poll.h>
 #include <signal.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/child.h"
 #include "base/path.h"
 
-/* Whether the process is the server or its child. One that somebody else has stopped stays so. */
-static bool belongs(pid_t pid, pid_t server)
-{
-    FILE *f = fopen(pfs_path("/proc/%d/stat", (int)pid).s, "re");
-    int parent = 0;
-    char state = 'T';
+#define GUARD_LOOK_MS 500
 
-    if (!f)
+/* Returns false if the process is stopped, or doesn't exist. Allocates nothing, for the guard. */
+static bool runs(pid_t pid, pid_t *parent_out)
+{
+    const int fd = open(pfs_path("/proc/%d/stat", (int)pid).s, O_RDONLY | O_CLOEXEC);
+    char text[128] = "";
+    const char *fields;
+
+    if (fd < 0)
         return false;
-    (void)!fscanf(f, "%*d (%*[^)]) %c %d", &state, &parent);
-    fclose(f);
-    return state != 'T' && (pid == server || parent == server);
+    (void)!read(fd, text, sizeof(text) - 1);
+    close(fd);
+    fields = strrchr(text, ')'); /* "PID (NAME) STATE PARENT" */
+    if (!fields || strlen(fields) < 4)
+        return false;
+    *parent_out = (pid_t)strtol(fields + 3, NULL, 10);
+    return fields[2] != 'T';
 }
 
+/* Stop the process if it is the server or its child. One that somebody else has stopped stays so.
+ * The guard is told first, since we may die at any moment. */
 static int stop(struct pfs_server_pause *p, pid_t pid)
 {
-    pid_t *pids;
+    pid_t parent, *pids;
 
-    if (!belongs(pid, p->server))
+    if (!runs(pid, &parent) || (pid != p->server && parent != p->server))
         return 0;
     pids = reallocarray(p->pids, p->n + 1, sizeof(*pids));
     if (!pids)
         return pfs_fail(PFS_ENOMEM, "out of memory");
     p->pids = pids;
+    if (write(p->fds[1], &pid, sizeof(pid)) != sizeof(pid))
+        return pfs_fail_errno(errno, "can't pause so many processes");
     if (kill(pid, SIGSTOP) == 0)
         p->pids[p->n++] = pid;
     return 0;
@@ -47,31 +59,40 @@ static void signal_all(const struct pfs_server_pause *p, int signal)
         kill(p->pids[i], signal);
 }
 
+/* Wait until `agent` has died or is stopped, and continue the processes that the pipe names. */
+static _Noreturn void guard(pid_t agent, int fd)
+{
+    struct pollfd hung_up = {.fd = STDIN_FILENO};
+    pid_t pid;
+
+    dup2(fd, STDIN_FILENO);
+    closefrom(STDOUT_FILENO);
+    while (poll(&hung_up, 1, GUARD_LOOK_MS) <= 0 && runs(agent, &pid))
+        continue;
+    while (read(STDIN_FILENO, &pid, sizeof(pid)) == sizeof(pid))
+        kill(pid, SIGCONT);
+    _exit(0);
+}
+
 static int start_guard(struct pfs_server_pause *p)
 {
-    int fds[2], errnum;
+    const pid_t agent = getpid();
+    int errnum;
     pid_t pid;
-    char byte;
 
-    if (pipe2(fds, O_CLOEXEC) != 0)
+    if (pipe2(p->fds, O_CLOEXEC | O_NONBLOCK) != 0)
         return pfs_fail_errno(errno, "pipe");
     pid = fork();
-    if (pid == 0) {
-        dup2(fds[0], STDIN_FILENO);
-        closefrom(STDOUT_FILENO);
-        while (read(STDIN_FILENO, &byte, 1) < 0 && errno == EINTR)
-            continue;
-        signal_all(p, SIGCONT);
-        _exit(0);
-    }
-    errnum = errno;
-    close(fds[0]);
+    if (pid == 0)
+        guard(agent, p->fds[0]);
     if (pid < 0) {
-        close(fds[1]);
+        errnum = errno;
+        close(p->fds[0]);
+        close(p->fds[1]);
         return pfs_fail_errno(errnum, "fork");
     }
+    setpgid(pid, pid); /* signals for our whole group must not reach it */
     p->guard = pid;
-    p->fd = fds[1];
     return 0;
 }
 
@@ -85,12 +106,19 @@ int pfs_server_pause(struct pfs_server_pause *p, pid_t server)
     p->server = server;
     if (!dir)
         return pfs_fail_errno(errno, "/proc");
-    err = stop(p, server); /* first, so that it starts no more */
+    err = start_guard(p);
+    if (!err)
+        err = stop(p, server); /* first, so that it starts no more */
     while (!err && (entry = readdir(dir)))
         if (atoi(entry->d_name) > 0 && atoi(entry->d_name) != server)
             err = stop(p, atoi(entry->d_name));
     closedir(dir);
-    return err ? err : start_guard(p);
+    return err;
+}
+
+bool pfs_server_pause_has_lapsed(const struct pfs_server_pause *p)
+{
+    return p->guard && pfs_child_has_ended(p->guard);
 }
 
 void pfs_server_resume(struct pfs_server_pause *p, int signal)
@@ -101,7 +129,8 @@ void pfs_server_resume(struct pfs_server_pause *p, int signal)
     if (p->guard) {
         kill(p->guard, SIGKILL);
         waitpid(p->guard, NULL, 0);
-        close(p->fd);
+        close(p->fds[0]);
+        close(p->fds[1]);
     }
     free(p->pids);
     *p = (struct pfs_server_pause){0};

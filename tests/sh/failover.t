@@ -20,7 +20,7 @@ agent_start a && settle
 agent_start b && agent_start c && settle
 client_start
 client_check 'three hosts'
-# An agent knows of no writer whenever the safekeepers take over a second to answer it.
+# An agent knows of no writer while the safekeepers are slow to answer it.
 shows() { test "$(pagefs ha status "$T/b")" = "$1"; }
 ok 'status' wait_for 60 shows 'b: standby, streaming; branch main is written at 10.9.0.2'
 fails 1 'runs for .* already' 'a second agent' pagefs ha run "pagefs://$ps_address" "$T/a"
@@ -30,6 +30,11 @@ sed 's/db1/10.9.0.2/g; s/db2/10.9.0.3/g; s/db3/10.9.0.4/g' \
 spawn "${mount_in[@]}" haproxy -db -f "$T/haproxy.cfg"
 proxied() { wait_for 60 holds core "inet_server_addr() = '${net_of[$primary]}'"; }
 ok 'HAProxy leads to the primary' proxied
+
+# The agents must follow, or they have no quorum for the fail-over below.
+sk_make 4 "${net_of[core]}:5464" core && sk_start 4 --reserve 64M
+ok 'a safekeeper is replaced' pagefs safekeeper replace 1 "${sk_address[4]}" -V "$v"
+sk_kill 1 && sk_kill 2
 
 # ---- a fail-over to standbys that lack commits, while the archive lags ---------------------------
 
@@ -48,6 +53,7 @@ before=$(starts)
 signal_part KILL a host
 rm "$T/archive/away"
 client_check 'the host is killed'
+sk_start 2 --reserve 64M
 settle
 is "$(ask any 'select count(*) from unsent')" 7 '... the rest was read from the volume'
 ok '... the other standby follows' wait_for 60 holds "${standbys[0]}" 'count(*) = 7 from unsent'

@@ -37,7 +37,7 @@ void presence_receive(struct world *w, unsigned node, const struct pfs_message *
 {
     struct pfs_acceptor *core = &w->acceptors[node].core;
     struct pfs_presence *presence = &w->presences[node];
-    const struct pfs_hearing hearing = {.now_ms = now_ms(w), .doubt_ms = w->doubts_ms[node]};
+    const struct pfs_hearing hearing = {.now_ms = now_ms(w), .return_ms = w->doubts_ms[node]};
     const unsigned leader = find_proposer(w, core->state.leader);
     const unsigned asker = find_proposer(w, m->from.id);
     const pfs_term term = core->state.term;

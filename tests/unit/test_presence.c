@@ -31,14 +31,19 @@ static void hear(struct pfs_presence *p, enum pfs_message_type type, pfs_term te
 
 static void test_presence__after_a_start_the_leader_has_time_to_return(void **state)
 {
-    const struct pfs_presence p = {0};
+    struct pfs_presence p = {0};
     const struct pfs_message successor = {.type = PFS_MSG_PROBE, .from.id = ASKER, .own_term = 5};
-    const struct pfs_hearing early = {.now_ms = 1, .doubt_ms = 2};
+    const struct pfs_hearing early = {.now_ms = 1000, .return_ms = 2000};
 
     (void)state;
     assert_int_equal(judge(&p, 0, early), PFS_MSG_UNSURE);
-    assert_int_equal(judge(&p, 0, (struct pfs_hearing){.now_ms = 2, .doubt_ms = 2}), 0);
+    assert_int_equal(judge(&p, 0, (struct pfs_hearing){.now_ms = 2000, .return_ms = 2000}), 0);
     assert_int_equal(pfs_presence_judge(&p, &five, &successor, &early), 0);
+    hear(&p, PFS_MSG_APPEND, 5); /* it has returned, and then dies */
+    pfs_presence_lose(&p, 0);
+    assert_int_equal(judge(&p, 0, early), 0);
+    assert_int_equal(judge(&p, 0, (struct pfs_hearing){.now_ms = 1000, .doubt_ms = 2000}),
+                     PFS_MSG_UNSURE);
 }
 
 static void test_presence__silence_counts_only_if_the_asker_says_so(void **state)
