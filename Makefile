@@ -174,6 +174,7 @@ $(UNIT_BIN) $(SIM_BIN) $(TOOL_BIN): $(OUT)/%: $(OUT)/obj/%.o $(TESTLIB) $(LIB)
 	$(Q)$(LINK) $(WRAPS) -o $@ $(filter %.o,$^) $(TESTLIB) $(LIB) $(PKG_LIBS) $(TEST_LIBS)
 
 $(filter-out %/sim_cluster,$(SIM_BIN)): $(call obj,$(SIMLIB_SRC))
+$(OUT)/tests/unit/test_catalog_crash: $(call obj,$(filter tests/sim/simdisk%,$(SIMLIB_SRC)))
 
 # A simulation again for each fault that it must find: one source is another. Those of takeovers,
 # fail-overs and clusters for those named so, and that of the consensus for the others.

@@ -59,6 +59,11 @@ static void first_line(char line[LINE_LEN + 1], uint64_t len)
              pfs_checksum(digits, 16));
 }
 
+static bool is_chain(const char *file, size_t len)
+{
+    return len >= LINE_LEN && memcmp(file, LINE_BEGIN, BEGIN_LEN) == 0;
+}
+
 int pfs_catalog_write_text(struct pfs_io *io, const char *text, size_t len)
 {
     return pfs_io_replace_file(io, ".", PFS_REFS_NAME, text, len);
@@ -128,6 +133,35 @@ int pfs_catalog_store(struct pfs_io *io, const struct pfs_catalog_chain *chain,
                                    : pfs_catalog_write_text(io, text, len);
 }
 
+/* The line is written again, because after a failed sync Linux shows bytes that it never writes. */
+static int commit_again(struct pfs_io *io, const char *line)
+{
+    struct pfs_file *file;
+    int err = io->ops->open(io, PFS_REFS_NAME, PFS_IO_RDWR, &file);
+
+    if (err)
+        return err;
+    err = write_durably(file, line, LINE_LEN, 0);
+    if (err == PFS_ENOSPC) /* a full disk that copies on write must not prevent a mount */
+        err = file->ops->sync(file);
+    io->ops->close(file);
+    return err;
+}
+
+int pfs_catalog_sync(struct pfs_io *io)
+{
+    void *text;
+    size_t len;
+    int err = pfs_io_read_file(io, PFS_REFS_NAME, FILE_MAX, &text, &len);
+
+    if (err)
+        return err == PFS_ENOENT || err == PFS_ECORRUPT ? 0 : err;
+    if (is_chain(text, len))
+        err = commit_again(io, text);
+    free(text);
+    return err;
+}
+
 /* --- reading ---------------------------------------------------------------------------------- */
 
 static int parse_file(const char *text, size_t len, struct pfs_catalog *c)
@@ -135,7 +169,7 @@ static int parse_file(const char *text, size_t len, struct pfs_catalog *c)
     char line[LINE_LEN + 1] = "";
     uint64_t chain_len;
 
-    if (len < LINE_LEN || memcmp(text, LINE_BEGIN, BEGIN_LEN) != 0)
+    if (!is_chain(text, len))
         return pfs_catalog_parse(text, len, c);
     memcpy(line, text + BEGIN_LEN, 16);
     chain_len = strtoull(line, NULL, 16);

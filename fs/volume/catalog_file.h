@@ -39,5 +39,8 @@ void pfs_catalog_chain_add(struct pfs_catalog_chain *chain, const struct pfs_cat
  * isn't known which catalog is on disk, and the next text must be a whole one. */
 int pfs_catalog_store(struct pfs_io *io, const struct pfs_catalog_chain *chain,
                       const struct pfs_catalog *c, const char *text, size_t len) PFS_MUST_USE;
+/* Make a change durable that the last writer has committed, but may not have synced. The next one
+ * calls this before it relies on the catalog. Damage is left for pfs_catalog_read() to report. */
+int pfs_catalog_sync(struct pfs_io *io) PFS_MUST_USE;
 
 #endif

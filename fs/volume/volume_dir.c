@@ -18,6 +18,7 @@
 #include "base/uuid.h"
 #include "fs/store/reserve.h"
 #include "fs/store/sealed.h"
+#include "fs/volume/catalog_file.h"
 #include "fs/volume/catalog_impl.h"
 #include "wal/segment.h"
 
@@ -348,6 +349,8 @@ static int open_volume(struct pfs_volume_dir *v, unsigned wait_ms)
         err = take_lock(v, wait_ms);
     if (!err && v->mode == PFS_VOLUME_WRITE) /* mkfs may have been killed before its last sync */
         err = v->io->ops->sync_dir(v->io, ".");
+    if (!err && v->mode == PFS_VOLUME_WRITE)
+        err = pfs_catalog_sync(v->io);
     if (!err && v->mode == PFS_VOLUME_WRITE && v->v1) {
         pfs_catalog_release(&v->catalog);
         err = read_volume_file(v); /* the lock's last holder may have upgraded it */

@@ -19,6 +19,7 @@
 #include "base/failpoint.h"
 #include "base/log.h"
 #include "fs/volume/branch_impl.h"
+#include "fs/volume/catalog_file.h"
 #include "tests/lib/history_fixture.h"
 
 static void build(struct hist *x)
@@ -157,8 +158,12 @@ static void fails_anywhere(int (*change)(struct hist *), bool lasting, unsigned 
 
 static void fails_once_or_for_good(int (*change)(struct hist *), unsigned least)
 {
-    fails_anywhere(change, true, least);
-    fails_anywhere(change, false, least);
+    for (unsigned large = 0; large < 2; large++) { /* the catalog is replaced, or appended to */
+        setenv(PFS_CATALOG_SMALL_VARIABLE, large ? "0" : "", 1);
+        fails_anywhere(change, true, least);
+        fails_anywhere(change, false, least);
+    }
+    unsetenv(PFS_CATALOG_SMALL_VARIABLE);
 }
 
 static void test_branch_faults__create_fails(void **state)
