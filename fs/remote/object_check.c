@@ -119,20 +119,21 @@ static int cmp_name(const void *a, const void *b)
     return strcmp(((const struct named *)a)->name, ((const struct named *)b)->name);
 }
 
-static int add_catalog(struct examine *x)
+/* Add an object of the catalog. Unless the one before it is unusable, read the catalog up to it. */
+static int add_refs(struct examine *x, const char *tag, bool *usable)
 {
+    struct pfs_root up_to = {0};
     struct named one = {0};
     struct pfs_catalog c;
     int err;
 
-    pfs_object_refs(one.name, x->root.base);
-    err = *x->root.base ? add(x, &one) : 0;
-    pfs_object_refs(one.name, x->root.refs);
-    if (!err)
-        err = add(x, &one);
-    if (err)
+    pfs_object_refs(one.name, tag);
+    err = add(x, &one);
+    if (err || !*usable)
         return err;
-    err = pfs_fetch_catalog(x->store, NULL, &x->root, &c);
+    snprintf(up_to.refs, sizeof(up_to.refs), "%s", tag);
+    err = pfs_fetch_catalog(x->store, NULL, &up_to, &c);
+    *usable = !err;
     x->keeps_journal = err || c.keep_journal;
     if (!err)
         pfs_catalog_release(&c);
@@ -141,6 +142,14 @@ static int add_catalog(struct examine *x)
         report(x, PFS_OBJECT_DAMAGED, one.name, pfs_err_message());
     }
     return err == PFS_ENOENT || err == PFS_ECORRUPT ? 0 : err;
+}
+
+static int add_catalog(struct examine *x)
+{
+    bool usable = true;
+    const int err = *x->root.base ? add_refs(x, x->root.base, &usable) : 0;
+
+    return err ? err : add_refs(x, x->root.refs, &usable);
 }
 
 static int list_named(struct examine *x)

@@ -15,7 +15,9 @@
 #include "fs/remote/clone.h"
 #include "fs/remote/fetch.h"
 #include "fs/remote/journal_piece.h"
+#include "fs/remote/object_check.h"
 #include "fs/remote/recover.h"
+#include "fs/volume/catalog_change.h"
 #include "tests/lib/history_fixture.h"
 
 #define SEGMENT (64 << 10)
@@ -286,6 +288,62 @@ static void test_remote_recover__without_a_catalog(void **state)
     pfs_root_release(&now);
 }
 
+/* Make the root's catalog a change after the present one, as it is in a large volume. */
+static void put_change(struct fixture *f)
+{
+    char name[PFS_OBJ_NAME_ROOM], etag[PFS_OBJ_ETAG_MAX], all[4096], *text;
+    struct pfs_catalog c;
+    size_t len;
+
+    pfs_root_release(&f->root);
+    must(pfs_root_get(f->store, NULL, &f->root, etag));
+    must(pfs_fetch_catalog(f->store, NULL, &f->root, &c));
+    f->root.catalog = ++c.generation;
+    must(pfs_catalog_change_text(&c, c.generation - 1, &(struct pfs_catalog_keys){0}, &text, &len));
+    strcpy(f->root.base, f->root.refs);
+    must(pfs_tag_make(f->root.refs, ++f->root.sequence));
+    pfs_object_refs(name, f->root.refs);
+    snprintf(all, sizeof(all), PFS_REFS_AFTER "%s\n%.*s", f->root.base, (int)len, text);
+    must(pfs_obj_put(f->store, NULL, name, all, strlen(all), PFS_OBJ_ALWAYS, NULL, NULL));
+    must(pfs_root_put(f->store, NULL, &f->root, etag));
+    pfs_catalog_release(&c);
+    free(text);
+}
+
+static void on_fault(void *ctx, enum pfs_object_fault fault, const char *name, const char *text)
+{
+    (void)fault, (void)text;
+    on_lost(ctx, name);
+}
+
+/* A check must name this object, and no other. */
+static void damage_refs(struct fixture *f, const char *tag)
+{
+    const struct pfs_object_check how = {.fault = on_fault, .ctx = f};
+    struct pfs_object_check_result result;
+    char name[PFS_OBJ_NAME_ROOM];
+
+    pfs_object_refs(name, tag);
+    must(pfs_obj_put(f->store, NULL, name, "x", 1, PFS_OBJ_ALWAYS, NULL, NULL));
+    f->lost[0] = '\0';
+    must(pfs_check_objects(f->store, &how, &result));
+    assert_int_equal(result.damaged + result.missing, 1);
+    said(f, name);
+}
+
+static void test_remote_recover__a_catalog_in_two_objects(void **state)
+{
+    struct fixture *f = *state;
+
+    put_change(f);
+    damage_refs(f, f->root.refs);
+    must(recover(f, (struct pfs_recover){.accept_loss = true}));
+    said(f, "the last catalog is missing or damaged");
+    assert_int_equal(f->out.lost, 1);
+    put_change(f);
+    damage_refs(f, f->root.base);
+}
+
 static void test_remote_recover__nothing_is_left(void **state)
 {
     struct fixture *f = *state;
@@ -494,6 +552,8 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(test_remote_recover__without_a_catalog, setup, teardown),
         cmocka_unit_test_setup_teardown(test_remote_recover__the_last_copy_is_damaged, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_remote_recover__a_catalog_in_two_objects, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_remote_recover__strange_objects, setup, teardown),
         cmocka_unit_test_setup_teardown(test_remote_recover__the_last_writer_counts, setup,
