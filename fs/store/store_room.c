@@ -4,6 +4,7 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/problems.h"
 #include "fs/store/layers.h"
 #include "fs/store/room.h"
 #include "fs/store/store_impl.h"
@@ -12,6 +13,7 @@
 #define SMALL_BYTES (2 * MIB) /* an idle writer keeps so much without asking again */
 #define RENEW_NS    (15 * PFS_NS_PER_S)
 #define NAP_NS      20000000 /* pause while the pageserver applies what was written */
+#define LONG_NAPS   250      /* after so many pauses the wait is reported */
 
 static struct pfs_room_source *source_of(const struct pfs_store *s)
 {
@@ -81,6 +83,15 @@ bool pfs_store_is_granted(const struct pfs_store *s, enum pfs_op op, uint64_t by
     return s->head + bytes <= s->grant.until || pfs_op_frees_space(op);
 }
 
+static void report_waiting(struct pfs_store *s)
+{
+    static const char why[] = "writes wait for the pageserver to grant room; see its log";
+
+    pfs_log_warn("store", "branch %u: %s", s->config.branch_id, why);
+    pfs_problem_set(s->io->problems, PFS_PROBLEM_PAGESERVER, &s->grant, 0, "branch %u: %s",
+                    s->config.branch_id, why);
+}
+
 int pfs_store_await_grant(struct pfs_store *s, enum pfs_op op, uint32_t bytes)
 {
     struct pfs_room room = {0};
@@ -93,9 +104,12 @@ int pfs_store_await_grant(struct pfs_store *s, enum pfs_op op, uint32_t bytes)
             err = pfs_journal_sync(s->journal, s->head);
             (void)nanosleep(&(struct timespec){.tv_nsec = NAP_NS}, NULL);
         }
+        if (n == LONG_NAPS)
+            report_waiting(s);
         if (!err)
             err = ask(s, bytes, &room);
     }
+    pfs_problem_clear(s->io->problems, PFS_PROBLEM_PAGESERVER, &s->grant);
     pthread_mutex_unlock(&s->room_mu);
     if (!err && room.full)
         return pfs_fail(PFS_ENOSPC, "the pageserver's disk is full; what is left is reserved for "

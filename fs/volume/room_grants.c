@@ -73,8 +73,8 @@ static int write_file(struct pfs_room_grants *g)
     return err;
 }
 
-/* Returns whether the promises are on disk now. The caller holds mu. */
-static bool save(struct pfs_room_grants *g)
+/* Put the promises on disk. The caller holds mu. */
+static int save(struct pfs_room_grants *g)
 {
     const int err = write_file(g);
 
@@ -86,7 +86,7 @@ static bool save(struct pfs_room_grants *g)
         p->saved = err ? pfs_min64(p->saved, p->until) : p->until;
     }
     g->failed = g->unsaved = err != 0;
-    return !err;
+    return err;
 }
 
 /* --- requests --------------------------------------------------------------------------------- */
@@ -152,9 +152,10 @@ static int grant(struct pfs_room_grants *g, uint32_t branch, const struct pfs_ro
     out->room_bytes = pfs_room_ledger_left(&g->ledger, branch, out->room_bytes);
     pfs_room_ledger_note(p, request, out->until);
     g->unsaved |= p->until < p->saved;
-    if (out->until > pfs_max64(request->head, p->saved) && !save(g)) {
+    if (out->until > pfs_max64(request->head, p->saved) && (err = save(g)) != 0) {
+        /* After any other error the writer waits: Postgres panics on ENOSPC. */
         out->until = pfs_max64(request->head, p->saved);
-        out->full = request->head + request->needs_bytes > out->until;
+        out->full = err == PFS_ENOSPC && request->head + request->needs_bytes > out->until;
     }
     return 0;
 }
@@ -181,10 +182,12 @@ static void free_space(struct pfs_volume *vol, uint32_t branch)
 {
     struct pfs_store *store;
 
-    if (pfs_mirror_look(vol, branch, NULL, &store) || !store)
-        return;
-    pfs_store_free_space(store);
-    pfs_mirror_look_end(vol, store);
+    if (pfs_mirror_look(vol, branch, NULL, &store) == 0 && store) {
+        pfs_store_free_space(store);
+        pfs_mirror_look_end(vol, store);
+    } else { /* merges of other branches may have taken the room */
+        (void)pfs_reserve_claim(pfs_volume_dir_reserve(vol->config.volume_dir));
+    }
 }
 
 static void look(struct pfs_room_grants *g, uint32_t branch, struct pfs_room *out)

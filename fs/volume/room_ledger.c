@@ -71,10 +71,19 @@ uint64_t pfs_room_ledger_left(const struct pfs_room_ledger *l, uint32_t branch, 
     return less(room_bytes, COST * promised_to_others(l, branch));
 }
 
+/* How much a writer gets in advance: half of what others have left, but only an equal part, so that
+ * those that came first give some back when they next ask. */
+static uint64_t advance_of(const struct pfs_room_ledger *l, uint64_t others, uint64_t room_bytes)
+{
+    const uint64_t all = room_bytes / ADVANCE_PART;
+
+    return pfs_min64(less(all, others) / 2, all / l->n / 2); /* up to twice that stays */
+}
+
 /* How much journal a writer should have before it, if `left` bytes of it fit. */
 static uint64_t share_of(const struct pfs_room_request *request, uint64_t advance, uint64_t left)
 {
-    uint64_t bytes = pfs_min64(advance / 2, ADVANCE_MAX);
+    uint64_t bytes = pfs_min64(advance, ADVANCE_MAX);
 
     bytes = pfs_max64(bytes, pfs_min64(left / LEAST_PART, LEAST_MAX));
     bytes =
@@ -89,7 +98,7 @@ void pfs_room_ledger_offer(const struct pfs_room_ledger *l, const struct pfs_pro
     const uint64_t others = promised_to_others(l, p->branch);
     const uint64_t fits = less(less(room_bytes, SLACK) / COST, others);
     const uint64_t backlog = less(request->head, p->applied), left = less(fits, backlog);
-    const uint64_t share = share_of(request, less(room_bytes / ADVANCE_PART, others), left);
+    const uint64_t share = share_of(request, advance_of(l, others, room_bytes), left);
     const uint64_t has = less(request->holds, request->head);
     /* Raising a grant takes a sync, so one that is about right stays. */
     const bool stays = has >= pfs_max64(request->needs_bytes, share - share / 4) &&

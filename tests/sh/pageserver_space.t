@@ -38,7 +38,10 @@ writer=$!
 exec 3>&-
 ok '... a writer goes on' wait_for 60 has_written "$writer"
 ok '... until it has used up its grant, and then waits' alive "$writer"
+rm "$v/granted" && mkdir "$v/granted"
 ok '... for a pageserver' ps_start
+ok "... also while that can't record a grant" wait_for 60 grep -q 'can be granted' "$v.log"
+rmdir "$v/granted"
 ok '... without an error' wait "$writer"
 
 quietly pagefs branch create one && quietly pagefs branch create two

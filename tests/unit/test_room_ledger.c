@@ -122,6 +122,25 @@ static void test_room_ledger__idle_writers_leave_room(void **state)
     free(w.ledger.at);
 }
 
+/* Otherwise the last to come would wait as soon as the owner is away. */
+static void test_room_ledger__writers_share_the_advance(void **state)
+{
+    struct world w = {.room_bytes = 100000 * MIB};
+    pfs_lsn holds[30] = {0};
+
+    (void)state;
+    for (uint64_t round = 1; round <= 5; round++)
+        for (uint32_t i = 0; i < 30; i++) {
+            const struct pfs_room_request request = {
+                .since = START, .number = round, .head = START, .holds = holds[i]};
+
+            holds[i] = ask(&w, i + 1, START, &request).until;
+        }
+    for (uint32_t i = 0; i < 30; i++)
+        assert_true(holds[i] >= START + 64 * MIB);
+    free(w.ledger.at);
+}
+
 /* Applied and flushed, it will take less than is counted for it. */
 static void test_room_ledger__writers_wait_for_a_backlog(void **state)
 {
@@ -162,6 +181,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_room_ledger__what_writers_hold_fits_the_disk),
         cmocka_unit_test(test_room_ledger__idle_writers_leave_room),
+        cmocka_unit_test(test_room_ledger__writers_share_the_advance),
         cmocka_unit_test(test_room_ledger__writers_wait_for_a_backlog),
         cmocka_unit_test(test_room_ledger__only_the_newest_writer_lowers_a_grant),
     };
