@@ -15,9 +15,10 @@
 
 static json_t *children_of(const struct pfs_catalog *c, uint32_t id)
 {
+    const bool any = pfs_catalog_has_child(c, id);
     json_t *list = json_array();
 
-    for (unsigned i = 0; i < c->n_branches; i++)
+    for (unsigned i = 0; any && i < c->n_branches; i++)
         if (c->branches[i].parent == id && *c->branches[i].name)
             json_array_append_new(list, json_string(c->branches[i].name));
     return list;
@@ -25,9 +26,10 @@ static json_t *children_of(const struct pfs_catalog *c, uint32_t id)
 
 static json_t *snapshots_of(const struct pfs_catalog *c, uint32_t id)
 {
+    const bool any = pfs_catalog_uses(c, id).snapshots > 0;
     json_t *list = json_array();
 
-    for (unsigned i = 0; i < c->n_snapshots; i++)
+    for (unsigned i = 0; any && i < c->n_snapshots; i++)
         if (c->snapshots[i].branch == id)
             json_array_append_new(list, json_string(c->snapshots[i].name));
     return list;

@@ -144,20 +144,36 @@ pfs_lsn pfs_catalog_common(const struct pfs_catalog *c, uint32_t a, pfs_lsn a_ls
     return 0;
 }
 
+static bool is_referred_to(const struct pfs_catalog *c, uint32_t id)
+{
+    const struct pfs_branch_uses uses = pfs_catalog_uses(c, id);
+
+    return uses.children + uses.snapshots > 0;
+}
+
+bool pfs_catalog_next_state(const struct pfs_catalog *c, uint32_t id, unsigned *at, pfs_lsn *lsn)
+{
+    if (*at == 0 && !is_referred_to(c, id)) /* as most branches aren't */
+        return false;
+    while (*at < c->n_branches + c->n_snapshots) {
+        const unsigned i = (*at)++;
+        const bool is_fork = i < c->n_branches;
+        const uint32_t of =
+            is_fork ? c->branches[i].parent : c->snapshots[i - c->n_branches].branch;
+
+        *lsn = is_fork ? c->branches[i].fork : c->snapshots[i - c->n_branches].lsn;
+        if (of >= id && pfs_catalog_origin(c, of, lsn) == id) /* ancestors have smaller ids */
+            return true;
+    }
+    return false;
+}
+
 pfs_lsn pfs_catalog_reach(const struct pfs_catalog *c, uint32_t id)
 {
     pfs_lsn reach = 0, lsn;
 
-    for (unsigned i = 0; i < c->n_branches; i++) {
-        lsn = c->branches[i].fork;
-        if (c->branches[i].parent && pfs_catalog_origin(c, c->branches[i].parent, &lsn) == id)
-            reach = pfs_max64(reach, lsn);
-    }
-    for (unsigned i = 0; i < c->n_snapshots; i++) {
-        lsn = c->snapshots[i].lsn;
-        if (pfs_catalog_origin(c, c->snapshots[i].branch, &lsn) == id)
-            reach = pfs_max64(reach, lsn);
-    }
+    for (unsigned at = 0; pfs_catalog_next_state(c, id, &at, &lsn);)
+        reach = pfs_max64(reach, lsn);
     return reach;
 }
 

@@ -11,6 +11,10 @@ int pfs_catalog_check(const struct pfs_catalog *c) PFS_MUST_USE;
 /* The same for a draft, by looking only at what it has touched. */
 int pfs_catalog_check_draft(const struct pfs_catalog *c) PFS_MUST_USE;
 
+/* Get the next state in a branch's store to which a fork or a snapshot refers, in no order. *at is
+ * 0 at first. Returns false if there are no more. */
+bool pfs_catalog_next_state(const struct pfs_catalog *c, uint32_t id, unsigned *at, pfs_lsn *lsn);
+
 /* --- the index (catalog_index.c) --- */
 
 /* Give a valid catalog an index, or bring its index up to date with the touched entries. If memory

@@ -122,9 +122,10 @@ static void choose_window(const struct pfs_catalog *c, const struct pfs_branch_r
 static int claims_of_successors(struct pfs_volume *vol, const struct pfs_catalog *c, uint32_t id,
                                 struct pfs_store *store, pfs_lsn limit, struct want *want)
 {
+    const struct pfs_branch_uses uses = pfs_catalog_uses(c, id);
     int err = 0;
 
-    for (unsigned i = 0; i < c->n_branches && !err; i++) {
+    for (unsigned i = 0; uses.children > uses.forks && i < c->n_branches && !err; i++) {
         const struct pfs_branch_ref *ref = &c->branches[i];
         pfs_lsn fork = ref->fork < limit ? ref->fork : limit, begin = fork;
 

@@ -7,6 +7,7 @@
  * and the creation of the pin. */
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "fs/volume/catalog_impl.h"
 #include "fs/volume/volume_impl.h"
 
 /* Add the states of a branch that the catalog and the pins name. The caller holds mu. */
@@ -16,16 +17,8 @@ static int collect(struct pfs_volume *vol, uint32_t id, struct pfs_retain *rule)
     pfs_lsn lsn;
     int err = 0;
 
-    for (unsigned i = 0; i < c->n_branches && !err; i++) {
-        lsn = c->branches[i].fork;
-        if (c->branches[i].parent && pfs_catalog_origin(c, c->branches[i].parent, &lsn) == id)
-            err = pfs_retain_pin(rule, lsn);
-    }
-    for (unsigned i = 0; i < c->n_snapshots && !err; i++) {
-        lsn = c->snapshots[i].lsn;
-        if (pfs_catalog_origin(c, c->snapshots[i].branch, &lsn) == id)
-            err = pfs_retain_pin(rule, lsn);
-    }
+    for (unsigned at = 0; !err && pfs_catalog_next_state(c, id, &at, &lsn);)
+        err = pfs_retain_pin(rule, lsn);
     for (const struct pfs_pin *pin = vol->pins; pin && !err; pin = pin->next)
         if (pin->entry->id == id)
             err = pfs_retain_pin(rule, pin->lsn);
@@ -47,15 +40,8 @@ static bool is_named(const struct pfs_catalog *c, uint32_t id, pfs_lsn at)
     bool named = false;
     pfs_lsn lsn;
 
-    for (unsigned i = 0; i < c->n_branches && !named; i++) {
-        lsn = c->branches[i].fork;
-        named = c->branches[i].parent && pfs_catalog_origin(c, c->branches[i].parent, &lsn) == id &&
-                lsn == at;
-    }
-    for (unsigned i = 0; i < c->n_snapshots && !named; i++) {
-        lsn = c->snapshots[i].lsn;
-        named = pfs_catalog_origin(c, c->snapshots[i].branch, &lsn) == id && lsn == at;
-    }
+    for (unsigned i = 0; !named && pfs_catalog_next_state(c, id, &i, &lsn);)
+        named = lsn == at;
     return named;
 }
 
