@@ -17,9 +17,7 @@ void pfs_acceptor_sync(struct pfs_acceptor *a, struct pfs_actions *out);
 /* Add a COMMIT if more of the flushed journal is now known to be committed. */
 void pfs_acceptor_learn_commit(struct pfs_acceptor *a, pfs_lsn leader_commit,
                                struct pfs_actions *out);
-/* Handle the leader's `trim` (everything below is durable elsewhere) and `first` (the first LSN
- * that it can send). */
-void pfs_acceptor_heed_trim(struct pfs_acceptor *a, pfs_lsn trim, struct pfs_actions *out);
+/* Fetch from peers what is missing below `first`, the first LSN that the leader can send. */
 void pfs_acceptor_heed_first(struct pfs_acceptor *a, pfs_lsn first, struct pfs_actions *out);
 /* Ask a peer for the missing journal. */
 void pfs_acceptor_fetch(struct pfs_acceptor *a, struct pfs_actions *out);

@@ -35,7 +35,8 @@ void pfs_acceptor_trim(struct pfs_acceptor *a, pfs_lsn lsn, struct pfs_actions *
     pfs_acceptor_audit(a);
 }
 
-void pfs_acceptor_heed_trim(struct pfs_acceptor *a, pfs_lsn trim, struct pfs_actions *out)
+/* The leader says that everything below `trim` is durable elsewhere. */
+static void heed_trim(struct pfs_acceptor *a, pfs_lsn trim, struct pfs_actions *out)
 {
     bool reset = a->write < trim;
 
@@ -83,7 +84,7 @@ void pfs_acceptor_on_append(struct pfs_acceptor *a, const struct pfs_message *m,
     if (fits && m->end > m->begin)
         write_journal(a, m, out);
     pfs_acceptor_learn_commit(a, m->commit, out);
-    pfs_acceptor_heed_trim(a, m->trim, out);
+    heed_trim(a, m->trim, out);
     pfs_acceptor_heed_first(a, m->first, out);
     if (!fits || m->end == m->begin) /* otherwise the FLUSH will lead to an answer */
         pfs_acceptor_tell_position(a, fits ? 0 : PFS_MSG_MISFIT, out);

@@ -78,14 +78,15 @@ struct pfs_replication_ops {
      * while no reachable safekeeper has the journal, unless the object is being stopped. Errors:
      * PFS_ENOENT the safekeepers no longer have a part that is missing here: their journal begins
      * at *end_out, 0 if that isn't known; PFS_EBUSY it is acquired, or another thread is fetching
-     * it; PFS_ECANCELED, PFS_EIO, PFS_ENOSPC, PFS_ECORRUPT, PFS_ENOMEM. */
+     * it; PFS_EAGAIN most safekeepers have no such journal, and this process doesn't own the
+     * volume; PFS_ECANCELED, PFS_EIO, PFS_ENOSPC, PFS_ECORRUPT, PFS_ENOMEM. */
     int (*fetch)(struct pfs_replication *all, const struct pfs_acquire *how, pfs_lsn to,
                  pfs_lsn *end_out);
     /* Find an LSN that is committed, can be fetched, and covers everything that was acknowledged
      * before the call, whether the writer lives, stalls or is dead. Never disturbs a writer. If
      * there is none, and only an election can settle the tail, holds the journal for a moment.
      * Waits while it can't find out, unless the object is being stopped or the caller is canceled.
-     * Errors: PFS_ECANCELED, PFS_ENOMEM. Threads: any. */
+     * Errors: PFS_EAGAIN as for fetch; PFS_ECANCELED, PFS_ENOMEM. Threads: any. */
     int (*barrier)(struct pfs_replication *all, const struct pfs_segment_id *id, pfs_lsn *out);
     /* Report which branches still exist among those with ids below `limit` (ascending, never 0;
      * copied). The others can't be written here any more. If this process leads branch 0,

@@ -61,7 +61,7 @@ void pfs_quorum_set_patience(struct pfs_quorum *q, unsigned ms);
  * own_term don't count, nor one that is silent for three seconds. */
 void pfs_quorum_spare_owner(struct pfs_quorum *q, uint64_t own_term);
 /* Wait until branch 0 is free, or its leader hangs, and hold it in *term_out. End that with let_go.
- * Errors: those of `hold`, but never PFS_EBUSY; PFS_EAGAIN there has been no quorum for long. */
+ * Errors: those of `hold`, but never PFS_EBUSY. */
 int pfs_quorum_await_volume(struct pfs_quorum *q, uint64_t *term_out) PFS_MUST_USE;
 
 /* The replication object for the volume's stores. Lives as long as the quorum. */

@@ -17,12 +17,14 @@
 #include "base/log.h"
 #include "base/problems.h"
 #include "consensus/client/quorum_impl.h"
+#include "consensus/client/safekeeper_reports.h"
 
 #define ASK_MS        5 /* first pause; later pauses are half the time waited so far */
 #define ASK_MAX_MS    500
 #define READ_MS       2000 /* a large message takes long on a slow link */
 #define LOG_AFTER_MS  5000
 #define HOLD_AGAIN_MS 2000
+#define UNKNOWN_MS    2000 /* between two checks whether the branch exists */
 
 /* --- the loop's part -------------------------------------------------------------------------- */
 
@@ -225,11 +227,39 @@ static void settle_tail(struct q_learner *l)
     pthread_mutex_lock(&l->q->mu);
 }
 
+/* Safekeepers are silent about a branch that they don't have. Only the volume's owner is sure that
+ * its catalog is current, and that the branch wasn't deleted. */
+static bool may_be_deleted(struct q_learner *l)
+{
+    return l->core.config.generation == 0 && !l->q->missed_ms && l->id.branch != 0 &&
+           !pfs_quorum_branch_find(l->q, 0);
+}
+
+/* Fail if a majority reports that it has no such branch. Called with mu, which is released
+ * meanwhile. */
+static int check_exists(struct q_learner *l)
+{
+    struct pfs_members members = l->q->config.members;
+    struct pfs_reports reports;
+    bool exists = true;
+
+    pthread_mutex_unlock(&l->q->mu);
+    if (pfs_reports_ask_majority(&members, l->q->config.tls, l->id.uuid, &reports) == 0) {
+        exists = pfs_reports_config(&reports, l->id.uuid, l->id.branch).generation > 0;
+        pfs_reports_release(&reports);
+    }
+    pthread_mutex_lock(&l->q->mu);
+    return exists || l->core.config.generation > 0
+               ? 0
+               : pfs_fail(PFS_EAGAIN, "most safekeepers don't have its journal: it may have "
+                                      "been deleted");
+}
+
 /* Run the learner until it is done, and write journal as it arrives. Called with mu. */
 static int learn(struct q_learner *l)
 {
     struct pfs_quorum *q = l->q;
-    uint64_t hold_ms = 0;
+    uint64_t hold_ms = 0, check_ms = pfs_mono_ms() + UNKNOWN_MS;
     int err = 0;
 
     l->core.may_lead = l->may_lead;
@@ -247,6 +277,9 @@ static int learn(struct q_learner *l)
         } else if (l->may_lead && pfs_learner_needs_leader(&l->core) && q->now_ms >= hold_ms) {
             settle_tail(l);
             hold_ms = pfs_mono_ms() + HOLD_AGAIN_MS;
+        } else if (may_be_deleted(l) && q->now_ms >= check_ms) {
+            err = check_exists(l);
+            check_ms = pfs_mono_ms() + UNKNOWN_MS;
         } else {
             (void)pfs_cond_wait_until(&l->turned, &q->mu, pfs_mono_ns() + PFS_NS_PER_S);
             err = l->asks && is_at_work(l) ? pfs_canceled() : 0;

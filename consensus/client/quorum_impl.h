@@ -334,8 +334,7 @@ bool pfs_quorum_branch_rests(struct q_branch *b);
 void pfs_quorum_note_writer(struct q_branch *b, const struct pfs_message *m);
 /* Fail with PFS_EBUSY if the branch has a writer and our patience is over. Returns whether so. */
 bool pfs_quorum_give_up_if_written(struct q_branch *b);
-/* Wait a moment for the branch's election to get on. Called with mu. Errors: PFS_ECANCELED;
- * PFS_EAGAIN, see pfs_quorum_await_volume(). */
+/* Wait a moment for the branch's election to get on. Called with mu. Errors: PFS_ECANCELED. */
 int pfs_quorum_await_turn(struct q_branch *b) PFS_MUST_USE;
 
 /* --- quorum_local.c --------------------------------------------------------------------------- */

@@ -12,7 +12,6 @@
 #define BEAT_MS      1000
 #define REST_BEATS   30 /* a branch at rest sends a heartbeat of its own only once in so many */
 #define CANCEL_NS    (PFS_NS_PER_S / 5)
-#define LOST_MS      30000 /* without a quorum for so long, the members may be others by now */
 #define LOG_AFTER_MS 2000
 
 /* --- our own presence ------------------------------------------------------------------------- */
@@ -120,8 +119,6 @@ int pfs_quorum_await_turn(struct q_branch *b)
                                   pfs_mono_ns() + (b->endless ? PFS_NS_PER_S : CANCEL_NS));
     if (b->leads || b->err)
         return 0;
-    if (b->endless && b->q->missed_ms && pfs_mono_ms() > b->q->missed_ms + LOST_MS)
-        return pfs_fail(PFS_EAGAIN, "no quorum of the safekeepers answers");
     if (!b->endless && !b->logged_waiting && b->started && b->p.if_free &&
         b->p.phase == PFS_PROPOSER_ASK &&
         pfs_mono_ms() > b->began_ms + b->q->patience_ms + LOG_AFTER_MS) {

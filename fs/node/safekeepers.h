@@ -38,8 +38,8 @@ int pfs_safekeepers_look(struct pfs_node *node, const uint8_t uuid[16],
                          const struct pfs_members *members) PFS_MUST_USE;
 
 /* Wait until the volume's owner is gone or hangs, and hold branch 0 in *term_out, which keeps other
- * standbys out. Ownership: the caller closes *out, which ends the hold. Errors: PFS_EAGAIN no
- * quorum of these members answers for long; PFS_ECANCELED; those of TLS files. */
+ * standbys out. Ownership: the caller closes *out, which ends the hold. Errors: PFS_ECANCELED;
+ * those of TLS files. */
 int pfs_safekeepers_await_volume(struct pfs_node *node, const uint8_t uuid[16],
                                  const struct pfs_members *members, struct pfs_safekeepers **out,
                                  uint64_t *term_out) PFS_MUST_USE;

@@ -311,16 +311,6 @@ uint64_t pfs_standby_term(const struct pfs_standby *s)
     return s && s->held ? s->term : 0;
 }
 
-/* The store may be away, too. */
-static int read_root_again(struct pfs_node *node)
-{
-    int err;
-
-    while ((err = pfs_node_open_home(node)) == PFS_EIO && (err = pfs_cancel_sleep(RETRY_NS)) == 0)
-        continue;
-    return err;
-}
-
 int pfs_standby_await_turn(struct pfs_node *node)
 {
     struct owner owner, now;
@@ -331,12 +321,6 @@ int pfs_standby_await_turn(struct pfs_node *node)
 
         pfs_log_info("pageserver", "standing by while %s has the volume", owner.who);
         err = pfs_safekeepers_await_volume(node, owner.uuid, &owner.members, &s->held, &s->term);
-        if (err == PFS_EAGAIN) { /* it may name other safekeepers */
-            err = read_root_again(node);
-            if (!err)
-                err = look(node, &owner);
-            continue;
-        }
         if (!err) /* the root is an old one */
             err = pfs_node_open_home(node);
         if (!err)

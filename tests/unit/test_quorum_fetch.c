@@ -215,19 +215,23 @@ static void test_quorum_fetch__waits_for_what_is_yet_to_come(void **state)
     pthread_join(thread, NULL);
     assert_int_equal(f.result, 0);
     assert_int_equal(f.end, a.end);
-    /* A branch that nobody has isn't made by asking for it, and a stop ends the waiting. */
+    /* A branch that nobody has is neither waited for, nor made by asking for it. */
     world.branch = 4;
-    f.result = 1;
     assert_int_equal(b.io->ops->mkdir(b.io, "c"), 0);
     memcpy(b.name, "c", 2);
+    assert_int_equal(fetch(&b, f.to, &end), PFS_EAGAIN);
+    assert_int_equal(b.io->ops->list(b.io, "1/made", is_no_mark_of_4, NULL), 0);
+    /* A stop ends the waiting. */
+    world.branch = 3;
+    memcpy(b.name, "b", 2);
+    f.result = 1;
+    f.to = a.end + 1;
     assert_int_equal(pthread_create(&thread, NULL, run_fetch, &f), 0);
     while (fetch(&b, PFS_LSN_FIRST, &end) != PFS_EBUSY)
         continue;
     pfs_quorum_stop(b.quorum);
     pthread_join(thread, NULL);
     assert_int_equal(f.result, PFS_ECANCELED);
-    assert_int_equal(b.io->ops->list(b.io, "1/made", is_no_mark_of_4, NULL), 0);
-    world.branch = 3;
     qmachine_down(&a);
     qmachine_down(&b);
 }
