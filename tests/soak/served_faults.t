@@ -55,7 +55,8 @@ start_readers() {
 kill_machine() { # NAME PROGRAM
     local ids
     mapfile -t ids < <(ip netns pids "$nets-$1")
-    kill -KILL "$2" && end_process KILL "${ids[@]}" "$2" && umount -l "$T/$1"
+    kill -KILL "$2" && end_process KILL "${ids[@]}" "$2" && umount -l "$T/$1" &&
+        rm -r "$T/$1".state.*
 }
 start_pageserver() {
     mv "$T/$1.log" "$T/$1.before" 2>/dev/null
