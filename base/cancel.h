@@ -17,6 +17,9 @@ void pfs_cancel_by(const atomic_bool *flag);
 /* Also cancel it from this moment on (pfs_mono_ns()); 0: no longer. */
 void pfs_cancel_at(uint64_t ns);
 
+/* Also cancel it if this returns true at a check; NULL: no longer. */
+void pfs_cancel_if(bool (*gives_up)(void *ctx), void *ctx);
+
 /* This thread's flag, to be handed to threads that share the work, and to requests that wait. NULL
  * if it has none. */
 const atomic_bool *pfs_cancel_flag(void);

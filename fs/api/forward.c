@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "fs/store/store_mirror.h"
 #include "fs/volume/branch_names.h"
@@ -69,7 +70,8 @@ static int commit_and_ask(void *ctx)
     if (!err)
         err = pfs_forward_ask(f->node->served, f->node->volume, f->request, f->answer);
     /* A working directory follows a branch that gets a new name from here, as after mv(1). */
-    if (!err && pfs_arg_given(f->answer, "id") && pfs_arg_text(f->answer, "name"))
+    if (!err && pfs_arg_given(f->answer, "id") && pfs_arg_text(f->answer, "name") &&
+        strcmp(pfs_json_string(f->request, "op"), "branch.set") != 0)
         pfs_branch_note_name(f->node->volume, (uint32_t)pfs_json_uint(f->answer, "id"),
                              pfs_arg_text(f->answer, "name"));
     return err;
@@ -103,6 +105,6 @@ int pfs_forward(struct pfs_node *node, const struct pfs_operation *op, const jso
         parent_of(node, name, parent);
     err = commit_all(node);
     return err ? err
-               : pfs_volume_release(node->volume, name, *parent ? parent : NULL,
+               : pfs_branch_release(node->volume, name, *parent ? parent : NULL,
                                     op->takes == PFS_TAKES_FOR_GOOD, commit_and_ask, &f);
 }

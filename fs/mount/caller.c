@@ -1,6 +1,7 @@
 #include "fs/mount/caller.h"
 
 #include <linux/capability.h>
+#include <signal.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -102,4 +103,14 @@ bool pfs_caller_is_in(uint32_t gid)
     }
     free(groups);
     return found;
+}
+
+/* The kernel turns such a signal into a SIGKILL for each thread. */
+bool pfs_caller_is_killed(void)
+{
+    char *pending = status_of((pid_t)pfs_wire_request()->pid, "SigPnd:");
+    const bool killed = pending && strtoull(pending, NULL, 16) >> (SIGKILL - 1) & 1;
+
+    free(pending);
+    return killed;
 }

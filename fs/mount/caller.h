@@ -19,4 +19,8 @@ bool pfs_caller_is_admin(fuse_req_t req);
  * groups can't be determined. */
 bool pfs_caller_is_in(uint32_t gid);
 
+/* Has the sender of this thread's current request got a signal that ends it? It can't end before
+ * the answer. False if that can't be determined. */
+bool pfs_caller_is_killed(void);
+
 #endif

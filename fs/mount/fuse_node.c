@@ -12,6 +12,7 @@
 #include "fs/mount/request_slot.h"
 #include "fs/store/store_mirror.h"
 #include "fs/tree/provisional.h"
+#include "fs/volume/branch_names.h"
 
 #define SHARED_S 0.5
 
@@ -62,13 +63,17 @@ bool pfs_fuse_node_in_tree(fuse_req_t req, uint64_t nodeid, int errno_of_synthet
 
 int pfs_fuse_node_acquire(struct pfs_mount *m, struct pfs_fuse_node *node)
 {
+    struct pfs_attr attr;
     int err;
 
     if (!pfs_tree_is_provisional(node->tree))
         return 0;
+    pfs_branch_note_writer(m->node->volume, node->branch, pfs_wire_request()->pid);
     err = pfs_branches_tree_to_change(m->node->volume, node->branch, &node->tree);
     if (!err) /* files that are open may have another content now */
         pfs_notifier_wait_for(&m->notifier, PFS_NS_PER_S);
+    if (!err) /* if the inode is gone, its name may lead to another */
+        err = pfs_tree_getattr(node->tree, node->ino, &attr);
     return err == PFS_ENOENT ? PFS_ESTALE : err;
 }
 
@@ -85,10 +90,12 @@ bool pfs_fuse_node_to_change(fuse_req_t req, uint64_t nodeid, int errno_of_synth
     return !err;
 }
 
-void pfs_fuse_node_tell(const struct pfs_mount *m, const struct pfs_fuse_node *node, uint64_t ino)
+int pfs_fuse_node_tell(const struct pfs_mount *m, const struct pfs_fuse_node *node, uint64_t ino)
 {
-    if (pfs_fuse_node_is_shared(m, node->branch))
-        pfs_tree_tell(node->tree, ino, pfs_wire_request()->pid);
+    return !pfs_fuse_node_is_shared(m, node->branch) ||
+                   pfs_tree_tell(node->tree, ino, pfs_wire_request()->pid)
+               ? 0
+               : PFS_ESTALE;
 }
 
 /* When the kernel repeats a call, it asks for all that it doesn't have from a writer's tree, so one
@@ -99,7 +106,7 @@ bool pfs_fuse_node_is_current(const struct pfs_mount *m, const struct pfs_fuse_n
         pfs_tree_has_told(node->tree, node->ino, pfs_wire_request()->pid) ||
         pfs_request_is_repeated())
         return true;
-    pfs_fuse_node_tell(m, node, node->ino);
+    (void)pfs_fuse_node_tell(m, node, node->ino);
     return false;
 }
 

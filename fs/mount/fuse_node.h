@@ -57,8 +57,9 @@ bool pfs_fuse_node_to_change(fuse_req_t req, uint64_t nodeid, int errno_of_synth
 /* The same for a node that was found, without answering. Errors: PFS_EROFS another machine writes
  * the branch; PFS_ESTALE it is gone; those of acquiring. */
 int pfs_fuse_node_acquire(struct pfs_mount *m, struct pfs_fuse_node *node) PFS_MUST_USE;
-/* Note that this request's answer tells the kernel about an inode of the node's tree. */
-void pfs_fuse_node_tell(const struct pfs_mount *m, const struct pfs_fuse_node *node, uint64_t ino);
+/* Note that this request's answer tells the kernel about an inode of the node's tree. Errors:
+ * PFS_ESTALE the inode is from an earlier state; the kernel then walks the whole path again. */
+int pfs_fuse_node_tell(const struct pfs_mount *m, const struct pfs_fuse_node *node, uint64_t ino);
 /* Whether the kernel has prepared this request with the present state of a file that it opens, or
  * of a directory whose names it changes. If not, the caller must answer ESTALE,
  * upon which the kernel repeats the whole system call. */

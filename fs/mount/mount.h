@@ -26,6 +26,7 @@ struct pfs_mount {
     uid_t owner_uid; /* of the volume; the owner may create and delete branches and snapshots */
     gid_t owner_gid;
     _Atomic uint64_t changed_ns; /* when a branch or snapshot was last created or deleted */
+    atomic_uint asking;          /* requests in pfs_synthetic_refresh() */
 };
 
 #endif

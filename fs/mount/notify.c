@@ -118,9 +118,10 @@ static void on_moved(void *ctx, uint32_t branch, const char *name)
     const struct pfs_catalog *c;
 
     pthread_mutex_lock(&n->mu);
-    if (branch == m->root || m->node->opt->resumes) /* its users may not have come by a lookup */
+    if (branch != m->root) {
+        pfs_resume_keep_retired(m, branch);
+    } else {
         pfs_branch_note_name(m->node->volume, branch, name);
-    if (branch == m->root) {
         n->gave = branch;
         /* A change in between may have been mistaken for a renaming. */
         snprintf(n->root_name, sizeof(n->root_name), "%s", name);

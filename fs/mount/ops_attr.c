@@ -41,17 +41,6 @@ static void reply_closed_root(fuse_req_t req, struct pfs_mount *m, uint32_t bran
         reply_stat(req, &e.attr, e.attr.st_mtim, e.attr_timeout);
 }
 
-/* If another machine has deleted the file, ESTALE makes the kernel look its name up again. */
-static int get_attributes(const struct pfs_mount *m, const struct pfs_fuse_node *node,
-                          struct pfs_attr *attr)
-{
-    int err;
-
-    pfs_fuse_node_tell(m, node, node->ino);
-    err = pfs_tree_getattr(node->tree, node->ino, attr);
-    return err == PFS_ENOENT && pfs_fuse_node_is_shared(m, node->branch) ? PFS_ESTALE : err;
-}
-
 /* GETATTR and STATX. */
 void pfs_op_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 {
@@ -78,7 +67,9 @@ void pfs_op_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi
         return;
     }
     if (!err)
-        err = get_attributes(m, &node, &attr);
+        err = pfs_fuse_node_tell(m, &node, node.ino);
+    if (!err)
+        err = pfs_tree_getattr(node.tree, node.ino, &attr);
     if (err) {
         pfs_reply_result(req, "getattr", err);
         return;

@@ -123,7 +123,7 @@ static void read_dir(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t off, 
     f.size = size < room ? size : room;
     err = pfs_fuse_node_find(f.m, nodeid, &node);
     if (!err && off <= 0 && (nodeid == PFS_SYNTHETIC_BRANCHES || nodeid == PFS_SYNTHETIC_SNAPSHOTS))
-        err = pfs_served_volume_refresh(f.m->node->served, f.m->node->volume);
+        err = pfs_synthetic_refresh(f.m);
     if (!err && !open->tree) {
         f.used = pfs_synthetic_readdir(req, (enum pfs_synthetic)node.ino, open, plus, off, f.buf,
                                        f.size);

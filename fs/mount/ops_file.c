@@ -13,6 +13,7 @@
 #include "fs/mount/ops.h"
 #include "fs/mount/request_slot.h"
 #include "fs/mount/whole_write.h"
+#include "fs/tree/provisional.h"
 
 /* Missing in the headers of Debian 12. */
 #define PFS_FOPEN_NOFLUSH                (1u << 5)
@@ -82,18 +83,14 @@ static int check_exec(fuse_req_t req, const struct pfs_fuse_node *node, int flag
                : 0;
 }
 
-/* Acquire the branch if a file is opened to be changed, by the caller or for it. */
+/* Acquire the branch if a file is opened to be changed. */
 static int acquire_to_open(struct pfs_mount *m, struct pfs_fuse_node *node, int flags)
 {
-    const bool writes = (flags & O_ACCMODE) != O_RDONLY || flags & O_TRUNC;
     int err;
 
-    if (!writes &&
-        !pfs_branches_is_unprepared(m->node->volume, node->branch, node->tree, node->ino))
+    if ((flags & O_ACCMODE) == O_RDONLY && !(flags & O_TRUNC))
         return 0;
     err = pfs_fuse_node_acquire(m, node);
-    if (err == PFS_EROFS && !writes) /* its writer prepares it */
-        return pfs_branches_tree(m->node->volume, node->branch, &node->tree);
     return err || pfs_fuse_node_is_current(m, node) ? err : PFS_ESTALE;
 }
 
@@ -253,10 +250,10 @@ static size_t written_ahead(struct pfs_open_handle *open, const char *data, size
 }
 
 /* The kernel copies data into its cache before it sends it, and newer ones keep it there if the
- * write fails. Whole pages are dropped before the caller learns of the failure. A last, partial
- * page may be locked until the answer, and is dropped right after it. */
-static void refuse_write(fuse_req_t req, fuse_ino_t nodeid, uint64_t off, size_t cached,
-                         size_t done, int err)
+ * write fails or goes elsewhere. Whole pages are dropped before the caller gets the answer. A
+ * last, partial page may be locked until the answer, and is dropped right after it. */
+static void answer_and_forget(fuse_req_t req, fuse_ino_t nodeid, uint64_t off, size_t cached,
+                              size_t done, int err)
 {
     struct pfs_notifier *n = &pfs_mount_of(req)->notifier;
     const size_t page = (size_t)getpagesize();
@@ -266,22 +263,24 @@ static void refuse_write(fuse_req_t req, fuse_ino_t nodeid, uint64_t off, size_t
     if (done == 0)
         pfs_reply_result(req, "write", err);
     else
-        fuse_reply_write(req, done); /* short: the caller's next write fails */
+        fuse_reply_write(req, done); /* if it is short, the caller's next write fails */
     pfs_notifier_forget_range(n, nodeid, off + unlocked, cached - unlocked, 0);
 }
 
-/* The kernel appends at the size that it knows. Opening has checked that it was told the present
- * one, but can't tell all threads apart. So the first append is checked, too. */
-static bool appends_amiss(const struct pfs_mount *m, struct pfs_open_handle *open, uint64_t off)
+/* The kernel appends at the size that it knows. Opening has checked that the caller was told the
+ * present one, but can't tell all threads apart, and none in another pid namespace. So appends are
+ * checked, too, until one is right. *at: where this one belongs. */
+static int place_append(const struct pfs_mount *m, struct pfs_open_handle *open, uint64_t off,
+                        uint64_t *at)
 {
-    const uint64_t ino = open->nodeid & ((UINT64_C(1) << PFS_INO_BITS) - 1);
-    struct pfs_attr attr;
+    int err;
 
     if (open->has_appended || pfs_request_is_repeated() ||
         !pfs_fuse_node_is_shared(m, (uint32_t)(open->nodeid >> PFS_INO_BITS)))
-        return false;
-    open->has_appended = pfs_tree_getattr(open->tree, ino, &attr) == 0 && attr.size == off;
-    return !open->has_appended;
+        return 0;
+    err = pfs_file_place_append(open->tree, open->handle, off, at);
+    open->has_appended = !err && *at == off;
+    return err;
 }
 
 void pfs_op_write(fuse_req_t req, fuse_ino_t nodeid, const char *data, size_t size, off_t off,
@@ -294,6 +293,7 @@ void pfs_op_write(fuse_req_t req, fuse_ino_t nodeid, const char *data, size_t si
                          (fi->flags & O_DSYNC ? PFS_WRITE_SYNC : 0);
     const bool in_parts = !fi->writepage && !(fi->flags & (O_DIRECT | O_APPEND));
     size_t done = 0;
+    uint64_t at = (uint64_t)off;
     int err = 0;
 
     if (!open)
@@ -301,19 +301,20 @@ void pfs_op_write(fuse_req_t req, fuse_ino_t nodeid, const char *data, size_t si
     /* Write what fits below the largest file size: a short write. The next one fails. */
     if ((uint64_t)off < PFS_FILE_MAX && size > PFS_FILE_MAX - (uint64_t)off)
         size = (size_t)(PFS_FILE_MAX - (uint64_t)off);
-    if (pfs_handle_is_lost(pfs_mount_of(req), open) ||
-        (fi->flags & O_APPEND && !fi->writepage &&
-         appends_amiss(pfs_mount_of(req), open, (uint64_t)off))) {
+    if (pfs_handle_is_lost(pfs_mount_of(req), open))
         err = PFS_ESTALE;
-    } else if (in_parts) {
-        done = written_ahead(open, data, size, (uint64_t)off, how);
+    else if (fi->flags & O_APPEND && !fi->writepage)
+        err = place_append(pfs_mount_of(req), open, (uint64_t)off, &at);
+    if (!err && in_parts) {
+        done = written_ahead(open, data, size, at, how);
         if (done < size)
-            err = write_whole(req, open, data + done, size - done, (uint64_t)off + done, how);
-    } else {
-        err = pfs_file_write(open->tree, open->handle, data, size, (uint64_t)off, how);
+            err = write_whole(req, open, data + done, size - done, at + done, how);
+    } else if (!err) {
+        err = pfs_file_write(open->tree, open->handle, data, size, at, how);
     }
-    if (err)
-        refuse_write(req, nodeid, (uint64_t)off, fi->writepage ? 0 : size, done, err);
+    if (err || at != (uint64_t)off)
+        answer_and_forget(req, nodeid, (uint64_t)off, fi->writepage ? 0 : size, err ? done : size,
+                          err);
     else
         fuse_reply_write(req, size);
 }

@@ -8,6 +8,7 @@
 #include "fs/mount/request_slot.h"
 #include "fs/mount/synthetic.h"
 #include "fs/node/mountpoint.h"
+#include "fs/volume/branch_names.h"
 
 static struct pfs_cred cred_of(fuse_req_t req)
 {
@@ -67,12 +68,12 @@ static bool reply_root(fuse_req_t req, struct pfs_mount *m, const struct pfs_fus
 static int look_up(const struct pfs_mount *m, const struct pfs_fuse_node *dir, const char *name,
                    struct pfs_attr *attr)
 {
-    int err;
+    int err = pfs_fuse_node_tell(m, dir, dir->ino);
 
-    pfs_fuse_node_tell(m, dir, dir->ino);
-    err = pfs_tree_lookup(dir->tree, dir->ino, name, attr);
     if (!err)
-        pfs_fuse_node_tell(m, dir, attr->ino);
+        err = pfs_tree_lookup(dir->tree, dir->ino, name, attr);
+    if (!err)
+        (void)pfs_fuse_node_tell(m, dir, attr->ino);
     return err;
 }
 
@@ -109,6 +110,8 @@ static void forget(struct pfs_mount *m, uint64_t nodeid, uint64_t nlookup)
         pfs_tree_forget(tree, ino, nlookup);
     if (ino == PFS_ROOT_INO && branch >= PFS_VIEW_ID_MIN)
         pfs_branches_forget(m->node->volume, branch, nlookup);
+    else if (ino == PFS_ROOT_INO)
+        pfs_branch_note_forget(m->node->volume, branch, nlookup);
 }
 
 void pfs_op_forget(fuse_req_t req, fuse_ino_t nodeid, uint64_t nlookup)

@@ -10,9 +10,14 @@
 #include "fs/mount/request_slot.h"
 #include "fs/mount/supervisor.h"
 #include "fs/node/safekeepers.h"
+#include "fs/volume/branch_names.h"
 #include "fs/volume/catalog_file.h"
 
+#define RETIRED PFS_LSN_MAX /* `from` of a kept journal without a term: its branch was retired */
+
 /* --- keeping ---------------------------------------------------------------------------------- */
+
+static atomic_bool is_retired[PFS_BRANCH_ID_MAX + 1]; /* see pfs_resume_keep_retired() */
 
 static void keep_journal(uint32_t branch, uint64_t term, pfs_lsn from)
 {
@@ -21,6 +26,8 @@ static void keep_journal(uint32_t branch, uint64_t term, pfs_lsn from)
     if (term)
         pfs_handover->journals[branch].from = from;
     pfs_handover->journals[branch].term = term;
+    if (!term && is_retired[branch])
+        pfs_handover->journals[branch].from = RETIRED;
 }
 
 struct pfs_node_handover pfs_resume_handover(void)
@@ -45,6 +52,39 @@ void pfs_resume_keep_view(const struct pfs_known_view *view)
     pfs_handover->views[i].lsn = view->lsn;
     pfs_handover->views[i].generation = view->generation;
     pfs_handover->views[i].lookups = view->lookups;
+}
+
+void pfs_resume_keep_retired(struct pfs_mount *m, uint32_t branch)
+{
+    if (!pfs_handover || !m->node->served)
+        return;
+    if (m->node->opt->resumes)
+        pfs_branch_note_strangers(m->node->volume, branch);
+    is_retired[branch] = pfs_branch_is_known(m->node->volume, branch);
+    if (is_retired[branch] && !pfs_handover->journals[branch].term)
+        keep_journal(branch, 0, 0);
+}
+
+/* Find the branches that were retired under their users, before the restart or during it. */
+static void resume_retired(struct pfs_mount *m, uint32_t root)
+{
+    const struct pfs_catalog *now = pfs_volume_catalog(m->node->volume);
+    struct pfs_catalog known;
+
+    for (uint32_t id = 1; id < pfs_handover->n_journals; id++)
+        if (!pfs_handover->journals[id].term && pfs_handover->journals[id].from == RETIRED)
+            pfs_resume_keep_retired(m, id);
+    if (pfs_resume_catalog(&known) == 0) {
+        for (const struct pfs_branch_ref *was = known.branches;
+             was < known.branches + known.n_branches; was++) {
+            const struct pfs_branch_ref *is = pfs_catalog_find_branch(now, was->name);
+
+            if (*was->name && is && is->id != was->id && was->id != root)
+                pfs_resume_keep_retired(m, was->id);
+        }
+        pfs_catalog_release(&known);
+    }
+    pfs_volume_catalog_put(m->node->volume, now);
 }
 
 /* What this process has written to the catalog that counts. Only for the notifier. */
@@ -134,6 +174,8 @@ int pfs_resume_numbers(struct pfs_mount *m, uint32_t *root)
 
     *root = was ? was : c->default_branch;
     pfs_volume_catalog_put(m->node->volume, c);
+    if (m->node->served)
+        resume_retired(m, was);
     for (uint32_t i = 0; i < pfs_handover->n_views && !err; i++) {
         const struct pfs_kept_view *kept = &pfs_handover->views[i];
         const struct pfs_known_view view = {.id = PFS_VIEW_ID_MIN + i,

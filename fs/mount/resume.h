@@ -31,4 +31,8 @@ int pfs_resume_numbers(struct pfs_mount *m, uint32_t *root) PFS_MUST_USE;
 /* Open again what the kernel has open. What can't be opened answers ESTALE from now on. */
 void pfs_resume_handles(struct pfs_mount *m);
 
+/* The branch has given its name to another. Keep that for the next process, which must not let
+ * users who are still in it write there (fs/volume/branch_names.h). */
+void pfs_resume_keep_retired(struct pfs_mount *m, uint32_t branch);
+
 #endif

@@ -4,8 +4,11 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/cancel.h"
 #include "base/clock.h"
+#include "base/epoch.h"
 #include "base/log.h"
+#include "fs/mount/caller.h"
 #include "fs/node/mountpoint.h"
 #include "fs/volume/branch_names.h"
 
@@ -99,9 +102,10 @@ enum pfs_synthetic pfs_synthetic_above(uint32_t id)
 /* --- finding --------------------------------------------------------------------------------- */
 
 static int branch_entry(struct pfs_mount *m, const struct pfs_catalog *c, const char *name,
-                        struct fuse_entry_param *e)
+                        pid_t thread, struct fuse_entry_param *e)
 {
     const struct pfs_branch_ref *ref = pfs_catalog_find_branch(c, name);
+    int err;
 
     if (!ref)
         return PFS_ENOENT;
@@ -109,8 +113,10 @@ static int branch_entry(struct pfs_mount *m, const struct pfs_catalog *c, const 
         pfs_synthetic_entry(m, PFS_SYNTHETIC_SELF, e);
         return 0;
     }
-    pfs_branch_note_name(m->node->volume, ref->id, name);
-    return pfs_synthetic_root_entry(m, ref->id, e);
+    err = pfs_synthetic_root_entry(m, ref->id, e);
+    if (!err)
+        pfs_branch_note_lookup(m->node->volume, ref->id, name, (uint32_t)thread);
+    return err;
 }
 
 static int state_entry(struct pfs_mount *m, uint32_t branch, pfs_lsn lsn, double timeout_s,
@@ -209,7 +215,7 @@ static int catalog_entry(struct pfs_mount *m, enum pfs_synthetic dir, const char
     int err;
 
     if (dir == PFS_SYNTHETIC_BRANCHES)
-        err = branch_entry(m, c, name, e);
+        err = branch_entry(m, c, name, thread, e);
     else
         err = snapshot_entry(m, c, name, thread, e);
     pfs_volume_catalog_put(m->node->volume, c);
@@ -233,6 +239,42 @@ static bool may_have_changed(struct pfs_mount *m, enum pfs_synthetic dir, const 
     return !is_ours;
 }
 
+struct asking {
+    struct pfs_mount *m;
+    bool is_spare; /* half of the threads were asking already */
+    bool gave_up;
+};
+
+static bool gives_up(void *ctx)
+{
+    struct asking *a = ctx;
+
+    a->gave_up =
+        (a->is_spare && a->m->asking > a->m->node->opt->threads / 2) || pfs_caller_is_killed();
+    return a->gave_up;
+}
+
+int pfs_synthetic_refresh(struct pfs_mount *m)
+{
+    static struct pfs_log_limit limit = {.lines_a_second = 1};
+    struct asking a = {.m = m};
+    int err;
+
+    if (!m->node->served)
+        return 0;
+    a.is_spare = ++m->asking > m->node->opt->threads / 2;
+    pfs_epoch_pause();
+    pfs_cancel_if(gives_up, &a);
+    err = pfs_served_volume_refresh(m->node->served, m->node->volume);
+    pfs_cancel_if(NULL, NULL);
+    pfs_epoch_resume();
+    m->asking--;
+    if (a.gave_up && a.is_spare && pfs_log_limit_pass(&limit))
+        pfs_log_warn("mount", "too many lookups of branches and snapshots wait for a pageserver; "
+                              "further ones fail");
+    return err && a.gave_up ? PFS_EAGAIN : err;
+}
+
 int pfs_synthetic_lookup(struct pfs_mount *m, enum pfs_synthetic dir, const char *name,
                          pid_t thread, struct fuse_entry_param *e)
 {
@@ -242,7 +284,7 @@ int pfs_synthetic_lookup(struct pfs_mount *m, enum pfs_synthetic dir, const char
         return err;
     if (!may_have_changed(m, dir, name))
         return catalog_entry(m, dir, name, thread, e);
-    err = pfs_served_volume_refresh(m->node->served, m->node->volume);
+    err = pfs_synthetic_refresh(m);
     if (!err)
         err = catalog_entry(m, dir, name, thread, e);
     e->entry_timeout = 0;

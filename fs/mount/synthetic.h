@@ -16,6 +16,11 @@
 
 #include "fs/mount/fuse_node.h"
 
+/* Ask the owner of a served volume for the current names, and wait while there is none. The request
+ * must use no tree. Errors: PFS_EAGAIN no owner has answered, and the caller was killed, or half of
+ * the threads wait already: the others are left to writers, who need no owner. */
+int pfs_synthetic_refresh(struct pfs_mount *m) PFS_MUST_USE;
+
 /* Look up `name`, and fill in *e. The kernel then holds another reference to the root of the view
  * or branch, or to the directory. thread: the caller, for names relative to the current time.
  * Errors: PFS_ENOENT (if a point is invalid, the log says why); those of opening a branch. */

@@ -39,8 +39,10 @@
  * with PFS_EAGAIN: ask another one. If it knows which, the text is PFS_STANDS_BY_FOR and an
  * address.
  *
- * A state is kept for PFS_SERVED_KEEP_S after a STATE call, and for as long as a mount's lease has
- * it. A lease is a random number, and its epoch counts the lists that the mount has made. A STATE
+ * A state is kept for as long as a mount's lease has it, and for PFS_SERVED_KEEP_S after a STATE
+ * call, unless that has a lease and asks for the newest with PFS_STATE_HERE, as writers do.
+ *
+ * A lease is a random number, and its epoch counts the lists that the mount has made. A STATE
  * call names both as KEEP does, which adds its state to the lease. A KEEP adds its list, and
  * removes what was last wanted before the settled epoch, so a call that arrives late does no harm.
  * A lease lasts while a connection that has carried it is open, and PFS_SERVED_KEEP_S longer. Each

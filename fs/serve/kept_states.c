@@ -239,6 +239,9 @@ int pfs_kept_states_ask(struct pfs_kept_states *ks, uint32_t branch, const struc
                         struct pfs_buf *answer)
 {
     const bool all = call->count != PFS_STATE_HERE;
+    /* A store that only moves on has its state in each list for as long as it needs it. */
+    const bool moves_on = call->from.a && !all && call->lsn == PFS_LSN_MAX;
+    const uint64_t until_ns = moves_on ? 0 : pfs_mono_ns() + KEEP_NS;
     struct pfs_served_state state = {.end = call->lsn};
     struct pfs_store_stats stats;
     struct pfs_store *store;
@@ -255,7 +258,7 @@ int pfs_kept_states_ask(struct pfs_kept_states *ks, uint32_t branch, const struc
                                   .branch = branch,
                                   .lsn = state.end,
                                   .store = store,
-                                  .until_ns = pfs_mono_ns() + KEEP_NS});
+                                  .until_ns = until_ns});
     if (!err)
         err = pfs_volume_horizon(ks->volume, branch, &state.horizon);
     state.published = published(ks, branch);

@@ -252,7 +252,8 @@ int pfs_pageservers_call(struct pfs_caller *caller, uint32_t branch, const struc
             break;
         log_outage(ps, true);
         err = pfs_wait_for(&ps->end, NULL, PAUSE_MS);
-        if (!err && pfs_call_changes(call)) /* if it was interrupted, it must not happen later */
+        /* A change that was interrupted must not happen later. No store depends on these calls. */
+        if (!err && (call->kind == PFS_CALL_REQUEST || call->kind == PFS_CALL_KEEP))
             err = pfs_canceled();
         if (err)
             break;

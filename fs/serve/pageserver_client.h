@@ -3,9 +3,9 @@
  * One of them has the volume; the others stand by, and answer reads. Each mount begins with another
  * one for its reads, chosen at random, so that they share the load. If a server doesn't answer, or
  * can't yet, the next one is asked, and so on: reads have no side effects, and readers wait while
- * no pageserver is available. So a call ends only with an answer, or when the mount ends. Only a
- * REQUEST, which may change something, is sent once; PFS_EIO then means that its answer was lost.
- * Threads: any. */
+ * no pageserver is available. So a call ends only with an answer, or when the mount ends; a REQUEST
+ * or KEEP also when its thread is canceled (base/cancel.h). Only a REQUEST that may change
+ * something is sent once; PFS_EIO then means that its answer was lost. Threads: any. */
 #ifndef PFS_SERVE_PAGESERVER_CLIENT_H
 #define PFS_SERVE_PAGESERVER_CLIENT_H
 

@@ -61,6 +61,7 @@ void pfs_state_lease_drop(struct pfs_state_lease *l, struct pfs_leased *state)
     if (state->next)
         state->next->prev = state->prev;
     pthread_mutex_unlock(&l->mu);
+    pfs_state_lease_changed(l);
 }
 
 /* --- the list --------------------------------------------------------------------------------- */

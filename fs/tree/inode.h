@@ -39,7 +39,12 @@ struct pfs_inode {
     bool gone;            /* its key was deleted */
     bool nameless;        /* created without a name; may still get one */
     bool no_caps;         /* known to have no security.capability */
+    bool append_moved;    /* see pfs_file_place_append() */
     int load_error;       /* it could not be loaded: drop the reference */
+};
+
+struct pfs_old_size {
+    uint64_t ino, size;
 };
 
 struct pfs_tree {
@@ -48,7 +53,10 @@ struct pfs_tree {
     uint32_t page_size;
     bool readonly;
     atomic_bool provisional;
-    bool lacked_root; /* it was opened as provisional on an empty store */
+    bool lacked_root;               /* it was opened as provisional on an empty store */
+    struct pfs_stand_in *stand_ins; /* see stand_ins.h */
+    struct pfs_old_size *old_sizes; /* of files that were known when it became the writer */
+    size_t n_old_sizes;
     struct pfs_recent_pages *recent;
     pthread_mutex_t names_mu; /* held during any change of names */
     /* End of the last record of an inode that left the cache without a note of its change. */

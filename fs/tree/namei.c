@@ -10,6 +10,7 @@
 #include "fs/tree/handle.h"
 #include "fs/tree/inode.h"
 #include "fs/tree/name.h"
+#include "fs/tree/stand_ins.h"
 
 #define LINK_MAX_PFS (UINT32_MAX / 2)
 
@@ -51,6 +52,8 @@ static int lookup_ino(struct pfs_tree *tree, struct pfs_inode *dir, const char *
     pthread_mutex_unlock(&dir->mu);
     if (err || strcmp(name, ".") == 0 || strcmp(name, "..") == 0)
         return err;
+    if (pfs_stand_in_find(tree, dir->ino, name, ino_out))
+        return *ino_out ? 0 : PFS_ENOENT;
     err = pfs_name_check(name);
     if (!err)
         err = pfs_dentry_find(tree, dir->ino, name, PFS_LSN_MAX, &slot);

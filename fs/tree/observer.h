@@ -34,8 +34,11 @@ struct pfs_tree_observer {
 
     /* Whether `opened` removes inherited files of this name. */
     bool (*drops)(const char *name);
-    /* Whether the application begins its start by reading this file, which `rewound` changes. */
-    bool (*begins_start)(struct pfs_tree *tree, uint64_t ino);
+    /* A provisional tree was opened, and `rewound` is still to come: add stand-ins (stand_ins.h)
+     * for what the application reads of that before its first change. */
+    int (*will_rewind)(struct pfs_tree *tree);
+    /* Whether the application may be running on the tree, even though it has no file open. */
+    bool (*may_run)(struct pfs_tree *tree);
 
     /* The two below may change the tree, which nobody else uses yet. After a crash or an error they
      * are called again. */

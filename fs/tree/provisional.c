@@ -1,6 +1,11 @@
 #include "fs/tree/provisional.h"
 
+#include <sys/stat.h>
+
+#include "base/array.h"
+#include "base/blocking.h"
 #include "fs/tree/inode.h"
+#include "fs/tree/stand_ins.h"
 
 bool pfs_tree_is_provisional(const struct pfs_tree *tree)
 {
@@ -47,6 +52,9 @@ static int renew(void *ctx, struct pfs_inode *inode)
 {
     struct pfs_tree *tree = ctx;
 
+    if (S_ISREG(inode->v.mode) &&
+        pfs_array_grow(&tree->old_sizes, tree->n_old_sizes, 1, sizeof(*tree->old_sizes)) == 0)
+        tree->old_sizes[tree->n_old_sizes++] = (struct pfs_old_size){inode->ino, inode->v.size};
     if (inode->refs == inode->lookups)
         pfs_tree_forget(tree, inode->ino, inode->lookups);
     else
@@ -60,7 +68,7 @@ int pfs_tree_take_store(struct pfs_tree *tree, struct pfs_store *store, enum pfs
     bool fresh;
     int err;
 
-    *changed = has_changed(store, pfs_store_head(tree->store));
+    *changed = pfs_stand_ins_drop(tree) || has_changed(store, pfs_store_head(tree->store));
     tree->store = tree->config.store = store;
     tree->config.atime = atime;
     tree->readonly = false;
@@ -102,17 +110,19 @@ static uint64_t bit_of(uint32_t thread)
 
 /* The note lasts only while the inode is in memory. If the user's reference is from before the tree
  * was opened, it is counted from now on. */
-void pfs_tree_tell(struct pfs_tree *tree, uint64_t ino, uint32_t thread)
+bool pfs_tree_tell(struct pfs_tree *tree, uint64_t ino, uint32_t thread)
 {
     struct pfs_inode *inode;
+    const int err = pfs_inode_get(tree, ino, &inode);
 
-    if (pfs_inode_get(tree, ino, &inode))
-        return;
+    if (err)
+        return err != PFS_ENOENT;
     inode->told |= bit_of(thread);
     if (inode->lookups == 0)
         pfs_inode_hand_out(inode);
     else
         pfs_inode_put(tree, inode, 1);
+    return true;
 }
 
 bool pfs_tree_has_told(struct pfs_tree *tree, uint64_t ino, uint32_t thread)
@@ -128,4 +138,27 @@ bool pfs_tree_has_told(struct pfs_tree *tree, uint64_t ino, uint32_t thread)
         inode->told = PFS_TOLD_ALL;
     pthread_mutex_unlock(&stripe->mu);
     return told;
+}
+
+static bool had_size(const struct pfs_tree *tree, uint64_t ino, uint64_t size)
+{
+    for (size_t i = 0; i < tree->n_old_sizes; i++)
+        if (tree->old_sizes[i].ino == ino)
+            return tree->old_sizes[i].size == size;
+    return false;
+}
+
+/* Once an append was moved, the user's idea of the size is wrong until it has asked again. */
+int pfs_file_place_append(struct pfs_tree *tree, struct pfs_handle *handle, uint64_t off,
+                          uint64_t *end)
+{
+    struct pfs_inode *inode = handle->inode;
+    bool moves;
+
+    pfs_mutex_lock(&inode->mu);
+    *end = inode->v.size;
+    moves = off != *end && (inode->append_moved || had_size(tree, inode->ino, off));
+    inode->append_moved = moves;
+    pthread_mutex_unlock(&inode->mu);
+    return moves || off == *end ? 0 : PFS_ESTALE;
 }

@@ -21,12 +21,16 @@ int pfs_tree_take_store(struct pfs_tree *tree, struct pfs_store *store, enum pfs
 void pfs_tree_confirm(struct pfs_tree *tree, bool changed);
 
 /* Note that a thread of the user, who has a reference to the inode, is told its attributes, or what
- * a name in it means. */
-void pfs_tree_tell(struct pfs_tree *tree, uint64_t ino, uint32_t thread);
+ * a name in it means. False: this state has no such inode. */
+bool pfs_tree_tell(struct pfs_tree *tree, uint64_t ino, uint32_t thread);
 /* Whether a thread that now asks for a change knows the inode's present state. Having told another
  * one isn't enough: that may have yet to take note of it. After the first yes, all know it. Threads
  * whose numbers are equal modulo 64 count as one. */
 bool pfs_tree_has_told(struct pfs_tree *tree, uint64_t ino, uint32_t thread);
+/* The user wants to append to a file, and takes `off` for its end. Find the real one. Errors:
+ * PFS_ESTALE that differs, and not because of what the tree has said while it was provisional. */
+int pfs_file_place_append(struct pfs_tree *tree, struct pfs_handle *handle, uint64_t off,
+                          uint64_t *end) PFS_MUST_USE;
 
 /* Whether an open file was deleted by another machine before this one became the writer. It must
  * only be released. */

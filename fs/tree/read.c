@@ -5,6 +5,7 @@
 
 #include "base/bytes.h"
 #include "fs/tree/pageio.h"
+#include "fs/tree/stand_ins.h"
 
 /* Whether a read must be repeated. Nothing pins the LSN of a read state: if the horizon has passed
  * it meanwhile, merges may have dropped versions that the read needed. */
@@ -56,9 +57,16 @@ static int read_state(struct pfs_tree *tree, const struct pfs_read_state *state,
 static int read_inode(struct pfs_tree *tree, struct pfs_inode *inode, void *buf, size_t size,
                       uint64_t off, size_t *len_out)
 {
+    const char *data = pfs_stand_in_data(tree, inode);
     struct pfs_read_state state;
     int err;
 
+    if (data) {
+        off = pfs_min64(off, inode->v.size);
+        *len_out = (size_t)pfs_min64(size, inode->v.size - off);
+        memcpy(buf, data + off, *len_out);
+        return 0;
+    }
     do {
         pfs_read_state_take(tree, inode, &state);
         *len_out = off < state.size ? (size_t)pfs_min64(size, state.size - off) : 0;
@@ -181,6 +189,10 @@ int pfs_file_seek(struct pfs_tree *tree, struct pfs_handle *handle, uint64_t off
 
     if (whence != SEEK_DATA && whence != SEEK_HOLE)
         return PFS_EINVAL;
+    if (pfs_stand_in_data(tree, handle->inode)) { /* it has no holes */
+        *off_out = whence == SEEK_DATA ? off : handle->inode->v.size;
+        return off < handle->inode->v.size ? 0 : PFS_ENXIO;
+    }
     do {
         pfs_read_state_take(tree, handle->inode, &state);
         err = seek_state(tree, &state, off, whence, off_out);

@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "fs/tree/inode.h"
+#include "fs/tree/stand_ins.h"
 
 static struct pfs_ivalue new_root(void)
 {
@@ -152,11 +153,13 @@ void pfs_tree_close(struct pfs_tree *tree)
 {
     if (pfs_inode_write_all(tree))
         pfs_log_warn("tree", "file times of the last second are lost: %s", pfs_err_message());
+    (void)pfs_stand_ins_drop(tree);
     pfs_inode_drop_all(tree);
     pfs_icache_release(&tree->icache);
     if (tree->recent && !tree->config.recent)
         pfs_recent_destroy(tree->recent);
     pthread_mutex_destroy(&tree->names_mu);
+    free(tree->old_sizes);
     free(tree);
 }
 

@@ -1,9 +1,9 @@
 /* Acquiring and releasing a branch of a served volume: the only steps by which a compute begins and
  * ends to be its writer. Until then its tree is provisional (fs/tree/provisional.h). */
 #include "base/blocking.h"
+#include "base/clock.h"
 #include "base/epoch.h"
 #include "fs/store/store_mirror.h"
-#include "fs/tree/observer.h"
 #include "fs/tree/provisional.h"
 #include "fs/volume/branch_change.h"
 
@@ -44,6 +44,7 @@ static int confirm_tree(struct pfs_volume *vol, struct pfs_branch_entry *entry, 
     pthread_mutex_lock(&vol->mu);
     entry->tree_state = PFS_ENTRY_OPEN;
     entry->read_from = pfs_store_head(entry->store);
+    entry->opened_ns = pfs_mono_ns();
     pfs_task_nudge(&vol->trees.closer);
     pthread_cond_broadcast(&vol->settled);
     return err;
@@ -90,30 +91,6 @@ int pfs_branch_acquire(struct pfs_volume *vol, uint32_t id, enum pfs_acquire_mod
     return err;
 }
 
-static int nothing_more(struct pfs_volume *vol, uint32_t id)
-{
-    (void)vol, (void)id;
-    return 0;
-}
-
-int pfs_branch_release(struct pfs_volume *vol, uint32_t id)
-{
-    const struct pfs_catalog *c = pfs_volume_catalog(vol);
-    const struct pfs_branch_ref *ref = pfs_catalog_branch(c, id);
-    struct pfs_branch_change change;
-    int err;
-
-    pfs_branch_change_begin(vol, &change);
-    err = pfs_branch_change_take(&change, id, ref ? ref->name : "");
-    if (!err)
-        err = pfs_branch_change_shut(vol, &change, true);
-    if (!err)
-        err = pfs_entry_alone(vol, id, nothing_more);
-    err = pfs_branch_change_end(vol, &change, err);
-    pfs_volume_catalog_put(vol, c);
-    return err;
-}
-
 int pfs_branches_tree_to_change(struct pfs_volume *vol, uint32_t id, struct pfs_tree **out)
 {
     int err = pfs_branches_tree(vol, id, out);
@@ -126,21 +103,58 @@ int pfs_branches_tree_to_change(struct pfs_volume *vol, uint32_t id, struct pfs_
     return err == PFS_EBUSY ? PFS_EROFS : err;
 }
 
-bool pfs_branches_is_unprepared(struct pfs_volume *vol, uint32_t id, struct pfs_tree *tree,
-                                uint64_t ino)
-{
-    const struct pfs_tree_observer *observer = vol->config.trees->observer;
-    const struct pfs_branch_ref *ref;
-    const struct pfs_catalog *c;
-    bool rewound;
+/* --- releasing -------------------------------------------------------------------------------- */
 
-    if (!pfs_tree_is_provisional(tree) || !vol->role->writes || !observer)
-        return false;
-    c = pfs_volume_catalog(vol);
-    ref = pfs_catalog_branch(c, id);
-    rewound = ref && ref->rewound;
+static int nothing(struct pfs_volume *vol, uint32_t id)
+{
+    (void)vol, (void)id;
+    return 0;
+}
+
+static int take(struct pfs_volume *vol, struct pfs_branch_change *change, const char *name)
+{
+    const struct pfs_catalog *c = pfs_volume_catalog(vol);
+    const struct pfs_branch_ref *ref;
+    int err = pfs_catalog_get_branch(c, name, &ref);
+
+    if (!err)
+        err = pfs_branch_change_take(change, ref->id, name);
     pfs_volume_catalog_put(vol, c);
-    return rewound && observer->begins_start(tree, ino);
+    return err;
+}
+
+/* Forget the branches that the pageserver has deleted. */
+static int mark_deleted(struct pfs_volume *vol, struct pfs_branch_change *change)
+{
+    const struct pfs_catalog *c = pfs_volume_catalog(vol);
+    int err = 0;
+
+    for (unsigned i = 0; i < change->n_taken && !err; i++)
+        if (!pfs_catalog_branch(c, change->taken[i].id))
+            err = pfs_branch_change_mark_deleted(vol, change, change->taken[i].id);
+    pfs_volume_catalog_put(vol, c);
+    return err;
+}
+
+int pfs_branch_release(struct pfs_volume *vol, const char *name, const char *other, bool goes,
+                       int (*call)(void *ctx), void *ctx)
+{
+    struct pfs_branch_change change;
+    int err;
+
+    pfs_branch_change_begin(vol, &change);
+    err = take(vol, &change, name);
+    if (!err && other)
+        err = take(vol, &change, other);
+    if (!err)
+        err = pfs_branch_change_shut(vol, &change, goes);
+    for (unsigned i = 0; i < change.n_taken && !err; i++)
+        err = pfs_entry_alone(vol, change.taken[i].id, nothing);
+    if (!err)
+        err = call(ctx);
+    if (!err)
+        err = mark_deleted(vol, &change);
+    return pfs_branch_change_end(vol, &change, err);
 }
 
 void pfs_volume_lost(struct pfs_volume *vol)

@@ -47,6 +47,7 @@ struct pfs_branch_entry {
     uint64_t idle_ns; /* monotonic: when its last user left */
     /* Of a served branch, for pfs_entry_only_reads(). */
     pfs_lsn read_from;  /* its head when its tree was opened, and clusters in it were prepared */
+    uint64_t opened_ns; /* monotonic: when that was */
     bool wrote;         /* it was written in an earlier tree, since this process leads it */
     bool lets_go;       /* close the store as soon as it is unused */
     bool lost_reported; /* the kernel was told that another machine has taken it over */
@@ -66,6 +67,9 @@ struct pfs_branch_entry {
     bool for_root;          /* for a view: see pfs_branches_view() */
 
     char reached_as[PFS_REF_NAME_MAX + 1]; /* branch_names.h; "": not known */
+    uint64_t roots_known;                  /* how often the kernel was told the branch's root */
+    char new_name[PFS_REF_NAME_MAX + 1];   /* another name by which it was looked up; or "" */
+    uint32_t newcomer;                     /* the last thread that did so */
 
     /* A change of a branch (branch_change.h). */
     bool shut;           /* new users wait */
@@ -212,6 +216,8 @@ void pfs_entry_hide_tree(struct pfs_volume *vol, struct pfs_branch_entry *entry)
 bool pfs_entry_tree_is_free(const struct pfs_branch_entry *entry);
 /* Close an open, hidden tree that no request can know. Releases mu meanwhile. */
 void pfs_entry_close_tree(struct pfs_volume *vol, struct pfs_branch_entry *entry);
+/* The same after its idle time. A served branch is released with it, unless a server may run. */
+void pfs_entry_close_idle_tree(struct pfs_volume *vol, struct pfs_branch_entry *entry);
 /* Wait while the tree is being opened, confirmed or closed. Releases mu meanwhile. */
 void pfs_entry_settle_tree(struct pfs_volume *vol, struct pfs_branch_entry *entry);
 /* The same, and while the branch is shut. Errors: those of pfs_entry_admit(). */
@@ -222,6 +228,8 @@ int pfs_entry_await_tree(struct pfs_volume *vol, struct pfs_branch_entry *entry)
  * is opened nevertheless, and the next open tries again. Returns whether files may have changed.
  * The caller holds no locks. */
 bool pfs_rewound_prepare(struct pfs_volume *vol, uint32_t id, struct pfs_tree *tree);
+/* Let the provisional tree of such a branch, which was just opened, show that without writing. */
+void pfs_rewound_show(struct pfs_volume *vol, uint32_t id, struct pfs_tree *tree);
 
 /* The task that closes unused trees (idle_trees.c). pfs_idle_trees_close_one() closes one at
  * once, or returns false if that isn't possible now. The caller holds mu, which is released

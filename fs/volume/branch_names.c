@@ -3,20 +3,99 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/bytes.h"
 #include "fs/store/layers.h"
 #include "fs/volume/volume_impl.h"
 
-void pfs_branch_note_name(struct pfs_volume *vol, uint32_t id, const char *name)
+/* Lock mu, and get the entry of a served branch. NULL: there is none, and mu isn't locked. */
+static struct pfs_branch_entry *lock_entry(struct pfs_volume *vol, uint32_t id)
 {
     struct pfs_branch_entry *entry;
 
     if (vol->config.role != PFS_AS_COMPUTE)
-        return;
+        return NULL;
     pthread_mutex_lock(&vol->mu);
     entry = pfs_catalog_branch(&vol->shown->catalog, id) ? pfs_entry_find_or_add(vol, id) : NULL;
-    if (entry)
-        snprintf(entry->reached_as, sizeof(entry->reached_as), "%s", name);
+    if (!entry)
+        pthread_mutex_unlock(&vol->mu);
+    return entry;
+}
+
+static void set_name(struct pfs_branch_entry *entry, const char *name)
+{
+    snprintf(entry->reached_as, sizeof(entry->reached_as), "%s", name);
+    *entry->new_name = '\0';
+}
+
+static void set_newcomer(struct pfs_branch_entry *entry, const char *name, uint32_t thread)
+{
+    snprintf(entry->new_name, sizeof(entry->new_name), "%s", name);
+    entry->newcomer = thread;
+}
+
+void pfs_branch_note_name(struct pfs_volume *vol, uint32_t id, const char *name)
+{
+    struct pfs_branch_entry *entry = lock_entry(vol, id);
+
+    if (!entry)
+        return;
+    set_name(entry, name);
     pthread_mutex_unlock(&vol->mu);
+}
+
+void pfs_branch_note_lookup(struct pfs_volume *vol, uint32_t id, const char *name, uint32_t thread)
+{
+    struct pfs_branch_entry *entry = lock_entry(vol, id);
+
+    if (!entry)
+        return;
+    if (entry->roots_known++ == 0 || strcmp(entry->reached_as, name) == 0)
+        set_name(entry, name);
+    else
+        set_newcomer(entry, name, thread);
+    pthread_mutex_unlock(&vol->mu);
+}
+
+void pfs_branch_note_forget(struct pfs_volume *vol, uint32_t id, uint64_t count)
+{
+    struct pfs_branch_entry *entry = lock_entry(vol, id);
+
+    if (!entry)
+        return;
+    entry->roots_known -= pfs_min64(count, entry->roots_known);
+    pthread_mutex_unlock(&vol->mu);
+}
+
+void pfs_branch_note_strangers(struct pfs_volume *vol, uint32_t id)
+{
+    struct pfs_branch_entry *entry = lock_entry(vol, id);
+
+    if (!entry)
+        return;
+    set_name(entry, "?");
+    entry->roots_known = INT64_MAX;
+    pthread_mutex_unlock(&vol->mu);
+}
+
+void pfs_branch_note_writer(struct pfs_volume *vol, uint32_t id, uint32_t thread)
+{
+    struct pfs_branch_entry *entry = lock_entry(vol, id);
+
+    if (!entry)
+        return;
+    if (*entry->new_name && entry->newcomer == thread)
+        memcpy(entry->reached_as, entry->new_name, sizeof(entry->reached_as));
+    pthread_mutex_unlock(&vol->mu);
+}
+
+bool pfs_branch_is_known(struct pfs_volume *vol, uint32_t id)
+{
+    const struct pfs_branch_entry *entry = lock_entry(vol, id);
+    const bool known = entry && entry->roots_known > 0;
+
+    if (entry)
+        pthread_mutex_unlock(&vol->mu);
+    return known;
 }
 
 bool pfs_branch_is_written_here(struct pfs_volume *vol, uint32_t id)

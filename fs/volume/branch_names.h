@@ -12,6 +12,18 @@
 
 /* Note that users now reach the branch by this name. Does nothing unless the volume is served. */
 void pfs_branch_note_name(struct pfs_volume *vol, uint32_t id, const char *name);
+/* A thread has looked the branch up, and the kernel has one more reference to its root. While it
+ * has others, users may be in the branch who came by an earlier name. Then the new name is noted
+ * only when this thread goes on to change something. */
+void pfs_branch_note_lookup(struct pfs_volume *vol, uint32_t id, const char *name, uint32_t thread);
+/* The kernel has dropped so many references to the root. */
+void pfs_branch_note_forget(struct pfs_volume *vol, uint32_t id, uint64_t count);
+/* An earlier process may have let users into the branch, by a name that it has lost. */
+void pfs_branch_note_strangers(struct pfs_volume *vol, uint32_t id);
+/* This thread is about to acquire the branch. */
+void pfs_branch_note_writer(struct pfs_volume *vol, uint32_t id, uint32_t thread);
+/* Whether the kernel has references to the root. */
+bool pfs_branch_is_known(struct pfs_volume *vol, uint32_t id);
 
 /* Whether this process is the branch's writer, as far as it knows. Never waits. */
 bool pfs_branch_is_written_here(struct pfs_volume *vol, uint32_t id);

@@ -119,6 +119,15 @@ bool pfs_rewound_prepare(struct pfs_volume *vol, uint32_t id, struct pfs_tree *t
     return pfs_store_head(store) != head;
 }
 
+void pfs_rewound_show(struct pfs_volume *vol, uint32_t id, struct pfs_tree *tree)
+{
+    const struct pfs_tree_observer *observer = vol->config.trees->observer;
+
+    if (observer && observer->will_rewind(tree))
+        pfs_log_warn("volume", "branch %u went back in time, but can't be shown as prepared: %s",
+                     id, pfs_err_message());
+}
+
 void pfs_branches_open_rewound(struct pfs_volume *vol, const struct pfs_catalog *c)
 {
     struct pfs_tree *tree;

@@ -172,9 +172,6 @@ struct pfs_branch_entry *pfs_entry_peek(struct pfs_volume *vol, uint32_t id)
 
 /* --- closing ---------------------------------------------------------------------------------- */
 
-/* If this mount has acquired a served branch but written nothing, it releases it with its tree, so
- * that another machine can write it. Otherwise it keeps it: a program here, such as an idle server,
- * may rely on being the only one that writes. */
 bool pfs_entry_only_reads(const struct pfs_volume *vol, const struct pfs_branch_entry *entry)
 {
     return vol->role->served && entry->state == PFS_ENTRY_OPEN && !entry->wrote &&

@@ -5,10 +5,12 @@
 #include "base/blocking.h"
 #include "base/clock.h"
 #include "base/epoch.h"
+#include "fs/tree/observer.h"
 #include "fs/tree/recent_pages.h"
 #include "fs/volume/volume_impl.h"
 
-#define PAUSE_NS (PFS_NS_PER_S / 50)
+#define PAUSE_NS       (PFS_NS_PER_S / 50)
+#define FIRST_WRITE_NS PFS_NS_PER_S /* an acquired branch waits at least so long to be written */
 
 int pfs_trees_init(struct pfs_volume *vol)
 {
@@ -113,14 +115,15 @@ static int open_store(struct pfs_volume *vol, struct pfs_branch_entry *entry,
     return err;
 }
 
-static pfs_lsn fork_of(struct pfs_volume *vol, uint32_t id)
+/* A view has no entry in the catalog, and gets zeros. */
+static struct pfs_branch_ref ref_of(struct pfs_volume *vol, uint32_t id)
 {
     const struct pfs_catalog *c = pfs_volume_catalog(vol);
-    const struct pfs_branch_ref *ref = pfs_catalog_branch(c, id);
-    const pfs_lsn fork = ref ? ref->fork : 0;
+    const struct pfs_branch_ref *found = pfs_catalog_branch(c, id);
+    const struct pfs_branch_ref ref = found ? *found : (struct pfs_branch_ref){0};
 
     pfs_volume_catalog_put(vol, c);
-    return fork;
+    return ref;
 }
 
 static void put_store(struct pfs_volume *vol, struct pfs_branch_entry *entry)
@@ -143,6 +146,8 @@ static int open_tree(struct pfs_volume *vol, struct pfs_branch_entry *entry, str
         .recent = vol->trees.recent,
         .on_use = &vol->trees.closer,
     };
+    /* First: if the mark is gone by now, the store has the preparation. */
+    const struct pfs_branch_ref ref = ref_of(vol, entry->id);
     int err = open_store(vol, entry, &config.store);
     const bool reads = !vol->role->writes || entry->pin;
 
@@ -150,12 +155,14 @@ static int open_tree(struct pfs_volume *vol, struct pfs_branch_entry *entry, str
         return err;
     config.atime = reads ? PFS_ATIME_NOATIME : trees->atime;
     config.provisional = entry->pin && !pfs_entry_is_view(entry);
-    config.fork = fork_of(vol, entry->id);
+    config.fork = ref.fork;
     err = pfs_tree_open(&config, out);
     if (err)
         put_store(vol, entry);
     else if (!reads)
         (void)pfs_rewound_prepare(vol, entry->id, *out);
+    else if (config.provisional && ref.rewound && vol->role->writes)
+        pfs_rewound_show(vol, entry->id, *out);
     return err;
 }
 
@@ -178,6 +185,7 @@ static int open_entry(struct pfs_volume *vol, struct pfs_branch_entry *entry)
     vol->trees.n_open += !err;
     if (!err && entry->state == PFS_ENTRY_OPEN)
         entry->read_from = pfs_store_head(entry->store);
+    entry->opened_ns = pfs_mono_ns();
     if (vol->trees.n_open > PFS_OPEN_USUAL)
         pfs_task_wake(&vol->trees.closer);
     pfs_task_nudge(&vol->trees.closer);
@@ -185,7 +193,16 @@ static int open_entry(struct pfs_volume *vol, struct pfs_branch_entry *entry)
     return err;
 }
 
-void pfs_entry_close_tree(struct pfs_volume *vol, struct pfs_branch_entry *entry)
+/* If a server may be running, the branch stays acquired however long nothing is used: the server's
+ * buffers are right only while nobody else writes. */
+static bool may_run(const struct pfs_volume *vol, struct pfs_tree *tree)
+{
+    const struct pfs_tree_observer *observer = vol->config.trees->observer;
+
+    return observer && observer->may_run(tree);
+}
+
+static void close_tree(struct pfs_volume *vol, struct pfs_branch_entry *entry, bool is_idle)
 {
     assert(entry->tree_state == PFS_ENTRY_OPEN && !entry->shown);
     entry->tree_state = PFS_ENTRY_BUSY;
@@ -194,7 +211,13 @@ void pfs_entry_close_tree(struct pfs_volume *vol, struct pfs_branch_entry *entry
         entry->lets_go = pfs_entry_only_reads(vol, entry) || pfs_entry_is_lost(vol, entry);
         entry->wrote = !entry->lets_go;
     }
+    is_idle &= vol->role->served && !entry->pin && !entry->lets_go;
     pthread_mutex_unlock(&vol->mu);
+    if (is_idle && !may_run(vol, entry->tree)) {
+        pthread_mutex_lock(&vol->mu);
+        entry->lets_go = true;
+        pthread_mutex_unlock(&vol->mu);
+    }
     pfs_tree_close(entry->tree);
     put_store(vol, entry);
     pthread_mutex_lock(&vol->mu);
@@ -204,6 +227,16 @@ void pfs_entry_close_tree(struct pfs_volume *vol, struct pfs_branch_entry *entry
     vol->trees.n_open--;
     pfs_task_nudge(&vol->trees.closer); /* a view may have to be removed */
     pthread_cond_broadcast(&vol->settled);
+}
+
+void pfs_entry_close_tree(struct pfs_volume *vol, struct pfs_branch_entry *entry)
+{
+    close_tree(vol, entry, false);
+}
+
+void pfs_entry_close_idle_tree(struct pfs_volume *vol, struct pfs_branch_entry *entry)
+{
+    close_tree(vol, entry, true);
 }
 
 /* Whether the calling thread must wait for the tree. */
@@ -252,15 +285,23 @@ int pfs_entry_await_tree(struct pfs_volume *vol, struct pfs_branch_entry *entry)
     return err;
 }
 
-/* The tree shows a branch as it was when the tree was opened, and another machine may have written
- * since. A program that reads one file after another keeps its state until it pauses; no change
- * depends on that (branch_acquire.c). The caller holds mu. */
+/* Whether an open tree is to be replaced before a request gets it. A provisional one shows the
+ * branch as it was when it was opened; a program that reads one file after another keeps that state
+ * until it pauses. A branch that was acquired in vain is released likewise, so that readers don't
+ * keep it. No change depends on when this happens (provisional.h). The caller holds mu. */
 static bool is_old(const struct pfs_volume *vol, const struct pfs_branch_entry *entry)
 {
-    return entry->tree_state == PFS_ENTRY_OPEN && !pfs_entry_is_view(entry) &&
-           (entry->pin ? pfs_mono_ns() - entry->hidden_ns >= PAUSE_NS
-                       : pfs_entry_is_lost(vol, entry) && !entry->held) &&
-           pfs_entry_tree_is_free(entry);
+    const uint64_t now_ns = pfs_mono_ns();
+    const bool has_paused = now_ns - entry->hidden_ns >= PAUSE_NS;
+
+    if (entry->tree_state != PFS_ENTRY_OPEN || pfs_entry_is_view(entry) ||
+        !pfs_entry_tree_is_free(entry))
+        return false;
+    if (entry->pin)
+        return has_paused;
+    return !entry->held && (pfs_entry_is_lost(vol, entry) ||
+                            (has_paused && now_ns - entry->opened_ns >= FIRST_WRITE_NS &&
+                             pfs_entry_only_reads(vol, entry)));
 }
 
 int pfs_branches_tree(struct pfs_volume *vol, uint32_t id, struct pfs_tree **out)

@@ -71,10 +71,6 @@ int pfs_branches_tree(struct pfs_volume *vol, uint32_t id, struct pfs_tree **out
  * writes it; those of pfs_branch_acquire(). */
 int pfs_branches_tree_to_change(struct pfs_volume *vol, uint32_t id,
                                 struct pfs_tree **out) PFS_MUST_USE;
-/* Whether opening this file counts as a change: the branch went back in time, and the application
- * is starting with a file that the first writer has yet to prepare. */
-bool pfs_branches_is_unprepared(struct pfs_volume *vol, uint32_t id, struct pfs_tree *tree,
-                                uint64_t ino);
 /* Call this before using a handle of a provisional tree: waits while that is being confirmed. */
 void pfs_branches_await(struct pfs_volume *vol, uint32_t id);
 /* Like pfs_branches_tree(), but only if the tree is open; else NULL. */
@@ -91,14 +87,17 @@ void pfs_branches_close_preview(struct pfs_volume *vol, struct pfs_tree *preview
 /* --- the writer of a branch ------------------------------------------------------------------- */
 
 /* Become the writer of a branch, unless this process is. A provisional tree goes on as the writer's
- * tree. The branch is released by itself if its tree is closed with nothing written. Waits while
+ * tree. The branch is released when its tree is closed with nothing written, or idle. Waits while
  * there is no quorum. A request must not use anything that it looked up before; the volume needs no
  * pfs_trees_config. Errors: PFS_EBUSY see mode; PFS_EROFS; those of pfs_branches_tree(). */
 int pfs_branch_acquire(struct pfs_volume *vol, uint32_t id,
                        enum pfs_acquire_mode mode) PFS_MUST_USE;
-/* Sync and close what is open of a branch, so that another machine can acquire it. Errors:
- * PFS_EBUSY it is in use here; those of the sync. */
-int pfs_branch_release(struct pfs_volume *vol, uint32_t id) PFS_MUST_USE;
+/* Sync and close what is open of a branch, or of two (`other`; may be NULL), so that the owner can
+ * hold them and change what their names lead to. Nobody uses them here until `call` returns, which
+ * it does when the catalog here is the new one. goes: the first one will be deleted. Errors:
+ * PFS_ENOENT; PFS_EBUSY it is in use here; those of the sync and of call. */
+int pfs_branch_release(struct pfs_volume *vol, const char *name, const char *other, bool goes,
+                       int (*call)(void *ctx), void *ctx) PFS_MUST_USE;
 /* Another machine has taken a branch over: close what is open of it, and call the hook `changed` if
  * files are. Never waits. */
 void pfs_volume_lost(struct pfs_volume *vol);

@@ -72,7 +72,7 @@ static bool age_entry(struct pfs_volume *vol, struct pfs_branch_entry *entry)
             pfs_entry_hide_tree(vol, entry);
         } else if (pfs_mono_ns() >= unused_at(vol, entry) && pfs_entry_tree_is_free(entry)) {
             entry->waiting++; /* keeps the entry in the table */
-            pfs_entry_close_tree(vol, entry);
+            pfs_entry_close_idle_tree(vol, entry);
             entry->waiting--;
             return true;
         }

@@ -104,13 +104,6 @@ int pfs_volume_change_text(struct pfs_volume *vol, uint64_t since, const struct 
  * later generation than ours. */
 int pfs_volume_take_catalog(struct pfs_volume *vol, const void *text, size_t len) PFS_MUST_USE;
 
-/* Let another process change what a branch's name leads to, or two names (`other`; may be NULL).
- * Meanwhile nobody uses the branches here, and their stores are closed. `goes`: the first one will
- * be deleted. call returns when the catalog here is the new one. Errors: PFS_ENOENT, PFS_EBUSY;
- * those of call. */
-int pfs_volume_release(struct pfs_volume *vol, const char *name, const char *other, bool goes,
-                       int (*call)(void *ctx), void *ctx) PFS_MUST_USE;
-
 /* Record the safekeepers, and those to which the branches move (NULL: none). */
 int pfs_volume_set_safekeepers(struct pfs_volume *vol, const struct pfs_members *members,
                                const struct pfs_members *next) PFS_MUST_USE;

@@ -1,5 +1,4 @@
 /* The catalog of a volume that another process manages: this is a copy, which follows that one. */
-#include "fs/volume/branch_change.h"
 #include "fs/volume/catalog_impl.h"
 #include "fs/volume/volume_impl.h"
 
@@ -83,58 +82,4 @@ int pfs_volume_take_catalog(struct pfs_volume *vol, const void *text, size_t len
         tell_changes(vol, old);
     pfs_volume_catalog_put(vol, old);
     return err ? pfs_context(err, "the volume's current catalog") : 0;
-}
-
-/* --- changes that take branches away ---------------------------------------------------------- */
-
-static int nothing(struct pfs_volume *vol, uint32_t id)
-{
-    (void)vol, (void)id;
-    return 0;
-}
-
-static int take(struct pfs_volume *vol, struct pfs_branch_change *change, const char *name)
-{
-    const struct pfs_catalog *c = pfs_volume_catalog(vol);
-    const struct pfs_branch_ref *ref;
-    int err = pfs_catalog_get_branch(c, name, &ref);
-
-    if (!err)
-        err = pfs_branch_change_take(change, ref->id, name);
-    pfs_volume_catalog_put(vol, c);
-    return err;
-}
-
-/* Forget the branches that the pageserver has deleted. */
-static int mark_deleted(struct pfs_volume *vol, struct pfs_branch_change *change)
-{
-    const struct pfs_catalog *c = pfs_volume_catalog(vol);
-    int err = 0;
-
-    for (unsigned i = 0; i < change->n_taken && !err; i++)
-        if (!pfs_catalog_branch(c, change->taken[i].id))
-            err = pfs_branch_change_mark_deleted(vol, change, change->taken[i].id);
-    pfs_volume_catalog_put(vol, c);
-    return err;
-}
-
-int pfs_volume_release(struct pfs_volume *vol, const char *name, const char *other, bool goes,
-                       int (*call)(void *ctx), void *ctx)
-{
-    struct pfs_branch_change change;
-    int err;
-
-    pfs_branch_change_begin(vol, &change);
-    err = take(vol, &change, name);
-    if (!err && other)
-        err = take(vol, &change, other);
-    if (!err)
-        err = pfs_branch_change_shut(vol, &change, goes);
-    for (unsigned i = 0; i < change.n_taken && !err; i++)
-        err = pfs_entry_alone(vol, change.taken[i].id, nothing);
-    if (!err)
-        err = call(ctx);
-    if (!err)
-        err = mark_deleted(vol, &change);
-    return pfs_branch_change_end(vol, &change, err);
 }

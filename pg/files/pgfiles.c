@@ -6,7 +6,6 @@
 
 #include "base/bytes.h"
 #include "fs/store/marks.h"
-#include "fs/tree/name.h"
 #include "fs/tree/pageio.h"
 #include "pg/files/logical_slots.h"
 #include "pg/files/pg_segments.h"
@@ -232,30 +231,6 @@ static bool mark(struct pfs_tree *tree, uint64_t dir, const char *name, struct p
     return err == PFS_ENOENT;
 }
 
-struct settings_search {
-    struct pfs_tree *tree;
-    uint64_t ino;
-    bool found;
-};
-
-static int look_for_settings(void *ctx, uint64_t dir)
-{
-    struct settings_search *s = ctx;
-    struct pfs_name_slot slot;
-
-    if (pfs_dentry_find(s->tree, dir, "postgresql.auto.conf", PFS_LSN_MAX, &slot) == 0)
-        s->found |= slot.child == s->ino;
-    return 0;
-}
-
-/* Postgres reads its settings before it creates its lock file, and not again before recovery. */
-static bool begins_start(struct pfs_tree *tree, uint64_t ino)
-{
-    struct settings_search s = {.tree = tree, .ino = ino};
-
-    return pfs_pgfiles_each_dir(tree, look_for_settings, &s) != 0 || s.found;
-}
-
 static int rewound(struct pfs_tree *tree, const struct pfs_rewind *r, bool *must_recover)
 {
     struct pfs_buf slots;
@@ -278,7 +253,8 @@ const struct pfs_tree_observer pfs_pg_observer = {
     .written = written,
     .mark = mark,
     .drops = pfs_pidfiles_is_name,
-    .begins_start = begins_start,
+    .will_rewind = pfs_timelines_show,
+    .may_run = pfs_pidfiles_exist,
     .opened = pfs_pidfiles_drop,
     .rewound = rewound,
 };

@@ -97,6 +97,18 @@ bool pfs_pidfiles_is_name(const char *name)
     return strcmp(name, PIDFILE) == 0;
 }
 
+static int check_absent(void *tree, uint64_t dir)
+{
+    struct pfs_name_slot slot;
+
+    return pfs_dentry_find(tree, dir, PIDFILE, PFS_LSN_MAX, &slot) == PFS_ENOENT ? 0 : PFS_EEXIST;
+}
+
+bool pfs_pidfiles_exist(struct pfs_tree *tree)
+{
+    return pfs_pgfiles_each_dir(tree, check_absent, tree) != 0;
+}
+
 int pfs_pidfiles_drop(struct pfs_tree *tree)
 {
     struct drop *d = calloc(1, sizeof(*d));

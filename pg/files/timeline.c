@@ -9,6 +9,7 @@
 #include "base/buf.h"
 #include "base/log.h"
 #include "fs/tree/named_files.h"
+#include "fs/tree/stand_ins.h"
 #include "pg/files/pg_control.h"
 #include "pg/files/pg_segments.h"
 #include "pg/files/pgfiles.h"
@@ -37,8 +38,8 @@ struct cluster {
     uint32_t timeline;  /* the latest one used */
     bool begins;        /* it can be prepared */
     struct pfs_cred owner;
-    uint32_t mode; /* of its files */
-    pfs_renewed_cb *renewed;
+    uint32_t mode;           /* of its files */
+    pfs_renewed_cb *renewed; /* NULL: changes are only shown */
     void *ctx;
 };
 
@@ -49,9 +50,11 @@ static int write_file(struct pfs_tree *tree, const struct cluster *c, uint64_t d
 {
     struct pfs_handle *handle;
     struct pfs_attr attr;
-    int err =
-        pfs_tree_create(tree, dir, name, c->mode, O_WRONLY | O_TRUNC, &c->owner, &attr, &handle);
+    int err;
 
+    if (!c->renewed)
+        return pfs_stand_in_add(tree, dir, name, c->mode, &c->owner, len ? data : "", len);
+    err = pfs_tree_create(tree, dir, name, c->mode, O_WRONLY | O_TRUNC, &c->owner, &attr, &handle);
     if (err)
         return pfs_context(err, "making %s", name);
     if (len)
@@ -335,8 +338,11 @@ static int add_settings(struct pfs_tree *tree, const struct cluster *c)
 
 static int remove_file(struct pfs_tree *tree, const struct cluster *c, const char *name)
 {
-    const int err = pfs_tree_unlink(tree, c->data, name);
+    int err;
 
+    if (!c->renewed)
+        return pfs_stand_in_add(tree, c->data, name, 0, &c->owner, NULL, 0);
+    err = pfs_tree_unlink(tree, c->data, name);
     if (!err)
         c->renewed(c->ctx, c->data, name, 0);
     return err == PFS_ENOENT ? 0 : err;
@@ -345,9 +351,10 @@ static int remove_file(struct pfs_tree *tree, const struct cluster *c, const cha
 static int prepare(struct pfs_tree *tree, const struct cluster *c, uint32_t latest,
                    struct pfs_tree *before)
 {
-    int err = c->wal ? add_histories(tree, c, latest) : 0;
+    const bool changes_wal = c->wal && c->renewed;
+    int err = changes_wal ? add_histories(tree, c, latest) : 0;
 
-    if (!err && c->wal)
+    if (!err && changes_wal)
         err = mark_archived(tree, c, before);
     if (!err)
         err = add_settings(tree, c);
@@ -376,4 +383,11 @@ int pfs_timelines_begin(struct pfs_tree *tree, uint32_t latest, struct pfs_tree 
     }
     *n_out = n;
     return err ? pfs_context(err, "preparing a cluster for a new timeline") : 0;
+}
+
+int pfs_timelines_show(struct pfs_tree *tree)
+{
+    unsigned n;
+
+    return pfs_timelines_begin(tree, 0, NULL, NULL, NULL, &n);
 }

@@ -43,4 +43,8 @@ int pfs_timelines_look(struct pfs_tree *tree, struct pfs_timelines *out) PFS_MUS
 int pfs_timelines_begin(struct pfs_tree *tree, uint32_t latest, struct pfs_tree *before,
                         pfs_renewed_cb *renewed, void *ctx, unsigned *n_out) PFS_MUST_USE;
 
+/* Let a provisional tree show the settings and signal files that pfs_timelines_begin() will make.
+ * Postgres reads its settings before its first write, and commands look for the signals. */
+int pfs_timelines_show(struct pfs_tree *tree) PFS_MUST_USE;
+
 #endif

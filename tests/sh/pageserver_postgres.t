@@ -107,6 +107,11 @@ umount_vol "$T/$next"
 
 ok 'main is restored where it is not mounted' pagefs branch restore -V "$v" main --to main@-0s
 elsewhere other
+mapfile -t shown < <(grep -rl --include=\*.conf 'for a new timeline' "$T/other/branches/main" &&
+    find "$T/other/branches/main" -name recovery.signal)
+is "${shown[*]##*/}" 'postgresql.auto.conf recovery.signal' '... a reader sees it prepared'
+json '[.replication.branches[]] | length' 0 "... but isn't its writer" \
+    pagefs status --json "$T/other"
 ok '... Postgres starts in branches/' pg_start "$T/other/branches/main" "$port" "${settings[@]}"
 is_primary() { test "$(sql "$port" 'select pg_is_in_recovery()')" = f; }
 wait_for 60 is_primary

@@ -5,7 +5,7 @@
 . "$(dirname "$0")/quorum.sh"
 . "$(dirname "$0")/served.sh"
 need_mounts
-need pagefs-pageserver pagefs-safekeeper jq perl
+need pagefs-pageserver pagefs-safekeeper jq perl curl unshare
 
 ok 'a pageserver serves the volume' served_plain_up || bail 'nothing to test'
 elsewhere r supervise || bail 'no mount'
@@ -77,5 +77,71 @@ ok 'a call that the kernel would not repeat acquires a branch that nobody has ch
 ok '... where Postgres can make its own lock file' eval "(set -C && : >'$copy/pg/postmaster.pid')"
 is "$(reread <&"$changed")" TWO '... and files stay open'
 exec {changed}<&-
+
+# ---- a working directory in a retired branch -----------------------------------------------------
+
+mkdir "$T/r/branches/dev"
+cd "$T/r/branches/dev/pg" || bail 'no directory'
+quietly pagefs branch reset -V "$v" dev --keep-as retired
+quietly stat "$T/r/branches/retired"
+fails 1 'Stale file handle' 'a look at a retired branch lets no old user write there' touch stray
+ok '... nor does a restart' pagefs restart "$T/r"
+quietly stat "$T/r/branches/retired"
+fails 1 'Stale file handle' '... after it' touch stray
+cd /
+ok '... but its new name does' touch "$T/r/branches/retired/meant"
+
+# ---- callers in another pid namespace ------------------------------------------------------------
+
+if unshare --pid --fork true 2>"$T/.err"; then
+    mkdir "$T/n"
+    health=127.0.0.1:$(free_port)
+    spawn unshare --pid --fork --kill-child mount.pagefs -f "pagefs://$ps_address" "$T/n" \
+        -o "local=$T/n.state,metrics=$health"
+    wait_for 60 test -d "$T/n/branches" || bail 'no mount'
+    for name in herd{1,2}; do
+        log=$T/n/branches/$name/log appenders=()
+        mkdir "${log%/log}" && exec {changed}<"$log"
+        elsewhere w "branch=$name" && seq 1000 >"$T/w/log" && umount_vol "$T/w"
+        for i in {1001..1016}; do
+            echo "$i" >>"$log" &
+            appenders+=($!)
+        done
+        wait "${appenders[@]}"
+        exec {changed}<&-
+        is "$(sort -n "$log" | xargs)" "$(seq 1016 | xargs)" 'all append behind newer data'
+    done
+    echo part >"$log"
+    like "$(curl -s "http://$health/health")" problems 'unseen writes are a problem'
+    umount "$T/n"
+fi
+
+# ---- releasing -----------------------------------------------------------------------------------
+
+elsewhere i idle=1s
+mkdir "$T/i/branches/"{idle,runs,unwritten}
+leads_here() { json_of '[.replication.branches[]] | length' pagefs status "$T/i"; }
+touch "$T/i/branches/"{runs/postmaster.pid,idle/f}
+: >>"$T/i/branches/unwritten/log"
+only_one() { test -e "$T/i/branches/unwritten/log" && test "$(leads_here)" = 1; }
+ok 'idle branches are released, and unwritten ones while they are read' wait_for 60 only_one
+ok '... for another machine' touch "$T/r/branches/"{idle,unwritten}/g
+fails 1 'Read-only file system' '... unless a server may be running' touch "$T/r/branches/runs/g"
+umount_vol "$T/i"
+
+# ---- without the owner ---------------------------------------------------------------------------
+
+elsewhere few threads=4
+mkdir "$T/few/branches/own" && echo one >"$T/few/branches/own/f"
+ps_kill
+listers=()
+for _ in 1 2 3 4 5 6; do spawn ls "$T/few/branches" && listers+=($!); done
+still_listing() { test "$(for id in "${listers[@]}"; do alive "$id" && echo; done | wc -l)" = 2; }
+ok 'listings wait for the owner, but only on half of the threads' wait_for 60 still_listing
+ok '... a writer goes on' eval "echo two >>'$T/few/branches/own/f' && sync '$T/few/branches/own/f'"
+ok '... and so does df' quietly df "$T/few"
+ok '... those that wait can be killed' end_process KILL "${listers[@]}"
+ps_start
+umount_vol "$T/few"
 ok 'all is saved' pagefs umount "$T/r"
 done_testing

@@ -313,6 +313,31 @@ static void test_kept_states__a_paused_mount_keeps_its_states(void **state)
     mount_end(&m);
 }
 
+static void test_kept_states__a_store_that_moves_on_leaves_nothing_behind(void **state)
+{
+    struct hist *x = *state;
+    struct pfs_store *store;
+    struct mount m;
+    pfs_lsn left = 0;
+
+    hist_write(x, 1, 5, 1);
+    mount_begin(&m, x);
+    assert_int_equal(pfs_volume_branch(m.volume, 1, &store), 0);
+    time_passes();
+    for (uint64_t i = 2; i < 4; i++) {
+        left = hist_head(x, 1);
+        hist_write(x, 1, 5, i);
+        now_ns += 11 * PFS_NS_PER_S;
+        pfs_store_renew_served(store);
+        (void)pfs_state_lease_renew(&m.served.lease);
+    }
+    collect(x);
+    assert_int_equal(request(left), PFS_ERANGE);
+    hist_expect(store, 5, 3);
+    pfs_volume_put(m.volume, store);
+    mount_end(&m);
+}
+
 static void test_kept_states__a_lease_is_restored_or_expires(void **state)
 {
     struct hist *x = *state;
@@ -376,6 +401,8 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(test_kept_states__a_lease_is_restored_or_expires, setup,
                                         teardown),
+        cmocka_unit_test_setup_teardown(
+            test_kept_states__a_store_that_moves_on_leaves_nothing_behind, setup, teardown),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

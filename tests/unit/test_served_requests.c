@@ -312,6 +312,12 @@ static void test_served_requests__pushing_goes_on_with_the_next_pageserver(void 
     await_branch(x, "after");
 }
 
+static int do_nothing(void *ctx)
+{
+    (void)ctx;
+    return 0;
+}
+
 static void test_served_requests__only_an_unused_branch_is_released(void **state)
 {
     struct fixture *x = *state;
@@ -319,9 +325,9 @@ static void test_served_requests__only_an_unused_branch_is_released(void **state
 
     assert_int_equal(pfs_volume_branch(x->copy, 1, &store), 0);
     assert_int_equal(pfs_store_role(store), PFS_STORE_READER); /* it wasn't acquired */
-    assert_int_equal(pfs_branch_release(x->copy, 1), PFS_EBUSY);
+    assert_int_equal(pfs_branch_release(x->copy, "main", NULL, false, do_nothing, NULL), PFS_EBUSY);
     pfs_volume_put(x->copy, store);
-    assert_int_equal(pfs_branch_release(x->copy, 1), 0);
+    assert_int_equal(pfs_branch_release(x->copy, "main", NULL, false, do_nothing, NULL), 0);
     assert_false(is_open(x, 1));
 }
 

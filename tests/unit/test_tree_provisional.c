@@ -69,6 +69,30 @@ static void test_tree_provisional__each_thread_must_learn_what_others_wrote(void
     fixture_clean(x);
 }
 
+static void test_tree_provisional__an_append_at_the_old_size_is_moved(void **state)
+{
+    struct fixture *x = *state;
+    struct pfs_handle *handle;
+    struct pfs_tree *tree;
+    struct pfs_attr old;
+    uint64_t end;
+    bool changed;
+
+    tree = fixture_open_tree(x);
+    assert_int_equal(pfs_tree_getattr(tree, x->f, &old), 0);
+    pfs_tree_close(tree);
+    tree = read_then_write(x, old.size + 100, &changed);
+    assert_int_equal(pfs_tree_open_file(tree, x->f, O_WRONLY, &handle), 0);
+    assert_int_equal(pfs_file_place_append(tree, handle, old.size + 1, &end), PFS_ESTALE);
+    assert_int_equal(pfs_file_place_append(tree, handle, old.size, &end), 0);
+    assert_int_equal(end, old.size + 100);
+    assert_int_equal(pfs_file_place_append(tree, handle, old.size + 1, &end), 0);
+    assert_int_equal(pfs_file_place_append(tree, handle, end, &end), 0);
+    assert_int_equal(pfs_file_place_append(tree, handle, old.size + 1, &end), PFS_ESTALE);
+    pfs_tree_release(tree, handle);
+    pfs_tree_close(tree);
+}
+
 int main(void)
 {
 #define TEST(name)                                                                                 \
@@ -77,6 +101,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(what_was_told_holds_if_nobody_wrote),
         TEST(each_thread_must_learn_what_others_wrote),
+        TEST(an_append_at_the_old_size_is_moved),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
