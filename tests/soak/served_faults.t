@@ -51,12 +51,16 @@ start_readers() {
     client "${ledger[@]}" watch "$T/r2"
     monitor[r2]=$!
 }
-# The programs are stopped first, so that they report no error of the dying mount.
-kill_machine() { # NAME PROGRAM
+# A supervisor may start another process while it is being killed.
+is_emptied() {
     local ids
     mapfile -t ids < <(ip netns pids "$nets-$1")
-    kill -KILL "$2" && end_process KILL "${ids[@]}" "$2" && umount -l "$T/$1" &&
-        rm -r "$T/$1".state.*
+    test ${#ids[@]} = 0 || { end_process KILL "${ids[@]}" && false; }
+}
+# The program is killed first, so that it reports no error of the dying mount.
+kill_machine() { # NAME PROGRAM
+    kill -KILL "$2" && wait_for 120 is_emptied "$1" && wait_for 120 ended "$2" &&
+        umount -l "$T/$1" && rm -r "$T/$1".state.*
 }
 start_pageserver() {
     mv "$T/$1.log" "$T/$1.before" 2>/dev/null
