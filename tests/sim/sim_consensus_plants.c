@@ -17,9 +17,16 @@
 #define SEEDS_TAKEOVER 300 /* each does more */
 #define SEEDS_CLUSTER  400
 
+/* Faults that take thousands of seeds, and the seed that has found each. It is tried first; if the
+ * simulation has changed so that it finds nothing, all seeds are. */
+static const struct {
+    const char *plant, *seed;
+} shortcuts[] = {{"vote-for-old-config", "31657"}, {"commit-old-terms-by-count", "8519"}};
+
 /* Run the program with this environment; its output to text. Returns its exit code, -1 for a
  * signal. */
-static int run(const char *program, const char *plant, unsigned seeds, char *text, size_t size)
+static int run(const char *program, const char *plant, const char *first, unsigned seeds,
+               char *text, size_t size)
 {
     char number[16];
     int fds[2], status;
@@ -37,7 +44,7 @@ static int run(const char *program, const char *plant, unsigned seeds, char *tex
         setenv("SEEDS", number, 1);
         setenv("PLANT", plant, 1);
         unsetenv("SEED");
-        unsetenv("SEED_BASE");
+        setenv("SEED_BASE", first, 1);
         dup2(fds[1], STDOUT_FILENO);
         if (freopen("/dev/null", "w", stderr)) /* of assertions that fail */
             execl(program, program, (char *)NULL);
@@ -87,7 +94,7 @@ static void run_runtime_plants(const char *dir)
     for (int i = 0; i < QUORUM_PLANTS; i++) {
         const char *name = quorum_plant_name((enum quorum_plant)i);
         int code =
-            run(program, name, i == QUORUM_HONEST ? SEEDS_HONEST : SEEDS, text, sizeof(text));
+            run(program, name, "1", i == QUORUM_HONEST ? SEEDS_HONEST : SEEDS, text, sizeof(text));
 
         report(name, i != QUORUM_HONEST, code, text);
     }
@@ -98,6 +105,16 @@ static unsigned seeds_for(const char *plant)
     return strncmp(plant, "takeover-", 9) == 0  ? SEEDS_TAKEOVER
            : strncmp(plant, "cluster-", 8) == 0 ? SEEDS_CLUSTER
                                                 : SEEDS;
+}
+
+static int search(const char *program, const char *plant, char *text, size_t size)
+{
+    int code = 0;
+
+    for (size_t i = 0; i < sizeof(shortcuts) / sizeof(shortcuts[0]); i++)
+        if (strcmp(shortcuts[i].plant, plant) == 0)
+            code = run(program, "honest", shortcuts[i].seed, 1, text, size);
+    return code ? code : run(program, "honest", "1", seeds_for(plant), text, size);
 }
 
 static void run_core_plants(const char *dir)
@@ -116,7 +133,7 @@ static void run_core_plants(const char *dir)
         snprintf(program, sizeof(program), "%s/plants/%s", dir, name);
         if (sscanf(name, "cluster-%31[a-z]", scenario) == 1)
             setenv("SCENARIO", scenario, 1);
-        report(name, true, run(program, "honest", seeds_for(name), text, sizeof(text)), text);
+        report(name, true, search(program, name, text, sizeof(text)), text);
     }
     fclose(file);
 }
