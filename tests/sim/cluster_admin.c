@@ -12,8 +12,7 @@
 
 #define RETIRED_MAX 24 /* so that the ids of branches stay within the model's */
 
-/* Takes the request. *id: that in the answer. */
-static int call(struct pfs_node *node, json_t *request, uint32_t *id)
+int admin_call(struct pfs_node *node, json_t *request, uint32_t *id)
 {
     char *text = json_dumps(request, JSON_COMPACT);
     json_t *answer;
@@ -70,10 +69,10 @@ static void snapshot(struct pfs_node *node, unsigned of)
     if (number == MODEL_SNAPSHOTS)
         return;
     snprintf(name, sizeof(name), "s%u", m->n_snapshots++);
-    if (call(node,
-             json_pack("{s:s, s:s, s:s}", "op", "snapshot.create", "name", name, "of",
-                       model_names[of]),
-             &id) ||
+    if (admin_call(node,
+                   json_pack("{s:s, s:s, s:s}", "op", "snapshot.create", "name", name, "of",
+                             model_names[of]),
+                   &id) ||
         pfs_point_resolve(node->volume, name, &point))
         return;
     model_named(&before, of, point.branch, "a snapshot");
@@ -95,7 +94,7 @@ static bool rename_by(struct pfs_node *node, unsigned name, json_t *request, uin
     const unsigned number = ++m->renamings[name];
     const bool first = m->in_doubt[name]++ == 0;
 
-    if (call(node, request, id))
+    if (admin_call(node, request, id))
         return false;
     m->in_doubt[name]--;
     m->known.lost[name] |= had & ~(UINT64_C(1) << *id);
@@ -157,7 +156,7 @@ static void promote(struct pfs_node *node, unsigned name)
 
     m->renamings[0]++, m->renamings[name]++;
     m->in_doubt[0]++, m->in_doubt[name]++;
-    if (call(node, replacing("branch.promote", name, NULL), &id))
+    if (admin_call(node, replacing("branch.promote", name, NULL), &id))
         return;
     m->in_doubt[0]--, m->in_doubt[name]--;
     m->promoted |= UINT64_C(1) << id;
@@ -234,7 +233,7 @@ static void change_members(struct pfs_node *node)
         pfs_json_set_uint(request, "id", c->leaves);
     if (c->joins)
         pfs_json_set_text(request, "address", pfs_path(OS_HOST ":%d", c->joins, KEEPER_PORT).s);
-    err = call(node, request, &id);
+    err = admin_call(node, request, &id);
     c->by = 0;
     /* It may be the earlier attempt that has succeeded. */
     if (err && err != (!c->leaves ? PFS_EEXIST : !c->joins ? PFS_ENOENT : 0))

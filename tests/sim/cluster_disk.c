@@ -84,10 +84,15 @@ WRAP(FILE *, fopen, const char *path, const char *mode)
     return REAL(fopen)(is_ours(path) || strncmp(path, "/proc/", 6) != 0 ? path : "/dev/null", mode);
 }
 
+/* Even what is meant for /tmp stays in the run's directory. */
 WRAP(char *, mkdtemp, char *path)
 {
-    if (!os_self || !is_ours(path))
+    if (!os_self)
         return REAL(mkdtemp)(path);
+    if (!is_ours(path) && strlen(path) < strlen(OS_ROOT "XXXXXX"))
+        os_fail("limit: %s can't be moved into the run's directory", path);
+    if (!is_ours(path))
+        strcpy(path, OS_ROOT "XXXXXX");
     snprintf(path + strlen(path) - 6, 7, "%06u", (unsigned)os_below(1000000));
     return mkdir(path, 0700) == 0 ? path : NULL;
 }
@@ -116,19 +121,53 @@ WRAP(int, flock, int fd, int how)
 
 /* --- space ------------------------------------------------------------------------------------ */
 
-static bool is_full(void)
+static uint64_t counted_bytes;
+
+static int count_file(const char *path, const struct stat *st, int kind, struct FTW *ftw)
 {
-    return os->machines[os_self->machine].full && !os_atomic; /* the store has its own disk */
+    (void)path, (void)ftw;
+    if (kind == FTW_F)
+        counted_bytes += (uint64_t)st->st_blocks * SECTOR;
+    return 0;
+}
+
+uint64_t os_disk_used(unsigned machine)
+{
+    counted_bytes = 0;
+    (void)nftw(os->machines[machine].name, count_file, 16, FTW_PHYS);
+    return counted_bytes;
+}
+
+static uint64_t free_bytes(void)
+{
+    const struct os_machine *m = &os->machines[os_self->machine];
+
+    if (os_atomic) /* the store has its own disk */
+        return FREE_BYTES;
+    if (m->full || !m->disk_bytes)
+        return m->full ? 0 : FREE_BYTES;
+    return m->disk_bytes - pfs_min64(os_disk_used(os_self->machine), m->disk_bytes);
+}
+
+static bool can_grow(const struct stat *st, off_t off, size_t len)
+{
+    const off_t more = off + (off_t)len - (off > st->st_size ? off : st->st_size);
+
+    if (more <= 0 || (uint64_t)more <= free_bytes())
+        return true;
+    os->machines[os_self->machine].refusals++;
+    return false;
 }
 
 WRAP(int, fstatvfs, int fd, struct statvfs *st)
 {
-    const fsblkcnt_t left = is_full() ? 0 : FREE_BYTES / SECTOR;
+    const uint64_t size = os->machines[os_self->machine].disk_bytes;
+    const fsblkcnt_t left = free_bytes() / SECTOR;
 
     (void)fd;
     *st = (struct statvfs){.f_bsize = SECTOR,
                            .f_frsize = SECTOR,
-                           .f_blocks = TOTAL_BYTES / SECTOR,
+                           .f_blocks = (size ? size : TOTAL_BYTES) / SECTOR,
                            .f_bfree = left,
                            .f_bavail = left};
     return 0;
@@ -145,9 +184,13 @@ WRAP(int, posix_fallocate, int fd, off_t off, off_t len)
     struct stat st;
 
     os_step();
-    if (is_full())
+    if (fstat(fd, &st) != 0)
+        return errno;
+    if (!can_grow(&st, off, (size_t)len))
         return ENOSPC;
-    return fstat(fd, &st) || (st.st_size < off + len && ftruncate(fd, off + len)) ? errno : 0;
+    if (os->machines[os_self->machine].disk_bytes) /* elsewhere, holes save memory */
+        return REAL(posix_fallocate)(fd, off, len);
+    return st.st_size < off + len && ftruncate(fd, off + len) ? errno : 0;
 }
 
 /* --- reading and writing ---------------------------------------------------------------------- */
@@ -192,7 +235,7 @@ WRAP(ssize_t, pwritev, int fd, const struct iovec *iov, int n, off_t off)
         len += iov[i].iov_len;
     if (fstat(fd, &st) != 0)
         return -1;
-    if (is_full() && off + (off_t)len > st.st_size)
+    if (!can_grow(&st, off, len))
         return os_refuse(ENOSPC);
     keep_sectors(fd, &st, off, len);
     written = REAL(pwritev)(fd, iov, n, off);

@@ -136,6 +136,12 @@ int files_read(struct pfs_node *node, uint32_t id, bool whole, struct reading *o
     struct file f = {.vol = node->volume, .id = id};
     int err = open_file(&f, false);
 
+    if (this_host()->pause_ns) {
+        os_say("FAULT stalls with an open file");
+        os->machines[os_self->machine].stalled_ns = os->now_ns + this_host()->pause_ns;
+        os_trouble(os_self->machine, os->now_ns + this_host()->pause_ns);
+        os_sleep(this_host()->pause_ns);
+    }
     if (!err)
         err = read_file(&f, whole, out);
     close_file(&f);
@@ -212,7 +218,7 @@ bool files_append(struct pfs_node *node, unsigned name, uint32_t id, uint64_t si
         model_named(&before, name, id, "an acknowledged write");
         if (this_host()->dies_at_ack)
             os_trap();
-        if (os->now_ns >= until_ns || world->calm)
+        if (os->now_ns >= until_ns || world->calm || this_host()->stop)
             break;
         os_sleep(os_span(pause_ns / 64, pause_ns));
     }

@@ -4,7 +4,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/bytes.h"
 #include "base/log.h"
+#include "fs/volume/room_ledger.h"
 #include "tests/sim/cluster_world.h"
 
 #define REDIAL_NS (8 * SEC) /* after a fault, connections are back within this time */
@@ -119,6 +121,18 @@ void model_fenced(uint32_t branch, uint64_t since_ns)
     if (model_connected(os_self->machine, since_ns) && !may_be_taken_over(since_ns))
         model_broken("fenced: the writer of branch %u was connected, and has lost it: %s", branch,
                      pfs_err_message());
+}
+
+/* A grant that the owner has forgotten fills its disk only if much else comes together, so this rule
+ * looks at its books. A request that was overtaken may name what its writer has given back. */
+WRAP(void, pfs_room_ledger_offer, const struct pfs_room_ledger *l, const struct pfs_promise *p,
+     const struct pfs_room_request *request, uint64_t room_bytes, struct pfs_room *out)
+{
+    if (request->since >= p->since && request->number > p->number &&
+        request->holds > pfs_max64(request->head, pfs_max64(p->until, p->applied)))
+        model_broken("room: the writer of branch %u holds %" PRIu64 " bytes that aren't counted",
+                     p->branch, request->holds - pfs_max64(request->head, p->until));
+    REAL(pfs_room_ledger_offer)(l, p, request, room_bytes, out);
 }
 
 /* --- elections -------------------------------------------------------------------------------- */

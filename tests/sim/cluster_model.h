@@ -16,9 +16,14 @@
  *   fenced    a connected writer keeps its branch, unless another asks for a takeover
  *   error     reading gives no error: it waits
  *   progress  when the faults are over, all that was begun ends, and each branch can be written
+ *   room      writers get ENOSPC before the owner's disk is full, and can still remove files; the
+ *             owner counts all that it has granted, also after a crash
+ *   trim      safekeepers drop the journal that is published
+ *   cost      a full safekeeper gets only probes, and an idle volume costs no more with more branches
  *   crash     no process ends by an assertion or a signal
  *
- * The rules know only what users see, the log lines about elections, and when there were faults. */
+ * The rules know only what users see, the log lines about elections, the owner's count of grants,
+ * the use of disks and network, and when there were faults. */
 #ifndef PFS_TESTS_SIM_CLUSTER_MODEL_H
 #define PFS_TESTS_SIM_CLUSTER_MODEL_H
 

@@ -84,6 +84,8 @@ static int open_mount(const char *options)
     frontend.attach = attach;
     frontend.root = root;
     node_options(&mount.opt, options);
+    if (world->trial->disk_mib && !world->trial->in_directory) /* it goes on without an owner */
+        mount.opt.flush_journal_bytes = 0;
     trees = (struct pfs_trees_config){.atime = mount.opt.atime, .idle_s = mount.opt.idle_s};
     mount.opt.mountpoint = strdup("/mnt");
     mount.opt.served =
@@ -186,6 +188,23 @@ static void use_volume(enum job job)
     (void)unmount();
 }
 
+static void obey(void)
+{
+    struct host *h = this_host();
+
+    if (open_mount("rw"))
+        model_broken("error: a mount is refused: %s", pfs_err_message());
+    while (h->order || !h->stop) {
+        if (h->order)
+            h->order(mount.node);
+        h->order = NULL;
+        os_wake(OS_CONTROL, os, true);
+        if (!h->stop)
+            os_wait(&h->order, NEVER);
+    }
+    (void)unmount();
+}
+
 /* Everything is there, and works. */
 static bool verify(void)
 {
@@ -220,6 +239,8 @@ void run_mount(void)
         write_branch();
     else if (job == JOB_VIEW)
         view_branch();
+    else if (job == JOB_OBEY)
+        obey();
     else if (job == JOB_VERIFY)
         this_host()->succeeded = verify();
     else

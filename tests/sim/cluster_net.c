@@ -251,6 +251,7 @@ WRAP(ssize_t, sendmsg, int fd, const struct msghdr *msg, int flags)
     }
     if (to)
         launch(to);
+    os->machines[s->other].got_bytes += total;
     return total ? (ssize_t)total : os_refuse(EAGAIN);
 }
 

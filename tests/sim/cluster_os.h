@@ -68,6 +68,9 @@ struct os_machine {
     uint64_t troubled_ns; /* until when a fault lasted that others could notice */
     uint64_t slow_ns;     /* added to the latency of its connections */
     bool full;            /* its disk */
+    uint64_t disk_bytes;  /* the size of its disk; 0: it never fills up by itself */
+    uint64_t refusals;    /* of writes that didn't fit its disk */
+    uint64_t got_bytes;   /* sent to it by the network */
     unsigned trap;        /* the process stalls after so many steps; 0: it doesn't */
 };
 
@@ -75,7 +78,7 @@ struct os {
     struct rng rng;
     uint64_t now_ns, hash;
     _Atomic uint64_t steps;
-    uint64_t switches, stalls;
+    uint64_t switches, stalls, waits;
     unsigned switch_in, stall_in; /* one in so many steps; 0: none */
     uint64_t stall_max_ns, latency_ns, sync_ns;
     struct os_machine machines[OS_MACHINES];
@@ -159,6 +162,8 @@ void os_disk_begin(void);
 /* Of a machine without a process: lose any part of what isn't synced; lose everything. */
 void os_disk_cut_power(unsigned machine);
 void os_disk_wipe(unsigned machine);
+/* What a machine's files take. */
+uint64_t os_disk_used(unsigned machine);
 /* Remove a directory with all that it holds. */
 void os_remove_tree(const char *path);
 

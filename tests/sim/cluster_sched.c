@@ -236,6 +236,7 @@ void os_step(void)
 void os_wait(const void *key, uint64_t until_ns)
 {
     count_step();
+    os->waits += os_self->machine != OS_CONTROL;
     os_self->key = key;
     os_self->wake_ns = until_ns;
     pass();

@@ -12,7 +12,12 @@
 
 void run_mkfs(void)
 {
-    if (mkdir("store", 0700) || pfs_create_in_store(STORE_URL, NULL, PFS_PAGE_SIZE_MIN, false))
+    const char *server = os->machines[FIRST_SERVER].name;
+
+    if (mkdir("store", 0700) || mkdir(server, 0700) ||
+        (world->trial->in_directory
+             ? pfs_volume_dir_create(pfs_path(OS_ROOT "%s/volume", server).s, PFS_PAGE_SIZE_MIN)
+             : pfs_create_in_store(STORE_URL, NULL, PFS_PAGE_SIZE_MIN, false)))
         os_fail("error: the volume can't be made: %s", pfs_err_message());
 }
 
@@ -84,7 +89,7 @@ static void *stop_node(void *node)
 
 static int take_turn(struct pfs_node *node)
 {
-    int close_err, err = pfs_node_become(node, PFS_NODE_STANDBY);
+    int close_err, err = node->opt->standby ? pfs_node_become(node, PFS_NODE_STANDBY) : 0;
 
     if (!err)
         err = pfs_node_become(node, PFS_NODE_OWNER);
@@ -108,16 +113,19 @@ void run_pageserver(void)
     const struct pfs_node_config config = {.opt = &opt, .request = pfs_api_serve};
     struct pfs_node *node;
     char list[512];
-    int err, len = sprintf(list, "standby,cache_size=16M,listen=" OS_HOST ":%d", os_self->machine,
-                           SERVER_PORT);
+    int err, len = sprintf(list, "%slisten=" OS_HOST ":%d",
+                           world->trial->in_directory ? "" : "standby,cache_size=16M,",
+                           os_self->machine, SERVER_PORT);
 
     for (unsigned id = FIRST_KEEPER; !world->served && world->members >> id & 1; id++)
         len += sprintf(list + len, "%s" OS_HOST ":%d", id == FIRST_KEEPER ? ",safekeepers=" : "+",
                        id, KEEPER_PORT);
     node_options(&opt, list);
     (void)mkdir(name, 0700);
-    opt.home = strdup(STORE_URL);
-    opt.cache_dir = strdup(pfs_path(OS_ROOT "%s/cache", name).s);
+    if (opt.standby) {
+        opt.home = strdup(STORE_URL);
+        opt.cache_dir = strdup(pfs_path(OS_ROOT "%s/cache", name).s);
+    }
     opt.volume = strdup(pfs_path(OS_ROOT "%s/volume", name).s);
     (void)mkdir(opt.volume, 0700);
     err = pfs_mount_options_check_pageserver(&opt);
@@ -126,7 +134,7 @@ void run_pageserver(void)
     if (!err)
         err = pfs_thread_start(NULL, "signals", stop_node, node);
     if (!err)
-        while ((err = take_turn(node)) == PFS_EFENCED)
+        while ((err = take_turn(node)) == PFS_EFENCED && opt.standby)
             os_say("stands by again: %s", pfs_err_message());
     note_end(err);
 }

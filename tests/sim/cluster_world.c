@@ -2,9 +2,11 @@
  * all faults, and has the volume verified. */
 #include <jansson.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/bytes.h"
+#include "fs/volume/catalog_file.h"
 #include "tests/sim/cluster_world.h"
 
 #define TICK_NS     (250 * MS)
@@ -25,6 +27,9 @@ static const struct scenario scenarios[] = {
     {"owners",   {4, 2, 2, 1, 3}, {4, 2, 1, 1, 1, 2, 0}, {4, 2, 1, 2, 3, 1, 1, 1}, {1, 5, 0}, 3, 0},
     {"takeover", {8, 1, 1, 1, 1}, {1, 0, 0, 0, 0, 0, 0}, {3, 2, 1, 4, 3, 2, 1, 1}, {4, 1, 2}, 1, 2},
 };
+/* What a trial takes, if it asks for a fault. */
+static const struct scenario of_trials =
+    {"",         {0},             {0},                   {2, 4, 1, 2, 1, 1, 0, 0}, {0, 1, 0}, 1, 0};
 /* clang-format on */
 #define SCENARIOS (sizeof(scenarios) / sizeof(scenarios[0]))
 
@@ -40,14 +45,30 @@ unsigned world_choose(const unsigned *weights, unsigned n)
     return chosen;
 }
 
+/* Every third seed is a trial. */
+static void choose_scenario(uint64_t seed, const char *name)
+{
+    static const struct trial none;
+
+    world->trial = &none;
+    for (size_t i = 0; i < SCENARIOS; i++)
+        if (name ? strcmp(scenarios[i].name, name) == 0 : seed % 3 && seed % SCENARIOS == i)
+            world->scenario = &scenarios[i];
+    for (size_t i = 0; i < TRIALS; i++)
+        if (name ? strcmp(trials[i].name, name) == 0 : seed % 3 == 0 && seed / 3 % TRIALS == i) {
+            world->trial = &trials[i];
+            world->scenario = &of_trials;
+        }
+    if (!world->scenario)
+        os_fail("limit: there is no scenario %s", name);
+    world->name = world->trial->name ? world->trial->name : world->scenario->name;
+}
+
 static void set_up(uint64_t seed, const char *scenario)
 {
     static const unsigned entry_bytes[] = {16, 200, 1000, 4096, 5000};
 
-    world->scenario = &scenarios[seed % SCENARIOS];
-    for (size_t i = 0; scenario && i < SCENARIOS; i++)
-        if (strcmp(scenarios[i].name, scenario) == 0)
-            world->scenario = &scenarios[i];
+    choose_scenario(seed, scenario);
     for (unsigned i = 1; i < OS_MACHINES; i++)
         snprintf(os->machines[i].name, sizeof(os->machines[i].name), "%s%u",
                  i < FIRST_SERVER   ? "sk"
@@ -61,18 +82,26 @@ static void set_up(uint64_t seed, const char *scenario)
     world->flush_bytes = os_span(32 << 10, 1 << 20);
     world->idle_s = (unsigned)os_span(1, 64);
     world->model.entry_bytes = entry_bytes[os_below(5)];
-    os_say("scenario %s, %d safekeepers, entries of %u bytes", world->scenario->name,
+    for (unsigned i = FIRST_SERVER; i < FIRST_CLIENT; i++)
+        os->machines[i].disk_bytes = (uint64_t)world->trial->disk_mib << 20;
+    if (world->trial->disk_mib) { /* these write much */
+        world->members = 7u << FIRST_KEEPER;
+        world->flush_bytes = os_span(2 << 20, 64 << 20);
+    }
+    if (!os_one_in(3)) /* the catalog is stored as changes */
+        setenv(PFS_CATALOG_SMALL_VARIABLE, os_one_in(2) ? "1" : "4", 1);
+    os_say("scenario %s, %d safekeepers, entries of %u bytes", world->name,
            __builtin_popcount(world->members), world->model.entry_bytes);
 }
 
 /* --- processes -------------------------------------------------------------------------------- */
 
-static void start(unsigned machine)
+void world_start(unsigned machine)
 {
     struct host *h = &world->hosts[machine];
 
     h->start_ns = os->now_ns;
-    if (machine >= FIRST_CLIENT && !world->calm) {
+    if (machine >= FIRST_CLIENT && !world->calm && !world->trial->name) {
         h->job = world_choose(world->scenario->jobs, JOBS);
         h->name = (unsigned)os_below(world->scenario->names);
         if (!(world->model.known.had[h->name] & ~world->model.known.lost[h->name]))
@@ -89,8 +118,8 @@ static bool is_needed(unsigned machine)
     if (machine < FIRST_SERVER)
         return world->members >> machine & 1 || machine == world->change.joins;
     if (machine < FIRST_CLIENT)
-        return world->served || machine == FIRST_SERVER;
-    return world->served && !world->calm;
+        return (world->served && !world->trial->in_directory) || machine == FIRST_SERVER;
+    return world->served && !world->calm && !world->trial->name;
 }
 
 static void replace_disk(unsigned machine)
@@ -118,12 +147,18 @@ static void tick(uint64_t until_ns)
         if (h->mend_ns && h->mend_ns <= os->now_ns)
             faults_mend(i);
         if (!os->machines[i].pid && is_needed(i) && h->start_ns <= os->now_ns)
-            start(i);
+            world_start(i);
     }
     os_wait(os, until_ns);
 }
 
-static void wait_until(bool (*done)(void), const char *what)
+void world_pass(uint64_t ns)
+{
+    for (const uint64_t until_ns = os->now_ns + ns; os->now_ns < until_ns;)
+        tick(until_ns);
+}
+
+void world_await(bool (*done)(void), const char *what)
 {
     const uint64_t until_ns = os->now_ns + PATIENCE_NS;
 
@@ -158,7 +193,7 @@ static bool is_verified(void)
 
     if (!os->machines[FIRST_CLIENT].pid && !h->succeeded && h->start_ns <= os->now_ns) {
         h->job = JOB_VERIFY;
-        start(FIRST_CLIENT);
+        world_start(FIRST_CLIENT);
     }
     return h->succeeded;
 }
@@ -169,7 +204,7 @@ static void make_volume(void)
     while (!os->machines[FIRST_CLIENT].ended)
         os_wait(os, os->now_ns + SEC);
     os_kill(FIRST_CLIENT);
-    wait_until(is_served, "the volume isn't served");
+    world_await(is_served, "the volume isn't served");
 }
 
 static void cause_faults(void)
@@ -181,18 +216,26 @@ static void cause_faults(void)
     os->stall_max_ns = os_one_in(3) ? 16 * SEC : 200 * MS;
     os->stall_in *= os->stall_max_ns > SEC ? 8 : 1;
     while (os->now_ns < end_ns) {
-        const uint64_t next_ns = pfs_min64(os->now_ns + os_below(gap_ns), end_ns);
-
-        while (os->now_ns < next_ns)
-            tick(next_ns);
+        world_pass(pfs_min64(os_below(gap_ns), end_ns - os->now_ns));
         if (os->now_ns < end_ns)
             faults_inject();
     }
     os->stall_in = 0;
 }
 
-/* The long ones last as long as they were meant to. */
-static void outlast_faults(void)
+static void run_trial(void)
+{
+    os->stall_in = os_one_in(4) ? 0 : (unsigned)os_span(1000, 10000);
+    os->stall_max_ns = 50 * MS;
+    world->trial->run();
+    os->stall_in = 0;
+    for (unsigned i = FIRST_CLIENT; i < OS_MACHINES; i++) {
+        world->hosts[i].stop = os->machines[i].pid != 0;
+        os_wake(i, &world->hosts[i].order, true);
+    }
+}
+
+void world_outlast_faults(void)
 {
     uint64_t until_ns = 0;
 
@@ -213,13 +256,16 @@ void world_run(uint64_t seed, const char *scenario)
     os_begin(seed);
     set_up(seed, scenario);
     make_volume();
-    cause_faults();
+    if (world->trial->name)
+        run_trial();
+    else
+        cause_faults();
     world->calm = true;
     os_say("no new faults or jobs begin");
-    outlast_faults();
-    wait_until(jobs_are_over, "a mount doesn't end its job");
+    world_outlast_faults();
+    world_await(jobs_are_over, "a mount doesn't end its job");
     world->hosts[FIRST_CLIENT].start_ns = 0;
-    wait_until(is_verified, "the branches can't be written, or the safekeepers changed,");
+    world_await(is_verified, "the branches can't be written, or the safekeepers changed,");
     if (!world->counts[ELECTIONS] || !world->counts[OWNERS])
         os_fail("limit: the log no longer tells of elections");
 }

@@ -6,9 +6,13 @@
  *   cluster_mounts.c   that of mounts, which do with a node what fs/mount does
  *   cluster_files.c    their users, who read and append to one file in each branch
  *   cluster_admin.c    their users who change branches, snapshots and safekeepers
+ *   cluster_trials.c   runs with a script, for what chance would hardly bring about
+ *   cluster_orders.c   what these have their mounts do
  *   cluster_model.c    what the users were told, and the rules for it */
 #ifndef PFS_TESTS_SIM_CLUSTER_WORLD_H
 #define PFS_TESTS_SIM_CLUSTER_WORLD_H
+
+#include <jansson.h>
 
 #include "fs/node/node.h"
 #include "tests/sim/cluster_model.h"
@@ -28,6 +32,7 @@ enum job {
     JOB_MIXED,   /* mounts the volume, and reads and appends by paths */
     JOB_ADMIN,   /* mounts the volume, and sends requests */
     JOB_VERIFY,  /* after the faults: reads all, and writes to each branch */
+    JOB_OBEY,    /* mounts the volume, and carries out the orders of a trial */
     JOBS = JOB_VERIFY
 };
 enum request { SNAPSHOT, BRANCH, RESET, RESTORE, PROMOTE, DELETE, MEMBERS, REQUESTS };
@@ -42,11 +47,28 @@ struct scenario {
     unsigned takeover_in; /* one in so many writers takes over; 0: none */
 };
 
+/* A run that follows a script, with one or two branches. The seed still chooses the schedule, the
+ * sizes, and the faults of pageservers. */
+struct trial {
+    const char *name;
+    void (*run)(void);
+    unsigned disk_mib; /* of each pageserver; 0: plenty */
+    bool in_directory; /* the volume is, on the first pageserver */
+};
+
+#define TRIALS 7
+extern const struct trial trials[TRIALS];
+
+typedef void order_fn(struct pfs_node *node);
+
 /* What the director knows about a machine. */
 struct host {
     enum job job;
     unsigned name; /* of the job's branch */
     bool takeover;
+    order_fn *order;      /* that it is carrying out; NULL: none. The key of os_wake() */
+    uint64_t amount;      /* of the order */
+    uint64_t pause_ns;    /* its process stalls so long when it has opened a file to read */
     bool writes;          /* it appends, and has had an acknowledgement */
     bool stop;            /* as by SIGTERM; the key of os_wake() */
     bool dies_at_ack;     /* os_trap() after the next fsync */
@@ -67,7 +89,9 @@ struct member_change {
 enum count { ACKS, READS, ELECTIONS, OWNERS, FENCED, CHANGES, MEMBER_CHANGES, INJECTED, COUNTS };
 
 struct world {
+    const char *name; /* of the scenario or trial */
     const struct scenario *scenario;
+    const struct trial *trial; /* one without a name: none */
     struct host hosts[OS_MACHINES];
     unsigned members, former_members; /* a bit for each safekeeper */
     struct member_change change;
@@ -89,6 +113,13 @@ static inline struct host *this_host(void)
 /* Direct a run in the working directory; `os` and `world` are shared and zeroed. scenario: a name,
  * or NULL. Returns if no rule was broken. */
 void world_run(uint64_t seed, const char *scenario);
+/* For trials: start a machine's process; let time pass; let it pass until something is done, which
+ * is a matter of progress. */
+void world_start(unsigned machine);
+void world_pass(uint64_t ns);
+void world_await(bool (*done)(void), const char *what);
+/* Let the faults last as long as they were meant to. */
+void world_outlast_faults(void);
 /* An index, by these weights. */
 unsigned world_choose(const unsigned *weights, unsigned n);
 
@@ -119,7 +150,22 @@ int files_read_point(struct pfs_node *node, const char *point, bool whole, struc
  * branch. Returns whether all was acknowledged. */
 bool files_append(struct pfs_node *node, unsigned name, uint32_t id, uint64_t since_ns,
                   uint64_t until_ns);
+/* Takes the request. *id: that in the answer. */
+int admin_call(struct pfs_node *node, json_t *request, uint32_t *id);
 void admin_request(struct pfs_node *node, enum request request);
 void admin_check_snapshot(struct pfs_node *node, unsigned number, bool whole);
+
+/* Orders. Each is about the branch of its host, and fails the run unless it succeeds. */
+order_fn order_append;    /* entries, for `amount` nanoseconds and at least once */
+order_fn order_read;      /* all entries */
+order_fn order_take_over; /* and append */
+order_fn order_bulk;      /* write `amount` bytes to another file, and sync them */
+order_fn order_fill;      /* ... until there is no room for the least write */
+order_fn order_remove;    /* that file */
+order_fn order_recover;   /* collect history until `amount` bytes can be written again */
+order_fn order_collect;   /* all history */
+order_fn order_branch;    /* make the branch */
+order_fn order_branches;  /* make `amount` others, and write to each */
+order_fn order_members;   /* one change of safekeepers */
 
 #endif

@@ -4,7 +4,7 @@
  *   SEED=n                     replay this one, and print its trace
  *   DETAIL=ms                  ... with each step in the half second from this time on
  *   SEEDS, SIM_SECONDS         how many to run from SEED_BASE on, or for how much CPU time
- *   SCENARIO=name              one of cluster_world.c, whatever the seed
+ *   SCENARIO=name              one of cluster_world.c or cluster_trials.c, whatever the seed
  *   SURVEY=1                   go on after failures, with one line for each
  *   EXCEPT="rule…"             go on within a run if one of these is broken */
 #include <inttypes.h>
@@ -48,8 +48,12 @@ static uint64_t cpu_ms(void)
 /* --- one seed --------------------------------------------------------------------------------- */
 
 /* Passing the baton is cheapest on one CPU, and if a thread that is woken doesn't interrupt. */
-static _Noreturn void direct(uint64_t seed, const char *dir)
+static _Noreturn void direct(uint64_t seed, const char *dir, pid_t parent)
 {
+    static const char *const settings[] = {
+        "PAGEFS_CA",        "PAGEFS_CERT",          "PAGEFS_KEY",
+        "PAGEFS_FAILPOINT", "PAGEFS_SMALL_CATALOG", "PAGEFS_TEST_GARBAGE_SECONDS",
+        "NOTIFY_SOCKET"};
     cpu_set_t one;
 
     CPU_ZERO(&one);
@@ -59,27 +63,39 @@ static _Noreturn void direct(uint64_t seed, const char *dir)
     mallopt(M_ARENA_MAX, 1);
     mallopt(M_MMAP_THRESHOLD, 256 << 10); /* calloc() needn't touch what is never used */
     prctl(PR_SET_PDEATHSIG, SIGKILL);
+    for (size_t i = 0; i < sizeof(settings) / sizeof(settings[0]); i++)
+        unsetenv(settings[i]);
     sigprocmask(SIG_SETMASK, &(sigset_t){0}, NULL);
     os->detail_ns = getenv("DETAIL") ? OS_BOOT_NS + number("DETAIL", 0) * MS : 0;
-    if (chdir(dir) == 0) {
+    if (getppid() == parent && chdir(dir) == 0) {
         world_run(seed, getenv("SCENARIO"));
         os->finished = true;
     }
     _exit(EXIT_SUCCESS);
 }
 
-/* Wait for all processes of a run. SIGCHLD is blocked. */
-static void watch(pid_t director, const sigset_t *child)
+/* Wait for all processes of a run. The signals are blocked. Returns the one that has ended it, or 0. */
+static int watch(pid_t director, const sigset_t *signals)
 {
     uint64_t steps = 0;
+    int ended_by = 0;
     pid_t pid;
 
     for (unsigned idle_s = 0; (pid = waitpid(-1, NULL, WNOHANG)) >= 0;) {
-        if (pid > 0 || sigtimedwait(child, NULL, &(struct timespec){.tv_sec = 1}) > 0)
+        const int got =
+            pid > 0 ? SIGCHLD : sigtimedwait(signals, NULL, &(struct timespec){.tv_sec = 1});
+
+        if (pid == director)
+            director = 0;
+        if (got > 0 && got != SIGCHLD)
+            ended_by = got;
+        if (ended_by && director)
+            kill(director, SIGKILL);
+        if (got > 0)
             continue;
         idle_s = steps == os->steps ? idle_s + 1 : 0;
         steps = os->steps;
-        if (idle_s == STUCK_S) {
+        if (idle_s == STUCK_S && director) {
             const struct os_thread *t = &os->threads[os->running];
 
             snprintf(os->failure, sizeof(os->failure),
@@ -91,13 +107,16 @@ static void watch(pid_t director, const sigset_t *child)
     }
     if (!os->finished && !os->failure[0])
         strcpy(os->failure, "crash: the director has ended");
+    return ended_by;
 }
 
 /* Leaves the result in `os` and `world`. */
 static void run_seed(uint64_t seed)
 {
     char dir[] = "/dev/shm/pagefs-sim.XXXXXX";
-    sigset_t child;
+    const pid_t self = getpid();
+    sigset_t signals, before;
+    int ended_by;
     pid_t pid;
 
     if (os) {
@@ -106,18 +125,24 @@ static void run_seed(uint64_t seed)
     }
     os = os_share(sizeof(*os));
     world = os_share(sizeof(*world));
-    sigemptyset(&child);
-    sigaddset(&child, SIGCHLD);
-    sigprocmask(SIG_BLOCK, &child, NULL);
+    sigemptyset(&signals);
+    sigaddset(&signals, SIGCHLD);
+    sigaddset(&signals, SIGHUP);
+    sigaddset(&signals, SIGINT);
+    sigaddset(&signals, SIGTERM);
+    sigprocmask(SIG_BLOCK, &signals, &before);
     fflush(stdout);
     if (!mkdtemp(dir) || (pid = fork()) < 0) {
         perror(dir);
         exit(2);
     }
     if (pid == 0)
-        direct(seed, dir);
-    watch(pid, &child);
+        direct(seed, dir, self);
+    ended_by = watch(pid, &signals);
     os_remove_tree(dir);
+    sigprocmask(SIG_SETMASK, &before, NULL);
+    if (ended_by)
+        exit(128 + ended_by);
 }
 
 static void print_trace(unsigned lines)
@@ -166,6 +191,7 @@ static bool replays(uint64_t seed, uint64_t hash)
     fflush(stdout);
     pid = fork();
     if (pid == 0) {
+        prctl(PR_SET_PDEATHSIG, SIGTERM);
         snprintf(text, sizeof(text), "%" PRIu64, seed);
         setenv("SEED", text, 1);
         snprintf(text, sizeof(text), "%" PRIu64, hash);
@@ -193,7 +219,7 @@ int main(int argc, char **argv)
         if (one || (os->failure[0] && !survey))
             print_trace(one ? UINT32_MAX : TAIL_LINES);
         if (os->failure[0] && survey) {
-            printf("# %" PRIu64 " %s %s\n", seed, world->scenario->name, os->failure);
+            printf("# %" PRIu64 " %s %s\n", seed, world->name, os->failure);
         } else if (os->failure[0]) {
             printf("# %s\n# replay with SEED=%" PRIu64 "\n", os->failure, seed);
             break;
