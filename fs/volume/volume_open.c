@@ -88,7 +88,7 @@ int pfs_entry_open_served(struct pfs_volume *vol, const struct pfs_catalog *c,
                           struct pfs_branch_entry *entry, struct pfs_store_config *config,
                           struct pfs_store **out)
 {
-    int err = 0;
+    int err = 0, attempts = 4;
 
     (void)c, (void)entry;
     config->server = vol->config.server;
@@ -97,7 +97,14 @@ int pfs_entry_open_served(struct pfs_volume *vol, const struct pfs_catalog *c,
     config->fresh = false;
     if (config->role == PFS_STORE_WRITER)
         err = pfs_volume_make_dir(vol, config);
-    return err ? err : pfs_store_open(config, out);
+    if (err)
+        return err;
+    /* A writer begins at the pageserver's state. While it waits for its election, the journal that
+     * follows may be published and dropped; then the pageserver has a later state. */
+    do
+        err = pfs_store_open(config, out);
+    while (err == PFS_ENOENT && config->role == PFS_STORE_WRITER && --attempts > 0);
+    return err;
 }
 
 int pfs_entry_open_local(struct pfs_volume *vol, const struct pfs_catalog *c,

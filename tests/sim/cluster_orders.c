@@ -180,6 +180,11 @@ void order_branches(struct pfs_node *node)
     }
 }
 
+void order_snapshot(struct pfs_node *node)
+{
+    admin_request(node, SNAPSHOT);
+}
+
 void order_members(struct pfs_node *node)
 {
     do {

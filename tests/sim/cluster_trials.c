@@ -99,11 +99,13 @@ static bool is_trimmed(void)
  * they are back, so only they can have it trimmed. In the end they lose their disks. */
 static void backlog(void)
 {
+    os->machines[WRITER].disk_bytes = 1024 * MIB; /* or it would soon wait for a pageserver */
     have(WRITER, order_append, 0);
     have(WRITER, order_bulk, MIB / 16);
     kill_servers(3600 * SEC, false);
     have(WRITER, order_bulk, os->machines[FIRST_SERVER].disk_bytes + 4 * MIB);
     faults_kill(WRITER, 0);
+    os->machines[WRITER].disk_bytes = 0;
     for (unsigned i = FIRST_SERVER; i < FIRST_CLIENT; i++)
         world->hosts[i].start_ns = os->now_ns + os_below(SEC);
     disturb_servers();
@@ -193,12 +195,11 @@ static void flood(void)
 static struct cost cost_with(unsigned more_branches)
 {
     have(OTHER, order_branches, more_branches);
-    faults_kill(OTHER, 0);
     world_pass(30 * SEC);
     return measure(FIRST_KEEPER, OS_MACHINES, 30 * SEC);
 }
 
-/* A writer stays mounted. The other branches were written, and are left alone. */
+/* The branches were written, and their writers stay mounted. */
 static void idle(void)
 {
     struct cost few, many;
@@ -212,7 +213,27 @@ static void idle(void)
                      few.bytes, many.bytes, few.waits, many.waits);
 }
 
-/* --- safekeepers ------------------------------------------------------------------------------ */
+/* --- the catalog and its safekeepers ---------------------------------------------------------- */
+
+/* The catalog is stored as changes, and the last of them are only on the safekeepers when the
+ * pageservers lose their disks. */
+static void catalog(void)
+{
+    for (int round = 0; round < 2; round++) {
+        for (uint64_t left = 5 + os_below(8); left > 0; left--) {
+            have(WRITER, order_append, 0);
+            world_pass(os_span(MS, 2 * SEC));
+            have(OTHER, order_snapshot, 0);
+        }
+        for (unsigned i = FIRST_SERVER; i < FIRST_CLIENT; i++)
+            os->blocked[i][OS_CONTROL] = true;
+        have(OTHER, order_snapshot, 0);
+        kill_servers(SEC, true);
+        for (unsigned i = FIRST_SERVER; i < FIRST_CLIENT; i++)
+            faults_mend(i);
+        have(THIRD, order_read, 0);
+    }
+}
 
 /* The safekeepers change under a writer that stays, so that nobody else can move its branch. */
 static void move(void)
@@ -235,6 +256,7 @@ const struct trial trials[TRIALS] = {
     {"lease", .run = lease},
     {"flood", .run = flood},
     {"move", .run = move},
+    {"catalog", .run = catalog},
     {"idle", .run = idle},
     {"backlog", backlog, .disk_mib = 32},
 };

@@ -88,7 +88,7 @@ static void set_up(uint64_t seed, const char *scenario)
         world->members = 7u << FIRST_KEEPER;
         world->flush_bytes = os_span(2 << 20, 64 << 20);
     }
-    if (!os_one_in(3)) /* the catalog is stored as changes */
+    if (strcmp(world->name, "catalog") == 0 || !os_one_in(3)) /* the catalog is stored as changes */
         setenv(PFS_CATALOG_SMALL_VARIABLE, os_one_in(2) ? "1" : "4", 1);
     os_say("scenario %s, %d safekeepers, entries of %u bytes", world->name,
            __builtin_popcount(world->members), world->model.entry_bytes);

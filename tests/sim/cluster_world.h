@@ -56,7 +56,7 @@ struct trial {
     bool in_directory; /* the volume is, on the first pageserver */
 };
 
-#define TRIALS 7
+#define TRIALS 8
 extern const struct trial trials[TRIALS];
 
 typedef void order_fn(struct pfs_node *node);
@@ -166,6 +166,7 @@ order_fn order_recover;   /* collect history until `amount` bytes can be written
 order_fn order_collect;   /* all history */
 order_fn order_branch;    /* make the branch */
 order_fn order_branches;  /* make `amount` others, and write to each */
+order_fn order_snapshot; /* of main */
 order_fn order_members;   /* one change of safekeepers */
 
 #endif
