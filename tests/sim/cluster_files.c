@@ -184,6 +184,8 @@ static int commit(struct file *f, struct reading *at)
         pfs_epoch_begin();
         err = pfs_file_write(f->tree, f->handle, words, size, at->n++ * size, 0);
         pfs_epoch_end();
+        if (!err)
+            this_host()->written = at->last;
     }
     pfs_epoch_begin();
     if (!err)

@@ -1,5 +1,6 @@
 /* Mounts: a node in the role compute, opened as mount.pagefs and fs/mount do it. Instead of the
  * kernel's requests, it has a job. */
+#include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -67,6 +68,23 @@ static uint32_t root(void *unused)
     return mount.root;
 }
 
+static void keep_journal(uint32_t branch, uint64_t term, pfs_lsn from)
+{
+    if (term)
+        this_host()->journals[branch].from = from;
+    this_host()->journals[branch].term = term;
+}
+
+/* As the supervisor would hand it over. */
+static struct pfs_node_handover handover(void)
+{
+    struct pfs_node_handover h = {keep_journal, -1, this_host()->journals, MODEL_BRANCHES};
+
+    if (this_host()->resumes)
+        h.lock_fd = open(pfs_path("%s/lock", this_host()->dir).s, O_RDWR | O_CLOEXEC);
+    return h;
+}
+
 static int open_mount(const char *options)
 {
     static struct pfs_frontend frontend;
@@ -75,10 +93,11 @@ static int open_mount(const char *options)
                                            .frontend = &frontend,
                                            .trees = &trees,
                                            .request = pfs_api_serve,
-                                           .change = pfs_api_change};
+                                           .change = pfs_api_change,
+                                           .handover = handover()};
     const char *name = os->machines[os_self->machine].name;
     const unsigned first = (unsigned)os_below(2);
-    int err;
+    int err = 0;
 
     frontend = pfs_no_frontend;
     frontend.attach = attach;
@@ -97,8 +116,14 @@ static int open_mount(const char *options)
     mount.since_ns = os->now_ns;
     (void)mkdir(name, 0700);
     os_say("mounts with %s", options);
-    err = pfs_served_volume_fetch(&(struct pfs_served_volume_config){.url = mount.opt.served},
-                                  pfs_path(OS_ROOT "%s/volume", name).s, &mount.opt.volume);
+    mount.opt.resumes = this_host()->resumes;
+    if (mount.opt.resumes)
+        mount.opt.volume = strdup(this_host()->dir);
+    else
+        err = pfs_served_volume_fetch(&(struct pfs_served_volume_config){.url = mount.opt.served},
+                                      pfs_path(OS_ROOT "%s/volume", name).s, &mount.opt.volume);
+    if (!err)
+        snprintf(this_host()->dir, sizeof(this_host()->dir), "%s", mount.opt.volume);
     if (!err)
         err = pfs_mount_options_check(&mount.opt);
     if (!err)

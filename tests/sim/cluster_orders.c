@@ -41,6 +41,18 @@ void order_read(struct pfs_node *node)
     must(files_read(node, own_branch(node), true, &r), "error", "reading");
 }
 
+void order_resume(struct pfs_node *node)
+{
+    const uint32_t id = own_branch(node);
+    struct reading r;
+
+    must(pfs_branch_acquire(node->volume, id, PFS_ACQUIRE_IF_FREE), "fenced", "resuming");
+    must(files_read(node, id, true, &r), "error", "reading");
+    if (!model_contains(r.last, this_host()->written))
+        model_broken("lost: a restarted mount lacks entry %u, which it had written",
+                     this_host()->written);
+}
+
 void order_take_over(struct pfs_node *node)
 {
     const uint32_t id = own_branch(node);

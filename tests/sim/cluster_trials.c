@@ -52,6 +52,13 @@ static void kill_servers(uint64_t down_ns, bool wipe)
     }
 }
 
+static void cut_off_store(void)
+{
+    os_say("FAULT the store can't be reached");
+    for (unsigned i = FIRST_SERVER; i < FIRST_CLIENT; i++)
+        os->blocked[i][OS_CONTROL] = true;
+}
+
 static void disturb_servers(void)
 {
     for (uint64_t left = os_below(3); left > 0; left--) {
@@ -141,6 +148,7 @@ static void late(void)
 /* A reader is stopped for longer than any timer keeps its state, while history is collected. */
 static void lease(void)
 {
+    world->model.entry_bytes = 4096; /* so that opening the file doesn't read it */
     have(WRITER, order_append, SEC);
     world->hosts[OTHER].pause_ns = os_span(128 * SEC, 160 * SEC);
     begin(OTHER, order_read, 0);
@@ -150,6 +158,31 @@ static void lease(void)
         have(WRITER, order_collect, 0);
     }
     finish(OTHER);
+}
+
+/* A writer crashes at any step and is restarted, while others ask where its branch ends. */
+static void restart(void)
+{
+    struct os_machine *m = &os->machines[WRITER];
+
+    have(WRITER, order_append, 0);
+    for (int round = 0; round < 6; round++) {
+        begin(WRITER, order_append, 3600 * SEC);
+        m->trap = (unsigned)os_span(16, 1000);
+        while (m->stalled_ns != NEVER)
+            os_wait(os, os->now_ns + SEC);
+        os_say("FAULT %s crashes, and will be restarted", m->name);
+        os_kill(WRITER);
+        os_trouble(WRITER, os->now_ns);
+        world->hosts[WRITER].resumes = true;
+        begin(OTHER, order_snapshot, 0);
+        world_pass(os_span(MS, 4 * SEC));
+        begin(WRITER, order_resume, 0);
+        world_pass(os_span(MS, SEC));
+        have(THIRD, order_snapshot, 0);
+        finish(OTHER);
+        finish(WRITER);
+    }
 }
 
 /* --- cost ------------------------------------------------------------------------------------- */
@@ -183,34 +216,47 @@ static void flood(void)
     have(WRITER, order_append, 0);
     os_say("FAULT %s has a full disk", os->machines[full].name);
     os->machines[full].full = true;
+    cut_off_store(); /* what is published isn't sent */
     os_trouble(full, os->now_ns + 60 * SEC);
+    world_pass(2 * SEC);
     have(WRITER, order_bulk, 2 * MIB);
     world_pass(4 * SEC);
     c = measure(full, full + 1, 10 * SEC);
     if (c.bytes > MIB / 2)
         model_broken("cost: a full safekeeper is sent %" PRIu64 " KiB in 10 s", c.bytes >> 10);
     faults_mend(full);
+    faults_mend(OS_CONTROL);
 }
 
-static struct cost cost_with(unsigned more_branches)
+/* Compare the cost of an idle volume with this one. */
+static void check_idle(struct cost limit, const char *what)
 {
-    have(OTHER, order_branches, more_branches);
+    struct cost c;
+
     world_pass(30 * SEC);
-    return measure(FIRST_KEEPER, OS_MACHINES, 30 * SEC);
+    c = measure(FIRST_KEEPER, OS_MACHINES, 30 * SEC);
+    if (c.bytes > limit.bytes || c.waits > limit.waits)
+        model_broken("cost: idle branches %s take %" PRIu64 " bytes and %" PRIu64
+                     " wake-ups, not at most %" PRIu64 " and %" PRIu64,
+                     what, c.bytes, c.waits, limit.bytes, limit.waits);
 }
 
-/* The branches were written, and their writers stay mounted. */
+/* A branch costs nothing. One that a mount has written and keeps costs a few messages a minute. */
 static void idle(void)
 {
-    struct cost few, many;
+    const unsigned more = 12;
+    struct cost one;
 
     have(WRITER, order_append, 0);
-    few = cost_with(1);
-    many = cost_with(12);
-    if (many.bytes > few.bytes + few.bytes / 4 || many.waits > few.waits + few.waits / 4)
-        model_broken("cost: with more idle branches, %" PRIu64 " bytes become %" PRIu64
-                     ", and %" PRIu64 " wake-ups %" PRIu64,
-                     few.bytes, many.bytes, few.waits, many.waits);
+    have(OTHER, order_read, 0);
+    world_pass(30 * SEC);
+    one = measure(FIRST_KEEPER, OS_MACHINES, 30 * SEC);
+    one = (struct cost){one.bytes + one.bytes / 8, one.waits + one.waits / 8};
+    have(OTHER, order_branches, more);
+    check_idle((struct cost){one.bytes + more * 12000, one.waits + more * 90}, "with a writer");
+    faults_kill(OTHER, 0);
+    have(OTHER, order_read, 0);
+    check_idle(one, "without a writer");
 }
 
 /* --- the catalog and its safekeepers ---------------------------------------------------------- */
@@ -225,12 +271,10 @@ static void catalog(void)
             world_pass(os_span(MS, 2 * SEC));
             have(OTHER, order_snapshot, 0);
         }
-        for (unsigned i = FIRST_SERVER; i < FIRST_CLIENT; i++)
-            os->blocked[i][OS_CONTROL] = true;
+        cut_off_store();
         have(OTHER, order_snapshot, 0);
         kill_servers(SEC, true);
-        for (unsigned i = FIRST_SERVER; i < FIRST_CLIENT; i++)
-            faults_mend(i);
+        faults_mend(OS_CONTROL);
         have(THIRD, order_read, 0);
     }
 }
@@ -257,6 +301,7 @@ const struct trial trials[TRIALS] = {
     {"flood", .run = flood},
     {"move", .run = move},
     {"catalog", .run = catalog},
+    {"restart", .run = restart},
     {"idle", .run = idle},
     {"backlog", backlog, .disk_mib = 32},
 };

@@ -80,7 +80,7 @@ static void set_up(uint64_t seed, const char *scenario)
     os->sync_ns = os_span(50 * US, 2 * MS);
     world->members = ((1u << (os_one_in(4) ? 4 + os_below(2) : 3)) - 1) << FIRST_KEEPER;
     world->flush_bytes = os_span(32 << 10, 1 << 20);
-    world->idle_s = (unsigned)os_span(1, 64);
+    world->idle_s = world->trial->name ? PFS_MOUNT_IDLE_DEFAULT : (unsigned)os_span(1, 64);
     world->model.entry_bytes = entry_bytes[os_below(5)];
     for (unsigned i = FIRST_SERVER; i < FIRST_CLIENT; i++)
         os->machines[i].disk_bytes = (uint64_t)world->trial->disk_mib << 20;

@@ -56,7 +56,7 @@ struct trial {
     bool in_directory; /* the volume is, on the first pageserver */
 };
 
-#define TRIALS 8
+#define TRIALS 9
 extern const struct trial trials[TRIALS];
 
 typedef void order_fn(struct pfs_node *node);
@@ -66,6 +66,10 @@ struct host {
     enum job job;
     unsigned name; /* of the job's branch */
     bool takeover;
+    bool resumes;     /* its process continues the mount of the last one */
+    uint32_t written; /* the last entry whose write has returned */
+    char dir[128];    /* of its mount */
+    struct pfs_kept_journal journals[MODEL_BRANCHES]; /* what a supervisor keeps */
     order_fn *order;      /* that it is carrying out; NULL: none. The key of os_wake() */
     uint64_t amount;      /* of the order */
     uint64_t pause_ns;    /* its process stalls so long when it has opened a file to read */
@@ -166,7 +170,8 @@ order_fn order_recover;   /* collect history until `amount` bytes can be written
 order_fn order_collect;   /* all history */
 order_fn order_branch;    /* make the branch */
 order_fn order_branches;  /* make `amount` others, and write to each */
-order_fn order_snapshot; /* of main */
+order_fn order_resume;    /* all that the last process wrote is there */
+order_fn order_snapshot;  /* of main */
 order_fn order_members;   /* one change of safekeepers */
 
 #endif

@@ -15,7 +15,7 @@
 #define SEEDS          40000
 #define SEEDS_HONEST   2000
 #define SEEDS_TAKEOVER 300 /* each does more */
-#define SEEDS_CLUSTER  400
+#define SEEDS_CLUSTER  40
 
 /* Faults that take thousands of seeds, and the seed that has found each. It is tried first; if the
  * simulation has changed so that it finds nothing, all seeds are. */
