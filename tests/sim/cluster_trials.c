@@ -160,7 +160,7 @@ static void lease(void)
     finish(OTHER);
 }
 
-/* A writer crashes at any step and is restarted, while others ask where its branch ends. */
+/* A writer crashes at any step and is restarted, while others ask where its branch ends, or hold it to move it. */
 static void restart(void)
 {
     struct os_machine *m = &os->machines[WRITER];
@@ -168,14 +168,18 @@ static void restart(void)
     have(WRITER, order_append, 0);
     for (int round = 0; round < 6; round++) {
         begin(WRITER, order_append, 3600 * SEC);
+        for (unsigned i = FIRST_KEEPER; i < FIRST_SERVER; i++) /* its last records may reach few */
+            os->blocked[WRITER][i] = os_one_in(3);
         m->trap = (unsigned)os_span(16, 1000);
         while (m->stalled_ns != NEVER)
             os_wait(os, os->now_ns + SEC);
         os_say("FAULT %s crashes, and will be restarted", m->name);
+        os_net_cut(WRITER, true);
         os_kill(WRITER);
+        faults_mend(WRITER);
         os_trouble(WRITER, os->now_ns);
         world->hosts[WRITER].resumes = true;
-        begin(OTHER, order_snapshot, 0);
+        begin(OTHER, round % 2 ? order_snapshot : order_members, 0);
         world_pass(os_span(MS, 4 * SEC));
         begin(WRITER, order_resume, 0);
         world_pass(os_span(MS, SEC));

@@ -205,7 +205,8 @@ int main(int argc, char **argv)
 {
     const bool one = getenv("SEED"), survey = number("SURVEY", 0);
     const uint64_t first = number("SEED", number("SEED_BASE", 1));
-    const uint64_t seeds = one ? 1 : number("SEEDS", 0), ms = number("SIM_SECONDS", 15) * 1000;
+    const uint64_t ms = number("SIM_SECONDS", 0) * 1000;
+    const uint64_t seeds = one ? 1 : number("SEEDS", ms ? 0 : 3 * TRIALS); /* each trial once */
     uint64_t hash = 0;
     bool same;
 
