@@ -236,7 +236,8 @@ static bool verify(void)
     bool good = true;
     uint32_t id;
 
-    if (open_mount("rw"))
+    /* The first catalog may be that of an owner that doesn't know yet that it was replaced. */
+    if (open_mount("rw") || pfs_served_volume_confirm(mount.node->served, mount.node->volume))
         return false;
     if (world->change.leaves || world->change.joins)
         admin_request(mount.node, MEMBERS);
