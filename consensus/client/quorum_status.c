@@ -157,13 +157,26 @@ bool pfs_quorum_is_missing(struct pfs_quorum *q)
 
 /* --- status ----------------------------------------------------------------------------------- */
 
+/* The member in whose place another safekeeper answers on this link; NULL if there is none. */
+static const struct pfs_member *displaced(const struct pfs_quorum *q, const struct pfs_link *link)
+{
+    const struct pfs_member *member = pfs_members_at(&q->config.members, link->address);
+
+    if (!link->open || !member || member->node.id == 0 ||
+        pfs_members_have(&q->config.members, link->node) || pfs_members_have(&q->next, link->node))
+        return NULL;
+    return member;
+}
+
 /* How many bytes this safekeeper lags behind, in its slowest branch. */
 static uint64_t lag_of(const struct pfs_quorum *q, struct pfs_link *link)
 {
+    const struct pfs_member *lost = displaced(q, link);
+    const struct pfs_peer_id node = lost ? lost->node : link->node;
     uint64_t lag = 0;
 
     for (const struct q_branch *b = q->branches; b; b = b->next) {
-        const struct pfs_peer *peer = b->leads ? pfs_proposer_peer(&b->p, link->node) : NULL;
+        const struct pfs_peer *peer = b->leads ? pfs_proposer_peer(&b->p, node) : NULL;
 
         if (peer)
             lag = pfs_max64(lag, b->p.written -
@@ -177,6 +190,10 @@ static const char *state_of(const struct pfs_quorum *q, struct pfs_link *link, c
     *why = link->why;
     if (!link->open)
         return pfs_link_state(link);
+    if (displaced(q, link)) {
+        *why = "it doesn't count; `pagefs safekeeper list` says what to do";
+        return "stranger";
+    }
     if (!pfs_quorum_link_alive(q, link)) {
         *why = "it doesn't answer";
         return "silent";

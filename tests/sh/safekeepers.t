@@ -186,6 +186,8 @@ rm -rf "$T/sk3" # it has lost its disk
 start_sk 3
 state_of() { listed "$T/old" | awk -v n="$1" '$1 == n { print $3 }'; }
 comes_to stranger 'one that lost its disk is a stranger' state_of 3
+in_status() { pagefs status "$T/old" | awk '/^  3 / { print $3 }' | tr -d ,:; }
+comes_to stranger '... in the status, too' in_status
 run timeout 60 pagefs safekeeper replace 3 "$(address 3)" -V "$T/old" -H
 is "$(cut -f1-3 <<<"$out" | sort | grep -c there)" 3 'it comes back by replace'
 write_synced "$main/after" after

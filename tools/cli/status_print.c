@@ -370,7 +370,7 @@ void cmd_status_print(const json_t *j)
     cmd_status_print_notes(json_object_get(j, has(j, "cluster") ? "cluster" : "replication"));
     cmd_status_print_pageservers(j);
     print_holders(json_object_get(j, "pageserver"));
-    if (has(store, "disk_total"))
+    if (has(store, "disk_total") && !has(j, "pageservers")) /* then the disk here doesn't matter */
         print_room(store, string(j, "volume"));
     for (size_t i = 0; i < json_array_size(branches); i++)
         print_branch(json_array_get(branches, i), fenced, replicated);
