@@ -388,19 +388,13 @@ static int open_source(struct pfs_node *node, const struct role *role)
 static int reach_volume(struct pfs_node *node, const struct role *role)
 {
     const atomic_bool *callers_flag = pfs_cancel_flag();
-    const bool tells = is_service(node) && node->config.tell;
-    struct pfs_wait_notice notice;
     int err;
 
     if (is_service(node))
         pfs_cancel_by(&node->hurried);
-    if (tells)
-        pfs_wait_notice_start(&notice, node->config.tell);
     err = open_source(node, role);
     if (!err && role->open_dir)
         err = role->open_dir(node);
-    if (tells)
-        pfs_wait_notice_stop(&notice);
     pfs_cancel_by(callers_flag);
     return err;
 }
@@ -419,8 +413,15 @@ static int open_parts(struct pfs_node *node, const struct role *role)
 
 int pfs_node_open_parts(struct pfs_node *node)
 {
-    const int err = open_parts(node, &roles[node->role]);
+    const bool tells = is_service(node) && node->config.tell;
+    struct pfs_wait_notice notice;
+    int err;
 
+    if (tells)
+        pfs_wait_notice_start(&notice, node->config.tell);
+    err = open_parts(node, &roles[node->role]);
+    if (tells)
+        pfs_wait_notice_stop(&notice);
     if (!err)
         pfs_safekeepers_ready(node->safekeepers);
     return err;

@@ -12,6 +12,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/problems.h"
+#include "base/waiting.h"
 #include "fs/store/stats_json.h"
 
 #define SLOW_MS    1000  /* the same as SILENT_MS for reads at first, if there are others to ask */
@@ -230,6 +231,14 @@ static void tidy(struct pfs_pageservers *ps)
         pfs_pool_tidy(ps->servers[i].pool);
 }
 
+/* What a call that takes long is most likely waiting for. */
+static const char *awaited(const struct pfs_call *call)
+{
+    if (call->kind == PFS_CALL_STATE || call->kind == PFS_CALL_REACH)
+        return "the pageserver to apply the branch's journal";
+    return "the pageserver";
+}
+
 int pfs_pageservers_call(struct pfs_caller *caller, uint32_t branch, const struct pfs_call *call,
                          struct pfs_reply *reply)
 {
@@ -239,17 +248,21 @@ int pfs_pageservers_call(struct pfs_caller *caller, uint32_t branch, const struc
                              .reply = reply,
                              .reads = pfs_call_reads(call->kind),
                              .patience_ms = SILENT_MS};
+    const uint64_t began_ns = pfs_mono_ns();
     bool over = false;
     int err;
 
     pfs_buf_init(&reply->bytes, PFS_MESSAGE_DATA_MAX);
     pfs_blocking();
+    pfs_waiting_for(began_ns, 0, "%s; `pagefs cluster status` shows what lags or is missing",
+                    awaited(call));
     for (unsigned retries = 0;; retries++) {
         if (q.reads && ps->n > 1) /* if none has answered, maybe they are only slow */
             q.patience_ms = pfs_backoff(retries, SLOW_MS, SILENT_MS);
         err = pfs_pageservers_call_each(ps, &q, &over);
         if (over)
             break;
+        pfs_waiting_for(began_ns, 0, "%s: %s", awaited(call), pfs_err_message());
         log_outage(ps, true);
         err = pfs_wait_for(&ps->end, NULL, PAUSE_MS);
         /* A change that was interrupted must not happen later. No store depends on these calls. */
@@ -258,6 +271,7 @@ int pfs_pageservers_call(struct pfs_caller *caller, uint32_t branch, const struc
         if (err)
             break;
     }
+    pfs_waiting_over();
     if (err != PFS_ECANCELED)
         log_outage(ps, false);
     tidy(ps);

@@ -96,7 +96,7 @@ cat "$T/random" >&3
 exec 3>&-
 kill -CONT "$ps_pid"
 ok '... more than it holds is written while the pageserver hangs' sync "$T/s/f"
-ok '... which catches up' wait_for 120 elsewhere reader ro,branch=main
+ok '... which catches up' elsewhere reader ro,branch=main
 ok '... with all of it' cmp "$T/random" "$T/reader/f"
 umount_vol "$T/reader"
 umount_vol "$T/s"
