@@ -86,11 +86,25 @@ int pfs_client_mounted(const char *path, char *holder, size_t size, bool *out)
 
 /* --- this process ----------------------------------------------------------------------------- */
 
+/* What a killed mount of a served volume leaves behind looks like a volume, but has only an old
+ * catalog: answers from it would be wrong, and changes lost. */
+static int open_own_node(const char *dir, bool writes, struct pfs_node **out)
+{
+    struct pfs_path url;
+
+    if (pfs_served_dir_url(dir, url.s, sizeof(url.s)))
+        return pfs_fail(PFS_ENOENT,
+                        "the mount of %s has ended: mount it again, or ask the pageserver with "
+                        "-V %s",
+                        url.s, url.s);
+    return pfs_node_open_dir(dir, NULL, NULL, writes, out);
+}
+
 /* The node is closed at once: only then is it known that a change was saved. */
 static int ask_own_node(const char *dir, const json_t *request, json_t **reply)
 {
     struct pfs_node *node;
-    int close_err, err = pfs_node_open_dir(dir, NULL, NULL, pfs_request_changes(request), &node);
+    int close_err, err = open_own_node(dir, pfs_request_changes(request), &node);
 
     if (err)
         return err;
@@ -118,8 +132,8 @@ int pfs_client_node(struct pfs_client *c, struct pfs_node **out)
     int err = 0;
 
     if (!c->node)
-        err = c->served ? pfs_client_open_served_node(c)
-                        : pfs_node_open_dir(c->volume, NULL, NULL, false, &c->node);
+        err =
+            c->served ? pfs_client_open_served_node(c) : open_own_node(c->volume, false, &c->node);
     *out = c->node;
     return err;
 }

@@ -12,8 +12,11 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
+#include "base/waiting.h"
+#include "fs/client/mount_probe.h"
 #include "fs/client/temp_branch.h"
 #include "fs/node/mountpoint.h"
+#include "fs/node/tls_files.h"
 #include "fs/remote/home.h"
 #include "fs/remote/remote.h"
 #include "fs/serve/served_volume.h"
@@ -184,7 +187,28 @@ static int the_only_one(char **out)
 struct by_home {
     const char *url;
     char *volume;
+    bool hasty;             /* skip mounts of a served volume that are silent */
+    struct pfs_path silent; /* the last of these; or "" */
 };
+
+/* No mount is needed to reach a pageserver. So skip one that is dead, and another command's own,
+ * which may end at any moment. */
+static int note_served(struct by_home *b, const struct pfs_mount_entry *entry)
+{
+    struct statfs sf;
+    int err;
+
+    if (fnmatch(PFS_TEMP_MOUNTS, entry->dir, FNM_PATHNAME) == 0)
+        return 0;
+    if (b->hasty && pfs_mount_is_silent(entry)) {
+        b->silent = pfs_path("%s", entry->dir);
+        return 0;
+    }
+    if (statfs(entry->dir, &sf) != 0 && errno != EACCES) /* its link may still be in the cache */
+        return 0;
+    err = pfs_mounts_volume(entry, &b->volume);
+    return err == PFS_ENOENT ? 0 : err;
+}
 
 static int note_home(void *ctx, const struct pfs_mount_entry *entry)
 {
@@ -194,10 +218,9 @@ static int note_home(void *ctx, const struct pfs_mount_entry *entry)
 
     if (b->volume || strcmp(entry->type, PFS_MOUNT_TYPE) != 0)
         return 0;
-    /* Another command's own mount may end at any moment, and isn't needed to reach a pageserver. */
-    if (pfs_served_is_url(entry->source) && fnmatch(PFS_TEMP_MOUNTS, entry->dir, FNM_PATHNAME) == 0)
-        return 0;
-    if (pfs_objstore_is_url(entry->source) || pfs_served_is_url(entry->source))
+    if (pfs_served_is_url(entry->source))
+        return strcmp(entry->source, b->url) == 0 ? note_served(b, entry) : 0;
+    if (pfs_objstore_is_url(entry->source))
         return strcmp(entry->source, b->url) == 0 ? pfs_mounts_volume(entry, &b->volume) : 0;
     if (pfs_home_find(entry->source, &home))
         return 0;
@@ -251,6 +274,40 @@ static int volume_of_url(const char *given, char **out)
     return err;
 }
 
+/* Whether the pageservers answer this process, which may lack the certificate that a mount has. */
+static bool can_ask_directly(const char *url)
+{
+    struct pfs_served_volume *served = NULL;
+    struct pfs_tls_files files;
+    int err = pfs_tls_files_from_environment(&files);
+    const struct pfs_served_volume_config config = {
+        .url = url, .ca_file = files.ca, .cert_file = files.cert, .key_file = files.key};
+
+    if (!err)
+        err = pfs_served_volume_connect(&config, &served);
+    pfs_served_volume_close(served);
+    pfs_tls_files_release(&files);
+    return !err;
+}
+
+/* Wait for a silent mount only if there is no other way to the volume. */
+static int mount_of_served(const char *url, char **out)
+{
+    struct by_home mounted = {.url = url, .hasty = true};
+    int err = pfs_mounts_walk(note_home, &mounted);
+
+    *out = mounted.volume;
+    if (err || *out || !*mounted.silent.s || can_ask_directly(url))
+        return err;
+    pfs_waiting_for(0, 0,
+                    "the mount on %s, which doesn't answer; with --ca, --cert and --key the "
+                    "pageserver is asked instead",
+                    mounted.silent.s);
+    err = pfs_mounted_home(url, out);
+    pfs_waiting_over();
+    return err;
+}
+
 /* A volume on pageservers has a local directory only while it is mounted. */
 static int volume_of_served(const char *given, char **out)
 {
@@ -261,7 +318,7 @@ static int volume_of_served(const char *given, char **out)
     for (char *comma = url.s; (comma = strchr(comma, ','));)
         *comma = '+';
     if (!getenv(PFS_DIRECT_VARIABLE))
-        err = pfs_mounted_home(url.s, out);
+        err = mount_of_served(url.s, out);
     return err || *out ? err : copy(url.s, out);
 }
 
@@ -288,6 +345,7 @@ int pfs_find_volume(const char *given, char **out)
 struct by_volume {
     const char *volume;
     struct pfs_path url; /* of its object store or its pageservers; or "" */
+    bool hasty;          /* skip mounts of a served volume that are silent */
     char *dir;
 };
 
@@ -310,6 +368,8 @@ static int note_mount(void *ctx, const struct pfs_mount_entry *entry)
     int err;
 
     if (v->dir || strcmp(entry->type, PFS_MOUNT_TYPE) != 0 || has_other_url(v, entry))
+        return 0;
+    if (v->hasty && pfs_served_is_url(entry->source) && pfs_mount_is_silent(entry))
         return 0;
     err = pfs_mounts_volume(entry, &volume);
     if (err)
@@ -339,7 +399,7 @@ int pfs_check_local(const char *volume)
 
 int pfs_find_mount(const char *volume, char **out)
 {
-    struct by_volume v = {.volume = volume};
+    struct by_volume v = {.volume = volume, .hasty = true};
     struct pfs_home home;
     int err = pfs_check_local(volume);
 
@@ -350,7 +410,11 @@ int pfs_find_mount(const char *volume, char **out)
         v.url = pfs_path("%s", home.url);
         pfs_home_release(&home);
     }
+    /* Another mount of the same URL may hang; the right one may only be slow. */
     err = pfs_mounts_walk(note_mount, &v);
+    v.hasty = false;
+    if (!err && !v.dir)
+        err = pfs_mounts_walk(note_mount, &v);
     if (err)
         return err;
     if (!v.dir)

@@ -13,7 +13,7 @@
 /* Find the volume. `given` is its directory, any path on a mount of it, or a URL. If it is NULL:
  * what $PAGEFS_VOLUME names in the same way; else the volume whose mount contains the working
  * directory; else the only volume mounted on this machine. *out is its directory here, except that
- * a pagefs:// URL that isn't mounted stays one. Ownership: the caller frees *out. Errors:
+ * a pagefs:// URL stays one if no mount of it answers. Ownership: the caller frees *out. Errors:
  * PFS_EINVAL it isn't clear which one is meant; those of its mount or its store. */
 int pfs_find_volume(const char *given, char **out) PFS_MUST_USE;
 /* Refuse such a URL, and say what to do. Errors: PFS_ENOENT. */

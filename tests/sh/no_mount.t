@@ -111,4 +111,18 @@ prints 0 '"mounted":true' 'the page shows the status while a change waits' api s
 kill -CONT "${sk_pid[@]}"
 sync "$T/m/other" # or the unmount at the end would wait for it
 
+# ---- a mount of the same address that doesn't answer ---------------------------------------------
+
+daemon=$(served_pid m)
+kill -STOP "$daemon" && wait_for 60 stands_still "$daemon"
+prints 0 'main' 'a stopped mount is skipped' timeout 60 pagefs branch list -V "$mounted"
+spawn env -u PAGEFS_CA -u PAGEFS_CERT -u PAGEFS_KEY pagefs branch list -V "$mounted"
+ok '... or waited for, if only it has a certificate' \
+    wait_for 60 grep -q "waiting for the mount on $T/m" "$T/spawn.$!.log"
+end_process KILL "$daemon"
+prints 0 'main' 'a dead mount is skipped' pagefs branch list -V "$mounted"
+fails 1 'has ended.*-V pagefs:' "... and what it leaves isn't taken for the volume" \
+    pagefs branch create lost -V "$T"/m.state.ro-*
+umount -l "$T/m"
+
 done_testing
