@@ -3,6 +3,7 @@
 #include "consensus/client/quorum_impl.h"
 
 #define SPREAD_NS (PFS_NS_PER_S / 500)
+#define REMIND_MS 10
 
 /* --- learning --------------------------------------------------------------------------------- */
 
@@ -157,6 +158,18 @@ static bool is_spreading(struct q_branch *b)
     return false;
 }
 
+/* A new member that wasn't needed for a quorum may have answered only after the configuration was
+ * sent. The next tick tells it; the next heartbeat would be up to a second away, for each branch. */
+static void remind_soon(struct q_branch *b)
+{
+    const uint64_t ms = pfs_mono_ms() + REMIND_MS;
+
+    if (b->tick_ms <= ms)
+        return;
+    b->tick_ms = ms;
+    pfs_quorum_wake(b->q);
+}
+
 /* Wait until the change is complete. Called with mu. */
 static int wait_for_change(struct pfs_quorum *q, uint32_t branch, const struct pfs_members *members,
                            unsigned timeout_ms)
@@ -175,6 +188,7 @@ static int wait_for_change(struct pfs_quorum *q, uint32_t branch, const struct p
             /* A holder is about to let go, and nobody would tell the others afterwards. */
             if (!b->holders || !is_spreading(b) || pfs_mono_ns() >= end_ns)
                 return 0;
+            remind_soon(b);
             (void)pfs_cond_wait_until(&q->changed, &q->mu, pfs_mono_ns() + SPREAD_NS);
             continue;
         }
