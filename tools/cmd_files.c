@@ -122,6 +122,7 @@ static int run_cat(const struct cmd *cmd, int argc, char **argv)
 
 const struct cmd cmd_cat = {
     .name = "cat",
+    .asks_store = true,
     .points_are_operands = true,
     .summary = "print files as they were at a point in history",
     .usage = "POINT:PATH... [-V VOLUME]",
@@ -300,6 +301,7 @@ static int run_ls(const struct cmd *cmd, int argc, char **argv)
 
 const struct cmd cmd_ls = {
     .name = "ls",
+    .asks_store = true,
     .points_are_operands = true,
     .summary = "list a directory as it was at a point in history",
     .usage = "POINT[:PATH] [-l] [-V VOLUME]",

@@ -108,7 +108,19 @@ kill -STOP "${sk_pid[@]}"
 echo waits >"$T/m/other"
 api 'delete?name=none' -XPOST -m 1
 prints 0 '"mounted":true' 'the page shows the status while a change waits' api status -m 60
+spawn pagefs cat main:file
+reader=$!
+ok 'a command says what it waits for' \
+    wait_for 60 grep -q 'waiting for the pageserver' "$T/spawn.$reader.log"
+mkdir "$T/late"
+spawn mount.pagefs "$owner" "$T/late" -o "$certificate,local=$T/late.state,ro,branch=main" \
+    -o "log=$T/late.log"
+mounter=$!
+ok '... and so does a mount' \
+    wait_for 60 grep -q 'waiting for the pageserver' "$T/spawn.$mounter.log"
 kill -CONT "${sk_pid[@]}"
+ok '... and both succeed afterwards' eval "wait $reader && wait $mounter"
+umount "$T/late"
 sync "$T/m/other" # or the unmount at the end would wait for it
 
 # ---- a mount of the same address that doesn't answer ---------------------------------------------

@@ -27,7 +27,7 @@ struct cmd {
     const char *help;    /* printed by --help below the usage */
     int usage_code;      /* exit code for a wrong command line; 0: CMD_USAGE */
     int failed_code;     /* exit code if the reply can't be written; 0: CMD_FAILED */
-    /* May wait for object storage, and reports that, like commands with an op. */
+    /* May wait for a store or a pageserver, and reports that, like commands with an op. */
     bool asks_store;
     bool takes_url;           /* the volume may be pagefs://…, so it has --ca, --cert and --key */
     bool points_are_operands; /* so -2m is an operand even behind an option */
