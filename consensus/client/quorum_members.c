@@ -159,7 +159,7 @@ static bool is_spreading(struct q_branch *b)
 }
 
 /* A new member that wasn't needed for a quorum may have answered only after the configuration was
- * sent. The next tick tells it; the next heartbeat would be up to a second away, for each branch. */
+ * sent. The next tick tells it; the next heartbeat may be a second away, for each branch. */
 static void remind_soon(struct q_branch *b)
 {
     const uint64_t ms = pfs_mono_ms() + REMIND_MS;
