@@ -123,8 +123,8 @@ void model_fenced(uint32_t branch, uint64_t since_ns)
                      pfs_err_message());
 }
 
-/* A grant that the owner has forgotten fills its disk only if much else comes together, so this rule
- * looks at its books. A request that was overtaken may name what its writer has given back. */
+/* A grant that the owner has forgotten fills its disk only if much else comes together, so this
+ * rule looks at its books. An overtaken request may name what its writer has given back. */
 WRAP(void, pfs_room_ledger_offer, const struct pfs_room_ledger *l, const struct pfs_promise *p,
      const struct pfs_room_request *request, uint64_t room_bytes, struct pfs_room *out)
 {

@@ -19,7 +19,7 @@
  *   room      writers get ENOSPC before the owner's disk is full, and can still remove files; the
  *             owner counts all that it has granted, also after a crash
  *   trim      safekeepers drop the journal that is published
- *   cost      a full safekeeper gets only probes, and an idle volume costs no more with more branches
+ *   cost      a full safekeeper gets only probes, and idle branches cost next to nothing
  *   crash     no process ends by an assertion or a signal
  *
  * The rules know only what users see, the log lines about elections, the owner's count of grants,

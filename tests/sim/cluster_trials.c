@@ -160,7 +160,7 @@ static void lease(void)
     finish(OTHER);
 }
 
-/* A writer crashes at any step and is restarted, while others ask where its branch ends, or hold it to move it. */
+/* A writer crashes at any step and is restarted, while others snapshot its branch or move it. */
 static void restart(void)
 {
     struct os_machine *m = &os->machines[WRITER];

@@ -74,7 +74,7 @@ static _Noreturn void direct(uint64_t seed, const char *dir, pid_t parent)
     _exit(EXIT_SUCCESS);
 }
 
-/* Wait for all processes of a run. The signals are blocked. Returns the one that has ended it, or 0. */
+/* Wait for all processes of a run. Returns which of the blocked signals has ended it, or 0. */
 static int watch(pid_t director, const sigset_t *signals)
 {
     uint64_t steps = 0;
