@@ -218,6 +218,12 @@ static int answer_standing_by(struct pfs_answerer *a, uint32_t branch, const str
     return read_branch(a, branch, call) ? pfs_fail(PFS_EAGAIN, "%s", pfs_err_message()) : 0;
 }
 
+/* If this owner was replaced while it worked on a call, the mount asks the next one. */
+static int unless_replaced(int err)
+{
+    return err == PFS_EFENCED ? pfs_fail(PFS_EAGAIN, "it is ending") : err;
+}
+
 static int answer(struct pfs_answerer *a, uint32_t branch, const void *data, size_t len)
 {
     const uint8_t *uuid = pfs_volume_dir_info(pfs_volume_get_dir(a->config->volume))->uuid;
@@ -242,7 +248,7 @@ static int answer(struct pfs_answerer *a, uint32_t branch, const void *data, siz
         return err ? err : pfs_room_answer(a->grants, branch, &call, &a->answer);
     }
     if (call.kind == PFS_CALL_REACH) {
-        err = pfs_volume_reach(a->config->volume, branch, call.lsn);
+        err = unless_replaced(pfs_volume_reach(a->config->volume, branch, call.lsn));
         return err ? err : pfs_answer_begin(&a->answer);
     }
     if ((call.kind == PFS_CALL_STATE || call.kind == PFS_CALL_KEEP) && call.from.a)
@@ -250,8 +256,8 @@ static int answer(struct pfs_answerer *a, uint32_t branch, const void *data, siz
     if (call.kind == PFS_CALL_KEEP)
         return pfs_kept_states_list(a->kept, a->rights, &call, &a->answer);
     if (call.kind == PFS_CALL_STATE)
-        return pfs_kept_states_ask(a->kept, branch, &call, &a->answer);
-    return read_branch(a, branch, &call);
+        return unless_replaced(pfs_kept_states_ask(a->kept, branch, &call, &a->answer));
+    return unless_replaced(read_branch(a, branch, &call));
 }
 
 int pfs_answerer_call(struct pfs_answerer *a, uint32_t branch, const void *data, size_t len)
