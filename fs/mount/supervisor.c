@@ -11,6 +11,7 @@
 #include <sys/prctl.h>
 #include <sys/signalfd.h>
 #include <sys/socket.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -364,5 +365,8 @@ int pfs_supervisor_check(struct pfs_problems *problems)
 void pfs_supervisor_restart(void)
 {
     pfs_log_info("mount", "ending, to be replaced by %s", pfs_handover->program);
-    _exit(EXIT_RESTART);
+    /* As abruptly as by a signal. In _exit(), ThreadSanitizer would take a worker that has ended,
+     * and waits to be joined, for a leak, and change the exit code. */
+    syscall(SYS_exit_group, EXIT_RESTART);
+    abort();
 }
