@@ -249,7 +249,6 @@ int qmachine_acquire(struct qmachine *m)
                               .id = {.branch = m->world->branch},
                               .first = PFS_LSN_FIRST,
                               .from = PFS_LSN_FIRST,
-                              .fresh = !m->world->begun,
                               .mode = m->mode};
     struct pfs_journal_open open = {.io = m->io,
                                     .dir = m->name,
@@ -260,6 +259,9 @@ int qmachine_acquire(struct qmachine *m)
     int err;
 
     memcpy(how.id.uuid, m->world->uuid, 16);
+    pthread_mutex_lock(&m->world->mu);
+    how.fresh = !m->world->begun;
+    pthread_mutex_unlock(&m->world->mu);
     err = all->ops->acquire(all, &how, &m->replica, &open.end);
     if (err)
         return err;

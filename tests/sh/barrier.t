@@ -1,6 +1,7 @@
 #!/bin/bash
 # "Now" has the last commit that was acknowledged, although its writer never announced it: the
 # writer is stopped or killed the moment that fsync returns.
+# sanitizers: yes
 . "$(dirname "$0")/lib.sh"
 . "$(dirname "$0")/quorum.sh"
 . "$(dirname "$0")/served.sh"

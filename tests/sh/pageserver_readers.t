@@ -1,6 +1,7 @@
 #!/bin/bash
 # Reading branches/NAME of a served volume never makes a machine its writer. The first change does,
 # and goes on from all that others have written, whatever the machine has open or cached.
+# sanitizers: yes
 . "$(dirname "$0")/lib.sh"
 . "$(dirname "$0")/quorum.sh"
 . "$(dirname "$0")/served.sh"
