@@ -57,7 +57,9 @@ leads a
 client_check '... the old leader is a replica again'
 
 not_ok 'a replica that is promoted by hand ends' ask b 'select pg_promote()'
-reinit() { ctl reinit --force pagefs "${net_of[b]}" | grep Success; }
+# Patroni is starting the server again. With --force it would miss a start that has only just begun,
+# and remove the files under that server. So answer: yes, reinitialize; no, cancel nothing.
+reinit() { ctl reinit pagefs "${net_of[b]}" <<<$'y\nn' | grep Success; }
 ok '... patronictl reinit replaces it' wait_for 60 reinit
 leads a
 
