@@ -34,11 +34,14 @@ static int take_base(struct pfs_buf *text, char base[PFS_TAG_MAX])
         return 0;
     eol = memchr(all + begin, '\n', text->len - begin);
     len = eol ? (size_t)(eol - all) - begin : 0;
-    if (len == 0 || len >= PFS_TAG_MAX || strspn(all + begin, "0123456789abcdef-") != len ||
-        eol + 1 == all + text->len)
+    if (len < PFS_TAG_MAX) { /* the text doesn't end with a NUL */
+        memcpy(base, all + begin, len);
+        base[len] = '\0';
+    }
+    if (len == 0 || strspn(base, "0123456789abcdef-") != len || eol + 1 == all + text->len) {
+        *base = '\0';
         return pfs_fail(PFS_ECORRUPT, "refs: its first line is damaged, or nothing follows it");
-    memcpy(base, all + begin, len);
-    base[len] = '\0';
+    }
     text->len -= begin + len + 1;
     memmove(text->data, eol + 1, text->len);
     return 0;

@@ -132,8 +132,11 @@ int pfs_store_verify(struct pfs_store *s, pfs_store_damage_cb *cb, void *ctx)
             worst = err;
     }
     if (!worst || worst == PFS_ECORRUPT) {
-        int err = verify_journal(s, &r);
+        int err;
 
+        pthread_mutex_lock(&s->flush_mu); /* a flush would move the journal's start */
+        err = verify_journal(s, &r);
+        pthread_mutex_unlock(&s->flush_mu);
         if (err)
             worst = err;
     }

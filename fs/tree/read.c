@@ -99,14 +99,16 @@ size_t pfs_file_same(struct pfs_tree *tree, struct pfs_handle *handle, const voi
 int pfs_file_read(struct pfs_tree *tree, struct pfs_handle *handle, void *buf, size_t size,
                   uint64_t off, size_t *len_out)
 {
+    struct pfs_inode *const inode = handle->inode;
+    const bool noatime = handle->noatime;
     int err;
 
     *len_out = 0;
     if (size > PFS_IO_MAX)
         return PFS_EINVAL;
-    err = read_inode(tree, handle->inode, buf, size, off, len_out);
-    if (!err && size > 0 && !handle->noatime)
-        pfs_inode_accessed(tree, handle->inode);
+    err = read_inode(tree, inode, buf, size, off, len_out);
+    if (!err && size > 0 && !noatime)
+        pfs_inode_accessed(tree, inode);
     return err;
 }
 
