@@ -1,5 +1,6 @@
 #!/bin/bash
-# Manual pages by mandoc and json.sh, Markdown pages by links.sh, scripts by shellcheck.
+# Manual pages by mandoc and json.sh, Markdown pages by links.sh and features.sh, and
+# scripts by shellcheck.
 set -eu
 cd "$(dirname "$0")/../.."
 
@@ -11,6 +12,7 @@ fi
 echo "manual pages: ${#pages[@]} right"
 tests/lint/links.sh
 tests/lint/json.sh
+tests/lint/features.sh
 
 # What is in pieces is checked whole, from the piece that sources the others.
 scripts=(.ci/run tests/{run-one,with-uring} {tools,tests}/*.sh packaging/*/*.bash tests/sh/*.t)

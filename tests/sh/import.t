@@ -33,6 +33,7 @@ ok '... nothing was made' test ! -e "$T/none"
 
 # ---- copies --------------------------------------------------------------------------------------
 
+# feature: unlogged tables
 tells 0 'unlogged tables are empty' 'a running cluster' pagefs import "$old" "$T/hot"
 outputs '... is there, with its settings' '2000000|7MB|9MB' copy_has "$T/hot" "$facts"
 fails 1 'already has a cluster' '... and is not overwritten' pagefs import "$old" "$T/hot"

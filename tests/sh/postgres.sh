@@ -1,20 +1,33 @@
 # shellcheck shell=bash
 # Postgres servers for the shell tests. Sourced by lib.sh.
 
-# The newest one that Debian has installed, or the one in the directory PGBIN.
+# Show the installation of PGBIN where Debian would have it, and no other, in the test's own mount
+# namespace. There pagefs finds it, and the user postgres can reach it.
+show_as_debians() {
+    local shown=$T/postgresql
+    need_namespace
+    mkdir "$shown" && mount -t tmpfs -o mode=755 tmpfs "$shown" && mkdir "$shown/$PGMAJOR" &&
+        mount --bind "$PGBIN/.." "$shown/$PGMAJOR" && mount --move "$shown" /usr/lib/postgresql &&
+        rmdir "$shown" && PGBIN=/usr/lib/postgresql/$PGMAJOR/bin
+}
+
+# The one in the directory PGBIN, or else the newest that Debian has installed. Sets PGBIN, and
+# PGMAJOR to its version.
 need_postgres() {
     need_mounts
     need runuser
-    local newest=${PGBIN-}/postgres
-    test -x "$newest" ||
-        newest=$(printf '%s\n' /usr/lib/postgresql/*/bin/postgres | sort -V | tail -n1)
-    test -x "$newest" || lacking 'needs PostgreSQL'
-    PGBIN=${newest%/*}
+    PGBIN=${PGBIN:-$(printf '%s\n' /usr/lib/postgresql/*/bin | sort -V | tail -n1)}
+    test -x "$PGBIN/postgres" || lacking "needs PostgreSQL in $PGBIN"
+    PGMAJOR=$("$PGBIN/postgres" --version | sed -E 's/[^0-9]*([0-9]+).*/\1/')
+    [[ $PGBIN = /usr/lib/postgresql/* ]] || show_as_debians || bail "can't use $PGBIN"
     PGSOCKETS=$T/sockets PGLOGS=$T/pglogs
     mkdir -p "$PGSOCKETS" "$PGLOGS"
     chown postgres "$PGSOCKETS" "$PGLOGS"
     export PGHOST=$PGSOCKETS PGUSER=postgres PGDATABASE=postgres
 }
+
+# pg_since VERSION: the server is of that version, or a later one.
+pg_since() { test "$PGMAJOR" -ge "$1"; }
 
 as_postgres() { (cd "$T" && runuser -u postgres -- "$@"); }
 

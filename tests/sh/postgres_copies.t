@@ -19,6 +19,8 @@ sum() { find "$@" -type f -print0 | sort -z | xargs -0 sha256sum | sha256sum; }
 
 # ---- a tablespace and the WAL beside the data directory ------------------------------------------
 
+# feature: tablespaces
+# feature: pg_wal as a link
 install -d -o postgres -m 700 "$main/space" "$main/wal"
 pg_init "$main/data" --waldir="$main/wal" || bail 'no cluster'
 pg_start "$main/data" "$port" || bail 'no server'
@@ -242,6 +244,7 @@ shared_preload_libraries = 'pg_partman_bgw, pg_stat_statements, $libdir/pglogica
 archive_cleanup_command = 'false'
 port = 5433
 EOF
+# feature: prepared transactions
 sql "$debian" "begin; create table prepared as select 1; prepare transaction 'one'"
 outputs 'a copy has them too, and room for what was prepared, but no work of its own' \
     "130 7 Asia/Tokyo one off pg_stat_statements" pagefs psql main -XAtF ' ' -c "

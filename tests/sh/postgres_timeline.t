@@ -52,6 +52,8 @@ pg_start "$T/standby" "$standby" archive_mode=off || bail 'no standby'
 has() { test "$(rows "$1")" = "$2"; }
 wait_for 60 has "$standby" 'abandoned=20000 good=1 ' || bail 'the standby does not follow'
 
+# feature: timelines
+# feature: WAL archiving
 restore() { pagefs branch restore main --to good --keep-as "old$1"; }
 while_unmounted() { umount_vol "$m" && restore "$1" && mount_vol "$v" "$m" -o branch=main; }
 # A number is left out if the mount has ended a recovery that took too long.

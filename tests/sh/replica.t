@@ -106,6 +106,7 @@ is "$(sql "$second" 'insert into t values (4); select sum(n) from t; show data_d
 is "$(sql "$second" 'show work_mem')" 6MB '... included files'
 is "$(find "$m/data/pg_tblspc" -type l | wc -l)" 1 '... and no link to a dropped tablespace'
 
+# feature: recovery targets
 printf '%s\n' "recovery_target_time = '2020-01-01'" 'recovery_target_action = promote' \
     >>"$m/data/conf.d/a.conf"
 quietly pg replica main -n brief -p "$third"
