@@ -69,9 +69,10 @@ SIMLIB_SRC  := $(filter-out $(SIM_SRC) $(CLUSTER_SRC),$(sort $(wildcard tests/si
 UNIT_SRC    := $(sort $(wildcard tests/unit/test_*.c))
 FUZZ_SRC    := $(sort $(wildcard tests/fuzz/fuzz_*.c))
 TOOL_SRC    := $(sort $(wildcard tests/tools/*.c))
+# These run no program that is shipped: a model, and programs with planted faults.
+MODEL_TESTS  = $(OUT)/tests/sim/sim_consensus_plants tests/sh/consensus_model.t
 # Some that take long and would come last begin first, so that no core is idle at the end.
-LATE_TESTS  := $(wildcard $(addprefix tests/sh/,guides.t pageserver_faults.t remote_faults.t \
-    safekeepers.t remote_kill9.t failover_kills.t))
+LATE_TESTS  := $(wildcard $(addprefix tests/sh/,guides.t pageserver_faults.t remote_faults.t))
 SH_TESTS    := $(LATE_TESTS) $(filter-out $(LATE_TESTS),$(sort $(wildcard tests/sh/*.t)))
 # Shell tests that also run under the sanitizers, or all but ThreadSanitizer, say so in a line of
 # their own.
@@ -211,7 +212,7 @@ $(FUZZ_BIN): $(OUT)/%: $(OUT)/obj/%.o $(if $(FUZZING),,$(OUT)/obj/tests/fuzz/dri
 -include $(patsubst %.c,$(OUT)/obj/%.d,$(ALL_SRC) tests/fuzz/driver.c)
 
 # ---- tests -------------------------------------------------------------------------------------
-.PHONY: unit sim fuzz-replay sh check check-run check-uring check-s3-full check-san check-san-run lint \
+.PHONY: unit sim fuzz-replay sh check check-run check-models check-uring check-s3-full check-san check-san-run lint \
     format fuzz fuzz-run soak plateau soak-served check-postgres postgres-samples
 
 # Those of $(1) with $(TESTS) in their names.
@@ -237,8 +238,13 @@ check: ## all tests; as root it installs what they need first
 	@if test "$$(id -u)" = 0; then $(MAKE) --no-print-directory install-test-deps; fi
 	@$(MAKE) --no-print-directory check-run
 
-check-run: all $(call chosen,$(UNIT_BIN) $(SIM_BIN) $(FUZZ_BIN)) $(TOOL_BIN)
-	$(call prove,$(UNIT_BIN) $(SIM_BIN) $(FUZZ_BIN) $(SH_TESTS))
+# Test programs come last: they are short and never wait, so no core is idle at the end.
+TEST_PROGRAMS := $(filter-out $(MODEL_TESTS),$(SIM_BIN)) $(UNIT_BIN) $(FUZZ_BIN)
+check-run: all $(call chosen,$(TEST_PROGRAMS)) $(TOOL_BIN)
+	$(call prove,$(filter-out $(MODEL_TESTS),$(SH_TESTS)) $(TEST_PROGRAMS))
+
+check-models: $(MODEL_TESTS) ## Spin's search of the consensus; simulations must find planted faults
+	$(call prove,$(MODEL_TESTS))
 
 check-uring: all $(TOOL_BIN) ## some shell tests by FUSE over io_uring, which it switches on meanwhile
 	$(Q)tests/with-uring env $(PROVE) \
@@ -270,12 +276,13 @@ ONE_THREAD := $(filter-out %/sim_threads %/sim_takeover,$(SIM_BIN)) $(FUZZ_BIN) 
 NOT_SANITIZED := %_plants $(if $(filter thread,$(SAN)),$(ONE_THREAD) %/sim_cluster)
 check-san-run: export SIM_SECONDS ?= 8
 check-san-run: all tests
-	$(call prove,$(filter-out $(NOT_SANITIZED),$(UNIT_BIN) $(SIM_BIN) $(FUZZ_BIN)) $(SAN_SH_TESTS))
+	$(call prove,$(SAN_SH_TESTS) $(filter-out $(NOT_SANITIZED),$(TEST_PROGRAMS)))
 
 lint: ## include order, style, manual pages, shell scripts, static analysis
 	tests/lint/includes.sh
 	tests/lint/style.sh
 	tests/lint/docs.sh
+	@for name in $(PLANTS); do tests/sim/plant.sh $$name >/dev/null || exit; done
 	tests/lint/analysis.sh
 
 format: ## lay out the C sources with clang-format 14 (FILES=... for some of them)

@@ -8,7 +8,8 @@ need_mounts
 need pgrep
 ackcheck=${PAGEFS_TEST_TOOLS:?is set by the Makefile}/ackcheck
 
-kills=${KILLS:-100}
+kills=${KILLS:-50}
+test -z "${SOAK-}" || kills=${KILLS:-200}
 test -z "${SAN-}" || kills=${KILLS:-10}
 seed=${SEED:-${SEED_BASE:-$(od -An -N3 -tu4 /dev/urandom | tr -d ' ')}}
 RANDOM=$((seed % 32768))
