@@ -254,14 +254,19 @@ check-s3-full: all $(TOOL_BIN) ## the tests of object storage on a cluster: 3 di
 	$(Q)PAGEFS_TEST_S3_FULL=yes $(PROVE) $(call chosen,$(shell grep -l 'radosgw\.sh' $(SH_TESTS)))
 
 POSTGRES_VERSIONS := 13 14 15 16 17 18
-check-postgres: all $(TOOL_BIN) ## the readers of pg_control and WAL on each Postgres, from conda-forge
-	$(Q)for v in $(POSTGRES_VERSIONS); do test -x /usr/lib/postgresql/$$v/bin/postgres || \
-	    test -x build/postgres/$$v/bin/postgres || \
-	    micromamba create -qy -p $(CURDIR)/build/postgres/$$v -c conda-forge postgresql=$$v || exit; done
-	$(Q)$(PROVE) tests/sh/pg_wal_reader.t
+POSTGRES_DIR      := $(BUILD)/postgres
+# Those that a row of docs/guides/postgres-features.md relies on, and the others about pg/, but none
+# that takes long and doesn't depend on the version.
+POSTGRES_TESTS = $(sort $(shell grep -l '^ *\# feature: ' $(SH_TESTS)) $(addprefix tests/sh/, \
+    copy_sandbox.t failover.t import.t marks.t on_request.t pg_wal_reader.t postgres_branch.t \
+    postgres_copies.t postgres_timeline.t psql.t replica.t team.t))
+check-postgres: all $(TOOL_BIN) ## the tests of pg/ on each of POSTGRES_VERSIONS, from conda-forge
+	$(Q)$(TEST_ENV) tests/each-postgres.sh '$(abspath $(POSTGRES_DIR))' '$(POSTGRES_VERSIONS)' \
+	    prove --timer --jobs $(TEST_JOBS) --exec tests/run-one \
+	    $(or $(call chosen,$(POSTGRES_TESTS)),$(error no test of Postgres has $(TESTS) in its name))
 
-postgres-samples: ## ... and write their samples in tests/unit/golden anew
-	@WRITE_GOLDEN=1 $(MAKE) --no-print-directory check-postgres
+postgres-samples: ## write the samples of each version in tests/unit/golden anew
+	@WRITE_GOLDEN=1 $(MAKE) --no-print-directory check-postgres TESTS=pg_wal_reader
 
 check-san: ## the tests under AddressSanitizer with UBSan, then under ThreadSanitizer
 	@$(MAKE) --no-print-directory check-san-run SAN=address,undefined

@@ -104,6 +104,7 @@ void cmd_pg_print_timelines(const json_t *reply)
     if (!pfs_json_bool(reply, "new_timeline"))
         return;
     printf("Postgres %s a new timeline there%s.\n"
+           "Its unlogged tables are empty.\n"
            "Its standbys need pg_rewind or a new base backup: see TIMELINES in pagefs(7)\n",
            pfs_json_bool(reply, "recovered") ? "has begun" : "will begin",
            pfs_json_bool(reply, "recovered") ? "" : ", when it is started and has recovered");

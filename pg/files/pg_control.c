@@ -159,6 +159,7 @@ int pfs_pg_control_decode(const void *bytes, size_t len_bytes, enum pfs_pg_contr
     c = (struct pfs_pg_control){.system_id = head.system_id,
                                 .layout = head.layout,
                                 .state = (enum pfs_pg_state)head.state,
+                                .written_s = head.time,
                                 .checkpoint = head.checkpoint,
                                 .redo = checkpoint.redo,
                                 .timeline = checkpoint.timeline,

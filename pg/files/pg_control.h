@@ -4,6 +4,7 @@
  *      0  8  system identifier
  *      8  4  version of the layout, such as 1700
  *     16  4  state
+ *     24  8  when a server last wrote the file, in seconds since 1970
  *     32  8  where the record of the latest checkpoint is
  *     40  8  where recovery from it begins
  *     48  4  its timeline
@@ -46,6 +47,7 @@ struct pfs_pg_control {
     uint64_t system_id;
     uint32_t layout;
     enum pfs_pg_state state;
+    int64_t written_s;
     pfs_lsn checkpoint; /* the record of the latest one */
     pfs_lsn redo;       /* where recovery from it begins */
     uint32_t timeline;  /* of that checkpoint */

@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "fs/tree/named_files.h"
 #include "fs/tree/stand_ins.h"
+#include "pg/files/exclusive_backup.h"
 #include "pg/files/pg_control.h"
 #include "pg/files/pg_segments.h"
 #include "pg/files/pgfiles.h"
@@ -30,6 +31,7 @@ static const char settings[] =
     "recovery_target_timeline = 'current'" OURS "\n"
     "recovery_min_apply_delay = 0" OURS "\n"
     "restore_command = 'false'" OURS "\n"
+    "archive_cleanup_command = ''" OURS "\n"
     "recovery_end_command = 'sed -i \"/" OURS "$/d\" " AUTO_CONF "'" OURS "\n";
 
 struct cluster {
@@ -37,6 +39,7 @@ struct cluster {
     uint64_t system;    /* system identifier */
     uint32_t timeline;  /* the latest one used */
     bool begins;        /* it can be prepared */
+    bool own_label;     /* its server was making an exclusive backup */
     struct pfs_cred owner;
     uint32_t mode;           /* of its files */
     pfs_renewed_cb *renewed; /* NULL: changes are only shown */
@@ -163,9 +166,10 @@ static int look_at(struct pfs_tree *tree, uint64_t data, struct cluster *c)
     if ((err = pfs_named_has(tree, data, "standby.signal", &standby)) ||
         (err = pfs_named_has(tree, data, PFS_SEAL_NAME, &sealed)) ||
         (err = pfs_named_has(tree, data, "backup_label", &other)) ||
+        (err = pfs_exclusive_backup_in_tree(tree, data, &c->own_label)) ||
         (err = is_prepared(tree, data, &signal, &ours)))
         return err;
-    c->begins = is_fit && (!standby || sealed) && !other && signal == ours;
+    c->begins = is_fit && (!standby || sealed) && (!other || c->own_label) && signal == ours;
     return find_wal(tree, data, &c->wal);
 }
 
@@ -358,6 +362,8 @@ static int prepare(struct pfs_tree *tree, const struct cluster *c, uint32_t late
         err = mark_archived(tree, c, before);
     if (!err)
         err = add_settings(tree, c);
+    if (!err && c->own_label && (err = remove_file(tree, c, "tablespace_map")) == 0)
+        err = remove_file(tree, c, "backup_label");
     if (!err)
         err = remove_file(tree, c, "standby.signal");
     if (!err)

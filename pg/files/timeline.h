@@ -16,7 +16,8 @@
  *
  * Not prepared are standbys, which follow their primary; clusters that are being recovered, and
  * base backups, whose users have already decided how to recover; clusters with wal_level=minimal,
- * which have neither archive nor standby; and versions before Postgres 12. */
+ * which have neither archive nor standby; and versions before Postgres 12. A server's own
+ * backup_label doesn't make it a base backup (exclusive_backup.h). */
 #ifndef PFS_PG_FILES_TIMELINE_H
 #define PFS_PG_FILES_TIMELINE_H
 

@@ -62,13 +62,15 @@ static void close_pair(const struct pair *p)
 /* Open a file of the primary, and the standby's of that name and size. Close them in any case. */
 static int open_pair(const struct catch_up *u, const char *name, struct pair *p)
 {
+    int err;
+
     p->from = open(pfs_path("%s/%s", u->from.s, name).s, O_RDONLY | O_CLOEXEC);
-    p->to = p->from < 0
-                ? -1
-                : open(pfs_path("%s/%s", u->to.s, name).s, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-    if (p->to < 0 || ftruncate(p->to, lseek(p->from, 0, SEEK_END)) != 0)
-        return pfs_fail_errno(errno, "pg_wal/%s", name);
-    return 0;
+    p->to = -1;
+    err = p->from < 0 ? pfs_fail_errno(errno, "pg_wal/%s", name)
+                      : pfs_pg_open_as_owner(u->to.s, name, O_RDWR | O_CREAT, &p->to);
+    if (!err && ftruncate(p->to, lseek(p->from, 0, SEEK_END)) != 0)
+        err = pfs_fail_errno(errno, "pg_wal/%s", name);
+    return err;
 }
 
 static int each_file(struct catch_up *u, int (*cb)(struct catch_up *u, const char *name))
@@ -184,7 +186,7 @@ static int hand_over_archiving(struct catch_up *u, const char *name)
     const bool is_finished =
         strlen(name) == 24 && strncmp(name, last.s, 8) == 0 && strcmp(name, last.s) < 0;
     bool is_here, is_whole, is_done, is_ready;
-    int fd, err;
+    int err;
 
     if ((err = pfs_look_for(u->to.s, name, &is_here)) ||
         (err = pfs_look_for(u->to.s, done.s, &is_whole)) ||
@@ -199,9 +201,7 @@ static int hand_over_archiving(struct catch_up *u, const char *name)
         return err;
     if (unlink(pfs_path("%s/%s", u->to.s, is_done ? ready.s : done.s).s) != 0 && errno != ENOENT)
         return pfs_fail_errno(errno, "pg_wal/%s", done.s);
-    fd = open(pfs_path("%s/%s", u->to.s, is_done ? done.s : ready.s).s,
-              O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
-    return fd < 0 || close(fd) != 0 ? pfs_fail_errno(errno, "pg_wal/%s", ready.s) : 0;
+    return pfs_pg_append_in(u->to.s, is_done ? done.s : ready.s, "");
 }
 
 /* --- the server ------------------------------------------------------------------------------- */

@@ -265,9 +265,7 @@ int pfs_pg_replica_stop_streaming(const struct pfs_pg_cluster *c)
 int pfs_pg_replica_settings(struct pfs_pg_settings *s)
 {
     return pfs_pg_settings_add_list(
-        s, PFS_ARGS("recovery_target=", "recovery_target_lsn=", "recovery_target_name=",
-                    "recovery_target_time=", "recovery_target_xid=",
-                    "recovery_target_timeline=latest", ("recovery_end_command=" GUARD)));
+        s, PFS_ARGS("recovery_target_timeline=latest", ("recovery_end_command=" GUARD)));
 }
 
 /* --- promotion -------------------------------------------------------------------------------- */

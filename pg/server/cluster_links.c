@@ -10,6 +10,7 @@
 
 #include "base/path.h"
 #include "fs/tree/tree.h"
+#include "pg/files/exclusive_backup.h"
 #include "pg/files/pg_recovery.h"
 #include "pg/server/cluster.h"
 #include "pg/server/owner.h"
@@ -142,6 +143,8 @@ static int check_tablespace(void *ctx, const char *location)
     char real[PATH_MAX], here[PATH_MAX] = "";
     int err = 0;
 
+    if (!*location) /* in place, in pg_tblspc */
+        return 0;
     if (realpath(location, real))
         err = lead_here(r->data, "pg_tblspc", real, true, here, sizeof(here));
     else if (errno != ENOENT)
@@ -303,7 +306,7 @@ int pfs_pg_cluster_turn_links(const struct pfs_pg_cluster *c, bool original)
 
     if (!realpath(c->data, data))
         return pfs_fail_errno(errno, "%s", c->data);
-    if ((err = pfs_pg_cluster_unlock_tablespaces(c)) ||
+    if ((err = pfs_exclusive_backup_cancel(data)) || (err = pfs_pg_cluster_unlock_tablespaces(c)) ||
         (err = pfs_pg_cluster_each_part(data, turn_part, &original)))
         return err;
     return check_recovery(c, data, original);

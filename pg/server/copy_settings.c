@@ -7,6 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "pg/server/leftovers.h"
+
 /* --- separation from the original ------------------------------------------------------------- */
 
 static const struct {
@@ -174,5 +176,7 @@ int pfs_pg_standby_settings(struct pfs_pg_settings *s, const struct pfs_pg_clust
     if (!err)
         err = pfs_pg_settings_add_list(
             s, PFS_ARGS("hot_standby=on", "recovery_init_sync_method=syncfs"));
-    return err || !pfs_exists(c->data, "standby.signal") ? err : add_limits(s, c);
+    if (!err && pfs_exists(c->data, "standby.signal") && (err = pfs_pg_leftovers_cancel(s, c)) == 0)
+        err = add_limits(s, c);
+    return err;
 }

@@ -225,6 +225,24 @@ void pfs_pg_owner_end(void)
     errno = errnum;
 }
 
+static bool may_be_key(const char *name)
+{
+    const char *dot = strrchr(name, '.');
+
+    return dot && (strcmp(dot, ".key") == 0 || strcmp(dot, ".pem") == 0);
+}
+
+/* Like Postgres, let the group read a new file if it may read the directory: it makes backups. But
+ * Postgres refuses a private key that others can read. */
+static void share_with_group(int fd, const char *name, const struct stat *dir)
+{
+    struct stat st;
+
+    if ((dir->st_mode & S_IRGRP) && !may_be_key(name) && fstat(fd, &st) == 0 &&
+        st.st_mode == (S_IFREG | 0600) && st.st_size == 0 && st.st_nlink == 1)
+        (void)fchmod(fd, 0640);
+}
+
 /* Open a file relative to a directory that root has opened: the owner may lack access to the
  * directories above it. */
 static int open_as_owner_of(int dir_fd, const char *dir, const char *name, int flags, int *fd)
@@ -239,6 +257,8 @@ static int open_as_owner_of(int dir_fd, const char *dir, const char *name, int f
         return err;
     pfs_pg_owner_begin(&owner);
     *fd = openat(dir_fd, name, flags | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC, 0600);
+    if (*fd >= 0 && (flags & O_CREAT))
+        share_with_group(*fd, name, &st);
     pfs_pg_owner_end();
     return *fd < 0 ? pfs_fail_errno(errno, "%s/%s", dir, name) : 0;
 }
@@ -296,7 +316,7 @@ int pfs_pg_append_as_owner(const struct pfs_pg_cluster *c, const char *name, con
 
 int pfs_pg_replace_as_owner(const struct pfs_pg_cluster *c, const char *name, const char *text)
 {
-    static const char draft[] = "pagefs.tmp";
+    const char *draft = may_be_key(name) ? "pagefs.tmp.key" : "pagefs.tmp";
     int err = pfs_pg_remove_as_owner(c, draft);
 
     if (!err)

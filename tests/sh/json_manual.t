@@ -52,7 +52,7 @@ v=$T/volume m=$T/m
 export PAGEFS_VOLUME=$v
 mkvol "$v" && mount_vol "$v" "$m" || bail 'no mount'
 main=$m/branches/main
-pg_init "$main/data" && pg_start "$main/data" "$(free_port)" || bail 'no server'
+pg_init "$main/data" -N && pg_start "$main/data" "$(free_port)" || bail 'no server'
 documented 'pg list' pg list
 documented snapshot.create+snapshot.list+branch.create snapshot create before
 documented branch.create branch create dev --from before

@@ -1,8 +1,7 @@
 #!/bin/bash
 # sanitizers: address
-# pagefs reads the same in pg_control as pg_controldata, and the same records as pg_waldump. This is
-# tried with each version from 13 on that is in /usr/lib/postgresql or in build/postgres, where
-# `make check-postgres` puts them. With WRITE_GOLDEN, samples are kept for the unit tests.
+# pagefs reads the same in pg_control as pg_controldata, and the same records as pg_waldump.
+# `make check-postgres` tries each version. With WRITE_GOLDEN, samples are kept for the unit tests.
 . "$(dirname "$0")/lib.sh"
 need_postgres
 need perl
@@ -108,16 +107,8 @@ compare_version() {
 
 spaces=$T/spaces
 install -d -o postgres "$spaces"
-for dir in /usr/lib/postgresql/* "$PWD"/build/postgres/*; do
-    version=${dir##*/}
-    [[ -x $dir/bin/postgres && ${version%.*} -ge 13 && ! -e $T/data$version ]] || continue
-    PGBIN=$dir/bin
-    if ! as_postgres test -x "$PGBIN/postgres"; then # such as below /root
-        mkdir "$T/$version" && cp -a "$dir/." "$T/$version" && PGBIN=$T/$version/bin
-    fi
-    compare_version
-done
-test -n "${D-}" || bail 'no Postgres from version 13 on'
+version=$PGMAJOR
+compare_version
 
 first=$(printf '%s/pg_wal/00000001%08X%08X' "$D" 0 $((0x${from#*/} >> 20)))
 second=$(ours 1 | sed -n '2s|^0/\([0-9A-F]*\) .*|\1|p')

@@ -31,17 +31,32 @@ pg_since() { test "$PGMAJOR" -ge "$1"; }
 
 as_postgres() { (cd "$T" && runuser -u postgres -- "$@"); }
 
+run_initdb() { # DIR OPTION…
+    mkdir -p "$1" && chown postgres "$1" && chmod 700 "$1" &&
+        as_postgres "$PGBIN/initdb" -A trust -E UTF8 --locale=C -D "$@" >"$T/initdb.log" 2>&1 ||
+        { diag "$(<"$T/initdb.log")" && return 1; }
+}
+
+# The same by a copy of what initdb has made before with these options, in any test of this build.
+copy_initdb() {
+    local all=$TEST_LOGS/../initdb made draft
+    made=$all/$PGMAJOR-$(stat -Lc "%s %Y ${*:2}" "$PGBIN/postgres" | md5sum | cut -c-16)
+    if test ! -d "$made"; then
+        run_initdb "$T/.initdb" "${@:2}" && mkdir -p "$all" && draft=$(mktemp -d "$made.XXXX") &&
+            mv -T "$T/.initdb" "$draft" || return
+        mv -T "$draft" "$made" 2>/dev/null || rm -r "$draft" # another test was faster
+    fi
+    mkdir -p "$1" && cp -rT --preserve=mode,ownership "$made" "$1"
+}
+
 # pg_init DIR [OPTION of initdb…]: a cluster in DIR itself, with the settings that suit pagefs.
+# With -N it is a copy, which costs a third, but has the same system identifier as other copies.
 pg_init() {
     local dir=$1
-    shift
-    mkdir -p "$dir"
-    chown postgres "$dir"
-    chmod 700 "$dir"
-    if ! as_postgres "$PGBIN/initdb" -D "$dir" -A trust -E UTF8 --locale=C "$@" \
-        >"$T/initdb.log" 2>&1; then
-        diag "$(<"$T/initdb.log")"
-        return 1
+    if [[ " ${*:2} " =~ \ (-N|--no-sync)\  && ${*:2} != */* && -n ${TEST_LOGS-} ]]; then
+        copy_initdb "$@" || return
+    else
+        run_initdb "$@" || return
     fi
     printf '%s\n' >>"$dir/postgresql.conf" "listen_addresses = ''" \
         "unix_socket_directories = '$PGSOCKETS'" 'wal_recycle = off' 'wal_init_zero = off' \

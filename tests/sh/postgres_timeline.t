@@ -11,7 +11,7 @@ v=$T/v m=$T/m port=$(free_port) pg=$T/m/pg
 mkvol "$v" || bail 'no volume'
 mount_vol "$v" "$m" -o branch=main || bail 'no mount'
 install -d -o postgres -m 700 "$T/archive" "$T/standby" "$T/recovered"
-pg_init "$pg" || bail 'no cluster'
+pg_init "$pg" -N || bail 'no cluster'
 # The archive refuses what it has, as is usual; what is asked of it in vain does no harm.
 cat >>"$pg/postgresql.conf" <<END
 wal_level = logical
@@ -124,7 +124,8 @@ ok 'the volume is clean' pagefs check "$v"
 # The server has looked for recovery.signal, and the kernel remembers that there is none.
 export PAGEFS_VOLUME=$T/whole
 pg=$m
-mkvol "$T/whole" && mount_vol "$T/whole" "$m" -o branch=main && pg_init "$pg" || bail 'no cluster'
+mkvol "$T/whole" && mount_vol "$T/whole" "$m" -o branch=main && pg_init "$pg" -N ||
+    bail 'no cluster'
 pg_start "$pg" "$port" && pg_stop "$pg"
 ok 'a branch' pagefs branch create dev
 ok '... takes the place of the original' pagefs branch promote dev

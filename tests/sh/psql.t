@@ -34,7 +34,7 @@ v=$T/v m=$T/m port=$(free_port)
 mkvol "$v" || bail 'no volume'
 export PAGEFS_VOLUME=$v
 mount_vol "$v" "$m" -o branch=main || bail 'no mount'
-pg_init "$m" || bail 'no cluster'
+pg_init "$m" -N || bail 'no cluster'
 pg_start "$m" "$port" archive_mode=on archive_command=false || bail 'no server'
 main_sql 'create table t as select generate_series(1, 1000) as n' || bail 'no table'
 # The state at a time may be 100 ms too new: the pause keeps that to a few rows.

@@ -7,7 +7,7 @@ need jq setpriv
 V=$T/volume M=$T/m
 mkvol "$V" && mount_vol "$V" "$M" -o "branch=main,log=$V.log" || bail 'no mount'
 port=$(free_port)
-pg_init "$M" && pg_start "$M" "$port" || bail 'no server'
+pg_init "$M" -N && pg_start "$M" "$port" || bail 'no server'
 sql "$port" 'create table t as select 1 n'
 install "$(command -v pagefs)" "$T/pagefs"
 export PAGEFS_VOLUME=$M
