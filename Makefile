@@ -36,7 +36,7 @@ TEST_PACKAGES := $(BUILD_PACKAGES) clang clang-format clang-tidy cppcheck libcla
     $(DEB_PACKAGES) lintian mmdebstrap systemd-container prometheus tmux zsh fish \
     chromium-driver python3-selenium fonts-dejavu-core tzdata \
     haproxy patroni etcd-server python3-etcd sudo python3-psycopg python3-psycopg-pool gnuplot-nox \
-    ceph-common ceph-mon ceph-osd radosgw
+    postgresql-15-cron postgresql-15-pglogical ceph-common ceph-mon ceph-osd radosgw
 BENCH_PACKAGES := $(QUICKSTART_PACKAGES) python3 fio jq curl zstd linux-perf python3-psycopg \
     iproute2 systemd \
     e2fsprogs xfsprogs btrfs-progs s3backer ceph-common ceph-mon ceph-osd radosgw

@@ -6,6 +6,7 @@
 #include "base/interrupt.h"
 #include "fs/client/locate.h"
 #include "pg/server/import.h"
+#include "pg/server/subscriptions.h"
 #include "pg/server/temp_copy.h"
 #include "tools/cli/moment.h"
 #include "tools/cmd_pg.h"
@@ -101,6 +102,8 @@ static int export_to(void *options, const struct pfs_temp_branch *branch, const 
         printf("exported to %s; it has the original's settings, such as port and archive_command\n"
                "start it: sudo -u %s %s/pg_ctl start -D %s\n",
                c.data, c.user, pfs_shell_word(c.bindir).s, pfs_shell_word(c.data).s);
+    if (!err && pfs_pg_subscriptions_are_disconnected(c.data))
+        puts("its subscriptions are disconnected; to replace the original, export with --original");
     return err;
 }
 
@@ -130,6 +133,7 @@ const struct cmd cmd_export = {
         "when it is first started. After an interruption, the same command goes on.\n"
         "\n"
         "  -D, --pgdata PATH    the data directory, below the root of the branch\n"
+        "      --original       it replaces the original, and keeps its subscriptions\n"
         "      --pg-bindir DIR  Postgres's programs (default: /usr/lib/postgresql/VERSION/bin)\n"
         "  -V, --volume VOLUME  its directory, or any path on a mount of it\n"
         "\n"

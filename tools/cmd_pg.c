@@ -8,6 +8,7 @@
 #include "fs/client/client.h"
 #include "fs/client/locate.h"
 #include "pg/server/branch_servers.h"
+#include "pg/server/isolation.h"
 #include "tools/cli/table.h"
 
 int cmd_pg_take_setting(void *settings, const char *text)
@@ -20,6 +21,7 @@ int cmd_pg_read_options(const struct cmd *cmd, int argc, char **argv, const char
                         unsigned operands, struct cmd_pg_options *o)
 {
     uint64_t port = o->pg.port;
+    bool isolated = false;
     struct pfs_option options[] = {
         {"volume", 'V', .text = &o->volume},
         {"pgdata", 'D', .text = &o->pg.pgdata},
@@ -32,6 +34,7 @@ int cmd_pg_read_options(const struct cmd *cmd, int argc, char **argv, const char
         {"set", .take = cmd_pg_take_setting, .ctx = &o->pg.settings},
         {"copy", .flag = &o->pg.copy},
         {"original", .flag = &o->pg.original},
+        {"isolated", .flag = &isolated},
         {"port", 'p', .number = &port, .min = 1, .max = 65535},
         {"json", 'j', .flag = &o->json},
         {"script", 'H', .flag = &o->script},
@@ -43,6 +46,8 @@ int cmd_pg_read_options(const struct cmd *cmd, int argc, char **argv, const char
         operands == 1 ? "which branch?" : pfs_path("it takes %s", cmd->usage).s);
 
     o->pg.port = (unsigned)port;
+    if (code < 0 && isolated && cmd_pg_take_setting(&o->pg.settings, PFS_PG_ISOLATED "=on"))
+        return cmd_fail(argv, CMD_FAILED);
     return code;
 }
 

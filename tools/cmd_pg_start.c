@@ -1,4 +1,5 @@
 /* The commands that start servers on branches: pagefs pg start, replica, promote and on-request. */
+#include <dirent.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -10,6 +11,24 @@
 #include "pg/server/on_request.h"
 #include "pg/server/roles.h"
 #include "tools/cmd_pg.h"
+
+/* Recovery ends with a checkpoint, which gives each of them a file. */
+static void print_prepared(const struct pfs_pg_cluster *c)
+{
+    DIR *dir = opendir(pfs_path("%s/pg_twophase", c->data).s);
+    const struct dirent *entry;
+    unsigned n = 0;
+
+    if (!dir)
+        return;
+    while ((entry = readdir(dir)))
+        n += entry->d_name[0] != '.';
+    closedir(dir);
+    if (n > 0)
+        printf("Prepared transactions hold locks in it (%u): see pg_prepared_xacts, and end them "
+               "with ROLLBACK PREPARED or COMMIT PREPARED.\n",
+               n);
+}
 
 static void print_text(const struct pfs_pg_started *s, const struct pfs_pg_options *given)
 {
@@ -29,6 +48,8 @@ static void print_text(const struct pfs_pg_started *s, const struct pfs_pg_optio
         !pfs_pg_settings_find(&given->settings, "listen_addresses"))
         puts("As a copy of the past it takes no TCP connections; --set listen_addresses=localhost "
              "allows them.");
+    if (s->part == PFS_PG_COPY)
+        print_prepared(c);
 }
 
 static int print_json(char **argv, const struct pfs_pg_started *s)
@@ -116,9 +137,10 @@ const struct cmd cmd_pg_start = {
         "Start a Postgres server on a branch of a mounted volume, as the owner of its data\n"
         "directory, and wait until it accepts connections. On the default branch it is the\n"
         "original and continues as it was. On any other branch it is a copy, and is kept apart\n"
-        "from the original: it isn't a standby, archives nothing, keeps no replication slots,\n"
-        "runs no subscriptions or scheduled jobs, and has its own tablespaces. Its unlogged\n"
-        "tables are empty. If root starts it, the original's paths lead to the copy's files.\n"
+        "from the original: it isn't a standby, archives nothing, runs no scheduled jobs, and\n"
+        "has its own tablespaces. At its first start it loses the original's replication slots,\n"
+        "and the original's subscriptions are disconnected in it. Its unlogged tables are empty.\n"
+        "If root starts it, the original's paths lead to the copy's files.\n"
         "\n"
         "A copy listens on its sockets, and on loopback if its configuration does. A copy of the\n"
         "past, or one that is started by a grant, only has its sockets. --set listen_addresses=\n"
@@ -129,7 +151,9 @@ const struct cmd cmd_pg_start = {
         "  -D, --pgdata PATH    the data directory, below the root of the branch; needed if\n"
         "                       there are several, or if it is more than two levels deep\n"
         "      --copy           keep it apart from the original, whatever the branch is\n"
-        "      --original       it is the original: it archives, and keeps its slots\n"
+        "      --original       it is the original: it archives, subscribes, and keeps its slots\n"
+        "      --isolated       a copy can't connect to anything: foreign servers, dblink and\n"
+        "                       programs reach neither the network nor other servers' sockets\n"
         "  -P, --primary INFO   for a replica: as for `pagefs pg replica`\n"
         "      --pg-bindir DIR  Postgres's programs (default: /usr/lib/postgresql/VERSION/bin)\n"
         "      --set NAME=VALUE a setting of the server; may be given several times\n"

@@ -13,6 +13,7 @@
 #include "base/interrupt.h"
 #include "base/path.h"
 #include "fs/client/locate.h"
+#include "pg/server/isolation.h"
 #include "pg/server/roles.h"
 #include "pg/server/temp_copy.h"
 #include "tools/cli/cmd.h"
@@ -152,18 +153,23 @@ static int run(const struct cmd *cmd, int argc, char **argv)
 {
     struct pfs_pg_options o = {0};
     const char *given = NULL;
+    bool isolated = false;
     const struct pfs_option options[] = {
         {"volume", 'V', .text = &given},
         {"pgdata", 'D', .text = &o.pgdata},
         {"pg-bindir", .text = &o.bindir},
+        {"isolated", .flag = &isolated},
         {"set", .take = cmd_pg_take_setting, .ctx = &o.settings},
         {0},
     };
     int code = cmd_options_and_operands(cmd, argc, argv, options, 1, argc,
                                         "POINT is missing: main@-5min, for example");
     char *volume;
-    const int err = code < 0 ? pfs_find_volume(given, &volume) : 0;
+    int err;
 
+    if (code < 0 && isolated && cmd_pg_take_setting(&o.settings, PFS_PG_ISOLATED "=on"))
+        code = cmd_fail(argv, PSQL_FAILED);
+    err = code < 0 ? pfs_find_volume(given, &volume) : 0;
     if (err) {
         code = cmd_no_volume(cmd, argv, err);
     } else if (code < 0) {
@@ -188,6 +194,7 @@ const struct cmd cmd_psql = {
         "\n"
         "  -D, --pgdata PATH    the data directory, below the root of the branch; needed if\n"
         "                       there are several, or if it is more than two levels deep\n"
+        "      --isolated       the server can't connect to anything, as for `pagefs pg start`\n"
         "      --pg-bindir DIR  Postgres's programs (default: /usr/lib/postgresql/VERSION/bin)\n"
         "      --set NAME=VALUE a setting of the temporary server; may be given several times\n"
         "  -V, --volume VOLUME  its directory, or any path on a mount of it\n"

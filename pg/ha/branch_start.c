@@ -9,16 +9,20 @@
 #include "pg/ha/pg_replica.h"
 #include "pg/ha/succession.h"
 #include "pg/server/copy_settings.h"
+#include "pg/server/isolation.h"
 #include "pg/server/listening.h"
 #include "pg/server/owner.h"
+#include "pg/server/subscriptions.h"
 
 static int add_settings(const struct pfs_pg_options *o, const struct pfs_pg_cluster *c,
                         enum pfs_pg_part part, struct pfs_pg_settings *s)
 {
-    int err = part == PFS_PG_COPY       ? pfs_pg_copy_settings(s, c)
+    int err = part == PFS_PG_COPY       ? pfs_pg_copy_settings(s, c, &o->settings)
               : part != PFS_PG_ORIGINAL ? pfs_pg_standby_settings(s, c, o->copy)
                                         : 0;
 
+    if (!err && part == PFS_PG_COPY)
+        err = pfs_pg_copy_memory(s, c);
     if (!err && part == PFS_PG_REPLICA)
         err = pfs_pg_replica_settings(s);
     if (!err && (part == PFS_PG_COPY || o->copy))
@@ -64,19 +68,83 @@ static int wait_for_server(const struct pfs_pg_cluster *c, const struct pfs_pg_c
     return err ? err : pfs_fail(PFS_ECANCELED, "interrupted: the server was stopped again");
 }
 
+/* Disconnect the kinds of subscriptions that this branch hasn't dealt with yet. The mark lists
+ * those that it has: any that exist of them now are its own, and so are its slots. */
+static int disconnect_inherited(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *s)
+{
+    struct pfs_path mark;
+    int err = pfs_pg_mark_read(c, PFS_PG_MARK_COPY, &mark);
+    const unsigned done = err ? 0 : (unsigned)atoi(mark.s);
+    const unsigned kinds = pfs_pg_subscription_kinds(s) & ~done;
+
+    if (err || !kinds || (err = pfs_pg_subscriptions_disconnect(c, s, kinds, pfs_interrupted)))
+        return err;
+    return pfs_pg_mark_write(c, PFS_PG_MARK_COPY, pfs_path("%u", done | kinds).s);
+}
+
+static int run(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *s, bool mortal,
+               struct pfs_pg_server *server)
+{
+    struct pfs_pg_child child;
+    struct pfs_pg_relay relay;
+    int err = pfs_pg_relay_open(c, s, &relay);
+
+    if (!err && !(err = pfs_pg_server_spawn(c, s, c->data, mortal, &child)) &&
+        (err = pfs_pg_relay_start(c, &relay, child.pid))) {
+        close(child.log_fd);
+        (void)!pfs_pg_server_stop(child.pid, SIGQUIT, 60);
+    }
+    pfs_pg_relay_close(&relay);
+    return err ? err : wait_for_server(c, &child, server);
+}
+
+/* The original's key or its passphrase may not be had here. A copy can do without TLS if only this
+ * machine reaches it, which isn't known of a server on request. */
+static bool may_drop_tls(const struct pfs_pg_cluster *c, const struct pfs_pg_options *o)
+{
+    const char *addresses = pfs_pg_settings_find(&o->settings, "listen_addresses");
+    char ssl[8];
+
+    return !o->mortal && !pfs_pg_settings_find(&o->settings, "ssl") &&
+           (!addresses || !strcmp(addresses, "localhost") || !strcmp(addresses, "127.0.0.1")) &&
+           pfs_pg_cluster_setting(c, "ssl", ssl, sizeof(ssl)) == 0 && strcmp(ssl, "on") == 0;
+}
+
+static int run_copy(const struct pfs_pg_cluster *c, struct pfs_pg_settings *s,
+                    const struct pfs_pg_options *o, struct pfs_pg_server *server)
+{
+    const char *workers = pfs_pg_settings_find(s, "max_worker_processes");
+    int err = disconnect_inherited(c, s);
+
+    if (workers && strcmp(workers, "0") == 0 &&
+        !pfs_pg_settings_find(&o->settings, "max_worker_processes"))
+        fputs("To keep pg_cron before 1.6 from starting jobs, the copy has no workers for parallel "
+              "queries or subscriptions. With --set max_worker_processes=8 it has them instead of "
+              "pg_cron.\n",
+              stderr);
+    if (err || (err = run(c, s, o->mortal, server)) != PFS_EIO || !may_drop_tls(c, o))
+        return err;
+    if (!(err = pfs_pg_settings_add(s, "ssl=off")) && !(err = run(c, s, o->mortal, server)))
+        fprintf(stderr,
+                "The copy didn't start with its original's key, so it runs with ssl=off: see "
+                "%s/" PFS_PG_SERVER_LOG "\n",
+                c->data);
+    return err;
+}
+
 static int start_server(const struct pfs_pg_cluster *c, enum pfs_pg_part part,
                         struct pfs_pg_options *o, struct pfs_pg_server *server)
 {
     struct pfs_pg_settings settings = {0};
-    struct pfs_pg_child child;
     int err = pfs_pg_choose_port(c, part == PFS_PG_COPY || part == PFS_PG_REPLICA, &o->port);
 
     if (!err)
         err = add_settings(o, c, part, &settings);
     if (!err)
-        err = pfs_pg_server_spawn(c, &settings, c->data, o->mortal, &child);
+        err = part == PFS_PG_COPY ? run_copy(c, &settings, o, server)
+                                  : run(c, &settings, o->mortal, server);
     pfs_pg_settings_release(&settings);
-    return err ? err : wait_for_server(c, &child, server);
+    return err;
 }
 
 /* Whether Debian's tools know the cluster, and would start it as the options say. */
@@ -176,17 +244,56 @@ static int promote(const struct pfs_pg_cluster *c, const struct pfs_pg_server *s
     return err;
 }
 
+/* Postgres notes the command line of each start. */
+static int last_ran_as_copy(const struct pfs_pg_cluster *c, bool *out)
+{
+    char *line = NULL;
+    size_t room = 0;
+    FILE *f;
+    const int err = pfs_pg_read_as_owner(c->data, "postmaster.opts", &f);
+
+    *out = false;
+    if (err)
+        return err == PFS_ENOENT ? 0 : err;
+    while (!*out && getline(&line, &room, f) > 0)
+        *out = strstr(line, PFS_PG_COPY_SIGN) != NULL;
+    free(line);
+    fclose(f);
+    return 0;
+}
+
+/* Whether the copy's slots and subscriptions are its own: it has run on this branch, or is the
+ * replica of such a copy and has taken over from it. If pg_ctl has run it as an original since,
+ * they may be those of production. */
+static int has_run_as_copy(const struct pfs_pg_cluster *c, bool *out)
+{
+    struct pfs_path mark, of;
+    int err;
+
+    if ((err = last_ran_as_copy(c, out)) || (err = pfs_pg_mark_read(c, PFS_PG_MARK_COPY, &mark)) ||
+        (err = pfs_pg_mark_read(c, PFS_PG_MARK_REPLICA, &of)))
+        return err;
+    *out &= *mark.s || (*of.s && pfs_exists(c->data, PFS_PG_MARK_COPY));
+    if (!*out)
+        return pfs_pg_remove_as_owner(c, PFS_PG_MARK_COPY);
+    return *mark.s ? 0 : pfs_pg_mark_write(c, PFS_PG_MARK_COPY, pfs_path("%d", PFS_PG_BUILT_IN).s);
+}
+
 /* A copy that keeps its sockets among the original's files has to do without a sandbox. */
 static int detach(struct pfs_pg_cluster *c, const char *root, const struct pfs_pg_options *o)
 {
-    bool hidden;
+    bool again, hidden;
     int err;
 
-    if ((err = pfs_pg_sandbox_make(c, root)) || (err = pfs_pg_cluster_detach(c)) ||
-        (err = pfs_pg_sockets_are_hidden(c, &o->settings, &hidden)) || !hidden)
+    if ((err = has_run_as_copy(c, &again)) || (err = pfs_pg_sandbox_make(c, root)) ||
+        (err = again ? pfs_pg_cluster_detach_again(c) : pfs_pg_cluster_detach(c)) ||
+        (err = pfs_pg_sockets_are_hidden(c, &o->settings, &hidden)))
         return err;
-    pfs_pg_sandbox_release(&c->sandbox);
-    return pfs_pg_cluster_detach(c);
+    if (hidden) {
+        pfs_pg_sandbox_release(&c->sandbox);
+        err = pfs_pg_cluster_detach_again(c);
+    }
+    return err ? err : pfs_pg_isolate(c, &o->settings);
 }
 
 static int start_as(struct pfs_pg_cluster *c, const char *root, enum pfs_pg_part part,
@@ -194,6 +301,8 @@ static int start_as(struct pfs_pg_cluster *c, const char *root, enum pfs_pg_part
 {
     int err = part == PFS_PG_COPY ? detach(c, root, o) : pfs_pg_cluster_attach(c);
 
+    if (!err && part == PFS_PG_ORIGINAL)
+        err = pfs_pg_subscriptions_reconnect(c, &o->settings, pfs_interrupted);
     if (!err && part == PFS_PG_HEIR)
         err = pfs_pg_replica_resume_promotion(c);
     if (!err)
@@ -239,6 +348,10 @@ int pfs_pg_branch_start(const struct pfs_pg_place *p, const char *name,
         (err = pfs_pg_cluster_find_config(c, &o.settings, s.part != PFS_PG_ORIGINAL)) ||
         (err = check_none_runs(c)))
         return err;
+    if (s.part != PFS_PG_COPY && pfs_pg_isolation_is_wanted(&o.settings))
+        return pfs_fail(
+            PFS_EINVAL,
+            "--isolated is for copies, and the server on %s is none: make a branch of it", name);
     /* In a copy of the past, roles and passwords are valid that the original has dropped since. */
     o.sockets_only |= !json_is_false(json_object_get(branch, "of_past"));
     primary.pgdata = c->data + strlen(root.s);

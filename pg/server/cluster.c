@@ -280,6 +280,22 @@ static int remove_slots(const struct pfs_pg_cluster *c)
     return 0;
 }
 
+/* At its start, Postgres removes a temporary slot in two steps: its state, then its directory. If
+ * it is killed between them, each later start ends with a PANIC. A slot that is being made or
+ * dropped has ".tmp" in its name; any other has a state, so that rmdir() leaves it alone. */
+static void remove_empty_slots(const struct pfs_pg_cluster *c)
+{
+    DIR *dir = opendir(pfs_path("%s/pg_replslot", c->data).s);
+    const struct dirent *entry;
+
+    if (!dir)
+        return;
+    while ((entry = readdir(dir)))
+        if (!strchr(entry->d_name, '.'))
+            (void)unlinkat(dirfd(dir), entry->d_name, AT_REMOVEDIR);
+    closedir(dir);
+}
+
 static int make_if_missing(const struct pfs_pg_cluster *c, const char *name, const char *text)
 {
     bool found;
@@ -313,14 +329,14 @@ static int end_recovery(const struct pfs_pg_cluster *c)
     return err;
 }
 
-static int detach(const struct pfs_pg_cluster *c)
+static int detach_again(const struct pfs_pg_cluster *c)
 {
     int err = pfs_pg_cluster_turn_links(c, false);
 
     if (!err)
         err = end_recovery(c);
     if (!err)
-        err = remove_slots(c);
+        remove_empty_slots(c);
     if (!err)
         err = make_if_missing(c, "postgresql.conf", "");
     if (!err)
@@ -330,25 +346,21 @@ static int detach(const struct pfs_pg_cluster *c)
     return err;
 }
 
+int pfs_pg_cluster_detach_again(const struct pfs_pg_cluster *c)
+{
+    return pfs_pg_owner_run(c, detach_again);
+}
+
+static int detach(const struct pfs_pg_cluster *c)
+{
+    const int err = detach_again(c);
+
+    return err ? err : remove_slots(c);
+}
+
 int pfs_pg_cluster_detach(const struct pfs_pg_cluster *c)
 {
     return pfs_pg_owner_run(c, detach);
-}
-
-/* At its start, Postgres removes a temporary slot in two steps: its state, then its directory. If
- * it is killed between them, each later start ends with a PANIC. A slot that is being made or
- * dropped has ".tmp" in its name; any other has a state, so that rmdir() leaves it alone. */
-static void remove_empty_slots(const struct pfs_pg_cluster *c)
-{
-    DIR *dir = opendir(pfs_path("%s/pg_replslot", c->data).s);
-    const struct dirent *entry;
-
-    if (!dir)
-        return;
-    while ((entry = readdir(dir)))
-        if (!strchr(entry->d_name, '.'))
-            (void)unlinkat(dirfd(dir), entry->d_name, AT_REMOVEDIR);
-    closedir(dir);
 }
 
 static int attach(const struct pfs_pg_cluster *c)

@@ -74,6 +74,8 @@ int pfs_pg_cluster_find_config(struct pfs_pg_cluster *c, const struct pfs_pg_set
  * has them elsewhere; and with links to its own tablespaces and WAL. Errors: PFS_EINVAL these
  * aren't in the branch. */
 int pfs_pg_cluster_detach(const struct pfs_pg_cluster *c) PFS_MUST_USE;
+/* That also removes the replication slots. This keeps them, for a copy that has run before. */
+int pfs_pg_cluster_detach_again(const struct pfs_pg_cluster *c) PFS_MUST_USE;
 /* Prepare a cluster to continue as the original, even in another branch: links into its former
  * branch are changed to lead into this one, and what is left of a temporary slot is removed.
  * Errors: PFS_EINVAL it has gone back in time without its parts outside the volume. */

@@ -7,7 +7,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/bytes.h"
 #include "pg/server/leftovers.h"
+
+#define LIBRARIES      "shared_preload_libraries"
+#define PAGE_KB        8
+#define BUFFERS_MIN_KB (UINT64_C(128) * 1024) /* what initdb gives a cluster */
 
 /* --- separation from the original ------------------------------------------------------------- */
 
@@ -18,8 +23,10 @@ static const struct {
     {"archive_mode=off", 0, 0},           /* the archive belongs to the original */
     {"synchronous_standby_names=", 0, 0}, /* a copy has no standbys */
     {"synchronized_standby_slots=", 17, 0},
-    /* They would use the original's replication slots on its publishers. */
-    {"max_logical_replication_workers=0", 10, 0},
+    /* Huge pages and System V memory are rationed, and the original needs them at its next start. */
+    {"huge_pages=off", 0, 0},
+    {"shared_memory_type=mmap", 12, 0},
+    {"min_dynamic_shared_memory=0", 14, 0},
     /* Debian's directory is shared by all servers with the same path. */
     {"stats_temp_directory=pg_stat_tmp", 0, 14},
     {"bonjour=off", 0, 0}, /* don't announce it under the original's name */
@@ -37,13 +44,14 @@ static const struct {
     {"recovery_min_apply_delay=0", 12, 0},
     {"primary_conninfo=", 12, 0},
     {"primary_slot_name=", 12, 0},
+    {"promote_trigger_file=", 12, 15},
     {"recovery_target=", 12, 0}, /* except the timeline, which is that of the state */
     {"recovery_target_lsn=", 12, 0},
     {"recovery_target_name=", 12, 0},
     {"recovery_target_time=", 12, 0},
     {"recovery_target_xid=", 12, 0},
     /* Extensions that act on their own. If they aren't loaded, these settings have no effect. */
-    {"cron.launch_active_jobs=off", 0, 0},
+    {PFS_PG_COPY_SIGN, 0, 0}, /* cron.launch_active_jobs=off */
     {"timescaledb.max_background_workers=0", 0, 0},
     {"citus.recover_2pc_interval=-1", 0, 0},
 };
@@ -76,9 +84,7 @@ static int add_apart(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c, 
 
 /* --- libraries -------------------------------------------------------------------------------- */
 
-/* Whether pg_cron can be told to start no jobs, which it can since version 1.6. Older versions
- * would run the jobs here, or on the original, since each job has the port of the server where it
- * was created. */
+/* Whether pg_cron knows cron.launch_active_jobs, which it does since version 1.6. */
 static bool cron_obeys(const struct pfs_pg_cluster *c)
 {
     char dir[PATH_MAX], path[PATH_MAX + 32], line[256];
@@ -86,7 +92,7 @@ static bool cron_obeys(const struct pfs_pg_cluster *c)
     FILE *f;
 
     if (pfs_pg_cluster_ask(c, dir, sizeof(dir), "pg_config", "--sharedir", NULL))
-        return false; /* then it isn't loaded at all */
+        return false;
     snprintf(path, sizeof(path), "%s/extension/pg_cron.control", dir);
     f = fopen(path, "re");
     while (f && fgets(line, sizeof(line), f) &&
@@ -97,42 +103,110 @@ static bool cron_obeys(const struct pfs_pg_cluster *c)
     return major > 1 || (major == 1 && minor >= 6);
 }
 
-/* Whether a library must not be loaded, because it acts on its own and no setting prevents that.
- * name may have quotes, a path and an extension. */
-static bool is_left_out(const struct pfs_pg_cluster *c, const char *name, size_t len)
+/* Whether an item of a list names this library. It may have quotes, a path and an extension. */
+static bool names(const char *item, size_t len, const char *library)
 {
-    static const char *const all[] = {"pg_cron", "pg_partman_bgw", "pglogical"};
     char text[256];
     char *base;
 
-    snprintf(text, sizeof(text), "%.*s", (int)len, name);
+    snprintf(text, sizeof(text), "%.*s", (int)len, item);
     base = strrchr(text, '/');
     base = base ? base + 1 : text + strspn(text, " \"");
     base[strcspn(base, " \".")] = '\0';
-    for (unsigned i = 0; i < 3; i++)
-        if (strcmp(base, all[i]) == 0)
-            return i > 0 || !cron_obeys(c);
-    return false;
+    return strcmp(base, library) == 0;
 }
 
-static int add_libraries(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c)
+/* Libraries are loaded, so that their functions work. pg_partman_bgw has none, only a worker.
+ * pglogical is always named here: that is how pfs_pg_subscription_kinds() learns of it.
+ *
+ * An old pg_cron would run its jobs here, or on the original, since each job has the port of the
+ * server where it was created. Only a lack of workers stops it, so it is left out where workers are
+ * wanted. given: the user's settings; NULL for a standby, which needs its primary's workers, and
+ * whose subscriptions nobody has disconnected. */
+static int add_libraries(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c,
+                         const struct pfs_pg_settings *given)
 {
+    const char *workers = given ? pfs_pg_settings_find(given, "max_worker_processes") : "1";
     char all[2048], kept[2048 + 1] = "";
     size_t len = 0, n;
-    bool any = false;
-    const int err = pfs_pg_cluster_setting(c, "shared_preload_libraries", all, sizeof(all));
+    bool is_named = false;
+    int err;
+
+    if (given && pfs_pg_settings_find(given, LIBRARIES))
+        return 0;
+    err = pfs_pg_cluster_setting(c, LIBRARIES, all, sizeof(all));
+    for (const char *at = all; !err && *at; at += n + strspn(at + n, ", ")) {
+        n = strcspn(at, ",");
+        const bool old_cron = names(at, n, "pg_cron") && !cron_obeys(c);
+        const bool subscribes = names(at, n, "pglogical");
+        const bool left_out = names(at, n, "pg_partman_bgw") || (subscribes && !given) ||
+                              (old_cron && workers && atoi(workers) > 0);
+
+        is_named |= left_out || subscribes;
+        if (left_out)
+            continue;
+        len +=
+            (size_t)snprintf(kept + len, sizeof(kept) - len, "%s%.*s", len ? "," : "", (int)n, at);
+        if (old_cron)
+            err = pfs_pg_settings_add(s, "max_worker_processes=0");
+    }
+    return err || !is_named ? err : pfs_pg_settings_add(s, LIBRARIES "=%s", kept);
+}
+
+/* --- memory ----------------------------------------------------------------------------------- */
+
+/* The number behind `label` at the start of a line; UINT64_MAX if there is none. */
+static uint64_t number_in(const char *path, const char *label)
+{
+    FILE *f = fopen(path, "re");
+    uint64_t value = UINT64_MAX;
+    char line[256], *end;
+
+    while (f && value == UINT64_MAX && fgets(line, sizeof(line), f)) {
+        if (strncmp(line, label, strlen(label)) != 0)
+            continue;
+        value = strtoull(line + strlen(label), &end, 10);
+        value = end > line + strlen(label) ? value : UINT64_MAX;
+    }
+    if (f)
+        fclose(f);
+    return value;
+}
+
+static uint64_t rest_of(uint64_t all, uint64_t used)
+{
+    return all > used ? all - used : 0;
+}
+
+uint64_t pfs_pg_copy_buffers_kb(uint64_t configured_kb, uint64_t total_kb, uint64_t available_kb)
+{
+    /* Buffers that the original hasn't touched yet still count as available. */
+    const uint64_t room_kb = pfs_min64(available_kb, rest_of(total_kb, configured_kb));
+
+    if (configured_kb <= BUFFERS_MIN_KB || configured_kb <= room_kb / 2)
+        return configured_kb;
+    return pfs_max64(room_kb / 4, BUFFERS_MIN_KB);
+}
+
+int pfs_pg_copy_memory(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c)
+{
+    static const char info[] = "/proc/meminfo";
+    const uint64_t total_kb =
+        pfs_min64(number_in(info, "MemTotal:"), number_in("/sys/fs/cgroup/memory.max", "") / 1024);
+    uint64_t available_kb = number_in(info, "MemAvailable:"), configured_kb, kb;
+    char pages[32];
+    const int err = pfs_pg_cluster_setting(c, "shared_buffers", pages, sizeof(pages));
 
     if (err)
         return err;
-    for (const char *at = all; *at; at += n + strspn(at + n, ", ")) {
-        n = strcspn(at, ",");
-        if (is_left_out(c, at, n))
-            any = true;
-        else
-            len += (size_t)snprintf(kept + len, sizeof(kept) - len, "%s%.*s", len ? "," : "",
-                                    (int)n, at);
-    }
-    return any ? pfs_pg_settings_add(s, "shared_preload_libraries=%s", kept) : 0;
+    if (number_in("/proc/sys/vm/overcommit_memory", "") == 2) /* as Postgres's manual advises */
+        available_kb = pfs_min64(available_kb, rest_of(number_in(info, "CommitLimit:"),
+                                                       number_in(info, "Committed_AS:")));
+    configured_kb = strtoull(pages, NULL, 10) * PAGE_KB;
+    kb = pfs_pg_copy_buffers_kb(configured_kb, total_kb, available_kb);
+    return kb == configured_kb
+               ? 0
+               : pfs_pg_settings_add(s, "shared_buffers=%lluMB", (unsigned long long)kb / 1024);
 }
 
 /* --- requirements of recovery ----------------------------------------------------------------- */
@@ -158,21 +232,24 @@ static int add_limits(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c)
     return err;
 }
 
-int pfs_pg_copy_settings(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c)
+int pfs_pg_copy_settings(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c,
+                         const struct pfs_pg_settings *given)
 {
     int err = add_apart(s, c, false);
 
     if (!err)
-        err = add_libraries(s, c);
-    return err ? err : add_limits(s, c);
+        err = add_limits(s, c);
+    return err ? err : add_libraries(s, c, given);
 }
 
 int pfs_pg_standby_settings(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c, bool of_copy)
 {
     int err = of_copy ? add_apart(s, c, true) : add_paths(s, c);
 
+    if (!err && of_copy) /* it may become a primary, with subscriptions that nobody has checked */
+        err = pfs_pg_settings_add(s, "max_logical_replication_workers=0");
     if (!err && of_copy)
-        err = add_libraries(s, c);
+        err = add_libraries(s, c, NULL);
     if (!err)
         err = pfs_pg_settings_add_list(
             s, PFS_ARGS("hot_standby=on", "recovery_init_sync_method=syncfs"));

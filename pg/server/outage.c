@@ -7,6 +7,7 @@
 
 #include "base/interrupt.h"
 #include "base/path.h"
+#include "pg/server/copy_settings.h"
 #include "pg/server/listening.h"
 #include "pg/server/run_tool.h"
 #include "pg/server/sql.h"
@@ -125,11 +126,11 @@ static bool has_setting(const struct pfs_pg_outage *o, const char *setting)
 }
 
 /* The option with which a server gets the part that it had; NULL: it takes none. Only copies and
- * their replicas are started without subscriptions and archive, and only replicas follow new
+ * their replicas are started without jobs and archive, and only replicas follow new
  * timelines. */
 static const char *part_of(const struct pfs_pg_outage *o)
 {
-    if (!has_setting(o, "archive_mode=off") || !has_setting(o, "max_logical_replication_workers=0"))
+    if (!has_setting(o, "archive_mode=off") || !has_setting(o, PFS_PG_COPY_SIGN))
         return "--original";
     return has_setting(o, "recovery_target_timeline=latest") ? NULL : "--copy";
 }

@@ -19,6 +19,7 @@
 #include "base/thread.h"
 #include "fs/node/mountpoint.h"
 #include "fs/serve/served_volume.h"
+#include "pg/server/isolation.h"
 #include "pg/server/owner.h"
 
 #define FORBIDDEN 1 /* a result: this process may not make a sandbox */
@@ -341,9 +342,9 @@ int pfs_pg_sandbox_make(struct pfs_pg_cluster *c, const char *root)
 
 void pfs_pg_sandbox_release(struct pfs_pg_sandbox *s)
 {
-    const int all[] = {s->mounts, s->root, s->pin};
+    const int all[] = {s->mounts, s->root, s->pin, s->network};
 
-    for (unsigned i = 0; i < 3; i++)
+    for (unsigned i = 0; i < sizeof(all) / sizeof(*all); i++)
         if (all[i] > 0)
             close(all[i]);
     *s = (struct pfs_pg_sandbox){0};
@@ -352,6 +353,8 @@ void pfs_pg_sandbox_release(struct pfs_pg_sandbox *s)
 /* setns() moves to the namespace's root, which isn't ours if we run in a chroot. */
 bool pfs_pg_sandbox_enter(const struct pfs_pg_sandbox *s)
 {
+    if (s->network > 0 && !pfs_pg_isolation_enter(s->network))
+        return false;
     return !pfs_pg_sandbox_exists(s) ||
            (unshare(CLONE_FS) == 0 && setns(s->mounts, CLONE_NEWNS) == 0 && fchdir(s->root) == 0 &&
             chroot(".") == 0);

@@ -9,7 +9,7 @@
  *
  * So all those paths lead to the copy's own files, and its own paths stay as they are. Where a
  * running server of the volume has tablespaces or WAL outside it, there is an empty directory.
- * Network and sockets are shared with the machine.
+ * Network and sockets are shared with the machine, unless the copy is isolated.
  *
  * This prevents accidents. It doesn't confine a superuser of the copy, whose server runs as the
  * same user as the original's. */
@@ -27,6 +27,7 @@ struct pfs_pg_sandbox {
     int mounts, root;
     /* A file that was opened outside. The server gets it, which keeps the real mount busy. */
     int pin;
+    int network; /* the namespace of an isolated copy (isolation.h), with or without the others */
 };
 
 /* Give the cluster in the branch with this root a sandbox; from now on all its programs run in it.

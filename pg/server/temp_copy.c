@@ -6,7 +6,9 @@
 #include <unistd.h>
 
 #include "pg/server/copy_settings.h"
+#include "pg/server/isolation.h"
 #include "pg/server/owner.h"
+#include "pg/server/subscriptions.h"
 #include "pg/server/transfer.h"
 
 static int find_copy(const struct pfs_temp_branch *branch, const struct pfs_pg_options *o,
@@ -36,20 +38,22 @@ static int write_hba(const char *path)
 
 /* The settings give up safety after a crash, because the branch is deleted anyway. */
 static int spawn(const struct pfs_temp_branch *branch, const struct pfs_pg_settings *given,
-                 const struct pfs_pg_cluster *c, struct pfs_pg_child *server)
+                 bool (*interrupted)(void), const struct pfs_pg_cluster *c,
+                 struct pfs_pg_child *server)
 {
     const struct pfs_path hba = pfs_path("%s/hba", branch->dir);
     const struct pfs_path hba_file = pfs_path("hba_file=%s", hba.s);
     const struct pfs_path sockets = pfs_path("unix_socket_directories=%s", branch->own);
-    const char *const *ours = PFS_ARGS("listen_addresses=", ("port=" PFS_PG_TEMP_PORT), "fsync=off",
-                                       "synchronous_commit=off", "full_page_writes=off",
-                                       "autovacuum=off", "shared_buffers=64MB", "huge_pages=off",
-                                       "restart_after_crash=off", "ssl=off", sockets.s, hba_file.s);
+    const char *const *ours = PFS_ARGS(
+        "listen_addresses=", ("port=" PFS_PG_TEMP_PORT), "fsync=off", "synchronous_commit=off",
+        "full_page_writes=off", "autovacuum=off", "shared_buffers=64MB", "restart_after_crash=off",
+        "ssl=off", "max_logical_replication_workers=0", sockets.s, hba_file.s);
     struct pfs_pg_settings s = {0};
     int err;
 
-    if (!(err = write_hba(hba.s)) && !(err = pfs_pg_copy_settings(&s, c)) &&
-        !(err = pfs_pg_settings_add_list(&s, ours)) && !(err = pfs_pg_settings_append(&s, given)))
+    if (!(err = write_hba(hba.s)) && !(err = pfs_pg_copy_settings(&s, c, given)) &&
+        !(err = pfs_pg_settings_add_list(&s, ours)) && !(err = pfs_pg_settings_append(&s, given)) &&
+        !(err = pfs_pg_subscriptions_disconnect(c, &s, pfs_pg_subscription_kinds(&s), interrupted)))
         err = pfs_pg_server_spawn(c, &s, branch->own, true, server);
     pfs_pg_settings_release(&s);
     return err;
@@ -66,13 +70,15 @@ int pfs_pg_temp_start(const struct pfs_temp_branch *branch, const struct pfs_pg_
         return err;
     err = pfs_pg_cluster_detach(c);
     if (!err)
-        err = spawn(branch, &o->settings, c, server);
+        err = pfs_pg_isolate(c, &o->settings);
+    if (!err)
+        err = spawn(branch, &o->settings, interrupted, c, server);
     pfs_pg_sandbox_release(&c->sandbox);
     if (!err)
         err = pfs_pg_server_wait(c, server, interrupted, &running);
     if (err < 0)
         server->pid = 0; /* it has exited */
-    return err;
+    return err == PFS_ECANCELED ? 1 : err;
 }
 
 int pfs_pg_temp_end(const struct pfs_pg_child *server)
@@ -104,6 +110,23 @@ static int copy_out(const struct pfs_pg_cluster *c, const char *target, struct p
     return err;
 }
 
+/* The export is started without pagefs, so its subscriptions must be right beforehand. */
+static int settle_subscriptions(const struct pfs_pg_cluster *c, const struct pfs_pg_options *o)
+{
+    struct pfs_pg_settings s = {0};
+    int err;
+
+    if (!(err = pfs_pg_remove_as_owner(c, PFS_PG_MARK_COPY)) &&
+        !(err = pfs_pg_copy_settings(&s, c, &o->settings)) &&
+        !(err = pfs_pg_settings_add_list(&s, PFS_ARGS("shared_buffers=64MB", "fsync=off"))) &&
+        !(err = pfs_pg_settings_append(&s, &o->settings)))
+        err = o->original
+                  ? pfs_pg_subscriptions_reconnect(c, &s, NULL)
+                  : pfs_pg_subscriptions_disconnect(c, &s, pfs_pg_subscription_kinds(&s), NULL);
+    pfs_pg_settings_release(&s);
+    return err;
+}
+
 /* A branch that is open doesn't expire, however long this takes. */
 int pfs_pg_temp_export(const struct pfs_temp_branch *branch, const struct pfs_pg_options *o,
                        const char *target, struct pfs_pg_cluster *out)
@@ -114,7 +137,8 @@ int pfs_pg_temp_export(const struct pfs_temp_branch *branch, const struct pfs_pg
 
     if (fd < 0)
         return pfs_fail_errno(errno, "%s", branch->root);
-    if (!(err = find_copy(branch, o, &c)) && !(err = pfs_pg_cluster_detach(&c)))
+    if (!(err = find_copy(branch, o, &c)) && !(err = pfs_pg_cluster_detach(&c)) &&
+        !(err = settle_subscriptions(&c, o)))
         err = copy_out(&c, target, out);
     close(fd);
     return err;

@@ -18,6 +18,7 @@
 #include "pg/server/owner.h"
 #include "pg/server/pg_place.h"
 #include "pg/server/server.h"
+#include "pg/server/subscriptions.h"
 
 #define SOON_MS 10000
 
@@ -52,7 +53,8 @@ static bool run_postgres(const struct pfs_pg_cluster *c)
     const struct pfs_path config = pfs_path("config_file=%s", c->config);
     struct pfs_child child = {
         .args = PFS_ARGS(program.s, "--single", "-D", c->data, "-c", config.s, "-c", data.s, "-c",
-                         "log_destination=stderr", "-c", "logging_collector=off", "template1"),
+                         "log_destination=stderr", "-c", "logging_collector=off", "-c",
+                         "huge_pages=off", "template1"),
         .dir = "/",
         .in = PFS_CHILD_NULL,
         .keeps_files = true, /* the pipe of pfs_pg_timelines_recover_soon() */
@@ -120,12 +122,32 @@ static int recover(void *ctx, const char *relative)
     return 0;
 }
 
+/* The original may be started next by pg_ctl or systemd, which know nothing of this. */
+static int reconnect(void *root, const char *relative)
+{
+    const struct pfs_path data = pfs_path("%s/%s", (const char *)root, relative);
+    const struct pfs_pg_settings none = {0};
+    struct pfs_pg_server server;
+    struct pfs_pg_cluster c;
+
+    pfs_pg_server_look(data.s, &server);
+    if (server.pid || !pfs_pg_subscriptions_are_disconnected(data.s) || !is_known_as_default(root))
+        return 0;
+    if (pfs_pg_cluster_open(root, relative, NULL, &c) || pfs_pg_cluster_attach(&c) ||
+        pfs_pg_cluster_find_config(&c, &none, false) ||
+        pfs_pg_subscriptions_reconnect(&c, &none, NULL))
+        fprintf(stderr, "The subscriptions in %s stay disconnected until `pagefs pg start`: %s\n",
+                data.s, pfs_err_message());
+    return 0;
+}
+
 /* Returns false if some are left to their next start. */
 static bool recover_all(const char *root)
 {
     struct recovery r = {.root = root, .all = true};
 
-    return pfs_pg_cluster_each(root, NULL, recover, &r) == 0 && r.all;
+    return pfs_pg_cluster_each(root, NULL, recover, &r) == 0 &&
+           pfs_pg_cluster_each(root, NULL, reconnect, pfs_path("%s", root).s) == 0 && r.all;
 }
 
 void pfs_pg_timelines_recover_soon(const char *root)

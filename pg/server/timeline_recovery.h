@@ -18,7 +18,8 @@ bool pfs_pg_timeline_is_pending(const char *data);
 void pfs_pg_timelines_recover_soon(const char *root);
 
 /* Call this after a change that set a branch back to an older state. Recovers its clusters, and
- * adds the results to the reply as "recovered". */
+ * adds the results to the reply as "recovered". Those of the default branch also get their
+ * subscriptions back (subscriptions.h). */
 void pfs_pg_timelines_changed(const char *volume, json_t *reply);
 
 #endif

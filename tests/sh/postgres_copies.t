@@ -240,7 +240,7 @@ EOF
 ok 'a server with it' pagefs pg start main --set max_prepared_transactions=7
 outputs '... has its port and settings' 130 sql "$debian" 'show max_connections'
 cat >>"$conf/postgresql.conf" <<'EOF' # for who starts now
-shared_preload_libraries = 'pg_partman_bgw, pg_stat_statements, $libdir/pglogical'
+shared_preload_libraries = 'pg_partman_bgw, pg_stat_statements'
 archive_cleanup_command = 'false'
 port = 5433
 EOF

@@ -160,12 +160,12 @@ static void test_pg_server__a_copy_is_kept_apart(void **state)
     struct pfs_pg_settings s = {0};
 
     pg_dir_put_text(x->root, "postgres",
-                    "#!/bin/sh\ncase $6 in shared*) echo 'a, \"$libdir/pglogical.so\", b' ;;\n"
+                    "#!/bin/sh\ncase $6 in shared*) echo 'a, \"$libdir/pg_partman_bgw.so\", b' ;;\n"
                     "listen*) echo '192.0.2.1, ::, 127.0.0.2' ;; max_locks*) echo 99 ;;\n"
                     "*) echo 0 ;; esac\n");
     assert_int_equal(chmod(pfs_path("%s/postgres", x->root).s, 0755), 0);
     strcpy(x->c.bindir, x->root);
-    assert_int_equal(pfs_pg_copy_settings(&s, &x->c), 0);
+    assert_int_equal(pfs_pg_copy_settings(&s, &x->c, &(struct pfs_pg_settings){0}), 0);
     assert_int_equal(pfs_pg_copy_listening(&s, &x->c, true), 0);
     assert_string_equal(pfs_pg_settings_find(&s, "archive_mode"), "off");
     assert_string_equal(pfs_pg_settings_find(&s, "shared_preload_libraries"), "a,b");
@@ -176,12 +176,25 @@ static void test_pg_server__a_copy_is_kept_apart(void **state)
     pfs_pg_settings_release(&s);
 }
 
+static void test_pg_server__a_copy_leaves_its_original_room(void **state)
+{
+    const uint64_t gb = 1 << 20;
+
+    (void)state;
+    assert_int_equal(pfs_pg_copy_buffers_kb(16 * gb, 64 * gb, 40 * gb), 16 * gb);
+    assert_int_equal(pfs_pg_copy_buffers_kb(48 * gb, 64 * gb, 60 * gb), 4 * gb);
+    assert_int_equal(pfs_pg_copy_buffers_kb(16 * gb, 64 * gb, 8 * gb), 2 * gb);
+    assert_int_equal(pfs_pg_copy_buffers_kb(99 * gb, 64 * gb, 60 * gb), gb / 8);
+    assert_int_equal(pfs_pg_copy_buffers_kb(1024, 64 * gb, 0), 1024);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_pg_server__later_settings_win),
         cmocka_unit_test(test_pg_server__connection_strings_are_quoted),
         cmocka_unit_test(test_pg_server__sees_a_bound_port),
+        cmocka_unit_test(test_pg_server__a_copy_leaves_its_original_room),
         TEST(test_pg_server__no_session_without_a_server),
         TEST(test_pg_server__finds_one_cluster),
         TEST(test_pg_server__a_pid_file_proves_nothing),
