@@ -67,5 +67,11 @@ all_moves_there() {
 }
 
 amcheck() {
+    if ! pg_since 14; then # it has no such program, and checks only indexes
+        sql "$port" "create extension if not exists amcheck;
+            select count(bt_index_parent_check(c.oid, true)) from pg_class c, pg_am a
+            where a.oid = relam and amname = 'btree' and relkind = 'i' and relpersistence = 'p'"
+        return
+    fi
     "$PGBIN/pg_amcheck" -p "$port" --all --install-missing --heapallindexed --parent-check --jobs=2
 }

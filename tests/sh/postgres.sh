@@ -1,14 +1,20 @@
 # shellcheck shell=bash
 # Postgres servers for the shell tests. Sourced by lib.sh.
 
+newest_debians() { printf '%s\n' /usr/lib/postgresql/*/bin | sort -V | tail -n1; }
+
 # Show the installation of PGBIN where Debian would have it, and no other, in the test's own mount
-# namespace. There pagefs finds it, and the user postgres can reach it.
+# namespace. There pagefs finds it, and the user postgres can reach it. A psql before 15 prints
+# only the last result of a query with several statements, so Debian's takes its place.
 show_as_debians() {
-    local shown=$T/postgresql
+    local shown=$T/postgresql psql
+    psql=$(newest_debians)/psql
     need_namespace
     mkdir "$shown" && mount -t tmpfs -o mode=755 tmpfs "$shown" && mkdir "$shown/$PGMAJOR" &&
-        mount --bind "$PGBIN/.." "$shown/$PGMAJOR" && mount --move "$shown" /usr/lib/postgresql &&
-        rmdir "$shown" && PGBIN=/usr/lib/postgresql/$PGMAJOR/bin
+        mount --bind "$PGBIN/.." "$shown/$PGMAJOR" &&
+        { pg_since 15 || mount --bind "$psql" "$shown/$PGMAJOR/bin/psql"; } &&
+        mount --move "$shown" /usr/lib/postgresql && rmdir "$shown" &&
+        PGBIN=/usr/lib/postgresql/$PGMAJOR/bin
 }
 
 # The one in the directory PGBIN, or else the newest that Debian has installed. Sets PGBIN, and
@@ -16,7 +22,7 @@ show_as_debians() {
 need_postgres() {
     need_mounts
     need runuser
-    PGBIN=${PGBIN:-$(printf '%s\n' /usr/lib/postgresql/*/bin | sort -V | tail -n1)}
+    PGBIN=${PGBIN:-$(newest_debians)}
     test -x "$PGBIN/postgres" || lacking "needs PostgreSQL in $PGBIN"
     PGMAJOR=$("$PGBIN/postgres" --version | sed -E 's/[^0-9]*([0-9]+).*/\1/')
     [[ $PGBIN = /usr/lib/postgresql/* ]] || show_as_debians || bail "can't use $PGBIN"
@@ -61,6 +67,7 @@ pg_init() {
     printf '%s\n' >>"$dir/postgresql.conf" "listen_addresses = ''" \
         "unix_socket_directories = '$PGSOCKETS'" 'wal_recycle = off' 'wal_init_zero = off' \
         'full_page_writes = off'
+    pg_since 14 || echo 'password_encryption = scram-sha-256' >>"$dir/postgresql.conf"
 }
 
 # pg_start DIR PORT [SETTING=VALUE…]; its log is $PGLOGS/PORT.log
