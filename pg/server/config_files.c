@@ -2,7 +2,6 @@
 
 #include <dirent.h>
 #include <errno.h>
-#include <regex.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -11,115 +10,11 @@
 #include "base/path.h"
 #include "pg/server/owner.h"
 
-#define DEPTH_MAX 10 /* as in Postgres */
-#define DIRECTIVE                                                                                  \
-    "^\\s*include(_dir|_if_exists)?\\b(\\s*=)?\\s*('([^']+)'|([[:alpha:]][^#[:space:]]*))"
-
-/* --- includes --------------------------------------------------------------------------------- */
-
-struct inlining {
-    const char *data; /* of the copy */
-    regex_t directive;
-    FILE *out;
-    unsigned depth;
-};
-
-static int add_file(struct inlining *in, const char *path, const char *dir, bool optional);
-
 static int is_config(const struct dirent *entry)
 {
     const char *dot = strrchr(entry->d_name, '.');
 
     return entry->d_name[0] != '.' && dot && strcmp(dot, ".conf") == 0;
-}
-
-/* In the order of the names' bytes, since no locale is set. */
-static int add_dir(struct inlining *in, const char *dir)
-{
-    struct dirent **names;
-    const int n = scandir(dir, &names, is_config, alphasort);
-    int err = 0;
-
-    if (n < 0)
-        return pfs_fail_errno(errno, "%s", dir);
-    for (int i = 0; i < n; i++) {
-        if (!err)
-            err = add_file(in, pfs_path("%s/%s", dir, names[i]->d_name).s, dir, false);
-        free(names[i]);
-    }
-    free(names);
-    return err;
-}
-
-static int add_line(struct inlining *in, const char *line, const char *dir)
-{
-    struct pfs_path name = {""}, path;
-    regmatch_t m[6];
-
-    if (regexec(&in->directive, line, 6, m, 0) == 0) {
-        const regmatch_t *at = m[4].rm_so >= 0 ? &m[4] : &m[5];
-
-        name = pfs_path("%.*s", (int)(at->rm_eo - at->rm_so), line + at->rm_so);
-    }
-    if (!*name.s || *name.s == '/' ||
-        (in->depth == 1 && !strstr(name.s, "..") && pfs_exists(in->data, name.s))) {
-        fprintf(in->out, "%s%s", line, strchr(line, '\n') ? "" : "\n");
-        return 0;
-    }
-    fprintf(in->out, "# copied in by pagefs: %.*s\n", (int)strcspn(line, "\n"), line);
-    path = pfs_path("%s/%s", dir, name.s);
-    if (!*path.s)
-        return pfs_fail(PFS_ENAMETOOLONG, "%s: the path is too long", name.s);
-    if (m[1].rm_eo - m[1].rm_so == strlen("_dir"))
-        return add_dir(in, path.s);
-    return add_file(in, path.s, pfs_path("%.*s", (int)(strrchr(path.s, '/') - path.s), path.s).s,
-                    m[1].rm_so >= 0);
-}
-
-/* dir: where the file's own directives begin to look. */
-static int add_file(struct inlining *in, const char *path, const char *dir, bool optional)
-{
-    char *line = NULL;
-    size_t room = 0;
-    int err = 0;
-    FILE *f;
-
-    if (in->depth > DEPTH_MAX)
-        return pfs_fail(PFS_EINVAL, "%s: includes are nested too deeply", path);
-    f = fopen(path, "re");
-    if (!f)
-        return optional ? 0 : pfs_fail_errno(errno, "%s", path);
-    in->depth++;
-    while (!err && getline(&line, &room, f) > 0)
-        err = add_line(in, line, dir);
-    in->depth--;
-    if (!err && ferror(f))
-        err = pfs_fail_errno(errno, "%s", path);
-    free(line);
-    fclose(f);
-    return err;
-}
-
-int pfs_pg_config_inline(const struct pfs_pg_cluster *copy, const char *from_dir)
-{
-    struct inlining in = {.data = copy->data};
-    char *text = NULL;
-    size_t len;
-    int err;
-
-    if (regcomp(&in.directive, DIRECTIVE, REG_EXTENDED | REG_ICASE) != 0)
-        return pfs_fail(PFS_ENOMEM, "out of memory");
-    in.out = open_memstream(&text, &len);
-    pfs_pg_owner_begin(copy);
-    err = in.out ? add_file(&in, copy->config, from_dir, false) : PFS_ENOMEM;
-    pfs_pg_owner_end();
-    if (!in.out || fclose(in.out) != 0)
-        err = pfs_fail(PFS_ENOMEM, "out of memory");
-    if (!err)
-        err = pfs_pg_replace_as_owner(copy, "postgresql.conf", text);
-    regfree(&in.directive);
-    free(text);
-    return err;
 }
 
 /* --- from a primary to its successor ---------------------------------------------------------- */

@@ -4,10 +4,6 @@
 
 #include "pg/server/cluster.h"
 
-/* The copy's postgresql.conf came from the directory from_dir. Replace each include that would no
- * longer find its files by their text. Absolute paths stay. Errors: a file can't be read. */
-int pfs_pg_config_inline(const struct pfs_pg_cluster *copy, const char *from_dir) PFS_MUST_USE;
-
 /* Give `to` the files *.conf and the certificates and keys in the data directory of `from`, and its
  * conf.d. Links lead to files that are kept elsewhere, and are left alone. Errors: a file can't be
  * read or written. */

@@ -7,12 +7,27 @@
 #include <unistd.h>
 
 #include "fs/client/locate.h"
+#include "pg/server/commits.h"
 #include "pg/server/pg_place.h"
 #include "pg/server/run_tool.h"
 
+#define STANDBYS_MS 120000 /* they try again every 5 seconds, unless they were told otherwise */
 #define NOT_MOUNTED "to switch over, first mount the volume where it is to stay"
 
 /* --- the original ----------------------------------------------------------------------------- */
+
+/* A running server knows where its configuration is, however it was told. */
+static int find_running(const struct pfs_pg_options *o, struct pfs_pg_import *im)
+{
+    const int err = pfs_pg_sql_open_local(&im->from, &im->server, &im->conn);
+
+    if (err || (!pfs_pg_settings_find(&o->settings, "config_file") &&
+                pfs_pg_sql(im->conn, "show config_file", NULL, im->from.config,
+                           sizeof(im->from.config)) == 0 &&
+                strcmp(im->from.config, pfs_path("%s/postgresql.conf", im->server.data).s) != 0))
+        return err;
+    return pfs_pg_cluster_find_config(&im->from, &o->settings, false);
+}
 
 static int find_here(const char *dir, const struct pfs_pg_options *o, struct pfs_pg_import *im)
 {
@@ -32,13 +47,11 @@ static int find_here(const char *dir, const struct pfs_pg_options *o, struct pfs
                        dir);
     if (!err)
         err = pfs_pg_cluster_open(data, NULL, o->bindir, &im->from);
-    if (!err)
-        err = pfs_pg_cluster_find_config(&im->from, &o->settings, false);
     if (err)
         return err;
     pfs_pg_server_look(data, &im->server);
     if (im->server.pid)
-        return pfs_pg_sql_open_local(&im->from, &im->server, &im->conn);
+        return find_running(o, im);
     err = pfs_look_for(data, "postmaster.pid", &is_locked);
     if (is_locked)
         return pfs_fail(
@@ -46,7 +59,7 @@ static int find_here(const char *dir, const struct pfs_pg_options *o, struct pfs
             "%s has a postmaster.pid, but no server that can be seen from here. If it runs in a "
             "container, give a connection string; if it has crashed, start it first",
             dir);
-    return err;
+    return err ? err : pfs_pg_cluster_find_config(&im->from, &o->settings, false);
 }
 
 static int find_elsewhere(const char *conninfo, const struct pfs_pg_options *o,
@@ -90,6 +103,7 @@ void pfs_pg_import_release(struct pfs_pg_import *im)
 {
     pfs_pg_sql_close(&im->conn);
     pfs_pg_settings_release(&im->outage.settings);
+    free(im->physical_slots);
 }
 
 /* --- the copy --------------------------------------------------------------------------------- */
@@ -102,7 +116,7 @@ static int copy_stopped(const struct pfs_pg_import *im)
     int err;
 
     if ((err = pfs_pg_cluster_control(&im->from, PFS_PG_CONTROL_HEAD, &before)) ||
-        (err = pfs_pg_transfer_files(&im->transfer)) ||
+        (err = pfs_pg_import_drop_gathered(im)) || (err = pfs_pg_transfer_files(&im->transfer)) ||
         (err = pfs_pg_cluster_control(&im->from, PFS_PG_CONTROL_HEAD, &after)) ||
         (err = pfs_look_for(im->from.data, "postmaster.pid", &is_locked)))
         return err;
@@ -152,10 +166,74 @@ static int go_back(const struct pfs_pg_import *im, int err, bool is_replaced)
     return pfs_fail(err, "%s%s", why.s, failed ? "" : "; the original runs again");
 }
 
-/* Like pg_upgrade, see to it that nobody starts the original by mistake. */
-static int replace_original(const struct pfs_pg_import *im, const char *volume, const char *branch)
+/* Like pg_upgrade, see to it that nobody starts the original by mistake, also after a power cut. A
+ * service manager may have done so already. */
+static int retire_original(const struct pfs_pg_import *im)
 {
     const struct pfs_path control = pfs_path("%s/global/pg_control", im->from.data);
+    const struct pfs_path old = pfs_path("%s.old", control.s);
+    const struct pfs_path copy = pfs_path("%s/global/pg_control", im->transfer.to.data);
+    bool is_locked;
+    char line[2];
+    int err;
+
+    if ((err = pfs_pg_run_tool(&im->from, PFS_ARGS("mv", control.s, old.s))) ||
+        (err = pfs_pg_run_tool(&im->from,
+                               PFS_ARGS("sync", pfs_path("%s/global", im->from.data).s))) ||
+        (err = pfs_look_for(im->from.data, "postmaster.pid", &is_locked)))
+        return err;
+    if (is_locked ||
+        !pfs_pg_tool_last_line(&im->from, PFS_ARGS("cmp", "-s", old.s, copy.s), line, sizeof(line)))
+        return pfs_fail(PFS_ECHANGED, "the original was started again meanwhile");
+    return 0;
+}
+
+/* Its standbys had all WAL when the original shut down, so their slots can begin now. */
+static void make_physical_slots(const struct pfs_pg_import *im, const struct pfs_pg_server *server)
+{
+    struct pfs_pg_session *s;
+
+    if (pfs_pg_sql_open_local(&im->transfer.to, server, &s) ||
+        pfs_pg_sql(s,
+                   "select pg_create_physical_replication_slot(slot::name, true) "
+                   "from unnest(string_to_array($1, ',')) slot",
+                   im->physical_slots, NULL, 0))
+        fprintf(stderr, "warning: create the physical replication slots %s by hand: %s\n",
+                im->physical_slots, pfs_err_message());
+    pfs_pg_sql_close(&s);
+}
+
+/* If the server lets nobody in from here, its configuration tells whether commits have to wait. */
+static int await_commits(const struct pfs_pg_import *im)
+{
+    struct pfs_pg_cluster copy = im->transfer.to;
+    struct pfs_pg_server server;
+    char names[PATH_MAX];
+    int err;
+
+    if (*pfs_pg_debian_name(&im->from).s)
+        memcpy(copy.config, im->from.config, sizeof(copy.config));
+    pfs_pg_server_look(copy.data, &server);
+    if (im->physical_slots)
+        make_physical_slots(im, &server);
+    if (pfs_exists(copy.data, "standby.signal")) /* so was the original */
+        return 0;
+    err = pfs_pg_cluster_setting(&copy, "synchronous_standby_names", names, sizeof(names));
+    if (err)
+        return err;
+    if (*names)
+        fprintf(stderr, "waiting for the synchronous standbys%s\n",
+                *im->from.data ? "" : ": let them connect to this machine");
+    pfs_pg_outage_end();
+    err = pfs_pg_commits_await(&copy, &server, STANDBYS_MS);
+    if (err != PFS_EIO || *names)
+        return err;
+    pfs_pg_server_look(copy.data, &server);
+    return server.ready ? 0 : err;
+}
+
+static int replace_original(const struct pfs_pg_import *im, const char *volume, const char *branch)
+{
     const struct pfs_path name = pfs_pg_debian_name(&im->from);
     int err = 0;
 
@@ -163,8 +241,7 @@ static int replace_original(const struct pfs_pg_import *im, const char *volume, 
         err = pfs_pg_run_tool(&im->from, PFS_ARGS("pg_conftool", im->from.config, "set",
                                                   "data_directory", im->transfer.to.data));
     if (!err && *im->from.data)
-        err =
-            pfs_pg_run_tool(&im->from, PFS_ARGS("mv", control.s, pfs_path("%s.old", control.s).s));
+        err = retire_original(im);
     if (!err)
         err = pfs_pg_run_tool(NULL, PFS_ARGS(PFS_SELF, "pg", "start", branch, "-V", volume, "-D",
                                              "data", "--pg-bindir", im->from.bindir));
@@ -174,13 +251,20 @@ static int replace_original(const struct pfs_pg_import *im, const char *volume, 
     }
     if (!*im->from.data)
         fprintf(stderr, "see to it that nothing starts the original again, such as a reboot\n");
-    return 0;
+    pfs_pg_import_tell_boot(im, branch);
+    fflush(stdout);
+    err = await_commits(im);
+    return err ? pfs_context(err, "the cluster runs on %s now, but isn't known to accept commits",
+                             im->transfer.to.data)
+               : 0;
 }
 
 static int copy_in(struct pfs_pg_import *im, const char *root)
 {
     int err = pfs_pg_transfer_begin(&im->from, root, &im->transfer);
 
+    if (!err)
+        err = pfs_pg_import_try_config(im);
     if (!err)
         err = im->conn ? pfs_pg_import_running(im) : copy_stopped(im);
     if (!err)

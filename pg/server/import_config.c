@@ -1,108 +1,169 @@
 /* Gives an imported cluster the settings of its original. */
+#include <errno.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
+#include "pg/server/config_carry.h"
 #include "pg/server/import.h"
 #include "pg/server/owner.h"
+#include "pg/server/run_tool.h"
 
-#define AUTO_CONF "postgresql.auto.conf"
-#define AS_LINE   "name || ' = ' || ltrim(quote_literal(setting), 'E') || E'\\n'"
-
-/* Whether an SQLSTATE says that the file can't be had this way: we may not read it, it is missing,
- * or it is no text in the database's encoding. After any other error, it is unknown. */
-static bool is_final(const char *state)
+/* Settings of the command line override all files, so they go into the one that is read last. The
+ * caller frees *lines. */
+static int read_command_line(struct pfs_pg_session *conn, char **lines)
 {
-    return strcmp(state, "42501") == 0 || strcmp(state, "58P01") == 0 ||
-           strncmp(state, "22", 2) == 0;
-}
+    const int err = pfs_pg_sql(
+        conn,
+        "select string_agg(name || ' = ' || replace(ltrim(quote_literal(setting), 'E'), E'\\n', "
+        "E'\\\\n') || E'\\n', '') from pg_settings where source = 'command line' and name not in "
+        "('port', 'config_file', 'data_directory', 'hba_file', 'ident_file', 'external_pid_file')",
+        NULL, NULL, 0);
 
-/* Replace a file of the copy by what the original answers. If that takes a superuser, the file of
- * the base backup stays, or one is made with the text `instead`. */
-static int fetch(const struct pfs_pg_import *im, const char *name, const char *sql,
-                 const char *instead)
-{
-    const struct pfs_pg_cluster *copy = &im->transfer.to;
-    struct pfs_path why;
-    bool stays = !instead;
-    int err = pfs_pg_sql(im->conn, sql, NULL, NULL, 0);
-
-    if (!err)
-        return pfs_pg_replace_as_owner(copy, name, pfs_pg_sql_value(im->conn, 0, 0));
-    if (!is_final(pfs_pg_sql_state(im->conn)))
-        return pfs_context(err, "reading the original's %s", name);
-    why = pfs_path("%s", pfs_err_message());
-    err = stays ? 0 : pfs_look_for(copy->data, name, &stays);
-    if (err || stays)
+    if (err)
         return err;
-    fprintf(stderr, "warning: copy %s by hand, since only a superuser can read it: %s\n", name,
-            why.s);
-    return pfs_pg_replace_as_owner(copy, name, instead);
+    *lines = strdup(pfs_pg_sql_value(conn, 0, 0));
+    return *lines ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
 }
 
-/* A base backup has only the configuration that is in the data directory: on Debian none, and
- * elsewhere perhaps not all that it includes. */
-static int fetch_all(const struct pfs_pg_import *im)
+/* The last start may have been for maintenance, so its settings aren't taken. */
+static void warn_of_last_start(const struct pfs_pg_cluster *c)
 {
-    char readable[PATH_MAX];
-    int err = fetch(im, "pg_hba.conf", "select pg_read_file(current_setting('hba_file'))",
-                    "local all all peer\n");
+    char line[PATH_MAX] = "";
+    FILE *f;
 
-    if (!err)
-        err = fetch(im, "pg_ident.conf", "select pg_read_file(current_setting('ident_file'))", "");
-    if (!err)
-        err = fetch(im, "postgresql.conf", "select pg_read_file(current_setting('config_file'))",
-                    NULL);
-    if (err ||
-        pfs_pg_cluster_setting(&im->transfer.to, "data_directory", readable, sizeof(readable)) == 0)
-        return err;
-    return fetch(im, "postgresql.conf",
-                 "select string_agg(" AS_LINE
-                 ", '' order by seqno) from pg_file_settings where applied",
-                 "");
-}
-
-/* They override all files, so they go into the one that is read last. */
-static int keep_command_line(const struct pfs_pg_import *im)
-{
-    const int err =
-        pfs_pg_sql(im->conn,
-                   "select string_agg(" AS_LINE ", '') from pg_settings where source = "
-                   "'command line' and name not in ('port', 'config_file', 'data_directory', "
-                   "'hba_file', 'ident_file', 'external_pid_file')",
-                   NULL, NULL, 0);
-
-    return err ? err
-               : pfs_pg_append_as_owner(&im->transfer.to, AUTO_CONF,
-                                        pfs_pg_sql_value(im->conn, 0, 0));
+    pfs_pg_owner_begin(c);
+    if (pfs_pg_read_as_owner(c->data, "postmaster.opts", &f) == 0) {
+        (void)!fgets(line, sizeof(line), f);
+        fclose(f);
+    }
+    pfs_pg_owner_end();
+    for (const char *at = line; (at = strstr(at, " \"-")); at++)
+        if (at[3] != 'D' && strncmp(at, " \"-c\" \"config_file=", 19) != 0) {
+            fprintf(stderr,
+                    "warning: the copy lacks the settings on the command line of the original's "
+                    "last start (%s/postmaster.opts); give them to `pagefs pg start --set`\n",
+                    c->data);
+            return;
+        }
 }
 
 /* Without a configured port, `pagefs pg start` would choose another one. */
-static int keep_port(const struct pfs_pg_import *im)
+static int keep_port(const struct pfs_pg_import *im, const struct pfs_pg_cluster *copy)
 {
-    char port[16];
+    char port[16], has[16];
     int err = 0;
 
     if (im->conn)
         snprintf(port, sizeof(port), "%s", pfs_pg_sql_port(im->conn));
     else
         err = pfs_pg_cluster_setting(&im->from, "port", port, sizeof(port));
-    return err || !*port ? err
-                         : pfs_pg_append_as_owner(&im->transfer.to, "postgresql.conf",
-                                                  pfs_path("\nport = %s\n", port).s);
+    if (err || !*port)
+        return err;
+    if ((err = pfs_pg_append_as_owner(copy, "postgresql.conf", pfs_path("port = %s\n", port).s)) ||
+        (err = pfs_pg_cluster_setting(copy, "port", has, sizeof(has))) || strcmp(has, port) == 0)
+        return err;
+    return pfs_pg_append_as_owner(copy, "postgresql.auto.conf", pfs_path("port = %s\n", port).s);
+}
+
+/* Whether the server lets this role see where its files are, and read them. */
+static int may_read(const struct pfs_pg_import *im, bool *may)
+{
+    const int err =
+        pfs_pg_sql(im->conn,
+                   *im->from.data ? "show config_file"
+                                  : "select pg_read_binary_file(current_setting('hba_file'), 0, 1)",
+                   NULL, NULL, 0);
+
+    *may = !err;
+    return err && strcmp(pfs_pg_sql_state(im->conn), "42501") != 0 ? err : 0;
+}
+
+/* Otherwise there is only what the base backup has brought: on Debian, nothing. */
+static int make_missing(const struct pfs_pg_cluster *copy)
+{
+    static const char *const files[][2] = {
+        {"postgresql.conf", ""}, {"pg_hba.conf", "local all all peer\n"}, {"pg_ident.conf", ""}};
+    bool found;
+    int err = 0;
+
+    for (unsigned i = 0; i < 3 && !err; i++) {
+        if ((err = pfs_look_for(copy->data, files[i][0], &found)) || found)
+            continue;
+        fprintf(stderr, "warning: copy %s by hand, since only a superuser can read it\n",
+                files[i][0]);
+        err = pfs_pg_append_as_owner(copy, files[i][0], files[i][1]);
+    }
+    return err;
+}
+
+/* Debian's files stay as they are, and become the copy's. */
+static int share_debian(const struct pfs_pg_config_source *from, const struct pfs_pg_cluster *copy)
+{
+    const char *config = from->cluster->config;
+    const struct pfs_path dir = pfs_path("%.*s", (int)(strrchr(config, '/') - config), config);
+    struct pfs_pg_cluster shared = *copy;
+    char file[PATH_MAX];
+    const int err = pfs_pg_config_carry_own(from, copy);
+
+    if (from->warns &&
+        pfs_pg_tool_last_line(from->cluster,
+                              PFS_ARGS("grep", "-RlF", "--include=*.conf", "-e",
+                                       pfs_path("%s/", from->cluster->data).s, dir.s),
+                              file, sizeof(file)))
+        fprintf(stderr, "warning: %s names the original's data directory: change it\n", file);
+    memcpy(shared.config, config, sizeof(shared.config));
+    return err ? err : pfs_pg_config_check_ssl(&shared);
+}
+
+static int carry(const struct pfs_pg_import *im, const struct pfs_pg_cluster *copy, bool is_trial)
+{
+    const bool stays_in_etc = im->switches && *pfs_pg_debian_name(&im->from).s;
+    struct pfs_pg_config_source from = {.cluster = &im->from, .warns = is_trial};
+    char *overrides = NULL;
+    bool may = false;
+    int err = im->conn ? may_read(im, &may) : 0;
+
+    from.conn = may ? im->conn : NULL;
+    if (err || stays_in_etc)
+        return err ? err : share_debian(&from, copy);
+    if (!may && !*im->from.data) {
+        if (is_trial)
+            return 0;
+        from.cluster = copy;
+        err = make_missing(copy);
+    }
+    if (!err && im->conn)
+        err = read_command_line(im->conn, &overrides);
+    from.overrides = overrides;
+    if (!err)
+        err = pfs_pg_config_carry(&from, copy);
+    free(overrides);
+    if (!err && (err = pfs_pg_config_check_ssl(copy)) && !im->switches) {
+        if (is_trial)
+            fprintf(stderr, "warning: %s\n", pfs_err_message());
+        err = 0;
+    }
+    return err || is_trial ? err : keep_port(im, copy);
 }
 
 int pfs_pg_import_config(const struct pfs_pg_import *im)
 {
-    const bool stays_in_etc = im->switches && *pfs_pg_debian_name(&im->from).s;
-    int err =
-        im->conn ? fetch(im, AUTO_CONF, "select pg_read_file('" AUTO_CONF "') || E'\\n'", NULL) : 0;
+    return carry(im, &im->transfer.to, false);
+}
 
-    if (err || stays_in_etc)
-        return err;
-    if (!*im->from.data)
-        err = fetch_all(im);
-    if (!err && im->conn)
-        err = keep_command_line(im);
-    if (!err)
-        err = pfs_pg_transfer_config(&im->transfer);
-    return err ? err : keep_port(im);
+int pfs_pg_import_try_config(const struct pfs_pg_import *im)
+{
+    struct pfs_pg_cluster trial = im->from;
+    int err = 0;
+
+    snprintf(trial.data, sizeof(trial.data), "%s/trial", im->private_dir);
+    snprintf(trial.config, sizeof(trial.config), "%s/trial/postgresql.conf", im->private_dir);
+    pfs_pg_owner_begin(&trial);
+    if (mkdir(trial.data, 0700) != 0)
+        err = pfs_fail_errno(errno, "%s", trial.data);
+    pfs_pg_owner_end();
+    if (!im->conn)
+        warn_of_last_start(&im->from);
+    return err ? err : carry(im, &trial, true);
 }

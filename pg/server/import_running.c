@@ -15,13 +15,14 @@
 #include "base/interrupt.h"
 #include "base/path.h"
 #include "base/progress.h"
-#include "pg/files/pg_wal_reader.h"
+#include "pg/server/commits.h"
 #include "pg/server/import.h"
 #include "pg/server/owner.h"
 #include "pg/server/run_tool.h"
 
-#define SLOT        "pagefs_import"
+#define SLOT        PFS_PG_IMPORT_SLOT
 #define CLOSE_BYTES (16 << 20) /* with no more WAL than this to replay, the pause is short */
+#define STANDBY_S   3600       /* for it to end */
 #define LOOK_MS     100
 #define GONE_PINGS  3 /* without an answer, in a row */
 
@@ -102,68 +103,101 @@ static int base_backup(const struct pfs_pg_import *im, const char *conninfo)
     return 0;
 }
 
-/* Postgres replicates neither slots nor the rows of unlogged tables. Of those, there is only a file
- * `_init` until it recovers. */
-static void warn_of_losses(const struct pfs_pg_import *im)
+static bool takes_the_rest(const struct pfs_pg_import *im)
 {
-    const struct pfs_pg_transfer *t = &im->transfer;
-    glob_t found = {0};
+    return im->switches && im->server.pid;
+}
+
+#define TO_KEEP "import the cluster while it is stopped, or by its directory with --switch-over"
+
+/* Postgres doesn't replicate slots. After a switch-over, physical ones can be made anew. */
+static void warn_of_slots(const struct pfs_pg_import *im)
+{
     char slots[512];
 
-    if (pfs_pg_sql(
-            im->conn,
-            "select string_agg(slot_name, ', ') from pg_replication_slots where slot_name <> $1 "
-            "and not temporary",
-            SLOT, slots, sizeof(slots)))
+    if (pfs_pg_sql(im->conn,
+                   "select string_agg(slot_name, ', ') from pg_replication_slots where slot_name "
+                   "<> '" SLOT "' and not temporary and (slot_type = 'logical' or not $1::bool)",
+                   im->switches ? "true" : "false", slots, sizeof(slots)))
         snprintf(slots, sizeof(slots), "the original doesn't tell whether it has any");
     if (*slots)
-        fprintf(stderr,
-                "warning: the copy has no replication slots; to keep them, import the "
-                "cluster while it is stopped: %s\n",
-                slots);
+        fprintf(stderr, "warning: the copy has no %sreplication slots; to keep them, %s: %s\n",
+                im->switches ? "logical " : "", TO_KEEP, slots);
+}
+
+/* Nor the rows of unlogged tables. Of those, there is only a file `_init` until it recovers. */
+static void warn_of_unlogged(const struct pfs_pg_transfer *t)
+{
+    glob_t found = {0};
+
     (void)glob(pfs_path("%s/base/*/*_init", t->to.data).s, GLOB_NOSORT, NULL, &found);
     (void)glob(pfs_path("%s/pg_tblspc/*/*/*/*_init", t->to.data).s, GLOB_NOSORT | GLOB_APPEND, NULL,
                &found);
     if (found.gl_pathc > 0)
-        fprintf(stderr, "warning: unlogged tables are empty in the copy; to keep their rows, "
-                        "import the cluster while it is stopped\n");
+        fprintf(stderr, "warning: unlogged tables are empty in the copy; to keep their rows, %s\n",
+                TO_KEEP);
     globfree(&found);
 }
 
 /* --- the switch-over -------------------------------------------------------------------------- */
 
-/* Nobody can connect to the standby, so it needs none of the original's configuration. */
-static int start_standby(const struct pfs_pg_import *im, const char *conninfo,
-                         struct pfs_pg_child *child)
+/* What replay needs of the original's settings: room for its prepared transactions, replication
+ * origins and WAL segments, and the libraries that write WAL records of their own. */
+static int add_needs(struct pfs_pg_session *conn, struct pfs_pg_settings *s)
 {
-    struct pfs_pg_cluster c = im->transfer.to;
-    struct pfs_pg_settings s = {0};
-    const char *const *settings =
-        PFS_ARGS("listen_addresses=", "hot_standby=off", "archive_mode=off", "ssl=off",
-                 "logging_collector=off", "restore_command=", "recovery_min_apply_delay=0",
-                 "wal_receiver_status_interval=1s", "primary_slot_name=" SLOT);
-    char prepared[32];
+    char custom[2] = "";
     int err =
-        pfs_pg_sql(im->conn, "show max_prepared_transactions", NULL, prepared, sizeof(prepared));
+        pfs_pg_sql_version(conn) < 15
+            ? 0
+            : pfs_pg_sql(conn, "select 1 from pg_get_wal_resource_managers() where not rm_builtin",
+                         NULL, custom, sizeof(custom));
 
     if (!err)
-        err = pfs_pg_settings_add_list(&s, settings);
-    if (!err && (pfs_pg_settings_add(&s, "max_prepared_transactions=%s", prepared) ||
-                 pfs_pg_settings_add(&s, "unix_socket_directories=%s", im->private_dir) ||
-                 pfs_pg_settings_add(&s, "hba_file=%s/hba", im->private_dir) ||
-                 pfs_pg_settings_add(&s, "primary_conninfo=%s", conninfo)))
-        err = PFS_ENOMEM;
-    if (!err)
-        err = pfs_pg_append_in(im->private_dir, "hba", "local all all reject\n");
-    if (!err)
-        err = pfs_pg_cluster_lock_tablespaces(&c);
-    snprintf(c.config, sizeof(c.config), "/dev/null");
-    if (!err)
-        err = pfs_pg_server_spawn(&c, &s, c.data, true, child);
-    pfs_pg_settings_release(&s);
-    if (!err)
-        close(child->log_fd);
+        err = pfs_pg_sql(conn,
+                         "select name || '=' || setting from pg_settings where name in ($1, "
+                         "'max_prepared_transactions', 'max_replication_slots', "
+                         "'max_active_replication_origins', 'min_wal_size', 'max_wal_size')",
+                         *custom ? "shared_preload_libraries" : "", NULL, 0);
+    for (int i = 0; !err && i < pfs_pg_sql_rows(conn); i++)
+        err = pfs_pg_settings_add(s, "%s", pfs_pg_sql_value(conn, i, 0));
     return err;
+}
+
+/* Nobody can connect to the standby, so it needs little of the original's configuration. But it
+ * reads postgresql.auto.conf, which may have what is left of a recovery from an archive. */
+static int standby_settings(const struct pfs_pg_import *im, const char *conninfo,
+                            struct pfs_pg_settings *s)
+{
+    int err = pfs_pg_settings_add_list(
+        s, PFS_ARGS("listen_addresses=", "hot_standby=off", "archive_mode=off", "ssl=off",
+                    "logging_collector=off", "shared_preload_libraries=", "restore_command=",
+                    "archive_cleanup_command=", "recovery_min_apply_delay=0", "recovery_target=",
+                    "recovery_target_name=", "recovery_target_time=", "recovery_target_xid=",
+                    "recovery_target_lsn=", "recovery_target_timeline=latest",
+                    "wal_receiver_status_interval=1s", "wal_receiver_timeout=1min",
+                    ("primary_slot_name=" SLOT)));
+
+    if (err || (err = add_needs(im->conn, s)) ||
+        (err = pfs_pg_settings_add(s, "unix_socket_directories=%s", im->private_dir)) ||
+        (err = pfs_pg_settings_add(s, "hba_file=%s/hba", im->private_dir)) ||
+        (err = pfs_pg_settings_add(s, "primary_conninfo=%s application_name=" SLOT, conninfo)))
+        return err;
+    return pfs_pg_append_in(im->private_dir, "hba", "local all all reject\n");
+}
+
+static int start_standby(const struct pfs_pg_import *im, const struct pfs_pg_settings *s,
+                         pid_t *pid)
+{
+    struct pfs_pg_cluster c = im->transfer.to;
+    struct pfs_pg_child child;
+    int err = pfs_pg_cluster_lock_tablespaces(&c);
+
+    snprintf(c.config, sizeof(c.config), "/dev/null");
+    if (err || (err = pfs_pg_server_spawn(&c, s, c.data, true, &child)))
+        return err;
+    close(child.log_fd);
+    *pid = child.pid;
+    return 0;
 }
 
 static int wait_a_moment(const struct pfs_pg_import *im, pid_t *standby)
@@ -224,6 +258,34 @@ static int check_original(const struct pfs_pg_import *im, const struct pfs_pg_ou
     return err;
 }
 
+/* The copy will wait for the same synchronous standbys, and can't be one of them itself. Only a
+ * superuser is sure to see them. */
+static int check_standbys(struct pfs_pg_session *conn)
+{
+    struct pfs_pg_synchrony sync = {0};
+    const int err = pfs_pg_sql_is_superuser(conn) ? pfs_pg_commits_synchrony(conn, SLOT, &sync) : 0;
+
+    if (err || sync.streaming >= sync.needed)
+        return err;
+    return pfs_fail(PFS_EAGAIN,
+                    "commits would wait for synchronous standbys, of which %u of %u are there: "
+                    "connect them, or change synchronous_standby_names = '%.200s'",
+                    sync.streaming, sync.needed, sync.names.s);
+}
+
+static int note_physical_slots(struct pfs_pg_import *im)
+{
+    const int err = pfs_pg_sql(im->conn,
+                               "select string_agg(slot_name, ',') from pg_replication_slots where "
+                               "slot_type = 'physical' and not temporary and slot_name <> $1",
+                               SLOT, NULL, 0);
+
+    if (err || !*pfs_pg_sql_value(im->conn, 0, 0))
+        return err;
+    im->physical_slots = strdup(pfs_pg_sql_value(im->conn, 0, 0));
+    return im->physical_slots ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
+}
+
 static int stop_original(struct pfs_pg_import *im, pid_t *standby)
 {
     struct pfs_pg_outage outage;
@@ -246,11 +308,15 @@ static int stop_original(struct pfs_pg_import *im, pid_t *standby)
 /* A server that shuts down first sends its standbys everything. */
 static int end_original(struct pfs_pg_import *im, const char *conninfo, pid_t *standby)
 {
-    int err = 0;
+    int err = check_standbys(im->conn);
 
-    (void)!pfs_pg_sql(im->conn, "checkpoint", NULL, NULL, 0); /* shortens the pause, if we may */
+    if (err)
+        return pfs_context(err, "the original keeps running");
     if (im->server.pid)
         return stop_original(im, standby);
+    err = note_physical_slots(im);
+    if (err)
+        return err;
     fprintf(stderr, "the copy has caught up: now stop the original, with mode fast. Waiting\n");
     /* The shutdown begins by ending connections, so one unanswered ping proves nothing. */
     for (unsigned silent = 0; !err && silent < GONE_PINGS;) {
@@ -260,57 +326,121 @@ static int end_original(struct pfs_pg_import *im, const char *conninfo, pid_t *s
     return err;
 }
 
-static int check_complete(const struct pfs_pg_cluster *copy)
+/* Find the checkpoint of the original's shutdown at the end of the copy's WAL. */
+static int find_shutdown(const struct pfs_pg_cluster *copy, struct pfs_pg_record *last,
+                         bool *is_replayed)
 {
     struct pfs_pg_control control;
-    struct pfs_pg_record last;
-    int err;
+    int err = pfs_pg_cluster_control(copy, PFS_PG_CONTROL_HEAD, &control);
 
-    if ((err = pfs_pg_cluster_control(copy, PFS_PG_CONTROL_HEAD, &control)) ||
-        (err = pfs_pg_wal_last(pfs_path("%s/pg_wal", copy->data).s, &control, control.timeline,
-                               control.checkpoint, &last)))
+    pfs_pg_owner_begin(copy);
+    if (!err)
+        err = pfs_pg_wal_last(pfs_path("%s/pg_wal", copy->data).s, &control, control.timeline,
+                              control.checkpoint, last);
+    pfs_pg_owner_end();
+    if (err)
         return pfs_context(err, "can't find out whether the copy has the last commits");
-    if (last.lsn && last.type == PFS_PG_CHECKPOINT_SHUTDOWN)
+    *is_replayed = control.checkpoint == last->lsn;
+    if (last->lsn && last->type == PFS_PG_CHECKPOINT_SHUTDOWN)
         return 0;
     return pfs_fail(PFS_EIO, "the original has crashed or was cut off, so the copy may lack its "
                              "last commits: go on with the original");
 }
 
-static int switch_over(struct pfs_pg_import *im, const char *conninfo)
+/* The standby was stopped with WAL that it had received, but not replayed. */
+static int replay_to(const struct pfs_pg_import *im, struct pfs_pg_settings *s, pfs_lsn lsn)
+{
+    pid_t standby;
+    int err;
+
+    if ((err = pfs_pg_settings_add(s, "recovery_target_lsn=%X/%X", (unsigned)(lsn >> 32),
+                                   (unsigned)lsn)) ||
+        (err = pfs_pg_settings_add_list(s, PFS_ARGS("recovery_target_inclusive=on",
+                                                    "recovery_target_action=shutdown",
+                                                    "primary_conninfo="))) ||
+        (err = start_standby(im, s, &standby)))
+        return err;
+    return pfs_pg_server_stop(standby, 0, STANDBY_S); /* it ends by itself */
+}
+
+/* Turn the standby, which has ended, into a cluster that can take the original's place. */
+static int complete(const struct pfs_pg_import *im, struct pfs_pg_settings *s)
 {
     const struct pfs_pg_cluster *copy = &im->transfer.to;
-    struct pfs_pg_child standby = {0};
-    int err = pfs_pg_append_as_owner(copy, "standby.signal", "");
+    struct pfs_pg_record shutdown = {0};
+    bool is_replayed = false;
+    int err = find_shutdown(copy, &shutdown, &is_replayed);
+
+    if (!err && takes_the_rest(im) && !is_replayed)
+        err = replay_to(im, s, shutdown.lsn);
+    if (err || (err = pfs_pg_cluster_unlock_tablespaces(copy)))
+        return err;
+    return takes_the_rest(im) ? pfs_pg_import_rest(im, &shutdown)
+                              : pfs_pg_remove_as_owner(copy, "standby.signal");
+}
+
+static int switch_over(struct pfs_pg_import *im, const char *conninfo)
+{
+    struct pfs_pg_settings s = {0};
+    pid_t standby = 0;
+    int err = pfs_pg_append_as_owner(&im->transfer.to, "standby.signal", "");
 
     if (!err)
-        err = start_standby(im, conninfo, &standby);
+        err = standby_settings(im, conninfo, &s);
     if (!err)
-        err = catch_up(im, &standby.pid);
+        err = start_standby(im, &s, &standby);
+    if (!err)
+        err = catch_up(im, &standby);
+    if (!err) /* shortens the pause, if we may */
+        (void)!pfs_pg_sql(im->conn, "checkpoint", NULL, NULL, 0);
+    if (!err && takes_the_rest(im))
+        pfs_pg_import_gather_wal(im);
     if (!err) /* as late as possible, but while a failure still does no harm */
         err = pfs_pg_import_config(im);
     if (!err)
-        err = end_original(im, conninfo, &standby.pid);
-    if (standby.pid > 0 && pfs_pg_server_stop(standby.pid, SIGINT, 3600))
+        err = end_original(im, conninfo, &standby);
+    if (standby > 0 && pfs_pg_server_stop(standby, SIGINT, STANDBY_S))
         err = PFS_EBUSY;
     if (!err)
-        err = pfs_pg_owner_run(copy, check_complete);
-    if (!err)
-        err = pfs_pg_cluster_unlock_tablespaces(copy);
-    return err ? err : pfs_pg_remove_as_owner(copy, "standby.signal");
+        err = complete(im, &s);
+    pfs_pg_settings_release(&s);
+    return err;
+}
+
+/* Check and note what a switch-over needs, before anything is copied. */
+static int prepare_switch(struct pfs_pg_import *im)
+{
+    char line[128];
+    int err = pfs_pg_sql(im->conn,
+                         "select pg_is_in_recovery(), setting from pg_settings "
+                         "where name = 'wal_segment_size'",
+                         NULL, NULL, 0);
+
+    if (err)
+        return err;
+    if (*pfs_pg_sql_value(im->conn, 0, 0) == 't')
+        return pfs_fail(PFS_EINVAL, "it is a standby: switch over from its primary");
+    im->segment_bytes = (uint32_t)strtoul(pfs_pg_sql_value(im->conn, 0, 1), NULL, 10);
+    err = check_standbys(im->conn);
+    if (err || !takes_the_rest(im))
+        return err;
+    if (!pfs_pg_tool_last_line(&im->from, PFS_ARGS("rsync", "--version"), line, sizeof(line)))
+        return pfs_fail(PFS_ENOENT, "rsync is needed, but isn't installed");
+    if (pfs_exists(im->from.data, "patroni.dynamic.json"))
+        fprintf(stderr, "warning: if Patroni manages this cluster, it will fail over when the "
+                        "original stops, unless you have run `patronictl pause`\n");
+    im->service = pfs_pg_import_service(im->server.pid);
+    return 0;
 }
 
 /* An earlier attempt has a complete base backup, and the original has kept the WAL for it. */
 static int find_earlier(const struct pfs_pg_import *im, bool *found)
 {
     char value[64];
-    int err = pfs_pg_sql(im->conn, "select pg_is_in_recovery()", NULL, value, sizeof(value));
+    int err =
+        pfs_pg_sql(im->conn, "select restart_lsn from pg_replication_slots where slot_name = $1",
+                   SLOT, value, sizeof(value));
 
-    if (!err && *value == 't')
-        return pfs_fail(PFS_EINVAL, "it is a standby: switch over from its primary");
-    if (!err)
-        err = pfs_pg_sql(im->conn,
-                         "select restart_lsn from pg_replication_slots where slot_name = $1", SLOT,
-                         value, sizeof(value));
     *found = false;
     if (!err && *value)
         err = pfs_look_for(im->transfer.to.data, "standby.signal", found);
@@ -329,13 +459,15 @@ int pfs_pg_import_running(struct pfs_pg_import *im)
 
     if (!err)
         err = check_links(&im->from);
-    if (!err && im->switches)
+    if (!err && im->switches && (err = prepare_switch(im)) == 0)
         err = find_earlier(im, &earlier);
     if (err)
         return err;
+    if (!takes_the_rest(im))
+        warn_of_slots(im);
     err = earlier ? 0 : base_backup(im, conninfo.s);
-    if (!err)
-        warn_of_losses(im);
+    if (!err && !takes_the_rest(im))
+        warn_of_unlogged(&im->transfer);
     if (!err)
         err = im->switches ? switch_over(im, conninfo.s) : pfs_pg_import_config(im);
     if (err && im->switches)

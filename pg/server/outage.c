@@ -104,15 +104,26 @@ int pfs_pg_outage_check_config(const struct pfs_pg_cluster *c, const struct pfs_
                     c->data);
 }
 
+static sigset_t ignored; /* during the outage */
+
+static void handle_ignored(void (*handler)(int))
+{
+    for (int number = 1; number < NSIG; number++)
+        if (sigismember(&ignored, number) == 1)
+            signal(number, handler);
+}
+
 void pfs_pg_outage_begin(void)
 {
-    sigset_t all;
+    pfs_interrupt_signals(&ignored);
+    handle_ignored(SIG_IGN);
+    sigprocmask(SIG_UNBLOCK, &ignored, NULL); /* blocked ones would stay pending */
+}
 
-    pfs_interrupt_signals(&all);
-    for (int number = 1; number < NSIG; number++)
-        if (sigismember(&all, number) == 1)
-            signal(number, SIG_IGN);
-    sigprocmask(SIG_UNBLOCK, &all, NULL); /* blocked ones would stay pending */
+void pfs_pg_outage_end(void)
+{
+    sigprocmask(SIG_BLOCK, &ignored, NULL);
+    handle_ignored(SIG_DFL);
 }
 
 /* --- afterwards ------------------------------------------------------------------------------- */

@@ -33,6 +33,9 @@ int pfs_pg_outage_check_config(const struct pfs_pg_cluster *c,
  * terminal. */
 void pfs_pg_outage_begin(void);
 
+/* A server runs again: these signals count again, as in pfs_catch_interrupts(). */
+void pfs_pg_outage_end(void);
+
 /* Run `pagefs pg start` with the server's port and settings. pgdata: below the branch's root.
  * unchanged: the branch is still the same, so an original stays one, and a copy a copy. */
 int pfs_pg_outage_start(const struct pfs_pg_outage *o, const char *volume, const char *branch,

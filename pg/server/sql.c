@@ -1,6 +1,7 @@
 #include "pg/server/sql.h"
 
 #include <libpq-fe.h>
+#include <pthread.h>
 #include <pwd.h>
 #include <stdlib.h>
 #include <string.h>
@@ -24,79 +25,206 @@ static int fail(const PGconn *conn)
 
 /* --- opening ---------------------------------------------------------------------------------- */
 
-/* role: for a connection string that names none; "" leaves that to libpq. */
-static PGconn *connect_as(const struct pfs_pg_cluster *c, const char *role, const char *conninfo)
+/* What a session needs, whatever the server, the database and the role have set for applications.
+ * These are sent with the request to connect, since a timeout could end even the first SET, and
+ * since programs and standbys can be given them in the same way. The database's users may have made
+ * functions with the names that we call. A version of 0 gets none. */
+static struct pfs_path options_for(int version)
 {
-    static const char *const keys[] = {"connect_timeout", "keepalives_idle", "user", "dbname",
-                                       NULL};
-    const char *const values[] = {"30", "10", role, conninfo, NULL};
+    static const char all[] =
+        "-c statement_timeout=0 -c lock_timeout=0 -c idle_in_transaction_session_timeout=0 "
+        "-c search_path= -c role=none -c exit_on_error=off -c standard_conforming_strings=on "
+        "-c default_transaction_read_only=off -c default_transaction_isolation=read\\ committed "
+        "-c DateStyle=ISO -c IntervalStyle=postgres";
+
+    return pfs_path("%s%s%s%s", version ? all : "",
+                    version >= 12 ? " -c wal_sender_timeout=2min" : "",
+                    version >= 14 ? " -c idle_session_timeout=0" : "",
+                    version >= 17 ? " -c transaction_timeout=0" : "");
+}
+
+struct login {
+    const struct pfs_pg_cluster *cluster;
+    const char *conninfo;
+    const char *role;     /* for a connection string that names none; "" leaves that to libpq */
+    const char *database; /* instead of that of the connection string, unless it is "" */
+    const char *options;  /* the same */
+};
+
+/* libpq looks for .pgpass, .pg_service.conf and certificates in $HOME, which is root's. Without that
+ * variable it finds the owner's by itself. Changing a variable that exists leaves the environment
+ * valid for other threads. */
+static void use_home_of(const struct pfs_pg_cluster *c, bool begin)
+{
+    static pthread_mutex_t mu = PTHREAD_MUTEX_INITIALIZER;
+    static struct pfs_path own; /* guarded by mu */
+    static unsigned users;      /* guarded by mu */
+    struct passwd user, *found;
+    char scratch[16384];
+
+    if (getuid() != 0 || !getenv("HOME") ||
+        getpwuid_r(c->uid, &user, scratch, sizeof(scratch), &found) != 0)
+        found = NULL;
+    pthread_mutex_lock(&mu);
+    if (begin && users++ == 0)
+        own = pfs_path("%s", found ? getenv("HOME") : "");
+    if (begin && *own.s && found)
+        setenv("HOME", user.pw_dir, 1);
+    if (!begin && --users == 0 && *own.s)
+        setenv("HOME", own.s, 1);
+    pthread_mutex_unlock(&mu);
+}
+
+/* The encoding SQL_ASCII turns conversions off, so that no name or path is refused or changed. */
+static PGconn *connect_once(const struct login *l)
+{
+    static const char *const keys[] = {"connect_timeout", "keepalives_idle", "user",
+                                       "options",         "dbname",          "dbname",
+                                       "options",         "client_encoding", NULL};
+    const struct pfs_path options = options_for(atoi(l->cluster->version));
+    const char *const values[] = {"30",        "10",       l->role,     options.s, l->conninfo,
+                                  l->database, l->options, "SQL_ASCII", NULL};
     PGconn *conn;
 
-    setenv("PGDATABASE", "postgres", 0);
-    pfs_pg_owner_begin(c);
+    use_home_of(l->cluster, true);
+    pfs_pg_owner_begin(l->cluster);
     conn = PQconnectdbParams(keys, values, 1);
     pfs_pg_owner_end();
+    use_home_of(l->cluster, false);
     return conn;
 }
 
-/* Connect, and run a first command. */
-static int open_session(const struct pfs_pg_cluster *c, const char *conninfo, const char *first,
-                        struct pfs_pg_session **out)
+/* Try another login, and if that works, go on with it. */
+static void try_instead(PGconn **conn, struct login *l, struct login other)
 {
-    const struct pfs_pg_role role = pfs_pg_role_choose(c, true);
-    const bool is_other = !getenv("PGUSER") && strcmp(role.name, c->user) != 0;
-    struct pfs_pg_session *s = *out = calloc(1, sizeof(*s));
-    int err;
+    PGconn *second = connect_once(&other);
+    const bool works = PQstatus(second) == CONNECTION_OK;
 
-    if (!s)
-        return pfs_fail(PFS_ENOMEM, "out of memory");
-    s->conn = connect_as(c, is_other ? role.name : "", conninfo);
-    if (is_other && PQstatus(s->conn) != CONNECTION_OK) { /* pg_hba.conf may admit only the owner */
-        PGconn *second = connect_as(c, "", conninfo);
-        const bool is_better = PQstatus(second) == CONNECTION_OK;
+    PQfinish(works ? *conn : second);
+    if (works) {
+        *conn = second;
+        *l = other;
+    }
+}
 
-        PQfinish(is_better ? s->conn : second);
-        s->conn = is_better ? second : s->conn;
+/* In any language, a server's message follows a colon and two spaces. */
+static bool refuses_database(const PGconn *conn)
+{
+    const char *said = PQstatus(conn) == CONNECTION_OK ? NULL : strstr(PQerrorMessage(conn), ":  ");
+
+    return said && PQdb(conn) && strstr(said, PQdb(conn));
+}
+
+/* A session in template1 would make CREATE DATABASE fail. */
+static void leave_template(PGconn **conn, struct login *l, struct pfs_path *name)
+{
+    PGresult *found = PQexec(*conn, "select datname from pg_catalog.pg_database where datallowconn "
+                                    "and not datistemplate order by oid");
+    struct login other = *l;
+
+    other.database = name->s;
+    for (int i = 0; i < PQntuples(found) && l->database != name->s; i++) {
+        *name = pfs_path("%s", PQgetvalue(found, i, 0));
+        try_instead(conn, l, other);
     }
-    if (PQstatus(s->conn) == CONNECTION_OK) {
-        PQclear(PQexec(s->conn, first));
-        if (!*PQerrorMessage(s->conn))
-            return 0;
-    }
-    err = fail(s->conn);
-    pfs_pg_sql_close(out);
-    return err;
+    PQclear(found);
+}
+
+/* All that we do concerns the whole cluster, so any database will do. name: room for one. */
+static PGconn *connect_anywhere(struct login *l, struct pfs_path *name)
+{
+    PGconn *conn = connect_once(l);
+    struct login other = *l;
+
+    other.database = "postgres";
+    if (refuses_database(conn) && strcmp(PQdb(conn), other.database) != 0)
+        try_instead(&conn, l, other);
+    if (!refuses_database(conn))
+        return conn;
+    other.database = "template1";
+    try_instead(&conn, l, other);
+    if (PQstatus(conn) == CONNECTION_OK)
+        leave_template(&conn, l, name);
+    return conn;
+}
+
+static bool may_name_database(const char *conninfo)
+{
+    PQconninfoOption *all = PQconninfoParse(conninfo, NULL);
+    bool named = getenv("PGDATABASE") || getenv("PGSERVICE");
+
+    for (const PQconninfoOption *o = all; o && o->keyword; o++)
+        named |= o->val && (!strcmp(o->keyword, "dbname") || !strcmp(o->keyword, "service"));
+    PQconninfoFree(all);
+    return named;
+}
+
+/* If the server's version wasn't known, or the user has given options, ours are still missing. */
+static PGconn *add_options(PGconn *conn, struct login *l)
+{
+    const struct pfs_path ours = options_for(PQserverVersion(conn) / 10000);
+    const struct pfs_path all = pfs_path("%s %s", PQoptions(conn), ours.s);
+    struct login again = *l;
+
+    if (strstr(PQoptions(conn), ours.s))
+        return conn;
+    PQfinish(conn);
+    again.options = all.s;
+    return connect_once(&again);
 }
 
 int pfs_pg_sql_open(const struct pfs_pg_cluster *c, const char *conninfo,
                     struct pfs_pg_session **out)
 {
-    /* The database's users may have made functions with the names that we call. And limits that are
-     * meant for applications must not end a switch-over half way. */
-    return open_session(c, conninfo,
-                        "set statement_timeout = 0; set search_path = ''; "
-                        "select set_config(name, '0', false) from pg_settings where name in "
-                        "('lock_timeout', 'idle_session_timeout', 'transaction_timeout')",
-                        out);
+    const struct pfs_pg_role role = pfs_pg_role_choose(c, true);
+    const bool is_other = !getenv("PGUSER") && strcmp(role.name, c->user) != 0;
+    const struct login as_owner = {c, conninfo, "", may_name_database(conninfo) ? "" : "postgres",
+                                   ""};
+    struct pfs_pg_session *s = *out = calloc(1, sizeof(*s));
+    struct login l = as_owner;
+    struct pfs_path database;
+    int err;
+
+    if (!s)
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    l.role = is_other ? role.name : "";
+    s->conn = connect_anywhere(&l, &database);
+    if (is_other && PQstatus(s->conn) != CONNECTION_OK) /* pg_hba.conf may admit only the owner */
+        try_instead(&s->conn, &l, as_owner);
+    if (PQstatus(s->conn) == CONNECTION_OK)
+        s->conn = add_options(s->conn, &l);
+    if (PQstatus(s->conn) == CONNECTION_OK)
+        return 0;
+    err = fail(s->conn);
+    pfs_pg_sql_close(out);
+    return err;
 }
 
+/* The environment must neither lead to another server, nor ask for one of another kind. */
 int pfs_pg_sql_open_local(const struct pfs_pg_cluster *c, const struct pfs_pg_server *server,
                           struct pfs_pg_session **out)
 {
-    return pfs_pg_sql_open(c, pfs_pg_conninfo_local(server).s, out);
+    return pfs_pg_sql_open(
+        c, pfs_path("%s hostaddr='' target_session_attrs=any", pfs_pg_conninfo_local(server).s).s,
+        out);
 }
 
 int pfs_pg_sql_hold_wal(const struct pfs_pg_cluster *c, const char *conninfo,
                         struct pfs_pg_session **out)
 {
-    const struct passwd *owner = getpwuid(c->uid);
-    const struct pfs_path all = pfs_path("passfile='%s/.pgpass' %s replication=true",
-                                         pfs_escaped(owner ? owner->pw_dir : "", '\'').s, conninfo);
-    const struct pfs_path first =
+    const struct pfs_path create =
         pfs_path("CREATE_REPLICATION_SLOT pagefs_%llx TEMPORARY PHYSICAL RESERVE_WAL",
                  (unsigned long long)pfs_wall_ns());
+    int err = pfs_pg_sql_open(c, pfs_path("%s replication=true", conninfo).s, out);
 
-    return open_session(c, all.s, first.s, out);
+    if (!*out)
+        return err;
+    PQclear(PQexec((*out)->conn, create.s));
+    if (!*PQerrorMessage((*out)->conn))
+        return 0;
+    err = fail((*out)->conn);
+    pfs_pg_sql_close(out);
+    return err;
 }
 
 void pfs_pg_sql_close(struct pfs_pg_session **s)
@@ -112,6 +240,18 @@ void pfs_pg_sql_close(struct pfs_pg_session **s)
 const char *pfs_pg_sql_user(const struct pfs_pg_session *s)
 {
     return PQuser(s->conn);
+}
+
+const char *pfs_pg_sql_database(const struct pfs_pg_session *s)
+{
+    return PQdb(s->conn);
+}
+
+bool pfs_pg_sql_is_superuser(const struct pfs_pg_session *s)
+{
+    const char *value = PQparameterStatus(s->conn, "is_superuser");
+
+    return value && strcmp(value, "on") == 0;
 }
 
 const char *pfs_pg_sql_port(const struct pfs_pg_session *s)
@@ -224,6 +364,7 @@ int pfs_pg_conninfo_of(struct pfs_pg_session *s, const char *dir, struct pfs_pat
     out->s[0] = '\0';
     for (const PQconninfoOption *o = all; o && o->keyword; o++)
         if (o->val && *o->val && *o->dispchar != '*' && strcmp(o->keyword, "passfile") != 0 &&
+            strcmp(o->keyword, "service") != 0 &&
             (!o->compiled || strcmp(o->val, o->compiled) != 0))
             pfs_pg_conninfo_add(out, o->keyword, o->val);
     PQconninfoFree(all);

@@ -1,9 +1,11 @@
 /* SQL sessions with Postgres servers. Nothing else in pagefs knows libpq.
  *
- * Every session is opened in the same way: with the rights of the cluster's owner; by default to
- * the database postgres; as a superuser (roles.h) unless the connection string or PGUSER names a
- * role; with a limit on the time to connect, and keepalives. It has an empty search_path, and none
- * of the time limits that are meant for applications. Threads: one for each session. */
+ * Every session is opened in the same way: with the rights of the cluster's owner, and the
+ * .pgpass and service file in that user's home; to the database postgres, or another if that is
+ * refused; as a superuser (roles.h) unless the connection string or PGUSER names a role; with a
+ * limit on the time to connect, and keepalives. It has an empty search_path, ISO dates, no
+ * conversion of encodings, and none of the limits that are meant for applications.
+ * Threads: one for each session. */
 #ifndef PFS_PG_SERVER_SQL_H
 #define PFS_PG_SERVER_SQL_H
 
@@ -46,8 +48,10 @@ bool pfs_pg_sql_is_busy(struct pfs_pg_session *s);
 /* Ask the postmaster to cancel the session's statement, if it has one, and wait for its answer. */
 void pfs_pg_sql_cancel(struct pfs_pg_session *s);
 
-/* The session's role, the server's port, and its major version. */
+/* The session's role and database, the server's port, and its major version. */
 const char *pfs_pg_sql_user(const struct pfs_pg_session *s);
+bool pfs_pg_sql_is_superuser(const struct pfs_pg_session *s);
+const char *pfs_pg_sql_database(const struct pfs_pg_session *s);
 const char *pfs_pg_sql_port(const struct pfs_pg_session *s);
 int pfs_pg_sql_version(const struct pfs_pg_session *s);
 
@@ -59,8 +63,8 @@ struct pfs_path pfs_pg_conninfo_local(const struct pfs_pg_server *server);
 void pfs_pg_conninfo_add(struct pfs_path *conninfo, const char *key, const char *value);
 /* Append all that a string from the user says, which may be a URI. False: it isn't one. */
 bool pfs_pg_conninfo_merge(struct pfs_path *conninfo, const char *given) PFS_MUST_USE;
-/* The string with which other programs make the same connection. Everybody can read command lines,
- * so a password goes into a file in `dir`. */
+/* The string with which other programs make the same connection, with the same settings.
+ * Everybody can read command lines, so a password goes into a file in `dir`. */
 int pfs_pg_conninfo_of(struct pfs_pg_session *s, const char *dir,
                        struct pfs_path *out) PFS_MUST_USE;
 /* Whether a server answers there, even if it lets nobody in. */

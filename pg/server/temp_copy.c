@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "pg/server/config_carry.h"
 #include "pg/server/copy_settings.h"
 #include "pg/server/isolation.h"
 #include "pg/server/owner.h"
@@ -98,7 +99,7 @@ static int copy_out(const struct pfs_pg_cluster *c, const char *target, struct p
     if (!err)
         err = pfs_pg_transfer_files(&t);
     if (!err)
-        err = pfs_pg_transfer_config(&t);
+        err = pfs_pg_config_carry(&(struct pfs_pg_config_source){.cluster = c}, &t.to);
     if (!err) /* other filesystems tear pages */
         err = pfs_pg_append_as_owner(&t.to, "postgresql.auto.conf", "\nfull_page_writes = on\n");
     if (!err && pfs_exists(t.to.data, "recovery.signal")) /* see pfs_pg_cluster_detach() */

@@ -12,7 +12,6 @@
 
 #include "base/beneath.h"
 #include "base/path.h"
-#include "pg/server/config_files.h"
 #include "pg/server/owner.h"
 #include "pg/server/run_tool.h"
 
@@ -185,65 +184,6 @@ int pfs_pg_transfer_files(const struct pfs_pg_transfer *t)
     if (!err)
         err = copy_dir(t, "pg_wal", "data/pg_wal", "*");
     return err ? err : each_name(t, t->from->data, "pg_tblspc", copy_tablespace);
-}
-
-/* --- configuration ---------------------------------------------------------------------------- */
-
-static int copy_config(const struct pfs_pg_transfer *t, const char *from, const char *name)
-{
-    if (access(from, F_OK) != 0)
-        return 0;
-    return pfs_pg_run_tool(t->from, PFS_ARGS("cp", "-rLT", "--remove-destination", from,
-                                             pfs_path("%s/%s", t->to.data, name).s));
-}
-
-static int copy_all_config(const struct pfs_pg_transfer *t, const char *dir)
-{
-    static const char *const files[][2] = {{"config_file", "postgresql.conf"},
-                                           {"hba_file", "pg_hba.conf"},
-                                           {"ident_file", "pg_ident.conf"}};
-    char path[PATH_MAX];
-    int err = copy_config(t, pfs_path("%s/conf.d", dir).s, "conf.d");
-
-    for (unsigned i = 0; i < 3 && !err; i++) {
-        err = pfs_pg_cluster_setting(t->from, files[i][0], path, sizeof(path));
-        if (!err)
-            err = copy_config(t, path, files[i][1]);
-    }
-    return err ? err : pfs_pg_config_inline(&t->to, dir);
-}
-
-/* Whatever is included by an absolute path may be missing here, or name the original's files. */
-static int check_config(const struct pfs_pg_cluster *copy)
-{
-    char data[PATH_MAX];
-
-    if (pfs_pg_cluster_setting(copy, "data_directory", data, sizeof(data)))
-        return pfs_context(PFS_EINVAL, "Postgres can't read the copy's configuration");
-    if (strcmp(data, copy->data) != 0)
-        return pfs_fail(PFS_EINVAL,
-                        "an included file sets data_directory, which would lead the copy to %s: "
-                        "move that setting to postgresql.conf",
-                        data);
-    return 0;
-}
-
-int pfs_pg_transfer_config(const struct pfs_pg_transfer *t)
-{
-    const char *slash = strrchr(t->from->config, '/');
-    int err = 0;
-
-    if (slash)
-        err =
-            copy_all_config(t, pfs_path("%.*s", (int)(slash - t->from->config), t->from->config).s);
-    if (!err)
-        err = pfs_pg_run_tool(
-            t->from,
-            PFS_ARGS("find", t->to.data, "-maxdepth", "2", "-type", "f", "-name", "*.conf", "-exec",
-                     "sed", "-i", "-E",
-                     "s/^\\s*(data_directory|hba_file|ident_file|external_pid_file)\\b/#&/I", "{}",
-                     "+"));
-    return err ? err : check_config(&t->to);
 }
 
 /* --- the end ---------------------------------------------------------------------------------- */

@@ -28,9 +28,6 @@ void pfs_pg_transfer_release(struct pfs_pg_transfer *t);
 
 /* Copy the files of a cluster that nobody changes. */
 int pfs_pg_transfer_files(const struct pfs_pg_transfer *t) PFS_MUST_USE;
-/* Give the copy the original's configuration if that is outside its data directory, and remove the
- * settings that lead to the original's files. Errors: PFS_EINVAL no server could start with it. */
-int pfs_pg_transfer_config(const struct pfs_pg_transfer *t) PFS_MUST_USE;
 /* Make the copy durable, and move it to its place. */
 int pfs_pg_transfer_finish(struct pfs_pg_transfer *t) PFS_MUST_USE;
 

@@ -11,8 +11,9 @@
 
 #include <cmocka.h>
 
+#include "pg/files/crc32c.h"
 #include "pg/server/branch_servers.h"
-#include "pg/server/config_files.h"
+#include "pg/server/config_text.h"
 #include "pg/server/copy_settings.h"
 #include "pg/server/listening.h"
 #include "pg/server/owner.h"
@@ -136,21 +137,74 @@ static void test_pg_server__opens_only_the_owners_plain_files(void **state)
     assert_int_equal(pfs_pg_cluster_control(&x->c, PFS_PG_CONTROL_ALL, &control), PFS_EACCES);
 }
 
+static int copy_config(const struct pg_cluster *x, enum pfs_pg_syntax syntax, const char *name)
+{
+    const struct pfs_path old = pfs_path("%s/old", x->root);
+    const struct pfs_pg_config_copy how = {&(struct pfs_pg_config_source){.cluster = &x->c}, old.s,
+                                           &x->c, syntax, NULL};
+
+    return pfs_pg_config_copy(&how, pfs_path("%s/etc/%s", x->root, name).s, name);
+}
+
 static void test_pg_server__inlines_includes_that_would_be_lost(void **state)
 {
-    struct pg_cluster *x = *state;
+    const struct pg_cluster *x = *state;
 
     pg_dir_put_text(x->root, "etc/more.d/2.conf", "b = 2");
     pg_dir_put_text(x->root, "etc/more.d/1.conf", "a = 1\n");
-    pg_cluster_put(&x->c, "postgresql.conf",
-                   "include_dir 'more.d' # why\ninclude '/abs'\ninclude_if_exists = none\n");
-    strcpy(x->c.config, pfs_path("%s/postgresql.conf", x->c.data).s);
-    assert_int_equal(pfs_pg_config_inline(&x->c, pfs_path("%s/etc", x->root).s), 0);
-    assert_string_equal(pg_cluster_get(&x->c, "postgresql.conf").s,
+    pg_dir_put_text(x->root, "etc/more.d/3.conf/is a directory", "");
+    pg_dir_put_text(x->root, "etc/a.conf",
+                    "include_dir 'more.d' # why\ninclude '/abs'\ninclude_if_exists = none\n");
+    assert_int_equal(copy_config(x, PFS_PG_SETTINGS_FILE, "a.conf"), 0);
+    assert_string_equal(pg_cluster_get(&x->c, "a.conf").s,
                         "# copied in by pagefs: include_dir 'more.d' # why\na = 1\nb = 2\n"
                         "include '/abs'\n# copied in by pagefs: include_if_exists = none\n");
-    pg_cluster_put(&x->c, "postgresql.conf", "include 'missing'\n");
-    assert_int_equal(pfs_pg_config_inline(&x->c, x->root), PFS_ENOENT);
+    pg_dir_put_text(x->root, "etc/b.conf", "include 'missing'\n");
+    assert_int_equal(copy_config(x, PFS_PG_SETTINGS_FILE, "b.conf"), PFS_ENOENT);
+    pg_dir_put_text(x->root, "etc/c.conf", "include '../etc/c.conf'\n");
+    assert_int_equal(copy_config(x, PFS_PG_SETTINGS_FILE, "c.conf"), PFS_EINVAL);
+}
+
+static void test_pg_server__settings_leave_the_original(void **state)
+{
+    const struct pg_cluster *x = *state;
+
+    pg_dir_put_text(x->root, "etc/a.conf", "include_dir=conf.d\r\ninclude.x = 'y'");
+    pg_dir_put_text(x->root, "etc/conf.d/1.conf", "INCLUDE '../it''s'\r\n");
+    pg_dir_put_text(x->root, "etc/it's", pfs_path("include '%s/old/b'", x->root).s);
+    pg_dir_put_text(x->root, "old/b",
+                    pfs_path(" HBA_file 'x'\nssl_key_file='%s/old/a/k'", x->root).s);
+    assert_int_equal(copy_config(x, PFS_PG_SETTINGS_FILE, "a.conf"), 0);
+    pg_cluster_put(&x->c, "conf.d/gone.conf", "");
+    assert_int_equal(copy_config(x, PFS_PG_SETTINGS_FILE, "a.conf"), 0);
+    assert_false(pfs_exists(x->c.data, "conf.d/gone.conf"));
+    assert_string_equal(pg_cluster_get(&x->c, "a.conf").s,
+                        "include_dir=conf.d\r\ninclude.x = 'y'\n");
+    assert_non_null(strstr(pg_cluster_get(&x->c, "conf.d/1.conf").s,
+                           "\n# HBA_file 'x'\nssl_key_file = 'a/k'\n"));
+}
+
+static void test_pg_server__rules_keep_their_lists(void **state)
+{
+    const struct pg_cluster *x = *state;
+    const struct pfs_path path = pfs_path("%s/etc/more/admins", x->root);
+    const struct pfs_path other = pfs_path("admins.%08x", pfs_crc32c(0, path.s, strlen(path.s)));
+
+    pg_dir_put_text(x->root, "etc/hba",
+                    "local \"@db\" a,@admins trust # @no\ninclude \"more/hba\" # why\n");
+    pg_dir_put_text(x->root, "etc/admins", "include @\"the rest\"\r\n");
+    pg_dir_put_text(x->root, "etc/the rest", "carl");
+    pg_dir_put_text(x->root, "etc/more/hba", "local @/abs @admins peer");
+    pg_dir_put_text(x->root, "etc/more/admins", "dora\n");
+    assert_int_equal(copy_config(x, PFS_PG_RULES_FILE, "hba"), 0);
+    assert_string_equal(pg_cluster_get(&x->c, "hba").s,
+                        pfs_path("local \"@db\" a,@\"admins\" trust # @no\n"
+                                 "# copied in by pagefs: include \"more/hba\" # why\n"
+                                 "local @\"/abs\" @\"%s\" peer\n",
+                                 other.s)
+                            .s);
+    assert_string_equal(pg_cluster_get(&x->c, "the rest").s, "carl\n");
+    assert_string_equal(pg_cluster_get(&x->c, other.s).s, "dora\n");
 }
 
 /* With a program that only answers `postgres -D DATA -c CONFIG -C NAME`. */
@@ -200,6 +254,8 @@ int main(void)
         TEST(test_pg_server__a_pid_file_proves_nothing),
         TEST(test_pg_server__opens_only_the_owners_plain_files),
         TEST(test_pg_server__inlines_includes_that_would_be_lost),
+        TEST(test_pg_server__settings_leave_the_original),
+        TEST(test_pg_server__rules_keep_their_lists),
         TEST(test_pg_server__a_copy_is_kept_apart),
     };
 
