@@ -15,6 +15,7 @@
 #include "fs/client/locate.h"
 #include "pg/server/isolation.h"
 #include "pg/server/roles.h"
+#include "pg/server/sql.h"
 #include "pg/server/temp_copy.h"
 #include "tools/cli/cmd.h"
 #include "tools/cli/moment.h"
@@ -27,8 +28,9 @@ struct session {
     struct pfs_temp_branch place;
     struct pfs_pg_cluster cluster;
     struct pfs_pg_child server;
-    struct pfs_pg_role role; /* as whom psql connects by default */
-    char **psql_argv;        /* [0] is reserved for the program's name */
+    struct pfs_pg_role role;  /* as whom psql connects by default */
+    struct pfs_path database; /* and to which */
+    char **psql_argv;         /* [0] is reserved for the program's name */
 };
 
 /* --- signals: blocked, and handled at suitable moments ---------------------------------------- */
@@ -80,7 +82,7 @@ static const char *set_environment(void *session)
     setenv("PGPORT", PFS_PG_TEMP_PORT, 1);
     if (*s->role.name)
         setenv("PGUSER", s->role.name, 0);
-    setenv("PGDATABASE", "postgres", 0);
+    setenv("PGDATABASE", s->database.s, 0);
     return NULL;
 }
 
@@ -110,6 +112,7 @@ static int run_psql(struct session *s)
     int status, signal;
 
     s->role = pfs_pg_role_choose(&s->cluster, false);
+    s->database = pfs_pg_sql_default_database(&s->cluster);
     s->psql_argv[0] = program.s;
     if (pfs_child_start(&psql))
         return -1;

@@ -242,9 +242,17 @@ const char *pfs_pg_sql_user(const struct pfs_pg_session *s)
     return PQuser(s->conn);
 }
 
-const char *pfs_pg_sql_database(const struct pfs_pg_session *s)
+struct pfs_path pfs_pg_sql_default_database(const struct pfs_pg_cluster *c)
 {
-    return PQdb(s->conn);
+    struct pfs_path name = {"postgres"};
+    struct pfs_pg_session *s = NULL;
+    struct pfs_pg_server server;
+
+    pfs_pg_server_look(c->data, &server);
+    if (server.pid && !getenv("PGDATABASE") && pfs_pg_sql_open_local(c, &server, &s) == 0)
+        name = pfs_path("%s", PQdb(s->conn));
+    pfs_pg_sql_close(&s);
+    return name;
 }
 
 bool pfs_pg_sql_is_superuser(const struct pfs_pg_session *s)

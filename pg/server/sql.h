@@ -48,12 +48,14 @@ bool pfs_pg_sql_is_busy(struct pfs_pg_session *s);
 /* Ask the postmaster to cancel the session's statement, if it has one, and wait for its answer. */
 void pfs_pg_sql_cancel(struct pfs_pg_session *s);
 
-/* The session's role and database, the server's port, and its major version. */
+/* The session's role, whether that is a superuser, the server's port, and its major version. */
 const char *pfs_pg_sql_user(const struct pfs_pg_session *s);
 bool pfs_pg_sql_is_superuser(const struct pfs_pg_session *s);
-const char *pfs_pg_sql_database(const struct pfs_pg_session *s);
 const char *pfs_pg_sql_port(const struct pfs_pg_session *s);
 int pfs_pg_sql_version(const struct pfs_pg_session *s);
+
+/* The database for a user who names none: postgres, unless the cluster's server refuses that. */
+struct pfs_path pfs_pg_sql_default_database(const struct pfs_pg_cluster *c);
 
 /* --- connection strings ----------------------------------------------------------------------- */
 

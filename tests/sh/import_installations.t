@@ -21,7 +21,7 @@ ln -s "$etc/key" "$old/server.key"
 printf '%s\n' >>"$etc/postgresql.conf" "listen_addresses = '127.0.0.1'" 'shared_buffers = 8MB' \
     'wal_level = logical' 'max_prepared_transactions = 2' 'wal_retrieve_retry_interval = 100ms' \
     'archive_mode = on' "archive_command = 'test -e $T/open && touch $T/archive/%f'" 'ssl = on' \
-    "ssl_cert_file = '$old/certificate'" "ident_file = '$etc/pg_ident.conf'" "include_dir conf.d"
+    "ssl_cert_file = '$old/certificate'" "ident_file = '$etc/pg_ident.conf'" "include_dir 'conf.d'"
 printf "# caf\xe9\r\ninclude_if_exists '../site.conf'" >"$etc/conf.d/local.conf"
 printf "include '%s'\r\n" "$old/inside.conf" >"$etc/site.conf"
 printf 'work_mem = 7MB' >"$old/inside.conf"
