@@ -16,17 +16,20 @@
 
 /* --- the original ----------------------------------------------------------------------------- */
 
-/* A running server knows where its configuration is, however it was told. */
+/* A running server knows where its configuration is, however it was told. But it can't make itself
+ * one of Debian's clusters, which root starts and stops by name. */
 static int find_running(const struct pfs_pg_options *o, struct pfs_pg_import *im)
 {
-    const int err = pfs_pg_sql_open_local(&im->from, &im->server, &im->conn);
+    struct pfs_pg_cluster *c = &im->from;
+    const int err = pfs_pg_sql_open_local(c, &im->server, &im->conn);
 
-    if (err || (!pfs_pg_settings_find(&o->settings, "config_file") &&
-                pfs_pg_sql(im->conn, "show config_file", NULL, im->from.config,
-                           sizeof(im->from.config)) == 0 &&
-                strcmp(im->from.config, pfs_path("%s/postgresql.conf", im->server.data).s) != 0))
+    if (err)
         return err;
-    return pfs_pg_cluster_find_config(&im->from, &o->settings, false);
+    if (pfs_pg_settings_find(&o->settings, "config_file") ||
+        pfs_pg_sql(im->conn, "show config_file", NULL, c->config, sizeof(c->config)) ||
+        *pfs_pg_debian_name(c).s)
+        return pfs_pg_cluster_find_config(c, &o->settings, false);
+    return 0;
 }
 
 static int find_here(const char *dir, const struct pfs_pg_options *o, struct pfs_pg_import *im)
@@ -166,26 +169,33 @@ static int go_back(const struct pfs_pg_import *im, int err, bool is_replaced)
     return pfs_fail(err, "%s%s", why.s, failed ? "" : "; the original runs again");
 }
 
-/* Like pg_upgrade, see to it that nobody starts the original by mistake, also after a power cut. A
- * service manager may have done so already. */
-static int retire_original(const struct pfs_pg_import *im)
+/* A service manager may have started the original again. */
+static int check_still_stopped(const struct pfs_pg_import *im)
 {
-    const struct pfs_path control = pfs_path("%s/global/pg_control", im->from.data);
-    const struct pfs_path old = pfs_path("%s.old", control.s);
-    const struct pfs_path copy = pfs_path("%s/global/pg_control", im->transfer.to.data);
+    struct pfs_pg_control theirs, ours;
     bool is_locked;
-    char line[2];
     int err;
 
-    if ((err = pfs_pg_run_tool(&im->from, PFS_ARGS("mv", control.s, old.s))) ||
-        (err = pfs_pg_run_tool(&im->from,
-                               PFS_ARGS("sync", pfs_path("%s/global", im->from.data).s))) ||
+    if ((err = pfs_pg_cluster_control(&im->from, PFS_PG_CONTROL_HEAD, &theirs)) ||
+        (err = pfs_pg_cluster_control(&im->transfer.to, PFS_PG_CONTROL_HEAD, &ours)) ||
         (err = pfs_look_for(im->from.data, "postmaster.pid", &is_locked)))
         return err;
-    if (is_locked ||
-        !pfs_pg_tool_last_line(&im->from, PFS_ARGS("cmp", "-s", old.s, copy.s), line, sizeof(line)))
-        return pfs_fail(PFS_ECHANGED, "the original was started again meanwhile");
-    return 0;
+    return is_locked || theirs.checkpoint != ours.checkpoint
+               ? pfs_fail(PFS_ECHANGED, "the original was started again meanwhile")
+               : 0;
+}
+
+/* Like pg_upgrade, see to it that nobody starts the original by mistake, also after a power cut. */
+static int retire_original(const struct pfs_pg_import *im)
+{
+    const struct pfs_path global = pfs_path("%s/global", im->from.data);
+    const struct pfs_path control = pfs_path("%s/pg_control", global.s);
+    int err = check_still_stopped(im);
+
+    if (!err)
+        err =
+            pfs_pg_run_tool(&im->from, PFS_ARGS("mv", control.s, pfs_path("%s.old", control.s).s));
+    return err ? err : pfs_pg_run_tool(&im->from, PFS_ARGS("sync", global.s));
 }
 
 /* Its standbys had all WAL when the original shut down, so their slots can begin now. */

@@ -13,7 +13,7 @@ keep() { adopt "$(head -n1 "$1/postmaster.pid")"; }
 # ---- the original --------------------------------------------------------------------------------
 
 pg_init "$old" -U shop --wal-segsize=64 --no-sync || bail 'no cluster'
-install -do postgres "$etc" "$etc/conf.d" "$T/archive" "$T/far" "$T/home" "$T/standby"
+install -do postgres "$etc" "$etc/conf.d" "$T/archive" "$T/far" "$T/home" "$T/standby" "$T/far2"
 mv "$old"/{postgresql,pg_hba,pg_ident}.conf "$etc"
 as_postgres openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=x \
     -keyout "$etc/key" -out "$old/certificate" 2>"$T/.out" && chmod 600 "$etc/key"
@@ -46,7 +46,7 @@ sql "$port" 'insert into t values (1)'
 sql "$port" "begin; insert into t values (2); prepare transaction 'open'"
 chmod 700 "$T/standby"
 as_postgres "$PGBIN/pg_basebackup" -d "port=$port application_name=second" -D "$T/standby" \
-    -NRCS second -c fast || bail 'no base backup'
+    -T "$T/far=$T/far2" -NRCS second -c fast 2>"$T/.out" || bail 'no base backup'
 grep -v '^ssl\|^archive' "$etc/postgresql.conf" | sed '/^include_dir/d' >"$T/standby/postgresql.conf"
 echo 'local all all trust' >"$T/standby/pg_hba.conf"
 limits=(statement_timeout=1 lock_timeout=1 idle_in_transaction_session_timeout=1
