@@ -61,14 +61,16 @@ static int copy_ssl_file(const void *ctx, const char *name)
 
     if (*name == '/' || strstr(name, ".."))
         return 0;
-    pfs_pg_owner_begin(how->to);
     for (const char *slash = name; (slash = strchr(slash + 1, '/'));)
-        (void)mkdir(pfs_path("%s/%.*s", how->to->data, (int)(slash - name), name).s, 0700);
-    pfs_pg_owner_end();
+        pfs_pg_config_make_dir(how->to, pfs_path("%.*s", (int)(slash - name), name).s);
     err = pfs_pg_config_read(how->from, pfs_path("%s/%s", how->from_data, name).s, &text);
     if (!err && strlen((char *)text.data) == text.len) /* otherwise it is no text */
         err = pfs_pg_replace_as_owner(how->to, name, (char *)text.data);
     pfs_buf_release(&text);
+    pfs_pg_owner_begin(how->to); /* Postgres refuses a key that the group can read */
+    if (!err)
+        (void)chmod(pfs_path("%s/%s", how->to->data, name).s, 0600);
+    pfs_pg_owner_end();
     return err == PFS_ENOENT ? 0 : err;
 }
 

@@ -129,6 +129,16 @@ static bool is_listed(const struct pfs_buf *names, const char *name)
     return false;
 }
 
+void pfs_pg_config_make_dir(const struct pfs_pg_cluster *to, const char *name)
+{
+    struct stat data;
+
+    pfs_pg_owner_begin(to);
+    if (stat(to->data, &data) == 0)
+        (void)mkdir(pfs_path("%s/%s", to->data, name).s, data.st_mode & 0750);
+    pfs_pg_owner_end();
+}
+
 /* See to it that the copy has the directory, with no files that the original has lost since. */
 static int prepare_dir(const struct pfs_pg_cluster *to, const char *name, const struct pfs_buf *has)
 {
@@ -136,9 +146,7 @@ static int prepare_dir(const struct pfs_pg_cluster *to, const char *name, const 
     struct pfs_buf old;
     int err;
 
-    pfs_pg_owner_begin(to);
-    (void)mkdir(dir.s, 0700);
-    pfs_pg_owner_end();
+    pfs_pg_config_make_dir(to, name);
     err = pfs_pg_config_list(&(struct pfs_pg_config_source){.cluster = to}, dir.s, &old);
     for (size_t at = 0; !err && at < old.len; at += strlen((char *)old.data + at) + 1)
         if (!is_listed(has, (char *)old.data + at))

@@ -28,4 +28,7 @@ struct pfs_pg_config_copy {
 int pfs_pg_config_copy(const struct pfs_pg_config_copy *how, const char *path,
                        const char *name) PFS_MUST_USE;
 
+/* Make a directory in the copy's data directory, with the same access, unless it is there. */
+void pfs_pg_config_make_dir(const struct pfs_pg_cluster *to, const char *name);
+
 #endif

@@ -29,6 +29,7 @@ static int copy_listed(const struct pfs_pg_import *im, const char *from, const c
                        const char *which)
 {
     FILE *out = NULL;
+    bool is_empty;
     int fd = -1, err;
 
     pfs_pg_owner_begin(&im->from);
@@ -39,15 +40,16 @@ static int copy_listed(const struct pfs_pg_import *im, const char *from, const c
     }
     if (!err)
         err = list(from, arg, out);
+    is_empty = !err && ftell(out) == 0;
     if (out && fclose(out) != 0 && !err)
         err = pfs_fail_errno(errno, "%s/" LIST, im->private_dir);
     pfs_pg_owner_end();
-    return err ? err
-               : pfs_pg_run_tool(&im->from,
-                                 PFS_ARGS("rsync", "-rLp", "--no-implied-dirs", "--whole-file",
-                                          "--from0", which,
-                                          pfs_path("--files-from=%s/" LIST, im->private_dir).s,
-                                          pfs_path("%s/", from).s, pfs_path("%s/", to).s));
+    if (err || is_empty)
+        return err;
+    return pfs_pg_run_tool(&im->from,
+                           PFS_ARGS("rsync", "-rLp", "--no-implied-dirs", "--whole-file", "--from0",
+                                    which, pfs_path("--files-from=%s/" LIST, im->private_dir).s,
+                                    pfs_path("%s/", from).s, pfs_path("%s/", to).s));
 }
 
 /* --- the WAL ---------------------------------------------------------------------------------- */
@@ -166,26 +168,49 @@ static int stop_at_error(const char *path, int errnum)
     return errnum != ENOENT && errnum != ENOTDIR;
 }
 
-/* Clusters of other versions may share a tablespace's directory. */
-static int list_unlogged(const char *data, const char *version, FILE *out)
+/* Find what matches a pattern below a directory. Free *found in any case. */
+static int find_all(const char *dir, const char *pattern, glob_t *found)
 {
-    const struct pfs_path top = as_pattern(data);
-    const struct pfs_path patterns[] = {
-        pfs_path("%s/base/[0-9]*/[0-9]*_init", top.s),
-        pfs_path("%s/pg_tblspc/[0-9]*/PG_%s_*/[0-9]*/[0-9]*_init", top.s, version)};
-    int err = 0;
+    const int result =
+        glob(pfs_path("%s/%s", as_pattern(dir).s, pattern).s, GLOB_NOSORT, stop_at_error, found);
 
-    for (unsigned i = 0; i < 2 && !err; i++) {
-        glob_t found = {0};
-        const int result = glob(patterns[i].s, GLOB_NOSORT, stop_at_error, &found);
+    return result == 0 || result == GLOB_NOMATCH
+               ? 0
+               : pfs_fail(PFS_EIO, "can't look for unlogged tables in %s", dir);
+}
 
-        if (result != 0 && result != GLOB_NOMATCH)
-            err = pfs_fail(PFS_EIO, "can't look for unlogged tables in %s", data);
-        for (size_t k = 0; k < found.gl_pathc && !err; k++)
-            err = list_forks(data, found.gl_pathv[k] + strlen(data) + 1, out);
-        globfree(&found);
-    }
+/* In a tablespace, or in `base`. */
+static int list_unlogged(const char *dir, const char *unused, FILE *out)
+{
+    glob_t found = {0};
+    int err = find_all(dir, "[0-9]*/[0-9]*_init", &found);
+
+    (void)unused;
+    for (size_t i = 0; i < found.gl_pathc && !err; i++)
+        err = list_forks(dir, found.gl_pathv[i] + strlen(dir) + 1, out);
+    globfree(&found);
     return err;
+}
+
+static int take_unlogged_in(const struct pfs_pg_import *im, const char *name)
+{
+    return copy_listed(im, pfs_path("%s/%s", im->from.data, name).s,
+                       pfs_path("%s/%s", im->transfer.to.data, name).s, list_unlogged, NULL, "-I");
+}
+
+/* Clusters of other versions may share a tablespace's directory. */
+static int take_unlogged(const struct pfs_pg_import *im)
+{
+    glob_t found = {0};
+    int err;
+
+    pfs_pg_owner_begin(&im->from);
+    err = find_all(im->from.data, pfs_path("pg_tblspc/[0-9]*/PG_%s_*", im->from.version).s, &found);
+    pfs_pg_owner_end();
+    for (size_t i = 0; i < found.gl_pathc && !err; i++)
+        err = take_unlogged_in(im, found.gl_pathv[i] + strlen(im->from.data) + 1);
+    globfree(&found);
+    return err ? err : take_unlogged_in(im, "base");
 }
 
 /* --- all of it -------------------------------------------------------------------------------- */
@@ -218,8 +243,7 @@ int pfs_pg_import_rest(const struct pfs_pg_import *im, const struct pfs_pg_recor
     /* From here on it is no standby that another attempt could go on with. */
     if ((err = pfs_pg_remove_as_owner(to, "standby.signal")) || (err = take_wal(im, end)) ||
         (err = take_dir(im, "pg_replslot")) || (err = take_dir(im, "pg_logical")) ||
-        (err = take_dir(im, "pg_stat")) ||
-        (err = copy_listed(im, from->data, to->data, list_unlogged, from->version, "-I")))
+        (err = take_dir(im, "pg_stat")) || (err = take_unlogged(im)))
         return err;
     return pfs_pg_run_tool(from,
                            PFS_ARGS("cp", "-T", pfs_path("%s/global/pg_control", from->data).s,

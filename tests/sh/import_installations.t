@@ -61,6 +61,7 @@ sql "$port" "$(printf 'alter role shop set %s; ' "${limits[@]}")"
 facts="select current_setting('work_mem'), current_setting('temp_buffers'), sum(n) from t"
 printf '%s\n' '[it]' host=127.0.0.1 "port=$port" user=shop >"$T/home/.pg_service.conf"
 as_postgres sh -c "umask 077; echo '*:*:*:shop:secret' >'$T/home/.pgpass'"
+# feature: timeouts and defaults of roles
 # shellcheck disable=SC2016 # for the inner shell
 tells 0 'has no replication slots' 'a service of the owner, with timeouts and no database postgres' \
     env -u PGUSER -u PGDATABASE HOME=/root unshare -m sh -c \
@@ -88,11 +89,11 @@ said=$(switch 2>&1)
 is $? 0 'a switch-over' || bail "$said"
 keep "$T/new-db/data"
 rm -r "$old" "$etc" "$T/far"
-# feature: synchronous standbys of an import
 is "$(sql "$port" "select count(*) from pg_stat_replication where sync_state = 'sync'")" 1 \
     '... ends when the synchronous standby is back'
 # feature: configuration files
 is "$(sql "$port" "$facts")" '7MB|9MB|1' "... needs none of the original's files"
+# feature: unlogged tables
 is "$(sql "$port" 'select * from near, far where near.n = 1')" '1|2' '... keeps unlogged tables'
 is "$(sql "$port" "select string_agg(slot_name, ' ' order by slot_name) from pg_replication_slots
     where restart_lsn is not null")" 'late second sink' '... and slots'
