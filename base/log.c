@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "base/quote.h"
+#include "base/user_dir.h"
 
 static atomic_int max_level = PFS_LOG_INFO;
 static atomic_bool use_syslog, add_time;
@@ -36,10 +37,8 @@ void pfs_log_add_time(void)
 
 void pfs_log_to_syslog(const char *ident)
 {
-    const char *home = geteuid() == 0 ? NULL : getenv("HOME");
-
-    snprintf(spare_file, sizeof(spare_file), "%s%spagefs.log", home ? home : "/var/log",
-             home ? "/." : "/");
+    snprintf(spare_file, sizeof(spare_file), "%s",
+             pfs_user_place("/var/log/pagefs.log", ".pagefs.log").s);
     program = ident;
     openlog(ident, LOG_PID, LOG_DAEMON);
     atomic_store(&use_syslog, true);

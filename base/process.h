@@ -6,6 +6,8 @@
  * supervisors may leave them. Otherwise the next file to be opened, perhaps a journal segment,
  * would get one of their numbers, and printed text and log lines would be written into it.
  *
+ * Sets the usual PATH if there is none, as under mount(8), for the programs that this one starts.
+ *
  * Also makes writes to a broken pipe or connection fail with EPIPE instead of ending the process.
  * Programs started from this one get the default action back. Call this before starting threads. */
 void pfs_process_begin(void);

@@ -3,13 +3,15 @@
 #include <sys/wait.h>
 
 #include "base/child.h"
+#include "base/user_dir.h"
 #include "objstore/auth_keys.h"
 
 #define PRINTED_MAX 65536
 
 int pfs_auth_process(const char *command, uint64_t deadline_ns, struct pfs_auth_keys *keys)
 {
-    struct pfs_child child = {.args = PFS_ARGS("/bin/sh", "-c", command),
+    const struct pfs_path home = pfs_path("HOME=%s", pfs_user_home().s); /* for a "~" in it */
+    struct pfs_child child = {.args = PFS_ARGS("/usr/bin/env", home.s, "/bin/sh", "-c", command),
                               .in = PFS_CHILD_NULL,
                               .out = PFS_CHILD_CAPTURE,
                               .err = PFS_CHILD_CAPTURE,

@@ -5,9 +5,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/settings.h"
 #include "base/textfile.h"
+#include "base/user_dir.h"
 
 #define FILE_MAX_BYTES ((size_t)16 << 20)
 
@@ -181,15 +183,19 @@ const char *pfs_aws_variable(const char *name)
 static int read_section(const char *variable, const char *file, const char *kind, const char *name,
                         struct pfs_aws_section *out)
 {
-    const char *path = getenv(variable), *home = getenv("HOME");
-    char buf[PATH_MAX];
+    const char *path = getenv(variable);
+    const struct pfs_path home = pfs_user_home();
+    struct pfs_path buf;
     struct pfs_buf text;
     int err;
 
     /* A shell would have expanded it, but none was involved. */
-    if (home && (!path || strncmp(path, "~/", 2) == 0)) {
-        snprintf(buf, sizeof(buf), "%s/%s%s", home, path ? path + 2 : ".aws/", path ? "" : file);
-        path = buf;
+    if (*home.s && (!path || strncmp(path, "~/", 2) == 0)) {
+        buf = pfs_path("%s/%s%s", home.s, path ? path + 2 : ".aws/", path ? "" : file);
+        path = buf.s;
+        /* A service that has no HOME may be shut out of that directory, as by ProtectHome=. */
+        if (!pfs_aws_variable("HOME") && access(path, R_OK) != 0)
+            return 0;
     }
     if (!path)
         return 0;

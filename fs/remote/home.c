@@ -13,6 +13,7 @@
 #include "base/clock.h"
 #include "base/json.h"
 #include "base/path.h"
+#include "base/user_dir.h"
 #include "fs/store/sealed.h"
 #include "objstore/conditions.h"
 
@@ -182,7 +183,7 @@ int pfs_home_full_url(const char *given, char **out)
 
 int pfs_home_default_dir(const char *url, char **out)
 {
-    const char *home = geteuid() == 0 ? NULL : getenv("HOME");
+    const struct pfs_path parent = pfs_user_place("/var/lib/pagefs", ".local/state/pagefs");
     char legible[LEGIBLE + 1];
     size_t n = 0;
 
@@ -193,9 +194,8 @@ int pfs_home_default_dir(const char *url, char **out)
             legible[n++] = '-';
     }
     legible[n] = '\0';
-    if (asprintf(out, "%s%s/%s-%08x", home ? home : "",
-                 home ? "/.local/state/pagefs" : "/var/lib/pagefs", legible,
-                 (unsigned)pfs_checksum(url, strlen(url))) < 0)
+    if (asprintf(out, "%s/%s-%08x", parent.s, legible, (unsigned)pfs_checksum(url, strlen(url))) <
+        0)
         return pfs_fail(PFS_ENOMEM, "out of memory");
     return 0;
 }

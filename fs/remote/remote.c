@@ -1,3 +1,4 @@
+#include "base/user_dir.h"
 #include "fs/remote/remote_impl.h"
 #include "fs/remote/writer.h"
 #include "fs/volume/scratch_dir.h"
@@ -76,26 +77,15 @@ static int open_store(struct pfs_remote *r)
     return err ? err : ask_for_root(r);
 }
 
-static void default_cache_dir(char *out, size_t size)
-{
-    const char *home = getenv("HOME");
-
-    if (geteuid() == 0 || !home)
-        snprintf(out, size, CACHE_DIR);
-    else
-        snprintf(out, size, "%s/.cache/pagefs", home);
-}
-
 /* Without the cache, blocks are fetched repeatedly, but everything works. */
 static void open_cache(struct pfs_remote *r)
 {
     const char *dir = r->config.cache_dir;
     uint64_t bytes = r->config.cache_bytes;
-    char chosen[PATH_MAX];
+    const struct pfs_path chosen = pfs_user_place(CACHE_DIR, ".cache/pagefs");
     struct statvfs disk;
 
-    default_cache_dir(chosen, sizeof(chosen));
-    dir = dir ? dir : chosen;
+    dir = dir ? dir : chosen.s;
 
     if (pfs_home_make_dir(dir) == 0 && bytes == 0 && statvfs(dir, &disk) == 0)
         bytes = pfs_max64(CACHE_BYTES_MIN, (uint64_t)disk.f_blocks * disk.f_frsize / CACHE_PART);

@@ -81,6 +81,13 @@ failing exit.code.3.*no.such.user
 silent contains.no.keys
 END
 tells 2 'config: line 28 is not a section' 'a line that is none' check -o profile=unfinished
+# The list of users says where the home directory is.
+if test -n "${PAGEFS_NAMESPACE-}"; then
+    sed "/^root:/s,:[^:]*\(:[^:]*\)$,:$T\1," /etc/passwd >"$T/passwd"
+    mount --bind "$T/passwd" /etc/passwd
+    ok 'without HOME, as under systemd' with -u HOME AWS_PROFILE=process
+    umount /etc/passwd
+fi
 tells 1 "didn't end in time" 'a process that hangs' check -o profile=hanging,timeout=1s
 for profile in others-token process web; do
     ok "profile $profile" check -o "profile=$profile"
