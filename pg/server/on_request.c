@@ -3,22 +3,22 @@
 #include <fcntl.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
-#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "base/interrupt.h"
 #include "net/address.h"
-#include "pg/server/owner.h"
+#include "pg/server/activity.h"
+#include "pg/server/relay.h"
 #include "pg/server/sql.h"
 
-#define PROXY     "/lib/systemd/systemd-socket-proxyd"
 #define PASSED_FD 3 /* sd_listen_fds(3) */
 #define LOOK_MS   200
 #define SILENT_S  86400 /* the kernel makes about eight hours of it */
+#define LINGER_S  10    /* systemd gives up on a service that starts too often */
 
 static int get_socket(const char *address, int *fd)
 {
@@ -33,8 +33,8 @@ static int get_socket(const char *address, int *fd)
     return 0;
 }
 
-/* Each connection that is passed on takes one of the server's few processes. So let the kernel keep
- * a connection until its client has sent something. A unix socket has no such option. */
+/* Let the kernel keep a connection until its client has sent something, so that silent ones take no
+ * descriptors. A unix socket has no such option. */
 static void hold_back_silent_clients(int fd)
 {
     const int seconds = SILENT_S;
@@ -66,37 +66,59 @@ static int check_access(int fd, const struct pfs_pg_cluster *c, const struct pfs
                     line, address);
 }
 
-/* In the proxy's process: systemd's way to pass a socket. */
-static const char *address_socket_to_self(void *unused)
+/* Whether work goes on that no client waits for. It only postpones the stop: autovacuum comes by so
+ * often that a server would never be idle for long enough. */
+static bool is_at_work(const struct pfs_pg_cluster *c, const struct pfs_pg_server *server,
+                       const struct pfs_pg_activity *a)
 {
-    (void)unused;
-    return setenv("LISTEN_PID", pfs_path("%d", (int)getpid()).s, 1) ? "setting LISTEN_PID" : NULL;
+    bool at_work = a->n[PFS_PG_PROCESS_WORK] > 0;
+
+    if (!at_work && a->n[PFS_PG_PROCESS_OTHER] && pfs_pg_activity_ask(c, server, &at_work))
+        fprintf(stderr, "Stopping without knowing whether background workers are at work: %s\n",
+                pfs_err_message());
+    return at_work;
 }
 
-/* Returns when nobody has been connected for idle_ns, or the server has ended. */
-static int pass_on(int fd, const struct pfs_pg_cluster *c, const struct pfs_pg_server *server,
-                   uint64_t idle_ns)
+/* Returns when nobody has used the server for idle_ns and it isn't at work, or it has ended. */
+static void pass_on(struct pfs_pg_relay *relay, const struct pfs_pg_cluster *c,
+                    const struct pfs_pg_server *server, uint64_t idle_ns)
 {
-    const struct pfs_path idle =
-        pfs_path("--exit-idle-time=%llums", (unsigned long long)(idle_ns / 1000000));
-    const struct pfs_path to = pfs_path("127.0.0.1:%u", server->port);
-    struct pfs_child proxy = {.args = PFS_ARGS(PROXY, "--connections-max=10000", idle.s, to.s),
-                              .fourth = fd,
-                              .death_signal = SIGTERM,
-                              .prepare = address_socket_to_self};
-    const int err = pfs_pg_owner_start(c, "LISTEN_FDS=1", &proxy);
-    int status = 0;
+    uint64_t used_ns = pfs_mono_ns(), look_ns = 0, trace = 0;
+    unsigned long arrivals = 0;
 
-    if (err)
-        return err;
-    while (waitpid(proxy.pid, &status, WNOHANG) == 0) {
-        if (pfs_interrupted() || pfs_child_has_ended(server->pid))
-            kill(proxy.pid, SIGTERM);
-        (void)poll(NULL, 0, LOOK_MS);
+    while (!pfs_interrupted()) {
+        struct pfs_pg_activity a;
+        uint64_t now;
+
+        pfs_pg_relay_step(relay, server->port, LOOK_MS);
+        now = pfs_mono_ns();
+        if (pfs_pg_relay_clients(relay) || pfs_pg_relay_arrivals(relay) != arrivals)
+            used_ns = now;
+        arrivals = pfs_pg_relay_arrivals(relay);
+        if (now < look_ns)
+            continue;
+        look_ns = now + LOOK_MS * (PFS_NS_PER_S / 1000);
+        if (pfs_child_has_ended(server->pid))
+            return;
+        if (used_ns == now)
+            continue;
+        a = pfs_pg_activity_look(server->pid);
+        if (a.n[PFS_PG_PROCESS_BUSY] || a.trace != trace)
+            used_ns = now;
+        trace = a.trace;
+        if (now - used_ns >= idle_ns && !is_at_work(c, server, &a))
+            return;
     }
-    return WIFEXITED(status) && WEXITSTATUS(status)
-               ? pfs_fail(PFS_EIO, PROXY " has failed; its message is above")
-               : 0;
+}
+
+/* A statement may have begun since the last look. A smart shutdown lets no more sessions in, and
+ * lets it finish. */
+static int stop(pid_t pid)
+{
+    if (!pfs_interrupted() && kill(pid, SIGTERM) == 0)
+        while (!pfs_interrupted() && pfs_pg_activity_look(pid).n[PFS_PG_PROCESS_BUSY])
+            pfs_pg_pause();
+    return pfs_pg_server_stop(pid, SIGINT, 3600);
 }
 
 /* A port that no other server will choose. */
@@ -114,7 +136,7 @@ static int find_port(unsigned *port)
     return 0;
 }
 
-static int serve(const struct pfs_pg_on_request *r, int fd)
+static int serve(const struct pfs_pg_on_request *r, int fd, struct pfs_pg_relay *relay)
 {
     struct pfs_pg_server server;
     struct pfs_pg_cluster c;
@@ -131,47 +153,50 @@ static int serve(const struct pfs_pg_on_request *r, int fd)
         return pfs_fail(PFS_EIO, "the server has ended: see %s/" PFS_PG_SERVER_LOG, c.data);
     err = check_access(fd, &c, &server);
     if (!err)
-        err = pass_on(fd, &c, &server, r->idle_ns);
-    if (pfs_pg_server_stop(server.pid, SIGINT, 3600))
+        pass_on(relay, &c, &server, r->idle_ns);
+    if (stop(server.pid))
         return PFS_EBUSY;
     r->stopped(r);
     return err;
 }
 
-/* Somebody has started the server by hand, with settings that may not be meant for this port. */
-static int turn_away(int fd)
+static int wait_for_clients(const struct pfs_pg_on_request *r, int fd, struct pfs_pg_relay *relay)
 {
-    const int client = accept4(fd, NULL, NULL, SOCK_CLOEXEC);
+    const uint64_t began_ns = pfs_mono_ns();
+    int err = 0;
 
-    fprintf(stderr, "Refused a connection: %s\n", pfs_err_message());
-    if (client >= 0)
-        close(client);
-    return 0;
+    while (!err && !pfs_interrupted()) {
+        pfs_pg_relay_step(relay, 0, LOOK_MS);
+        if (pfs_pg_relay_clients(relay))
+            err = serve(r, fd, relay);
+        else if (!r->listen && !pfs_pg_relay_has_callers(relay) &&
+                 (pfs_pg_relay_arrivals(relay) ||
+                  pfs_mono_ns() - began_ns > LINGER_S * PFS_NS_PER_S))
+            break;               /* systemd waits for the next connection */
+        if (err == PFS_EEXIST) { /* started by hand, with settings that may not suit this port */
+            fprintf(stderr, "Refused a connection: %s\n", pfs_err_message());
+            pfs_pg_relay_drop_clients(relay);
+            err = 0;
+        }
+    }
+    return err;
 }
 
 int pfs_pg_on_request(const struct pfs_pg_on_request *r)
 {
-    struct pollfd listener = {.events = POLLIN};
-    int err = pfs_pg_place_branch(r->place, r->branch) ? 0 : PFS_ENOENT;
+    struct pfs_pg_relay *relay;
+    int fd, err;
 
-    if (!err && access(PROXY, X_OK) != 0)
-        err = pfs_fail(PFS_ENOENT,
-                       PROXY " is needed: install the package systemd, which needn't run");
-    if (!err)
-        err = get_socket(r->listen, &listener.fd);
-    if (!err) {
-        hold_back_silent_clients(listener.fd);
-        err = pfs_pg_settings_add(&r->options->settings, "listen_addresses=127.0.0.1");
-    }
+    if (!pfs_pg_place_branch(r->place, r->branch))
+        return PFS_ENOENT;
+    if ((err = get_socket(r->listen, &fd)) ||
+        (err = pfs_pg_settings_add(&r->options->settings, "listen_addresses=127.0.0.1")) ||
+        (err = pfs_pg_relay_create(fd, &relay)))
+        return err;
+    hold_back_silent_clients(fd);
     r->options->mortal = true;
     pfs_catch_interrupts();
-    while (!err && !pfs_interrupted()) {
-        if (poll(&listener, 1, LOOK_MS) > 0)
-            err = serve(r, listener.fd);
-        else if (!r->listen)
-            break; /* systemd waits for the next connection */
-        if (err == PFS_EEXIST)
-            err = turn_away(listener.fd);
-    }
+    err = wait_for_clients(r, fd, relay);
+    pfs_pg_relay_destroy(relay);
     return err;
 }

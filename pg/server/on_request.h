@@ -1,6 +1,6 @@
-/* The first connection to a port starts the server on a branch, and idle time stops it. Postgres
- * can't take over a listening socket, so systemd-socket-proxyd passes the connections on, and
- * measures the idle time. That program doesn't need systemd to run. */
+/* The first client on a port starts the server on a branch, and idle time stops it, but never in
+ * the middle of work (activity.h). Postgres can't take over a listening socket, so this process
+ * passes the connections on (relay.h). */
 #ifndef PFS_PG_SERVER_ON_REQUEST_H
 #define PFS_PG_SERVER_ON_REQUEST_H
 

@@ -4,7 +4,7 @@
 . "$(dirname "$0")/lib.sh"
 . "$(dirname "$0")/quorum.sh"
 need_postgres
-need /lib/systemd/systemd-socket-proxyd setpriv
+need setpriv
 
 export PAGEFS_VOLUME=$T/m
 networks_up host || lacking 'needs network namespaces'
@@ -25,11 +25,45 @@ fails 1 'dev.*Permission denied. Run this as root' 'a cluster that may not be re
     setpriv --bounding-set -dac_override,-dac_read_search pagefs pg start dev
 serve 5440
 ok 'nothing runs at first' sleeps
+# Send bytes, and wait until the other side hangs up.
+# shellcheck disable=SC2016 # for the inner shell
+probe() { in_net host bash -c 'exec 3<>/dev/tcp/127.0.0.1/5440 && printf "$0" >&3; cat <&3' "$1"; }
 ok 'a connection starts the server' ask 'create table t (n int)'
 ok '... and is served among many that send nothing' in_net host "$top/tests/tools/idlers.py" 1000 \
     127.0.0.1:5440 timeout 50 "$PGBIN/psql" -h 127.0.0.1 -p 5440 -Xc 'table t'
 ok 'the server stays while one is open' ask 'select pg_sleep(2)'
 ok '... and then stops' wait_for 60 sleeps
+starts() { grep -c 'runs on it' "$T/spawn.$id.log"; }
+before=$(starts)
+probe 'GET / HTTP/1.0\r\n\r\n'
+probe '\0\0\0\020\004\322\026\056pid.key.'
+in_net host bash -c ': </dev/tcp/127.0.0.1/5440'
+probe 'x'
+is "$(starts)" "$before" 'port checks and cancel requests start nothing'
+
+# feature: autovacuum, background workers
+log=$T/m/branches/dev/pagefs-postgres.log
+spawn in_net host "$PGBIN/psql" -h 127.0.0.1 -p 5440 -Xc 'select pg_sleep(600)'
+holder=$!
+own() { sql "$(sed -n 4p "$T/m/branches/dev/postmaster.pid")" "$1"; }
+runs() { own "select 1 from pg_stat_activity where query like '$1%'" | grep 1; }
+wait_for 60 runs 'select pg_sleep(600)'
+is "$(ask "select repeat('x', 4000000)" | wc -c)" 4000001 'much data passes'
+own 'alter system set autovacuum_naptime = 1' && own 'select pg_reload_conf()' >"$T/.out"
+ok "a statement on the server's own socket keeps it awake" own "select pg_terminate_backend(pid)
+    from pg_stat_activity where query = 'select pg_sleep(600)'; select pg_sleep(2)"
+wait $holder
+# One session, so that the server stays awake until autovacuum has begun.
+# shellcheck disable=SC2016 # for the server
+in_net host timeout 120 "$PGBIN/psql" -h 127.0.0.1 -p 5440 -Xq -c 'create table slow with
+    (autovacuum_vacuum_cost_delay = 20, autovacuum_vacuum_cost_limit = 1, log_autovacuum_min_duration = 0)
+    as select generate_series(1, 10000)' -c 'select pg_sleep(1.1)' -c 'do $$ begin while
+    pg_stat_get_autovacuum_count($n$slow$n$::regclass) = 0 and not exists (select from
+    pg_stat_progress_vacuum where relid = $n$slow$n$::regclass) loop
+    perform pg_sleep(0.05), pg_stat_clear_snapshot(); end loop; end $$' >"$T/.out"
+ok 'it stops after autovacuum' wait_for 120 sleeps
+ok '... which has finished' grep 'automatic vacuum of table.*slow' "$log"
+ask 'alter system reset autovacuum_naptime'
 clients=()
 for n in 1 2 3 4 5; do ask "insert into t values ($n)" & clients+=($!); done
 wait "${clients[@]}"
