@@ -21,14 +21,24 @@
 
 /* --- POINT:PATH ------------------------------------------------------------------------------- */
 
-/* Colons also occur in times and after pg, so the point is parsed by this pattern. */
+/* Colons also occur in times and after words such as pg, so the point is parsed by this pattern. */
 #define CLOCK_PATTERN                                                                              \
-    "([0-9]{4}-[0-9]{2}-[0-9]{2}[T ]|[Yy]esterday |[Tt]oday )[0-9]{1,2}:[0-9]{2}"                  \
-    "(:[0-9]{2}([.][0-9]+)?)?([Zz]| ?[+-][0-9]{2}(:?[0-9]{2})?| [A-Za-z][^:]*)?"
-#define POINT_PATTERN "^(([^@:]*@)?" CLOCK_PATTERN "|[^@:]*@pg:[^:]*|[^:]*)(:|$)"
+    "([0-9]{4}-[0-9]{2}-[0-9]{2}T|[^@:]* )?[0-9]{1,2}:[0-9]{2}(:[0-9]{2}([.,][0-9]+)?)?"           \
+    "( ?[AaPp][Mm])?([Zz]| ?[+-][0-9]{2}(:?[0-9]{2})?)?( [A-Za-z][^:]*| [0-9]{4}[^:]*)?"
+#define WORD_PATTERN  "(pg|xid|before-xid|restore-point):[^:]*"
+#define POINT_PATTERN "^(([^@:]*@)?" CLOCK_PATTERN "|[^@:]*@" WORD_PATTERN "|[^:]*)(:|$)"
+
+/* Whether "14:05" is the file 05 of a branch or snapshot called 14. */
+static bool begins_with_name(const char *volume, const char *text)
+{
+    const int n = (int)strspn(text, "0123456789");
+
+    return volume && (n == 1 || n == 2) && text[n] == ':' &&
+           cmd_is_name(volume, pfs_path("%.*s", n, text).s);
+}
 
 /* Split text in place; *path is NULL if there is none. */
-static void split(char *text, const char **point, const char **path)
+static void split(const char *volume, char *text, const char **point, const char **path)
 {
     regmatch_t m[2];
     regex_t re;
@@ -39,6 +49,8 @@ static void split(char *text, const char **point, const char **path)
     regfree(&re);
     *point = text;
     *path = NULL;
+    if (!no_match && begins_with_name(volume, text))
+        m[0].rm_eo = (m[1].rm_eo = (regoff_t)strcspn(text, ":")) + 1;
     if (no_match || !text[m[1].rm_eo]) /* an invalid point is reported when it is resolved */
         return;
     text[m[1].rm_eo] = '\0';
@@ -108,11 +120,11 @@ static int run_cat(const struct cmd *cmd, int argc, char **argv)
     int err;
 
     for (; code < 0 && optind < argc; optind++) {
-        split(argv[optind], &t.point, &t.path);
+        if (!volume && strchr(argv[optind], ':') && (err = pfs_find_volume(given, &volume)))
+            return cmd_no_volume(cmd, argv, err);
+        split(volume, argv[optind], &t.point, &t.path);
         if (!t.path)
             code = cmd_usage_error(cmd, argv, "'%s' names no file: POINT:PATH", t.point);
-        else if (!volume && (err = pfs_find_volume(given, &volume)))
-            return cmd_no_volume(cmd, argv, err);
         else if (open_point(volume, &t) || close_target(&t, copy_out(&t)))
             code = cmd_fail(argv, CMD_FAILED);
     }
@@ -261,7 +273,7 @@ static int list(const char *volume, char *operand, bool in_long, bool script, FI
     struct target t;
     int err;
 
-    split(operand, &t.point, &t.path);
+    split(volume, operand, &t.point, &t.path);
     if (!t.path)
         t.path = "/";
     err = open_point(volume, &t);

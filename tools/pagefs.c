@@ -96,7 +96,7 @@ static void print_help(void)
         "Which volume: -V VOLUME, its directory or any path on a mount of it; else the one that\n"
         "PAGEFS_VOLUME names; else the one on whose mount the working directory is; else the\n"
         "only one that is mounted. A POINT of history is a branch (its head), a snapshot,\n"
-        "BRANCH@LSN, BRANCH@TIME, BRANCH@pg:LSN, or a TIME alone: -5min, '2 hours ago',\n"
+        "BRANCH@LSN, BRANCH@TIME, BRANCH@pg:LSN, or a TIME alone: -5min, '2 hours ago', 14:05,\n"
         "'yesterday 14:00 local', '2026-12-22 21:06 Europe/Berlin'. Without a zone it is UTC.\n"
         "ls and rm stand for list and delete, and `pagefs restore` for `pagefs branch restore`.\n"
         "\n"

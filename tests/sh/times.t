@@ -39,6 +39,12 @@ yesterday 14:00|07-09 14:00
 yesterday 14:00 local|07-10 12:00|07-09 18:00
 yesterday 14:00 +02:00|07-10 12:00
 Today 1:00 Asia/Tokyo|07-10 16:00
+14:05|07-10 14:05
+today 2:05pm|07-10 14:05
+Thu Jul 10 02:05:00 PM EDT 2025|07-10 18:05
+Thu, 10 Jul 2025 14:05:00 +0200|07-10 12:05
+Jul 10 14:05:00|07-10 12:05|07-10 18:05
+now|07-10 23:30
 5 minutes ago|07-10 23:25
 1h30m ago|07-10 22:00
 -2m|07-10 23:28
@@ -63,6 +69,15 @@ utc=$(date -u -d "@$moment" '+%F %T') here=$(date -d "@$moment" '+%F %T')
 outputs 'a file at a local time' old pagefs cat "$here local:file"
 mkdir "$T/m/snapshots/yesterday"
 outputs 'a name comes before a time' new pagefs cat yesterday:file
+
+outputs 'now' new pagefs cat now:file
+quietly pagefs branch create logged --from "$utc UTC [7] app@shop LOG:  statement: drop table t"
+is "$(<"$B/logged/file")" old 'a line of a log'
+for name in now 14; do mkdir "$B/$name" && echo "$name" >"$B/$name/05"; done
+outputs 'a branch called now' now pagefs cat now:05
+outputs '... and one called 14' 14 pagefs cat 14:05
+fails 0 'UTC; local time' 'a script is told of a stamp without a zone' \
+    pagefs ls "$(LC_ALL=C date -d "@$moment" '+%b %e %T')"
 
 answer() { script -qec "$(printf '%q ' "${@:2}")" /dev/null <<<"$1"; }
 prints 1 'Go on.*nothing was changed' 'on a terminal it asks' \

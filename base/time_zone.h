@@ -1,0 +1,25 @@
+/* Time zones by name, and the moment at which their clocks show a time. A zone is a value of TZ, or
+ * "" for the user's own. Threads: these functions change TZ for a moment, so no other thread may
+ * use the environment meanwhile. */
+#ifndef PFS_BASE_TIME_ZONE_H
+#define PFS_BASE_TIME_ZONE_H
+
+#include <time.h>
+
+#include "base/path.h"
+
+/* Find "local", "Europe/Berlin" or "CEST". An abbreviation with several meanings, such as IST,
+ * counts only if the user's zone has used it in the year before `now`. Errors: PFS_EINVAL. */
+int pfs_zone_find(const char *name, time_t now, struct pfs_path *zone) PFS_MUST_USE;
+
+/* The zone that is always this many seconds ahead of UTC. */
+struct pfs_path pfs_zone_fixed(long offset_s);
+
+/* What the zone's clocks show at a moment. */
+struct tm pfs_zone_clock(const char *zone, time_t moment);
+
+/* The moment at which the zone's clocks show what those of UTC show at `shown`. text: for messages.
+ * Errors: PFS_EINVAL they show it twice or never. */
+int pfs_zone_moment(const char *zone, time_t shown, const char *text, time_t *out) PFS_MUST_USE;
+
+#endif
