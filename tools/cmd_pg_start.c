@@ -8,6 +8,7 @@
 #include "fs/node/tls_files.h"
 #include "pg/ha/promotion.h"
 #include "pg/server/branch_servers.h"
+#include "pg/server/grant_login.h"
 #include "pg/server/on_request.h"
 #include "pg/server/roles.h"
 #include "tools/cmd_pg.h"
@@ -121,7 +122,14 @@ static int run_on_branch(const struct cmd *cmd, int argc, char **argv, const cha
 
 static int start(struct job *j)
 {
-    return pfs_pg_branch_start(&j->place, j->branch, &j->o.pg, &j->started);
+    const bool by_grant = getenv("PAGEFS_DELEGATED") != NULL;
+    struct pfs_pg_guests guests;
+    int err;
+
+    if ((err = pfs_pg_grant_prepare(&j->place, j->branch, by_grant, &j->o.pg, &guests)) ||
+        (err = pfs_pg_branch_start(&j->place, j->branch, &j->o.pg, &j->started)))
+        return err;
+    return pfs_pg_grant_admit(&guests, &j->started.cluster, &j->started.server);
 }
 
 static int run_start(const struct cmd *cmd, int argc, char **argv)
@@ -268,9 +276,9 @@ const struct cmd cmd_pg_on_request = {
     .summary = "start a server at its first connection, stop it when idle",
     .usage = "BRANCH [--listen [HOST:]PORT] [--idle TIME] [OPTION...]",
     .help =
-        "Wait for a connection, start the server on BRANCH, and pass connections on to it. Stop\n"
-        "it when nobody has been connected for some time, and wait again. To the server, all\n"
-        "clients come from 127.0.0.1.\n"
+        "Wait for a client, start the server on BRANCH, and pass connections on to it. Stop it\n"
+        "when nobody has used it for some time and its work is done, and wait again. Port checks\n"
+        "don't count as clients; pg_isready does. To the server, all clients come from 127.0.0.1.\n"
         "\n"
         "  -l, --listen [HOST:]PORT  HOST is 127.0.0.1 by default. Without this option, the\n"
         "                            socket comes from systemd: pagefs-on-request@.socket\n"
