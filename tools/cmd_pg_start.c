@@ -10,16 +10,20 @@
 #include "pg/server/branch_servers.h"
 #include "pg/server/grant_login.h"
 #include "pg/server/on_request.h"
+#include "pg/server/owner.h"
 #include "pg/server/roles.h"
 #include "tools/cmd_pg.h"
 
 /* Recovery ends with a checkpoint, which gives each of them a file. */
 static void print_prepared(const struct pfs_pg_cluster *c)
 {
-    DIR *dir = opendir(pfs_path("%s/pg_twophase", c->data).s);
     const struct dirent *entry;
     unsigned n = 0;
+    DIR *dir;
 
+    pfs_pg_owner_begin(c);
+    dir = opendir(pfs_path("%s/pg_twophase", c->data).s);
+    pfs_pg_owner_end();
     if (!dir)
         return;
     while ((entry = readdir(dir)))

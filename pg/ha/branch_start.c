@@ -70,14 +70,13 @@ static int wait_for_server(const struct pfs_pg_cluster *c, const struct pfs_pg_c
 
 /* Disconnect the kinds of subscriptions that this branch hasn't dealt with yet. The mark lists
  * those that it has: any that exist of them now are its own, and so are its slots. */
-static int disconnect_inherited(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *s)
+static int disconnect_inherited(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *s,
+                                const char *mark)
 {
-    struct pfs_path mark;
-    int err = pfs_pg_mark_read(c, PFS_PG_MARK_COPY, &mark);
-    const unsigned done = err ? 0 : (unsigned)atoi(mark.s);
-    const unsigned kinds = pfs_pg_subscription_kinds(s) & ~done;
+    const unsigned done = (unsigned)atoi(mark), kinds = pfs_pg_subscription_kinds(s) & ~done;
+    const int err = kinds ? pfs_pg_subscriptions_disconnect(c, s, kinds, pfs_interrupted) : 0;
 
-    if (err || !kinds || (err = pfs_pg_subscriptions_disconnect(c, s, kinds, pfs_interrupted)))
+    if (err || !kinds)
         return err;
     return pfs_pg_mark_write(c, PFS_PG_MARK_COPY, pfs_path("%u", done | kinds).s);
 }
@@ -110,11 +109,11 @@ static bool may_drop_tls(const struct pfs_pg_cluster *c, const struct pfs_pg_opt
            pfs_pg_cluster_setting(c, "ssl", ssl, sizeof(ssl)) == 0 && strcmp(ssl, "on") == 0;
 }
 
-static int run_copy(const struct pfs_pg_cluster *c, struct pfs_pg_settings *s,
+static int run_copy(const struct pfs_pg_cluster *c, struct pfs_pg_settings *s, const char *mark,
                     const struct pfs_pg_options *o, struct pfs_pg_server *server)
 {
     const char *workers = pfs_pg_settings_find(s, "max_worker_processes");
-    int err = disconnect_inherited(c, s);
+    int err = disconnect_inherited(c, s, mark);
 
     if (workers && strcmp(workers, "0") == 0 &&
         !pfs_pg_settings_find(&o->settings, "max_worker_processes"))
@@ -136,12 +135,15 @@ static int start_server(const struct pfs_pg_cluster *c, enum pfs_pg_part part,
                         struct pfs_pg_options *o, struct pfs_pg_server *server)
 {
     struct pfs_pg_settings settings = {0};
+    struct pfs_path mark = {""};
     int err = pfs_pg_choose_port(c, part == PFS_PG_COPY || part == PFS_PG_REPLICA, &o->port);
 
+    if (!err && part == PFS_PG_COPY)
+        err = pfs_pg_mark_read(c, PFS_PG_MARK_COPY, &mark);
     if (!err)
         err = add_settings(o, c, part, &settings);
     if (!err)
-        err = part == PFS_PG_COPY ? run_copy(c, &settings, o, server)
+        err = part == PFS_PG_COPY ? run_copy(c, &settings, mark.s, o, server)
                                   : run(c, &settings, o->mortal, server);
     pfs_pg_settings_release(&settings);
     return err;

@@ -3,12 +3,14 @@
  * accepts connections, and leave other systems alone. */
 #include "pg/server/copy_settings.h"
 
+#include <dirent.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/bytes.h"
 #include "pg/server/leftovers.h"
+#include "pg/server/owner.h"
 
 #define LIBRARIES      "shared_preload_libraries"
 #define PAGE_KB        8
@@ -23,7 +25,7 @@ static const struct {
     {"archive_mode=off", 0, 0},           /* the archive belongs to the original */
     {"synchronous_standby_names=", 0, 0}, /* a copy has no standbys */
     {"synchronized_standby_slots=", 17, 0},
-    /* Huge pages and System V memory are rationed, and the original needs them at its next start. */
+    /* Huge pages and System V memory are limited, and the original needs them to restart. */
     {"huge_pages=off", 0, 0},
     {"shared_memory_type=mmap", 12, 0},
     {"min_dynamic_shared_memory=0", 14, 0},
@@ -232,6 +234,32 @@ static int add_limits(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c)
     return err;
 }
 
+/* Postgres doesn't start with a logical slot and a lower wal_level, and the higher one may have
+ * been given for one start only. */
+static int add_wal_level(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c)
+{
+    struct pfs_pg_control control;
+    bool has_slots = false;
+    const struct dirent *entry;
+    DIR *dir;
+    int err;
+
+    pfs_pg_owner_begin(c);
+    dir = opendir(pfs_path("%s/pg_replslot", c->data).s);
+    pfs_pg_owner_end();
+    if (!dir)
+        return 0;
+    while ((entry = readdir(dir)))
+        has_slots |= entry->d_name[0] != '.';
+    closedir(dir);
+    if (!has_slots)
+        return 0;
+    err = pfs_pg_cluster_control(c, PFS_PG_CONTROL_HEAD, &control);
+    return err || control.wal_level != PFS_PG_WAL_LOGICAL
+               ? err
+               : pfs_pg_settings_add(s, "wal_level=logical");
+}
+
 int pfs_pg_copy_settings(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c,
                          const struct pfs_pg_settings *given)
 {
@@ -239,6 +267,8 @@ int pfs_pg_copy_settings(struct pfs_pg_settings *s, const struct pfs_pg_cluster 
 
     if (!err)
         err = add_limits(s, c);
+    if (!err)
+        err = add_wal_level(s, c);
     return err ? err : add_libraries(s, c, given);
 }
 

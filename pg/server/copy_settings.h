@@ -7,12 +7,11 @@
 #include "pg/server/cluster.h"
 #include "pg/server/server.h"
 
-/* The one of them by which a command line is known as that of a copy. */
+/* The setting by which a command line is known as that of a copy. */
 #define PFS_PG_COPY_SIGN "cron.launch_active_jobs=off"
 
-/* Add these settings. Later ones win, so the user's, `given`, must follow. They don't stop subscriptions:
- * see subscriptions.h. Errors: those of
- * pfs_pg_settings_add(). */
+/* Add these settings. Later ones win, so the user's, `given`, must follow. They don't stop
+ * subscriptions: see subscriptions.h. Errors: those of pfs_pg_settings_add(). */
 int pfs_pg_copy_settings(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c,
                          const struct pfs_pg_settings *given) PFS_MUST_USE;
 

@@ -16,6 +16,7 @@
 
 #define PFS_PG_RELAY_SOCKETS 8
 
+/* Whether the settings have it. */
 bool pfs_pg_isolation_is_wanted(const struct pfs_pg_settings *s);
 
 /* If the settings ask for it, isolate all programs of the cluster from now on, until

@@ -30,10 +30,14 @@
 #define FIELD(column, n) "split_part(" column ", ':', " #n " + 1)"
 #define UNWRAP(column)   "convert_from(decode(" FIELD(column, 1) ", 'hex'), getdatabaseencoding())"
 
-/* The owner of a database could make tables of the same names, with triggers. */
+/* Whoever owns the schema could put tables of the same names in its place, with triggers. */
 #define IF_PGLOGICAL(statements)                                                                   \
-    "do $$ begin if exists (select from pg_extension where extname = 'pglogical') "                \
-    "then " statements " end if; end $$\n"
+    "do $$ begin if not exists (select from pg_extension where extname = 'pglogical') "            \
+    "then return; end if; "                                                                        \
+    "if (select count(*) from pg_class join pg_roles r on r.oid = relowner where rolsuper and "    \
+    "pg_class.oid in ('pglogical.subscription'::regclass, 'pglogical.node_interface'::regclass)) " \
+    "< 2 then raise 'the tables of pglogical in database % must belong to a superuser', "          \
+    "current_database(); end if; " statements " end $$\n"
 
 /* clang-format off */
 
@@ -82,6 +86,7 @@ struct job {
     const struct pfs_pg_cluster *cluster;
     const struct pfs_pg_settings *settings;
     bool (*interrupted)(void);
+    const char *failure; /* the title of Postgres's message */
 };
 
 /* Postgres may end with 0 after a signal, so the last statement shows that all have run. */
@@ -96,7 +101,7 @@ static int outcome(const struct job *j, const struct pfs_child *child)
         return 0;
     if (j->interrupted && j->interrupted())
         return pfs_fail(PFS_ECANCELED, "interrupted");
-    return pfs_fail_lines(PFS_EIO, "Postgres could not change the subscriptions; it said:", tail);
+    return pfs_fail_lines(PFS_EIO, j->failure, tail);
 }
 
 /* Recover the cluster if necessary, and run statements in a database, even one that allows no
@@ -231,11 +236,11 @@ unsigned pfs_pg_subscription_kinds(const struct pfs_pg_settings *s)
 
 /* --- there and back --------------------------------------------------------------------------- */
 
-/* In a standby's state there may be none after all; then the sign would only cost time. */
 int pfs_pg_subscriptions_disconnect(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *s,
                                     unsigned kinds, bool (*interrupted)(void))
 {
-    const struct job j = {c, s, interrupted};
+    const struct job j = {c, s, interrupted,
+                          "the original's subscriptions could not be disconnected; Postgres said:"};
     const bool built_in = (kinds & PFS_PG_BUILT_IN) && may_have_built_in(c);
     const bool pglogical = kinds & PFS_PG_PGLOGICAL;
     int err = built_in ? pfs_pg_append_as_owner(c, SIGN_BUILT_IN, "") : 0;
@@ -245,7 +250,7 @@ int pfs_pg_subscriptions_disconnect(const struct pfs_pg_cluster *c, const struct
     if (!err && (built_in || pglogical))
         err = run_everywhere(&j, built_in ? disconnect_built_in : "",
                              pglogical ? disconnect_pglogical : "");
-    if (!err && built_in && !may_have_built_in(c))
+    if (!err && built_in && !may_have_built_in(c)) /* the recovery has brought none */
         err = pfs_pg_remove_as_owner(c, SIGN_BUILT_IN);
     return err;
 }
@@ -259,7 +264,10 @@ bool pfs_pg_subscriptions_are_disconnected(const char *data)
 int pfs_pg_subscriptions_reconnect(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *s,
                                    bool (*interrupted)(void))
 {
-    const struct job j = {c, s, interrupted};
+    const struct job j = {
+        c, s, interrupted,
+        "the subscriptions could not be reconnected (to do without them, remove " SIGN_BUILT_IN
+        "* from the data directory); Postgres said:"};
     bool built_in, pglogical;
     int err;
 

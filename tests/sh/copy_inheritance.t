@@ -20,12 +20,12 @@ start() { # BRANCH PORT [OPTION…]
 stop() { quietly pagefs pg stop "$@"; }
 gives() { test "$(sql "$1" "$2" "${@:4}")" = "$3"; } # PORT QUERY ANSWER [OPTION of psql…]
 prepare() { quietly sql "$@" || bail "$2"; }
-slots() { sql "$1" "select string_agg(slot_name, ' ' order by slot_name) from pg_replication_slots"; }
+slots() { sql "$1" 'select slot_name from pg_replication_slots order by 1' -R ' '; }
 all='select subname, subenabled, subslotname, subconninfo from pg_subscription order by 1'
 enabled="select string_agg(subname, ' ' order by subname) from pg_subscription where subenabled"
 to_pub="host=$PGSOCKETS port=$pub dbname=postgres"
 
-pg_init "$T/pub" --wal-segsize=1 --no-sync || bail 'no cluster'
+pg_init "$T/pub" -N || bail 'no cluster'
 printf '%s\n' >>"$T/pub/postgresql.conf" 'wal_level = logical' 'max_prepared_transactions = 2' \
     'wal_retrieve_retry_interval = 100ms' 'shared_buffers = 16MB' 'fsync = off'
 cp -a "$T/pub" "$main"
@@ -42,7 +42,8 @@ outputs 'without subscriptions, Postgres is run only once for a copy' 1 pagefs p
 prepare "$port" 'create table t (n int primary key); create extension dblink'
 prepare "$port" "create subscription dropped connection '$to_pub' publication p
     with (copy_data = false, enabled = false)"
-prepare "$port" "create subscription kept connection '$to_pub application_name=''a:ü''' publication p"
+prepare "$port" "create subscription kept connection '$to_pub application_name=''a:ü'''
+    publication p"
 prepare "$port" 'create database closed'
 prepare "$port" 'create table t (n int primary key)' -d closed
 prepare "$port" "create subscription closed connection '$to_pub' publication p
@@ -73,6 +74,7 @@ prepare "$dev" "select pg_create_logical_replication_slot('own', 'test_decoding'
 prepare "$dev" "create subscription own connection '$to_pub' publication p with (copy_data = false)"
 stop dev --mode immediate
 quietly pagefs branch rename dev renamed
+echo 'wal_level = replica' >>"$m/branches/renamed/data/postgresql.conf" # its slot needs more
 start renamed "$dev"
 prepare "$pub" 'insert into t values (1)'
 is "$(slots "$dev")" own "a branch's own slot survives a crash and a rename"
@@ -93,7 +95,8 @@ echo "$enabled" | as_postgres "$PGBIN/postgres" --single -D "$T/moved/data" >"$T
 like "$(<"$T/.out")" '"kept own"' '... unless it replaces the original'
 
 start dev "$dev" && stop dev
-pg_start "$m/branches/dev/data" "$dev" max_logical_replication_workers=0 || bail 'no server'
+pg_start "$m/branches/dev/data" "$dev" wal_level=logical max_logical_replication_workers=0 ||
+    bail 'no server'
 is "$(slots "$dev")" own 'the branch that was kept still has its own'
 pg_stop "$m/branches/dev/data"
 start dev "$dev"
@@ -143,6 +146,12 @@ fails 1 'could not establish' 'a restart keeps it isolated, and its port' \
 stop alone
 port_is_free() { ! grep -q ":$(printf %04X "$dev") 0*:0000 0A" /proc/net/tcp; }
 ok 'the port is given up with the server' wait_for 60 port_is_free
+spawn pagefs pg on-request alone --isolated --listen "$dev"
+door=$!
+wait_for 60 eval '! port_is_free' || bail 'nothing listens'
+fails 1 'could not establish' 'a server on request can be isolated' \
+    sql "$dev" "$(link 127.0.0.1 "$pub")" -h 127.0.0.1
+end_process TERM "$door"
 pg_stop "$main"
 fails 1 'is for copies' "an original isn't isolated" pagefs pg start main --isolated
 
@@ -175,14 +184,15 @@ if has_extensions; then
     odd=(-d "dbname='-o dd'")
     prepare "$port" "create extension pglogical; select pglogical.create_node('sub',
         'host=$PGSOCKETS port=$port dbname=''-o dd''')" "${odd[@]}"
-    prepare "$port" "select pglogical.create_subscription('s', '$to_pub', '{default}', false, false)" \
-        "${odd[@]}"
+    prepare "$port" "select pglogical.create_subscription('s', '$to_pub', '{default}',
+        false, false)" "${odd[@]}"
     wait_for 60 gives "$port" 'select status from pglogical.show_subscription_status()' \
         replicating "${odd[@]}" || bail 'pglogical does not replicate'
     prepare "$port" "create extension pg_cron; create table ran (start timestamptz);
         select cron.schedule('@reboot', 'insert into ran values (pg_postmaster_start_time())')"
     ran='select count(*) from ran where start = pg_postmaster_start_time()'
-    nodes='select if_dsn, sub_enabled from pglogical.node_interface, pglogical.subscription order by 1'
+    nodes='select if_dsn, sub_enabled
+        from pglogical.node_interface, pglogical.subscription order by 1'
     original=$(sql "$port" "$nodes" "${odd[@]}") before=$(slots "$pub")
     stop main
     quietly pagefs branch create jobs
