@@ -12,7 +12,7 @@
 #include "base/interrupt.h"
 #include "net/address.h"
 #include "pg/server/activity.h"
-#include "pg/server/relay.h"
+#include "pg/server/proxy.h"
 #include "pg/server/sql.h"
 
 #define PASSED_FD 3 /* sd_listen_fds(3) */
@@ -80,7 +80,7 @@ static bool is_at_work(const struct pfs_pg_cluster *c, const struct pfs_pg_serve
 }
 
 /* Returns when nobody has used the server for idle_ns and it isn't at work, or it has ended. */
-static void pass_on(struct pfs_pg_relay *relay, const struct pfs_pg_cluster *c,
+static void pass_on(struct pfs_pg_proxy *proxy, const struct pfs_pg_cluster *c,
                     const struct pfs_pg_server *server, uint64_t idle_ns)
 {
     uint64_t used_ns = pfs_mono_ns(), look_ns = 0, trace = 0;
@@ -90,11 +90,11 @@ static void pass_on(struct pfs_pg_relay *relay, const struct pfs_pg_cluster *c,
         struct pfs_pg_activity a;
         uint64_t now;
 
-        pfs_pg_relay_step(relay, server->port, LOOK_MS);
+        pfs_pg_proxy_step(proxy, server->port, LOOK_MS);
         now = pfs_mono_ns();
-        if (pfs_pg_relay_clients(relay) || pfs_pg_relay_arrivals(relay) != arrivals)
+        if (pfs_pg_proxy_clients(proxy) || pfs_pg_proxy_arrivals(proxy) != arrivals)
             used_ns = now;
-        arrivals = pfs_pg_relay_arrivals(relay);
+        arrivals = pfs_pg_proxy_arrivals(proxy);
         if (now < look_ns)
             continue;
         look_ns = now + LOOK_MS * (PFS_NS_PER_S / 1000);
@@ -136,7 +136,7 @@ static int find_port(unsigned *port)
     return 0;
 }
 
-static int serve(const struct pfs_pg_on_request *r, int fd, struct pfs_pg_relay *relay)
+static int serve(const struct pfs_pg_on_request *r, int fd, struct pfs_pg_proxy *proxy)
 {
     struct pfs_pg_server server;
     struct pfs_pg_cluster c;
@@ -153,29 +153,29 @@ static int serve(const struct pfs_pg_on_request *r, int fd, struct pfs_pg_relay 
         return pfs_fail(PFS_EIO, "the server has ended: see %s/" PFS_PG_SERVER_LOG, c.data);
     err = check_access(fd, &c, &server);
     if (!err)
-        pass_on(relay, &c, &server, r->idle_ns);
+        pass_on(proxy, &c, &server, r->idle_ns);
     if (stop(server.pid))
         return PFS_EBUSY;
     r->stopped(r);
     return err;
 }
 
-static int wait_for_clients(const struct pfs_pg_on_request *r, int fd, struct pfs_pg_relay *relay)
+static int wait_for_clients(const struct pfs_pg_on_request *r, int fd, struct pfs_pg_proxy *proxy)
 {
     const uint64_t began_ns = pfs_mono_ns();
     int err = 0;
 
     while (!err && !pfs_interrupted()) {
-        pfs_pg_relay_step(relay, 0, LOOK_MS);
-        if (pfs_pg_relay_clients(relay))
-            err = serve(r, fd, relay);
-        else if (!r->listen && !pfs_pg_relay_has_callers(relay) &&
-                 (pfs_pg_relay_arrivals(relay) ||
+        pfs_pg_proxy_step(proxy, 0, LOOK_MS);
+        if (pfs_pg_proxy_clients(proxy))
+            err = serve(r, fd, proxy);
+        else if (!r->listen && !pfs_pg_proxy_has_callers(proxy) &&
+                 (pfs_pg_proxy_arrivals(proxy) ||
                   pfs_mono_ns() - began_ns > LINGER_S * PFS_NS_PER_S))
             break;               /* systemd waits for the next connection */
         if (err == PFS_EEXIST) { /* started by hand, with settings that may not suit this port */
             fprintf(stderr, "Refused a connection: %s\n", pfs_err_message());
-            pfs_pg_relay_drop_clients(relay);
+            pfs_pg_proxy_drop_clients(proxy);
             err = 0;
         }
     }
@@ -184,19 +184,19 @@ static int wait_for_clients(const struct pfs_pg_on_request *r, int fd, struct pf
 
 int pfs_pg_on_request(const struct pfs_pg_on_request *r)
 {
-    struct pfs_pg_relay *relay;
+    struct pfs_pg_proxy *proxy;
     int fd, err;
 
     if (!pfs_pg_place_branch(r->place, r->branch))
         return PFS_ENOENT;
     if ((err = get_socket(r->listen, &fd)) ||
         (err = pfs_pg_settings_add(&r->options->settings, "listen_addresses=127.0.0.1")) ||
-        (err = pfs_pg_relay_create(fd, &relay)))
+        (err = pfs_pg_proxy_create(fd, &proxy)))
         return err;
     hold_back_silent_clients(fd);
     r->options->mortal = true;
     pfs_catch_interrupts();
-    err = wait_for_clients(r, fd, relay);
-    pfs_pg_relay_destroy(relay);
+    err = wait_for_clients(r, fd, proxy);
+    pfs_pg_proxy_destroy(proxy);
     return err;
 }

@@ -1,6 +1,6 @@
 /* The first client on a port starts the server on a branch, and idle time stops it, but never in
  * the middle of work (activity.h). Postgres can't take over a listening socket, so this process
- * passes the connections on (relay.h). */
+ * passes the connections on (proxy.h). */
 #ifndef PFS_PG_SERVER_ON_REQUEST_H
 #define PFS_PG_SERVER_ON_REQUEST_H
 

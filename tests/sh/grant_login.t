@@ -9,7 +9,8 @@ M=$T/m port=$(free_port)
 export PAGEFS_VOLUME=$M PGPASSWORD=secret
 mkvol "$T/v" && mount_vol "$T/v" "$M" -o branch=main && pg_init "$M" -N && pg_start "$M" "$port" ||
     bail 'no server'
-sql "$port" "create role app login password 'secret'; create role nobody login; create role bin login"
+sql "$port" "create role app login password 'secret';
+    create role nobody login; create role bin login"
 printf '%s\n' 'local all all peer' 'host all postgres 127.0.0.1/32 trust' \
     'host all all 127.0.0.1/32 md5' >"$M/pg_hba.conf"
 pg_stop "$M"

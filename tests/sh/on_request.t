@@ -56,8 +56,9 @@ wait $holder
 # One session, so that the server stays awake until autovacuum has begun.
 # shellcheck disable=SC2016 # for the server
 in_net host timeout 120 "$PGBIN/psql" -h 127.0.0.1 -p 5440 -Xq -c 'create table slow with
-    (autovacuum_vacuum_cost_delay = 20, autovacuum_vacuum_cost_limit = 1, log_autovacuum_min_duration = 0)
-    as select generate_series(1, 10000)' -c 'select pg_sleep(1.1)' -c 'do $$ begin while
+    (autovacuum_vacuum_cost_delay = 20, autovacuum_vacuum_cost_limit = 1,
+    log_autovacuum_min_duration = 0) as select generate_series(1, 10000)' \
+    -c 'select pg_sleep(1.1)' -c 'do $$ begin while
     pg_stat_get_autovacuum_count($n$slow$n$::regclass) = 0 and not exists (select from
     pg_stat_progress_vacuum where relid = $n$slow$n$::regclass) loop
     perform pg_sleep(0.05), pg_stat_clear_snapshot(); end loop; end $$' >"$T/.out"

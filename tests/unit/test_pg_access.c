@@ -12,7 +12,7 @@
 
 #include "pg/server/activity.h"
 #include "pg/server/hba_rules.h"
-#include "pg/server/relay.h"
+#include "pg/server/proxy.h"
 
 #define CALLER(bytes) pfs_pg_caller_of((const unsigned char *)(bytes), sizeof(bytes) - 1)
 

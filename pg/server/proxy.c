@@ -8,7 +8,7 @@
  *
  * Each end of a connection has a buffer for what was read from it. An end is read only while its
  * buffer is empty, so a slow receiver slows the sender down and nobody else. */
-#include "pg/server/relay.h"
+#include "pg/server/proxy.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -48,7 +48,7 @@ struct connection {
     unsigned char buffers[2][BUFFER_BYTES];
 };
 
-struct pfs_pg_relay {
+struct pfs_pg_proxy {
     int epoll;
     struct end listener;
     LIST_HEAD(, connection) open, closed;
@@ -96,31 +96,31 @@ enum pfs_pg_caller pfs_pg_caller_of(const unsigned char *bytes, size_t len)
 /* --- one connection --------------------------------------------------------------------------- */
 
 /* An end without events leaves the set, since a hang-up would be reported all the same. */
-static bool watch(struct pfs_pg_relay *r, struct end *e, uint32_t events)
+static bool watch(struct pfs_pg_proxy *p, struct end *e, uint32_t events)
 {
     struct epoll_event event = {.events = events, .data.ptr = e};
     const int op = !events ? EPOLL_CTL_DEL : e->watched ? EPOLL_CTL_MOD : EPOLL_CTL_ADD;
 
     if (e->fd < 0 || events == e->watched)
         return true;
-    if (epoll_ctl(r->epoll, op, e->fd, &event) != 0)
+    if (epoll_ctl(p->epoll, op, e->fd, &event) != 0)
         return false;
     e->watched = events;
     return true;
 }
 
-static void close_connection(struct pfs_pg_relay *r, struct connection *c)
+static void close_connection(struct pfs_pg_proxy *p, struct connection *c)
 {
-    (void)watch(r, &c->client, 0);
-    (void)watch(r, &c->server, 0);
+    (void)watch(p, &c->client, 0);
+    (void)watch(p, &c->server, 0);
     close(c->client.fd);
     if (c->server.fd >= 0)
         close(c->server.fd);
-    r->connections--;
-    r->clients -= c->caller == PFS_PG_CALLER_CLIENT;
+    p->connections--;
+    p->clients -= c->caller == PFS_PG_CALLER_CLIENT;
     c->closed = true;
     LIST_REMOVE(c, link);
-    LIST_INSERT_HEAD(&r->closed, c, link);
+    LIST_INSERT_HEAD(&p->closed, c, link);
 }
 
 /* Keepalives end the connection of a client whose machine is gone. */
@@ -180,39 +180,39 @@ static uint32_t events_of(const struct end *e, const struct end *other)
 }
 
 /* Do what can be done after an event. False: the connection is over. */
-static bool advance(struct pfs_pg_relay *r, struct connection *c)
+static bool advance(struct pfs_pg_proxy *p, struct connection *c)
 {
     if (c->caller == PFS_PG_CALLER_UNKNOWN) {
         c->caller = pfs_pg_caller_of(c->client.buffer, c->client.len);
-        r->clients += c->caller == PFS_PG_CALLER_CLIENT;
-        r->arrivals += c->caller == PFS_PG_CALLER_CLIENT;
+        p->clients += c->caller == PFS_PG_CALLER_CLIENT;
+        p->arrivals += c->caller == PFS_PG_CALLER_CLIENT;
     }
     if (c->server.fd < 0) {
         if (c->client.at_eof || c->caller == PFS_PG_CALLER_STRANGER ||
-            (c->caller == PFS_PG_CALLER_CANCEL && !r->port))
+            (c->caller == PFS_PG_CALLER_CANCEL && !p->port))
             return false;
-        if (c->caller != PFS_PG_CALLER_UNKNOWN && r->port && !dial(&c->server, r->port))
+        if (c->caller != PFS_PG_CALLER_UNKNOWN && p->port && !dial(&c->server, p->port))
             return false;
     }
     forward(&c->client, &c->server);
     forward(&c->server, &c->client);
     if (c->client.at_eof)
         (void)shutdown(c->server.fd, SHUT_WR);
-    return !c->server.at_eof && watch(r, &c->client, events_of(&c->client, &c->server)) &&
-           watch(r, &c->server, events_of(&c->server, &c->client));
+    return !c->server.at_eof && watch(p, &c->client, events_of(&c->client, &c->server)) &&
+           watch(p, &c->server, events_of(&c->server, &c->client));
 }
 
 /* --- all of them ------------------------------------------------------------------------------ */
 
 /* Without room for a connection, the listener rests until the next sweep. */
-static void take_connection(struct pfs_pg_relay *r)
+static void take_connection(struct pfs_pg_proxy *p)
 {
-    struct connection *c = r->connections < CONNECTIONS_MAX ? malloc(sizeof(*c)) : NULL;
-    const int fd = c ? accept4(r->listener.fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC) : -1;
+    struct connection *c = p->connections < CONNECTIONS_MAX ? malloc(sizeof(*c)) : NULL;
+    const int fd = c ? accept4(p->listener.fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC) : -1;
 
     if (!c || fd < 0) {
         if (!c || (errno != EAGAIN && errno != ECONNABORTED && errno != EINTR))
-            (void)watch(r, &r->listener, 0);
+            (void)watch(p, &p->listener, 0);
         free(c);
         return;
     }
@@ -222,115 +222,115 @@ static void take_connection(struct pfs_pg_relay *r)
     c->closed = false;
     c->client = (struct end){.of = c, .fd = fd, .buffer = c->buffers[0]};
     c->server = (struct end){.of = c, .fd = -1, .buffer = c->buffers[1]};
-    LIST_INSERT_HEAD(&r->open, c, link);
-    r->connections++;
+    LIST_INSERT_HEAD(&p->open, c, link);
+    p->connections++;
     receive(&c->client);
-    if (!advance(r, c))
-        close_connection(r, c);
+    if (!advance(p, c))
+        close_connection(p, c);
 }
 
 /* Connect the clients that wait, and drop callers that don't finish their first packet. */
-static void sweep(struct pfs_pg_relay *r)
+static void sweep(struct pfs_pg_proxy *p)
 {
     const uint64_t now = pfs_mono_ns();
 
-    for (struct connection *c = LIST_FIRST(&r->open), *next; c; c = next) {
+    for (struct connection *c = LIST_FIRST(&p->open), *next; c; c = next) {
         next = LIST_NEXT(c, link);
         if (c->server.fd >= 0)
             continue;
         if (c->caller == PFS_PG_CALLER_UNKNOWN)
             receive(&c->client);
-        if (!advance(r, c) || (c->caller == PFS_PG_CALLER_UNKNOWN && now > c->deadline_ns))
-            close_connection(r, c);
+        if (!advance(p, c) || (c->caller == PFS_PG_CALLER_UNKNOWN && now > c->deadline_ns))
+            close_connection(p, c);
     }
-    (void)watch(r, &r->listener, EPOLLIN);
-    r->sweep_ns = now + PFS_NS_PER_S;
+    (void)watch(p, &p->listener, EPOLLIN);
+    p->sweep_ns = now + PFS_NS_PER_S;
 }
 
-static void free_closed(struct pfs_pg_relay *r)
+static void free_closed(struct pfs_pg_proxy *p)
 {
-    for (struct connection *c = LIST_FIRST(&r->closed), *next; c; c = next) {
+    for (struct connection *c = LIST_FIRST(&p->closed), *next; c; c = next) {
         next = LIST_NEXT(c, link);
         free(c);
     }
-    LIST_INIT(&r->closed);
+    LIST_INIT(&p->closed);
 }
 
-void pfs_pg_relay_step(struct pfs_pg_relay *r, unsigned port, int timeout_ms)
+void pfs_pg_proxy_step(struct pfs_pg_proxy *p, unsigned port, int timeout_ms)
 {
     struct epoll_event events[EVENTS_MAX];
     int n;
 
-    if (port != r->port || pfs_mono_ns() >= r->sweep_ns) {
-        r->port = port;
-        sweep(r);
+    if (port != p->port || pfs_mono_ns() >= p->sweep_ns) {
+        p->port = port;
+        sweep(p);
     }
-    n = epoll_wait(r->epoll, events, EVENTS_MAX, timeout_ms);
+    n = epoll_wait(p->epoll, events, EVENTS_MAX, timeout_ms);
     for (int i = 0; i < n; i++) {
         struct end *e = events[i].data.ptr;
 
-        if (e == &r->listener) {
-            take_connection(r);
+        if (e == &p->listener) {
+            take_connection(p);
         } else if (!e->of->closed) {
             if (e->watched & EPOLLIN && events[i].events != EPOLLOUT)
                 receive(e);
-            if (!advance(r, e->of))
-                close_connection(r, e->of);
+            if (!advance(p, e->of))
+                close_connection(p, e->of);
         }
     }
-    free_closed(r);
+    free_closed(p);
 }
 
-bool pfs_pg_relay_has_callers(const struct pfs_pg_relay *r)
+bool pfs_pg_proxy_has_callers(const struct pfs_pg_proxy *p)
 {
-    return r->connections > 0;
+    return p->connections > 0;
 }
 
-unsigned pfs_pg_relay_clients(const struct pfs_pg_relay *r)
+unsigned pfs_pg_proxy_clients(const struct pfs_pg_proxy *p)
 {
-    return r->clients;
+    return p->clients;
 }
 
-unsigned long pfs_pg_relay_arrivals(const struct pfs_pg_relay *r)
+unsigned long pfs_pg_proxy_arrivals(const struct pfs_pg_proxy *p)
 {
-    return r->arrivals;
+    return p->arrivals;
 }
 
-void pfs_pg_relay_drop_clients(struct pfs_pg_relay *r)
+void pfs_pg_proxy_drop_clients(struct pfs_pg_proxy *p)
 {
-    for (struct connection *c = LIST_FIRST(&r->open), *next; c; c = next) {
+    for (struct connection *c = LIST_FIRST(&p->open), *next; c; c = next) {
         next = LIST_NEXT(c, link);
         if (c->caller == PFS_PG_CALLER_CLIENT)
-            close_connection(r, c);
+            close_connection(p, c);
     }
 }
 
-int pfs_pg_relay_create(int listener, struct pfs_pg_relay **out)
+int pfs_pg_proxy_create(int listener, struct pfs_pg_proxy **out)
 {
-    struct pfs_pg_relay *r = *out = calloc(1, sizeof(*r));
+    struct pfs_pg_proxy *p = *out = calloc(1, sizeof(*p));
     int err;
 
-    if (!r)
+    if (!p)
         return pfs_fail(PFS_ENOMEM, "out of memory");
-    r->listener.fd = listener;
-    r->epoll = epoll_create1(EPOLL_CLOEXEC);
-    if (r->epoll >= 0 && fcntl(listener, F_SETFL, O_NONBLOCK) == 0 &&
-        watch(r, &r->listener, EPOLLIN))
+    p->listener.fd = listener;
+    p->epoll = epoll_create1(EPOLL_CLOEXEC);
+    if (p->epoll >= 0 && fcntl(listener, F_SETFL, O_NONBLOCK) == 0 &&
+        watch(p, &p->listener, EPOLLIN))
         return 0;
     err = pfs_fail_errno(errno, "waiting for connections");
-    pfs_pg_relay_destroy(r);
+    pfs_pg_proxy_destroy(p);
     *out = NULL;
     return err;
 }
 
-void pfs_pg_relay_destroy(struct pfs_pg_relay *r)
+void pfs_pg_proxy_destroy(struct pfs_pg_proxy *p)
 {
-    if (!r)
+    if (!p)
         return;
-    while (!LIST_EMPTY(&r->open))
-        close_connection(r, LIST_FIRST(&r->open));
-    free_closed(r);
-    if (r->epoll >= 0)
-        close(r->epoll);
-    free(r);
+    while (!LIST_EMPTY(&p->open))
+        close_connection(p, LIST_FIRST(&p->open));
+    free_closed(p);
+    if (p->epoll >= 0)
+        close(p->epoll);
+    free(p);
 }
