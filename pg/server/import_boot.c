@@ -162,7 +162,7 @@ void pfs_pg_import_tell_boot(const struct pfs_pg_import *im, const char *branch)
     is_mounted = is_mounted_at_boot(m.dir.s, unit.s);
     is_started = pfs_exists(UNITS, pfs_path("%s.mount.wants/%s.service", unit.s, service.s).s);
     if (!is_mounted || !is_started)
-        printf("it will not come back after a reboot until you run:\n");
+        printf("the cluster will not come back after a reboot until you run:\n");
     if (!is_mounted)
         tell_mount(&m, branch);
     if (!is_started && *debian.s)
@@ -177,4 +177,6 @@ void pfs_pg_import_tell_boot(const struct pfs_pg_import *im, const char *branch)
         printf("the original's service can't start it any more; turn that off:\n"
                "    systemctl disable %s\n",
                pfs_shell_word(im->service.s).s);
+    else if (!*debian.s && *im->from.data)
+        printf("the original can't be started any more; turn off whatever starts it at boot\n");
 }

@@ -93,6 +93,7 @@ follow() {
     importer=$! said=$T/spawn.$!.log
     wait_for 180 grep -q 'now stop the original' "$said" || bail "$(<"$said")"
 }
+sql "$port" "select from pg_create_physical_replication_slot('standby')"
 follow
 install -do postgres "$T/late"
 sql "$port" "create tablespace late location '$T/late'"
@@ -120,6 +121,7 @@ is $? 0 '... and replaces one that was shut down' || bail "$(<"$said")"
 keep "$T/m2/data"
 wait "$load"
 is "$(sql "$port" 'show data_directory')" "$T/m2/data" '... on its port'
+is "$(sql "$port" 'select slot_name from pg_replication_slots')" standby '... with physical slots'
 all_moves_there 'there'
 
 # ---- restoring under a server, and exporting -----------------------------------------------------

@@ -85,8 +85,24 @@ pg_start "$T/standby" "$second"
 wait_for 120 gives "$port" "select count(*) from pg_stat_replication where sync_state = 'sync'" 1
 unsent=$(cd "$old/pg_wal/archive_status" && printf '%s\n' *.ready | head -n1)
 
-said=$(switch 2>&1)
-is $? 0 'a switch-over' || bail "$said"
+echo nonsense >>"$etc/pg_hba.conf"
+fails 1 'original keeps running' 'an attempt that ends after the base backup' switch
+sed -i '$d' "$etc/pg_hba.conf"
+
+# While the next one waits for a checkpoint, make its standby fall behind until it is stopped.
+checkpointer=$(sql "$port" "select pid from pg_stat_activity where backend_type = 'checkpointer'")
+adopt "$checkpointer" && kill -STOP "$checkpointer"
+spawn env -u PGUSER -u PGDATABASE pagefs import --switch-over "$old" "$T/new-db"
+importer=$! copy=$T/new-db/.incomplete/data
+wait_for 180 gives "$port" "select count(*) from pg_stat_activity where query = 'checkpoint'" 1
+startup=$(pgrep -P "$(head -n1 "$copy/postmaster.pid")" -f startup) || bail 'no standby'
+adopt "$startup" && kill -STOP "$startup"
+sql "$port" 'create table last as select 3 n' && kill -CONT "$checkpointer"
+wait_for 180 grep -q ^stopping "$copy/postmaster.pid"
+kill -CONT "$startup"
+wait "$importer"
+is $? 0 'a switch-over' || bail "$(<"$T/spawn.$importer.log")"
+said=$(<"$T/spawn.$importer.log")
 keep "$T/new-db/data"
 rm -r "$old" "$etc" "$T/far"
 is "$(sql "$port" "select count(*) from pg_stat_replication where sync_state = 'sync'")" 1 \
@@ -94,7 +110,7 @@ is "$(sql "$port" "select count(*) from pg_stat_replication where sync_state = '
 # feature: configuration files
 is "$(sql "$port" "$facts")" '7MB|9MB|1' "... needs none of the original's files"
 # feature: unlogged tables
-is "$(sql "$port" 'select * from near, far where near.n = 1')" '1|2' '... keeps unlogged tables'
+is "$(sql "$port" 'select * from near, far, last')" '1|2|3' '... keeps unlogged tables'
 is "$(sql "$port" "select string_agg(slot_name, ' ' order by slot_name) from pg_replication_slots
     where restart_lsn is not null")" 'late second sink' '... and slots'
 sql "$port" "commit prepared 'open'" && sql "$port" 'insert into t values (4)'
