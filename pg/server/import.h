@@ -54,8 +54,9 @@ int pfs_pg_import_running(struct pfs_pg_import *im) PFS_MUST_USE;
  * standby lacks, and end its recovery. Errors: PFS_ECHANGED the original has run since. */
 int pfs_pg_import_rest(const struct pfs_pg_import *im,
                        const struct pfs_pg_record *shutdown) PFS_MUST_USE;
-/* Do the bulk of that while the original still runs; remove what an earlier attempt has gathered. */
+/* Do the bulk of that while the original still runs. */
 void pfs_pg_import_gather_wal(const struct pfs_pg_import *im);
+/* Remove what an earlier attempt has gathered in that way. */
 int pfs_pg_import_drop_gathered(const struct pfs_pg_import *im) PFS_MUST_USE;
 
 /* After a switch-over, print the commands that are still needed for the next boot, if any. */

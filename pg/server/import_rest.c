@@ -2,7 +2,7 @@
  * slots, the WAL that they and the archiver still need, the rows of unlogged tables, and
  * statistics. All that is taken from the files of the original, after it has shut down.
  *
- * Invariant: the copy has replayed the checkpoint of that shutdown, and has written all its buffers.
+ * Invariant: the copy has replayed the checkpoint of that shutdown, and written all its buffers.
  * Its other files then say the same as the original's, so it can take the original's control file
  * as well, and starts like a cluster that was shut down: without a recovery, which would empty the
  * unlogged tables, and on the same timeline. */

@@ -51,9 +51,9 @@ struct login {
     const char *options;  /* the same */
 };
 
-/* libpq looks for .pgpass, .pg_service.conf and certificates in $HOME, which is root's. Without that
- * variable it finds the owner's by itself. Changing a variable that exists leaves the environment
- * valid for other threads. */
+/* libpq looks for .pgpass, .pg_service.conf and certificates in $HOME, which is root's. Without
+ * that variable it finds the owner's by itself. Changing a variable that exists leaves the
+ * environment valid for other threads. */
 static void use_home_of(const struct pfs_pg_cluster *c, bool begin)
 {
     static pthread_mutex_t mu = PTHREAD_MUTEX_INITIALIZER;

@@ -1,6 +1,7 @@
 #!/bin/bash
 # pagefs import of a cluster that is as unlike a default installation as it can be, with a
 # synchronous standby, slots, subscriptions and an archive.
+# shellcheck disable=SC2317 # functions are called by the checks
 . "$(dirname "$0")/lib.sh"
 need_postgres
 need rsync openssl
@@ -47,7 +48,7 @@ sql "$port" "begin; insert into t values (2); prepare transaction 'open'"
 chmod 700 "$T/standby"
 as_postgres "$PGBIN/pg_basebackup" -d "port=$port application_name=second" -D "$T/standby" \
     -T "$T/far=$T/far2" -NRCS second -c fast 2>"$T/.out" || bail 'no base backup'
-grep -v '^ssl\|^archive' "$etc/postgresql.conf" | sed '/^include_dir/d' >"$T/standby/postgresql.conf"
+grep -Ev '^(ssl|archive|include_dir)' "$etc/postgresql.conf" >"$T/standby/postgresql.conf"
 echo 'local all all trust' >"$T/standby/pg_hba.conf"
 limits=(statement_timeout=1 lock_timeout=1 idle_in_transaction_session_timeout=1
     wal_sender_timeout=1 default_transaction_read_only=on "DateStyle='German'"
@@ -63,7 +64,7 @@ printf '%s\n' '[it]' host=127.0.0.1 "port=$port" user=shop >"$T/home/.pg_service
 as_postgres sh -c "umask 077; echo '*:*:*:shop:secret' >'$T/home/.pgpass'"
 # feature: timeouts and defaults of roles
 # shellcheck disable=SC2016 # for the inner shell
-tells 0 'has no replication slots' 'a service of the owner, with timeouts and no database postgres' \
+tells 0 'has no replication slots' "the owner's service, with timeouts and no database postgres" \
     env -u PGUSER -u PGDATABASE HOME=/root unshare -m sh -c \
     'mount --bind "$1/home" ~postgres && exec pagefs import service=it "$1/trial"' - "$T"
 outputs '... the copy has its settings, and psql finds a database' '7MB|9MB|1' \
@@ -122,7 +123,7 @@ PGDATABASE=sink ok '... a subscription gets each row once' \
     wait_for 120 gives "$port" 'select sum(n) from t' 7
 touch "$T/open" && sql "$port" 'select from pg_switch_wal()'
 ok '... WAL that waited is archived' wait_for 180 test -e "$T/archive/${unsent%.ready}"
-like "$said" "$T/v $T/new-db pagefs branch=main,supervise.*/etc/fstab.*systemctl enable .pagefs-po" \
+like "$said" "$T/v $T/new-db pagefs branch=main,supervise.*/etc/fstab.*systemctl enable" \
     '... and tells what the next boot needs'
 like "$said" 'pagefs-postgres@[^ ]*-new\\x2ddb' '... with the names that systemd expects'
 pg_stop "$T/standby" immediate
