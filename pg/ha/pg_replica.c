@@ -66,10 +66,11 @@ int pfs_pg_cluster_sync(const struct pfs_pg_cluster *c)
 /* --- settings --------------------------------------------------------------------------------- */
 
 /* If the last command of a recovery exits with 126, the server ends instead of accepting
- * commits. */
+ * commits. A base backup of a replica has the mark, too, but is free where no FUSE holds it. */
+#define REFUSAL "this replica can only be promoted by pagefs"
 #define GUARD                                                                                      \
-    "test ! -e " PFS_PG_MARK_REPLICA                                                               \
-    " || { echo this replica can only be promoted by pagefs >&2; exit 126; }"
+    "test ! -e " PFS_PG_MARK_REPLICA " || stat -f -c %%t . | grep -qvx 65735546"                   \
+    " || { echo " REFUSAL " >&2; exit 126; }"
 
 static const char *const settings[] = {
     "primary_slot_name = ''\n",
@@ -82,7 +83,7 @@ static const char *const settings[] = {
 static bool is_ours(const char *line)
 {
     for (unsigned i = 0; settings[i]; i++)
-        if (strcmp(line, settings[i]) == 0)
+        if (strcmp(line, settings[i]) == 0 || strstr(line, REFUSAL))
             return true;
     return strncmp(line, "primary_conninfo ", strlen("primary_conninfo ")) == 0;
 }

@@ -58,6 +58,17 @@ static int check_links(const struct pfs_pg_cluster *c)
                  : 0;
 }
 
+static int check_senders(struct pfs_pg_session *conn)
+{
+    char senders[16];
+    const int err = pfs_pg_sql(conn, "show max_wal_senders", NULL, senders, sizeof(senders));
+
+    if (err || strcmp(senders, "0") != 0)
+        return err;
+    return pfs_fail(PFS_ENOTSUP, "a server with wal_level=minimal or max_wal_senders=0 gives no "
+                                 "base backup: stop it, and import its directory");
+}
+
 static int take_backup(const struct pfs_pg_import *im, const char *conninfo)
 {
     const struct pfs_pg_transfer *t = &im->transfer;
@@ -457,7 +468,7 @@ int pfs_pg_import_running(struct pfs_pg_import *im)
     bool earlier = false;
     int err = pfs_pg_conninfo_of(im->conn, im->private_dir, &conninfo);
 
-    if (!err)
+    if (!err && (err = check_senders(im->conn)) == 0)
         err = check_links(&im->from);
     if (!err && im->switches && (err = prepare_switch(im)) == 0)
         err = find_earlier(im, &earlier);

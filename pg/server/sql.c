@@ -173,6 +173,20 @@ static PGconn *add_options(PGconn *conn, struct login *l)
     return connect_once(&again);
 }
 
+/* A login trigger may refuse us, and one that writes refuses everybody on a standby. Only a
+ * superuser may turn them off, so this isn't the first attempt. options: room for them. */
+static void try_without_triggers(PGconn **conn, struct login *l, struct pfs_path *options)
+{
+    const int version = atoi(l->cluster->version);
+    struct login other = *l;
+
+    if (version < 17 || !strstr(PQerrorMessage(*conn), ":  "))
+        return;
+    *options = pfs_path("%s -c event_triggers=off", options_for(version).s);
+    other.options = options->s;
+    try_instead(conn, l, other);
+}
+
 int pfs_pg_sql_open(const struct pfs_pg_cluster *c, const char *conninfo,
                     struct pfs_pg_session **out)
 {
@@ -182,13 +196,15 @@ int pfs_pg_sql_open(const struct pfs_pg_cluster *c, const char *conninfo,
                                    ""};
     struct pfs_pg_session *s = *out = calloc(1, sizeof(*s));
     struct login l = as_owner;
-    struct pfs_path database;
+    struct pfs_path database, options;
     int err;
 
     if (!s)
         return pfs_fail(PFS_ENOMEM, "out of memory");
     l.role = is_other ? role.name : "";
     s->conn = connect_anywhere(&l, &database);
+    if (PQstatus(s->conn) != CONNECTION_OK)
+        try_without_triggers(&s->conn, &l, &options);
     if (is_other && PQstatus(s->conn) != CONNECTION_OK) /* pg_hba.conf may admit only the owner */
         try_instead(&s->conn, &l, as_owner);
     if (PQstatus(s->conn) == CONNECTION_OK)

@@ -116,6 +116,8 @@ quietly pagefs snapshot create minimal
 outputs 'with wal_level=minimal, a copy has what bypassed the WAL' 7 \
     pagefs psql minimal -XAtc 'table unwritten'
 ! pg_since 14 || fails 1 'wal_level=minimal' '... there is no replica' pagefs pg replica main
+fails 1 'wal_level=minimal.*stop' '... nor an import while it runs' \
+    pagefs import "$m/data" "$T/imported"
 sql "$port" 'drop table unwritten' && restore minimal
 is "$(timeline "$port") $(sql "$port" 'table unwritten')" "$((before + 1)) 7" \
     '... a restore stays in its timeline'
