@@ -67,10 +67,6 @@ static int copy_ssl_file(const void *ctx, const char *name)
     if (!err && strlen((char *)text.data) == text.len) /* otherwise it is no text */
         err = pfs_pg_replace_as_owner(how->to, name, (char *)text.data);
     pfs_buf_release(&text);
-    pfs_pg_owner_begin(how->to); /* Postgres refuses a key that the group can read */
-    if (!err)
-        (void)chmod(pfs_path("%s/%s", how->to->data, name).s, 0600);
-    pfs_pg_owner_end();
     return err == PFS_ENOENT ? 0 : err;
 }
 

@@ -20,6 +20,7 @@
 
 #define GROUPS_MAX 1024
 #define NO_GROUP   65534
+#define KEY_DRAFT  "pagefs.tmp.key" /* becomes a file with a private key */
 
 struct groups {
     int n;
@@ -225,20 +226,13 @@ void pfs_pg_owner_end(void)
     errno = errnum;
 }
 
-static bool may_be_key(const char *name)
-{
-    const char *dot = strrchr(name, '.');
-
-    return dot && (strcmp(dot, ".key") == 0 || strcmp(dot, ".pem") == 0);
-}
-
 /* Like Postgres, let the group read a new file if it may read the directory: it makes backups. But
  * Postgres refuses a private key that others can read. */
 static void share_with_group(int fd, const char *name, const struct stat *dir)
 {
     struct stat st;
 
-    if ((dir->st_mode & S_IRGRP) && !may_be_key(name) && fstat(fd, &st) == 0 &&
+    if ((dir->st_mode & S_IRGRP) && strcmp(name, KEY_DRAFT) != 0 && fstat(fd, &st) == 0 &&
         st.st_mode == (S_IFREG | 0600) && st.st_size == 0 && st.st_nlink == 1)
         (void)fchmod(fd, 0640);
 }
@@ -316,7 +310,7 @@ int pfs_pg_append_as_owner(const struct pfs_pg_cluster *c, const char *name, con
 
 int pfs_pg_replace_as_owner(const struct pfs_pg_cluster *c, const char *name, const char *text)
 {
-    const char *draft = may_be_key(name) ? "pagefs.tmp.key" : "pagefs.tmp";
+    const char *draft = strstr(text, "PRIVATE KEY-----") ? KEY_DRAFT : "pagefs.tmp";
     int err = pfs_pg_remove_as_owner(c, draft);
 
     if (!err)
