@@ -42,7 +42,8 @@ static const struct cmd create = {
             "point is kept, however old it gets.\n"
             "\n"
             "  -o, --of POINT       a branch (its head), BRANCH@LSN, BRANCH@TIME, BRANCH@-5min\n"
-            "                       (30s, 2h, 3d, 1w), BRANCH@pg:LSN, a snapshot; default: the\n"
+            "                       (30s, 2h, 3d, 1w), BRANCH@pg:LSN, BRANCH@[before-]xid:N,\n"
+            "                       BRANCH@restore-point:NAME, a snapshot; default: the\n"
             "                       head of the default branch, main\n"
             "  -e, --expires WHEN   delete it automatically then: 2h, 3d, 2026-11-23T10:00:00Z\n",
     CMD_OP("snapshot.create", .operands = {"name"},

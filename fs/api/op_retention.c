@@ -153,6 +153,10 @@ static int resolve(struct pfs_node *node, const json_t *request, json_t *answer)
     pfs_json_set_uint(answer, "id", point.branch);
     pfs_json_set_lsn(answer, "lsn", point.lsn);
     pfs_json_set_bool(answer, "exact", point.exact);
+    if (point.cut.ino)
+        pfs_json_set_bool(answer, "cut", true);
+    if (point.cut_pg_lsn)
+        pfs_json_set_lsn(answer, "cut_pg_lsn", point.cut_pg_lsn);
     pfs_volume_catalog_put(vol, c);
     return err ? err : set_mark(vol, &point, answer);
 }

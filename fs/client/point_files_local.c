@@ -203,6 +203,7 @@ static int open_point(struct here *h, const char *text)
     config.store = h->store;
     config.branch_id = point.branch;
     config.name_seed = pfs_volume_dir_info(h->node->volume_dir)->name_seed;
+    pfs_volume_set_cut(h->node->volume, &point, &config);
     err = pfs_tree_open(&config, &h->tree);
     if (err)
         h->tree = NULL;

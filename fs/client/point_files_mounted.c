@@ -116,14 +116,18 @@ static int name_of_point(const char *volume, const char *point, char *name, size
     json_t *reply;
     const int err = pfs_client_ask_new(
         volume, json_pack("{s:s, s:s}", "op", "resolve", "point", point), &reply);
-    char *slash;
+    const char *cut;
 
     if (err)
         return err;
-    snprintf(name, size, "%s@%s", pfs_json_string(reply, "branch"), pfs_json_string(reply, "lsn"));
+    cut = pfs_json_string(reply, "cut_pg_lsn");
+    if (pfs_json_bool(reply, "cut") && !*cut) /* a snapshot */
+        snprintf(name, size, "%s", point);
+    else
+        snprintf(name, size, "%s@%s%s%s", pfs_json_string(reply, "branch"),
+                 pfs_json_string(reply, "lsn"), *cut ? ":pg:" : "", cut);
     json_decref(reply);
-    slash = strrchr(name, '/');
-    if (slash)
+    for (char *slash = name; (slash = strchr(slash, '/')) != NULL;)
         *slash = '-';
     return 0;
 }

@@ -27,7 +27,8 @@ int pfs_newest_state_find(struct pfs_mount *m, uint32_t *id)
         err = pfs_volume_head(m->node->volume, branch, true, &store, &end, &prev);
     if (err)
         return err;
-    err = pfs_branches_view(m->node->volume, branch, end, true, id, &generation);
+    err = pfs_branches_view(m->node->volume, &(struct pfs_point){.branch = branch, .lsn = end},
+                            true, id, &generation);
     pfs_volume_put(m->node->volume, store);
     return err;
 }

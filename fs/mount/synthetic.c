@@ -119,11 +119,11 @@ static int branch_entry(struct pfs_mount *m, const struct pfs_catalog *c, const 
     return err;
 }
 
-static int state_entry(struct pfs_mount *m, uint32_t branch, pfs_lsn lsn, double timeout_s,
+static int state_entry(struct pfs_mount *m, const struct pfs_point *point, double timeout_s,
                        struct fuse_entry_param *e)
 {
     uint32_t id, generation;
-    int err = pfs_branches_view(m->node->volume, branch, lsn, false, &id, &generation);
+    int err = pfs_branches_view(m->node->volume, point, false, &id, &generation);
 
     if (err)
         return err;
@@ -137,6 +137,12 @@ static int state_entry(struct pfs_mount *m, uint32_t branch, pfs_lsn lsn, double
     return 0;
 }
 
+static bool is_killed(void *ctx)
+{
+    (void)ctx;
+    return pfs_caller_is_killed();
+}
+
 /* Look up a name with an '@'. No errno can tell what is wrong with it, so that is logged. */
 static int point_entry(struct pfs_mount *m, const char *name, pid_t thread,
                        struct fuse_entry_param *e)
@@ -147,14 +153,16 @@ static int point_entry(struct pfs_mount *m, const char *name, pid_t thread,
     int err = 0;
 
     if (!pfs_relative_recall(&m->relative, m->node->volume, name, process, &point)) {
+        pfs_cancel_if(is_killed, NULL);
         err = pfs_point_resolve(m->node->volume, name, &point);
+        pfs_cancel_if(NULL, NULL);
         if (!err && point.lsn == PFS_LSN_MAX)
             err = pfs_fail(PFS_ENOENT, "that is a branch, not a past state: see branches/");
         if (!err && !point.forever)
             pfs_relative_remember(&m->relative, name, process, &point);
     }
     if (!err)
-        err = state_entry(m, point.branch, point.lsn, point.forever ? POINT_S : 0, e);
+        err = state_entry(m, &point, point.forever ? POINT_S : 0, e);
     if (err != PFS_ENOENT && err != PFS_EINVAL && err != PFS_ERANGE && err != PFS_ENAMETOOLONG)
         return err;
     if (pfs_log_limit_pass(&limit))
@@ -170,7 +178,11 @@ static int snapshot_entry(struct pfs_mount *m, const struct pfs_catalog *c, cons
     if (strchr(name, '@'))
         return point_entry(m, name, thread, e);
     ref = pfs_catalog_find_snapshot(c, name);
-    return ref ? state_entry(m, ref->branch, ref->lsn, PFS_CACHE_FOREVER_S, e) : PFS_ENOENT;
+    if (!ref)
+        return PFS_ENOENT;
+    return state_entry(m,
+                       &(struct pfs_point){.branch = ref->branch, .lsn = ref->lsn, .cut = ref->cut},
+                       PFS_CACHE_FOREVER_S, e);
 }
 
 /* The parent of a synthetic directory. */

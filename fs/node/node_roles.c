@@ -15,6 +15,7 @@
 #include "fs/node/unsettled_branches.h"
 #include "fs/serve/ingest.h"
 #include "fs/tree/tree_liveness.h"
+#include "pg/files/pg_points.h"
 
 /* How long to wait for a daemon that has been unmounted and still syncs. */
 #define DEPARTING_WAIT_MS 10000
@@ -277,6 +278,7 @@ static int open_volume(struct pfs_node *node)
         .remote_branches = pfs_remote_branches(node->remote),
         .archive_ns = opt->archive_ns,
         .trees = node->config.trees,
+        .find_target = pfs_pg_points_find,
         .server = pfs_served_volume_server(node->served),
         .prepared = note_prepared,
         .confirm_catalog = confirm_catalog,

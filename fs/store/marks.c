@@ -155,7 +155,7 @@ int pfs_marks_search(struct pfs_store *s, pfs_lsn low, pfs_mark_reached *reached
         struct pfs_time_mark at;
         int err = pfs_marks_at_lsn(s, middle, &at);
 
-        if (err && err != PFS_ENOENT)
+        if (err && err != PFS_ENOENT && err != PFS_ERANGE) /* a pageserver's word for too old */
             return err;
         if (!err && at.lsn > low && reached(&at, what))
             *m = at;

@@ -79,7 +79,9 @@ int pfs_tree_take_store(struct pfs_tree *tree, struct pfs_store *store, enum pfs
         err = pfs_tree_reap_orphans(tree);
     if (!err && (*changed || tree->lacked_root))
         (void)pfs_icache_each(&tree->icache, renew, tree);
-    return !err && fresh && tree->config.observer ? tree->config.observer->opened(tree) : err;
+    if (!err && fresh && tree->config.observer)
+        err = tree->config.observer->opened(tree);
+    return err ? err : pfs_cut_settle(tree);
 }
 
 static int untell(void *ctx, struct pfs_inode *inode)

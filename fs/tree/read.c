@@ -74,6 +74,7 @@ static int read_inode(struct pfs_tree *tree, struct pfs_inode *inode, void *buf,
     } while (is_stale(tree, &state));
     if (err)
         *len_out = 0;
+    pfs_cut_hide(tree, inode->ino, buf, *len_out, off);
     return err;
 }
 

@@ -139,6 +139,8 @@ int pfs_tree_open(const struct pfs_tree_config *config, struct pfs_tree **out)
         err = hold_root(tree);
     if (!err && fresh && config->observer)
         err = config->observer->opened(tree);
+    if (!err)
+        err = pfs_cut_settle(tree);
     if (!err && !tree->readonly)
         err = pfs_tree_reap_orphans(tree);
     if (err) {

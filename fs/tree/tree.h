@@ -19,6 +19,7 @@
 #include <sys/types.h>
 
 #include "fs/store/store.h"
+#include "fs/tree/cut.h"
 
 #define PFS_NAME_MAX    255
 #define PFS_SYMLINK_MAX 4095
@@ -87,6 +88,8 @@ struct pfs_tree_config {
      * which the branch's history is inherited. */
     bool provisional;
     pfs_lsn fork;
+    struct pfs_cut cut; /* of the state at cut_lsn, with which the store's may still agree */
+    pfs_lsn cut_lsn;
 };
 
 /* Open the tree of a store. If the store is empty and writable, creates the root directory (mode

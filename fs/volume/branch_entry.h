@@ -25,9 +25,10 @@ struct pfs_branch_entry {
     struct pfs_branch_entry *next_by_id, *next_by_state;
     /* A view's number may be reused; the generation distinguishes its uses. */
     uint32_t id, generation;
-    uint32_t branch;  /* for a branch: id */
-    pfs_lsn lsn;      /* for a branch: PFS_LSN_MAX */
-    unsigned waiting; /* number of threads that wait for this entry, which must stay */
+    uint32_t branch;    /* for a branch: id */
+    pfs_lsn lsn;        /* for a branch: PFS_LSN_MAX */
+    struct pfs_cut cut; /* of a view */
+    unsigned waiting;   /* number of threads that wait for this entry, which must stay */
 
     /* The store of a branch. */
     enum pfs_entry_state state;
@@ -97,7 +98,7 @@ static inline bool pfs_entry_is_view(const struct pfs_branch_entry *entry)
 /* NULL: the branch has no entry yet. */
 struct pfs_branch_entry *pfs_entry_find(const struct pfs_volume *vol, uint32_t id);
 /* NULL: the view has no number. */
-struct pfs_branch_entry *pfs_entry_find_view(struct pfs_volume *vol, uint32_t branch, pfs_lsn lsn,
+struct pfs_branch_entry *pfs_entry_find_view(struct pfs_volume *vol, const struct pfs_point *point,
                                              bool for_root);
 /* NULL: out of memory. */
 struct pfs_branch_entry *pfs_entry_add(struct pfs_volume *vol, uint32_t id, uint32_t branch,

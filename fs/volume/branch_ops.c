@@ -38,20 +38,21 @@ int pfs_expiry_check(uint64_t expires_ns)
 
 /* --- creating branches ------------------------------------------------------------------------ */
 
-/* Add a branch to the draft that begins with the state of branch `from` at lsn, which `pin` keeps.
- * Its parent is `from`, or, if lsn is before the fork of `from`, the ancestor that wrote the state.
+/* Add a branch to the draft that begins with the state at a point, which `pin` keeps. Its parent
+ * is the point's branch, or, if the state is before that one's fork, the ancestor that wrote it.
  * The caller sets name and options. */
-static int add_branch(struct pfs_catalog *draft, uint32_t from, pfs_lsn lsn,
+static int add_branch(struct pfs_catalog *draft, const struct pfs_point *from,
                       const struct pfs_pin *pin, struct pfs_branch_ref **out)
 {
-    const struct pfs_branch_ref *parent = pfs_catalog_branch(draft, from);
-    struct pfs_branch_ref ref = {.created_ns = pfs_wall_ns()};
+    const struct pfs_branch_ref *parent = pfs_catalog_branch(draft, from->branch);
+    struct pfs_branch_ref ref = {.created_ns = pfs_wall_ns(), .cut = from->cut};
     struct pfs_store_stats stats;
+    pfs_lsn lsn = from->lsn;
     int err;
 
     /* The default branch is the present, whatever state it once began with. */
     ref.of_past =
-        lsn != PFS_LSN_MAX || (parent && parent->of_past && from != draft->default_branch);
+        lsn != PFS_LSN_MAX || (parent && parent->of_past && from->branch != draft->default_branch);
     if (lsn == PFS_LSN_MAX)
         lsn = pin->lsn;
     while (parent && parent->parent && lsn < parent->fork)
@@ -113,7 +114,7 @@ int pfs_branch_create(struct pfs_volume *vol, const char *name, const struct pfs
     if (!err) {
         err = pfs_catalog_name_free(&draft, name);
         if (!err)
-            err = add_branch(&draft, from->branch, from->lsn, pin, &ref);
+            err = add_branch(&draft, from, pin, &ref);
         if (!err) {
             snprintf(ref->name, sizeof(ref->name), "%s", name);
             ref->expires_ns = options ? options->expires_ns : 0;
@@ -418,7 +419,7 @@ static int reset_in(struct pfs_volume *vol, struct pfs_branch_change *change,
     int err = check_reset(draft, r->name, r->retired_name, old);
 
     if (!err)
-        err = add_branch(draft, r->to->branch, r->to->lsn, r->pin, &ref);
+        err = add_branch(draft, r->to, r->pin, &ref);
     if (err)
         return err;
     take_place(draft, ref, pfs_catalog_edit_branch(draft, *old),

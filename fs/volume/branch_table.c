@@ -22,12 +22,14 @@ struct pfs_branch_entry *pfs_entry_find(const struct pfs_volume *vol, uint32_t i
     return entry;
 }
 
-struct pfs_branch_entry *pfs_entry_find_view(struct pfs_volume *vol, uint32_t branch, pfs_lsn lsn,
+struct pfs_branch_entry *pfs_entry_find_view(struct pfs_volume *vol, const struct pfs_point *point,
                                              bool for_root)
 {
-    struct pfs_branch_entry *entry = *bucket_of_state(vol, branch, lsn);
+    struct pfs_branch_entry *entry = *bucket_of_state(vol, point->branch, point->lsn);
 
-    while (entry && (entry->branch != branch || entry->lsn != lsn || entry->for_root != for_root))
+    while (entry && (entry->branch != point->branch || entry->lsn != point->lsn ||
+                     entry->cut.ino != point->cut.ino || entry->cut.offset != point->cut.offset ||
+                     entry->for_root != for_root))
         entry = entry->next_by_state;
     return entry;
 }

@@ -156,6 +156,9 @@ static int open_tree(struct pfs_volume *vol, struct pfs_branch_entry *entry, str
     config.atime = reads ? PFS_ATIME_NOATIME : trees->atime;
     config.provisional = entry->pin && !pfs_entry_is_view(entry);
     config.fork = ref.fork;
+    pfs_volume_set_cut(
+        vol, &(struct pfs_point){.branch = entry->branch, .lsn = entry->lsn, .cut = entry->cut},
+        &config);
     err = pfs_tree_open(&config, out);
     if (err)
         put_store(vol, entry);

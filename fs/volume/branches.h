@@ -27,12 +27,13 @@
 #include "fs/volume/catalog.h"
 #include "wal/replica.h"
 
+struct pfs_point;
 struct pfs_volume;
 
 #define PFS_VIEW_ID_MIN (PFS_BRANCH_ID_MAX + 1)
 #define PFS_VIEW_ID_MAX ((1u << (64 - PFS_INO_BITS)) - 1)
 
-/* A view as the kernel knows it. */
+/* A view as the kernel knows it. One with a cut takes two of these (view_numbers.c). */
 struct pfs_known_view {
     uint32_t id, generation, branch;
     pfs_lsn lsn;
@@ -104,12 +105,12 @@ void pfs_volume_lost(struct pfs_volume *vol);
 
 /* --- views ------------------------------------------------------------------------------------ */
 
-/* Get the number of the view of a branch at an LSN. Counts one more lookup of its root by the
+/* Get the number of the view of a point, not a head. Counts one more lookup of its root by the
  * kernel, to be ended with pfs_branches_forget(). generation distinguishes uses of a number, for
  * file handles. for_root: it is to be the mount's root, and has another number than the same state
  * in snapshots/, since a directory can't be in two places. Errors: PFS_ENOMEM; PFS_ENOSPC all
  * numbers are in use. */
-int pfs_branches_view(struct pfs_volume *vol, uint32_t branch, pfs_lsn lsn, bool for_root,
+int pfs_branches_view(struct pfs_volume *vol, const struct pfs_point *point, bool for_root,
                       uint32_t *id_out, uint32_t *generation) PFS_MUST_USE;
 void pfs_branches_forget(struct pfs_volume *vol, uint32_t id, uint64_t count);
 /* Give a view the number that it had in an earlier process. Call this for all numbers that were
@@ -117,7 +118,7 @@ void pfs_branches_forget(struct pfs_volume *vol, uint32_t id, uint64_t count);
 int pfs_branches_restore_view(struct pfs_volume *vol,
                               const struct pfs_known_view *view) PFS_MUST_USE;
 /* Whether files of this view are open. */
-bool pfs_branches_in_use(struct pfs_volume *vol, uint32_t branch, pfs_lsn lsn);
+bool pfs_branches_in_use(struct pfs_volume *vol, const struct pfs_point *point);
 /* What a number stands for; a branch itself has PFS_LSN_MAX. Returns false if the number is
  * unused. */
 bool pfs_branches_state(struct pfs_volume *vol, uint32_t id, uint32_t *branch, pfs_lsn *lsn);

@@ -22,6 +22,7 @@
 #include "base/err.h"
 #include "base/io.h"
 #include "consensus/members.h"
+#include "fs/tree/cut.h"
 #include "fs/volume/grants.h"
 #include "fs/volume/volume_settings.h"
 #include "wal/lsn.h"
@@ -40,6 +41,7 @@ struct pfs_branch_ref {
     uint64_t created_ns;             /* wall clock */
     uint32_t parent;                 /* id; 0: it has no parent */
     pfs_lsn fork;                    /* the parent is visible up to here; 0 without a parent */
+    struct pfs_cut cut;              /* of the state at the fork */
     /* Its own journal begins here, at the first byte of a segment. */
     pfs_lsn start;
     uint64_t first_ino; /* its own inode numbers begin here */
@@ -76,6 +78,7 @@ struct pfs_snapshot_ref {
     char name[PFS_REF_NAME_MAX + 1];
     uint32_t branch; /* id */
     pfs_lsn lsn;
+    struct pfs_cut cut;
     uint64_t created_ns;
     uint64_t expires_ns;
     unsigned n_holds; /* if there are any, it can't be deleted */

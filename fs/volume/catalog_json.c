@@ -9,7 +9,9 @@
  *    "snapshots": [{"name": "before", "branch": 1, "lsn": "0/1200000", "created_ns": ...,
  *                   "holds": ["audit"]}]}
  *
- * and the other settings that aren't 0 (volume_settings.h), and any "grants" (grants.h).
+ * and the other settings that aren't 0 (volume_settings.h), and any "grants" (grants.h). A branch
+ * or snapshot with a cut (fs/tree/cut.h) has "cut_ino" and "cut_offset". A program that doesn't
+ * know these shows the whole write, and drops them.
  *
  * For a replicated volume the version is 2, so that programs that don't know replication don't
  * write it. Each branch whose journal is on the safekeepers has "replicated": true, and there
@@ -56,6 +58,11 @@ static int set_bool(json_t *j, const char *key, bool value)
     return value ? json_object_set_new(j, key, json_true()) : 0;
 }
 
+static int set_cut(json_t *j, const struct pfs_cut *cut)
+{
+    return set_uint(j, "cut_ino", cut->ino) || set_uint(j, "cut_offset", cut->offset);
+}
+
 /* The object, or NULL if it is incomplete. */
 static json_t *whole(json_t *j, bool failed)
 {
@@ -85,7 +92,7 @@ static json_t *branch_to_json(const struct pfs_branch_ref *ref)
                set_uint(j, "replaced_ns", ref->replaced_ns) ||
                set_bool(j, "of_past", ref->of_past) || set_uint(j, "upstream", ref->upstream) ||
                set_uint(j, "quota_bytes", ref->quota_bytes) ||
-               set_bool(j, "over_quota", ref->over_quota));
+               set_bool(j, "over_quota", ref->over_quota) || set_cut(j, &ref->cut));
 }
 
 static json_t *holds_to_json(const struct pfs_snapshot_ref *ref)
@@ -104,7 +111,7 @@ static json_t *snapshot_to_json(const struct pfs_snapshot_ref *ref)
 
     return whole(j, set_text(j, "name", ref->name) || set_uint(j, "branch", ref->branch) ||
                         set_lsn(j, "lsn", ref->lsn) || set_uint(j, "created_ns", ref->created_ns) ||
-                        set_uint(j, "expires_ns", ref->expires_ns) ||
+                        set_uint(j, "expires_ns", ref->expires_ns) || set_cut(j, &ref->cut) ||
                         (ref->n_holds && json_object_set_new(j, "holds", holds_to_json(ref))));
 }
 
@@ -257,6 +264,13 @@ static int get_text(const json_t *doc, const char *key, char *out, size_t size)
     return 0;
 }
 
+static int get_cut(const json_t *doc, struct pfs_cut *out)
+{
+    const int err = get_uint(doc, "cut_ino", INT64_MAX, &out->ino);
+
+    return err ? err : get_uint(doc, "cut_offset", PFS_CUT_OFFSET_MAX, &out->offset);
+}
+
 static int branch_from_json(const json_t *doc, struct pfs_branch_ref *ref)
 {
     int err;
@@ -286,7 +300,7 @@ static int branch_from_json(const json_t *doc, struct pfs_branch_ref *ref)
         (err = get_bool(doc, "over_quota", &ref->over_quota)) ||
         (err = get_uint32(doc, "timeline", &ref->timeline)))
         return err;
-    return 0;
+    return get_cut(doc, &ref->cut);
 }
 
 static int snapshot_from_json(const json_t *doc, struct pfs_snapshot_ref *ref)
@@ -297,6 +311,7 @@ static int snapshot_from_json(const json_t *doc, struct pfs_snapshot_ref *ref)
     memset(ref, 0, sizeof(*ref));
     if ((err = get_text(doc, "name", ref->name, sizeof(ref->name))) ||
         (err = get_uint32(doc, "branch", &ref->branch)) || (err = get_lsn(doc, "lsn", &ref->lsn)) ||
+        (err = get_cut(doc, &ref->cut)) ||
         (err = get_uint(doc, "created_ns", INT64_MAX, &ref->created_ns)) ||
         (err = get_uint(doc, "expires_ns", INT64_MAX, &ref->expires_ns)))
         return err;

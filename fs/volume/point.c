@@ -1,5 +1,8 @@
 /* Parses what a user writes for a point in history. */
+#include <errno.h>
+#include <limits.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/bytes.h"
@@ -11,8 +14,9 @@
 
 #define FORMS                                                                                      \
     "a point is a branch, a snapshot, or BRANCH@ with an LSN (main@0/16B3748), a time "            \
-    "(main@2026-11-23T10:00:00Z), a while ago (main@-5min) or an LSN of Postgres "                 \
-    "(main@pg:0/3000148)"
+    "(main@2026-11-23T10:00:00Z), a while ago (main@-5min), an LSN of Postgres "                   \
+    "(main@pg:0/3000148), a transaction (main@xid:7421, main@before-xid:7421) or a restore "       \
+    "point (main@restore-point:NAME)"
 
 static int resolve_name(const struct pfs_catalog *c, const char *name, struct pfs_point *out)
 {
@@ -24,8 +28,11 @@ static int resolve_name(const struct pfs_catalog *c, const char *name, struct pf
     if (branch)
         *out = (struct pfs_point){.branch = branch->id, .lsn = PFS_LSN_MAX, .exact = true};
     else if (snapshot)
-        *out = (struct pfs_point){
-            .branch = snapshot->branch, .lsn = snapshot->lsn, .exact = true, .forever = true};
+        *out = (struct pfs_point){.branch = snapshot->branch,
+                                  .lsn = snapshot->lsn,
+                                  .exact = true,
+                                  .forever = true,
+                                  .cut = snapshot->cut};
     else
         return pfs_catalog_no_name(c, PFS_REF_ANY, name);
     return 0;
@@ -69,7 +76,39 @@ static int resolve_lsn(struct pfs_volume *vol, const struct pfs_branch_ref *bran
     return err;
 }
 
-/* --- by time, by Postgres's LSN --------------------------------------------------------------- */
+/* Search the application's files in the history up to `last`. found->lsn is 0 if they tell nothing;
+ * otherwise *out is set. */
+static int find_target(struct pfs_volume *vol, const struct pfs_branch_ref *branch, pfs_lsn last,
+                       const struct pfs_target *target, struct pfs_target_found *found,
+                       struct pfs_point *out)
+{
+    struct pfs_history h = {.volume = vol, .branch = branch->id, .last = last};
+    const bool is_long = target->kind != PFS_TARGET_TIME && target->kind != PFS_TARGET_PG_LSN;
+    int err;
+
+    *found = (struct pfs_target_found){0};
+    if (!vol->config.find_target)
+        return 0;
+    err = pfs_volume_horizon(vol, branch->id, &h.first);
+    h.first = pfs_max64(h.first, PFS_LSN_FIRST);
+    if (err || h.first > last || (target->kind == PFS_TARGET_TIME && h.first > target->near))
+        return err; /* only a snapshot keeps that state */
+    if (is_long)
+        pfs_epoch_pause();
+    err = vol->config.find_target(&h, target, found);
+    if (is_long)
+        pfs_epoch_resume();
+    if (err)
+        return pfs_context(err, "branch '%s'", branch->name);
+    if (!found->lsn)
+        return 0;
+    err = resolve_lsn(vol, branch, found->lsn, out);
+    out->cut = found->cut;
+    out->cut_pg_lsn = found->pg_lsn;
+    return err;
+}
+
+/* --- by time ---------------------------------------------------------------------------------- */
 
 static int before_all(struct pfs_volume *vol, struct pfs_store *store,
                       const struct pfs_branch_ref *branch, uint64_t ns,
@@ -145,13 +184,44 @@ static int primary_at(struct pfs_volume *vol, uint64_t ns, struct pfs_branch_ref
     return err;
 }
 
+static bool is_of_later_epoch(const struct pfs_time_mark *mark, uint64_t epoch_lsn)
+{
+    return mark->epoch_lsn > epoch_lsn;
+}
+
+/* The application has noted times as the clock showed them. Put the place's time, which is a right
+ * one if is_right, in these terms, and find the last state before the clock was next set. */
+static int as_shown(struct pfs_store *store, bool is_right, struct pfs_target *target,
+                    pfs_lsn *last)
+{
+    struct pfs_time_mark shown, right, newest;
+    int err;
+
+    *last = pfs_store_head(store);
+    if ((err = pfs_marks_at_lsn(store, target->near, &shown)) ||
+        (err = pfs_marks_right_at_lsn(store, target->near, &right)) ||
+        (err = pfs_marks_at_lsn(store, *last, &newest)))
+        return err;
+    target->before = shown.before;
+    if (is_right)
+        target->value += shown.time_ns - right.time_ns;
+    if (!is_of_later_epoch(&newest, shown.epoch_lsn))
+        return 0;
+    err = pfs_marks_search(store, shown.lsn, is_of_later_epoch, shown.epoch_lsn, &newest);
+    *last = pfs_max64(newest.before, target->near);
+    return err;
+}
+
 static int resolve_time(struct pfs_volume *vol, const struct pfs_branch_ref *named, uint64_t ns,
                         struct pfs_point *out)
 {
     struct pfs_branch_ref then = *named, *branch = &then;
+    struct pfs_target target = {.kind = PFS_TARGET_TIME, .value = ns};
+    struct pfs_target_found found;
     struct pfs_time_mark first;
     struct pfs_store *store;
-    pfs_lsn lsn;
+    pfs_lsn last = 0;
+    bool is_right;
     int err;
 
     if (ns > pfs_wall_ns())
@@ -161,16 +231,21 @@ static int resolve_time(struct pfs_volume *vol, const struct pfs_branch_ref *nam
         err = vol->role->open_marks(vol, branch, &store);
     if (err)
         return err;
-    err = pfs_marks_lsn_of_time(store, ns, &lsn, &first);
-    if (err == PFS_ENOENT) /* maybe a wrong clock showed it */
-        err = pfs_marks_lsn_as_shown(store, ns, &lsn, &first);
+    err = pfs_marks_lsn_of_time(store, ns, &target.near, &first);
+    is_right = err != PFS_ENOENT;
+    if (!is_right) /* maybe a wrong clock showed it */
+        err = pfs_marks_lsn_as_shown(store, ns, &target.near, &first);
+    if (!err)
+        err = as_shown(store, is_right, &target, &last);
     if (err == PFS_ENOENT)
         err = before_all(vol, store, branch, ns, &first);
     pfs_volume_put(vol, store);
-    if (!err && lsn >= branch->fork)
+    if (!err && target.near >= branch->fork)
         err = check_gap(vol, branch, ns);
     if (!err)
-        err = resolve_lsn(vol, branch, lsn, out);
+        err = resolve_lsn(vol, branch, target.near, out);
+    if (!err)
+        err = find_target(vol, branch, last, &target, &found, out);
     out->exact = true; /* this is the state at that time */
     return err;
 }
@@ -187,57 +262,124 @@ static int resolve_ago(struct pfs_volume *vol, const struct pfs_branch_ref *bran
     return err;
 }
 
-static int resolve_pg(struct pfs_volume *vol, const struct pfs_branch_ref *branch, const char *text,
-                      struct pfs_point *out)
+/* --- by a place in Postgres' WAL -------------------------------------------------------------- */
+
+static int resolve_target(struct pfs_volume *vol, const struct pfs_branch_ref *branch,
+                          struct pfs_target *target, uint64_t *record, struct pfs_point *out)
 {
+    const bool is_lsn = target->kind == PFS_TARGET_PG_LSN;
+    struct pfs_target_found found = {0};
     struct pfs_time_mark last = {0};
     struct pfs_store *store;
-    pfs_lsn pg, lsn;
-    int err = pfs_lsn_parse(text, &pg);
+    bool is_marked;
+    pfs_lsn head;
+    int err = vol->role->open_marks(vol, branch, &store);
 
-    if (!err)
-        err = vol->role->open_marks(vol, branch, &store);
     if (err)
         return err;
-    err = pfs_marks_lsn_of_pg(store, pg, &lsn);
-    if (err == PFS_ENOENT) {
-        (void)!pfs_marks_at_lsn(store, pfs_store_head(store), &last);
-        err =
-            pfs_fail(PFS_ERANGE, "branch '%s' has no Postgres WAL up to %s: its pg_wal ends at %s",
-                     branch->name, pfs_lsn_print(pg).s, pfs_lsn_print(last.pg_lsn).s);
-    }
+    (void)!pfs_marks_at_lsn(store, pfs_store_head(store), &last);
+    err = pfs_marks_lsn_of_pg(store, is_lsn ? target->value : last.pg_lsn, &target->near);
+    head = pfs_store_head(store);
     pfs_volume_put(vol, store);
-    if (!err)
-        err = resolve_lsn(vol, branch, lsn, out);
+    is_marked = err != PFS_ENOENT;
+    if (!err || !is_marked)
+        err = find_target(vol, branch, head, target, &found, out);
+    *record = found.record;
+    if (!err && !found.lsn) { /* WAL without a cluster: the marks tell how far it was written */
+        if (!is_lsn)
+            return pfs_fail(PFS_ERANGE, "branch '%s' has no Postgres cluster with its WAL%s%s",
+                            branch->name, target->dir ? " in " : "",
+                            target->dir ? target->dir : "");
+        if (!is_marked || target->dir || target->within)
+            return pfs_fail(
+                PFS_ERANGE, "branch '%s' has no Postgres WAL up to %s: its pg_wal ends at %s",
+                branch->name, pfs_lsn_print(target->value).s, pfs_lsn_print(last.pg_lsn).s);
+        err = resolve_lsn(vol, branch, target->near, out);
+    }
     out->exact = true;
+    out->forever = target->kind != PFS_TARGET_RESTORE_POINT; /* its name may be used again */
     return err;
 }
 
 /* Of the branches that have replaced each other by fail-overs, the first that has the WAL has
  * written it. */
-static int resolve_pg_at_primary(struct pfs_volume *vol, const struct pfs_branch_ref *branch,
-                                 const char *text, struct pfs_point *out)
+static int resolve_at_primary(struct pfs_volume *vol, const struct pfs_branch_ref *branch,
+                              struct pfs_target *target, struct pfs_point *out)
 {
     const struct pfs_catalog *c = pfs_volume_catalog(vol);
-    const int err = resolve_pg(vol, branch, text, out);
+    uint64_t record, same;
+    const int err = resolve_target(vol, branch, target, &record, out);
     struct pfs_point earlier;
 
-    while (!err && (branch = pfs_catalog_branch(c, branch->replaced)) && *branch->name &&
-           resolve_pg(vol, branch, text, &earlier) == 0)
+    while (!err && !target->within && (branch = pfs_catalog_branch(c, branch->replaced)) &&
+           *branch->name && resolve_target(vol, branch, target, &same, &earlier) == 0 &&
+           same == record)
         *out = earlier;
     pfs_volume_catalog_put(vol, c);
     return err;
 }
 
+/* Whether the text begins with the word for a target; then *value is what follows. */
+static bool is_target(const char *text, enum pfs_target_kind *kind, const char **value)
+{
+    static const char *const words[] = {[PFS_TARGET_PG_LSN] = "pg:",
+                                        [PFS_TARGET_XID] = "xid:",
+                                        [PFS_TARGET_BEFORE_XID] = "before-xid:",
+                                        [PFS_TARGET_RESTORE_POINT] = "restore-point:"};
+
+    for (*kind = PFS_TARGET_PG_LSN; *kind <= PFS_TARGET_RESTORE_POINT; ++*kind) {
+        if (strncmp(text, words[*kind], strlen(words[*kind])) == 0) {
+            *value = text + strlen(words[*kind]);
+            return true;
+        }
+    }
+    return false;
+}
+
+/* scope: what stood before the place's word: nothing, a directory, or the LSN of a write. */
+static int parse_target(const char *scope, const char *value, struct pfs_target *target)
+{
+    char *end;
+
+    if (*scope == '/')
+        target->dir = scope;
+    else if (*scope && pfs_lsn_parse(scope, &target->within))
+        return pfs_fail(PFS_EINVAL,
+                        "'%s' is not understood; a cluster is named by its directory "
+                        "in the branch: main@/data:xid:7421",
+                        scope);
+    target->name = value;
+    if (target->kind == PFS_TARGET_PG_LSN)
+        return pfs_lsn_parse(value, &target->value);
+    if (target->kind == PFS_TARGET_RESTORE_POINT)
+        return 0;
+    errno = 0;
+    target->value = strtoull(value, &end, 10);
+    if (*value < '0' || *value > '9' || *end || errno || (uint32_t)target->value < 3)
+        return pfs_fail(PFS_EINVAL,
+                        "'%s' is not the number of a transaction, as "
+                        "pg_current_xact_id() or the column xmin shows it",
+                        value);
+    return 0;
+}
+
 static int resolve_at(struct pfs_volume *vol, const struct pfs_branch_ref *branch, const char *at,
                       struct pfs_point *out)
 {
+    const char *colon = strchr(at, ':'), *value;
+    struct pfs_target target = {0};
+    char why[256], scope[PATH_MAX] = "";
+    bool found = is_target(at, &target.kind, &value);
     uint64_t ns;
     pfs_lsn lsn;
-    char why[256];
 
-    if (strncmp(at, "pg:", 3) == 0)
-        return resolve_pg_at_primary(vol, branch, at + 3, out);
+    if (!found && colon && (found = is_target(colon + 1, &target.kind, &value)))
+        snprintf(scope, sizeof(scope), "%.*s", (int)(colon - at), at);
+    if (found) {
+        const int err = parse_target(scope, value, &target);
+
+        return err ? err : resolve_at_primary(vol, branch, &target, out);
+    }
     if (at[0] == '-')
         return resolve_ago(vol, branch, at + 1, out);
     if (pfs_lsn_parse(at, &lsn) == 0)
@@ -254,16 +396,17 @@ int pfs_point_resolve(struct pfs_volume *vol, const char *text, struct pfs_point
 {
     const struct pfs_catalog *c = pfs_volume_catalog(vol);
     const struct pfs_branch_ref *branch;
-    const char *at = strchr(text, '@');
+    const char *at = strchr(text, '@'), *value;
+    enum pfs_target_kind kind;
     pfs_lsn lsn;
     int err;
 
     if (!at) {
-        const bool is_place =
-            *text == '-' || strncmp(text, "pg:", 3) == 0 || pfs_lsn_parse(text, &lsn) == 0;
+        const bool lacks_at =
+            *text == '-' || is_target(text, &kind, &value) || pfs_lsn_parse(text, &lsn) == 0;
 
         err = resolve_name(c, text, out);
-        if (err == PFS_ENOENT && is_place)
+        if (err == PFS_ENOENT && lacks_at)
             err = pfs_fail(
                 PFS_EINVAL,
                 "there is no branch or snapshot '%s'; for a point on the default branch, use '@%s'",

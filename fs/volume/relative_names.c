@@ -122,9 +122,9 @@ bool pfs_relative_recall(struct pfs_relative_names *r, struct pfs_volume *vol, c
     pfs_mutex_lock(&r->mu);
     n = find(r, name, process);
     if (n) {
-        *out = (struct pfs_point){.branch = n->branch, .lsn = n->lsn};
+        *out = n->point;
         fresh = now < n->used_ns + PFS_RELATIVE_S * PFS_NS_PER_S || is_argument(n) ||
-                pfs_branches_in_use(vol, n->branch, n->lsn);
+                pfs_branches_in_use(vol, out);
         n->used_ns = fresh ? now : 0;
     }
     pthread_mutex_unlock(&r->mu);
@@ -144,8 +144,7 @@ void pfs_relative_remember(struct pfs_relative_names *r, const char *name, pid_t
     snprintf(n->name, sizeof(n->name), "%s", name);
     n->process = process;
     n->started = started;
-    n->branch = point->branch;
-    n->lsn = point->lsn;
+    n->point = *point;
     n->used_ns = pfs_mono_ns();
     pthread_mutex_unlock(&r->mu);
 }

@@ -24,8 +24,7 @@ struct pfs_relative_name {
     char name[PFS_REF_NAME_MAX + 1];
     pid_t process;
     uint64_t started; /* tells the process from a later one with its id; 0: not known */
-    uint32_t branch;
-    pfs_lsn lsn;
+    struct pfs_point point;
     uint64_t used_ns; /* monotonic; 0: unused entry */
 };
 

@@ -12,6 +12,7 @@ static int add_snapshot(struct pfs_catalog *draft, const char *name, const struc
     struct pfs_snapshot_ref ref = {
         .branch = of->branch,
         .lsn = of->lsn == PFS_LSN_MAX ? pin->lsn : of->lsn,
+        .cut = of->cut,
         .created_ns = pfs_wall_ns(),
         .expires_ns = expires_ns,
     };

@@ -1,6 +1,19 @@
-/* The numbers of views. A number stands for the same view as long as anybody knows it. */
+/* The numbers of views. A number stands for the same view as long as anybody knows it.
+ *
+ * What is kept of a view for the next process has no room for a cut, and its layout can't change.
+ * So such a view also takes the number before its own, for an entry that the kernel never knows:
+ * its `lsn` is the cut's inode, and its `branch` the offset, with IS_CUT. */
 #include "base/blocking.h"
 #include "fs/volume/volume_impl.h"
+
+#define IS_CUT (PFS_CUT_OFFSET_MAX + 1u)
+
+static bool is_free(const struct pfs_volume *vol, uint32_t id)
+{
+    const struct pfs_branch_entry *next = pfs_entry_find(vol, id + 1);
+
+    return !pfs_entry_find(vol, id) && !(next && next->cut.ino);
+}
 
 /* Find the next free number. The caller holds mu. */
 static int new_id(struct pfs_volume *vol, uint32_t *id)
@@ -15,10 +28,27 @@ static int new_id(struct pfs_volume *vol, uint32_t *id)
         } else {
             t->next_view++;
         }
-        if (!pfs_entry_find(vol, *id))
+        if (is_free(vol, *id))
             return 0;
     }
     return pfs_fail(PFS_ENOSPC, "all numbers for views are in use");
+}
+
+/* The same for a view with a cut, which is kept under the number before. */
+static int new_id_for_cut(struct pfs_volume *vol, const struct pfs_cut *cut, uint32_t *id)
+{
+    struct pfs_known_view kept = {.branch = IS_CUT | (uint32_t)cut->offset, .lsn = cut->ino};
+    int err = new_id(vol, id);
+
+    for (uint32_t tries = 0; !err && *id != kept.id + 1; tries++) {
+        kept.id = *id;
+        kept.generation = vol->trees.generation - (*id == PFS_VIEW_ID_MAX);
+        err = tries < PFS_VIEW_ID_MAX ? new_id(vol, id)
+                                      : pfs_fail(PFS_ENOSPC, "all numbers for views are in use");
+    }
+    if (!err && vol->config.trees->view_known)
+        vol->config.trees->view_known(&kept);
+    return err;
 }
 
 static void set_lookups(struct pfs_volume *vol, struct pfs_branch_entry *entry, uint64_t lookups)
@@ -36,7 +66,7 @@ static void set_lookups(struct pfs_volume *vol, struct pfs_branch_entry *entry, 
         vol->config.trees->view_known(&view);
 }
 
-int pfs_branches_view(struct pfs_volume *vol, uint32_t branch, pfs_lsn lsn, bool for_root,
+int pfs_branches_view(struct pfs_volume *vol, const struct pfs_point *point, bool for_root,
                       uint32_t *id_out, uint32_t *generation)
 {
     struct pfs_branch_entry *entry;
@@ -44,15 +74,16 @@ int pfs_branches_view(struct pfs_volume *vol, uint32_t branch, pfs_lsn lsn, bool
     int err = 0;
 
     pfs_mutex_lock(&vol->mu);
-    entry = pfs_entry_find_view(vol, branch, lsn, for_root);
+    entry = pfs_entry_find_view(vol, point, for_root);
     if (!entry) {
-        *generation = vol->trees.generation;
-        err = new_id(vol, &id);
-        entry = err ? NULL : pfs_entry_add(vol, id, branch, lsn);
-        if (entry)
-            entry->generation = *generation;
-        else if (!err)
+        err = point->cut.ino ? new_id_for_cut(vol, &point->cut, &id) : new_id(vol, &id);
+        entry = err ? NULL : pfs_entry_add(vol, id, point->branch, point->lsn);
+        if (entry) {
+            entry->generation = vol->trees.generation - (id == PFS_VIEW_ID_MAX);
+            entry->cut = point->cut;
+        } else if (!err) {
             err = pfs_fail(PFS_ENOMEM, "out of memory");
+        }
     }
     if (!err) {
         entry->for_root = for_root;
@@ -77,6 +108,7 @@ void pfs_branches_forget(struct pfs_volume *vol, uint32_t id, uint64_t count)
 
 int pfs_branches_restore_view(struct pfs_volume *vol, const struct pfs_known_view *view)
 {
+    struct pfs_known_view *before = &vol->trees.restored;
     struct pfs_branch_entry *entry = NULL;
 
     pfs_mutex_lock(&vol->mu);
@@ -90,7 +122,10 @@ int pfs_branches_restore_view(struct pfs_volume *vol, const struct pfs_known_vie
     if (entry) {
         entry->generation = view->generation;
         entry->lookups = view->lookups;
+        if (before->branch & IS_CUT && before->generation == view->generation)
+            entry->cut = (struct pfs_cut){before->lsn, before->branch & ~IS_CUT};
     }
+    *before = *view;
     pthread_mutex_unlock(&vol->mu);
     return entry || !view->lookups ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
 }
@@ -100,13 +135,13 @@ static bool has_open_files(const struct pfs_branch_entry *entry)
     return entry && entry->tree_state == PFS_ENTRY_OPEN && pfs_tree_handles(entry->tree) > 0;
 }
 
-bool pfs_branches_in_use(struct pfs_volume *vol, uint32_t branch, pfs_lsn lsn)
+bool pfs_branches_in_use(struct pfs_volume *vol, const struct pfs_point *point)
 {
     bool in_use;
 
     pfs_mutex_lock(&vol->mu);
-    in_use = has_open_files(pfs_entry_find_view(vol, branch, lsn, false)) ||
-             has_open_files(pfs_entry_find_view(vol, branch, lsn, true));
+    in_use = has_open_files(pfs_entry_find_view(vol, point, false)) ||
+             has_open_files(pfs_entry_find_view(vol, point, true));
     pthread_mutex_unlock(&vol->mu);
     return in_use;
 }

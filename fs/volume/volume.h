@@ -14,6 +14,7 @@
 #include "fs/store/store.h"
 #include "fs/volume/branches.h"
 #include "fs/volume/catalog.h"
+#include "fs/volume/history.h"
 #include "fs/volume/remote_branches.h"
 #include "fs/volume/volume_dir.h"
 
@@ -52,6 +53,7 @@ struct pfs_volume_config {
     struct pfs_remote_branches *remote_branches;
     uint64_t archive_ns; /* branches unused for this long are removed from this disk; 0: never */
     const struct pfs_trees_config *trees; /* for branches.h; NULL: files aren't needed */
+    pfs_target_finder *find_target;       /* makes points exact; NULL: they go by time marks */
     struct pfs_layers_server *server;     /* the pageserver that has the layers of a compute */
     /* Record in the authoritative catalog that a branch's clusters were prepared: pfs_branch_set()
      * with PFS_BRANCH_SET_PREPARED. */
@@ -147,14 +149,23 @@ struct pfs_point {
     pfs_lsn lsn;  /* PFS_LSN_MAX: the current head */
     bool exact;   /* false: the requested point wasn't the end of a record, and was rounded down */
     bool forever; /* it always means the same: an LSN, a snapshot, a time that has passed */
+    struct pfs_cut cut;  /* it lies within the write that ends at lsn */
+    uint64_t cut_pg_lsn; /* where Postgres' WAL ends by that cut, if that is known; or 0 */
 };
 
 /* Parse a point as users write it: BRANCH, SNAPSHOT, BRANCH@LSN, BRANCH@TIME, BRANCH@-5min (30s,
- * 5min, 2h, 3d, 1w), BRANCH@pg:LSN. BRANCH may be omitted for the default branch. TIME is ISO 8601,
- * in UTC if it has no zone; a blank may replace the T. LSN is 0/16B3748 or 0-16B3748. Errors:
+ * 5min, 2h, 3d, 1w), BRANCH@pg:LSN, BRANCH@xid:N, BRANCH@before-xid:N, BRANCH@restore-point:NAME.
+ * The last four may begin with /DIR: to name a cluster. BRANCH may be omitted for the default
+ * branch. TIME is ISO 8601, in UTC if it has no zone; a blank may replace the T. LSN is 0/16B3748
+ * or 0-16B3748. A search for a transaction or a restore point may be long: it can be canceled, and
+ * pauses the caller's request (base/epoch.h). Errors: PFS_ECANCELED;
  * PFS_ENOENT no such branch or snapshot (the message lists the existing ones); PFS_EINVAL malformed
  * (with what is understood); PFS_ERANGE (with the readable range of LSNs and times). */
 int pfs_point_resolve(struct pfs_volume *vol, const char *text, struct pfs_point *out) PFS_MUST_USE;
+/* Set the cut for a tree of this point: its own, or the one with which its line of branches
+ * began. */
+void pfs_volume_set_cut(struct pfs_volume *vol, const struct pfs_point *point,
+                        struct pfs_tree_config *config);
 
 /* --- changes: each replaces the catalog once, and is durable on return ------------------------ */
 

@@ -62,6 +62,7 @@ struct pfs_trees {
     _Atomic(struct pfs_tree_chunk *) chunks[(PFS_VIEW_ID_MAX + 1) / PFS_CHUNK_IDS];
     struct pfs_recent_pages *recent; /* shared by all trees */
     uint32_t next_view;              /* guarded by mu, like all fields below */
+    struct pfs_known_view restored;  /* the last one given to pfs_branches_restore_view() */
     uint32_t generation;             /* incremented when all numbers of views have been used */
     unsigned n_open;
     bool news; /* files are open in a branch that was lost */

@@ -6,14 +6,15 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/buf.h"
 #include "base/bytes.h"
 #include "pg/files/crc32c.h"
 #include "pg/files/pg_segments.h"
 
-#define CHUNK_BYTES (128 << 10) /* read at once: whole pages of one segment */
-#define KEPT_BYTES  8192        /* of a record; the rest is only checked */
-#define END         1           /* a result: the WAL ends here */
-#define ABANDONED   2           /* a result: a crash cut this record short, and the WAL goes on */
+#define CHUNK_BYTES (128 << 10) /* read at once, at most: whole pages of one segment */
+#define KEPT_BYTES  8192 /* of a record, unless it is a transaction's; the rest is only checked */
+#define END         1    /* a result: the WAL ends here */
+#define ABANDONED   2    /* a result: a crash cut this record short, and the WAL goes on */
 
 #define PAGE_HEADER_BYTES    20
 #define SEGMENT_HEADER_BYTES 16
@@ -28,13 +29,28 @@ _Static_assert(sizeof(struct record_header) == 24, "a record's header");
 
 struct reader {
     struct pfs_pg_wal_shape shape;
-    struct pfs_pg_segments segments;
+    const struct pfs_pg_wal_source *source;
     pfs_lsn at;       /* of the next byte */
     pfs_lsn previous; /* the last record; 0: none yet */
     pfs_lsn chunk_lsn;
     size_t chunk_bytes;
-    unsigned char chunk[CHUNK_BYTES], record[KEPT_BYTES];
+    struct pfs_buf record; /* what is kept of it */
+    unsigned char *chunk;
 };
+
+static int reader_init(struct reader *r, const struct pfs_pg_wal_source *source)
+{
+    assert(pfs_pg_wal_shape_is_valid(&source->shape));
+    *r = (struct reader){.shape = source->shape, .source = source, .chunk = malloc(CHUNK_BYTES)};
+    pfs_buf_init(&r->record, UINT32_MAX);
+    return r->chunk ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
+}
+
+static void reader_release(struct reader *r)
+{
+    pfs_buf_release(&r->record);
+    free(r->chunk);
+}
 
 /* --- pages ------------------------------------------------------------------------------------ */
 
@@ -69,15 +85,19 @@ static int find_shape(const char *path, uint64_t system_id, struct pfs_pg_wal_sh
     return entry ? 0 : pfs_fail(PFS_ENOTSUP, "%s has no WAL in a form that pagefs knows", path);
 }
 
-/* Have the page at this LSN in the chunk. */
+/* Have the page at this LSN in the chunk. Chunks grow while the reader goes straight on. */
 static int load_page(struct reader *r, pfs_lsn page)
 {
     int err;
 
     if (page < r->chunk_lsn || page - r->chunk_lsn >= r->chunk_bytes) {
-        r->chunk_lsn = page - page % CHUNK_BYTES;
-        err = pfs_pg_segments_read(&r->segments, r->chunk_lsn, r->chunk, CHUNK_BYTES,
-                                   &r->chunk_bytes);
+        const size_t ahead = page == r->chunk_lsn + r->chunk_bytes ? r->chunk_bytes : 0;
+        const size_t size =
+            pfs_min64(ahead + r->shape.page_bytes, CHUNK_BYTES - page % CHUNK_BYTES);
+
+        r->chunk_lsn = page;
+        err = r->source->read(r->source->ctx, page, r->chunk, size, &r->chunk_bytes);
+        r->chunk_bytes = err ? 0 : r->chunk_bytes - r->chunk_bytes % r->shape.page_bytes;
         if (err)
             return err;
     }
@@ -115,14 +135,21 @@ static int continue_record(struct reader *r, uint32_t rest_bytes)
 
 /* --- records ---------------------------------------------------------------------------------- */
 
+static bool keeps_all(const struct reader *r, uint32_t len_bytes)
+{
+    return len_bytes <= KEPT_BYTES || r->record.len < sizeof(struct record_header) ||
+           r->record.data[offsetof(struct record_header, manager)] == PFS_PG_TRANSACTIONS;
+}
+
 /* Read the record at r->at. *crc is the checksum of what follows its header. */
 static int read_bytes(struct reader *r, uint32_t len_bytes, uint32_t *crc)
 {
     const size_t page_bytes = r->shape.page_bytes, header_bytes = sizeof(struct record_header);
 
     *crc = 0;
+    r->record.len = 0;
     for (uint32_t done = 0, n; done < len_bytes; done += n, r->at += n) {
-        const int err = r->at % page_bytes == 0 ? continue_record(r, len_bytes - done) : 0;
+        int err = r->at % page_bytes == 0 ? continue_record(r, len_bytes - done) : 0;
         const unsigned char *from;
         size_t of_header;
 
@@ -130,8 +157,8 @@ static int read_bytes(struct reader *r, uint32_t len_bytes, uint32_t *crc)
             return err;
         from = r->chunk + (r->at - r->chunk_lsn);
         n = (uint32_t)pfs_min64(len_bytes - done, page_bytes - r->at % page_bytes);
-        if (done < KEPT_BYTES)
-            memcpy(r->record + done, from, pfs_min64(n, KEPT_BYTES - done));
+        if (keeps_all(r, len_bytes) && (err = pfs_buf_add(&r->record, from, n)))
+            return err;
         of_header = done < header_bytes ? pfs_min64(n, header_bytes - done) : 0;
         *crc = pfs_crc32c(*crc, from + of_header, n - of_header);
     }
@@ -143,8 +170,6 @@ static void find_main_data(const unsigned char *bytes, struct pfs_pg_record *rec
     enum { TOP_XID = 252, ORIGIN, LONG_DATA, SHORT_DATA }; /* tags of parts; lower ones are pages */
     size_t at = sizeof(struct record_header);
 
-    if (record->len_bytes > KEPT_BYTES)
-        return;
     while (at < record->len_bytes && (bytes[at] == TOP_XID || bytes[at] == ORIGIN))
         at += bytes[at] == TOP_XID ? 1 + 4 : 1 + 2;
     if (at >= record->len_bytes || bytes[at] < LONG_DATA)
@@ -173,16 +198,18 @@ static int read_record(struct reader *r, struct pfs_pg_record *out)
     err = read_bytes(r, out->len_bytes, &crc);
     if (err)
         return err;
-    memcpy(&header, r->record, sizeof(header));
+    memcpy(&header, r->record.data, sizeof(header));
     if (pfs_crc32c(crc, &header, offsetof(struct record_header, crc)) != header.crc ||
         (r->previous && header.previous != r->previous))
         return END;
     out->xid = header.xid;
     out->type = (unsigned)header.manager << 8 | (header.info & 0xF0u);
-    find_main_data(r->record, out);
+    if (keeps_all(r, out->len_bytes))
+        find_main_data(r->record.data, out);
     r->previous = out->lsn;
-    r->at = pfs_round_up(r->at, out->type == PFS_PG_SWITCH ? r->shape.segment_bytes
-                                                           : r->shape.align_bytes);
+    out->end = pfs_round_up(r->at, r->shape.align_bytes);
+    out->next = out->type == PFS_PG_SWITCH ? pfs_round_up(r->at, r->shape.segment_bytes) : out->end;
+    r->at = out->next;
     return 0;
 }
 
@@ -200,25 +227,153 @@ static int walk(struct reader *r, pfs_pg_record_cb *cb, void *ctx)
     }
 }
 
+int pfs_pg_wal_read(const struct pfs_pg_wal_source *source, pfs_lsn from, pfs_pg_record_cb *cb,
+                    void *ctx)
+{
+    struct reader r;
+    int err = reader_init(&r, source);
+
+    r.at = pfs_round_up(from, r.shape.align_bytes);
+    if (!err)
+        err = walk(&r, cb, ctx);
+    reader_release(&r);
+    return err;
+}
+
+/* --- searching -------------------------------------------------------------------------------- */
+
+/* Move to where the first record on a page begins, or beyond the page if none does. */
+static int try_page(struct reader *r, pfs_lsn page, bool *is_valid)
+{
+    struct pfs_pg_page_header header;
+    int err;
+
+    r->at = page;
+    err = enter_page(r, &header);
+    *is_valid = !err;
+    if (!err && header.flags & PFS_PG_PAGE_CONTINUES)
+        r->at += pfs_round_up(header.rest_bytes, r->shape.align_bytes);
+    return err == END || err == PFS_ENOENT ? 0 : err;
+}
+
+/* Move *page, which is valid, on in steps to the last valid one before `limit`. */
+static int last_valid(struct reader *r, pfs_lsn *page, uint64_t step, pfs_lsn limit)
+{
+    bool grows = limit == PFS_LSN_MAX, is_valid;
+
+    for (uint64_t n = 1; limit - *page > step; n *= grows ? 2 : 1) {
+        const pfs_lsn at = *page + step * (grows ? n : (limit - *page) / step / 2);
+        const int err = try_page(r, at, &is_valid);
+
+        if (err)
+            return err;
+        grows &= is_valid;
+        *(is_valid ? page : &limit) = at;
+    }
+    return 0;
+}
+
+/* The last valid page of the segment that has *page, up to that one: a switch leaves the rest of a
+ * segment unused. *page is 0 if none is. */
+static int last_in_segment(struct reader *r, pfs_lsn *page)
+{
+    const pfs_lsn wanted = *page;
+    bool is_valid;
+    int err = try_page(r, wanted, &is_valid);
+
+    if (err || is_valid)
+        return err;
+    *page -= *page % r->shape.segment_bytes;
+    err = try_page(r, *page, &is_valid);
+    if (!err && is_valid)
+        return last_valid(r, page, r->shape.page_bytes, wanted);
+    *page = 0;
+    return err;
+}
+
+/* Find the first record on the last page before `page` on which any begins. The newest page won't
+ * do: it may have been written while records were still being copied into it. */
+static int start_before(struct reader *r, pfs_lsn floor, pfs_lsn page, pfs_lsn *out)
+{
+    for (*out = floor; page > floor + r->shape.page_bytes;) {
+        bool is_valid = false;
+        int err;
+
+        page -= r->shape.page_bytes;
+        err = last_in_segment(r, &page);
+        if (!err && page)
+            err = try_page(r, page, &is_valid);
+        if (err || !is_valid) {
+            *out = 0;
+            return err;
+        }
+        if (r->at < page + r->shape.page_bytes) {
+            *out = pfs_max64(r->at, floor);
+            break;
+        }
+    }
+    return 0;
+}
+
+int pfs_pg_wal_seek(const struct pfs_pg_wal_source *source, pfs_lsn floor, pfs_lsn lsn,
+                    pfs_lsn *out)
+{
+    struct reader r;
+    int err = reader_init(&r, source);
+
+    lsn -= lsn > 0;
+    if (!err)
+        err = start_before(&r, floor, lsn - lsn % r.shape.page_bytes, out);
+    reader_release(&r);
+    return err;
+}
+
+static int note_next(void *out, const struct pfs_pg_record *record)
+{
+    *(pfs_lsn *)out = record->next;
+    return 0;
+}
+
+int pfs_pg_wal_end(const struct pfs_pg_wal_source *source, pfs_lsn floor, pfs_lsn *out)
+{
+    const uint32_t segment_bytes = source->shape.segment_bytes;
+    pfs_lsn page = floor - floor % segment_bytes;
+    struct reader r;
+    int err = reader_init(&r, source);
+
+    if (!err)
+        err = last_valid(&r, &page, segment_bytes, PFS_LSN_MAX);
+    if (!err)
+        err = last_valid(&r, &page, r.shape.page_bytes, page + segment_bytes);
+    if (!err)
+        err = start_before(&r, floor, page, out);
+    if (!err) {
+        r.at = *out = *out ? *out : floor;
+        err = walk(&r, note_next, out);
+    }
+    reader_release(&r);
+    return err;
+}
+
+/* --- a directory ------------------------------------------------------------------------------ */
+
+static int read_segments(void *segments, pfs_lsn lsn, void *buf, size_t size, size_t *got)
+{
+    return pfs_pg_segments_read(segments, lsn, buf, size, got);
+}
+
 int pfs_pg_wal_walk(const char *dir, const struct pfs_pg_control *control, uint32_t timeline,
                     pfs_lsn from, pfs_pg_record_cb *cb, void *ctx)
 {
-    struct reader *r = calloc(1, sizeof(*r));
-    int err;
+    struct pfs_pg_segments segments = {0};
+    struct pfs_pg_wal_source source = {control->shape, read_segments, &segments};
+    int err = source.shape.segment_bytes ? 0 : find_shape(dir, control->system_id, &source.shape);
 
-    if (!r)
-        return pfs_fail(PFS_ENOMEM, "out of memory");
-    r->shape = control->shape;
-    err = r->shape.segment_bytes ? 0 : find_shape(dir, control->system_id, &r->shape);
-    if (!err) {
-        assert(pfs_pg_wal_shape_is_valid(&r->shape));
-        r->at = pfs_round_up(from, r->shape.align_bytes);
-        err = pfs_pg_segments_init(&r->segments, dir, r->shape.segment_bytes, timeline);
-    }
     if (!err)
-        err = walk(r, cb, ctx);
-    pfs_pg_segments_release(&r->segments);
-    free(r);
+        err = pfs_pg_segments_init(&segments, dir, source.shape.segment_bytes, timeline);
+    if (!err)
+        err = pfs_pg_wal_read(&source, from, cb, ctx);
+    pfs_pg_segments_release(&segments);
     return err;
 }
 

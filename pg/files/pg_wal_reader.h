@@ -31,30 +31,61 @@
 
 #include "pg/files/pg_control.h"
 
+enum pfs_pg_manager { PFS_PG_TRANSACTIONS = 1, PFS_PG_DATABASES = 4 };
+
 /* A resource manager and a kind of its records. */
 enum pfs_pg_record_type {
     PFS_PG_CHECKPOINT_SHUTDOWN = 0 << 8 | 0x00,
+    PFS_PG_CHECKPOINT_ONLINE = 0 << 8 | 0x10,
     PFS_PG_SWITCH = 0 << 8 | 0x40, /* the rest of the segment is unused */
+    PFS_PG_RESTORE_POINT = 0 << 8 | 0x70,
     PFS_PG_TABLESPACE_CREATE = 5 << 8 | 0x00,
 };
 
 struct pfs_pg_record {
     pfs_lsn lsn;
+    pfs_lsn end;  /* behind its last byte, aligned */
+    pfs_lsn next; /* where a walk goes on: the same, except after a switch */
     uint32_t len_bytes, xid;
     unsigned type; /* as in enum pfs_pg_record_type */
-    /* The main data of a record of at most 8 KiB that refers to no page. Otherwise NULL. */
+    /* The main data of a record that refers to no page, and is a transaction's or has at most
+     * 8 KiB. Otherwise NULL. */
     const unsigned char *data;
     size_t data_bytes;
 };
 
-/* Call cb for each record from `from` to the end of the WAL, on a timeline and its ancestors.
- * from: where a record begins or ends. control: for the shape of the WAL; its head is enough. A
- * nonzero result of cb ends the walk and is returned.
+/* Where WAL comes from: a directory (below), a state of a branch (cluster_state.h), or a branch's
+ * history (wal_history.h). */
+struct pfs_pg_wal_source {
+    struct pfs_pg_wal_shape shape;
+    /* Read whole pages of one segment. *got is less than size only at the end of its file. Errors:
+     * PFS_ENOENT there is no such segment. */
+    int (*read)(void *ctx, pfs_lsn lsn, void *buf, size_t size, size_t *got);
+    void *ctx;
+};
+
+/* Call cb for each record from `from` to the end of the WAL. from: where a record begins, or the
+ * `next` of one. A nonzero result of cb ends the walk and is returned.
  * Ownership: the record is valid during the call.
- * Errors:    PFS_ENOENT the first segment isn't there; PFS_ECORRUPT a timeline's history is
- *            damaged; PFS_ENOTSUP the shape can't be found out; those of reading. A file that can't
- *            be read is never taken for the end. */
+ * Errors:    PFS_ENOENT the first segment isn't there; those of reading. A file that can't be read
+ *            is never taken for the end. */
 typedef int pfs_pg_record_cb(void *ctx, const struct pfs_pg_record *record);
+int pfs_pg_wal_read(const struct pfs_pg_wal_source *source, pfs_lsn from, pfs_pg_record_cb *cb,
+                    void *ctx) PFS_MUST_USE;
+
+/* Find where a walk can begin that is to see the records which end at or after lsn: shortly before
+ * its page, but not before `floor`, which is such a place. *out is 0 if the WAL doesn't reach the
+ * page before that of lsn. Errors: those of reading. */
+int pfs_pg_wal_seek(const struct pfs_pg_wal_source *source, pfs_lsn floor, pfs_lsn lsn,
+                    pfs_lsn *out) PFS_MUST_USE;
+
+/* Find the `next` of the last record, without reading all since `floor`, where a record begins. */
+int pfs_pg_wal_end(const struct pfs_pg_wal_source *source, pfs_lsn floor,
+                   pfs_lsn *out) PFS_MUST_USE;
+
+/* pfs_pg_wal_read() for a directory, on a timeline and its ancestors. control: for the shape of the
+ * WAL; its head is enough. Errors also: PFS_ECORRUPT a timeline's history is damaged; PFS_ENOTSUP
+ * the shape can't be found out. */
 int pfs_pg_wal_walk(const char *dir, const struct pfs_pg_control *control, uint32_t timeline,
                     pfs_lsn from, pfs_pg_record_cb *cb, void *ctx) PFS_MUST_USE;
 

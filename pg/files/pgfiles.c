@@ -30,6 +30,7 @@ enum kind {
 struct __attribute__((may_alias)) wal_file {
     _Atomic(enum kind) is;
     bool start_known;   /* from the segment's own header */
+    bool is_recycled;   /* it was copied here with the WAL of an earlier segment */
     uint32_t log, part; /* from the segment's name: the second and third group of eight digits */
     uint64_t start;     /* Postgres's LSN of the file's first byte */
 };
@@ -73,6 +74,14 @@ static void named(struct pfs_inode *dir, const char *name, struct pfs_inode *ino
 static bool is_head(const struct pfs_pg_page_header *head)
 {
     return (head->magic >> 8) == 0xd0 || (head->magic >> 8) == 0xd1;
+}
+
+static bool begins_with_head(const void *buf, size_t size)
+{
+    struct pfs_pg_page_header page = {0};
+
+    memcpy(&page, buf, pfs_min64(size, sizeof(page)));
+    return is_head(&page);
 }
 
 static bool is_segment_size(uint64_t size)
@@ -209,7 +218,9 @@ static void written(struct pfs_tree *tree, struct pfs_inode *inode, const void *
         learn_start(wal, buf, size, off);
     if (wal->is != OTHER && !wal->start_known && off > 0)
         read_start(tree, inode);
-    if (wal->is == SEGMENT)
+    if (off == 0)
+        wal->is_recycled = !wal->start_known && begins_with_head(buf, size);
+    if (wal->is == SEGMENT && (wal->start_known || !wal->is_recycled))
         pfs_store_note_pg_lsn(tree->store, wal->start + wal_end(buf, size, len, off));
 }
 

@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "fs/tree/named_files.h"
 #include "fs/tree/stand_ins.h"
+#include "pg/files/cluster_state.h"
 #include "pg/files/exclusive_backup.h"
 #include "pg/files/pg_control.h"
 #include "pg/files/pg_segments.h"
@@ -69,44 +70,6 @@ static int write_file(struct pfs_tree *tree, const struct cluster *c, uint64_t d
 }
 
 /* --- clusters --------------------------------------------------------------------------------- */
-
-/* Follow a path to a WAL directory. *out is 0 if it doesn't lead to one. */
-static int walk(struct pfs_tree *tree, uint64_t from, const char *path, uint64_t *out)
-{
-    char *copy = strdup(path), *rest = NULL;
-    struct pfs_attr attr = {.ino = from};
-    int err = copy ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
-
-    for (char *name = err ? NULL : strtok_r(copy, "/", &rest); name && attr.ino && !err;
-         name = strtok_r(NULL, "/", &rest))
-        err = pfs_named_find(tree, attr.ino, name, &attr);
-    free(copy);
-    *out = attr.ino;
-    if (!err && *out)
-        err = pfs_named_find(tree, *out, "archive_status", &attr);
-    if (err || !attr.ino)
-        *out = 0;
-    return err;
-}
-
-/* Find pg_wal. It may be a link to another directory of the branch, with a path that begins at the
- * volume's mount point. */
-static int find_wal(struct pfs_tree *tree, uint64_t data, uint64_t *out)
-{
-    char target[PFS_SYMLINK_MAX + 1];
-    struct pfs_attr attr;
-    int err = pfs_named_find(tree, data, "pg_wal", &attr);
-
-    *out = 0;
-    if (err || !S_ISLNK(attr.mode))
-        return err ? err : walk(tree, data, "pg_wal", out);
-    err = pfs_tree_readlink(tree, attr.ino, target);
-    if (!err && *target != '/')
-        return walk(tree, data, target, out);
-    for (const char *path = target; path && !*out && !err; path = strchr(path + 1, '/'))
-        err = walk(tree, PFS_ROOT_INO, path, out);
-    return err;
-}
 
 /* Whether the cluster is prepared for recovery, and whether by us. */
 static int is_prepared(struct pfs_tree *tree, uint64_t data, bool *signal, bool *ours)
@@ -170,7 +133,7 @@ static int look_at(struct pfs_tree *tree, uint64_t data, struct cluster *c)
         (err = is_prepared(tree, data, &signal, &ours)))
         return err;
     c->begins = is_fit && (!standby || sealed) && (!other || c->own_label) && signal == ours;
-    return find_wal(tree, data, &c->wal);
+    return pfs_pg_find_wal(tree, data, &c->wal);
 }
 
 struct dirs {

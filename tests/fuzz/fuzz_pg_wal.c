@@ -16,6 +16,7 @@
 #include "pg/files/crc32c.h"
 #include "pg/files/pg_recovery.h"
 #include "pg/files/pg_wal_reader.h"
+#include "pg/files/pg_xact_record.h"
 
 #define SEGMENT     (1u << 20)
 #define PAGE        1024u
@@ -183,11 +184,14 @@ static int see_record(void *ctx, const struct pfs_pg_record *r)
 {
     struct script *s = ctx;
     const struct pfs_pg_record *made = &s->records[s->n_seen++];
+    struct pfs_pg_xact xact;
 
     assert(s->n_seen <= s->n && r->data_bytes < r->len_bytes);
     assert(s->damaged ||
            (r->lsn == made->lsn && r->len_bytes == made->len_bytes && r->type == made->type));
     (void)pfs_crc32c(0, r->data, r->data_bytes);
+    if (pfs_pg_xact_decode(r, r->len_bytes % 2 ? 1300 : 1800, &xact) == 0)
+        (void)pfs_pg_xact_has(&xact, 0);
     return 0;
 }
 

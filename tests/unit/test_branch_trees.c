@@ -181,7 +181,10 @@ static struct pfs_tree *new_view(struct pfs_volume *vol, unsigned n, uint32_t *i
     assert_int_equal(pfs_branches_tree(vol, 1, &main), 0);
     assert_int_equal(pfs_tree_mkdir(main, PFS_ROOT_INO, name, 0755, &cred, &attr), 0);
     assert_int_equal(
-        pfs_branches_view(vol, 1, pfs_store_head(pfs_tree_store(main)), false, id, &generation), 0);
+        pfs_branches_view(
+            vol, &(struct pfs_point){.branch = 1, .lsn = pfs_store_head(pfs_tree_store(main))},
+            false, id, &generation),
+        0);
     assert_int_equal(pfs_branches_tree(vol, *id, &view), 0);
     return view;
 }

@@ -220,11 +220,17 @@ static void test_tree_pgfiles__without_names(void **state)
 static void test_tree_pgfiles__a_page_from_elsewhere(void **state)
 {
     struct calls *c = *state;
-    uint64_t f = calls_file(c, pg_wal(c), "000000010000000000000003");
+    const uint64_t dir = pg_wal(c);
+    uint64_t f = calls_file(c, dir, "000000010000000000000003");
 
     write_at(c, f, wal_page(7 * 16 * MIB + PAGE, 50), PAGE, PAGE);
     assert_true(noted(c, 3 * 16 * MIB + PAGE + 56));
     write_at(c, f, wal_page(UINT64_C(0x900000000), 50), PAGE, 2 * PAGE);
+    assert_true(noted(c, 3 * 16 * MIB + 2 * PAGE + 56));
+    /* A recycled segment that is copied here is no WAL yet. */
+    f = calls_file(c, dir, "000000010000000000000009");
+    write_at(c, f, first_page(2 * 16 * MIB, 16 * MIB), PAGE, 0);
+    write_at(c, f, wal_page(2 * 16 * MIB + PAGE, 50), PAGE, PAGE);
     assert_true(noted(c, 3 * 16 * MIB + 2 * PAGE + 56));
 }
 

@@ -1,0 +1,204 @@
+#include "pg/files/pg_points.h"
+
+#include <stdlib.h>
+
+#include "base/array.h"
+#include "base/bytes.h"
+#include "base/path.h"
+#include "pg/files/pgfiles.h"
+#include "pg/files/wal_places.h"
+
+/* The states that will do for a cluster. */
+struct range {
+    pfs_lsn first;
+    struct pfs_target_found last; /* with a cut, it is the only one */
+    bool is_bounded;              /* by a record, and not by the end of the history */
+};
+
+/* --- one cluster ------------------------------------------------------------------------------ */
+
+/* Both records have appeared in one step. A cut is right only if that was a server's write, and not
+ * the copying of a cluster whose other files are further on. */
+static int cut_at(struct pfs_pg_wal_history *w, pfs_lsn state, pfs_lsn lsn,
+                  struct pfs_target_found *out)
+{
+    struct pfs_pg_cluster_state s = {0};
+    int err =
+        state > w->life.history.first ? pfs_pg_cluster_state_open(&w->life, state - 1, &s) : 0;
+    const bool is_sound =
+        s.exists && s.runs && s.control.checkpoint < lsn && s.control.min_recovery <= lsn;
+
+    pfs_pg_cluster_state_close(&s);
+    if (!err && !is_sound)
+        return pfs_fail(PFS_ERANGE,
+                        "Postgres' LSN %s is older than the history that is kept, or than the "
+                        "cluster's time in this volume",
+                        pfs_lsn_print(lsn).s);
+    if (!err && !(err = pfs_pg_cluster_state_open(&w->life, state, &s)))
+        err = s.exists ? pfs_pg_cluster_state_segment(&s, lsn, &out->cut.ino) : PFS_ERANGE;
+    pfs_pg_cluster_state_close(&s);
+    out->lsn = state;
+    out->cut.offset = lsn % w->wal.shape.segment_bytes;
+    out->pg_lsn = lsn;
+    return err;
+}
+
+static int find_range(struct pfs_pg_wal_history *w, const struct pfs_target *target,
+                      struct range *out)
+{
+    const struct pfs_history *h = &w->life.history;
+    struct pfs_pg_wal_place at;
+    pfs_lsn too_late = 0;
+    int err = pfs_pg_wal_place_find(w, target, &at);
+
+    *out = (struct range){h->first, {.lsn = h->last, .record = at.record}, at.out_end != 0};
+    if (!err && at.in_end)
+        err = pfs_pg_wal_history_first(w, pfs_pg_wal_history_has, at.in_end, &out->first);
+    if (!err && at.out_end)
+        err = pfs_pg_wal_history_first(w, pfs_pg_wal_history_has, at.out_end, &too_late);
+    if (!err && (!out->first || (at.out_end && !too_late)))
+        return pfs_fail(PFS_ECORRUPT, "its WAL is damaged near %s",
+                        pfs_lsn_print(pfs_max64(at.in_end, at.out_end)).s);
+    if (err || !too_late)
+        return err;
+    out->last.lsn = too_late - 1;
+    if (out->first < too_late)
+        return 0;
+    out->first = too_late;
+    return cut_at(w, too_late, at.out_lsn, &out->last);
+}
+
+/* out->first is 0 if the directory has no cluster in this state. */
+static int find_in(const struct pfs_history *h, uint64_t dir, pfs_lsn state,
+                   const struct pfs_target *target, struct range *out)
+{
+    struct pfs_pg_wal_history w;
+    int err = pfs_pg_wal_history_open(h, dir, state, &w);
+
+    *out = (struct range){0};
+    if (!err && w.last.exists)
+        err = find_range(&w, target, out);
+    pfs_pg_wal_history_close(&w);
+    return err;
+}
+
+/* --- all clusters ----------------------------------------------------------------------------- */
+
+struct dirs {
+    uint64_t *all;
+    size_t n;
+};
+
+static int add_dir(void *ctx, uint64_t dir)
+{
+    struct dirs *dirs = ctx;
+
+    if (!dir || (dirs->n > 0 && dir == PFS_ROOT_INO)) /* the root comes first, and maybe again */
+        return 0;
+    if (pfs_array_grow(&dirs->all, dirs->n, 1, sizeof(*dirs->all)))
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    dirs->all[dirs->n++] = dir;
+    return 0;
+}
+
+static int list_dirs(const struct pfs_history *h, pfs_lsn state, const char *path, struct dirs *out)
+{
+    struct pfs_tree *tree;
+    uint64_t dir;
+    int err = pfs_history_open(h, state, &tree);
+
+    if (err)
+        return err == PFS_ENOENT ? 0 : err;
+    if (!path)
+        err = pfs_pgfiles_each_dir(tree, add_dir, out);
+    else if (!(err = pfs_pg_find_path(tree, PFS_ROOT_INO, path, &dir)))
+        err = add_dir(out, dir);
+    pfs_history_close(h, tree);
+    return err;
+}
+
+struct choice {
+    const struct pfs_target *target;
+    struct range range;  /* for a time: of all clusters together */
+    unsigned n;          /* clusters that have the place */
+    struct pfs_path why; /* one hasn't; "": all have */
+};
+
+static int take_range(struct choice *c, struct range *r)
+{
+    const struct pfs_target *target = c->target;
+
+    if (target->kind == PFS_TARGET_TIME) {
+        c->range.first = pfs_max64(c->range.first, r->first);
+        if (c->n++ == 0 || r->last.lsn < c->range.last.lsn ||
+            (r->last.lsn == c->range.last.lsn && r->last.cut.ino))
+            c->range.last = r->last;
+        return 0;
+    }
+    if (target->kind != PFS_TARGET_BEFORE_XID)
+        r->last.lsn = r->first;
+    if (target->within && r->last.lsn != target->within)
+        return 0;
+    if (c->n > 0 && target->kind != PFS_TARGET_PG_LSN)
+        return pfs_fail(PFS_EINVAL, "several of its clusters have that; name one by its directory "
+                                    "in the branch, as in main@/data:xid:7421");
+    if (c->n++ == 0 || r->last.lsn < c->range.last.lsn)
+        c->range = *r;
+    return 0;
+}
+
+static int ask_cluster(const struct pfs_history *h, uint64_t dir, pfs_lsn state, struct choice *c)
+{
+    struct range range;
+    const bool is_time = c->target->kind == PFS_TARGET_TIME;
+    struct pfs_history part = *h;
+    int err;
+
+    /* The next commit after a time is usually in the state near it. */
+    if (is_time) {
+        part.first = pfs_max64(h->first, c->target->before);
+        part.last = state;
+    }
+    err = find_in(&part, dir, state, c->target, &range);
+    if (!err && range.first && !range.is_bounded && part.last < h->last) {
+        part.last = h->last;
+        err = find_in(&part, dir, state, c->target, &range);
+    }
+    if (!err && range.first)
+        err = take_range(c, &range);
+    if (err != PFS_ERANGE || is_time)
+        return err;
+    if (!*c->why.s)
+        c->why = pfs_path("%s", pfs_err_message());
+    return 0;
+}
+
+/* Ask the clusters that the branch has in this state. */
+static int ask_all(const struct pfs_history *h, pfs_lsn state, struct choice *c)
+{
+    struct dirs dirs = {0};
+    int err = list_dirs(h, state, c->target->dir, &dirs);
+
+    for (size_t i = 0; i < dirs.n && !err; i++)
+        err = ask_cluster(h, dirs.all[i], state, c);
+    free(dirs.all);
+    return err;
+}
+
+int pfs_pg_points_find(const struct pfs_history *h, const struct pfs_target *target,
+                       struct pfs_target_found *out)
+{
+    const bool is_time = target->kind == PFS_TARGET_TIME;
+    struct choice c = {.target = target};
+    int err = ask_all(h, is_time ? target->near : h->last, &c);
+
+    /* The cluster may have been removed since, or replaced. */
+    if (!err && !is_time && c.n == 0 && target->near >= h->first && target->near < h->last &&
+        (!*c.why.s || target->kind == PFS_TARGET_PG_LSN))
+        err = ask_all(&(struct pfs_history){h->volume, h->branch, h->first, target->near},
+                      target->near, &c);
+    *out = c.range.last;
+    if (is_time && c.n > 0 && pfs_max64(target->near, c.range.first) < out->lsn)
+        *out = (struct pfs_target_found){.lsn = pfs_max64(target->near, c.range.first)};
+    return !err && c.n == 0 && *c.why.s ? pfs_fail(PFS_ERANGE, "%s", c.why.s) : err;
+}

@@ -1,0 +1,35 @@
+/* Decodes the records with which Postgres ends a transaction. Their main data is the same since
+ * Postgres 9.5, but for parts that were added behind a flag:
+ *
+ *      0  8  time: microseconds since 2000
+ *      8  4  flags, if the record's kind has 0x80. They say which of these follow, in this order:
+ *         8  database and tablespace
+ *            subtransactions: a count, and 4 bytes for each
+ *            relations to be dropped: a count, and 12 bytes for each
+ *            statistics to be dropped (Postgres 15): a count, and 12 bytes for each; 16 since 18
+ *            cache invalidations: a count, and 16 bytes for each
+ *         4  the prepared transaction that it ends */
+#ifndef PFS_PG_FILES_PG_XACT_RECORD_H
+#define PFS_PG_FILES_PG_XACT_RECORD_H
+
+#include "pg/files/pg_wal_reader.h"
+
+struct pfs_pg_xact {
+    bool commits;     /* or it is rolled back */
+    uint64_t time_ns; /* since 1970 */
+    uint32_t xid;     /* also of a prepared one */
+    uint32_t n_subxids;
+    const unsigned char *subxids; /* borrowed from the record; 4 bytes each, not aligned */
+};
+
+/* Whether a record commits or rolls back a transaction, a prepared one or a subtransaction. */
+bool pfs_pg_xact_is_end(const struct pfs_pg_record *record);
+
+/* Decode such a record. layout: of the cluster's control file. Errors: PFS_ECORRUPT. */
+int pfs_pg_xact_decode(const struct pfs_pg_record *record, uint32_t layout,
+                       struct pfs_pg_xact *out) PFS_MUST_USE;
+
+/* Whether this is the transaction, or one of its subtransactions. */
+bool pfs_pg_xact_has(const struct pfs_pg_xact *xact, uint32_t xid);
+
+#endif
