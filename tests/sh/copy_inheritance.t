@@ -101,6 +101,15 @@ is "$(slots "$dev")" own 'the branch that was kept still has its own'
 pg_stop "$m/branches/dev/data"
 start dev "$dev"
 is "$(slots "$dev")/$(sql "$dev" "$enabled")" / '... but not after it has run as an original'
+if pg_since 14; then
+    prepare "$dev" "create subscription later connection '$to_pub' publication p
+        with (copy_data = false)"
+    quietly pagefs pg replica dev --port "$port" && quietly pagefs pg promote dev-replica
+    adopt "$(head -n1 "$m/branches/dev/data/postmaster.pid")"
+    outputs "a copy's own subscriptions survive its fail-over" later sql "$port" "$enabled"
+else
+    skip "a copy's fail-over" 'replicas need Postgres 14'
+fi
 stop dev
 
 quietly pagefs branch create heir
