@@ -85,15 +85,15 @@ static int run(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *s, 
                struct pfs_pg_server *server)
 {
     struct pfs_pg_child child;
-    struct pfs_pg_relay relay;
-    int err = pfs_pg_relay_open(c, s, &relay);
+    struct pfs_pg_isolated_port port;
+    int err = pfs_pg_isolated_port_open(c, s, &port);
 
     if (!err && !(err = pfs_pg_server_spawn(c, s, c->data, mortal, &child)) &&
-        (err = pfs_pg_relay_start(c, &relay, child.pid))) {
+        (err = pfs_pg_isolated_port_start(c, &port, child.pid))) {
         close(child.log_fd);
         (void)!pfs_pg_server_stop(child.pid, SIGQUIT, 60);
     }
-    pfs_pg_relay_close(&relay);
+    pfs_pg_isolated_port_close(&port);
     return err ? err : wait_for_server(c, &child, server);
 }
 

@@ -92,7 +92,7 @@ bool pfs_pg_isolation_enter(int network_fd)
 
 /* --- the relay's sockets ---------------------------------------------------------------------- */
 
-static int add_socket(struct pfs_pg_relay *r, const char *host, const char *port)
+static int add_socket(struct pfs_pg_isolated_port *r, const char *host, const char *port)
 {
     const struct pfs_path address =
         strchr(host, ':') ? pfs_path("[%s]:%s", host, port) : pfs_path("%s:%s", host, port);
@@ -104,7 +104,7 @@ static int add_socket(struct pfs_pg_relay *r, const char *host, const char *port
                         "an isolated copy can only listen on loopback, not on %s: `pagefs pg "
                         "on-request --listen` serves other addresses",
                         host);
-    if (r->n == PFS_PG_RELAY_SOCKETS)
+    if (r->n == PFS_PG_ISOLATED_SOCKETS)
         return pfs_fail(PFS_EINVAL, "listen_addresses has too many addresses");
     for (unsigned i = 0;
          (err = pfs_address_listen(address.s, &r->sockets[r->n])) == PFS_EBUSY && i < BIND_TRIES;
@@ -114,8 +114,8 @@ static int add_socket(struct pfs_pg_relay *r, const char *host, const char *port
     return err;
 }
 
-int pfs_pg_relay_open(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *s,
-                      struct pfs_pg_relay *out)
+int pfs_pg_isolated_port_open(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *s,
+                              struct pfs_pg_isolated_port *out)
 {
     const char *given = pfs_pg_settings_find(s, "listen_addresses");
     const char *chosen = pfs_pg_settings_find(s, "listen-addresses"); /* see listening.h */
@@ -135,7 +135,7 @@ int pfs_pg_relay_open(const struct pfs_pg_cluster *c, const struct pfs_pg_settin
     return err;
 }
 
-void pfs_pg_relay_close(struct pfs_pg_relay *r)
+void pfs_pg_isolated_port_close(struct pfs_pg_isolated_port *r)
 {
     while (r->n > 0)
         close(r->sockets[--r->n]);
@@ -182,7 +182,7 @@ static void relay_client(int client)
 struct relay_job {
     struct pfs_pg_cluster cluster; /* first, since that is what the child is given */
     nfds_t n;
-    struct pollfd fds[1 + PFS_PG_RELAY_SOCKETS]; /* the server's pidfd, then the sockets */
+    struct pollfd fds[1 + PFS_PG_ISOLATED_SOCKETS]; /* the server's pidfd, then the sockets */
 };
 
 /* Other descriptors would keep the mount busy, or the caller's pipes open. */
@@ -240,7 +240,8 @@ static int fork_relay(const struct pfs_pg_cluster *c)
     return child < 0 ? pfs_fail_errno(errno, "starting the relay for the copy's port") : 0;
 }
 
-int pfs_pg_relay_start(const struct pfs_pg_cluster *c, const struct pfs_pg_relay *r, pid_t server)
+int pfs_pg_isolated_port_start(const struct pfs_pg_cluster *c, const struct pfs_pg_isolated_port *r,
+                               pid_t server)
 {
     struct relay_job j = {.cluster = *c, .n = 1 + r->n};
     int err;

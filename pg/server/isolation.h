@@ -14,7 +14,7 @@
  * restarted. */
 #define PFS_PG_ISOLATED "pagefs.isolated"
 
-#define PFS_PG_RELAY_SOCKETS 8
+#define PFS_PG_ISOLATED_SOCKETS 8
 
 /* Whether the settings have it. */
 bool pfs_pg_isolation_is_wanted(const struct pfs_pg_settings *s);
@@ -27,18 +27,18 @@ int pfs_pg_isolate(struct pfs_pg_cluster *c, const struct pfs_pg_settings *s) PF
 bool pfs_pg_isolation_enter(int network_fd);
 
 /* The machine's side of the TCP port of an isolated server. */
-struct pfs_pg_relay {
+struct pfs_pg_isolated_port {
     unsigned n;
-    int sockets[PFS_PG_RELAY_SOCKETS];
+    int sockets[PFS_PG_ISOLATED_SOCKETS];
 };
 
 /* Listen where a server with these settings would, if the cluster is isolated. Close *out in any
  * case. Errors: PFS_EINVAL an address isn't loopback; PFS_EBUSY the port is taken. */
-int pfs_pg_relay_open(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *s,
-                      struct pfs_pg_relay *out) PFS_MUST_USE;
+int pfs_pg_isolated_port_open(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *s,
+                              struct pfs_pg_isolated_port *out) PFS_MUST_USE;
 /* Start a process that passes connections on to the server, and ends with it. */
-int pfs_pg_relay_start(const struct pfs_pg_cluster *c, const struct pfs_pg_relay *r,
-                       pid_t server) PFS_MUST_USE;
-void pfs_pg_relay_close(struct pfs_pg_relay *r);
+int pfs_pg_isolated_port_start(const struct pfs_pg_cluster *c, const struct pfs_pg_isolated_port *r,
+                               pid_t server) PFS_MUST_USE;
+void pfs_pg_isolated_port_close(struct pfs_pg_isolated_port *r);
 
 #endif

@@ -182,7 +182,7 @@ static int run_everywhere(const struct job *j, const char *shared, const char *e
     int err =
         run_anywhere(j, pfs_path("%s%s%s", shared, each, *each ? list_databases : "").s, &output);
 
-    for (const char *at = output; !err && at && (at = strstr(at, DATABASE));) {
+    for (const char *at = output ? output : ""; !err && (at = strstr(at, DATABASE));) {
         char name[NAME_BYTES] = "";
 
         at += strlen(DATABASE);
