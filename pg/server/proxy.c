@@ -51,7 +51,7 @@ struct connection {
 struct pfs_pg_proxy {
     int epoll;
     struct end listener;
-    LIST_HEAD(, connection) open, closed;
+    LIST_HEAD(connection_list, connection) open, closed;
     unsigned connections, clients;
     unsigned long arrivals;
     unsigned port;

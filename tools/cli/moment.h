@@ -1,5 +1,5 @@
-/* Points and expiries (base/typed_time.h). Mounts know only ISO 8601 and "-5min", and nothing of the user's time
- * zone, so commands translate the rest. */
+/* Points and expiries with times as people type them (base/typed_time.h). Mounts know only ISO 8601
+ * and "-5min", and nothing of the user's time zone, so commands translate the rest. */
 #ifndef PFS_TOOLS_CLI_MOMENT_H
 #define PFS_TOOLS_CLI_MOMENT_H
 
