@@ -117,6 +117,10 @@ static void print_status(const json_t *status)
                                                                    : ", not streaming",
            pfs_json_string(status, "branch"), *writer ? "is written at " : "has no known writer",
            writer);
+    if (pfs_json_uint(status, "delay_ms"))
+        printf("Its replay is delayed by %.10g s; %llu bytes of WAL wait for that\n",
+               (double)pfs_json_uint(status, "delay_ms") / 1000,
+               (unsigned long long)pfs_json_uint(status, "lag_bytes"));
     if (*problem)
         printf("PROBLEM %s\n", problem);
 }

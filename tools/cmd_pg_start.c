@@ -114,7 +114,7 @@ static int run_on_branch(const struct cmd *cmd, int argc, char **argv, const cha
             code = cmd_fail(argv, CMD_FAILED);
     }
     if (j.started.server.pid && j.o.json)
-        code = print_json(argv, &j.started);
+        code = print_json(argv, &j.started) == CMD_OK ? code : CMD_FAILED;
     else if (j.started.server.pid)
         print_text(&j.started, &j.o.pg);
     pfs_pg_place_close(&j.place);
@@ -227,14 +227,15 @@ const struct cmd cmd_pg_promote = {
         "Fence the primary, wherever it runs, and give the standby on the branch REPLICA the WAL\n"
         "that it hasn't received, out of the volume. Its branch then gets the name of the\n"
         "primary's, and its server is started again there as the primary, on the same port.\n"
-        "The old branch is kept as NAME-DATE for as long as history is.\n"
+        "It has the primary's replication slots. The old branch is kept as NAME-DATE for as long\n"
+        "as history is.\n"
         "\n"
         "A running primary is only stopped once the replica has replayed what it has received,\n"
         "and nothing else is in the way. If the replica fails even so, it is started again.\n"
         "\n"
         "--port, --pgdata, --pg-bindir, --set and --volume are those of `pagefs pg start`.\n"
         "\n"
-        "Exit codes: 0 it is the primary, 1 it isn't, 2 wrong usage.\n",
+        "Exit codes: 0 it is the primary and accepts commits, 1 it doesn't, 2 wrong usage.\n",
     .run = run_promote,
 };
 

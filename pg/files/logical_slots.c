@@ -21,14 +21,13 @@
 #include "pg/files/crc32c.h"
 #include "pg/files/pgfiles.h"
 
-#define STATE_BYTES_MAX 1024
-#define MAGIC           0x1051CA1
-#define CHECKED_FROM    8
-#define HEADER_BYTES    16
-#define LENGTH_OF_12    160
-#define VERSION_OF_18   5
-#define EPHEMERAL       1
-#define WAL_REMOVED     1
+#define MAGIC         0x1051CA1
+#define CHECKED_FROM  8
+#define HEADER_BYTES  16
+#define LENGTH_OF_12  160
+#define VERSION_OF_18 5
+#define EPHEMERAL     1
+#define WAL_REMOVED   1
 
 struct state {
     uint32_t magic, crc, version, length;
@@ -36,7 +35,7 @@ struct state {
     uint32_t database, persistency, xmin, catalog_xmin;
     uint64_t restart_lsn;
     uint32_t invalidated;
-    unsigned char rest[STATE_BYTES_MAX - 108];
+    unsigned char rest[PFS_SLOT_STATE_BYTES - 108];
 };
 _Static_assert(offsetof(struct state, invalidated) == 104, "as in the file");
 
@@ -52,12 +51,26 @@ static uint32_t checksum(const struct state *s)
     return pfs_crc32c(0, (const char *)s + CHECKED_FROM, HEADER_BYTES - CHECKED_FROM + s->length);
 }
 
+bool pfs_slot_decode(const void *bytes, size_t len_bytes, struct pfs_slot *out)
+{
+    struct state s;
+
+    *out = (struct pfs_slot){0};
+    if (len_bytes < HEADER_BYTES + LENGTH_OF_12 || len_bytes > sizeof(s))
+        return false;
+    memcpy(&s, bytes, len_bytes);
+    if (s.magic != MAGIC || s.length != len_bytes - HEADER_BYTES || s.crc != checksum(&s))
+        return false;
+    *out = (struct pfs_slot){s.persistency == 0, s.database != 0, s.restart_lsn};
+    return true;
+}
+
 /* A damaged file must not get a new checksum: Postgres refuses to start with it. */
 static bool is_valid_logical(const struct state *s, size_t len)
 {
-    return len >= HEADER_BYTES + LENGTH_OF_12 && s->magic == MAGIC &&
-           s->length == len - HEADER_BYTES && s->crc == checksum(s) && s->database != 0 &&
-           s->persistency == 0 && s->restart_lsn != 0;
+    struct pfs_slot slot;
+
+    return pfs_slot_decode(s, len, &slot) && slot.logical && slot.persistent && slot.restart_lsn;
 }
 
 static int invalidate(struct pfs_tree *tree, uint64_t ino, struct state *s)

@@ -15,6 +15,15 @@
 #include "pg/files/timeline.h"
 
 #define PFS_SLOT_NAMES_BYTES ((size_t)1 << 20) /* a maximum for `names` */
+#define PFS_SLOT_STATE_BYTES 1024              /* and for the file of a slot */
+
+struct pfs_slot {
+    bool persistent, logical;
+    uint64_t restart_lsn; /* 0: it keeps no WAL */
+};
+
+/* Decode the file pg_replslot/NAME/state of any slot. False: it is damaged, and *out is zeros. */
+bool pfs_slot_decode(const void *bytes, size_t len_bytes, struct pfs_slot *out);
 
 /* Append the names of the slots that pfs_logical_slots_invalidate() would change, each with its
  * '\0'. Names that are there already aren't repeated. */

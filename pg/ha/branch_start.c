@@ -7,6 +7,7 @@
 #include "base/json.h"
 #include "fs/client/client.h"
 #include "pg/ha/pg_replica.h"
+#include "pg/ha/slot_handover.h"
 #include "pg/ha/succession.h"
 #include "pg/server/copy_settings.h"
 #include "pg/server/isolation.h"
@@ -27,6 +28,8 @@ static int add_settings(const struct pfs_pg_options *o, const struct pfs_pg_clus
         err = pfs_pg_replica_settings(s);
     if (!err && (part == PFS_PG_COPY || o->copy))
         err = pfs_pg_copy_listening(s, c, !o->sockets_only);
+    if (!err && (part == PFS_PG_HEIR || part == PFS_PG_COPY))
+        err = pfs_pg_slots_settings(s, c);
     if (!err && o->port)
         err = pfs_pg_settings_add(s, "port=%u", o->port);
     if (!err)
@@ -305,6 +308,8 @@ static int start_as(struct pfs_pg_cluster *c, const char *root, enum pfs_pg_part
 
     if (!err && part == PFS_PG_ORIGINAL)
         err = pfs_pg_subscriptions_reconnect(c, &o->settings, pfs_interrupted);
+    if (!err)
+        err = pfs_pg_slots_install(c);
     if (!err && part == PFS_PG_HEIR)
         err = pfs_pg_replica_resume_promotion(c);
     if (!err)

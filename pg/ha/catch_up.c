@@ -24,6 +24,10 @@
 #define WAL_PAGE 8192
 #define LOOK_MS  50
 #define CHUNK    (32 * WAL_PAGE)
+#define IS_DELAYED                                                                                 \
+    "waits for recovery_min_apply_delay: reset that, or stop the replica and start it with "       \
+    "--set recovery_min_apply_delay=0. It then replays all commits, also those that it has held "  \
+    "back"
 
 struct catch_up {
     struct pfs_path from, to; /* the primary's pg_wal, and the standby's */
@@ -261,6 +265,23 @@ static int wake_recovery(const struct pfs_pg_cluster *standby, struct pfs_pg_ses
     return err;
 }
 
+/* The commit that a delayed standby waits for is later than the last one that it has replayed. */
+static int check_delay(const struct catch_up *u, struct pfs_pg_session *conn)
+{
+    char wait_ms[32];
+    const int err =
+        pfs_pg_sql(conn,
+                   "select greatest(0, extract(epoch from "
+                   "current_setting('recovery_min_apply_delay')::interval + "
+                   "coalesce(pg_last_xact_replay_timestamp() - now(), '0')) * 1000)::bigint "
+                   "from pg_stat_activity where wait_event = 'RecoveryApplyDelay'",
+                   NULL, wait_ms, sizeof(wait_ms));
+
+    if (err || !*wait_ms || (long long)pfs_mono_ms() + atoll(wait_ms) < (long long)u->until_ms)
+        return err;
+    return pfs_fail(PFS_EAGAIN, "the standby " IS_DELAYED);
+}
+
 static int replay_past(const struct catch_up *u, const struct pfs_pg_cluster *standby,
                        struct pfs_pg_session *conn, pfs_lsn last)
 {
@@ -270,7 +291,8 @@ static int replay_past(const struct catch_up *u, const struct pfs_pg_cluster *st
     for (int pause_ms = 5;; pause_ms += 5) {
         err = pfs_pg_sql(conn, "select pg_last_wal_replay_lsn() > $1", pfs_lsn_print(last).s, done,
                          sizeof(done));
-        if (err || *done == 't' || (err = check_time(u)) || (err = wake_recovery(standby, conn)))
+        if (err || *done == 't' || (err = check_delay(u, conn)) || (err = check_time(u)) ||
+            (err = wake_recovery(standby, conn)))
             return err;
         (void)poll(NULL, 0, pause_ms);
     }
@@ -320,6 +342,26 @@ static int find_wal(struct catch_up *u, const char *data, const char *root,
     return 0;
 }
 
+/* Replay pauses where the primary has raised a limit above the standby's, and resuming it would end
+ * the server. */
+static int check_limits(const struct catch_up *u, struct pfs_pg_session *conn)
+{
+    char value[16];
+    int err = 0;
+
+    for (unsigned i = 0; i < PFS_PG_LIMITS && !err; i++) {
+        const struct pfs_pg_limit *limit = &u->control.limits[i];
+
+        err = pfs_pg_sql(conn, "select current_setting($1)", limit->setting, value, sizeof(value));
+        if (!err && strtoul(value, NULL, 10) < limit->value)
+            err = pfs_fail(PFS_EAGAIN,
+                           "the primary has raised %s to %u, and the standby has %s: `pagefs pg "
+                           "stop` and `pagefs pg start` give it the new limit",
+                           limit->setting, limit->value, value);
+    }
+    return err;
+}
+
 /* The caller closes *conn in any case. */
 static int begin(struct catch_up *u, const struct pfs_pg_cluster *standby, const char *standby_root,
                  const struct pfs_pg_cluster *primary, const char *primary_root,
@@ -334,6 +376,8 @@ static int begin(struct catch_up *u, const struct pfs_pg_cluster *standby, const
         err = find_timeline(u, primary);
     if (!err)
         err = pfs_pg_sql_open_local(standby, &server, conn);
+    if (!err)
+        err = check_limits(u, *conn);
     return err ? err : look_at_standby(u, *conn);
 }
 
@@ -402,8 +446,7 @@ static int wait_until_close(struct catch_up *u, const struct pfs_pg_cluster *sta
         if (pfs_mono_ms() + now.delay_ms >= u->until_ms)
             return pfs_fail(PFS_EAGAIN, "the standby has replayed up to %s of %s, and %s",
                             pfs_lsn_print(u->replayed).s, pfs_lsn_print(u->received).s,
-                            now.delay_ms ? "waits for recovery_min_apply_delay: reset that"
-                                         : "is too slow: try again later");
+                            now.delay_ms ? IS_DELAYED : "is too slow: try again later");
         pfs_progress_waiting(progress, "the standby to replay what it has received");
         (void)poll(NULL, 0, LOOK_MS);
         if ((err = look_at_standby(u, conn)))
@@ -431,14 +474,13 @@ int pfs_pg_catch_up_check(const struct pfs_pg_cluster *standby, const char *stan
 
 /* --- when it has ended ------------------------------------------------------------------------ */
 
-int pfs_pg_catch_up(const struct pfs_pg_cluster *standby, const char *standby_root,
-                    const struct pfs_pg_cluster *primary, const char *primary_root,
-                    uint64_t patience_ms)
+int pfs_pg_catch_up(struct pfs_pg_handover *h, uint64_t patience_ms)
 {
+    const struct pfs_pg_cluster *standby = h->heir, *primary = h->primary;
     struct catch_up u = {.until_ms = pfs_mono_ms() + patience_ms};
     struct pfs_pg_session *conn;
     pfs_lsn last;
-    int err = begin(&u, standby, standby_root, primary, primary_root, &conn);
+    int err = begin(&u, standby, h->heir_root, primary, h->primary_root, &conn);
 
     pfs_pg_owner_begin(standby);
     if (!err)
@@ -450,6 +492,10 @@ int pfs_pg_catch_up(const struct pfs_pg_cluster *standby, const char *standby_ro
         err = find_last_record(&u, primary, &last);
     if (!err)
         err = replay_past(&u, standby, conn, last);
+    if (!err)
+        err = pfs_pg_sql(conn, "show primary_slot_name", NULL, h->own_slot, sizeof(h->own_slot));
+    h->end = u.end;
+    h->archives = u.archives;
     pfs_pg_sql_close(&conn);
     pfs_pg_owner_begin(standby);
     if (!err && u.archives)

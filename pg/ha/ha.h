@@ -37,7 +37,7 @@ int pfs_ha_copy(struct pfs_ha *ha) PFS_MUST_USE;
 const struct pfs_branch_ref *pfs_ha_replica(const struct pfs_ha *ha);
 /* Delete this host's replica, if it has one. keep: only rename it. */
 int pfs_ha_discard(struct pfs_ha *ha, bool keep) PFS_MUST_USE;
-/* Whether a branch is the replica of any host. */
+/* Whether a branch is the replica of any host, and not that of a delayed standby. */
 bool pfs_ha_is_replica(const struct pfs_ha *ha, const struct pfs_branch_ref *ref);
 
 /* ha_agent.c. It locks the file pfs_runtime_path("ha", dir), and keeps its status there as

@@ -17,7 +17,9 @@
 #include "pg/ha/failover.h"
 #include "pg/ha/ha_watch.h"
 #include "pg/ha/pg_replica.h"
+#include "pg/ha/slot_handover.h"
 #include "pg/ha/succession.h"
+#include "pg/server/commits.h"
 #include "pg/server/copy_settings.h"
 #include "pg/server/owner.h"
 
@@ -26,8 +28,9 @@
 #define HOLD_MS      600000 /* the primary keeps WAL for a standby that is starting */
 #define RETRY_MS     500    /* after a failure; doubles with each further one */
 #define RETRY_MAX_MS 16000
-#define STALLED_MAX  30 /* tries to make a standby stream, before another one is made */
-#define FAILURES_MAX 3  /* successions in a row, before the standby is given up */
+#define COMMITS_MS   1000 /* between two questions to a primary that accepts commits */
+#define STALLED_MAX  30   /* tries to make a standby stream, before another one is made */
+#define FAILURES_MAX 3    /* successions in a row, before the standby is given up */
 
 struct agent {
     struct pfs_ha *ha;
@@ -44,13 +47,17 @@ struct agent {
     struct pfs_pg_child child;
     struct pfs_pg_server server;
     struct pfs_pg_session *conn, *hold;
-    uint64_t probed_ms;
-    bool streams, follows; /* the standby replays WAL; it was told of the current primary */
+    uint64_t probed_ms, commits_ms;
+    uint64_t delay_ms, lag_bytes; /* recovery_min_apply_delay; WAL received, but not replayed */
+    bool holds_back;              /* it waits for that delay, and will ask for more WAL only then */
+    bool streams, follows;        /* the standby replays WAL; it was told of the current primary */
     char replayed[32];
     unsigned stalled, failures;
 
     int status_fd;
     struct pfs_path problem;
+    enum pfs_ha_role shown;
+    bool counted; /* this server's takeover */
 };
 
 /* Log the last error, unless it is the same as before, and slow down. */
@@ -65,10 +72,17 @@ static void note_failure(struct agent *a)
 
 /* --- facts ------------------------------------------------------------------------------------ */
 
+/* Recovering on the branch itself is then faster than waiting for the standby. */
+static bool is_delayed(const struct agent *a)
+{
+    return a->f.server == PFS_SERVER_STANDBY && a->delay_ms >= a->ha->timeout_ms;
+}
+
 /* Standbys try in the order of their branches, and then the other hosts. */
 static unsigned standbys_ahead(struct agent *a)
 {
-    const uint32_t rank = a->f.server == PFS_SERVER_STANDBY ? a->f.own : UINT32_MAX;
+    const uint32_t rank =
+        a->f.server == PFS_SERVER_STANDBY && !is_delayed(a) ? a->f.own : UINT32_MAX;
     const struct pfs_catalog *c = &a->ha->catalog;
     struct pfs_writer_news news;
     unsigned n = 0;
@@ -138,6 +152,24 @@ static void begin_checkpoint(const struct agent *a)
     pfs_pg_sql_close(&conn);
 }
 
+static void ask_about_commits(struct agent *a)
+{
+    if (a->watch.commits && pfs_mono_ms() < a->commits_ms + COMMITS_MS)
+        return;
+    a->commits_ms = pfs_mono_ms();
+    a->watch.commits = pfs_pg_commits_check(a->conn) == 0;
+    if (!a->watch.commits)
+        note_failure(a);
+}
+
+/* No row: it is no standby. */
+static const char standby_sql[] =
+    "select coalesce((select status from pg_stat_wal_receiver where status = 'streaming' and not "
+    "pg_is_wal_replay_paused()), (select 'delayed' from pg_stat_activity where wait_event = "
+    "'RecoveryApplyDelay' limit 1), pg_last_wal_replay_lsn()::text), "
+    "(extract(epoch from current_setting('recovery_min_apply_delay')::interval) * 1000)::bigint, "
+    "greatest(pg_last_wal_receive_lsn() - pg_last_wal_replay_lsn(), 0) where pg_is_in_recovery()";
+
 static enum pfs_server_role ask_server(struct agent *a)
 {
     char state[32];
@@ -152,30 +184,30 @@ static enum pfs_server_role ask_server(struct agent *a)
             return PFS_SERVER_STARTING;
     }
     if ((!a->conn && pfs_pg_sql_open_local(&a->ha->cluster, &a->server, &a->conn)) ||
-        pfs_pg_sql(
-            a->conn,
-            "select coalesce((select status from pg_stat_wal_receiver where status = 'streaming' "
-            "and not pg_is_wal_replay_paused()), pg_last_wal_replay_lsn()::text) where "
-            "pg_is_in_recovery()",
-            NULL, state, sizeof(state))) {
+        pfs_pg_sql(a->conn, standby_sql, NULL, state, sizeof(state))) {
         note_failure(a);
         pfs_pg_sql_close(&a->conn);
         return PFS_SERVER_STARTING;
     }
     a->streams = strcmp(state, "streaming") == 0;
+    a->holds_back = strcmp(state, "delayed") == 0;
+    a->delay_ms = strtoull(pfs_pg_sql_value(a->conn, 0, 1), NULL, 10);
+    a->lag_bytes = strtoull(pfs_pg_sql_value(a->conn, 0, 2), NULL, 10);
     if (!a->streams && strcmp(state, a->replayed) != 0) {
         a->stalled = 0;
         strcpy(a->replayed, state);
     }
     if (!*state && a->f.server != PFS_SERVER_PRIMARY)
         begin_checkpoint(a);
+    if (!*state)
+        ask_about_commits(a);
     return *state ? PFS_SERVER_STANDBY : PFS_SERVER_PRIMARY;
 }
 
 static void look_at_host(struct agent *a)
 {
     a->f.own = a->ha->own.branch;
-    a->streams = false;
+    a->streams = a->holds_back = false;
     if (!a->f.own || a->f.lost)
         return;
     if (pfs_compute_is_lost(&a->ha->own)) {
@@ -201,15 +233,18 @@ static enum pfs_ha_role role_now(const struct agent *a)
 
 static void publish(struct agent *a)
 {
-    const enum pfs_ha_role role = role_now(a);
+    enum pfs_ha_role role;
     const bool streaming = a->streams && a->follows && a->f.written;
     char text[4096] = "";
     json_t *status;
 
-    if (atomic_exchange(&a->watch.role, role) != role) {
+    a->watch.role = role_now(a);
+    role = pfs_ha_watch_shown_role(&a->watch);
+    if (role != a->shown)
         pfs_log_info("ha", "role: %s", pfs_ha_roles[role]);
-        a->watch.takeovers += role == PFS_HA_PRIMARY;
-    }
+    a->shown = role;
+    a->watch.takeovers += role == PFS_HA_PRIMARY && !a->counted;
+    a->counted |= role == PFS_HA_PRIMARY;
     if (role == PFS_HA_PRIMARY || streaming || (a->ha->cold && !a->f.own && a->f.written)) {
         a->problem.s[0] = '\0';
         a->yield_ms = a->pause_ms = a->failures = 0;
@@ -222,6 +257,10 @@ static void publish(struct agent *a)
                            ? json_string("no quorum of safekeepers answers")
                        : *a->problem.s ? pfs_json_text(a->problem.s)
                                        : json_null());
+    if (role == PFS_HA_STANDBY) {
+        json_object_set_new(status, "delay_ms", json_integer((json_int_t)a->delay_ms));
+        json_object_set_new(status, "lag_bytes", json_integer((json_int_t)a->lag_bytes));
+    }
     json_dumpb(status, text, sizeof(text) - 1, 0);
     (void)!pwrite(a->status_fd, text, sizeof(text), 0);
     json_decref(status);
@@ -236,6 +275,7 @@ static void drop(struct agent *a, bool gently)
     const uint64_t until_ms = pfs_mono_ms() + TURN_MS;
 
     a->watch.role = PFS_HA_SPARE;
+    a->watch.commits = a->counted = false;
     pfs_pg_sql_close(&a->conn);
     pfs_pg_sql_close(&a->hold);
     if (pid && kill(pid, gently ? SIGINT : SIGQUIT) == 0)
@@ -270,6 +310,10 @@ static int start(struct agent *a)
 
     if (!err && !a->f.replica)
         err = pfs_pg_replica_stop_streaming(c);
+    if (!err && !a->f.replica)
+        err = pfs_pg_slots_install(c);
+    if (!err && !a->f.replica)
+        err = pfs_pg_slots_settings(&s, c);
     if (!err)
         err = pfs_pg_standby_settings(&s, c, runs_as_copy(a->ha));
     if (!err && a->f.replica)
@@ -352,10 +396,10 @@ static int follow(struct agent *a)
     if (a->follows && a->f.server == PFS_SERVER_STARTING && pfs_mono_ms() < a->retry_ms + HOLD_MS)
         return 0;
     pfs_pg_sql_close(&a->hold);
-    if (a->follows && (a->streams || a->f.server == PFS_SERVER_STARTING))
+    if (a->follows && (a->streams || a->holds_back || a->f.server == PFS_SERVER_STARTING))
         return 0;
-    err = pfs_pg_replica_stream_from(&ha->cluster, &primary, ha->node.s, &a->hold);
-    if (err)
+    if ((err = pfs_pg_cluster_find_config(&a->ha->cluster, &ha->settings, false)) ||
+        (err = pfs_pg_replica_stream_from(&ha->cluster, &primary, ha->node.s, &a->hold)))
         return err;
     a->follows = true;
     a->retry_ms = pfs_mono_ms() + RETRY_MS;
@@ -375,7 +419,8 @@ static int succeed(struct agent *a)
                                   .replica = &ha->cluster,
                                   .url = ha->url,
                                   .fence = &a->watch.fence,
-                                  .patience_ms = 2 * ha->timeout_ms};
+                                  .patience_ms = 2 * ha->timeout_ms,
+                                  .stuck_ms = &a->watch.stuck_ms};
     int err;
 
     pfs_log_info("ha", "taking over branch %s, with the standby", ha->branch);
@@ -388,16 +433,36 @@ static int succeed(struct agent *a)
     return err;
 }
 
+/* Postgres loads slots only when it starts. If it doesn't end, the other thread ends it. */
+static int restart(struct agent *a)
+{
+    const pid_t pid = a->child.pid;
+
+    pfs_log_info("ha", "restarting the standby, with the primary's replication slots");
+    pfs_pg_sql_close(&a->conn);
+    kill(pid, SIGINT);
+    while (!pfs_child_has_ended(pid) && !pfs_compute_is_lost(&a->ha->own))
+        pfs_pg_pause();
+    if (!pfs_child_has_ended(pid))
+        return 0; /* the next turn drops it */
+    close(a->child.log_fd);
+    a->watch.server = a->child.pid = 0;
+    return pfs_pg_server_stop(pid, SIGCONT, 10) ? PFS_EIO : start(a);
+}
+
 static int promote(struct agent *a)
 {
     const struct pfs_pg_cluster *c = &a->ha->cluster;
-    bool is_marked;
+    bool is_marked, has_slots;
     int err;
 
     if (a->server.pid != a->child.pid) /* it can't take signals yet */
         return 0;
-    if ((err = pfs_look_for(c->data, PFS_PG_MARK_REPLICA, &is_marked)))
+    if ((err = pfs_look_for(c->data, PFS_PG_MARK_REPLICA, &is_marked)) ||
+        (err = pfs_pg_slots_are_staged(c, &has_slots)))
         return err;
+    if (has_slots)
+        return restart(a);
     if (is_marked) {
         if ((err = pfs_pg_replica_stop_streaming(c)) ||
             (err = pfs_pg_remove_as_owner(c, PFS_PG_MARK_REPLICA)))
@@ -425,7 +490,11 @@ static int act(struct agent *a, enum pfs_failover_action action)
     case PFS_FAILOVER_FOLLOW:
         return may_retry ? follow(a) : 0;
     case PFS_FAILOVER_SUCCEED:
-        return succeed(a);
+        if (!is_delayed(a))
+            return succeed(a);
+        drop(a, false);
+        a->watch.reads = true;
+        return take(a);
     case PFS_FAILOVER_RESUME:
         return pfs_pg_succession_resume(a->ha->own.volume.s, &a->ha->cluster) ? PFS_EIO
                                                                               : look_at_seal(a);

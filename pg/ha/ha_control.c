@@ -12,10 +12,12 @@
 #include "pg/ha/ha.h"
 #include "pg/ha/succession.h"
 #include "pg/server/branch_servers.h"
+#include "pg/server/commits.h"
 #include "pg/server/outage.h"
 
-#define SWITCH_MS  600000
-#define STORAGE_MS 15000
+#define SWITCH_MS   600000
+#define STORAGE_MS  15000
+#define STANDBYS_MS 30000
 
 int pfs_ha_status(const struct pfs_ha *ha, json_t **status)
 {
@@ -54,6 +56,7 @@ static int wait_for_switch(const struct pfs_ha *ha, bool here, json_t **status)
 {
     const uint64_t takeovers = pfs_json_uint(*status, "takeovers"),
                    until_ms = pfs_mono_ms() + SWITCH_MS;
+    uint64_t waits_ms = pfs_mono_ms(); /* since when the commits of a server here wait */
     struct pfs_progress progress;
     int err;
 
@@ -67,6 +70,13 @@ static int wait_for_switch(const struct pfs_ha *ha, bool here, json_t **status)
         }
         if (pfs_mono_ms() > until_ms) {
             err = pfs_fail(PFS_EAGAIN, "it isn't done after ten minutes: see `pagefs ha status`");
+            break;
+        }
+        if (!strstr(pfs_json_string(*status, "problem"), PFS_PG_COMMITS_WAIT)) {
+            waits_ms = pfs_mono_ms();
+        } else if (pfs_mono_ms() > waits_ms + STANDBYS_MS) {
+            err = pfs_fail(PFS_EAGAIN, "this host has taken over, but %s",
+                           pfs_json_string(*status, "problem"));
             break;
         }
         pfs_progress_waiting(&progress, "the new primary");
@@ -104,15 +114,35 @@ static int check_storage(const struct pfs_ha *ha, const char *branch)
                        : pfs_fail(PFS_EAGAIN, "no pageserver answers, or too few safekeepers do");
 }
 
+/* One of the standbys becomes the primary, and this host may take its place among them. A server
+ * that doesn't let us in is one more reason to switch over. */
+static int check_synchrony(const struct pfs_pg_cluster *c, const struct pfs_pg_server *server,
+                           const json_t *status)
+{
+    struct pfs_pg_synchrony sync = {0};
+    struct pfs_pg_session *s;
+    const int err =
+        pfs_pg_sql_open_local(c, server, &s) ? 0 : pfs_pg_commits_synchrony(s, NULL, &sync);
+    const bool returns = pfs_json_bool(status, "warm") &&
+                         pfs_pg_standby_names_match(sync.names.s, pfs_json_string(status, "node"));
+
+    pfs_pg_sql_close(&s);
+    if (err || !sync.needed || sync.streaming + returns > sync.needed)
+        return err;
+    return pfs_fail(PFS_EAGAIN,
+                    "its commits could wait for synchronous standbys (synchronous_standby_names = "
+                    "'%.200s'): name all hosts there, and run a standby on each",
+                    sync.names.s);
+}
+
 /* Every host gets the primary's configuration files. */
-static int check_config(void *unused, const char *root, const char *relative,
+static int check_config(void *status, const char *root, const char *relative,
                         const struct pfs_pg_server *server)
 {
     struct pfs_pg_outage running;
     struct pfs_pg_cluster c;
     int err = pfs_pg_outage_note(server, &running);
 
-    (void)unused;
     if (!err)
         err = pfs_pg_cluster_open(root, relative, *running.bindir.s ? running.bindir.s : NULL, &c);
     if (!err)
@@ -120,7 +150,7 @@ static int check_config(void *unused, const char *root, const char *relative,
     if (!err)
         err = pfs_pg_outage_check_config(&c, &running.settings);
     pfs_pg_settings_release(&running.settings);
-    return err;
+    return err ? err : check_synchrony(&c, server, status);
 }
 
 /* Whether there is another host can't be checked: one without a standby is seen by nobody. If none
@@ -130,7 +160,7 @@ static int check_step_down(const struct pfs_ha *ha, const json_t *status)
     int err = check_storage(ha, pfs_json_string(status, "branch"));
 
     if (!err)
-        err = pfs_pg_servers_each(ha->dir.s, NULL, check_config, NULL);
+        err = pfs_pg_servers_each(ha->dir.s, NULL, check_config, (void *)status);
     return err ? pfs_context(err, "the primary keeps running, since no host could take over") : 0;
 }
 

@@ -1,5 +1,6 @@
 /* What a host mounts: the branch itself, or its replica, the branch BRANCH-standby-NODE. A replica
- * costs nothing to make, so one that was unmounted is never used again. */
+ * costs nothing to make, so one that was unmounted is never used again. That of a delayed standby is
+ * BRANCH-delayed-NODE, so that other hosts don't wait for it. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -82,33 +83,36 @@ static int change(struct pfs_ha *ha, json_t *request)
     return err;
 }
 
-static struct pfs_path replica_name(const struct pfs_ha *ha, const char *node)
+static struct pfs_path replica_name(const struct pfs_ha *ha, bool delayed, const char *node)
 {
-    return pfs_path("%s-standby-%s", ha->branch, node);
+    return pfs_path("%s-%s-%s", ha->branch, delayed ? "delayed" : "standby", node);
 }
 
 bool pfs_ha_is_replica(const struct pfs_ha *ha, const struct pfs_branch_ref *ref)
 {
-    const struct pfs_path prefix = replica_name(ha, "");
+    const struct pfs_path prefix = replica_name(ha, false, "");
 
     return strncmp(ref->name, prefix.s, strlen(prefix.s)) == 0;
 }
 
 const struct pfs_branch_ref *pfs_ha_replica(const struct pfs_ha *ha)
 {
-    return pfs_catalog_find_branch(&ha->catalog, replica_name(ha, ha->node.s).s);
+    const struct pfs_branch_ref *ref =
+        pfs_catalog_find_branch(&ha->catalog, replica_name(ha, false, ha->node.s).s);
+
+    return ref ? ref : pfs_catalog_find_branch(&ha->catalog, replica_name(ha, true, ha->node.s).s);
 }
 
 int pfs_ha_discard(struct pfs_ha *ha, bool keep)
 {
-    const struct pfs_path name = replica_name(ha, ha->node.s);
     const struct pfs_branch_ref *ref;
-    struct pfs_path aside;
+    struct pfs_path name, aside;
     uint32_t named;
     int err = pfs_ha_look(ha, &named);
 
     if (err || !(ref = pfs_ha_replica(ha)))
         return err;
+    name = pfs_path("%s", ref->name);
     aside = pfs_path("%s-%s-%u", ha->branch, keep ? "promoted-by-hand" : "left", ref->id);
     if (!keep && change(ha, json_pack("{s:s, s:s}", "op", "branch.delete", "name", name.s)) == 0)
         return 0;
@@ -149,7 +153,8 @@ int pfs_ha_take(struct pfs_ha *ha)
 
 int pfs_ha_copy(struct pfs_ha *ha)
 {
-    const struct pfs_path name = replica_name(ha, ha->node.s);
+    const char *delay = pfs_pg_settings_find(&ha->settings, "recovery_min_apply_delay");
+    const struct pfs_path name = replica_name(ha, delay && strtod(delay, NULL) > 0, ha->node.s);
     int err = pfs_ha_discard(ha, false);
 
     if (!err)

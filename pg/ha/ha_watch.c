@@ -199,13 +199,20 @@ uint64_t pfs_ha_watch_writer(struct pfs_ha_watch *w, uint32_t branch, struct pfs
 
 /* --- the health port -------------------------------------------------------------------------- */
 
+enum pfs_ha_role pfs_ha_watch_shown_role(const struct pfs_ha_watch *w)
+{
+    const enum pfs_ha_role role = w->role;
+
+    return role == PFS_HA_PRIMARY && !w->commits ? PFS_HA_STARTING : role;
+}
+
 static const char *why_not_primary(void *ctx)
 {
     const struct pfs_ha_watch *w = ctx;
 
     if (w->role != PFS_HA_PRIMARY)
         return w->role == PFS_HA_STANDBY ? "standby\n" : "no server\n";
-    return w->cut_off ? "cut off\n" : NULL;
+    return w->cut_off ? "cut off\n" : w->commits ? NULL : "accepts no commits\n";
 }
 
 static char *metrics_text(void *ctx)
@@ -216,7 +223,7 @@ static char *metrics_text(void *ctx)
                                                 .kind = PFS_COUNTER,
                                                 .help = "times that this host became the primary"};
     const struct pfs_ha_watch *w = ctx;
-    const enum pfs_ha_role now = w->role;
+    const enum pfs_ha_role now = pfs_ha_watch_shown_role(w);
     char *text = NULL;
     size_t len;
     FILE *f = open_memstream(&text, &len);

@@ -26,6 +26,7 @@ struct pfs_ha_watch {
     _Atomic uint32_t named; /* the branch that has the name */
     atomic_bool reads;      /* its turn reads much WAL, and may take any time */
     _Atomic enum pfs_ha_role role;
+    atomic_bool commits; /* a server in the role of the primary accepts them */
     _Atomic uint64_t takeovers;
     _Atomic uint64_t stuck_ms; /* the thread counts, and the agent sets it to 0 at each turn */
 
@@ -52,6 +53,9 @@ struct pfs_ha_watch {
     struct pfs_reports reports;
     uint64_t asked_ms; /* when they were asked for */
 };
+
+/* The role as others see it: a primary is starting for as long as it accepts no commits. */
+enum pfs_ha_role pfs_ha_watch_shown_role(const struct pfs_ha_watch *w);
 
 /* Blocks the signals that the thread takes; call this before any other thread starts. */
 void pfs_ha_watch_signals(void);

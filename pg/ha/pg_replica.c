@@ -15,6 +15,8 @@
 #include "pg/server/owner.h"
 
 #define AUTO_CONF "postgresql.auto.conf"
+#define FOR_NOW   " # until pagefs promotes this replica\n"
+#define OWN_LOGS  "replica_log"
 
 /* --- marks ------------------------------------------------------------------------------------ */
 
@@ -85,10 +87,11 @@ static bool is_ours(const char *line)
     for (unsigned i = 0; settings[i]; i++)
         if (strcmp(line, settings[i]) == 0 || strstr(line, REFUSAL))
             return true;
-    return strncmp(line, "primary_conninfo ", strlen("primary_conninfo ")) == 0;
+    return strstr(line, FOR_NOW) ||
+           strncmp(line, "primary_conninfo ", strlen("primary_conninfo ")) == 0;
 }
 
-static void rewrite(FILE *from, FILE *to, const char *conninfo)
+static void rewrite(FILE *from, FILE *to, const char *conninfo, const char *more)
 {
     char *line = NULL;
     size_t room = 0;
@@ -101,10 +104,11 @@ static void rewrite(FILE *from, FILE *to, const char *conninfo)
         fprintf(to, "primary_conninfo = '%s'\n", pfs_escaped(conninfo, '\'').s);
     for (unsigned i = 0; conninfo && settings[i]; i++)
         fputs(settings[i], to);
+    fputs(more, to);
 }
 
-/* Replace the settings of a replica; NULL only removes them. */
-static int configure(const struct pfs_pg_cluster *c, const char *conninfo)
+/* Replace the settings of a replica; NULL only removes them. more: lines that end with FOR_NOW. */
+static int configure(const struct pfs_pg_cluster *c, const char *conninfo, const char *more)
 {
     char *text = NULL;
     size_t len;
@@ -115,7 +119,7 @@ static int configure(const struct pfs_pg_cluster *c, const char *conninfo)
         return err;
     to = open_memstream(&text, &len);
     if (to)
-        rewrite(from, to, conninfo);
+        rewrite(from, to, conninfo, more);
     if (!to || fclose(to) != 0 || ferror(from))
         err = pfs_fail_errno(errno, "%s/" AUTO_CONF, c->data);
     else
@@ -132,8 +136,8 @@ static int check_state(const struct pfs_pg_cluster *c)
     struct pfs_pg_control control;
     int err;
 
-    if (atoi(c->version) < 14)
-        return pfs_fail(PFS_EINVAL, "a replica needs Postgres 14 or later, and this is %s",
+    if (atoi(c->version) < 13)
+        return pfs_fail(PFS_EINVAL, "a replica needs Postgres 13 or later, and this is %s",
                         c->version);
     if ((err = pfs_pg_cluster_control(c, PFS_PG_CONTROL_ALL, &control)))
         return pfs_context(err, "can't make a replica");
@@ -211,34 +215,88 @@ int pfs_pg_primary_look(const struct pfs_pg_primary *p, struct pfs_pg_primary_st
     return 0;
 }
 
-/* data: the path of its data directory, on its own machine. */
-static int find_primary(const struct pfs_pg_primary *p, struct pfs_path *out, struct pfs_path *data)
+static int find_primary(const struct pfs_pg_primary *p, struct pfs_pg_primary_state *s,
+                        struct pfs_path *conninfo)
 {
     char host[PFS_HOST_MAX] = "localhost", port[8];
-    struct pfs_pg_primary_state s;
-    const int err = pfs_pg_primary_look(p, &s);
+    const int err = pfs_pg_primary_look(p, s);
 
     if (err)
         return err;
-    if (!s.server.port || (s.served && pfs_address_split(s.writer.s, host, port)))
+    if (!s->server.port || (s->served && pfs_address_split(s->writer.s, host, port)))
         return pfs_fail(PFS_EAGAIN, "no server runs on branch %s", p->branch);
-    *data = pfs_path("%s", s.server.data);
-    *out = s.served && !pfs_address_is_loopback(s.writer.s)
-               ? pfs_path("host=%s port=%u", host, s.server.port)
-               : pfs_pg_conninfo_local(&s.server);
+    *conninfo = s->served && !pfs_address_is_loopback(s->writer.s)
+                    ? pfs_path("host=%s port=%u", host, s->server.port)
+                    : pfs_pg_conninfo_local(&s->server);
+    return 0;
+}
+
+/* The replica's own control file tells of a higher limit only when its replay has paused there. */
+static int add_raised_limits(const struct pfs_pg_cluster *c, const char *primary_data,
+                             struct pfs_path *lines)
+{
+    struct pfs_pg_control own, theirs;
+    char configured[16];
+    int err = pfs_pg_cluster_control(c, PFS_PG_CONTROL_ALL, &own);
+
+    pfs_pg_owner_begin(c);
+    if (!err)
+        err = pfs_pg_control_read(primary_data, PFS_PG_CONTROL_ALL, &theirs);
+    pfs_pg_owner_end();
+    for (unsigned i = 0; i < PFS_PG_LIMITS && !err; i++) {
+        const struct pfs_pg_limit *limit = &theirs.limits[i];
+
+        if (limit->value > own.limits[i].value &&
+            !(err = pfs_pg_cluster_setting(c, limit->setting, configured, sizeof(configured))) &&
+            strtoul(configured, NULL, 10) <= limit->value)
+            *lines = pfs_path("%s%s = %u" FOR_NOW, lines->s, limit->setting, limit->value);
+    }
+    return err;
+}
+
+/* The writer's address is the one that the safekeepers see, so look for the process, too. A wrong
+ * yes only moves the replica's log. */
+static bool is_on_this_machine(const struct pfs_pg_cluster *c, const struct pfs_pg_primary_state *s)
+{
+    struct stat st;
+
+    return strcmp(s->server.data, c->data) != 0 &&
+           (!s->served || pfs_address_is_loopback(s->writer.s) ||
+            (stat(pfs_path("/proc/%d", (int)s->server.pid).s, &st) == 0 && st.st_uid == c->uid));
+}
+
+/* For directories that may be outside the data directory, and so the primary's. */
+static int add_own_files(const struct pfs_pg_cluster *c, struct pfs_path *lines)
+{
+    char logs[PATH_MAX];
+    struct stat st;
+    const int err = pfs_pg_cluster_setting(c, "log_directory", logs, sizeof(logs));
+
+    if (err)
+        return err;
+    if (*logs == '/' || strstr(logs, "..") || strcmp(logs, OWN_LOGS) == 0 ||
+        (lstat(pfs_path("%s/%s", c->data, logs).s, &st) == 0 && S_ISLNK(st.st_mode)))
+        *lines = pfs_path("%slog_directory = '" OWN_LOGS "'" FOR_NOW, lines->s);
+    if (atoi(c->version) < 15)
+        *lines = pfs_path("%sstats_temp_directory = 'pg_stat_tmp'" FOR_NOW, lines->s);
     return 0;
 }
 
 int pfs_pg_replica_stream_from(const struct pfs_pg_cluster *c, const struct pfs_pg_primary *primary,
                                const char *name, struct pfs_pg_session **hold)
 {
-    struct pfs_path conninfo, data;
-    int err = find_primary(primary, &conninfo, &data);
+    struct pfs_path conninfo, more = {""};
+    struct pfs_pg_primary_state state;
+    int err = find_primary(primary, &state, &conninfo);
 
     *hold = NULL;
     /* If it has the same path as the replica, its other paths lead into our branch here, too. */
-    if (!err && strcmp(data.s, c->data) != 0)
+    if (!err && strcmp(state.server.data, c->data) != 0)
         err = pfs_pg_cluster_lock_tablespaces(c);
+    if (!err && is_on_this_machine(c, &state))
+        err = add_own_files(c, &more);
+    if (!err)
+        err = add_raised_limits(c, pfs_path("%s/%s", state.root.s, primary->pgdata).s, &more);
     if (err)
         return err;
     pfs_pg_conninfo_add(&conninfo, "connect_timeout", "3");
@@ -253,14 +311,14 @@ int pfs_pg_replica_stream_from(const struct pfs_pg_cluster *c, const struct pfs_
                                 "listen_addresses and pg_hba.conf, and --primary)");
     if (!getenv("PGUSER") && strcmp(pfs_pg_sql_user(*hold), c->user) != 0)
         pfs_pg_conninfo_add(&conninfo, "user", pfs_pg_sql_user(*hold));
-    return configure(c, conninfo.s);
+    return configure(c, conninfo.s, more.s);
 }
 
 int pfs_pg_replica_stop_streaming(const struct pfs_pg_cluster *c)
 {
     const int err = pfs_pg_cluster_unlock_tablespaces(c);
 
-    return err ? err : configure(c, NULL);
+    return err ? err : configure(c, NULL, "");
 }
 
 int pfs_pg_replica_settings(struct pfs_pg_settings *s)

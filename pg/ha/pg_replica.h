@@ -1,5 +1,5 @@
 /* A replica: a streaming standby on a child of its primary's branch. To Postgres, the child is the
- * primary's disk after a crash, so it takes no base backup. It needs Postgres 14 or later.
+ * primary's disk after a crash, so it takes no base backup. It needs Postgres 13 or later.
  *
  * Two small files in a data directory, its *marks*, say what part the branch has. Each begins with
  * the branch's id, so it means nothing in a copy. */
@@ -44,7 +44,8 @@ int pfs_pg_primary_look(const struct pfs_pg_primary *p,
                         struct pfs_pg_primary_state *out) PFS_MUST_USE;
 
 /* Find the server on a branch, and have the replica stream from it after its next start or reload.
- * Until the caller closes *hold, the primary keeps its WAL. Errors: PFS_EAGAIN no server runs
+ * It gets limits that the primary has raised, and files of its own where the two would share some.
+ * Its configuration must have been found. Until the caller closes *hold, the primary keeps its WAL. Errors: PFS_EAGAIN no server runs
  * there; PFS_EIO it can't be reached, or refuses. */
 int pfs_pg_replica_stream_from(const struct pfs_pg_cluster *c, const struct pfs_pg_primary *primary,
                                const char *name, struct pfs_pg_session **hold) PFS_MUST_USE;

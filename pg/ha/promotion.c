@@ -10,6 +10,7 @@
 #include "pg/ha/pg_replica.h"
 #include "pg/ha/succession.h"
 #include "pg/server/branch_servers.h"
+#include "pg/server/commits.h"
 #include "pg/server/config_files.h"
 #include "pg/server/listening.h"
 #include "pg/server/outage.h"
@@ -17,6 +18,8 @@
 
 #define PATIENCE_MS 60000
 #define ENDING_MS   10000 /* a fenced server on this machine gives up its port by then */
+#define STANDBYS_MS 30000 /* the synchronous ones have connected to the new primary by then */
+#define SYNC_NAMES  "synchronous_standby_names"
 
 struct promotion {
     struct pfs_pg_place *place;
@@ -136,11 +139,64 @@ static int check_start(struct promotion *pr)
     return err ? err : check_port(pr);
 }
 
+/* A primary elsewhere is reached as its replica does it. */
+static int ask_synchrony(const struct promotion *pr, struct pfs_pg_synchrony *out)
+{
+    struct pfs_pg_session *s;
+    struct pfs_path conninfo;
+    int err = pfs_pg_sql_once(&pr->replica, &pr->standby, "show primary_conninfo", conninfo.s,
+                              sizeof(conninfo.s));
+
+    if (!*pr->url.s) {
+        struct pfs_pg_server server;
+
+        pfs_pg_server_look(pr->primary.data, &server);
+        conninfo = pfs_pg_conninfo_local(&server);
+    }
+    if (err || (err = pfs_pg_sql_open(&pr->replica, conninfo.s, &s)))
+        return err;
+    err = pfs_pg_commits_synchrony(s, pr->name, out);
+    pfs_pg_sql_close(&s);
+    return err;
+}
+
+/* The new primary waits for the same standbys as the old one, but can't be its own. Only the user
+ * may ask for less, or can know that standbys will find it at another port. */
+static int check_synchrony(const struct promotion *pr)
+{
+    const unsigned port = pr->options->port ? pr->options->port : pr->standby.port;
+    struct pfs_pg_synchrony sync;
+    char names[PATH_MAX];
+    int err;
+
+    if (pfs_pg_settings_find(&pr->options->settings, SYNC_NAMES) ||
+        (!pfs_pg_settings_find(&pr->old.settings, SYNC_NAMES) &&
+         pfs_pg_cluster_setting(&pr->primary, SYNC_NAMES, names, sizeof(names)) == 0 && !*names))
+        return 0;
+    if ((err = ask_synchrony(pr, &sync)))
+        return pfs_context(err, "without --set " SYNC_NAMES "=..., the primary must be asked about "
+                                "its synchronous standbys");
+    if (sync.streaming < sync.needed)
+        return pfs_fail(PFS_EAGAIN,
+                        "its commits would wait for synchronous standbys (" SYNC_NAMES
+                        " = '%.200s'): connect another, or give --set " SYNC_NAMES
+                        "= to go on without",
+                        sync.names.s);
+    if (sync.needed && !*pr->url.s && port != pr->old.port)
+        return pfs_fail(PFS_EAGAIN,
+                        "its commits would wait for synchronous standbys that connect to port %u: "
+                        "give --port %u, or --set " SYNC_NAMES "=... if they will find it anyway",
+                        pr->old.port, pr->old.port);
+    return 0;
+}
+
 static int check_all(struct promotion *pr)
 {
     const bool is_here = !*pr->url.s;
     int err = check_start(pr);
 
+    if (!err)
+        err = check_synchrony(pr);
     if (!err && is_here)
         err = pfs_check_open_files(pr->primary_root.s, pr->of.s, &pr->old.pid, 1);
     /* This shortens the outage, and removes the WAL that the shutdown would, so that the check sees
@@ -241,7 +297,8 @@ static int take_over(const struct promotion *pr)
 }
 
 /* There is no way back now. If the user's options are in the way, it starts without them. */
-static int start_new(const struct promotion *pr, struct pfs_pg_started *out)
+static int start_new(const struct promotion *pr, const struct pfs_pg_settings *kept,
+                     struct pfs_pg_started *out)
 {
     struct pfs_pg_options o = *pr->options, plain = o;
     struct pfs_path why;
@@ -251,10 +308,12 @@ static int start_new(const struct promotion *pr, struct pfs_pg_started *out)
     if (err || (err = pfs_pg_place_refresh(pr->place)))
         return err;
     plain.port = pr->standby.port;
-    plain.settings.n = 0;
+    plain.settings = *kept;
+    for (unsigned i = 0; i < kept->n && o.settings.n < PFS_PG_SETTINGS_MAX; i++)
+        o.settings.all[o.settings.n++] = kept->all[i];
     o.port = o.port ? o.port : plain.port;
     err = pfs_pg_branch_start(pr->place, pr->of.s, &o, out);
-    if (!err || (o.port == plain.port && o.settings.n == 0))
+    if (!err || (o.port == plain.port && o.settings.n == kept->n))
         return err;
     why = pfs_path("%s", pfs_err_message());
     if (pfs_pg_branch_start(pr->place, pr->of.s, &plain, out))
@@ -263,10 +322,27 @@ static int start_new(const struct promotion *pr, struct pfs_pg_started *out)
     return pfs_fail(err, "it has taken over, but runs without the given --port and --set");
 }
 
+/* What the old primary's command line has promised about commits stays, unless the user changes it.
+ */
+static int keep_synchrony(const struct promotion *pr, struct pfs_pg_settings *kept)
+{
+    static const char *const names[] = {SYNC_NAMES, "synchronous_commit"};
+    int err = 0;
+
+    for (unsigned i = 0; i < 2 && !err; i++) {
+        const char *value = pfs_pg_settings_find(&pr->old.settings, names[i]);
+
+        if (value && !pfs_pg_settings_find(&pr->options->settings, names[i]))
+            err = pfs_pg_settings_add(kept, "%s=%s", names[i], value);
+    }
+    return err;
+}
+
 int pfs_pg_promote(struct pfs_pg_place *p, const char *name, const struct pfs_pg_options *o,
                    struct pfs_pg_started *out)
 {
     struct promotion pr = {.place = p, .options = o, .name = name};
+    struct pfs_pg_settings kept = {0};
     int err = find_replica(&pr);
     const bool has_name = strcmp(name, pr.of.s) == 0; /* an earlier attempt came that far */
 
@@ -274,10 +350,18 @@ int pfs_pg_promote(struct pfs_pg_place *p, const char *name, const struct pfs_pg
         err = find_primary(&pr);
     if (!err && pr.old.port)
         err = check_all(&pr);
+    if (!err)
+        err = keep_synchrony(&pr, &kept);
     if (!err && pr.old.port)
         pfs_pg_outage_begin();
     if (!err && !has_name)
         err = take_over(&pr);
+    if (!err)
+        err = start_new(&pr, &kept, out);
+    pfs_pg_outage_end();
+    if (!err && (err = pfs_pg_commits_await(&out->cluster, &out->server, STANDBYS_MS)))
+        pfs_context(err, "it has taken over, but accepts no commits yet");
     pfs_pg_settings_release(&pr.old.settings);
-    return err ? err : start_new(&pr, out);
+    pfs_pg_settings_release(&kept);
+    return err;
 }

@@ -120,8 +120,15 @@ static int fence(struct run *r)
 static int catch_up(const struct run *r)
 {
     struct pfs_pg_succession *s = r->s;
-    const int err = pfs_pg_catch_up(s->replica, s->root, &r->primary, r->root.s, s->patience_ms);
+    struct pfs_pg_handover h = {.primary = &r->primary,
+                                .heir = s->replica,
+                                .primary_root = r->root.s,
+                                .heir_root = s->root,
+                                .stuck_ms = s->stuck_ms};
+    int err = pfs_pg_catch_up(&h, s->patience_ms);
 
+    if (!err && !s->own_config)
+        err = pfs_pg_slots_stage(&h);
     s->unfit = err && pfs_client_branch_id(r->root.s) != 0;
     return err || s->own_config ? err : pfs_pg_config_hand_down(&r->primary, s->replica);
 }

@@ -15,15 +15,16 @@ struct pfs_pg_succession {
     struct pfs_compute *fence;
     const char *fence_log; /* a file for that mount; NULL: our standard error */
     uint64_t patience_ms;  /* with the standby */
-    bool own_config;       /* the replica doesn't get the primary's configuration files */
+    bool own_config;       /* the replica gets neither the primary's configuration nor its slots */
+    _Atomic uint64_t *stuck_ms; /* as in struct pfs_pg_handover */
 
     /* Results. */
     bool unfit;       /* it failed because of the standby */
     bool only_fenced; /* the primary has ended, but its branch has no seal */
 };
 
-/* On success the replica's branch has the name and every commit, and its server may be promoted.
- * After an error the primary may be fenced, but nothing is lost. */
+/* On success the replica's branch has the name and every commit, and its server may be promoted,
+ * once its slots are installed (slot_handover.h). After an error the primary may be fenced, but nothing is lost. */
 int pfs_pg_succession_run(struct pfs_pg_succession *s) PFS_MUST_USE;
 
 /* Take back a failed one on a volume that isn't served, so that the old primary can be started. id:

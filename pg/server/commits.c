@@ -124,7 +124,8 @@ int pfs_pg_commits_check(struct pfs_pg_session *s)
     if ((err = pfs_pg_commits_synchrony(s, NULL, &sync)) || sync.streaming >= sync.needed)
         return err;
     return pfs_fail(PFS_EAGAIN,
-                    "commits wait for synchronous standbys, of which %u of %u are there "
+                    PFS_PG_COMMITS_WAIT
+                    ", of which %u of %u are there "
                     "(synchronous_standby_names = '%.200s'): connect one, or run ALTER SYSTEM SET "
                     "synchronous_standby_names = '' and SELECT pg_reload_conf()",
                     sync.streaming, sync.needed, sync.names.s);

@@ -216,7 +216,7 @@ int pfs_pg_copy_memory(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c
 /* Recovery restores prepared transactions with their locks, so the limits must be at least as high
  * as they were. The copy may have another configuration, or the original may have had higher limits
  * on its command line. With an unknown version, Postgres itself says which one is too low. */
-static int add_limits(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c)
+static int add_limits(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c, bool hot)
 {
     struct pfs_pg_control control;
     char configured[32];
@@ -225,7 +225,7 @@ static int add_limits(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c)
     for (unsigned i = 0; i < PFS_PG_LIMITS && !err; i++) {
         const struct pfs_pg_limit *had = &control.limits[i];
 
-        if (had->value <= had->built_in)
+        if (had->value <= (hot ? 0 : had->built_in)) /* a hot standby insists on each */
             continue;
         err = pfs_pg_cluster_setting(c, had->setting, configured, sizeof(configured));
         if (!err && strtoul(configured, NULL, 10) < had->value)
@@ -266,7 +266,7 @@ int pfs_pg_copy_settings(struct pfs_pg_settings *s, const struct pfs_pg_cluster 
     int err = add_apart(s, c, false);
 
     if (!err)
-        err = add_limits(s, c);
+        err = add_limits(s, c, false);
     if (!err)
         err = add_wal_level(s, c);
     return err ? err : add_libraries(s, c, given);
@@ -281,9 +281,10 @@ int pfs_pg_standby_settings(struct pfs_pg_settings *s, const struct pfs_pg_clust
     if (!err && of_copy)
         err = add_libraries(s, c, NULL);
     if (!err)
-        err = pfs_pg_settings_add_list(
-            s, PFS_ARGS("hot_standby=on", "recovery_init_sync_method=syncfs"));
+        err = pfs_pg_settings_add(s, "hot_standby=on");
+    if (!err && atoi(c->version) >= 14)
+        err = pfs_pg_settings_add(s, "recovery_init_sync_method=syncfs");
     if (!err && pfs_exists(c->data, "standby.signal") && (err = pfs_pg_leftovers_cancel(s, c)) == 0)
-        err = add_limits(s, c);
+        err = add_limits(s, c, true);
     return err;
 }

@@ -1,9 +1,11 @@
 /* Any bytes as a control file of Postgres, as they are and with a right checksum in each place
- * where a version has it. What is accepted is safe to compute with. */
+ * where a version has it. What is accepted is safe to compute with. They are also
+ * taken for the file of a replication slot. */
 #include <assert.h>
 #include <string.h>
 
 #include "pg/files/crc32c.h"
+#include "pg/files/logical_slots.h"
 #include "pg/files/pg_control.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -26,7 +28,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static const size_t places[] = {280, 288, 292};
     uint8_t bytes[PFS_PG_CONTROL_BYTES] = {0};
+    struct pfs_slot slot;
 
+    assert(pfs_slot_decode(data, size, &slot) || !slot.persistent);
     decode(data, size);
     memcpy(bytes, data, size < sizeof(bytes) ? size : sizeof(bytes));
     for (size_t i = 0; i < sizeof(places) / sizeof(*places); i++) {

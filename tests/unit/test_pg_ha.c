@@ -10,6 +10,7 @@
 
 #include "pg/ha/failover.h"
 #include "pg/ha/pg_replica.h"
+#include "pg/server/commits.h"
 #include "pg/server/config_files.h"
 #include "tests/lib/pg_cluster.h"
 
@@ -45,8 +46,8 @@ static void test_pg_ha__what_can_have_no_replica(void **state)
     assert_no_replica(&x->c, PFS_EAGAIN, "no CHECKPOINT since");
     set_control(&x->c, LAYOUT, 1900);
     assert_no_replica(&x->c, PFS_ENOTSUP, "Postgres 10 to 18");
-    pg_cluster_add(x, "old", 13, &old);
-    assert_no_replica(&old, PFS_EINVAL, "14 or later");
+    pg_cluster_add(x, "old", 12, &old);
+    assert_no_replica(&old, PFS_EINVAL, "13 or later");
 }
 
 static void test_pg_ha__an_interrupted_promotion_is_taken_up(void **state)
@@ -103,6 +104,29 @@ static void test_pg_ha__only_a_seal_leads_to_the_name(void **state)
                      PFS_SUCCESSION_UNSEAL);
 }
 
+static void test_pg_ha__names_of_synchronous_standbys(void **state)
+{
+    static const struct {
+        const char *names, *standby;
+        unsigned count;
+        bool matches;
+    } all[] = {{"", "a", 0, false},
+               {"*", "a", 1, true},
+               {"a, B", "b", 1, true},
+               {"2, 3", "2", 1, true},
+               {"anyone", "anyone", 1, true},
+               {"2(a,b)", "2", 2, false},
+               {" ANY 3 ( a, b, c )", "c", 3, true},
+               {"first 2 (ab, cd)", "a", 2, false},
+               {"\"1 (x), \"\"y\"\"\", z", "1 (x), \"y\"", 1, true}};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(all) / sizeof(*all); i++) {
+        assert_int_equal(pfs_pg_standby_names_count(all[i].names), all[i].count);
+        assert_int_equal(pfs_pg_standby_names_match(all[i].names, all[i].standby), all[i].matches);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -111,6 +135,7 @@ int main(void)
         TEST(test_pg_ha__unfollowing_keeps_the_users_settings),
         TEST(test_pg_ha__an_heir_gets_the_configuration),
         cmocka_unit_test(test_pg_ha__only_a_seal_leads_to_the_name),
+        cmocka_unit_test(test_pg_ha__names_of_synchronous_standbys),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
