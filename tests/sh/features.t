@@ -127,7 +127,6 @@ is "$(ran)" '' 'so far, no command of an old recovery has run'
 
 # ---- replica and fail-over -----------------------------------------------------------------------
 
-pg_since 14 || { pg_stop "$m/data" && done_testing; }
 ok 'a replica' pagefs pg replica main -p "$second" || bail 'no replica'
 add "$port" streamed >"$T/.out"
 ok '... follows' wait_for 60 has "$second" streamed

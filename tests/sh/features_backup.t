@@ -93,12 +93,10 @@ fi
 sql "$port" "update t set what = 'during' where what = 'later'"
 quietly pagefs snapshot create during
 outputs 'a copy during a backup' during pagefs psql during -XAtc 'select min(what) from t'
-if pg_since 14; then
-    ok '... a replica' pagefs pg replica main -p "$second"
-    keep "$B/main-replica/data"
-    ok '... which answers' wait_for 60 has "$second" 'first good new during'
-    quietly pagefs pg stop main-replica -m immediate
-fi
+ok '... a replica' pagefs pg replica main -p "$second"
+keep "$B/main-replica/data"
+ok '... which answers' wait_for 60 has "$second" 'first good new during'
+quietly pagefs pg stop main-replica -m immediate
 before=$(timeline "$port")
 restore during
 is "$(timeline "$port") $(rows "$port")" "$((before + 1)) first good new during" \
@@ -115,7 +113,7 @@ sql "$port" 'set wal_skip_threshold = 0; create table unwritten as select 7'
 quietly pagefs snapshot create minimal
 outputs 'with wal_level=minimal, a copy has what bypassed the WAL' 7 \
     pagefs psql minimal -XAtc 'table unwritten'
-! pg_since 14 || fails 1 'wal_level=minimal' '... there is no replica' pagefs pg replica main
+fails 1 'wal_level=minimal' '... there is no replica' pagefs pg replica main
 fails 1 'wal_level=minimal.*stop' '... nor an import while it runs' \
     pagefs import "$m/data" "$T/imported"
 sql "$port" 'drop table unwritten' && restore minimal
