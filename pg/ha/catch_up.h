@@ -7,8 +7,8 @@
 #include "pg/ha/slot_handover.h"
 
 /* Nobody may write to the primary's branch any more. On success the running standby has replayed
- * its last record, has all of that on disk, and will archive what the primary hasn't. The rest of *h
- * is filled in.
+ * its last record, has all of that on disk, and will archive what the primary hasn't. The rest of
+ * *h is filled in.
  * Errors: PFS_EINVAL it is no standby of this primary; PFS_EAGAIN it is too far behind, has lower
  * limits, or isn't done within patience_ms; those of files. */
 int pfs_pg_catch_up(struct pfs_pg_handover *h, uint64_t patience_ms) PFS_MUST_USE;

@@ -1,6 +1,6 @@
 /* What a host mounts: the branch itself, or its replica, the branch BRANCH-standby-NODE. A replica
- * costs nothing to make, so one that was unmounted is never used again. That of a delayed standby is
- * BRANCH-delayed-NODE, so that other hosts don't wait for it. */
+ * costs nothing to make, so one that was unmounted is never used again. That of a delayed standby
+ * is BRANCH-delayed-NODE, so that other hosts don't wait for it. */
 #include <stdlib.h>
 #include <string.h>
 

@@ -24,7 +24,8 @@ struct pfs_pg_succession {
 };
 
 /* On success the replica's branch has the name and every commit, and its server may be promoted,
- * once its slots are installed (slot_handover.h). After an error the primary may be fenced, but nothing is lost. */
+ * once its slots are installed (slot_handover.h). After an error the primary may be fenced, but
+ * nothing is lost. */
 int pfs_pg_succession_run(struct pfs_pg_succession *s) PFS_MUST_USE;
 
 /* Take back a failed one on a volume that isn't served, so that the old primary can be started. id:
