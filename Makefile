@@ -258,7 +258,7 @@ POSTGRES_DIR      := $(BUILD)/postgres
 # Those that a row of docs/guides/postgres-features.md relies on, and the others about pg/, but none
 # that takes long and doesn't depend on the version.
 POSTGRES_TESTS = $(sort $(shell grep -l '^ *\# feature: ' $(SH_TESTS)) $(addprefix tests/sh/, \
-    copy_sandbox.t failover.t import.t marks.t on_request.t pg_wal_reader.t postgres_branch.t \
+    copy_sandbox.t import.t marks.t on_request.t pg_wal_reader.t postgres_branch.t \
     postgres_copies.t postgres_timeline.t psql.t replica.t team.t))
 check-postgres: all $(TOOL_BIN) ## the tests of pg/ on each of POSTGRES_VERSIONS, from conda-forge
 	$(Q)$(TEST_ENV) tests/each-postgres.sh '$(abspath $(POSTGRES_DIR))' '$(POSTGRES_VERSIONS)' \
