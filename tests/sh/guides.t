@@ -70,19 +70,22 @@ ok '... and systemd has it' there 'systemctl is-active postgresql@15-shop'
 ask 5440 'create table kept as select 42'
 
 ask 5432 "alter user postgres password 'x'; create table moved as select 7"
-guide import
+import_guide() { there "set -x; $(examples docs/guides/import.md)" >"$T/imported"; }
+ok docs/guides/import.md import_guide || give_up
 says '^7./srv/main/data$' '... the cluster has moved, with its port and its TCP access' there \
     "psql postgres://postgres:x@127.0.0.1 -Atc \
         \"select *, current_setting('data_directory') from moved\""
 is "$(ask 5450 'table moved')" 7 '... and was exported'
-there 'pg_dropcluster --stop 15 main; umount /srv/main' >"$T/.out" 2>&1
+for_boot=$(sed -n '/until you run:$/,/^    systemctl enable/s/^    //p' "$T/imported")
+like "$for_boot" '/etc/fstab.*systemctl enable' '... it prints what the next boot needs'
+ok '... and those commands work' there "set -x; $for_boot" || give_up
 
 guide boot
 before=$(began 5440)
 # shellcheck disable=SC2016 # for the shell there
 there 'kill -9 $(sed -n s/^pid=//p volume/lock)'
 is "$(began 5440)" "$before" "the mount's process is killed: the server goes on"
-read -r worker supervisor < <(there 'pagefs status -j' | jq -r '"\(.pid) \(.supervisor.pid)"')
+read -r worker supervisor < <(there 'pagefs status -jV /srv/pg' | jq -r '"\(.pid) \(.supervisor.pid)"')
 there "kill -9 $supervisor $worker"
 is_back() { both_run && test "$(began 5440)" != "$before"; }
 ok '... with its supervisor: mount and servers come back' wait_for 180 is_back || give_up
@@ -92,6 +95,15 @@ like "$(chroot "$root" tail -n1 /var/log/postgresql/postgresql-15-shop.log)" 'is
     'at shutdown, the server ends before its mount'
 boot
 ok 'at boot, all of it starts' wait_for 180 both_run || give_up
+ok '... also the imported cluster' wait_for 180 ask 5432 'table moved' || give_up
+is "$(ask 5432 'show data_directory')" /srv/main/data '... on its volume'
+ok '... which is watched' wait_for 180 there 'systemctl is-active pagefs-watch@srv-main'
+quietly there 'systemctl disable --now pagefs-watch@srv-main postgresql@15-main
+    rm -r /etc/systemd/system/postgresql@15-main.service.d
+    pg_dropcluster --stop 15 main
+    systemctl stop srv-main.mount
+    sed -i "\, /srv/main ,d" /etc/fstab
+    systemctl daemon-reload' || give_up
 
 guide upgrade
 ok '... the servers run' wait_for 180 both_run || give_up
