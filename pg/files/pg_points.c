@@ -17,6 +17,37 @@ struct range {
 
 /* --- one cluster ------------------------------------------------------------------------------ */
 
+static int too_old(pfs_lsn lsn)
+{
+    return pfs_fail(PFS_ERANGE, "Postgres' LSN %s " PFS_PG_TOO_OLD, pfs_lsn_print(lsn).s);
+}
+
+static int check_runs(struct pfs_pg_wal_history *w, pfs_lsn state, bool *runs)
+{
+    struct pfs_pg_cluster_state s;
+    const int err = pfs_pg_cluster_state_open(&w->life, state, &s);
+
+    *runs = s.exists && s.runs;
+    pfs_pg_cluster_state_close(&s);
+    return err;
+}
+
+/* WAL that was copied here may have come before the rest of its cluster. Its end is a point once
+ * the copy is whole, as it is when a server goes on from there. */
+static int skip_copying(struct pfs_pg_wal_history *w, pfs_lsn lsn, struct range *r)
+{
+    bool runs;
+    int err = check_runs(w, r->first, &runs);
+
+    if (err || runs)
+        return err;
+    r->first = r->last.lsn;
+    if (!r->is_bounded)
+        return 0;
+    err = check_runs(w, r->last.lsn + 1, &runs);
+    return err || runs ? err : too_old(lsn);
+}
+
 /* Both records have appeared in one step. A cut is right only if that was a server's write, and not
  * the copying of a cluster whose other files are further on. */
 static int cut_at(struct pfs_pg_wal_history *w, pfs_lsn state, pfs_lsn lsn,
@@ -30,12 +61,9 @@ static int cut_at(struct pfs_pg_wal_history *w, pfs_lsn state, pfs_lsn lsn,
 
     pfs_pg_cluster_state_close(&s);
     if (!err && !is_sound)
-        return pfs_fail(PFS_ERANGE,
-                        "Postgres' LSN %s is older than the history that is kept, or than the "
-                        "cluster's time in this volume",
-                        pfs_lsn_print(lsn).s);
+        return too_old(lsn);
     if (!err && !(err = pfs_pg_cluster_state_open(&w->life, state, &s)))
-        err = s.exists ? pfs_pg_cluster_state_segment(&s, lsn, &out->cut.ino) : PFS_ERANGE;
+        err = s.exists ? pfs_pg_cluster_state_segment(&s, lsn, &out->cut.ino) : too_old(lsn);
     pfs_pg_cluster_state_close(&s);
     out->lsn = state;
     out->cut.offset = lsn % w->wal.shape.segment_bytes;
@@ -59,13 +87,15 @@ static int find_range(struct pfs_pg_wal_history *w, const struct pfs_target *tar
     if (!err && (!out->first || (at.out_end && !too_late)))
         return pfs_fail(PFS_ECORRUPT, "its WAL is damaged near %s",
                         pfs_lsn_print(pfs_max64(at.in_end, at.out_end)).s);
-    if (err || !too_late)
+    if (err)
         return err;
-    out->last.lsn = too_late - 1;
-    if (out->first < too_late)
-        return 0;
-    out->first = too_late;
-    return cut_at(w, too_late, at.out_lsn, &out->last);
+    if (too_late && too_late <= out->first) {
+        out->first = too_late;
+        return cut_at(w, too_late, at.out_lsn, &out->last);
+    }
+    if (too_late)
+        out->last.lsn = too_late - 1;
+    return target->kind == PFS_TARGET_TIME ? 0 : skip_copying(w, at.in_end, out);
 }
 
 /* out->first is 0 if the directory has no cluster in this state. */
@@ -120,7 +150,7 @@ static int list_dirs(const struct pfs_history *h, pfs_lsn state, const char *pat
 struct choice {
     const struct pfs_target *target;
     struct range range;  /* for a time: of all clusters together */
-    unsigned n;          /* clusters that have the place */
+    unsigned n;          /* clusters that have the target */
     struct pfs_path why; /* one hasn't; "": all have */
 };
 

@@ -13,8 +13,9 @@
 
 #define CHUNK_BYTES (128 << 10) /* read at once, at most: whole pages of one segment */
 #define KEPT_BYTES  8192 /* of a record, unless it is a transaction's; the rest is only checked */
-#define END         1    /* a result: the WAL ends here */
-#define ABANDONED   2    /* a result: a crash cut this record short, and the WAL goes on */
+#define RECORD_MAX  (1 << 30) /* Postgres reads no longer ones */
+#define END         1         /* a result: the WAL ends here */
+#define ABANDONED   2         /* a result: a crash cut this record short, and the WAL goes on */
 
 #define PAGE_HEADER_BYTES    20
 #define SEGMENT_HEADER_BYTES 16
@@ -42,7 +43,7 @@ static int reader_init(struct reader *r, const struct pfs_pg_wal_source *source)
 {
     assert(pfs_pg_wal_shape_is_valid(&source->shape));
     *r = (struct reader){.shape = source->shape, .source = source, .chunk = malloc(CHUNK_BYTES)};
-    pfs_buf_init(&r->record, UINT32_MAX);
+    pfs_buf_init(&r->record, RECORD_MAX);
     return r->chunk ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
 }
 
@@ -259,16 +260,17 @@ static int try_page(struct reader *r, pfs_lsn page, bool *is_valid)
 /* Move *page, which is valid, on in steps to the last valid one before `limit`. */
 static int last_valid(struct reader *r, pfs_lsn *page, uint64_t step, pfs_lsn limit)
 {
-    bool grows = limit == PFS_LSN_MAX, is_valid;
-
-    for (uint64_t n = 1; limit - *page > step; n *= grows ? 2 : 1) {
-        const pfs_lsn at = *page + step * (grows ? n : (limit - *page) / step / 2);
+    /* Without a limit, strides grow until one goes too far. */
+    for (uint64_t n = limit == PFS_LSN_MAX ? 1 : UINT32_MAX; limit - *page > step;) {
+        const uint64_t stride = pfs_min64(n, pfs_max64((limit - *page) / step / 2, 1));
+        const pfs_lsn at = *page + stride * step;
+        bool is_valid;
         const int err = try_page(r, at, &is_valid);
 
         if (err)
             return err;
-        grows &= is_valid;
         *(is_valid ? page : &limit) = at;
+        n = 2 * stride;
     }
     return 0;
 }

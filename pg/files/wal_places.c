@@ -14,8 +14,6 @@
 #define NAME_BYTES         63
 #define HEADERS_BYTES      40 /* of a page, at most */
 
-#define NOT_KEPT "is older than the history that is kept, or than the cluster's time in this volume"
-
 struct walk {
     const struct pfs_target *target;
     struct pfs_pg_wal_place *out;
@@ -162,7 +160,8 @@ static int find_around(struct pfs_pg_wal_history *w, struct walk *walk)
             err = walk_from(w, from, see_lsn, walk);
     }
     if (!err && !walk->out->in_end)
-        return pfs_fail(PFS_ERANGE, "Postgres' LSN %s " NOT_KEPT, pfs_lsn_print(walk->until).s);
+        return pfs_fail(PFS_ERANGE, "Postgres' LSN %s " PFS_PG_TOO_OLD,
+                        pfs_lsn_print(walk->until).s);
     return err;
 }
 
@@ -237,7 +236,7 @@ static int find_xid(struct pfs_pg_wal_history *w, struct walk *walk)
     if (err)
         return err;
     if (was_over || (!was_written && !walk->out->record))
-        return pfs_fail(PFS_ERANGE, "transaction %" PRIu64 " " NOT_KEPT, asked);
+        return pfs_fail(PFS_ERANGE, "transaction %" PRIu64 " " PFS_PG_TOO_OLD, asked);
     if (walk->is_rolled_back || (state && !walk->out->record))
         return pfs_fail(PFS_ERANGE,
                         "transaction %" PRIu64 " was rolled back, or has changed nothing, so it "

@@ -4,6 +4,10 @@
 
 #include "pg/files/wal_history.h"
 
+/* The end of a message. */
+#define PFS_PG_TOO_OLD                                                                             \
+    "is older than the history that is kept, or than the cluster's time in this volume"
+
 /* Postgres' LSNs; 0 where there is no such record. */
 struct pfs_pg_wal_place {
     pfs_lsn in_end;           /* the end of the last record that a state must have */

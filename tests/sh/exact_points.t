@@ -56,8 +56,8 @@ insert into log values (txid_current() % (1::bigint << 32), repeat('x', 1900));
 commit;
 END
 from=$(q 'select pg_current_wal_insert_lsn()')
-ok '8 clients commit' quietly "$PGBIN/pgbench" -n -p "$port" -c 8 -t $((points > 200 ? 1000 : 250)) \
-    -f "$T/script"
+ok '8 clients commit' quietly "$PGBIN/pgbench" -n -p "$port" -c 8 -f "$T/script" \
+    -t $((points > 200 ? 1000 : 250))
 to=$(q 'select pg_current_wal_insert_lsn()')
 wait_for 120 archived "$(q 'select pg_walfile_name(pg_switch_wal())')" || bail 'no archive'
 q checkpoint
@@ -101,7 +101,7 @@ ends_right() {
         }' "$2" "$1/${tables%|*}" "$1/${tables#*|}"
 }
 rows='select count(*), sum(xid), (select sum(balance) from account) from log'
-checked=0 wrong=0 cut=
+checked=0 wrong=0
 while read -r point xid lsn count sum <&3; do
     if ! ends_right "$m/snapshots/$point/pg" "$xid" "$lsn" 2>"$T/why"; then
         diag "$point: $(<"$T/why")"
@@ -121,7 +121,7 @@ is "$wrong of $checked" "0 of $points" 'random points have the commits up to the
 # marked PORT: three transactions in one write, with points between them. Sets the variables.
 marked() {
     local commit='insert into t values (1) returning txid_current()'
-    { read -r one && read -r time && read -r lsn && read -r _ && read -r two && read -r three; } < <(
+    read -r -d '' one time lsn _ two three < <(
         sql "$1" 'set synchronous_commit = on; insert into t values (3) returning txid_current()' \
             -c 'create table t (n int)' -c 'set synchronous_commit = off' -c "$commit" -c "$clock" \
             -c 'select pg_current_wal_insert_lsn()' \
@@ -155,7 +155,8 @@ exec 4<&-
 # ---- kinds of transactions -----------------------------------------------------------------------
 
 q 'create table t (n int)'
-prepared=$(q "begin; create table p (); drop table t; select txid_current(); prepare transaction 'p'")
+prepared=$(q "begin; create table p (); drop table t; select txid_current();
+    prepare transaction 'p'")
 fails 1 'still running or prepared' 'a prepared transaction is no point' \
     branch "main@xid:$prepared"
 q "commit prepared 'p'"
@@ -167,6 +168,10 @@ aborted=$(q 'begin; insert into p default values; select txid_current(); rollbac
 q 'insert into p default values'
 is "$(last_commit "main@xid:$((parent + 2000))")" $((parent % (1 << 32))) \
     'a subtransaction commits with its parent'
+q 'create database d' && q checkpoint
+files=$(sql "$port" "select 'base/' || oid from pg_database where datname = 'd'")
+before=$(sql "$port" 'drop database d' -c 'insert into p default values' -c "$clock")
+ok 'a time before DROP DATABASE has its files' test -e "$m/snapshots/main@$before/pg/$files/1259"
 fails 1 'was rolled back' 'one that was rolled back' branch "main@xid:$aborted"
 fails 1 "hasn't begun" 'one that is yet to come' branch "main@xid:$((aborted + 1000))"
 fails 1 'not the number of a transaction' 'no number' branch main@xid:-1
@@ -186,8 +191,9 @@ outputs 'the new timeline has points' 3 at "main@xid:$later" 'select count(*) fr
 is "$(last_commit "main@xid:$one")" "$low" '... and the old one keeps its own'
 mkdir -p "$m/branches/main/other/global" && touch "$m/branches/main/other/postmaster.pid"
 head -c 8192 /dev/zero | tr '\0' x >"$m/branches/main/other/global/pg_control"
+ok 'a directory that is no cluster does no harm' quietly pagefs ls "main@xid:$one"
 mv "$main" "$m/branches/main/moved"
-ok 'a cluster may be named, beside a directory that is none' \
+ok 'a cluster may be named' \
     quietly pagefs snapshot create named --of "main@/moved:xid:$one"
 
 # ---- a served volume -----------------------------------------------------------------------------
@@ -200,7 +206,7 @@ umount_vol "$m"
 ok 'the first volume is clean' quietly pagefs check "$V"
 ok '... and has them without a mount' quietly pagefs branch create offline --from "main@xid:$one"
 m=$T/m1 PAGEFS_VOLUME=$T/m1
-pg_start "$m/branches/main/pg" "$port" || bail 'no server'
+pg_start "$m/branches/main/pg" "$port" max_wal_size=1GB || bail 'no server'
 fails 1 'older than' 'what was committed before a cluster was copied in is no point' \
     branch "main@xid:$one"
 marked "$port"
