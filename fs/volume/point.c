@@ -189,7 +189,7 @@ static bool is_of_later_epoch(const struct pfs_time_mark *mark, uint64_t epoch_l
     return mark->epoch_lsn > epoch_lsn;
 }
 
-/* The application has noted times as the clock showed them. Put the place's time, which is a right
+/* The application has noted times as the clock showed them. Put the target's time, which is a right
  * one if is_right, in these terms, and find the last state before the clock was next set. */
 static int as_shown(struct pfs_store *store, bool is_right, struct pfs_target *target,
                     pfs_lsn *last)
@@ -336,7 +336,7 @@ static bool is_target(const char *text, enum pfs_target_kind *kind, const char *
     return false;
 }
 
-/* scope: what stood before the place's word: nothing, a directory, or the LSN of a write. */
+/* scope: what stood before the target's word: nothing, a directory, or the LSN of a write. */
 static int parse_target(const char *scope, const char *value, struct pfs_target *target)
 {
     char *end;
