@@ -14,6 +14,7 @@
 #include "pg/server/listening.h"
 #include "pg/server/owner.h"
 #include "pg/server/subscriptions.h"
+#include "pg/server/timeline_recovery.h"
 
 static int add_settings(const struct pfs_pg_options *o, const struct pfs_pg_cluster *c,
                         enum pfs_pg_part part, struct pfs_pg_settings *s)
@@ -306,7 +307,7 @@ static int start_as(struct pfs_pg_cluster *c, const char *root, enum pfs_pg_part
 {
     int err = part == PFS_PG_COPY ? detach(c, root, o) : pfs_pg_cluster_attach(c);
 
-    if (!err && part == PFS_PG_ORIGINAL)
+    if (!err && part == PFS_PG_ORIGINAL && !(err = pfs_pg_timeline_resume(c)))
         err = pfs_pg_subscriptions_reconnect(c, &o->settings, pfs_interrupted);
     if (!err)
         err = pfs_pg_slots_install(c);

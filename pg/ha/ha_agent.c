@@ -410,6 +410,15 @@ static int follow(struct agent *a)
     return a->f.lost ? pfs_fail(PFS_EIO, "the standby replays no WAL: making a new one") : 0;
 }
 
+/* Recover on the branch itself, as a host without a standby does. */
+static int take_instead(struct agent *a, const char *why)
+{
+    pfs_log_info("ha", "giving up the standby: %s", why);
+    drop(a, false);
+    a->watch.reads = true;
+    return take(a);
+}
+
 static int succeed(struct agent *a)
 {
     const struct pfs_ha *ha = a->ha;
@@ -420,12 +429,15 @@ static int succeed(struct agent *a)
                                   .url = ha->url,
                                   .fence = &a->watch.fence,
                                   .patience_ms = 2 * ha->timeout_ms,
-                                  .stuck_ms = &a->watch.stuck_ms};
+                                  .stuck_ms = &a->watch.stuck_ms,
+                                  .may_decline = true};
     int err;
 
     pfs_log_info("ha", "taking over branch %s, with the standby", ha->branch);
     pfs_pg_sql_close(&a->hold);
     err = pfs_pg_succession_run(&s);
+    if (s.declined)
+        return take_instead(a, "copying the WAL of the replication slots would take longer");
     if (!err)
         a->f.named = a->f.own;
     a->f.lost = s.unfit || (err && ++a->failures == FAILURES_MAX);
@@ -490,11 +502,7 @@ static int act(struct agent *a, enum pfs_failover_action action)
     case PFS_FAILOVER_FOLLOW:
         return may_retry ? follow(a) : 0;
     case PFS_FAILOVER_SUCCEED:
-        if (!is_delayed(a))
-            return succeed(a);
-        drop(a, false);
-        a->watch.reads = true;
-        return take(a);
+        return is_delayed(a) ? take_instead(a, "it is delayed") : succeed(a);
     case PFS_FAILOVER_RESUME:
         return pfs_pg_succession_resume(a->ha->own.volume.s, &a->ha->cluster) ? PFS_EIO
                                                                               : look_at_seal(a);

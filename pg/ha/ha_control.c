@@ -114,6 +114,14 @@ static int check_storage(const struct pfs_ha *ha, const char *branch)
                        : pfs_fail(PFS_EAGAIN, "no pageserver answers, or too few safekeepers do");
 }
 
+static int would_wait(const struct pfs_pg_synchrony *sync)
+{
+    return pfs_fail(PFS_EAGAIN,
+                    "its commits could wait for synchronous standbys (synchronous_standby_names = "
+                    "'%.200s'): name all hosts there, and run a standby on each",
+                    sync->names.s);
+}
+
 /* One of the standbys becomes the primary, and this host may take its place among them. A server
  * that doesn't let us in is one more reason to switch over. */
 static int check_synchrony(const struct pfs_pg_cluster *c, const struct pfs_pg_server *server,
@@ -129,10 +137,7 @@ static int check_synchrony(const struct pfs_pg_cluster *c, const struct pfs_pg_s
     pfs_pg_sql_close(&s);
     if (err || !sync.needed || sync.streaming + returns > sync.needed)
         return err;
-    return pfs_fail(PFS_EAGAIN,
-                    "its commits could wait for synchronous standbys (synchronous_standby_names = "
-                    "'%.200s'): name all hosts there, and run a standby on each",
-                    sync.names.s);
+    return would_wait(&sync);
 }
 
 /* Every host gets the primary's configuration files. */
@@ -164,6 +169,33 @@ static int check_step_down(const struct pfs_ha *ha, const json_t *status)
     return err ? pfs_context(err, "the primary keeps running, since no host could take over") : 0;
 }
 
+/* The standby here tells how to reach the primary. One that doesn't answer is no loss. Its host may
+ * come back as a standby, under a name that isn't known here. */
+static int check_step_up(void *status, const char *root, const char *relative,
+                         const struct pfs_pg_server *standby)
+{
+    const char *node = pfs_json_string(status, "node");
+    struct pfs_pg_session *s = NULL;
+    struct pfs_pg_synchrony sync;
+    struct pfs_pg_outage running;
+    struct pfs_pg_cluster c;
+    struct pfs_path conninfo;
+    const bool is_silent =
+        pfs_pg_outage_note(standby, &running) ||
+        pfs_pg_cluster_open(root, relative, *running.bindir.s ? running.bindir.s : NULL, &c) ||
+        pfs_pg_sql_once(&c, standby, "show primary_conninfo", conninfo.s, sizeof(conninfo.s)) ||
+        pfs_pg_sql_open(&c, conninfo.s, &s) || !pfs_pg_sql_is_superuser(s) ||
+        pfs_pg_commits_synchrony(s, node, &sync);
+
+    pfs_pg_sql_close(&s);
+    pfs_pg_settings_release(&running.settings);
+    if (is_silent || (sync.streaming + 1 >= sync.needed &&
+                      pfs_pg_standby_names_others(sync.names.s, node) >= sync.needed))
+        return 0;
+    return pfs_context(would_wait(&sync),
+                       "the primary keeps running, since this host can't take over");
+}
+
 int pfs_ha_switch_over(const struct pfs_ha *ha, bool here, json_t **out)
 {
     int err = pfs_ha_status(ha, out);
@@ -181,6 +213,8 @@ int pfs_ha_switch_over(const struct pfs_ha *ha, bool here, json_t **out)
         err = pfs_fail(PFS_EAGAIN, "this host isn't ready: %s", pfs_json_string(status, "problem"));
     if (!err && primary && !here)
         err = check_step_down(ha, status);
+    if (!err && here && pfs_json_bool(status, "streaming"))
+        err = pfs_pg_servers_each(ha->dir.s, NULL, check_step_up, *out);
     if (!err && primary != here) {
         kill((pid_t)pfs_json_uint(status, "pid"), primary ? PFS_HA_STEP_DOWN : PFS_HA_STEP_UP);
         err = wait_for_switch(ha, here, out);

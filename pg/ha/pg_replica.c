@@ -13,6 +13,7 @@
 #include "fs/client/compute_mount.h"
 #include "net/address.h"
 #include "pg/server/owner.h"
+#include "pg/server/timeline_recovery.h"
 
 #define AUTO_CONF "postgresql.auto.conf"
 #define FOR_NOW   " # until pagefs promotes this replica\n"
@@ -343,9 +344,10 @@ int pfs_pg_replica_resume_promotion(const struct pfs_pg_cluster *c)
 {
     struct pfs_pg_control control;
     bool is_restored;
-    int err = pfs_pg_cluster_control(c, PFS_PG_CONTROL_HEAD, &control);
+    int err = pfs_pg_timeline_resume(c);
 
-    if (err || control.state != PFS_PG_IN_ARCHIVE_RECOVERY)
+    if (err || (err = pfs_pg_cluster_control(c, PFS_PG_CONTROL_HEAD, &control)) ||
+        control.state != PFS_PG_IN_ARCHIVE_RECOVERY)
         return err;
     err = pfs_look_for(c->data, "recovery.signal", &is_restored);
     return err || is_restored ? err : pfs_pg_append_as_owner(c, "standby.signal", "");

@@ -8,6 +8,7 @@
 #include "fs/client/open_files.h"
 #include "pg/ha/catch_up.h"
 #include "pg/ha/pg_replica.h"
+#include "pg/ha/slot_handover.h"
 #include "pg/ha/succession.h"
 #include "pg/server/branch_servers.h"
 #include "pg/server/commits.h"
@@ -35,6 +36,7 @@ struct promotion {
     struct pfs_path primary_root; /* on a served volume, that of a recent state */
     uint32_t primary_id;
     struct pfs_pg_outage old; /* port 0: no primary runs */
+    bool is_prepared;         /* as in struct pfs_pg_handover */
 };
 
 /* --- while the primary runs ------------------------------------------------------------------- */
@@ -155,7 +157,9 @@ static int ask_synchrony(const struct promotion *pr, struct pfs_pg_synchrony *ou
     }
     if (err || (err = pfs_pg_sql_open(&pr->replica, conninfo.s, &s)))
         return err;
-    err = pfs_pg_commits_synchrony(s, pr->name, out);
+    err = pfs_pg_sql_is_superuser(s)
+              ? pfs_pg_commits_synchrony(s, pr->name, out)
+              : pfs_fail(PFS_EACCES, "the role %s is no superuser", pfs_pg_sql_user(s));
     pfs_pg_sql_close(&s);
     return err;
 }
@@ -190,6 +194,18 @@ static int check_synchrony(const struct promotion *pr)
     return 0;
 }
 
+static int prepare_slots(struct promotion *pr)
+{
+    struct pfs_pg_handover h = {.primary = &pr->primary,
+                                .heir = &pr->replica,
+                                .primary_root = pr->primary_root.s,
+                                .heir_root = pr->root.s};
+    const int err = pfs_pg_slots_prepare(&h);
+
+    pr->is_prepared = h.is_prepared;
+    return err;
+}
+
 static int check_all(struct promotion *pr)
 {
     const bool is_here = !*pr->url.s;
@@ -206,6 +222,8 @@ static int check_all(struct promotion *pr)
     if (!err)
         err = pfs_pg_catch_up_check(&pr->replica, pr->root.s, &pr->primary, pr->primary_root.s,
                                     is_here, PATIENCE_MS);
+    if (!err)
+        err = prepare_slots(pr);
     return err ? pfs_context(err, "the primary keeps running, since the replica can't take over")
                : 0;
 }
@@ -279,7 +297,8 @@ static int take_over(const struct promotion *pr)
                                   .primary_root = pr->primary_root.s,
                                   .fence = &fence,
                                   .fence_log = log.s,
-                                  .patience_ms = PATIENCE_MS};
+                                  .patience_ms = PATIENCE_MS,
+                                  .is_prepared = pr->is_prepared};
     const int err = pfs_pg_succession_run(&s);
     const struct pfs_path why = pfs_path("%s", pfs_err_message());
 
@@ -322,8 +341,7 @@ static int start_new(const struct promotion *pr, const struct pfs_pg_settings *k
     return pfs_fail(err, "it has taken over, but runs without the given --port and --set");
 }
 
-/* What the old primary's command line has promised about commits stays, unless the user changes it.
- */
+/* What the old primary's command line has promised about commits stays, unless it is overridden. */
 static int keep_synchrony(const struct promotion *pr, struct pfs_pg_settings *kept)
 {
     static const char *const names[] = {SYNC_NAMES, "synchronous_commit"};

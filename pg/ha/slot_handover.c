@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/bytes.h"
 #include "base/failpoint.h"
 #include "base/log.h"
 #include "pg/files/logical_slots.h"
@@ -18,7 +19,12 @@
 
 #define STAGE       "pagefs.slots.d"
 #define MARK        "pagefs.slots" /* the stage is complete, and meant for this branch */
+#define EARLY       STAGE "/early" /* segments that were copied while the primary ran */
 #define SPARE_SLOTS 10             /* the default of max_replication_slots */
+
+/* Copying WAL is about so much faster than replaying it; and a cold start is worth some segments. */
+#define REPLAY_COST   4
+#define COLD_SEGMENTS 16
 
 /* In the order in which they are installed. */
 enum part { STATUS, WAL, MAPPINGS, SNAPSHOTS, SLOTS, PARTS };
@@ -121,16 +127,26 @@ static int write_file(const struct job *j, const char *path, FILE *from)
     return err;
 }
 
-static int stage_file(struct job *j, const char *name)
+static int copy_file(struct job *j, const char *name, const char *to)
 {
     FILE *from;
     int err = pfs_pg_file_open(j->places[j->part].s, name, &from);
 
     if (err)
         return err;
-    err = write_file(j, staged(j, j->part, name).s, from);
+    err = write_file(j, to, from);
     fclose(from);
     return err;
+}
+
+static int stage_file(struct job *j, const char *name)
+{
+    return copy_file(j, name, staged(j, j->part, name).s);
+}
+
+static struct pfs_path early(const struct job *j, const char *name)
+{
+    return pfs_path("%s/" EARLY "/%s", j->c->data, name);
 }
 
 /* --- slots ------------------------------------------------------------------------------------ */
@@ -296,34 +312,49 @@ static int stage_slot(struct job *j, const char *name)
     return stage_file(j, pfs_path("%s/state", name).s);
 }
 
+static bool is_before(const char *segment, const struct pfs_path *other)
+{
+    const size_t place = 8; /* behind the timeline */
+
+    return strcmp(segment + place, other->s + place) < 0;
+}
+
 /* Segments of all timelines. The heir's shutdown may remove any but the last, even those that it is
  * to archive. Postgres archives a segment without a status again, which most archives refuse. */
 static int stage_segment(struct job *j, const char *name)
 {
-    const size_t place = 8; /* behind the timeline */
     bool is_done = true;
     int err = 0;
 
-    if (!pfs_pg_is_segment_name(name) || strcmp(name + place, j->last.s + place) >= 0)
+    if (!pfs_pg_is_segment_name(name) || !is_before(name, &j->last))
         return 0;
     if (j->h->archives)
         err = pfs_look_for(j->places[STATUS].s, pfs_path("%s.done", name).s, &is_done);
-    if (err || (is_done && strcmp(name + place, j->first.s + place) < 0))
+    if (err || (is_done && is_before(name, &j->first)))
         return err;
     err = write_file(j, staged(j, STATUS, pfs_path("%s.%s", name, is_done ? "done" : "ready").s).s,
                      NULL);
-    return err ? err : stage_file(j, name);
+    if (err || (j->h->is_prepared && rename(early(j, name).s, staged(j, WAL, name).s) == 0))
+        return err;
+    return stage_file(j, name);
 }
 
-static int stage_all(struct job *j)
+static int find_mode(struct job *j)
 {
     struct stat st;
-    int err;
 
     if (stat(j->c->data, &st) != 0)
         return pfs_fail_errno(errno, "%s", j->c->data);
     j->mode = st.st_mode & 0750;
-    err = make_dir(j, pfs_path("%s/" STAGE, j->c->data).s);
+    return 0;
+}
+
+static int stage_all(struct job *j)
+{
+    int err = find_mode(j);
+
+    if (!err && !j->h->is_prepared)
+        err = make_dir(j, pfs_path("%s/" STAGE, j->c->data).s);
     for (j->part = 0; j->part < PARTS && !err; j->part++) {
         err = make_dir(j, staged(j, j->part, "").s);
         if (!err && j->part != STATUS)
@@ -348,18 +379,77 @@ static int find_slots(struct job *j)
     return err ? err : each_name(j, j->places[SLOTS].s, count_slot);
 }
 
-int pfs_pg_slots_stage(const struct pfs_pg_handover *h)
+/* A segment that the primary removes or recycles meanwhile isn't staged later. */
+static int copy_early(struct job *j, const char *name)
+{
+    int err = 0;
+
+    if (pfs_pg_is_segment_name(name) && !is_before(name, &j->first) && is_before(name, &j->last))
+        err = copy_file(j, name, early(j, name).s);
+    return err == PFS_ENOENT ? 0 : err;
+}
+
+static int copy_all_early(struct job *j, const struct pfs_pg_control *control)
+{
+    int err;
+
+    if ((err = find_mode(j)) || (err = make_dir(j, pfs_path("%s/" STAGE, j->c->data).s)) ||
+        (err = make_dir(j, early(j, "").s)) || (err = find_primarys_places(j)) ||
+        (err = each_name(j, j->places[SLOTS].s, count_slot)) || !j->oldest)
+        return err;
+    j->first = pfs_pg_segment_name(0, j->oldest, control->shape.segment_bytes);
+    j->last = pfs_pg_segment_name(0, control->redo, control->shape.segment_bytes);
+    j->part = WAL;
+    return each_name(j, j->places[WAL].s, copy_early);
+}
+
+int pfs_pg_slots_prepare(struct pfs_pg_handover *h)
+{
+    struct job j = {.h = h, .c = h->heir, .part = SLOTS};
+    struct pfs_pg_control control;
+    bool is_staged; /* by an earlier attempt, which may have sealed the primary */
+    int err = pfs_pg_slots_are_staged(h->heir, &is_staged);
+
+    if (err || is_staged || (err = clear_stage(h->heir)) ||
+        (err = pfs_pg_cluster_control(h->primary, PFS_PG_CONTROL_ALL, &control)))
+        return err;
+    pfs_pg_owner_begin(h->heir);
+    err = copy_all_early(&j, &control);
+    pfs_pg_owner_end();
+    h->is_prepared = !err;
+    if (!err)
+        return pfs_pg_cluster_sync(h->heir);
+    (void)!clear_stage(h->heir);
+    return pfs_context(err, "copying the WAL of the replication slots");
+}
+
+static bool is_recovery_faster(const struct job *j, const struct pfs_pg_control *primary)
+{
+    const uint64_t replay_bytes = j->h->end - pfs_min64(primary->redo, j->h->end);
+
+    return j->oldest && j->oldest + REPLAY_COST * replay_bytes +
+                                (uint64_t)COLD_SEGMENTS * primary->shape.segment_bytes <
+                            j->h->end;
+}
+
+int pfs_pg_slots_stage(const struct pfs_pg_handover *h, bool *declined)
 {
     struct job j = {.h = h};
     struct pfs_pg_control control;
-    int err = clear_stage(h->heir);
+    int err = h->is_prepared ? 0 : clear_stage(h->heir);
 
+    *declined = false;
     pfs_pg_owner_begin(h->heir);
     if (!err)
         err = find_slots(&j);
     pfs_pg_owner_end();
-    if (err || !j.n_slots || (err = pfs_pg_cluster_control(h->heir, PFS_PG_CONTROL_ALL, &control)))
+    if (!err && !j.n_slots)
+        return h->is_prepared ? clear_stage(h->heir) : 0;
+    if (err || (err = pfs_pg_cluster_control(h->primary, PFS_PG_CONTROL_ALL, &control)))
         return err;
+    *declined = h->may_decline && is_recovery_faster(&j, &control);
+    if (*declined)
+        return 0;
     j.last = pfs_pg_segment_name(0, h->end - 1, control.shape.segment_bytes);
     j.first = j.oldest ? pfs_pg_segment_name(0, j.oldest, control.shape.segment_bytes) : j.last;
     pfs_log_info("ha", "handing over %u replication slots, with %llu MiB of WAL", j.n_slots,

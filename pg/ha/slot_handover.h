@@ -21,6 +21,8 @@ struct pfs_pg_handover {
     const struct pfs_pg_cluster *primary, *heir;
     const char *primary_root, *heir_root; /* of their branches */
     _Atomic uint64_t *stuck_ms;           /* is set to 0 as the work goes on; or NULL */
+    bool is_prepared;                     /* from pfs_pg_slots_prepare() */
+    bool may_decline; /* the caller can run a server on the primary's branch instead */
 
     /* From pfs_pg_catch_up(). */
     pfs_lsn end;       /* of the primary's WAL, which the heir has replayed */
@@ -28,9 +30,14 @@ struct pfs_pg_handover {
     bool archives;     /* the heir is to archive what the primary hasn't */
 };
 
+/* While the primary runs: copy the WAL from before its last checkpoint that its slots keep, so that
+ * staging only has to rename it. Errors: those of files. */
+int pfs_pg_slots_prepare(struct pfs_pg_handover *h) PFS_MUST_USE;
+
 /* Stage the persistent slots of a fenced primary, in place of any that were staged before. That is
- * durable with the heir's next sync. Errors: those of files. */
-int pfs_pg_slots_stage(const struct pfs_pg_handover *h) PFS_MUST_USE;
+ * durable with the heir's next sync. *declined: nothing was done, since copying their WAL would take
+ * longer than a recovery of the primary. Errors: those of files. */
+int pfs_pg_slots_stage(const struct pfs_pg_handover *h, bool *declined) PFS_MUST_USE;
 
 /* Whether some are staged, so that the server needs a restart before its promotion. */
 int pfs_pg_slots_are_staged(const struct pfs_pg_cluster *c, bool *out) PFS_MUST_USE;

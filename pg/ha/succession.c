@@ -124,11 +124,15 @@ static int catch_up(const struct run *r)
                                 .heir = s->replica,
                                 .primary_root = r->root.s,
                                 .heir_root = s->root,
-                                .stuck_ms = s->stuck_ms};
+                                .stuck_ms = s->stuck_ms,
+                                .is_prepared = s->is_prepared,
+                                .may_decline = s->may_decline};
     int err = pfs_pg_catch_up(&h, s->patience_ms);
 
     if (!err && !s->own_config)
-        err = pfs_pg_slots_stage(&h);
+        err = pfs_pg_slots_stage(&h, &s->declined);
+    if (s->declined)
+        return pfs_fail(PFS_EAGAIN, "a replication slot lags far behind");
     s->unfit = err && pfs_client_branch_id(r->root.s) != 0;
     return err || s->own_config ? err : pfs_pg_config_hand_down(&r->primary, s->replica);
 }

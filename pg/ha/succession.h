@@ -16,10 +16,14 @@ struct pfs_pg_succession {
     const char *fence_log; /* a file for that mount; NULL: our standard error */
     uint64_t patience_ms;  /* with the standby */
     bool own_config;       /* the replica gets neither the primary's configuration nor its slots */
-    _Atomic uint64_t *stuck_ms; /* as in struct pfs_pg_handover */
+
+    /* As in struct pfs_pg_handover. */
+    _Atomic uint64_t *stuck_ms;
+    bool is_prepared, may_decline;
 
     /* Results. */
     bool unfit;       /* it failed because of the standby */
+    bool declined;    /* because of the WAL that the slots need */
     bool only_fenced; /* the primary has ended, but its branch has no seal */
 };
 

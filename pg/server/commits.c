@@ -1,5 +1,6 @@
 #include "pg/server/commits.h"
 
+#include <limits.h>
 #include <poll.h>
 #include <stdlib.h>
 #include <string.h>
@@ -68,6 +69,21 @@ bool pfs_pg_standby_names_match(const char *names, const char *standby)
             return true;
     }
     return false;
+}
+
+unsigned pfs_pg_standby_names_others(const char *names, const char *standby)
+{
+    const char *at = skip_count(names, &(unsigned){0});
+    unsigned n = 0;
+
+    while (*(at += strspn(at, SPACE ",)"))) {
+        const struct pfs_path name = take_name(&at);
+
+        if (strcmp(name.s, "*") == 0)
+            return UINT_MAX;
+        n += strcasecmp(name.s, standby) != 0;
+    }
+    return n;
 }
 
 /* --- asking a server -------------------------------------------------------------------------- */

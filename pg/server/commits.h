@@ -38,5 +38,7 @@ int pfs_pg_commits_await(const struct pfs_pg_cluster *c, const struct pfs_pg_ser
  * with this application_name can be among them. */
 unsigned pfs_pg_standby_names_count(const char *names);
 bool pfs_pg_standby_names_match(const char *names, const char *standby);
+/* How many it names besides that one; UINT_MAX if any will do. */
+unsigned pfs_pg_standby_names_others(const char *names, const char *standby);
 
 #endif

@@ -27,21 +27,45 @@ struct recovery {
     bool all; /* all clusters that needed recovery were recovered */
 };
 
-bool pfs_pg_timeline_is_pending(const char *data)
+static bool has_our_settings(const char *data)
 {
     char *line = NULL;
     bool found = false;
     size_t room = 0;
     FILE *f;
 
-    if (!pfs_exists(data, "recovery.signal") ||
-        pfs_pg_read_as_owner(data, "postgresql.auto.conf", &f))
+    if (pfs_pg_read_as_owner(data, "postgresql.auto.conf", &f))
         return false;
     while (!found && getline(&line, &room, f) > 0)
         found = strstr(line, PFS_TIMELINE_MARK) != NULL;
     free(line);
     fclose(f);
     return found;
+}
+
+bool pfs_pg_timeline_is_pending(const char *data)
+{
+    return pfs_exists(data, "recovery.signal") && has_our_settings(data);
+}
+
+/* Postgres removes recovery.signal, then makes the checkpoint that names the new timeline in its
+ * control file, and then removes our settings. That checkpoint counts as a shutdown. */
+int pfs_pg_timeline_resume(const struct pfs_pg_cluster *c)
+{
+    struct pfs_pg_control control;
+    struct pfs_pg_server server;
+    int err;
+
+    if (!has_our_settings(c->data) || pfs_exists(c->data, "recovery.signal") ||
+        pfs_exists(c->data, "standby.signal"))
+        return 0;
+    pfs_pg_server_look(c->data, &server);
+    err = pfs_pg_cluster_control(c, PFS_PG_CONTROL_HEAD, &control);
+    if (err || server.pid ||
+        (control.state != PFS_PG_IN_ARCHIVE_RECOVERY &&
+         (control.state != PFS_PG_SHUTTING_DOWN || !control.min_recovery)))
+        return err;
+    return pfs_pg_append_as_owner(c, "recovery.signal", "");
 }
 
 /* Run a server for a single session with empty input: it recovers, then shuts down. The
@@ -103,12 +127,28 @@ static int turn_links_of_copy(const struct pfs_pg_cluster *c)
     return pfs_pg_cluster_turn_links(c, false);
 }
 
+static int resume(void *root, const char *relative)
+{
+    struct pfs_pg_cluster c;
+
+    if (has_our_settings(pfs_path("%s/%s", (const char *)root, relative).s) &&
+        pfs_pg_cluster_open(root, relative, NULL, &c) == 0)
+        (void)!pfs_pg_timeline_resume(&c);
+    return 0;
+}
+
+static bool resume_all(const char *root)
+{
+    return pfs_pg_cluster_each(root, NULL, resume, pfs_path("%s", root).s) == 0;
+}
+
 /* Ignores errors: if something is wrong, the next start reports it. */
 static int recover(void *ctx, const char *relative)
 {
     struct recovery *r = ctx;
     struct pfs_pg_cluster c;
 
+    resume(pfs_path("%s", r->root).s, relative);
     if (!pfs_pg_timeline_is_pending(pfs_path("%s/%s", r->root, relative).s))
         return 0;
     if (pfs_pg_cluster_open(r->root, relative, NULL, &c) ||
@@ -118,7 +158,10 @@ static int recover(void *ctx, const char *relative)
         return 0;
     }
     find_config(&c);
-    r->all &= run_postgres(&c);
+    if (!run_postgres(&c)) {
+        r->all = false;
+        (void)!pfs_pg_timeline_resume(&c);
+    }
     return 0;
 }
 
@@ -150,27 +193,37 @@ static bool recover_all(const char *root)
            pfs_pg_cluster_each(root, NULL, reconnect, pfs_path("%s", root).s) == 0 && r.all;
 }
 
-void pfs_pg_timelines_recover_soon(const char *root)
+/* Returns false if the work took too long, and was ended. */
+static bool run_briefly(bool (*work)(const char *root), const char *root)
 {
     struct pollfd all = {.events = POLLIN};
     int ends[2]; /* each started process keeps the second one open until it has ended */
+    bool is_late;
     pid_t child;
 
     if (pipe(ends) != 0)
-        return;
+        return true;
     fflush(NULL);
     child = fork();
     if (child == 0) {
         close(ends[0]);
-        _exit(!recover_all(root));
+        _exit(!work(root));
     }
     close(ends[1]);
     all.fd = ends[0];
-    if (child > 0 && poll(&all, 1, SOON_MS) <= 0) {
+    is_late = child > 0 && poll(&all, 1, SOON_MS) <= 0;
+    if (is_late) {
         kill(child, SIGKILL);
         (void)poll(&all, 1, SOON_MS);
     }
     close(ends[0]);
+    return !is_late;
+}
+
+void pfs_pg_timelines_recover_soon(const char *root)
+{
+    if (!run_briefly(recover_all, root))
+        run_briefly(resume_all, root);
 }
 
 static bool recover_branch(const char *volume, const char *branch)

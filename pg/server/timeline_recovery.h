@@ -8,9 +8,15 @@
 #include <jansson.h>
 #include <stdbool.h>
 
+#include "pg/server/cluster.h"
+
 /* Whether a cluster was set back, and has yet to begin its new timeline. Recoveries that users have
  * prepared don't count. */
 bool pfs_pg_timeline_is_pending(const char *data);
+
+/* Call this before a start: if a server has died in the last steps of that recovery, it becomes
+ * pending again. Otherwise the next one would go on in the old timeline. */
+int pfs_pg_timeline_resume(const struct pfs_pg_cluster *c) PFS_MUST_USE;
 
 /* Called by a mount: have Postgres recover the clusters below this root that must begin a new
  * timeline. To keep the mount short, clusters that need more than ten seconds are left to their

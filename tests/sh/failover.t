@@ -81,7 +81,9 @@ fails 1 "isn't the primary" 'a switch-over on the wrong host' pagefs ha switch-o
 before=$(ask a 'select pg_postmaster_start_time()')
 ask any 'select pid from pg_stat_replication' | xargs kill -STOP
 goes_on && signal_part STOP "$primary" host
-accepted() { run pagefs ha switch-over --here "$T/a" && [[ $err != *"isn't ready"* ]]; }
+accepted() {
+    run in_net a pagefs ha switch-over --here "$T/a" && [[ $err != *"isn't ready"* ]]
+}
 wait_for 10 accepted # it needs to know the writer, too; after the timeout this would prove nothing
 ended_with 0 '^a: primary' "$out" 'switch-over --here, from a host that hangs'
 is "$(ask a 'select pg_postmaster_start_time()')" "$before" '... the standby did not wait for it'

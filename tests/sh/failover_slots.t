@@ -32,6 +32,8 @@ says 'main-delayed-c' '... and has a branch that nobody waits for' pagefs branch
 # feature: synchronous replication
 fails 1 'keeps running.*synchronous' 'no switch-over that leaves commits waiting' \
     pagefs ha switch-over "$T/a"
+fails 1 'keeps running.*synchronous' '... nor one with --here' \
+    in_net b pagefs ha switch-over --here "$T/b"
 signal_part KILL a host
 ok 'after a fail-over, the status says that they do' wait_for 120 status_has b 'commits wait'
 ok '... the host is no primary' status_has b 'b: starting'
@@ -46,4 +48,12 @@ is "$(inserts b)" 3 'the slot has all changes'
 signal_part KILL b host
 ok 'the host of the delayed standby takes over last' wait_for 120 status_has c 'c: primary'
 is "$(inserts c)" 3 '... with all commits, and the slot'
+
+agent_start a && settle
+for _ in {1..20}; do quietly ask c 'select txid_current(), pg_switch_wal()'; done
+ask c checkpoint
+ok 'a switch-over while the slot lags far behind' \
+    in_net a pagefs ha switch-over --here "$T/a"
+like "$(<"$T/a.log")" 'giving up the standby: copying' '... does not wait for a copy of its WAL'
+is "$(inserts a)" 3 '... and keeps it'
 done_testing

@@ -119,10 +119,31 @@ sql "$first" 'insert into t values (4)'
 is "$(changes peek)" '2 3 4' '... a reader goes on where it was'
 ok '... and so does a standby' wait_for 60 holds "$other" 'count(*) = 4 from t'
 
-quietly pg replica main -p "$second" && moves_on
+if pg_since 17; then # Postgres keeps a slot of that name on the replica
+    quietly sql "$first" "select pg_create_physical_replication_slot('heirs_own', true),
+        pg_create_logical_replication_slot('synced', 'test_decoding', failover => true)"
+    quietly pg replica main -p "$second" --primary dbname=postgres \
+        --set primary_slot_name=heirs_own --set hot_standby_feedback=on --set wal_level=logical \
+        --set max_replication_slots=10
+    syncs() {
+        sql "$first" "select pg_log_standby_snapshot(), count(*)
+            from pg_logical_slot_get_changes('synced', null, null)" &&
+            sql "$second" 'select pg_sync_replication_slots()' &&
+            holds "$second" 'count(*) = 1 from pg_replication_slots where synced and not temporary'
+    }
+    wait_for 60 syncs || bail 'no synchronized slot'
+else
+    quietly pg replica main -p "$second"
+fi
+moves_on
 says 'as the primary' 'a second promotion, with another synchronous standby' promote -p "$first"
 sql "$first" 'insert into t values (5)'
 is "$(changes get)" '2 3 4 5' '... the reader still misses nothing'
+if pg_since 17; then
+    ok '... nor does that of a synchronized slot' holds "$first" "count(*) = 1
+        from pg_logical_slot_get_changes('synced', null, null) where data like '%INSERT%'"
+    quietly sql "$first" "select pg_drop_replication_slot('synced')"
+fi
 sql "$subscriber" 'alter subscription s enable'
 ok '... nor does a subscriber' wait_for 60 holds "$subscriber" 'count(*) = 5 from t'
 sql "$subscriber" 'drop subscription s' 2>/dev/null && pg_stop "$T/subscriber" immediate

@@ -8,6 +8,7 @@
 
 #include <cmocka.h>
 
+#include "pg/files/timeline.h"
 #include "pg/ha/failover.h"
 #include "pg/ha/pg_replica.h"
 #include "pg/server/commits.h"
@@ -59,6 +60,25 @@ static void test_pg_ha__an_interrupted_promotion_is_taken_up(void **state)
     set_control(c, STATE, PFS_PG_IN_ARCHIVE_RECOVERY);
     assert_int_equal(pfs_pg_replica_resume_promotion(c), 0);
     assert_true(pfs_exists(c->data, "standby.signal"));
+}
+
+static void test_pg_ha__so_is_the_last_checkpoint_of_a_restore(void **state)
+{
+    static const char settings[] = "hot_standby = off" PFS_TIMELINE_MARK "\n";
+    const struct pfs_pg_cluster *c = &((const struct pg_cluster *)*state)->c;
+    unsigned char bytes[PFS_PG_CONTROL_BYTES];
+
+    pg_dir_put(c->data, "postgresql.auto.conf", settings, strlen(settings));
+    set_control(c, STATE, PFS_PG_SHUTTING_DOWN);
+    assert_int_equal(pfs_pg_replica_resume_promotion(c), 0);
+    assert_false(pfs_exists(c->data, "recovery.signal"));
+    pg_sample_control(18, bytes);
+    pg_sample_set(bytes, STATE, PFS_PG_SHUTTING_DOWN, CRC);
+    pg_sample_set(bytes, MIN_RECOVERY, 1, CRC);
+    pg_dir_put(c->data, "global/pg_control", bytes, sizeof(bytes));
+    assert_int_equal(pfs_pg_replica_resume_promotion(c), 0);
+    assert_true(pfs_exists(c->data, "recovery.signal"));
+    assert_false(pfs_exists(c->data, "standby.signal"));
 }
 
 static void test_pg_ha__unfollowing_keeps_the_users_settings(void **state)
@@ -125,6 +145,8 @@ static void test_pg_ha__names_of_synchronous_standbys(void **state)
         assert_int_equal(pfs_pg_standby_names_count(all[i].names), all[i].count);
         assert_int_equal(pfs_pg_standby_names_match(all[i].names, all[i].standby), all[i].matches);
     }
+    assert_int_equal(pfs_pg_standby_names_others("any 2 (a, B, c)", "b"), 2);
+    assert_true(pfs_pg_standby_names_others("b, *", "b") > 1000);
 }
 
 int main(void)
@@ -132,6 +154,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_pg_ha__what_can_have_no_replica),
         TEST(test_pg_ha__an_interrupted_promotion_is_taken_up),
+        TEST(test_pg_ha__so_is_the_last_checkpoint_of_a_restore),
         TEST(test_pg_ha__unfollowing_keeps_the_users_settings),
         TEST(test_pg_ha__an_heir_gets_the_configuration),
         cmocka_unit_test(test_pg_ha__only_a_seal_leads_to_the_name),
