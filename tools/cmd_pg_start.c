@@ -8,7 +8,6 @@
 #include "fs/node/tls_files.h"
 #include "pg/ha/promotion.h"
 #include "pg/server/branch_servers.h"
-#include "pg/server/grant_login.h"
 #include "pg/server/on_request.h"
 #include "pg/server/owner.h"
 #include "pg/server/roles.h"
@@ -53,6 +52,10 @@ static void print_text(const struct pfs_pg_started *s, const struct pfs_pg_optio
         !pfs_pg_settings_find(&given->settings, "listen_addresses"))
         puts("As a copy of the past it takes no TCP connections; --set listen_addresses=localhost "
              "allows them.");
+    if (given->sockets_only && !s->sockets_only)
+        printf("or with a role's password, if the original listens on loopback: psql -h localhost "
+               "-p %u -U ROLE DATABASE\n",
+               server->port);
     if (s->part == PFS_PG_COPY)
         print_prepared(c);
 }
@@ -126,14 +129,7 @@ static int run_on_branch(const struct cmd *cmd, int argc, char **argv, const cha
 
 static int start(struct job *j)
 {
-    const bool by_grant = getenv("PAGEFS_DELEGATED") != NULL;
-    struct pfs_pg_guests guests;
-    int err;
-
-    if ((err = pfs_pg_grant_prepare(&j->place, j->branch, by_grant, &j->o.pg, &guests)) ||
-        (err = pfs_pg_branch_start(&j->place, j->branch, &j->o.pg, &j->started)))
-        return err;
-    return pfs_pg_grant_admit(&guests, &j->started.cluster, &j->started.server);
+    return pfs_pg_branch_start(&j->place, j->branch, &j->o.pg, &j->started);
 }
 
 static int run_start(const struct cmd *cmd, int argc, char **argv)
@@ -155,8 +151,8 @@ const struct cmd cmd_pg_start = {
         "If root starts it, the original's paths lead to the copy's files.\n"
         "\n"
         "A copy listens on its sockets, and on loopback if its configuration does. A copy of the\n"
-        "past, or one that is started by a grant, only has its sockets. --set listen_addresses=\n"
-        "overrides that.\n"
+        "past only has its sockets; so has one that is started by a grant, unless TCP needs a\n"
+        "password. --set listen_addresses= overrides that.\n"
         "\n"
         "  -p, --port N         default: the port in the original's configuration; for a copy, or\n"
         "                       if none is configured, the first free port from 5433 on\n"

@@ -10,6 +10,7 @@
 #include "pg/ha/slot_handover.h"
 #include "pg/ha/succession.h"
 #include "pg/server/copy_settings.h"
+#include "pg/server/grant_login.h"
 #include "pg/server/isolation.h"
 #include "pg/server/listening.h"
 #include "pg/server/owner.h"
@@ -360,6 +361,7 @@ int pfs_pg_branch_start(const struct pfs_pg_place *p, const char *name,
         return pfs_fail(
             PFS_EINVAL,
             "--isolated is for copies, and the server on %s is none: make a branch of it", name);
+    o.sockets_only = o.sockets_only && !pfs_pg_grant_may_listen(c);
     /* In a copy of the past, roles and passwords are valid that the original has dropped since. */
     o.sockets_only |= !json_is_false(json_object_get(branch, "of_past"));
     primary.pgdata = c->data + strlen(root.s);

@@ -31,6 +31,13 @@ static const struct {
     {"*: walreceiver*", PFS_PG_PROCESS_SERVICE},
     {"*: walsummarizer*", PFS_PG_PROCESS_SERVICE},
     {"*: walwriter", PFS_PG_PROCESS_SERVICE},
+    /* Workers of common extensions that only start others, or keep statistics. */
+    {"*: autoprewarm leader", PFS_PG_PROCESS_SERVICE},
+    {"*: autoprewarm master", PFS_PG_PROCESS_SERVICE},
+    {"*: pg_cron launcher", PFS_PG_PROCESS_SERVICE},
+    {"*: pg_wait_sampling collector", PFS_PG_PROCESS_SERVICE},
+    {"*: TimescaleDB Background Worker Launcher", PFS_PG_PROCESS_SERVICE},
+    {"*: TimescaleDB Background Worker Scheduler*", PFS_PG_PROCESS_SERVICE},
     {"postgres: *", PFS_PG_PROCESS_OTHER},
 };
 
@@ -91,11 +98,12 @@ int pfs_pg_activity_ask(const struct pfs_pg_cluster *c, const struct pfs_pg_serv
     char answer[2] = "";
     const int err =
         pfs_pg_sql_once(c, server,
-                        "select count(*) > 0 from pg_stat_activity where pid <> pg_backend_pid() "
+                        "select case when pg_has_role('pg_read_all_stats', 'usage') then "
+                        "count(*) > 0 end from pg_stat_activity where pid <> pg_backend_pid() "
                         "and (xact_start is not null or state = 'active' "
                         "or backend_type = 'walsender')",
                         answer, sizeof(answer));
 
     *at_work = *answer == 't';
-    return err;
+    return err || *answer ? err : pfs_fail(PFS_EACCES, "the role needs pg_read_all_stats");
 }

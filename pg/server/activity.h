@@ -28,7 +28,7 @@ struct pfs_pg_activity {
 struct pfs_pg_activity pfs_pg_activity_look(pid_t postmaster);
 
 /* Ask the server whether any process is in a statement or a transaction, or sends WAL.
- * Errors: those of pfs_pg_sql_once(). */
+ * Errors: those of pfs_pg_sql_once(); PFS_EACCES the role may not see that. */
 int pfs_pg_activity_ask(const struct pfs_pg_cluster *c, const struct pfs_pg_server *server,
                         bool *at_work) PFS_MUST_USE;
 

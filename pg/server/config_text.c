@@ -25,7 +25,7 @@ static int add_text(struct file *f, const char *text);
 
 /* --- paths ------------------------------------------------------------------------------------ */
 
-static struct pfs_path beside(const char *file, const char *name)
+struct pfs_path pfs_pg_config_beside(const char *file, const char *name)
 {
     const char *slash = *name == '/' ? NULL : strrchr(file, '/');
 
@@ -58,7 +58,7 @@ static bool can_keep_name(const struct file *f, const char *name)
 
 static bool copy_has(const struct file *f, const char *name)
 {
-    return pfs_exists(f->how->to->data, beside(f->name.s, name).s);
+    return pfs_exists(f->how->to->data, pfs_pg_config_beside(f->name.s, name).s);
 }
 
 /* --- files ------------------------------------------------------------------------------------ */
@@ -68,7 +68,7 @@ static struct file referred(const struct file *f, const char *name)
 {
     struct file other = *f;
 
-    other.path = beside(f->path.s, name);
+    other.path = pfs_pg_config_beside(f->path.s, name);
     other.is_inlined = true;
     other.depth++;
     return other;
@@ -117,7 +117,7 @@ static int include_file(const struct file *f, const char *name, bool kept, bool 
 {
     struct file other = referred(f, name);
 
-    return kept ? write_file(other, beside(f->name.s, name).s, optional, NULL)
+    return kept ? write_file(other, pfs_pg_config_beside(f->name.s, name).s, optional, NULL)
                 : add_file(&other, optional);
 }
 
@@ -158,10 +158,10 @@ static int prepare_dir(const struct pfs_pg_cluster *to, const char *name, const 
 static int include_dir(const struct file *f, const char *name, bool kept)
 {
     struct pfs_buf all;
-    int err = pfs_pg_config_list(f->how->from, beside(f->path.s, name).s, &all);
+    int err = pfs_pg_config_list(f->how->from, pfs_pg_config_beside(f->path.s, name).s, &all);
 
     if (!err && kept)
-        err = prepare_dir(f->how->to, beside(f->name.s, name).s, &all);
+        err = prepare_dir(f->how->to, pfs_pg_config_beside(f->name.s, name).s, &all);
     for (size_t at = 0; !err && at < all.len; at += strlen((char *)all.data + at) + 1)
         err = include_file(f, pfs_path("%s/%s", name, (char *)all.data + at).s, kept, false);
     pfs_buf_release(&all);
@@ -240,8 +240,8 @@ static int add_setting(const struct file *f, const char *line)
 
 /* --- lines of rules: fields, which are lists of tokens ---------------------------------------- */
 
-/* Take the token at *at. In double quotes, two of them stand for one. */
-static struct pfs_path take_token(const char **at)
+/* In double quotes, two of them stand for one. */
+struct pfs_path pfs_pg_config_token(const char **at)
 {
     struct pfs_path token;
     bool quoted = false;
@@ -277,25 +277,27 @@ static int add_list(const struct file *f, const char *name)
     for (const char *at = given.s; *at; at++)
         fprintf(f->out, "%s%c", *at == '"' ? "\"" : "", *at);
     fputc('"', f->out);
-    return stays(f, name) ? 0 : write_file(list, beside(f->name.s, given.s).s, false, NULL);
+    return stays(f, name)
+               ? 0
+               : write_file(list, pfs_pg_config_beside(f->name.s, given.s).s, false, NULL);
 }
 
 static int add_rule(const struct file *f, const char *line)
 {
     const char *at = line + strspn(line, SPACE);
-    const struct pfs_path first = take_token(&at);
+    const struct pfs_path first = pfs_pg_config_token(&at);
     struct pfs_path token;
     int err = 0;
 
     at += strspn(at, SPACE);
-    token = take_token(&at);
+    token = pfs_pg_config_token(&at);
     at += strspn(at, SPACE);
     if (!f->is_list && is_directive(first.s) && *token.s && (!*at || *at == '#'))
         return add_directive(f, line, first.s, token.s);
     for (at = line; !err && *at && *at != '#';) {
         const char *begin = at;
 
-        token = take_token(&at);
+        token = pfs_pg_config_token(&at);
         at += at == begin;
         if (*begin == '@' && token.s[1])
             err = add_list(f, token.s + 1);

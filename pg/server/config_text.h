@@ -28,6 +28,12 @@ struct pfs_pg_config_copy {
 int pfs_pg_config_copy(const struct pfs_pg_config_copy *how, const char *path,
                        const char *name) PFS_MUST_USE;
 
+/* The path of what the file at `file` refers to by this name. */
+struct pfs_path pfs_pg_config_beside(const char *file, const char *name);
+
+/* Take the token at *at in a line of rules, without its quotes. */
+struct pfs_path pfs_pg_config_token(const char **at);
+
 /* Make a directory in the copy's data directory, with the same access, unless it is there. */
 void pfs_pg_config_make_dir(const struct pfs_pg_cluster *to, const char *name);
 

@@ -86,12 +86,36 @@ static int find_elsewhere(const char *conninfo, const struct pfs_pg_options *o,
     return err;
 }
 
+#define STARTED "select pg_postmaster_start_time() at time zone 'UTC'"
+
+/* Only its files have all that a switch-over should keep. A process with the number of our backend
+ * may be another server's, but no two have started in the same microsecond. */
+static void look_for_files(const struct pfs_pg_options *o, struct pfs_pg_import *im)
+{
+    struct pfs_pg_import here = {.switches = true};
+    char pid[16], started[64], started_here[64];
+
+    if (!pfs_pg_sql(im->conn, "select pg_backend_pid()", NULL, pid, sizeof(pid)) &&
+        !pfs_pg_sql(im->conn, STARTED, NULL, started, sizeof(started)) &&
+        !find_here(pfs_path("/proc/%d/cwd", atoi(pid)).s, o, &here) && here.conn &&
+        !pfs_pg_sql(here.conn, STARTED, NULL, started_here, sizeof(started_here)) &&
+        strcmp(started, started_here) == 0 && here.from.uid == im->from.uid) {
+        fprintf(stderr, "the original is on this machine, in %s\n", here.from.data);
+        here.given = im->conn;
+        *im = here;
+    } else {
+        pfs_pg_import_release(&here);
+    }
+}
+
 int pfs_pg_import_find(struct pfs_pg_import *im, const char *original, const char *target,
                        const struct pfs_pg_options *o, char **volume)
 {
     const bool is_dir = access(original, F_OK) == 0 || !strpbrk(original, "=:");
     int err = is_dir ? find_here(original, o, im) : find_elsewhere(original, o, im);
 
+    if (!err && !is_dir && im->switches)
+        look_for_files(o, im);
     if (!err && atoi(im->from.version) < (im->conn ? 12 : 10))
         err = pfs_fail(PFS_ENOTSUP, "Postgres %s is too old: it takes 10, or 12 while it runs",
                        im->from.version);
@@ -105,6 +129,7 @@ int pfs_pg_import_find(struct pfs_pg_import *im, const char *original, const cha
 void pfs_pg_import_release(struct pfs_pg_import *im)
 {
     pfs_pg_sql_close(&im->conn);
+    pfs_pg_sql_close(&im->given);
     pfs_pg_settings_release(&im->outage.settings);
     free(im->physical_slots);
 }
@@ -261,7 +286,7 @@ static int replace_original(const struct pfs_pg_import *im, const char *volume, 
     }
     if (!*im->from.data)
         fprintf(stderr, "see to it that nothing starts the original again, such as a reboot\n");
-    pfs_pg_import_tell_boot(im, branch);
+    pfs_pg_import_tell_boot(im, volume, branch);
     fflush(stdout);
     err = await_commits(im);
     return err ? pfs_context(err, "the cluster runs on %s now, but isn't known to accept commits",

@@ -15,6 +15,9 @@ struct pfs_pg_import {
     struct pfs_pg_cluster from;
     struct pfs_pg_server server; /* pid 0: none runs on this machine */
     struct pfs_pg_session *conn; /* NULL: none runs at all */
+    /* If a connection string has led to a server on this machine: that session. It says how to
+     * replicate, and the user stops the server. Otherwise NULL. */
+    struct pfs_pg_session *given;
     bool switches;
     struct pfs_pg_outage outage; /* pid 0: this command hasn't begun to stop the server */
     const char *private_dir;     /* of the cluster's owner */
@@ -60,7 +63,8 @@ void pfs_pg_import_gather_wal(const struct pfs_pg_import *im);
 int pfs_pg_import_drop_gathered(const struct pfs_pg_import *im) PFS_MUST_USE;
 
 /* After a switch-over, print the commands that are still needed for the next boot, if any. */
-void pfs_pg_import_tell_boot(const struct pfs_pg_import *im, const char *branch);
+void pfs_pg_import_tell_boot(const struct pfs_pg_import *im, const char *volume,
+                             const char *branch);
 /* The service of systemd that runs a server; or "". */
 struct pfs_path pfs_pg_import_service(pid_t server);
 

@@ -6,6 +6,10 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/human_text.h"
+#include "base/json.h"
+#include "fs/client/client.h"
+#include "fs/node/mount_options.h"
 #include "fs/node/mountpoint.h"
 #include "pg/server/import.h"
 
@@ -77,7 +81,7 @@ static struct pfs_path with_codes(const char *text, const char *plain, bool octa
 
 static struct pfs_path in_fstab(const char *text)
 {
-    return with_codes(text, "/:._-+=@%?&~", true);
+    return with_codes(text, "/:._-+=@%?&~,[]*", true);
 }
 
 /* As `systemd-escape --path` prints it. */
@@ -107,19 +111,65 @@ static bool is_mounted_at_boot(const char *dir, const char *unit)
     return found;
 }
 
-static void tell_mount(const struct mount *m, const char *branch)
+/* Those of the mount's options that aren't defaults. `takeover` is meant for one mount only. */
+static struct pfs_path lasting_options(const char *all)
 {
-    const bool has_one_branch = strcmp(m->data + strlen(m->dir.s), "/data") == 0;
-    const struct pfs_path source = in_fstab(m->source.s);
-    const struct pfs_path line = pfs_path(
-        "%s %s pagefs %s%s%ssupervise,nofail,%s%s 0 0", source.s, in_fstab(m->dir.s).s,
-        has_one_branch ? "branch=" : "", has_one_branch ? in_fstab(branch).s : "",
-        has_one_branch ? "," : "", *source.s == '/' ? "x-systemd.requires-mounts-for=" : "_netdev",
-        *source.s == '/' ? source.s : "");
+    static const char dropped[] = ",rw,relatime,cache=kernel,threads=64,takeover,supervise,";
+    struct pfs_path kept = {""};
 
-    printf("    # add the other options of your mount, and _netdev if it needs the network\n"
-           "    printf '%%s\\n' %s >>/etc/fstab\n",
-           pfs_shell_word(line.s).s);
+    _Static_assert(PFS_MOUNT_THREADS_DEFAULT == 64, "see above");
+    for (size_t len; *all; all += len + (all[len] == ',')) {
+        len = strcspn(all, ",");
+        if (!strstr(dropped, pfs_path(",%.*s,", (int)len, all).s))
+            kept = pfs_path("%s%.*s,", kept.s, (int)len, all);
+    }
+    return kept;
+}
+
+static struct pfs_path options_for_boot(const struct mount *m, const json_t *status)
+{
+    const char *log = pfs_json_string(status, "log"), *dir = pfs_json_string(status, "volume");
+    const bool is_served = json_object_get(status, "pageservers") != NULL;
+    struct pfs_path all = lasting_options(pfs_json_string(status, "options"));
+
+    if (*m->source.s != '/' && !is_served)
+        all = pfs_path("%slocal=%s,", all.s, dir);
+    if (*log == '/' && strcmp(log, "/var/log/pagefs.log") != 0) /* the default without syslog */
+        all = pfs_path("%slog=%s,", all.s, log);
+    all = pfs_path("%ssupervise,nofail", all.s);
+    if (is_served || json_object_get(status, "home") || json_object_get(status, "replication"))
+        all = pfs_path("%s,_netdev", all.s);
+    return is_served ? all : pfs_path("%s,x-systemd.requires-mounts-for=%s", all.s, dir);
+}
+
+static bool has_relative_path(const char *options)
+{
+    static const char *const names[] = {",ca=", ",cert=", ",key=", ",cache_dir="};
+    const struct pfs_path all = pfs_path(",%s", options);
+    const char *at;
+
+    for (unsigned i = 0; i < sizeof(names) / sizeof(*names); i++)
+        if ((at = strstr(all.s, names[i])) && at[strlen(names[i])] != '/')
+            return true;
+    return false;
+}
+
+static void tell_mount(const struct mount *m, const char *volume)
+{
+    json_t *status = NULL;
+    struct pfs_path options, line;
+
+    if (pfs_client_ask_new(volume, json_pack("{s:s}", "op", "status"), &status)) {
+        printf("    # add the mount on %s to /etc/fstab\n", pfs_shown(m->dir.s));
+        return;
+    }
+    options = options_for_boot(m, status);
+    line = pfs_path("%s %s pagefs %s 0 0", in_fstab(m->source.s).s, in_fstab(m->dir.s).s,
+                    in_fstab(options.s).s);
+    json_decref(status);
+    if (has_relative_path(options.s))
+        printf("    # first make the relative paths in the next line absolute\n");
+    printf("    printf '%%s\\n' %s >>/etc/fstab\n", pfs_shell_word(line.s).s);
 }
 
 /* --- the server ------------------------------------------------------------------------------- */
@@ -145,7 +195,7 @@ static void tell_options(const struct pfs_pg_cluster *c, const char *branch, con
            pfs_shell_word(pfs_path("/etc/pagefs/postgres-%s.conf", unit).s).s);
 }
 
-void pfs_pg_import_tell_boot(const struct pfs_pg_import *im, const char *branch)
+void pfs_pg_import_tell_boot(const struct pfs_pg_import *im, const char *volume, const char *branch)
 {
     const struct pfs_path debian = pfs_pg_debian_name(&im->from);
     struct mount m = {.data = im->transfer.to.data};
@@ -164,7 +214,7 @@ void pfs_pg_import_tell_boot(const struct pfs_pg_import *im, const char *branch)
     if (!is_mounted || !is_started)
         printf("the cluster will not come back after a reboot until you run:\n");
     if (!is_mounted)
-        tell_mount(&m, branch);
+        tell_mount(&m, volume);
     if (!is_started && *debian.s)
         tell_debian(&m, service.s, unit.s);
     else if (!is_started)

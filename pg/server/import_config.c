@@ -4,6 +4,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/human_text.h"
 #include "pg/server/config_carry.h"
 #include "pg/server/import.h"
 #include "pg/server/owner.h"
@@ -38,12 +39,13 @@ static void warn_of_last_start(const struct pfs_pg_cluster *c)
         fclose(f);
     }
     pfs_pg_owner_end();
+    line[strcspn(line, "\n")] = '\0';
     for (const char *at = line; (at = strstr(at, " \"-")); at++)
         if (at[3] != 'D' && strncmp(at, " \"-c\" \"config_file=", 19) != 0) {
             fprintf(stderr,
                     "warning: the copy lacks the settings on the command line of the original's "
-                    "last start (%s/postmaster.opts); give them to `pagefs pg start --set`\n",
-                    c->data);
+                    "last start; if they are meant to stay, add them to postgresql.conf:%s\n",
+                    pfs_shown(at));
             return;
         }
 }

@@ -69,6 +69,23 @@ static int check_senders(struct pfs_pg_session *conn)
                                  "base backup: stop it, and import its directory");
 }
 
+/* pg_basebackup can't be told another place for those, and would write below its own directory. */
+static int check_tablespaces(struct pfs_pg_session *conn)
+{
+    char name[64];
+    const int err = pfs_pg_sql(conn,
+                               "select spcname from pg_tablespace where "
+                               "pg_tablespace_location(oid) !~ '^($|/|pg_tblspc/)'",
+                               NULL, name, sizeof(name));
+
+    if (err || !*name)
+        return err;
+    return pfs_fail(PFS_ENOTSUP,
+                    "the link to tablespace %s in pg_tblspc is relative, which a base backup can't "
+                    "take: make it absolute, or stop the server and import its directory",
+                    name);
+}
+
 static int take_backup(const struct pfs_pg_import *im, const char *conninfo)
 {
     const struct pfs_pg_transfer *t = &im->transfer;
@@ -297,6 +314,21 @@ static int note_physical_slots(struct pfs_pg_import *im)
     return im->physical_slots ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
 }
 
+#define NOW_STOP "the copy has caught up: now stop the original, with mode fast. Waiting\n"
+
+static int await_stop(const struct pfs_pg_import *im, pid_t *standby)
+{
+    struct pfs_pg_server server = im->server;
+    int err = 0;
+
+    fputs(NOW_STOP, stderr);
+    while (!err && server.pid == im->server.pid) {
+        err = wait_a_moment(im, standby);
+        pfs_pg_server_look(im->from.data, &server);
+    }
+    return err;
+}
+
 static int stop_original(struct pfs_pg_import *im, pid_t *standby)
 {
     struct pfs_pg_outage outage;
@@ -306,9 +338,9 @@ static int stop_original(struct pfs_pg_import *im, pid_t *standby)
         err = check_original(im, &outage);
     if (!err) /* the standby still runs, and nobody has interrupted us */
         err = wait_a_moment(im, standby);
-    if (err) {
+    if (err || im->given) {
         pfs_pg_settings_release(&outage.settings);
-        return pfs_context(err, "the original keeps running");
+        return err ? pfs_context(err, "the original keeps running") : await_stop(im, standby);
     }
     im->outage = outage;
     pfs_pg_outage_begin();
@@ -328,7 +360,9 @@ static int end_original(struct pfs_pg_import *im, const char *conninfo, pid_t *s
     err = note_physical_slots(im);
     if (err)
         return err;
-    fprintf(stderr, "the copy has caught up: now stop the original, with mode fast. Waiting\n");
+    warn_of_slots(im); /* again: the base backup may have been hours ago */
+    warn_of_unlogged(&im->transfer);
+    fputs(NOW_STOP, stderr);
     /* The shutdown begins by ending connections, so one unanswered ping proves nothing. */
     for (unsigned silent = 0; !err && silent < GONE_PINGS;) {
         silent = pfs_pg_conninfo_answers(conninfo) ? 0 : silent + 1;
@@ -466,9 +500,9 @@ int pfs_pg_import_running(struct pfs_pg_import *im)
 {
     struct pfs_path conninfo;
     bool earlier = false;
-    int err = pfs_pg_conninfo_of(im->conn, im->private_dir, &conninfo);
+    int err = pfs_pg_conninfo_of(im->given ? im->given : im->conn, im->private_dir, &conninfo);
 
-    if (!err && (err = check_senders(im->conn)) == 0)
+    if (!err && !(err = check_senders(im->conn)) && !(err = check_tablespaces(im->conn)))
         err = check_links(&im->from);
     if (!err && im->switches && (err = prepare_switch(im)) == 0)
         err = find_earlier(im, &earlier);
@@ -477,7 +511,7 @@ int pfs_pg_import_running(struct pfs_pg_import *im)
     if (!takes_the_rest(im))
         warn_of_slots(im);
     err = earlier ? 0 : base_backup(im, conninfo.s);
-    if (!err && !takes_the_rest(im))
+    if (!err && !im->switches)
         warn_of_unlogged(&im->transfer);
     if (!err)
         err = im->switches ? switch_over(im, conninfo.s) : pfs_pg_import_config(im);

@@ -14,7 +14,8 @@
 #define LAST_PORT  5999
 #define SOCKETS    "unix_socket_directories"
 
-bool pfs_pg_list_next(const char **list, struct pfs_path *item)
+/* Take the next item of a setting that is a list. False at its end. */
+static bool next_item(const char **list, struct pfs_path *item)
 {
     const char *start = *list + strspn(*list, ", \"");
     size_t len = strcspn(start, ",\"");
@@ -47,7 +48,7 @@ static bool is_free(unsigned port, const char *dirs)
 {
     bool free_port = !pfs_pg_port_is_bound(port);
 
-    for (struct pfs_path dir; pfs_pg_list_next(&dirs, &dir);)
+    for (struct pfs_path dir; next_item(&dirs, &dir);)
         free_port &= access(pfs_path("%s/.s.PGSQL.%u", dir.s, port).s, F_OK) != 0;
     return free_port;
 }
@@ -116,7 +117,7 @@ int pfs_pg_copy_listening(struct pfs_pg_settings *s, const struct pfs_pg_cluster
     const char *list = configured.s;
     int err = loopback ? pfs_pg_cluster_setting(c, "listen_addresses", configured.s, PATH_MAX) : 0;
 
-    while (pfs_pg_list_next(&list, &item))
+    while (next_item(&list, &item))
         if (loopback_of(item.s))
             kept = pfs_path("%s%s%s", kept.s, *kept.s ? "," : "", loopback_of(item.s));
     if (!err && !*kept.s && !(err = pfs_pg_cluster_setting(c, SOCKETS, item.s, PATH_MAX)) &&
@@ -133,7 +134,7 @@ int pfs_pg_sockets_are_hidden(const struct pfs_pg_cluster *c, const struct pfs_p
     const int err = list ? 0 : pfs_pg_cluster_setting(c, SOCKETS, configured.s, PATH_MAX);
 
     *out = false;
-    for (list = list ? list : configured.s; !err && pfs_pg_list_next(&list, &dir);)
+    for (list = list ? list : configured.s; !err && next_item(&list, &dir);)
         *out |= *dir.s == '/' && pfs_pg_sandbox_hides(&c->sandbox, dir.s);
     return err;
 }

@@ -4,9 +4,6 @@
 
 #include "pg/server/server.h"
 
-/* Take the next item of a setting that is a list. False at its end. */
-bool pfs_pg_list_next(const char **list, struct pfs_path *item);
-
 /* Whether a server could not listen on this TCP port. */
 bool pfs_pg_port_is_bound(unsigned port);
 

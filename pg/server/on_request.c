@@ -15,10 +15,11 @@
 #include "pg/server/proxy.h"
 #include "pg/server/sql.h"
 
-#define PASSED_FD 3 /* sd_listen_fds(3) */
-#define LOOK_MS   200
-#define SILENT_S  86400 /* the kernel makes about eight hours of it */
-#define LINGER_S  10    /* systemd gives up on a service that starts too often */
+#define PASSED_FD   3 /* sd_listen_fds(3) */
+#define LOOK_MS     200
+#define SILENT_S    86400 /* the kernel makes about eight hours of it */
+#define LINGER_S    10    /* systemd gives up on a service that starts too often */
+#define ASK_AGAIN_S 60    /* after a login that has failed */
 
 static int get_socket(const char *address, int *fd)
 {
@@ -66,24 +67,34 @@ static int check_access(int fd, const struct pfs_pg_cluster *c, const struct pfs
                     line, address);
 }
 
-/* Whether work goes on that no client waits for. It only postpones the stop: autovacuum comes by so
- * often that a server would never be idle for long enough. */
-static bool is_at_work(const struct pfs_pg_cluster *c, const struct pfs_pg_server *server,
-                       const struct pfs_pg_activity *a)
+/* Whether work may go on that no client waits for. It only postpones the stop: autovacuum comes by
+ * so often that a server would never be idle for long enough. *ask_ns: when the server may be asked
+ * again. */
+static bool may_be_at_work(const struct pfs_pg_cluster *c, const struct pfs_pg_server *server,
+                           const struct pfs_pg_activity *a, uint64_t *ask_ns)
 {
-    bool at_work = a->n[PFS_PG_PROCESS_WORK] > 0;
+    bool at_work;
+    int err;
 
-    if (!at_work && a->n[PFS_PG_PROCESS_OTHER] && pfs_pg_activity_ask(c, server, &at_work))
-        fprintf(stderr, "Stopping without knowing whether background workers are at work: %s\n",
-                pfs_err_message());
-    return at_work;
+    if (a->n[PFS_PG_PROCESS_WORK] || !a->n[PFS_PG_PROCESS_OTHER])
+        return a->n[PFS_PG_PROCESS_WORK] > 0;
+    if (pfs_mono_ns() < *ask_ns)
+        return true;
+    err = pfs_pg_activity_ask(c, server, &at_work);
+    if (err)
+        fprintf(stderr,
+                "The server stays up, since it can't be asked whether its background workers are "
+                "at work. Let the user %s log in, by peer or ~/.pgpass: %s\n",
+                c->user, pfs_err_message());
+    *ask_ns = pfs_mono_ns() + (err ? ASK_AGAIN_S : 1) * PFS_NS_PER_S;
+    return err || at_work;
 }
 
 /* Returns when nobody has used the server for idle_ns and it isn't at work, or it has ended. */
 static void pass_on(struct pfs_pg_proxy *proxy, const struct pfs_pg_cluster *c,
                     const struct pfs_pg_server *server, uint64_t idle_ns)
 {
-    uint64_t used_ns = pfs_mono_ns(), look_ns = 0, trace = 0;
+    uint64_t used_ns = pfs_mono_ns(), look_ns = 0, ask_ns = 0, trace = 0;
     unsigned long arrivals = 0;
 
     while (!pfs_interrupted()) {
@@ -106,7 +117,7 @@ static void pass_on(struct pfs_pg_proxy *proxy, const struct pfs_pg_cluster *c,
         if (a.n[PFS_PG_PROCESS_BUSY] || a.trace != trace)
             used_ns = now;
         trace = a.trace;
-        if (now - used_ns >= idle_ns && !is_at_work(c, server, &a))
+        if (now - used_ns >= idle_ns && !may_be_at_work(c, server, &a, &ask_ns))
             return;
     }
 }

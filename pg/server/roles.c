@@ -6,8 +6,7 @@
  *     a row                    4: u32, the transaction that has deleted it; 20: u16, flags;
  *                             22: u8, where its columns begin
  *     its columns                 u32 oid (before Postgres 12: in front of them), the name in 64
- *                                 bytes, then a byte each: rolsuper, three others, rolcanlogin
- *     its null columns        23: a bit for each column that has a value, if a flag says so */
+ *                                 bytes, then a byte each: rolsuper, three others, rolcanlogin */
 #include "pg/server/roles.h"
 
 #include <stdint.h>
@@ -24,7 +23,6 @@
 #define CAN_LOGIN  (NAME_BYTES + 4)
 
 /* Flags of a row. */
-#define HAS_NULLS      0x0001
 #define ONLY_LOCKED    0x0080
 #define INSERT_STATE   0x0300
 #define INSERT_ABORTED 0x0200
@@ -34,8 +32,7 @@ struct choice {
     const struct pfs_pg_cluster *cluster;
     bool superuser;
     struct pfs_pg_role role;
-    uint32_t rank;            /* of that role; the lowest wins */
-    json_t *without_password; /* names; may be NULL */
+    uint32_t rank; /* of that role; the lowest wins */
 };
 
 static uint32_t u32_at(const unsigned char *at)
@@ -62,13 +59,6 @@ static bool is_current(const unsigned char *row)
            (u32_at(row + 4) == 0 || (flags & (NOT_DELETED | ONLY_LOCKED)));
 }
 
-static bool has_password(const struct choice *ch, const unsigned char *row)
-{
-    const unsigned column = atoi(ch->cluster->version) >= 12 ? 10 : 9;
-
-    return !(u16_at(row + 20) & HAS_NULLS) || row[ROW_HEADER + column / 8] >> column % 8 & 1;
-}
-
 static void consider_row(struct choice *ch, const unsigned char *row, unsigned len)
 {
     const unsigned name_at = row[22] + (atoi(ch->cluster->version) >= 12 ? 4U : 0U);
@@ -79,8 +69,6 @@ static void consider_row(struct choice *ch, const unsigned char *row, unsigned l
     if (name_at < ROW_HEADER || name_at + CAN_LOGIN >= len || !is_current(row) ||
         name[NAME_BYTES - 1] || !name[CAN_LOGIN])
         return;
-    if (ch->without_password && !has_password(ch, row))
-        json_array_append_new(ch->without_password, json_string_nocheck(name));
     is_owner = strcmp(name, ch->cluster->user) == 0;
     rank = is_owner ? 0 : u32_at(row + name_at - 4);
     if (rank < ch->rank && (name[NAME_BYTES] || (is_owner && !ch->superuser))) {
@@ -116,38 +104,23 @@ static uint32_t file_number(const char *global)
     return number;
 }
 
-static void consider_table(struct choice *ch)
+struct pfs_pg_role pfs_pg_role_choose(const struct pfs_pg_cluster *c, bool superuser)
 {
-    const struct pfs_pg_cluster *c = ch->cluster;
     const struct pfs_path global = pfs_path("%s/global", c->data);
+    struct choice ch = {.cluster = c, .superuser = superuser, .rank = UINT32_MAX};
     unsigned char page[PAGE_BYTES];
     FILE *f;
     bool found;
 
+    snprintf(ch.role.name, sizeof(ch.role.name), "%s", c->user);
     pfs_pg_owner_begin(c);
     found =
         *c->data && !pfs_pg_read_as_owner(global.s, pfs_path("%u", file_number(global.s)).s, &f);
     pfs_pg_owner_end();
     if (!found)
-        return;
-    while ((ch->rank > 0 || ch->without_password) && fread(page, sizeof(page), 1, f) == 1)
-        consider_page(ch, page);
+        return ch.role;
+    while (ch.rank > 0 && fread(page, sizeof(page), 1, f) == 1)
+        consider_page(&ch, page);
     fclose(f);
-}
-
-struct pfs_pg_role pfs_pg_role_choose(const struct pfs_pg_cluster *c, bool superuser)
-{
-    struct choice ch = {.cluster = c, .superuser = superuser, .rank = UINT32_MAX};
-
-    snprintf(ch.role.name, sizeof(ch.role.name), "%s", c->user);
-    consider_table(&ch);
     return ch.role;
-}
-
-json_t *pfs_pg_roles_without_password(const struct pfs_pg_cluster *c)
-{
-    struct choice ch = {.cluster = c, .without_password = json_array()};
-
-    consider_table(&ch);
-    return ch.without_password;
 }

@@ -3,8 +3,6 @@
 #ifndef PFS_PG_SERVER_ROLES_H
 #define PFS_PG_SERVER_ROLES_H
 
-#include <jansson.h>
-
 #include "pg/server/cluster.h"
 
 struct pfs_pg_role {
@@ -15,8 +13,5 @@ struct pfs_pg_role {
  * Otherwise the oldest superuser that may log in. If none is found, the owner's name, or "".
  * This is a guess from the files as of the last checkpoint: the server decides. */
 struct pfs_pg_role pfs_pg_role_choose(const struct pfs_pg_cluster *c, bool superuser);
-
-/* The names of the roles that may log in and have no password, from the same files. */
-json_t *pfs_pg_roles_without_password(const struct pfs_pg_cluster *c) PFS_MUST_USE;
 
 #endif

@@ -88,13 +88,21 @@ all_moves_there 'there'
 ok '... the original cannot be started' test ! -e "$old/global/pg_control"
 
 mkvol "$T/v2" && mount_vol "$T/v2" "$T/m2" -o branch=main || bail 'no mount'
+# follow [MOUNT]: by a connection. Without a mount, the original's files can't be seen.
 follow() {
-    PGPASSWORD='a:b c' spawn pagefs import -s "postgres://copier@127.0.0.1:$port" "$T/m2"
+    # shellcheck disable=SC2016 # for the inner shell
+    local apart=(unshare -m sh -c 'mount -t tmpfs none "$0" && exec "$@"' "$T/m1")
+    test $# = 0 || apart=()
+    PGPASSWORD='a:b c' spawn "${apart[@]}" \
+        pagefs import -s "postgres://copier@127.0.0.1:$port" "${1-$T/m2}"
     importer=$! said=$T/spawn.$!.log
-    wait_for 180 grep -q 'now stop the original' "$said" || bail "$(<"$said")"
+    wait_for 180 grep -Eq 'now stop the original|^pagefs import:' "$said"
+    grep -q 'now stop the original' "$said" || bail "$(<"$said")"
 }
 sql "$port" "select from pg_create_physical_replication_slot('standby')"
+sql "$port" 'create unlogged table brief as select 1'
 follow
+like "$(<"$said")" 'unlogged tables are empty.*now stop' 'what is lost is said before the stop'
 install -do postgres "$T/late"
 sql "$port" "create tablespace late location '$T/late'"
 wait $importer
@@ -171,5 +179,16 @@ ok '... starts without pagefs' pg_start "$T/out/data" "$port"
 no_money_lost 'exported'
 is "$(sql "$port" 'show full_page_writes')" on '... safe from torn pages'
 ok '... pg_amcheck' amcheck
+
+sql "$port" 'create unlogged table last as select 1'
+mkvol "$T/v3" && mount_vol "$T/v3" "$T/m3" -o branch=main || bail 'no mount'
+fails 1 'is relative' 'a link that a base backup cannot take' pagefs import "$T/out/data" "$T/m3"
+for link in "$T"/out/data/pg_tblspc/*; do ln -sfn "$(realpath "$link")" "$link"; done
+follow "$T/m3"
 pg_stop "$T/out/data"
+wait $importer
+is $? 0 'a connection that leads to this machine' || bail "$(<"$said")"
+keep "$T/m3/data"
+is "$(sql "$port" 'table last')" 1 '... takes the rest from its files'
+pg_stop "$T/m3/data" immediate
 done_testing

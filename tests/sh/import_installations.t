@@ -73,7 +73,7 @@ outputs '... the copy has its settings, and psql finds a database' '7MB|9MB|1' \
 # ---- switching over ------------------------------------------------------------------------------
 
 switch() { env -u PGUSER -u PGDATABASE pagefs import --switch-over "$old" "$T/new-db"; }
-mkvol "$T/v" && mount_vol "$T/v" "$T/new-db" -o branch=main || bail 'no mount'
+mkvol "$T/v" && mount_vol "$T/v" "$T/new-db" -o branch=main,idle=77 || bail 'no mount'
 mv "$etc/admins" "$etc/away"
 fails 1 'admins: No such file' 'a file that is missing is named' switch
 mv "$etc/away" "$etc/admins"
@@ -123,7 +123,7 @@ PGDATABASE=sink ok '... a subscription gets each row once' \
     wait_for 120 gives "$port" 'select sum(n) from t' 7
 touch "$T/open" && sql "$port" 'select from pg_switch_wal()'
 ok '... WAL that waited is archived' wait_for 180 test -e "$T/archive/${unsent%.ready}"
-like "$said" "$T/v $T/new-db pagefs branch=main,supervise.*/etc/fstab.*systemctl enable" \
+like "$said" "$T/v $T/new-db pagefs [^ ]*idle=77,branch=main,[^ ]*supervise.*/etc/fstab.*systemctl enable" \
     '... and tells what the next boot needs'
 like "$said" 'pagefs-postgres@[^ ]*-new\\x2ddb' '... with the names that systemd expects'
 pg_stop "$T/standby" immediate

@@ -65,6 +65,23 @@ in_net host timeout 120 "$PGBIN/psql" -h 127.0.0.1 -p 5440 -Xq -c 'create table 
 ok 'it stops after autovacuum' wait_for 120 sleeps
 ok '... which has finished' grep 'automatic vacuum of table.*slow' "$log"
 ask 'alter system reset autovacuum_naptime'
+# A background worker that waits for a publisher, while pagefs can't log in to ask about it.
+spawn nsenter --net="/run/netns/$nets-host" python3 -c 'import signal, socket
+listener = socket.create_server(("127.0.0.1", 5441)); signal.pause()'
+publisher=$! rules=$T/m/branches/dev/pg_hba.conf
+wait_for 60 in_net host bash -c ': </dev/tcp/127.0.0.1/5441'
+sed -i '1i local all all reject' "$rules"
+in_net host timeout 120 "$PGBIN/psql" -h 127.0.0.1 -p 5440 -Xq -c 'select pg_reload_conf()' \
+    -c "create subscription s connection 'host=127.0.0.1 port=5441' publication p
+    with (connect = off)" -c 'alter subscription s enable' \
+    -c "do 'begin while not exists (select from pg_stat_subscription where pid > 0)
+    loop perform pg_sleep(0.05); end loop; end'" \
+    >"$T/.out" 2>&1
+ok 'a server that cannot be asked about its workers' \
+    wait_for 120 grep 'stays up' "$T/spawn.$id.log"
+not_ok '... stays up' sleeps
+sed -i 1d "$rules" && ask 'alter subscription s disable; select pg_reload_conf()' >"$T/.out"
+kill $publisher
 clients=()
 for n in 1 2 3 4 5; do ask "insert into t values ($n)" & clients+=($!); done
 wait "${clients[@]}"

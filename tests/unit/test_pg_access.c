@@ -11,7 +11,7 @@
 #include <cmocka.h>
 
 #include "pg/server/activity.h"
-#include "pg/server/hba_rules.h"
+#include "pg/server/grant_login.h"
 #include "pg/server/proxy.h"
 
 #define CALLER(bytes) pfs_pg_caller_of((const unsigned char *)(bytes), sizeof(bytes) - 1)
@@ -45,7 +45,8 @@ static void test_pg_access__titles(void **state)
         {"postgres: 15/main: autovacuum worker shop", PFS_PG_PROCESS_WORK},
         {"/usr/lib/postgresql/15/bin/postgres", PFS_PG_PROCESS_WORK},
         {"postgres: 15/main: checkpointer", PFS_PG_PROCESS_SERVICE},
-        {"postgres: pg_cron launcher", PFS_PG_PROCESS_OTHER},
+        {"postgres: pg_cron launcher", PFS_PG_PROCESS_SERVICE},
+        {"postgres: pg_cron worker", PFS_PG_PROCESS_OTHER},
     };
 
     (void)state;
@@ -62,43 +63,36 @@ static int file_with(const char *text)
     return fd;
 }
 
-static void becomes(const char *rules, bool loopback_only, bool adds_logins, const char *expected)
+static bool want_passwords(const char *rules)
 {
-    json_t *peers = json_pack("[s, s]", "ann", "a\" trust");
-    struct pfs_pg_hba_rewrite h = {.peers = peers, .loopback_only = loopback_only};
+    const struct pfs_pg_cluster c = {.data = "/", .uid = getuid(), .gid = getgid()};
     const int fd = file_with(rules);
+    const bool result = pfs_pg_rules_want_passwords(&c, pfs_path("/proc/self/fd/%d", fd).s);
 
-    assert_int_equal(pfs_pg_hba_rewrite(pfs_path("/proc/self/fd/%d", fd).s, &h), 0);
-    assert_int_equal(h.adds_logins, adds_logins);
-    assert_string_equal(strchr(h.text, '\n') + 1, expected);
-    free(h.text);
-    json_decref(peers);
     close(fd);
+    return result;
 }
 
-static void test_pg_access__only_passwords_are_added(void **state)
+#define MD5 "host all all ::1/128 md5\n"
+
+static void test_pg_access__tcp_needs_passwords(void **state)
 {
-    const int included = file_with("host all all ::1/128 md5");
+    const int md5 = file_with(MD5), trust = file_with("host all all all trust");
 
     (void)state;
-    becomes("local all all peer # \\\nlocal all all trust\n"
-            "host all all 127.0.0.1/32 trust\n"
-            "hostssl all boss all md5 clientcert=verify-ca\n"
-            "host \"a #\", b  @apps \\\n 10.0.0.0 255.0.0.0 md5\n",
-            false, true,
-            "local all \"ann\" peer\n"
-            "local all boss reject\n"
-            "local \"a #\",b @\"/proc/self/fd/\"apps md5\n"
-            "local all all peer\n"
-            "host all all 127.0.0.1/32 trust\n"
-            "hostssl all boss all md5 clientcert=verify-ca\n"
-            "host \"a #\",b @\"/proc/self/fd/\"apps 10.0.0.0 255.0.0.0 md5\n");
-    becomes("host all all 10.0.0.0/8 md5\n", true, false, "host all all 10.0.0.0/8 md5\n");
-    becomes("local all all reject\nhost all all all md5\n", false, false,
-            "local all all reject\nhost all all all md5\n");
-    becomes(pfs_path("include_if_exists none\ninclude \"%d\"\n", included).s, true, true,
-            "host all all ::1/128 md5\nlocal all all md5\n");
-    close(included);
+    assert_true(want_passwords("local all all trust\n# host all all all trust\n" MD5));
+    assert_true(want_passwords("host a, b @apps \\\r\n 10.0.0.0 255.0.0.0 scram-sha-256"));
+    assert_true(want_passwords(pfs_path("include_if_exists none\ninclude \"%d\"\n", md5).s));
+    assert_false(want_passwords(""));
+    assert_false(want_passwords("local all all md5\nhost all all all reject\n"));
+    assert_false(want_passwords(MD5 "hostssl \"a #\" all 10.0.0.0/8 \"trust\"\n"));
+    assert_false(want_passwords(MD5 "host all all all id\\\nent map=x\n"));
+    assert_false(want_passwords(MD5 "# \\\nhost all all all trust\n"));
+    assert_false(want_passwords(MD5 "host all all all @method\n"));
+    assert_false(want_passwords(MD5 "include none\n"));
+    assert_false(want_passwords(pfs_path(MD5 "include %d\n", trust).s));
+    close(md5);
+    close(trust);
 }
 
 int main(void)
@@ -106,7 +100,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_pg_access__callers),
         cmocka_unit_test(test_pg_access__titles),
-        cmocka_unit_test(test_pg_access__only_passwords_are_added),
+        cmocka_unit_test(test_pg_access__tcp_needs_passwords),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
