@@ -291,6 +291,9 @@ static void print_promoted(const struct cmd_output *o)
         printf(". The parent is kept as %s", retired_name);
     puts(".");
     cmd_pg_print_timelines(o->reply);
+    if (json_is_false(json_object_get(o->reply, "recovered")))
+        puts("If it has run as a copy, start it with `pagefs pg start`, which reconnects its "
+             "subscriptions.");
 }
 
 static int check_promotion(const char *volume, const json_t *request)

@@ -104,6 +104,8 @@ static int export_to(void *options, const struct pfs_temp_branch *branch, const 
                c.data, c.user, pfs_shell_word(c.bindir).s, pfs_shell_word(c.data).s);
     if (!err && pfs_pg_subscriptions_are_disconnected(c.data))
         puts("its subscriptions are disconnected; to replace the original, export with --original");
+    else if (!err && !((const struct pfs_pg_options *)options)->copy)
+        puts("any subscriptions in it use the original's slots; to run both, export with --copy");
     return err;
 }
 
@@ -133,7 +135,8 @@ const struct cmd cmd_export = {
         "when it is first started. After an interruption, the same command goes on.\n"
         "\n"
         "  -D, --pgdata PATH    the data directory, below the root of the branch\n"
-        "      --original       it replaces the original, and keeps its subscriptions\n"
+        "      --copy           it will run beside the original: disconnect its subscriptions\n"
+        "      --original       it replaces the original: reconnect those that a copy has lost\n"
         "      --pg-bindir DIR  Postgres's programs (default: /usr/lib/postgresql/VERSION/bin)\n"
         "  -V, --volume VOLUME  its directory, or any path on a mount of it\n"
         "\n"

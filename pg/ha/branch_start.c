@@ -1,10 +1,15 @@
 #include "pg/ha/branch_start.h"
 
+#include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
 
+#include "base/beneath.h"
 #include "base/interrupt.h"
 #include "base/json.h"
+#include "base/progress.h"
 #include "fs/client/client.h"
 #include "pg/ha/pg_replica.h"
 #include "pg/ha/slot_handover.h"
@@ -102,15 +107,21 @@ static int run(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *s, 
     return err ? err : wait_for_server(c, &child, server);
 }
 
+static bool is_local(const char *addresses)
+{
+    return !addresses || !*addresses || !strcmp(addresses, "localhost") ||
+           !strcmp(addresses, "127.0.0.1");
+}
+
 /* The original's key or its passphrase may not be had here. A copy can do without TLS if only this
  * machine reaches it, which isn't known of a server on request. */
 static bool may_drop_tls(const struct pfs_pg_cluster *c, const struct pfs_pg_options *o)
 {
-    const char *addresses = pfs_pg_settings_find(&o->settings, "listen_addresses");
     char ssl[8];
 
     return !o->mortal && !pfs_pg_settings_find(&o->settings, "ssl") &&
-           (!addresses || !strcmp(addresses, "localhost") || !strcmp(addresses, "127.0.0.1")) &&
+           is_local(pfs_pg_settings_find(&o->settings, "listen_addresses")) &&
+           is_local(pfs_pg_settings_find(&o->settings, "listen-addresses")) &&
            pfs_pg_cluster_setting(c, "ssl", ssl, sizeof(ssl)) == 0 && strcmp(ssl, "on") == 0;
 }
 
@@ -118,6 +129,7 @@ static int run_copy(const struct pfs_pg_cluster *c, struct pfs_pg_settings *s, c
                     const struct pfs_pg_options *o, struct pfs_pg_server *server)
 {
     const char *workers = pfs_pg_settings_find(s, "max_worker_processes");
+    struct pfs_path why;
     int err = disconnect_inherited(c, s, mark);
 
     if (workers && strcmp(workers, "0") == 0 &&
@@ -128,11 +140,10 @@ static int run_copy(const struct pfs_pg_cluster *c, struct pfs_pg_settings *s, c
               stderr);
     if (err || (err = run(c, s, o->mortal, server)) != PFS_EIO || !may_drop_tls(c, o))
         return err;
+    why = pfs_path("%s", pfs_err_message());
     if (!(err = pfs_pg_settings_add(s, "ssl=off")) && !(err = run(c, s, o->mortal, server)))
-        fprintf(stderr,
-                "The copy didn't start with its original's key, so it runs with ssl=off: see "
-                "%s/" PFS_PG_SERVER_LOG "\n",
-                c->data);
+        fprintf(stderr, "The copy runs with ssl=off. With its original's TLS settings, %s\n",
+                why.s);
     return err;
 }
 
@@ -337,6 +348,26 @@ static int check_none_runs(const struct pfs_pg_cluster *c)
                       : 0;
 }
 
+/* Two commands would both find that no server runs, and one would clean what the other has started.
+ * The caller closes *fd. */
+static int wait_for_other_starts(const struct pfs_pg_cluster *c, int *fd)
+{
+    struct pfs_progress progress;
+    int err = 0;
+
+    *fd = open(c->data, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (*fd < 0)
+        return pfs_fail_errno(errno, "%s", c->data);
+    pfs_progress_start(&progress, true);
+    while (!err && flock(*fd, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
+        pfs_progress_waiting(&progress, "another command that starts this server");
+        pfs_pg_pause();
+        err = pfs_interrupted() ? pfs_fail(PFS_ECANCELED, "interrupted") : 0;
+    }
+    pfs_progress_clear(&progress);
+    return err;
+}
+
 int pfs_pg_branch_start(const struct pfs_pg_place *p, const char *name,
                         const struct pfs_pg_options *given, struct pfs_pg_started *out)
 {
@@ -347,15 +378,14 @@ int pfs_pg_branch_start(const struct pfs_pg_place *p, const char *name,
     struct pfs_path root, of;
     struct pfs_pg_primary primary = {
         .volume = p->volume, .mount = p->mount, .branch = of.s, .conninfo = o.primary};
-    int err;
+    int lock, err;
 
     pfs_catch_interrupts();
     if ((err = pfs_pg_place_check_quota(p, name)) ||
         (err = original_or_copy(&o, branch, &s.part)) ||
         (err = pfs_pg_place_cluster(p, name, &o, &root, c)) ||
         (err = find_part(p, c, name, &o, &of, &s.part)) ||
-        (err = pfs_pg_cluster_find_config(c, &o.settings, s.part != PFS_PG_ORIGINAL)) ||
-        (err = check_none_runs(c)))
+        (err = pfs_pg_cluster_find_config(c, &o.settings, s.part != PFS_PG_ORIGINAL)))
         return err;
     if (s.part != PFS_PG_COPY && pfs_pg_isolation_is_wanted(&o.settings))
         return pfs_fail(
@@ -365,8 +395,10 @@ int pfs_pg_branch_start(const struct pfs_pg_place *p, const char *name,
     /* In a copy of the past, roles and passwords are valid that the original has dropped since. */
     o.sockets_only |= !json_is_false(json_object_get(branch, "of_past"));
     primary.pgdata = c->data + strlen(root.s);
-    err = s.part == PFS_PG_REPLICA ? start_replica(c, &primary, name, &o, &s.server)
-                                   : start_as(c, root.s, s.part, &o, &s.server);
+    if (!(err = wait_for_other_starts(c, &lock)) && !(err = check_none_runs(c)))
+        err = s.part == PFS_PG_REPLICA ? start_replica(c, &primary, name, &o, &s.server)
+                                       : start_as(c, root.s, s.part, &o, &s.server);
+    pfs_close_quietly(lock);
     if (err == PFS_EROFS)
         pfs_context(err,
                     "branch %s can't be written here (`pagefs cluster status` shows its writer)",

@@ -21,7 +21,9 @@
 #include "pg/ha/succession.h"
 #include "pg/server/commits.h"
 #include "pg/server/copy_settings.h"
+#include "pg/server/last_words.h"
 #include "pg/server/owner.h"
+#include "pg/server/subscriptions.h"
 
 #define TURN_MS      100
 #define RECONNECT_MS 400    /* a writer whose connections break has new ones by then */
@@ -213,7 +215,7 @@ static void look_at_host(struct agent *a)
     if (pfs_compute_is_lost(&a->ha->own)) {
         pfs_fail(PFS_ESTALE, "the mount was fenced, or has ended");
     } else if (a->child.pid && pfs_child_has_ended(a->child.pid)) {
-        pfs_pg_server_last_words(&a->child, "Postgres has ended; it said:");
+        pfs_pg_last_words(&a->ha->cluster, &a->child, 0, "Postgres has ended; it said:");
     } else {
         a->f.server = a->child.pid ? ask_server(a) : PFS_SERVER_NONE;
         return;
@@ -302,6 +304,21 @@ static bool runs_as_copy(const struct pfs_ha *ha)
     return !ha->original && strcmp(pfs_catalog_branch(c, c->default_branch)->name, ha->branch) != 0;
 }
 
+/* The branch may have been a copy, or be one that has never run. Standbys get this by the WAL. */
+static int settle_subscriptions(const struct pfs_ha *ha, const struct pfs_pg_settings *s)
+{
+    const struct pfs_pg_cluster *c = &ha->cluster;
+    struct pfs_path mark;
+    int err;
+
+    if (!runs_as_copy(ha))
+        return pfs_pg_subscriptions_reconnect(c, s, NULL);
+    if ((err = pfs_pg_mark_read(c, PFS_PG_MARK_COPY, &mark)) || *mark.s ||
+        pfs_exists(c->data, "standby.signal"))
+        return err;
+    return pfs_pg_subscriptions_disconnect(c, s, PFS_PG_BUILT_IN, NULL);
+}
+
 static int start(struct agent *a)
 {
     struct pfs_pg_cluster *c = &a->ha->cluster;
@@ -320,6 +337,8 @@ static int start(struct agent *a)
         err = pfs_pg_replica_settings(&s);
     if (!err)
         err = pfs_pg_settings_append(&s, &a->ha->settings);
+    if (!err && !a->f.replica)
+        err = settle_subscriptions(a->ha, &s);
     if (!err)
         err = pfs_pg_server_spawn(c, &s, c->data, true, &a->child);
     pfs_pg_settings_release(&s);

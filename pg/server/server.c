@@ -18,7 +18,10 @@
 #include "base/json.h"
 #include "base/path.h"
 #include "base/progress.h"
+#include "pg/server/last_words.h"
 #include "pg/server/owner.h"
+
+#define COLLECTOR_MS 10000 /* for the logging collector of a server that has failed to start */
 
 /* --- settings --------------------------------------------------------------------------------- */
 
@@ -253,19 +256,6 @@ void pfs_pg_pause(void)
     nanosleep(&ts, NULL);
 }
 
-int pfs_pg_server_last_words(const struct pfs_pg_child *child, const char *title)
-{
-    char text[801];
-    const off_t end = lseek(child->log_fd, 0, SEEK_END), most = sizeof(text) - 1;
-    const off_t from = end - child->log_start > most ? end - most : child->log_start;
-    ssize_t n = pread(child->log_fd, text, sizeof(text) - 1, from);
-
-    while (n > 0 && text[n - 1] == '\n')
-        n--;
-    text[n > 0 ? n : 0] = '\0';
-    return pfs_fail_lines(PFS_EIO, title, n > 0 ? text : "(nothing)");
-}
-
 static int wait_for(const struct pfs_pg_cluster *c, const struct pfs_pg_child *child,
                     bool (*interrupted)(void), struct pfs_progress *progress,
                     struct pfs_pg_server *out)
@@ -277,7 +267,7 @@ static int wait_for(const struct pfs_pg_cluster *c, const struct pfs_pg_child *c
         if (out->pid == child->pid && out->ready)
             return 0;
         if (waitpid(child->pid, &status, WNOHANG) == child->pid)
-            return pfs_pg_server_last_words(child, "Postgres did not start; it said:");
+            return pfs_pg_last_words(c, child, COLLECTOR_MS, "Postgres did not start; it said:");
         if (interrupted && interrupted())
             return 1;
         pfs_progress_waiting(progress, "Postgres to start and recover");

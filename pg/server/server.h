@@ -77,9 +77,6 @@ int pfs_pg_server_spawn(const struct pfs_pg_cluster *c, const struct pfs_pg_sett
 int pfs_pg_server_wait(const struct pfs_pg_cluster *c, const struct pfs_pg_child *child,
                        bool (*interrupted)(void), struct pfs_pg_server *out) PFS_MUST_USE;
 
-/* Set an error, PFS_EIO, with the last lines of the server's output. */
-int pfs_pg_server_last_words(const struct pfs_pg_child *child, const char *title);
-
 /* Send a signal and wait up to `seconds` until the process has ended. Errors: PFS_EBUSY. */
 int pfs_pg_server_stop(pid_t pid, int signal, unsigned seconds) PFS_MUST_USE;
 

@@ -12,6 +12,7 @@
 #include "pg/server/timeline_recovery.h"
 
 #define SUBSCRIPTION_OID 6100
+#define EXTENSION_OID    3079
 #define NAME_BYTES       64
 #define MESSAGE_BYTES    600
 
@@ -76,7 +77,8 @@ static const char reconnect_pglogical[] = IF_PGLOGICAL(
 /* Left out are those whose DROP DATABASE was interrupted, and template0 as initdb has made it. */
 #define DATABASE "database:"
 static const char list_databases[] =
-    "select '" DATABASE "' || encode(namesend(datname), 'hex') from pg_database "
+    "select '" DATABASE "' || oid || ':' || encode(namesend(datname), 'hex') "
+    "from pg_database "
     "where datconnlimit <> -2 and datname <> current_database() "
     "and (datname <> 'template0' or datallowconn)\n";
 
@@ -108,13 +110,16 @@ static int outcome(const struct job *j, const struct pfs_child *child)
  * connections. After success the caller frees *output, unless that is NULL. */
 static int run_single(const struct job *j, const char *database, const char *sql, char **output)
 {
-    /* Only a prepared transaction can have a lock, and nobody would end it. */
+    /* Only a prepared transaction can have a lock, and nobody would end it. Nor would a standby
+     * ever confirm a commit. */
     static const char *const ours[] = {"exit_on_error=on",
                                        "search_path=",
                                        "client_encoding=SQL_ASCII",
                                        "default_transaction_read_only=off",
                                        "statement_timeout=0",
                                        "lock_timeout=1s",
+                                       "synchronous_standby_names=",
+                                       "huge_pages=off",
                                        "session_preload_libraries=",
                                        "local_preload_libraries=",
                                        "log_destination=stderr",
@@ -124,8 +129,10 @@ static int run_single(const struct job *j, const char *database, const char *sql
     const struct pfs_pg_cluster *c = j->cluster;
     const struct pfs_path program = pfs_path("%s/postgres", c->bindir);
     const struct pfs_path config = pfs_path("config_file=%s", c->config);
-    const char *args[9 + 2 * (PFS_PG_SETTINGS_MAX + OURS)] = {program.s, "--single", "-D",
-                                                              c->data,   "-c",       config.s};
+    /* The configuration may name the directory of the cluster that this one has replaced. */
+    const struct pfs_path data = pfs_path("data_directory=%s", c->data);
+    const char *args[11 + 2 * (PFS_PG_SETTINGS_MAX + OURS)] = {program.s, "--single", "-D",
+                                                               c->data,   "-c",       config.s};
     struct pfs_child child = {.args = args,
                               .dir = "/",
                               .in = memfd_create("statements", MFD_CLOEXEC),
@@ -142,6 +149,8 @@ static int run_single(const struct job *j, const char *database, const char *sql
         args[n++] = "-c";
         args[n++] = i < j->settings->n ? j->settings->all[i] : ours[i - j->settings->n];
     }
+    args[n++] = "-c";
+    args[n++] = data.s;
     args[n++] = "--";
     args[n] = database;
     if (child.in < 0 || dprintf(child.in, "%sselect '" DONE "'\n", sql) < 0 ||
@@ -175,7 +184,27 @@ static int run_anywhere(const struct job *j, const char *sql, char **output)
     return rest ? pfs_fail_lines(err, title, rest) : pfs_fail(err, "%s", title);
 }
 
-/* Run `shared` once, and `each` in every database. Either may be "". */
+/* Saves a run of Postgres for most databases. After a shutdown, pg_extension's file has all rows.
+ * If VACUUM FULL or a tablespace has moved them, the file is empty or gone, and the answer is yes. */
+static bool may_have_pglogical(const struct pfs_pg_cluster *c, unsigned long database)
+{
+    static const char name[] = "pglogical";
+    char pages[65536];
+    size_t len = 0;
+    FILE *f;
+
+    pfs_pg_owner_begin(c);
+    if (pfs_pg_read_as_owner(c->data, pfs_path("base/%lu/%d", database, EXTENSION_OID).s, &f) ==
+        0) {
+        len = fread(pages, 1, sizeof(pages), f);
+        len = feof(f) ? len : 0;
+        fclose(f);
+    }
+    pfs_pg_owner_end();
+    return len == 0 || memmem(pages, len, name, sizeof(name));
+}
+
+/* Run `shared` once, and `each` in every database with pglogical. Either may be "". */
 static int run_everywhere(const struct job *j, const char *shared, const char *each)
 {
     char *output = NULL;
@@ -183,12 +212,14 @@ static int run_everywhere(const struct job *j, const char *shared, const char *e
         run_anywhere(j, pfs_path("%s%s%s", shared, each, *each ? list_databases : "").s, &output);
 
     for (const char *at = output ? output : ""; !err && (at = strstr(at, DATABASE));) {
-        char name[NAME_BYTES] = "";
+        char name[NAME_BYTES] = "", *end;
+        const unsigned long oid = strtoul(at + strlen(DATABASE), &end, 10);
 
-        at += strlen(DATABASE);
+        at = end + (*end == ':');
         for (unsigned i = 0; i < NAME_BYTES - 1 && isxdigit((unsigned char)*at) && at[1]; at += 2)
             name[i++] = (char)strtoul((char[]){at[0], at[1], '\0'}, NULL, 16);
-        err = run_single(j, name, each, NULL);
+        if (may_have_pglogical(j->cluster, oid))
+            err = run_single(j, name, each, NULL);
     }
     free(output);
     return err;

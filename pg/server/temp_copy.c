@@ -111,14 +111,16 @@ static int copy_out(const struct pfs_pg_cluster *c, const char *target, struct p
     return err;
 }
 
-/* The export is started without pagefs, so its subscriptions must be right beforehand. */
+/* The export is started without pagefs, so its subscriptions must be right beforehand. Unless the
+ * user says what it is to be, they stay as they are, like its archive and its port. */
 static int settle_subscriptions(const struct pfs_pg_cluster *c, const struct pfs_pg_options *o)
 {
     struct pfs_pg_settings s = {0};
-    int err;
+    int err = pfs_pg_remove_as_owner(c, PFS_PG_MARK_COPY);
 
-    if (!(err = pfs_pg_remove_as_owner(c, PFS_PG_MARK_COPY)) &&
-        !(err = pfs_pg_copy_settings(&s, c, &o->settings)) &&
+    if (o->copy && o->original)
+        return pfs_fail(PFS_EINVAL, "--copy and --original can't be combined");
+    if (!err && (o->copy || o->original) && !(err = pfs_pg_copy_settings(&s, c, &o->settings)) &&
         !(err = pfs_pg_settings_add_list(&s, PFS_ARGS("shared_buffers=64MB", "fsync=off"))) &&
         !(err = pfs_pg_settings_append(&s, &o->settings)))
         err = o->original

@@ -16,7 +16,7 @@ int pfs_pg_temp_start(const struct pfs_temp_branch *branch, const struct pfs_pg_
 int pfs_pg_temp_end(const struct pfs_pg_child *server) PFS_MUST_USE;
 
 /* Copy it to an ordinary directory, as in transfer.h. *out is the cluster there. Its
- * subscriptions are disconnected, unless the options say that it is the original. */
+ * subscriptions are disconnected if the options say "copy", and reconnected if "original". */
 int pfs_pg_temp_export(const struct pfs_temp_branch *branch, const struct pfs_pg_options *o,
                        const char *target, struct pfs_pg_cluster *out) PFS_MUST_USE;
 

@@ -165,6 +165,16 @@ static int recover(void *ctx, const char *relative)
     return 0;
 }
 
+static int warn_if_disconnected(void *root, const char *relative)
+{
+    const struct pfs_path data = pfs_path("%s/%s", (const char *)root, relative);
+
+    if (pfs_pg_subscriptions_are_disconnected(data.s) && is_known_as_default(root))
+        fprintf(stderr, "The subscriptions in %s stay disconnected until `pagefs pg start`.\n",
+                data.s);
+    return 0;
+}
+
 /* The original may be started next by pg_ctl or systemd, which know nothing of this. */
 static int reconnect(void *root, const char *relative)
 {
@@ -215,6 +225,7 @@ static bool run_briefly(bool (*work)(const char *root), const char *root)
     if (is_late) {
         kill(child, SIGKILL);
         (void)poll(&all, 1, SOON_MS);
+        (void)!pfs_pg_cluster_each(root, NULL, warn_if_disconnected, pfs_path("%s", root).s);
     }
     close(ends[0]);
     return !is_late;
@@ -226,20 +237,17 @@ void pfs_pg_timelines_recover_soon(const char *root)
         run_briefly(resume_all, root);
 }
 
-static bool recover_branch(const char *volume, const char *branch)
-{
-    char root[PATH_MAX], *mount;
-
-    if (pfs_find_mount(volume, &mount))
-        return false;
-    snprintf(root, sizeof(root), "%s/branches/%s", mount, branch);
-    free(mount);
-    return recover_all(root);
-}
-
 void pfs_pg_timelines_changed(const char *volume, json_t *reply)
 {
+    struct pfs_path root = {""};
+    char *mount;
+
+    if (pfs_find_mount(volume, &mount) == 0) {
+        root = pfs_path("%s/branches/%s", mount, pfs_json_string(reply, "name"));
+        free(mount);
+    }
     if (pfs_json_bool(reply, "new_timeline"))
-        json_object_set_new(reply, "recovered",
-                            json_boolean(recover_branch(volume, pfs_json_string(reply, "name"))));
+        json_object_set_new(reply, "recovered", json_boolean(*root.s && recover_all(root.s)));
+    else if (*root.s)
+        (void)!pfs_pg_cluster_each(root.s, NULL, reconnect, root.s);
 }

@@ -86,13 +86,15 @@ adopt "$(head -n1 "$m/branches/renamed/data/postmaster.pid")"
 is "$(slots "$dev")/$(sql "$dev" "$enabled")" / '... nor after a reset'
 stop renamed
 
-says 'subscriptions are disconnected' 'an export is a copy' pagefs export main "$T/out"
+says "use the original's slots" 'an export keeps subscriptions' pagefs export main "$T/same"
+not_ok '... as they are' test -e "$T/same/data/pagefs.disconnected"
+says 'subscriptions are disconnected' '... unless it is a copy' pagefs export main "$T/out" --copy
 pg_start "$T/out/data" "$dev" || bail 'no server on the export'
 outputs '... in which none runs' '' sql "$dev" "$enabled"
 pg_stop "$T/out/data" immediate
 quietly pagefs export renamed "$T/moved" --original
 echo "$enabled" | as_postgres "$PGBIN/postgres" --single -D "$T/moved/data" >"$T/.out" 2>&1
-like "$(<"$T/.out")" '"kept own"' '... unless it replaces the original'
+like "$(<"$T/.out")" '"kept own"' '--original reconnects those of a copy'
 
 start dev "$dev" && stop dev
 pg_start "$m/branches/dev/data" "$dev" wal_level=logical max_logical_replication_workers=0 ||
@@ -112,16 +114,36 @@ else
 fi
 stop dev
 
+# This Postgres kills itself when the statements have run.
+mkdir "$T/bin" && cat >"$T/bin/postgres" <<END && chmod -R a+rx "$T/bin"
+#!/bin/bash
+test "\$1" = --single || exec "$PGBIN/postgres" "\$@"
+exec "$PGBIN/postgres" "\$@" <<<"\$(cat)
+copy (select) to program 'kill -9 \$\$'"
+END
 quietly pagefs branch create heir
-start heir "$dev" && stop heir
-start heir "$dev" --original
+fails 1 'could not be disconnected' 'no copy starts if its cleaning is killed' \
+    pagefs pg start heir --pg-bindir "$T/bin"
+pagefs pg start heir -p "$dev" >"$T/first" 2>&1 &
+pagefs pg start heir -p "$dev" >"$T/second" 2>&1
+wait $!
+adopt "$(head -n1 "$m/branches/heir/data/postmaster.pid")"
+is "$(cat "$T/first" "$T/second" | grep -c 'runs on it\|runs there already')" 2 \
+    'of two commands at once, one starts the copy'
+is "$(slots "$dev")/$(sql "$dev" "$enabled")" / '... and completes the cleaning'
+stop heir
+fails 1 'could not be reconnected' '... nor an original' \
+    pagefs pg start heir --original --pg-bindir "$T/bin"
+start heir "$dev" --original --set synchronous_standby_names=absent
 is "$(sql "$dev" "$all")" "$original" '--original gives them back as they were'
 stop heir
 start heir "$dev"
 outputs '... until it is a copy again' '' sql "$dev" "$enabled"
 prepare "$dev" 'drop subscription dropped'
 stop heir
+echo "synchronous_standby_names = 'absent'" >>"$m/branches/heir/data/postgresql.conf"
 quietly pagefs branch promote heir --keep-as former
+sed -i '$d' "$main/postgresql.conf"
 pg_start "$main" "$port" || bail 'no server'
 is "$(sql "$port" "$all")" "$(grep -v ^dropped <<<"$original")" \
     'so does a promotion, whoever starts the server, except those that were dropped'
@@ -174,7 +196,8 @@ printf '%s\n' >>"$m/branches/alone/data/postgresql.conf" 'huge_pages = on' 'shar
     'ssl = on' "ssl_passphrase_command = 'false'" 'logging_collector = on' \
     "log_directory = '/nonexistent'" "external_pid_file = '$PGSOCKETS/original.pid'"
 start alone "$dev"
-like "$err" 'with ssl=off' 'a copy starts without the memory and the passphrase of its original'
+like "$err" 'with ssl=off.*"false"' \
+    'a copy starts without the memory and the passphrase of its original, and says why'
 not_ok '... and leaves its files alone' test -e "$PGSOCKETS/original.pid"
 stop alone
 
@@ -223,5 +246,14 @@ else
     skip 'pg_cron and pglogical' "this Postgres doesn't have them"
 fi
 pg_stop "$T/pub" immediate
+
+# ---- an original's log, and a promotion without a mount ------------------------------------------
+
+quietly pagefs branch create late
+start late "$dev" && stop late
+fails 1 'could not open .*/nonexistent' "the logging collector's file tells why a start has failed" \
+    pagefs pg start main -p "$port" --set logging_collector=on --set hba_file=/nonexistent
 umount_vol "$m"
+says 'reconnects its subscriptions' 'a promotion without a mount says what is left to do' \
+    pagefs branch promote late
 done_testing
