@@ -337,8 +337,10 @@ static int start(struct agent *a)
         err = pfs_pg_replica_settings(&s);
     if (!err)
         err = pfs_pg_settings_append(&s, &a->ha->settings);
+    a->watch.reads = true; /* Postgres may recover first, however long that takes */
     if (!err && !a->f.replica)
         err = settle_subscriptions(a->ha, &s);
+    a->watch.reads = false;
     if (!err)
         err = pfs_pg_server_spawn(c, &s, c->data, true, &a->child);
     pfs_pg_settings_release(&s);

@@ -1,5 +1,5 @@
 #!/bin/bash
-# pagefs ha with a replication slot, a synchronous standby, and a delayed one.
+# pagefs ha with a subscription, a replication slot, a synchronous standby, and a delayed one.
 . "$(dirname "$0")/lib.sh"
 . "$(dirname "$0")/quorum.sh"
 . "$(dirname "$0")/served.sh"
@@ -15,7 +15,17 @@ inserts() {
     ask "$1" "select count(*) from pg_logical_slot_peek_changes('reader', null, null)
         where data like '%INSERT%'"
 }
+elsewhere first || bail 'no mount'
+echo "create subscription s connection 'host=$T' publication p with (connect = false)" |
+    as_postgres "$PGBIN/postgres" --single -D "$T/first/branches/main/data" >"$T/.out" 2>&1
+quietly in_net core pagefs pg start main --copy -V "$T/first" \
+    --set "unix_socket_directories=$T/a.run"
+quietly in_net core pagefs pg stop main -V "$T/first"
+ok 'the branch has run as a copy' test -e "$T/first/branches/main/data/pagefs.disconnected"
+umount_vol "$T/first"
 agent_start a --set wal_level=logical && settle
+outputs '... and gets its subscriptions back' "host=$T" \
+    ask a 'select subconninfo from pg_subscription'
 agent_start c --set recovery_min_apply_delay=1h && settle
 agent_start b && settle
 quietly ask a "select pg_create_logical_replication_slot('reader', 'test_decoding')"
