@@ -91,6 +91,20 @@ static int disconnect_inherited(const struct pfs_pg_cluster *c, const struct pfs
     return pfs_pg_mark_write(c, PFS_PG_MARK_COPY, pfs_path("%u", done | kinds).s);
 }
 
+int pfs_pg_settle_subscriptions(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *s,
+                                bool copy)
+{
+    struct pfs_path mark;
+    int err;
+
+    if (!copy)
+        return pfs_pg_subscriptions_reconnect(c, s, NULL);
+    if ((err = pfs_pg_mark_read(c, PFS_PG_MARK_COPY, &mark)) || *mark.s ||
+        pfs_exists(c->data, "standby.signal"))
+        return err;
+    return pfs_pg_subscriptions_disconnect(c, s, PFS_PG_BUILT_IN, NULL);
+}
+
 static int run(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *s, bool mortal,
                struct pfs_pg_server *server)
 {

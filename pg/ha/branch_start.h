@@ -35,4 +35,9 @@ int pfs_pg_branch_start_replica(struct pfs_pg_place *p, const char *of, const ch
                                 const struct pfs_pg_options *o,
                                 struct pfs_pg_started *out) PFS_MUST_USE;
 
+/* For a caller that starts a primary by itself, with the settings s: give an original its
+ * subscriptions back, or disconnect those that a copy has inherited (pg/server/subscriptions.h). */
+int pfs_pg_settle_subscriptions(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *s,
+                                bool copy) PFS_MUST_USE;
+
 #endif

@@ -14,6 +14,7 @@
 #include "base/json.h"
 #include "base/log.h"
 #include "fs/node/mountpoint.h"
+#include "pg/ha/branch_start.h"
 #include "pg/ha/failover.h"
 #include "pg/ha/ha_watch.h"
 #include "pg/ha/pg_replica.h"
@@ -23,7 +24,6 @@
 #include "pg/server/copy_settings.h"
 #include "pg/server/last_words.h"
 #include "pg/server/owner.h"
-#include "pg/server/subscriptions.h"
 
 #define TURN_MS      100
 #define RECONNECT_MS 400    /* a writer whose connections break has new ones by then */
@@ -304,21 +304,6 @@ static bool runs_as_copy(const struct pfs_ha *ha)
     return !ha->original && strcmp(pfs_catalog_branch(c, c->default_branch)->name, ha->branch) != 0;
 }
 
-/* The branch may have been a copy, or be one that has never run. Standbys get this by the WAL. */
-static int settle_subscriptions(const struct pfs_ha *ha, const struct pfs_pg_settings *s)
-{
-    const struct pfs_pg_cluster *c = &ha->cluster;
-    struct pfs_path mark;
-    int err;
-
-    if (!runs_as_copy(ha))
-        return pfs_pg_subscriptions_reconnect(c, s, NULL);
-    if ((err = pfs_pg_mark_read(c, PFS_PG_MARK_COPY, &mark)) || *mark.s ||
-        pfs_exists(c->data, "standby.signal"))
-        return err;
-    return pfs_pg_subscriptions_disconnect(c, s, PFS_PG_BUILT_IN, NULL);
-}
-
 static int start(struct agent *a)
 {
     struct pfs_pg_cluster *c = &a->ha->cluster;
@@ -339,7 +324,7 @@ static int start(struct agent *a)
         err = pfs_pg_settings_append(&s, &a->ha->settings);
     a->watch.reads = true; /* Postgres may recover first, however long that takes */
     if (!err && !a->f.replica)
-        err = settle_subscriptions(a->ha, &s);
+        err = pfs_pg_settle_subscriptions(c, &s, runs_as_copy(a->ha));
     a->watch.reads = false;
     if (!err)
         err = pfs_pg_server_spawn(c, &s, c->data, true, &a->child);

@@ -185,7 +185,7 @@ static int run_anywhere(const struct job *j, const char *sql, char **output)
 }
 
 /* Saves a run of Postgres for most databases. After a shutdown, pg_extension's file has all rows.
- * If VACUUM FULL or a tablespace has moved them, the file is empty or gone, and the answer is yes. */
+ * If VACUUM FULL or a tablespace has moved them, the file is empty or gone: then it may. */
 static bool may_have_pglogical(const struct pfs_pg_cluster *c, unsigned long database)
 {
     static const char name[] = "pglogical";

@@ -165,16 +165,6 @@ static int recover(void *ctx, const char *relative)
     return 0;
 }
 
-static int warn_if_disconnected(void *root, const char *relative)
-{
-    const struct pfs_path data = pfs_path("%s/%s", (const char *)root, relative);
-
-    if (pfs_pg_subscriptions_are_disconnected(data.s) && is_known_as_default(root))
-        fprintf(stderr, "The subscriptions in %s stay disconnected until `pagefs pg start`.\n",
-                data.s);
-    return 0;
-}
-
 /* The original may be started next by pg_ctl or systemd, which know nothing of this. */
 static int reconnect(void *root, const char *relative)
 {
@@ -225,7 +215,9 @@ static bool run_briefly(bool (*work)(const char *root), const char *root)
     if (is_late) {
         kill(child, SIGKILL);
         (void)poll(&all, 1, SOON_MS);
-        (void)!pfs_pg_cluster_each(root, NULL, warn_if_disconnected, pfs_path("%s", root).s);
+        fputs("Postgres is left to recover when it is started. If the branch has run as a copy, "
+              "use `pagefs pg start`, which reconnects its subscriptions.\n",
+              stderr);
     }
     close(ends[0]);
     return !is_late;

@@ -251,7 +251,7 @@ pg_stop "$T/pub" immediate
 
 quietly pagefs branch create late
 start late "$dev" && stop late
-fails 1 'could not open .*/nonexistent' "the logging collector's file tells why a start has failed" \
+fails 1 'could not open .*/nonexistent' "the collector's log tells why a start has failed" \
     pagefs pg start main -p "$port" --set logging_collector=on --set hba_file=/nonexistent
 umount_vol "$m"
 says 'reconnects its subscriptions' 'a promotion without a mount says what is left to do' \
