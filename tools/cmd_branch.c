@@ -232,7 +232,8 @@ static void print_reset(const struct cmd_output *o)
     else
         printf(". Its previous state was deleted.\n");
     cmd_print_made(o);
-    cmd_pg_print_timelines(o->reply);
+    cmd_pg_print_timelines(o->reply,
+                           strcmp(pfs_json_string(o->request, "op"), "branch.restore") == 0);
 }
 
 #define KEEP_HELP                                                                                  \
@@ -290,7 +291,7 @@ static void print_promoted(const struct cmd_output *o)
     if (*retired_name)
         printf(". The parent is kept as %s", retired_name);
     puts(".");
-    cmd_pg_print_timelines(o->reply);
+    cmd_pg_print_timelines(o->reply, false);
     if (json_is_false(json_object_get(o->reply, "recovered")))
         puts("If it has run as a copy, start it with `pagefs pg start`, which reconnects its "
              "subscriptions.");

@@ -103,16 +103,20 @@ static void print_lost_slots(const json_t *slots)
         ".\nTheir subscribers would miss rows: create them again, with a new copy of the tables\n");
 }
 
-void cmd_pg_print_timelines(const json_t *reply)
+void cmd_pg_print_timelines(const json_t *reply, bool is_own_past)
 {
     print_lost_slots(json_object_get(reply, "lost_slots"));
     if (!pfs_json_bool(reply, "new_timeline"))
         return;
     printf("Postgres %s a new timeline there%s.\n"
            "Its unlogged tables are empty.\n"
-           "Its standbys need pg_rewind or a new base backup: see TIMELINES in pagefs(7)\n",
+           "%s: see TIMELINES in pagefs(7)\n",
            pfs_json_bool(reply, "recovered") ? "has begun" : "will begin",
-           pfs_json_bool(reply, "recovered") ? "" : ", when it is started and has recovered");
+           pfs_json_bool(reply, "recovered") ? "" : ", when it is started and has recovered",
+           is_own_past
+               ? "Its standbys need pg_rewind or a new base backup"
+               : "Take a new full base backup, also for each standby. pg_rewind and incremental\n"
+                 "backups on an older one may mix two histories");
 }
 
 /* --- stop ------------------------------------------------------------------------------------- */

@@ -23,8 +23,8 @@ int cmd_pg_take_setting(void *settings, const char *text);
 int cmd_pg_delegate(const struct cmd_pg_options *o, const char *op, char **argv);
 
 /* Print for people what pfs_pg_timelines_changed() has done, and what to do about standbys and
- * subscribers. */
-void cmd_pg_print_timelines(const json_t *reply);
+ * subscribers. is_own_past: the new state has no WAL that a copy wrote. */
+void cmd_pg_print_timelines(const json_t *reply, bool is_own_past);
 
 extern const struct cmd cmd_pg_start, cmd_pg_replica, cmd_pg_promote, cmd_pg_on_request;
 

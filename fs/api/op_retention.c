@@ -153,6 +153,8 @@ static int resolve(struct pfs_node *node, const json_t *request, json_t *answer)
     pfs_json_set_uint(answer, "id", point.branch);
     pfs_json_set_lsn(answer, "lsn", point.lsn);
     pfs_json_set_bool(answer, "exact", point.exact);
+    if (point.approximate)
+        pfs_json_set_bool(answer, "approximate", true);
     if (point.cut.ino)
         pfs_json_set_bool(answer, "cut", true);
     if (point.cut_pg_lsn)

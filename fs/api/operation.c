@@ -171,6 +171,8 @@ void pfs_json_set_rounded(json_t *j, const json_t *request, const char *key,
                           const struct pfs_point *point)
 {
     pfs_json_set_bool(j, "rounded", !point->exact);
+    if (point->approximate)
+        pfs_json_set_bool(j, "approximate", true);
     if (!point->exact)
         json_object_set(j, "asked", json_object_get(request, key));
 }

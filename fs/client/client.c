@@ -33,6 +33,17 @@ static int ask_socket(struct pfs_client *c, int dir_fd, const json_t *request, u
     return err;
 }
 
+static bool names_restore_point(const json_t *request)
+{
+    const struct pfs_operation *op = pfs_operation_find(pfs_json_string(request, "op"));
+
+    for (const struct pfs_field *f = op ? op->fields : NULL; f && f->name; f++)
+        if (f->type == PFS_FIELD_POINT &&
+            strstr(pfs_json_string(request, f->name), "restore-point:"))
+            return true;
+    return false;
+}
+
 int pfs_client_ask_holder(struct pfs_client *c, const json_t *request, unsigned timeout_s,
                           bool *held, json_t **reply)
 {
@@ -50,7 +61,12 @@ int pfs_client_ask_holder(struct pfs_client *c, const json_t *request, unsigned 
     if (err)
         return err;
     *held = pfs_volume_dir_holder(volume_dir, holder, sizeof(holder)) == 0;
-    if (*held && !timeout_s && !pfs_control_is_word(pfs_json_string(request, "op")))
+    if (*held && names_restore_point(request))
+        pfs_waiting_for(pfs_mono_ns(), 0,
+                        "the mount (%s) to find the restore point in the WAL; its log shows how "
+                        "far it has read, and Ctrl-C cancels",
+                        holder);
+    else if (*held && !timeout_s && !pfs_control_is_word(pfs_json_string(request, "op")))
         pfs_waiting_for(
             pfs_mono_ns(), 0,
             "the mount (%s); `pagefs status` shows whether safekeepers or the store are missing",

@@ -19,6 +19,11 @@
 #include "base/err.h"
 #include "fs/node/node.h"
 
+/* What to tell the user if a reply has "approximate". */
+#define PFS_APPROXIMATE                                                                            \
+    "This point is only approximate, and may have later commits: Postgres' WAL is damaged there, " \
+    "outside the branch, or was copied in. See EXACT POINTS in pagefs(7)."
+
 struct pfs_client;
 
 /* volume: a path or URL, or NULL, as for pfs_find_volume(). Errors: those of that function; PFS_EIO

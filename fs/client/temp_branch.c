@@ -16,6 +16,7 @@
 
 #include "base/child.h"
 #include "base/clock.h"
+#include "base/json.h"
 #include "base/path.h"
 #include "fs/client/client.h"
 #include "fs/client/locate.h"
@@ -190,6 +191,7 @@ static int ask_or_end(const struct pfs_temp_branch *t, json_t *request, bool (*i
     const uint64_t long_ns = pfs_mono_ns() + ASK_SECONDS * PFS_NS_PER_S;
     struct pfs_wait_notice notice;
     bool ended = false;
+    json_t *reply;
     int ends[2];
     pid_t child;
 
@@ -201,7 +203,9 @@ static int ask_or_end(const struct pfs_temp_branch *t, json_t *request, bool (*i
         setsid(); /* a Ctrl-C must not reach it */
         prctl(PR_SET_PDEATHSIG, SIGKILL);
         pfs_wait_notice_start(&notice, t->tell);
-        answer.err = pfs_client_ask_new(t->volume, request, NULL);
+        answer.err = pfs_client_ask_new(t->volume, request, &reply);
+        if (t->tell && pfs_json_bool(reply, "approximate"))
+            t->tell("%s", PFS_APPROXIMATE);
         snprintf(answer.why, sizeof(answer.why), "%s", answer.err ? pfs_err_message() : "");
         _exit(write(ends[1], &answer, sizeof(answer)) != sizeof(answer));
     }

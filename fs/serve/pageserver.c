@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/bytes.h"
+#include "base/cancel.h"
 #include "base/clock.h"
 #include "base/idle_sockets.h"
 #include "base/log.h"
@@ -57,6 +58,14 @@ struct client {
     bool has_greeted, has_called;
     uint64_t drain_until_ms; /* monotonic; 0: the pageserver isn't ending */
 };
+
+/* A request may search for minutes. One that was interrupted must not change anything after that. */
+static bool has_hung_up(void *conn)
+{
+    struct pollfd fd = {.fd = pfs_conn_fd(conn), .events = POLLRDHUP};
+
+    return poll(&fd, 1, 0) > 0;
+}
 
 static void serve_call(struct client *c, const struct pfs_segment_id *whose,
                        const struct pfs_message *m)
@@ -151,7 +160,9 @@ static void *serve_client(void *arg)
     struct pfs_pageserver *s = c->server;
 
     pfs_answerer_init(&c->answerer, &s->config, s->kept, s->grants, pfs_conn_rights(c->conn));
+    pfs_cancel_if(has_hung_up, c->conn);
     serve_calls(c);
+    pfs_cancel_if(NULL, NULL);
     pfs_answerer_release(&c->answerer);
     free_client(c);
     leave(s);

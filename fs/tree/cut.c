@@ -19,12 +19,13 @@ static int check_holds(struct pfs_tree *tree, bool *holds)
     if (*holds)
         return 0;
     err = pfs_scan_changes_begin(tree->store, &from, &to, tree->config.cut_lsn, head, &scan);
-    if (err)
-        return err;
-    err = pfs_scan_next(scan, &v);
-    pfs_scan_end(scan);
-    *holds = err == PFS_ENOENT;
-    return *holds ? 0 : err;
+    if (!err) {
+        err = pfs_scan_next(scan, &v);
+        pfs_scan_end(scan);
+        *holds = err == PFS_ENOENT;
+    }
+    /* Damage to what was written since must not keep the whole tree from being opened. */
+    return *holds || err == PFS_ECORRUPT ? 0 : err;
 }
 
 /* The first record has the page with the offset, so a crash before any further one does no harm. */

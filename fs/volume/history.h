@@ -50,9 +50,16 @@ struct pfs_target {
 struct pfs_target_found {
     pfs_lsn lsn; /* 0: the history has no cluster whose WAL can be read */
     struct pfs_cut cut;
-    uint64_t pg_lsn; /* with a cut: where the WAL ends */
-    uint64_t record; /* the Postgres LSN of the commit or restore point that was asked for */
+    uint64_t pg_lsn;  /* with a cut: where the WAL ends */
+    uint64_t record;  /* the Postgres LSN of the commit or restore point that was asked for */
+    bool approximate; /* for a time: the WAL of some cluster didn't tell */
 };
+
+/* Whether a search has failed for what the files hold, so that another try would fail, too. */
+static inline bool pfs_target_is_unreadable(int err)
+{
+    return err == PFS_ERANGE || err == PFS_ECORRUPT || err == PFS_ENOENT || err == PFS_ENOTSUP;
+}
 
 /* Errors: PFS_ERANGE the history hasn't that target; PFS_EINVAL several clusters have it;
  * PFS_ECANCELED; those of reading. */

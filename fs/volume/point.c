@@ -8,6 +8,7 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/epoch.h"
+#include "base/log.h"
 #include "base/timetext.h"
 #include "fs/store/marks.h"
 #include "fs/volume/volume_impl.h"
@@ -77,13 +78,12 @@ static int resolve_lsn(struct pfs_volume *vol, const struct pfs_branch_ref *bran
 }
 
 /* Search the application's files in the history up to `last`. found->lsn is 0 if they tell nothing;
- * otherwise *out is set. */
+ * otherwise *out becomes that state. */
 static int find_target(struct pfs_volume *vol, const struct pfs_branch_ref *branch, pfs_lsn last,
                        const struct pfs_target *target, struct pfs_target_found *found,
                        struct pfs_point *out)
 {
     struct pfs_history h = {.volume = vol, .branch = branch->id, .last = last};
-    const bool is_long = target->kind != PFS_TARGET_TIME && target->kind != PFS_TARGET_PG_LSN;
     int err;
 
     *found = (struct pfs_target_found){0};
@@ -93,16 +93,14 @@ static int find_target(struct pfs_volume *vol, const struct pfs_branch_ref *bran
     h.first = pfs_max64(h.first, PFS_LSN_FIRST);
     if (err || h.first > last || (target->kind == PFS_TARGET_TIME && h.first > target->near))
         return err; /* only a snapshot keeps that state */
-    if (is_long)
-        pfs_epoch_pause();
+    pfs_epoch_pause();
     err = vol->config.find_target(&h, target, found);
-    if (is_long)
-        pfs_epoch_resume();
+    pfs_epoch_resume();
     if (err)
         return pfs_context(err, "branch '%s'", branch->name);
-    if (!found->lsn)
-        return 0;
-    err = resolve_lsn(vol, branch, found->lsn, out);
+    if (found->lsn)
+        err = resolve_lsn(vol, branch, found->lsn, out);
+    out->approximate = found->approximate;
     out->cut = found->cut;
     out->cut_pg_lsn = found->pg_lsn;
     return err;
@@ -285,7 +283,12 @@ static int resolve_target(struct pfs_volume *vol, const struct pfs_branch_ref *b
     if (!err || !is_marked)
         err = find_target(vol, branch, head, target, &found, out);
     *record = found.record;
-    if (!err && !found.lsn) { /* WAL without a cluster: the marks tell how far it was written */
+    if (pfs_target_is_unreadable(err) && is_lsn && is_marked && !target->dir && !target->within) {
+        pfs_log_info("volume", "a point is only approximate: %s", pfs_err_message());
+        err = resolve_lsn(vol, branch, target->near, out);
+        out->approximate = true;
+    } else if (!err &&
+               !found.lsn) { /* WAL without a cluster: the marks tell how far it was written */
         if (!is_lsn)
             return pfs_fail(PFS_ERANGE, "branch '%s' has no Postgres cluster with its WAL%s%s",
                             branch->name, target->dir ? " in " : "",
@@ -295,6 +298,7 @@ static int resolve_target(struct pfs_volume *vol, const struct pfs_branch_ref *b
                 PFS_ERANGE, "branch '%s' has no Postgres WAL up to %s: its pg_wal ends at %s",
                 branch->name, pfs_lsn_print(target->value).s, pfs_lsn_print(last.pg_lsn).s);
         err = resolve_lsn(vol, branch, target->near, out);
+        out->approximate = true;
     }
     out->exact = true;
     out->forever = target->kind != PFS_TARGET_RESTORE_POINT; /* its name may be used again */
@@ -313,7 +317,7 @@ static int resolve_at_primary(struct pfs_volume *vol, const struct pfs_branch_re
 
     while (!err && !target->within && (branch = pfs_catalog_branch(c, branch->replaced)) &&
            *branch->name && resolve_target(vol, branch, target, &same, &earlier) == 0 &&
-           same == record)
+           same == record && earlier.approximate <= out->approximate)
         *out = earlier;
     pfs_volume_catalog_put(vol, c);
     return err;

@@ -149,6 +149,7 @@ struct pfs_point {
     pfs_lsn lsn;  /* PFS_LSN_MAX: the current head */
     bool exact;   /* false: the requested point wasn't the end of a record, and was rounded down */
     bool forever; /* it always means the same: an LSN, a snapshot, a time that has passed */
+    bool approximate;    /* a cluster's WAL didn't tell it, so it may have later commits */
     struct pfs_cut cut;  /* it lies within the write that ends at lsn */
     uint64_t cut_pg_lsn; /* where Postgres' WAL ends by that cut, if that is known; or 0 */
 };
@@ -157,7 +158,7 @@ struct pfs_point {
  * 5min, 2h, 3d, 1w), BRANCH@pg:LSN, BRANCH@xid:N, BRANCH@before-xid:N, BRANCH@restore-point:NAME.
  * The last four may begin with /DIR: to name a cluster. BRANCH may be omitted for the default
  * branch. TIME is ISO 8601, in UTC if it has no zone; a blank may replace the T. LSN is 0/16B3748
- * or 0-16B3748. A search for a transaction or a restore point may be long: it can be canceled, and
+ * or 0-16B3748. A search of the WAL may be long: it can be canceled, and
  * pauses the caller's request (base/epoch.h). Errors: PFS_ECANCELED;
  * PFS_ENOENT no such branch or snapshot (the message lists the existing ones); PFS_EINVAL malformed
  * (with what is understood); PFS_ERANGE (with the readable range of LSNs and times). */

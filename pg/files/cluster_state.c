@@ -229,7 +229,9 @@ static int look(struct pfs_pg_cluster_state *s)
         return err;
     take_xids(s, control);
     err = pfs_pg_find_wal(s->tree, of->data, &s->wal_dir);
-    if (err || !s->wal_dir || (err = find_newest_timeline(s)) || (err = open_first_segment(s)) ||
+    if (!err && !s->wal_dir)
+        return pfs_named_has(s->tree, of->data, "postmaster.pid", &s->lacks_wal);
+    if (err || (err = find_newest_timeline(s)) || (err = open_first_segment(s)) ||
         (err = pfs_named_has(s->tree, of->data, "postmaster.pid", &s->runs)) ||
         (err = pfs_named_has(s->tree, of->data, "backup_label", &is_backup)))
         return err;

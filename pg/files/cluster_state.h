@@ -15,8 +15,9 @@ struct pfs_pg_lifetime {
 
 struct pfs_pg_cluster_state {
     const struct pfs_pg_lifetime *of;
-    bool exists; /* with the WAL of its last checkpoint. If not, nothing below is valid. */
-    bool runs;   /* a server is writing it, or was when it crashed */
+    bool lacks_wal; /* a server runs, whose pg_wal is outside the branch */
+    bool exists;    /* with the WAL of its last checkpoint. If not, nothing below is valid. */
+    bool runs;      /* a server is writing it, or was when it crashed */
     struct pfs_pg_control control;
     uint64_t next_xid;            /* at its last checkpoint, with the epoch; 0: not known */
     struct pfs_pg_wal_source wal; /* of the newest timeline */

@@ -4,6 +4,7 @@
 
 #include "base/array.h"
 #include "base/bytes.h"
+#include "base/log.h"
 #include "base/path.h"
 #include "pg/files/pgfiles.h"
 #include "pg/files/wal_places.h"
@@ -108,6 +109,8 @@ static int find_in(const struct pfs_history *h, uint64_t dir, pfs_lsn state,
     *out = (struct range){0};
     if (!err && w.last.exists)
         err = find_range(&w, target, out);
+    else if (!err && w.last.lacks_wal && target->kind == PFS_TARGET_TIME)
+        err = pfs_fail(PFS_ENOENT, "a server's WAL isn't in the branch");
     pfs_pg_wal_history_close(&w);
     return err;
 }
@@ -152,6 +155,7 @@ struct choice {
     struct range range;  /* for a time: of all clusters together */
     unsigned n;          /* clusters that have the target */
     struct pfs_path why; /* one hasn't; "": all have */
+    bool approximate;    /* for a time: one didn't tell */
 };
 
 static int take_range(struct choice *c, struct range *r)
@@ -196,7 +200,12 @@ static int ask_cluster(const struct pfs_history *h, uint64_t dir, pfs_lsn state,
     }
     if (!err && range.first)
         err = take_range(c, &range);
-    if (err != PFS_ERANGE || is_time)
+    if (is_time && pfs_target_is_unreadable(err)) {
+        pfs_log_info("volume", "a point is only approximate: %s", pfs_err_message());
+        c->approximate = true;
+        return 0;
+    }
+    if (err != PFS_ERANGE)
         return err;
     if (!*c->why.s)
         c->why = pfs_path("%s", pfs_err_message());
@@ -230,5 +239,6 @@ int pfs_pg_points_find(const struct pfs_history *h, const struct pfs_target *tar
     *out = c.range.last;
     if (is_time && c.n > 0 && pfs_max64(target->near, c.range.first) < out->lsn)
         *out = (struct pfs_target_found){.lsn = pfs_max64(target->near, c.range.first)};
+    out->approximate = c.approximate;
     return !err && c.n == 0 && *c.why.s ? pfs_fail(PFS_ERANGE, "%s", c.why.s) : err;
 }

@@ -13,9 +13,10 @@
 
 #define CHUNK_BYTES (128 << 10) /* read at once, at most: whole pages of one segment */
 #define KEPT_BYTES  8192 /* of a record, unless it is a transaction's; the rest is only checked */
-#define RECORD_MAX  (1 << 30) /* Postgres reads no longer ones */
-#define END         1         /* a result: the WAL ends here */
-#define ABANDONED   2         /* a result: a crash cut this record short, and the WAL goes on */
+#define KEPT_MAX    (64 << 20) /* of a transaction's: millions of subtransactions or tables */
+#define HEAD_BYTES  48         /* are kept of any record: up to the tablespace of its first page */
+#define END         1          /* a result: the WAL ends here */
+#define ABANDONED   2          /* a result: a crash cut this record short, and the WAL goes on */
 
 #define PAGE_HEADER_BYTES    20
 #define SEGMENT_HEADER_BYTES 16
@@ -43,7 +44,7 @@ static int reader_init(struct reader *r, const struct pfs_pg_wal_source *source)
 {
     assert(pfs_pg_wal_shape_is_valid(&source->shape));
     *r = (struct reader){.shape = source->shape, .source = source, .chunk = malloc(CHUNK_BYTES)};
-    pfs_buf_init(&r->record, RECORD_MAX);
+    pfs_buf_init(&r->record, KEPT_MAX);
     return r->chunk ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
 }
 
@@ -138,8 +139,9 @@ static int continue_record(struct reader *r, uint32_t rest_bytes)
 
 static bool keeps_all(const struct reader *r, uint32_t len_bytes)
 {
-    return len_bytes <= KEPT_BYTES || r->record.len < sizeof(struct record_header) ||
-           r->record.data[offsetof(struct record_header, manager)] == PFS_PG_TRANSACTIONS;
+    return len_bytes <= KEPT_BYTES ||
+           (len_bytes <= KEPT_MAX &&
+            r->record.data[offsetof(struct record_header, manager)] == PFS_PG_TRANSACTIONS);
 }
 
 /* Read the record at r->at. *crc is the checksum of what follows its header. */
@@ -158,7 +160,8 @@ static int read_bytes(struct reader *r, uint32_t len_bytes, uint32_t *crc)
             return err;
         from = r->chunk + (r->at - r->chunk_lsn);
         n = (uint32_t)pfs_min64(len_bytes - done, page_bytes - r->at % page_bytes);
-        if (keeps_all(r, len_bytes) && (err = pfs_buf_add(&r->record, from, n)))
+        if ((done < HEAD_BYTES || keeps_all(r, len_bytes)) &&
+            (err = pfs_buf_add(&r->record, from, n)))
             return err;
         of_header = done < header_bytes ? pfs_min64(n, header_bytes - done) : 0;
         *crc = pfs_crc32c(*crc, from + of_header, n - of_header);
@@ -180,6 +183,22 @@ static void find_main_data(const unsigned char *bytes, struct pfs_pg_record *rec
         return;
     record->data = bytes + at;
     record->data_bytes = record->len_bytes - at;
+}
+
+/* The header of a page has 4 bytes, 5 or 7 more with an image, and then the tablespace and the
+ * database. Which flags mean the 7 depends on the version, so try both. */
+static bool is_of_shared_catalog(const struct pfs_buf *record)
+{
+    enum { AT = sizeof(struct record_header), HAS_IMAGE = 0x10 };
+    static const uint32_t shared[2] = {1664, 0}; /* pg_global, and no database */
+    const unsigned char *page = record->data + AT;
+
+    if (record->len < HEAD_BYTES || page[0] != 0)
+        return false;
+    if (!(page[1] & HAS_IMAGE))
+        return memcmp(page + 4, shared, sizeof(shared)) == 0;
+    return memcmp(page + 9, shared, sizeof(shared)) == 0 ||
+           memcmp(page + 11, shared, sizeof(shared)) == 0;
 }
 
 static int read_record(struct reader *r, struct pfs_pg_record *out)
@@ -207,6 +226,7 @@ static int read_record(struct reader *r, struct pfs_pg_record *out)
     out->type = (unsigned)header.manager << 8 | (header.info & 0xF0u);
     if (keeps_all(r, out->len_bytes))
         find_main_data(r->record.data, out);
+    out->is_shared = is_of_shared_catalog(&r->record);
     r->previous = out->lsn;
     out->end = pfs_round_up(r->at, r->shape.align_bytes);
     out->next = out->type == PFS_PG_SWITCH ? pfs_round_up(r->at, r->shape.segment_bytes) : out->end;

@@ -40,6 +40,7 @@ enum pfs_pg_record_type {
     PFS_PG_SWITCH = 0 << 8 | 0x40, /* the rest of the segment is unused */
     PFS_PG_RESTORE_POINT = 0 << 8 | 0x70,
     PFS_PG_TABLESPACE_CREATE = 5 << 8 | 0x00,
+    PFS_PG_HEAP_INPLACE = 10 << 8 | 0x70, /* changes a row for good, even without a commit */
 };
 
 struct pfs_pg_record {
@@ -47,9 +48,10 @@ struct pfs_pg_record {
     pfs_lsn end;  /* behind its last byte, aligned */
     pfs_lsn next; /* where a walk goes on: the same, except after a switch */
     uint32_t len_bytes, xid;
-    unsigned type; /* as in enum pfs_pg_record_type */
-    /* The main data of a record that refers to no page, and is a transaction's or has at most
-     * 8 KiB. Otherwise NULL. */
+    unsigned type;  /* as in enum pfs_pg_record_type */
+    bool is_shared; /* its first page is of a catalog that all databases share */
+    /* The main data of a record that refers to no page, and has at most 8 KiB, or 64 MiB if it is
+     * a transaction's. Otherwise NULL. */
     const unsigned char *data;
     size_t data_bytes;
 };

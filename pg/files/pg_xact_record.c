@@ -4,6 +4,7 @@
 
 #define KIND_MASK      0x70
 #define HAS_FLAGS      0x80
+#define FORCED         (UINT32_C(1) << 31)
 #define US_UNTIL_2000  INT64_C(946684800000000)
 #define LAYOUT_LONG_ID 1800 /* from here on, statistics have ids of 64 bits */
 
@@ -66,6 +67,7 @@ int pfs_pg_xact_decode(const struct pfs_pg_record *record, uint32_t layout, stru
     out->time_ns = (time_us + US_UNTIL_2000) * 1000;
     if (record->type & HAS_FLAGS)
         take(&c, &flags, sizeof(flags));
+    out->is_forced = flags & FORCED;
     if (flags & DATABASE)
         take(&c, NULL, 8);
     if (flags & SUBXIDS) {

@@ -16,6 +16,7 @@
 
 struct pfs_pg_xact {
     bool commits;     /* or it is rolled back */
+    bool is_forced;   /* to the disk at once, as it has made or removed directories */
     uint64_t time_ns; /* since 1970 */
     uint32_t xid;     /* also of a prepared one */
     uint32_t n_subxids;

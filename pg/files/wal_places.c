@@ -5,6 +5,9 @@
 
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "base/log.h"
+#include "base/path.h"
+#include "base/waiting.h"
 #include "pg/files/pg_xact_record.h"
 
 #define DONE 1 /* ends a walk */
@@ -12,6 +15,8 @@
 #define CHECKPOINT_TIME_AT 64 /* in the data of its record: seconds since 1970 */
 #define NAME_AT            8  /* in the data of a restore point */
 #define NAME_BYTES         63
+#define LAYOUT_DROP_LIST   1300 /* from here on, dropping a database lists its tablespaces */
+#define TELL_NS            (5 * PFS_NS_PER_S)
 #define HEADERS_BYTES      40 /* of a page, at most */
 
 struct walk {
@@ -21,7 +26,8 @@ struct walk {
     pfs_lsn until;    /* no record from here on matters */
     pfs_lsn near_end; /* for a time: the end of the WAL in the state near it */
     pfs_lsn end;      /* of out->record */
-    bool is_rolled_back;
+    pfs_lsn reached;  /* for a time: the `next` of the last record that was read */
+    bool is_rolled_back, is_forced;
     /* A primary may write a commit well after its time. A standby has what it had then. */
     bool looks_ahead;
     /* For a time: the first record after the last commit, and whether a database was made or
@@ -30,10 +36,9 @@ struct walk {
     bool has_database;
 };
 
-static int walk_from(struct pfs_pg_wal_history *w, pfs_lsn from, pfs_pg_record_cb *cb,
-                     struct walk *walk)
+static int walk_from(struct pfs_pg_wal_history *w, pfs_lsn from, pfs_pg_record_cb *cb, void *ctx)
 {
-    const int err = pfs_pg_wal_read(&w->wal, from, cb, walk);
+    const int err = pfs_pg_wal_read(&w->wal, from, cb, ctx);
 
     return err == DONE || err == PFS_ENOENT ? 0 : err;
 }
@@ -68,6 +73,7 @@ static int see_time(void *ctx, const struct pfs_pg_record *record)
 
     if (err)
         return err;
+    walk->reached = record->next;
     if (record->lsn >= walk->near_end &&
         (!walk->looks_ahead || is_later_checkpoint(record, walk->target->value)))
         return DONE;
@@ -111,7 +117,10 @@ static int find_time(struct pfs_pg_wal_history *w, struct walk *walk)
     if ((err = end_in(w, w->life.history.first, &from, &is_primary)) ||
         (err = end_in(w, target->near, &walk->near_end, &walk->looks_ahead)) || !from)
         return err;
+    walk->reached = from;
     err = walk_from(w, from, see_time, walk);
+    if (!err && !walk->out->out_lsn && walk->reached < walk->near_end)
+        return pfs_fail(PFS_ECORRUPT, "its WAL is damaged near %s", pfs_lsn_print(walk->reached).s);
     /* DROP DATABASE removes its files before it commits, so leave out all that it has done. */
     if (walk->has_database && walk->out->out_lsn) {
         walk->out->out_lsn = walk->open_lsn;
@@ -199,9 +208,82 @@ static int see_xid(void *ctx, const struct pfs_pg_record *record)
     if (err || !pfs_pg_xact_has(&xact, (uint32_t)walk->target->value))
         return err;
     walk->is_rolled_back = !xact.commits;
+    walk->is_forced = xact.is_forced;
     walk->out->record = record->lsn;
     walk->end = record->end;
     return DONE;
+}
+
+/* DROP DATABASE marks the database as invalid, forgets its buffers and removes its files, all
+ * before it commits. The mark may come before the transaction has a number. */
+struct drop {
+    uint32_t xid, layout;
+    pfs_lsn commit;
+    pfs_lsn first;       /* the transaction's first record */
+    pfs_lsn mark;        /* the last one before that; 0: there is none, or it comes later */
+    pfs_lsn last_commit; /* of another transaction */
+    bool drops;
+};
+
+static bool drops_database(const struct pfs_pg_record *record, uint32_t layout)
+{
+    /* Since Postgres 15 there is a second kind for creating one, with two numbers as its data. */
+    return record->type >> 8 == PFS_PG_DATABASES && (record->type & 0xFF) != 0 &&
+           (layout < LAYOUT_DROP_LIST || record->data_bytes > 2 * sizeof(uint32_t));
+}
+
+static int see_drop(void *ctx, const struct pfs_pg_record *record)
+{
+    struct drop *d = ctx;
+    const bool is_own = record->xid == d->xid;
+    const bool is_mark = record->type == PFS_PG_HEAP_INPLACE && record->is_shared;
+    struct pfs_pg_xact xact = {0};
+    int err = 0;
+
+    if (record->lsn >= d->commit)
+        return DONE;
+    if (is_own && !d->first)
+        d->first = record->lsn;
+    if (is_mark && is_own)
+        d->mark = 0; /* that was another's: VACUUM changes the same rows in place */
+    else if (is_mark && !record->xid && !d->first)
+        d->mark = record->lsn;
+    d->drops |= is_own && drops_database(record, d->layout);
+    if (pfs_pg_xact_is_end(record))
+        err = pfs_pg_xact_decode(record, d->layout, &xact);
+    if (xact.commits)
+        d->last_commit = record->lsn;
+    return err;
+}
+
+static int has_begun(struct pfs_pg_cluster_state *s, uint64_t xid, bool *out)
+{
+    *out = s->next_xid > xid;
+    return 0;
+}
+
+/* If the transaction drops a database, move walk->until to where that is still whole. */
+static int spare_database(struct pfs_pg_wal_history *w, uint64_t xid, struct walk *walk)
+{
+    struct drop d = {.xid = (uint32_t)xid, .layout = walk->layout, .commit = walk->out->record};
+    struct pfs_pg_cluster_state s = {0};
+    pfs_lsn state, from;
+    int err = pfs_pg_wal_history_first(w, has_begun, xid, &state);
+
+    if (!err && state)
+        err = pfs_pg_wal_history_before(w, state, &s);
+    from = state ? s.control.redo : w->last.control.redo;
+    pfs_pg_cluster_state_close(&s);
+    if (err || (err = walk_from(w, from, see_drop, &d)) || !d.drops)
+        return err;
+    walk->until = d.mark ? d.mark : d.first;
+    if (d.last_commit < walk->until)
+        return 0;
+    return pfs_fail(PFS_ERANGE,
+                    "transaction %" PRIu64 " drops a database, whose files go before the commit, "
+                    "and others have committed meanwhile. The last point with that database, and "
+                    "without their commits, is @pg:%s",
+                    walk->target->value, pfs_lsn_print(walk->until).s);
 }
 
 /* A number of 32 bits stands for the transaction nearest to the newest. */
@@ -249,7 +331,9 @@ static int find_xid(struct pfs_pg_wal_history *w, struct walk *walk)
                         "Ask Postgres: SELECT pg_xact_status('%" PRIu64 "')",
                         asked, xid);
     walk->until = walk->target->kind == PFS_TARGET_XID ? walk->end : walk->out->record;
-    return find_around(w, walk);
+    if (walk->target->kind == PFS_TARGET_BEFORE_XID && walk->is_forced)
+        err = spare_database(w, xid, walk);
+    return err ? err : find_around(w, walk);
 }
 
 /* --- a restore point -------------------------------------------------------------------------- */
@@ -269,9 +353,25 @@ static int see_name(void *ctx, const struct pfs_pg_record *record)
     return 0;
 }
 
+/* Tell the user of this process, and every few seconds the log, how far the search has come. */
+static void tell_progress(uint64_t began_ns, uint64_t *told_ns, pfs_lsn from, uint64_t read_bytes)
+{
+    const struct pfs_path what = pfs_path("the search for a restore point, which has read %" PRIu64
+                                          " MiB of WAL, back to %s",
+                                          read_bytes >> 20, pfs_lsn_print(from).s);
+
+    pfs_waiting_for(began_ns, 0, "%s", what.s);
+    if (pfs_mono_ns() - *told_ns < TELL_NS)
+        return;
+    *told_ns = pfs_mono_ns();
+    pfs_log_info("volume", "a request waits for %s", what.s);
+}
+
 /* Only the WAL knows the name. Read it backwards, from one checkpoint to the one before. */
 static int find_name(struct pfs_pg_wal_history *w, struct walk *walk)
 {
+    const uint64_t began_ns = pfs_mono_ns();
+    uint64_t told_ns = began_ns;
     pfs_lsn from = w->last.control.redo;
     int err = 0;
 
@@ -279,13 +379,16 @@ static int find_name(struct pfs_pg_wal_history *w, struct walk *walk)
         return pfs_fail(PFS_ERANGE, "the name of a restore point has at most %d bytes", NAME_BYTES);
     for (walk->until = PFS_LSN_MAX; !err && from < walk->until;) {
         err = walk_from(w, from, see_name, walk);
-        if (!err && walk->out->record) {
-            walk->until = walk->end;
-            return find_around(w, walk);
-        }
+        if (err || walk->out->record)
+            break;
+        tell_progress(began_ns, &told_ns, from, w->last.control.redo - from);
         walk->until = from;
-        if (!err)
-            err = redo_before(w, from, &from);
+        err = redo_before(w, from, &from);
+    }
+    pfs_waiting_over();
+    if (!err && walk->out->record) {
+        walk->until = walk->end;
+        return find_around(w, walk);
     }
     return err ? err
                : pfs_fail(PFS_ERANGE,

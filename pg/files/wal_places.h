@@ -19,6 +19,7 @@ struct pfs_pg_wal_place {
  *   history must begin shortly before it.
  * - An LSN lies behind the last record that ends at or before it.
  * - A transaction's number may lack the epoch, and may be a subtransaction's.
+ * - The point before a transaction that drops a database lies before all that it has done.
  * - Of several restore points with one name, the latest is meant.
  * Errors: PFS_ERANGE the WAL hasn't the target; PFS_ECANCELED; those of reading. */
 int pfs_pg_wal_place_find(struct pfs_pg_wal_history *w, const struct pfs_target *target,

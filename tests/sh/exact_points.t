@@ -172,6 +172,10 @@ q 'create database d' && q checkpoint
 files=$(sql "$port" "select 'base/' || oid from pg_database where datname = 'd'")
 before=$(sql "$port" 'drop database d' -c 'insert into p default values' -c "$clock")
 ok 'a time before DROP DATABASE has its files' test -e "$m/snapshots/main@$before/pg/$files/1259"
+dropper=$(($(q 'select txid_current()') - 1))
+q checkpoint
+outputs '... and the point before it has the database' d \
+    pagefs psql "main@before-xid:$dropper" -XAt -d d -c 'select current_database()'
 fails 1 'was rolled back' 'one that was rolled back' branch "main@xid:$aborted"
 fails 1 "hasn't begun" 'one that is yet to come' branch "main@xid:$((aborted + 1000))"
 fails 1 'not the number of a transaction' 'no number' branch main@xid:-1
@@ -209,13 +213,18 @@ m=$T/m1 PAGEFS_VOLUME=$T/m1
 pg_start "$m/branches/main/pg" "$port" max_wal_size=1GB || bail 'no server'
 fails 1 'older than' 'what was committed before a cluster was copied in is no point' \
     branch "main@xid:$one"
+tells 0 'only approximate' '... and its LSNs say that they are not exact' \
+    pagefs branch create copied --from "main@pg:$lsn"
 marked "$port"
 pg_stop "$m/branches/main/pg"
+stopped=$(date -u +%FT%T.%NZ)
 pagefs branch create a --from "main@$time" >"$T/.out"
 is "$(last_commit "main@before-xid:$two") $(last_commit - "$m/branches/a/pg")" "$low $low" \
     'a state is exact there, and a branch that is only read'
 pg_start "$m/branches/a/pg" "$port" || bail 'no server'
 is "$(q 'select count(*) from t')" 1 '... and when it is written'
 pg_stop "$m/branches/a/pg"
+is "$(last_commit "a@$time")" "$low" 'a branch has the time that it was made from'
+fails 1 'from an older state' '... but not what its parent did after that' branch "a@$stopped"
 
 done_testing

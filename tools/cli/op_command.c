@@ -291,6 +291,8 @@ void cmd_print_made(const struct cmd_output *o)
     if (pfs_json_bool(o->reply, "rounded"))
         printf("%s lies within a record, so this is the state before that record.\n",
                *asked ? asked : "The point");
+    if (pfs_json_bool(o->reply, "approximate"))
+        fputs(PFS_APPROXIMATE "\n", stderr);
     if (ns)
         printf("It expires %s, at %s.\n", pfs_when(ns, pfs_wall_ns()).s, pfs_time(ns).s);
 }
