@@ -222,6 +222,8 @@ static int check_all(struct promotion *pr)
     if (!err)
         err = pfs_pg_catch_up_check(&pr->replica, pr->root.s, &pr->primary, pr->primary_root.s,
                                     is_here, PATIENCE_MS);
+    if (!err) /* its next start replays the WAL from here */
+        (void)!pfs_pg_sql_once(&pr->replica, &pr->standby, "checkpoint", NULL, 0);
     if (!err)
         err = prepare_slots(pr);
     return err ? pfs_context(err, "the primary keeps running, since the replica can't take over")
@@ -321,8 +323,8 @@ static int start_new(const struct promotion *pr, const struct pfs_pg_settings *k
 {
     struct pfs_pg_options o = *pr->options, plain = o;
     struct pfs_path why;
-    int err =
-        pfs_pg_server_stop(pr->standby.pid, SIGINT, 300); /* the path of its files has changed */
+    /* The path of its files has changed, so an orderly shutdown would end in a panic. */
+    int err = pfs_pg_server_stop(pr->standby.pid, SIGQUIT, 300);
 
     if (err || (err = pfs_pg_place_refresh(pr->place)))
         return err;

@@ -22,7 +22,7 @@
 #define EARLY       STAGE "/early" /* segments that were copied while the primary ran */
 #define SPARE_SLOTS 10             /* the default of max_replication_slots */
 
-/* Copying WAL is about so much faster than replaying it; and a cold start is worth some segments. */
+/* A guess: replay costs four times as much as copying, and a cold start as much as 16 segments. */
 #define REPLAY_COST   4
 #define COLD_SEGMENTS 16
 

@@ -35,7 +35,7 @@ struct pfs_pg_handover {
 int pfs_pg_slots_prepare(struct pfs_pg_handover *h) PFS_MUST_USE;
 
 /* Stage the persistent slots of a fenced primary, in place of any that were staged before. That is
- * durable with the heir's next sync. *declined: nothing was done, since copying their WAL would take
+ * durable with the heir's next sync. *declined: none were, since copying their WAL would take
  * longer than a recovery of the primary. Errors: those of files. */
 int pfs_pg_slots_stage(const struct pfs_pg_handover *h, bool *declined) PFS_MUST_USE;
 
