@@ -33,7 +33,8 @@ by_tcp() { log_in nobody "$1" -h 127.0.0.1; }
 start mine
 outputs "the application's role and password" app by_tcp app
 PGPASSWORD=wrong fails 2 'password authentication failed' '... but no other' by_tcp app
-is "$(log_in postgres postgres -c 'show listen_addresses' | tail -n1)" localhost '... and only on loopback'
+is "$(log_in postgres postgres -c 'show listen_addresses' | tail -n1)" localhost \
+    '... and only on loopback'
 PGPASSWORD='' outputs 'a user without a grant logs in by peer' bin log_in bin bin
 fails 2 'Peer authentication failed' '... which is all that the socket takes' log_in nobody app
 quietly pagefs pg stop mine

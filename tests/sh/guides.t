@@ -85,7 +85,8 @@ before=$(began 5440)
 # shellcheck disable=SC2016 # for the shell there
 there 'kill -9 $(sed -n s/^pid=//p volume/lock)'
 is "$(began 5440)" "$before" "the mount's process is killed: the server goes on"
-read -r worker supervisor < <(there 'pagefs status -jV /srv/pg' | jq -r '"\(.pid) \(.supervisor.pid)"')
+read -r worker supervisor < <(there 'pagefs status -jV /srv/pg' |
+    jq -r '"\(.pid) \(.supervisor.pid)"')
 there "kill -9 $supervisor $worker"
 is_back() { both_run && test "$(began 5440)" != "$before"; }
 ok '... with its supervisor: mount and servers come back' wait_for 180 is_back || give_up

@@ -123,7 +123,8 @@ PGDATABASE=sink ok '... a subscription gets each row once' \
     wait_for 120 gives "$port" 'select sum(n) from t' 7
 touch "$T/open" && sql "$port" 'select from pg_switch_wal()'
 ok '... WAL that waited is archived' wait_for 180 test -e "$T/archive/${unsent%.ready}"
-like "$said" "$T/v $T/new-db pagefs [^ ]*idle=77,branch=main,[^ ]*supervise.*/etc/fstab.*systemctl enable" \
+like "$said" \
+    "$T/v $T/new-db pagefs [^ ]*idle=77,branch=main,[^ ]*supervise.*/etc/fstab.*systemctl enable" \
     '... and tells what the next boot needs'
 like "$said" 'pagefs-postgres@[^ ]*-new\\x2ddb' '... with the names that systemd expects'
 pg_stop "$T/standby" immediate
