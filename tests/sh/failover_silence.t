@@ -55,10 +55,16 @@ client_check '... they are back'
 settle
 
 victim=$primary
-ask "${standbys[0]}" "alter system set recovery_min_apply_delay = '1h'"
+# Its replay waits for a lock, for as long as this session lives.
+ask "${standbys[0]}" "alter system set max_standby_streaming_delay = -1"
 ask "${standbys[0]}" 'select pg_reload_conf()' >"$T/.out"
+ask "$primary" 'create table held ()'
+wait_for 60 holds "${standbys[0]}" "to_regclass('held') is not null"
+spawn ask "${standbys[0]}" 'lock held in access share mode; select pg_sleep(3600)'
+wait_for 60 holds "${standbys[0]}" "count(*) = 1 from pg_stat_activity where wait_event = 'PgSleep'"
+ask "$primary" 'drop table held'
 wait_for 60 holds "${standbys[0]}" \
-    "count(*) = 1 from pg_stat_activity where wait_event = 'RecoveryApplyDelay'"
+    "count(*) = 1 from pg_stat_activity where wait_event_type = 'Lock'"
 goes_on
 signal_part KILL "$victim" host
 client_check 'the standby is too slow'
