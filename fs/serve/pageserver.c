@@ -59,7 +59,7 @@ struct client {
     uint64_t drain_until_ms; /* monotonic; 0: the pageserver isn't ending */
 };
 
-/* A request may search for minutes. One that was interrupted must not change anything after that. */
+/* A request may search for minutes. If it is interrupted meanwhile, it must change nothing. */
 static bool has_hung_up(void *conn)
 {
     struct pollfd fd = {.fd = pfs_conn_fd(conn), .events = POLLRDHUP};

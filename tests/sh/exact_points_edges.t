@@ -39,7 +39,9 @@ checkpointer=$(q "select pid from pg_stat_activity where backend_type = 'checkpo
 kill -STOP "$checkpointer"
 spawn sql "$port" 'drop database d'
 dropping=$!
-dropper() { q "select backend_xid from pg_stat_activity where wait_event ~ '^Checkpoint'" | grep .; }
+dropper() {
+    q "select backend_xid from pg_stat_activity where wait_event ~ '^Checkpoint'" | grep .
+}
 wait_for 60 dropper && xid=$(dropper)
 add 16 >"$T/.out"
 kill -CONT "$checkpointer"
