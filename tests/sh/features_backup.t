@@ -129,6 +129,7 @@ upgrade() {
     (cd "$T/b" && runuser -u postgres -- "$PGBIN/pg_upgrade" --link -b "$PGBIN" -B "$PGBIN" \
         -d "$B/next/data" -D "$B/next/new" -o '-c archive_mode=off' -p "$second" -P "$second")
 }
+! mountpoint -q "$PGBIN/psql" || umount "$PGBIN/psql" # it wants the psql of its own version
 ok 'pg_upgrade --link on a branch' upgrade
 quietly pagefs pg start next -p "$second" && keep "$B/next/new"
 sql "$second" "delete from t where what <> 'first'" && sql "$second" checkpoint
