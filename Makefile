@@ -56,7 +56,7 @@ TESTLIB := $(OUT)/libtest.a
 # ---- sources -----------------------------------------------------------------------------------
 ROOMS    := base wal net consensus consensus/link consensus/client consensus/safekeeper objstore \
     fs/store fs/tree fs/volume pg/files fs/remote fs/serve fs/node fs/api fs/mount fs/client \
-    pg/server pg/ha
+    pg/server pg/ha pg/history
 LIB_SRC  := $(sort $(wildcard $(ROOMS:%=%/*.c)))
 PROGRAMS := $(patsubst tools/%.c,%,$(wildcard tools/pagefs.c tools/mount.pagefs.c tools/pagefs-*.c))
 CMD_SRC  := $(sort $(filter-out $(PROGRAMS:%=tools/%.c),$(wildcard tools/*.c tools/*/*.c)))
