@@ -23,7 +23,7 @@ static void fill_tables(void)
     }
 }
 
-uint32_t pfs_crc32c(uint32_t crc, const void *bytes, size_t len_bytes)
+uint32_t pfs_crc32c_by_tables(uint32_t crc, const void *bytes, size_t len_bytes)
 {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
     const unsigned char *at = bytes;
@@ -41,4 +41,34 @@ uint32_t pfs_crc32c(uint32_t crc, const void *bytes, size_t len_bytes)
     for (; len_bytes > 0; at++, len_bytes--)
         crc = crc >> 8 ^ tables[0][(crc ^ *at) & 0xFF];
     return ~crc;
+}
+
+#ifdef __x86_64__
+__attribute__((target("sse4.2"))) static uint32_t by_processor(uint32_t crc, const void *bytes,
+                                                               size_t len_bytes)
+{
+    const unsigned char *at = bytes;
+    uint64_t wide = ~crc;
+
+    for (; len_bytes >= 8; at += 8, len_bytes -= 8)
+        wide = __builtin_ia32_crc32di(wide, pfs_get64(at));
+    crc = (uint32_t)wide;
+    if (len_bytes >= 4) {
+        crc = __builtin_ia32_crc32si(crc, pfs_get32(at));
+        at += 4;
+        len_bytes -= 4;
+    }
+    for (; len_bytes > 0; at++, len_bytes--)
+        crc = __builtin_ia32_crc32qi(crc, *at);
+    return ~crc;
+}
+#endif
+
+uint32_t pfs_crc32c(uint32_t crc, const void *bytes, size_t len_bytes)
+{
+#ifdef __x86_64__
+    if (__builtin_cpu_supports("sse4.2"))
+        return by_processor(crc, bytes, len_bytes);
+#endif
+    return pfs_crc32c_by_tables(crc, bytes, len_bytes);
 }

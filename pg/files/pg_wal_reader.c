@@ -12,11 +12,12 @@
 #include "pg/files/pg_segments.h"
 
 #define CHUNK_BYTES (128 << 10) /* read at once, at most: whole pages of one segment */
-#define KEPT_BYTES  8192 /* of a record, unless it is a transaction's; the rest is only checked */
-#define KEPT_MAX    (64 << 20) /* of a transaction's: millions of subtransactions or tables */
-#define HEAD_BYTES  48         /* are kept of any record: up to the tablespace of its first page */
-#define END         1          /* a result: the WAL ends here */
-#define ABANDONED   2          /* a result: a crash cut this record short, and the WAL goes on */
+#define DATA_BYTES  8192        /* a longer record has no `data`, unless it is a transaction's */
+#define KEPT_BYTES  (4 << 20)   /* of a record, with all its pages; the rest is only checked */
+#define KEPT_MAX    (64 << 20)  /* of a transaction's: millions of subtransactions or tables */
+#define HEAD_BYTES  48          /* of a record, up to the tablespace of its first page */
+#define END         1           /* a result: the WAL ends here */
+#define ABANDONED   2           /* a result: a crash cut this record short, and the WAL goes on */
 
 #define PAGE_HEADER_BYTES    20
 #define SEGMENT_HEADER_BYTES 16
@@ -106,10 +107,15 @@ static int load_page(struct reader *r, pfs_lsn page)
     return page - r->chunk_lsn + r->shape.page_bytes <= r->chunk_bytes ? 0 : END;
 }
 
+static size_t place_in_page(const struct reader *r)
+{
+    return r->at & (r->shape.page_bytes - 1);
+}
+
 /* Check the page that has r->at, and move past its header. */
 static int enter_page(struct reader *r, struct pfs_pg_page_header *header)
 {
-    const pfs_lsn page = r->at - r->at % r->shape.page_bytes;
+    const pfs_lsn page = r->at - place_in_page(r);
     const int err = load_page(r, page);
 
     if (err)
@@ -137,35 +143,45 @@ static int continue_record(struct reader *r, uint32_t rest_bytes)
 
 /* --- records ---------------------------------------------------------------------------------- */
 
-static bool keeps_all(const struct reader *r, uint32_t len_bytes)
+static bool is_whole_transaction(const unsigned char *bytes, uint32_t len_bytes)
 {
-    return len_bytes <= KEPT_BYTES ||
-           (len_bytes <= KEPT_MAX &&
-            r->record.data[offsetof(struct record_header, manager)] == PFS_PG_TRANSACTIONS);
+    return len_bytes <= KEPT_MAX &&
+           bytes[offsetof(struct record_header, manager)] == PFS_PG_TRANSACTIONS;
 }
 
-/* Read the record at r->at. *crc is the checksum of what follows its header. */
-static int read_bytes(struct reader *r, uint32_t len_bytes, uint32_t *crc)
+/* Read the record at r->at; it is copied only if it spans pages. *crc is the checksum of what
+ * follows its header. */
+static int read_bytes(struct reader *r, struct pfs_pg_record *out, uint32_t *crc)
 {
     const size_t page_bytes = r->shape.page_bytes, header_bytes = sizeof(struct record_header);
+    const uint32_t len_bytes = out->len_bytes;
 
+    if (len_bytes <= page_bytes - place_in_page(r)) {
+        out->bytes = r->chunk + (r->at - r->chunk_lsn);
+        out->kept_bytes = len_bytes;
+        *crc = pfs_crc32c(0, out->bytes + header_bytes, len_bytes - header_bytes);
+        r->at += len_bytes;
+        return 0;
+    }
     *crc = 0;
     r->record.len = 0;
     for (uint32_t done = 0, n; done < len_bytes; done += n, r->at += n) {
-        int err = r->at % page_bytes == 0 ? continue_record(r, len_bytes - done) : 0;
+        int err = place_in_page(r) == 0 ? continue_record(r, len_bytes - done) : 0;
         const unsigned char *from;
         size_t of_header;
 
         if (err)
             return err;
         from = r->chunk + (r->at - r->chunk_lsn);
-        n = (uint32_t)pfs_min64(len_bytes - done, page_bytes - r->at % page_bytes);
-        if ((done < HEAD_BYTES || keeps_all(r, len_bytes)) &&
+        n = (uint32_t)pfs_min64(len_bytes - done, page_bytes - place_in_page(r));
+        if ((done < KEPT_BYTES || is_whole_transaction(r->record.data, len_bytes)) &&
             (err = pfs_buf_add(&r->record, from, n)))
             return err;
         of_header = done < header_bytes ? pfs_min64(n, header_bytes - done) : 0;
         *crc = pfs_crc32c(*crc, from + of_header, n - of_header);
     }
+    out->bytes = r->record.data;
+    out->kept_bytes = r->record.len;
     return 0;
 }
 
@@ -187,13 +203,13 @@ static void find_main_data(const unsigned char *bytes, struct pfs_pg_record *rec
 
 /* The header of a page has 4 bytes, 5 or 7 more with an image, and then the tablespace and the
  * database. Which flags mean the 7 depends on the version, so try both. */
-static bool is_of_shared_catalog(const struct pfs_buf *record)
+static bool is_of_shared_catalog(const struct pfs_pg_record *record)
 {
     enum { AT = sizeof(struct record_header), HAS_IMAGE = 0x10 };
     static const uint32_t shared[2] = {1664, 0}; /* pg_global, and no database */
-    const unsigned char *page = record->data + AT;
+    const unsigned char *page = record->bytes + AT;
 
-    if (record->len < HEAD_BYTES || page[0] != 0)
+    if (record->len_bytes < HEAD_BYTES || page[0] != 0)
         return false;
     if (!(page[1] & HAS_IMAGE))
         return memcmp(page + 4, shared, sizeof(shared)) == 0;
@@ -210,25 +226,25 @@ static int read_record(struct reader *r, struct pfs_pg_record *out)
 
     if (err)
         return err == PFS_ENOENT && r->previous ? END : err;
-    *out = (struct pfs_pg_record){.lsn = r->at};
+    *out = (struct pfs_pg_record){.lsn = r->at, .magic = page.magic};
     /* Records are aligned, so the length is on this page even if the rest of the header isn't. */
     memcpy(&out->len_bytes, r->chunk + (r->at - r->chunk_lsn), sizeof(out->len_bytes));
     if (out->len_bytes < sizeof(header))
         return END;
-    err = read_bytes(r, out->len_bytes, &crc);
+    err = read_bytes(r, out, &crc);
     if (err)
         return err;
-    memcpy(&header, r->record.data, sizeof(header));
+    memcpy(&header, out->bytes, sizeof(header));
     if (pfs_crc32c(crc, &header, offsetof(struct record_header, crc)) != header.crc ||
         (r->previous && header.previous != r->previous))
         return END;
     out->xid = header.xid;
     out->type = (unsigned)header.manager << 8 | (header.info & 0xF0u);
-    if (keeps_all(r, out->len_bytes))
-        find_main_data(r->record.data, out);
-    out->is_shared = is_of_shared_catalog(&r->record);
+    if (out->len_bytes <= DATA_BYTES || is_whole_transaction(out->bytes, out->len_bytes))
+        find_main_data(out->bytes, out);
+    out->is_shared = is_of_shared_catalog(out);
     r->previous = out->lsn;
-    out->end = pfs_round_up(r->at, r->shape.align_bytes);
+    out->end = (r->at + r->shape.align_bytes - 1) & ~(pfs_lsn)(r->shape.align_bytes - 1);
     out->next = out->type == PFS_PG_SWITCH ? pfs_round_up(r->at, r->shape.segment_bytes) : out->end;
     r->at = out->next;
     return 0;
@@ -404,8 +420,8 @@ static int keep_record(void *ctx, const struct pfs_pg_record *record)
     struct pfs_pg_record *last = ctx;
 
     *last = *record;
-    last->data = NULL;
-    last->data_bytes = 0;
+    last->data = last->bytes = NULL;
+    last->data_bytes = last->kept_bytes = 0;
     return 0;
 }
 

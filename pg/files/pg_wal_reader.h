@@ -31,6 +31,8 @@
 
 #include "pg/files/pg_control.h"
 
+#define PFS_PG_MAGIC_15 0xD110
+
 enum pfs_pg_manager { PFS_PG_TRANSACTIONS = 1, PFS_PG_DATABASES = 4 };
 
 /* A resource manager and a kind of its records. */
@@ -49,11 +51,15 @@ struct pfs_pg_record {
     pfs_lsn next; /* where a walk goes on: the same, except after a switch */
     uint32_t len_bytes, xid;
     unsigned type;  /* as in enum pfs_pg_record_type */
+    uint16_t magic; /* of its page: the version of Postgres */
     bool is_shared; /* its first page is of a catalog that all databases share */
     /* The main data of a record that refers to no page, and has at most 8 KiB, or 64 MiB if it is
      * a transaction's. Otherwise NULL. */
     const unsigned char *data;
     size_t data_bytes;
+    /* The record itself, for pg_record_parts.h. Of a long one, the first 4 MiB or more. */
+    const unsigned char *bytes;
+    size_t kept_bytes;
 };
 
 /* Where WAL comes from: a directory (below), a state of a branch (cluster_state.h), or a branch's
