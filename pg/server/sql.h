@@ -57,6 +57,30 @@ int pfs_pg_sql_version(const struct pfs_pg_session *s);
 /* The database for a user who names none: postgres, unless the cluster's server refuses that. */
 struct pfs_path pfs_pg_sql_default_database(const struct pfs_pg_cluster *c);
 
+/* --- long statements and large results: a Ctrl-C cancels these (base/interrupt.h) ------------- */
+
+/* Run a statement with n parameters, of which any may be NULL. Without parameters it may be
+ * several statements; the result is that of the last. Errors: PFS_EIO; PFS_ECANCELED. */
+int pfs_pg_sql_run(struct pfs_pg_session *s, const char *sql, unsigned n,
+                   const char *const *args) PFS_MUST_USE;
+/* Send a query whose rows are fetched one at a time. pfs_pg_sql_next() returns 1 if there is one,
+ * which is then row 0 of the result, and 0 at the end. pfs_pg_sql_abandon() ends it early. */
+int pfs_pg_sql_stream(struct pfs_pg_session *s, const char *sql) PFS_MUST_USE;
+int pfs_pg_sql_next(struct pfs_pg_session *s) PFS_MUST_USE;
+void pfs_pg_sql_abandon(struct pfs_pg_session *s);
+/* After pfs_pg_sql_run() of COPY FROM STDIN: send data, and with NULL, end it. */
+int pfs_pg_sql_copy(struct pfs_pg_session *s, const char *data, size_t len) PFS_MUST_USE;
+/* After that of COPY TO STDOUT: 1 and a row with its newline, valid until the next; 0: the end. */
+int pfs_pg_sql_copied(struct pfs_pg_session *s, const char **row, size_t *len) PFS_MUST_USE;
+/* Of the result: a value, or NULL for SQL's NULL; its columns; the rows that it has changed. */
+const char *pfs_pg_sql_nullable(const struct pfs_pg_session *s, int row, int column);
+int pfs_pg_sql_columns(const struct pfs_pg_session *s);
+uint64_t pfs_pg_sql_affected(const struct pfs_pg_session *s);
+/* The session's database. */
+const char *pfs_pg_sql_database(const struct pfs_pg_session *s);
+/* Call this about once a second while these functions wait. */
+void pfs_pg_sql_on_wait(struct pfs_pg_session *s, void (*tick)(void *ctx), void *ctx);
+
 /* --- connection strings ----------------------------------------------------------------------- */
 
 /* That of a server on this machine. */

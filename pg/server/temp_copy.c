@@ -60,11 +60,10 @@ static int spawn(const struct pfs_temp_branch *branch, const struct pfs_pg_setti
     return err;
 }
 
-int pfs_pg_temp_start(const struct pfs_temp_branch *branch, const struct pfs_pg_options *o,
+int pfs_pg_temp_spawn(const struct pfs_temp_branch *branch, const struct pfs_pg_options *o,
                       bool (*interrupted)(void), struct pfs_pg_cluster *c,
                       struct pfs_pg_child *server)
 {
-    struct pfs_pg_server running;
     int err = find_copy(branch, o, c);
 
     if (err || (err = pfs_pg_sandbox_make(c, branch->root)))
@@ -75,6 +74,16 @@ int pfs_pg_temp_start(const struct pfs_temp_branch *branch, const struct pfs_pg_
     if (!err)
         err = spawn(branch, &o->settings, interrupted, c, server);
     pfs_pg_sandbox_release(&c->sandbox);
+    return err;
+}
+
+int pfs_pg_temp_start(const struct pfs_temp_branch *branch, const struct pfs_pg_options *o,
+                      bool (*interrupted)(void), struct pfs_pg_cluster *c,
+                      struct pfs_pg_child *server)
+{
+    struct pfs_pg_server running;
+    int err = pfs_pg_temp_spawn(branch, o, interrupted, c, server);
+
     if (!err)
         err = pfs_pg_server_wait(c, server, interrupted, &running);
     if (err < 0)

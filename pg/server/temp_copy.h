@@ -13,6 +13,10 @@
 int pfs_pg_temp_start(const struct pfs_temp_branch *branch, const struct pfs_pg_options *o,
                       bool (*interrupted)(void), struct pfs_pg_cluster *c,
                       struct pfs_pg_child *server) PFS_MUST_USE;
+/* The same without waiting; pfs_pg_server_wait() must follow. */
+int pfs_pg_temp_spawn(const struct pfs_temp_branch *branch, const struct pfs_pg_options *o,
+                      bool (*interrupted)(void), struct pfs_pg_cluster *c,
+                      struct pfs_pg_child *server) PFS_MUST_USE;
 int pfs_pg_temp_end(const struct pfs_pg_child *server) PFS_MUST_USE;
 
 /* Copy it to an ordinary directory, as in transfer.h. *out is the cluster there. Its

@@ -1,0 +1,65 @@
+/* A side: a temporary server on a temporary branch at a point in history, and a session with one of
+ * its databases. It has no autovacuum and no fsync, and no network if this process may take that
+ * away. The server ends with this process, however that ends, and the branch then expires.
+ *
+ * Call pfs_catch_interrupts() first: everything here then fails with PFS_ECANCELED after a Ctrl-C.
+ * Threads: only the main one, since a server ends with the thread that has started it. */
+#ifndef PFS_PG_HISTORY_SIDE_H
+#define PFS_PG_HISTORY_SIDE_H
+
+#include "pg/server/sql.h"
+#include "pg/server/temp_copy.h"
+
+/* With these, a value has the same text in every session, and is read back from it exactly. */
+#define PFS_PG_TEXT_SETTINGS                                                                       \
+    "SET standard_conforming_strings = on;\n"                                                      \
+    "SET search_path = '';\n"                                                                      \
+    "SET DateStyle = 'ISO, YMD';\n"                                                                \
+    "SET IntervalStyle = postgres;\n"                                                              \
+    "SET TimeZone = 'UTC';\n"                                                                      \
+    "SET extra_float_digits = 3;\n"                                                                \
+    "SET bytea_output = hex;\n"                                                                    \
+    "SET lc_monetary = 'C';\n"                                                                     \
+    "SET xmloption = content;\n"                                                                   \
+    "SET array_nulls = on;\n"                                                                      \
+    "SET quote_all_identifiers = off;\n"                                                           \
+    "SET row_security = off;\n"
+
+#define PFS_PG_SIDES_MAX 16 /* at a time; they must not move in memory */
+
+struct pfs_pg_side {
+    struct pfs_temp_branch branch;
+    struct pfs_pg_cluster cluster;
+    struct pfs_pg_child server;
+    struct pfs_pg_session *sql; /* of a superuser; NULL until pfs_pg_side_connect() */
+    char database[64];          /* that of the session */
+    bool has_branch;
+    uint64_t renewed_ns; /* monotonic */
+};
+
+/* Start n sides, which recover at the same time. volume: from pfs_find_volume(); it is borrowed.
+ * points: as cmd_point() gives them. Call pfs_pg_sides_end() in any case. */
+int pfs_pg_sides_start(const char *volume, const char *const *points, unsigned n,
+                       const struct pfs_pg_options *o, struct pfs_pg_side *sides) PFS_MUST_USE;
+
+/* The same in two steps, for a caller that reads the branches before servers change them. */
+int pfs_pg_sides_branch(const char *volume, const char *const *points, unsigned n,
+                        struct pfs_pg_side *sides) PFS_MUST_USE;
+int pfs_pg_sides_recover(struct pfs_pg_side *sides, unsigned n,
+                         const struct pfs_pg_options *o) PFS_MUST_USE;
+
+/* The connection string for a database of the side (NULL: none is named), also for pg_dump. */
+struct pfs_path pfs_pg_side_conninfo(const struct pfs_pg_side *side, const char *database);
+
+/* Open the session, or replace it. database: NULL for $PGDATABASE, or else postgres. Transactions
+ * that are prepared there are rolled back, since they aren't committed and hold locks. exact: with
+ * PFS_PG_TEXT_SETTINGS; otherwise with the database's own search_path, for a user's query. */
+int pfs_pg_side_connect(struct pfs_pg_side *side, const char *database, bool exact) PFS_MUST_USE;
+
+/* Keep the branch from expiring. Cheap; call it now and then during long work. */
+void pfs_pg_side_renew(struct pfs_pg_side *side);
+
+/* Remove everything. Returns err, with its message, unless that is 0; then its own first error. */
+int pfs_pg_sides_end(struct pfs_pg_side *sides, unsigned n, int err) PFS_MUST_USE;
+
+#endif
