@@ -1,0 +1,66 @@
+/* The rows of a page of a Postgres table, each cut down to its first bytes, and the redo of the
+ * records that add and remove rows. Numbers have the machine's byte order. A page begins with
+ *
+ *      0  8  the end of the last record that changed it: the high half first
+ *     12  2  the end of the item pointers
+ *     24     item pointers of 32 bits: offset (15), state (2; 1 is a row), length (15)
+ *
+ * and a row with
+ *
+ *      0  4  xmin: the transaction that added it
+ *      4  4  xmax: the one that removed or locked it
+ *     20  2  flags
+ *     22  1  where its columns begin
+ *
+ * Pruning, freezing, locks and updates in place need no redo. A row keeps its number until it is
+ * dead and another takes it, and Postgres changes no name, file or kind in place. */
+#ifndef PFS_PG_FILES_PG_HEAP_PAGE_H
+#define PFS_PG_FILES_PG_HEAP_PAGE_H
+
+#include "pg/files/pg_record_parts.h"
+
+#define PFS_PG_ROW_BYTES 136 /* are kept of a row's columns */
+
+struct pfs_pg_heap_row {
+    uint32_t xmin, xmax; /* xmin 0: there is no row; xmax 0: none has removed it */
+    bool xmin_committed, xmax_committed; /* if false, that isn't known */
+    bool xmax_is_multi;                  /* it names a group of transactions */
+    uint16_t len_bytes;                  /* of all its columns */
+    uint16_t known_bytes;                /* of `columns` */
+    unsigned char columns[PFS_PG_ROW_BYTES];
+};
+
+/* Zeros are an empty page. */
+struct pfs_pg_heap_page {
+    pfs_lsn lsn;
+    struct pfs_pg_heap_row *rows;
+    size_t n_rows;
+};
+
+/* Replace the rows with those in a page's bytes. Errors: PFS_ECORRUPT, PFS_ENOMEM. */
+int pfs_pg_heap_page_decode(struct pfs_pg_heap_page *page, const unsigned char *bytes,
+                            size_t page_bytes) PFS_MUST_USE;
+void pfs_pg_heap_page_release(struct pfs_pg_heap_page *page);
+
+/* Whether a record adds or removes rows, or consists of images of pages. */
+bool pfs_pg_heap_has_redo(const struct pfs_pg_record *record);
+
+/* Redo such a record on one of its blocks, unless the page has it already. Then call cb for each
+ * row that it has added (+1) or removed (-1) there; a row that the page lacks has no known bytes.
+ * Errors: PFS_ECORRUPT, PFS_ENOMEM; those of cb. */
+struct pfs_pg_heap_redo {
+    const struct pfs_pg_record *record;
+    const struct pfs_pg_record_parts *parts;
+    const struct pfs_pg_block_ref *block;
+    size_t page_bytes;
+    int (*cb)(void *ctx, const struct pfs_pg_heap_row *row, int sign); /* may be NULL */
+    void *ctx;
+};
+int pfs_pg_heap_page_redo(struct pfs_pg_heap_page *page,
+                          const struct pfs_pg_heap_redo *redo) PFS_MUST_USE;
+
+/* Numbers at any address. */
+uint16_t pfs_pg_uint16(const unsigned char *bytes);
+uint32_t pfs_pg_uint32(const unsigned char *bytes);
+
+#endif
