@@ -28,6 +28,8 @@
     GROUP(pg)                                                                                      \
     ONE(import)                                                                                    \
     ONE(export)                                                                                    \
+    SECTION("Finding and taking back mistakes", "mistakes")                                        \
+    ONE(pg_log)                                                                                    \
     SECTION("Looking into history", "history")                                                     \
     GROUP(look)                                                                                    \
     ONE(cat)                                                                                       \

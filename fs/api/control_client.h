@@ -19,6 +19,11 @@ int pfs_control_request(int volume_dirfd, const char *line, unsigned timeout_s,
 int pfs_control_ask(int volume_dirfd, const char *line, unsigned timeout_s,
                     int *fd_out) PFS_MUST_USE;
 int pfs_control_answer(int fd, json_t **reply_out) PFS_MUST_USE;
+/* The same, but a long list (control_peer.h) goes to `list` as it arrives, and *reply_out has the
+ * fields behind it. Errors: also those of `list`. */
+struct pfs_api_list;
+int pfs_control_answer_list(int fd, const struct pfs_api_list *list,
+                            json_t **reply_out) PFS_MUST_USE;
 
 /* Like pfs_control_request(), for a user who doesn't own the volume. device: of its mount. */
 int pfs_control_delegate(const char *device, const char *line, json_t **reply_out) PFS_MUST_USE;

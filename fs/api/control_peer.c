@@ -9,6 +9,7 @@
 #include "fs/api/control_socket.h"
 
 #define LINE_TIMEOUT_MS 2000
+#define FLUSH_MS        100   /* after this long, an element is sent without waiting for more */
 #define TAKE_TIMEOUT_MS 10000 /* the peer must accept some of the answer within this time */
 
 /* Wait until the peer can be read from or written to. False: the deadline has passed. Polls once
@@ -50,6 +51,7 @@ void pfs_peer_init(struct pfs_control_peer *peer, int fd)
     peer->fd = fd;
     peer->gone = peer->has_list = false;
     peer->n = peer->len = 0;
+    peer->sent_ns = pfs_mono_ns();
 }
 
 static void send_out(struct pfs_control_peer *peer)
@@ -71,6 +73,7 @@ static void send_out(struct pfs_control_peer *peer)
         }
     }
     peer->len = 0;
+    peer->sent_ns = pfs_mono_ns();
 }
 
 /* Callback for jansson: nonzero ends the dump. */
@@ -130,6 +133,8 @@ static int add_element(void *ctx, json_t *element)
     put_text(peer, peer->n++ ? ",\n    " : "\n    ");
     failed = json_dump_callback(element, put, peer, JSON_ENCODE_ANY);
     json_decref(element);
+    if (pfs_mono_ns() - peer->sent_ns >= FLUSH_MS * UINT64_C(1000000))
+        send_out(peer);
     if (peer->gone)
         return pfs_fail(PFS_EIO, "the client no longer accepts the answer");
     return failed ? pfs_fail(PFS_ENOMEM, "out of memory") : 0;

@@ -14,10 +14,11 @@
 
 struct pfs_control_peer {
     int fd;
-    bool gone;     /* it accepts no more data */
-    bool has_list; /* a list has begun */
-    size_t n;      /* elements of that list so far */
-    size_t len;    /* bytes in out */
+    bool gone;        /* it accepts no more data */
+    bool has_list;    /* a list has begun */
+    size_t n;         /* elements of that list so far */
+    uint64_t sent_ns; /* monotonic: when it last got something */
+    size_t len;       /* bytes in out */
     char out[16384];
 };
 

@@ -12,7 +12,7 @@
 /* A row names only what it needs. */
 #pragma GCC diagnostic ignored "-Wmissing-field-initializers"
 
-#define PFS_FIELDS_MAX 8
+#define PFS_FIELDS_MAX 16
 
 /* JSON knows text, booleans and numbers. The rest says how people type them. */
 enum pfs_field_type {
@@ -97,7 +97,7 @@ struct pfs_operation {
 extern const struct pfs_operation pfs_branch_operations[], pfs_snapshot_operations[],
     pfs_inspect_operations[], pfs_log_operations[], pfs_retention_operations[],
     pfs_clone_operations[], pfs_safekeeper_operations[], pfs_cluster_operations[],
-    pfs_daemon_operations[];
+    pfs_daemon_operations[], pfs_pg_log_operations[];
 
 /* The row with this number, from 0; NULL behind the last. */
 const struct pfs_operation *pfs_operation_at(unsigned number);

@@ -18,12 +18,14 @@ static int ask_socket(struct pfs_client *c, int dir_fd, const json_t *request, u
 {
     const char *op = pfs_json_string(request, "op");
     char *line = pfs_control_is_word(op) ? strdup(op) : json_dumps(request, JSON_COMPACT);
-    int err;
+    int fd, err;
 
     if (!line)
         return pfs_fail(PFS_ENOMEM, "out of memory");
-    err = dir_fd < 0 ? pfs_control_delegate(c->device, line, reply)
-                     : pfs_control_request(dir_fd, line, timeout_s, reply);
+    if (dir_fd < 0)
+        err = pfs_control_delegate(c->device, line, reply);
+    else if (!(err = pfs_control_ask(dir_fd, line, timeout_s, &fd)))
+        err = c->list ? pfs_control_answer_list(fd, c->list, reply) : pfs_control_answer(fd, reply);
     free(line);
     /* The process doesn't answer, but ends: the connection closes when all of it is gone. */
     if (err == PFS_EIO && strcmp(op, "restart") == 0 && (*reply = json_object()))
@@ -66,7 +68,8 @@ int pfs_client_ask_holder(struct pfs_client *c, const json_t *request, unsigned 
                         "the mount (%s) to find the restore point in the WAL; its log shows how "
                         "far it has read, and Ctrl-C cancels",
                         holder);
-    else if (*held && !timeout_s && !pfs_control_is_word(pfs_json_string(request, "op")))
+    else if (*held && !timeout_s && !c->list &&
+             !pfs_control_is_word(pfs_json_string(request, "op")))
         pfs_waiting_for(
             pfs_mono_ns(), 0,
             "the mount (%s); `pagefs status` shows whether safekeepers or the store are missing",
@@ -80,6 +83,8 @@ int pfs_client_ask_holder(struct pfs_client *c, const json_t *request, unsigned 
         *held = false;
     if (!*held)
         return 0;
+    if (err == PFS_ECANCELED)
+        return err;
     return err ? pfs_context(err, "%s is mounted (%s), but can't be asked", c->volume, holder)
                : pfs_api_judge(reply);
 }
@@ -117,19 +122,19 @@ static int open_own_node(const char *dir, bool writes, struct pfs_node **out)
 }
 
 /* The node is closed at once: only then is it known that a change was saved. */
-static int ask_own_node(const char *dir, const json_t *request, json_t **reply)
+static int ask_own_node(const struct pfs_client *c, const json_t *request, json_t **reply)
 {
     struct pfs_node *node;
-    int close_err, err = open_own_node(dir, pfs_request_changes(request), &node);
+    int close_err, err = open_own_node(c->volume, pfs_request_changes(request), &node);
 
     if (err)
         return err;
-    err = pfs_api_call(node, NULL, request, reply);
+    err = pfs_api_stream(node, NULL, request, c->list, reply);
     close_err = pfs_node_close(node);
     return close_err ? close_err : err;
 }
 
-static int ask_unmounted(const char *dir, const json_t *request, json_t **reply)
+static int ask_unmounted(const struct pfs_client *c, const json_t *request, json_t **reply)
 {
     const struct pfs_operation *op = pfs_operation_find(pfs_json_string(request, "op"));
     const int err = pfs_operation_check(op, request);
@@ -137,10 +142,10 @@ static int ask_unmounted(const char *dir, const json_t *request, json_t **reply)
     if (err)
         return err;
     if (op->unmounted)
-        return op->unmounted(dir, request, *reply = json_object());
+        return op->unmounted(c->volume, request, *reply = json_object());
     if (op->place >= PFS_AT_DAEMON)
-        return pfs_fail(PFS_ENOENT, "%s: no mount of this volume is running here", dir);
-    return ask_own_node(dir, request, reply);
+        return pfs_fail(PFS_ENOENT, "%s: no mount of this volume is running here", c->volume);
+    return ask_own_node(c, request, reply);
 }
 
 int pfs_client_node(struct pfs_client *c, struct pfs_node **out)
@@ -206,13 +211,24 @@ int pfs_client_call(struct pfs_client *c, const json_t *request, unsigned timeou
     if (c->served)
         err = pfs_client_ask_served(c, request, timeout_s, reply);
     else if (c->node)
-        err = pfs_api_call(c->node, NULL, request, reply);
+        err = pfs_api_stream(c->node, NULL, request, c->list, reply);
     else if (!(err = pfs_client_ask_holder(c, request, timeout_s, &held, reply)) && !held)
-        err = ask_unmounted(c->volume, request, reply);
+        err = ask_unmounted(c, request, reply);
     if (err) {
         json_decref(*reply);
         *reply = NULL;
     }
+    return err;
+}
+
+int pfs_client_stream(struct pfs_client *c, const json_t *request, const struct pfs_api_list *list,
+                      json_t **reply)
+{
+    int err;
+
+    c->list = list;
+    err = pfs_client_call(c, request, 0, reply);
+    c->list = NULL;
     return err;
 }
 

@@ -38,7 +38,12 @@ void pfs_client_close(struct pfs_client *client);
  * elsewhere; PFS_EACCES; PFS_EIO. */
 int pfs_client_call(struct pfs_client *client, const json_t *request, unsigned timeout_s,
                     json_t **reply) PFS_MUST_USE;
-/* The same for a request that has no fields. */
+/* The same without a limit, for an answer with a long list: see pfs_api_stream(). A mount gives up
+ * if `list` takes no element for ten seconds. */
+struct pfs_api_list;
+int pfs_client_stream(struct pfs_client *client, const json_t *request,
+                      const struct pfs_api_list *list, json_t **reply) PFS_MUST_USE;
+/* Send a request that has no fields. */
 int pfs_client_call_op(struct pfs_client *client, const char *op, unsigned timeout_s,
                        json_t **reply) PFS_MUST_USE;
 

@@ -11,6 +11,7 @@ struct pfs_client {
     struct pfs_served_volume *served; /* if the volume is a URL */
     struct pfs_node *node;            /* after pfs_client_node() */
     struct pfs_mount_options opt;     /* for a URL: the certificate, and the node's directory */
+    const struct pfs_api_list *list;  /* during pfs_client_stream() */
 };
 
 /* Ask the process that holds the volume on this machine. *held is false, and there is no error, if

@@ -96,7 +96,9 @@ int pfs_client_ask_served(struct pfs_client *c, const json_t *request, unsigned 
     int err;
 
     if (op && op->place == PFS_AT_READER)
-        return (err = pfs_client_node(c, &node)) ? err : pfs_api_call(node, NULL, request, reply);
+        return (err = pfs_client_node(c, &node))
+                   ? err
+                   : pfs_api_stream(node, NULL, request, c->list, reply);
     *reply = json_object();
     pfs_served_volume_stop_in(c->served, timeout_s ? timeout_s * 1000 : UINT_MAX);
     err = strcmp(name, "cluster.status") == 0

@@ -68,15 +68,19 @@ int pfs_pg_xact_decode(const struct pfs_pg_record *record, uint32_t layout, stru
     if (record->type & HAS_FLAGS)
         take(&c, &flags, sizeof(flags));
     out->is_forced = flags & FORCED;
-    if (flags & DATABASE)
-        take(&c, NULL, 8);
+    if (flags & DATABASE) {
+        take(&c, &out->database, sizeof(out->database));
+        take(&c, NULL, sizeof(uint32_t));
+    }
     if (flags & SUBXIDS) {
         out->n_subxids = skip_list(&c, sizeof(uint32_t));
         out->subxids = c.at ? c.at - (size_t)out->n_subxids * sizeof(uint32_t) : NULL;
     }
+    if (flags & RELATIONS) {
+        out->n_dropped = skip_list(&c, 12);
+        out->dropped = c.at ? c.at - (size_t)out->n_dropped * 12 : NULL;
+    }
     if (flags & PREPARED) {
-        if (flags & RELATIONS)
-            (void)skip_list(&c, 12);
         if (flags & STATISTICS)
             (void)skip_list(&c, layout >= LAYOUT_LONG_ID ? 16 : 12);
         if (flags & INVALIDATIONS)
@@ -92,7 +96,22 @@ int pfs_pg_xact_decode(const struct pfs_pg_record *record, uint32_t layout, stru
 bool pfs_pg_xact_has(const struct pfs_pg_xact *xact, uint32_t xid)
 {
     for (size_t i = 0; i < xact->n_subxids; i++)
-        if (memcmp(xact->subxids + i * sizeof(xid), &xid, sizeof(xid)) == 0)
+        if (pfs_pg_xact_subxid(xact, i) == xid)
             return true;
     return xact->xid == xid;
+}
+
+uint32_t pfs_pg_xact_subxid(const struct pfs_pg_xact *xact, size_t i)
+{
+    uint32_t xid;
+
+    memcpy(&xid, xact->subxids + i * sizeof(xid), sizeof(xid));
+    return xid;
+}
+
+uint64_t pfs_pg_xid_with_epoch(uint64_t xid, uint64_t next_xid)
+{
+    const int64_t near = (int64_t)next_xid + (int32_t)((uint32_t)xid - (uint32_t)next_xid);
+
+    return xid >> 32 || near < 0 ? xid : (uint64_t)near;
 }

@@ -21,6 +21,9 @@ struct pfs_pg_xact {
     uint32_t xid;     /* also of a prepared one */
     uint32_t n_subxids;
     const unsigned char *subxids; /* borrowed from the record; 4 bytes each, not aligned */
+    uint32_t database;            /* 0: the record doesn't say */
+    uint32_t n_dropped;
+    const unsigned char *dropped; /* likewise; each is a struct pfs_pg_file_id */
 };
 
 /* Whether a record commits or rolls back a transaction, a prepared one or a subtransaction. */
@@ -32,5 +35,11 @@ int pfs_pg_xact_decode(const struct pfs_pg_record *record, uint32_t layout,
 
 /* Whether this is the transaction, or one of its subtransactions. */
 bool pfs_pg_xact_has(const struct pfs_pg_xact *xact, uint32_t xid);
+
+/* One of its subtransactions, from 0 on. */
+uint32_t pfs_pg_xact_subxid(const struct pfs_pg_xact *xact, size_t i);
+
+/* A number of 32 bits stands for the transaction nearest to next_xid; others stay as they are. */
+uint64_t pfs_pg_xid_with_epoch(uint64_t xid, uint64_t next_xid);
 
 #endif

@@ -286,18 +286,11 @@ static int spare_database(struct pfs_pg_wal_history *w, uint64_t xid, struct wal
                     walk->target->value, pfs_lsn_print(walk->until).s);
 }
 
-/* A number of 32 bits stands for the transaction nearest to the newest. */
-static uint64_t with_epoch(uint64_t xid, uint64_t next_xid)
-{
-    const int64_t near = (int64_t)next_xid + (int32_t)((uint32_t)xid - (uint32_t)next_xid);
-
-    return xid >> 32 || near < 0 ? xid : (uint64_t)near;
-}
-
 /* The files tell between which two checkpoints a transaction has ended, however long it took. */
 static int find_xid(struct pfs_pg_wal_history *w, struct walk *walk)
 {
-    const uint64_t asked = walk->target->value, xid = with_epoch(asked, w->last.next_xid);
+    const uint64_t asked = walk->target->value,
+                   xid = pfs_pg_xid_with_epoch(asked, w->last.next_xid);
     struct pfs_pg_cluster_state s = {0};
     pfs_lsn state = 0, from = w->last.control.redo;
     bool is_primary, was_over = false, was_written;

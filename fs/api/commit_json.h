@@ -1,0 +1,28 @@
+/* Chooses among the commits of a cluster, and describes them as pagefs(5) says for pg.log. */
+#ifndef PFS_API_COMMIT_JSON_H
+#define PFS_API_COMMIT_JSON_H
+
+#include <jansson.h>
+
+#include "pg/files/xact_log.h"
+
+struct pfs_commit_filter {
+    const char *database, *table; /* NULL: any */
+    unsigned kinds;
+    uint64_t min_rows;
+    bool or_ddl;
+};
+
+/* Take the filter from a request, which it borrows. Errors: PFS_EINVAL. */
+int pfs_commit_filter_init(struct pfs_commit_filter *f, const json_t *request) PFS_MUST_USE;
+
+/* Whether a commit has changed anything that the filter asks for. */
+bool pfs_commit_filter_passes(const struct pfs_commit_filter *f, const struct pfs_pg_commit *c);
+
+/* Add the fields that say what a commit did. */
+void pfs_json_set_commit(json_t *j, const struct pfs_pg_commit *c);
+
+/* Add the fields "inserted", "updated" and "deleted". */
+void pfs_json_set_rows(json_t *j, const struct pfs_pg_row_counts *rows);
+
+#endif

@@ -1,0 +1,328 @@
+/* Requests that read the WAL of a Postgres cluster in history: pg.log, pg.transaction and pg.pages.
+ * pagefs(5) describes their answers. */
+#include <inttypes.h>
+#include <string.h>
+
+#include "base/bytes.h"
+#include "fs/api/commit_json.h"
+#include "fs/api/operation.h"
+#include "fs/store/marks.h"
+#include "pg/files/pg_xact_record.h"
+#include "pg/files/xact_pages.h"
+
+#define ENOUGH 1 /* ends a list */
+
+/* --- the cluster ------------------------------------------------------------------------------ */
+
+struct source {
+    struct pfs_point point;
+    struct pfs_pg_wal_range range;
+    char branch[PFS_REF_NAME_MAX + 1];
+};
+
+/* Close s->range in any case. */
+static int open_source(struct pfs_volume *vol, const json_t *request, const char *key,
+                       json_t *answer, struct source *s)
+{
+    const struct pfs_catalog *c;
+    int err;
+
+    *s = (struct source){0};
+    err = pfs_arg_point(vol, request, key, &s->point);
+    if (err)
+        return err;
+    c = pfs_volume_catalog(vol);
+    pfs_json_set_branch(answer, "branch", c, s->point.branch);
+    pfs_volume_catalog_put(vol, c);
+    snprintf(s->branch, sizeof(s->branch), "%s", pfs_json_string(answer, "branch"));
+    err = pfs_pg_wal_range_open(vol, &s->point, pfs_arg_text(request, "cluster"), &s->range);
+    if (err)
+        return pfs_context(err, "branch '%s'", s->branch);
+    pfs_json_set_text(answer, "cluster", s->range.dir.s);
+    pfs_json_set_text(
+        answer, "wal_level",
+        (const char *[]){"minimal", "replica", "logical"}[s->range.wal.last.control.wal_level]);
+    return 0;
+}
+
+static void set_point(json_t *j, const char *key, const struct source *s, const char *word,
+                      uint64_t xid)
+{
+    const bool several = s->range.has_siblings;
+    char text[PATH_MAX + PFS_REF_NAME_MAX + 64];
+
+    snprintf(text, sizeof(text), "%s@%s%s%s:%" PRIu64, s->branch, several ? s->range.dir.s : "",
+             several ? ":" : "", word, xid);
+    pfs_json_set_text(j, key, *s->branch ? text : NULL);
+}
+
+static void set_commit(json_t *j, const struct source *s, uint64_t xid, uint64_t time_ns,
+                       pfs_lsn lsn)
+{
+    pfs_json_set_uint(j, "xid", xid);
+    pfs_json_set_uint(j, "time_ns", time_ns);
+    pfs_json_set_lsn(j, "pg_lsn", lsn);
+    set_point(j, "before", s, "before-xid", xid);
+    set_point(j, "after", s, "xid", xid);
+}
+
+/* --- pg.log ----------------------------------------------------------------------------------- */
+
+/* Whether a point is in the past of the source, or in a branch that a fail-over has replaced. */
+static bool precedes(struct pfs_volume *vol, const struct pfs_history *since,
+                     const struct pfs_history *until)
+{
+    const struct pfs_catalog *c = pfs_volume_catalog(vol);
+    const struct pfs_branch_ref *ref = pfs_catalog_branch(c, until->branch);
+    const pfs_lsn common =
+        pfs_catalog_common(c, since->branch, since->last, until->branch, until->last);
+    bool found = common >= pfs_min64(since->last, until->last);
+
+    for (; ref && !found; ref = pfs_catalog_branch(c, ref->parent))
+        for (const struct pfs_branch_ref *r = ref; r && r->replaced && !found;
+             r = pfs_catalog_branch(c, r->replaced))
+            found = r->replaced == since->branch;
+    pfs_volume_catalog_put(vol, c);
+    return found;
+}
+
+/* Where the cluster's WAL ends at the point "since"; 0 if the cluster is younger. */
+static int find_since(struct pfs_volume *vol, const json_t *request, const struct source *s,
+                      pfs_lsn *out)
+{
+    const struct pfs_pg_lifetime *life = &s->range.wal.life;
+    struct pfs_pg_wal_range then;
+    struct pfs_point point;
+    int err = pfs_arg_point(vol, request, "since", &point);
+
+    if (err)
+        return err;
+    err = pfs_pg_wal_range_open(vol, &point, s->range.dir.s, &then);
+    if (!err && !precedes(vol, &then.wal.life.history, &life->history))
+        err = pfs_fail(PFS_ERANGE, "%s is not in the past of branch '%s'",
+                       pfs_arg_text(request, "since"), s->branch);
+    *out = then.wal.life.system_id == life->system_id ? then.end : 0;
+    pfs_pg_wal_range_close(&then);
+    return err == PFS_ENOENT ? 0 : err;
+}
+
+static int read_span(struct pfs_volume *vol, const json_t *request, struct source *s,
+                     struct pfs_pg_log_span *span)
+{
+    const char *since = pfs_arg_text(request, "since_pg_lsn");
+    const char *until = pfs_arg_text(request, "until_pg_lsn");
+    pfs_lsn lsn = 0;
+    uint64_t xid;
+    int err = 0;
+
+    *span = (struct pfs_pg_log_span){.until = PFS_LSN_MAX,
+                                     .since_ns = pfs_json_uint(request, "since_ns"),
+                                     .until_ns = UINT64_MAX,
+                                     .only_commits = pfs_json_bool(request, "commits")};
+    (void)pfs_arg_uint(request, "until_ns", &span->until_ns);
+    if ((since && (err = pfs_lsn_parse(since, &span->since))) ||
+        (until && (err = pfs_lsn_parse(until, &span->until))) ||
+        (pfs_arg_given(request, "since") && (err = find_since(vol, request, s, &lsn))))
+        return err;
+    span->since = pfs_max64(span->since, lsn);
+    if (pfs_arg_uint(request, "xid", &xid) && !(err = pfs_pg_find_commit(&s->range, xid, &lsn))) {
+        span->since = pfs_max64(span->since, lsn);
+        span->until = pfs_min64(span->until, lsn + 1);
+    }
+    return err;
+}
+
+static void set_beginning(struct pfs_volume *vol, const struct source *s, json_t *answer)
+{
+    struct pfs_time_mark mark;
+    struct pfs_store *view;
+
+    if (pfs_volume_at(vol, s->point.branch, s->range.wal.life.history.last, &view))
+        return;
+    if (pfs_marks_right_at_lsn(view, s->range.first_state, &mark) == 0)
+        pfs_json_set_uint(answer, "history_begins_ns", mark.time_ns);
+    pfs_volume_put(vol, view);
+}
+
+struct listing {
+    const struct source *source;
+    const struct pfs_api_list *list;
+    struct pfs_commit_filter filter;
+    bool only_commits, takes_all;
+    uint64_t left;
+};
+
+static int add_commit(void *ctx, const struct pfs_pg_commit *c)
+{
+    struct listing *l = ctx;
+    json_t *j;
+
+    if (!l->takes_all && !pfs_commit_filter_passes(&l->filter, c))
+        return 0;
+    if (l->left-- == 0)
+        return ENOUGH;
+    j = json_object();
+    set_commit(j, l->source, c->xid, c->time_ns, c->lsn);
+    if (!l->only_commits)
+        pfs_json_set_commit(j, c);
+    return l->list->add(l->list->ctx, j);
+}
+
+static int add_progress(void *ctx, uint64_t done_bytes, uint64_t total_bytes)
+{
+    const struct listing *l = ctx;
+
+    return l->list->add(l->list->ctx, json_pack("{s:I, s:I}", "done_bytes", (json_int_t)done_bytes,
+                                                "total_bytes", (json_int_t)total_bytes));
+}
+
+static int pg_log(struct pfs_node *node, const json_t *request, json_t *answer,
+                  const struct pfs_api_list *list)
+{
+    struct source s;
+    struct listing l = {.source = &s, .list = list, .left = UINT64_MAX};
+    struct pfs_pg_log_span span;
+    int err = pfs_commit_filter_init(&l.filter, request);
+
+    if (err)
+        return err;
+    (void)pfs_arg_uint(request, "limit", &l.left);
+    if (!(err = open_source(node->volume, request, "until", answer, &s)) &&
+        !(err = read_span(node->volume, request, &s, &span))) {
+        l.only_commits = span.only_commits;
+        l.takes_all = span.only_commits || pfs_arg_given(request, "xid");
+        s.range.progress = pfs_json_bool(request, "progress") ? add_progress : NULL;
+        s.range.ctx = &l;
+        set_beginning(node->volume, &s, answer);
+        pfs_json_set_lsn(answer, "first_pg_lsn", s.range.first);
+        pfs_json_set_lsn(answer, "end_pg_lsn", s.range.end);
+        err = list->begin(list->ctx, answer, "transactions");
+        if (!err)
+            err = pfs_pg_xact_log(&s.range, &span, add_commit, &l);
+    }
+    pfs_json_set_bool(answer, "more", err == ENOUGH);
+    pfs_json_set_uint(answer, "wal_bytes", s.range.read_bytes);
+    pfs_pg_wal_range_close(&s.range);
+    return err == ENOUGH ? 0 : err;
+}
+
+/* --- pg.transaction and pg.pages -------------------------------------------------------------- */
+
+static void add_pair(json_t *list, uint64_t first, uint64_t last)
+{
+    json_array_append_new(list, json_pack("[I, I]", (json_int_t)first, (json_int_t)last));
+}
+
+static void set_files(json_t *answer, const struct pfs_pg_touched *t)
+{
+    json_t *files = json_array();
+    size_t run = 0;
+
+    for (size_t i = 0; i < t->n_files; i++) {
+        const struct pfs_pg_touched_file *f = &t->files[i];
+        json_t *j = json_object(), *blocks = json_array();
+
+        pfs_json_set_uint(j, "tablespace", f->id.tablespace);
+        pfs_json_set_uint(j, "database", f->id.database);
+        pfs_json_set_uint(j, "number", f->id.number);
+        pfs_json_set_bool(j, "created", f->is_created);
+        pfs_json_set_bool(j, "dropped", f->is_dropped);
+        pfs_json_set_rows(j, &f->rows);
+        for (; run < t->n_runs && pfs_pg_file_id_equal(&t->runs[run].id, &f->id); run++)
+            add_pair(blocks, t->runs[run].first, t->runs[run].last);
+        json_object_set_new(j, "blocks", blocks);
+        json_array_append_new(files, j);
+    }
+    json_object_set_new(answer, "files", files);
+    pfs_json_set_bool(answer, "exact", t->gap_blocks == 0);
+}
+
+static void set_subxids(json_t *answer, const struct pfs_pg_touched *t)
+{
+    json_t *list = json_array();
+
+    for (size_t i = 0; i < t->n_xids; i++) {
+        uint64_t first = t->xids[i].first + (i == 0);
+
+        while (first <= t->xids[i].last) { /* in two parts where the numbers go round */
+            const uint64_t last = pfs_min64(t->xids[i].last, first | UINT32_MAX);
+
+            add_pair(list, (uint32_t)first, (uint32_t)last);
+            first = last + 1;
+        }
+    }
+    json_object_set_new(answer, "subxids", list);
+}
+
+static int pg_transaction(struct pfs_node *node, const json_t *request, json_t *answer)
+{
+    struct pfs_pg_touched t = {0};
+    struct source s;
+    int err = open_source(node->volume, request, "branch", answer, &s);
+
+    if (!err && !(err = pfs_pg_touched_by_commit(&s.range, pfs_json_uint(request, "xid"), &t))) {
+        set_commit(answer, &s, t.xids[0].first, t.time_ns, t.commit);
+        pfs_json_set_uint(answer, "database_oid", t.database);
+        set_subxids(answer, &t);
+        set_files(answer, &t);
+    }
+    pfs_pg_touched_release(&t);
+    pfs_pg_wal_range_close(&s.range);
+    return err;
+}
+
+static int read_xids(const json_t *list, uint64_t next_xid, struct pfs_pg_touched *t)
+{
+    bool is_valid = json_is_array(list);
+    int err = 0;
+
+    for (size_t i = 0; i < json_array_size(list) && is_valid && !err; i++) {
+        json_int_t first = 0, last = 0;
+        uint64_t whole;
+
+        is_valid = json_unpack(json_array_get(list, i), "[II!]", &first, &last) == 0 &&
+                   first >= 0 && last >= first;
+        whole = pfs_pg_xid_with_epoch((uint64_t)first, next_xid);
+        if (is_valid)
+            err = pfs_pg_touched_add_xids(t, whole, whole + (uint64_t)(last - first));
+    }
+    return is_valid ? err : pfs_fail(PFS_EINVAL, "'xids' in the request is not a list of ranges");
+}
+
+static int pg_pages(struct pfs_node *node, const json_t *request, json_t *answer)
+{
+    struct pfs_pg_touched t = {0};
+    struct source s;
+    int err = open_source(node->volume, request, "branch", answer, &s);
+
+    if (!err &&
+        !(err = read_xids(json_object_get(request, "xids"), s.range.wal.last.next_xid, &t)) &&
+        !(err = pfs_pg_touched_find(&s.range, &t)))
+        set_files(answer, &t);
+    pfs_pg_touched_release(&t);
+    pfs_pg_wal_range_close(&s.range);
+    return err;
+}
+
+/* clang-format off */
+const struct pfs_operation pfs_pg_log_operations[] = {
+    {"pg.log", .stream = pg_log, .reads = true, .place = PFS_AT_READER,
+     .fields = {{"until", PFS_FIELD_POINT}, {"since", PFS_FIELD_POINT},
+                {"since_ns", PFS_FIELD_COUNT}, {"until_ns", PFS_FIELD_COUNT},
+                {"since_pg_lsn", PFS_FIELD_TEXT}, {"until_pg_lsn", PFS_FIELD_TEXT},
+                {"xid", PFS_FIELD_COUNT}, {"cluster", PFS_FIELD_TEXT},
+                {"database", PFS_FIELD_TEXT}, {"table", PFS_FIELD_TEXT},
+                {"kinds", PFS_FIELD_TEXT}, {"min_rows", PFS_FIELD_COUNT},
+                {"or_ddl", PFS_FIELD_BOOL}, {"limit", PFS_FIELD_COUNT},
+                {"commits", PFS_FIELD_BOOL}, {"progress", PFS_FIELD_BOOL}},
+     .role = PFS_MAY_READ},
+    {"pg.transaction", pg_transaction, .reads = true, .place = PFS_AT_READER,
+     .fields = {{"xid", PFS_FIELD_COUNT, "the transaction", true},
+                {"branch", PFS_FIELD_POINT}, {"cluster", PFS_FIELD_TEXT}},
+     .role = PFS_MAY_READ},
+    {"pg.pages", pg_pages, .reads = true, .place = PFS_AT_READER,
+     .fields = {{"xids", PFS_FIELD_ANY, "the transactions", true},
+                {"branch", PFS_FIELD_POINT}, {"cluster", PFS_FIELD_TEXT}},
+     .role = PFS_MAY_READ},
+    {0},
+};

@@ -1,0 +1,266 @@
+#include "pg/files/xact_pages.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/array.h"
+#include "base/bytes.h"
+#include "pg/files/pg_xact_record.h"
+#include "pg/files/wal_places.h"
+
+#define FIRST_XID 3
+
+static int no_memory(void)
+{
+    return pfs_fail(PFS_ENOMEM, "out of memory");
+}
+
+void pfs_pg_touched_release(struct pfs_pg_touched *t)
+{
+    free(t->xids);
+    free(t->files);
+    free(t->runs);
+    *t = (struct pfs_pg_touched){0};
+}
+
+/* --- transactions ----------------------------------------------------------------------------- */
+
+int pfs_pg_touched_add_xids(struct pfs_pg_touched *t, uint64_t first, uint64_t last)
+{
+    if (t->n_xids > 0 && t->xids[t->n_xids - 1].last + 1 == first) {
+        t->xids[t->n_xids - 1].last = last;
+        return 0;
+    }
+    if (pfs_array_grow(&t->xids, t->n_xids, 1, sizeof(*t->xids)))
+        return no_memory();
+    t->xids[t->n_xids++] = (struct pfs_pg_xid_run){first, last};
+    return 0;
+}
+
+static int by_first_xid(const void *a, const void *b)
+{
+    const struct pfs_pg_xid_run *x = a, *y = b;
+
+    return (x->first > y->first) - (x->first < y->first);
+}
+
+static void sort_xids(struct pfs_pg_touched *t)
+{
+    size_t last = 0;
+
+    qsort(t->xids, t->n_xids, sizeof(*t->xids), by_first_xid);
+    for (size_t i = 1; i < t->n_xids; i++) {
+        if (t->xids[i].first <= t->xids[last].last + 1)
+            t->xids[last].last = pfs_max64(t->xids[last].last, t->xids[i].last);
+        else
+            t->xids[++last] = t->xids[i];
+    }
+    t->n_xids = last + 1;
+}
+
+static int locate_xid(const void *xid, const void *run)
+{
+    const struct pfs_pg_xid_run *r = run;
+
+    return (*(const uint64_t *)xid > r->last) - (*(const uint64_t *)xid < r->first);
+}
+
+static bool has_xid(const struct pfs_pg_touched *t, uint32_t xid)
+{
+    const uint64_t whole = pfs_pg_xid_with_epoch(xid, t->xids[0].first);
+
+    return bsearch(&whole, t->xids, t->n_xids, sizeof(*t->xids), locate_xid) != NULL;
+}
+
+/* --- files and pages -------------------------------------------------------------------------- */
+
+static int compare_ids(const struct pfs_pg_file_id *a, const struct pfs_pg_file_id *b)
+{
+    return a->number != b->number ? (a->number < b->number ? -1 : 1)
+           : a->database != b->database
+               ? (a->database < b->database ? -1 : 1)
+               : (a->tablespace > b->tablespace) - (a->tablespace < b->tablespace);
+}
+
+/* Find a file, or add it. NULL: out of memory. */
+static struct pfs_pg_touched_file *file_of(struct pfs_pg_touched *t,
+                                           const struct pfs_pg_file_id *id)
+{
+    size_t low = 0, high = t->n_files;
+
+    while (low < high) {
+        const size_t middle = (low + high) / 2;
+        const int order = compare_ids(id, &t->files[middle].id);
+
+        if (order == 0)
+            return &t->files[middle];
+        if (order < 0)
+            high = middle;
+        else
+            low = middle + 1;
+    }
+    if (pfs_array_grow(&t->files, t->n_files, 1, sizeof(*t->files)))
+        return NULL;
+    memmove(t->files + low + 1, t->files + low, (t->n_files++ - low) * sizeof(*t->files));
+    t->files[low] = (struct pfs_pg_touched_file){.id = *id};
+    return &t->files[low];
+}
+
+static int by_first_block(const void *a, const void *b)
+{
+    const struct pfs_pg_block_run *x = a, *y = b;
+    const int order = compare_ids(&x->id, &y->id);
+
+    return order ? order : (x->first > y->first) - (x->first < y->first);
+}
+
+/* Let a run take in a later one, if that is near enough. */
+static bool extend(struct pfs_pg_block_run *run, const struct pfs_pg_block_run *by, uint32_t gap)
+{
+    if (!pfs_pg_file_id_equal(&run->id, &by->id) || by->first < run->first ||
+        by->first > (uint64_t)run->last + gap + 1)
+        return false;
+    run->last = (uint32_t)pfs_max64(run->last, by->last);
+    return true;
+}
+
+/* Sort and join the runs, across ever wider gaps until they are few enough. */
+static void join_runs(struct pfs_pg_touched *t)
+{
+    if (t->n_runs == 0)
+        return;
+    qsort(t->runs, t->n_runs, sizeof(*t->runs), by_first_block);
+    for (;; t->gap_blocks = 2 * t->gap_blocks + 1) {
+        size_t last = 0;
+
+        for (size_t i = 1; i < t->n_runs; i++)
+            if (!extend(&t->runs[last], &t->runs[i], t->gap_blocks))
+                t->runs[++last] = t->runs[i];
+        t->n_runs = last + 1;
+        if (t->n_runs <= PFS_PG_RUNS_MAX + t->n_files)
+            return;
+    }
+}
+
+static int add_block(struct pfs_pg_touched *t, struct pfs_pg_touched_file *f, uint32_t block)
+{
+    const struct pfs_pg_block_run run = {f->id, block, block};
+
+    if (f->last_run < t->n_runs && extend(&t->runs[f->last_run], &run, t->gap_blocks))
+        return 0;
+    if (t->n_runs >= 4 * PFS_PG_RUNS_MAX + 2 * t->n_files)
+        join_runs(t);
+    if (pfs_array_grow(&t->runs, t->n_runs, 1, sizeof(*t->runs)))
+        return no_memory();
+    f->last_run = t->n_runs;
+    t->runs[t->n_runs++] = run;
+    return 0;
+}
+
+static int see_change(void *ctx, const struct pfs_pg_record *record)
+{
+    struct pfs_pg_touched *t = ctx;
+    struct pfs_pg_heap_change change;
+    struct pfs_pg_touched_file *f;
+    int err;
+
+    if (!record->xid || !pfs_pg_heap_is_change(record) || !has_xid(t, record->xid))
+        return 0;
+    err = pfs_pg_heap_decode(record, &change);
+    if (err)
+        return err;
+    f = file_of(t, &change.file);
+    if (!f)
+        return no_memory();
+    f->is_created |= change.creates;
+    pfs_pg_row_counts_add(&f->rows, &change.rows);
+    for (unsigned i = 0; i < change.n_blocks && !err; i++)
+        err = add_block(t, f, change.blocks[i]);
+    return err;
+}
+
+int pfs_pg_touched_find(struct pfs_pg_wal_range *range, struct pfs_pg_touched *t)
+{
+    struct pfs_pg_walk_start start;
+    int err;
+
+    if (t->n_xids == 0)
+        return 0;
+    sort_xids(t);
+    err = pfs_pg_wal_range_before_xid(range, t->xids[0].first, &start);
+    if (!err && start.next_xid > t->xids[0].first)
+        return pfs_fail(PFS_ERANGE, "the beginning of transaction %" PRIu64 " " PFS_PG_TOO_OLD,
+                        t->xids[0].first);
+    if (!err)
+        err = pfs_pg_wal_range_walk(range, start.redo, t->commit ? t->commit : PFS_LSN_MAX,
+                                    see_change, t);
+    join_runs(t);
+    return err;
+}
+
+/* --- one commit ------------------------------------------------------------------------------- */
+
+int pfs_pg_find_commit(struct pfs_pg_wal_range *range, uint64_t xid, pfs_lsn *out)
+{
+    const struct pfs_target target = {.kind = PFS_TARGET_XID, .value = xid};
+    struct pfs_pg_wal_place place;
+    int err;
+
+    if ((uint32_t)xid < FIRST_XID)
+        return pfs_fail(PFS_EINVAL, "%" PRIu64 " is not the number of a transaction", xid);
+    err = pfs_pg_wal_place_find(&range->wal, &target, &place);
+    *out = place.record;
+    if (!err && place.record < range->first)
+        return pfs_fail(PFS_ERANGE, "transaction %" PRIu64 " " PFS_PG_TOO_OLD, xid);
+    if (!err && place.record >= range->end)
+        return pfs_fail(PFS_ERANGE, "transaction %" PRIu64 " commits after that point", xid);
+    return err;
+}
+
+struct reading {
+    const struct pfs_pg_cluster_state *last;
+    struct pfs_pg_touched *touched;
+};
+
+static int see_commit(void *ctx, const struct pfs_pg_record *record)
+{
+    const struct reading *r = ctx;
+    struct pfs_pg_touched *t = r->touched;
+    struct pfs_pg_xact xact;
+    int err = pfs_pg_xact_decode(record, r->last->control.layout, &xact);
+
+    t->time_ns = xact.time_ns;
+    t->database = xact.database;
+    for (size_t i = 0; !err && i <= xact.n_subxids; i++) {
+        const uint64_t xid = pfs_pg_xid_with_epoch(i ? pfs_pg_xact_subxid(&xact, i - 1) : xact.xid,
+                                                   r->last->next_xid);
+
+        err = pfs_pg_touched_add_xids(t, xid, xid);
+    }
+    for (size_t i = 0; !err && i < xact.n_dropped; i++) {
+        struct pfs_pg_touched_file *f;
+        struct pfs_pg_file_id id;
+
+        memcpy(&id, xact.dropped + i * sizeof(id), sizeof(id));
+        f = file_of(t, &id);
+        if (!f)
+            return no_memory();
+        f->is_dropped = true;
+    }
+    return err;
+}
+
+int pfs_pg_touched_by_commit(struct pfs_pg_wal_range *range, uint64_t xid, struct pfs_pg_touched *t)
+{
+    struct reading reading = {&range->wal.last, t};
+    int err;
+
+    if ((err = pfs_pg_find_commit(range, xid, &t->commit)) ||
+        (err = pfs_pg_wal_range_walk(range, t->commit, t->commit + 1, see_commit, &reading)) ||
+        (err = pfs_pg_touched_find(range, t)))
+        return err;
+    for (size_t i = 0; i < t->n_files && !t->database; i++)
+        t->database = t->files[i].id.database;
+    return 0;
+}
