@@ -30,6 +30,7 @@
     ONE(export)                                                                                    \
     SECTION("Finding and taking back mistakes", "mistakes")                                        \
     ONE(pg_log)                                                                                    \
+    ONE(bisect)                                                                                    \
     SECTION("Looking into history", "history")                                                     \
     GROUP(look)                                                                                    \
     ONE(cat)                                                                                       \

@@ -1,0 +1,199 @@
+/* pagefs bisect: names the transaction with which the answer of a query has changed. */
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/human_text.h"
+#include "base/interrupt.h"
+#include "base/json.h"
+#include "fs/client/locate.h"
+#include "pg/history/bisect.h"
+#include "tools/cli/moment.h"
+#include "tools/cmd_list.h"
+#include "tools/cmd_pg.h"
+#include "tools/cmd_pg_log.h"
+
+struct arguments {
+    struct pfs_pg_options pg;
+    const char *volume, *branch, *since, *until, *database, *sql;
+    bool json;
+};
+
+/* --- for people ------------------------------------------------------------------------------- */
+
+static void print_answer(const char *label, const json_t *answer)
+{
+    const json_t *values = json_object_get(answer, "values"), *row, *value;
+    const uint64_t rows = pfs_json_uint(answer, "rows");
+    const int width = *label ? 8 : 0;
+    size_t i, k;
+
+    if (!rows)
+        printf("  %-*s%s\n", width, label,
+               values ? "(no rows)" : pfs_shown(pfs_json_string(answer, "error")));
+    json_array_foreach(values, i, row)
+    {
+        printf("  %-*s", width, i ? "" : label);
+        json_array_foreach(row, k, value)
+            printf("%s%s", k ? " | " : "",
+                   json_is_null(value) ? "NULL" : pfs_shown(json_string_value(value)));
+        putchar('\n');
+    }
+    if (rows > json_array_size(values))
+        printf("  %-*s... (%" PRIu64 " rows)\n", width, "", rows);
+}
+
+/* " -V VOLUME", if the value isn't NULL. */
+static struct pfs_path option(const char *name, const char *value)
+{
+    return value ? pfs_path(" %s %s", name, pfs_shell_word(value).s) : (struct pfs_path){""};
+}
+
+static void print_found(const struct arguments *a, const json_t *result)
+{
+    const json_t *found = json_object_get(result, "transaction");
+    const uint64_t xid = pfs_json_uint(found, "xid");
+    const struct pfs_path after = pfs_shell_word(pfs_json_string(found, "after"));
+    const struct pfs_path where =
+        pfs_path("%s%s%s", option("-V", a->volume).s, option("-D", a->pg.pgdata).s,
+                 option("--pg-bindir", a->pg.bindir).s);
+
+    printf("The answer changed with transaction %" PRIu64 ":\n", xid);
+    print_answer("before:", json_object_get(result, "answer_before"));
+    print_answer("after:", json_object_get(result, "answer_after"));
+    putchar('\n');
+    cmd_pg_log_titles();
+    cmd_pg_log_print(found, false);
+    printf("\nTo see what it changed:  pagefs pg diff%s%s %s %s\n", where.s,
+           option("-d", a->database).s, pfs_shell_word(pfs_json_string(found, "before")).s,
+           after.s);
+    printf("To take it back:         pagefs pg undo%s%s %" PRIu64 " --apply\n\n", where.s,
+           option("--branch", pfs_json_string(result, "branch")).s, xid);
+    if (pfs_json_bool(result, "changed_again"))
+        printf("The answer changed again later; to find that, use --since %s.\n", after.s);
+    puts("If the answer changed several times, this is one of the changes.");
+}
+
+static void print_same(const json_t *result)
+{
+    const json_t *answer = json_object_get(result, "answer_since");
+
+    if (json_object_get(answer, "error")) {
+        printf("The query fails at both ends, in database %s (-d names another):\n",
+               pfs_shown(pfs_json_string(result, "database")));
+        print_answer("", answer);
+        return;
+    }
+    puts("The answer is the same at both ends:");
+    print_answer("", answer);
+    puts("It may have changed and changed back, or before --since. Try an earlier --since, or see\n"
+         "`pagefs pg log`.");
+}
+
+/* --- the command ------------------------------------------------------------------------------ */
+
+/* An end is a time of the branch, any point, or what follows the @ of one, such as xid:7421. */
+static int end_point(const char *volume, const char *branch, const char *text, struct pfs_path *out)
+{
+    const int err = cmd_point(volume, text, branch, false, out);
+
+    if (!err && (*out->s == '@' || (!strchr(out->s, '@') && strchr(out->s, ':'))))
+        *out = pfs_path("%s@%s", branch, out->s + (*out->s == '@'));
+    return err;
+}
+
+static int bisect(char **argv, const struct arguments *a, const char *volume)
+{
+    const char *from_environment = getenv("PGDATABASE");
+    struct pfs_bisect_question q = {volume, a->database, a->sql, &a->pg};
+    struct pfs_progress progress;
+    struct pfs_path since, until;
+    json_t *result;
+    bool is_found;
+    int code = CMD_OK;
+
+    if (!q.database)
+        q.database = from_environment && *from_environment ? from_environment : "postgres";
+    if (end_point(volume, a->branch, a->since, &since) || end_point(volume, a->branch,
+                                                                    a->until     ? a->until
+                                                                    : *a->branch ? a->branch
+                                                                                 : "now",
+                                                                    &until))
+        return cmd_fail(argv, CMD_FAILED);
+    pfs_catch_interrupts();
+    pfs_progress_start(&progress, true);
+    if (pfs_bisect(&q, since.s, until.s, &progress, &result))
+        return cmd_fail(argv, CMD_FAILED);
+    is_found = json_is_object(json_object_get(result, "transaction"));
+    if (a->json)
+        code = cmd_print_json(argv, json_incref(result), false);
+    else if (is_found)
+        print_found(a, result);
+    else
+        print_same(result);
+    json_decref(result);
+    return is_found ? code : CMD_FAILED;
+}
+
+static int run(const struct cmd *cmd, int argc, char **argv)
+{
+    struct arguments a = {0};
+    const struct pfs_option options[] = {
+        {"volume", 'V', .text = &a.volume},
+        {"since", .text = &a.since},
+        {"until", .text = &a.until},
+        {"database", 'd', .text = &a.database},
+        {"pgdata", 'D', .text = &a.pg.pgdata},
+        {"pg-bindir", .text = &a.pg.bindir},
+        {"set", .take = cmd_pg_take_setting, .ctx = &a.pg.settings},
+        {"json", 'j', .flag = &a.json},
+        {0},
+    };
+    int code = cmd_options_and_operands(cmd, argc, argv, options, 1, 2,
+                                        "QUERY is missing: 'select count(*) > 50000 from orders', "
+                                        "for example");
+    char *volume;
+    int err;
+
+    if (code < 0 && !a.since)
+        code = cmd_usage_error(cmd, argv, "--since is missing: a time at which all was still well");
+    err = code < 0 ? pfs_find_volume(a.volume, &volume) : 0;
+    if (err) {
+        code = cmd_no_volume(cmd, argv, err);
+    } else if (code < 0) {
+        a.branch = argc - optind == 2 ? argv[optind] : "";
+        a.sql = argv[argc - 1];
+        code = bisect(argv, &a, volume);
+        free(volume);
+    }
+    pfs_pg_settings_release(&a.pg.settings);
+    return code;
+}
+
+const struct cmd cmd_bisect = {
+    .name = "bisect",
+    .summary = "find the transaction with which a query's answer changed",
+    .usage = "[BRANCH] --since WHEN [OPTION...] QUERY",
+    .help =
+        "Ask QUERY at points in the history of BRANCH (default: the default branch), in temporary\n"
+        "servers, and halve the time until one transaction is left. The database itself isn't\n"
+        "disturbed. Any answer will do, also an error such as a missing table. Choose a query\n"
+        "that ordinary work doesn't affect: of several changes, one is found.\n"
+        "\n"
+        "  pagefs bisect --since 12:00 'select count(*) > 50000 from orders'\n"
+        "\n"
+        "      --since WHEN     a time or a point at which all was still well\n"
+        "      --until WHEN     one at which it wasn't (default: now)\n"
+        "  -d, --database NAME  default: $PGDATABASE, or postgres\n"
+        "  -D, --pgdata PATH    the data directory, below the root of the branch; needed if\n"
+        "                       there are several\n"
+        "      --pg-bindir DIR  Postgres's programs (default: /usr/lib/postgresql/VERSION/bin)\n"
+        "      --set NAME=VALUE a setting of the temporary servers; may be given several times\n"
+        "  -j, --json           print JSON\n"
+        "  -V, --volume VOLUME  its directory, or any path on a mount of it\n"
+        "\n"
+        "Exit codes: 0 found, 1 the answer is the same at both ends, or a failure, 2 wrong "
+        "usage.\n",
+    .takes_url = true,
+    .run = run,
+};
