@@ -9,9 +9,14 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/bytes.h"
 #include "base/child.h"
+#include "base/clock.h"
 #include "base/interrupt.h"
+#include "base/json.h"
 #include "base/path.h"
+#include "base/timetext.h"
+#include "fs/api/api.h"
 #include "fs/client/client.h"
 #include "net/http_server.h"
 #include "tools/cli/op_command.h"
@@ -20,6 +25,9 @@
 
 #define TOKEN_MIN 16
 #define TIMEOUT_S 30u
+
+#define LARGE_ROWS       1000
+#define TRANSACTIONS_MAX 200
 
 #define EMBED(name, file)                                                                          \
     __asm__(".pushsection .rodata\n" #name ": .incbin \"tools/web/" file                           \
@@ -99,6 +107,7 @@ struct call {
     const char *op;
     const char *arguments[ARGUMENTS_MAX + 1]; /* of the URL */
     const char *fields[ARGUMENTS_MAX];        /* that these become in the request */
+    bool is_slow;                             /* and translates no time, so it needs no lock */
 };
 
 static int show(const struct call *call, const char *volume, const char *const *values, FILE *out)
@@ -125,6 +134,58 @@ static int list(const struct call *call, const char *volume, const char *const *
     (void)call;
     if (err)
         rewind(out); /* drop what was listed */
+    return err;
+}
+
+struct latest {
+    json_t *transactions;
+    bool has_dropped;
+};
+
+static int begin_list(void *ctx, json_t *answer, const char *key)
+{
+    (void)ctx, (void)answer, (void)key;
+    return 0;
+}
+
+static int keep_latest(void *ctx, json_t *transaction)
+{
+    struct latest *latest = ctx;
+
+    if (json_array_size(latest->transactions) == TRANSACTIONS_MAX) {
+        json_array_remove(latest->transactions, 0);
+        latest->has_dropped = true;
+    }
+    if (json_array_append_new(latest->transactions, transaction))
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    return 0;
+}
+
+/* The latest large transactions and DDL of a branch, within so many hours. */
+static int transactions(const struct call *call, const char *volume, const char *const *values,
+                        FILE *out)
+{
+    struct latest latest = {json_array()};
+    const struct pfs_api_list sink = {begin_list, keep_latest, &latest};
+    json_t *request =
+        json_pack("{s:s, s:i, s:b}", "op", call->op, "min_rows", LARGE_ROWS, "or_ddl", true);
+    json_t *reply = NULL;
+    struct pfs_client *client = NULL;
+    uint64_t span_ns = 0;
+    int err = pfs_duration_parse(values[1], 3600 * PFS_NS_PER_S, &span_ns);
+
+    pfs_json_set_text(request, "until", values[0]);
+    pfs_json_set_uint(request, "since_ns", pfs_wall_ns() - pfs_min64(span_ns, pfs_wall_ns()));
+    if (!err && !(err = pfs_client_open(volume, &client)))
+        err = pfs_client_stream(client, request, &sink, &reply);
+    pfs_client_close(client);
+    json_decref(reply);
+    json_decref(request);
+    reply =
+        json_pack("{s:o, s:b}", "transactions", latest.transactions, "more", latest.has_dropped);
+    if (!err)
+        json_dumpf(reply, out, JSON_COMPACT);
+    json_decref(reply);
     return err;
 }
 
@@ -170,6 +231,7 @@ static const struct call calls[] = {
     {"GET", "/api/status", show},
     {"GET", "/api/cluster", show, "cluster.status"},
     {"GET", "/api/ls", list, NULL, {"path"}},
+    {"GET", "/api/transactions", transactions, "pg.log", {"branch", "hours"}, .is_slow = true},
     {"POST",
      "/api/create",
      change,
@@ -183,6 +245,7 @@ static const struct call calls[] = {
 
 static enum MHD_Result run_call(struct web *w, struct MHD_Connection *c, const struct call *call)
 {
+    const bool locks = call->arguments[0] && !call->is_slow;
     const char *values[ARGUMENTS_MAX];
     enum MHD_Result result;
     char *text = NULL;
@@ -199,10 +262,10 @@ static enum MHD_Result run_call(struct web *w, struct MHD_Connection *c, const s
     out = open_memstream(&text, &len);
     if (!out)
         return MHD_NO;
-    if (call->arguments[0]) /* the others must still show why a change is waiting */
+    if (locks) /* the others must still show why a change is waiting */
         pthread_mutex_lock(&w->mu);
     err = call->work(call, w->volume, values, out);
-    if (call->arguments[0])
+    if (locks)
         pthread_mutex_unlock(&w->mu);
     if (err && ftell(out) == 0)
         fputs(pfs_err_message(), out);
@@ -286,11 +349,11 @@ const struct cmd cmd_web = {
     .name = "web",
     .summary = "show and change branches in a browser",
     .usage = "[VOLUME] [--listen HOST:PORT]",
-    .help = "Serve a page with the branches on a time axis, sizes, lags and latencies, until\n"
-            "interrupted. The address that is printed has a token; whoever knows it can create,\n"
-            "reset and delete branches, and list files, with your rights. The token is new each\n"
-            "time, or $PAGEFS_WEB_TOKEN. There is no TLS: from other machines, use ssh -L or\n"
-            "a proxy.\n"
+    .help = "Serve a page with the branches, large transactions and DDL on a time axis, sizes,\n"
+            "lags and latencies, until interrupted. The address that is printed has a token;\n"
+            "whoever knows it can create, reset and delete branches, and list files and tables,\n"
+            "with your rights. The token is new each time, or $PAGEFS_WEB_TOKEN. There is no\n"
+            "TLS: from other machines, use ssh -L or a proxy.\n"
             "\n"
             "  -l, --listen HOST:PORT  default: 127.0.0.1:8432\n"
             "  -V, --volume VOLUME     same as the operand\n"

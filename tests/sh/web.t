@@ -1,7 +1,7 @@
 #!/bin/bash
 # pagefs web: its guards, and its page in Chromium. Screenshots are left beside the test's log.
 . "$(dirname "$0")/lib.sh"
-need_mounts
+need_postgres
 need curl jq chromedriver
 
 export PAGEFS_VOLUME=$T/volume
@@ -22,6 +22,7 @@ token=(-H "Authorization: Bearer ${url#*#}")
 status() { curl -s --noproxy '*' -o "$T/body" -w '%{http_code}' "${@:2}" "http://$at/api/$1"; }
 create='create?name=x&point=main&expires=never'
 is "$(status tree)" 401 'nothing without the token'
+is "$(status 'transactions?branch=main&hours=1')" 401 '... no names of tables either'
 is "$(status "$create" -XPOST -H "Authorization: Bearer $(printf %032d 0)")" 401 '... or another'
 is "$(status "$create" -XPOST "${token[@]}" -H 'Origin: http://127.0.0.1:1')" 403 'another origin'
 is "$(status tree "${token[@]}" -H 'Sec-Fetch-Site: cross-site')" 403 'another site'
@@ -79,6 +80,26 @@ page click 'dev & test' Delete
 page press '#go'
 page count '#branches tr' 2
 not_ok '... and deleted' test -e "$B/dev & test"
+
+page see '#log' 'DDL in main'
+pg_init "$B/main/pg" -N && pg_start "$B/main/pg" 5432 autovacuum=off || bail 'no server'
+sql 5432 'create table "<b>orders" as select generate_series(1, 2000) id'
+sql 5432 'insert into "<b>orders" values (0)'
+xid=$(sql 5432 'delete from "<b>orders"; select txid_current()')
+pg_stop "$B/main/pg"
+page click main Log
+page see '#transactions' "^$xid .* 2,001 deleted in public.<b>orders.*CREATE TABLE public.<b>orders"
+page count '#transactions tr' 2
+page shot "$shots/web-log.png"
+page press '#branches .mark.bad'
+page press '#go'
+page see '#done' "Created branch before-$xid from main"
+pg_start "$B/before-$xid/pg" 5432 || bail 'no server'
+is "$(sql 5432 'select count(*) from "<b>orders"')" 2001 'a click branches from before a DELETE'
+pg_stop "$B/before-$xid/pg" immediate
+page click "before-$xid" Delete
+page press '#go'
+page count '#branches tr' 2
 
 for i in {1..298}; do
     mkdir "$B/test-$i"

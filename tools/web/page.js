@@ -1,4 +1,4 @@
-// The page of `pagefs web`. Names of branches and files only ever become text nodes, never markup.
+// The page of `pagefs web`. Names of branches, files and tables only ever become text nodes, never markup.
 
 const $ = (selector) => document.querySelector(selector);
 const SAMPLES = 150;
@@ -107,6 +107,55 @@ async function look(point, names = []) {
   if (!$('#look').open) $('#look').showModal();
 }
 
+// ---- large transactions and DDL ----
+
+let log = {transactions: []}; // of one branch
+
+function deeds(t) {
+  const name = (...parts) => parts.filter(Boolean).join('.');
+  const rows = (t.tables ?? []).flatMap((of) => ['deleted', 'updated', 'inserted'].filter((kind) => of[kind])
+    .map((kind) => `${of[kind].toLocaleString()} ${kind} in ${name(of.schema, of.table) || 'a table'}`));
+  const ddl = (t.ddl ?? []).map((d) => `${`${d.kind} ${d.object}`.toUpperCase()} ${name(d.schema, d.name)}`);
+  return [...ddl, ...rows].join(', ') || 'Only catalogs';
+}
+const loses = (t) => t.deleted > 0 || (t.ddl ?? []).some((d) => ['drop', 'truncate'].includes(d.kind));
+const branchBefore = (t) => () => change('create', `before-${t.xid}`, t.before);
+
+// Those that remove something are red, and lie on top.
+const marks = (x) => log.transactions.filter((t) => x(t.time_ns) !== '0%').sort((a, b) => loses(a) - loses(b))
+  .map((t) => Object.assign(
+    svg('rect', {x: x(t.time_ns), y: '15%', width: 6, height: '70%', class: `mark ${loses(t) ? 'bad' : 's0'}`},
+      svg('title', {}, `${date(t.time_ns)}: ${deeds(t)}\nClick to branch from just before it.`)),
+    {onclick: branchBefore(t)}));
+
+function drawLog(note) {
+  $('#log').hidden = false;
+  $('#log h2').textContent = `Large transactions and DDL in ${log.branch}`;
+  $('#log [role=status]').textContent = note;
+  $('#transactions').replaceChildren(...log.transactions.map((t) => html('tr', {},
+    cell('', `${t.xid}`), cell('', date(t.time_ns)), cell('', t.database ?? ''),
+    html('td', {class: loses(t) ? 'what bad' : 'what', title: deeds(t)}, deeds(t)),
+    cell('actions', button('Branch before', branchBefore(t))))).reverse());
+}
+
+// This reads all WAL of that time, so it isn't repeated unasked. A mount, which is what gives
+// samples, answers other requests meanwhile.
+async function loadLog(branch) {
+  const mine = log = {branch, transactions: []};
+  let note;
+  drawLog('Reading the WAL…');
+  try {
+    const text = await (samples.length ? send : call)('transactions', {branch, hours: $('#hours').value});
+    const {transactions, more} = Object.assign(mine, JSON.parse(text));
+    note = more ? `The last ${transactions.length}; pagefs pg log lists all.` : transactions.length ? '' : 'None.';
+  } catch (error) {
+    note = error.message;
+  }
+  if (log !== mine) return;
+  drawLog(note);
+  drawTree();
+}
+
 // ---- the tree ----
 
 let tree = {branches: [], snapshots: [], sizes: []};
@@ -144,7 +193,8 @@ function lifeline(branch, rowsToParent, x) {
     svg('line', {x1: start, x2: '100%', y1: '50%', y2: '50%', class: color}),
     dot(begin(branch), color, 3, branch.parent ? `forked from ${branch.parent}` : 'begins'),
     ...tree.snapshots.filter((s) => s.branch === branch.name)
-      .map((s) => dot(s.time_ns ?? s.created_ns, 's1', 5, `snapshot ${s.name}`)));
+      .map((s) => dot(s.time_ns ?? s.created_ns, 's1', 5, `snapshot ${s.name}`)),
+    ...branch.name === log.branch ? marks(x) : []);
 }
 
 function branchRow(b, line, size, largest) {
@@ -158,6 +208,7 @@ function branchRow(b, line, size, largest) {
     cell(b.over_quota ? 'bad' : 'notes', notes.filter(Boolean).join(', ')), cell('time', line),
     cell('number', bytes(size?.logical_bytes ?? 0)), own,
     cell('actions', button('Files', () => look(name), !b.name),
+      button('Log', () => loadLog(name), !b.name),
       button('Branch', () => change('create', '', name), !b.name),
       button('Reset', () => change('reset', name, b.upstream ?? name), fixed),
       button('Delete', () => change('delete', name, ''), fixed || b.default)));
@@ -245,5 +296,10 @@ async function loadStatus() {
 
 for (const close of document.querySelectorAll('.close')) close.onclick = () => close.closest('dialog').close();
 $('#filter').oninput = $('#span').onchange = drawTree;
+$('#reread').onclick = $('#hours').onchange = () => loadLog(log.branch);
 repeat(() => $('tbody :focus-visible') || loadTree(), 5000);
-repeat(loadStatus, 1000);
+repeat(async () => {
+  await loadStatus();
+  const first = tree.branches.find((b) => b.default);
+  if (first && !log.branch) loadLog(first.name);
+}, 1000);
