@@ -153,6 +153,7 @@ $(OUT)/obj/%.o: %.c $(OUT)/flags
 	$(Q)$(CC) $(ALL_CFLAGS) -MMD -MP -c -o $@ $<
 
 $(call obj,tools/cmd_web.c): $(wildcard tools/web/*)
+$(call obj,pg/history/undo_script.c pg/history/undo_survey.c): $(wildcard pg/history/undo_*.sql)
 
 $(LIB): $(call obj,$(LIB_SRC))
 $(TESTLIB): $(call obj,$(TESTLIB_SRC))

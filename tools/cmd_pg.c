@@ -274,4 +274,5 @@ static const struct cmd list = {
 };
 
 const struct cmd *const cmd_pg[] = {
-    &cmd_pg_start, &stop, &list, &cmd_pg_replica, &cmd_pg_promote, &cmd_pg_on_request, NULL};
+    &cmd_pg_start,      &stop,        &list, &cmd_pg_replica, &cmd_pg_promote,
+    &cmd_pg_on_request, &cmd_pg_undo, NULL};

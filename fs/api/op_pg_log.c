@@ -228,6 +228,7 @@ static void set_files(json_t *answer, const struct pfs_pg_touched *t)
         pfs_json_set_bool(j, "created", f->is_created);
         pfs_json_set_bool(j, "dropped", f->is_dropped);
         pfs_json_set_rows(j, &f->rows);
+        pfs_json_set_uint(j, "moved", f->rows.moved);
         for (; run < t->n_runs && pfs_pg_file_id_equal(&t->runs[run].id, &f->id); run++)
             add_pair(blocks, t->runs[run].first, t->runs[run].last);
         json_object_set_new(j, "blocks", blocks);

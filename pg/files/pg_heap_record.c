@@ -15,11 +15,14 @@ enum {
 };
 
 /* Places in the main data, and flags there. */
-#define INSERT_FLAGS_AT 2
-#define IS_SPECULATIVE  0x04
-#define DELETE_FLAGS_AT 7
-#define TAKES_BACK      0x08
-#define ROWS_AT         2 /* of a multi-insert */
+#define INSERT_FLAGS_AT  2
+#define IS_SPECULATIVE   0x04
+#define DELETE_FLAGS_AT  7
+#define TAKES_BACK       0x08
+#define LEAVES_PARTITION 0x10
+#define UPDATE_BITS_AT   6
+#define CHANGES_KEY      0x10
+#define ROWS_AT          2 /* of a multi-insert */
 
 static unsigned kind_of(const struct pfs_pg_record *record)
 {
@@ -55,9 +58,11 @@ static bool count_rows(unsigned kind, const unsigned char *data, size_t len_byte
         return true;
     case DELETE:
         out->deleted = len_bytes > DELETE_FLAGS_AT && !(data[DELETE_FLAGS_AT] & TAKES_BACK);
+        out->moved = out->deleted && data[DELETE_FLAGS_AT] & LEAVES_PARTITION;
         return len_bytes > DELETE_FLAGS_AT;
     default:
         out->updated = 1;
+        out->moved = len_bytes > UPDATE_BITS_AT && data[UPDATE_BITS_AT] & CHANGES_KEY;
         return true;
     }
 }

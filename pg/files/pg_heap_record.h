@@ -7,6 +7,7 @@
 
 struct pfs_pg_row_counts {
     uint64_t inserted, updated, deleted;
+    uint64_t moved; /* of these, those that have got another unique value or partition */
 };
 
 struct pfs_pg_heap_change {
@@ -31,6 +32,7 @@ static inline void pfs_pg_row_counts_add(struct pfs_pg_row_counts *to,
     to->inserted += more->inserted;
     to->updated += more->updated;
     to->deleted += more->deleted;
+    to->moved += more->moved;
 }
 
 static inline bool pfs_pg_file_id_equal(const struct pfs_pg_file_id *a,

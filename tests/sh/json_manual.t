@@ -56,6 +56,7 @@ pg_init "$main/data" -N && pg_start "$main/data" "$(free_port)" || bail 'no serv
 documented 'pg list' pg list
 documented pg.log pg log
 documented bisect bisect --since main 'select 1'
+documented 'pg undo' pg undo 999999
 documented snapshot.create+snapshot.list+branch.create snapshot create before
 documented branch.create branch create dev --from before
 documented 'pg start' pg start dev --port "$(free_port)"

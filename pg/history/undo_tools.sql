@@ -1,0 +1,201 @@
+-- The tools, which exist only in this transaction. They take a few hundred lines.
+SET client_min_messages = warning;
+SET LOCAL session_replication_role = replica; -- no triggers or cascades; we check foreign keys
+SET jit = off;
+SET CONSTRAINTS ALL IMMEDIATE;
+
+CREATE TEMP TABLE undo_tables (
+    n int PRIMARY KEY,       -- its changes go from undo_batches_N by undo_text_N to undo_work_N
+    rel regclass, family regclass, -- the table, and the root of its partitions
+    moved bool,              -- a row that was removed and one that was added may be the same
+    pages int8[],            -- where the transaction has left its rows: {{first,last},...}
+    known name[],            -- today's names of the columns that it had then
+    key_match text,          -- compares the keys of t and s.known_row; NULL if there is no key
+    direct bool DEFAULT false, -- all rows are inserted straight from undo_batches_N
+    changes int8 DEFAULT 0, removed int8 DEFAULT 0, added int8 DEFAULT 0,
+    inserted int8, updated int8, deleted int8);
+CREATE TEMP TABLE undo_conflicts (n int, id int8, reason text);
+CREATE TEMP TABLE undo_faults (n int, id int8, reason text); -- of one attempt
+CREATE TEMP TABLE undo_job (statement text);
+CREATE TEMP TABLE undo_job_done ();
+INSERT INTO undo_job VALUES (NULL);
+GRANT SELECT ON undo_job TO PUBLIC;
+GRANT INSERT ON undo_faults, undo_job_done TO PUBLIC;
+
+-- Constraints, defaults and indexes call functions of a table's owner, which must not get our
+-- rights. A function can take SET ROLE back, or leave a deferred trigger behind. It can do neither
+-- while ANALYZE computes an index expression, so such an expression runs our statements.
+CREATE FUNCTION pg_temp.undo_do_job() RETURNS int LANGUAGE plpgsql AS $$
+BEGIN
+    EXECUTE coalesce((SELECT statement FROM pg_temp.undo_job), '');
+    INSERT INTO pg_temp.undo_job_done DEFAULT VALUES;
+    RETURN 0;
+END $$;
+CREATE FUNCTION pg_temp.undo_gate(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS
+    'BEGIN RETURN pg_temp.undo_do_job(); END';
+
+-- Run a statement as the owner of rel, who may read the changes of table n for that.
+CREATE FUNCTION pg_temp.undo_as_owner(rel regclass, n int, job text) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+    owner regrole; forced bool; gate text;
+BEGIN
+    SELECT relowner, relforcerowsecurity AND NOT (rolsuper OR rolbypassrls) INTO owner, forced
+    FROM pg_class JOIN pg_roles r ON r.oid = relowner WHERE pg_class.oid = rel;
+    gate := 'pg_temp.undo_gate_' || owner::oid;
+    IF to_regclass(gate) IS NULL THEN
+        EXECUTE format('CREATE TABLE %1$s (x int); CREATE INDEX ON %1$s (pg_temp.undo_gate(x));
+                        INSERT INTO %1$s VALUES (0); ALTER TABLE %1$s OWNER TO %2$s', gate, owner);
+    END IF;
+    EXECUTE format('GRANT SELECT ON pg_temp.undo_batches_%1$s, pg_temp.undo_work_%1$s TO %2$s',
+                   n, owner);
+    IF forced THEN EXECUTE format('ALTER TABLE %s NO FORCE ROW LEVEL SECURITY', rel); END IF;
+    DELETE FROM pg_temp.undo_job_done;
+    UPDATE pg_temp.undo_job SET statement = job;
+    EXECUTE 'ANALYZE ' || gate;
+    UPDATE pg_temp.undo_job SET statement = NULL;
+    IF (SELECT count(*) FROM pg_temp.undo_job_done) <> 1 THEN
+        RAISE 'a statement couldn''t be run as the owner of %', rel;
+    END IF;
+    IF forced THEN EXECUTE format('ALTER TABLE %s FORCE ROW LEVEL SECURITY', rel); END IF;
+END $$;
+
+-- Check that this is the right database. A replication origin, which has no other effect, records
+-- for each table that the transaction was taken back there.
+CREATE PROCEDURE pg_temp.undo_begin(xid int8, system int8, db oid, tables oid[]) LANGUAGE plpgsql AS
+    $$
+DECLARE
+    t oid; mark text;
+BEGIN
+    IF system <> (pg_control_system()).system_identifier OR txid_status(xid) <> 'committed' OR
+       db <> (SELECT oid FROM pg_database WHERE datname = current_database()) THEN
+        RAISE 'transaction % didn''t run in this database', xid;
+    END IF;
+    FOREACH t IN ARRAY tables LOOP
+        mark := format('pagefs_undo_%s_%s', xid, t);
+        IF pg_replication_origin_oid(mark) IS NOT NULL THEN
+            RAISE 'transaction % was already taken back in table %; --table chooses others', xid,
+                t::regclass
+                USING HINT = format('To repeat it: SELECT pg_replication_origin_drop(%L)', mark);
+        END IF;
+        PERFORM pg_replication_origin_create(mark);
+    END LOOP;
+END $$;
+
+-- The definition of a dropped table refers to others by the names that they had.
+CREATE PROCEDURE pg_temp.undo_expect(rel oid, name text) LANGUAGE plpgsql AS $$
+BEGIN
+    IF EXISTS (SELECT FROM pg_class WHERE oid = rel) AND to_regclass(name) IS DISTINCT FROM rel THEN
+        RAISE 'what was dropped refers to %, which is now called %; rename it back first', name,
+            rel::regclass;
+    END IF;
+END $$;
+CREATE PROCEDURE pg_temp.undo_define(statements text) LANGUAGE plpgsql AS
+    'BEGIN EXECUTE statements; END';
+
+-- ALTER DEFAULT PRIVILEGES may have granted more on a table than it had when it was dropped.
+CREATE PROCEDURE pg_temp.undo_limit_grants(rel regclass, had aclitem[]) LANGUAGE plpgsql AS $$
+DECLARE
+    g record;
+BEGIN
+    FOR g IN SELECT grantee, privilege_type FROM pg_class, aclexplode(relacl)
+             WHERE oid = rel AND grantee <> relowner
+             EXCEPT SELECT grantee, privilege_type FROM aclexplode(had)
+    LOOP
+        EXECUTE format('REVOKE %s ON %s FROM %s', g.privilege_type, rel,
+                       coalesce(nullif(g.grantee, 0)::regrole::text, 'PUBLIC'));
+    END LOOP;
+END $$;
+
+-- Move a sequence forward to a value, but never back.
+CREATE PROCEDURE pg_temp.undo_sequence(seq regclass, value int8) LANGUAGE sql AS $$
+    SELECT setval(seq, value) FROM pg_sequence WHERE seqrelid = seq AND
+        coalesce(sign(value::numeric - pg_sequence_last_value(seq)) = sign(seqincrement::numeric),
+            true)
+$$;
+
+-- "a = b" by exactly this operator, in the collation of a column.
+CREATE FUNCTION pg_temp.undo_equal(a text, op oid, b text, coll oid) RETURNS text LANGUAGE sql AS $$
+    SELECT format('%s%s OPERATOR(%s.%s) %s%s%s', a,
+        (SELECT '::' || format_type(oid, -1) FROM pg_type WHERE oid = oprleft AND typtype <> 'p'),
+        oprnamespace::regnamespace, oprname, b,
+        (SELECT '::' || format_type(oid, -1) FROM pg_type WHERE oid = oprright AND typtype <> 'p'),
+        ' COLLATE ' || nullif(coll, 0)::regcollation)
+    FROM pg_operator WHERE oid = op
+$$;
+-- These columns of a row, as a list; and as a text that is equal only for the same values.
+CREATE FUNCTION pg_temp.undo_list(prefix text, columns name[]) RETURNS text LANGUAGE sql AS
+    $$ SELECT coalesce(string_agg(prefix || quote_ident(c), ', '), '') FROM unnest(columns) c $$;
+CREATE FUNCTION pg_temp.undo_image(prefix text, columns name[]) RETURNS text LANGUAGE sql AS
+    $$ SELECT format('concat(ROW(%s)) COLLATE "C"', pg_temp.undo_list(prefix, columns)) $$;
+
+-- Declare table n, by its OID, or with NULL for one that was just made again. columns: as they
+-- were, [[number, name, type, modifier, is in the primary key], ...].
+CREATE PROCEDURE pg_temp.undo_table(n int, name text, id oid, columns jsonb, moved bool,
+    pages int8[])
+LANGUAGE plpgsql AS $$
+DECLARE
+    rel regclass := coalesce(id, to_regclass(name)); c jsonb; a pg_attribute; bad text;
+    fields text[] := '{}'; known name[] := '{}'; key int2[] := '{}'; key_match text;
+BEGIN
+    IF NOT EXISTS (SELECT FROM pg_class WHERE oid = rel AND relkind = 'r') THEN
+        RAISE 'table % has been dropped since; --table chooses others', name;
+    END IF;
+    EXECUTE format('LOCK TABLE ONLY %s IN ROW EXCLUSIVE MODE', rel);
+    FOR c IN SELECT jsonb_array_elements(columns) LOOP
+        SELECT * INTO a FROM pg_attribute WHERE attrelid = rel AND NOT attisdropped AND
+            CASE WHEN id IS NULL THEN attname = c->>1 ELSE attnum = (c->>0)::int END;
+        IF a.attname IS NULL AND EXISTS (SELECT FROM pg_attribute WHERE attrelid = rel AND
+            attname = c->>1)
+        OR (a.atttypid, a.atttypmod) <> ((c->>2)::oid, (c->>3)::int) AND
+           NOT ARRAY[a.atttypid, (c->>2)::oid] <@ '{text,varchar}'::regtype[]::oid[] THEN
+            RAISE 'column % of table % has been replaced since, or has another type', c->>1, rel;
+        ELSIF a.attname IS NULL THEN
+            fields := fields || format('"dropped since %s" text', c->>0);
+        ELSE
+            fields := fields || format('%I %s', a.attname, format_type(a.atttypid, a.atttypmod));
+            known := known || a.attname;
+        END IF;
+        IF (c->>4)::bool THEN key := key || coalesce(a.attnum, 0::int2); END IF;
+    END LOOP;
+    SELECT attname INTO bad FROM pg_constraint JOIN pg_attribute ON attrelid = conrelid AND
+        attnum = ANY (conkey)
+    WHERE conrelid = rel AND contype = 'f' AND attname <> ALL (known) AND
+        (atthasdef OR attidentity <> '');
+    IF bad IS NOT NULL THEN
+        RAISE 'table % has got the column % since, with a default and a foreign key', rel, bad;
+    END IF;
+    SELECT string_agg(pg_temp.undo_equal(format('t.%I', attname), amopopr,
+                      format('(s.known_row).%I', attname), indcollation[k]), ' AND ') INTO key_match
+    FROM pg_index CROSS JOIN generate_series(0, indnkeyatts - 1) k
+    JOIN pg_attribute ON attrelid = rel AND attnum = indkey[k] JOIN pg_opclass o
+        ON o.oid = indclass[k]
+    JOIN pg_amop ON (amopfamily, amoplefttype, amoprighttype, amopstrategy) = (opcfamily, opcintype,
+        opcintype, 3)
+    WHERE indrelid = rel AND indisprimary AND NOT indisexclusion
+    HAVING array_agg(attnum ORDER BY attnum) = key;
+    INSERT INTO pg_temp.undo_tables
+    VALUES (n, rel, coalesce(pg_partition_root(rel), rel), moved, pages, known, key_match);
+    EXECUTE format('CREATE TYPE pg_temp.undo_row_%1$s AS (%2$s);
+        CREATE TABLE pg_temp.undo_batches_%1$s (first int8, pairs text[]);
+        ALTER TABLE pg_temp.undo_batches_%1$s ALTER pairs SET STORAGE EXTERNAL;
+        CREATE TABLE pg_temp.undo_text_%1$s (id int8, before text, after text);
+        CREATE TABLE pg_temp.undo_work_%1$s (id int8, action text, conflict text, loose bool,
+                                             place tid, wanted %3$s, present %3$s);
+        CREATE INDEX ON pg_temp.undo_work_%1$s USING brin (id) WITH (pages_per_range = 4);
+        GRANT SELECT, INSERT ON pg_temp.undo_text_%1$s, pg_temp.undo_work_%1$s TO %4$s',
+        n, array_to_string(fields, ', '), rel,
+        (SELECT relowner::regrole FROM pg_class WHERE oid = rel));
+END $$;
+
+-- Changes of table n: each row before the transaction, and after it. NULL: it didn't exist.
+CREATE PROCEDURE pg_temp.undo_rows(table_n int, pairs text[]) LANGUAGE plpgsql AS $$
+BEGIN
+    EXECUTE format('INSERT INTO pg_temp.undo_batches_%1$s
+        SELECT changes, $1 FROM pg_temp.undo_tables WHERE n = %1$s', table_n) USING pairs;
+    UPDATE pg_temp.undo_tables SET (changes, added, removed) = (
+        SELECT changes + cardinality(pairs) / 2, added + count(*) FILTER (WHERE i % 2 = 1),
+            removed + count(*) FILTER (WHERE i % 2 = 0)
+        FROM unnest(array_positions(pairs, NULL)) i)
+    WHERE n = table_n;
+END $$;
