@@ -10,6 +10,7 @@
 #include "base/human_text.h"
 #include "tools/cli/op_command.h"
 #include "tools/cli/table.h"
+#include "tools/cmd_pg_du.h"
 
 /* --- log -------------------------------------------------------------------------------------- */
 
@@ -145,21 +146,53 @@ static void add_path(struct cmd_table *t, const json_t *file, const char *field)
     free(text);
 }
 
+/* "public.orders (index) in shop" */
+static void add_table(struct cmd_table *t, const json_t *file, const char *field)
+{
+    const char *part = pfs_json_string(file, "part"), *database = pfs_json_string(file, "database");
+    const bool is_part = strcmp(part, "table") != 0;
+
+    if (*pfs_json_string(file, field))
+        cmd_table_text(t, pfs_path("%s%s%s%s%s%s", cmd_pg_table_name(file).s, is_part ? " (" : "",
+                                   is_part ? part : "", is_part ? ")" : "",
+                                   *database ? " in " : "", database)
+                              .s);
+    else
+        cmd_table_text(t, "");
+}
+
+static void warn_of_unwritten(const struct cmd_output *o)
+{
+    const json_t *a = json_object_get(o->reply, "a"), *b = json_object_get(o->reply, "b");
+
+    if (json_equal(a, b) || (!pfs_json_bool(a, "unwritten") && !pfs_json_bool(b, "unwritten")))
+        return;
+    fflush(stdout);
+    fprintf(stderr,
+            "Postgres had changes that it writes to its tables' files only by the next checkpoint,\n"
+            "so this may not be the tables that differ. To compare those: pagefs pg diff %s %s\n",
+            pfs_shell_word(pfs_json_string(o->request, "a")).s,
+            pfs_shell_word(pfs_json_string(o->request, "b")).s);
+}
+
 static void print_diff(const struct cmd_output *o)
 {
-    static const struct cmd_column columns[] = {{"CHANGE", cmd_table_text_of, "kind"},
-                                                {">SIZE BEFORE", cmd_table_bytes_of, "size_a"},
-                                                {">AFTER", cmd_table_bytes_of, "size_b"},
-                                                {">PAGES", cmd_table_number_of, "pages_changed"},
-                                                {"PATH", add_path, "path"},
-                                                {"FROM", add_path, "from"},
-                                                {"WHICH", add_ranges, "pages"},
-                                                {0}};
+    const struct cmd_column columns[] = {{"CHANGE", cmd_table_text_of, "kind"},
+                                         {">SIZE BEFORE", cmd_table_bytes_of, "size_a"},
+                                         {">AFTER", cmd_table_bytes_of, "size_b"},
+                                         {">PAGES", cmd_table_number_of, "pages_changed"},
+                                         {"PATH", add_path, "path"},
+                                         {"FROM", add_path, "from"},
+                                         {"WHICH", add_ranges, "pages"},
+                                         {o->script ? NULL : "TABLE", add_table, "table"},
+                                         {0}};
 
     if (!pfs_json_bool(o->request, "stat"))
         cmd_table_list(json_object_get(o->reply, "files"), columns, o->script);
-    if (!o->script)
+    if (!o->script) {
         print_stat(o->reply);
+        warn_of_unwritten(o);
+    }
 }
 
 static const struct cmd diff = {
@@ -169,7 +202,8 @@ static const struct cmd diff = {
     .usage = "POINT POINT [--stat] [--pages]",
     .help =
         "Print which files were added, removed, renamed or changed from the first point to the\n"
-        "second, and how many of their pages. It compares versions and reads no data.\n"
+        "second, and how many of their pages. It compares versions, not their data. Beside a file\n"
+        "of Postgres stands its table. To compare the rows, use pagefs pg diff.\n"
         "\n"
         "  -s, --stat           print only the totals\n"
         "  -p, --pages          list the pages\n",

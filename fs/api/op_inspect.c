@@ -4,10 +4,13 @@
 
 #include "base/cancel.h"
 #include "base/epoch.h"
+#include "fs/api/op_pg_du.h"
 #include "fs/api/operation.h"
+#include "fs/api/relation_json.h"
 #include "fs/store/marks.h"
 #include "fs/tree/diff.h"
 #include "fs/tree/sizes.h"
+#include "pg/files/pg_state_files.h"
 
 /* --- diff ------------------------------------------------------------------------------------- */
 
@@ -15,6 +18,7 @@ struct diffing {
     const struct pfs_api_list *files; /* NULL: only the sums are wanted */
     bool want_pages;
     uint64_t n_files, n_pages;
+    struct pfs_pg_state_files *clusters[2]; /* of both points */
 };
 
 static const char *type_of(uint32_t mode)
@@ -59,6 +63,23 @@ static json_t *runs_json(const struct pfs_diff_file *f)
     return list;
 }
 
+/* Name the table of a file of Postgres as the second point does, or else as the first. */
+static int set_table(struct diffing *d, const struct pfs_diff_file *f, json_t *j)
+{
+    struct pfs_pg_relation relation = {0};
+    int err = 0;
+
+    if (S_ISREG(f->mode) && f->kind != PFS_DIFF_REMOVED)
+        err = pfs_pg_state_files_name(d->clusters[1], f->path, &relation);
+    if (S_ISREG(f->mode) && f->kind != PFS_DIFF_ADDED && !err && !relation.oid)
+        err = pfs_pg_state_files_name(d->clusters[0], f->from ? f->from : f->path, &relation);
+    if (relation.oid) {
+        pfs_json_set_table(j, &relation);
+        pfs_json_set_text(j, "part", pfs_relation_part(&relation));
+    }
+    return err;
+}
+
 static int on_file(void *ctx, const struct pfs_diff_file *f)
 {
     struct diffing *d = ctx;
@@ -75,6 +96,10 @@ static int on_file(void *ctx, const struct pfs_diff_file *f)
         return 0;
     j = json_object();
     set_paths(j, f);
+    if ((err = set_table(d, f, j))) {
+        json_decref(j);
+        return err;
+    }
     pfs_json_set_text(j, "kind", pfs_diff_kind_name(f->kind));
     pfs_json_set_text(j, "type", type_of(f->mode));
     pfs_json_set_uint(j, "size_a", f->size_a);
@@ -97,12 +122,27 @@ static void set_place(struct pfs_volume *vol, json_t *answer, const char *key,
     pfs_volume_catalog_put(vol, c);
 }
 
-static int diff_views(struct pfs_store *a, struct pfs_store *b, pfs_lsn common, bool want_pages,
-                      json_t *answer, const struct pfs_api_list *files)
+/* Find a point's clusters, and say if their files may lack changes. */
+static int open_clusters(struct pfs_volume *vol, const struct pfs_point *point,
+                         const struct pfs_store *view, json_t *place,
+                         struct pfs_pg_state_files **out)
 {
-    struct diffing d = {.files = files, .want_pages = want_pages};
+    const pfs_lsn lsn = pfs_store_head(view);
+    bool lags = false;
+    int err = pfs_pg_state_files_create(&(struct pfs_history){vol, point->branch, lsn, lsn}, out);
+
+    if (!err)
+        err = pfs_pg_state_files_lag(*out, &lags);
+    if (lags)
+        pfs_json_set_bool(place, "unwritten", true);
+    return err;
+}
+
+static int diff_views(struct pfs_store *a, struct pfs_store *b, pfs_lsn common, struct diffing d,
+                      json_t *answer)
+{
     json_t *stat;
-    int err = files ? files->begin(files->ctx, answer, "files") : 0;
+    int err = d.files ? d.files->begin(d.files->ctx, answer, "files") : 0;
 
     if (!err)
         err = pfs_tree_diff(a, b, common, on_file, &d);
@@ -132,22 +172,27 @@ static int diff(struct pfs_node *node, const json_t *request, json_t *answer,
     static const char *const keys[2] = {"a", "b"};
     struct pfs_store *views[2] = {NULL, NULL};
     struct pfs_point points[2];
+    struct diffing d = {.files = pfs_json_bool(request, "stat") ? NULL : files,
+                        .want_pages = pfs_json_bool(request, "pages")};
     int err = 0;
 
     for (int i = 0; i < 2 && !err; i++) {
         err = pfs_arg_point(vol, request, keys[i], &points[i]);
         if (!err)
             err = pfs_volume_at(vol, points[i].branch, points[i].lsn, &views[i]);
-        if (!err)
-            set_place(vol, answer, keys[i], &points[i], views[i]);
+        if (err)
+            break;
+        set_place(vol, answer, keys[i], &points[i], views[i]);
+        err = open_clusters(vol, &points[i], views[i], json_object_get(answer, keys[i]),
+                            &d.clusters[i]);
     }
     if (!err)
-        err = diff_views(views[0], views[1], common_lsn(vol, points, views),
-                         pfs_json_bool(request, "pages"), answer,
-                         pfs_json_bool(request, "stat") ? NULL : files);
-    for (int i = 0; i < 2; i++)
+        err = diff_views(views[0], views[1], common_lsn(vol, points, views), d, answer);
+    for (int i = 0; i < 2; i++) {
+        pfs_pg_state_files_destroy(d.clusters[i]);
         if (views[i])
             pfs_volume_put(vol, views[i]);
+    }
     return err;
 }
 
@@ -301,6 +346,11 @@ const struct pfs_operation pfs_inspect_operations[] = {
     {"sizes", sizes, .reads = true,
      .summary = "show how much space each branch and its history take",
      .fields = {{"branch", PFS_FIELD_TEXT, "only this branch"}},
+     .role = PFS_MAY_READ},
+    {"pg.du", pfs_op_pg_du, .reads = true,
+     .fields = {{"branch", PFS_FIELD_TEXT, "the branch's name"},
+                {"since", PFS_FIELD_POINT, "the point from which writes count"},
+                {"limit", PFS_FIELD_COUNT, "the number of rows"}},
      .role = PFS_MAY_READ},
     {"tree", tree, .reads = true, .role = PFS_MAY_READ, .grant = {PFS_GRANT_LIST}},
     {0},

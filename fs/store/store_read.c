@@ -5,6 +5,7 @@
 #include "base/bytes.h"
 #include "base/checksum.h"
 #include "fs/store/delta.h"
+#include "fs/store/kept_versions.h"
 #include "fs/store/store_impl.h"
 
 /* A version that was found, in a memtable or in layers. */
@@ -234,6 +235,25 @@ int pfs_store_versions(struct pfs_store *s, const struct pfs_key *key, pfs_lsn f
             break;
         err = cb(ctx, &v);
         to = v.lsn - 1;
+    }
+    pfs_walk_end(&walk);
+    return err == PFS_ENOENT ? 0 : err;
+}
+
+int pfs_store_kept_versions(struct pfs_store *s, const struct pfs_key *key, pfs_lsn from,
+                            pfs_kept_version_cb *cb, void *ctx)
+{
+    struct pfs_version v = {.key = *key, .lsn = PFS_LSN_MAX};
+    struct pfs_walk walk;
+    struct found f;
+    int err = 0;
+
+    pfs_walk_begin(&walk, s, PFS_LSN_MAX);
+    walk.exact = true;
+    while (!err && v.lsn > from && !(err = find(&walk, key, v.lsn - 1, &f))) {
+        v = (struct pfs_version){*key, f.lsn, f.kind, f.depth, f.len, NULL};
+        found_release(&f);
+        err = cb(ctx, &v);
     }
     pfs_walk_end(&walk);
     return err == PFS_ENOENT ? 0 : err;

@@ -107,11 +107,14 @@ static void describe(const struct pfs_pg_names *n, const struct names_object *ob
         out->is_toast |= table->fact.kind == 't';
     }
     out->database_oid = fact->catalog == NAMES_DATABASE ? fact->oid : fact->database;
+    above = names_object(n, 0, NAMES_DATABASE, out->database_oid);
+    out->is_gone |= above && above->is_gone;
+    out->is_table_gone = table->is_gone || (above && above->is_gone);
     out->table_oid = table->fact.oid;
     out->table_kind = table->fact.kind;
     out->is_system = fact->catalog == NAMES_CLASS && table->fact.oid < FIRST_USER_OID;
     copy_name(out->name, object);
-    copy_name(out->database, names_object(n, 0, NAMES_DATABASE, out->database_oid));
+    copy_name(out->database, above);
     if (fact->catalog == NAMES_CLASS) {
         copy_name(out->schema, names_object(n, fact->database, NAMES_SCHEMA, table->fact.schema));
         copy_name(out->table, table);

@@ -23,7 +23,7 @@ struct pfs_pg_relation {
     char kind, table_kind;
     bool is_toast;  /* a TOAST relation, or its index */
     bool is_system; /* the table came with the cluster */
-    bool is_unlogged, is_gone;
+    bool is_unlogged, is_gone, is_table_gone;
     char name[PFS_PG_NAME_BYTES];
     /* Those of the table. Each is "" if it isn't known, or there is none. */
     char database[PFS_PG_NAME_BYTES], schema[PFS_PG_NAME_BYTES], table[PFS_PG_NAME_BYTES];

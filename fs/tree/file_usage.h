@@ -1,0 +1,46 @@
+/* The space that each file and its history take, also for files that are gone. Threads: any. */
+#ifndef PFS_TREE_FILE_USAGE_H
+#define PFS_TREE_FILE_USAGE_H
+
+#include "fs/store/store.h"
+
+struct pfs_usage {
+    uint64_t size_bytes; /* of its pages at the head */
+    /* Of the versions of its pages that the head doesn't need, before compression. */
+    uint64_t history_bytes;
+    uint64_t writes; /* of pages */
+};
+
+/* A file or directory, by its last name. */
+struct pfs_file_usage {
+    uint64_t ino, parent;
+    char *name;
+    bool is_dir;
+    pfs_lsn removed; /* PFS_LSN_MAX: it wasn't */
+    pfs_lsn emptied; /* when it was last cut to nothing, or else removed */
+    struct pfs_usage usage;
+};
+
+struct pfs_usage_range {
+    pfs_lsn first; /* the oldest state that counts; it must be readable */
+    pfs_lsn fork;  /* versions up to here are another branch's history */
+    pfs_lsn since; /* writes after this count */
+};
+
+struct pfs_file_usages {
+    struct pfs_file_usage *files; /* by rising inode */
+    size_t n;
+};
+
+/* Measure all that a view has had from range->first to its head. Reads the versions of the pages
+ * that have changed. Memory: about 120 bytes per name. Call pfs_file_usages_release() in any case.
+ * Errors: PFS_ECANCELED; those of the store. */
+int pfs_file_usages_measure(struct pfs_store *view, const struct pfs_usage_range *range,
+                            struct pfs_file_usages *out) PFS_MUST_USE;
+void pfs_file_usages_release(struct pfs_file_usages *usages);
+
+/* By inode; NULL if it isn't among them. */
+const struct pfs_file_usage *pfs_file_usages_find(const struct pfs_file_usages *usages,
+                                                  uint64_t ino);
+
+#endif
