@@ -154,8 +154,8 @@ static void add_table(struct cmd_table *t, const json_t *file, const char *field
 
     if (*pfs_json_string(file, field))
         cmd_table_text(t, pfs_path("%s%s%s%s%s%s", cmd_pg_table_name(file).s, is_part ? " (" : "",
-                                   is_part ? part : "", is_part ? ")" : "",
-                                   *database ? " in " : "", database)
+                                   is_part ? part : "", is_part ? ")" : "", *database ? " in " : "",
+                                   database)
                               .s);
     else
         cmd_table_text(t, "");
@@ -168,11 +168,12 @@ static void warn_of_unwritten(const struct cmd_output *o)
     if (json_equal(a, b) || (!pfs_json_bool(a, "unwritten") && !pfs_json_bool(b, "unwritten")))
         return;
     fflush(stdout);
-    fprintf(stderr,
-            "Postgres had changes that it writes to its tables' files only by the next checkpoint,\n"
-            "so this may not be the tables that differ. To compare those: pagefs pg diff %s %s\n",
-            pfs_shell_word(pfs_json_string(o->request, "a")).s,
-            pfs_shell_word(pfs_json_string(o->request, "b")).s);
+    fprintf(
+        stderr,
+        "Postgres had changes that it writes to its tables' files only by the next checkpoint,\n"
+        "so this may not be the tables that differ. To compare those: pagefs pg diff %s %s\n",
+        pfs_shell_word(pfs_json_string(o->request, "a")).s,
+        pfs_shell_word(pfs_json_string(o->request, "b")).s);
 }
 
 static void print_diff(const struct cmd_output *o)

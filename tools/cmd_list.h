@@ -31,6 +31,7 @@
     SECTION("Finding and taking back mistakes", "mistakes")                                        \
     ONE(pg_log)                                                                                    \
     ONE(bisect)                                                                                    \
+    ONE(pg_du)                                                                                     \
     SECTION("Looking into history", "history")                                                     \
     GROUP(look)                                                                                    \
     ONE(cat)                                                                                       \

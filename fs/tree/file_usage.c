@@ -92,7 +92,8 @@ static int on_former_name(void *ctx, const struct pfs_version *v)
     if (err)
         return err;
     return add_name(
-        m, &(struct pfs_version){.key = v->key, .data = m->value.data, .len = (uint32_t)m->value.len},
+        m,
+        &(struct pfs_version){.key = v->key, .data = m->value.data, .len = (uint32_t)m->value.len},
         removed);
 }
 

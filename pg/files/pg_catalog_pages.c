@@ -77,9 +77,12 @@ int names_watch(struct names_database *db, enum names_catalog catalog, uint32_t 
     return 0;
 }
 
-int names_watch_fact(struct names_database *db, const struct names_fact *fact)
+int names_watch_fact(struct pfs_pg_names *n, const struct names_fact *fact)
 {
-    if (fact->catalog != NAMES_CLASS)
+    const bool is_shared = names_catalog_of(fact->table) == NAMES_DATABASE;
+    struct names_database *db = pfs_oid_map_get(&n->databases, is_shared ? 0 : fact->database);
+
+    if (!db || fact->catalog != NAMES_CLASS)
         return 0;
     /* Where the map has the file, that of a copy is named after its oid. */
     if (fact->table)
@@ -91,7 +94,8 @@ int names_watch_fact(struct names_database *db, const struct names_fact *fact)
 int names_own(struct names_database *db, uint32_t tablespace, uint32_t number, uint32_t oid)
 {
     uint32_t *owner;
-    const int err = pfs_oid_map_put(&db->owners, names_key(tablespace, number), sizeof(oid), &owner);
+    const int err =
+        pfs_oid_map_put(&db->owners, names_key(tablespace, number), sizeof(oid), &owner);
 
     if (!err)
         *owner = oid;
@@ -207,7 +211,7 @@ static int hold_row(void *ctx, const struct pfs_pg_heap_row *row, int sign)
 
     if (!names_fact_of(row, c->n->version, c->db->oid, c->file->catalog, &fact))
         return 0;
-    err = names_watch_fact(c->db, &fact);
+    err = names_watch_fact(c->n, &fact);
     return err ? err : names_hold(c->n, c->record->xid, c->record->lsn, &fact, sign);
 }
 

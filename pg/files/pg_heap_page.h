@@ -22,7 +22,7 @@
 #define PFS_PG_ROW_BYTES 136 /* are kept of a row's columns */
 
 struct pfs_pg_heap_row {
-    uint32_t xmin, xmax; /* xmin 0: there is no row; xmax 0: none has removed it */
+    uint32_t xmin, xmax;                 /* xmin 0: there is no row; xmax 0: none has removed it */
     bool xmin_committed, xmax_committed; /* if false, that isn't known */
     bool xmax_is_multi;                  /* it names a group of transactions */
     uint16_t len_bytes;                  /* of all its columns */

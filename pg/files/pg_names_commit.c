@@ -211,7 +211,7 @@ static int settle_part(struct pfs_pg_names *n, const struct names_fact *fact)
         object->part_of = fact->table;
     } else if (object) {
         err = list_object(n, object);
-        object->what |= PFS_PG_DDL_ALTERED;
+        object->what |= object->what & TRANSIENT ? 0 : PFS_PG_DDL_ALTERED;
     }
     return err;
 }
@@ -255,8 +255,10 @@ static void finish_list(struct pfs_pg_names *n)
 static int by_object(const void *x, const void *y)
 {
     const struct names_fact *a = x, *b = y;
-    const uint32_t keys[][2] = {{a->database, b->database},     {a->catalog, b->catalog},
-                                {a->oid, b->oid},               {a->tablespace, b->tablespace},
+    const uint32_t keys[][2] = {{a->database, b->database},
+                                {a->catalog, b->catalog},
+                                {a->oid, b->oid},
+                                {a->tablespace, b->tablespace},
                                 {a->file, b->file}};
 
     for (size_t i = 0; i < sizeof(keys) / sizeof(*keys); i++)

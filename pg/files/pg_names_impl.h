@@ -117,7 +117,7 @@ bool names_fact_of(const struct pfs_pg_heap_row *row, unsigned version, uint32_t
 int names_watch(struct names_database *db, enum names_catalog catalog, uint32_t number,
                 bool is_current) PFS_MUST_USE;
 /* Watch the file that a row of pg_class names, if it is a catalog's, or its new copy. */
-int names_watch_fact(struct names_database *db, const struct names_fact *fact) PFS_MUST_USE;
+int names_watch_fact(struct pfs_pg_names *n, const struct names_fact *fact) PFS_MUST_USE;
 /* Take in the contents of pg_filenode.map. */
 int names_map(struct names_database *db, const unsigned char *map, size_t len_bytes) PFS_MUST_USE;
 /* Note the relation that has a file. */

@@ -111,7 +111,7 @@ static int watch_files(struct scanning *s, const struct names_fact *fact, bool i
 {
     if (is_committed && fact->catalog == NAMES_CLASS && fact->file && !fact->table)
         return names_watch(s->db, names_catalog_of(fact->oid), fact->file, true);
-    return names_watch_fact(s->db, fact);
+    return names_watch_fact(s->n, fact);
 }
 
 static int take_row(void *ctx, const struct pfs_pg_heap_row *row)
@@ -232,6 +232,8 @@ static int redo_once(struct loading *l, bool is_last, bool *again)
         struct scanning s = {.n = l->n, .db = db, .catalog = NAMES_CLASS};
 
         err = names_scan(l->n, db, NAMES_CLASS, take_row, &s);
+    }
+    for (size_t i = 0; (db = next_loading(l->n, &i));) {
         db->is_lost |= db->has_new_file && is_last;
         *again |= db->has_new_file && !db->is_lost;
     }

@@ -142,8 +142,9 @@ static int find_former_names(struct summing *s, bool *done)
     err = oldest->dir->cluster->wal.last.exists
               ? follow_names(&oldest->dir->cluster->wal, oldest->file->emptied, &names)
               : 0;
-    has_followed = !err && names &&
-                   pfs_pg_names_position(names) == pfs_pg_names_position(oldest->dir->cluster->names);
+    has_followed =
+        !err && names &&
+        pfs_pg_names_position(names) == pfs_pg_names_position(oldest->dir->cluster->names);
     for (size_t i = 0; i < s->out->n_rows && has_followed; i++) {
         const struct pfs_pg_state_dir *dir = s->places[i].dir;
         struct pfs_pg_usage_row *row = &s->out->rows[i];

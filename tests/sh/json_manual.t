@@ -77,6 +77,7 @@ documented snapshot.delete snapshot delete after
 documented Status status
 documented tree+branch.list+snapshot.list+sizes tree
 documented sizes sizes
+documented pg.du pg du
 documented log log
 documented diff diff other main --pages
 documented gc gc --now
