@@ -87,6 +87,8 @@ static void put_changes(FILE *out, const json_t *t, bool script)
         fprintf(out, " and %zu more", left_out);
     if (n == 0)
         fputs(pfs_json_bool(t, "catalogs") ? "(only catalogs)" : "-", out);
+    if (pfs_json_bool(t, "unreadable"))
+        fputs(" (and DDL that isn't known: the catalogs can't be read)", out);
     if (pfs_json_bool(t, "partial"))
         fputs(" (or more: it began before the kept history)", out);
 }

@@ -95,8 +95,7 @@ static bool ddl_passes(const struct pfs_commit_filter *f, const struct pfs_pg_dd
             is_table(f->table, ddl->old_schema, ddl->old_name));
 }
 
-/* Whether the transaction has changed this table under the name that is asked for. What has no
- * known name may be meant. */
+/* A table whose name isn't known may be the one that is asked for. */
 static bool rows_pass(const struct pfs_commit_filter *f, const struct pfs_pg_relation *r)
 {
     return !f->table || !r->oid || is_table(f->table, r->schema, r->table);
@@ -116,7 +115,7 @@ bool pfs_commit_filter_passes(const struct pfs_commit_filter *f, const struct pf
             n += (f->kinds & 1u << INSERT ? t->rows.inserted : 0) +
                  (f->kinds & 1u << UPDATE ? t->rows.updated : 0) +
                  (f->kinds & 1u << DELETE ? t->rows.deleted : 0);
-    if (c->is_partial || (n > 0 && n >= f->min_rows))
+    if (c->is_partial || c->is_unreadable || (n > 0 && n >= f->min_rows))
         return true;
     return c->changes_catalogs && c->n_ddl == 0 && f->kinds & 1u << OTHER && !f->table &&
            !f->min_rows;
@@ -205,6 +204,7 @@ void pfs_json_set_commit(json_t *j, const struct pfs_pg_commit *c)
     set_name(j, "database", c->database);
     pfs_json_set_rows(j, &all);
     pfs_json_set_bool(j, "partial", c->is_partial);
+    pfs_json_set_bool(j, "unreadable", c->is_unreadable);
     pfs_json_set_bool(j, "catalogs", c->changes_catalogs);
     json_object_set_new(j, "tables", tables);
     json_object_set_new(j, "ddl", ddl);

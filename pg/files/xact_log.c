@@ -56,14 +56,6 @@ static int collect_ddl(struct log *l)
     return 0;
 }
 
-static bool was_rewritten(const struct pfs_pg_commit *c, const struct pfs_pg_relation *r)
-{
-    for (size_t i = 0; i < c->n_ddl; i++)
-        if (c->ddl[i].relation.oid == r->oid && c->ddl[i].what & PFS_PG_DDL_REWRITTEN)
-            return true;
-    return false;
-}
-
 static int add_file(struct log *l, const struct pfs_pg_file_tally *f)
 {
     struct pfs_pg_commit *c = &l->commit;
@@ -75,9 +67,11 @@ static int add_file(struct log *l, const struct pfs_pg_file_tally *f)
     note_database(c, f->file.database, r->database);
     if (is_known ? r->is_system : f->file.number < FIRST_USER_OID) {
         c->changes_catalogs |= r->table_oid != STATISTICS_OID && r->table_oid != EXT_STATISTICS_OID;
+        c->is_unreadable |= !is_known;
         return 0;
     }
-    if (f->first_rows && was_rewritten(c, r))
+    /* A relation's first file has its oid, so this one was made for another: by a rewrite. */
+    if (is_known && f->file.number != r->oid)
         t.rows.inserted -= f->first_rows;
     if (r->is_toast || t.rows.inserted + t.rows.updated + t.rows.deleted == 0)
         return 0;

@@ -26,6 +26,7 @@ struct pfs_pg_commit {
     pfs_lsn lsn;
     bool is_partial;       /* it began before the kept WAL does, and may have done more */
     bool changes_catalogs; /* other than statistics */
+    bool is_unreadable;    /* it changes catalogs that can't be read, so `ddl` lacks that */
     uint32_t database_oid; /* 0: it isn't known, or only what all databases share was changed */
     char database[PFS_PG_NAME_BYTES];
     size_t n_tables, n_ddl;

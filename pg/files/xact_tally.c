@@ -14,6 +14,7 @@ struct pfs_pg_tally_entry {
     uint32_t era;     /* of a head: grows with each deletion */
     uint32_t born_in; /* the era in which the file was created, plus 1; or 0 */
     bool is_head;
+    bool has_created; /* of a head: its last change was to create the file of its newest entry */
 };
 
 void pfs_pg_tally_release(struct pfs_pg_tally *t)
@@ -112,10 +113,17 @@ int pfs_pg_tally_add(struct pfs_pg_tally *t, uint32_t xid, const struct pfs_pg_h
 {
     struct pfs_pg_tally_entry *e, *head;
     const int err = make_room(t);
+    uint32_t first;
 
     if (err)
         return err;
+    if (change->rows.updated && (first = *link_to(t, xid, NULL)) && t->entries[first].has_created) {
+        const uint32_t newest = t->entries[first].next_of_xid;
+
+        t->entries[newest ? newest : first].born_in = 0;
+    }
     e = entry_of(t, xid, &change->file, &head);
+    head->has_created = change->creates || (head->has_created && change->n_blocks == 0);
     head->era += change->rows.deleted > 0;
     if (change->creates)
         e->born_in = head->era + 1;

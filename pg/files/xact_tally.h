@@ -9,9 +9,9 @@
 struct pfs_pg_file_tally {
     struct pfs_pg_file_id file;
     struct pfs_pg_row_counts rows;
-    /* Of the inserted rows, those that came after the file's creation and before the next deletion
-     * anywhere. If the file is made by a rewrite, these are the copied rows: a rewrite ends by
-     * deleting its transient table from the catalogs. */
+    /* If the file was made for a new relation: the rows that were inserted before the next deletion
+     * anywhere. A rewrite makes a relation, copies the rows there, and ends by deleting it from the
+     * catalogs. A new file for an old relation is told by the update of pg_class that follows. */
     uint64_t first_rows;
 };
 

@@ -79,6 +79,8 @@ postgres 0 0 0 ALTER TABLE public.t, REWRITE TABLE public.t'
 did '... but the statements around them do' 'begin; truncate t; insert into t values (1), (2);
     alter table t alter n type int; insert into t values (3); commit' \
     'postgres 3 0 0 TRUNCATE TABLE public.t, ALTER TABLE public.t, REWRITE TABLE public.t, public.t'
+did '... also in a new table' 'begin; create table w as select 1 n; alter table w alter n type text;
+    insert into w values (2); commit' 'postgres 2 0 0 CREATE TABLE public.w, public.w'
 did 'names of that time' 'delete from t; alter table t rename to "a
 b"; truncate "a
 b"; drop table "a
@@ -102,14 +104,14 @@ last=$(x 'insert into u values (9)')
 is "$(xids --since "before-xid:$first")" "$first $delete $last" 'since a point, with the epoch'
 is "$(xids --since "xid:$first" --until "before-xid:$last")" "$delete" 'between two'
 is "$(xids --table public.big --kind delete --min-rows 452)" "$delete" 'by table, kind and size'
-is "$(xids --table big --min-rows 453)" "$first" '... which is too small now'
+is "$(xids -d postgres -t big --min-rows 453)" "$first" '... which is too small now'
 is "$(brief --database shop --min-rows 5)" 'shop 0 0 0 DROP DATABASE shop' 'no DROP is too small'
-tells 0 "$first.*There are more" 'a limit' pagefs pg log --table big --limit 1
+tells 0 "$first.*There are more" 'a limit' pagefs pg log -d postgres -t big --limit 1
 fails 1 'no kind of change' 'an unknown kind' pagefs pg log --kind remove
-before=$(pagefs pg log --json --table big --kind delete | jq -r '.transactions[].before')
+before=$(pagefs pg log --json -d postgres -t big --kind delete | jq -r '.transactions[].before')
 is "$before" "main@before-xid:$delete" 'the point before'
 
-ask() { control "$V" "$(jq -nc "$1")"; }
+ask() { control "$(jq -nc "$1")"; }
 is "$(ask "{op: \"pg.transaction\", xid: $((delete + 1))}" |
     jq -c '[.xid, (.subxids | length), .exact, (.files[] | .deleted, .blocks)]')" \
     "[$delete,1,true,452,[[0,0],[9,9]]]" 'the pages of a transaction'
@@ -120,12 +122,12 @@ is "$(ask "{op: \"pg.pages\", xids: [[$delete, $last]]}" | jq -c '[.files[].bloc
 
 all=$(log)
 ok 'a branch' pagefs branch create dev --from "$before"
-is "$(xids dev --table big)" "$first" "... has its parent's history up to there"
+is "$(xids dev -d postgres -t big)" "$first" "... has its parent's history up to there"
 pg_stop "$main" && ok 'a restore' pagefs branch restore main --to "$before"
 pg_start "$main" "$port" || bail 'no server after the restore'
 wait_for 60 q 'create temp table ready ()' 2>"$T/.out"
 again=$(x 'update big set n = 0 where n = 1')
-is "$(xids --table big)" "$first $again" 'the list goes across it'
+is "$(xids -d postgres -t big)" "$first $again" 'the list goes across it'
 is "$(log --until "xid:$first")" "$(head -n-2 <<<"$all")" '... and is the same before it'
 
 q "begin; insert into big values (1); prepare transaction 'old'; checkpoint"
@@ -136,5 +138,5 @@ says $'^[^\n]*main@/pg.copy:before-xid:[^\n]*began before the kept history[)]$' 
     'a transaction that began before the history does is marked' pagefs pg log -H -D pg.copy
 pg_stop "$main.copy"
 umount_vol "$m"
-is "$(xids -D pg --table big)" "$first $again" 'without a mount'
+is "$(xids -D pg -d postgres -t big)" "$first $again" 'without a mount'
 done_testing
