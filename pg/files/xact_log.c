@@ -195,13 +195,24 @@ static int read_names(struct log *l)
                                 : pfs_pg_names_create(&l->range->wal, l->start.state, &l->names);
 }
 
+static int begin_at_lsn(struct log *l)
+{
+    const int err = pfs_pg_wal_range_before_lsn(l->range, l->span.since, &l->start);
+
+    return err ? err : read_names(l);
+}
+
 /* Each further time, go back twice as far as is needed, so that WAL isn't read over and over. */
 static int go_back(struct log *l, bool is_first)
 {
     const uint64_t more = is_first ? 0 : l->newest_xid - l->too_old_xid;
+    const uint64_t xid = l->too_old_xid - pfs_min64(more, l->too_old_xid);
+    const pfs_lsn redo = l->start.redo;
+    const int err = pfs_pg_wal_range_before_xid(l->range, xid, &l->start);
 
-    return pfs_pg_wal_range_before_xid(l->range, l->too_old_xid - pfs_min64(more, l->too_old_xid),
-                                       &l->start);
+    if (l->start.redo >= redo) /* the numbers were reset: there is nothing earlier to be found */
+        l->start.state = l->range->first_state;
+    return err;
 }
 
 int pfs_pg_xact_log(struct pfs_pg_wal_range *range, const struct pfs_pg_log_span *span,
@@ -213,10 +224,9 @@ int pfs_pg_xact_log(struct pfs_pg_wal_range *range, const struct pfs_pg_log_span
     l.span.since = pfs_max64(span->since, range->first);
     if (l.span.since >= pfs_min64(span->until, range->end))
         return 0;
-    err = span->since_ns && !span->since
-              ? pfs_pg_wal_range_before_time(range, span->since_ns, &l.start)
-              : pfs_pg_wal_range_before_lsn(range, l.span.since, &l.start);
-    if (!err)
+    if (span->since || !span->since_ns)
+        err = begin_at_lsn(&l);
+    else if (!(err = pfs_pg_wal_range_before_time(range, span->since_ns, &l.start)))
         err = read_names(&l);
     for (unsigned n = 0; !err; n++) {
         l.newest_xid = l.start.next_xid;
@@ -228,7 +238,7 @@ int pfs_pg_xact_log(struct pfs_pg_wal_range *range, const struct pfs_pg_log_span
             err = pfs_fail(PFS_ERANGE, "the names of tables at %s can't be found out",
                            pfs_lsn_print(l.span.since).s);
         else if (l.needs_older_names)
-            err = pfs_pg_wal_range_before_lsn(range, l.span.since, &l.start) ?: read_names(&l);
+            err = begin_at_lsn(&l);
         else if (l.too_old_xid)
             err = go_back(&l, n == 0);
         else

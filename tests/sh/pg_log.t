@@ -81,6 +81,11 @@ did '... but the statements around them do' 'begin; truncate t; insert into t va
     'postgres 3 0 0 TRUNCATE TABLE public.t, ALTER TABLE public.t, REWRITE TABLE public.t, public.t'
 did '... also in a new table' 'begin; create table w as select 1 n; alter table w alter n type text;
     insert into w values (2); commit' 'postgres 2 0 0 CREATE TABLE public.w, public.w'
+q "begin; truncate w; insert into w values (3); alter table w alter n type int using 1;
+    prepare transaction 'p'; checkpoint"
+is "$(from=$(x 'insert into u values (10)') && q "commit prepared 'p'" && brief -s "xid:$from")" \
+    'postgres 1 0 0 TRUNCATE TABLE public.w, ALTER TABLE public.w, REWRITE TABLE public.w, public.w' \
+    '... and before the last checkpoint'
 did 'names of that time' 'delete from t; alter table t rename to "a
 b"; truncate "a
 b"; drop table "a
