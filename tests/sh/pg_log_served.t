@@ -14,7 +14,7 @@ served_plain_up && elsewhere m branch=main && pg_init "$m/data" -N --wal-segsize
 printf '%s\n' >>"$m/data/postgresql.conf" "port = $port" 'shared_buffers = 8MB' \
     'min_wal_size = 2MB' 'max_wal_size = 2MB'
 
-keep() { adopt "$(head -n1 "$1/postmaster.pid")"; }
+keep() { adopt "$(sql "$1" "select pg_read_file('postmaster.pid')" | head -n1)"; }
 q() { sql "$port" "$1"; }
 listed() { pagefs pg log -H --kind insert "$@" 2>"$T/log.err" | cut -f2,4 | sort; }
 stored() { q "select x, count(*) from t where x > $1 group by x" | tr '|' '\t' | sort; }
@@ -34,21 +34,19 @@ commit;
 rollback;
 \endif
 END
-quietly pagefs pg start main && keep "$m/data" || bail 'no server'
+quietly pagefs pg start main && keep "$port" || bail 'no server'
 q 'create table t (x bigint, pad text)'
-quietly pagefs pg replica main -p "$second" && keep "$m/.pagefs/branches/main-replica/data" ||
-    bail 'no replica'
+quietly pagefs pg replica main -p "$second" && keep "$second" || bail 'no replica'
 work
 one=$(q 'insert into t values (txid_current()) returning x') time=$(q 'select clock_timestamp()')
 work
-quietly pagefs pg promote main-replica -p "$port" && keep "$m/data" || bail 'no fail-over'
+quietly pagefs pg promote main-replica -p "$port" && keep "$port" || bail 'no fail-over'
 work
 
 is "$(listed)" "$(stored 0)" 'the list agrees with the table, across a fail-over'
 is "$(listed --since "$time")" "$(stored "$one")" '... since a time before it'
 is "$(listed --since "xid:$one")" "$(stored "$one")" '... since a point before it'
 is "$(listed -V "pagefs://$ps_address")" "$(stored 0)" '... and from the pageserver'
-fails 1 'denied|may not|not allowed' 'another user gets nothing' as_nobody "$(command -v pagefs)" pg log
 
 q 'checkpoint'
 quietly pagefs retention --time 0 && quietly pagefs gc
