@@ -135,7 +135,8 @@ static void put_runs(FILE *f, const struct pfs_pg_pages *p)
 }
 
 /* OFFSET 0 makes it one scan for each run. Postgres 13 can't scan a range of ctids, so it is asked
- * for each one that a page can have. Shorter keys come first, which puts numbers in order. */
+ * for each one that a page can have. Shorter keys come first, which puts numbers in order.
+ * textsend() gives the bytes that we receive. */
 static void put_query(FILE *f, const struct comparison *c, const struct pfs_pg_table *t,
                       int version)
 {
@@ -161,7 +162,7 @@ static void put_query(FILE *f, const struct comparison *c, const struct pfs_pg_t
     }
     fputs(", lateral (select row(", f);
     put_columns(f, c, t, true);
-    fputs(")::text) k(k) order by octet_length(k.k), k.k collate \"C\"", f);
+    fputs(")::text) k(k) order by octet_length(textsend(k.k)), textsend(k.k)", f);
 }
 
 static int start(struct pfs_pg_session *s, const struct comparison *c, const struct pfs_pg_table *t)

@@ -18,7 +18,7 @@ struct pfs_pg_pages {
     size_t n;
     struct pfs_pg_page_run {
         uint32_t first, last;
-    } *runs;
+    } * runs;
 };
 /* Add pages, in any order and as often as you like. Too many runs turn into `all`. */
 int pfs_pg_pages_add(struct pfs_pg_pages *p, uint32_t first, uint32_t last) PFS_MUST_USE;
@@ -29,6 +29,7 @@ struct pfs_pg_column {
     char *type;          /* for SQL, with its modifier */
     char *missing;       /* its value in rows that are older than the column; or NULL */
     char *type_id;       /* differs if the same bytes may have another text */
+    char *equals;        /* for a key whose type needs a cast: its operator. Or NULL */
     int number;          /* attnum */
     bool key;            /* in the primary key */
     bool unique;         /* a unique index or an exclusion constraint may depend on it */

@@ -23,7 +23,13 @@ static const char columns_query[] =
     " indrelid in (2613, 2995)) and attnum = any ((indkey::int2[])[0:indnkeyatts - 1])), "
     "exists (select from pg_index where indrelid = attrelid and (indisunique or indisexclusion) "
     " and (attnum = any (indkey) or indexprs is not null or indpred is not null)), "
-    "attgenerated <> '', attidentity = 'a' "
+    "attgenerated <> '', attidentity = 'a', "
+    "(select format('OPERATOR(%s.%s)', oprnamespace::regnamespace, oprname) from pg_index, "
+    " unnest(indkey::int2[], indclass::oid[]) k(number, class), pg_opclass c, pg_amop, pg_operator "
+    "o "
+    " where indrelid = attrelid and indisprimary and number = attnum and c.oid = class and "
+    " amopfamily = opcfamily and amoplefttype = opcintype and amoprighttype = opcintype and "
+    " amopstrategy = 3 and o.oid = amopopr and not indisexclusion and t.oid >= 16384 limit 1) "
     "from pg_attribute a join pg_type t on t.oid = atttypid "
     "where attrelid = $1 and attnum > 0 and not attisdropped order by attnum";
 
@@ -69,6 +75,7 @@ int pfs_pg_table_load(struct pfs_pg_session *s, uint32_t oid, struct pfs_pg_tabl
         c->type = copy(s, i, 2, &err);
         c->missing = copy(s, i, 3, &err);
         c->type_id = copy(s, i, 4, &err);
+        c->equals = copy(s, i, 10, &err);
         c->number = atoi(pfs_pg_sql_value(s, i, 5));
         c->key = is_true(s, i, 6);
         c->unique = is_true(s, i, 7);
@@ -87,6 +94,7 @@ void pfs_pg_table_release(struct pfs_pg_table *t)
         free(t->columns[i].type);
         free(t->columns[i].missing);
         free(t->columns[i].type_id);
+        free(t->columns[i].equals);
     }
     free(t->columns);
     free(t->name);

@@ -62,6 +62,7 @@ documented branch.create branch create dev --from before
 documented 'pg start' pg start dev --port "$(free_port)"
 adopt "$(jq .pid <<<"$out")"
 quietly pagefs pg stop dev -m immediate
+documented 'pg diff' pg diff before before -t pg_largeobject
 documented branch.list branch list
 for change in 'rename dev other' 'protect other' 'unprotect other' 'expire other 3d' \
     'set other --time 3d'; do

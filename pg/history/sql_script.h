@@ -1,0 +1,57 @@
+/* The script of `pg diff --format sql`, which turns a database of side A into that of side B.
+ *
+ * It is collected in a temporary file, so that nothing is printed if something must be refused.
+ * Changes of the schema aren't trusted, but tried on A, which is a throw-away copy: a statement
+ * that fails there is left out, and in the end pg_dump must see the same schema on both sides.
+ * Whatever still differs then is refused by name. The script has these steps:
+ *
+ *     1. new labels of enums, which can't be used in the transaction that adds them
+ *     2. BEGIN; renames, drops, and all that must exist before the rows
+ *     3. rows. A has B's columns by now, so they are compared with that
+ *     4. constraints, indexes, triggers and the like; sequences; materialized views; COMMIT */
+#ifndef PFS_PG_HISTORY_SQL_SCRIPT_H
+#define PFS_PG_HISTORY_SQL_SCRIPT_H
+
+#include "pg/history/schema_dump.h"
+#include "pg/history/table_pairs.h"
+
+struct pfs_pg_script {
+    struct pfs_pg_side *sides;
+    FILE *f;              /* statements, each ended by '\0' */
+    off_t run_bytes;      /* so much of it has run on A */
+    uint64_t n_changes;   /* statements, but those of the frame */
+    json_t *failures;     /* by kind and name of an object: why its last statement has failed */
+    struct pfs_path what; /* the object that statements are tried for */
+};
+
+/* Write the script for the database of the sessions. names, found: see pfs_pg_pairs_list(); with
+ * names it has only their rows. *out is NULL if nothing differs; else the caller closes it.
+ * Errors: PFS_ENOTSUP something can't be expressed. */
+int pfs_pg_script_make(struct pfs_pg_side sides[2], struct pfs_pg_changed_pages *pages,
+                       const char *const *names, bool *found, FILE **out) PFS_MUST_USE;
+/* Copy such a file as text. */
+int pfs_pg_script_print(FILE *script, FILE *to) PFS_MUST_USE;
+
+/* --- between its parts ------------------------------------------------------------------------ */
+
+/* End a statement that was written to s->f. It runs on A only if another is tried later. */
+void pfs_pg_script_end(struct pfs_pg_script *s);
+/* Run those on A that haven't yet. */
+int pfs_pg_script_catch_up(struct pfs_pg_script *s) PFS_MUST_USE;
+/* Try a statement on A, and add it if that works. Returns 0 then, and 1 if A has refused it. */
+int pfs_pg_script_try(struct pfs_pg_script *s, const char *fmt, ...)
+    __attribute__((format(printf, 2, 3))) PFS_MUST_USE;
+
+/* schema_sql.c: steps 1, 2 and 4. schemas[0] is dumped again whenever A has changed. */
+enum pfs_pg_step { PFS_PG_LABELS, PFS_PG_BEFORE_ROWS, PFS_PG_AFTER_ROWS };
+int pfs_pg_script_schema(struct pfs_pg_script *s, struct pfs_pg_schema schemas[2],
+                         enum pfs_pg_step step) PFS_MUST_USE;
+/* alter_sql.c: rename tables and columns; alter a table, a sequence or an enum in place. */
+int pfs_pg_script_renames(struct pfs_pg_script *s) PFS_MUST_USE;
+int pfs_pg_script_alter(struct pfs_pg_script *s, const struct pfs_pg_object *a,
+                        const struct pfs_pg_object *b, enum pfs_pg_step step) PFS_MUST_USE;
+/* rows_sql.c: the rows of a table that has the same columns on both sides. */
+int pfs_pg_script_rows(struct pfs_pg_script *s, const struct pfs_pg_loaded_pair *l,
+                       struct pfs_pg_pages *pages) PFS_MUST_USE;
+
+#endif

@@ -1,0 +1,54 @@
+/* Pairs the tables, materialized views and sequences of a database on two sides: by name, and what
+ * is left by oid, since it was renamed. Large objects are two tables of the catalog. */
+#ifndef PFS_PG_HISTORY_TABLE_PAIRS_H
+#define PFS_PG_HISTORY_TABLE_PAIRS_H
+
+#include "pg/history/changed_pages.h"
+
+#define PFS_PG_LARGE_OBJECTS 2995 /* the oid of pg_largeobject_metadata */
+
+struct pfs_pg_relation {
+    uint32_t oid;
+    char kind; /* relkind */
+    bool unlogged, wanted;
+    char *name;           /* quoted, with its schema */
+    char *schema, *alone; /* the two parts of that */
+    char *file, *shape;   /* a hash of its columns */
+    struct pfs_pg_relation *other;
+};
+
+struct pfs_pg_pairs {
+    struct pfs_pg_relation *of[2];
+    size_t n_of[2];
+    /* By name; those that only the first side has come last. One half may be NULL. */
+    struct pfs_pg_pair {
+        struct pfs_pg_relation *is[2];
+    } * pairs;
+    size_t n;
+};
+
+/* names: only these, up to NULL, with their partitions and children; all if there is none.
+ * found[i] is set if names[i] exists. Release *out in any case. */
+int pfs_pg_pairs_list(struct pfs_pg_side sides[2], const char *const *names, bool *found,
+                      struct pfs_pg_pairs *out) PFS_MUST_USE;
+void pfs_pg_pairs_release(struct pfs_pg_pairs *p);
+
+/* Whether it is known without a look at its rows that they are the same. */
+bool pfs_pg_pair_is_untouched(const struct pfs_pg_pair *p, struct pfs_pg_changed_pages *pages);
+
+/* The descriptions of both halves. at[i] is NULL for one that is missing. */
+struct pfs_pg_loaded_pair {
+    struct pfs_pg_table tables[2];
+    const struct pfs_pg_table *at[2], *shape; /* the second, or else the first */
+};
+int pfs_pg_pair_load(struct pfs_pg_side sides[2], const struct pfs_pg_pair *p,
+                     struct pfs_pg_loaded_pair *out) PFS_MUST_USE;
+void pfs_pg_pair_unload(struct pfs_pg_loaded_pair *l);
+/* Whether both exist, and have the same columns. */
+bool pfs_pg_pair_has_same_columns(const struct pfs_pg_loaded_pair *l);
+
+/* A sequence's state as the arguments of setval(), "42, true"; "" for a half that is missing. */
+int pfs_pg_pair_sequence(struct pfs_pg_side sides[2], const struct pfs_pg_pair *p,
+                         char states[2][32]) PFS_MUST_USE;
+
+#endif

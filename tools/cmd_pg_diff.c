@@ -1,0 +1,109 @@
+/* pagefs pg diff: compares the databases at two points in history. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/interrupt.h"
+#include "fs/client/locate.h"
+#include "tools/cli/moment.h"
+#include "tools/cli/pg_diff_print.h"
+#include "tools/cmd_pg.h"
+
+static int compare(const char *volume, char *const typed[2], const struct pfs_pg_options *o,
+                   struct pfs_pg_diff_request *request, enum cmd_diff_format format)
+{
+    struct cmd_diff_printer printer = {.format = format, .with_rows = request->tables[0] != NULL};
+    struct pfs_pg_side sides[2];
+    struct pfs_path points[2];
+    int err;
+
+    for (unsigned i = 0; i < 2; i++)
+        if ((err = cmd_point(volume, typed[i], "", false, &points[i])))
+            return err;
+    pfs_catch_interrupts();
+    signal(SIGPIPE, SIG_IGN); /* there is something to clean up after `| head` */
+    request->sql = format == CMD_DIFF_SQL ? stdout : NULL;
+    err = pfs_pg_sides_start(volume, PFS_ARGS(points[0].s, points[1].s), 2, o, sides);
+    if (!err) {
+        const struct pfs_pg_diff_report report = cmd_diff_print_begin(&printer);
+
+        err = pfs_pg_diff(sides, request, &report);
+        cmd_diff_print_end(&printer, !err);
+        fflush(stdout);
+    }
+    return pfs_pg_sides_end(sides, 2, err);
+}
+
+static int take_format(void *format, const char *text)
+{
+    static const char *const names[] = {"table", "csv", "json", "sql"};
+
+    for (unsigned i = 0; i < 4; i++) {
+        if (strcmp(text, names[i]) == 0) {
+            *(enum cmd_diff_format *)format = i;
+            return 0;
+        }
+    }
+    return pfs_fail(PFS_EINVAL, "--format %s: must be table, csv, json or sql", text);
+}
+
+static int run(const struct cmd *cmd, int argc, char **argv)
+{
+    struct pfs_pg_diff_request request = {0};
+    enum cmd_diff_format format = CMD_DIFF_TABLE;
+    struct pfs_pg_options o = {0};
+    const char *given = NULL;
+    bool json = false;
+    const struct pfs_option options[] = {
+        {"database", 'd', .text = &request.database},
+        {"table", 't', .texts = request.tables, .max = PFS_PG_DIFF_TABLES_MAX},
+        {"format", 'f', .take = take_format, .ctx = &format},
+        {"json", 'j', .flag = &json},
+        {"volume", 'V', .text = &given},
+        {"pgdata", 'D', .text = &o.pgdata},
+        {"pg-bindir", .text = &o.bindir},
+        {"set", .take = cmd_pg_take_setting, .ctx = &o.settings},
+        {0},
+    };
+    int code = cmd_options_and_operands(cmd, argc, argv, options, 2, 2,
+                                        "it takes two points: main@-5min main, for example");
+    char *volume;
+    int err;
+
+    if (code < 0 && json && format != CMD_DIFF_TABLE && format != CMD_DIFF_JSON)
+        code = cmd_usage_error(cmd, argv, "--json and --format contradict each other");
+    if (code < 0 && (err = pfs_find_volume(given, &volume))) {
+        code = cmd_no_volume(cmd, argv, err);
+    } else if (code < 0) {
+        err = compare(volume, argv + optind, &o, &request, json ? CMD_DIFF_JSON : format);
+        code = err ? cmd_fail(argv, CMD_FAILED) : CMD_OK;
+        free(volume);
+    }
+    pfs_pg_settings_release(&o.settings);
+    return code;
+}
+
+const struct cmd cmd_pg_diff = {
+    .name = "pg diff",
+    .points_are_operands = true,
+    .summary = "compare the schema and the rows at two points",
+    .usage = "[OPTION...] A B",
+    .help =
+        "Show how the databases at point or branch B differ from those at A: the schema, and\n"
+        "how many rows of each table. Two temporary servers read only the pages that differ.\n"
+        "\n"
+        "  pagefs pg diff main@before-xid:7421 main --table orders\n"
+        "\n"
+        "  -d, --database NAME  only this database\n"
+        "  -t, --table NAME     show the rows of this table, and nothing else; may be given\n"
+        "                       several times. - deleted, + inserted, < old and > new\n"
+        "  -f, --format FORMAT  table (default), csv, json, or sql, which turns A into B\n"
+        "  -j, --json           the same as --format json\n"
+        "  -D, --pgdata PATH    the data directory, if the branch has several\n"
+        "      --pg-bindir DIR  Postgres's programs (default: /usr/lib/postgresql/VERSION/bin)\n"
+        "      --set NAME=VALUE a setting of the temporary servers; may be given several times\n"
+        "  -V, --volume VOLUME  its directory, or any path on a mount of it\n"
+        "\n"
+        "Exit codes: 0 compared, 1 failed, or SQL can't express a change, 2 wrong usage.\n",
+    .takes_url = true,
+    .run = run,
+};
