@@ -17,9 +17,9 @@ enum { KEY, DEFINITION, ADD, DROP, CHANGE };
 #define COLUMNS                                                                                    \
     "with c as (select a.*, format('ALTER TABLE %s ', attrelid::regclass) alter_all, "             \
     "format('ALTER TABLE ONLY %s ALTER %I ', attrelid::regclass, attname) alter_one, "             \
-    "format_type(atttypid, atttypmod) type, case when attcollation <> typcollation then "          \
+    "format_type(atttypid, atttypmod) as type, case when attcollation <> typcollation then "       \
     "' COLLATE ' || attcollation::regcollation end collated, typstorage, "                         \
-    "pg_get_expr(adbin, adrelid) expression from pg_attribute a join pg_type t on t.oid = "        \
+    "pg_get_expr(adbin, adrelid) as expression from pg_attribute a join pg_type t on t.oid = "     \
     "atttypid left join pg_attrdef on adrelid = attrelid and adnum = attnum "                      \
     "where attrelid = $1 and attnum > 0 and not attisdropped) "
 
@@ -224,7 +224,7 @@ int pfs_pg_script_renames(struct pfs_pg_script *s)
 
     s->what = pfs_path("renames");
     for (size_t i = 0; err >= 0 && i < all.n; i++) {
-        const struct pfs_pg_relation *a = all.pairs[i].is[0], *b = all.pairs[i].is[1];
+        const struct pfs_pg_listed *a = all.pairs[i].is[0], *b = all.pairs[i].is[1];
 
         if (!a || !b)
             continue;

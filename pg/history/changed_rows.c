@@ -148,7 +148,7 @@ static void put_query(FILE *f, const struct comparison *c, const struct pfs_pg_t
     } else if (version >= 14) {
         put_runs(f, c->pages);
         fprintf(f,
-                ", lateral (select * from only %s where ctid >= format('(%%s,0)', r.a)::tid and "
+                ", lateral (select * from only %s x where ctid >= format('(%%s,0)', r.a)::tid and "
                 "ctid <= format('(%%s,65535)', r.b)::tid offset 0) t",
                 t->name);
     } else {
@@ -156,7 +156,7 @@ static void put_query(FILE *f, const struct comparison *c, const struct pfs_pg_t
         fprintf(f,
                 ", generate_series(r.a, r.b) p(p), lateral (select array(select format("
                 "'(%%s,%%s)', p.p, i)::tid from generate_series(1, current_setting('block_size')"
-                "::int / 28) i) offset 0) i(i), lateral (select * from only %s where "
+                "::int / 28) i) offset 0) i(i), lateral (select * from only %s x where "
                 "ctid = any (i.i) offset 0) t",
                 t->name);
     }

@@ -87,7 +87,7 @@ static int count_rows(struct database_diff *d, const struct pfs_pg_pair *p)
 
 static int report_pair(struct database_diff *d, const struct pfs_pg_pair *p)
 {
-    const struct pfs_pg_relation *a = p->is[0] ? p->is[0] : p->is[1], *b = p->is[1] ? p->is[1] : a;
+    const struct pfs_pg_listed *a = p->is[0] ? p->is[0] : p->is[1], *b = p->is[1] ? p->is[1] : a;
     struct pfs_pg_table_change *t = &d->sums;
     int err = 0;
 

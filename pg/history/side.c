@@ -79,9 +79,9 @@ static bool may_isolate(void)
 
 static int add_settings(struct pfs_pg_settings *s, const struct pfs_pg_settings *given)
 {
-    int err = pfs_pg_settings_add_list(s, PFS_ARGS("jit=off", "temp_file_limit=-1",
-                                                   "log_statement=none",
-                                                   "log_min_duration_statement=-1"));
+    int err =
+        pfs_pg_settings_add_list(s, PFS_ARGS("jit=off", "temp_file_limit=-1", "log_statement=none",
+                                             "log_min_duration_statement=-1"));
 
     if (!err && may_isolate())
         err = pfs_pg_settings_add(s, PFS_PG_ISOLATED "=on");

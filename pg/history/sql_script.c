@@ -149,7 +149,7 @@ static int refuse_shape(const struct pfs_pg_script *s, const char *name)
 static int add_pair(struct pfs_pg_script *s, const struct pfs_pg_pair *p,
                     struct pfs_pg_changed_pages *pages, unsigned round)
 {
-    const struct pfs_pg_relation *r = p->is[p->is[1] != NULL];
+    const struct pfs_pg_listed *r = p->is[p->is[1] != NULL];
     struct pfs_pg_loaded_pair l;
     int err;
 

@@ -26,29 +26,28 @@ static const char wanted_query[] =
 
 static int by_name(const void *a, const void *b)
 {
-    return strcmp(((const struct pfs_pg_relation *)a)->name,
-                  ((const struct pfs_pg_relation *)b)->name);
+    return strcmp(((const struct pfs_pg_listed *)a)->name, ((const struct pfs_pg_listed *)b)->name);
 }
 
-static int add_relation(struct pfs_pg_session *s, struct pfs_pg_relation **all, size_t *n)
+static int add_relation(struct pfs_pg_session *s, struct pfs_pg_listed **all, size_t *n)
 {
     int err = pfs_array_grow(all, *n, 1, sizeof(**all));
 
     if (err)
         return err;
-    struct pfs_pg_relation *r = &(*all)[(*n)++];
+    struct pfs_pg_listed *r = &(*all)[(*n)++];
     char **const texts[] = {&r->name, &r->schema, &r->alone, &r->file, &r->shape};
 
-    *r = (struct pfs_pg_relation){.oid = (uint32_t)strtoul(pfs_pg_sql_value(s, 0, 0), NULL, 10),
-                                  .kind = *pfs_pg_sql_value(s, 0, 1),
-                                  .unlogged = *pfs_pg_sql_value(s, 0, 2) == 't'};
+    *r = (struct pfs_pg_listed){.oid = (uint32_t)strtoul(pfs_pg_sql_value(s, 0, 0), NULL, 10),
+                                .kind = *pfs_pg_sql_value(s, 0, 1),
+                                .unlogged = *pfs_pg_sql_value(s, 0, 2) == 't'};
     for (int i = 0; i < 5; i++)
         if (!(*texts[i] = strdup(pfs_pg_sql_value(s, 0, 3 + i))))
             err = pfs_fail(PFS_ENOMEM, "out of memory");
     return err;
 }
 
-static int list_side(struct pfs_pg_session *s, struct pfs_pg_relation **all, size_t *n)
+static int list_side(struct pfs_pg_session *s, struct pfs_pg_listed **all, size_t *n)
 {
     int err = pfs_pg_sql_stream(s, list_query);
 
@@ -59,7 +58,7 @@ static int list_side(struct pfs_pg_session *s, struct pfs_pg_relation **all, siz
     return err;
 }
 
-static int mark_wanted(struct pfs_pg_session *s, const char *name, struct pfs_pg_relation *all,
+static int mark_wanted(struct pfs_pg_session *s, const char *name, struct pfs_pg_listed *all,
                        size_t n, bool *found)
 {
     const int err = pfs_pg_sql_run(s, wanted_query, 1, &name);
@@ -74,7 +73,7 @@ static int mark_wanted(struct pfs_pg_session *s, const char *name, struct pfs_pg
     return err;
 }
 
-static void join(struct pfs_pg_relation *a, struct pfs_pg_relation *b)
+static void join(struct pfs_pg_listed *a, struct pfs_pg_listed *b)
 {
     if (a && !a->other && !b->other && a->kind == b->kind) {
         a->other = b;
@@ -84,7 +83,7 @@ static void join(struct pfs_pg_relation *a, struct pfs_pg_relation *b)
 
 static void match(struct pfs_pg_pairs *p)
 {
-    struct pfs_pg_relation *const as = p->of[0], *const bs = p->of[1];
+    struct pfs_pg_listed *const as = p->of[0], *const bs = p->of[1];
 
     for (size_t i = 0; i < p->n_of[1] && as; i++)
         join(bsearch(&bs[i], as, p->n_of[0], sizeof(*as), by_name), &bs[i]);
@@ -112,7 +111,7 @@ int pfs_pg_pairs_list(struct pfs_pg_side sides[2], const char *const *names, boo
     match(p);
     for (unsigned side = 2; side-- > 0;) {
         for (size_t i = 0; i < p->n_of[side]; i++) {
-            struct pfs_pg_relation *r = &p->of[side][i];
+            struct pfs_pg_listed *r = &p->of[side][i];
 
             if ((side == 0 && r->other) ||
                 (names[0] && !r->wanted && !(r->other && r->other->wanted)))
@@ -128,7 +127,7 @@ void pfs_pg_pairs_release(struct pfs_pg_pairs *p)
 {
     for (unsigned side = 0; side < 2; side++) {
         for (size_t i = 0; i < p->n_of[side]; i++) {
-            const struct pfs_pg_relation *r = &p->of[side][i];
+            const struct pfs_pg_listed *r = &p->of[side][i];
 
             free(r->name);
             free(r->schema);
@@ -144,7 +143,7 @@ void pfs_pg_pairs_release(struct pfs_pg_pairs *p)
 
 bool pfs_pg_pair_is_untouched(const struct pfs_pg_pair *p, struct pfs_pg_changed_pages *pages)
 {
-    const struct pfs_pg_relation *a = p->is[0], *b = p->is[1];
+    const struct pfs_pg_listed *a = p->is[0], *b = p->is[1];
 
     if ((a ? a : b)->kind == 'p')
         return true;

@@ -7,22 +7,22 @@
 
 #define PFS_PG_LARGE_OBJECTS 2995 /* the oid of pg_largeobject_metadata */
 
-struct pfs_pg_relation {
+struct pfs_pg_listed {
     uint32_t oid;
     char kind; /* relkind */
     bool unlogged, wanted;
     char *name;           /* quoted, with its schema */
     char *schema, *alone; /* the two parts of that */
     char *file, *shape;   /* a hash of its columns */
-    struct pfs_pg_relation *other;
+    struct pfs_pg_listed *other;
 };
 
 struct pfs_pg_pairs {
-    struct pfs_pg_relation *of[2];
+    struct pfs_pg_listed *of[2];
     size_t n_of[2];
     /* By name; those that only the first side has come last. One half may be NULL. */
     struct pfs_pg_pair {
-        struct pfs_pg_relation *is[2];
+        struct pfs_pg_listed *is[2];
     } * pairs;
     size_t n;
 };

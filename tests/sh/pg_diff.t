@@ -37,7 +37,8 @@ turns() {
 script >/dev/null <<'SQL' || bail 'no schema'
 create type mood as enum ('sad', 'glad');
 create table customers (id int generated always as identity primary key, name text unique,
-    mood mood, since timestamptz, score float8, twice float8 generated always as (score * 2) stored);
+    mood mood, since timestamptz, score float8,
+    twice float8 generated always as (score * 2) stored);
 create table orders (id serial primary key, customer int references customers on delete cascade,
     note text, data bytea, doc json);
 create table audit (what text, at point);
@@ -54,7 +55,7 @@ create table child (extra interval) inherits (parent);
 create table "odd ""name'; \ x" ("a,b" text primary key, "t" int[], k char(3));
 alter table "odd ""name'; \ x" enable row level security, force row level security;
 create table big (id int primary key, pad text);
-create table shrinks (id int primary key, pad text);
+create table r (a int primary key, b text); -- names that the queries use, too
 create table shape (id int primary key, small int, old text, gone text);
 create table doomed (id int primary key);
 create table before (id int primary key);
@@ -64,7 +65,7 @@ insert into customers (name, score) select 'c' || i, i from generate_series(1, 4
 insert into orders (customer, note) select i % 40 + 1, 'o' || i from generate_series(1, 200) i;
 insert into parts select i, 'p', i from generate_series(0, 99) i;
 insert into big select i, repeat('x', 100) from generate_series(1, 5000) i;
-insert into shrinks select * from big where id <= 1000;
+insert into r select * from big where id <= 1000;
 insert into shape select i, i, 'old', 'gone' from generate_series(1, 300) i;
 insert into doomed values (1), (2);
 insert into before values (1);
@@ -79,8 +80,9 @@ SQL
 
 # ---- rows on pages that were written before the commit, and are never written again --------------
 
-xid=$(q "begin; update big set pad = 'new' where id = 7; savepoint s; delete from big where id = 2500;
-    release s; savepoint t; delete from big where id = 4000; rollback to t;
+xid=$(q "begin; update big set pad = 'new' where id = 7; savepoint s;
+    delete from big where id = 2500; release s;
+    savepoint t; delete from big where id = 4000; rollback to t;
     select txid_current(); prepare transaction 'p'")
 q checkpoint && q checkpoint && q "commit prepared 'p'" || bail 'no commit'
 run pagefs pg diff "main@before-xid:$xid" "main@xid:$xid" --table big --json
@@ -113,8 +115,10 @@ statements=(
     "update customers set score = random() where id % 9 = N % 9"
     "create temp table s on commit drop as select id, name from customers order by random() limit 2;
         update customers set name = null where id in (select id from s);
-        update customers c set name = s.name from s where s.id <> c.id and c.name is null; drop table s"
-    "insert into orders (customer, data, doc) select max(id), '\\x005c27', '{\"a\": N}' from customers"
+        update customers c set name = s.name from s where s.id <> c.id and c.name is null;
+        drop table s"
+    "insert into orders (customer, data, doc)
+        select max(id), '\\x005c27', '{\"a\": N}' from customers"
     "update orders set note = (select string_agg(md5(random()::text), E'\\n''\\\\')
         from generate_series(1, 300)) where id = N"
     "update orders set id = -id, note = null where id = N"
@@ -127,11 +131,12 @@ statements=(
     "select lo_from_bytea(0, 'N')"
 )
 random_work() {
-    local i k
+    local i k one n
     for ((i = 0; i < $1; i++)); do
         echo 'begin;'
         for ((k = RANDOM % 3; k >= 0; k--)); do
-            sed -E "s/\\bN\\b/$((RANDOM % 60))/g; \$s/\$/;/" <<<"${statements[RANDOM % ${#statements[@]}]}"
+            one=${statements[RANDOM % ${#statements[@]}]} n=$((RANDOM % 60))
+            sed -E "s/\\bN\\b/$n/g" <<<"$one;"
         done
         ((RANDOM % 5)) && echo 'commit;' || echo 'rollback;'
         ((RANDOM % 20)) || echo 'checkpoint;'
@@ -139,14 +144,14 @@ random_work() {
     done
 }
 RANDOM=$seed
-{ echo "select setseed(0.$seed);" && random_work 20 && echo 'refresh materialized view total;'; } >one.sql
+{ echo "select setseed(0.$seed);" && random_work 20; } >one.sql
 random_work 60 >two.sql
-quietly script -f one.sql
+quietly script -f one.sql -c 'refresh materialized view total'
 quietly pagefs snapshot create a
 quietly script -f two.sql
 quietly script <<'SQL'
-delete from shrinks where id > 100;
-vacuum shrinks;
+delete from r where a > 100;
+vacuum r;
 vacuum full parts;
 select lo_unlink(5002);
 refresh materialized view total;
@@ -176,7 +181,7 @@ alter sequence orders_id_seq increment 2;
 create or replace function note() returns trigger language plpgsql as $$begin return null; end$$;
 revoke select on orders from pg_monitor;
 comment on table orders is null;
-alter table shrinks owner to pg_monitor;
+alter table r owner to pg_monitor;
 truncate audit;
 SQL
 quietly pagefs snapshot create c
