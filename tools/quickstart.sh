@@ -1,6 +1,6 @@
 #!/bin/bash
-# Postgres on pagefs in two minutes, killed and brought back, and a dropped table found in its past:
-# `sudo make quickstart` calls
+# Postgres on pagefs in two minutes: killed and brought back, a dropped table found in its past, and
+# a DELETE found and taken back. `sudo make quickstart` calls
 #
 #     tools/quickstart.sh start       and, to end and remove what that left running,
 #     tools/quickstart.sh stop
@@ -231,6 +231,50 @@ bring_it_back() {
     say "        the table is back in main, with its $found rows"
 }
 
+bench_rows() { sql -d bench -c 'SELECT count(*) FROM pgbench_history'; }
+
+# Show a command of pagefs as it would be typed, and what it prints.
+shown() {
+    local word line=pagefs
+    for word in "$@"; do
+        [[ $word != *' '* ]] || word="'$word'"
+        line+=" $word"
+    done
+    say "        \$ $line"
+    PAGEFS_VOLUME=$volume pagefs "$@" 2>&1 | tee "$logs/shown.log" | sed 's/^./          &/' ||
+        die "that has failed"
+}
+
+# Nobody has noted the time of this mistake, and going back would lose what clients have written
+# since. So the one transaction is found, and taken back alone.
+delete_and_undo() {
+    local since bench xid at_delete kept
+    local all_orders='SELECT count(*), sum(hashtext(orders::text)) FROM orders'
+    sql -d bench -c 'CREATE TABLE orders (id int PRIMARY KEY, item text)' -c CHECKPOINT \
+        -c "INSERT INTO orders SELECT n, 'item ' || n FROM generate_series(1, 5000) n"
+    kept=$(sql -d bench -c "$all_orders")
+    since=$(date -u +%Y-%m-%dT%H:%M:%S.%3NZ)
+    # pgbench ends when its sessions do: below, or when the server is stopped.
+    PGAPPNAME=writers pgbench -n -c 2 -R 100 -T 600 bench >"$logs/writers.log" 2>&1 &
+    bench=$!
+    sleep 1
+    sql -d bench -c 'DELETE FROM orders'
+    at_delete=$(bench_rows)
+    say "        DELETE FROM orders, without WHERE. Two clients go on writing."
+    sleep 1
+    shown pg log --since "$since" --min-rows 1000
+    shown bisect --since "$since" -d bench 'SELECT count(*) > 0 FROM orders'
+    xid=$(sed -n 's/^The answer changed with transaction \([0-9]*\):$/\1/p' "$logs/shown.log")
+    shown pg undo "$xid" --apply
+    test "$(sql -d bench -c "$all_orders")" = "$kept" || die "the orders are not what they were"
+    kill -0 $bench 2>/dev/null || die "the clients have ended: $(last_lines "$logs/writers.log")"
+    sql -d bench -c "SELECT pg_terminate_backend(pid) FROM pg_stat_activity
+        WHERE application_name = 'writers'" >/dev/null
+    wait $bench || true
+    say "        All ${kept%|*} orders are back. The clients have committed" \
+        "$(($(bench_rows) - at_delete)) transactions since the DELETE, and these stay."
+}
+
 picture() {
     cat <<END
 
@@ -266,6 +310,7 @@ It is running. What to type next:
     history       $root$PAGEFS_BIN/pagefs log -V $volume --limit 20
                   $root$PAGEFS_BIN/pagefs psql -V $volume $before -d bench
                   ${root}ls $data/.pagefs/snapshots/main@-5s
+    mistakes      $root$PAGEFS_BIN/pagefs pg log -V $volume --min-rows 1000
     a branch      $root$PAGEFS_BIN/pagefs branch create -V $volume dev
                   $root$PAGEFS_BIN/pagefs pg start -V $volume dev
     logs          $logs
@@ -302,8 +347,8 @@ stop_and_remove() {
 start() {
     check_machine
     say "pagefs quickstart: Postgres on pagefs, killed in the middle of its work and brought back."
-    say "Then a table is dropped, found in the past, and brought back, too. All of it is in"
-    say "$top"
+    say "Then a dropped table is brought back, and a DELETE is found and taken back. All of it is"
+    say "in $top"
     if test -e "$marker"; then
         step "An earlier quickstart is there. It makes room:"
         stop_and_remove
@@ -347,6 +392,9 @@ start() {
 
     step "It is brought back through a branch of that moment, while main goes on"
     bring_it_back
+
+    step "Another mistake: rows are deleted, nobody knows when. Only that is taken back"
+    delete_and_undo
 
     step "Done. What is where:"
     picture

@@ -53,6 +53,17 @@ ROWS = [
     ("restore", "A point just behind a checkpoint, to the first query", "s", ("max", 2)),
     ("restore-far", "  one that many transactions lie before", "s", None),
     ("restore-own", "  of it Postgres' recovery, the same files in memory", "s", None),
+    ("pg-log", "Reading WAL: pg log", "MiB/s", ("times", "pg-log-waldump", 1.0)),
+    ("pg-log-waldump", "  pg_waldump --stats, the same WAL on ext4", "MiB/s", None),
+    ("pg-table", "200 changed rows in a small table: its size", "MiB", None),
+    ("pg-diff", "  pg diff", "s", None),
+    ("pg-undo", "  pg undo --apply", "s", None),
+    ("pg-table-large", "The same in a large table: its size", "MiB", None),
+    ("pg-diff-large", "  pg diff", "s", ("within", "pg-diff", 2.0)),
+    ("pg-undo-large", "  pg undo --apply", "s", ("within", "pg-undo", 2.0)),
+    ("pg-diff-memory", "  peak memory of pg diff, without Postgres", "MiB", ("max", 256)),
+    ("pg-undo-memory", "  of pg undo", "MiB", ("max", 256)),
+    ("pg-restore", "  a base backup on ext4, recovered to that point", "s", ("times", "pg-undo-large", 20)),
     ("quorum-tpcb-1", "TPC-B, 1 client: 3 safekeepers, 2 sync standbys", "tps", ("ratio", 1.5)),
     ("quorum-tpcb-1-embedded", "  embedded", "tps", ("over", "quorum-tpcb-1", 0.7)),
     ("quorum-tpcb-8", "TPC-B, 8 clients: the same", "tps", ("ratio", 1.5)),
@@ -152,6 +163,12 @@ def judge(goal, medians, ratios, values):
         base = statistics.median(values[goal[1]]["pagefs"]) if goal[1] in values else 0
         what = "without" if kind == "of" else "above"
         return f">= {limit:.2f} x {what}", medians["pagefs"] >= limit * base if base else None
+    if kind in ("times", "within"):
+        if goal[1] not in values:
+            return "", None
+        factor = medians["pagefs"] / statistics.median(values[goal[1]]["pagefs"])
+        sign, met = (">=", factor >= limit) if kind == "times" else ("<=", factor <= limit)
+        return f"{sign} {limit:g} x {goal[1]}: {factor:.2f}", met
     if kind == "over":
         other = statistics.median(values[goal[1]]["pagefs"]) if goal[1] in values else 0
         met = other >= limit * medians["pagefs"] if "pagefs" in medians and other else None

@@ -18,6 +18,7 @@
 #     BENCH_HISTORY_GIB=1      size of the database of which branches are made
 #     BENCH_LOOP_GIB=8         size of the files that xfs and btrfs are in; twice the above at least
 #     BENCH_HISTORY_TRANSACTIONS=100000
+#     BENCH_MISTAKES_MIB=100,1024 (100,10240)  a small and a large table for pg diff and pg undo
 #     BENCH_QUORUM_SCALE=20  of pgbench with safekeepers and with standbys
 #     BENCH_REMOTE_SCALE=68  of pgbench in object storage (1 GiB), and
 #     BENCH_REMOTE_TIMES=4   so many times that for the large database
@@ -71,10 +72,12 @@ tap_done=yes # what is printed here isn't TAP
 . "$here/remote.sh"
 # shellcheck source=pageserver.sh
 . "$here/pageserver.sh"
+# shellcheck source=mistakes.sh
+. "$here/mistakes.sh"
 
 basic=" ${together[*]} "
 together+=("${history_together[@]}" "${quorum_together[@]}")
-alone+=("${history_alone[@]}" "${remote_alone[@]}" "${pageserver_alone[@]}")
+alone+=("${history_alone[@]}" "${remote_alone[@]}" "${pageserver_alone[@]}" mistakes)
 # In one round: they take long, and say quantiles themselves.
 once=" ${history_together[*]} failover "
 
@@ -104,7 +107,7 @@ if test -n "${BENCH_FULL-}"; then
 else
     : "${BENCH_SECONDS:=5}" "${BENCH_SYSTEMS:=pagefs,nouring,ext4,awake}" "${BENCH_FILES:=30000}"
     once+='init '
-    short=null,init,tpcb-1,tpcb-8,tpcb-8-fpw,select,seqread,randwrite-fsync,files,branch
+    short=null,init,tpcb-1,tpcb-8,tpcb-8-fpw,select,seqread,randwrite-fsync,files,branch,mistakes
     : "${BENCH_ONLY:=$short}"
 fi
 seconds=$BENCH_SECONDS
