@@ -88,7 +88,8 @@ static int place_parts(const struct pfs_pg_record *record, const unsigned char *
     return 0;
 }
 
-int pfs_pg_record_parts_decode(const struct pfs_pg_record *record, struct pfs_pg_record_parts *out)
+static __attribute__((noinline)) int decode_any(const struct pfs_pg_record *record,
+                                                struct pfs_pg_record_parts *out)
 {
     struct cursor c = {record->bytes + HEADER_BYTES, record->bytes + record->kept_bytes, false};
     uint64_t end = HEADER_BYTES; /* of the headers so far, and their parts */
@@ -123,4 +124,30 @@ int pfs_pg_record_parts_decode(const struct pfs_pg_record *record, struct pfs_pg
     if (c.is_short || end != record->len_bytes)
         return unknown_format(record);
     return place_parts(record, c.at, out);
+}
+
+/* Nearly all records have one page without an image, and a little main data. */
+int pfs_pg_record_parts_decode(const struct pfs_pg_record *record, struct pfs_pg_record_parts *out)
+{
+    enum { DATA_BYTES_AT = 2, FILE_AT = 4, BLOCK_AT = 16, MAIN_AT = 20, PARTS_AT = 22 };
+    const unsigned char *at = record->bytes + HEADER_BYTES;
+    struct pfs_pg_block_ref *b = out->blocks;
+    uint16_t data_bytes;
+
+    if (record->kept_bytes < HEADER_BYTES + PARTS_AT || record->kept_bytes != record->len_bytes ||
+        at[0] != 0 || at[1] & (HAS_IMAGE | SAME_FILE) || at[MAIN_AT] != SHORT_DATA)
+        return decode_any(record, out);
+    memcpy(&data_bytes, at + DATA_BYTES_AT, sizeof(data_bytes));
+    if (record->len_bytes != (uint32_t)(HEADER_BYTES + PARTS_AT + data_bytes + at[MAIN_AT + 1]))
+        return unknown_format(record);
+    *b = (struct pfs_pg_block_ref){.fork = at[1] & FORK,
+                                   .is_new = at[1] & IS_NEW,
+                                   .data = data_bytes ? at + PARTS_AT : NULL,
+                                   .data_bytes = data_bytes};
+    memcpy(&b->file, at + FILE_AT, sizeof(b->file));
+    memcpy(&b->block, at + BLOCK_AT, sizeof(b->block));
+    out->n_blocks = 1;
+    out->main = at + PARTS_AT + data_bytes;
+    out->main_bytes = at[MAIN_AT + 1];
+    return 0;
 }

@@ -16,8 +16,9 @@
 #define KEPT_BYTES  (4 << 20)   /* of a record, with all its pages; the rest is only checked */
 #define KEPT_MAX    (64 << 20)  /* of a transaction's: millions of subtransactions or tables */
 #define HEAD_BYTES  48          /* of a record, up to the tablespace of its first page */
-#define END         1           /* a result: the WAL ends here */
-#define ABANDONED   2           /* a result: a crash cut this record short, and the WAL goes on */
+#define FETCH_BYTES 2048 /* lent pages are in another processor's cache: fetch so far ahead */
+#define END         1    /* a result: the WAL ends here */
+#define ABANDONED   2    /* a result: a crash cut this record short, and the WAL goes on */
 
 #define PAGE_HEADER_BYTES    20
 #define SEGMENT_HEADER_BYTES 16
@@ -35,24 +36,29 @@ struct reader {
     const struct pfs_pg_wal_source *source;
     pfs_lsn at;       /* of the next byte */
     pfs_lsn previous; /* the last record; 0: none yet */
+    pfs_lsn page;     /* the last one that was entered */
+    uint16_t magic;   /* of that */
     pfs_lsn chunk_lsn;
     size_t chunk_bytes;
-    struct pfs_buf record; /* what is kept of it */
-    unsigned char *chunk;
+    struct pfs_buf record;      /* what is kept of it */
+    const unsigned char *chunk; /* in the buffer, or lent */
+    unsigned char *buffer;
+    pfs_pg_wal_lender *lend; /* or NULL */
+    void *lend_ctx;
 };
 
 static int reader_init(struct reader *r, const struct pfs_pg_wal_source *source)
 {
     assert(pfs_pg_wal_shape_is_valid(&source->shape));
-    *r = (struct reader){.shape = source->shape, .source = source, .chunk = malloc(CHUNK_BYTES)};
+    *r = (struct reader){.shape = source->shape, .source = source, .buffer = malloc(CHUNK_BYTES)};
     pfs_buf_init(&r->record, KEPT_MAX);
-    return r->chunk ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
+    return r->buffer ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
 }
 
 static void reader_release(struct reader *r)
 {
     pfs_buf_release(&r->record);
-    free(r->chunk);
+    free(r->buffer);
 }
 
 /* --- pages ------------------------------------------------------------------------------------ */
@@ -99,7 +105,12 @@ static int load_page(struct reader *r, pfs_lsn page)
             pfs_min64(ahead + r->shape.page_bytes, CHUNK_BYTES - page % CHUNK_BYTES);
 
         r->chunk_lsn = page;
-        err = r->source->read(r->source->ctx, page, r->chunk, size, &r->chunk_bytes);
+        r->chunk_bytes = 0;
+        err = r->lend ? r->lend(r->lend_ctx, page, &r->chunk, &r->chunk_bytes) : 0;
+        if (!err && r->chunk_bytes == 0) {
+            r->chunk = r->buffer;
+            err = r->source->read(r->source->ctx, page, r->buffer, size, &r->chunk_bytes);
+        }
         r->chunk_bytes = err ? 0 : r->chunk_bytes - r->chunk_bytes % r->shape.page_bytes;
         if (err)
             return err;
@@ -123,6 +134,8 @@ static int enter_page(struct reader *r, struct pfs_pg_page_header *header)
     memcpy(header, r->chunk + (page - r->chunk_lsn), PAGE_HEADER_BYTES);
     if (header->magic >> 12 != 0xD || header->lsn != page)
         return END;
+    r->page = page;
+    r->magic = header->magic;
     if (r->at == page)
         r->at += pfs_round_up(PAGE_HEADER_BYTES, r->shape.align_bytes) +
                  (page % r->shape.segment_bytes == 0 ? SEGMENT_HEADER_BYTES : 0);
@@ -159,6 +172,8 @@ static int read_bytes(struct reader *r, struct pfs_pg_record *out, uint32_t *crc
     if (len_bytes <= page_bytes - place_in_page(r)) {
         out->bytes = r->chunk + (r->at - r->chunk_lsn);
         out->kept_bytes = len_bytes;
+        if (r->at - r->chunk_lsn + FETCH_BYTES < r->chunk_bytes)
+            __builtin_prefetch(out->bytes + FETCH_BYTES);
         *crc = pfs_crc32c(0, out->bytes + header_bytes, len_bytes - header_bytes);
         r->at += len_bytes;
         return 0;
@@ -222,11 +237,11 @@ static int read_record(struct reader *r, struct pfs_pg_record *out)
     struct record_header header;
     struct pfs_pg_page_header page;
     uint32_t crc;
-    int err = enter_page(r, &page);
+    int err = r->previous && r->at - r->page < r->shape.page_bytes ? 0 : enter_page(r, &page);
 
     if (err)
         return err == PFS_ENOENT && r->previous ? END : err;
-    *out = (struct pfs_pg_record){.lsn = r->at, .magic = page.magic};
+    *out = (struct pfs_pg_record){.lsn = r->at, .magic = r->magic};
     /* Records are aligned, so the length is on this page even if the rest of the header isn't. */
     memcpy(&out->len_bytes, r->chunk + (r->at - r->chunk_lsn), sizeof(out->len_bytes));
     if (out->len_bytes < sizeof(header))
@@ -267,9 +282,17 @@ static int walk(struct reader *r, pfs_pg_record_cb *cb, void *ctx)
 int pfs_pg_wal_read(const struct pfs_pg_wal_source *source, pfs_lsn from, pfs_pg_record_cb *cb,
                     void *ctx)
 {
+    return pfs_pg_wal_read_lent(source, NULL, NULL, from, cb, ctx);
+}
+
+int pfs_pg_wal_read_lent(const struct pfs_pg_wal_source *source, pfs_pg_wal_lender *lend,
+                         void *lend_ctx, pfs_lsn from, pfs_pg_record_cb *cb, void *ctx)
+{
     struct reader r;
     int err = reader_init(&r, source);
 
+    r.lend = lend;
+    r.lend_ctx = lend_ctx;
     r.at = pfs_round_up(from, r.shape.align_bytes);
     if (!err)
         err = walk(&r, cb, ctx);

@@ -81,6 +81,13 @@ typedef int pfs_pg_record_cb(void *ctx, const struct pfs_pg_record *record);
 int pfs_pg_wal_read(const struct pfs_pg_wal_source *source, pfs_lsn from, pfs_pg_record_cb *cb,
                     void *ctx) PFS_MUST_USE;
 
+/* The same without copying, where the source has whole pages from lsn on in memory: `lend` points
+ * to them until its next call. If it sets *got to 0, they are read. */
+typedef int pfs_pg_wal_lender(void *ctx, pfs_lsn lsn, const unsigned char **pages, size_t *got);
+int pfs_pg_wal_read_lent(const struct pfs_pg_wal_source *source, pfs_pg_wal_lender *lend,
+                         void *lend_ctx, pfs_lsn from, pfs_pg_record_cb *cb,
+                         void *ctx) PFS_MUST_USE;
+
 /* Find where a walk can begin that is to see the records which end at or after lsn: shortly before
  * its page, but not before `floor`, which is such a place. *out is 0 if the WAL doesn't reach the
  * page before that of lsn. Errors: those of reading. */

@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "fs/tree/named_files.h"
 #include "pg/files/pgfiles.h"
+#include "pg/files/wal_read_ahead.h"
 
 #define FIRST_XID   3
 #define DEPTH_MAX   256
@@ -304,7 +305,8 @@ int pfs_pg_wal_range_walk(struct pfs_pg_wal_range *r, pfs_lsn from, pfs_lsn unti
                           pfs_pg_record_cb *cb, void *ctx)
 {
     struct walk w = {r, from, pfs_min64(until, r->end), from, from + LOOK_BYTES, cb, ctx, 0};
-    const int err = from < w.until ? pfs_pg_wal_read(&r->wal.wal, from, see_record, &w) : 0;
+    const int err =
+        from < w.until ? pfs_pg_wal_read_ahead(&r->wal, from, w.until, see_record, &w) : 0;
 
     r->read_bytes += w.reached - from;
     if (w.result || (err < 0 && err != PFS_ENOENT))

@@ -78,7 +78,7 @@ static int make_room(struct pfs_pg_tally *t)
         return pfs_fail(PFS_ENOMEM, "out of memory");
     }
     free(t->buckets);
-    *t = (struct pfs_pg_tally){entries, buckets, capacity, t->n, 0};
+    *t = (struct pfs_pg_tally){entries, buckets, capacity, t->n, 0, 0};
     for (uint32_t i = 1; i <= t->n; i++)
         put_into_bucket(t, i);
     return 0;
@@ -89,7 +89,8 @@ static struct pfs_pg_tally_entry *entry_of(struct pfs_pg_tally *t, uint32_t xid,
                                            const struct pfs_pg_file_id *file,
                                            struct pfs_pg_tally_entry **head_out)
 {
-    const uint32_t head = *link_to(t, xid, NULL);
+    const uint32_t head =
+        t->last_head && t->entries[t->last_head].xid == xid ? t->last_head : *link_to(t, xid, NULL);
     uint32_t i = head;
 
     if (head && !pfs_pg_file_id_equal(&t->entries[head].tally.file, file))
@@ -105,7 +106,8 @@ static struct pfs_pg_tally_entry *entry_of(struct pfs_pg_tally *t, uint32_t xid,
             t->entries[head].next_of_xid = i;
         }
     }
-    *head_out = &t->entries[head ? head : i];
+    t->last_head = head ? head : i;
+    *head_out = &t->entries[t->last_head];
     return &t->entries[i];
 }
 
@@ -153,6 +155,7 @@ bool pfs_pg_tally_take(struct pfs_pg_tally *t, uint32_t xid, struct pfs_pg_file_
     *link = e->next_in_bucket;
     e->next_in_bucket = t->unused;
     t->unused = i;
+    t->last_head = 0;
     return true;
 }
 

@@ -21,6 +21,7 @@ struct pfs_pg_tally {
     uint32_t *buckets;
     uint32_t capacity; /* of both: a power of two */
     uint32_t n, unused;
+    uint32_t last_head; /* of the transaction that was last counted for; or 0 */
 };
 
 void pfs_pg_tally_release(struct pfs_pg_tally *t);
