@@ -33,6 +33,7 @@ struct pfs_pg_touched {
     uint32_t database;
 };
 
+/* Leaves it empty. */
 void pfs_pg_touched_release(struct pfs_pg_touched *t);
 
 /* Add transactions, in any order. Errors: PFS_ENOMEM. */

@@ -24,6 +24,7 @@ struct pfs_pg_tally {
     uint32_t last_head; /* of the transaction that was last counted for; or 0 */
 };
 
+/* Leaves it empty. */
 void pfs_pg_tally_release(struct pfs_pg_tally *t);
 
 /* Errors: PFS_ENOMEM, also for more than some four million open subtransactions. */

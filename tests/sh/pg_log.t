@@ -84,7 +84,7 @@ did '... also in a new table' 'begin; create table w as select 1 n; alter table 
 q "begin; truncate w; insert into w values (3); alter table w alter n type int using 1;
     prepare transaction 'p'; checkpoint"
 is "$(from=$(x 'insert into u values (10)') && q "commit prepared 'p'" && brief -s "xid:$from")" \
-    'postgres 1 0 0 TRUNCATE TABLE public.w, ALTER TABLE public.w, REWRITE TABLE public.w, public.w' \
+    "postgres 1 0 0 $(printf '%s TABLE public.w, ' TRUNCATE ALTER REWRITE)public.w" \
     '... and before the last checkpoint'
 did 'names of that time' 'delete from t; alter table t rename to "a
 b"; truncate "a
