@@ -49,7 +49,7 @@ static void print_result(const json_t *result)
                                                {0}};
     const json_t *refusals = json_object_get(result, "refusals");
 
-    print_texts(json_object_get(result, "notes"), "Not taken back");
+    print_texts(json_object_get(result, "notes"), "Note");
     if (json_array_size(refusals) > 1)
         print_texts(refusals, "Refused");
     cmd_table_list(json_object_get(result, "conflicts"), conflicts, false);

@@ -184,7 +184,7 @@ BEGIN
             relkind = 'S' AND rewritten AND NOT EXISTS (SELECT FROM pg_temp.restarted s
                 WHERE s.rel = t.rel);
     INSERT INTO pg_temp.steps SELECT 'note',
-            'whether it has changed unlogged tables can''t be known: ' ||
+            'changes of unlogged tables leave no WAL, and aren''t taken back: ' ||
             left(string_agg(oid::regclass::text, ', '), 200)
         FROM pg_class WHERE relkind = 'r' AND relpersistence = 'u' AND wanted = '{}'
             HAVING count(*) > 0;
