@@ -1,9 +1,9 @@
 /* Takes one transaction back, and keeps all later work.
  *
  * The exact points before and behind its commit differ by that transaction alone. A temporary
- * server runs at each; undo_survey.sql finds the tables and judges the DDL, and changed_rows.h gives
- * the rows. The result is one SQL script: undo_tools.sql and undo_run.sql, followed by the data. It
- * is either printed or sent to the branch's server, and finds its conflicts when it runs.
+ * server runs at each; undo_survey.sql finds the tables and judges the DDL, and changed_rows.h
+ * gives the rows. The result is one SQL script: undo_tools.sql and undo_run.sql, followed by the
+ * data. It is printed or sent to the branch's server, and finds its conflicts when it runs.
  * Call pfs_catch_interrupts() first. Threads: only the main one. */
 #ifndef PFS_PG_HISTORY_UNDO_H
 #define PFS_PG_HISTORY_UNDO_H

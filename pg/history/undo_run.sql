@@ -24,20 +24,22 @@ CREATE FUNCTION pg_temp.undo_locate(t pg_temp.undo_tables, overwrite bool, near 
 LANGUAGE plpgsql AS $$
 DECLARE
     cols name[] := pg_temp.undo_columns(t, true); finder text; wanted text; filled text;
+    fixed name[] := ARRAY(SELECT unnest(cols) INTERSECT
+                          SELECT unnest(pg_temp.undo_fixed_columns(t.rel)));
 BEGIN
     IF t.key_match IS NOT NULL THEN
         finder := format('SELECT s.id, s.stays, t.ctid place, ROW(t.*)::%1$s present
             FROM s JOIN ONLY %1$s t ON %2$s FOR UPDATE OF t', t.rel, t.key_match);
     ELSE
         finder := format('SELECT id, true stays, place, present
-            FROM (SELECT id, %2$s image, row_number() OVER (PARTITION BY %2$s) k FROM s
-                WHERE stays) a
+            FROM (SELECT id, %2$s image, row_number() OVER (PARTITION BY %2$s) k
+                  FROM s WHERE stays) a
             JOIN (SELECT *, row_number() OVER (PARTITION BY image) k FROM (
                 SELECT t.ctid place, ROW(t.*)::%1$s present, %3$s image FROM ONLY %1$s t
                 WHERE %4$s AND %3$s IN (SELECT %2$s FROM s WHERE stays) FOR UPDATE OF t) l) b
             USING (image, k)', t.rel, pg_temp.undo_image('(s.known_row).', cols),
-            pg_temp.undo_image('t.', cols), CASE WHEN t.changes > t.removed THEN near
-                ELSE 'false' END);
+            pg_temp.undo_image('t.', cols),
+            CASE WHEN t.changes > t.removed THEN near ELSE 'false' END);
     END IF;
     -- A column that was added since keeps its value. A row isn't deleted if it was set there.
     SELECT string_agg(CASE WHEN attisdropped THEN NULL
@@ -54,10 +56,10 @@ BEGIN
                 (CASE WHEN after IS NOT NULL THEN before END)::pg_temp.undo_row_%1$s earlier
             FROM pg_temp.undo_text_%1$s),
         f AS MATERIALIZED (%2$s),
-        pairs AS (SELECT s.*, CASE WHEN s.stays THEN earlier ELSE known_row END AS
-            before, place, present
-            FROM s LEFT JOIN (SELECT * FROM f WHERE stays UNION ALL SELECT * FROM f
-                WHERE NOT stays AND
+        pairs AS (
+            SELECT s.*, place, present, CASE WHEN s.stays THEN earlier ELSE known_row END AS before
+            FROM s LEFT JOIN (SELECT * FROM f WHERE stays UNION ALL
+                SELECT * FROM f WHERE NOT stays AND
                 NOT EXISTS (SELECT FROM f o WHERE o.stays AND o.place = f.place)) g USING (id))
         INSERT INTO pg_temp.undo_work_%1$s SELECT id,
             CASE WHEN place IS NULL THEN CASE WHEN was THEN 'insert' END
@@ -72,14 +74,8 @@ BEGIN
             was <> stays, place, CASE WHEN was THEN ROW(%3$s)::%12$s END, present
         FROM pairs ORDER BY id $job$,
         t.n, finder, wanted, pg_temp.undo_image('(present).', cols),
-            pg_temp.undo_image('(before).', cols),
-        pg_temp.undo_image('(known_row).', cols),
-        pg_temp.undo_image('(present).', ARRAY(SELECT unnest(cols) INTERSECT
-                                               SELECT unnest(pg_temp.undo_fixed_columns(t.rel))
-                                                   ORDER BY 1)),
-        pg_temp.undo_image('(before).', ARRAY(SELECT unnest(cols) INTERSECT
-                                              SELECT unnest(pg_temp.undo_fixed_columns(t.rel))
-                                                  ORDER BY 1)),
+        pg_temp.undo_image('(before).', cols), pg_temp.undo_image('(known_row).', cols),
+        pg_temp.undo_image('(present).', fixed), pg_temp.undo_image('(before).', fixed),
         overwrite AND t.key_match IS NOT NULL,
         CASE WHEN t.key_match IS NULL THEN 'it was changed or deleted since' ELSE 'it is gone' END,
         filled, t.rel));
@@ -91,7 +87,7 @@ CREATE FUNCTION pg_temp.undo_plan(t pg_temp.undo_tables, overwrite bool) RETURNS
 LANGUAGE plpgsql AS $$
 DECLARE
     near bool := t.key_match IS NULL AND t.pages IS NOT NULL; missing bool; replaces bool;
-    whole bool := t.key_match IS NULL AND t.moved AND t.removed > 0 AND t.added > 0;
+    whole bool := t.moved AND t.removed > 0 AND t.added > 0;
 BEGIN
     EXECUTE format('INSERT INTO pg_temp.undo_text_%1$s SELECT first + i / 2, before, after
         FROM pg_temp.undo_batches_%1$s, LATERAL (SELECT i, lag(r) OVER () AS before, r AS after
@@ -102,10 +98,10 @@ BEGIN
         BEGIN
             PERFORM pg_temp.undo_locate(t, overwrite, CASE WHEN NOT near THEN 'true' ELSE format(
                 't.ctid = ANY (ARRAY(SELECT concat(ROW(page, item))::tid
-                    FROM generate_subscripts(%1$L::int8[], 1) i,
+                 FROM generate_subscripts(%1$L::int8[], 1) i,
                  generate_series((%1$L::int8[])[i][1], (%1$L::int8[])[i][2]) page,
-                 generate_series(1, %2$s) item))', t.pages,
-                     current_setting('block_size')::int / 28) END);
+                 generate_series(1, %2$s) item))',
+                t.pages, current_setting('block_size')::int / 28) END);
             EXECUTE format('SELECT bool_or(conflict IS NOT NULL), bool_or(action = ''replace'')
                             FROM pg_temp.undo_work_%s', t.n) INTO missing, replaces;
             EXIT WHEN (near AND missing OR replaces AND NOT whole) IS NOT TRUE;
@@ -195,7 +191,7 @@ DECLARE
     k record;
 BEGIN
     FOR k IN SELECT c.conname, c.conrelid::regclass child, c.confrelid::regclass parent,
-        c.confmatchtype,
+            c.confmatchtype,
             c.conrelid = t.rel AND up.conrelid IS DISTINCT FROM c.conrelid AS refers,
             c.confrelid = t.rel AND up.confrelid IS DISTINCT FROM c.confrelid AS is_referred,
             (to_jsonb(c)->>'conperiod')::bool AS period, m.*
@@ -221,12 +217,12 @@ BEGIN
                      NOT EXISTS (SELECT FROM %s %s p WHERE %s FOR KEY SHARE OF p)',
                 t.n, format('its parent in %s is gone (%I)', k.parent, k.conname),
                 pg_temp.undo_due(t.n, '{insert,update,replace}'),
-                    pg_temp.undo_list('(s.wanted).', k.columns),
+                pg_temp.undo_list('(s.wanted).', k.columns),
                 CASE k.confmatchtype WHEN 'f' THEN 1 ELSE cardinality(k.columns) END,
                 pg_temp.undo_image('(s.wanted).', k.columns),
-                    pg_temp.undo_image('(s.present).', k.columns),
-                (SELECT 'ONLY' FROM pg_class WHERE oid = k.parent AND relkind = 'r'), k.parent,
-                    k.to_parent));
+                pg_temp.undo_image('(s.present).', k.columns),
+                (SELECT 'ONLY' FROM pg_class WHERE oid = k.parent AND relkind = 'r'),
+                k.parent, k.to_parent));
         END IF;
         IF k.is_referred AND t.deleted + t.updated > 0 THEN
             PERFORM pg_temp.undo_as_owner(k.child, t.n, format(
@@ -235,7 +231,7 @@ BEGIN
                      EXISTS (SELECT FROM %s %s c WHERE %s)',
                 t.n, format('a row in %s depends on it (%I)', k.child, k.conname),
                 pg_temp.undo_due(t.n, '{delete,replace}'),
-                    pg_temp.undo_due(t.n, '{insert,replace}'),
+                pg_temp.undo_due(t.n, '{insert,replace}'),
                 k.to_successor, (SELECT 'ONLY' FROM pg_class WHERE oid = k.child AND relkind = 'r'),
                 k.child, k.to_child));
         END IF;
@@ -255,10 +251,10 @@ BEGIN
             FROM unnest(members) m) INTO hit;
         CONTINUE WHEN NOT hit;
         FOREACH n IN ARRAY members LOOP
-            EXECUTE format('INSERT INTO pg_temp.undo_conflicts SELECT %s, id, %L FROM %s
-                WHERE loose', n,
+            EXECUTE format(
+                'INSERT INTO pg_temp.undo_conflicts SELECT %s, id, %L FROM %s WHERE loose', n,
                 'it may be another version of a row that has a conflict',
-                    pg_temp.undo_due(n, '{insert,update,replace,delete}'));
+                pg_temp.undo_due(n, '{insert,update,replace,delete}'));
         END LOOP;
     END LOOP;
 END $$;
@@ -273,14 +269,14 @@ BEGIN
             SELECT 'TRIGGER', tgname, tgenabled, tgfoid = 'unique_key_recheck'::regproc
             FROM pg_trigger WHERE tgrelid = rel UNION ALL
             SELECT 'RULE', rulename, ev_enabled, false FROM pg_rewrite WHERE ev_class = rel
-        ) x(kind, name, state, needed) WHERE changes > 0 AND needed <> (state IN ('A', 'R'))
-            ORDER BY n
+        ) x(kind, name, state, needed)
+        WHERE changes > 0 AND needed <> (state IN ('A', 'R')) ORDER BY n
     LOOP
         EXECUTE format('ALTER TABLE ONLY %s %s %s %I', o.rel,
             CASE WHEN o.needed THEN 'ENABLE ALWAYS' ELSE 'DISABLE' END, o.kind, o.name);
-        back := back || format('ALTER TABLE ONLY %s %s %s %I;', o.rel, CASE o.state WHEN 'A' THEN
-            'ENABLE ALWAYS' WHEN 'R' THEN 'ENABLE REPLICA' WHEN 'O' THEN 'ENABLE'
-                ELSE 'DISABLE' END, o.kind, o.name);
+        back := back || format('ALTER TABLE ONLY %s %s %s %I;', o.rel,
+            CASE o.state WHEN 'A' THEN 'ENABLE ALWAYS' WHEN 'R' THEN 'ENABLE REPLICA'
+                         WHEN 'O' THEN 'ENABLE' ELSE 'DISABLE' END, o.kind, o.name);
     END LOOP;
     RETURN back;
 END $$;

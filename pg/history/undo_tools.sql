@@ -108,10 +108,9 @@ BEGIN
 END $$;
 
 -- Move a sequence forward to a value, but never back.
-CREATE PROCEDURE pg_temp.undo_sequence(seq regclass, value int8) LANGUAGE sql AS $$
-    SELECT setval(seq, value) FROM pg_sequence WHERE seqrelid = seq AND
-        coalesce(sign(value::numeric - pg_sequence_last_value(seq)) = sign(seqincrement::numeric),
-            true)
+CREATE PROCEDURE pg_temp.undo_sequence(seq regclass, value int8, used bool) LANGUAGE sql AS $$
+    SELECT setval(seq, value, used) FROM pg_sequence WHERE seqrelid = seq AND
+        (sign(value::numeric - pg_sequence_last_value(seq)) = sign(seqincrement)) IS NOT FALSE
 $$;
 
 -- "a = b" by exactly this operator, in the collation of a column.
@@ -132,8 +131,7 @@ CREATE FUNCTION pg_temp.undo_image(prefix text, columns name[]) RETURNS text LAN
 -- Declare table n, by its OID, or with NULL for one that was just made again. columns: as they
 -- were, [[number, name, type, modifier, is in the primary key], ...].
 CREATE PROCEDURE pg_temp.undo_table(n int, name text, id oid, columns jsonb, moved bool,
-    pages int8[])
-LANGUAGE plpgsql AS $$
+                                    pages int8[]) LANGUAGE plpgsql AS $$
 DECLARE
     rel regclass := coalesce(id, to_regclass(name)); c jsonb; a pg_attribute; bad text;
     fields text[] := '{}'; known name[] := '{}'; key int2[] := '{}'; key_match text;
@@ -145,8 +143,8 @@ BEGIN
     FOR c IN SELECT jsonb_array_elements(columns) LOOP
         SELECT * INTO a FROM pg_attribute WHERE attrelid = rel AND NOT attisdropped AND
             CASE WHEN id IS NULL THEN attname = c->>1 ELSE attnum = (c->>0)::int END;
-        IF a.attname IS NULL AND EXISTS (SELECT FROM pg_attribute WHERE attrelid = rel AND
-            attname = c->>1)
+        IF a.attname IS NULL AND
+           EXISTS (SELECT FROM pg_attribute WHERE attrelid = rel AND attname = c->>1)
         OR (a.atttypid, a.atttypmod) <> ((c->>2)::oid, (c->>3)::int) AND
            NOT ARRAY[a.atttypid, (c->>2)::oid] <@ '{text,varchar}'::regtype[]::oid[] THEN
             RAISE 'column % of table % has been replaced since, or has another type', c->>1, rel;
@@ -158,8 +156,8 @@ BEGIN
         END IF;
         IF (c->>4)::bool THEN key := key || coalesce(a.attnum, 0::int2); END IF;
     END LOOP;
-    SELECT attname INTO bad FROM pg_constraint JOIN pg_attribute ON attrelid = conrelid AND
-        attnum = ANY (conkey)
+    SELECT attname INTO bad FROM pg_constraint
+    JOIN pg_attribute ON attrelid = conrelid AND attnum = ANY (conkey)
     WHERE conrelid = rel AND contype = 'f' AND attname <> ALL (known) AND
         (atthasdef OR attidentity <> '');
     IF bad IS NOT NULL THEN
@@ -168,10 +166,10 @@ BEGIN
     SELECT string_agg(pg_temp.undo_equal(format('t.%I', attname), amopopr,
                       format('(s.known_row).%I', attname), indcollation[k]), ' AND ') INTO key_match
     FROM pg_index CROSS JOIN generate_series(0, indnkeyatts - 1) k
-    JOIN pg_attribute ON attrelid = rel AND attnum = indkey[k] JOIN pg_opclass o
-        ON o.oid = indclass[k]
-    JOIN pg_amop ON (amopfamily, amoplefttype, amoprighttype, amopstrategy) = (opcfamily, opcintype,
-        opcintype, 3)
+    JOIN pg_attribute ON attrelid = rel AND attnum = indkey[k]
+    JOIN pg_opclass o ON o.oid = indclass[k]
+    JOIN pg_amop ON (amopfamily, amoplefttype, amoprighttype, amopstrategy) =
+                    (opcfamily, opcintype, opcintype, 3)
     WHERE indrelid = rel AND indisprimary AND NOT indisexclusion
     HAVING array_agg(attnum ORDER BY attnum) = key;
     INSERT INTO pg_temp.undo_tables

@@ -72,5 +72,6 @@ insert into "key""less
 insert into emptied (v) select odd(i) from generate_series(1, 9) i;
 insert into dropped (v) select 'v' || i from generate_series(1, 9) i;
 insert into refers values (1);
+select from setval('dropped_id_seq', 10, false);
 reset role;
 alter default privileges grant delete on tables to public;

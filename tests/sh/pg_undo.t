@@ -4,6 +4,7 @@
 # Conflicts and refusals follow.
 #
 #     SEED=n replays; ROUNDS=2, and 100 with SOAK=1
+# shellcheck disable=SC2317 # functions are called by the checks
 . "$(dirname "$0")/lib.sh"
 need_postgres
 need jq
@@ -111,16 +112,16 @@ is "$(q "select nextval('emptied_id_seq') > 9, nextval('dropped_id_seq') > 9")" 
 # --- conflicts ----------------------------------------------------------------------------------
 
 q "create table a (id int primary key, u int unique deferrable, v text, old int);
-    create table b (id int primary key, a int references a);
+    create table r (id int primary key, a int references a);
     insert into a select i, i, 'then' from generate_series(1, 9) i;
-    insert into b values (1, 5), (2, 8)"
+    insert into r values (1, 5), (2, 8)"
 commit "update a set v = 'wrong' where id in (1, 2); delete from a where id in (3, 4, 6);
-    delete from b; insert into a values (10, 10, 'wrong'), (11, 11, 'wrong')"
+    delete from r; insert into a values (10, 10, 'wrong'), (11, 11, 'wrong')"
 q "update a set v = 'later' where id = 1; insert into a values (3, 30, 'later'), (40, 4, 'later');
-    delete from a where id = 5; insert into b values (3, 10);
+    delete from a where id = 5; insert into r values (3, 10);
     alter table a drop old, add new int default 7; update a set new = 8 where id = 2"
 rows() { q "select string_agg(concat(id, v, new), ' ' order by id) from a where id not in (7, 8, 9)
-    union all select string_agg(id::text, ' ' order by id) from b" | paste -sd/; }
+    union all select string_agg(id::text, ' ' order by id) from r" | paste -sd/; }
 before=$(rows)
 pagefs pg undo "$xid" --apply --json >"$T/json" 2>"$T/.err"
 is "$? $(jq -c '[.applied, .snapshot]' "$T/json") $(rows)" "1 [false,null] $before" \
@@ -129,8 +130,8 @@ is "$(jq -r '.conflicts[] | .table + " " + .row[:3] + " " + .reason[:17]' "$T/js
     "public.a (1, it was changed ag
 public.a (3, its key is in use
 public.a (4, duplicate key val
-public.a (10 a row in public.b
-public.b (1, its parent in pub" '... and all are listed'
+public.a (10 a row in public.r
+public.r (1, its parent in pub" '... and all are listed'
 
 pagefs pg undo "$xid" --on-conflict overwrite,skip >"$T/undo.sql"
 # settled SED-SCRIPT: the rows that the SQL leads to, which is then rolled back.
@@ -153,7 +154,7 @@ is "$(q 'select count(*) from a where id in (7, 107)')" 1 "skip doesn't double a
 commit 'insert into a values (50, 50); create index on emptied (v)'
 fails 1 'created or altered index public.emptied_v_idx' 'other DDL is refused by name' \
     pagefs pg undo "$xid"
-q "insert into b values (50, 50); do \$\$ begin
+q "insert into r values (50, 50); do \$\$ begin
     while not exists (select from pg_locks where not granted) loop perform pg_sleep(0.05); end loop;
     end \$\$" &
 adopt $!
@@ -161,6 +162,13 @@ has_written() { test "$(q "select 1 from pg_stat_activity where wait_event = 'Pg
 wait_for 60 has_written
 fails 1 'rows with conflicts: 1' 'a concurrent writer is waited for, and its row is a conflict' \
     pagefs pg undo "$xid" --table a --apply
+
+commit 'delete from emptied'
+q 'alter table emptied alter v type int using 1'
+fails 1 'column v of table public.emptied .* another type' 'a column with a new type is refused' \
+    pagefs pg undo "$xid" --apply
+is "$(pagefs branch list -H | wc -l) $(pagefs snapshot list -H | grep -c "undo-$xid")" '1 0' \
+    'no branch and no needless snapshot is left'
 
 fails 2 'XID is the number' 'wrong usage' pagefs pg undo yesterday
 pg_stop "$m/branches/main/pg"
