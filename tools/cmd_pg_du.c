@@ -112,5 +112,5 @@ const struct cmd cmd_pg_du = {
         "  -l, --limit N        at most N rows (default 1000); 0: all\n",
     CMD_OP("pg.du", .points_of = "branch", .operands = {"branch"}, .optional = 1,
            .options = {{"limit", 'l', "limit"}, {"since", 's', "since"}}, .table = true,
-           .print = print_du),
+           .doing = "reading the history", .print = print_du),
 };

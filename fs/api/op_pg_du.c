@@ -10,7 +10,7 @@
 #define DEFAULT_LIMIT 1000
 #define DEPTH_MAX     256 /* of a data directory */
 
-static void set_usage(json_t *j, const struct pfs_usage *usage)
+static void set_usage(json_t *j, const struct pfs_space_used *usage)
 {
     pfs_json_set_uint(j, "size_bytes", usage->size_bytes);
     pfs_json_set_uint(j, "history_bytes", usage->history_bytes);
@@ -53,7 +53,7 @@ static json_t *row_json(const struct pfs_pg_usage *all, const struct pfs_pg_usag
 static void set_rows(const struct pfs_pg_usage *all, uint64_t limit, json_t *answer)
 {
     json_t *rows = json_array(), *sum = json_object();
-    struct pfs_usage total = {0};
+    struct pfs_space_used total = {0};
 
     for (size_t i = 0; i < all->n_rows; i++) {
         pfs_pg_usage_add(&total, &all->rows[i].usage);

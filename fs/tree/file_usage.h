@@ -4,7 +4,7 @@
 
 #include "fs/store/store.h"
 
-struct pfs_usage {
+struct pfs_space_used {
     uint64_t size_bytes; /* of its pages at the head */
     /* Of the versions of its pages that the head doesn't need, before compression. */
     uint64_t history_bytes;
@@ -18,7 +18,7 @@ struct pfs_file_usage {
     bool is_dir;
     pfs_lsn removed; /* PFS_LSN_MAX: it wasn't */
     pfs_lsn emptied; /* when it was last cut to nothing, or else removed */
-    struct pfs_usage usage;
+    struct pfs_space_used usage;
 };
 
 struct pfs_usage_range {

@@ -2,7 +2,8 @@
  * branch, and kept up to date from the WAL. Only what has been committed counts. What is gone keeps
  * its last name. Temporary tables aren't known. Names are bytes, in the encoding of their database.
  *
- * All functions but the first take NULL for an object that knows nothing. Threads: one at a time. */
+ * All functions but the first take NULL for an object that knows nothing.
+ * Threads: one at a time. */
 #ifndef PFS_PG_FILES_PG_NAMES_H
 #define PFS_PG_FILES_PG_NAMES_H
 

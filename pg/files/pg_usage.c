@@ -24,14 +24,14 @@ struct summing {
     } * places; /* for each row */
 };
 
-void pfs_pg_usage_add(struct pfs_usage *sum, const struct pfs_usage *more)
+void pfs_pg_usage_add(struct pfs_space_used *sum, const struct pfs_space_used *more)
 {
     sum->size_bytes += more->size_bytes;
     sum->history_bytes += more->history_bytes;
     sum->writes += more->writes;
 }
 
-static bool is_unused(const struct pfs_usage *u)
+static bool is_unused(const struct pfs_space_used *u)
 {
     return !u->size_bytes && !u->history_bytes && !u->writes;
 }

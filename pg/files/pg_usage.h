@@ -18,7 +18,7 @@ struct pfs_pg_usage_row {
     uint64_t cluster; /* the inode of its data directory; 0 for other files */
     uint32_t number;  /* the table's oid, or the file's number */
     struct pfs_pg_relation relation;
-    struct pfs_usage usage;
+    struct pfs_space_used usage;
 };
 
 struct pfs_pg_usage {
@@ -37,6 +37,6 @@ int pfs_pg_usage_measure(const struct pfs_history *h, struct pfs_store *view,
 void pfs_pg_usage_release(struct pfs_pg_usage *usage);
 
 /* Add one to another. */
-void pfs_pg_usage_add(struct pfs_usage *sum, const struct pfs_usage *more);
+void pfs_pg_usage_add(struct pfs_space_used *sum, const struct pfs_space_used *more);
 
 #endif

@@ -16,7 +16,8 @@ snapshot() { quietly pagefs snapshot create "$1"; }
 by_server() {
     q "with own as (select c.oid, coalesce(i.indrelid, c.oid) heap from pg_class c
                     left join pg_index i on i.indexrelid = c.oid where relpersistence <> 't')
-       select regexp_replace(pg_relation_filepath(own.oid), '^pg_tblspc/\d+', ''), nspname, t.relname
+       select regexp_replace(pg_relation_filepath(own.oid), '^pg_tblspc/\d+', ''),
+           nspname, t.relname
        from own left join pg_class o on o.reltoastrelid = own.heap
        join pg_class t on t.oid = coalesce(o.oid, own.heap)
        join pg_namespace n on n.oid = t.relnamespace
@@ -90,7 +91,8 @@ for method in "${methods[@]}"; do
     q "alter system set wal_compression = $method" 2>/dev/null || continue
     quietly q 'select pg_reload_conf()'
     q checkpoint
-    q "set wal_compression = $method; create table by_$method (a int); insert into by_$method values (1)"
+    q "set wal_compression = $method;
+       create table by_$method (a int); insert into by_$method values (1)"
     same_names "with $method" postgres
 done
 q "commit prepared 'p'"
@@ -118,6 +120,11 @@ did 'truncate lots12; cluster late using late_pkey' 'rewrite late, truncate lots
 did 'alter table lots13 add check (a > 0); alter table lots14 rename a to b' \
     'alter lots13, alter lots14'
 did 'analyze lots15; grant select on lots15 to public; create temp table t (a text)' ''
+q "begin; alter table lots16 add b int; drop table lots17; prepare transaction 'q'"
+q checkpoint
+did "commit prepared 'q'" 'alter lots16, drop lots17'
+is "$(pagefs pg log --since before --table cart --json | jq -r '.transactions[].database')" shop \
+    'a table in a new database, which had another name then'
 
 # ---- pagefs pg du --------------------------------------------------------------------------------
 
@@ -125,7 +132,7 @@ q "create table doomed as select generate_series(1, 5000) a; alter table doomed 
    insert into late select generate_series(1, 3000)"
 q checkpoint
 size=$(q "select pg_total_relation_size('late')")
-is "$(du_of 'select(.table == "late") | .size_bytes')" "$size" 'du: a table with its index and TOAST'
+is "$(du_of 'select(.table == "late") | .size_bytes')" "$size" 'du: with index and TOAST'
 q 'drop table orders'
 q 'vacuum full pg_class'
 q 'drop table gone'
@@ -133,7 +140,7 @@ q 'vacuum full late'
 q 'drop database store'
 q checkpoint
 is "$(du_of 'select(.dropped and .size_bytes == 0 and .history_bytes > 0) |
-    "\(.database).\(.table)"')" 'postgres.gone postgres.orders store.cart' 'dropped tables are there'
+    "\(.database).\(.table)"')" 'postgres.gone postgres.orders store.cart' 'dropped tables'
 is "$(du_of 'select(.table == "late") | .history_bytes > 100000')" true \
     'the old files of a table are its history'
 is "$(du_of 'select(.kind == "wal" or .kind == "other") | .kind')" 'other wal' 'WAL and the rest'

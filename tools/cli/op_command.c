@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "base/human_text.h"
 #include "base/json.h"
+#include "base/progress.h"
 #include "fs/client/client.h"
 #include "fs/client/locate.h"
 #include "tools/cli/moment.h"
@@ -237,13 +238,18 @@ int cmd_op_perform(const struct cmd_op *op, const char *volume, json_t *request,
 
 static int ask(const struct cmd *cmd, const struct call *call, char **argv)
 {
+    struct pfs_progress progress;
     json_t *reply;
     char *volume;
     int err;
 
     if ((err = pfs_find_volume(call->volume, &volume)))
         return cmd_no_volume(cmd, argv, err);
+    pfs_progress_start(&progress, cmd->op->doing != NULL);
+    if (cmd->op->doing)
+        pfs_progress_show(&progress, "%s", cmd->op->doing);
     err = cmd_op_perform(cmd->op, volume, call->request, &reply);
+    pfs_progress_clear(&progress);
     free(volume);
     if (!err && call->json)
         return cmd_print_json(argv, reply, false);

@@ -39,6 +39,7 @@ struct cmd_op {
     /* With the field .restart, if the operation takes a branch away: do `work` while nothing uses
      * the branch. */
     int (*around)(const char *volume, const json_t *request, int (*work)(void *ctx), void *ctx);
+    const char *doing; /* is shown on a terminal while a long request runs; or NULL */
     /* What people are told: this line, see cmd_op_sentence(), and then what `print` prints. */
     const char *says;
     void (*print)(const struct cmd_output *o);
