@@ -7,6 +7,7 @@
 #include "base/cancel.h"
 #include "pg/files/pg_data_dir.h"
 #include "pg/files/pg_record_parts.h"
+#include "pg/files/pg_xact_record.h"
 #include "pg/files/pgfiles.h"
 
 #define FOUND 1 /* ends a walk */
@@ -68,15 +69,17 @@ void pfs_pg_state_files_destroy(struct pfs_pg_state_files *files)
     free(files);
 }
 
-static int stop_at_page(void *ctx, const struct pfs_pg_record *record)
+/* Of a change to an unlogged table, the WAL has only the commit. */
+static int stop_at_change(void *ctx, const struct pfs_pg_record *record)
 {
     struct pfs_pg_record_parts parts;
 
     (void)ctx;
-    return pfs_pg_record_parts_decode(record, &parts) || parts.n_blocks ? FOUND : pfs_canceled();
+    if (pfs_pg_xact_is_end(record) || pfs_pg_record_parts_decode(record, &parts) || parts.n_blocks)
+        return FOUND;
+    return pfs_canceled();
 }
 
-/* Changes to unlogged tables leave no trace until they are written. */
 int pfs_pg_state_files_lag(struct pfs_pg_state_files *files, bool *out)
 {
     int err = 0;
@@ -87,7 +90,7 @@ int pfs_pg_state_files_lag(struct pfs_pg_state_files *files, bool *out)
         struct pfs_pg_cluster_state *s = cluster ? &cluster->wal.last : NULL;
 
         if (s && s->exists)
-            err = unless_strange(pfs_pg_wal_read(&s->wal, s->control.redo, stop_at_page, NULL));
+            err = unless_strange(pfs_pg_wal_read(&s->wal, s->control.redo, stop_at_change, NULL));
         *out = err == FOUND || (s && s->lacks_wal);
     }
     return err == FOUND ? 0 : err;
@@ -149,7 +152,7 @@ int pfs_pg_state_files_find(const struct pfs_pg_state_dir *dir, uint32_t file_nu
 
     c->has_read_names = true;
     (void)pfs_pg_names_find(c->names, dir->tablespace, dir->database, file_number, out);
-    return unless_strange(err);
+    return err == PFS_ENOMEM ? 0 : unless_strange(err); /* too many to know their names */
 }
 
 int pfs_pg_state_files_name(struct pfs_pg_state_files *files, const char *path,
