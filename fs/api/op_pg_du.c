@@ -20,11 +20,13 @@ static void set_usage(json_t *j, const struct pfs_space_used *usage)
 static struct pfs_path path_of(const struct pfs_file_usages *files, uint64_t ino)
 {
     const struct pfs_file_usage *dir = pfs_file_usages_find(files, ino);
-    struct pfs_path path = pfs_path("/%s", dir ? dir->name : "");
+    struct pfs_path path = {""};
 
-    for (int i = 0; dir && i < DEPTH_MAX && (dir = pfs_file_usages_find(files, dir->parent)); i++)
+    for (int i = 0; dir && i < DEPTH_MAX; i++) {
         path = pfs_path("/%s%s", dir->name, path.s);
-    return path;
+        dir = pfs_file_usages_find(files, dir->parent);
+    }
+    return *path.s ? path : pfs_path("/");
 }
 
 static json_t *row_json(const struct pfs_pg_usage *all, const struct pfs_pg_usage_row *row)
