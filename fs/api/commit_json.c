@@ -35,7 +35,8 @@ int pfs_commit_filter_init(struct pfs_commit_filter *f, const json_t *request)
         unsigned k = 0;
 
         len = strcspn(word, ",");
-        while (k < KINDS && (strlen(kind_names[k]) != len || strncasecmp(word, kind_names[k], len)))
+        while (k < KINDS &&
+               (strlen(kind_names[k]) != len || strncasecmp(word, kind_names[k], len) != 0))
             k++;
         if (k == KINDS)
             return pfs_fail(PFS_EINVAL,
