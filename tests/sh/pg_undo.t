@@ -109,6 +109,14 @@ done
 is "$(q "select nextval('emptied_id_seq') > 9, nextval('dropped_id_seq') > 9")" 't|t' \
     'sequences are ahead of the rows that came back'
 
+# The cost follows the changed rows, with a key and without.
+q 'create table big (id int primary key, v int); insert into big select generate_series(1, 50000);
+    create table heap as table big; analyze big, heap'
+commit 'update big set v = 1 where id % 5000 = 0; update heap set v = 1 where id % 5000 = 0'
+is "$(pagefs pg undo "$xid" | sed "s/^COMMIT;/select sum(seq_tup_read), sum(n_tup_upd + n_tup_ins) \
+    from pg_stat_xact_user_tables where relname in ('big', 'heap'); &/" | feed | tail -n1)" \
+    '0|20' 'no table is scanned'
+
 # --- conflicts ----------------------------------------------------------------------------------
 
 q "create table a (id int primary key, u int unique deferrable, v text, old int);
