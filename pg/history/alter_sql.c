@@ -44,7 +44,8 @@ static const char views_in_the_way[] =
     "attname = $2 and refobjsubid = attnum and classid = 'pg_rewrite'::regclass and "
     "r.oid = objid and c.oid = ev_class and relkind in ('v', 'm')";
 
-/* Since Postgres 18, NOT NULL is a constraint with a name. */
+/* Since Postgres 18, NOT NULL is a constraint with a name. An unlogged table is empty on our copy
+ * of A, so it must be emptied before B's rows are inserted. */
 static const char table_parts[] = COLUMNS
     "select 'identity ' || attname, attidentity::text, null, alter_one || 'DROP IDENTITY' "
     " from c where attidentity <> '' union all "
@@ -75,7 +76,7 @@ static const char table_parts[] = COLUMNS
     " oid::regclass, undo) from pg_class, lateral (values "
     " (relreplident = 'f', 'REPLICA IDENTITY FULL', 'REPLICA IDENTITY DEFAULT'), "
     " (relreplident = 'n', 'REPLICA IDENTITY NOTHING', 'REPLICA IDENTITY DEFAULT'), "
-    " (relpersistence = 'u', 'SET UNLOGGED', 'SET LOGGED'), "
+    " (relpersistence = 'u', 'SET UNLOGGED', 'SET LOGGED; DELETE FROM ONLY ' || oid::regclass), "
     " (relforcerowsecurity, 'FORCE ROW LEVEL SECURITY', 'NO FORCE ROW LEVEL SECURITY')) "
     " v(holds, k, undo) where oid = $1 and holds";
 

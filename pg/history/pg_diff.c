@@ -20,13 +20,10 @@ struct database_diff {
 
 /* --- the report of a database ----------------------------------------------------------------- */
 
-static void report_object(const struct database_diff *d, const struct pfs_pg_object *a,
-                          const struct pfs_pg_object *b)
+static void report_object(const struct database_diff *d, const struct pfs_pg_object *o,
+                          const char *old_sql, const char *new_sql)
 {
-    const struct pfs_pg_object *o = b ? b : a;
-
-    d->report->object(d->report->ctx, o->kind, pfs_pg_object_name(o).s,
-                      PFS_ARGS(a ? a->create : NULL, b ? b->create : NULL));
+    d->report->object(d->report->ctx, o->kind, pfs_pg_object_name(o).s, PFS_ARGS(old_sql, new_sql));
 }
 
 static int report_schema(const struct database_diff *d)
@@ -36,12 +33,12 @@ static int report_schema(const struct database_diff *d)
 
     for (size_t i = 0; !err && i < s[0].n; i++)
         if (!pfs_pg_schema_find(&s[1], &s[0].objects[i]))
-            report_object(d, &s[0].objects[i], NULL);
+            report_object(d, &s[0].objects[i], s[0].objects[i].create, NULL);
     for (size_t i = 0; !err && i < s[1].n; i++) {
         const struct pfs_pg_object *a = pfs_pg_schema_find(&s[0], &s[1].objects[i]);
 
         if (!pfs_pg_object_is_same(&s[1].objects[i], a))
-            report_object(d, a, &s[1].objects[i]);
+            report_object(d, &s[1].objects[i], a ? a->create : NULL, s[1].objects[i].create);
     }
     pfs_pg_schema_release(&s[0]);
     pfs_pg_schema_release(&s[1]);

@@ -60,6 +60,7 @@ create table shape (id int primary key, small int, old text, gone text);
 create table doomed (id int primary key);
 create table before (id int primary key);
 create unlogged table scratch (n int);
+create unlogged table lasting as select 1 as n;
 create view smalls as select id, small from shape;
 insert into customers (name, score) select 'c' || i, i from generate_series(1, 40) i;
 insert into orders (customer, note) select i % 40 + 1, 'o' || i from generate_series(1, 200) i;
@@ -183,6 +184,7 @@ revoke select on orders from pg_monitor;
 comment on table orders is null;
 alter table r owner to pg_monitor;
 truncate audit;
+alter table lasting set logged;
 SQL
 quietly pagefs snapshot create c
 turns b c 'changes of the schema'
