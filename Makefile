@@ -27,7 +27,7 @@ SOAK_MINUTES ?= 30
 # ---- packages of Debian 12, all in one place ---------------------------------------------------
 BUILD_PACKAGES := gcc libc6-dev make pkg-config libfuse3-dev libzstd-dev libjansson-dev \
     libxxhash-dev libssl-dev libmicrohttpd-dev libcurl4-openssl-dev libexpat1-dev fuse3 \
-    libpq-dev libncurses-dev liburing-dev mount util-linux rsync
+    libpq-dev libncurses-dev liburing-dev liblz4-dev mount util-linux rsync
 QUICKSTART_PACKAGES := $(BUILD_PACKAGES) postgresql procps
 DEB_PACKAGES := build-essential debhelper
 TEST_PACKAGES := $(BUILD_PACKAGES) clang clang-format clang-tidy cppcheck libclang-rt-dev \
@@ -102,7 +102,7 @@ PKGS = $(if $(call uses,fuse),fuse3) $(if $(call uses,zstd),libzstd) \
     $(if $(call uses,openssl/ssl),libssl) $(if $(call uses,openssl/),libcrypto) \
     $(if $(call uses,microhttpd),libmicrohttpd) $(if $(call uses,curl),libcurl) \
     $(if $(call uses,expat),expat) $(if $(call uses,libpq),libpq) $(if $(call uses,curses),ncursesw) \
-    $(if $(call uses,liburing),liburing)
+    $(if $(call uses,liburing),liburing) $(if $(call uses,lz4),liblz4)
 # Asked once, and only by a target that compiles: `make install-deps` must work without pkg-config.
 ask = $(eval $(1) := $(if $(3),$(shell pkg-config $(2) $(3))))$($(1))
 PKG_LIST   = $(eval PKG_LIST := $(strip $(PKGS)))$(PKG_LIST)

@@ -1,14 +1,12 @@
-/* pglz and LZ4 both consist of literal bytes and of matches, which repeat earlier output.
+/* pglz exists only inside Postgres. It consists of literal bytes and of matches, which repeat
+ * earlier output.
  *
- * In pglz, each bit of a control byte, from the lowest, announces a literal (0) or a match (1). A
+ * Each bit of a control byte, from the lowest, announces a literal (0) or a match (1). A
  * match has its length less 3 in the low half of its first byte, and its distance in the high half
- * and the second byte. If the length is 18, a third byte adds to it.
- *
- * An LZ4 block is a row of sequences: a byte with the number of literals in its high half and the
- * match's length less 4 in the low half, the literals, and two bytes of distance. A half of 15 is
- * continued by bytes, up to one that is below 255. The last sequence has no match. */
+ * and the second byte. If the length is 18, a third byte adds to it. */
 #include "pg/files/pg_page_image.h"
 
+#include <lz4.h>
 #include <string.h>
 #include <zstd.h>
 
@@ -59,30 +57,6 @@ static void unpack_pglz(struct unpacking *u)
     }
 }
 
-static size_t lz4_length(struct unpacking *u, size_t half)
-{
-    size_t n = half;
-
-    for (unsigned more = 255; half == 15 && more == 255; n += more)
-        more = next_byte(u);
-    return n;
-}
-
-static void unpack_lz4(struct unpacking *u)
-{
-    while (!u->failed) {
-        const unsigned token = next_byte(u);
-        unsigned distance;
-
-        add_literals(u, lz4_length(u, token >> 4));
-        if (u->in == u->in_end)
-            return;
-        distance = next_byte(u);
-        distance |= next_byte(u) << 8;
-        add_match(u, distance, lz4_length(u, token & 0x0F) + 4);
-    }
-}
-
 bool pfs_pg_page_image_restore(const struct pfs_pg_block_ref *block, unsigned char *page,
                                size_t page_bytes)
 {
@@ -101,7 +75,8 @@ bool pfs_pg_page_image_restore(const struct pfs_pg_block_ref *block, unsigned ch
     else if (block->compression == PFS_PG_PGLZ)
         unpack_pglz(&u);
     else if (block->compression == PFS_PG_LZ4)
-        unpack_lz4(&u);
+        u.done_bytes = (size_t)LZ4_decompress_safe((const char *)block->image, (char *)page,
+                                                   block->image_bytes, (int)u.out_bytes);
     else
         u.done_bytes = ZSTD_decompress(page, u.out_bytes, block->image, block->image_bytes);
     if (u.failed || u.done_bytes != u.out_bytes)

@@ -21,7 +21,8 @@ room pg/files base wal fs/store fs/tree fs/volume
 room fs/remote base wal consensus objstore fs/store fs/volume
 room fs/serve base wal net consensus consensus/link consensus/client fs/store fs/volume
 # From here on, each sees all before it but the safekeeper's server.
-for name in fs/node fs/api fs/mount fs/client pg/server pg/ha pg/history tools/cli tools/dev_cluster; do
+for name in fs/node fs/api fs/mount fs/client pg/server pg/ha pg/history tools/cli \
+    tools/dev_cluster; do
     before=" ${!sees[*]} "
     room "$name" "${before/ consensus\/safekeeper / }"
 done
