@@ -210,7 +210,7 @@ static const struct cmd diff = {
         "  -p, --pages          list the pages\n",
     CMD_OP("diff", .operands = {"a", "b"},
            .options = {{"stat", 's', "stat"}, {"pages", 'p', "pages"}}, .table = true,
-           .print = print_diff),
+           .extra = "tables", .print = print_diff),
 };
 
 /* --- tree ------------------------------------------------------------------------------------- */

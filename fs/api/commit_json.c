@@ -8,6 +8,8 @@ enum kind { INSERT, UPDATE, DELETE, CREATE, TRUNCATE, ALTER, REWRITE, DROP, OTHE
 static const char *const kind_names[KINDS] = {"insert", "update",  "delete", "create", "truncate",
                                               "alter",  "rewrite", "drop",   "other"};
 
+#define LEVELS_MAX 100 /* of partitions */
+
 /* How many rows these destroy is not in the WAL, so no number of rows excludes them. */
 #define DESTRUCTIVE (1u << TRUNCATE | 1u << ALTER | 1u << DROP)
 
@@ -76,12 +78,24 @@ static bool is_table(const char *wanted, const char *schema, const char *table)
     return is_name(wanted, strlen(wanted), table);
 }
 
+static bool is_within_table(const char *wanted, const struct pfs_pg_commit *c,
+                            const struct pfs_pg_relation *r)
+{
+    struct pfs_pg_relation above = *r;
+
+    for (unsigned i = 0; !is_table(wanted, above.schema, above.table); i++)
+        if (i == LEVELS_MAX || !pfs_pg_names_parent(c->names, &above))
+            return false;
+    return true;
+}
+
 static bool is_of_database(const struct pfs_commit_filter *f, const char *name)
 {
     return !f->database || !*name || is_name(f->database, strlen(f->database), name);
 }
 
-static bool ddl_passes(const struct pfs_commit_filter *f, const struct pfs_pg_ddl *ddl)
+static bool ddl_passes(const struct pfs_commit_filter *f, const struct pfs_pg_commit *c,
+                       const struct pfs_pg_ddl *ddl)
 {
     const struct pfs_pg_relation *r = &ddl->relation;
 
@@ -91,15 +105,15 @@ static bool ddl_passes(const struct pfs_commit_filter *f, const struct pfs_pg_dd
         return (is_of_database(f, r->name) ||
                 (*ddl->old_name && is_of_database(f, ddl->old_name))) &&
                (!f->table || ddl->what & PFS_PG_DDL_DROPPED);
-    return is_of_database(f, r->database) &&
-           (!f->table || is_table(f->table, r->schema, r->table) ||
-            is_table(f->table, ddl->old_schema, ddl->old_name));
+    return is_of_database(f, r->database) && (!f->table || is_within_table(f->table, c, r) ||
+                                              is_table(f->table, ddl->old_schema, ddl->old_name));
 }
 
 /* A table whose name isn't known may be the one that is asked for. */
-static bool rows_pass(const struct pfs_commit_filter *f, const struct pfs_pg_relation *r)
+static bool rows_pass(const struct pfs_commit_filter *f, const struct pfs_pg_commit *c,
+                      const struct pfs_pg_relation *r)
 {
-    return !f->table || !r->oid || is_table(f->table, r->schema, r->table);
+    return !f->table || !r->oid || is_within_table(f->table, c, r);
 }
 
 bool pfs_commit_filter_passes(const struct pfs_commit_filter *f, const struct pfs_pg_commit *c)
@@ -107,12 +121,12 @@ bool pfs_commit_filter_passes(const struct pfs_commit_filter *f, const struct pf
     uint64_t n = 0;
 
     for (size_t i = 0; i < c->n_ddl; i++)
-        if (ddl_passes(f, &c->ddl[i]))
+        if (ddl_passes(f, c, &c->ddl[i]))
             return true;
     if (!is_of_database(f, c->database))
         return false;
     for (const struct pfs_pg_table_rows *t = c->tables; t && t < c->tables + c->n_tables; t++)
-        if (rows_pass(f, &t->relation))
+        if (rows_pass(f, c, &t->relation))
             n += (f->kinds & 1u << INSERT ? t->rows.inserted : 0) +
                  (f->kinds & 1u << UPDATE ? t->rows.updated : 0) +
                  (f->kinds & 1u << DELETE ? t->rows.deleted : 0);

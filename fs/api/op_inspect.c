@@ -18,7 +18,7 @@ struct diffing {
     const struct pfs_api_list *files; /* NULL: only the sums are wanted */
     bool want_pages;
     uint64_t n_files, n_pages;
-    struct pfs_pg_state_files *clusters[2]; /* of both points */
+    struct pfs_pg_state_files *clusters[2]; /* of both points; NULL: no tables are named */
 };
 
 static const char *type_of(uint32_t mode)
@@ -63,21 +63,29 @@ static json_t *runs_json(const struct pfs_diff_file *f)
     return list;
 }
 
+/* Files can be compared whatever has become of their contents, so only the names are lost. */
+static int if_canceled(int err)
+{
+    return err == PFS_ECANCELED ? err : 0;
+}
+
 /* Name the table of a file of Postgres as the second point does, or else as the first. */
 static int set_table(struct diffing *d, const struct pfs_diff_file *f, json_t *j)
 {
     struct pfs_pg_relation relation = {0};
     int err = 0;
 
-    if (S_ISREG(f->mode) && f->kind != PFS_DIFF_REMOVED)
+    if (!S_ISREG(f->mode))
+        return 0;
+    if (d->clusters[1] && f->kind != PFS_DIFF_REMOVED)
         err = pfs_pg_state_files_name(d->clusters[1], f->path, &relation);
-    if (S_ISREG(f->mode) && f->kind != PFS_DIFF_ADDED && !err && !relation.oid)
+    if (d->clusters[0] && f->kind != PFS_DIFF_ADDED && !err && !relation.oid)
         err = pfs_pg_state_files_name(d->clusters[0], f->from ? f->from : f->path, &relation);
     if (relation.oid) {
         pfs_json_set_table(j, &relation);
         pfs_json_set_text(j, "part", pfs_relation_part(&relation));
     }
-    return err;
+    return if_canceled(err);
 }
 
 static int on_file(void *ctx, const struct pfs_diff_file *f)
@@ -135,7 +143,7 @@ static int open_clusters(struct pfs_volume *vol, const struct pfs_point *point,
         err = pfs_pg_state_files_lag(*out, &lags);
     if (lags)
         pfs_json_set_bool(place, "unwritten", true);
-    return err;
+    return if_canceled(err);
 }
 
 static int diff_views(struct pfs_store *a, struct pfs_store *b, pfs_lsn common, struct diffing d,
@@ -183,8 +191,9 @@ static int diff(struct pfs_node *node, const json_t *request, json_t *answer,
         if (err)
             break;
         set_place(vol, answer, keys[i], &points[i], views[i]);
-        err = open_clusters(vol, &points[i], views[i], json_object_get(answer, keys[i]),
-                            &d.clusters[i]);
+        if (pfs_json_bool(request, "tables"))
+            err = open_clusters(vol, &points[i], views[i], json_object_get(answer, keys[i]),
+                                &d.clusters[i]);
     }
     if (!err)
         err = diff_views(views[0], views[1], common_lsn(vol, points, views), d, answer);
@@ -341,7 +350,8 @@ const struct pfs_operation pfs_inspect_operations[] = {
     {"diff", .stream = diff, .reads = true, .place = PFS_AT_READER,
      .fields = {{"a", PFS_FIELD_POINT, "the first point"},
                 {"b", PFS_FIELD_POINT, "the second point"},
-                {"pages", PFS_FIELD_BOOL}, {"stat", PFS_FIELD_BOOL}},
+                {"pages", PFS_FIELD_BOOL}, {"stat", PFS_FIELD_BOOL},
+                {"tables", PFS_FIELD_BOOL}},
      .role = PFS_MAY_READ},
     {"sizes", sizes, .reads = true,
      .summary = "show how much space each branch and its history take",

@@ -15,6 +15,7 @@
 #include "pg/files/pg_page_image.h"
 
 #define SEGMENT_BYTES (UINT32_C(1) << 30) /* of a relation's files */
+#define ROWS_MAX      ((size_t)8 << 20)   /* in memory */
 #define MAP_MAGIC     0x592717
 #define FILE_CREATE   (2 << 8 | 0x10)
 #define MAP_UPDATE    (7 << 8 | 0x00)
@@ -227,13 +228,17 @@ static int redo_block(struct changing *c, const struct pfs_pg_record_parts *part
     const struct pfs_pg_heap_redo redo = {
         c->record, parts, block, c->n->first.block_bytes, c->is_loading ? NULL : hold_row, c};
     struct pfs_pg_heap_page *page;
+    size_t had;
     bool exists;
     int err = 0;
 
     if (block->fork != 0 || !enter_database(c, block->file.database) ||
         !(c->file = pfs_oid_map_get(&c->db->catalog_files, block->file.number)))
         return 0;
+    if (c->n->n_rows > ROWS_MAX)
+        return pfs_fail(PFS_ENOMEM, "the cluster's catalogs have too many changed rows");
     page = pfs_oid_map_get(&c->file->pages, block->block);
+    had = page ? page->n_rows : 0;
     if (!page) {
         err = pfs_oid_map_put(&c->file->pages, block->block, sizeof(*page), &page);
         if (!err && !block->image && !block->is_new)
@@ -243,6 +248,7 @@ static int redo_block(struct changing *c, const struct pfs_pg_record_parts *part
         c->file->n_blocks = (uint32_t)pfs_max64(c->file->n_blocks, block->block + 1);
     }
     err = pfs_pg_heap_page_redo(page, &redo);
+    c->n->n_rows += page->n_rows - had;
     c->db->is_lost |= err == PFS_ECORRUPT;
     return err == PFS_ECORRUPT ? 0 : err;
 }

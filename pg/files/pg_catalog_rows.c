@@ -28,7 +28,7 @@ static const struct {
     [NAMES_DATABASE] = {1262, 0, 68, 0},    [NAMES_SCHEMA] = {2615, 0, 68, 0},
     [NAMES_CLASS] = {1259, 0, 132, 4},      [NAMES_INDEX] = {2610, 0, 8, 0},
     [NAMES_ATTRIBUTE] = {1249, 0, 4, 0},    [NAMES_DEFAULT] = {2604, 4, 8, 0},
-    [NAMES_CONSTRAINT] = {2606, 76, 80, 4}, [NAMES_INHERITS] = {2611, 0, 4, 0},
+    [NAMES_CONSTRAINT] = {2606, 76, 80, 4}, [NAMES_INHERITS] = {2611, 0, 8, 0},
     [NAMES_POLICY] = {3256, 68, 72, 0},     [NAMES_RULE] = {2618, 68, 72, 0},
     [NAMES_TRIGGER] = {2620, 4, 84, 0},
 };
@@ -89,6 +89,7 @@ bool names_fact_of(const struct pfs_pg_heap_row *row, unsigned version, uint32_t
         take_class(columns, shift, out);
         return out->persistence != 't';
     case NAMES_INDEX:
+    case NAMES_INHERITS:
         out->table = pfs_pg_uint32(columns + 4);
         return true;
     case NAMES_TRIGGER: /* Those of a foreign key are on the other table, too. */

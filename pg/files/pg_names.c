@@ -81,6 +81,13 @@ int pfs_pg_names_apply(struct pfs_pg_names *n, const struct pfs_pg_record *recor
     return err ? err : names_end(n, &xact);
 }
 
+bool pfs_pg_names_watches(const struct pfs_pg_names *n, uint32_t database, uint32_t file_number)
+{
+    const struct names_database *db = n ? pfs_oid_map_get(&n->databases, database) : NULL;
+
+    return db && pfs_oid_map_get(&db->catalog_files, file_number);
+}
+
 /* --- answers ---------------------------------------------------------------------------------- */
 
 static void copy_name(char *to, const struct names_object *of)
@@ -168,4 +175,19 @@ bool pfs_pg_names_find(const struct pfs_pg_names *n, uint32_t tablespace, uint32
     if (object)
         describe(n, object, out);
     return object != NULL;
+}
+
+bool pfs_pg_names_parent(const struct pfs_pg_names *n, struct pfs_pg_relation *relation)
+{
+    const uint32_t database = relation->database_oid;
+    const struct names_object *object =
+        n ? names_object(n, database, NAMES_CLASS, relation->table_oid) : NULL;
+
+    if (!object || !object->parent || (object->detached_at && object->detached_at != n->position))
+        return false;
+    object = names_object(n, database, NAMES_CLASS, object->parent);
+    if (!object || object->fact.kind != 'p')
+        return false;
+    describe(n, object, relation);
+    return true;
 }

@@ -63,6 +63,10 @@ pfs_lsn pfs_pg_names_position(const struct pfs_pg_names *names);
  * Errors: as above, and PFS_ECORRUPT. Only pfs_pg_names_destroy() may follow. */
 int pfs_pg_names_apply(struct pfs_pg_names *names, const struct pfs_pg_record *record) PFS_MUST_USE;
 
+/* Whether a file may be a catalog's. Records that change rows of others needn't be passed. */
+bool pfs_pg_names_watches(const struct pfs_pg_names *names, uint32_t database,
+                          uint32_t file_number);
+
 /* If the last record was a commit: what its transaction did, from i = 0 until this is false. */
 bool pfs_pg_names_ddl(const struct pfs_pg_names *names, size_t i, struct pfs_pg_ddl *out);
 
@@ -70,5 +74,9 @@ bool pfs_pg_names_ddl(const struct pfs_pg_names *names, size_t i, struct pfs_pg_
  * database. The files of a transaction are known once its commit has been passed. */
 bool pfs_pg_names_find(const struct pfs_pg_names *names, uint32_t tablespace, uint32_t database,
                        uint32_t file_number, struct pfs_pg_relation *out);
+
+/* Replace a relation by the table that its table is a partition of, or was until the last record.
+ * False: there is none. */
+bool pfs_pg_names_parent(const struct pfs_pg_names *names, struct pfs_pg_relation *relation);
 
 #endif

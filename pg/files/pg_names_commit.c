@@ -202,11 +202,29 @@ static int note_rewrite(struct pfs_pg_names *n, const struct names_fact *copy)
     return err;
 }
 
-static int settle_part(struct pfs_pg_names *n, const struct names_fact *fact)
+static void settle_parent(const struct pfs_pg_names *n, struct names_object *object, struct group g)
 {
+    for (size_t i = 0; i < g.n;) {
+        const struct names_fact *fact = &g.list[i].fact;
+        int sum = 0;
+
+        for (; i < g.n && is_same(&g.list[i].fact, fact); i++)
+            sum += g.list[i].sign;
+        if (sum > 0)
+            object->parent = fact->table;
+        if (sum != 0 && object->parent == fact->table)
+            object->detached_at = sum > 0 ? 0 : n->position;
+    }
+}
+
+static int settle_part(struct pfs_pg_names *n, struct group g)
+{
+    const struct names_fact *fact = &g.list[0].fact;
     struct names_object *object = names_object(n, fact->database, NAMES_CLASS, fact->oid);
     int err = 0;
 
+    if (object && fact->catalog == NAMES_INHERITS)
+        settle_parent(n, object, g);
     if (object && fact->catalog == NAMES_INDEX) {
         object->part_of = fact->table;
     } else if (object) {
@@ -226,7 +244,7 @@ static int settle_group(struct pfs_pg_names *n, struct group g)
     if (any->catalog <= NAMES_CLASS)
         return settle_object(n, db, g);
     db->is_lost = any->catalog == NAMES_UNREADABLE;
-    return settle_part(n, any);
+    return settle_part(n, g);
 }
 
 /* Keep on the list what users have done, and leave out how Postgres went about it. */
@@ -296,6 +314,17 @@ int names_settle(struct pfs_pg_names *n, struct names_facts *facts, bool with_dd
 
 /* --- the end of a transaction ----------------------------------------------------------------- */
 
+/* Loading frees what was known of a database. Catalogs that were changed by hand may call one new
+ * that this very commit has objects in. */
+static bool is_new_database(const struct pfs_pg_names *n, const struct names_object *object)
+{
+    bool is_new = object->fact.catalog == NAMES_DATABASE && object->what == PFS_PG_DDL_CREATED;
+
+    for (size_t i = 0; i < n->n_ddl && is_new; i++)
+        is_new = n->ddl[i].object->fact.database != object->fact.oid;
+    return is_new;
+}
+
 int names_end(struct pfs_pg_names *n, const struct pfs_pg_xact *xact)
 {
     struct names_facts all = {.since = PFS_LSN_MAX};
@@ -317,7 +346,7 @@ int names_end(struct pfs_pg_names *n, const struct pfs_pg_xact *xact)
     for (size_t i = 0; i < n->n_ddl && !err; i++) {
         const struct names_object *object = n->ddl[i].object;
 
-        if (object->fact.catalog == NAMES_DATABASE && object->what == PFS_PG_DDL_CREATED)
+        if (is_new_database(n, object))
             err = names_load_new(n, object->fact.oid, all.since);
     }
     return err;

@@ -37,7 +37,7 @@ enum names_catalog {
 struct names_fact {
     uint32_t database, catalog, oid;
     uint32_t schema, owner, tablespace, file, toast;
-    uint32_t table; /* of an index; or the one that this relation is the new copy of */
+    uint32_t table; /* of an index; the parent; or the one that this is the new copy of */
     char kind, persistence, has_row_security, replica_identity;
     char name[PFS_PG_NAME_BYTES];
 };
@@ -55,6 +55,8 @@ struct names_facts {
 struct names_object {
     struct names_fact fact; /* its last one */
     uint32_t part_of;       /* the relation of an index, or the table of a TOAST relation */
+    uint32_t parent;
+    pfs_lsn detached_at; /* the position of the commit that took it from that parent; or 0 */
     bool is_gone;
     /* What the commit with this number did to it. */
     uint64_t commit;
@@ -89,6 +91,7 @@ struct pfs_pg_names {
     unsigned version; /* of Postgres */
     struct pfs_oid_map databases, running, xid_pages;
     uint64_t n_commits;
+    size_t n_rows; /* that the WAL has added to the pages in memory */
     struct names_ddl {
         const struct names_object *object;
         struct names_fact old;

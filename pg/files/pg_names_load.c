@@ -131,7 +131,7 @@ static int take_row(void *ctx, const struct pfs_pg_heap_row *row)
     s->db->is_lost |= s->catalog <= NAMES_INDEX && (added == UNKNOWN || removed == UNKNOWN);
     if (added == RUNNING)
         err = names_hold(s->n, row->xmin, 0, &fact, 1);
-    else if (s->catalog <= NAMES_INDEX)
+    else if (s->catalog <= NAMES_INDEX || s->catalog == NAMES_INHERITS)
         err = names_add(s->committed, &fact, 1);
     return err || removed != RUNNING ? err : names_hold(s->n, row->xmax, 0, &fact, -1);
 }

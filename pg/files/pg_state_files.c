@@ -10,7 +10,8 @@
 #include "pg/files/pg_xact_record.h"
 #include "pg/files/pgfiles.h"
 
-#define FOUND 1 /* ends a walk */
+#define FOUND          1           /* ends a walk */
+#define REDO_BYTES_MAX (256 << 20) /* takes about half a second */
 
 /* The files belong to a user, and may be anything. */
 static int unless_strange(int err)
@@ -155,6 +156,20 @@ int pfs_pg_state_files_find(const struct pfs_pg_state_dir *dir, uint32_t file_nu
     return err == PFS_ENOMEM ? 0 : unless_strange(err); /* too many to know their names */
 }
 
+/* Do without a cluster's names if finding them would take long. */
+static int limit_effort(struct pfs_pg_state_cluster *c)
+{
+    struct pfs_pg_cluster_state *s = &c->wal.last;
+    pfs_lsn end = 0;
+    int err;
+
+    if (c->has_read_names || !s->exists)
+        return 0;
+    err = pfs_pg_wal_end(&s->wal, s->control.redo, &end);
+    c->has_read_names = err || end > s->control.redo + REDO_BYTES_MAX;
+    return err;
+}
+
 int pfs_pg_state_files_name(struct pfs_pg_state_files *files, const char *path,
                             struct pfs_pg_relation *out)
 {
@@ -175,5 +190,7 @@ int pfs_pg_state_files_name(struct pfs_pg_state_files *files, const char *path,
     free(parent);
     if (!err)
         err = pfs_pg_state_files_dir(files, ino, &dir);
+    if (!err && dir)
+        err = limit_effort(dir->cluster);
     return err || !dir ? unless_strange(err) : pfs_pg_state_files_find(dir, number, out);
 }

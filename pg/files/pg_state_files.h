@@ -46,7 +46,7 @@ int pfs_pg_state_files_dir(struct pfs_pg_state_files *files, uint64_t ino,
                            const struct pfs_pg_state_dir **out) PFS_MUST_USE;
 
 /* Find the relation of a file in it; or by its path from the root. out->oid is 0 if there is none,
- * or it isn't known. */
+ * or it isn't known. By path, it also is if much WAL has been written since the last checkpoint. */
 int pfs_pg_state_files_find(const struct pfs_pg_state_dir *dir, uint32_t file_number,
                             struct pfs_pg_relation *out) PFS_MUST_USE;
 int pfs_pg_state_files_name(struct pfs_pg_state_files *files, const char *path,

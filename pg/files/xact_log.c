@@ -140,7 +140,8 @@ static int see_commit(struct log *l, const struct pfs_pg_record *record,
                                 .time_ns = xact->time_ns,
                                 .lsn = record->lsn,
                                 .tables = c->tables,
-                                .ddl = c->ddl};
+                                .ddl = c->ddl,
+                                .names = l->names};
     l->span.since = record->lsn;
     l->span.since_ns = 0;
     if (xact->time_ns > l->span.until_ns)
@@ -171,11 +172,13 @@ static int see_record(void *ctx, const struct pfs_pg_record *record)
     if (!pfs_pg_xact_is_end(record)) {
         if (l->span.only_commits)
             return 0;
-        err = pfs_pg_names_apply(l->names, record);
-        if (err || !record->xid || !pfs_pg_heap_is_change(record) ||
-            (err = pfs_pg_heap_decode(record, &change)))
-            return err;
-        return pfs_pg_tally_add(&l->tally, record->xid, &change);
+        if (!record->xid || !pfs_pg_heap_is_change(record))
+            return pfs_pg_names_apply(l->names, record);
+        err = pfs_pg_heap_decode(record, &change);
+        if (!err && (change.creates ||
+                     pfs_pg_names_watches(l->names, change.file.database, change.file.number)))
+            err = pfs_pg_names_apply(l->names, record);
+        return err ? err : pfs_pg_tally_add(&l->tally, record->xid, &change);
     }
     err = pfs_pg_xact_decode(record, l->range->wal.last.control.layout, &xact);
     if (err)

@@ -32,6 +32,7 @@ struct pfs_pg_commit {
     size_t n_tables, n_ddl;
     struct pfs_pg_table_rows *tables; /* users' tables in which it changed rows, by oid */
     struct pfs_pg_ddl *ddl;
+    const struct pfs_pg_names *names; /* as it has left them; or NULL */
 };
 
 /* The commit is borrowed. A nonzero result ends the list and is returned. */

@@ -102,6 +102,16 @@ shop 0 0 0 DROP DATABASE shop'
 
 # ---- filters, and points -------------------------------------------------------------------------
 
+q 'create table p (n int) partition by list (n); create table p1 partition of p for values in (1);
+   create table p2 partition of p default partition by list (n); checkpoint'
+from=$(x 'create table p22 partition of p2 default')
+q 'insert into p values (1), (2); truncate p22; alter table p detach partition p1; delete from p1'
+q 'drop table p22'
+is "$(brief --since "xid:$from" --table p)" 'postgres 2 0 0 public.p1 +1, public.p22 +1
+postgres 0 0 0 TRUNCATE TABLE public.p22
+postgres 0 0 0 ALTER TABLE public.p1
+postgres 0 0 0 DROP TABLE public.p22' 'a partitioned table includes its partitions of that time'
+
 first=$(x 'create table big as select generate_series(1, 2260) n')
 delete=$(x 'delete from big where n <= 226; savepoint a; delete from big where n > 2034;
     savepoint b; delete from big; rollback to b')
@@ -122,6 +132,11 @@ is "$(ask "{op: \"pg.transaction\", xid: $((delete + 1))}" |
     "[$delete,1,true,452,[[0,0],[9,9]]]" 'the pages of a transaction'
 is "$(ask "{op: \"pg.pages\", xids: [[$delete, $last]]}" | jq -c '[.files[].blocks]')" \
     '[[[0,0]],[[0,9]]]' '... and of several'
+
+for command in log du; do
+    fails 1 'only|denied|may not' "pg $command tells other users no names" \
+        as_postgres pagefs pg $command -V "$m"
+done
 
 # ---- history -------------------------------------------------------------------------------------
 

@@ -148,6 +148,8 @@ static int read_line(const struct cmd *cmd, struct call *call, int argc, char **
     code = cmd_options(cmd, argc, argv, options);
     if (code >= 0)
         return code;
+    if (cmd->op->extra && !call->script)
+        pfs_json_set_bool(call->request, cmd->op->extra, true);
     err = set_operands(cmd->op, call->request, argc, argv);
     if (!err && cmd->op->complete)
         err = cmd->op->complete(call->request);
@@ -184,6 +186,9 @@ static int carry_out(void *ctx)
     int err = a->op->check ? a->op->check(a->volume, a->request) : 0;
 
     if (!err)
+        err = pfs_client_ask(a->volume, sent, &a->reply);
+    if (err == PFS_EINVAL && a->op->extra && strstr(pfs_err_message(), "has no field") &&
+        json_object_del(sent, a->op->extra) == 0)
         err = pfs_client_ask(a->volume, sent, &a->reply);
     json_decref(sent);
     if (!err && a->op->then && !pfs_client_is_delegated(a->volume, NULL))

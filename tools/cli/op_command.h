@@ -28,6 +28,8 @@ struct cmd_op {
     unsigned optional;                                /* how many of the last ones may be missing */
     struct cmd_op_option options[PFS_FIELDS_MAX + 1]; /* up to the first without a name */
     bool table;                                       /* prints tables, so -H is available */
+    /* A boolean field that asks for more than -H prints, and that older mounts lack; or NULL. */
+    const char *extra;
     const char *points_of; /* the field with the branch to which a time alone refers; or NULL */
     /* Convert the parsed options to a request that the operation understands. NULL: they are one
      * already. Returns 0, or an error with a message about the command line. */
