@@ -54,9 +54,16 @@ static void print_result(const json_t *result)
         print_texts(refusals, "Refused");
     cmd_table_list(json_object_get(result, "conflicts"), conflicts, false);
     if (pfs_json_bool(result, "applied")) {
-        cmd_table_list(json_object_get(result, "tables"), tables, false);
-        printf("Took transaction %llu back. The snapshot %s has the state before that.\n",
-               (unsigned long long)pfs_json_uint(result, "xid"),
+        const json_t *list = json_object_get(result, "tables");
+        unsigned long long skipped = 0;
+
+        for (size_t i = 0; i < json_array_size(list); i++)
+            skipped += pfs_json_uint(json_array_get(list, i), "skipped");
+        cmd_table_list(list, tables, false);
+        printf("Took transaction %llu back", (unsigned long long)pfs_json_uint(result, "xid"));
+        if (skipped)
+            printf(", except for %llu skipped %s", skipped, skipped == 1 ? "row" : "rows");
+        printf(". The snapshot %s has the state before that.\n",
                pfs_json_string(result, "snapshot"));
     }
     fflush(stdout);

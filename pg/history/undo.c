@@ -111,7 +111,19 @@ static int take_snapshot(struct pfs_undo_job *job, const char *branch, struct pf
     return err ? pfs_context(err, "can't take a snapshot first") : 0;
 }
 
-/* The commit isn't canceled by a Ctrl-C, so that we learn its outcome. */
+/* A commit waits for ever for a synchronous standby that is away, so a Ctrl-C must end it. */
+static int commit(struct pfs_undo_job *job)
+{
+    int err;
+
+    pfs_progress_show(job->u->progress, "committing; that waits for any synchronous standbys");
+    err = pfs_pg_sql_run(job->live, "commit", 0, NULL);
+    json_object_set_new(job->result, "applied", err ? json_null() : json_true());
+    return err ? pfs_context(PFS_EUNKNOWN, "it may or may not have been taken back; repeating this "
+                                           "command is safe. The commit wasn't confirmed")
+               : 0;
+}
+
 static int apply(struct pfs_undo_job *job, const char *branch)
 {
     struct pfs_path snapshot, why;
@@ -120,13 +132,8 @@ static int apply(struct pfs_undo_job *job, const char *branch)
     if (err)
         return err;
     pfs_json_set_text(job->result, "snapshot", snapshot.s);
-    if (!(err = pfs_undo_script(job))) {
-        if (pfs_pg_sql(job->live, "commit", NULL, NULL, 0))
-            return pfs_context(PFS_EUNKNOWN, "it may or may not have been taken back; repeating "
-                                             "this command is safe. The commit has failed");
-        pfs_json_set_bool(job->result, "applied", true);
-        return 0;
-    }
+    if (!(err = pfs_undo_script(job)))
+        return commit(job);
     why = pfs_path("%s", pfs_err_message());
     pfs_pg_sql_close(&job->live);
     json_array_clear(json_object_get(job->result, "tables"));
@@ -173,6 +180,10 @@ int pfs_pg_undo(const struct pfs_pg_undo *u, json_t *result)
         err = connect_live(&job, &branch);
     if (!err)
         err = work(&job, branch.s);
+    if (!err && u->script)
+        json_array_append_new(json_object_get(result, "notes"),
+                              json_string("conflicts with later work aren't known yet: the SQL "
+                                          "finds and lists them when it runs"));
     pfs_progress_clear(u->progress);
     pfs_pg_sql_close(&job.live);
     for (size_t i = 0; i < job.n_steps; i++) {

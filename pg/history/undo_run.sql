@@ -141,6 +141,7 @@ EXCEPTION WHEN integrity_constraint_violation THEN
             pg_temp.undo_try(n, job, (lo + hi) / 2 + 1, hi);
     END IF;
 END $$;
+GRANT EXECUTE ON FUNCTION pg_temp.undo_try TO PUBLIC;
 
 CREATE FUNCTION pg_temp.undo_write(t pg_temp.undo_tables) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE

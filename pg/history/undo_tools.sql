@@ -33,6 +33,7 @@ BEGIN
 END $$;
 CREATE FUNCTION pg_temp.undo_gate(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS
     'BEGIN RETURN pg_temp.undo_do_job(); END';
+GRANT EXECUTE ON FUNCTION pg_temp.undo_do_job, pg_temp.undo_gate TO PUBLIC;
 
 -- Run a statement as the owner of rel, who may read the changes of table n for that.
 CREATE FUNCTION pg_temp.undo_as_owner(rel regclass, n int, job text) RETURNS void
@@ -74,9 +75,9 @@ BEGIN
     FOREACH t IN ARRAY tables LOOP
         mark := format('pagefs_undo_%s_%s', xid, t);
         IF pg_replication_origin_oid(mark) IS NOT NULL THEN
-            RAISE 'transaction % was already taken back in table %; --table chooses others', xid,
-                t::regclass
-                USING HINT = format('To repeat it: SELECT pg_replication_origin_drop(%L)', mark);
+            RAISE 'transaction % was already taken back in table %; --table chooses others. '
+                'To repeat it there, which doubles rows without a key, first run: '
+                'SELECT pg_replication_origin_drop(%)', xid, t::regclass, quote_literal(mark);
         END IF;
         PERFORM pg_replication_origin_create(mark);
     END LOOP;

@@ -75,3 +75,4 @@ insert into refers values (1);
 select from setval('dropped_id_seq', 10, false);
 reset role;
 alter default privileges grant delete on tables to public;
+alter default privileges revoke execute on functions from public;

@@ -26,7 +26,8 @@ dump() {
 
 mkvol "$V" && mount_vol "$V" "$m" || bail 'no mount'
 pg_init "$m/branches/main/pg" --no-sync --wal-segsize=1 || bail 'no cluster'
-pg_start "$m/branches/main/pg" "$port" fsync=off autovacuum=off || bail 'no server'
+pg_start "$m/branches/main/pg" "$port" fsync=off autovacuum=off max_replication_slots=0 ||
+    bail 'no server'
 feed -d postgres -c 'create role app' -c "create database shop owner app encoding 'LATIN9'
     template template0" && feed -f "$(dirname "$0")/pg_undo.sql" &&
     q 'create database model template shop' -d postgres || bail 'no schema'
@@ -157,6 +158,7 @@ commit 'update a set id = id + 100 where id in (7, 9)'
 q "update a set v = 'later', u = null where id = 107"
 pagefs pg undo "$xid" --on-conflict skip --apply >"$T/.out"
 is "$(q 'select count(*) from a where id in (7, 107)')" 1 "skip doesn't double a row with a new key"
+like "$(<"$T/.out")" 'back, except for 4 skipped rows' '... and says that rows were left'
 
 # A client has referred to a row that is to go, but commits only when we wait for it.
 commit 'insert into a values (50, 50); create index on emptied (v)'
@@ -170,6 +172,29 @@ has_written() { test "$(q "select 1 from pg_stat_activity where wait_event = 'Pg
 wait_for 60 has_written
 fails 1 'rows with conflicts: 1' 'a concurrent writer is waited for, and its row is a conflict' \
     pagefs pg undo "$xid" --table a --apply
+
+# The undo is a transaction like any other. A commit that waits for a standby can be interrupted.
+q "create table tree (id int primary key, up int references tree on delete set null deferrable
+        initially deferred, span int4range, exclude using gist (span with &&));
+    insert into tree select i, i % 3 + 1, int4range(i, i + 1) from generate_series(1, 3) i"
+commit 'delete from tree where id = 2; update tree set span = int4range(2, 3) where id = 3'
+q "alter system set synchronous_standby_names = 'away'" && q 'select pg_reload_conf()' >"$T/.out"
+"$PAGEFS_BIN/pagefs" pg undo "$xid" --apply --json >"$T/json" 2>"$T/undo.err" &
+undo=$!
+adopt $undo
+is_committing() { test "$(q "select 1 from pg_stat_activity where wait_event = 'SyncRep'")"; }
+wait_for 120 is_committing
+kill -TERM $undo
+wait $undo
+like "$(jq .applied "$T/json") $(<"$T/undo.err")" '^null .*may or may not' \
+    'an interrupted commit has an unknown outcome'
+q 'alter system reset synchronous_standby_names' && q 'select pg_reload_conf()' >"$T/.out"
+tree() { q "select string_agg(concat(id, up, lower(span)), ' ' order by id) from tree"; }
+is_back() { test "$(tree)" = '121 232 313'; }
+ok '... here, it is committed' wait_for 60 is_back
+xid=$(q "select xmin from pg_replication_origin where roname like 'pagefs_undo_${xid}_%'")
+pagefs pg undo "$xid" --apply >"$T/.out"
+is "$(tree)" '11 312' 'an undo can be taken back'
 
 commit 'delete from emptied'
 q 'alter table emptied alter v type int using 1'
