@@ -186,10 +186,11 @@ BEGIN
 END $$;
 
 -- As Postgres does it: the parent of a written row is locked, and a deleted row, which no new row
--- can refer to before we end, must have no children.
+-- can refer to before we end, must have no children. If a parent can't come back, the row that has
+-- its key now is another one, and mustn't get its children.
 CREATE FUNCTION pg_temp.undo_check_keys(t pg_temp.undo_tables) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
-    k record;
+    k record; referring text; parent pg_temp.undo_tables;
 BEGIN
     FOR k IN SELECT c.conname, c.conrelid::regclass child, c.confrelid::regclass parent,
             c.confmatchtype,
@@ -212,18 +213,30 @@ BEGIN
     LOOP
         IF k.period THEN RAISE 'the foreign key % of % has a PERIOD', k.conname, k.child; END IF;
         IF k.refers AND t.inserted + t.updated > 0 THEN
-            PERFORM pg_temp.undo_as_owner(k.parent, t.n, format(
-                'INSERT INTO pg_temp.undo_faults SELECT %s, id, %L FROM %s
-                 WHERE num_nonnulls(%s) >= %s AND (place IS NULL OR %s <> %s) AND
-                     NOT EXISTS (SELECT FROM %s %s p WHERE %s FOR KEY SHARE OF p)',
-                t.n, format('its parent in %s is gone (%I)', k.parent, k.conname),
+            referring := format('%s WHERE num_nonnulls(%s) >= %s AND (place IS NULL OR %s <> %s)',
                 pg_temp.undo_due(t.n, '{insert,update,replace}'),
                 pg_temp.undo_list('(s.wanted).', k.columns),
                 CASE k.confmatchtype WHEN 'f' THEN 1 ELSE cardinality(k.columns) END,
                 pg_temp.undo_image('(s.wanted).', k.columns),
-                pg_temp.undo_image('(s.present).', k.columns),
+                pg_temp.undo_image('(s.present).', k.columns));
+            PERFORM pg_temp.undo_as_owner(k.parent, t.n, format(
+                'INSERT INTO pg_temp.undo_faults SELECT %s, id, %L FROM %s AND
+                     NOT EXISTS (SELECT FROM %s %s p WHERE %s FOR KEY SHARE OF p)',
+                t.n, format('its parent in %s is gone (%I)', k.parent, k.conname), referring,
                 (SELECT 'ONLY' FROM pg_class WHERE oid = k.parent AND relkind = 'r'),
                 k.parent, k.to_parent));
+            FOR parent IN SELECT * FROM pg_temp.undo_tables
+                WHERE n IN (SELECT n FROM pg_temp.undo_conflicts) AND
+                    (rel = k.parent OR k.parent IN (SELECT pg_partition_ancestors(rel)))
+            LOOP
+                PERFORM pg_temp.undo_as_owner(parent.rel, t.n, format(
+                    'INSERT INTO pg_temp.undo_faults SELECT %s, id, %L FROM %s AND EXISTS (
+                        SELECT FROM (SELECT (wanted).* FROM pg_temp.undo_work_%4$s
+                            JOIN pg_temp.undo_conflicts USING (id) WHERE n = %4$s AND loose) p
+                        WHERE %5$s)',
+                    t.n, format('its parent in %s has a conflict (%I)', k.parent, k.conname),
+                    referring, parent.n, k.to_parent));
+            END LOOP;
         END IF;
         IF k.is_referred AND t.deleted + t.updated > 0 THEN
             PERFORM pg_temp.undo_as_owner(k.child, t.n, format(

@@ -123,9 +123,9 @@ is "$(pagefs pg undo "$xid" | sed "s/^COMMIT;/select sum(seq_tup_read), sum(n_tu
 q "create table a (id int primary key, u int unique deferrable, v text, old int);
     create table r (id int primary key, a int references a);
     insert into a select i, i, 'then' from generate_series(1, 9) i;
-    insert into r values (1, 5), (2, 8)"
-commit "update a set v = 'wrong' where id in (1, 2); delete from a where id in (3, 4, 6);
-    delete from r; insert into a values (10, 10, 'wrong'), (11, 11, 'wrong')"
+    insert into r values (1, 5), (2, 8), (4, 3)"
+commit "update a set v = 'wrong' where id in (1, 2); delete from r;
+    delete from a where id in (3, 4, 6); insert into a values (10, 10, 'wrong'), (11, 11, 'wrong')"
 q "update a set v = 'later' where id = 1; insert into a values (3, 30, 'later'), (40, 4, 'later');
     delete from a where id = 5; insert into r values (3, 10);
     alter table a drop old, add new int default 7; update a set new = 8 where id = 2"
@@ -140,7 +140,8 @@ is "$(jq -r '.conflicts[] | .table + " " + .row[:3] + " " + .reason[:17]' "$T/js
 public.a (3, its key is in use
 public.a (4, duplicate key val
 public.a (10 a row in public.r
-public.r (1, its parent in pub" '... and all are listed'
+public.r (1, its parent in pub
+public.r (4, its parent in pub" '... and all are listed'
 
 pagefs pg undo "$xid" --on-conflict overwrite,skip >"$T/undo.sql"
 # settled SED-SCRIPT: the rows that the SQL leads to, which is then rolled back.
@@ -179,6 +180,7 @@ q "create table tree (id int primary key, up int references tree on delete set n
     insert into tree select i, i % 3 + 1, int4range(i, i + 1) from generate_series(1, 3) i"
 commit 'delete from tree where id = 2; update tree set span = int4range(2, 3) where id = 3'
 q "alter system set synchronous_standby_names = 'away'" && q 'select pg_reload_conf()' >"$T/.out"
+q checkpoint # the checkpointer is the one that turns the waiting on
 "$PAGEFS_BIN/pagefs" pg undo "$xid" --apply --json >"$T/json" 2>"$T/undo.err" &
 undo=$!
 adopt $undo
