@@ -69,15 +69,21 @@ static bool same_value(const char *a, const char *b)
     return a && b ? strcmp(a, b) == 0 : a == b;
 }
 
+/* A label that only one side has isn't on a page that both have. */
+static bool same_type(const char *a, const char *b)
+{
+    return strncmp(a, b, strnlen(a, strlen(b))) == 0;
+}
+
 /* Whether a page that is the same in both tables has the same rows in both. */
 static bool pages_mean_the_same(const struct pfs_pg_table *a, const struct pfs_pg_table *b)
 {
-    if (!a || !b || a->oid != b->oid || strcmp(a->file, b->file) != 0)
+    if (!a || !b || a->oid != b->oid || !*a->file || strcmp(a->file, b->file) != 0)
         return false;
     for (const struct pfs_pg_column *c = b->columns; c < b->columns + b->n_columns; c++) {
         const struct pfs_pg_column *old = pfs_pg_column_match(b, c, a);
 
-        if (old ? old->number != c->number || strcmp(old->type_id, c->type_id) != 0 ||
+        if (old ? old->number != c->number || !same_type(old->type_id, c->type_id) ||
                       !same_value(old->missing, c->missing)
                 : c->number <= a->last_number || c->generated)
             return false;

@@ -28,7 +28,7 @@ struct pfs_pg_column {
     char *name, *quoted; /* as it is, and for SQL */
     char *type;          /* for SQL, with its modifier */
     char *missing;       /* its value in rows that are older than the column; or NULL */
-    char *type_id;       /* differs if the same bytes may have another text */
+    char *type_id;       /* see PFS_PG_TYPE_ID_SQL */
     char *equals;        /* for a key whose type needs a cast: its operator. Or NULL */
     int number;          /* attnum */
     bool key;            /* in the primary key */
@@ -40,7 +40,7 @@ struct pfs_pg_column {
 struct pfs_pg_table {
     uint32_t oid;
     char *name; /* with its schema, and quoted for SQL */
-    char *file; /* below the data directory; "" if it has none */
+    char *file; /* below the data directory; "" if it has none, or is no heap */
     char kind;  /* relkind */
     bool unlogged, populated, has_key;
     int last_number; /* the highest attnum, dropped columns included */

@@ -203,8 +203,8 @@ static int compare_all(struct database_diff *d, json_t *const names[2])
     }
     for (unsigned i = 0; !err && d->request->tables[i]; i++)
         if (!d->found[i])
-            err =
-                pfs_fail(PFS_ENOENT, "there is no table %s at either point", d->request->tables[i]);
+            err = pfs_fail(PFS_ENOENT, "there is no table %s in a database that both points have",
+                           d->request->tables[i]);
     return err;
 }
 

@@ -129,6 +129,8 @@ struct pfs_path pfs_pg_side_conninfo(const struct pfs_pg_side *side, const char 
                                   : pfs_pg_role_choose(&side->cluster, true).name);
     if (database)
         pfs_pg_conninfo_add(&conninfo, "dbname", database);
+    if (atoi(side->cluster.version) >= 17) /* a login trigger could change rows */
+        pfs_pg_conninfo_add(&conninfo, "options", "-c event_triggers=off");
     return conninfo;
 }
 

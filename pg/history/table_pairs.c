@@ -4,15 +4,15 @@
 #include <string.h>
 
 #include "base/array.h"
+#include "pg/history/catalog_sql.h"
 
 /* Tables of the catalog have oids below 16384; temporary ones are left over from the crash. */
 static const char list_query[] =
     "select c.oid, relkind, relpersistence = 'u', format('%I.%I', nspname, relname), "
-    "quote_ident(nspname), quote_ident(relname), pg_relation_filepath(c.oid), "
-    "(select left(encode(sha256(textsend(concat(relispopulated, string_agg(format('%s %L %s %s "
-    "%L', "
-    " attnum, attname, atttypid, atttypmod, attmissingval), '' order by attnum)))), 'hex'), 32) "
-    " from pg_attribute where attrelid = c.oid and attnum > 0) "
+    "quote_ident(nspname), quote_ident(relname), " PFS_PG_FILE_SQL ", "
+    "(select left(encode(sha256(textsend(concat(relispopulated, string_agg(format("
+    " '%s %L %s %L %L', attnum, attname, atttypmod, attmissingval, " PFS_PG_TYPE_ID_SQL "), '' "
+    " order by attnum)))), 'hex'), 32) from pg_attribute a where attrelid = c.oid and attnum > 0) "
     "from pg_class c join pg_namespace n on n.oid = relnamespace "
     "where relkind in ('r', 'p', 'm', 'S') and relpersistence <> 't' "
     "and (c.oid >= 16384 or c.oid in (2613, 2995))";

@@ -2,10 +2,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "pg/history/catalog_sql.h"
 #include "pg/history/changed_rows.h"
 
 static const char table_query[] =
-    "select format('%I.%I', nspname, relname), coalesce(pg_relation_filepath(c.oid), ''), relkind, "
+    "select format('%I.%I', nspname, relname), " PFS_PG_FILE_SQL ", relkind, "
     "relpersistence = 'u', relispopulated, relnatts "
     "from pg_class c join pg_namespace n on n.oid = relnamespace where c.oid = $1";
 
@@ -13,12 +14,7 @@ static const char table_query[] =
  * expression, or with a condition, may depend on any column. */
 static const char columns_query[] =
     "select attname, quote_ident(attname), format_type(atttypid, atttypmod), "
-    "case when atthasmissing then array_to_string(attmissingval, '') end, "
-    "concat(atttypid, (select sha256(textsend(string_agg(format('%s %L', e.oid, "
-    " enumlabel), '' order by e.oid))) from pg_enum e where enumtypid in (t.oid, t.typelem, "
-    " t.typbasetype)), (select string_agg(format(' %s', f.atttypid), '' order by f.attnum) "
-    " from pg_attribute f where f.attrelid = t.typrelid), (select pg_get_expr(adbin, adrelid) "
-    " from pg_attrdef where adrelid = attrelid and adnum = attnum and attgenerated = 'v')), "
+    "case when atthasmissing then array_to_string(attmissingval, '') end, " PFS_PG_TYPE_ID_SQL ", "
     "attnum, exists (select from pg_index where indrelid = attrelid and (indisprimary or "
     " indrelid in (2613, 2995)) and attnum = any ((indkey::int2[])[0:indnkeyatts - 1])), "
     "exists (select from pg_index where indrelid = attrelid and (indisunique or indisexclusion) "

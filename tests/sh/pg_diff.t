@@ -11,8 +11,8 @@ diag "SEED=$seed"
 v=$T/v m=$T/m port=$(free_port)
 mkvol "$v" && mount_vol "$v" "$m" -o branch=main || bail 'no volume'
 export PAGEFS_VOLUME=$v
-pg_init "$m" -N && pg_start "$m" "$port" max_prepared_transactions=2 autovacuum=off ||
-    bail 'no server'
+pg_init "$m" -N && pg_start "$m" "$port" max_prepared_transactions=2 autovacuum=off \
+    full_page_writes=on wal_compression=on wal_level=logical || bail 'no server'
 
 q() { sql "$port" "$@"; }
 script() { "$PGBIN/psql" -p "$port" -XAtq -v ON_ERROR_STOP=1 "$@"; }

@@ -1,6 +1,7 @@
 #!/bin/bash
 # pagefs pg diff on unusual clusters: another superuser and encoding, branches that have both gone
-# on, a table with two segments, several databases, and a volume that isn't mounted.
+# on, a table with two segments, several databases, a login trigger, values that change with their
+# type, wal_level=minimal, and a volume that isn't mounted.
 . "$(dirname "$0")/lib.sh"
 need_postgres
 need jq
@@ -10,10 +11,20 @@ v=$T/v m=$T/m port=$(free_port)
 mkvol "$v" && mount_vol "$v" "$m" || bail 'no volume'
 export PAGEFS_VOLUME=$v PGUSER=boss PGCLIENTENCODING=UTF8
 data=$m/branches/main/data
-pg_init "$data" -N -U boss -E LATIN1 && pg_start "$data" "$port" autovacuum=off || bail 'no server'
+pg_init "$data" -N -U boss -E LATIN1 &&
+    printf '%s\n' wal_level=minimal max_wal_senders=0 >>"$data/postgresql.conf" &&
+    pg_start "$data" "$port" autovacuum=off || bail 'no server'
 sql "$port" 'create database shop' && sql "$port" "create type pair as (a int, b text);
     create table t (id pair primary key, word text); insert into t values ((1, 'a'), 'one');
-    create table wide (id int primary key) with (fillfactor = 10)" -d shop || bail 'no tables'
+    create table wide (id int primary key) with (fillfactor = 10);
+    create type mood as enum ('sad'); create type moods as (list mood[]);
+    create table felt (id int primary key, word moods); insert into felt values (5, '({sad})')" \
+    -d shop || bail 'no tables'
+if pg_since 17; then # it acts only in the servers of pg diff
+    sql "$port" "create function note() returns event_trigger language plpgsql as \$\$ begin
+        update public.t set word = random() where current_setting('jit') = 'off'; end \$\$;
+        create event trigger note on login execute function note()" -d shop || bail 'no trigger'
+fi
 file=$data/$(sql "$port" "select pg_relation_filepath('wide')" -d shop)
 
 # The first segment is a hole, and its pages count as empty.
@@ -41,5 +52,12 @@ is "$err" 'pagefs: this is for database shop' 'the SQL is for the database that 
 pagefs pg diff main other -d shop -t t -f sql >diff.sql
 says '^grün$' '... in its encoding' pagefs psql main -d shop -XAtq -f diff.sql \
     -c '\encoding UTF8' -c 'select word from public.t'
+
+mount_vol "$v" "$m" && pg_start "$data" "$port" autovacuum=off &&
+    xid=$(sql "$port" "alter type mood rename value 'sad' to 'blue'; select txid_current()" -d shop) ||
+    bail 'no other label'
+json '.changes[0] | [.old.word, .new.word]' '["({sad})","({blue})"]' 'a label that was renamed' \
+    pagefs pg diff "main@before-xid:$xid" main -d shop -t felt --json
+pg_stop "$data" immediate
 is "$(pagefs branch list -H | grep -c '^psql-')" 0 'no branch is left'
 done_testing
