@@ -75,7 +75,9 @@ static int run(const struct cmd *cmd, int argc, char **argv)
         code = cmd_no_volume(cmd, argv, err);
     } else if (code < 0) {
         err = compare(volume, argv + optind, &o, &request, json ? CMD_DIFF_JSON : format);
-        code = err ? cmd_fail(argv, CMD_FAILED) : CMD_OK;
+        code = err ? CMD_FAILED : CMD_OK;
+        if (err && !ferror(stdout)) /* main() knows what to say about that */
+            cmd_fail(argv, code);
         free(volume);
     }
     pfs_pg_settings_release(&o.settings);

@@ -140,8 +140,8 @@ static int refuse_shape(const struct pfs_pg_script *s, const char *name)
     const char *why = pfs_json_string(s->failures, pfs_path("TABLE %s", name).s);
 
     return pfs_fail(PFS_ENOTSUP,
-                    "SQL can't express the rows of %s, whose name or columns differ%s%s", name,
-                    *why ? ": " : ". --table leaves out changes of the schema", why);
+                    "SQL can't express the rows of %s, whose name, parent or columns differ%s%s",
+                    name, *why ? ": " : ". --table leaves out changes of the schema", why);
 }
 
 /* round: 0 for tables, 1 for sequences, and from 1 on for materialized views. Returns 1 if one of

@@ -18,11 +18,14 @@ static const char list_query[] =
     "and (c.oid >= 16384 or c.oid in (2613, 2995))";
 
 /* A name as it is, or as in SQL; without a schema, that of any schema. */
-static const char wanted_query[] =
-    "with recursive w(oid) as (select c.oid from pg_class c join pg_namespace n on n.oid = "
-    "relnamespace where $1 in (relname::text, nspname || '.' || relname, quote_ident(relname), "
-    "format('%I.%I', nspname, relname)) or lower($1) in (relname::text, nspname || '.' || relname) "
-    "union select inhrelid from pg_inherits, w where inhparent = w.oid) select oid from w";
+static const char named_query[] =
+    "select c.oid from pg_class c join pg_namespace n on n.oid = relnamespace "
+    "where $1 in (relname::text, nspname || '.' || relname, quote_ident(relname), "
+    "format('%I.%I', nspname, relname)) or lower($1) in (relname::text, nspname || '.' || relname)";
+
+static const char family_query[] =
+    "with recursive w(oid) as (select $1::oid union select inhrelid from pg_inherits, w "
+    "where inhparent = w.oid) select oid from w";
 
 static int by_name(const void *a, const void *b)
 {
@@ -58,17 +61,48 @@ static int list_side(struct pfs_pg_session *s, struct pfs_pg_listed **all, size_
     return err;
 }
 
-static int mark_wanted(struct pfs_pg_session *s, const char *name, struct pfs_pg_listed *all,
-                       size_t n, bool *found)
+static struct pfs_pg_listed *listed_in_row(const struct pfs_pg_pairs *p, unsigned side,
+                                           const struct pfs_pg_session *s, int row)
 {
-    const int err = pfs_pg_sql_run(s, wanted_query, 1, &name);
+    const unsigned long oid = strtoul(pfs_pg_sql_value(s, row, 0), NULL, 10);
+
+    for (size_t i = 0; i < p->n_of[side]; i++)
+        if (p->of[side][i].oid == oid)
+            return &p->of[side][i];
+    return NULL;
+}
+
+static int mark_named(struct pfs_pg_session *s, struct pfs_pg_pairs *p, unsigned side,
+                      const char *name, bool *found)
+{
+    const int err = pfs_pg_sql_run(s, named_query, 1, &name);
 
     for (int row = 0; !err && row < pfs_pg_sql_rows(s); row++) {
-        const unsigned long oid = strtoul(pfs_pg_sql_value(s, row, 0), NULL, 10);
+        struct pfs_pg_listed *r = listed_in_row(p, side, s, row);
 
-        for (size_t i = 0; i < n; i++)
-            if (all[i].oid == oid)
-                *found = all[i].wanted = true;
+        if (r)
+            *found = r->named = true;
+    }
+    return err;
+}
+
+/* The tables that are named on either side, and all that belong to them on this one. */
+static int mark_wanted(struct pfs_pg_session *s, struct pfs_pg_pairs *p, unsigned side)
+{
+    int err = 0;
+
+    for (size_t i = 0; i < p->n_of[side] && !err; i++) {
+        const struct pfs_pg_listed *top = &p->of[side][i];
+
+        if (!top->named && !(top->other && top->other->named))
+            continue;
+        err = pfs_pg_sql_run(s, family_query, 1, PFS_ARGS(pfs_path("%u", top->oid).s));
+        for (int row = 0; !err && row < pfs_pg_sql_rows(s); row++) {
+            struct pfs_pg_listed *r = listed_in_row(p, side, s, row);
+
+            if (r)
+                r->wanted = true;
+        }
     }
     return err;
 }
@@ -102,22 +136,25 @@ int pfs_pg_pairs_list(struct pfs_pg_side sides[2], const char *const *names, boo
     for (unsigned i = 0; i < 2 && !err; i++) {
         err = list_side(sides[i].sql, &p->of[i], &p->n_of[i]);
         for (unsigned k = 0; names[k] && !err; k++)
-            err = mark_wanted(sides[i].sql, names[k], p->of[i], p->n_of[i], &found[k]);
+            err = mark_named(sides[i].sql, p, i, names[k], &found[k]);
     }
     if (err)
         return err;
     if (!(p->pairs = calloc(p->n_of[0] + p->n_of[1] + 1, sizeof(*p->pairs))))
         return pfs_fail(PFS_ENOMEM, "out of memory");
     match(p);
+    if ((err = mark_wanted(sides[0].sql, p, 0)) || (err = mark_wanted(sides[1].sql, p, 1)))
+        return err;
     for (unsigned side = 2; side-- > 0;) {
         for (size_t i = 0; i < p->n_of[side]; i++) {
             struct pfs_pg_listed *r = &p->of[side][i];
+            struct pfs_pg_listed *other =
+                r->other && (!names[0] || r->other->wanted) ? r->other : NULL;
 
-            if ((side == 0 && r->other) ||
-                (names[0] && !r->wanted && !(r->other && r->other->wanted)))
+            if ((side == 0 && other) || (names[0] && !r->wanted))
                 continue;
             p->pairs[p->n].is[side] = r;
-            p->pairs[p->n++].is[!side] = r->other;
+            p->pairs[p->n++].is[!side] = other;
         }
     }
     return 0;

@@ -10,7 +10,7 @@
 struct pfs_pg_listed {
     uint32_t oid;
     char kind; /* relkind */
-    bool unlogged, wanted;
+    bool unlogged, named, wanted;
     char *name;           /* quoted, with its schema */
     char *schema, *alone; /* the two parts of that */
     char *file, *shape;   /* a hash of its columns */
@@ -28,6 +28,7 @@ struct pfs_pg_pairs {
 };
 
 /* names: only these, up to NULL, with their partitions and children; all if there is none.
+ * One that was attached or detached is only on the side where it belongs to them.
  * found[i] is set if names[i] exists. Release *out in any case. */
 int pfs_pg_pairs_list(struct pfs_pg_side sides[2], const char *const *names, bool *found,
                       struct pfs_pg_pairs *out) PFS_MUST_USE;

@@ -10,7 +10,8 @@ need jq
 
 export PAGEFS_VOLUME=$T/here
 served_plain_up && elsewhere here branch=main || bail 'no served volume'
-pg_init "$T/here/data" -N && pg_start "$T/here/data" 5432 autovacuum=off || bail 'no server'
+pg_init "$T/here/data" -N --wal-segsize=1 &&
+    pg_start "$T/here/data" 5432 autovacuum=off || bail 'no server'
 shop() { sql 5432 "$1" -d shop; }
 xid_of() { shop "$1; select txid_current()"; }
 state='select count(*), sum(hashtext(orders::text)) from orders where id <= 2000'

@@ -18,7 +18,9 @@ sql "$port" 'create database shop' && sql "$port" "create type pair as (a int, b
     create table t (id pair primary key, word text); insert into t values ((1, 'a'), 'one');
     create table wide (id int primary key) with (fillfactor = 10);
     create type mood as enum ('sad'); create type moods as (list mood[]);
-    create table felt (id int primary key, word moods); insert into felt values (5, '({sad})')" \
+    create table felt (id int primary key, word moods); insert into felt values (5, '({sad})');
+    create table whole (id int) partition by list (id);
+    create table part partition of whole default; insert into whole values (6)" \
     -d shop || bail 'no tables'
 if pg_since 17; then # it acts only in the servers of pg diff
     sql "$port" "create function note() returns event_trigger language plpgsql as \$\$ begin
@@ -54,10 +56,11 @@ says '^grün$' '... in its encoding' pagefs psql main -d shop -XAtq -f diff.sql 
     -c '\encoding UTF8' -c 'select word from public.t'
 
 mount_vol "$v" "$m" && pg_start "$data" "$port" autovacuum=off &&
-    xid=$(sql "$port" "alter type mood rename value 'sad' to 'blue'; select txid_current()" -d shop) ||
-    bail 'no other label'
-json '.changes[0] | [.old.word, .new.word]' '["({sad})","({blue})"]' 'a label that was renamed' \
-    pagefs pg diff "main@before-xid:$xid" main -d shop -t felt --json
+    xid=$(sql "$port" "alter type mood rename value 'sad' to 'blue';
+        alter table whole detach partition part; select txid_current()" -d shop) || bail 'no DDL'
+json '[.changes[] | select(.type == "row") | .old.word // .old.id, .new.word // .change]' \
+    '["({sad})","({blue})","6","deleted"]' 'a renamed label, and a detached partition' \
+    pagefs pg diff "main@before-xid:$xid" main -d shop -t felt -t whole --json
 pg_stop "$data" immediate
 is "$(pagefs branch list -H | grep -c '^psql-')" 0 'no branch is left'
 done_testing
