@@ -16,7 +16,6 @@
 struct pfs_pg_session {
     PGconn *conn;
     PGresult *result; /* of the last statement; or NULL */
-    char *copied;     /* the last row of a COPY; or NULL */
     void (*tick)(void *ctx);
     void *tick_ctx;
     uint64_t tick_ns; /* monotonic: when it is due */
@@ -254,7 +253,6 @@ void pfs_pg_sql_close(struct pfs_pg_session **s)
     if (!*s)
         return;
     PQclear((*s)->result);
-    PQfreemem((*s)->copied);
     PQfinish((*s)->conn);
     free(*s);
     *s = NULL;
@@ -441,28 +439,6 @@ void pfs_pg_sql_abandon(struct pfs_pg_session *s)
     }
 }
 
-int pfs_pg_sql_copy(struct pfs_pg_session *s, const char *data, size_t len)
-{
-    if ((data ? PQputCopyData(s->conn, data, (int)len) : PQputCopyEnd(s->conn, NULL)) != 1)
-        return fail(s->conn);
-    return data ? go_on(s) : take_results(s);
-}
-
-int pfs_pg_sql_copied(struct pfs_pg_session *s, const char **row, size_t *len)
-{
-    int n = 0, err = go_on(s);
-
-    PQfreemem(s->copied);
-    s->copied = NULL;
-    while (!err && (n = PQgetCopyData(s->conn, &s->copied, 1)) == 0)
-        err = receive(s);
-    if (err || n < 0)
-        return err ? err : n == -1 ? take_results(s) : fail(s->conn);
-    *row = s->copied;
-    *len = (size_t)n;
-    return 1;
-}
-
 const char *pfs_pg_sql_nullable(const struct pfs_pg_session *s, int row, int column)
 {
     return PQgetisnull(s->result, row, column) ? NULL : PQgetvalue(s->result, row, column);
@@ -471,11 +447,6 @@ const char *pfs_pg_sql_nullable(const struct pfs_pg_session *s, int row, int col
 int pfs_pg_sql_columns(const struct pfs_pg_session *s)
 {
     return PQnfields(s->result);
-}
-
-uint64_t pfs_pg_sql_affected(const struct pfs_pg_session *s)
-{
-    return strtoull(PQcmdTuples(s->result), NULL, 10);
 }
 
 const char *pfs_pg_sql_database(const struct pfs_pg_session *s)

@@ -68,14 +68,9 @@ int pfs_pg_sql_run(struct pfs_pg_session *s, const char *sql, unsigned n,
 int pfs_pg_sql_stream(struct pfs_pg_session *s, const char *sql) PFS_MUST_USE;
 int pfs_pg_sql_next(struct pfs_pg_session *s) PFS_MUST_USE;
 void pfs_pg_sql_abandon(struct pfs_pg_session *s);
-/* After pfs_pg_sql_run() of COPY FROM STDIN: send data, and with NULL, end it. */
-int pfs_pg_sql_copy(struct pfs_pg_session *s, const char *data, size_t len) PFS_MUST_USE;
-/* After that of COPY TO STDOUT: 1 and a row with its newline, valid until the next; 0: the end. */
-int pfs_pg_sql_copied(struct pfs_pg_session *s, const char **row, size_t *len) PFS_MUST_USE;
-/* Of the result: a value, or NULL for SQL's NULL; its columns; the rows that it has changed. */
+/* Of the result: a value, or NULL for SQL's NULL; its columns. */
 const char *pfs_pg_sql_nullable(const struct pfs_pg_session *s, int row, int column);
 int pfs_pg_sql_columns(const struct pfs_pg_session *s);
-uint64_t pfs_pg_sql_affected(const struct pfs_pg_session *s);
 /* The session's database. */
 const char *pfs_pg_sql_database(const struct pfs_pg_session *s);
 /* Call this about once a second while these functions wait. */
