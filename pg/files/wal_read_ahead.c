@@ -8,42 +8,53 @@
 #include "base/thread.h"
 
 #define CHUNK_BYTES ((size_t)256 << 10) /* whole pages of one segment */
-#define CHUNKS      8
+#define CHUNKS      16
+#define THREADS     2         /* to decompress takes longer than to decode */
 #define LEAST_BYTES (2 << 20) /* a shorter walk isn't worth a thread */
 #define LOOK_NS     (PFS_NS_PER_S / 10)
 
-/* Chunks are numbered by their LSN. Those from `wanted` to `filled` belong to the walk, and the
- * other places of the ring to the thread. */
+struct place {
+    uint64_t chunk;
+    bool is_filling, is_filled;
+    size_t got_bytes;
+};
+
+/* Chunks are numbered by their LSN. The threads take them on in order, from `wanted` on and at most
+ * one round of the ring ahead, so the place of the wanted chunk stays as it is once it is filled. */
 struct ahead {
-    struct pfs_pg_lifetime life; /* a copy for the thread */
+    struct pfs_pg_lifetime life; /* a copy for the threads */
+    uint64_t end;                /* they read no chunk from here on */
     atomic_bool stop;
     pthread_mutex_t mu;
-    pthread_cond_t changed;
-    uint64_t wanted, filled, end; /* guarded by mu; the thread reads no chunk from `end` on */
-    size_t got_bytes[CHUNKS];
+    pthread_cond_t filled, freed;
+    uint64_t wanted, next;       /* guarded by mu */
+    unsigned n_running;          /* guarded by mu */
+    struct place places[CHUNKS]; /* guarded by mu */
     unsigned char ring[CHUNKS][CHUNK_BYTES];
 };
 
+/* Holds mu, but not while it reads. */
 static void fill(struct ahead *a, const struct pfs_pg_wal_source *wal)
 {
-    pthread_mutex_lock(&a->mu);
-    while (!a->stop && a->filled < a->end) {
-        const uint64_t i = a->filled = pfs_max64(a->filled, a->wanted);
+    while (!a->stop && (a->next = pfs_max64(a->next, a->wanted)) < a->end) {
+        const uint64_t i = a->next;
+        struct place *place = &a->places[i % CHUNKS];
         size_t got = 0;
 
-        if (i >= a->wanted + CHUNKS) {
-            pthread_cond_wait(&a->changed, &a->mu);
+        /* If the place is being filled with a chunk that the walk has skipped, that thread goes on. */
+        if (i >= a->wanted + CHUNKS || place->is_filling) {
+            pthread_cond_wait(&a->freed, &a->mu);
             continue;
         }
+        a->next++;
+        *place = (struct place){.chunk = i, .is_filling = true};
         pthread_mutex_unlock(&a->mu);
         if (wal->read(wal->ctx, i * CHUNK_BYTES, a->ring[i % CHUNKS], CHUNK_BYTES, &got))
             got = 0;
         pthread_mutex_lock(&a->mu);
-        a->got_bytes[i % CHUNKS] = got;
-        a->filled = i + 1;
-        pthread_cond_signal(&a->changed);
+        *place = (struct place){.chunk = i, .is_filled = true, .got_bytes = got};
+        pthread_cond_signal(&a->filled);
     }
-    pthread_mutex_unlock(&a->mu);
 }
 
 static void *run(void *ahead)
@@ -51,32 +62,39 @@ static void *run(void *ahead)
     struct ahead *a = ahead;
     const struct pfs_history *h = &a->life.history;
     struct pfs_pg_wal_history own;
+    int err;
 
     pfs_cancel_by(&a->stop);
-    if (pfs_pg_wal_history_open(h, a->life.data, h->last, &own) == 0 && own.last.exists)
-        fill(a, &own.wal);
-    pfs_pg_wal_history_close(&own);
+    err = pfs_pg_wal_history_open(h, a->life.data, h->last, &own);
     pthread_mutex_lock(&a->mu);
-    a->end = 0;
-    pthread_cond_signal(&a->changed);
+    if (!err && own.last.exists)
+        fill(a, &own.wal);
+    a->n_running--;
+    pthread_cond_signal(&a->filled);
     pthread_mutex_unlock(&a->mu);
+    pfs_pg_wal_history_close(&own);
     return NULL;
 }
 
-/* Give up the chunks before this one, and wait for it. *got_bytes is 0 if the thread hasn't it. */
+static bool has_chunk(const struct ahead *a, uint64_t i)
+{
+    return a->places[i % CHUNKS].chunk == i && a->places[i % CHUNKS].is_filled;
+}
+
+/* Give up the chunks before this one, and wait for it. *got_bytes is 0 if no thread has it. */
 static int await_chunk(struct ahead *a, uint64_t i, size_t *got_bytes)
 {
     int err = pfs_canceled();
 
     pthread_mutex_lock(&a->mu);
     a->wanted = pfs_max64(a->wanted, i);
-    if (a->filled <= a->wanted + CHUNKS / 2)
-        pthread_cond_signal(&a->changed);
-    while (!err && i >= a->filled && i < a->end) {
-        (void)pfs_cond_wait_until(&a->changed, &a->mu, pfs_mono_ns() + LOOK_NS);
+    if (a->next <= a->wanted + CHUNKS / 2)
+        pthread_cond_broadcast(&a->freed);
+    while (!err && i == a->wanted && i < a->end && a->n_running && !has_chunk(a, i)) {
+        (void)pfs_cond_wait_until(&a->filled, &a->mu, pfs_mono_ns() + LOOK_NS);
         err = pfs_canceled();
     }
-    *got_bytes = i == a->wanted && i < a->filled ? a->got_bytes[i % CHUNKS] : 0;
+    *got_bytes = i == a->wanted && has_chunk(a, i) ? a->places[i % CHUNKS].got_bytes : 0;
     pthread_mutex_unlock(&a->mu);
     return err;
 }
@@ -96,26 +114,31 @@ int pfs_pg_wal_read_ahead(struct pfs_pg_wal_history *w, pfs_lsn from, pfs_lsn un
                           pfs_pg_record_cb *cb, void *ctx)
 {
     struct ahead *a = until - from >= LEAST_BYTES ? calloc(1, sizeof(*a)) : NULL;
-    pthread_t thread;
-    bool runs;
+    pthread_t threads[THREADS];
+    unsigned n = 0;
     int err;
 
     if (!a)
         return pfs_pg_wal_read(&w->wal, from, cb, ctx);
     a->life = w->life;
-    a->wanted = a->filled = from / CHUNK_BYTES;
+    a->wanted = a->next = from / CHUNK_BYTES;
     a->end = until / CHUNK_BYTES + 1;
     pthread_mutex_init(&a->mu, NULL);
-    pthread_cond_init(&a->changed, NULL);
-    runs = pfs_thread_start(&thread, "pg-wal-ahead", run, a) == 0;
-    err = pfs_pg_wal_read_lent(&w->wal, runs ? lend : NULL, a, from, cb, ctx);
+    pthread_cond_init(&a->filled, NULL);
+    pthread_cond_init(&a->freed, NULL);
+    pthread_mutex_lock(&a->mu);
+    while (n < THREADS && pfs_thread_start(&threads[n], "pg-wal-ahead", run, a) == 0)
+        a->n_running = ++n;
+    pthread_mutex_unlock(&a->mu);
+    err = pfs_pg_wal_read_lent(&w->wal, lend, a, from, cb, ctx);
     pthread_mutex_lock(&a->mu);
     a->stop = true;
-    pthread_cond_signal(&a->changed);
+    pthread_cond_broadcast(&a->freed);
     pthread_mutex_unlock(&a->mu);
-    if (runs)
-        pthread_join(thread, NULL);
-    pthread_cond_destroy(&a->changed);
+    while (n > 0)
+        pthread_join(threads[--n], NULL);
+    pthread_cond_destroy(&a->freed);
+    pthread_cond_destroy(&a->filled);
     pthread_mutex_destroy(&a->mu);
     free(a);
     return err;

@@ -1,5 +1,5 @@
-/* A source for one long walk of a history's WAL. A thread of its own reads and decompresses the
- * next few MiB while the walk decodes. Whatever that thread can't read, the walk reads itself, so
+/* A source for one long walk of a history's WAL. Threads of its own read and decompress the
+ * next few MiB while the walk decodes. Whatever they can't read, the walk reads itself, so
  * the bytes and the errors are those of the history. Threads: one at a time. */
 #ifndef PFS_PG_FILES_WAL_READ_AHEAD_H
 #define PFS_PG_FILES_WAL_READ_AHEAD_H

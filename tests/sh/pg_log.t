@@ -134,7 +134,7 @@ is "$(ask "{op: \"pg.pages\", xids: [[$delete, $last]]}" | jq -c '[.files[].bloc
     '[[[0,0]],[[0,9]]]' '... and of several'
 
 for command in log du; do
-    fails 1 'only|denied|may not' "pg $command tells other users no names" \
+    fails 1 "only root and the volume's owner" "pg $command tells other users no names" \
         as_postgres pagefs pg $command -V "$m"
 done
 

@@ -62,6 +62,8 @@ run pagefs diff before main
 like "$out" "$(q "select pg_relation_filepath('orders')") +public.orders in postgres" \
     'it names the table beside its file'
 is "$(pagefs diff before main -H | awk -F'\t' '{ print NF }' | sort -u)" 7 '-H has no new column'
+is "$(control '{"op": "diff", "a": "before", "b": "main"}' |
+    jq -c '[.b.unwritten, .files[].table] | unique')" '[null]' 'names are read only on request'
 
 # ---- what only the WAL has -----------------------------------------------------------------------
 
