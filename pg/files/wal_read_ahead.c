@@ -20,7 +20,7 @@ struct place {
 };
 
 /* Chunks are numbered by their LSN. The threads take them on in order, from `wanted` on and at most
- * one round of the ring ahead, so the place of the wanted chunk stays as it is once it is filled. */
+ * one round of the ring ahead, so the wanted chunk stays in its place once it is there. */
 struct ahead {
     struct pfs_pg_lifetime life; /* a copy for the threads */
     uint64_t end;                /* they read no chunk from here on */
@@ -41,7 +41,7 @@ static void fill(struct ahead *a, const struct pfs_pg_wal_source *wal)
         struct place *place = &a->places[i % CHUNKS];
         size_t got = 0;
 
-        /* If the place is being filled with a chunk that the walk has skipped, that thread goes on. */
+        /* A thread that is still reading a skipped chunk into this place takes this one next. */
         if (i >= a->wanted + CHUNKS || place->is_filling) {
             pthread_cond_wait(&a->freed, &a->mu);
             continue;
