@@ -31,6 +31,8 @@
     SECTION("Finding and taking back mistakes", "mistakes")                                        \
     ONE(pg_log)                                                                                    \
     ONE(bisect)                                                                                    \
+    ONE(pg_diff)                                                                                   \
+    ONE(pg_undo)                                                                                   \
     ONE(pg_du)                                                                                     \
     SECTION("Looking into history", "history")                                                     \
     GROUP(look)                                                                                    \

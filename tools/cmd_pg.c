@@ -273,6 +273,5 @@ static const struct cmd list = {
     .run = run_list,
 };
 
-const struct cmd *const cmd_pg[] = {&cmd_pg_start,   &stop,           &list,
-                                    &cmd_pg_replica, &cmd_pg_promote, &cmd_pg_on_request,
-                                    &cmd_pg_diff,    &cmd_pg_undo,    NULL};
+const struct cmd *const cmd_pg[] = {
+    &cmd_pg_start, &stop, &list, &cmd_pg_replica, &cmd_pg_promote, &cmd_pg_on_request, NULL};
