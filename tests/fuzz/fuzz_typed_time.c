@@ -15,11 +15,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    char *text = size ? strndup((const char *)data, size) : NULL;
+    char *text = size ? calloc(1, size + 1) : NULL;
     struct pfs_typed_time t, again;
 
     if (!text)
         return 0;
+    memcpy(text, data, size);
     (void)pfs_pg_caller_of(data, size);
     (void)pfs_typed_time_is_meant(text);
     if (pfs_typed_time_parse(text, NOW, PFS_TIME_PAST, &t) == 0 && t.ns <= NOW) {
