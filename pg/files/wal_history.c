@@ -119,7 +119,7 @@ int pfs_pg_wal_history_open(const struct pfs_history *h, uint64_t data, pfs_lsn 
     bool is_gone;
     int err;
 
-    *out = (struct pfs_pg_wal_history){.life = {*h, data}};
+    *out = (struct pfs_pg_wal_history){.life = {.history = *h, .data = data}};
     err = pfs_pg_cluster_state_open(&out->life, at, &out->last);
     if (err || !out->last.exists)
         return err;
