@@ -58,6 +58,7 @@ static int wait_for_switch(const struct pfs_ha *ha, bool here, json_t **status)
                    until_ms = pfs_mono_ms() + SWITCH_MS;
     uint64_t waits_ms = pfs_mono_ms(); /* since when the commits of a server here wait */
     struct pfs_progress progress;
+    bool has_tried = false;
     int err;
 
     pfs_progress_start(&progress, true);
@@ -66,6 +67,13 @@ static int wait_for_switch(const struct pfs_ha *ha, bool here, json_t **status)
             err = here ? 0
                        : pfs_fail(PFS_EAGAIN,
                                   "no other host has taken over, so this one is the primary again");
+            break;
+        }
+        /* While this host gives up its standby, the branch has no writer, and any may take it. */
+        has_tried |= has_role(*status, "starting");
+        if (here && has_tried && has_handed_over(*status)) {
+            err = pfs_fail(PFS_EAGAIN, "another host has become the primary instead: see "
+                                       "`pagefs ha status`, and try again");
             break;
         }
         if (pfs_mono_ms() > until_ms) {

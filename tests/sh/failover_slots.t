@@ -62,8 +62,10 @@ is "$(inserts c)" 3 '... with all commits, and the slot'
 agent_start a && settle
 for _ in {1..20}; do quietly ask c 'select txid_current(), pg_switch_wal()'; done
 ask c checkpoint
+signal_part STOP c agent # or it may take the branch back while a gives up its standby
 ok 'a switch-over while the slot lags far behind' \
     in_net a pagefs ha switch-over --here "$T/a"
 like "$(<"$T/a.log")" 'giving up the standby: copying' '... does not wait for a copy of its WAL'
 is "$(inserts a)" 3 '... and keeps it'
+signal_part CONT c agent
 done_testing
