@@ -71,7 +71,7 @@ static int wait_for_switch(const struct pfs_ha *ha, bool here, json_t **status)
         }
         /* While this host gives up its standby, the branch has no writer, and any may take it. */
         has_tried |= has_role(*status, "starting");
-        if (here && has_tried && has_handed_over(*status)) {
+        if (here && has_tried && !has_role(*status, "starting") && has_handed_over(*status)) {
             err = pfs_fail(PFS_EAGAIN, "another host has become the primary instead: see "
                                        "`pagefs ha status`, and try again");
             break;
