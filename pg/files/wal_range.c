@@ -12,7 +12,7 @@
 #define DEPTH_MAX   256
 #define LOOK_BYTES  (1 << 20) /* of WAL between two looks at the clock */
 #define PROGRESS_NS (PFS_NS_PER_S / 5)
-#define MARGIN_S    2
+#define MARGIN_S    2 /* pg_control has whole seconds, rounded down, from a coarser clock */
 
 /* --- which cluster ---------------------------------------------------------------------------- */
 
