@@ -1,127 +1,69 @@
 # shellcheck shell=bash
 # What is measured. case_NAME SYSTEM measures once and says it with `result ROW VALUE`; cases in
-# $together are made on each system in turn, round after round, those in $alone on pagefs only.
+# a list *_together are made on each system in turn, round after round, those in $alone on pagefs
+# only.
 
-together=(init tpcb-1 tpcb-8 tpcb-1-fpw tpcb-8-fpw select randread seqread randwrite seqwrite
-    randwrite-fsync seqwrite-fsync files)
+postgres_together=(init tpcb-1 tpcb-8 tpcb-1-fpw tpcb-8-fpw select)
+files_together=(randread seqread randwrite seqwrite randwrite-fsync seqwrite-fsync files)
 alone=(null recovery memory)
 
-port=54330
-scale=${BENCH_SCALE:-50} # 750 MB, six times Postgres' default shared_buffers
 fio_gib=${BENCH_FIO_GIB:-1}
 
 # ---- Postgres --------------------------------------------------------------------------------
 
-# with_server SYSTEM full_page_writes=on|off COMMAND…
-# The local filesystems get Postgres' own defaults for its log, which were made for them.
-with_server() {
-    local data=${root[$1]}/cluster settings=("$2") code
-    is_pagefs "$1" || settings+=(wal_recycle=on wal_init_zero=on)
-    shift 2
-    test -e "$data/PG_VERSION" || pg_init "$data" || die "initdb failed on $data"
-    pg_start "$data" $port "${settings[@]}" || die "Postgres does not start on $data"
-    "$@"
-    code=$?
-    pg_stop "$data" || die "Postgres does not stop on $data"
-    return $code
-}
-
-pgbench() { as_postgres env PGHOST="$PGHOST" "$PGBIN/pgbench" -p $port "$@"; }
-
-load() {
-    pgbench -q -i -s "$1" postgres >"$T/pgbench.log" 2>&1 || die "$(tail -n3 "$T/pgbench.log")"
-}
-
-# Each system gets its database once, also if `init` isn't among the chosen cases.
-declare -A loaded
-need_database() {
-    test -n "${loaded[$1]-}" || with_server "$1" "$(fpw "$1")" load "$scale"
-    loaded[$1]=yes
-}
-
-# Pages can't be torn on pagefs, so there Postgres need not write them twice.
-fpw() {
-    if is_pagefs "$1"; then
-        echo full_page_writes=off
-    else
-        echo full_page_writes=on
-    fi
-}
+load() { pgbench -q -i -s "$1"; }
 
 case_init() {
-    local start end
-    with_server "$1" "$(fpw "$1")" true # initdb isn't measured
-    start=$(date +%s%N)
-    with_server "$1" "$(fpw "$1")" profiled load "$scale"
-    end=$(date +%s%N)
-    loaded[$1]=yes
-    result init $((scale * 100000 * 1000000000 / (end - start)))
+    local start
+    start_server empty
+    start=$(now_ns)
+    profiled load "$scale"
+    stop_server
+    result init "$(calc "$scale * 100000 / $(seconds_since "$start")")"
     profile init $((scale * 100))
-}
-
-# All that was written is on the disk: the server's pages, then each filesystem's.
-settle() {
-    sql $port CHECKPOINT
-    sync -f "${root[@]}" "$T"
+    rm -rf "$cluster"
 }
 
 # run_pgbench OPTION…: leaves $tps and $transactions
 run_pgbench() {
-    profiled pgbench -T "$seconds" -s "$scale" "$@" postgres >"$T/pgbench.log" 2>&1 ||
-        die "$(tail -n3 "$T/pgbench.log")"
-    tps=$(awk '/^tps/ { print $3 }' "$T/pgbench.log")
+    profiled pgbench -n -T "$seconds" -s "$scale" "$@"
+    tps=$(pgbench_tps)
     transactions=$(awk '/actually processed/ { split($6, n, "/"); print n[1] }' "$T/pgbench.log")
 }
 
-# Some machines drop cached pages that were idle while another system had its turn.
-warm() { cat "$(sql "$1" 'show data_directory')"/base/*/* >/dev/null 2>&1; }
-
-settled_pgbench() {
-    settle
-    warm $port
-    run_pgbench "$@"
-}
-
+# tpcb CLIENTS ROW [SETTING…]
 # What reaches the disk is counted until all of it is there: data files too, not the log alone. The
 # disk's own counter is asked: write_bytes of a process counts whole folios, many times too much.
-counted_pgbench() {
-    local sectors
-    settle
-    warm $port
-    sectors=$(device_sectors)
-    run_pgbench "$@"
-    settle
-    written=$((($(device_sectors) - sectors) * 512 / transactions))
-}
-
 tpcb() {
-    local system=$1 setting=$2 clients=$3 row=$4
-    need_database "$system"
-    with_server "$system" "$setting" counted_pgbench -c "$clients" -j $((clients > 1 ? 2 : 1))
+    local clients=$1 row=$2 sectors
+    start_warm tpcb "${@:3}"
+    sectors=$(device_sectors)
+    run_pgbench -c "$clients" -j $((clients > 1 ? 2 : 1))
+    settle
     result "$row" "$tps"
     profile "$row" "$transactions"
-    test "$clients" = 1 || result "$row-bytes" "$written"
+    test "$clients" = 1 ||
+        result "$row-bytes" $((($(device_sectors) - sectors) * 512 / transactions))
+    stop_server
 }
 
-case_tpcb-1() { tpcb "$1" "$(fpw "$1")" 1 tpcb-1; }
-case_tpcb-8() { tpcb "$1" "$(fpw "$1")" 8 tpcb-8; }
-case_tpcb-1-fpw() { tpcb "$1" full_page_writes=on 1 tpcb-1-fpw; }
-case_tpcb-8-fpw() { tpcb "$1" full_page_writes=on 8 tpcb-8-fpw; }
+case_tpcb-1() { tpcb 1 tpcb-1; }
+case_tpcb-8() { tpcb 8 tpcb-8; }
+case_tpcb-1-fpw() { tpcb 1 tpcb-1-fpw full_page_writes=on; }
+case_tpcb-8-fpw() { tpcb 8 tpcb-8-fpw full_page_writes=on; }
 
 # After a write the first readers of a page set its hint bits, so it is written once more: what the
 # first seconds show is mostly that. They have a row of their own, and VACUUM sets the rest.
-select_twice() {
-    settled_pgbench -S -n -c 8 -j 2
+case_select() {
+    start_warm tpcb
+    run_pgbench -S -c 8 -j 2
     result select-first "$tps"
-    sql $port VACUUM
-    settled_pgbench -S -n -c 8 -j 2
+    query VACUUM
+    settle
+    run_pgbench -S -c 8 -j 2
     result select "$tps"
     profile select "$transactions"
-}
-
-case_select() {
-    need_database "$1"
-    with_server "$1" "$(fpw "$1")" select_twice
+    stop_server
 }
 
 # ---- files -----------------------------------------------------------------------------------
@@ -185,7 +127,7 @@ case_recovery() {
         --rw=randwrite --refill_buffers --end_fsync=1 >"$T/fio.log" || die "fio can't write"
     kill9_daemon "$T/volume" && umount_vol "$T/pagefs" || die "the daemon does not end"
     start=$(date +%s%N)
-    mount_pagefs || die "pagefs does not come back"
+    mount_system pagefs || die "pagefs does not come back"
     end=$(date +%s%N)
     rm "$T/pagefs/fio/recovery"
     result recovery "$(awk "BEGIN { print ($end - $start) / 1e9 }")"
@@ -194,8 +136,9 @@ case_recovery() {
 # The most memory that the daemon ever had while a database of BENCH_GIB was written.
 case_memory() {
     local gib=${BENCH_GIB:-10}
-    umount_vol "$T/pagefs" && mount_pagefs || die "pagefs does not come back"
-    with_server pagefs full_page_writes=off load $((gib * 68))
-    loaded[pagefs]= # with another scale
+    umount_vol "$T/pagefs" && mount_system pagefs || die "pagefs does not come back"
+    start_server empty
+    load $((gib * 68))
+    stop_server
     result memory "$(awk '/^VmHWM/ { print $2 / 1024 }' "/proc/${daemon_of[$T/pagefs]}/status")"
 }

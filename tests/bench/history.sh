@@ -40,8 +40,8 @@ history_root() {
 
 # hist_start DIR PORT SYSTEM [SETTING…]
 hist_start() {
-    local dir=$1 at=$2 settings=("$(fpw "$3")")
-    test "$3" = pagefs || settings+=(wal_recycle=on wal_init_zero=on)
+    local dir=$1 at=$2 settings=()
+    test "$3" = pagefs || settings=(full_page_writes=on wal_recycle=on wal_init_zero=on)
     shift 3
     pg_start "$dir" "$at" "${settings[@]}" "$@" >&2 || die "Postgres does not start on $dir"
 }
@@ -66,13 +66,6 @@ hist_database() {
         die "$(tail -n3 "$T/pgbench.log")"
     pg_stop "$data" || die "Postgres does not stop on $data"
     hist_loaded[$1]=yes
-}
-
-now_ns() { date +%s%N; }
-
-# quantile Q: of the numbers on standard input
-quantile() {
-    sort -n | awk -v q="$1" '{ v[NR] = $1 } END { i = int(q * NR + 0.999); print v[i ? i : 1] }'
 }
 
 # first_query DIR SYSTEM START: Postgres on a copy, as after a power cut; says how long since START

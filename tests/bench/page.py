@@ -1,5 +1,6 @@
-"""The table and the plot of docs/figures.md, from the rows that report.py has summarized."""
+"""The tables and the plot of docs/figures.md, from the rows that report.py has summarized."""
 
+import re
 from html import escape
 
 # The plot shows rates, of which more is better. Its labels must make sense without a neighbour.
@@ -8,7 +9,20 @@ PLOTTED = {
     "tpcb-8": "TPC-B, 8 clients",
     "tpcb-8-fpw": "TPC-B, 8 clients, full_page_writes on",
     "select": "Select only, 8 clients",
+    "busy": "TPC-B beside four busy loops",
+    "spill-sort": "A sort that spills",
+    "spill-join": "A hash join that spills",
+    "temp": "A large temporary table",
+    "temp-small": "Small temporary tables",
     "init": "Bulk load",
+    "copy": "COPY",
+    "index": "CREATE INDEX",
+    "vacuum": "VACUUM",
+    "dump": "pg_restore -j2",
+    "cold-scan": "Cold scan",
+    "cold-lookups": "Cold lookups",
+    "throttled-scan": "Cold scan, slow disk",
+    "throttled-lookups": "Cold lookups, slow disk",
     "seqread": "Sequential reads",
     "randread": "Random reads",
     "randwrite-fsync": "Random writes with fsync",
@@ -17,6 +31,9 @@ PLOTTED = {
     "rename": "Small files: rename",
 }
 LEFT, WIDTH, TOP, STEP = 270, 430, 56, 26
+
+# Finds in a page what tables() has made.
+TABLES = re.compile(r"^Machine: (?P<machine>.*)\.\n(\n(\|.*\n)+)+", re.MULTILINE)
 
 
 def number(value):
@@ -30,26 +47,53 @@ def round_ratios(row):
     return [ours / theirs for ours, theirs in rounds if theirs > 0]
 
 
-def table(rows, machine):
-    """Markdown. Comparisons with systems other than ext4 are in the terminal's table."""
+def spread(ratios):
+    """The range of the rounds."""
+    return f"{min(ratios):.2f} to {max(ratios):.2f}" if len(ratios) > 1 else ""
+
+
+def tables(rows, comparisons, machine):
+    """Markdown. The comparisons are by version of Postgres; the rows are of the first version."""
     yield f"Machine: {machine}.\n"
-    yield "| what | unit | pagefs | ext4 | ratio | range of the rounds |"
-    yield "|---|---|--:|--:|--:|--:|"
+    yield from comparison_table(comparisons)
+    yield ""
+    yield from row_table(rows, min(comparisons, default=0))
+
+
+def comparison_table(comparisons):
+    """A column for each version of Postgres."""
+    yield "| what | beside | goal |" + "".join(f" ratio, Postgres {v} |" for v in comparisons)
+    yield "|---|---|--:|" + "--:|" * len(comparisons)
+    described = {place: c for found in comparisons.values() for place, c in found.items()}
+    for place, c in sorted(described.items()):
+        cells = [c["text"], c["beside"], c["goal"].replace(">=", "≥").replace("<=", "≤")]
+        for found in comparisons.values():
+            ratio = f"{found[place]['ratio']:.2f}" if place in found else ""
+            rounds = spread(found[place]["rounds"]) if place in found else ""
+            cells.append(f"{ratio} ({rounds})" if rounds else ratio)
+        yield "| " + " | ".join(cells) + " |"
+
+
+def row_table(rows, version):
+    """Beside ext4 there is a ratio, of the other systems only their values."""
+    yield f"| on Postgres {version} | unit | pagefs | ext4 | ratio | range of the rounds | others |"
+    yield "|---|---|--:|--:|--:|--:|---|"
     # Where CPUs can't be kept awake, the benchmark has no system "awake", and noawake no effect.
     awake = any("awake" in row["median"] for row in rows)
     for row in rows:
         if row["name"].endswith("-noawake") and not awake:
             continue
         ratio, rounds = row["ratio"].get("ext4"), round_ratios(row)
+        others = sorted(item for item in row["median"].items() if item[0] not in ("pagefs", "ext4"))
         cells = [
             ("... " if row["text"].startswith(" ") else "") + row["text"].strip(),
             row["unit"],
             *(number(row["median"][s]) if s in row["median"] else "" for s in ("pagefs", "ext4")),
             "" if ratio is None else f"{ratio:.2f}" if ratio >= 0.01 else f"{ratio:.1g}",
-            f"{min(rounds):.2f} to {max(rounds):.2f}" if len(rounds) > 1 else "",
+            spread(rounds),
+            "; ".join(f"{s} {number(m)}" for s, m in others),
         ]
-        if cells[2] or cells[3]:
-            yield "| " + " | ".join(cells) + " |"
+        yield "| " + " | ".join(cells) + " |"
 
 
 def plot(rows, machine):
@@ -82,11 +126,3 @@ def plot(rows, machine):
     yield text(10, bottom + 20, "Bars: ratio of the medians. Lines: range of the rounds.")
     yield text(10, bottom + 38, machine)
     yield "</svg>"
-
-
-def write(rows, directory, machine):
-    """Write table.md and ratios.svg."""
-    files = {"table.md": table(rows, machine), "ratios.svg": plot(rows, machine)}
-    for name, lines in files.items():
-        with open(f"{directory}/{name}", "w", encoding="utf-8") as out:
-            out.write("\n".join(lines) + "\n")

@@ -9,6 +9,7 @@ pageserver_alone=(pageserver-reads pageserver-memory pageserver-tpcb pageserver-
 pageserver_delay=${BENCH_PAGESERVER_DELAY:-150} # µs in each direction
 pageserver_mib=${BENCH_PAGESERVER_MIB:-512}     # sixteen times the block cache
 pageserver_ports=$(free_ports 40)
+served_options=noxattr${BENCH_SERVED_OPTIONS:+,$BENCH_SERVED_OPTIONS}
 
 # far PORT: where it is reached through the network
 far() { echo $(($1 + 20)); }
@@ -62,7 +63,7 @@ pageserver_start() {
 pageserver_mount() {
     mkdir -p "$T/served"
     mount.pagefs "pagefs://${1:-127.0.0.1:$(far $((pageserver_ports + 5)))}" "$T/served" \
-        -o "branch=main,noxattr,local=$T/served.local,log=$T/served.log" </dev/null ||
+        -o "branch=main,$served_options,local=$T/served.local,log=$T/served.log" </dev/null ||
         die "no mount: $(tail -n2 "$T/served.log")"
     adopt "$(sed -n 's/^pid=//p' "$T"/served.local.ro-*/lock)"
 }

@@ -1,11 +1,20 @@
 # shellcheck shell=bash
-# With BENCH_PROFILE=1: where the time of a row goes, on the whole machine. Counting slows it down.
+# Clocks and quantiles, and with BENCH_PROFILE=1 where the time of a row goes, on the whole machine.
+# Counting slows it down.
 
-profiles=$T/profiles
+now_ns() { echo "${EPOCHREALTIME/./}000"; }
+seconds_since() { calc "($(now_ns) - $1) / 1e9"; }
+
+# quantile Q: of the numbers on standard input
+quantile() {
+    sort -n | awk -v q="$1" '{ v[NR] = $1 } END { i = int(q * NR + 0.999); print v[i ? i : 1] }'
+}
+
+profiles=$state/profiles
 
 all_requests() {
     local volume=${profiled_volume-$T/volume}
-    test "$system" != nouring || volume=$T/nouring.volume
+    test "$system" = pagefs || ! is_pagefs "$system" || volume=$(volume_of "$system")
     pagefs status --json "$volume" | jq -c .requests
 }
 
@@ -44,11 +53,4 @@ profile() {
             | map("\(.value) \(.key)") | join(", ") + " |"'
     } >>"$profiles"
     perf report -q -i "$T/perf.data" --sort comm,sym 2>/dev/null | head -n 20 >&2
-}
-
-print_profiles() {
-    test -s "$profiles" || return 0
-    printf '\n%s %s\n' '| for each operation | on | system calls | wake-ups | switches |' \
-        '% of the CPUs in pagefs, user + kernel | % idle | requests |'
-    cat "$profiles"
 }

@@ -36,7 +36,6 @@ remote_start() {
     pg_start "$1" "$remote_port" full_page_writes=off || die 'Postgres does not start'
 }
 home() { pagefs status --json "$T/$remote_machine" | jq ".home.$1"; }
-seconds_since() { awk "BEGIN { print ($(now_ns) - $1) / 1e9 }"; }
 
 remote_is_sent() { test "$(home lag_bytes)" = 0; }
 

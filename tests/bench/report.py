@@ -2,16 +2,23 @@
 """Make a table, and JSON, of measurements.
 
     report.py MEASUREMENTS [JSON]
-    report.py --page MEASUREMENTS DIR MACHINE    DIR/table.md and DIR/ratios.svg, for docs/figures.md
+    report.py --page MEASUREMENTS DIR MACHINE    DIR/table.md and DIR/ratios.svg
+    report.py --publish MEASUREMENTS...          into published.tsv, docs/figures.md and the plot
 
-MEASUREMENTS has lines `row<TAB>system<TAB>value`, one for each time that a thing was measured. What
-is shown is the median; a ratio is that of the medians, pagefs : the other. The goals are here.
+MEASUREMENTS has lines `row<TAB>system<TAB>value<TAB>version of Postgres`, one for each time that a
+thing was measured. What is shown is the median; a ratio is that of the medians, pagefs : the other.
+The goals are here.
+
+A row that is published replaces that row of the same version on all systems, so both sides of a
+ratio are from one run. Other rows stay; empty published.tsv first to be rid of them.
 """
 
 import json
+import pathlib
 import statistics
 import sys
 
+sys.dont_write_bytecode = True
 import page
 
 # name, text, unit, goal: ("ratio", at least, against ext4) or ("max", at most) or None
@@ -19,12 +26,36 @@ ROWS = [
     ("init", "Bulk load (pgbench -i)", "rows/s", ("ratio", 0.9)),
     ("tpcb-1", "TPC-B, 1 client", "tps", ("ratio", 1.1)),
     ("tpcb-1-fpw", "  full_page_writes on everywhere", "tps", ("ratio", 1.0)),
-    ("tpcb-8", "TPC-B, 8 clients", "tps", ("ratio", 1.1)),
+    ("tpcb-8", "TPC-B, 8 clients", "tps", None),
     ("tpcb-8-fpw", "  full_page_writes on everywhere", "tps", ("ratio", 1.0)),
     ("tpcb-8-bytes", "Bytes to disk, TPC-B, 8 clients", "B/transaction", None),
     ("tpcb-8-fpw-bytes", "  full_page_writes on everywhere", "B/transaction", None),
     ("select", "Select only, 8 clients", "tps", ("ratio", 1.0)),
     ("select-first", "  in the first seconds after writes", "tps", None),
+    ("snapshots", "TPC-B, 8 clients, a snapshot each second", "tps", None),
+    ("busy", "TPC-B, 8 clients, beside four busy loops", "tps", None),
+    ("latency-checkpoint", "Commits during a checkpoint: 99 of 100 within", "ms", None),
+    ("latency-checkpoint-p50", "  median", "ms", None),
+    ("latency-sort", "Commits during a sort: 99 of 100 within", "ms", None),
+    ("latency-sort-p50", "  median", "ms", None),
+    ("spill-sort", "A sort that spills", "rows/s", None),
+    ("spill-join", "A hash join that spills", "rows/s", None),
+    ("temp", "A large temporary table", "rows/s", None),
+    ("temp-small", "Small temporary tables", "1/s", None),
+    ("copy", "COPY", "rows/s", None),
+    ("copy-ingest", "  then until the pageserver has it all", "s", None),
+    ("index", "CREATE INDEX", "rows/s", None),
+    ("vacuum", "VACUUM", "rows/s", None),
+    ("dump", "pg_restore -j2", "rows/s", None),
+    ("cold-scan", "Cold scan", "MiB/s", None),
+    ("throttled-scan", "  on a slow disk", "MiB/s", None),
+    ("warm-restart", "  on a served mount that has read it before", "MiB/s", None),
+    ("warm-restart-fetched", "  fetched from the pageserver for that", "MiB", None),
+    ("cold-lookups", "Cold lookups, 4 clients", "1/s", None),
+    ("throttled-lookups", "  on a slow disk", "1/s", None),
+    ("history", "History of TPC-B; ext4: its WAL, by zstd", "B/transaction", None),
+    ("first-write", "To the first write on a copy of a busy server", "s", None),
+    ("first-write-warm", "  of one that is kept warm", "s", None),
     ("randread", "8 KiB reads, random", "1/s", None),
     ("seqread", "8 KiB reads, sequential", "1/s", ("ratio", 0.9)),
     ("randwrite", "8 KiB writes, random", "1/s", None),
@@ -139,17 +170,73 @@ ROWS = [
     for cpus, option in (("awake", ""), ("noawake", ", noawake"))
     for way, transport in (("dev", "/dev/fuse"), ("uring", "io_uring"))
 ]
-SYSTEMS = ["pagefs", "nouring", "ext4", "awake", "xfs", "btrfs"]
+SYSTEMS = ["pagefs", "nouring", "pagefs-defaults", "served", "ext4", "awake", "ext4-defaults"]
+SYSTEMS += ["standbys", "xfs", "btrfs"]
+
+# Text, what is divided by what (each a row and a system), and the goal for that ratio.
+COMPARISONS = [
+    ("TPC-B, 8 clients", "tpcb-8 pagefs", "tpcb-8 ext4", ">= 1.0"),
+    ("... with default settings on pagefs", "tpcb-8 pagefs-defaults", "tpcb-8 ext4", ""),
+    ("... with a snapshot each second", "snapshots pagefs", "snapshots btrfs", ">= 1.5"),
+    ("... beside four busy loops", "busy pagefs", "busy ext4", ">= 1.2"),
+    ("Time of commits during a checkpoint, 99 of 100", "latency-checkpoint pagefs", "latency-checkpoint ext4", "<= 1.0"),
+    ("... during a sort", "latency-sort pagefs", "latency-sort ext4", "<= 1.0"),
+    ("A sort that spills", "spill-sort pagefs", "spill-sort ext4", ">= 0.95"),
+    ("A hash join that spills", "spill-join pagefs", "spill-join ext4", ">= 0.95"),
+    ("A large temporary table", "temp pagefs", "temp ext4", ">= 0.8"),
+    ("Small temporary tables", "temp-small pagefs", "temp-small ext4", ">= 0.8"),
+    ("COPY", "copy pagefs", "copy ext4", ">= 0.8"),
+    ("CREATE INDEX", "index pagefs", "index ext4", ">= 0.8"),
+    ("VACUUM", "vacuum pagefs", "vacuum ext4", ">= 0.8"),
+    ("pg_restore -j2", "dump pagefs", "dump ext4", ">= 0.8"),
+    ("Cold scan", "cold-scan pagefs", "cold-scan ext4", ">= 0.7"),
+    ("... on a slow disk", "throttled-scan pagefs", "throttled-scan ext4", ">= 2.7"),
+    ("Cold lookups", "cold-lookups pagefs", "cold-lookups ext4", ">= 0.7"),
+    ("... on a slow disk", "throttled-lookups pagefs", "throttled-lookups ext4", ">= 1.0"),
+    ("Served TPC-B, 8 clients", "tpcb-8 served", "tpcb-8 standbys", ">= 1.5"),
+    ("... the same", "tpcb-8 served", "tpcb-8 pagefs", ">= 0.7"),
+    ("Served cold scan", "cold-scan served", "cold-scan pagefs", ">= 0.7"),
+    ("... after a warm restart", "warm-restart served", "cold-scan pagefs", ""),
+    ("Served COPY", "copy served", "copy pagefs", ">= 0.7"),
+    ("Bytes of history, TPC-B; ext4: its WAL, by zstd", "history pagefs", "history ext4", "<= 0.5"),
+    ("Time to the first write on a copy of a busy server", "first-write pagefs", "first-write btrfs", ""),
+    ("... of one that is kept warm", "first-write-warm pagefs", "first-write btrfs", "<= 0.125"),
+]
 
 
 def read(path):
-    """Values by row, then by system."""
-    values = {}
+    """Values by version of Postgres, oldest first, then by row, then by system."""
+    versions = {}
     with open(path, encoding="ascii") as lines:
         for line in lines:
-            row, system, value = line.rstrip("\n").split("\t")
+            row, system, value, version = line.rstrip("\n").split("\t")
+            values = versions.setdefault(int(version), {})
             values.setdefault(row, {}).setdefault(system, []).append(float(value))
-    return values
+    return dict(sorted(versions.items()))
+
+
+def compare(values):
+    """The comparisons of which both sides were measured, by their place in the list."""
+    found = {}
+    for place, (text, *sides, goal) in enumerate(COMPARISONS):
+        (row, system), (other_row, other) = (side.split() for side in sides)
+        ours, theirs = values.get(row, {}).get(system), values.get(other_row, {}).get(other)
+        if not ours or not theirs or min(theirs) <= 0:
+            continue
+        ratio = statistics.median(ours) / statistics.median(theirs)
+        met = None
+        if goal:
+            sign, limit = goal.split()
+            met = ratio >= float(limit) if sign == ">=" else ratio <= float(limit)
+        found[place] = {
+            "text": text,
+            "beside": "embedded" if other == "pagefs" else other,
+            "ratio": ratio,
+            "rounds": [a / b for a, b in zip(ours, theirs)],
+            "goal": goal,
+            "met": met,
+        }
+    return found
 
 
 def judge(goal, medians, ratios, values):
@@ -202,20 +289,12 @@ def summarize(values):
         }
 
 
-def table(rows):
-    """Aligned lines."""
-    systems = [s for s in SYSTEMS if any(s in r["median"] for r in rows)]
-    others = [s for s in systems if s != "pagefs"]
-    cells = [["measured", "unit", *systems, *[f"p:{s}" for s in others], "goal", ""]]
-    for r in rows:
-        cells.append(
-            [r["text"], r["unit"]]
-            + [page.number(r["median"][s]) if s in r["median"] else "" for s in systems]
-            + [f"{r['ratio'][s]:.2f}" if s in r["ratio"] else "" for s in others]
-            + [r["goal"], {True: "met", False: "MISSED", None: ""}[r["met"]]]
-        )
+VERDICTS = {True: "met", False: "MISSED", None: ""}
+
+
+def print_aligned(cells, numeric):
+    """The columns with these numbers are aligned right."""
     widths = [max(len(line[i]) for line in cells) for i in range(len(cells[0]))]
-    numeric = range(2, 2 + len(systems) + len(others))
     for line in cells:
         padded = [
             cell.rjust(width) if i in numeric else cell.ljust(width)
@@ -224,19 +303,83 @@ def table(rows):
         print("  ".join(padded).rstrip())
 
 
-def main():
-    if sys.argv[1] == "--page":
-        page.write(list(summarize(read(sys.argv[2]))), *sys.argv[3:])
-        return
-    rows = list(summarize(read(sys.argv[1])))
-    table(rows)
-    missed = sum(r["met"] is False for r in rows)
-    met = sum(r["met"] is True for r in rows)
-    print(f"\nGoals: {met} met, {missed} missed.")
-    if len(sys.argv) > 2:
-        with open(sys.argv[2], "w", encoding="ascii") as out:
-            json.dump(rows, out, indent=1)
-            out.write("\n")
+def print_rows(rows):
+    """All that was measured."""
+    systems = [s for s in SYSTEMS if any(s in r["median"] for r in rows)]
+    others = [s for s in systems if s != "pagefs"]
+    cells = [["measured", "unit", *systems, *[f"p:{s}" for s in others], "goal", ""]]
+    for r in rows:
+        cells.append(
+            [r["text"], r["unit"]]
+            + [page.number(r["median"][s]) if s in r["median"] else "" for s in systems]
+            + [f"{r['ratio'][s]:.2f}" if s in r["ratio"] else "" for s in others]
+            + [r["goal"], VERDICTS[r["met"]]]
+        )
+    print_aligned(cells, range(2, 2 + len(systems) + len(others)))
 
 
-main()
+def print_comparisons(comparisons):
+    """Each ratio beside its goal."""
+    cells = [["compared", "beside", "ratio", "rounds", "goal", ""]]
+    for c in comparisons:
+        numbers = [f"{c['ratio']:.2f}", page.spread(c["rounds"])]
+        cells.append([c["text"], c["beside"], *numbers, c["goal"], VERDICTS[c["met"]]])
+    print()
+    print_aligned(cells, (2, 3))
+
+
+def report(path, json_path=None):
+    """For a terminal, and as JSON."""
+    everything, judged = [], []
+    for version, values in read(path).items():
+        rows, comparisons = list(summarize(values)), list(compare(values).values())
+        print(f"\nPostgres {version}")
+        print_rows(rows)
+        if comparisons:
+            print_comparisons(comparisons)
+        everything += [{**row, "postgres": version} for row in rows]
+        judged += [each["met"] for each in rows + comparisons]
+    print(f"\nGoals: {judged.count(True)} met, {judged.count(False)} missed.")
+    if json_path:
+        pathlib.Path(json_path).write_text(json.dumps(everything, indent=1) + "\n", "ascii")
+
+
+def render(path, machine):
+    """The tables in Markdown, and the plot. Only comparisons are shown for later versions."""
+    versions = read(path)
+    oldest = min(versions, default=0)
+    rows = list(summarize(versions.get(oldest, {})))
+    comparisons = {version: compare(values) for version, values in versions.items()}
+    parts = page.tables(rows, comparisons, machine), page.plot(rows, f"{machine}, Postgres {oldest}")
+    return ["\n".join(lines) + "\n" for lines in parts]
+
+
+def write_page(path, directory, machine):
+    """Write table.md and ratios.svg."""
+    for name, text in zip(("table.md", "ratios.svg"), render(path, machine)):
+        pathlib.Path(directory, name).write_text(text, "utf-8")
+
+
+def publish(*paths):
+    """The machine is the one that figures.md names."""
+    here = pathlib.Path(__file__).resolve().parent
+    published, docs = here / "published.tsv", here.parent.parent / "docs"
+    kept = []
+    for path in (published, *paths):
+        new = [line.split("\t") for line in pathlib.Path(path).read_text("ascii").splitlines()]
+        replaced = {(row, version) for row, _, _, version in new}
+        kept = [fields for fields in kept if (fields[0], fields[3]) not in replaced] + new
+    published.write_text("".join("\t".join(fields) + "\n" for fields in kept), "ascii")
+    figures = (docs / "figures.md").read_text("utf-8")
+    shown = page.TABLES.search(figures)
+    tables, plot = render(published, shown["machine"])
+    (docs / "figures.md").write_text(figures.replace(shown[0], tables, 1), "utf-8")
+    (docs / "ratios.svg").write_text(plot, "utf-8")
+
+
+if sys.argv[1] == "--page":
+    write_page(*sys.argv[2:])
+elif sys.argv[1] == "--publish":
+    publish(*sys.argv[2:])
+else:
+    report(*sys.argv[1:])

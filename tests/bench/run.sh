@@ -4,20 +4,32 @@
 #     tests/bench/run.sh [--out DIR] [--json FILE] [--list]
 #
 #     --out DIR                write the measurements there, with a table and a plot of them
-#     BENCH_FULL=1             all cases, not ten minutes of them, with the defaults in brackets
+#     BENCH_FULL=1             all cases on all systems, with the defaults in brackets
 #     BENCH_ONLY=name,name     these cases alone (--list shows them)
-#     BENCH_SECONDS=5 (15)     how long one measurement takes
+#     BENCH_SYSTEMS=name,name  on these; otherwise on those that a case's goals name
+#         pagefs               embedded, with noxattr and the settings of `pagefs pg tune`
+#         ext4, xfs, btrfs     with the settings that are safe there and help
+#         pagefs-defaults, ext4-defaults    without any option or setting
+#         served               by a pageserver and three safekeepers, behind a network
+#         standbys             ext4 with two synchronous standbys, behind the same network
+#         nouring              pagefs without io_uring, if it is on (tests/with-uring)
+#         awake                ext4 on CPUs that don't halt
+#     BENCH_POSTGRES=dir,dir   bin directories of Postgres: all is measured on each ($PGBIN)
+#     BENCH_SETTINGS='a=1 b=2' more settings for the servers of all these systems
+#     BENCH_SECONDS=3 (15)     how long one measurement takes
 #     BENCH_ROUNDS=3           how often each is made; the median counts
-#     BENCH_SYSTEMS=pagefs,nouring,ext4,awake(,xfs,btrfs)  nouring: pagefs without io_uring, if it
-#                              is on (tests/with-uring); awake: ext4 on CPUs that don't halt
+#     BENCH_MINUTES=10         after so long only first rounds are made; with BENCH_ONLY or
+#                              BENCH_FULL there is no limit unless this is set
+#     BENCH_HANG=120           seconds after which a measurement counts as failed; the same
 #     BENCH_OPTIONS=noawake    more options for the mounts
+#     BENCH_SERVED_OPTIONS=    and for the served one
 #     BENCH_PROFILE=1          count system calls, wake-ups and requests, by perf
 #     BENCH_DIR=/var/tmp       a directory on the disk to be used
 #     BENCH_GIB=10             size of the database that is written for the memory case
-#     BENCH_SCALE=50           of pgbench
-#     BENCH_HISTORY_GIB=1      size of the database of which branches are made
-#     BENCH_LOOP_GIB=8         size of the files that xfs and btrfs are in; twice the above at least
-#     BENCH_HISTORY_TRANSACTIONS=100000
+#     BENCH_SCALE=20 (50)      of pgbench; the table for sorts, loads and cold reads grows with it
+#     BENCH_HISTORY_GIB=1      size of the database of the cases branch*, history-space and restore
+#     BENCH_LOOP_GIB=8 (24)    size of the files that xfs and btrfs are in; twice the above at least
+#     BENCH_HISTORY_TRANSACTIONS=100000   for the case history: 1,000 times the scale
 #     BENCH_MISTAKES_MIB=100,1024 (100,10240)  a small and a large table for pg diff and pg undo
 #     BENCH_QUORUM_SCALE=20  of pgbench with safekeepers and with standbys
 #     BENCH_REMOTE_SCALE=68  of pgbench in object storage (1 GiB), and
@@ -29,150 +41,82 @@
 #     BENCH_PAGESERVER_RATE=0     MiB/s of sustained writes to it; 0: as fast as they go
 #                                 They last a minute (an hour).
 #
-# Systems take turns within a round, so that a disk that gets slower does so for all of them, and
-# each round begins with another one.
+# A round goes through all cases. Systems take turns within a case, so that a disk that gets slower
+# does so for all of them, and each round begins with another one. If a case fails on a system, the
+# rest goes on without it, on new mounts, and the exit code is 1.
 set -u
 
-args=("$@")
+here=$(cd "$(dirname "$0")" && pwd)
 json=
 report=
-list=
 while test $# -gt 0; do
     case $1 in
     --json) json=$(realpath -m "${2:?needs a file}") && shift ;;
     --out) report=$(realpath -m "${2:?needs a directory}") && shift ;;
-    --list) list=yes ;;
+    --list) BENCH_LIST=yes exec "$here/measure.sh" ;;
     *) sed -n '2,/^set/s/^# \?//p' "$0" >&2 && exit 2 ;;
     esac
     shift
 done
+test "$(id -u)" = 0 || { echo 'bench: mounting takes root' >&2 && exit 1; }
 
-here=$(cd "$(dirname "$0")" && pwd)
 # In a network of its own, which it may slow down; not if a store is elsewhere.
-if test -z "${PAGEFS_BENCH_NET-}${PAGEFS_TEST_S3_ENDPOINT-}" && unshare --net true 2>/dev/null; then
+network=()
+if test -z "${PAGEFS_TEST_S3_ENDPOINT-}" && unshare --net true 2>/dev/null; then
     export PAGEFS_BENCH_NET=own
-    exec unshare --net "$0" "${args[@]}"
+    network=(unshare --net)
 fi
-test -z "${PAGEFS_BENCH_NET-}" || ip link set lo up
-export TMPDIR=${BENCH_DIR:-/var/tmp}
-# shellcheck source=../sh/lib.sh
-. "$here/../sh/lib.sh"
-tap_done=yes # what is printed here isn't TAP
-# shellcheck source=systems.sh
-. "$here/systems.sh"
-# shellcheck source=profile.sh
-. "$here/profile.sh"
-# shellcheck source=cases.sh
-. "$here/cases.sh"
-# shellcheck source=history.sh
-. "$here/history.sh"
-# shellcheck source=quorum.sh
-. "$here/quorum.sh"
-# shellcheck source=remote.sh
-. "$here/remote.sh"
-# shellcheck source=pageserver.sh
-. "$here/pageserver.sh"
-# shellcheck source=mistakes.sh
-. "$here/mistakes.sh"
 
-basic=" ${together[*]} "
-together+=("${history_together[@]}" "${quorum_together[@]}")
-alone+=("${history_alone[@]}" "${remote_alone[@]}" "${pageserver_alone[@]}" mistakes)
-# In one round: they take long, and say quantiles themselves.
-once=" ${history_together[*]} failover "
+# What outlives a measure.sh that fails; see there.
+state=$(mktemp -d "${BENCH_DIR:-/var/tmp}/pagefs-bench.XXXXXX") || exit
+trap 'rm -rf "$state"' EXIT
+trap 'exit 130' INT
+trap 'exit 143' TERM
+chmod 755 "$state"
+touch "$state"/{measurements,begun,failed,profiles,remarks}
+if test -n "$report"; then
+    mkdir -p "$report" && : >"$report/measurements.tsv" &&
+        ln -sf "$report/measurements.tsv" "$state/measurements" || exit
+fi
 
-note() { printf '%s\n' "$*" >&2; }
+IFS=, read -ra installations <<<"${BENCH_POSTGRES:-${PGBIN-}}"
+for bin in "${installations[@]-}"; do
+    until PGBIN=$bin PAGEFS_BENCH_STATE=$state "${network[@]}" "$here/measure.sh"; do
+        test -s "$state/turn" || { echo "all on ${bin:-Postgres}" >>"$state/failed" && break; }
+        cat "$state/turn" >>"$state/failed"
+        rm "$state/turn"
+    done
+    rm -rf "$state"/cluster.*
+done
 
 machine() {
-    printf '%s CPUs (%s), %s GiB of memory, Linux %s, Postgres %s\n' "$(nproc)" \
+    printf '%s CPUs (%s), %s GiB of memory, Linux %s\n' "$(nproc)" \
         "$(sed -n '/^model name/{s/.*: //p;q}' /proc/cpuinfo)" \
-        "$(free -g | awk '/^Mem/ { print $2 }')" "$(uname -r | cut -d. -f1,2)" \
-        "$("$PGBIN/postgres" -V | grep -oE '[0-9]+' | head -n1)"
+        "$(free -g | awk '/^Mem/ { print $2 }')" "$(uname -r | cut -d. -f1,2)"
 }
 
-die() {
-    note "bench: $*"
-    tail -n5 "$T/volume.log" 2>/dev/null >&2
-    exit 1
-}
-
-if test -n "$list"; then
-    printf '%s\n' "${together[@]}" "${alone[@]}"
-    exit
-fi
-
-if test -n "${BENCH_FULL-}"; then
-    : "${BENCH_SECONDS:=15}" "${BENCH_SYSTEMS:=pagefs,nouring,ext4,awake,xfs,btrfs}"
-    export BENCH_FAILOVERS=${BENCH_FAILOVERS:-100}
-else
-    : "${BENCH_SECONDS:=5}" "${BENCH_SYSTEMS:=pagefs,nouring,ext4,awake}" "${BENCH_FILES:=30000}"
-    once+='init '
-    short=null,init,tpcb-1,tpcb-8,tpcb-8-fpw,select,seqread,randwrite-fsync,files,branch,mistakes
-    : "${BENCH_ONLY:=$short}"
-fi
-seconds=$BENCH_SECONDS
-fio_seconds=$(((seconds + 2) / 3))
-rounds=${BENCH_ROUNDS:-3}
-measurements=$T/measurements
-: >"$measurements"
-
-chosen() { test -z "${BENCH_ONLY-}" || [[ ",$BENCH_ONLY," == *",$1,"* ]]; }
-
-# result ROW VALUE: as the cases say it, of the $system whose turn it is
-result() {
-    printf '%s\t%s\t%s\n' "$1" "$system" "$2" >>"$measurements"
-    note "    $system: $1 $2"
-}
-
-test "$(id -u)" = 0 || die "mounting takes root"
-need_postgres
-IFS=, read -ra wanted <<<"$BENCH_SYSTEMS"
-set_up "${wanted[@]}"
-note "Systems: ${systems[*]}, on $(df --output=source,fstype "$T" | tail -n1), $(nproc) CPUs"
-
-for name in "${together[@]}"; do
-    chosen "$name" || continue
-    for ((round = 1; round <= rounds; round++)); do
-        test $round = 1 || [[ "$once" != *" $name "* ]] || break
-        note "$name, round $round of $rounds"
-        for system in "${systems[@]}"; do
-            [[ $system != @(awake|nouring) || $basic == *" $name "* ]] || continue
-            wait_for 60 at_rest
-            if test "$system" = awake; then
-                awake "case_$name" awake
-            else
-                "case_$name" "$system"
-            fi
-        done
-        systems=("${systems[@]:1}" "${systems[0]}") # another one begins
-    done
-done
-for name in "${alone[@]}"; do
-    if chosen "$name" && test -n "${root[pagefs]-}"; then
-        note "$name"
-        system=pagefs
-        "case_$name" pagefs
-    fi
-done
-
-printf '\npagefs against local filesystems on the same disk: medians of %d rounds\n\n' "$rounds"
-python3 -B "$here/report.py" "$measurements" ${json:+"$json"}
+printf '\npagefs against local filesystems on the same disk: medians of the rounds\n'
+python3 -B "$here/report.py" "$state/measurements" ${json:+"$json"}
 if test -n "$report"; then
-    mkdir -p "$report" && cp "$measurements" "$report/measurements.tsv"
     python3 -B "$here/report.py" --page "$report/measurements.tsv" "$report" "$(machine)"
     printf '\nThe table and the plot are in %s: table.md, ratios.svg\n' "$report"
 fi
-print_profiles
+if test -s "$state/profiles"; then
+    printf '\n%s %s\n' '| for each operation | on | system calls | wake-ups | switches |' \
+        '% of the CPUs in pagefs, user + kernel | % idle | requests |'
+    cat "$state/profiles"
+fi
+echo
+sort -u "$state/remarks"
 cat <<END
-
-Postgres: on pagefs full_page_writes=off, which is safe there; elsewhere on, which is its default.
-Its files are read into the kernel's cache before TPC-B and selects.
-fio and the small files: through the page cache, one thread, $fio_seconds s. Bytes are those that
-the disk was told to write, by whomever: nothing else should be at work.
-Each measurement begins when pagefs has finished flushing and merging what was written before.
-xfs and btrfs are in files on that disk, through loop devices.
-A stat of a file just written is a request, since the kernel can't know its times; the next is not.
+Postgres' files are read into the kernel's cache first, unless a row says cold. Then the mount is
+new, and the files below it are dropped from that cache. Each measurement begins after a checkpoint,
+and when pagefs has finished flushing and merging what was written before.
+fio and the small files: through the page cache, one thread. Bytes are those that the disk was told
+to write, by whomever: nothing else should be at work.
+xfs and btrfs are in files on that disk, through loop devices, which costs them some speed.
 While requests come quickly pagefs keeps idle CPUs from halting (mount.pagefs(8), noawake).
 "awake" is ext4 with the same help: p:ext4 divided by p:awake is how much of a ratio is due to it.
-FUSE over io_uring: $(pagefs status --json "$T/volume" 2>/dev/null | jq .uring).
+It took $SECONDS s.
 END
+test ! -s "$state/failed" || { sed 's/^/FAILED: /' "$state/failed" && exit 1; }

@@ -15,11 +15,20 @@ device_sectors() {
     awk '{ print $7 }' "/sys/dev/block/$((number >> 8 & 0xfff)):$((number & 0xff))/stat"
 }
 
-is_pagefs() { test "$1" = pagefs -o "$1" = nouring; }
+is_pagefs() { [[ $1 = @(pagefs|nouring|pagefs-defaults|served) ]]; }
+
+# volume_of SYSTEM: the directory by which commands find its mount
+volume_of() {
+    case $1 in
+    pagefs) echo "$T/volume" ;;
+    served) dirname "$T"/served.local.ro-*/lock ;;
+    *) echo "$T/$1.volume" ;;
+    esac
+}
 
 ticks() {
     local id
-    for id in "${daemon_of[@]}"; do cat "/proc/$id/stat" 2>/dev/null; done |
+    for id in "${daemon_of[@]}" ${pageserver_id-}; do cat "/proc/$id/stat" 2>/dev/null; done |
         awk '{ n += $14 + $15 } END { print n + 0 }'
 }
 # No mount works in the background, at the cost of whatever is measured next.
@@ -30,13 +39,25 @@ at_rest() {
     test $(($(ticks) - before)) -le 1
 }
 
-set_up_pagefs() {
-    mkvol "$T/volume" && mount_pagefs
+# mount_system SYSTEM, umount_system SYSTEM: of those that are pagefs
+mount_system() {
+    local options=branch=main,$mount_options
+    case $1 in
+    served)
+        pageserver_mount
+        daemon_of[$T/served]=$(daemon_pid "$(volume_of served)")
+        return
+        ;;
+    nouring) options+=,nouring ;;
+    pagefs-defaults) options=branch=main ;;
+    esac
+    mount_vol "$(volume_of "$1")" "$T/$1" -o "$options"
 }
+umount_system() { umount_vol "$T/$1" && unset "daemon_of[$T/$1]"; }
 
-mount_pagefs() {
-    mount_vol "$T/volume" "$T/pagefs" -o "branch=main,$mount_options"
-}
+set_up_pagefs() { mkvol "$T/volume" && mount_system pagefs; }
+set_up_pagefs-defaults() { mkvol "$T/pagefs-defaults.volume" && mount_system pagefs-defaults; }
+set_up_served() { pageserver_start && mount_system served; }
 
 # set_up_loop SYSTEM MKFS…
 set_up_loop() {
@@ -53,34 +74,27 @@ set_up_loop() {
     return $code
 }
 
-set_up_ext4() {
-    test "$(stat -f -c %T "$T")" = ext2/ext3 || set_up_loop ext4 mkfs.ext4 -q -F
-}
+disk_is_ext4() { test "$(stat -f -c %T "$T")" = ext2/ext3; }
+set_up_ext4() { disk_is_ext4 || set_up_loop "${1-ext4}" mkfs.ext4 -q -F; }
+set_up_ext4-defaults() { set_up_ext4 ext4-defaults; }
+set_up_standbys() { set_up_ext4 standbys; }
 set_up_nouring() {
     test "$(pagefs status --json "$T/volume" | jq .uring)" = true && mkvol "$T/nouring.volume" &&
-        mount_vol "$T/nouring.volume" "$T/nouring" -o "branch=main,$mount_options,nouring"
+        mount_system nouring
 }
 # Without a driver for idle CPUs, asking that they stay awake has no effect.
 set_up_awake() {
-    test "$(stat -f -c %T "$T")" = ext2/ext3 -a -w /dev/cpu_dma_latency &&
+    disk_is_ext4 && test -w /dev/cpu_dma_latency &&
         grep -qsvx none /sys/devices/system/cpu/cpuidle/current_driver
 }
 awake() { { printf '\0\0\0\0' >&9 && "$@"; } 9>/dev/cpu_dma_latency; }
 set_up_xfs() { set_up_loop xfs mkfs.xfs -q; }
 set_up_btrfs() { set_up_loop btrfs mkfs.btrfs -q; }
 
-# set_up SYSTEM…: those that can be had here
+# set_up SYSTEM: if it can be had here
 set_up() {
-    local system
-    for system in "$@"; do
-        mkdir -p "$T/$system"
-        if "set_up_$system"; then
-            systems+=("$system")
-            root[$system]=$T/$system
-        elif test "$system" = pagefs; then
-            die "pagefs does not come up"
-        else
-            note "no $system here: left out"
-        fi
-    done
+    mkdir -p "$T/$1"
+    "set_up_$1" || { note "no $1 here: left out" && return; }
+    systems+=("$1")
+    root[$1]=$T/$1
 }

@@ -16,7 +16,7 @@ tests/lint/features.sh
 
 # What is in pieces is checked whole, from the piece that sources the others.
 scripts=(.ci/run tests/{run-one,with-uring} {tools,tests}/*.sh packaging/*/*.bash tests/sh/*.t)
-scripts+=(tests/bench/{run,failovers}.sh examples/*/*.sh tests/lint/*.sh)
+scripts+=(tests/bench/{run,measure,failovers}.sh examples/*/*.sh tests/lint/*.sh)
 scripts+=(tests/sim/*.sh tests/soak/*.t tests/sh/lib.sh)
 # Functions are called by name (ok, wait_for), which it takes for dead code.
 shellcheck -a -s bash -e SC2317 "${scripts[@]}"

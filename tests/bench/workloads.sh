@@ -1,0 +1,150 @@
+# shellcheck shell=bash
+# A database's day besides TPC-B on an idle machine: busy CPUs, sorts, temporary tables, and loads.
+# Rows are rates, so that a higher ratio is better. A statement counts until it has committed.
+
+workloads_together=(busy latency spill temp copy index dump)
+
+# rate ROW ROWS: of what was timed last
+rate() {
+    result "$1" "$(calc "$2 / $took")"
+    profile "$1" $(($2 / 1000))
+}
+
+# ---- commits beside other work -------------------------------------------------------------------
+
+# Each loop has a session of its own, like any other program: the kernel may schedule by session.
+case_busy() {
+    local loops=() i
+    start_warm tpcb
+    for i in 1 2 3 4; do
+        spawn setsid sh -c 'while :; do :; done'
+        loops+=("$!") && disown
+    done
+    run_pgbench -c 8 -j 2
+    end_process KILL "${loops[@]}"
+    result busy "$tps"
+    profile busy "$transactions"
+    stop_server
+}
+
+has_commits() { test "$(sql $port 'SELECT count(*) > 20 FROM commits')" = t; }
+
+# commits_during ROW SQL: four clients commit 500 rows a second. A commit counts from when it was
+# due, so a stall delays all that should have come in it, as it would for users.
+commits_during() {
+    local clients from to
+    query 'CREATE TABLE commits (n int)'
+    echo 'INSERT INTO commits VALUES (1)' >"$T/commit.sql"
+    spawn "$PGBIN/pgbench" -p $port -n -c 4 -R 500 -T 600 -f "$T/commit.sql" -l \
+        --log-prefix="$T/commits"
+    clients=$!
+    wait_for 20 has_commits || die "no commits: $(<"$T/spawn.$clients.log")"
+    from=$EPOCHREALTIME
+    timed "$2"
+    to=$EPOCHREALTIME
+    kill -ALRM "$clients" # its time is up
+    wait "$clients" || die "$(<"$T/spawn.$clients.log")"
+    awk -v from="$from" -v to="$to" '{ end = $5 + $6 / 1e6 }
+        end >= from && end - $3 / 1e6 <= to { print $3 / 1000 }' "$T/commits.$clients" >"$T/times"
+    result "$1" "$(quantile 0.99 <"$T/times")"
+    result "$1-p50" "$(quantile 0.5 <"$T/times")"
+    query 'DROP TABLE commits'
+}
+
+# The checkpoint finds up to 100 MB of changed pages; a page has 61 accounts.
+case_latency() {
+    start_warm tpcb
+    query "SET enable_seqscan = off; UPDATE pgbench_accounts SET abalance = abalance + 1
+        WHERE aid = ANY (ARRAY(SELECT generate_series(1, 61 * 600 * least($scale, 20), 61)))"
+    commits_during latency-checkpoint CHECKPOINT
+    stop_server
+    start_warm orders
+    commits_during latency-sort "$sort_orders"
+    stop_server
+}
+
+# ---- temporary files -----------------------------------------------------------------------------
+
+# With the default work_mem, 4 MB.
+sort_orders='SELECT count(note) FROM (SELECT * FROM orders ORDER BY customer OFFSET 0) AS sorted'
+
+case_spill() {
+    start_warm orders
+    timed "$sort_orders"
+    rate spill-sort $orders
+    settle
+    timed 'SET enable_mergejoin = off' 'SET enable_nestloop = off' \
+        'SELECT max(a.reference), max(b.note) FROM orders a JOIN orders b ON a.customer = b.id'
+    rate spill-join $orders
+    stop_server
+}
+
+# One that is many times temp_buffers, and many small ones.
+case_temp() {
+    start_warm orders
+    timed "CREATE TEMPORARY TABLE t AS SELECT * FROM orders WHERE id <= $loaded_orders" \
+        "UPDATE t SET status = 'late' WHERE id % 4 = 0" 'SELECT sum(amount) FROM t' 'DROP TABLE t'
+    rate temp $loaded_orders
+    settle
+    echo 'BEGIN; CREATE TEMPORARY TABLE t ON COMMIT DROP AS SELECT * FROM orders WHERE id <= 100;
+        SELECT sum(amount) FROM t; COMMIT;' >"$T/temp.sql"
+    seconds=$fio_seconds run_pgbench -f "$T/temp.sql"
+    result temp-small "$tps"
+    profile temp-small "$transactions"
+    query VACUUM
+    stop_server
+}
+
+# ---- in bulk -------------------------------------------------------------------------------------
+
+copy_orders="COPY loaded FROM '$state/cluster.files/orders'"
+
+start_loading() {
+    start_server orders
+    cat "$state"/cluster.files/* >/dev/null
+    query 'CREATE TABLE loaded (LIKE orders)'
+}
+stop_loading() {
+    query 'SET client_min_messages = warning; DROP TABLE loaded;
+        DROP SCHEMA IF EXISTS dumped CASCADE'
+    stop_server
+}
+
+case_copy() {
+    local start
+    start_loading
+    timed "$copy_orders"
+    start=$(now_ns)
+    if test "$system" = served; then
+        wait_for 60 pageserver_has_all || die 'the pageserver does not catch up'
+        result copy-ingest "$(seconds_since "$start")"
+    fi
+    rate copy $loaded_orders
+    stop_loading
+}
+
+# As after a load: CREATE INDEX is the first to read the rows, so it writes their hint bits.
+case_index() {
+    start_loading
+    query "$copy_orders"
+    settle
+    timed 'CREATE INDEX ON loaded (reference)'
+    rate index $loaded_orders
+    query 'DELETE FROM loaded WHERE id % 5 = 0'
+    settle
+    timed 'VACUUM loaded'
+    rate vacuum $loaded_orders
+    stop_loading
+}
+
+# Two tables with a primary key each.
+case_dump() {
+    local start
+    start_loading
+    start=$(now_ns)
+    profiled "$PGBIN/pg_restore" -p $port -d postgres -j2 "$state/cluster.files/dump" ||
+        die 'pg_restore has failed'
+    took=$(seconds_since "$start")
+    rate dump $loaded_orders
+    stop_loading
+}
