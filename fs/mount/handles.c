@@ -165,10 +165,17 @@ static struct pfs_open_handle *await(struct pfs_handles *h, uint64_t address)
     return open;
 }
 
+struct pfs_open_handle *pfs_handles_peek(uint64_t fh)
+{
+    const uint64_t address = pfs_handover ? pfs_handover->handles[(uint32_t)fh].open : fh;
+
+    return (struct pfs_open_handle *)(uintptr_t)address;
+}
+
 struct pfs_open_handle *pfs_handles_get(fuse_req_t req, uint64_t fh)
 {
-    struct pfs_open_handle *open = await(
-        &pfs_mount_of(req)->handles, pfs_handover ? pfs_handover->handles[(uint32_t)fh].open : fh);
+    struct pfs_open_handle *open =
+        await(&pfs_mount_of(req)->handles, (uintptr_t)pfs_handles_peek(fh));
 
     if (open && !(open->tree && pfs_file_is_stale(open->handle)))
         return open;

@@ -11,6 +11,7 @@
 #include <stdint.h>
 
 #include "fs/mount/fuse_api.h"
+#include "fs/mount/known_size.h"
 #include "fs/mount/whole_write.h"
 #include "fs/tree/tree.h"
 #include "fs/volume/volume.h"
@@ -24,6 +25,7 @@ struct pfs_open_handle {
     bool provisional;
     atomic_bool has_appended; /* at the right place, see ops_file.c */
     struct pfs_written_ahead ahead;
+    struct pfs_known_size known_size;
     /* For a listing: the catalog that it shows, even if that is replaced meanwhile. */
     const struct pfs_catalog *listed;
 };
@@ -51,6 +53,8 @@ bool pfs_handles_add(struct pfs_handles *h, struct pfs_open_handle *open, fuse_r
 /* The handle of a request. NULL: it was lost with an earlier process, or another machine has
  * deleted the file, and the request is answered. */
 struct pfs_open_handle *pfs_handles_get(fuse_req_t req, uint64_t fh);
+/* The handle as it is, without waiting or answering. NULL: it was lost with an earlier process. */
+struct pfs_open_handle *pfs_handles_peek(uint64_t fh);
 /* Restart a listing of branches and snapshots. */
 void pfs_handles_relist(struct pfs_handles *h, struct pfs_open_handle *open);
 /* Close and free a handle. */

@@ -45,13 +45,13 @@ static void reply_closed_root(fuse_req_t req, struct pfs_mount *m, uint32_t bran
 void pfs_op_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
 {
     struct pfs_mount *m = pfs_mount_of(req);
+    struct pfs_open_handle *open = fi ? pfs_handles_peek(fi->fh) : NULL;
     uint32_t branch;
     struct pfs_attr attr;
     struct pfs_fuse_node node;
     struct stat st;
     int err;
 
-    (void)fi;
     if (pfs_fuse_node_is_closed_root(m, nodeid, &branch)) {
         reply_closed_root(req, m, branch);
         return;
@@ -74,6 +74,8 @@ void pfs_op_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi
         pfs_reply_result(req, "getattr", err);
         return;
     }
+    if (open)
+        pfs_known_size_keep(&open->known_size, m, nodeid, attr.size);
     pfs_attr_to_stat(m, node.branch, &attr, &st);
     reply_stat(req, &st, pfs_timespec_of_ns(attr.btime_ns),
                pfs_attr_timeout_s(m, node.branch, &attr));

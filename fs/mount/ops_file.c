@@ -312,11 +312,14 @@ void pfs_op_write(fuse_req_t req, fuse_ino_t nodeid, const char *data, size_t si
     } else if (!err) {
         err = pfs_file_write(open->tree, open->handle, data, size, at, how);
     }
-    if (err || at != (uint64_t)off)
+    if (err || at != (uint64_t)off) {
         answer_and_forget(req, nodeid, (uint64_t)off, fi->writepage ? 0 : size, err ? done : size,
                           err);
-    else
-        fuse_reply_write(req, size);
+        return;
+    }
+    if (!fi->writepage)
+        pfs_known_size_written(&open->known_size, at + size);
+    fuse_reply_write(req, size);
 }
 
 void pfs_op_fsync(fuse_req_t req, fuse_ino_t nodeid, int data_only, struct fuse_file_info *fi)

@@ -1,0 +1,43 @@
+/* Saves the GETXATTR between a look at a file's size and the next write.
+ *
+ * Postgres up to 15 extends a table page by page, each time by lseek(SEEK_END) and a write. The
+ * kernel distrusts its size after any write, so the lseek is a GETATTR. When it stores the answer,
+ * it also forgets that the file has no capabilities (S_NOSEC), and so asks for security.capability
+ * before the next write.
+ *
+ * But the kernel doesn't store an answer if the inode's attributes were invalidated while it waited
+ * for it. It then goes on with the size that it has, and keeps S_NOSEC. So the mount invalidates
+ * them before it answers, which is a system call instead of a request. The rules:
+ *
+ * 1. Only if the kernel's size is right: a write that it was told had succeeded ends where the file
+ *    ends, and no other machine can change the file.
+ * 2. Only once for each such write, so a file that doesn't grow gets its attributes cached again.
+ * 3. The answer itself is true, so nothing is wrong on a kernel that stores it anyway.
+ *
+ * No right depends on this: the kernel forgets S_NOSEC at chmod and setxattr, and a write removes
+ * suid, sgid and capabilities in any case (fs/tree/write.c). Threads: any that answers requests. */
+#ifndef PFS_MOUNT_KNOWN_SIZE_H
+#define PFS_MOUNT_KNOWN_SIZE_H
+
+#include <stdatomic.h>
+#include <stdint.h>
+
+struct pfs_mount;
+
+/* Of an open file. */
+struct pfs_known_size {
+    _Atomic uint64_t bytes; /* the furthest end of a write since the last GETATTR; 0: none */
+};
+
+/* The kernel is about to be told that a write which ends at `end` has succeeded. */
+static inline void pfs_known_size_written(struct pfs_known_size *known, uint64_t end)
+{
+    if (end > atomic_load_explicit(&known->bytes, memory_order_relaxed))
+        atomic_store_explicit(&known->bytes, end, memory_order_relaxed);
+}
+
+/* Call this before answering a GETATTR for an open file that has size_bytes. Never blocks. */
+void pfs_known_size_keep(struct pfs_known_size *known, const struct pfs_mount *m, uint64_t nodeid,
+                         uint64_t size_bytes);
+
+#endif
