@@ -19,7 +19,7 @@ for top in sys.argv[1:]:
 END
 }
 
-# start_cold [keep]: a new server on a new mount. A served one has an empty disk, unless it keeps it.
+# start_cold [keep]: a new server on a new mount. A served one forgets its disk, or keeps it.
 start_cold() {
     test -e "${root[$system]}/orders" || { start_server orders && stop_server; }
     if is_pagefs "$system"; then
@@ -37,9 +37,11 @@ start_cold() {
     esac
 }
 
+scan_orders='SELECT count(customer) FROM orders' # for count(*) it would read the index
+
 # scan ROW
 scan() {
-    timed 'SELECT count(*) FROM orders'
+    timed "$scan_orders"
     result "$1" "$(calc "$orders_mib / $took")"
     profile "$1" "${orders_mib%.*}"
 }
@@ -123,7 +125,7 @@ case_warm-restart() {
     local bytes
     test "$system" = served || return 0
     start_cold
-    timed 'SELECT count(*) FROM orders'
+    timed "$scan_orders"
     stop_server
     start_cold keep
     bytes=$(network_bytes)

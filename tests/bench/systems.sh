@@ -45,7 +45,7 @@ mount_system() {
     case $1 in
     served)
         pageserver_mount
-        daemon_of[$T/served]=$(daemon_pid "$(volume_of served)")
+        daemon_of["$T/served"]=$(daemon_pid "$(volume_of served)")
         return
         ;;
     nouring) options+=,nouring ;;
