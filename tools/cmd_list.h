@@ -26,6 +26,7 @@
     SECTION("Postgres", "pg")                                                                      \
     ONE(psql)                                                                                      \
     GROUP(pg)                                                                                      \
+    ONE(pg_tune)                                                                                   \
     ONE(import)                                                                                    \
     ONE(export)                                                                                    \
     SECTION("Finding and taking back mistakes", "mistakes")                                        \

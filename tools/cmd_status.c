@@ -2,6 +2,7 @@
 #include "fs/client/client.h"
 #include "tools/cli/cmd.h"
 #include "tools/cli/status_print.h"
+#include "tools/cli/tuning_hint.h"
 
 static int run(const struct cmd *cmd, int argc, char **argv)
 {
@@ -28,6 +29,7 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     if (json)
         return cmd_print_json(argv, status, false);
     cmd_status_print(status);
+    cmd_tuning_hint(status);
     json_decref(status);
     return CMD_OK;
 }
@@ -38,7 +40,8 @@ const struct cmd cmd_status = {
     .usage = "[VOLUME] [--json]",
     .help =
         "Show what a volume is and how it is doing. If it is mounted, the mount is asked;\n"
-        "otherwise the volume is opened read-only.\n"
+        "otherwise the volume is opened read-only. The last lines point to `pagefs pg tune` if\n"
+        "Postgres could be faster, or has a setting that isn't safe.\n"
         "\n"
         "  -V, --volume VOLUME  same as the operand: its directory, or any path on a mount of\n"
         "                       it (default: $PAGEFS_VOLUME, or the mount that the working\n"

@@ -102,10 +102,9 @@ make_cluster() {
     as_postgres "$pgbin/initdb" -D "$data" -A peer -E UTF8 --locale=C >"$logs/initdb.log" 2>&1 ||
         die "initdb failed: $(last_lines "$logs/initdb.log")"
     printf '%s\n' >>"$data/postgresql.conf" '' '# for pagefs, by its quickstart' \
-        "port = $port" "listen_addresses = ''" "unix_socket_directories = '$sockets'" \
-        'wal_recycle = off        # a new file is as good as an old one' \
-        'wal_init_zero = off' \
-        'full_page_writes = off   # safe on this mount: pagefs(7)'
+        "port = $port" "listen_addresses = ''" "unix_socket_directories = '$sockets'"
+    pagefs pg tune --apply -V "$volume" >"$logs/tune.log" 2>&1 ||
+        die "pagefs pg tune failed: $(last_lines "$logs/tune.log")"
 }
 
 # TPC-B, and in the same transaction a row with the number that the client gives it.

@@ -9,10 +9,9 @@
 #include "pg/files/pg_segments.h"
 
 /* Places in the control file since Postgres 12. */
-#define LAYOUT_XIDS    1201
-#define NEXT_XID_AT    64
-#define OLDEST_XID_AT  84
-#define BLOCK_BYTES_AT 216
+#define LAYOUT_XIDS   1201
+#define NEXT_XID_AT   64
+#define OLDEST_XID_AT 84
 
 #define XIDS_PER_BYTE   4 /* in pg_xact */
 #define BLOCKS_PER_FILE 32
@@ -211,8 +210,8 @@ static void take_xids(struct pfs_pg_cluster_state *s, const unsigned char *contr
         return;
     memcpy(&s->next_xid, control + NEXT_XID_AT, sizeof(s->next_xid));
     memcpy(&s->oldest_xid, control + OLDEST_XID_AT, sizeof(s->oldest_xid));
-    memcpy(&s->block_bytes, control + BLOCK_BYTES_AT, sizeof(s->block_bytes));
-    if (!s->control.shape.segment_bytes || s->block_bytes < 1024 || s->block_bytes > 32768)
+    s->block_bytes = s->control.block_bytes;
+    if (s->block_bytes < 1024 || s->block_bytes > 32768)
         s->block_bytes = 8192; /* an unknown layout */
 }
 

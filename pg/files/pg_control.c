@@ -106,6 +106,7 @@ static bool decode_rest(const unsigned char *bytes, const struct layout *l,
     c->shape = (struct pfs_pg_wal_shape){.segment_bytes = u32_at(bytes, l->wal_page + 4u),
                                          .page_bytes = u32_at(bytes, l->wal_page),
                                          .align_bytes = u32_at(bytes, l->align)};
+    c->block_bytes = u32_at(bytes, l->wal_page - 8u);
     c->limits[0] = (struct pfs_pg_limit){"max_connections", r.connections, 100};
     c->limits[1] =
         (struct pfs_pg_limit){"max_prepared_transactions", r.more_limits[has_senders], 0};

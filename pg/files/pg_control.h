@@ -59,6 +59,7 @@ struct pfs_pg_control {
     pfs_lsn min_recovery; /* the data is consistent from here on; 0 on a primary */
     uint32_t min_recovery_timeline;
     struct pfs_pg_wal_shape shape;
+    uint32_t block_bytes; /* the size of a page of data */
     /* Settings that a recovering server needs at least as high as they were. */
     struct pfs_pg_limit {
         const char *setting;

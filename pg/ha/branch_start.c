@@ -21,6 +21,7 @@
 #include "pg/server/owner.h"
 #include "pg/server/subscriptions.h"
 #include "pg/server/timeline_recovery.h"
+#include "pg/server/tuning.h"
 
 static int add_settings(const struct pfs_pg_options *o, const struct pfs_pg_cluster *c,
                         enum pfs_pg_part part, struct pfs_pg_settings *s)
@@ -31,6 +32,8 @@ static int add_settings(const struct pfs_pg_options *o, const struct pfs_pg_clus
 
     if (!err && part == PFS_PG_COPY)
         err = pfs_pg_copy_memory(s, c);
+    if (!err && part == PFS_PG_COPY)
+        err = pfs_pg_tuning_add_images(s, c, &o->settings);
     if (!err && part == PFS_PG_REPLICA)
         err = pfs_pg_replica_settings(s);
     if (!err && (part == PFS_PG_COPY || o->copy))

@@ -212,12 +212,19 @@ static struct pfs_path take_value(const char *at)
     return value;
 }
 
-static int add_setting(const struct file *f, const char *line)
+struct pfs_path pfs_pg_config_split(const char *line, struct pfs_path *value)
 {
     const char *at = line + strspn(line, SPACE);
     const size_t len = strcspn(at, SPACE "='#");
-    const struct pfs_path name = pfs_path("%.*s", (int)len, at);
-    const struct pfs_path value = take_value(at + len + strspn(at + len, SPACE "="));
+
+    *value = take_value(at + len + strspn(at + len, SPACE "="));
+    return pfs_path("%.*s", (int)len, at);
+}
+
+static int add_setting(const struct file *f, const char *line)
+{
+    struct pfs_path value;
+    const struct pfs_path name = pfs_pg_config_split(line, &value);
     const char *below = below_data(f->how, value.s);
     const bool is_place =
         is_among(name.s, PFS_ARGS("data_directory", "hba_file", "ident_file", "external_pid_file"));

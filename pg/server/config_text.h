@@ -31,6 +31,9 @@ int pfs_pg_config_copy(const struct pfs_pg_config_copy *how, const char *path,
 /* The path of what the file at `file` refers to by this name. */
 struct pfs_path pfs_pg_config_beside(const char *file, const char *name);
 
+/* Split a line of settings, without its newline. Returns the name, which is "" for a comment. */
+struct pfs_path pfs_pg_config_split(const char *line, struct pfs_path *value);
+
 /* Take the token at *at in a line of rules, without its quotes. */
 struct pfs_path pfs_pg_config_token(const char **at);
 

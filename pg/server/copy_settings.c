@@ -11,6 +11,7 @@
 #include "base/bytes.h"
 #include "pg/server/leftovers.h"
 #include "pg/server/owner.h"
+#include "pg/server/tuning.h"
 
 #define LIBRARIES      "shared_preload_libraries"
 #define PAGE_KB        8
@@ -269,6 +270,8 @@ int pfs_pg_copy_settings(struct pfs_pg_settings *s, const struct pfs_pg_cluster 
         err = add_limits(s, c, false);
     if (!err)
         err = add_wal_level(s, c);
+    if (!err)
+        err = pfs_pg_tuning_add(s, c, given);
     return err ? err : add_libraries(s, c, given);
 }
 
@@ -280,6 +283,8 @@ int pfs_pg_standby_settings(struct pfs_pg_settings *s, const struct pfs_pg_clust
         err = pfs_pg_settings_add(s, "max_logical_replication_workers=0");
     if (!err && of_copy)
         err = add_libraries(s, c, NULL);
+    if (!err && of_copy)
+        err = pfs_pg_tuning_add(s, c, NULL);
     if (!err)
         err = pfs_pg_settings_add(s, "hot_standby=on");
     if (!err && atoi(c->version) >= 14)

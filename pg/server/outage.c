@@ -11,6 +11,7 @@
 #include "pg/server/listening.h"
 #include "pg/server/run_tool.h"
 #include "pg/server/sql.h"
+#include "pg/server/tuning.h"
 
 /* --- before ----------------------------------------------------------------------------------- */
 
@@ -162,6 +163,8 @@ int pfs_pg_outage_start(const struct pfs_pg_outage *o, const char *volume, const
     for (unsigned i = 0; i < o->settings.n; i++) {
         if (!unchanged && strstr(o->settings.all[i], PFS_PG_CHOSEN_ADDRESSES) == o->settings.all[i])
             continue; /* the branch may be a copy of the past by now */
+        if (pfs_pg_tuning_has_added(o->settings.all[i]))
+            continue; /* they may no longer be safe, and the new start decides again */
         args[n++] = "--set";
         args[n++] = o->settings.all[i];
     }

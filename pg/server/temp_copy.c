@@ -11,6 +11,7 @@
 #include "pg/server/owner.h"
 #include "pg/server/subscriptions.h"
 #include "pg/server/transfer.h"
+#include "pg/server/tuning.h"
 
 static int find_copy(const struct pfs_temp_branch *branch, const struct pfs_pg_options *o,
                      struct pfs_pg_cluster *c)
@@ -109,6 +110,8 @@ static int copy_out(const struct pfs_pg_cluster *c, const char *target, struct p
         err = pfs_pg_transfer_files(&t);
     if (!err)
         err = pfs_pg_config_carry(&(struct pfs_pg_config_source){.cluster = c}, &t.to);
+    if (!err)
+        err = pfs_pg_tuning_remove(&t.to);
     if (!err) /* other filesystems tear pages */
         err = pfs_pg_append_as_owner(&t.to, "postgresql.auto.conf", "\nfull_page_writes = on\n");
     if (!err && pfs_exists(t.to.data, "recovery.signal")) /* see pfs_pg_cluster_detach() */

@@ -1,5 +1,5 @@
-/* The input is a configuration file of Postgres, which is copied as settings and as rules. It may
- * refer to itself as `in`, and to a file `a`. Slashes are replaced, so it reaches no others. */
+/* The input is a configuration file of Postgres, which is copied as settings and as rules, and
+ * read for its values. It may refer to itself as `in`, and to a file `a`. Slashes are replaced, so it reaches no others. */
 #include <ftw.h>
 #include <stdint.h>
 #include <stdlib.h>
@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "pg/server/config_text.h"
+#include "pg/server/config_values.h"
 
 static char dir[256];
 static struct pfs_pg_cluster copy;
@@ -52,11 +53,15 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     const struct pfs_pg_config_source from = {.cluster = &copy};
     struct pfs_pg_config_copy how = {.from = &from, .from_data = "", .to = &copy};
+    json_t *values;
 
     if (!*dir)
         make_dir();
     put("in", data, size);
     for (how.syntax = PFS_PG_SETTINGS_FILE; how.syntax <= PFS_PG_RULES_FILE; how.syntax++)
         (void)!pfs_pg_config_copy(&how, pfs_path("%s/etc/in", dir).s, "out");
+    snprintf(copy.config, sizeof(copy.config), "%s/etc/in", dir);
+    if (pfs_pg_values_read(&copy, NULL, &values) == 0)
+        json_decref(values);
     return 0;
 }

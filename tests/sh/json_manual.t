@@ -54,6 +54,7 @@ mkvol "$v" && mount_vol "$v" "$m" || bail 'no mount'
 main=$m/branches/main
 pg_init "$main/data" -N && pg_start "$main/data" "$(free_port)" || bail 'no server'
 documented 'pg list' pg list
+documented 'pg tune' pg tune --apply
 documented pg.log pg log
 documented bisect bisect --since main 'select 1'
 documented 'pg undo' pg undo 999999

@@ -1,0 +1,185 @@
+#include "pg/server/config_values.h"
+
+#include <ctype.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/json.h"
+#include "pg/server/config_text.h"
+#include "pg/server/owner.h"
+
+#define AUTO_CONF "postgresql.auto.conf"
+#define DEPTH_MAX 10 /* as in Postgres */
+
+/* --- reading ---------------------------------------------------------------------------------- */
+
+struct reading {
+    struct pfs_pg_config_source from;
+    json_t *values; /* NAME: {value, source} */
+};
+
+static int read_file(const struct reading *r, const char *path, bool optional, unsigned depth);
+
+/* Postgres ignores case, and on a command line it takes a dash for an underscore. */
+static void set(json_t *values, struct pfs_path name, const char *value, const char *source)
+{
+    for (char *at = name.s; *at; at++)
+        *at = *at == '-' ? '_' : (char)tolower((unsigned char)*at);
+    json_object_set_new(
+        values, name.s,
+        json_pack("{s:o, s:o}", "value", pfs_json_text(value), "source", pfs_json_text(source)));
+}
+
+static int read_dir(const struct reading *r, const char *dir, unsigned depth)
+{
+    struct pfs_buf names;
+    int err = pfs_pg_config_list(&r->from, dir, &names);
+
+    for (size_t at = 0; !err && at < names.len; at += strlen((char *)names.data + at) + 1)
+        err = read_file(r, pfs_path("%s/%s", dir, (char *)names.data + at).s, false, depth);
+    pfs_buf_release(&names);
+    return err;
+}
+
+static int read_line(const struct reading *r, const char *path, unsigned number, const char *line,
+                     unsigned depth)
+{
+    struct pfs_path value;
+    const struct pfs_path name = pfs_pg_config_split(line, &value);
+    const bool optional = strcasecmp(name.s, "include_if_exists") == 0;
+
+    if (optional || strcasecmp(name.s, "include") == 0)
+        return read_file(r, pfs_pg_config_beside(path, value.s).s, optional, depth + 1);
+    if (strcasecmp(name.s, "include_dir") == 0)
+        return read_dir(r, pfs_pg_config_beside(path, value.s).s, depth + 1);
+    if (*name.s)
+        set(r->values, name, value.s, pfs_path("%s:%u", path, number).s);
+    return 0;
+}
+
+static int read_file(const struct reading *r, const char *path, bool optional, unsigned depth)
+{
+    struct pfs_buf text;
+    char *rest;
+    int err;
+
+    if (depth > DEPTH_MAX)
+        return pfs_fail(PFS_EINVAL, "%s: includes are nested too deeply", path);
+    err = pfs_pg_config_read(&r->from, path, &text);
+    rest = err ? NULL : (char *)text.data;
+    if (optional && (err == PFS_ENOENT || err == PFS_EACCES || err == PFS_ENOTDIR))
+        err = 0;
+    for (unsigned number = 1; rest && !err; number++)
+        err = read_line(r, path, number, strsep(&rest, "\n"), depth);
+    pfs_buf_release(&text);
+    return err;
+}
+
+static void read_command_line(json_t *values, const struct pfs_pg_settings *line)
+{
+    for (unsigned i = 0; line && i < line->n; i++) {
+        const char *all = line->all[i], *value = strchr(all, '=');
+
+        if (value)
+            set(values, pfs_path("%.*s", (int)(value - all), all), value + 1, PFS_PG_COMMAND_LINE);
+    }
+}
+
+json_t *pfs_pg_values_of_line(const struct pfs_pg_settings *line)
+{
+    json_t *values = json_object();
+
+    read_command_line(values, line);
+    return values;
+}
+
+int pfs_pg_values_read(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *line,
+                       json_t **out)
+{
+    const struct reading r = {{.cluster = c}, json_object()};
+    int err = r.values ? read_file(&r, c->config, false, 0) : pfs_fail(PFS_ENOMEM, "out of memory");
+
+    if (!err)
+        err = read_file(&r, pfs_path("%s/" AUTO_CONF, c->data).s, true, 0);
+    read_command_line(r.values, line);
+    *out = err ? NULL : r.values;
+    if (err)
+        json_decref(r.values);
+    return err;
+}
+
+const char *pfs_pg_value(const json_t *values, const char *name, const char *otherwise)
+{
+    const json_t *one = json_object_get(values, name);
+
+    return one ? pfs_json_string(one, "value") : otherwise;
+}
+
+const char *pfs_pg_value_source(const json_t *values, const char *name)
+{
+    return pfs_json_string(json_object_get(values, name), "source");
+}
+
+/* Postgres accepts any unique beginning of off, false and no. */
+bool pfs_pg_value_is_off(const char *value)
+{
+    return strncasecmp(value, "of", 2) == 0 || (*value && strchr("fFnN0", *value));
+}
+
+/* --- changing --------------------------------------------------------------------------------- */
+
+static void copy_others(char *text, const char *name, const char *old, FILE *to)
+{
+    struct pfs_path value;
+
+    while (text && *text) {
+        const char *line = strsep(&text, "\n");
+
+        if (strcasecmp(pfs_pg_config_split(line, &value).s, name) != 0 ||
+            (old && strcmp(value.s, old) != 0))
+            fprintf(to, "%s\n", line);
+    }
+}
+
+static int replace(const struct pfs_pg_cluster *c, const char *text)
+{
+    int fd, err = pfs_pg_replace_as_owner(c, AUTO_CONF, text);
+
+    if (err || (err = pfs_pg_open_as_owner(c->data, AUTO_CONF, O_RDONLY, &fd)))
+        return err;
+    if (fsync(fd) != 0)
+        err = pfs_fail_errno(errno, "syncing %s/" AUTO_CONF, c->data);
+    close(fd);
+    return err;
+}
+
+int pfs_pg_values_change(const struct pfs_pg_cluster *c, const char *name, const char *old,
+                         const char *value)
+{
+    struct pfs_buf before;
+    char *after = NULL;
+    size_t len;
+    FILE *to;
+    int err = pfs_pg_config_read(&(struct pfs_pg_config_source){.cluster = c},
+                                 pfs_path("%s/" AUTO_CONF, c->data).s, &before);
+
+    if (err && err != PFS_ENOENT) {
+        pfs_buf_release(&before);
+        return err;
+    }
+    to = open_memstream(&after, &len);
+    if (to && !err)
+        copy_others((char *)before.data, name, old, to);
+    if (to && value)
+        fprintf(to, "%s = '%s'\n", name, pfs_escaped(value, '\'').s);
+    if (!to || fclose(to) != 0)
+        err = pfs_fail(PFS_ENOMEM, "out of memory");
+    else
+        err = value || len != before.len ? replace(c, after) : 0;
+    pfs_buf_release(&before);
+    free(after);
+    return err;
+}

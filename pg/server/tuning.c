@@ -1,0 +1,181 @@
+#include "pg/server/tuning.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/json.h"
+#include "fs/client/client.h"
+#include "pg/server/config_values.h"
+
+enum kind {
+    SWITCH,   /* is better off */
+    IMAGES,   /* the same, but only where page_images.h finds no need */
+    AT_LEAST, /* a number, of which more is as good */
+};
+
+/* docs/guides/tuning.md and pagefs(7) list these, and tests/sh/pg_tune.t compares them. */
+static const struct row {
+    const char *name, *value;
+    enum kind kind;
+    int since; /* the first major version for which it holds */
+    const char *why;
+} rows[] = {
+    {"full_page_writes", "off", IMAGES, 0,
+     "no page is torn here, and nothing else replays its WAL"},
+    {"wal_recycle", "off", SWITCH, 12, "a reused WAL file is no faster here than a new one"},
+    {"wal_init_zero", "off", SWITCH, 12, "filling a WAL file with zeros reserves nothing here"},
+    {"effective_io_concurrency", "32", AT_LEAST, 13, "cold bitmap scans read many pages at once"},
+};
+#define ROWS (sizeof(rows) / sizeof(*rows))
+
+static const char *value_now(const struct row *r, const struct pfs_pg_cluster *c,
+                             const json_t *values)
+{
+    return pfs_pg_value(values, r->name,
+                        r->kind != AT_LEAST      ? "on"
+                        : atoi(c->version) >= 18 ? "16"
+                                                 : "1");
+}
+
+static bool is_good(const struct row *r, const char *value)
+{
+    return r->kind == AT_LEAST ? strtol(value, NULL, 0) >= atol(r->value)
+                               : pfs_pg_value_is_off(value);
+}
+
+/* --- copies ----------------------------------------------------------------------------------- */
+
+/* Postgres takes a dash for an underscore, and this spelling tells our settings from the user's. */
+static struct pfs_path spelled(const struct row *r, const char *value)
+{
+    struct pfs_path text = pfs_path("%s=%s", r->name, value);
+
+    for (char *at = text.s; (at = strchr(at, '_'));)
+        *at = '-';
+    return text;
+}
+
+bool pfs_pg_tuning_has_added(const char *setting)
+{
+    for (const struct row *r = rows; r < rows + ROWS; r++)
+        if (strcmp(setting, spelled(r, r->value).s) == 0 ||
+            (r->kind == IMAGES && strcmp(setting, spelled(r, "on").s) == 0))
+            return true;
+    return false;
+}
+
+static bool is_ours_to_set(const struct row *r, const struct pfs_pg_cluster *c, const json_t *given)
+{
+    return atoi(c->version) >= r->since && !pfs_pg_value(given, r->name, NULL);
+}
+
+/* Switches are added even if the files agree, since these may be the original's, and change. A
+ * configuration that can't be read is left to Postgres, which says what is wrong with it. */
+int pfs_pg_tuning_add(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c,
+                      const struct pfs_pg_settings *given)
+{
+    json_t *line = pfs_pg_values_of_line(given), *values;
+    int err = 0;
+
+    (void)!pfs_pg_values_read(c, NULL, &values);
+    for (const struct row *r = rows; r < rows + ROWS && !err; r++)
+        if (is_ours_to_set(r, c, line) &&
+            (r->kind == SWITCH || (r->kind == AT_LEAST && !is_good(r, value_now(r, c, values)))))
+            err = pfs_pg_settings_add(s, "%s", spelled(r, r->value).s);
+    json_decref(values);
+    json_decref(line);
+    return err;
+}
+
+/* What a copy's configuration says of archives and standbys is about the original. */
+int pfs_pg_tuning_add_images(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c,
+                             const struct pfs_pg_settings *given)
+{
+    json_t *line = pfs_pg_values_of_line(given), *status = NULL;
+    struct pfs_pg_need need = {0};
+    int err = 0;
+
+    (void)!pfs_client_ask_new(c->data, json_pack("{s:s}", "op", "status"), &status);
+    pfs_pg_need_of_storage(c, status, &need);
+    pfs_pg_need_of_receivers(c, line, &need);
+    for (const struct row *r = rows; r < rows + ROWS && !err; r++)
+        if (r->kind == IMAGES && is_ours_to_set(r, c, line) && need.level != PFS_PG_MAYBE_NEEDED)
+            err = pfs_pg_settings_add(s, "%s",
+                                      spelled(r, need.level == PFS_PG_NEEDED ? "on" : r->value).s);
+    json_decref(status);
+    json_decref(line);
+    return err;
+}
+
+/* --- originals -------------------------------------------------------------------------------- */
+
+/* What the user has to do because postgresql.auto.conf isn't the place for it; or "". */
+static const char *obstacle(const struct pfs_pg_cluster *c, const json_t *values,
+                            const char *source)
+{
+    if (strcmp(source, PFS_PG_COMMAND_LINE) == 0)
+        return "its command line decides: start the server with that setting (pg start --set)";
+    if (pfs_pg_has_patroni(c))
+        return "Patroni manages its settings: use patronictl edit-config";
+    if (pfs_pg_value_is_off(pfs_pg_value(values, "allow_alter_system", "on")))
+        return "allow_alter_system is off: set it where the configuration is managed";
+    return "";
+}
+
+static json_t *verdict(const char *state, const char *reason)
+{
+    return json_pack("{s:s, s:o}", "state", state, "reason", pfs_json_text(reason));
+}
+
+/* A value that somebody has set is changed only if it is unsafe, or is the 0 that earlier versions
+ * of our manual advised. */
+static json_t *judge(const struct row *r, const char *value, const char *source,
+                     const struct pfs_pg_need *need)
+{
+    const bool was_advised =
+        r->kind == AT_LEAST && strcmp(value, "0") == 0 && strcmp(source, PFS_PG_COMMAND_LINE) != 0;
+
+    if (r->kind == IMAGES && need->level != PFS_PG_NOT_NEEDED)
+        return verdict(need->level == PFS_PG_NEEDED && is_good(r, value) ? "unsafe" : "kept",
+                       need->why);
+    if (is_good(r, value))
+        return verdict("good", r->why);
+    if (*source && !was_advised)
+        return verdict("kept", pfs_path("set by %s; %s would be faster", source, r->value).s);
+    return verdict("slow", r->why);
+}
+
+json_t *pfs_pg_tuning_advise(const struct pfs_pg_cluster *c, const json_t *values,
+                             const struct pfs_pg_need *need)
+{
+    json_t *list = json_array();
+
+    for (const struct row *r = rows; r < rows + ROWS; r++) {
+        const char *value = value_now(r, c, values), *source = pfs_pg_value_source(values, r->name);
+        json_t *one;
+        bool unsafe;
+
+        if (atoi(c->version) < r->since)
+            continue;
+        one = judge(r, value, source, need);
+        pfs_json_set_text(one, "name", r->name);
+        pfs_json_set_text(one, "value", value);
+        pfs_json_set_text(one, "source", source);
+        unsafe = strcmp(pfs_json_string(one, "state"), "unsafe") == 0;
+        if (unsafe || strcmp(pfs_json_string(one, "state"), "slow") == 0) {
+            pfs_json_set_text(one, "advised", unsafe ? "on" : r->value);
+            pfs_json_set_text(one, "obstacle", obstacle(c, values, source));
+        }
+        json_array_append_new(list, one);
+    }
+    return list;
+}
+
+int pfs_pg_tuning_remove(const struct pfs_pg_cluster *c)
+{
+    int err = 0;
+
+    for (unsigned i = 0; i < ROWS && !err; i++)
+        err = pfs_pg_values_change(c, rows[i].name, rows[i].value, NULL);
+    return err;
+}

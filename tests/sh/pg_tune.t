@@ -1,0 +1,95 @@
+#!/bin/bash
+# Copies get the good settings; `pg tune` applies those that are safe to an original, and takes them
+# back; `status` points to it. tests/unit/test_pg_tuning.c has the cases that need no server.
+# sanitizers: address
+. "$(dirname "$0")/lib.sh"
+need_postgres
+need jq
+
+v=$T/v m=$T/m data=$T/m/branches/main/data
+export PAGEFS_VOLUME=$v
+port=$(free_port) copy_port=$(free_port) replica_port=$(free_port)
+mkvol "$v" && mount_vol "$v" "$m" && pg_init "$data" -N || bail 'no cluster'
+sed -i -E '/^(full_page_writes|wal_recycle|wal_init_zero) /d' "$data/postgresql.conf"
+printf '%s\n' >>"$data/postgresql.conf" "port = $port" 'shared_buffers = 8MB' 'wal_level = logical'
+
+tuned='off off off 32'
+has() { # PORT
+    sql "$1" "select concat_ws(' ', current_setting('full_page_writes'),
+        current_setting('wal_recycle'), current_setting('wal_init_zero'),
+        current_setting('effective_io_concurrency'))"
+}
+images() { pagefs pg tune "$@" --json | jq -r '.settings[0] | "\(.state): \(.reason)"'; }
+start() { quietly pagefs pg start "$@" && adopt "$(head -n1 "$m/branches/$1/data/postmaster.pid")"; }
+senders_are() { test "$(sql "$port" 'select count(*) from pg_stat_replication')" = "$1"; }
+status_ends() { run pagefs status && [[ $out != *'in time'* ]]; }
+status_like() { wait_for 120 status_ends && like "$out" "$@"; }
+
+# ---- a stopped original --------------------------------------------------------------------------
+
+status_like '4 settings would make it faster: pagefs pg tune main -D data -V' 'status points to it'
+says 'wal_recycle +on +set off +a reused.*Nothing was changed' 'the advice' pagefs pg tune
+missing=
+while read -r setting; do
+    for page in docs/guides/tuning.md man/pagefs.7; do
+        grep -qF "$setting" "$(dirname "$0")/../../$page" || missing+="$page: $setting; "
+    done
+done < <(pagefs pg tune --json | jq -r '.settings[] | "\(.name) = \(.advised)"')
+is "$missing" '' '... is that of the manual'
+fails 2 'only config_file' 'other settings are refused' pagefs pg tune --set work_mem=1MB
+ok 'a branch of before' pagefs branch create dev
+says 'next start' 'it is applied' pagefs pg tune --apply
+crash_and_mount "$v" "$m" && start main || bail 'no server'
+is "$(has "$port")" "$tuned" '... and outlasts a crash of the mount'
+wait_for 120 status_ends
+unlike "$out" 'pg tune' 'status is content'
+
+# ---- copies --------------------------------------------------------------------------------------
+
+start dev --port "$copy_port" --set wal_recycle=on || bail 'no copy'
+is "$(has "$copy_port")" 'off on off 32' 'a copy is tuned, unless --set says otherwise'
+not_ok '... and its files are not' grep -q = "$m/branches/dev/data/postgresql.auto.conf"
+sql "$copy_port" "select pg_create_physical_replication_slot('far')" >/dev/null
+status_like 'UNSAFE +full_page_writes is off on dev: the slot far' 'a copy gets a slot'
+tells 1 'command line decides' '... which takes a restart' pagefs pg tune dev --apply
+quietly pagefs pg stop dev && start dev --port "$copy_port"
+is "$(has "$copy_port")" 'on off off 32' '... after which it writes images'
+ok 'it is reset' pagefs branch reset dev --restart
+adopt "$(head -n1 "$m/branches/dev/data/postmaster.pid")"
+is "$(has "$copy_port")" "$tuned" '... and its new start decides again'
+is "$(pagefs psql dev -XAtc 'show effective_io_concurrency')" 32 'psql'
+quietly pagefs pg stop dev --mode immediate
+
+# ---- a running original --------------------------------------------------------------------------
+
+sql "$port" 'alter system reset all' && sql "$port" 'select pg_reload_conf()' >/dev/null
+sql "$port" "select pg_create_logical_replication_slot('rows', 'pgoutput')" >/dev/null
+says 'now off.*reloaded' 'a logical slot is no obstacle' pagefs pg tune --apply
+is "$(has "$port")" "$tuned" '... and the server has the values at once'
+
+quietly pagefs pg replica main --port "$replica_port" &&
+    adopt "$(head -n1 "$m/branches/main-replica/data/postmaster.pid")" &&
+    wait_for 60 senders_are 1 || bail 'no replica'
+like "$(images)" '^kept: .*replica main-replica' 'a replica of pagefs is no danger'
+quietly pagefs pg stop main-replica --mode immediate && wait_for 60 senders_are 0
+
+mkdir "$T/wal"
+spawn "$PGBIN/pg_receivewal" -p "$port" -D "$T/wal" --no-loop 2>/dev/null
+receiver=$!
+wait_for 60 senders_are 1 || bail 'no receiver'
+status_like 'UNSAFE +full_page_writes is off on main: pg_receivewal' 'another receiver is'
+postmaster=$(head -n1 "$data/postmaster.pid")
+kill -STOP "$postmaster"
+says "couldn't be checked in time" "status doesn't wait for a server that hangs" pagefs status
+kill -CONT "$postmaster"
+says 'now on.*new base backup' 'it is taken back' pagefs pg tune --apply
+is "$(has "$port")" 'on off off 32' '... alone'
+end_process KILL "$receiver" && wait_for 60 senders_are 0
+
+sql "$port" 'alter system reset full_page_writes'
+mkdir "$T/outside" && chown postgres "$T/outside"
+sql "$port" "create tablespace outside location '$T/outside'"
+like "$(images)" '^kept: pg_tblspc/[0-9]+ is outside this branch' 'a tablespace elsewhere'
+quietly pagefs pg stop main --mode immediate
+
+done_testing

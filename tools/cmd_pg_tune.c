@@ -1,0 +1,160 @@
+/* pagefs pg tune: shows and applies the settings with which a cluster is faster on pagefs. */
+#include <string.h>
+
+#include "base/json.h"
+#include "fs/client/client.h"
+#include "pg/server/tune.h"
+#include "tools/cli/table.h"
+#include "tools/cmd_pg.h"
+
+static bool is_in(const json_t *setting, const char *state)
+{
+    return strcmp(pfs_json_string(setting, "state"), state) == 0;
+}
+
+static void add_advice(struct cmd_table *t, const json_t *setting, const char *field)
+{
+    const char *value = pfs_json_string(setting, field);
+
+    if (pfs_json_bool(setting, "applied"))
+        cmd_table_text(t, pfs_path("now %s", value).s);
+    else if (*value)
+        cmd_table_text(t,
+                       pfs_path("%sset %s", is_in(setting, "unsafe") ? "UNSAFE: " : "", value).s);
+    else
+        cmd_table_text(t, is_in(setting, "good") ? "good" : "keep");
+}
+
+static void print_consequence(const json_t *setting)
+{
+    const char *name = pfs_json_string(setting, "name");
+
+    if (*pfs_json_string(setting, "obstacle"))
+        printf("Can't set %s: %s.\n", name, pfs_json_string(setting, "obstacle"));
+    else if (!pfs_json_bool(setting, "applied") || strcmp(name, "full_page_writes") != 0)
+        return;
+    else if (is_in(setting, "unsafe"))
+        puts("The WAL written so far has no images of pages: take a new base backup.");
+    else
+        puts(
+            "Turn full_page_writes on again before you add a standby or an archive, and in a base\n"
+            "backup that you restore on another filesystem.");
+}
+
+static void print(const struct pfs_pg_tune *t, bool is_copy)
+{
+    static const struct cmd_column columns[] = {{"SETTING", cmd_table_text_of, "name"},
+                                                {"FOUND", cmd_table_text_of, "value"},
+                                                {"ADVICE", add_advice, "advised"},
+                                                {"WHY", cmd_table_text_of, "reason"},
+                                                {0}};
+    bool applied = false, open = false;
+    const json_t *one;
+    size_t i;
+
+    cmd_table_list(t->settings, columns, false);
+    json_array_foreach(t->settings, i, one)
+    {
+        print_consequence(one);
+        applied |= pfs_json_bool(one, "applied");
+        open |= *pfs_json_string(one, "advised") && !*pfs_json_string(one, "obstacle");
+    }
+    if (applied)
+        puts(t->server.pid ? "The server has reloaded its configuration."
+                           : "The server reads postgresql.auto.conf at its next start.");
+    else if (is_copy && !t->server.pid)
+        puts("This is for a start as the original. A copy is tuned by `pagefs pg start`.");
+    else if (open)
+        puts("Nothing was changed. --apply follows the advice, and needs no restart.");
+}
+
+static int report(char **argv, const struct pfs_pg_place *p, const char *branch,
+                  const struct pfs_pg_tune *t, bool json)
+{
+    if (json)
+        return cmd_print_json(argv,
+                              json_pack("{s:s, s:o, s:b, s:O}", "branch", branch, "data",
+                                        pfs_json_text(t->cluster.data), "running",
+                                        t->server.pid != 0, "settings", t->settings),
+                              false);
+    print(t, strcmp(branch, pfs_pg_place_default(p)) != 0);
+    return CMD_OK;
+}
+
+static int tune(char **argv, const struct cmd_pg_options *o, const char *branch, bool apply)
+{
+    struct pfs_pg_place p = {0};
+    struct pfs_pg_tune t = {0};
+    json_t *status = NULL;
+    int code, err = pfs_pg_place_open(o->volume, &p);
+
+    if (!err)
+        err = pfs_client_ask_new(p.volume, json_pack("{s:s}", "op", "status"), &status);
+    if (!err && !branch)
+        branch = pfs_pg_place_default(&p);
+    if (!err)
+        err = pfs_pg_tune_look(&p, status, branch, &o->pg, &t);
+    if (!err && apply)
+        err = pfs_pg_tune_apply(&t);
+    code = err ? cmd_fail(argv, CMD_FAILED) : report(argv, &p, branch, &t, o->json);
+    if (code == CMD_OK && apply &&
+        pfs_pg_tune_count(&t, "slow") + pfs_pg_tune_count(&t, "unsafe")) {
+        fflush(stdout);
+        pfs_fail(PFS_EPERM, "some settings have to be changed by hand");
+        code = cmd_fail(argv, CMD_FAILED);
+    }
+    json_decref(t.settings);
+    json_decref(status);
+    pfs_pg_place_close(&p);
+    return code;
+}
+
+static int take_config(void *settings, const char *text)
+{
+    return strstr(text, "config_file=") == text
+               ? cmd_pg_take_setting(settings, text)
+               : pfs_fail(PFS_EINVAL, "--set %s: only config_file=PATH can be given here", text);
+}
+
+static int run(const struct cmd *cmd, int argc, char **argv)
+{
+    struct cmd_pg_options o = {0};
+    bool apply = false;
+    const struct pfs_option options[] = {
+        {"volume", 'V', .text = &o.volume},
+        {"pgdata", 'D', .text = &o.pg.pgdata},
+        {"pg-bindir", .text = &o.pg.bindir},
+        {"set", .take = take_config, .ctx = &o.pg.settings},
+        {"apply", .flag = &apply},
+        {"json", 'j', .flag = &o.json},
+        {0},
+    };
+    int code = cmd_options_and_operands(cmd, argc, argv, options, 0, 1, NULL);
+
+    if (code < 0)
+        code = tune(argv, &o, optind < argc ? argv[optind] : NULL, apply);
+    pfs_pg_settings_release(&o.pg.settings);
+    return code;
+}
+
+const struct cmd cmd_pg_tune = {
+    .name = "pg tune",
+    .summary = "show and apply the settings that make Postgres faster here",
+    .usage = "[BRANCH] [--apply] [--json]",
+    .help = "Show which settings would make the cluster on a branch (default: the default\n"
+            "branch) faster, and are safe for it, its standbys and its archive; and which are no\n"
+            "longer safe. Values that you have set stay, unless they are unsafe. Copies get these\n"
+            "settings by themselves.\n"
+            "\n"
+            "      --apply          follow the advice: by ALTER SYSTEM and a reload, or if no\n"
+            "                       server runs, in postgresql.auto.conf\n"
+            "  -j, --json           print the settings as JSON\n"
+            "  -D, --pgdata PATH    the data directory within the branch, if it has several\n"
+            "      --pg-bindir DIR  Postgres's programs, if they aren't Debian's\n"
+            "      --set config_file=PATH\n"
+            "                       the configuration, if it isn't found\n"
+            "  -V, --volume VOLUME  its directory, or any path on a mount of it\n"
+            "\n"
+            "Exit codes: 0 shown or applied, 1 not available or not all applied, 2 wrong usage.\n",
+    .run = run,
+};
