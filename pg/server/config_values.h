@@ -8,8 +8,8 @@
 #define PFS_PG_COMMAND_LINE "the command line"
 
 /* Read c->config with what it includes, then postgresql.auto.conf, then `line`, the settings of a
- * command line, which may be NULL. Ownership: the caller releases *out, which is NULL after an error.
- * Errors: those of pfs_pg_config_read(); PFS_EINVAL includes are nested too deeply. */
+ * command line, which may be NULL. Ownership: the caller releases *out, which is NULL after an
+ * error. Errors: those of pfs_pg_config_read(); PFS_EINVAL includes are nested too deeply. */
 int pfs_pg_values_read(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *line,
                        json_t **out) PFS_MUST_USE;
 /* Only those of a command line. Ownership: the caller's. */

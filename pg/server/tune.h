@@ -1,4 +1,4 @@
-/* Finds out which of the settings in tuning.h suit a cluster, running or stopped, and applies them. */
+/* Finds the settings in tuning.h that suit a cluster, running or stopped, and applies them. */
 #ifndef PFS_PG_SERVER_TUNE_H
 #define PFS_PG_SERVER_TUNE_H
 
@@ -16,8 +16,8 @@ struct pfs_pg_tune {
 int pfs_pg_tune_look(const struct pfs_pg_place *p, const json_t *status, const char *branch,
                      const struct pfs_pg_options *o, struct pfs_pg_tune *out) PFS_MUST_USE;
 
-/* Set what is advised and has no obstacle, and mark it as "applied". A running server has the values
- * when this returns. Errors: PFS_EIO the server refuses; those of writing. */
+/* Set what is advised and has no obstacle, and mark it as "applied". A running server has the
+ * values when this returns. Errors: PFS_EIO the server refuses; those of writing. */
 int pfs_pg_tune_apply(struct pfs_pg_tune *t) PFS_MUST_USE;
 
 /* How many settings are in this state, and haven't been applied. */

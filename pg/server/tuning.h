@@ -1,6 +1,6 @@
 /* The settings with which Postgres is faster on pagefs. One table serves copies, which get them on
  * their command line, and `pg tune` and `status`, which advise them for an original (tune.h). A
- * command line isn't part of a branch, so whatever becomes of a copy's files doesn't inherit them. */
+ * command line isn't part of a branch, so a copy that is promoted or exported loses them. */
 #ifndef PFS_PG_SERVER_TUNING_H
 #define PFS_PG_SERVER_TUNING_H
 

@@ -1,5 +1,6 @@
 /* The input is a configuration file of Postgres, which is copied as settings and as rules, and
- * read for its values. It may refer to itself as `in`, and to a file `a`. Slashes are replaced, so it reaches no others. */
+ * read for its values. It may refer to itself as `in`, and to a file `a`. Slashes are replaced, so
+ * it reaches no others. */
 #include <ftw.h>
 #include <stdint.h>
 #include <stdlib.h>

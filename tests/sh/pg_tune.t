@@ -19,8 +19,9 @@ has() { # PORT
         current_setting('wal_recycle'), current_setting('wal_init_zero'),
         current_setting('effective_io_concurrency'))"
 }
-images() { pagefs pg tune "$@" --json | jq -r '.settings[0] | "\(.state): \(.reason)"'; }
-start() { quietly pagefs pg start "$@" && adopt "$(head -n1 "$m/branches/$1/data/postmaster.pid")"; }
+images() { pagefs pg tune --json | jq -r '.settings[0] | "\(.state): \(.reason)"'; }
+adopt_server() { adopt "$(head -n1 "$m/branches/$1/data/postmaster.pid")"; }
+start() { quietly pagefs pg start "$@" && adopt_server "$1"; }
 senders_are() { test "$(sql "$port" 'select count(*) from pg_stat_replication')" = "$1"; }
 status_ends() { run pagefs status && [[ $out != *'in time'* ]]; }
 status_like() { wait_for 120 status_ends && like "$out" "$@"; }
@@ -55,7 +56,7 @@ tells 1 'command line decides' '... which takes a restart' pagefs pg tune dev --
 quietly pagefs pg stop dev && start dev --port "$copy_port"
 is "$(has "$copy_port")" 'on off off 32' '... after which it writes images'
 ok 'it is reset' pagefs branch reset dev --restart
-adopt "$(head -n1 "$m/branches/dev/data/postmaster.pid")"
+adopt_server dev
 is "$(has "$copy_port")" "$tuned" '... and its new start decides again'
 is "$(pagefs psql dev -XAtc 'show effective_io_concurrency')" 32 'psql'
 quietly pagefs pg stop dev --mode immediate
@@ -68,8 +69,7 @@ says 'now off.*reloaded' 'a logical slot is no obstacle' pagefs pg tune --apply
 is "$(has "$port")" "$tuned" '... and the server has the values at once'
 
 quietly pagefs pg replica main --port "$replica_port" &&
-    adopt "$(head -n1 "$m/branches/main-replica/data/postmaster.pid")" &&
-    wait_for 60 senders_are 1 || bail 'no replica'
+    adopt_server main-replica && wait_for 60 senders_are 1 || bail 'no replica'
 like "$(images)" '^kept: .*replica main-replica' 'a replica of pagefs is no danger'
 quietly pagefs pg stop main-replica --mode immediate && wait_for 60 senders_are 0
 
