@@ -96,7 +96,7 @@ static const char help[] =
     "          metrics=HOST:PORT     serve /metrics for Prometheus, and /health\n"
     "          log=FILE              append the log to FILE instead of sending it to syslog\n"
     "          threads=N, spin=US, idle=S, memtable=MIB, block_cache=MIB, flush_journal=MIB,\n"
-    "          noawake, nouring, pool=MIN-MAX, pool_idle=S   see mount.pagefs(8)\n"
+    "          noawake, nopriority, nouring, pool=MIN-MAX, pool_idle=S   see mount.pagefs(8)\n"
     "        and those of mount(8): dev, suid, exec, sync, dirsync, their opposites, ...\n"
     "  --help, --version\n";
 

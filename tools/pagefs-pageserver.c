@@ -7,6 +7,7 @@
 #include "base/daemon.h"
 #include "base/log.h"
 #include "base/options.h"
+#include "base/priority.h"
 #include "base/process.h"
 #include "fs/api/api.h"
 #include "fs/api/control_socket.h"
@@ -165,8 +166,11 @@ static int run(const struct pfs_mount_options *opt)
         return err;
     err = pfs_stop_signals_start(&signals, node);
     if (!err) {
+        if (!opt->no_priority)
+            pfs_priority_start();
         while ((err = take_turn(node)) == PFS_EFENCED && opt->standby)
             pfs_log_warn("pageserver", "%s; this one stands by now", pfs_err_message());
+        pfs_priority_stop();
         pfs_stop_signals_end(&signals);
     }
     (void)pfs_node_close(node);

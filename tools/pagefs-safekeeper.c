@@ -11,6 +11,7 @@
 #include "base/err.h"
 #include "base/log.h"
 #include "base/options.h"
+#include "base/priority.h"
 #include "base/process.h"
 #include "base/program_version.h"
 #include "base/settings.h"
@@ -34,6 +35,7 @@ static const char help[] =
     "  --reserve SIZE       refuse appends while less disk space is free (1G)\n"
     "  --trim               drop journal that is in layers in object storage\n"
     "  --metrics HOST:PORT  /metrics for Prometheus and /health, over plain HTTP\n"
+    "  --no-priority        don't run ahead of other programs while the CPUs are busy\n"
     "  --config FILE        options as lines NAME = VALUE\n"
     "  -v, --verbose        log more\n"
     "  --help, --version\n"
@@ -56,7 +58,7 @@ static struct {
     /* The last data directory in the file or the environment: its value, and as it is written. */
     const char *data_dir_value, *data_dir_text;
     const char *metrics, *config;
-    bool trim, verbose;
+    bool trim, no_priority, verbose;
 } settings = {.sk = {.listen = "127.0.0.1:5454", .reserve_bytes = RESERVE, .version = PFS_VERSION}};
 
 /* Each row is an option, a variable of the environment and a key of the file. */
@@ -72,6 +74,7 @@ static const struct pfs_option options[] = {
     {"reserve", .size = &settings.sk.reserve_bytes},
     {"trim", .flag = &settings.trim},
     {"metrics", .text = &settings.metrics},
+    {"no-priority", .flag = &settings.no_priority},
     {"config", .text = &settings.config},
     {"verbose", 'v', .flag = &settings.verbose},
     {0},
@@ -242,7 +245,10 @@ static int serve(void)
         pfs_log_info("safekeeper", "listens at %s%s%s", pfs_safekeeper_address(running),
                      http ? ", metrics at " : "", http ? pfs_metrics_http_address(http) : "");
         pfs_process_notify("READY=1");
+        if (!settings.no_priority)
+            pfs_priority_start();
         err = pfs_safekeeper_run(running);
+        pfs_priority_stop();
         pfs_process_notify("STOPPING=1");
     }
     pfs_metrics_http_stop(http);

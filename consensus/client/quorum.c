@@ -15,6 +15,7 @@
 #include "base/backoff.h"
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "base/priority.h"
 #include "base/problems.h"
 #include "base/thread.h"
 #include "consensus/client/quorum_impl.h"
@@ -178,6 +179,7 @@ static void drive_or_rest(struct pfs_quorum *q)
     } else if (!atomic_load(&q->wanted) && now_ns - q->waited_ns < PFS_QUORUM_LEASE_NS) {
         rest(q, q->waited_ns + PFS_QUORUM_LEASE_NS);
     } else {
+        pfs_priority_urgent();
         pfs_quorum_drive(q, NULL);
         (void)pfs_quorum_pass_on(q);
     }

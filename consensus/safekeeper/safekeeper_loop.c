@@ -5,6 +5,7 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/priority.h"
 #include "consensus/safekeeper/safekeeper_impl.h"
 
 /* A tick is made in the first turn after TICK_MS, so it usually shares the wake-up for a writer's
@@ -133,6 +134,7 @@ int pfs_safekeeper_run(struct pfs_safekeeper *sk)
         const int timeout_ms = until_ms ? DRAIN_STEP : pfs_timeout_ms(pfs_mono_ms(), due_ms);
         const int n = pfs_poller_wait(&sk->poller, timeout_ms, tags);
 
+        pfs_priority_urgent();
         err = n < 0 ? n : 0;
         due_ms = turn(sk, tags, n);
         /* What arrives from now on needs no answer: the sender uses the other safekeepers. */

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/metrics.h"
+#include "base/priority.h"
 #include "consensus/safekeeper/safekeeper_impl.h"
 
 #define PREFIX     "pagefs_safekeeper_"
@@ -158,6 +159,8 @@ static void disk(FILE *f, struct pfs_safekeeper *sk)
     uint64_t damaged = 0;
 
     sk_table_each(sk, count_damaged, &damaged);
+    one(f, "priority_raised_total", PFS_COUNTER,
+        "Periods of 50 ms with raised priority, for busy CPUs.", pfs_priority_stats().raised);
     one(f, "branches", PFS_GAUGE, "Branches on this safekeeper.", sk->n_branches);
     one(f, "branches_open", PFS_GAUGE, "Branches that are in use.", sk->n_open);
     one(f, "branches_out_of_service", PFS_GAUGE, "Branches that can't be opened.", damaged);

@@ -3,6 +3,7 @@
  * there are always threads for syncs. */
 #include <assert.h>
 
+#include "base/priority.h"
 #include "base/thread.h"
 #include "consensus/safekeeper/safekeeper_impl.h"
 
@@ -37,6 +38,8 @@ static void run(struct sk_work *work, enum sk_kind kind, struct sk_job *job)
     work->running[kind] = job;
     work->n_running[kind]++;
     pthread_mutex_unlock(&work->mu);
+    if (kind == SK_SYNC)
+        pfs_priority_urgent();
     job->run(job);
     pthread_mutex_lock(&work->mu);
     work->n_running[kind]--;

@@ -28,6 +28,10 @@ struct group {
 static const struct group groups[] = {
     {PREFIX "memory_", TABLE(ROW("rss_bytes", PFS_GAUGE, "memory of the process")),
      .path = {"memory"}},
+    {PREFIX "priority_",
+     TABLE(ROW("raised", PFS_COUNTER, "periods of 50 ms with raised priority, for busy CPUs"),
+           ROW("limited", PFS_COUNTER, "periods in which a thread was over its share of CPU")),
+     .path = {"priority"}},
     {PREFIX "supervisor_",
      TABLE(ROW("restarts", PFS_COUNTER, "processes that were replaced"),
            ROW("crashes", PFS_COUNTER, "processes that died")),

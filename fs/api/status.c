@@ -5,6 +5,7 @@
 
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/priority.h"
 #include "base/problems.h"
 #include "base/program_version.h"
 #include "fs/node/member_change.h"
@@ -119,6 +120,17 @@ static json_t *memory_json(void)
     return j;
 }
 
+static json_t *priority_json(void)
+{
+    const struct pfs_priority_stats s = pfs_priority_stats();
+    json_t *j = json_object();
+
+    pfs_json_set_text(j, "level", s.level);
+    pfs_json_set_uint(j, "raised", s.raised);
+    pfs_json_set_uint(j, "limited", s.limited);
+    return j;
+}
+
 static json_t *home_json(const struct pfs_remote_stats *s)
 {
     json_t *j = json_object();
@@ -168,6 +180,7 @@ json_t *pfs_status_json(struct pfs_node *node)
     pfs_json_set_uint(j, "started_s", node->started_wall_ns / PFS_NS_PER_S);
     pfs_json_set_uint(j, "uptime_s", (pfs_mono_ns() - node->started_mono_ns) / PFS_NS_PER_S);
     json_object_set_new(j, "memory", memory_json());
+    json_object_set_new(j, "priority", priority_json());
     node->frontend->status(node->frontend_ctx, j);
     node->frontend->check_health(node->frontend_ctx);
     pfs_problems_each(node->problems, add_problem, problems);

@@ -15,6 +15,7 @@
 #include "base/cpu_latency.h"
 #include "base/epoch.h"
 #include "base/log.h"
+#include "base/priority.h"
 #include "base/thread.h"
 #include "fs/mount/fuse_wire.h"
 #include "fs/mount/request_slot.h"
@@ -213,7 +214,8 @@ ssize_t pfs_loop_read(int fd, void *buf, size_t size)
         n = try_read(w, fd, buf, size);
         if (n >= 0 || errno != EAGAIN)
             return n;
-        if (w->loop->spin_ns && (w->spin_won >= SPIN_PAYS || ++w->slept >= SPIN_RETRY)) {
+        if (w->loop->spin_ns && !pfs_priority_is_pressed() &&
+            (w->spin_won >= SPIN_PAYS || ++w->slept >= SPIN_RETRY)) {
             n = spin(w, fd, buf, size);
             if (n >= 0 || errno != EAGAIN)
                 return n;
@@ -232,6 +234,7 @@ static void serve_one(struct worker *w, struct fuse_buf *buf)
     int n = fuse_session_receive_buf(w->loop->se, buf);
 
     if (n > 0) {
+        pfs_priority_urgent();
         pfs_blocking_expect(w->has_turn ? hand_on : NULL, w);
         pfs_epoch_begin();
         fuse_session_process_buf(w->loop->se, buf);

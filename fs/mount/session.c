@@ -10,6 +10,7 @@
 
 #include "base/daemon.h"
 #include "base/log.h"
+#include "base/priority.h"
 #include "base/thread.h"
 #include "fs/api/api.h"
 #include "fs/api/control_socket.h"
@@ -323,7 +324,10 @@ int pfs_mount_run(const struct pfs_mount_options *opt, pfs_mount_ready_cb *ready
     if (!err)
         err = pfs_stop_signals_start(&signals, m.node);
     if (!err) {
+        if (!opt->no_priority)
+            pfs_priority_start();
         err = run(&m, ready, ctx);
+        pfs_priority_stop();
         pfs_stop_signals_end(&signals);
     }
     pfs_invalidator_stop();

@@ -13,6 +13,7 @@
 #include "base/blocking.h"
 #include "base/epoch.h"
 #include "base/log.h"
+#include "base/priority.h"
 #include "base/thread.h"
 #include "fs/mount/fuse_wire.h"
 #include "fs/mount/handover.h"
@@ -186,6 +187,7 @@ static void handle(struct entry *e)
     if (is_long_read(h) != e->away)
         place(e, !e->away);
     e->queue->idle--;
+    pfs_priority_urgent();
     pfs_cpu_latency_request(e->queue->u->latency);
     pfs_wire_take(request, buf.size, sizeof(e->bytes) - PAYLOAD_AT + head_len);
     pfs_blocking_expect(about_to_block, e->queue);

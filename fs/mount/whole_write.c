@@ -4,7 +4,6 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <limits.h>
-#include <sched.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdbool.h>
@@ -19,6 +18,7 @@
 #include "base/bytes.h"
 #include "base/epoch.h"
 #include "base/log.h"
+#include "base/priority.h"
 
 #define YIELDS     200 /* looks at a running caller before there are pauses between them */
 #define PAUSE_NS   500000
@@ -123,7 +123,7 @@ static ssize_t await_sleep(const struct pfs_write_part *part, char *text, size_t
     for (unsigned i = 0; i < YIELDS && is_running(text); i++) {
         if (i == 0)
             pfs_blocking();
-        sched_yield();
+        pfs_priority_yield();
         n = read_syscall(part->pid, text, size);
     }
     if (!is_running(text))

@@ -196,6 +196,7 @@ static const struct row rows[] = {
     {"spin", DURATION, AT(spin_us), .unit_ns = 1000, .max = SPIN_MAX_US},
     {"noxattr", FLAG, AT(no_xattr), .opposite = "xattr"},
     {"noawake", FLAG, AT(no_awake), .opposite = "awake"},
+    {"nopriority", FLAG, AT(no_priority), .opposite = "priority"},
     {"nouring", FLAG, AT(no_uring), .opposite = "uring"},
     {"idle", DURATION, AT(idle_s), SECONDS(IDLE_MAX_S)},
     {"pool", OWN, .parse = parse_pool, .print = print_pool},

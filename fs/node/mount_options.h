@@ -71,6 +71,7 @@ struct pfs_mount_options {
     unsigned threads;           /* maximum number of threads that answer requests */
     unsigned spin_us;           /* how long an idle reader polls before it sleeps; 0: not at all */
     bool no_awake;              /* let idle CPUs halt (cpu_latency.h) */
+    bool no_priority;           /* never raise the threads that answer (base/priority.h) */
     bool no_uring;              /* use /dev/fuse even if the kernel offers io_uring (uring.h) */
     unsigned idle_s;            /* close a branch or view after it was unused for so long */
     size_t memtable_bytes;      /* 0: the store's default; also for the next two */

@@ -15,6 +15,7 @@
 #include "base/clock.h"
 #include "base/idle_sockets.h"
 #include "base/log.h"
+#include "base/priority.h"
 #include "base/thread.h"
 #include "consensus/link/conn.h"
 #include "fs/serve/answers.h"
@@ -73,6 +74,7 @@ static void serve_call(struct client *c, const struct pfs_segment_id *whose,
     struct pfs_message reply = {
         .type = PFS_MSG_ANSWER, .from = {.id = 1}, .to = {.id = 1}, .term = m->term};
 
+    pfs_priority_urgent();
     c->answerer.ending = c->drain_until_ms != 0;
     if (pfs_answerer_call(&c->answerer, whose->branch, m->data, m->data_len))
         c->server->refused_calls++;

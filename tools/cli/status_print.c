@@ -68,6 +68,8 @@ static void print_mount(const json_t *j)
     printf("options    %s\n", string(j, "options"));
     if (has(j, "log"))
         printf("log        %s\n", string(j, "log"));
+    if (has(j, "priority"))
+        printf("priority   %s\n", string(json_object_get(j, "priority"), "level"));
     if (has(memory, "rss_bytes"))
         printf("memory     %s, peak %s\n", pfs_bytes(pfs_json_uint(memory, "rss_bytes")).s,
                pfs_bytes(pfs_json_uint(memory, "peak_rss_bytes")).s);

@@ -1,0 +1,365 @@
+#include "base/priority.h"
+
+#include <fcntl.h>
+#include <inttypes.h>
+#include <sched.h>
+#include <semaphore.h>
+#include <signal.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <sys/resource.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "base/log.h"
+#include "base/thread.h"
+
+#define LOOK_CALLS 8                  /* a thread looks at its waits after so many requests, */
+#define LOOK_NS    UINT64_C(20000000) /* but not more often than this */
+
+/* Pressure is so much waiting in all, and so much each time. Waking an idle CPU takes less. */
+#define PRESSED_NS      UINT64_C(10000000)
+#define PRESSED_EACH_NS UINT64_C(200000)
+
+#define SLICE_NS     100000 /* the shortest that the kernel accepts */
+#define YIELD_NS     20000
+#define IDLE_PERIODS 5 /* without any work, after which the pressure doesn't matter any more */
+
+enum { URGENT_RANK = 1, GOVERNOR_RANK = 2 }; /* the two lowest priorities of SCHED_FIFO */
+
+/* The argument of sched_setattr(2), for which glibc before 2.41 has no function. */
+struct attributes {
+    uint32_t size, policy;
+    uint64_t flags;
+    int32_t nice;
+    uint32_t priority;
+    uint64_t runtime_ns, deadline_ns, period_ns;
+};
+#define FLAG_RESET_ON_FORK 1
+
+/* An urgent thread. It leaves the list before it ends, so a listed id is never another's. */
+struct urgent {
+    struct urgent *next, **prev; /* guarded by mu, like the next five */
+    pid_t id;
+    clockid_t clock;
+    enum pfs_priority level;
+    uint64_t cpu_ns, debt_ns;
+
+    bool joined; /* its own, like the rest */
+    unsigned calls;
+    uint64_t looked_ns;
+    struct pfs_cpu_waits waits;
+};
+
+static _Thread_local struct urgent self;
+
+static struct {
+    pthread_t thread;
+    pthread_key_t key; /* its destructor takes a thread off the list */
+    pthread_mutex_t mu;
+    sem_t wake; /* a condition variable has a lock inside, which passes no priority on */
+    struct urgent *threads;    /* guarded by mu, like the next two */
+    uint64_t left_ns;          /* CPU time of threads that have ended, not yet charged */
+    enum pfs_priority granted; /* the level of a thread without debts, at this moment */
+    atomic_bool stop;
+    _Atomic uint64_t until_ns; /* the end of the pressure; written under mu */
+    _Atomic enum pfs_priority level;
+    _Atomic uint64_t periods, limited;
+} governor;
+
+/* --- rules ------------------------------------------------------------------------------------ */
+
+bool pfs_priority_shows_pressure(struct pfs_cpu_waits *since, struct pfs_cpu_waits now)
+{
+    const uint64_t ns = now.ns - since->ns, allowed_ns = (now.runs - since->runs) * PRESSED_EACH_NS;
+
+    if (ns < PRESSED_NS && allowed_ns < PRESSED_NS)
+        return false;
+    *since = now;
+    return ns >= allowed_ns;
+}
+
+bool pfs_priority_charge(uint64_t *debt_ns, uint64_t used_ns, unsigned cpus)
+{
+    const uint64_t share_ns = cpus * PFS_PRIORITY_PERIOD_NS / 2, owed_ns = *debt_ns + used_ns;
+
+    *debt_ns = owed_ns > share_ns ? owed_ns - share_ns : 0;
+    return *debt_ns == 0;
+}
+
+/* --- the kernel ------------------------------------------------------------------------------- */
+
+/* Not by sched_setattr(), which systemd's RestrictRealtime= doesn't notice. */
+static bool set_realtime(pid_t id, int rank)
+{
+    return sched_setscheduler(id, SCHED_FIFO | SCHED_RESET_ON_FORK,
+                              &(struct sched_param){.sched_priority = rank}) == 0;
+}
+
+/* slice_ns 0: the default. Older kernels ignore it. */
+static void set_ordinary(pid_t id, uint64_t slice_ns)
+{
+    const struct attributes a = {.size = sizeof(a),
+                                 .policy = SCHED_OTHER,
+                                 .flags = FLAG_RESET_ON_FORK,
+                                 .nice = getpriority(PRIO_PROCESS, (id_t)id),
+                                 .runtime_ns = slice_ns};
+
+    if (syscall(SYS_sched_setattr, id, &a, 0) != 0) /* a filter may refuse that call */
+        (void)sched_setscheduler(id, SCHED_OTHER | SCHED_RESET_ON_FORK, &(struct sched_param){0});
+}
+
+/* Called with mu. */
+static void set_level(struct urgent *u, enum pfs_priority level)
+{
+    if (level == u->level)
+        return;
+    u->level = level;
+    if (level != PFS_PRIORITY_REALTIME || !set_realtime(u->id, URGENT_RANK))
+        set_ordinary(u->id, level == PFS_PRIORITY_NORMAL ? 0 : SLICE_NS);
+}
+
+/* The thread's CPU time since the last call. Called with mu. */
+static uint64_t take_used_ns(struct urgent *u)
+{
+    const uint64_t before_ns = u->cpu_ns;
+    struct timespec ts;
+
+    if (clock_gettime(u->clock, &ts) == 0)
+        u->cpu_ns = pfs_ns_of_timespec(&ts);
+    return u->cpu_ns - before_ns;
+}
+
+static bool read_waits(struct pfs_cpu_waits *out)
+{
+    const int fd = open("/proc/thread-self/schedstat", O_RDONLY | O_CLOEXEC);
+    char text[80] = "";
+
+    if (fd < 0)
+        return false;
+    (void)!read(fd, text, sizeof(text) - 1);
+    close(fd);
+    return sscanf(text, "%*s %" SCNu64 " %" SCNu64, &out->ns, &out->runs) == 2;
+}
+
+static unsigned count_cpus(void)
+{
+    cpu_set_t cpus;
+
+    return sched_getaffinity(0, sizeof(cpus), &cpus) == 0 ? (unsigned)CPU_COUNT(&cpus) : 1;
+}
+
+/* --- the thread "priority"; all but run() is called with mu ----------------------------------- */
+
+/* Give all threads this level, except that those with debts don't become real-time. */
+static void grant(enum pfs_priority level)
+{
+    governor.granted = level;
+    for (struct urgent *u = governor.threads; u; u = u->next)
+        set_level(u,
+                  level == PFS_PRIORITY_REALTIME && u->debt_ns ? PFS_PRIORITY_SHORT_SLICE : level);
+}
+
+/* Charge each thread, and all together, for the last period. Returns what they have used. */
+static uint64_t charge_all(uint64_t *debt_ns, unsigned cpus)
+{
+    uint64_t all_ns = governor.left_ns;
+    bool within = true;
+
+    governor.left_ns = 0;
+    for (struct urgent *u = governor.threads; u; u = u->next) {
+        const uint64_t used_ns = take_used_ns(u);
+
+        within &= pfs_priority_charge(&u->debt_ns, used_ns, 1);
+        all_ns += used_ns;
+    }
+    within &= pfs_priority_charge(debt_ns, all_ns, cpus);
+    governor.limited += !within;
+    return all_ns;
+}
+
+static void sleep_until(uint64_t ns)
+{
+    const struct timespec until = pfs_timespec_of_ns(ns);
+
+    while (!governor.stop && pfs_mono_ns() < ns) {
+        pthread_mutex_unlock(&governor.mu);
+        (void)sem_clockwait(&governor.wake, CLOCK_MONOTONIC, &until);
+        pthread_mutex_lock(&governor.mu);
+    }
+}
+
+/* Raise the urgent threads for as long as the pressure lasts. */
+static void govern(uint64_t *debt_ns)
+{
+    const enum pfs_priority best =
+        set_realtime(0, GOVERNOR_RANK) ? PFS_PRIORITY_REALTIME : PFS_PRIORITY_SHORT_SLICE;
+    const unsigned cpus = count_cpus();
+    unsigned idle = 0;
+
+    for (struct urgent *u = governor.threads; u; u = u->next)
+        (void)take_used_ns(u);
+    governor.left_ns = 0;
+    governor.level = best;
+    while (!governor.stop && idle < IDLE_PERIODS && pfs_mono_ns() < governor.until_ns) {
+        const uint64_t now_ns = pfs_mono_ns();
+        const uint64_t end_ns = now_ns - now_ns % PFS_PRIORITY_PERIOD_NS + PFS_PRIORITY_PERIOD_NS;
+
+        if (*debt_ns == 0 && now_ns < end_ns - PFS_PRIORITY_REST_NS) {
+            grant(best);
+            sleep_until(end_ns - PFS_PRIORITY_REST_NS);
+        }
+        grant(PFS_PRIORITY_SHORT_SLICE);
+        sleep_until(end_ns);
+        idle = charge_all(debt_ns, cpus) ? 0 : idle + 1;
+        governor.periods++;
+    }
+    grant(PFS_PRIORITY_NORMAL);
+    governor.until_ns = 0;
+    governor.level = PFS_PRIORITY_NORMAL;
+    set_ordinary(0, 0); /* a process with a real-time thread can't be moved to every cgroup */
+}
+
+static void *run(void *arg)
+{
+    uint64_t debt_ns = 0;
+
+    while (!governor.stop) {
+        (void)sem_wait(&governor.wake);
+        pthread_mutex_lock(&governor.mu);
+        if (governor.until_ns)
+            govern(&debt_ns);
+        pthread_mutex_unlock(&governor.mu);
+    }
+    return arg;
+}
+
+/* --- urgent threads --------------------------------------------------------------------------- */
+
+static void join(struct urgent *u)
+{
+    u->joined = true;
+    if (pthread_getcpuclockid(pthread_self(), &u->clock) || pthread_setspecific(governor.key, u))
+        return;
+    pthread_mutex_lock(&governor.mu);
+    u->id = gettid();
+    u->level = PFS_PRIORITY_NORMAL;
+    u->next = governor.threads;
+    u->prev = &governor.threads;
+    if (u->next)
+        u->next->prev = &u->next;
+    governor.threads = u;
+    (void)take_used_ns(u);
+    set_level(u, governor.granted);
+    pthread_mutex_unlock(&governor.mu);
+}
+
+static void leave(void *arg)
+{
+    struct urgent *u = arg;
+
+    pthread_mutex_lock(&governor.mu);
+    set_level(u, PFS_PRIORITY_NORMAL);
+    governor.left_ns += take_used_ns(u);
+    *u->prev = u->next;
+    if (u->next)
+        u->next->prev = u->prev;
+    pthread_mutex_unlock(&governor.mu);
+}
+
+void pfs_priority_press(void)
+{
+    if (governor.level == PFS_PRIORITY_OFF)
+        return;
+    pthread_mutex_lock(&governor.mu);
+    if (!governor.until_ns)
+        sem_post(&governor.wake);
+    governor.until_ns = pfs_mono_ns() + PFS_PRIORITY_HOLD_NS;
+    pthread_mutex_unlock(&governor.mu);
+}
+
+void pfs_priority_urgent(void)
+{
+    struct urgent *u = &self;
+    struct pfs_cpu_waits waits;
+
+    if (governor.level == PFS_PRIORITY_OFF)
+        return;
+    if (!u->joined)
+        join(u);
+    if (++u->calls % LOOK_CALLS != 0 || pfs_mono_ns() - u->looked_ns < LOOK_NS)
+        return;
+    u->looked_ns = pfs_mono_ns();
+    if (read_waits(&waits) && pfs_priority_shows_pressure(&u->waits, waits))
+        pfs_priority_press();
+}
+
+bool pfs_priority_is_pressed(void)
+{
+    return governor.until_ns != 0;
+}
+
+void pfs_priority_yield(void)
+{
+    if (pfs_priority_is_pressed())
+        nanosleep(&(struct timespec){.tv_nsec = YIELD_NS}, NULL);
+    else
+        sched_yield();
+}
+
+/* --- the process ------------------------------------------------------------------------------ */
+
+static bool usable;
+
+static void init(void)
+{
+    pthread_mutexattr_t attr;
+
+    pthread_mutexattr_init(&attr);
+    usable = pthread_mutexattr_setprotocol(&attr, PTHREAD_PRIO_INHERIT) == 0 &&
+             pthread_mutex_init(&governor.mu, &attr) == 0 && sem_init(&governor.wake, 0, 0) == 0 &&
+             pthread_key_create(&governor.key, leave) == 0;
+    pthread_mutexattr_destroy(&attr);
+}
+
+void pfs_priority_start(void)
+{
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    sigset_t all, before;
+
+    pthread_once(&once, init);
+    if (!usable || (sched_getscheduler(0) & ~SCHED_RESET_ON_FORK) != SCHED_OTHER ||
+        getpriority(PRIO_PROCESS, 0) != 0)
+        return;
+    pthread_mutex_lock(&governor.mu);
+    governor.stop = false;
+    governor.granted = PFS_PRIORITY_NORMAL;
+    pthread_mutex_unlock(&governor.mu);
+    sigfillset(&all);
+    pthread_sigmask(SIG_SETMASK, &all, &before);
+    if (pfs_thread_start(&governor.thread, "priority", run, NULL) == 0)
+        governor.level = PFS_PRIORITY_NORMAL;
+    else
+        pfs_log_warn("priority", "%s; requests may be slow on busy CPUs", pfs_err_message());
+    pthread_sigmask(SIG_SETMASK, &before, NULL);
+}
+
+void pfs_priority_stop(void)
+{
+    if (governor.level == PFS_PRIORITY_OFF)
+        return;
+    governor.stop = true;
+    sem_post(&governor.wake);
+    pthread_join(governor.thread, NULL);
+    governor.level = PFS_PRIORITY_OFF;
+    governor.until_ns = 0;
+}
+
+struct pfs_priority_stats pfs_priority_stats(void)
+{
+    static const char *const names[] = {"off", "normal", "short-slice", "realtime"};
+
+    return (struct pfs_priority_stats){
+        .level = names[governor.level], .raised = governor.periods, .limited = governor.limited};
+}

@@ -1,0 +1,76 @@
+/* Lets the threads that answer requests run first while the CPUs are busy.
+ *
+ * A request wakes such an *urgent* thread, and its caller waits. Beside threads that want a CPU all
+ * the time, the kernel may let it wait for the next tick: milliseconds, for a request that takes
+ * microseconds. Urgent threads notice this *pressure* by their own waiting time in /proc. For the
+ * next PFS_PRIORITY_HOLD_NS, a thread named "priority" then raises them: to SCHED_FIFO where the
+ * process may do that, and otherwise to a short time slice, with which Linux 6.12 and later run a
+ * thread sooner, but not longer. (A nice value wouldn't do: it counts only within the process's
+ * cgroup or autogroup.) Without pressure nothing is changed.
+ *
+ * Invariants. They rest only on the thread "priority", which outranks those that it raises, calls
+ * nothing but the kernel, and takes one lock, whose holder inherits its priority. So they hold
+ * whatever an urgent thread does, and whether or not the kernel throttles real-time threads.
+ * 1. In the last PFS_PRIORITY_REST_NS of each period, no thread is real-time. Periods are counted
+ *    by the machine's clock, so all processes rest together, however many there are.
+ * 2. A thread that has used more than half of a CPU isn't real-time until its average is back at
+ *    that. The same goes for all urgent threads together, and half of the process's CPUs.
+ * 3. Threads and processes that an urgent thread starts inherit nothing.
+ *
+ * Threads: any, but for start and stop. */
+#ifndef PFS_BASE_PRIORITY_H
+#define PFS_BASE_PRIORITY_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#define PFS_PRIORITY_PERIOD_NS UINT64_C(50000000)
+#define PFS_PRIORITY_REST_NS   UINT64_C(5000000)
+#define PFS_PRIORITY_HOLD_NS   UINT64_C(2000000000)
+
+enum pfs_priority {
+    PFS_PRIORITY_OFF,
+    PFS_PRIORITY_NORMAL, /* there is no pressure */
+    PFS_PRIORITY_SHORT_SLICE,
+    PFS_PRIORITY_REALTIME
+};
+
+/* Turn this on for the process, and off again. It stays off if the process was started with a nice
+ * value or a scheduling policy, or if no thread can be started. */
+void pfs_priority_start(void);
+void pfs_priority_stop(void);
+
+/* Make the calling thread an urgent one until it ends. Call this for each request; most calls make
+ * no system call. */
+void pfs_priority_urgent(void);
+
+/* Act as if an urgent thread had just noticed pressure. */
+void pfs_priority_press(void);
+
+/* Whether there is pressure. Urgent threads must not poll then: they would lose their CPU for a
+ * whole time slice, or keep it from the thread that they wait for. */
+bool pfs_priority_is_pressed(void);
+/* Let another thread run for a moment: sched_yield(), or under pressure a short sleep. */
+void pfs_priority_yield(void);
+
+struct pfs_priority_stats {
+    const char *level; /* "off", "normal", "short-slice" or "realtime" */
+    uint64_t raised;   /* periods under pressure */
+    uint64_t limited;  /* periods in which invariant 2 has held a thread back */
+};
+struct pfs_priority_stats pfs_priority_stats(void);
+
+/* --- the rules, for tests --------------------------------------------------------------------- */
+
+/* How long a thread has waited for a CPU, and how often it has got one, since it began. */
+struct pfs_cpu_waits {
+    uint64_t ns, runs;
+};
+/* Whether the waits from *since to now show pressure. Advances *since once they suffice to tell. */
+bool pfs_priority_shows_pressure(struct pfs_cpu_waits *since, struct pfs_cpu_waits now);
+
+/* Charge the CPU time used in a period against half of so many CPUs. Returns whether there is no
+ * debt left. Time that wasn't used isn't saved up. */
+bool pfs_priority_charge(uint64_t *debt_ns, uint64_t used_ns, unsigned cpus);
+
+#endif
