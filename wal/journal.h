@@ -83,8 +83,14 @@ int pfs_journal_append(struct pfs_journal *journal, enum pfs_op op, struct pfs_e
  * take. */
 int pfs_journal_settle(struct pfs_journal *journal, int err) PFS_MUST_USE;
 
-/* Backpressure: wait while too much of the journal is uncommitted by the replica. Call this before
- * an append, without locks. Errors: as pfs_journal_sync(). Threads: any. */
+/* How far appenders may get ahead of a running sync. The next sync has to write all of that, so
+ * without a limit, a writer that is faster than the disk would make each commit longer than the
+ * last. */
+#define PFS_JOURNAL_PAST_SYNC (UINT64_C(2) << 20)
+
+/* Backpressure: wait while too much of the journal is uncommitted by the replica, or lies past a
+ * running sync. Call this before an append, without locks. Errors: as pfs_journal_sync(). Threads:
+ * any. */
 int pfs_journal_throttle(struct pfs_journal *journal) PFS_MUST_USE;
 
 /* Return once everything below lsn is durable. Errors, after which the journal is poisoned:

@@ -29,10 +29,10 @@ struct pfs_journal {
 
     pthread_mutex_t sync_mu;
     pthread_cond_t sync_done;
-    bool syncing;            /* guarded by sync_mu */
-    _Atomic pfs_lsn durable; /* written under sync_mu */
-    uint64_t syncs;          /* guarded by sync_mu */
-    uint64_t syncs_shared;   /* guarded by sync_mu */
+    _Atomic pfs_lsn syncing_to; /* by the sync that is running; 0: none. Written under sync_mu */
+    _Atomic pfs_lsn durable;    /* written under sync_mu */
+    uint64_t syncs;             /* guarded by sync_mu */
+    uint64_t syncs_shared;      /* guarded by sync_mu */
 };
 
 /* Accept no more appends or syncs: `what` has failed, for the reason in this thread's message.

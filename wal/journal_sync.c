@@ -29,16 +29,26 @@ int pfs_journal_refuse(const struct pfs_journal *j)
                              "unmount and mount again to recover");
 }
 
-/* Sync on behalf of all waiting threads. Called without the lock. */
-static int lead_sync(struct pfs_journal *j, pfs_lsn *reached)
+/* Sync on behalf of all waiting threads. Called with sync_mu, which is released meanwhile. */
+static int lead_sync(struct pfs_journal *j)
 {
-    pfs_lsn target = j->end;
-    int err = pfs_segment_pool_sync_range(j->pool, j->durable, target);
+    const pfs_lsn target = j->end;
+    int err;
 
+    j->syncing_to = target;
+    pthread_mutex_unlock(&j->sync_mu);
+    err = pfs_segment_pool_sync_range(j->pool, j->durable, target);
     if (err)
-        return pfs_journal_poison(j, "sync failed");
-    *reached = target;
-    return 0;
+        err = pfs_journal_poison(j, "sync failed");
+    pthread_mutex_lock(&j->sync_mu);
+    j->syncs++;
+    if (!err) {
+        assert(target >= j->durable);
+        j->durable = target;
+    }
+    j->syncing_to = 0;
+    pthread_cond_broadcast(&j->sync_done);
+    return err;
 }
 
 /* Poison the journal, because the replica will commit nothing more. */
@@ -110,9 +120,11 @@ int pfs_journal_settle(struct pfs_journal *j, int err)
 
 int pfs_journal_throttle(struct pfs_journal *j)
 {
-    uint64_t limit = j->replica ? j->replica->behind_bytes : 0;
-    pfs_lsn end = j->end;
+    const uint64_t limit = j->replica ? j->replica->behind_bytes : 0;
+    const pfs_lsn running = j->syncing_to, end = j->end;
 
+    if (running && end - running > PFS_JOURNAL_PAST_SYNC)
+        return pfs_journal_sync(j, running);
     return limit && end > limit ? sync_replica(j, end - limit) : 0;
 }
 
@@ -129,24 +141,13 @@ int pfs_journal_sync(struct pfs_journal *j, pfs_lsn lsn)
     pfs_blocking();
     pthread_mutex_lock(&j->sync_mu);
     while (!err && j->durable < lsn) {
-        pfs_lsn reached = 0;
-
         if (j->poisoned) {
             err = pfs_journal_refuse(j);
-        } else if (j->syncing) {
+        } else if (j->syncing_to) {
             pthread_cond_wait(&j->sync_done, &j->sync_mu);
         } else {
-            j->syncing = led = true;
-            pthread_mutex_unlock(&j->sync_mu);
-            err = lead_sync(j, &reached);
-            pthread_mutex_lock(&j->sync_mu);
-            j->syncing = false;
-            j->syncs++;
-            if (!err) {
-                assert(reached >= j->durable);
-                j->durable = reached;
-            }
-            pthread_cond_broadcast(&j->sync_done);
+            led = true;
+            err = lead_sync(j);
         }
     }
     if (!led && !err)

@@ -222,6 +222,7 @@ static int write_header(struct pfs_segment_pool *p, struct pfs_file *file, pfs_l
     return p->io->ops->pwritev(file, &iov, 1, 0);
 }
 
+/* Sync each chunk, so that a commit never finds a whole segment in the disk's queue. */
 static int write_zeros(struct pfs_segment_pool *p, struct pfs_file *file)
 {
     void *chunk = calloc(1, ZERO_CHUNK);
@@ -231,6 +232,8 @@ static int write_zeros(struct pfs_segment_pool *p, struct pfs_file *file)
     for (uint64_t off = 0; off < size_of(p) && !err; off += iov.iov_len) {
         iov.iov_len = (size_t)pfs_min64(ZERO_CHUNK, size_of(p) - off);
         err = p->io->ops->pwritev(file, &iov, 1, PFS_SEGMENT_HEADER + off);
+        if (!err && off + iov.iov_len < size_of(p)) /* make() syncs the last one */
+            err = p->io->ops->sync(file);
     }
     free(chunk);
     return err;

@@ -2,6 +2,8 @@
 #ifndef PFS_STORE_LOW_PRIORITY_H
 #define PFS_STORE_LOW_PRIORITY_H
 
+#include <stdbool.h>
+
 /* Make this thread one of them, for good. */
 void pfs_low_priority_begin(void);
 
@@ -9,5 +11,9 @@ void pfs_low_priority_begin(void);
  * Pauses nest. Does nothing in other threads. */
 void pfs_low_priority_pause(void);
 void pfs_low_priority_resume(void);
+
+/* Suspend it, or no longer, because writers are waiting for this thread's work. Calls don't nest,
+ * and cost nothing unless `lift` has changed. */
+void pfs_low_priority_lift(bool lift);
 
 #endif

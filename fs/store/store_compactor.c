@@ -110,6 +110,11 @@ void pfs_store_compact_stop(struct pfs_store *s)
     pfs_problem_clear(s->io->problems, PFS_PROBLEM_MERGE, s);
 }
 
+bool pfs_store_compact_is_behind(const struct pfs_store *s)
+{
+    return s->n_runs >= SLOW_FROM;
+}
+
 /* Delay writers while there are too many runs. If nobody merges, or merging fails, that wouldn't
  * help. */
 void pfs_store_compact_slow_down(struct pfs_store *s)

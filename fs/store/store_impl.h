@@ -351,6 +351,8 @@ void pfs_store_slow_down(struct pfs_store *store, const struct pfs_entry *entrie
 uint64_t pfs_store_delay_ns(struct pfs_store *store, uint64_t bytes);
 /* Slow down a writer while reads suffer from too many runs. The caller holds no lock. */
 void pfs_store_compact_slow_down(struct pfs_store *store);
+/* Whether there are that many runs. Threads: any. */
+bool pfs_store_compact_is_behind(const struct pfs_store *store);
 
 /* Read and verify the payload of a version in a memtable into buf (v->len bytes). */
 int pfs_store_payload(struct pfs_store *store, const struct pfs_mem_version *v,

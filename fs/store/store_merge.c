@@ -101,6 +101,7 @@ static int write_version(void *ctx, const struct pfs_version *v)
     struct pfs_merge_job *j = ctx;
     int err = 0;
 
+    pfs_low_priority_lift(pfs_store_compact_is_behind(j->s));
     if (j->s->config.reserve && j->s->config.reserve->claimed)
         return pfs_fail(PFS_ENOSPC, "%s: merging stopped, since writers need the disk space",
                         j->s->dir);

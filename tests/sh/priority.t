@@ -1,0 +1,65 @@
+#!/bin/bash
+# Beside a busy loop on their CPU, the threads that answer requests get priority, and no others do.
+# sanitizers: yes
+. "$(dirname "$0")/lib.sh"
+need_mounts
+need taskset chrt setpriv
+test "$(nice)" = 0 || skip_all 'runs with a nice value'
+
+V=$T/v M=$T/m
+cpu=$(sed -n 's/^Cpus_allowed_list:\s*\([0-9]*\).*/\1/p' /proc/self/status)
+level() { pagefs status --json "$M" | jq -r .priority.level; }
+written=0
+write_some() {
+    dd if=/dev/zero of="$M/file" bs=8k count=32 oflag=append,dsync conv=notrunc status=none &&
+        written=$((written + 32 * 8192))
+}
+reaches() { write_some && test "$(level)" = "$1"; }
+is_calm() { test "$(level)" = normal; }
+
+# under_pressure LEVEL: write beside busy loops until the mount has that level.
+under_pressure() {
+    local loops=() code
+    for _ in 1 2; do
+        spawn setsid taskset -c "$cpu" sh -c 'while :; do :; done'
+        loops+=("$!") && disown
+    done
+    wait_for 60 reaches "$1"
+    code=$?
+    end_process KILL "${loops[@]}"
+    return $code
+}
+
+# The names of the mount's real-time threads, which are none for a tenth of the time.
+has_realtime() {
+    write_some
+    names=$(awk '$41 == 1 { print $2 }' "/proc/${daemon_of[$M]}"/task/*/stat 2>/dev/null | sort -u)
+    [[ $names == *fuse* ]]
+}
+
+mkvol "$V" && mount_vol "$V" "$M" -o branch=main,nopriority || bail 'no mount'
+is "$(level)" off 'nopriority turns it off'
+umount_vol "$M"
+
+mount_in=(taskset -c "$cpu" prlimit --rtprio=0 setpriv --bounding-set -sys_nice)
+mount_vol "$V" "$M" -o branch=main || bail 'no mount'
+ok 'without the right to real time, threads get short slices' under_pressure short-slice
+like "$(pagefs status "$M")" 'priority +(short-slice|normal)' 'status shows the level'
+ok 'it ends with the pressure' wait_for 60 is_calm
+umount_vol "$M"
+
+if chrt -f 2 true 2>/dev/null; then
+    mount_in=(taskset -c "$cpu")
+    mount_vol "$V" "$M" -o branch=main || bail 'no mount'
+    reaches() { has_realtime && test "$(level)" = "$1"; }
+    ok 'with it, they become real-time threads' under_pressure realtime
+    is "$(grep -v 'fuse\|priority' <<<"$names")" '' '... and only they'
+    kill9_daemon "$V"
+    umount_vol "$M"
+    mount_vol "$V" "$M" -o branch=main || bail 'no mount'
+    is "$(stat -c %s "$M/file")" "$written" 'after kill -9, all that was written is there'
+    umount_vol "$M"
+else
+    skip 'real-time threads' 'they are not allowed here'
+fi
+done_testing

@@ -1,0 +1,43 @@
+/* Merges give up their low priority, for the disk too, while others wait for them. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include "fs/store/low_priority.h"
+
+static bool is_idle_class(void)
+{
+    return syscall(SYS_ioprio_get, 1, 0) >> 13 == 3;
+}
+
+static void test_low_priority__pauses_and_lifts_overlap(void **state)
+{
+    (void)state;
+    pfs_low_priority_lift(true); /* this thread has no low priority yet */
+    pfs_low_priority_begin();
+    if (!is_idle_class())
+        skip();
+    pfs_low_priority_pause();
+    assert_false(is_idle_class());
+    pfs_low_priority_lift(true);
+    pfs_low_priority_lift(true);
+    pfs_low_priority_resume();
+    assert_false(is_idle_class());
+    pfs_low_priority_lift(false);
+    assert_true(is_idle_class());
+    pfs_low_priority_pause(); /* to end soon on a busy machine */
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_low_priority__pauses_and_lifts_overlap),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
