@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The clusters that cases share. Each is made once, in $state, and copied to a system when a case
+# The clusters that cases share. Each is made once, in $progress, and copied to a system when a case
 # first needs it there. One server runs at a time, at $port, on $cluster of $system.
 #
 #     tpcb     pgbench's tables
@@ -8,7 +8,7 @@
 
 port=54330
 scale=$BENCH_SCALE               # 15 MB each; Postgres' default shared_buffers is 128 MB
-orders=$((scale * 75000))        # rows, of 140 bytes
+orders=$((scale * 75000))        # rows, of 137 bytes
 loaded_orders=$((scale * 25000)) # so many of them are copied, indexed and restored
 
 query() { sql $port "$1" || die "failed on $system: $1"; }
@@ -32,7 +32,7 @@ timed() {
 fill_empty() { :; }
 fill_tpcb() { pgbench -q -i -s "$scale"; }
 fill_orders() {
-    local files=$state/cluster.files
+    local files=$progress/cluster.files
     install -d -o postgres "$files"
     query "CREATE TABLE orders (id int, customer int, placed timestamp, amount numeric,
             status text, reference text, note text);
@@ -53,7 +53,7 @@ fill_orders() {
 
 # make_cluster NAME
 make_cluster() {
-    local made=$state/cluster.$1 draft=$T/draft
+    local made=$progress/cluster.$1 draft=$T/draft
     local quick=(fsync=off wal_recycle=off min_wal_size=32MB "unix_socket_directories=$PGHOST")
     test ! -e "$made" || return 0
     run_initdb "$draft" -N || die 'initdb failed'
@@ -68,7 +68,7 @@ make_cluster() {
 
 # ---- settings ------------------------------------------------------------------------------------
 
-# settings_of SYSTEM: what is safe there, and helps
+# settings_of SYSTEM CLUSTER: what is safe there, and helps
 settings_of() {
     case $1 in
     *-defaults) return ;;
@@ -77,17 +77,21 @@ settings_of() {
     *) echo min_wal_size=1GB ;;                      # so that no commit waits for a new file
     esac
     echo effective_io_concurrency=32
-    ! pg_since 14 || is_pagefs "$1" || echo recovery_init_sync_method=syncfs
+    ! is_pagefs "$1" || return 0
+    ! pg_since 14 || echo recovery_init_sync_method=syncfs
+    # Most of TPC-B's WAL is whole pages there. Loads write few of them.
+    test "$2" = tpcb && pg_since 15 && grep -qa LZ4_compress "$PGBIN/postgres" &&
+        echo wal_compression=lz4
 }
 
 # copy_cluster NAME DIR: with the settings of $system
 copy_cluster() {
     local settings
     make_cluster "$1"
-    read -ra settings <<<"$(settings_of "$system" | tr '\n' ' ') ${BENCH_SETTINGS-}"
-    remark "Settings on $system: ${settings[*]:-the defaults}"
+    read -ra settings <<<"$(settings_of "$system" "$1" | tr '\n' ' ') ${BENCH_SETTINGS-}"
+    remark "Settings on $system, cluster $1: ${settings[*]:-the defaults}"
     test "$system" != btrfs || btrfs -q subvolume create "$2" || die 'no subvolume'
-    cp -aT --sparse=never "$state/cluster.$1" "$2" || die "no copy in $2"
+    cp -aT --sparse=never "$progress/cluster.$1" "$2" || die "no copy in $2"
     printf '%s\n' "unix_socket_directories = '$PGHOST'" "${settings[@]}" >>"$2/postgresql.conf"
     sync -f "$2"
 }

@@ -46,12 +46,12 @@ scan() {
     profile "$1" "${orders_mib%.*}"
 }
 
-# look_up ROW: by the primary key, in a fifth of the table's pages, so that few are found twice
+# look_up ROW: by the primary key, in a tenth of the table's pages, so that few are found twice
 look_up() {
     printf '%s\n' "\\set id random(1, $orders)" 'SELECT * FROM orders WHERE id = :id' >"$T/one.sql"
-    profiled pgbench -n -M prepared -c 4 -j 2 -t $((orders / 1200)) -f "$T/one.sql"
+    profiled pgbench -n -M prepared -c 4 -j 2 -t $((orders / 2400)) -f "$T/one.sql"
     result "$1" "$(pgbench_tps)"
-    profile "$1" $((orders / 300))
+    profile "$1" $((orders / 600))
 }
 
 case_cold() {

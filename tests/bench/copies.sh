@@ -64,7 +64,9 @@ case_history() {
         ;;
     ext4)
         install -d -o postgres "$archive"
-        start_apart fsync=off archive_mode=on "'archive_command=cp %p $archive/%f'"
+        # zstd makes more of pages that aren't compressed yet.
+        start_apart fsync=off wal_compression=off archive_mode=on \
+            "'archive_command=cp %p $archive/%f'"
         query 'SELECT FROM pg_switch_wal()' >/dev/null
         wait_for 20 compgen -G "$cluster/pg_wal/archive_status/*.done" && rm "$archive"/*
         pgbench -n -c 8 -j 2 -t $each
@@ -87,12 +89,14 @@ write_on_copy() { sql $copy_port 'INSERT INTO pgbench_history (tid) VALUES (0)';
 # first_write ROW: four clients have worked for $seconds since a checkpoint, and go on. The time is
 # from the wish for a copy with all their commits until its server has committed a row.
 first_write() {
-    local clients start name=$1-$pass
+    local clients start name=$1-$pass before
     warm $port
     settle
     spawn "$PGBIN/pgbench" -p $port -n -c 4 -j 2 -T 600
     clients=$!
+    before=$(query 'SELECT txid_current()')
     sleep "$seconds"
+    result "$1-parent" $((($(query 'SELECT txid_current()') - before) / seconds))
     start=$(now_ns)
     if test "$system" = pagefs; then
         quietly pagefs -V "$whole" branch create "$name" &&

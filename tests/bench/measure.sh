@@ -3,12 +3,13 @@
 #
 # A turn is one case on one system in one round. A turn that fails ends this script, which takes
 # all its mounts and servers with it. run.sh then starts it again, and it goes on from these files
-# in $state:
+# in $progress:
 #
 #     measurements   row, system, value and version of Postgres, with tabs between them
 #     begun          the turns that are not to be made again
 #     turn           the one that is being made; run.sh moves it to
 #     failed         cases that are left out on a system from then on
+#     start          as old as the first attempt on this version
 #     cluster.NAME   see clusters.sh
 
 here=$(cd "$(dirname "$0")" && pwd)
@@ -16,7 +17,7 @@ export TMPDIR=${BENCH_DIR:-/var/tmp}
 # shellcheck source=../sh/lib.sh
 . "$here/../sh/lib.sh"
 tap_done=yes # what is printed here isn't TAP
-state=${PAGEFS_BENCH_STATE:-$T}
+progress=${PAGEFS_BENCH_PROGRESS:-$T}
 
 if test -n "${BENCH_FULL-}"; then
     : "${BENCH_SECONDS:=15}" "${BENCH_SCALE:=50}" "${BENCH_LOOP_GIB:=24}"
@@ -70,7 +71,7 @@ test -n "${BENCH_FULL-}" || once+='init '
 
 # The systems of a case unless BENCH_SYSTEMS is set, where they aren't pagefs and ext4.
 declare -A compared=(
-    [tpcb-8]='pagefs ext4 pagefs-defaults served standbys nouring awake'
+    [tpcb-8]='pagefs ext4 pagefs-defaults ext4-defaults served standbys nouring awake'
     [snapshots]='pagefs btrfs' [first-write]='pagefs btrfs'
     [copy]='pagefs ext4 served' [cold]='pagefs ext4 served' [warm-restart]=served
 )
@@ -83,7 +84,7 @@ fi
 note() { printf '%s\n' "$*" >&2; }
 
 # remark TEXT: for below the report
-remark() { printf '%s\n' "$*" >>"$state/remarks"; }
+remark() { printf '%s\n' "$*" >>"$progress/remarks"; }
 
 # Also from within $(…).
 die() {
@@ -96,13 +97,13 @@ die() {
 # result ROW VALUE: as the cases say it, of the $system whose turn it is
 result() {
     [[ $2 =~ ^-?[0-9.]+(e[-+]?[0-9]+)?$ ]] || die "$1 on $system is '$2', not a number"
-    printf '%s\t%s\t%s\t%s\n' "$1" "$system" "$2" "$PGMAJOR" >>"$state/measurements"
+    printf '%s\t%s\t%s\t%s\n' "$1" "$system" "$2" "$PGMAJOR" >>"$progress/measurements"
     note "    $system: $1 $2"
 }
 
 calc() { awk "BEGIN { print $1 }"; }
 chosen() { test -z "${BENCH_ONLY-}" || [[ ",$BENCH_ONLY," == *",$1,"* ]]; }
-elapsed() { echo $((EPOCHSECONDS - $(stat -c %Y "$state/start"))); }
+elapsed() { echo $((EPOCHSECONDS - $(stat -c %Y "$progress/start"))); }
 
 # systems_of CASE
 systems_of() {
@@ -121,10 +122,10 @@ systems_of() {
 attempt() {
     local what="$1, Postgres $PGMAJOR"
     shift
-    ! grep -qxF "$what" "$state/failed" || return 0
-    echo "$what" >"$state/turn"
+    ! grep -qxF "$what" "$progress/failed" || return 0
+    echo "$what" >"$progress/turn"
     "$@"
-    rm "$state/turn"
+    rm "$progress/turn"
 }
 
 measure() {
@@ -135,8 +136,8 @@ measure() {
 # take_turn CASE SYSTEM ROUND
 take_turn() {
     system=$2
-    test -n "${root[$system]-}" && ! grep -qxF "$* $PGMAJOR" "$state/begun" || return 0
-    echo "$* $PGMAJOR" >>"$state/begun"
+    test -n "${root[$system]-}" && ! grep -qxF "$* $PGMAJOR" "$progress/begun" || return 0
+    echo "$* $PGMAJOR" >>"$progress/begun"
     attempt "$1 on $system" measure "$1"
 }
 
@@ -149,16 +150,18 @@ descendants() {
 watch_turns() {
     local begun id
     while sleep 5; do
-        begun=$(stat -c %Y "$state/turn" 2>/dev/null) || continue
+        begun=$(stat -c %Y "$progress/turn" 2>/dev/null) || continue
         ((EPOCHSECONDS - begun > BENCH_HANG)) || continue
-        note "bench: no end after $BENCH_HANG s: $(<"$state/turn")"
+        note "bench: no end after $BENCH_HANG s: $(<"$progress/turn")"
         kill -TERM $$
-        for id in $(descendants $$); do test "$id" = "$BASHPID" || kill -KILL "$id"; done
+        for id in $(descendants $$); do
+            test "$id" = "$BASHPID" || kill -KILL "$id" 2>/dev/null
+        done
         return
     done
 }
 
-test -e "$state/start" || touch "$state/start"
+test -e "$progress/start" || touch "$progress/start"
 test -z "${PAGEFS_BENCH_NET-}" || ip link set lo up
 need_postgres
 if test -n "${BENCH_HANG-}"; then
@@ -171,7 +174,7 @@ for name in "${together[@]}" "${alone[@]}"; do
     ! chosen "$name" || wanted+=" $(systems_of "$name")"
 done
 for name in pagefs nouring pagefs-defaults served ext4 awake ext4-defaults standbys xfs btrfs; do
-    ! grep -qE "(^| )$name$" <<<"${wanted// /$'\n'}" || attempt "set-up of $name" set_up "$name"
+    [[ " $wanted " != *[[:space:]]${name}[[:space:]]* ]] || attempt "set-up of $name" set_up "$name"
 done
 test -n "${root[pagefs]-}" || die 'pagefs does not come up'
 note "Postgres $PGMAJOR on ${systems[*]}, $(df --output=source,fstype "$T" | tail -n1)"

@@ -10,7 +10,7 @@ quantile() {
     sort -n | awk -v q="$1" '{ v[NR] = $1 } END { i = int(q * NR + 0.999); print v[i ? i : 1] }'
 }
 
-profiles=$state/profiles
+profiles=$progress/profiles
 
 all_requests() {
     local volume=${profiled_volume-$T/volume}

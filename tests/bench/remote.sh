@@ -15,7 +15,7 @@ remote_port=$(free_ports 5)
 on_machine() {
     mkdir -p "$T/remote"
     mount.pagefs "$remote_url" "$T/remote" \
-        -o "branch=main,noxattr,local=$T/$1,cache_dir=$T/$1.cache,log=$T/remote.log${2-}" \
+        -o "branch=main,local=$T/$1,cache_dir=$T/$1.cache,log=$T/remote.log${2-}" \
         </dev/null 2>>"$T/remote.log" || die "no mount: $(tail -n2 "$T/remote.log")"
     remote_machine=$1
     adopt "$(daemon_pid "$T/$1")"

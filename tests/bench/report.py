@@ -55,7 +55,9 @@ ROWS = [
     ("throttled-lookups", "  on a slow disk", "1/s", None),
     ("history", "History of TPC-B; ext4: its WAL, by zstd", "B/transaction", None),
     ("first-write", "To the first write on a copy of a busy server", "s", None),
-    ("first-write-warm", "  of one that is kept warm", "s", None),
+    ("first-write-parent", "  that server's TPC-B, 4 clients", "tps", None),
+    ("first-write-warm", "The same of one that is kept warm", "s", None),
+    ("first-write-warm-parent", "  that server's TPC-B, 4 clients", "tps", None),
     ("randread", "8 KiB reads, random", "1/s", None),
     ("seqread", "8 KiB reads, sequential", "1/s", ("ratio", 0.9)),
     ("randwrite", "8 KiB writes, random", "1/s", None),
@@ -176,7 +178,8 @@ SYSTEMS += ["standbys", "xfs", "btrfs"]
 # Text, what is divided by what (each a row and a system), and the goal for that ratio.
 COMPARISONS = [
     ("TPC-B, 8 clients", "tpcb-8 pagefs", "tpcb-8 ext4", ">= 1.0"),
-    ("... with default settings on pagefs", "tpcb-8 pagefs-defaults", "tpcb-8 ext4", ""),
+    ("... the same", "tpcb-8 pagefs", "tpcb-8 ext4-defaults", ""),
+    ("... with Postgres' defaults on pagefs, too", "tpcb-8 pagefs-defaults", "tpcb-8 ext4-defaults", ""),
     ("... with a snapshot each second", "snapshots pagefs", "snapshots btrfs", ">= 1.5"),
     ("... beside four busy loops", "busy pagefs", "busy ext4", ">= 1.2"),
     ("Time of commits during a checkpoint, 99 of 100", "latency-checkpoint pagefs", "latency-checkpoint ext4", "<= 1.0"),
@@ -201,6 +204,7 @@ COMPARISONS = [
     ("Bytes of history, TPC-B; ext4: its WAL, by zstd", "history pagefs", "history ext4", "<= 0.5"),
     ("Time to the first write on a copy of a busy server", "first-write pagefs", "first-write btrfs", ""),
     ("... of one that is kept warm", "first-write-warm pagefs", "first-write btrfs", "<= 0.125"),
+    ("TPC-B of a server that is kept warm", "first-write-warm-parent pagefs", "first-write-parent pagefs", ""),
 ]
 
 
@@ -230,7 +234,7 @@ def compare(values):
             met = ratio >= float(limit) if sign == ">=" else ratio <= float(limit)
         found[place] = {
             "text": text,
-            "beside": "embedded" if other == "pagefs" else other,
+            "beside": other if other != "pagefs" else "embedded" if system == "served" else "without",
             "ratio": ratio,
             "rounds": [a / b for a, b in zip(ours, theirs)],
             "goal": goal,

@@ -7,7 +7,7 @@
 #     BENCH_FULL=1             all cases on all systems, with the defaults in brackets
 #     BENCH_ONLY=name,name     these cases alone (--list shows them)
 #     BENCH_SYSTEMS=name,name  on these; otherwise on those that a case's goals name
-#         pagefs               embedded, with noxattr and the settings of `pagefs pg tune`
+#         pagefs               embedded, with the settings of `pagefs pg tune`
 #         ext4, xfs, btrfs     with the settings that are safe there and help
 #         pagefs-defaults, ext4-defaults    without any option or setting
 #         served               by a pageserver and three safekeepers, behind a network
@@ -18,11 +18,11 @@
 #     BENCH_SETTINGS='a=1 b=2' more settings for the servers of all these systems
 #     BENCH_SECONDS=3 (15)     how long one measurement takes
 #     BENCH_ROUNDS=3           how often each is made; the median counts
-#     BENCH_MINUTES=10         after so long only first rounds are made; with BENCH_ONLY or
-#                              BENCH_FULL there is no limit unless this is set
-#     BENCH_HANG=120           seconds after which a measurement counts as failed; the same
-#     BENCH_OPTIONS=noawake    more options for the mounts
-#     BENCH_SERVED_OPTIONS=    and for the served one
+#     BENCH_MINUTES=10         after so long on one Postgres, only first rounds are made
+#     BENCH_HANG=120           seconds after which a measurement counts as failed
+#                              With BENCH_ONLY or BENCH_FULL these two have no default.
+#     BENCH_OPTIONS=noawake    options for the mounts
+#     BENCH_SERVED_OPTIONS=    more for the served one
 #     BENCH_PROFILE=1          count system calls, wake-ups and requests, by perf
 #     BENCH_DIR=/var/tmp       a directory on the disk to be used
 #     BENCH_GIB=10             size of the database that is written for the memory case
@@ -68,25 +68,25 @@ if test -z "${PAGEFS_TEST_S3_ENDPOINT-}" && unshare --net true 2>/dev/null; then
 fi
 
 # What outlives a measure.sh that fails; see there.
-state=$(mktemp -d "${BENCH_DIR:-/var/tmp}/pagefs-bench.XXXXXX") || exit
-trap 'rm -rf "$state"' EXIT
+progress=$(mktemp -d "${BENCH_DIR:-/var/tmp}/pagefs-bench.XXXXXX") || exit
+trap 'rm -rf "$progress"' EXIT
 trap 'exit 130' INT
 trap 'exit 143' TERM
-chmod 755 "$state"
-touch "$state"/{measurements,begun,failed,profiles,remarks}
+chmod 755 "$progress"
+touch "$progress"/{measurements,begun,failed,profiles,remarks}
 if test -n "$report"; then
     mkdir -p "$report" && : >"$report/measurements.tsv" &&
-        ln -sf "$report/measurements.tsv" "$state/measurements" || exit
+        ln -sf "$report/measurements.tsv" "$progress/measurements" || exit
 fi
 
 IFS=, read -ra installations <<<"${BENCH_POSTGRES:-${PGBIN-}}"
 for bin in "${installations[@]-}"; do
-    until PGBIN=$bin PAGEFS_BENCH_STATE=$state "${network[@]}" "$here/measure.sh"; do
-        test -s "$state/turn" || { echo "all on ${bin:-Postgres}" >>"$state/failed" && break; }
-        cat "$state/turn" >>"$state/failed"
-        rm "$state/turn"
+    until PGBIN=$bin PAGEFS_BENCH_PROGRESS=$progress "${network[@]}" "$here/measure.sh"; do
+        test -s "$progress/turn" || { echo "all on ${bin:-Postgres}" >>"$progress/failed" && break; }
+        cat "$progress/turn" >>"$progress/failed"
+        rm "$progress/turn"
     done
-    rm -rf "$state"/cluster.*
+    rm -rf "$progress"/{start,cluster.*}
 done
 
 machine() {
@@ -96,18 +96,18 @@ machine() {
 }
 
 printf '\npagefs against local filesystems on the same disk: medians of the rounds\n'
-python3 -B "$here/report.py" "$state/measurements" ${json:+"$json"}
+python3 -B "$here/report.py" "$progress/measurements" ${json:+"$json"}
 if test -n "$report"; then
     python3 -B "$here/report.py" --page "$report/measurements.tsv" "$report" "$(machine)"
     printf '\nThe table and the plot are in %s: table.md, ratios.svg\n' "$report"
 fi
-if test -s "$state/profiles"; then
+if test -s "$progress/profiles"; then
     printf '\n%s %s\n' '| for each operation | on | system calls | wake-ups | switches |' \
         '% of the CPUs in pagefs, user + kernel | % idle | requests |'
-    cat "$state/profiles"
+    cat "$progress/profiles"
 fi
 echo
-sort -u "$state/remarks"
+sort -u "$progress/remarks"
 cat <<END
 Postgres' files are read into the kernel's cache first, unless a row says cold. Then the mount is
 new, and the files below it are dropped from that cache. Each measurement begins after a checkpoint,
@@ -119,4 +119,4 @@ While requests come quickly pagefs keeps idle CPUs from halting (mount.pagefs(8)
 "awake" is ext4 with the same help: p:ext4 divided by p:awake is how much of a ratio is due to it.
 It took $SECONDS s.
 END
-test ! -s "$state/failed" || { sed 's/^/FAILED: /' "$state/failed" && exit 1; }
+test ! -s "$progress/failed" || { sed 's/^/FAILED: /' "$progress/failed" && exit 1; }

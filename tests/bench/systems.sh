@@ -6,7 +6,7 @@
 
 declare -A root
 systems=()
-mount_options=noxattr${BENCH_OPTIONS:+,$BENCH_OPTIONS}
+mount_options=${BENCH_OPTIONS:-rw}
 
 # device_sectors: sectors of 512 bytes that the disk below $T has been told to write
 device_sectors() {

@@ -97,11 +97,11 @@ case_temp() {
 
 # ---- in bulk -------------------------------------------------------------------------------------
 
-copy_orders="COPY loaded FROM '$state/cluster.files/orders'"
+copy_orders="COPY loaded FROM '$progress/cluster.files/orders'"
 
 start_loading() {
     start_server orders
-    cat "$state"/cluster.files/* >/dev/null
+    cat "$progress"/cluster.files/* >/dev/null
     query 'CREATE TABLE loaded (LIKE orders)'
 }
 stop_loading() {
@@ -142,7 +142,7 @@ case_dump() {
     local start
     start_loading
     start=$(now_ns)
-    profiled "$PGBIN/pg_restore" -p $port -d postgres -j2 "$state/cluster.files/dump" ||
+    profiled "$PGBIN/pg_restore" -p $port -d postgres -j2 "$progress/cluster.files/dump" ||
         die 'pg_restore has failed'
     took=$(seconds_since "$start")
     rate dump $loaded_orders
