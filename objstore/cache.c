@@ -49,7 +49,8 @@
 #define SET_BYTES    (HEAD_BYTES + (uint64_t)PFS_CACHE_WAYS * PFS_OBJ_CHUNK)
 #define SET_STRIDE   ((PFS_CACHE_WAYS + UINT64_C(1)) * PFS_OBJ_CHUNK)
 #define SETS_MAX     (UINT64_C(1) << 40)
-#define DISK_RESERVE 20 /* 1/DISK_RESERVE of the disk is left free */
+#define DISK_RESERVE 20                  /* 1/DISK_RESERVE of the disk is left free */
+#define SPARE_BYTES  (UINT64_C(2) << 30) /* twice the journal that a served branch may keep */
 #define RECENT       256
 
 struct head {
@@ -271,6 +272,69 @@ bool pfs_obj_cache_put(struct pfs_obj_cache *cache, const struct pfs_obj_key *ke
     pthread_mutex_unlock(&cache->writing);
     return done;
 }
+
+/* --- parts of chunks -------------------------------------------------------------------------- */
+
+uint32_t pfs_obj_cache_parts(struct pfs_obj_cache *cache, const struct pfs_obj_key *key, bool soon)
+{
+    struct pfs_cache_set set;
+    uint64_t at;
+    const struct pfs_cache_entry *e = look(cache, key, &set, &at);
+    uint32_t parts = 0;
+
+    for (uint32_t page = 0; e && page * PFS_CACHE_PAGE < e->len; page++)
+        parts |= (uint32_t)(e->sums[page] != 0) << page;
+    if (parts && soon)
+        (void)posix_fadvise(cache->fd, (off_t)slot_at(at, &set, e), e->len, POSIX_FADV_WILLNEED);
+    return parts;
+}
+
+/* Whether the disk has less than 1/share of the free space that others may need. */
+static bool is_short(struct pfs_obj_cache *cache, unsigned share)
+{
+    struct statvfs st;
+    uint64_t total, spare;
+
+    if (fstatvfs(cache->fd, &st))
+        return true;
+    total = (uint64_t)st.f_blocks * st.f_frsize;
+    spare = pfs_max64(total / DISK_RESERVE, pfs_min64(total / 4, SPARE_BYTES));
+    return (uint64_t)st.f_bavail * st.f_frsize < spare / share;
+}
+
+void pfs_obj_cache_put_parts(struct pfs_obj_cache *cache, const struct pfs_obj_key *key,
+                             uint32_t at, const void *data, uint32_t len)
+{
+    const struct pfs_cache_entry *e;
+    struct pfs_cache_set set;
+    uint64_t set_off;
+
+    assert(at % PFS_OBJ_PART == 0 && len % PFS_OBJ_PART == 0 && at + len <= PFS_OBJ_CHUNK);
+    if (!may_write(cache) || is_short(cache, 1))
+        return;
+    pthread_mutex_lock(&cache->writing);
+    look(cache, key, &set, &set_off);
+    e = pfs_cache_set_insert_pages(&set, key, at, data, len);
+    touch(cache, key);
+    if (e && write_at(cache, &set, sizeof(set), set_off))
+        write_at(cache, data, len, slot_at(set_off, &set, e) + at);
+    pthread_mutex_unlock(&cache->writing);
+}
+
+void pfs_obj_cache_give_way(struct pfs_obj_cache *cache)
+{
+    struct stat st;
+
+    if (!cache->writable || !is_short(cache, 2) || fstat(cache->fd, &st) ||
+        st.st_size <= HEAD_BYTES)
+        return;
+    if (ftruncate(cache->fd, HEAD_BYTES))
+        trouble(cache, "can't be emptied", errno);
+    else
+        pfs_log_info("objstore", "the cache %s was emptied: its disk is nearly full", cache->path);
+}
+
+/* --- removing, counting ----------------------------------------------------------------------- */
 
 void pfs_obj_cache_drop(struct pfs_obj_cache *cache, const struct pfs_obj_key *key)
 {

@@ -17,6 +17,7 @@
 #include "base/err.h"
 
 #define PFS_OBJ_CHUNK 65536
+#define PFS_OBJ_PART  4096 /* the unit in which a chunk is read and verified */
 
 struct pfs_obj_cache;
 
@@ -51,6 +52,14 @@ uint32_t pfs_obj_cache_expect(struct pfs_obj_cache *cache, const struct pfs_obj_
 /* Store a chunk of 1 to PFS_OBJ_CHUNK bytes. Returns false if it wasn't stored. */
 bool pfs_obj_cache_put(struct pfs_obj_cache *cache, const struct pfs_obj_key *key, const void *data,
                        uint32_t len);
+/* Store or replace whole parts of a chunk, at [at, at + len), and keep its other parts. Does
+ * nothing while the disk is short of space. */
+void pfs_obj_cache_put_parts(struct pfs_obj_cache *cache, const struct pfs_obj_key *key,
+                             uint32_t at, const void *data, uint32_t len);
+/* A bit for each part of a chunk that a get will probably find. soon: as pfs_obj_cache_expect(). */
+uint32_t pfs_obj_cache_parts(struct pfs_obj_cache *cache, const struct pfs_obj_key *key, bool soon);
+/* Empty the cache if others have used half of the space that pfs_obj_cache_put_parts() leaves. */
+void pfs_obj_cache_give_way(struct pfs_obj_cache *cache);
 /* Remove a chunk. */
 void pfs_obj_cache_drop(struct pfs_obj_cache *cache, const struct pfs_obj_key *key);
 void pfs_obj_cache_stats(struct pfs_obj_cache *cache, struct pfs_obj_cache_stats *out);

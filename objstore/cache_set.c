@@ -1,6 +1,7 @@
 #include "objstore/cache_set.h"
 
 #include <stddef.h>
+#include <string.h>
 
 #include "base/bytes.h"
 #include "base/checksum.h"
@@ -71,24 +72,55 @@ static struct pfs_cache_entry *victim(struct pfs_cache_set *set, bool may_grow)
     return e;
 }
 
+static struct pfs_cache_entry *find_or_add(struct pfs_cache_set *set, const struct pfs_obj_key *key,
+                                           bool may_grow)
+{
+    struct pfs_cache_entry *e = pfs_cache_set_find(set, key);
+
+    if (e)
+        return e;
+    e = victim(set, may_grow);
+    if (!e)
+        return NULL;
+    if (e->len > 0)
+        remember(set, (uint32_t)e->key.b);
+    e->key = *key;
+    e->frequency = was_here(set, (uint32_t)key->b);
+    memset(e->sums, 0, sizeof(e->sums));
+    return e;
+}
+
+static void set_sums(struct pfs_cache_entry *e, uint32_t at, const char *data, uint32_t len)
+{
+    for (uint32_t done = 0; done < len; done += PFS_CACHE_PAGE) {
+        const uint32_t page = (at + done) / PFS_CACHE_PAGE;
+
+        e->sums[page] = pfs_cache_entry_sum(e, page, data + done);
+    }
+}
+
 struct pfs_cache_entry *pfs_cache_set_insert(struct pfs_cache_set *set,
                                              const struct pfs_obj_key *key, const void *data,
                                              uint32_t len, bool may_grow)
 {
-    struct pfs_cache_entry *e = pfs_cache_set_find(set, key);
+    struct pfs_cache_entry *e = find_or_add(set, key, may_grow);
 
-    if (!e) {
-        e = victim(set, may_grow);
-        if (!e)
-            return NULL;
-        if (e->len > 0)
-            remember(set, (uint32_t)e->key.b);
-        e->key = *key;
-        e->frequency = was_here(set, (uint32_t)key->b);
+    if (e) {
+        e->len = len;
+        set_sums(e, 0, data, len);
     }
-    e->len = len;
-    for (uint32_t page = 0; page * PFS_CACHE_PAGE < len; page++)
-        e->sums[page] =
-            pfs_cache_entry_sum(e, page, (const char *)data + (size_t)page * PFS_CACHE_PAGE);
+    return e;
+}
+
+struct pfs_cache_entry *pfs_cache_set_insert_pages(struct pfs_cache_set *set,
+                                                   const struct pfs_obj_key *key, uint32_t at,
+                                                   const void *data, uint32_t len)
+{
+    struct pfs_cache_entry *e = find_or_add(set, key, true);
+
+    if (e) {
+        e->len = PFS_OBJ_CHUNK;
+        set_sums(e, at, data, len);
+    }
     return e;
 }

@@ -20,7 +20,7 @@
 #define PFS_CACHE_WAYS          16
 #define PFS_CACHE_GHOSTS        32
 #define PFS_CACHE_FREQUENCY_MAX 3
-#define PFS_CACHE_PAGE          4096 /* the unit in which a chunk is read and verified */
+#define PFS_CACHE_PAGE          PFS_OBJ_PART
 #define PFS_CACHE_PAGES         (PFS_OBJ_CHUNK / PFS_CACHE_PAGE)
 
 struct pfs_cache_entry {
@@ -28,7 +28,8 @@ struct pfs_cache_entry {
     uint32_t len; /* bytes; 0: the slot was never used, or its chunk was removed */
     uint8_t frequency;
     uint8_t unused[3];
-    uint64_t sums[PFS_CACHE_PAGES]; /* one per page, over key, len, page number and data */
+    /* One per page, over key, len, page number and data; 0: the page is absent. */
+    uint64_t sums[PFS_CACHE_PAGES];
 };
 
 struct pfs_cache_set {
@@ -50,6 +51,10 @@ struct pfs_cache_entry *pfs_cache_set_find(struct pfs_cache_set *set,
 struct pfs_cache_entry *pfs_cache_set_insert(struct pfs_cache_set *set,
                                              const struct pfs_obj_key *key, const void *data,
                                              uint32_t len, bool may_grow);
+/* The same for whole pages at [at, at + len) of a chunk of full length. Other pages stay. */
+struct pfs_cache_entry *pfs_cache_set_insert_pages(struct pfs_cache_set *set,
+                                                   const struct pfs_obj_key *key, uint32_t at,
+                                                   const void *data, uint32_t len);
 /* The checksum of one page of a chunk; data is the page. */
 uint64_t pfs_cache_entry_sum(const struct pfs_cache_entry *entry, uint32_t page, const void *data);
 

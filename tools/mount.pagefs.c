@@ -82,6 +82,7 @@ static const char help[] =
     "          local=DIR             its local directory (default: below /var/lib/pagefs)\n"
     "          cache_dir=DIR, cache_size=MIB   what was fetched of it (default: a tenth of the "
     "disk)\n"
+    "          nodiskcache           keep no pages of a served volume there\n"
     "          offline               mount it even if the store doesn't answer, if it was last "
     "here\n"
     "          nowarm                don't prefetch its most-read data\n"

@@ -7,6 +7,7 @@
 #include "base/problems.h"
 #include "fs/api/status.h"
 #include "fs/node/latency.h"
+#include "fs/serve/disk_pages.h"
 #include "fs/serve/ingest.h"
 
 #define PREFIX "pagefs_"
@@ -52,6 +53,7 @@ static const struct group groups[] = {
      "address",
      NULL},
     {PREFIX "client_", pfs_pageserver_metrics, {"pageservers"}, "pageserver", "address", NULL},
+    {PREFIX "disk_cache_", pfs_disk_pages_metrics, .path = {"disk_cache"}},
     {PREFIX "pageserver_", pfs_serving_metrics, .path = {"pageserver"}},
     {PREFIX "ingest_", pfs_ingest_metrics, {"followed"}, "branch", "name", NULL},
 };

@@ -193,6 +193,9 @@ json_t *pfs_status_json(struct pfs_node *node)
         json_object_set_new(j, "pageserver", pageserver_json(node->pageserver));
     if (node->served)
         json_object_set_new(j, "pageservers", pfs_served_volume_status(node->served));
+    if (pfs_served_volume_disk(node->served))
+        json_object_set_new(j, "disk_cache",
+                            pfs_disk_pages_status(pfs_served_volume_disk(node->served)));
     if (node->safekeepers)
         json_object_set_new(j, "replication", pfs_safekeepers_status(node->safekeepers));
     pfs_safekeepers_trim_status(node->safekeepers, json_object_get(j, "replication"));

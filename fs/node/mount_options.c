@@ -221,6 +221,7 @@ static const struct row rows[] = {
     {"block_cache", SIZE, AT(block_cache_bytes)},
     {"flush_journal", SIZE, AT(flush_journal_bytes)},
     {"nowarm", FLAG, AT(cold), .opposite = "warm"},
+    {"nodiskcache", FLAG, AT(no_disk_cache), .opposite = "diskcache"},
     {"cache_dir", TEXT, AT(cache_dir)},
     {"cache_size", SIZE, AT(cache_bytes)},
     {"journal_upload_interval", DURATION, AT(upload_interval_s), SECONDS(UPLOAD_MAX_S)},

@@ -42,6 +42,7 @@ struct pfs_mount_options {
     bool takeover;         /* take the volume over from another writer */
     bool offline;          /* continue if the object store doesn't answer */
     bool cold;             /* volume in object storage: prefetch nothing */
+    bool no_disk_cache;    /* served volume: keep no pages on this machine's disk */
     /* For a volume in object storage: its URL and the options of the object store, NULL: those
      * recorded in the volume's directory (fs/remote/home.h); and the directory that caches fetched
      * data. */

@@ -262,6 +262,21 @@ static int confirm_catalog(void *ctx)
     return pfs_served_volume_confirm(node->served, node->volume);
 }
 
+/* Without this cache, pages are fetched again after a restart, but everything works. */
+static void open_disk_pages(struct pfs_node *node)
+{
+    const struct pfs_mount_options *opt = node->opt;
+    struct pfs_disk_pages_config config = {.bytes = opt->cache_bytes,
+                                           .page_size = node->page_size,
+                                           .even_encrypted = opt->cache_dir || opt->cache_bytes};
+    const struct pfs_path dir =
+        pfs_path("%s/served", pfs_remote_cache_place(opt->cache_dir, &config.bytes).s);
+
+    config.dir = dir.s;
+    if (pfs_served_volume_use_disk(node->served, &config))
+        pfs_log_warn("mount", "no cache on disk: %s", pfs_err_message());
+}
+
 static int open_volume(struct pfs_node *node)
 {
     const struct pfs_mount_options *opt = node->opt;
@@ -286,11 +301,15 @@ static int open_volume(struct pfs_node *node)
     };
     int err;
 
+    node->page_size = pfs_volume_dir_info(node->volume_dir)->page_size;
+    if (node->served)
+        pfs_served_volume_set_page_size(node->served, node->page_size);
+    if (node->served && !opt->no_disk_cache)
+        open_disk_pages(node);
     pfs_safekeepers_configure(node->safekeepers, &config);
     err = pfs_volume_open(&config, &node->volume);
     if (err)
         return err;
-    node->page_size = pfs_volume_dir_info(node->volume_dir)->page_size;
     if (node->served && opt->resumes) /* the file has an older catalog */
         err = pfs_served_volume_request(node->served, node->volume, NULL, NULL);
     return err ? err : pfs_member_change_start(node);
@@ -305,6 +324,7 @@ static int start_pageserver(struct pfs_node *node)
 
     config.request = node->config.request;
     config.ctx = node;
+    config.encrypted = pfs_remote_is_encrypted(node->remote);
     pfs_standby_hand_over(node->standby, node->volume);
     pfs_standby_stop(node->standby);
     node->standby = NULL;

@@ -15,6 +15,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "fs/remote/fetch.h"
+#include "objstore/crypt.h"
 #include "objstore/objio.h"
 
 #define GARBAGE_S 600
@@ -77,20 +78,32 @@ static int open_store(struct pfs_remote *r)
     return err ? err : ask_for_root(r);
 }
 
+struct pfs_path pfs_remote_cache_place(const char *dir, uint64_t *bytes)
+{
+    const struct pfs_path chosen =
+        dir ? pfs_path("%s", dir) : pfs_user_place(CACHE_DIR, ".cache/pagefs");
+    struct statvfs disk;
+
+    if (pfs_home_make_dir(chosen.s) == 0 && *bytes == 0 && statvfs(chosen.s, &disk) == 0)
+        *bytes = pfs_max64(CACHE_BYTES_MIN, (uint64_t)disk.f_blocks * disk.f_frsize / CACHE_PART);
+    if (*bytes == 0)
+        *bytes = CACHE_BYTES_MIN;
+    return chosen;
+}
+
+bool pfs_remote_is_encrypted(const struct pfs_remote *r)
+{
+    return r && r->store && pfs_obj_crypt_is(r->store);
+}
+
 /* Without the cache, blocks are fetched repeatedly, but everything works. */
 static void open_cache(struct pfs_remote *r)
 {
-    const char *dir = r->config.cache_dir;
-    uint64_t bytes = r->config.cache_bytes;
-    const struct pfs_path chosen = pfs_user_place(CACHE_DIR, ".cache/pagefs");
-    struct statvfs disk;
+    struct pfs_path dir;
 
-    dir = dir ? dir : chosen.s;
-
-    if (pfs_home_make_dir(dir) == 0 && bytes == 0 && statvfs(dir, &disk) == 0)
-        bytes = pfs_max64(CACHE_BYTES_MIN, (uint64_t)disk.f_blocks * disk.f_frsize / CACHE_PART);
-    r->cache_bytes = bytes ? bytes : CACHE_BYTES_MIN;
-    if (pfs_obj_cache_open(dir, r->cache_bytes, &r->cache)) {
+    r->cache_bytes = r->config.cache_bytes;
+    dir = pfs_remote_cache_place(r->config.cache_dir, &r->cache_bytes);
+    if (pfs_obj_cache_open(dir.s, r->cache_bytes, &r->cache)) {
         r->cache = NULL;
         pfs_log_warn("remote", "no cache on disk: %s", pfs_err_message());
     }

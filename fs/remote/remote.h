@@ -104,6 +104,12 @@ int pfs_remote_start(struct pfs_remote *r, struct pfs_volume *vol) PFS_MUST_USE;
 int pfs_remote_stop(struct pfs_remote *r);
 void pfs_remote_close(struct pfs_remote *r);
 
+/* Make the directory of this machine's disk caches, if possible, and return it. dir NULL and *bytes
+ * 0 are replaced by their defaults. */
+struct pfs_path pfs_remote_cache_place(const char *dir, uint64_t *bytes);
+/* Whether the volume's objects are encrypted. r may be NULL. */
+bool pfs_remote_is_encrypted(const struct pfs_remote *r);
+
 /* Statistics of the publisher and of fetched data. Returns false if the volume is in a local
  * directory. */
 struct pfs_remote_stats {

@@ -3,6 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/bytes.h"
+#include "base/checksum.h"
 #include "base/clock.h"
 #include "consensus/message.h"
 #include "fs/serve/room_calls.h"
@@ -35,20 +37,49 @@ static int get(struct pfs_store *s, const struct pfs_call *c, struct pfs_buf *an
     return err == PFS_ENOENT ? 0 : err;
 }
 
+static int add_page(struct pfs_store *s, const struct pfs_key *key, pfs_lsn lsn,
+                    struct pfs_buf *answer)
+{
+    const struct pfs_version none = {.key = *key, .kind = PFS_KIND_DELETE};
+    const int err = add_newest(s, key, lsn, answer);
+
+    return err == PFS_ENOENT ? pfs_answer_add(answer, &none) : err;
+}
+
+/* The page is read into the room behind the answer. */
+static int add_digest(struct pfs_store *s, const struct pfs_key *key, pfs_lsn lsn,
+                      struct pfs_buf *answer)
+{
+    const size_t at = answer->len;
+    struct pfs_version v = {.key = *key, .kind = PFS_KIND_DELETE};
+    unsigned char digest[PFS_DIGEST_BYTES];
+    const int err = pfs_store_newest(s, key, lsn, answer, &v);
+
+    answer->len = at;
+    if (err && err != PFS_ENOENT)
+        return err;
+    pfs_put64(digest, pfs_checksum(v.data, v.len));
+    pfs_put32(digest + 8, v.len);
+    v.data = digest;
+    v.len = sizeof(digest);
+    return pfs_answer_add(answer, &v);
+}
+
 static int pages(struct pfs_store *s, const struct pfs_call *c, struct pfs_buf *answer)
 {
+    const bool chosen = c->to.type == PFS_PAGES_CHOSEN;
     struct pfs_key key = c->from;
     int err = 0;
 
-    if (key.type != PFS_KEY_PAGE || c->count > PFS_CALL_PAGES_MAX)
+    if (key.type != PFS_KEY_PAGE || c->count > (chosen ? 64 : PFS_CALL_PAGES_MAX))
         return pfs_fail(PFS_EINVAL, "a call for something other than pages, or for too many");
-    for (uint32_t i = 0; i < c->count && !err; i++, key.b++) {
-        const struct pfs_version none = {.key = key, .kind = PFS_KIND_DELETE};
-
-        err = add_newest(s, &key, c->lsn, answer);
-        if (err == PFS_ENOENT)
-            err = pfs_answer_add(answer, &none);
-    }
+    for (uint32_t i = 0; i < c->count && !err; i++, key.b++)
+        if (!chosen || c->to.a >> i & 1)
+            err = add_page(s, &key, c->lsn, answer);
+        else if (c->to.b >> i & 1)
+            err = add_digest(s, &key, c->lsn, answer);
+    if (chosen)
+        pfs_answer_more(answer);
     return err;
 }
 
@@ -224,6 +255,11 @@ static int unless_replaced(int err)
     return err == PFS_EFENCED ? pfs_fail(PFS_EAGAIN, "it is ending") : err;
 }
 
+static uint64_t traits(const struct pfs_answerer *a)
+{
+    return PFS_SERVED_DIGESTS | (a->config->encrypted ? PFS_SERVED_ENCRYPTED : 0);
+}
+
 static int answer(struct pfs_answerer *a, uint32_t branch, const void *data, size_t len)
 {
     const uint8_t *uuid = pfs_volume_dir_info(pfs_volume_get_dir(a->config->volume))->uuid;
@@ -256,7 +292,7 @@ static int answer(struct pfs_answerer *a, uint32_t branch, const void *data, siz
     if (call.kind == PFS_CALL_KEEP)
         return pfs_kept_states_list(a->kept, a->rights, &call, &a->answer);
     if (call.kind == PFS_CALL_STATE)
-        return unless_replaced(pfs_kept_states_ask(a->kept, branch, &call, &a->answer));
+        return unless_replaced(pfs_kept_states_ask(a->kept, branch, &call, traits(a), &a->answer));
     return unless_replaced(read_branch(a, branch, &call));
 }
 

@@ -35,6 +35,11 @@
  * answered at once, and only such calls may follow there. A pageserver that knows this, and the
  * field "as" of requests (fs/api/principal.h), sets the bit "more" in its answers to all REQUESTs.
  *
+ * A PAGES call with to.type PFS_PAGES_CHOSEN has a count of at most 64, and a bit for each page
+ * in to.a and to.b. It gets the pages of to.a, and for the other ones of to.b a version whose data
+ * is a digest: the checksum u64 and the length u32 of the data. Its answer has the bit "more".
+ * Older pageservers send all pages instead.
+ *
  * A pageserver that stands by answers GET, PAGES, SCAN and ROUND if it can, and everything else
  * with PFS_EAGAIN: ask another one. If it knows which, the text is PFS_STANDS_BY_FOR and an
  * address.
@@ -66,6 +71,13 @@
 #define PFS_STATE_HERE      1
 #define PFS_CALL_PAGES_MAX  256
 #define PFS_CALL_SCAN_BYTES (UINT32_C(1) << 20)
+
+#define PFS_PAGES_CHOSEN 1
+#define PFS_DIGEST_BYTES 12
+
+/* Bits of the traits of a state. */
+#define PFS_SERVED_DIGESTS   1 /* the pageserver knows PFS_PAGES_CHOSEN */
+#define PFS_SERVED_ENCRYPTED 2 /* the volume is encrypted in object storage */
 
 /* Bits of a REQUEST's count, which older pageservers ignore. */
 #define PFS_REQUEST_CONFIRMED 1 /* check with a quorum first that you still have the volume */
@@ -105,7 +117,14 @@ struct pfs_served_state {
     pfs_lsn horizon;   /* history can be read from here on */
     uint64_t next_ino;
     pfs_lsn published; /* layers in object storage cover everything below; 0: not known */
+    uint64_t traits;   /* PFS_SERVED_… */
 };
+
+/* A set of the first n pages, of at most 64. */
+static inline uint64_t pfs_low_bits(unsigned n)
+{
+    return n < 64 ? (UINT64_C(1) << n) - 1 : UINT64_MAX;
+}
 
 /* Whether any pageserver may answer it, not only the one that has the volume. */
 static inline bool pfs_call_reads(enum pfs_call_kind kind)
@@ -158,8 +177,8 @@ int pfs_answer_next_of(struct pfs_answer *answer, const struct pfs_key *key, pfs
 int pfs_answer_senseless(void) PFS_MUST_USE;
 
 /* Encode a state as an answer, and decode it: a version with 8 bytes for each of the first four
- * fields, and an empty one whose LSN is `published`. Older pageservers send only the first, and
- * older mounts read only that. */
+ * fields, and an empty one whose LSN is `published` and whose key.a is `traits`. Older pageservers
+ * send only the first, or no traits. */
 int pfs_served_state_add(struct pfs_buf *answer, const struct pfs_served_state *state) PFS_MUST_USE;
 int pfs_served_state_read(struct pfs_answer *answer, struct pfs_served_state *out) PFS_MUST_USE;
 

@@ -236,13 +236,13 @@ static pfs_lsn published(struct pfs_kept_states *ks, uint32_t branch)
 }
 
 int pfs_kept_states_ask(struct pfs_kept_states *ks, uint32_t branch, const struct pfs_call *call,
-                        struct pfs_buf *answer)
+                        uint64_t traits, struct pfs_buf *answer)
 {
     const bool all = call->count != PFS_STATE_HERE;
     /* A store that only moves on has its state in each list for as long as it needs it. */
     const bool moves_on = call->from.a && !all && call->lsn == PFS_LSN_MAX;
     const uint64_t until_ns = moves_on ? 0 : pfs_mono_ns() + KEEP_NS;
-    struct pfs_served_state state = {.end = call->lsn};
+    struct pfs_served_state state = {.end = call->lsn, .traits = traits};
     struct pfs_store_stats stats;
     struct pfs_store *store;
     int err = call->lsn == PFS_LSN_MAX

@@ -16,10 +16,10 @@ struct pfs_kept_states;
 int pfs_kept_states_create(struct pfs_volume *vol, struct pfs_kept_states **out) PFS_MUST_USE;
 void pfs_kept_states_destroy(struct pfs_kept_states *ks); /* ks may be NULL; no connections */
 
-/* Keep the state that a call of kind STATE requests, and add its description to the answer. Errors:
- * those of pfs_volume_at(). */
+/* Keep the state that a call of kind STATE requests, and add its description to the answer, with
+ * the pageserver's traits. Errors: those of pfs_volume_at(). */
 int pfs_kept_states_ask(struct pfs_kept_states *ks, uint32_t branch, const struct pfs_call *call,
-                        struct pfs_buf *answer) PFS_MUST_USE;
+                        uint64_t traits, struct pfs_buf *answer) PFS_MUST_USE;
 
 /* Carry out a call of kind KEEP. States that the rights don't cover aren't kept. Errors: PFS_EINVAL
  * the call is malformed; PFS_ENOMEM. */

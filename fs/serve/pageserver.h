@@ -25,6 +25,7 @@ struct pfs_pageserver_config { /* strings are borrowed for the call */
     /* All NULL: no TLS; then `listen` must be a loopback address, or insecure must be set. */
     const char *ca_file, *cert_file, *key_file;
     bool insecure;
+    bool encrypted; /* the volume is, so mounts should leave none of its pages on their disks */
     struct pfs_volume *volume; /* borrowed; must outlive the pageserver */
     /* Carries out a request of the control socket (JSON), if these rights allow it. The caller
      * frees *answer. Threads: any. */

@@ -5,13 +5,13 @@
 #include <stdlib.h>
 
 #include "base/blocking.h"
+#include "base/bytes.h"
 #include "base/thread.h"
 
 #define BATCHES 32  /* batches to keep */
 #define FILES   256 /* files whose last read is remembered */
 #define MORE    4   /* times as many pages as last time */
-#define MOST    32  /* pages per call, because a message holds 4 MiB */
-#define NEAR    64  /* pages between reads that belong together */
+#define NEAR    128 /* pages between reads that belong together */
 #define AHEAD   2   /* batches requested before they are read */
 #define THREADS 2   /* that request them */
 
@@ -19,12 +19,12 @@ enum progress { WANTED, UNDER_WAY, ARRIVED, FAILED };
 
 struct pfs_page_batch {
     atomic_uint refs;
-    enum progress progress; /* guarded by mu; what follows is written before ARRIVED */
-    uint32_t branch;
+    enum progress progress;      /* guarded by mu; what follows is written before ARRIVED */
+    struct pfs_page_query query; /* that these pages answer */
     uint64_t ino, first;
     uint32_t n;
-    pfs_lsn lsn; /* the LSN at which these pages are the newest */
-    struct pfs_buf bytes;
+    bool in_order; /* the file is being read in order */
+    struct pfs_page_memory memory;
     struct pfs_version pages[];
 };
 
@@ -37,7 +37,7 @@ struct last_read {
 };
 
 struct pfs_read_ahead {
-    struct pfs_caller *caller;
+    const struct pfs_page_source *source;
     pthread_mutex_t mu;
     pthread_cond_t changed;                  /* a batch is wanted, or has arrived or failed */
     struct pfs_page_batch *batches[BATCHES]; /* guarded by mu, like all below */
@@ -48,13 +48,13 @@ struct pfs_read_ahead {
     bool stop;
 };
 
-struct pfs_read_ahead *pfs_read_ahead_create(struct pfs_caller *caller)
+struct pfs_read_ahead *pfs_read_ahead_create(const struct pfs_page_source *source)
 {
     struct pfs_read_ahead *ra = calloc(1, sizeof(*ra));
 
     if (!ra)
         return NULL;
-    ra->caller = caller;
+    ra->source = source;
     pthread_mutex_init(&ra->mu, NULL);
     pthread_cond_init(&ra->changed, NULL);
     return ra;
@@ -64,7 +64,7 @@ void pfs_page_batch_put(struct pfs_page_batch *batch)
 {
     if (atomic_fetch_sub(&batch->refs, 1) > 1)
         return;
-    pfs_buf_release(&batch->bytes);
+    pfs_page_memory_release(&batch->memory);
     free(batch);
 }
 
@@ -88,21 +88,27 @@ void pfs_read_ahead_destroy(struct pfs_read_ahead *ra)
 
 /* --- batches; the caller holds mu ------------------------------------------------------------- */
 
-/* If a page was the newest at one LSN, it was also the newest at each LSN from its own up to that
- * one. As long as the page hasn't arrived, its own LSN is unknown. */
-static bool has(const struct pfs_page_batch *b, uint32_t branch, const struct pfs_key *key,
-                pfs_lsn lsn)
+/* Whether the batch is of this file, and recent enough for the query. */
+static bool serves(const struct pfs_page_batch *b, const struct pfs_page_query *q, uint64_t ino)
 {
-    return b && b->branch == branch && b->ino == key->a && key->b >= b->first &&
-           key->b - b->first < b->n && lsn <= b->lsn && b->progress != FAILED &&
-           (b->progress != ARRIVED || b->pages[key->b - b->first].lsn <= lsn);
+    return b && b->ino == ino && b->query.branch == q->branch && b->query.era == q->era &&
+           q->floor <= b->query.floor && b->progress != FAILED;
 }
 
-static struct pfs_page_batch *find(const struct pfs_read_ahead *ra, uint32_t branch,
-                                   const struct pfs_key *key, pfs_lsn lsn)
+/* If a page was the newest at one LSN, it was also the newest at each LSN from its own up to that
+ * one. As long as the page hasn't arrived, its own LSN is unknown. */
+static bool has(const struct pfs_page_batch *b, const struct pfs_page_query *q,
+                const struct pfs_key *key)
+{
+    return serves(b, q, key->a) && key->b >= b->first && key->b - b->first < b->n &&
+           (b->progress != ARRIVED || b->pages[key->b - b->first].lsn <= q->lsn);
+}
+
+static struct pfs_page_batch *find(const struct pfs_read_ahead *ra, const struct pfs_page_query *q,
+                                   const struct pfs_key *key)
 {
     for (unsigned i = 0; i < BATCHES; i++)
-        if (has(ra->batches[i], branch, key, lsn))
+        if (has(ra->batches[i], q, key))
             return ra->batches[i];
     return NULL;
 }
@@ -115,34 +121,36 @@ static uint32_t wanted(struct pfs_read_ahead *ra, uint32_t branch, const struct 
 
     if (last->branch == branch && last->ino == key->a && key->b + NEAR > last->at &&
         key->b < last->at + NEAR)
-        n = last->n * MORE < MOST ? last->n * MORE : MOST;
+        n = (uint32_t)pfs_min64(last->n * MORE, ra->source->most);
     *last = (struct last_read){.branch = branch, .ino = key->a, .at = key->b, .n = n};
     return n;
 }
 
-/* Create a batch that begins with this page, without what other batches have. The caller owns the
- * reference. NULL: out of memory. */
-static struct pfs_page_batch *create(const struct pfs_read_ahead *ra, uint32_t branch,
-                                     const struct pfs_key *key, pfs_lsn lsn, uint32_t n)
+/* Create a batch that begins with this page, without what other batches have, or what needs another
+ * call. The caller owns the reference. NULL: out of memory. */
+static struct pfs_page_batch *create(const struct pfs_read_ahead *ra,
+                                     const struct pfs_page_query *q, const struct pfs_key *key,
+                                     uint32_t want)
 {
+    const unsigned most = ra->source->most;
+    uint32_t n = (uint32_t)pfs_min64(want, most - key->b % most);
     struct pfs_page_batch *b;
 
     for (unsigned i = 0; i < BATCHES; i++) {
         const struct pfs_page_batch *other = ra->batches[i];
 
-        if (other && other->branch == branch && other->ino == key->a && other->first > key->b &&
-            other->first - key->b < n && other->lsn >= lsn && other->progress != FAILED)
+        if (serves(other, q, key->a) && other->first > key->b && other->first - key->b < n)
             n = (uint32_t)(other->first - key->b);
     }
     b = calloc(1, sizeof(*b) + n * sizeof(b->pages[0]));
     if (!b)
         return NULL;
     atomic_init(&b->refs, 1);
-    b->branch = branch;
+    b->query = *q;
     b->ino = key->a;
     b->first = key->b;
     b->n = n;
-    b->lsn = lsn;
+    b->in_order = want == most;
     return b;
 }
 
@@ -163,31 +171,10 @@ static void keep(struct pfs_read_ahead *ra, struct pfs_page_batch *b)
 
 /* --- fetching pages --------------------------------------------------------------------------- */
 
-static int call(struct pfs_read_ahead *ra, struct pfs_page_batch *b)
-{
-    const struct pfs_call call = {.kind = PFS_CALL_PAGES,
-                                  .count = b->n,
-                                  .from = {.type = PFS_KEY_PAGE, .a = b->ino, .b = b->first},
-                                  .lsn = b->lsn};
-    struct pfs_reply reply;
-    int err = pfs_call_read(ra->caller, b->branch, &call, &reply);
-
-    if (err)
-        return err;
-    b->bytes = reply.bytes;
-    for (uint32_t i = 0; i < b->n && !err; i++) {
-        const struct pfs_key key = pfs_key(PFS_KEY_PAGE, b->ino, b->first + i);
-
-        err = pfs_answer_next_of(&reply.answer, &key, b->lsn, &b->pages[i]);
-    }
-    return err == PFS_ENOENT
-               ? pfs_fail(PFS_ECORRUPT, "the pageserver has sent fewer pages than were asked for")
-               : err;
-}
-
 static int fetch(struct pfs_read_ahead *ra, struct pfs_page_batch *b)
 {
-    const int err = call(ra, b);
+    const struct pfs_key first = pfs_key(PFS_KEY_PAGE, b->ino, b->first);
+    const int err = pfs_page_fetch(ra->source, &b->query, &first, b->n, b->pages, &b->memory);
 
     pthread_mutex_lock(&ra->mu);
     b->progress = err ? FAILED : ARRIVED;
@@ -234,20 +221,21 @@ static void *fetch_ahead(void *arg)
 
 /* A page of this batch is being read: have the next ones fetched, unless the file ends here. The
  * caller holds mu. */
-static void go_on(struct pfs_read_ahead *ra, const struct pfs_page_batch *b)
+static void go_on(struct pfs_read_ahead *ra, const struct pfs_page_query *q,
+                  const struct pfs_page_batch *b)
 {
     struct pfs_key key = {.type = PFS_KEY_PAGE, .a = b->ino, .b = b->first + b->n};
 
-    if (b->n < MOST || b->pages[b->n - 1].lsn == 0)
+    if (!b->in_order || b->pages[b->n - 1].lsn == 0)
         return;
     while (ra->n_threads < THREADS &&
            pfs_thread_start(&ra->threads[ra->n_threads], "page-ahead", fetch_ahead, ra) == 0)
         ra->n_threads++;
     for (unsigned i = 0; i < AHEAD && ra->n_threads; i++) {
-        struct pfs_page_batch *next = find(ra, b->branch, &key, b->lsn);
+        struct pfs_page_batch *next = find(ra, q, &key);
 
         if (!next) {
-            next = create(ra, b->branch, &key, b->lsn, MOST);
+            next = create(ra, q, &key, ra->source->most);
             if (!next)
                 return;
             keep(ra, next);
@@ -259,21 +247,21 @@ static void go_on(struct pfs_read_ahead *ra, const struct pfs_page_batch *b)
 
 /* Get a reference to a batch that has the page, or that the caller has to fetch for it (WANTED).
  * Waits for one that another thread is fetching. NULL: out of memory. The caller holds mu. */
-static struct pfs_page_batch *get(struct pfs_read_ahead *ra, uint32_t branch,
-                                  const struct pfs_key *key, pfs_lsn lsn)
+static struct pfs_page_batch *get(struct pfs_read_ahead *ra, const struct pfs_page_query *q,
+                                  const struct pfs_key *key)
 {
     struct pfs_page_batch *b;
 
-    while ((b = find(ra, branch, key, lsn)) != NULL) {
+    while ((b = find(ra, q, key)) != NULL) {
         atomic_fetch_add(&b->refs, 1);
-        if (b->progress == ARRIVED || (b->progress == WANTED && b->lsn == lsn))
+        if (b->progress == ARRIVED || (b->progress == WANTED && b->query.lsn == q->lsn))
             return b;
         pfs_blocking();
         while (b->progress < ARRIVED)
             pthread_cond_wait(&ra->changed, &ra->mu);
         pfs_page_batch_put(b); /* perhaps it has failed, or has only a newer version */
     }
-    b = create(ra, branch, key, lsn, wanted(ra, branch, key));
+    b = create(ra, q, key, wanted(ra, q->branch, key));
     if (b && b->n > 1) {
         atomic_fetch_add(&b->refs, 1);
         keep(ra, b);
@@ -281,15 +269,16 @@ static struct pfs_page_batch *get(struct pfs_read_ahead *ra, uint32_t branch,
     return b;
 }
 
-int pfs_read_ahead_page(struct pfs_read_ahead *ra, uint32_t branch, const struct pfs_key *key,
-                        pfs_lsn lsn, struct pfs_version *v, struct pfs_page_batch **batch)
+int pfs_read_ahead_page(struct pfs_read_ahead *ra, const struct pfs_page_query *q,
+                        const struct pfs_key *key, struct pfs_version *v,
+                        struct pfs_page_batch **batch)
 {
     struct pfs_page_batch *b;
     int err = 0;
 
     *batch = NULL;
     pthread_mutex_lock(&ra->mu);
-    b = get(ra, branch, key, lsn);
+    b = get(ra, q, key);
     if (b && b->progress == WANTED) {
         b->progress = UNDER_WAY;
         pthread_mutex_unlock(&ra->mu);
@@ -297,7 +286,7 @@ int pfs_read_ahead_page(struct pfs_read_ahead *ra, uint32_t branch, const struct
         pthread_mutex_lock(&ra->mu);
     }
     if (b && !err)
-        go_on(ra, b);
+        go_on(ra, q, b);
     pthread_mutex_unlock(&ra->mu);
     if (!b)
         return pfs_fail(PFS_ENOMEM, "out of memory");

@@ -6,11 +6,13 @@
 #include "fs/serve/read_ahead.h"
 
 #define SCAN_FIRST (UINT32_C(16) << 10) /* bytes that a scan requests first; then more each time */
+#define PAGES_ANY  32                   /* so many pages of any size fit into a message */
 
 struct served {
     struct pfs_layers base;
     struct pfs_caller *caller;
     struct pfs_read_ahead *pages;
+    _Atomic uint32_t *eras;
     uint32_t branch;
     pfs_lsn end;
     struct pfs_state_lease *lease;
@@ -27,8 +29,13 @@ static const struct served *of(const struct pfs_layers *layers)
 static int find_page(const struct served *s, const struct pfs_key *key, pfs_lsn lsn,
                      struct pfs_layers_found *f)
 {
+    const struct pfs_page_query query = {.branch = s->branch,
+                                         .era = s->eras[key->a % PFS_SERVED_ERAS],
+                                         .lsn = lsn,
+                                         .floor =
+                                             s->base.floor ? pfs_min64(s->base.floor, lsn) : lsn};
     struct pfs_page_batch *batch;
-    int err = pfs_read_ahead_page(s->pages, s->branch, key, lsn, &f->at, &batch);
+    int err = pfs_read_ahead_page(s->pages, &query, key, &f->at, &batch);
 
     f->whole = true;
     f->memory = batch;
@@ -114,6 +121,10 @@ static int ask(struct stream *st, const struct pfs_key *from)
         return 0;
     err = pfs_call_read(st->s->caller, st->s->branch, &call, &st->reply);
     st->has_reply = !err;
+    /* A pageserver may collect a version that a truncation hides. Whoever doesn't find it in a scan
+     * may then drop the truncation, so it must not be remembered here either. */
+    if (from->type == PFS_KEY_PAGE)
+        st->s->eras[from->a % PFS_SERVED_ERAS]++;
     st->bytes = (uint32_t)pfs_min64(st->bytes * UINT64_C(4), PFS_CALL_SCAN_BYTES);
     return err;
 }
@@ -239,6 +250,7 @@ static struct pfs_layers *create(struct pfs_served *server, uint32_t branch, pfs
     atomic_init(&s->base.refs, 1);
     s->caller = server->caller;
     s->pages = server->pages;
+    s->eras = server->eras;
     s->branch = branch;
     s->end = up_to;
     s->lease = &server->lease;
@@ -261,6 +273,7 @@ static int ask_state(struct pfs_served *served, uint32_t branch, const struct pf
     pfs_buf_release(&reply.bytes);
     if (err)
         return err;
+    pfs_disk_pages_review(served->source.disk, served_state.traits);
     *out = (struct pfs_layers_state){.layers = create(served, branch, served_state.end),
                                      .end = served_state.end,
                                      .end_prev = served_state.end_prev,
@@ -291,15 +304,31 @@ static void pins_changed(struct pfs_layers_server *server)
 int pfs_served_init(struct pfs_served *served, struct pfs_caller *caller)
 {
     *served = (struct pfs_served){
-        .base.state = state, .caller = caller, .pages = pfs_read_ahead_create(caller)};
+        .base.state = state, .caller = caller, .source = {.caller = caller, .most = PAGES_ANY}};
+    served->pages = pfs_read_ahead_create(&served->source);
     served->base.pins_changed = pins_changed;
     pfs_state_lease_init(&served->lease, caller);
     return served->pages ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
 }
 
+int pfs_served_use_disk(struct pfs_served *served, const struct pfs_disk_pages_config *config)
+{
+    struct pfs_page_source *source = &served->source;
+    int err;
+
+    source->index = pfs_page_index_create();
+    err = source->index ? pfs_disk_pages_open(config, &source->disk)
+                        : pfs_fail(PFS_ENOMEM, "out of memory");
+    if (!err)
+        served->base.copies = &source->disk->base;
+    return err;
+}
+
 void pfs_served_release(struct pfs_served *served)
 {
     pfs_read_ahead_destroy(served->pages);
+    pfs_disk_pages_close(served->source.disk);
+    pfs_page_index_destroy(served->source.index);
     if (served->caller)
         pfs_state_lease_release(&served->lease);
 }

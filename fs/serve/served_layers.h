@@ -5,18 +5,27 @@
 #define PFS_SERVE_SERVED_LAYERS_H
 
 #include "fs/serve/calls.h"
+#include "fs/serve/page_fetch.h"
 #include "fs/serve/state_lease.h"
 #include "fs/store/layers.h"
+
+#define PFS_SERVED_ERAS 256
 
 /* A volume's pageserver, as its stores use it (config.server). */
 struct pfs_served {
     struct pfs_layers_server base;
     struct pfs_caller *caller;
+    struct pfs_page_source source;
     struct pfs_read_ahead *pages;
+    _Atomic uint32_t eras[PFS_SERVED_ERAS]; /* of the pages of each inode; inodes share them */
     struct pfs_state_lease lease;
 };
 /* Borrows the caller. */
 int pfs_served_init(struct pfs_served *served, struct pfs_caller *caller) PFS_MUST_USE;
+/* Keep copies of pages on this machine's disk. No store may be open yet. Errors: those of
+ * pfs_disk_pages_open(). */
+int pfs_served_use_disk(struct pfs_served *served,
+                        const struct pfs_disk_pages_config *config) PFS_MUST_USE;
 /* Cancel all calls before. It may not have been initialized, if it is all zeros. */
 void pfs_served_release(struct pfs_served *served);
 

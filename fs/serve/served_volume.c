@@ -15,6 +15,7 @@
 #include "base/log.h"
 #include "base/uuid.h"
 #include "base/workers.h"
+#include "consensus/message.h"
 #include "fs/serve/room_calls.h"
 #include "fs/serve/served_layers.h"
 #include "fs/volume/catalog_change.h"
@@ -203,6 +204,26 @@ int pfs_served_volume_open(const struct pfs_served_volume_config *config, const 
     else
         *out = v;
     return err;
+}
+
+void pfs_served_volume_set_page_size(struct pfs_served_volume *v, uint32_t page_size)
+{
+    if ((uint64_t)PFS_EXTENT_PAGES * page_size <= PFS_MESSAGE_DATA_MAX / 2)
+        v->served.source.most = PFS_EXTENT_PAGES;
+}
+
+int pfs_served_volume_use_disk(struct pfs_served_volume *v,
+                               const struct pfs_disk_pages_config *config)
+{
+    struct pfs_disk_pages_config own = *config;
+
+    memcpy(own.uuid, pfs_pageservers_uuid(v->ps), sizeof(own.uuid));
+    return pfs_served_use_disk(&v->served, &own);
+}
+
+struct pfs_disk_pages *pfs_served_volume_disk(struct pfs_served_volume *v)
+{
+    return v ? v->served.source.disk : NULL;
 }
 
 struct pfs_layers_server *pfs_served_volume_server(struct pfs_served_volume *v)

@@ -4,6 +4,7 @@
 #ifndef PFS_SERVE_SERVED_VOLUME_H
 #define PFS_SERVE_SERVED_VOLUME_H
 
+#include "fs/serve/disk_pages.h"
 #include "fs/serve/pageserver_client.h"
 #include "fs/store/layers.h"
 #include "fs/volume/volume.h"
@@ -36,6 +37,14 @@ bool pfs_served_dir_url(const char *dir, char *url, size_t size);
 /* Use the volume in dir, which is deleted on close. Errors: the same. */
 int pfs_served_volume_open(const struct pfs_served_volume_config *config, const char *dir,
                            struct pfs_served_volume **out) PFS_MUST_USE;
+/* Before stores are opened: say how large pages are, so that a call may have more of them; and keep
+ * copies of them on this machine's disk. config->uuid is ignored. Errors: those of
+ * pfs_disk_pages_open(); the volume can be used all the same. */
+void pfs_served_volume_set_page_size(struct pfs_served_volume *v, uint32_t page_size);
+int pfs_served_volume_use_disk(struct pfs_served_volume *v,
+                               const struct pfs_disk_pages_config *config) PFS_MUST_USE;
+/* These copies; NULL: there are none, or v is NULL. */
+struct pfs_disk_pages *pfs_served_volume_disk(struct pfs_served_volume *v);
 /* The pageservers for the volume's stores; NULL: it isn't served. */
 struct pfs_layers_server *pfs_served_volume_server(struct pfs_served_volume *v);
 

@@ -15,6 +15,9 @@
 struct pfs_layers {
     const struct pfs_layers_ops *ops;
     atomic_uint refs;
+    /* The memtables above have every version after this LSN, and are searched first. Set by a
+     * served store before it shows the layers to readers; 0: not known. */
+    pfs_lsn floor;
 };
 
 /* A version that was found. End its use with ops->let_go. */
@@ -91,6 +94,17 @@ struct pfs_layers_state {
     uint64_t next_ino;
     pfs_lsn published; /* safekeepers may drop the journal below, see pfs_store_note_elsewhere() */
 };
+/* Copies of a served volume's pages on this machine's disk (fs/serve/disk_pages.h). Whoever reads
+ * one has the pageserver's checksum for it, so any bytes may be put at any time. Threads: any. */
+struct pfs_page_copies {
+    /* Read a copy, which may be outdated. False: there is none. */
+    bool (*get)(struct pfs_page_copies *copies, uint32_t branch, const struct pfs_key *key,
+                void *page);
+    /* Replace the copies of n successive pages, at most 64. */
+    void (*put)(struct pfs_page_copies *copies, uint32_t branch, const struct pfs_key *first,
+                unsigned n, const void *pages);
+    atomic_bool in_use;
+};
 struct pfs_layers_server {
     /* Get the server's state of the branch at lsn; PFS_LSN_MAX: its newest. `all`: include
      * everything committed before the call, which may take a wait. The server keeps the state while
@@ -100,7 +114,8 @@ struct pfs_layers_server {
                  struct pfs_layers_state *out);
     /* An older state has been pinned or released here. Never waits. May be NULL. */
     void (*pins_changed)(struct pfs_layers_server *server);
-    struct pfs_room_source *room; /* grants room on its disk (room.h); NULL: there is no limit */
+    struct pfs_room_source *room;   /* grants room on its disk (room.h); NULL: there is no limit */
+    struct pfs_page_copies *copies; /* or NULL */
 };
 
 #endif

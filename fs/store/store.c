@@ -239,6 +239,8 @@ int pfs_store_close(struct pfs_store *s)
          * space. */
         (void)pfs_journal_drop_spares(s->journal);
         err = pfs_journal_sync(s->journal, s->head);
+        if (!err && s->served)
+            pfs_store_copy_pages(s, s->head);
         if (!err && !s->served && !is_recorded(s)) {
             s->manifest.durable = s->head;
             s->manifest.durable_prev = pfs_journal_prev(s->journal);

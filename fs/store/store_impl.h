@@ -94,6 +94,8 @@ struct pfs_store {
     _Atomic uint64_t asked_ns;  /* when it was last requested */
     _Atomic pfs_lsn served_end; /* the server had everything below then */
     atomic_bool slowed;         /* writers wait for the server; this was logged */
+    pfs_lsn copied;             /* guarded by flush_mu: see pfs_store_copy_pages() */
+    uint64_t copied_ns;         /* guarded by flush_mu: when that was */
 
     pthread_mutex_t flush_mu;
     pthread_mutex_t manifest_mu;
@@ -261,6 +263,11 @@ int pfs_store_ask_server(struct pfs_store *store) PFS_MUST_USE;
 /* Get them again after the server has created more, and drop memtables that they cover. *more_out:
  * as for pfs_store_flush_one(). The caller holds flush_mu. */
 int pfs_store_flush_to_server(struct pfs_store *store) PFS_MUST_USE;
+/* Copy the pages that were written up to lsn to this machine's disk cache (store_copies.c). The
+ * caller holds flush_mu, or is the only user. No memtable is dropped before that. */
+void pfs_store_copy_pages(struct pfs_store *store, pfs_lsn lsn);
+/* The same up to the head, if the last time is long ago. Returns when it is next due. */
+uint64_t pfs_store_copy_if_due(struct pfs_store *store);
 /* The task that has the server keep the state that is read here, and its start. */
 uint64_t pfs_store_renew_served(void *store);
 int pfs_store_renewal_start(struct pfs_store *store) PFS_MUST_USE;

@@ -29,8 +29,8 @@ int pfs_store_ask_server(struct pfs_store *s)
     if (err)
         return err;
     s->served = state.layers;
-    s->asked_ns = pfs_mono_ns();
-    s->served_end = state.end;
+    s->asked_ns = s->copied_ns = pfs_mono_ns();
+    s->served_end = s->copied = state.end;
     memcpy(m->uuid, s->config.uuid, sizeof(m->uuid));
     m->branch_id = s->config.branch_id;
     m->start = s->config.start;
@@ -79,7 +79,9 @@ static int take_over(struct pfs_store *s, struct pfs_layers_state *state)
     s->retired = retired;
     old = s->served;
     s->served = state->layers;
-    retire(s, end);
+    retire(s, pfs_min64(end, s->copied));
+    if (s->role == PFS_STORE_WRITER)
+        s->served->floor = s->flushed;
     err = pfs_store_publish(s);
     if (err) {
         pfs_log_error("store", "%s: out of memory, ending", s->dir);
@@ -134,13 +136,15 @@ int pfs_store_follow_server(struct pfs_store *s)
 int pfs_store_flush_to_server(struct pfs_store *s)
 {
     const unsigned waiting = s->n_frozen;
-    pfs_lsn end;
+    pfs_lsn end, newest_end;
     int err;
 
     pthread_mutex_lock(&s->sources_mu);
     end = s->frozen[s->n_frozen - 1].end;
+    newest_end = s->frozen[0].end;
     pthread_mutex_unlock(&s->sources_mu);
     err = pfs_journal_sync(s->journal, end); /* the pageserver gets only what was synced */
+    pfs_store_copy_pages(s, newest_end);
     if (!err)
         err = ask_again(s, false);
     if (!err && s->n_frozen == waiting && waiting >= pfs_store_frozen_max(s))

@@ -146,6 +146,7 @@ static uint64_t upkeep(void *arg)
     if (!trim(s) || s->n_frozen > 0)
         next_ns = 0;
     next_ns = pfs_min64(next_ns, sync_if_due(s));
+    next_ns = pfs_min64(next_ns, pfs_store_copy_if_due(s));
     next_ns = pfs_min64(next_ns, pfs_store_renew_grant(s));
     return more ? 0 : pfs_max64(next_ns, pfs_mono_ns() + TICK_NS);
 }

@@ -19,7 +19,7 @@ room fs/tree base wal fs/store
 room fs/volume base wal consensus objstore fs/store fs/tree
 room pg/files base wal fs/store fs/tree fs/volume
 room fs/remote base wal consensus objstore fs/store fs/volume
-room fs/serve base wal net consensus consensus/link consensus/client fs/store fs/volume
+room fs/serve base wal net consensus consensus/link consensus/client objstore fs/store fs/volume
 # From here on, each sees all before it but the safekeeper's server.
 for name in fs/node fs/api fs/mount fs/client pg/server pg/ha pg/history tools/cli \
     tools/dev_cluster; do

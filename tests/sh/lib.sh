@@ -37,6 +37,11 @@ top=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd) # of the sources
 T=$(mktemp -d "${TMPDIR:-/tmp}/pagefs-test.XXXXXX") || exit
 chmod 755 "$T" # the postgres user passes through it
 
+# The pages that served mounts cache by default stay in the test's namespace.
+if test -n "${PAGEFS_NAMESPACE-}" && (umask 077 && mkdir -p /var/cache/pagefs/served); then
+    mount -t tmpfs -o size=128m,mode=700 tmpfs /var/cache/pagefs/served
+fi
+
 # Lets the test change /sbin, in its own namespace. The overlay keeps its layer when that is
 # unmounted, so the test finds nothing of this in $T.
 own_sbin() {

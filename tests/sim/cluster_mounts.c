@@ -112,6 +112,8 @@ static int open_mount(const char *options)
         strdup(pfs_path(PFS_SERVED_SCHEME OS_HOST ":%d+" OS_HOST ":%d", FIRST_SERVER + first,
                         SERVER_PORT, FIRST_SERVER + !first, SERVER_PORT)
                    .s);
+    mount.opt.cache_dir = strdup(pfs_path(OS_ROOT "%s/cache", name).s);
+    mount.opt.cache_bytes = 4 << 20;
     mount.root = mount.branch = 0;
     mount.before = world->model.known;
     mount.since_ns = os->now_ns;

@@ -164,7 +164,7 @@ static int answer(struct owner *o, uint32_t branch, const struct pfs_call *call,
     int err;
 
     if (call->kind == PFS_CALL_STATE)
-        return pfs_kept_states_ask(o->kept, branch, call, out);
+        return pfs_kept_states_ask(o->kept, branch, call, 0, out);
     err = pfs_volume_at(vol, branch, call->lsn, &store);
     if (err)
         return err;

@@ -70,7 +70,7 @@ static int request(pfs_lsn lsn)
     int err;
 
     pfs_buf_init(&bytes, 4096);
-    err = pfs_kept_states_ask(kept, 1, &call, &bytes);
+    err = pfs_kept_states_ask(kept, 1, &call, 0, &bytes);
     if (!err) {
         assert_int_equal(pfs_answer_read(bytes.data, bytes.len, &answer), 0);
         assert_int_equal(pfs_served_state_read(&answer, &told), 0);

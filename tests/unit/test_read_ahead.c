@@ -16,8 +16,11 @@
 #define PAGES 4096 /* in the file */
 #define LSN   1000
 
+static const struct pfs_page_query query = {.branch = 1, .lsn = LSN, .floor = LSN};
+
 struct fixture {
     struct pfs_caller caller; /* first */
+    struct pfs_page_source source;
     struct pfs_read_ahead *ra;
     atomic_uint calls;
     _Atomic uint64_t requested; /* pages below this were requested */
@@ -58,7 +61,8 @@ static int setup(void **state)
     struct fixture *x = calloc(1, sizeof(*x));
 
     x->caller.call = answer;
-    x->ra = pfs_read_ahead_create(&x->caller);
+    x->source = (struct pfs_page_source){.caller = &x->caller, .most = 32};
+    x->ra = pfs_read_ahead_create(&x->source);
     *state = x;
     return 0;
 }
@@ -78,7 +82,7 @@ static void read_page(struct fixture *x, uint64_t number)
     struct pfs_page_batch *batch;
     struct pfs_version v;
 
-    assert_int_equal(pfs_read_ahead_page(x->ra, 1, &key, LSN, &v, &batch), 0);
+    assert_int_equal(pfs_read_ahead_page(x->ra, &query, &key, &v, &batch), 0);
     assert_memory_equal(v.data, &number, sizeof(number));
     pfs_page_batch_put(batch);
 }
@@ -100,12 +104,12 @@ static void test_read_ahead__next_pages_are_under_way(void **state)
     const uint64_t until_ns = pfs_mono_ns() + 60 * PFS_NS_PER_S;
     struct fixture *x = *state;
 
-    for (uint64_t i = 0; i < 22; i++) /* 1, 4, 16, and the first of 32 */
+    for (uint64_t i = 0; i < 22; i++) /* 1, 4, 16, and the first of the rest of 32 */
         read_page(x, i);
     /* Two threads make the last two calls, in any order. */
-    while ((x->requested < 22 + 3 * 32 - 1 || x->calls < 6) && pfs_mono_ns() < until_ns)
+    while ((x->requested < 3 * 32 || x->calls < 6) && pfs_mono_ns() < until_ns)
         sched_yield();
-    assert_int_equal(x->requested, 1 + 4 + 16 + 3 * 32);
+    assert_int_equal(x->requested, 3 * 32);
     assert_int_equal(x->calls, 6);
 }
 
@@ -129,7 +133,7 @@ static void test_read_ahead__errors_end_with_their_cause(void **state)
         read_page(x, i);
     x->fails = PFS_ERANGE;
     for (struct pfs_key far = key; far.b < 500; far.b++) {
-        const int err = pfs_read_ahead_page(x->ra, 1, &far, LSN, &v, &batch);
+        const int err = pfs_read_ahead_page(x->ra, &query, &far, &v, &batch);
 
         assert_true(err == 0 || err == PFS_ERANGE);
         if (!err)

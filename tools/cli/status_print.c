@@ -298,6 +298,17 @@ static void print_home(const json_t *j)
            pfs_bytes(pfs_json_uint(h, "cache_size")).s);
 }
 
+static void print_disk_cache(const json_t *c)
+{
+    if (pfs_json_bool(c, "in_use"))
+        printf("disk cache %s of %s; %" PRIu64 " pages were read there, %" PRIu64 " fetched\n",
+               pfs_bytes(pfs_json_uint(c, "used_bytes")).s,
+               pfs_bytes(pfs_json_uint(c, "size_bytes")).s, pfs_json_uint(c, "hits"),
+               pfs_json_uint(c, "misses"));
+    else if (c)
+        printf("disk cache unused: the pageserver is too old, or the volume is encrypted\n");
+}
+
 #define SCARCE 16 /* warn if less than this part of the disk is left for writes */
 
 /* Print free disk space, and if the disk is filling up, how to free some. */
@@ -371,6 +382,7 @@ void cmd_status_print(const json_t *j)
     print_replication(j);
     cmd_status_print_notes(json_object_get(j, has(j, "cluster") ? "cluster" : "replication"));
     cmd_status_print_pageservers(j);
+    print_disk_cache(json_object_get(j, "disk_cache"));
     print_holders(json_object_get(j, "pageserver"));
     if (has(store, "disk_total") && !has(j, "pageservers")) /* then the disk here doesn't matter */
         print_room(store, string(j, "volume"));

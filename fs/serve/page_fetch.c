@@ -1,0 +1,210 @@
+#include "fs/serve/page_fetch.h"
+
+#include <assert.h>
+#include <stdlib.h>
+
+#include "base/bytes.h"
+#include "base/checksum.h"
+
+/* A fetch that uses the disk. Indexes, and the bits of sets of pages, count from `base`. */
+struct fetch {
+    const struct pfs_page_source *source;
+    const struct pfs_page_query *query;
+    struct pfs_key base; /* the first of the source->most pages among which the wanted ones are */
+    uint64_t missing;    /* wanted, and not in pages[] yet */
+    uint64_t known;      /* in digests[] */
+    struct pfs_page_digest digests[PFS_EXTENT_PAGES];
+    struct pfs_version pages[PFS_EXTENT_PAGES];
+};
+
+static uint64_t bit(unsigned i)
+{
+    return UINT64_C(1) << i;
+}
+
+static struct pfs_key key_at(const struct pfs_key *first, unsigned i)
+{
+    return pfs_key(PFS_KEY_PAGE, first->a, first->b + i);
+}
+
+static int next_page(struct pfs_answer *answer, const struct pfs_key *key, pfs_lsn lsn,
+                     struct pfs_version *v)
+{
+    const int err = pfs_answer_next_of(answer, key, lsn, v);
+
+    return err == PFS_ENOENT
+               ? pfs_fail(PFS_ECORRUPT, "the pageserver has sent fewer pages than were asked for")
+               : err;
+}
+
+static int fetch_plainly(struct pfs_caller *caller, const struct pfs_page_query *q,
+                         const struct pfs_key *first, unsigned n, struct pfs_version *pages,
+                         void **memory)
+{
+    const struct pfs_call call = {
+        .kind = PFS_CALL_PAGES, .count = n, .from = *first, .lsn = q->lsn};
+    struct pfs_reply reply;
+    int err = pfs_call_read(caller, q->branch, &call, &reply);
+
+    if (err)
+        return err;
+    *memory = reply.bytes.data;
+    for (unsigned i = 0; i < n && !err; i++) {
+        const struct pfs_key key = key_at(first, i);
+
+        err = next_page(&reply.answer, &key, q->lsn, &pages[i]);
+    }
+    return err;
+}
+
+/* --- from the pageserver ---------------------------------------------------------------------- */
+
+/* Take the next version of an answer, which is page i, or only its digest. */
+static int take(struct fetch *f, struct pfs_answer *answer, unsigned i, bool whole)
+{
+    const struct pfs_key key = key_at(&f->base, i);
+    struct pfs_page_digest *d = &f->digests[i];
+    struct pfs_version v;
+    const int err = next_page(answer, &key, f->query->lsn, &v);
+
+    if (err)
+        return err;
+    if (!whole && v.len != PFS_DIGEST_BYTES)
+        return pfs_answer_senseless();
+    *d = (struct pfs_page_digest){
+        .lsn = v.lsn, .newest_at = f->query->lsn, .kind = v.kind, .depth = v.depth};
+    d->checksum = whole ? pfs_checksum(v.data, v.len) : pfs_get64(v.data);
+    d->len = whole ? v.len : pfs_get32((const unsigned char *)v.data + 8);
+    if (whole && f->missing & bit(i))
+        f->pages[i] = v;
+    return d->len > f->source->disk->config.page_size ? pfs_answer_senseless() : 0;
+}
+
+/* Ask for the data of some pages, and for the digests of others. Keep all that arrives. */
+static int ask(struct fetch *f, uint64_t data, uint64_t digests, void **memory)
+{
+    const struct pfs_page_source *s = f->source;
+    const struct pfs_call call = {.kind = PFS_CALL_PAGES,
+                                  .count = s->most,
+                                  .from = f->base,
+                                  .to = {PFS_PAGES_CHOSEN, data, digests},
+                                  .lsn = f->query->lsn};
+    struct pfs_reply reply;
+    uint64_t to_store = 0;
+    int err = pfs_call_read(s->caller, f->query->branch, &call, &reply);
+
+    if (err)
+        return err;
+    *memory = reply.bytes.data;
+    if (!reply.answer.more) /* an older standby has answered */
+        data = pfs_low_bits(s->most);
+    for (unsigned i = 0; i < s->most && !err; i++) {
+        if ((data | digests) & bit(i))
+            err = take(f, &reply.answer, i, data & bit(i));
+        if (!err && data & f->missing & bit(i) && f->pages[i].len > 0) {
+            to_store |= bit(i);
+            s->disk->misses++;
+        }
+    }
+    if (err)
+        return err;
+    f->known |= data | digests;
+    f->missing &= ~data;
+    pfs_page_index_put(s->index, f->query, &f->base, data | digests, f->digests);
+    pfs_disk_pages_write(s->disk, f->query->branch, &f->base, to_store, f->pages);
+    return 0;
+}
+
+/* --- from the disk ---------------------------------------------------------------------------- */
+
+/* The known versions without data need no copy. */
+static uint64_t empty_pages(const struct fetch *f)
+{
+    uint64_t empty = 0;
+
+    for (unsigned i = 0; i < f->source->most; i++)
+        if (f->known & bit(i) && f->digests[i].len == 0)
+            empty |= bit(i);
+    return empty;
+}
+
+/* Take the missing pages whose copies are right. They are among the n from index `at` on. */
+static int use_copies(struct fetch *f, unsigned at, unsigned n, void **memory)
+{
+    struct pfs_disk_pages *disk = f->source->disk;
+    const struct pfs_key first = key_at(&f->base, at);
+    const size_t page_size = disk->config.page_size;
+    const uint64_t empty = empty_pages(f) & f->missing;
+    uint64_t read;
+
+    assert((f->missing & ~f->known) == 0);
+    *memory = malloc(n * page_size);
+    if (!*memory)
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    read = pfs_disk_pages_read(disk, f->query->branch, &first, (f->missing & ~empty) >> at, *memory)
+           << at;
+    for (unsigned i = at; i < at + n; i++) {
+        const struct pfs_page_digest *d = &f->digests[i];
+        const void *data = (const char *)*memory + (i - at) * page_size;
+
+        if (read & bit(i) && pfs_checksum(data, d->len) == d->checksum)
+            disk->hits++;
+        else if (!(empty & bit(i)))
+            continue;
+        f->pages[i] =
+            (struct pfs_version){key_at(&f->base, i), d->lsn, d->kind, d->depth, d->len, data};
+        f->missing &= ~bit(i);
+    }
+    return 0;
+}
+
+/* Make the digests of all missing pages known, unless it takes their data. */
+static int learn(struct fetch *f, unsigned at, unsigned n, void **memory)
+{
+    const struct pfs_page_source *s = f->source;
+    const struct pfs_key first = key_at(&f->base, at);
+    const uint32_t branch = f->query->branch;
+    uint64_t present;
+
+    f->known = pfs_page_index_get(s->index, f->query, &f->base, s->most, f->digests);
+    if ((f->missing & ~f->known) == 0 && n == 1)
+        return 0;
+    present = pfs_disk_pages_present(s->disk, branch, &first, n, n > 1) << at;
+    if ((f->missing & ~f->known) == 0)
+        return 0;
+    if (present & ~f->known && n < s->most) /* then the neighbours won't need a call */
+        present |= pfs_disk_pages_present(s->disk, branch, &f->base, s->most, false);
+    return ask(f, f->missing & ~present & ~empty_pages(f), present & ~f->known, memory);
+}
+
+int pfs_page_fetch(const struct pfs_page_source *s, const struct pfs_page_query *q,
+                   const struct pfs_key *first, unsigned n, struct pfs_version *pages,
+                   struct pfs_page_memory *memory)
+{
+    const unsigned at = (unsigned)(first->b % s->most);
+    struct fetch f; /* its arrays are large */
+    int err;
+
+    assert(n > 0 && at + n <= s->most);
+    if (!s->disk || !s->disk->base.in_use)
+        return fetch_plainly(s->caller, q, first, n, pages, &memory->answers[0]);
+    f.source = s;
+    f.query = q;
+    f.base = pfs_key(PFS_KEY_PAGE, first->a, first->b - at);
+    f.missing = pfs_low_bits(n) << at;
+    err = learn(&f, at, n, &memory->answers[0]);
+    if (!err && f.missing)
+        err = use_copies(&f, at, n, &memory->from_disk);
+    if (!err && f.missing)
+        err = ask(&f, f.missing, 0, &memory->answers[1]);
+    for (unsigned i = 0; i < n && !err; i++)
+        pages[i] = f.pages[at + i];
+    return err;
+}
+
+void pfs_page_memory_release(struct pfs_page_memory *memory)
+{
+    free(memory->from_disk);
+    free(memory->answers[0]);
+    free(memory->answers[1]);
+}

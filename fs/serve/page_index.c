@@ -1,0 +1,100 @@
+#include "fs/serve/page_index.h"
+
+#include <assert.h>
+#include <pthread.h>
+#include <stdlib.h>
+
+#include "base/checksum.h"
+
+#define EXTENTS 8192 /* 16 MiB of memory, for 4 GiB in pages of 8 KiB */
+
+struct extent {
+    uint32_t branch, era;
+    uint64_t ino, number;
+    struct pfs_page_digest pages[PFS_EXTENT_PAGES];
+};
+
+struct pfs_page_index {
+    pthread_mutex_t mu;
+    struct extent *extents[EXTENTS]; /* guarded by mu; each extent has one possible place */
+};
+
+struct pfs_page_index *pfs_page_index_create(void)
+{
+    struct pfs_page_index *index = calloc(1, sizeof(*index));
+
+    if (index)
+        pthread_mutex_init(&index->mu, NULL);
+    return index;
+}
+
+void pfs_page_index_destroy(struct pfs_page_index *index)
+{
+    if (!index)
+        return;
+    for (unsigned i = 0; i < EXTENTS; i++)
+        free(index->extents[i]);
+    pthread_mutex_destroy(&index->mu);
+    free(index);
+}
+
+/* The extents of a file have successive places, so they don't displace each other. */
+static struct extent **place(struct pfs_page_index *index, const struct pfs_page_query *q,
+                             const struct pfs_key *key)
+{
+    const uint64_t hash = pfs_hash(&key->a, sizeof(key->a), q->branch);
+
+    return &index->extents[(hash + key->b / PFS_EXTENT_PAGES) % EXTENTS];
+}
+
+static bool has(const struct extent *e, const struct pfs_page_query *q, const struct pfs_key *key)
+{
+    return e && e->branch == q->branch && e->era == q->era && e->ino == key->a &&
+           e->number == key->b / PFS_EXTENT_PAGES;
+}
+
+/* A version is the newest from its own LSN to newest_at. That must meet [floor, lsn]. */
+static bool answers(const struct pfs_page_digest *d, const struct pfs_page_query *q)
+{
+    return d->newest_at && d->lsn <= q->lsn && q->floor <= d->newest_at;
+}
+
+uint64_t pfs_page_index_get(struct pfs_page_index *index, const struct pfs_page_query *q,
+                            const struct pfs_key *first, unsigned n, struct pfs_page_digest *out)
+{
+    const unsigned at = first->b % PFS_EXTENT_PAGES;
+    const struct extent *e;
+    uint64_t found = 0;
+
+    assert(at + n <= PFS_EXTENT_PAGES && q->floor <= q->lsn);
+    pthread_mutex_lock(&index->mu);
+    e = *place(index, q, first);
+    if (!has(e, q, first))
+        n = 0;
+    for (unsigned i = 0; i < n; i++)
+        if (answers(&e->pages[at + i], q)) {
+            out[i] = e->pages[at + i];
+            found |= UINT64_C(1) << i;
+        }
+    pthread_mutex_unlock(&index->mu);
+    return found;
+}
+
+void pfs_page_index_put(struct pfs_page_index *index, const struct pfs_page_query *q,
+                        const struct pfs_key *first, uint64_t which,
+                        const struct pfs_page_digest *digests)
+{
+    const unsigned at = first->b % PFS_EXTENT_PAGES;
+    struct extent **e = place(index, q, first);
+
+    pthread_mutex_lock(&index->mu);
+    if (!has(*e, q, first) && (*e || (*e = malloc(sizeof(**e))) != NULL))
+        **e = (struct extent){.branch = q->branch,
+                              .era = q->era,
+                              .ino = first->a,
+                              .number = first->b / PFS_EXTENT_PAGES};
+    for (unsigned i = 0; *e && at + i < PFS_EXTENT_PAGES; i++)
+        if (which >> i & 1)
+            (*e)->pages[at + i] = digests[i];
+    pthread_mutex_unlock(&index->mu);
+}

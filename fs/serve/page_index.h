@@ -1,0 +1,47 @@
+/* Remembers which version of a page the pageserver has named, and its checksum, so that the page's
+ * copy on this machine's disk can be used without a call. It is only in memory, and bounded; it may
+ * forget anything at any time. Threads: any. */
+#ifndef PFS_SERVE_PAGE_INDEX_H
+#define PFS_SERVE_PAGE_INDEX_H
+
+#include <stdbool.h>
+
+#include "fs/store/version.h"
+
+#define PFS_EXTENT_PAGES 64 /* an extent: so many pages of a file, aligned */
+
+/* The state in which a reader wants pages. */
+struct pfs_page_query {
+    uint32_t branch;
+    uint32_t era; /* what was learned in another era doesn't count (served_layers.c) */
+    pfs_lsn lsn;
+    /* At most lsn. The reader has every version in (floor, lsn] itself, and uses none from here in
+     * place of one of these. So the newest version at any LSN in [floor, lsn] will do. */
+    pfs_lsn floor;
+};
+
+/* A version of a page, without its data. */
+struct pfs_page_digest {
+    pfs_lsn lsn;
+    pfs_lsn newest_at; /* it was the newest version at this LSN; 0: nothing is known */
+    uint64_t checksum; /* of its len bytes */
+    uint32_t len;
+    uint8_t kind, depth;
+};
+
+struct pfs_page_index;
+
+/* NULL: out of memory. */
+struct pfs_page_index *pfs_page_index_create(void);
+void pfs_page_index_destroy(struct pfs_page_index *index); /* NULL is fine */
+
+/* Look up n pages of one extent, beginning with `first`. Returns a bit for each page whose digest
+ * answers the query, and is in out[]. */
+uint64_t pfs_page_index_get(struct pfs_page_index *index, const struct pfs_page_query *query,
+                            const struct pfs_key *first, unsigned n, struct pfs_page_digest *out);
+/* Remember digests[i] for the page first + i, for each bit i of `which`. They are in one extent. */
+void pfs_page_index_put(struct pfs_page_index *index, const struct pfs_page_query *query,
+                        const struct pfs_key *first, uint64_t which,
+                        const struct pfs_page_digest *digests);
+
+#endif

@@ -1,0 +1,125 @@
+/* Hands the pages that a served store has written to the copies on this machine's disk (struct
+ * pfs_page_copies), so that they needn't be fetched when their memtable is gone. Commits never wait
+ * for this. A copy is only a guess, so whatever fails here is left out. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "fs/store/delta.h"
+#include "fs/store/store_impl.h"
+
+#define RUN_PAGES 16                  /* handed over at once */
+#define EVERY_NS  (30 * PFS_NS_PER_S) /* after a crash, what is younger is fetched again */
+
+struct copying {
+    struct pfs_store *s;
+    struct pfs_page_copies *copies;
+    struct pfs_key first; /* of the run */
+    unsigned n;
+    unsigned char *run;   /* RUN_PAGES pages */
+    unsigned char *delta; /* one page */
+};
+
+static void end_run(struct copying *c)
+{
+    if (c->n > 0)
+        c->copies->put(c->copies, c->s->config.branch_id, &c->first, c->n, c->run);
+    c->n = 0;
+}
+
+/* Build the page of this version. Deltas whose base isn't in the memtable are applied to the copy,
+ * which is never fetched for that. They overwrite ranges, so it may have some of them already. */
+static bool build(struct copying *c, const struct pfs_mem_version *v, unsigned char *page)
+{
+    const uint32_t page_size = c->s->config.page_size;
+    const struct pfs_mem_version *deltas[PFS_DELTA_DEPTH_MAX];
+    const struct pfs_key key = v->key;
+    unsigned n = 0;
+
+    for (; v && pfs_key_cmp(&v->key, &key) == 0 && v->kind == PFS_KIND_DELTA;
+         v = pfs_memtable_next(v)) {
+        if (n == PFS_DELTA_DEPTH_MAX || v->len > page_size)
+            return false;
+        deltas[n++] = v;
+    }
+    if (v && pfs_key_cmp(&v->key, &key) == 0) {
+        if (v->len > page_size || pfs_store_payload(c->s, v, page))
+            return false;
+        memset(page + v->len, 0, page_size - v->len);
+    } else if (!c->copies->get(c->copies, c->s->config.branch_id, &key, page)) {
+        return false;
+    }
+    while (n-- > 0)
+        if (pfs_store_payload(c->s, deltas[n], c->delta) ||
+            pfs_delta_apply(page, page_size, c->delta, deltas[n]->len))
+            return false;
+    return true;
+}
+
+static void add(struct copying *c, const struct pfs_mem_version *v)
+{
+    if (v->key.a != c->first.a || v->key.b != c->first.b + c->n || v->key.b % RUN_PAGES == 0)
+        end_run(c);
+    if (c->n == 0)
+        c->first = v->key;
+    c->n += build(c, v, c->run + (size_t)c->n * c->s->config.page_size);
+}
+
+/* Copy each page whose newest version in the memtable is after `from`, and has data. */
+static void copy_memtable(struct copying *c, const struct pfs_memtable *mt, pfs_lsn from)
+{
+    struct pfs_key key = pfs_key(PFS_KEY_PAGE, 0, 0);
+    const struct pfs_mem_version *v;
+
+    while ((v = pfs_memtable_seek(mt, &key, PFS_LSN_MAX)) != NULL && v->key.type == PFS_KEY_PAGE) {
+        if (v->lsn > from && v->len > 0)
+            add(c, v);
+        key = pfs_key(PFS_KEY_PAGE, v->key.a, v->key.b + 1);
+    }
+    end_run(c);
+}
+
+static bool has_copies(const struct pfs_store *s)
+{
+    const struct pfs_layers_server *server = s->config.server;
+
+    return s->role == PFS_STORE_WRITER && server && server->copies && server->copies->in_use;
+}
+
+void pfs_store_copy_pages(struct pfs_store *s, pfs_lsn lsn)
+{
+    const size_t page_size = s->config.page_size;
+    struct copying c = {.s = s};
+
+    if (lsn <= s->copied)
+        return;
+    c.run = has_copies(s) ? malloc((RUN_PAGES + 1) * page_size) : NULL;
+    if (c.run) {
+        struct pfs_source_set *sources = pfs_store_sources(s);
+
+        c.copies = s->config.server->copies;
+        c.delta = c.run + RUN_PAGES * page_size;
+        for (unsigned i = sources->n_memtables; i-- > 0;) /* the oldest first */
+            if (pfs_memtable_start(sources->memtables[i]->mt) < lsn)
+                copy_memtable(&c, sources->memtables[i]->mt, s->copied);
+        pfs_source_set_put(sources);
+        free(c.run);
+    }
+    s->copied = lsn;
+    s->copied_ns = pfs_mono_ns();
+}
+
+uint64_t pfs_store_copy_if_due(struct pfs_store *s)
+{
+    uint64_t due_ns = PFS_NEVER;
+
+    if (!has_copies(s))
+        return due_ns;
+    pthread_mutex_lock(&s->flush_mu);
+    if (pfs_mono_ns() >= s->copied_ns + EVERY_NS)
+        pfs_store_copy_pages(s, s->head);
+    if (s->copied < s->head)
+        due_ns = s->copied_ns + EVERY_NS;
+    pthread_mutex_unlock(&s->flush_mu);
+    return due_ns;
+}
