@@ -106,7 +106,7 @@ static void turn(struct pfs_quorum *q, const bool *over)
     due_ms = run_timers(q);
     pfs_quorum_send_live(q);
     pfs_quorum_send_published(q);
-    pfs_quorum_stream(q);
+    due_ms = pfs_min64(due_ms, pfs_quorum_stream(q));
     due_ms = pfs_min64(due_ms, pfs_links_settle(&q->links, q->now_ms));
     due_ms = pfs_min64(due_ms, pfs_quorum_check(q));
     if (over ? *over : q->unreported) /* the driver has other work now */
@@ -116,7 +116,7 @@ static void turn(struct pfs_quorum *q, const bool *over)
     for (int i = 0; i < n; i++)
         pfs_links_serve(&q->links, links[i], q->now_ms);
     if (!over || !*over)
-        pfs_quorum_stream(q);
+        (void)pfs_quorum_stream(q);
 }
 
 void pfs_quorum_drive(struct pfs_quorum *q, const bool *over)

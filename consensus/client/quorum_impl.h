@@ -38,6 +38,9 @@
  * driver to such threads. */
 #define PFS_QUORUM_LEASE_NS (3 * PFS_NS_PER_S / 1000)
 
+/* So much new journal is sent at once, even if nobody waits for it. */
+#define PFS_QUORUM_EAGER_BYTES (UINT64_C(256) << 10)
+
 #define PFS_QUORUM_BUCKETS 256
 
 /* What the quorum keeps for each of its links. */
@@ -136,7 +139,10 @@ struct q_branch {
     struct pfs_journal *journal; /* set by attach */
     _Atomic pfs_lsn end;         /* end of the journal: see pfs_replica_ops.written */
     _Atomic pfs_lsn streamed;    /* the loop has noticed the journal up to here */
-    _Atomic pfs_lsn committed;   /* the proposer's commit LSN, once it leads */
+    /* Until then, new journal that nobody waits for is collected (quorum_stream.c). */
+    uint64_t collect_ms;
+    atomic_bool collects;      /* the loop will look at `end` then, without being woken */
+    _Atomic pfs_lsn committed; /* the proposer's commit LSN, once it leads */
     struct q_waiter *waiters;
     struct q_full full[PFS_PEERS_MAX];
     pfs_term marked; /* by pfs_quorum_mark_led(), in this term */
@@ -289,8 +295,9 @@ void pfs_quorum_branch_free(struct q_branch *b, bool listed);
 
 /* --- quorum_stream.c -------------------------------------------------------------------------- */
 
-/* Send available journal, as much as the connections accept. */
-void pfs_quorum_stream(struct pfs_quorum *q);
+/* Send available journal, as much as the connections accept. Returns when it must be called
+ * again (monotonic, in ms). */
+uint64_t pfs_quorum_stream(struct pfs_quorum *q);
 /* This safekeeper has no room for the branch's journal: only probe it until it has. */
 void pfs_quorum_stream_refused(struct q_branch *b, struct pfs_peer_id node);
 

@@ -4,8 +4,6 @@
 #include "base/bytes.h"
 #include "consensus/client/quorum_impl.h"
 
-#define EAGER_BYTES (UINT64_C(256) << 10)
-
 static struct q_branch *branch_of(const struct pfs_replica *base)
 {
     return (struct q_branch *)(uintptr_t)base;
@@ -29,13 +27,15 @@ static void written(struct pfs_replica *base, pfs_lsn end)
 {
     struct q_branch *b = branch_of(base);
     struct pfs_quorum *q = b->q;
+    const bool much = end - atomic_load(&b->streamed) > PFS_QUORUM_EAGER_BYTES;
 
     assert(end >= atomic_load(&b->end));
     atomic_store(&b->end, end);
+    if (!much && atomic_load(&b->collects))
+        return;
     atomic_store(&q->news, true);
     /* Without a driver, journal goes out with the next sync, or soon, or now if there is much. */
-    if (!pfs_quorum_wake_driver(q) && end - atomic_load(&b->streamed) > EAGER_BYTES &&
-        !atomic_exchange(&q->wanted, true))
+    if (!pfs_quorum_wake_driver(q) && much && !atomic_exchange(&q->wanted, true))
         pthread_cond_signal(&q->idle);
 }
 

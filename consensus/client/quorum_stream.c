@@ -4,6 +4,10 @@
  * to date come first; of the others, each gets one batch per turn. The queue of a connection is
  * bounded, so a safekeeper that accepts nothing costs no more memory than that.
  *
+ * Each batch costs every safekeeper a wake-up and a sync, during which a commit has to wait. So
+ * after new journal has gone out, more is collected for a moment, unless somebody waits for it, or
+ * there is much.
+ *
  * A safekeeper that has refused journal for lack of room gets one small batch now and then, as a
  * probe, until it has taken one. Each branch probes by itself, since a small record may fit where a
  * large one doesn't. */
@@ -16,7 +20,8 @@
 
 #define BATCH_BYTES ((size_t)256 << 10)
 #define PROBE_BYTES ((size_t)16 << 10) /* or one record, if that is longer */
-#define PROBE_MS    1500               /* so with every other heartbeat */
+#define COLLECT_MS  10
+#define PROBE_MS    1500 /* so with every other heartbeat */
 
 /* --- reading ---------------------------------------------------------------------------------- */
 
@@ -171,15 +176,45 @@ static bool send_to_all(struct q_branch *b, bool late)
     return any;
 }
 
-void pfs_quorum_stream(struct pfs_quorum *q)
+static bool is_awaited(const struct q_branch *b)
 {
+    for (const struct q_waiter *w = b->waiters; w; w = w->next)
+        if (w->lsn > b->p.written)
+            return true;
+    return false;
+}
+
+/* Give the proposer the new journal, unless more is being collected. A writer sets `end` and then
+ * reads `collects`; here the order is the opposite, so one of the two notices the other. */
+static void take_written(struct q_branch *b)
+{
+    const bool collects = b->journal && b->q->now_ms < b->collect_ms;
+    pfs_lsn end;
+
+    atomic_store(&b->collects, collects);
+    end = atomic_load(&b->end);
+    if (collects && !is_awaited(b) && end - b->p.written <= PFS_QUORUM_EAGER_BYTES)
+        return;
+    pfs_proposer_written(&b->p, end);
+    if (b->journal && b->p.written > atomic_load(&b->streamed)) {
+        b->collect_ms = b->q->now_ms + COLLECT_MS;
+        atomic_store(&b->collects, true);
+    }
+    atomic_store(&b->streamed, b->p.written);
+}
+
+uint64_t pfs_quorum_stream(struct pfs_quorum *q)
+{
+    uint64_t due_ms = UINT64_MAX;
+
     q->more = false;
     atomic_store(&q->news, false);
     for (struct q_branch *b = q->branches; b; b = b->next) {
         if (b->err || !b->leads)
             continue;
-        pfs_proposer_written(&b->p, atomic_load(&b->end));
-        atomic_store(&b->streamed, b->p.written);
+        take_written(b);
+        if (atomic_load(&b->collects))
+            due_ms = pfs_min64(due_ms, b->collect_ms);
         if (send_to_all(b, false)) {
             q->more = true;
             b->announce_ms = 0;
@@ -187,4 +222,5 @@ void pfs_quorum_stream(struct pfs_quorum *q)
         q->more |= send_to_all(b, true);
     }
     q->batch.branch = NULL; /* its journal may be trimmed and written again */
+    return due_ms;
 }

@@ -114,6 +114,8 @@ int pfs_quorum_wait(struct pfs_replica *base, pfs_lsn lsn)
     w.next = b->waiters;
     b->waiters = &w;
     q->waited_ns = pfs_mono_ns();
+    if (lsn > atomic_load(&b->streamed))
+        (void)pfs_quorum_wake_driver(q);
     wait_or_drive(q, &w);
     sem_destroy(&w.woken);
     return w.done ? 0 : error_later(b);

@@ -2,6 +2,9 @@
  * the syncs and the answers to writers, and only a bounded amount goes out in each turn, so commits
  * don't wait for it. Old journal is first read by a thread, so that the loop finds it in memory.
  *
+ * A follower that has got all there was gets more only after a pause, so that a stream of commits
+ * doesn't cost a message and its wake-ups for each.
+ *
  * A feed is queued when its branch has moved, so idle branches cost nothing and can stay closed. */
 #include <stdlib.h>
 
@@ -10,8 +13,9 @@
 #include "consensus/feed.h"
 #include "consensus/safekeeper/safekeeper_impl.h"
 
-#define TURN_BYTES  ((size_t)256 << 10)  /* sent in a turn at most, and in a message */
-#define TURN_FEEDS  64                   /* served in a turn at most */
+#define TURN_BYTES  ((size_t)256 << 10) /* sent in a turn at most, and in a message */
+#define TURN_FEEDS  64                  /* served in a turn at most */
+#define PAUSE_MS    5
 #define AHEAD_BYTES (UINT64_C(1) << 20)  /* read by the thread at a time */
 #define HOT_BYTES   (UINT64_C(16) << 20) /* the last part of a journal is in memory */
 
@@ -23,6 +27,7 @@ struct sk_feed {
     struct sk_feed *next;        /* in branch->feeds */
     struct sk_feed *next_queued; /* in sk->feeds */
     bool queued;
+    uint64_t pause_ms;   /* it is sent nothing before then */
     struct sk_job ahead; /* reads [ahead_begin, ahead_end) */
     pfs_lsn ahead_begin, ahead_end;
     atomic_bool reading;
@@ -260,7 +265,10 @@ static size_t serve(struct sk_feed *feed)
     send_journal(feed, &m);
     pfs_feed_sent(&feed->core, &m);
     b->sk->counts.followed_bytes += m.data_len;
-    enqueue(b->sk, feed); /* there may be more */
+    if (m.end > m.begin && m.end == commit)
+        feed->pause_ms = b->sk->now_ms + PAUSE_MS;
+    else
+        enqueue(b->sk, feed); /* there may be more */
     return m.data_len;
 }
 
@@ -269,8 +277,9 @@ static bool has_to_wait(const struct sk_feed *feed)
     return feed->reading || pfs_conn_queued(feed->client->conn) >= PFS_CONN_QUEUE_MAX;
 }
 
-bool sk_feeds_serve(struct pfs_safekeeper *sk)
+uint64_t sk_feeds_serve(struct pfs_safekeeper *sk)
 {
+    uint64_t due_ms = UINT64_MAX;
     unsigned served = 0;
     size_t bytes = 0;
 
@@ -281,10 +290,13 @@ bool sk_feeds_serve(struct pfs_safekeeper *sk)
             free(feed);
         } else if (has_to_wait(feed)) {
             enqueue(sk, feed);
+        } else if (sk->now_ms < feed->pause_ms) {
+            due_ms = pfs_min64(due_ms, feed->pause_ms);
+            enqueue(sk, feed);
         } else {
             bytes += serve(feed);
             served++;
         }
     }
-    return served > 0 && sk->feeds;
+    return served > 0 && sk->feeds ? sk->now_ms : due_ms;
 }

@@ -322,8 +322,8 @@ void sk_feed_follow(struct pfs_safekeeper *sk, struct sk_client *client,
 void sk_feeds_moved(struct sk_branch *b);
 /* End the feeds of a client; or if client is NULL, of the whole branch, and tell its followers. */
 void sk_feeds_end(struct sk_branch *b, const struct sk_client *client);
-/* Send available journal, up to a limit. Returns whether more could be sent now. */
-bool sk_feeds_serve(struct pfs_safekeeper *sk);
+/* Send available journal, up to a limit. Returns when more can be sent (monotonic, in ms). */
+uint64_t sk_feeds_serve(struct pfs_safekeeper *sk);
 /* Call this after all branches were removed. */
 void sk_feeds_release(struct pfs_safekeeper *sk);
 

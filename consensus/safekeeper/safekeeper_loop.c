@@ -94,7 +94,7 @@ static bool is_at_rest(const struct pfs_safekeeper *sk)
 static uint64_t turn(struct pfs_safekeeper *sk, void *const *tags, int n)
 {
     uint64_t due_ms;
-    bool ticks, feeding;
+    bool ticks;
 
     sk_presence_turn(sk, pfs_mono_ms());
     sk->turn_ms = sk->now_ms;
@@ -105,13 +105,12 @@ static uint64_t turn(struct pfs_safekeeper *sk, void *const *tags, int n)
     if (ticks)
         tick(sk);
     sk_sync_all(sk);
-    feeding = sk_feeds_serve(sk);
-    due_ms = pfs_min64(pfs_links_settle(&sk->peers, sk->now_ms), watch_listener(sk));
+    due_ms = sk_feeds_serve(sk);
+    due_ms = pfs_min64(due_ms, pfs_links_settle(&sk->peers, sk->now_ms));
+    due_ms = pfs_min64(due_ms, watch_listener(sk));
     sk_clients_settle(sk);
     if (ticks)
         publish_metrics(sk);
-    if (feeding)
-        return sk->now_ms;
     return pfs_min64(due_ms,
                      ticks && is_at_rest(sk) ? sk->now_ms + REST_MS : sk->tick_ms + TICK_SLACK_MS);
 }
