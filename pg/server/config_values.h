@@ -1,5 +1,5 @@
-/* What a cluster's configuration sets, and where. This reads the files as Postgres does, so it needs
- * no server, and it tells a value that somebody has chosen from a default. */
+/* What a cluster's configuration sets, and where. This reads the files as Postgres does, so it
+ * needs no server, and it tells a value that somebody has chosen from a default. */
 #ifndef PFS_PG_SERVER_CONFIG_VALUES_H
 #define PFS_PG_SERVER_CONFIG_VALUES_H
 

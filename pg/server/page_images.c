@@ -76,7 +76,7 @@ static void check_sight(const struct pfs_pg_cluster *c, const json_t *status,
     const struct pfs_path pid = pfs_path("%u", (unsigned)pfs_json_uint(status, "pid"));
     const struct pfs_path process = read_proc(pid.s, "status");
     const int scope = atoi(read_proc("sys/kernel/yama", "ptrace_scope").s);
-    const bool is_mighty = strtoull(field(&process, "CapEff"), NULL, 16) >> CAP_SYS_PTRACE & 1;
+    const bool may_trace_all = strtoull(field(&process, "CapEff"), NULL, 16) >> CAP_SYS_PTRACE & 1;
     const bool is_owner =
         strtoul(field(&process, "Uid"), NULL, 10) == c->uid &&
         strtoul(field(&process, "Gid"), NULL, 10) == (geteuid() == 0 ? c->gid : getegid());
@@ -91,7 +91,7 @@ static void check_sight(const struct pfs_pg_cluster *c, const json_t *status,
     if (!is_mount_beside_us(pid.s, &process, status))
         note(need, PFS_PG_MAYBE_NEEDED,
              "can't tell whether the mount sees the server: run this as root, in its container");
-    else if (is_mighty ? scope >= 3 : !is_owner || scope > 0)
+    else if (may_trace_all ? scope >= 3 : !is_owner || scope > 0)
         note(need, PFS_PG_NEEDED, "the mount may not read the server's memory, so pages can tear");
 }
 
@@ -134,7 +134,7 @@ void pfs_pg_need_of_storage(const struct pfs_pg_cluster *c, const json_t *status
     check_sight(c, status, need);
 }
 
-/* --- archive and slots ------------------------------------------------------------------------ */
+/* --- settings and slots ----------------------------------------------------------------------- */
 
 bool pfs_pg_has_patroni(const struct pfs_pg_cluster *c)
 {
@@ -163,6 +163,26 @@ static void check_slot(const struct pfs_pg_cluster *c, const char *name, struct 
     pfs_buf_release(&state);
 }
 
+static void check_signs(const json_t *values, struct pfs_pg_need *need)
+{
+    static const struct {
+        const char *name, *user;
+        bool is_switch;
+    } signs[] = {{"synchronous_standby_names", "standbys", false},
+                 {"wal_keep_size", "standbys", false},
+                 {"wal_keep_segments", "standbys", false},
+                 {"wal_log_hints", "pg_rewind", true},
+                 {"summarize_wal", "incremental backups", true}};
+
+    for (unsigned i = 0; i < sizeof(signs) / sizeof(*signs); i++) {
+        const char *value = pfs_pg_value(values, signs[i].name, "");
+
+        if (*value && (signs[i].is_switch ? !pfs_pg_value_is_off(value) : *value != '0'))
+            note(need, PFS_PG_MAYBE_NEEDED, "%s is set, so %s may need it", signs[i].name,
+                 signs[i].user);
+    }
+}
+
 void pfs_pg_need_of_receivers(const struct pfs_pg_cluster *c, const json_t *values,
                               struct pfs_pg_need *need)
 {
@@ -171,6 +191,7 @@ void pfs_pg_need_of_receivers(const struct pfs_pg_cluster *c, const json_t *valu
 
     if (!pfs_pg_value_is_off(pfs_pg_value(values, "archive_mode", "off")))
         note(need, PFS_PG_NEEDED, "its WAL is archived, and may be restored where pages tear");
+    check_signs(values, need);
     pfs_pg_owner_begin(c);
     dir = opendir(pfs_path("%s/pg_replslot", c->data).s);
     pfs_pg_owner_end();
@@ -242,7 +263,7 @@ static void ask_server(const struct pfs_pg_cluster *c, const struct pfs_pg_serve
     pfs_pg_sql_close(&s);
 }
 
-/* --- signs of others -------------------------------------------------------------------------- */
+/* --- standbys that are away ------------------------------------------------------------------- */
 
 static bool is_loopback(const char *address)
 {
@@ -288,15 +309,6 @@ static void check_rules(const struct pfs_pg_cluster *c, const json_t *values,
 void pfs_pg_need_of_standbys(const struct pfs_pg_cluster *c, const struct pfs_pg_server *server,
                              const json_t *values, const json_t *branches, struct pfs_pg_need *need)
 {
-    static const struct {
-        const char *name, *user;
-        bool is_switch;
-    } signs[] = {{"synchronous_standby_names", "standbys", false},
-                 {"wal_keep_size", "standbys", false},
-                 {"wal_keep_segments", "standbys", false},
-                 {"wal_log_hints", "pg_rewind", true},
-                 {"summarize_wal", "incremental backups", true}};
-
     if (need->level < PFS_PG_NEEDED && server->pid && may_send_wal(server->pid))
         ask_server(c, server, branches, need);
     if (pfs_pg_has_patroni(c))
@@ -305,12 +317,5 @@ void pfs_pg_need_of_standbys(const struct pfs_pg_cluster *c, const struct pfs_pg
         note(need, PFS_PG_MAYBE_NEEDED, "it is a standby, and may have standbys once promoted");
     if (!server->pid && pfs_exists(c->data, "postmaster.pid"))
         note(need, PFS_PG_MAYBE_NEEDED, "its server has crashed, or runs where it can't be seen");
-    for (unsigned i = 0; i < sizeof(signs) / sizeof(*signs); i++) {
-        const char *value = pfs_pg_value(values, signs[i].name, "");
-
-        if (*value && (signs[i].is_switch ? !pfs_pg_value_is_off(value) : *value != '0'))
-            note(need, PFS_PG_MAYBE_NEEDED, "%s is set, so %s may need it", signs[i].name,
-                 signs[i].user);
-    }
     check_rules(c, values, need);
 }

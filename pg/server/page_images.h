@@ -22,13 +22,13 @@ struct pfs_pg_need {
 void pfs_pg_need_of_storage(const struct pfs_pg_cluster *c, const json_t *status,
                             struct pfs_pg_need *need);
 
-/* Does its WAL go to an archive, or to the holder of a slot? values: see config_values.h. */
+/* Does its WAL go to an archive or to the holder of a slot, or is it set up for standbys, pg_rewind
+ * or incremental backups? values: see config_values.h. */
 void pfs_pg_need_of_receivers(const struct pfs_pg_cluster *c, const json_t *values,
                               struct pfs_pg_need *need);
 
-/* Is there a standby, or a sign of one, of pg_rewind or of incremental backups? server: as from
- * pfs_pg_server_look(). branches: the volume's. This opens a session only if the server has a
- * process that sends WAL. */
+/* Is a standby connected, or may there be one that isn't? server: as from pfs_pg_server_look().
+ * branches: the volume's. This opens a session only if the server has a process that sends WAL. */
 void pfs_pg_need_of_standbys(const struct pfs_pg_cluster *c, const struct pfs_pg_server *server,
                              const json_t *values, const json_t *branches,
                              struct pfs_pg_need *need);

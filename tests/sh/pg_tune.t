@@ -90,6 +90,24 @@ sql "$port" 'alter system reset full_page_writes'
 mkdir "$T/outside" && chown postgres "$T/outside"
 sql "$port" "create tablespace outside location '$T/outside'"
 like "$(images)" '^kept: pg_tblspc/[0-9]+ is outside this branch' 'a tablespace elsewhere'
-quietly pagefs pg stop main --mode immediate
+sql "$port" 'drop tablespace outside'
+quietly pagefs pg stop main
+
+# ---- elsewhere -----------------------------------------------------------------------------------
+
+ok 'export' pagefs export main "$T/plain"
+is "$(grep -v '^#' "$T/plain/data/postgresql.auto.conf" | xargs)" 'full_page_writes = on' \
+    '... takes the settings back'
+
+export PG_CLUSTER_CONF_ROOT=$T/etc
+etc=$T/etc/$PGMAJOR/main
+mkdir -p "$etc" && mv "$data"/{postgresql,pg_hba,pg_ident}.conf "$etc"
+echo "data_directory = '$data'" >>"$etc/postgresql.conf"
+like "$(images)" '^slow' "Debian's layout"
+echo 'full_page_writes = on' >>"$etc/postgresql.conf"
+like "$(images)" "^kept: set by $etc/postgresql.conf:[0-9]+" '... with a choice of the user'
+
+umount_vol "$m" && quietly setpriv --bounding-set -sys_ptrace mount.pagefs "$v" "$m"
+like "$(images)" "^kept: the mount may not read the server's memory" 'a mount without that right'
 
 done_testing
