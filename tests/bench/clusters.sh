@@ -79,7 +79,7 @@ settings_of() {
     echo effective_io_concurrency=32
     ! is_pagefs "$1" || return 0
     ! pg_since 14 || echo recovery_init_sync_method=syncfs
-    # Most of TPC-B's WAL is whole pages there. Loads write few of them.
+    # Most of TPC-B's WAL is whole pages there.
     test "$2" = tpcb && pg_since 15 && grep -qa LZ4_compress "$PGBIN/postgres" &&
         echo wal_compression=lz4
 }

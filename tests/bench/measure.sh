@@ -198,7 +198,7 @@ for ((pass = 1; pass <= rounds; pass++)); do
         done
     done
 done
-test -z "${root[served]-}" || umount_system served # the cases below mount it themselves
+test -z "${root[served]-}" || pageserver_umount # the cases below mount it themselves
 for name in "${alone[@]}"; do
     chosen "$name" || continue
     note "[$(elapsed) s] $name"

@@ -9,7 +9,7 @@ pageserver_alone=(pageserver-reads pageserver-memory pageserver-tpcb pageserver-
 pageserver_delay=${BENCH_PAGESERVER_DELAY:-150} # µs in each direction
 pageserver_mib=${BENCH_PAGESERVER_MIB:-512}     # sixteen times the block cache
 pageserver_ports=$(free_ports 40)
-served_options=$mount_options${BENCH_SERVED_OPTIONS:+,$BENCH_SERVED_OPTIONS}
+served_options=$mount_options,cache_dir=$T/served.cache${BENCH_SERVED_OPTIONS:+,$BENCH_SERVED_OPTIONS}
 
 # far PORT: where it is reached through the network
 far() { echo $(($1 + 20)); }
@@ -68,7 +68,15 @@ pageserver_mount() {
         die "no mount: $(tail -n2 "$T/served.log")"
     adopt "$(sed -n 's/^pid=//p' "$T"/served.local.ro-*/lock)"
 }
-pageserver_umount() { umount "$T/served" || die 'it is not unmounted'; }
+
+# The next mount is cold.
+pageserver_umount() {
+    local id
+    id=$(daemon_pid "$(volume_of served)")
+    umount "$T/served" && wait_for 60 ended "$id" || die 'it is not unmounted'
+    unset "daemon_of[$T/served]"
+    rm -rf "$T/served.cache"
+}
 
 # pageserver_lag [VOLUME]: journal that was committed, and that the pageserver doesn't have yet.
 pageserver_lag() {

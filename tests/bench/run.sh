@@ -82,7 +82,10 @@ fi
 IFS=, read -ra installations <<<"${BENCH_POSTGRES:-${PGBIN-}}"
 for bin in "${installations[@]-}"; do
     until PGBIN=$bin PAGEFS_BENCH_PROGRESS=$progress "${network[@]}" "$here/measure.sh"; do
-        test -s "$progress/turn" || { echo "all on ${bin:-Postgres}" >>"$progress/failed" && break; }
+        if test ! -s "$progress/turn"; then
+            echo "the rest on ${bin:-Postgres}" >>"$progress/failed"
+            break
+        fi
         cat "$progress/turn" >>"$progress/failed"
         rm "$progress/turn"
     done
