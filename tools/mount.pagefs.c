@@ -131,7 +131,9 @@ static int parse(struct command *c, int argc, char **argv)
     if (code >= 0)
         return code;
     if (format)
-        return atoi(format) == PFS_HANDOVER_FORMAT ? 0 : EXIT_USAGE;
+        return atoi(format) == PFS_HANDOVER_FORMAT || atoi(format) == PFS_HANDOVER_SCRATCH
+                   ? 0
+                   : EXIT_USAGE;
     for (unsigned i = 0; lists[i]; i++)
         if (pfs_mount_options_add(&c->opt, lists[i], sloppy))
             return pfs_usage_error(&usage, "%s", pfs_err_message());

@@ -39,6 +39,7 @@ static const struct group groups[] = {
      .path = {"supervisor"}},
     {PREFIX "branch_", pfs_store_metrics, {"branches"}, "branch", "name", "store"},
     {PREFIX "tree_", pfs_tree_metrics, {"branches"}, "branch", "name", "tree"},
+    {PREFIX "scratch_", pfs_scratch_metrics, .path = {"scratch"}},
     {PREFIX "home_", pfs_home_metrics, .path = {"home"}},
     {PREFIX "replication_",
      TABLE(ROW("quorum", PFS_GAUGE, "true: enough safekeepers answer"),

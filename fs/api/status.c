@@ -12,9 +12,11 @@
 #include "fs/node/safekeepers.h"
 #include "fs/serve/ingest.h"
 #include "fs/store/stats_json.h"
+#include "fs/tree/scratch.h"
 
-#define HOME(field) PFS_METRIC_AT(struct pfs_remote_stats, field)
-#define TREE(field) PFS_METRIC_AT(struct pfs_tree_stats, field)
+#define HOME(field)    PFS_METRIC_AT(struct pfs_remote_stats, field)
+#define SCRATCH(field) PFS_METRIC_AT(struct pfs_scratch_stats, field)
+#define TREE(field)    PFS_METRIC_AT(struct pfs_tree_stats, field)
 
 const struct pfs_metric pfs_home_metrics[] = {
     {"generation", PFS_GAUGE, PFS_UNIT_NONE, "incremented by each new writer",
@@ -54,6 +56,23 @@ const struct pfs_metric pfs_tree_metrics[] = {
     {"cached_inodes", PFS_GAUGE, PFS_UNIT_NONE, "inodes in memory", TREE(cached_inodes)},
     {"open_handles", PFS_GAUGE, PFS_UNIT_NONE, "open files and directories", TREE(open_handles)},
     {"next_ino", PFS_GAUGE, PFS_UNIT_NONE, "number of the next inode", TREE(next_ino)},
+    {0},
+};
+
+const struct pfs_metric pfs_scratch_metrics[] = {
+    {"files", PFS_GAUGE, PFS_UNIT_NONE, "temporary files", SCRATCH(files)},
+    {"passthrough_files", PFS_GAUGE, PFS_UNIT_NONE,
+     "temporary files that the kernel reads and writes itself", SCRATCH(lent_files)},
+    {"used_bytes", PFS_GAUGE, PFS_UNIT_BYTES, "size of the temporary files", SCRATCH(used_bytes)},
+    {"charged_bytes", PFS_GAUGE, PFS_UNIT_BYTES,
+     "what counts against the limit: a file in passthrough counts as 1 GiB",
+     SCRATCH(charged_bytes)},
+    {"limit_bytes", PFS_GAUGE, PFS_UNIT_BYTES, "the most that temporary files may take now",
+     SCRATCH(limit_bytes)},
+    {"created", PFS_COUNTER, PFS_UNIT_NONE, "temporary files that were created", SCRATCH(created)},
+    {"passthroughs", PFS_COUNTER, PFS_UNIT_NONE,
+     "times that a temporary file went into passthrough", SCRATCH(lent)},
+    {"refused", PFS_COUNTER, PFS_UNIT_NONE, "requests that failed at the limit", SCRATCH(refused)},
     {0},
 };
 

@@ -7,12 +7,15 @@
 #include "base/bytes.h"
 #include "base/json.h"
 #include "base/log.h"
+#include "fs/api/status.h"
 #include "fs/mount/fuse_wire.h"
 #include "fs/mount/handover.h"
 #include "fs/mount/mount.h"
 #include "fs/mount/newest_state.h"
 #include "fs/mount/resume.h"
 #include "fs/mount/supervisor.h"
+#include "fs/store/reserve.h"
+#include "fs/tree/scratch.h"
 #include "fs/volume/branch_names.h"
 #include "pg/files/fenced_servers.h"
 
@@ -109,13 +112,46 @@ static int open_root(struct pfs_mount *m)
 
 /* --- the frontend ----------------------------------------------------------------------------- */
 
+static uint64_t disk_room(void *volume_dir)
+{
+    return pfs_reserve_room(pfs_volume_dir_reserve(volume_dir), pfs_volume_dir_io(volume_dir));
+}
+
+/* A new mount can do without scratch space. One that continues can't: servers rely on its files. */
+static int start_scratch(struct pfs_mount *m)
+{
+    const struct pfs_mount_options *opt = m->node->opt;
+    const struct pfs_scratch_config config = {.io = pfs_volume_dir_io(m->node->volume_dir),
+                                              .off = opt->no_scratch,
+                                              .resumes = opt->resumes,
+                                              .max_bytes = opt->scratch_bytes,
+                                              .room = disk_room,
+                                              .ctx = m->node->volume_dir,
+                                              .in_use =
+                                                  pfs_handover ? &pfs_handover->has_scratch : NULL};
+    const bool needed = pfs_handover && pfs_handover->has_scratch;
+    int err;
+
+    if (opt->readonly)
+        return 0;
+    err = m->trees.config.scratch ? pfs_scratch_start(m->trees.config.scratch, &config)
+                                  : pfs_fail(PFS_ENOMEM, "out of memory");
+    if (err && needed)
+        return pfs_context(err, "temporary files are lost");
+    if (err)
+        pfs_log_warn("mount", "temporary files go to the journal: %s", pfs_err_message());
+    return 0;
+}
+
 static int attach(void *ctx)
 {
     struct pfs_mount *m = ctx;
     int err;
 
     pfs_handles_init(&m->handles, m->node->volume);
-    err = open_root(m);
+    err = start_scratch(m);
+    if (!err)
+        err = open_root(m);
     if (!err && m->node->opt->resumes)
         pfs_resume_handles(m);
     return err;
@@ -126,14 +162,17 @@ static void detach(void *ctx)
     struct pfs_mount *m = ctx;
     const unsigned left = m->handles.volume ? pfs_handles_release(&m->handles) : 0;
 
+    pfs_scratch_stop(m->trees.config.scratch);
     if (left)
         pfs_log_debug("mount", "%u files were still open", left);
 }
 
 static void lost(void *ctx, uint32_t branch)
 {
-    (void)ctx;
+    const struct pfs_mount *m = ctx;
+
     pfs_fenced_servers_stop(branch);
+    pfs_scratch_sweep(m->trees.config.scratch, branch, NULL, NULL);
 }
 
 static void settle(void *ctx)
@@ -157,9 +196,14 @@ static void add_count(void *ctx, const char *name, uint64_t count)
 
 static void status(void *ctx, json_t *j)
 {
+    const struct pfs_mount *m = ctx;
     json_t *requests = json_object();
+    struct pfs_scratch_stats scratch;
 
-    (void)ctx;
+    if (pfs_scratch_stats(m->trees.config.scratch, &scratch)) {
+        json_object_set_new(j, "scratch", json_object());
+        pfs_json_set_metrics(json_object_get(j, "scratch"), pfs_scratch_metrics, &scratch);
+    }
     if (pfs_handover)
         json_object_set_new(j, "supervisor",
                             json_pack("{s:i, s:i, s:i}", "pid", pfs_handover->supervisor,

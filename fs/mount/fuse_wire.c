@@ -27,6 +27,8 @@
 #define SETXATTR_KILL_SGID     (1u << 0)
 #define SETATTR_KILL_SUIDGID   (1u << 11)
 #define SETXATTR_IN_SHORT_SIZE 8u
+#define OPEN_PASSTHROUGH       (1u << 7)
+#define OPEN_BACKING_ID_AT     12u /* in struct fuse_open_out */
 #define OP_TMPFILE             51u /* same layout as CREATE */
 #define OP_STATX               52u /* begins like GETATTR */
 
@@ -82,6 +84,7 @@ static _Thread_local void *scratch;
 static _Thread_local size_t scratch_size;
 static _Thread_local const char *buffer_end;
 static _Thread_local uint32_t open_flags;
+static _Thread_local int32_t backing_id; /* counts if open_flags has OPEN_PASSTHROUGH */
 static _Thread_local uint64_t began_ns;
 static _Thread_local uint32_t opcode; /* an index of `names` */
 
@@ -90,7 +93,7 @@ static _Thread_local uint32_t opcode; /* an index of `names` */
 static struct pfs_init_offer offer;
 static atomic_bool init_pending;
 static _Atomic uint64_t negotiated;
-static bool wants_uring;
+static bool wants_uring, wants_passthrough;
 
 static _Atomic uint64_t counts[OPCODES]; /* by opcode; [0] counts those past the end */
 static struct pfs_latency latency;
@@ -115,6 +118,17 @@ size_t pfs_wire_room(const char *end)
 void pfs_wire_add_open_flags(uint32_t flags)
 {
     open_flags |= flags;
+}
+
+void pfs_wire_pass_through(int32_t id)
+{
+    open_flags |= OPEN_PASSTHROUGH;
+    backing_id = id;
+}
+
+bool pfs_wire_has_passthrough(void)
+{
+    return negotiated & PFS_INIT_PASSTHROUGH;
 }
 
 bool pfs_wire_has_uring(void)
@@ -220,6 +234,8 @@ static void note(char *request, size_t len)
         init_pending = pfs_init_read(request, len + sizeof(header), &offer);
         if (offer.flags & PFS_INIT_URING && !(wants_uring && pfs_uring_is_allowed()))
             offer.flags &= ~PFS_INIT_URING;
+        if (!wants_passthrough)
+            offer.flags &= ~PFS_INIT_PASSTHROUGH;
         if (pfs_handover)
             memcpy(pfs_handover->init, request, pfs_min64(header.len, sizeof(pfs_handover->init)));
         break;
@@ -276,6 +292,8 @@ static void patch_open(const struct iovec *iov, int count)
         memcpy(&open, at, sizeof(open));
         open.open_flags |= open_flags;
         memcpy(at, &open, sizeof(open));
+        if (open_flags & OPEN_PASSTHROUGH)
+            memcpy(at + OPEN_BACKING_ID_AT, &backing_id, sizeof(backing_id));
     }
     open_flags = 0;
 }
@@ -311,11 +329,12 @@ static ssize_t wire_writev(int fd, struct iovec *iov, int count, void *userdata)
     return taken ? (ssize_t)taken : writev(fd, iov, count);
 }
 
-int pfs_wire_attach(struct fuse_session *se, bool uring)
+int pfs_wire_attach(struct fuse_session *se, bool uring, bool passthrough)
 {
     static const struct fuse_custom_io io = {.read = wire_read, .writev = wire_writev};
 
     wants_uring = uring;
+    wants_passthrough = passthrough;
     if (fuse_session_custom_io(se, &io, fuse_session_fd(se)) != 0)
         return pfs_fail(PFS_EINTERNAL, "libfuse refused the session's own descriptor");
     return 0;

@@ -44,10 +44,12 @@ size_t pfs_wire_room(const char *end);
 
 /* Add FOPEN_… bits to this thread's next answer, which must be to OPEN, CREATE or OPENDIR. */
 void pfs_wire_add_open_flags(uint32_t flags);
+/* Make that answer lead to the backing file with this number (passthrough.h). */
+void pfs_wire_pass_through(int32_t id);
 
 /* Insert this layer between the session and its descriptor, which fuse_session_mount() has opened.
- * A process can have only one session. uring: use it if possible. Errors: PFS_EINTERNAL. */
-int pfs_wire_attach(struct fuse_session *se, bool uring) PFS_MUST_USE;
+ * A process can have only one session. uring, passthrough: use them if possible. Errors: PFS_EINTERNAL. */
+int pfs_wire_attach(struct fuse_session *se, bool uring, bool passthrough) PFS_MUST_USE;
 /* Answer requests in this thread until INIT is done, or the session has ended. Errors: PFS_EIO,
  * PFS_ENOMEM. */
 int pfs_wire_shake_hands(struct fuse_session *se) PFS_MUST_USE;
@@ -55,8 +57,9 @@ int pfs_wire_shake_hands(struct fuse_session *se) PFS_MUST_USE;
 /* This thread is about to answer the request of `len` bytes at the start of a buffer of `size`. */
 void pfs_wire_take(char *request, size_t len, size_t size);
 
-/* Whether INIT has agreed on io_uring. */
+/* Whether INIT has agreed on io_uring, and on passthrough. */
 bool pfs_wire_has_uring(void);
+bool pfs_wire_has_passthrough(void);
 
 /* Call cb for each kind of request that has arrived, with the number of requests. */
 typedef void pfs_wire_count_cb(void *ctx, const char *name, uint64_t count);

@@ -7,11 +7,13 @@
 #include "fs/mount/fuse_node.h"
 #include "fs/mount/fuse_wire.h"
 #include "fs/mount/handover.h"
+#include "fs/mount/passthrough.h"
 #include "fs/tree/provisional.h"
 
 void pfs_handles_init(struct pfs_handles *h, struct pfs_volume *volume)
 {
     h->volume = volume;
+    h->connection = -1;
     pthread_mutex_init(&h->mu, NULL);
     h->head.next = h->head.prev = &h->head;
 }
@@ -52,6 +54,7 @@ static void close_one(struct pfs_handles *h, struct pfs_open_handle *open)
     open->prev->next = open->next;
     open->next->prev = open->prev;
     pthread_mutex_unlock(&h->mu);
+    pfs_passthrough_close(h->connection, open);
     if (open->tree)
         pfs_tree_release(open->tree, open->handle);
     else
@@ -63,6 +66,7 @@ unsigned pfs_handles_release(struct pfs_handles *h)
 {
     unsigned n = 0;
 
+    h->connection = -1;
     for (; h->head.next != &h->head; n++)
         close_one(h, h->head.next);
     pthread_mutex_destroy(&h->mu);
@@ -91,6 +95,7 @@ static bool keep(struct pfs_handles *h, struct pfs_open_handle *open, struct fus
         kept->unique = pfs_wire_request()->unique;
         kept->open = (uintptr_t)open;
         kept->flags = fi->flags;
+        kept->backing_id = open->backing_id;
         kept->nodeid = open->nodeid;
         fi->fh = fh_of((uint32_t)(kept - pfs_handover->handles));
     }
@@ -135,6 +140,7 @@ void pfs_handles_restore(struct pfs_handles *h, uint32_t index, struct pfs_open_
     kept->open = (uintptr_t)open;
     if (open) {
         open->nodeid = kept->nodeid;
+        pfs_passthrough_resume(open, kept->backing_id);
         add(h, open);
     } else if (!kept->nodeid) {
         set_free(h, index);
@@ -146,6 +152,7 @@ void pfs_handles_restore(struct pfs_handles *h, uint32_t index, struct pfs_open_
 bool pfs_handles_add(struct pfs_handles *h, struct pfs_open_handle *open, fuse_req_t req,
                      struct fuse_file_info *fi)
 {
+    pfs_passthrough_open(req, open, fi);
     add(h, open);
     fi->fh = (uintptr_t)open;
     if (!pfs_handover || keep(h, open, fi))

@@ -21,6 +21,7 @@ struct pfs_open_handle {
     struct pfs_tree *tree;               /* NULL: a listing of branches or snapshots */
     struct pfs_handle *handle;
     uint64_t nodeid;
+    int32_t backing_id; /* see passthrough.h; 0: none */
     /* The kernel may have cached its content from a provisional tree; guarded by the list's mu. */
     bool provisional;
     atomic_bool has_appended; /* at the right place, see ops_file.c */
@@ -32,6 +33,7 @@ struct pfs_open_handle {
 
 struct pfs_handles {
     struct pfs_volume *volume; /* borrowed: its catalogs are listed */
+    int connection;            /* to the kernel; borrowed, or -1 */
     pthread_mutex_t mu;
     struct pfs_open_handle head; /* of the ring; guarded by mu */
     uint32_t first_free;         /* in the table: index + 1; guarded by mu */
@@ -46,7 +48,7 @@ unsigned pfs_handles_release(struct pfs_handles *h);
 struct pfs_open_handle *pfs_open_handle_new(void);
 void pfs_open_handle_free(struct pfs_open_handle *open); /* not on the list */
 
-/* Take over a handle whose tree, handle and nodeid are set, and set fi->fh. Returns false if there
+/* Take over a handle whose tree, handle and nodeid are set, and complete *fi. Returns false if there
  * are too many: then it is closed, and the request is answered. */
 bool pfs_handles_add(struct pfs_handles *h, struct pfs_open_handle *open, fuse_req_t req,
                      struct fuse_file_info *fi);

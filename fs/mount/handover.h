@@ -13,8 +13,8 @@
  * The process may be killed between any two instructions, so each entry has one field that makes it
  * valid, and that field is written last. The tables are sparse: only what was touched takes memory.
  *
- * The next process may be of a later version. Raise PFS_HANDOVER_FORMAT with any change here; then
- * `pagefs restart` refuses that upgrade, and it takes an unmount. */
+ * The next process may be of a later version. Give PFS_HANDOVER_FORMAT a new number with any change
+ * here; then `pagefs restart` refuses that upgrade, and it takes an unmount. */
 #ifndef PFS_MOUNT_HANDOVER_H
 #define PFS_MOUNT_HANDOVER_H
 
@@ -28,6 +28,7 @@
 #include "fs/volume/branches.h"
 
 #define PFS_HANDOVER_FORMAT  1
+#define PFS_HANDOVER_SCRATCH 2 /* asked instead while has_scratch: the layout is the same */
 #define PFS_HANDOVER_HANDLES (1u << 22)
 #define PFS_HANDOVER_VIEWS   (PFS_VIEW_ID_MAX - PFS_VIEW_ID_MIN + 1)
 /* The largest WRITE, and behind it room for the rest of its pwrite (whole_write.h). */
@@ -44,7 +45,10 @@ struct pfs_kept_handle {
     uint64_t unique;         /* of the request that opened it */
     uint64_t open;           /* its address in this process; 0: it couldn't be opened again */
     int32_t flags;           /* of open(2) */
-    uint32_t next_free;      /* index + 1 */
+    union {
+        uint32_t next_free; /* of a free entry: index + 1 */
+        int32_t backing_id; /* of a scratch file (passthrough.h) */
+    };
 };
 
 struct pfs_kept_view {
@@ -67,6 +71,7 @@ struct pfs_handover {
     bool to_syslog;
     char program[PATH_MAX], cwd[PATH_MAX];
     char volume[PATH_MAX], mountpoint[PATH_MAX], source[PATH_MAX], device[32];
+    atomic_bool has_scratch; /* there are scratch files (fs/tree/scratch.h) */
     _Alignas(8) char init[256];
     uint64_t negotiated;
 

@@ -11,6 +11,8 @@ _Static_assert(FUSE_INIT_EXT == PFS_INIT_EXT, "kernel's bit");
 
 /* Kernels before 7.36 send only the fields up to flags. */
 #define INIT_IN_MIN offsetof(struct fuse_init_in, flags2)
+/* A field of the answer that older headers lack. 1: backing files are on no stacked filesystem. */
+#define MAX_STACK_DEPTH_AT (offsetof(struct fuse_init_out, flags2) + sizeof(uint32_t))
 
 bool pfs_init_read(const void *request, size_t len_bytes, struct pfs_init_offer *offer)
 {
@@ -38,7 +40,8 @@ bool pfs_init_read(const void *request, size_t len_bytes, struct pfs_init_offer 
 uint64_t pfs_init_patch(void *answer, size_t len_bytes, const struct pfs_init_offer *offer)
 {
     const uint64_t wanted = PFS_INIT_PARALLEL_DIROPS | PFS_INIT_KILLPRIV_V2 |
-                            PFS_INIT_SETXATTR_EXT | PFS_INIT_DIRECT_ALLOW_MMAP | PFS_INIT_URING;
+                            PFS_INIT_SETXATTR_EXT | PFS_INIT_DIRECT_ALLOW_MMAP |
+                            PFS_INIT_PASSTHROUGH | PFS_INIT_URING;
     struct fuse_init_out out;
     uint64_t flags;
 
@@ -55,5 +58,7 @@ uint64_t pfs_init_patch(void *answer, size_t len_bytes, const struct pfs_init_of
     out.flags = (uint32_t)flags;
     out.flags2 = (uint32_t)(flags >> 32);
     memcpy(answer, &out, sizeof(out));
+    if (flags & PFS_INIT_PASSTHROUGH)
+        memcpy((char *)answer + MAX_STACK_DEPTH_AT, &(uint32_t){1}, sizeof(uint32_t));
     return flags;
 }

@@ -13,6 +13,7 @@
  *                             predecessor, which doesn't say who writes.
  *   29   SETXATTR_EXT         setting an ACL says whether sgid must go
  *   36   DIRECT_IO_ALLOW_MMAP shared mmap of files in cache=direct; in flags2, announced by bit 30
+ *   37   PASSTHROUGH          the kernel reads and writes scratch files itself (passthrough.h)
  *   41   OVER_IO_URING        requests come by rings (uring.h)
  *
  * Features that the kernel doesn't offer are left out, and the kernel then does that work
@@ -30,6 +31,7 @@
 #define PFS_INIT_SETXATTR_EXT      (UINT64_C(1) << 29)
 #define PFS_INIT_EXT               (UINT64_C(1) << 30)
 #define PFS_INIT_DIRECT_ALLOW_MMAP (UINT64_C(1) << 36)
+#define PFS_INIT_PASSTHROUGH       (UINT64_C(1) << 37)
 #define PFS_INIT_URING             (UINT64_C(1) << 41)
 
 struct pfs_init_offer {

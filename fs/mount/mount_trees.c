@@ -6,6 +6,7 @@
 #include "base/log.h"
 #include "fs/mount/caller.h"
 #include "fs/mount/resume.h"
+#include "fs/tree/scratch.h"
 #include "pg/files/pgfiles.h"
 
 #define RENEWED_MAX ((size_t)64 << 20)
@@ -62,6 +63,7 @@ void pfs_mount_trees_init(struct pfs_mount_trees *t, const struct pfs_mount_opti
         .was_open = pfs_handles_was_open,
         .view_known = pfs_resume_keep_view,
         .observer = &pfs_pg_observer,
+        .scratch = pfs_scratch_create(),
         .idle_s = opt->idle_s,
         .renewed = note_renewed,
         .invalidated = tell_slot,
@@ -74,6 +76,7 @@ void pfs_mount_trees_init(struct pfs_mount_trees *t, const struct pfs_mount_opti
 
 void pfs_mount_trees_release(struct pfs_mount_trees *t)
 {
+    pfs_scratch_destroy(t->config.scratch);
     pfs_buf_release(&t->renewed);
     pthread_mutex_destroy(&t->mu);
 }

@@ -12,6 +12,7 @@
 #include "fs/mount/mount.h"
 #include "fs/mount/resume.h"
 #include "fs/tree/provisional.h"
+#include "fs/tree/scratch.h"
 #include "fs/volume/branch_names.h"
 #include "fs/volume/catalog_change.h"
 
@@ -173,7 +174,10 @@ static void forget_inode(uint64_t node)
 static void tell_branch(void *ctx, const struct pfs_branch_ref *was,
                         const struct pfs_branch_ref *is)
 {
-    (void)ctx;
+    const struct pfs_mount *m = ctx;
+
+    if (was && (!is || (*was->name && !*is->name))) /* no server runs there again */
+        pfs_scratch_sweep(m->trees.config.scratch, was->id, NULL, NULL);
     if (was && *was->name && (!is || strcmp(is->name, was->name) != 0))
         forget_name(PFS_SYNTHETIC_BRANCHES, was->name);
 }
@@ -190,7 +194,7 @@ static void tell_snapshot(void *ctx, const struct pfs_snapshot_ref *was,
 static void tell_names(struct pfs_mount *m, const struct pfs_catalog *old,
                        const struct pfs_catalog *new)
 {
-    static const struct pfs_catalog_visitor visitor = {tell_branch, tell_snapshot, NULL};
+    const struct pfs_catalog_visitor visitor = {tell_branch, tell_snapshot, m};
 
     pfs_volume_compare(m->node->volume, old, new, &visitor);
     forget_inode(PFS_SYNTHETIC_BRANCHES);

@@ -14,6 +14,7 @@
 #include "fs/mount/request_slot.h"
 #include "fs/mount/whole_write.h"
 #include "fs/tree/provisional.h"
+#include "fs/tree/scratch_file.h"
 
 /* Missing in the headers of Debian 12. */
 #define PFS_FOPEN_NOFLUSH                (1u << 5)
@@ -305,7 +306,7 @@ void pfs_op_write(fuse_req_t req, fuse_ino_t nodeid, const char *data, size_t si
         err = PFS_ESTALE;
     else if (fi->flags & O_APPEND && !fi->writepage)
         err = place_append(pfs_mount_of(req), open, (uint64_t)off, &at);
-    if (!err && in_parts) {
+    if (!err && in_parts && !pfs_file_scratch(open->handle)) {
         done = written_ahead(open, data, size, at, how);
         if (done < size)
             err = write_whole(req, open, data + done, size - done, at + done, how);

@@ -27,6 +27,7 @@
 #include "fs/mount/supervisor.h"
 #include "fs/node/mountpoint.h"
 #include "fs/node/stop_signals.h"
+#include "fs/tree/scratch.h"
 #include "pg/files/fenced_servers.h"
 
 /* The kernel reads ahead 128 KiB unless told otherwise. Several requests at once keep the mount
@@ -91,7 +92,9 @@ static int mount_session(struct pfs_mount *m)
     uring = !m->node->opt->no_uring && !m->node->opt->supervise &&
             pfs_mountpoint_device(m->node->opt->mountpoint, device, sizeof(device)) &&
             pfs_invalidator_allow_uring(device);
-    return pfs_wire_attach(m->se, uring);
+    m->handles.connection = fuse_session_fd(m->se);
+    return pfs_wire_attach(m->se, uring,
+                           geteuid() == 0 && pfs_scratch_is_on(m->trees.config.scratch));
 }
 
 static int shake_hands(struct pfs_mount *m)

@@ -64,10 +64,11 @@ static void set_fd_flags(int flags)
         fcntl(held[i], F_SETFD, flags);
 }
 
-/* Ask the program that is installed now. */
+/* Ask the program that is installed now. One that knows no scratch files would show them empty. */
 static bool can_continue(void)
 {
-    const struct pfs_path option = pfs_path("--can-resume=%d", PFS_HANDOVER_FORMAT);
+    const struct pfs_path option = pfs_path(
+        "--can-resume=%d", pfs_handover->has_scratch ? PFS_HANDOVER_SCRATCH : PFS_HANDOVER_FORMAT);
     struct pfs_child child = {.args = PFS_ARGS(pfs_handover->program, option.s)};
 
     return pfs_child_run(&child) == 0 && child.status == 0;

@@ -198,6 +198,8 @@ static const struct row rows[] = {
     {"noawake", FLAG, AT(no_awake), .opposite = "awake"},
     {"nopriority", FLAG, AT(no_priority), .opposite = "priority"},
     {"nouring", FLAG, AT(no_uring), .opposite = "uring"},
+    {"noscratch", FLAG, AT(no_scratch), .opposite = "scratch"},
+    {"scratch_size", SIZE, AT(scratch_bytes)},
     {"idle", DURATION, AT(idle_s), SECONDS(IDLE_MAX_S)},
     {"pool", OWN, .parse = parse_pool, .print = print_pool},
     {"pool_idle", DURATION, AT(pool_idle_s), SECONDS(IDLE_MAX_S), .quiet = true},

@@ -74,6 +74,8 @@ struct pfs_mount_options {
     bool no_awake;              /* let idle CPUs halt (cpu_latency.h) */
     bool no_priority;           /* never raise the threads that answer (base/priority.h) */
     bool no_uring;              /* use /dev/fuse even if the kernel offers io_uring (uring.h) */
+    bool no_scratch;            /* journal temporary files like all others (fs/tree/scratch.h) */
+    size_t scratch_bytes;       /* the most that they may take; 0: only the disk limits it */
     unsigned idle_s;            /* close a branch or view after it was unused for so long */
     size_t memtable_bytes;      /* 0: the store's default; also for the next two */
     size_t block_cache_bytes;   /* decompressed layer blocks */

@@ -132,6 +132,22 @@ static int set_locked(struct pfs_tree *tree, struct pfs_inode *inode, unsigned w
     return 0;
 }
 
+/* Set what a scratch file keeps itself, and take that out of *what. The kernel may write such a file
+ * without a request, which would have to clear suid and sgid, so it can't have these. */
+static int set_scratch(struct pfs_scratch_file *f, unsigned *what, const struct pfs_attr *in)
+{
+    int err = 0;
+
+    if (*what & PFS_SET_MODE && in->mode & (S_ISUID | S_ISGID))
+        return PFS_EPERM;
+    if (*what & PFS_SET_SIZE)
+        err = in->size > PFS_FILE_MAX ? PFS_EFBIG : pfs_scratch_file_resize(f, in->size);
+    if (!err && *what & (PFS_SET_MTIME | PFS_SET_MTIME_NOW))
+        err = pfs_scratch_file_touch(f, *what & PFS_SET_MTIME ? in->mtime_ns : pfs_wall_ns());
+    *what &= ~(unsigned)(PFS_SET_SIZE | PFS_SET_MTIME | PFS_SET_MTIME_NOW | PFS_SET_KILL_PRIV);
+    return err;
+}
+
 int pfs_tree_setattr(struct pfs_tree *tree, uint64_t ino, unsigned what, const struct pfs_attr *in,
                      struct pfs_attr *attr)
 {
@@ -144,7 +160,9 @@ int pfs_tree_setattr(struct pfs_tree *tree, uint64_t ino, unsigned what, const s
     if (err)
         return err;
     pfs_mutex_lock(&inode->mu);
-    if (what)
+    if (inode->scratch)
+        err = set_scratch(inode->scratch, &what, in);
+    if (!err && what)
         err = set_locked(tree, inode, what, in);
     pfs_inode_attr(tree, inode, attr);
     pthread_mutex_unlock(&inode->mu);

@@ -66,6 +66,8 @@ int pfs_file_fallocate(struct pfs_tree *tree, struct pfs_handle *handle, int mod
     if (what != 0 && what != FALLOC_FL_ZERO_RANGE &&
         mode != (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE))
         return PFS_ENOTSUP;
+    if (handle->scratch)
+        return pfs_scratch_file_allocate(handle->scratch, mode, off + len);
     pfs_mutex_lock(&inode->mu);
     err = S_ISREG(inode->v.mode) ? 0 : PFS_ENOTSUP;
     if (!err && what != FALLOC_FL_PUNCH_HOLE)

@@ -85,8 +85,10 @@ int pfs_handle_open(struct pfs_tree *tree, struct pfs_inode *inode, int flags,
         err = revive(tree, inode);
     if (!err && S_ISREG(inode->v.mode) && (flags & O_TRUNC))
         err = pfs_truncate(tree, inode, 0); /* truncating an empty file updates its times, too */
-    if (!err)
+    if (!err) {
         inode->opens++;
+        handle->scratch = pfs_scratch_file_hold(inode->scratch);
+    }
     pthread_mutex_unlock(&inode->mu);
     if (err) {
         pfs_inode_put(tree, inode, 1);
@@ -138,6 +140,11 @@ bool pfs_dir_may_be_kept(struct pfs_tree *tree, struct pfs_handle *handle)
     return alone || (tree->readonly && !tree->provisional);
 }
 
+struct pfs_scratch_file *pfs_file_scratch(const struct pfs_handle *handle)
+{
+    return handle->scratch;
+}
+
 void pfs_tree_release(struct pfs_tree *tree, struct pfs_handle *handle)
 {
     struct pfs_task *const on_use = tree->config.on_use; /* outlives the tree */
@@ -148,6 +155,7 @@ void pfs_tree_release(struct pfs_tree *tree, struct pfs_handle *handle)
     if (inode->opens == 0 && inode->v.nlink == 0 && !inode->gone)
         reap(tree, inode);
     pthread_mutex_unlock(&inode->mu);
+    pfs_scratch_file_put(handle->scratch);
     pfs_inode_put(tree, inode, 1);
     if (--tree->n_handles == 0 && on_use)
         pfs_task_nudge(on_use);

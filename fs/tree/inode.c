@@ -32,8 +32,23 @@ static struct pfs_inode *enter(struct pfs_tree *tree, struct pfs_icache_stripe *
     return inode;
 }
 
+/* An inode that another machine has written has its data in the journal. */
+static void find_scratch(struct pfs_tree *tree, struct pfs_inode *inode)
+{
+    const struct pfs_scratch_id id = {tree->config.branch_id, inode->ino, inode->v.btime_ns};
+
+    pfs_scratch_file_put(inode->scratch);
+    inode->scratch = S_ISREG(inode->v.mode) && inode->v.size == 0
+                         ? pfs_scratch_file_find(tree->config.scratch, &id)
+                         : NULL;
+}
+
+/* A deleted file can be revived as long as it is in memory, so its data is removed only here. */
 static void destroy(struct pfs_tree *tree, struct pfs_inode *inode)
 {
+    if (inode->scratch && inode->gone)
+        pfs_scratch_file_remove(inode->scratch);
+    pfs_scratch_file_put(inode->scratch);
     pfs_ivalue_release(&inode->v);
     pthread_mutex_destroy(&inode->mu);
     free(inode);
@@ -45,6 +60,7 @@ static int load(struct pfs_tree *tree, struct pfs_inode *inode)
     const int err =
         pfs_ivalue_get(tree->store, inode->ino, PFS_LSN_MAX, &inode->v, &inode->last_lsn);
 
+    find_scratch(tree, inode);
     inode->journaled_ns = inode->v.mtime_ns;
     if (inode->last_lsn < tree->unnoted)
         inode->last_lsn = tree->unnoted;
@@ -132,6 +148,7 @@ struct pfs_inode *pfs_inode_new(struct pfs_tree *tree, uint64_t ino, struct pfs_
     inode = enter(tree, stripe, ino);
     if (inode) {
         inode->v = *v;
+        find_scratch(tree, inode);
         inode->told = PFS_TOLD_ALL; /* it has no earlier state */
         inode->last_lsn = lsn;
         inode->journaled_ns = v->mtime_ns;
@@ -302,6 +319,8 @@ void pfs_inode_attr(const struct pfs_tree *tree, const struct pfs_inode *inode,
                     struct pfs_attr *attr)
 {
     attr_of_value(inode->ino, &inode->v, tree->page_size, attr);
+    if (inode->scratch)
+        pfs_scratch_file_attr(inode->scratch, attr);
 }
 
 int pfs_tree_root_attr(struct pfs_store *store, struct pfs_attr *attr)

@@ -17,6 +17,7 @@
 #include "fs/tree/ivalue.h"
 #include "fs/tree/observer.h"
 #include "fs/tree/recent_pages.h"
+#include "fs/tree/scratch_file.h"
 #include "fs/tree/tree.h"
 
 #define PFS_TOLD_ALL UINT64_MAX
@@ -34,13 +35,14 @@ struct pfs_inode {
     uint64_t epoch;        /* of its recent pages: changed by each truncation */
     uint64_t journaled_ns; /* the mtime in the store */
     unsigned opens;
-    uint64_t observed[3]; /* belongs to the observer; zeros at first */
-    bool dirty;           /* v has times that aren't in the store */
-    bool gone;            /* its key was deleted */
-    bool nameless;        /* created without a name; may still get one */
-    bool no_caps;         /* known to have no security.capability */
-    bool append_moved;    /* see pfs_file_place_append() */
-    int load_error;       /* it could not be loaded: drop the reference */
+    struct pfs_scratch_file *scratch; /* has its data, if it is temporary; referenced */
+    uint64_t observed[3];             /* belongs to the observer; zeros at first */
+    bool dirty;                       /* v has times that aren't in the store */
+    bool gone;                        /* its key was deleted */
+    bool nameless;                    /* created without a name; may still get one */
+    bool no_caps;                     /* known to have no security.capability */
+    bool append_moved;                /* see pfs_file_place_append() */
+    int load_error;                   /* it could not be loaded: drop the reference */
 };
 
 struct pfs_old_size {
@@ -67,7 +69,8 @@ struct pfs_tree {
 
 struct pfs_handle {
     struct pfs_inode *inode;
-    bool noatime; /* O_NOATIME */
+    struct pfs_scratch_file *scratch; /* the inode's when it was opened; referenced */
+    bool noatime;                     /* O_NOATIME */
 };
 
 /* Call the observer's `named`, if there is one. */

@@ -104,6 +104,7 @@ struct birth {
     const char *target;
     const struct pfs_cred *cred;
     enum pfs_op op;
+    bool temporary;            /* its data goes to a scratch file */
     struct pfs_name_slot slot; /* where the name is, if it turns out to exist */
 };
 
@@ -168,6 +169,23 @@ static int commit_birth(struct pfs_tree *tree, struct birth *b, struct pfs_ivalu
     return err;
 }
 
+/* The scratch file comes first, so that whoever finds the name finds it, too. */
+static int commit_temporary(struct pfs_tree *tree, struct birth *b, struct pfs_ivalue *v,
+                            uint64_t ino, pfs_lsn *lsn)
+{
+    const struct pfs_scratch_id id = {tree->config.branch_id, ino, v->btime_ns};
+    struct pfs_scratch_file *f;
+    int err = pfs_scratch_file_create(tree->config.scratch, &id, &f);
+
+    if (err)
+        return err;
+    err = commit_birth(tree, b, v, ino, lsn);
+    if (err)
+        pfs_scratch_file_remove(f);
+    pfs_scratch_file_put(f);
+    return err;
+}
+
 /* The caller holds names_mu. *out has one reference. */
 static int give_birth_locked(struct pfs_tree *tree, struct birth *b, struct pfs_inode **out)
 {
@@ -195,7 +213,7 @@ static int give_birth_locked(struct pfs_tree *tree, struct birth *b, struct pfs_
     }
     if (!err) {
         ino = pfs_store_new_ino(tree->store);
-        err = commit_birth(tree, b, &v, ino, &lsn);
+        err = (b->temporary ? commit_temporary : commit_birth)(tree, b, &v, ino, &lsn);
         if (err) {
             pfs_ivalue_release(&v);
         } else {
@@ -225,6 +243,9 @@ static int give_birth(struct pfs_tree *tree, uint64_t parent, struct birth *b,
     err = pfs_inode_get(tree, parent, &b->dir);
     if (err)
         return err;
+    b->temporary = b->op == PFS_OP_CREATE && b->name && !(b->mode & (S_ISUID | S_ISGID)) &&
+                   pfs_scratch_is_on(tree->config.scratch) &&
+                   tree->config.observer->is_temporary(tree, parent, b->name);
     pfs_mutex_lock(&tree->names_mu);
     err = give_birth_locked(tree, b, out);
     pthread_mutex_unlock(&tree->names_mu);
@@ -348,7 +369,7 @@ static int link_locked(struct pfs_tree *tree, struct pfs_inode *inode, struct pf
     int err;
 
     err = check_dir(dir);
-    if (!err && S_ISDIR(inode->v.mode))
+    if (!err && (S_ISDIR(inode->v.mode) || inode->scratch))
         err = PFS_EPERM;
     if (!err && (inode->gone || (inode->v.nlink == 0 && !inode->nameless)))
         err = PFS_ENOENT;

@@ -31,6 +31,9 @@ struct pfs_tree_observer {
     /* A record is about to create this name in dir. Returns whether *entry, a mark
      * (fs/store/marks.h), is to be a part of that record. */
     bool (*mark)(struct pfs_tree *tree, uint64_t dir, const char *name, struct pfs_entry *entry);
+    /* Whether a file that is about to be created is of use only to the running application, so that
+     * its data needs no history (scratch.h). The caller holds no lock. */
+    bool (*is_temporary)(struct pfs_tree *tree, uint64_t dir, const char *name);
 
     /* Whether `opened` removes inherited files of this name. */
     bool (*drops)(const char *name);

@@ -157,6 +157,9 @@ int pfs_file_place_append(struct pfs_tree *tree, struct pfs_handle *handle, uint
     struct pfs_inode *inode = handle->inode;
     bool moves;
 
+    *end = off;
+    if (handle->scratch) /* no other machine has written it */
+        return 0;
     pfs_mutex_lock(&inode->mu);
     *end = inode->v.size;
     moves = off != *end && (inode->append_moved || had_size(tree, inode->ino, off));

@@ -246,6 +246,8 @@ static int lock_and_rename(struct renaming *r, unsigned flags)
         err = PFS_ENOTDIR;
     else if (r->new_dir->v.nlink == 0)
         err = PFS_ENOENT;
+    else if (r->src->scratch || (flags & RENAME_EXCHANGE && r->dst->scratch))
+        err = PFS_EPERM; /* under another name, nobody would expect it to lose its data */
     else if (flags & RENAME_EXCHANGE)
         err = exchange(r);
     else if ((err = check_replace(r)) == 0)

@@ -72,6 +72,19 @@ static int hold_root(struct pfs_tree *tree)
     return err;
 }
 
+/* False if its inode was deleted while the scratch file's owner wasn't there to see it. */
+static bool needs_scratch(void *ctx, const struct pfs_scratch_id *id)
+{
+    const struct pfs_tree *tree = ctx;
+    struct pfs_ivalue v;
+    const int err = pfs_ivalue_get(tree->store, id->ino, PFS_LSN_MAX, &v, NULL);
+
+    if (err)
+        return err != PFS_ENOENT;
+    pfs_ivalue_release(&v);
+    return v.btime_ns == id->btime_ns && v.size == 0;
+}
+
 int pfs_tree_reap_orphans(struct pfs_tree *tree)
 {
     struct pfs_key from = pfs_key(PFS_KEY_ORPHAN, 0, 0);
@@ -99,6 +112,7 @@ int pfs_tree_reap_orphans(struct pfs_tree *tree)
         n++;
     }
     pfs_scan_end(scan);
+    pfs_scratch_sweep(tree->config.scratch, tree->config.branch_id, needs_scratch, tree);
     if (n)
         pfs_log_info("tree", "removed %u files that were unlinked but still open", n);
     return err == PFS_ENOENT ? 0 : err;

@@ -67,6 +67,7 @@ enum pfs_attr_set {
 
 enum pfs_atime { PFS_ATIME_RELATIME, PFS_ATIME_NOATIME, PFS_ATIME_STRICT };
 
+struct pfs_scratch;
 struct pfs_task;
 
 struct pfs_tree_config {
@@ -81,6 +82,7 @@ struct pfs_tree_config {
     /* borrowed; shared by the trees of a mount. NULL: create one. */
     struct pfs_recent_pages *recent;
     const struct pfs_tree_observer *observer; /* see observer.h; may be NULL */
+    struct pfs_scratch *scratch; /* for temporary files (scratch.h); borrowed, may be NULL */
     /* Nudged when the first handle is opened, and when the last one is closed. May be NULL. */
     struct pfs_task *on_use;
     /* The store is read-only, but the tree shows what a writer would (provisional.h): a root
@@ -131,7 +133,7 @@ int pfs_tree_mkdir(struct pfs_tree *tree, uint64_t parent, const char *name, uin
                    const struct pfs_cred *cred, struct pfs_attr *attr) PFS_MUST_USE;
 int pfs_tree_symlink(struct pfs_tree *tree, uint64_t parent, const char *name, const char *target,
                      const struct pfs_cred *cred, struct pfs_attr *attr) PFS_MUST_USE;
-/* PFS_EMLINK; PFS_EPERM it is a directory; PFS_ENOENT its last name was removed. */
+/* PFS_EMLINK; PFS_EPERM it is a directory, or temporary; PFS_ENOENT its last name was removed. */
 int pfs_tree_link(struct pfs_tree *tree, uint64_t ino, uint64_t parent, const char *name,
                   struct pfs_attr *attr) PFS_MUST_USE;
 /* Create a regular file and open it, in one record. Unless flags has O_EXCL, an existing file is
@@ -150,7 +152,7 @@ int pfs_tree_tmpfile(struct pfs_tree *tree, uint64_t parent, uint32_t mode, int 
 int pfs_tree_unlink(struct pfs_tree *tree, uint64_t parent, const char *name) PFS_MUST_USE;
 int pfs_tree_rmdir(struct pfs_tree *tree, uint64_t parent, const char *name) PFS_MUST_USE;
 /* flags are those of renameat2(2). cred: the owner of the whiteout; may be NULL without
- * RENAME_WHITEOUT. PFS_ELOOP, PFS_ENOTEMPTY, PFS_EINVAL. */
+ * RENAME_WHITEOUT. PFS_ELOOP, PFS_ENOTEMPTY, PFS_EINVAL; PFS_EPERM the file is temporary. */
 int pfs_tree_rename(struct pfs_tree *tree, uint64_t parent, const char *name, uint64_t new_parent,
                     const char *new_name, unsigned flags, const struct pfs_cred *cred) PFS_MUST_USE;
 

@@ -59,6 +59,8 @@ int pfs_truncate(struct pfs_tree *tree, struct pfs_inode *inode, uint64_t size)
     pfs_lsn lsn;
     int err;
 
+    if (inode->scratch)
+        return pfs_scratch_file_resize(inode->scratch, size);
     pfs_inode_change_begin(&c, inode);
     err = pfs_truncate_change(tree, &c, size);
     if (err)

@@ -253,6 +253,8 @@ int pfs_file_write(struct pfs_tree *tree, struct pfs_handle *handle, const void 
         return PFS_EFBIG;
     if (size == 0)
         return 0;
+    if (handle->scratch)
+        return pfs_scratch_file_write(handle->scratch, buf, size, off);
     pfs_mutex_lock(&handle->inode->mu);
     err = write_locked(&w, buf, size, off, how & PFS_WRITE_KILL_PRIV);
     lsn = handle->inode->last_lsn;

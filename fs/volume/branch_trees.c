@@ -143,6 +143,7 @@ static int open_tree(struct pfs_volume *vol, struct pfs_branch_entry *entry, str
         .in_group = trees->in_group,
         .was_open = trees->was_open,
         .observer = trees->observer,
+        .scratch = trees->scratch,
         .recent = vol->trees.recent,
         .on_use = &vol->trees.closer,
     };

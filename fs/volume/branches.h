@@ -46,6 +46,7 @@ struct pfs_trees_config {
     bool (*in_group)(uint32_t gid);           /* see tree.h */
     bool (*was_open)(uint64_t st_ino);        /* likewise */
     const struct pfs_tree_observer *observer; /* likewise */
+    struct pfs_scratch *scratch;              /* likewise */
     /* Called, under a lock, whenever the lookups of a view change. May be NULL. */
     void (*view_known)(const struct pfs_known_view *view);
     uint64_t idle_s; /* a tree is closed after being unused for this long */

@@ -10,6 +10,7 @@
 #include "pg/files/logical_slots.h"
 #include "pg/files/pg_segments.h"
 #include "pg/files/pidfiles.h"
+#include "pg/files/temp_files.h"
 #include "pg/files/timeline.h"
 
 #define WAL_PAGE       8192 /* unless Postgres was built differently */
@@ -32,7 +33,7 @@ struct __attribute__((may_alias)) wal_file {
     bool start_known;   /* from the segment's own header */
     bool is_recycled;   /* it was copied here with the WAL of an earlier segment */
     uint32_t log, part; /* from the segment's name: the second and third group of eight digits */
-    uint64_t start;     /* Postgres's LSN of the file's first byte */
+    uint64_t start;     /* Postgres's LSN of the file's first byte; of a directory: temp_files.h */
 };
 _Static_assert(sizeof(struct wal_file) <= sizeof(((struct pfs_inode *)0)->observed), "it fits");
 
@@ -59,8 +60,10 @@ static void named(struct pfs_inode *dir, const char *name, struct pfs_inode *ino
     struct wal_file *wal = wal_of(inode);
 
     if (S_ISDIR(inode->v.mode)) {
-        if (strcmp(name, ".") != 0 && strcmp(name, "..") != 0)
-            wal->is = strcmp(name, "pg_wal") == 0 || strcmp(name, "pg_xlog") == 0 ? WAL_DIR : OTHER;
+        if (strcmp(name, ".") == 0 || strcmp(name, "..") == 0)
+            return;
+        wal->is = strcmp(name, "pg_wal") == 0 || strcmp(name, "pg_xlog") == 0 ? WAL_DIR : OTHER;
+        pfs_pg_temp_note_dir(inode, name);
         return;
     }
     wal->start_known = false;
@@ -263,6 +266,7 @@ const struct pfs_tree_observer pfs_pg_observer = {
     .named = named,
     .written = written,
     .mark = mark,
+    .is_temporary = pfs_pg_is_temporary,
     .drops = pfs_pidfiles_is_name,
     .will_rewind = pfs_timelines_show,
     .may_run = pfs_pidfiles_exist,

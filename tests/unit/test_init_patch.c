@@ -86,9 +86,11 @@ static void test_init_patch__takes_what_is_offered(void **state)
     (void)state;
     assert_int_equal(out.flags, TAKEN_BY_LIBFUSE | FUSE_PARALLEL_DIROPS | FUSE_HANDLE_KILLPRIV_V2 |
                                     FUSE_SETXATTR_EXT | FUSE_INIT_EXT);
-    assert_int_equal(out.flags2, 1 << 4);
+    assert_int_equal(out.flags2, 1 << 5 | 1 << 4);
     assert_int_equal(flags, (uint64_t)out.flags2 << 32 | out.flags);
+    assert_int_equal(((const unsigned char *)&out)[36], 1); /* max_stack_depth */
     /* Nothing else has changed. */
+    ((unsigned char *)&out)[36] = 0;
     out.flags = before.flags;
     out.flags2 = before.flags2;
     assert_memory_equal(&out, &before, sizeof(out));
@@ -111,9 +113,9 @@ static void test_init_patch__keeps_what_a_newer_libfuse_took(void **state)
     struct fuse_init_out out = answer(TAKEN_BY_LIBFUSE | FUSE_INIT_EXT);
 
     (void)state;
-    out.flags2 = 1 << 5;
+    out.flags2 = 1 << 6;
     pfs_init_patch(&out, sizeof(out), &offer);
-    assert_int_equal(out.flags2, 1 << 5 | 1 << 4);
+    assert_int_equal(out.flags2, 1 << 6 | 1 << 5 | 1 << 4);
 }
 
 static void test_init_patch__leaves_short_answers_alone(void **state)

@@ -1,0 +1,74 @@
+/* Scratch space: local files that hold the data of temporary files, in place of the journal. The
+ * tree's observer says which files are temporary. Their names and attributes are journaled as
+ * usual, with a size of 0, so every other state, branch, machine and mount sees an empty file.
+ *
+ *   VOLUME/scratch/BRANCH-INODE-BTIME    the data of one inode; the numbers are hexadecimal
+ *
+ * The time of birth tells apart two inodes of one number, which another writer may give out again.
+ * The directory is all the state there is: a process that continues a mount lists it, and any other
+ * removes it. Nothing in it is ever synced.
+ *
+ * The bound. Each file is charged its size. A file that the kernel writes directly (it is *lent*)
+ * is charged the size that it can reach, since its writes can't be refused.
+ *
+ * 1. A charge grows only while the sum stays within the limit: the configured size, and at most
+ *    three quarters of the room that the disk would have without scratch files.
+ * 2. A file is lent only while the sum stays within half of the limit, so that promises to small
+ *    files leave room for large ones. Files that aren't lent are written by requests.
+ *
+ * Threads: any. Lock order: an inode's mu, a scratch file's mu, the space's mu. */
+#ifndef PFS_TREE_SCRATCH_H
+#define PFS_TREE_SCRATCH_H
+
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "base/err.h"
+#include "base/io.h"
+
+struct pfs_scratch;
+
+/* The inode whose data a scratch file has. */
+struct pfs_scratch_id {
+    uint32_t branch;
+    uint64_t ino, btime_ns;
+};
+
+struct pfs_scratch_config {
+    struct pfs_io *io;           /* the volume's directory, of pfs_io_posix_create(); borrowed */
+    bool off;                    /* make no new files */
+    bool resumes;                /* take over the files of an earlier process */
+    uint64_t max_bytes;          /* 0: only the disk limits it */
+    uint64_t (*room)(void *ctx); /* the bytes that ordinary writes may still take on the disk */
+    void *ctx;
+    atomic_bool *in_use; /* kept true while there are files; may be NULL */
+};
+
+/* A space that has no files and makes none, until it is started. NULL: out of memory. Destroy it
+ * after all trees that use it were closed. */
+struct pfs_scratch *pfs_scratch_create(void);
+void pfs_scratch_destroy(struct pfs_scratch *s);
+
+/* Remove what an earlier mount has left, or take it over. The caller has locked the volume. After
+ * an error the space stays stopped. */
+int pfs_scratch_start(struct pfs_scratch *s, const struct pfs_scratch_config *config) PFS_MUST_USE;
+/* Remove all files, and the directory. No request may be running. */
+void pfs_scratch_stop(struct pfs_scratch *s);
+/* Whether new temporary files go here. s may be NULL. */
+bool pfs_scratch_is_on(const struct pfs_scratch *s);
+
+/* Remove the files of a branch (0: of all) for which `keep` is false; with NULL, all of them. It is
+ * called without a lock. Whoever still has such a file gets PFS_ESTALE. */
+void pfs_scratch_sweep(struct pfs_scratch *s, uint32_t branch,
+                       bool (*keep)(void *ctx, const struct pfs_scratch_id *id), void *ctx);
+
+struct pfs_scratch_stats {
+    uint64_t files, lent_files;
+    uint64_t used_bytes, charged_bytes, limit_bytes;
+    uint64_t created, lent, refused; /* since the start */
+};
+/* Current counters. Returns false, and zeros, if the space is off. */
+bool pfs_scratch_stats(struct pfs_scratch *s, struct pfs_scratch_stats *out);
+
+#endif

@@ -1,0 +1,60 @@
+/* One file of the scratch space (scratch.h). It has no holes, so its size is what it takes.
+ *
+ * Errors: PFS_ENOSPC the limit is reached, or the disk is full; PFS_ESTALE the file was removed;
+ * PFS_EIO and what else the disk says. Threads: any. */
+#ifndef PFS_TREE_SCRATCH_FILE_H
+#define PFS_TREE_SCRATCH_FILE_H
+
+#include "fs/tree/scratch.h"
+#include "fs/tree/tree.h"
+
+struct pfs_scratch_file;
+
+/* Create an empty file. Ownership: the caller has a reference. */
+int pfs_scratch_file_create(struct pfs_scratch *s, const struct pfs_scratch_id *id,
+                            struct pfs_scratch_file **out) PFS_MUST_USE;
+/* Take a reference to an inode's file. NULL: it has none, or s is NULL. */
+struct pfs_scratch_file *pfs_scratch_file_find(struct pfs_scratch *s,
+                                               const struct pfs_scratch_id *id);
+/* Take another reference, and drop one; f may be NULL. The file stays until it is removed. */
+struct pfs_scratch_file *pfs_scratch_file_hold(struct pfs_scratch_file *f);
+void pfs_scratch_file_put(struct pfs_scratch_file *f);
+/* Delete the data, unless that was done before. The caller keeps its reference. */
+void pfs_scratch_file_remove(struct pfs_scratch_file *f);
+
+/* Like pfs_file_read(), _write(), _seek() and _fallocate(), of which only mode 0 is supported. */
+int pfs_scratch_file_read(struct pfs_scratch_file *f, void *buf, size_t size, uint64_t off,
+                          size_t *len_out) PFS_MUST_USE;
+int pfs_scratch_file_write(struct pfs_scratch_file *f, const void *buf, size_t size,
+                           uint64_t off) PFS_MUST_USE;
+int pfs_scratch_file_seek(struct pfs_scratch_file *f, uint64_t off, int whence,
+                          uint64_t *off_out) PFS_MUST_USE;
+int pfs_scratch_file_allocate(struct pfs_scratch_file *f, int mode, uint64_t size) PFS_MUST_USE;
+/* Truncate or extend the file. */
+int pfs_scratch_file_resize(struct pfs_scratch_file *f, uint64_t size) PFS_MUST_USE;
+/* Set the time of its last change. */
+int pfs_scratch_file_touch(struct pfs_scratch_file *f, uint64_t mtime_ns) PFS_MUST_USE;
+/* Put its size, blocks and mtime into an inode's attributes. */
+void pfs_scratch_file_attr(struct pfs_scratch_file *f, struct pfs_attr *attr);
+
+/* --- the kernel's open files ------------------------------------------------------------------ */
+
+/* The scratch file of an open file, borrowed; NULL: its data is in the journal. */
+struct pfs_scratch_file *pfs_file_scratch(const struct pfs_handle *handle);
+
+/* How to lend a file to the kernel. */
+struct pfs_scratch_loan {
+    uint64_t reach_bytes;               /* its writers never make it larger */
+    int32_t (*lend)(void *ctx, int fd); /* returns the kernel's number for it, or 0 */
+    void *ctx;
+    int32_t number; /* instead of `lend`: an earlier process has lent it under this number */
+};
+
+/* The kernel is opening the file. All that have it open at one time must use it in the same way, so
+ * only the first can have it lent. loan may be NULL. Returns the number under which it is lent, or
+ * 0. */
+int32_t pfs_scratch_file_enter(struct pfs_scratch_file *f, const struct pfs_scratch_loan *loan);
+/* The kernel has closed it. Returns the number of a loan that has ended with that, or 0. */
+int32_t pfs_scratch_file_leave(struct pfs_scratch_file *f);
+
+#endif

@@ -1,0 +1,46 @@
+/* What scratch.c and scratch_file.c share. */
+#ifndef PFS_TREE_SCRATCH_IMPL_H
+#define PFS_TREE_SCRATCH_IMPL_H
+
+#include <pthread.h>
+
+#include "fs/tree/scratch_file.h"
+
+#define PFS_SCRATCH_BUCKETS 4096
+
+struct pfs_scratch_file {
+    struct pfs_scratch *space;
+    struct pfs_scratch_id id;
+    char name[48];
+    atomic_uint refs;              /* the table has one */
+    struct pfs_scratch_file *next; /* in the table; guarded by the space's mu */
+    pthread_mutex_t mu;            /* guards the fields below, and is held during I/O */
+    bool removed;
+    unsigned users; /* the kernel's open files */
+    int fd;         /* kept while it has users, if descriptors aren't scarce; or -1 */
+    uint64_t size;  /* of a lent file: when it was last looked at */
+    /* These are changed under both mutexes. A lent file keeps its descriptor. */
+    int32_t loan; /* the kernel's number; 0: it isn't lent */
+    uint64_t reach_bytes, used_bytes, charged_bytes;
+};
+
+struct pfs_scratch {
+    struct pfs_scratch_config config;
+    atomic_bool on;
+    atomic_int spare_fds; /* how many more descriptors files may keep */
+    pthread_mutex_t mu;
+    int dir;                        /* -1 until the first file is made; set under mu */
+    struct pfs_scratch_stats stats; /* guarded by mu, like all below */
+    uint64_t credit_bytes;          /* may be charged without another look at the disk */
+    struct pfs_scratch_file *table[PFS_SCRATCH_BUCKETS];
+};
+
+/* The functions below are called with the file's mu. */
+
+/* Raise its charge so that it may have this size, by rule 1; for a loan, by rule 2. */
+int pfs_scratch_admit(struct pfs_scratch_file *f, uint64_t size, bool for_loan) PFS_MUST_USE;
+/* Note its size and its loan, and set its charge to what follows from them. */
+void pfs_scratch_settle(struct pfs_scratch_file *f, uint64_t size, int32_t loan,
+                        uint64_t reach_bytes);
+
+#endif
