@@ -92,6 +92,8 @@ static const char help[] =
     "          cache=kernel|direct   let the kernel cache files (default), or not\n"
     "          noatime, relatime, strictatime   when a read updates the access time\n"
     "          noxattr               no extended attributes or ACLs: fewer requests\n"
+    "          scratch_size=SIZE     the most that Postgres's temporary files may take here\n"
+    "          noscratch             keep them in the history, like all other files\n"
     "          allow_other, noallow_other, allow_root   who else may use it (if root mounts it: "
     "all)\n"
     "          metrics=HOST:PORT     serve /metrics for Prometheus, and /health\n"

@@ -6,8 +6,8 @@
 
 #include "fs/node/node.h"
 
-/* The metrics of struct pfs_remote_stats, pfs_tree_stats and pfs_scratch_stats. The last row of each
- * has no name. */
+/* The metrics of struct pfs_remote_stats, pfs_tree_stats and pfs_scratch_stats. The last row of
+ * each has no name. */
 extern const struct pfs_metric pfs_home_metrics[], pfs_tree_metrics[], pfs_scratch_metrics[];
 
 /* Ownership: the caller decrefs the result. NULL: out of memory. Threads: any, while the mount

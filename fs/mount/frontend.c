@@ -15,6 +15,7 @@
 #include "fs/mount/resume.h"
 #include "fs/mount/supervisor.h"
 #include "fs/store/reserve.h"
+#include "fs/store/stats_json.h"
 #include "fs/tree/scratch.h"
 #include "fs/volume/branch_names.h"
 #include "pg/files/fenced_servers.h"

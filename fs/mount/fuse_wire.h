@@ -48,7 +48,8 @@ void pfs_wire_add_open_flags(uint32_t flags);
 void pfs_wire_pass_through(int32_t id);
 
 /* Insert this layer between the session and its descriptor, which fuse_session_mount() has opened.
- * A process can have only one session. uring, passthrough: use them if possible. Errors: PFS_EINTERNAL. */
+ * A process can have only one session. uring, passthrough: use them if possible.
+ * Errors: PFS_EINTERNAL. */
 int pfs_wire_attach(struct fuse_session *se, bool uring, bool passthrough) PFS_MUST_USE;
 /* Answer requests in this thread until INIT is done, or the session has ended. Errors: PFS_EIO,
  * PFS_ENOMEM. */

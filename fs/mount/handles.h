@@ -48,8 +48,8 @@ unsigned pfs_handles_release(struct pfs_handles *h);
 struct pfs_open_handle *pfs_open_handle_new(void);
 void pfs_open_handle_free(struct pfs_open_handle *open); /* not on the list */
 
-/* Take over a handle whose tree, handle and nodeid are set, and complete *fi. Returns false if there
- * are too many: then it is closed, and the request is answered. */
+/* Take over a handle whose tree, handle and nodeid are set, and complete *fi. Returns false if
+ * there are too many: then it is closed, and the request is answered. */
 bool pfs_handles_add(struct pfs_handles *h, struct pfs_open_handle *open, fuse_req_t req,
                      struct fuse_file_info *fi);
 /* The handle of a request. NULL: it was lost with an earlier process, or another machine has

@@ -132,8 +132,8 @@ static int set_locked(struct pfs_tree *tree, struct pfs_inode *inode, unsigned w
     return 0;
 }
 
-/* Set what a scratch file keeps itself, and take that out of *what. The kernel may write such a file
- * without a request, which would have to clear suid and sgid, so it can't have these. */
+/* Set what a scratch file keeps itself, and take that out of *what. The kernel may write such a
+ * file without the request that would clear suid and sgid, so it can't have these. */
 static int set_scratch(struct pfs_scratch_file *f, unsigned *what, const struct pfs_attr *in)
 {
     int err = 0;

@@ -111,7 +111,7 @@ int main(int argc, char **argv)
     int status = 1;
 
     check(argc == 4, "nullmount DIR dev|uring awake|noawake");
-    check(se && fuse_session_mount(se, argv[1]) == 0 && pfs_wire_attach(se, uring) == 0 &&
+    check(se && fuse_session_mount(se, argv[1]) == 0 && pfs_wire_attach(se, uring, false) == 0 &&
               pfs_wire_shake_hands(se) == 0,
           "mount");
     if (pfs_wire_has_uring() == uring) {

@@ -47,6 +47,7 @@ static void print_mount(const json_t *j)
 {
     const json_t *memory = json_object_get(j, "memory"), *home = json_object_get(j, "home");
     const json_t *supervisor = json_object_get(j, "supervisor");
+    const json_t *scratch = json_object_get(j, "scratch");
 
     if (!pfs_json_bool(j, "mounted")) {
         if (has(home, "writer"))
@@ -73,6 +74,11 @@ static void print_mount(const json_t *j)
     if (has(memory, "rss_bytes"))
         printf("memory     %s, peak %s\n", pfs_bytes(pfs_json_uint(memory, "rss_bytes")).s,
                pfs_bytes(pfs_json_uint(memory, "peak_rss_bytes")).s);
+    if (pfs_json_uint(scratch, "created") || pfs_json_uint(scratch, "files"))
+        printf(
+            "scratch    %s in %" PRIu64 " temporary files, limit %s; %" PRIu64 " writes refused\n",
+            pfs_bytes(pfs_json_uint(scratch, "used_bytes")).s, pfs_json_uint(scratch, "files"),
+            pfs_bytes(pfs_json_uint(scratch, "limit_bytes")).s, pfs_json_uint(scratch, "refused"));
 }
 
 /* Print an LSN and how far it is behind the head. */
