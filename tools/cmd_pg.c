@@ -205,6 +205,15 @@ static int list_delegated(const char *volume, json_t *servers)
     return err;
 }
 
+static const char *state_of(const json_t *server, bool script)
+{
+    if (pfs_json_bool(server, "lost"))
+        return "mount gone";
+    if (!pfs_json_bool(server, "ready"))
+        return "not ready";
+    return pfs_json_bool(server, "warm") && !script ? "ready, kept warm" : "ready";
+}
+
 static void print_servers(const json_t *servers, bool script)
 {
     static const char *const titles[] = {"BRANCH",  "VERSION", ">PROCESS", ">PORT",
@@ -222,9 +231,7 @@ static void print_servers(const json_t *servers, bool script)
         cmd_table_number(&t, pfs_json_uint(server, "port"));
         cmd_table_text_of(&t, server, "sockets");
         cmd_table_text_of(&t, server, "data");
-        cmd_table_text(&t, pfs_json_bool(server, "lost")    ? "mount gone"
-                           : pfs_json_bool(server, "ready") ? "ready"
-                                                            : "not ready");
+        cmd_table_text(&t, state_of(server, script));
     }
     cmd_table_print(&t);
 }
@@ -274,4 +281,5 @@ static const struct cmd list = {
 };
 
 const struct cmd *const cmd_pg[] = {
-    &cmd_pg_start, &stop, &list, &cmd_pg_replica, &cmd_pg_promote, &cmd_pg_on_request, NULL};
+    &cmd_pg_start,     &stop, &list, &cmd_pg_replica, &cmd_pg_promote, &cmd_pg_on_request,
+    &cmd_pg_keep_warm, NULL};

@@ -27,5 +27,6 @@ int cmd_pg_delegate(const struct cmd_pg_options *o, const char *op, char **argv)
 void cmd_pg_print_timelines(const json_t *reply, bool is_own_past);
 
 extern const struct cmd cmd_pg_start, cmd_pg_replica, cmd_pg_promote, cmd_pg_on_request;
+extern const struct cmd cmd_pg_keep_warm;
 
 #endif

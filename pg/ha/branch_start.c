@@ -1,15 +1,11 @@
 #include "pg/ha/branch_start.h"
 
-#include <errno.h>
-#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/file.h>
 
 #include "base/beneath.h"
 #include "base/interrupt.h"
 #include "base/json.h"
-#include "base/progress.h"
 #include "fs/client/client.h"
 #include "pg/ha/pg_replica.h"
 #include "pg/ha/slot_handover.h"
@@ -17,6 +13,7 @@
 #include "pg/server/copy_settings.h"
 #include "pg/server/grant_login.h"
 #include "pg/server/isolation.h"
+#include "pg/server/keep_warm.h"
 #include "pg/server/listening.h"
 #include "pg/server/owner.h"
 #include "pg/server/subscriptions.h"
@@ -365,26 +362,6 @@ static int check_none_runs(const struct pfs_pg_cluster *c)
                       : 0;
 }
 
-/* Two commands would both find that no server runs, and one would clean what the other has started.
- * The caller closes *fd. */
-static int wait_for_other_starts(const struct pfs_pg_cluster *c, int *fd)
-{
-    struct pfs_progress progress;
-    int err = 0;
-
-    *fd = open(c->data, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (*fd < 0)
-        return pfs_fail_errno(errno, "%s", c->data);
-    pfs_progress_start(&progress, true);
-    while (!err && flock(*fd, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
-        pfs_progress_waiting(&progress, "another command that starts this server");
-        pfs_pg_pause();
-        err = pfs_interrupted() ? pfs_fail(PFS_ECANCELED, "interrupted") : 0;
-    }
-    pfs_progress_clear(&progress);
-    return err;
-}
-
 int pfs_pg_branch_start(const struct pfs_pg_place *p, const char *name,
                         const struct pfs_pg_options *given, struct pfs_pg_started *out)
 {
@@ -412,7 +389,7 @@ int pfs_pg_branch_start(const struct pfs_pg_place *p, const char *name,
     /* In a copy of the past, roles and passwords are valid that the original has dropped since. */
     o.sockets_only |= !json_is_false(json_object_get(branch, "of_past"));
     primary.pgdata = c->data + strlen(root.s);
-    if (!(err = wait_for_other_starts(c, &lock)) && !(err = check_none_runs(c)))
+    if (!(err = pfs_pg_server_lock(c, &lock)) && !(err = check_none_runs(c)))
         err = s.part == PFS_PG_REPLICA ? start_replica(c, &primary, name, &o, &s.server)
                                        : start_as(c, root.s, s.part, &o, &s.server);
     pfs_close_quietly(lock);
@@ -423,6 +400,8 @@ int pfs_pg_branch_start(const struct pfs_pg_place *p, const char *name,
     s.sockets_only = o.sockets_only;
     s.sandboxed = pfs_pg_sandbox_exists(&c->sandbox);
     pfs_pg_sandbox_release(&c->sandbox);
+    if (!err && s.part != PFS_PG_REPLICA)
+        pfs_pg_warm_resume(c, p->volume, name, primary.pgdata);
     if (!err)
         *out = s;
     return err;

@@ -74,14 +74,16 @@ static uint64_t waits_of(const char *pid)
     return at ? strtoull(at + strlen(field), NULL, 10) : 0;
 }
 
-struct pfs_pg_activity pfs_pg_activity_look(pid_t postmaster)
+struct pfs_pg_activity pfs_pg_activity_look(pid_t postmaster, pid_t ignored)
 {
     FILE *f = fopen(pfs_path("/proc/%d/task/%d/children", postmaster, postmaster).s, "re");
     struct pfs_pg_activity a = {.n[PFS_PG_PROCESS_OTHER] = !f};
     char pid[16];
 
     while (f && fscanf(f, "%15s", pid) == 1) {
-        const enum pfs_pg_process kind = pfs_pg_process_of(read_proc(pid, "cmdline").s);
+        const enum pfs_pg_process kind = atoi(pid) == ignored
+                                             ? PFS_PG_PROCESS_SERVICE
+                                             : pfs_pg_process_of(read_proc(pid, "cmdline").s);
 
         a.n[kind]++;
         if (kind == PFS_PG_PROCESS_IDLE || kind == PFS_PG_PROCESS_BUSY)

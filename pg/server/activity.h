@@ -24,8 +24,9 @@ struct pfs_pg_activity {
     uint64_t trace; /* changes when a session begins, ends, or has run since the last look */
 };
 
-/* Look at a postmaster's children. If they can't be listed, there is one of the kind OTHER. */
-struct pfs_pg_activity pfs_pg_activity_look(pid_t postmaster);
+/* Look at a postmaster's children, except `ignored`, which may be 0. If they can't be listed, there
+ * is one of the kind OTHER. */
+struct pfs_pg_activity pfs_pg_activity_look(pid_t postmaster, pid_t ignored);
 
 /* Ask the server whether any process is in a statement or a transaction, or sends WAL.
  * Errors: those of pfs_pg_sql_once(); PFS_EACCES the role may not see that. */

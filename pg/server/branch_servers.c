@@ -6,6 +6,7 @@
 
 #include "base/json.h"
 #include "fs/client/locate.h"
+#include "pg/server/keep_warm.h"
 #include "pg/server/owner.h"
 #include "pg/server/sql.h"
 
@@ -92,6 +93,7 @@ static int add_server(void *ctx, const char *root, const char *relative,
     one = pfs_pg_servers_describe(l->branch, &c, server);
     pfs_json_set_bool(one, "ready", server->ready);
     pfs_json_set_bool(one, "lost", server->lost);
+    pfs_json_set_bool(one, "warm", pfs_pg_warm_backend(&c, server) != 0);
     json_array_append_new(l->servers, one);
     return 0;
 }

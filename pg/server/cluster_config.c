@@ -16,6 +16,7 @@
 #include "fs/tree/tree.h"
 #include "pg/server/cluster.h"
 #include "pg/server/owner.h"
+#include "pg/server/plain_settings.h"
 #include "pg/server/server.h"
 
 #define DEBIAN_CONFIG "/etc/postgresql"
@@ -73,8 +74,7 @@ int pfs_pg_cluster_ask(const struct pfs_pg_cluster *c, char *text, size_t size, 
     return err;
 }
 
-int pfs_pg_cluster_setting(const struct pfs_pg_cluster *c, const char *name, char *value,
-                           size_t size)
+static int ask_setting(const struct pfs_pg_cluster *c, const char *name, char *value, size_t size)
 {
     char config[sizeof(c->config) + 16];
     int err;
@@ -83,6 +83,36 @@ int pfs_pg_cluster_setting(const struct pfs_pg_cluster *c, const char *name, cha
     err = pfs_pg_cluster_ask(c, value, size, "postgres", "-D", c->data, "-c", config, "-C", name,
                              NULL);
     return err ? pfs_context(err, "reading %s from %s", name, c->config) : 0;
+}
+
+/* A start needs the same one several times. */
+static int ask_built_in(const struct pfs_pg_cluster *c, const char *name, struct pfs_path *out)
+{
+    static _Thread_local char known_key[256], known[256];
+    const struct pfs_path key = pfs_path("%s/%s", c->bindir, name);
+    int err = 0;
+
+    if (strcmp(key.s, known_key) == 0) {
+        *out = pfs_path("%s", known);
+    } else if (!(err = ask_setting(c, name, out->s, sizeof(out->s))) &&
+               strlen(key.s) < sizeof(known_key) && strlen(out->s) < sizeof(known)) {
+        strcpy(known_key, key.s);
+        strcpy(known, out->s);
+    }
+    return err;
+}
+
+int pfs_pg_cluster_setting(const struct pfs_pg_cluster *c, const char *name, char *value,
+                           size_t size)
+{
+    struct pfs_path text;
+    const enum pfs_pg_plain plain = pfs_pg_plain_setting(c, name, &text);
+    const int err = plain == PFS_PG_PLAIN_BUILT_IN ? ask_built_in(c, name, &text) : 0;
+
+    if (!err && (plain == PFS_PG_PLAIN_UNKNOWN || strlen(text.s) >= size))
+        return ask_setting(c, name, value, size);
+    strcpy(value, text.s);
+    return err;
 }
 
 static int read_control(const struct pfs_pg_cluster *c, const char *data,

@@ -12,6 +12,7 @@
 #include "base/interrupt.h"
 #include "net/address.h"
 #include "pg/server/activity.h"
+#include "pg/server/keep_warm.h"
 #include "pg/server/proxy.h"
 #include "pg/server/sql.h"
 
@@ -113,7 +114,7 @@ static void pass_on(struct pfs_pg_proxy *proxy, const struct pfs_pg_cluster *c,
             return;
         if (used_ns == now)
             continue;
-        a = pfs_pg_activity_look(server->pid);
+        a = pfs_pg_activity_look(server->pid, pfs_pg_warm_backend(c, server));
         if (a.n[PFS_PG_PROCESS_BUSY] || a.trace != trace)
             used_ns = now;
         trace = a.trace;
@@ -127,7 +128,7 @@ static void pass_on(struct pfs_pg_proxy *proxy, const struct pfs_pg_cluster *c,
 static int stop(pid_t pid)
 {
     if (!pfs_interrupted() && kill(pid, SIGTERM) == 0)
-        while (!pfs_interrupted() && pfs_pg_activity_look(pid).n[PFS_PG_PROCESS_BUSY])
+        while (!pfs_interrupted() && pfs_pg_activity_look(pid, 0).n[PFS_PG_PROCESS_BUSY])
             pfs_pg_pause();
     return pfs_pg_server_stop(pid, SIGINT, 3600);
 }

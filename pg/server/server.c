@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <time.h>
@@ -15,6 +16,7 @@
 
 #include "base/child.h"
 #include "base/clock.h"
+#include "base/interrupt.h"
 #include "base/json.h"
 #include "base/path.h"
 #include "base/progress.h"
@@ -207,6 +209,25 @@ void pfs_pg_server_look(const char *data, struct pfs_pg_server *out)
 }
 
 /* --- start ------------------------------------------------------------------------------------ */
+
+int pfs_pg_server_lock(const struct pfs_pg_cluster *c, int *fd)
+{
+    struct pfs_progress progress;
+    int err = 0;
+
+    *fd = open(c->data, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (*fd < 0)
+        return pfs_fail_errno(errno, "%s", c->data);
+    pfs_progress_start(&progress, true);
+    while (!err && flock(*fd, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
+        pfs_progress_waiting(&progress,
+                             "another command that starts this server, or keeps it warm");
+        pfs_pg_pause();
+        err = pfs_interrupted() ? pfs_fail(PFS_ECANCELED, "interrupted") : 0;
+    }
+    pfs_progress_clear(&progress);
+    return err;
+}
 
 static const char *keep_files_private(void *unused)
 {

@@ -59,6 +59,11 @@ void pfs_pg_server_read(const char *data, struct pfs_pg_server *out);
 /* The data directories of all servers on this machine that have lost their mount. */
 json_t *pfs_pg_server_all_lost(void) PFS_MUST_USE;
 
+/* Wait for other commands on this cluster, and keep them out until the caller closes *fd, which it
+ * does in any case. Two would both find that no server runs, and one would clean what the other has
+ * started. Errors: PFS_ECANCELED (base/interrupt.h). */
+int pfs_pg_server_lock(const struct pfs_pg_cluster *c, int *fd) PFS_MUST_USE;
+
 /* A server process that this program has started. */
 struct pfs_pg_child {
     pid_t pid;

@@ -513,3 +513,8 @@ bool pfs_pg_conninfo_answers(const char *conninfo)
 {
     return PQping(conninfo) != PQPING_NO_RESPONSE;
 }
+
+bool pfs_pg_conninfo_is_ready(const char *conninfo)
+{
+    return PQping(conninfo) == PQPING_OK;
+}

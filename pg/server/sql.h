@@ -90,5 +90,7 @@ int pfs_pg_conninfo_of(struct pfs_pg_session *s, const char *dir,
                        struct pfs_path *out) PFS_MUST_USE;
 /* Whether a server answers there, even if it lets nobody in. */
 bool pfs_pg_conninfo_answers(const char *conninfo);
+/* Whether it is neither starting nor shutting down. */
+bool pfs_pg_conninfo_is_ready(const char *conninfo);
 
 #endif

@@ -17,6 +17,7 @@
 #include "pg/server/copy_settings.h"
 #include "pg/server/listening.h"
 #include "pg/server/owner.h"
+#include "pg/server/plain_settings.h"
 #include "pg/server/sql.h"
 #include "tests/lib/pg_cluster.h"
 
@@ -165,6 +166,48 @@ static void test_pg_server__inlines_includes_that_would_be_lost(void **state)
     assert_int_equal(copy_config(x, PFS_PG_SETTINGS_FILE, "c.conf"), PFS_EINVAL);
 }
 
+/* The value of a setting with this postgresql.conf; "?" if Postgres has to be asked. */
+static struct pfs_path plain(struct pg_cluster *x, const char *name, const char *text)
+{
+    struct pfs_path value;
+
+    strcpy(x->c.config, pfs_path("%s/postgresql.conf", x->c.data).s);
+    pg_cluster_put(&x->c, "postgresql.conf", text);
+    return pfs_pg_plain_setting(&x->c, name, &value) == PFS_PG_PLAIN_KNOWN ? value : pfs_path("?");
+}
+
+static void test_pg_server__reads_plain_settings_itself(void **state)
+{
+    static const char *const cases[][3] = {
+        {"port", "port=1\n Port 2 # why\r\n#port = 3\nx.y = 'it''s \\' # a'\nz = -1", "2"},
+        {"port", "include_dir 'conf.d'\n", "5"},
+        {"port", "include 'conf.d/1.conf'\nport = '6'", "6"},
+        {"listen_addresses", "listen_addresses = 'a, #b'", "a, #b"},
+        {"listen_addresses", "", "localhost"},
+        {"shared_preload_libraries", "shared_preload_libraries = 'old'", "new"},
+        {"shared_buffers", "shared_buffers = 2GB", "262144"},
+        {"shared_buffers", "shared_buffers = 1.5GB", "?"},
+        {"shared_buffers", "shared_buffers = '1 GB'", "?"},
+        {"port", "", "?"},
+        {"port", "port = 010", "?"},
+        {"port", "port = 1\nx = 'open", "?"},
+        {"port", "port = 1 2", "?"},
+        {"port", "port = 1\ninclude_if_exists 'missing'", "?"},
+        {"port", "include '../data/conf.d/1.conf'", "?"},
+        {"port", "port = 1\ninclude 'postgresql.conf'", "?"},
+        {"listen_addresses", "listen_addresses = '\\052'", "?"},
+        {"unix_socket_directories", "", "?"},
+        {"ssl", "ssl = true", "?"},
+    };
+    struct pg_cluster *x = *state;
+
+    pg_cluster_put(&x->c, "conf.d/2.conf", "port = 5");
+    pg_cluster_put(&x->c, "conf.d/1.conf", "port = 4");
+    pg_cluster_put(&x->c, "postgresql.auto.conf", "shared_preload_libraries = 'new'\n");
+    for (unsigned i = 0; i < sizeof(cases) / sizeof(*cases); i++)
+        assert_string_equal(plain(x, cases[i][0], cases[i][1]).s, cases[i][2]);
+}
+
 static void test_pg_server__settings_leave_the_original(void **state)
 {
     const struct pg_cluster *x = *state;
@@ -254,6 +297,7 @@ int main(void)
         TEST(test_pg_server__a_pid_file_proves_nothing),
         TEST(test_pg_server__opens_only_the_owners_plain_files),
         TEST(test_pg_server__inlines_includes_that_would_be_lost),
+        TEST(test_pg_server__reads_plain_settings_itself),
         TEST(test_pg_server__settings_leave_the_original),
         TEST(test_pg_server__rules_keep_their_lists),
         TEST(test_pg_server__a_copy_is_kept_apart),

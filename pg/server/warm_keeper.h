@@ -1,0 +1,27 @@
+/* The session by which a keeper (keep_warm.h) watches its server and has it make checkpoints. */
+#ifndef PFS_PG_SERVER_WARM_KEEPER_H
+#define PFS_PG_SERVER_WARM_KEEPER_H
+
+#include "pg/server/sql.h"
+#include "pg/server/warm_pace.h"
+
+struct pfs_pg_keeper {
+    struct pfs_pg_session *session;
+    pid_t backend; /* the server's process for it */
+    bool has_slot;
+    struct pfs_pg_pace pace;
+    unsigned wait_ms; /* until the next step */
+};
+
+/* Log in, and take the temporary slot. The caller closes out->session in any case.
+ * Errors: PFS_EINVAL the server is a standby, or has full_page_writes on; PFS_EACCES the role is no
+ *         superuser; those of sessions. */
+int pfs_pg_keeper_open(const struct pfs_pg_cluster *c, const struct pfs_pg_server *server,
+                       uint64_t limit_bytes, struct pfs_pg_keeper *out) PFS_MUST_USE;
+
+/* Look at the WAL, and do what is due. After an error the session must be closed.
+ * Errors: PFS_EAGAIN the server waits for its sessions to end; PFS_EINVAL full_page_writes was
+ *         turned on; those of sessions. */
+int pfs_pg_keeper_step(struct pfs_pg_keeper *k) PFS_MUST_USE;
+
+#endif

@@ -1,0 +1,110 @@
+#!/bin/bash
+# pagefs pg keep-warm: branches have little to recover and every commit, and the parent comes to
+# no harm, whatever happens to its keeper.
+# sanitizers: address
+. "$(dirname "$0")/lib.sh"
+need_postgres
+need jq
+
+export PAGEFS_VOLUME=$T/m
+data=$T/m/branches/main/data
+mkvol "$T/v" && mount_vol "$T/v" "$T/m" && pg_init "$data" -N --wal-segsize=1 || bail 'no cluster'
+port=$(free_ports 3)
+copy=$((port + 1)) front=$((port + 2))
+echo 'autovacuum = off' >>"$data/postgresql.conf"
+
+start() { # BRANCH PORT [OPTION…]
+    quietly pagefs pg start "$1" -p "${@:2}" &&
+        adopt "$(head -n1 "$T/m/branches/$1/data/postmaster.pid")"
+}
+is_warm() { pagefs pg list -j | jq -e ".servers[] | select(.branch == \"${1-main}\") | .warm"; }
+keeper() { cut -d' ' -f2 "$data/pagefs.warm.pid"; }
+answers() { test "$(sql "$port" "$1")" = "$2"; }
+slots='select count(*) from pg_replication_slots'
+fill() { sql "$port" "insert into t select generate_series(1, 20000)"; } # more than a segment
+is_recent="select pg_current_wal_lsn() - redo_lsn < 70000 from pg_control_checkpoint()"
+
+fails 2 'at least 64' 'a limit that checkpoints themselves would reach' \
+    pagefs pg keep-warm main --wal 8K
+start main "$port" --set full_page_writes=on || bail 'no server'
+fails 1 'full_page_writes on.*pg tune' 'refused where it would multiply the WAL' \
+    pagefs pg keep-warm main
+ok '... which leaves no slot' wait_for 60 answers "$slots" 0
+quietly pagefs pg stop main
+says 'from its next' 'a server that is stopped' pagefs pg keep-warm main --wal 64K
+start main "$port" || bail 'no server'
+ok '... is kept warm from its start' is_warm
+says 'ready, kept warm' '... which people are told' pagefs pg list
+is "$(stat -c %U "/proc/$(keeper)")" postgres "the keeper has only the owner's rights"
+is "$(find "/proc/$(keeper)"/{fd/,cwd} -lname "$T/*")" '' '... and no file on the volume'
+
+# ---- branches ------------------------------------------------------------------------------------
+
+sql "$port" 'create table t (n int)'
+segment=$(sql "$port" 'select pg_walfile_name(pg_current_wal_lsn())')
+fill && fill
+ok 'checkpoints follow the WAL' wait_for 60 answers "$is_recent" t
+ok '... but leave it to standbys without a slot' test -e "$data/pg_wal/$segment"
+sql "$port" 'insert into t values (0)'
+quietly pagefs branch create dev
+# Postgres' programs, of which each start is noted.
+mkdir "$T/bin" && install -o postgres /dev/null "$T/bin/starts"
+# shellcheck disable=SC2016 # for that script
+printf '#!/bin/sh\necho "$*" >>%s\nexec %s "$@"\n' "$T/bin/starts" "$PGBIN/postgres" \
+    >"$T/bin/postgres" && chmod 755 "$T/bin" "$T/bin/postgres"
+start dev "$copy" --pg-bindir "$T/bin"
+outputs 'a branch has every commit' 40001 sql "$copy" 'select count(*) from t'
+is "$(grep -o ' -C .*' "$T/bin/starts")" '' '... and its start asks Postgres for no setting'
+not_ok "... nor is it kept warm itself" is_warm dev
+outputs '... nor has it the slot' 0 sql "$copy" "$slots"
+ok "turning it off there" pagefs pg keep-warm dev --off
+ok "... leaves the parent's keeper alone" is_warm
+quietly pagefs pg stop dev -m immediate
+
+# ---- the keeper's life ---------------------------------------------------------------------------
+
+old=$(keeper)
+kill -KILL "$old"
+ok 'a keeper that is killed leaves no slot' wait_for 60 answers "$slots" 0
+not_ok '... and is missed' is_warm
+for _ in 1 2; do
+    spawn pagefs pg keep-warm main
+    both+=("$!")
+done
+ok 'two commands at once' eval "wait ${both[0]} && wait ${both[1]}"
+like "$(<"$T/spawn.${both[0]}.log")" 'each 64' '... remember the limit'
+ok '... and leave one keeper' wait_for 60 answers "$slots" 1
+
+sql "$port" "alter system set max_wal_size = '2MB'" && sql "$port" 'select pg_reload_conf()' >"$T/.out"
+backend=$(cut -d' ' -f3 "$data/pagefs.warm.pid")
+kill -KILL "$backend"
+is_back() { test "$(cut -d' ' -f3 "$data/pagefs.warm.pid")" != "$backend" && is_warm; }
+ok 'it logs in again after a crash of the server' wait_for 120 is_back
+outputs '... which has lost nothing' 40001 sql "$port" 'select count(*) from t'
+first=$(sql "$port" 'select min(restart_lsn) from pg_replication_slots')
+moves_on() { fill && answers "select restart_lsn > '$first' from pg_replication_slots" t; }
+ok 'its slot lets WAL go at max_wal_size' wait_for 60 moves_on
+
+old=$(keeper)
+ok "it doesn't hold up a smart shutdown" timeout 120 pagefs pg stop main -m smart
+has_ended() { ! grep -qv '^[0-9]* (.*) Z ' "/proc/$old/stat" 2>/dev/null; }
+ok '... and ends with the server' wait_for 60 has_ended
+
+spawn pagefs pg on-request main --idle 1s --listen "$front"
+id=$!
+ok 'a server on request' wait_for 60 sql "$front" "$slots" -h 127.0.0.1
+like "$(<"$T/spawn.$id.log")" 'is kept warm' '... is kept warm'
+ok '... but not awake' wait_for 60 grep Stopped "$T/spawn.$id.log"
+end_process TERM "$id"
+
+# ---- without slots -------------------------------------------------------------------------------
+
+ok '--off' pagefs pg keep-warm main --off
+start main "$port" --set wal_level=minimal --set max_wal_senders=0 || bail 'no server'
+not_ok '... lasts' is_warm
+ok 'wal_level=minimal' pagefs pg keep-warm main --wal 64K
+fill
+ok '... needs no slot' wait_for 60 answers "$is_recent" t
+quietly pagefs pg stop main -m immediate
+ok 'the volume can be unmounted at once' umount_vol "$T/m"
+done_testing

@@ -1,0 +1,82 @@
+/* pagefs pg keep-warm: keep a server's checkpoint recent, so that its branches start at once. */
+#include <stdio.h>
+
+#include "base/human_text.h"
+#include "pg/server/keep_warm.h"
+#include "pg/server/pg_place.h"
+#include "tools/cmd_pg.h"
+
+#define LIMIT_MIN (UINT64_C(64) << 10) /* far more than a checkpoint itself logs */
+
+static int turn_on(const struct pfs_pg_cluster *c, const char *branch, uint64_t limit_bytes)
+{
+    struct pfs_pg_server server;
+    const int err = pfs_pg_warm_on(c, branch, &limit_bytes, &server);
+
+    if (err)
+        return pfs_context(err, "branch %s can't be kept warm", branch);
+    printf("branch %s is kept warm%s, by a checkpoint after each %s of WAL\n", branch,
+           server.pid ? "" : " from its next `pagefs pg start` on", pfs_bytes(limit_bytes).s);
+    return 0;
+}
+
+static int turn_off(const struct pfs_pg_cluster *c, const char *branch)
+{
+    const int err = pfs_pg_warm_off(c);
+
+    if (!err)
+        printf("branch %s isn't kept warm\n", branch);
+    return err;
+}
+
+static int run(const struct cmd *cmd, int argc, char **argv)
+{
+    const char *volume = NULL, *pgdata = NULL;
+    uint64_t limit_bytes = UINT64_MAX;
+    bool off = false;
+    const struct pfs_option options[] = {{"volume", 'V', .text = &volume},
+                                         {"pgdata", 'D', .text = &pgdata},
+                                         {"wal", .size = &limit_bytes},
+                                         {"off", .flag = &off},
+                                         {0}};
+    const int code = cmd_options_and_operands(cmd, argc, argv, options, 1, 1, "which branch?");
+    const bool has_limit = limit_bytes != UINT64_MAX;
+    struct pfs_pg_place place = {0};
+    struct pfs_pg_cluster c;
+    struct pfs_path root;
+    int err;
+
+    if (code >= 0)
+        return code;
+    if (off && has_limit)
+        return cmd_usage_error(cmd, argv, "--off and --wal exclude each other");
+    if (limit_bytes < LIMIT_MIN)
+        return cmd_usage_error(cmd, argv, "--wal must be at least %s", pfs_bytes(LIMIT_MIN).s);
+    if (!(err = pfs_pg_place_open(volume, &place)) &&
+        !(err = pfs_pg_place_root(&place, argv[optind], &root)) &&
+        !(err = pfs_pg_cluster_find(root.s, pgdata, &c)))
+        err = off ? turn_off(&c, argv[optind])
+                  : turn_on(&c, argv[optind], has_limit ? limit_bytes : 0);
+    pfs_pg_place_close(&place);
+    return err ? cmd_fail(argv, CMD_FAILED) : CMD_OK;
+}
+
+const struct cmd cmd_pg_keep_warm = {
+    .name = "pg keep-warm",
+    .summary = "let branches of a busy server start at once",
+    .usage = "BRANCH [--wal SIZE | --off] [OPTION...]",
+    .help = "Have the server on BRANCH make a checkpoint whenever it has written a little WAL, so\n"
+            "that a server on a new branch of it has next to nothing to recover. A process in the\n"
+            "background does that until the server ends, and `pagefs pg start` starts it again.\n"
+            "A busy server writes its pages more often, and logs each checkpoint unless\n"
+            "log_checkpoints is off. It needs full_page_writes = off. To fill caches, see\n"
+            "`pagefs warm`.\n"
+            "\n"
+            "      --wal SIZE       WAL between two checkpoints (default: as before, or 256K)\n"
+            "      --off            stop keeping it warm\n"
+            "  -D, --pgdata PATH    the data directory, as for `pagefs pg start`\n"
+            "  -V, --volume VOLUME  its directory, or any path on a mount of it\n"
+            "\n"
+            "Exit codes: 0 done, 1 it can't be kept warm, 2 wrong usage.\n",
+    .run = run,
+};
