@@ -13,12 +13,15 @@
 
 #define AUTO_CONF "postgresql.auto.conf"
 #define DEPTH_MAX 10 /* as in Postgres */
+#define SPACE     " \t\r"
+#define WORD      "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_."
 
 /* --- reading ---------------------------------------------------------------------------------- */
 
 struct reading {
     struct pfs_pg_config_source from;
     json_t *values; /* NAME: {value, source} */
+    bool plain;     /* fail where Postgres may read something else */
 };
 
 static int read_file(const struct reading *r, const char *path, bool optional, unsigned depth);
@@ -33,11 +36,38 @@ static void set(json_t *values, struct pfs_path name, const char *value, const c
         json_pack("{s:o, s:o}", "value", pfs_json_text(value), "source", pfs_json_text(source)));
 }
 
+/* Whether a line is a comment, or NAME [=] VALUE without escapes. */
+static bool is_plain_line(const char *line)
+{
+    const char *name = line + strspn(line, SPACE), *at = name + strspn(name, WORD), *end;
+
+    if (at == name)
+        return !*name || *name == '#';
+    at += strspn(at, SPACE);
+    at += *at == '=' ? 1 + strspn(at + 1, SPACE) : 0;
+    end = *at == '\'' ? at + 1 + strcspn(at + 1, "'\\") : at + strspn(at, WORD "-");
+    if (*at == '\'' ? *end++ != '\'' : end == at)
+        return false;
+    end += strspn(end, SPACE);
+    return !*end || *end == '#';
+}
+
+/* Postgres resolves ".." without looking at links, and may run in a sandbox. */
+static int check_path(const struct reading *r, const char *path)
+{
+    if (r->plain && (*path != '/' || strstr(path, "..") ||
+                     pfs_pg_sandbox_hides(&r->from.cluster->sandbox, path)))
+        return pfs_fail(PFS_EINVAL, "%s may be another file for the server", path);
+    return 0;
+}
+
 static int read_dir(const struct reading *r, const char *dir, unsigned depth)
 {
     struct pfs_buf names;
     int err = pfs_pg_config_list(&r->from, dir, &names);
 
+    if (!err)
+        err = check_path(r, dir);
     for (size_t at = 0; !err && at < names.len; at += strlen((char *)names.data + at) + 1)
         err = read_file(r, pfs_path("%s/%s", dir, (char *)names.data + at).s, false, depth);
     pfs_buf_release(&names);
@@ -51,6 +81,8 @@ static int read_line(const struct reading *r, const char *path, unsigned number,
     const struct pfs_path name = pfs_pg_config_split(line, &value);
     const bool optional = strcasecmp(name.s, "include_if_exists") == 0;
 
+    if (r->plain && !is_plain_line(line))
+        return pfs_fail(PFS_EINVAL, "%s:%u isn't plain", path, number);
     if (optional || strcasecmp(name.s, "include") == 0)
         return read_file(r, pfs_pg_config_beside(path, value.s).s, optional, depth + 1);
     if (strcasecmp(name.s, "include_dir") == 0)
@@ -68,9 +100,11 @@ static int read_file(const struct reading *r, const char *path, bool optional, u
 
     if (depth > DEPTH_MAX)
         return pfs_fail(PFS_EINVAL, "%s: includes are nested too deeply", path);
+    if ((err = check_path(r, path)))
+        return err;
     err = pfs_pg_config_read(&r->from, path, &text);
     rest = err ? NULL : (char *)text.data;
-    if (optional && (err == PFS_ENOENT || err == PFS_EACCES || err == PFS_ENOTDIR))
+    if (optional && !r->plain && (err == PFS_ENOENT || err == PFS_EACCES || err == PFS_ENOTDIR))
         err = 0;
     for (unsigned number = 1; rest && !err; number++)
         err = read_line(r, path, number, strsep(&rest, "\n"), depth);
@@ -96,10 +130,10 @@ json_t *pfs_pg_values_of_line(const struct pfs_pg_settings *line)
     return values;
 }
 
-int pfs_pg_values_read(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *line,
-                       json_t **out)
+static int read_all(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *line, bool plain,
+                    json_t **out)
 {
-    const struct reading r = {{.cluster = c}, json_object()};
+    const struct reading r = {{.cluster = c}, json_object(), plain};
     int err = r.values ? read_file(&r, c->config, false, 0) : pfs_fail(PFS_ENOMEM, "out of memory");
 
     if (!err)
@@ -109,6 +143,17 @@ int pfs_pg_values_read(const struct pfs_pg_cluster *c, const struct pfs_pg_setti
     if (err)
         json_decref(r.values);
     return err;
+}
+
+int pfs_pg_values_read(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *line,
+                       json_t **out)
+{
+    return read_all(c, line, false, out);
+}
+
+int pfs_pg_values_read_plain(const struct pfs_pg_cluster *c, json_t **out)
+{
+    return read_all(c, NULL, true, out);
 }
 
 const char *pfs_pg_value(const json_t *values, const char *name, const char *otherwise)

@@ -12,6 +12,9 @@
  * error. Errors: those of pfs_pg_config_read(); PFS_EINVAL includes are nested too deeply. */
 int pfs_pg_values_read(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *line,
                        json_t **out) PFS_MUST_USE;
+/* Only the files, and only if there is no doubt that the server reads the same. Errors also:
+ * PFS_EINVAL a line has escapes or a mistake, or a path may lead elsewhere for the server. */
+int pfs_pg_values_read_plain(const struct pfs_pg_cluster *c, json_t **out) PFS_MUST_USE;
 /* Only those of a command line. Ownership: the caller's. */
 json_t *pfs_pg_values_of_line(const struct pfs_pg_settings *line) PFS_MUST_USE;
 

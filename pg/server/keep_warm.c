@@ -20,6 +20,7 @@
 #define PIDS         "pagefs.warm.pid"
 #define KEEPER_NAME  "pagefs-warm"
 #define REPORT_FD    3
+#define FIRST_STEPS  3 /* each catches up with what was written during the one before */
 #define RETRY_MIN_MS 500
 #define RETRY_MAX_MS 30000
 
@@ -91,7 +92,7 @@ struct job {
     uint64_t limit_bytes;
 };
 
-/* How the keeper's first step went. */
+/* How the keeper's first steps went. */
 struct report {
     int err;
     char why[1024];
@@ -108,7 +109,7 @@ static int begin_session(const struct job *j, struct pfs_pg_keeper *k)
 {
     int err = pfs_pg_keeper_open(&j->cluster, &j->server, j->limit_bytes, k);
 
-    if (!err)
+    for (unsigned i = 0; i < FIRST_STEPS && !err; i++)
         err = pfs_pg_keeper_step(k);
     return err ? err : write_pids(j, k->backend);
 }

@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "base/child.h"
+#include "base/clock.h"
 #include "base/path.h"
 
 #define GROUPS_MAX 1024
@@ -199,17 +200,35 @@ int pfs_pg_owner_run(const struct pfs_pg_cluster *c, int (*work)(const struct pf
 
 static _Thread_local struct groups root_groups;
 
+/* A start acts as the owner dozens of times, and each look-up goes through all name services. So
+ * the answer is used for a second. Programs always get a new one. */
+static const struct groups *recent_groups_of(const struct pfs_pg_cluster *c)
+{
+    static _Thread_local struct groups known;
+    static _Thread_local char user[sizeof(c->user)];
+    static _Thread_local gid_t gid;
+    static _Thread_local uint64_t until_ms;
+
+    if (pfs_mono_ms() >= until_ms || gid != c->gid || strcmp(user, c->user) != 0) {
+        groups_of(c, &known);
+        memcpy(user, c->user, sizeof(user));
+        gid = c->gid;
+        until_ms = pfs_mono_ms() + 1000;
+    }
+    return &known;
+}
+
 /* The C library's functions would change all threads; the system calls change only this one. A user
  * namespace may forbid changing the groups. */
 void pfs_pg_owner_begin(const struct pfs_pg_cluster *c)
 {
-    struct groups g;
+    const struct groups *g;
 
     if (depth++ > 0 || getuid() != 0)
         return;
-    groups_of(c, &g);
+    g = recent_groups_of(c);
     root_groups.n = getgroups(GROUPS_MAX, root_groups.all);
-    if ((syscall(SYS_setgroups, g.n, g.all) != 0 && errno != EPERM) ||
+    if ((syscall(SYS_setgroups, g->n, g->all) != 0 && errno != EPERM) ||
         syscall(SYS_setresgid, -1, c->gid, -1) != 0 || syscall(SYS_setresuid, -1, c->uid, -1) != 0)
         abort();
 }

@@ -101,7 +101,6 @@ static int look(struct pfs_pg_keeper *k, pfs_lsn *end)
 
 static int checkpoint(struct pfs_pg_keeper *k)
 {
-    const uint64_t began_ms = pfs_mono_ms();
     char images[32] = "0";
     int err = 0;
 
@@ -109,7 +108,7 @@ static int checkpoint(struct pfs_pg_keeper *k)
         err =
             pfs_pg_sql(k->session, "select wal_fpi from pg_stat_wal", NULL, images, sizeof(images));
     if (!err && !(err = pfs_pg_sql(k->session, "checkpoint", NULL, NULL, 0)))
-        pfs_pg_pace_done(&k->pace, strtoull(images, NULL, 10), began_ms, pfs_mono_ms());
+        pfs_pg_pace_done(&k->pace, strtoull(images, NULL, 10), pfs_mono_ms());
     return err;
 }
 

@@ -15,7 +15,7 @@ bool pfs_pg_pace_is_due(struct pfs_pg_pace *p, pfs_lsn end, uint64_t now_ms)
     return !p->not_before_ms || (p->pending_bytes >= p->limit_bytes && now_ms >= p->not_before_ms);
 }
 
-void pfs_pg_pace_done(struct pfs_pg_pace *p, uint64_t images, uint64_t began_ms, uint64_t now_ms)
+void pfs_pg_pace_done(struct pfs_pg_pace *p, uint64_t images, uint64_t now_ms)
 {
     const uint64_t logged = p->not_before_ms && images > p->images ? images - p->images : 0;
 
@@ -23,7 +23,7 @@ void pfs_pg_pace_done(struct pfs_pg_pace *p, uint64_t images, uint64_t began_ms,
         p->pause_ms = pfs_min64(pfs_max64(2 * p->pause_ms, PAUSE_MIN_MS), p->step_ms);
     else
         p->pause_ms = p->pause_ms > PAUSE_MIN_MS ? p->pause_ms / 2 : 0;
-    p->not_before_ms = now_ms + pfs_max64(now_ms - began_ms, p->pause_ms);
+    p->not_before_ms = now_ms + p->pause_ms;
     p->images = images;
     p->pending_bytes = 0;
 }

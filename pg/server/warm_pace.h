@@ -3,10 +3,10 @@
  *
  * 1. A checkpoint is due when limit_bytes of WAL were written since the last one began. So an idle
  *    server makes none.
- * 2. After a checkpoint comes a pause at least as long as it took.
- * 3. While a server logs whole pages, as during a base backup, each checkpoint makes it log them
- *    again. The pause doubles while they are more than a quarter of the WAL, and halves otherwise.
- * 4. A checkpoint removes the WAL before it, on which standbys and backups without a slot may
+ * 2. While a server logs whole pages, as during a base backup, each checkpoint makes it log them
+ *    again. So a pause follows it, which doubles while they are more than a quarter of the WAL, and
+ *    otherwise halves until it is gone.
+ * 3. A checkpoint removes the WAL before it, on which standbys and backups without a slot may
  *    count. That is released in steps, as the server's own checkpoints would release it. */
 #ifndef PFS_PG_SERVER_WARM_PACE_H
 #define PFS_PG_SERVER_WARM_PACE_H
@@ -33,7 +33,7 @@ struct pfs_pg_pace {
 bool pfs_pg_pace_is_due(struct pfs_pg_pace *p, pfs_lsn end, uint64_t now_ms);
 
 /* Note that checkpoint. images: how many whole pages the server had logged when it began. */
-void pfs_pg_pace_done(struct pfs_pg_pace *p, uint64_t images, uint64_t began_ms, uint64_t now_ms);
+void pfs_pg_pace_done(struct pfs_pg_pace *p, uint64_t images, uint64_t now_ms);
 
 /* The LSN before which WAL may be removed from now on; 0: the same as before. */
 pfs_lsn pfs_pg_pace_release(struct pfs_pg_pace *p, uint64_t now_ms);

@@ -9,6 +9,7 @@
 
 #include "pg/server/config_text.h"
 #include "pg/server/config_values.h"
+#include "pg/server/plain_settings.h"
 
 static char dir[256];
 static struct pfs_pg_cluster copy;
@@ -64,5 +65,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     snprintf(copy.config, sizeof(copy.config), "%s/etc/in", dir);
     if (pfs_pg_values_read(&copy, NULL, &values) == 0)
         json_decref(values);
+    (void)pfs_pg_plain_setting(&copy, "shared_buffers", &(struct pfs_path){""});
     return 0;
 }

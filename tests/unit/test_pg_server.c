@@ -179,7 +179,7 @@ static struct pfs_path plain(struct pg_cluster *x, const char *name, const char 
 static void test_pg_server__reads_plain_settings_itself(void **state)
 {
     static const char *const cases[][3] = {
-        {"port", "port=1\n Port 2 # why\r\n#port = 3\nx.y = 'it''s \\' # a'\nz = -1", "2"},
+        {"port", "port=1\n Port 2 # why\r\n#port = 3\nx.y = '' # a'\nz = -1", "2"},
         {"port", "include_dir 'conf.d'\n", "5"},
         {"port", "include 'conf.d/1.conf'\nport = '6'", "6"},
         {"listen_addresses", "listen_addresses = 'a, #b'", "a, #b"},

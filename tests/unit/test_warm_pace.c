@@ -22,7 +22,7 @@ static struct pfs_pg_pace begun(void)
 
     assert_true(pfs_pg_pace_is_due(&p, SEGMENT + 8, 1000));
     assert_int_equal(pfs_pg_pace_release(&p, 1000), 0);
-    pfs_pg_pace_done(&p, 5000, 1000, 1000);
+    pfs_pg_pace_done(&p, 5000, 1000);
     return p;
 }
 
@@ -34,17 +34,6 @@ static void test_warm_pace__only_wal_makes_a_checkpoint_due(void **state)
     assert_false(pfs_pg_pace_is_due(&p, SEGMENT + LIMIT, 9 * STEP_MS));
     assert_false(pfs_pg_pace_is_due(&p, 2 * SEGMENT, 9 * STEP_MS)); /* a switch */
     assert_true(pfs_pg_pace_is_due(&p, 2 * SEGMENT + 8, 9 * STEP_MS));
-}
-
-static void test_warm_pace__pauses_as_long_as_a_checkpoint_took(void **state)
-{
-    struct pfs_pg_pace p = begun();
-
-    (void)state;
-    assert_true(pfs_pg_pace_is_due(&p, p.end + LIMIT, 1001));
-    pfs_pg_pace_done(&p, 5000, 1001, 1501);
-    assert_false(pfs_pg_pace_is_due(&p, p.end + 2 * LIMIT, 2000));
-    assert_true(pfs_pg_pace_is_due(&p, p.end, 2001));
 }
 
 /* An hour of 1 MB/s, in which each checkpoint makes the server log so many pages again. */
@@ -59,7 +48,7 @@ static unsigned checkpoints_in_an_hour(struct pfs_pg_pace *p, uint64_t *now_ms, 
         images += again;
         again = is_due ? pages : 0;
         if (is_due)
-            pfs_pg_pace_done(p, images, *now_ms, *now_ms);
+            pfs_pg_pace_done(p, images, *now_ms);
         n += is_due;
     }
     return n;
@@ -94,7 +83,6 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_warm_pace__only_wal_makes_a_checkpoint_due),
-        cmocka_unit_test(test_warm_pace__pauses_as_long_as_a_checkpoint_took),
         cmocka_unit_test(test_warm_pace__whole_pages_stay_a_part_of_the_wal),
         cmocka_unit_test(test_warm_pace__keeps_wal_for_one_step_or_two),
     };
