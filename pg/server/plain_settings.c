@@ -37,7 +37,7 @@ static bool as_pages(struct pfs_path *value)
 static const struct {
     const char *name;
     bool (*convert)(struct pfs_path *value); /* to what Postgres prints; false: not known */
-    enum pfs_pg_plain unset; /* the result if no file has it */
+    enum pfs_pg_plain unset;                 /* the result if no file has it */
     const char *otherwise;
 } settings[] = {
     {"listen_addresses", as_text, PFS_PG_PLAIN_KNOWN, "localhost"},
