@@ -75,7 +75,9 @@ start dev setpriv --bounding-set -sys_chroot pagefs
 is "$(jq .sandbox <<<"$server")" false "a copy starts without a sandbox where root can't enter one"
 stop dev
 
-# The owner replaces the data directory by a link after it was checked.
+# The owner replaces the data directory by a link after it was checked. An escape in the
+# configuration makes pagefs ask Postgres about it.
+printf '%s\n' "event_source = '\\101'" >>"$B/hers/data/postgresql.conf"
 mkdir "$T/roots" "$T/bin" && chown postgres "$B/hers"
 cat >"$T/bin/postgres" <<EOF
 #!/bin/sh
