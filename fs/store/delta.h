@@ -12,8 +12,14 @@
 
 #include "base/err.h"
 
-/* After this many deltas on top of each other, a page version is written whole again. */
+/* The depth of a page's newest version is a promise: reading it takes at most so many deltas of its
+ * store, however merges store it later. A delta is one deeper than its base, and at this depth the
+ * next version is written whole. So writers needn't know what merges do. */
 #define PFS_DELTA_DEPTH_MAX 16
+
+/* The depth of a page that is journaled whole only because its previous version isn't at hand. It
+ * lets merges, which have that version, store the difference after all (repack.h). */
+#define PFS_DELTA_DEPTH_SPARE (PFS_DELTA_DEPTH_MAX / 2)
 
 /* Write the ranges in which new_page differs from old_page (page_size bytes each) to out. Returns
  * the length, or 0 if it would exceed cap. Equal pages give one empty range, so the length is 0

@@ -23,7 +23,8 @@
  *     entry 0 | entry 1 | … | offset of entry 0, 4 bytes | … | number of entries, 4 bytes
  *
  * Entries are sorted by pfs_version_cmp(), without gaps; the first is at offset 0. A block isn't
- * longer than PFS_LAYER_BLOCK_TARGET, unless its only entry is.
+ * longer than PFS_LAYER_BLOCK_TARGET, unless its only entry is. If the newest version of a key is a
+ * delta, the writer puts it into one block with what it is based on, provided that they fit.
  *
  * Entry, 32 bytes and the data:
  *
@@ -166,6 +167,12 @@ void pfs_layer_footer_encode(struct pfs_layer_footer *footer,
  * the file and our limits, and are consistent. Errors: PFS_ECORRUPT, PFS_EVERSION. */
 int pfs_layer_footer_decode(const unsigned char in[PFS_LAYER_FOOTER_BYTES], const char *name,
                             uint64_t size, struct pfs_layer_footer *out) PFS_MUST_USE;
+
+/* The raw length of a block with so many entries and bytes of their data. */
+static inline size_t pfs_layer_block_bytes(size_t entries, size_t data_bytes)
+{
+    return entries * (PFS_LAYER_ENTRY_BYTES + 4) + data_bytes + 4;
+}
 
 /* Decode the entry at p, in a block that was already checked. data points behind the entry. */
 static inline void pfs_layer_entry_decode(const unsigned char *p, struct pfs_version *out)

@@ -36,12 +36,12 @@ static int check_expected(const char *name, const struct pfs_layer_info *is,
                     name, (unsigned long long)(is->size_bytes - PFS_LAYER_FOOTER_BYTES), what);
 }
 
-/* Estimate how many bytes at the end contain index, filter and footer. Blocks are nearly full,
- * except with large values, and there are no more keys than entries. A wrong estimate costs another
- * request. */
+/* Estimate how many bytes at the end contain index, filter and footer. Blocks are two thirds
+ * full, except with large values, and there are no more keys than entries. A wrong estimate
+ * costs another request. */
 static uint64_t tail_bytes(const struct pfs_layer_info *info)
 {
-    const uint64_t blocks = info->raw_bytes / PFS_LAYER_BLOCK_TARGET * 5 / 4;
+    const uint64_t blocks = info->raw_bytes / PFS_LAYER_BLOCK_TARGET * 3 / 2;
     const uint64_t len = blocks * PFS_LAYER_INDEX_ENTRY_BYTES + pfs_bloom_bytes(info->entries) +
                          PFS_LAYER_FOOTER_BYTES;
 

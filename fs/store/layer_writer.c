@@ -38,8 +38,11 @@ struct pfs_layer_writer {
     uint32_t raw_len;
     uint32_t count;  /* number of entries in raw[] */
     bool begins_key; /* the first entry is the newest version of its key */
+    /* If all versions of the last key so far are deltas, and in raw[]: their number. Else 0. */
+    uint32_t chain;
     uint32_t offsets[OFFSETS_MAX];
     unsigned char raw[PFS_LAYER_RAW_MAX];
+    unsigned char moved[PFS_LAYER_BLOCK_TARGET]; /* entries on their way to the next block */
     unsigned char out[WRITE_BYTES + PFS_LAYER_RAW_MAX];
 };
 
@@ -143,6 +146,46 @@ static int end_block(struct pfs_layer_writer *w)
     return out_added(w, stored);
 }
 
+/* Whether a block could hold the entries of raw[] from the one at index `first` on, and v. */
+static bool fits(const struct pfs_layer_writer *w, uint32_t first, const struct pfs_version *v)
+{
+    const uint32_t n = w->count - first;
+    const size_t data = w->raw_len - w->offsets[first] - n * PFS_LAYER_ENTRY_BYTES;
+
+    return pfs_layer_block_bytes(n + 1, data + v->len) <= PFS_LAYER_BLOCK_TARGET;
+}
+
+/* End the block before the chain of deltas at its end, and begin the next one with them. */
+static int move_chain(struct pfs_layer_writer *w)
+{
+    const uint32_t first = w->count - w->chain, at = w->offsets[first], len = w->raw_len - at;
+    int err;
+
+    memcpy(w->moved, w->raw + at, len);
+    w->count = first;
+    w->raw_len = at;
+    err = end_block(w);
+    if (err)
+        return err;
+    memcpy(w->raw, w->moved, len);
+    w->raw_len = len;
+    for (; w->count < w->chain; w->count++)
+        w->offsets[w->count] = w->offsets[first + w->count] - at;
+    w->begins_key = true;
+    return 0;
+}
+
+/* Begin another block if v doesn't fit into this one. */
+static int make_room(struct pfs_layer_writer *w, const struct pfs_version *v)
+{
+    if (w->count == 0 || fits(w, 0, v))
+        return 0;
+    if (w->chain > 0 && fits(w, w->count - w->chain, v))
+        return move_chain(w);
+    w->chain = 0;
+    return end_block(w);
+}
+
 static int add_hash(struct pfs_layer_writer *w, const struct pfs_version *v)
 {
     uint64_t hash;
@@ -163,19 +206,20 @@ static int add_hash(struct pfs_layer_writer *w, const struct pfs_version *v)
 
 static int add(struct pfs_layer_writer *w, const struct pfs_version *v)
 {
+    const bool newest = w->footer.info.entries == 0 || pfs_key_cmp(&w->last_key, &v->key) != 0;
     uint32_t len = PFS_LAYER_ENTRY_BYTES + v->len;
     int err;
 
-    if (w->count > 0 && w->raw_len + len + 4 * (w->count + 1) + 4 > PFS_LAYER_BLOCK_TARGET) {
-        err = end_block(w);
-        if (err)
-            return err;
-    }
-    err = add_hash(w, v);
+    if (newest)
+        w->chain = 0;
+    err = make_room(w, v);
+    if (!err)
+        err = add_hash(w, v);
     if (err)
         return err;
     if (w->count == 0)
-        w->begins_key = w->footer.info.entries == 0 || pfs_key_cmp(&w->last_key, &v->key) != 0;
+        w->begins_key = newest;
+    w->chain = v->kind == PFS_KIND_DELTA && (newest || w->chain > 0) ? w->chain + 1 : 0;
     assert(w->count < OFFSETS_MAX);
     w->offsets[w->count++] = w->raw_len;
     pfs_layer_entry_encode(v, w->raw + w->raw_len);

@@ -6,6 +6,7 @@
 
 #include "base/bytes.h"
 #include "fs/store/delta.h"
+#include "fs/store/layer_format.h"
 
 #define GROUP_MAX (PFS_DELTA_DEPTH_MAX + 1) /* a whole version and the deltas based on it */
 
@@ -18,12 +19,13 @@ struct given {
 /* A version to keep, with its complete page in `wait`. */
 struct kept {
     pfs_lsn lsn;
-    uint8_t kind; /* VALUE, ZERO or DELETE */
+    uint8_t kind;  /* VALUE, ZERO or DELETE */
+    uint8_t depth; /* that it was given with */
 };
 
 struct pfs_repack {
     struct pfs_repack_config config;
-    bool first_done; /* the newest version to keep was emitted */
+    bool first_done; /* the newest version to keep was emitted; until then it is kept[0] */
     struct given given[GROUP_MAX];
     unsigned n_given;
     struct kept kept[PFS_REPACK_CHAIN];
@@ -72,9 +74,11 @@ void pfs_repack_destroy(struct pfs_repack *r)
 
 /* --- output ----------------------------------------------------------------------------------- */
 
-static int emit_whole(struct pfs_repack *r, const struct kept *k, const unsigned char *page)
+static int emit_whole(struct pfs_repack *r, const struct kept *k, uint8_t depth,
+                      const unsigned char *page)
 {
-    struct pfs_version v = {.key = r->key, .lsn = k->lsn, .kind = k->kind, .data = page};
+    struct pfs_version v = {
+        .key = r->key, .lsn = k->lsn, .kind = k->kind, .depth = depth, .data = page};
 
     if (k->kind == PFS_KIND_VALUE) {
         v.len = r->config.page_size;
@@ -86,6 +90,21 @@ static int emit_whole(struct pfs_repack *r, const struct kept *k, const unsigned
     return r->config.emit(r->config.ctx, &v);
 }
 
+/* len[] has the lengths of deltas, newest first, and 0 for whole versions. Make one more version
+ * whole if otherwise the first chain wouldn't fit into a block. */
+static void fit_in_block(size_t *len, uint32_t page_size)
+{
+    size_t entries = 1, data = page_size;
+
+    for (; *len; len++) {
+        data += *len;
+        if (pfs_layer_block_bytes(++entries, data) > PFS_LAYER_BLOCK_TARGET) {
+            *len = 0;
+            return;
+        }
+    }
+}
+
 /* Emit the waiting versions: the oldest whole, the others as deltas where that is shorter. */
 static int emit_kept(struct pfs_repack *r)
 {
@@ -95,15 +114,21 @@ static int emit_kept(struct pfs_repack *r)
     unsigned n = r->n_kept;
     int err = 0;
 
-    for (unsigned i = n; i-- > 0;) {
-        if (i + 1 == n || r->kept[i].kind != PFS_KIND_VALUE ||
-            r->kept[i + 1].kind == PFS_KIND_DELETE)
-            continue;
-        len[i] = pfs_delta_encode(page_at(r, r->wait, i + 1), page_at(r, r->wait, i), page_size,
-                                  r->deltas + (size_t)i * cap, cap);
-        if (len[i])
-            depth[i] = (uint8_t)(depth[i + 1] + 1);
+    if (n == 0)
+        return 0;
+    for (unsigned i = 0; i + 1 < n; i++)
+        if (r->kept[i].kind == PFS_KIND_VALUE && r->kept[i + 1].kind != PFS_KIND_DELETE)
+            len[i] = pfs_delta_encode(page_at(r, r->wait, i + 1), page_at(r, r->wait, i), page_size,
+                                      r->deltas + (size_t)i * cap, cap);
+    if (!r->first_done)
+        fit_in_block(len, page_size);
+    for (unsigned i = n - 1; i-- > 0;)
+        depth[i] = len[i] ? (uint8_t)(depth[i + 1] + 1) : 0;
+    if (!r->first_done) {
+        assert(depth[0] <= r->kept[0].depth);
+        depth[0] = r->kept[0].depth;
     }
+    r->first_done = true;
     r->n_kept = 0;
     for (unsigned i = 0; i < n && !err; i++) {
         struct pfs_version v = {.key = r->key,
@@ -114,28 +139,20 @@ static int emit_kept(struct pfs_repack *r)
                                 .data = r->deltas + (size_t)i * cap};
 
         err = len[i] ? r->config.emit(r->config.ctx, &v)
-                     : emit_whole(r, &r->kept[i], page_at(r, r->wait, i));
+                     : emit_whole(r, &r->kept[i], depth[i], page_at(r, r->wait, i));
     }
     return err;
 }
 
 static int keep_page(struct pfs_repack *r, const struct given *g, const unsigned char *page)
 {
-    struct kept k = {.lsn = g->v.lsn,
-                     .kind = g->v.kind == PFS_KIND_DELTA ? PFS_KIND_VALUE : g->v.kind};
-    int err;
-
-    if (!r->first_done) {
-        r->first_done = true;
-        return emit_whole(r, &k, page);
-    }
-    if (r->n_kept == PFS_REPACK_CHAIN) {
-        err = emit_kept(r);
-        if (err)
-            return err;
-    }
     memcpy(page_at(r, r->wait, r->n_kept), page, r->config.page_size);
-    r->kept[r->n_kept++] = k;
+    r->kept[r->n_kept++] =
+        (struct kept){.lsn = g->v.lsn,
+                      .kind = g->v.kind == PFS_KIND_DELTA ? PFS_KIND_VALUE : g->v.kind,
+                      .depth = g->v.depth};
+    if (r->n_kept == PFS_REPACK_CHAIN || (!r->first_done && r->n_kept > r->kept[0].depth))
+        return emit_kept(r);
     return 0;
 }
 
@@ -193,7 +210,8 @@ int pfs_repack_add(struct pfs_repack *r, const struct pfs_version *v, bool keep)
     r->key = v->key;
     if (v->len > r->config.page_size)
         return pfs_fail(PFS_ECORRUPT, "a page version is longer than a page");
-    if (whole && r->n_given == 0 && !r->first_done) { /* the usual case: emit it unchanged */
+    if (whole && v->depth == 0 && r->n_given == 0 && r->n_kept == 0 && !r->first_done) {
+        /* The newest version has to stay whole, as in a bulk load: emit it unchanged. */
         r->first_done = keep;
         return keep ? r->config.emit(r->config.ctx, v) : 0;
     }

@@ -184,7 +184,7 @@ int pfs_store_get(struct pfs_store *store, const struct pfs_key *key, pfs_lsn ls
 struct pfs_page_version {
     pfs_lsn lsn;
     uint8_t kind;  /* of the newest version */
-    uint8_t depth; /* number of deltas applied */
+    uint8_t depth; /* at most so many deltas were applied (delta.h) */
 };
 
 /* Read a page as it was at lsn into `page`, which has page_size bytes (NULL: get only *version_out,
@@ -308,7 +308,7 @@ int pfs_store_gc_estimate(struct pfs_store *store, const struct pfs_retain *reta
  * with s->NAME++, and of the statistics. */
 #define PFS_STORE_COUNTERS(number)                                                                 \
     struct {                                                                                       \
-        number commits, payload_bytes, flushes, stalls;                                            \
+        number commits, payload_bytes, delta_bases, flushes, stalls;                               \
         number merges, merged_bytes_in, merged_bytes_out, merge_stalls;                            \
     }
 #define PFS_STORE_N_COUNTERS (sizeof(PFS_STORE_COUNTERS(uint64_t)) / sizeof(uint64_t))

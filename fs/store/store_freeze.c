@@ -114,11 +114,21 @@ int pfs_store_freeze(struct pfs_store *s)
     return pfs_store_freeze_at(s, pfs_journal_prev(s->journal));
 }
 
+/* The writer of a replicated journal and its followers begin their memtables at different records.
+ * They all end one at each multiple of flush_journal_bytes. So a delta and the base that the writer
+ * has found in its memtable (store_base.h) get into the same layer of a pageserver, too. */
+static bool is_past_boundary(const struct pfs_store *s)
+{
+    const uint64_t step = s->config.flush_journal_bytes;
+
+    return s->config.replicated && s->head / step != pfs_memtable_start(s->active->mt) / step;
+}
+
 bool pfs_store_memtable_full(const struct pfs_store *s)
 {
     if (pfs_memtable_count(s->active->mt) == 0) /* it is empty, even if the journal was padded */
         return false;
     return pfs_memtable_bytes(s->active->mt) >= s->config.memtable_bytes ||
            s->head - pfs_memtable_start(s->active->mt) >= pfs_store_flush_bytes(s) ||
-           pfs_memtable_is_surplus(s->active->mt);
+           is_past_boundary(s) || pfs_memtable_is_surplus(s->active->mt);
 }

@@ -30,6 +30,7 @@ const struct pfs_metric pfs_store_metrics[] = {
     {NUMBER(memtable_versions, "versions in memtables")},
     {COUNT(commits, "records written to the journal")},
     {COUNT_BYTES(payload_bytes, "data in the records written to the journal")},
+    {COUNT(delta_bases, "pages read back from the journal, to write only how they have changed")},
     {COUNT(syncs, "syncs of the journal")},
     {COUNT(syncs_shared, "calls that shared another call's sync")},
     {COUNT(flushes, "memtables written to layers")},

@@ -13,7 +13,7 @@ struct pfs_version {
     struct pfs_key key;
     pfs_lsn lsn;      /* end of the record that wrote it: visible to readers at or past this LSN */
     uint8_t kind;     /* enum pfs_kind */
-    uint8_t depth;    /* number of deltas, including this one, to apply to a whole page */
+    uint8_t depth;    /* at most so many deltas, including this one, make the page (delta.h) */
     uint32_t len;     /* bytes of data */
     const void *data; /* borrowed; the source says how long */
 };

@@ -95,6 +95,15 @@ size_t pfs_recent_replace(struct pfs_recent_pages *r, uint64_t epoch, uint64_t b
     return len;
 }
 
+bool pfs_recent_has(struct pfs_recent_pages *r, uint64_t epoch, uint64_t block)
+{
+    size_t i = lock_slot(r, epoch, block);
+    bool here = r->slots[i].epoch == epoch && r->slots[i].block == block;
+
+    unlock_slot(r, i);
+    return here;
+}
+
 bool pfs_recent_get(struct pfs_recent_pages *r, uint64_t epoch, uint64_t block, void *page,
                     uint8_t *depth)
 {

@@ -8,6 +8,8 @@
 #include "base/blocking.h"
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "fs/store/delta.h"
+#include "fs/store/store_base.h"
 #include "fs/tree/name.h"
 #include "fs/tree/pageio.h"
 #include "fs/tree/truncate.h"
@@ -21,6 +23,7 @@ struct scratch {
     struct pfs_inode_change change;
     struct pfs_read_state state;
     unsigned char edges[2][65536]; /* the first and the last page, if they are written partially */
+    unsigned char base[2 * 65536]; /* for pfs_store_delta_base() */
     unsigned char deltas[PFS_IO_MAX / 2 + 65536];
     unsigned char caps[PFS_DENTRY_FIXED];
 };
@@ -59,6 +62,7 @@ struct writing {
     size_t delta_len;   /* used part of s->deltas */
     uint64_t new_pages; /* pages that held no data before */
     bool sparse;        /* the file has holes: check for each page whether it is new */
+    bool unrelated;     /* a page was unlike its base, as in a reused log: read no more bases */
     unsigned caps;      /* number of attributes that the write removes: 1 or 0 */
 };
 
@@ -81,28 +85,88 @@ static int count_page(struct writing *w, uint64_t block)
     return err;
 }
 
-/* Add the new contents of a whole page: as a delta if the previous version is cached, else as a
- * value. */
-static void add_page(struct writing *w, uint64_t block, const void *page, bool keep)
+/* Where the next delta goes, and how long it may be. */
+static unsigned char *delta_room(struct writing *w, size_t *cap_out)
 {
-    struct pfs_tree *tree = w->tree;
-    struct scratch *s = w->s;
-    size_t left = sizeof(s->deltas) - w->delta_len;
-    size_t cap = pfs_min64(tree->page_size / 2, left), len;
+    *cap_out = pfs_min64(w->tree->page_size / 2, sizeof(w->s->deltas) - w->delta_len);
+    return w->s->deltas + w->delta_len;
+}
+
+/* The entry for the delta that was encoded there. */
+static struct pfs_entry delta_entry(struct writing *w, uint64_t block, size_t len, unsigned depth)
+{
+    const unsigned char *data = w->s->deltas + w->delta_len;
+
+    w->delta_len += (len + 7) & ~(size_t)7;
+    return (struct pfs_entry){.key = pfs_key(PFS_KEY_PAGE, w->inode->ino, block),
+                              .kind = PFS_KIND_DELTA,
+                              .depth = (uint8_t)depth,
+                              .len = (uint32_t)len,
+                              .data = data};
+}
+
+/* The entry for a page whose previous version was just found in the cache. */
+static struct pfs_entry cached_entry(struct writing *w, uint64_t block, const void *page, bool keep)
+{
+    size_t cap, len;
+    unsigned char *delta = delta_room(w, &cap);
     uint8_t depth;
 
-    len = pfs_recent_replace(tree->recent, w->inode->epoch, block, page, keep,
-                             s->deltas + w->delta_len, cap, &depth);
-    if (len == 0) {
-        s->entries[w->n++] = pfs_pageio_entry(tree, w->inode->ino, block, page);
+    len =
+        pfs_recent_replace(w->tree->recent, w->inode->epoch, block, page, keep, delta, cap, &depth);
+    return len ? delta_entry(w, block, len, depth)
+               : pfs_pageio_entry(w->tree, w->inode->ino, block, page);
+}
+
+/* Read the previous version of a page into s->base, if the store has it at hand. One that a
+ * truncation cuts off is no base, since merges may drop it. */
+static bool find_base(struct writing *w, uint64_t block, struct pfs_page_version *version_out)
+{
+    const struct pfs_read_state *state = &w->s->state;
+
+    return !w->unrelated &&
+           pfs_store_delta_base(w->tree->store, state->ino, block, w->s->base, version_out) &&
+           pfs_truncations_cut(state->truncations, state->n_truncations, version_out->lsn) >=
+               (block + 1) * w->tree->page_size;
+}
+
+/* The entry for any other page. A new page has no base. One that is mostly empty is cheap as it is,
+ * and is probably the end of a log, which needs all of its depth for the writes that follow. */
+static struct pfs_entry uncached_entry(struct writing *w, uint64_t block, const void *page)
+{
+    struct pfs_tree *tree = w->tree;
+    struct pfs_entry whole = pfs_pageio_entry(tree, w->inode->ino, block, page);
+    struct pfs_page_version base;
+
+    if (block >= pfs_pages_of(tree, w->s->state.size) || whole.len <= tree->page_size / 2)
+        return whole;
+    if (find_base(w, block, &base)) {
+        size_t cap;
+        unsigned char *delta = delta_room(w, &cap);
+        const size_t len = pfs_delta_encode(w->s->base, page, tree->page_size, delta, cap);
+
+        if (len)
+            return delta_entry(w, block, len, base.depth + 1U);
+        w->unrelated = true;
+    }
+    whole.depth = PFS_DELTA_DEPTH_SPARE;
+    return whole;
+}
+
+/* Add the new contents of a whole page: as a delta if the previous version is at hand, else as a
+ * value. keep: cache it. */
+static void add_page(struct writing *w, uint64_t block, const void *page, bool keep)
+{
+    struct pfs_recent_pages *recent = w->tree->recent;
+    struct pfs_entry *entry = &w->s->entries[w->n++];
+
+    if (pfs_recent_has(recent, w->inode->epoch, block)) {
+        *entry = cached_entry(w, block, page, keep);
         return;
     }
-    s->entries[w->n++] = (struct pfs_entry){.key = pfs_key(PFS_KEY_PAGE, w->inode->ino, block),
-                                            .kind = PFS_KIND_DELTA,
-                                            .depth = depth,
-                                            .len = (uint32_t)len,
-                                            .data = s->deltas + w->delta_len};
-    w->delta_len += (len + 7) & ~(size_t)7;
+    *entry = uncached_entry(w, block, page);
+    if (keep)
+        pfs_recent_put(recent, w->inode->epoch, block, page, entry->depth);
 }
 
 /* Add a page of which only [in_page, in_page + len) is written. */

@@ -168,6 +168,15 @@ static bool change_by_delta(struct history *h, struct change *c)
     return true;
 }
 
+/* Journal the page whole after all, as a writer does that doesn't have its base at hand. */
+static void make_whole(struct change *c)
+{
+    c->entry.kind = PFS_KIND_VALUE;
+    c->entry.depth = PFS_DELTA_DEPTH_SPARE;
+    c->entry.len = HISTORY_PAGE;
+    memcpy(c->payload, c->after, HISTORY_PAGE);
+}
+
 static void change_page(struct history *h, struct change *c)
 {
     uint64_t what = random_below(h, 10);
@@ -175,8 +184,11 @@ static void change_page(struct history *h, struct change *c)
     c->entry.key =
         pfs_key(PFS_KEY_PAGE, 1 + random_below(h, HISTORY_INOS), random_below(h, HISTORY_BLKS));
     c->len = HISTORY_PAGE;
-    if (what < 5 && change_by_delta(h, c))
+    if (what < 5 && change_by_delta(h, c)) {
+        if (what == 0)
+            make_whole(c);
         return;
+    }
     if (what < 8) {
         c->entry.kind = PFS_KIND_VALUE;
         c->entry.len = 1 + (uint32_t)random_below(h, HISTORY_PAGE);

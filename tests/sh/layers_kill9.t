@@ -10,10 +10,17 @@ v=$T/v m=$T/m
 options=branch=main,memtable=1,flush_journal=4,log=$v.log
 mkvol "$v" || bail 'no volume'
 
-file=0
+# table N: 8 pages, of which few bytes depend on N. They are kept as deltas: by the write if the
+# last ones are still in the journal, else by a merge.
+table() { printf "%08d%8184s" "$1" a "$1" b "$1" c "$1" d "$1" e "$1" f "$1" g "$1" h; }
+
+file=0 table_synced=0
 # write_file: another file of 1 MiB, durable and noted; the one of 24 before goes.
 write_file() {
     file=$((file + 1))
+    table "$file" | dd of="$m/table" bs=64k iflag=fullblock conv=notrunc,fsync status=none \
+        2>/dev/null || return
+    table_synced=$file
     head -c 1048576 /dev/urandom >"$T/new"
     dd if="$T/new" of="$m/$file" bs=128k conv=fsync status=none 2>/dev/null || return
     sha256sum <"$T/new" | sed "s/-/$file/" >>"$T/noted"
@@ -27,6 +34,9 @@ all_there() {
         test "$name" -le $((file - 24)) || test "$(sha256sum <"$m/$name")" = "$sum  -" ||
             { echo "file $name differs" && bad=1; }
     done <"$T/noted"
+    name=$((10#$(head -c8 "$m/table")))
+    test "$name" -ge "$table_synced" && cmp "$m/table" <(table "$name") ||
+        { echo "the table is $name, not $table_synced, or differs" && bad=1; }
     return "$bad"
 }
 
@@ -85,6 +95,9 @@ ok 'the files are there' all_there
 is "$(find "$v/branches/1/layers" -type f | wc -l)" \
     "$(pagefs status --json "$v" | jq '.branches[0].store.layers')" \
     'no file of a layer is there that the manifest does not name'
+write_file && write_file
+ok 'writes find the bases of their deltas in the journal' \
+    test "$(pagefs status --json "$v" | jq '.branches[0].store.delta_bases')" -ge 7
 umount_vol "$m"
 ok 'and nothing is damaged' pagefs check "$v"
 

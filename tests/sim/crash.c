@@ -66,6 +66,7 @@ static void end_suddenly(struct crash *c)
     pfs_store_stats(c->store, &stats);
     c->result->flushes += stats.flushes;
     c->result->merges += stats.merges;
+    c->result->delta_bases += stats.delta_bases;
     simdisk_power_off(c->io);
     crash_close_tree(c);
     pfs_store_abandon(c->store);

@@ -10,6 +10,7 @@
 
 #include "base/bytes.h"
 #include "fs/store/store_impl.h"
+#include "fs/tree/inode.h"
 #include "tests/sim/op.h"
 #include "tests/sim/simdisk_impl.h"
 
@@ -112,6 +113,8 @@ static int on_handle(const struct op *op, const struct mstate *s, struct op_run 
 {
     switch (op->kind) {
     case OP_WRITE:
+        if (op->bytes[0] % 2) /* other files have pushed its pages out of the cache */
+            handle->inode->epoch = pfs_recent_epoch(run->tree->recent);
         return pfs_file_write(
             run->tree, handle, op->bytes, op->len, op->off,
             (op->flags ? PFS_WRITE_KILL_PRIV : 0) |

@@ -54,9 +54,10 @@ void seeds_run(seeds_one *one, enum simdisk_plant plant, struct crash_result *re
     took = (simclock_real() - started) / 1000000 + 1;
     printf("# %" PRIu64 " seeds in %" PRIu64 " ms: %" PRIu64 " a second; %" PRIu64
            " lives, %" PRIu64 " operations, %" PRIu64 " calls of the disk, %" PRIu64
-           " flushes, %" PRIu64 " merges, %" PRIu64 " looks at old LSNs\n",
+           " flushes, %" PRIu64 " merges, %" PRIu64 " bases of deltas, %" PRIu64
+           " looks at old LSNs\n",
            done, took, done * 1000 / took, result->lives, result->ops, result->calls,
-           result->flushes, result->merges, result->history_reads);
+           result->flushes, result->merges, result->delta_bases, result->history_reads);
     if (result->failure[0])
         printf("# %s\n# replay with SEED=%" PRIu64 "\n", result->failure, options.seed - 1);
 }

@@ -18,7 +18,8 @@
 #include "tests/lib/memio.h"
 
 #define DIRECTORY "tests/unit/golden"
-#define NAME      "layer_v2.bin"
+#define NAME      "layer_v2_chains.bin"
+#define SPLIT     "layer_v2.bin" /* a block may end between a delta and its base */
 #define OLD       "layer_v1.bin"
 
 /* Some of each: types, kinds, versions of a key, a group of names, blocks packed and not. */
@@ -63,7 +64,7 @@ struct fixture {
     struct model m;
     struct pfs_io *io;
     struct pfs_block_cache *cache;
-    struct pfs_layer *old, *golden, *now;
+    struct pfs_layer *old, *split, *golden, *now;
     unsigned char *golden_bytes, *now_bytes;
 };
 
@@ -92,11 +93,12 @@ static int setup(void **state)
         return -1;
     f->m = golden_model();
     f->io = memio_create();
-    if (fetch(f, OLD) || fetch(f, NAME))
+    if (fetch(f, OLD) || fetch(f, SPLIT) || fetch(f, NAME))
         return -1;
     if (pfs_block_cache_create(1 << 20, &f->cache) || model_write(&f->m, f->io, "now", &info) ||
         pfs_layer_open(f->io, "now", &info, f->cache, &f->now) ||
         pfs_layer_open(f->io, NAME, NULL, f->cache, &f->golden) ||
+        pfs_layer_open(f->io, SPLIT, NULL, f->cache, &f->split) ||
         pfs_layer_open(f->io, OLD, NULL, f->cache, &f->old))
         return -1;
     f->golden_bytes = memio_bytes(f->io, NAME, &len);
@@ -110,6 +112,7 @@ static int teardown(void **state)
     struct fixture *f = *state;
 
     pfs_layer_close(f->old);
+    pfs_layer_close(f->split);
     pfs_layer_close(f->golden);
     pfs_layer_close(f->now);
     pfs_block_cache_destroy(f->cache);
@@ -122,9 +125,9 @@ static int teardown(void **state)
 static void test_layer_golden__is_read(void **state)
 {
     struct fixture *f = *state;
-    struct pfs_layer *const layers[] = {f->old, f->golden};
+    struct pfs_layer *const layers[] = {f->old, f->split, f->golden};
 
-    for (unsigned i = 0; i < 2; i++) {
+    for (unsigned i = 0; i < 3; i++) {
         size_t wrong;
 
         assert_int_equal(pfs_layer_verify(layers[i], NULL, NULL), 0);

@@ -9,6 +9,7 @@
 
 #include <cmocka.h>
 
+#include "fs/store/store_impl.h"
 #include "tests/lib/memio.h"
 #include "tests/lib/memquorum.h"
 #include "tests/lib/store_model.h"
@@ -465,6 +466,34 @@ static void test_store_replicated__beginning_can_be_repeated(void **state)
     history_check_all(&x->h, 20);
 }
 
+/* So a follower's layers don't separate a delta from the base that the writer had at hand. */
+static void test_store_replicated__memtables_end_together(void **state)
+{
+    struct fixture *x = *state;
+    struct memquorum_machine *elsewhere = memquorum_machine(x->q);
+    struct pfs_io *io = memio_create();
+    struct pfs_store *follower;
+    struct pfs_store_stats ours, theirs;
+    bool more = true;
+
+    history_commits(&x->h, 30);
+    assert_int_equal(pfs_store_flush(x->h.store), 0); /* now they begin at different records */
+    history_commits(&x->h, 500);
+    synced(x);
+    follower = open_elsewhere_as(x, io, elsewhere, PFS_STORE_FOLLOWER);
+    while (more)
+        assert_int_equal(pfs_store_flush_one(follower, &more), 0);
+    for (more = true; more;)
+        assert_int_equal(pfs_store_flush_one(x->h.store, &more), 0);
+    pfs_store_stats(x->h.store, &ours);
+    pfs_store_stats(follower, &theirs);
+    assert_true(theirs.flushes > 1);
+    assert_int_equal(ours.flushed, theirs.flushed);
+    pfs_store_abandon(follower);
+    memquorum_machine_close(elsewhere);
+    io->ops->destroy(io);
+}
+
 int main(void)
 {
 #define TEST(name)  cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -476,6 +505,7 @@ int main(void)
         TEST(test_store_replicated__journal_that_is_gone_is_an_error),
         TEST(test_store_replicated__a_newer_writer_fences),
         TEST(test_store_replicated__followers_disturb_nobody),
+        TEST(test_store_replicated__memtables_end_together),
         TEST(test_store_replicated__stop_ends_a_wait),
         TEST(test_store_replicated__read_alone),
         TEST(test_store_replicated__a_copy_that_is_short),

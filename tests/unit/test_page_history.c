@@ -1,0 +1,281 @@
+/* Pages that are written again are journaled and kept as differences, even if they aren't cached,
+ * and reading them takes no more blocks of layers than reading whole pages does. */
+#include <linux/falloc.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "fs/store/delta.h"
+#include "fs/store/retain.h"
+#include "tests/lib/layer_model.h"
+#include "tests/lib/memio.h"
+#include "tests/lib/tree_calls.h"
+
+#define PAGE  8192
+#define PAGES 24
+
+/* A file of pages that can't be compressed, and what it must hold. */
+static struct {
+    struct calls *c;
+    struct pfs_store *store;
+    struct pfs_handle *h;
+    uint64_t ino, random;
+    unsigned char pages[PAGES][PAGE];
+} f;
+
+static void scramble(unsigned char *at, size_t len)
+{
+    for (size_t i = 0; i < len; i++)
+        at[i] ^= (unsigned char)(1 + model_random(&f.random) % 255);
+}
+
+static int setup(void **state)
+{
+    if (calls_setup(state))
+        return -1;
+    f.c = *state;
+    f.store = f.c->x->store;
+    f.ino = calls_file(f.c, PFS_ROOT_INO, "f");
+    f.h = calls_open(f.c, f.ino);
+    scramble((unsigned char *)f.pages, sizeof(f.pages));
+    calls_write(f.c, f.h, f.pages, sizeof(f.pages), 0);
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    pfs_tree_release(f.c->tree, f.h);
+    return calls_teardown(state);
+}
+
+static struct pfs_store_stats stats(void)
+{
+    struct pfs_store_stats s;
+
+    pfs_store_stats(f.store, &s);
+    return s;
+}
+
+/* The number of times that a block of a layer was needed. */
+static uint64_t blocks_used(void)
+{
+    return stats().cache_hits + stats().cache_misses;
+}
+
+/* As if other files had taken the place of this one's pages in the cache. */
+static void uncache(void)
+{
+    f.h->inode->epoch = pfs_recent_epoch(f.c->tree->recent);
+}
+
+/* Check a page at an LSN, and return how it is stored. */
+static struct pfs_page_version expect(uint64_t block, pfs_lsn lsn, const void *want)
+{
+    struct pfs_page_version version;
+    unsigned char got[PAGE];
+
+    if (pfs_store_read_page(f.store, f.ino, block, lsn, got, &version))
+        fail_msg("read: %s", pfs_err_message());
+    assert_memory_equal(got, want, PAGE);
+    return version;
+}
+
+static struct pfs_page_version newest(uint64_t block)
+{
+    return expect(block, PFS_LSN_MAX, f.pages[block]);
+}
+
+/* Change so many bytes of a page, and write all of it. */
+static void change(uint64_t block, size_t len)
+{
+    scramble(f.pages[block] + model_random(&f.random) % (PAGE - len), len);
+    calls_write(f.c, f.h, f.pages[block], PAGE, block * PAGE);
+}
+
+static void change_all(size_t len)
+{
+    uncache();
+    for (uint64_t block = 0; block < PAGES; block++)
+        change(block, len);
+}
+
+static void flush(void)
+{
+    assert_int_equal(pfs_store_flush(f.store), 0);
+}
+
+static void merge(void)
+{
+    assert_int_equal(pfs_store_compact(f.store, PFS_COMPACT_FULL, NULL, NULL), 0);
+}
+
+static void each_page_takes_one_block(void)
+{
+    for (uint64_t block = 0; block < PAGES; block++) {
+        const uint64_t before = blocks_used();
+
+        newest(block);
+        assert_int_equal(blocks_used() - before, 1);
+    }
+}
+
+static void test_page_history__the_journal_has_the_base(void **state)
+{
+    const uint64_t before = stats().payload_bytes;
+
+    (void)state;
+    for (unsigned i = 0; i < 3; i++)
+        change_all(100);
+    assert_int_equal(stats().delta_bases, 3 * PAGES);
+    assert_in_range(stats().payload_bytes - before, 0, 3 * PAGES * 300);
+    assert_int_equal(newest(0).depth, 3);
+    flush();
+    each_page_takes_one_block();
+}
+
+static void test_page_history__chains_end(void **state)
+{
+    (void)state;
+    for (unsigned i = 1; i <= PFS_DELTA_DEPTH_MAX + 1; i++) {
+        uncache();
+        change(0, 10);
+        assert_int_equal(newest(0).kind == PFS_KIND_DELTA, i <= PFS_DELTA_DEPTH_MAX);
+    }
+    for (unsigned i = 1; i <= 7; i++) { /* long deltas: sooner */
+        uncache();
+        change(1, 3000);
+        assert_int_equal(newest(1).kind == PFS_KIND_DELTA, i < 7);
+    }
+}
+
+/* The write doesn't look into layers, which may be far away. The merge finds the difference. */
+static void test_page_history__layers_are_left_to_merges(void **state)
+{
+    unsigned char first[PAGE];
+    pfs_lsn lsn = pfs_store_head(f.store);
+
+    (void)state;
+    memcpy(first, f.pages[3], PAGE);
+    for (unsigned i = 0; i < 4; i++) {
+        uint64_t before;
+
+        flush();
+        before = blocks_used();
+        change_all(100);
+        assert_int_equal(blocks_used(), before);
+        assert_int_equal(newest(3).kind, PFS_KIND_VALUE);
+        if (i % 2)
+            merge();
+    }
+    assert_in_range(stats().layer_raw_bytes, 0, PAGES * (PAGE + 4 * 400));
+    assert_int_equal(expect(3, lsn, first).kind, PFS_KIND_VALUE);
+    each_page_takes_one_block();
+
+    /* When the history goes, so does the base. */
+    assert_int_equal(
+        pfs_store_set_retain(f.store, &(struct pfs_retain){.horizon = pfs_store_head(f.store)}), 0);
+    merge();
+    assert_int_equal(newest(3).kind, PFS_KIND_VALUE);
+}
+
+/* A delta to a cached page may lie in a later layer than its base. None is added to that. */
+static void test_page_history__no_chain_is_continued_across_layers(void **state)
+{
+    (void)state;
+    change(0, 10);
+    flush();
+    change(0, 10);
+    assert_int_equal(newest(0).kind, PFS_KIND_DELTA);
+    uncache();
+    change(0, 10);
+    assert_int_equal(newest(0).kind, PFS_KIND_VALUE);
+}
+
+static void test_page_history__long_chains_are_cut_to_fit_a_block(void **state)
+{
+    (void)state;
+    for (unsigned i = 0; i < PFS_DELTA_DEPTH_SPARE; i++) {
+        flush();
+        change_all(4000);
+    }
+    merge();
+    assert_int_equal(newest(0).kind, PFS_KIND_DELTA);
+    each_page_takes_one_block();
+}
+
+/* The writer has the page in its cache, and doesn't learn that a merge has made a chain of it. */
+static void test_page_history__merges_leave_room_for_the_writer(void **state)
+{
+    (void)state;
+    for (unsigned i = 0; i < 2 * PFS_DELTA_DEPTH_MAX; i++) {
+        flush();
+        uncache();
+        change(0, 10);
+    }
+    merge();
+    assert_int_equal(newest(0).kind, PFS_KIND_DELTA);
+    for (unsigned i = 0; i < 2 * PFS_DELTA_DEPTH_MAX; i++) {
+        change(0, 10);
+        newest(0);
+    }
+    merge();
+    newest(0);
+}
+
+static void test_page_history__truncated_pages_and_holes_are_no_base(void **state)
+{
+    const int punch = FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE;
+
+    (void)state;
+    assert_int_equal(pfs_file_fallocate(f.c->tree, f.h, punch, 0, PAGE, false), 0);
+    calls_truncate(f.c, f.ino, 3 * PAGE - 1);
+    calls_truncate(f.c, f.ino, 4 * PAGE);
+    for (uint64_t block = 0; block < 4; block++) {
+        change(block, 10);
+        assert_int_equal(newest(block).kind, block == 1 ? PFS_KIND_DELTA : PFS_KIND_VALUE);
+    }
+}
+
+static void test_page_history__an_unreadable_base_fails_no_write(void **state)
+{
+    (void)state;
+    memio_fail_at(f.c->x->io, 1, PFS_EIO, false);
+    change(0, 10);
+    assert_true(memio_failed(f.c->x->io));
+    assert_int_equal(newest(0).kind, PFS_KIND_VALUE);
+}
+
+/* As Postgres does with a segment of WAL that it reuses. */
+static void test_page_history__overwriting_a_log_reads_little(void **state)
+{
+    (void)state;
+    scramble((unsigned char *)f.pages, sizeof(f.pages));
+    calls_write(f.c, f.h, f.pages, sizeof(f.pages), 0);
+    assert_int_equal(stats().delta_bases, 1);
+    memset(f.pages[0] + 200, 0, PAGE - 200);
+    calls_write(f.c, f.h, f.pages[0], PAGE, 0);
+    assert_int_equal(stats().delta_bases, 1);
+    assert_int_equal(newest(0).depth, 0);
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(test_page_history__##name, setup, teardown)
+    const struct CMUnitTest tests[] = {
+        TEST(the_journal_has_the_base),
+        TEST(chains_end),
+        TEST(layers_are_left_to_merges),
+        TEST(no_chain_is_continued_across_layers),
+        TEST(long_chains_are_cut_to_fit_a_block),
+        TEST(merges_leave_room_for_the_writer),
+        TEST(truncated_pages_and_holes_are_no_base),
+        TEST(an_unreadable_base_fails_no_write),
+        TEST(overwriting_a_log_reads_little),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
