@@ -68,31 +68,42 @@ make_cluster() {
 
 # ---- settings ------------------------------------------------------------------------------------
 
-# settings_of SYSTEM CLUSTER: what is safe there, and helps
+# settings_of SYSTEM CLUSTER: what is safe on a system other than pagefs, and helps
 settings_of() {
     case $1 in
-    *-defaults) return ;;
-    pagefs | nouring | served) echo full_page_writes=off wal_recycle=off wal_init_zero=off ;;
-    btrfs) echo wal_recycle=off wal_init_zero=off ;; # it never writes in place
-    *) echo min_wal_size=1GB ;;                      # so that no commit waits for a new file
+    btrfs) printf '%s\n' wal_recycle=off wal_init_zero=off ;; # it never writes in place
+    *) echo min_wal_size=1GB ;;                               # no commit waits for a new file
     esac
     echo effective_io_concurrency=32
-    ! is_pagefs "$1" || return 0
     ! pg_since 14 || echo recovery_init_sync_method=syncfs
     # Most of TPC-B's WAL is whole pages there.
     test "$2" = tpcb && pg_since 15 && grep -qa LZ4_compress "$PGBIN/postgres" &&
         echo wal_compression=lz4
 }
 
+# tune DIR: as a user of pagefs would. An older build in PAGEFS_BIN gets what its manual advised.
+tune() {
+    if pagefs pg tune --help >/dev/null 2>&1; then
+        quietly pagefs pg tune --apply -V "$1" -D "${1##*/}" --pg-bindir "$PGBIN" ||
+            die "$1 can't be tuned"
+    else
+        printf '%s=off\n' full_page_writes wal_recycle wal_init_zero >>"$1/postgresql.auto.conf"
+    fi
+}
+
 # copy_cluster NAME DIR: with the settings of $system
 copy_cluster() {
-    local settings
+    local settings=$2/postgresql.auto.conf
     make_cluster "$1"
-    read -ra settings <<<"$(settings_of "$system" "$1" | tr '\n' ' ') ${BENCH_SETTINGS-}"
-    remark "Settings on $system, cluster $1: ${settings[*]:-the defaults}"
     test "$system" != btrfs || btrfs -q subvolume create "$2" || die 'no subvolume'
     cp -aT --sparse=never "$progress/cluster.$1" "$2" || die "no copy in $2"
-    printf '%s\n' "unix_socket_directories = '$PGHOST'" "${settings[@]}" >>"$2/postgresql.conf"
+    echo "unix_socket_directories = '$PGHOST'" >>"$2/postgresql.conf"
+    if [[ $system != *-defaults ]]; then
+        if is_pagefs "$system"; then tune "$2"; else settings_of "$system" "$1" >>"$settings"; fi
+    fi
+    test -z "${BENCH_SETTINGS-}" || tr ' ' '\n' <<<"$BENCH_SETTINGS" >>"$settings"
+    remark "Postgres $PGMAJOR on $system, cluster $1, has" \
+        "$(sed "s/#.*//; s/[ ']//g" "$settings" | xargs | sed 's/^$/the defaults/')"
     sync -f "$2"
 }
 

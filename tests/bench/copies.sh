@@ -86,10 +86,10 @@ copy_port=$((port + 5))
 
 write_on_copy() { sql $copy_port 'INSERT INTO pgbench_history (tid) VALUES (0)'; }
 
-# first_write ROW: four clients have worked for $seconds since a checkpoint, and go on. The time is
-# from the wish for a copy with all their commits until its server has committed a row.
+# first_write ROW: four clients have worked for three times $seconds since a checkpoint, and go on.
+# The time is from the wish for a copy with all their commits until its server has committed a row.
 first_write() {
-    local clients start name=$1-$pass before
+    local clients start name=$1-$pass before seconds=$((3 * seconds))
     warm $port
     settle
     spawn "$PGBIN/pgbench" -p $port -n -c 4 -j 2 -T 600
@@ -123,5 +123,10 @@ case_first-write() {
     *) return ;;
     esac
     first_write first-write
+    if test "$system" = pagefs && pagefs pg keep-warm --help >/dev/null 2>&1; then
+        quietly pagefs -V "$whole" pg keep-warm main || die 'it is not kept warm'
+        first_write first-write-warm
+        quietly pagefs -V "$whole" pg keep-warm main --off || die 'it stays warm'
+    fi
     stop_server
 }

@@ -27,7 +27,7 @@ if test -n "${BENCH_FULL-}"; then
 else
     : "${BENCH_SECONDS:=3}" "${BENCH_SCALE:=20}" "${BENCH_FILES:=30000}"
     if test -z "${BENCH_ONLY-}"; then
-        BENCH_ONLY=tpcb-1,tpcb-8,select,snapshots,busy,latency,spill,temp,copy,index,dump,cold
+        BENCH_ONLY=tpcb-1,tpcb-8,snapshots,busy,latency,spill,temp,copy,index,dump,cold
         BENCH_ONLY+=,throttled,warm-restart,history,first-write
         : "${BENCH_MINUTES:=10}" "${BENCH_HANG:=120}"
     fi
