@@ -17,7 +17,11 @@ static void add_advice(struct cmd_table *t, const json_t *setting, const char *f
     const char *value = pfs_json_string(setting, field);
 
     if (pfs_json_bool(setting, "applied"))
-        cmd_table_text(t, pfs_path("now %s", value).s);
+        cmd_table_text(
+            t,
+            pfs_path(pfs_json_bool(setting, "needs_restart") ? "%s from the next start" : "now %s",
+                     value)
+                .s);
     else if (*value)
         cmd_table_text(t,
                        pfs_path("%sset %s", is_in(setting, "unsafe") ? "UNSAFE: " : "", value).s);
@@ -60,12 +64,12 @@ static void print(const struct pfs_pg_tune *t, bool is_copy)
         open |= *pfs_json_string(one, "advised") && !*pfs_json_string(one, "obstacle");
     }
     if (applied)
-        puts(t->server.pid ? "The server has reloaded its configuration."
+        puts(t->server.pid ? "ALTER SYSTEM has set that, and the server keeps running."
                            : "The server reads postgresql.auto.conf at its next start.");
     else if (is_copy && !t->server.pid)
         puts("This is for a start as the original. A copy is tuned by `pagefs pg start`.");
     else if (open)
-        puts("Nothing was changed. --apply follows the advice, and needs no restart.");
+        puts("Nothing was changed. --apply follows the advice, and stops no server.");
 }
 
 static int report(char **argv, const struct pfs_pg_place *p, const char *branch,

@@ -93,12 +93,14 @@ static int await_reload(struct pfs_pg_session *s, const char *name, const char *
 }
 
 /* Names and values are those of our table, so they need no quoting. */
-static int alter_system(struct pfs_pg_session *s, const char *name, const char *value)
+static int alter_system(struct pfs_pg_session *s, const char *name, const char *value,
+                        bool needs_restart)
 {
     int err = pfs_pg_sql(s, pfs_path("alter system set %s = '%s'", name, value).s, NULL, NULL, 0);
 
-    if (!err)
-        err = pfs_pg_sql(s, "select pg_reload_conf()", NULL, NULL, 0);
+    if (err || needs_restart)
+        return err;
+    err = pfs_pg_sql(s, "select pg_reload_conf()", NULL, NULL, 0);
     return err ? err : await_reload(s, name, value);
 }
 
@@ -116,7 +118,7 @@ int pfs_pg_tune_apply(struct pfs_pg_tune *t)
         if (!t->server.pid)
             err = pfs_pg_values_change(&t->cluster, name, NULL, value);
         else if (s || (err = pfs_pg_sql_open_local(&t->cluster, &t->server, &s)) == 0)
-            err = alter_system(s, name, value);
+            err = alter_system(s, name, value, pfs_json_bool(one, "needs_restart"));
         if (err)
             pfs_context(err, "setting %s to %s", name, value);
         pfs_json_set_bool(one, "applied", !err);

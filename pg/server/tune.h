@@ -17,7 +17,8 @@ int pfs_pg_tune_look(const struct pfs_pg_place *p, const json_t *status, const c
                      const struct pfs_pg_options *o, struct pfs_pg_tune *out) PFS_MUST_USE;
 
 /* Set what is advised and has no obstacle, and mark it as "applied". A running server has the
- * values when this returns. Errors: PFS_EIO the server refuses; those of writing. */
+ * values when this returns, except those that need a restart.
+ * Errors: PFS_EIO the server refuses; those of writing. */
 int pfs_pg_tune_apply(struct pfs_pg_tune *t) PFS_MUST_USE;
 
 /* How many settings are in this state, and haven't been applied. */

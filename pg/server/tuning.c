@@ -11,36 +11,41 @@ enum kind {
     SWITCH,   /* is better off */
     IMAGES,   /* the same, but only where page_images.h finds no need */
     AT_LEAST, /* a number, of which more is as good */
+    AT_START, /* a word, which a server reads only when it starts */
 };
+
+#define READS_AHEAD "cold bitmap scans read many pages at once"
 
 /* docs/guides/tuning.md and pagefs(7) list these, and tests/sh/pg_tune.t compares them. */
 static const struct row {
-    const char *name, *value;
+    const char *name, *value, *built_in;
     enum kind kind;
-    int since; /* the first major version for which it holds */
+    int since, until; /* first and last major version; 0: no limit */
     const char *why;
 } rows[] = {
-    {"full_page_writes", "off", IMAGES, 0,
+    {"full_page_writes", "off", "on", IMAGES, 0, 0,
      "no page is torn here, and nothing else replays its WAL"},
-    {"wal_recycle", "off", SWITCH, 12, "a reused WAL file is no faster here than a new one"},
-    {"wal_init_zero", "off", SWITCH, 12, "filling a WAL file with zeros reserves nothing here"},
-    {"effective_io_concurrency", "32", AT_LEAST, 13, "cold bitmap scans read many pages at once"},
+    {"wal_recycle", "off", "on", SWITCH, 12, 0, "a reused WAL file is no faster than a new one"},
+    {"wal_init_zero", "off", "on", SWITCH, 12, 0, "zeros in a new WAL file reserve nothing here"},
+    {"effective_io_concurrency", "32", "1", AT_LEAST, 13, 17, READS_AHEAD},
+    {"effective_io_concurrency", "32", "16", AT_LEAST, 18, 0, READS_AHEAD},
+    {"io_method", "sync", "worker", AT_START, 18, 0,
+     "the kernel reads more pages at once than a few I/O workers"},
 };
 #define ROWS (sizeof(rows) / sizeof(*rows))
 
-static const char *value_now(const struct row *r, const struct pfs_pg_cluster *c,
-                             const json_t *values)
+static bool holds_for(const struct row *r, const struct pfs_pg_cluster *c)
 {
-    return pfs_pg_value(values, r->name,
-                        r->kind != AT_LEAST      ? "on"
-                        : atoi(c->version) >= 18 ? "16"
-                                                 : "1");
+    const int version = atoi(c->version);
+
+    return version >= r->since && (!r->until || version <= r->until);
 }
 
 static bool is_good(const struct row *r, const char *value)
 {
-    return r->kind == AT_LEAST ? strtol(value, NULL, 0) >= atol(r->value)
-                               : pfs_pg_value_is_off(value);
+    return r->kind == AT_LEAST   ? strtol(value, NULL, 0) >= atol(r->value)
+           : r->kind == AT_START ? strcasecmp(value, r->value) == 0
+                                 : pfs_pg_value_is_off(value);
 }
 
 /* --- copies ----------------------------------------------------------------------------------- */
@@ -66,10 +71,10 @@ bool pfs_pg_tuning_has_added(const char *setting)
 
 static bool is_ours_to_set(const struct row *r, const struct pfs_pg_cluster *c, const json_t *given)
 {
-    return atoi(c->version) >= r->since && !pfs_pg_value(given, r->name, NULL);
+    return holds_for(r, c) && !pfs_pg_value(given, r->name, NULL);
 }
 
-/* Switches are added even if the files agree, since these may be the original's, and change. A
+/* Most are added even if the files agree, since these may be the original's, and change. A
  * configuration that can't be read is left to Postgres, which says what is wrong with it. */
 int pfs_pg_tuning_add(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c,
                       const struct pfs_pg_settings *given)
@@ -79,8 +84,8 @@ int pfs_pg_tuning_add(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c,
 
     (void)!pfs_pg_values_read(c, NULL, &values);
     for (const struct row *r = rows; r < rows + ROWS && !err; r++)
-        if (is_ours_to_set(r, c, line) &&
-            (r->kind == SWITCH || (r->kind == AT_LEAST && !is_good(r, value_now(r, c, values)))))
+        if (is_ours_to_set(r, c, line) && r->kind != IMAGES &&
+            !(r->kind == AT_LEAST && is_good(r, pfs_pg_value(values, r->name, r->built_in))))
             err = pfs_pg_settings_add(s, "%s", spelled(r, r->value).s);
     json_decref(values);
     json_decref(line);
@@ -151,11 +156,12 @@ json_t *pfs_pg_tuning_advise(const struct pfs_pg_cluster *c, const json_t *value
     json_t *list = json_array();
 
     for (const struct row *r = rows; r < rows + ROWS; r++) {
-        const char *value = value_now(r, c, values), *source = pfs_pg_value_source(values, r->name);
+        const char *value = pfs_pg_value(values, r->name, r->built_in);
+        const char *source = pfs_pg_value_source(values, r->name);
         json_t *one;
         bool unsafe;
 
-        if (atoi(c->version) < r->since)
+        if (!holds_for(r, c))
             continue;
         one = judge(r, value, source, need);
         pfs_json_set_text(one, "name", r->name);
@@ -165,6 +171,7 @@ json_t *pfs_pg_tuning_advise(const struct pfs_pg_cluster *c, const json_t *value
         if (unsafe || strcmp(pfs_json_string(one, "state"), "slow") == 0) {
             pfs_json_set_text(one, "advised", unsafe ? "on" : r->value);
             pfs_json_set_text(one, "obstacle", obstacle(c, values, source));
+            pfs_json_set_bool(one, "needs_restart", r->kind == AT_START);
         }
         json_array_append_new(list, one);
     }

@@ -28,7 +28,7 @@ status_like() { wait_for 120 status_ends && like "$out" "$@"; }
 
 # ---- a stopped original --------------------------------------------------------------------------
 
-status_like '4 settings would make it faster: pagefs pg tune main -D data -V' 'status points to it'
+status_like '[45] settings would make it faster: pagefs pg tune main -D data -V' 'status points to it'
 says 'wal_recycle +on +set off +a reused.*Nothing was changed' 'the advice' pagefs pg tune
 missing=
 while read -r setting; do
@@ -42,6 +42,7 @@ ok 'a branch of before' pagefs branch create dev
 says 'next start' 'it is applied' pagefs pg tune --apply
 crash_and_mount "$v" "$m" && start main || bail 'no server'
 is "$(has "$port")" "$tuned" '... and outlasts a crash of the mount'
+! pg_since 18 || is "$(sql "$port" 'show io_method')" sync '... like what needs a restart'
 wait_for 120 status_ends
 unlike "$out" 'pg tune' 'status is content'
 
@@ -65,7 +66,7 @@ quietly pagefs pg stop dev --mode immediate
 
 sql "$port" 'alter system reset all' && sql "$port" 'select pg_reload_conf()' >/dev/null
 sql "$port" "select pg_create_logical_replication_slot('rows', 'pgoutput')" >/dev/null
-says 'now off.*reloaded' 'a logical slot is no obstacle' pagefs pg tune --apply
+says 'now off.*keeps running' 'a logical slot is no obstacle' pagefs pg tune --apply
 is "$(has "$port")" "$tuned" '... and the server has the values at once'
 
 quietly pagefs pg replica main --port "$replica_port" &&
@@ -107,7 +108,8 @@ like "$(images)" '^slow' "Debian's layout"
 echo 'full_page_writes = on' >>"$etc/postgresql.conf"
 like "$(images)" "^kept: set by $etc/postgresql.conf:[0-9]+" '... with a choice of the user'
 
-umount_vol "$m" && quietly setpriv --bounding-set -sys_ptrace mount.pagefs "$v" "$m"
+mount_in=(setpriv --bounding-set -sys_ptrace)
+umount_vol "$m" && mount_vol "$v" "$m" || bail 'no mount'
 like "$(images)" "^kept: the mount may not read the server's memory" 'a mount without that right'
 
 done_testing

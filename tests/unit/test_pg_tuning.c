@@ -93,18 +93,19 @@ static struct pfs_path advice(const struct pfs_pg_cluster *c, const char *config
     return all;
 }
 
-#define REST "slow>off slow>off slow>32 "
+#define REST "slow>off slow>off slow>32 slow>sync "
 
 static void test_pg_tuning__what_a_user_has_set_stays_unless_it_is_unsafe(void **state)
 {
     static const char *const cases[][3] = {
         {"", NULL, "slow>off " REST},
         {"full_page_writes=on\nwal_recycle=N\nwal_init_zero=1\neffective_io_concurrency=2", NULL,
-         "kept good kept kept "},
+         "kept good kept kept slow>sync "},
         {"effective_io_concurrency = 0", NULL, "slow>off " REST},
-        {"", "effective_io_concurrency=0", "slow>off slow>off slow>off kept "},
-        {"effective_io_concurrency = 200", NULL, "slow>off slow>off slow>off good "},
-        {"allow_alter_system = off", NULL, "slow>off! slow>off! slow>off! slow>32! "},
+        {"", "effective_io_concurrency=0", "slow>off slow>off slow>off kept slow>sync "},
+        {"effective_io_concurrency = 200\nio_method = SYNC", NULL,
+         "slow>off slow>off slow>off good good "},
+        {"allow_alter_system = off", NULL, "slow>off! slow>off! slow>off! slow>32! slow>sync! "},
         {"archive_mode = always", NULL, "kept " REST},
         {"archive_mode = on", "archive-mode=off", "slow>off " REST},
         {"archive_mode = on\nfull_page_writes = false", NULL, "unsafe>on " REST},
@@ -135,7 +136,7 @@ static void test_pg_tuning__files_tell_of_standbys(void **state)
         {"pg_hba.conf", "include_dir more", "kept " REST},
         {"standby.signal", "", "kept " REST},
         {"postmaster.pid", "", "kept " REST},
-        {"patroni.dynamic.json", "{}", "kept slow>off! slow>off! slow>32! "},
+        {"patroni.dynamic.json", "{}", "kept slow>off! slow>off! slow>32! slow>sync! "},
         {"pg_replslot/s/state", "damaged", "kept " REST},
     };
     const struct pfs_pg_cluster *c = &((struct pg_cluster *)*state)->c;
@@ -182,8 +183,9 @@ static void test_pg_tuning__a_copy_gets_what_the_user_leaves_open(void **state)
     assert_int_equal(pfs_pg_settings_add(&given, "WAL-recycle=on"), 0);
     assert_int_equal(pfs_pg_tuning_add(&s, c, &given), 0);
     assert_int_equal(pfs_pg_tuning_add_images(&s, c, &given), 0); /* there is no mount to ask */
-    assert_int_equal(s.n, 1);
+    assert_int_equal(s.n, 2);
     assert_string_equal(s.all[0], "wal-init-zero=off");
+    assert_string_equal(s.all[1], "io-method=sync");
     assert_true(pfs_pg_tuning_has_added(s.all[0]));
     assert_false(pfs_pg_tuning_has_added("wal_init_zero=off"));
     pfs_pg_settings_release(&given);
