@@ -102,6 +102,28 @@ static void test_wal_journal__payloads_are_read_at_their_positions(void **state)
     wal_release(&w);
 }
 
+/* So the kernel needn't read the block from the disk. */
+static void test_wal_journal__the_first_write_to_a_block_fills_it(void **state)
+{
+    const pfs_lsn third = PFS_LSN_FIRST + 2 * 4096; /* where the third block begins */
+    struct wal w;
+    unsigned n;
+
+    (void)state;
+    wal_init(&w, 4 * 4096);
+    wal_add_len(&w, 1, 100);
+    *wal_byte(&w, third - 1) = *wal_byte(&w, third) = 0xff;
+    wal_add_len(&w, 2, 4096);
+    assert_int_equal(*wal_byte(&w, third - 1), 0);
+    assert_int_equal(*wal_byte(&w, third), 0xff);
+    *wal_byte(&w, third - 1) = 0xff;
+    wal_add_len(&w, 3, 100); /* later ones write only their own bytes */
+    assert_int_equal(*wal_byte(&w, third - 1), 0xff);
+    assert_int_equal(wal_verdict(&w, 0, &n), 0);
+    assert_int_equal(n, 3);
+    wal_release(&w);
+}
+
 static void test_wal_journal__readonly_takes_nothing(void **state)
 {
     struct wal w;
@@ -617,6 +639,7 @@ int main(void)
         cmocka_unit_test(test_wal_journal__rolls_with_any_rest),
         cmocka_unit_test(test_wal_journal__a_record_fills_a_segment_and_no_more),
         cmocka_unit_test(test_wal_journal__payloads_are_read_at_their_positions),
+        cmocka_unit_test(test_wal_journal__the_first_write_to_a_block_fills_it),
         cmocka_unit_test(test_wal_journal__readonly_takes_nothing),
         cmocka_unit_test(test_wal_journal__needs_its_segments),
         cmocka_unit_test(test_wal_journal__sync_is_asked_for_once),
