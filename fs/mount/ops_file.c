@@ -6,7 +6,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/blocking.h"
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "fs/mount/fuse_node.h"
@@ -22,10 +21,6 @@
 #define PFS_FOPEN_PARALLEL_DIRECT_WRITES (1u << 6)
 
 #define FMODE_EXEC 0x20 /* the kernel's own flag: the file is opened to be executed */
-
-/* Decompressing so much takes as long as a read from a disk. Meanwhile another thread answers
- * requests: the next part of the same read-ahead, or somebody's commit. */
-#define LONG_READ_BYTES (128 * 1024)
 
 /* Clear suid and sgid before the change that follows. Costs nothing for files that have neither. */
 static int kill_priv(struct pfs_tree *tree, uint64_t ino)
@@ -196,8 +191,6 @@ void pfs_op_read(fuse_req_t req, fuse_ino_t nodeid, size_t size, off_t off,
         return;
     if (size > PFS_IO_MAX)
         size = PFS_IO_MAX;
-    if (size >= LONG_READ_BYTES)
-        pfs_blocking();
     err = pfs_handle_is_lost(pfs_mount_of(req), open)
               ? PFS_ESTALE
               : pfs_file_read(open->tree, open->handle, buf, size, (uint64_t)off, &len);

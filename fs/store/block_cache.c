@@ -148,18 +148,24 @@ static struct pfs_block *oldest(struct pfs_block_cache *cache, struct shard *sha
     return hot != &shard->hot ? hot : NULL;
 }
 
+/* Remove a block that isn't pinned, remember that, and put it in front of a chain. */
+static struct pfs_block *evict_one(struct pfs_block_cache *cache, struct shard *shard,
+                                   const struct pfs_block *block, struct pfs_block *chain)
+{
+    const uint64_t hash = block_hash(block->owner, block->block_no);
+
+    *gone_slot(cache, shard, hash) = hash;
+    return take_out(shard, table_find(cache, shard, hash, block->owner, block->block_no), chain);
+}
+
 /* Remove the oldest blocks until the shard is within its limit. Returns them as a chain, which the
  * caller frees after releasing the lock. */
 static struct pfs_block *evict(struct pfs_block_cache *cache, struct shard *shard)
 {
     struct pfs_block *out = NULL, *block;
 
-    while (shard->bytes > cache->shard_max && (block = oldest(cache, shard)) != NULL) {
-        const uint64_t hash = block_hash(block->owner, block->block_no);
-
-        *gone_slot(cache, shard, hash) = hash;
-        out = take_out(shard, table_find(cache, shard, hash, block->owner, block->block_no), out);
-    }
+    while (shard->bytes > cache->shard_max && (block = oldest(cache, shard)) != NULL)
+        out = evict_one(cache, shard, block, out);
     return out;
 }
 
@@ -308,7 +314,7 @@ int pfs_block_cache_get(struct pfs_block_cache *cache, uint64_t owner, uint32_t 
     return 0;
 }
 
-void pfs_block_cache_put(struct pfs_block_cache *cache, struct pfs_block *block)
+static void unpin(struct pfs_block_cache *cache, struct pfs_block *block, bool spent)
 {
     struct shard *shard = shard_of(cache, block_hash(block->owner, block->block_no));
     struct pfs_block *old = NULL;
@@ -318,10 +324,20 @@ void pfs_block_cache_put(struct pfs_block_cache *cache, struct pfs_block *block)
     if (--block->pins == 0) {
         shard->pinned--;
         lru_insert(shard, block);
-        old = evict(cache, shard);
+        old = spent && !block->hot ? evict_one(cache, shard, block, NULL) : evict(cache, shard);
     }
     pthread_mutex_unlock(&shard->mu);
     free_chain(old);
+}
+
+void pfs_block_cache_put(struct pfs_block_cache *cache, struct pfs_block *block)
+{
+    unpin(cache, block, false);
+}
+
+void pfs_block_cache_put_spent(struct pfs_block_cache *cache, struct pfs_block *block)
+{
+    unpin(cache, block, true);
 }
 
 void pfs_block_cache_drop(struct pfs_block_cache *cache, uint64_t owner)

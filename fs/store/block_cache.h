@@ -48,6 +48,9 @@ uint64_t pfs_block_cache_owner(struct pfs_block_cache *cache);
 int pfs_block_cache_get(struct pfs_block_cache *cache, uint64_t owner, uint32_t block_no,
                         pfs_block_load *load, void *ctx, struct pfs_block **out) PFS_MUST_USE;
 void pfs_block_cache_put(struct pfs_block_cache *cache, struct pfs_block *block);
+/* Unpin a block that its reader has used up. It is freed at once, unless it is hot or others have
+ * it pinned, so the next block is decompressed into memory that the CPU still has in its cache. */
+void pfs_block_cache_put_spent(struct pfs_block_cache *cache, struct pfs_block *block);
 
 /* Remove all blocks of an owner; none may be pinned. */
 void pfs_block_cache_drop(struct pfs_block_cache *cache, uint64_t owner);

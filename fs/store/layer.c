@@ -132,11 +132,29 @@ void pfs_layer_cursor_init(struct pfs_layer_cursor *cur, struct pfs_layer *layer
     cur->layer = layer;
 }
 
+/* Whether the cursor's sweep has passed all of its block. One from an object is kept all the same,
+ * since it costs much more to get again. */
+static bool is_spent(const struct pfs_layer_cursor *cur)
+{
+    const struct pfs_block *block = cur->block;
+    struct pfs_version first, last;
+
+    if (!cur->sweep || cur->layer->away)
+        return false;
+    pfs_layer_entry_decode(block->data, &first);
+    /* The table of offsets ends before the count. */
+    pfs_layer_entry_decode(block->data + pfs_get32(block->data + block->len - 8), &last);
+    return pfs_key_cmp(&first.key, &cur->sweep->from) >= 0 &&
+           pfs_key_cmp(&last.key, &cur->sweep->at) <= 0;
+}
+
 static void leave_block(struct pfs_layer_cursor *cur)
 {
     if (cur->block && cur->uncached) {
         free(cur->block->data);
         free(cur->block);
+    } else if (cur->block && is_spent(cur)) {
+        pfs_block_cache_put_spent(cur->layer->cache, cur->block);
     } else if (cur->block) {
         pfs_block_cache_put(cur->layer->cache, cur->block);
     }

@@ -113,6 +113,12 @@ struct pfs_layer_ahead {
     uint64_t cap;
 };
 
+/* A long read that goes up through the keys: it began at `from`, and is reading `at`. A block that
+ * has no other keys than these is spent, and isn't kept in the cache. */
+struct pfs_sweep {
+    struct pfs_key from, at;
+};
+
 /* A position in a layer. A plain struct; it pins one block of the cache. */
 struct pfs_layer_cursor {
     struct pfs_layer *layer;
@@ -123,6 +129,7 @@ struct pfs_layer_cursor {
     /* Set by the owner before the first seek: blocks aren't cached, but are read ahead from an
      * object. */
     bool uncached;
+    const struct pfs_sweep *sweep; /* set likewise, and borrowed; or NULL */
     struct pfs_layer_ahead ahead;
     struct pfs_version at; /* at.data is borrowed until the cursor moves or is released */
 };

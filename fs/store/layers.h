@@ -25,6 +25,7 @@ struct pfs_layers_found {
     struct pfs_version at; /* data is borrowed until let_go */
     /* The data are the whole page, even if it is a delta: nothing below is needed. */
     bool whole;
+    const struct pfs_sweep *sweep; /* set by the caller of find; may be NULL */
     struct pfs_layer_cursor cursor;
     void *memory; /* memory that belongs to it */
 };

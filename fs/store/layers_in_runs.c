@@ -36,6 +36,7 @@ static int find(const struct pfs_layers *layers, const struct pfs_key *key, pfs_
             continue;
         ++*touched;
         pfs_layer_cursor_init(&f->cursor, layer);
+        f->cursor.sweep = f->sweep;
         err = settle(f, key, pfs_layer_cursor_seek(&f->cursor, key, lsn));
         if (err != PFS_ENOENT)
             return err;

@@ -191,6 +191,11 @@ struct pfs_page_version {
  * without reading data). Holes and zeros read as zeros. The tree applies truncations. */
 int pfs_store_read_page(struct pfs_store *store, uint64_t ino, uint64_t block, pfs_lsn lsn,
                         void *page, struct pfs_page_version *version_out) PFS_MUST_USE;
+/* The same, within a long read that began at the page `first` and goes upward. Blocks that it has
+ * used up take no room in the cache. */
+int pfs_store_sweep_page(struct pfs_store *store, uint64_t ino, uint64_t first, uint64_t block,
+                         pfs_lsn lsn, void *page,
+                         struct pfs_page_version *version_out) PFS_MUST_USE;
 
 /* For serving other machines: get the newest version of any key at lsn, including deletes. A page
  * delta is returned as the complete page. The version's data is appended to `data`, where out->data

@@ -171,6 +171,7 @@ struct pfs_walk {
     /* Go through all ancestors, and ignore copies of what they wrote (store_inherit.c), which lack
      * versions that only the ancestor keeps. */
     bool exact;
+    const struct pfs_sweep *sweep; /* the long read that this search is part of, or NULL */
 };
 
 /* Begin at this store. Takes only a reference on its source set. */

@@ -85,6 +85,7 @@ void pfs_walk_begin(struct pfs_walk *w, struct pfs_store *s, pfs_lsn lsn)
     w->store = s;
     w->touched = 0;
     w->exact = false;
+    w->sweep = NULL;
     w->lsn = pfs_store_clamp(s, lsn);
     w->sources = s->is_view ? NULL : pfs_store_sources(s);
 }
@@ -142,6 +143,7 @@ static int find_here(struct pfs_walk *w, const struct pfs_key *key, pfs_lsn lsn,
 static int find(struct pfs_walk *w, const struct pfs_key *key, pfs_lsn lsn, struct found *f)
 {
     memset(f, 0, sizeof(*f));
+    f->in_layers.sweep = w->sweep;
     w->lsn = pfs_min64(w->lsn, lsn);
     do {
         int err = find_here(w, key, w->lsn, f);
@@ -342,8 +344,8 @@ static int build_page(struct pfs_walk *walk, const struct pfs_key *key, struct f
     return err;
 }
 
-int pfs_store_read_page(struct pfs_store *s, uint64_t ino, uint64_t block, pfs_lsn lsn, void *page,
-                        struct pfs_page_version *version_out)
+static int read_page(struct pfs_store *s, const struct pfs_sweep *sweep, uint64_t ino,
+                     uint64_t block, pfs_lsn lsn, void *page, struct pfs_page_version *version_out)
 {
     struct pfs_key key = pfs_key(PFS_KEY_PAGE, ino, block);
     struct pfs_walk walk;
@@ -351,6 +353,7 @@ int pfs_store_read_page(struct pfs_store *s, uint64_t ino, uint64_t block, pfs_l
     int err;
 
     pfs_walk_begin(&walk, s, lsn);
+    walk.sweep = sweep;
     lsn = walk.lsn;
     err = find(&walk, &key, lsn, &f);
     if (err == PFS_ENOENT) {
@@ -370,6 +373,21 @@ int pfs_store_read_page(struct pfs_store *s, uint64_t ino, uint64_t block, pfs_l
         return pfs_context(err, "%s: inode %" PRIu64 " page %" PRIu64 " at LSN %s", walk.store->dir,
                            ino, block, pfs_lsn_print(lsn).s);
     return 0;
+}
+
+int pfs_store_read_page(struct pfs_store *s, uint64_t ino, uint64_t block, pfs_lsn lsn, void *page,
+                        struct pfs_page_version *version_out)
+{
+    return read_page(s, NULL, ino, block, lsn, page, version_out);
+}
+
+int pfs_store_sweep_page(struct pfs_store *s, uint64_t ino, uint64_t first, uint64_t block,
+                         pfs_lsn lsn, void *page, struct pfs_page_version *version_out)
+{
+    const struct pfs_sweep sweep = {.from = pfs_key(PFS_KEY_PAGE, ino, first),
+                                    .at = pfs_key(PFS_KEY_PAGE, ino, block)};
+
+    return read_page(s, &sweep, ino, block, lsn, page, version_out);
 }
 
 int pfs_store_newest(struct pfs_store *s, const struct pfs_key *key, pfs_lsn lsn,

@@ -27,23 +27,42 @@ void pfs_read_state_take(struct pfs_tree *tree, struct pfs_inode *inode,
     pthread_mutex_unlock(&inode->mu);
 }
 
+/* Zero what truncations hide of this version. Returns the offset in the page where that begins. */
+static uint32_t cut_off(const struct pfs_tree *tree, const struct pfs_read_state *state,
+                        uint64_t block, pfs_lsn version, unsigned char *page)
+{
+    const uint32_t page_size = tree->page_size;
+    const uint64_t start = block * page_size;
+    const uint64_t end = pfs_truncations_cut(state->truncations, state->n_truncations, version);
+    uint32_t cut;
+
+    if (version == 0 || end >= start + page_size)
+        return page_size;
+    cut = end <= start ? 0 : (uint32_t)(end - start);
+    if (page)
+        memset(page + cut, 0, page_size - cut);
+    return cut;
+}
+
 int pfs_pageio_read(struct pfs_tree *tree, const struct pfs_read_state *state, uint64_t block,
                     void *page, struct pfs_page_version *version_out, uint32_t *cut_out)
 {
-    uint32_t page_size = tree->page_size;
-    uint64_t start = block * page_size, cut;
     int err = pfs_store_read_page(tree->store, state->ino, block, state->lsn, page, version_out);
 
-    *cut_out = page_size;
-    if (err || version_out->lsn == 0)
-        return err;
-    cut = pfs_truncations_cut(state->truncations, state->n_truncations, version_out->lsn);
-    if (cut < start + page_size) {
-        *cut_out = cut <= start ? 0 : (uint32_t)(cut - start);
-        if (page)
-            memset((unsigned char *)page + *cut_out, 0, page_size - *cut_out);
-    }
-    return 0;
+    *cut_out = err ? tree->page_size : cut_off(tree, state, block, version_out->lsn, page);
+    return err;
+}
+
+int pfs_pageio_sweep(struct pfs_tree *tree, const struct pfs_read_state *state, uint64_t first,
+                     uint64_t block, void *page)
+{
+    struct pfs_page_version version;
+    int err =
+        pfs_store_sweep_page(tree->store, state->ino, first, block, state->lsn, page, &version);
+
+    if (!err)
+        (void)cut_off(tree, state, block, version.lsn, page);
+    return err;
 }
 
 struct pfs_entry pfs_pageio_entry(const struct pfs_tree *tree, uint64_t ino, uint64_t block,

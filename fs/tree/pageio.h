@@ -24,6 +24,9 @@ void pfs_read_state_take(struct pfs_tree *tree, struct pfs_inode *inode,
 int pfs_pageio_read(struct pfs_tree *tree, const struct pfs_read_state *state, uint64_t block,
                     void *page, struct pfs_page_version *version_out,
                     uint32_t *cut_out) PFS_MUST_USE;
+/* Read one page of a long read that began at the page `first`; see pfs_store_sweep_page(). */
+int pfs_pageio_sweep(struct pfs_tree *tree, const struct pfs_read_state *state, uint64_t first,
+                     uint64_t block, void *page) PFS_MUST_USE;
 
 /* Whether the page holds any data; written zeros count. */
 static inline bool pfs_pageio_present(const struct pfs_page_version *version, uint32_t cut)

@@ -3,9 +3,16 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/blocking.h"
 #include "base/bytes.h"
 #include "fs/tree/pageio.h"
 #include "fs/tree/stand_ins.h"
+
+/* Decompressing so much takes as long as a read from a disk. Meanwhile another thread should answer
+ * requests: the next part of the same read-ahead, or somebody's commit. */
+#define SLOW_BYTES (128 * 1024)
+/* A read this long is part of a scan, whose pages the kernel caches. */
+#define SWEEP_BYTES (512 * 1024)
 
 /* Whether a read must be repeated. Nothing pins the LSN of a read state: if the horizon has passed
  * it meanwhile, merges may have dropped versions that the read needed. */
@@ -39,13 +46,20 @@ static int read_part(struct pfs_tree *tree, const struct pfs_read_state *state, 
 static int read_state(struct pfs_tree *tree, const struct pfs_read_state *state, uint64_t off,
                       size_t len, unsigned char *buf)
 {
+    const bool sweeps = len >= SWEEP_BYTES;
+    const uint64_t first = off / tree->page_size;
     unsigned char *bounce = NULL;
     int err = 0;
 
+    if (len >= SLOW_BYTES)
+        pfs_blocking();
     while (len > 0 && !err) {
         size_t part = (size_t)pfs_min64(len, tree->page_size - off % tree->page_size);
 
-        err = read_part(tree, state, off, part, buf, &bounce);
+        if (sweeps && part == tree->page_size)
+            err = pfs_pageio_sweep(tree, state, first, off / tree->page_size, buf);
+        else
+            err = read_part(tree, state, off, part, buf, &bounce);
         off += part;
         buf += part;
         len -= part;

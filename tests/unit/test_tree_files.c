@@ -12,6 +12,7 @@
 
 #include <cmocka.h>
 
+#include "base/blocking.h"
 #include "fs/store/retain.h"
 #include "tests/lib/layer_model.h"
 #include "tests/lib/memio.h"
@@ -191,6 +192,50 @@ static void test_tree_files__many_cuts(void **state)
     file_seek(f);
     pfs_tree_release(f->c->tree, f->h);
     free(f);
+}
+
+static void note_blocking(void *flag)
+{
+    *(bool *)flag = true;
+}
+
+static void test_tree_files__a_long_read_yields_and_leaves_the_cache_alone(void **state)
+{
+    static unsigned char want[PFS_IO_MAX], got[PFS_IO_MAX];
+    const size_t cut = sizeof(want) - 5 * PAGE - 100;
+    struct calls *c = *state;
+    const uint64_t ino = calls_file(c, ROOT, "f");
+    struct pfs_handle *h = calls_open(c, ino);
+    struct pfs_store_stats before, after;
+    bool blocked = false;
+    size_t len;
+
+    for (size_t i = 0; i < sizeof(want); i++)
+        want[i] = (unsigned char)(1 + i % 251);
+    calls_write(c, h, want, sizeof(want), 0);
+    calls_truncate(c, ino, cut);
+    calls_truncate(c, ino, sizeof(want));
+    memset(want + cut, 0, sizeof(want) - cut);
+    assert_int_equal(pfs_store_flush(c->x->store), 0);
+
+    pfs_store_stats(c->x->store, &before);
+    pfs_blocking_expect(note_blocking, &blocked);
+    assert_int_equal(pfs_file_read(c->tree, h, got, sizeof(got), 100, &len), 0);
+    pfs_blocking_expect(NULL, NULL);
+    pfs_store_stats(c->x->store, &after);
+    assert_true(blocked);
+    assert_int_equal(len, sizeof(want) - 100);
+    assert_memory_equal(got, want + 100, len);
+    assert_in_range(after.cache_misses - before.cache_misses, 31, 33); /* each block once */
+    assert_in_range(after.cache_bytes - before.cache_bytes, 0, 3 * 5 * PAGE);
+
+    for (int round = 0; round < 2; round++) { /* what is read again and again is cached after all */
+        pfs_store_stats(c->x->store, &before);
+        assert_int_equal(pfs_file_read(c->tree, h, got, sizeof(got), 0, &len), 0);
+    }
+    pfs_store_stats(c->x->store, &after);
+    assert_in_range(after.cache_misses - before.cache_misses, 0, 8);
+    pfs_tree_release(c->tree, h);
 }
 
 static void test_tree_files__a_hole_costs_nothing(void **state)
@@ -424,6 +469,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_tree_files__random_calls_against_an_array),
         TEST(test_tree_files__many_cuts),
+        TEST(test_tree_files__a_long_read_yields_and_leaves_the_cache_alone),
         TEST(test_tree_files__a_hole_costs_nothing),
         TEST(test_tree_files__limits),
         TEST(test_tree_files__fallocate_keeps_or_grows),
