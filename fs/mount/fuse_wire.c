@@ -131,6 +131,11 @@ bool pfs_wire_has_passthrough(void)
     return negotiated & PFS_INIT_PASSTHROUGH;
 }
 
+uint32_t pfs_wire_kernel_minor(void)
+{
+    return offer.minor;
+}
+
 bool pfs_wire_has_uring(void)
 {
     return negotiated & PFS_INIT_URING;

@@ -61,6 +61,8 @@ void pfs_wire_take(char *request, size_t len, size_t size);
 /* Whether INIT has agreed on io_uring, and on passthrough. */
 bool pfs_wire_has_uring(void);
 bool pfs_wire_has_passthrough(void);
+/* The minor version of the protocol that the kernel has offered. Threads: those of requests. */
+uint32_t pfs_wire_kernel_minor(void);
 
 /* Call cb for each kind of request that has arrived, with the number of requests. */
 typedef void pfs_wire_count_cb(void *ctx, const char *name, uint64_t count);

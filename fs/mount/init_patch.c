@@ -31,6 +31,7 @@ bool pfs_init_read(const void *request, size_t len_bytes, struct pfs_init_offer 
     if (in.major != FUSE_KERNEL_VERSION || in.minor < 6)
         return false;
     offer->unique = header.unique;
+    offer->minor = in.minor;
     offer->flags = in.flags;
     if (in.flags & FUSE_INIT_EXT)
         offer->flags |= (uint64_t)in.flags2 << 32;

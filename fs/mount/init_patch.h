@@ -37,6 +37,7 @@
 struct pfs_init_offer {
     uint64_t unique; /* the ID of the request, which the answer repeats */
     uint64_t flags;  /* flags2 << 32 | flags */
+    uint32_t minor;  /* the kernel speaks version 7.minor of the protocol */
 };
 
 /* Read an INIT request, including its header. False if it is another request, or too short or too

@@ -1,20 +1,30 @@
 #include "fs/mount/known_size.h"
 
 #include "fs/mount/fuse_node.h"
+#include "fs/mount/fuse_wire.h"
+#include "fs/mount/handles.h"
 
-/* Whether the kernel asks for a file's capabilities before it writes. */
-static bool kernel_asks(const struct pfs_mount *m)
+/* The protocol of Linux 6.12. Before that, a write by passthrough left the kernel's size behind. */
+#define PASSTHROUGH_SETS_SIZE 41
+
+/* Whether a write has just ended at the file's end, and has left the kernel with the right size. */
+static bool has_grown(struct pfs_open_handle *open, const struct pfs_mount *m, uint64_t size_bytes)
 {
-    return !m->node->opt->no_xattr && m->node->opt->cache == PFS_CACHE_KERNEL;
+    _Atomic uint64_t *known = &open->known_size.bytes;
+
+    if (open->backing_id)
+        return atomic_exchange(known, size_bytes) < size_bytes &&
+               pfs_wire_kernel_minor() >= PASSTHROUGH_SETS_SIZE;
+    /* In direct mode the kernel never asks for capabilities. */
+    return atomic_exchange(known, 0) == size_bytes && size_bytes > 0 &&
+           m->node->opt->cache == PFS_CACHE_KERNEL;
 }
 
-void pfs_known_size_keep(struct pfs_known_size *known, const struct pfs_mount *m, uint64_t nodeid,
+void pfs_known_size_keep(struct pfs_open_handle *open, const struct pfs_mount *m,
                          uint64_t size_bytes)
 {
-    const uint64_t written = atomic_exchange_explicit(&known->bytes, 0, memory_order_relaxed);
-
     /* Without a range of pages, the notification takes no lock that a request may hold. */
-    if (written > 0 && written == size_bytes && kernel_asks(m) &&
-        !pfs_fuse_node_is_shared(m, (uint32_t)(nodeid >> PFS_INO_BITS)))
-        (void)fuse_lowlevel_notify_inval_inode(m->se, nodeid, -1, 0);
+    if (has_grown(open, m, size_bytes) && !m->node->opt->no_xattr &&
+        !pfs_fuse_node_is_shared(m, (uint32_t)(open->nodeid >> PFS_INO_BITS)))
+        (void)fuse_lowlevel_notify_inval_inode(m->se, open->nodeid, -1, 0);
 }

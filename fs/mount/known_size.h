@@ -9,13 +9,13 @@
  * for it. It then goes on with the size that it has, and keeps S_NOSEC. So the mount invalidates
  * them before it answers, which is a system call instead of a request. The rules:
  *
- * 1. Only if the kernel's size is right: a write that it was told had succeeded ends where the file
- *    ends, and no other machine can change the file.
+ * 1. Only if the kernel's size is right: a write that it has carried out itself, or was told had
+ *    succeeded, ends where the file ends, and no other machine can change the file.
  * 2. Only once for each such write, so a file that doesn't grow gets its attributes cached again.
  * 3. The answer itself is true, so nothing is wrong on a kernel that stores it anyway.
  *
- * No right depends on this: the kernel forgets S_NOSEC at chmod and setxattr, and a write removes
- * suid, sgid and capabilities in any case (fs/tree/write.c). Threads: any that answers requests. */
+ * Writes still remove suid, sgid and capabilities: the kernel forgets S_NOSEC when they are set.
+ * Threads: any that answers requests. */
 #ifndef PFS_MOUNT_KNOWN_SIZE_H
 #define PFS_MOUNT_KNOWN_SIZE_H
 
@@ -23,10 +23,13 @@
 #include <stdint.h>
 
 struct pfs_mount;
+struct pfs_open_handle;
 
 /* Of an open file. */
 struct pfs_known_size {
-    _Atomic uint64_t bytes; /* the furthest end of a write since the last GETATTR; 0: none */
+    /* The furthest end of a write since the last GETATTR; 0: none. With passthrough, whose writes
+     * the mount doesn't see: the size at the last GETATTR. */
+    _Atomic uint64_t bytes;
 };
 
 /* The kernel is about to be told that a write which ends at `end` has succeeded. */
@@ -37,7 +40,7 @@ static inline void pfs_known_size_written(struct pfs_known_size *known, uint64_t
 }
 
 /* Call this before answering a GETATTR for an open file that has size_bytes. Never blocks. */
-void pfs_known_size_keep(struct pfs_known_size *known, const struct pfs_mount *m, uint64_t nodeid,
+void pfs_known_size_keep(struct pfs_open_handle *open, const struct pfs_mount *m,
                          uint64_t size_bytes);
 
 #endif

@@ -75,7 +75,7 @@ void pfs_op_getattr(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi
         return;
     }
     if (open)
-        pfs_known_size_keep(&open->known_size, m, nodeid, attr.size);
+        pfs_known_size_keep(open, m, attr.size);
     pfs_attr_to_stat(m, node.branch, &attr, &st);
     reply_stat(req, &st, pfs_timespec_of_ns(attr.btime_ns),
                pfs_attr_timeout_s(m, node.branch, &attr));

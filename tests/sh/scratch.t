@@ -54,7 +54,14 @@ ok 'their space is free again' wait_for 60 has_none
 # ---- a new process -------------------------------------------------------------------------------
 
 open_session
+xattrs=$(of_status '.requests.getxattr // 0')
 answers 20000 "create temp table kept as $rows; select count(*) from kept" 'a temporary table'
+if printf '%s\n' 6.12 "$(uname -r)" | sort -CV; then
+    ok '... without a GETXATTR for each page' \
+        test $(($(of_status '.requests.getxattr // 0') - xattrs)) -lt 300
+else
+    skip 'no GETXATTR for each page' 'the kernel is too old'
+fi
 ask "select pg_relation_filepath('kept')" && file=$out
 ask "select sum(hashtext(t)) from plain" && sum=$out
 answers 1 "begin; declare c scroll cursor for select 1 from kept order by t; fetch c" 'a cursor'
