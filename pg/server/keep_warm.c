@@ -123,18 +123,19 @@ static bool server_outlasts(const struct job *j, int pidfd, unsigned wait_ms)
 }
 
 /* A session ends when a backend crashes, or a user ends it. The server logs why a new one fails.
- * Logging in reads files, so that isn't tried while the server is shutting down. */
+ * Logging in reads files, so that isn't tried while the server is shutting down. A server that
+ * no longer qualifies ends the keeper. */
 static void keep(const struct job *j, struct pfs_pg_keeper *k)
 {
     const int pidfd = (int)syscall(SYS_pidfd_open, j->server.pid, 0);
     unsigned retry_ms = 0;
+    int err = 0;
 
-    while (server_outlasts(j, pidfd, k->session ? k->wait_ms : retry_ms)) {
-        const int err = k->session ? pfs_pg_keeper_step(k)
-                        : pfs_pg_conninfo_is_ready(pfs_pg_conninfo_local(&j->server).s)
-                            ? begin_session(j, k)
-                            : PFS_EAGAIN;
-
+    while (err != PFS_EINVAL && server_outlasts(j, pidfd, k->session ? k->wait_ms : retry_ms)) {
+        if (k->session)
+            err = pfs_pg_keeper_step(k);
+        else if (pfs_pg_conninfo_is_ready(pfs_pg_conninfo_local(&j->server).s))
+            err = begin_session(j, k);
         if (err)
             pfs_pg_sql_close(&k->session);
         retry_ms = err ? (unsigned)pfs_min64(2 * retry_ms + RETRY_MIN_MS, RETRY_MAX_MS) : 0;

@@ -20,6 +20,7 @@ start() { # BRANCH PORT [OPTION…]
 is_warm() { pagefs pg list -j | jq -e ".servers[] | select(.branch == \"${1-main}\") | .warm"; }
 keeper() { cut -d' ' -f2 "$data/pagefs.warm.pid"; }
 answers() { test "$(sql "$port" "$1")" = "$2"; }
+alter() { sql "$port" "alter system $1" && quietly sql "$port" 'select pg_reload_conf()'; }
 slots='select count(*) from pg_replication_slots'
 fill() { sql "$port" "insert into t select generate_series(1, 20000)"; } # more than a segment
 is_recent="select pg_current_wal_lsn() - redo_lsn < 70000 from pg_control_checkpoint()"
@@ -35,6 +36,7 @@ says 'from its next' 'a server that is stopped' pagefs pg keep-warm main --wal 6
 start main "$port" || bail 'no server'
 ok '... is kept warm from its start' is_warm
 says 'ready, kept warm' '... which people are told' pagefs pg list
+says 'main is kept warm' '... also by status' pagefs status
 is "$(stat -c %U "/proc/$(keeper)")" postgres "the keeper has only the owner's rights"
 is "$(find "/proc/$(keeper)"/{fd/,cwd} -lname "$T/*")" '' '... and no file on the volume'
 
@@ -75,7 +77,7 @@ ok 'two commands at once' eval "wait ${both[0]} && wait ${both[1]}"
 like "$(<"$T/spawn.${both[0]}.log")" 'each 64' '... remember the limit'
 ok '... and leave one keeper' wait_for 60 answers "$slots" 1
 
-sql "$port" "alter system set max_wal_size = '2MB'" && sql "$port" 'select pg_reload_conf()' >"$T/.out"
+alter "set max_wal_size = '2MB'"
 backend=$(cut -d' ' -f3 "$data/pagefs.warm.pid")
 kill -KILL "$backend"
 is_back() { test "$(cut -d' ' -f3 "$data/pagefs.warm.pid")" != "$backend" && is_warm; }
@@ -84,6 +86,11 @@ outputs '... which has lost nothing' 40001 sql "$port" 'select count(*) from t'
 first=$(sql "$port" 'select min(restart_lsn) from pg_replication_slots')
 moves_on() { fill && answers "select restart_lsn > '$first' from pg_replication_slots" t; }
 ok 'its slot lets WAL go at max_wal_size' wait_for 60 moves_on
+
+quietly pagefs snapshot create now
+ok "it isn't in the way of a restore" pagefs branch restore main --to now --restart
+adopt "$(head -n1 "$data/postmaster.pid")"
+ok '... and the new state is kept warm' is_warm
 
 old=$(keeper)
 ok "it doesn't hold up a smart shutdown" timeout 120 pagefs pg stop main -m smart
@@ -105,6 +112,11 @@ not_ok '... lasts' is_warm
 ok 'wal_level=minimal' pagefs pg keep-warm main --wal 64K
 fill
 ok '... needs no slot' wait_for 60 answers "$is_recent" t
+old=$(keeper)
+alter 'set full_page_writes = on'
+ok 'full_page_writes ends the keeper' wait_for 60 has_ended
+alter 'reset full_page_writes'
+ok '... until they are off again' wait_for 60 pagefs pg keep-warm main
 quietly pagefs pg stop main -m immediate
 ok 'the volume can be unmounted at once' umount_vol "$T/m"
 done_testing

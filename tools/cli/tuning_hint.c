@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "base/human_text.h"
 #include "base/json.h"
+#include "pg/server/keep_warm.h"
 #include "pg/server/tune.h"
 
 #define PATIENCE_MS 2000
@@ -57,6 +58,8 @@ static int look_at(void *ctx, const char *relative)
     if (slow)
         printf("\npostgres   %u setting%s would make it faster: %s\n", slow, slow == 1 ? "" : "s",
                pfs_shown(command(l, relative).s));
+    if (pfs_pg_warm_backend(&t.cluster, &t.server))
+        printf("\npostgres   branch %s is kept warm\n", name);
     fflush(stdout);
     json_decref(t.settings);
     return 0;
