@@ -103,7 +103,7 @@ int pfs_journal_sync(struct pfs_journal *journal, pfs_lsn lsn) PFS_MUST_USE;
 void pfs_journal_fence(struct pfs_journal *journal, const char *why);
 
 /* Ask the kernel to start writing back what was appended since the last call, if that is a lot.
- * This keeps the next sync short. Threads: any; cheap. */
+ * This keeps the next sync short; with a replica there is none. Threads: any; cheap. */
 void pfs_journal_writeback(struct pfs_journal *journal);
 
 /* The LSN after the last record; the LSN below which everything is durable; whether the journal is

@@ -161,7 +161,7 @@ void pfs_journal_writeback(struct pfs_journal *j)
     pfs_lsn from = j->written_back, end = j->end;
     pfs_lsn start;
 
-    if (end - from < WRITEBACK_BYTES)
+    if (j->replica || end - from < WRITEBACK_BYTES)
         return;
     if (!atomic_compare_exchange_strong(&j->written_back, &from, end))
         return; /* another thread is doing it */

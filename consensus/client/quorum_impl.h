@@ -39,7 +39,7 @@
 #define PFS_QUORUM_LEASE_NS (3 * PFS_NS_PER_S / 1000)
 
 /* So much new journal is sent at once, even if nobody waits for it. */
-#define PFS_QUORUM_EAGER_BYTES (UINT64_C(256) << 10)
+#define PFS_QUORUM_EAGER_BYTES (UINT64_C(1) << 20)
 
 #define PFS_QUORUM_BUCKETS 256
 

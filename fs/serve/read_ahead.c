@@ -11,9 +11,9 @@
 #define BATCHES 32  /* batches to keep */
 #define FILES   256 /* files whose last read is remembered */
 #define MORE    4   /* times as many pages as last time */
-#define NEAR    128 /* pages between reads that belong together */
-#define AHEAD   2   /* batches requested before they are read */
-#define THREADS 2   /* that request them */
+#define NEAR    64  /* pages between reads that belong together */
+#define AHEAD   4   /* batches requested before they are read */
+#define THREADS 4   /* that request them */
 
 enum progress { WANTED, UNDER_WAY, ARRIVED, FAILED };
 
@@ -24,6 +24,7 @@ struct pfs_page_batch {
     uint64_t ino, first;
     uint32_t n;
     bool in_order; /* the file is being read in order */
+    uint64_t read; /* guarded by mu: a bit for each page that was read */
     struct pfs_page_memory memory;
     struct pfs_version pages[];
 };
@@ -39,7 +40,8 @@ struct last_read {
 struct pfs_read_ahead {
     const struct pfs_page_source *source;
     pthread_mutex_t mu;
-    pthread_cond_t changed;                  /* a batch is wanted, or has arrived or failed */
+    pthread_cond_t work;                     /* a batch is wanted */
+    pthread_cond_t changed;                  /* a batch has arrived or failed */
     struct pfs_page_batch *batches[BATCHES]; /* guarded by mu, like all below */
     unsigned oldest;
     struct last_read files[FILES];
@@ -56,6 +58,7 @@ struct pfs_read_ahead *pfs_read_ahead_create(const struct pfs_page_source *sourc
         return NULL;
     ra->source = source;
     pthread_mutex_init(&ra->mu, NULL);
+    pthread_cond_init(&ra->work, NULL);
     pthread_cond_init(&ra->changed, NULL);
     return ra;
 }
@@ -74,7 +77,7 @@ void pfs_read_ahead_destroy(struct pfs_read_ahead *ra)
         return;
     pthread_mutex_lock(&ra->mu);
     ra->stop = true;
-    pthread_cond_broadcast(&ra->changed);
+    pthread_cond_broadcast(&ra->work);
     pthread_mutex_unlock(&ra->mu);
     for (unsigned i = 0; i < ra->n_threads; i++)
         pthread_join(ra->threads[i], NULL);
@@ -82,6 +85,7 @@ void pfs_read_ahead_destroy(struct pfs_read_ahead *ra)
         if (ra->batches[i])
             pfs_page_batch_put(ra->batches[i]);
     pthread_mutex_destroy(&ra->mu);
+    pthread_cond_destroy(&ra->work);
     pthread_cond_destroy(&ra->changed);
     free(ra);
 }
@@ -120,7 +124,7 @@ static uint32_t wanted(struct pfs_read_ahead *ra, uint32_t branch, const struct 
     uint32_t n = 1;
 
     if (last->branch == branch && last->ino == key->a && key->b + NEAR > last->at &&
-        key->b < last->at + NEAR)
+        key->b < last->at + last->n + NEAR)
         n = (uint32_t)pfs_min64(last->n * MORE, ra->source->most);
     *last = (struct last_read){.branch = branch, .ino = key->a, .at = key->b, .n = n};
     return n;
@@ -203,7 +207,7 @@ static void *fetch_ahead(void *arg)
     while (!ra->stop) {
         b = next_wanted(ra);
         if (!b) {
-            pthread_cond_wait(&ra->changed, &ra->mu);
+            pthread_cond_wait(&ra->work, &ra->mu);
             continue;
         }
         b->progress = UNDER_WAY;
@@ -219,7 +223,22 @@ static void *fetch_ahead(void *arg)
 
 /* --- reading pages ---------------------------------------------------------------------------- */
 
-/* A page of this batch is being read: have the next ones fetched, unless the file ends here. The
+/* Drop the batches that a scan has used up and left behind, so that the next ones get their memory,
+ * which is still in the CPU's cache. The caller holds mu. */
+static void drop_passed(struct pfs_read_ahead *ra, const struct pfs_page_batch *now)
+{
+    for (unsigned i = 0; i < BATCHES; i++) {
+        struct pfs_page_batch *b = ra->batches[i];
+
+        if (serves(b, &now->query, now->ino) && b->read == pfs_low_bits(b->n) &&
+            b->first + b->n < now->first) {
+            pfs_page_batch_put(b);
+            ra->batches[i] = NULL;
+        }
+    }
+}
+
+/* The first page of this batch is being read: have the next ones fetched, unless the file ends here. The
  * caller holds mu. */
 static void go_on(struct pfs_read_ahead *ra, const struct pfs_page_query *q,
                   const struct pfs_page_batch *b)
@@ -228,6 +247,7 @@ static void go_on(struct pfs_read_ahead *ra, const struct pfs_page_query *q,
 
     if (!b->in_order || b->pages[b->n - 1].lsn == 0)
         return;
+    drop_passed(ra, b);
     while (ra->n_threads < THREADS &&
            pfs_thread_start(&ra->threads[ra->n_threads], "page-ahead", fetch_ahead, ra) == 0)
         ra->n_threads++;
@@ -239,7 +259,7 @@ static void go_on(struct pfs_read_ahead *ra, const struct pfs_page_query *q,
             if (!next)
                 return;
             keep(ra, next);
-            pthread_cond_broadcast(&ra->changed);
+            pthread_cond_signal(&ra->work);
         }
         key.b = next->first + next->n;
     }
@@ -285,8 +305,11 @@ int pfs_read_ahead_page(struct pfs_read_ahead *ra, const struct pfs_page_query *
         err = fetch(ra, b);
         pthread_mutex_lock(&ra->mu);
     }
-    if (b && !err)
-        go_on(ra, q, b);
+    if (b && !err) {
+        if (b->read == 0)
+            go_on(ra, q, b);
+        b->read |= UINT64_C(1) << (key->b - b->first);
+    }
     pthread_mutex_unlock(&ra->mu);
     if (!b)
         return pfs_fail(PFS_ENOMEM, "out of memory");

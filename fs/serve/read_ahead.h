@@ -1,7 +1,8 @@
 /* Read-ahead of pages from a pageserver. Whoever reads the pages of a file in order gets the
  * following ones in the same call, and more each time. From then on the next calls are already
  * under way while the pages of one are read. The kernel reads a file with several requests at once,
- * so the order needn't be exact. Pages are kept for a while, for any reader. Threads: any. */
+ * so the order needn't be exact. Pages are kept for a while, for any reader, unless a scan has
+ * passed them. Threads: any. */
 #ifndef PFS_SERVE_READ_AHEAD_H
 #define PFS_SERVE_READ_AHEAD_H
 

@@ -17,7 +17,8 @@ struct pfs_served {
     struct pfs_caller *caller;
     struct pfs_page_source source;
     struct pfs_read_ahead *pages;
-    _Atomic uint32_t eras[PFS_SERVED_ERAS]; /* of the pages of each inode; inodes share them */
+    /* A page's era is the sum of its inode's and its branch's. Several of them share a counter. */
+    _Atomic uint32_t inode_eras[PFS_SERVED_ERAS], branch_eras[PFS_SERVED_ERAS];
     struct pfs_state_lease lease;
 };
 /* Borrows the caller. */

@@ -1,19 +1,23 @@
 /* Any bytes as a pageserver's answers to a mount that reads a branch. Whatever the mount passes on
  * is what it has asked for: the right key, no later LSN, and a scan that moves forward.
  *
- *   byte 0  what is read: a value, its older versions, pages, a range of keys, or a record's end
+ *   byte 0  what is read: a value, its older versions, pages, a range of keys, or a record's end;
+ *           from WITH_DISK on, the mount has a disk cache with a copy of the first page
  *   then answers, each: length u16, and the answer (fs/serve/calls.h). The first is the state. */
 #include <assert.h>
 #include <pthread.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "base/bytes.h"
 #include "base/checksum.h"
+#include "base/path.h"
 #include "fs/serve/served_layers.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-#define LSN 1000 /* at which everything is read */
+#define LSN       1000 /* at which everything is read */
+#define WITH_DISK 200
 
 struct script {
     struct pfs_caller base;
@@ -109,8 +113,21 @@ static void read_branch(const struct pfs_layers *layers, unsigned what)
     }
 }
 
+static void use_disk(struct pfs_served *served, char *dir)
+{
+    static const unsigned char zeros[4096];
+    const struct pfs_disk_pages_config config = {
+        .dir = mkdtemp(dir), .bytes = 1 << 20, .page_size = sizeof(zeros)};
+    const struct pfs_key key = pfs_key(PFS_KEY_PAGE, 2, 0);
+
+    if (!config.dir || pfs_served_use_disk(served, &config))
+        abort();
+    served->base.copies->put(served->base.copies, 1, &key, 1, zeros);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
+    char dir[] = "/dev/shm/pagefs-fuzz.XXXXXX";
     struct script script = {.base.call = next_answer, .reader = pthread_self()};
     struct pfs_layers_state state;
     struct pfs_served served;
@@ -121,10 +138,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     script.end = data + size;
     if (pfs_served_init(&served, &script.base))
         abort();
+    if (data[0] >= WITH_DISK)
+        use_disk(&served, dir);
     if (served.base.state(&served.base, 1, PFS_LSN_MAX, true, &state) == 0) {
         read_branch(state.layers, data[0]);
         pfs_layers_put(state.layers);
     }
     pfs_served_release(&served);
+    if (data[0] >= WITH_DISK && (unlink(pfs_path("%s/objects", dir).s) || rmdir(dir)))
+        abort();
     return 0;
 }

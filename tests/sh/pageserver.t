@@ -99,7 +99,7 @@ for i in $(seq 20); do
     exec {fd}<>"/dev/tcp/${ps_address/://}" && silent+=("$fd")
     head -c 5000 /dev/urandom >"/dev/tcp/${ps_address/://}"
 done 2>"$T/.err"
-ok 'among garbage and silence a mount is served' elsewhere two branch=main
+ok 'among garbage and silence a mount is served' elsewhere two branch=main,nodiskcache
 is "$(sums "$T/two")" "$before" '... every byte'
 for fd in "${silent[@]}"; do exec {fd}>&-; done
 

@@ -18,7 +18,7 @@ for state in first second third; do
     lsn[$state]=$(pagefs status --json "$T/m" | jq -r '.branches[0].store.head')
 done
 umount_vol "$T/m" # a writer reads a state, too
-ok 'a reader of the past' elsewhere past "branch=main,lsn=${lsn[second]},cache=direct,block_cache=1"
+ok 'a reader of the past' elsewhere past "branch=main,lsn=${lsn[second]},cache=direct,nodiskcache"
 reads_on() { cmp "$T/second" "$T/past/file"; }
 
 # ---- bad clients ---------------------------------------------------------------------------------

@@ -20,7 +20,7 @@ wait_for 60 serves a 0 || bail "$(<"$T/a.log")"
 several_start b
 wait_for 60 stands_by b 0 || bail "$(<"$T/b.log")"
 mount_in=(nsenter --net="/run/netns/$nets-m")
-elsewhere m branch=main,memtable=2,flush_journal=16,block_cache=1,cache=direct || bail 'no mount'
+elsewhere m branch=main,memtable=2,flush_journal=16,nodiskcache,cache=direct || bail 'no mount'
 pg_init "$T/m" --data-checksums && pg_start "$T/m" "$port" shared_buffers=1MB && bank_make ||
     bail 'no server'
 # More than all caches hold, so that Postgres needs a pageserver all the time.

@@ -17,7 +17,7 @@ look() {
     local end=$((SECONDS + 120))
     local chosen='all(.away | not) and any(.calls > 0 and (.has_volume | not))'
     while ((SECONDS < end)); do
-        elsewhere "$1" "ro,block_cache=1,$2" || return
+        elsewhere "$1" "ro,nodiskcache,$2" || return
         cksum "$T/$1"/* >"$T/.sum" 2>&1
         test "$(json_of ".pageservers | $chosen" pagefs status "$T/$1")" = true && return
         umount_vol "$T/$1"

@@ -106,11 +106,11 @@ static void test_read_ahead__next_pages_are_under_way(void **state)
 
     for (uint64_t i = 0; i < 22; i++) /* 1, 4, 16, and the first of the rest of 32 */
         read_page(x, i);
-    /* Two threads make the last two calls, in any order. */
-    while ((x->requested < 3 * 32 || x->calls < 6) && pfs_mono_ns() < until_ns)
+    /* Threads make the last four calls, in any order. */
+    while ((x->requested < 5 * 32 || x->calls < 8) && pfs_mono_ns() < until_ns)
         sched_yield();
-    assert_int_equal(x->requested, 3 * 32);
-    assert_int_equal(x->calls, 6);
+    assert_int_equal(x->requested, 5 * 32);
+    assert_int_equal(x->calls, 8);
 }
 
 static void test_read_ahead__single_pages_stay_single(void **state)
