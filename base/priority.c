@@ -18,9 +18,10 @@
 #define LOOK_CALLS 8                  /* a thread looks at its waits after so many requests, */
 #define LOOK_NS    UINT64_C(20000000) /* but not more often than this */
 
-/* Pressure is so much waiting in all, and so much each time. Waking an idle CPU takes less. */
-#define PRESSED_NS      UINT64_C(10000000)
-#define PRESSED_EACH_NS UINT64_C(200000)
+/* Pressure is so much waiting in all, and so much each time. It takes less to wake an idle CPU, or
+ * to wait for a database's own processes, which soon sleep; to preempt those would slow it down. */
+#define PRESSED_NS      UINT64_C(30000000)
+#define PRESSED_EACH_NS UINT64_C(300000)
 
 #define SLICE_NS     100000 /* the shortest that the kernel accepts */
 #define YIELD_NS     20000

@@ -25,12 +25,12 @@ static void test_priority__pressure_is_many_long_waits(void **state)
 
     (void)state;
     assert_false(pfs_priority_shows_pressure(&since, (struct pfs_cpu_waits){4 * MS, 1}));
-    assert_true(pfs_priority_shows_pressure(&since, (struct pfs_cpu_waits){12 * MS, 9}));
-    assert_false(pfs_priority_shows_pressure(&since, (struct pfs_cpu_waits){13 * MS, 10}));
+    assert_true(pfs_priority_shows_pressure(&since, (struct pfs_cpu_waits){32 * MS, 9}));
+    assert_false(pfs_priority_shows_pressure(&since, (struct pfs_cpu_waits){33 * MS, 10}));
     /* Idle CPUs that take long to wake up. */
     assert_false(pfs_priority_shows_pressure(&since, (struct pfs_cpu_waits){1000 * MS, 10000}));
     /* That calm time doesn't hide what follows. */
-    assert_true(pfs_priority_shows_pressure(&since, (struct pfs_cpu_waits){1020 * MS, 10010}));
+    assert_true(pfs_priority_shows_pressure(&since, (struct pfs_cpu_waits){1040 * MS, 10010}));
 }
 
 static void test_priority__the_share_is_half_and_is_not_saved_up(void **state)
