@@ -11,6 +11,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "base/bytes.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/thread.h"
@@ -85,7 +86,7 @@ bool pfs_priority_charge(uint64_t *debt_ns, uint64_t used_ns, unsigned cpus)
 {
     const uint64_t share_ns = cpus * PFS_PRIORITY_PERIOD_NS / 2, owed_ns = *debt_ns + used_ns;
 
-    *debt_ns = owed_ns > share_ns ? owed_ns - share_ns : 0;
+    *debt_ns = owed_ns > share_ns ? pfs_min64(owed_ns - share_ns, share_ns) : 0;
     return *debt_ns == 0;
 }
 

@@ -13,7 +13,7 @@
  * whatever an urgent thread does, and whether or not the kernel throttles real-time threads.
  * 1. In the last PFS_PRIORITY_REST_NS of each period, no thread is real-time. Periods are counted
  *    by the machine's clock, so all processes rest together, however many there are.
- * 2. A thread that has used more than half of a CPU isn't real-time until its average is back at
+ * 2. A thread that has used more than half of a period isn't real-time until it has made up for
  *    that. The same goes for all urgent threads together, and half of the process's CPUs.
  * 3. Threads and processes that an urgent thread starts inherit nothing.
  *
@@ -70,7 +70,8 @@ struct pfs_cpu_waits {
 bool pfs_priority_shows_pressure(struct pfs_cpu_waits *since, struct pfs_cpu_waits now);
 
 /* Charge the CPU time used in a period against half of so many CPUs. Returns whether there is no
- * debt left. Time that wasn't used isn't saved up. */
+ * debt left. Time that wasn't used isn't saved up, and the debt is never more than one period
+ * at real time can cause. */
 bool pfs_priority_charge(uint64_t *debt_ns, uint64_t used_ns, unsigned cpus);
 
 #endif

@@ -44,6 +44,8 @@ static void test_priority__the_share_is_half_and_is_not_saved_up(void **state)
     assert_true(pfs_priority_charge(&debt_ns, half_ns, 1));
     assert_false(pfs_priority_charge(&debt_ns, 2 * half_ns, 1));
     assert_false(pfs_priority_charge(&debt_ns, half_ns, 1));
+    for (unsigned i = 0; i < 100; i++)
+        assert_false(pfs_priority_charge(&debt_ns, 2 * half_ns, 1));
     assert_true(pfs_priority_charge(&debt_ns, 0, 1));
     assert_true(pfs_priority_charge(&debt_ns, 4 * half_ns, 4));
     assert_false(pfs_priority_charge(&debt_ns, 4 * half_ns + 1, 4));
