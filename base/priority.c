@@ -361,7 +361,8 @@ void pfs_priority_stop(void)
 struct pfs_priority_stats pfs_priority_stats(void)
 {
     static const char *const names[] = {"off", "normal", "short-slice", "realtime"};
+    const enum pfs_priority level = atomic_load(&governor.level);
 
     return (struct pfs_priority_stats){
-        .level = names[governor.level], .raised = governor.periods, .limited = governor.limited};
+        .level = names[level], .raised = governor.periods, .limited = governor.limited};
 }

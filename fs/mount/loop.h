@@ -5,8 +5,8 @@
  * next request wake another thread. When requests arrive faster than one thread can answer them,
  * several threads read, at most one per CPU. A reader that finds no request polls for some
  * microseconds before it sleeps, and yields to any thread that needs the CPU: waking a thread on
- * another CPU takes longer than most requests. It stops polling while that rarely succeeds, and while the
- * CPUs are busy (base/priority.h). */
+ * another CPU takes longer than most requests. It stops polling while that rarely succeeds, and
+ * while the CPUs are busy (base/priority.h). */
 #ifndef PFS_MOUNT_LOOP_H
 #define PFS_MOUNT_LOOP_H
 

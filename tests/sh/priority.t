@@ -27,7 +27,7 @@ under_pressure() {
     wait_for 60 reaches "$1"
     code=$?
     end_process KILL "${loops[@]}"
-    return $code
+    return "$code"
 }
 
 # The names of the mount's real-time threads, which are none for a tenth of the time.

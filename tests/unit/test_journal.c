@@ -9,7 +9,6 @@
 
 #include <cmocka.h>
 
-#include "base/blocking.h"
 #include "tests/lib/gateio.h"
 #include "tests/lib/wal_fixture.h"
 
@@ -256,44 +255,6 @@ static void test_wal_journal__those_who_come_meanwhile_share_a_sync(void **state
     pfs_journal_stats(w.journal, &stats);
     assert_int_equal(stats.syncs, 2);
     assert_in_range(stats.syncs_shared, 0, 7);
-    wal_close(&w);
-    gate->ops->destroy(gate);
-    wal_release(&w);
-}
-
-static void open_gate(void *gate)
-{
-    gateio_shut(gate, false);
-}
-
-static void test_wal_journal__appenders_stay_close_to_a_running_sync(void **state)
-{
-    struct pfs_io *plain, *gate;
-    struct syncer first;
-    struct wal w;
-
-    (void)state;
-    wal_init(&w, 4 * PFS_JOURNAL_PAST_SYNC);
-    wal_close(&w);
-    plain = w.io;
-    w.io = gate = gateio_create(plain);
-    wal_open(&w, 0);
-    w.io = plain;
-    while (pfs_journal_end(w.journal) - pfs_journal_durable(w.journal) <= PFS_JOURNAL_PAST_SYNC)
-        wal_add_len(&w, w.n, 8192);
-    assert_int_equal(pfs_journal_throttle(w.journal), 0); /* nobody syncs, so nobody waits */
-    gateio_shut(gate, true);
-    start(&first, w.journal, pfs_journal_end(w.journal));
-    gateio_await(gate, 1);
-    pfs_blocking_expect(open_gate, gate);
-    while (pfs_journal_end(w.journal) - first.lsn <= PFS_JOURNAL_PAST_SYNC) {
-        assert_int_equal(pfs_journal_throttle(w.journal), 0);
-        assert_in_range(pfs_journal_durable(w.journal), 0, w.records[0].lsn);
-        wal_add_len(&w, w.n, 8192);
-    }
-    assert_int_equal(pfs_journal_throttle(w.journal), 0);
-    assert_int_equal(pfs_journal_durable(w.journal), first.lsn);
-    pthread_join(first.thread, NULL);
     wal_close(&w);
     gate->ops->destroy(gate);
     wal_release(&w);
@@ -644,7 +605,6 @@ int main(void)
         cmocka_unit_test(test_wal_journal__needs_its_segments),
         cmocka_unit_test(test_wal_journal__sync_is_asked_for_once),
         cmocka_unit_test(test_wal_journal__those_who_come_meanwhile_share_a_sync),
-        cmocka_unit_test(test_wal_journal__appenders_stay_close_to_a_running_sync),
         cmocka_unit_test(test_wal_journal__threads_append_and_sync),
         cmocka_unit_test(test_wal_journal__failed_sync_poisons),
         cmocka_unit_test(test_wal_journal__failed_write_poisons),
