@@ -211,7 +211,7 @@ int pfs_repack_add(struct pfs_repack *r, const struct pfs_version *v, bool keep)
     if (v->len > r->config.page_size)
         return pfs_fail(PFS_ECORRUPT, "a page version is longer than a page");
     if (whole && v->depth == 0 && r->n_given == 0 && r->n_kept == 0 && !r->first_done) {
-        /* The newest version has to stay whole, as in a bulk load: emit it unchanged. */
+        /* The newest version has to stay whole, like those of a bulk load: emit it unchanged. */
         r->first_done = keep;
         return keep ? r->config.emit(r->config.ctx, v) : 0;
     }

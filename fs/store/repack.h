@@ -1,12 +1,12 @@
 /* Decides in which form a merge stores the versions of a page. One in PFS_REPACK_CHAIN is whole,
- * and the others are deltas against the previous one. If the base of a delta is dropped, the page is
- * made whole.
+ * and the others are deltas against the previous one. If the base of a delta is dropped, the page
+ * is made whole.
  *
  * Two more rules limit the chain of the newest merged version. It has no more deltas than the
- * version's depth, which stays the same, because deltas in a newer run, or yet to be written, may be
- * based on it (delta.h). And it fits into one block of a layer, so that the head is read with one
- * request. Deltas based on a version in an older run aren't changed, unless one of them is dropped.
- * Private to fs/store. */
+ * version's depth, which stays the same, because deltas in a newer run, or yet to be written, may
+ * be based on it (delta.h). And it fits into one block of a layer, so that the head is read with
+ * one request. Deltas based on a version in an older run aren't changed, unless one of them is
+ * dropped. Private to fs/store. */
 #ifndef PFS_STORE_REPACK_H
 #define PFS_STORE_REPACK_H
 
