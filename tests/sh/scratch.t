@@ -2,11 +2,13 @@
 # Postgres's temporary files take no journal, survive the mount's process, and are bounded. Other
 # states have them empty, and Postgres cleans up there.
 . "$(dirname "$0")/lib.sh"
+. "$(dirname "$0")/quorum.sh"
+. "$(dirname "$0")/served.sh"
 need_mounts
 need_postgres
-need jq
+need jq pagefs-safekeeper pagefs-pageserver
 
-port=$(free_port) v=$T/v m=$T/m
+port=$(free_port) v=$T/embedded m=$T/m
 pg=$m/branches/main/pg space=$m/branches/main/space
 settings=(work_mem=64kB temp_buffers=800kB autovacuum=off fsync=off log_temp_files=0)
 rows="select md5(g::text) || repeat('x', 200) t from generate_series(1, 20000) g" # 5 MB
@@ -15,6 +17,8 @@ sorted="select count(*) from ($rows order by 1 offset 0) s"
 of_status() { json_of "$1" pagefs status "$m"; }
 journal() { of_status '.branches[] | select(.name == "main") | .store.head_bytes'; }
 has_none() { test "$(of_status .scratch.charged_bytes)" = 0 -a -z "$(ls "$v/scratch")"; }
+has_files() { (($(of_status .scratch.files) <= $1)); }
+lends_as_before() { (($(of_status .scratch.passthrough_files) <= lent)); }
 # ask SQL: in a session that stays; sets $out to one line.
 ask() { echo "$1;" >&"${session[1]}" && read -r -t 120 out <&"${session[0]}"; }
 answers() { out= && ask "$2" && is "$out" "$1" "$3"; } # WANTED SQL NAME
@@ -85,6 +89,21 @@ fails 1 'not permitted' 'a temporary file keeps its name' mv "$pg/$file" "$pg/sa
 sql "$port" checkpoint && quietly pagefs branch create -V "$v" copy || bail 'no branch'
 is "$(stat -c %s "$m/branches/copy/pg/$file")" 0 'a branch has the file empty'
 
+# Only a program of this name gets passthrough, so these take turns with and without it.
+cp "$(command -v dd)" "$T/postgres"
+turns=$pg/base/pgsql_tmp/pgsql_tmp0.0 read= lent=$(of_status .scratch.passthrough_files)
+for word in one two six; do
+    printf %s $word | "$T/postgres" of="$turns" conv=notrunc status=none
+    wait_for 60 lends_as_before && read+=$(<"$turns")
+done
+is "$read" onetwosix 'the kernel caches nothing that passthrough has changed'
+
+other=$m/branches/copy/pg
+touch "$other/postmaster.pid" && echo data >"$other/base/1/t1_2" && rm "$other/postmaster.pid"
+before=$(of_status .scratch.files)
+ok 'a branch with a temporary file is deleted' pagefs branch delete -V "$v" copy
+ok '... and the file with it' wait_for 60 has_files $((before - 1))
+
 kill -STOP "$supervisor"
 server=$(head -n1 "$pg/postmaster.pid")
 end_process KILL "$(of_status .pid)" "$supervisor"
@@ -113,4 +132,25 @@ mount_vol "$v" "$m" -o noscratch && : >"$pg/postmaster.pid" || bail 'no mount'
 echo data >"$pg/base/1/t1_2"
 crash_and_mount "$v" "$m"
 is "$(<"$pg/base/1/t1_2")" data 'with noscratch, they are ordinary files'
+umount_vol "$m"
+
+# ---- a served volume -----------------------------------------------------------------------------
+
+v=$T/volume
+served_up && mkdir "$T/heir" &&
+    mount.pagefs "pagefs://$ps_address" "$m" \
+        -o "supervise,$certificate,local=$T/served,log=$T/served.log" || bail 'no served mount'
+adopt "$(of_status .supervisor.pid)"
+pg=$m/branches/main
+mkdir -p "$pg"/{base/1,global} && touch "$pg"/{postmaster.pid,global/pg_control}
+echo data >"$pg/base/1/t1_2" && sync "$pg/base/1/t1_2"
+ok 'served: a restart' pagefs restart "$m"
+is "$(<"$pg/base/1/t1_2")" data '... keeps a file that nobody has open'
+echo more >>"$pg/base/1/t1_2" && mkdir "$pg/acquired"
+ok 'another machine takes over' mount.pagefs "pagefs://$ps_address" "$T/heir" \
+    -o "branch=main,takeover,$certificate,local=$T/other,log=$T/other.log"
+is "$(stat -c %s "$T/heir/base/1/t1_2")" 0 '... and has the file empty'
+ok '... and the first one removes it' wait_for 60 has_files 0
+pagefs umount "$T/heir"
+pagefs umount "$m" 2>/dev/null
 done_testing
