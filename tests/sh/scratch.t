@@ -91,7 +91,7 @@ is "$(stat -c %s "$m/branches/copy/pg/$file")" 0 'a branch has the file empty'
 
 # Only a program of this name gets passthrough, so these take turns with and without it.
 cp "$(command -v dd)" "$T/postgres"
-turns=$pg/base/pgsql_tmp/pgsql_tmp0.0 read= lent=$(of_status .scratch.passthrough_files)
+turns=$pg/base/pgsql_tmp/pgsql_tmp0.0 read='' lent=$(of_status .scratch.passthrough_files)
 for word in one two six; do
     printf %s $word | "$T/postgres" of="$turns" conv=notrunc status=none
     wait_for 60 lends_as_before && read+=$(<"$turns")
