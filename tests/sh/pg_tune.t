@@ -28,7 +28,8 @@ status_like() { wait_for 120 status_ends && like "$out" "$@"; }
 
 # ---- a stopped original --------------------------------------------------------------------------
 
-status_like '[45] settings would make it faster: pagefs pg tune main -D data -V' 'status points to it'
+status_like '[45] settings would make it faster: pagefs pg tune main -D data -V' \
+    'status points to it'
 says 'wal_recycle +on +set off +a reused.*Nothing was changed' 'the advice' pagefs pg tune
 missing=
 while read -r setting; do

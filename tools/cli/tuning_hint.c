@@ -28,7 +28,8 @@ static struct pfs_path command(const struct look *l, const char *relative)
 {
     return pfs_path("pagefs pg tune %s%s%s -V %s",
                     pfs_shell_word(pfs_json_string(l->branch, "name")).s, *relative ? " -D " : "",
-                    *relative ? pfs_shell_word(relative).s : "", pfs_shell_word(l->place.volume).s);
+                    *relative ? pfs_shell_word(relative).s : "",
+                    pfs_shell_word(pfs_json_string(l->status, "mountpoint")).s);
 }
 
 /* A cluster that this user can't look at is left out. */
