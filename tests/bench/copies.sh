@@ -87,7 +87,7 @@ copy_port=$((port + 5))
 write_on_copy() { sql $copy_port 'INSERT INTO pgbench_history (tid) VALUES (0)'; }
 
 # first_write ROW: four clients have worked for three times $seconds since a checkpoint, and go on.
-# The time is from the wish for a copy with all their commits until its server has committed a row.
+# The time is from the wish for a copy with all their commits until its server commits a row.
 first_write() {
     local clients start name=$1-$pass before seconds=$((3 * seconds))
     warm $port

@@ -186,7 +186,7 @@ for ((pass = 1; pass <= rounds; pass++)); do
         if test $pass != 1; then
             [[ $once != *" $name "* ]] || continue
             # The margin is for this case, and for cleaning up.
-            if test -n "${BENCH_MINUTES-}" && (($(elapsed) > BENCH_MINUTES * 60 - 25)); then
+            if test -n "${BENCH_MINUTES-}" && (($(elapsed) > BENCH_MINUTES * 60 - 40)); then
                 remark "Time was up after $BENCH_MINUTES minutes: some cases have fewer rounds."
                 break 2
             fi
