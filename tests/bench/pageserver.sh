@@ -9,7 +9,8 @@ pageserver_alone=(pageserver-reads pageserver-memory pageserver-tpcb pageserver-
 pageserver_delay=${BENCH_PAGESERVER_DELAY:-150} # µs in each direction
 pageserver_mib=${BENCH_PAGESERVER_MIB:-512}     # sixteen times the block cache
 pageserver_ports=$(free_ports 40)
-served_options=$mount_options,cache_dir=$T/served.cache${BENCH_SERVED_OPTIONS:+,$BENCH_SERVED_OPTIONS}
+served_options=$mount_options,cache_dir=$T/served.cache
+served_options+=${BENCH_SERVED_OPTIONS:+,$BENCH_SERVED_OPTIONS}
 
 # far PORT: where it is reached through the network
 far() { echo $(($1 + 20)); }
