@@ -17,7 +17,7 @@ start() { # BRANCH PORT [OPTION…]
     quietly pagefs pg start "$1" -p "${@:2}" &&
         adopt "$(head -n1 "$T/m/branches/$1/data/postmaster.pid")"
 }
-is_warm() { pagefs pg list -j | jq -e ".servers[] | select(.branch == \"${1-main}\") | .warm"; }
+is_warm() { pagefs pg list -j | jq -e ".servers[] | select(.branch == \"$1\") | .warm"; }
 keeper() { cut -d' ' -f2 "$data/pagefs.warm.pid"; }
 answers() { test "$(sql "$port" "$1")" = "$2"; }
 alter() { sql "$port" "alter system $1" && quietly sql "$port" 'select pg_reload_conf()'; }
@@ -34,7 +34,7 @@ ok '... which leaves no slot' wait_for 60 answers "$slots" 0
 quietly pagefs pg stop main
 says 'from its next' 'a server that is stopped' pagefs pg keep-warm main --wal 64K
 start main "$port" || bail 'no server'
-ok '... is kept warm from its start' is_warm
+ok '... is kept warm from its start' is_warm main
 says 'ready, kept warm' '... which people are told' pagefs pg list
 says 'main is kept warm' '... also by status' pagefs status
 is "$(stat -c %U "/proc/$(keeper)")" postgres "the keeper has only the owner's rights"
@@ -60,7 +60,7 @@ is "$(grep -o ' -C .*' "$T/bin/starts")" '' '... and its start asks Postgres for
 not_ok "... nor is it kept warm itself" is_warm dev
 outputs '... nor has it the slot' 0 sql "$copy" "$slots"
 ok "turning it off there" pagefs pg keep-warm dev --off
-ok "... leaves the parent's keeper alone" is_warm
+ok "... leaves the parent's keeper alone" is_warm main
 quietly pagefs pg stop dev -m immediate
 
 # ---- the keeper's life ---------------------------------------------------------------------------
@@ -68,7 +68,7 @@ quietly pagefs pg stop dev -m immediate
 old=$(keeper)
 kill -KILL "$old"
 ok 'a keeper that is killed leaves no slot' wait_for 60 answers "$slots" 0
-not_ok '... and is missed' is_warm
+not_ok '... and is missed' is_warm main
 for _ in 1 2; do
     spawn pagefs pg keep-warm main
     both+=("$!")
@@ -80,7 +80,7 @@ ok '... and leave one keeper' wait_for 60 answers "$slots" 1
 alter "set max_wal_size = '2MB'"
 backend=$(cut -d' ' -f3 "$data/pagefs.warm.pid")
 kill -KILL "$backend"
-is_back() { test "$(cut -d' ' -f3 "$data/pagefs.warm.pid")" != "$backend" && is_warm; }
+is_back() { test "$(cut -d' ' -f3 "$data/pagefs.warm.pid")" != "$backend" && is_warm main; }
 ok 'it logs in again after a crash of the server' wait_for 120 is_back
 outputs '... which has lost nothing' 40001 sql "$port" 'select count(*) from t'
 first=$(sql "$port" 'select min(restart_lsn) from pg_replication_slots')
@@ -90,7 +90,7 @@ ok 'its slot lets WAL go at max_wal_size' wait_for 60 moves_on
 quietly pagefs snapshot create now
 ok "it isn't in the way of a restore" pagefs branch restore main --to now --restart
 adopt "$(head -n1 "$data/postmaster.pid")"
-ok '... and the new state is kept warm' is_warm
+ok '... and the new state is kept warm' is_warm main
 
 old=$(keeper)
 ok "it doesn't hold up a smart shutdown" timeout 120 pagefs pg stop main -m smart
@@ -108,7 +108,7 @@ end_process TERM "$id"
 
 ok '--off' pagefs pg keep-warm main --off
 start main "$port" --set wal_level=minimal --set max_wal_senders=0 || bail 'no server'
-not_ok '... lasts' is_warm
+not_ok '... lasts' is_warm main
 ok 'wal_level=minimal' pagefs pg keep-warm main --wal 64K
 fill
 ok '... needs no slot' wait_for 60 answers "$is_recent" t
