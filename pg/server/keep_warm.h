@@ -18,8 +18,8 @@
 #define PFS_PG_WARM_BYTES (UINT64_C(256) << 10) /* the default limit */
 #define PFS_PG_WARM_SLOT  "pagefs_keep_warm_"   /* and a number. It serves no standby */
 
-/* Keep the cluster's server warm, now if it runs, and after each pfs_pg_warm_resume(). A keeper that
- * runs is replaced. Returns when the server is warm.
+/* Keep the cluster's server warm, now if it runs, and after each pfs_pg_warm_resume(). A keeper
+ * that runs is replaced. Returns when the server is warm.
  * *limit_bytes: of WAL between two checkpoints; 0 is replaced by the last one given, or the
  * default. *server: the one that runs, or zeros.
  * Errors:  those of pfs_pg_keeper_open() and _step(), and of files.
