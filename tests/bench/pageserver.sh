@@ -64,8 +64,7 @@ pageserver_start() {
 pageserver_mount() {
     mkdir -p "$T/served"
     mount.pagefs "pagefs://${1:-127.0.0.1:$(far $((pageserver_ports + 5)))}" "$T/served" \
-        -o "branch=main,$served_options,local=$T/served.local,log=$T/served.log" \
-        -o "cache_dir=$T/served.cache" </dev/null ||
+        -o "branch=main,$served_options,local=$T/served.local,log=$T/served.log" </dev/null ||
         die "no mount: $(tail -n2 "$T/served.log")"
     adopt "$(sed -n 's/^pid=//p' "$T"/served.local.ro-*/lock)"
 }

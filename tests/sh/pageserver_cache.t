@@ -58,10 +58,10 @@ here takeover
 ok 'after kill -9 reads are right' same
 ok '... and at most the last writes are fetched' test "$(cache misses)" -le 2
 
-pagefs snapshot create -V "$T/m" then >"$T/.out" && cp "$T/copy" "$T/then"
+pagefs snapshot create -V "$T/m" past >"$T/.out" && cp "$T/copy" "$T/past"
 change m 5 6
 again
-ok 'the past is not read from newer copies' cmp "$T/then" "$T/m/.pagefs/snapshots/then/file"
+ok 'the past is not read from newer copies' cmp "$T/past" "$T/m/.pagefs/snapshots/past/file"
 again
 ok '... nor the present from older ones' same
 

@@ -181,46 +181,41 @@ static void test_quorum__writes_and_is_taken_over(void **state)
     qmachine_down(&b);
 }
 
-static bool all_is_committed(void *ctx)
+static bool all_is_committed(void *journal)
 {
-    const struct qmachine *m = ctx;
-
-    return pfs_journal_durable(m->journal) == pfs_journal_end(m->journal);
+    return pfs_journal_durable(journal) == pfs_journal_end(journal);
 }
 
 /* What was sent to the first safekeeper besides journal. */
 static int64_t overhead_bytes(struct qmachine *m)
 {
-    json_t *status = pfs_quorum_status(m->quorum);
-    const uint64_t sent =
-        pfs_json_uint(json_array_get(json_object_get(status, "safekeepers"), 0), "sent_bytes");
+    json_t *status = pfs_quorum_status(m->quorum), *all = json_object_get(status, "safekeepers");
+    const uint64_t sent = pfs_json_uint(json_array_get(all, 0), "sent_bytes");
 
     json_decref(status);
     return (int64_t)sent - (int64_t)pfs_journal_end(m->journal);
 }
 
-/* In 10 ms there are two messages at most: journal, and the news of its commit. */
+/* 10 ms have two messages at most, with under 200 bytes of overhead: journal, and its commit. */
 static void test_quorum__journal_that_nobody_waits_for_is_collected(void **state)
 {
-    const int64_t message_bytes = 200;
     struct qmachine a;
-    uint64_t began_ms;
-    int64_t bytes;
+    int64_t began_ms, bytes;
 
     (void)state;
     start(&a, "a");
     acquire(&a);
     qmachine_write(&a, 100);
     qmachine_until(none_lags, &a, "all have the first record");
-    began_ms = pfs_mono_ms();
+    began_ms = (int64_t)pfs_mono_ms();
     bytes = overhead_bytes(&a);
     for (unsigned i = 0; i < 500; i++) {
         assert_int_equal(qmachine_append(&a, 100), 0);
         nanosleep(&(struct timespec){.tv_nsec = 100000}, NULL);
     }
     bytes = overhead_bytes(&a) - bytes;
-    assert_true(bytes <= message_bytes * (10 + (int64_t)(pfs_mono_ms() - began_ms) / 4));
-    qmachine_until(all_is_committed, &a, "it goes out without a sync");
+    assert_true(bytes <= 200 * (10 + ((int64_t)pfs_mono_ms() - began_ms) / 4));
+    qmachine_until(all_is_committed, a.journal, "it goes out without a sync");
     qmachine_down(&a);
 }
 
