@@ -1,5 +1,6 @@
 #include "base/priority.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
 #include <sched.h>
@@ -13,6 +14,7 @@
 
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "base/cpu_limit.h"
 #include "base/log.h"
 #include "base/thread.h"
 
@@ -20,13 +22,19 @@
 #define LOOK_NS    UINT64_C(20000000) /* but not more often than this */
 
 /* Pressure is so much waiting in all, and so much each time. It takes less to wake an idle CPU, or
- * to wait for a database's own processes, which soon sleep; to preempt those would slow it down. */
+ * to wait for a database's own processes, which soon sleep; to preempt those would slow it down.
+ * It is also a part of all time, so the heartbeats of an idle daemon never add up to it. */
 #define PRESSED_NS      UINT64_C(30000000)
 #define PRESSED_EACH_NS UINT64_C(300000)
+#define PRESSED_PART    32
 
-#define SLICE_NS     100000 /* the shortest that the kernel accepts */
-#define YIELD_NS     20000
-#define IDLE_PERIODS 5 /* without any work, after which the pressure doesn't matter any more */
+#define SLICE_NS       100000 /* the shortest that the kernel accepts */
+#define YIELD_NS       20000
+#define IDLE_PERIODS   5 /* without any work, after which the pressure doesn't matter any more */
+#define SECOND_PERIODS (PFS_NS_PER_S / PFS_PRIORITY_PERIOD_NS)
+#define WATCHDOG_NS    (2 * PFS_PRIORITY_PERIOD_NS)
+
+#define IOPRIO_ORDINARY (2 << 13 | 4) /* best effort, as for a nice value of 0 */
 
 enum { URGENT_RANK = 1, GOVERNOR_RANK = 2 }; /* the two lowest priorities of SCHED_FIFO */
 
@@ -42,11 +50,14 @@ struct attributes {
 
 /* An urgent thread. It leaves the list before it ends, so a listed id is never another's. */
 struct urgent {
-    struct urgent *next, **prev; /* guarded by mu, like the next five */
+    struct urgent *next, **prev; /* guarded by mu, like the next eight */
     pid_t id;
     clockid_t clock;
     enum pfs_priority level;
     uint64_t cpu_ns, debt_ns;
+    uint64_t idle;    /* periods since it last ran */
+    timer_t watchdog; /* counts its CPU time while it is real-time */
+    bool has_watchdog;
 
     bool joined; /* its own, like the rest */
     unsigned calls;
@@ -57,15 +68,17 @@ struct urgent {
 static _Thread_local struct urgent self;
 
 static struct {
-    pthread_t thread;
     pthread_key_t key; /* its destructor takes a thread off the list */
     pthread_mutex_t mu;
-    sem_t wake; /* a condition variable has a lock inside, which passes no priority on */
-    struct urgent *threads;    /* guarded by mu, like the next two */
+    sem_t wake;       /* a condition variable has a lock inside, which passes no priority on */
+    pthread_t thread; /* guarded by mu, like the next five */
+    bool joinable;
+    struct urgent *threads;
+    uint64_t debt_ns;          /* of all threads together */
     uint64_t left_ns;          /* CPU time of threads that have ended, not yet charged */
     enum pfs_priority granted; /* the level of a thread without debts, at this moment */
     atomic_bool stop;
-    _Atomic uint64_t until_ns; /* the end of the pressure; written under mu */
+    _Atomic uint64_t until_ns; /* the end of the pressure; 0: no thread runs. Written under mu */
     _Atomic enum pfs_priority level;
     _Atomic uint64_t periods, limited;
 } governor;
@@ -74,7 +87,9 @@ static struct {
 
 bool pfs_priority_shows_pressure(struct pfs_cpu_waits *since, struct pfs_cpu_waits now)
 {
-    const uint64_t ns = now.ns - since->ns, allowed_ns = (now.runs - since->runs) * PRESSED_EACH_NS;
+    const uint64_t ns = now.ns - since->ns;
+    const uint64_t allowed_ns = pfs_max64((now.runs - since->runs) * PRESSED_EACH_NS,
+                                          (now.at_ns - since->at_ns) / PRESSED_PART);
 
     if (ns < PRESSED_NS && allowed_ns < PRESSED_NS)
         return false;
@@ -112,14 +127,51 @@ static void set_ordinary(pid_t id, uint64_t slice_ns)
         (void)sched_setscheduler(id, SCHED_OTHER | SCHED_RESET_ON_FORK, &(struct sched_param){0});
 }
 
+/* The handler of a watchdog's signal, which only comes if the thread "priority" is stuck. */
+static void step_down(int signal)
+{
+    const int errnum = errno;
+
+    (void)signal;
+    set_ordinary(0, SLICE_NS);
+    errno = errnum;
+}
+
+/* Prepare a thread for real time. Unless its class for the disk is set explicitly, that would
+ * become real-time, too. Called with mu. */
+static bool prepare(struct urgent *u)
+{
+    struct sigevent event = {.sigev_notify = SIGEV_THREAD_ID, .sigev_signo = SIGRTMIN};
+    long io;
+
+    if (u->has_watchdog)
+        return true;
+    io = syscall(SYS_ioprio_get, 1, u->id);
+    (void)!syscall(SYS_ioprio_set, 1, u->id, io >> 13 > 0 ? io : IOPRIO_ORDINARY);
+    event._sigev_un._tid = u->id;
+    u->has_watchdog = timer_create(u->clock, &event, &u->watchdog) == 0;
+    return u->has_watchdog;
+}
+
+/* 0 turns it off. Called with mu. */
+static bool set_watchdog(struct urgent *u, uint64_t ns)
+{
+    const struct itimerspec every = {pfs_timespec_of_ns(ns), pfs_timespec_of_ns(ns)};
+
+    return u->has_watchdog && timer_settime(u->watchdog, 0, &every, NULL) == 0;
+}
+
 /* Called with mu. */
 static void set_level(struct urgent *u, enum pfs_priority level)
 {
     if (level == u->level)
         return;
     u->level = level;
-    if (level != PFS_PRIORITY_REALTIME || !set_realtime(u->id, URGENT_RANK))
-        set_ordinary(u->id, level == PFS_PRIORITY_NORMAL ? 0 : SLICE_NS);
+    if (level == PFS_PRIORITY_REALTIME && prepare(u) && set_watchdog(u, WATCHDOG_NS) &&
+        set_realtime(u->id, URGENT_RANK))
+        return;
+    set_ordinary(u->id, level == PFS_PRIORITY_NORMAL ? 0 : SLICE_NS);
+    (void)set_watchdog(u, 0);
 }
 
 /* The thread's CPU time since the last call. Called with mu. */
@@ -130,6 +182,7 @@ static uint64_t take_used_ns(struct urgent *u)
 
     if (clock_gettime(u->clock, &ts) == 0)
         u->cpu_ns = pfs_ns_of_timespec(&ts);
+    u->idle = u->cpu_ns == before_ns ? u->idle + 1 : 0;
     return u->cpu_ns - before_ns;
 }
 
@@ -145,26 +198,34 @@ static bool read_waits(struct pfs_cpu_waits *out)
     return sscanf(text, "%*s %" SCNu64 " %" SCNu64, &out->ns, &out->runs) == 2;
 }
 
-static unsigned count_cpus(void)
+/* Leave the CPU to which this thread's creator may be bound. Returns how many the process has. */
+static unsigned use_all_cpus(void)
 {
     cpu_set_t cpus;
 
-    return sched_getaffinity(0, sizeof(cpus), &cpus) == 0 ? (unsigned)CPU_COUNT(&cpus) : 1;
+    if (sched_getaffinity(getpid(), sizeof(cpus), &cpus) != 0)
+        return 1;
+    (void)sched_setaffinity(0, sizeof(cpus), &cpus);
+    return (unsigned)CPU_COUNT(&cpus);
 }
 
 /* --- the thread "priority"; all but run() is called with mu ----------------------------------- */
 
-/* Give all threads this level, except that those with debts don't become real-time. */
+/* Give all threads this level. Those with debts don't become real-time, nor do those that have
+ * slept for a second, of which there may be a thousand. */
 static void grant(enum pfs_priority level)
 {
     governor.granted = level;
-    for (struct urgent *u = governor.threads; u; u = u->next)
+    for (struct urgent *u = governor.threads; u; u = u->next) {
+        const bool is_left_out = u->debt_ns || u->idle >= SECOND_PERIODS;
+
         set_level(u,
-                  level == PFS_PRIORITY_REALTIME && u->debt_ns ? PFS_PRIORITY_SHORT_SLICE : level);
+                  level == PFS_PRIORITY_REALTIME && is_left_out ? PFS_PRIORITY_SHORT_SLICE : level);
+    }
 }
 
 /* Charge each thread, and all together, for the last period. Returns what they have used. */
-static uint64_t charge_all(uint64_t *debt_ns, unsigned cpus)
+static uint64_t charge_all(unsigned cpus)
 {
     uint64_t all_ns = governor.left_ns;
     bool within = true;
@@ -176,7 +237,7 @@ static uint64_t charge_all(uint64_t *debt_ns, unsigned cpus)
         within &= pfs_priority_charge(&u->debt_ns, used_ns, 1);
         all_ns += used_ns;
     }
-    within &= pfs_priority_charge(debt_ns, all_ns, cpus);
+    within &= pfs_priority_charge(&governor.debt_ns, all_ns, cpus);
     governor.limited += !within;
     return all_ns;
 }
@@ -192,56 +253,87 @@ static void sleep_until(uint64_t ns)
     }
 }
 
-/* Raise the urgent threads for as long as the pressure lasts. */
-static void govern(uint64_t *debt_ns)
+/* Find out how far threads may be raised now, and outrank them. Reading cgroups may block, so no
+ * urgent thread is real-time meanwhile, and mu is released. */
+static enum pfs_priority find_best(void)
 {
-    const enum pfs_priority best =
-        set_realtime(0, GOVERNOR_RANK) ? PFS_PRIORITY_REALTIME : PFS_PRIORITY_SHORT_SLICE;
-    const unsigned cpus = count_cpus();
+    bool realtime;
+
+    pthread_mutex_unlock(&governor.mu);
+    realtime = pfs_cpu_is_unlimited("") && set_realtime(0, GOVERNOR_RANK);
+    if (!realtime)
+        set_ordinary(0, 0);
+    pthread_mutex_lock(&governor.mu);
+    return realtime ? PFS_PRIORITY_REALTIME : PFS_PRIORITY_SHORT_SLICE;
+}
+
+/* Returns whether any urgent thread has run. */
+static bool govern_period(unsigned cpus)
+{
+    const uint64_t now_ns = pfs_mono_ns();
+    const uint64_t end_ns = now_ns - now_ns % PFS_PRIORITY_PERIOD_NS + PFS_PRIORITY_PERIOD_NS;
+
+    if (governor.debt_ns == 0 && now_ns < end_ns - PFS_PRIORITY_REST_NS) {
+        grant(governor.level);
+        sleep_until(end_ns - PFS_PRIORITY_REST_NS);
+    }
+    grant(PFS_PRIORITY_SHORT_SLICE);
+    sleep_until(end_ns);
+    governor.periods++;
+    return charge_all(cpus) > 0;
+}
+
+/* Raise the urgent threads for as long as the pressure lasts. */
+static void *run(void *arg)
+{
+    const unsigned cpus = use_all_cpus();
     unsigned idle = 0;
 
+    pthread_mutex_lock(&governor.mu);
     for (struct urgent *u = governor.threads; u; u = u->next)
         (void)take_used_ns(u);
     governor.left_ns = 0;
-    governor.level = best;
-    while (!governor.stop && idle < IDLE_PERIODS && pfs_mono_ns() < governor.until_ns) {
-        const uint64_t now_ns = pfs_mono_ns();
-        const uint64_t end_ns = now_ns - now_ns % PFS_PRIORITY_PERIOD_NS + PFS_PRIORITY_PERIOD_NS;
-
-        if (*debt_ns == 0 && now_ns < end_ns - PFS_PRIORITY_REST_NS) {
-            grant(best);
-            sleep_until(end_ns - PFS_PRIORITY_REST_NS);
-        }
-        grant(PFS_PRIORITY_SHORT_SLICE);
-        sleep_until(end_ns);
-        idle = charge_all(debt_ns, cpus) ? 0 : idle + 1;
-        governor.periods++;
+    for (uint64_t n = 0; !governor.stop && idle < IDLE_PERIODS && pfs_mono_ns() < governor.until_ns;
+         n++) {
+        if (n % SECOND_PERIODS == 0) /* a limit may be set at any time */
+            governor.level = find_best();
+        idle = govern_period(cpus) ? 0 : idle + 1;
     }
     grant(PFS_PRIORITY_NORMAL);
     governor.until_ns = 0;
     governor.level = PFS_PRIORITY_NORMAL;
-    set_ordinary(0, 0); /* a process with a real-time thread can't be moved to every cgroup */
+    set_ordinary(0, 0); /* a thread's end runs code of others, which may spin for a lock */
+    pthread_mutex_unlock(&governor.mu);
+    return arg;
 }
 
-static void *run(void *arg)
+/* Start the thread. The last one has done all but return. Called with mu. */
+static bool start_governor(void)
 {
-    uint64_t debt_ns = 0;
+    sigset_t all, before;
 
-    while (!governor.stop) {
-        (void)sem_wait(&governor.wake);
-        pthread_mutex_lock(&governor.mu);
-        if (governor.until_ns)
-            govern(&debt_ns);
-        pthread_mutex_unlock(&governor.mu);
-    }
-    return arg;
+    if (governor.joinable)
+        pthread_join(governor.thread, NULL);
+    sigfillset(&all);
+    pthread_sigmask(SIG_SETMASK, &all, &before);
+    governor.joinable = pfs_thread_start(&governor.thread, "priority", run, NULL) == 0;
+    pthread_sigmask(SIG_SETMASK, &before, NULL);
+    if (!governor.joinable)
+        pfs_log_debug("priority", "%s", pfs_err_message());
+    return governor.joinable;
 }
 
 /* --- urgent threads --------------------------------------------------------------------------- */
 
 static void join(struct urgent *u)
 {
+    sigset_t watchdog;
+
     u->joined = true;
+    u->waits.at_ns = pfs_mono_ns();
+    sigemptyset(&watchdog);
+    sigaddset(&watchdog, SIGRTMIN);
+    pthread_sigmask(SIG_UNBLOCK, &watchdog, NULL);
     if (pthread_getcpuclockid(pthread_self(), &u->clock) || pthread_setspecific(governor.key, u))
         return;
     pthread_mutex_lock(&governor.mu);
@@ -263,6 +355,8 @@ static void leave(void *arg)
 
     pthread_mutex_lock(&governor.mu);
     set_level(u, PFS_PRIORITY_NORMAL);
+    if (u->has_watchdog)
+        timer_delete(u->watchdog);
     governor.left_ns += take_used_ns(u);
     *u->prev = u->next;
     if (u->next)
@@ -275,9 +369,8 @@ void pfs_priority_press(void)
     if (governor.level == PFS_PRIORITY_OFF)
         return;
     pthread_mutex_lock(&governor.mu);
-    if (!governor.until_ns)
-        sem_post(&governor.wake);
-    governor.until_ns = pfs_mono_ns() + PFS_PRIORITY_HOLD_NS;
+    if (!governor.stop && (governor.until_ns || start_governor()))
+        governor.until_ns = pfs_mono_ns() + PFS_PRIORITY_HOLD_NS;
     pthread_mutex_unlock(&governor.mu);
 }
 
@@ -292,7 +385,7 @@ void pfs_priority_urgent(void)
         join(u);
     if (++u->calls % LOOK_CALLS != 0 || pfs_mono_ns() - u->looked_ns < LOOK_NS)
         return;
-    u->looked_ns = pfs_mono_ns();
+    u->looked_ns = waits.at_ns = pfs_mono_ns();
     if (read_waits(&waits) && pfs_priority_shows_pressure(&u->waits, waits))
         pfs_priority_press();
 }
@@ -316,19 +409,20 @@ static bool usable;
 
 static void init(void)
 {
+    const struct sigaction action = {.sa_handler = step_down, .sa_flags = SA_RESTART};
     pthread_mutexattr_t attr;
 
     pthread_mutexattr_init(&attr);
     usable = pthread_mutexattr_setprotocol(&attr, PTHREAD_PRIO_INHERIT) == 0 &&
              pthread_mutex_init(&governor.mu, &attr) == 0 && sem_init(&governor.wake, 0, 0) == 0 &&
-             pthread_key_create(&governor.key, leave) == 0;
+             pthread_key_create(&governor.key, leave) == 0 &&
+             sigaction(SIGRTMIN, &action, NULL) == 0;
     pthread_mutexattr_destroy(&attr);
 }
 
 void pfs_priority_start(void)
 {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
-    sigset_t all, before;
 
     pthread_once(&once, init);
     if (!usable || (sched_getscheduler(0) & ~SCHED_RESET_ON_FORK) != SCHED_OTHER ||
@@ -336,26 +430,25 @@ void pfs_priority_start(void)
         return;
     pthread_mutex_lock(&governor.mu);
     governor.stop = false;
-    governor.granted = PFS_PRIORITY_NORMAL;
+    governor.level = governor.granted = PFS_PRIORITY_NORMAL;
     pthread_mutex_unlock(&governor.mu);
-    sigfillset(&all);
-    pthread_sigmask(SIG_SETMASK, &all, &before);
-    if (pfs_thread_start(&governor.thread, "priority", run, NULL) == 0)
-        governor.level = PFS_PRIORITY_NORMAL;
-    else
-        pfs_log_warn("priority", "%s; requests may be slow on busy CPUs", pfs_err_message());
-    pthread_sigmask(SIG_SETMASK, &before, NULL);
 }
 
 void pfs_priority_stop(void)
 {
+    bool joinable;
+
     if (governor.level == PFS_PRIORITY_OFF)
         return;
-    governor.stop = true;
+    pthread_mutex_lock(&governor.mu);
+    governor.stop = true; /* from now on nobody starts the thread */
+    joinable = governor.joinable;
+    governor.joinable = false;
+    pthread_mutex_unlock(&governor.mu);
     sem_post(&governor.wake);
-    pthread_join(governor.thread, NULL);
+    if (joinable)
+        pthread_join(governor.thread, NULL);
     governor.level = PFS_PRIORITY_OFF;
-    governor.until_ns = 0;
 }
 
 struct pfs_priority_stats pfs_priority_stats(void)

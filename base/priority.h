@@ -6,16 +6,22 @@
  * next PFS_PRIORITY_HOLD_NS, a thread named "priority" then raises them: to SCHED_FIFO where the
  * process may do that, and otherwise to a short time slice, with which Linux 6.12 and later run a
  * thread sooner, but not longer. (A nice value wouldn't do: it counts only within the process's
- * cgroup or autogroup.) Without pressure nothing is changed.
+ * cgroup or autogroup.) Without pressure nothing is changed, and that thread doesn't exist.
  *
- * Invariants. They rest only on the thread "priority", which outranks those that it raises, calls
- * nothing but the kernel, and takes one lock, whose holder inherits its priority. So they hold
- * whatever an urgent thread does, and whether or not the kernel throttles real-time threads.
+ * Invariants. The first two rest only on the thread "priority", which outranks those that it
+ * raises. While they are real-time, it calls nothing but the kernel, and takes one lock, whose
+ * holder inherits its priority. So they hold whatever an urgent thread does, and whether or not
+ * the kernel throttles real-time threads.
  * 1. In the last PFS_PRIORITY_REST_NS of each period, no thread is real-time. Periods are counted
  *    by the machine's clock, so all processes rest together, however many there are.
  * 2. A thread that has used more than half of a period isn't real-time until it has made up for
  *    that. The same goes for all urgent threads together, and half of the process's CPUs.
- * 3. Threads and processes that an urgent thread starts inherit nothing.
+ * 3. If the thread "priority" is stuck, in a debugger or a page fault, a real-time thread lowers
+ *    itself after two periods of CPU time: a timer of the kernel sends it SIGRTMIN.
+ * 4. No thread is real-time under a cgroup's CPU limit (cpu_limit.h). A new limit is noticed within
+ *    a second.
+ * 5. Threads and processes that an urgent thread starts inherit nothing. Nobody gets ahead of
+ *    others at the disk.
  *
  * Threads: any, but for start and stop. */
 #ifndef PFS_BASE_PRIORITY_H
@@ -36,7 +42,7 @@ enum pfs_priority {
 };
 
 /* Turn this on for the process, and off again. It stays off if the process was started with a nice
- * value or a scheduling policy, or if no thread can be started. */
+ * value or a scheduling policy. */
 void pfs_priority_start(void);
 void pfs_priority_stop(void);
 
@@ -65,6 +71,7 @@ struct pfs_priority_stats pfs_priority_stats(void);
 /* How long a thread has waited for a CPU, and how often it has got one, since it began. */
 struct pfs_cpu_waits {
     uint64_t ns, runs;
+    uint64_t at_ns; /* when that was read; monotonic */
 };
 /* Whether the waits from *since to now show pressure. Advances *since once they suffice to tell. */
 bool pfs_priority_shows_pressure(struct pfs_cpu_waits *since, struct pfs_cpu_waits now);

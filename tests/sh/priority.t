@@ -48,7 +48,22 @@ like "$(pagefs status "$M")" 'priority +(short-slice|normal)' 'status shows the 
 ok 'it ends with the pressure' wait_for 60 is_calm
 umount_vol "$M"
 
-if chrt -f 2 true 2>/dev/null; then
+# Whether this shell's cgroup, and all above it, can be seen and have no CPU limit.
+is_unlimited() {
+    local top=/sys/fs/cgroup/cpu path
+    path=$(sed -nE 's/^[0-9]+:(.*,)?cpu(,[^:]*)?://p' /proc/self/cgroup)
+    test -n "$path" || top=/sys/fs/cgroup path=$(sed -n 's/^0:://p' /proc/self/cgroup)
+    test "$(readlink /proc/self/ns/cgroup)" = 'cgroup:[4026531835]' || return
+    test -e "$top$path/cgroup.procs" || return
+    while test -n "$path"; do
+        grep -qs '^[0-9]' "$top$path"/cpu.{max,cfs_quota_us} && return 1
+        (($(cat "$top$path/cpu.weight" 2>/dev/null || echo 100) >= 100)) || return
+        (($(cat "$top$path/cpu.shares" 2>/dev/null || echo 1024) >= 1024)) || return
+        path=${path%/*}
+    done
+}
+
+if is_unlimited && chrt -f 2 true 2>/dev/null; then
     mount_in=(taskset -c "$cpu")
     mount_vol "$V" "$M" -o branch=main || bail 'no mount'
     reaches() { has_realtime && test "$(level)" = "$1"; }
@@ -61,5 +76,16 @@ if chrt -f 2 true 2>/dev/null; then
     umount_vol "$M"
 else
     skip 'real-time threads' 'they are not allowed here'
+fi
+
+# A namespace hides the cgroups above its own, which may have a CPU limit.
+if unshare --cgroup true 2>/dev/null; then
+    mount_in=(taskset -c "$cpu" unshare --cgroup)
+    mount_vol "$V" "$M" -o branch=main || bail 'no mount'
+    reaches() { write_some && test "$(level)" = "$1"; }
+    ok 'in a container, threads only get short slices' under_pressure short-slice
+    umount_vol "$M"
+else
+    skip 'a container' 'namespaces are not allowed here'
 fi
 done_testing

@@ -1,0 +1,86 @@
+#include "base/cpu_limit.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/path.h"
+
+#define FIRST_NAMESPACE "cgroup:[4026531835]" /* the kernel's PROC_CGROUP_INIT_INO */
+
+/* Other namespaces hide the cgroups above their own. */
+static bool sees_all_cgroups(const char *root)
+{
+    char name[sizeof(FIRST_NAMESPACE) + 1] = "";
+
+    return readlink(pfs_path("%s/proc/self/ns/cgroup", root).s, name, sizeof(name) - 1) > 0 &&
+           strcmp(name, FIRST_NAMESPACE) == 0;
+}
+
+/* Find the directory of the process's cgroup. Its first *top_len bytes name the topmost one. */
+static bool find_cgroup(const char *root, struct pfs_path *dir, size_t *top_len)
+{
+    FILE *f = fopen(pfs_path("%s/proc/self/cgroup", root).s, "re");
+    bool version1 = false;
+    char line[PATH_MAX];
+
+    *dir = (struct pfs_path){""};
+    while (f && !version1 && fgets(line, sizeof(line), f)) { /* NUMBER:CONTROLLERS:PATH */
+        char *path = line;
+        const char *controllers;
+
+        (void)strsep(&path, ":");
+        controllers = strsep(&path, ":");
+        if (!path)
+            break;
+        path[strcspn(path, "\n")] = '\0';
+        version1 = strstr(pfs_path(",%s,", controllers).s, ",cpu,") != NULL;
+        if (version1 || !*controllers) {
+            *dir = pfs_path("%s/sys/fs/cgroup%s%s", root, version1 ? "/cpu" : "", path);
+            *top_len = strlen(dir->s) - strlen(path);
+        }
+    }
+    if (f)
+        fclose(f);
+    return *dir->s && pfs_exists(dir->s, "cgroup.procs");
+}
+
+/* The first word of a cgroup's file; `absent` if there is no such file; "" if it is unreadable. */
+static struct pfs_path word_in(const char *dir, const char *name, const char *absent)
+{
+    FILE *f = fopen(pfs_path("%s/%s", dir, name).s, "re");
+    struct pfs_path word = {""};
+
+    if (!f)
+        return errno == ENOENT ? pfs_path("%s", absent) : word;
+    (void)!fscanf(f, "%31s", word.s);
+    fclose(f);
+    return word;
+}
+
+static bool has_no_limit(const char *dir)
+{
+    return strcmp(word_in(dir, "cpu.max", "max").s, "max") == 0 &&
+           strcmp(word_in(dir, "cpu.cfs_quota_us", "-1").s, "-1") == 0 &&
+           strtol(word_in(dir, "cpu.weight", "100").s, NULL, 10) >= 100 &&
+           strtol(word_in(dir, "cpu.shares", "1024").s, NULL, 10) >= 1024;
+}
+
+bool pfs_cpu_is_unlimited(const char *root)
+{
+    struct pfs_path dir;
+    size_t top_len = 0;
+
+    if (!sees_all_cgroups(root) || !find_cgroup(root, &dir, &top_len))
+        return false;
+    while (has_no_limit(dir.s)) {
+        char *last = strrchr(dir.s + top_len, '/');
+
+        if (!last)
+            return true;
+        *last = '\0';
+    }
+    return false;
+}

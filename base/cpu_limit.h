@@ -1,0 +1,13 @@
+/* Finds out whether a cgroup holds this process back from the CPUs. The kernel applies neither
+ * quotas nor weights to real-time threads. */
+#ifndef PFS_BASE_CPU_LIMIT_H
+#define PFS_BASE_CPU_LIMIT_H
+
+#include <stdbool.h>
+
+/* Whether neither the process's cgroup nor any above it has a CPU quota, or less than the default
+ * weight. False if that can't be found out, as in a container that sees only its own cgroup.
+ * `root` is the directory that has proc and sys: "", except in tests. Threads: any. */
+bool pfs_cpu_is_unlimited(const char *root);
+
+#endif
