@@ -74,6 +74,7 @@ static uint64_t compactor(void *arg)
 
     pfs_low_priority_begin();
     err = pfs_store_compact_one(s, &more);
+    pfs_low_priority_lift(more && pfs_store_compact_is_behind(s));
     report(s, err, s->compact_error);
     s->compact_error = err;
     if (more || s->compact_stop)

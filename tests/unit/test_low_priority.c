@@ -3,12 +3,15 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/resource.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
 #include <cmocka.h>
 
 #include "fs/store/low_priority.h"
+
+#define BEST_EFFORT_LAST (2 << 13 | 7)
 
 static bool is_idle_class(void)
 {
@@ -17,13 +20,19 @@ static bool is_idle_class(void)
 
 static void test_low_priority__pauses_and_lifts_overlap(void **state)
 {
+    const int nice = getpriority(PRIO_PROCESS, 0) < 5 ? 5 : 19;
+
     (void)state;
     pfs_low_priority_lift(true); /* this thread has no low priority yet */
+    (void)!syscall(SYS_ioprio_set, 1, 0, BEST_EFFORT_LAST);
+    assert_int_equal(setpriority(PRIO_PROCESS, 0, nice), 0);
     pfs_low_priority_begin();
     if (!is_idle_class())
         skip();
     pfs_low_priority_pause();
-    assert_false(is_idle_class());
+    /* It never gets more than the process was started with. */
+    assert_int_equal(syscall(SYS_ioprio_get, 1, 0), BEST_EFFORT_LAST);
+    assert_int_equal(getpriority(PRIO_PROCESS, 0), nice);
     pfs_low_priority_lift(true);
     pfs_low_priority_lift(true);
     pfs_low_priority_resume();
