@@ -121,6 +121,9 @@ ok 'the units of a safekeeper and a pageserver' there '
         >/etc/pagefs/pageserver-a.conf
     mkfs.pagefs served
     systemctl start pagefs-safekeeper@a && systemctl start pagefs-pageserver@a' || give_up
+ok "... the safekeeper's weight counts beside other services" there '
+    systemctl show pagefs-safekeeper@a | grep -x CPUWeight=1000 &&
+    systemctl show pagefs-safekeeper@a | grep -x Slice=system.slice'
 ok '... serve a mount' wait_for 180 there 'mount -t pagefs pagefs://127.0.0.1:5455 /mnt' || give_up
 guide failover
 primary() { there 'pagefs ha status /srv/ha' | grep primary; }
