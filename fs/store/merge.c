@@ -17,6 +17,8 @@ struct merge {
     struct pfs_key key; /* the last version's */
     bool started;
     pfs_lsn newer; /* LSN of that version; PFS_LSN_MAX: the key has had none yet */
+    bool collects; /* only the last run is written again */
+    bool based;    /* a delta that stays is based on the key's next version to be emitted */
     struct pfs_version tombs[TOMBS_MAX];
     unsigned n_tombs;
 };
@@ -39,14 +41,16 @@ static int sink_tombs(struct merge *m)
     return err;
 }
 
-/* Deletes at the bottom are held back: they are needed only if something older is kept. */
+/* Deletes at the bottom are held back: they are needed only if something older is kept, or if a
+ * delta is based on them. */
 static int emit(void *ctx, const struct pfs_version *v)
 {
     struct merge *m = ctx;
-    bool tomb =
-        v->kind == PFS_KIND_DELETE && m->config->bottom && v->lsn <= m->config->retain->horizon;
+    bool tomb = v->kind == PFS_KIND_DELETE && !m->based && m->config->bottom &&
+                v->lsn <= m->config->retain->horizon;
     int err = 0;
 
+    m->based = v->kind == PFS_KIND_DELTA;
     if (!tomb || m->n_tombs == TOMBS_MAX)
         err = sink_tombs(m);
     if (err || !tomb)
@@ -71,7 +75,31 @@ static int end_key(struct merge *m)
     if (m->started && m->key.type == PFS_KEY_PAGE)
         err = pfs_repack_end(m->repack);
     m->n_tombs = 0;
+    m->based = false;
     m->newer = PFS_LSN_MAX;
+    return err;
+}
+
+/* Only the last run is collected. For a key in it, find the next newer version in the other runs:
+ * the oldest one in the nearest run that has any. If it is a delta, it is based on the last
+ * run's newest version. */
+static int look_above(struct merge *m, const struct pfs_key *key)
+{
+    int err = 0;
+
+    for (unsigned i = m->config->n_runs - 1; i-- > 0 && m->newer == PFS_LSN_MAX && !err;) {
+        struct pfs_layer *layer = pfs_run_find(m->config->runs[i], key);
+        struct pfs_run_cursor *cur = &m->cursors[i];
+
+        if (!layer || !pfs_layer_may_have(layer, key))
+            continue;
+        err = pfs_run_cursor_seek(cur, key, PFS_LSN_MAX);
+        while (!err && pfs_run_cursor_valid(cur) && pfs_key_cmp(&cur->in.at.key, key) == 0) {
+            m->newer = cur->in.at.lsn;
+            m->based = cur->in.at.kind == PFS_KIND_DELTA;
+            err = pfs_run_cursor_next(cur);
+        }
+    }
     return err;
 }
 
@@ -104,7 +132,7 @@ static bool admit(struct merge *m, const struct pfs_version *v)
 
 static int take(struct merge *m, const struct pfs_version *v)
 {
-    bool keep;
+    bool keep = false;
     int err = check_stop(m);
 
     if (err || !admit(m, v))
@@ -113,8 +141,11 @@ static int take(struct merge *m, const struct pfs_version *v)
         err = end_key(m);
         m->key = v->key;
         m->started = true;
+        if (!err && m->collects)
+            err = look_above(m, &v->key);
+        keep = m->based; /* whatever the rule says */
     }
-    if (!err)
+    if (!err && !keep)
         err = is_kept(m, v, &keep);
     m->newer = v->lsn;
     if (err)
@@ -129,6 +160,47 @@ static int take(struct merge *m, const struct pfs_version *v)
     return err;
 }
 
+/* --- beginning and end ------------------------------------------------------------------------ */
+
+/* Emit the last key unless err is set, and free everything. */
+static int finish(struct merge *m, int err)
+{
+    if (!err)
+        err = end_key(m);
+    for (unsigned i = 0; m->cursors && i < m->config->n_runs; i++)
+        pfs_run_cursor_release(&m->cursors[i]);
+    free(m->cursors);
+    pfs_repack_destroy(m->repack);
+    free(m);
+    return err;
+}
+
+static int create(const struct pfs_merge_config *config, struct pfs_merge_stats *stats,
+                  bool collects, struct merge **out)
+{
+    struct merge *m = calloc(1, sizeof(*m));
+    const struct pfs_repack_config repack = {.page_size = config->page_size,
+                                             .only_shrink = collects,
+                                             .emit = emit,
+                                             .below = below,
+                                             .ctx = m};
+    int err;
+
+    if (!m)
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    m->config = config;
+    m->stats = stats;
+    m->collects = collects;
+    m->cursors = calloc(config->n_runs, sizeof(*m->cursors));
+    err =
+        m->cursors ? pfs_repack_create(&repack, &m->repack) : pfs_fail(PFS_ENOMEM, "out of memory");
+    if (err)
+        (void)finish(m, err);
+    else
+        *out = m;
+    return err;
+}
+
 /* --- merging all runs ------------------------------------------------------------------------- */
 
 static int open_cursors(struct merge *m)
@@ -136,9 +208,6 @@ static int open_cursors(struct merge *m)
     const struct pfs_merge_config *c = m->config;
     int err = 0;
 
-    m->cursors = calloc(c->n_runs, sizeof(*m->cursors));
-    if (!m->cursors)
-        return pfs_fail(PFS_ENOMEM, "out of memory");
     for (unsigned i = 0; i < c->n_runs && !err; i++) {
         struct pfs_key first = c->resume ? c->after : (struct pfs_key){0};
 
@@ -164,121 +233,42 @@ static struct pfs_run_cursor *smallest(struct merge *m)
     return best;
 }
 
-static void close_cursors(struct merge *m)
-{
-    for (unsigned i = 0; m->cursors && i < m->config->n_runs; i++)
-        pfs_run_cursor_release(&m->cursors[i]);
-    free(m->cursors);
-}
-
 int pfs_merge(const struct pfs_merge_config *config, struct pfs_merge_stats *stats)
 {
-    struct merge *m = calloc(1, sizeof(*m));
-    struct pfs_repack_config repack = {
-        .page_size = config->page_size, .emit = emit, .below = below, .ctx = m};
     struct pfs_run_cursor *cur;
-    int err;
+    struct merge *m;
+    int err = create(config, stats, false, &m);
 
-    if (!m)
-        return pfs_fail(PFS_ENOMEM, "out of memory");
-    m->config = config;
-    m->stats = stats;
-    m->newer = PFS_LSN_MAX;
-    err = pfs_repack_create(&repack, &m->repack);
-    if (!err)
-        err = open_cursors(m);
+    if (err)
+        return err;
+    err = open_cursors(m);
     while (!err && (cur = smallest(m)) != NULL) {
         err = take(m, &cur->in.at);
         if (!err)
             err = pfs_run_cursor_next(cur);
     }
-    if (!err)
-        err = end_key(m);
-    close_cursors(m);
-    pfs_repack_destroy(m->repack);
-    free(m);
-    return err;
+    return finish(m, err);
 }
 
 /* --- collecting one run ----------------------------------------------------------------------- */
 
-/* Only the last run is collected. For a key in it, find the next newer version in the other runs:
- * the oldest one in the nearest run that has any. *based: it is a delta based on the last run's
- * newest version. */
-static int look_above(struct merge *m, const struct pfs_key *key, bool *based)
-{
-    int err = 0;
-
-    m->newer = PFS_LSN_MAX;
-    *based = false;
-    for (unsigned i = m->config->n_runs - 1; i-- > 0 && m->newer == PFS_LSN_MAX && !err;) {
-        struct pfs_layer *layer = pfs_run_find(m->config->runs[i], key);
-        struct pfs_run_cursor *cur = &m->cursors[i];
-
-        if (!layer || !pfs_layer_may_have(layer, key))
-            continue;
-        err = pfs_run_cursor_seek(cur, key, PFS_LSN_MAX);
-        while (!err && pfs_run_cursor_valid(cur) && pfs_key_cmp(&cur->in.at.key, key) == 0) {
-            m->newer = cur->in.at.lsn;
-            *based = cur->in.at.kind == PFS_KIND_DELTA;
-            err = pfs_run_cursor_next(cur);
-        }
-    }
-    return err;
-}
-
-/* A version that a delta is based on is kept whatever the rule says, even if it is a delete. */
-static int collect(struct merge *m, const struct pfs_version *v, bool *based)
-{
-    bool keep = true, held;
-    int err = check_stop(m);
-
-    if (err || !admit(m, v))
-        return err;
-    if (!m->started || pfs_key_cmp(&v->key, &m->key) != 0) {
-        m->key = v->key;
-        m->started = true;
-        m->n_tombs = 0;
-        err = look_above(m, &v->key, based);
-    }
-    held = *based;
-    if (!err && !held)
-        err = is_kept(m, v, &keep);
-    m->newer = v->lsn;
-    if (err || !keep)
-        return err;
-    *based = v->kind == PFS_KIND_DELTA;
-    if (!held)
-        return emit(m, v);
-    err = sink_tombs(m);
-    return err ? err : sink(m, v);
-}
-
 int pfs_merge_collect(const struct pfs_merge_config *config, const struct pfs_key *first,
                       const struct pfs_key *last, struct pfs_merge_stats *stats)
 {
-    struct merge *m = calloc(1, sizeof(*m));
     struct pfs_run_cursor *cur;
-    bool based = false;
-    int err;
+    struct merge *m;
+    int err = create(config, stats, true, &m);
 
-    if (!m)
-        return pfs_fail(PFS_ENOMEM, "out of memory");
-    m->config = config;
-    m->stats = stats;
-    m->cursors = calloc(config->n_runs, sizeof(*m->cursors));
-    err = m->cursors ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
-    for (unsigned i = 0; i < config->n_runs && !err; i++)
+    if (err)
+        return err;
+    for (unsigned i = 0; i < config->n_runs; i++)
         pfs_run_cursor_init(&m->cursors[i], config->runs[i], i + 1 == config->n_runs);
     cur = m->cursors + config->n_runs - 1;
-    if (!err)
-        err = pfs_run_cursor_seek(cur, first, PFS_LSN_MAX);
+    err = pfs_run_cursor_seek(cur, first, PFS_LSN_MAX);
     while (!err && pfs_run_cursor_valid(cur) && pfs_key_cmp(&cur->in.at.key, last) <= 0) {
-        err = collect(m, &cur->in.at, &based);
+        err = take(m, &cur->in.at);
         if (!err)
             err = pfs_run_cursor_next(cur);
     }
-    close_cursors(m);
-    free(m);
-    return err;
+    return finish(m, err);
 }

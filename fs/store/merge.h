@@ -42,9 +42,9 @@ struct pfs_merge_stats {
 int pfs_merge(const struct pfs_merge_config *config, struct pfs_merge_stats *stats) PFS_MUST_USE;
 
 /* Collect garbage in a single run, the last of `runs`, between two keys, without merging it with
- * others. The sink gets the versions to keep, unchanged. The other runs, all newer, only tell which
- * versions are replaced. A version that is the base of a kept delta is kept, too. stats are those
- * of the last run. */
+ * others. The sink gets the versions to keep, and no more bytes than they have there (repack.h).
+ * The other runs, all newer, only tell which versions are replaced, and which ones their deltas are
+ * based on. stats are those of the last run. */
 int pfs_merge_collect(const struct pfs_merge_config *config, const struct pfs_key *first,
                       const struct pfs_key *last, struct pfs_merge_stats *stats) PFS_MUST_USE;
 

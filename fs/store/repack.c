@@ -74,6 +74,16 @@ void pfs_repack_destroy(struct pfs_repack *r)
 
 /* --- output ----------------------------------------------------------------------------------- */
 
+/* The length of a page without the zeros at its end. */
+static uint32_t whole_len(const struct pfs_repack *r, const unsigned char *page)
+{
+    uint32_t len = r->config.page_size;
+
+    while (len > 0 && pfs_get64(page + len - 8) == 0)
+        len -= 8;
+    return len;
+}
+
 static int emit_whole(struct pfs_repack *r, const struct kept *k, uint8_t depth,
                       const unsigned char *page)
 {
@@ -81,9 +91,7 @@ static int emit_whole(struct pfs_repack *r, const struct kept *k, uint8_t depth,
         .key = r->key, .lsn = k->lsn, .kind = k->kind, .depth = depth, .data = page};
 
     if (k->kind == PFS_KIND_VALUE) {
-        v.len = r->config.page_size;
-        while (v.len > 0 && pfs_get64(page + v.len - 8) == 0)
-            v.len -= 8;
+        v.len = whole_len(r, page);
         if (v.len == 0)
             v.kind = PFS_KIND_ZERO;
     }
@@ -174,9 +182,8 @@ static bool all_kept(const struct pfs_repack *r)
     return true;
 }
 
-/* Build the complete pages of the group, and pass on those to keep. The group's oldest version is
- * whole or based on `base`. */
-static int unpack(struct pfs_repack *r, const unsigned char *base)
+/* Build the complete pages of the group, whose oldest version is whole or based on `base`. */
+static int build_pages(struct pfs_repack *r, const unsigned char *base)
 {
     uint32_t page_size = r->config.page_size;
     unsigned n = r->n_given;
@@ -187,6 +194,7 @@ static int unpack(struct pfs_repack *r, const unsigned char *base)
         unsigned char *page = page_at(r, r->pages, i);
 
         if (v->kind == PFS_KIND_DELTA) {
+            assert(i + 1 < n || base);
             memcpy(page, i + 1 < n ? page_at(r, r->pages, i + 1) : base, page_size);
             err = pfs_delta_apply(page, page_size, v->data, v->len);
         } else {
@@ -195,10 +203,54 @@ static int unpack(struct pfs_repack *r, const unsigned char *base)
             memset(page + v->len, 0, page_size - v->len);
         }
     }
+    return err;
+}
+
+/* Pass on the pages of the group that are kept. */
+static int unpack(struct pfs_repack *r, const unsigned char *base)
+{
+    const unsigned n = r->n_given;
+    int err = build_pages(r, base);
+
     r->n_given = 0;
     for (unsigned i = 0; i < n && !err; i++)
         if (r->given[i].keep)
             err = keep_page(r, &r->given[i], page_at(r, r->pages, i));
+    return err;
+}
+
+/* Emit a version to keep, given[at], with the dropped ones that it is based on, up to `end`. Or
+ * make it whole, if its page is built and that takes less room. */
+static int emit_shorter(struct pfs_repack *r, unsigned at, unsigned end, bool built)
+{
+    const struct pfs_version *v = &r->given[at].v;
+    const unsigned char *page = page_at(r, r->pages, at);
+    size_t bytes = v->len;
+    int err = 0;
+
+    for (unsigned i = at + 1; i < end; i++)
+        bytes += PFS_LAYER_ENTRY_BYTES + r->given[i].v.len;
+    if (built && whole_len(r, page) < bytes)
+        return emit_whole(r, &(struct kept){.lsn = v->lsn, .kind = PFS_KIND_VALUE}, v->depth, page);
+    for (unsigned i = at; i < end && !err; i++)
+        err = r->config.emit(r->config.ctx, &r->given[i].v);
+    return err;
+}
+
+/* Emit what is kept of the group in no more room than it has. */
+static int shrink(struct pfs_repack *r)
+{
+    const unsigned n = r->n_given;
+    const bool built = r->given[n - 1].v.kind != PFS_KIND_DELTA && any_kept(r) && !all_kept(r);
+    int err = built ? build_pages(r, NULL) : 0;
+
+    r->n_given = 0;
+    for (unsigned at = 0, end; at < n && !err; at = end) {
+        for (end = at + 1; end < n && !r->given[end].keep; end++)
+            continue;
+        if (r->given[at].keep)
+            err = emit_shorter(r, at, end, built && end > at + 1);
+    }
     return err;
 }
 
@@ -225,6 +277,8 @@ int pfs_repack_add(struct pfs_repack *r, const struct pfs_version *v, bool keep)
         memcpy(page_at(r, r->raw, r->n_given - 1), v->data, v->len);
     if (!whole)
         return 0;
+    if (r->config.only_shrink)
+        return shrink(r);
     if (any_kept(r))
         return unpack(r, NULL);
     r->n_given = 0;
@@ -238,6 +292,8 @@ static int end_of_deltas(struct pfs_repack *r)
     unsigned n = r->n_given;
     int err;
 
+    if (r->config.only_shrink)
+        return shrink(r);
     if (all_kept(r)) {
         err = emit_kept(r);
         r->n_given = 0;

@@ -21,6 +21,10 @@ struct pfs_repack;
 
 struct pfs_repack_config {
     uint32_t page_size;
+    /* For a full disk: the output is never longer than the input. Versions keep their form, except
+     * that a delta is made whole if the dropped versions that it is based on take more room. If
+     * they don't, they stay. `below` isn't called. */
+    bool only_shrink;
     /* Receives each version; its data are valid during the call. */
     int (*emit)(void *ctx, const struct pfs_version *v);
     /* Reads the page as it is at lsn below everything that is merged. */

@@ -3,10 +3,10 @@
  * room than one layer, which the reserve has (reserve.h), however much history there is and however
  * much of it stays.
  *
- * The runs stay the same, and so do the versions that stay. A version that a delta is based on
- * stays, too. A later merge, when there is room, makes such deltas whole. Runs are processed from
- * the newest to the oldest, so that a delta that was just removed no longer keeps the version below
- * it. */
+ * The runs stay the same. A version that a delta is based on stays, unless both are in one run and
+ * the delta takes less room as a whole page. A later merge, when there is room, does the rest. Runs
+ * are processed from the newest to the oldest, so that a delta that was just removed no longer
+ * keeps the version below it. */
 #include <assert.h>
 #include <stdlib.h>
 

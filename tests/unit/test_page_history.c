@@ -1,5 +1,6 @@
 /* Pages that are written again are journaled and kept as differences, even if they aren't cached,
  * and reading them takes no more blocks of layers than reading whole pages does. */
+#include <fcntl.h>
 #include <linux/falloc.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -11,6 +12,7 @@
 
 #include "fs/store/delta.h"
 #include "fs/store/retain.h"
+#include "fs/store/store_impl.h"
 #include "tests/lib/layer_model.h"
 #include "tests/lib/memio.h"
 #include "tests/lib/tree_calls.h"
@@ -113,6 +115,15 @@ static void merge(void)
     assert_int_equal(pfs_store_compact(f.store, PFS_COMPACT_FULL, NULL, NULL), 0);
 }
 
+/* As on a disk that has no room for a merge. */
+static void collect(const struct pfs_retain *retain)
+{
+    assert_int_equal(pfs_store_set_retain(f.store, retain), 0);
+    pthread_mutex_lock(&f.store->compact_mu);
+    assert_int_equal(pfs_store_collect(f.store), 0);
+    pthread_mutex_unlock(&f.store->compact_mu);
+}
+
 static void each_page_takes_one_block(void)
 {
     for (uint64_t block = 0; block < PAGES; block++) {
@@ -207,6 +218,31 @@ static void test_page_history__long_chains_are_cut_to_fit_a_block(void **state)
     each_page_takes_one_block();
 }
 
+/* All history of a page is what its newest version is based on. */
+static void test_page_history__a_full_disk_gets_rid_of_chains(void **state)
+{
+    unsigned char first[PAGE];
+    pfs_lsn pin = pfs_store_head(f.store);
+
+    (void)state;
+    memcpy(first, f.pages[3], PAGE);
+    for (unsigned i = 0; i < 6; i++)
+        change_all(3000);
+    merge();
+    assert_in_range(stats().layer_raw_bytes, PAGES * 3 * PAGE, UINT64_MAX);
+    collect(&(struct pfs_retain){.horizon = pfs_store_head(f.store), .pins = &pin, .n_pins = 1});
+    assert_in_range(stats().layer_raw_bytes, 0, PAGES * 2 * (PAGE + 200));
+    expect(3, pin, first);
+
+    for (unsigned i = 0; i < 3; i++)
+        change_all(3000);
+    flush();
+    change(PAGES - 1, 10); /* based on the layer's */
+    collect(&(struct pfs_retain){.horizon = pfs_store_head(f.store)});
+    assert_in_range(stats().layer_raw_bytes, 0, PAGES * (PAGE + 200));
+    each_page_takes_one_block();
+}
+
 /* The writer has the page in its cache, and doesn't learn that a merge has made a chain of it. */
 static void test_page_history__merges_leave_room_for_the_writer(void **state)
 {
@@ -262,6 +298,91 @@ static void test_page_history__overwriting_a_log_reads_little(void **state)
     assert_int_equal(newest(0).depth, 0);
 }
 
+static uint64_t below(uint64_t n)
+{
+    return model_random(&f.random) % n;
+}
+
+/* Compare the file at an LSN, as a tree shows it. */
+static void expect_file(pfs_lsn lsn, const void *want)
+{
+    static unsigned char got[sizeof(f.pages)];
+    struct pfs_tree_config config = {.branch_id = 1};
+    struct pfs_handle *h;
+    struct pfs_tree *tree;
+    size_t len;
+
+    assert_int_equal(pfs_store_view_open(f.store, lsn, &config.store), 0);
+    assert_int_equal(pfs_tree_open(&config, &tree), 0);
+    assert_int_equal(pfs_tree_open_file(tree, f.ino, O_RDONLY, &h), 0);
+    if (pfs_file_read(tree, h, got, sizeof(got), 0, &len))
+        fail_msg("read: %s", pfs_err_message());
+    assert_int_equal(len, sizeof(got));
+    assert_true(memcmp(got, want, len) == 0);
+    pfs_tree_release(tree, h);
+    pfs_tree_close(tree);
+    assert_int_equal(pfs_store_close(config.store), 0);
+}
+
+/* Most changes go to the last few pages, which get long chains. The file keeps its size. */
+static void change_somehow(void)
+{
+    const int punch = FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE;
+    const uint64_t what = below(200), off = sizeof(f.pages) - 1 - below(1 + below(8 * PAGE));
+    const size_t left = sizeof(f.pages) - off, len = 1 + below(left < PAGE ? left : PAGE);
+    unsigned char *at = (unsigned char *)f.pages + off;
+
+    if (below(3) == 0)
+        uncache();
+    if (what == 0) {
+        calls_truncate(f.c, f.ino, off);
+        calls_truncate(f.c, f.ino, sizeof(f.pages));
+        memset(at, 0, left);
+    } else if (what < 3) {
+        assert_int_equal(pfs_file_fallocate(f.c->tree, f.h, punch, off, left, false), 0);
+        memset(at, 0, left);
+    } else if (what < 20) {
+        scramble(at, len);
+        calls_write(f.c, f.h, at, len, off);
+    } else {
+        change(off / PAGE, what < 50 ? 3000 : 20);
+    }
+}
+
+/* Everything at once, with two snapshots that are replaced now and then. */
+static void test_page_history__random(void **state)
+{
+    static unsigned char kept[2][sizeof(f.pages)];
+    pfs_lsn pins[2] = {0};
+    struct pfs_retain retain = {.pins = pins};
+
+    (void)state;
+    for (unsigned round = 0; round < 150; round++) {
+        for (uint64_t n = 1 + below(40); n > 0; n--)
+            change_somehow();
+        if (round < 2 || below(8) == 0) {
+            memcpy(kept[0], kept[1], sizeof(kept[0]));
+            memcpy(kept[1], f.pages, sizeof(kept[1]));
+            pins[0] = pins[1];
+            pins[1] = pfs_store_head(f.store);
+            retain.n_pins = pins[0] ? 2 : 0;
+        }
+        if (below(4))
+            flush();
+        if (round >= 2 && below(6) == 0) {
+            retain.horizon = pfs_store_head(f.store);
+            collect(&retain);
+        }
+        if (below(16) == 0)
+            merge();
+        else if (below(2))
+            assert_int_equal(pfs_store_compact(f.store, PFS_COMPACT_NORMAL, NULL, NULL), 0);
+        expect_file(pfs_store_head(f.store), f.pages);
+        for (size_t i = 0; i < retain.n_pins; i++)
+            expect_file(pins[i], kept[i]);
+    }
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(test_page_history__##name, setup, teardown)
@@ -271,10 +392,12 @@ int main(void)
         TEST(layers_are_left_to_merges),
         TEST(no_chain_is_continued_across_layers),
         TEST(long_chains_are_cut_to_fit_a_block),
+        TEST(a_full_disk_gets_rid_of_chains),
         TEST(merges_leave_room_for_the_writer),
         TEST(truncated_pages_and_holes_are_no_base),
         TEST(an_unreadable_base_fails_no_write),
         TEST(overwriting_a_log_reads_little),
+        TEST(random),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
