@@ -1,5 +1,6 @@
 #include "fs/mount/caller.h"
 
+#include <fcntl.h>
 #include <linux/capability.h>
 #include <signal.h>
 #include <stdint.h>
@@ -7,26 +8,45 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "fs/mount/fuse_wire.h"
+
+struct program {
+    char name[32];
+};
+
+/* The name is empty if it can't be read. */
+static struct program program_of(pid_t pid)
+{
+    struct program p = {""};
+    char path[64];
+    int fd;
+
+    snprintf(path, sizeof(path), "/proc/%d/comm", (int)pid);
+    fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return p;
+    (void)!read(fd, p.name, sizeof(p.name) - 1);
+    close(fd);
+    p.name[strcspn(p.name, "\n")] = '\0';
+    return p;
+}
 
 bool pfs_caller_is(fuse_req_t req, const char *program)
 {
     const pid_t pid = fuse_req_ctx(req)->pid;
-    char path[64], comm[32] = "";
-    FILE *f;
 
-    if (pid == 0)
-        return true;
-    snprintf(path, sizeof(path), "/proc/%d/comm", (int)pid);
-    f = fopen(path, "re");
-    if (!f)
-        return false;
-    if (!fgets(comm, sizeof(comm), f))
-        comm[0] = '\0';
-    fclose(f);
-    comm[strcspn(comm, "\n")] = '\0';
-    return strcmp(comm, program) == 0;
+    return pid == 0 || strcmp(program_of(pid).name, program) == 0;
+}
+
+/* Packages also call it edb-postgres and .postgres-wrapped. */
+bool pfs_caller_is_postgres(void)
+{
+    const pid_t pid = (pid_t)pfs_wire_request()->pid;
+    const struct program p = pid ? program_of(pid) : (struct program){"postgres"};
+
+    return strstr(p.name, "postgres") || strstr(p.name, "postmaster");
 }
 
 /* Read a line of /proc/PID/status, without its title. The caller frees it. NULL: unreadable. */

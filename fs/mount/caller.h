@@ -10,6 +10,8 @@
 /* Does the caller run a program of this name? Also true if that can't be determined (another pid
  * namespace). */
 bool pfs_caller_is(fuse_req_t req, const char *program);
+/* Is the sender of this thread's current request a Postgres server? Likewise. */
+bool pfs_caller_is_postgres(void);
 
 /* May the caller see trusted.* attributes? That takes CAP_SYS_ADMIN outside its own user namespace.
  * If that can't be determined, only root may. */

@@ -8,6 +8,7 @@
 #include "base/json.h"
 #include "base/log.h"
 #include "fs/api/status.h"
+#include "fs/mount/caller.h"
 #include "fs/mount/fuse_wire.h"
 #include "fs/mount/handover.h"
 #include "fs/mount/mount.h"
@@ -118,29 +119,33 @@ static uint64_t disk_room(void *volume_dir)
     return pfs_reserve_room(pfs_volume_dir_reserve(volume_dir), pfs_volume_dir_io(volume_dir));
 }
 
-/* A new mount can do without scratch space. One that continues can't: servers rely on its files. */
+/* A new mount can do without scratch space. One that continues can't: servers rely on its files.
+ * So there is none under an older supervisor, which would let an older program continue. */
 static int start_scratch(struct pfs_mount *m)
 {
     const struct pfs_mount_options *opt = m->node->opt;
+    const bool is_older = pfs_handover && !pfs_handover->knows_scratch;
     const struct pfs_scratch_config config = {.io = pfs_volume_dir_io(m->node->volume_dir),
-                                              .off = opt->no_scratch,
-                                              .resumes = opt->resumes,
+                                              .off = opt->no_scratch || is_older,
+                                              .resumes = pfs_handover && pfs_handover->has_scratch,
                                               .max_bytes = opt->scratch_bytes,
                                               .room = disk_room,
                                               .ctx = m->node->volume_dir,
+                                              .is_server = pfs_caller_is_postgres,
                                               .in_use =
                                                   pfs_handover ? &pfs_handover->has_scratch : NULL};
-    const bool needed = pfs_handover && pfs_handover->has_scratch;
     int err;
 
     if (opt->readonly)
         return 0;
     err = m->trees.config.scratch ? pfs_scratch_start(m->trees.config.scratch, &config)
                                   : pfs_fail(PFS_ENOMEM, "out of memory");
-    if (err && needed)
+    if (err && config.resumes)
         return pfs_context(err, "temporary files are lost");
     if (err)
         pfs_log_warn("mount", "temporary files go to the journal: %s", pfs_err_message());
+    else if (is_older)
+        pfs_log_info("mount", "temporary files go to the journal until it is mounted again");
     return 0;
 }
 

@@ -3,7 +3,6 @@
 #include <sys/ioctl.h>
 
 #include "base/log.h"
-#include "fs/mount/caller.h"
 #include "fs/mount/fuse_node.h"
 #include "fs/mount/fuse_wire.h"
 #include "fs/tree/scratch_file.h"
@@ -47,8 +46,7 @@ static bool has_quota(const struct pfs_mount *m, uint32_t branch)
 static bool may_lend(fuse_req_t req, const struct pfs_open_handle *open)
 {
     return pfs_wire_has_passthrough() &&
-           !has_quota(pfs_mount_of(req), (uint32_t)(open->nodeid >> PFS_INO_BITS)) &&
-           (pfs_caller_is(req, "postgres") || pfs_caller_is(req, "postmaster"));
+           !has_quota(pfs_mount_of(req), (uint32_t)(open->nodeid >> PFS_INO_BITS));
 }
 
 void pfs_passthrough_open(fuse_req_t req, struct pfs_open_handle *open, struct fuse_file_info *fi)

@@ -3,8 +3,11 @@
  * it isn't possible or isn't wanted, the file is read and written by requests like any other.
  *
  * Such writes can't be refused, so the bound on scratch space relies on the writer to keep a file
- * below a known size. So a file is lent only when Postgres opens it, and not on a branch with a
- * quota, whose users aren't trusted with the disk.
+ * below a known size, as Postgres does. So no file is lent on a branch with a quota, whose users
+ * aren't trusted with the disk.
+ *
+ * To the kernel, a mount that has agreed on passthrough is a stacked filesystem: one overlay fits
+ * on top of it, not two.
  *
  * The kernel's number for a lent file belongs to the connection. It stays valid when the process is
  * replaced, and is kept with each handle (handover.h). */

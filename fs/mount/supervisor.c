@@ -64,14 +64,19 @@ static void set_fd_flags(int flags)
         fcntl(held[i], F_SETFD, flags);
 }
 
-/* Ask the program that is installed now. One that knows no scratch files would show them empty. */
-static bool can_continue(void)
+/* Ask the program that is installed now. */
+static bool can_resume(int format)
 {
-    const struct pfs_path option = pfs_path(
-        "--can-resume=%d", pfs_handover->has_scratch ? PFS_HANDOVER_SCRATCH : PFS_HANDOVER_FORMAT);
+    const struct pfs_path option = pfs_path("--can-resume=%d", format);
     struct pfs_child child = {.args = PFS_ARGS(pfs_handover->program, option.s)};
 
     return pfs_child_run(&child) == 0 && child.status == 0;
+}
+
+/* A program that knows no scratch files would show them empty. */
+static bool can_continue(void)
+{
+    return can_resume(pfs_handover->has_scratch ? PFS_HANDOVER_SCRATCH : PFS_HANDOVER_FORMAT);
 }
 
 /* --- the supervisor --------------------------------------------------------------------------- */
@@ -214,6 +219,7 @@ static int make_handover(const struct pfs_mount_options *opt, const struct pfs_d
     h = pfs_handover;
     h->format = PFS_HANDOVER_FORMAT;
     h->supervisor = getpid();
+    h->knows_scratch = true;
     h->to_syslog = daemon && daemon->log_fd < 0;
     snprintf(h->volume, sizeof(h->volume), "%s", opt->volume);
     snprintf(h->mountpoint, sizeof(h->mountpoint), "%s", opt->mountpoint);
@@ -346,6 +352,20 @@ static void note_absent(void *ctx, enum pfs_problem_kind kind, unsigned count, u
             "nothing was changed, since the mount would stand still until this is over: %s", text);
 }
 
+static int refuse_program(void)
+{
+    if (can_resume(PFS_HANDOVER_FORMAT))
+        return pfs_fail(PFS_EINVAL,
+                        "%s is older, and would lose Postgres's temporary files, so nothing was "
+                        "changed: end the sessions that have temporary tables or large sorts, and "
+                        "try again; `pagefs status` counts the files",
+                        pfs_handover->program);
+    return pfs_fail(PFS_EINVAL,
+                    "%s can't continue a mount of this version, so nothing was changed: "
+                    "unmount it, and mount it again",
+                    pfs_handover->program);
+}
+
 int pfs_supervisor_check(struct pfs_problems *problems)
 {
     int err = 0;
@@ -355,10 +375,7 @@ int pfs_supervisor_check(struct pfs_problems *problems)
     if (pfs_handover->unfit)
         return pfs_fail(PFS_EINVAL, "its disk has failed: unmount it, and mount it again");
     if (!can_continue())
-        return pfs_fail(PFS_EINVAL,
-                        "%s can't continue a mount of this version, so nothing was changed: "
-                        "unmount it, and mount it again",
-                        pfs_handover->program);
+        return refuse_program();
     pfs_problems_each(problems, note_absent, &err);
     return err;
 }

@@ -6,6 +6,7 @@
 
 #include "base/blocking.h"
 #include "base/clock.h"
+#include "base/failpoint.h"
 #include "fs/tree/acl.h"
 #include "fs/tree/handle.h"
 #include "fs/tree/inode.h"
@@ -179,7 +180,9 @@ static int commit_temporary(struct pfs_tree *tree, struct birth *b, struct pfs_i
 
     if (err)
         return err;
-    err = commit_birth(tree, b, v, ino, lsn);
+    err = PFS_FAILPOINT("scratch-made");
+    if (!err)
+        err = commit_birth(tree, b, v, ino, lsn);
     if (err)
         pfs_scratch_file_remove(f);
     pfs_scratch_file_put(f);
@@ -245,7 +248,8 @@ static int give_birth(struct pfs_tree *tree, uint64_t parent, struct birth *b,
         return err;
     b->temporary = b->op == PFS_OP_CREATE && b->name && !(b->mode & (S_ISUID | S_ISGID)) &&
                    pfs_scratch_is_on(tree->config.scratch) &&
-                   tree->config.observer->is_temporary(tree, parent, b->name);
+                   tree->config.observer->is_temporary(tree, parent, b->name) &&
+                   pfs_scratch_accepts(tree->config.scratch);
     pfs_mutex_lock(&tree->names_mu);
     err = give_birth_locked(tree, b, out);
     pthread_mutex_unlock(&tree->names_mu);

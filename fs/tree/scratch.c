@@ -12,10 +12,11 @@
 #include "base/array.h"
 #include "base/blocking.h"
 #include "base/bytes.h"
+#include "base/failpoint.h"
 #include "base/log.h"
 #include "fs/tree/scratch_impl.h"
 
-#define DIR_NAME   "scratch"
+#define DIR_NAME   "pagefs-scratch"    /* it is removed, so it must be no name of a user's */
 #define BLOCK      4096                /* sizes are charged in these, and at least one */
 #define CREDIT_MAX (UINT64_C(1) << 20) /* the disk is looked at after this much growth */
 #define FILES_MAX  (1u << 20)
@@ -198,7 +199,7 @@ static void count_files(struct pfs_scratch *s, int more)
 }
 
 /* Add a file to the table, without a charge. *out has a reference for the caller. */
-static int add(struct pfs_scratch *s, const struct pfs_scratch_id *id,
+static int add(struct pfs_scratch *s, const struct pfs_scratch_id *id, bool is_new,
                struct pfs_scratch_file **out)
 {
     struct pfs_scratch_file **at, *f = malloc(sizeof(*f));
@@ -216,6 +217,7 @@ static int add(struct pfs_scratch *s, const struct pfs_scratch_id *id,
     if (fits) {
         *at = *out = f;
         count_files(s, 1);
+        s->stats.created += is_new;
     }
     pthread_mutex_unlock(&s->mu);
     if (fits)
@@ -241,6 +243,7 @@ void pfs_scratch_file_remove(struct pfs_scratch_file *f)
 
     pfs_mutex_lock(&f->mu);
     if (!f->removed) {
+        (void)!PFS_FAILPOINT("scratch-removal");
         if (f->size > CREDIT_MAX)
             pfs_blocking();
         if (s->config.resumes && f->users == 0)
@@ -295,36 +298,39 @@ static int open_dir(struct pfs_scratch *s)
         return pfs_fail_errno(errno, "%s", DIR_NAME);
     if (fstat(dir, &st) != 0 || st.st_uid != geteuid() || st.st_mode & 077) {
         close(dir);
-        return pfs_fail(PFS_EIO, "%s in the volume's directory is open to other users: remove it",
-                        DIR_NAME);
+        return pfs_fail(PFS_EIO, "%s in the volume's directory is open to other users", DIR_NAME);
     }
     s->dir = dir;
     return 0;
 }
 
-static int ensure_dir(struct pfs_scratch *s)
+/* Unlike other files there, it isn't given to the owner of the volume's directory. */
+static bool ensure_dir(struct pfs_scratch *s)
 {
     int err = 0;
 
     pthread_mutex_lock(&s->mu);
-    if (s->dir < 0) {
-        err = s->config.io->ops->mkdir(s->config.io, DIR_NAME);
-        if (!err || err == PFS_EEXIST)
-            err = open_dir(s);
-    }
-    s->stats.created += !err;
+    if (s->dir < 0)
+        err = mkdirat(pfs_io_posix_dirfd(s->config.io), DIR_NAME, 0700) == 0 || errno == EEXIST
+                  ? open_dir(s)
+                  : pfs_fail_errno(errno, "%s", DIR_NAME);
     pthread_mutex_unlock(&s->mu);
-    return err;
+    if (err && !atomic_exchange(&s->has_warned, true))
+        pfs_log_warn("tree", "temporary files go to the journal: %s", pfs_err_message());
+    return !err;
+}
+
+bool pfs_scratch_accepts(struct pfs_scratch *s)
+{
+    return s->config.is_server() && ensure_dir(s);
 }
 
 int pfs_scratch_file_create(struct pfs_scratch *s, const struct pfs_scratch_id *id,
                             struct pfs_scratch_file **out)
 {
     struct pfs_scratch_file *f;
-    int err = ensure_dir(s);
+    int err = add(s, id, true, &f);
 
-    if (!err)
-        err = add(s, id, &f);
     if (err)
         return err;
     pthread_mutex_lock(&f->mu);
@@ -355,7 +361,7 @@ static int take_over(void *ctx, const char *name)
         return 0;
     if (fstatat(s->dir, name, &st, AT_SYMLINK_NOFOLLOW) != 0)
         return pfs_fail_errno(errno, "%s/%s", DIR_NAME, name);
-    err = add(s, &id, &f);
+    err = add(s, &id, false, &f);
     if (!err) {
         pfs_scratch_settle(f, (uint64_t)st.st_size, 0, 0);
         pfs_scratch_file_put(f);
@@ -365,7 +371,6 @@ static int take_over(void *ctx, const char *name)
 
 int pfs_scratch_start(struct pfs_scratch *s, const struct pfs_scratch_config *config)
 {
-    const bool had_files = config->in_use && *config->in_use;
     struct rlimit files = {0};
     int err;
 
@@ -375,7 +380,7 @@ int pfs_scratch_start(struct pfs_scratch *s, const struct pfs_scratch_config *co
     err = config->resumes ? open_dir(s) : pfs_io_remove_tree(config->io, DIR_NAME);
     if (!err && config->resumes)
         err = config->io->ops->list(config->io, DIR_NAME, take_over, s);
-    if (err == PFS_ENOENT && !had_files)
+    if (err == PFS_ENOENT && !config->resumes)
         err = 0;
     s->on = !err && !config->off;
     return err;

@@ -1,8 +1,9 @@
 /* Scratch space: local files that hold the data of temporary files, in place of the journal. The
- * tree's observer says which files are temporary. Their names and attributes are journaled as
+ * tree's observer says which names are temporary, and only the server's own files count: a copy
+ * that another program makes is an ordinary file. Their names and attributes are journaled as
  * usual, with a size of 0, so every other state, branch, machine and mount sees an empty file.
  *
- *   VOLUME/scratch/BRANCH-INODE-BTIME    the data of one inode; the numbers are hexadecimal
+ *   VOLUME/pagefs-scratch/BRANCH-INODE-BTIME    the data of one inode; the numbers are hexadecimal
  *
  * The time of birth tells apart two inodes of one number, which another writer may give out again.
  * The directory is all the state there is: a process that continues a mount lists it, and any other
@@ -38,11 +39,12 @@ struct pfs_scratch_id {
 struct pfs_scratch_config {
     struct pfs_io *io;           /* the volume's directory, of pfs_io_posix_create(); borrowed */
     bool off;                    /* make no new files */
-    bool resumes;                /* take over the files of an earlier process */
+    bool resumes;                /* an earlier process has left files: take them over */
     uint64_t max_bytes;          /* 0: only the disk limits it */
     uint64_t (*room)(void *ctx); /* the bytes that ordinary writes may still take on the disk */
     void *ctx;
-    atomic_bool *in_use; /* kept true while there are files; may be NULL */
+    bool (*is_server)(void); /* whether this thread works for a database server */
+    atomic_bool *in_use;     /* kept true while there are files; may be NULL */
 };
 
 /* A space that has no files and makes none, until it is started. NULL: out of memory. Destroy it
@@ -57,6 +59,9 @@ int pfs_scratch_start(struct pfs_scratch *s, const struct pfs_scratch_config *co
 void pfs_scratch_stop(struct pfs_scratch *s);
 /* Whether new temporary files go here. s may be NULL. */
 bool pfs_scratch_is_on(const struct pfs_scratch *s);
+/* Whether a file that this thread is about to create with a temporary name goes here: the server
+ * creates it, and the directory can be used. The space must be on. */
+bool pfs_scratch_accepts(struct pfs_scratch *s);
 
 /* Remove the files of a branch (0: of all) for which `keep` is false; with NULL, all of them. It is
  * called without a lock. Whoever still has such a file gets PFS_ESTALE. */

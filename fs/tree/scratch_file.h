@@ -10,7 +10,7 @@
 
 struct pfs_scratch_file;
 
-/* Create an empty file. Ownership: the caller has a reference. */
+/* Create an empty file, after pfs_scratch_accepts(). Ownership: the caller has a reference. */
 int pfs_scratch_file_create(struct pfs_scratch *s, const struct pfs_scratch_id *id,
                             struct pfs_scratch_file **out) PFS_MUST_USE;
 /* Take a reference to an inode's file. NULL: it has none, or s is NULL. */

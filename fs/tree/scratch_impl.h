@@ -26,7 +26,7 @@ struct pfs_scratch_file {
 
 struct pfs_scratch {
     struct pfs_scratch_config config;
-    atomic_bool on;
+    atomic_bool on, has_warned;
     atomic_int spare_fds; /* how many more descriptors files may keep */
     pthread_mutex_t mu;
     int dir;                        /* -1 until the first file is made; set under mu */

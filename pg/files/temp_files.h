@@ -6,8 +6,8 @@
  *
  * TOP is `base` in a data directory that has global/pg_control and a postmaster.pid. Or it is a
  * tablespace's PG_VERSION_CATALOG, while a data directory of the same tree has a postmaster.pid.
- * Anything else is an ordinary file: unlogged tables, which must survive a clean stop, and all that
- * is copied into a cluster that doesn't run. */
+ * Anything else is an ordinary file, such as an unlogged table, which must survive a clean stop.
+ * The mount also asks who creates the file; where it can't see that, these rules alone decide. */
 #ifndef PFS_PG_FILES_TEMP_FILES_H
 #define PFS_PG_FILES_TEMP_FILES_H
 

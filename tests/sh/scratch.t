@@ -1,6 +1,7 @@
 #!/bin/bash
 # Postgres's temporary files take no journal, survive the mount's process, and are bounded. Other
 # states have them empty, and Postgres cleans up there.
+# sanitizers: yes
 . "$(dirname "$0")/lib.sh"
 . "$(dirname "$0")/quorum.sh"
 . "$(dirname "$0")/served.sh"
@@ -16,7 +17,7 @@ sorted="select count(*) from ($rows order by 1 offset 0) s"
 
 of_status() { json_of "$1" pagefs status "$m"; }
 journal() { of_status '.branches[] | select(.name == "main") | .store.head_bytes'; }
-has_none() { test "$(of_status .scratch.charged_bytes)" = 0 -a -z "$(ls "$v/scratch")"; }
+has_none() { test "$(of_status .scratch.charged_bytes)" = 0 -a -z "$(ls "$v/pagefs-scratch")"; }
 has_files() { (($(of_status .scratch.files) <= $1)); }
 lends_as_before() { (($(of_status .scratch.passthrough_files) <= lent)); }
 # ask SQL: in a session that stays; sets $out to one line.
@@ -26,8 +27,13 @@ open_session() {
     coproc session { exec "$PGBIN/psql" -p "$port" -XAtq 2>&1; }
     adopt $!
 }
+# put TEXT FILE: write it as a program that is called like the server.
+put() { printf %s "$1" | "$T/postgres" of="$2" conv=notrunc status=none; }
 
-mkvol "$v" && mount_vol "$v" "$m" -o supervise && pg_init "$pg" -N &&
+mkdir "$T/bin" && cp "$PAGEFS_BIN/mount.pagefs" "$T/bin" && cp "$(command -v dd)" "$T/postgres"
+# Root mounts a volume of another user.
+mkvol "$v" && chown -R postgres "$v" && PATH=$T/bin:$PATH mount_vol "$v" "$m" -o supervise &&
+    pg_init "$pg" -N &&
     install -d -o postgres -m 700 "$space" && pg_start "$pg" "$port" "${settings[@]}" &&
     sql "$port" "create tablespace space location '$space'" &&
     sql "$port" "create table plain as $rows" && sql "$port" 'vacuum freeze plain' &&
@@ -77,6 +83,9 @@ else
 fi
 content=$(cksum <"$pg/$file")
 ok 'a restart' pagefs restart "$m"
+# shellcheck disable=SC2016 # for the script
+printf '#!/bin/sh\ntest "$1" = --can-resume=1\n' | install /dev/stdin "$T/bin/mount.pagefs"
+fails 1 'is older, and would lose' '... but not into an older program' pagefs restart "$m"
 end_process KILL "$(of_status .pid)"
 is "$(cksum <"$pg/$file")" "$content" 'after a restart and a crash, a file can be opened once more'
 answers 1 'fetch last from c' '... the cursor goes on'
@@ -86,20 +95,24 @@ fails 1 'not permitted' 'a temporary file keeps its name' mv "$pg/$file" "$pg/sa
 
 # ---- other states --------------------------------------------------------------------------------
 
+cp "$pg/$file" "$pg/base/1/t9_9"
 sql "$port" checkpoint && quietly pagefs branch create -V "$v" copy || bail 'no branch'
 is "$(stat -c %s "$m/branches/copy/pg/$file")" 0 'a branch has the file empty'
+ok '... but not a copy of it with such a name' cmp "$pg/$file" "$m/branches/copy/pg/base/1/t9_9"
 
-# Only a program of this name gets passthrough, so these take turns with and without it.
-cp "$(command -v dd)" "$T/postgres"
+# A quota rules out passthrough, so these write with it and read without it.
 turns=$pg/base/pgsql_tmp/pgsql_tmp0.0 read='' lent=$(of_status .scratch.passthrough_files)
 for word in one two six; do
-    printf %s $word | "$T/postgres" of="$turns" conv=notrunc status=none
-    wait_for 60 lends_as_before && read+=$(<"$turns")
+    put $word "$turns" && wait_for 60 lends_as_before &&
+        quietly pagefs branch set -V "$v" main --quota 1T
+    loans=$(of_status .scratch.passthroughs) read+=$(<"$turns")
+    test "$(of_status .scratch.passthroughs)" = "$loans" || read+=' (lent) '
+    quietly pagefs branch set -V "$v" main --quota 0
 done
 is "$read" onetwosix 'the kernel caches nothing that passthrough has changed'
 
 other=$m/branches/copy/pg
-touch "$other/postmaster.pid" && echo data >"$other/base/1/t1_2" && rm "$other/postmaster.pid"
+touch "$other/postmaster.pid" && put data "$other/base/1/t1_2" && rm "$other/postmaster.pid"
 before=$(of_status .scratch.files)
 ok 'a branch with a temporary file is deleted' pagefs branch delete -V "$v" copy
 ok '... and the file with it' wait_for 60 has_files $((before - 1))
@@ -111,7 +124,7 @@ pg_kill9 "$server"
 umount -l "$m"
 ok 'after kill -9, the volume is clean' pagefs check "$v"
 mount_vol "$v" "$m" -o scratch_size=8M || bail 'no mount'
-ok '... scratch files are gone' test ! -e "$v/scratch"
+ok '... scratch files are gone' test ! -e "$v/pagefs-scratch"
 ok '... Postgres starts' pg_start "$pg" "$port" "${settings[@]}"
 ok '... removes the file' test ! -e "$pg/$file"
 ok '... and drops its table' sql "$port" "do \$\$ begin execute (select format('drop table %s',
@@ -126,13 +139,26 @@ takes_no_journal 'a sort by requests' "$sorted"
 is "$(of_status .scratch.passthroughs)" 0 '... since the limit leaves no room for a loan'
 pg_stop "$pg"
 umount_vol "$m"
-ok 'an unmount leaves nothing' test ! -e "$v/scratch"
+ok 'an unmount leaves nothing' test ! -e "$v/pagefs-scratch"
 
 mount_vol "$v" "$m" -o noscratch && : >"$pg/postmaster.pid" || bail 'no mount'
-echo data >"$pg/base/1/t1_2"
+put data "$pg/base/1/t1_2"
 crash_and_mount "$v" "$m"
 is "$(<"$pg/base/1/t1_2")" data 'with noscratch, they are ordinary files'
 umount_vol "$m"
+
+# ---- a crash at each step ------------------------------------------------------------------------
+
+life() { put data "$1" && test "$(<"$1")" = data && rm "$1"; }
+has_recovered() { test "$(of_status .supervisor.crashes)" = 1 && has_none; }
+for step in scratch-made {create,open,release,unlink}-unanswered scratch-removal; do
+    PAGEFS_FAILPOINT=$step mount_vol "$v" "$m" -o supervise || bail 'no mount'
+    adopt "$(of_status .supervisor.pid)"
+    ok "killed at $step: a file lives on" life "$pg/base/1/t2_3"
+    ok '... and leaves nothing' wait_for 60 has_recovered
+    pagefs umount "$m"
+done
+ok 'the volume is clean' pagefs check "$v"
 
 # ---- a served volume -----------------------------------------------------------------------------
 
@@ -143,7 +169,7 @@ served_up && mkdir "$T/heir" &&
 adopt "$(of_status .supervisor.pid)"
 pg=$m/branches/main
 mkdir -p "$pg"/{base/1,global} && touch "$pg"/{postmaster.pid,global/pg_control}
-echo data >"$pg/base/1/t1_2" && sync "$pg/base/1/t1_2"
+put data "$pg/base/1/t1_2" && sync "$pg/base/1/t1_2"
 ok 'served: a restart' pagefs restart "$m"
 is "$(<"$pg/base/1/t1_2")" data '... keeps a file that nobody has open'
 echo more >>"$pg/base/1/t1_2" && mkdir "$pg/acquired"

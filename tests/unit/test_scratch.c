@@ -27,6 +27,12 @@ static struct pfs_scratch *space;
 static struct pfs_io *io;
 static char dir[64];
 static uint64_t room_bytes;
+static bool by_server;
+
+static bool is_server(void)
+{
+    return by_server;
+}
 
 static uint64_t room(void *ctx)
 {
@@ -38,7 +44,7 @@ static uint64_t room(void *ctx)
 static void begin(bool resumes, uint64_t max_bytes)
 {
     const struct pfs_scratch_config config = {
-        .io = io, .resumes = resumes, .max_bytes = max_bytes, .room = room};
+        .io = io, .resumes = resumes, .max_bytes = max_bytes, .room = room, .is_server = is_server};
 
     if (tree)
         pfs_tree_close(tree);
@@ -129,6 +135,7 @@ static int setup(void **state)
         return -1;
     x = *state;
     room_bytes = 1000 * MIB;
+    by_server = true;
     begin(false, 0);
     pfs_tree_release(tree, create("pg/global/pg_control"));
     pfs_tree_release(tree, create("pg/postmaster.pid"));
@@ -195,6 +202,9 @@ static void test_scratch__only_what_a_running_postgres_would_remove(void **state
         expect(temporary[i], true);
     for (size_t i = 0; i < sizeof(ordinary) / sizeof(*ordinary); i++)
         expect(ordinary[i], false);
+    by_server = false;
+    expect(temporary[0], false);
+    by_server = true;
     OK(remove_path("pg/postmaster.pid"));
     for (size_t i = 0; i < sizeof(temporary) / sizeof(*temporary); i++)
         expect(temporary[i], false);
@@ -251,6 +261,20 @@ static void test_scratch__outlives_a_process_but_not_a_mount(void **state)
     pfs_tree_release(tree, h);
 }
 
+static void test_scratch__without_its_directory_files_are_ordinary(void **state)
+{
+    struct pfs_handle *h;
+
+    (void)state;
+    OK(mkdirat(pfs_io_posix_dirfd(io), "pagefs-scratch", 0700));
+    OK(fchmodat(pfs_io_posix_dirfd(io), "pagefs-scratch", 0777, 0));
+    assert_null(pfs_file_scratch(h = create("pg/base/5/t1_2")));
+    pfs_tree_release(tree, h);
+    begin(false, 0);
+    assert_non_null(pfs_file_scratch(h = create("pg/base/5/t1_3")));
+    pfs_tree_release(tree, h);
+}
+
 static int32_t lend(void *ctx, int fd)
 {
     *(int *)ctx = fd;
@@ -299,6 +323,7 @@ int main(void)
         TEST(test_scratch__only_what_a_running_postgres_would_remove),
         TEST(test_scratch__is_a_file_that_takes_no_journal),
         TEST(test_scratch__outlives_a_process_but_not_a_mount),
+        TEST(test_scratch__without_its_directory_files_are_ordinary),
         TEST(test_scratch__is_bounded_even_when_lent),
     };
 
