@@ -8,15 +8,23 @@
 
 #define LIMIT_MIN (UINT64_C(64) << 10) /* far more than a checkpoint itself logs */
 
+#define PRICE                                                                                      \
+    "While the server is busy, that takes up to one CPU, and its history grows faster.\n"          \
+    "With full_page_writes its WAL grows up to twofold; checkpoints wait to keep to that.\n"       \
+    "It takes a session and a slot, and logs each checkpoint unless log_checkpoints is off.\n"
+
 static int turn_on(const struct pfs_pg_cluster *c, const char *branch, uint64_t limit_bytes)
 {
     struct pfs_pg_server server;
+    const bool is_new = !pfs_pg_warm_limit(c, branch);
     const int err = pfs_pg_warm_on(c, branch, &limit_bytes, &server);
 
     if (err)
         return pfs_context(err, "branch %s can't be kept warm", branch);
     printf("branch %s is kept warm%s, by a checkpoint after each %s of WAL\n", branch,
            server.pid ? "" : " from its next `pagefs pg start` on", pfs_bytes(limit_bytes).s);
+    if (is_new)
+        fputs(PRICE, stdout);
     return 0;
 }
 
@@ -68,10 +76,8 @@ const struct cmd cmd_pg_keep_warm = {
     .help = "Have the server on BRANCH make a checkpoint whenever it has written a little WAL, so\n"
             "that a server on a new branch of it has next to nothing to recover. A process in the\n"
             "background does that until the server ends, and `pagefs pg start` starts it again.\n"
-            "A busy server writes its pages more often, and logs each checkpoint unless\n"
-            "log_checkpoints is off. It needs full_page_writes = off. To fill caches, see\n"
-            "`pagefs warm`.\n"
-            "\n"
+            "To fill caches, see `pagefs warm`.\n"
+            "\n" PRICE "\n"
             "      --wal SIZE       WAL between two checkpoints (default: as before, or 256K)\n"
             "      --off            stop keeping it warm\n"
             "  -D, --pgdata PATH    the data directory, as for `pagefs pg start`\n"

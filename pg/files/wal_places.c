@@ -17,7 +17,8 @@
 #define NAME_BYTES         63
 #define LAYOUT_DROP_LIST   1300 /* from here on, dropping a database lists its tablespaces */
 #define TELL_NS            (5 * PFS_NS_PER_S)
-#define HEADERS_BYTES      40 /* of a page, at most */
+#define STRIDE_BYTES       (16 << 20) /* of a search backwards, where checkpoints are closer */
+#define HEADERS_BYTES      40         /* of a page, at most */
 
 struct walk {
     const struct pfs_target *target;
@@ -360,23 +361,43 @@ static void tell_progress(uint64_t began_ns, uint64_t *told_ns, pfs_lsn from, ui
     pfs_log_info("volume", "a request waits for %s", what.s);
 }
 
-/* Only the WAL knows the name. Read it backwards, from one checkpoint to the one before. */
+/* Search the WAL before walk->until, from a checkpoint that is more than `stride` bytes earlier.
+ * *from is that place; it is walk->until if there is none, or if a stride leads to WAL that can't
+ * be read: a shorter one may do. */
+static int search_before(struct pfs_pg_wal_history *w, struct walk *walk, uint64_t stride,
+                         pfs_lsn *from)
+{
+    const pfs_lsn lsn = walk->until - pfs_min64(stride, walk->until - 1);
+    int err = redo_before(w, lsn, from);
+
+    if (!err && *from < lsn)
+        err = pfs_pg_wal_read(&w->wal, *from, see_name, walk);
+    if (err == DONE || err == PFS_ECANCELED || !stride)
+        return err == DONE || err == PFS_ENOENT ? 0 : err;
+    *from = walk->until;
+    walk->out->record = 0;
+    return 0;
+}
+
+/* Only the WAL knows the name. Read it backwards, from one checkpoint to an earlier one. Finding
+ * that takes a search of the history, and a server that is kept warm makes thousands. */
 static int find_name(struct pfs_pg_wal_history *w, struct walk *walk)
 {
     const uint64_t began_ns = pfs_mono_ns();
-    uint64_t told_ns = began_ns;
+    uint64_t told_ns = began_ns, stride = STRIDE_BYTES;
     pfs_lsn from = w->last.control.redo;
-    int err = 0;
+    int err;
 
     if (strlen(walk->target->name) > NAME_BYTES)
         return pfs_fail(PFS_ERANGE, "the name of a restore point has at most %d bytes", NAME_BYTES);
-    for (walk->until = PFS_LSN_MAX; !err && from < walk->until;) {
-        err = walk_from(w, from, see_name, walk);
-        if (err || walk->out->record)
-            break;
+    walk->until = PFS_LSN_MAX;
+    err = walk_from(w, from, see_name, walk);
+    while (!err && !walk->out->record && (from < walk->until || stride)) {
         tell_progress(began_ns, &told_ns, from, w->last.control.redo - from);
+        if (from == walk->until)
+            stride = stride > w->wal.shape.page_bytes ? stride / 16 : 0;
         walk->until = from;
-        err = redo_before(w, from, &from);
+        err = search_before(w, walk, stride, &from);
     }
     pfs_waiting_over();
     if (!err && walk->out->record) {

@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/bytes.h"
@@ -9,6 +10,7 @@
 #include "base/json.h"
 #include "base/log.h"
 #include "pg/server/commits.h"
+#include "pg/server/keep_warm.h"
 #include "pg/server/last_words.h"
 
 #define RECONNECT_MS 400 /* a writer whose connections break has new ones by then */
@@ -103,6 +105,17 @@ static void begin_checkpoint(const struct pfs_agent *a)
     pfs_pg_sql_close(&conn);
 }
 
+/* The agent doesn't wait for the keeper's first checkpoints. The server may be known already, if
+ * only our session was ended. */
+static void resume_warmth(struct pfs_agent *a)
+{
+    const struct pfs_ha *ha = a->ha;
+
+    if (!a->warming && a->f.own == a->f.named && !pfs_pg_warm_backend(&ha->cluster, &a->server))
+        a->warming = pfs_pg_warm_resume(&ha->cluster, ha->own.volume.s, ha->branch,
+                                        ha->cluster.data + strlen(ha->dir.s), false);
+}
+
 static void ask_about_commits(struct pfs_agent *a)
 {
     if (a->watch.commits && pfs_mono_ms() < a->commits_ms + COMMITS_MS)
@@ -148,8 +161,10 @@ static enum pfs_server_role ask_server(struct pfs_agent *a)
         a->stalled = 0;
         strcpy(a->replayed, state);
     }
-    if (!*state && a->f.server != PFS_SERVER_PRIMARY)
+    if (!*state && a->f.server != PFS_SERVER_PRIMARY) {
         begin_checkpoint(a);
+        resume_warmth(a);
+    }
     if (!*state)
         ask_about_commits(a);
     return *state ? PFS_SERVER_STANDBY : PFS_SERVER_PRIMARY;
@@ -159,6 +174,8 @@ void pfs_agent_look_at_host(struct pfs_agent *a)
 {
     a->f.own = a->ha->own.branch;
     a->streams = a->holds_back = false;
+    if (a->warming && waitpid(a->warming, NULL, WNOHANG) != 0)
+        a->warming = 0;
     if (!a->f.own || a->f.lost)
         return;
     if (pfs_compute_is_lost(&a->ha->own)) {

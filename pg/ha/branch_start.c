@@ -401,7 +401,7 @@ int pfs_pg_branch_start(const struct pfs_pg_place *p, const char *name,
     s.sandboxed = pfs_pg_sandbox_exists(&c->sandbox);
     pfs_pg_sandbox_release(&c->sandbox);
     if (!err && s.part != PFS_PG_REPLICA)
-        pfs_pg_warm_resume(c, p->volume, name, primary.pgdata);
+        (void)pfs_pg_warm_resume(c, p->volume, name, primary.pgdata, true);
     if (!err)
         *out = s;
     return err;

@@ -8,6 +8,7 @@
 
 #include "base/log.h"
 #include "base/path.h"
+#include "pg/server/keep_warm.h"
 #include "pg/server/owner.h"
 
 static int is_config(const struct dirent *entry)
@@ -139,6 +140,9 @@ int pfs_pg_config_hand_down(const struct pfs_pg_cluster *from, const struct pfs_
 
     if (!err)
         err = hand_down_keys(&h);
+    if (!err)
+        err = pfs_exists(from->data, PFS_PG_WARM_WISH) ? copy_file(&h, PFS_PG_WARM_WISH)
+                                                       : remove_if_gone(&h, PFS_PG_WARM_WISH);
     if (err || !has_conf_d(from))
         return err;
     pfs_pg_owner_begin(to);

@@ -4,9 +4,9 @@
 
 #include "pg/server/cluster.h"
 
-/* Give `to` the files *.conf and the certificates and keys in the data directory of `from`, and its
- * conf.d. Links lead to files that are kept elsewhere, and are left alone. Errors: a file can't be
- * read or written. */
+/* Give `to` the files *.conf and the certificates and keys in the data directory of `from`, its
+ * conf.d, and whether it is kept warm. Links lead to files that are kept elsewhere, and are left
+ * alone. Errors: a file can't be read or written. */
 int pfs_pg_config_hand_down(const struct pfs_pg_cluster *from,
                             const struct pfs_pg_cluster *to) PFS_MUST_USE;
 /* Check that the configuration files for that can be read. */

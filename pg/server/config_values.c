@@ -36,13 +36,13 @@ static void set(json_t *values, struct pfs_path name, const char *value, const c
         json_pack("{s:o, s:o}", "value", pfs_json_text(value), "source", pfs_json_text(source)));
 }
 
-/* Whether a line is a comment, or NAME [=] VALUE without escapes. */
+/* Whether a line is NAME [=] VALUE without escapes. */
 static bool is_plain_line(const char *line)
 {
     const char *name = line + strspn(line, SPACE), *at = name + strspn(name, WORD), *end;
 
-    if (at == name)
-        return !*name || *name == '#';
+    if (at == name || *at == '-') /* to Postgres a dash begins the value */
+        return false;
     at += strspn(at, SPACE);
     at += *at == '=' ? 1 + strspn(at + 1, SPACE) : 0;
     end = *at == '\'' ? at + 1 + strcspn(at + 1, "'\\") : at + strspn(at, WORD "-");
@@ -103,11 +103,17 @@ static int read_file(const struct reading *r, const char *path, bool optional, u
     if ((err = check_path(r, path)))
         return err;
     err = pfs_pg_config_read(&r->from, path, &text);
+    if (!err && r->plain && strlen((char *)text.data) != text.len)
+        err = pfs_fail(PFS_EINVAL, "%s has a zero byte, behind which Postgres reads on", path);
     rest = err ? NULL : (char *)text.data;
     if (optional && !r->plain && (err == PFS_ENOENT || err == PFS_EACCES || err == PFS_ENOTDIR))
         err = 0;
-    for (unsigned number = 1; rest && !err; number++)
-        err = read_line(r, path, number, strsep(&rest, "\n"), depth);
+    for (unsigned number = 1; rest && !err; number++) {
+        const char *line = strsep(&rest, "\n");
+
+        if (!strchr("#", line[strspn(line, SPACE)])) /* nearly all are comments, or empty */
+            err = read_line(r, path, number, line, depth);
+    }
     pfs_buf_release(&text);
     return err;
 }

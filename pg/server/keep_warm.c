@@ -16,24 +16,22 @@
 #include "pg/server/run_tool.h"
 #include "pg/server/warm_keeper.h"
 
-#define WISH         "pagefs.warm"
 #define PIDS         "pagefs.warm.pid"
 #define KEEPER_NAME  "pagefs-warm"
 #define REPORT_FD    3
-#define FIRST_STEPS  3 /* each catches up with what was written during the one before */
+#define FIRST_STEPS  2 /* each catches up with what was written during the last checkpoint */
 #define RETRY_MIN_MS 500
 #define RETRY_MAX_MS 30000
 
 /* --- its files -------------------------------------------------------------------------------- */
 
-/* The limit with which this branch is to be kept warm; 0: it isn't. */
-static uint64_t read_wish(const struct pfs_pg_cluster *c, const char *branch)
+uint64_t pfs_pg_warm_limit(const struct pfs_pg_cluster *c, const char *branch)
 {
     char name[256] = "";
     uint64_t limit_bytes = 0;
     FILE *f;
 
-    if (pfs_pg_read_as_owner(c->data, WISH, &f))
+    if (pfs_pg_read_as_owner(c->data, PFS_PG_WARM_WISH, &f))
         return 0;
     if (fscanf(f, "%" SCNu64 " %255[^\n]", &limit_bytes, name) != 2 || strcmp(name, branch) != 0)
         limit_bytes = 0;
@@ -123,15 +121,14 @@ static bool server_outlasts(const struct job *j, int pidfd, unsigned wait_ms)
 }
 
 /* A session ends when a backend crashes, or a user ends it. The server logs why a new one fails.
- * Logging in reads files, so that isn't tried while the server is shutting down. A server that
- * no longer qualifies ends the keeper. */
+ * Logging in reads files, so that isn't tried while the server is shutting down. */
 static void keep(const struct job *j, struct pfs_pg_keeper *k)
 {
     const int pidfd = (int)syscall(SYS_pidfd_open, j->server.pid, 0);
     unsigned retry_ms = 0;
     int err = 0;
 
-    while (err != PFS_EINVAL && server_outlasts(j, pidfd, k->session ? k->wait_ms : retry_ms)) {
+    while (server_outlasts(j, pidfd, k->session ? k->wait_ms : retry_ms)) {
         if (k->session)
             err = pfs_pg_keeper_step(k);
         else if (pfs_pg_conninfo_is_ready(pfs_pg_conninfo_local(&j->server).s))
@@ -161,7 +158,7 @@ static void leave_caller(int report_fd)
  * this one is killed. */
 static _Noreturn void keeper_main(const struct job *j, int report_fd)
 {
-    struct pfs_pg_keeper k = {0};
+    static struct pfs_pg_keeper k; /* too large for a stack */
     struct report r = {0};
 
     (void)prctl(PR_SET_NAME, KEEPER_NAME);
@@ -218,7 +215,7 @@ int pfs_pg_warm_on(const struct pfs_pg_cluster *c, const char *branch, uint64_t 
 {
     struct job j = {.cluster = *c};
     int lock, err = end_keeper(c, &lock, &j.server);
-    const uint64_t before = read_wish(c, branch);
+    const uint64_t before = pfs_pg_warm_limit(c, branch);
 
     if (!*limit_bytes)
         *limit_bytes = before ? before : PFS_PG_WARM_BYTES;
@@ -226,8 +223,8 @@ int pfs_pg_warm_on(const struct pfs_pg_cluster *c, const char *branch, uint64_t 
     if (!err && j.server.pid)
         err = pfs_pg_owner_run(&j.cluster, fork_keeper);
     if (!err && j.limit_bytes != before)
-        err =
-            pfs_pg_replace_as_owner(c, WISH, pfs_path("%" PRIu64 " %s\n", j.limit_bytes, branch).s);
+        err = pfs_pg_replace_as_owner(c, PFS_PG_WARM_WISH,
+                                      pfs_path("%" PRIu64 " %s\n", j.limit_bytes, branch).s);
     pfs_close_quietly(lock);
     *server = j.server;
     return err;
@@ -239,19 +236,27 @@ int pfs_pg_warm_off(const struct pfs_pg_cluster *c)
     int lock, err = end_keeper(c, &lock, &server);
 
     if (!err)
-        err = pfs_pg_remove_as_owner(c, WISH);
+        err = pfs_pg_remove_as_owner(c, PFS_PG_WARM_WISH);
     if (!err)
         err = pfs_pg_remove_as_owner(c, PIDS);
     pfs_close_quietly(lock);
     return err;
 }
 
-void pfs_pg_warm_resume(const struct pfs_pg_cluster *c, const char *volume, const char *branch,
-                        const char *pgdata)
+pid_t pfs_pg_warm_resume(const struct pfs_pg_cluster *c, const char *volume, const char *branch,
+                         const char *pgdata, bool waits)
 {
     const struct pfs_path data = pfs_path("/%s", pgdata + strspn(pgdata, "/"));
+    struct pfs_child child = {
+        .args = PFS_ARGS(PFS_SELF, "pg", "keep-warm", "-V", volume, "-D", data.s, "--", branch),
+        .in = PFS_CHILD_NULL,
+        .out = STDERR_FILENO,
+        .death_signal = SIGTERM};
 
-    if (read_wish(c, branch) && pfs_pg_run_tool(NULL, PFS_ARGS(PFS_SELF, "pg", "keep-warm", branch,
-                                                               "-V", volume, "-D", data.s)))
-        fputs("The server runs, but isn't kept warm.\n", stderr);
+    if (!pfs_pg_warm_limit(c, branch))
+        return 0;
+    if (!(waits ? pfs_pg_run_tool(NULL, child.args) : pfs_child_start(&child)))
+        return child.pid;
+    fputs("The server runs, but isn't kept warm.\n", stderr);
+    return 0;
 }

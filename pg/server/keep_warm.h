@@ -16,7 +16,11 @@
 #include "pg/server/server.h"
 
 #define PFS_PG_WARM_BYTES (UINT64_C(256) << 10) /* the default limit */
-#define PFS_PG_WARM_SLOT  "pagefs_keep_warm_"   /* and a number. It serves no standby */
+#define PFS_PG_WARM_WISH  "pagefs.warm"
+#define PFS_PG_WARM_SLOT  "pagefs_keep_warm_" /* and a number. It serves no standby */
+
+/* The limit with which this branch is to be kept warm; 0: it isn't. */
+uint64_t pfs_pg_warm_limit(const struct pfs_pg_cluster *c, const char *branch);
 
 /* Keep the cluster's server warm, now if it runs, and after each pfs_pg_warm_resume(). A keeper
  * that runs is replaced. Returns when the server is warm.
@@ -31,9 +35,11 @@ int pfs_pg_warm_on(const struct pfs_pg_cluster *c, const char *branch, uint64_t 
 int pfs_pg_warm_off(const struct pfs_pg_cluster *c) PFS_MUST_USE;
 
 /* Call this when a primary has started: if its branch is to be kept warm, start its keeper, by
- * another pagefs. That tells the user how it went. pgdata: below the root of the branch. */
-void pfs_pg_warm_resume(const struct pfs_pg_cluster *c, const char *volume, const char *branch,
-                        const char *pgdata);
+ * another pagefs. That tells the user how it went. pgdata: below the root of the branch.
+ * Unless this waits for that pagefs, it returns its id, and the caller reaps it; 0: there is
+ * none. */
+pid_t pfs_pg_warm_resume(const struct pfs_pg_cluster *c, const char *volume, const char *branch,
+                         const char *pgdata, bool waits);
 
 /* The process in which this server serves its keeper; 0: it isn't being kept warm. */
 pid_t pfs_pg_warm_backend(const struct pfs_pg_cluster *c, const struct pfs_pg_server *server);

@@ -41,6 +41,11 @@ static const struct {
     const char *otherwise;
 } settings[] = {
     {"listen_addresses", as_text, PFS_PG_PLAIN_KNOWN, "localhost"},
+    {"max_connections", as_number, PFS_PG_PLAIN_UNKNOWN, ""},
+    {"max_locks_per_transaction", as_number, PFS_PG_PLAIN_UNKNOWN, ""},
+    {"max_prepared_transactions", as_number, PFS_PG_PLAIN_UNKNOWN, ""},
+    {"max_wal_senders", as_number, PFS_PG_PLAIN_UNKNOWN, ""},
+    {"max_worker_processes", as_number, PFS_PG_PLAIN_UNKNOWN, ""},
     {"port", as_number, PFS_PG_PLAIN_UNKNOWN, ""}, /* PGPORT */
     {"shared_buffers", as_pages, PFS_PG_PLAIN_UNKNOWN, ""},
     {"shared_preload_libraries", as_text, PFS_PG_PLAIN_KNOWN, ""},

@@ -8,6 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/bytes.h"
 #include "base/clock.h"
 #include "base/interrupt.h"
 #include "pg/server/owner.h"
@@ -305,6 +306,17 @@ int pfs_pg_sql(struct pfs_pg_session *s, const char *sql, const char *arg, char 
     if (size)
         snprintf(value, size, "%s", pfs_pg_sql_value(s, 0, 0));
     return status == PGRES_TUPLES_OK || status == PGRES_COMMAND_OK ? 0 : fail(s->conn);
+}
+
+int pfs_pg_sql_bytes(struct pfs_pg_session *s, const char *sql, void *buf, size_t size, size_t *got)
+{
+    PQclear(s->result);
+    s->result = PQexecParams(s->conn, sql, 0, NULL, NULL, NULL, NULL, 1);
+    if (PQresultStatus(s->result) != PGRES_TUPLES_OK)
+        return fail(s->conn);
+    *got = pfs_min64((size_t)PQgetlength(s->result, 0, 0), size);
+    memcpy(buf, pfs_pg_sql_value(s, 0, 0), *got);
+    return 0;
 }
 
 int pfs_pg_sql_once(const struct pfs_pg_cluster *c, const struct pfs_pg_server *server,

@@ -36,6 +36,10 @@ int pfs_pg_sql(struct pfs_pg_session *s, const char *sql, const char *arg, char 
 int pfs_pg_sql_once(const struct pfs_pg_cluster *c, const struct pfs_pg_server *server,
                     const char *sql, char *value, size_t size) PFS_MUST_USE;
 
+/* Run a statement that gives one bytea, and copy at most `size` bytes of it. NULL has none. */
+int pfs_pg_sql_bytes(struct pfs_pg_session *s, const char *sql, void *buf, size_t size,
+                     size_t *got) PFS_MUST_USE;
+
 /* The result of the last statement: its number of rows; a value, or ""; and if the server has
  * refused it, the SQLSTATE, or "". Texts are valid until the next statement. */
 int pfs_pg_sql_rows(const struct pfs_pg_session *s);

@@ -1,40 +1,55 @@
 #include "pg/server/warm_pace.h"
 
-#include "base/bytes.h"
+#include <string.h>
 
-#define PAGE_BYTES   8192
-#define PAUSE_MIN_MS 2000 /* backends report their counts a second late */
+#include "base/checksum.h"
 
-/* A switch to the next segment leaves nothing to replay. If it counted, archive_timeout and these
- * checkpoints would cause each other for ever. */
-bool pfs_pg_pace_is_due(struct pfs_pg_pace *p, pfs_lsn end, uint64_t now_ms)
+/* Returns whether the page had an image in this cycle before. */
+static bool note_image(struct pfs_pg_pace *p, const struct pfs_pg_block_ref *page)
 {
-    if (p->end && end > p->end && end % p->segment_bytes != 0)
-        p->pending_bytes += end - p->end;
-    p->end = end;
-    return !p->not_before_ms || (p->pending_bytes >= p->limit_bytes && now_ms >= p->not_before_ms);
+    const uint64_t hash =
+        pfs_hash(&page->file, sizeof(page->file), (uint64_t)page->fork << 32 | page->block);
+    uint8_t *byte = &p->imaged[hash / 8 % sizeof(p->imaged)];
+    const uint8_t before = *byte;
+
+    *byte |= (uint8_t)(1u << hash % 8);
+    return *byte == before;
 }
 
-void pfs_pg_pace_done(struct pfs_pg_pace *p, uint64_t images, uint64_t now_ms)
+void pfs_pg_pace_count(struct pfs_pg_pace *p, uint32_t len_bytes,
+                       const struct pfs_pg_block_ref *pages, unsigned n, uint64_t now_ms)
 {
-    const uint64_t logged = p->not_before_ms && images > p->images ? images - p->images : 0;
+    uint32_t extra_bytes = 0;
 
-    if (logged > p->pending_bytes / 4 / PAGE_BYTES)
-        p->pause_ms = pfs_min64(pfs_max64(2 * p->pause_ms, PAUSE_MIN_MS), p->step_ms);
-    else
-        p->pause_ms = p->pause_ms > PAUSE_MIN_MS ? p->pause_ms / 2 : 0;
-    p->not_before_ms = now_ms + p->pause_ms;
-    p->images = images;
-    p->pending_bytes = 0;
+    if (!p->cycle_began_ms || now_ms - p->cycle_began_ms >= p->cycle_ms ||
+        p->cycle_own_bytes >= p->cycle_bytes) {
+        memset(p->imaged, 0, sizeof(p->imaged));
+        p->cycle_began_ms = now_ms;
+        p->cycle_own_bytes = 0;
+    }
+    for (unsigned i = 0; i < n; i++)
+        if (pages[i].image_bytes && note_image(p, &pages[i]))
+            extra_bytes += pages[i].image_bytes;
+    p->extra_bytes += extra_bytes;
+    p->own_bytes += len_bytes - extra_bytes;
+    p->cycle_own_bytes += len_bytes - extra_bytes;
 }
 
-pfs_lsn pfs_pg_pace_release(struct pfs_pg_pace *p, uint64_t now_ms)
+bool pfs_pg_pace_take_due(struct pfs_pg_pace *p)
+{
+    if (p->own_bytes + p->extra_bytes < p->limit_bytes || p->extra_bytes > p->own_bytes)
+        return false;
+    p->own_bytes = p->extra_bytes = 0;
+    return true;
+}
+
+pfs_lsn pfs_pg_pace_release(struct pfs_pg_pace *p, pfs_lsn end, uint64_t now_ms)
 {
     const pfs_lsn before = p->step_lsn;
 
-    if (before && now_ms - p->step_began_ms < p->step_ms && p->end - before < p->step_bytes)
+    if (before && now_ms - p->step_began_ms < p->cycle_ms && end - before < p->step_bytes)
         return 0;
-    p->step_lsn = p->end;
+    p->step_lsn = end;
     p->step_began_ms = now_ms;
     return before;
 }

@@ -19,6 +19,7 @@ start() { # BRANCH PORT [OPTION…]
 }
 is_warm() { pagefs pg list -j | jq -e ".servers[] | select(.branch == \"$1\") | .warm"; }
 keeper() { cut -d' ' -f2 "$data/pagefs.warm.pid"; }
+backend() { cut -d' ' -f3 "$data/pagefs.warm.pid"; }
 answers() { test "$(sql "$port" "$1")" = "$2"; }
 alter() { sql "$port" "alter system $1" && quietly sql "$port" 'select pg_reload_conf()'; }
 slots='select count(*) from pg_replication_slots'
@@ -27,12 +28,11 @@ is_recent="select pg_current_wal_lsn() - redo_lsn < 70000 from pg_control_checkp
 
 fails 2 'at least 64' 'a limit that checkpoints themselves would reach' \
     pagefs pg keep-warm main --wal 8K
-start main "$port" --set full_page_writes=on || bail 'no server'
-fails 1 'full_page_writes on.*pg tune' 'refused where it would multiply the WAL' \
-    pagefs pg keep-warm main
-ok '... which leaves no slot' wait_for 60 answers "$slots" 0
+start main "$port" --set max_replication_slots=0 || bail 'no server'
+fails 1 'max_replication_slots' 'refused without a free slot' pagefs pg keep-warm main
 quietly pagefs pg stop main
-says 'from its next' 'a server that is stopped' pagefs pg keep-warm main --wal 64K
+says 'from its next.*one CPU.*twofold.*log_checkpoints' 'a server that is stopped; the price' \
+    pagefs pg keep-warm main --wal 64K
 start main "$port" || bail 'no server'
 ok '... is kept warm from its start' is_warm main
 says 'ready, kept warm' '... which people are told' pagefs pg list
@@ -44,9 +44,12 @@ is "$(find "/proc/$(keeper)"/{fd/,cwd} -lname "$T/*")" '' '... and no file on th
 
 sql "$port" 'create table t (n int)'
 segment=$(sql "$port" 'select pg_walfile_name(pg_current_wal_lsn())')
+quietly sql "$port" "select pg_create_restore_point('early')"
 fill && fill
 ok 'checkpoints follow the WAL' wait_for 60 answers "$is_recent" t
-ok '... but leave it to standbys without a slot' test -e "$data/pg_wal/$segment"
+ok '... a restore point is found before them' \
+    pagefs snapshot create early --of main@restore-point:early
+ok '... and they leave the WAL to standbys without a slot' test -e "$data/pg_wal/$segment"
 sql "$port" 'insert into t values (0)'
 quietly pagefs branch create dev
 # Postgres' programs, of which each start is noted.
@@ -77,10 +80,16 @@ ok 'two commands at once' eval "wait ${both[0]} && wait ${both[1]}"
 like "$(<"$T/spawn.${both[0]}.log")" 'each 64' '... remember the limit'
 ok '... and leave one keeper' wait_for 60 answers "$slots" 1
 
+renames() { sql "$port" "alter database $1 rename to $2" -d template1; }
+ok 'it makes way for a statement that needs its database' wait_for 120 renames postgres other
+ok '... and again' wait_for 120 renames other postgres
+is_in() { answers "select datname from pg_stat_activity where pid = $(backend)" "$1"; }
+ok '... and comes back' wait_for 60 is_in postgres
+
 alter "set max_wal_size = '2MB'"
-backend=$(cut -d' ' -f3 "$data/pagefs.warm.pid")
-kill -KILL "$backend"
-is_back() { test "$(cut -d' ' -f3 "$data/pagefs.warm.pid")" != "$backend" && is_warm main; }
+old=$(backend)
+kill -KILL "$old"
+is_back() { test "$(backend)" != "$old" && is_warm main; }
 ok 'it logs in again after a crash of the server' wait_for 120 is_back
 outputs '... which has lost nothing' 40001 sql "$port" 'select count(*) from t'
 first=$(sql "$port" 'select min(restart_lsn) from pg_replication_slots')
@@ -107,16 +116,19 @@ end_process TERM "$id"
 # ---- without slots -------------------------------------------------------------------------------
 
 ok '--off' pagefs pg keep-warm main --off
-start main "$port" --set wal_level=minimal --set max_wal_senders=0 || bail 'no server'
+start main "$port" --set wal_level=minimal --set max_wal_senders=0 --set max_wal_size=1GB \
+    --set full_page_writes=on || bail 'no server'
 not_ok '... lasts' is_warm main
-ok 'wal_level=minimal' pagefs pg keep-warm main --wal 64K
-fill
-ok '... needs no slot' wait_for 60 answers "$is_recent" t
-old=$(keeper)
-alter 'set full_page_writes = on'
-ok 'full_page_writes ends the keeper' wait_for 60 has_ended
-alter 'reset full_page_writes'
-ok '... until they are off again' wait_for 60 pagefs pg keep-warm main
+sql "$port" "create table wide with (fillfactor = 90) as
+    select generate_series(1, 900) n, repeat('x', 400) pad"
+ok 'wal_level=minimal, and full_page_writes' pagefs pg keep-warm main --wal 64K
+# A pass changes 50 pages: 5 KB of WAL, and after a checkpoint 400 KB of images.
+pass='update wide set n = n where n % 18 = 0; commit; perform pg_sleep(0.02)'
+from=$(sql "$port" 'select pg_current_wal_lsn()')
+sql "$port" "do \$\$ begin for i in 1..30 loop $pass; end loop; end \$\$"
+ok '... whose images hold checkpoints back' answers "select pg_current_wal_lsn() - '$from' < 2e6" t
+fill && fill
+ok '... checkpoints follow the WAL without a slot' wait_for 60 answers "$is_recent" t
 quietly pagefs pg stop main -m immediate
 ok 'the volume can be unmounted at once' umount_vol "$T/m"
 done_testing

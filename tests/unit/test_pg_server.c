@@ -192,6 +192,8 @@ static void test_pg_server__reads_plain_settings_itself(void **state)
         {"port", "port = 010", "?"},
         {"port", "port = 1\nx = 'open", "?"},
         {"port", "port = 1 2", "?"},
+        {"listen_addresses", "listen_addresses-1", "?"},
+        {"max_connections", "MAX_connections = 500", "500"},
         {"port", "port = 1\ninclude_if_exists 'missing'", "?"},
         {"port", "include '../data/conf.d/1.conf'", "?"},
         {"port", "port = 1\ninclude 'postgresql.conf'", "?"},
@@ -206,6 +208,9 @@ static void test_pg_server__reads_plain_settings_itself(void **state)
     pg_cluster_put(&x->c, "postgresql.auto.conf", "shared_preload_libraries = 'new'\n");
     for (unsigned i = 0; i < sizeof(cases) / sizeof(*cases); i++)
         assert_string_equal(plain(x, cases[i][0], cases[i][1]).s, cases[i][2]);
+    pg_cluster_put(&x->c, "conf.d/2.conf", "port = 5 #");
+    assert_int_equal(truncate(pfs_path("%s/conf.d/2.conf", x->c.data).s, 20), 0);
+    assert_string_equal(plain(x, "port", "include_dir 'conf.d'").s, "?");
 }
 
 static void test_pg_server__settings_leave_the_original(void **state)

@@ -3,87 +3,103 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <string.h>
 
 #include <cmocka.h>
 
 #include "pg/server/warm_pace.h"
 
-#define LIMIT   (UINT64_C(256) << 10)
-#define SEGMENT (UINT64_C(16) << 20)
-#define STEP_MS 300000
+#define LIMIT       (UINT64_C(256) << 10)
+#define CYCLE_BYTES (UINT64_C(64) << 20)
+#define CYCLE_MS    300000
+#define RECORD      200
+#define IMAGE       8000
+#define PAGES_MAX   100000
 
-/* After its first checkpoint, at one second. */
-static struct pfs_pg_pace begun(void)
+static struct pfs_pg_pace pace;
+
+static struct pfs_pg_pace *begun(void)
 {
-    struct pfs_pg_pace p = {.limit_bytes = LIMIT,
-                            .segment_bytes = SEGMENT,
-                            .step_ms = STEP_MS,
-                            .step_bytes = 32 * SEGMENT};
-
-    assert_true(pfs_pg_pace_is_due(&p, SEGMENT + 8, 1000));
-    assert_int_equal(pfs_pg_pace_release(&p, 1000), 0);
-    pfs_pg_pace_done(&p, 5000, 1000);
-    return p;
+    memset(&pace, 0, sizeof(pace));
+    pace.limit_bytes = LIMIT;
+    pace.cycle_ms = CYCLE_MS;
+    pace.cycle_bytes = pace.step_bytes = CYCLE_BYTES;
+    return &pace;
 }
 
 static void test_warm_pace__only_wal_makes_a_checkpoint_due(void **state)
 {
-    struct pfs_pg_pace p = begun();
+    struct pfs_pg_pace *p = begun();
 
     (void)state;
-    assert_false(pfs_pg_pace_is_due(&p, SEGMENT + LIMIT, 9 * STEP_MS));
-    assert_false(pfs_pg_pace_is_due(&p, 2 * SEGMENT, 9 * STEP_MS)); /* a switch */
-    assert_true(pfs_pg_pace_is_due(&p, 2 * SEGMENT + 8, 9 * STEP_MS));
+    pfs_pg_pace_count(p, LIMIT - 1, NULL, 0, 1000);
+    assert_false(pfs_pg_pace_take_due(p));
+    pfs_pg_pace_count(p, 1, NULL, 0, 9 * CYCLE_MS);
+    assert_true(pfs_pg_pace_take_due(p));
+    assert_false(pfs_pg_pace_take_due(p));
 }
 
-/* An hour of 1 MB/s, in which each checkpoint makes the server log so many pages again. */
-static unsigned checkpoints_in_an_hour(struct pfs_pg_pace *p, uint64_t *now_ms, uint64_t pages)
+/* Twenty minutes in which a server with full_page_writes changes random pages, a hundred a second.
+ * It makes checkpoints of its own, too. p may be NULL. Returns the bytes of its WAL. */
+static uint64_t wal_of(struct pfs_pg_pace *p, uint32_t pages, unsigned *checkpoints)
 {
-    uint64_t images = p->images, again = 0;
-    unsigned n = 0;
+    static unsigned imaged_after[PAGES_MAX];
+    uint64_t all = 0, then = 0, then_ms = 0, random = 1;
 
-    for (unsigned i = 0; i < 36000; i++) {
-        const bool is_due = pfs_pg_pace_is_due(p, p->end + 100000 + again * 8192, *now_ms += 100);
+    memset(imaged_after, 0, sizeof(imaged_after));
+    *checkpoints = 1;
+    for (uint64_t now_ms = 10; now_ms < 4 * CYCLE_MS; now_ms += 10) {
+        struct pfs_pg_block_ref page = {0};
 
-        images += again;
-        again = is_due ? pages : 0;
-        if (is_due)
-            pfs_pg_pace_done(p, images, *now_ms);
-        n += is_due;
+        random = random * 6364136223846793005u + 1442695040888963407u;
+        page.block = (uint32_t)(random >> 33) % pages;
+        page.image_bytes = imaged_after[page.block] == *checkpoints ? 0 : IMAGE;
+        imaged_after[page.block] = *checkpoints;
+        all += RECORD + page.image_bytes;
+        if (p)
+            pfs_pg_pace_count(p, RECORD + page.image_bytes, &page, 1, now_ms);
+        if ((p && pfs_pg_pace_take_due(p)) || now_ms - then_ms >= CYCLE_MS ||
+            all - then >= CYCLE_BYTES) {
+            ++*checkpoints;
+            then = all;
+            then_ms = now_ms;
+        }
     }
-    return n;
+    return all;
 }
 
-static void test_warm_pace__whole_pages_stay_a_part_of_the_wal(void **state)
+static void test_warm_pace__wal_grows_at_most_twofold(void **state)
 {
-    struct pfs_pg_pace p = begun();
-    uint64_t now_ms = 1000;
-
     (void)state;
-    assert_in_range(checkpoints_in_an_hour(&p, &now_ms, 1000) * UINT64_C(8192000), 1, 1800000000);
-    assert_in_range(checkpoints_in_an_hour(&p, &now_ms, 0), 11000, 12000);
+    for (uint32_t pages = 10; pages <= PAGES_MAX; pages *= 10) {
+        unsigned checkpoints;
+        const uint64_t alone = wal_of(NULL, pages, &checkpoints);
+        const uint64_t warm = wal_of(begun(), pages, &checkpoints);
+
+        assert_in_range(warm, alone, 2 * alone);
+        /* Nothing has to wait if few pages change, or nearly each only once. */
+        if (pages == 10 || pages == PAGES_MAX)
+            assert_in_range(warm / checkpoints, LIMIT * 9 / 10, LIMIT * 11 / 10);
+    }
 }
 
 static void test_warm_pace__keeps_wal_for_one_step_or_two(void **state)
 {
-    struct pfs_pg_pace p = begun();
-    pfs_lsn second;
+    struct pfs_pg_pace *p = begun();
 
     (void)state;
-    assert_true(pfs_pg_pace_is_due(&p, 9 * SEGMENT + 8, 2000));
-    assert_int_equal(pfs_pg_pace_release(&p, STEP_MS), 0);
-    assert_int_equal(pfs_pg_pace_release(&p, STEP_MS + 1000), SEGMENT + 8);
-    second = p.end;
-    assert_int_equal(pfs_pg_pace_release(&p, STEP_MS + 2000), 0);
-    assert_true(pfs_pg_pace_is_due(&p, second + p.step_bytes, STEP_MS + 2000));
-    assert_int_equal(pfs_pg_pace_release(&p, STEP_MS + 2000), second);
+    assert_int_equal(pfs_pg_pace_release(p, 100, 1000), 0);
+    assert_int_equal(pfs_pg_pace_release(p, 200, CYCLE_MS), 0);
+    assert_int_equal(pfs_pg_pace_release(p, 300, CYCLE_MS + 1000), 100);
+    assert_int_equal(pfs_pg_pace_release(p, 400, CYCLE_MS + 2000), 0);
+    assert_int_equal(pfs_pg_pace_release(p, 300 + CYCLE_BYTES, CYCLE_MS + 2000), 300);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_warm_pace__only_wal_makes_a_checkpoint_due),
-        cmocka_unit_test(test_warm_pace__whole_pages_stay_a_part_of_the_wal),
+        cmocka_unit_test(test_warm_pace__wal_grows_at_most_twofold),
         cmocka_unit_test(test_warm_pace__keeps_wal_for_one_step_or_two),
     };
 
