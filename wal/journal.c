@@ -9,11 +9,8 @@
 
 #define REWRITE_CHUNK (UINT64_C(1) << 20)
 #define ROOM_MIN      32
-#define BLOCK_BYTES   4096 /* of the filesystem below */
 
-_Static_assert(PFS_SEGMENT_HEADER % BLOCK_BYTES == 0, "offsets in a segment align as in its file");
-
-static const unsigned char zeros[BLOCK_BYTES];
+static const unsigned char zeros[PFS_BLOCK_BYTES];
 
 int pfs_journal_create(struct pfs_io *io, const char *dir, const struct pfs_segment_id *id,
                        pfs_lsn first)
@@ -294,16 +291,6 @@ static int roll(struct pfs_journal *j, struct place *at, uint64_t left)
     return 0;
 }
 
-/* How many zeros to write behind a record. The first write to a block fills it: otherwise the
- * kernel would have to read it first, unless a reused segment is still in its cache. */
-static size_t fill_bytes(const struct pfs_journal *j, const struct pfs_record *rec)
-{
-    const uint64_t from = pfs_segment_offset(&j->id, rec->lsn), to = from + rec->len;
-    const uint64_t end = pfs_min64(pfs_round_up(to, BLOCK_BYTES), pfs_segment_size(&j->id));
-
-    return pfs_round_up(from, BLOCK_BYTES) < to ? (size_t)(end - to) : 0;
-}
-
 /* Collect header and entry table, the payloads with their padding, and `fill` zeros in j->iov;
  * payloads adjacent in memory become one element. */
 static int gather(struct pfs_journal *j, const struct pfs_entry *entries, unsigned n_entries,
@@ -357,7 +344,9 @@ int pfs_journal_append(struct pfs_journal *j, enum pfs_op op, struct pfs_entry *
     rec.prev = at.prev;
     assert(rec.durable <= rec.lsn);
     pfs_record_encode(&rec, entries, n_entries, j->scratch);
-    err = write_at(j, &at, j->iov, gather(j, entries, n_entries, fill_bytes(j, &rec)), len);
+    err = write_at(j, &at, j->iov,
+                   gather(j, entries, n_entries, pfs_segment_fill_bytes(&j->id, rec.lsn, rec.len)),
+                   len);
     if (err)
         return err;
     j->prev = rec.checksum;

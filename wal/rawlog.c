@@ -303,7 +303,9 @@ int pfs_rawlog_write(struct pfs_rawlog *log, const void *data, uint32_t data_len
         err = pfs_segment_pool_reserve(log->pool, file, end, &log->reserved);
     if (err)
         return err == PFS_ENOSPC ? err : poison(log, "reserving space failed");
-    err = write_bytes(file, off, data, data_len, end - begin - data_len);
+    err =
+        write_bytes(file, off, data, data_len,
+                    end - begin - data_len + pfs_segment_fill_bytes(&log->id, begin, end - begin));
     if (err == PFS_ENOSPC && !wipe_from(log, begin))
         return pfs_fail(PFS_ENOSPC, "%s: no space for more journal", log->dir);
     if (err)

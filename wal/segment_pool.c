@@ -409,6 +409,16 @@ int pfs_segment_pool_reserve(struct pfs_segment_pool *p, struct pfs_file *file, 
     return err;
 }
 
+_Static_assert(PFS_SEGMENT_HEADER % PFS_BLOCK_BYTES == 0, "offsets align as in the segment's file");
+
+size_t pfs_segment_fill_bytes(const struct pfs_segment_id *id, pfs_lsn lsn, uint64_t len)
+{
+    const uint64_t from = pfs_segment_offset(id, lsn), to = from + len;
+    const uint64_t end = pfs_min64(pfs_round_up(to, PFS_BLOCK_BYTES), pfs_segment_size(id));
+
+    return pfs_round_up(from, PFS_BLOCK_BYTES) < to ? (size_t)(end - to) : 0;
+}
+
 /* The number of spare segments that the disk has room for. */
 static unsigned spares_wanted(struct pfs_segment_pool *p)
 {

@@ -9,6 +9,13 @@
 
 #include "wal/segment.h"
 
+#define PFS_BLOCK_BYTES 4096 /* of the filesystem below */
+
+/* How many zeros to write behind the journal [lsn, lsn + len), which is in one segment. The first
+ * write to a block fills it: otherwise the kernel would have to read it first, unless a reused
+ * segment is still in its cache. */
+size_t pfs_segment_fill_bytes(const struct pfs_segment_id *id, pfs_lsn lsn, uint64_t len);
+
 struct pfs_segment_pool;
 
 /* Segments wholly below `start` become spare. Those from `start` to `end` must all exist, except

@@ -237,6 +237,22 @@ static void test_rawlog__damage_is_told(void **state)
     assert_int_equal(span.end, second);
 }
 
+/* So the kernel needn't read the block from the disk. */
+static void test_rawlog__the_first_write_to_a_block_fills_it(void **state)
+{
+    struct fixture *f = *state;
+    const pfs_lsn second = (make(f, 1000), make(f, 4096)), third = make(f, 104);
+    uint64_t before;
+
+    assert_int_equal(put(f, FIRST, second), 0);
+    before = memio_written(f->io);
+    assert_int_equal(put(f, second, third), 0);
+    assert_int_equal(memio_written(f->io) - before, FIRST + 2 * 4096 - second);
+    before = memio_written(f->io);
+    assert_int_equal(put(f, third, f->end), 0);
+    assert_int_equal(memio_written(f->io) - before, f->end - third);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -249,6 +265,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_rawlog__no_space_changes_nothing, setup, teardown),
         cmocka_unit_test_setup_teardown(test_rawlog__a_failed_sync_poisons, setup, teardown),
         cmocka_unit_test_setup_teardown(test_rawlog__damage_is_told, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_rawlog__the_first_write_to_a_block_fills_it, setup,
+                                        teardown),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
