@@ -82,6 +82,37 @@ struct pfs_entry pfs_pageio_entry(const struct pfs_tree *tree, uint64_t ino, uin
     return entry;
 }
 
+/* Commit a record of pages that doesn't have the inode. */
+static int commit_pages(struct pfs_tree *tree, struct pfs_inode *inode, enum pfs_op op,
+                        struct pfs_entry *entries, unsigned n)
+{
+    pfs_lsn lsn;
+    const int err = pfs_store_commit(tree->store, op, entries, n, &lsn);
+
+    if (!err) {
+        inode->last_lsn = inode->written_lsn = lsn;
+        inode->dirty = true; /* so that its last LSN is noted when it leaves the cache */
+    }
+    return err;
+}
+
+int pfs_pageio_rewrite(struct pfs_tree *tree, struct pfs_inode *inode, uint64_t block, void *page)
+{
+    struct pfs_page_version version;
+    struct pfs_read_state state;
+    struct pfs_entry entry;
+    uint32_t cut;
+    int err;
+
+    state_of(tree, inode, &state);
+    err = pfs_pageio_read(tree, &state, block, page, &version, &cut);
+    if (err)
+        return err;
+    entry = pfs_pageio_entry(tree, inode->ino, block, page);
+    inode->epoch = pfs_recent_epoch(tree->recent);
+    return commit_pages(tree, inode, PFS_OP_WRITE, &entry, 1);
+}
+
 /* State of pfs_pageio_zero(). */
 struct zeroing {
     struct pfs_tree *tree;
@@ -94,6 +125,7 @@ struct zeroing {
     unsigned char *edges; /* two pages, for the first and the last block */
     unsigned n_edges;
     uint64_t holes;
+    uint64_t next; /* the first block that the scan hasn't passed */
 };
 
 static int add_page(struct zeroing *z, const struct pfs_version *v)
@@ -128,18 +160,24 @@ static int add_page(struct zeroing *z, const struct pfs_version *v)
 
 static int commit_batch(struct zeroing *z)
 {
-    pfs_lsn lsn;
-    int err;
+    const unsigned n = z->n;
 
-    if (z->n == 0)
-        return 0;
-    err = pfs_store_commit(z->tree->store, PFS_OP_FALLOCATE, z->entries, z->n, &lsn);
-    z->n = 0;
-    z->n_edges = 0;
-    if (!err) {
-        z->inode->last_lsn = z->inode->written_lsn = lsn;
-        z->inode->dirty = true; /* so that its last LSN is noted when it leaves the cache */
+    z->n = z->n_edges = 0;
+    return n ? commit_pages(z->tree, z->inode, PFS_OP_FALLOCATE, z->entries, n) : 0;
+}
+
+/* The scan has found nothing in front of this block. See pfs_pageio_zero_older(). */
+static int pass_gap(struct zeroing *z, uint64_t block)
+{
+    int err = 0;
+
+    for (; z->older != PFS_LSN_MAX && z->next < block && !err; z->next++) {
+        z->entries[z->n++] = (struct pfs_entry){.key = pfs_key(PFS_KEY_PAGE, z->state.ino, z->next),
+                                                .kind = PFS_KIND_DELETE};
+        if (z->n >= PFS_ZERO_BATCH)
+            err = commit_batch(z);
     }
+    z->next = block + 1;
     return err;
 }
 
@@ -157,8 +195,10 @@ static int zero_pages(struct zeroing *z)
     err = pfs_scan_begin(z->tree->store, &a, &b, PFS_LSN_MAX, &scan);
     if (err)
         return err;
+    z->next = a.b;
     while ((err = pfs_scan_next(scan, &v)) == 0) {
-        if (z->n == PFS_ZERO_BATCH)
+        err = pass_gap(z, v.key.b);
+        if (!err && z->n == PFS_ZERO_BATCH)
             err = commit_batch(z);
         if (!err)
             err = add_page(z, &v);
@@ -166,7 +206,7 @@ static int zero_pages(struct zeroing *z)
             break;
     }
     pfs_scan_end(scan);
-    return err == PFS_ENOENT ? 0 : err;
+    return err == PFS_ENOENT ? pass_gap(z, b.b + 1) : err;
 }
 
 int pfs_pageio_zero(struct pfs_tree *tree, struct pfs_inode *inode, uint64_t from, uint64_t to,

@@ -38,6 +38,11 @@ static inline bool pfs_pageio_present(const struct pfs_page_version *version, ui
 struct pfs_entry pfs_pageio_entry(const struct pfs_tree *tree, uint64_t ino, uint64_t block,
                                   const void *page);
 
+/* Write a page again, unchanged, in a record of its own. `page` is room for it. The caller holds
+ * inode->mu. */
+int pfs_pageio_rewrite(struct pfs_tree *tree, struct pfs_inode *inode, uint64_t block,
+                       void *page) PFS_MUST_USE;
+
 /* Zero the range [from, to) of a file: whole pages become holes, pages at the edges are rewritten.
  * Affects only versions older than `older` (PFS_LSN_MAX: all). Writes one record for up to
  * PFS_ZERO_BATCH pages, else several. `last` (may be NULL) is added to the last record and applied.
@@ -46,6 +51,8 @@ struct pfs_entry pfs_pageio_entry(const struct pfs_tree *tree, uint64_t ino, uin
 int pfs_pageio_zero(struct pfs_tree *tree, struct pfs_inode *inode, uint64_t from, uint64_t to,
                     pfs_lsn older, struct pfs_inode_change *last) PFS_MUST_USE;
 
+/* The same for versions older than `older`, also for those that a merge has dropped from this
+ * store: each page of the range that has no version becomes a hole. */
 static inline int pfs_pageio_zero_older(struct pfs_tree *tree, struct pfs_inode *inode,
                                         uint64_t from, uint64_t to, pfs_lsn older)
 {

@@ -6,19 +6,82 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "fs/tree/pageio.h"
+#include "wal/record.h"
 
-/* There are too many truncations: zero what the oldest one hides below the next one's size. Then
- * the oldest one can be dropped. */
-static int retire_oldest(struct pfs_tree *tree, struct pfs_inode *inode,
-                         struct pfs_truncation *truncations, unsigned n)
+/* Begin a scan of the pages between the sizes of two successive truncations. */
+static int scan_between(struct pfs_tree *tree, const struct pfs_inode *inode,
+                        const struct pfs_truncation t[2], struct pfs_scan **out)
 {
-    uint64_t from = truncations[0].size;
-    uint64_t to = pfs_min64(truncations[1].size, inode->v.size);
-    int err = 0;
+    const struct pfs_key a = pfs_key(PFS_KEY_PAGE, inode->ino, t[0].size / tree->page_size);
+    const struct pfs_key b = pfs_key(PFS_KEY_PAGE, inode->ino, (t[1].size - 1) / tree->page_size);
 
-    if (from < to)
-        err = pfs_pageio_zero_older(tree, inode, from, to, truncations[0].lsn);
-    memmove(truncations, truncations + 1, (n - 1) * sizeof(*truncations));
+    return pfs_scan_begin(tree->store, &a, &b, PFS_LSN_MAX, out);
+}
+
+/* Find out whether a hole for each of these pages would take much more journal than their data. */
+static int look_if_sparse(struct pfs_tree *tree, const struct pfs_inode *inode,
+                          const struct pfs_truncation t[2], bool *sparse)
+{
+    const uint64_t pages = (t[1].size - t[0].size) / tree->page_size;
+    uint64_t holes = PFS_ZERO_BATCH; /* that are acceptable */
+    struct pfs_version v;
+    struct pfs_scan *scan;
+    int err;
+
+    *sparse = false;
+    if (pages <= holes)
+        return 0;
+    err = scan_between(tree, inode, t, &scan);
+    if (err)
+        return err;
+    while (pages > holes && (err = pfs_scan_next(scan, &v)) == 0)
+        holes += tree->page_size / PFS_RECORD_ENTRY;
+    pfs_scan_end(scan);
+    *sparse = pages > holes;
+    return err == PFS_ENOENT ? 0 : err;
+}
+
+/* Write those of these pages again that were written between the two truncations. */
+static int rewrite_between(struct pfs_tree *tree, struct pfs_inode *inode,
+                           const struct pfs_truncation t[2])
+{
+    unsigned char *page = malloc(tree->page_size);
+    struct pfs_version v;
+    struct pfs_scan *scan;
+    int err;
+
+    if (!page)
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    err = scan_between(tree, inode, t, &scan);
+    if (!err) {
+        while (!err && (err = pfs_scan_next(scan, &v)) == 0)
+            if (v.lsn >= t[0].lsn && v.lsn < t[1].lsn)
+                err = pfs_pageio_rewrite(tree, inode, v.key.b, page);
+        pfs_scan_end(scan);
+    }
+    free(page);
+    return err == PFS_ENOENT ? 0 : err;
+}
+
+/* There are too many truncations: make one of the oldest two. Either what the first one hides below
+ * the second one's size is zeroed, and it is dropped. Or, in a sparse file, what it doesn't hide
+ * there is written again, and the second one gets its size.
+ *
+ * Neither relies on finding the hidden pages. A merge may have dropped them here, while a standby
+ * pageserver or the layers in object storage still have them, and will get the same records. */
+static int retire_oldest(struct pfs_tree *tree, struct pfs_inode *inode, struct pfs_truncation *t,
+                         unsigned n)
+{
+    bool sparse;
+    int err = look_if_sparse(tree, inode, t, &sparse);
+
+    if (!err && sparse) {
+        err = rewrite_between(tree, inode, t);
+        t[1].size = t[0].size;
+    } else if (!err) {
+        err = pfs_pageio_zero_older(tree, inode, t[0].size, t[1].size, t[0].lsn);
+    }
+    memmove(t, t + 1, (n - 1) * sizeof(*t));
     return err;
 }
 

@@ -183,6 +183,56 @@ static void test_tree_liveness__leaves_no_delta_in_the_air(void **state)
     assert_int_equal(version.lsn, 0);
 }
 
+/* A standby pageserver gets the same records, but may still have a page that was collected here.
+ * When the truncation that hides it is retired, `gap` pages below the next one, it stays hidden. */
+static void retire_a_truncation(struct calls *c, uint64_t gap)
+{
+    const uint64_t ino = file_of(c, "f", 4), next = (1 + gap) * PAGE + 100;
+    const pfs_lsn old = pfs_store_head(c->x->store);
+    struct pfs_handle *h = calls_open(c, ino);
+    struct pfs_ivalue v;
+    char got[8];
+    size_t len;
+
+    calls_truncate(c, ino, PAGE + 4);
+    calls_write(c, h, "shown", 5, 2 * PAGE);
+    calls_write(c, h, "half cut", 8, next - 4);
+    collect(c, 0);
+    assert_int_equal(page_versions(c, ino), 4); /* without page 3 */
+    for (unsigned i = 0; i < PFS_TRUNCATIONS_MAX; i++) {
+        calls_truncate(c, ino, next + PAGE);
+        calls_truncate(c, ino, next + 8 * i);
+    }
+    assert_true(pfs_store_head(c->x->store) - old < 20 * PAGE);
+    fixture_get_inode(c->x, ino, &v);
+    if (pfs_truncations_cut(v.truncations, v.n_truncations, old) > 3 * PAGE) {
+        struct pfs_page_version version;
+
+        assert_int_equal(pfs_store_read_page(c->x->store, ino, 3, PFS_LSN_MAX, NULL, &version), 0);
+        assert_true(version.lsn > old);
+    }
+    pfs_ivalue_release(&v);
+    collect(c, 0);
+    for (unsigned i = 0; i < 4; i++) {
+        const uint64_t at[] = {PAGE, 2 * PAGE, 3 * PAGE, next - 4};
+        static const char want[][8] = {"\2\2\2\2", "shown", "", "half"};
+
+        assert_int_equal(pfs_file_read(c->tree, h, got, sizeof(got), at[i], &len), 0);
+        assert_memory_equal(got, want[i], sizeof(got));
+    }
+    pfs_tree_release(c->tree, h);
+}
+
+static void test_tree_liveness__a_collected_page_stays_hidden_for_others(void **state)
+{
+    retire_a_truncation(*state, 10);
+}
+
+static void test_tree_liveness__the_same_in_a_huge_sparse_file(void **state)
+{
+    retire_a_truncation(*state, UINT64_C(1) << 27);
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, calls_teardown)
 
 int main(void)
@@ -192,6 +242,8 @@ int main(void)
         TEST(test_tree_liveness__truncated_files),
         TEST(test_tree_liveness__looks_at_memory_too),
         TEST(test_tree_liveness__leaves_no_delta_in_the_air),
+        TEST(test_tree_liveness__a_collected_page_stays_hidden_for_others),
+        TEST(test_tree_liveness__the_same_in_a_huge_sparse_file),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
