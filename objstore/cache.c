@@ -40,6 +40,7 @@
 #include "base/bytes.h"
 #include "base/checksum.h"
 #include "base/log.h"
+#include "base/path.h"
 #include "objstore/cache_set.h"
 
 #define FILE_NAME    "objects"
@@ -191,19 +192,18 @@ static bool touch(struct pfs_obj_cache *cache, const struct pfs_obj_key *key)
     return atomic_exchange(&cache->recent[key->a % cache->n_recent], tag) != tag;
 }
 
-static void count_hit(struct pfs_obj_cache *cache, const struct pfs_cache_set *set, uint64_t at,
-                      const struct pfs_cache_entry *e)
+void pfs_obj_cache_credit(struct pfs_obj_cache *cache, const struct pfs_obj_key *key)
 {
-    const uint8_t more = (uint8_t)(e->frequency + 1);
-    const size_t off = (size_t)((const char *)&e->frequency - (const char *)set);
+    struct pfs_cache_set set;
+    uint64_t at;
+    struct pfs_cache_entry *e = look(cache, key, &set, &at);
 
-    cache->hits++;
-    if (touch(cache, &e->key) && more <= PFS_CACHE_FREQUENCY_MAX && may_write(cache))
-        write_at(cache, &more, 1, at + off);
+    if (e && e->frequency++ < PFS_CACHE_FREQUENCY_MAX && may_write(cache))
+        write_at(cache, &e->frequency, 1, at + (uint64_t)((char *)&e->frequency - (char *)&set));
 }
 
-bool pfs_obj_cache_get(struct pfs_obj_cache *cache, const struct pfs_obj_key *key, uint32_t at,
-                       uint32_t len, void *buf)
+bool pfs_obj_cache_peek(struct pfs_obj_cache *cache, const struct pfs_obj_key *key, uint32_t at,
+                        uint32_t len, void *buf, bool *due)
 {
     const uint32_t first = at / PFS_CACHE_PAGE, begin = first * PFS_CACHE_PAGE;
     unsigned char pages[PFS_OBJ_CHUNK];
@@ -227,8 +227,20 @@ bool pfs_obj_cache_get(struct pfs_obj_cache *cache, const struct pfs_obj_key *ke
         return false;
     }
     memcpy(buf, pages + at - begin, len);
-    count_hit(cache, &set, set_off, e);
+    cache->hits++;
+    *due = touch(cache, key) && e->frequency < PFS_CACHE_FREQUENCY_MAX;
     return true;
+}
+
+bool pfs_obj_cache_get(struct pfs_obj_cache *cache, const struct pfs_obj_key *key, uint32_t at,
+                       uint32_t len, void *buf)
+{
+    bool due = false;
+    const bool found = pfs_obj_cache_peek(cache, key, at, len, buf, &due);
+
+    if (due)
+        pfs_obj_cache_credit(cache, key);
+    return found;
 }
 
 uint32_t pfs_obj_cache_expect(struct pfs_obj_cache *cache, const struct pfs_obj_key *key)
@@ -398,25 +410,37 @@ static int fit(struct pfs_obj_cache *cache)
     return 0;
 }
 
-static int open_file(struct pfs_obj_cache *cache, const char *dir)
+static bool is_private(int fd)
+{
+    struct stat st;
+
+    return fstat(fd, &st) == 0 && st.st_uid == geteuid() && (st.st_mode & 077) == 0;
+}
+
+/* name is the file's path below dir; home is the directory that has it. */
+static int open_file(struct pfs_obj_cache *cache, const char *dir, const char *name,
+                     const char *home, bool private)
 {
     struct head head;
     int err = 0;
 
-    if (mkdir(dir, 0700) && errno != EEXIST && errno != EROFS && errno != EACCES)
-        return pfs_fail_errno(errno, "cannot make the cache's directory %s", dir);
-    cache->fd = pfs_beneath_open_in(dir, FILE_NAME, O_RDWR | O_CREAT);
+    if (mkdir(home, 0700) && errno != EEXIST && errno != EROFS && errno != EACCES)
+        return pfs_fail_errno(errno, "cannot make the cache's directory %s", home);
+    cache->fd = pfs_beneath_open_in(dir, name, O_RDWR | O_CREAT);
     cache->writable = cache->fd >= 0;
     if (cache->fd < 0 && (errno == EACCES || errno == EROFS)) {
         const int why = errno;
 
-        cache->fd = pfs_beneath_open_in(dir, FILE_NAME, O_RDONLY);
+        cache->fd = pfs_beneath_open_in(dir, name, O_RDONLY);
         errno = why;
         if (cache->fd >= 0)
             trouble(cache, "can't be written", why);
     }
     if (cache->fd < 0)
         return pfs_beneath_fail(errno, "cannot open the cache %s", cache->path);
+    if (private && !is_private(cache->fd))
+        return pfs_fail(PFS_EACCES, "other users can read %s: remove it, or name another cache_dir",
+                        cache->path);
     if (flock(cache->fd, LOCK_EX | LOCK_NB) == 0)
         err = fit(cache);
     (void)flock(cache->fd, LOCK_SH); /* waits for a process that is resizing it */
@@ -429,19 +453,23 @@ static int open_file(struct pfs_obj_cache *cache, const char *dir)
     return err;
 }
 
-int pfs_obj_cache_open(const char *dir, uint64_t size_bytes, struct pfs_obj_cache **out)
+/* sub: NULL, or the directory of a private cache. */
+static int open_cache(const char *dir, const char *sub, uint64_t size_bytes,
+                      struct pfs_obj_cache **out)
 {
+    const struct pfs_path home = sub ? pfs_path("%s/%s", dir, sub) : pfs_path("%s", dir);
+    const struct pfs_path name = pfs_path("%s%s" FILE_NAME, sub ? sub : "", sub ? "/" : "");
     struct pfs_obj_cache *cache = calloc(1, sizeof(*cache));
     int err;
 
-    if (!cache || asprintf(&cache->path, "%s/" FILE_NAME, dir) < 0) {
+    if (!cache || asprintf(&cache->path, "%s/" FILE_NAME, home.s) < 0) {
         free(cache);
         return pfs_fail(PFS_ENOMEM, "out of memory for the cache");
     }
     cache->fd = -1;
     pthread_mutex_init(&cache->writing, NULL);
     cache->sets = pfs_min64(pfs_max64(size_bytes / SET_BYTES, 1), SETS_MAX);
-    err = open_file(cache, dir);
+    err = open_file(cache, dir, name.s, home.s, sub != NULL);
     if (err) {
         pfs_obj_cache_close(cache);
         return err;
@@ -449,6 +477,17 @@ int pfs_obj_cache_open(const char *dir, uint64_t size_bytes, struct pfs_obj_cach
     cache->n_recent = (unsigned)pfs_min64(cache->sets, RECENT);
     *out = cache;
     return 0;
+}
+
+int pfs_obj_cache_open(const char *dir, uint64_t size_bytes, struct pfs_obj_cache **out)
+{
+    return open_cache(dir, NULL, size_bytes, out);
+}
+
+int pfs_obj_cache_open_private(const char *dir, const char *sub, uint64_t size_bytes,
+                               struct pfs_obj_cache **out)
+{
+    return open_cache(dir, sub, size_bytes, out);
 }
 
 void pfs_obj_cache_close(struct pfs_obj_cache *cache)

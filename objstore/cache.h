@@ -40,12 +40,21 @@ struct pfs_obj_cache_stats {
  * isn't a cache. */
 int pfs_obj_cache_open(const char *dir, uint64_t size_bytes,
                        struct pfs_obj_cache **out) PFS_MUST_USE;
+/* The same in dir/sub, but only if no other user can read the file, or has led this process to it.
+ * Errors: the same; PFS_EACCES also if that isn't so. */
+int pfs_obj_cache_open_private(const char *dir, const char *sub, uint64_t size_bytes,
+                               struct pfs_obj_cache **out) PFS_MUST_USE;
 void pfs_obj_cache_close(struct pfs_obj_cache *cache); /* may be NULL */
 
 /* Read bytes [at, at + len) of a chunk. Returns false if they aren't cached; buf is then
  * undefined. */
 bool pfs_obj_cache_get(struct pfs_obj_cache *cache, const struct pfs_obj_key *key, uint32_t at,
                        uint32_t len, void *buf);
+/* A get in two steps, of which only the second writes. If a peek that succeeds sets *due, the chunk
+ * should be credited with that use, which protects it from eviction. */
+bool pfs_obj_cache_peek(struct pfs_obj_cache *cache, const struct pfs_obj_key *key, uint32_t at,
+                        uint32_t len, void *buf, bool *due);
+void pfs_obj_cache_credit(struct pfs_obj_cache *cache, const struct pfs_obj_key *key);
 /* How many bytes of the chunk a get will probably find; 0 if it isn't cached. Also makes the kernel
  * start reading the chunk, which is expected to be needed soon. */
 uint32_t pfs_obj_cache_expect(struct pfs_obj_cache *cache, const struct pfs_obj_key *key);

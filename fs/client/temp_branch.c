@@ -37,12 +37,14 @@ void pfs_mount_program(char *path, size_t size)
         snprintf(path, size, "/sbin/mount.pagefs");
 }
 
-/* A mount of pageservers takes its certificate only from its options. */
+/* A mount of pageservers takes its certificate only from its options. It leaves no pages behind. */
 static struct pfs_path mount_options(const char *volume)
 {
     struct pfs_path options = pfs_path("nosuid,nodev");
     struct pfs_tls_files files = {0};
 
+    if (pfs_served_is_url(volume))
+        options = pfs_path("%s,nodiskcache", options.s);
     if (pfs_served_is_url(volume) && pfs_tls_files_from_environment(&files) == 0 && files.ca)
         options = pfs_path("%s,ca=%s,cert=%s,key=%s", options.s, pfs_escaped(files.ca, ',').s,
                            pfs_escaped(files.cert, ',').s, pfs_escaped(files.key, ',').s);

@@ -269,8 +269,7 @@ static void open_disk_pages(struct pfs_node *node)
     struct pfs_disk_pages_config config = {.bytes = opt->cache_bytes,
                                            .page_size = node->page_size,
                                            .even_encrypted = opt->cache_dir || opt->cache_bytes};
-    const struct pfs_path dir =
-        pfs_path("%s/served", pfs_remote_cache_place(opt->cache_dir, &config.bytes).s);
+    const struct pfs_path dir = pfs_remote_cache_place(opt->cache_dir, &config.bytes);
 
     config.dir = dir.s;
     if (pfs_served_volume_use_disk(node->served, &config))
@@ -304,7 +303,7 @@ static int open_volume(struct pfs_node *node)
     node->page_size = pfs_volume_dir_info(node->volume_dir)->page_size;
     if (node->served)
         pfs_served_volume_set_page_size(node->served, node->page_size);
-    if (node->served && !opt->no_disk_cache)
+    if (node->served && !opt->no_disk_cache && node->config.use == PFS_NODE_SERVICE)
         open_disk_pages(node);
     pfs_safekeepers_configure(node->safekeepers, &config);
     err = pfs_volume_open(&config, &node->volume);

@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "base/bytes.h"
-#include "base/checksum.h"
 #include "base/clock.h"
 #include "consensus/message.h"
 #include "fs/serve/room_calls.h"
@@ -48,18 +47,19 @@ static int add_page(struct pfs_store *s, const struct pfs_key *key, pfs_lsn lsn,
 
 /* The page is read into the room behind the answer. */
 static int add_digest(struct pfs_store *s, const struct pfs_key *key, pfs_lsn lsn,
-                      struct pfs_buf *answer)
+                      struct pfs_page_mac *mac, struct pfs_buf *answer)
 {
     const size_t at = answer->len;
     struct pfs_version v = {.key = *key, .kind = PFS_KIND_DELETE};
     unsigned char digest[PFS_DIGEST_BYTES];
-    const int err = pfs_store_newest(s, key, lsn, answer, &v);
+    int err = pfs_store_newest(s, key, lsn, answer, &v);
 
     answer->len = at;
-    if (err && err != PFS_ENOENT)
+    if (!err || err == PFS_ENOENT)
+        err = pfs_page_mac_sum(mac, v.data, v.len, digest + 4);
+    if (err)
         return err;
-    pfs_put64(digest, pfs_checksum(v.data, v.len));
-    pfs_put32(digest + 8, v.len);
+    pfs_put32(digest, v.len);
     v.data = digest;
     v.len = sizeof(digest);
     return pfs_answer_add(answer, &v);
@@ -68,6 +68,7 @@ static int add_digest(struct pfs_store *s, const struct pfs_key *key, pfs_lsn ls
 static int pages(struct pfs_store *s, const struct pfs_call *c, struct pfs_buf *answer)
 {
     const bool chosen = c->to.type == PFS_PAGES_CHOSEN;
+    struct pfs_page_mac mac = {.key = c->lsn_from};
     struct pfs_key key = c->from;
     int err = 0;
 
@@ -77,7 +78,8 @@ static int pages(struct pfs_store *s, const struct pfs_call *c, struct pfs_buf *
         if (!chosen || c->to.a >> i & 1)
             err = add_page(s, &key, c->lsn, answer);
         else if (c->to.b >> i & 1)
-            err = add_digest(s, &key, c->lsn, answer);
+            err = add_digest(s, &key, c->lsn, &mac, answer);
+    pfs_page_mac_release(&mac);
     if (chosen)
         pfs_answer_more(answer);
     return err;

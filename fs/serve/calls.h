@@ -37,8 +37,8 @@
  *
  * A PAGES call with to.type PFS_PAGES_CHOSEN has a count of at most 64, and a bit for each page
  * in to.a and to.b. It gets the pages of to.a, and for the other ones of to.b a version whose data
- * is a digest: the checksum u64 and the length u32 of the data. Its answer has the bit "more".
- * Older pageservers send all pages instead.
+ * is a digest: the length u32 of the data, and their sum (page_mac.h) with the key lsn_from. Its
+ * answer has the bit "more". Older pageservers send all pages instead.
  *
  * A pageserver that stands by answers GET, PAGES, SCAN and ROUND if it can, and everything else
  * with PFS_EAGAIN: ask another one. If it knows which, the text is PFS_STANDS_BY_FOR and an
@@ -59,6 +59,7 @@
 #include <stdbool.h>
 
 #include "base/buf.h"
+#include "fs/serve/page_mac.h"
 #include "fs/store/version.h"
 
 #define PFS_SERVED_KEEP_S   60
@@ -73,7 +74,7 @@
 #define PFS_CALL_SCAN_BYTES (UINT32_C(1) << 20)
 
 #define PFS_PAGES_CHOSEN 1
-#define PFS_DIGEST_BYTES 12
+#define PFS_DIGEST_BYTES (4 + PFS_PAGE_MAC_BYTES)
 
 /* Bits of the traits of a state. */
 #define PFS_SERVED_DIGESTS   1 /* the pageserver knows PFS_PAGES_CHOSEN */

@@ -8,8 +8,8 @@
 #include "base/bytes.h"
 #include "base/checksum.h"
 #include "fs/serve/calls.h"
+#include "fs/serve/copy_queue.h"
 #include "fs/store/stats_json.h"
-#include "objstore/cache.h"
 
 /* Successive pages in one chunk. */
 struct run {
@@ -41,6 +41,23 @@ static bool next_run(const struct pfs_disk_pages *disk, uint32_t branch,
     return true;
 }
 
+static struct pfs_copy_job *begin_job(struct pfs_disk_pages *disk, enum pfs_copy_action action,
+                                      const struct run *r, uint32_t len)
+{
+    return pfs_copy_queue_begin(disk->queue, action, &r->chunk, r->at, len);
+}
+
+/* Queue a job, if it fits. */
+static void add_job(struct pfs_disk_pages *disk, enum pfs_copy_action action, const struct run *r,
+                    const void *bytes, uint32_t len)
+{
+    struct pfs_copy_job *job = begin_job(disk, action, r, len);
+
+    if (job && len > 0)
+        memcpy(job->bytes, bytes, len);
+    pfs_copy_queue_submit(disk->queue, job);
+}
+
 uint64_t pfs_disk_pages_present(struct pfs_disk_pages *disk, uint32_t branch,
                                 const struct pfs_key *first, unsigned n, bool soon)
 {
@@ -61,10 +78,15 @@ uint64_t pfs_disk_pages_read(struct pfs_disk_pages *disk, uint32_t branch,
 {
     uint64_t read = 0;
 
-    for (struct run r = {0}; next_run(disk, branch, first, which, &r);)
-        if (pfs_obj_cache_get(disk->cache, &r.chunk, r.at, r.len,
-                              (char *)pages + (size_t)r.i * disk->config.page_size))
+    for (struct run r = {0}; next_run(disk, branch, first, which, &r);) {
+        bool due = false;
+
+        if (pfs_obj_cache_peek(disk->cache, &r.chunk, r.at, r.len,
+                               (char *)pages + (size_t)r.i * disk->config.page_size, &due))
             read |= pfs_low_bits(r.n) << r.i;
+        if (due)
+            add_job(disk, PFS_COPY_CREDIT, &r, NULL, 0);
+    }
     return read;
 }
 
@@ -72,27 +94,22 @@ void pfs_disk_pages_write(struct pfs_disk_pages *disk, uint32_t branch, const st
                           uint64_t which, const struct pfs_version *versions)
 {
     const uint32_t page_size = disk->config.page_size;
-    unsigned char chunk[PFS_OBJ_CHUNK];
 
     for (struct run r = {0}; next_run(disk, branch, first, which, &r);) {
-        for (size_t i = 0; i < r.n; i++) {
+        struct pfs_copy_job *job = begin_job(disk, PFS_COPY_PUT, &r, r.len);
+
+        for (size_t i = 0; job && i < r.n; i++) {
             const struct pfs_version *v = &versions[r.i + i];
 
             assert(v->len > 0 && v->len <= page_size);
-            memcpy(chunk + i * page_size, v->data, v->len);
-            memset(chunk + i * page_size + v->len, 0, page_size - v->len);
+            memcpy(job->bytes + i * page_size, v->data, v->len);
+            memset(job->bytes + i * page_size + v->len, 0, page_size - v->len);
         }
-        pfs_obj_cache_put_parts(disk->cache, &r.chunk, r.at, chunk, r.len);
+        pfs_copy_queue_submit(disk->queue, job);
     }
 }
 
 /* --- for stores ------------------------------------------------------------------------------- */
-
-static bool get_copy(struct pfs_page_copies *copies, uint32_t branch, const struct pfs_key *key,
-                     void *page)
-{
-    return pfs_disk_pages_read((struct pfs_disk_pages *)copies, branch, key, 1, page) != 0;
-}
 
 static void put_copies(struct pfs_page_copies *copies, uint32_t branch, const struct pfs_key *first,
                        unsigned n, const void *pages)
@@ -100,8 +117,23 @@ static void put_copies(struct pfs_page_copies *copies, uint32_t branch, const st
     struct pfs_disk_pages *disk = (struct pfs_disk_pages *)copies;
 
     for (struct run r = {0}; next_run(disk, branch, first, pfs_low_bits(n), &r);)
-        pfs_obj_cache_put_parts(disk->cache, &r.chunk, r.at,
-                                (const char *)pages + (size_t)r.i * disk->config.page_size, r.len);
+        add_job(disk, PFS_COPY_PUT, &r, (const char *)pages + (size_t)r.i * disk->config.page_size,
+                r.len);
+}
+
+static void patch_copy(struct pfs_page_copies *copies, uint32_t branch, const struct pfs_key *key,
+                       const void *deltas, uint32_t len)
+{
+    struct pfs_disk_pages *disk = (struct pfs_disk_pages *)copies;
+    struct run r = {0};
+
+    if (next_run(disk, branch, key, 1, &r))
+        add_job(disk, PFS_COPY_PATCH, &r, deltas, len);
+}
+
+static bool is_busy(struct pfs_page_copies *copies)
+{
+    return pfs_copy_queue_is_busy(((struct pfs_disk_pages *)copies)->queue);
 }
 
 /* --- the object ------------------------------------------------------------------------------- */
@@ -109,16 +141,22 @@ static void put_copies(struct pfs_page_copies *copies, uint32_t branch, const st
 int pfs_disk_pages_open(const struct pfs_disk_pages_config *config, struct pfs_disk_pages **out)
 {
     struct pfs_disk_pages *disk = calloc(1, sizeof(*disk));
-    const int err = disk ? pfs_obj_cache_open(config->dir, config->bytes, &disk->cache)
-                         : pfs_fail(PFS_ENOMEM, "out of memory");
+    int err;
 
     assert(config->page_size % PFS_OBJ_PART == 0 && PFS_OBJ_CHUNK % config->page_size == 0);
-    if (err || !disk) {
-        free(disk);
+    if (!disk)
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    err = pfs_obj_cache_open_private(config->dir, "served", config->bytes, &disk->cache);
+    if (!err && !(disk->queue = pfs_copy_queue_create(disk->cache, config->page_size)))
+        err = pfs_fail(PFS_ENOMEM, "out of memory");
+    if (err) {
+        pfs_disk_pages_close(disk);
         return err;
     }
-    disk->base.get = get_copy;
+    pfs_obj_cache_give_way(disk->cache);
     disk->base.put = put_copies;
+    disk->base.patch = patch_copy;
+    disk->base.is_busy = is_busy;
     disk->config = *config;
     disk->config.dir = NULL;
     *out = disk;
@@ -127,8 +165,10 @@ int pfs_disk_pages_open(const struct pfs_disk_pages_config *config, struct pfs_d
 
 void pfs_disk_pages_close(struct pfs_disk_pages *disk)
 {
-    if (disk)
-        pfs_obj_cache_close(disk->cache);
+    if (!disk)
+        return;
+    pfs_copy_queue_destroy(disk->queue);
+    pfs_obj_cache_close(disk->cache);
     free(disk);
 }
 
@@ -138,7 +178,8 @@ void pfs_disk_pages_review(struct pfs_disk_pages *disk, uint64_t traits)
         return;
     disk->base.in_use = (traits & PFS_SERVED_DIGESTS) &&
                         (!(traits & PFS_SERVED_ENCRYPTED) || disk->config.even_encrypted);
-    pfs_obj_cache_give_way(disk->cache);
+    if (disk->base.in_use)
+        add_job(disk, PFS_COPY_GIVE_WAY, &(struct run){0}, NULL, 0);
 }
 
 #define STAT(field) PFS_METRIC_AT(struct pfs_disk_pages_stats, field)

@@ -4,7 +4,7 @@
  * A copy is only a guess. It is stored under its place (volume, branch, inode, block), and may be
  * of any age, uncommitted, or of another volume with the same uuid. page_fetch.h uses it only if it
  * has the checksum that the pageserver gives for the wanted version. So nothing is ever synced,
- * recovered or invalidated here. Threads: any. */
+ * recovered or invalidated here. Writes are queued (copy_queue.h). Threads: any. */
 #ifndef PFS_SERVE_DISK_PAGES_H
 #define PFS_SERVE_DISK_PAGES_H
 
@@ -14,7 +14,7 @@
 #include "fs/store/layers.h"
 
 struct pfs_disk_pages_config {
-    const char *dir; /* borrowed for the call; it is made, but not its parents */
+    const char *dir; /* borrowed for the call; the file is DIR/served/objects */
     uint64_t bytes;
     uint8_t uuid[16];
     uint32_t page_size;
@@ -24,14 +24,16 @@ struct pfs_disk_pages_config {
 struct pfs_disk_pages {
     struct pfs_page_copies base; /* for stores, and for reading and writing runs of pages */
     struct pfs_obj_cache *cache;
+    struct pfs_copy_queue *queue;
     struct pfs_disk_pages_config config;
     _Atomic uint64_t hits, misses; /* pages; counted by whoever verifies them */
 };
 
-/* They are unused until a pageserver allows them. Errors: those of pfs_obj_cache_open(). */
+/* They are unused until a pageserver allows them. Errors: pfs_obj_cache_open_private(). */
 int pfs_disk_pages_open(const struct pfs_disk_pages_config *config,
                         struct pfs_disk_pages **out) PFS_MUST_USE;
-void pfs_disk_pages_close(struct pfs_disk_pages *disk); /* NULL is fine */
+/* Waits for the queued writes. NULL is fine. */
+void pfs_disk_pages_close(struct pfs_disk_pages *disk);
 
 /* Take note of what the pageserver has said about itself (PFS_SERVED_…), and of the disk's free
  * space. Call this now and then. disk may be NULL. */
@@ -45,7 +47,7 @@ uint64_t pfs_disk_pages_present(struct pfs_disk_pages *disk, uint32_t branch,
  * Returns the bits of those that were read. */
 uint64_t pfs_disk_pages_read(struct pfs_disk_pages *disk, uint32_t branch,
                              const struct pfs_key *first, uint64_t which, void *pages);
-/* Store versions[i] as the copy of first + i, for each bit i of `which`. */
+/* Store versions[i] as the copy of first + i soon, for each bit i of `which`. */
 void pfs_disk_pages_write(struct pfs_disk_pages *disk, uint32_t branch, const struct pfs_key *first,
                           uint64_t which, const struct pfs_version *versions);
 

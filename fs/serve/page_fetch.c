@@ -2,14 +2,15 @@
 
 #include <assert.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/bytes.h"
-#include "base/checksum.h"
 
 /* A fetch that uses the disk. Indexes, and the bits of sets of pages, count from `base`. */
 struct fetch {
     const struct pfs_page_source *source;
     const struct pfs_page_query *query;
+    struct pfs_page_mac mac;
     struct pfs_key base; /* the first of the source->most pages among which the wanted ones are */
     uint64_t missing;    /* wanted, and not in pages[] yet */
     uint64_t known;      /* in digests[] */
@@ -73,11 +74,16 @@ static int take(struct fetch *f, struct pfs_answer *answer, unsigned i, bool who
         return pfs_answer_senseless();
     *d = (struct pfs_page_digest){
         .lsn = v.lsn, .newest_at = f->query->lsn, .kind = v.kind, .depth = v.depth};
-    d->checksum = whole ? pfs_checksum(v.data, v.len) : pfs_get64(v.data);
-    d->len = whole ? v.len : pfs_get32((const unsigned char *)v.data + 8);
-    if (whole && f->missing & bit(i))
+    d->len = whole ? v.len : pfs_get32(v.data);
+    if (d->len > f->source->disk->config.page_size)
+        return pfs_answer_senseless();
+    if (!whole) {
+        memcpy(d->sum, (const unsigned char *)v.data + 4, sizeof(d->sum));
+        return 0;
+    }
+    if (f->missing & bit(i))
         f->pages[i] = v;
-    return d->len > f->source->disk->config.page_size ? pfs_answer_senseless() : 0;
+    return pfs_page_mac_sum(&f->mac, v.data, v.len, d->sum);
 }
 
 /* Ask for the data of some pages, and for the digests of others. Keep all that arrives. */
@@ -86,6 +92,7 @@ static int ask(struct fetch *f, uint64_t data, uint64_t digests, void **memory)
     const struct pfs_page_source *s = f->source;
     const struct pfs_call call = {.kind = PFS_CALL_PAGES,
                                   .count = s->most,
+                                  .lsn_from = s->mac_key,
                                   .from = f->base,
                                   .to = {PFS_PAGES_CHOSEN, data, digests},
                                   .lsn = f->query->lsn};
@@ -128,6 +135,13 @@ static uint64_t empty_pages(const struct fetch *f)
     return empty;
 }
 
+static bool is_right(struct fetch *f, const struct pfs_page_digest *d, const void *data)
+{
+    uint8_t sum[PFS_PAGE_MAC_BYTES];
+
+    return !pfs_page_mac_sum(&f->mac, data, d->len, sum) && memcmp(sum, d->sum, sizeof(sum)) == 0;
+}
+
 /* Take the missing pages whose copies are right. They are among the n from index `at` on. */
 static int use_copies(struct fetch *f, unsigned at, unsigned n, void **memory)
 {
@@ -147,7 +161,7 @@ static int use_copies(struct fetch *f, unsigned at, unsigned n, void **memory)
         const struct pfs_page_digest *d = &f->digests[i];
         const void *data = (const char *)*memory + (i - at) * page_size;
 
-        if (read & bit(i) && pfs_checksum(data, d->len) == d->checksum)
+        if (read & bit(i) && is_right(f, d, data))
             disk->hits++;
         else if (!(empty & bit(i)))
             continue;
@@ -190,6 +204,7 @@ int pfs_page_fetch(const struct pfs_page_source *s, const struct pfs_page_query 
         return fetch_plainly(s->caller, q, first, n, pages, &memory->answers[0]);
     f.source = s;
     f.query = q;
+    f.mac = (struct pfs_page_mac){.key = s->mac_key};
     f.base = pfs_key(PFS_KEY_PAGE, first->a, first->b - at);
     f.missing = pfs_low_bits(n) << at;
     err = learn(&f, at, n, &memory->answers[0]);
@@ -199,6 +214,7 @@ int pfs_page_fetch(const struct pfs_page_source *s, const struct pfs_page_query 
         err = ask(&f, f.missing, 0, &memory->answers[1]);
     for (unsigned i = 0; i < n && !err; i++)
         pages[i] = f.pages[at + i];
+    pfs_page_mac_release(&f.mac);
     return err;
 }
 

@@ -6,7 +6,7 @@
 
 #include "base/checksum.h"
 
-#define EXTENTS 8192 /* 16 MiB of memory, for 4 GiB in pages of 8 KiB */
+#define EXTENTS 8192 /* 20 MiB of memory, for 4 GiB in pages of 8 KiB */
 
 struct extent {
     uint32_t branch, era;

@@ -6,6 +6,7 @@
 
 #include <stdbool.h>
 
+#include "fs/serve/page_mac.h"
 #include "fs/store/version.h"
 
 #define PFS_EXTENT_PAGES 64 /* an extent: so many pages of a file, aligned */
@@ -24,7 +25,7 @@ struct pfs_page_query {
 struct pfs_page_digest {
     pfs_lsn lsn;
     pfs_lsn newest_at; /* it was the newest version at this LSN; 0: nothing is known */
-    uint64_t checksum; /* of its len bytes */
+    uint8_t sum[PFS_PAGE_MAC_BYTES]; /* of its len bytes */
     uint32_t len;
     uint8_t kind, depth;
 };

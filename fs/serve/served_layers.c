@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "base/backoff.h"
 #include "base/bytes.h"
 #include "fs/serve/read_ahead.h"
 
@@ -12,7 +13,7 @@ struct served {
     struct pfs_layers base;
     struct pfs_caller *caller;
     struct pfs_read_ahead *pages;
-    _Atomic uint32_t *inode_eras, *branch_era;
+    _Atomic uint32_t *era;
     uint32_t branch;
     pfs_lsn end;
     struct pfs_state_lease *lease;
@@ -29,11 +30,11 @@ static const struct served *of(const struct pfs_layers *layers)
 static int find_page(const struct served *s, const struct pfs_key *key, pfs_lsn lsn,
                      struct pfs_layers_found *f)
 {
-    const struct pfs_page_query query = {
-        .branch = s->branch,
-        .era = s->inode_eras[key->a % PFS_SERVED_ERAS] + *s->branch_era,
-        .lsn = lsn,
-        .floor = s->base.floor ? pfs_min64(s->base.floor, lsn) : lsn};
+    const struct pfs_page_query query = {.branch = s->branch,
+                                         .era = *s->era,
+                                         .lsn = lsn,
+                                         .floor =
+                                             s->base.floor ? pfs_min64(s->base.floor, lsn) : lsn};
     struct pfs_page_batch *batch;
     int err = pfs_read_ahead_page(s->pages, &query, key, &f->at, &batch);
 
@@ -121,10 +122,6 @@ static int ask(struct stream *st, const struct pfs_key *from)
         return 0;
     err = pfs_call_read(st->s->caller, st->s->branch, &call, &st->reply);
     st->has_reply = !err;
-    /* A pageserver may collect a version that a truncation hides. Whoever doesn't find it in a scan
-     * may then drop the truncation, so it must not be remembered here either. */
-    if (from->type == PFS_KEY_PAGE)
-        st->s->inode_eras[from->a % PFS_SERVED_ERAS]++;
     st->bytes = (uint32_t)pfs_min64(st->bytes * UINT64_C(4), PFS_CALL_SCAN_BYTES);
     return err;
 }
@@ -250,8 +247,7 @@ static struct pfs_layers *create(struct pfs_served *server, uint32_t branch, pfs
     atomic_init(&s->base.refs, 1);
     s->caller = server->caller;
     s->pages = server->pages;
-    s->inode_eras = server->inode_eras;
-    s->branch_era = &server->branch_eras[branch % PFS_SERVED_ERAS];
+    s->era = &server->eras[branch % PFS_SERVED_ERAS];
     s->branch = branch;
     s->end = up_to;
     s->lease = &server->lease;
@@ -269,7 +265,7 @@ static int ask_state(struct pfs_served *served, uint32_t branch, const struct pf
     int err = served->caller->call(served->caller, branch, call, &reply);
 
     if (err == PFS_ENOENT || err == PFS_ESTALE) /* the readers of a deleted branch must ask again */
-        served->branch_eras[branch % PFS_SERVED_ERAS]++;
+        served->eras[branch % PFS_SERVED_ERAS]++;
     if (err)
         return err;
     err = pfs_served_state_read(&reply.answer, &served_state);
@@ -319,6 +315,7 @@ int pfs_served_use_disk(struct pfs_served *served, const struct pfs_disk_pages_c
     struct pfs_page_source *source = &served->source;
     int err;
 
+    source->mac_key = pfs_random_id();
     source->index = pfs_page_index_create();
     err = source->index ? pfs_disk_pages_open(config, &source->disk)
                         : pfs_fail(PFS_ENOMEM, "out of memory");

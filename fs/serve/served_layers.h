@@ -17,8 +17,7 @@ struct pfs_served {
     struct pfs_caller *caller;
     struct pfs_page_source source;
     struct pfs_read_ahead *pages;
-    /* A page's era is the sum of its inode's and its branch's. Several of them share a counter. */
-    _Atomic uint32_t inode_eras[PFS_SERVED_ERAS], branch_eras[PFS_SERVED_ERAS];
+    _Atomic uint32_t eras[PFS_SERVED_ERAS]; /* of branches; several share a counter */
     struct pfs_state_lease lease;
 };
 /* Borrows the caller. */

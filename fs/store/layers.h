@@ -96,14 +96,17 @@ struct pfs_layers_state {
     pfs_lsn published; /* safekeepers may drop the journal below, see pfs_store_note_elsewhere() */
 };
 /* Copies of a served volume's pages on this machine's disk (fs/serve/disk_pages.h). Whoever reads
- * one has the pageserver's checksum for it, so any bytes may be put at any time. Threads: any. */
+ * one has the pageserver's checksum for it, so any bytes may be put at any time. No call waits for
+ * the disk; what it can't keep up with is left out. Threads: any. */
 struct pfs_page_copies {
-    /* Read a copy, which may be outdated. False: there is none. */
-    bool (*get)(struct pfs_page_copies *copies, uint32_t branch, const struct pfs_key *key,
-                void *page);
     /* Replace the copies of n successive pages, at most 64. */
     void (*put)(struct pfs_page_copies *copies, uint32_t branch, const struct pfs_key *first,
                 unsigned n, const void *pages);
+    /* Apply deltas, which follow each other, to a page's copy, if there is one. */
+    void (*patch)(struct pfs_page_copies *copies, uint32_t branch, const struct pfs_key *key,
+                  const void *deltas, uint32_t len);
+    /* Whether so much waits for the disk that the caller should pause. */
+    bool (*is_busy)(struct pfs_page_copies *copies);
     atomic_bool in_use;
 };
 struct pfs_layers_server {

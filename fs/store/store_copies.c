@@ -1,23 +1,29 @@
 /* Hands the pages that a served store has written to the copies on this machine's disk (struct
- * pfs_page_copies), so that they needn't be fetched when their memtable is gone. Commits never wait
- * for this. A copy is only a guess, so whatever fails here is left out. */
+ * pfs_page_copies), so that they needn't be fetched when their memtable is gone. A copy is only a
+ * guess, so whatever fails here is left out. So is the rest if that disk is too slow: the memtable
+ * can't be dropped meanwhile, and commits must not wait for it. */
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 #include "base/clock.h"
 #include "fs/store/delta.h"
 #include "fs/store/store_impl.h"
 
-#define RUN_PAGES 16                  /* handed over at once */
-#define EVERY_NS  (30 * PFS_NS_PER_S) /* after a crash, what is younger is fetched again */
+#define RUN_PAGES   16                  /* handed over at once */
+#define EVERY_NS    (30 * PFS_NS_PER_S) /* after a crash, what is younger is fetched again */
+#define PATIENCE_NS (2 * PFS_NS_PER_S)  /* with the disk, in one round */
+#define NAP_NS      2000000
 
 struct copying {
     struct pfs_store *s;
     struct pfs_page_copies *copies;
     struct pfs_key first; /* of the run */
     unsigned n;
-    unsigned char *run;   /* RUN_PAGES pages */
-    unsigned char *delta; /* one page */
+    unsigned char *run;    /* RUN_PAGES pages */
+    unsigned char *deltas; /* PFS_DELTA_DEPTH_MAX pages */
+    unsigned naps;
+    bool given_up;
 };
 
 static void end_run(struct copying *c)
@@ -27,13 +33,29 @@ static void end_run(struct copying *c)
     c->n = 0;
 }
 
-/* Build the page of this version. Deltas whose base isn't in the memtable are applied to the copy,
- * which is never fetched for that. They overwrite ranges, so it may have some of them already. */
+/* Wait until the disk has caught up, unless that takes long, or writers would notice. */
+static bool keeps_up(struct copying *c)
+{
+    struct pfs_store *s = c->s;
+
+    while (!c->given_up && c->copies->is_busy(c->copies)) {
+        c->given_up = c->naps++ >= PATIENCE_NS / NAP_NS || s->n_frozen >= pfs_store_frozen_max(s) ||
+                      pfs_store_delay_ns(s, s->config.page_size) > 0;
+        if (!c->given_up)
+            (void)nanosleep(&(struct timespec){.tv_nsec = NAP_NS}, NULL);
+    }
+    return !c->given_up;
+}
+
+/* Build the page of this version, and return whether that was possible. Deltas whose base isn't in
+ * the memtable go to the copy instead, which is never fetched for that. They overwrite ranges, so
+ * it may have some of them already. */
 static bool build(struct copying *c, const struct pfs_mem_version *v, unsigned char *page)
 {
     const uint32_t page_size = c->s->config.page_size;
     const struct pfs_mem_version *deltas[PFS_DELTA_DEPTH_MAX];
     const struct pfs_key key = v->key;
+    uint32_t len = 0;
     unsigned n = 0;
 
     for (; v && pfs_key_cmp(&v->key, &key) == 0 && v->kind == PFS_KIND_DELTA;
@@ -42,18 +64,17 @@ static bool build(struct copying *c, const struct pfs_mem_version *v, unsigned c
             return false;
         deltas[n++] = v;
     }
-    if (v && pfs_key_cmp(&v->key, &key) == 0) {
-        if (v->len > page_size || pfs_store_payload(c->s, v, page))
+    for (; n-- > 0; len += deltas[n]->len)
+        if (pfs_store_payload(c->s, deltas[n], c->deltas + len))
             return false;
-        memset(page + v->len, 0, page_size - v->len);
-    } else if (!c->copies->get(c->copies, c->s->config.branch_id, &key, page)) {
+    if (!v || pfs_key_cmp(&v->key, &key) != 0) {
+        c->copies->patch(c->copies, c->s->config.branch_id, &key, c->deltas, len);
         return false;
     }
-    while (n-- > 0)
-        if (pfs_store_payload(c->s, deltas[n], c->delta) ||
-            pfs_delta_apply(page, page_size, c->delta, deltas[n]->len))
-            return false;
-    return true;
+    if (v->len > page_size || pfs_store_payload(c->s, v, page))
+        return false;
+    memset(page + v->len, 0, page_size - v->len);
+    return pfs_delta_apply(page, page_size, c->deltas, len) == 0;
 }
 
 static void add(struct copying *c, const struct pfs_mem_version *v)
@@ -71,7 +92,8 @@ static void copy_memtable(struct copying *c, const struct pfs_memtable *mt, pfs_
     struct pfs_key key = pfs_key(PFS_KEY_PAGE, 0, 0);
     const struct pfs_mem_version *v;
 
-    while ((v = pfs_memtable_seek(mt, &key, PFS_LSN_MAX)) != NULL && v->key.type == PFS_KEY_PAGE) {
+    while ((v = pfs_memtable_seek(mt, &key, PFS_LSN_MAX)) != NULL && v->key.type == PFS_KEY_PAGE &&
+           keeps_up(c)) {
         if (v->lsn > from && v->len > 0)
             add(c, v);
         key = pfs_key(PFS_KEY_PAGE, v->key.a, v->key.b + 1);
@@ -93,12 +115,12 @@ void pfs_store_copy_pages(struct pfs_store *s, pfs_lsn lsn)
 
     if (lsn <= s->copied)
         return;
-    c.run = has_copies(s) ? malloc((RUN_PAGES + 1) * page_size) : NULL;
+    c.run = has_copies(s) ? malloc((RUN_PAGES + PFS_DELTA_DEPTH_MAX) * page_size) : NULL;
     if (c.run) {
         struct pfs_source_set *sources = pfs_store_sources(s);
 
         c.copies = s->config.server->copies;
-        c.delta = c.run + RUN_PAGES * page_size;
+        c.deltas = c.run + RUN_PAGES * page_size;
         for (unsigned i = sources->n_memtables; i-- > 0;) /* the oldest first */
             if (pfs_memtable_start(sources->memtables[i]->mt) < lsn)
                 copy_memtable(&c, sources->memtables[i]->mt, s->copied);

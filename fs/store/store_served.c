@@ -144,6 +144,8 @@ int pfs_store_flush_to_server(struct pfs_store *s)
     newest_end = s->frozen[0].end;
     pthread_mutex_unlock(&s->sources_mu);
     err = pfs_journal_sync(s->journal, end); /* the pageserver gets only what was synced */
+    if (!err && s->config.server->copies && s->copied < newest_end)
+        err = ask_again(s, false); /* or writers would be slowed while pages are copied */
     pfs_store_copy_pages(s, newest_end);
     if (!err)
         err = ask_again(s, false);

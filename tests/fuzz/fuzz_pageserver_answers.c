@@ -119,10 +119,15 @@ static void use_disk(struct pfs_served *served, char *dir)
     const struct pfs_disk_pages_config config = {
         .dir = mkdtemp(dir), .bytes = 1 << 20, .page_size = sizeof(zeros)};
     const struct pfs_key key = pfs_key(PFS_KEY_PAGE, 2, 0);
+    struct pfs_disk_pages *disk;
 
-    if (!config.dir || pfs_served_use_disk(served, &config))
+    if (!config.dir || pfs_disk_pages_open(&config, &disk))
         abort();
-    served->base.copies->put(served->base.copies, 1, &key, 1, zeros);
+    disk->base.put(&disk->base, 1, &key, 1, zeros);
+    pfs_disk_pages_close(disk);
+    if (pfs_served_use_disk(served, &config))
+        abort();
+    served->source.mac_key = 1;
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -145,7 +150,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         pfs_layers_put(state.layers);
     }
     pfs_served_release(&served);
-    if (data[0] >= WITH_DISK && (unlink(pfs_path("%s/objects", dir).s) || rmdir(dir)))
+    if (data[0] >= WITH_DISK && (unlink(pfs_path("%s/served/objects", dir).s) ||
+                                 rmdir(pfs_path("%s/served", dir).s) || rmdir(dir)))
         abort();
     return 0;
 }

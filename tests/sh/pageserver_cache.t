@@ -45,6 +45,8 @@ ok 'changes of cached pages' same
 is "$(cache misses)" 0 '... are in the cache, too'
 
 umount_vol "$T/m"
+ok 'a command without a mount reads' cmp "$T/copy" <(pagefs cat main:file -V "pagefs://$ps_address")
+test -z "${PAGEFS_NAMESPACE-}" || is "$(ls /var/cache/pagefs/served)" '' '... and caches nothing'
 elsewhere other branch=main,nodiskcache && change other 3 300
 is "$(json_of .disk_cache pagefs status "$T/other")" null 'nodiskcache: there is none'
 umount_vol "$T/other"
@@ -54,6 +56,7 @@ is "$(cache misses)" 2 '... and only that is fetched'
 
 change m 4 400
 end_process KILL "$(served_pid m)" && umount -l "$T/m"
+rm -r "$T"/m.state.ro-* # or served_pid might name the dead process
 here takeover
 ok 'after kill -9 reads are right' same
 ok '... and at most the last writes are fetched' test "$(cache misses)" -le 2

@@ -9,11 +9,15 @@
 
 #include <cmocka.h>
 #include <fcntl.h>
+#include <pthread.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "base/bytes.h"
 #include "base/checksum.h"
 #include "base/path.h"
+#include "fs/serve/copy_queue.h"
 #include "fs/serve/page_fetch.h"
 
 #define PAGE  8192
@@ -32,6 +36,15 @@ struct fixture {
     uint64_t random;
 };
 
+static pthread_mutex_t disk_stalls = PTHREAD_MUTEX_INITIALIZER; /* while it is held */
+
+ssize_t pwrite(int fd, const void *data, size_t len, off_t off)
+{
+    pthread_mutex_lock(&disk_stalls);
+    pthread_mutex_unlock(&disk_stalls);
+    return syscall(SYS_pwrite64, fd, data, len, off);
+}
+
 static uint64_t below(struct fixture *x, uint64_t n)
 {
     x->random = x->random * 6364136223846793005u + 1442695040888963407u;
@@ -42,6 +55,7 @@ static int answer(struct pfs_caller *caller, uint32_t branch, const struct pfs_c
                   struct pfs_reply *reply)
 {
     struct fixture *x = (struct fixture *)caller;
+    struct pfs_page_mac mac = {.key = call->lsn_from};
     const bool chosen = call->to.type == PFS_PAGES_CHOSEN && !x->is_old;
 
     assert_int_equal(branch, x->query.branch);
@@ -55,8 +69,8 @@ static int answer(struct pfs_caller *caller, uint32_t branch, const struct pfs_c
         if (!chosen || call->to.a >> i & 1) {
             x->sent += v.len > 0;
         } else if (call->to.b >> i & 1) {
-            pfs_put64(digest, pfs_checksum(v.data, v.len));
-            pfs_put32(digest + 8, v.len);
+            pfs_put32(digest, v.len);
+            assert_int_equal(pfs_page_mac_sum(&mac, v.data, v.len, digest + 4), 0);
             v.data = digest;
             v.len = sizeof(digest);
         } else {
@@ -64,6 +78,7 @@ static int answer(struct pfs_caller *caller, uint32_t branch, const struct pfs_c
         }
         assert_int_equal(pfs_answer_add(&reply->bytes, &v), 0);
     }
+    pfs_page_mac_release(&mac);
     if (chosen)
         pfs_answer_more(&reply->bytes);
     return pfs_answer_read(reply->bytes.data, reply->bytes.len, &reply->answer);
@@ -89,16 +104,30 @@ static void stop(struct fixture *x)
     pfs_page_index_destroy(x->source.index);
 }
 
-static void restart(struct fixture *x)
+static int open_disk(struct fixture *x)
 {
     const struct pfs_disk_pages_config config = {
         .dir = x->dir, .bytes = 4 << 20, .page_size = PAGE};
 
-    stop(x);
-    x->source.index = pfs_page_index_create();
-    assert_int_equal(pfs_disk_pages_open(&config, &x->source.disk), 0);
+    pfs_disk_pages_close(x->source.disk);
+    x->source.disk = NULL;
+    return pfs_disk_pages_open(&config, &x->source.disk);
+}
+
+/* Let the queued writes reach the file. */
+static void settle(struct fixture *x)
+{
+    assert_int_equal(open_disk(x), 0);
     pfs_disk_pages_review(x->source.disk, PFS_SERVED_DIGESTS);
     x->calls = x->sent = 0;
+}
+
+static void restart(struct fixture *x)
+{
+    pfs_page_index_destroy(x->source.index);
+    x->source.index = pfs_page_index_create();
+    x->source.mac_key++;
+    settle(x);
 }
 
 static void check(struct fixture *x, unsigned first, unsigned n)
@@ -147,7 +176,8 @@ static int teardown(void **state)
     struct fixture *x = *state;
 
     stop(x);
-    assert_int_equal(unlink(pfs_path("%s/objects", x->dir).s), 0);
+    assert_int_equal(unlink(pfs_path("%s/served/objects", x->dir).s), 0);
+    assert_int_equal(rmdir(pfs_path("%s/served", x->dir).s), 0);
     assert_int_equal(rmdir(x->dir), 0);
     free(x);
     return 0;
@@ -178,7 +208,7 @@ static void test_page_fetch__only_changed_pages_are_sent(void **state)
     change(x, 3, PAGE);
     change(x, 60, PAGE);
     change(x, 61, 0);
-    x->sent = 0;
+    settle(x);
     check_all(x);
     assert_int_equal(x->sent, 2);
 }
@@ -195,12 +225,74 @@ static void test_page_fetch__another_history_is_not_mistaken(void **state)
     assert_int_equal(x->sent, 1);
 }
 
+/* Where a word begins like XXH3's own constant, the rest of it is only added to the checksum. */
+static void test_page_fetch__a_page_with_the_same_xxh3_is_not_mistaken(void **state)
+{
+    struct fixture *x = *state;
+    unsigned char *page = x->bytes[9];
+    uint64_t old;
+
+    pfs_put64(page, UINT64_C(0x1396cfeb8));
+    pfs_put64(page + 64, 0x2c81017c);
+    old = pfs_checksum(page, PAGE);
+    check_all(x);
+    change(x, 9, 0);
+    x->pages[9].kind = PFS_KIND_VALUE;
+    x->pages[9].len = PAGE;
+    page[4] = 0;
+    page[68] = 1;
+    assert_true(pfs_checksum(page, PAGE) == old);
+    settle(x);
+    check_all(x);
+    assert_int_equal(x->sent, 1);
+}
+
+static void test_page_fetch__no_read_waits_for_a_write(void **state)
+{
+    struct fixture *x = *state;
+    struct pfs_page_copies *copies;
+
+    check_all(x);
+    restart(x);
+    copies = &x->source.disk->base;
+    pthread_mutex_lock(&disk_stalls);
+    check_all(x);
+    assert_int_equal(x->sent, 0);
+    for (unsigned i = 0; i < PFS_COPY_QUEUE_BYTES / (PAGES * PAGE) + 2; i++) {
+        x->query.branch++;
+        check_all(x);
+    }
+    assert_true(copies->is_busy(copies));
+    pthread_mutex_unlock(&disk_stalls);
+}
+
+static void test_page_fetch__other_users_get_no_pages(void **state)
+{
+    struct fixture *x = *state;
+    const struct pfs_path file = pfs_path("%s/served/objects", x->dir);
+    const struct pfs_path served = pfs_path("%s/served", x->dir),
+                          moved = pfs_path("%s/moved", x->dir);
+
+    assert_int_equal(chmod(file.s, 0644), 0);
+    assert_int_equal(open_disk(x), PFS_EACCES);
+    assert_int_equal(chmod(file.s, 0600), 0);
+    if (geteuid() != 0 || chown(file.s, 1234, 0))
+        return;
+    assert_int_equal(open_disk(x), PFS_EACCES);
+    assert_int_equal(chown(file.s, 0, 0), 0);
+    assert_false(rename(served.s, moved.s) || symlink("moved", served.s));
+    assert_int_equal(open_disk(x), 0);
+    assert_int_equal(lchown(served.s, 1234, 0), 0);
+    assert_int_equal(open_disk(x), PFS_EACCES);
+    assert_false(unlink(served.s) || rename(moved.s, served.s));
+}
+
 static void test_page_fetch__digests_last_up_to_the_floor_and_for_an_era(void **state)
 {
     struct fixture *x = *state;
 
     check_all(x);
-    x->calls = 0;
+    settle(x);
     x->query.lsn += 100;
     check_all(x);
     assert_int_equal(x->calls, 0);
@@ -225,7 +317,7 @@ static void tear(struct fixture *x)
 {
     static unsigned char older[16][4096];
     static off_t older_at[16];
-    const int fd = open(pfs_path("%s/objects", x->dir).s, O_RDWR | O_CLOEXEC);
+    const int fd = open(pfs_path("%s/served/objects", x->dir).s, O_RDWR | O_CLOEXEC);
 
     for (unsigned i = 0; i < 16; i++) {
         older[i][below(x, 4096)] ^= below(x, 4) == 0;
@@ -265,6 +357,9 @@ int main(void)
         TEST(a_restart_costs_a_call_for_each_extent),
         TEST(only_changed_pages_are_sent),
         TEST(another_history_is_not_mistaken),
+        TEST(a_page_with_the_same_xxh3_is_not_mistaken),
+        TEST(no_read_waits_for_a_write),
+        TEST(other_users_get_no_pages),
         TEST(digests_last_up_to_the_floor_and_for_an_era),
         TEST(an_encrypted_volume_leaves_nothing),
         TEST(whatever_happens_pages_are_right),

@@ -1,0 +1,42 @@
+/* Changes of a mount's disk cache, which one thread makes in order, so that nobody else waits for a
+ * write to that disk. The queue is bounded: what doesn't fit is refused. Threads: any. */
+#ifndef PFS_SERVE_COPY_QUEUE_H
+#define PFS_SERVE_COPY_QUEUE_H
+
+#include "objstore/cache.h"
+
+#define PFS_COPY_QUEUE_BYTES (UINT32_C(16) << 20) /* a job counts as a page at least */
+
+enum pfs_copy_action {
+    PFS_COPY_PUT,      /* the bytes replace those of the chunk from `at` on */
+    PFS_COPY_PATCH,    /* they are ranges (fs/store/delta.h) for the page at `at`, if it is there */
+    PFS_COPY_CREDIT,   /* pfs_obj_cache_credit() */
+    PFS_COPY_GIVE_WAY, /* pfs_obj_cache_give_way() */
+};
+
+struct pfs_copy_job {
+    struct pfs_copy_job *next;
+    enum pfs_copy_action action;
+    struct pfs_obj_key chunk;
+    uint32_t at, len;
+    unsigned char bytes[];
+};
+
+struct pfs_copy_queue;
+
+/* Borrows the cache. NULL: out of memory. */
+struct pfs_copy_queue *pfs_copy_queue_create(struct pfs_obj_cache *cache, uint32_t page_size);
+/* Waits until all jobs are done. NULL is fine. */
+void pfs_copy_queue_destroy(struct pfs_copy_queue *q);
+
+/* Make a job with room for len bytes, which the caller fills and submits. NULL: the queue is full,
+ * or memory is short. */
+struct pfs_copy_job *pfs_copy_queue_begin(struct pfs_copy_queue *q, enum pfs_copy_action action,
+                                          const struct pfs_obj_key *chunk, uint32_t at,
+                                          uint32_t len);
+/* Takes the job, which may be NULL. */
+void pfs_copy_queue_submit(struct pfs_copy_queue *q, struct pfs_copy_job *job);
+/* Whether it is more than half full. Whoever can wait then does, and leaves the rest to others. */
+bool pfs_copy_queue_is_busy(const struct pfs_copy_queue *q);
+
+#endif
