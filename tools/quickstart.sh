@@ -103,6 +103,7 @@ make_cluster() {
         die "initdb failed: $(last_lines "$logs/initdb.log")"
     printf '%s\n' >>"$data/postgresql.conf" '' '# for pagefs, by its quickstart' \
         "port = $port" "listen_addresses = ''" "unix_socket_directories = '$sockets'"
+    say "        \$ pagefs pg tune --apply      (the settings that are faster here, and safe)"
     pagefs pg tune --apply -V "$volume" >"$logs/tune.log" 2>&1 ||
         die "pagefs pg tune failed: $(last_lines "$logs/tune.log")"
 }
@@ -306,6 +307,7 @@ It is running. What to type next:
     look around   ${root}ls -l $data
                   df -h $data
                   $root$PAGEFS_BIN/pagefs status $volume
+    settings      $root$PAGEFS_BIN/pagefs pg tune -V $volume
     history       $root$PAGEFS_BIN/pagefs log -V $volume --limit 20
                   $root$PAGEFS_BIN/pagefs psql -V $volume $before -d bench
                   ${root}ls $data/.pagefs/snapshots/main@-5s

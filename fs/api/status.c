@@ -99,10 +99,12 @@ static void add_tree(void *ctx, uint32_t id, uint32_t branch, pfs_lsn lsn, struc
 
     pfs_json_set_text(j, "name", ref ? ref->name : "");
     pfs_json_set_uint(j, "id", id);
-    if (lsn != PFS_LSN_MAX)
+    if (lsn != PFS_LSN_MAX) {
         pfs_json_set_lsn(j, "lsn", lsn);
-    else
+    } else {
+        pfs_json_set_bool(j, "default", branch == l->catalog->default_branch);
         json_object_set_new(j, "store", pfs_store_stats_json(pfs_tree_store(tree)));
+    }
     json_object_set_new(j, "tree", tree_json(tree));
     json_array_append_new(lsn == PFS_LSN_MAX ? l->branches : l->views, j);
 }

@@ -400,6 +400,8 @@ int pfs_pg_branch_start(const struct pfs_pg_place *p, const char *name,
     s.sockets_only = o.sockets_only;
     s.sandboxed = pfs_pg_sandbox_exists(&c->sandbox);
     pfs_pg_sandbox_release(&c->sandbox);
+    if (!err && (s.part == PFS_PG_ORIGINAL || s.part == PFS_PG_HEIR))
+        pfs_pg_tuning_warn(c, &o.settings);
     if (!err && s.part != PFS_PG_REPLICA)
         (void)pfs_pg_warm_resume(c, p->volume, name, primary.pgdata, true);
     if (!err)

@@ -13,6 +13,7 @@
 #include "pg/server/branch_servers.h"
 #include "pg/server/commits.h"
 #include "pg/server/config_files.h"
+#include "pg/server/config_values.h"
 #include "pg/server/listening.h"
 #include "pg/server/outage.h"
 #include "pg/server/owner.h"
@@ -358,6 +359,20 @@ static int keep_synchrony(const struct promotion *pr, struct pfs_pg_settings *ke
     return err;
 }
 
+/* The old primary's standbys follow the new one, and may need the images that it wrote. */
+static int keep_images(const struct promotion *pr, struct pfs_pg_settings *kept)
+{
+    static const char name[] = "full_page_writes";
+    json_t *old = pfs_pg_values_of_line(&pr->old.settings);
+    json_t *given = pfs_pg_values_of_line(&pr->options->settings);
+    const bool keeps =
+        !pfs_pg_value_is_off(pfs_pg_value(old, name, "off")) && !pfs_pg_value(given, name, NULL);
+
+    json_decref(given);
+    json_decref(old);
+    return keeps ? pfs_pg_settings_add(kept, "%s=on", name) : 0;
+}
+
 int pfs_pg_promote(struct pfs_pg_place *p, const char *name, const struct pfs_pg_options *o,
                    struct pfs_pg_started *out)
 {
@@ -372,6 +387,8 @@ int pfs_pg_promote(struct pfs_pg_place *p, const char *name, const struct pfs_pg
         err = check_all(&pr);
     if (!err)
         err = keep_synchrony(&pr, &kept);
+    if (!err)
+        err = keep_images(&pr, &kept);
     if (!err && pr.old.port)
         pfs_pg_outage_begin();
     if (!err && !has_name)

@@ -118,14 +118,18 @@ static int read_file(const struct reading *r, const char *path, bool optional, u
     return err;
 }
 
+static void read_argument(json_t *values, const char *text)
+{
+    const char *value = strchr(text, '=');
+
+    if (value)
+        set(values, pfs_path("%.*s", (int)(value - text), text), value + 1, PFS_PG_COMMAND_LINE);
+}
+
 static void read_command_line(json_t *values, const struct pfs_pg_settings *line)
 {
-    for (unsigned i = 0; line && i < line->n; i++) {
-        const char *all = line->all[i], *value = strchr(all, '=');
-
-        if (value)
-            set(values, pfs_path("%.*s", (int)(value - all), all), value + 1, PFS_PG_COMMAND_LINE);
-    }
+    for (unsigned i = 0; line && i < line->n; i++)
+        read_argument(values, line->all[i]);
 }
 
 json_t *pfs_pg_values_of_line(const struct pfs_pg_settings *line)
@@ -133,6 +137,26 @@ json_t *pfs_pg_values_of_line(const struct pfs_pg_settings *line)
     json_t *values = json_object();
 
     read_command_line(values, line);
+    return values;
+}
+
+/* Postgres puts each argument between quotes, and escapes nothing. */
+json_t *pfs_pg_values_of_last_start(const struct pfs_pg_cluster *c)
+{
+    json_t *values = json_object();
+    struct pfs_buf text;
+    const int err = pfs_pg_config_read(&(struct pfs_pg_config_source){.cluster = c},
+                                       pfs_path("%s/postmaster.opts", c->data).s, &text);
+
+    for (char *at = err ? NULL : (char *)text.data, *end; at && (at = strstr(at, " \""));) {
+        at += 2;
+        if (!(end = strstr(at, "\" \"")) && !(end = strrchr(at, '"')))
+            break;
+        *end = '\0';
+        read_argument(values, at[0] == '-' && at[1] ? at + 2 : at); /* -cNAME= or --NAME= */
+        at = end + 1;
+    }
+    pfs_buf_release(&text);
     return values;
 }
 
@@ -172,6 +196,11 @@ const char *pfs_pg_value(const json_t *values, const char *name, const char *oth
 const char *pfs_pg_value_source(const json_t *values, const char *name)
 {
     return pfs_json_string(json_object_get(values, name), "source");
+}
+
+bool pfs_pg_value_is_altered(const json_t *values, const char *name)
+{
+    return strstr(pfs_pg_value_source(values, name), "/" AUTO_CONF ":") != NULL;
 }
 
 /* Postgres accepts any unique beginning of off, false and no. */

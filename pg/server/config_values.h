@@ -17,11 +17,15 @@ int pfs_pg_values_read(const struct pfs_pg_cluster *c, const struct pfs_pg_setti
 int pfs_pg_values_read_plain(const struct pfs_pg_cluster *c, json_t **out) PFS_MUST_USE;
 /* Only those of a command line. Ownership: the caller's. */
 json_t *pfs_pg_values_of_line(const struct pfs_pg_settings *line) PFS_MUST_USE;
+/* Only those of the last start's command line, from postmaster.opts. Ownership: the caller's. */
+json_t *pfs_pg_values_of_last_start(const struct pfs_pg_cluster *c) PFS_MUST_USE;
 
 /* A setting's value, or `otherwise` if nothing sets it. */
 const char *pfs_pg_value(const json_t *values, const char *name, const char *otherwise);
 /* Where it is set: "FILE:LINE", PFS_PG_COMMAND_LINE, or "". */
 const char *pfs_pg_value_source(const json_t *values, const char *name);
+/* Whether its value comes from postgresql.auto.conf, as after ALTER SYSTEM. */
+bool pfs_pg_value_is_altered(const json_t *values, const char *name);
 /* Whether a value is one of the ways to write "off". */
 bool pfs_pg_value_is_off(const char *value);
 

@@ -176,8 +176,9 @@ static void check_signs(const json_t *values, struct pfs_pg_need *need)
 
     for (unsigned i = 0; i < sizeof(signs) / sizeof(*signs); i++) {
         const char *value = pfs_pg_value(values, signs[i].name, "");
+        const bool is_zero = *value == '0' && !strpbrk(value, "123456789");
 
-        if (*value && (signs[i].is_switch ? !pfs_pg_value_is_off(value) : *value != '0'))
+        if (*value && !(signs[i].is_switch ? pfs_pg_value_is_off(value) : is_zero))
             note(need, PFS_PG_MAYBE_NEEDED, "%s is set, so %s may need it", signs[i].name,
                  signs[i].user);
     }
@@ -229,10 +230,16 @@ static bool may_send_wal(pid_t server)
     return found;
 }
 
+static bool is_branch(const char *mount, const char *name)
+{
+    return *name && *name != '.' && !strchr(name, '/') &&
+           pfs_exists(pfs_path("%s/branches", mount).s, name);
+}
+
 /* Postgres writes images while pg_basebackup runs. A replica of pagefs has a temporary slot and
  * the name of its branch. The server archives until its next start, whatever its files say. */
 static void ask_server(const struct pfs_pg_cluster *c, const struct pfs_pg_server *server,
-                       const json_t *branches, struct pfs_pg_need *need)
+                       const char *mount, struct pfs_pg_need *need)
 {
     static const char senders[] =
         "select application_name, temporary from pg_stat_replication "
@@ -254,7 +261,7 @@ static void ask_server(const struct pfs_pg_cluster *c, const struct pfs_pg_serve
     for (int i = 0; i < pfs_pg_sql_rows(s); i++) {
         const char *name = pfs_pg_sql_value(s, i, 0);
 
-        if (*pfs_pg_sql_value(s, i, 1) == 't' && pfs_json_named(branches, name))
+        if (*pfs_pg_sql_value(s, i, 1) == 't' && is_branch(mount, name))
             note(need, PFS_PG_MAYBE_NEEDED, "a base backup of the replica %s would need it", name);
         else
             note(need, of_a_standby(c), "%s receives its WAL, and may replay it where pages tear",
@@ -271,7 +278,8 @@ static bool is_loopback(const char *address)
            !strcmp(address, "::1/128") || !strcmp(address, "::1") || !strcmp(address, "localhost");
 }
 
-/* A line of pg_hba.conf: TYPE DATABASES USERS ADDRESS METHOD. Other files aren't followed. */
+/* A line of pg_hba.conf: TYPE DATABASES USERS ADDRESS METHOD. Other files aren't followed, nor is
+ * a line that is continued. */
 static bool may_admit_standby(const char *at)
 {
     struct pfs_path fields[5] = {0};
@@ -281,6 +289,8 @@ static bool may_admit_standby(const char *at)
         at += strspn(at, " \t\r");
         fields[i] = pfs_pg_config_token(&at);
         replicates |= i == 1 && (!strcmp(fields[i].s, "replication") || *fields[i].s == '@');
+        if (strchr(fields[i].s, '\\') && !at[strspn(at, "\r")] && i <= 1)
+            return true;
         i += *at != ',';
     }
     return strncmp(fields[0].s, "include", strlen("include")) == 0 ||
@@ -306,11 +316,20 @@ static void check_rules(const struct pfs_pg_cluster *c, const json_t *values,
     pfs_buf_release(&text);
 }
 
+void pfs_pg_need_of_visitors(const struct pfs_pg_cluster *c, const json_t *values,
+                             const json_t *line, struct pfs_pg_need *need)
+{
+    const char *addresses = pfs_pg_value(line, "listen_addresses", "");
+
+    if (*addresses && !is_loopback(addresses))
+        check_rules(c, values, need);
+}
+
 void pfs_pg_need_of_standbys(const struct pfs_pg_cluster *c, const struct pfs_pg_server *server,
-                             const json_t *values, const json_t *branches, struct pfs_pg_need *need)
+                             const json_t *values, const char *mount, struct pfs_pg_need *need)
 {
     if (need->level < PFS_PG_NEEDED && server->pid && may_send_wal(server->pid))
-        ask_server(c, server, branches, need);
+        ask_server(c, server, mount, need);
     if (pfs_pg_has_patroni(c))
         note(need, PFS_PG_MAYBE_NEEDED, "Patroni's standbys and pg_rewind may need it");
     if (pfs_exists(c->data, "standby.signal") || pfs_exists(c->data, "recovery.conf"))

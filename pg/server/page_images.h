@@ -28,10 +28,14 @@ void pfs_pg_need_of_receivers(const struct pfs_pg_cluster *c, const json_t *valu
                               struct pfs_pg_need *need);
 
 /* Is a standby connected, or may there be one that isn't? server: as from pfs_pg_server_look().
- * branches: the volume's. This opens a session only if the server has a process that sends WAL. */
+ * mount: as in pg_place.h. This opens a session only if the server has a process that sends WAL. */
 void pfs_pg_need_of_standbys(const struct pfs_pg_cluster *c, const struct pfs_pg_server *server,
-                             const json_t *values, const json_t *branches,
-                             struct pfs_pg_need *need);
+                             const json_t *values, const char *mount, struct pfs_pg_need *need);
+
+/* For a copy, which other machines reach only if its command line, `line`, says so: may it then
+ * have a standby there? values: those of its files and of that line. */
+void pfs_pg_need_of_visitors(const struct pfs_pg_cluster *c, const json_t *values,
+                             const json_t *line, struct pfs_pg_need *need);
 
 /* Whether Patroni manages the cluster. */
 bool pfs_pg_has_patroni(const struct pfs_pg_cluster *c);

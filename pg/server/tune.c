@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "base/beneath.h"
 #include "base/clock.h"
 #include "base/json.h"
 #include "pg/server/config_values.h"
@@ -11,24 +12,38 @@
 
 #define RELOAD_MS 30000
 
-/* The programs are only needed to find a configuration where Debian keeps it. */
+/* Programs are only needed to find a configuration where Debian keeps it. Those that the server's
+ * command line names aren't used: its owner would choose what root's `status` runs. */
 static int read_values(struct pfs_pg_tune *t, const struct pfs_pg_options *o, json_t **values)
 {
     struct pfs_pg_cluster *c = &t->cluster;
     struct pfs_pg_outage running = {0};
     int err = t->server.pid ? pfs_pg_outage_note(&t->server, &running) : 0;
+    json_t *line = pfs_pg_values_of_line(&running.settings);
+    const char *file = o->settings.n ? NULL : pfs_pg_value(line, "config_file", NULL);
 
     if (!err && o->bindir)
         err = pfs_pg_cluster_programs(c, o->bindir);
     else if (!err)
-        (void)!pfs_pg_cluster_programs(c, *running.bindir.s ? running.bindir.s : NULL);
-    if (!err)
-        err =
-            pfs_pg_cluster_find_config(c, o->settings.n ? &o->settings : &running.settings, false);
+        (void)!pfs_pg_cluster_programs(c, NULL);
+    if (!err && file)
+        snprintf(c->config, sizeof(c->config), "%s", file);
+    else if (!err)
+        err = pfs_pg_cluster_find_config(c, &o->settings, false);
     if (!err)
         err = pfs_pg_values_read(c, &running.settings, values);
+    json_decref(line);
     pfs_pg_settings_release(&running.settings);
     return err;
+}
+
+/* A unit or a container may give the same command line at each start. */
+static void check_last_start(const struct pfs_pg_cluster *c, struct pfs_pg_need *need)
+{
+    json_t *line = pfs_pg_values_of_last_start(c);
+
+    pfs_pg_need_of_receivers(c, line, need);
+    json_decref(line);
 }
 
 int pfs_pg_tune_look(const struct pfs_pg_place *p, const json_t *status, const char *branch,
@@ -51,7 +66,9 @@ int pfs_pg_tune_look(const struct pfs_pg_place *p, const json_t *status, const c
         return err;
     pfs_pg_need_of_storage(c, status, &need);
     pfs_pg_need_of_receivers(c, values, &need);
-    pfs_pg_need_of_standbys(c, &out->server, values, json_object_get(p->list, "branches"), &need);
+    if (!out->server.pid)
+        check_last_start(c, &need);
+    pfs_pg_need_of_standbys(c, &out->server, values, p->mount, &need);
     out->settings = pfs_pg_tuning_advise(c, values, &need);
     json_decref(values);
     return 0;
@@ -76,8 +93,8 @@ unsigned pfs_pg_tune_count(const struct pfs_pg_tune *t, const char *state)
  * role or database hides the server's value, and is left alone. */
 static int await_reload(struct pfs_pg_session *s, const char *name, const char *value)
 {
-    static const char has_it[] = "select setting = $2 or source in ('database', 'user', "
-                                 "'database user', 'global', 'client') from pg_settings "
+    static const char has_it[] = "select current_setting(name) = $2 or source in ('database', "
+                                 "'user', 'database user', 'global', 'client') from pg_settings "
                                  "where name = $1";
     const uint64_t until_ms = pfs_mono_ms() + RELOAD_MS;
     int err;
@@ -104,11 +121,23 @@ static int alter_system(struct pfs_pg_session *s, const char *name, const char *
     return err ? err : await_reload(s, name, value);
 }
 
+/* Other commands write files in the data directory by way of the same draft. */
+static int lock_stopped(const struct pfs_pg_cluster *c, int *lock)
+{
+    struct pfs_pg_server server;
+    const int err = pfs_pg_server_lock(c, lock);
+
+    if (err)
+        return err;
+    pfs_pg_server_look(c->data, &server);
+    return server.pid ? pfs_fail(PFS_EAGAIN, "its server has just started: run this again") : 0;
+}
+
 int pfs_pg_tune_apply(struct pfs_pg_tune *t)
 {
     struct pfs_pg_session *s = NULL;
     json_t *one;
-    int err = 0;
+    int lock = -1, err = t->server.pid ? 0 : lock_stopped(&t->cluster, &lock);
 
     for (size_t i = 0; !err && (one = json_array_get(t->settings, i)); i++) {
         const char *name = pfs_json_string(one, "name"), *value = pfs_json_string(one, "advised");
@@ -124,5 +153,6 @@ int pfs_pg_tune_apply(struct pfs_pg_tune *t)
         pfs_json_set_bool(one, "applied", !err);
     }
     pfs_pg_sql_close(&s);
+    pfs_close_quietly(lock);
     return err;
 }

@@ -1,8 +1,10 @@
 #include "pg/server/tuning.h"
 
+#include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/human_text.h"
 #include "base/json.h"
 #include "fs/client/client.h"
 #include "pg/server/config_values.h"
@@ -11,6 +13,7 @@ enum kind {
     SWITCH,   /* is better off */
     IMAGES,   /* the same, but only where page_images.h finds no need */
     AT_LEAST, /* a number, of which more is as good */
+    AT_MOST,  /* milliseconds, of which fewer are as good */
     AT_START, /* a word, which a server reads only when it starts */
 };
 
@@ -31,8 +34,11 @@ static const struct row {
     {"effective_io_concurrency", "32", "16", AT_LEAST, 18, 0, READS_AHEAD},
     {"io_method", "sync", "worker", AT_START, 18, 0,
      "the kernel reads more pages at once than a few I/O workers"},
+    {"wal_writer_delay", "10ms", "200ms", AT_MOST, 0, 0,
+     "the WAL of a load is written in large pieces, not by pages"},
 };
-#define ROWS (sizeof(rows) / sizeof(*rows))
+#define ROWS       (sizeof(rows) / sizeof(*rows))
+#define IMAGES_ROW (&rows[0])
 
 static bool holds_for(const struct row *r, const struct pfs_pg_cluster *c)
 {
@@ -41,22 +47,37 @@ static bool holds_for(const struct row *r, const struct pfs_pg_cluster *c)
     return version >= r->since && (!r->until || version <= r->until);
 }
 
+static bool is_within_ms(const char *value, long most)
+{
+    char *unit;
+    const long number = strtol(value, &unit, 0);
+
+    unit += strspn(unit, " ");
+    return number <= most && (!*unit || strcmp(unit, "ms") == 0);
+}
+
 static bool is_good(const struct row *r, const char *value)
 {
     return r->kind == AT_LEAST   ? strtol(value, NULL, 0) >= atol(r->value)
+           : r->kind == AT_MOST  ? is_within_ms(value, atol(r->value))
            : r->kind == AT_START ? strcasecmp(value, r->value) == 0
                                  : pfs_pg_value_is_off(value);
 }
 
 /* --- copies ----------------------------------------------------------------------------------- */
 
-/* Postgres takes a dash for an underscore, and this spelling tells our settings from the user's. */
+/* Postgres ignores case and takes a dash for an underscore. So we write "Wal-Recycle=off", which
+ * tells our settings from those of a user, who may use dashes, too. */
 static struct pfs_path spelled(const struct row *r, const char *value)
 {
     struct pfs_path text = pfs_path("%s=%s", r->name, value);
 
-    for (char *at = text.s; (at = strchr(at, '_'));)
-        *at = '-';
+    for (char *at = text.s; *at != '='; at++) {
+        if (*at == '_')
+            *at = '-';
+        else if (at == text.s || at[-1] == '-')
+            *at = (char)toupper((unsigned char)*at);
+    }
     return text;
 }
 
@@ -69,9 +90,15 @@ bool pfs_pg_tuning_has_added(const char *setting)
     return false;
 }
 
-static bool is_ours_to_set(const struct row *r, const struct pfs_pg_cluster *c, const json_t *given)
+/* Our command line would override ALTER SYSTEM, which may have been run in the copy. */
+static bool is_ours_to_set(const struct row *r, const struct pfs_pg_cluster *c, const json_t *values,
+                           const json_t *line)
 {
-    return holds_for(r, c) && !pfs_pg_value(given, r->name, NULL);
+    const bool is_number = r->kind == AT_LEAST || r->kind == AT_MOST;
+
+    return holds_for(r, c) && !pfs_pg_value(line, r->name, NULL) &&
+           !pfs_pg_value_is_altered(values, r->name) &&
+           !(is_number && is_good(r, pfs_pg_value(values, r->name, r->built_in)));
 }
 
 /* Most are added even if the files agree, since these may be the original's, and change. A
@@ -84,8 +111,7 @@ int pfs_pg_tuning_add(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c,
 
     (void)!pfs_pg_values_read(c, NULL, &values);
     for (const struct row *r = rows; r < rows + ROWS && !err; r++)
-        if (is_ours_to_set(r, c, line) && r->kind != IMAGES &&
-            !(r->kind == AT_LEAST && is_good(r, pfs_pg_value(values, r->name, r->built_in))))
+        if (r->kind != IMAGES && is_ours_to_set(r, c, values, line))
             err = pfs_pg_settings_add(s, "%s", spelled(r, r->value).s);
     json_decref(values);
     json_decref(line);
@@ -96,23 +122,44 @@ int pfs_pg_tuning_add(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c,
 int pfs_pg_tuning_add_images(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c,
                              const struct pfs_pg_settings *given)
 {
-    json_t *line = pfs_pg_values_of_line(given), *status = NULL;
+    json_t *line = pfs_pg_values_of_line(given), *status = NULL, *values;
+    const struct row *r = IMAGES_ROW;
     struct pfs_pg_need need = {0};
     int err = 0;
 
     (void)!pfs_client_ask_new(c->data, json_pack("{s:s}", "op", "status"), &status);
+    (void)!pfs_pg_values_read(c, given, &values);
     pfs_pg_need_of_storage(c, status, &need);
     pfs_pg_need_of_receivers(c, line, &need);
-    for (const struct row *r = rows; r < rows + ROWS && !err; r++)
-        if (r->kind == IMAGES && is_ours_to_set(r, c, line) && need.level != PFS_PG_MAYBE_NEEDED)
-            err = pfs_pg_settings_add(s, "%s",
-                                      spelled(r, need.level == PFS_PG_NEEDED ? "on" : r->value).s);
+    pfs_pg_need_of_visitors(c, values, line, &need);
+    if (need.level == PFS_PG_NEEDED && !pfs_pg_value(line, r->name, NULL))
+        err = pfs_pg_settings_add(s, "%s", spelled(r, "on").s);
+    else if (need.level == PFS_PG_NOT_NEEDED && values && is_ours_to_set(r, c, values, line))
+        err = pfs_pg_settings_add(s, "%s", spelled(r, r->value).s);
+    json_decref(values);
     json_decref(status);
     json_decref(line);
     return err;
 }
 
 /* --- originals -------------------------------------------------------------------------------- */
+
+/* An archive begins with a start, and a restore may have brought the old setting back. */
+void pfs_pg_tuning_warn(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *given)
+{
+    const struct row *r = IMAGES_ROW;
+    struct pfs_pg_need need = {0};
+    json_t *values;
+
+    if (pfs_pg_values_read(c, given, &values))
+        return;
+    if (pfs_pg_value_is_altered(values, r->name) && is_good(r, pfs_pg_value(values, r->name, "")))
+        pfs_pg_need_of_receivers(c, values, &need);
+    if (need.level == PFS_PG_NEEDED)
+        fprintf(stderr, "warning: %s is off, but %s: see `pagefs pg tune`\n", r->name,
+                pfs_shown(need.why));
+    json_decref(values);
+}
 
 /* What the user has to do because postgresql.auto.conf isn't the place for it; or "". */
 static const char *obstacle(const struct pfs_pg_cluster *c, const json_t *values,

@@ -6,8 +6,8 @@
 
 #include "pg/server/page_images.h"
 
-/* Add those that are always safe to a copy's settings, unless the user's, `given`, name them.
- * That may be NULL. */
+/* Add those that are always safe to a copy's settings, unless the user's, `given`, name them,
+ * or ALTER SYSTEM has set them. `given` may be NULL. */
 int pfs_pg_tuning_add(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c,
                       const struct pfs_pg_settings *given) PFS_MUST_USE;
 /* The same for full_page_writes: off if that is known to be safe for this copy, on if it is known
@@ -16,6 +16,10 @@ int pfs_pg_tuning_add_images(struct pfs_pg_settings *s, const struct pfs_pg_clus
                              const struct pfs_pg_settings *given) PFS_MUST_USE;
 /* Whether this "name=value" of a command line comes from those functions, and not from a user. */
 bool pfs_pg_tuning_has_added(const char *setting);
+
+/* Warn on stderr if an original that was started with the settings `given` has an archive or a
+ * slot that needs full_page_writes, and postgresql.auto.conf has that off, as `pg tune` sets it. */
+void pfs_pg_tuning_warn(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *given);
 
 /* Judge each setting of a cluster with these values (config_values.h). Returns the list `settings`
  * of `pg tune` in pagefs(5). Ownership: the caller's. */

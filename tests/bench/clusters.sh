@@ -74,7 +74,8 @@ settings_of() {
     btrfs) printf '%s\n' wal_recycle=off wal_init_zero=off ;; # it never writes in place
     *) echo min_wal_size=1GB ;;                               # no commit waits for a new file
     esac
-    echo effective_io_concurrency=32 # these two as on pagefs: they aren't about a filesystem
+    echo effective_io_concurrency=32 # these three as on pagefs: they help on any filesystem
+    echo wal_writer_delay=10ms
     ! pg_since 18 || echo io_method=sync
     ! pg_since 14 || echo recovery_init_sync_method=syncfs
     # Most of TPC-B's WAL is whole pages there.

@@ -65,6 +65,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     snprintf(copy.config, sizeof(copy.config), "%s/etc/in", dir);
     if (pfs_pg_values_read(&copy, NULL, &values) == 0)
         json_decref(values);
+    put("../data/postmaster.opts", data, size);
+    json_decref(pfs_pg_values_of_last_start(&copy));
     (void)pfs_pg_plain_setting(&copy, "shared_buffers", &(struct pfs_path){""});
     return 0;
 }

@@ -13,11 +13,11 @@ mkvol "$v" && mount_vol "$v" "$m" && pg_init "$data" -N || bail 'no cluster'
 sed -i -E '/^(full_page_writes|wal_recycle|wal_init_zero) /d' "$data/postgresql.conf"
 printf '%s\n' >>"$data/postgresql.conf" "port = $port" 'shared_buffers = 8MB' 'wal_level = logical'
 
-tuned='off off off 32'
+tuned='off off off 32 10ms'
 has() { # PORT
     sql "$1" "select concat_ws(' ', current_setting('full_page_writes'),
         current_setting('wal_recycle'), current_setting('wal_init_zero'),
-        current_setting('effective_io_concurrency'))"
+        current_setting('effective_io_concurrency'), current_setting('wal_writer_delay'))"
 }
 images() { pagefs pg tune --json | jq -r '.settings[0] | "\(.state): \(.reason)"'; }
 adopt_server() { adopt "$(head -n1 "$m/branches/$1/data/postmaster.pid")"; }
@@ -28,7 +28,7 @@ status_like() { wait_for 120 status_ends && like "$out" "$@"; }
 
 # ---- a stopped original --------------------------------------------------------------------------
 
-status_like '[45] settings would make it faster: pagefs pg tune main -D data -V' \
+status_like '[56] settings would make it faster: pagefs pg tune main -D data -V' \
     'status points to it'
 says 'wal_recycle +on +set off +a reused.*Nothing was changed' 'the advice' pagefs pg tune
 missing=
@@ -40,27 +40,40 @@ done < <(pagefs pg tune --json | jq -r '.settings[] | "\(.name) = \(.advised)"')
 is "$missing" '' '... is that of the manual'
 fails 2 'only config_file' 'other settings are refused' pagefs pg tune --set work_mem=1MB
 ok 'a branch of before' pagefs branch create dev
+touch "$m/branches/dev/used"
 says 'next start' 'it is applied' pagefs pg tune --apply
 crash_and_mount "$v" "$m" && start main || bail 'no server'
 is "$(has "$port")" "$tuned" '... and outlasts a crash of the mount'
 ! pg_since 18 || is "$(sql "$port" 'show io_method')" sync '... like what needs a restart'
 wait_for 120 status_ends
 unlike "$out" 'pg tune' 'status is content'
+is "$(pagefs branch list --json | jq '.branches[] | select(.name == "dev").open')" false \
+    '... and opens no branch'
 
 # ---- copies --------------------------------------------------------------------------------------
 
 start dev --port "$copy_port" --set wal_recycle=on || bail 'no copy'
-is "$(has "$copy_port")" 'off on off 32' 'a copy is tuned, unless --set says otherwise'
+is "$(has "$copy_port")" 'off on off 32 10ms' 'a copy is tuned, unless --set says otherwise'
 not_ok '... and its files are not' grep -q = "$m/branches/dev/data/postgresql.auto.conf"
 sql "$copy_port" "select pg_create_physical_replication_slot('far')" >/dev/null
 status_like 'UNSAFE +full_page_writes is off on dev: the slot far' 'a copy gets a slot'
 tells 1 'command line decides' '... which takes a restart' pagefs pg tune dev --apply
 quietly pagefs pg stop dev && start dev --port "$copy_port"
-is "$(has "$copy_port")" 'on off off 32' '... after which it writes images'
+is "$(has "$copy_port")" 'on off off 32 10ms' '... after which it writes images'
 ok 'it is reset' pagefs branch reset dev --restart
 adopt_server dev
 is "$(has "$copy_port")" "$tuned" '... and its new start decides again'
 is "$(pagefs psql dev -XAtc 'show effective_io_concurrency')" 32 'psql'
+sql "$copy_port" 'alter system set full_page_writes = on'
+quietly pagefs pg stop dev && start dev --port "$copy_port"
+is "$(has "$copy_port")" 'on off off 32 10ms' 'ALTER SYSTEM holds in a copy'
+
+quietly pagefs pg stop dev && start dev --port "$copy_port" --set full-page-writes=on
+quietly pagefs branch reset dev --restart && adopt_server dev
+is "$(has "$copy_port")" 'on off off 32 10ms' 'images that --set asks for outlast a reset'
+quietly pagefs pg replica dev --port "$replica_port" && adopt_server dev-replica &&
+    quietly pagefs pg promote dev-replica && adopt_server dev || bail 'no promotion'
+is "$(has "$replica_port")" 'on off off 32 10ms' '... and a promotion'
 quietly pagefs pg stop dev --mode immediate
 
 # ---- a running original --------------------------------------------------------------------------
@@ -85,7 +98,7 @@ kill -STOP "$postmaster"
 says "couldn't be checked in time" "status doesn't wait for a server that hangs" pagefs status
 kill -CONT "$postmaster"
 says 'now on.*new base backup' 'it is taken back' pagefs pg tune --apply
-is "$(has "$port")" 'on off off 32' '... alone'
+is "$(has "$port")" 'on off off 32 10ms' '... alone'
 end_process KILL "$receiver" && wait_for 60 senders_are 0
 
 sql "$port" 'alter system reset full_page_writes'
@@ -93,7 +106,13 @@ mkdir "$T/outside" && chown postgres "$T/outside"
 sql "$port" "create tablespace outside location '$T/outside'"
 like "$(images)" '^kept: pg_tblspc/[0-9]+ is outside this branch' 'a tablespace elsewhere'
 sql "$port" 'drop tablespace outside'
+sql "$port" 'alter system set full_page_writes = off'
 quietly pagefs pg stop main
+tells 0 'warning: full_page_writes is off, but its WAL is archived' 'a start with an archive' \
+    pagefs pg start main --set archive_mode=on
+adopt_server main && quietly pagefs pg stop main
+like "$(images)" '^unsafe: its WAL is archived' '... which still counts when it is stopped'
+rm "$data/postmaster.opts"
 
 # ---- elsewhere -----------------------------------------------------------------------------------
 
@@ -101,6 +120,7 @@ ok 'export' pagefs export main "$T/plain"
 is "$(grep -v '^#' "$T/plain/data/postgresql.auto.conf" | xargs)" 'full_page_writes = on' \
     '... takes the settings back'
 
+sed -i /full_page_writes/d "$data/postgresql.auto.conf"
 export PG_CLUSTER_CONF_ROOT=$T/etc
 etc=$T/etc/$PGMAJOR/main
 mkdir -p "$etc" && mv "$data"/{postgresql,pg_hba,pg_ident}.conf "$etc"

@@ -93,25 +93,28 @@ static struct pfs_path advice(const struct pfs_pg_cluster *c, const char *config
     return all;
 }
 
-#define REST "slow>off slow>off slow>32 slow>sync "
+#define REST "slow>off slow>off slow>32 slow>sync slow>10ms "
 
 static void test_pg_tuning__what_a_user_has_set_stays_unless_it_is_unsafe(void **state)
 {
     static const char *const cases[][3] = {
         {"", NULL, "slow>off " REST},
         {"full_page_writes=on\nwal_recycle=N\nwal_init_zero=1\neffective_io_concurrency=2", NULL,
-         "kept good kept kept slow>sync "},
+         "kept good kept kept slow>sync slow>10ms "},
         {"effective_io_concurrency = 0", NULL, "slow>off " REST},
-        {"", "effective_io_concurrency=0", "slow>off slow>off slow>off kept slow>sync "},
+        {"", "effective_io_concurrency=0", "slow>off slow>off slow>off kept slow>sync slow>10ms "},
         {"effective_io_concurrency = 200\nio_method = SYNC", NULL,
-         "slow>off slow>off slow>off good good "},
-        {"allow_alter_system = off", NULL, "slow>off! slow>off! slow>off! slow>32! slow>sync! "},
+         "slow>off slow>off slow>off good good slow>10ms "},
+        {"allow_alter_system = off", NULL, "slow>off! slow>off! slow>off! slow>32! slow>sync! slow>10ms! "},
         {"archive_mode = always", NULL, "kept " REST},
         {"archive_mode = on", "archive-mode=off", "slow>off " REST},
         {"archive_mode = on\nfull_page_writes = false", NULL, "unsafe>on " REST},
         {"archive_mode = on", "full_page_writes=off", "unsafe>on! " REST},
         {"wal_keep_size = 0\nwal_log_hints = off", NULL, "slow>off " REST},
         {"wal_keep_size = 1GB", NULL, "kept " REST},
+        {"wal_keep_size = '0.5GB'", NULL, "kept " REST},
+        {"wal_writer_delay = 5", NULL, "slow>off slow>off slow>off slow>32 slow>sync good "},
+        {"wal_writer_delay = 1s", NULL, "slow>off slow>off slow>off slow>32 slow>sync kept "},
         {"wal_log_hints = on", NULL, "kept " REST},
         {"summarize_wal = on", NULL, "kept " REST},
         {"synchronous_standby_names = 'far'\nfull_page_writes = off", NULL, "kept " REST},
@@ -133,10 +136,11 @@ static void test_pg_tuning__files_tell_of_standbys(void **state)
          "slow>off " REST},
         {"pg_hba.conf", "hostssl a, \"b c\",replication u,v 10.0.0.0/8 md5", "kept " REST},
         {"pg_hba.conf", "host @list all all md5", "kept " REST},
+        {"pg_hba.conf", "host \\\n replication all all md5", "kept " REST},
         {"pg_hba.conf", "include_dir more", "kept " REST},
         {"standby.signal", "", "kept " REST},
         {"postmaster.pid", "", "kept " REST},
-        {"patroni.dynamic.json", "{}", "kept slow>off! slow>off! slow>32! slow>sync! "},
+        {"patroni.dynamic.json", "{}", "kept slow>off! slow>off! slow>32! slow>sync! slow>10ms! "},
         {"pg_replslot/s/state", "damaged", "kept " REST},
     };
     const struct pfs_pg_cluster *c = &((struct pg_cluster *)*state)->c;
@@ -180,16 +184,48 @@ static void test_pg_tuning__a_copy_gets_what_the_user_leaves_open(void **state)
     struct pfs_pg_settings s = {0}, given = {0};
 
     pg_cluster_put(c, "postgresql.conf", "effective_io_concurrency = 200\nwal_init_zero = on");
+    pg_cluster_put(c, AUTO, "wal_writer_delay = '1s'\n");
     assert_int_equal(pfs_pg_settings_add(&given, "WAL-recycle=on"), 0);
     assert_int_equal(pfs_pg_tuning_add(&s, c, &given), 0);
     assert_int_equal(pfs_pg_tuning_add_images(&s, c, &given), 0); /* there is no mount to ask */
     assert_int_equal(s.n, 2);
-    assert_string_equal(s.all[0], "wal-init-zero=off");
-    assert_string_equal(s.all[1], "io-method=sync");
+    assert_string_equal(s.all[0], "Wal-Init-Zero=off");
+    assert_string_equal(s.all[1], "Io-Method=sync");
     assert_true(pfs_pg_tuning_has_added(s.all[0]));
     assert_false(pfs_pg_tuning_has_added("wal_init_zero=off"));
+    assert_false(pfs_pg_tuning_has_added("full-page-writes=on"));
     pfs_pg_settings_release(&given);
     pfs_pg_settings_release(&s);
+}
+
+static void test_pg_tuning__a_copy_that_listens_may_have_standbys(void **state)
+{
+    const struct pfs_pg_cluster *c = &((struct pg_cluster *)*state)->c;
+
+    pg_cluster_put(c, "pg_hba.conf", "host replication all 10.0.0.0/8 md5\n");
+    for (int is_open = 0; is_open <= 1; is_open++) {
+        json_t *line = values_of(c, is_open ? "listen_addresses=*" : "listen_addresses=localhost");
+        struct pfs_pg_need need = {0};
+
+        pfs_pg_need_of_visitors(c, line, line, &need);
+        assert_int_equal(need.level, is_open ? PFS_PG_MAYBE_NEEDED : PFS_PG_NOT_NEEDED);
+        json_decref(line);
+    }
+}
+
+static void test_pg_tuning__reads_the_last_command_line(void **state)
+{
+    const struct pfs_pg_cluster *c = &((struct pg_cluster *)*state)->c;
+    json_t *values;
+
+    pg_cluster_put(c, "postmaster.opts",
+                   "/bin/postgres \"-D\" \"d\" \"-c\" \"a=1 (\"x\")\" \"-\" \"-cb=\" \"--C-c=3\"\n");
+    values = pfs_pg_values_of_last_start(c);
+    assert_int_equal(json_object_size(values), 3);
+    assert_string_equal(pfs_pg_value(values, "a", ""), "1 (\"x\")");
+    assert_string_equal(pfs_pg_value(values, "b", "none"), "");
+    assert_string_equal(pfs_pg_value(values, "c_c", ""), "3");
+    json_decref(values);
 }
 
 static void test_pg_tuning__other_lines_stay(void **state)
@@ -215,6 +251,8 @@ int main(void)
         TEST(test_pg_tuning__files_tell_of_standbys),
         TEST(test_pg_tuning__storage_that_may_tear),
         TEST(test_pg_tuning__a_copy_gets_what_the_user_leaves_open),
+        TEST(test_pg_tuning__a_copy_that_listens_may_have_standbys),
+        TEST(test_pg_tuning__reads_the_last_command_line),
         TEST(test_pg_tuning__other_lines_stay),
     };
 

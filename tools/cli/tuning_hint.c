@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "base/human_text.h"
 #include "base/json.h"
+#include "fs/client/locate.h"
 #include "pg/server/keep_warm.h"
 #include "pg/server/tune.h"
 
@@ -66,29 +67,38 @@ static int look_at(void *ctx, const char *relative)
     return 0;
 }
 
-/* Only open branches are looked at, since a look would open the others. */
+/* A look counts as use: it keeps a branch open, and one of a served volume from other machines. A
+ * branch with a server has open files, and is in use anyway. */
+static bool is_worth_a_look(const json_t *status, const json_t *branch)
+{
+    return pfs_json_uint(json_object_get(branch, "tree"), "open_handles") > 0 ||
+           (pfs_json_bool(branch, "default") && !json_object_get(status, "pageservers"));
+}
+
+/* The status lists the open branches. Asking for the list of all would open each of them. */
 static void look(const json_t *status)
 {
-    struct look l = {.status = status};
+    const json_t *open = json_object_get(status, "branches");
+    struct look l = {.status = status, .place.list = json_pack("{s:O}", "branches", open)};
 
-    if (pfs_pg_place_open(pfs_json_string(status, "volume"), &l.place) == 0) {
-        const json_t *all = json_object_get(l.place.list, "branches");
-
-        for (size_t i = 0; (l.branch = json_array_get(all, i)); i++)
-            if (pfs_json_bool(l.branch, "open") &&
+    if (pfs_find_volume(pfs_json_string(status, "volume"), &l.place.volume) == 0 &&
+        !pfs_pg_place_is_elsewhere(&l.place) &&
+        pfs_find_mount(l.place.volume, &l.place.mount) == 0)
+        for (size_t i = 0; (l.branch = json_array_get(open, i)); i++)
+            if (is_worth_a_look(status, l.branch) &&
                 pfs_pg_place_root(&l.place, pfs_json_string(l.branch, "name"), &l.root) == 0)
                 (void)!pfs_pg_cluster_each(l.root.s, NULL, look_at, &l);
-    }
     pfs_pg_place_close(&l.place);
 }
 
-/* It must not hold our streams or our directory: a reader of the streams would wait for it. */
+/* It must not hold our streams or our directory: a reader of the streams would wait for it. Nor our
+ * terminal, since it may run programs as the owner of a cluster. */
 static _Noreturn void run_child(const json_t *status, int out)
 {
     const int null = open("/dev/null", O_RDWR | O_CLOEXEC);
 
     if (null >= 0 && dup2(out, STDOUT_FILENO) >= 0 && dup2(null, STDIN_FILENO) >= 0 &&
-        dup2(null, STDERR_FILENO) >= 0 && chdir("/") == 0) {
+        dup2(null, STDERR_FILENO) >= 0 && chdir("/") == 0 && setsid() > 0) {
         closefrom(STDERR_FILENO + 1);
         look(status);
     }
