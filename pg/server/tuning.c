@@ -91,8 +91,8 @@ bool pfs_pg_tuning_has_added(const char *setting)
 }
 
 /* Our command line would override ALTER SYSTEM, which may have been run in the copy. */
-static bool is_ours_to_set(const struct row *r, const struct pfs_pg_cluster *c, const json_t *values,
-                           const json_t *line)
+static bool is_ours_to_set(const struct row *r, const struct pfs_pg_cluster *c,
+                           const json_t *values, const json_t *line)
 {
     const bool is_number = r->kind == AT_LEAST || r->kind == AT_MOST;
 

@@ -42,13 +42,14 @@ fails 2 'only config_file' 'other settings are refused' pagefs pg tune --set wor
 ok 'a branch of before' pagefs branch create dev
 touch "$m/branches/dev/used"
 says 'next start' 'it is applied' pagefs pg tune --apply
-crash_and_mount "$v" "$m" && start main || bail 'no server'
-is "$(has "$port")" "$tuned" '... and outlasts a crash of the mount'
+crash_and_mount "$v" "$m" && wait_for 120 status_ends || bail 'no mount'
+is "$(pagefs branch list --json | jq '.branches[] | select(.name == "dev").open')" false \
+    'status opens no branch'
+start main || bail 'no server'
+is "$(has "$port")" "$tuned" 'what was applied outlasts a crash of the mount'
 ! pg_since 18 || is "$(sql "$port" 'show io_method')" sync '... like what needs a restart'
 wait_for 120 status_ends
 unlike "$out" 'pg tune' 'status is content'
-is "$(pagefs branch list --json | jq '.branches[] | select(.name == "dev").open')" false \
-    '... and opens no branch'
 
 # ---- copies --------------------------------------------------------------------------------------
 

@@ -105,7 +105,8 @@ static void test_pg_tuning__what_a_user_has_set_stays_unless_it_is_unsafe(void *
         {"", "effective_io_concurrency=0", "slow>off slow>off slow>off kept slow>sync slow>10ms "},
         {"effective_io_concurrency = 200\nio_method = SYNC", NULL,
          "slow>off slow>off slow>off good good slow>10ms "},
-        {"allow_alter_system = off", NULL, "slow>off! slow>off! slow>off! slow>32! slow>sync! slow>10ms! "},
+        {"allow_alter_system = off", NULL,
+         "slow>off! slow>off! slow>off! slow>32! slow>sync! slow>10ms! "},
         {"archive_mode = always", NULL, "kept " REST},
         {"archive_mode = on", "archive-mode=off", "slow>off " REST},
         {"archive_mode = on\nfull_page_writes = false", NULL, "unsafe>on " REST},
@@ -218,8 +219,9 @@ static void test_pg_tuning__reads_the_last_command_line(void **state)
     const struct pfs_pg_cluster *c = &((struct pg_cluster *)*state)->c;
     json_t *values;
 
-    pg_cluster_put(c, "postmaster.opts",
-                   "/bin/postgres \"-D\" \"d\" \"-c\" \"a=1 (\"x\")\" \"-\" \"-cb=\" \"--C-c=3\"\n");
+    pg_cluster_put(
+        c, "postmaster.opts",
+        "/bin/postgres \"-D\" \"d\" \"-c\" \"a=1 (\"x\")\" \"-\" \"-cb=\" \"--C-c=3\"\n");
     values = pfs_pg_values_of_last_start(c);
     assert_int_equal(json_object_size(values), 3);
     assert_string_equal(pfs_pg_value(values, "a", ""), "1 (\"x\")");

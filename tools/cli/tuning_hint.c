@@ -82,8 +82,7 @@ static void look(const json_t *status)
     struct look l = {.status = status, .place.list = json_pack("{s:O}", "branches", open)};
 
     if (pfs_find_volume(pfs_json_string(status, "volume"), &l.place.volume) == 0 &&
-        !pfs_pg_place_is_elsewhere(&l.place) &&
-        pfs_find_mount(l.place.volume, &l.place.mount) == 0)
+        !pfs_pg_place_is_elsewhere(&l.place) && pfs_find_mount(l.place.volume, &l.place.mount) == 0)
         for (size_t i = 0; (l.branch = json_array_get(open, i)); i++)
             if (is_worth_a_look(status, l.branch) &&
                 pfs_pg_place_root(&l.place, pfs_json_string(l.branch, "name"), &l.root) == 0)
