@@ -18,7 +18,7 @@ int pfs_pg_tune_look(const struct pfs_pg_place *p, const json_t *status, const c
 
 /* Set what is advised and has no obstacle, and mark it as "applied". A running server has the
  * values when this returns, except those that need a restart.
- * Errors: PFS_EIO the server refuses; PFS_EAGAIN one has started since the look; those of writing. */
+ * Errors: PFS_EIO the server refuses; PFS_EAGAIN one has just started; those of writing. */
 int pfs_pg_tune_apply(struct pfs_pg_tune *t) PFS_MUST_USE;
 
 /* How many settings are in this state, and haven't been applied. */
