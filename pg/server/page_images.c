@@ -237,14 +237,16 @@ static bool is_branch(const char *mount, const char *name)
 }
 
 /* Postgres writes images while pg_basebackup runs. A replica of pagefs has a temporary slot and
- * the name of its branch. The server archives until its next start, whatever its files say. */
+ * the name of its branch; while it starts, pfs_pg_sql_hold_wal() has another, and receives nothing.
+ * The server archives until its next start, whatever its files say. */
 static void ask_server(const struct pfs_pg_cluster *c, const struct pfs_pg_server *server,
                        const char *mount, struct pfs_pg_need *need)
 {
     static const char senders[] =
         "select application_name, temporary from pg_stat_replication "
         "left join pg_replication_slots on active_pid = pid "
-        "where slot_type is distinct from 'logical' and application_name <> 'pg_basebackup'";
+        "where slot_type is distinct from 'logical' and application_name <> 'pg_basebackup' "
+        "and (temporary and slot_name ~ '^pagefs_[0-9a-f]+$') is not true";
     struct pfs_pg_session *s;
     char mode[16];
 
