@@ -238,8 +238,8 @@ static void drop_passed(struct pfs_read_ahead *ra, const struct pfs_page_batch *
     }
 }
 
-/* The first page of this batch is being read: have the next ones fetched, unless the file ends here. The
- * caller holds mu. */
+/* The first page of this batch is being read: have the next ones fetched, unless the file ends
+ * here. The caller holds mu. */
 static void go_on(struct pfs_read_ahead *ra, const struct pfs_page_query *q,
                   const struct pfs_page_batch *b)
 {

@@ -16,9 +16,9 @@ struct pfs_read_ahead *pfs_read_ahead_create(const struct pfs_page_source *sourc
 /* Waits for calls that are under way: cancel them first. NULL is fine. */
 void pfs_read_ahead_destroy(struct pfs_read_ahead *ra);
 
-/* Get the version of a page that answers the query. If *batch isn't NULL afterwards, v->data points into it
- * until pfs_page_batch_put(). Errors: PFS_ENOENT, without a message: the page was never written;
- * those of calls. */
+/* Get the version of a page that answers the query. If *batch isn't NULL afterwards, v->data points
+ * into it until pfs_page_batch_put(). Errors: PFS_ENOENT, without a message: the page was never
+ * written; those of calls. */
 int pfs_read_ahead_page(struct pfs_read_ahead *ra, const struct pfs_page_query *query,
                         const struct pfs_key *key, struct pfs_version *v,
                         struct pfs_page_batch **batch) PFS_MUST_USE;
