@@ -19,6 +19,9 @@ static int turn_on(const struct pfs_pg_cluster *c, const char *branch, uint64_t 
     const bool is_new = !pfs_pg_warm_limit(c, branch);
     const int err = pfs_pg_warm_on(c, branch, &limit_bytes, &server);
 
+    if (err == PFS_EROFS)
+        return pfs_context(err, "branch %s can't be written here; run this where its server runs",
+                           branch);
     if (err)
         return pfs_context(err, "branch %s can't be kept warm", branch);
     printf("branch %s is kept warm%s, by a checkpoint after each %s of WAL\n", branch,

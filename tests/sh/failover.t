@@ -94,10 +94,14 @@ echo 'work_men = 1' >>"$T/a/data/postgresql.conf"
 fails 1 'primary keeps running' 'no switch-over with a wrong setting' \
     timeout 60 pagefs ha switch-over "$T/a"
 sed -i '$d' "$T/a/data/postgresql.conf"
+quietly pagefs pg keep-warm main -V "$T/a" --wal 1G
 says '^a: standby, streaming' 'switch-over' pagefs ha switch-over "$T/a"
 client_check 'switch-overs'
 settle
 ok '... nor one that was not synced' ask any 'table hasty'
+is_warm() { [[ $(pagefs pg list -V "$T/$primary") = *'kept warm'* ]]; }
+ok '... the new primary is kept warm, as the old one was' wait_for 60 is_warm
+quietly pagefs pg keep-warm main -V "$T/$primary" --off
 
 # ---- the past, and the archive -------------------------------------------------------------------
 
