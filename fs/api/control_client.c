@@ -148,13 +148,6 @@ int pfs_control_ask(int volume_dirfd, const char *line, unsigned timeout_s, int 
     return err;
 }
 
-int pfs_control_request(int volume_dirfd, const char *line, unsigned timeout_s, json_t **reply_out)
-{
-    int fd, err = pfs_control_ask(volume_dirfd, line, timeout_s, &fd);
-
-    return err ? err : pfs_control_answer(fd, reply_out);
-}
-
 int pfs_control_delegate(const char *device, const char *line, json_t **reply_out)
 {
     char path[64];

@@ -7,17 +7,13 @@
 #include "base/err.h"
 
 /* Send one line ("status", or a request as JSON; without its newline) to the mount that has the
- * volume open, and wait for the answer. timeout_s limits the wait for each part of the answer; 0:
- * wait as long as the mount lives. Ownership: the caller decrefs *reply_out, an object of any size.
- * Errors: PFS_ENOENT no daemon listens there; PFS_EACCES; PFS_EIO no answer, or it is no object;
- * PFS_ENOMEM. */
-int pfs_control_request(int volume_dirfd, const char *line, unsigned timeout_s,
-                        json_t **reply_out) PFS_MUST_USE;
-
-/* The same in two steps. The answer arrives on the connection *fd_out, which pfs_control_answer()
- * closes. timeout_s applies to each read from it. */
+ * volume open. The answer arrives on the connection *fd_out. timeout_s limits the wait for each
+ * part of it; 0: wait as long as the mount lives. Errors: PFS_ENOENT no daemon listens there;
+ * PFS_EACCES. */
 int pfs_control_ask(int volume_dirfd, const char *line, unsigned timeout_s,
                     int *fd_out) PFS_MUST_USE;
+/* Wait for the answer, and close the connection. Ownership: the caller decrefs *reply_out, an
+ * object of any size. Errors: PFS_EIO no answer, or it is no object; PFS_ENOMEM. */
 int pfs_control_answer(int fd, json_t **reply_out) PFS_MUST_USE;
 /* The same, but a long list (control_peer.h) goes to `list` as it arrives, and *reply_out has the
  * fields behind it. Errors: also those of `list`. */
@@ -25,7 +21,7 @@ struct pfs_api_list;
 int pfs_control_answer_list(int fd, const struct pfs_api_list *list,
                             json_t **reply_out) PFS_MUST_USE;
 
-/* Like pfs_control_request(), for a user who doesn't own the volume. device: of its mount. */
+/* Ask and wait for the answer, as a user who doesn't own the volume. device: of its mount. */
 int pfs_control_delegate(const char *device, const char *line, json_t **reply_out) PFS_MUST_USE;
 
 #endif
