@@ -294,8 +294,8 @@ uint32_t pfs_obj_cache_parts(struct pfs_obj_cache *cache, const struct pfs_obj_k
     const struct pfs_cache_entry *e = look(cache, key, &set, &at);
     uint32_t parts = 0;
 
-    for (uint32_t page = 0; e && page * PFS_CACHE_PAGE < e->len; page++)
-        parts |= (uint32_t)(e->sums[page] != 0) << page;
+    for (uint32_t page = 0; e && page < PFS_CACHE_PAGES; page++)
+        parts |= (uint32_t)(page * PFS_CACHE_PAGE < e->len && e->sums[page] != 0) << page;
     if (parts && soon)
         (void)posix_fadvise(cache->fd, (off_t)slot_at(at, &set, e), e->len, POSIX_FADV_WILLNEED);
     return parts;
