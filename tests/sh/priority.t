@@ -17,9 +17,12 @@ write_some() {
 reaches() { write_some && test "$(level)" = "$1"; }
 is_calm() { test "$(level)" = normal; }
 
-# under_pressure LEVEL: write beside busy loops until the mount has that level.
+# under_pressure LEVEL: write beside busy loops until the mount has that level. One writer never
+# pauses, since a mount without requests soon lowers its threads, maybe before status has asked.
 under_pressure() {
     local loops=() code
+    spawn dd if=/dev/zero of="$M/zeros" bs=8k oflag=dsync status=none
+    loops+=("$!") && disown
     for _ in 1 2; do
         spawn setsid taskset -c "$cpu" sh -c 'while :; do :; done'
         loops+=("$!") && disown
