@@ -31,7 +31,7 @@ struct fixture {
     struct pfs_store *follower;
     struct history h; /* the compute's store */
     pfs_lsn streamed; /* so far journal was streamed to the follower */
-    unsigned calls;
+    atomic_uint calls; /* also by the threads that read ahead */
     bool hangs;      /* the pageserver applies nothing */
     pfs_lsn back_at; /* it has just started, and has come only so far; 0: no */
 };
