@@ -85,7 +85,7 @@ settings_of() {
 
 # tune DIR: as a user of pagefs would. An older build in PAGEFS_BIN gets what its manual advised.
 tune() {
-    if pagefs pg tune --help >/dev/null 2>&1; then
+    if [[ $(pagefs pg --help) == *'pg tune'* ]]; then
         quietly pagefs pg tune --apply -V "$1" -D "${1##*/}" --pg-bindir "$PGBIN" ||
             die "$1 can't be tuned"
     else

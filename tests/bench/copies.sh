@@ -123,7 +123,7 @@ case_first-write() {
     *) return ;;
     esac
     first_write first-write
-    if test "$system" = pagefs && pagefs pg keep-warm --help >/dev/null 2>&1; then
+    if [[ $system == pagefs && $(pagefs pg --help) == *'pg keep-warm'* ]]; then
         quietly pagefs -V "$whole" pg keep-warm main || die 'it is not kept warm'
         first_write first-write-warm
         quietly pagefs -V "$whole" pg keep-warm main --off || die 'it stays warm'
