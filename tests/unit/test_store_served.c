@@ -29,11 +29,11 @@ struct fixture {
     struct memquorum_machine *compute, *pageserver;
     struct pfs_io *compute_io, *pageserver_io;
     struct pfs_store *follower;
-    struct history h; /* the compute's store */
-    pfs_lsn streamed; /* so far journal was streamed to the follower */
+    struct history h;  /* the compute's store */
+    pfs_lsn streamed;  /* so far journal was streamed to the follower */
     atomic_uint calls; /* also by the threads that read ahead */
-    bool hangs;      /* the pageserver applies nothing */
-    pfs_lsn back_at; /* it has just started, and has come only so far; 0: no */
+    bool hangs;        /* the pageserver applies nothing */
+    pfs_lsn back_at;   /* it has just started, and has come only so far; 0: no */
 };
 
 /* All that the quorum has by now comes in pieces, some of it for the second time. */
