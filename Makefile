@@ -27,18 +27,23 @@ SOAK_MINUTES ?= 30
 # ---- packages of Debian 12, all in one place ---------------------------------------------------
 BUILD_PACKAGES := gcc libc6-dev make pkg-config libfuse3-dev libzstd-dev libjansson-dev \
     libxxhash-dev libssl-dev libmicrohttpd-dev libcurl4-openssl-dev libexpat1-dev fuse3 \
-    libpq-dev libncurses-dev liburing-dev liblz4-dev mount util-linux rsync
+    libpq-dev libncurses-dev liburing-dev liblz4-dev libgnutls28-dev mount util-linux rsync \
+    libnghttp2-dev libprotobuf-c-dev protobuf-c-compiler
 QUICKSTART_PACKAGES := $(BUILD_PACKAGES) postgresql procps
 DEB_PACKAGES := build-essential debhelper
 TEST_PACKAGES := $(BUILD_PACKAGES) clang clang-format clang-tidy cppcheck libclang-rt-dev \
     libcmocka-dev perl python3 bsdextrautils mandoc shellcheck jq zstd git spin attr acl \
-    sqlite3 e2fsprogs procps iproute2 postgresql postgresql-contrib curl faketime \
+    sqlite3 e2fsprogs procps iproute2 postgresql postgresql-contrib curl faketime openssl \
     $(DEB_PACKAGES) lintian mmdebstrap systemd-container prometheus tmux zsh fish \
     chromium-driver python3-selenium fonts-dejavu-core tzdata \
     haproxy patroni etcd-server python3-etcd sudo python3-psycopg python3-psycopg-pool gnuplot-nox \
+    openapi-specification python3-jsonschema protobuf-compiler python3-grpcio python3-protobuf \
+    pgbouncer libpostgresql-jdbc-java default-jdk-headless python3-yaml \
     postgresql-15-cron postgresql-15-pglogical ceph-common ceph-mon ceph-osd radosgw
+KUBERNETES_PACKAGES := podman mmdebstrap iproute2 nftables openssl curl jq postgresql-client \
+    python3-psycopg python3-grpcio python3-protobuf protobuf-compiler
 BENCH_PACKAGES := $(QUICKSTART_PACKAGES) python3 fio jq curl zstd linux-perf python3-psycopg \
-    iproute2 systemd \
+    iproute2 systemd pgbouncer \
     e2fsprogs xfsprogs btrfs-progs s3backer ceph-common ceph-mon ceph-osd radosgw
 
 # ---- where things go: one directory for each compiler and sanitizer ----------------------------
@@ -52,14 +57,19 @@ BIN    := $(OUT)/bin
 LIB    := $(OUT)/libpagefs.a
 # What tests share; of it a test gets the files that it needs.
 TESTLIB := $(OUT)/libtest.a
+# The parts of pagefs-csi, and the code that is generated for its messages.
+CSILIB := $(OUT)/libcsi.a
+GEN    := $(OUT)/gen
 
 # ---- sources -----------------------------------------------------------------------------------
 ROOMS    := base wal net consensus consensus/link consensus/client consensus/safekeeper objstore \
     fs/store fs/tree fs/volume pg/files fs/remote fs/serve fs/node fs/api fs/mount fs/client \
-    pg/server pg/ha pg/history
+    pg/server pg/ha pg/history pg/gateway
 LIB_SRC  := $(sort $(wildcard $(ROOMS:%=%/*.c)))
 PROGRAMS := $(patsubst tools/%.c,%,$(wildcard tools/pagefs.c tools/mount.pagefs.c tools/pagefs-*.c))
-CMD_SRC  := $(sort $(filter-out $(PROGRAMS:%=tools/%.c),$(wildcard tools/*.c tools/*/*.c)))
+CSI_SRC  := $(sort $(wildcard tools/csi/*.c))
+PROTOS   := $(patsubst tools/csi/%.proto,$(GEN)/%.pb-c,$(wildcard tools/csi/*.proto))
+CMD_SRC  := $(sort $(filter-out $(PROGRAMS:%=tools/%.c) $(CSI_SRC),$(wildcard tools/*.c tools/*/*.c)))
 MAN      := $(sort $(wildcard man/*.[1-9]))
 
 TESTLIB_SRC := $(sort $(wildcard tests/lib/*.c))
@@ -78,7 +88,7 @@ SH_TESTS    := $(LATE_TESTS) $(filter-out $(LATE_TESTS),$(sort $(wildcard tests/
 # their own.
 SAN_SH_TESTS := $(if $(SH_TESTS),$(shell \
     grep -lxE '\# sanitizers: (yes$(if $(filter thread,$(SAN)),,|address))' $(SH_TESTS)))
-ALL_SRC     := $(LIB_SRC) $(PROGRAMS:%=tools/%.c) $(CMD_SRC) $(TESTLIB_SRC) $(SIM_SRC) \
+ALL_SRC     := $(LIB_SRC) $(PROGRAMS:%=tools/%.c) $(CMD_SRC) $(CSI_SRC) $(TESTLIB_SRC) $(SIM_SRC) \
     $(SIMLIB_SRC) $(CLUSTER_SRC) $(UNIT_SRC) $(FUZZ_SRC) $(TOOL_SRC)
 
 obj = $(patsubst %.c,$(OUT)/obj/%.o,$(1))
@@ -102,7 +112,9 @@ PKGS = $(if $(call uses,fuse),fuse3) $(if $(call uses,zstd),libzstd) \
     $(if $(call uses,openssl/ssl),libssl) $(if $(call uses,openssl/),libcrypto) \
     $(if $(call uses,microhttpd),libmicrohttpd) $(if $(call uses,curl),libcurl) \
     $(if $(call uses,expat),expat) $(if $(call uses,libpq),libpq) $(if $(call uses,curses),ncursesw) \
-    $(if $(call uses,liburing),liburing) $(if $(call uses,lz4),liblz4)
+    $(if $(call uses,liburing),liburing) $(if $(call uses,lz4),liblz4) \
+    $(if $(call uses,gnutls),gnutls) $(if $(call uses,nghttp2),libnghttp2) \
+    $(if $(call uses,protobuf-c),libprotobuf-c)
 # Asked once, and only by a target that compiles: `make install-deps` must work without pkg-config.
 ask = $(eval $(1) := $(if $(3),$(shell pkg-config $(2) $(3))))$($(1))
 PKG_LIST   = $(eval PKG_LIST := $(strip $(PKGS)))$(PKG_LIST)
@@ -145,19 +157,36 @@ $(OUT)/flags: FORCE
 	@$(call say_in,$(CC) $(ALL_CFLAGS))
 
 $(OUT)/sources: FORCE
-	@$(call say_in,$(LIB_SRC) $(TESTLIB_SRC))
+	@$(call say_in,$(LIB_SRC) $(TESTLIB_SRC) $(CSI_SRC))
 
 $(OUT)/obj/%.o: %.c $(OUT)/flags
 	@mkdir -p $(@D)
 	$(call say,CC,$<)
-	$(Q)$(CC) $(ALL_CFLAGS) -MMD -MP -c -o $@ $<
+	$(Q)$(CC) $(ALL_CFLAGS) $(GEN_CFLAGS) -MMD -MP -c -o $@ $<
 
-$(call obj,tools/cmd_web.c): $(wildcard tools/web/*)
+$(GEN)/%.pb-c.c $(GEN)/%.pb-c.h: tools/csi/%.proto
+	@mkdir -p $(@D)
+	$(call say,PROTOC,$<)
+	$(Q)protoc-c -Itools/csi --c_out=$(GEN) $<
+
+$(GEN)/%.o: $(GEN)/%.c $(OUT)/flags
+	$(call say,CC,$(<F))
+	$(Q)$(CC) $(ALL_CFLAGS) -c -o $@ $<
+
+CSI_TESTS := $(wildcard tests/unit/test_csi_*.c tests/fuzz/fuzz_csi_*.c)
+CSI_USERS := $(call obj,tools/pagefs-csi.c $(CSI_SRC) $(CSI_TESTS))
+$(CSI_USERS): $(PROTOS:%=%.h)
+$(CSI_USERS): private GEN_CFLAGS = -isystem $(GEN)
+$(BIN)/pagefs-csi $(call bin,$(CSI_TESTS)): $(CSILIB)
+
+$(call obj,tools/cmd_web.c tools/pagefs-gateway.c): $(wildcard tools/web/*)
+$(call obj,tools/cluster_init/host_script.c): tools/cluster_init/installer.sh
 $(call obj,pg/history/undo_script.c pg/history/undo_survey.c): $(wildcard pg/history/undo_*.sql)
 
 $(LIB): $(call obj,$(LIB_SRC))
 $(TESTLIB): $(call obj,$(TESTLIB_SRC))
-$(LIB) $(TESTLIB): $(OUT)/sources
+$(CSILIB): $(call obj,$(CSI_SRC)) $(PROTOS:%=%.o)
+$(LIB) $(TESTLIB) $(CSILIB): $(OUT)/sources
 	$(call say,AR,$@)
 	$(Q)rm -f $@ && $(AR) rcs $@ $(filter %.o,$^)
 
@@ -165,7 +194,7 @@ $(BIN)/pagefs: $(call obj,$(CMD_SRC))
 $(PROGRAMS:%=$(BIN)/%): $(BIN)/%: $(OUT)/obj/tools/%.o $(LIB)
 	@mkdir -p $(@D)
 	$(call say,LINK,$@)
-	$(Q)$(LINK) -o $@ $(filter %.o,$^) $(LIB) $(PKG_LIBS)
+	$(Q)$(LINK) -o $@ $(filter %.o $(CSILIB),$^) $(LIB) $(PKG_LIBS)
 
 $(NAMES:%=$(BIN)/%): $(BIN)/pagefs
 	$(Q)ln -sf pagefs $@
@@ -173,7 +202,7 @@ $(NAMES:%=$(BIN)/%): $(BIN)/pagefs
 $(UNIT_BIN) $(SIM_BIN) $(TOOL_BIN): $(OUT)/%: $(OUT)/obj/%.o $(TESTLIB) $(LIB)
 	@mkdir -p $(@D)
 	$(call say,LINK,$@)
-	$(Q)$(LINK) $(WRAPS) -o $@ $(filter %.o,$^) $(TESTLIB) $(LIB) $(PKG_LIBS) $(TEST_LIBS)
+	$(Q)$(LINK) $(WRAPS) -o $@ $(filter %.o $(CSILIB),$^) $(TESTLIB) $(LIB) $(PKG_LIBS) $(TEST_LIBS)
 
 $(filter-out %/sim_cluster,$(SIM_BIN)): $(call obj,$(SIMLIB_SRC))
 $(OUT)/tests/unit/test_catalog_crash: $(call obj,$(filter tests/sim/simdisk%,$(SIMLIB_SRC)))
@@ -208,13 +237,14 @@ $(FUZZ_BIN): $(OUT)/%: $(OUT)/obj/%.o $(if $(FUZZING),,$(OUT)/obj/tests/fuzz/dri
 	@mkdir -p $(@D)
 	$(call say,LINK,$@)
 	$(Q)$(if $(FUZZING),$(CC) $(CFLAGS) -pthread $(SAN_LINK),$(LINK)) -o $@ \
-	    $(filter %.o,$^) $(LIB) $(PKG_LIBS)
+	    $(filter %.o $(CSILIB),$^) $(LIB) $(PKG_LIBS)
 
 -include $(patsubst %.c,$(OUT)/obj/%.d,$(ALL_SRC) tests/fuzz/driver.c)
 
 # ---- tests -------------------------------------------------------------------------------------
-.PHONY: unit sim fuzz-replay sh check check-run check-models check-uring check-s3-full check-san check-san-run lint \
-    format fuzz fuzz-run soak plateau soak-served check-postgres postgres-samples
+.PHONY: unit sim fuzz-replay sh check check-run check-models check-uring check-s3-full check-san \
+    check-san-build check-san-run lint format fuzz fuzz-run soak plateau soak-served check-postgres postgres-samples \
+    check-kubernetes
 
 # Those of $(1) with $(TESTS) in their names.
 chosen = $(strip $(if $(TESTS),$(foreach t,$(1),$(if $(findstring $(TESTS),$(t)),$(t))),$(1)))
@@ -261,11 +291,20 @@ POSTGRES_DIR      := $(BUILD)/postgres
 POSTGRES_TESTS = $(sort $(shell grep -l '^ *\# feature: ' $(SH_TESTS)) $(addprefix tests/sh/, \
     copy_sandbox.t import.t marks.t on_request.t pg_wal_reader.t postgres_branch.t \
     postgres_copies.t postgres_timeline.t psql.t replica.t team.t exact_points_edges.t \
-    pg_diff.t pg_diff_places.t pg_log.t pg_names.t pg_undo.t))
+    pg_diff.t pg_diff_places.t pg_log.t pg_names.t pg_undo.t gateway_port.t))
 check-postgres: all $(TOOL_BIN) ## the tests of pg/ on each of POSTGRES_VERSIONS, from conda-forge
 	$(Q)$(TEST_ENV) tests/each-postgres.sh '$(abspath $(POSTGRES_DIR))' '$(POSTGRES_VERSIONS)' \
 	    prove --timer --jobs $(TEST_JOBS) --exec tests/run-one \
 	    $(or $(call chosen,$(POSTGRES_TESTS)),$(error no test of Postgres has $(TESTS) in its name))
+
+# The packages are only built for the step that needs them.
+KUBERNETES_STEP = $(filter $(1),$(or $(STEPS),image))
+check-kubernetes: $(if $(call KUBERNETES_STEP,programs),all) ## the chart and the driver on a real cluster, under faults (as root; STEPS=...)
+	@tools/install-packages.sh $(KUBERNETES_PACKAGES)
+	$(if $(call KUBERNETES_STEP,image),@$(MAKE) --no-print-directory deb)
+	$(Q)$(TEST_ENV) PAGEFS_DEBS='$(abspath $(BUILD))/deb' STEPS='$(STEPS)' \
+	    KUBERNETES_DIR='$(abspath $(or $(KUBERNETES_DIR),$(BUILD)/kubernetes))' \
+	    TEST_TIMEOUT=7200 tests/run-one tests/kubernetes/check.t
 
 postgres-samples: ## write the samples of each version in tests/unit/golden anew
 	@WRITE_GOLDEN=1 $(MAKE) --no-print-directory check-postgres TESTS=pg_wal_reader
@@ -281,9 +320,22 @@ ONE_THREAD := $(filter-out %/sim_threads %/sim_takeover,$(SIM_BIN)) $(FUZZ_BIN) 
     store store_ancestry store_compact tree_attr tree_check tree_check_names tree_files tree_names \
     volume_log)
 NOT_SANITIZED := %_plants $(if $(filter thread,$(SAN)),$(ONE_THREAD) %/sim_cluster)
+# With SHORT=1, as in .ci/run, nor those that take the most time under that sanitizer.
+LONG_SANITIZED := $(addprefix %/,failover.t dev_cluster.t branch_kill9.t scratch.t monitoring.t \
+    supervise.t branches.t clone.t remote.t remote_past.t gateway_mask.t test_remote_torture \
+    test_store_merging $(if $(filter thread,$(SAN)), \
+    kill9.t history_mount.t gateway_db.t volumes.t test_safekeeper test_store_replicated \
+    test_store_faults test_obj_cache test_page_history test_quorum_torture safekeeper.t csi_node.t \
+    pageserver_clients.t test_quorum_fetch test_safekeeper_faults, \
+    copy_sandbox.t keep_warm.t pg_tune.t test_store_objects \
+    objstore.t objstore_faults.t layers_kill9.t cli_history.t psql.t replica.t recover.t \
+    sim_format test_store_compact test_branch_faults))
+SANITIZED := $(filter-out $(NOT_SANITIZED) $(if $(SHORT),$(LONG_SANITIZED)), \
+    $(SAN_SH_TESTS) $(TEST_PROGRAMS))
+check-san-build: all $(filter-out %.t,$(SANITIZED)) $(TOOL_BIN)
 check-san-run: export SIM_SECONDS ?= 8
-check-san-run: all tests
-	$(call prove,$(SAN_SH_TESTS) $(filter-out $(NOT_SANITIZED),$(TEST_PROGRAMS)))
+check-san-run: check-san-build
+	$(call prove,$(SANITIZED))
 
 lint: ## include order, style, manual pages, shell scripts, static analysis
 	tests/lint/includes.sh
@@ -308,8 +360,9 @@ fuzz-run: $(FUZZ_BIN)
 	done
 
 soak = SOAK_TESTS='$(1)' SOAK_MINUTES=$(SOAK_MINUTES) $(TEST_ENV) tests/soak.sh
-soak: all tests $(SIM_BIN) ## simulations and crash tests with new seeds for SOAK_MINUTES
+soak: all tests $(SIM_BIN) ## simulations and crash tests with new seeds for SOAK_MINUTES; check-san
 	$(call soak,plateau served_faults) $(SIM_BIN) $(SH_TESTS)
+	@$(MAKE) --no-print-directory check-san
 
 plateau: all ## of `make soak` only this: no disk keeps growing under steady writing
 	$(call soak,plateau)
@@ -339,11 +392,19 @@ bench: ## ratios against the same disk's ext4, as a table and a plot (as root; B
 install-deps: ## apt: what it takes to build and run
 	@tools/install-packages.sh $(BUILD_PACKAGES)
 
-install-test-deps: ## apt: what it takes to run the tests; DuckDB by micromamba, if that is there
+install-test-deps: ## apt: what it takes to run the tests; more by micromamba and npm, if they are there
 	@tools/install-packages.sh $(TEST_PACKAGES)
 	@command -v duckdb >/dev/null || test -x $(BUILD)/duckdb/bin/duckdb || \
 	    ! command -v micromamba >/dev/null || \
 	    micromamba create -qy -p $(abspath $(BUILD))/duckdb -c conda-forge duckdb-cli
+	@command -v actionlint >/dev/null || test -x $(BUILD)/actionlint/bin/actionlint || \
+	    ! command -v micromamba >/dev/null || \
+	    micromamba create -qy -p $(abspath $(BUILD))/actionlint -c conda-forge actionlint
+	@command -v helm >/dev/null || test -x $(BUILD)/helm/bin/helm || \
+	    ! command -v micromamba >/dev/null || \
+	    micromamba create -qy -p $(abspath $(BUILD))/helm -c conda-forge kubernetes-helm
+	@test -d $(BUILD)/node/node_modules/pg || ! command -v npm >/dev/null || \
+	    npm install --silent --no-audit --no-fund --ignore-scripts --prefix $(BUILD)/node pg@8
 
 install-packages:
 	@tools/install-packages.sh $(PACKAGES)

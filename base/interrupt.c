@@ -1,10 +1,11 @@
 #include "base/interrupt.h"
 
+#include <stdatomic.h>
 #include <stddef.h>
 #include <time.h>
 
 static sigset_t caught;
-static bool interrupted;
+static atomic_bool interrupted;
 
 void pfs_interrupt_signals(sigset_t *out)
 {
@@ -25,7 +26,8 @@ void pfs_catch_interrupts(void)
 
 bool pfs_interrupted(void)
 {
-    interrupted |= sigtimedwait(&caught, NULL, &(struct timespec){0}) > 0;
+    if (sigtimedwait(&caught, NULL, &(struct timespec){0}) > 0)
+        interrupted = true;
     return interrupted;
 }
 

@@ -14,6 +14,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/log_volume.h"
 #include "base/quote.h"
 #include "base/user_dir.h"
 
@@ -21,6 +22,8 @@ static atomic_int max_level = PFS_LOG_INFO;
 static atomic_bool use_syslog, add_time;
 static const char *program;
 static char spare_file[PATH_MAX]; /* takes the lines while no syslog listens */
+static _Thread_local char volume[64];
+static char volume_of_all[sizeof(volume)];
 
 static const char *const names[] = {"error", "warn", "info", "debug"};
 static const int priorities[] = {LOG_ERR, LOG_WARNING, LOG_INFO, LOG_DEBUG};
@@ -28,6 +31,20 @@ static const int priorities[] = {LOG_ERR, LOG_WARNING, LOG_INFO, LOG_DEBUG};
 void pfs_log_set_level(enum pfs_log_level level)
 {
     atomic_store(&max_level, (int)level);
+}
+
+void pfs_log_about(const char *name)
+{
+    const size_t len = name ? strnlen(name, sizeof(volume) - 1) : 0;
+
+    if (len > 0)
+        memcpy(volume, name, len);
+    volume[len] = '\0';
+}
+
+void pfs_log_all_about(const char *name)
+{
+    snprintf(volume_of_all, sizeof(volume_of_all), "%s", name);
 }
 
 void pfs_log_add_time(void)
@@ -101,7 +118,7 @@ static void sanitize(const char *text, char *out, size_t size)
 
 void pfs_log(enum pfs_log_level level, const char *mod, const char *fmt, ...)
 {
-    char raw[1200], text[1200];
+    char raw[1200], text[1200], fields[128];
     va_list ap;
 
     if ((int)level > atomic_load(&max_level))
@@ -110,6 +127,10 @@ void pfs_log(enum pfs_log_level level, const char *mod, const char *fmt, ...)
     vsnprintf(raw, sizeof(raw), fmt, ap);
     va_end(ap);
     sanitize(raw, text, sizeof(text));
+    if (*volume || *volume_of_all) {
+        snprintf(fields, sizeof(fields), "%s volume=%s", mod, *volume ? volume : volume_of_all);
+        mod = fields;
+    }
     if (pfs_log_place() == spare_file)
         log_to_spare_file(names[level], mod, text);
     else if (atomic_load(&use_syslog))

@@ -77,6 +77,7 @@ static struct {
     uint64_t debt_ns;          /* of all threads together */
     uint64_t left_ns;          /* CPU time of threads that have ended, not yet charged */
     enum pfs_priority granted; /* the level of a thread without debts, at this moment */
+    enum pfs_priority least;   /* guarded by mu: that level while there is no pressure */
     atomic_bool stop;
     _Atomic uint64_t until_ns; /* the end of the pressure; 0: no thread runs. Written under mu */
     _Atomic enum pfs_priority level;
@@ -299,7 +300,7 @@ static void *run(void *arg)
             governor.level = find_best();
         idle = govern_period(cpus) ? 0 : idle + 1;
     }
-    grant(PFS_PRIORITY_NORMAL);
+    grant(governor.least);
     governor.until_ns = 0;
     governor.level = PFS_PRIORITY_NORMAL;
     set_ordinary(0, 0); /* a thread's end runs code of others, which may spin for a lock */
@@ -420,7 +421,7 @@ static void init(void)
     pthread_mutexattr_destroy(&attr);
 }
 
-void pfs_priority_start(void)
+void pfs_priority_start(enum pfs_priority least)
 {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
 
@@ -430,7 +431,8 @@ void pfs_priority_start(void)
         return;
     pthread_mutex_lock(&governor.mu);
     governor.stop = false;
-    governor.level = governor.granted = PFS_PRIORITY_NORMAL;
+    governor.level = PFS_PRIORITY_NORMAL;
+    governor.granted = governor.least = least;
     pthread_mutex_unlock(&governor.mu);
 }
 

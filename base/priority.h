@@ -6,7 +6,7 @@
  * next PFS_PRIORITY_HOLD_NS, a thread named "priority" then raises them: to SCHED_FIFO where the
  * process may do that, and otherwise to a short time slice, with which Linux 6.12 and later run a
  * thread sooner, but not longer. (A nice value wouldn't do: it counts only within the process's
- * cgroup or autogroup.) Without pressure nothing is changed, and that thread doesn't exist.
+ * cgroup or autogroup.) Without pressure that thread doesn't exist.
  *
  * Invariants. The first two rest only on the thread "priority", which outranks those that it
  * raises. While they are real-time, it calls nothing but the kernel, and takes one lock, whose
@@ -42,8 +42,10 @@ enum pfs_priority {
 };
 
 /* Turn this on for the process, and off again. It stays off if the process was started with a nice
- * value or a scheduling policy. */
-void pfs_priority_start(void);
+ * value or a scheduling policy. least: the level of urgent threads without pressure. That is
+ * PFS_PRIORITY_NORMAL; or PFS_PRIORITY_SHORT_SLICE where they compete with the process's own work
+ * for other callers, since some requests have been slow by the time that pressure is noticed. */
+void pfs_priority_start(enum pfs_priority least);
 void pfs_priority_stop(void);
 
 /* Make the calling thread an urgent one until it ends. Call this for each request; most calls make

@@ -38,7 +38,8 @@ const struct pfs_problem_help pfs_problem_help[PFS_PROBLEM_LIMIT] = {
         {"schedule",
          "It is tried again each second. If a branch has the snapshot's name, rename it."},
     [PFS_PROBLEM_UNSEEN] =
-        {"unseen", "Leave full_page_writes on, or mount as root in the host's pid namespace."},
+        {"unseen",
+         "Leave full_page_writes on, or mount as root in the host's pid namespace (hostPID)."},
 };
 
 struct problem {
@@ -49,7 +50,8 @@ struct problem {
 
 struct pfs_problems {
     pthread_mutex_t mu;
-    struct problem all[PFS_PROBLEM_LIMIT][EACH_MAX]; /* guarded by mu, like flags */
+    /* Guarded by mu, like flags: EACH_MAX of each kind; NULL until it first has one. */
+    struct problem *all[PFS_PROBLEM_LIMIT];
     atomic_bool *flags[PFS_PROBLEM_LIMIT];
 };
 
@@ -64,6 +66,8 @@ int pfs_problems_create(struct pfs_problems **out)
 
 void pfs_problems_destroy(struct pfs_problems *list)
 {
+    for (unsigned kind = 0; kind < PFS_PROBLEM_LIMIT; kind++)
+        free(list->all[kind]);
     pthread_mutex_destroy(&list->mu);
     free(list);
 }
@@ -72,7 +76,7 @@ void pfs_problems_clear_all(struct pfs_problems *list)
 {
     pthread_mutex_lock(&list->mu);
     for (unsigned kind = 0; kind < PFS_PROBLEM_LIMIT; kind++)
-        for (unsigned i = 0; i < EACH_MAX; i++)
+        for (unsigned i = 0; list->all[kind] && i < EACH_MAX; i++)
             list->all[kind][i].whose = NULL;
     pthread_mutex_unlock(&list->mu);
 }
@@ -87,7 +91,7 @@ void pfs_problems_raise(struct pfs_problems *list, enum pfs_problem_kind kind, a
 static struct problem *find(struct pfs_problems *list, enum pfs_problem_kind kind,
                             const void *whose)
 {
-    for (unsigned i = 0; i < EACH_MAX; i++)
+    for (unsigned i = 0; list->all[kind] && i < EACH_MAX; i++)
         if (list->all[kind][i].whose == whose)
             return &list->all[kind][i];
     return NULL;
@@ -104,6 +108,8 @@ void pfs_problem_set(struct pfs_problems *list, enum pfs_problem_kind kind, cons
     pthread_mutex_lock(&list->mu);
     if (list->flags[kind])
         *list->flags[kind] = true;
+    if (!list->all[kind])
+        list->all[kind] = calloc(EACH_MAX, sizeof(*list->all[kind]));
     p = find(list, kind, whose);
     if (!p && (p = find(list, kind, NULL)) != NULL) {
         p->whose = whose;
@@ -141,7 +147,7 @@ void pfs_problems_each(struct pfs_problems *list, pfs_problem_cb *cb, void *ctx)
         const struct problem *oldest = NULL;
         unsigned count = 0;
 
-        for (const struct problem *p = list->all[kind]; p < list->all[kind] + EACH_MAX; p++) {
+        for (const struct problem *p = list->all[kind]; p && p < list->all[kind] + EACH_MAX; p++) {
             if (!p->whose || now_ns - p->since_ns < p->grace_ns)
                 continue;
             count++;

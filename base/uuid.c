@@ -10,19 +10,21 @@ void pfs_uuid_print(const uint8_t u[16], char text[37])
              u[14], u[15]);
 }
 
+static int digit(char hex)
+{
+    return hex <= '9' ? hex - '0' : (hex | ('a' - 'A')) - 'a' + 10;
+}
+
 int pfs_uuid_parse(const char *text, uint8_t u[16])
 {
     const char *p = text;
 
     for (int i = 0; i < 16; i++) {
-        unsigned byte;
-
         if (*p == '-')
             p++;
-        if (!isxdigit((unsigned char)p[0]) || !isxdigit((unsigned char)p[1]) ||
-            sscanf(p, "%2x", &byte) != 1)
+        if (!isxdigit((unsigned char)p[0]) || !isxdigit((unsigned char)p[1]))
             return pfs_fail(PFS_EINVAL, "'%s' isn't a UUID", text);
-        u[i] = (uint8_t)byte;
+        u[i] = (uint8_t)(digit(p[0]) << 4 | digit(p[1]));
         p += 2;
     }
     return *p == '\0' ? 0 : pfs_fail(PFS_EINVAL, "'%s' isn't a UUID", text);

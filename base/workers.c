@@ -1,4 +1,4 @@
-/* A lane is a queue of tasks, sorted by deadline, and the threads that run them. There is no timer
+/* A lane is a queue of tasks (task_queue.h), and the threads that run them. There is no timer
  * thread: one of the lane's sleeping threads has its alarm set for the next task.
  *
  * A thread that takes a task first makes sure that another one is left for the queue. So waking a
@@ -6,24 +6,32 @@
 #include "base/workers.h"
 
 #include <assert.h>
-#include <limits.h>
 #include <signal.h>
 #include <stdlib.h>
 
 #include "base/bytes.h"
 #include "base/cancel.h"
 #include "base/clock.h"
+#include "base/log_volume.h"
+#include "base/task_queue.h"
 #include "base/thread.h"
 
 #define SLEEPERS_MAX 2
+#define MS           (PFS_NS_PER_S / 1000)
 
 static const struct {
     const char *name; /* of its threads */
-    unsigned limit;
+    struct pfs_lane_rules rules;
 } kinds[PFS_LANES] = {
-    [PFS_LANE_VOLUME] = {"volume", UINT_MAX}, [PFS_LANE_DISK] = {"upkeep", 6},
-    [PFS_LANE_NETWORK] = {"upkeep-net", 6},   [PFS_LANE_RENEWAL] = {"renewal", 3},
-    [PFS_LANE_MERGE] = {"merge", 3},
+    [PFS_LANE_VOLUME] = {"volume", {6, 12, 50 * MS}},
+    [PFS_LANE_PUBLISH] = {"publish", {6, 12, 100 * MS}},
+    [PFS_LANE_INGEST] = {"ingest", {4, 8, 1000 * MS}},
+    [PFS_LANE_DISK] = {"upkeep", {6, 12, 0}},
+    [PFS_LANE_NETWORK] = {"upkeep-net", {6, 12, 0}},
+    [PFS_LANE_RENEWAL] = {"renewal", {3, 6, 0}},
+    [PFS_LANE_MERGE] = {"merge", {3, 6, 0}},
+    [PFS_LANE_UPLOAD] = {"upload", {2, 4, 0}},
+    [PFS_LANE_AHEAD] = {"object-ahead", {8, 16, 0}},
 };
 
 /* The values of a task's `nudges`. */
@@ -44,7 +52,7 @@ struct pfs_lane_state {
     enum pfs_lane kind;
     pthread_mutex_t mu;
     pthread_cond_t ended; /* a stopping task's run has ended, or a thread, or a task was started */
-    struct pfs_task *queue; /* guarded by mu, like all fields below */
+    struct pfs_task_queue queue; /* guarded by mu, like all fields below */
     struct sleeper *sleepers;
     unsigned tasks, running, threads;
     pthread_t last_ended; /* to be joined, by the next that ends or by pfs_task_stop() */
@@ -52,18 +60,29 @@ struct pfs_lane_state {
 };
 
 struct pfs_workers {
+    struct pfs_lane_state *lanes;            /* of the pool */
+    struct pfs_lane_share shares[PFS_LANES]; /* each guarded by its lane's mu */
+    bool is_pool;
+    const char *volume; /* for the log, or NULL */
+};
+
+struct pool {
+    struct pfs_workers workers; /* must be first: it is freed as that */
     struct pfs_lane_state lanes[PFS_LANES];
 };
 
 /* --- pools ------------------------------------------------------------------------------------ */
 
-static struct pfs_workers default_pool;
+static struct pool default_pool;
 
-static void init_pool(struct pfs_workers *w)
+static void init_pool(struct pool *p)
 {
+    p->workers = (struct pfs_workers){.lanes = p->lanes, .is_pool = true};
     for (enum pfs_lane kind = 0; kind < PFS_LANES; kind++)
-        w->lanes[kind] = (struct pfs_lane_state){
-            .kind = kind, .mu = PTHREAD_MUTEX_INITIALIZER, .ended = PTHREAD_COND_INITIALIZER};
+        p->lanes[kind] = (struct pfs_lane_state){.kind = kind,
+                                                 .mu = PTHREAD_MUTEX_INITIALIZER,
+                                                 .ended = PTHREAD_COND_INITIALIZER,
+                                                 .queue.rules = kinds[kind].rules};
 }
 
 static void empty_default_pool(void)
@@ -77,76 +96,72 @@ static void init_default_pool(void)
     pthread_atfork(NULL, NULL, empty_default_pool);
 }
 
+static struct pfs_workers *or_default(struct pfs_workers *w)
+{
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+
+    pthread_once(&once, init_default_pool);
+    return w ? w : &default_pool.workers;
+}
+
 int pfs_workers_create(struct pfs_workers **out)
 {
-    *out = malloc(sizeof(**out));
+    struct pool *p = malloc(sizeof(*p));
+
+    if (!p)
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    init_pool(p);
+    *out = &p->workers;
+    return 0;
+}
+
+int pfs_workers_share(struct pfs_workers *pool, struct pfs_workers **out)
+{
+    *out = calloc(1, sizeof(**out));
     if (!*out)
         return pfs_fail(PFS_ENOMEM, "out of memory");
-    init_pool(*out);
+    (*out)->lanes = or_default(pool)->lanes;
     return 0;
+}
+
+void pfs_workers_log_about(struct pfs_workers *share, const char *name)
+{
+    share->volume = name;
 }
 
 void pfs_workers_destroy(struct pfs_workers *w)
 {
     for (enum pfs_lane kind = 0; w && kind < PFS_LANES; kind++)
-        assert(w->lanes[kind].threads == 0);
+        assert(w->is_pool ? w->lanes[kind].threads == 0 : w->shares[kind].due.n == 0);
     free(w);
 }
 
 unsigned pfs_lane_limit(enum pfs_lane lane)
 {
-    return kinds[lane].limit;
+    return kinds[lane].rules.limit;
 }
 
 /* --- the queue; the caller holds the lane's lock ---------------------------------------------- */
 
-static void dequeue(struct pfs_task *t)
+/* Set a task's deadline. A running task is queued when its run ends. */
+static void enqueue(struct pfs_lane_state *lane, struct pfs_task *t, uint64_t due_ns)
 {
-    if (!t->prev)
-        return;
-    *t->prev = t->next;
-    if (t->next)
-        t->next->prev = t->prev;
-    t->prev = NULL;
-}
-
-/* Put the task where its deadline belongs. A running task is queued when its run ends. */
-static void enqueue(struct pfs_lane_state *lane, struct pfs_task *t)
-{
-    struct pfs_task **at = &lane->queue;
-
-    dequeue(t);
-    if (t->running || t->stopping || t->due_ns == PFS_NEVER)
-        return;
-    t->due_ns = pfs_max64(t->due_ns, pfs_mono_ns()); /* behind the tasks that are due already */
-    while (*at && (*at)->due_ns <= t->due_ns)
-        at = &(*at)->next;
-    t->next = *at;
-    t->prev = at;
-    if (t->next)
-        t->next->prev = &t->next;
-    *at = t;
-}
-
-/* The task that starts next, unless another one ends or is woken before; or NULL. */
-static struct pfs_task *next_task(const struct pfs_lane_state *lane)
-{
-    struct pfs_task *t = lane->queue;
-
-    while (t && !t->hurried && lane->running >= kinds[lane->kind].limit)
-        t = t->next;
-    return t;
+    pfs_task_queue_remove(&lane->queue, t);
+    t->due_ns = due_ns;
+    if (!t->running && !t->stopping && due_ns != PFS_NEVER)
+        pfs_task_queue_add(&lane->queue, t, pfs_mono_ns());
 }
 
 /* The deadline for which a thread must set its alarm; PFS_NEVER if a sleeper wakes in time. */
-static uint64_t alarm_needed(const struct pfs_lane_state *lane)
+static uint64_t alarm_needed(struct pfs_lane_state *lane)
 {
-    const struct pfs_task *t = next_task(lane);
+    uint64_t look_ns;
 
-    for (const struct sleeper *s = lane->sleepers; s && t; s = s->next)
-        if (s->alarm_ns <= t->due_ns)
+    (void)pfs_task_queue_next(&lane->queue, pfs_mono_ns(), &look_ns);
+    for (const struct sleeper *s = lane->sleepers; s; s = s->next)
+        if (s->alarm_ns <= look_ns)
             return PFS_NEVER;
-    return t ? t->due_ns : PFS_NEVER;
+    return look_ns;
 }
 
 /* Call this after a change of the queue. If no thread sleeps, one is about to look at it. */
@@ -187,7 +202,7 @@ static void run_task(struct pfs_lane_state *lane, struct pfs_task *t)
     int polling = POLLING;
     uint64_t next_ns;
 
-    dequeue(t);
+    pfs_task_queue_begin(&lane->queue, t, pfs_mono_ns());
     t->due_ns = PFS_NEVER;
     t->running = true;
     t->hurried = false;
@@ -196,15 +211,16 @@ static void run_task(struct pfs_lane_state *lane, struct pfs_task *t)
     (void)!keep_spare(lane); /* without a spare, the next task waits for the end of a run */
     check_alarm(lane);
     pthread_mutex_unlock(&lane->mu);
+    pfs_log_about(t->config.workers ? t->config.workers->volume : NULL);
     next_ns = t->config.run(t->config.arg);
     pfs_cancel_by(NULL);
     pthread_mutex_lock(&lane->mu);
+    pfs_task_queue_end(t);
     lane->running--;
     t->running = false;
     if (t->nudged || !atomic_compare_exchange_strong(&t->nudges, &polling, ASLEEP))
         next_ns = pfs_min64(next_ns, pfs_mono_ns() + t->config.period_ns);
-    t->due_ns = pfs_min64(t->due_ns, next_ns);
-    enqueue(lane, t);
+    enqueue(lane, t, pfs_min64(t->due_ns, next_ns));
     if (t->stopping)
         pthread_cond_broadcast(&lane->ended);
 }
@@ -254,9 +270,10 @@ static void *work(void *arg)
 
     pthread_mutex_lock(&lane->mu);
     while (lane->tasks > 0) {
-        struct pfs_task *t = next_task(lane);
+        uint64_t look_ns;
+        struct pfs_task *t = pfs_task_queue_next(&lane->queue, pfs_mono_ns(), &look_ns);
 
-        if (t && t->due_ns <= pfs_mono_ns())
+        if (t)
             run_task(lane, t);
         else if (!sleep_for_work(lane, &self))
             break;
@@ -272,26 +289,25 @@ static void *work(void *arg)
 
 int pfs_task_start(struct pfs_task *t, const struct pfs_task_config *config, uint64_t first_ns)
 {
-    static pthread_once_t once = PTHREAD_ONCE_INIT;
-    struct pfs_workers *w = config->workers ? config->workers : &default_pool;
+    struct pfs_workers *w = or_default(config->workers);
     struct pfs_lane_state *lane = &w->lanes[config->lane];
     int err;
 
     assert(!t->started && (!t->lane || t->lane == lane));
-    pthread_once(&once, init_default_pool);
     pthread_mutex_lock(&lane->mu);
-    lane->tasks++;
-    err = keep_spare(lane);
+    err = pfs_task_queue_reserve(&lane->queue, ++lane->tasks);
+    if (!err)
+        err = keep_spare(lane);
     if (err) {
-        lane->tasks--;
+        (void)!pfs_task_queue_reserve(&lane->queue, --lane->tasks);
     } else {
         t->config = *config;
         t->lane = lane;
-        t->due_ns = first_ns;
+        t->share = &w->shares[config->lane];
         t->stopping = t->hurried = false;
         t->started = true;
         t->nudges = ASLEEP;
-        enqueue(lane, t);
+        enqueue(lane, t, first_ns);
         check_alarm(lane);
         pthread_cond_broadcast(&lane->ended);
     }
@@ -318,10 +334,11 @@ void pfs_task_stop(struct pfs_task *t)
     if (!lane)
         return;
     t->stopping = true;
-    dequeue(t);
+    pfs_task_queue_remove(&lane->queue, t);
     while (t->running)
         pthread_cond_wait(&lane->ended, &lane->mu);
     lane->tasks -= atomic_exchange(&t->started, false);
+    (void)!pfs_task_queue_reserve(&lane->queue, lane->tasks); /* only frees */
     for (struct sleeper *s = lane->sleepers; s && lane->tasks == 0; s = s->next)
         pthread_cond_signal(&s->wake);
     while (lane->tasks == 0 && lane->threads > 0)
@@ -332,10 +349,8 @@ void pfs_task_stop(struct pfs_task *t)
 /* Bring the deadline forward, and unlock the lane. */
 static void wake_and_unlock(struct pfs_lane_state *lane, struct pfs_task *t, uint64_t ns)
 {
-    if (ns < t->due_ns && t->due_ns > pfs_mono_ns()) { /* a due task keeps its place */
-        t->due_ns = ns;
-        enqueue(lane, t);
-    }
+    if (ns < t->due_ns && t->due_ns > pfs_mono_ns()) /* a due task keeps its place */
+        enqueue(lane, t, ns);
     check_alarm(lane);
     pthread_mutex_unlock(&lane->mu);
 }
@@ -359,7 +374,10 @@ void pfs_task_hurry(struct pfs_task *t)
 
     if (!lane)
         return;
-    t->hurried = true;
+    if (!t->hurried) {
+        t->hurried = true;
+        enqueue(lane, t, t->due_ns);
+    }
     wake_and_unlock(lane, t, PFS_NEVER);
 }
 

@@ -1,17 +1,21 @@
 /* Shared threads for background work. A task is a function that runs when it is woken or when its
  * deadline has come; between two runs it takes no thread.
  *
- * Tasks are sorted into lanes by what they may wait for. Each lane has threads of its own.
+ * Tasks are sorted into lanes by what they may wait for. Each lane has threads of its own. Where
+ * volumes use one pool, each has a *share* of it; a pool that isn't divided is one share.
  *
  * Invariants
  * 1. A task never runs twice at once. If it is woken while it runs, it runs again afterwards.
  * 2. A task never delays one in another lane, however long it runs or waits.
- * 3. In a lane, due tasks start in the order of their deadlines, while fewer than the lane's limit
- *    are running. A hurried task ignores the limit, so whoever waits for a task hurries it.
+ * 3. In a lane, the due tasks of a share start in the order of their deadlines, while fewer than
+ *    the lane's limit are running. A hurried task ignores all limits, so whoever waits for a task
+ *    hurries it.
  * 4. Stopping a task waits only for its current run, never for a free thread. So tasks may stop
  *    each other, as long as they don't do so in a circle.
  * 5. A lane has one thread more than it has running tasks, and keeps two when it is idle. They wake
  *    only at a deadline or for a task. A lane without tasks has no threads.
+ * 6. Shares take turns. One that has no running task may start one beyond the limit, up to twice
+ *    that. So no share, whatever its tasks wait for, keeps another from running.
  *
  * The threads block all signals. After fork(), the child's default pool is empty, and the child
  * must not touch the parent's tasks or other pools.
@@ -28,22 +32,29 @@
 #define PFS_NEVER UINT64_MAX /* as a deadline */
 
 enum pfs_lane {
-    /* No limit, so these may wait for anything. Only for tasks of which a volume has a fixed
-     * number. The other lanes are for tasks of which each branch has one. */
+    /* In the first three lanes, a run that lasts longer than a moment no longer counts against the
+     * limit. So these may wait for anything, but tasks that are due together don't each get a
+     * thread. Only for tasks of which a volume has a fixed number. */
     PFS_LANE_VOLUME,
+    PFS_LANE_PUBLISH, /* waits for object storage in most runs */
+    PFS_LANE_INGEST,  /* applies journal; writers and readers wait for that */
     PFS_LANE_DISK,    /* waits only for local disks */
     PFS_LANE_NETWORK, /* may wait for a quorum or a pageserver, without end */
     PFS_LANE_RENEWAL, /* waits only for a pageserver */
     PFS_LANE_MERGE,   /* runs for long, may wait for object storage, and may lower its priority */
+    PFS_LANE_UPLOAD,  /* has a layer in memory while it waits for object storage */
+    PFS_LANE_AHEAD,   /* reads ahead from object storage */
     PFS_LANES
 };
-/* How many tasks of each lane run at once, unless they are hurried. */
+/* How many tasks of one share run at once in each lane, unless they are hurried. */
 unsigned pfs_lane_limit(enum pfs_lane lane);
 
 struct pfs_workers;
 
 /* Create a pool, which has no threads yet. Destroy it after all its tasks were stopped. */
 int pfs_workers_create(struct pfs_workers **out) PFS_MUST_USE;
+/* Create a share of a pool (NULL: the default one), which must outlive it. Destroy it likewise. */
+int pfs_workers_share(struct pfs_workers *pool, struct pfs_workers **out) PFS_MUST_USE;
 void pfs_workers_destroy(struct pfs_workers *workers);
 
 struct pfs_task_config {
@@ -65,8 +76,11 @@ struct pfs_task {
     /* Private; guarded by the lane's lock. */
     struct pfs_task_config config;
     struct pfs_lane_state *_Atomic lane;
-    struct pfs_task *next, **prev; /* in the lane's queue; prev NULL: it isn't there */
-    uint64_t due_ns;
+    struct pfs_lane_share *share;
+    struct pfs_task_list *list; /* base/task_queue.h; NULL: it is in none */
+    struct pfs_task *next, *prev;
+    unsigned timer; /* 0: it isn't among the timers */
+    uint64_t due_ns, began_ns;
     bool running, hurried;
     atomic_int nudges;
 };

@@ -48,7 +48,8 @@
  * LIVE is about the whole volume, is sent for branch 0, and isn't handled by the state machines.
  * Branch ids are never reused, so a LIVE message stays true however late it arrives and whoever
  * sent it. Its data: ids of 4 bytes, ascending. If it is sent for another branch, with `end` 0, it
- * says that this one no longer exists; safekeepers of version 2 would ignore that.
+ * says that this one no longer exists; safekeepers of version 2 would ignore that. With `end`
+ * PFS_LIVE_NOTHING and no data, the whole volume is gone; older safekeepers keep its branch 0.
  *
  *   field        meaning
  *   -----------  ---------------------------------------------------------------------------------
@@ -71,6 +72,7 @@
 
 #include "consensus/config.h"
 
+#define PFS_LIVE_NOTHING     UINT32_MAX
 #define PFS_MESSAGE_DATA_MAX (UINT32_C(4) << 20)  /* journal bytes in one message */
 #define PFS_MESSAGE_SPAN_MAX (UINT32_C(32) << 20) /* of journal, including zeros at its end */
 

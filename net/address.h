@@ -30,7 +30,7 @@ void pfs_address_tune(int fd);
 
 #define PFS_DIAL_MAX     6    /* how many addresses of a name are tried */
 #define PFS_DIAL_TRY_MS  2500 /* per address, if there is another one */
-#define PFS_DIAL_POLL_MS 2    /* how often an event loop asks whether a new name is resolved */
+#define PFS_DIAL_POLL_MS 2    /* how often an event loop asks whether a name is resolved */
 
 /* A connection attempt. All addresses of a name are tried in turn on the same socket, so that it
  * stays in its epoll set. */
@@ -47,7 +47,8 @@ struct pfs_dial {
  * Ownership: the caller closes dial->fd. Errors: PFS_EINVAL; PFS_ENOENT the name is unknown, or not
  * resolved yet; PFS_ENOMEM; PFS_EIO. */
 int pfs_dial_begin(const char *address, struct pfs_dial *dial) PFS_MUST_USE;
-/* For event loops: whether pfs_dial_begin() would block. The name is being resolved then. */
+/* For event loops: whether pfs_dial_begin() would block, or use addresses that may be out of date.
+ * The name is being resolved then. */
 bool pfs_dial_would_block(const char *address);
 
 /* Continue connecting. Returns 1 if connected, 0 if not yet (wait for EPOLLOUT), or PFS_EIO with

@@ -9,10 +9,12 @@
 #include <openssl/rand.h>
 #include <openssl/x509v3.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/buf.h"
 #include "net/cert.h"
 
 #define NAME_MAX_LEN 48
@@ -53,18 +55,21 @@ static int check_absent(const char *dir, const char *name)
 }
 
 /* Write to a file of another name first, so that the file is never incomplete. */
-static int write_file(const char *path, mode_t mode, BIO *content)
+static int write_file(const char *dir, const char *name, const char *suffix, mode_t mode,
+                      const char *text)
 {
-    char other[PATH_MAX + 8], *data;
-    long len = BIO_get_mem_data(content, &data);
-    int fd, err = 0;
+    const ssize_t len = (ssize_t)strlen(text);
+    char path[PATH_MAX], other[PATH_MAX + 8];
+    int fd, err = file_path(dir, name, suffix, path);
 
+    if (err)
+        return err;
     snprintf(other, sizeof(other), "%s.new", path);
     (void)unlink(other);
     fd = open(other, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
     if (fd < 0)
         return pfs_fail_errno(errno, "%s", other);
-    if (fchmod(fd, mode) != 0 || write(fd, data, (size_t)len) != len || fsync(fd) != 0)
+    if (fchmod(fd, mode) != 0 || write(fd, text, (size_t)len) != len || fsync(fd) != 0)
         err = pfs_fail_errno(errno ? errno : ENOSPC, "%s", other);
     close(fd);
     if (!err && rename(other, path) != 0)
@@ -74,26 +79,50 @@ static int write_file(const char *path, mode_t mode, BIO *content)
     return err;
 }
 
-static int write_both(const char *dir, const char *name, EVP_PKEY *key, X509 *cert)
+static char *text_of(BIO *bio)
+{
+    char *data;
+    const long len = BIO_get_mem_data(bio, &data);
+
+    return pfs_text_of(data, (size_t)len);
+}
+
+/* key may be NULL. */
+static int encode(EVP_PKEY *key, X509 *cert, struct pfs_cert_pem *out)
 {
     BIO *key_pem = BIO_new(BIO_s_secmem()), *cert_pem = BIO_new(BIO_s_mem());
-    char path[PATH_MAX];
-    int fd, err = 0;
+    int err = 0;
 
-    if (!key_pem || !cert_pem ||
-        PEM_write_bio_PrivateKey(key_pem, key, NULL, NULL, 0, NULL, NULL) != 1 ||
-        PEM_write_bio_X509(cert_pem, cert) != 1)
+    *out = (struct pfs_cert_pem){0};
+    if (!key_pem || !cert_pem || PEM_write_bio_X509(cert_pem, cert) != 1 ||
+        !(out->cert = text_of(cert_pem)) ||
+        (key && (PEM_write_bio_PrivateKey(key_pem, key, NULL, NULL, 0, NULL, NULL) != 1 ||
+                 !(out->key = text_of(key_pem))))) {
         err = ssl_fail("the certificate can't be written as PEM");
-    if (!err)
-        err = file_path(dir, name, ".key", path);
-    if (!err)
-        err = write_file(path, 0600, key_pem);
-    if (!err)
-        err = file_path(dir, name, ".pem", path);
-    if (!err)
-        err = write_file(path, 0644, cert_pem);
+        pfs_cert_pem_release(out);
+    }
     BIO_free(key_pem);
     BIO_free(cert_pem);
+    return err;
+}
+
+void pfs_cert_pem_release(struct pfs_cert_pem *pem)
+{
+    if (pem->key)
+        explicit_bzero(pem->key, strlen(pem->key));
+    free(pem->key);
+    free(pem->cert);
+    *pem = (struct pfs_cert_pem){0};
+}
+
+/* Takes the texts. */
+static int write_pem(const char *dir, const char *name, struct pfs_cert_pem *pem)
+{
+    int fd, err = pem->key ? write_file(dir, name, ".key", 0600, pem->key) : 0;
+
+    if (!err)
+        err = write_file(dir, name, ".pem", 0644, pem->cert);
+    pfs_cert_pem_release(pem);
     fd = err ? -1 : open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd >= 0) {
         (void)fsync(fd);
@@ -226,26 +255,34 @@ static int add_extension(X509 *cert, X509 *issuer, int nid, const char *value)
     return good ? 0 : ssl_fail("an extension can't be put into the certificate");
 }
 
+static bool set_serial(X509 *cert)
+{
+    unsigned char serial[16];
+    BIGNUM *number;
+    bool good;
+
+    if (RAND_bytes(serial, sizeof(serial)) != 1)
+        return false;
+    serial[0] = (serial[0] & 0x7f) | 0x40; /* positive, and always of the same length */
+    number = BN_bin2bn(serial, sizeof(serial), NULL);
+    good = number && BN_to_ASN1_INTEGER(number, X509_get_serialNumber(cert));
+    BN_free(number);
+    return good;
+}
+
 /* Begin a certificate: everything except its purpose, issuer and signature. */
 static int begin_cert(const char *name, EVP_PKEY *key, time_t begin, time_t end, X509 **out)
 {
     X509 *cert = X509_new();
-    unsigned char serial[16];
-    BIGNUM *number = NULL;
-    bool good = cert && RAND_bytes(serial, sizeof(serial)) == 1;
+    const bool good = cert && set_serial(cert) && X509_set_version(cert, X509_VERSION_3) == 1 &&
+                      X509_time_adj_ex(X509_getm_notBefore(cert), 0, 0, &begin) &&
+                      X509_time_adj_ex(X509_getm_notAfter(cert), 0, 0, &end) &&
+                      X509_NAME_add_entry_by_txt(X509_get_subject_name(cert), "O", MBSTRING_ASC,
+                                                 (const unsigned char *)"pagefs", -1, -1, 0) == 1 &&
+                      X509_NAME_add_entry_by_txt(X509_get_subject_name(cert), "CN", MBSTRING_ASC,
+                                                 (const unsigned char *)name, -1, -1, 0) == 1 &&
+                      X509_set_pubkey(cert, key) == 1;
 
-    serial[0] = (serial[0] & 0x7f) | 0x40; /* positive, and always of the same length */
-    good = good && (number = BN_bin2bn(serial, sizeof(serial), NULL)) &&
-           BN_to_ASN1_INTEGER(number, X509_get_serialNumber(cert)) &&
-           X509_set_version(cert, X509_VERSION_3) == 1 &&
-           X509_time_adj_ex(X509_getm_notBefore(cert), 0, 0, &begin) &&
-           X509_time_adj_ex(X509_getm_notAfter(cert), 0, 0, &end) &&
-           X509_NAME_add_entry_by_txt(X509_get_subject_name(cert), "O", MBSTRING_ASC,
-                                      (const unsigned char *)"pagefs", -1, -1, 0) == 1 &&
-           X509_NAME_add_entry_by_txt(X509_get_subject_name(cert), "CN", MBSTRING_ASC,
-                                      (const unsigned char *)name, -1, -1, 0) == 1 &&
-           X509_set_pubkey(cert, key) == 1;
-    BN_free(number);
     if (good) {
         *out = cert;
         return 0;
@@ -266,6 +303,15 @@ static int make_key(EVP_PKEY **out)
 {
     *out = EVP_EC_gen("P-256");
     return *out ? 0 : ssl_fail("a key can't be made");
+}
+
+/* key: to be written, too; or NULL. */
+static int write_ca(const char *dir, X509 *cert, EVP_PKEY *key)
+{
+    struct pfs_cert_pem pem;
+    const int err = encode(key, cert, &pem);
+
+    return err ? err : write_pem(dir, PFS_CERT_NAME, &pem);
 }
 
 int pfs_cert_make_ca(const char *dir, time_t end, bool replace)
@@ -300,12 +346,19 @@ int pfs_cert_make_ca(const char *dir, time_t end, bool replace)
     if (!err)
         err = sign(cert, cert, key);
     if (!err)
-        err = write_both(dir, PFS_CERT_NAME, key, cert);
+        err = write_ca(dir, cert, key);
     X509_free(cert);
     EVP_PKEY_free(key);
     return err;
 }
 
+int pfs_cert_put_ca(const char *dir, struct pfs_cert_pem *ca)
+{
+    (void)mkdir(dir, 0700); /* if this fails, writing says why */
+    return write_pem(dir, PFS_CERT_NAME, ca);
+}
+
+/* It may have expired. */
 static int load_ca(const char *dir, X509 **cert_out, EVP_PKEY **key_out)
 {
     char path[PATH_MAX];
@@ -321,10 +374,27 @@ static int load_ca(const char *dir, X509 **cert_out, EVP_PKEY **key_out)
         ERR_clear_error();
         return pfs_fail(PFS_EINVAL, "%s: not a CA certificate, or ca.key is not its key", path);
     }
-    if (X509_cmp_current_time(X509_get0_notAfter(*cert_out)) <= 0)
-        return pfs_fail(PFS_EINVAL, "%s: expired on %s; make a new CA, and then new certificates",
-                        path, pfs_cert_time(X509_get0_notAfter(*cert_out)).s);
     return 0;
+}
+
+int pfs_cert_extend_ca(const char *dir)
+{
+    time_t needed = time(NULL) + (time_t)PFS_CERT_DAYS * 86400;
+    EVP_PKEY *key = NULL;
+    X509 *cert = NULL;
+    int err = load_ca(dir, &cert, &key);
+
+    if (!err && X509_cmp_time(X509_get0_notAfter(cert), &needed) < 0 &&
+        X509_self_signed(cert, 1) == 1) {
+        if (!set_serial(cert) ||
+            !X509_time_adj_ex(X509_getm_notAfter(cert), PFS_CERT_CA_DAYS, 0, NULL))
+            err = ssl_fail("the CA can't be extended");
+        if (!err && !(err = sign(cert, cert, key)))
+            err = write_ca(dir, cert, NULL);
+    }
+    X509_free(cert);
+    EVP_PKEY_free(key);
+    return err;
 }
 
 static int fill(X509 *cert, X509 *ca, EVP_PKEY *ca_key, const struct pfs_cert_order *order)
@@ -345,21 +415,30 @@ static int fill(X509 *cert, X509 *ca, EVP_PKEY *ca_key, const struct pfs_cert_or
     return err ? err : sign(cert, ca, ca_key);
 }
 
-int pfs_cert_make(const char *dir, const struct pfs_cert_order *order)
+static int check_name(const char *name)
+{
+    if (is_name(name, "._-", NAME_MAX_LEN) && strcmp(name, PFS_CERT_NAME) != 0)
+        return 0;
+    return pfs_fail(PFS_EINVAL,
+                    "'%s' can't be the name of a certificate: letters, digits and '._-', at "
+                    "most %d, and not '%s'",
+                    name, NAME_MAX_LEN, PFS_CERT_NAME);
+}
+
+int pfs_cert_make_pem(const char *dir, const struct pfs_cert_order *order, struct pfs_cert_pem *out)
 {
     X509 *ca = NULL, *cert = NULL;
     EVP_PKEY *ca_key = NULL, *key = NULL;
     time_t begin = order->begin, end = order->end, now = time(NULL), ca_end;
-    int err;
+    int err = check_name(order->name);
 
-    if (!is_name(order->name, "._-", NAME_MAX_LEN) || strcmp(order->name, PFS_CERT_NAME) == 0)
-        return pfs_fail(PFS_EINVAL,
-                        "'%s' can't be the name of a certificate: letters, digits and '._-', at "
-                        "most %d, and not '%s'",
-                        order->name, NAME_MAX_LEN, PFS_CERT_NAME);
-    err = order->replace ? 0 : check_absent(dir, order->name);
     if (!err)
         err = load_ca(dir, &ca, &ca_key);
+    if (!err && X509_cmp_current_time(X509_get0_notAfter(ca)) <= 0)
+        err = pfs_fail(PFS_EINVAL,
+                       "%s/" PFS_CERT_NAME
+                       ".pem: expired on %s; make a new CA, and then new certificates",
+                       dir, pfs_cert_time(X509_get0_notAfter(ca)).s);
     if (!err)
         err = make_key(&key);
     if (!err) {
@@ -371,10 +450,22 @@ int pfs_cert_make(const char *dir, const struct pfs_cert_order *order)
     if (!err)
         err = fill(cert, ca, ca_key, order);
     if (!err)
-        err = write_both(dir, order->name, key, cert);
+        err = encode(key, cert, out);
     X509_free(ca);
     X509_free(cert);
     EVP_PKEY_free(ca_key);
     EVP_PKEY_free(key);
     return err;
+}
+
+int pfs_cert_make(const char *dir, const struct pfs_cert_order *order)
+{
+    struct pfs_cert_pem pem;
+    int err = check_name(order->name);
+
+    if (!err && !order->replace)
+        err = check_absent(dir, order->name);
+    if (!err)
+        err = pfs_cert_make_pem(dir, order, &pem);
+    return err ? err : write_pem(dir, order->name, &pem);
 }

@@ -32,11 +32,28 @@ struct pfs_cert_order {
  * PFS_EIO, PFS_ENOMEM. */
 int pfs_cert_make_ca(const char *dir, time_t end, bool replace) PFS_MUST_USE;
 
+/* If the CA in DIR would end before a new certificate, let it last PFS_CERT_CA_DAYS from now. It
+ * keeps its key and name, so programs with either version accept the certificates of both. One that
+ * another CA has signed stays as it is. Errors: the same; PFS_EINVAL it isn't a CA. */
+int pfs_cert_extend_ca(const char *dir) PFS_MUST_USE;
+
 /* Check that this is a DNS name without wildcards, or an IP address. Errors: PFS_EINVAL. */
 int pfs_cert_check_host(const char *host) PFS_MUST_USE;
 
 /* Create a key, and a certificate signed by the CA in DIR. Errors: the same; PFS_EINVAL a name,
  * host or volume is invalid, the CA has expired, or it isn't a CA. */
 int pfs_cert_make(const char *dir, const struct pfs_cert_order *order) PFS_MUST_USE;
+
+/* The same, but into texts instead of files. Release them, unless it fails. */
+struct pfs_cert_pem {
+    char *cert, *key;
+};
+int pfs_cert_make_pem(const char *dir, const struct pfs_cert_order *order,
+                      struct pfs_cert_pem *out) PFS_MUST_USE;
+void pfs_cert_pem_release(struct pfs_cert_pem *pem);
+
+/* Create DIR (0700), if necessary, and put a CA there that is kept elsewhere, without checking it.
+ * Releases the texts. Errors: PFS_ENOENT, PFS_EACCES, PFS_EIO. */
+int pfs_cert_put_ca(const char *dir, struct pfs_cert_pem *ca) PFS_MUST_USE;
 
 #endif

@@ -4,9 +4,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#define FIRST_BYTES 256 /* room for a heartbeat, of which thousands of channels have one at once */
+
 bool pfs_conn_buf_reserve(struct pfs_conn_buf *b, size_t n)
 {
-    size_t len = pfs_conn_buf_len(b), cap = b->cap ? b->cap : 4096;
+    size_t len = pfs_conn_buf_len(b), cap = b->cap ? b->cap : FIRST_BYTES;
     unsigned char *grown;
 
     if (b->cap - b->end >= n)

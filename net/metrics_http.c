@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "net/cert_expiry.h"
 #include "net/http_server.h"
 
 #define TIMEOUT_S 10
@@ -28,24 +29,45 @@ static enum MHD_Result answer(struct MHD_Connection *connection, unsigned status
     return result;
 }
 
+/* Those of the source, and those that every program has. */
+static char *all_metrics(const struct pfs_metrics_source *source)
+{
+    char *own = source->text(source->ctx), *text = NULL;
+    size_t len;
+    FILE *f = own ? open_memstream(&text, &len) : NULL;
+
+    if (f) {
+        fputs(own, f);
+        pfs_cert_expiry_print(f);
+    }
+    free(own);
+    if (f && fclose(f) == 0)
+        return text;
+    free(text);
+    return NULL;
+}
+
 static enum MHD_Result ask_source(struct pfs_metrics_http *http, struct MHD_Connection *connection,
                                   const char *method, const char *url)
 {
+    const bool asks_ready = http->source.why_unready && strcmp(url, "/ready") == 0;
     char *metrics;
 
     if (strcmp(method, "GET") != 0 && strcmp(method, "HEAD") != 0)
         return answer(connection, MHD_HTTP_METHOD_NOT_ALLOWED, "GET only\n",
                       MHD_RESPMEM_PERSISTENT);
-    if (strcmp(url, "/health") == 0) {
+    if (asks_ready || strcmp(url, "/health") == 0) {
         const char *why = http->source.why_unhealthy(http->source.ctx);
 
+        if (!why && asks_ready)
+            why = http->source.why_unready(http->source.ctx);
         return answer(connection, why ? MHD_HTTP_SERVICE_UNAVAILABLE : MHD_HTTP_OK,
                       (char *)(uintptr_t)(why ? why : "ok\n"), MHD_RESPMEM_PERSISTENT);
     }
     if (strcmp(url, "/metrics") != 0)
         return answer(connection, MHD_HTTP_NOT_FOUND, "/metrics and /health\n",
                       MHD_RESPMEM_PERSISTENT);
-    metrics = http->source.text(http->source.ctx);
+    metrics = all_metrics(&http->source);
     return metrics ? answer(connection, MHD_HTTP_OK, metrics, MHD_RESPMEM_MUST_FREE) : MHD_NO;
 }
 

@@ -1,5 +1,5 @@
 /* Serves /metrics and /health over plain HTTP (http_server.h). The source is called by one thread
- * at a time. */
+ * at a time. The expiry of certificates (cert_expiry.h) is added to its metrics. */
 #ifndef PFS_NET_METRICS_HTTP_H
 #define PFS_NET_METRICS_HTTP_H
 
@@ -11,6 +11,8 @@ struct pfs_metrics_source {
     char *(*text)(void *ctx);                /* to be freed; NULL: out of memory */
     const char *(*why_unhealthy)(void *ctx); /* a constant line; NULL: all is well */
     void *ctx;
+    const char *(*why_unready)(
+        void *ctx); /* the same for /ready, which also needs health; or NULL */
 };
 
 /* Listen at "host:port". Errors: PFS_EINVAL, PFS_EBUSY the port is taken, PFS_EIO. */

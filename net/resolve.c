@@ -15,10 +15,12 @@
 struct name {
     struct name *next;
     char *host;
-    bool asking;               /* a thread is resolving it */
-    uint64_t wait_until_ns;    /* how long callers wait for the first answer */
-    uint64_t answered_ms;      /* when the last answer came; 0: none did yet */
-    int gai;                   /* the result of getaddrinfo() then */
+    bool asking;            /* a thread is resolving it */
+    uint64_t wait_until_ns; /* how long callers wait for the first answer */
+    bool put_off;           /* a caller was told to come again, and none has been let go on since */
+    uint64_t asked_ms;      /* when that thread was started */
+    uint64_t answered_ms;   /* when the last answer came; 0: none did yet */
+    int gai;                /* the result of getaddrinfo() then */
     struct pfs_resolved found; /* the last addresses that were found */
 };
 
@@ -60,6 +62,25 @@ static void *ask(void *arg)
     return NULL;
 }
 
+static void lock_names(void)
+{
+    pthread_mutex_lock(&mu);
+}
+
+static void unlock_names(void)
+{
+    pthread_mutex_unlock(&mu);
+}
+
+/* The threads that were asking or waiting don't exist in a child. */
+static void forget_threads(void)
+{
+    for (struct name *name = names; name; name = name->next)
+        name->asking = name->put_off = false;
+    pthread_cond_init(&answered, NULL);
+    pthread_mutex_unlock(&mu);
+}
+
 static struct name *find_or_make(const char *host)
 {
     struct name *name = names;
@@ -75,6 +96,8 @@ static struct name *find_or_make(const char *host)
         free(name);
         return NULL;
     }
+    if (!names)
+        pthread_atfork(lock_names, unlock_names, forget_threads);
     name->wait_until_ns = pfs_mono_ns() + PFS_RESOLVE_WAIT_MS * UINT64_C(1000000);
     name->next = names;
     names = name;
@@ -87,6 +110,7 @@ static bool begin_to_ask(struct name *name)
 {
     if (name->asking || (name->answered_ms && pfs_mono_ms() - name->answered_ms < FRESH_MS))
         return true;
+    name->asked_ms = pfs_mono_ms();
     name->asking = pfs_thread_start(NULL, "resolver", ask, name) == 0;
     return name->asking;
 }
@@ -94,6 +118,13 @@ static bool begin_to_ask(struct name *name)
 static bool is_awaited(const struct name *name)
 {
     return !name->answered_ms && pfs_mono_ns() < name->wait_until_ns;
+}
+
+/* An address that a host has given up may swallow a connection attempt for seconds. */
+static bool is_worth_waiting(const struct name *name)
+{
+    return is_awaited(name) ||
+           (name->asking && pfs_mono_ms() - name->asked_ms < PFS_RESOLVE_AGAIN_MS);
 }
 
 bool pfs_resolve_would_block(const char *host)
@@ -106,7 +137,10 @@ bool pfs_resolve_would_block(const char *host)
         return false;
     pthread_mutex_lock(&mu);
     name = find_or_make(host);
-    blocks = name && is_awaited(name) && begin_to_ask(name);
+    /* A caller that returns late takes the answer that it has waited for, or it would never end. */
+    blocks = name && (name->put_off || begin_to_ask(name)) && is_worth_waiting(name);
+    if (name)
+        name->put_off = blocks;
     pthread_mutex_unlock(&mu);
     return blocks;
 }

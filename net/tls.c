@@ -10,12 +10,13 @@
 #include <sys/stat.h>
 
 #include "base/clock.h"
+#include "base/key_file.h"
 #include "base/log.h"
 #include "net/cert.h"
+#include "net/cert_expiry.h"
 #include "net/tls_impl.h"
 
-#define DAY_NS    (86400 * PFS_NS_PER_S)
-#define WARN_DAYS 30
+#define DAY_NS (86400 * PFS_NS_PER_S)
 
 enum { CA, CERT, KEY, FILES };
 
@@ -62,7 +63,7 @@ static int check_secret(FILE *f, const char *file)
 
     if (fstat(fileno(f), &st) != 0)
         return pfs_fail_errno(errno, "%s", file);
-    if (st.st_mode & 077)
+    if (!pfs_key_file_is_private(&st))
         return pfs_fail(
             PFS_EACCES,
             "%s: users other than its owner can access this key (mode %03o): chmod 600 it", file,
@@ -132,20 +133,48 @@ static SSL_CTX *make_ctx(void)
     return ctx;
 }
 
-/* Whether we would accept our own certificate. Returns X509_V_OK, or why not. */
-static int check_own(SSL_CTX *ctx)
+/* When the first of the authorities above a certificate expires; 0: none was found. */
+static uint64_t end_of_signers(STACK_OF(X509) * chain)
+{
+    uint64_t first_ns = 0;
+
+    for (int i = 1; i < sk_X509_num(chain); i++) {
+        const uint64_t ns = pfs_cert_time_ns(X509_get0_notAfter(sk_X509_value(chain, i)));
+
+        if (!first_ns || ns < first_ns)
+            first_ns = ns;
+    }
+    return first_ns;
+}
+
+static void admit_anybody(SSL_CTX *ctx)
+{
+    SSL_CTX_set_verify(ctx, SSL_VERIFY_NONE, NULL);
+    SSL_CTX_set_min_proto_version(ctx, TLS1_2_VERSION);
+    SSL_CTX_set_options(ctx, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_TICKET);
+    SSL_CTX_set_alpn_select_cb(ctx, pfs_tls_choose_protocol, NULL);
+}
+
+/* Whether we would accept a certificate. Returns X509_V_OK, or why not. */
+static int verify(SSL_CTX *ctx, X509 *cert, STACK_OF(X509) * chain, uint64_t *signers_end_ns)
 {
     X509_STORE_CTX *check = X509_STORE_CTX_new();
-    STACK_OF(X509) *chain = NULL;
     int reason = X509_V_ERR_OUT_OF_MEM;
 
-    SSL_CTX_get0_chain_certs(ctx, &chain);
-    if (check && X509_STORE_CTX_init(check, SSL_CTX_get_cert_store(ctx),
-                                     SSL_CTX_get0_certificate(ctx), chain) == 1)
+    if (check && X509_STORE_CTX_init(check, SSL_CTX_get_cert_store(ctx), cert, chain) == 1)
         reason = X509_verify_cert(check) == 1 ? X509_V_OK : X509_STORE_CTX_get_error(check);
+    *signers_end_ns = check ? end_of_signers(X509_STORE_CTX_get0_chain(check)) : 0;
     X509_STORE_CTX_free(check);
     ERR_clear_error();
     return reason;
+}
+
+static int check_own(SSL_CTX *ctx, uint64_t *signers_end_ns)
+{
+    STACK_OF(X509) *chain = NULL;
+
+    SSL_CTX_get0_chain_certs(ctx, &chain);
+    return verify(ctx, SSL_CTX_get0_certificate(ctx), chain, signers_end_ns);
 }
 
 static void take_stamps(char *const files[FILES], struct stamp out[FILES])
@@ -154,7 +183,7 @@ static void take_stamps(char *const files[FILES], struct stamp out[FILES])
     for (int i = 0; i < FILES; i++) {
         struct stat st;
 
-        if (stat(files[i], &st) == 0)
+        if (files[i] && stat(files[i], &st) == 0)
             out[i] =
                 (struct stamp){st.st_dev, st.st_ino, (uint64_t)st.st_size,
                                pfs_ns_of_timespec(&st.st_mtim), pfs_ns_of_timespec(&st.st_ctim)};
@@ -169,7 +198,7 @@ static enum validity validity_of(X509 *cert)
         return TOO_EARLY;
     if (end < now)
         return EXPIRED;
-    return end - now < WARN_DAYS * DAY_NS ? ENDS_SOON : VALID;
+    return end - now < PFS_CERT_WARN_DAYS * DAY_NS ? ENDS_SOON : VALID;
 }
 
 /* Warn in time about a certificate that others will refuse, and again each day. The caller holds
@@ -195,20 +224,36 @@ static void check_validity(struct pfs_tls *tls)
                      pfs_cert_time(X509_get0_notAfter(cert)).s);
 }
 
+/* The file of the CA may have several, of which one is on its way out. */
+static void note_expiry(const struct pfs_tls *tls, uint64_t signers_end_ns)
+{
+    X509 *cert = SSL_CTX_get0_certificate(tls->ctx);
+
+    pfs_cert_expiry_note(PFS_CERT_OWN, tls->files[CERT],
+                         pfs_cert_time_ns(X509_get0_notAfter(cert)));
+    if (tls->files[CA] && signers_end_ns)
+        pfs_cert_expiry_note(PFS_CERT_AUTHORITY, tls->files[CA], signers_end_ns);
+    else if (tls->files[CA])
+        pfs_cert_expiry_note_file(PFS_CERT_AUTHORITY, tls->files[CA]);
+}
+
 /* Load the files. After an error, what was loaded before stays in use. The caller holds mu. */
 static int load(struct pfs_tls *tls)
 {
     SSL_CTX *ctx = make_ctx();
+    uint64_t signers_end_ns = 0;
     int reason, err = ctx ? 0 : pfs_fail(PFS_ENOMEM, "TLS can't be set up: out of memory");
 
     take_stamps(tls->files, tls->stamps); /* first: files that change meanwhile are loaded again */
-    if (!err)
+    if (!err && tls->files[CA])
         err = load_ca(ctx, tls->files[CA]);
+    else if (!err)
+        admit_anybody(ctx);
     if (!err)
         err = load_cert(ctx, tls->files[CERT]);
     if (!err)
         err = load_key(ctx, tls->files[KEY]);
-    reason = err ? X509_V_OK : check_own(ctx);
+    reason = err ? X509_V_OK : check_own(ctx, &signers_end_ns);
     if (tls->proven && reason != X509_V_OK)
         err = pfs_fail(PFS_EINVAL, "%s: not accepted by the CA in %s: %s", tls->files[CERT],
                        tls->files[CA], X509_verify_cert_error_string(reason));
@@ -218,9 +263,10 @@ static int load(struct pfs_tls *tls)
     }
     SSL_CTX_free(tls->ctx);
     tls->ctx = ctx;
-    tls->proven = reason == X509_V_OK;
+    tls->proven = tls->files[CA] && reason == X509_V_OK;
     tls->logged = VALID;
     check_validity(tls);
+    note_expiry(tls, signers_end_ns);
     return 0;
 }
 
@@ -234,7 +280,7 @@ int pfs_tls_load(const char *ca_file, const char *cert_file, const char *key_fil
     if (!tls)
         return pfs_fail(PFS_ENOMEM, "out of memory");
     pthread_mutex_init(&tls->mu, NULL);
-    for (int i = 0; i < FILES && !err; i++) {
+    for (int i = ca_file ? CA : CERT; i < FILES && !err; i++) {
         tls->files[i] = strdup(files[i]);
         err = tls->files[i] ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
     }
@@ -313,6 +359,42 @@ int pfs_tls_check(struct pfs_tls *tls, enum pfs_right right, const uint8_t volum
     pthread_mutex_unlock(&tls->mu);
     err = pfs_rights_check(&own, right, volume, branch);
     return err ? pfs_context(err, "%s", tls->files[CERT]) : 0;
+}
+
+bool pfs_tls_was_reloaded(struct pfs_tls *tls, const struct pfs_tls_stream *s)
+{
+    bool was;
+
+    pthread_mutex_lock(&tls->mu);
+    reload_if_changed(tls);
+    was = SSL_get_SSL_CTX(s->ssl) != tls->ctx;
+    pthread_mutex_unlock(&tls->mu);
+    return was;
+}
+
+static bool has_expired(STACK_OF(X509) * chain)
+{
+    for (int i = 0; i < sk_X509_num(chain); i++)
+        if (X509_cmp_current_time(X509_get0_notAfter(sk_X509_value(chain, i))) <= 0)
+            return true;
+    return false;
+}
+
+/* Signatures are slow to check, and needn't be while nothing has changed. */
+int pfs_tls_verify_again(struct pfs_tls *tls, const struct pfs_tls_stream *s)
+{
+    uint64_t signers_end_ns;
+    int reason;
+
+    if (!pfs_tls_was_reloaded(tls, s) && !has_expired(SSL_get0_verified_chain(s->ssl)))
+        return 0;
+    pthread_mutex_lock(&tls->mu);
+    reason = verify(tls->ctx, SSL_get0_peer_certificate(s->ssl), SSL_get_peer_cert_chain(s->ssl),
+                    &signers_end_ns);
+    pthread_mutex_unlock(&tls->mu);
+    return reason == X509_V_OK ? 0
+                               : pfs_fail(PFS_EACCES, "its certificate is no longer accepted: %s",
+                                          X509_verify_cert_error_string(reason));
 }
 
 SSL *pfs_tls_ssl(struct pfs_tls *tls)

@@ -17,7 +17,9 @@ struct pfs_tls;
 /* Load PEM files: one or more CA certificates; our own certificate, optionally followed by its
  * chain up to the CA; and our key. Logs if our certificate has expired or soon will. Errors, with
  * the file's name: PFS_EACCES, PFS_ENOENT, PFS_EINVAL it can't be read, isn't PEM, key and
- * certificate don't match, or others than its owner have access to the key's file. */
+ * certificate don't match, or others than its owner have access to the key's file.
+ * ca_file NULL: for a server whose clients are other people's programs. They show no certificate,
+ * and may use TLS 1.2. */
 int pfs_tls_load(const char *ca_file, const char *cert_file, const char *key_file,
                  struct pfs_tls **out) PFS_MUST_USE;
 void pfs_tls_free(struct pfs_tls *tls);

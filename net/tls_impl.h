@@ -20,7 +20,8 @@ struct pfs_tls_stream {
     size_t in_len;
     /* Name or address that the other side's certificate must have; "" on the accepting side. */
     char host[PFS_HOST_MAX];
-    char why[320]; /* why its certificate was refused; "": it wasn't */
+    const char *protocol; /* what the accepting side agrees to by ALPN; set after begin */
+    char why[320];        /* why its certificate was refused; "": it wasn't */
 };
 
 enum pfs_tls_result {
@@ -42,16 +43,30 @@ enum pfs_tls_result pfs_tls_handshake(struct pfs_tls_stream *s);
 enum pfs_tls_result pfs_tls_read(struct pfs_tls_stream *s, void *buf, size_t max, size_t *n_out);
 /* Encrypt everything; more than PFS_TLS_RECORD bytes become several records. */
 enum pfs_tls_result pfs_tls_write(struct pfs_tls_stream *s, const void *data, size_t len);
+/* Tell the other side that nothing was cut off, if the handshake is complete. */
+void pfs_tls_say_goodbye(struct pfs_tls_stream *s);
+/* Whether the handshake has agreed on s->protocol. */
+bool pfs_tls_has_protocol(const struct pfs_tls_stream *s);
 
 /* Describe why the last call has FAILED, for people. */
 void pfs_tls_why(const struct pfs_tls_stream *s, char *text, size_t size);
 /* The rights of the other side's certificate, after the handshake. */
 void pfs_tls_rights(const struct pfs_tls_stream *s, struct pfs_rights *out);
 
+/* For a stream that was begun with tls, after its handshake: whether our files were loaded again
+ * since; and whether a new handshake would accept the other side's certificate. Errors:
+ * PFS_EACCES. */
+bool pfs_tls_was_reloaded(struct pfs_tls *tls, const struct pfs_tls_stream *s);
+int pfs_tls_verify_again(struct pfs_tls *tls, const struct pfs_tls_stream *s) PFS_MUST_USE;
+
 /* Create an OpenSSL session; NULL: out of memory. */
 SSL *pfs_tls_ssl(struct pfs_tls *tls);
 /* A callback for SSL_CTX_set_verify that stores the reason in the stream if a certificate is
  * refused. */
 int pfs_tls_verify(int good, X509_STORE_CTX *store);
+/* A callback for SSL_CTX_set_alpn_select_cb. It refuses a client that offers only other protocols
+ * than the stream's. */
+int pfs_tls_choose_protocol(SSL *ssl, const unsigned char **out, unsigned char *out_len,
+                            const unsigned char *offered, unsigned len, void *unused);
 
 #endif

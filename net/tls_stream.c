@@ -145,6 +145,40 @@ enum pfs_tls_result pfs_tls_write(struct pfs_tls_stream *s, const void *data, si
     return result(s, SSL_write_ex(s->ssl, data, len, &n));
 }
 
+void pfs_tls_say_goodbye(struct pfs_tls_stream *s)
+{
+    if (SSL_is_init_finished(s->ssl))
+        (void)SSL_shutdown(s->ssl);
+    ERR_clear_error();
+}
+
+/* OpenSSL has checked that the list is a series of names, each behind a byte with its length. */
+int pfs_tls_choose_protocol(SSL *ssl, const unsigned char **out, unsigned char *out_len,
+                            const unsigned char *offered, unsigned len, void *unused)
+{
+    const struct pfs_tls_stream *s = SSL_get_app_data(ssl);
+
+    (void)unused;
+    if (!s || !s->protocol)
+        return SSL_TLSEXT_ERR_NOACK;
+    for (unsigned at = 0; at < len; at += 1U + offered[at]) {
+        *out = offered + at + 1;
+        *out_len = offered[at];
+        if (*out_len == strlen(s->protocol) && memcmp(*out, s->protocol, *out_len) == 0)
+            return SSL_TLSEXT_ERR_OK;
+    }
+    return SSL_TLSEXT_ERR_ALERT_FATAL;
+}
+
+bool pfs_tls_has_protocol(const struct pfs_tls_stream *s)
+{
+    const unsigned char *name;
+    unsigned len;
+
+    SSL_get0_alpn_selected(s->ssl, &name, &len);
+    return len > 0;
+}
+
 /* --- error messages --------------------------------------------------------------------------- */
 
 /* Describe what is wrong with a certificate, once OpenSSL has found an error. */

@@ -1,8 +1,10 @@
 #include "objstore/auth.h"
 
 #include <pthread.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/clock.h"
 #include "objstore/auth_keys.h"
@@ -13,14 +15,25 @@
 #define EARLY_NS (300 * PFS_NS_PER_S)
 #define AGAIN_NS (10 * PFS_NS_PER_S) /* pause after a source didn't answer, if there is time */
 
-struct pfs_auth {
-    const struct pfs_obj_options *options;
-    struct pfs_http *http;
+/* The keys of all stores of the process that would find the same ones. */
+struct source {
+    struct source *next; /* guarded by sources_mu, like users */
+    unsigned users;
+    char *name;
     pthread_mutex_t mu;
     struct pfs_auth_keys keys; /* guarded by mu */
     bool known;                /* guarded by mu: `keys` is valid */
     uint64_t again_ns;         /* guarded by mu: monotonic; renewed no earlier */
 };
+
+struct pfs_auth {
+    const struct pfs_obj_options *options;
+    struct pfs_http *http;
+    struct source *source;
+};
+
+static pthread_mutex_t sources_mu = PTHREAD_MUTEX_INITIALIZER; /* a leaf */
+static struct source *sources;
 
 static const char *profile_of(const struct pfs_obj_options *o)
 {
@@ -70,27 +83,65 @@ int pfs_auth_region(const struct pfs_obj_options *o, char **out)
     return err;
 }
 
+/* Keys in the options belong to one store. Returns NULL if there is no memory. */
+static struct source *join_source(const struct pfs_obj_options *o)
+{
+    const void *owner = o->access_key_id || o->secret_access_key || o->session_token ? o : NULL;
+    struct source *source;
+    char *name;
+
+    if (asprintf(&name, "%d %p %d %s\n%s", (int)getpid(), owner, o->profile != NULL, profile_of(o),
+                 o->region ? o->region : "") < 0)
+        return NULL;
+    pthread_mutex_lock(&sources_mu);
+    for (source = sources; source && strcmp(source->name, name) != 0;)
+        source = source->next;
+    if (!source && (source = malloc(sizeof(*source))) != NULL) {
+        *source = (struct source){.next = sources, .name = name, .mu = PTHREAD_MUTEX_INITIALIZER};
+        sources = source;
+        name = NULL;
+    }
+    if (source)
+        source->users++;
+    pthread_mutex_unlock(&sources_mu);
+    free(name);
+    return source;
+}
+
 int pfs_auth_create(const struct pfs_obj_options *options, struct pfs_http *http,
                     struct pfs_auth **out)
 {
-    struct pfs_auth *auth = calloc(1, sizeof(*auth));
+    struct pfs_auth *auth = malloc(sizeof(*auth));
 
-    if (!auth)
+    if (auth)
+        *auth = (struct pfs_auth){options, http, join_source(options)};
+    if (!auth || !auth->source) {
+        free(auth);
         return pfs_fail(PFS_ENOMEM, "out of memory");
-    auth->options = options;
-    auth->http = http;
-    pthread_mutex_init(&auth->mu, NULL);
+    }
     *out = auth;
     return 0;
 }
 
 void pfs_auth_destroy(struct pfs_auth *auth)
 {
+    struct source **at = &sources, *source;
+
     if (!auth)
         return;
-    pthread_mutex_destroy(&auth->mu);
-    explicit_bzero(&auth->keys, sizeof(auth->keys));
+    source = auth->source;
     free(auth);
+    pthread_mutex_lock(&sources_mu);
+    if (--source->users == 0) {
+        while (*at != source)
+            at = &(*at)->next;
+        *at = source->next;
+        pthread_mutex_destroy(&source->mu);
+        explicit_bzero(&source->keys, sizeof(source->keys));
+        free(source->name);
+        free(source);
+    }
+    pthread_mutex_unlock(&sources_mu);
 }
 
 /* --- sources ---------------------------------------------------------------------------------- */
@@ -154,32 +205,33 @@ static int find(const struct pfs_auth *auth, uint64_t deadline_ns, struct pfs_au
  * or every request would ask for new ones. */
 static bool is_due(const struct pfs_auth *auth)
 {
-    const uint64_t now = pfs_wall_ns(), until = auth->keys.expires_ns;
+    const uint64_t now = pfs_wall_ns(), until = auth->source->keys.expires_ns;
 
-    return until && (until <= now || (until < now + EARLY_NS && pfs_mono_ns() >= auth->again_ns));
+    return until &&
+           (until <= now || (until < now + EARLY_NS && pfs_mono_ns() >= auth->source->again_ns));
 }
 
 int pfs_auth_get(struct pfs_auth *auth, uint64_t deadline_ns, struct pfs_auth_keys *out)
 {
     int err = 0;
 
-    pthread_mutex_lock(&auth->mu);
-    if (!auth->known || is_due(auth)) {
+    pthread_mutex_lock(&auth->source->mu);
+    if (!auth->source->known || is_due(auth)) {
         struct pfs_auth_keys keys;
 
         err = find(auth, deadline_ns, &keys);
         if (!err) {
-            auth->keys = keys;
-            auth->known = true;
-        } else if (auth->known && auth->keys.expires_ns > pfs_wall_ns()) {
+            auth->source->keys = keys;
+            auth->source->known = true;
+        } else if (auth->source->known && auth->source->keys.expires_ns > pfs_wall_ns()) {
             err = 0; /* the old keys are still valid */
         }
-        auth->again_ns = pfs_mono_ns() + AGAIN_NS;
+        auth->source->again_ns = pfs_mono_ns() + AGAIN_NS;
         explicit_bzero(&keys, sizeof(keys));
     }
     if (!err)
-        *out = auth->keys;
-    pthread_mutex_unlock(&auth->mu);
+        *out = auth->source->keys;
+    pthread_mutex_unlock(&auth->source->mu);
     return err;
 }
 
@@ -187,13 +239,14 @@ bool pfs_auth_refused(struct pfs_auth *auth, const struct pfs_auth_keys *keys)
 {
     bool others;
 
-    pthread_mutex_lock(&auth->mu);
-    others = !auth->known || strcmp(auth->keys.access_key_id, keys->access_key_id) != 0 ||
-             strcmp(auth->keys.session_token, keys->session_token) != 0;
+    pthread_mutex_lock(&auth->source->mu);
+    others = !auth->source->known ||
+             strcmp(auth->source->keys.access_key_id, keys->access_key_id) != 0 ||
+             strcmp(auth->source->keys.session_token, keys->session_token) != 0;
     if (!others && !auth->options->access_key_id) {
-        auth->known = false; /* files and services may have new keys */
+        auth->source->known = false; /* files and services may have new keys */
         others = true;
     }
-    pthread_mutex_unlock(&auth->mu);
+    pthread_mutex_unlock(&auth->source->mu);
     return others;
 }

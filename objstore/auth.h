@@ -12,7 +12,8 @@
  * If a source is configured but fails, that is an error: the next source's keys may belong to
  * somebody else.
  *
- * Keys that expire are renewed five minutes before that. Threads: any. */
+ * Keys that expire are renewed five minutes before that. Stores of one process that have the same
+ * profile and region share their keys, so that each doesn't ask the source. Threads: any. */
 #ifndef PFS_OBJSTORE_AUTH_H
 #define PFS_OBJSTORE_AUTH_H
 

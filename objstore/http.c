@@ -2,8 +2,10 @@
 
 #include <curl/curl.h>
 #include <pthread.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/bytes.h"
 #include "base/clock.h"
@@ -13,12 +15,19 @@
 #define SLOW_S       10
 #define IDLE_MAX     64
 
+/* The idle connections to one place. Guarded by pools_mu. */
+struct pool {
+    struct pool *next;
+    char *key; /* with the pid: a child must not use its parent's connections */
+    unsigned users;
+    CURL *idle[IDLE_MAX]; /* one per connection, last used on top */
+    unsigned n_idle;
+};
+
 struct pfs_http {
     char *ca;
     uint64_t max_send, max_receive;
-    pthread_mutex_t mu;
-    CURL *idle[IDLE_MAX]; /* guarded by mu: one per connection, last used on top */
-    unsigned n_idle;
+    struct pool *pool;
 };
 
 struct exchange {
@@ -33,25 +42,81 @@ struct exchange {
 
 static pthread_once_t curl_once = PTHREAD_ONCE_INIT;
 
+static pthread_mutex_t pools_mu = PTHREAD_MUTEX_INITIALIZER; /* a leaf */
+static struct pool *pools;
+
+static void lock_pools(void)
+{
+    pthread_mutex_lock(&pools_mu);
+}
+
+static void unlock_pools(void)
+{
+    pthread_mutex_unlock(&pools_mu);
+}
+
 static void curl_init(void)
 {
     curl_global_init(CURL_GLOBAL_DEFAULT);
+    pthread_atfork(lock_pools, unlock_pools, unlock_pools);
 }
 
-int pfs_http_create(const char *ca, uint64_t max_send, uint64_t max_receive, struct pfs_http **out)
+/* Returns NULL if there is no memory. */
+static struct pool *join_pool(const char *place, const char *ca)
 {
-    struct pfs_http *http = calloc(1, sizeof(*http));
+    struct pool *pool;
+    char *key;
+
+    if (asprintf(&key, "%d %s %s", (int)getpid(), place, ca ? ca : "") < 0)
+        return NULL;
+    lock_pools();
+    for (pool = pools; pool && strcmp(pool->key, key) != 0;)
+        pool = pool->next;
+    if (!pool && (pool = malloc(sizeof(*pool))) != NULL) {
+        *pool = (struct pool){.next = pools, .key = key};
+        pools = pool;
+        key = NULL;
+    }
+    if (pool)
+        pool->users++;
+    unlock_pools();
+    free(key);
+    return pool;
+}
+
+static void leave_pool(struct pool *pool)
+{
+    struct pool **at = &pools;
+    bool last;
+
+    lock_pools();
+    last = --pool->users == 0;
+    while (*at != pool)
+        at = &(*at)->next;
+    if (last)
+        *at = pool->next;
+    unlock_pools();
+    if (!last)
+        return;
+    while (pool->n_idle > 0)
+        curl_easy_cleanup(pool->idle[--pool->n_idle]);
+    free(pool->key);
+    free(pool);
+}
+
+int pfs_http_create(const char *place, const char *ca, uint64_t max_send, uint64_t max_receive,
+                    struct pfs_http **out)
+{
+    struct pfs_http *http = malloc(sizeof(*http));
 
     pthread_once(&curl_once, curl_init);
-    if (http && ca)
-        http->ca = strdup(ca);
-    if (!http || (ca && !http->ca)) {
-        free(http);
+    if (http)
+        *http =
+            (struct pfs_http){ca ? strdup(ca) : NULL, max_send, max_receive, join_pool(place, ca)};
+    if (!http || (ca && !http->ca) || !http->pool) {
+        pfs_http_destroy(http);
         return pfs_fail(PFS_ENOMEM, "out of memory");
     }
-    http->max_send = max_send;
-    http->max_receive = max_receive;
-    pthread_mutex_init(&http->mu, NULL);
     *out = http;
     return 0;
 }
@@ -60,9 +125,8 @@ void pfs_http_destroy(struct pfs_http *http)
 {
     if (!http)
         return;
-    while (http->n_idle > 0)
-        curl_easy_cleanup(http->idle[--http->n_idle]);
-    pthread_mutex_destroy(&http->mu);
+    if (http->pool)
+        leave_pool(http->pool);
     free(http->ca);
     free(http);
 }
@@ -71,10 +135,10 @@ static CURL *take(struct pfs_http *http)
 {
     CURL *curl = NULL;
 
-    pthread_mutex_lock(&http->mu);
-    if (http->n_idle > 0)
-        curl = http->idle[--http->n_idle];
-    pthread_mutex_unlock(&http->mu);
+    lock_pools();
+    if (http->pool->n_idle > 0)
+        curl = http->pool->idle[--http->pool->n_idle];
+    unlock_pools();
     return curl ? curl : curl_easy_init();
 }
 
@@ -83,11 +147,11 @@ static void put_back(struct pfs_http *http, CURL *curl)
     bool kept;
 
     curl_easy_reset(curl); /* keeps connections */
-    pthread_mutex_lock(&http->mu);
-    kept = http->n_idle < IDLE_MAX;
+    lock_pools();
+    kept = http->pool->n_idle < IDLE_MAX;
     if (kept)
-        http->idle[http->n_idle++] = curl;
-    pthread_mutex_unlock(&http->mu);
+        http->pool->idle[http->pool->n_idle++] = curl;
+    unlock_pools();
     if (!kept)
         curl_easy_cleanup(curl);
 }
@@ -245,7 +309,7 @@ static void set_up(const struct pfs_http *http, struct exchange *x, struct curl_
     curl_easy_setopt(curl, CURLOPT_CONNECTTIMEOUT_MS,
                      timeout_ms < CONNECT_MS ? timeout_ms : (long)CONNECT_MS);
     curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, timeout_ms);
-    curl_easy_setopt(curl, CURLOPT_LOW_SPEED_LIMIT, (long)SLOW_BYTES_S);
+    curl_easy_setopt(curl, CURLOPT_LOW_SPEED_LIMIT, r->patient ? 0L : (long)SLOW_BYTES_S);
     curl_easy_setopt(curl, CURLOPT_LOW_SPEED_TIME, (long)SLOW_S);
     curl_easy_setopt(curl, CURLOPT_MAX_SEND_SPEED_LARGE, (curl_off_t)http->max_send);
     curl_easy_setopt(curl, CURLOPT_MAX_RECV_SPEED_LARGE, (curl_off_t)http->max_receive);
@@ -262,7 +326,11 @@ static void set_up(const struct pfs_http *http, struct exchange *x, struct curl_
     if (r->direct)
         curl_easy_setopt(curl, CURLOPT_NOPROXY, "*");
     if (http->ca) { /* replaces the system's certificates */
-        curl_easy_setopt(curl, CURLOPT_CAINFO, http->ca);
+        struct curl_blob text = {http->ca, strlen(http->ca), CURL_BLOB_COPY};
+        const bool is_text = strstr(http->ca, "-----BEGIN ") != NULL;
+
+        curl_easy_setopt(curl, CURLOPT_CAINFO, is_text ? NULL : http->ca);
+        curl_easy_setopt(curl, CURLOPT_CAINFO_BLOB, is_text ? &text : NULL);
         curl_easy_setopt(curl, CURLOPT_CAPATH, NULL);
     }
     if (strcmp(r->method, "HEAD") == 0)
@@ -337,6 +405,7 @@ int pfs_http_exchange(struct pfs_http *http, const struct pfs_http_request *requ
     curl_easy_getinfo(x.curl, CURLINFO_RESPONSE_CODE, &status);
     answer->status = (int)status;
     answer->sent = x.sends > 0;
+    answer->untrusted = code == CURLE_PEER_FAILED_VERIFICATION || code == CURLE_SSL_CACERT_BADFILE;
     if (code != CURLE_OK)
         err = failure(&x, code);
     curl_slist_free_all(headers);

@@ -1,5 +1,5 @@
-/* HTTP requests through libcurl, with persistent connections. Private to objstore; no other file
- * includes curl's headers. */
+/* HTTP requests through libcurl, with persistent connections. No other file includes curl's
+ * headers. Redirects are never followed. */
 #ifndef PFS_OBJSTORE_HTTP_H
 #define PFS_OBJSTORE_HTTP_H
 
@@ -26,6 +26,7 @@ struct pfs_http_request {
     uint64_t deadline_ns;      /* monotonic */
     const atomic_bool *cancel; /* or NULL */
     bool direct;               /* use no proxy, whatever the environment says */
+    bool patient;              /* the server may be silent until the deadline */
 };
 
 /* Strings are "" if the response didn't have them. */
@@ -42,6 +43,7 @@ struct pfs_http_answer {
     char xxh3[32];          /* x-amz-meta-xxh3 */
     char error[4096];       /* beginning of the body of a response other than 2xx */
     bool sent;              /* at least a part of the request may have reached the server */
+    bool untrusted;         /* the server's certificate couldn't be verified */
 };
 
 static inline bool pfs_http_is_2xx(const struct pfs_http_answer *a)
@@ -49,9 +51,10 @@ static inline bool pfs_http_is_2xx(const struct pfs_http_answer *a)
     return a->status >= 200 && a->status <= 299;
 }
 
-/* ca: a file of certificates, or NULL for the system's. max_send and max_receive limit each
- * request, in bytes per second; 0: no limit. */
-int pfs_http_create(const char *ca, uint64_t max_send, uint64_t max_receive,
+/* place: where most requests go. All objects of the process with the same place and ca share their
+ * connections. ca: a file of certificates, their PEM text, or NULL for the system's. max_send and
+ * max_receive limit each request, in bytes per second; 0: no limit. */
+int pfs_http_create(const char *place, const char *ca, uint64_t max_send, uint64_t max_receive,
                     struct pfs_http **out) PFS_MUST_USE;
 void pfs_http_destroy(struct pfs_http *http);
 

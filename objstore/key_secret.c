@@ -11,6 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/key_file.h"
 #include "base/textfile.h"
 #include "objstore/hkdf.h"
 
@@ -47,7 +48,7 @@ static int check_file(int fd)
     if (st.st_uid != geteuid() && st.st_uid != 0)
         return pfs_fail(PFS_EACCES, "it belongs to user %u, who can read it: it must belong to you",
                         (unsigned)st.st_uid);
-    if (st.st_mode & (S_IRWXG | S_IRWXO))
+    if (!pfs_key_file_is_private(&st))
         return pfs_fail(PFS_EACCES,
                         "other users have access to it (mode %04o): chmod 600 it, and use another "
                         "if they may have read it",

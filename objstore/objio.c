@@ -263,7 +263,6 @@ static void obj_destroy(struct pfs_io *base)
 
     pfs_ahead_stop(io);
     pfs_objio_parts_release(io);
-    pthread_cond_destroy(&io->wanted);
     pthread_cond_destroy(&io->fetched);
     pthread_mutex_destroy(&io->mu);
     free(io);
@@ -300,9 +299,15 @@ int pfs_obj_io_create(struct pfs_objstore *store, struct pfs_obj_cache *cache, s
     io->list.older = io->list.newer = &io->list;
     pthread_mutex_init(&io->mu, NULL);
     pthread_cond_init(&io->fetched, NULL);
-    pthread_cond_init(&io->wanted, NULL);
     *out = &io->io;
     return 0;
+}
+
+void pfs_obj_io_share(struct pfs_io *base, struct pfs_workers *workers,
+                      struct pfs_obj_memory *memory)
+{
+    io_of(base)->workers = workers;
+    io_of(base)->memory = memory;
 }
 
 void pfs_obj_io_cancel(struct pfs_io *base)

@@ -8,6 +8,7 @@
 #define PFS_OBJSTORE_OBJIO_H
 
 #include "base/io.h"
+#include "base/workers.h"
 #include "objstore/cache.h"
 #include "objstore/objstore.h"
 
@@ -33,7 +34,19 @@ struct pfs_obj_io_stats {
  * files must be closed. Errors: PFS_ENOMEM. */
 int pfs_obj_io_create(struct pfs_objstore *store, struct pfs_obj_cache *cache,
                       struct pfs_io **out) PFS_MUST_USE;
-/* io, here and below, comes from pfs_obj_io_create(). Makes running and future requests fail with
+
+/* The memory of several ios: 128 MiB, beyond which only those may fetch ahead that have less than
+ * an equal part. One that is idle soon has none. All zeros at first. */
+struct pfs_obj_memory {
+    _Atomic uint64_t chunks;
+    atomic_uint holders;
+};
+/* io, here and below, comes from pfs_obj_io_create(). Before it is used: read ahead on these
+ * workers, and within this memory. Both are borrowed, and may be NULL. */
+void pfs_obj_io_share(struct pfs_io *io, struct pfs_workers *workers,
+                      struct pfs_obj_memory *memory);
+
+/* Makes running and future requests fail with
  * PFS_ECANCELED; what is in memory or cached can still be read. Threads: any. */
 void pfs_obj_io_cancel(struct pfs_io *io);
 void pfs_obj_io_stats(struct pfs_io *io, struct pfs_obj_io_stats *out);

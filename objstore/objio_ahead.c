@@ -1,15 +1,12 @@
-#include <assert.h>
-
 #include "base/bytes.h"
 #include "base/clock.h"
-#include "base/thread.h"
 #include "objstore/objio_impl.h"
 
 #define RUN_MIN       4 /* a few adjacent chunks may be chance */
 #define LEFT_OUT_COST 4 /* a skipped chunk costs as much as this many that were read earn */
 #define IDLE_NS       (2 * PFS_NS_PER_S)
 
-/* --- threads ---------------------------------------------------------------------------------- */
+/* --- tasks ------------------------------------------------------------------------------------ */
 
 static uint32_t cached(struct pfs_obj_io *io, const struct pfs_objio_part *part, uint64_t chunk)
 {
@@ -39,58 +36,53 @@ static bool trim(struct pfs_obj_io *io, struct pfs_objio_part *part)
     return first < end;
 }
 
-static void *work(void *ctx)
+static uint64_t fetch(void *arg)
 {
-    struct pfs_obj_io *io = ctx;
+    struct pfs_objio_fetcher *f = arg;
+    struct pfs_obj_io *io = f->io;
+    struct pfs_objio_part *part;
 
     pthread_mutex_lock(&io->mu);
-    for (;;) {
-        struct pfs_objio_part *part;
-
-        while (io->n_queue == 0 && !io->ending)
-            pthread_cond_wait(&io->wanted, &io->mu);
-        if (io->n_queue == 0)
-            break;
-        part = io->queue[0];
-        io->n_queue--;
-        for (unsigned i = 0; i < io->n_queue; i++)
-            io->queue[i] = io->queue[i + 1];
-        pthread_mutex_unlock(&io->mu);
-        if (!io->ending && trim(io, part))
-            pfs_objio_part_fetch(io, part);
-        else
-            pfs_objio_part_give_up(io, part);
-        pfs_objio_part_put(io, part, false);
-        pthread_mutex_lock(&io->mu);
-        io->n_busy--;
-    }
+    part = f->part;
     pthread_mutex_unlock(&io->mu);
-    return NULL;
+    if (!part)
+        return PFS_NEVER;
+    if (!f->task.stopping && trim(io, part))
+        pfs_objio_part_fetch(io, part);
+    else
+        pfs_objio_part_give_up(io, part);
+    pfs_objio_part_put(io, part, false);
+    pthread_mutex_lock(&io->mu);
+    f->part = NULL;
+    pthread_mutex_unlock(&io->mu);
+    return PFS_NEVER;
 }
 
-/* Whether there is an idle thread for one more part. Threads are created when first needed: a
- * process without sequential reads needs none, and one that becomes a daemon would lose them. */
-static bool has_thread(struct pfs_obj_io *io)
+/* Find a task for one more part, or NULL. Tasks are started when first needed: a process without
+ * sequential reads needs no threads for them, and one that becomes a daemon would lose these. */
+static struct pfs_objio_fetcher *free_fetcher(struct pfs_obj_io *io)
 {
-    if (io->n_busy < io->n_threads)
-        return true;
-    if (io->n_threads == PFS_OBJIO_THREADS ||
-        pfs_thread_start(&io->threads[io->n_threads], "object-ahead", work, io))
-        return false;
-    io->n_threads++;
-    return true;
+    for (struct pfs_objio_fetcher *f = io->fetchers; f < io->fetchers + PFS_OBJIO_FETCHERS; f++) {
+        const struct pfs_task_config config = {io->workers, PFS_LANE_AHEAD, fetch, f, 0};
+
+        if (f->task.started && !f->part)
+            return f;
+        if (!f->task.started) {
+            f->io = io;
+            return pfs_task_start(&f->task, &config, PFS_NEVER) ? NULL : f;
+        }
+    }
+    return NULL;
 }
 
 void pfs_ahead_stop(struct pfs_obj_io *io)
 {
     io->canceled = true;
-    pthread_mutex_lock(&io->mu);
-    io->ending = true;
-    pthread_cond_broadcast(&io->wanted);
-    pthread_mutex_unlock(&io->mu);
-    for (unsigned i = 0; i < io->n_threads; i++)
-        pthread_join(io->threads[i], NULL);
-    assert(io->n_busy == 0);
+    for (struct pfs_objio_fetcher *f = io->fetchers; f < io->fetchers + PFS_OBJIO_FETCHERS; f++) {
+        pfs_task_stop(&f->task);
+        if (f->part) /* it never had its turn */
+            (void)fetch(f);
+    }
 }
 
 /* --- streams ---------------------------------------------------------------------------------- */
@@ -154,6 +146,7 @@ static void fetch_ahead(struct pfs_obj_file *file, struct pfs_stream *s, uint64_
     if (s->ahead < s->next) /* the chunk read last may be the object's last: trim() checks that */
         s->ahead = s->end == UINT64_MAX ? s->next - 1 : s->next;
     for (;;) {
+        struct pfs_objio_fetcher *f;
         struct pfs_objio_part *part;
         uint64_t n;
 
@@ -166,15 +159,15 @@ static void fetch_ahead(struct pfs_obj_file *file, struct pfs_stream *s, uint64_
         if (s->ahead >= s->end)
             return;
         n = pfs_min64(size, s->end - s->ahead);
-        if (s->ahead + n > until || !has_thread(io))
+        if (s->ahead + n > until || !(f = free_fetcher(io)))
             return;
         part = pfs_objio_part_begin_ahead(file, s->ahead, (uint32_t)n);
         if (!part)
             return;
         s->ahead = part->first + part->n;
-        io->queue[io->n_queue++] = part;
-        io->n_busy++;
-        pthread_cond_signal(&io->wanted);
+        f->part = part;
+        part->task = &f->task;
+        pfs_task_wake(&f->task);
     }
 }
 

@@ -2,7 +2,7 @@
  *
  *   objio.c         files: splits a read into what is in memory, cached, or missing
  *   objio_parts.c   chunks in memory or being fetched; one request for all threads that need them
- *   objio_ahead.c   detects sequential reads, and the threads that read ahead */
+ *   objio_ahead.c   detects sequential reads, and the tasks that read ahead */
 #ifndef PFS_OBJSTORE_OBJIO_IMPL_H
 #define PFS_OBJSTORE_OBJIO_IMPL_H
 
@@ -11,12 +11,13 @@
 
 #include "objstore/objio.h"
 
-#define PFS_PART_CHUNKS_MAX 64   /* 4 MiB: maximum of one request */
-#define PFS_OBJIO_CHUNKS    1024 /* 64 MiB: in all parts together */
-#define PFS_OBJIO_PARTS     128  /* few enough for a linear search */
-#define PFS_OBJIO_THREADS   8
-#define PFS_OBJIO_STREAMS   32
-#define PFS_OBJIO_SPARE     8 /* buffers kept for reuse by long parts */
+#define PFS_PART_CHUNKS_MAX  64   /* 4 MiB: maximum of one request */
+#define PFS_OBJIO_CHUNKS     1024 /* 64 MiB: in all parts together */
+#define PFS_OBJIO_PARTS      128  /* few enough for a linear search */
+#define PFS_OBJIO_ALL_CHUNKS 2048 /* in all ios that share memory */
+#define PFS_OBJIO_FETCHERS   8
+#define PFS_OBJIO_STREAMS    32
+#define PFS_OBJIO_SPARE      8 /* buffers kept for reuse by long parts */
 /* In chunks: how far threads that read one stream in parallel may be apart. */
 #define PFS_STREAM_WINDOW 64
 
@@ -43,13 +44,14 @@ struct pfs_objio_part {
     uint32_t n;
     enum pfs_objio_part_state state;
     bool listed;
-    bool ahead;     /* fetched by read-ahead */
-    bool used_up;   /* a read has reached its end */
-    bool stored;    /* all of it is in the cache */
-    unsigned users; /* reference count */
-    uint64_t at_ns; /* when it was last used */
-    int err;        /* the error if FAILED; 0: look again, in the cache */
-    char why[512];  /* the message of err */
+    bool ahead;            /* fetched by read-ahead */
+    struct pfs_task *task; /* that fetches it ahead */
+    bool used_up;          /* a read has reached its end */
+    bool stored;           /* all of it is in the cache */
+    unsigned users;        /* reference count */
+    uint64_t at_ns;        /* when it was last used */
+    int err;               /* the error if FAILED; 0: look again, in the cache */
+    char why[512];         /* the message of err */
     struct pfs_buf
         data; /* Changes only while COMING. Shorter than n chunks if the object ends there. */
     char name[PFS_OBJ_NAME_MAX + 1]; /* never changes */
@@ -66,16 +68,24 @@ struct pfs_stream {
     uint64_t at_ns;
 };
 
+/* A task that fetches one part ahead at a time. */
+struct pfs_objio_fetcher {
+    struct pfs_task task;
+    struct pfs_obj_io *io;
+    struct pfs_objio_part *part; /* guarded by io->mu; NULL: it is free */
+};
+
 struct pfs_obj_io {
     struct pfs_io io;
     struct pfs_objstore *store;
     struct pfs_obj_cache *cache; /* or NULL */
     _Atomic uint64_t hits, requests, fetched_bytes, ahead_bytes;
-    atomic_bool ending;
-    atomic_bool canceled; /* requests are to be canceled */
+    struct pfs_workers *workers;
+    struct pfs_obj_memory *memory; /* or NULL */
+    struct pfs_task sweeper;       /* with `memory`: frees what is no longer used */
+    atomic_bool canceled;          /* requests are to be canceled */
     pthread_mutex_t mu;
     pthread_cond_t fetched; /* a part is no longer COMING */
-    pthread_cond_t wanted;  /* the queue isn't empty, or the threads must end */
     /* guarded by mu */
     struct pfs_objio_part list; /* a ring: list.newer is the oldest part */
     unsigned n_parts;
@@ -83,10 +93,8 @@ struct pfs_obj_io {
     unsigned char *spare[PFS_OBJIO_SPARE];
     unsigned n_spare;
     struct pfs_stream streams[PFS_OBJIO_STREAMS];
-    struct pfs_objio_part *queue[PFS_OBJIO_THREADS];
-    unsigned n_queue, n_busy; /* n_busy: parts that are queued or being fetched ahead */
-    pthread_t threads[PFS_OBJIO_THREADS];
-    unsigned n_threads;
+    uint64_t n_counted; /* chunks of parts and spare buffers, as `memory` has them */
+    struct pfs_objio_fetcher fetchers[PFS_OBJIO_FETCHERS];
 };
 
 /* The cache's key for a chunk of an object. */
@@ -133,7 +141,7 @@ void pfs_objio_parts_release(struct pfs_obj_io *io);
 void pfs_ahead(struct pfs_obj_file *file, uint64_t first, uint64_t end);
 /* Record an object's size. The caller holds io->mu. */
 void pfs_ahead_ends(struct pfs_obj_io *io, const struct pfs_obj_key *object, uint64_t size_bytes);
-/* Cancel running requests, and wait for the threads. */
+/* Cancel running requests, and wait for the tasks. */
 void pfs_ahead_stop(struct pfs_obj_io *io);
 
 #endif

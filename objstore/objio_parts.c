@@ -14,6 +14,25 @@
 
 /* --- the list --------------------------------------------------------------------------------- */
 
+/* Tell the shared memory what this io has now. */
+static void count(struct pfs_obj_io *io)
+{
+    const uint64_t n = io->n_chunks + (uint64_t)io->n_spare * PFS_PART_CHUNKS_MAX;
+
+    if (!io->memory)
+        return;
+    io->memory->chunks += n - io->n_counted;
+    io->memory->holders += (unsigned)((n > 0) - (io->n_counted > 0));
+    io->n_counted = n;
+}
+
+/* Whether the shared memory has room for n more chunks of this io. */
+static bool fits_with_others(const struct pfs_obj_io *io, uint32_t n)
+{
+    return !io->memory || io->memory->chunks + n <= PFS_OBJIO_ALL_CHUNKS ||
+           io->n_counted + n <= PFS_OBJIO_ALL_CHUNKS / (io->memory->holders + 1);
+}
+
 static void list_add(struct pfs_obj_io *io, struct pfs_objio_part *part)
 {
     part->older = io->list.older;
@@ -23,6 +42,7 @@ static void list_add(struct pfs_obj_io *io, struct pfs_objio_part *part)
     io->n_parts++;
     io->n_chunks += part->n;
     part->listed = true;
+    count(io);
 }
 
 static void list_remove(struct pfs_obj_io *io, struct pfs_objio_part *part)
@@ -33,6 +53,7 @@ static void list_remove(struct pfs_obj_io *io, struct pfs_objio_part *part)
     io->n_parts--;
     io->n_chunks -= part->n;
     part->listed = false;
+    count(io);
 }
 
 /* Free a part, but keep buffers of long parts for reuse, because the kernel must clear each page of
@@ -40,11 +61,13 @@ static void list_remove(struct pfs_obj_io *io, struct pfs_objio_part *part)
 static void part_free(struct pfs_obj_io *io, struct pfs_objio_part *part)
 {
     assert(!part->listed && part->users == 0);
-    if (part->data.cap == PART_BYTES_MAX && io->n_spare < PFS_OBJIO_SPARE)
+    if (part->data.cap == PART_BYTES_MAX && io->n_spare < PFS_OBJIO_SPARE &&
+        fits_with_others(io, PFS_PART_CHUNKS_MAX))
         io->spare[io->n_spare++] = part->data.data;
     else
         pfs_buf_release(&part->data);
     free(part);
+    count(io);
 }
 
 static void take_spare(struct pfs_obj_io *io, struct pfs_objio_part *part)
@@ -53,6 +76,7 @@ static void take_spare(struct pfs_obj_io *io, struct pfs_objio_part *part)
     if (io->n_spare > 0) {
         part->data.data = io->spare[--io->n_spare];
         part->data.cap = PART_BYTES_MAX;
+        count(io);
     }
     pthread_mutex_unlock(&io->mu);
 }
@@ -73,7 +97,8 @@ static struct pfs_objio_part *find(struct pfs_obj_io *io, const struct pfs_obj_k
 
 static bool fits(const struct pfs_obj_io *io, uint32_t n)
 {
-    return io->n_chunks + n <= PFS_OBJIO_CHUNKS && io->n_parts < PFS_OBJIO_PARTS;
+    return io->n_chunks + n <= PFS_OBJIO_CHUNKS && io->n_parts < PFS_OBJIO_PARTS &&
+           fits_with_others(io, n);
 }
 
 /* Drop the oldest parts until n more chunks fit; for read-ahead, only parts that nobody is expected
@@ -95,6 +120,43 @@ static bool make_room(struct pfs_obj_io *io, uint32_t n, bool ahead)
         part_free(io, p);
     }
     return fits(io, n);
+}
+
+static void free_spares(struct pfs_obj_io *io)
+{
+    while (io->n_spare > 0)
+        free(io->spare[--io->n_spare]);
+    count(io);
+}
+
+/* Leave the memory to others when it is no longer used here. */
+static uint64_t sweep(void *arg)
+{
+    struct pfs_obj_io *io = arg;
+    struct pfs_objio_part *next;
+    bool more;
+
+    pthread_mutex_lock(&io->mu);
+    for (struct pfs_objio_part *p = io->list.newer; p != &io->list; p = next) {
+        next = p->newer;
+        if (p->users == 0 && pfs_mono_coarse_ns() - p->at_ns > STALE_NS) {
+            list_remove(io, p);
+            part_free(io, p);
+        }
+    }
+    more = io->n_parts > 0;
+    if (!more)
+        free_spares(io);
+    pthread_mutex_unlock(&io->mu);
+    return more ? pfs_mono_ns() + STALE_NS : PFS_NEVER;
+}
+
+static void plan_sweep(struct pfs_obj_io *io)
+{
+    const struct pfs_task_config config = {io->workers, PFS_LANE_VOLUME, sweep, io, STALE_NS};
+
+    if (io->memory && (io->sweeper.started || !pfs_task_start(&io->sweeper, &config, PFS_NEVER)))
+        pfs_task_nudge(&io->sweeper);
 }
 
 /* Create a part. Its first chunk must be in no part; it ends where the next part begins. */
@@ -122,6 +184,7 @@ static struct pfs_objio_part *begin(struct pfs_obj_file *file, uint64_t first, u
     pfs_buf_init(&part->data, (size_t)n * PFS_OBJ_CHUNK);
     strcpy(part->name, file->name);
     list_add(io, part);
+    plan_sweep(io);
     return part;
 }
 
@@ -158,6 +221,7 @@ void pfs_objio_part_shrink(struct pfs_obj_io *io, struct pfs_objio_part *part, u
     io->n_chunks -= part->n - n;
     part->first = first;
     part->n = n;
+    count(io);
     pthread_mutex_unlock(&io->mu);
 }
 
@@ -166,6 +230,8 @@ static void wait_for(struct pfs_obj_io *io, struct pfs_objio_part *part)
 {
     part->users++;
     if (part->state == PFS_PART_COMING) {
+        if (part->task)
+            pfs_task_hurry(part->task);
         pthread_mutex_unlock(&io->mu);
         pfs_blocking();
         pthread_mutex_lock(&io->mu);
@@ -240,6 +306,7 @@ void pfs_objio_parts_drop(struct pfs_obj_io *io, const struct pfs_obj_key *objec
 
 void pfs_objio_parts_release(struct pfs_obj_io *io)
 {
+    pfs_task_stop(&io->sweeper);
     while (io->list.newer != &io->list) {
         struct pfs_objio_part *part = io->list.newer;
 
@@ -247,8 +314,7 @@ void pfs_objio_parts_release(struct pfs_obj_io *io)
         part_free(io, part);
     }
     assert(io->n_parts == 0 && io->n_chunks == 0);
-    while (io->n_spare > 0)
-        free(io->spare[--io->n_spare]);
+    free_spares(io);
 }
 
 /* --- fetching --------------------------------------------------------------------------------- */

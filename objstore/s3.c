@@ -438,8 +438,8 @@ int pfs_obj_s3_open(const char *url, struct pfs_obj_options *options, struct pfs
     if (!err)
         err = find_place(s3);
     if (!err)
-        err = pfs_http_create(s3->options.ca, s3->options.max_send, s3->options.max_receive,
-                              &s3->http);
+        err = pfs_http_create(s3->base, s3->options.ca, s3->options.max_send,
+                              s3->options.max_receive, &s3->http);
     if (!err)
         err = pfs_auth_create(&s3->options, s3->http, &s3->auth);
     if (err) {

@@ -8,7 +8,10 @@
 #include "base/clock.h"
 #include "base/err.h"
 #include "base/human_text.h"
+#include "base/json.h"
 #include "base/timetext.h"
+#include "fs/client/client.h"
+#include "fs/remote/registry.h"
 #include "net/address.h"
 #include "net/cert_make.h"
 #include "tools/cli/cmd.h"
@@ -178,6 +181,35 @@ static int make_mount(const char *dir, const char *name, const char *const *volu
     return err;
 }
 
+/* Turn pagefs://HOSTS/NAME into the volume's uuid; and NAME, if pageservers are known otherwise.
+ * The rest is left to pfs_cert_make(). */
+static int resolve(const char *operand, char out[PFS_GRANT_URI])
+{
+    const bool is_url = pfs_served_is_url(operand);
+    struct pfs_served_url url = {.name = pfs_path("%s", operand)};
+    json_t *reply;
+    int err = is_url ? pfs_served_url_parse(operand, &url) : 0;
+
+    snprintf(out, PFS_GRANT_URI, "%s", operand);
+    if (err || (!is_url && pfs_volume_name_check(operand)))
+        return err;
+    if (!*url.name.s)
+        return pfs_fail(PFS_EINVAL, "%s has no volume's name: add one, or give its UUID alone",
+                        operand);
+    err = pfs_client_ask_new(is_url ? pfs_served_url_hosts(operand).s : NULL,
+                             json_pack("{s:s, s:s}", "op", "volume.resolve", "name", url.name.s),
+                             &reply);
+    if (err == PFS_EINVAL && !is_url)
+        return pfs_fail(err,
+                        "'%s' is not a UUID; to have a name looked up, write pagefs://HOSTS/%s",
+                        operand, operand);
+    if (err)
+        return pfs_context(err, "looking up the UUID of '%s'", operand);
+    snprintf(out, PFS_GRANT_URI, "%s", pfs_json_string(reply, "uuid"));
+    json_decref(reply);
+    return 0;
+}
+
 static int finish(char **argv, int err)
 {
     return err ? cmd_fail(argv, CMD_FAILED) : CMD_OK;
@@ -216,13 +248,21 @@ static int run_pageserver(const struct cmd *cmd, int argc, char **argv)
 
 static int run_volume(const struct cmd *cmd, int argc, char **argv)
 {
+    char uuids[PFS_GRANTS_MAX][PFS_GRANT_URI];
+    const char *volumes[PFS_GRANTS_MAX + 1] = {NULL};
     struct order order;
-    int code = read_line(cmd, argc, argv, "dfrb", 3, INT_MAX, &order);
+    int err = 0, code = read_line(cmd, argc, argv, "dfrb", 3, INT_MAX, &order);
 
-    /* argv ends with NULL, which also ends the list of volumes. */
-    return code >= 0 ? code
-                     : finish(argv, make_mount(order.operands[0], order.operands[1],
-                                               (const char *const *)order.operands + 2, &order));
+    if (code >= 0)
+        return code;
+    if (order.n - 2 > PFS_GRANTS_MAX)
+        err = pfs_fail(PFS_EINVAL, "a certificate can name at most %d volumes", PFS_GRANTS_MAX);
+    for (int i = 0; i < order.n - 2 && !err; i++) {
+        err = resolve(order.operands[i + 2], uuids[i]);
+        volumes[i] = uuids[i];
+    }
+    return finish(argv,
+                  err ? err : make_mount(order.operands[0], order.operands[1], volumes, &order));
 }
 
 static int make_cluster(const struct order *order)
@@ -314,7 +354,9 @@ static const struct cmd cert_volume = {
     .summary = "create a certificate for mounts of a volume",
     .usage = "DIR NAME UUID... [--role ROLE] [--branch N]... [--days N] [--force]",
     .help = "Create DIR/NAME.pem and DIR/NAME.key, signed by the CA in DIR, for mounts of these\n"
-            "volumes: UUIDs as shown by `pagefs status`, or '*' for all volumes.\n"
+            "volumes: UUIDs as shown by `pagefs status`, or '*' for all volumes. For\n"
+            "pagefs://HOSTS/VOLUME, or just VOLUME if $PAGEFS_VOLUME has the hosts, the UUID is\n"
+            "looked up, with the certificate in $PAGEFS_CA, $PAGEFS_CERT and $PAGEFS_KEY.\n"
             "\n"
             "  -r, --role ROLE\n"
             "    owner        everything (default); mounts of a volume's own files need it\n"

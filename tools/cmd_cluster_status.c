@@ -61,16 +61,88 @@ void cmd_status_print_notes(const json_t *j)
         printf("changing   the safekeepers: %s\n", pfs_shown(pfs_json_string(j, "change")));
 }
 
+/* --- many volumes ----------------------------------------------------------------------------- */
+
+/* People see the first few. */
+static void add_writers(struct cmd_table *t, const json_t *volume, const char *field)
+{
+    const json_t *writers = json_object_get(volume, field), *w;
+    const size_t n = json_array_size(writers), shown = t->script ? 100 : 2;
+    struct pfs_path all = {""};
+
+    for (size_t i = 0; i < shown && (w = json_array_get(writers, i)); i++)
+        all = pfs_path("%.3000s%s%s@%s", all.s, i ? "," : "", pfs_json_string(w, "branch"),
+                       pfs_json_string(w, "writer"));
+    cmd_table_text(t, n > shown ? pfs_path("%s,+%zu", all.s, n - shown).s : all.s);
+}
+
+static void add_problem(struct cmd_table *t, const json_t *volume, const char *field)
+{
+    const char *error = pfs_json_string(volume, "error");
+
+    cmd_table_text(
+        t, *error ? error
+                  : pfs_json_string(json_array_get(json_object_get(volume, field), 0), "text"));
+}
+
+static void print_volumes(const json_t *volumes, bool script)
+{
+    static const struct cmd_column columns[] = {
+        {"VOLUME", cmd_table_text_of, "name"},
+        {"STATE", cmd_table_text_of, "state"},
+        {"PAGESERVER", cmd_table_text_of, "pageserver"},
+        {"WRITERS", add_writers, "writers"},
+        {">UNCOMMITTED", cmd_table_bytes_of, "commit_lag_bytes"},
+        {">UNAPPLIED", cmd_table_bytes_of, "apply_lag_bytes"},
+        {">UNPUBLISHED", cmd_table_bytes_of, "publish_lag_bytes"},
+        {"PROBLEM", add_problem, "problems"},
+        {0}};
+
+    cmd_table_list(volumes, columns, script);
+    if (!script && json_array_size(volumes) == 0)
+        puts("There are no volumes yet; `pagefs volume create NAME` makes one.");
+}
+
+static void print_owners(const json_t *pageservers)
+{
+    const json_t *ps, *problem;
+    size_t i, k;
+
+    json_array_foreach(pageservers, i, ps)
+    {
+        const unsigned n = (unsigned)pfs_json_uint(ps, "n_volumes");
+
+        printf("pageserver %-22s %s", pfs_shown(pfs_json_string(ps, "address")),
+               pfs_json_bool(ps, "drained") ? "drained, " : "");
+        if (pfs_json_bool(ps, "away"))
+            printf("AWAY: %s\n", pfs_shown(pfs_json_string(ps, "why")));
+        else
+            printf("%u volume%s, %u open\n", n, n == 1 ? "" : "s",
+                   (unsigned)pfs_json_uint(ps, "n_open"));
+        json_array_foreach(json_object_get(ps, "problems"), k, problem)
+            printf("  problem  %s\n", pfs_shown(pfs_json_string(problem, "text")));
+    }
+}
+
+/* --- the command ------------------------------------------------------------------------------ */
+
 static void print(const struct cmd_output *o)
 {
     const json_t *safekeepers = json_object_get(o->reply, "safekeepers"), *sk;
+    const json_t *volumes = json_object_get(o->reply, "volumes");
     size_t i;
 
-    cmd_status_print_stages(o->reply, o->script);
-    if (o->script || json_array_size(safekeepers) == 0)
+    if (volumes)
+        print_volumes(volumes, o->script);
+    else
+        cmd_status_print_stages(o->reply, o->script);
+    if (o->script || (!volumes && json_array_size(safekeepers) == 0))
         return;
     putchar('\n');
-    cmd_status_print_pageservers(o->reply);
+    if (volumes)
+        print_owners(json_object_get(o->reply, "pageservers"));
+    else
+        cmd_status_print_pageservers(o->reply);
     json_array_foreach(safekeepers, i, sk)
     {
         const char *why = pfs_json_string(sk, "why");
@@ -89,6 +161,9 @@ const struct cmd cmd_cluster_status = {
         "Show for each branch which machine writes it, which serves it, and how far its journal\n"
         "is written, committed by the safekeepers, applied by the pageserver, and published in\n"
         "object storage. Each LAG is how far a stage is behind the one before it. Works\n"
-        "wherever the volume is mounted or served, and with the address of a pageserver.\n",
+        "wherever the volume is mounted or served, and with the address of a pageserver.\n"
+        "\n"
+        "With -V pagefs://HOSTS of pageservers that serve many volumes, show each volume in a\n"
+        "line instead: whether it is open, its pageserver, writers, lags and problems.\n",
     CMD_OP("cluster.status", .table = true, .print = print),
 };

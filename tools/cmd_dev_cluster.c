@@ -6,6 +6,8 @@
 
 #include "base/human_text.h"
 #include "consensus/link/conn.h"
+#include "fs/remote/registry.h"
+#include "net/cert_make.h"
 #include "tools/cli/cmd.h"
 #include "tools/cli/table.h"
 #include "tools/dev_cluster/dev_nodes.h"
@@ -16,6 +18,7 @@ struct order {
     uint64_t n, port, pageservers; /* 0: not given */
     bool json, script;
     const char *dir;
+    const char *volumes; /* their names, with commas; NULL: not given */
 };
 
 /* --- start, stop ------------------------------------------------------------------------------ */
@@ -55,6 +58,19 @@ static int open_or_make(const struct order *o, struct cmd_dev *dev)
                        o->dir, dev->n);
     if (!err && o->pageservers)
         err = cmd_dev_check_pageservers(dev, (unsigned)o->pageservers);
+    return err;
+}
+
+/* Check the names that --volumes lists and, with a cluster, create these volumes. */
+static int each_volume(const char *names, const struct cmd_dev *dev)
+{
+    int err = 0;
+
+    for (size_t len; names && *names && !err; names += len + (names[len] == ',')) {
+        len = strcspn(names, ",");
+        err = dev ? cmd_dev_add_volume(dev, pfs_path("%.*s", (int)len, names).s)
+                  : pfs_volume_name_check(pfs_path("%.*s", (int)len, names).s);
+    }
     return err;
 }
 
@@ -116,18 +132,41 @@ static int say_pageservers(const struct cmd_dev *dev)
     return CMD_OK;
 }
 
+static int say_volumes(const struct cmd_dev *dev, const char *names)
+{
+    const struct pfs_path url = pfs_path("pagefs://%s", cmd_dev_addresses(dev).s);
+    const char *first = names && *names ? names : "NAME";
+    char *options = cmd_dev_options(dev, NULL, false);
+
+    if (!options)
+        return CMD_FAILED;
+    printf("%u safekeepers and %u pageserver%s for many volumes are running. Mount one with:\n\n"
+           "    mount.pagefs %s/%.*s MOUNTPOINT -o branch=main,%s\n\n",
+           dev->n, dev->n_pageservers, dev->n_pageservers == 1 ? "" : "s", url.s,
+           (int)strcspn(first, ","), first, pfs_shell_word(options).s);
+    free(options);
+    printf("For `pagefs volume create NAME`, `pagefs volume list` and `pagefs cluster status`:\n\n"
+           "    export PAGEFS_VOLUME=%s PAGEFS_CA=%s\n"
+           "    export PAGEFS_CERT=%s PAGEFS_KEY=%s\n\n",
+           url.s, pfs_shell_word(cmd_dev_cert(dev, PFS_CERT_NAME, ".pem").s).s,
+           pfs_shell_word(cmd_dev_cert(dev, CMD_DEV_MOUNTS, ".pem").s).s,
+           pfs_shell_word(cmd_dev_cert(dev, CMD_DEV_MOUNTS, ".key").s).s);
+    printf("Their logs are %s/*/log; `pagefs dev-cluster stop` stops them.\n", pfs_shown(dev->dir));
+    return CMD_OK;
+}
+
 static int run_start(const struct order *o, char **argv)
 {
     struct cmd_dev dev;
-    int err = open_or_make(o, &dev);
     char *options;
 
-    if (!err)
-        err = start_all(&dev);
-    if (!err)
-        err = start_pageservers(&dev, (unsigned)o->pageservers);
-    if (err)
+    if (each_volume(o->volumes, NULL) || open_or_make(o, &dev) ||
+        (o->volumes && (cmd_dev_use_many(&dev) || each_volume(o->volumes, &dev))) ||
+        start_all(&dev) ||
+        start_pageservers(&dev, o->pageservers ? (unsigned)o->pageservers : dev.has_many))
         return cmd_fail(argv, CMD_FAILED);
+    if (dev.has_many)
+        return say_volumes(&dev, o->volumes);
     options = cmd_dev_options(&dev, NULL, true);
     if (!options)
         return CMD_FAILED;
@@ -329,6 +368,7 @@ static int run_with(const struct cmd *cmd, int argc, char **argv, const char *le
         {"safekeepers", 'n', .number = &o.n, .min = 1, .max = CMD_DEV_MAX},
         {"port", 'p', .number = &o.port, .min = 1, .max = 65535 - 2 * CMD_DEV_MAX},
         {"pageservers", 's', .number = &o.pageservers, .max = CMD_DEV_PAGESERVERS_MAX},
+        {"volumes", 'm', .text = &o.volumes},
         {"json", 'j', .flag = &o.json},
         {"script", 'H', .flag = &o.script},
         {0},
@@ -344,7 +384,7 @@ static int run_with(const struct cmd *cmd, int argc, char **argv, const char *le
 
 static int start(const struct cmd *cmd, int argc, char **argv)
 {
-    return run_with(cmd, argc, argv, "nps", run_start);
+    return run_with(cmd, argc, argv, "npsm", run_start);
 }
 
 static int stop(const struct cmd *cmd, int argc, char **argv)
@@ -360,7 +400,7 @@ static int status(const struct cmd *cmd, int argc, char **argv)
 static const struct cmd dev_start = {
     .name = "dev-cluster start",
     .summary = "start safekeepers with certificates on this machine",
-    .usage = "DIR [--safekeepers N] [--port P] [--pageservers M]",
+    .usage = "DIR [--safekeepers N] [--port P] [--pageservers M] [--volumes NAME,...]",
     .help =
         "Create in the directory DIR, which is created if necessary, a cluster of N\n"
         "safekeepers with certificates, start them, wait until they answer, and print how to\n"
@@ -372,6 +412,8 @@ static const struct cmd dev_start = {
         "                        the next N ports, then pageservers (default: free ports)\n"
         "  -s, --pageservers M   also make a volume, and M pageservers, at most 3: one serves\n"
         "                        the volume, the others stand by (default: 0)\n"
+        "  -m, --volumes NAMES   instead, the pageservers (default: 1) share many volumes, as\n"
+        "                        pagefs://HOSTS/NAME; create these, which may be none: ''\n"
         "\n"
         "Exit codes: 0 all are running, 1 not, 2 wrong usage.\n",
     .run = start,

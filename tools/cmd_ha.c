@@ -46,6 +46,9 @@ static int parse(const struct cmd *cmd, int argc, char **argv, const char *lette
         {"set", 's', .take = cmd_pg_take_setting, .ctx = &ha->settings},
         {"cold", 'c', .flag = &ha->cold},
         {"original", 'O', .flag = &ha->original},
+        {"initdb", 'i', .flag = &ha->initdb},
+        {"initdb-option", 'I', .texts = ha->initdb_options, .max = PFS_HA_INITDB_OPTIONS},
+        {"manual-access", 'M', .flag = &ha->manual_access},
         {"json", 'j', .flag = &as_json},
         {"here", 'H', .flag = &here},
         {0},
@@ -56,6 +59,10 @@ static int parse(const struct cmd *cmd, int argc, char **argv, const char *lette
         return code;
     if (node)
         ha->node = pfs_path("%s", node);
+    if (*ha->initdb_options && !ha->initdb)
+        return cmd_usage_error(cmd, argv, "--initdb-option needs --initdb");
+    if (ha->initdb && ha->pgdata && (strchr(ha->pgdata, '/') || *ha->pgdata == '.'))
+        return cmd_usage_error(cmd, argv, "with --initdb, --pgdata must be a name, such as data");
     ha->timeout_ms = timeout_ns / 1000000;
     if (ha->timeout_ms < TIMEOUT_MIN_MS)
         return cmd_usage_error(cmd, argv, "--timeout must be at least 2s");
@@ -156,7 +163,7 @@ static int switch_over(struct pfs_ha *ha)
 
 static int run_agent(const struct cmd *cmd, int argc, char **argv)
 {
-    return run_with(cmd, argc, argv, "obnDBtPlscO", pfs_ha_agent);
+    return run_with(cmd, argc, argv, "obnDBtPlscOiIM", pfs_ha_agent);
 }
 
 static int run_status(const struct cmd *cmd, int argc, char **argv)
@@ -186,7 +193,8 @@ static const struct cmd agent = {
     .help =
         "Run this on each host, as pagefs-ha@.service does. One of them mounts the branch on DIR\n"
         "and runs the primary; the others run standbys there. When the primary fails, it is\n"
-        "fenced, and another host takes over with every acknowledged commit.\n"
+        "fenced, and another host takes over with every acknowledged commit. The agents set\n"
+        "up a role and a rule for their standbys, unless pg_hba.conf has its own for that.\n"
         "\n"
         "  -o, --options OPTIONS   as for mount.pagefs: ca=, cert=, key=, ...\n"
         "  -b, --branch NAME       default: main\n"
@@ -195,6 +203,9 @@ static const struct cmd agent = {
         "  -t, --timeout TIME      how long the primary's host may be silent (default: 5s)\n"
         "  -l, --health HOST:PORT  GET /health is 200 on the primary only; also /metrics\n"
         "  -c, --cold              run no standby; only start the server when it is needed\n"
+        "  -i, --initdb            if the branch is empty, make a cluster in DIR/data\n"
+        "  -I, --initdb-option X   an option for initdb; may be given several times\n"
+        "  -M, --manual-access     change neither roles, nor pg_hba.conf, nor listen_addresses\n"
         "  -P, --primary CONNINFO  for the standby, such as 'user=replicator'\n"
         "  -s, --set NAME=VALUE    a setting of the server; may be given several times\n"
         "  -D, --pgdata PATH       the data directory below DIR, if there are several\n"

@@ -44,6 +44,11 @@
     SECTION("Working in a team", "team")                                                           \
     GROUP(allow)                                                                                   \
     ONE(web)                                                                                       \
+    SECTION("Databases from a gateway", "db")                                                      \
+    GROUP(db)                                                                                      \
+    ONE(db_run)                                                                                    \
+    SECTION("Tokens of a gateway", "token")                                                        \
+    GROUP(token)                                                                                   \
     SECTION("Object storage", "objstore")                                                          \
     ONE(clone)                                                                                     \
     ONE(warm)                                                                                      \
@@ -51,7 +56,10 @@
     GROUP(objstore)                                                                                \
     GROUP(objstore_key)                                                                            \
     SECTION("Safekeepers and pageservers", "cluster")                                              \
+    ONE(cluster_init)                                                                              \
+    GROUP(volumes)                                                                                 \
     ONE(cluster_status)                                                                            \
+    GROUP(cluster_drain)                                                                           \
     GROUP(safekeeper)                                                                              \
     ONE(takeover)                                                                                  \
     GROUP(dev_cluster)                                                                             \

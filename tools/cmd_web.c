@@ -1,7 +1,7 @@
-/* pagefs web: serves the page in tools/web/. What the page learns or changes goes through
- * fs/client, with the same checks and rights as the commands of the user who has started this. */
+/* pagefs web: serves the page in tools/web/ and the gateway's HTTP API for one volume, without
+ * databases. Calls have the same checks and rights as the commands of the user who has started
+ * this. */
 #include <errno.h>
-#include <openssl/crypto.h>
 #include <openssl/rand.h>
 #include <pthread.h>
 #include <signal.h>
@@ -14,285 +14,306 @@
 #include "base/clock.h"
 #include "base/interrupt.h"
 #include "base/json.h"
-#include "base/path.h"
 #include "base/timetext.h"
-#include "fs/api/api.h"
 #include "fs/client/client.h"
 #include "net/http_server.h"
 #include "tools/cli/op_command.h"
 #include "tools/cmd_files.h"
 #include "tools/cmd_list.h"
+#include "tools/web_files.h"
 
 #define TOKEN_MIN 16
-#define TIMEOUT_S 30u
-
-#define LARGE_ROWS       1000
-#define TRANSACTIONS_MAX 200
-
-#define EMBED(name, file)                                                                          \
-    __asm__(".pushsection .rodata\n" #name ": .incbin \"tools/web/" file                           \
-            "\"\n.byte 0\n.popsection");                                                           \
-    extern const char(name)[] __attribute__((visibility("hidden")))
-EMBED(web_html, "index.html");
-EMBED(web_css, "page.css");
-EMBED(web_js, "page.js");
-
-static const struct {
-    const char *url, *type, *text;
-} files[] = {{"/", "text/html; charset=utf-8", web_html},
-             {"/page.css", "text/css", web_css},
-             {"/page.js", "text/javascript; charset=utf-8", web_js},
-             {0}};
 
 struct web {
     const char *volume, *listen;
     struct pfs_path token;
-    pthread_mutex_t mu; /* held by calls with arguments: translating a time changes TZ */
 };
 
-static enum MHD_Result answer(struct MHD_Connection *c, unsigned status, const char *type,
-                              const char *text)
-{
-    struct MHD_Response *r = MHD_create_response_from_buffer(strlen(text), (void *)(uintptr_t)text,
-                                                             MHD_RESPMEM_MUST_COPY);
-    enum MHD_Result result;
+/* Held while a typed time is translated, which changes TZ. */
+static pthread_mutex_t time_zone_mu = PTHREAD_MUTEX_INITIALIZER;
 
-    if (!r)
-        return MHD_NO;
-    MHD_add_response_header(r, "Content-Type", type ? type : "text/plain; charset=utf-8");
-    MHD_add_response_header(r, "Content-Security-Policy",
-                            "default-src 'self'; img-src data:; frame-ancestors 'none'");
-    MHD_add_response_header(r, "X-Content-Type-Options", "nosniff");
-    MHD_add_response_header(r, "Cache-Control", "no-store");
-    result = MHD_queue_response(c, status, r);
-    MHD_destroy_response(r);
-    return result;
-}
+/* --- what the page can do here, besides the operations of the API ----------------------------- */
 
-static const char *header(struct MHD_Connection *c, const char *name)
-{
-    const char *value = MHD_lookup_connection_value(c, MHD_HEADER_KIND, name);
-
-    return value ? value : "";
-}
-
-static bool has_token(void *ctx, struct MHD_Connection *c)
-{
-    const struct web *w = ctx;
-    const struct pfs_path wanted = pfs_path("Bearer %s", w->token.s);
-    const char *given = header(c, "Authorization");
-
-    return *given && strlen(given) == strlen(wanted.s) &&
-           CRYPTO_memcmp(given, wanted.s, strlen(given)) == 0;
-}
-
-/* Clients other than browsers send neither header. */
-static bool is_same_origin(struct MHD_Connection *c)
-{
-    const char *site = header(c, "Sec-Fetch-Site"), *origin = header(c, "Origin");
-    const char *host = strstr(origin, "://");
-
-    return (!*site || strcmp(site, "same-origin") == 0) &&
-           (!*origin || (host && strcasecmp(host + 3, header(c, "Host")) == 0));
-}
-
-/* --- the calls of the page -------------------------------------------------------------------- */
-
-#define ARGUMENTS_MAX 3
-
-struct call {
-    const char *method, *url;
-    /* Writes the answer to `out`; after an error, its text or nothing. values: of the arguments. */
-    int (*work)(const struct call *call, const char *volume, const char *const *values, FILE *out);
-    const char *op;
-    const char *arguments[ARGUMENTS_MAX + 1]; /* of the URL */
-    const char *fields[ARGUMENTS_MAX];        /* that these become in the request */
-    bool is_slow;                             /* and translates no time, so it needs no lock */
-};
-
-static int show(const struct call *call, const char *volume, const char *const *values, FILE *out)
+/* Also of a volume that isn't mounted. */
+static int status(struct pfs_gateway_call *call, const json_t *request, json_t *answer)
 {
     struct pfs_client *client;
     json_t *reply = NULL;
-    int err = pfs_client_open(volume, &client);
+    int err = pfs_client_open(call->volume.dir.s, &client);
 
-    (void)values;
-    if (!err)
-        err = call->op ? pfs_client_call_op(client, call->op, 0, &reply)
-                       : pfs_client_status(client, &reply);
-    if (!err)
-        json_dumpf(reply, out, JSON_COMPACT);
+    (void)request;
+    if (!err && !(err = pfs_client_status(client, &reply)) && json_object_update(answer, reply))
+        err = pfs_fail(PFS_ENOMEM, "out of memory");
     json_decref(reply);
     pfs_client_close(client);
     return err;
 }
 
-static int list(const struct call *call, const char *volume, const char *const *values, FILE *out)
-{
-    const int err = cmd_ls_script(volume, values[0], out);
+/* A call that prints text, as a command does. After an error, `out` has the error's text or
+ * nothing. values: the call's arguments. */
+typedef int print_fn(const char *volume, const char *const *values, FILE *out);
 
-    (void)call;
+static int print_files(const char *volume, const char *const *values, FILE *out)
+{
+    int err;
+
+    pthread_mutex_lock(&time_zone_mu);
+    err = cmd_ls_script(volume, values[0], out);
+    pthread_mutex_unlock(&time_zone_mu);
     if (err)
         rewind(out); /* drop what was listed */
     return err;
 }
 
-struct latest {
-    json_t *transactions;
-    bool has_dropped;
-};
-
-static int begin_list(void *ctx, json_t *answer, const char *key)
-{
-    (void)ctx, (void)answer, (void)key;
-    return 0;
-}
-
-static int keep_latest(void *ctx, json_t *transaction)
-{
-    struct latest *latest = ctx;
-
-    if (json_array_size(latest->transactions) == TRANSACTIONS_MAX) {
-        json_array_remove(latest->transactions, 0);
-        latest->has_dropped = true;
-    }
-    if (json_array_append_new(latest->transactions, transaction))
-        return pfs_fail(PFS_ENOMEM, "out of memory");
-    return 0;
-}
-
-/* The latest large transactions and DDL of a branch, within so many hours. */
-static int transactions(const struct call *call, const char *volume, const char *const *values,
-                        FILE *out)
-{
-    struct latest latest = {json_array()};
-    const struct pfs_api_list sink = {begin_list, keep_latest, &latest};
-    json_t *request =
-        json_pack("{s:s, s:i, s:b}", "op", call->op, "min_rows", LARGE_ROWS, "or_ddl", true);
-    json_t *reply = NULL;
-    struct pfs_client *client = NULL;
-    uint64_t span_ns = 0;
-    int err = pfs_duration_parse(values[1], 3600 * PFS_NS_PER_S, &span_ns);
-
-    pfs_json_set_text(request, "until", values[0]);
-    pfs_json_set_uint(request, "since_ns", pfs_wall_ns() - pfs_min64(span_ns, pfs_wall_ns()));
-    if (!err && !(err = pfs_client_open(volume, &client)))
-        err = pfs_client_stream(client, request, &sink, &reply);
-    pfs_client_close(client);
-    json_decref(reply);
-    json_decref(request);
-    reply =
-        json_pack("{s:o, s:b}", "transactions", latest.transactions, "more", latest.has_dropped);
-    if (!err)
-        json_dumpf(reply, out, JSON_COMPACT);
-    json_decref(reply);
-    return err;
-}
-
-static int change(const struct call *call, const char *volume, const char *const *values, FILE *out)
-{
-    json_t *request = json_pack("{s:s}", "op", call->op), *reply = NULL;
-    const struct cmd *const *cmd = cmd_branch;
-    int err = 0;
-
-    while (strcmp((*cmd)->op->op, call->op) != 0)
-        cmd++;
-    for (unsigned i = 0; call->arguments[i] && !err; i++)
-        err = cmd_op_set((*cmd)->op, request, call->fields[i], values[i]);
-    if (!err && !(err = cmd_op_perform((*cmd)->op, volume, request, &reply)))
-        fprintf(out, "%s\n", cmd_op_sentence((*cmd)->op, request, reply).s);
-    json_decref(reply);
-    json_decref(request);
-    return err;
-}
-
 /* A reset looks at Postgres clusters as their owners, and may start their recovery. That takes a
  * process without other threads, so it is left to the command. */
-static int reset(const struct call *call, const char *volume, const char *const *values, FILE *out)
+static int print_reset(const char *volume, const char *const *values, FILE *out)
 {
     struct pfs_child child = {.args = PFS_ARGS("pagefs", "-V", volume, "branch", "reset", "--to",
                                                values[1], "--", values[0]),
                               .program = PFS_SELF,
                               .out = PFS_CHILD_CAPTURE,
                               .err = PFS_CHILD_CAPTURE};
-    int err = pfs_child_run(&child);
+    int err;
 
-    (void)call;
+    pthread_mutex_lock(&time_zone_mu);
+    err = pfs_child_run(&child);
+    pthread_mutex_unlock(&time_zone_mu);
     if (err)
         return err;
     fprintf(out, "%s%s", child.err_text, child.out_text);
-    err = child.status ? pfs_fail(PFS_EIO, "the reset has failed") : 0;
+    err = child.status ? pfs_fail(PFS_EBUSY, "the reset has failed") : 0;
     pfs_child_release(&child);
     return err;
 }
 
-static const struct call calls[] = {
-    {"GET", "/api/tree", show, "tree"},
-    {"GET", "/api/status", show},
-    {"GET", "/api/cluster", show, "cluster.status"},
-    {"GET", "/api/ls", list, NULL, {"path"}},
-    {"GET", "/api/transactions", transactions, "pg.log", {"branch", "hours"}, .is_slow = true},
-    {"POST",
-     "/api/create",
-     change,
-     "branch.create",
-     {"name", "point", "expires"},
-     {"name", "from", "expires_ns"}},
-    {"POST", "/api/reset", reset, NULL, {"name", "point"}},
-    {"POST", "/api/delete", change, "branch.delete", {"name"}, {"name"}},
+/* Ownership: the caller frees *text, which is NULL only if there is no memory. */
+static int collect(print_fn *print, const char *volume, const char *const *values, char **text)
+{
+    size_t len;
+    FILE *out = open_memstream(text, &len);
+    int err = out ? print(volume, values, out) : PFS_ENOMEM;
+
+    if (out && err && ftell(out) == 0)
+        fputs(pfs_err_message(), out);
+    if (out && fclose(out) == 0)
+        return err;
+    if (out)
+        free(*text);
+    *text = NULL;
+    return pfs_fail(PFS_ENOMEM, "out of memory");
+}
+
+static int answer_text(print_fn *print, const struct pfs_gateway_call *call,
+                       const char *const *values, json_t *answer)
+{
+    char *text;
+    const int err = collect(print, call->volume.dir.s, values, &text);
+
+    if (!err)
+        pfs_json_set_text(answer, "text", text);
+    else if (text && strchr(text, '\n'))
+        pfs_fail_lines(err, "the command has failed", text);
+    free(text);
+    return err;
+}
+
+static int list_files(struct pfs_gateway_call *call, const json_t *request, json_t *answer)
+{
+    return answer_text(print_files, call, PFS_ARGS(pfs_json_string(request, "path")), answer);
+}
+
+static int reset(struct pfs_gateway_call *call, const json_t *request, json_t *answer)
+{
+    return answer_text(print_reset, call,
+                       PFS_ARGS(pfs_json_string(request, "name"), pfs_json_string(request, "to")),
+                       answer);
+}
+
+static const struct cmd_op *command_of(const char *op)
+{
+    const struct cmd *const *cmd = cmd_branch;
+
+    while (strcmp((*cmd)->op->op, op) != 0)
+        cmd++;
+    return (*cmd)->op;
+}
+
+/* The point may be typed as for the command, such as a local time. */
+static int create(struct pfs_gateway_call *call, const json_t *request, json_t *answer)
+{
+    json_t *translated = json_deep_copy(request), *reply = NULL;
+    int err;
+
+    pthread_mutex_lock(&time_zone_mu);
+    err = cmd_op_perform(command_of("branch.create"), call->volume.dir.s, translated, &reply);
+    pthread_mutex_unlock(&time_zone_mu);
+    if (!err && json_object_update(answer, reply))
+        err = pfs_fail(PFS_ENOMEM, "out of memory");
+    json_decref(translated);
+    json_decref(reply);
+    return err;
+}
+
+/* clang-format off */
+static const struct pfs_field text_answer[] = {
+    {"text", PFS_FIELD_TEXT, "what the command has printed"}, {0}};
+
+static const struct pfs_operation operations[] = {
+    {"status", .serve = status, .reads = true, .token = {PFS_TOKEN_LIST, "as `pagefs status`"}},
+    {"ls", .serve = list_files, .reads = true,
+     .fields = {{"path", PFS_FIELD_TEXT, "POINT:PATH", .required = true}},
+     .token = {PFS_TOKEN_HISTORY, "as `pagefs ls -H`", .answer = text_answer}},
+    {"branch.create", .serve = create,
+     .fields = {{"name", PFS_FIELD_TEXT, "the branch's name", .required = true},
+                {"from", PFS_FIELD_POINT}, {"expires_ns", PFS_FIELD_EXPIRY}},
+     .token = {PFS_TOKEN_CREATE, "as `pagefs branch create`"}},
+    {"branch.reset", .serve = reset,
+     .fields = {{"name", PFS_FIELD_TEXT, "the branch's name", .required = true},
+                {"to", PFS_FIELD_POINT, "its new state", .required = true}},
+     .token = {PFS_TOKEN_RESET, "as `pagefs branch reset`", .answer = text_answer}},
+    {0},
+};
+/* clang-format on */
+
+/* --- the paths below /api/, which earlier versions had instead of the API --------------------- */
+
+#define ARGUMENTS_MAX    3
+#define LARGE_ROWS       1000
+#define TRANSACTIONS_MAX 200
+
+/* Takes the reply. */
+static int print_json(int err, json_t *reply, FILE *out)
+{
+    if (!err)
+        json_dumpf(reply, out, JSON_COMPACT);
+    json_decref(reply);
+    return err;
+}
+
+static int print_answer(const char *volume, const char *op, FILE *out)
+{
+    json_t *reply;
+    const int err = pfs_client_ask_new(volume, json_pack("{s:s}", "op", op), &reply);
+
+    return print_json(err, reply, out);
+}
+
+static int print_tree(const char *volume, const char *const *values, FILE *out)
+{
+    (void)values;
+    return print_answer(volume, "tree", out);
+}
+
+static int print_cluster(const char *volume, const char *const *values, FILE *out)
+{
+    (void)values;
+    return print_answer(volume, "cluster.status", out);
+}
+
+static int print_status(const char *volume, const char *const *values, FILE *out)
+{
+    struct pfs_gateway_call call = {.volume.dir = pfs_path("%s", volume)};
+    json_t *answer = json_object();
+
+    (void)values;
+    return print_json(status(&call, NULL, answer), answer, out);
+}
+
+/* The latest large transactions and DDL of a branch, within so many hours. */
+static int print_transactions(const char *volume, const char *const *values, FILE *out)
+{
+    struct pfs_gateway_call call = {.volume.dir = pfs_path("%s", volume)};
+    json_t *request =
+        json_pack("{s:s, s:i, s:b}", "op", "pg.log", "min_rows", LARGE_ROWS, "or_ddl", true);
+    json_t *reply = NULL, *list, *answer;
+    uint64_t span_ns = 0;
+    int err = pfs_duration_parse(values[1], 3600 * PFS_NS_PER_S, &span_ns);
+    bool more;
+
+    pfs_json_set_text(request, "until", values[0]);
+    pfs_json_set_uint(request, "since_ns", pfs_wall_ns() - pfs_min64(span_ns, pfs_wall_ns()));
+    if (!err)
+        err = pfs_call_ask(&call, request, &reply);
+    list = json_object_get(reply, "transactions");
+    more = json_array_size(list) > TRANSACTIONS_MAX;
+    while (json_array_size(list) > TRANSACTIONS_MAX)
+        json_array_remove(list, 0);
+    answer = json_pack("{s:o, s:b}", "transactions", list ? json_incref(list) : json_array(),
+                       "more", more);
+    json_decref(request);
+    json_decref(reply);
+    return print_json(err, answer, out);
+}
+
+/* Take the values as the command would, and answer with its sentence. */
+static int print_change(const char *op, const char *const *fields, const char *volume,
+                        const char *const *values, FILE *out)
+{
+    json_t *request = json_pack("{s:s}", "op", op), *reply = NULL;
+    int err = 0;
+
+    pthread_mutex_lock(&time_zone_mu);
+    for (unsigned i = 0; fields[i] && !err; i++)
+        err = cmd_op_set(command_of(op), request, fields[i], values[i]);
+    if (!err && !(err = cmd_op_perform(command_of(op), volume, request, &reply)))
+        fprintf(out, "%s\n", cmd_op_sentence(command_of(op), request, reply).s);
+    pthread_mutex_unlock(&time_zone_mu);
+    json_decref(reply);
+    json_decref(request);
+    return err;
+}
+
+static int print_create(const char *volume, const char *const *values, FILE *out)
+{
+    return print_change("branch.create", PFS_ARGS("name", "from", "expires_ns"), volume, values,
+                        out);
+}
+
+static int print_delete(const char *volume, const char *const *values, FILE *out)
+{
+    return print_change("branch.delete", PFS_ARGS("name"), volume, values, out);
+}
+
+static const struct old_call {
+    const char *method, *name;
+    print_fn *print;
+    const char *arguments[ARGUMENTS_MAX + 1]; /* of the URL */
+} old_calls[] = {
+    {"GET", "tree", print_tree},
+    {"GET", "status", print_status},
+    {"GET", "cluster", print_cluster},
+    {"GET", "ls", print_files, {"path"}},
+    {"GET", "transactions", print_transactions, {"branch", "hours"}},
+    {"POST", "create", print_create, {"name", "point", "expires"}},
+    {"POST", "reset", print_reset, {"name", "point"}},
+    {"POST", "delete", print_delete, {"name"}},
     {0},
 };
 
-static enum MHD_Result run_call(struct web *w, struct MHD_Connection *c, const struct call *call)
+static unsigned answer_old_path(const char *volume, struct MHD_Connection *c, const char *method,
+                                const char *name, char **text)
 {
-    const bool locks = call->arguments[0] && !call->is_slow;
-    const char *values[ARGUMENTS_MAX];
-    enum MHD_Result result;
-    char *text = NULL;
-    size_t len;
-    FILE *out;
-    int err;
+    const struct old_call *old = old_calls;
+    const char *values[ARGUMENTS_MAX] = {0};
 
-    for (unsigned i = 0; call->arguments[i]; i++) {
-        values[i] = MHD_lookup_connection_value(c, MHD_GET_ARGUMENT_KIND, call->arguments[i]);
-        if (!values[i])
-            return answer(c, MHD_HTTP_BAD_REQUEST, NULL,
-                          pfs_path("'%s' is missing\n", call->arguments[i]).s);
+    while (old->name && (strcmp(name, old->name) != 0 || strcmp(method, old->method) != 0))
+        old++;
+    if (!old->name) {
+        *text = strdup("There is no such request.\n");
+        return MHD_HTTP_NOT_FOUND;
     }
-    out = open_memstream(&text, &len);
-    if (!out)
-        return MHD_NO;
-    if (locks) /* the others must still show why a change is waiting */
-        pthread_mutex_lock(&w->mu);
-    err = call->work(call, w->volume, values, out);
-    if (locks)
-        pthread_mutex_unlock(&w->mu);
-    if (err && ftell(out) == 0)
-        fputs(pfs_err_message(), out);
-    result = fclose(out) ? MHD_NO : answer(c, err ? MHD_HTTP_CONFLICT : MHD_HTTP_OK, NULL, text);
-    free(text);
-    return result;
+    for (unsigned i = 0; old->arguments[i]; i++) {
+        values[i] = MHD_lookup_connection_value(c, MHD_GET_ARGUMENT_KIND, old->arguments[i]);
+        if (!values[i]) {
+            *text = strdup(pfs_path("'%s' is missing\n", old->arguments[i]).s);
+            return MHD_HTTP_BAD_REQUEST;
+        }
+    }
+    return collect(old->print, volume, values, text) ? MHD_HTTP_CONFLICT : MHD_HTTP_OK;
 }
 
 /* --- the server ------------------------------------------------------------------------------- */
-
-static enum MHD_Result on_request(void *ctx, struct MHD_Connection *c, const char *method,
-                                  const char *url)
-{
-    for (unsigned i = 0; files[i].url; i++)
-        if (strcmp(url, files[i].url) == 0)
-            return answer(c, MHD_HTTP_OK, files[i].type, files[i].text);
-    if (!is_same_origin(c))
-        return answer(c, MHD_HTTP_FORBIDDEN, NULL, "Requests of other sites are refused.\n");
-    if (!has_token(ctx, c))
-        return answer(c, MHD_HTTP_UNAUTHORIZED, NULL,
-                      "The token is missing or wrong: open the whole address that `pagefs web` has "
-                      "printed.\n");
-    for (const struct call *call = calls; call->url; call++)
-        if (strcmp(url, call->url) == 0 && strcmp(method, call->method) == 0)
-            return run_call(ctx, c, call);
-    return answer(c, MHD_HTTP_NOT_FOUND, NULL, "There is no such request.\n");
-}
 
 static int make_token(struct web *w, const char *given)
 {
@@ -309,9 +330,13 @@ static int make_token(struct web *w, const char *given)
 static int serve(struct web *w)
 {
     const char *given = getenv("PAGEFS_WEB_TOKEN");
-    const struct pfs_http_site site = {
-        .answer = on_request, .is_trusted = has_token, .ctx = w, .timeout_s = TIMEOUT_S};
-    struct pfs_http_server *server;
+    const struct pfs_http_api_config config = {.address = w->listen,
+                                               .files = web_files,
+                                               .operations = operations,
+                                               .volume = w->volume,
+                                               .secret = w->token.s,
+                                               .old_path = answer_old_path};
+    struct pfs_http_api *api;
     sigset_t ends;
     int signal, err;
 
@@ -322,19 +347,18 @@ static int serve(struct web *w)
         return pfs_fail_errno(errno, "TZ");
     pfs_interrupt_signals(&ends);
     pthread_sigmask(SIG_BLOCK, &ends, NULL);
-    if ((err = make_token(w, given)) || (err = pfs_http_server_start(w->listen, &site, &server)))
+    if ((err = make_token(w, given)) || (err = pfs_http_api_start(&config, &api)))
         return err;
-    printf("http://%s/#%s\n", pfs_http_server_address(server),
-           given ? "$PAGEFS_WEB_TOKEN" : w->token.s);
+    printf("http://%s/#%s\n", pfs_http_api_address(api), given ? "$PAGEFS_WEB_TOKEN" : w->token.s);
     fflush(stdout);
     sigwait(&ends, &signal);
-    pfs_http_server_stop(server);
+    pfs_http_api_stop(api);
     return 0;
 }
 
 static int run(const struct cmd *cmd, int argc, char **argv)
 {
-    struct web w = {.listen = "127.0.0.1:8432", .mu = PTHREAD_MUTEX_INITIALIZER};
+    struct web w = {.listen = "127.0.0.1:8432"};
     const struct pfs_option options[] = {
         {"volume", 'V', .text = &w.volume},
         {"listen", 'l', .text = &w.listen},

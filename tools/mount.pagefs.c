@@ -19,14 +19,17 @@
 #include "base/err.h"
 #include "base/human_text.h"
 #include "base/log.h"
+#include "base/log_volume.h"
 #include "base/options.h"
 #include "base/path.h"
 #include "base/process.h"
 #include "fs/client/locate.h"
 #include "fs/mount/handover.h"
+#include "fs/mount/handover_dir.h"
 #include "fs/mount/session.h"
 #include "fs/mount/supervisor.h"
 #include "fs/mount/unmounting.h"
+#include "fs/node/client_conf.h"
 #include "fs/node/mount_options.h"
 #include "fs/node/mountpoint.h"
 #include "fs/node/wait_notice.h"
@@ -48,7 +51,8 @@ struct command {
     const char *volume, *mountpoint; /* as given */
     char *local;                     /* local directory of a volume in object storage */
     const char *namespace;           /* -N, or NULL */
-    bool foreground, verbose;
+    const char *handover;            /* --handover, or NULL */
+    bool foreground, verbose, continues;
     struct pfs_daemon daemon;
     int log_fd; /* -1: no log= option */
     bool ready;
@@ -56,7 +60,7 @@ struct command {
 
 static const char help[] =
     "Mount VOLUME on the directory DIR: a directory or s3://BUCKET/PREFIX created by\n"
-    "mkfs.pagefs, or pagefs://HOST:PORT, which a pagefs-pageserver serves.\n"
+    "mkfs.pagefs, or pagefs://HOST:PORT[/NAME], which a pagefs-pageserver serves.\n"
     "Also called as: mount -t pagefs VOLUME DIR [-o OPTION,...]\n"
     "\n"
     "  -f    stay in the foreground and log to stderr (not the same as -f of mount(8))\n"
@@ -70,12 +74,15 @@ static const char help[] =
     "time=-5min)\n"
     "          snapshot=NAME         mount this snapshot, read-only\n"
     "          ro, rw                read-only or writable (default)\n"
+    "          isolate               .pagefs/ leads to no other branch, and not to the past\n"
+    "          refuse_unseen         no writing by programs whose pages might be torn\n"
     "          supervise             a crash or an upgrade is a pause, not an unmount\n"
     "          safekeepers=HOST:PORT+...   replicate the journal to these; an unreplicated volume\n"
     "                                becomes replicated, an empty VOLUME is fetched\n"
     "          ca=FILE, cert=FILE, key=FILE   TLS to the safekeepers; insecure: plain TCP\n"
     "          listen=HOST:PORT      serve snapshots and past states to other machines\n"
     "          takeover              fence another mount that writes to the volume\n"
+    "          writer=NAME, takeover_from=NAME+...   fence only a mount with such a name\n"
     "          volume-uuid=UUID      which of the safekeepers' volumes\n"
     "          store_NAME=VALUE      for a volume in object storage: endpoint, region, profile, "
     "...\n"
@@ -101,6 +108,7 @@ static const char help[] =
     "          threads=N, spin=US, idle=S, memtable=MIB, block_cache=MIB, flush_journal=MIB,\n"
     "          noawake, nopriority, nouring, pool=MIN-MAX, pool_idle=S   see mount.pagefs(8)\n"
     "        and those of mount(8): dev, suid, exec, sync, dirsync, their opposites, ...\n"
+    "  --handover DIR, --continue   for pagefs-csi: see mount.pagefs(8)\n"
     "  --help, --version\n";
 
 static const struct pfs_usage usage = {
@@ -125,6 +133,8 @@ static int parse(struct command *c, int argc, char **argv)
         {NULL, 'o', .texts = lists, .max = LISTS_MAX},
         {NULL, 't', .text = &type},
         {NULL, 'V', .version = true},
+        {"handover", .text = &c->handover},
+        {"continue", .flag = &c->continues},
         {"can-resume", .text = &format}, /* asked by running mounts */
         {0},
     };
@@ -144,6 +154,10 @@ static int parse(struct command *c, int argc, char **argv)
                                                          : "too many arguments");
     if (pfs_mount_options_check(&c->opt))
         return pfs_usage_error(&usage, "%s", pfs_err_message());
+    if ((c->handover || c->continues) &&
+        !(c->handover && *c->handover == '/' && c->foreground && c->opt.supervise && !c->namespace))
+        return pfs_usage_error(&usage, "--handover takes an absolute path, and needs -f and "
+                                       "-o supervise, but no -N; --continue needs --handover");
     c->volume = argv[optind];
     c->mountpoint = argv[optind + 1];
     return -1;
@@ -209,8 +223,12 @@ static int find_local(struct command *c)
 {
     int err;
 
-    if (pfs_served_is_url(c->volume))
-        return find_served(c);
+    if (pfs_served_is_url(c->volume)) {
+        err = c->opt.insecure
+                  ? 0
+                  : pfs_client_conf_complete(c->volume, &c->opt.ca, &c->opt.cert, &c->opt.key);
+        return err ? err : find_served(c);
+    }
     if (!pfs_objstore_is_url(c->volume))
         return c->opt.local || c->opt.home_options
                    ? pfs_fail(PFS_EINVAL, "options local and store_…: %s is a directory", c->volume)
@@ -275,6 +293,8 @@ static int prepare(struct command *c)
 
     if (!err && c->opt.supervise && pfs_mountpoint_is_fd(c->mountpoint))
         err = pfs_fail(PFS_EINVAL, "option supervise: the mountpoint must be a directory");
+    if (!err && c->opt.supervise && c->opt.readonly && !pfs_served_is_url(c->volume))
+        err = pfs_fail(PFS_EINVAL, "option supervise: a read-only mount must be of pagefs://");
     if (!err)
         err = check_order(c);
     if (!err)
@@ -315,6 +335,7 @@ static int run(struct command *c)
 
     if (!err)
         return 0;
+    pfs_supervisor_failed(err);
     if (c->local && !c->opt.local) /* remove it if nothing was stored in it */
         (void)rmdir(c->local);
     if (c->ready) {
@@ -356,15 +377,46 @@ static int resume(struct command *c)
         return -1;
     if (!err)
         err = pfs_mount_run(&c->opt, on_resumed, NULL);
-    if (err)
-        pfs_log_error("mount", "%s: %s", c->volume, pfs_err_message());
-    return err ? EXIT_SYSTEM : 0;
+    if (!err)
+        return 0;
+    pfs_supervisor_failed(err);
+    pfs_log_error("mount", "%s: %s", c->volume, pfs_err_message());
+    return EXIT_SYSTEM;
+}
+
+/* Such mounts share the log of the program that has started them. */
+static void use_handover_dir(const struct command *c)
+{
+    const char *slash = strrchr(c->volume, '/');
+    struct pfs_path name = pfs_path("%s", slash ? slash + 1 : c->volume);
+
+    if (c->opt.branch)
+        name = pfs_path("%s/%s", name.s, c->opt.branch);
+    name.s[strcspn(name.s, " \"\t\n")] = '\0';
+    pfs_log_all_about(name.s);
+    pfs_supervisor_use_dir(c->handover);
+}
+
+/* Become the one supervisor of the handover directory. With --continue, returns only errors. */
+static int enter_handover_dir(struct command *c, char **argv)
+{
+    int lock, err = 0;
+
+    if (!c->continues)
+        return pfs_handover_lock(c->handover, "supervisor", false, &lock);
+    if (pfs_served_is_url(c->volume) && !c->opt.insecure)
+        err = pfs_client_conf_complete(c->volume, &c->opt.ca, &c->opt.cert, &c->opt.key);
+    if (!err)
+        err = pfs_supervisor_continue(&c->opt, argv);
+    return pfs_context(err, "can't continue the mount on %s", c->mountpoint);
 }
 
 static int mount_volume(struct command *c, char **argv)
 {
-    int keep_fd = -1, err = prepare(c);
+    int keep_fd = -1, err = c->handover ? enter_handover_dir(c, argv) : 0;
 
+    if (!err)
+        err = prepare(c);
     if (!err && c->foreground && c->log_fd >= 0 && dup2(c->log_fd, STDERR_FILENO) < 0)
         err = pfs_fail_errno(errno, "log file %s", c->opt.log_file);
     if (!err && !c->foreground) {
@@ -376,6 +428,7 @@ static int mount_volume(struct command *c, char **argv)
     if (!err && c->opt.supervise)
         err = pfs_supervisor_start(&c->opt, argv, c->foreground ? NULL : &c->daemon);
     if (err) {
+        pfs_supervisor_failed(err);
         fprintf(stderr, "%s: %s\n", program_invocation_short_name, pfs_err_message());
         return exit_code_of(err);
     }
@@ -396,6 +449,8 @@ int main(int argc, char **argv)
     mallopt(M_TRIM_THRESHOLD, LARGE_BYTES);
     pfs_mount_options_init(&c.opt);
     code = parse(&c, argc, argv);
+    if (code < 0 && c.handover)
+        use_handover_dir(&c);
     if (code < 0)
         code = resume(&c);
     if (code < 0)

@@ -1,5 +1,6 @@
-/* pagefs-pageserver: serves a volume's branches to mounts on other machines, and turns the journals
- * that they write into layers. */
+/* pagefs-pageserver: serves the branches of one volume, or of all below a prefix, to mounts on
+ * other machines, and turns the journals that they write into layers. */
+#include <malloc.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,27 +10,41 @@
 #include "base/options.h"
 #include "base/priority.h"
 #include "base/process.h"
+#include "base/timetext.h"
 #include "fs/api/api.h"
 #include "fs/api/control_socket.h"
+#include "fs/api/prefix.h"
+#include "fs/api/prefix_upkeep.h"
 #include "fs/api/prometheus.h"
 #include "fs/client/locate.h"
+#include "fs/node/commons.h"
 #include "fs/node/mount_options.h"
 #include "fs/node/mountpoint.h"
+#include "fs/node/node_table.h"
 #include "fs/node/stop_signals.h"
 #include "fs/remote/home.h"
 #include "objstore/objstore.h"
 
-#define EXIT_USAGE     2
-#define LISTEN_DEFAULT "127.0.0.1:5455"
+#define EXIT_USAGE         2
+#define LISTEN_DEFAULT     "127.0.0.1:5455"
+#define LARGE_BYTES        (3 << 19) /* more than a piece of journal */
+#define CLOSE_AFTER_NS     (60 * PFS_NS_PER_S)
+#define CLOSE_AFTER_MIN_NS (PFS_NS_PER_S / 10)
+#define CLOSE_AFTER_MAX_NS (365 * 86400 * PFS_NS_PER_S)
 
 static const char help[] =
     "Serve the pagefs volume VOLUME, a directory or s3://BUCKET/PREFIX, to other machines. They\n"
     "mount it as pagefs://HOST:PORT. See pagefs-pageserver(8).\n"
     "\n"
+    "  --volumes PREFIX     instead of VOLUME: serve all volumes below this directory or URL,\n"
+    "                       as pagefs://HOST:PORT/NAME\n"
+    "  --close-after TIME   with --volumes: close one that was unused for so long (default 1min)\n"
+    "  --advertise HOST:PORT  with --volumes: which of the option pageservers this one is\n"
     "  --listen HOST:PORT   the address to listen on (default " LISTEN_DEFAULT ";\n"
     "                       *:PORT: all addresses)\n"
     "  -o OPTION,...        options of mount.pagefs(8), mainly:\n"
     "                         safekeepers=HOST:PORT+...      the safekeepers of the journals\n"
+    "                         pageservers=HOST:PORT+...      with --volumes: all that share them\n"
     "                         ca=FILE, cert=FILE, key=FILE   use TLS; insecure: no TLS\n"
     "                         takeover   take the volume over from another mount or pageserver\n"
     "                         standby    only answer reads until the other one is gone, then take "
@@ -42,7 +57,7 @@ static const char help[] =
 static const struct pfs_usage usage = {
     .program = "pagefs-pageserver",
     .title = "pagefs-pageserver",
-    .synopsis = "VOLUME --listen HOST:PORT [-o OPTION,...]",
+    .synopsis = "VOLUME|--volumes PREFIX --listen HOST:PORT [-o OPTION,...]",
     .help = {help},
     .code = EXIT_USAGE,
 };
@@ -52,13 +67,63 @@ static int take_mount_options(void *opt, const char *list)
     return pfs_mount_options_add(opt, list, false);
 }
 
-/* Returns an exit code, or -1 to continue. */
-static int parse(struct pfs_mount_options *opt, const char **volume, int argc, char **argv)
+static int take_close_after(void *ns_out, const char *text)
+{
+    uint64_t *ns = ns_out;
+    const int err = pfs_duration_parse(text, PFS_NS_PER_S, ns);
+
+    if (!err && (*ns < CLOSE_AFTER_MIN_NS || *ns > CLOSE_AFTER_MAX_NS))
+        return pfs_fail(PFS_EINVAL, "must be from 100ms to 365d");
+    return err;
+}
+
+static int check_one(const struct pfs_mount_options *opt, const char *volume,
+                     const struct pfs_node_table_config *many)
+{
+    if (opt->pageservers || many->advertise || many->close_after_ns)
+        return pfs_fail(PFS_EINVAL,
+                        "--advertise, --close-after and the option pageservers are only "
+                        "for --volumes");
+    if (opt->standby && !pfs_objstore_is_url(volume))
+        return pfs_fail(PFS_EINVAL,
+                        "option standby: pageservers can take over from each other only if the "
+                        "volume is in object storage, and %s is a directory",
+                        volume);
+    return 0;
+}
+
+static int check_many(const struct pfs_mount_options *opt, const char *prefix)
+{
+    const bool several = opt->pageservers && strpbrk(opt->pageservers, "+,; ");
+
+    if (opt->takeover)
+        return pfs_fail(PFS_EINVAL, "options standby and takeover: with --volumes, the pageservers "
+                                    "in the option pageservers take over from each other anyway");
+    if (opt->readonly || opt->offline || opt->volume_uuid || opt->branch)
+        return pfs_fail(PFS_EINVAL, "options ro, offline, volume-uuid and those that name a branch "
+                                    "or state are for one volume, not for --volumes");
+    if (!opt->safekeepers)
+        return pfs_fail(PFS_EINVAL, "--volumes needs -o safekeepers=HOST:PORT+HOST:PORT+HOST:PORT, "
+                                    "to which mounts write");
+    if (several && !pfs_objstore_is_url(prefix))
+        return pfs_fail(PFS_EINVAL,
+                        "option pageservers: several can share volumes only if these are in object "
+                        "storage, and %s is a directory",
+                        prefix);
+    return 0;
+}
+
+/* Returns an exit code, or -1 to continue with either *volume or many->prefix. */
+static int parse(struct pfs_mount_options *opt, const char **volume,
+                 struct pfs_node_table_config *many, int argc, char **argv)
 {
     const char *listen = NULL;
     bool verbose = false;
     const struct pfs_option options[] = {
         {"listen", .text = &listen},
+        {"volumes", .text = &many->prefix},
+        {"advertise", .text = &many->advertise},
+        {"close-after", .take = take_close_after, .ctx = &many->close_after_ns},
         {NULL, 'o', .take = take_mount_options, .ctx = opt},
         {"verbose", 'v', .flag = &verbose},
         {0},
@@ -69,23 +134,20 @@ static int parse(struct pfs_mount_options *opt, const char **volume, int argc, c
         return code;
     if (verbose)
         pfs_log_set_level(PFS_LOG_DEBUG);
-    if (argc - optind != 1)
-        return pfs_usage_error(&usage, "one volume is needed");
+    if (argc - optind != (many->prefix ? 0 : 1))
+        return pfs_usage_error(&usage, "one volume is needed, or --volumes PREFIX");
     if (listen || !opt->listen) {
         free(opt->listen);
         opt->listen = strdup(listen ? listen : LISTEN_DEFAULT);
     }
-    if (pfs_mount_options_check_pageserver(opt))
-        return pfs_usage_error(&usage, "%s", pfs_err_message());
     *volume = argv[optind];
-    if (opt->standby && !pfs_objstore_is_url(*volume))
-        return pfs_usage_error(
-            &usage,
-            "option standby: pageservers can take over from each other only if the "
-            "volume is in object storage, and %s is a directory",
-            *volume);
+    if (pfs_mount_options_check_pageserver(opt) ||
+        (many->prefix ? check_many(opt, many->prefix) : check_one(opt, *volume, many)))
+        return pfs_usage_error(&usage, "%s", pfs_err_message());
     return -1;
 }
+
+/* --- one volume ------------------------------------------------------------------------------- */
 
 /* For a volume in object storage, find the local directory of this machine. */
 static int find_dir(struct pfs_mount_options *opt, const char *volume)
@@ -167,7 +229,7 @@ static int run(const struct pfs_mount_options *opt)
     err = pfs_stop_signals_start(&signals, node);
     if (!err) {
         if (!opt->no_priority)
-            pfs_priority_start();
+            pfs_priority_start(PFS_PRIORITY_NORMAL);
         while ((err = take_turn(node)) == PFS_EFENCED && opt->standby)
             pfs_log_warn("pageserver", "%s; this one stands by now", pfs_err_message());
         pfs_priority_stop();
@@ -177,19 +239,109 @@ static int run(const struct pfs_mount_options *opt)
     return err;
 }
 
+/* --- all volumes below a prefix --------------------------------------------------------------- */
+
+/* Commands that name a volume by its directory find it there. */
+static void *start_control(struct pfs_node *node)
+{
+    struct pfs_control *control = NULL;
+
+    if (pfs_control_start(node, NULL, &control))
+        pfs_log_warn("pageserver", "no control socket for %s: %s", node->opt->volume,
+                     pfs_err_message());
+    return control;
+}
+
+static void stop_control(void *control)
+{
+    pfs_control_stop(control);
+}
+
+static void stop_table(void *table)
+{
+    pfs_node_table_stop(table);
+}
+
+static int serve_table(struct pfs_node_table *table)
+{
+    struct pfs_metrics_http *metrics = NULL;
+    struct pfs_prefix_upkeep upkeep = {0};
+    struct pfs_stop_signals signals;
+    int err = pfs_stop_signals_call(&signals, stop_table, table);
+
+    if (err)
+        return err;
+    err = pfs_prometheus_start_table(table, &metrics);
+    if (!err)
+        err = pfs_node_table_start(table);
+    if (!err)
+        err = pfs_prefix_upkeep_start(&upkeep, table);
+    if (!err)
+        err = pfs_node_table_wait(table);
+    pfs_prefix_upkeep_stop(&upkeep);
+    pfs_metrics_http_stop(metrics);
+    pfs_stop_signals_end(&signals);
+    return err;
+}
+
+/* opt->volume is the directory that has the volumes' directories. */
+static int run_many(const struct pfs_mount_options *opt, struct pfs_node_table_config config)
+{
+    struct pfs_node_table *table = NULL;
+    int err;
+
+    config.prefix = opt->home ? opt->home : opt->volume;
+    config.local = opt->home ? opt->volume : NULL;
+    config.node = (struct pfs_node_config){.opt = opt, .request = pfs_api_serve};
+    config.request = pfs_api_serve_prefix;
+    config.attach = opt->home ? NULL : start_control;
+    config.detach = stop_control;
+    if (!config.close_after_ns)
+        config.close_after_ns = CLOSE_AFTER_NS;
+    pfs_volume_dir_raise_file_limit(); /* what the volumes share is sized by it */
+    pfs_stop_signals_block();
+    if (!opt->no_priority) /* one volume's reads come before another's ingest, flush and upload */
+        pfs_priority_start(PFS_PRIORITY_SHORT_SLICE);
+    /* Each volume has large buffers of which it touches little. By default, glibc would soon take
+     * them from the heap, where they keep memory that others have used. */
+    mallopt(M_MMAP_THRESHOLD, LARGE_BYTES);
+    mallopt(M_TRIM_THRESHOLD, 4 * LARGE_BYTES);
+    err = pfs_commons_create(opt, opt->volume, &config.node.commons);
+    if (!err)
+        err = pfs_node_table_create(&config, &table);
+    if (!err)
+        err = serve_table(table);
+    pfs_node_table_destroy(table);
+    pfs_commons_destroy(config.node.commons);
+    pfs_priority_stop();
+    return err;
+}
+
+/* A prefix that is a directory is made if it is missing. */
+static int find_prefix(struct pfs_mount_options *opt, const char *prefix)
+{
+    const int err = pfs_objstore_is_url(prefix) ? 0 : pfs_home_make_dir(prefix);
+
+    return err ? err : find_dir(opt, prefix);
+}
+
 int main(int argc, char **argv)
 {
+    struct pfs_node_table_config many = {0};
     struct pfs_mount_options opt;
     const char *volume = NULL;
     int code, err;
 
     pfs_process_begin();
     pfs_mount_options_init(&opt);
-    code = parse(&opt, &volume, argc, argv);
+    code = parse(&opt, &volume, &many, argc, argv);
     if (code < 0) {
-        err = opt.listen ? find_dir(&opt, volume) : pfs_fail(PFS_ENOMEM, "out of memory");
+        if (!opt.listen)
+            err = pfs_fail(PFS_ENOMEM, "out of memory");
+        else
+            err = many.prefix ? find_prefix(&opt, many.prefix) : find_dir(&opt, volume);
         if (!err)
-            err = run(&opt);
+            err = many.prefix ? run_many(&opt, many) : run(&opt);
         if (err)
             fprintf(stderr, "pagefs-pageserver: %s\n", pfs_err_message());
         code = err ? EXIT_FAILURE : EXIT_SUCCESS;

@@ -34,7 +34,7 @@ static const char help[] =
     "  --quota SIZE         maximum journal per volume (default: no limit)\n"
     "  --reserve SIZE       refuse appends while less disk space is free (1G)\n"
     "  --trim               drop journal that is in layers in object storage\n"
-    "  --metrics HOST:PORT  /metrics for Prometheus and /health, over plain HTTP\n"
+    "  --metrics HOST:PORT  /metrics for Prometheus, /health and /ready, over plain HTTP\n"
     "  --no-priority        don't run ahead of other programs while the CPUs are busy\n"
     "  --config FILE        options as lines NAME = VALUE\n"
     "  -v, --verbose        log more\n"
@@ -231,22 +231,26 @@ static const char *why_unhealthy(void *sk)
     return pfs_safekeeper_healthy(sk) ? NULL : "the disk or the loop is failing\n";
 }
 
+static const char *why_unready(void *sk)
+{
+    return pfs_safekeeper_why_unready(sk);
+}
+
 static int serve(void)
 {
+    const struct pfs_metrics_source source = {metrics_text, why_unhealthy, running, why_unready};
     struct pfs_metrics_http *http = NULL;
     int err = 0;
 
     take_signals(on_signal);
     if (settings.metrics)
-        err = pfs_metrics_http_start(
-            settings.metrics, &(struct pfs_metrics_source){metrics_text, why_unhealthy, running},
-            &http);
+        err = pfs_metrics_http_start(settings.metrics, &source, &http);
     if (!err) {
         pfs_log_info("safekeeper", "listens at %s%s%s", pfs_safekeeper_address(running),
                      http ? ", metrics at " : "", http ? pfs_metrics_http_address(http) : "");
         pfs_process_notify("READY=1");
         if (!settings.no_priority)
-            pfs_priority_start();
+            pfs_priority_start(PFS_PRIORITY_NORMAL);
         err = pfs_safekeeper_run(running);
         pfs_priority_stop();
         pfs_process_notify("STOPPING=1");

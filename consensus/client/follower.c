@@ -15,6 +15,14 @@
 #define BUFFER_BYTES (UINT64_C(64) << 20)
 #define TICK_MS      1000
 
+static void wake(struct pfs_follower *f)
+{
+    if (f->user.trunks)
+        pfs_trunks_wake(&f->user);
+    else
+        pfs_poller_wake(&f->poller);
+}
+
 /* --- branches --------------------------------------------------------------------------------- */
 
 static struct f_branch **place_of(struct pfs_follower *f, uint32_t branch)
@@ -54,7 +62,7 @@ int pfs_follower_add(struct pfs_follower *f, uint32_t branch, pfs_lsn lsn)
         pfs_subscription_init(&b->core, lsn, f->config.window_bytes, count_members(f));
         *at = b;
         follower_subscribe(f, b);
-        pfs_poller_wake(&f->poller);
+        wake(f);
     }
     pthread_mutex_unlock(&f->mu);
     if (err)
@@ -64,8 +72,13 @@ int pfs_follower_add(struct pfs_follower *f, uint32_t branch, pfs_lsn lsn)
 
 static void set_queued(struct pfs_follower *f, uint64_t bytes)
 {
+    const uint64_t more = bytes - f->queued_bytes; /* wraps around if it is less */
+    uint64_t all = bytes;
+
+    if (f->user.trunks)
+        all = atomic_fetch_add(&pfs_trunks_shared(f->user.trunks)->followed_bytes, more) + more;
     f->queued_bytes = bytes;
-    f->links.paused = bytes >= f->config.buffer_bytes;
+    f->links.paused = bytes > 0 && all >= f->config.buffer_bytes;
 }
 
 static void free_piece(struct pfs_follower *f, struct f_piece *piece)
@@ -123,7 +136,7 @@ void pfs_follower_remove(struct pfs_follower *f, uint32_t branch)
         leave_ready(f, b);
         drop_pieces(f, b);
         unsubscribe(f, b);
-        pfs_poller_wake(&f->poller);
+        wake(f);
         b->removed = true;
         if (!b->out)
             free(b);
@@ -146,6 +159,8 @@ static void offer(struct pfs_follower *f, struct f_branch *b)
         f->first_ready = b;
     f->last_ready = b;
     pthread_cond_signal(&f->some);
+    if (f->config.ready)
+        f->config.ready(f->config.ctx);
 }
 
 static void append(struct pfs_follower *f, struct f_branch *b, struct f_piece *piece)
@@ -169,7 +184,7 @@ int follower_queue(struct pfs_follower *f, struct f_branch *b, const struct pfs_
     if (!piece)
         return pfs_fail(PFS_ENOMEM, "out of memory");
     data = (unsigned char *)(piece + 1);
-    memcpy(data, f->bytes, len);
+    memcpy(data, f->room->bytes, len);
     *piece = (struct f_piece){.shown = {.branch = b->id,
                                         .begin = m->begin,
                                         .end = m->end,
@@ -205,7 +220,7 @@ static struct f_piece *take(struct pfs_follower *f)
 int pfs_follower_next(struct pfs_follower *f, unsigned timeout_ms, const struct pfs_followed **out)
 {
     const uint64_t until_ns = pfs_mono_ns() + timeout_ms * (PFS_NS_PER_S / 1000);
-    bool in_time = true;
+    bool in_time = timeout_ms > 0;
     int err = 0;
 
     pthread_mutex_lock(&f->mu);
@@ -242,31 +257,45 @@ void pfs_follower_done(struct pfs_follower *f, const struct pfs_followed *shown)
     else
         offer(f, b);
     if (follows.n > 0 || was_full)
-        pfs_poller_wake(&f->poller);
+        wake(f);
     pthread_mutex_unlock(&f->mu);
 }
 
 /* --- the thread ------------------------------------------------------------------------------- */
 
+/* Returns when the next one is due. The caller holds mu. */
+static uint64_t turn(struct pfs_follower *f, uint64_t now_ms)
+{
+    /* Serve all links: after a pause, messages wait in connections that the poller omits. */
+    pfs_links_serve_all(&f->links, now_ms);
+    if (f->tick_ms == UINT64_MAX)
+        f->tick_ms = now_ms + TICK_MS;
+    else if (now_ms >= f->tick_ms)
+        f->tick_ms = follower_tick(f) ? now_ms + TICK_MS : UINT64_MAX;
+    return pfs_min64(f->tick_ms, pfs_links_settle(&f->links, now_ms));
+}
+
+static uint64_t shared_turn(void *ctx)
+{
+    struct pfs_follower *f = ctx;
+    uint64_t due_ms;
+
+    pthread_mutex_lock(&f->mu);
+    due_ms = f->ending ? UINT64_MAX : turn(f, pfs_mono_ms());
+    pthread_mutex_unlock(&f->mu);
+    return due_ms;
+}
+
 static void *run(void *ctx)
 {
     struct pfs_follower *f = ctx;
-    uint64_t tick_ms = UINT64_MAX; /* the subscriptions are at rest */
     void *ready[PFS_POLLER_EVENTS];
 
     pthread_mutex_lock(&f->mu);
     while (!f->ending) {
         const uint64_t now_ms = pfs_mono_ms();
-        uint64_t due_ms;
+        const uint64_t due_ms = turn(f, now_ms);
 
-        /* Serve all links: after a pause, messages wait in connections that the poller omits. */
-        for (struct pfs_link *link = f->links.first; link; link = link->next)
-            pfs_links_serve(&f->links, link, now_ms);
-        if (tick_ms == UINT64_MAX)
-            tick_ms = now_ms + TICK_MS;
-        else if (now_ms >= tick_ms)
-            tick_ms = follower_tick(f) ? now_ms + TICK_MS : UINT64_MAX;
-        due_ms = pfs_min64(tick_ms, pfs_links_settle(&f->links, now_ms));
         pthread_mutex_unlock(&f->mu);
         (void)pfs_poller_wait(&f->poller, pfs_timeout_ms(now_ms, due_ms), ready);
         pthread_mutex_lock(&f->mu);
@@ -281,14 +310,16 @@ static int start(struct pfs_follower *f)
 {
     int err;
 
-    f->bytes = malloc((size_t)PFS_MESSAGE_DATA_MAX + PFS_RECORD_MAX);
-    f->entries = malloc(PFS_RECORD_ENTRIES_MAX * sizeof(*f->entries));
-    if (!f->bytes || !f->entries)
-        return pfs_fail(PFS_ENOMEM, "out of memory");
     follower_links_init(f);
     err = follower_links_set(f, &f->config.members);
-    if (!err)
-        err = pfs_poller_init(&f->poller);
+    if (err)
+        return err;
+    if (f->user.trunks) {
+        pfs_trunks_join(&f->user);
+        return 0;
+    }
+    f->room = malloc(sizeof(*f->room));
+    err = f->room ? pfs_poller_init(&f->poller) : pfs_fail(PFS_ENOMEM, "out of memory");
     return err ? err : pfs_thread_start(&f->thread, "follower", run, f);
 }
 
@@ -305,8 +336,8 @@ static void release(struct pfs_follower *f)
         }
     pfs_links_release(&f->links);
     pfs_poller_release(&f->poller);
-    free(f->bytes);
-    free(f->entries);
+    if (!f->user.trunks)
+        free(f->room);
     pthread_cond_destroy(&f->some);
     pthread_mutex_destroy(&f->mu);
     free(f);
@@ -328,6 +359,8 @@ int pfs_follower_create(const struct pfs_follower_config *config, struct pfs_fol
     if (f->config.buffer_bytes == 0)
         f->config.buffer_bytes = BUFFER_BYTES;
     f->poller = PFS_POLLER_CLOSED;
+    f->user = (struct pfs_trunks_user){.trunks = config->trunks, .turn = shared_turn, .ctx = f};
+    f->tick_ms = UINT64_MAX;
     f->id = pfs_random_id();
     pthread_mutex_init(&f->mu, NULL);
     pthread_cond_init(&f->some, NULL);
@@ -351,9 +384,14 @@ void pfs_follower_destroy(struct pfs_follower *f)
 {
     pthread_mutex_lock(&f->mu);
     f->ending = true;
-    pfs_poller_wake(&f->poller);
+    wake(f);
+    if (f->user.trunks)
+        pfs_links_release(&f->links);
     pthread_mutex_unlock(&f->mu);
-    pthread_join(f->thread, NULL);
+    if (f->user.trunks)
+        pfs_trunks_leave(&f->user);
+    else
+        pthread_join(f->thread, NULL);
     release(f);
 }
 
@@ -368,7 +406,7 @@ int pfs_follower_set_members(struct pfs_follower *f, const struct pfs_members *m
     for (unsigned i = 0; i < FOLLOWER_BUCKETS; i++)
         for (struct f_branch *b = f->buckets[i]; b; b = b->next)
             b->core.n_members = members->n;
-    pfs_poller_wake(&f->poller);
+    wake(f);
     pthread_mutex_unlock(&f->mu);
     return err;
 }

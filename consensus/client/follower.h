@@ -11,7 +11,7 @@
  *
  * Safekeepers that are too old to know FOLLOW refuse the connection; the log and the status then
  * name both versions.
- * Threads: any. The follower has one of its own. */
+ * Threads: any. The follower has one of its own, unless it uses trunks. */
 #ifndef PFS_CONSENSUS_CLIENT_FOLLOWER_H
 #define PFS_CONSENSUS_CLIENT_FOLLOWER_H
 
@@ -23,13 +23,20 @@
 #include "wal/lsn.h"
 
 struct pfs_follower;
+struct pfs_trunks;
 
 struct pfs_follower_config {
     uint8_t uuid[16];           /* of the volume */
     struct pfs_members members; /* only the addresses count */
     struct pfs_tls *tls;        /* borrowed; NULL: plain */
-    uint64_t window_bytes;      /* 0: 4 MiB */
-    uint64_t buffer_bytes;      /* 0: 64 MiB */
+    /* Borrowed, or NULL. Followers with the same trunks share buffer_bytes, but one that has
+     * nothing waiting always gets another piece. */
+    struct pfs_trunks *trunks;
+    uint64_t window_bytes; /* 0: 4 MiB */
+    uint64_t buffer_bytes; /* 0: 64 MiB */
+    /* Called, under the follower's lock, for each piece that next() can return; may be NULL. */
+    void (*ready)(void *ctx);
+    void *ctx;
 };
 
 /* A piece of one branch's journal. */

@@ -43,12 +43,20 @@ struct f_branch {
     bool removed;        /* free the branch when `out` is given back */
 };
 
+/* For pfs_span_verify(). */
+struct f_room {
+    unsigned char bytes[(size_t)PFS_MESSAGE_DATA_MAX + PFS_RECORD_MAX];
+    struct pfs_entry entries[PFS_RECORD_ENTRIES_MAX];
+};
+
 struct pfs_follower {
     struct pfs_follower_config config;
     pthread_mutex_t mu;
     pthread_cond_t some; /* a branch is ready, or the follower was stopped; monotonic clock */
     pthread_t thread;
     struct pfs_poller poller;
+    struct pfs_trunks_user user; /* with trunks, this replaces the thread and the poller */
+    uint64_t tick_ms;            /* UINT64_MAX: the subscriptions are at rest */
     bool ending, stopped;
     uint64_t id;            /* of this follower as a node */
     struct pfs_links links; /* paused while users have too much to take */
@@ -56,14 +64,13 @@ struct pfs_follower {
     struct f_branch *buckets[FOLLOWER_BUCKETS];
     struct f_branch *first_ready, *last_ready;
     uint64_t queued_bytes;
-    unsigned char *bytes; /* for pfs_span_verify(): PFS_MESSAGE_DATA_MAX + PFS_RECORD_MAX */
-    struct pfs_entry *entries;
+    struct f_room *room; /* with trunks it is their scratch memory */
 };
 
 /* --- follower.c ------------------------------------------------------------------------------- */
 
 struct f_branch *follower_find(struct pfs_follower *f, uint32_t branch);
-/* Queue the journal that was verified in f->bytes, which is len bytes. Errors: PFS_ENOMEM. */
+/* Queue the journal that was verified in f->room, which is len bytes. Errors: PFS_ENOMEM. */
 int follower_queue(struct pfs_follower *f, struct f_branch *b, const struct pfs_message *m,
                    size_t len) PFS_MUST_USE;
 /* Queue the news that the journal begins only at `first`. */

@@ -112,13 +112,18 @@ int follower_links_set(struct pfs_follower *f, const struct pfs_members *members
 
 /* --- in --------------------------------------------------------------------------------------- */
 
-/* Copy the journal of a message to f->bytes and verify it there. */
+/* Copy the journal of a message to f->room and verify it there. */
 static int verify(struct pfs_follower *f, const struct pfs_segment_id *whose,
                   const struct pfs_message *m, size_t *len)
 {
+    if (f->user.trunks)
+        f->room = pfs_trunks_scratch(f->user.trunks, sizeof(*f->room));
+    if (!f->room)
+        return pfs_fail(PFS_ENOMEM, "out of memory");
     if (m->data_len > 0)
-        memcpy(f->bytes, m->data, m->data_len);
-    return pfs_span_verify(whose, f->bytes, m->data_len, m->begin, m->end, f->entries, len);
+        memcpy(f->room->bytes, m->data, m->data_len);
+    return pfs_span_verify(whose, f->room->bytes, m->data_len, m->begin, m->end, f->room->entries,
+                           len);
 }
 
 static void receive(void *ctx, struct pfs_link *link, const struct pfs_segment_id *whose,
@@ -164,6 +169,7 @@ void follower_links_init(struct pfs_follower *f)
         .mod = "follower",
         .poller = &f->poller,
         .tls = f->config.tls,
+        .user = &f->user,
         .own = {.role = PFS_ROLE_FOLLOWER, .want = PFS_WANT_TALK, .version = PFS_GREETING_FOLLOW},
         .pause_max_ms = PFS_LINKS_PAUSE_MAX_MS,
         .link_bytes = sizeof(struct pfs_link),

@@ -5,7 +5,9 @@
  * none. So no other thread has to be woken to send the journal or to receive the answer; apart from
  * the disks, that is most of what a commit costs. When it stops driving, it wakes another waiting
  * thread to go on. If there is none, the role stays free for a moment, for the next thread that
- * waits. Our own thread drives if none comes for a while. */
+ * waits. Our own thread drives if none comes for a while.
+ *
+ * With trunks (consensus/link/trunks.h) their thread is the driver for good. */
 #include "consensus/client/quorum.h"
 
 #include <assert.h>
@@ -28,7 +30,10 @@ bool pfs_quorum_wake_driver(struct pfs_quorum *q)
 {
     if (!atomic_load(&q->sleeping) || !atomic_exchange(&q->sleeping, false))
         return false;
-    pfs_poller_wake(&q->poller);
+    if (q->user.trunks)
+        pfs_trunks_wake(&q->user);
+    else
+        pfs_poller_wake(&q->poller);
     return true;
 }
 
@@ -53,7 +58,7 @@ static void cork_links(struct pfs_quorum *q, bool corked)
  * the same moment, and go to each safekeeper together. */
 static uint64_t run_timers(struct pfs_quorum *q)
 {
-    uint64_t due_ms = q->config.tls ? q->now_ms + FILES_MS : UINT64_MAX;
+    uint64_t due_ms = q->config.tls && !q->user.trunks ? q->now_ms + FILES_MS : UINT64_MAX;
     bool corked = q->branches && q->now_ms >= q->next_beat_ms;
 
     if (corked) {
@@ -77,6 +82,22 @@ static uint64_t run_timers(struct pfs_quorum *q)
     if (corked)
         cork_links(q, false);
     return pfs_min64(due_ms, pfs_quorum_learners_tick(q));
+}
+
+/* The part of a turn before it waits. Returns until when it may. */
+static uint64_t send_pending(struct pfs_quorum *q)
+{
+    const uint64_t timers_ms = run_timers(q);
+    uint64_t due_ms, doze_ms;
+
+    pfs_quorum_send_live(q);
+    pfs_quorum_send_published(q);
+    due_ms = pfs_quorum_stream(q);
+    due_ms = pfs_min64(due_ms, pfs_links_settle(&q->links, q->now_ms));
+    due_ms = pfs_min64(due_ms, pfs_quorum_check(q));
+    doze_ms = pfs_quorum_doze_ms(q);
+    q->dozing = doze_ms > 0;
+    return pfs_min64(due_ms, pfs_max64(timers_ms, doze_ms));
 }
 
 /* Wait for events. Releases mu meanwhile. */
@@ -103,12 +124,7 @@ static void turn(struct pfs_quorum *q, const bool *over)
 
     atomic_store(&q->wanted, false);
     q->now_ms = pfs_mono_ms();
-    due_ms = run_timers(q);
-    pfs_quorum_send_live(q);
-    pfs_quorum_send_published(q);
-    due_ms = pfs_min64(due_ms, pfs_quorum_stream(q));
-    due_ms = pfs_min64(due_ms, pfs_links_settle(&q->links, q->now_ms));
-    due_ms = pfs_min64(due_ms, pfs_quorum_check(q));
+    due_ms = send_pending(q);
     if (over ? *over : q->unreported) /* the driver has other work now */
         due_ms = 0;
     n = wait_for_events(q, due_ms, links);
@@ -130,11 +146,31 @@ void pfs_quorum_drive(struct pfs_quorum *q, const bool *over)
     q->driven = false;
 }
 
+/* A turn in the thread of the trunks, which does the waiting. */
+static uint64_t shared_turn(void *ctx)
+{
+    struct pfs_quorum *q = ctx;
+    uint64_t due_ms;
+
+    pthread_mutex_lock(&q->mu);
+    atomic_store(&q->sleeping, false);
+    q->dozing = false;
+    q->now_ms = pfs_mono_ms();
+    pfs_links_serve_all(&q->links, q->now_ms);
+    due_ms = q->ending ? UINT64_MAX : send_pending(q);
+    atomic_store(&q->sleeping, true);
+    if (q->more || atomic_load(&q->news))
+        due_ms = 0;
+    pthread_mutex_unlock(&q->mu);
+    return due_ms;
+}
+
 /* --- the thread ------------------------------------------------------------------------------- */
 
 void pfs_quorum_report_loss(struct q_branch *b)
 {
     b->unreported = b->q->unreported = true;
+    pfs_task_wake(&b->q->reporter);
     pthread_cond_signal(&b->q->idle);
     pfs_quorum_wake(b->q); /* our thread may be the driver */
 }
@@ -160,6 +196,18 @@ static void report_losses(struct pfs_quorum *q)
     if (q->config.lost)
         q->config.lost(q->config.ctx, branch, err, why);
     pthread_mutex_lock(&q->mu);
+}
+
+/* The thread of the trunks can't report them, since the callback may wait. */
+static uint64_t run_reporter(void *ctx)
+{
+    struct pfs_quorum *q = ctx;
+
+    pthread_mutex_lock(&q->mu);
+    while (q->unreported)
+        report_losses(q);
+    pthread_mutex_unlock(&q->mu);
+    return PFS_NEVER;
 }
 
 /* Wait until then, or until there is something to do. */
@@ -221,14 +269,31 @@ static const struct pfs_replication_ops replication_ops = {.acquire = pfs_quorum
                                                            .live = pfs_quorum_live,
                                                            .deleted = pfs_quorum_deleted};
 
+static int join_trunks(struct pfs_quorum *q)
+{
+    struct pfs_task_config task = {
+        .workers = q->config.workers, .lane = PFS_LANE_VOLUME, .run = run_reporter, .arg = q};
+    int err = pfs_task_start(&q->reporter, &task, PFS_NEVER);
+
+    task.run = pfs_quorum_run_reader;
+    if (err || (err = pfs_task_start(&q->reader, &task, PFS_NEVER)))
+        return err;
+    q->user = (struct pfs_trunks_user){.trunks = q->config.trunks, .turn = shared_turn, .ctx = q};
+    q->beat_ms = pfs_trunks_shared(q->config.trunks)->beat_ms;
+    q->driven = true;
+    pfs_quorum_links_init(q);
+    pfs_trunks_join(&q->user);
+    return 0;
+}
+
 static int start(struct pfs_quorum *q)
 {
     int err;
 
-    q->batch.data = malloc(2 * (size_t)PFS_RECORD_MAX);
-    q->batch.entries = malloc(PFS_RECORD_ENTRIES_MAX * sizeof(*q->batch.entries));
-    if (!q->batch.data || !q->batch.entries)
+    if (!pfs_quorum_batch_init(&q->batch))
         return pfs_fail(PFS_ENOMEM, "out of memory");
+    if (q->config.trunks)
+        return join_trunks(q);
     err = pfs_poller_init(&q->poller);
     if (err)
         return err;
@@ -239,12 +304,13 @@ static int start(struct pfs_quorum *q)
 static void release(struct pfs_quorum *q)
 {
     assert(!q->branches && !q->learners);
+    pfs_task_stop(&q->reporter);
+    pfs_task_stop(&q->reader);
     pfs_links_release(&q->links);
     pfs_poller_release(&q->poller);
-    free(q->batch.data);
+    pfs_quorum_batch_release(&q->batch);
     free(q->live);
     free(q->published);
-    free(q->batch.entries);
     pthread_cond_destroy(&q->changed);
     pthread_cond_destroy(&q->idle);
     pthread_mutex_destroy(&q->mu);
@@ -267,7 +333,7 @@ int pfs_quorum_create(const struct pfs_quorum_config *config, struct pfs_quorum 
         q->config.behind_bytes = BEHIND_BYTES;
     q->poller = PFS_POLLER_CLOSED;
     q->patience_ms = PFS_QUORUM_PATIENCE_MS;
-    q->beat_ms = (unsigned)pfs_random_below(1000);
+    q->beat_ms = (unsigned)pfs_random_below(PFS_BEAT_MS);
     q->now_ms = pfs_mono_ms();
     q->missed_ms = q->now_ms;
     pthread_mutex_init(&q->mu, NULL);
@@ -287,8 +353,13 @@ void pfs_quorum_destroy(struct pfs_quorum *q)
     q->ending = true;
     pfs_quorum_wake(q);
     pthread_cond_broadcast(&q->idle);
+    if (q->user.trunks)
+        pfs_links_release(&q->links);
     pthread_mutex_unlock(&q->mu);
-    pthread_join(q->thread, NULL);
+    if (q->user.trunks)
+        pfs_trunks_leave(&q->user);
+    else
+        pthread_join(q->thread, NULL);
     pfs_problem_clear(q->config.problems, PFS_PROBLEM_QUORUM, q);
     release(q);
 }

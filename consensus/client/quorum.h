@@ -4,10 +4,10 @@
  *
  * Journal is sent as it is written. A thread that waits for a commit continues when a quorum has
  * synced it. One epoll loop serves all connections and proposers. It has a thread of its own, but a
- * thread that waits for a commit runs the loop itself (quorum.c explains why). A lost connection is
- * made again (consensus/link/links.h). When the quorum is lost, the log names the
- * missing safekeepers, and it reports when the quorum is back. Meanwhile waiting threads keep
- * waiting.
+ * thread that waits for a commit runs the loop itself (quorum.c explains why). With trunks, their
+ * thread does all that instead. A lost connection is made again (consensus/link/links.h). When the
+ * quorum is lost, the log names the missing safekeepers, and it reports when the quorum is back.
+ * Meanwhile waiting threads keep waiting.
  *
  * A branch whose writer was fenced fails permanently. If branch 0 is fenced (the volume's own
  * journal, see fs/volume/volume_log.h), so is the whole volume. Threads: any. Lock order:
@@ -24,11 +24,17 @@
 #include "wal/replica.h"
 
 struct pfs_quorum;
+struct pfs_trunks;
+struct pfs_workers;
 
 struct pfs_quorum_config {
     uint8_t uuid[16];           /* of the volume */
     struct pfs_members members; /* addresses are required; unknown nodes are zeros */
     struct pfs_tls *tls;        /* borrowed; NULL: plain */
+    /* Borrowed. If set, the quorum has no thread and no connections of its own, and `lost` is
+     * called by a task of `workers` (NULL: the default pool). */
+    struct pfs_trunks *trunks;
+    struct pfs_workers *workers;
     /* Backpressure: appenders wait while more than this is written to a branch but not committed
      * (pfs_journal_throttle()). 0: 256 MiB. */
     uint64_t behind_bytes;
@@ -39,7 +45,14 @@ struct pfs_quorum_config {
     /* Called, under a lock, when this process has become a journal's writer, which it has from the
      * committed LSN `from` on; and with term 0 when it has released it. May be NULL. */
     void (*leads)(uint32_t branch, uint64_t term, pfs_lsn from);
+    /* Unless the term is 0, this writer replaces one that has died in that term. The first branch
+     * that it acquires must be that one, with no other writer since; otherwise PFS_EFENCED. */
+    uint32_t after_branch;
+    uint64_t after_term;
     struct pfs_problems *problems; /* borrowed, or NULL */
+    /* The name of this writer; and the names, joined by '+', of writers that don't count when a
+     * branch is acquired if it is free. Borrowed, or NULL. */
+    const char *writer, *takeover_from;
 };
 
 /* Starts the thread. Doesn't wait for connections. Errors: PFS_EINVAL, PFS_ENOMEM, PFS_EIO. */

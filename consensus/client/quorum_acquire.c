@@ -171,6 +171,46 @@ static void note_success(const struct q_branch *b, uint64_t ns)
                  pfs_lsn_print(b->have).s, (unsigned long long)(ns / 1000000));
 }
 
+/* A term without records, such as a holder's, isn't in the history (terms.h). Called with mu. */
+static int check_nobody_between(const struct q_branch *b, uint64_t term)
+{
+    const struct pfs_terms *history = &b->p.history;
+
+    for (unsigned i = 0; i < history->n; i++)
+        if (history->at[i].term > term && history->at[i].term < b->p.term)
+            return pfs_fail(PFS_EFENCED, "another mount has taken over");
+    return 0;
+}
+
+/* Become the leader after ourselves, who have died in this term. Called with mu. */
+static int lead_after(struct q_branch *b, uint64_t term)
+{
+    const int err = become_leader(b);
+
+    if (err == PFS_EBUSY)
+        return pfs_fail(PFS_EFENCED, "another mount has taken over");
+    return err ? err : check_nobody_between(b, term);
+}
+
+/* Called with mu. */
+static int begin_and_lead(struct pfs_quorum *q, struct q_branch *b, bool *begun)
+{
+    const uint64_t after = q->config.after_term;
+    int err = after && b->id.branch != q->config.after_branch
+                  ? pfs_fail(PFS_EFENCED, "the branch has been replaced")
+                  : 0;
+
+    b->overruled = pfs_max64(b->overruled, after);
+    if (!err)
+        err = begin_acquiring(q, b);
+    *begun = !err;
+    if (!err)
+        err = after ? lead_after(b, after) : become_leader(b);
+    if (!err)
+        q->config.after_term = 0;
+    return err;
+}
+
 int pfs_quorum_acquire(struct pfs_replication *all, const struct pfs_acquire *how,
                        struct pfs_replica **out, pfs_lsn *end_out)
 {
@@ -186,11 +226,9 @@ int pfs_quorum_acquire(struct pfs_replication *all, const struct pfs_acquire *ho
         err = make_branch(q, how, false, &b);
     if (err)
         return pfs_context(err, "branch %u", how->id.branch);
+    b->overruled = pfs_quorum_term_to_take(q, &how->id);
     pthread_mutex_lock(&q->mu);
-    err = begin_acquiring(q, b);
-    begun = !err;
-    if (!err)
-        err = become_leader(b);
+    err = begin_and_lead(q, b, &begun);
     if (!err)
         note_success(b, pfs_mono_ns() - began_ns);
     *end_out = !err                                              ? b->p.start
@@ -214,32 +252,19 @@ static pfs_lsn local_end(const struct q_branch *b)
     return pfs_max64(pfs_rawlog_end(b->log), b->have);
 }
 
-/* The new leader's journal must be a prefix of the one here. A term without records, such as a
- * holder's, isn't in the history (terms.h). Called with mu. */
-static int check_nobody_between(const struct q_branch *b, uint64_t term)
-{
-    const struct pfs_terms *history = &b->p.history;
-
-    for (unsigned i = 0; i < history->n; i++)
-        if (history->at[i].term > term && history->at[i].term < b->p.term)
-            return pfs_fail(PFS_EFENCED, "another mount has taken over");
-    return b->p.start <= local_end(b) ? 0
-                                      : pfs_fail(PFS_ECORRUPT, "the journal here is incomplete");
-}
-
 /* Called with mu. */
 static int resend(struct q_branch *b, uint64_t term)
 {
     const uint64_t began_ns = pfs_mono_ns();
-    int err = become_leader(b);
+    const int err = lead_after(b, term);
 
-    if (err == PFS_EBUSY)
-        return pfs_fail(PFS_EFENCED, "another mount has taken over");
-    if (!err)
-        err = check_nobody_between(b, term);
     if (err)
         return err;
+    if (b->p.start > local_end(b)) /* the new leader's journal must be a prefix of the one here */
+        return pfs_fail(PFS_ECORRUPT, "the journal here is incomplete");
     note_success(b, pfs_mono_ns() - began_ns);
+    if (b->q->config.after_term && b->id.branch == b->q->config.after_branch)
+        b->q->config.after_term = b->p.term;
     pfs_log_info("quorum", "branch %u: sending %llu bytes that the last process left", b->id.branch,
                  (unsigned long long)(local_end(b) - b->p.start));
     atomic_store(&b->end, local_end(b));
@@ -253,8 +278,10 @@ int pfs_quorum_resend(struct pfs_quorum *q, const struct pfs_acquire *how, uint6
 {
     struct q_branch *b = NULL;
     bool begun = false;
-    int err = make_branch(q, how, true, &b);
+    int err = pfs_tls_check(q->config.tls, PFS_MAY_WRITE, how->id.uuid, how->id.branch);
 
+    if (!err)
+        err = make_branch(q, how, true, &b);
     if (err)
         return pfs_context(err, "branch %u", how->id.branch);
     b->mode = PFS_ACQUIRE_IF_FREE;

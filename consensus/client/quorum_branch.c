@@ -60,7 +60,7 @@ void pfs_quorum_branch_remove(struct q_branch *b)
     struct pfs_quorum *q = b->q;
     struct q_branch **at = &q->branches;
 
-    assert(!b->waiters);
+    assert(!b->waiters && !b->is_read);
     /* mu is held until the branch is off the list. If the loop sent anything more for it, the
      * safekeepers would count us as its writer for as long as the connection lasts. */
     pfs_quorum_announce_commit(b);
@@ -78,6 +78,7 @@ void pfs_quorum_branch_free(struct q_branch *b, bool listed)
 {
     if (listed) {
         pthread_mutex_lock(&b->q->mu);
+        pfs_quorum_await_reader(b);
         pfs_quorum_branch_remove(b);
         pthread_mutex_unlock(&b->q->mu);
     }
@@ -305,7 +306,7 @@ void pfs_quorum_branch_start(struct q_branch *b)
         return;
     if (b->started)
         leave(b);
-    how.id = (pfs_random_id() | 2) & ~PFS_ID_HOLDER; /* never 0 */
+    how.id = (pfs_quorum_name_id(b->q, pfs_random_id()) | 2) & ~PFS_ID_HOLDER; /* never 0 */
     how.id |= b->holders ? PFS_ID_HOLDER : 0;
     b->started = true;
     b->n_asked = n;

@@ -244,7 +244,8 @@ static int check_exists(struct q_learner *l)
     bool exists = true;
 
     pthread_mutex_unlock(&l->q->mu);
-    if (pfs_reports_ask_majority(&members, l->q->config.tls, l->id.uuid, &reports) == 0) {
+    if (pfs_reports_ask_majority(&members, l->q->config.tls, l->q->config.trunks, l->id.uuid,
+                                 &reports) == 0) {
         exists = pfs_reports_config(&reports, l->id.uuid, l->id.branch).generation > 0;
         pfs_reports_release(&reports);
     }

@@ -27,6 +27,7 @@
 #include <semaphore.h>
 #include <stdatomic.h>
 
+#include "base/workers.h"
 #include "consensus/client/quorum.h"
 #include "consensus/learner.h"
 #include "consensus/link/links.h"
@@ -110,7 +111,7 @@ struct q_branch {
     bool logged_waiting; /* the log says that it waits */
     struct q_writer writer;
     struct q_poll poll;
-    unsigned rested;   /* heartbeats left out since the last one, */
+    uint64_t told_ms;  /* when its last heartbeat was sent, */
     pfs_lsn told_trim; /* which told this */
 
     unsigned holders; /* it is only held (quorum_hold.c), by so many threads */
@@ -145,8 +146,10 @@ struct q_branch {
     _Atomic pfs_lsn committed; /* the proposer's commit LSN, once it leads */
     struct q_waiter *waiters;
     struct q_full full[PFS_PEERS_MAX];
-    pfs_term marked; /* by pfs_quorum_mark_led(), in this term */
-    int err;         /* why it is lost permanently */
+    bool is_read;             /* by the reader (quorum_stream.c), without mu */
+    unsigned awaiting_reader; /* threads that wait for the end of that */
+    pfs_term marked;          /* by pfs_quorum_mark_led(), in this term */
+    int err;                  /* why it is lost permanently */
     char why[256];
     bool unreported; /* config.lost must still be called */
 };
@@ -204,6 +207,9 @@ struct pfs_quorum {
     pthread_t thread;
     uint64_t files_ns; /* when our thread last looked at the certificates' files */
     struct pfs_poller poller;
+    struct pfs_trunks_user user; /* with trunks, these three replace the thread and the poller */
+    struct pfs_task reporter, reader;
+    bool dozing;        /* see pfs_quorum_doze_ms() */
     bool driven;        /* there is a driver */
     uint64_t driven_ns; /* since when */
     uint64_t waited_ns; /* when a thread last began to wait, or stopped driving */
@@ -300,6 +306,14 @@ void pfs_quorum_branch_free(struct q_branch *b, bool listed);
 uint64_t pfs_quorum_stream(struct pfs_quorum *q);
 /* This safekeeper has no room for the branch's journal: only probe it until it has. */
 void pfs_quorum_stream_refused(struct q_branch *b, struct pfs_peer_id node);
+/* Allocate a batch. False: out of memory; it must be released even then. */
+bool pfs_quorum_batch_init(struct q_batch *batch);
+void pfs_quorum_batch_release(struct q_batch *batch);
+/* The function of q->reader. */
+uint64_t pfs_quorum_run_reader(void *quorum);
+/* Call this before the branch, or a file of it, goes. The caller holds mu, which may be released
+ * meanwhile. */
+void pfs_quorum_await_reader(struct q_branch *b);
 
 /* --- quorum_acquire.c, quorum_replica.c, quorum_wait.c ---------------------------------------- */
 
@@ -329,6 +343,14 @@ void pfs_quorum_poll_writer(struct q_branch *b);
 bool pfs_quorum_to_older(struct q_branch *b, struct pfs_message *m);
 void pfs_quorum_from_older(const struct q_branch *b, struct pfs_message *m);
 
+/* --- quorum_writer_name.c --------------------------------------------------------------------- */
+
+/* A proposer's id with config.writer in it, if that is set. */
+uint64_t pfs_quorum_name_id(const struct pfs_quorum *q, uint64_t id);
+/* The term in which a writer of config.takeover_from leads the branch. 0: none does, or most
+ * safekeepers don't answer. Called without mu. */
+pfs_term pfs_quorum_term_to_take(struct pfs_quorum *q, const struct pfs_segment_id *id);
+
 /* --- quorum_presence.c ------------------------------------------------------------------------ */
 
 /* When heartbeats are due next: at the same moment for all, so that they share one wake-up. */
@@ -337,6 +359,11 @@ uint64_t pfs_quorum_next_beat_ms(const struct pfs_quorum *q);
 void pfs_quorum_beat(struct pfs_quorum *q);
 /* Whether the BEAT is enough for this branch now, since its safekeepers know all there is. */
 bool pfs_quorum_branch_rests(struct q_branch *b);
+/* If all is at rest, the heartbeats of the trunks are enough, and no timer needs a turn before the
+ * time that this returns. 0: that isn't so. */
+uint64_t pfs_quorum_doze_ms(const struct pfs_quorum *q);
+/* End that, after a change that needs timers. Doesn't wake a quorum that has its own. */
+void pfs_quorum_rouse(struct pfs_quorum *q);
 /* Remember the writer that a PRESENCE names. */
 void pfs_quorum_note_writer(struct q_branch *b, const struct pfs_message *m);
 /* Fail with PFS_EBUSY if the branch has a writer and our patience is over. Returns whether so. */

@@ -23,6 +23,7 @@ bool pfs_quorum_link_full(const struct pfs_quorum *q, struct pfs_link *link)
 void pfs_quorum_link_send(struct pfs_quorum *q, struct pfs_link *link,
                           const struct pfs_segment_id *whose, const struct pfs_message *m)
 {
+    pfs_quorum_rouse(q);
     if (!q_link_of(link)->asked_ms)
         q_link_of(link)->asked_ms = q->now_ms;
     pfs_conn_send(link->conn, whose, m);
@@ -141,6 +142,7 @@ void pfs_quorum_links_init(struct pfs_quorum *q)
         .mod = "quorum",
         .poller = &q->poller,
         .tls = q->config.tls,
+        .user = &q->user,
         .own = {.role = PFS_ROLE_WRITER, .want = PFS_WANT_TALK, .version = PFS_GREETING_PROBE},
         .any_version = true,
         .pause_max_ms = PFS_LINKS_PAUSE_MAX_MS,

@@ -9,7 +9,6 @@
 #include "base/log.h"
 #include "consensus/client/quorum_impl.h"
 
-#define BEAT_MS      1000
 #define REST_BEATS   30 /* a branch at rest sends a heartbeat of its own only once in so many */
 #define CANCEL_NS    (PFS_NS_PER_S / 5)
 #define LOG_AFTER_MS 2000
@@ -18,7 +17,7 @@
 
 uint64_t pfs_quorum_next_beat_ms(const struct pfs_quorum *q)
 {
-    return q->now_ms + BEAT_MS - (q->now_ms + q->beat_ms) % BEAT_MS;
+    return pfs_next_beat_ms(q->now_ms, q->beat_ms);
 }
 
 void pfs_quorum_beat(struct pfs_quorum *q)
@@ -47,17 +46,55 @@ static bool knows_all(const struct q_branch *b, const struct pfs_peer *peer)
                      peer->generation == b->p.config.generation);
 }
 
-bool pfs_quorum_branch_rests(struct q_branch *b)
+/* When its own heartbeat is due even at rest. */
+static uint64_t rest_end_ms(const struct q_branch *b)
 {
-    bool rests = b->leads && b->p.trim == b->told_trim && ++b->rested < REST_BEATS;
+    return pfs_next_beat_ms(pfs_max64(b->told_ms, b->began_ms), b->q->beat_ms) +
+           (uint64_t)(REST_BEATS - 1) * PFS_BEAT_MS;
+}
+
+static bool is_at_rest(const struct q_branch *b)
+{
+    bool rests = b->leads && b->p.trim == b->told_trim && b->q->now_ms < rest_end_ms(b);
 
     for (unsigned i = 0; i < b->p.n_peers && rests; i++)
         rests = knows_all(b, &b->p.peers[i]);
-    if (!rests) {
-        b->rested = 0;
-        b->told_trim = b->p.trim;
-    }
     return rests;
+}
+
+bool pfs_quorum_branch_rests(struct q_branch *b)
+{
+    if (is_at_rest(b))
+        return true;
+    b->told_ms = b->q->now_ms;
+    b->told_trim = b->p.trim;
+    return false;
+}
+
+uint64_t pfs_quorum_doze_ms(const struct pfs_quorum *q)
+{
+    uint64_t until_ms = UINT64_MAX;
+
+    if (!q->user.trunks || q->leaving || q->learners || pfs_trunks_shared(q->user.trunks)->silent)
+        return 0;
+    for (struct pfs_link *link = q->links.first; link; link = link->next)
+        if (link->open && (!pfs_link_is_channel(link) || q_link_of(link)->asked_ms))
+            return 0;
+    for (const struct q_branch *b = q->branches; b; b = b->next) {
+        if (b->announce_ms || !is_at_rest(b))
+            return 0;
+        until_ms = pfs_min64(until_ms, rest_end_ms(b));
+    }
+    return until_ms;
+}
+
+void pfs_quorum_rouse(struct pfs_quorum *q)
+{
+    if (!q->dozing)
+        return;
+    q->dozing = false;
+    q->now_ms = pfs_mono_ms();
+    pfs_quorum_wake(q);
 }
 
 void pfs_quorum_leaving(struct pfs_quorum *q)

@@ -14,6 +14,7 @@ static void attach(struct pfs_replica *base, struct pfs_journal *journal)
     struct q_branch *b = branch_of(base);
 
     pthread_mutex_lock(&b->q->mu);
+    pfs_quorum_await_reader(b);
     assert(!b->journal && b->log);
     b->journal = journal;
     pfs_rawlog_close(b->log);
@@ -49,6 +50,7 @@ static void trim(struct pfs_replica *base, pfs_lsn first)
     struct q_branch *b = branch_of(base);
 
     pthread_mutex_lock(&b->q->mu);
+    pfs_quorum_await_reader(b);
     assert(first <= atomic_load(&b->committed));
     b->first = pfs_max64(b->first, first);
     if (!b->err && b->first > b->p.first && b->first <= b->p.commit)
@@ -62,8 +64,10 @@ static void elsewhere(struct pfs_replica *base, pfs_lsn lsn)
 
     pthread_mutex_lock(&b->q->mu);
     lsn = pfs_min64(lsn, b->p.commit);
-    if (!b->err && lsn > b->p.trim)
+    if (!b->err && lsn > b->p.trim) {
         pfs_proposer_trim(&b->p, b->p.first, lsn);
+        pfs_quorum_rouse(b->q);
+    }
     pthread_mutex_unlock(&b->q->mu);
 }
 

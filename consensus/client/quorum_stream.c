@@ -10,10 +10,16 @@
  *
  * A safekeeper that has refused journal for lack of room gets one small batch now and then, as a
  * probe, until it has taken one. Each branch probes by itself, since a small record may fit where a
- * large one doesn't. */
+ * large one doesn't.
+ *
+ * The thread of the trunks serves all volumes, so it must not wait for the disk of one. It reads
+ * only journal that this process has written and that isn't committed yet. Older journal is read
+ * and sent by a task, the reader, which doesn't hold mu while it reads. */
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "base/bytes.h"
+#include "base/clock.h"
 #include "base/log.h"
 #include "consensus/client/quorum_impl.h"
 #include "wal/journal.h"
@@ -36,10 +42,23 @@ static int read_journal(const struct q_branch *b, void *buf, size_t len, pfs_lsn
     return err ? err : pfs_span_find(&b->id, buf, len, false, begin, limit, span);
 }
 
-/* Make the batch hold the journal from `begin` on. */
-static int load(struct q_branch *b, pfs_lsn begin, pfs_lsn limit)
+bool pfs_quorum_batch_init(struct q_batch *batch)
 {
-    struct q_batch *batch = &b->q->batch;
+    *batch = (struct q_batch){.data = malloc(2 * (size_t)PFS_RECORD_MAX),
+                              .entries = malloc(PFS_RECORD_ENTRIES_MAX * sizeof(*batch->entries))};
+    return batch->data && batch->entries;
+}
+
+void pfs_quorum_batch_release(struct q_batch *batch)
+{
+    free(batch->data);
+    free(batch->entries);
+}
+
+/* Make the batch hold the beginning of the journal that m asks for. */
+static int load(const struct q_branch *b, const struct pfs_message *m, struct q_batch *batch)
+{
+    const pfs_lsn begin = m->begin, limit = m->end;
     uint64_t left = pfs_segment_size(&b->id) - pfs_segment_offset(&b->id, begin);
     uint64_t most = pfs_min64(limit - begin, left);
     size_t whole;
@@ -54,7 +73,7 @@ static int load(struct q_branch *b, pfs_lsn begin, pfs_lsn limit)
         err = read_journal(b, batch->data, (size_t)pfs_min64(most, PFS_RECORD_MAX), begin, limit,
                            &batch->span);
     /* Old journal comes from a disk, which may have damaged it. */
-    if (!err && batch->span.end <= b->p.commit)
+    if (!err && batch->span.end <= m->commit)
         err = pfs_span_verify(&b->id, batch->data, batch->span.data_len, batch->span.begin,
                               batch->span.end, batch->entries, &whole);
     if (err)
@@ -132,36 +151,60 @@ static void cut_to_probe(const struct q_branch *b, struct pfs_message *m)
         }
 }
 
-/* Send one batch to one safekeeper. False: it needs none, or can't take one now. */
-static bool send_batch(struct q_branch *b, const struct pfs_peer *peer)
+/* Begin the next message to a safekeeper. False: it needs no journal, or can't take any now. */
+static bool pull(struct q_branch *b, struct pfs_peer_id node, struct pfs_message *m)
 {
-    const struct pfs_peer_id node = peer->node;
-    struct q_full *full;
-    struct pfs_link *link = pfs_links_to(&b->q->links, node);
-    struct pfs_message m;
+    const struct pfs_peer *peer = pfs_proposer_peer(&b->p, node);
+    const struct pfs_link *link = pfs_links_to(&b->q->links, node);
+    const struct q_full *full;
 
-    if (!link || !pfs_peer_id_same(link->node, node) ||
-        pfs_conn_queued(link->conn) >= PFS_CONN_QUEUE_MAX || !pfs_proposer_pull(&b->p, node, &m) ||
-        m.begin < b->first)
+    if (b->err || !link || !pfs_peer_id_same(link->node, node) ||
+        pfs_conn_queued(link->conn) >= PFS_CONN_QUEUE_MAX || !pfs_proposer_pull(&b->p, node, m) ||
+        m->begin < b->first)
         return false;
     full = still_full(b, peer);
     /* After a refusal, the next heartbeat moves `next` back to where its journal ends. */
-    if (full && (m.begin != peer->write || b->q->now_ms < full->probe_ms))
+    return !full || (m->begin == peer->write && b->q->now_ms >= full->probe_ms);
+}
+
+/* Complete that message with a batch, and send it. */
+static void send_loaded(struct q_branch *b, struct pfs_message *m, const struct q_batch *batch)
+{
+    struct q_full *full = find_full(b, m->to);
+
+    m->end = batch->span.end;
+    m->data = batch->data;
+    m->data_len = batch->span.data_len;
+    if (full) {
+        cut_to_probe(b, m);
+        full->probe_end = m->end;
+        full->probe_ms = b->q->now_ms + PROBE_MS;
+    }
+    pfs_quorum_link_send(b->q, pfs_links_to(&b->q->links, m->to), &b->id, m);
+    pfs_proposer_sent(&b->p, m->to, m->end);
+}
+
+static bool is_for_reader(const struct q_branch *b, const struct pfs_message *m)
+{
+    return b->q->user.trunks && (!b->journal || m->begin < m->commit);
+}
+
+/* Send one batch to one safekeeper. Returns whether that was done. */
+static bool send_batch(struct q_branch *b, struct pfs_peer_id node)
+{
+    struct pfs_message m;
+
+    if (!pull(b, node, &m))
         return false;
-    if (load(b, m.begin, m.end)) {
+    if (is_for_reader(b, &m)) {
+        pfs_task_wake(&b->q->reader);
+        return false;
+    }
+    if (load(b, &m, &b->q->batch)) {
         handle_read_error(b, m.begin);
         return false;
     }
-    m.end = b->q->batch.span.end;
-    m.data = b->q->batch.data;
-    m.data_len = b->q->batch.span.data_len;
-    if (full) {
-        cut_to_probe(b, &m);
-        full->probe_end = m.end;
-        full->probe_ms = b->q->now_ms + PROBE_MS;
-    }
-    pfs_quorum_link_send(b->q, link, &b->id, &m);
-    pfs_proposer_sent(&b->p, node, m.end);
+    send_loaded(b, &m, &b->q->batch);
     return true;
 }
 
@@ -172,7 +215,7 @@ static bool send_to_all(struct q_branch *b, bool late)
 
     for (unsigned i = 0; i < b->p.n_peers && !b->err; i++)
         if ((b->p.peers[i].next < b->p.commit) == late)
-            any |= send_batch(b, &b->p.peers[i]);
+            any |= send_batch(b, b->p.peers[i].node);
     return any;
 }
 
@@ -223,4 +266,60 @@ uint64_t pfs_quorum_stream(struct pfs_quorum *q)
     }
     q->batch.branch = NULL; /* its journal may be trimmed and written again */
     return due_ms;
+}
+
+/* --- the reader ------------------------------------------------------------------------------- */
+
+void pfs_quorum_await_reader(struct q_branch *b)
+{
+    if (!b->is_read)
+        return;
+    b->awaiting_reader++;
+    while (b->is_read)
+        pthread_cond_wait(&b->q->changed, &b->q->mu);
+    b->awaiting_reader--;
+    pfs_task_wake(&b->q->reader); /* it has left the branch out meanwhile */
+}
+
+/* Like send_batch(), but releases mu meanwhile. False: there was nothing to do. */
+static bool send_old_batch(struct q_branch *b, struct pfs_peer_id node, struct q_batch *batch)
+{
+    struct pfs_quorum *q = b->q;
+    struct pfs_message asked, m;
+    int err;
+
+    if (b->awaiting_reader || !pull(b, node, &asked) || !is_for_reader(b, &asked))
+        return false;
+    b->is_read = true;
+    pthread_mutex_unlock(&q->mu);
+    batch->branch = NULL;
+    err = load(b, &asked, batch);
+    pthread_mutex_lock(&q->mu);
+    b->is_read = false;
+    pthread_cond_broadcast(&q->changed);
+    q->now_ms = pfs_mono_ms();
+    if (err && !b->err)
+        handle_read_error(b, asked.begin);
+    else if (!err && pull(b, node, &m) && m.begin == asked.begin)
+        send_loaded(b, &m, batch);
+    pfs_quorum_wake(q);
+    return true;
+}
+
+uint64_t pfs_quorum_run_reader(void *ctx)
+{
+    struct pfs_quorum *q = ctx;
+    struct q_batch batch;
+    const bool has_memory = pfs_quorum_batch_init(&batch);
+
+    pthread_mutex_lock(&q->mu);
+    for (bool more = has_memory; more;) {
+        more = false;
+        for (struct q_branch *b = q->branches; b; b = b->next)
+            for (unsigned i = 0; b->leads && i < b->p.n_peers; i++)
+                more |= send_old_batch(b, b->p.peers[i].node, &batch);
+    }
+    pthread_mutex_unlock(&q->mu);
+    pfs_quorum_batch_release(&batch);
+    return has_memory ? PFS_NEVER : pfs_mono_ns() + PFS_NS_PER_S;
 }

@@ -88,7 +88,8 @@ void pfs_quorum_poll_writer(struct q_branch *b)
 
     b->poll.wanted = false;
     pthread_mutex_unlock(&q->mu);
-    err = pfs_reports_ask_majority(&members, q->config.tls, q->config.uuid, &reports);
+    err = pfs_reports_ask_majority(&members, q->config.tls, q->config.trunks, q->config.uuid,
+                                   &reports);
     pthread_mutex_lock(&q->mu);
     if (err) /* the proposer asks again */
         return;

@@ -137,12 +137,14 @@ bool pfs_report_read_uuid(const json_t *volume, uint8_t uuid[16])
 const json_t *pfs_report_find_volume(const json_t *doc, const uint8_t uuid[16])
 {
     const json_t *list = json_object_get(doc, "volumes");
-    uint8_t is[16];
+    char wanted[PFS_UUID_TEXT];
 
+    pfs_uuid_print(uuid, wanted);
     for (size_t i = 0; i < json_array_size(list); i++) {
         const json_t *volume = json_array_get(list, i);
+        const char *text = json_string_value(json_object_get(volume, "uuid"));
 
-        if (pfs_report_read_uuid(volume, is) && memcmp(is, uuid, 16) == 0)
+        if (text && strcasecmp(text, wanted) == 0)
             return volume;
     }
     return NULL;

@@ -17,8 +17,16 @@
 int pfs_reports_ask(const struct pfs_members *members, struct pfs_tls *tls, const uint8_t uuid[16],
                     unsigned timeout_ms, struct pfs_reports *out)
 {
-    return pfs_reports_await(members, tls, uuid,
-                             &(struct pfs_report_wait){.timeout_ms = timeout_ms}, out);
+    return pfs_reports_ask_by(members, tls, NULL, uuid, timeout_ms, out);
+}
+
+int pfs_reports_ask_by(const struct pfs_members *members, struct pfs_tls *tls,
+                       struct pfs_trunks *trunks, const uint8_t uuid[16], unsigned timeout_ms,
+                       struct pfs_reports *out)
+{
+    const struct pfs_report_wait wait = {.timeout_ms = timeout_ms, .trunks = trunks};
+
+    return pfs_reports_await(members, tls, uuid, &wait, out);
 }
 
 int pfs_reports_await(const struct pfs_members *members, struct pfs_tls *tls,
@@ -102,10 +110,10 @@ static int check_asked(const struct pfs_reports *reports, int err)
 }
 
 int pfs_reports_quorum(const struct pfs_members *members, struct pfs_tls *tls,
-                       const uint8_t uuid[16])
+                       struct pfs_trunks *trunks, const uint8_t uuid[16])
 {
     struct pfs_reports reports;
-    int err = pfs_reports_ask(members, tls, uuid, ASK_MS, &reports);
+    int err = pfs_reports_ask_by(members, tls, trunks, uuid, ASK_MS, &reports);
 
     if (err)
         return err;
@@ -294,16 +302,17 @@ static int check_majority(const struct pfs_reports *reports, const uint8_t uuid[
 }
 
 int pfs_reports_ask_majority(struct pfs_members *members, struct pfs_tls *tls,
-                             const uint8_t uuid[16], struct pfs_reports *out)
+                             struct pfs_trunks *trunks, const uint8_t uuid[16],
+                             struct pfs_reports *out)
 {
     struct pfs_members named;
-    int err = pfs_reports_ask(members, tls, uuid, ASK_MS, out);
+    int err = pfs_reports_ask_by(members, tls, trunks, uuid, ASK_MS, out);
 
     if (!err && pfs_reports_members(out, uuid, &named) == 0 && !pfs_members_same(&named, members)) {
         pfs_members_locate(&named, members);
         *members = named;
         pfs_reports_release(out);
-        err = pfs_reports_ask(members, tls, uuid, ASK_MS, out);
+        err = pfs_reports_ask_by(members, tls, trunks, uuid, ASK_MS, out);
     }
     if (err)
         return err;
@@ -359,12 +368,12 @@ static json_t *list_one(const struct pfs_member *member, const struct pfs_report
 }
 
 json_t *pfs_reports_list(const struct pfs_members *members, struct pfs_tls *tls,
-                         const uint8_t uuid[16])
+                         struct pfs_trunks *trunks, const uint8_t uuid[16])
 {
     json_t *list = json_array();
     struct pfs_reports reports;
 
-    if (!list || pfs_reports_ask(members, tls, uuid, ASK_MS, &reports)) {
+    if (!list || pfs_reports_ask_by(members, tls, trunks, uuid, ASK_MS, &reports)) {
         json_decref(list);
         return NULL;
     }

@@ -32,12 +32,18 @@ struct pfs_report_wait;
 int pfs_reports_await(const struct pfs_members *members, struct pfs_tls *tls,
                       const uint8_t uuid[16], const struct pfs_report_wait *wait,
                       struct pfs_reports *out) PFS_MUST_USE;
+/* The same as the first, through the open ones among these trunks, which may be NULL here
+ * and below. */
+struct pfs_trunks;
+int pfs_reports_ask_by(const struct pfs_members *members, struct pfs_tls *tls,
+                       struct pfs_trunks *trunks, const uint8_t uuid[16], unsigned timeout_ms,
+                       struct pfs_reports *out) PFS_MUST_USE;
 void pfs_reports_release(struct pfs_reports *reports);
 
 /* Do more than half of these members answer now, with their original disk? Errors: PFS_EBUSY no;
  * the message says who is missing and why. */
 int pfs_reports_quorum(const struct pfs_members *members, struct pfs_tls *tls,
-                       const uint8_t uuid[16]) PFS_MUST_USE;
+                       struct pfs_trunks *trunks, const uint8_t uuid[16]) PFS_MUST_USE;
 
 /* Ask the volume's current safekeepers, and succeed only if a majority of them answers. Every
  * quorum has a member among these, so they know of any writer that can commit. If the reports name
@@ -45,7 +51,8 @@ int pfs_reports_quorum(const struct pfs_members *members, struct pfs_tls *tls,
  * caller releases *out. Errors: PFS_EAGAIN too few answer, and the message says who is missing and
  * why; PFS_ENOMEM. */
 int pfs_reports_ask_majority(struct pfs_members *members, struct pfs_tls *tls,
-                             const uint8_t uuid[16], struct pfs_reports *out) PFS_MUST_USE;
+                             struct pfs_trunks *trunks, const uint8_t uuid[16],
+                             struct pfs_reports *out) PFS_MUST_USE;
 
 /* The node that sent the report. False: the report doesn't say. */
 bool pfs_report_node(const struct pfs_report *report, struct pfs_peer_id *out);
@@ -78,6 +85,6 @@ void pfs_reports_locate(const struct pfs_reports *reports, struct pfs_members *m
  * (the member has lost its disk: another incarnation answers) or "missing", "why", "version",
  * "disk", "volume": the member's report about this volume }. NULL: out of memory. */
 json_t *pfs_reports_list(const struct pfs_members *members, struct pfs_tls *tls,
-                         const uint8_t uuid[16]);
+                         struct pfs_trunks *trunks, const uint8_t uuid[16]);
 
 #endif

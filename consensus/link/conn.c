@@ -85,6 +85,8 @@ void pfs_conn_free(struct pfs_conn *c)
     pfs_tls_end(&c->tls);
     if (c->fd >= 0)
         close(c->fd);
+    if (c->channel)
+        pfs_channel_close(c->channel);
     pfs_conn_buf_free(&c->in);
     pfs_conn_buf_free(&c->out);
     pfs_packer_free(&c->packer);
@@ -104,6 +106,12 @@ void pfs_conn_fail(struct pfs_conn *c, const char *fmt, ...)
     c->state = PFS_CONN_CLOSED;
     c->closing = false;
     pfs_conn_flush(c); /* TLS may have an alert to send, a greeting a refusal */
+}
+
+void pfs_conn_fail_errno(struct pfs_conn *c, int errnum)
+{
+    c->reset |= c->state != PFS_CONN_CLOSED;
+    pfs_conn_fail(c, "%s", strerror(errnum));
 }
 
 /* --- steps ------------------------------------------------------------------------------------ */
@@ -129,7 +137,7 @@ static size_t read_some(struct pfs_conn *c, void *buf, size_t max)
     if (n == 0)
         pfs_conn_input_end(c);
     else if (n < 0 && errno != EAGAIN)
-        pfs_conn_fail(c, "%s", strerror(errno));
+        pfs_conn_fail_errno(c, errno);
     return n < 0 ? 0 : (size_t)n;
 }
 
@@ -202,7 +210,9 @@ void pfs_conn_step(struct pfs_conn *c, uint64_t now_ms)
     pfs_conn_flush(c);
     if (c->state == PFS_CONN_CLOSED || c->ended || pfs_conn_paused(c))
         return;
-    if (c->tls.ssl)
+    if (c->channel)
+        pfs_conn_input_channel(c);
+    else if (c->tls.ssl)
         read_tls(c);
     else
         read_plain(c);
@@ -218,6 +228,11 @@ uint32_t pfs_conn_events(const struct pfs_conn *c)
         return EPOLLOUT;
     return (c->ended || pfs_conn_paused(c) ? 0 : EPOLLIN) |
            (pfs_conn_buf_len(&c->out) > 0 ? EPOLLOUT : 0);
+}
+
+bool pfs_conn_is_ready(const struct pfs_conn *c, uint32_t events)
+{
+    return c->channel && pfs_channel_is_ready(c->channel, events);
 }
 
 static bool has_spare_memory(const struct pfs_conn_buf *b)
@@ -254,6 +269,11 @@ enum pfs_conn_state pfs_conn_state(const struct pfs_conn *c)
 const char *pfs_conn_why(const struct pfs_conn *c)
 {
     return c->why;
+}
+
+bool pfs_conn_was_hung_up(const struct pfs_conn *c)
+{
+    return c->state == PFS_CONN_CLOSED && (c->ended || c->reset);
 }
 
 const char *pfs_conn_peer(const struct pfs_conn *c)

@@ -1,6 +1,7 @@
 /* A connection between a writer and a safekeeper, or between two safekeepers. It exchanges messages
  * over TCP, with or without TLS. It never blocks, and is meant for an epoll loop. One connection
- * carries all branches of a volume.
+ * carries all branches of a volume. Instead of a socket of its own, it may use a channel in another
+ * connection (channel.h).
  *
  * After the TLS handshake, the connecting side sends a greeting (conn_greeting.h has the format):
  * the protocol's version, its role, its node, the volume, and whether it wants to talk or to get a
@@ -43,7 +44,8 @@ enum pfs_conn_role {
 enum pfs_conn_want {
     PFS_WANT_TALK = 1,
     PFS_WANT_REPORT = 2,
-    PFS_WANT_CALLS = 3, /* requests to a pageserver */
+    PFS_WANT_CALLS = 3,    /* requests to a pageserver */
+    PFS_WANT_CHANNELS = 4, /* it is a trunk (channel.h); only in version 4 */
 };
 
 struct pfs_greeting {
@@ -63,6 +65,7 @@ enum pfs_conn_state {
 };
 
 struct pfs_conn;
+struct pfs_trunks;
 
 /* Begin to connect to "host:port"; names are resolved as described in resolve.h. tls is borrowed
  * for the call; NULL: no TLS. Errors: PFS_EINVAL the address is malformed; PFS_ENOENT it can't be
@@ -82,9 +85,13 @@ void pfs_conn_free(struct pfs_conn *conn); /* conn may be NULL */
  * change with each call that transfers data. */
 int pfs_conn_fd(const struct pfs_conn *conn);
 uint32_t pfs_conn_events(const struct pfs_conn *conn);
+/* A channel has no socket (-1). For it, this tells whether epoll would report one of the events. */
+bool pfs_conn_is_ready(const struct pfs_conn *conn, uint32_t events);
 enum pfs_conn_state pfs_conn_state(const struct pfs_conn *conn);
 const char *pfs_conn_why(const struct pfs_conn *conn);  /* why it is CLOSED, for people */
 const char *pfs_conn_peer(const struct pfs_conn *conn); /* "127.0.0.1:5454", for people */
+/* Whether it is CLOSED because the other side has ended or reset it, without giving a reason. */
+bool pfs_conn_was_hung_up(const struct pfs_conn *conn);
 
 /* The other side's greeting and rights; valid once the connection is OPEN. */
 const struct pfs_greeting *pfs_conn_greeting(const struct pfs_conn *conn);
@@ -139,6 +146,7 @@ struct pfs_report_wait {
     /* Called at least ten times a second; false ends the wait. May be NULL. */
     bool (*meanwhile)(void *ctx);
     void *ctx;
+    struct pfs_trunks *trunks; /* whose open trunks are used, instead of new connections; or NULL */
 };
 /* The same for up to PFS_MEMBERS_MAX safekeepers at once. */
 void pfs_conn_ask_reports(struct pfs_report_request *requests, unsigned n, struct pfs_tls *tls,

@@ -7,7 +7,7 @@
  *     8    8  magic "pfsnet\n\0"
  *    16    1  version of the protocol: 1, or 2 with a follower: it adds the messages FOLLOW and
  *             JOURNAL, and is otherwise the same. 3 adds those from PROBE on; a writer offers it
- *             first, and connects again with 1 if it is refused
+ *             first, and connects again with 1 if it is refused. 4 is for trunks (channel.h)
  *    17    1  role, enum pfs_conn_role
  *    18    1  want, enum pfs_conn_want
  *    19    1  refused, enum pfs_conn_refusal
@@ -27,7 +27,8 @@
 #define PFS_GREETING_BYTES   64
 #define PFS_GREETING_VERSION 1
 #define PFS_GREETING_FOLLOW  2 /* used with followers */
-#define PFS_GREETING_PROBE   3 /* the newest version, used with writers */
+#define PFS_GREETING_PROBE   3 /* used with writers */
+#define PFS_GREETING_TRUNK   4 /* the newest version, used with trunks */
 
 enum pfs_conn_refusal {
     PFS_CONN_WELCOME = 0,

@@ -16,6 +16,7 @@
 #ifndef PFS_CONSENSUS_LINK_CONN_IMPL_H
 #define PFS_CONSENSUS_LINK_CONN_IMPL_H
 
+#include "consensus/link/channel.h"
 #include "consensus/link/conn.h"
 #include "consensus/link/conn_greeting.h"
 #include "net/address.h"
@@ -28,7 +29,9 @@
 enum pfs_conn_phase { PFS_PHASE_TCP, PFS_PHASE_TLS, PFS_PHASE_GREETING, PFS_PHASE_TALK };
 
 struct pfs_conn {
-    int fd; /* -1: for tests, which supply input directly; output stays queued */
+    int fd; /* -1 without a channel: for tests, which supply input directly; output stays queued */
+    struct pfs_channel *channel; /* used instead of fd; then empty queues have no memory */
+    bool cut;                    /* it was closed because the channel's trunk broke */
     bool accepted;
     enum pfs_conn_phase phase;
     enum pfs_conn_state state;
@@ -40,6 +43,7 @@ struct pfs_conn {
     struct pfs_conn_buf in, out; /* input as plaintext; output as it is sent */
     size_t taken;
     bool ended; /* the other side will send no more */
+    bool reset; /* it was closed because of an error of the socket */
     bool full;  /* the socket accepted less than it was given: wait for EPOLLOUT */
     bool corked;
     bool closing; /* close once the queue was sent */
@@ -64,6 +68,14 @@ struct pfs_conn *pfs_conn_make(int fd, struct pfs_tls *tls, const char *host,
 /* Close the connection. The first reason is kept. Queued output is sent if the socket accepts
  * it. */
 void pfs_conn_fail(struct pfs_conn *c, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+/* The same for an error of the socket. */
+void pfs_conn_fail_errno(struct pfs_conn *c, int errnum);
+
+/* Whether the other side has greeted with an older version than we offered. */
+static inline bool pfs_conn_met_older(const struct pfs_conn *c)
+{
+    return c->greeting.version != 0 && c->greeting.version < c->own.version;
+}
 
 /* --- in: conn_in.c ---------------------------------------------------------------------------- */
 
@@ -73,6 +85,8 @@ void pfs_conn_begin(struct pfs_conn *c);
 size_t pfs_conn_room(struct pfs_conn *c);
 /* Process n bytes that were read there. */
 void pfs_conn_input(struct pfs_conn *c, size_t n);
+/* Read from the channel, and process that. */
+void pfs_conn_input_channel(struct pfs_conn *c);
 /* Process received ciphertext. All of it is consumed. */
 void pfs_conn_input_tls(struct pfs_conn *c, const void *data, size_t n);
 /* The other side has closed its direction. */
@@ -86,5 +100,7 @@ bool pfs_conn_paused(const struct pfs_conn *c);
 void pfs_conn_queue(struct pfs_conn *c, const void *data, size_t len);
 /* Send queued data, as much as the socket accepts. */
 void pfs_conn_flush(struct pfs_conn *c);
+/* Is the link the bottleneck, and slower than compression? */
+bool pfs_conn_is_slow(struct pfs_conn *c);
 
 #endif

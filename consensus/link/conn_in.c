@@ -99,6 +99,8 @@ static enum pfs_conn_refusal may_call(const struct pfs_conn *c, char *why, size_
         snprintf(why, size, "it didn't ask for pages; this is a pageserver, not a safekeeper");
         return PFS_CONN_NO_ROLE;
     }
+    if (memcmp(c->own.uuid, none, 16) == 0) /* about many volumes: each request is checked */
+        return PFS_CONN_WELCOME;
     if ((memcmp(g->uuid, none, 16) == 0 || memcmp(g->uuid, c->own.uuid, 16) == 0) &&
         pfs_rights_allow(&c->rights, PFS_MAY_READ, c->own.uuid, PFS_ANY_BRANCH))
         return PFS_CONN_WELCOME;
@@ -124,6 +126,12 @@ static enum pfs_conn_refusal may_connect(const struct pfs_conn *c, char *why, si
     if (g->want == PFS_WANT_CALLS) {
         snprintf(why, size, "it asked for pages, but this is a safekeeper");
         return PFS_CONN_NO_ROLE;
+    }
+    if (g->want == PFS_WANT_CHANNELS) { /* each of them is checked when it greets */
+        snprintf(why, size, "%s",
+                 c->channel ? "it asked for channels within a channel"
+                            : "its certificate gives no access to any volume");
+        return c->channel || c->rights.n == 0 ? PFS_CONN_NO_ROLE : PFS_CONN_WELCOME;
     }
     switch (g->role) {
     case PFS_ROLE_SAFEKEEPER:
@@ -152,9 +160,13 @@ static enum pfs_conn_refusal may_connect(const struct pfs_conn *c, char *why, si
 
 static void answer(struct pfs_conn *c)
 {
+    static const uint8_t many[16];
+    enum pfs_conn_refusal refused;
     char why[128];
-    enum pfs_conn_refusal refused = may_connect(c, why, sizeof(why));
 
+    if (c->own.role == PFS_ROLE_PAGESERVER && memcmp(c->own.uuid, many, 16) == 0)
+        memcpy(c->own.uuid, c->greeting.uuid, 16); /* whether or not there is such a volume */
+    refused = may_connect(c, why, sizeof(why));
     c->own.version = c->greeting.version;
     greet(c, refused);
     if (refused)
@@ -215,7 +227,7 @@ static void take_answer(struct pfs_conn *c, enum pfs_conn_refusal refused)
         pfs_conn_fail(c, "its certificate is not that of a safekeeper");
     else if (refused == PFS_CONN_NO_VOLUME)
         lack_volume(c, c->own.uuid);
-    else if (refused == PFS_CONN_NO_ROLE && !c->tls.ssl)
+    else if (refused == PFS_CONN_NO_ROLE && !c->tls.ssl && !c->channel)
         pfs_conn_fail(c, "it refuses: without certificates it serves only root and the user it "
                          "runs as, unless started with --insecure");
     else if (refused == PFS_CONN_NO_ROLE)
@@ -288,24 +300,31 @@ static bool has_enough(struct pfs_conn *c)
 {
     struct pfs_wire_header header;
 
+    if ((c->accepted ? &c->greeting : &c->own)->want == PFS_WANT_CHANNELS)
+        return false; /* the trunk takes all whole frames after each step */
     if (!wants_report(c))
         return have(c) >= first_len(c, &header);
     return !c->accepted && have(c) >= report_len(c);
 }
 
-size_t pfs_conn_room(struct pfs_conn *c)
+/* How many bytes to ask for now; 0: none, or it was closed. */
+static size_t wanted(struct pfs_conn *c)
 {
-    size_t want = PFS_GREETING_BYTES;
-
     if (c->state == PFS_CONN_CLOSED || c->ended || c->taken > 0)
         return 0;
-    if (c->phase == PFS_PHASE_GREETING) {
-        want -= have(c);
-    } else {
-        if (has_enough(c) || c->state == PFS_CONN_CLOSED)
-            return 0;
-        want = have(c) > PFS_CONN_READ ? have(c) : PFS_CONN_READ;
-    }
+    if (c->phase == PFS_PHASE_GREETING)
+        return PFS_GREETING_BYTES - have(c);
+    if (has_enough(c) || c->state == PFS_CONN_CLOSED)
+        return 0;
+    return have(c) > PFS_CONN_READ ? have(c) : PFS_CONN_READ;
+}
+
+size_t pfs_conn_room(struct pfs_conn *c)
+{
+    const size_t want = wanted(c);
+
+    if (want == 0)
+        return 0;
     if (!pfs_conn_buf_reserve(&c->in, want)) {
         pfs_conn_fail(c, "out of memory");
         return 0;
@@ -313,14 +332,38 @@ size_t pfs_conn_room(struct pfs_conn *c)
     return c->phase == PFS_PHASE_GREETING ? want : c->in.cap - c->in.end;
 }
 
-void pfs_conn_input(struct pfs_conn *c, size_t n)
+/* Process n bytes that were added to c->in. */
+static void arrived(struct pfs_conn *c, size_t n)
 {
-    c->in.end += n;
     c->bytes_in += n;
     if (c->phase == PFS_PHASE_GREETING && have(c) >= PFS_GREETING_BYTES)
         take_greeting(c);
     else if (c->phase == PFS_PHASE_TALK && c->accepted && wants_report(c))
         pfs_conn_fail(c, "it asked for a report, but sent more messages");
+}
+
+void pfs_conn_input(struct pfs_conn *c, size_t n)
+{
+    c->in.end += n;
+    arrived(c, n);
+}
+
+void pfs_conn_input_channel(struct pfs_conn *c)
+{
+    const size_t want = wanted(c);
+    const char *why = NULL;
+    const ssize_t n = want ? pfs_channel_receive(c->channel, &c->in, want, &why) : PFS_EAGAIN;
+
+    c->cut |= n == PFS_EIO;
+    if (n > 0)
+        arrived(c, (size_t)n);
+    else if (n == 0 && c->phase == PFS_PHASE_GREETING && !c->accepted)
+        pfs_conn_fail(c, "it has refused a channel: it has too many, or no longer accepts our "
+                         "certificate; its log says which");
+    else if (n == 0)
+        pfs_conn_input_end(c);
+    else if (n != PFS_EAGAIN)
+        pfs_conn_fail(c, "%s", c->cut ? why : "out of memory");
 }
 
 /* Decrypt at most one record. False: there are no more now. */
@@ -423,6 +466,8 @@ bool pfs_conn_next(struct pfs_conn *c, struct pfs_segment_id *whose, struct pfs_
         return true;
     if (c->state == PFS_CONN_OPEN && !c->full)
         pfs_conn_flush(c); /* sends the answers */
+    if (c->channel && have(c) == 0)
+        pfs_conn_buf_free(&c->in);
     return false;
 }
 

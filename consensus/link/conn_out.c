@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <linux/tcp.h>
 #include <netinet/in.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/uio.h>
@@ -26,6 +27,15 @@ static size_t send_now(struct pfs_conn *c, struct iovec *iov, size_t n_iov, size
     struct msghdr msg = {.msg_iov = iov, .msg_iovlen = n_iov};
     ssize_t n;
 
+    if (c->channel) {
+        n = pfs_channel_send(c->channel, iov, n_iov);
+        c->full = n < 0 || (size_t)n < len;
+        if (n < 0 && c->state != PFS_CONN_CLOSED) { /* the queue may be in use: don't flush it */
+            snprintf(c->why, sizeof(c->why), "out of memory");
+            c->state = PFS_CONN_CLOSED;
+        }
+        return n < 0 ? 0 : (size_t)n;
+    }
     if (c->fd < 0)
         return 0;
     do
@@ -33,7 +43,7 @@ static size_t send_now(struct pfs_conn *c, struct iovec *iov, size_t n_iov, size
     while (n < 0 && errno == EINTR);
     c->full = n < 0 || (size_t)n < len;
     if (n < 0 && errno != EAGAIN)
-        pfs_conn_fail(c, "%s", strerror(errno));
+        pfs_conn_fail_errno(c, errno);
     return n < 0 ? 0 : (size_t)n;
 }
 
@@ -45,6 +55,8 @@ void pfs_conn_flush(struct pfs_conn *c)
         iov.iov_base = c->out.data + c->out.begin;
         pfs_conn_buf_drop(&c->out, send_now(c, &iov, 1, iov.iov_len));
     }
+    if (c->channel && pfs_conn_buf_len(&c->out) == 0)
+        pfs_conn_buf_free(&c->out);
     if (c->closing && pfs_conn_buf_len(&c->out) == 0)
         pfs_conn_fail(c, "all was said");
 }
@@ -124,14 +136,16 @@ static void send_tls(struct pfs_conn *c, const struct iovec *head, const struct 
         pfs_conn_flush(c);
 }
 
-/* Is the link the bottleneck, and slower than compression? TCP knows for how long data was under
- * way, how much arrived, and for how long the other side had no room for more. */
-static bool is_slow(struct pfs_conn *c)
+/* TCP knows for how long data was under way, how much arrived, and for how long the other side had
+ * no room for more. */
+bool pfs_conn_is_slow(struct pfs_conn *c)
 {
     struct tcp_info info;
     socklen_t len = sizeof(info);
     uint64_t busy, waited, arrived;
 
+    if (c->channel)
+        return pfs_channel_is_slow(c->channel);
     if (getsockopt(c->fd, IPPROTO_TCP, TCP_INFO, &info, &len) ||
         len < offsetof(struct tcp_info, tcpi_sndbuf_limited))
         return false;
@@ -153,7 +167,7 @@ static void pack(struct pfs_conn *c, struct iovec *head, struct iovec *data)
     const void *packed;
     uint32_t len;
 
-    if (data->iov_len < PACK_MIN || !c->full || !is_slow(c))
+    if (data->iov_len < PACK_MIN || !c->full || !pfs_conn_is_slow(c))
         return;
     if (c->in_vain > 0) {
         c->in_vain--;

@@ -18,14 +18,47 @@
 
 /* --- the list --------------------------------------------------------------------------------- */
 
+static struct pfs_trunks *trunks_of(const struct pfs_links *links)
+{
+    return links->config.user ? links->config.user->trunks : NULL;
+}
+
+/* Have the poller report these events of the link's socket. */
+static bool watch_socket(struct pfs_links *links, struct pfs_link *link, uint32_t events)
+{
+    struct pfs_trunks *trunks = trunks_of(links);
+
+    return pfs_poller_watch(trunks ? &pfs_trunks_shared(trunks)->poller : links->config.poller,
+                            pfs_conn_fd(link->conn), trunks ? (void *)links->config.user : link,
+                            events, &link->watched);
+}
+
+static void free_conn(struct pfs_links *links, struct pfs_link *link)
+{
+    /* A shared poller outlives the tag, and a child process may keep the socket in it. */
+    if (link->conn && trunks_of(links))
+        (void)watch_socket(links, link, 0);
+    pfs_conn_free(link->conn);
+    link->conn = NULL;
+    link->watched = 0;
+}
+
+static void free_link(struct pfs_link *link)
+{
+    assert(!link->conn);
+    if (link->trunk)
+        pfs_trunks_put(link->trunk);
+    free(link);
+}
+
 void pfs_links_release(struct pfs_links *links)
 {
     while (links->first) {
         struct pfs_link *link = links->first;
 
         links->first = link->next;
-        pfs_conn_free(link->conn);
-        free(link);
+        free_conn(links, link);
+        free_link(link);
     }
     links->n = 0;
 }
@@ -93,27 +126,41 @@ static void retry_later(struct pfs_links *links, struct pfs_link *link, const ch
 
     link->dial_ms = now_ms + pause_ms - pfs_random_below(pause_ms / 2 + 1);
     snprintf(link->why, sizeof(link->why), "%s", why);
+    if (link->conn && link->conn->cut) /* the log has that once, for the trunk */
+        return;
     if (!link->logged_missing && link->wanted)
         pfs_log_warn(links->config.mod, "safekeeper at %s: %s; retrying", link->address, link->why);
     link->logged_missing = true;
 }
 
+/* Errors: those of pfs_trunks_connect(). */
+static int open_channel(struct pfs_links *links, struct pfs_link *link)
+{
+    if (!link->trunk)
+        link->trunk = pfs_trunks_hold(trunks_of(links), link->address);
+    if (!link->trunk)
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    return pfs_trunks_connect(link->trunk, links->config.user, &links->config.own, &link->conn);
+}
+
+/* If the link has to wait for its trunk, dial_ms stays in the past. */
 static void dial(struct pfs_links *links, struct pfs_link *link, uint64_t now_ms)
 {
+    const int err = trunks_of(links) ? open_channel(links, link) : PFS_EVERSION;
     struct pfs_greeting own = links->config.own;
 
+    if (err == PFS_EAGAIN)
+        snprintf(link->why, sizeof(link->why), "%s", pfs_err_message());
+    else if (err && err != PFS_EVERSION)
+        retry_later(links, link, pfs_err_message(), now_ms);
+    if (err != PFS_EVERSION)
+        return;
     if (link->older)
         own.version = PFS_GREETING_VERSION;
     if (pfs_dial_would_block(link->address))
         link->dial_ms = now_ms + PFS_DIAL_POLL_MS;
     else if (pfs_conn_connect(link->address, links->config.tls, &own, &link->conn))
         retry_later(links, link, pfs_err_message(), now_ms);
-}
-
-/* Whether the other side has greeted with an older version than we offered. */
-static bool is_older(const struct pfs_conn *conn)
-{
-    return conn->greeting.version != 0 && conn->greeting.version < conn->own.version;
 }
 
 static void hang_up(struct pfs_links *links, struct pfs_link *link, uint64_t now_ms)
@@ -123,17 +170,17 @@ static void hang_up(struct pfs_links *links, struct pfs_link *link, uint64_t now
 
     if (was_open && now_ms >= link->opened_ms + USEFUL_MS)
         link->retries = 0;
-    link->older = links->config.any_version && is_older(link->conn);
+    link->older = links->config.any_version && pfs_conn_met_older(link->conn);
     if (!link->older)
         retry_later(links, link, pfs_conn_why(link->conn), now_ms);
+    if (!link->older && link->wanted && link->trunk && !link->conn->channel)
+        pfs_trunks_offer_again(link->trunk);
     pfs_conn_counted(link->conn, &in, &out);
     link->in_bytes += in;
     link->out_bytes += out;
     links->in_bytes += in;
     links->out_bytes += out;
-    pfs_conn_free(link->conn);
-    link->conn = NULL;
-    link->watched = 0;
+    free_conn(links, link);
     link->open = false;
     if (was_open)
         links->config.changed(links->config.ctx, link);
@@ -170,13 +217,21 @@ void pfs_links_serve(struct pfs_links *links, struct pfs_link *link, uint64_t no
     }
 }
 
-static void watch(struct pfs_links *links, struct pfs_link *link)
+void pfs_links_serve_all(struct pfs_links *links, uint64_t now_ms)
+{
+    for (struct pfs_link *link = links->first; link; link = link->next)
+        pfs_links_serve(links, link, now_ms);
+}
+
+/* Returns whether the link must be served again without an event. */
+static bool watch(struct pfs_links *links, struct pfs_link *link)
 {
     const uint32_t without = links->paused && link->open ? EPOLLIN : 0;
+    const uint32_t events = pfs_conn_events(link->conn) & ~without;
 
-    if (!pfs_poller_watch(links->config.poller, pfs_conn_fd(link->conn), link,
-                          pfs_conn_events(link->conn) & ~without, &link->watched))
+    if (!link->conn->channel && !watch_socket(links, link, events))
         pfs_conn_fail(link->conn, "epoll: %s", strerror(errno));
+    return pfs_conn_is_ready(link->conn, events);
 }
 
 /* Returns when the link needs this again. */
@@ -187,12 +242,12 @@ static uint64_t settle(struct pfs_links *links, struct pfs_link *link, uint64_t 
     if (!link->conn && link->wanted && now_ms >= link->dial_ms)
         dial(links, link, now_ms);
     if (!link->conn)
-        return link->wanted ? link->dial_ms : UINT64_MAX;
+        return link->wanted && link->dial_ms > now_ms ? link->dial_ms : UINT64_MAX;
     served = now_ms >= pfs_conn_due_ms(link->conn);
     if (served)
         pfs_links_serve(links, link, now_ms);
     if (link->wanted && pfs_conn_state(link->conn) != PFS_CONN_CLOSED)
-        watch(links, link);
+        served |= watch(links, link);
     if (link->wanted && pfs_conn_state(link->conn) != PFS_CONN_CLOSED)
         return served ? now_ms : pfs_conn_due_ms(link->conn);
     hang_up(links, link, now_ms);
@@ -211,10 +266,9 @@ uint64_t pfs_links_settle(struct pfs_links *links, uint64_t now_ms)
             at = &link->next;
             continue;
         }
-        assert(!link->conn);
         *at = link->next;
         links->n--;
-        free(link);
+        free_link(link);
     }
     return due_ms;
 }
@@ -224,6 +278,11 @@ uint64_t pfs_links_settle(struct pfs_links *links, uint64_t now_ms)
 bool pfs_link_speaks(const struct pfs_link *link, unsigned version)
 {
     return link->open && pfs_conn_greeting(link->conn)->version >= version;
+}
+
+bool pfs_link_is_channel(const struct pfs_link *link)
+{
+    return link->open && link->conn->channel;
 }
 
 const char *pfs_link_state(const struct pfs_link *link)

@@ -9,6 +9,9 @@
  *         pfs_links_serve(links, link, now_ms) for each link among the tags;
  *     }
  *
+ * The set of a user of trunks (trunks.h) opens channels instead, and has no loop of its own: each
+ * of the user's turns serves all links, and settles them.
+ *
  * The pause before dialling again is 50 ms, and doubles up to the set's maximum; a random part of
  * up to half of it is left out. It begins anew after a connection that was of use: one that brought
  * a message, or stayed open for a second. The log says once that a safekeeper is missing, and when
@@ -21,6 +24,7 @@
 
 #include "consensus/link/conn.h"
 #include "consensus/link/conn_greeting.h"
+#include "consensus/link/trunks.h"
 #include "consensus/members.h"
 #include "net/poller.h"
 
@@ -38,6 +42,7 @@ struct pfs_link {
     char why[256];                /* why it isn't open */
     uint64_t in_bytes, out_bytes; /* of earlier connections */
 
+    struct pfs_trunk_link *trunk; /* held; NULL: none */
     uint32_t watched;
     bool logged_missing;
     bool older; /* it has just refused our version, so the next connection offers the first one */
@@ -48,9 +53,10 @@ struct pfs_link {
 
 /* Callbacks may send, and may change which links are wanted. */
 struct pfs_links_config {
-    const char *mod;           /* for the log; borrowed, like the next two */
-    struct pfs_poller *poller; /* a link's tag there is its struct pfs_link */
-    struct pfs_tls *tls;       /* NULL: plain */
+    const char *mod;              /* for the log; borrowed, like the next two */
+    struct pfs_poller *poller;    /* a link's tag there is its struct pfs_link */
+    struct pfs_tls *tls;          /* NULL: plain */
+    struct pfs_trunks_user *user; /* if it has trunks, these replace the poller; may be NULL */
     struct pfs_greeting own;
     bool any_version;      /* the first version of the protocol will do, too */
     unsigned pause_max_ms; /* at most PFS_LINKS_PAUSE_MAX_MS */
@@ -93,6 +99,9 @@ struct pfs_link *pfs_links_to(const struct pfs_links *links, struct pfs_peer_id 
 /* Send and receive data, and pass messages on. Call this when the poller reports the link. */
 void pfs_links_serve(struct pfs_links *links, struct pfs_link *link, uint64_t now_ms);
 
+/* The same for all links. */
+void pfs_links_serve_all(struct pfs_links *links, uint64_t now_ms);
+
 /* Call this before each wait: dials, ends connections, frees unwanted links, and tells the poller
  * what to wait for. Returns when to call it again at the latest; UINT64_MAX: only after events.
  * That is now_ms if there may have been callbacks, so that the user can act on them. */
@@ -100,6 +109,8 @@ uint64_t pfs_links_settle(struct pfs_links *links, uint64_t now_ms);
 
 /* Whether the link is open, with at least this version of the protocol. */
 bool pfs_link_speaks(const struct pfs_link *link, unsigned version);
+/* Whether it is open, and a channel in a trunk. */
+bool pfs_link_is_channel(const struct pfs_link *link);
 /* "open", "connecting" or "closed". */
 const char *pfs_link_state(const struct pfs_link *link);
 /* Bytes received and sent on all connections that the link has had. */

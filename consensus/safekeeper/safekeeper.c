@@ -142,6 +142,7 @@ int pfs_safekeeper_create(const struct pfs_safekeeper_config *config, struct pfs
         return err;
     }
     sk_space_check(sk);
+    sk->why_unready = SK_JUST_STARTED;
     sk->metrics = sk_metrics_make(sk); /* for a request that comes before the first turn */
     *out = sk;
     return 0;
@@ -159,6 +160,7 @@ int pfs_safekeeper_destroy(struct pfs_safekeeper *sk)
 
     sk_feeds_release(sk);
     pfs_links_release(&sk->peers);
+    sk_channels_release(sk);
     while (sk->clients) {
         struct sk_client *client = sk->clients;
 
@@ -211,4 +213,9 @@ char *pfs_safekeeper_metrics(struct pfs_safekeeper *sk)
 bool pfs_safekeeper_healthy(struct pfs_safekeeper *sk)
 {
     return pfs_mono_ms() - sk->turn_ms < 10000 && !sk->failing;
+}
+
+const char *pfs_safekeeper_why_unready(struct pfs_safekeeper *sk)
+{
+    return sk->why_unready;
 }

@@ -54,6 +54,10 @@ void pfs_safekeeper_reload(struct pfs_safekeeper *sk);
 /* Whether the loop is running, and the disk works. Threads: any. */
 bool pfs_safekeeper_healthy(struct pfs_safekeeper *sk);
 
+/* Why writers can't count on it, so that no other safekeeper should be stopped now: a constant
+ * line, or NULL. Threads: any. */
+const char *pfs_safekeeper_why_unready(struct pfs_safekeeper *sk);
+
 /* Metrics of the last second for Prometheus. The caller frees the text; NULL: out of memory.
  * Threads: any. */
 char *pfs_safekeeper_metrics(struct pfs_safekeeper *sk);

@@ -289,9 +289,10 @@ static void mark_unlisted(void *ctx, struct sk_branch *b)
 {
     const struct live_list *live_list = ctx;
     uint32_t id = b->whose.branch;
+    const bool is_purge = live_list->m->end == PFS_LIVE_NOTHING && live_list->m->data_len == 0;
 
-    if (id != 0 && id < live_list->m->end && memcmp(b->whose.uuid, live_list->uuid, 16) == 0 &&
-        !is_listed(live_list->m, id))
+    if ((id != 0 || is_purge) && id < live_list->m->end &&
+        memcmp(b->whose.uuid, live_list->uuid, 16) == 0 && !is_listed(live_list->m, id))
         mark_deleted(b);
 }
 
@@ -302,7 +303,7 @@ void sk_branches_live(struct pfs_safekeeper *sk, const struct pfs_segment_id *wh
     struct sk_branch *b;
 
     if (m->end > 0)
-        sk_table_each(sk, mark_unlisted, &live_list);
+        sk_volume_each(sk, whose->uuid, mark_unlisted, &live_list);
     else if (whose->branch != 0 && (b = sk_table_find(sk, whose)) != NULL)
         mark_deleted(b);
 }
@@ -330,7 +331,7 @@ static void tick(void *ctx, struct sk_branch *b)
 {
     struct pfs_safekeeper *sk = ctx;
     uint64_t idle_ms = sk->n_open > SK_OPEN_MAX ? SK_IDLE_FULL_MS : SK_IDLE_MS;
-    bool rests = false;
+    bool closes, rests = false;
     int err;
 
     if (b->deleted)
@@ -340,22 +341,19 @@ static void tick(void *ctx, struct sk_branch *b)
         sk->bad = true;
     if (!b->hosted)
         return;
-    if (sk->now_ms - b->used_ms > idle_ms && !b->dirty && !b->heard_on) {
+    closes = sk->now_ms - b->used_ms > idle_ms && !b->dirty && !b->heard_on;
+    err = pfs_disk_acceptor_tick(b->hosted, &rests);
+    /* Settle only a few branches per tick, since all else waits. The others follow later, and stay
+     * open until then. */
+    if (rests && sk->settling == 0)
+        closes = rests = false;
+    sk->settling -= rests;
+    if (!err && (rests || closes))
         err = pfs_disk_acceptor_settle(b->hosted);
-        if (!err) {
-            sk_branch_close(b);
-            return;
-        }
-    } else {
-        err = pfs_disk_acceptor_tick(b->hosted, &rests);
-    }
-    /* Settle only a few branches per tick, since all else waits. The others follow later. */
-    if (!err && rests && sk->settling > 0) {
-        sk->settling--;
-        err = pfs_disk_acceptor_settle(b->hosted);
-    }
     if (err)
         sk_branch_give_up(b, err, pfs_err_message());
+    else if (closes)
+        sk_branch_close(b);
     else
         sk_sync_later(b);
 }

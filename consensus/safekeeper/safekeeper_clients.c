@@ -163,6 +163,7 @@ void sk_deliver(struct pfs_safekeeper *sk, struct sk_client *client,
     struct sk_branch *b = sk_table_find(sk, whose);
     int err;
 
+    sk_ready_note(sk, m);
     if ((!b && !create) || (b && b->deleted)) {
         drop(sk, SK_DROP_UNKNOWN);
         return;
@@ -216,6 +217,8 @@ static void greet(struct pfs_safekeeper *sk, struct sk_client *client)
         client->cut = EVICTED;
         return;
     }
+    if (g->want == PFS_WANT_CHANNELS)
+        sk_trunk_begin(sk, client);
     if (g->want != PFS_WANT_REPORT)
         return;
     text = sk_report_make(sk, pfs_conn_rights(client->conn), g->uuid);
@@ -236,7 +239,11 @@ void sk_client_serve(struct pfs_safekeeper *sk, struct sk_client *client)
     pfs_conn_step(client->conn, sk->now_ms);
     if (pfs_conn_state(client->conn) == PFS_CONN_OPEN && !client->greeted)
         greet(sk, client);
-    while (!client->cut && pfs_conn_next(client->conn, &whose, &m))
+    if (client->trunk)
+        pfs_trunk_receive(client->trunk);
+    if (client->trunk && pfs_trunk_take_beat(client->trunk))
+        client->beat_ms = sk->awake_ms;
+    while (!client->cut && !client->trunk && pfs_conn_next(client->conn, &whose, &m))
         take(sk, client, &whose, &m);
 }
 
@@ -294,10 +301,30 @@ static void log_end(struct pfs_safekeeper *sk, const struct sk_client *client, b
     if (!client->greeted) {
         sk->counts.ended_badly++;
         sk_warn(sk, "connection from %s: %s", pfs_conn_peer(client->conn), why);
-    } else if (pfs_conn_greeting(client->conn)->want == PFS_WANT_TALK) {
+    } else if (pfs_conn_greeting(client->conn)->want != PFS_WANT_REPORT && !client->is_channel) {
         pfs_log_info("safekeeper", "connection from %s has ended: %s", pfs_conn_peer(client->conn),
                      why);
     }
+}
+
+bool sk_client_has_ended(const struct sk_client *client)
+{
+    return client->cut || pfs_conn_state(client->conn) == PFS_CONN_CLOSED;
+}
+
+/* Only writers and followers are remembered, and their messages are about one volume. */
+void sk_client_free(struct pfs_safekeeper *sk, struct sk_client *client)
+{
+    const uint8_t *uuid = pfs_conn_greeting(client->conn)->uuid;
+
+    log_end(sk, client, !pfs_idle_remove(&sk->idle, &client->socket));
+    if (client->routed)
+        sk_volume_each(sk, uuid, forget_routes, client);
+    if (client->follows)
+        sk_volume_each(sk, uuid, end_feeds, client);
+    sk_trunk_end(sk, client);
+    pfs_conn_free(client->conn);
+    free(client);
 }
 
 void sk_clients_settle(struct pfs_safekeeper *sk)
@@ -308,22 +335,16 @@ void sk_clients_settle(struct pfs_safekeeper *sk)
         struct sk_client *client = *at;
         uint64_t in, out;
 
-        if (!client->cut && pfs_conn_state(client->conn) != PFS_CONN_CLOSED) {
+        if (!sk_client_has_ended(client)) {
             (void)watch(sk, client);
             at = &client->next;
             continue;
         }
-        log_end(sk, client, !pfs_idle_remove(&sk->idle, &client->socket));
-        if (client->routed)
-            sk_table_each(sk, forget_routes, client);
-        if (client->follows)
-            sk_table_each(sk, end_feeds, client);
         pfs_conn_counted(client->conn, &in, &out);
         sk->counts.bytes_in += in;
         sk->counts.bytes_out += out;
         *at = client->next;
-        pfs_conn_free(client->conn);
-        free(client);
+        sk_client_free(sk, client);
         sk->n_clients--;
     }
 }

@@ -3,10 +3,12 @@
  *   safekeeper.c           start and end: directory, lock, certificates, listening
  *   safekeeper_loop.c      the event loop: turns and ticks
  *   safekeeper_clients.c   accepted connections: permissions, and where answers go
+ *   safekeeper_channels.c  those that share a socket
  *   safekeeper_peers.c     connections to other safekeepers
  *   safekeeper_volumes.c   tables of volumes and branches
  *   safekeeper_branches.c  opens, serves and closes branches, and handles damaged ones
  *   safekeeper_presence.c  whether their leaders are still there
+ *   safekeeper_ready.c     whether writers can count on this safekeeper
  *   safekeeper_sync.c      syncs all journals that need it
  *   safekeeper_feeds.c     sends committed journal to followers
  *   safekeeper_space.c     quota and reserve
@@ -32,7 +34,8 @@
 #include "consensus/safekeeper/disk_acceptor.h"
 #include "consensus/safekeeper/safekeeper.h"
 
-#define SK_CLIENTS_MAX      1024 /* besides those that haven't greeted */
+#define SK_CLIENTS_MAX      1024  /* besides those that haven't greeted */
+#define SK_CHANNELS_MAX     32768 /* in all trunks */
 #define SK_ROUTES           8
 #define SK_VOLUMES_MAX      4096
 #define SK_VOLUME_BRANCHES  65536  /* per volume */
@@ -101,12 +104,21 @@ struct sk_client {
     bool ending;      /* its leaders are about to leave */
     uint64_t beat_ms; /* when its last BEAT came, by sk->awake_ms */
     const char *cut;  /* why we end it; NULL: we don't */
+
+    struct pfs_trunk *trunk; /* NULL: it isn't one */
+    struct sk_client *next_trunk;
+    struct pfs_safekeeper *sk; /* of a trunk or a channel */
+    bool is_channel;
+    const struct sk_client *carrier; /* its trunk, whose beat_ms counts, too; NULL: none */
+    bool ready;                      /* it is a channel that waits to be served */
+    struct sk_client *next_ready;
 };
 
 struct sk_volume {
     uint8_t uuid[16];
     char text[PFS_UUID_TEXT];
     struct sk_volume *next;
+    struct sk_branch *branches;
     uint64_t bytes; /* of journal, in all its branches */
     unsigned n_branches;
     bool over; /* its quota is exhausted: appends are refused */
@@ -123,6 +135,7 @@ struct sk_branch {
     struct pfs_segment_id whose;
     struct sk_volume *volume;
     struct sk_branch *next; /* next in the hash chain */
+    struct sk_branch *next_in_volume, **place_in_volume;
     struct pfs_safekeeper *sk;
     char dir[96], made_file[96];
     bool has_made_file;               /* it was created here, so it must exist */
@@ -147,6 +160,8 @@ struct sk_branch {
     struct sk_route asker; /* sender of the request being answered */
     struct sk_feed *feeds; /* its followers */
     pfs_lsn opened_end;    /* where its journal ended when it was opened */
+
+    pfs_lsn ready_goal; /* what its leader had committed at the last tick; 0: unknown */
 
     bool dirty; /* needs a sync */
     struct sk_branch *next_dirty;
@@ -197,8 +212,15 @@ struct pfs_safekeeper {
     uint64_t accept_from_ms;      /* no connections are accepted before */
     unsigned warnings;            /* since the last tick */
     uint64_t stranger_logged_ms;  /* when it was last logged that the wrong peer answers */
+    uint64_t mistaken_until_ms; /* a leader has lately addressed another incarnation of this node */
+    uint64_t log_unready_ms;    /* why it isn't ready isn't logged before */
     struct sk_client *clients;
     unsigned n_clients;
+    struct sk_client *trunks;   /* those of them that carry channels */
+    struct sk_client *channels; /* not among the clients */
+    unsigned n_channels;
+    struct sk_client *first_ready, *last_ready;
+    bool channel_ended;           /* in this turn */
     struct pfs_idle_sockets idle; /* accepted clients that haven't greeted */
     struct pfs_links peers;
     struct sk_volume *volumes;
@@ -216,9 +238,10 @@ struct pfs_safekeeper {
     pthread_mutex_t send_mu; /* guards sending by syncs, which run in parallel */
 
     pthread_mutex_t metrics_mu;
-    char *metrics;            /* guarded by metrics_mu: as of the last tick */
-    _Atomic uint64_t turn_ms; /* of the last turn */
-    atomic_bool failing;      /* as of the last tick, or later */
+    char *metrics;                   /* guarded by metrics_mu: as of the last tick */
+    _Atomic uint64_t turn_ms;        /* of the last turn */
+    atomic_bool failing;             /* as of the last tick, or later */
+    const char *_Atomic why_unready; /* as of the last tick; NULL: it is ready */
 };
 
 /* --- safekeeper_clients.c --------------------------------------------------------------------- */
@@ -234,12 +257,32 @@ void sk_deliver(struct pfs_safekeeper *sk, struct sk_client *client,
                 const struct pfs_segment_id *whose, const struct pfs_message *m, bool create);
 /* Log a warning about a connection. Anybody can cause these, so only a few per second are. */
 void sk_warn(struct pfs_safekeeper *sk, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+/* Whether it only remains to be freed. */
+bool sk_client_has_ended(const struct sk_client *client);
+/* Free a client that has ended and is in no list, and what refers to it. */
+void sk_client_free(struct pfs_safekeeper *sk, struct sk_client *client);
 /* At the end of a turn: update epoll, and free ended connections. */
 void sk_clients_settle(struct pfs_safekeeper *sk);
 /* Send a message: answers go to the requester, requests to peers. Also called by syncs, with
  * send_mu. */
 void sk_send(struct pfs_safekeeper *sk, struct sk_branch *branch, const struct pfs_message *m);
 struct pfs_greeting sk_greeting(const struct pfs_safekeeper *sk);
+
+/* --- safekeeper_channels.c -------------------------------------------------------------------- */
+
+/* The client has greeted as a trunk; and any client has ended. */
+void sk_trunk_begin(struct pfs_safekeeper *sk, struct sk_client *client);
+void sk_trunk_end(struct pfs_safekeeper *sk, struct sk_client *client);
+/* Send what was said on channels. Also called by syncs; takes send_mu. */
+void sk_trunks_flush(struct pfs_safekeeper *sk);
+/* Have the channels served whose time is up. */
+void sk_channels_tick(struct pfs_safekeeper *sk);
+/* Serve the channels that are ready, in order and for a limited time. */
+void sk_channels_serve(struct pfs_safekeeper *sk);
+/* At the end of a turn: free ended channels, and send. */
+void sk_channels_settle(struct pfs_safekeeper *sk);
+/* Free all trunks and channels. */
+void sk_channels_release(struct pfs_safekeeper *sk);
 
 /* --- safekeeper_peers.c ----------------------------------------------------------------------- */
 
@@ -266,6 +309,9 @@ void sk_table_remove_deleted(struct pfs_safekeeper *sk);
 /* Call cb for each branch. */
 void sk_table_each(struct pfs_safekeeper *sk, void (*cb)(void *ctx, struct sk_branch *b),
                    void *ctx);
+/* The same for those of one volume. */
+void sk_volume_each(struct pfs_safekeeper *sk, const uint8_t uuid[16],
+                    void (*cb)(void *ctx, struct sk_branch *b), void *ctx);
 
 /* --- safekeeper_branches.c -------------------------------------------------------------------- */
 
@@ -304,6 +350,15 @@ void sk_presence_describe(const struct sk_branch *b, struct pfs_message *answer)
 void sk_presence_hang_up(struct sk_branch *b, const struct sk_client *client);
 /* Milliseconds since a message of its term's leader; -1: there was none. */
 int64_t sk_branch_heard(const struct sk_branch *b);
+
+/* --- safekeeper_ready.c ----------------------------------------------------------------------- */
+
+#define SK_JUST_STARTED "it has just started, and writers may not have found it yet\n"
+
+/* A message has come about a branch, which may be unknown here. */
+void sk_ready_note(struct pfs_safekeeper *sk, const struct pfs_message *m);
+/* Set sk->why_unready. */
+void sk_ready_tick(struct pfs_safekeeper *sk);
 
 /* --- safekeeper_sync.c ------------------------------------------------------------------------ */
 

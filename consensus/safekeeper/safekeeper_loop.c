@@ -41,10 +41,12 @@ static void tick(struct pfs_safekeeper *sk)
     sk_branches_tick(sk);
     sk_trim_tick(sk);
     sk->failing = sk->bad;
+    sk_ready_tick(sk);
     sk_peers_tick(sk);
     /* Notice missing greetings, and what the kernel has found out about connections. */
     for (struct sk_client *client = sk->clients; client; client = client->next)
         sk_client_serve(sk, client);
+    sk_channels_tick(sk);
 }
 
 /* --- turns ------------------------------------------------------------------------------------ */
@@ -87,7 +89,8 @@ static uint64_t watch_listener(struct pfs_safekeeper *sk)
 
 static bool is_at_rest(const struct pfs_safekeeper *sk)
 {
-    return !sk->clients && !sk->peers.first && !sk->n_open && !sk->deleted && !sk->failing;
+    return !sk->clients && !sk->peers.first && !sk->n_open && !sk->deleted && !sk->failing &&
+           sk->now_ms >= sk->return_ms;
 }
 
 /* Returns when the next turn is due. */
@@ -104,11 +107,15 @@ static uint64_t turn(struct pfs_safekeeper *sk, void *const *tags, int n)
     ticks = sk->now_ms >= sk->tick_ms;
     if (ticks)
         tick(sk);
+    sk_channels_serve(sk);
     sk_sync_all(sk);
     due_ms = sk_feeds_serve(sk);
     due_ms = pfs_min64(due_ms, pfs_links_settle(&sk->peers, sk->now_ms));
     due_ms = pfs_min64(due_ms, watch_listener(sk));
+    sk_channels_settle(sk);
     sk_clients_settle(sk);
+    if (sk->first_ready)
+        due_ms = sk->now_ms;
     if (ticks)
         publish_metrics(sk);
     return pfs_min64(due_ms,
@@ -120,7 +127,7 @@ static bool is_drained(const struct pfs_safekeeper *sk)
     for (const struct sk_client *client = sk->clients; client; client = client->next)
         if (pfs_conn_state(client->conn) == PFS_CONN_OPEN && pfs_conn_queued(client->conn) > 0)
             return false;
-    return true;
+    return !sk->first_ready;
 }
 
 int pfs_safekeeper_run(struct pfs_safekeeper *sk)

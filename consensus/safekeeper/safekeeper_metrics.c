@@ -146,6 +146,8 @@ static void traffic(FILE *f, const struct pfs_safekeeper *sk)
         n++;
     }
     one(f, "connections", PFS_GAUGE, "Open connections.", n);
+    one(f, "channels", PFS_GAUGE, "Open channels within connections that volumes share.",
+        sk->n_channels);
     one(f, "accepted_total", PFS_COUNTER, "Connections accepted.", sk->counts.accepted);
     one(f, "refused_connections_total", PFS_COUNTER,
         "Connections that ended before they were accepted as valid: garbage, no certificate.",

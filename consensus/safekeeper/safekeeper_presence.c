@@ -31,7 +31,11 @@ void sk_presence_beat(struct pfs_safekeeper *sk, struct sk_client *client,
 
 static uint64_t silence_ms(const struct sk_branch *b)
 {
-    return b->sk->awake_ms - pfs_max64(b->heard_ms, b->heard_on ? b->heard_on->beat_ms : 0);
+    uint64_t heard_ms = b->heard_ms;
+
+    for (const struct sk_client *client = b->heard_on; client; client = client->carrier)
+        heard_ms = pfs_max64(heard_ms, client->beat_ms);
+    return b->sk->awake_ms - heard_ms;
 }
 
 int64_t sk_branch_heard(const struct sk_branch *b)

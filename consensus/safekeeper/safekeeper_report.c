@@ -10,7 +10,6 @@
 
 struct listing {
     struct pfs_safekeeper *sk;
-    const struct sk_volume *volume;
     json_t *branches, *damaged;
     uint64_t until_ns;           /* until then, unused branches are opened */
     struct pfs_acceptor *peeked; /* room for a branch that isn't open */
@@ -40,7 +39,7 @@ static void add_branch(void *ctx, struct sk_branch *b)
     bool was_closed = !b->hosted;
     int err;
 
-    if (b->volume != l->volume || b->deleted)
+    if (b->deleted)
         return;
     if (was_closed && !b->err && l->peeked && (b->left_write || pfs_mono_ns() > l->until_ns) &&
         sk_branch_peek(b, l->peeked) == 0) {
@@ -61,9 +60,9 @@ static void add_branch(void *ctx, struct sk_branch *b)
 static json_t *volume_object(struct pfs_safekeeper *sk, const struct sk_volume *v,
                              struct pfs_acceptor *room, uint64_t until_ns)
 {
-    struct listing l = {sk, v, json_array(), json_array(), until_ns, room};
+    struct listing l = {sk, json_array(), json_array(), until_ns, room};
 
-    sk_table_each(sk, add_branch, &l);
+    sk_volume_each(sk, v->uuid, add_branch, &l);
     return json_pack("{s:s, s:I, s:I, s:b, s:o, s:o}", "uuid", v->text, "bytes",
                      (json_int_t)v->bytes, "quota_bytes", (json_int_t)sk->config.quota_bytes,
                      "over_quota", v->over, "branches", l.branches, "damaged", l.damaged);

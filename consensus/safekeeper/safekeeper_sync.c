@@ -29,6 +29,7 @@ void sk_sync_job(struct sk_job *job)
     b->sync_ns = pfs_mono_ns() - start;
     if (b->sync_err)
         b->sync_why = strdup(pfs_err_message());
+    sk_trunks_flush(b->sk);
 }
 
 static void count(struct sk_counts *counts, uint64_t ns)

@@ -36,12 +36,19 @@ struct sk_branch *sk_table_find(struct pfs_safekeeper *sk, const struct pfs_segm
     return b;
 }
 
-static struct sk_volume *volume_of(struct pfs_safekeeper *sk, const uint8_t uuid[16])
+static struct sk_volume *find_volume(const struct pfs_safekeeper *sk, const uint8_t uuid[16])
 {
     struct sk_volume *v = sk->volumes;
 
     while (v && memcmp(v->uuid, uuid, 16) != 0)
         v = v->next;
+    return v;
+}
+
+static struct sk_volume *volume_of(struct pfs_safekeeper *sk, const uint8_t uuid[16])
+{
+    struct sk_volume *v = find_volume(sk, uuid);
+
     if (v)
         return v;
     if (sk->n_volumes >= SK_VOLUMES_MAX) {
@@ -84,6 +91,11 @@ struct sk_branch *sk_table_add(struct pfs_safekeeper *sk, const struct pfs_segme
     snprintf(b->made_file, sizeof(b->made_file), "made/%s.%u", volume->text, whose->branch);
     b->next = *bucket_of(sk, whose);
     *bucket_of(sk, whose) = b;
+    b->next_in_volume = volume->branches;
+    if (b->next_in_volume)
+        b->next_in_volume->place_in_volume = &b->next_in_volume;
+    b->place_in_volume = &volume->branches;
+    volume->branches = b;
     volume->n_branches++;
     sk->n_branches++;
     return b;
@@ -92,6 +104,9 @@ struct sk_branch *sk_table_add(struct pfs_safekeeper *sk, const struct pfs_segme
 static void free_branch(struct sk_branch *b)
 {
     sk_feeds_end(b, NULL);
+    *b->place_in_volume = b->next_in_volume;
+    if (b->next_in_volume)
+        b->next_in_volume->place_in_volume = b->place_in_volume;
     free(b->why);
     free(b->sync_why);
     free(b);
@@ -104,12 +119,37 @@ void sk_table_each(struct pfs_safekeeper *sk, void (*cb)(void *ctx, struct sk_br
             cb(ctx, b);
 }
 
+void sk_volume_each(struct pfs_safekeeper *sk, const uint8_t uuid[16],
+                    void (*cb)(void *ctx, struct sk_branch *b), void *ctx)
+{
+    const struct sk_volume *v = find_volume(sk, uuid);
+
+    for (struct sk_branch *b = v ? v->branches : NULL; b; b = b->next_in_volume)
+        cb(ctx, b);
+}
+
 #define REMOVE_MAX 16 /* branches per tick: while files are removed, nothing else is served */
+
+/* It has no branches any more. A directory that stays means nothing. */
+static void remove_volume(struct pfs_safekeeper *sk, struct sk_volume *v)
+{
+    struct sk_volume **at = &sk->volumes;
+    char dir[64];
+
+    snprintf(dir, sizeof(dir), "volumes/%s", v->text);
+    (void)sk->io->ops->unlink(sk->io, dir);
+    while (*at != v)
+        at = &(*at)->next;
+    *at = v->next;
+    sk->n_volumes--;
+    free(v);
+}
 
 /* Remove a deleted branch. False: it is still there. */
 static bool remove_one(struct pfs_safekeeper *sk, struct sk_branch **at)
 {
     struct sk_branch *b = *at;
+    struct sk_volume *volume = b->volume;
 
     if (sk_branch_remove(b)) {
         pfs_log_warn("safekeeper",
@@ -126,6 +166,8 @@ static bool remove_one(struct pfs_safekeeper *sk, struct sk_branch **at)
     sk->n_branches--;
     *at = b->next;
     free_branch(b);
+    if (volume->n_branches == 0)
+        remove_volume(sk, volume);
     return true;
 }
 

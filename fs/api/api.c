@@ -4,6 +4,7 @@
 
 #include "fs/api/forward.h"
 #include "fs/api/principal.h"
+#include "fs/api/scope.h"
 
 /* --- calls ------------------------------------------------------------------------------------ */
 
@@ -23,26 +24,64 @@ static int add_to_array(void *ctx, json_t *element)
     return json_array_append_new(*array, element) ? pfs_fail(PFS_ENOMEM, "out of memory") : 0;
 }
 
-static int carry_out(struct pfs_node *node, const struct pfs_operation *op, const json_t *request,
-                     const struct pfs_api_list *list, json_t *answer)
+static int run_in_scope(struct pfs_node *node, const struct pfs_operation *op,
+                        const json_t *request, const struct pfs_api_list *list, json_t *answer)
 {
     json_t *array = NULL;
     const struct pfs_api_list in_answer = {begin_array, add_to_array, &array};
+    struct pfs_claim claim = {.name = ""};
+    int err = pfs_scope_admit(node, op, request, &claim);
+    const bool hides = !err && json_object_get(request, PFS_SCOPE_FIELD);
+
+    if (!err)
+        err = op->stream ? op->stream(node, request, answer, list ? list : &in_answer)
+                         : op->run(node, request, answer);
+    if (hides) {
+        const struct pfs_catalog *c = pfs_volume_catalog(node->volume);
+
+        err = pfs_scope_hide(c, request, err, answer);
+        pfs_volume_catalog_put(node->volume, c);
+    }
+    pfs_claim_release(node, &claim);
+    return err;
+}
+
+/* The owner checks the scope. But a branch that is to be taken away is let go here first, which a
+ * request from outside its scope must not bring about. */
+static int forward(struct pfs_node *node, const struct pfs_operation *op, const json_t *request,
+                   json_t *answer)
+{
     int err;
 
+    if (op && op->takes && json_object_get(request, PFS_SCOPE_FIELD) &&
+        ((err = pfs_operation_check(op, request)) ||
+         (err = pfs_served_volume_refresh(node->served, node->volume)) ||
+         (err = pfs_scope_admit(node, op, request, NULL))))
+        return err;
+    return pfs_forward(node, op, request, answer);
+}
+
+static int carry_out(struct pfs_node *node, const struct pfs_operation *op, const json_t *request,
+                     const struct pfs_api_list *list, json_t *answer)
+{
+    int err;
+
+    if (op && op->place == PFS_AT_PREFIX)
+        return pfs_fail(PFS_EINVAL,
+                        "%s is for pageservers that serve many volumes: send it to pagefs://HOSTS",
+                        op->name);
     if (node->opt && node->config.use == PFS_NODE_SERVICE && node->opt->readonly &&
         pfs_request_changes(request))
         return pfs_fail(PFS_EROFS, "%s is mounted read-only", pfs_node_mountpoint(node));
     if (node->served && (!op || op->place == PFS_AT_OWNER)) /* which may be of a newer version */
-        return pfs_forward(node, op, request, answer);
+        return forward(node, op, request, answer);
     err = pfs_operation_check(op, request);
     if (err || !op)
         return err;
     /* The catalog says which branches were written at all. */
     if (op->place == PFS_AT_READER && (err = pfs_served_volume_refresh(node->served, node->volume)))
         return err;
-    return op->stream ? op->stream(node, request, answer, list ? list : &in_answer)
-                      : op->run(node, request, answer);
+    return run_in_scope(node, op, request, list, answer);
 }
 
 /* The checks here have used a copy of the catalog, and keep no other machine from giving a name to
@@ -148,14 +187,6 @@ json_t *pfs_api_answer(int err, json_t *answer)
                      pfs_err_errno(err), "text", pfs_json_text(pfs_err_message()));
 }
 
-static int code_of(const char *name)
-{
-    for (int err = -1; name && err > PFS_ERR_LIMIT; err--)
-        if (strcmp(pfs_err_name(err), name) == 0)
-            return err;
-    return PFS_EIO;
-}
-
 int pfs_api_judge(json_t **reply)
 {
     const json_t *error = json_object_get(*reply, "error");
@@ -168,7 +199,7 @@ int pfs_api_judge(json_t **reply)
         return 0;
     if (json_is_string(error)) /* a mount of an older version */
         text = json_string_value(error);
-    err = code_of(json_string_value(json_object_get(error, "code")));
+    err = pfs_answer_error_code(json_string_value(json_object_get(error, "code")));
     pfs_fail(err, "%s", text ? text : pfs_err_text(err));
     json_decref(*reply);
     *reply = NULL;

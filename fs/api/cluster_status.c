@@ -3,10 +3,12 @@
 #include <unistd.h>
 
 #include "base/bytes.h"
+#include "consensus/client/safekeeper_reports.h"
 #include "fs/api/forward.h"
 #include "fs/node/member_change.h"
 #include "fs/node/safekeepers.h"
 #include "fs/volume/volume_follow.h"
+#include "net/address.h"
 
 struct stages {
     uint64_t term;
@@ -54,7 +56,9 @@ static void add_report(const json_t *branch, struct stages *s)
     if (term > s->term)
         *s = (struct stages){.term = term, .committed = s->committed};
     s->written = pfs_max64(s->written, lsn_of(branch, "write"));
-    if (json_is_true(json_object_get(branch, "connected")))
+    /* A safekeeper on the writer's own machine may see an address that is useless to others. */
+    if (json_is_true(json_object_get(branch, "connected")) &&
+        (!s->writer || !pfs_address_is_loopback(pfs_json_string(branch, "writer"))))
         s->writer = json_string_value(json_object_get(branch, "writer"));
 }
 
@@ -157,6 +161,33 @@ static json_t *describe(struct pfs_node *node)
                      "branches", branches);
 }
 
+void pfs_cluster_status_sum(struct pfs_node *node, const struct pfs_reports *reports, json_t *j)
+{
+    static const char *const lags[] = {"commit_lag_bytes", "apply_lag_bytes", "publish_lag_bytes"};
+    const uint8_t *uuid = pfs_volume_dir_info(node->volume_dir)->uuid;
+    const struct pfs_catalog *c = pfs_volume_catalog(node->volume);
+    json_t *safekeepers = json_array(), *writers = json_array();
+
+    for (unsigned i = 0; i < reports->n; i++)
+        json_array_append_new(
+            safekeepers, json_pack("{s:O*}", "volume", pfs_report_volume(&reports->at[i], uuid)));
+    for (const struct pfs_branch_ref *ref = c->branches; ref < c->branches + c->n_branches; ref++) {
+        json_t *branch = *ref->name ? branch_json(node, ref, safekeepers, NULL) : NULL;
+
+        pfs_json_set_uint(j, "n_branches", pfs_json_uint(j, "n_branches") + (branch != NULL));
+        for (unsigned i = 0; i < 3; i++)
+            pfs_json_set_uint(j, lags[i],
+                              pfs_json_uint(j, lags[i]) + pfs_json_uint(branch, lags[i]));
+        if (*pfs_json_string(branch, "writer"))
+            json_array_append_new(writers, json_pack("{s:s, s:s}", "branch", ref->name, "writer",
+                                                     pfs_json_string(branch, "writer")));
+        json_decref(branch);
+    }
+    pfs_volume_catalog_put(node->volume, c);
+    json_decref(safekeepers);
+    json_object_set_new(j, "writers", writers);
+}
+
 int pfs_cluster_status_ask(struct pfs_served_volume *served, struct pfs_volume *vol,
                            const json_t *request, json_t *answer)
 {
@@ -193,6 +224,7 @@ static int unmounted(const char *dir, const json_t *request, json_t *answer)
 /* clang-format off */
 const struct pfs_operation pfs_cluster_operations[] = {
     {"cluster.status", cluster_status, .unmounted = unmounted, .reads = true,
-     .place = PFS_AT_DAEMON, .role = PFS_ANY_ROLE},
+     .place = PFS_AT_DAEMON, .role = PFS_ANY_ROLE,
+     .token = {PFS_TOKEN_LIST, "show safekeepers, pageservers and lags", .whole = true}},
     {0},
 };

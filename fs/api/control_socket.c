@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/epoll.h>
 #include <sys/eventfd.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
@@ -14,11 +15,15 @@
 #include <unistd.h>
 
 #include "base/cancel.h"
+#include "base/clock.h"
 #include "base/idle_sockets.h"
 #include "base/log.h"
 #include "base/thread.h"
 #include "fs/api/control_peer.h"
 #include "fs/api/delegation.h"
+#include "net/task_sockets.h"
+
+#define LINGER_MS 1000 /* of a thread that listens for one of many volumes, after its last client */
 
 struct client {
     struct pfs_control *control;
@@ -31,6 +36,10 @@ struct client {
 struct pfs_control {
     struct pfs_node *node;
     pthread_t thread;
+    bool has_thread; /* to be joined */
+    /* Where many volumes are open, this task starts the thread only when a client knocks. */
+    struct pfs_task starter;
+    struct pfs_task_socket knock;
     int listen_fd;
     bool delegated;               /* for users who don't own the volume */
     int news_fd;                  /* readable when fields guarded by mu have changed */
@@ -210,6 +219,16 @@ static void note_gone(struct pfs_control *c, const struct pollfd *p, nfds_t n)
     pthread_mutex_unlock(&c->mu);
 }
 
+static bool has_clients(struct pfs_control *c)
+{
+    bool any;
+
+    pthread_mutex_lock(&c->mu);
+    any = c->n_clients > 0;
+    pthread_mutex_unlock(&c->mu);
+    return any;
+}
+
 static void *serve_clients(void *arg)
 {
     struct pollfd p[2 + PFS_CONTROL_CLIENTS_MAX + PFS_IDLE_ROOM_MAX];
@@ -219,7 +238,11 @@ static void *serve_clients(void *arg)
     int fd;
 
     while ((n = watch(c, p)) > 0) {
-        if (poll(p, n, -1) < 0)
+        const int ready = poll(p, n, c->knock.task ? LINGER_MS : -1);
+
+        if (ready == 0 && !has_clients(c) && pfs_task_socket_await(&c->knock, EPOLLIN))
+            break;
+        if (ready <= 0)
             continue;
         note_gone(c, p + 2, n - 2);
         if (p[0].revents)
@@ -235,6 +258,37 @@ static void *serve_clients(void *arg)
         }
     }
     return NULL;
+}
+
+static int start_thread(struct pfs_control *c)
+{
+    int err;
+
+    if (c->has_thread)
+        pthread_join(c->thread, NULL);
+    err = pfs_thread_start(&c->thread, "control", serve_clients, c);
+    c->has_thread = !err;
+    return err;
+}
+
+static uint64_t answer_knock(void *arg)
+{
+    struct pfs_control *c = arg;
+
+    return start_thread(c) ? pfs_mono_ns() + PFS_NS_PER_S : PFS_NEVER;
+}
+
+static int await_knock(struct pfs_control *c)
+{
+    const struct pfs_task_config config = {c->node->config.workers, PFS_LANE_VOLUME, answer_knock,
+                                           c, 0};
+    int err = pfs_task_start(&c->starter, &config, PFS_NEVER);
+
+    if (!err)
+        err = pfs_task_socket_add(&c->knock, c->listen_fd, &c->starter);
+    if (!err && !pfs_task_socket_await(&c->knock, EPOLLIN))
+        err = pfs_fail_errno(errno, "control socket");
+    return err;
 }
 
 /* A socket's name is limited to 107 bytes, so use the volume's descriptor and not its path. */
@@ -287,6 +341,9 @@ static int listen_for_all(struct pfs_control *c, const char *device)
 
 static void close_all(struct pfs_control *c)
 {
+    pfs_task_stop(&c->starter);
+    if (c->knock.task)
+        pfs_task_socket_remove(&c->knock);
     if (c->listen_fd >= 0)
         close(c->listen_fd);
     if (c->news_fd >= 0)
@@ -314,7 +371,7 @@ int pfs_control_start(struct pfs_node *node, const char *device, struct pfs_cont
           : device       ? listen_for_all(c, device)
                          : listen_on(c);
     if (!err)
-        err = pfs_thread_start(&c->thread, "control", serve_clients, c);
+        err = node->config.commons ? await_knock(c) : start_thread(c);
     if (err)
         close_all(c);
     else
@@ -331,13 +388,15 @@ void pfs_control_stop(struct pfs_control *c)
 {
     if (!c)
         return;
+    pfs_task_stop(&c->starter);
     pthread_mutex_lock(&c->mu);
     c->quit = true;
     for (struct client *client = c->clients; client; client = client->next)
         client->gone = true; /* its request might take hours */
     wake_listener(c);
     pthread_mutex_unlock(&c->mu);
-    pthread_join(c->thread, NULL);
+    if (c->has_thread)
+        pthread_join(c->thread, NULL);
     pthread_mutex_lock(&c->mu);
     while (c->n_clients > 0)
         pthread_cond_wait(&c->none, &c->mu);

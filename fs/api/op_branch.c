@@ -6,8 +6,11 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/epoch.h"
+#include "fs/api/op_lineage.h"
 #include "fs/api/operation.h"
 #include "fs/api/rewind_effects.h"
+#include "fs/api/scope.h"
+#include "fs/volume/branch_names.h"
 
 #define NAME_TRIES 100
 
@@ -77,6 +80,7 @@ static int branch_json(struct pfs_volume *vol, const struct pfs_catalog *c,
     pfs_json_set_text(j, "owner", *ref->owner ? ref->owner : NULL);
     pfs_json_set_uint(j, "quota_bytes", ref->quota_bytes);
     pfs_json_set_bool(j, "over_quota", ref->over_quota);
+    pfs_json_set_bool(j, "quota_trims", ref->quota_trims);
     pfs_json_set_bool(j, "default", ref->id == c->default_branch);
     pfs_json_set_bool(j, "of_past", ref->of_past);
     pfs_json_set_bool(j, "succeeds", ref->succeeds);
@@ -93,11 +97,10 @@ static int branch_json(struct pfs_volume *vol, const struct pfs_catalog *c,
 static int list(struct pfs_node *node, const json_t *request, json_t *answer)
 {
     struct pfs_volume *vol = node->volume;
+    int err = pfs_json_bool(request, "confirmed") ? pfs_volume_confirm_owner(vol) : 0;
     const struct pfs_catalog *c = pfs_volume_catalog(vol);
     json_t *branches = json_array(), *j;
-    int err = 0;
 
-    (void)request;
     for (unsigned i = 0; i < c->n_branches && !err; i++) {
         j = NULL;
         pfs_epoch_begin(); /* changes to the branch wait for this, as for a request */
@@ -109,6 +112,47 @@ static int list(struct pfs_node *node, const json_t *request, json_t *answer)
     }
     json_object_set_new(answer, "branches", branches);
     pfs_volume_catalog_put(vol, c);
+    return err;
+}
+
+static void set_entry(json_t *j, const struct pfs_catalog *c, const struct pfs_branch_ref *ref)
+{
+    pfs_json_set_branch(j, "name", c, ref->id);
+    pfs_json_set_uint(j, "id", ref->id);
+    pfs_json_set_branch(j, "parent", c, ref->parent);
+    pfs_json_set_uint(j, "parent_id", ref->parent);
+    pfs_json_set_uint(j, "expires_ns", ref->expires_ns);
+}
+
+/* Only what the catalog says, so that no branch is opened. */
+static int list_names(struct pfs_node *node, const json_t *request, json_t *answer)
+{
+    const struct pfs_catalog *c = pfs_volume_catalog(node->volume);
+    json_t *branches = json_array();
+
+    (void)request;
+    for (const struct pfs_branch_ref *b = c->branches; b < c->branches + c->n_branches; b++) {
+        json_t *j = json_object();
+
+        set_entry(j, c, b);
+        json_array_append_new(branches, j);
+    }
+    json_object_set_new(answer, "branches", branches);
+    pfs_volume_catalog_put(node->volume, c);
+    return 0;
+}
+
+static int check_branch(struct pfs_node *node, const json_t *request, json_t *answer)
+{
+    const struct pfs_catalog *c = pfs_volume_catalog(node->volume);
+    const struct pfs_branch_ref *ref;
+    int err = pfs_catalog_get_branch(c, pfs_arg_text(request, "name"), &ref);
+
+    if (!err && pfs_json_bool(request, "change"))
+        err = pfs_scope_check_change(c, request, ref);
+    if (!err)
+        set_entry(answer, c, ref);
+    pfs_volume_catalog_put(node->volume, c);
     return err;
 }
 
@@ -165,7 +209,8 @@ static void default_retired_name(struct pfs_volume *vol, const char *name,
 }
 
 /* Where a reset goes by default. A branch that wasn't made from another can only undo a restore. */
-static int parents_head(struct pfs_volume *vol, const char *name, struct pfs_point *out)
+static int parents_head(struct pfs_volume *vol, const json_t *request, const char *name,
+                        struct pfs_point *out)
 {
     const struct pfs_catalog *c = pfs_volume_catalog(vol);
     const struct pfs_branch_ref *ref;
@@ -178,6 +223,11 @@ static int parents_head(struct pfs_volume *vol, const char *name, struct pfs_poi
 
         *out = (struct pfs_point){
             .branch = upstream ? upstream : ref->parent, .lsn = PFS_LSN_MAX, .exact = true};
+        if (!pfs_scope_has_point(c, request, out))
+            err = pfs_fail(PFS_EACCES,
+                           "the parent of branch '%s' is out of the token's reach: say "
+                           "which point to go to",
+                           name);
     }
     pfs_volume_catalog_put(vol, c);
     return err;
@@ -238,7 +288,8 @@ static int read_reset(struct pfs_volume *vol, const json_t *request, bool restor
         default_retired_name(vol, r->name, r->chosen);
         r->retired_name = r->chosen;
     }
-    err = to ? pfs_point_resolve(vol, to, &r->point) : parents_head(vol, r->name, &r->point);
+    err = to ? pfs_arg_point(vol, request, "to", &r->point)
+             : parents_head(vol, request, r->name, &r->point);
     return err || !restores ? err : check_own_past(vol, r, to);
 }
 
@@ -389,6 +440,10 @@ static int set(struct pfs_node *node, const json_t *request, json_t *answer)
     what |= pfs_arg_uint(request, "keep_ns", &in.retention_ns) ? PFS_BRANCH_SET_RETENTION : 0;
     what |= pfs_arg_uint(request, "keep_bytes", &in.retention_bytes) ? PFS_BRANCH_SET_RETENTION : 0;
     what |= pfs_arg_uint(request, "quota_bytes", &in.quota_bytes) ? PFS_BRANCH_SET_QUOTA : 0;
+    if (pfs_arg_given(request, "quota_trims")) {
+        in.quota_trims = pfs_json_bool(request, "quota_trims");
+        what |= PFS_BRANCH_SET_QUOTA;
+    }
     /* Sent by a mount elsewhere, whose Postgres begins a new timeline. */
     what |= json_is_false(json_object_get(request, "rewound")) ? PFS_BRANCH_SET_PREPARED : 0;
     err = pfs_branch_set(vol, name, what, &in);
@@ -399,28 +454,43 @@ static int set(struct pfs_node *node, const json_t *request, json_t *answer)
 #define NAME {"name", PFS_FIELD_TEXT, "the branch's name", .required = true}
 
 const struct pfs_operation pfs_branch_operations[] = {
-    {"branch.list", list, .reads = true, .role = PFS_ANY_ROLE, .grant = {PFS_GRANT_LIST}},
+    {"branch.list", list, .reads = true, .fields = {{"confirmed", PFS_FIELD_BOOL}},
+     .role = PFS_ANY_ROLE, .grant = {PFS_GRANT_LIST}, .token = {PFS_TOKEN_LIST, "list branches"}},
+    {"branch.names", list_names, .reads = true, .role = PFS_ANY_ROLE, .grant = {PFS_GRANT_LIST},
+     .token = {PFS_TOKEN_LIST, "list the names and ids of branches, which is faster"}},
+    {"branch.check", check_branch, .reads = true,
+     .fields = {NAME, {"change", PFS_FIELD_BOOL, "fail unless the token may change it"}},
+     .role = PFS_ANY_ROLE, .grant = {PFS_GRANT_LIST, "name change"},
+     .token = {PFS_TOKEN_LIST, "look up one branch", .branch = "name"}},
+    {"branch.lineage", pfs_op_lineage, .reads = true,
+     .fields = {{"name"}, {"id", PFS_FIELD_COUNT}, {"head", PFS_FIELD_BOOL}}, .role = PFS_MAY_READ},
     {"branch.create", create,
      .fields = {NAME, {"from", PFS_FIELD_POINT}, {"expires_ns", PFS_FIELD_EXPIRY},
                 {"protect", PFS_FIELD_BOOL}, {"owner"}},
      .role = PFS_MAY_MANAGE, .compute = {{"name from expires_ns owner", PFS_ADDS, "name"}},
-     .grant = {PFS_GRANT_CREATE, "name from expires_ns", "owner"}},
+     .grant = {PFS_GRANT_CREATE, "name from expires_ns", "owner"},
+     .token = {PFS_TOKEN_CREATE, "create a branch", "name from expires_ns", .new_name = "name"}},
     {"branch.rename", rename_branch,
      .fields = {NAME, {"to", PFS_FIELD_TEXT, "its new name", .required = true}},
      .role = PFS_MAY_MANAGE, .compute = {{"name to", PFS_ALTERS, "to"}}},
     {"branch.delete", delete_branch, .takes = PFS_TAKES_FOR_GOOD, .fields = {NAME},
      .role = PFS_MAY_MANAGE, .compute = {{"name", PFS_ALTERS}},
-     .grant = {PFS_GRANT_DELETE, "name"}},
+     .grant = {PFS_GRANT_DELETE, "name"},
+     .token = {PFS_TOKEN_DELETE, "delete a branch", .branch = "name"}},
     {"branch.reset", reset, .takes = PFS_TAKES_BRANCH,
      .fields = {NAME, {"to", PFS_FIELD_POINT}, {"keep_as"}, {"discard", PFS_FIELD_BOOL}, {"user"}},
      .role = PFS_MAY_MANAGE,
      .compute = {{"name to keep_as discard user", PFS_ADDS | PFS_ALTERS, "keep_as"}},
-     .grant = {PFS_GRANT_RESET, "name to keep_as discard", "user"}},
+     .grant = {PFS_GRANT_RESET, "name to keep_as discard", "user"},
+     .token = {PFS_TOKEN_RESET, "give a branch another state, by default its parent's",
+               "name to keep_as discard", .branch = "name", .new_name = "keep_as"}},
     {"branch.restore", restore, .takes = PFS_TAKES_BRANCH,
      .fields = {NAME, {"to", PFS_FIELD_POINT}, {"keep_as"}, {"discard", PFS_FIELD_BOOL}, {"user"}},
      .role = PFS_MAY_MANAGE,
      .compute = {{"name to keep_as discard user", PFS_ADDS | PFS_ALTERS, "keep_as"}},
-     .grant = {PFS_GRANT_RESET, "name to keep_as discard", "user"}},
+     .grant = {PFS_GRANT_RESET, "name to keep_as discard", "user"},
+     .token = {PFS_TOKEN_RESET, "take a branch back to a point in its past",
+               "name to keep_as discard", .branch = "name", .new_name = "keep_as"}},
     {"branch.check_reset", check_reset, .reads = true,
      .fields = {NAME, {"to", PFS_FIELD_POINT}, {"keep_as"}, {"discard", PFS_FIELD_BOOL},
                 {"restore", PFS_FIELD_BOOL}},
@@ -436,8 +506,11 @@ const struct pfs_operation pfs_branch_operations[] = {
      .fields = {NAME, {"protect", PFS_FIELD_BOOL},
                 {"expires_ns", PFS_FIELD_EXPIRY, "when it expires (2h, 3d, never)"},
                 {"keep_ns", PFS_FIELD_SPAN}, {"keep_bytes", PFS_FIELD_BYTES},
-                {"quota_bytes", PFS_FIELD_BYTES}, {"rewound", PFS_FIELD_BOOL}},
+                {"quota_bytes", PFS_FIELD_BYTES}, {"quota_trims", PFS_FIELD_BOOL},
+                {"rewound", PFS_FIELD_BOOL}},
      .role = PFS_MAY_MANAGE, .compute = {{"name rewound"}, {"name expires_ns", PFS_ALTERS}},
-     .grant = {PFS_GRANT_DELETE, "name expires_ns"}},
+     .grant = {PFS_GRANT_DELETE, "name expires_ns"},
+     .token = {PFS_TOKEN_DELETE, "set when a branch expires", "name expires_ns", .branch = "name",
+               .repeats = true}},
     {0},
 };

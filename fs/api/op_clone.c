@@ -31,6 +31,7 @@ void pfs_json_set_clone(json_t *j, const struct pfs_clone_stats *stats)
 
 /* clang-format off */
 const struct pfs_operation pfs_clone_operations[] = {
-    {"clone", clone_to, .fields = {{"to", .required = true}, {"options"}}, .role = PFS_MAY_OWN},
+    {"clone", clone_to, .fields = {{"to", .required = true}, {"options"}}, .role = PFS_MAY_OWN,
+     .uses_host = true},
     {0},
 };

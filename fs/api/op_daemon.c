@@ -75,7 +75,8 @@ static int pg_stop(struct pfs_node *node, const json_t *request, json_t *answer)
 
 /* clang-format off */
 const struct pfs_operation pfs_daemon_operations[] = {
-    {"status", status, .reads = true, .place = PFS_AT_DAEMON, .role = PFS_MAY_READ},
+    {"status", status, .reads = true, .place = PFS_AT_DAEMON, .role = PFS_MAY_READ,
+     .token = {PFS_TOKEN_LIST, "show the state of the volume's mount", .whole = true}},
     {"restart", restart, .reads = true, .place = PFS_AT_LOCAL},
     {"pg.list", pg_list, .reads = true, .place = PFS_AT_LOCAL, .grant = {PFS_GRANT_LIST}},
     {"pg.start", pg_start, .place = PFS_AT_LOCAL,

@@ -263,6 +263,7 @@ const struct pfs_operation pfs_log_operations[] = {
     {"log", list_events, .reads = true,
      .fields = {{"branch"}, {"from", PFS_FIELD_POINT}, {"to", PFS_FIELD_POINT},
                 {"limit", PFS_FIELD_COUNT}},
-     .role = PFS_MAY_READ, .grant = {PFS_GRANT_LIST, "branch from to limit"}},
+     .role = PFS_MAY_READ, .grant = {PFS_GRANT_LIST, "branch from to limit"},
+     .token = {PFS_TOKEN_HISTORY, "list the events in a branch's history", .whole = true}},
     {0},
 };

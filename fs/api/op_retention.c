@@ -223,7 +223,8 @@ static int warm(struct pfs_node *node, const json_t *request, json_t *answer)
 /* clang-format off */
 const struct pfs_operation pfs_retention_operations[] = {
     {"resolve", resolve, .reads = true, .fields = {{"point", PFS_FIELD_POINT}},
-     .role = PFS_MAY_READ, .grant = {PFS_GRANT_LIST, "point"}},
+     .role = PFS_MAY_READ, .grant = {PFS_GRANT_LIST, "point"},
+     .token = {PFS_TOKEN_LIST, "find the branch and the LSN of a point in history"}},
     {"keep", keep, .changes_with = "keep_ns keep_bytes keep_journal",
      .fields = {{"branch"}, {"keep_ns", PFS_FIELD_SPAN}, {"keep_bytes", PFS_FIELD_BYTES},
                 {"keep_journal", PFS_FIELD_BOOL}},

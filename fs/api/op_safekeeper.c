@@ -59,7 +59,7 @@ static int list_here(struct pfs_volume_dir *volume_dir, const struct pfs_members
     if (!err)
         err = pfs_tls_files_load(&files, members, &tls);
     if (!err) {
-        list = pfs_reports_list(members, tls, pfs_volume_dir_info(volume_dir)->uuid);
+        list = pfs_reports_list(members, tls, NULL, pfs_volume_dir_info(volume_dir)->uuid);
         err = json_object_set_new(answer, "safekeepers", list)
                   ? pfs_fail(PFS_ENOMEM, "out of memory")
                   : 0;

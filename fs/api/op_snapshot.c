@@ -98,7 +98,8 @@ static int unhold(struct pfs_node *node, const json_t *request, json_t *answer)
 #define TAG  {"tag", PFS_FIELD_TEXT, "the hold's tag", .required = true}
 
 const struct pfs_operation pfs_snapshot_operations[] = {
-    {"snapshot.list", list, .reads = true, .role = PFS_ANY_ROLE, .grant = {PFS_GRANT_LIST}},
+    {"snapshot.list", list, .reads = true, .role = PFS_ANY_ROLE, .grant = {PFS_GRANT_LIST},
+     .token = {PFS_TOKEN_LIST, "list snapshots"}},
     {"snapshot.create", create,
      .fields = {NAME, {"of", PFS_FIELD_POINT}, {"expires_ns", PFS_FIELD_EXPIRY}},
      .role = PFS_MAY_MANAGE},

@@ -4,20 +4,16 @@
 #include <string.h>
 
 #include "base/path.h"
+#include "fs/api/scope.h"
 
 /* --- the table -------------------------------------------------------------------------------- */
 
-static const struct pfs_operation *const parts[] = {pfs_branch_operations,
-                                                    pfs_snapshot_operations,
-                                                    pfs_inspect_operations,
-                                                    pfs_log_operations,
-                                                    pfs_retention_operations,
-                                                    pfs_clone_operations,
-                                                    pfs_safekeeper_operations,
-                                                    pfs_cluster_operations,
-                                                    pfs_daemon_operations,
-                                                    pfs_pg_log_operations,
-                                                    NULL};
+static const struct pfs_operation *const parts[] = {
+    pfs_branch_operations,     pfs_snapshot_operations,  pfs_inspect_operations,
+    pfs_log_operations,        pfs_retention_operations, pfs_clone_operations,
+    pfs_safekeeper_operations, pfs_cluster_operations,   pfs_daemon_operations,
+    pfs_placement_operations,  pfs_volume_operations,    pfs_overview_operations,
+    pfs_pg_log_operations,     pfs_record_operations,    NULL};
 
 const struct pfs_operation *pfs_operation_at(unsigned number)
 {
@@ -59,7 +55,8 @@ static size_t count_fields(const json_t *request, const char *list)
 
 bool pfs_request_within(const json_t *request, const char *fields)
 {
-    return json_object_size(request) == 1 + count_fields(request, fields);
+    return json_object_size(request) ==
+           count_fields(request, "op " PFS_SCOPE_FIELD) + count_fields(request, fields);
 }
 
 bool pfs_request_changes(const json_t *request)
@@ -105,6 +102,8 @@ int pfs_operation_check(const struct pfs_operation *op, const json_t *request)
         return pfs_fail(PFS_EINVAL, "there is no operation '%s'", pfs_arg_text(request, "op"));
     json_object_foreach((json_t *)(uintptr_t)request, key, value)
     {
+        if (strcmp(key, PFS_SCOPE_FIELD) == 0 && json_is_object(value))
+            continue;
         if (strcmp(key, "op") != 0 && !pfs_operation_field(op, key))
             return refuse_field(op, key);
     }
@@ -155,14 +154,7 @@ bool pfs_arg_uint(const json_t *request, const char *key, uint64_t *value)
 int pfs_arg_point(struct pfs_volume *vol, const json_t *request, const char *key,
                   struct pfs_point *out)
 {
-    const struct pfs_catalog *c;
-
-    if (pfs_arg_given(request, key))
-        return pfs_point_resolve(vol, pfs_arg_text(request, key), out);
-    c = pfs_volume_catalog(vol);
-    *out = (struct pfs_point){.branch = c->default_branch, .lsn = PFS_LSN_MAX, .exact = true};
-    pfs_volume_catalog_put(vol, c);
-    return 0;
+    return pfs_scope_resolve(vol, request, pfs_arg_text(request, key), out);
 }
 
 void pfs_json_set_branch(json_t *j, const char *key, const struct pfs_catalog *c, uint32_t id)

@@ -38,6 +38,7 @@ enum pfs_place {
     PFS_AT_READER, /* any that reads the volume, since the answer may not fit into a message */
     PFS_AT_DAEMON, /* the mount or pageserver that is asked */
     PFS_AT_LOCAL,  /* the same, but never for another machine */
+    PFS_AT_PREFIX, /* any pageserver of many volumes; it is about all of them (prefix.h) */
 };
 
 /* Whatever writes a branch must let go of it before it is taken away. */
@@ -58,6 +59,25 @@ enum pfs_effect {
 
 #define PFS_ANY_ROLE (-1) /* every certificate that the pageserver accepts */
 
+/* The rights of a gateway's token (pg/gateway/token.h). */
+enum pfs_token_right {
+    PFS_TOKEN_LIST = 1 << 0,
+    PFS_TOKEN_CONNECT = 1 << 1,
+    PFS_TOKEN_START = 1 << 2,
+    PFS_TOKEN_CREATE = 1 << 3,
+    PFS_TOKEN_RESET = 1 << 4,
+    PFS_TOKEN_DELETE = 1 << 5,
+    PFS_TOKEN_HISTORY = 1 << 6,
+    PFS_TOKEN_MASK = 1 << 7,
+    PFS_TOKEN_SUPERUSER = 1 << 8,
+    PFS_TOKEN_PROTECTED = 1 << 9,
+    PFS_TOKEN_ADMIN = 1 << 10,
+    PFS_TOKEN_VALID = 1 << 11, /* every token has it */
+};
+
+struct pfs_gateway_call; /* pg/gateway/gateway.h */
+struct pfs_node_table;
+
 /* Lists of fields are separated by blanks. */
 struct pfs_operation {
     const char *name;
@@ -69,6 +89,10 @@ struct pfs_operation {
                   const struct pfs_api_list *list);
     /* For a volume that nothing has mounted, instead of opening it. */
     int (*unmounted)(const char *dir, const json_t *request, json_t *answer);
+    /* Instead of run, for PFS_AT_PREFIX. Its role is needed for all volumes; with PFS_ANY_ROLE, it
+     * must itself leave out those that the caller may not read. */
+    int (*run_prefix)(struct pfs_node_table *table, const struct pfs_rights *rights,
+                      const json_t *request, json_t *answer);
     /* Makes it a command of pagefs(8). NULL: it is internal, or a command in tools/ presents it. */
     const char *summary;
     struct pfs_field fields[PFS_FIELDS_MAX + 1]; /* others are refused */
@@ -81,6 +105,7 @@ struct pfs_operation {
     /* What a certificate needs: an enum pfs_right, or PFS_ANY_ROLE. For PFS_MAY_MANAGE, reading is
      * enough if the request changes nothing, and compute if it has only the fields of a rule. */
     int role;
+    bool uses_host; /* it reaches other files and stores: among many volumes, see prefix.h */
     struct pfs_compute_rule {
         const char *fields;
         unsigned effects;
@@ -91,13 +116,28 @@ struct pfs_operation {
         enum pfs_granted right;
         const char *fields, *user;
     } grant;
+
+    /* Instead of run, for an operation of the gateway itself. */
+    int (*serve)(struct pfs_gateway_call *call, const json_t *request, json_t *answer);
+    /* What a token needs. Without a right, the operation isn't part of the HTTP API. */
+    struct {
+        enum pfs_token_right right;
+        const char *about;              /* for the OpenAPI file, if there is no summary */
+        const char *fields;             /* that it may send; NULL: all */
+        const char *branch, *new_name;  /* the fields that name a branch, and a new one (scope.h) */
+        bool whole;                     /* it can't be confined to a subtree */
+        bool no_volume;                 /* it is about the gateway */
+        bool repeats;                   /* a second request has no further effect */
+        const struct pfs_field *answer; /* the last has no name; NULL: see pagefs(5) */
+    } token;
 };
 
 /* The parts of the table. The last row of each has no name. */
 extern const struct pfs_operation pfs_branch_operations[], pfs_snapshot_operations[],
     pfs_inspect_operations[], pfs_log_operations[], pfs_retention_operations[],
     pfs_clone_operations[], pfs_safekeeper_operations[], pfs_cluster_operations[],
-    pfs_daemon_operations[], pfs_pg_log_operations[];
+    pfs_placement_operations[], pfs_volume_operations[], pfs_overview_operations[],
+    pfs_daemon_operations[], pfs_pg_log_operations[], pfs_record_operations[];
 
 /* The row with this number, from 0; NULL behind the last. */
 const struct pfs_operation *pfs_operation_at(unsigned number);
@@ -110,7 +150,7 @@ const struct pfs_field *pfs_operation_field(const struct pfs_operation *op, cons
 int pfs_operation_check(const struct pfs_operation *op, const json_t *request) PFS_MUST_USE;
 /* Whether the request may change the volume. Unknown ones may. */
 bool pfs_request_changes(const json_t *request);
-/* Whether the request has no fields but "op" and these. */
+/* Whether the request has no fields but "op", a scope (scope.h) and these. */
 bool pfs_request_within(const json_t *request, const char *fields);
 
 /* Check that a field has this type, or is missing. Errors: PFS_EINVAL. */
@@ -121,7 +161,8 @@ bool pfs_arg_given(const json_t *request, const char *key);
 const char *pfs_arg_text(const json_t *request, const char *key);
 /* Set *value if the field is given, and return whether it is. */
 bool pfs_arg_uint(const json_t *request, const char *key, uint64_t *value);
-/* The point that a field names. If the field is missing: the default branch's head. */
+/* The point that a field names. If the field is missing: the default branch's head. It is
+ * within the request's scope. */
 int pfs_arg_point(struct pfs_volume *vol, const json_t *request, const char *key,
                   struct pfs_point *out) PFS_MUST_USE;
 

@@ -4,6 +4,8 @@
 #include <string.h>
 
 #include "base/log.h"
+#include "fs/api/prefix.h"
+#include "fs/api/scope.h"
 #include "fs/volume/reserved.h"
 
 #define ON_A_BRANCH (PFS_GRANT_RESET | PFS_GRANT_DELETE | PFS_GRANT_START)
@@ -84,6 +86,11 @@ static int admit_certificate(struct pfs_node *node, const struct pfs_rights *rig
         return err;
     if (op->place == PFS_AT_LOCAL)
         return pfs_fail(PFS_EACCES, "%s can't be asked for from another machine", op->name);
+    if (op->uses_host && node->config.listener && !pfs_prefix_allows(rights, PFS_MAY_OWN))
+        return pfs_fail(PFS_EACCES,
+                        "%s could reach the other volumes of this pageserver, so it needs a "
+                        "certificate with the role owner for all volumes",
+                        op->name);
     if (op->role == PFS_ANY_ROLE)
         return 0;
     if (op->role != PFS_MAY_MANAGE)
@@ -158,7 +165,8 @@ static int admit_user(struct pfs_node *node, const struct pfs_user *u,
 {
     int err;
 
-    if (!op || !op->grant.right || !pfs_request_within(request, op->grant.fields))
+    if (!op || !op->grant.right || !pfs_request_within(request, op->grant.fields) ||
+        json_object_get(request, PFS_SCOPE_FIELD))
         return pfs_fail(PFS_EACCES, "Permission denied: " OWNER_ONLY);
     if ((err = check_right(u, op->grant.right)) || (err = pfs_operation_check(op, request)) ||
         op->grant.right == PFS_GRANT_LIST)

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/json.h"
 #include "base/problems.h"
 #include "fs/api/status.h"
 #include "fs/node/latency.h"
@@ -57,6 +58,14 @@ static const struct group groups[] = {
     {PREFIX "disk_cache_", pfs_disk_pages_metrics, .path = {"disk_cache"}},
     {PREFIX "pageserver_", pfs_serving_metrics, .path = {"pageserver"}},
     {PREFIX "ingest_", pfs_ingest_metrics, {"followed"}, "branch", "name", NULL},
+    {PREFIX "volumes_", pfs_node_table_metrics, .path = {"table"}},
+    {PREFIX "peer_",
+     TABLE(ROW("live", PFS_GAUGE, "true: a pageserver of the prefix answers"),
+           ROW("drained", PFS_GAUGE, "true: a pageserver of the prefix is drained")),
+     {"table", "pageservers"},
+     "pageserver",
+     "address",
+     NULL},
 };
 
 struct label {
@@ -83,19 +92,27 @@ static uint64_t number(const json_t *value)
     return json_is_true(value) ? 1 : (uint64_t)json_integer_value(value);
 }
 
+/* The label of a volume and a comma, to stand before others; "" for the process itself. */
+static struct pfs_path volume_label(const char *volume)
+{
+    return *volume ? pfs_path("volume=\"%s\",", volume) : pfs_path("%s", "");
+}
+
 static void put_sample(FILE *f, const struct group *g, const struct pfs_metric *m,
-                       const json_t *object)
+                       const char *volume, const json_t *object)
 {
     const json_t *value;
     char field[64];
 
     snprintf(field, sizeof(field), "%s%s", m->name, m->unit == PFS_UNIT_LSN ? "_bytes" : "");
     value = json_object_get(g->part ? json_object_get(object, g->part) : object, field);
-    if (value && !g->label)
+    if (value && !g->label && !*volume)
         pfs_metric_sample(f, g->prefix, m, number(value), NULL);
+    else if (value && !g->label)
+        pfs_metric_sample(f, g->prefix, m, number(value), "volume=\"%s\"", volume);
     else if (value && *escaped(object, g->key).s) /* branches without a name can't be told apart */
-        pfs_metric_sample(f, g->prefix, m, number(value), "%s=\"%s\"", g->label,
-                          escaped(object, g->key).s);
+        pfs_metric_sample(f, g->prefix, m, number(value), "%s%s=\"%s\"", volume_label(volume).s,
+                          g->label, escaped(object, g->key).s);
 }
 
 /* Prometheus wants single numbers, and times only in seconds. */
@@ -107,18 +124,24 @@ static bool is_exported(const struct pfs_metric *m)
            (!unit || (strcmp(unit, "_ms") != 0 && strcmp(unit, "_s") != 0));
 }
 
-static void put_group(FILE *f, const struct group *g, const json_t *status)
+static void put_group(FILE *f, const struct group *g, json_t *all)
 {
-    const json_t *at = json_object_get(status, g->path[0]);
+    const char *volume;
+    json_t *status;
 
-    if (g->path[1])
-        at = json_object_get(at, g->path[1]);
     for (const struct pfs_metric *m = g->table; m->name; m++) {
         if (!is_exported(m))
             continue;
         pfs_metric_head(f, g->prefix, m);
-        for (size_t i = 0; i < (g->label ? json_array_size(at) : 1); i++)
-            put_sample(f, g, m, g->label ? json_array_get(at, i) : at);
+        json_object_foreach(all, volume, status)
+        {
+            const json_t *at = json_object_get(status, g->path[0]);
+
+            if (g->path[1])
+                at = json_object_get(at, g->path[1]);
+            for (size_t i = 0; i < (g->label ? json_array_size(at) : 1); i++)
+                put_sample(f, g, m, volume, g->label ? json_array_get(at, i) : at);
+        }
     }
 }
 
@@ -148,7 +171,23 @@ static void count_problem(void *counts, enum pfs_problem_kind kind, unsigned cou
     ((unsigned *)counts)[kind] = count;
 }
 
-static void put_general(FILE *f, struct pfs_node *node, json_t *status)
+static void put_problems(FILE *f, const struct pfs_metric *m, const char *volume,
+                         const json_t *status)
+{
+    const json_t *list = json_object_get(status, "problems");
+
+    for (unsigned kind = 0; kind < PFS_PROBLEM_LIMIT; kind++) {
+        const char *name = pfs_problem_help[kind].name;
+        uint64_t count = 0;
+
+        for (size_t i = 0; i < json_array_size(list); i++)
+            if (strcmp(pfs_json_string(json_array_get(list, i), "kind"), name) == 0)
+                count = pfs_json_uint(json_array_get(list, i), "count");
+        pfs_metric_sample(f, PREFIX, m, count, "%skind=\"%s\"", volume_label(volume).s, name);
+    }
+}
+
+static void put_general(FILE *f, json_t *all)
 {
     static const struct pfs_metric
         info = ROW("info", PFS_GAUGE, "1, with version, uuid and mountpoint as labels"),
@@ -157,19 +196,22 @@ static void put_general(FILE *f, struct pfs_node *node, json_t *status)
         requests = ROW("requests", PFS_COUNTER, "requests of the kernel, by op"),
         latency = ROW("request_seconds", PFS_HISTOGRAM,
                       "time to answer a request, by op: read, write, fsync, other");
-    unsigned counts[PFS_PROBLEM_LIMIT] = {0};
-    const char *op;
-    json_t *value;
+    json_t *status = json_object_get(all, ""), *value;
+    const char *op, *volume;
     size_t i;
 
     pfs_metric_head(f, PREFIX, &info);
-    pfs_metric_sample(f, PREFIX, &info, 1, "version=\"%s\",uuid=\"%s\",mountpoint=\"%s\"",
-                      escaped(status, "version").s, escaped(status, "uuid").s,
-                      escaped(status, "mountpoint").s);
+    json_object_foreach(all, volume, value)
+    {
+        pfs_metric_sample(f, PREFIX, &info, 1, "%sversion=\"%s\",uuid=\"%s\",mountpoint=\"%s\"",
+                          volume_label(volume).s, escaped(status, "version").s,
+                          escaped(value, "uuid").s, escaped(value, "mountpoint").s);
+    }
     pfs_metric_head(f, PREFIX, &problems);
-    pfs_problems_each(node->problems, count_problem, counts);
-    for (i = 0; i < PFS_PROBLEM_LIMIT; i++)
-        pfs_metric_sample(f, PREFIX, &problems, counts[i], "kind=\"%s\"", pfs_problem_help[i].name);
+    json_object_foreach(all, volume, value)
+    {
+        put_problems(f, &problems, volume, value);
+    }
     pfs_metric_head(f, PREFIX, &requests);
     json_object_foreach(json_object_get(status, "requests"), op, value)
     {
@@ -182,42 +224,119 @@ static void put_general(FILE *f, struct pfs_node *node, json_t *status)
     }
 }
 
-static char *make_text(void *mount)
+/* all: the status of each volume by its name, and that of the process by "". Takes it. */
+static char *make_text(json_t *all)
 {
     char *text = NULL;
     size_t len;
-    FILE *f = open_memstream(&text, &len);
-    json_t *status;
+    FILE *f = all ? open_memstream(&text, &len) : NULL;
 
-    if (!f)
-        return NULL;
-    status = pfs_status_json(mount);
-    put_general(f, mount, status);
-    for (size_t i = 0; i < sizeof(groups) / sizeof(*groups); i++)
-        put_group(f, &groups[i], status);
-    json_decref(status);
-    if (fclose(f) == 0)
-        return text;
-    free(text);
-    return NULL;
+    if (f) {
+        put_general(f, all);
+        for (size_t i = 0; i < sizeof(groups) / sizeof(*groups); i++)
+            put_group(f, &groups[i], all);
+        if (fclose(f) != 0) {
+            free(text);
+            text = NULL;
+        }
+    }
+    json_decref(all);
+    return text;
 }
 
-static const char *why_unhealthy(void *ctx)
+static bool has_problems(struct pfs_problems *list)
+{
+    static const unsigned none[PFS_PROBLEM_LIMIT];
+    unsigned counts[PFS_PROBLEM_LIMIT] = {0};
+
+    pfs_problems_each(list, count_problem, counts);
+    return memcmp(counts, none, sizeof(none)) != 0;
+}
+
+static int start(const struct pfs_mount_options *opt, const struct pfs_metrics_source *source,
+                 struct pfs_metrics_http **out)
+{
+    const int err = opt->metrics ? pfs_metrics_http_start(opt->metrics, source, out) : 0;
+
+    return err ? pfs_context(err, "option metrics") : 0;
+}
+
+/* --- one node --------------------------------------------------------------------------------- */
+
+static char *text_of_node(void *node)
+{
+    return make_text(json_pack("{s:o}", "", pfs_status_json(node)));
+}
+
+static const char *why_node_is_unhealthy(void *ctx)
 {
     struct pfs_node *node = ctx;
-    static const unsigned none[PFS_PROBLEM_LIMIT];
     unsigned counts[PFS_PROBLEM_LIMIT] = {0};
 
     node->frontend->check_health(node->frontend_ctx);
     pfs_problems_each(node->problems, count_problem, counts);
-    return memcmp(counts, none, sizeof(none)) != 0 ? "there are problems: see pagefs status\n"
-                                                   : NULL;
+    if (counts[PFS_PROBLEM_UNSEEN])
+        return "there are problems: the mount can't see the programs that write, so it can't keep "
+               "their pages whole. Mount as root in the host's pid namespace (hostPID)\n";
+    return has_problems(node->problems) ? "there are problems: see pagefs status\n" : NULL;
 }
 
-int pfs_prometheus_start(struct pfs_node *m, struct pfs_metrics_http **out)
+int pfs_prometheus_start(struct pfs_node *node, struct pfs_metrics_http **out)
 {
-    const struct pfs_metrics_source source = {make_text, why_unhealthy, m};
-    const int err = m->opt->metrics ? pfs_metrics_http_start(m->opt->metrics, &source, out) : 0;
+    return start(node->opt,
+                 &(struct pfs_metrics_source){text_of_node, why_node_is_unhealthy, .ctx = node},
+                 out);
+}
 
-    return err ? pfs_context(err, "option metrics") : 0;
+/* --- a table of nodes ------------------------------------------------------------------------- */
+
+/* The status of a volume in pfs_node_table_status(); NULL: it is closed, and has no problem. */
+static json_t *status_of_volume(struct pfs_node_table *t, const json_t *volume)
+{
+    const char *text = pfs_json_string(volume, "uuid");
+    struct pfs_node *node;
+    uint8_t uuid[16];
+    json_t *status;
+
+    if (json_object_get(volume, "error"))
+        return json_pack("{s:s, s:[{s:s, s:i}]}", "uuid", text, "problems", "kind",
+                         pfs_problem_help[PFS_PROBLEM_PAGESERVER].name, "count", 1);
+    if (pfs_uuid_parse(text, uuid) || !pfs_node_table_peek(t, uuid, &node))
+        return NULL;
+    status = pfs_status_json(node);
+    pfs_node_table_put(t, node);
+    json_object_del(status, "memory");
+    json_object_del(status, "priority");
+    return status;
+}
+
+static char *text_of_table(void *t)
+{
+    json_t *own = pfs_status_of_process(pfs_node_table_problems(t)), *all = json_object();
+    json_t *table = pfs_node_table_status(t), *volume, *status;
+    size_t i;
+
+    json_array_foreach(json_object_get(table, "volumes"), i, volume)
+    {
+        if ((status = status_of_volume(t, volume)) != NULL)
+            json_object_set_new(all, pfs_json_string(volume, "name"), status);
+    }
+    json_object_set_new(own, "table", table);
+    json_object_set_new(all, "", own);
+    return make_text(all);
+}
+
+/* Whoever watches this restarts or avoids the process, which one volume must not cause. */
+static const char *why_table_is_unhealthy(void *t)
+{
+    return has_problems(pfs_node_table_problems(t))
+               ? "there are problems with the store, the safekeepers or the disk: see the log\n"
+               : NULL;
+}
+
+int pfs_prometheus_start_table(struct pfs_node_table *t, struct pfs_metrics_http **out)
+{
+    return start(pfs_node_table_options(t),
+                 &(struct pfs_metrics_source){text_of_table, why_table_is_unhealthy, .ctx = t},
+                 out);
 }

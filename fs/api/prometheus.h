@@ -3,10 +3,14 @@
 #ifndef PFS_API_PROMETHEUS_H
 #define PFS_API_PROMETHEUS_H
 
-#include "fs/node/node.h"
+#include "fs/node/node_table.h"
 #include "net/metrics_http.h"
 
 /* Serve them, if the options say so. Errors: those of pfs_metrics_http_start(). */
 int pfs_prometheus_start(struct pfs_node *node, struct pfs_metrics_http **out) PFS_MUST_USE;
+/* The same for all open volumes of a table, each with the label "volume". A volume that can't be
+ * opened has a problem of the kind "pageserver". /health is only about the process. */
+int pfs_prometheus_start_table(struct pfs_node_table *t,
+                               struct pfs_metrics_http **out) PFS_MUST_USE;
 
 #endif

@@ -13,6 +13,7 @@
 #include "fs/serve/ingest.h"
 #include "fs/store/stats_json.h"
 #include "fs/tree/scratch.h"
+#include "net/cert_expiry.h"
 
 #define HOME(field)    PFS_METRIC_AT(struct pfs_remote_stats, field)
 #define SCRATCH(field) PFS_METRIC_AT(struct pfs_scratch_stats, field)
@@ -182,9 +183,26 @@ static void add_problem(void *list, enum pfs_problem_kind kind, unsigned count, 
                         pfs_json_text(text), "advice", pfs_problem_help[kind].advice));
 }
 
+json_t *pfs_status_of_process(struct pfs_problems *list)
+{
+    json_t *problems = json_array();
+
+    pfs_problems_each(list, add_problem, problems);
+    return json_pack("{s:s, s:o, s:o, s:o}", "version", PFS_VERSION, "memory", memory_json(),
+                     "priority", priority_json(), "problems", problems);
+}
+
+json_t *pfs_problems_json(struct pfs_problems *problems)
+{
+    json_t *list = json_array();
+
+    pfs_problems_each(problems, add_problem, list);
+    return list;
+}
+
 json_t *pfs_status_json(struct pfs_node *node)
 {
-    json_t *j = json_object(), *problems = json_array();
+    json_t *j = json_object();
     char host[256] = "", options[1024];
     struct pfs_remote_stats home;
 
@@ -202,10 +220,10 @@ json_t *pfs_status_json(struct pfs_node *node)
     pfs_json_set_uint(j, "uptime_s", (pfs_mono_ns() - node->started_mono_ns) / PFS_NS_PER_S);
     json_object_set_new(j, "memory", memory_json());
     json_object_set_new(j, "priority", priority_json());
+    json_object_set_new(j, "certificates", pfs_cert_expiry_status());
     node->frontend->status(node->frontend_ctx, j);
     node->frontend->check_health(node->frontend_ctx);
-    pfs_problems_each(node->problems, add_problem, problems);
-    json_object_set_new(j, "problems", problems);
+    json_object_set_new(j, "problems", pfs_problems_json(node->problems));
     pfs_json_set_text(j, "log", node->opt->log_file ? node->opt->log_file : pfs_log_place());
     add_trees(node, j);
     if (pfs_remote_stats(node->remote, &home))

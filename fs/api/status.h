@@ -13,5 +13,10 @@ extern const struct pfs_metric pfs_home_metrics[], pfs_tree_metrics[], pfs_scrat
 /* Ownership: the caller decrefs the result. NULL: out of memory. Threads: any, while the mount
  * runs. */
 json_t *pfs_status_json(struct pfs_node *node);
+/* The fields of that which are about no volume, with these problems. */
+json_t *pfs_status_of_process(struct pfs_problems *list);
+
+/* The field "problems" of a status. The caller releases it. */
+json_t *pfs_problems_json(struct pfs_problems *problems);
 
 #endif

@@ -161,29 +161,41 @@ int pfs_client_node(struct pfs_client *c, struct pfs_node **out)
 
 /* --- any way ---------------------------------------------------------------------------------- */
 
-int pfs_client_open(const char *volume, struct pfs_client **out)
+int pfs_client_open_found(char *found, struct pfs_client **out)
 {
-    struct pfs_client *c = calloc(1, sizeof(*c));
-    char *found;
-    int err;
+    struct pfs_client *c = found ? calloc(1, sizeof(*c)) : NULL;
+    int err = 0;
 
     *out = NULL;
-    if (!c)
+    if (!c) {
+        free(found);
         return pfs_fail(PFS_ENOMEM, "out of memory");
-    pfs_mount_options_init(&c->opt);
-    err = pfs_find_volume(volume, &found);
-    if (!err) {
-        c->volume = found;
-        if (pfs_served_is_url(found))
-            err = pfs_client_connect(c);
-        else
-            (void)pfs_client_is_delegated(found, c->device);
     }
+    pfs_mount_options_init(&c->opt);
+    c->volume = found;
+    if (pfs_served_is_url(found))
+        err = pfs_client_connect(c);
+    else
+        (void)pfs_client_is_delegated(found, c->device);
     if (err)
         pfs_client_close(c);
     else
         *out = c;
     return err;
+}
+
+int pfs_client_open(const char *volume, struct pfs_client **out)
+{
+    char *found;
+    const int err = pfs_find_volume(volume, &found);
+
+    *out = NULL;
+    return err ? err : pfs_client_open_found(found, out);
+}
+
+int pfs_client_open_served(const char *url, struct pfs_client **out)
+{
+    return pfs_client_open_found(strdup(url), out);
 }
 
 void pfs_client_close(struct pfs_client *c)
@@ -243,8 +255,10 @@ int pfs_client_call_op(struct pfs_client *c, const char *op, unsigned timeout_s,
 
 int pfs_client_ask(const char *volume, const json_t *request, json_t **reply)
 {
+    const struct pfs_operation *op = pfs_operation_find(pfs_json_string(request, "op"));
     struct pfs_client *c;
-    int err = pfs_client_open(volume, &c);
+    int err = op && op->place == PFS_AT_PREFIX ? pfs_client_open_prefix(volume, &c)
+                                               : pfs_client_open(volume, &c);
 
     *reply = NULL;
     if (c)

@@ -29,6 +29,11 @@ struct pfs_client;
 /* volume: a path or URL, or NULL, as for pfs_find_volume(). Errors: those of that function; PFS_EIO
  * no pageserver answers; PFS_EACCES they refuse the certificate. The messages say what to do. */
 int pfs_client_open(const char *volume, struct pfs_client **out) PFS_MUST_USE;
+/* The same for a pagefs:// URL whose pageservers are asked even if it is mounted here. */
+int pfs_client_open_served(const char *url, struct pfs_client **out) PFS_MUST_USE;
+/* The same for requests about a prefix (fs/api/prefix.h): talk to the pageservers of the volume, or
+ * of a URL that names none. Errors: also PFS_EINVAL the volume isn't served. */
+int pfs_client_open_prefix(const char *volume, struct pfs_client **out) PFS_MUST_USE;
 /* client may be NULL. The thread's error message stays as it is. */
 void pfs_client_close(struct pfs_client *client);
 
@@ -47,7 +52,7 @@ int pfs_client_stream(struct pfs_client *client, const json_t *request,
 int pfs_client_call_op(struct pfs_client *client, const char *op, unsigned timeout_s,
                        json_t **reply) PFS_MUST_USE;
 
-/* Open a client for one request. */
+/* Open a client of the right kind for one request. */
 int pfs_client_ask(const char *volume, const json_t *request, json_t **reply) PFS_MUST_USE;
 /* The same, but takes the request, which may be NULL if it couldn't be made. reply may be NULL. */
 int pfs_client_ask_new(const char *volume, json_t *request, json_t **reply) PFS_MUST_USE;

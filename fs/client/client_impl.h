@@ -14,6 +14,9 @@ struct pfs_client {
     const struct pfs_api_list *list;  /* during pfs_client_stream() */
 };
 
+/* Open a client for what pfs_find_volume() has found, which it takes; NULL: out of memory. */
+int pfs_client_open_found(char *found, struct pfs_client **out) PFS_MUST_USE;
+
 /* Ask the process that holds the volume on this machine. *held is false, and there is no error, if
  * there is none. */
 int pfs_client_ask_holder(struct pfs_client *c, const json_t *request, unsigned timeout_s,

@@ -11,6 +11,7 @@
 #include "fs/api/cluster_status.h"
 #include "fs/api/forward.h"
 #include "fs/client/locate.h"
+#include "fs/node/client_conf.h"
 #include "fs/node/tls_files.h"
 #include "fs/volume/scratch_dir.h"
 
@@ -60,10 +61,13 @@ int pfs_client_connect(struct pfs_client *c)
     struct pfs_tls_files files;
     int err = pfs_tls_files_from_environment(&files);
 
+    if (!err)
+        err = pfs_client_conf_complete(c->volume, &files.ca, &files.cert, &files.key);
     c->opt.ca = files.ca; /* the options take them over */
     c->opt.cert = files.cert;
     c->opt.key = files.key;
     config = config_of(c);
+    config.or_all = true;
     return err ? err : advise(c, pfs_served_volume_connect(&config, &c->served));
 }
 
@@ -87,6 +91,43 @@ int pfs_client_open_served_node(struct pfs_client *c)
     return err;
 }
 
+/* Pageservers of many volumes take the requests about their prefix, and only those do. */
+static int check_place(const struct pfs_client *c, const struct pfs_operation *op)
+{
+    const bool is_all = pfs_served_volume_is_all(c->served);
+    struct pfs_served_url url;
+    int err;
+
+    if (!op || is_all == (op->place == PFS_AT_PREFIX))
+        return 0;
+    if (is_all)
+        return (err = pfs_served_url_parse(c->volume, &url))
+                   ? err
+                   : pfs_pageservers_need_name(url.addresses.s);
+    return pfs_fail(PFS_ENOTSUP,
+                    "%s serves only one volume: its pageserver is older, or runs without --volumes",
+                    c->volume);
+}
+
+int pfs_client_open_prefix(const char *volume, struct pfs_client **out)
+{
+    struct pfs_path url;
+    char *found;
+    int err = pfs_find_volume(volume, &found);
+
+    *out = NULL;
+    if (err)
+        return err;
+    url = pfs_path("%s", found);
+    if (!pfs_served_is_url(found) && !pfs_served_dir_url(found, url.s, sizeof(url.s)))
+        err = pfs_fail(PFS_EINVAL,
+                       "%s isn't on pageservers: name those that serve many volumes, with -V "
+                       "pagefs://HOSTS",
+                       found);
+    free(found);
+    return err ? err : pfs_client_open_found(strdup(pfs_served_url_hosts(url.s).s), out);
+}
+
 int pfs_client_ask_served(struct pfs_client *c, const json_t *request, unsigned timeout_s,
                           json_t **reply)
 {
@@ -95,6 +136,15 @@ int pfs_client_ask_served(struct pfs_client *c, const json_t *request, unsigned 
     struct pfs_node *node;
     int err;
 
+    if (pfs_served_volume_is_all(c->served) && strcmp(name, "cluster.status") == 0) {
+        json_t *for_all = json_pack("{s:s}", "op", "cluster.volumes");
+
+        err = pfs_client_ask_served(c, for_all, timeout_s, reply);
+        json_decref(for_all);
+        return err;
+    }
+    if ((err = check_place(c, op)))
+        return err;
     if (op && op->place == PFS_AT_READER)
         return (err = pfs_client_node(c, &node))
                    ? err

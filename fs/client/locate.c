@@ -15,9 +15,11 @@
 #include "base/waiting.h"
 #include "fs/client/mount_probe.h"
 #include "fs/client/temp_branch.h"
+#include "fs/node/client_conf.h"
 #include "fs/node/mountpoint.h"
 #include "fs/node/tls_files.h"
 #include "fs/remote/home.h"
+#include "fs/remote/registry.h"
 #include "fs/remote/remote.h"
 #include "fs/serve/served_volume.h"
 
@@ -207,6 +209,10 @@ static int note_served(struct by_home *b, const struct pfs_mount_entry *entry)
     if (statfs(entry->dir, &sf) != 0 && errno != EACCES) /* its link may still be in the cache */
         return 0;
     err = pfs_mounts_volume(entry, &b->volume);
+    if (!err && pfs_served_dir_is_deleted(b->volume)) {
+        free(b->volume);
+        b->volume = NULL;
+    }
     return err == PFS_ENOENT ? 0 : err;
 }
 
@@ -219,7 +225,7 @@ static int note_home(void *ctx, const struct pfs_mount_entry *entry)
     if (b->volume || strcmp(entry->type, PFS_MOUNT_TYPE) != 0)
         return 0;
     if (pfs_served_is_url(entry->source))
-        return strcmp(entry->source, b->url) == 0 ? note_served(b, entry) : 0;
+        return pfs_served_url_same(entry->source, b->url) ? note_served(b, entry) : 0;
     if (pfs_objstore_is_url(entry->source))
         return strcmp(entry->source, b->url) == 0 ? pfs_mounts_volume(entry, &b->volume) : 0;
     if (pfs_home_find(entry->source, &home))
@@ -280,6 +286,9 @@ static bool can_ask_directly(const char *url)
     struct pfs_served_volume *served = NULL;
     struct pfs_tls_files files;
     int err = pfs_tls_files_from_environment(&files);
+
+    if (!err)
+        err = pfs_client_conf_complete(url, &files.ca, &files.cert, &files.key);
     const struct pfs_served_volume_config config = {
         .url = url, .ca_file = files.ca, .cert_file = files.cert, .key_file = files.key};
 
@@ -322,6 +331,39 @@ static int volume_of_served(const char *given, char **out)
     return err || *out ? err : copy(url.s, out);
 }
 
+/* A word that is no file here may be the name of a volume in this machine's cluster or, if it has
+ * none, at the pageservers in PAGEFS_VOLUME. */
+static int volume_named(const char *given, char **out)
+{
+    const char *cluster = getenv("PAGEFS_VOLUME");
+    struct pfs_client_conf conf;
+    struct stat st;
+    int err;
+
+    if (pfs_volume_name_check(given) || lstat(given, &st) == 0 || errno != ENOENT)
+        return volume_at(given, out);
+    if ((err = pfs_client_conf_read(&conf)))
+        return err;
+    if (*conf.cluster.s)
+        cluster = conf.cluster.s;
+    if (!cluster || !pfs_served_is_url(cluster))
+        return volume_at(given, out);
+    return volume_of_served(pfs_path("%s/%s", pfs_served_url_hosts(cluster).s, given).s, out);
+}
+
+int pfs_find_cluster(const char *given, char **out)
+{
+    const char *variable = getenv("PAGEFS_VOLUME");
+    struct pfs_client_conf conf;
+    int err;
+
+    if (given || (variable && *variable))
+        return pfs_find_volume(given, out);
+    if ((err = volume_of_path(".", out)) || *out || (err = pfs_client_conf_read(&conf)))
+        return err;
+    return *conf.cluster.s ? copy(conf.cluster.s, out) : pfs_find_volume(NULL, out);
+}
+
 int pfs_find_volume(const char *given, char **out)
 {
     int err;
@@ -333,7 +375,7 @@ int pfs_find_volume(const char *given, char **out)
     if (given && pfs_served_is_url(given))
         return volume_of_served(given, out);
     if (given && *given)
-        return volume_at(given, out);
+        return volume_named(given, out);
     err = volume_of_path(".", out);
     if (!err && !*out)
         err = is_volume(".") ? volume_at(".", out) : the_only_one(out);

@@ -1,10 +1,18 @@
-/* Asks a mount whether it answers, without hanging if it doesn't. */
+/* Uses a mount without hanging if it doesn't answer. Threads: any. */
 #ifndef PFS_CLIENT_MOUNT_PROBE_H
 #define PFS_CLIENT_MOUNT_PROBE_H
 
 #include <stdbool.h>
 
 #include "fs/node/mountpoint.h"
+
+/* Call fn in a child process, and get back its changes of `data`, which has from 1 to PIPE_BUF
+ * bytes. Other threads may have held locks, so fn must make nothing but system calls.
+ * Errors: PFS_EAGAIN it hasn't returned in time; PFS_ECANCELED (base/cancel.h); others: there is no
+ * process to spare, also because too many earlier ones still hang. */
+typedef void pfs_mount_visit_fn(const char *dir, void *data);
+int pfs_mount_visit(const char *dir, pfs_mount_visit_fn *fn, void *data, size_t size,
+                    unsigned timeout_ms) PFS_MUST_USE;
 
 /* Whether statfs(), which the kernel never caches, blocks for some seconds; on a dead mount it
  * fails at once. The mount may only be slow, so use this only to choose whom to ask first. A thread

@@ -177,6 +177,7 @@ static void lost(void *ctx, uint32_t branch)
 {
     const struct pfs_mount *m = ctx;
 
+    pfs_resume_keep_lost(branch);
     pfs_fenced_servers_stop(branch);
     pfs_scratch_sweep(m->trees.config.scratch, branch, NULL, NULL);
 }

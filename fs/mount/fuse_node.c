@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "base/problems.h"
 #include "fs/mount/fuse_wire.h"
+#include "fs/mount/newest_state.h"
 #include "fs/mount/request_slot.h"
 #include "fs/store/store_mirror.h"
 #include "fs/tree/provisional.h"
@@ -16,12 +17,28 @@
 
 #define SHARED_S 0.5
 
+/* Whether the option isolate forbids a node. No name leads there, but a file handle can name any
+ * node. A mount that follows a writer has had other views as its root, whose files may be open. */
+static bool is_cut_off(const struct pfs_mount *m, uint64_t nodeid)
+{
+    const uint32_t branch = (uint32_t)(nodeid >> PFS_INO_BITS);
+
+    if (!m->node->opt->isolate)
+        return false;
+    if (branch == 0)
+        return nodeid != FUSE_ROOT_ID && nodeid != PFS_SYNTHETIC_HIDDEN &&
+               nodeid != PFS_SYNTHETIC_LOCAL;
+    return branch != m->root && !(branch >= PFS_VIEW_ID_MIN && pfs_newest_state_is_shown(m));
+}
+
 int pfs_fuse_node_find(struct pfs_mount *m, uint64_t nodeid, struct pfs_fuse_node *out)
 {
     const uint32_t root = atomic_load_explicit(&m->root, memory_order_relaxed);
     const uint64_t asked = nodeid;
     int err;
 
+    if (is_cut_off(m, nodeid))
+        return pfs_fail(PFS_ENOENT, "no node %llu", (unsigned long long)nodeid);
     if (nodeid == FUSE_ROOT_ID && root)
         nodeid = pfs_tree_st_ino(root, PFS_ROOT_INO);
     out->branch = (uint32_t)(nodeid >> PFS_INO_BITS);
@@ -123,7 +140,7 @@ bool pfs_fuse_dir_to_change(fuse_req_t req, uint64_t nodeid, struct pfs_fuse_nod
 bool pfs_fuse_node_is_closed_root(struct pfs_mount *m, uint64_t nodeid, uint32_t *branch)
 {
     *branch = (uint32_t)(nodeid >> PFS_INO_BITS);
-    return *branch && nodeid == pfs_tree_st_ino(*branch, PFS_ROOT_INO) &&
+    return *branch && nodeid == pfs_tree_st_ino(*branch, PFS_ROOT_INO) && !is_cut_off(m, nodeid) &&
            !pfs_branches_shown(m->node->volume, *branch);
 }
 

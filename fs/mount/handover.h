@@ -73,6 +73,7 @@ struct pfs_handover {
     char volume[PATH_MAX], mountpoint[PATH_MAX], source[PATH_MAX], device[32];
     atomic_bool has_scratch; /* there are scratch files (fs/tree/scratch.h) */
     bool knows_scratch;      /* the supervisor looks at has_scratch */
+    uint32_t pid_namespace;  /* in which the kernel numbers callers (successor.h); 0: unknown */
     _Alignas(8) char init[256];
     uint64_t negotiated;
 

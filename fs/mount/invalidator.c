@@ -12,7 +12,6 @@
 #include <sys/file.h>
 #include <sys/ioctl.h>
 #include <sys/mman.h>
-#include <sys/mount.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
@@ -21,10 +20,10 @@
 #include "base/log.h"
 #include "base/thread.h"
 #include "fs/mount/handover.h"
+#include "fs/mount/spare_fds.h"
 #include "fs/mount/supervisor.h"
 
 #define PROCESS_NAME "pagefs-inval"
-#define CONNECTIONS  "/sys/fs/fuse/connections"
 
 /* As the kernel takes it. */
 struct notification {
@@ -234,31 +233,9 @@ void pfs_invalidator_attach(int fuse_fd)
     connection.fuse = fcntl(fuse_fd, F_DUPFD_CLOEXEC, 0);
 }
 
-/* Where fusectl isn't mounted, root can have a mount of it that is attached nowhere. */
-static int open_in_own_fusectl(const char *name)
-{
-    const int context = fsopen("fusectl", FSOPEN_CLOEXEC);
-    const int top = context < 0 || fsconfig(context, FSCONFIG_CMD_CREATE, NULL, NULL, 0) != 0
-                        ? -1
-                        : fsmount(context, FSMOUNT_CLOEXEC, 0);
-    const int fd = top < 0 ? -1 : openat(top, name, O_WRONLY | O_CLOEXEC);
-
-    close_both(&(struct descriptors){context, top});
-    return fd;
-}
-
-/* The open file stays that of this connection, even when another one gets its number. */
 bool pfs_invalidator_allow_uring(const char *device)
 {
-    char path[sizeof(CONNECTIONS) + 32];
-    unsigned minor;
-
-    if (sscanf(device, "0:%u", &minor) != 1)
-        return false;
-    snprintf(path, sizeof(path), CONNECTIONS "/%u/abort", minor);
-    connection.abort = open(path, O_WRONLY | O_CLOEXEC);
-    if (connection.abort < 0)
-        connection.abort = open_in_own_fusectl(path + sizeof(CONNECTIONS));
+    connection.abort = pfs_connection_open_abort(device);
     return connection.abort >= 0;
 }
 

@@ -375,6 +375,10 @@ int pfs_notifier_start(struct pfs_mount *m)
     snprintf(n->root_name, sizeof(n->root_name), "%s", ref ? ref->name : "");
     if (!m->node->opt->resumes)
         pfs_resume_keep_catalog(m->node->volume, n->known, m->root);
+    if (m->node->opt->resumes && m->root >= PFS_VIEW_ID_MIN) {
+        n->root_is_stale = true; /* the kernel may have names of another state */
+        n->wanted++;
+    }
     err = pfs_thread_start(&n->thread, "notifier", run, n);
     if (err) {
         pfs_volume_catalog_put(m->node->volume, n->known);

@@ -8,6 +8,7 @@
 #include "fs/mount/caller.h"
 #include "fs/mount/fuse_node.h"
 #include "fs/mount/fuse_wire.h"
+#include "fs/mount/newest_state.h"
 #include "fs/mount/ops.h"
 #include "fs/mount/statx.h"
 #include "fs/mount/synthetic.h"
@@ -194,10 +195,13 @@ static void sync_before_umount(fuse_req_t req)
 static void show_served_room(struct pfs_mount *m, fuse_ino_t nodeid, struct statvfs *sv)
 {
     const struct pfs_layers_server *server = pfs_served_volume_server(m->node->served);
-    const uint32_t branch = nodeid >> PFS_INO_BITS ? (uint32_t)(nodeid >> PFS_INO_BITS) : m->root;
+    uint32_t branch = nodeid >> PFS_INO_BITS ? (uint32_t)(nodeid >> PFS_INO_BITS) : m->root;
     const bool is_full = sv->f_blocks > 0 && sv->f_bavail == 0;
     struct pfs_room room;
+    pfs_lsn lsn;
 
+    if (pfs_newest_state_is_shown(m)) /* a view of the branch, whose quota counts */
+        (void)pfs_branches_state(m->node->volume, branch, &branch, &lsn);
     if (!server || !server->room->look(server->room, branch < PFS_VIEW_ID_MIN ? branch : 0, &room))
         return;
     sv->f_files = sv->f_blocks = room.total_bytes / sv->f_frsize;

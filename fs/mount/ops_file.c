@@ -84,6 +84,14 @@ static int check_exec(fuse_req_t req, const struct pfs_fuse_node *node, int flag
                : 0;
 }
 
+static int admit_writer(const struct pfs_mount *m, int flags)
+{
+    return (flags & O_ACCMODE) == O_RDONLY
+               ? 0
+               : pfs_whole_write_admit(pfs_wire_request()->pid, m->node->opt->refuse_unseen,
+                                       m->node->problems);
+}
+
 /* Acquire the branch if a file is opened to be changed. */
 static int acquire_to_open(struct pfs_mount *m, struct pfs_fuse_node *node, int flags)
 {
@@ -108,7 +116,9 @@ void pfs_op_open(fuse_req_t req, fuse_ino_t nodeid, struct fuse_file_info *fi)
         fuse_reply_err(req, ENOMEM);
         return;
     }
-    err = acquire_to_open(pfs_mount_of(req), &node, fi->flags);
+    err = admit_writer(pfs_mount_of(req), fi->flags);
+    if (!err)
+        err = acquire_to_open(pfs_mount_of(req), &node, fi->flags);
     if (!err)
         err = check_exec(req, &node, fi->flags);
     if (!err && pfs_wire_request()->kill_priv && fi->flags & O_TRUNC)
@@ -153,9 +163,10 @@ void pfs_op_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t m
     }
     if (pfs_request_is_repeated()) /* if the file exists, this request has made it */
         fi->flags &= ~O_EXCL;
-    if (pfs_wire_request()->is_tmpfile)
+    err = admit_writer(m, fi->flags);
+    if (!err && pfs_wire_request()->is_tmpfile)
         err = pfs_tree_tmpfile(dir.tree, dir.ino, mode, fi->flags, &cred, &attr, &open->handle);
-    else
+    else if (!err)
         err =
             pfs_tree_create(dir.tree, dir.ino, name, mode, fi->flags, &cred, &attr, &open->handle);
     if (err) {

@@ -56,7 +56,7 @@ static bool reply_root(fuse_req_t req, struct pfs_mount *m, const struct pfs_fus
 
     if (is_hidden(m, root, name)) {
         pfs_synthetic_entry(m, PFS_SYNTHETIC_HIDDEN, &e);
-    } else if (root->branch != m->root && strcmp(name, "..") == 0) {
+    } else if (root->branch != m->root && strcmp(name, "..") == 0 && !m->node->opt->isolate) {
         pfs_synthetic_entry(m, pfs_synthetic_above(root->branch), &e);
     } else {
         return false;

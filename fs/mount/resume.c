@@ -1,5 +1,6 @@
 #include "fs/mount/resume.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -7,6 +8,8 @@
 #include "base/log.h"
 #include "fs/mount/fuse_node.h"
 #include "fs/mount/handover.h"
+#include "fs/mount/handover_dir.h"
+#include "fs/mount/newest_state.h"
 #include "fs/mount/request_slot.h"
 #include "fs/mount/supervisor.h"
 #include "fs/node/safekeepers.h"
@@ -19,6 +22,29 @@
 
 static atomic_bool is_retired[PFS_BRANCH_ID_MAX + 1]; /* see pfs_resume_keep_retired() */
 
+static bool is_root(uint32_t branch)
+{
+    const uint32_t root = pfs_handover->known[atomic_load(&pfs_handover->current)].root;
+
+    return !root || !branch || branch == root;
+}
+
+/* Without the note, a repair would take our own term for another writer's, and give up. */
+static void note_term(uint32_t branch, uint64_t term)
+{
+    const char *dir = pfs_supervisor_dir();
+
+    if (dir && branch && is_root(branch) &&
+        pfs_handover_put(dir, "term", pfs_path("%u %llu", branch, (unsigned long long)term).s))
+        pfs_log_warn("mount", "if this mount dies, it can't be repaired: %s", pfs_err_message());
+}
+
+void pfs_resume_keep_lost(uint32_t branch)
+{
+    if (pfs_supervisor_dir() && is_root(branch))
+        (void)!pfs_handover_put(pfs_supervisor_dir(), "fenced", "yes");
+}
+
 static void keep_journal(uint32_t branch, uint64_t term, pfs_lsn from)
 {
     if (branch >= pfs_handover->n_journals)
@@ -26,15 +52,29 @@ static void keep_journal(uint32_t branch, uint64_t term, pfs_lsn from)
     if (term)
         pfs_handover->journals[branch].from = from;
     pfs_handover->journals[branch].term = term;
+    if (term)
+        note_term(branch, term);
     if (!term && is_retired[branch])
         pfs_handover->journals[branch].from = RETIRED;
 }
 
-struct pfs_node_handover pfs_resume_handover(void)
+/* A worker that resumes needs the term, too: the branch is free between its resending and its
+ * acquiring, and a worker that has failed after that may have released it. */
+struct pfs_node_handover pfs_resume_handover(const struct pfs_mount_options *opt)
 {
+    unsigned long long term = 0;
+    unsigned branch = 0;
+
     if (!pfs_handover)
         return (struct pfs_node_handover){0};
+    if (pfs_supervisor_dir() && opt->branch)
+        (void)!sscanf(pfs_handover_note(pfs_supervisor_dir(), "term").s, "%u %llu", &branch, &term);
+    if (!is_root(branch)) /* the root has followed its name to another branch */
+        term = 0;
     return (struct pfs_node_handover){.keep_journal = keep_journal,
+                                      .failed = pfs_supervisor_failed,
+                                      .after_branch = branch,
+                                      .after_term = term,
                                       .lock_fd = pfs_supervisor_fd(PFS_HELD_LOCK),
                                       .journals = pfs_handover->journals,
                                       .n_journals = pfs_handover->n_journals};
@@ -170,11 +210,13 @@ int pfs_resume_numbers(struct pfs_mount *m, uint32_t *root)
 {
     const uint32_t was = pfs_handover->known[pfs_handover->current].root;
     const struct pfs_catalog *c = pfs_volume_catalog(m->node->volume);
-    int err = check_root(m, was);
+    int err = was < PFS_VIEW_ID_MIN ? check_root(m, was) : 0;
+    uint32_t branch;
+    pfs_lsn lsn;
 
     *root = was ? was : c->default_branch;
     pfs_volume_catalog_put(m->node->volume, c);
-    if (m->node->served)
+    if (m->node->served && !m->node->opt->readonly)
         resume_retired(m, was);
     for (uint32_t i = 0; i < pfs_handover->n_views && !err; i++) {
         const struct pfs_kept_view *kept = &pfs_handover->views[i];
@@ -186,6 +228,9 @@ int pfs_resume_numbers(struct pfs_mount *m, uint32_t *root)
 
         err = pfs_branches_restore_view(m->node->volume, &view);
     }
+    if (!err && pfs_newest_state_is_shown(m) &&
+        !pfs_branches_state(m->node->volume, was, &branch, &lsn)) /* it was just being replaced */
+        err = pfs_newest_state_find(m, root);
     return err;
 }
 

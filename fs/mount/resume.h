@@ -14,7 +14,9 @@
 /* --- keeping: callbacks of the quorum, the volume and the notifier ---------------------------- */
 
 /* For the node's configuration. */
-struct pfs_node_handover pfs_resume_handover(void);
+struct pfs_node_handover pfs_resume_handover(const struct pfs_mount_options *opt);
+/* The branch, or all if 0, has another writer now, or is gone. */
+void pfs_resume_keep_lost(uint32_t branch);
 /* See `view_known` in branches.h. */
 void pfs_resume_keep_view(const struct pfs_known_view *view);
 /* The kernel knows this catalog, and this root. */

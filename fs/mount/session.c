@@ -189,7 +189,7 @@ static int settle_in(struct pfs_mount *m, int control_fd, char device[32])
 
     if (m->node->opt->resumes) {
         strcpy(device, pfs_handover->device);
-        return 0;
+        return pfs_supervisor_resumed();
     }
     if (pfs_mountpoint_device(m->node->opt->mountpoint, device, 32))
         set_readahead(device,
@@ -223,6 +223,8 @@ static int serve(struct pfs_mount *m, pfs_mount_ready_cb *ready, void *ctx)
     err = shake_hands(m);
     if (!err)
         err = settle_in(m, control_fd, device);
+    if (err)
+        pfs_supervisor_failed(err);
     close(control_fd);
     if (!err && !fuse_session_exited(m->se)) {
         pfs_fenced_servers_watch(fuse_session_fd(m->se), device);
@@ -245,7 +247,7 @@ static int serve(struct pfs_mount *m, pfs_mount_ready_cb *ready, void *ctx)
     /* libfuse only ends connections that it has made; it closes this descriptor later. */
     if (m->node->opt->resumes)
         dup3(pfs_volume_dir_fd(m->node->volume_dir), fuse_session_fd(m->se), O_CLOEXEC);
-    if (device[0])
+    if (device[0] && !pfs_supervisor_dir()) /* there, the dead mount guards its mountpoint */
         pfs_mountpoint_detach_dead(mountpoint, device);
     pfs_notifier_release(m);
     return err;
@@ -289,6 +291,8 @@ static int run(struct pfs_mount *m, pfs_mount_ready_cb *ready, void *ctx)
     err = pfs_prometheus_start(node, &metrics);
     if (!err)
         err = mount_and_serve(m, ready, ctx);
+    if (err)
+        pfs_supervisor_failed(err);
     snprintf(why, sizeof(why), "%s", pfs_err_message());
     pfs_metrics_http_stop(metrics);
     pfs_relative_release(&m->relative);
@@ -312,7 +316,7 @@ int pfs_mount_run(const struct pfs_mount_options *opt, pfs_mount_ready_cb *ready
                                            .request = pfs_api_serve,
                                            .change = pfs_api_change,
                                            .tell = pfs_daemon_tell,
-                                           .handover = pfs_resume_handover()};
+                                           .handover = pfs_resume_handover(opt)};
     struct pfs_stop_signals signals;
     int err;
 
@@ -328,7 +332,7 @@ int pfs_mount_run(const struct pfs_mount_options *opt, pfs_mount_ready_cb *ready
         err = pfs_stop_signals_start(&signals, m.node);
     if (!err) {
         if (!opt->no_priority)
-            pfs_priority_start();
+            pfs_priority_start(PFS_PRIORITY_NORMAL);
         err = run(&m, ready, ctx);
         pfs_priority_stop();
         pfs_stop_signals_end(&signals);

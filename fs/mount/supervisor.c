@@ -1,5 +1,6 @@
 #include "fs/mount/supervisor.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
@@ -15,18 +16,23 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/beneath.h"
 #include "base/child.h"
 #include "base/clock.h"
+#include "base/failpoint.h"
 #include "base/log.h"
 #include "base/path.h"
 #include "base/problems.h"
 #include "fs/mount/handover.h"
+#include "fs/mount/handover_dir.h"
+#include "fs/mount/successor.h"
 #include "fs/serve/served_volume.h"
 #include "objstore/objstore.h"
 #include "pg/files/fenced_servers.h"
 
 #define VARIABLE     "PAGEFS_RESUME" /* the numbers of the descriptors that a later worker gets */
 #define READY        'R'
+#define RESUMED      'S' /* only with a handover directory: older supervisors don't know it */
 #define ENDING       'E'
 #define EXIT_SYSTEM  2
 #define EXIT_RESTART 75
@@ -38,11 +44,23 @@ struct pfs_handover *pfs_handover;
 static int memory = -1;  /* the file behind pfs_handover */
 static int channel = -1; /* the workers' end of a socket pair */
 static int held[PFS_HELD_LIMIT] = {-1, -1, -1};
+static const char *handover_dir;
+static bool is_resuming; /* a later worker that isn't ready yet */
 
 union fd_message {
     struct cmsghdr head;
     char bytes[CMSG_SPACE(sizeof(held))];
 };
+
+void pfs_supervisor_use_dir(const char *dir)
+{
+    handover_dir = dir;
+}
+
+const char *pfs_supervisor_dir(void)
+{
+    return handover_dir;
+}
 
 static int map_memory(void)
 {
@@ -88,7 +106,46 @@ struct supervisor {
     pid_t worker;
     bool asked_to_end;
     uint64_t crashed_ns[CRASHES_MAX]; /* a ring */
+
+    /* With a handover directory. */
+    int listener, ready_lock; /* or -1 */
+    bool on_trial;            /* it continues another's mount, and has had no ready worker yet */
 };
+
+/* Others may hold the connection, too, so closing it would leave programs waiting. */
+static void stop_servers_and_abort(void)
+{
+    pfs_fenced_servers_watch(held[PFS_HELD_FUSE], pfs_handover->device);
+    pfs_fenced_servers_stop(0);
+    if (handover_dir)
+        pfs_connection_abort(pfs_handover->device, held[PFS_HELD_FUSE]);
+}
+
+static void offer_spares(struct supervisor *s)
+{
+    if (s->listener < 0 && (pfs_handover_put(handover_dir, "device", pfs_handover->device) ||
+                            pfs_spare_listen(handover_dir, "supervisor", &s->listener)))
+        pfs_log_warn("supervisor", "the mount can't be handed over: %s", pfs_err_message());
+}
+
+static void give_spares(const struct supervisor *s)
+{
+    const struct pfs_spare_fds spare = {PFS_HELD_LIMIT + 1, {held[0], held[1], held[2], memory}};
+
+    pfs_spare_give(s->listener, &spare);
+}
+
+static void set_ready(struct supervisor *s, bool ready)
+{
+    pfs_close_quietly(s->ready_lock);
+    s->ready_lock = -1;
+    if (!ready)
+        return;
+    s->on_trial = false;
+    offer_spares(s);
+    if (pfs_handover_lock(handover_dir, "ready", true, &s->ready_lock))
+        pfs_log_warn("supervisor", "%s", pfs_err_message());
+}
 
 static void let_go(void)
 {
@@ -109,9 +166,17 @@ static bool take_message(struct supervisor *s)
 
     if (recvmsg(s->channel, &msg, MSG_DONTWAIT) != 1)
         return false;
-    let_go();
+    if (kind == ENDING && handover_dir && held[PFS_HELD_FUSE] >= 0) {
+        stop_servers_and_abort();
+        pfs_close_quietly(s->listener);
+        s->listener = -1;
+    }
+    if (kind != RESUMED)
+        let_go();
     if (kind == READY && CMSG_FIRSTHDR(&msg) && fds.head.cmsg_len == CMSG_LEN(sizeof(held)))
         memcpy(held, fds.bytes + CMSG_LEN(0), sizeof(held));
+    if (handover_dir)
+        set_ready(s, kind != ENDING);
     if (kind == ENDING)
         (void)!send(s->channel, &kind, 1, MSG_NOSIGNAL);
     return true;
@@ -120,14 +185,17 @@ static bool take_message(struct supervisor *s)
 /* Pass signals on to the worker until it has ended. Returns its status. */
 static int wait_for_worker(struct supervisor *s)
 {
-    struct pollfd fds[] = {{.fd = s->signals, .events = POLLIN},
-                           {.fd = s->channel, .events = POLLIN}};
     struct signalfd_siginfo info;
     bool ended = false;
     int status = 0;
 
     while (!ended) {
-        (void)poll(fds, 2, -1);
+        struct pollfd fds[] = {{.fd = s->signals, .events = POLLIN},
+                               {.fd = s->channel, .events = POLLIN},
+                               {.fd = s->listener, .events = POLLIN}};
+
+        if (poll(fds, 3, -1) > 0 && fds[2].revents)
+            give_spares(s);
         if (read(s->signals, &info, sizeof(info)) > 0 && info.ssi_signo != SIGCHLD) {
             s->asked_to_end = true;
             kill(s->worker, (int)info.ssi_signo);
@@ -136,11 +204,20 @@ static int wait_for_worker(struct supervisor *s)
         while (take_message(s))
             continue;
     }
+    set_ready(s, false);
     return status;
+}
+
+/* In a new worker. A successor couldn't get rid of one that has outlived its supervisor. */
+static void die_with(pid_t supervisor)
+{
+    if (handover_dir && (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != supervisor))
+        _exit(EXIT_SYSTEM);
 }
 
 static void start_worker(struct supervisor *s)
 {
+    const pid_t self = getpid();
     char numbers[64];
 
     pfs_handover->restarts++;
@@ -148,10 +225,12 @@ static void start_worker(struct supervisor *s)
         (void)poll(NULL, 0, 1000);
     if (s->worker > 0)
         return;
+    die_with(self);
     snprintf(numbers, sizeof(numbers), "%d %d %d %d %d", memory, channel, held[0], held[1],
              held[2]);
     setenv(VARIABLE, numbers, 1);
-    unsetenv("PAGEFS_FAILPOINT");
+    if (!s->on_trial)
+        unsetenv("PAGEFS_FAILPOINT");
     set_fd_flags(0);
     sigprocmask(SIG_SETMASK, &s->mask, NULL);
     (void)!chdir(pfs_handover->cwd); /* options may have relative paths */
@@ -193,15 +272,31 @@ static _Noreturn void supervise(struct supervisor *s)
 
         if (held[PFS_HELD_FUSE] < 0) /* it was never mounted, or is unmounted */
             _exit(WIFEXITED(status) ? WEXITSTATUS(status) : EXIT_SYSTEM);
+        if (s->on_trial && (WIFSIGNALED(status) || WEXITSTATUS(status) != EXIT_RESTART))
+            _exit(EXIT_SYSTEM); /* the mount stays paused, for another supervisor */
         why = why_give_up(s, status);
+        if (!why && handover_dir && pfs_handover_locker(handover_dir, "successor"))
+            _exit(0);
         if (!why)
             start_worker(s);
     }
     pfs_log_error("supervisor", "the mount on %s can't continue: %s. Mount it again",
                   pfs_handover->mountpoint, why);
-    pfs_fenced_servers_watch(held[PFS_HELD_FUSE], pfs_handover->device);
-    pfs_fenced_servers_stop(0);
+    stop_servers_and_abort();
     _exit(EXIT_SYSTEM);
+}
+
+static int sign_handover(bool to_syslog)
+{
+    struct pfs_handover *h = pfs_handover;
+
+    h->supervisor = getpid();
+    h->knows_scratch = true;
+    h->to_syslog = to_syslog;
+    (void)!getcwd(h->cwd, sizeof(h->cwd));
+    if (strncmp(h->cwd, h->mountpoint, strlen(h->mountpoint)) == 0) /* chdir() would wait for us */
+        strcpy(h->cwd, "/");
+    return realpath("/proc/self/exe", h->program) ? 0 : pfs_fail_errno(errno, "/proc/self/exe");
 }
 
 static int make_handover(const struct pfs_mount_options *opt, const struct pfs_daemon *daemon)
@@ -218,49 +313,86 @@ static int make_handover(const struct pfs_mount_options *opt, const struct pfs_d
         return err;
     h = pfs_handover;
     h->format = PFS_HANDOVER_FORMAT;
-    h->supervisor = getpid();
-    h->knows_scratch = true;
-    h->to_syslog = daemon && daemon->log_fd < 0;
+    h->pid_namespace = pfs_pid_namespace();
     snprintf(h->volume, sizeof(h->volume), "%s", opt->volume);
     snprintf(h->mountpoint, sizeof(h->mountpoint), "%s", opt->mountpoint);
     snprintf(h->source, sizeof(h->source), "%s", pfs_mount_options_source(opt));
-    (void)!getcwd(h->cwd, sizeof(h->cwd));
-    if (strncmp(h->cwd, h->mountpoint, strlen(h->mountpoint)) == 0) /* chdir() would wait for us */
-        strcpy(h->cwd, "/");
-    return realpath("/proc/self/exe", h->program) ? 0 : pfs_fail_errno(errno, "/proc/self/exe");
+    return sign_handover(daemon && daemon->log_fd < 0);
 }
 
-int pfs_supervisor_start(const struct pfs_mount_options *opt, char **argv,
-                         struct pfs_daemon *daemon)
+static int prepare_supervisor(struct supervisor *s, char **argv)
 {
-    struct supervisor s = {.argv = argv};
     sigset_t set;
-    int ends[2], err = make_handover(opt, daemon);
+    int ends[2];
 
-    if (err)
-        return err;
+    *s = (struct supervisor){.argv = argv, .listener = -1, .ready_lock = -1};
     sigemptyset(&set);
     sigaddset(&set, SIGTERM);
     sigaddset(&set, SIGINT);
     sigaddset(&set, SIGHUP);
     sigaddset(&set, SIGCHLD);
     signal(SIGCHLD, SIG_DFL);
-    sigprocmask(SIG_BLOCK, &set, &s.mask);
-    s.signals = signalfd(-1, &set, SFD_CLOEXEC | SFD_NONBLOCK);
-    if (s.signals < 0 || socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0 ||
-        (s.worker = fork()) < 0)
+    sigprocmask(SIG_BLOCK, &set, &s->mask);
+    s->signals = signalfd(-1, &set, SFD_CLOEXEC | SFD_NONBLOCK);
+    if (s->signals < 0 || socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0)
         return pfs_fail_errno(errno, "starting the supervisor");
-    s.channel = ends[0];
+    s->channel = ends[0];
     channel = ends[1];
+    return 0;
+}
+
+/* Wait until the last worker is gone. The lock stays for the life of the process. */
+static int become_only_worker(void)
+{
+    int lock;
+
+    return handover_dir ? pfs_handover_lock(handover_dir, "worker", true, &lock) : 0;
+}
+
+int pfs_supervisor_start(const struct pfs_mount_options *opt, char **argv,
+                         struct pfs_daemon *daemon)
+{
+    const pid_t self = getpid();
+    struct supervisor s;
+    int err = make_handover(opt, daemon);
+
+    if (!err && handover_dir)
+        err = pfs_handover_put(handover_dir, "local", opt->volume);
+    if (err || (err = prepare_supervisor(&s, argv)))
+        return err;
+    if ((s.worker = fork()) < 0)
+        return pfs_fail_errno(errno, "starting the supervisor");
     if (s.worker > 0) {
         if (daemon)
             pfs_daemon_leave_to_child(daemon);
         supervise(&s);
     }
+    die_with(self);
     close(s.channel);
     close(s.signals);
     sigprocmask(SIG_SETMASK, &s.mask, NULL);
-    return 0;
+    return become_only_worker();
+}
+
+int pfs_supervisor_continue(const struct pfs_mount_options *opt, char **argv)
+{
+    struct pfs_spare_fds spare;
+    struct supervisor s;
+    int err;
+
+    assert(handover_dir);
+    /* In this order, so that no thread of the checks can take a signal. */
+    if ((err = prepare_supervisor(&s, argv)) ||
+        (err = pfs_successor_take(handover_dir, opt, &spare)))
+        return err;
+    memcpy(held, spare.fds, sizeof(held));
+    memory = spare.fds[PFS_HELD_LIMIT];
+    if ((err = map_memory()) || (err = sign_handover(false)))
+        return err;
+    s.on_trial = true;
+    offer_spares(&s);
+    start_worker(&s);
+    supervise(&s);
 }
 
 /* --- workers ---------------------------------------------------------------------------------- */
@@ -276,9 +408,11 @@ int pfs_supervisor_join(struct pfs_mount_options *opt)
         return 0;
     unsetenv(VARIABLE);
     set_fd_flags(FD_CLOEXEC);
-    err = map_memory();
-    if (err)
+    is_resuming = true;
+    if ((err = become_only_worker()) || (err = map_memory()))
         return err;
+    if (handover_dir && *pfs_handover_note(handover_dir, "fenced").s)
+        return pfs_fail(PFS_EFENCED, "another mount has taken over");
     if (pfs_handover->format != PFS_HANDOVER_FORMAT)
         return pfs_fail(PFS_EVERSION,
                         "the mount was made by a version that this one can't continue");
@@ -321,6 +455,29 @@ int pfs_supervisor_ready(const int fds[PFS_HELD_LIMIT])
     return channel < 0 || sendmsg(channel, &msg, MSG_NOSIGNAL) == 1
                ? 0
                : pfs_fail_errno(errno, "passing the mount to its supervisor");
+}
+
+int pfs_supervisor_resumed(void)
+{
+    const int err = PFS_FAILPOINT("worker-resumed");
+
+    is_resuming = err != 0;
+    if (!err && handover_dir)
+        (void)!send(channel, (char[]){RESUMED}, 1, MSG_NOSIGNAL);
+    return err;
+}
+
+void pfs_supervisor_failed(int err)
+{
+    if (!handover_dir)
+        return;
+    pfs_handover_put_failure(handover_dir, err);
+    if (err == PFS_EFENCED)
+        (void)!pfs_handover_put(handover_dir, "fenced", "yes");
+    if (!is_resuming)
+        return;
+    pfs_log_error("mount", "can't continue the mount: %s", pfs_err_message());
+    syscall(SYS_exit_group, EXIT_SYSTEM); /* see pfs_supervisor_restart() */
 }
 
 void pfs_supervisor_ending(void)

@@ -9,7 +9,10 @@
  *
  * An upgrade is a crash on purpose, so there is only one way to continue. If a worker can't, or too
  * many crash, the supervisor stops the Postgres servers on the mount and ends. That leaves a dead
- * mount, as a crash without a supervisor does. */
+ * mount, as a crash without a supervisor does.
+ *
+ * With a handover directory (handover_dir.h), the supervisor can be replaced as well (successor.h).
+ * Then its worker dies with it, and it ends the mount by aborting the connection. */
 #ifndef PFS_MOUNT_SUPERVISOR_H
 #define PFS_MOUNT_SUPERVISOR_H
 
@@ -20,6 +23,15 @@
 #include "fs/node/mount_options.h"
 
 enum pfs_held_fd { PFS_HELD_FUSE, PFS_HELD_LOCK, PFS_HELD_CONTROL, PFS_HELD_LIMIT };
+
+/* Use a handover directory (absolute path, borrowed), in a supervisor or a worker. Call this
+ * first. */
+void pfs_supervisor_use_dir(const char *dir);
+/* That directory, or NULL. */
+const char *pfs_supervisor_dir(void);
+/* Become the supervisor of the mount that has this directory. Returns only with an error: those of
+ * pfs_successor_take(). */
+int pfs_supervisor_continue(const struct pfs_mount_options *opt, char **argv) PFS_MUST_USE;
 
 /* Become the supervisor, which ends with the exit code of its last worker. Returns in the first
  * worker, or with an error. daemon: NULL in the foreground. Call this before any thread starts. */
@@ -40,6 +52,12 @@ int pfs_supervisor_memory(void);
 /* The messages above. They do nothing without a supervisor. */
 int pfs_supervisor_ready(const int fds[PFS_HELD_LIMIT]) PFS_MUST_USE;
 void pfs_supervisor_ending(void);
+/* A later worker is about to answer requests. */
+int pfs_supervisor_resumed(void) PFS_MUST_USE;
+/* The mount has failed, with the thread's message. With a handover directory, note that there. A
+ * later worker that isn't ready then ends at once: closing the volume would delete the journal,
+ * which another version may be able to continue. */
+void pfs_supervisor_failed(int err);
 
 /* If the supervisor is gone, make that a problem. */
 void pfs_supervisor_look(struct pfs_problems *problems);

@@ -25,7 +25,7 @@
 static unsigned n_below(struct pfs_mount *m, enum pfs_synthetic dir)
 {
     const struct pfs_catalog *c;
-    unsigned n = 2;
+    unsigned n = m->node->opt->isolate ? 0 : 2;
 
     if (dir == PFS_SYNTHETIC_BRANCHES || dir == PFS_SYNTHETIC_SNAPSHOTS) {
         c = pfs_volume_catalog(m->node->volume);
@@ -206,12 +206,12 @@ static int fixed_entry(struct pfs_mount *m, enum pfs_synthetic dir, const char *
         found = above(m, dir);
     else if (dir != PFS_SYNTHETIC_ROOT && dir != PFS_SYNTHETIC_HIDDEN)
         return PFS_ENOENT;
-    else if (strcmp(name, "branches") == 0)
-        found = PFS_SYNTHETIC_BRANCHES;
-    else if (strcmp(name, "snapshots") == 0)
-        found = PFS_SYNTHETIC_SNAPSHOTS;
     else if (strcmp(name, PFS_LOCAL_NAME) == 0)
         found = PFS_SYNTHETIC_LOCAL;
+    else if (strcmp(name, "branches") == 0 && !m->node->opt->isolate)
+        found = PFS_SYNTHETIC_BRANCHES;
+    else if (strcmp(name, "snapshots") == 0 && !m->node->opt->isolate)
+        found = PFS_SYNTHETIC_SNAPSHOTS;
     else
         return PFS_ENOENT;
     if (found == PFS_SYNTHETIC_ROOT && m->root)
@@ -346,7 +346,7 @@ static bool entry_at(struct pfs_mount *m, enum pfs_synthetic dir, const struct p
         out->ino = UNKNOWN_INO; /* it gets one when it is looked up */
         return true;
     }
-    if (at >= 2)
+    if (at >= 2 || m->node->opt->isolate)
         return false;
     out->name = fixed[at];
     out->ino = PFS_SYNTHETIC_BRANCHES + (uint64_t)at;

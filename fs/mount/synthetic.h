@@ -7,7 +7,8 @@
  *                has all forms)
  *   /local       not listed: a symlink to the volume's directory on this machine; commands use it
  *                if the mount's source is a URL
- *   /.pagefs/    not listed, in the mount of a branch: has all of the above
+ *   /.pagefs/    not listed, in the mount of a branch: has all of the above; with the option
+ *                isolate only `local`
  *
  * mkdir, rmdir and rename in branches/ and snapshots/ create, delete and rename branches and
  * snapshots. The directory's owner and mode say who may do that, and the kernel checks them. */

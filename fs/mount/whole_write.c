@@ -159,11 +159,17 @@ static int read_call(const struct pfs_write_part *part, struct call *call)
     return 0;
 }
 
+static const char *why_unseen(uint32_t pid, int err)
+{
+    return pid ? strerror(err)
+               : "it is in another pid namespace; in Kubernetes, the mount's pod needs hostPID";
+}
+
 /* The caller can't be inspected. That is no problem if it is dead. */
 static void cannot_tell(const struct pfs_write_part *part, int err)
 {
     static atomic_bool told;
-    const char *why = part->pid ? strerror(err) : "it is in another pid namespace";
+    const char *why = why_unseen(part->pid, err);
 
     if (told || (part->pid && kill((pid_t)part->pid, 0) != 0 && errno == ESRCH) ||
         atomic_exchange(&told, true))
@@ -177,6 +183,40 @@ static void cannot_tell(const struct pfs_write_part *part, int err)
                  "may be journaled in two halves: leave full_page_writes on for servers in "
                  "other containers, or on mounts that aren't root's",
                  why);
+}
+
+/* Whether the kernel lets this process read the caller's memory: 0, or an errno. Nothing is at the
+ * address that is tried, but the permission is checked first. */
+static int try_inspecting(uint32_t pid)
+{
+    char byte;
+    const struct iovec local = {&byte, 1}, remote = {NULL, 1};
+
+    if (pid == 0)
+        return ESRCH;
+    if (process_vm_readv((pid_t)pid, &local, 1, &remote, 1, 0) >= 0)
+        return 0;
+    return errno == EFAULT || errno == ESRCH ? 0 : errno;
+}
+
+int pfs_whole_write_admit(uint32_t pid, bool strict, struct pfs_problems *problems)
+{
+    static atomic_bool told;
+    const int err = strict || pid == 0 ? try_inspecting(pid) : 0;
+
+    if (err && !strict)
+        cannot_tell(&(struct pfs_write_part){.problems = problems}, err);
+    if (!err || !strict)
+        return 0;
+    (void)pfs_fail(PFS_EPERM,
+                   "a program may not write: its pages could be torn, since the mount can't see "
+                   "how much it writes at a time (%s)",
+                   why_unseen(pid, err));
+    if (!atomic_exchange(&told, true)) {
+        pfs_problem_set(problems, PFS_PROBLEM_UNSEEN, &told, 0, "%s", pfs_err_message());
+        pfs_log_error("mount", "%s", pfs_err_message());
+    }
+    return PFS_EPERM;
 }
 
 /* Copy from the thread's memory. Returns the number of bytes copied, 0 after a failure. */

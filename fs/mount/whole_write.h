@@ -39,6 +39,11 @@ struct pfs_written_ahead {
     atomic_uint how;           /* enum pfs_write_how */
 };
 
+/* A thread is about to get a file open for writing. If it is in a pid namespace that can't be seen
+ * from here, that is a problem from now on, before anything is written. strict: refuse it, and also
+ * any other thread that this process may not inspect. Errors: PFS_EPERM. */
+int pfs_whole_write_admit(uint32_t pid, bool strict, struct pfs_problems *problems) PFS_MUST_USE;
+
 /* Append to part->data the rest of the same system call that follows in the file. Returns the new
  * number of bytes at part->data: part->size if nothing was missing, or if that can't be determined.
  * If the rest doesn't fit into part->max, the data ends at a multiple of page_size.

@@ -226,7 +226,7 @@ static int look(struct round *r)
     int err;
 
     pfs_move_progress_members(&mc->progress, &asked);
-    err = pfs_reports_ask(&asked, sk->tls, sk->uuid, ASK_MS, &reports);
+    err = pfs_reports_ask_by(&asked, sk->tls, sk->trunks, sk->uuid, ASK_MS, &reports);
     if (!err)
         err = pfs_move_progress_look(&mc->progress, &reports, sk->uuid, c->next_id);
     if (!err) {

@@ -8,6 +8,7 @@
 #include "base/amount.h"
 #include "base/text_builder.h"
 #include "base/timetext.h"
+#include "consensus/members.h"
 #include "fs/node/options_list.h"
 #include "fs/serve/pageserver_pool.h"
 
@@ -208,6 +209,7 @@ static const struct row rows[] = {
     {"lsn", TEXT, AT(lsn)},
     {"time", TEXT, AT(time)},
     {"safekeepers", TEXT, AT(safekeepers)},
+    {"pageservers", TEXT, AT(pageservers)},
     {"ca", TEXT, AT(ca)},
     {"cert", TEXT, AT(cert)},
     {"key", TEXT, AT(key)},
@@ -216,6 +218,10 @@ static const struct row rows[] = {
     {"metrics", TEXT, AT(metrics)},
     {"insecure", FLAG, AT(insecure), .opposite = "noinsecure"},
     {"takeover", FLAG, AT(takeover), .opposite = "notakeover"},
+    {"writer", TEXT, AT(writer)},
+    {"takeover_from", TEXT, AT(takeover_from)},
+    {"isolate", FLAG, AT(isolate), .opposite = "noisolate"},
+    {"refuse_unseen", FLAG, AT(refuse_unseen), .opposite = "norefuse_unseen"},
     {"standby", FLAG, AT(standby), .opposite = "nostandby"},
     {"supervise", FLAG, AT(supervise), .opposite = "nosupervise"},
     {"offline", FLAG, AT(offline), .opposite = "nooffline"},
@@ -418,4 +424,14 @@ int pfs_mount_options_add(struct pfs_mount_options *opt, const char *list, bool 
     }
     free(text);
     return err;
+}
+
+void pfs_mount_options_safekeepers(const struct pfs_mount_options *opt, struct pfs_members *out)
+{
+    const char *next = opt->safekeepers;
+
+    *out = (struct pfs_members){0};
+    while (next && out->n < PFS_MEMBERS_MAX &&
+           pfs_mount_options_address(&next, out->at[out->n].address) > 0)
+        out->n++;
 }

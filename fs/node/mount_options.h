@@ -36,6 +36,7 @@ struct pfs_mount_options {
     char *snapshot, *lsn, *time; /* at most one: the state to mount, read-only */
     /* In the form read by pfs_mount_options_address(); NULL: those the volume has. */
     char *safekeepers;
+    char *pageservers;     /* in the same form: all that serve a prefix (node_table.h) */
     char *ca, *cert, *key; /* PEM files for TLS: all or none */
     char *volume_uuid;     /* selects one of the safekeepers' volumes; NULL: their only one */
     bool insecure;         /* no TLS, even to other machines */
@@ -43,6 +44,9 @@ struct pfs_mount_options {
     bool offline;          /* continue if the object store doesn't answer */
     bool cold;             /* volume in object storage: prefetch nothing */
     bool no_disk_cache;    /* served volume: keep no pages on this machine's disk */
+    /* The name by which the safekeepers know this mount; and the names, joined by '+', of the only
+     * writers that it takes over from. */
+    char *writer, *takeover_from;
     /* For a volume in object storage: its URL and the options of the object store, NULL: those
      * recorded in the volume's directory (fs/remote/home.h); and the directory that caches fetched
      * data. */
@@ -63,8 +67,10 @@ struct pfs_mount_options {
     bool standby;   /* a pageserver waits until the volume has no other writer */
     char *log_file; /* NULL: syslog, or stderr in the foreground */
     bool readonly;
-    bool supervise; /* a supervisor holds the connection (supervisor.h) */
-    bool resumes;   /* this process continues the mount of an earlier one (resume.h) */
+    bool isolate;       /* nothing but the mounted branch or state can be reached */
+    bool refuse_unseen; /* only callers that can be inspected may write (whole_write.h) */
+    bool supervise;     /* a supervisor holds the connection (supervisor.h) */
+    bool resumes;       /* this process continues the mount of an earlier one (resume.h) */
     bool no_xattr; /* refuse extended attributes and ACLs, so that the kernel never asks for them */
     enum pfs_cache_mode cache;
     enum pfs_atime atime;
@@ -103,6 +109,9 @@ int pfs_mount_options_check_pageserver(struct pfs_mount_options *opt) PFS_MUST_U
 /* Read the next safekeeper address from *next. Returns 1, 0 at the end, or -1 if the address is
  * empty or too long. Addresses are separated by '+', ',', ';' or blanks. */
 int pfs_mount_options_address(const char **next, char address[PFS_ADDRESS_MAX]);
+/* Get the addresses in the option safekeepers. Their nodes aren't known yet. */
+struct pfs_members;
+void pfs_mount_options_safekeepers(const struct pfs_mount_options *opt, struct pfs_members *out);
 
 /* The state to mount, in the form that pfs_point_resolve() takes: a snapshot, or a branch with an
  * LSN or time (without a branch: the default branch). Ownership: the caller frees *out. NULL: no

@@ -53,6 +53,8 @@ bool pfs_mounts_parse(char *line, struct pfs_mount_entry *out)
     source = type ? strtok_r(NULL, " \n", &save) : NULL;
     if (!source)
         return false;
+    word = strtok_r(NULL, " \n", &save);
+    word = word ? strstr(word, ",user_id=") : NULL;
     unescape(dir);
     unescape(type);
     unescape(source);
@@ -63,6 +65,8 @@ bool pfs_mounts_parse(char *line, struct pfs_mount_entry *out)
                                  .slave = slave,
                                  .type = type,
                                  .source = source};
+    if (word)
+        out->user = (unsigned)strtoul(word + strlen(",user_id="), NULL, 10);
     return true;
 }
 

@@ -20,6 +20,7 @@ struct pfs_mount_entry {
     bool slave;         /* it follows mounts and unmounts in another namespace */
     const char *type;   /* PFS_MOUNT_TYPE for pagefs */
     const char *source; /* for pagefs: the volume's absolute path, or its URL */
+    unsigned user;      /* who has made a FUSE mount; else 0 */
 };
 
 /* Call cb for each line of mountinfo, in the order of mounting. A nonzero result of cb ends the

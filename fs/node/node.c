@@ -114,24 +114,35 @@ void pfs_node_lose(void *ctx, uint32_t branch, int err, const char *why)
                       "volume %s: %s (%s): it can no longer be written here, only read; unmount it",
                       volume, what, why);
     node->lost = err;
+    if (node->config.on_loss)
+        pfs_task_wake(node->config.on_loss);
     pthread_cond_broadcast(&node->event);
     pthread_mutex_unlock(&node->mu);
 }
 
-int pfs_node_wait(struct pfs_node *node)
+int pfs_node_wait_until(struct pfs_node *node, uint64_t ns)
 {
     int lost;
 
     pthread_mutex_lock(&node->mu);
     while (!(lost = node->role == PFS_NODE_OWNER ? node->lost : 0) && !node->stopped &&
-           !node->ending)
-        pthread_cond_wait(&node->event, &node->mu);
+           !node->ending) {
+        if (ns == UINT64_MAX)
+            pthread_cond_wait(&node->event, &node->mu);
+        else if (ns == 0 || !pfs_cond_wait_until(&node->event, &node->mu, ns))
+            break;
+    }
     pthread_mutex_unlock(&node->mu);
     if (!lost)
         return 0;
     return pfs_fail(lost, "%s",
                     lost == PFS_EFENCED ? "another pageserver has taken the volume over"
                                         : "the volume can no longer be written here");
+}
+
+int pfs_node_wait(struct pfs_node *node)
+{
+    return pfs_node_wait_until(node, UINT64_MAX);
 }
 
 /* --- from role to role ------------------------------------------------------------------------ */
@@ -183,6 +194,8 @@ int pfs_node_become(struct pfs_node *node, enum pfs_node_role role)
     node->ready = !err;
     tell_volume_of_losses(node); /* of any that came too early */
     pthread_mutex_unlock(&node->mu);
+    if (err && node->config.handover.failed)
+        node->config.handover.failed(err);
     return err ? leave(node, err) : 0;
 }
 
@@ -204,6 +217,8 @@ int pfs_node_open(const struct pfs_node_config *config, enum pfs_node_role role,
     pthread_mutex_init(&node->mu, NULL);
     pthread_cond_init(&node->event, NULL);
     err = node->problems ? 0 : pfs_problems_create(&node->problems);
+    if (!err && config->commons && (err = pfs_workers_share(config->workers, &node->share)) == 0)
+        node->config.workers = node->share;
     if (!err)
         err = pfs_node_become(node, role);
     if (err)
@@ -255,6 +270,7 @@ int pfs_node_close(struct pfs_node *node)
     err = leave(node, 0);
     if (node->problems != node->config.problems)
         pfs_problems_destroy(node->problems);
+    pfs_workers_destroy(node->share);
     free_options(node->own_opt);
     pthread_cond_destroy(&node->event);
     pthread_mutex_destroy(&node->mu);

@@ -72,7 +72,9 @@ struct pfs_frontend {
     int (*inherited_control)(void *ctx);
 };
 
+struct pfs_commons;
 struct pfs_node;
+struct pfs_trunks;
 
 /* Everything is borrowed until the node is closed. Only opt is needed. */
 struct pfs_node_config {
@@ -86,12 +88,19 @@ struct pfs_node_config {
                    char **answer);
     /* For the role compute: have the owner make a change. Takes the request, which may be NULL. */
     int (*change)(struct pfs_node *node, json_t *request);
+    /* With the option listen: a port that nodes share, instead of an own one. Such a node keeps no
+     * copy of the volume while it stands by. */
+    struct pfs_listener *listener;
+    /* With `listener`: the store of the registry, for known_safekeepers.h. */
+    struct pfs_objstore *prefix_store;
     pfs_tell_fn *tell;           /* for the person who waits for the node to open */
     struct pfs_workers *workers; /* for background work; NULL: the default pool */
+    struct pfs_trunks *trunks;   /* to the safekeepers; NULL: it has its own connections */
+    struct pfs_task *on_loss; /* woken when pfs_node_wait() has an error to report; may be NULL */
     struct pfs_node_handover handover;
     /* For nodes that share them; NULL: it has its own. An own list is emptied with each role. */
     struct pfs_problems *problems;
-    struct pfs_block_cache *cache;
+    struct pfs_commons *commons; /* commons.h */
 };
 
 struct pfs_node {
@@ -119,6 +128,7 @@ struct pfs_node {
 
     /* Private to fs/node. The flags are written under mu, and so are `served` and `remote`. */
     struct pfs_mount_options *own_opt;
+    struct pfs_workers *share; /* with commons: of the pool, which it replaces in `config` */
     pthread_mutex_t mu;
     pthread_cond_t event;      /* stopped, ending or lost has changed */
     struct pfs_quorum *quorum; /* guarded by mu: that of `safekeepers`, from its creation on */
@@ -159,6 +169,8 @@ void pfs_node_stop(struct pfs_node *node);
  * volume. A mount goes on then, since its programs can still read. Errors: PFS_EFENCED another has
  * taken over; others of replication. Threads: any. */
 int pfs_node_wait(struct pfs_node *node);
+/* The same, but return 0 at the latest at this time of pfs_mono_ns(). */
+int pfs_node_wait_until(struct pfs_node *node, uint64_t ns);
 
 /* No new work will come: from now on, waiting for a quorum has a time limit. Call this before
  * waiting for threads that use the node. Leaving a role begins with it. */

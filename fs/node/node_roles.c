@@ -7,12 +7,14 @@
 #include "base/log.h"
 #include "consensus/client/follower.h"
 #include "fs/node/absent_branches.h"
+#include "fs/node/commons.h"
 #include "fs/node/member_change.h"
 #include "fs/node/mountpoint.h"
 #include "fs/node/node_impl.h"
 #include "fs/node/safekeepers.h"
 #include "fs/node/standby.h"
 #include "fs/node/unsettled_branches.h"
+#include "fs/serve/calls.h"
 #include "fs/serve/ingest.h"
 #include "fs/tree/tree_liveness.h"
 #include "pg/files/pg_points.h"
@@ -50,6 +52,7 @@ static int open_remote(struct pfs_node *node, struct pfs_remote_config config)
     config.workers = node->config.workers;
     config.cache_dir = node->opt->cache_dir;
     config.cache_bytes = node->opt->cache_bytes;
+    pfs_commons_join_remote(node->config.commons, &config);
     err = pfs_remote_open(&config, &remote);
     if (!err)
         pfs_node_set_remote(node, remote);
@@ -68,6 +71,7 @@ int pfs_node_open_home(struct pfs_node *node)
                                  .takeover = opt->takeover,
                                  .resumes = opt->resumes,
                                  .standby = opt->standby,
+                                 .replicates = node->config.prefix_store && opt->safekeepers,
                                  .offline = opt->offline,
                                  .cold = opt->cold});
 }
@@ -124,6 +128,7 @@ static int open_dir(struct pfs_node *node, enum pfs_volume_mode mode)
     if (err)
         return err;
     pfs_volume_dir_io(volume_dir)->problems = node->problems;
+    pfs_commons_join_disk(node->config.commons, volume_dir);
     node->volume_dir = volume_dir;
     return 0;
 }
@@ -286,7 +291,6 @@ static int open_volume(struct pfs_node *node)
         .workers = node->config.workers,
         .memtable_bytes = opt->memtable_bytes,
         .cache_bytes = opt->block_cache_bytes,
-        .cache = node->config.cache,
         .flush_journal_bytes = opt->flush_journal_bytes,
         .liveness = &pfs_tree_liveness,
         .remote_branches = pfs_remote_branches(node->remote),
@@ -305,10 +309,13 @@ static int open_volume(struct pfs_node *node)
         pfs_served_volume_set_page_size(node->served, node->page_size);
     if (node->served && !opt->no_disk_cache && node->config.use == PFS_NODE_SERVICE)
         open_disk_pages(node);
+    pfs_commons_join_volume(node->config.commons, &config);
     pfs_safekeepers_configure(node->safekeepers, &config);
     err = pfs_volume_open(&config, &node->volume);
     if (err)
         return err;
+    if (opt->listen) /* before a branch is opened, and its horizon can move */
+        pfs_volume_serves(node->volume, PFS_SERVED_KEEP_S * PFS_NS_PER_S, NULL, NULL);
     if (node->served && opt->resumes) /* the file has an older catalog */
         err = pfs_served_volume_request(node->served, node->volume, NULL, NULL);
     return err ? err : pfs_member_change_start(node);
@@ -332,7 +339,8 @@ static int start_pageserver(struct pfs_node *node)
 
 struct pfs_pageserver_config pfs_node_listener(const struct pfs_node *node)
 {
-    return (struct pfs_pageserver_config){.listen = node->opt->listen,
+    return (struct pfs_pageserver_config){.listener = node->config.listener,
+                                          .listen = node->opt->listen,
                                           .ca_file = node->opt->ca,
                                           .cert_file = node->opt->cert,
                                           .key_file = node->opt->key,

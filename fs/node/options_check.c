@@ -55,10 +55,20 @@ static int check(struct pfs_mount_options *opt, bool mounts)
                                     "needed for TLS");
     if (opt->readonly && opt->takeover)
         return pfs_fail(PFS_EINVAL, "option takeover: a read-only mount can't take over");
+    if (opt->takeover_from && (opt->takeover || opt->readonly || !opt->branch))
+        return pfs_fail(PFS_EINVAL, "option takeover_from: only for a writable mount with branch=, "
+                                    "and not with takeover, which fences any writer");
+    if (opt->writer && strchr(opt->writer, '+'))
+        return pfs_fail(PFS_EINVAL, "option writer=%s: the name can't contain '+'", opt->writer);
+    if (opt->isolate && !opt->branch && !opt->snapshot && !opt->lsn && !opt->time)
+        return pfs_fail(PFS_EINVAL, "option isolate: say what to mount, with branch= or snapshot=");
     if (opt->standby && mounts)
         return pfs_fail(PFS_EINVAL, "option standby: only for pagefs-pageserver");
-    if (opt->supervise && (opt->readonly || !mounts))
-        return pfs_fail(PFS_EINVAL, "option supervise: only for writable mounts");
+    if (opt->pageservers && mounts)
+        return pfs_fail(PFS_EINVAL, "option pageservers: only for pagefs-pageserver --volumes; a "
+                                    "mount names them in its URL, pagefs://HOST+HOST/NAME");
+    if (opt->supervise && ((opt->readonly && !opt->isolate) || !mounts))
+        return pfs_fail(PFS_EINVAL, "option supervise: only for writable mounts, or with isolate");
     opt->takeover |= opt->standby;
     if (opt->readonly && opt->offline)
         return pfs_fail(

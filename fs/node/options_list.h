@@ -1,4 +1,4 @@
-/* Splits a list of options: "ro,branch=main,log=\"/a,b\"". Private to mount_options.c. */
+/* Splits a list of options: "ro,branch=main,log=\"/a,b\"". */
 #ifndef PFS_NODE_OPTIONS_LIST_H
 #define PFS_NODE_OPTIONS_LIST_H
 

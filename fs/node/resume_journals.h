@@ -21,6 +21,11 @@ struct pfs_kept_journal {
 struct pfs_node_handover {
     /* Keeps an entry for the next process: `leads` of consensus/client/quorum.h. May be NULL. */
     void (*keep_journal)(uint32_t branch, uint64_t term, pfs_lsn from);
+    /* Called if the node can't be opened, before its parts are closed. May be NULL. */
+    void (*failed)(int err);
+    /* A new mount in place of a dead one: `after_branch` and `after_term` of the quorum. */
+    uint32_t after_branch;
+    uint64_t after_term;
     /* Only with the option `resumes`, what the last process had: */
     int lock_fd;                             /* the volume's lock; the node takes it */
     const struct pfs_kept_journal *journals; /* by branch */

@@ -21,7 +21,7 @@ void pfs_safekeepers_configure(struct pfs_safekeepers *sk, struct pfs_volume_con
 void pfs_safekeepers_follower(struct pfs_safekeepers *sk, const struct pfs_members *members,
                               struct pfs_follower_config *out)
 {
-    *out = (struct pfs_follower_config){.members = *members, .tls = sk->tls};
+    *out = (struct pfs_follower_config){.members = *members, .tls = sk->tls, .trunks = sk->trunks};
     memcpy(out->uuid, sk->uuid, sizeof(out->uuid));
     pfs_quorum_locate(sk->quorum, &out->members);
 }
@@ -108,7 +108,8 @@ void pfs_safekeepers_close(struct pfs_safekeepers *sk)
             pfs_node_set_quorum(sk->node, NULL);
         pfs_quorum_destroy(sk->quorum);
     }
-    pfs_tls_free(sk->tls);
+    if (!sk->trunks)
+        pfs_tls_free(sk->tls);
     pfs_tls_files_release(&sk->files);
     free(sk->writer);
     free(sk);
@@ -148,7 +149,7 @@ bool pfs_safekeepers_has(struct pfs_safekeepers *sk, uint32_t branch)
 
 int pfs_safekeepers_reach(struct pfs_safekeepers *sk, const struct pfs_members *members)
 {
-    return pfs_reports_quorum(members, sk->tls, sk->uuid);
+    return pfs_reports_quorum(members, sk->tls, sk->trunks, sk->uuid);
 }
 
 void pfs_safekeepers_locate(struct pfs_safekeepers *sk, struct pfs_members *members)
@@ -158,5 +159,5 @@ void pfs_safekeepers_locate(struct pfs_safekeepers *sk, struct pfs_members *memb
 
 json_t *pfs_safekeepers_list(struct pfs_safekeepers *sk, const struct pfs_members *members)
 {
-    return pfs_reports_list(members, sk->tls, sk->uuid);
+    return pfs_reports_list(members, sk->tls, sk->trunks, sk->uuid);
 }

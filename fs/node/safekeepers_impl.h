@@ -18,7 +18,8 @@ struct pfs_safekeepers {
     bool first;                 /* the volume is to become replicated */
     bool holds;                 /* it only holds branch 0, for a standby */
     struct pfs_tls_files files;
-    struct pfs_tls *tls; /* NULL: no TLS */
+    struct pfs_tls *tls;       /* NULL: no TLS; with trunks it is theirs */
+    struct pfs_trunks *trunks; /* the node's */
     struct pfs_quorum *quorum;
     struct pfs_quorum_wait wait;
     char *writer;

@@ -10,6 +10,8 @@
 #include "base/path.h"
 #include "base/uuid.h"
 #include "consensus/client/safekeeper_reports.h"
+#include "consensus/link/trunks.h"
+#include "fs/node/known_safekeepers.h"
 #include "fs/node/member_search.h"
 #include "fs/node/safekeepers_impl.h"
 #include "fs/node/standby.h"
@@ -30,6 +32,7 @@ static int new_safekeepers(struct pfs_node *node, struct pfs_safekeepers **out)
         return pfs_fail(PFS_ENOMEM, "out of memory");
     sk->node = node;
     sk->opt = node->opt;
+    sk->trunks = node->config.trunks;
     gethostname(host, sizeof(host) - 1);
     writer = json_pack("{s:o, s:I, s:o}", "host", pfs_json_text(host), "pid", (json_int_t)getpid(),
                        "mount", pfs_json_text(pfs_node_mountpoint(node)));
@@ -43,29 +46,28 @@ static int new_safekeepers(struct pfs_node *node, struct pfs_safekeepers **out)
     return 0;
 }
 
-/* Get the addresses in the option. Their nodes aren't known yet. */
-static void take_addresses(const struct pfs_mount_options *opt, struct pfs_members *out)
-{
-    const char *next = opt->safekeepers;
-
-    *out = (struct pfs_members){0};
-    while (next && out->n < PFS_MEMBERS_MAX &&
-           pfs_mount_options_address(&next, out->at[out->n].address) > 0)
-        out->n++;
-}
-
 static int load_tls(struct pfs_safekeepers *sk)
 {
     int err = pfs_tls_files_find(sk->opt, sk->opt->volume, &sk->files);
 
-    return err ? err : pfs_tls_files_load(&sk->files, &sk->members, &sk->tls);
+    if (!err && sk->trunks)
+        sk->tls = pfs_trunks_shared(sk->trunks)->tls;
+    if (sk->files.ca && !sk->tls) /* plain trunks are of no use with a certificate */
+        sk->trunks = NULL;
+    return err || sk->tls ? err : pfs_tls_files_load(&sk->files, &sk->members, &sk->tls);
 }
 
 static int connect_quorum(struct pfs_safekeepers *sk)
 {
     struct pfs_quorum_config config = {.members = sk->members,
                                        .tls = sk->tls,
+                                       .trunks = sk->trunks,
+                                       .workers = sk->node->config.workers,
                                        .problems = sk->node->problems,
+                                       .writer = sk->opt->writer,
+                                       .takeover_from = sk->opt->takeover_from,
+                                       .after_branch = sk->node->config.handover.after_branch,
+                                       .after_term = sk->node->config.handover.after_term,
                                        .lost = pfs_node_lose,
                                        .ctx = sk->node,
                                        .leads = sk->node->config.handover.keep_journal};
@@ -110,7 +112,7 @@ static int choose(struct pfs_safekeepers *sk)
 
     if (given && pfs_uuid_parse(sk->opt->volume_uuid, sk->uuid))
         return pfs_context(PFS_EINVAL, "option volume-uuid");
-    err = pfs_reports_ask(&asked, sk->tls, sk->uuid, ASK_MS, &reports);
+    err = pfs_reports_ask_by(&asked, sk->tls, sk->trunks, sk->uuid, ASK_MS, &reports);
     if (err)
         return err;
     err = pfs_reports_choose(&reports, given, sk->uuid);
@@ -149,7 +151,7 @@ int pfs_safekeepers_find(struct pfs_node *node)
     if (err)
         return err;
     sk = node->safekeepers;
-    take_addresses(opt, &sk->members);
+    pfs_mount_options_safekeepers(opt, &sk->members);
     err = load_tls(sk);
     if (!err)
         err = choose(sk);
@@ -208,17 +210,17 @@ static int locate(struct pfs_safekeepers *sk)
     bool known = false;
     int err;
 
-    take_addresses(sk->opt, &asked);
+    pfs_mount_options_safekeepers(sk->opt, &asked);
     if (asked.n == 0)
         return 0;
-    err = pfs_reports_ask(&asked, sk->tls, sk->uuid, ASK_MS, &reports);
+    err = pfs_reports_ask_by(&asked, sk->tls, sk->trunks, sk->uuid, ASK_MS, &reports);
     if (err)
         return err;
     for (unsigned i = 0; i < reports.n; i++)
         known |= pfs_report_node(&reports.at[i], &node) && pfs_members_have(&sk->members, node);
     /* Or it is the option that names former members, whose idea of the others is an old one. */
     if (!known && pfs_reports_members(&reports, sk->uuid, &found) == 0 &&
-        pfs_reports_quorum(&sk->members, sk->tls, sk->uuid) != 0)
+        pfs_reports_quorum(&sk->members, sk->tls, sk->trunks, sk->uuid) != 0)
         sk->members = found;
     pfs_reports_locate(&reports, &sk->members);
     pfs_reports_release(&reports);
@@ -254,7 +256,7 @@ int pfs_safekeepers_look(struct pfs_node *node, const uint8_t uuid[16],
 
     if (err)
         return err;
-    err = pfs_reports_quorum(&sk->members, sk->tls, uuid);
+    err = pfs_reports_quorum(&sk->members, sk->tls, sk->trunks, uuid);
     pfs_safekeepers_close(sk);
     return err;
 }
@@ -292,7 +294,18 @@ int pfs_safekeepers_join(struct pfs_node *node, const uint8_t uuid[16],
     return err ? err : connect_quorum(node->safekeepers);
 }
 
-/* Give the volume its safekeepers. All of them must answer. */
+/* Below a prefix, those that were seen before needn't answer now, if a majority does. */
+static void recall(struct pfs_safekeepers *sk)
+{
+    struct pfs_objstore *store = sk->node->config.prefix_store;
+    struct pfs_members known = sk->members;
+
+    if (store && pfs_known_safekeepers_ask(&known, sk->tls, sk->trunks) == 0 &&
+        pfs_known_safekeepers_merge(store, &known) == 0)
+        sk->members = known;
+}
+
+/* Give the volume its safekeepers. All must answer whose nodes aren't known. */
 static int learn(struct pfs_safekeepers *sk, struct pfs_volume_dir *volume_dir,
                  const struct pfs_catalog *c)
 {
@@ -318,12 +331,14 @@ static int start(struct pfs_safekeepers *sk, struct pfs_volume_dir *volume_dir,
     if (replicated)
         sk->members = c->safekeepers;
     else
-        take_addresses(sk->opt, &sk->members);
+        pfs_mount_options_safekeepers(sk->opt, &sk->members);
     err = load_tls(sk);
     if (!err && replicated)
         err = locate(sk);
+    else if (!err)
+        recall(sk);
     if (!err && sk->node->config.use == PFS_NODE_FETCH) /* a mount would wait; a command fails */
-        err = pfs_reports_quorum(&sk->members, sk->tls, sk->uuid);
+        err = pfs_reports_quorum(&sk->members, sk->tls, sk->trunks, sk->uuid);
     if (!err)
         err = open_quorum(sk);
     if (!err && !replicated)

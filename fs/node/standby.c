@@ -250,7 +250,7 @@ static int start(struct pfs_node *node)
     s->config = node->config;
     s->config.tell = NULL;
     pthread_mutex_init(&s->mu, NULL);
-    err = pfs_task_start(&s->task, &config, 0);
+    err = node->config.listener ? 0 : pfs_task_start(&s->task, &config, 0);
     if (err)
         free(s);
     else
@@ -277,7 +277,7 @@ void pfs_standby_stop(struct pfs_standby *s)
 /* --- waiting for its turn --------------------------------------------------------------------- */
 
 struct owner {
-    char who[512]; /* "": the volume has none, or it is this node */
+    char who[512]; /* "": the volume has none to wait for */
     uint8_t uuid[16];
     struct pfs_members members;
 };
@@ -292,6 +292,10 @@ static int look(struct pfs_node *node, struct owner *out)
         return 0;
     }
     err = pfs_remote_members(node->remote, out->uuid, &out->members);
+    if (!err && out->members.n == 0 && pfs_remote_writer_replicates(node->remote)) {
+        out->who[0] = '\0'; /* it has served nothing, and the root decides who does */
+        return 0;
+    }
     if (!err && out->members.n == 0)
         err = pfs_fail(PFS_EINVAL, "%s has no safekeepers, so a standby can't tell when %s is gone",
                        node->opt->home, out->who);

@@ -2,7 +2,7 @@
  * time, in a temporary directory: layers come from object storage, and the branches' journals from
  * the safekeepers, as they are written. Nothing is changed in either. A branch is opened when
  * somebody writes to it or asks for it. Until it is here, clients ask the pageserver that has the
- * volume.
+ * volume. A node that shares its port with others has no copy: it only waits for its turn.
  * Threads: one at a time. */
 #ifndef PFS_NODE_STANDBY_H
 #define PFS_NODE_STANDBY_H

@@ -41,16 +41,27 @@ static void *receive(void *arg)
 
         if (sig <= 0 || sig == QUIT)
             continue;
-        pfs_log_info("mount", "%s: %s", strsignal(sig),
-                     s->node->opt->mountpoint ? "unmounting" : "ending");
-        pfs_node_stop(s->node);
+        pfs_log_info("mount", "%s: %s", strsignal(sig), s->doing);
+        s->stop(s->ctx);
     }
     return NULL;
 }
 
+static void stop_node(void *node)
+{
+    pfs_node_stop(node);
+}
+
 int pfs_stop_signals_start(struct pfs_stop_signals *s, struct pfs_node *node)
 {
-    *s = (struct pfs_stop_signals){.node = node};
+    *s = (struct pfs_stop_signals){
+        .stop = stop_node, .ctx = node, .doing = node->opt->mountpoint ? "unmounting" : "ending"};
+    return pfs_thread_start(&s->thread, "signals", receive, s);
+}
+
+int pfs_stop_signals_call(struct pfs_stop_signals *s, void (*stop)(void *ctx), void *ctx)
+{
+    *s = (struct pfs_stop_signals){.stop = stop, .ctx = ctx, .doing = "ending"};
     return pfs_thread_start(&s->thread, "signals", receive, s);
 }
 

@@ -1,4 +1,4 @@
-/* Turns SIGTERM, SIGINT and SIGHUP into pfs_node_stop(), for a program that runs one node. A thread
+/* Turns SIGTERM, SIGINT and SIGHUP into pfs_node_stop(), or the like for several nodes. A thread
  * receives them, since a signal handler could take no lock. */
 #ifndef PFS_NODE_STOP_SIGNALS_H
 #define PFS_NODE_STOP_SIGNALS_H
@@ -10,7 +10,9 @@
 #define PFS_WAKE_SIGNAL SIGUSR1 /* does nothing but interrupt the system call of a thread */
 
 struct pfs_stop_signals {
-    struct pfs_node *node;
+    void (*stop)(void *ctx);
+    void *ctx;
+    const char *doing; /* for the log */
     pthread_t thread;
     atomic_bool over;
 };
@@ -20,6 +22,9 @@ void pfs_stop_signals_block(void);
 
 /* From start to end, each of the signals stops the node; so does one that came before. */
 int pfs_stop_signals_start(struct pfs_stop_signals *s, struct pfs_node *node) PFS_MUST_USE;
+/* The same, but each of them calls stop(ctx). */
+int pfs_stop_signals_call(struct pfs_stop_signals *s, void (*stop)(void *ctx),
+                          void *ctx) PFS_MUST_USE;
 void pfs_stop_signals_end(struct pfs_stop_signals *s);
 
 #endif

@@ -7,16 +7,20 @@
 
 #include "base/io.h"
 #include "base/log.h"
+#include "base/path.h"
 #include "base/settings.h"
 #include "net/address.h"
 
 #define NAME "tls"
 
-/* Store the file's absolute path: the next mount may have another working directory. */
+/* Store the file's absolute path: the next mount may have another working directory. Symbolic links
+ * stay in it: Kubernetes renews files by changing one, and removes its old target. */
 static int take(char **slot, const char *path)
 {
-    char *full = realpath(path, NULL);
+    char here[PATH_MAX], *full = strstr(path, "../") ? realpath(path, NULL) : NULL;
 
+    if (!full && *path != '/' && access(path, F_OK) == 0 && getcwd(here, sizeof(here)))
+        full = strdup(pfs_path("%s/%s", here, path).s);
     if (!full)
         full = strdup(path);
     if (!full)
@@ -41,7 +45,7 @@ int pfs_tls_files_from_environment(struct pfs_tls_files *out)
                *key = getenv("PAGEFS_KEY");
 
     *out = (struct pfs_tls_files){.given = true};
-    if (!ca && !cert && !key)
+    if (!cert && !key && (!ca || getenv("PAGEFS_URL"))) /* then that CA is a gateway's */
         return 0;
     if (!ca || !cert || !key)
         return pfs_fail(PFS_EINVAL, "PAGEFS_CA, PAGEFS_CERT and PAGEFS_KEY go together: all three "

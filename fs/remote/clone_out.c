@@ -78,7 +78,7 @@ static int claim(struct pfs_volume *vol, struct pfs_objstore *to, const struct p
     int err = pfs_writer_id_make(&who.writer_id);
 
     if (!err)
-        err = pfs_writer_text(NULL, NULL, &writer);
+        err = pfs_writer_text(NULL, NULL, false, &writer);
     if (err)
         return err;
     who.writer = writer;

@@ -82,11 +82,25 @@ bool pfs_pub_lacks_room(struct pfs_publisher *p)
            pfs_volume_dir_reserve(pfs_volume_get_dir(p->config.volume))->scarce;
 }
 
-/* How much the local layers may take. On a disk that is nearly full, half of them go. */
+/* How much the local layers may take. Volumes that share a disk share the bound: each may have what
+ * the others leave, or else an equal part. On a disk that is nearly full, half of them go. */
 static uint64_t limit_bytes(struct pfs_publisher *p, const struct look *look)
 {
-    return pfs_pub_lacks_room(p) ? pfs_min64(look->bytes / 2, p->config.local_bytes)
-                                 : p->config.local_bytes;
+    struct pfs_volume_dir *dir = pfs_volume_get_dir(p->config.volume);
+    struct pfs_reserve *disk = pfs_volume_dir_reserve(dir);
+    const uint64_t all = p->config.local_bytes;
+    struct pfs_disk_balance others;
+    uint64_t limit;
+
+    pthread_mutex_lock(&disk->copies.mu);
+    others = pfs_disk_accounts_others(&disk->copies, pfs_volume_dir_path(dir));
+    limit = pfs_max64(all - pfs_min64(all, others.bytes), all / (others.holders + 1));
+    if (pfs_pub_lacks_room(p))
+        limit = pfs_min64(limit, look->bytes / 2);
+    (void)!pfs_disk_accounts_set(&disk->copies, pfs_volume_dir_path(dir),
+                                 (struct pfs_disk_balance){pfs_min64(limit, look->bytes), 1});
+    pthread_mutex_unlock(&disk->copies.mu);
+    return limit;
 }
 
 void pfs_pub_take_heat(struct pfs_publisher *p)

@@ -15,6 +15,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "fs/remote/fetch.h"
+#include "fs/store/reserve.h"
 #include "objstore/crypt.h"
 #include "objstore/objio.h"
 
@@ -109,6 +110,46 @@ static void open_cache(struct pfs_remote *r)
     }
 }
 
+void pfs_remote_shared_init(struct pfs_remote_shared *shared)
+{
+    *shared = (struct pfs_remote_shared){.mu = PTHREAD_MUTEX_INITIALIZER};
+}
+
+void pfs_remote_shared_release(struct pfs_remote_shared *shared)
+{
+    pfs_obj_cache_close(shared->cache);
+    pthread_mutex_destroy(&shared->mu);
+}
+
+/* The keys of chunks depend on the store's URL, so volumes never find each other's. */
+static void join_cache(struct pfs_remote *r, struct pfs_remote_shared *shared)
+{
+    pthread_mutex_lock(&shared->mu);
+    if (shared->cache_bytes == 0) {
+        open_cache(r);
+        shared->cache = r->cache;
+        shared->cache_bytes = r->cache_bytes;
+    }
+    r->cache = shared->cache;
+    r->cache_bytes = shared->cache_bytes;
+    pthread_mutex_unlock(&shared->mu);
+}
+
+static int open_objects(struct pfs_remote *r)
+{
+    struct pfs_remote_shared *shared = r->config.shared;
+    int err;
+
+    if (shared)
+        join_cache(r, shared);
+    else
+        open_cache(r);
+    err = pfs_obj_io_create(r->store, r->cache, &r->remote_branches.io);
+    if (!err)
+        pfs_obj_io_share(r->remote_branches.io, r->config.workers, shared ? &shared->memory : NULL);
+    return err;
+}
+
 /* --- opening and closing ---------------------------------------------------------------------- */
 
 /* Find the store, and our id as a writer. */
@@ -153,10 +194,8 @@ int pfs_remote_open(const struct pfs_remote_config *config, struct pfs_remote **
     }
     if (!err)
         err = open_store(r);
-    if (!err) {
-        open_cache(r);
-        err = pfs_obj_io_create(r->store, r->cache, &r->remote_branches.io);
-    }
+    if (!err)
+        err = open_objects(r);
     if (!err)
         err = pfs_remote_prepare_dir(r);
     if (err)
@@ -176,6 +215,11 @@ bool pfs_remote_elsewhere(const struct pfs_remote *r, char *out, size_t size, ui
     if (sent_ns)
         *sent_ns = r->root.written_ns;
     return true;
+}
+
+bool pfs_remote_writer_replicates(const struct pfs_remote *r)
+{
+    return pfs_writer_replicates(&r->root);
 }
 
 struct pfs_path pfs_remote_writer_address(struct pfs_remote *r)
@@ -264,7 +308,8 @@ void pfs_remote_close(struct pfs_remote *r)
         pfs_scratch_dir_remove(r->dir);
     if (r->remote_branches.io)
         r->remote_branches.io->ops->destroy(r->remote_branches.io);
-    pfs_obj_cache_close(r->cache);
+    if (!r->config.shared)
+        pfs_obj_cache_close(r->cache);
     if (r->store && !r->config.store)
         pfs_objstore_close(r->store);
     pfs_root_release(&r->root);
@@ -427,15 +472,28 @@ static int say_unsent(struct pfs_remote *r, int err)
     r->home.unsent = strdup(why);
     if (err == PFS_EFENCED) {
         r->home.generation = 0;
-        return pfs_context(
-            err, "%s: the last writes made here weren't uploaded, and aren't part of the volume",
-            r->store->url);
+        return pfs_context(err,
+                           "%s: the last writes made here weren't uploaded, and unless safekeepers "
+                           "have them, they "
+                           "aren't part of the volume",
+                           r->store->url);
     }
     pfs_log_warn("remote",
                  "%s: some writes couldn't be uploaded. They stay in %s, and are uploaded when the "
                  "volume is mounted here again: %s",
                  r->store->url, r->dir, why);
     return 0;
+}
+
+/* A pageserver removes the directory of a volume that it has closed. */
+static void forget_local_layers(struct pfs_remote *r)
+{
+    struct pfs_volume_dir *dir = pfs_volume_get_dir(r->volume);
+    struct pfs_disk_accounts *copies = &pfs_volume_dir_reserve(dir)->copies;
+
+    pthread_mutex_lock(&copies->mu);
+    (void)!pfs_disk_accounts_set(copies, pfs_volume_dir_path(dir), (struct pfs_disk_balance){0});
+    pthread_mutex_unlock(&copies->mu);
 }
 
 int pfs_remote_stop(struct pfs_remote *r)
@@ -465,6 +523,7 @@ int pfs_remote_stop(struct pfs_remote *r)
     if (pfs_home_write(r->io, &r->home))
         pfs_log_warn("remote", "%s/home: %s", r->dir, pfs_err_message());
     pfs_remote_unpublish(r);
+    forget_local_layers(r);
     r->volume = NULL;
     return err ? pfs_fail(err, "%s", lost) : 0;
 }

@@ -16,6 +16,7 @@
 #ifndef PFS_REMOTE_REMOTE_H
 #define PFS_REMOTE_REMOTE_H
 
+#include <pthread.h>
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -27,6 +28,18 @@
 /* NULL: the volume is in a local directory; accepted by all functions except open. */
 struct pfs_remote;
 
+/* What the volumes of a process share; the first that is opened says where the cache is. Their
+ * local layers are bounded together if they share a reserve (publish_heat.c). */
+struct pfs_remote_shared {
+    pthread_mutex_t mu;          /* held while the cache is opened */
+    struct pfs_obj_cache *cache; /* NULL: not available */
+    uint64_t cache_bytes;        /* 0: it hasn't been opened */
+    struct pfs_obj_memory memory;
+};
+/* Initialize it; release it when all its volumes are closed. */
+void pfs_remote_shared_init(struct pfs_remote_shared *shared);
+void pfs_remote_shared_release(struct pfs_remote_shared *shared);
+
 struct pfs_remote_config {
     const char *url;     /* of the store (objstore.h); NULL: as stored in the directory (home.h) */
     const char *options; /* additional options of the store */
@@ -37,13 +50,15 @@ struct pfs_remote_config {
     const char *cache_dir;      /* for fetched blocks, shared by mounts; NULL: the default */
     uint64_t cache_bytes;       /* on disk; 0: the default */
     uint64_t interval_ns; /* between uploads of journal; 0: 5 s; UINT64_MAX: only on request */
-    struct pfs_workers *workers; /* borrowed: for background work; NULL: the default pool */
+    struct pfs_workers *workers;      /* borrowed: for background work; NULL: the default pool */
+    struct pfs_remote_shared *shared; /* borrowed; NULL: nothing is shared */
     bool readonly;
-    bool takeover; /* fence another writer */
-    bool resumes;  /* PFS_EFENCED unless this directory was the last to write */
-    bool standby;  /* with takeover: but only the one found by pfs_remote_open() */
-    bool offline;  /* if the store doesn't answer, use only local data until it does */
-    bool cold;     /* don't prefetch anything */
+    bool takeover;   /* fence another writer */
+    bool resumes;    /* PFS_EFENCED unless this directory was the last to write */
+    bool standby;    /* with takeover: but only the one found by pfs_remote_open() */
+    bool replicates; /* nothing is acknowledged before the root names safekeepers */
+    bool offline;    /* if the store doesn't answer, use only local data until it does */
+    bool cold;       /* don't prefetch anything */
     struct pfs_problems *problems; /* borrowed, or NULL */
     /* Told how much of each branch is in the root's layers, when a writer starts and after each of
      * its roots; first with zeros. Must not wait. May be NULL. */
@@ -63,6 +78,9 @@ int pfs_remote_volume(struct pfs_remote *r, unsigned wait_ms, int lock_fd,
 /* Whether a mount on another machine, or with another local directory, writes to the volume. If so,
  * describes it, and sets when it last uploaded something (wall clock; sent_ns may be NULL). */
 bool pfs_remote_elsewhere(const struct pfs_remote *r, char *out, size_t size, uint64_t *sent_ns);
+
+/* Whether that writer has `replicates` in its configuration. */
+bool pfs_remote_writer_replicates(const struct pfs_remote *r);
 
 /* Where the volume's writer serves it, as of the last refresh; "": nowhere, or it doesn't say.
  * Threads: any. */
@@ -107,6 +125,8 @@ void pfs_remote_close(struct pfs_remote *r);
 /* Make the directory of this machine's disk caches, if possible, and return it. dir NULL and *bytes
  * 0 are replaced by their defaults. */
 struct pfs_path pfs_remote_cache_place(const char *dir, uint64_t *bytes);
+/* For how long an object stays after the last root that refers to it. */
+uint64_t pfs_remote_garbage_ns(void);
 /* Whether the volume's objects are encrypted. r may be NULL. */
 bool pfs_remote_is_encrypted(const struct pfs_remote *r);
 

@@ -16,6 +16,8 @@
 #include "fs/volume/mirror.h"
 #include "wal/record.h"
 
+#define CHECK_NS (30 * PFS_NS_PER_S)
+
 static struct pfs_remote *remote_of(struct pfs_remote_branches *remote_branches)
 {
     return (struct pfs_remote *)remote_branches;
@@ -297,8 +299,22 @@ uint64_t pfs_remote_warm_all(void *arg)
     return PFS_NEVER;
 }
 
+static int check_ours(struct pfs_remote_branches *remote_branches)
+{
+    const struct pfs_remote *r = remote_of(remote_branches);
+    const struct pfs_obj_call call = {.deadline_ns = pfs_mono_ns() + CHECK_NS,
+                                      .cancel = pfs_cancel_flag()};
+    struct pfs_obj_info info;
+    const int err = r->offline ? 0 : pfs_obj_head(r->store, &call, PFS_OBJECT_ROOT, &info);
+
+    if (err || r->offline || strcmp(info.etag, r->etag) == 0)
+        return err;
+    return pfs_fail(PFS_EFENCED, "%s: another process has taken the volume over", r->store->url);
+}
+
 void pfs_remote_init_branches(struct pfs_remote *r)
 {
+    r->remote_branches.check_ours = check_ours;
     r->remote_branches.fetch = fetch;
     r->remote_branches.has = has;
     r->remote_branches.has_all = has_all;

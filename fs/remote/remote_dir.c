@@ -112,10 +112,11 @@ static int begin_anew(struct pfs_remote *r)
                      "restored from a copy, or has its disk lost writes?",
                      r->dir);
     else if (!r->home.settled)
-        pfs_log_warn("remote",
-                     "%s: another mount has taken the volume over; the last writes made here "
-                     "weren't uploaded, aren't part of it, and are removed",
-                     r->dir);
+        pfs_log_warn(
+            "remote",
+            "%s: another mount has taken the volume over; the last writes made here "
+            "weren't uploaded, and are removed. They are lost unless safekeepers have them",
+            r->dir);
     err = pfs_io_remove_tree(r->io, "branches");
     if (!err || err == PFS_ENOENT)
         err = r->io->ops->mkdir(r->io, "branches");
@@ -193,7 +194,8 @@ static int claim(struct pfs_remote *r, struct pfs_volume_dir *volume_dir)
     /* With safekeepers, missing data comes from them. */
     r->catalog = catalog.safekeepers.n > 0 ? UINT64_MAX : catalog.generation;
     pfs_catalog_release(&catalog);
-    err = pfs_writer_text(r->config.mount ? r->config.mount : "-", r->config.listen, &r->writer);
+    err = pfs_writer_text(r->config.mount ? r->config.mount : "-", r->config.listen,
+                          r->config.replicates, &r->writer);
     if (err)
         return err;
     self.writer = r->writer;

@@ -66,8 +66,6 @@ void pfs_remote_init_branches(struct pfs_remote *r);
  * the remote. */
 uint64_t pfs_remote_warm_all(void *arg);
 
-/* For how long an object stays after the last root that refers to it. */
-uint64_t pfs_remote_garbage_ns(void);
 /* Start the publisher. The current root must be ours. */
 int pfs_remote_publish(struct pfs_remote *r) PFS_MUST_USE;
 /* Stop and free the publisher. */

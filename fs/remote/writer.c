@@ -24,7 +24,7 @@ int pfs_writer_id_make(uint64_t *out)
     return 0;
 }
 
-int pfs_writer_text(const char *mount, const char *listen, char **out)
+int pfs_writer_text(const char *mount, const char *listen, bool replicates, char **out)
 {
     char host[256] = "?";
     json_t *doc;
@@ -36,6 +36,8 @@ int pfs_writer_text(const char *mount, const char *listen, char **out)
                             mount ? pfs_json_text(mount) : json_true());
     if (listen)
         pfs_json_set_text(doc, "listen", listen);
+    if (replicates)
+        pfs_json_set_bool(doc, "replicates", true);
     *out = doc ? json_dumps(doc, JSON_COMPACT) : NULL;
     json_decref(doc);
     return *out ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
@@ -66,6 +68,11 @@ static bool writer_has(const struct pfs_root *root, const char *key)
 bool pfs_writer_is_leaving(const struct pfs_root *root)
 {
     return writer_has(root, "leaving");
+}
+
+bool pfs_writer_replicates(const struct pfs_root *root)
+{
+    return writer_has(root, "replicates");
 }
 
 struct pfs_path pfs_writer_address(const struct pfs_root *root)

@@ -18,8 +18,12 @@ struct pfs_writer {
 int pfs_writer_id_make(uint64_t *out) PFS_MUST_USE;
 
 /* Describe this process as JSON, with its mount point and the address at which it serves the
- * volume; both may be NULL. The caller frees *out. */
-int pfs_writer_text(const char *mount, const char *listen, char **out) PFS_MUST_USE;
+ * volume; both may be NULL. replicates: it acknowledges nothing before the root names safekeepers.
+ * The caller frees *out. */
+int pfs_writer_text(const char *mount, const char *listen, bool replicates,
+                    char **out) PFS_MUST_USE;
+/* Whether the writer in a root has said that. */
+bool pfs_writer_replicates(const struct pfs_root *root);
 
 /* The same description, marked as leaving: its mount was unmounted, but it is still uploading. The
  * caller frees the result; NULL: out of memory. */

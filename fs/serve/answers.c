@@ -170,6 +170,16 @@ static int add_text(struct pfs_buf *answer, const char *text, size_t len)
     return pfs_answer_add(answer, &v);
 }
 
+int pfs_answerer_text(struct pfs_answerer *a, const char *text)
+{
+    const size_t len = text ? strlen(text) : 0;
+    const int err = pfs_answer_begin(&a->answer);
+
+    if (!err && len > PFS_MESSAGE_DATA_MAX - PFS_ANSWER_HEAD - PFS_ANSWER_VERSION)
+        return pfs_fail(PFS_EINVAL, "the answer is too long for one message");
+    return err ? err : add_text(&a->answer, text, len);
+}
+
 /* Add what a catalog of this generation lacks. Older mounts only understand a whole catalog. */
 static int add_catalog(struct pfs_answerer *a, uint64_t generation, bool as_changes)
 {
@@ -217,9 +227,7 @@ static int carry_out(struct pfs_answerer *a, const struct pfs_call *call)
     if (!err && call->text_len)
         err = config->request(config->ctx, a->rights, call->text, call->text_len, &text);
     if (!err)
-        err = pfs_answer_begin(&a->answer);
-    if (!err)
-        err = add_text(&a->answer, text, text ? strlen(text) : 0);
+        err = pfs_answerer_text(a, text);
     free(text);
     if (err)
         return err;
@@ -273,6 +281,8 @@ static int answer(struct pfs_answerer *a, uint32_t branch, const void *data, siz
         err = pfs_rights_check(a->rights, PFS_MAY_READ, uuid, branch);
     if (err)
         return err;
+    if (!pfs_call_reads(call.kind)) /* it may wait for a deletion, which waits for the pin */
+        pfs_answerer_unpin(a);
     if (a->ending)
         return pfs_fail(PFS_EAGAIN, "it is ending");
     if (a->config->has)

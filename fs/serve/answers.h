@@ -33,6 +33,8 @@ void pfs_answerer_release(struct pfs_answerer *a);
 /* Check and carry out an encoded call. a->answer is then to be sent in any case. Returns the error
  * that it contains, or 0. */
 int pfs_answerer_call(struct pfs_answerer *a, uint32_t branch, const void *data, size_t len);
+/* Make a->answer that of a request, with this text, which may be NULL. Errors: PFS_ENOMEM. */
+int pfs_answerer_text(struct pfs_answerer *a, const char *text) PFS_MUST_USE;
 /* Release the pinned state. Do this soon after a call, since deleting its branch waits for it. */
 void pfs_answerer_unpin(struct pfs_answerer *a);
 

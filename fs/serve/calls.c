@@ -90,6 +90,14 @@ int pfs_answer_fail(struct pfs_buf *answer, int err)
     return pfs_buf_add(answer, text, strlen(text));
 }
 
+int pfs_answer_error_code(const char *name)
+{
+    for (int err = -1; name && err > PFS_ERR_LIMIT; err--)
+        if (strcmp(pfs_err_name(err), name) == 0)
+            return err;
+    return PFS_EIO;
+}
+
 int pfs_answer_senseless(void)
 {
     return pfs_fail(PFS_ECORRUPT, "the pageserver's answer makes no sense");

@@ -44,6 +44,10 @@
  * with PFS_EAGAIN: ask another one. If it knows which, the text is PFS_STANDS_BY_FOR and an
  * address.
  *
+ * A pageserver with many volumes answers a greeting without a volume by one without. On such a
+ * connection it takes only REQUESTs with text, which are about its prefix. For a volume that
+ * belongs to another pageserver, it answers all calls as one that stands by.
+ *
  * A state is kept for as long as a mount's lease has it, and for PFS_SERVED_KEEP_S after a STATE
  * call, unless that has a lease and asks for the newest with PFS_STATE_HERE, as writers do.
  *
@@ -84,6 +88,7 @@
 #define PFS_REQUEST_CONFIRMED 1 /* check with a quorum first that you still have the volume */
 #define PFS_REQUEST_WATCH     2 /* wait for news; only without text and PFS_REQUEST_CONFIRMED */
 #define PFS_REQUEST_CHANGES   4 /* instead of the catalog, its changes will do (catalog_change.h) */
+#define PFS_REQUEST_REPEATS   8 /* its text may be carried out any number of times */
 
 #define PFS_STANDS_BY     "it stands by, and another has the volume"
 #define PFS_STANDS_BY_FOR PFS_STANDS_BY ": "
@@ -143,7 +148,8 @@ static inline bool pfs_call_watches(const struct pfs_call *call)
 /* Whether it may change something, and must therefore be sent only once. */
 static inline bool pfs_call_changes(const struct pfs_call *call)
 {
-    return call->kind == PFS_CALL_REQUEST && call->text_len != 0;
+    return call->kind == PFS_CALL_REQUEST && call->text_len != 0 &&
+           !(call->count & PFS_REQUEST_REPEATS);
 }
 
 /* Encode a call without its text. Decode a call with its text, which points into data. */
@@ -174,6 +180,8 @@ int pfs_answer_next(struct pfs_answer *answer, struct pfs_version *v) PFS_MUST_U
 /* The same for a GET or PAGES: the version must be of this key, and at or below lsn. */
 int pfs_answer_next_of(struct pfs_answer *answer, const struct pfs_key *key, pfs_lsn lsn,
                        struct pfs_version *v) PFS_MUST_USE;
+/* The error that the answer to a request names, such as "ENOENT"; PFS_EIO for NULL or others. */
+int pfs_answer_error_code(const char *name);
 /* Fail with PFS_ECORRUPT, because an answer doesn't fit its call. */
 int pfs_answer_senseless(void) PFS_MUST_USE;
 

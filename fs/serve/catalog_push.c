@@ -7,10 +7,9 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/log.h"
-#include "base/thread.h"
 #include "fs/serve/answers.h"
 #include "fs/volume/mirror.h"
-#include "net/poller.h"
+#include "net/task_sockets.h"
 
 #define MOUNTS_MAX  16384
 #define WAIT_MAX_MS 600000
@@ -19,8 +18,7 @@
 struct mount {
     struct mount *next;
     struct pfs_conn *conn;
-    uint32_t watched; /* for the poller */
-    bool is_ready;    /* its connection needs a step */
+    struct pfs_task_socket socket;
 
     /* The call that waits, if until_ms isn't 0. */
     uint64_t until_ms; /* monotonic */
@@ -31,12 +29,9 @@ struct mount {
 
 struct pfs_catalog_push {
     const struct pfs_pageserver_config *config;
-    struct pfs_poller poller;
-    struct pfs_task *watcher; /* wakes the thread when the volume has changed */
-    pthread_t thread;
-    atomic_bool stop;
+    struct pfs_task *task; /* also nudged when the volume has changed */
     atomic_uint n_mounts;
-    struct mount *mounts; /* only for the thread */
+    struct mount *mounts; /* only for the task */
 
     pthread_mutex_t mu;    /* a leaf */
     struct mount *arrived; /* guarded by mu: not yet in `mounts` */
@@ -44,7 +39,7 @@ struct pfs_catalog_push {
 
 /* --- one mount -------------------------------------------------------------------------------- */
 
-/* Returns false for any other call, since the thread must never wait for the volume. */
+/* Returns false for any other call, since the task must never wait for the volume. */
 static bool take_call(struct mount *m, const struct pfs_segment_id *whose,
                       const struct pfs_message *message)
 {
@@ -98,8 +93,7 @@ static bool serve(struct pfs_catalog_push *push, struct mount *m, uint64_t now_m
     struct pfs_segment_id whose;
     struct pfs_message message;
 
-    if (m->is_ready || now_ms >= pfs_conn_due_ms(m->conn)) {
-        m->is_ready = false;
+    if (atomic_exchange(&m->socket.is_ready, false) || now_ms >= pfs_conn_due_ms(m->conn)) {
         pfs_conn_step(m->conn, now_ms);
         while (pfs_conn_next(m->conn, &whose, &message))
             if (!take_call(m, &whose, &message))
@@ -108,8 +102,7 @@ static bool serve(struct pfs_catalog_push *push, struct mount *m, uint64_t now_m
     if (m->until_ms && (now_ms >= m->until_ms || has_news(push->config->volume, m)))
         answer(push, m);
     return pfs_conn_state(m->conn) != PFS_CONN_CLOSED &&
-           pfs_poller_watch(&push->poller, pfs_conn_fd(m->conn), m, pfs_conn_events(m->conn),
-                            &m->watched);
+           pfs_task_socket_await(&m->socket, pfs_conn_events(m->conn));
 }
 
 static void drop(struct pfs_catalog_push *push, struct mount **at)
@@ -117,6 +110,7 @@ static void drop(struct pfs_catalog_push *push, struct mount **at)
     struct mount *m = *at;
 
     *at = m->next;
+    pfs_task_socket_remove(&m->socket);
     pfs_conn_free(m->conn);
     free(m);
     push->n_mounts--;
@@ -137,9 +131,9 @@ static void admit_arrived(struct pfs_catalog_push *push)
     pthread_mutex_unlock(&push->mu);
 }
 
-/* Returns when to call it again at the latest. */
-static uint64_t serve_all(struct pfs_catalog_push *push)
+static uint64_t serve_all(void *arg)
 {
+    struct pfs_catalog_push *push = arg;
     const uint64_t now_ms = pfs_mono_ms();
     uint64_t due_ms = UINT64_MAX;
 
@@ -155,43 +149,19 @@ static uint64_t serve_all(struct pfs_catalog_push *push)
         due_ms = m->until_ms ? pfs_min64(due_ms, m->until_ms) : due_ms;
         at = &m->next;
     }
-    return due_ms;
-}
-
-static void *run(void *arg)
-{
-    struct pfs_catalog_push *push = arg;
-    void *ready[PFS_POLLER_EVENTS];
-
-    while (!push->stop) {
-        const uint64_t due_ms = serve_all(push);
-        const int n = pfs_poller_wait(&push->poller, pfs_timeout_ms(pfs_mono_ms(), due_ms), ready);
-
-        for (int i = 0; i < n; i++)
-            ((struct mount *)ready[i])->is_ready = true;
-    }
-    return NULL;
-}
-
-static uint64_t on_change(void *arg)
-{
-    struct pfs_catalog_push *push = arg;
-
-    if (push->n_mounts > 0)
-        pfs_poller_wake(&push->poller);
-    return PFS_NEVER;
+    return due_ms == UINT64_MAX ? PFS_NEVER : due_ms * (PFS_NS_PER_S / 1000);
 }
 
 /* --- the object ------------------------------------------------------------------------------- */
 
-static void destroy(struct pfs_catalog_push *push)
+void pfs_catalog_push_stop(struct pfs_catalog_push *push)
 {
-    if (push->watcher)
-        pfs_task_stop(push->watcher);
+    if (!push)
+        return;
+    pfs_task_stop(push->task);
     admit_arrived(push);
     while (push->mounts)
         drop(push, &push->mounts);
-    pfs_poller_release(&push->poller);
     pthread_mutex_destroy(&push->mu);
     free(push);
 }
@@ -206,45 +176,33 @@ int pfs_catalog_push_start(const struct pfs_pageserver_config *config,
         return pfs_fail(PFS_ENOMEM, "out of memory");
     push->config = config;
     pthread_mutex_init(&push->mu, NULL);
-    err = pfs_poller_init(&push->poller);
-    if (!err)
-        err = pfs_mirror_watch(config->volume, PFS_WATCH_MOUNTS, on_change, push, GATHER_NS,
-                               &push->watcher);
-    if (!err)
-        err = pfs_thread_start(&push->thread, "page-push", run, push);
+    err =
+        pfs_mirror_watch(config->volume, PFS_WATCH_MOUNTS, serve_all, push, GATHER_NS, &push->task);
     if (err)
-        destroy(push);
+        pfs_catalog_push_stop(push);
     else
         *out = push;
     return err;
-}
-
-void pfs_catalog_push_stop(struct pfs_catalog_push *push)
-{
-    if (!push)
-        return;
-    push->stop = true;
-    pfs_poller_wake(&push->poller);
-    pthread_join(push->thread, NULL);
-    destroy(push);
 }
 
 void pfs_catalog_push_take(struct pfs_catalog_push *push, struct pfs_conn *conn)
 {
     struct mount *m = push->n_mounts < MOUNTS_MAX ? calloc(1, sizeof(*m)) : NULL;
 
-    if (!m) {
+    if (!m || pfs_task_socket_add(&m->socket, pfs_conn_fd(conn), push->task)) {
         pfs_log_debug("pageserver", "no room to push changes to %s", pfs_conn_peer(conn));
         pfs_conn_free(conn);
+        free(m);
         return;
     }
-    *m = (struct mount){.conn = conn, .is_ready = true};
+    m->conn = conn;
+    m->socket.is_ready = true;
     push->n_mounts++;
     pthread_mutex_lock(&push->mu);
     m->next = push->arrived;
     push->arrived = m;
     pthread_mutex_unlock(&push->mu);
-    pfs_poller_wake(&push->poller);
+    pfs_task_wake(push->task);
 }
 
 unsigned pfs_catalog_push_count(const struct pfs_catalog_push *push)

@@ -1,5 +1,5 @@
 /* Tells mounts of changes as they happen. A mount keeps one REQUEST with PFS_REQUEST_WATCH
- * (calls.h) waiting here, on a connection of its own. One thread has all of these connections, and
+ * (calls.h) waiting here, on a connection of its own. One task has all of these connections, and
  * answers a call when there is news for it, or when its time is up. Threads: any, except start and
  * stop. */
 #ifndef PFS_SERVE_CATALOG_PUSH_H

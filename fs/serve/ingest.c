@@ -10,13 +10,12 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/problems.h"
-#include "base/thread.h"
 #include "fs/store/stats_json.h"
 #include "fs/volume/catalog_change.h"
 #include "fs/volume/mirror.h"
 #include "fs/volume/volume_follow.h"
 
-#define THREADS   4                     /* so that one flush doesn't delay all branches */
+#define TAKERS    4                     /* so that one flush doesn't delay all branches */
 #define LOOK_NS   (PFS_NS_PER_S / 8)    /* a new branch is followed after this time at most */
 #define RETRY_NS  (2 * PFS_NS_PER_S)    /* until the next attempt, if a branch can't be followed */
 #define LAG_BYTES (UINT64_C(256) << 20) /* size of a writer's memtable: soon the writer must wait */
@@ -31,11 +30,18 @@ struct branch {
     uint64_t retry_ns; /* monotonic; no new attempt before this; PFS_NEVER: until it is opened */
 };
 
+/* A task that applies one piece in each run, so that volumes take turns. */
+struct taker {
+    struct pfs_task task;
+    struct pfs_ingest *in;
+    atomic_bool applies; /* it may take long to look for the next piece */
+};
+
 struct pfs_ingest {
     struct pfs_volume *volume;
     struct pfs_follower *follower;
-    pthread_t threads[THREADS];
-    unsigned n_threads;
+    struct taker takers[TAKERS];
+    atomic_uint offers;      /* pieces that no taker has looked for; there may be fewer */
     struct pfs_task *lister; /* updates the list of branches; it may wait for a quorum */
 
     atomic_bool cut_off; /* pfs_ingest_is_cut_off() */
@@ -130,8 +136,9 @@ static void give_up(struct pfs_ingest *in, uint32_t id, pfs_lsn missing)
     pthread_mutex_unlock(&in->mu);
 }
 
-static void take(struct pfs_ingest *in, const struct pfs_followed *piece)
+static void take(struct taker *t, const struct pfs_followed *piece)
 {
+    struct pfs_ingest *in = t->in;
     const uint64_t lag = pfs_max64(piece->commit, piece->end) - piece->end;
     const uint32_t id = piece->branch;
     const int err = apply(in, piece);
@@ -139,6 +146,7 @@ static void take(struct pfs_ingest *in, const struct pfs_followed *piece)
 
     if (err)
         give_up(in, id, pfs_max64(piece->end, piece->first));
+    t->applies = false;
     pfs_follower_done(in->follower, piece);
     if (err) {
         pfs_task_wake(in->lister);
@@ -344,28 +352,69 @@ static uint64_t look_after(void *arg)
     return pfs_max64(next_ns, pfs_mono_ns() + LOOK_NS);
 }
 
-/* --- threads ---------------------------------------------------------------------------------- */
+/* --- the takers ------------------------------------------------------------------------------- */
 
-static void *take_pieces(void *arg)
+/* If all are busy, the first to finish looks for the next piece. */
+static void wake_taker(struct pfs_ingest *in)
 {
-    struct pfs_ingest *in = arg;
-    const struct pfs_followed *piece;
-    int err;
-
-    while ((err = pfs_follower_next(in->follower, UINT32_MAX, &piece)) != PFS_ECANCELED)
-        if (!err)
-            take(in, piece);
-    return NULL;
+    for (struct taker *t = in->takers; t < in->takers + TAKERS; t++)
+        if (!t->applies) {
+            pfs_task_wake(&t->task);
+            return;
+        }
 }
+
+static void note_offer(void *ctx)
+{
+    struct pfs_ingest *in = ctx;
+
+    in->offers++;
+    wake_taker(in);
+}
+
+static uint64_t take_piece(void *arg)
+{
+    struct taker *t = arg;
+    struct pfs_ingest *in = t->in;
+    const unsigned offers = atomic_exchange(&in->offers, 0);
+    const struct pfs_followed *piece;
+
+    if (pfs_follower_next(in->follower, 0, &piece))
+        return PFS_NEVER;
+    t->applies = true;
+    if (offers > 1)
+        in->offers += offers - 1;
+    if (in->offers > 0) /* pieces of other branches don't wait for this one */
+        wake_taker(in);
+    take(t, piece);
+    return 0;
+}
+
+static int start_takers(struct pfs_ingest *in)
+{
+    int err = 0;
+
+    for (struct taker *t = in->takers; t < in->takers + TAKERS && !err; t++) {
+        const struct pfs_task_config config = {pfs_volume_workers(in->volume), PFS_LANE_INGEST,
+                                               take_piece, t, 0};
+
+        t->in = in;
+        err = pfs_task_start(&t->task, &config, PFS_NEVER);
+    }
+    return err;
+}
+
+/* --- the object ------------------------------------------------------------------------------- */
 
 void pfs_ingest_stop(struct pfs_ingest *in)
 {
     if (!in)
         return;
     pfs_follower_stop(in->follower);
-    pfs_task_stop(in->lister);
-    for (unsigned i = 0; i < in->n_threads; i++)
-        pthread_join(in->threads[i], NULL);
+    if (in->lister)
+        pfs_task_stop(in->lister);
+    for (unsigned i = 0; i < TAKERS; i++)
+        pfs_task_stop(&in->takers[i].task);
     pfs_follower_destroy(in->follower);
     pthread_mutex_destroy(&in->mu);
     if (in->listed)
@@ -378,10 +427,13 @@ int pfs_ingest_start(struct pfs_volume *vol, const struct pfs_follower_config *s
                      struct pfs_ingest **out)
 {
     struct pfs_ingest *in = calloc(1, sizeof(*in));
+    struct pfs_follower_config config = *safekeepers;
     const struct pfs_catalog *c;
-    int err = in ? pfs_follower_create(safekeepers, &in->follower)
-                 : pfs_fail(PFS_ENOMEM, "out of memory");
+    int err;
 
+    config.ready = note_offer;
+    config.ctx = in;
+    err = in ? pfs_follower_create(&config, &in->follower) : pfs_fail(PFS_ENOMEM, "out of memory");
     if (err) {
         free(in);
         return err;
@@ -392,10 +444,11 @@ int pfs_ingest_start(struct pfs_volume *vol, const struct pfs_follower_config *s
     pfs_volume_catalog_put(vol, c);
     pthread_mutex_init(&in->mu, NULL);
     pfs_volume_streams(vol);
-    err = pfs_mirror_watch(vol, PFS_WATCH_INGEST, look_after, in, LOOK_NS, &in->lister);
-    pfs_task_wake(in->lister);
-    for (; in->n_threads < THREADS && !err; in->n_threads += !err)
-        err = pfs_thread_start(&in->threads[in->n_threads], "ingest", take_pieces, in);
+    err = start_takers(in);
+    if (!err)
+        err = pfs_mirror_watch(vol, PFS_WATCH_INGEST, look_after, in, LOOK_NS, &in->lister);
+    if (!err)
+        pfs_task_wake(in->lister);
     if (err)
         pfs_ingest_stop(in);
     else

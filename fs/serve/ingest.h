@@ -1,7 +1,7 @@
 /* A pageserver's intake: follows the journals of all branches that other machines write, and
  * applies committed records to their stores (pfs_store_receive()) while the volume is served.
  *
- *     safekeepers ──▶ pfs_follower ──▶ a few threads ──▶ stores: journal, memtables, layers
+ *     safekeepers ──▶ pfs_follower ──▶ a few tasks ──▶ stores: journal, memtables, layers
  *
  * If a branch can't continue this way (the safekeepers no longer have the next record, or a disk is
  * full), the piece that failed is fetched instead, and then the branch is followed again. This is

@@ -12,7 +12,8 @@
 struct pfs_kept_states;
 
 /* Borrows the volume. Its horizons don't pass a kept state, nor move before mounts had time to
- * request the states again that an earlier process kept for them, here or on another machine. */
+ * request the states again that an earlier process kept for them, here or on another machine.
+ * A branch whose journal this process has begun has no such states, and doesn't wait. */
 int pfs_kept_states_create(struct pfs_volume *vol, struct pfs_kept_states **out) PFS_MUST_USE;
 void pfs_kept_states_destroy(struct pfs_kept_states *ks); /* ks may be NULL; no connections */
 

@@ -1,10 +1,10 @@
 /* A pageserver: answers the calls of mounts on other machines (calls.h) from an open volume.
  *
- * Each connection has a thread, which answers one call after the other; only those that wait for
- * changes share one (catalog_push.h). Every state is read through a pin, so garbage collection
- * can't interfere; a state that can no longer be pinned is refused. A mount has its states kept by
- * a lease (PFS_CALL_KEEP). After a restart nothing is collected for PFS_SERVED_KEEP_S, to give all
- * mounts time to register theirs again.
+ * Its connections come from a listener (listener.h), which is its own or shared with other volumes.
+ * Every state is read through a pin, so garbage collection can't interfere; a state that can no
+ * longer be pinned is refused. A mount has its states kept by a lease (PFS_CALL_KEEP). After a
+ * restart nothing is collected for PFS_SERVED_KEEP_S, to give all mounts time to register theirs
+ * again.
  *
  * Threads: any, except start and stop. */
 #ifndef PFS_SERVE_PAGESERVER_H
@@ -18,10 +18,14 @@
 #include "fs/volume/volume.h"
 #include "net/rights.h"
 
+struct pfs_listener;
 struct pfs_pageserver;
 
 struct pfs_pageserver_config { /* strings are borrowed for the call */
-    const char *listen;        /* "host:port"; port 0: any */
+    /* Borrowed. Whoever finds volumes for it must find this one no longer once it is stopped. NULL:
+     * the pageserver has a listener of its own, with the next five fields. */
+    struct pfs_listener *listener;
+    const char *listen; /* "host:port"; port 0: any */
     /* All NULL: no TLS; then `listen` must be a loopback address, or insecure must be set. */
     const char *ca_file, *cert_file, *key_file;
     bool insecure;
@@ -47,6 +51,16 @@ int pfs_pageserver_start(const struct pfs_pageserver_config *config,
 void pfs_pageserver_stop(struct pfs_pageserver *server);
 
 const char *pfs_pageserver_address(const struct pfs_pageserver *server); /* with the actual port */
+
+/* Count a connection, or another user, for whose leaving pfs_pageserver_stop() waits. Errors:
+ * PFS_EAGAIN there are too many. */
+int pfs_pageserver_enter(struct pfs_pageserver *server) PFS_MUST_USE;
+void pfs_pageserver_leave(struct pfs_pageserver *server);
+/* How many have entered it, or wait for news. */
+unsigned pfs_pageserver_connections(struct pfs_pageserver *server);
+/* Release the states whose time is up, and return whether there are more. With a shared listener,
+ * call this every few seconds. */
+bool pfs_pageserver_upkeep(struct pfs_pageserver *server);
 
 struct pfs_pageserver_stats {
     uint64_t connections, kept_states;

@@ -107,12 +107,28 @@ static void avoid(struct pfs_known_server *s)
     pfs_pool_empty(s->pool);
 }
 
+/* A server hangs up in the handshake when it dies, but also if only one side uses TLS. One that
+ * dies may drop a connection that it has accepted, and then one that it hasn't; then it refuses. */
+static int take_connection(struct pfs_known_server *s, const struct pfs_question *q,
+                           struct pfs_pooled **pooled)
+{
+    const bool apart = pfs_call_changes(q->call); /* one in the pool may have been closed */
+
+    for (unsigned attempt = 0; attempt < 3; attempt++) {
+        const int err =
+            pfs_pool_take(s->pool, apart, q->is_hasty ? GREET_MS : q->patience_ms, pooled);
+
+        if (err != PFS_ECHANGED || !q->is_first)
+            return err == PFS_ECHANGED ? PFS_EIO : err;
+    }
+    return PFS_EACCES;
+}
+
 int pfs_pageservers_connect(struct pfs_known_server *s, const struct pfs_question *q,
                             struct pfs_pooled **pooled)
 {
     const uint64_t began_ms = pfs_mono_ms();
-    const bool apart = pfs_call_changes(q->call); /* one in the pool may have been closed */
-    int err = pfs_pool_take(s->pool, apart, q->is_hasty ? GREET_MS : q->patience_ms, pooled);
+    const int err = take_connection(s, q, pooled);
 
     s->away = err && err != PFS_ECANCELED;
     if (s->away) {
@@ -181,14 +197,41 @@ static void log_outage(struct pfs_pageservers *ps, bool outage)
     }
 }
 
+/* The owner that a server has named in this thread's error; or "". */
+static const char *named_owner(int err)
+{
+    const size_t len = strlen(PFS_STANDS_BY_FOR);
+
+    return err == PFS_EAGAIN && strncmp(pfs_err_message(), PFS_STANDS_BY_FOR, len) == 0
+               ? pfs_err_message() + len
+               : "";
+}
+
+/* None of them has the volume: ask the one that they name, which may have joined them since. Of one
+ * volume's pageservers, it may instead be another address of one that is away. */
+static bool turn_to(struct pfs_pageservers *ps, const char *address)
+{
+    const unsigned n = ps->n;
+    unsigned at;
+
+    for (unsigned i = 0; i < n && !ps->has_many; i++)
+        if (ps->servers[i].away)
+            return false;
+    if (!*address || ps->only_these || pfs_pageservers_add(ps, address, &at))
+        return false;
+    if (ps->has_many) /* it answers their pings, even if it was silent to us a moment ago */
+        ps->servers[at].not_before_ms = 0;
+    return at >= n;
+}
+
 int pfs_pageservers_call_each(struct pfs_pageservers *ps, const struct pfs_question *q, bool *over)
 {
-    const unsigned first = q->reads ? ps->near : ps->owner;
+    const unsigned first = q->reads ? ps->near : ps->owner, n = ps->n;
     int err = pfs_fail(PFS_EIO, "none has answered lately"), damage = 0;
     char why[512];
 
-    for (unsigned i = 0; i < ps->n && !*over; i++) {
-        const unsigned at = (first + i) % ps->n;
+    for (unsigned i = 0; i < n && !*over; i++) {
+        const unsigned at = (first + i) % n;
         struct pfs_known_server *s = &ps->servers[at];
         const uint64_t now_ms = pfs_mono_ms();
 
@@ -197,9 +240,11 @@ int pfs_pageservers_call_each(struct pfs_pageservers *ps, const struct pfs_quest
             continue;
         q->reply->bytes.len = 0;
         err = pfs_pageservers_call_one(ps, s, q, over);
-        if (err == PFS_EAGAIN && q->owner &&
-            strncmp(pfs_err_message(), PFS_STANDS_BY_FOR, strlen(PFS_STANDS_BY_FOR)) == 0)
-            *q->owner = pfs_path("%s", pfs_err_message() + strlen(PFS_STANDS_BY_FOR));
+        if (*named_owner(err)) {
+            snprintf(q->owner, PFS_SERVER_ADDRESS, "%s", named_owner(err));
+            if (q->reads && at == ps->near) /* so it has no copy of the volume */
+                ps->near = (at + 1) % n;
+        }
         if (*over && !q->reads && err != PFS_ECANCELED) {
             if (atomic_exchange(&ps->owner, at) != at)
                 pfs_pageservers_interrupt(ps);
@@ -243,9 +288,11 @@ int pfs_pageservers_call(struct pfs_caller *caller, uint32_t branch, const struc
                          struct pfs_reply *reply)
 {
     struct pfs_pageservers *ps = (struct pfs_pageservers *)caller;
+    char owner[PFS_SERVER_ADDRESS];
     struct pfs_question q = {.branch = branch,
                              .call = call,
                              .reply = reply,
+                             .owner = owner,
                              .reads = pfs_call_reads(call->kind),
                              .patience_ms = SILENT_MS};
     const uint64_t began_ns = pfs_mono_ns();
@@ -259,9 +306,12 @@ int pfs_pageservers_call(struct pfs_caller *caller, uint32_t branch, const struc
     for (unsigned retries = 0;; retries++) {
         if (q.reads && ps->n > 1) /* if none has answered, maybe they are only slow */
             q.patience_ms = pfs_backoff(retries, SLOW_MS, SILENT_MS);
+        owner[0] = '\0';
         err = pfs_pageservers_call_each(ps, &q, &over);
         if (over)
             break;
+        if (turn_to(ps, owner))
+            continue;
         pfs_waiting_for(began_ns, 0, "%s: %s", awaited(call), pfs_err_message());
         log_outage(ps, true);
         err = pfs_wait_for(&ps->end, NULL, PAUSE_MS);
@@ -349,6 +399,8 @@ const struct pfs_metric pfs_pageserver_metrics[] = {
     {"connections", PFS_GAUGE, PFS_UNIT_NONE, "connections of this mount to it", USE(connections)},
     {"has_volume", PFS_GAUGE, PFS_UNIT_SWITCH, "true: it has the volume; false: it stands by",
      USE(has_volume)},
+    {"reads_first", PFS_GAUGE, PFS_UNIT_SWITCH, "true: this mount sends its reads there first",
+     USE(reads_first)},
     {"away", PFS_GAUGE, PFS_UNIT_SWITCH, "true: it didn't answer when it was asked last",
      USE(away)},
     {0},
@@ -375,6 +427,7 @@ json_t *pfs_pageservers_status(struct pfs_pageservers *ps)
         const struct pfs_pageserver_use use = {.calls = s->calls,
                                                .connections = pfs_pool_count(s->pool),
                                                .has_volume = i == ps->owner,
+                                               .reads_first = i == ps->near,
                                                .away = s->away};
         json_t *j = json_object();
 

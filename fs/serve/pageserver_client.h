@@ -5,7 +5,10 @@
  * can't yet, the next one is asked, and so on: reads have no side effects, and readers wait while
  * no pageserver is available. So a call ends only with an answer, or when the mount ends; a REQUEST
  * or KEEP also when its thread is canceled (base/cancel.h). Only a REQUEST that may change
- * something is sent once; PFS_EIO then means that its answer was lost. Threads: any. */
+ * something is sent once; PFS_EIO then means that its answer was lost.
+ *
+ * Pageservers of many volumes keep no copies for each other. All calls go to the volume's owner,
+ * which the others name, and which needn't be among those that were given. Threads: any. */
 #ifndef PFS_SERVE_PAGESERVER_CLIENT_H
 #define PFS_SERVE_PAGESERVER_CLIENT_H
 
@@ -19,32 +22,38 @@
 struct pfs_tls;
 struct pfs_pageservers;
 
-#define PFS_PAGESERVERS_MAX 8
+#define PFS_PAGESERVERS_MAX 32
 
 struct pfs_pageservers_config {
     const char *addresses;         /* "host:port+host:port" */
     struct pfs_tls *tls;           /* borrowed; NULL: plain */
     uint8_t uuid[16];              /* of the volume; zeros: the one that they serve */
+    const char *name;              /* NULL, or the volume's name; a uuid takes precedence */
+    bool or_all;                   /* without both: if they serve many, talk about their prefix */
     unsigned wait_ms;              /* timeout of the first call; later ones wait indefinitely */
     struct pfs_pool_size pool;     /* for each of them; max 0: the default */
     unsigned near;                 /* the one to ask first for reads, from 1; 0: any */
     bool only_these;               /* ask no other, even if a standby names it */
+    bool were_reached;             /* they have accepted us before: one that hangs up is away */
     struct pfs_problems *problems; /* borrowed, or NULL */
 };
 
 /* Find the one that has the volume, which may just be starting. If it is none of these, but
- * a standby knows its address, it is added. Errors: PFS_EINVAL, PFS_ENOENT;
+ * a standby knows its address, it is added. Errors: PFS_EINVAL, also if a name is missing,
+ * or means nothing to them; PFS_ENOENT no such volume, or none that we may see;
  * PFS_EIO none of them answers, or they all stand by; PFS_EACCES none of them accepts us; the
  * message says why. */
 int pfs_pageservers_open(const struct pfs_pageservers_config *config,
                          struct pfs_pageservers **out) PFS_MUST_USE;
+/* Fail with PFS_EINVAL, because these pageservers serve many volumes, and none was named. */
+int pfs_pageservers_need_name(const char *addresses) PFS_MUST_USE;
 /* Cancel waiting and future calls: they return PFS_ECANCELED. */
 void pfs_pageservers_stop(struct pfs_pageservers *ps);
 /* The same, but only ms from now on: until then whoever waits may still get an answer. */
 void pfs_pageservers_stop_in(struct pfs_pageservers *ps, unsigned ms);
 void pfs_pageservers_close(struct pfs_pageservers *ps); /* no call may be running */
 
-/* The uuid of the volume that they serve. */
+/* The uuid of the volume that they serve; zeros: calls are about their prefix. */
 const uint8_t *pfs_pageservers_uuid(const struct pfs_pageservers *ps);
 
 /* The object for making calls. */
@@ -63,7 +72,7 @@ void pfs_pageservers_interrupt(struct pfs_pageservers *ps);
 /* How each of them is used. */
 struct pfs_pageserver_use {
     uint64_t calls, connections;
-    bool has_volume, away;
+    bool has_volume, reads_first, away;
 };
 extern const struct pfs_metric pfs_pageserver_metrics[]; /* the last row has no name */
 

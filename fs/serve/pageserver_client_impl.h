@@ -9,8 +9,10 @@
 #define GREET_MS  500   /* the same for a greeting, while the volume is first looked for */
 #define PAUSE_MS  100   /* before trying all servers again */
 
+#define PFS_SERVER_ADDRESS 300
+
 struct pfs_known_server {
-    const char *address; /* points into `addresses`, or is `named` */
+    char address[PFS_SERVER_ADDRESS];
     struct pfs_pool *pool;
     _Atomic uint64_t not_before_ms;       /* monotonic: don't ask it earlier, */
     _Atomic uint64_t reads_not_before_ms; /* or not for reads */
@@ -20,15 +22,16 @@ struct pfs_known_server {
 
 struct pfs_pageservers {
     struct pfs_caller base;
-    char *addresses;
-    char named[300]; /* the owner, if only a standby has named it */
     struct pfs_pool_config pool;
     struct pfs_known_server servers[PFS_PAGESERVERS_MAX];
-    unsigned n;
+    atomic_uint n;     /* a server is complete before it is counted */
+    atomic_flag grows; /* a thread is adding one */
+    bool has_many;     /* they are known to serve many volumes */
+    bool only_these, were_reached;
     struct pfs_greeting own;
     struct pfs_wait_end end;
     atomic_uint owner; /* index of the server that had the volume last */
-    unsigned near;     /* the one to ask first for reads, so that mounts share them */
+    atomic_uint near;  /* the one to ask first for reads, so that mounts share them */
     _Atomic uint64_t numbers;
     atomic_bool outage; /* it was logged that no pageserver answers */
     _Atomic uint64_t tidied_ms;
@@ -45,12 +48,16 @@ struct pfs_question {
     uint32_t branch;
     const struct pfs_call *call;
     struct pfs_reply *reply;
-    bool reads;             /* any server may answer it */
-    uint64_t patience_ms;   /* how long to wait for each */
-    bool is_hasty;          /* wait only GREET_MS for a new connection */
-    struct pfs_path *owner; /* NULL, or gets the address that a standby names */
+    bool reads;           /* any server may answer it */
+    uint64_t patience_ms; /* how long to wait for each */
+    bool is_hasty;        /* wait only GREET_MS for a new connection */
+    bool is_first;        /* no pageserver has accepted us yet */
+    char *owner;          /* PFS_SERVER_ADDRESS bytes: gets the address that a server names */
 };
 
+/* Find the server with this address, or add it. Errors: PFS_EINVAL there are too many; PFS_EBUSY
+ * another thread is adding one; PFS_ENOMEM. */
+int pfs_pageservers_add(struct pfs_pageservers *ps, const char *address, unsigned *index);
 /* Get a connection for a question, and note whether the server is away. */
 int pfs_pageservers_connect(struct pfs_known_server *s, const struct pfs_question *q,
                             struct pfs_pooled **pooled);

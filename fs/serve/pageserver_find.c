@@ -10,40 +10,52 @@
 #include "base/backoff.h"
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "base/json.h"
 #include "base/log.h"
+#include "base/uuid.h"
 #include "base/waiting.h"
 #include "fs/serve/pageserver_client_impl.h"
 
-static int add_server(struct pfs_pageservers *ps, const char *address)
-{
-    struct pfs_known_server *s = &ps->servers[ps->n];
-    int err;
+#define OPENING_MS 30000 /* for one of many volumes to open, or to move after its owner's death */
 
-    *s = (struct pfs_known_server){.address = ps->pool.address = address};
-    err = pfs_pool_create(&ps->pool, &s->pool);
-    ps->n += !err;
+static const uint8_t no_uuid[16];
+
+int pfs_pageservers_add(struct pfs_pageservers *ps, const char *address, unsigned *index)
+{
+    struct pfs_known_server *s;
+    int err = 0;
+
+    if (atomic_flag_test_and_set(&ps->grows))
+        return PFS_EBUSY;
+    for (s = ps->servers; s < ps->servers + ps->n && strcmp(s->address, address) != 0;)
+        s++;
+    *index = (unsigned)(s - ps->servers);
+    if (*index == PFS_PAGESERVERS_MAX) {
+        err = pfs_fail(PFS_EINVAL, "more than %d pageservers", PFS_PAGESERVERS_MAX);
+    } else if (*index == ps->n) {
+        *s = (struct pfs_known_server){0};
+        snprintf(s->address, sizeof(s->address), "%s", address);
+        ps->pool.address = s->address;
+        err = pfs_pool_create(&ps->pool, &s->pool);
+        ps->n += !err;
+    }
+    atomic_flag_clear(&ps->grows);
     return err;
 }
 
 static int add_servers(struct pfs_pageservers *ps, const struct pfs_pageservers_config *config)
 {
+    struct pfs_path addresses = pfs_path("%s", config->addresses);
     char *save = NULL;
+    unsigned index;
     int err = 0;
 
     ps->pool = (struct pfs_pool_config){
         .tls = config->tls, .own = &ps->own, .end = &ps->end, .size = config->pool};
     if (!ps->pool.size.max)
         ps->pool.size = (struct pfs_pool_size){PFS_POOL_MIN, PFS_POOL_MAX, PFS_POOL_IDLE_S};
-    ps->addresses = strdup(config->addresses);
-    if (!ps->addresses)
-        return pfs_fail(PFS_ENOMEM, "out of memory");
-    for (char *at = strtok_r(ps->addresses, "+", &save); at && !err;
-         at = strtok_r(NULL, "+", &save)) {
-        if (ps->n == PFS_PAGESERVERS_MAX)
-            return pfs_fail(PFS_EINVAL, "more than %d pageservers: %s", PFS_PAGESERVERS_MAX,
-                            config->addresses);
-        err = add_server(ps, at);
-    }
+    for (char *at = strtok_r(addresses.s, "+", &save); at && !err; at = strtok_r(NULL, "+", &save))
+        err = pfs_pageservers_add(ps, at, &index);
     if (!err && !ps->n)
         err = pfs_fail(PFS_EINVAL, "no pageserver address in '%s'", config->addresses);
     return err;
@@ -53,7 +65,10 @@ static int add_servers(struct pfs_pageservers *ps, const struct pfs_pageservers_
 static int greet_each(struct pfs_pageservers *ps, bool is_hasty)
 {
     static const struct pfs_call call;
-    const struct pfs_question q = {.call = &call, .patience_ms = SILENT_MS, .is_hasty = is_hasty};
+    const struct pfs_question q = {.call = &call,
+                                   .patience_ms = SILENT_MS,
+                                   .is_hasty = is_hasty,
+                                   .is_first = !ps->were_reached};
     int err = PFS_EIO;
 
     for (unsigned i = 0; i < ps->n && err && err != PFS_ECANCELED; i++) {
@@ -81,18 +96,109 @@ static int learn_volume(struct pfs_pageservers *ps)
     return greet_each(ps, false);
 }
 
+/* --- one of many volumes ---------------------------------------------------------------------- */
+
+/* Take the volume's uuid and all pageservers from the answer to volume.resolve. */
+static int take_resolved(struct pfs_pageservers *ps, struct pfs_answer *answer)
+{
+    struct pfs_version said;
+    const json_t *error, *address;
+    json_t *doc = NULL;
+    unsigned index;
+    size_t i;
+    int err = 0;
+
+    if (pfs_answer_next(answer, &said) == 0)
+        doc = json_loadb(said.data, said.len, 0, NULL);
+    error = json_object_get(doc, "error");
+    if (error)
+        err = pfs_fail(pfs_answer_error_code(pfs_json_string(error, "code")), "%s",
+                       pfs_json_string(error, "text"));
+    else if (pfs_uuid_parse(pfs_json_string(doc, "uuid"), ps->own.uuid))
+        err = pfs_answer_senseless();
+    json_array_foreach(json_object_get(doc, "pageservers"), i, address)
+    {
+        if (!err && !ps->only_these && json_is_string(address))
+            (void)pfs_pageservers_add(ps, json_string_value(address), &index);
+    }
+    json_decref(doc);
+    for (i = 0; i < ps->n; i++) /* these connections are about the prefix */
+        pfs_pool_empty(ps->servers[i].pool);
+    return err;
+}
+
+/* Any of them knows the name. */
+static int resolve(struct pfs_pageservers *ps, const char *name)
+{
+    json_t *request = json_pack("{s:s, s:o}", "op", "volume.resolve", "name", pfs_json_text(name));
+    char *text = json_dumps(request, JSON_COMPACT), owner[PFS_SERVER_ADDRESS];
+    const struct pfs_call call = {.kind = PFS_CALL_REQUEST,
+                                  .count = PFS_REQUEST_REPEATS,
+                                  .text = text,
+                                  .text_len = text ? strlen(text) : 0};
+    struct pfs_reply reply;
+    const struct pfs_question q = {
+        .call = &call, .reply = &reply, .patience_ms = SILENT_MS, .owner = owner};
+    bool over = false;
+    int err;
+
+    pfs_buf_init(&reply.bytes, PFS_MESSAGE_DATA_MAX);
+    err = text ? pfs_pageservers_call_each(ps, &q, &over) : pfs_fail(PFS_ENOMEM, "out of memory");
+    if (!err)
+        err = take_resolved(ps, &reply.answer);
+    pfs_buf_release(&reply.bytes);
+    json_decref(request);
+    free(text);
+    return err == PFS_EAGAIN ? pfs_fail(PFS_EIO, "%s", pfs_err_message()) : err;
+}
+
+/* The greeting has told whether they serve one volume or many: find the one that is wanted. */
+static int choose_volume(struct pfs_pageservers *ps, const struct pfs_pageservers_config *config)
+{
+    const bool is_known = memcmp(config->uuid, no_uuid, 16) != 0;
+    const char *address = ps->servers[ps->owner].address;
+    char uuid[PFS_UUID_TEXT];
+
+    ps->has_many = memcmp(ps->own.uuid, no_uuid, 16) == 0;
+    pfs_uuid_print(config->uuid, uuid);
+    if (ps->has_many && config->name)
+        return resolve(ps, is_known ? uuid : config->name);
+    if (config->name && memcmp(config->uuid, ps->own.uuid, 16) != 0)
+        return pfs_fail(PFS_EINVAL,
+                        "'%s' is not a volume's UUID, and the pageserver at %s knows no names: it "
+                        "serves only one volume, since it is older or runs without --volumes. Use "
+                        "pagefs://%s",
+                        config->name, address, config->addresses);
+    return ps->has_many && !config->or_all ? pfs_pageservers_need_name(config->addresses) : 0;
+}
+
+int pfs_pageservers_need_name(const char *addresses)
+{
+    return pfs_fail(PFS_EINVAL,
+                    "pagefs://%s serves many volumes: name one, as in pagefs://%s/NAME; `pagefs "
+                    "volume list -V pagefs://%s` shows them",
+                    addresses, addresses, addresses);
+}
+
+static int find_volume(struct pfs_pageservers *ps, const struct pfs_pageservers_config *config)
+{
+    int err;
+
+    memcpy(ps->own.uuid, config->name ? no_uuid : config->uuid, 16);
+    err = learn_volume(ps);
+    return err ? err : choose_volume(ps, config);
+}
+
+/* --- the owner -------------------------------------------------------------------------------- */
+
 /* Ask the one that a standby has named, if it is new. It stays in the list only if it answers.
  * err: why none in the list has. */
 static int ask_named(struct pfs_pageservers *ps, const struct pfs_question *q, int err, bool *over)
 {
-    for (unsigned i = 0; i < ps->n; i++)
-        if (strcmp(ps->servers[i].address, q->owner->s) == 0)
-            return err;
-    if (!*q->owner->s || ps->n == PFS_PAGESERVERS_MAX)
-        return err;
-    snprintf(ps->named, sizeof(ps->named), "%.290s", q->owner->s);
-    err = add_server(ps, ps->named);
-    if (err)
+    const unsigned n = ps->n;
+    unsigned at;
+
+    if (!*q->owner || n == PFS_PAGESERVERS_MAX || pfs_pageservers_add(ps, q->owner, &at) || at < n)
         return err;
     q->reply->bytes.len = 0;
     err = pfs_pageservers_call_one(ps, &ps->servers[ps->n - 1], q, over);
@@ -111,13 +217,16 @@ static int find_owner(struct pfs_pageservers *ps, uint64_t until_ms,
 {
     const struct pfs_call call = {.kind = PFS_CALL_REQUEST, .lsn = PFS_LSN_MAX};
     struct pfs_reply reply;
-    struct pfs_path owner = {""};
+    char owner[PFS_SERVER_ADDRESS] = "";
     struct pfs_question q = {
-        .call = &call, .reply = &reply, .patience_ms = SILENT_MS, .owner = &owner};
+        .call = &call, .reply = &reply, .patience_ms = SILENT_MS, .owner = owner};
+    const uint64_t began_ns = pfs_mono_ns();
     bool over = false;
     int err;
 
     pfs_buf_init(&reply.bytes, PFS_MESSAGE_DATA_MAX);
+    if (ps->has_many)
+        until_ms = pfs_max64(until_ms, pfs_mono_ms() + OPENING_MS);
     for (unsigned round = 0;; round++) {
         q.is_hasty = round == 0 && ps->n > 1;
         err = pfs_pageservers_call_each(ps, &q, &over);
@@ -125,13 +234,19 @@ static int find_owner(struct pfs_pageservers *ps, uint64_t until_ms,
             err = ask_named(ps, &q, err, &over);
         if (round == 1 && ps->n > 1)
             until_ms = pfs_max64(until_ms, pfs_mono_ms()) + 2 * config->wait_ms;
+        if (!over && ps->has_many)
+            pfs_waiting_for(began_ns, until_ms * 1000000, "a pageserver to open the volume: %s",
+                            pfs_err_message());
         if (over || (!q.is_hasty && pfs_mono_ms() >= until_ms) ||
             pfs_wait_for(&ps->end, NULL, PAUSE_MS))
             break;
     }
+    pfs_waiting_over();
     pfs_buf_release(&reply.bytes);
     return err == PFS_EAGAIN ? pfs_fail(PFS_EIO, "%s", pfs_err_message()) : err;
 }
+
+/* --- the object ------------------------------------------------------------------------------- */
 
 int pfs_pageservers_open(const struct pfs_pageservers_config *config, struct pfs_pageservers **out)
 {
@@ -144,28 +259,29 @@ int pfs_pageservers_open(const struct pfs_pageservers_config *config, struct pfs
     ps->base.call = pfs_pageservers_call;
     ps->problems = config->problems;
     ps->own = (struct pfs_greeting){.role = PFS_ROLE_WRITER, .want = PFS_WANT_CALLS};
-    memcpy(ps->own.uuid, config->uuid, 16);
+    ps->only_these = config->only_these;
+    ps->were_reached = config->were_reached;
     ps->end.fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     ps->interrupt_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     err = ps->end.fd < 0 || ps->interrupt_fd < 0 ? pfs_fail_errno(errno, "eventfd")
                                                  : add_servers(ps, config);
     if (!err)
-        err = learn_volume(ps);
+        err = find_volume(ps, config);
     while (err == PFS_EIO && pfs_mono_ms() < until_ms &&
            pfs_wait_for(&ps->end, NULL, PAUSE_MS) == 0) {
         pfs_waiting_for((until_ms - config->wait_ms) * 1000000, until_ms * 1000000,
                         "a pageserver: %s", pfs_err_message());
-        err = learn_volume(ps);
+        err = find_volume(ps, config);
     }
     pfs_waiting_over();
-    if (!err)
+    if (!err && memcmp(ps->own.uuid, no_uuid, 16) != 0)
         err = find_owner(ps, until_ms, config);
     if (err) {
         pfs_pageservers_close(ps);
         return err;
     }
     ps->near = config->near ? config->near - 1 : (unsigned)pfs_random_below(ps->n);
-    if (!config->near && ps->servers[ps->near].away)
+    if (!config->near && (ps->has_many || ps->servers[ps->near].away))
         ps->near = ps->owner;
     *out = ps;
     return 0;
@@ -195,7 +311,6 @@ void pfs_pageservers_close(struct pfs_pageservers *ps)
     if (ps->interrupt_fd >= 0)
         close(ps->interrupt_fd);
     pfs_pool_hang_up(ps->line);
-    free(ps->addresses);
     free(ps);
 }
 

@@ -7,6 +7,7 @@
 
 #include "base/cancel.h"
 #include "base/clock.h"
+#include "net/address.h"
 
 #define TURN_NS (PFS_NS_PER_S / 10) /* how often a thread that waits for its turn looks around */
 
@@ -98,27 +99,40 @@ unsigned pfs_pool_count(struct pfs_pool *pool)
     return n;
 }
 
+/* The error for a connection that was closed before it was open. */
+static int judge(const struct pfs_conn *conn, bool is_late)
+{
+    uint64_t received, sent;
+
+    pfs_conn_counted(conn, &received, &sent);
+    if (pfs_conn_was_hung_up(conn))
+        return PFS_ECHANGED;
+    return (received || sent) && !is_late ? PFS_EACCES : PFS_EIO;
+}
+
 int pfs_pool_dial(struct pfs_pool *pool, uint64_t patience_ms, struct pfs_pooled **out)
 {
     const struct pfs_pool_config *c = &pool->config;
     const uint64_t until_ms = pfs_mono_ms() + patience_ms;
     struct pfs_pooled *pooled = calloc(1, sizeof(*pooled));
-    uint64_t received, sent;
-    int err = pooled ? pfs_conn_connect(c->address, c->tls, c->own, &pooled->conn)
-                     : pfs_fail(PFS_ENOMEM, "out of memory");
+    int err = pooled ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
 
+    while (!err && pfs_dial_would_block(c->address))
+        err = pfs_wait_for(c->end, NULL, PFS_DIAL_POLL_MS);
+    if (!err)
+        err = pfs_conn_connect(c->address, c->tls, c->own, &pooled->conn);
     if (err) {
         free(pooled);
-        return pfs_context(err, "%s", c->address);
+        /* A name without an address is a server that is away, not a volume that is missing. */
+        return pfs_context(err == PFS_ENOENT ? PFS_EIO : err, "%s", c->address);
     }
     while (!err && pfs_conn_state(pooled->conn) == PFS_CONN_CONNECTING) {
         err = pfs_mono_ms() < until_ms ? pfs_wait_for(c->end, pooled->conn, 100)
                                        : pfs_fail(PFS_EIO, "%s: no answer", c->address);
         pfs_conn_step(pooled->conn, pfs_mono_ms());
     }
-    pfs_conn_counted(pooled->conn, &received, &sent);
     if (!err && pfs_conn_state(pooled->conn) == PFS_CONN_CLOSED)
-        err = pfs_fail(received || sent ? PFS_EACCES : PFS_EIO, "%s: %s", c->address,
+        err = pfs_fail(judge(pooled->conn, pfs_mono_ms() >= until_ms), "%s: %s", c->address,
                        pfs_conn_why(pooled->conn));
     if (err)
         pfs_pool_hang_up(pooled);

@@ -51,7 +51,8 @@ void pfs_pool_destroy(struct pfs_pool *pool); /* all connections must have been 
 
 /* Get a connection that nobody uses, or make one, which takes patience_ms at most; if there are as
  * many as allowed, wait for one. apart: a new one in any case. Errors: PFS_EIO nobody answers;
- * PFS_EACCES the other side refuses us, or isn't a pageserver; PFS_ECANCELED; PFS_ENOMEM. */
+ * PFS_EACCES the other side refuses us, or isn't a pageserver; PFS_ECHANGED it has hung up without
+ * saying why; PFS_ECANCELED; PFS_ENOMEM. */
 int pfs_pool_take(struct pfs_pool *pool, bool apart, uint64_t patience_ms,
                   struct pfs_pooled **out) PFS_MUST_USE;
 /* Give it back: to be used again, or to be closed. */

@@ -13,27 +13,30 @@
 #include "base/clock.h"
 #include "base/io.h"
 #include "base/log.h"
-#include "base/uuid.h"
+#include "base/problems.h"
 #include "base/workers.h"
 #include "consensus/message.h"
 #include "fs/serve/room_calls.h"
 #include "fs/serve/served_layers.h"
 #include "fs/volume/catalog_change.h"
 #include "fs/volume/scratch_dir.h"
+#include "fs/volume/volume_dir.h"
 #include "net/tls.h"
 
-#define WATCH_MS 10000              /* the owner shows that it lives after so long without news */
-#define POLL_NS  (2 * PFS_NS_PER_S) /* how often to ask an owner that is too old to push changes */
-#define AGAIN_NS (PFS_NS_PER_S / 4) /* pause before looking for the owner again */
-#define LOOK_NS  (2 * PFS_NS_PER_S) /* shortest time between two calls of `look` */
-#define FIRST_MS 10000              /* how long to wait for a pageserver that is just starting */
-#define URL_FILE "url"              /* in the directory: where it was fetched from */
+#define WATCH_MS     10000 /* the owner shows that it lives after so long without news */
+#define POLL_NS      (2 * PFS_NS_PER_S) /* between questions to an owner too old to push changes */
+#define AGAIN_NS     (PFS_NS_PER_S / 4) /* pause before looking for the owner again */
+#define LOOK_NS      (2 * PFS_NS_PER_S) /* shortest time between two calls of `look` */
+#define FIRST_MS     10000     /* how long to wait for a pageserver that is just starting */
+#define URL_FILE     "url"     /* in the directory: where it was fetched from */
+#define DELETED_FILE "deleted" /* in the directory: the pageservers have the volume no more */
 
 struct pfs_served_volume {
     struct pfs_served served;
     struct pfs_pageservers *ps;
     struct pfs_tls *tls;
     char *dir;
+    struct pfs_problems *problems;
 
     struct pfs_workers *workers;
     struct pfs_task follower; /* updates the catalog */
@@ -41,6 +44,7 @@ struct pfs_served_volume {
     atomic_bool unfollowed;   /* cancels that task */
     atomic_bool owner_pushes; /* according to its last answer */
     bool has_owner;           /* only for the task: its last call was answered */
+    bool is_deleted;          /* only for the task: DELETED_FILE was made */
 
     pthread_mutex_t look_mu;  /* held during a call of look */
     pfs_served_look_fn *look; /* guarded by look_mu, like all below */
@@ -49,11 +53,6 @@ struct pfs_served_volume {
     uint64_t looked_generation; /* of the catalog before that; 0: another look is due */
     uint64_t next_look_ns;      /* monotonic: not earlier */
 };
-
-bool pfs_served_is_url(const char *text)
-{
-    return strncmp(text, PFS_SERVED_SCHEME, strlen(PFS_SERVED_SCHEME)) == 0;
-}
 
 /* --- the directory ---------------------------------------------------------------------------- */
 
@@ -109,47 +108,43 @@ bool pfs_served_dir_url(const char *dir, char *url, size_t size)
     return len > 0;
 }
 
-/* --- opening ---------------------------------------------------------------------------------- */
-
-/* Split "pagefs://ADDRESSES/NAME". The caller frees *addresses. */
-static int split_url(const char *url, char **addresses, const char **name)
+bool pfs_served_dir_is_deleted(const char *dir)
 {
-    const char *at = url + strlen(PFS_SERVED_SCHEME), *slash = strchr(at, '/');
-
-    if (*at == '\0' || slash == at)
-        return pfs_fail(PFS_EINVAL, "%s: it names no pageserver; use pagefs://HOST:PORT/VOLUME",
-                        url);
-    *name = slash ? slash + 1 : "";
-    *addresses = slash ? strndup(at, (size_t)(slash - at)) : strdup(at);
-    return *addresses ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
+    return pfs_exists(dir, DELETED_FILE);
 }
 
-static int connect_to(struct pfs_served_volume *v, const struct pfs_served_volume_config *served)
+/* --- opening ---------------------------------------------------------------------------------- */
+
+/* dir: NULL, or where the volume was fetched to. */
+static int connect_to(struct pfs_served_volume *v, const struct pfs_served_volume_config *served,
+                      const char *dir)
 {
     struct pfs_pageservers_config config = {.tls = v->tls,
+                                            .or_all = served->or_all,
                                             .wait_ms = served->wait_ms ? served->wait_ms : FIRST_MS,
                                             .pool = served->pool,
+                                            .were_reached = dir != NULL,
                                             .problems = served->problems};
-    const char *url = served->url, *name = "";
-    char *addresses;
-    int err = split_url(url, &addresses, &name);
+    struct pfs_volume_dir *fetched;
+    struct pfs_served_url url;
+    int err = pfs_served_url_parse(served->url, &url);
 
     if (err)
         return err;
-    if (*name && pfs_uuid_parse(name, config.uuid))
-        err = pfs_fail(
-            PFS_EINVAL,
-            "%s: '%s' is not a volume's UUID, which `pagefs status` shows; it may be left out", url,
-            name);
-    config.addresses = addresses;
-    if (!err)
-        err = pfs_pageservers_open(&config, &v->ps);
-    free(addresses);
-    return err;
+    config.addresses = url.addresses.s;
+    config.name = *url.name.s ? url.name.s : NULL;
+    memcpy(config.uuid, url.uuid, 16);
+    if (dir && config.name) {
+        if ((err = pfs_volume_dir_open(dir, PFS_VOLUME_PEEK, 0, &fetched)))
+            return err;
+        memcpy(config.uuid, pfs_volume_dir_info(fetched)->uuid, 16);
+        pfs_volume_dir_close(fetched);
+    }
+    return pfs_pageservers_open(&config, &v->ps);
 }
 
-int pfs_served_volume_connect(const struct pfs_served_volume_config *config,
-                              struct pfs_served_volume **out)
+static int create(const struct pfs_served_volume_config *config, const char *dir,
+                  struct pfs_served_volume **out)
 {
     struct pfs_served_volume *v = calloc(1, sizeof(*v));
     int err = 0;
@@ -157,16 +152,23 @@ int pfs_served_volume_connect(const struct pfs_served_volume_config *config,
     if (!v)
         return pfs_fail(PFS_ENOMEM, "out of memory");
     v->workers = config->workers;
+    v->problems = config->problems;
     pthread_mutex_init(&v->look_mu, NULL);
     if (config->ca_file)
         err = pfs_tls_load(config->ca_file, config->cert_file, config->key_file, &v->tls);
     if (!err)
-        err = connect_to(v, config);
+        err = connect_to(v, config, dir);
     if (err)
         pfs_served_volume_close(v);
     else
         *out = v;
     return err;
+}
+
+int pfs_served_volume_connect(const struct pfs_served_volume_config *config,
+                              struct pfs_served_volume **out)
+{
+    return create(config, NULL, out);
 }
 
 int pfs_served_volume_fetch(const struct pfs_served_volume_config *config, const char *base,
@@ -190,11 +192,12 @@ int pfs_served_volume_open(const struct pfs_served_volume_config *config, const 
                            struct pfs_served_volume **out)
 {
     struct pfs_served_volume *v;
-    int err = pfs_served_volume_connect(config, &v);
+    int err = create(config, dir, &v);
 
     if (err)
         return err;
     v->dir = strdup(dir);
+    v->is_deleted = pfs_served_dir_is_deleted(dir); /* as noted before a restart */
     err = v->dir ? pfs_served_init(&v->served, pfs_pageservers_caller(v->ps))
                  : pfs_fail(PFS_ENOMEM, "out of memory");
     if (!err)
@@ -337,6 +340,13 @@ const uint8_t *pfs_served_volume_uuid(const struct pfs_served_volume *v)
     return pfs_pageservers_uuid(v->ps);
 }
 
+bool pfs_served_volume_is_all(const struct pfs_served_volume *v)
+{
+    static const uint8_t none[16];
+
+    return memcmp(pfs_pageservers_uuid(v->ps), none, 16) == 0;
+}
+
 /* --- in the background ------------------------------------------------------------------------ */
 
 /* Wait until the catalog has changed, the branch that is looked at has grown, or it is time to
@@ -382,6 +392,22 @@ static void look_if_due(struct pfs_served_volume *v, bool has_polled)
     pthread_mutex_unlock(&v->look_mu);
 }
 
+/* Tell people and commands that the volume was deleted, or is back. */
+static void note_deleted(struct pfs_served_volume *v, bool is_deleted)
+{
+    if (is_deleted == v->is_deleted)
+        return;
+    v->is_deleted = is_deleted;
+    if (is_deleted) {
+        pfs_log_error("mount", "the volume is gone: %s", pfs_err_message());
+        pfs_problem_set(v->problems, PFS_PROBLEM_PAGESERVER, v, 0, "%s", pfs_err_message());
+        pfs_close_quietly(pfs_beneath_open_in(v->dir, DELETED_FILE, O_WRONLY | O_CREAT));
+    } else {
+        pfs_problem_clear(v->problems, PFS_PROBLEM_PAGESERVER, v);
+        (void)unlink(pfs_path("%s/" DELETED_FILE, v->dir).s);
+    }
+}
+
 /* An ordinary call finds the owner, whoever that is by now. From then on the owner is watched. */
 static uint64_t follow(void *arg)
 {
@@ -392,7 +418,9 @@ static uint64_t follow(void *arg)
     pfs_cancel_by(&v->unfollowed);
     err = polls ? pfs_served_volume_refresh(v, v->volume) : await_news(v);
     v->has_owner = !err;
-    if (err && polls && err != PFS_ECANCELED)
+    if (!err || (polls && err == PFS_ENOENT))
+        note_deleted(v, err);
+    else if (polls && err != PFS_ECANCELED)
         pfs_log_warn("mount", "can't get changes of branches and snapshots from the pageserver: %s",
                      pfs_err_message());
     pfs_tls_refresh(v->tls);

@@ -6,24 +6,21 @@
 
 #include "fs/serve/disk_pages.h"
 #include "fs/serve/pageserver_client.h"
+#include "fs/serve/served_url.h"
 #include "fs/store/layers.h"
 #include "fs/volume/volume.h"
-
-#define PFS_SERVED_SCHEME "pagefs://"
 
 struct pfs_served_volume; /* NULL: the volume isn't served; accepted by close and stop */
 
 struct pfs_served_volume_config {
-    const char *url; /* "pagefs://host:port+host:port/UUID"; the UUID may be omitted */
+    const char *url; /* served_url.h */
+    bool or_all; /* it may stand for all volumes below a prefix; then only requests can be sent */
     const char *ca_file, *cert_file, *key_file; /* all NULL: plain */
     struct pfs_pool_size pool;                  /* for each pageserver; max 0: the default */
     unsigned wait_ms;              /* for a pageserver that is just starting; 0: the default */
     struct pfs_problems *problems; /* borrowed, or NULL */
     struct pfs_workers *workers;   /* borrowed: for background work; NULL: the default pool */
 };
-
-/* Whether the text looks like such a URL. */
-bool pfs_served_is_url(const char *text);
 
 /* Create the volume's directory next to `base`; the caller frees *dir_out. Starts no thread.
  * Errors: PFS_EINVAL the URL is invalid; PFS_EIO no pageserver answers; PFS_EACCES none of them
@@ -34,7 +31,11 @@ int pfs_served_volume_fetch(const struct pfs_served_volume_config *config, const
 /* The URL from which this directory was fetched. False, and "": it isn't such a directory. */
 bool pfs_served_dir_url(const char *dir, char *url, size_t size);
 
-/* Use the volume in dir, which is deleted on close. Errors: the same. */
+/* Whether its mount has learned that the volume was deleted, so that the URL may mean another. */
+bool pfs_served_dir_is_deleted(const char *dir);
+
+/* Use the volume in dir, which is deleted on close, whatever the URL's name means by now. Errors:
+ * those of fetching. */
 int pfs_served_volume_open(const struct pfs_served_volume_config *config, const char *dir,
                            struct pfs_served_volume **out) PFS_MUST_USE;
 /* Before stores are opened: say how large pages are, so that a call may have more of them; and keep
@@ -87,6 +88,7 @@ int pfs_served_volume_connect(const struct pfs_served_volume_config *config,
 int pfs_served_volume_ask(struct pfs_served_volume *v, struct pfs_catalog *catalog,
                           const char *text, char **answer) PFS_MUST_USE;
 const uint8_t *pfs_served_volume_uuid(const struct pfs_served_volume *v);
+bool pfs_served_volume_is_all(const struct pfs_served_volume *v); /* see or_all */
 
 /* pfs_pageservers_status(). */
 json_t *pfs_served_volume_status(struct pfs_served_volume *v);

@@ -19,7 +19,7 @@
 
 void pfs_state_lease_init(struct pfs_state_lease *l, struct pfs_caller *caller)
 {
-    *l = (struct pfs_state_lease){.caller = caller};
+    *l = (struct pfs_state_lease){.caller = caller, .id = pfs_random_id()};
     pthread_mutex_init(&l->mu, NULL);
     pfs_buf_init(&l->sent, LIST_MAX);
 }
@@ -199,9 +199,6 @@ uint64_t pfs_state_lease_renew(struct pfs_state_lease *l)
 void pfs_state_lease_begin(struct pfs_state_lease *l, struct pfs_volume *vol)
 {
     l->volume = vol;
-    pthread_mutex_lock(&l->mu);
-    l->id = pfs_random_id();
-    pthread_mutex_unlock(&l->mu);
 }
 
 static uint64_t run(void *lease)

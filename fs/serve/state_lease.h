@@ -20,8 +20,8 @@ struct pfs_leased {
 
 struct pfs_state_lease {
     struct pfs_caller *caller;
-    pthread_mutex_t mu; /* a leaf; guards the next five */
-    uint64_t id;        /* 0: not begun */
+    uint64_t id;
+    pthread_mutex_t mu; /* a leaf; guards the next four */
     uint64_t epoch;     /* of the last list */
     uint64_t settled;   /* all STATE calls of earlier epochs have ended */
     unsigned asking;    /* STATE calls under way */
@@ -41,8 +41,8 @@ struct pfs_state_lease {
 void pfs_state_lease_init(struct pfs_state_lease *l, struct pfs_caller *caller);
 void pfs_state_lease_release(struct pfs_state_lease *l);
 
-/* Begin the lease for this volume, which is borrowed. Until then, each state is kept only for
- * PFS_SERVED_KEEP_S after it was asked for. Threads: one. */
+/* Name the volume whose pins are listed, which is borrowed. States that were asked for before are
+ * part of the lease, too. Threads: one. */
 void pfs_state_lease_begin(struct pfs_state_lease *l, struct pfs_volume *vol);
 /* Send the list of states, if it has changed or is due. Returns when it is due next. Waits while no
  * pageserver answers. Threads: one at a time. */

@@ -1,4 +1,5 @@
-/* The cache consists of shards, each with a mutex, a hash table with chains, and two lists.
+/* The cache consists of shards, each with a mutex, a hash table with chains, and two lists for
+ * each share.
  *
  * A block is in the table from the time it is loaded until it is freed. It is in a list, newest
  * first, only while nobody has it pinned, and only such a block may be freed. The table doesn't
@@ -7,9 +8,9 @@
  *
  * A scan of much data must not push out the blocks that are used all the time. So a block begins in
  * the list `fresh`, from which blocks are evicted first while they take more than a quarter of the
- * memory. It becomes hot when it is used again later, or is loaded again soon after its eviction.
- * Uses right after the first one don't count: they are those of one reader on its way through the
- * block. (After 2Q, by Johnson and Shasha, 1994.) */
+ * share's memory. It becomes hot when it is used again later, or is loaded again soon after its
+ * eviction. Uses right after the first one don't count: they are those of one reader on its way
+ * through the block. (After 2Q, by Johnson and Shasha, 1994.) */
 #include "fs/store/block_cache.h"
 
 #include <assert.h>
@@ -26,23 +27,38 @@
 #define FRESH_PART   4  /* fresh blocks may keep a quarter of the memory from hot ones */
 #define LATER        64 /* uses of the shard after which a block's use counts as another one */
 
-struct shard {
-    pthread_mutex_t mu;
-    struct pfs_block **table; /* guarded by mu, like all fields below */
+/* What a share has in one shard. Guarded by the shard's mu. */
+struct holding {
     /* Heads of rings: lru_next is the newest, lru_prev the oldest. */
     struct pfs_block fresh, hot;
-    uint64_t *gone; /* hashes of blocks that were evicted lately; newer ones overwrite older ones */
     size_t bytes, fresh_bytes;
     size_t pinned;
     uint64_t hits, misses;
+    struct holding *next, *prev; /* a ring of those that have blocks */
+};
+
+struct shard {
+    pthread_mutex_t mu;
+    struct pfs_block **table; /* guarded by mu, like all fields below */
+    uint64_t *gone; /* hashes of blocks that were evicted lately; newer ones overwrite older ones */
+    size_t bytes;
+    struct holding *hand;    /* in the ring: the next to be compared with the largest */
+    struct holding *largest; /* as far as is known; NULL: none has blocks */
 } __attribute__((aligned(64)));
 
-struct pfs_block_cache {
+/* What all shares use. */
+struct whole {
     struct shard shards[SHARDS];
     size_t shard_max;
     size_t mask; /* table size - 1; the size is a power of two */
     atomic_uint_fast64_t next_owner;
     struct pfs_file_pool *files;
+};
+
+struct pfs_block_cache {
+    struct whole *whole;
+    bool owns_whole;
+    struct holding holdings[SHARDS];
 };
 
 static uint64_t block_hash(uint64_t owner, uint32_t block_no)
@@ -57,7 +73,12 @@ static uint64_t block_hash(uint64_t owner, uint32_t block_no)
 
 static struct shard *shard_of(struct pfs_block_cache *cache, uint64_t hash)
 {
-    return &cache->shards[hash >> 61];
+    return &cache->whole->shards[hash >> 61];
+}
+
+static struct holding *holding_of(struct pfs_block_cache *cache, uint64_t hash)
+{
+    return &cache->holdings[hash >> 61];
 }
 
 static size_t charge(const struct pfs_block *block)
@@ -72,9 +93,9 @@ static void lru_remove(struct pfs_block *block)
     block->lru_prev = block->lru_next = NULL;
 }
 
-static void lru_insert(struct shard *shard, struct pfs_block *block)
+static void lru_insert(struct holding *h, struct pfs_block *block)
 {
-    struct pfs_block *head = block->hot ? &shard->hot : &shard->fresh;
+    struct pfs_block *head = block->hot ? &h->hot : &h->fresh;
 
     block->lru_prev = head;
     block->lru_next = head->lru_next;
@@ -84,29 +105,60 @@ static void lru_insert(struct shard *shard, struct pfs_block *block)
 
 static uint64_t *gone_slot(struct pfs_block_cache *cache, struct shard *shard, uint64_t hash)
 {
-    return &shard->gone[hash & cache->mask / 2];
+    return &shard->gone[hash & cache->whole->mask / 2];
 }
 
 static struct pfs_block **table_find(struct pfs_block_cache *cache, struct shard *shard,
                                      uint64_t hash, uint64_t owner, uint32_t block_no)
 {
-    struct pfs_block **at = &shard->table[hash & cache->mask];
+    struct pfs_block **at = &shard->table[hash & cache->whole->mask];
 
     while (*at && ((*at)->owner != owner || (*at)->block_no != block_no))
         at = &(*at)->hash_next;
     return at;
 }
 
-static void pin(struct shard *shard, struct pfs_block *block)
+static void pin(struct holding *h, struct pfs_block *block)
 {
-    if (!block->hot && shard->hits + shard->misses - block->loaded > LATER) {
+    if (!block->hot && h->hits + h->misses - block->loaded > LATER) {
         block->hot = true;
-        shard->fresh_bytes -= charge(block);
+        h->fresh_bytes -= charge(block);
     }
     if (block->pins++ == 0) {
         lru_remove(block);
-        shard->pinned++;
+        h->pinned++;
     }
+}
+
+static void count_in(struct shard *shard, struct holding *h, const struct pfs_block *block)
+{
+    if (h->bytes == 0) {
+        if (!shard->hand)
+            shard->hand = h->prev = h;
+        h->next = shard->hand;
+        h->prev = shard->hand->prev;
+        h->prev->next = h->next->prev = h;
+    }
+    shard->bytes += charge(block);
+    h->bytes += charge(block);
+    h->fresh_bytes += block->hot ? 0 : charge(block);
+    if (!shard->largest || h->bytes > shard->largest->bytes)
+        shard->largest = h;
+}
+
+static void count_out(struct shard *shard, struct holding *h, const struct pfs_block *block)
+{
+    shard->bytes -= charge(block);
+    h->bytes -= charge(block);
+    h->fresh_bytes -= block->hot ? 0 : charge(block);
+    if (h->bytes > 0)
+        return;
+    h->prev->next = h->next;
+    h->next->prev = h->prev;
+    if (shard->hand == h)
+        shard->hand = h->next == h ? NULL : h->next;
+    if (shard->largest == h)
+        shard->largest = shard->hand;
 }
 
 static void free_chain(struct pfs_block *block)
@@ -122,7 +174,7 @@ static void free_chain(struct pfs_block *block)
 
 /* Remove a block that isn't pinned, and put it in front of a chain. `at` is where the table has
  * it. */
-static struct pfs_block *take_out(struct shard *shard, struct pfs_block **at,
+static struct pfs_block *take_out(struct shard *shard, struct holding *h, struct pfs_block **at,
                                   struct pfs_block *chain)
 {
     struct pfs_block *block = *at;
@@ -130,123 +182,160 @@ static struct pfs_block *take_out(struct shard *shard, struct pfs_block **at,
     assert(block->pins == 0);
     *at = block->hash_next;
     lru_remove(block);
-    shard->bytes -= charge(block);
-    if (!block->hot)
-        shard->fresh_bytes -= charge(block);
+    count_out(shard, h, block);
     block->hash_next = chain;
     return block;
 }
 
-/* The block to be evicted next; NULL: all are pinned. */
-static struct pfs_block *oldest(struct pfs_block_cache *cache, struct shard *shard)
+/* The block of a share that is to be evicted next; NULL: all are pinned. */
+static struct pfs_block *oldest(struct holding *h)
 {
-    struct pfs_block *fresh = shard->fresh.lru_prev, *hot = shard->hot.lru_prev;
+    struct pfs_block *fresh = h->fresh.lru_prev, *hot = h->hot.lru_prev;
 
-    if (fresh != &shard->fresh &&
-        (hot == &shard->hot || shard->fresh_bytes > cache->shard_max / FRESH_PART))
+    if (fresh != &h->fresh && (hot == &h->hot || h->fresh_bytes > h->bytes / FRESH_PART))
         return fresh;
-    return hot != &shard->hot ? hot : NULL;
+    return hot != &h->hot ? hot : NULL;
+}
+
+/* The share that gives up a block for `own`: the largest. Each call compares one more with it,
+ * since it may have shrunk, so that the cost doesn't grow with the number of shares. */
+static struct holding *victim(struct shard *shard, struct holding *own)
+{
+    if (shard->hand->bytes > shard->largest->bytes)
+        shard->largest = shard->hand;
+    shard->hand = shard->hand->next;
+    return shard->largest->bytes > own->bytes && oldest(shard->largest) ? shard->largest : own;
 }
 
 /* Remove a block that isn't pinned, remember that, and put it in front of a chain. */
-static struct pfs_block *evict_one(struct pfs_block_cache *cache, struct shard *shard,
+static struct pfs_block *evict_one(struct pfs_block_cache *cache, struct holding *h,
                                    const struct pfs_block *block, struct pfs_block *chain)
 {
     const uint64_t hash = block_hash(block->owner, block->block_no);
+    struct shard *shard = shard_of(cache, hash);
 
     *gone_slot(cache, shard, hash) = hash;
-    return take_out(shard, table_find(cache, shard, hash, block->owner, block->block_no), chain);
+    return take_out(shard, h, table_find(cache, shard, hash, block->owner, block->block_no), chain);
 }
 
 /* Remove the oldest blocks until the shard is within its limit. Returns them as a chain, which the
  * caller frees after releasing the lock. */
-static struct pfs_block *evict(struct pfs_block_cache *cache, struct shard *shard)
+static struct pfs_block *evict(struct pfs_block_cache *cache, struct shard *shard,
+                               struct holding *own)
 {
-    struct pfs_block *out = NULL, *block;
+    struct pfs_block *out = NULL;
 
-    while (shard->bytes > cache->shard_max && (block = oldest(cache, shard)) != NULL)
-        out = evict_one(cache, shard, block, out);
+    while (shard->bytes > cache->whole->shard_max) {
+        struct holding *h = victim(shard, own);
+        const struct pfs_block *block = oldest(h);
+
+        if (!block)
+            break;
+        out = evict_one(cache, h, block, out);
+    }
     return out;
 }
 
-static void release_shard(struct shard *shard)
+static void destroy_whole(struct whole *w)
 {
-    free(shard->table);
-    free(shard->gone);
-    pthread_mutex_destroy(&shard->mu);
+    for (int i = 0; i < SHARDS; i++) {
+        assert(w->shards[i].bytes == 0);
+        free(w->shards[i].table);
+        free(w->shards[i].gone);
+        pthread_mutex_destroy(&w->shards[i].mu);
+    }
+    if (w->files)
+        pfs_file_pool_destroy(w->files);
+    free(w);
 }
 
-static int init_shard(struct shard *shard, size_t buckets)
+static struct whole *create_whole(size_t max_bytes)
 {
-    memset(shard, 0, sizeof(*shard));
-    pthread_mutex_init(&shard->mu, NULL);
-    shard->fresh.lru_prev = shard->fresh.lru_next = &shard->fresh;
-    shard->hot.lru_prev = shard->hot.lru_next = &shard->hot;
-    shard->table = calloc(buckets, sizeof(*shard->table));
-    shard->gone = calloc(buckets / 2, sizeof(*shard->gone));
-    if (shard->table && shard->gone)
-        return 0;
-    release_shard(shard);
-    return pfs_fail(PFS_ENOMEM, "out of memory for the block cache");
+    struct whole *w = aligned_alloc(64, sizeof(*w));
+    size_t buckets = 64;
+    bool complete;
+
+    if (!w)
+        return NULL;
+    memset(w, 0, sizeof(*w));
+    complete = pfs_file_pool_create(0, &w->files) == 0;
+    w->shard_max = max_bytes / SHARDS;
+    while (buckets < w->shard_max / BLOCK_USUAL)
+        buckets *= 2;
+    w->mask = buckets - 1;
+    atomic_init(&w->next_owner, 1);
+    for (struct shard *shard = w->shards; shard < w->shards + SHARDS; shard++) {
+        pthread_mutex_init(&shard->mu, NULL);
+        shard->table = calloc(buckets, sizeof(*shard->table));
+        shard->gone = calloc(buckets / 2, sizeof(*shard->gone));
+        complete = complete && shard->table && shard->gone;
+    }
+    if (complete)
+        return w;
+    destroy_whole(w);
+    return NULL;
+}
+
+static int create_share(struct whole *whole, struct pfs_block_cache **out)
+{
+    struct pfs_block_cache *cache = whole ? calloc(1, sizeof(*cache)) : NULL;
+
+    if (!cache)
+        return pfs_fail(PFS_ENOMEM, "out of memory for the block cache");
+    cache->whole = whole;
+    for (struct holding *h = cache->holdings; h < cache->holdings + SHARDS; h++) {
+        h->fresh.lru_prev = h->fresh.lru_next = &h->fresh;
+        h->hot.lru_prev = h->hot.lru_next = &h->hot;
+    }
+    *out = cache;
+    return 0;
 }
 
 int pfs_block_cache_create(size_t max_bytes, struct pfs_block_cache **out)
 {
-    struct pfs_block_cache *cache = aligned_alloc(64, sizeof(*cache));
-    size_t buckets = 64;
-    int err;
+    struct whole *whole = create_whole(max_bytes);
+    const int err = create_share(whole, out);
 
-    if (!cache)
-        return pfs_fail(PFS_ENOMEM, "out of memory for the block cache");
-    err = pfs_file_pool_create(0, &cache->files);
-    if (err) {
-        free(cache);
-        return err;
-    }
-    cache->shard_max = max_bytes / SHARDS;
-    while (buckets < cache->shard_max / BLOCK_USUAL)
-        buckets *= 2;
-    cache->mask = buckets - 1;
-    atomic_init(&cache->next_owner, 1);
-    for (int i = 0; i < SHARDS; i++) {
-        err = init_shard(&cache->shards[i], buckets);
-        if (err) {
-            while (i-- > 0)
-                release_shard(&cache->shards[i]);
-            pfs_file_pool_destroy(cache->files);
-            free(cache);
-            return err;
-        }
-    }
-    *out = cache;
-    return 0;
+    if (!err)
+        (*out)->owns_whole = true;
+    else if (whole)
+        destroy_whole(whole);
+    return err;
+}
+
+int pfs_block_cache_share(struct pfs_block_cache *cache, struct pfs_block_cache **out)
+{
+    return create_share(cache->whole, out);
 }
 
 void pfs_block_cache_destroy(struct pfs_block_cache *cache)
 {
     if (!cache)
         return;
-    cache->shard_max = 0;
     for (int i = 0; i < SHARDS; i++) {
-        struct shard *shard = &cache->shards[i];
+        struct holding *h = &cache->holdings[i];
+        struct pfs_block *old = NULL, *block;
 
-        assert(shard->pinned == 0);
-        free_chain(evict(cache, shard));
-        assert(shard->bytes == 0);
-        release_shard(shard);
+        pthread_mutex_lock(&cache->whole->shards[i].mu);
+        assert(h->pinned == 0);
+        while ((block = oldest(h)) != NULL)
+            old = evict_one(cache, h, block, old);
+        pthread_mutex_unlock(&cache->whole->shards[i].mu);
+        free_chain(old);
     }
-    pfs_file_pool_destroy(cache->files);
+    if (cache->owns_whole)
+        destroy_whole(cache->whole);
     free(cache);
 }
 
 struct pfs_file_pool *pfs_block_cache_files(struct pfs_block_cache *cache)
 {
-    return cache->files;
+    return cache->whole->files;
 }
 
 uint64_t pfs_block_cache_owner(struct pfs_block_cache *cache)
 {
-    return atomic_fetch_add(&cache->next_owner, 1);
+    return atomic_fetch_add(&cache->whole->next_owner, 1);
 }
 
 /* Load a block that wasn't in the cache. If another thread has loaded it meanwhile, use that
@@ -256,6 +345,7 @@ static int load_missing(struct pfs_block_cache *cache, uint64_t owner, uint32_t 
 {
     uint64_t hash = block_hash(owner, block_no);
     struct shard *shard = shard_of(cache, hash);
+    struct holding *h = holding_of(cache, hash);
     struct pfs_block *block = calloc(1, sizeof(*block));
     struct pfs_block **at, *old;
     int err;
@@ -272,20 +362,18 @@ static int load_missing(struct pfs_block_cache *cache, uint64_t owner, uint32_t 
     pthread_mutex_lock(&shard->mu);
     at = table_find(cache, shard, hash, owner, block_no);
     if (*at) {
-        pin(shard, *at);
+        pin(h, *at);
         *out = *at;
         old = block;
     } else {
         *at = block;
         block->pins = 1;
-        block->loaded = shard->hits + shard->misses;
+        block->loaded = h->hits + h->misses;
         block->hot = *gone_slot(cache, shard, hash) == hash;
-        shard->pinned++;
-        shard->bytes += charge(block);
-        if (!block->hot)
-            shard->fresh_bytes += charge(block);
+        h->pinned++;
+        count_in(shard, h, block);
         *out = block;
-        old = evict(cache, shard);
+        old = evict(cache, shard, h);
     }
     pthread_mutex_unlock(&shard->mu);
     free_chain(old);
@@ -297,15 +385,16 @@ int pfs_block_cache_get(struct pfs_block_cache *cache, uint64_t owner, uint32_t 
 {
     uint64_t hash = block_hash(owner, block_no);
     struct shard *shard = shard_of(cache, hash);
+    struct holding *h = holding_of(cache, hash);
     struct pfs_block *block;
 
     pthread_mutex_lock(&shard->mu);
     block = *table_find(cache, shard, hash, owner, block_no);
     if (block) {
-        pin(shard, block);
-        shard->hits++;
+        pin(h, block);
+        h->hits++;
     } else {
-        shard->misses++;
+        h->misses++;
     }
     pthread_mutex_unlock(&shard->mu);
     if (!block)
@@ -316,15 +405,17 @@ int pfs_block_cache_get(struct pfs_block_cache *cache, uint64_t owner, uint32_t 
 
 static void unpin(struct pfs_block_cache *cache, struct pfs_block *block, bool spent)
 {
-    struct shard *shard = shard_of(cache, block_hash(block->owner, block->block_no));
+    const uint64_t hash = block_hash(block->owner, block->block_no);
+    struct shard *shard = shard_of(cache, hash);
+    struct holding *h = holding_of(cache, hash);
     struct pfs_block *old = NULL;
 
     pthread_mutex_lock(&shard->mu);
     assert(block->pins > 0);
     if (--block->pins == 0) {
-        shard->pinned--;
-        lru_insert(shard, block);
-        old = spent && !block->hot ? evict_one(cache, shard, block, NULL) : evict(cache, shard);
+        h->pinned--;
+        lru_insert(h, block);
+        old = spent && !block->hot ? evict_one(cache, h, block, NULL) : evict(cache, shard, h);
     }
     pthread_mutex_unlock(&shard->mu);
     free_chain(old);
@@ -343,16 +434,16 @@ void pfs_block_cache_put_spent(struct pfs_block_cache *cache, struct pfs_block *
 void pfs_block_cache_drop(struct pfs_block_cache *cache, uint64_t owner)
 {
     for (int i = 0; i < SHARDS; i++) {
-        struct shard *shard = &cache->shards[i];
+        struct shard *shard = &cache->whole->shards[i];
         struct pfs_block *old = NULL;
 
         pthread_mutex_lock(&shard->mu);
-        for (size_t b = 0; b <= cache->mask; b++) {
+        for (size_t b = 0; b <= cache->whole->mask && cache->holdings[i].bytes > 0; b++) {
             struct pfs_block **at = &shard->table[b];
 
             while (*at)
                 if ((*at)->owner == owner)
-                    old = take_out(shard, at, old);
+                    old = take_out(shard, &cache->holdings[i], at, old);
                 else
                     at = &(*at)->hash_next;
         }
@@ -365,12 +456,12 @@ void pfs_block_cache_stats(struct pfs_block_cache *cache, struct pfs_block_cache
 {
     *out = (struct pfs_block_cache_stats){0};
     for (int i = 0; i < SHARDS; i++) {
-        struct shard *shard = &cache->shards[i];
+        struct shard *shard = &cache->whole->shards[i];
 
         pthread_mutex_lock(&shard->mu);
-        out->hits += shard->hits;
-        out->misses += shard->misses;
-        out->bytes += shard->bytes;
+        out->hits += cache->holdings[i].hits;
+        out->misses += cache->holdings[i].misses;
+        out->bytes += cache->holdings[i].bytes;
         pthread_mutex_unlock(&shard->mu);
     }
 }

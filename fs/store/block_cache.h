@@ -1,5 +1,6 @@
 /* Caches decompressed layer blocks in bounded memory. Those that are used again and again stay when
- * much data is read once. */
+ * much data is read once. Volumes that use one cache each have a *share* of it, which is used like
+ * a cache. A block of one share evicts those of another only while that one has more. */
 #ifndef PFS_STORE_BLOCK_CACHE_H
 #define PFS_STORE_BLOCK_CACHE_H
 
@@ -20,7 +21,7 @@ struct pfs_block {
     /* the remaining fields belong to the cache */
     uint32_t pins;   /* guarded by the shard's mu */
     bool hot;        /* used more than once */
-    uint64_t loaded; /* number of uses of the shard when the block was loaded */
+    uint64_t loaded; /* number of uses of the share, in the shard, when the block was loaded */
     struct pfs_block *hash_next;
     struct pfs_block *lru_prev, *lru_next;
 };
@@ -35,6 +36,8 @@ typedef int pfs_block_load(void *ctx, uint32_t block_no, unsigned char **data_ou
 
 /* Create a cache of at most max_bytes. Pinned blocks may exceed this temporarily. */
 int pfs_block_cache_create(size_t max_bytes, struct pfs_block_cache **out) PFS_MUST_USE;
+/* Create a share of a cache, which must outlive it. Destroy it like a cache. */
+int pfs_block_cache_share(struct pfs_block_cache *cache, struct pfs_block_cache **out) PFS_MUST_USE;
 void pfs_block_cache_destroy(struct pfs_block_cache *cache); /* asserts that nothing is pinned */
 
 /* The open files of the cached blocks. */
@@ -55,7 +58,7 @@ void pfs_block_cache_put_spent(struct pfs_block_cache *cache, struct pfs_block *
 /* Remove all blocks of an owner; none may be pinned. */
 void pfs_block_cache_drop(struct pfs_block_cache *cache, uint64_t owner);
 
-/* Totals of all shards. The values of each shard are consistent. */
+/* Totals of this share in all shards. The values of each shard are consistent. */
 void pfs_block_cache_stats(struct pfs_block_cache *cache, struct pfs_block_cache_stats *out);
 
 #endif

@@ -129,7 +129,8 @@ int pfs_marks_at_lsn(struct pfs_store *s, pfs_lsn lsn, struct pfs_time_mark *out
     if (!err)
         err = pfs_time_mark_decode(value.data, value.len, at, out);
     pfs_buf_release(&value);
-    return err;
+    /* A pageserver refuses reads below its horizon, where a local store finds nothing. */
+    return err == PFS_ERANGE && lsn < pfs_store_head(s) ? PFS_ENOENT : err;
 }
 
 bool pfs_mark_is_later(const struct pfs_time_mark *m, uint64_t time_ns)
@@ -155,7 +156,7 @@ int pfs_marks_search(struct pfs_store *s, pfs_lsn low, pfs_mark_reached *reached
         struct pfs_time_mark at;
         int err = pfs_marks_at_lsn(s, middle, &at);
 
-        if (err && err != PFS_ENOENT && err != PFS_ERANGE) /* a pageserver's word for too old */
+        if (err && err != PFS_ENOENT)
             return err;
         if (!err && at.lsn > low && reached(&at, what))
             *m = at;

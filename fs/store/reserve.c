@@ -7,7 +7,6 @@
 #include "base/bytes.h"
 #include "base/log.h"
 
-#define NAME       "reserve"
 #define MIB        (UINT64_C(1) << 20)
 #define FILE_MAX   (64 * MIB)
 #define LAYER_MIN  MIB
@@ -41,6 +40,8 @@ static uint64_t file_bytes(uint64_t total)
 void pfs_reserve_init(struct pfs_reserve *r)
 {
     *r = (struct pfs_reserve){.room = UINT64_MAX, .nudged_room = UINT64_MAX};
+    pfs_disk_accounts_init(&r->promised);
+    pfs_disk_accounts_init(&r->copies);
     pthread_mutex_init(&r->mu, NULL);
     pthread_cond_init(&r->merges_over, NULL);
 }
@@ -50,6 +51,8 @@ void pfs_reserve_destroy(struct pfs_reserve *r)
     assert(!r->stores && r->merges == 0);
     pthread_cond_destroy(&r->merges_over);
     pthread_mutex_destroy(&r->mu);
+    pfs_disk_accounts_release(&r->promised);
+    pfs_disk_accounts_release(&r->copies);
 }
 
 void pfs_reserve_join(struct pfs_reserve *r, struct pfs_reserve_store *store)
@@ -80,6 +83,21 @@ void pfs_reserve_nudge_stores(struct pfs_reserve *r)
     pthread_mutex_unlock(&r->mu);
 }
 
+bool pfs_reserve_is_freeing(struct pfs_reserve *r)
+{
+    bool any = false;
+
+    pthread_mutex_lock(&r->mu);
+    for (const struct pfs_reserve_store *s = r->stores; s; s = s->next) {
+        if (s->closed != s->removals && s->upkeep && s->upkeep->started) {
+            pfs_task_nudge(s->upkeep);
+            any = true;
+        }
+    }
+    pthread_mutex_unlock(&r->mu);
+    return any;
+}
+
 /* Bytes of journal that aren't in layers yet, of all stores. */
 static uint64_t unflushed(struct pfs_reserve *r)
 {
@@ -95,21 +113,32 @@ static uint64_t unflushed(struct pfs_reserve *r)
     return sum;
 }
 
+/* Where the file is. */
+struct place {
+    struct pfs_io *io;
+    const char *name;
+};
+
+static struct place place_of(const struct pfs_reserve *r, struct pfs_io *io)
+{
+    return r && r->parent ? (struct place){r->parent, ".reserve"} : (struct place){io, "reserve"};
+}
+
 /* How many bytes of the reserve the file holds now. */
-static uint64_t held(struct pfs_io *io)
+static uint64_t held(struct place f)
 {
     struct pfs_file *file;
     uint64_t size = 0;
     char why[512];
 
     snprintf(why, sizeof(why), "%s", pfs_err_message()); /* the caller's message is preserved */
-    if (io->ops->open(io, NAME, PFS_IO_RDONLY, &file)) {
+    if (f.io->ops->open(f.io, f.name, PFS_IO_RDONLY, &file)) {
         pfs_fail(PFS_ENOSPC, "%s", why);
         return 0;
     }
-    if (io->ops->size(file, &size))
+    if (f.io->ops->size(file, &size))
         size = 0;
-    io->ops->close(file);
+    f.io->ops->close(file);
     return size;
 }
 
@@ -121,7 +150,7 @@ uint64_t pfs_reserve_room(struct pfs_reserve *r, struct pfs_io *io)
     if (io->ops->space(io, &have, &total))
         return UINT64_MAX;
     reserve = pfs_reserve_bytes(total);
-    leave = unflushed(r) + reserve - pfs_min64(held(io), reserve);
+    leave = unflushed(r) + reserve - pfs_min64(held(place_of(r, io)), reserve);
     room = have > leave ? have - leave : 0;
     r->room = room = room < LEAST ? 0 : room;
     scarce = room < pfs_max64(total / SCARCE, SCARCE_MIN);
@@ -166,57 +195,76 @@ bool pfs_reserve_claim(struct pfs_reserve *r)
 
 /* --- the file --------------------------------------------------------------------------------- */
 
-bool pfs_reserve_make(struct pfs_io *io)
+static bool make(struct place f)
 {
     uint64_t have, total, want, size;
     struct pfs_file *file;
     int err;
 
-    if (io->ops->space(io, &have, &total))
+    if (f.io->ops->space(f.io, &have, &total))
         return false;
     want = file_bytes(total);
-    size = held(io);
+    size = held(f);
     if (size >= want || have / ROOM < want - size)
         return size >= want;
-    err = io->ops->open(io, NAME, PFS_IO_RDWR | PFS_IO_CREATE, &file);
+    err = f.io->ops->open(f.io, f.name, PFS_IO_RDWR | PFS_IO_CREATE, &file);
     if (err == PFS_EEXIST)
-        err = io->ops->open(io, NAME, PFS_IO_RDWR, &file); /* it exists, but is smaller */
+        err = f.io->ops->open(f.io, f.name, PFS_IO_RDWR, &file); /* it exists, but is smaller */
     if (err)
         return false;
-    err = io->ops->allocate(file, want);
-    io->ops->close(file);
+    err = f.io->ops->allocate(file, want);
+    f.io->ops->close(file);
     if (err)
-        (void)!io->ops->unlink(io, NAME);
+        (void)!f.io->ops->unlink(f.io, f.name);
     return !err;
 }
 
-static int cut(struct pfs_io *io, uint64_t size)
+bool pfs_reserve_make(struct pfs_reserve *r, struct pfs_io *io)
+{
+    bool complete;
+
+    if (atomic_exchange(&r->making, true))
+        return true; /* the other thread tries again if it isn't */
+    complete = make(place_of(r, io));
+    r->making = false;
+    return complete;
+}
+
+void pfs_reserve_remove(struct pfs_reserve *r, struct pfs_io *io)
+{
+    const struct place f = place_of(r, io);
+
+    (void)!f.io->ops->unlink(f.io, f.name);
+}
+
+static int cut(struct place f, uint64_t size)
 {
     struct pfs_file *file;
     int err;
 
-    if (size == 0 || !io->ops->truncate)
-        return io->ops->unlink(io, NAME);
-    err = io->ops->open(io, NAME, PFS_IO_RDWR, &file);
+    if (size == 0 || !f.io->ops->truncate)
+        return f.io->ops->unlink(f.io, f.name);
+    err = f.io->ops->open(f.io, f.name, PFS_IO_RDWR, &file);
     if (err)
         return err;
-    err = io->ops->truncate(file, size);
-    io->ops->close(file);
+    err = f.io->ops->truncate(file, size);
+    f.io->ops->close(file);
     return err;
 }
 
-bool pfs_reserve_release(struct pfs_io *io, uint64_t needs)
+bool pfs_reserve_release(struct pfs_reserve *r, struct pfs_io *io, uint64_t needs)
 {
-    const uint64_t size = held(io), gives = pfs_min64(size, needs);
+    const struct place f = place_of(r, io);
+    const uint64_t size = held(f), gives = pfs_min64(size, needs);
     uint64_t have, total;
     char why[512];
 
-    if (io->ops->space(io, &have, &total))
+    if (f.io->ops->space(f.io, &have, &total))
         have = needs;
     if (size == 0 || have + size < needs)
         return false;
     snprintf(why, sizeof(why), "%s", pfs_err_message());
-    if (cut(io, size - gives)) {
+    if (cut(f, size - gives)) {
         pfs_fail(PFS_ENOSPC, "%s", why); /* restores the caller's error */
         return false;
     }

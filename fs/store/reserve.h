@@ -12,7 +12,7 @@
  *
  * The file VOLUME/reserve protects up to 64 MiB of the reserve from other programs on the disk. An
  * operation that frees space takes from it if the disk is full. Losing the file only loses this
- * protection. */
+ * protection. Volumes that share a reserve have one file, .reserve, beside their directories. */
 #ifndef PFS_STORE_RESERVE_H
 #define PFS_STORE_RESERVE_H
 
@@ -22,6 +22,7 @@
 
 #include "base/io.h"
 #include "base/workers.h"
+#include "fs/store/disk_accounts.h"
 #include "wal/lsn.h"
 
 /* A store whose journal counts. Embedded in the store, which must leave before it is freed. */
@@ -29,15 +30,23 @@ struct pfs_reserve_store {
     struct pfs_reserve_store *next;
     const _Atomic pfs_lsn *head, *flushed;
     struct pfs_task *upkeep; /* nudged when the room shrinks; may be NULL */
+    /* A follower removes journal files in two steps (store_stream.c), and their space is free only
+     * after the second: how often it has removed names, and after how many it has closed files. */
+    atomic_uint removals, closed;
 };
 
-/* Shared by all stores of a volume. */
+/* Shared by all stores of a volume, or of all volumes in one directory. */
 struct pfs_reserve {
+    struct pfs_io *parent; /* borrowed: that directory; NULL: the reserve is one volume's */
+    struct pfs_disk_accounts promised; /* journal that writers may add (fs/volume/room_grants.h) */
+    struct pfs_disk_accounts copies;   /* local layers that object storage has, too */
+
     pthread_mutex_t mu;
     struct pfs_reserve_store *stores; /* guarded by mu */
     _Atomic uint64_t room;            /* the last result of pfs_reserve_room() */
     atomic_bool scarce;               /* that result is low */
     _Atomic uint64_t nudged_room;     /* the most room since the stores were last nudged */
+    atomic_bool making;               /* a thread is creating the file */
     unsigned merges;                  /* guarded by mu: number of running merges */
     pthread_cond_t merges_over;       /* with mu */
     /* Written under mu: writers need the space that merges take. */
@@ -53,6 +62,9 @@ void pfs_reserve_join(struct pfs_reserve *r, struct pfs_reserve_store *store);
 void pfs_reserve_leave(struct pfs_reserve *r, struct pfs_reserve_store *store);
 /* Have all stores check whether they should give up disk space or memory. Threads: any. */
 void pfs_reserve_nudge_stores(struct pfs_reserve *r);
+/* Whether a store has removed files whose space isn't free yet. Its upkeep task then frees it soon.
+ * Threads: any. */
+bool pfs_reserve_is_freeing(struct pfs_reserve *r);
 
 /* The size of the reserve on a disk of this size, and the maximum size of a layer there, before
  * compression. */
@@ -64,7 +76,8 @@ uint64_t pfs_reserve_layer_bytes(uint64_t total_bytes);
 uint64_t pfs_reserve_room(struct pfs_reserve *r, struct pfs_io *io);
 
 /* A merge needs space temporarily, and frees more in the end. While running, it checks whether
- * writers have claimed that space, and then stops at once without a result. */
+ * writers have claimed that space, and then stops at once without a result. It ends only when all
+ * that it took is free again. */
 void pfs_reserve_merge_begins(struct pfs_reserve *r);
 void pfs_reserve_merge_ends(struct pfs_reserve *r);
 /* Stop running merges, and wait for that. Returns false if there were none. The caller holds no
@@ -73,11 +86,13 @@ bool pfs_reserve_claim(struct pfs_reserve *r);
 
 /* Create or complete the file, unless the disk has little free space. Returns whether it is
  * complete now. */
-bool pfs_reserve_make(struct pfs_io *io);
+bool pfs_reserve_make(struct pfs_reserve *r, struct pfs_io *io);
+/* Remove the file, if there is one. */
+void pfs_reserve_remove(struct pfs_reserve *r, struct pfs_io *io);
 /* Release at most this much of the file's space for a caller that got PFS_ENOSPC, and no more,
  * because others may take what is free. Returns false if that much isn't there, or wouldn't
- * suffice. This thread's message is preserved. */
-bool pfs_reserve_release(struct pfs_io *io, uint64_t needs);
+ * suffice. This thread's message is preserved. r may be NULL. */
+bool pfs_reserve_release(struct pfs_reserve *r, struct pfs_io *io, uint64_t needs);
 #define PFS_RESERVE_STEP (UINT64_C(2) << 20) /* for a manifest, the catalog, or some records */
 
 #endif

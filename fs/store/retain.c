@@ -39,6 +39,11 @@ static size_t find(const struct pfs_retain *retain, pfs_lsn lsn)
     return low;
 }
 
+bool pfs_retain_frees(const struct pfs_retain *old, const struct pfs_retain *now)
+{
+    return find(now, old->horizon) < find(old, old->horizon);
+}
+
 int pfs_retain_pin(struct pfs_retain *retain, pfs_lsn lsn)
 {
     size_t at = find(retain, lsn);

@@ -31,6 +31,9 @@ void pfs_retain_release(struct pfs_retain *retain);
 /* Add a pin in order, unless it exists. Errors: PFS_ENOMEM. */
 int pfs_retain_pin(struct pfs_retain *retain, pfs_lsn lsn) PFS_MUST_USE;
 
+/* Whether a later rule keeps fewer of the states below the earlier one's horizon. */
+bool pfs_retain_frees(const struct pfs_retain *old, const struct pfs_retain *now);
+
 /* Whether a version that is the newest at each LSN in [from, to) must be kept. */
 bool pfs_retain_needs(const struct pfs_retain *retain, pfs_lsn from, pfs_lsn to);
 

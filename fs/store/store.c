@@ -235,9 +235,11 @@ int pfs_store_close(struct pfs_store *s)
     if (s->role != PFS_STORE_READER) {
         pfs_store_reap(s);
         mark_at_close(s);
-        /* Spare segments are no longer needed, and on a full disk the manifest needs their
-         * space. */
+        /* Spare and prepared segments are no longer needed: they may be many times what the branch
+         * has written, and on a full disk the manifest needs their space. */
         (void)pfs_journal_drop_spares(s->journal);
+        if (s->role == PFS_STORE_WRITER)
+            pfs_journal_drop_ready(s->journal);
         err = pfs_journal_sync(s->journal, s->head);
         if (!err && s->served)
             pfs_store_copy_pages(s, s->head);

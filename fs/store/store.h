@@ -84,6 +84,9 @@ struct pfs_store_config {
      * from the committed journal. Then `parent` is NULL, and `dir` contains only journal, for a
      * reader not even that. NULL: the store has its own layers. */
     struct pfs_layers_server *server;
+    /* For a reader with a server: a writer's store is about to replace it. So it asks for its first
+     * state as a writer does, which the server keeps no longer than it is used. */
+    bool precedes_writer;
     /* Asked before each commit that frees no space; its error refuses the commit. May be NULL. */
     int (*may_grow)(void *ctx, uint32_t branch_id);
     /* Called after each commit, and when the layers have changed, perhaps under the store's locks.
@@ -289,7 +292,7 @@ int pfs_store_evict_layer(struct pfs_store *store, uint64_t number) PFS_MUST_USE
 /* For a writer whose layers are on a pageserver: check that its disk has room for so many bytes.
  * Errors: PFS_ENOSPC; those of the pageserver. Threads: any. */
 int pfs_store_check_granted(struct pfs_store *store, uint64_t bytes) PFS_MUST_USE;
-/* The disk is short of room: flush if that frees some, and stop running merges. The store has a
+/* The disk is short of room: remove replaced layers, and flush if that frees some. The store has a
  * reserve, and isn't a reader. Threads: any. */
 void pfs_store_free_space(struct pfs_store *store);
 /* Delete the files that the journal keeps for reuse. Returns whether there were any. */

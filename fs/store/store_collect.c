@@ -73,7 +73,7 @@ static int check_space(struct pfs_store *s, const struct pfs_manifest_layer *old
     uint64_t have, total;
 
     if (s->io->ops->space(s->io, &have, &total) || have >= needs ||
-        pfs_reserve_release(s->io, needs))
+        pfs_reserve_release(s->config.reserve, s->io, needs))
         return 0;
     return pfs_fail(PFS_ENOSPC,
                     "%s: what is kept of a layer takes %llu MiB, but only %llu are free", s->dir,

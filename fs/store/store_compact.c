@@ -1,7 +1,32 @@
 /* Chooses which layers to merge, merges them on request, and estimates what that would bring. */
 #include "base/bytes.h"
+#include "base/log.h"
 #include "fs/store/compact.h"
 #include "fs/store/store_merge.h"
+
+/* A merge takes more disk space than the layers that it writes: its source sets keep the layers
+ * that it replaces, and all journal written since they were taken. On a busy machine its thread may
+ * hardly run, and then that is a lot. So for writers that claim the space (reserve.h), it begins
+ * before it takes a source set, and ends when all of that is free. The caller holds compact_mu. */
+static void begin_merge(struct pfs_store *s)
+{
+    if (s->config.reserve)
+        pfs_reserve_merge_begins(s->config.reserve);
+}
+
+static void end_merge(struct pfs_store *s)
+{
+    pfs_store_reap(s);
+    if (s->n_retired > 0) {
+        pfs_low_priority_pause(); /* flushes need the same lock */
+        if (pfs_store_trim(s))    /* the upkeep task tries again, and reports it */
+            pfs_log_debug("store", "%s: %s", s->dir, pfs_err_message());
+        (void)pfs_store_stream_trim(s);
+        pfs_low_priority_resume();
+    }
+    if (s->config.reserve)
+        pfs_reserve_merge_ends(s->config.reserve);
+}
 
 /* The caller holds compact_mu. Releases the source set. */
 static int merge_runs(struct pfs_store *s, struct pfs_source_set *sources, unsigned first,
@@ -16,7 +41,6 @@ static int merge_runs(struct pfs_store *s, struct pfs_source_set *sources, unsig
     if (!err)
         err = pfs_merge_job_carry_out(&j);
     pfs_merge_job_release(&j);
-    pfs_store_reap(s);
     return err;
 }
 
@@ -116,6 +140,7 @@ int pfs_store_compact_one(struct pfs_store *s, bool *more_out)
 
     *more_out = false;
     pthread_mutex_lock(&s->compact_mu);
+    begin_merge(s);
     pfs_store_reap(s);
     sources = pfs_store_sources(s);
     if (!pfs_inherit_begun(s) && pick(s, sources, &first, &count)) {
@@ -125,6 +150,7 @@ int pfs_store_compact_one(struct pfs_store *s, bool *more_out)
         pfs_source_set_put(sources);
         err = pfs_inherit(s, more_out);
     }
+    end_merge(s);
     pthread_mutex_unlock(&s->compact_mu);
     return err;
 }
@@ -132,17 +158,22 @@ int pfs_store_compact_one(struct pfs_store *s, bool *more_out)
 /* Merge everything into one run, unless that was already done under the same rule. */
 static int compact_all(struct pfs_store *s, pfs_compact_progress *cb, void *ctx)
 {
-    struct pfs_source_set *sources = pfs_store_sources(s);
+    struct pfs_source_set *sources;
     bool done;
+    int err = 0;
 
+    begin_merge(s);
+    sources = pfs_store_sources(s);
     pthread_mutex_lock(&s->manifest_mu);
     done = sources->n_runs == 0 || (sources->n_runs == 1 && s->manifest.n_runs == 1 &&
                                     s->manifest.runs[0].retain == pfs_retain_hash(&s->retain));
     pthread_mutex_unlock(&s->manifest_mu);
-    if (!done)
-        return merge_runs(s, sources, 0, sources->n_runs, true, cb, ctx);
-    pfs_source_set_put(sources);
-    return 0;
+    if (done)
+        pfs_source_set_put(sources);
+    else
+        err = merge_runs(s, sources, 0, sources->n_runs, true, cb, ctx);
+    end_merge(s);
+    return err;
 }
 
 /* There is no room for a merge, so collect in steps that take less. After that the merge may fit,
@@ -157,7 +188,7 @@ static int collect(struct pfs_store *s, pfs_compact_progress *cb, void *ctx)
     return err == PFS_ENOSPC ? 0 : err;
 }
 
-static int compact_layers(struct pfs_store *s, pfs_compact_progress *cb, void *ctx)
+int pfs_store_compact_layers(struct pfs_store *s, pfs_compact_progress *cb, void *ctx)
 {
     int err;
 
@@ -184,11 +215,11 @@ int pfs_store_compact(struct pfs_store *s, enum pfs_compact_mode mode, pfs_compa
     if (mode == PFS_COMPACT_FULL) {
         err = pfs_store_flush(s);
         if (err == PFS_ENOSPC) { /* collecting existing layers may free enough space */
-            err = compact_layers(s, cb, ctx);
+            err = pfs_store_compact_layers(s, cb, ctx);
             if (!err)
                 err = pfs_store_flush(s);
         }
-        return err ? err : compact_layers(s, cb, ctx);
+        return err ? err : pfs_store_compact_layers(s, cb, ctx);
     }
     while (more && !err)
         err = pfs_store_compact_one(s, &more);

@@ -5,6 +5,7 @@
 #include "base/log.h"
 #include "base/problems.h"
 #include "fs/store/store_merge.h"
+#include "fs/store/store_reclaim.h"
 
 #define REAP_EVERY_NS  PFS_NS_PER_S
 #define RETRY_AFTER_NS (30 * PFS_NS_PER_S)
@@ -63,6 +64,22 @@ static void collect_if_due(struct pfs_store *s)
     s->collect_ns = pfs_mono_ns() + COLLECT_EVERY_NS + COLLECT_PART * (pfs_mono_ns() - began_ns);
 }
 
+/* --- near a quota ----------------------------------------------------------------------------- */
+
+/* The upkeep task flushes, and then wakes the compactor. */
+void pfs_store_reclaim(struct pfs_store *s)
+{
+    s->reclaimed = s->horizon;
+    s->is_reclaiming = true;
+    s->flush_wanted = true;
+    pfs_store_upkeep_kick(s);
+}
+
+pfs_lsn pfs_store_reclaimed(struct pfs_store *s)
+{
+    return s->is_reclaiming ? PFS_LSN_MAX : pfs_max64(s->reclaimed, s->config.start);
+}
+
 /* --- the task --------------------------------------------------------------------------------- */
 
 static uint64_t compactor(void *arg)
@@ -73,6 +90,12 @@ static uint64_t compactor(void *arg)
     int err;
 
     pfs_low_priority_begin();
+    if (atomic_exchange(&s->merge_all_wanted, false)) {
+        if (pfs_store_compact_layers(s, NULL, NULL))
+            pfs_log_debug("store", "%s: %s", s->dir, pfs_err_message());
+        s->is_reclaiming = false;
+        pfs_store_changed(s); /* its size is looked at again */
+    }
     err = pfs_store_compact_one(s, &more);
     pfs_low_priority_lift(more && pfs_store_compact_is_behind(s));
     report(s, err, s->compact_error);

@@ -62,6 +62,17 @@ static bool flush_helps(const struct pfs_store *s)
                                                     pfs_segment_start(&s->segment_id, s->head);
 }
 
+/* Remove layers that were still being read when a merge replaced them. Returns whether there were
+ * any. A running merge does this itself. */
+static bool drop_replaced(struct pfs_store *s)
+{
+    if (s->replaced_layers == 0 || pthread_mutex_trylock(&s->compact_mu))
+        return false;
+    pfs_store_reap(s);
+    pthread_mutex_unlock(&s->compact_mu);
+    return true;
+}
+
 /* Try to make room. A writer waits for a flush only if that helps; otherwise it is told at once. */
 static bool find_room(struct pfs_store *s)
 {
@@ -69,7 +80,8 @@ static bool find_room(struct pfs_store *s)
     int err = 0;
 
     pfs_mutex_lock(&s->room_mu);
-    found = has_room(s) || (pfs_store_drop_spares(s) && has_room(s));
+    found = has_room(s) || (pfs_store_drop_spares(s) && has_room(s)) ||
+            (drop_replaced(s) && has_room(s));
     while (!found && !err && flush_helps(s)) {
         pfs_blocking();
         err = pfs_store_flush(s);
@@ -92,12 +104,12 @@ int pfs_store_check_room(struct pfs_store *s, enum pfs_op op)
 
 void pfs_store_free_space(struct pfs_store *s)
 {
+    (void)drop_replaced(s);
     pfs_mutex_lock(&s->room_mu);
     if (flush_helps(s) ? pfs_store_flush(s) : pfs_store_trim(s))
         pfs_log_debug("store", "%s: %s", s->dir, pfs_err_message());
     pthread_mutex_unlock(&s->room_mu);
     (void)pfs_store_stream_trim(s);
-    (void)pfs_reserve_claim(s->config.reserve);
 }
 
 /* Whether the journal and the layer made from it fit without the reserve. */
@@ -125,6 +137,7 @@ int pfs_store_check_intake(struct pfs_store *s, uint64_t bytes)
     if (!s->journaled.head || s->head + bytes <= s->room_until || has_room_for(s, bytes))
         return 0;
     pfs_store_free_space(s);
+    (void)pfs_reserve_claim(s->config.reserve);
     pfs_store_stream_trim_locked(s);
     if (has_room_for(s, bytes) || fits_into_reserve(s, bytes))
         return 0;
@@ -142,7 +155,7 @@ uint64_t pfs_store_flush_bytes(const struct pfs_store *s)
 bool pfs_store_use_reserve(struct pfs_store *s, enum pfs_op op)
 {
     return s->config.reserve && pfs_op_frees_space(op) &&
-           pfs_reserve_release(s->io, PFS_RESERVE_STEP);
+           pfs_reserve_release(s->config.reserve, s->io, PFS_RESERVE_STEP);
 }
 
 uint64_t pfs_store_merge_room(const struct pfs_store *s)

@@ -239,7 +239,7 @@ static int flush_oldest(struct pfs_store *s)
 
 int pfs_store_trim(struct pfs_store *s)
 {
-    pfs_lsn keep;
+    pfs_lsn keep, first;
     unsigned n = 0;
     int err;
 
@@ -254,9 +254,12 @@ int pfs_store_trim(struct pfs_store *s)
     keep = s->n_retired ? pfs_memtable_start(s->retired[0]->mt) : s->flushed;
     for (unsigned i = 0; i < PFS_HOLD_LIMIT; i++)
         keep = pfs_min64(keep, s->holds[i]);
+    first = pfs_store_files_begin(s);
     err = PFS_FAILPOINT("journal-trim-begins");
     if (!err)
         err = pfs_journal_trim(s->journal, keep);
+    if (s->role == PFS_STORE_FOLLOWER && pfs_store_files_begin(s) != first)
+        s->journaled.removals++;
     pthread_mutex_unlock(&s->flush_mu); /* later holds apply to what is left */
     return err ? err : PFS_FAILPOINT("journal-trimmed");
 }
@@ -286,7 +289,8 @@ static int flush_in_room(struct pfs_store *s)
     err = flush_oldest(s);
     if (err == PFS_ENOSPC && pfs_store_drop_spares(s)) /* spares are made again later */
         err = flush_oldest(s);
-    if (err == PFS_ENOSPC && s->config.reserve && pfs_reserve_release(s->io, needs))
+    if (err == PFS_ENOSPC && s->config.reserve &&
+        pfs_reserve_release(s->config.reserve, s->io, needs))
         err = flush_oldest(s);
     s->starved_bytes = 0;
     if (err == PFS_ENOSPC && s->io->ops->space(s->io, &have, &total) == 0)

@@ -119,6 +119,9 @@ struct pfs_store {
     _Atomic uint64_t merge_done, merge_total;
     _Atomic uint64_t collected;  /* hash of the rule with which the compactor last collected */
     _Atomic uint64_t collect_ns; /* monotonic: the next automatic collection isn't before this */
+    /* pfs_store_reclaim(): the horizon at the last time, and the two steps that it asks for. */
+    _Atomic pfs_lsn reclaimed;
+    atomic_bool is_reclaiming, flush_wanted, merge_all_wanted;
 
     _Atomic pfs_lsn inherit_from; /* copy what ancestors wrote from here on; 0: nothing */
 
@@ -345,6 +348,9 @@ void pfs_store_compact_stop(struct pfs_store *store);
 /* Merge once, if that is due (*more_out: another merge may be due), and delete layers without
  * readers. */
 int pfs_store_compact_one(struct pfs_store *store, bool *more_out) PFS_MUST_USE;
+/* Merge all layers, without a flush. */
+int pfs_store_compact_layers(struct pfs_store *store, pfs_compact_progress *cb,
+                             void *ctx) PFS_MUST_USE;
 bool pfs_store_compact_due(struct pfs_store *store);
 void pfs_store_reap(struct pfs_store *store);
 /* Verify the layers that the running merge has created so far; cb may be NULL. The caller holds

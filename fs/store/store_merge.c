@@ -132,7 +132,7 @@ int pfs_merge_write_manifest(struct pfs_store *s)
 
     if (err == PFS_ENOSPC && pfs_store_drop_spares(s))
         err = pfs_manifest_write(s->io, s->dir, &s->manifest);
-    if (err == PFS_ENOSPC && pfs_reserve_release(s->io, PFS_RESERVE_STEP))
+    if (err == PFS_ENOSPC && pfs_reserve_release(s->config.reserve, s->io, PFS_RESERVE_STEP))
         err = pfs_manifest_write(s->io, s->dir, &s->manifest);
     return err;
 }
@@ -428,11 +428,7 @@ int pfs_merge_job_carry_out(struct pfs_merge_job *j)
     int err;
 
     s->merge_total = j->raw_bytes;
-    if (s->config.reserve)
-        pfs_reserve_merge_begins(s->config.reserve);
     err = merge(j);
-    if (s->config.reserve)
-        pfs_reserve_merge_ends(s->config.reserve);
     s->merge_total = s->merge_done = 0;
     return err;
 }

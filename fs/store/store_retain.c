@@ -36,6 +36,8 @@ int pfs_store_set_retain(struct pfs_store *s, const struct pfs_retain *retain)
         pfs_retain_release(&copy);
         return err;
     }
+    if (pfs_retain_frees(&s->retain, &copy))
+        s->reclaimed = 0;
     pfs_retain_release(&s->retain);
     s->retain = copy;
     s->horizon = m->horizon;

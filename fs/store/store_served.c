@@ -20,7 +20,7 @@
  * safekeepers. */
 int pfs_store_ask_server(struct pfs_store *s)
 {
-    const bool all = s->role == PFS_STORE_READER;
+    const bool all = s->role == PFS_STORE_READER && !s->config.precedes_writer;
     struct pfs_layers_server *server = s->config.server;
     struct pfs_manifest *m = &s->manifest;
     struct pfs_layers_state state;

@@ -138,8 +138,11 @@ int pfs_store_receive(struct pfs_store *s, pfs_lsn begins, pfs_lsn end, const vo
 
 void pfs_store_stream_trim_locked(struct pfs_store *s)
 {
+    const unsigned removals = s->journaled.removals;
+
     if (s->incoming && pfs_rawlog_trim(s->incoming, pfs_store_files_begin(s)))
         pfs_log_warn("store", "cannot trim the journal: %s", pfs_err_message());
+    s->journaled.closed = removals;
 }
 
 bool pfs_store_stream_trim(struct pfs_store *s)

@@ -53,16 +53,16 @@ static void prepare_segments(struct pfs_store *s)
             return; /* the writer that needs the segment will report the reason */
 }
 
-/* Freeze the active memtable if it is old, or too large now that there is less room. Returns when
- * it will be old. */
-static uint64_t freeze_if_due(struct pfs_store *s)
+/* Freeze the active memtable if that is wanted, if it is old, or if it is too large now that there
+ * is less room. Returns when it will be old. */
+static uint64_t freeze_if_due(struct pfs_store *s, bool is_wanted)
 {
     uint64_t old_ns = PFS_NEVER;
     int err = 0;
 
     pthread_mutex_lock(&s->commit_mu);
-    if (s->n_frozen == 0 &&
-        (pfs_store_memtable_full(s) || pfs_mono_ns() - s->active_since_ns >= FLUSH_EVERY_NS))
+    if (s->n_frozen == 0 && (is_wanted || pfs_store_memtable_full(s) ||
+                             pfs_mono_ns() - s->active_since_ns >= FLUSH_EVERY_NS))
         err = pfs_store_freeze(s);
     if (pfs_memtable_count(s->active->mt) > 0)
         old_ns = err ? 0 : s->active_since_ns + FLUSH_EVERY_NS;
@@ -132,18 +132,23 @@ static void share_memory(struct pfs_store *s)
 static uint64_t upkeep(void *arg)
 {
     struct pfs_store *s = arg;
+    const bool reclaims = s->n_frozen == 0 && atomic_exchange(&s->flush_wanted, false);
     uint64_t next_ns;
     bool more;
 
     prepare_segments(s);
-    next_ns = freeze_if_due(s);
+    next_ns = freeze_if_due(s, reclaims);
     more = s->n_frozen > 0 && flush(s);
+    if (reclaims) {
+        s->merge_all_wanted = true;
+        pfs_task_wake(&s->compactor);
+    }
     if (!s->upkeep_error || s->n_frozen == 0)
         pfs_problem_clear(s->io->problems, PFS_PROBLEM_FLUSH, s);
     share_memory(s);
     if (pfs_store_collect_wanted(s))
         pfs_task_wake_at(&s->compactor, s->collect_ns);
-    if (!trim(s) || s->n_frozen > 0)
+    if (!trim(s) || s->n_frozen > 0 || s->flush_wanted)
         next_ns = 0;
     next_ns = pfs_min64(next_ns, sync_if_due(s));
     next_ns = pfs_min64(next_ns, pfs_store_copy_if_due(s));

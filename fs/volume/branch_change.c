@@ -256,15 +256,21 @@ int pfs_branch_change_shut(struct pfs_volume *vol, struct pfs_branch_change *cha
 
 /* --- deleting branches ------------------------------------------------------------------------ */
 
-static bool is_pinned(struct pfs_volume *vol, uint32_t id)
+/* Whether anybody but its children refers to a branch: by a pin, or in a call that has not yet
+ * taken its pin or has just dropped it. */
+static bool is_held(struct pfs_volume *vol, uint32_t id)
 {
-    const struct pfs_pin *pin;
+    const struct pfs_branch_entry *entry;
+    unsigned children = 0;
+    bool held;
 
     pthread_mutex_lock(&vol->mu);
-    for (pin = vol->pins; pin && !(pin->view && pin->entry->id == id);)
-        pin = pin->next;
+    entry = pfs_entry_find(vol, id);
+    for (const struct pfs_branch_entry *e = NULL; (e = pfs_entry_next(vol, e)) != NULL;)
+        children += e->state == PFS_ENTRY_OPEN && e->parent == entry;
+    held = entry->refs - entry->looks > children;
     pthread_mutex_unlock(&vol->mu);
-    return pin != NULL;
+    return held;
 }
 
 void pfs_branch_change_revoke(struct pfs_volume *vol, const struct pfs_branch_change *change)
@@ -275,7 +281,7 @@ void pfs_branch_change_revoke(struct pfs_volume *vol, const struct pfs_branch_ch
     for (unsigned i = 0; vol->revoke && i < change->n_taken; i++)
         for (;;) {
             vol->revoke(vol->revoke_ctx, change->taken[i].id);
-            if (!is_pinned(vol, change->taken[i].id) || pfs_mono_ns() >= until)
+            if (!is_held(vol, change->taken[i].id) || pfs_mono_ns() >= until)
                 break;
             pfs_blocking();
             nanosleep(&pause, NULL);

@@ -45,7 +45,7 @@ int pfs_branch_change_take(struct pfs_branch_change *change, uint32_t id,
 int pfs_branch_change_shut(struct pfs_volume *vol, struct pfs_branch_change *change,
                            bool goes) PFS_MUST_USE;
 /* The shut branches are to be deleted: release what is pinned of them for other machines
- * (pfs_volume_serves()), and give their last calls a moment to end. */
+ * (pfs_volume_serves()), and give the last calls that use them a moment to end. */
 void pfs_branch_change_revoke(struct pfs_volume *vol, const struct pfs_branch_change *change);
 /* The caller holds edit_mu. Errors: PFS_EBUSY. */
 int pfs_branch_change_mark_deleted(struct pfs_volume *vol, struct pfs_branch_change *change,

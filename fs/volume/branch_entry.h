@@ -45,6 +45,9 @@ struct pfs_branch_entry {
     struct pfs_mirrored closed;      /* its contents when it was last closed; 0: it never was */
     /* While open: the rule given to the store (volume_retain.c). */
     struct pfs_retain rule;
+    /* This process has opened it as its writer, and found no record. So no earlier process has kept
+     * a state of it for a reader, other than the one at its start. */
+    bool began_here;
     uint64_t idle_ns; /* monotonic: when its last user left */
     /* Of a served branch, for pfs_entry_only_reads(). */
     pfs_lsn read_from;  /* its head when its tree was opened, and clusters in it were prepared */

@@ -187,8 +187,10 @@ int pfs_branch_set(struct pfs_volume *vol, const char *name, unsigned what,
             ref->protect = in->protect;
         if (what & PFS_BRANCH_SET_EXPIRES)
             ref->expires_ns = in->expires_ns;
-        if (what & PFS_BRANCH_SET_QUOTA)
+        if (what & PFS_BRANCH_SET_QUOTA) {
             ref->quota_bytes = in->quota_bytes;
+            ref->quota_trims = in->quota_trims;
+        }
         if (what & PFS_BRANCH_SET_PREPARED)
             ref->rewound = false;
         if (what & PFS_BRANCH_SET_RETENTION) {
@@ -284,6 +286,7 @@ static void pass_name(struct pfs_catalog *draft, struct pfs_branch_ref *ref,
     ref->retention_ns = from->retention_ns;
     ref->retention_bytes = from->retention_bytes;
     ref->quota_bytes = from->quota_bytes;
+    ref->quota_trims = from->quota_trims;
     memcpy(ref->owner, from->owner, sizeof(ref->owner));
     rewind_branch(ref, from, timeline);
 }

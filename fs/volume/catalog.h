@@ -72,6 +72,7 @@ struct pfs_branch_ref {
     char owner[PFS_USER_NAME_MAX + 1]; /* who has made it by a grant; "": the volume's owner */
     uint64_t quota_bytes;              /* 0: the volume's branch_quota_bytes */
     bool over_quota;                   /* its own or the volume's: writes are refused */
+    bool quota_trims;                  /* near its quota, history goes before its retention ends */
 };
 
 struct pfs_snapshot_ref {

@@ -44,8 +44,10 @@ int pfs_mirror_opened(struct pfs_volume *vol, uint32_t **ids, unsigned *n)
 int pfs_mirror_watch(struct pfs_volume *vol, enum pfs_watcher which, uint64_t (*run)(void *arg),
                      void *arg, uint64_t period_ns, struct pfs_task **out)
 {
-    const struct pfs_task_config config = {vol->config.workers, PFS_LANE_VOLUME, run, arg,
-                                           period_ns};
+    const enum pfs_lane lane = which == PFS_WATCH_JOURNAL  ? PFS_LANE_PUBLISH
+                               : which == PFS_WATCH_LAYERS ? PFS_LANE_UPLOAD
+                                                           : PFS_LANE_VOLUME;
+    const struct pfs_task_config config = {vol->config.workers, lane, run, arg, period_ns};
 
     *out = &vol->watchers[which];
     return pfs_task_start(*out, &config, pfs_mono_ns() + period_ns);

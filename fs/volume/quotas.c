@@ -13,8 +13,11 @@
 #include "base/epoch.h"
 #include "base/log.h"
 #include "fs/store/room.h"
+#include "fs/store/store_reclaim.h"
 #include "fs/volume/branch_impl.h"
 #include "fs/volume/volume_impl.h"
+
+#define RECLAIM_PART 8 /* of a quota */
 
 int pfs_quota_check_count(const struct pfs_catalog *draft, const char *owner)
 {
@@ -221,6 +224,72 @@ int pfs_quota_mark_new(struct pfs_volume *vol, struct pfs_catalog *draft, uint32
     return err;
 }
 
+static bool is_near(uint64_t quota, uint64_t size)
+{
+    return size > quota - quota / 4;
+}
+
+/* How far the horizon must move for a merge to be worth it. The less room is left, the less. */
+static uint64_t reclaim_step(uint64_t quota, uint64_t size)
+{
+    return size > quota ? 0 : pfs_max64(pfs_min64(quota / RECLAIM_PART, quota - size), quota / 32);
+}
+
+/* Give up the older half of the history, or more, so that the horizon passes `due`. */
+static void trim(struct pfs_volume *vol, struct pfs_branch_entry *entry, pfs_lsn due,
+                 uint64_t least)
+{
+    const pfs_lsn horizon = pfs_store_horizon(entry->store), head = pfs_store_head(entry->store);
+    const pfs_lsn to = pfs_max64(horizon + pfs_max64((head - horizon) / 2, least), due + 1);
+
+    if (head > due && pfs_rule_apply(vol, entry, pfs_min64(to, head)))
+        pfs_log_warn("volume", "history can't be shortened: %s", pfs_err_message());
+}
+
+/* A merge that has just ended may have made room, so the branch is measured after that check. */
+static void reclaim_branch(struct pfs_volume *vol, const struct pfs_branch_ref *ref,
+                           struct pfs_branch_entry *entry, uint64_t quota)
+{
+    const pfs_lsn done = pfs_store_reclaimed(entry->store);
+    struct pfs_store_stats stats;
+    uint64_t size;
+    pfs_lsn due;
+
+    pfs_store_stats(entry->store, &stats);
+    size = pfs_store_own_bytes(&stats);
+    if (done == PFS_LSN_MAX || !is_near(quota, size))
+        return;
+    due = done + (ref->quota_trims ? reclaim_step(quota, size) : quota / RECLAIM_PART);
+    if (ref->quota_trims && pfs_store_horizon(entry->store) <= due)
+        trim(vol, entry, due, quota / RECLAIM_PART);
+    if (pfs_store_horizon(entry->store) > due)
+        pfs_store_reclaim(entry->store);
+}
+
+/* What has left the retention must not fill a quota. In its last quarter, a branch is merged
+ * whenever enough has left. If its quota trims, that isn't waited for. */
+static void reclaim(struct pfs_volume *vol, const struct pfs_catalog *c)
+{
+    bool has_moved = false;
+
+    for (const struct pfs_branch_ref *ref = c->branches; ref < c->branches + c->n_branches; ref++) {
+        const uint64_t quota = quota_of(c, ref);
+        struct pfs_branch_entry *entry;
+
+        if (!quota || !*ref->name || !is_near(quota, vol->sizes[ref->id]))
+            continue;
+        if (!has_moved)
+            (void)pfs_volume_move_horizons(vol);
+        has_moved = true;
+        pfs_epoch_begin();
+        if ((entry = pfs_entry_peek(vol, ref->id))) {
+            reclaim_branch(vol, ref, entry, quota);
+            pfs_entry_put(vol, entry);
+        }
+        pfs_epoch_end();
+    }
+}
+
 int pfs_quota_watch(struct pfs_volume *vol)
 {
     const struct pfs_catalog *c = pfs_volume_catalog(vol);
@@ -245,6 +314,7 @@ int pfs_quota_watch(struct pfs_volume *vol)
         else
             vol->sizes[ref->id] = 0;
     }
+    reclaim(vol, c);
     err = mark(vol, c, NULL, &wrong);
     pfs_volume_catalog_put(vol, c);
     if (!err && wrong)

@@ -36,6 +36,9 @@ struct pfs_remote_branches {
     /* Upload everything written to a branch, including layers. Errors: PFS_EROFS this process isn't
      * a writer; PFS_EFENCED; those of the store. Threads: any, without locks. */
     int (*settle)(struct pfs_remote_branches *remote_branches, uint32_t branch);
+    /* Check that nobody has taken the volume since it was opened here. Only before anything is
+     * published. Errors: PFS_EFENCED; those of the store. */
+    int (*check_ours)(struct pfs_remote_branches *remote_branches);
     /* Prefetch some more of the most-read data. Errors: those of the store. Threads: any. */
     int (*warm)(struct pfs_remote_branches *remote_branches, struct pfs_warmed *out);
     /* Remove unreferenced objects, and count them; with `now` also those that others may still be

@@ -291,7 +291,7 @@ int pfs_volume_gc(struct pfs_volume *vol, bool dry_run, pfs_gc_cb *cb, void *ctx
     pfs_volume_catalog_put(vol, c);
     snprintf(why, sizeof(why), "%s", pfs_err_message());
     if (!dry_run) /* it may have been used up, and the disk may soon be full again */
-        pfs_reserve_make(vol->io);
+        pfs_reserve_make(pfs_volume_dir_reserve(vol->config.volume_dir), vol->io);
     return err ? pfs_fail(err, "%s", why) : 0;
 }
 

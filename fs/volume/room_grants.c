@@ -1,10 +1,14 @@
 #include "fs/volume/room_grants.h"
 
+#include <errno.h>
 #include <stdlib.h>
 
+#include "base/beneath.h"
 #include "base/bytes.h"
+#include "base/clock.h"
 #include "base/json.h"
 #include "base/log.h"
+#include "base/path.h"
 #include "fs/store/reserve.h"
 #include "fs/store/sealed.h"
 #include "fs/volume/room_ledger.h"
@@ -16,11 +20,19 @@
 #define VERSION 1
 #define LSN_MAX (UINT64_C(1) << 62) /* in a request, so that sums fit JSON's integers */
 
+#define LEAVE_PART 16 /* a volume on a shared disk leaves this part of its own size to others */
+#define SIZE_NS    PFS_NS_PER_S /* that size is measured at most so often */
+#define DEPTH_MAX  4            /* of its directories: branches/ID/layers/NAME */
+
 struct pfs_room_grants {
     struct pfs_volume *vol;
+    struct pfs_reserve *reserve;
+    const char *dir;
+    uint64_t size_bytes, sized_ns; /* guarded by mu: of the volume's files, and when measured */
     pthread_mutex_t mu;            /* held while a request is decided and saved; outermost lock */
     struct pfs_room_ledger ledger; /* guarded by mu */
     bool unsaved;                  /* guarded by mu: the file has more than is promised */
+    atomic_bool is_full;           /* a record was refused, and nothing was granted since */
     bool failed;                   /* guarded by mu: saving has, and that was logged */
 };
 
@@ -32,20 +44,20 @@ static bool has_limit(const struct pfs_volume *vol)
 /* --- the file --------------------------------------------------------------------------------- */
 
 /* Without the file, each writer still says what it holds when it asks the next time. */
-static int load(struct pfs_room_grants *g)
+static int load(struct pfs_io *io, const char *name, struct pfs_room_ledger *ledger)
 {
     const json_t *j;
     json_t *doc;
-    int err = pfs_sealed_read(g->vol->io, NAME, MAGIC, VERSION, &doc);
+    int err = pfs_sealed_read(io, name, MAGIC, VERSION, &doc);
 
-    if (err && err != PFS_ENOENT)
+    if (err && err != PFS_ENOENT && err != PFS_ENOTDIR)
         pfs_log_warn("volume", "the room granted to writers isn't known: %s", pfs_err_message());
     if (err)
         return 0;
     for (size_t i = 0; !err && (j = json_array_get(json_object_get(doc, "branches"), i)); i++) {
         struct pfs_promise *p;
 
-        err = pfs_room_ledger_get(&g->ledger, (uint32_t)pfs_json_uint(j, "id"),
+        err = pfs_room_ledger_get(ledger, (uint32_t)pfs_json_uint(j, "id"),
                                   pfs_json_uint(j, "applied"), &p);
         if (!err)
             p->until = p->saved = pfs_json_uint(j, "until");
@@ -89,6 +101,94 @@ static int save(struct pfs_room_grants *g)
     return err;
 }
 
+/* --- the other volumes on the disk ------------------------------------------------------------ */
+
+static int count_one(void *ctx, const char *dir)
+{
+    struct pfs_reserve *r = ctx;
+    struct pfs_room_ledger ledger = {0};
+    int err = load(r->parent, pfs_path("%s/" NAME, dir).s, &ledger);
+
+    if (!err)
+        err = pfs_disk_accounts_set(&r->promised, dir, pfs_room_ledger_balance(&ledger));
+    free(ledger.at);
+    return err;
+}
+
+int pfs_room_grants_count_all(struct pfs_reserve *reserve)
+{
+    return reserve->parent->ops->list(reserve->parent, ".", count_one, reserve);
+}
+
+/* Forget the promises of volumes whose files were removed. The caller holds promised.mu. */
+static void forget_removed(struct pfs_reserve *r)
+{
+    for (size_t i = r->promised.n; r->parent && i-- > 0;) {
+        const char *dir = r->promised.at[i].name;
+        struct stat st;
+
+        if (fstatat(pfs_io_posix_dirfd(r->parent), dir, &st, 0) != 0 && errno == ENOENT)
+            (void)!pfs_disk_accounts_set(&r->promised, dir, (struct pfs_disk_balance){0});
+    }
+}
+
+/* Tell the others what is promised here. The caller holds mu and promised.mu. */
+static int declare(struct pfs_room_grants *g)
+{
+    return pfs_disk_accounts_set(&g->reserve->promised, g->dir,
+                                 pfs_room_ledger_balance(&g->ledger));
+}
+
+static int lock_and_declare(struct pfs_room_grants *g)
+{
+    int err;
+
+    pthread_mutex_lock(&g->reserve->promised.mu);
+    err = declare(g);
+    pthread_mutex_unlock(&g->reserve->promised.mu);
+    return err;
+}
+
+struct walk {
+    struct pfs_io *io;
+    const char *dir;
+    unsigned depth;
+    uint64_t bytes;
+};
+
+static int add_size(void *ctx, const char *name)
+{
+    struct walk *w = ctx;
+    const struct pfs_path path = pfs_path("%s/%s", w->dir, name);
+    struct walk below = {w->io, path.s, w->depth + 1, 0};
+    struct stat st;
+
+    if (pfs_beneath_stat(pfs_io_posix_dirfd(w->io), path.s, &st) != 0)
+        return 0;
+    if (S_ISDIR(st.st_mode) && below.depth < DEPTH_MAX)
+        (void)!w->io->ops->list(w->io, path.s, add_size, &below);
+    w->bytes += below.bytes + (uint64_t)st.st_blocks * 512;
+    return 0;
+}
+
+/* How much room the volume leaves to others. That matters only when little is left, so its files
+ * are measured only then. The caller holds mu. */
+static uint64_t left_to_others(struct pfs_room_grants *g)
+{
+    struct walk w = {.io = g->vol->io, .dir = "."};
+    uint64_t have, total;
+
+    if (!g->reserve->parent || !has_limit(g->vol) || w.io->ops->space(w.io, &have, &total) ||
+        have > total / 4 + pfs_reserve_bytes(total))
+        return 0;
+    if (!g->sized_ns || pfs_mono_ns() - g->sized_ns >= SIZE_NS) {
+        (void)!w.io->ops->list(w.io, w.dir, add_size, &w);
+        g->size_bytes = w.bytes;
+        g->sized_ns = pfs_mono_ns();
+    }
+    return g->size_bytes / LEAVE_PART;
+}
+
 /* --- requests --------------------------------------------------------------------------------- */
 
 static bool exists(struct pfs_volume *vol, uint32_t branch)
@@ -118,17 +218,39 @@ static void update(struct pfs_room_grants *g, bool all)
     pfs_room_ledger_tidy(&g->ledger);
 }
 
-/* Set the sizes of the disk, as if nothing were promised. */
-static void measure(struct pfs_volume *vol, struct pfs_room *out)
+/* Set the sizes of the disk, as if nothing were promised, and look what others have promised. The
+ * caller holds mu and promised.mu. */
+static void measure(struct pfs_room_grants *g, uint64_t leave_bytes, struct pfs_room *out)
 {
+    struct pfs_io *io = g->vol->io;
+
+    g->ledger.elsewhere = pfs_disk_accounts_others(&g->reserve->promised, g->dir);
     *out = (struct pfs_room){.until = PFS_LSN_MAX};
-    if (vol->config.remote_branches ||
-        vol->io->ops->space(vol->io, &out->free_bytes, &out->total_bytes))
+    if (g->vol->config.remote_branches || io->ops->space(io, &out->free_bytes, &out->total_bytes))
         out->total_bytes = out->free_bytes = out->room_bytes = PFS_ROOM_UNLIMITED;
     else
-        out->room_bytes =
-            pfs_min64(pfs_reserve_room(pfs_volume_dir_reserve(vol->config.volume_dir), vol->io),
-                      out->free_bytes);
+        out->room_bytes = pfs_min64(pfs_reserve_room(g->reserve, io), out->free_bytes);
+    out->room_bytes -= pfs_min64(out->room_bytes, leave_bytes);
+}
+
+/* Volumes decide one at a time, so that no two of them promise the same room. The caller holds
+ * mu. */
+static int decide(struct pfs_room_grants *g, struct pfs_promise *p,
+                  const struct pfs_room_request *request, bool thorough, struct pfs_room *out)
+{
+    const uint64_t leave_bytes = left_to_others(g);
+    int err;
+
+    pthread_mutex_lock(&g->reserve->promised.mu);
+    if (thorough)
+        forget_removed(g->reserve);
+    measure(g, leave_bytes, out);
+    pfs_room_ledger_offer(&g->ledger, p, request, out->room_bytes, out);
+    out->room_bytes = pfs_room_ledger_left(&g->ledger, p->branch, out->room_bytes);
+    pfs_room_ledger_note(p, request, out->until);
+    err = declare(g);
+    pthread_mutex_unlock(&g->reserve->promised.mu);
+    return err;
 }
 
 /* The caller holds mu. */
@@ -147,16 +269,17 @@ static int grant(struct pfs_room_grants *g, uint32_t branch, const struct pfs_ro
         p->applied = pfs_max64(p->applied, lsns.applied);
     else if (!p->applied)
         p->applied = request->since;
-    measure(g->vol, out);
-    pfs_room_ledger_offer(&g->ledger, p, request, out->room_bytes, out);
-    out->room_bytes = pfs_room_ledger_left(&g->ledger, branch, out->room_bytes);
-    pfs_room_ledger_note(p, request, out->until);
+    err = decide(g, p, request, thorough, out);
+    if (err)
+        return err;
     g->unsaved |= p->until < p->saved;
     if (out->until > pfs_max64(request->head, p->saved) && (err = save(g)) != 0) {
         /* After any other error the writer waits: Postgres panics on ENOSPC. */
         out->until = pfs_max64(request->head, p->saved);
         out->full = err == PFS_ENOSPC && request->head + request->needs_bytes > out->until;
     }
+    if (out->until > pfs_max64(request->head, request->holds))
+        g->is_full = false;
     return 0;
 }
 
@@ -178,23 +301,28 @@ static void apply_backlog(struct pfs_room_grants *g, uint32_t except)
     pthread_mutex_unlock(&g->mu);
 }
 
-static void free_space(struct pfs_volume *vol, uint32_t branch)
+static void free_space(struct pfs_room_grants *g, uint32_t branch)
 {
     struct pfs_store *store;
 
-    if (pfs_mirror_look(vol, branch, NULL, &store) == 0 && store) {
+    if (pfs_mirror_look(g->vol, branch, NULL, &store) == 0 && store) {
         pfs_store_free_space(store);
-        pfs_mirror_look_end(vol, store);
-    } else { /* merges of other branches may have taken the room */
-        (void)pfs_reserve_claim(pfs_volume_dir_reserve(vol->config.volume_dir));
+        pfs_mirror_look_end(g->vol, store);
     }
+    if (!g->is_full || !g->reserve->parent) /* any merge on the disk may have taken the room */
+        (void)pfs_reserve_claim(g->reserve);
 }
 
 static void look(struct pfs_room_grants *g, uint32_t branch, struct pfs_room *out)
 {
+    uint64_t leave_bytes;
+
     pthread_mutex_lock(&g->mu);
     update(g, false);
-    measure(g->vol, out);
+    leave_bytes = left_to_others(g);
+    pthread_mutex_lock(&g->reserve->promised.mu);
+    measure(g, leave_bytes, out);
+    pthread_mutex_unlock(&g->reserve->promised.mu);
     out->room_bytes = pfs_room_ledger_left(&g->ledger, branch, out->room_bytes);
     pthread_mutex_unlock(&g->mu);
     pfs_quota_limit_room(g->vol, branch, out);
@@ -213,14 +341,24 @@ int pfs_room_grants_ask(struct pfs_room_grants *g, uint32_t branch,
         return pfs_fail(PFS_EINVAL, "a request for room at an impossible LSN");
     if (!exists(g->vol, branch))
         return pfs_fail(PFS_ENOENT, "the volume has no branch with number %u", branch);
-    for (bool thorough = false;; thorough = true) {
+    /* A backlog that is applied just after space was freed takes twice its size until it is
+     * flushed. So the disk is full only if it was so both before and after freeing, and not
+     * while removed files are still open. */
+    for (bool thorough = false, was_full = false;; thorough = true, was_full = out->full) {
+        const bool is_freeing = pfs_reserve_is_freeing(g->reserve);
+
         pthread_mutex_lock(&g->mu);
         err = grant(g, branch, request, thorough, out);
+        if (!err && is_freeing)
+            out->full = false;
+        if (!err && was_full && out->full)
+            g->is_full = true;
         pthread_mutex_unlock(&g->mu);
-        if (err || thorough || request->head + request->needs_bytes <= out->until)
+        if (err || request->head + request->needs_bytes <= out->until ||
+            (thorough && (was_full || !out->full)))
             return err;
         apply_backlog(g, branch);
-        free_space(g->vol, branch);
+        free_space(g, branch);
     }
 }
 
@@ -234,15 +372,19 @@ int pfs_room_grants_create(struct pfs_volume *vol, struct pfs_room_grants **out)
     if (!g)
         return pfs_fail(PFS_ENOMEM, "out of memory");
     g->vol = vol;
+    g->reserve = pfs_volume_dir_reserve(vol->config.volume_dir);
+    g->dir = pfs_volume_dir_path(vol->config.volume_dir);
     pthread_mutex_init(&g->mu, NULL);
-    err = has_limit(vol) ? load(g) : 0;
-    if (err) {
-        pfs_room_grants_destroy(g);
-        return err;
+    err = has_limit(vol) ? load(vol->io, NAME, &g->ledger) : 0;
+    if (!err) {
+        update(g, true);
+        err = lock_and_declare(g);
     }
-    update(g, true);
-    *out = g;
-    return 0;
+    if (err)
+        pfs_room_grants_destroy(g);
+    else
+        *out = g;
+    return err;
 }
 
 void pfs_room_grants_destroy(struct pfs_room_grants *g)

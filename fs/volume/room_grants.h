@@ -5,6 +5,12 @@
  *
  *   { "branches": [ { "id", "applied", "until" } ] }
  *
+ * Volumes that share a reserve (fs/store/reserve.h) share the room, too:
+ * 1. Each counts what all others have promised, whether they are open or not.
+ * 2. Each leaves 1/16 of its own size free. So the largest one is full first, and the others go on.
+ * 3. Each stops all running merges before it refuses a record. Once it has refused one, it leaves
+ *    merges alone until it has had room again, so that those of the others can end.
+ *
  * A volume in object storage needs no grants: uploads empty its disk, and until then the journal
  * waits on the safekeepers. Threads: any. */
 #ifndef PFS_VOLUME_ROOM_GRANTS_H
@@ -14,6 +20,10 @@
 #include "fs/volume/volume.h"
 
 struct pfs_room_grants;
+
+/* Count the promises of all volumes in reserve->parent, before any of them is opened. Errors:
+ * PFS_ENOMEM; those of listing. */
+int pfs_room_grants_count_all(struct pfs_reserve *reserve) PFS_MUST_USE;
 
 /* Borrows the volume. Errors: PFS_ENOMEM. */
 int pfs_room_grants_create(struct pfs_volume *vol, struct pfs_room_grants **out) PFS_MUST_USE;

@@ -55,8 +55,8 @@ struct pfs_promise *pfs_room_ledger_lagging(const struct pfs_room_ledger *l, uin
     return NULL;
 }
 
-/* Bytes of journal that may still come for the other branches. */
-static uint64_t promised_to_others(const struct pfs_room_ledger *l, uint32_t branch)
+/* Bytes of journal that may still come for the branches other than this one. */
+static uint64_t promised_here(const struct pfs_room_ledger *l, uint32_t branch)
 {
     uint64_t sum = 0;
 
@@ -64,6 +64,16 @@ static uint64_t promised_to_others(const struct pfs_room_ledger *l, uint32_t bra
         if (l->at[i].branch != branch)
             sum += pfs_min64(less(l->at[i].until, l->at[i].applied), PROMISE_MAX);
     return sum;
+}
+
+static uint64_t promised_to_others(const struct pfs_room_ledger *l, uint32_t branch)
+{
+    return promised_here(l, branch) + l->elsewhere.bytes;
+}
+
+struct pfs_disk_balance pfs_room_ledger_balance(const struct pfs_room_ledger *l)
+{
+    return (struct pfs_disk_balance){.bytes = promised_here(l, 0), .holders = l->n};
 }
 
 uint64_t pfs_room_ledger_left(const struct pfs_room_ledger *l, uint32_t branch, uint64_t room_bytes)
@@ -75,9 +85,9 @@ uint64_t pfs_room_ledger_left(const struct pfs_room_ledger *l, uint32_t branch, 
  * those that came first give some back when they next ask. */
 static uint64_t advance_of(const struct pfs_room_ledger *l, uint64_t others, uint64_t room_bytes)
 {
-    const uint64_t all = room_bytes / ADVANCE_PART;
+    const uint64_t all = room_bytes / ADVANCE_PART, writers = l->n + l->elsewhere.holders;
 
-    return pfs_min64(less(all, others) / 2, all / l->n / 2); /* up to twice that stays */
+    return pfs_min64(less(all, others) / 2, all / writers / 2); /* up to twice that stays */
 }
 
 /* How much journal a writer should have before it, if `left` bytes of it fit. */

@@ -6,6 +6,7 @@
 #include <stddef.h>
 
 #include "base/err.h"
+#include "fs/store/disk_accounts.h"
 #include "fs/store/room.h"
 
 struct pfs_promise {
@@ -22,6 +23,7 @@ struct pfs_promise {
 struct pfs_room_ledger {
     struct pfs_promise *at;
     size_t n;
+    struct pfs_disk_balance elsewhere; /* what the other volumes on the disk have promised */
 };
 
 /* Find the promise to a branch, or add an empty one at this LSN. *out is valid until the next one
@@ -30,6 +32,9 @@ int pfs_room_ledger_get(struct pfs_room_ledger *l, uint32_t branch, pfs_lsn lsn,
                         struct pfs_promise **out) PFS_MUST_USE;
 /* Remove the promises whose journal is all applied. */
 void pfs_room_ledger_tidy(struct pfs_room_ledger *l);
+
+/* The journal that may still come for its own branches, and their number. */
+struct pfs_disk_balance pfs_room_ledger_balance(const struct pfs_room_ledger *l);
 
 /* Find another branch whose committed journal isn't all applied. NULL: there is none. */
 struct pfs_promise *pfs_room_ledger_lagging(const struct pfs_room_ledger *l, uint32_t branch);

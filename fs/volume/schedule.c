@@ -11,20 +11,32 @@
 #define HOUR_NS  (3600 * PFS_NS_PER_S)
 #define KEEP_MAX (100 * 365 * 24 * HOUR_NS)
 
+/* pfs_volume_do_timed_chores() and the volume's task may try at the same time. */
+static bool is_made(struct pfs_volume *vol, const char *name)
+{
+    const struct pfs_catalog *c = pfs_volume_catalog(vol);
+    const bool made = pfs_catalog_find_snapshot(c, name) != NULL;
+
+    pfs_volume_catalog_put(vol, c);
+    return made;
+}
+
 static int make(struct pfs_volume *vol, const struct pfs_catalog *c, const char *period,
                 uint64_t period_ns, uint64_t periods)
 {
     const struct pfs_point head = {.branch = c->default_branch, .lsn = PFS_LSN_MAX, .exact = true};
     const struct pfs_branch_ref *taken;
     char name[64];
+    int err;
 
     snprintf(name, sizeof(name), "%s", period);
     for (unsigned n = 2; (taken = pfs_catalog_find_branch(c, name)) && *taken->owner; n++)
         snprintf(name, sizeof(name), "%s-%u", period, n);
     if (!periods || pfs_catalog_find_snapshot(c, name))
         return 0;
-    return pfs_snapshot_create(
-        vol, name, &head, pfs_wall_ns() + pfs_min64(periods, KEEP_MAX / period_ns) * period_ns);
+    err = pfs_snapshot_create(vol, name, &head,
+                              pfs_wall_ns() + pfs_min64(periods, KEEP_MAX / period_ns) * period_ns);
+    return err == PFS_EEXIST && is_made(vol, name) ? 0 : err;
 }
 
 int pfs_schedule_snapshots(struct pfs_volume *vol)

@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/mman.h>
 
 #include "base/bytes.h"
 #include "base/log.h"
@@ -46,6 +47,11 @@ int pfs_volume_set_safekeepers(struct pfs_volume *vol, const struct pfs_members 
 struct pfs_problems *pfs_volume_problems(struct pfs_volume *vol)
 {
     return vol->io->problems;
+}
+
+struct pfs_workers *pfs_volume_workers(struct pfs_volume *vol)
+{
+    return vol->config.workers;
 }
 
 struct pfs_volume_dir *pfs_volume_get_dir(struct pfs_volume *vol)
@@ -178,11 +184,11 @@ int pfs_volume_finish(struct pfs_volume *vol, struct pfs_catalog *draft, int err
 static void destroy(struct pfs_volume *vol)
 {
     pfs_volume_catalogs_release(vol);
-    if (vol->cache != vol->config.cache)
-        pfs_block_cache_destroy(vol->cache);
+    pfs_block_cache_destroy(vol->cache);
     pfs_volume_log_close(vol->log);
     free(vol->volume_text);
-    free(vol->sizes);
+    if (vol->sizes)
+        munmap(vol->sizes, PFS_SIZES_BYTES);
     pfs_trees_release(vol);
     pthread_mutex_destroy(&vol->change_mu);
     pthread_mutex_destroy(&vol->clock_mu);
@@ -219,10 +225,9 @@ int pfs_volume_open(const struct pfs_volume_config *config, struct pfs_volume **
     if (!vol)
         return pfs_fail(PFS_ENOMEM, "out of memory");
     init(vol, config);
-    vol->cache = config->cache;
-    err = vol->cache ? 0
-                     : pfs_block_cache_create(
-                           config->cache_bytes ? config->cache_bytes : CACHE_BYTES, &vol->cache);
+    err = config->cache ? pfs_block_cache_share(config->cache, &vol->cache)
+                        : pfs_block_cache_create(
+                              config->cache_bytes ? config->cache_bytes : CACHE_BYTES, &vol->cache);
     if (!err)
         err = pfs_volume_dir_catalog(config->volume_dir, &catalog);
     if (!err) {

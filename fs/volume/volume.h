@@ -38,9 +38,10 @@ struct pfs_volume_config {
     struct pfs_workers *workers; /* borrowed: for all background work; NULL: the default pool */
     size_t memtable_bytes;       /* per branch; 0: default */
     size_t cache_bytes;          /* for decompressed blocks of all branches together; 0: default */
-    struct pfs_block_cache *cache; /* borrowed, and used instead; NULL: it has its own */
-    uint64_t flush_journal_bytes;  /* 0: default */
-    uint32_t segment_bytes;        /* of journals: 0 except in tests */
+    struct pfs_block_cache *cache;  /* borrowed, and a share of it used instead; NULL: none */
+    struct pfs_index_memory *index; /* borrowed: the bound on memtables; NULL: it has its own */
+    uint64_t flush_journal_bytes;   /* 0: default */
+    uint32_t segment_bytes;         /* of journals: 0 except in tests */
     /* The replication of the volume. Its own journal (volume_log.h) and those of its branches are
      * then acquired when they are opened, and replace local data. NULL: none; a replicated volume
      * can then only be read. Borrowed, like everything below. */
@@ -111,6 +112,7 @@ int pfs_volume_set_safekeepers(struct pfs_volume *vol, const struct pfs_members 
                                const struct pfs_members *next) PFS_MUST_USE;
 
 /* As configured. */
+struct pfs_workers *pfs_volume_workers(struct pfs_volume *vol);
 struct pfs_volume_dir *pfs_volume_get_dir(struct pfs_volume *vol);
 struct pfs_problems *pfs_volume_problems(struct pfs_volume *vol); /* that of the volume's io */
 /* NULL: the volume is in a local directory. */
@@ -266,6 +268,11 @@ int pfs_snapshot_unhold(struct pfs_volume *vol, const char *name, const char *ta
 typedef void pfs_expired_cb(void *ctx, const char *name);
 void pfs_volume_expire(struct pfs_volume *vol, bool dry_run, pfs_expired_cb *cb, void *ctx);
 
+/* For a volume that is to be closed for long: delete what has expired, make the scheduled
+ * snapshots, and set the time of the wall clock at which that is due again; UINT64_MAX: never.
+ * Errors: those of making a snapshot. */
+int pfs_volume_do_timed_chores(struct pfs_volume *vol, uint64_t *due_ns) PFS_MUST_USE;
+
 /* The time used for all expiry. It is never later than the clock's, because that may have leapt
  * ahead (volume_clock.c). */
 uint64_t pfs_volume_now(const struct pfs_volume *vol);
@@ -274,13 +281,16 @@ uint64_t pfs_volume_now(const struct pfs_volume *vol);
 
 /* Other machines read states of this volume, and ask for them again at least every `within_ns`. So
  * horizons don't move before that time has passed, nor past a state that is pinned. It can then
- * still be read after a restart, and on a machine that takes over.
+ * still be read after a restart, and on a machine that takes over. Nobody is waited for on a branch
+ * whose journal this process has begun.
  *
  * Such pins outlast their readers, so they don't keep a branch from being deleted: `revoke` is
  * called before, and releases them. Pass NULL before ctx ends. */
 typedef void pfs_revoke_cb(void *ctx, uint32_t branch);
 void pfs_volume_serves(struct pfs_volume *vol, uint64_t within_ns, pfs_revoke_cb *revoke,
                        void *ctx);
+/* Whether that time hasn't passed yet. */
+bool pfs_volume_awaits_readers(const struct pfs_volume *vol);
 
 #define PFS_GC_WHY_MAX 1024
 

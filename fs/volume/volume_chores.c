@@ -1,7 +1,7 @@
 /* The background task of a volume: deletes what has expired, advances horizons, archives branches,
  * shortens long chains of them, watches quotas, and makes scheduled snapshots. It runs once a
  * second while the volume changes, and otherwise when one of these is due. */
-#include <stdlib.h>
+#include <sys/mman.h>
 
 #include "base/bytes.h"
 #include "base/clock.h"
@@ -68,24 +68,52 @@ void pfs_volume_expire(struct pfs_volume *vol, bool dry_run, pfs_expired_cb *cb,
     pfs_volume_catalog_put(vol, c);
 }
 
-/* When the next branch or snapshot expires, or a scheduled snapshot may be due. */
-static uint64_t next_by_clock(struct pfs_volume *vol)
+/* Nanoseconds from now until an expiry time; `overdue_ns` if it has passed. */
+static uint64_t until_expiry(uint64_t expires_ns, uint64_t now, uint64_t overdue_ns)
+{
+    return expires_ns > now ? expires_ns - now : overdue_ns;
+}
+
+/* How long until the next branch or snapshot expires, or a scheduled snapshot may be due. */
+static uint64_t until_timed_chore(struct pfs_volume *vol, uint64_t now, uint64_t overdue_ns)
 {
     const struct pfs_catalog *c = pfs_volume_catalog(vol);
-    const uint64_t now = pfs_volume_now(vol);
+    const uint64_t period_ns = c->hourly ? HOUR_NS : 24 * HOUR_NS;
     const bool any = pfs_catalog_counts(c).expiring > 0;
-    uint64_t at = PFS_NEVER;
+    uint64_t ns = PFS_NEVER;
 
     if (c->hourly || c->daily || c->weekly)
-        at = now + HOUR_NS - pfs_wall_ns() % HOUR_NS;
+        ns = period_ns - pfs_wall_ns() % period_ns;
     for (unsigned i = 0; any && i < c->n_snapshots; i++)
         if (c->snapshots[i].expires_ns && c->snapshots[i].n_holds == 0)
-            at = pfs_min64(at, c->snapshots[i].expires_ns);
+            ns = pfs_min64(ns, until_expiry(c->snapshots[i].expires_ns, now, overdue_ns));
     for (const struct pfs_branch_ref *b = c->branches; any && b < c->branches + c->n_branches; b++)
         if (b->expires_ns && *b->name && !b->protect)
-            at = pfs_min64(at, b->expires_ns);
+            ns = pfs_min64(ns, until_expiry(b->expires_ns, now, overdue_ns));
     pfs_volume_catalog_put(vol, c);
-    return at == PFS_NEVER ? at : pfs_mono_ns() + pfs_min64(at - pfs_min64(at, now), CLOCK_NS);
+    return ns;
+}
+
+static uint64_t next_by_clock(struct pfs_volume *vol)
+{
+    const uint64_t ns = until_timed_chore(vol, pfs_volume_now(vol), 0);
+
+    return ns == PFS_NEVER ? ns : pfs_mono_ns() + pfs_min64(ns, CLOCK_NS);
+}
+
+int pfs_volume_do_timed_chores(struct pfs_volume *vol, uint64_t *due_ns)
+{
+    const uint64_t wall_ns = pfs_wall_ns(), now = pfs_volume_now(vol);
+    uint64_t ns;
+    int err;
+
+    pfs_volume_expire(vol, false, NULL, NULL);
+    err = pfs_schedule_snapshots(vol);
+    ns = until_timed_chore(vol, now, HOUR_NS); /* what has stayed is still needed */
+    if (pfs_wall_ns() / HOUR_NS != wall_ns / HOUR_NS)
+        ns = 0;
+    *due_ns = ns < UINT64_MAX - wall_ns ? wall_ns + ns : UINT64_MAX;
+    return err;
 }
 
 /* --- long chains of branches ------------------------------------------------------------------ */
@@ -186,7 +214,8 @@ static uint64_t move_horizons(struct pfs_volume *vol)
     if (vol->chores.nudged)
         vol->movable_ns = 0;
     if (pfs_mono_ns() >= pfs_max64(vol->movable_ns, vol->moved_ns + every_ns)) {
-        const bool complete = pfs_reserve_make(vol->io);
+        const bool complete =
+            pfs_reserve_make(pfs_volume_dir_reserve(vol->config.volume_dir), vol->io);
 
         vol->moved_ns = pfs_mono_ns();
         pfs_volume_clock_watch(vol);
@@ -214,7 +243,7 @@ static uint64_t run(void *arg)
     uint64_t next_ns;
 
     if (!vol->moved_ns) {
-        (void)pfs_reserve_make(vol->io);
+        (void)pfs_reserve_make(pfs_volume_dir_reserve(vol->config.volume_dir), vol->io);
         vol->moved_ns = vol->looked_ns = pfs_mono_ns();
     }
     next_ns = next_by_clock(vol); /* first, since the hour may end meanwhile */
@@ -231,10 +260,15 @@ static uint64_t run(void *arg)
 int pfs_volume_chores_start(struct pfs_volume *vol)
 {
     const struct pfs_task_config config = {vol->config.workers, PFS_LANE_VOLUME, run, vol, TICK_NS};
+    /* Hardly any of it is ever touched, but calloc() may clear all of it. */
+    void *sizes =
+        mmap(NULL, PFS_SIZES_BYTES, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
 
-    vol->sizes = calloc(PFS_BRANCH_ID_MAX + 1, sizeof(*vol->sizes));
-    return vol->sizes ? pfs_task_start(&vol->chores, &config, 0)
-                      : pfs_fail(PFS_ENOMEM, "out of memory");
+    if (sizes == MAP_FAILED)
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    (void)madvise(sizes, PFS_SIZES_BYTES, MADV_NOHUGEPAGE);
+    vol->sizes = sizes;
+    return pfs_task_start(&vol->chores, &config, 0);
 }
 
 void pfs_volume_chores_stop(struct pfs_volume *vol)

@@ -30,7 +30,7 @@
 struct pfs_volume_dir {
     char *path;
     struct pfs_io *io;
-    struct pfs_reserve reserve; /* for the volume's disk */
+    struct pfs_reserve own_reserve, *reserve; /* for the volume's disk */
     enum pfs_volume_mode mode;
     int lock_fd; /* -1: not locked */
     bool own_io;
@@ -41,17 +41,36 @@ struct pfs_volume_dir {
 
 /* --- the volume file ------------------------------------------------------------------------- */
 
-static int write_volume_file(struct pfs_io *io, const struct pfs_volume_info *info)
+int pfs_page_size_check(uint64_t bytes)
+{
+    if (bytes < PFS_PAGE_SIZE_MIN || bytes > PFS_PAGE_SIZE_MAX || (bytes & (bytes - 1)) != 0)
+        return pfs_fail(PFS_EINVAL,
+                        "page size %" PRIu64 " is not 4096, 8192, 16384, 32768 or 65536", bytes);
+    return 0;
+}
+
+int pfs_volume_dir_text(const struct pfs_volume_info *info, char **text, size_t *len)
 {
     json_t *doc = json_pack("{s:s, s:I, s:I, s:o}", "uuid", info->uuid_text, "page_size",
                             (json_int_t)info->page_size, "created_ns", (json_int_t)info->created_ns,
                             "name_seed", pfs_json_hex64(info->name_seed));
-    int err;
+    const int err = doc ? pfs_sealed_text("volume", MAGIC, VOLUME_VERSION, doc, text, len)
+                        : pfs_fail(PFS_ENOMEM, "out of memory");
 
-    if (!doc)
-        return pfs_fail(PFS_ENOMEM, "out of memory");
-    err = pfs_sealed_write(io, ".", "volume", MAGIC, VOLUME_VERSION, doc);
     json_decref(doc);
+    return err;
+}
+
+static int write_volume_file(struct pfs_io *io, const struct pfs_volume_info *info)
+{
+    char *text = NULL;
+    size_t len = 0;
+    int err = pfs_volume_dir_text(info, &text, &len);
+
+    if (err)
+        return err;
+    err = pfs_io_replace_file(io, ".", "volume", text, len);
+    free(text);
     return err;
 }
 
@@ -68,8 +87,7 @@ static int info_from_json(const json_t *doc, struct pfs_volume_info *info)
         (err = pfs_json_get_uint(doc, "created_ns", &info->created_ns)) ||
         (err = pfs_json_get_hex64(doc, "name_seed", &info->name_seed)))
         return err;
-    if (page_size < PFS_PAGE_SIZE_MIN || page_size > PFS_PAGE_SIZE_MAX ||
-        (page_size & (page_size - 1)) != 0)
+    if (pfs_page_size_check(page_size))
         return pfs_fail(PFS_ECORRUPT, "page size %" PRIu64 " makes no sense", page_size);
     info->page_size = (uint32_t)page_size;
     return 0;
@@ -230,10 +248,8 @@ int pfs_volume_dir_create(const char *path, uint32_t page_size)
     struct pfs_io *io;
     int err;
 
-    if (page_size < PFS_PAGE_SIZE_MIN || page_size > PFS_PAGE_SIZE_MAX ||
-        (page_size & (page_size - 1)) != 0)
-        return pfs_fail(PFS_EINVAL, "page size %u is not 4096, 8192, 16384, 32768 or 65536",
-                        page_size);
+    if ((err = pfs_page_size_check(page_size)))
+        return err;
     if (mkdir(path, 0700) < 0 && errno != EEXIST)
         return pfs_fail_errno(errno, "cannot make directory %s", path);
     err = pfs_io_posix_create(path, &io);
@@ -325,7 +341,7 @@ static int take_lock(struct pfs_volume_dir *v, unsigned wait_ms)
 }
 
 /* Each layer needs a file descriptor, and a volume with a long history has thousands of layers. */
-static void raise_file_limit(void)
+void pfs_volume_dir_raise_file_limit(void)
 {
     struct rlimit limit;
 
@@ -379,7 +395,8 @@ static struct pfs_volume_dir *new_volume(const char *path, enum pfs_volume_mode 
         free(v);
         return NULL;
     }
-    pfs_reserve_init(&v->reserve);
+    pfs_reserve_init(&v->own_reserve);
+    v->reserve = &v->own_reserve;
     return v;
 }
 
@@ -398,7 +415,7 @@ int pfs_volume_dir_open_held(const char *path, enum pfs_volume_mode mode, unsign
     if (!v)
         return pfs_fail(PFS_ENOMEM, "out of memory");
     if (mode != PFS_VOLUME_PEEK)
-        raise_file_limit();
+        pfs_volume_dir_raise_file_limit();
     err = pfs_io_posix_create(path, &v->io);
     if (err) {
         pfs_volume_dir_close(v);
@@ -437,7 +454,7 @@ void pfs_volume_dir_close(struct pfs_volume_dir *v)
     if (v->own_io)
         v->io->ops->destroy(v->io);
     pfs_catalog_release(&v->catalog);
-    pfs_reserve_destroy(&v->reserve);
+    pfs_reserve_destroy(&v->own_reserve);
     free(v->path);
     free(v);
 }
@@ -495,7 +512,14 @@ struct pfs_io *pfs_volume_dir_io(struct pfs_volume_dir *v)
 
 struct pfs_reserve *pfs_volume_dir_reserve(struct pfs_volume_dir *v)
 {
-    return &v->reserve;
+    return v->reserve;
+}
+
+void pfs_volume_dir_share_reserve(struct pfs_volume_dir *v, struct pfs_reserve *reserve)
+{
+    if (v->mode == PFS_VOLUME_WRITE)
+        pfs_reserve_remove(v->reserve, v->io);
+    v->reserve = reserve;
 }
 
 int pfs_volume_dir_fd(struct pfs_volume_dir *v)
@@ -514,7 +538,7 @@ void pfs_volume_dir_store_config(struct pfs_volume_dir *v, const struct pfs_bran
     memset(config, 0, sizeof(*config));
     snprintf(dir_buf, 64, "branches/%u", (unsigned)branch->id);
     config->io = v->io;
-    config->reserve = &v->reserve;
+    config->reserve = v->reserve;
     config->dir = dir_buf;
     memcpy(config->uuid, v->info.uuid, 16);
     config->branch_id = branch->id;

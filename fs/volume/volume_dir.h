@@ -46,6 +46,10 @@ int pfs_volume_dir_create(const char *path, uint32_t page_size) PFS_MUST_USE;
 int pfs_volume_dir_format(struct pfs_io *io, uint32_t page_size, const uint8_t uuid[16],
                           uint64_t name_seed, uint64_t now_ns) PFS_MUST_USE;
 
+/* Check that a volume can have pages of this size. Errors: PFS_EINVAL. */
+int pfs_page_size_check(uint64_t bytes) PFS_MUST_USE;
+/* Encode the text of a volume file, which the caller frees. Errors: PFS_ENOMEM. */
+int pfs_volume_dir_text(const struct pfs_volume_info *info, char **text, size_t *len) PFS_MUST_USE;
 /* Parse the text of a volume file. `name` is for messages. Errors: PFS_ECORRUPT, PFS_EVERSION. */
 int pfs_volume_dir_parse(const char *name, const void *text, size_t len,
                          struct pfs_volume_info *out) PFS_MUST_USE;
@@ -107,6 +111,10 @@ int pfs_volume_dir_holder(struct pfs_volume_dir *volume_dir, char *buf, size_t s
 const struct pfs_volume_info *pfs_volume_dir_info(const struct pfs_volume_dir *volume_dir);
 struct pfs_io *pfs_volume_dir_io(struct pfs_volume_dir *volume_dir);
 struct pfs_reserve *pfs_volume_dir_reserve(struct pfs_volume_dir *volume_dir);
+/* Use the reserve of all volumes on the disk instead of its own, before any store is opened. */
+void pfs_volume_dir_share_reserve(struct pfs_volume_dir *v, struct pfs_reserve *reserve);
+/* Let the process have as many open files as it may. Opening a volume does this, too. */
+void pfs_volume_dir_raise_file_limit(void);
 int pfs_volume_dir_fd(struct pfs_volume_dir *volume_dir);
 const char *pfs_volume_dir_path(const struct pfs_volume_dir *volume_dir);
 

@@ -50,6 +50,8 @@ struct pfs_catalog_past {
     unsigned n_spares;
 };
 
+#define PFS_SIZES_BYTES ((PFS_BRANCH_ID_MAX + 1) * sizeof(uint64_t))
+
 #define PFS_CHUNK_IDS 1024
 
 struct pfs_tree_chunk {
@@ -76,7 +78,7 @@ struct pfs_volume {
     const struct pfs_role_ops *role;
     struct pfs_io *io;
     struct pfs_block_cache *cache;
-    struct pfs_index_memory index; /* shared by all stores */
+    struct pfs_index_memory index; /* shared by all stores, unless one is configured */
 
     struct pfs_volume_log *log; /* for a replicated volume; used under edit_mu */
     void *volume_text;          /* the volume file, for `log` */
@@ -182,6 +184,10 @@ int pfs_rule_make(struct pfs_volume *vol, struct pfs_branch_entry *entry, pfs_ls
 /* Give such a rule to the branch's store. The caller holds no locks. */
 int pfs_rule_apply(struct pfs_volume *vol, struct pfs_branch_entry *entry,
                    pfs_lsn horizon) PFS_MUST_USE;
+/* A branch's store was just opened: set began_here of its entry if that is true. Only a writer
+ * knows where the journal ends. Takes mu. */
+void pfs_rule_note_if_new(struct pfs_volume *vol, const struct pfs_branch_ref *ref,
+                          struct pfs_store *store);
 /* Whether the rule keeps the state at lsn. The caller holds mu. */
 bool pfs_rule_keeps(const struct pfs_branch_entry *entry, pfs_lsn lsn);
 /* Advance the horizons of open branches. Returns the monotonic time before which none of them can

@@ -74,6 +74,8 @@ static int open_own(struct pfs_volume *vol, const struct pfs_branch_ref *ref,
         err = pfs_store_open(config, out);
     if (!err)
         err = catch_up(vol, config, out);
+    if (!err)
+        pfs_rule_note_if_new(vol, ref, *out);
     if (!err && (!ref->made || (vol->log && !ref->replicated))) {
         err = note_opened(vol, ref->id);
         if (err)
@@ -90,7 +92,10 @@ int pfs_entry_open_served(struct pfs_volume *vol, const struct pfs_catalog *c,
 {
     int err = 0, attempts = 4;
 
-    (void)c, (void)entry;
+    (void)c;
+    pthread_mutex_lock(&vol->mu);
+    config->precedes_writer = vol->role->writes && entry->held;
+    pthread_mutex_unlock(&vol->mu);
     config->server = vol->config.server;
     config->replication = vol->config.replication;
     config->replicated = true;
@@ -142,7 +147,7 @@ static void configure(struct pfs_volume *vol, const struct pfs_catalog *c,
     config->replicated = vol->log || ref->replicated;
     config->fresh = vol->log && !ref->replicated;
     config->cache = vol->cache;
-    config->index = &vol->index;
+    config->index = vol->config.index ? vol->config.index : &vol->index;
     config->may_grow = pfs_quota_check_write;
     config->changed = pfs_volume_nudge;
     config->ctx = vol;

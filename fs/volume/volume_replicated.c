@@ -57,7 +57,9 @@ static int write_file(struct pfs_volume *vol, const struct pfs_catalog *c, const
 {
     int err = pfs_catalog_store(vol->io, &vol->stored, c, text, len);
 
-    if (err == PFS_ENOSPC && !grows(vol, c) && pfs_reserve_release(vol->io, PFS_RESERVE_STEP))
+    if (err == PFS_ENOSPC && !grows(vol, c) &&
+        pfs_reserve_release(pfs_volume_dir_reserve(vol->config.volume_dir), vol->io,
+                            PFS_RESERVE_STEP))
         err = pfs_catalog_store(vol->io, &vol->stored, c, text, len);
     if (err) {
         vol->stored = (struct pfs_catalog_chain){0};
@@ -143,8 +145,10 @@ static int settle(struct pfs_volume *vol)
         if (!c->branches[i].made)
             continue;
         err = pfs_volume_branch(local, c->branches[i].id, &store);
-        if (!err)
-            pfs_volume_put(local, store);
+        if (err)
+            break;
+        pfs_rule_note_if_new(vol, &c->branches[i], store);
+        pfs_volume_put(local, store);
     }
     pfs_volume_catalog_put(local, c);
     close_err = pfs_volume_close(local);
@@ -210,6 +214,10 @@ static int begin(struct pfs_volume *vol, struct pfs_catalog *catalog)
                        "the safekeepers already have this volume, and %s is an older copy; mount "
                        "it with an empty directory as the volume's",
                        pfs_volume_dir_path(vol->config.volume_dir));
+    /* Whoever has taken the root meanwhile may have acknowledged changes of the catalog. Whoever
+     * takes it from now on is elected after us. */
+    if (!err && vol->config.remote_branches)
+        err = vol->config.remote_branches->check_ours(vol->config.remote_branches);
     if (!err)
         err = settle(vol);
     catalog->safekeepers = *vol->config.safekeepers;

@@ -34,6 +34,28 @@ void pfs_volume_serves(struct pfs_volume *vol, uint64_t within_ns, pfs_revoke_cb
     pthread_mutex_unlock(&vol->change_mu);
 }
 
+bool pfs_volume_awaits_readers(const struct pfs_volume *vol)
+{
+    return pfs_mono_ns() < vol->asked_by_ns;
+}
+
+void pfs_rule_note_if_new(struct pfs_volume *vol, const struct pfs_branch_ref *ref,
+                          struct pfs_store *store)
+{
+    struct pfs_branch_entry *entry;
+    struct pfs_store_stats stats;
+
+    if (pfs_store_role(store) != PFS_STORE_WRITER)
+        return;
+    pfs_store_stats(store, &stats);
+    if (stats.flushed != ref->start || stats.recovered_records > 0)
+        return;
+    pthread_mutex_lock(&vol->mu);
+    if ((entry = pfs_entry_find_or_add(vol, ref->id)))
+        entry->began_here = true;
+    pthread_mutex_unlock(&vol->mu);
+}
+
 /* Whether the catalog names a state, which therefore outlasts this process. The caller holds mu. */
 static bool is_named(const struct pfs_catalog *c, uint32_t id, pfs_lsn at)
 {
@@ -51,13 +73,20 @@ static pfs_lsn before_readers(struct pfs_volume *vol, const struct pfs_branch_en
 {
     if (!vol->asked_by_ns || !entry->rule.horizon /* it is being opened */)
         return horizon;
-    if (pfs_mono_ns() < vol->asked_by_ns)
+    if (pfs_volume_awaits_readers(vol) && !entry->began_here)
         return entry->rule.horizon;
     for (const struct pfs_pin *pin = vol->pins; pin; pin = pin->next)
         if (pin->entry == entry && pin->lsn < horizon &&
             !is_named(&vol->shown->catalog, entry->id, pin->lsn))
             horizon = pin->lsn;
     return horizon;
+}
+
+/* Of a branch that began here, readers may yet ask for the state at its start. That is a fork,
+ * which the parent keeps; or it is the empty one, which takes no room. The caller holds mu. */
+static bool awaits_empty_state(const struct pfs_volume *vol, const struct pfs_branch_entry *entry)
+{
+    return entry->began_here && !entry->parent && pfs_volume_awaits_readers(vol);
 }
 
 /* The ceiling of a rule that has its pins (retain.h). A deleted branch is needed up to the last of
@@ -92,6 +121,8 @@ static int make_rule(struct pfs_volume *vol, struct pfs_branch_entry *entry, pfs
     horizon = before_readers(vol, entry, horizon);
     *out = (struct pfs_retain){.horizon = pfs_max64(horizon, entry->rule.horizon)};
     err = collect(vol, entry->id, out);
+    if (!err && awaits_empty_state(vol, entry))
+        err = pfs_retain_pin(out, PFS_LSN_FIRST);
     if (err)
         pfs_retain_release(out);
     else

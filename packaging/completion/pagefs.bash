@@ -25,6 +25,15 @@ _pagefs_names() {
     done
 }
 
+# The volumes in this state of the pageservers that are found, if they answer soon.
+_pagefs_volumes() {
+    timeout 3 pagefs volume list --deleted "${_pagefs_volume[@]}" -H 2>/dev/null |
+        awk -v state="$1" '$3 == state { print $1 }'
+}
+
+# The databases of the gateway in PAGEFS_URL, if it answers soon.
+_pagefs_databases() { timeout 3 pagefs db list -H 2>/dev/null | cut -f1; }
+
 # What stands in a name is never expanded: neither here, nor when the line is run.
 _pagefs_quoted() { # WORD QUOTE: as it goes on behind that quote, or with none
     local text=$1 c
@@ -83,7 +92,17 @@ _pagefs() {
         _pagefs_offer_files -d
         return
         ;;
-    --from | -f | --to | -t | --of | -o) words=$(_pagefs_names branch snapshot) ;;
+    --from | -f | --to | -t | --of | -o)
+        if test "${command[0]-}" = db; then
+            words=$(_pagefs_databases)
+        else
+            words=$(_pagefs_names branch snapshot)
+        fi
+        ;;
+    --mask)
+        _pagefs_offer_files -f
+        return
+        ;;
     --branch | -b | -B) words=$(_pagefs_names branch) ;;
     *)
         if [[ $cur == -* ]]; then
@@ -94,7 +113,17 @@ _pagefs() {
             words=$(_pagefs_commands "${command[*]}")
         else
             case ${command[*]} in
-            'branch create' | 'snapshot create') ;;
+            'branch create' | 'snapshot create' | 'db create' | 'db list' | 'db run') ;;
+            'db mask')
+                if test "$prev" != mask; then
+                    _pagefs_offer_files -f
+                    return
+                fi
+                words=$(_pagefs_databases)
+                ;;
+            'volume delete') words=$(_pagefs_volumes live) ;;
+            'volume undelete') words=$(_pagefs_volumes deleted) ;;
+            'db '*) words=$(_pagefs_databases) ;;
             branch* | 'pg '*) words=$(_pagefs_names branch) ;;
             snapshot*) words=$(_pagefs_names snapshot) ;;
             psql | export | diff | log | cat | ls) words=$(_pagefs_names branch snapshot) ;;

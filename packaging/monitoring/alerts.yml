@@ -68,3 +68,15 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: '{{ $labels.instance }} is a safekeeper with a damaged journal: pagefs safekeeper replace'
+      - alert: PagefsCertificateExpiring
+        expr: pagefs_certificate_expiry_timestamp_seconds - time() < 30 * 86400
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.file }} of {{ $labels.instance }} expires within 30 days: renew it, see pagefs-cert(8)'
+      - alert: PagefsCertificateNearlyExpired
+        expr: pagefs_certificate_expiry_timestamp_seconds - time() < 3 * 86400
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.file }} of {{ $labels.instance }} expires within 3 days, and new connections fail then: renew it now'

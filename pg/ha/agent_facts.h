@@ -31,6 +31,8 @@ struct pfs_agent {
     bool streams, follows;        /* the standby replays WAL; it was told of the current primary */
     char replayed[32];
     unsigned stalled, failures;
+    bool has_granted;  /* this primary has seen to the role for standbys; */
+    uint64_t grant_ms; /* if not, when it tries again */
 
     int status_fd;
     struct pfs_path problem;

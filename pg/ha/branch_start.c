@@ -312,12 +312,14 @@ static int has_run_as_copy(const struct pfs_pg_cluster *c, bool *out)
 }
 
 /* A copy that keeps its sockets among the original's files has to do without a sandbox. */
-static int detach(struct pfs_pg_cluster *c, const char *root, const struct pfs_pg_options *o)
+static int detach(struct pfs_pg_cluster *c, const char *root,
+                  const struct pfs_pg_confinement *confinement, const struct pfs_pg_options *o)
 {
     bool again, hidden;
     int err;
 
-    if ((err = has_run_as_copy(c, &again)) || (err = pfs_pg_sandbox_make(c, root)) ||
+    if ((err = has_run_as_copy(c, &again)) ||
+        (err = pfs_pg_sandbox_make_with(c, root, confinement)) ||
         (err = again ? pfs_pg_cluster_detach_again(c) : pfs_pg_cluster_detach(c)) ||
         (err = pfs_pg_sockets_are_hidden(c, &o->settings, &hidden)))
         return err;
@@ -328,10 +330,29 @@ static int detach(struct pfs_pg_cluster *c, const char *root, const struct pfs_p
     return err ? err : pfs_pg_isolate(c, &o->settings);
 }
 
+int pfs_pg_branch_confine(struct pfs_pg_cluster *c, const char *root,
+                          const struct pfs_pg_confinement *confinement,
+                          const struct pfs_pg_options *o, struct pfs_pg_settings *s)
+{
+    struct pfs_path mark;
+    int err = detach(c, root, confinement, o);
+
+    if (!err && (!pfs_pg_sandbox_exists(&c->sandbox) || c->sandbox.network <= 0))
+        return pfs_fail(PFS_EPERM, "the server can't be kept from its original's files and from "
+                                   "the network: that takes root, and in a container "
+                                   "CAP_SYS_ADMIN and CAP_NET_ADMIN");
+    if (err || (err = pfs_pg_copy_settings(s, c, &o->settings)) ||
+        (err = pfs_pg_slots_settings(s, c)) || (err = pfs_pg_settings_append(s, &o->settings)) ||
+        (err = pfs_pg_mark_read(c, PFS_PG_MARK_COPY, &mark)) ||
+        (err = disconnect_inherited(c, s, mark.s)))
+        return err;
+    return pfs_pg_remove_as_owner(c, PFS_PG_MARK_REPLICA);
+}
+
 static int start_as(struct pfs_pg_cluster *c, const char *root, enum pfs_pg_part part,
                     struct pfs_pg_options *o, struct pfs_pg_server *server)
 {
-    int err = part == PFS_PG_COPY ? detach(c, root, o) : pfs_pg_cluster_attach(c);
+    int err = part == PFS_PG_COPY ? detach(c, root, NULL, o) : pfs_pg_cluster_attach(c);
 
     if (!err && part == PFS_PG_ORIGINAL && !(err = pfs_pg_timeline_resume(c)))
         err = pfs_pg_subscriptions_reconnect(c, &o->settings, pfs_interrupted);

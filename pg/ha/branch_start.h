@@ -35,6 +35,14 @@ int pfs_pg_branch_start_replica(struct pfs_pg_place *p, const char *of, const ch
                                 const struct pfs_pg_options *o,
                                 struct pfs_pg_started *out) PFS_MUST_USE;
 
+/* For a daemon that starts a copy by itself, and holds its lock: do all that comes before, and add
+ * the server's settings to s. The options must ask for isolation. The caller releases the
+ * sandbox in any case.
+ * Errors: PFS_EPERM it gets no sandbox or no isolation; those of the cluster. Threads: any. */
+int pfs_pg_branch_confine(struct pfs_pg_cluster *c, const char *root,
+                          const struct pfs_pg_confinement *confinement,
+                          const struct pfs_pg_options *o, struct pfs_pg_settings *s) PFS_MUST_USE;
+
 /* For a caller that starts a primary by itself, with the settings s: give an original its
  * subscriptions back, or disconnect those that a copy has inherited (pg/server/subscriptions.h). */
 int pfs_pg_settle_subscriptions(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *s,

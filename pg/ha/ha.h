@@ -8,13 +8,16 @@
 #include "fs/volume/catalog.h"
 #include "pg/server/server.h"
 
+#define PFS_HA_INITDB_OPTIONS 16
+
 struct pfs_ha {
     /* From the command line. */
     const char *url, *branch, *pgdata, *bindir, *primary, *health;
     struct pfs_path dir, options, node;
     struct pfs_pg_settings settings;
     uint64_t timeout_ms;
-    bool cold, original;
+    bool cold, original, initdb, manual_access;
+    const char *initdb_options[PFS_HA_INITDB_OPTIONS + 1];
 
     struct pfs_served_volume *pageservers;
     struct pfs_tls *tls;

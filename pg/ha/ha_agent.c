@@ -13,9 +13,11 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "fs/node/mountpoint.h"
+#include "net/address.h"
 #include "pg/ha/agent_facts.h"
 #include "pg/ha/branch_start.h"
 #include "pg/ha/pg_replica.h"
+#include "pg/ha/replication_access.h"
 #include "pg/ha/slot_handover.h"
 #include "pg/ha/succession.h"
 #include "pg/server/copy_settings.h"
@@ -23,6 +25,7 @@
 
 #define TURN_MS      100
 #define HOLD_MS      600000 /* the primary keeps WAL for a standby that is starting */
+#define GRANT_MS     10000  /* between two tries to make the role for standbys */
 #define STALLED_MAX  30     /* tries to make a standby stream, before another one is made */
 #define FAILURES_MAX 3      /* successions in a row, before the standby is given up */
 
@@ -35,7 +38,7 @@ static void drop(struct pfs_agent *a, bool gently)
     const uint64_t until_ms = pfs_mono_ms() + TURN_MS;
 
     a->watch.role = PFS_HA_SPARE;
-    a->watch.commits = a->counted = false;
+    a->watch.commits = a->counted = a->has_granted = false;
     pfs_pg_sql_close(&a->conn);
     pfs_pg_sql_close(&a->hold);
     if (pid && kill(pid, gently ? SIGINT : SIGQUIT) == 0)
@@ -62,12 +65,31 @@ static bool runs_as_copy(const struct pfs_ha *ha)
     return !ha->original && strcmp(pfs_catalog_branch(c, c->default_branch)->name, ha->branch) != 0;
 }
 
+/* Let standbys in, if they may come from other hosts, and the user hasn't said how. */
+static int prepare_access(const struct pfs_ha *ha)
+{
+    const struct pfs_members *safekeepers = &ha->catalog.safekeepers;
+    bool has_other_hosts = false;
+    int err;
+
+    for (unsigned i = 0; i < safekeepers->n; i++)
+        has_other_hosts |= !pfs_address_is_loopback(safekeepers->at[i].address);
+    if (!has_other_hosts || ha->manual_access)
+        return 0;
+    if ((err = pfs_pg_access_adopt(&ha->cluster)) || ha->primary || ha->cold)
+        return err;
+    return pfs_pg_access_configure(&ha->cluster, &ha->settings);
+}
+
 static int start(struct pfs_agent *a)
 {
     struct pfs_pg_cluster *c = &a->ha->cluster;
     struct pfs_pg_settings s = {0};
     int err = pfs_pg_cluster_find_config(c, &a->ha->settings, false);
 
+    /* Also for a standby, which is promoted without a restart. The server is needed in any case. */
+    if (!err && prepare_access(a->ha))
+        pfs_log_warn("ha", "standbys may not get in: %s", pfs_err_message());
     if (!err && !a->f.replica)
         err = pfs_pg_replica_stop_streaming(c);
     if (!err && !a->f.replica)
@@ -248,6 +270,21 @@ static int promote(struct pfs_agent *a)
     return pfs_pg_replica_promote(c, a->child.pid);
 }
 
+/* Once for each new primary. A failure is no reason to give the server up. */
+static void grant_access(struct pfs_agent *a)
+{
+    const struct pfs_ha *ha = a->ha;
+
+    if (a->has_granted || ha->manual_access || !a->conn || a->watch.cut_off ||
+        pfs_agent_role_now(a) != PFS_HA_PRIMARY || pfs_mono_ms() < a->grant_ms)
+        return;
+    a->has_granted = pfs_pg_access_grant(&ha->cluster, a->conn, ha->dir.s, ha->branch) == 0;
+    if (a->has_granted)
+        return;
+    pfs_log_warn("ha", "standbys may not get in: %s", pfs_err_message());
+    a->grant_ms = pfs_mono_ms() + GRANT_MS;
+}
+
 static int act(struct pfs_agent *a, enum pfs_failover_action action)
 {
     const bool by_hand = a->f.replica && a->f.server == PFS_SERVER_PRIMARY;
@@ -303,6 +340,7 @@ static void turn(struct pfs_agent *a)
     err = a->f.lost ? 0 : pfs_agent_look_at_writer(a);
     a->f.replica &= a->f.own != a->f.named;
     pfs_agent_publish(a);
+    grant_access(a);
     /* All safekeepers that we know may have been replaced. With a server, don't wait for that. */
     if (!err && !a->f.own && a->writer.state == PFS_WRITER_UNKNOWN)
         err = pfs_ha_look(a->ha, &(uint32_t){0});

@@ -8,7 +8,9 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "fs/api/api.h"
+#include "fs/node/client_conf.h"
 #include "fs/node/tls_files.h"
+#include "pg/ha/first_cluster.h"
 #include "pg/ha/ha.h"
 #include "pg/ha/pg_replica.h"
 #include "pg/server/owner.h"
@@ -27,6 +29,8 @@ int pfs_ha_connect(struct pfs_ha *ha)
         err = pfs_mount_options_check(&opt);
     if (!err && (opt.readonly || (opt.branch && strcmp(opt.branch, ha->branch) != 0)))
         err = pfs_fail(PFS_EINVAL, "the options must not say what to mount: --branch does");
+    if (!err && !opt.insecure)
+        err = pfs_client_conf_complete(ha->url, &opt.ca, &opt.cert, &opt.key);
     config.ca_file = opt.ca;
     config.cert_file = opt.cert;
     config.key_file = opt.key;
@@ -133,8 +137,11 @@ static int mount_cluster(struct pfs_ha *ha, const char *branch, bool replica)
     struct pfs_pg_cluster *c = &ha->cluster;
     int err = pfs_compute_mount(&ha->own, ha->url, ha->options.s, branch, ha->dir.s);
 
-    if (!err)
-        err = pfs_pg_cluster_open(ha->dir.s, ha->pgdata, ha->bindir, c);
+    if (!err && ha->initdb && !replica)
+        err = pfs_ha_first_cluster(ha);
+    if (!err && (err = pfs_pg_cluster_open(ha->dir.s, ha->pgdata, ha->bindir, c)) == PFS_ENOENT &&
+        replica && pfs_exists(ha->dir.s, PFS_HA_INITDB_DRAFT))
+        err = pfs_fail(PFS_EAGAIN, "another host is making the cluster");
     if (!err) /* its server was fenced, but a process here may have that pid */
         err = pfs_pg_remove_as_owner(c, "postmaster.pid");
     if (!err)

@@ -241,7 +241,7 @@ static char *metrics_text(void *ctx)
 
 int pfs_ha_watch_start(struct pfs_ha_watch *w, struct pfs_ha *ha)
 {
-    const struct pfs_metrics_source source = {metrics_text, why_not_primary, w};
+    const struct pfs_metrics_source source = {metrics_text, why_not_primary, .ctx = w};
     int err;
 
     w->ha = ha;

@@ -12,6 +12,7 @@
 #include "fs/client/client.h"
 #include "fs/client/compute_mount.h"
 #include "net/address.h"
+#include "pg/ha/replication_access.h"
 #include "pg/server/owner.h"
 #include "pg/server/timeline_recovery.h"
 
@@ -216,8 +217,8 @@ int pfs_pg_primary_look(const struct pfs_pg_primary *p, struct pfs_pg_primary_st
     return 0;
 }
 
-static int find_primary(const struct pfs_pg_primary *p, struct pfs_pg_primary_state *s,
-                        struct pfs_path *conninfo)
+static int find_primary(const struct pfs_pg_cluster *c, const struct pfs_pg_primary *p,
+                        struct pfs_pg_primary_state *s, struct pfs_path *conninfo)
 {
     char host[PFS_HOST_MAX] = "localhost", port[8];
     const int err = pfs_pg_primary_look(p, s);
@@ -226,10 +227,12 @@ static int find_primary(const struct pfs_pg_primary *p, struct pfs_pg_primary_st
         return err;
     if (!s->server.port || (s->served && pfs_address_split(s->writer.s, host, port)))
         return pfs_fail(PFS_EAGAIN, "no server runs on branch %s", p->branch);
-    *conninfo = s->served && !pfs_address_is_loopback(s->writer.s)
-                    ? pfs_path("host=%s port=%u", host, s->server.port)
-                    : pfs_pg_conninfo_local(&s->server);
-    return 0;
+    if (!s->served || pfs_address_is_loopback(s->writer.s)) {
+        *conninfo = pfs_pg_conninfo_local(&s->server);
+        return 0;
+    }
+    *conninfo = pfs_path("host=%s port=%u", host, s->server.port);
+    return p->conninfo ? 0 : pfs_pg_access_login(c, s->root.s, p->branch, conninfo);
 }
 
 /* The replica's own control file tells of a higher limit only when its replay has paused there. */
@@ -288,7 +291,7 @@ int pfs_pg_replica_stream_from(const struct pfs_pg_cluster *c, const struct pfs_
 {
     struct pfs_path conninfo, more = {""};
     struct pfs_pg_primary_state state;
-    int err = find_primary(primary, &state, &conninfo);
+    int err = find_primary(c, primary, &state, &conninfo);
 
     *hold = NULL;
     /* If it has the same path as the replica, its other paths lead into our branch here, too. */

@@ -28,7 +28,8 @@ void pfs_writer_judge(const struct pfs_reports *reports, const uint8_t uuid[16],
             for (; at > 0 && silences[at - 1] > (uint64_t)heard_ms; at--)
                 silences[at] = silences[at - 1];
             silences[at] = (uint64_t)heard_ms;
-            (void)!pfs_address_split(pfs_json_string(b, "writer"), out->host, port);
+            if (!*out->host || !pfs_address_is_loopback(pfs_json_string(b, "writer")))
+                (void)!pfs_address_split(pfs_json_string(b, "writer"), out->host, port);
         }
     }
     out->silence_ms = silences[reports->n / 2];

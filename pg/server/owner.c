@@ -9,6 +9,7 @@
 #include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/fsuid.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/syscall.h>
@@ -89,11 +90,14 @@ struct identity {
 
 static struct identity *identity_of(const struct pfs_pg_cluster *c, const char *variable)
 {
-    const struct passwd *user = geteuid() == 0 ? getpwuid(c->uid) : NULL;
+    struct passwd entry, *user = NULL;
+    char scratch[16384];
     struct identity *e;
     size_t inherited = 0, n = 0;
 
     assert(depth == 0); /* otherwise the child would keep root as its real user */
+    if (geteuid() == 0)
+        (void)getpwuid_r(c->uid, &entry, scratch, sizeof(scratch), &user);
     while (environ[inherited])
         inherited++;
     e = calloc(1, sizeof(*e) + (inherited + 4 + 1) * sizeof(char *));
@@ -243,6 +247,24 @@ void pfs_pg_owner_end(void)
         abort();
     (void)syscall(SYS_setgroups, root_groups.n, root_groups.all);
     errno = errnum;
+}
+
+int pfs_pg_open_cwd(pid_t pid)
+{
+    const struct pfs_path cwd = pfs_path("/proc/%d/cwd", (int)pid);
+    int fd = open(cwd.s, O_PATH | O_CLOEXEC), errnum;
+    struct stat link;
+
+    if (fd >= 0 || errno != EACCES || geteuid() != 0 || lstat(cwd.s, &link) != 0)
+        return fd;
+    (void)setfsgid(link.st_gid);
+    (void)setfsuid(link.st_uid);
+    fd = open(cwd.s, O_PATH | O_CLOEXEC);
+    errnum = errno;
+    (void)setfsuid(0);
+    (void)setfsgid(getegid());
+    errno = errnum;
+    return fd;
 }
 
 /* Like Postgres, let the group read a new file if it may read the directory: it makes backups. But

@@ -33,6 +33,10 @@ int pfs_pg_owner_run(const struct pfs_pg_cluster *c,
 void pfs_pg_owner_begin(const struct pfs_pg_cluster *c);
 void pfs_pg_owner_end(void);
 
+/* Open the working directory of a process with O_PATH, or return -1 and set errno. Root without
+ * CAP_SYS_PTRACE, as in most containers, may only do so as that process's user. */
+int pfs_pg_open_cwd(pid_t pid);
+
 /* Open a file in `dir` as the owner of that directory. Only regular files are opened, and for
  * writing only those with a single hard link. Errors: PFS_EINVAL it is something else; those of
  * open(). A cluster's owner may be able to replace its directory by a link to root's, so write

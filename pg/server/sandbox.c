@@ -3,6 +3,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/landlock.h>
 #include <linux/openat2.h>
 #include <pthread.h>
 #include <sched.h>
@@ -15,6 +16,7 @@
 #include <unistd.h>
 
 #include "base/array.h"
+#include "base/beneath.h"
 #include "base/path.h"
 #include "base/thread.h"
 #include "fs/node/mountpoint.h"
@@ -22,7 +24,8 @@
 #include "pg/server/isolation.h"
 #include "pg/server/owner.h"
 
-#define FORBIDDEN 1 /* a result: this process may not make a sandbox */
+#define FORBIDDEN 1                   /* a result: this process may not make a sandbox */
+#define REFER     (UINT64_C(1) << 13) /* LANDLOCK_ACCESS_FS_REFER, which older headers lack */
 
 struct names {
     struct dirent **at;
@@ -41,6 +44,7 @@ struct builder {
     struct stat root_stat;
     int tree; /* a mount of that root, not yet attached anywhere */
     struct names entries, branches;
+    const struct pfs_pg_confinement *confinement; /* or NULL */
     struct pagefs_mount *mounts;
     size_t n_mounts;
 
@@ -123,21 +127,30 @@ static int cover(const char *dir)
     return mount_failed(dir);
 }
 
+static int add_branch(const struct builder *b, const char *dir, const char *name)
+{
+    const struct pfs_path path = pfs_path("%s/%s", dir, name);
+
+    if (strcmp(path.s, b->root) != 0
+            ? symlink(b->root, path.s) != 0 && errno != EEXIST
+            : mkdir(path.s, 0755) != 0 ||
+                  move_mount(b->tree, "", AT_FDCWD, path.s, MOVE_MOUNT_F_EMPTY_PATH) != 0)
+        return mount_failed(path.s);
+    return 0;
+}
+
 /* Make a directory in which each branch is the copy's, unless the copy has a file of that name. */
 static int add_branches(const struct builder *b, const char *dir)
 {
+    int err = 0;
+
     if (mkdir(dir, 0755) != 0)
         return errno == EEXIST ? 0 : pfs_fail_errno(errno, "%s", dir);
-    for (int i = 0; i < b->branches.n; i++) {
-        const struct pfs_path path = pfs_path("%s/%s", dir, b->branches.at[i]->d_name);
-
-        if (strcmp(path.s, b->root) != 0
-                ? symlink(b->root, path.s) != 0 && errno != EEXIST
-                : mkdir(path.s, 0755) != 0 ||
-                      move_mount(b->tree, "", AT_FDCWD, path.s, MOVE_MOUNT_F_EMPTY_PATH) != 0)
-            return mount_failed(path.s);
-    }
-    return 0;
+    for (int i = 0; i < b->branches.n && !err; i++)
+        err = add_branch(b, dir, b->branches.at[i]->d_name);
+    for (size_t i = 0; b->confinement && b->confinement->branches[i] && !err; i++)
+        err = add_branch(b, dir, b->confinement->branches[i]);
+    return err;
 }
 
 static bool is_above(const char *dir, const char *path)
@@ -189,7 +202,8 @@ static int cover_mounts(const struct builder *b)
     for (size_t i = b->n_mounts; i-- > 0;) {
         const struct pagefs_mount *m = &b->mounts[i];
 
-        if ((!m->slave || may_be_of_volume(b, m)) && is_on(m->dir.s, m->device, NULL))
+        if ((!m->slave || b->confinement || may_be_of_volume(b, m)) &&
+            is_on(m->dir.s, m->device, NULL))
             (void)umount2(m->dir.s, MNT_DETACH); /* a container may forbid that */
     }
     for (size_t i = 0; i < b->n_mounts && !err; i++) {
@@ -259,15 +273,101 @@ static int cover_outside_parts(const struct builder *b)
     int err = list("/proc", &processes);
 
     for (int i = 0; i < processes.n && !err; i++) {
-        const struct pfs_path cwd = pfs_path("/proc/%d/cwd", atoi(processes.at[i]->d_name));
+        const int fd = pfs_pg_open_cwd(atoi(processes.at[i]->d_name));
+        const struct pfs_path cwd = pfs_path("/proc/thread-self/fd/%d", fd);
 
+        if (fd < 0)
+            continue;
         if (is_on(cwd.s, b->root_stat.st_dev, &ino) && ino != last) {
             last = ino;
             err = cover_parts(b, cwd.s);
         }
+        close(fd);
     }
     release_names(&processes);
     return err;
+}
+
+/* --- hiding directories from a confined copy -------------------------------------------------- */
+
+struct kept {
+    struct pfs_path path;
+    int tree;
+};
+
+/* Add a path to the list if it lies below dir. */
+static int keep(const char *dir, const char *path, struct kept **all, size_t *n)
+{
+    struct kept k;
+
+    if (!realpath(path, k.path.s) || !is_above(dir, k.path.s))
+        return 0;
+    if (pfs_array_grow(all, *n, 1, sizeof(k)))
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    k.tree = open_tree(AT_FDCWD, k.path.s, OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | AT_RECURSIVE);
+    if (k.tree < 0)
+        return mount_failed(path);
+    (*all)[(*n)++] = k;
+    return 0;
+}
+
+/* It may be there already, as a part of another. */
+static int put_back(const char *dir, struct kept *k)
+{
+    struct stat st;
+
+    if (access(k->path.s, F_OK) == 0)
+        return 0;
+    for (char *slash = k->path.s + strlen(dir); (slash = strchr(slash + 1, '/'));) {
+        *slash = '\0';
+        (void)mkdir(k->path.s, 0755);
+        *slash = '/';
+    }
+    if (fstat(k->tree, &st) != 0 ||
+        (S_ISDIR(st.st_mode) ? mkdir(k->path.s, 0755) : mknod(k->path.s, S_IFREG, 0)) != 0 ||
+        move_mount(k->tree, "", AT_FDCWD, k->path.s, MOVE_MOUNT_F_EMPTY_PATH) != 0)
+        return mount_failed(k->path.s);
+    return 0;
+}
+
+static int hide(const struct builder *b, const char *given)
+{
+    struct pfs_path dir;
+    struct kept *all = NULL;
+    size_t n = 0;
+    int err = 0;
+
+    if (!realpath(given, dir.s))
+        return errno == ENOENT ? 0 : pfs_fail_errno(errno, "%s", given);
+    for (size_t i = 0; i < b->n_mounts && !err; i++)
+        if (may_be_of_volume(b, &b->mounts[i]))
+            err = keep(dir.s, b->mounts[i].dir.s, &all, &n);
+    for (const char *const *path = b->confinement->kept; *path && !err; path++)
+        err = keep(dir.s, *path, &all, &n);
+    if (!err)
+        err = cover(dir.s);
+    for (size_t i = 0; i < n; i++) {
+        if (!err)
+            err = put_back(dir.s, &all[i]);
+        close(all[i].tree);
+    }
+    free(all);
+    return err;
+}
+
+/* A process in a domain of Landlock can't trace those outside, or follow their links in /proc. The
+ * domain's only rule forbids nothing. A kernel without Landlock is no error. */
+static bool enter_domain(int root)
+{
+    const struct landlock_ruleset_attr all = {.handled_access_fs = REFER};
+    const struct landlock_path_beneath_attr rule = {.allowed_access = REFER, .parent_fd = root};
+    const int fd = (int)syscall(SYS_landlock_create_ruleset, &all, sizeof(all), 0);
+    const bool good =
+        fd < 0 || (syscall(SYS_landlock_add_rule, fd, LANDLOCK_RULE_PATH_BENEATH, &rule, 0) == 0 &&
+                   syscall(SYS_landlock_restrict_self, fd, 0) == 0);
+
+    pfs_close_quietly(fd);
+    return good;
 }
 
 /* --- the namespace ---------------------------------------------------------------------------- */
@@ -278,6 +378,8 @@ static int list_branches(struct builder *b)
 
     if (stat(b->root, &b->root_stat) != 0 || stat(pfs_path("%s/..", b->root).s, &above) != 0)
         return pfs_fail_errno(errno, "%s", b->root);
+    if (b->confinement)
+        return 0;
     return list(pfs_path("%s/%s", b->root,
                          above.st_dev == b->root_stat.st_dev ? ".." : PFS_HIDDEN_NAME "/branches")
                     .s,
@@ -300,6 +402,10 @@ static int build(struct builder *b)
         (err = pfs_mounts_walk(note_mount, b)) || (err = cover_mounts(b)) ||
         (err = cover_outside_parts(b)))
         return err;
+    s->confined = b->confinement != NULL;
+    for (size_t i = 0; s->confined && b->confinement->hidden[i]; i++)
+        if ((err = hide(b, b->confinement->hidden[i])))
+            return err;
     if ((s->root = open("/", O_PATH | O_CLOEXEC)) < 0 ||
         (s->mounts = open("/proc/thread-self/ns/mnt", O_RDONLY | O_CLOEXEC)) < 0)
         return pfs_fail_errno(errno, "opening it");
@@ -323,7 +429,13 @@ static void *builder_main(void *ctx)
 
 int pfs_pg_sandbox_make(struct pfs_pg_cluster *c, const char *root)
 {
-    struct builder b = {.cluster = c, .root = root};
+    return pfs_pg_sandbox_make_with(c, root, NULL);
+}
+
+int pfs_pg_sandbox_make_with(struct pfs_pg_cluster *c, const char *root,
+                             const struct pfs_pg_confinement *confinement)
+{
+    struct builder b = {.cluster = c, .root = root, .confinement = confinement};
     pthread_t thread;
     int err;
 
@@ -357,7 +469,7 @@ bool pfs_pg_sandbox_enter(const struct pfs_pg_sandbox *s)
         return false;
     return !pfs_pg_sandbox_exists(s) ||
            (unshare(CLONE_FS) == 0 && setns(s->mounts, CLONE_NEWNS) == 0 && fchdir(s->root) == 0 &&
-            chroot(".") == 0);
+            chroot(".") == 0 && (!s->confined || enter_domain(s->root)));
 }
 
 bool pfs_pg_sandbox_hides(const struct pfs_pg_sandbox *s, const char *path)

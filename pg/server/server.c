@@ -111,16 +111,26 @@ static void read_data(pid_t pid, char *out, size_t size)
         fclose(f);
 }
 
+/* Like stat(), of a process's working directory. */
+static int stat_cwd(pid_t pid, struct stat *out)
+{
+    const int fd = pfs_pg_open_cwd(pid);
+    const int result = fd < 0 ? -1 : fstat(fd, out), errnum = errno;
+
+    if (fd >= 0)
+        close(fd);
+    errno = errnum;
+    return result;
+}
+
 /* Whether another mount has replaced the one with the server's data directory. dir: the directory
  * that is there now. */
 static bool is_lost(pid_t pid, const char *data, struct stat *dir)
 {
     struct stat cwd;
-    char path[64];
 
-    snprintf(path, sizeof(path), "/proc/%d/cwd", (int)pid);
     return *data == '/' && stat(data, dir) == 0 &&
-           (stat(path, &cwd) == 0 ? cwd.st_dev != dir->st_dev : errno == ENOTCONN);
+           (stat_cwd(pid, &cwd) == 0 ? cwd.st_dev != dir->st_dev : errno == ENOTCONN);
 }
 
 /* Whether the process is a server on this data directory. The pid in the file may be stale and
@@ -136,8 +146,7 @@ static bool serves(pid_t pid, const char *data, bool *lost)
     snprintf(path, sizeof(path), "/proc/%d", (int)pid);
     if (stat(path, &process) != 0 || process.st_uid != dir.st_uid)
         return false;
-    snprintf(path, sizeof(path), "/proc/%d/cwd", (int)pid);
-    if (stat(path, &cwd) == 0 && cwd.st_dev == dir.st_dev)
+    if (stat_cwd(pid, &cwd) == 0 && cwd.st_dev == dir.st_dev)
         return cwd.st_ino == dir.st_ino;
     read_data(pid, given_data, sizeof(given_data));
     *lost = is_lost(pid, given_data, &given) && given.st_dev == dir.st_dev &&

@@ -231,6 +231,43 @@ int pfs_pg_sql_open_local(const struct pfs_pg_cluster *c, const struct pfs_pg_se
         out);
 }
 
+static void drop_notice(void *ctx, const char *message)
+{
+    (void)ctx;
+    (void)message;
+}
+
+int pfs_pg_sql_open_as(const struct pfs_pg_cluster *c, const char *dir, const char *port,
+                       const char *role, const char *password, const char *database,
+                       struct pfs_pg_session **out)
+{
+    static const char *const keys[] = {
+        "host", "port", "user", "password", "dbname", "options", "client_encoding", NULL};
+    const int version = atoi(c->version);
+    const struct pfs_path options =
+        password ? pfs_path("-c statement_timeout=0 -c default_transaction_read_only=off%s",
+                            version >= 17 ? " -c transaction_timeout=0" : "")
+                 : pfs_path("%s -c jit=off -c local_preload_libraries= "
+                            "-c max_parallel_workers_per_gather=0%s",
+                            options_for(version).s, version >= 17 ? " -c event_triggers=off" : "");
+    const char *const values[] = {
+        dir, port, role, password, database, options.s, password ? "UTF8" : "SQL_ASCII", NULL};
+    struct pfs_pg_session *s = *out = calloc(1, sizeof(*s));
+    int err;
+
+    if (!s)
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    pfs_pg_owner_begin(c);
+    s->conn = PQconnectdbParams(keys, values, 0);
+    pfs_pg_owner_end();
+    PQsetNoticeProcessor(s->conn, drop_notice, NULL);
+    if (PQstatus(s->conn) == CONNECTION_OK)
+        return 0;
+    err = fail(s->conn);
+    pfs_pg_sql_close(out);
+    return err;
+}
+
 int pfs_pg_sql_hold_wal(const struct pfs_pg_cluster *c, const char *conninfo,
                         struct pfs_pg_session **out)
 {
@@ -435,6 +472,18 @@ int pfs_pg_sql_next(struct pfs_pg_session *s)
     const int err = take_results(s);
 
     return err ? err : PQresultStatus(s->result) == PGRES_SINGLE_TUPLE;
+}
+
+int pfs_pg_sql_script(struct pfs_pg_session *s, const char *sql)
+{
+    int err = pfs_pg_sql_stream(s, sql);
+
+    while (!err && (err = pfs_pg_sql_next(s)) == 1)
+        err = 0;
+    if (!err && PQtransactionStatus(s->conn) != PQTRANS_IDLE)
+        return pfs_fail(PFS_EINVAL, "it has a BEGIN without a COMMIT, or a COPY to or from its "
+                                    "client");
+    return err;
 }
 
 /* A request to cancel could hit the next statement, so it is sent only if the rest is long. */

@@ -21,6 +21,12 @@ int pfs_pg_sql_open(const struct pfs_pg_cluster *c, const char *conninfo,
                     struct pfs_pg_session **out) PFS_MUST_USE;
 int pfs_pg_sql_open_local(const struct pfs_pg_cluster *c, const struct pfs_pg_server *server,
                           struct pfs_pg_session **out) PFS_MUST_USE;
+/* Open a session by the socket in `dir`, with nothing guessed and no notices printed. Without a
+ * password it is one for a superuser, in which no login trigger runs. With one it is as an
+ * application's, in UTF-8, but without time limits. */
+int pfs_pg_sql_open_as(const struct pfs_pg_cluster *c, const char *dir, const char *port,
+                       const char *role, const char *password, const char *database,
+                       struct pfs_pg_session **out) PFS_MUST_USE;
 /* Connect as a standby on the cluster would. That takes no SQL, but the server keeps its WAL while
  * this is open. */
 int pfs_pg_sql_hold_wal(const struct pfs_pg_cluster *c, const char *conninfo,
@@ -72,6 +78,9 @@ int pfs_pg_sql_run(struct pfs_pg_session *s, const char *sql, unsigned n,
 int pfs_pg_sql_stream(struct pfs_pg_session *s, const char *sql) PFS_MUST_USE;
 int pfs_pg_sql_next(struct pfs_pg_session *s) PFS_MUST_USE;
 void pfs_pg_sql_abandon(struct pfs_pg_session *s);
+/* Run a user's statements, and drop their results. Errors: also PFS_EINVAL they leave a transaction
+ * or a COPY open. */
+int pfs_pg_sql_script(struct pfs_pg_session *s, const char *sql) PFS_MUST_USE;
 /* Of the result: a value, or NULL for SQL's NULL; its columns. */
 const char *pfs_pg_sql_nullable(const struct pfs_pg_session *s, int row, int column);
 int pfs_pg_sql_columns(const struct pfs_pg_session *s);

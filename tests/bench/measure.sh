@@ -58,13 +58,21 @@ rounds=${BENCH_ROUNDS:-3}
 . "$here/remote.sh"
 # shellcheck source=pageserver.sh
 . "$here/pageserver.sh"
+# shellcheck source=volumes.sh
+. "$here/volumes.sh"
 # shellcheck source=mistakes.sh
 . "$here/mistakes.sh"
+# shellcheck source=gateway_selects.sh
+. "$here/gateway_selects.sh"
+# shellcheck source=databases.sh
+. "$here/databases.sh"
 
 on_any_system=" ${postgres_together[*]} ${workloads_together[*]} ${cold_together[*]} "
 together=("${postgres_together[@]}" "${workloads_together[@]}" "${cold_together[@]}"
     "${copies_together[@]}" "${files_together[@]}" "${history_together[@]}" "${quorum_together[@]}")
 alone+=("${history_alone[@]}" "${remote_alone[@]}" "${pageserver_alone[@]}" mistakes)
+alone+=("${volumes_alone[@]}")
+alone+=(gateway-selects "${databases_alone[@]}")
 # In one round: they take long, and say quantiles or sizes themselves.
 once=" ${history_together[*]} failover history "
 test -n "${BENCH_FULL-}" || once+='init '

@@ -34,12 +34,18 @@
 #     BENCH_QUORUM_SCALE=20  of pgbench with safekeepers and with standbys
 #     BENCH_REMOTE_SCALE=68  of pgbench in object storage (1 GiB), and
 #     BENCH_REMOTE_TIMES=4   so many times that for the large database
+#     BENCH_GATEWAY_SCALE=10   of pgbench, for selects through the gateway
+#     BENCH_DB_SCALE=68        of the parent for `db create`; a seventh of it for
+#     BENCH_DB_SIBLINGS=1000   so many sibling databases, and a tree of
+#     BENCH_DB_DEPTH=25        this depth
 #     BENCH_FAILOVER=warm    or cold: the other machine has nothing of the volume
 #     BENCH_FAILOVERS=10 (100)    by pagefs ha, to a standby
 #     BENCH_PAGESERVER_MIB=512    of random pages on a served branch, and
 #     BENCH_PAGESERVER_DELAY=150  µs that the network to it takes in each direction
 #     BENCH_PAGESERVER_RATE=0     MiB/s of sustained writes to it; 0: as fast as they go
 #                                 They last a minute (an hour).
+#     BENCH_VOLUMES=1000          idle ones on one pageserver, which are watched for
+#     BENCH_VOLUMES_SECONDS=40    so long when closed, and a quarter of that while open
 #
 # A round goes through all cases. Systems take turns within a case, so that a disk that gets slower
 # does so for all of them, and each round begins with another one. If a case fails on a system, the

@@ -86,7 +86,12 @@ int qmachine_lost(struct qmachine *m)
 
 void qmachine_up(struct qmachine *m)
 {
-    struct pfs_quorum_config config = {.members = m->members, .lost = on_lost, .ctx = m};
+    struct pfs_quorum_config config = {.members = m->members,
+                                       .trunks = m->trunks,
+                                       .lost = on_lost,
+                                       .ctx = m,
+                                       .after_branch = m->world->branch,
+                                       .after_term = m->after_term};
 
     memcpy(config.uuid, m->world->uuid, sizeof(config.uuid));
     m->lost = 0;

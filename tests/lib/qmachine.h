@@ -29,6 +29,8 @@ struct qmachine {
     char top[64], name[16];
     struct pfs_io *io; /* of top */
     struct pfs_members members;
+    struct pfs_trunks *trunks; /* for qmachine_up(), or NULL */
+    uint64_t after_term;       /* for qmachine_up(), or 0 */
     enum pfs_acquire_mode mode;
     struct pfs_quorum *quorum;
     struct pfs_replica *replica;

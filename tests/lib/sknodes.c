@@ -241,3 +241,22 @@ struct skwriter *sknodes_writer(struct sknodes *nodes, const uint8_t uuid[16], u
     sknodes_until(sk_connected, NULL, w, NULL);
     return w;
 }
+
+struct readiness {
+    struct pfs_safekeeper *sk;
+    const char *text;
+};
+
+static bool has_readiness(struct skwriter *w, void *ctx)
+{
+    const struct readiness *r = ctx;
+    const char *why = pfs_safekeeper_why_unready(r->sk);
+
+    (void)w;
+    return r->text ? why && strstr(why, r->text) : !why;
+}
+
+void sknode_until_unready(struct sknodes *nodes, unsigned id, struct skwriter *w, const char *text)
+{
+    sknodes_until(has_readiness, &(struct readiness){nodes->at[id].sk, text}, w, NULL);
+}

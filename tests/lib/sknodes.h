@@ -49,6 +49,9 @@ double sknode_metric(struct sknodes *nodes, unsigned id, const char *name);
 void sknode_until_metric(struct sknodes *nodes, unsigned id, struct skwriter *w, const char *name,
                          double least, double most);
 
+/* Turns of the writer until it is unready for a reason with this text; NULL: until it is ready. */
+void sknode_until_unready(struct sknodes *nodes, unsigned id, struct skwriter *w, const char *text);
+
 /* Turns of these writers (up to NULL) until cond(w, ctx) says yes of the first; after 60 s the test
  * is aborted. */
 void sknodes_until(bool (*cond)(struct skwriter *w, void *ctx), void *ctx, ...);

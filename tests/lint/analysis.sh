@@ -16,6 +16,11 @@ if ! command -v clang-tidy >/dev/null || ! command -v cppcheck >/dev/null; then
     exit 1
 fi
 
+generated=$(mktemp -d)
+trap 'rm -r "$generated"' EXIT
+protoc-c -Itools/csi --c_out="$generated" tools/csi/*.proto
+flags+=" -isystem $generated"
+
 # It also says how much it found in the headers of others.
 tidy() {
     local found words

@@ -21,14 +21,15 @@ room pg/files base wal fs/store fs/tree fs/volume
 room fs/remote base wal consensus objstore fs/store fs/volume
 room fs/serve base wal net consensus consensus/link consensus/client objstore fs/store fs/volume
 # From here on, each sees all before it but the safekeeper's server.
-for name in fs/node fs/api fs/mount fs/client pg/server pg/ha pg/history tools/cli \
-    tools/dev_cluster; do
+for name in fs/node fs/api fs/mount fs/client pg/server pg/ha pg/history pg/gateway \
+    tools/cli tools/cluster_init tools/dev_cluster tools/csi; do
     before=" ${!sees[*]} "
     room "$name" "${before/ consensus\/safekeeper / }"
 done
 room tools "${!sees[@]}"
 
-declare -A knows=([fuse]=fs/mount [curl]=objstore [libpq]=pg/server [curses]=tools)
+declare -A knows=([fuse]=fs/mount [curl]=objstore [libpq]=pg/server [curses]=tools [gnutls]=net
+    [nghttp2]=net)
 
 faults=0
 fault() {

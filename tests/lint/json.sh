@@ -13,8 +13,9 @@ from_code() {
         }
         print "$1\n" while $ARGV =~ m{^fs/api/} &&
             /^    \{"([a-z]+(?:\.[a-z_]+)?)", (?:\w+, \.|\w+,$|\.stream)/gm;
-    ' tools/cmd_*.c tools/*/*.c fs/{node,api,mount,client}/*.c pg/{server,ha}/*.c \
-        consensus/client/{quorum_status,report}.c consensus/safekeeper/safekeeper_report.c | sort -u
+    ' tools/cmd_*.c tools/{cli,cluster_init,dev_cluster}/*.c fs/{node,api,mount,client}/*.c \
+        pg/{server,ha}/*.c consensus/client/{quorum_status,report}.c \
+        consensus/safekeeper/safekeeper_report.c | sort -u
 }
 
 # Of the manual all but its sentences.

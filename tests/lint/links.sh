@@ -26,11 +26,16 @@ fault() {
 # anchors FILE: of its headings, as GitHub makes them.
 anchors() { sed -nE 's/^#+ //p' "$1" | tr '[:upper:] ' '[:lower:]-' | tr -cd 'a-z0-9_\n-'; }
 
+# Like DOCS in the Makefile.
+is_installed() { [[ $(realpath --relative-to=. "$1") =~ ^(docs|examples)(/|$)|^[^/]*\.md$ ]]; }
+
 for page in "${pages[@]}"; do
     while IFS='#' read -r target anchor; do
         target=${target:+$(dirname "$page")/$target}
         if test ! -e "${target:-$page}"; then
             fault "$page: a link leads to $target, which isn't there"
+        elif ! is_installed "${target:-$page}"; then
+            fault "$page: a link leads to $target, which isn't installed with the pages"
         elif test -n "$anchor" && ! anchors "${target:-$page}" | grep -qx -- "$anchor"; then
             fault "$page: ${target:-it} has no heading #$anchor"
         fi

@@ -290,4 +290,15 @@ is $? 1 '... which has failed'
 like "$(<"$T/hangs")" 'canceled|does not answer' '... and says so'
 fails 1 'SignatureDoesNotMatch' 'wrong keys' env AWS_SECRET_ACCESS_KEY=x pagefs clone "$T/r3" "$s"
 
+# The registry in a real store. No volume is opened, so no safekeeper is asked.
+at=127.0.0.1:$(free_port)
+spawn pagefs-pageserver --volumes "${s%/*}" --listen "$at" \
+    -o "safekeepers=127.0.0.1:$(free_port),local=$T/many,cache_dir=$T/many.cache"
+wait_for 60 pagefs volume create "pagefs://$at/two" || fail 'a volume is created beside the clone'
+json '[.volumes[].name]' '["one","two"]' 'a pageserver finds the clone below its prefix' \
+    pagefs volume list "pagefs://$at" --scan --json
+says 'All its data is removed' '... and purges it' pagefs volume delete "pagefs://$at/one" --purge
+not_ok '... so that it is gone' pagefs clone "$s" "$T/r4"
+ok '... but not the other one' pagefs clone "${s%/*}/two" "$T/r5"
+
 done_testing

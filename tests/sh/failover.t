@@ -23,6 +23,8 @@ client_check 'three hosts'
 # An agent knows of no writer while the safekeepers are slow to answer it.
 shows() { test "$(pagefs ha status "$T/b")" = "$1"; }
 ok 'status' wait_for 60 shows 'b: standby, streaming; branch main is written at 10.9.0.2'
+is "$(ask a "select rolname from pg_roles where rolname ~ 'pagefs'"
+    grep pagefs "$T/a/data/pg_hba.conf")" '' 'a cluster with its own rules is left alone'
 fails 1 'runs for .* already' 'a second agent' pagefs ha run "pagefs://$ps_address" "$T/a"
 
 sed 's/db1/10.9.0.2/g; s/db2/10.9.0.3/g; s/db3/10.9.0.4/g' \

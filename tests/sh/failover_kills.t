@@ -12,9 +12,10 @@ agent_start a && agent_start b && settle
 client_start
 client_check 'two agents start at once'
 
-for order in server mount agent host \
-    'server mount agent' 'server agent mount' 'mount server agent' \
-    'mount agent server' 'agent server mount' 'agent mount server'; do
+orders=(server mount agent host 'mount agent server')
+test -z "${SOAK-}" || orders+=('server mount agent' 'agent server mount' 'server agent mount'
+    'mount server agent' 'agent mount server')
+for order in "${orders[@]}"; do
     victim=$primary server=$(part_of "$primary" server)
     mapfile -t ids < <(for part in $order; do part_of "$victim" "$part"; done)
     for id in "${ids[@]}"; do

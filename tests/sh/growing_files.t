@@ -14,7 +14,7 @@ chmod 777 .
 # One process of another user keeps the file open. For each line "PAGES LOOKS" it adds that many
 # pages, then looks at the size that often, and prints it in pages.
 coproc writer {
-    setpriv --reuid 1001 --regid 1001 --clear-groups -- /usr/bin/python3 -uc '
+    exec setpriv --reuid 1001 --regid 1001 --clear-groups -- /usr/bin/python3 -uc '
 import os, sys
 fd = os.open("table", os.O_RDWR | os.O_CREAT, 0o755)
 for line in sys.stdin:

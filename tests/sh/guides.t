@@ -3,9 +3,12 @@
 # the servers say: on a fresh Debian that boots with systemd, in a container without a network.
 . "$(dirname "$0")/lib.sh"
 . "$(dirname "$0")/examples.sh"
+. "$(dirname "$0")/quorum.sh"
+. "$(dirname "$0")/guide_cluster.sh"
 need_mounts
-need git dh lintian mmdebstrap systemd-nspawn nsenter jq
-unset MAKEFLAGS MAKELEVEL MFLAGS SAN CC
+need git dh lintian mmdebstrap systemd-nspawn nsenter jq python3
+unset MAKEFLAGS MAKELEVEL MFLAGS SAN CC CFLAGS WERROR
+export DEB_CFLAGS_APPEND='-Og -g0' # compiles in half the time
 
 # ---- a fresh Debian, from where this machine has its packages ------------------------------------
 
@@ -34,8 +37,11 @@ is "pagefs $(dpkg-deb -f "$debs"/pagefs_*.deb Version)" "$(pagefs --version)" '.
 wait $bootstrap || bail "$(tail "$T/spawn.$bootstrap.log")"
 cp "$debs"/*.deb "$root/srv/" && cp /etc/hosts /etc/resolv.conf "$root/etc/"
 echo 'APT::Install-Recommends false;' >"$root/etc/apt/apt.conf.d/no-recommends"
-quietly chroot "$root" sh -c 'apt-get install -dy /srv/*.deb postgresql prometheus' ||
+quietly chroot "$root" sh -c 'apt-get install -dy /srv/*.deb postgresql postgresql-client \
+    prometheus openssh-server' ||
     bail 'no packages from the mirror'
+
+cluster_guide "$root"
 
 # ---- a machine -----------------------------------------------------------------------------------
 

@@ -10,6 +10,7 @@
 declare -A agent
 hosts=() standbys=() primary=
 wal_segment_mib=1 client_pause=0.05
+untouched='' # yes: the cluster lets no other host in
 timeout=20s  # so that a busy machine causes no fail-over
 connect_s=60 # until `ask any` tries the next host; a test with silent hosts needs less
 
@@ -30,10 +31,14 @@ hosts_up() {
     ps_start && elsewhere first branch=main &&
         pg_init "$T/first/data" --wal-segsize="$wal_segment_mib" -N || return
     mkdir "$T/archive" && chown postgres "$T/archive"
-    printf '%s\n' >>"$T/first/data/postgresql.conf" "listen_addresses = '*'" \
-        'shared_buffers = 16MB' 'archive_mode = on' \
+    printf '%s\n' >>"$T/first/data/postgresql.conf" 'shared_buffers = 16MB' 'archive_mode = on' \
         "archive_command = 'test ! -e $T/archive/away && cp %p $T/archive/%f'"
-    printf 'host %s all 10.9.0.0/24 trust\n' all replication >>"$T/first/data/pg_hba.conf"
+    if test -n "$untouched"; then
+        sed -i /^listen_addresses/d "$T/first/data/postgresql.conf"
+    else
+        echo "listen_addresses = '*'" >>"$T/first/data/postgresql.conf"
+        printf 'host %s all 10.9.0.0/24 trust\n' all replication >>"$T/first/data/pg_hba.conf"
+    fi
     echo 'create table acked (n int primary key)' |
         as_postgres "$PGBIN/postgres" --single -D "$T/first/data" >"$T/.out" 2>&1
     umount_vol "$T/first"

@@ -132,15 +132,30 @@ documented safekeeper.list safekeeper list
 documented cluster.status+safekeeper.list cluster status
 umount_vol "$m"
 
+# ---- many volumes --------------------------------------------------------------------------------
+
+pagefs dev-cluster start "$T/sks" --pageservers 2 --volumes '' >"$T/sks.log" || bail 'no cluster'
+eval "$(grep '^ *export ' "$T/sks.log")"
+documented volume.create+volume.list volume create shop
+documented volume.list volume list
+quietly pagefs branch list -V "$PAGEFS_VOLUME/shop"
+documented cluster.volumes+safekeeper.list cluster status
+documented volume.delete+volume.list volume delete shop
+documented volume.undelete+volume.list volume undelete shop
+for command in drain undrain; do
+    documented pageserver.drain+pageserver.status cluster "$command" "${PAGEFS_VOLUME##*+}"
+done
+unset PAGEFS_CA PAGEFS_CERT PAGEFS_KEY
+
 # ---- an agent, which tells its status while it still looks for its pageserver --------------------
 
 spawn pagefs ha run "pagefs://127.0.0.1:$(free_port)" "$m"
 wait_for 60 pagefs ha status "$m" && kill -STOP $!
 documented 'ha status' ha status "$m"
 
-# The rest answers as safekeeper.list does.
+# The rest answers as safekeeper.list does, or as the gateway's OpenAPI file says.
 for command in "${commands[@]}"; do
-    [[ -n ${tried[$command]-} || $command == 'safekeeper '* ]] || echo "$command"
+    [[ -n ${tried[$command]-} || $command == @(safekeeper|db|token)' '* ]] || echo "$command"
 done >"$T/untried"
 is "$(<"$T/untried")" '' 'all commands that print JSON have been tried'
 done_testing

@@ -11,7 +11,7 @@ export PAGEFS_VOLUME=$T/a
 quietly mkfs.pagefs "$s" || bail 'no volume'
 declare -A shown # LSN -> checksum and names of the files that main showed there
 
-# restore N: main is changed, and then goes back to where it is.
+# restore N [COMMAND...]: main is changed, and after the command goes back to where it is.
 restore() {
     local lsn
     test "$1" -gt 8 || seq "$1" 500000 >"$main/large" # more than a record holds
@@ -19,7 +19,7 @@ restore() {
         dd if=/dev/urandom of="$main/pages" bs=8k count=1 seek=$(($1 % 16)) conv=notrunc \
             status=none && rm -f "$main/gone$(($1 - 3))" && echo "$1" >"$main/gone$1" &&
         lsn=$(pagefs branch list --json | jq -re '.branches[] | select(.name == "main").head') &&
-        last=$(files) && shown[$lsn]=$last &&
+        last=$(files) && shown[$lsn]=$last && "${@:2}" &&
         quietly pagefs branch restore main --to "main@$lsn" --keep-as "old$1"
 }
 files() { (cd "$main" && cat -- * | md5sum && echo *); }
@@ -29,16 +29,16 @@ searched() { # MAX
 }
 
 on a "$T/m" || bail 'no mount'
-for ((i = 1; i <= 8; i++)); do restore "$i" || bail 'no restore'; done
-# Looking at main now would have its chain shortened before a failpoint is set.
+for ((i = 1; i < 8; i++)); do restore "$i" || bail 'no restore'; done
+# A mount could shorten the chain that this one makes too long, before a failpoint is set.
+restore $((i++)) umount_vol "$T/m" || bail 'no restore'
 for step in merge-layer-entered merge-entered; do
-    umount_vol "$T/m"
     # It may have killed itself before mount.pagefs has heard that the mount is ready.
     PAGEFS_FAILPOINT=$step on a "$T/m" >/dev/null
     ls "$main" >/dev/null 2>&1
     ok "$step: the daemon kills itself there" wait_for 60 ended "$(daemon_pid "$T/a")"
+    umount_vol "$T/m"
 done
-umount_vol "$T/m"
 on a "$T/m" || bail 'no mount'
 is "$(files)" "$last" 'main is as it was'
 ok 'then a read searches 8 stores at most' wait_for 60 searched 8

@@ -41,6 +41,7 @@ for page in "$top"/man/*; do
 done
 try docs/guides/history.md
 try docs/guides/s3.md
+try docs/guides/volumes.md
 quietly pagefs pg stop main
 umount "$PAGEFS_VOLUME"
 

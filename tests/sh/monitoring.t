@@ -7,7 +7,7 @@
 . "$(dirname "$0")/quorum.sh"
 . "$(dirname "$0")/served.sh"
 need_mounts
-need prometheus promtool curl jq tmux
+need prometheus promtool curl jq tmux openssl
 
 declare -A at
 for who in m ps sk prometheus; do at[$who]=127.0.0.1:$(free_port); done
@@ -30,10 +30,19 @@ done
 {
     sed '/^|---/q' "$top/docs/metrics.md"
     { get m metrics && get sk metrics; } |
-        sed -nE 'N;s/# HELP (\S+) (.*)\n# TYPE \S+ (.*)/| \1 | \3 | \2 |/p;D'
+        sed -nE 'N;s/# HELP (\S+) (.*)\n# TYPE \S+ (.*)/| \1 | \3 | \2 |/p;D' | awk '!seen[$0]++'
 } >"$T/metrics.md"
 test -z "${WRITE_GOLDEN-}" || cp "$T/metrics.md" "$top/docs/"
 ok 'docs/metrics.md lists them all' diff "$top/docs/metrics.md" "$T/metrics.md"
+end_of() { date -d "$(openssl x509 -noout -enddate -in "$1" | cut -d= -f2)" +%s; }
+expires() { get "$1" metrics | grep -E "^pagefs_certificate_expiry.*kind=.$2.* $(end_of "$3")$"; }
+for who in m ps sk; do
+    ok "$who tells when its authority expires" expires $who authority "$certs/ca.pem"
+done
+quietly pagefs cert safekeeper "$certs" sk1 127.0.0.1 --days 9 --force
+ok '... and its own certificate, once it is replaced' wait_for 60 expires sk own "$certs/sk1.pem"
+says 'identity .*pem is valid until 2.*authority .*ca.pem is valid' '... status' \
+    pagefs status "$T/m"
 mkvol "$T/small" && mkdir "$T/s"
 fails 32 'option metrics' 'a port that is taken' \
     mount.pagefs "$T/small" "$T/s" -o "metrics=${at[m]}"

@@ -19,6 +19,9 @@ tests:
       - {series: 'pagefs_safekeeper_disk_free_bytes{instance="a"}', values: 50x9 5x30}
       - {series: 'pagefs_safekeeper_disk_total_bytes{instance="a"}', values: 100x40}
       - {series: 'pagefs_safekeeper_branches_out_of_service{instance="a"}', values: 0x9 1x30}
+      # These have 30 days, and 3 days, left after ten minutes.
+      - {series: 'pagefs_certificate_expiry_timestamp_seconds{instance="a",kind="authority"}', values: 2592600x40}
+      - {series: 'pagefs_certificate_expiry_timestamp_seconds{instance="a",kind="own"}', values: 1e9x9 259800x30}
     promql_expr_test:
       - {expr: ALERTS, eval_time: 9m}
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -35,3 +38,5 @@ tests:
           - {labels: '{alertname="PagefsIngestLags"}', value: 1}
           - {labels: '{alertname="PagefsSafekeeperNearlyFull"}', value: 1}
           - {labels: '{alertname="PagefsSafekeeperDamaged"}', value: 1}
+          - {labels: '{alertname="PagefsCertificateExpiring"}', value: 2}
+          - {labels: '{alertname="PagefsCertificateNearlyExpired"}', value: 1}

@@ -1,5 +1,5 @@
 #!/bin/bash
-# sanitizers: yes
+# sanitizers: address
 # Load on a real S3 store while requests come to harm in every way, and while its daemons are killed
 # and paused: no wrong byte is read, nothing that was put is lost, races have one winner.
 . "$(dirname "$0")/lib.sh"

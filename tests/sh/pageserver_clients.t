@@ -40,7 +40,7 @@ ok '... and no answers pile up in memory' test $(($(sent) - before)) -lt $((200 
 
 ok 'no history is to be kept' pagefs retention -V "$v" -t 0
 is_collected() {
-    sleep 1 # nothing is in a pageserver's first minute
+    sleep 1 # the pageserver may still keep it for a mount that has left
     reads_on || touch "$T/wrong"
     pagefs gc --now -V "$v" && ! pagefs diff -V "$v" "main@${lsn[first]}" main
 }

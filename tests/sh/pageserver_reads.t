@@ -12,10 +12,10 @@ use() { json_of "[.pageservers[] | select(.has_volume | not)][0].$2" pagefs stat
 used() { test "$(use "$1" calls)" -gt "$2"; }
 
 # look NAME OPTION,…: a read-only mount that asks the one that stands by first. Each mount chooses
-# one at random, and also turns to the other if that one is slow: then it counts as away.
+# one at random.
 look() {
     local end=$((SECONDS + 120))
-    local chosen='all(.away | not) and any(.calls > 0 and (.has_volume | not))'
+    local chosen='any(.reads_first and .calls > 0 and (.has_volume | not))'
     while ((SECONDS < end)); do
         elsewhere "$1" "ro,nodiskcache,$2" || return
         cksum "$T/$1"/* >"$T/.sum" 2>&1

@@ -49,7 +49,10 @@ is "$(listed --since "xid:$one")" "$(stored "$one")" '... since a point before i
 is "$(listed -V "pagefs://$ps_address")" "$(stored 0)" '... and from the pageserver'
 
 q 'checkpoint'
-quietly pagefs retention --time 0 && quietly pagefs gc
+# The mount keeps the state that it stands on until it asks for a newer one.
+is_removed() { quietly pagefs gc && left=$(pagefs pg log -H --kind insert) && test -z "$left"; }
+quietly pagefs retention --time 0 && wait_for 120 is_removed || bail 'the history stays'
+quietly pagefs retention --time 1h
 last=$(q 'insert into t values (txid_current()) returning x')
 tells 0 "$last.*history begins at" 'it says where the history begins' pagefs pg log --since -1h
 done_testing

@@ -53,7 +53,10 @@ unlike "$out" 'pg tune' 'status is content'
 
 # ---- copies --------------------------------------------------------------------------------------
 
-start dev --port "$copy_port" --set wal_recycle=on || bail 'no copy'
+ok 'root starts a copy without CAP_SYS_PTRACE, as in a container' \
+    timeout 300 setpriv --bounding-set -sys_ptrace \
+    pagefs pg start dev --port "$copy_port" --set wal_recycle=on || bail 'no copy'
+adopt_server dev
 is "$(has "$copy_port")" 'off on off 32 10ms' 'a copy is tuned, unless --set says otherwise'
 not_ok '... and its files are not' grep -q = "$m/branches/dev/data/postgresql.auto.conf"
 sql "$copy_port" "select pg_create_physical_replication_slot('far')" >/dev/null

@@ -1,5 +1,5 @@
 #!/bin/bash
-# sanitizers: yes
+# sanitizers: address
 # Permissions, owners, set-id bits, times, extended attributes, in both cache modes.
 . "$(dirname "$0")/lib.sh"
 need_mounts

@@ -1,5 +1,5 @@
 #!/bin/bash
-# sanitizers: yes
+# sanitizers: address
 # Names and directories, as POSIX and the manual pages have them; the tree is whole afterwards.
 . "$(dirname "$0")/lib.sh"
 need_mounts

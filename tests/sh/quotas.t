@@ -46,6 +46,27 @@ ok 'a deleted state counts for the branch that keeps it' wait_for 60 refuses "$B
 quietly pagefs branch restore side --to side --discard
 ok '... and a restore gives no time to write' refuses "$B/side"
 rmdir "$B/side"
+mkdir "$B/busy" && quietly pagefs retention --branch busy --bytes 256K
+for _ in {1..12}; do
+    dd if=/dev/urandom of="$B/busy/hot" bs=128K count=1 conv=fsync,notrunc 2>/dev/null || break
+done
+has_shrunk() { (($(json_of '.branches[0].history_bytes' pagefs sizes --branch busy) < 700000)); }
+ok 'near a quota, what has left the retention goes' wait_for 60 has_shrunk
+ok '... so overwriting fills none for good' wait_for 60 writes "$B/busy"
+rmdir "$B/busy"
+mkdir "$B/trim" && quietly pagefs branch set trim --quota 9M && fill "$B/trim"
+quietly control '{"op":"branch.set","name":"trim","quota_bytes":1048576,"quota_trims":true}'
+ok 'a quota that trims history still limits files' wait_for 60 refuses "$B/trim"
+quietly pagefs snapshot create before-rm --of trim
+rm "$B/trim/data"
+has_no_history() {
+    pagefs branch list -j | jq -e '.branches[] | select(.name == "trim") | .horizon == .head'
+}
+ok '... gives up its history' wait_for 60 has_no_history
+ok '... but no snapshot' refuses "$B/trim"
+quietly pagefs snapshot delete before-rm
+ok '... and has room when that is deleted' wait_for 60 writes "$B/trim"
+rmdir "$B/trim"
 ok 'over a quota, files can be removed' rm "$B/dev/data"
 ok 'the default branch has no such quota' writes "$B/main"
 crash_and_mount "$V" "$M"

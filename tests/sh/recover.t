@@ -1,5 +1,5 @@
 #!/bin/bash
-# sanitizers: yes
+# sanitizers: address
 # Objects of a volume are lost: its root, its catalog, layers, journal. What is left is made a
 # volume again, and says how far it goes.
 . "$(dirname "$0")/lib.sh"

@@ -1,6 +1,6 @@
 #!/bin/bash
 # pagefs pg replica and pg promote, beside the primary and on another machine.
-# sanitizers: yes
+# sanitizers: address
 . "$(dirname "$0")/lib.sh"
 . "$(dirname "$0")/quorum.sh"
 . "$(dirname "$0")/served.sh"

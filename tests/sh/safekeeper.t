@@ -293,7 +293,7 @@ def attacks():
     yield rng.randbytes(rng.randrange(1, 200000))
     yield b"GET / HTTP/1.1\r\nHost: x\r\n\r\n"
     yield writer[:rng.randrange(1, 64)]
-    yield changed(writer, 16, 4)  # version
+    yield changed(writer, 16, 99)  # version
     yield changed(writer, 0, writer[0] ^ 1)  # checksum
     yield changed(writer, 17, 9)  # role
     yield writer + hello  # of another volume
@@ -380,7 +380,7 @@ if test -z "${SAN-}"; then
         test "$(rss "$tls_pid")" -lt $((tls_rss + 4096))
 fi
 said() { grep -q "$2" "$1.log"; }
-for what in "didn't send a pagefs greeting" 'speaks protocol version 4' \
+for what in "didn't send a pagefs greeting" 'speaks protocol version 99' \
     'has closed the connection before it greeted' 'a volume other than the one in its greeting' \
     'greeting was damaged'; do
     ok "said: $what" said plain "$what"

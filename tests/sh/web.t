@@ -1,6 +1,8 @@
 #!/bin/bash
-# pagefs web: its guards, and its page in Chromium. Screenshots are left beside the test's log.
+# pagefs web: its guards, and the page in Chromium, also as a gateway serves it. Screenshots are
+# left beside the test's log.
 . "$(dirname "$0")/lib.sh"
+. "$(dirname "$0")/gateway_lib.sh"
 need_postgres
 need curl jq chromedriver
 
@@ -19,10 +21,17 @@ wait_for 30 grep -q http "$T/spawn.$web.log" || bail 'no server'
 url=$(<"$T/spawn.$web.log")
 token=(-H "Authorization: Bearer ${url#*#}")
 
-status() { curl -s --noproxy '*' -o "$T/body" -w '%{http_code}' "${@:2}" "http://$at/api/$1"; }
+get() { curl -s --noproxy '*' -o "$T/body" -w '%{http_code}' "${@:2}" "http://$at/$1"; }
+is "$(get v1/pg.log -XPOST)" 401 'no names of tables without the token'
+is "$(get v1/tree -XPOST "${token[@]}" -H 'Origin: http://127.0.0.1:1')" 403 \
+    '... or for another site'
+is "$(get v1/branch.reset "${token[@]}" -d '{"name": "--help", "to": "main"}')" 409 \
+    'a name stays a name'
+
+# The paths of earlier versions.
+status() { get "api/$1" "${@:2}"; }
 create='create?name=x&point=main&expires=never'
 is "$(status tree)" 401 'nothing without the token'
-is "$(status 'transactions?branch=main&hours=1')" 401 '... no names of tables either'
 is "$(status "$create" -XPOST -H "Authorization: Bearer $(printf %032d 0)")" 401 '... or another'
 is "$(status "$create" -XPOST "${token[@]}" -H 'Origin: http://127.0.0.1:1')" 403 'another origin'
 is "$(status tree "${token[@]}" -H 'Sec-Fetch-Site: cross-site')" 403 'another site'
@@ -32,6 +41,14 @@ is "$(status delete -XPOST "${token[@]}")" 400 'a missing name'
 status 'ls?path=main:/../../../../../..' "${token[@]}" >/dev/null
 unlike "$(<"$T/body")" 'proc' 'no path leads out of a branch'
 is "$(ls "$B")" main '... and nothing was made'
+said() { echo "$(status "$@" "${token[@]}") $(<"$T/body")"; }
+like "$(said "$create" -XPOST)" '^200 Created branch x from main at' 'a branch is created'
+like "$(said 'ls?path=x:/base')" '^200 -rw.*<b>table' '... listed'
+like "$(said tree)" '^200 \{.*"name":"x"' '... shown'
+like "$(said 'transactions?branch=x&hours=1')" '^409 .*Postgres' '... searched for transactions'
+like "$(said 'reset?name=x&point=none' -XPOST)" '^409 pagefs branch reset: [^\]*$' \
+    "... not reset, in the command's words"
+is "$(said 'delete?name=x' -XPOST)" '200 Deleted branch x.' '... and deleted'
 
 coproc env TZ=Asia/Tokyo HOME="$T" "$(dirname "$0")/../tools/browser.py" "$T/profile"
 to=${COPROC[1]} from=${COPROC[0]} browser=$!
@@ -40,7 +57,8 @@ page() {
     local said
     (IFS=$'\t' && echo "$*") >"$T/step"
     cat "$T/step" >&"$to" && read -r -u "$from" said
-    is "${said-}" ok "${*//#/}" || { end_browser; bail 'the page does something else'; }
+    is "${said-}" ok "$(sed 's/#//g; s/pagefs_.*\|postgresql:.*/…/' <<<"$*")" ||
+        { end_browser; bail 'the page does something else'; }
 }
 spawn bash -c "while sleep 0.2; do dd if=/dev/urandom of='$B/main/log' bs=8k conv=fsync \
     count=\$((RANDOM % 9)); done"
@@ -87,6 +105,8 @@ sql 5432 'create table "<b>orders" as select generate_series(1, 2000) id'
 sql 5432 'insert into "<b>orders" values (0)'
 xid=$(sql 5432 'delete from "<b>orders"; select txid_current()')
 pg_stop "$B/main/pg"
+like "$(said 'transactions?branch=main&hours=1')" \
+    '^200 \{"transactions":.*orders.*"more":false\}$' 'the earlier path lists transactions'
 page click main Log
 page see '#transactions' "^$xid .* 2,001 deleted in public.<b>orders.*CREATE TABLE public.<b>orders"
 page count '#transactions tr' 2
@@ -100,6 +120,36 @@ pg_stop "$B/before-$xid/pg" immediate
 page click "before-$xid" Delete
 page press '#go'
 page count '#branches tr' 2
+
+if test "$(id -u)" = 0; then
+    gateway_start --volume "shop=$T/volume" || bail 'no gateway'
+    page open "$PAGEFS_URL/shop"
+    page type '#login input' "$(pagefs token create ann)"
+    page press '#login button'
+    page see '#servers' '^0 of'
+    page press '#new'
+    page type '[name=name]' 'feature/<b>'
+    page type '[name=expires]' 3h
+    page press '#go'
+    page see '#url' 'URL of feature/<b>'
+    page press '#url .close'
+    page see '#databases' '^feature/<b> running 0 main in 3 h by ann postgresql://[^:]*@127'
+    page shot "$shots/web-databases.png"
+    page click 'feature/<b>' Stop
+    page see '#databases' sleeping
+    is "$(pagefs db list --json | jq .servers)" 0 "the gateway's page stops a server"
+    page click 'feature/<b>' Start
+    page see '#databases' running
+    page click 'feature/<b>' URL
+    page holds '#url input' "$(pagefs db url 'feature/<b>')"
+    page press '#url .close'
+    page click 'feature/<b>' Delete
+    page press '#go'
+    page count '#databases tr' 0
+    page quiet
+    gateway_stop
+    page open "$url"
+fi
 
 for i in {1..298}; do
     mkdir "$B/test-$i"

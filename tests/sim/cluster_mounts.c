@@ -79,7 +79,10 @@ static void keep_journal(uint32_t branch, uint64_t term, pfs_lsn from)
 /* As the supervisor would hand it over. */
 static struct pfs_node_handover handover(void)
 {
-    struct pfs_node_handover h = {keep_journal, -1, this_host()->journals, MODEL_BRANCHES};
+    struct pfs_node_handover h = {.keep_journal = keep_journal,
+                                  .lock_fd = -1,
+                                  .journals = this_host()->journals,
+                                  .n_journals = MODEL_BRANCHES};
 
     if (this_host()->resumes)
         h.lock_fd = open(pfs_path("%s/lock", this_host()->dir).s, O_RDWR | O_CLOEXEC);

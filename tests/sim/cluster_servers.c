@@ -5,6 +5,7 @@
 
 #include "base/path.h"
 #include "base/thread.h"
+#include "consensus/link/trunks.h"
 #include "consensus/safekeeper/safekeeper.h"
 #include "fs/api/api.h"
 #include "fs/client/create_in_store.h"
@@ -110,7 +111,7 @@ void run_pageserver(void)
 {
     const char *name = os->machines[os_self->machine].name;
     struct pfs_mount_options opt;
-    const struct pfs_node_config config = {.opt = &opt, .request = pfs_api_serve};
+    struct pfs_node_config config = {.opt = &opt, .request = pfs_api_serve};
     struct pfs_node *node;
     char list[512];
     int err, len = sprintf(list, "%slisten=" OS_HOST ":%d",
@@ -129,6 +130,8 @@ void run_pageserver(void)
     opt.volume = strdup(pfs_path(OS_ROOT "%s/volume", name).s);
     (void)mkdir(opt.volume, 0700);
     err = pfs_mount_options_check_pageserver(&opt);
+    if (!err && os_self->machine != FIRST_SERVER) /* as a pageserver of many volumes */
+        err = pfs_trunks_create(NULL, &config.trunks);
     if (!err)
         err = pfs_node_open(&config, PFS_NODE_CLOSED, &node);
     if (!err)

@@ -1,10 +1,10 @@
 #!/usr/bin/python3
-"""Use the page of `pagefs web` in Chromium: browser.py PROFILE
+"""Use the page of `pagefs web` or a gateway in Chromium: browser.py PROFILE
 
 Reads a step from each line, its words separated by tabs, and answers "ok" or what is wrong:
 
     open URL | click ROW BUTTON | type SELECTOR TEXT | press SELECTOR | see SELECTOR REGEX
-    count SELECTOR N | shot FILE | quiet
+    holds SELECTOR VALUE | count SELECTOR N | shot FILE | quiet
 """
 
 import re
@@ -36,6 +36,8 @@ def step(verb, a="", b=""):
         find(a).click()
     elif verb == "see":
         assert re.search(b, find(a).text, re.S), find(a).text
+    elif verb == "holds":
+        assert find(a).get_property("value") == b, "it holds another value"
     elif verb == "count":
         n = len(browser.find_elements("css selector", a))
         assert n == int(b), n
@@ -67,11 +69,12 @@ for option in (
     "disable-gpu",
     "disable-dev-shm-usage",
     "no-proxy-server",
-    "host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
+    "host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE localhost",
     "window-size=1400,1000",
     f"user-data-dir={sys.argv[1]}",
 ):
     options.add_argument(f"--{option}")
+options.accept_insecure_certs = True  # the gateway has made its own
 options.ignore_local_proxy_environment_variables()
 with webdriver.Chrome(service=Service("/usr/bin/chromedriver"), options=options) as browser:
     for line in sys.stdin:

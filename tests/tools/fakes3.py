@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """S3 stores of many makers, in memory: what a bucket is called says how it behaves.
 
-    fakes3.py PORT
+    fakes3.py PORT [ADDRESS KEY]
 
     plain          as Amazon's
     quoted         a condition must have its etag in quotes
@@ -15,7 +15,7 @@
     locked         what is put must have a Content-MD5
     ahead          its clock is years ahead, and it doesn't mind others
 
-All of them hold the same objects. Requests must be signed by the key "good", whose token is "" or
+All of them hold the same objects. Requests must be signed by KEY ("good"), whose token is "" or
 "good"; the signature itself isn't looked at. It prints each request and its status.
 """
 
@@ -32,6 +32,7 @@ OBJECTS = {}  # name: (bytes, etag, x-amz-meta-xxh3)
 LOCK = threading.Lock()
 DATE = "Tue, 01 Jan 2030 00:00:00 GMT"
 REGION = "eu-central-1"
+ADDRESS, KEY = sys.argv[2:] or ("127.0.0.1", "good")
 
 
 class Refusal(Exception):
@@ -85,7 +86,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def let_in(self):
         signed = self.headers["Authorization"] or "Credential=//"
         key, region = re.search("Credential=([^/]*)/[^/]*/([^/]*)", signed).groups()
-        if key != "good" or self.headers["x-amz-security-token"] not in (None, "good"):
+        if key != KEY or self.headers["x-amz-security-token"] not in (None, "good"):
             raise Refusal(403, "InvalidAccessKeyId")
         if self.bucket == "moved" and region != REGION:
             raise Refusal(301, "PermanentRedirect")
@@ -158,4 +159,4 @@ class Handler(http.server.BaseHTTPRequestHandler):
         pass
 
 
-http.server.ThreadingHTTPServer(("127.0.0.1", int(sys.argv[1])), Handler).serve_forever()
+http.server.ThreadingHTTPServer((ADDRESS, int(sys.argv[1])), Handler).serve_forever()

@@ -99,7 +99,7 @@ static void test_api__malformed(void **state)
             "no field 'expires'");
     refuses(x, "{'op': 'branch.create', 'name': 'a', 'expires_ns': -1}", "EINVAL", "is negative");
     refuses(x, "{'op': 'branch.create', 'name': 'a', 'protect': 1}", "EINVAL", "neither true");
-    refuses(x, "{'op': 'branch.list', 'name': 'a'}", "EINVAL", "it has: none");
+    refuses(x, "{'op': 'branch.names', 'name': 'a'}", "EINVAL", "it has: none");
 }
 
 /* A query must not open a volume for writing, a change must. */

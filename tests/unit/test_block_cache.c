@@ -293,6 +293,37 @@ static void test_block_cache__threads_see_right_blocks(void **state)
     pfs_block_cache_destroy(cache);
 }
 
+/* A second pass makes each block of the scan hot, so only the shares protect the other's. */
+static void test_block_cache__a_share_keeps_its_part(void **state)
+{
+    struct source scan, other;
+    struct pfs_block_cache *cache = create(2000000, &scan), *scans, *reads;
+    struct pfs_block_cache_stats a, b;
+
+    (void)state;
+    assert_int_equal(pfs_block_cache_share(cache, &scans), 0);
+    assert_int_equal(pfs_block_cache_share(cache, &reads), 0);
+    other = (struct source){.owner = pfs_block_cache_owner(reads), .len = 1000};
+    for (uint32_t i = 0; i < 3000; i++) /* alone, it gets all of the cache */
+        touch(reads, &other, i);
+    pfs_block_cache_stats(reads, &a);
+    assert_true(a.bytes > 1900000);
+    for (uint32_t i = 0; i < 20000; i++) {
+        touch(scans, &scan, i + 700);
+        touch(scans, &scan, i);
+    }
+    pfs_block_cache_stats(reads, &a);
+    pfs_block_cache_stats(scans, &b);
+    assert_in_range(a.bytes, 950000, 1050000);
+    assert_in_range(a.bytes + b.bytes, 1900000, 2000000);
+    for (uint32_t i = 2500; i < 3000; i++)
+        touch(reads, &other, i);
+    assert_int_equal(other.loads, 3000);
+    pfs_block_cache_destroy(reads);
+    pfs_block_cache_destroy(scans);
+    pfs_block_cache_destroy(cache);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -301,6 +332,7 @@ int main(void)
         cmocka_unit_test(test_block_cache__oldest_goes_first),
         cmocka_unit_test(test_block_cache__scans_leave_hot_blocks),
         cmocka_unit_test(test_block_cache__hot_blocks_are_replaced),
+        cmocka_unit_test(test_block_cache__a_share_keeps_its_part),
         cmocka_unit_test(test_block_cache__pinned_blocks_stay),
         cmocka_unit_test(test_block_cache__drops_one_owner),
         cmocka_unit_test(test_block_cache__failed_load_is_not_kept),

@@ -11,6 +11,7 @@
 
 #include "base/clock.h"
 #include "base/log.h"
+#include "fs/volume/branch_impl.h"
 #include "tests/lib/history_fixture.h"
 #include "tests/lib/sparse.h"
 
@@ -293,6 +294,36 @@ static void test_branches__delete_in_every_wrong_order(void **state)
     hist_check(x, 1, 3, 1);
 }
 
+struct slow_reader {
+    struct pfs_volume *volume;
+    struct pfs_pin *pin;
+    unsigned revoked;
+};
+
+static void revoke_late(void *ctx, uint32_t branch)
+{
+    struct slow_reader *reader = ctx;
+
+    (void)branch;
+    if (++reader->revoked == 2)
+        pfs_pin_drop(reader->volume, reader->pin);
+}
+
+/* Its call has taken a pin, but not yet opened the view that can be revoked. */
+static void test_branches__delete_waits_for_a_reader(void **state)
+{
+    struct hist *x = *state;
+    struct slow_reader reader = {.volume = x->volume};
+
+    assert_int_equal(hist_create(x, "leaf", "main"), 0);
+    hist_write(x, hist_id(x, "leaf"), 3, 1);
+    assert_int_equal(pfs_pin_acquire(x->volume, hist_id(x, "leaf"), PFS_LSN_MAX, &reader.pin), 0);
+    pfs_volume_serves(x->volume, 0, revoke_late, &reader);
+    assert_int_equal(pfs_branch_delete(x->volume, "leaf"), 0);
+    assert_int_equal(reader.revoked, 2);
+    pfs_volume_serves(x->volume, 0, NULL, NULL);
+}
+
 static void test_branches__protect(void **state)
 {
     struct hist *x = *state;
@@ -550,6 +581,7 @@ int main(void)
         TEST(test_branches__a_chain_of_100),
         TEST(test_branches__a_thousand),
         TEST(test_branches__delete_in_every_wrong_order),
+        TEST(test_branches__delete_waits_for_a_reader),
         TEST(test_branches__protect),
         TEST(test_branches__reset_to_the_parent),
         TEST(test_branches__restore),

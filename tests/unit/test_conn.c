@@ -354,8 +354,8 @@ static void test_conn__wrong_greetings(void **state)
 {
     (void)state;
     refused(9, 'x', true, "it didn't send a pagefs greeting");
-    refused(16, 4, true, "it speaks protocol version 4, and this program version 3");
-    refused(16, 4, false, "version 4");
+    refused(16, 5, true, "it speaks protocol version 5, and this program version 4");
+    refused(16, 5, false, "version 5");
     refused(30, 1, false, "damaged");
     refused(0, 1, false, "damaged");
     refused(17, 0, true, "makes no sense");

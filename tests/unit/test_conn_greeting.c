@@ -64,7 +64,7 @@ static void test_greeting__no_flipped_bit_is_taken(void **state)
     for (size_t bit = 0; bit < sizeof(buf) * 8; bit++) {
         buf[bit / 8] ^= 1 << bit % 8;
         assert_int_equal(pfs_greeting_decode(buf, &g, &refused),
-                         buf[16] == 0 || buf[16] > PFS_GREETING_PROBE ? PFS_EVERSION
+                         buf[16] == 0 || buf[16] > PFS_GREETING_TRUNK ? PFS_EVERSION
                                                                       : PFS_ECORRUPT);
         buf[bit / 8] ^= 1 << bit % 8;
     }

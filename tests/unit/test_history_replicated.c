@@ -462,6 +462,32 @@ static void test_history_replicated__fails_at_each_step(void **state)
     }
 }
 
+/* Whether the horizon stays for readers that an earlier process may have had. */
+static bool awaits_readers(struct fixture *f, uint64_t value)
+{
+    pfs_lsn before, after;
+
+    pfs_volume_serves(f->x.volume, UINT64_MAX / 2, NULL, NULL);
+    assert_int_equal(pfs_volume_set_retention(f->x.volume, 0, 0), 0);
+    assert_int_equal(pfs_volume_horizon(f->x.volume, 1, &before), 0);
+    hist_write(&f->x, 1, 5, value);
+    assert_int_equal(pfs_volume_gc(f->x.volume, false, NULL, NULL), 0);
+    assert_int_equal(pfs_volume_horizon(f->x.volume, 1, &after), 0);
+    return after == before;
+}
+
+static void test_history_replicated__only_the_first_process_awaits_no_readers(void **state)
+{
+    struct fixture *f = *state;
+
+    replicate(f);
+    assert_false(awaits_readers(f, 1));
+    die(f);
+    replicate(f);
+    assert_true(awaits_readers(f, 2));
+    die(f);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -475,6 +501,7 @@ int main(void)
         TEST(test_history_replicated__a_fenced_one_changes_nothing),
         TEST(test_history_replicated__an_old_copy_is_refused),
         TEST(test_history_replicated__a_branch_that_was_never_brought),
+        TEST(test_history_replicated__only_the_first_process_awaits_no_readers),
         cmocka_unit_test(test_history_replicated__fails_at_each_step),
     };
 

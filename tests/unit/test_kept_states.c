@@ -17,6 +17,8 @@
 #include "fs/serve/served_layers.h"
 #include "fs/store/store_impl.h"
 #include "fs/store/store_mirror.h"
+#include "fs/volume/branches.h"
+#include "fs/volume/volume_impl.h"
 #include "tests/lib/history_fixture.h"
 
 static _Atomic uint64_t now_ns;
@@ -116,6 +118,37 @@ static void test_kept_states__outlast_the_pageserver(void **state)
     assert_int_equal(request(lsn), PFS_ERANGE);
 }
 
+/* Write twice, collect, and ask for the state in between. */
+static int request_overwritten(struct hist *x, uint32_t branch)
+{
+    struct pfs_store *view;
+    pfs_lsn lsn;
+    int err;
+
+    hist_write(x, branch, 5, 1);
+    lsn = hist_head(x, branch);
+    hist_write(x, branch, 5, 2);
+    collect(x);
+    if (!(err = pfs_volume_at(x->volume, branch, lsn, &view)))
+        pfs_volume_put(x->volume, view);
+    return err;
+}
+
+static void test_kept_states__nobody_is_awaited_for_a_new_branch(void **state)
+{
+    struct hist *x = *state;
+
+    assert_int_equal(request_overwritten(x, 1), PFS_ERANGE);
+    hist_check_at(x, 1, PFS_LSN_FIRST, 5,
+                  0); /* the only state that an earlier process may have kept */
+    assert_int_equal(hist_create(x, "new", "main"), 0);
+    restart(x);
+    assert_int_equal(request_overwritten(x, hist_id(x, "new")), PFS_ERANGE);
+    assert_int_equal(request_overwritten(x, 1), 0);
+    restart(x);
+    assert_int_equal(request_overwritten(x, hist_id(x, "new")), 0);
+}
+
 /* A mounted snapshot doesn't hold up the horizon. */
 static void test_kept_states__snapshots_are_kept_alone(void **state)
 {
@@ -199,15 +232,20 @@ static int call_pageserver(struct pfs_caller *caller, uint32_t branch, const str
     return err;
 }
 
-static void mount_begin(struct mount *m, struct hist *x)
+static void mount_open(struct mount *m, struct hist *x, enum pfs_volume_role role)
 {
     const struct pfs_volume_config config = {
-        .volume_dir = x->volume_dir, .role = PFS_AS_COMPUTE_READER, .server = &m->served.base};
+        .volume_dir = x->volume_dir, .role = role, .server = &m->served.base};
 
     *m = (struct mount){.caller.call = call_pageserver, .pageserver = x};
     connect_mount(m);
     assert_int_equal(pfs_served_init(&m->served, &m->caller), 0);
     assert_int_equal(pfs_volume_open(&config, &m->volume), 0);
+}
+
+static void mount_begin(struct mount *m, struct hist *x)
+{
+    mount_open(m, x, PFS_AS_COMPUTE_READER);
     pfs_state_lease_begin(&m->served.lease, m->volume);
 }
 
@@ -384,10 +422,61 @@ static void test_kept_states__a_mounted_snapshot_holds_nothing_else(void **state
     mount_end(&m);
 }
 
+/* Such a call waits while the branch is being deleted, and the deletion would wait for the pin. */
+static void test_kept_states__asking_for_a_state_ends_the_last_read(void **state)
+{
+    struct mount m = {.pageserver = *state};
+    unsigned char bytes[PFS_CALL_BYTES];
+
+    hist_write(m.pageserver, 1, 5, 1);
+    connect_mount(&m);
+    for (unsigned reads = 2; reads-- > 0;) {
+        const struct pfs_call call = {.kind = reads ? PFS_CALL_ROUND : PFS_CALL_STATE,
+                                      .lsn = hist_head(m.pageserver, 1)};
+
+        pfs_call_encode(&call, bytes);
+        assert_int_equal(pfs_answerer_call(&m.connection, 1, bytes, sizeof(bytes)), 0);
+        assert_int_equal(m.connection.store != NULL, reads);
+    }
+    pfs_answerer_release(&m.connection);
+}
+
+/* A writable mount opens its branch before it begins to renew its lease. */
+static void test_kept_states__a_new_mount_leaves_nothing_behind(void **state)
+{
+    struct hist *x = *state;
+    struct pfs_branch_entry *entry;
+    struct mount m;
+    pfs_lsn mounted;
+
+    hist_write(x, 1, 5, 1);
+    mounted = hist_head(x, 1);
+    mount_open(&m, x, PFS_AS_COMPUTE);
+    pfs_branches_hold(m.volume, 1, NULL);
+    assert_int_equal(pfs_entry_acquire(m.volume, 1, &entry), 0);
+    pfs_state_lease_begin(&m.served.lease, m.volume);
+    hist_write(x, 1, 5, 2);
+    (void)pfs_state_lease_renew(&m.served.lease);
+    collect(x);
+    hist_expect(entry->store, 5, 1);
+
+    now_ns += PFS_SERVED_KEEP_S * PFS_NS_PER_S / 4;
+    pfs_store_renew_served(entry->store);
+    (void)pfs_state_lease_renew(&m.served.lease);
+    collect(x);
+    assert_int_equal(request(mounted), PFS_ERANGE);
+    pfs_entry_put(m.volume, entry);
+    mount_end(&m);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_kept_states__outlast_the_pageserver, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_kept_states__nobody_is_awaited_for_a_new_branch, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_kept_states__a_new_mount_leaves_nothing_behind, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(test_kept_states__snapshots_are_kept_alone, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_kept_states__tell_what_is_published, setup, teardown),
@@ -403,6 +492,8 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(
             test_kept_states__a_store_that_moves_on_leaves_nothing_behind, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_kept_states__asking_for_a_state_ends_the_last_read,
+                                        setup, teardown),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

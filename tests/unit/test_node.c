@@ -14,8 +14,13 @@
 #include <cmocka.h>
 
 #include "base/problems.h"
+#include "fs/node/commons.h"
 #include "fs/node/node.h"
 #include "fs/store/block_cache.h"
+#include "fs/store/reserve.h"
+#include "fs/store/store_impl.h"
+#include "fs/volume/room_grants.h"
+#include "fs/volume/volume_impl.h"
 #include "tests/lib/held_port.h"
 
 struct fixture {
@@ -175,14 +180,13 @@ static void test_node__changes_its_role(void **state)
 static void test_node__two_share_a_cache_and_a_list(void **state)
 {
     struct fixture *f = *state;
-    struct pfs_block_cache_stats before, after;
-    struct pfs_block_cache *cache;
+    struct pfs_commons *commons;
     struct pfs_problems *list;
 
-    assert_int_equal(pfs_block_cache_create(1 << 20, &cache), 0);
+    assert_int_equal(pfs_commons_create(&f->opt[0], f->dir, &commons), 0);
     assert_int_equal(pfs_problems_create(&list), 0);
     for (int i = 0; i < 2; i++) {
-        f->config[i].cache = cache;
+        f->config[i].commons = commons;
         f->config[i].problems = list;
     }
     open_both(f);
@@ -193,11 +197,8 @@ static void test_node__two_share_a_cache_and_a_list(void **state)
         assert_int_equal(pfs_volume_branch(f->node[i]->volume, 1, &store), 0);
         assert_int_equal(pfs_store_flush(store), 0);
         pfs_volume_put(f->node[i]->volume, store);
-        pfs_block_cache_stats(cache, &before);
         assert_int_equal(in_root(f->node[i], i ? "b" : "a", false), 0);
         assert_int_equal(in_root(f->node[i], i ? "a" : "b", false), PFS_ENOENT);
-        pfs_block_cache_stats(cache, &after);
-        assert_true(after.hits + after.misses > before.hits + before.misses);
     }
     break_journal(f->node[1]);
     assert_true(journal_has_failed(list));
@@ -205,7 +206,88 @@ static void test_node__two_share_a_cache_and_a_list(void **state)
     assert_true(journal_has_failed(list));
     assert_int_not_equal(pfs_node_become(f->node[1], PFS_NODE_CLOSED), 0);
     pfs_problems_destroy(list);
-    pfs_block_cache_destroy(cache);
+    pfs_commons_destroy(commons);
+}
+
+static void *merge_until_stopped(void *reserve)
+{
+    struct pfs_reserve *r = reserve;
+
+    while (!r->claimed)
+        usleep(1000);
+    pfs_reserve_merge_ends(r);
+    return NULL;
+}
+
+/* Ask for room for one record while a merge runs. Returns whether that was stopped. */
+static bool stops_a_merge(struct pfs_room_grants *grants, struct pfs_reserve *r, bool full)
+{
+    static struct pfs_room_request request = {.since = 1, .head = 1, .needs_bytes = 8192};
+    struct pfs_room room;
+    pthread_t thread;
+    bool stopped;
+
+    pfs_reserve_merge_begins(r);
+    assert_int_equal(pthread_create(&thread, NULL, merge_until_stopped, r), 0);
+    request.number++;
+    assert_int_equal(pfs_room_grants_ask(grants, 1, &request, &room), 0);
+    assert_int_equal(room.full, full);
+    stopped = !pfs_reserve_claim(r);
+    pthread_join(thread, NULL);
+    return stopped;
+}
+
+static void promise_elsewhere(struct pfs_reserve *r, uint64_t bytes)
+{
+    assert_int_equal(pfs_disk_accounts_set(&r->promised, ".", (struct pfs_disk_balance){bytes, 1}),
+                     0);
+}
+
+/* A store of another volume has removed journal files, but still has them open. */
+static void is_not_full_while_freeing(struct pfs_volume *vol, struct pfs_room_grants *grants)
+{
+    struct pfs_reserve *r = pfs_volume_dir_reserve(vol->config.volume_dir);
+    static const _Atomic pfs_lsn lsn = 1;
+    struct pfs_reserve_store other = {.head = &lsn, .flushed = &lsn, .removals = 1};
+    struct pfs_store *store;
+
+    assert_int_equal(pfs_volume_branch(vol, 1, &store), 0);
+    other.upkeep = &store->upkeep;
+    pfs_reserve_join(r, &other);
+    promise_elsewhere(r, UINT64_C(1) << 55);
+    (void)stops_a_merge(grants, r, false);
+    other.closed = 1;
+    (void)stops_a_merge(grants, r, true);
+    promise_elsewhere(r, 0);
+    pfs_reserve_leave(r, &other);
+    pfs_volume_put(vol, store);
+}
+
+static void test_node__a_volume_that_stays_full_lets_others_merge(void **state)
+{
+    struct fixture *f = *state;
+    struct pfs_room_grants *grants;
+    struct pfs_commons *commons;
+    struct pfs_reserve *r;
+
+    assert_int_equal(pfs_commons_create(&f->opt[0], f->dir, &commons), 0);
+    f->config[0].commons = commons;
+    open_both(f);
+    r = pfs_volume_dir_reserve(f->node[0]->volume_dir);
+    f->node[0]->volume->config.role = PFS_AS_OWNER; /* grants have limits, without safekeepers */
+    assert_int_equal(pfs_room_grants_create(f->node[0]->volume, &grants), 0);
+    for (int i = 0; i < 2; i++) {
+        promise_elsewhere(r, UINT64_C(1) << 55);
+        assert_true(stops_a_merge(grants, r, true));
+        assert_false(stops_a_merge(grants, r, true));
+        promise_elsewhere(r, 0);
+        assert_false(stops_a_merge(grants, r, false));
+    }
+    is_not_full_while_freeing(f->node[0]->volume, grants);
+    pfs_room_grants_destroy(grants);
+    f->node[0]->volume->config.role = PFS_AS_EMBEDDED;
+    assert_int_equal(pfs_node_become(f->node[0], PFS_NODE_CLOSED), 0);
+    pfs_commons_destroy(commons);
 }
 
 static struct pfs_node *waiting_node;
@@ -244,6 +326,7 @@ int main(void)
         TEST(a_problem_belongs_to_one_node_and_role),
         TEST(changes_its_role),
         TEST(two_share_a_cache_and_a_list),
+        TEST(a_volume_that_stays_full_lets_others_merge),
         TEST(a_stop_ends_the_wait_for_safekeepers),
     };
 

@@ -454,6 +454,24 @@ static void test_obj_io__ends_while_it_reads_ahead(void **state)
     reopen(f, true);
 }
 
+static void test_obj_io__others_leave_only_a_part_of_the_memory(void **state)
+{
+    struct fixture *f = *state;
+    struct pfs_obj_memory memory = {.chunks = 2048, .holders = 30};
+    struct pfs_file *file;
+
+    put_large(f, 32 << 20);
+    pfs_obj_io_share(f->io, NULL, &memory);
+    file = open_file(f, "large");
+    for (uint64_t off = 0; off < 32 << 20; off += CHUNK) {
+        reads(f, file, off, CHUNK);
+        assert_in_range(memory.chunks - 2048, 0, 2048 / 31 + 1);
+    }
+    file->ops->close(file);
+    reopen(f, false);
+    assert_true(memory.chunks == 2048 && memory.holders == 30);
+}
+
 /* What nobody has asked for yet is nobody's failure. */
 static void test_obj_io__read_ahead_may_fail(void **state)
 {
@@ -570,6 +588,7 @@ int main(void)
         TEST(a_stream_may_be_read_by_several),
         TEST(little_is_fetched_in_vain),
         TEST(ends_while_it_reads_ahead),
+        TEST(others_leave_only_a_part_of_the_memory),
         TEST(read_ahead_may_fail),
         TEST(gone_or_truncated),
         TEST(distrust_reads_again),

@@ -47,12 +47,15 @@ enum how {
     HANGS,         /* only the kernel accepts connections */
     HANGS_BRIEFLY, /* the same, but each connection lets only 0.6 s pass */
     REFUSES,       /* one connection, and then it answers */
+    HANGS_UP,      /* in the handshake: in turns, it resets and ends the connection */
+    STALLS,        /* in the handshake, for longer than a connection waits for its greeting */
 };
 
 struct server {
     struct conn_pair p; /* only its listening socket */
     _Atomic enum how how;
     atomic_uint connections, calls;
+    unsigned failures; /* so many connections get HANGS_UP or STALLS; then it answers */
     struct pfs_conn *conns[CONNS_MAX];
     int fds[CONNS_MAX]; /* of connections that it doesn't know of */
     unsigned n_conns, n_fds;
@@ -64,6 +67,22 @@ struct fixture {
     atomic_bool stop;
     pthread_t thread;
 };
+
+/* The client's greeting has arrived by then. Closing with unread bytes resets a connection. */
+static void fail_handshake(struct server *s, int fd)
+{
+    char greeting[256];
+
+    (void)poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, -1);
+    if (s->how == STALLS) {
+        s->fds[s->n_fds++] = fd;
+        time_passes();
+        return;
+    }
+    if (s->connections % 2)
+        (void)!read(fd, greeting, sizeof(greeting));
+    close(fd);
+}
 
 static void accept_one(struct server *s)
 {
@@ -77,6 +96,8 @@ static void accept_one(struct server *s)
     if (s->how == REFUSES) {
         s->how = ANSWERS;
         close(fd);
+    } else if (s->connections < s->failures) {
+        fail_handshake(s, fd);
     } else if (s->how == HANGS_BRIEFLY && s->connections < PATIENCE) {
         s->fds[s->n_fds++] = fd;
         now_ns += 6 * PFS_NS_PER_S / 10;
@@ -253,6 +274,36 @@ static void test_pageserver_client__requests_dont_fill_the_pool(void **state)
     finish(&x);
 }
 
+/* The result of opening one server, which fails so many handshakes. */
+static int open_after(enum how how, unsigned failures, bool were_reached)
+{
+    struct fixture x = {.a = {.how = how, .failures = failures}};
+    const struct pfs_pageservers_config config = {
+        .addresses = x.a.p.address, .wait_ms = 60000, .were_reached = were_reached};
+    int err;
+
+    pair_listen(&x.a.p, "127.0.0.1");
+    pair_listen(&x.b.p, "127.0.0.1");
+    assert_int_equal(pthread_create(&x.thread, NULL, serve, &x), 0);
+    err = pfs_pageservers_open(&config, &x.client);
+    finish(&x);
+    return err;
+}
+
+static void test_pageserver_client__one_that_dies_in_the_handshake_is_only_away(void **state)
+{
+    (void)state;
+    assert_int_equal(open_after(HANGS_UP, 2, false), 0);
+    assert_int_equal(open_after(HANGS_UP, 3, false), PFS_EACCES); /* as if it wanted TLS */
+    assert_int_equal(open_after(HANGS_UP, 4, true), 0);           /* a mount that resumes */
+}
+
+static void test_pageserver_client__one_that_stalls_in_the_handshake_is_only_away(void **state)
+{
+    (void)state;
+    assert_int_equal(open_after(STALLS, 1, false), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -260,6 +311,8 @@ int main(void)
         cmocka_unit_test(test_pageserver_client__one_that_hangs_is_left_alone_for_a_while),
         cmocka_unit_test(test_pageserver_client__one_that_hangs_doesnt_hold_up_a_command),
         cmocka_unit_test(test_pageserver_client__requests_dont_fill_the_pool),
+        cmocka_unit_test(test_pageserver_client__one_that_dies_in_the_handshake_is_only_away),
+        cmocka_unit_test(test_pageserver_client__one_that_stalls_in_the_handshake_is_only_away),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -97,7 +97,7 @@ static int stop(void **state)
 /* Start, and make this thread urgent. Returns false if threads can't become real-time here. */
 static bool start_realtime(void)
 {
-    pfs_priority_start();
+    pfs_priority_start(PFS_PRIORITY_NORMAL);
     pfs_priority_urgent();
     PRESS_UNTIL(!has_level("normal"));
     return has_level("realtime");
@@ -167,7 +167,7 @@ static bool has_governor(void)
 static void test_priority__has_a_thread_only_under_pressure(void **state)
 {
     (void)state;
-    pfs_priority_start();
+    pfs_priority_start(PFS_PRIORITY_NORMAL);
     if (has_level("off"))
         skip();
     assert_false(has_governor());
@@ -246,7 +246,7 @@ static void test_priority__a_nice_value_turns_it_off(void **state)
 {
     (void)state;
     assert_int_equal(setpriority(PRIO_PROCESS, 0, getpriority(PRIO_PROCESS, 0) < 1 ? 1 : 19), 0);
-    pfs_priority_start();
+    pfs_priority_start(PFS_PRIORITY_NORMAL);
     pfs_priority_urgent();
     pfs_priority_press();
     assert_true(has_level("off"));

@@ -1,11 +1,13 @@
-/* How each program begins: its standard streams, and SIGPIPE. */
+/* How each program begins: its standard streams, SIGPIPE, and OpenSSL. */
 #include <errno.h>
 #include <fcntl.h>
+#include <openssl/rand.h>
 #include <setjmp.h>
 #include <signal.h>
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
@@ -77,11 +79,37 @@ static void test_base_process__a_broken_pipe_ends_children_alone(void **state)
     assert_int_equal(exit_code_of(write_to_nobody, 0), 128 + SIGPIPE);
 }
 
+/* Runs after any handler of OpenSSL, as a detached thread may. */
+static void use_openssl_late(void)
+{
+    unsigned char byte;
+
+    _exit(RAND_bytes(&byte, 1) == 1 ? 0 : 101);
+}
+
+static int exit_after_openssl(int unused)
+{
+    unsigned char byte;
+
+    (void)unused;
+    if (atexit(use_openssl_late) != 0)
+        return 100;
+    pfs_process_begin();
+    exit(RAND_bytes(&byte, 1) == 1 ? 102 : 103);
+}
+
+static void test_base_process__openssl_works_during_exit(void **state)
+{
+    (void)state;
+    assert_int_equal(exit_code_of(exit_after_openssl, 0), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_base_process__closed_streams_are_opened),
         cmocka_unit_test(test_base_process__a_broken_pipe_ends_children_alone),
+        cmocka_unit_test(test_base_process__openssl_works_during_exit),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

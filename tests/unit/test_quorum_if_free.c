@@ -228,6 +228,31 @@ static void test_if_free__only_a_writer_ends_a_mount_that_resumes(void **state)
     assert_int_equal(qmachine_acquire(&a), 0);
 }
 
+/* `a` dies, and begins to resume. */
+static void resend_in_place(void)
+{
+    a.after_term = term_of(&a);
+    qmachine_release(&a);
+    pfs_quorum_destroy(a.quorum);
+    qmachine_up(&a);
+    assert_int_equal(resend(a.after_term), 0);
+}
+
+static void test_if_free__no_writer_may_come_while_a_mount_resumes(void **state)
+{
+    (void)state;
+    qmachine_write(&a, 100);
+    assert_int_equal(qmachine_append(&a, 100), 0);
+    resend_in_place();
+    assert_int_equal(qmachine_acquire(&a), 0);
+
+    resend_in_place();
+    assert_int_equal(qmachine_acquire(&b), 0);
+    qmachine_write(&b, 100);
+    qmachine_release(&b);
+    assert_int_equal(qmachine_acquire(&a), PFS_EFENCED);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -236,6 +261,7 @@ int main(void)
         cmocka_unit_test(test_if_free__a_holder_is_waited_for),
         cmocka_unit_test(test_if_free__silent_safekeepers_say_nothing),
         cmocka_unit_test(test_if_free__only_a_writer_ends_a_mount_that_resumes),
+        cmocka_unit_test(test_if_free__no_writer_may_come_while_a_mount_resumes),
     };
 
     pfs_log_set_level(PFS_LOG_ERROR);

@@ -100,12 +100,109 @@ static void test_reserve__merges_yield_to_writers(void **state)
     pfs_reserve_destroy(&r);
 }
 
+static uint64_t free_bytes(struct pfs_io *io)
+{
+    uint64_t have = 0, total;
+
+    return io->ops->space(io, &have, &total) ? 0 : have;
+}
+
+static void write_layer(struct pfs_store *store, unsigned mib)
+{
+    static uint64_t block;
+
+    for (unsigned i = 0; i < mib * 256; i++)
+        assert_int_equal(write_some(store, PFS_OP_WRITE, block++), 0);
+    assert_int_equal(pfs_store_flush(store), 0);
+}
+
+struct claim {
+    struct pfs_store *store;
+    pthread_t thread;
+    bool made;
+    uint64_t free_bytes; /* when it returned */
+};
+
+static void *claim_space(void *arg)
+{
+    struct claim *c = arg;
+
+    if (pfs_reserve_claim(c->store->config.reserve))
+        c->free_bytes = free_bytes(c->store->io);
+    return NULL;
+}
+
+/* The merge stands still, with a source set, while 4 MiB are written. Then a writer lacks room. */
+static void stall_merge(void *ctx, uint64_t done_bytes, uint64_t total_bytes)
+{
+    struct claim *c = ctx;
+    struct pfs_source_set *sources;
+
+    (void)done_bytes;
+    (void)total_bytes;
+    if (c->made)
+        return;
+    c->made = true;
+    sources = pfs_store_sources(c->store);
+    write_layer(c->store, 4);
+    assert_int_equal(pthread_create(&c->thread, NULL, claim_space, c), 0);
+    while (!c->store->config.reserve->claimed)
+        sched_yield();
+    pfs_source_set_put(sources);
+}
+
+static void test_reserve__a_claim_gets_all_that_a_merge_has_held(void **state)
+{
+    struct hist *x = *state;
+    struct claim c = {0};
+    uint64_t before;
+
+    memio_leave(x->io, 64 * MIB);
+    assert_int_equal(pfs_volume_branch(x->volume, 1, &c.store), 0);
+    write_layer(c.store, 1);
+    write_layer(c.store, 1);
+    (void)pfs_store_drop_spares(c.store);
+    before = free_bytes(x->io);
+    (void)!pfs_store_compact(c.store, PFS_COMPACT_FULL, stall_merge, &c);
+    assert_true(c.made);
+    assert_int_equal(pthread_join(c.thread, NULL), 0);
+    /* Only the new layer takes space: not its journal, nor two copies of the older layers. */
+    assert_in_range(before - c.free_bytes, 3 * MIB, 5 * MIB);
+    pfs_volume_put(x->volume, c.store);
+    memio_leave(x->io, UINT64_MAX);
+}
+
+static void test_reserve__replaced_layers_go_before_a_write_fails(void **state)
+{
+    struct hist *x = *state;
+    struct pfs_source_set *reader;
+    struct pfs_store *store;
+
+    memio_leave(x->io, 64 * MIB);
+    assert_int_equal(pfs_volume_branch(x->volume, 1, &store), 0);
+    write_layer(store, 3);
+    write_layer(store, 3);
+    reader = pfs_store_sources(store);
+    assert_int_equal(pfs_store_compact(store, PFS_COMPACT_FULL, NULL, NULL), 0);
+    pfs_source_set_put(reader);
+    assert_int_not_equal(store->replaced_layers, 0);
+    memio_leave(x->io, 0);
+    store->room_until = 0;
+    assert_int_equal(write_some(store, PFS_OP_WRITE, 0), 0);
+    pfs_volume_put(x->volume, store);
+    memio_leave(x->io, UINT64_MAX);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_reserve__what_frees_space_always_has_room, hist_setup,
                                         hist_teardown),
         cmocka_unit_test(test_reserve__merges_yield_to_writers),
+        cmocka_unit_test_setup_teardown(test_reserve__a_claim_gets_all_that_a_merge_has_held,
+                                        hist_setup, hist_teardown),
+        cmocka_unit_test_setup_teardown(test_reserve__replaced_layers_go_before_a_write_fails,
+                                        hist_setup, hist_teardown),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -12,24 +12,30 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/syscall.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include <cmocka.h>
 
 #include "base/clock.h"
+#include "fs/serve/pageserver_client.h"
 #include "net/resolve.h"
 
 #define LONG_S 60
 
 static _Atomic time_t ahead_s = LONG_S;
+static _Atomic uint64_t stands_at_ns; /* 0: the clock runs */
 
 /* The kernel ends a timed wait by its own clock. While ours is ahead, each wait that runs out takes
  * so much longer: a slow machine neither makes one run out, nor looks like one. */
 int clock_gettime(clockid_t id, struct timespec *ts)
 {
     const int result = (int)syscall(SYS_clock_gettime, id, ts);
+    const uint64_t ns = stands_at_ns;
 
     ts->tv_sec += ahead_s;
+    if (ns)
+        *ts = (struct timespec){(time_t)(ns / PFS_NS_PER_S), (long)(ns % PFS_NS_PER_S)};
     return result;
 }
 
@@ -170,6 +176,60 @@ static void test_resolve__follows_a_name(void **state)
     becomes("a.example", "10.0.0.4");
 }
 
+/* The very first connection after a host has moved goes to its new address. */
+static void test_resolve__asks_again_before_a_connection(void **state)
+{
+    (void)state;
+    set(NULL, "10.0.1.1");
+    is("moves.example", "10.0.1.1");
+    set("moves.example", "10.0.1.2");
+    ahead_s += 2;
+    stands_at_ns = pfs_mono_ns();
+    assert_true(pfs_resolve_would_block("moves.example"));
+    set(NULL, "10.0.1.2");
+    while (pfs_resolve_would_block("moves.example"))
+        poll(NULL, 0, 1);
+    is("moves.example", "10.0.1.2");
+    /* A name server that is away holds it up only briefly. */
+    set("moves.example", "10.0.1.2");
+    stands_at_ns += 2 * PFS_NS_PER_S;
+    assert_true(pfs_resolve_would_block("moves.example"));
+    stands_at_ns += PFS_RESOLVE_AGAIN_MS * UINT64_C(1000000);
+    assert_false(pfs_resolve_would_block("moves.example"));
+    is("moves.example", "10.0.1.2");
+    while (get(&waiting) == 0)
+        poll(NULL, 0, 1);
+    set(NULL, "10.0.1.2");
+    while (get(&waiting) > 0)
+        poll(NULL, 0, 1);
+    stands_at_ns = 0;
+}
+
+/* As when a mount goes into the background while the name server is slow. */
+static void test_resolve__a_child_asks_itself(void **state)
+{
+    struct pfs_resolved found;
+    int status;
+    pid_t child;
+
+    (void)state;
+    set("forks.example", "10.0.2.1");
+    assert_true(pfs_resolve_would_block("forks.example"));
+    while (get(&waiting) == 0)
+        poll(NULL, 0, 1);
+    child = fork();
+    if (child == 0) {
+        alarm(LONG_S / 2);
+        pthread_cond_init(&changed, NULL);
+        shut = NULL;
+        _exit(pfs_resolve("forks.example", &found) != 0);
+    }
+    assert_int_equal(waitpid(child, &status, 0), child);
+    set(NULL, "10.0.2.1");
+    is("forks.example", "10.0.2.1");
+    assert_int_equal(status, 0);
+}
+
 static void test_resolve__no_such_name(void **state)
 {
     struct pfs_resolved found;
@@ -209,14 +269,32 @@ static void test_resolve__no_answer(void **state)
     becomes("slow.example", "10.0.0.5");
 }
 
+/* Callers wait for a pageserver that is away, but take PFS_ENOENT for a fact about the volume. */
+static void test_resolve__a_pageserver_without_an_address_is_away(void **state)
+{
+    const struct pfs_pageservers_config config = {.addresses = "away.example:5455", .name = "db"};
+    struct pfs_pageservers *ps;
+
+    (void)state;
+    set(NULL, NULL);
+    assert_int_equal(pfs_pageservers_open(&config, &ps), PFS_EIO);
+    assert_non_null(strstr(pfs_err_message(), "away.example"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_resolve__numbers),
         cmocka_unit_test(test_resolve__follows_a_name),
+        cmocka_unit_test(test_resolve__asks_again_before_a_connection),
+        cmocka_unit_test(test_resolve__a_child_asks_itself),
         cmocka_unit_test(test_resolve__no_such_name),
+        cmocka_unit_test(test_resolve__a_pageserver_without_an_address_is_away),
         cmocka_unit_test(test_resolve__no_answer),
     };
 
+#ifdef __SANITIZE_THREAD__
+    cmocka_set_skip_filter("*a_child*"); /* it allows no threads in such a child */
+#endif
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -402,6 +402,8 @@ static void replace_lost_disk(struct sknodes *nodes, bool writer_has_all)
     sknode_start(nodes, 3);
     sknodes_until(is_another, &before, w, NULL);
     append(w, 1, 100); /* by the other two */
+    if (writer_has_all)
+        sknode_until_unready(nodes, 3, w, "former disk");
     members = skwriter_members(w);
     assert_int_equal(pfs_proposer_change(&w->core, &members, actions), 0);
     for (unsigned i = 0; i < actions->n; i++)
@@ -409,6 +411,8 @@ static void replace_lost_disk(struct sknodes *nodes, bool writer_has_all)
             skwriter_send(w, nodes->at[actions->at[i].msg.to.id].address, &actions->at[i].msg);
     sknodes_until(is_settled, NULL, w, NULL);
     until_all_have(nodes, w, 3, 3);
+    if (writer_has_all)
+        sknode_until_unready(nodes, 3, w, NULL);
     sknode_stop(nodes, 1);
     append(w, 1, 100); /* with the new one */
     skwriter_disconnect(w, nodes->at[1].address);

@@ -105,10 +105,35 @@ static void test_safekeeper__reserve(void **state)
     assert_true(json_is_true(json_object_get(disk, "full")));
     json_decref(report);
     assert_true(pfs_safekeeper_healthy(nodes.at[1].sk)); /* it is full, and doesn't fail */
+    sknode_until_unready(&nodes, 1, w, "disk is full");
     sknode_stop(&nodes, 1);
     nodes.at[1].config.reserve_bytes = 0;
     sknode_start(&nodes, 1);
     sknodes_until(sk_committed, NULL, w, NULL);
+    skwriter_destroy(w);
+    sknodes_end(&nodes);
+}
+
+/* The writer says that more is committed than it has sent. */
+static void test_safekeeper__is_unready_while_it_lags(void **state)
+{
+    struct sknodes nodes;
+    struct skwriter *w;
+    struct pfs_message ahead = {.type = PFS_MSG_APPEND};
+
+    (void)state;
+    sknodes_begin(&nodes);
+    sknode_start(&nodes, 1);
+    w = lead(&nodes, pair_volume, BRANCH);
+    append(w, 1, 1000);
+    ahead.from.id = w->core.id;
+    ahead.to = w->core.config.now.at[0].node;
+    ahead.term = w->core.term;
+    ahead.begin = ahead.end = ahead.commit = w->core.commit + 1000;
+    skwriter_send(w, nodes.at[1].address, &ahead);
+    sknode_until_unready(&nodes, 1, w, "catching up");
+    append(w, 1, 2000);
+    sknode_until_unready(&nodes, 1, w, NULL);
     skwriter_destroy(w);
     sknodes_end(&nodes);
 }
@@ -474,6 +499,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_safekeeper__quota),
         cmocka_unit_test(test_safekeeper__reserve),
+        cmocka_unit_test(test_safekeeper__is_unready_while_it_lags),
         cmocka_unit_test(test_safekeeper__damage),
         cmocka_unit_test(test_safekeeper__half_made),
         cmocka_unit_test(test_safekeeper__failing_disk),

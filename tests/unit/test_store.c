@@ -10,6 +10,7 @@
 #include <cmocka.h>
 
 #include "base/log.h"
+#include "fs/store/store_impl.h"
 #include "tests/lib/layer_model.h"
 #include "tests/lib/memio.h"
 #include "tests/lib/store_model.h"
@@ -44,6 +45,25 @@ static struct pfs_store_stats stats_of(struct history *h)
 
     pfs_store_stats(h->store, &stats);
     return stats;
+}
+
+static void test_store__closing_drops_prepared_segments(void **state)
+{
+    struct history *h = *state;
+    const pfs_lsn size = h->config.segment_bytes;
+    char next[256];
+    bool more = true;
+
+    history_commits(h, 400);
+    while (more)
+        assert_int_equal(pfs_journal_prepare(h->store->journal, &more), 0);
+    pfs_segment_name(next, "branches/1/journal", (stats_of(h).head & ~(size - 1)) + size);
+    assert_true(memio_has(h->io, next));
+    history_close(h);
+    assert_false(memio_has(h->io, next));
+    history_open(h);
+    history_commits(h, 100);
+    history_check_all(h, 5);
 }
 
 static void test_store__empty(void **state)
@@ -289,6 +309,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_store__empty, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_store__closing_drops_prepared_segments, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(test_store__memtable_agrees_with_history, setup, teardown),
         cmocka_unit_test_setup_teardown(test_store__layers_agree_with_history, setup, teardown),
         cmocka_unit_test_setup_teardown(test_store__agrees_with_history_whatever_happens, setup,

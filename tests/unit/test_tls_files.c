@@ -60,10 +60,35 @@ static void test_tls_files__comments_quotes_and_odd_paths(void **state)
     assert_int_equal(rmdir(dir), 0);
 }
 
+/* A Secret of Kubernetes is renewed by changing a link, and the old target is removed. */
+static void test_tls_files__links_are_kept(void **state)
+{
+    char top[] = "/tmp/pagefs-tls.XXXXXX", link[] = "tls.crt", here[PATH_MAX];
+    struct pfs_mount_options opt = {.cert = link};
+    struct pfs_tls_files files;
+    struct pfs_path full;
+
+    (void)state;
+    assert_non_null(mkdtemp(top));
+    assert_int_equal(chdir(top), 0);
+    assert_non_null(getcwd(here, sizeof(here)));
+    assert_int_equal(symlink("/dev/null", link), 0);
+    full = pfs_path("%s/%s", here, link);
+    opt.ca = opt.key = full.s;
+    assert_int_equal(pfs_tls_files_find(&opt, top, &files), 0);
+    assert_string_equal(files.ca, full.s);
+    assert_string_equal(files.cert, full.s);
+    pfs_tls_files_release(&files);
+    assert_int_equal(unlink(link), 0);
+    assert_int_equal(chdir("/"), 0);
+    assert_int_equal(rmdir(top), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_tls_files__comments_quotes_and_odd_paths),
+        cmocka_unit_test(test_tls_files__links_are_kept),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -167,6 +167,32 @@ static void test_workers__a_full_lane_stops_nobody_else(void **state)
     pfs_task_stop(&hurried.task);
 }
 
+static void test_workers__a_stalled_share_stops_no_other(void **state)
+{
+    static struct probe stalled[STALLED], other;
+    struct pfs_workers *whole = pool, *shares[2];
+
+    (void)state;
+    for (int i = 0; i < 2; i++)
+        assert_int_equal(pfs_workers_share(whole, &shares[i]), 0);
+    pool = shares[0];
+    for (unsigned i = 0; i < STALLED; i++) {
+        stalled[i].blocks = true;
+        start(&stalled[i], PFS_LANE_MERGE, 0);
+    }
+    WAIT_UNTIL(count_begun(stalled) == pfs_lane_limit(PFS_LANE_MERGE));
+    pool = shares[1];
+    start(&other, PFS_LANE_MERGE, 0);
+    WAIT_UNTIL(other.ended == 1);
+    assert_int_equal(count_begun(stalled), pfs_lane_limit(PFS_LANE_MERGE));
+    for (unsigned i = STALLED; i-- > 0;)
+        pfs_task_stop(&stalled[i].task);
+    pfs_task_stop(&other.task);
+    for (int i = 0; i < 2; i++)
+        pfs_workers_destroy(shares[i]);
+    pool = whole;
+}
+
 /* Each event must be seen by a run, whatever state the task is in when it comes. */
 static int make_events(void *all, unsigned i)
 {
@@ -230,6 +256,7 @@ int main(void)
         TEST(deadlines),
         TEST(woken_while_running_then_stopped),
         TEST(a_full_lane_stops_nobody_else),
+        TEST(a_stalled_share_stops_no_other),
         TEST(no_event_is_lost),
         cmocka_unit_test(test_workers__a_child_has_its_own_default_pool),
     };

@@ -153,6 +153,8 @@ static int read_line(const struct cmd *cmd, struct call *call, int argc, char **
     err = set_operands(cmd->op, call->request, argc, argv);
     if (!err && cmd->op->complete)
         err = cmd->op->complete(call->request);
+    if (pfs_arg_given(call->request, ".volume"))
+        call->volume = pfs_arg_text(call->request, ".volume");
     return err ? refuse_line(cmd, argv, err) : -1;
 }
 
@@ -243,6 +245,13 @@ int cmd_op_perform(const struct cmd_op *op, const char *volume, json_t *request,
     return err;
 }
 
+static bool is_about_cluster(const json_t *request)
+{
+    const struct pfs_operation *op = pfs_operation_find(pfs_json_string(request, "op"));
+
+    return op && (op->place == PFS_AT_PREFIX || strcmp(op->name, "cluster.status") == 0);
+}
+
 static int ask(const struct cmd *cmd, const struct call *call, char **argv)
 {
     struct pfs_progress progress;
@@ -250,7 +259,9 @@ static int ask(const struct cmd *cmd, const struct call *call, char **argv)
     char *volume;
     int err;
 
-    if ((err = pfs_find_volume(call->volume, &volume)))
+    err = is_about_cluster(call->request) ? pfs_find_cluster(call->volume, &volume)
+                                          : pfs_find_volume(call->volume, &volume);
+    if (err)
         return cmd_no_volume(cmd, argv, err);
     pfs_progress_start(&progress, cmd->op->doing != NULL);
     if (cmd->op->doing)

@@ -1,7 +1,8 @@
 /* Commands that consist of one request. The operation's row (fs/api/operation.h) has its fields and
  * their types; a command says how they are spelt, and how the reply is put into words. Fields whose
  * names begin with a dot aren't sent: they are flags or texts for the command's own functions. All
- * of these commands have -V VOLUME and --json, and -H if they print tables. */
+ * of these commands have -V VOLUME, for which the field .volume may stand, and --json; and -H if
+ * they print tables. */
 #ifndef PFS_TOOLS_CLI_OP_COMMAND_H
 #define PFS_TOOLS_CLI_OP_COMMAND_H
 

@@ -4,9 +4,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/clock.h"
 #include "base/human_text.h"
 #include "base/json.h"
 #include "base/path.h"
+#include "base/timetext.h"
+#include "net/cert_expiry.h"
 #include "tools/cli/status_print.h"
 
 static const char *string(const json_t *object, const char *name)
@@ -43,6 +46,28 @@ static struct pfs_text duration(uint64_t s)
     return text;
 }
 
+void cmd_status_print_certificates(const json_t *j)
+{
+    const uint64_t now_s = pfs_wall_ns() / PFS_NS_PER_S;
+    const json_t *cert;
+    size_t i;
+
+    json_array_foreach(json_object_get(j, "certificates"), i, cert)
+    {
+        const uint64_t end_s = pfs_json_uint(cert, "expires_s");
+
+        printf("%-10s %s ",
+               strcmp(pfs_json_string(cert, "kind"), "own") == 0 ? "identity" : "authority",
+               string(cert, "file"));
+        if (end_s <= now_s)
+            printf("has EXPIRED: renew it, see pagefs-cert(8)\n");
+        else if (end_s - now_s < PFS_CERT_WARN_DAYS * 86400)
+            printf("EXPIRES in %s: renew it, see pagefs-cert(8)\n", duration(end_s - now_s).s);
+        else
+            printf("is valid until %.10s\n", pfs_time_print(end_s * PFS_NS_PER_S).s);
+    }
+}
+
 static void print_mount(const json_t *j)
 {
     const json_t *memory = json_object_get(j, "memory"), *home = json_object_get(j, "home");
@@ -69,6 +94,7 @@ static void print_mount(const json_t *j)
     printf("options    %s\n", string(j, "options"));
     if (has(j, "log"))
         printf("log        %s\n", string(j, "log"));
+    cmd_status_print_certificates(j);
     if (has(j, "priority"))
         printf("priority   %s\n", string(json_object_get(j, "priority"), "level"));
     if (has(memory, "rss_bytes"))

@@ -21,5 +21,7 @@ void cmd_status_print_pageservers(const json_t *j);
 
 /* The state of a safekeeper in the words that people see; JSON and -H keep their own. */
 const char *cmd_safekeeper_state(const json_t *sk);
+/* A line for each of the field "certificates", with its expiry. */
+void cmd_status_print_certificates(const json_t *j);
 
 #endif

@@ -125,6 +125,7 @@ int cmd_dev_open(const char *dir, struct cmd_dev *out)
 {
     int err = begin(dir, out);
 
+    out->has_many = !err && pfs_exists(out->dir, CMD_DEV_PREFIX);
     if (!err)
         err = read_nodes(out, false, CMD_DEV_MAX, &out->n);
     if (!err)

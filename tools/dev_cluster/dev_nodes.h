@@ -10,6 +10,9 @@
  *
  *     DIR/pageserver-2/    and so on: like the first one's. volume/ is its option local=
  *
+ * With --volumes, there are many volumes instead, below DIR/volumes, and any number of pageservers
+ * is like several.
+ *
  * A running safekeeper holds the lock file DIR/N/data/lock, which contains its pid, and the only
  * pageserver holds volume/lock. One of several holds DIR/pageserver…/lock, because volume/lock is
  * free while it stands by. */
@@ -29,6 +32,8 @@
 #define CMD_DEV_MOUNTS     "volumes" /* the certificate for mounts, as of `pagefs cert cluster` */
 #define CMD_DEV_PAGESERVER "pageserver" /* their certificate, and the directory of the first */
 
+#define CMD_DEV_PREFIX "volumes"
+
 #define CMD_DEV_PAGESERVERS_MAX 3
 
 struct cmd_dev_node {
@@ -44,8 +49,15 @@ struct cmd_dev {
     struct cmd_dev_node nodes[CMD_DEV_MAX];
     unsigned next_port; /* for the first pageserver that is added; 0: any */
     unsigned n_pageservers;
+    bool has_many; /* they serve the volumes below DIR/volumes */
     struct cmd_dev_node pageservers[CMD_DEV_PAGESERVERS_MAX];
 };
+
+/* Whether its pageservers serve a store, and so have a lock of their own. */
+static inline bool cmd_dev_has_store(const struct cmd_dev *dev)
+{
+    return dev->has_many || dev->n_pageservers > 1;
+}
 
 /* Find the safekeepers and pageservers in DIR, and which of them are running. Errors: PFS_ENOENT
  * there is no cluster. */
@@ -57,6 +69,10 @@ int cmd_dev_make(const char *dir, unsigned n, unsigned port, struct cmd_dev *out
 
 /* Check whether cmd_dev_add_pageservers() can make them n. Errors: PFS_EEXIST. */
 int cmd_dev_check_pageservers(const struct cmd_dev *dev, unsigned n) PFS_MUST_USE;
+/* Have its pageservers serve many volumes. Errors: PFS_EEXIST they serve one. */
+int cmd_dev_use_many(struct cmd_dev *dev) PFS_MUST_USE;
+/* Create a volume, unless it exists. */
+int cmd_dev_add_volume(const struct cmd_dev *dev, const char *name) PFS_MUST_USE;
 /* Add pageservers on free ports until there are n, and a volume if there is none, without starting
  * them. */
 int cmd_dev_add_pageservers(struct cmd_dev *dev, unsigned n) PFS_MUST_USE;
@@ -76,12 +92,12 @@ pid_t cmd_dev_holder(const struct cmd_dev *dev, const struct cmd_dev_node *node)
  * wanted. The caller frees them; NULL: out of memory. */
 char *cmd_dev_options(const struct cmd_dev *dev, const struct cmd_dev_node *pageserver,
                       bool safekeepers);
-/* The volume that the pageservers serve: a directory, or file://DIR/store. */
+/* The volume that the pageservers serve: a directory, or file://DIR/store; or their prefix. */
 struct pfs_path cmd_dev_volume(const struct cmd_dev *dev);
 
 /* The addresses of all pageservers, "host:port+host:port". */
 struct pfs_path cmd_dev_addresses(const struct cmd_dev *dev);
-/* Whether a pageserver at one of these addresses serves the volume. Errors: those of
+/* Whether a pageserver at one of these addresses serves the volume, or many. Errors: those of
  * pfs_pageservers_open(). */
 int cmd_dev_ask_pageserver(const char *addresses, struct pfs_tls *tls) PFS_MUST_USE;
 

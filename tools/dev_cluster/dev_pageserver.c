@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "fs/client/create_in_store.h"
+#include "fs/remote/registry.h"
 #include "fs/serve/pageserver_client.h"
 #include "fs/volume/volume_dir.h"
 #include "net/address.h"
@@ -40,8 +41,11 @@ char *cmd_dev_options(const struct cmd_dev *dev, const struct cmd_dev_node *page
     put_value(f, safekeepers ? ",ca" : "ca", cmd_dev_cert(dev, PFS_CERT_NAME, ".pem").s);
     put_value(f, ",cert", cmd_dev_cert(dev, name, ".pem").s);
     put_value(f, ",key", cmd_dev_cert(dev, name, ".key").s);
-    if (pageserver && dev->n_pageservers > 1)
-        put_value(f, ",standby,local", cmd_dev_path(dev, pageserver, "volume").s);
+    if (pageserver && dev->has_many)
+        put_value(f, ",pageservers", cmd_dev_addresses(dev).s);
+    if (pageserver && cmd_dev_has_store(dev))
+        put_value(f, dev->has_many ? ",local" : ",standby,local",
+                  cmd_dev_path(dev, pageserver, "volume").s);
     if (fclose(f) == 0)
         return text;
     free(text);
@@ -50,6 +54,8 @@ char *cmd_dev_options(const struct cmd_dev *dev, const struct cmd_dev_node *page
 
 struct pfs_path cmd_dev_volume(const struct cmd_dev *dev)
 {
+    if (dev->has_many)
+        return pfs_path(STORE_SCHEME "%s/" CMD_DEV_PREFIX, dev->dir);
     return dev->n_pageservers == 1 ? cmd_dev_path(dev, &dev->pageservers[0], "volume")
                                    : pfs_path(STORE_SCHEME "%s/store", dev->dir);
 }
@@ -68,7 +74,7 @@ struct pfs_path cmd_dev_addresses(const struct cmd_dev *dev)
 int cmd_dev_ask_pageserver(const char *addresses, struct pfs_tls *tls)
 {
     const struct pfs_pageservers_config config = {
-        .addresses = addresses, .tls = tls, .only_these = true};
+        .addresses = addresses, .tls = tls, .or_all = true, .only_these = true};
     struct pfs_pageservers *ps;
     int err = pfs_pageservers_open(&config, &ps);
 
@@ -81,7 +87,12 @@ int cmd_dev_ask_pageserver(const char *addresses, struct pfs_tls *tls)
 
 int cmd_dev_check_pageservers(const struct cmd_dev *dev, unsigned n)
 {
-    if (dev->n_pageservers == 1 && n > 1)
+    if (dev->has_many && n > dev->n_pageservers && dev->n_pageservers && dev->pageservers[0].pid)
+        return pfs_fail(PFS_EEXIST,
+                        "%s: pageservers learn of each other when they start; first run: pagefs "
+                        "dev-cluster stop %s",
+                        dev->dir, dev->dir);
+    if (!dev->has_many && dev->n_pageservers == 1 && n > 1)
         return pfs_fail(PFS_EEXIST,
                         "%s: the volume of its pageserver is in a directory, which no other can "
                         "take over; make a new cluster: pagefs dev-cluster start NEWDIR "
@@ -93,6 +104,35 @@ int cmd_dev_check_pageservers(const struct cmd_dev *dev, unsigned n)
                         "started as they are",
                         dev->dir, dev->n_pageservers);
     return 0;
+}
+
+int cmd_dev_use_many(struct cmd_dev *dev)
+{
+    const struct pfs_path prefix = pfs_path("%s/" CMD_DEV_PREFIX, dev->dir);
+
+    if (dev->n_pageservers && !dev->has_many)
+        return pfs_fail(PFS_EEXIST,
+                        "%s: its pageservers serve one volume; make a new cluster: pagefs "
+                        "dev-cluster start NEWDIR --volumes NAME",
+                        dev->dir);
+    if (mkdir(prefix.s, 0700) != 0 && errno != EEXIST)
+        return pfs_fail_errno(errno, "%s", prefix.s);
+    dev->has_many = true;
+    return 0;
+}
+
+int cmd_dev_add_volume(const struct cmd_dev *dev, const char *name)
+{
+    struct pfs_registry_entry entry;
+    struct pfs_registry *r;
+    bool made;
+    int err = pfs_registry_open(cmd_dev_volume(dev).s, NULL, NULL, &r);
+
+    if (err)
+        return err;
+    err = pfs_registry_create(r, name, 0, &entry, &made);
+    pfs_registry_close(r);
+    return err;
 }
 
 /* Choose a port that is free now, behind that of the pageserver before, which may not be running,
@@ -142,7 +182,7 @@ static int make_volume(const struct cmd_dev *dev)
     const struct pfs_path volume = cmd_dev_volume(dev);
     int err = pfs_cert_make(cmd_dev_cert(dev, "", "").s, &order);
 
-    if (err)
+    if (err || dev->has_many)
         return err;
     if (dev->n_pageservers == 1)
         err = pfs_volume_dir_create(volume.s, PFS_PAGE_SIZE_DEFAULT);

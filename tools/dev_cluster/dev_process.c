@@ -22,7 +22,7 @@
 pid_t cmd_dev_holder(const struct cmd_dev *dev, const struct cmd_dev_node *node)
 {
     const char *name = !node->pageserver        ? "data/lock"
-                       : dev->n_pageservers > 1 ? "lock"
+                       : cmd_dev_has_store(dev) ? "lock"
                                                 : "volume/lock";
     const int fd = cmd_dev_open_file(dev, cmd_dev_path(dev, node, name).s, O_RDONLY);
     struct flock lock = {.l_type = F_RDLCK, .l_whence = SEEK_SET};
@@ -78,7 +78,7 @@ static int run_node(const struct cmd_dev *dev, struct cmd_dev_node *node, const 
     if (err)
         return err;
     child.err = child.out;
-    if (node->pageserver && dev->n_pageservers > 1) { /* the others lock their data themselves */
+    if (node->pageserver && cmd_dev_has_store(dev)) { /* the others lock their data themselves */
         child.prepare = hold_input;
         err = open_for_node(dev, node, "lock", O_RDWR, &child.in);
     }
@@ -103,9 +103,11 @@ int cmd_dev_start(struct cmd_dev *dev, struct cmd_dev_node *node)
     options = cmd_dev_options(dev, node, true);
     if (!options)
         return pfs_fail(PFS_ENOMEM, "out of memory");
-    err = run_node(dev, node,
-                   PFS_ARGS(program("pagefs-pageserver").s, cmd_dev_volume(dev).s, "--listen",
-                            node->address, "-o", options));
+    err = run_node(
+        dev, node,
+        PFS_ARGS(program("pagefs-pageserver").s,
+                 pfs_path("%s%s", dev->has_many ? "--volumes=" : "", cmd_dev_volume(dev).s).s,
+                 "--listen", node->address, "-o", options));
     free(options);
     return err;
 }
@@ -160,6 +162,8 @@ static int answers(const struct cmd_dev *dev, const struct cmd_dev_node *node, s
             free(report);
         return err;
     }
+    if (dev->has_many)
+        return cmd_dev_ask_pageserver(node->address, tls);
     if (access(made.s, F_OK) != 0)
         return pfs_fail_errno(errno, "%s", made.s);
     return cmd_dev_ask_pageserver(cmd_dev_addresses(dev).s, tls);

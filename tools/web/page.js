@@ -1,98 +1,48 @@
-// The page of `pagefs web`. Names of branches, files and tables only ever become text nodes, never markup.
+// The page of `pagefs web` and of pagefs-gateway: branches, snapshots, transactions and plots.
 
-const $ = (selector) => document.querySelector(selector);
+import {$, askFor, button, call, cell, date, html, may, me, problems, repeat, report, send, svg} from './common.js';
+import {createDatabase, drawDatabases, isDatabase, loadDatabases} from './databases.js';
+
 const SAMPLES = 150;
-
-function fill(node, attributes, children) {
-  for (const [name, value] of Object.entries(attributes)) node.setAttribute(name, value);
-  node.append(...children);
-  return node;
-}
-const html = (tag, attributes, ...children) => fill(document.createElement(tag), attributes, children);
-const svg = (tag, attributes, ...children) =>
-  fill(document.createElementNS('http://www.w3.org/2000/svg', tag), attributes, children);
-const cell = (kind, ...children) => html('td', {class: kind}, ...children);
-const button = (text, onclick, disabled = false) =>
-  Object.assign(html('button', {}, text), {onclick, disabled});
+const LARGE_ROWS = 1000, TRANSACTIONS_MAX = 200;
 
 function bytes(n) {
   const power = Math.floor(Math.log2(Math.max(n, 1)) / 10);
   return `${(n / 1024 ** power).toFixed(power ? 1 : 0)} ${['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'][power]}`;
 }
-const date = (ns) => ns ? new Date(ns / 1e6).toLocaleString([], {timeZoneName: 'short'}) : '';
 
-// ---- requests ----
-
-async function send(name, args = {}, method = 'GET') {
-  if (location.hash) { // The token shouldn't stay where it is seen and copied.
-    sessionStorage.token = decodeURIComponent(location.hash.slice(1));
-    history.replaceState(null, '', location.pathname);
-  }
-  const headers = {Authorization: `Bearer ${sessionStorage.token}`};
-  const answer = await fetch(`api/${name}?${new URLSearchParams(args)}`, {method, headers})
-    .catch(() => { throw Error('pagefs web does not answer: what is shown may be old.'); });
-  const text = await answer.text();
-  if (!answer.ok) throw Error(text);
-  return text;
-}
-
-// One at a time: answers arrive in order, and looking at a branch is never in the way of a change.
-let queue = Promise.resolve();
-const call = (...request) => queue = queue.catch(() => {}).then(() => send(...request));
-
-const problems = {};
-function report(source, text) {
-  problems[source] = text;
-  $('#problems').textContent = Object.values(problems).filter(Boolean).join('\n');
-}
-
-// Takes at most a fifth of the volume's time, and none while nobody looks.
-async function repeat(work, pause) {
-  for (;;) {
-    const start = Date.now();
-    if (!document.hidden) await work();
-    await new Promise((wake) => setTimeout(wake, Math.max(pause, 4 * (Date.now() - start))));
-  }
-}
+// A token that is limited to a subtree learns nothing about the volume as a whole.
+const mayReadLog = () => may('history') && !me.subtree;
 
 // ---- dialogs ----
 
+const CHANGES = {
+  create: ['', ({name, point, expires}) => call('branch.create', {name, from: point, expires_ns: expires})
+    .then((made) => `Created branch ${name} from ${made.parent ?? point} at ${made.fork}.`)],
+  reset: ['Its present state is kept under another name.', ({name, point}) => call('branch.reset', {name, to: point})
+    .then((answer) => answer.text ?? `Reset branch ${name}.`)],
+  delete: ['Its data and its history are gone for good.', ({name}) => call('branch.delete', {name})
+    .then(() => `Deleted branch ${name}.`)],
+};
+
 function change(verb, name, point) {
-  const form = $('#change form'), fields = form.elements;
-  const title = verb[0].toUpperCase() + verb.slice(1);
-  form.reset();
-  fields.name.value = name;
-  fields.point.value = point;
-  for (const label of form.querySelectorAll('label')) label.hidden = !label.dataset.for.includes(verb);
-  $('#change h2').textContent = `${title} ${name || 'a branch'}`;
-  $('#go').textContent = title;
-  $('#refused').textContent = '';
-  $('#effect').textContent = {
-    reset: 'Its present state is kept under another name.',
-    delete: 'Its data and its history are gone for good.',
-  }[verb] ?? '';
-  form.onsubmit = async (event) => {
-    event.preventDefault();
-    const {time, ...args} = Object.fromEntries(new FormData(form));
-    if (time) args.point += `@${new Date(time).toISOString()}`;
-    $('#go').disabled = true;
-    try {
-      $('#done').textContent = await call(verb, args, 'POST');
-      await loadTree();
-      $('#change').close();
-    } catch (error) {
-      $('#refused').textContent = error.message;
-    }
-    $('#go').disabled = false;
-  };
-  $('#change').showModal();
+  const [effect, perform] = CHANGES[verb];
+  askFor(verb, {title: name || 'a branch', effect, name, point}, async (given) => {
+    const said = await perform(given);
+    await loadTree();
+    return said;
+  });
 }
+
+// A gateway shows no files, and `pagefs web` has no databases.
+const uses = (point) => me.gateway ? button('Database', () => createDatabase(point), !point || !may('create'))
+  : button('Files', () => look(point), !point);
 
 async function look(point, names = []) {
   const path = `${point}:/${names.join('/')}`, rows = [];
   if (names.length) rows.push([cell('', button('..', () => look(point, names.slice(0, -1))))]);
   try {
-    for (const line of (await call('ls', {path})).split('\n').filter(Boolean)) {
+    for (const line of (await call('ls', {path})).text.split('\n').filter(Boolean)) {
       const [mode, , owner, , size, time, name] = line.split('\t');
       rows.push([
         cell('', mode[0] === 'd' ? button(`${name}/`, () => look(point, [...names, name])) : name),
@@ -145,8 +95,10 @@ async function loadLog(branch) {
   let note;
   drawLog('Reading the WAL…');
   try {
-    const text = await (samples.length ? send : call)('transactions', {branch, hours: $('#hours').value});
-    const {transactions, more} = Object.assign(mine, JSON.parse(text));
+    const answer = await (samples.length ? send : call)('pg.log',
+      {until: branch, since_ns: (Date.now() - $('#hours').value * 3600e3) * 1e6, min_rows: LARGE_ROWS, or_ddl: true});
+    const transactions = mine.transactions = answer.transactions.slice(-TRANSACTIONS_MAX);
+    const more = transactions.length < answer.transactions.length;
     note = more ? `The last ${transactions.length}; pagefs pg log lists all.` : transactions.length ? '' : 'None.';
   } catch (error) {
     note = error.message;
@@ -198,20 +150,21 @@ function lifeline(branch, rowsToParent, x) {
 }
 
 function branchRow(b, line, size, largest) {
-  const name = b.name ?? '(deleted)', fixed = !b.name || b.protect;
-  const notes = [b.default && 'default', b.protect && 'protected', b.owner && `of ${b.owner}`,
-    b.over_quota && 'over quota',
+  const name = b.name ?? '(deleted)', fixed = !b.name || b.protect || isDatabase(b.name) ||
+    (b.default && !may('protected'));
+  const notes = [b.default && 'default', b.protect && 'protected', isDatabase(b.name) && 'database',
+    b.owner && `of ${b.owner}`, b.over_quota && 'over quota',
     b.expires_ns && `expires ${new Date(b.expires_ns / 1e6).toLocaleDateString()}`];
   const own = cell('number size', bytes(size?.unique_bytes ?? 0));
   own.style.setProperty('--part', `${100 * (size?.unique_bytes ?? 0) / largest}%`);
   return html('tr', {}, html('td', {title: name}, name),
     cell(b.over_quota ? 'bad' : 'notes', notes.filter(Boolean).join(', ')), cell('time', line),
     cell('number', bytes(size?.logical_bytes ?? 0)), own,
-    cell('actions', button('Files', () => look(name), !b.name),
-      button('Log', () => loadLog(name), !b.name),
-      button('Branch', () => change('create', '', name), !b.name),
-      button('Reset', () => change('reset', name, b.upstream ?? name), fixed),
-      button('Delete', () => change('delete', name, ''), fixed || b.default)));
+    cell('actions', uses(b.name),
+      button('Log', () => loadLog(name), !b.name || !mayReadLog()),
+      button('Branch', () => change('create', '', name), !b.name || !may('create')),
+      button('Reset', () => change('reset', name, b.upstream ?? name), fixed || !may('reset')),
+      button('Delete', () => change('delete', name, ''), fixed || b.default || !may('delete'))));
 }
 
 function drawTree() {
@@ -227,13 +180,12 @@ function drawTree() {
   $('#snapshots').replaceChildren(...tree.snapshots.filter(wanted).map((s) => html('tr', {},
     cell('s1', s.name), cell('', s.branch ?? ''), cell('', date(s.time_ns)),
     cell('', date(s.expires_ns) || 'never'),
-    cell('actions', button('Files', () => look(s.name)),
-      button('Branch', () => change('create', '', s.name))))));
+    cell('actions', uses(s.name), button('Branch', () => change('create', '', s.name), !may('create'))))));
 }
 
 async function loadTree() {
   try {
-    tree = JSON.parse(await call('tree'));
+    tree = await call('tree');
     report('tree', '');
     // A button that is replaced while it is held down loses the click.
     if (!$('tbody :active')) drawTree();
@@ -281,10 +233,10 @@ function plot([title, format, series]) {
 
 async function loadStatus() {
   try {
-    const status = JSON.parse(await call('status')), ms = Date.now();
-    $('#volume').textContent = status.volume;
+    const status = await call('status'), ms = Date.now();
+    if (!me.gateway) $('#volume').textContent = status.volume;
     report('status', (status.problems ?? []).map((p) => p.text).join('\n'));
-    const {branches} = JSON.parse(await call('cluster'));
+    const {branches} = await call('cluster.status');
     const size = sum(tree.sizes.map((s) => s.unique_bytes));
     if (samples.push({ms, latency: status.latency, branches, size}) > SAMPLES) samples.shift();
     $('#plots').replaceChildren(...PLOTS.map(plot));
@@ -294,12 +246,50 @@ async function loadStatus() {
   }
 }
 
+// ---- the start ----
+
+// At a gateway's top, the page is about its only volume, or lists them.
+async function findVolume() {
+  const {volumes} = await call('gateway.volumes');
+  const chosen = volumes.find((name) => location.pathname.endsWith(`/${name}/`)) ?? (volumes.length === 1 && volumes[0]);
+  $('#volume').replaceChildren(...chosen ? [chosen] : ['Choose a volume:',
+    ...volumes.map((name) => html('a', {href: `/${encodeURIComponent(name)}/`}, name))]);
+  if (!volumes.length) report('start', 'The gateway has no volume for this token.');
+  return chosen;
+}
+
+async function start() {
+  for (;;) {
+    try {
+      Object.assign(me, await call('token.self'));
+      report('start', '');
+      if (me.gateway && !await findVolume()) return;
+      break;
+    } catch (error) {
+      report('start', error.message);
+      if (!$('#login').hidden) return;
+      await new Promise((wake) => setTimeout(wake, 2000));
+    }
+  }
+  $('main').hidden = false;
+  if (me.gateway) {
+    await loadDatabases();
+    repeat(() => $('tbody :focus-visible') || loadDatabases(), 2000);
+  }
+  repeat(() => $('tbody :focus-visible') || loadTree(), 5000);
+  if (!me.subtree) repeat(async () => {
+    await loadStatus();
+    const first = tree.branches.find((b) => b.default);
+    if (first && !log.branch && mayReadLog()) loadLog(first.name);
+  }, 1000);
+}
+
 for (const close of document.querySelectorAll('.close')) close.onclick = () => close.closest('dialog').close();
-$('#filter').oninput = $('#span').onchange = drawTree;
+$('#filter').oninput = $('#span').onchange = () => (drawTree(), drawDatabases());
 $('#reread').onclick = $('#hours').onchange = () => loadLog(log.branch);
-repeat(() => $('tbody :focus-visible') || loadTree(), 5000);
-repeat(async () => {
-  await loadStatus();
-  const first = tree.branches.find((b) => b.default);
-  if (first && !log.branch) loadLog(first.name);
-}, 1000);
+$('#login').onsubmit = (event) => {
+  event.preventDefault();
+  sessionStorage.token = $('#login input').value.trim();
+  location.reload();
+};
+start();

@@ -1,0 +1,110 @@
+/* What the volumes of a process share to reach their safekeepers: one trunk (channel.h) to each
+ * address, and one thread, which drives the trunks and all their users, such as quorums and
+ * followers. A user then needs no thread and no descriptor.
+ *
+ * A trunk is dialled while some link (links.h) holds it, with pauses of up to a second, and kept
+ * for as long as it stays open. The log says once that a safekeeper is missing, and when it is
+ * back. If a safekeeper is too old for trunks, links make connections of their own, which this
+ * thread drives, too. When one of those ends, the safekeeper is offered a trunk again.
+ *
+ * A trunk gets no new channel once our certificates were reloaded, or the safekeeper's has expired.
+ * It is *retired* then: a new one is dialled, and the old one stays until its last channel ends.
+ *
+ * A trunk with channels has a heartbeat each second, so its users need none while they are at rest.
+ * If that isn't answered before the next, the trunk is *silent*, and all users are woken.
+ *
+ * The thread works in rounds: it reads the trunks, gives one turn to each user that is woken or
+ * due, and then sends what all of them have said. Deadlines that are far away are put off a little,
+ * so that users share wake-ups.
+ *
+ * Threads: any. The lock isn't held during a turn; only that of net/tls.h is taken under it. */
+#ifndef PFS_CONSENSUS_LINK_TRUNKS_H
+#define PFS_CONSENSUS_LINK_TRUNKS_H
+
+#include <jansson.h>
+#include <stdatomic.h>
+
+#include "consensus/link/channel.h"
+#include "net/poller.h"
+
+struct pfs_trunks;
+
+/* Starts the thread. tls is borrowed; NULL: plain. Errors: PFS_ENOMEM, PFS_EIO. */
+int pfs_trunks_create(struct pfs_tls *tls, struct pfs_trunks **out) PFS_MUST_USE;
+/* All users must have left. trunks may be NULL. */
+void pfs_trunks_destroy(struct pfs_trunks *trunks);
+
+/* [ { "address", "state": "open", "connecting", "closed", "older" or "retired", "why",
+ * "channels" } ]; NULL: out of memory. */
+json_t *pfs_trunks_status(struct pfs_trunks *trunks);
+
+/* --- users ------------------------------------------------------------------------------------ */
+
+/* What all users have in common. */
+struct pfs_trunks_shared {
+    struct pfs_tls *tls;
+    struct pfs_poller poller;     /* for connections of a user's own; the tag is the user */
+    unsigned beat_ms;             /* heartbeats are sent so long before each full second */
+    atomic_uint silent;           /* number of trunks that are */
+    atomic_ullong followed_bytes; /* that followers have received, and nobody has applied yet */
+};
+
+#define PFS_BEAT_MS 1000
+
+/* When heartbeats are due next. */
+static inline uint64_t pfs_next_beat_ms(uint64_t now_ms, unsigned beat_ms)
+{
+    return now_ms + PFS_BEAT_MS - (now_ms + beat_ms) % PFS_BEAT_MS;
+}
+
+/* Lives as long as the trunks. */
+struct pfs_trunks_shared *pfs_trunks_shared(struct pfs_trunks *trunks);
+
+/* Embedded in its owner. */
+struct pfs_trunks_user {
+    struct pfs_trunks *trunks; /* NULL: it hasn't joined any */
+    /* Must not wait for the network or a disk. Returns when the next turn is due at the latest, by
+     * pfs_mono_ms(); UINT64_MAX: only when it is woken. */
+    uint64_t (*turn)(void *ctx);
+    void *ctx;
+
+    /* Private; guarded by the lock. */
+    struct pfs_trunks_user *next, *next_woken;
+    uint64_t due_ms;
+    bool joined, woken;
+};
+
+/* Begin to give turns to a user whose first three fields are set. Until then, waking it does
+ * nothing. */
+void pfs_trunks_join(struct pfs_trunks_user *user);
+/* Returns after its last turn, when what it has sent was offered to the sockets. Its links must
+ * have been released. Not to be called in a turn, nor with a lock that turns take. */
+void pfs_trunks_leave(struct pfs_trunks_user *user);
+/* Give the user a turn soon; if it is having one, another. */
+void pfs_trunks_wake(struct pfs_trunks_user *user);
+/* Memory for use within one turn, aligned like malloc's. NULL: out of memory. */
+void *pfs_trunks_scratch(struct pfs_trunks *trunks, size_t bytes);
+
+/* --- channels --------------------------------------------------------------------------------- */
+
+/* An address to which a trunk is kept. */
+struct pfs_trunk_link;
+
+/* Have a trunk dialled, until it is put back. NULL: out of memory. */
+struct pfs_trunk_link *pfs_trunks_hold(struct pfs_trunks *trunks, const char *address);
+void pfs_trunks_put(struct pfs_trunk_link *link);
+
+/* Open a channel that wakes the user. Errors: PFS_EAGAIN the trunk isn't open, the message says
+ * why, and the user is woken when that changes; PFS_EVERSION the safekeeper is too old;
+ * PFS_ENOMEM. */
+int pfs_trunks_connect(struct pfs_trunk_link *link, struct pfs_trunks_user *user,
+                       const struct pfs_greeting *own, struct pfs_conn **out) PFS_MUST_USE;
+/* A connection to the old safekeeper has ended, so it may have been updated. */
+void pfs_trunks_offer_again(struct pfs_trunk_link *link);
+
+/* Open a channel for a thread that drives it itself, if there is an open trunk to the address.
+ * NULL: there is none, or it has no room. */
+struct pfs_conn *pfs_trunks_try(struct pfs_trunks *trunks, const char *address,
+                                const struct pfs_greeting *own, struct pfs_channel_watcher watcher);
+
+#endif

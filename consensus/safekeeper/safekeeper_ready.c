@@ -1,0 +1,58 @@
+/* Whether writers can count on this safekeeper, so that another one may be stopped without a pause.
+ * This is advice for whoever restarts safekeepers; no commit depends on it. It needs no other
+ * safekeeper and no writer, so a new cluster gets ready, too. */
+#include <string.h>
+
+#include "base/log.h"
+#include "consensus/safekeeper/safekeeper_impl.h"
+
+#define MISTAKEN_MS 3000 /* a leader repeats each second what a member hasn't answered */
+
+void sk_ready_note(struct pfs_safekeeper *sk, const struct pfs_message *m)
+{
+    if ((m->type == PFS_MSG_APPEND || m->type == PFS_MSG_ELECTED) && m->to.id == sk->node.id &&
+        m->to.incarnation != sk->node.incarnation)
+        sk->mistaken_until_ms = sk->now_ms + MISTAKEN_MS;
+}
+
+static const char *why_branch_is_unready(struct sk_branch *b)
+{
+    const struct pfs_acceptor *a = b->hosted ? pfs_disk_acceptor_core(b->hosted) : NULL;
+    const pfs_lsn goal = b->ready_goal;
+
+    b->ready_goal = a ? a->leader_commit : 0;
+    if (b->deleted)
+        return NULL;
+    if (b->err)
+        return "a branch is out of service: see the log\n";
+    if (a && b->heard_on && (a->flush < goal || (goal == 0 && a->flush < a->leader_commit)))
+        return "it is catching up with a writer\n";
+    return NULL;
+}
+
+static void look_at(void *ctx, struct sk_branch *b)
+{
+    const char **why = ctx, *own = why_branch_is_unready(b);
+
+    if (!*why)
+        *why = own;
+}
+
+void sk_ready_tick(struct pfs_safekeeper *sk)
+{
+    const char *why = NULL;
+
+    if (sk->disk_full)
+        why = "its disk is full\n";
+    else if (sk->now_ms < sk->mistaken_until_ms)
+        why = "a volume expects this safekeeper's former disk: see `pagefs safekeeper replace`\n";
+    sk_table_each(sk, look_at, &why);
+    /* Whoever probes may not show the answer's text. */
+    if (why && why == sk->why_unready && sk->now_ms >= sk->log_unready_ms) {
+        pfs_log_info("safekeeper", "not ready: %.*s", (int)strlen(why) - 1, why);
+        sk->log_unready_ms = sk->now_ms + SK_LOG_AGAIN_MS;
+    }
+    if (!why && sk->now_ms < sk->return_ms)
+        why = SK_JUST_STARTED;
+    sk->why_unready = why;
+}

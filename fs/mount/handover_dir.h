@@ -1,0 +1,54 @@
+/* The directory of a supervised mount that another supervisor may continue (--handover). It has
+ * the sockets of spare_fds.h, and these files:
+ *
+ *   lock        who holds it
+ *   ----------  -------------------------------------------------------------------------------
+ *   supervisor  the one supervisor that may start workers
+ *   worker      the one worker that may touch the connection, the memory and the journal
+ *   ready       the supervisor, while its worker answers requests
+ *   successor   whoever wants the supervisor to leave when its worker has ended
+ *
+ *   note        what it says
+ *   ----------  -------------------------------------------------------------------------------
+ *   local       the volume's directory
+ *   device      that of the connection, as "0:52"
+ *   term        "BRANCH TERM": the mount has led this branch in this term
+ *   failure     "CODE TEXT": why the last attempt to mount or to continue has failed
+ *   fenced      the branch has had another writer, or is gone: it must never be mounted from here
+ *
+ * The locks are POSIX locks: they end with their process, no child inherits them, and the kernel
+ * says who holds one. So a process must not test a lock that it holds. Notes are symbolic links,
+ * which are replaced in one step. Nothing is synced, since a mount doesn't outlive the kernel.
+ * Programs of different versions share all of this. Threads: any. */
+#ifndef PFS_MOUNT_HANDOVER_DIR_H
+#define PFS_MOUNT_HANDOVER_DIR_H
+
+#include <stdbool.h>
+#include <sys/types.h>
+
+#include "base/path.h"
+
+/* Take a lock, until *fd is closed. Errors: PFS_EBUSY another process has it, and !wait. */
+int pfs_handover_lock(const char *dir, const char *name, bool wait, int *fd) PFS_MUST_USE;
+/* The process that holds a lock. 0: none does; -1: it can't be seen from here, or that is unknown
+ * for lack of descriptors. */
+pid_t pfs_handover_locker(const char *dir, const char *name);
+/* Signal that process, if there is one. */
+void pfs_handover_signal(const char *dir, const char *name, int signal);
+
+/* Replace a note; NULL removes it. */
+int pfs_handover_put(const char *dir, const char *name, const char *text) PFS_MUST_USE;
+/* Its text; "": there is none. */
+struct pfs_path pfs_handover_note(const char *dir, const char *name);
+
+/* Note this error with the thread's message. */
+void pfs_handover_put_failure(const char *dir, int err);
+/* The error that was noted, with its message; or 0. */
+int pfs_handover_failure(const char *dir);
+
+/* Have the worker end as for `pagefs restart`, and wait until its supervisor has left. The caller
+ * holds the lock `successor`, and has seen to it that somebody holds the connection.
+ * Errors: PFS_EINVAL the worker refuses, and says why; PFS_EAGAIN it doesn't react. */
+int pfs_handover_relieve(const char *dir) PFS_MUST_USE;
+
+#endif

@@ -1,0 +1,30 @@
+/* The cluster that this machine belongs to, and its certificate for that. `pagefs cluster init`
+ * writes the file; $PAGEFS_CLIENT_CONF names another:
+ *
+ *     cluster = pagefs://db1:5455+db2:5455
+ *     ca = /etc/pagefs/cluster/ca.pem
+ *     cert = /etc/pagefs/cluster/compute.pem
+ *     key = /etc/pagefs/cluster/compute.key
+ *     secret = /etc/pagefs/cluster/replication.secret      see pg/ha/replication_access.h
+ *
+ * It only says what options and the environment leave open. */
+#ifndef PFS_NODE_CLIENT_CONF_H
+#define PFS_NODE_CLIENT_CONF_H
+
+#include "base/path.h"
+
+#define PFS_CLIENT_CONF "/etc/pagefs/client.conf"
+
+struct pfs_client_conf {
+    struct pfs_path cluster, ca, cert, key, secret; /* all "" if there is no such file */
+};
+
+/* The default file counts only if this user can see that it exists.
+ * Errors: PFS_EINVAL, with the line; those of reading. */
+int pfs_client_conf_read(struct pfs_client_conf *out) PFS_MUST_USE;
+
+/* Set the three files, unless one is set, if this pagefs:// URL names a pageserver of that cluster.
+ * Ownership: the caller frees them, also after an error. Errors: the same; PFS_ENOMEM. */
+int pfs_client_conf_complete(const char *url, char **ca, char **cert, char **key) PFS_MUST_USE;
+
+#endif

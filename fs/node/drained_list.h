@@ -1,0 +1,26 @@
+/* The pageservers that are drained, as sealed JSON (fs/store/sealed.h) in the registry's store,
+ * replaced by compare-and-swap:
+ *
+ *     pageservers/drained    {"sequence": 3, "drained": ["HOST:PORT"], "by": a random number}
+ *
+ * Errors: those of the store; PFS_ECORRUPT. Threads: any; base/cancel.h ends the waits. */
+#ifndef PFS_NODE_DRAINED_LIST_H
+#define PFS_NODE_DRAINED_LIST_H
+
+#include "fs/node/placement.h"
+#include "objstore/objstore.h"
+
+struct pfs_drained {
+    uint64_t sequence; /* grows with each change; 0: there was none */
+    unsigned which;    /* a bit for each index of the placement */
+};
+
+/* Read the list. */
+int pfs_drained_read(struct pfs_objstore *store, const struct pfs_placement *p,
+                     struct pfs_drained *out) PFS_MUST_USE;
+/* Add the pageserver with this index, or remove it. Errors: also PFS_EBUSY all that are in `live`
+ * would be drained. */
+int pfs_drained_change(struct pfs_objstore *store, const struct pfs_placement *p, unsigned index,
+                       bool drained, unsigned live, struct pfs_drained *out) PFS_MUST_USE;
+
+#endif

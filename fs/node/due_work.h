@@ -1,0 +1,33 @@
+/* The work that a volume needs although nobody uses it. It is done before the volume is closed, and
+ * its reminder (reminders.h) says when there will be more.
+ *
+ *   work                             is due
+ *   -------------------------------  ----------------------------------------------------------
+ *   applying and publishing journal  when the safekeepers have other journal than they had
+ *   expiry, scheduled snapshots      at their times
+ *   removing garbage in the store    an hour after a change; hourly while changes go on
+ *   retention                        a window after a change; once a window while changes go on
+ *
+ * Threads: any; base/cancel.h ends the waits. */
+#ifndef PFS_NODE_DUE_WORK_H
+#define PFS_NODE_DUE_WORK_H
+
+#include "fs/node/node.h"
+#include "fs/node/reminders.h"
+
+/* Do what is due in an open node, and update its reminder. generation: of its catalog when it was
+ * opened. Errors: PFS_EAGAIN it must stay open for a while, since mounts may still ask for states
+ * that retention would remove; those of the work. *r is then unchanged. */
+int pfs_due_work_do(struct pfs_node *node, uint64_t generation,
+                    struct pfs_reminder *r) PFS_MUST_USE;
+
+/* When to repeat work that was last done at done_ns, and has nothing to do with a change until
+ * wait_ns after it. UINT64_MAX: never. */
+uint64_t pfs_due_after(uint64_t changed_ns, uint64_t done_ns, uint64_t wait_ns);
+
+/* A number that changes when a branch's journal grows. parts: what n safekeepers report about one
+ * volume (consensus/client/report.h); some may be NULL. Errors: PFS_EAGAIN most of them are;
+ * PFS_ENOMEM. */
+int pfs_journal_digest(const json_t *const *parts, unsigned n, uint64_t *out) PFS_MUST_USE;
+
+#endif

@@ -1,0 +1,110 @@
+/* The table of nodes: serves all volumes below a prefix (fs/remote/registry.h) at one port.
+ *
+ *     closed ──▶ opening ──▶ open ──▶ closing ──▶ closed
+ *                   └──────▶ closed, with an error that its callers get until the next attempt
+ *
+ * A volume opens when it is called or has work due (due_work.h), if this pageserver is the one that
+ * should have it (placement.h). It closes when it was unused for a while, belongs to another
+ * pageserver, or is deleted.
+ *
+ * Invariants
+ * 1. A volume is opened and closed by a thread of its own, which holds no lock meanwhile. An open
+ *    one has only a task, and a closed one only its entry in the table.
+ * 2. A caller enters a volume only while it is open, under the lock under which it is found idle.
+ *    So a call is either carried out, or refused with PFS_EAGAIN before anything was done.
+ * 3. Placement only decides who tries. A volume that another pageserver has is opened as by a
+ *    standby: after an election on its safekeepers.
+ * 4. Before a volume answers its first call, the store has a reminder that it must be opened
+ *    again. Only a close that has published everything replaces that.
+ *
+ * Threads: any, except create, start, wait and destroy. */
+#ifndef PFS_NODE_NODE_TABLE_H
+#define PFS_NODE_NODE_TABLE_H
+
+#include "fs/node/node.h"
+#include "fs/remote/registry.h"
+
+struct pfs_node_table;
+
+struct pfs_node_table_config { /* everything is borrowed until the table is destroyed */
+    const char *prefix;        /* a full URL, or an absolute path */
+    const char *local;         /* the parent of the local directories; NULL: it is no URL */
+    /* For each node. Its options are those of all volumes, and have `listen`. The table adds
+     * `trunks`. */
+    struct pfs_node_config node;
+    const char *advertise;   /* this one's entry in the option pageservers; NULL: find it */
+    uint64_t close_after_ns; /* of being unused */
+    /* Carries out a request about the prefix (fs/serve/listener.h). Its context is the table. */
+    int (*request)(void *table, const struct pfs_rights *rights, const char *text, size_t len,
+                   char **answer);
+    /* NULL, or called when a volume is open. Unless it returns NULL, detach gets that before the
+     * volume is closed. */
+    void *(*attach)(struct pfs_node *node);
+    void (*detach)(void *attached);
+};
+
+/* Open the registry and the port. Errors: those of pfs_registry_open(), pfs_listener_create() and
+ * pfs_peers_create(). */
+int pfs_node_table_create(const struct pfs_node_table_config *config,
+                          struct pfs_node_table **out) PFS_MUST_USE;
+/* Begin to serve. Errors: no thread can be started; those of the store. */
+int pfs_node_table_start(struct pfs_node_table *t) PFS_MUST_USE;
+/* Have all volumes closed, in parallel, and open no more. A second call ends their waits, as with
+ * pfs_node_stop(). */
+void pfs_node_table_stop(struct pfs_node_table *t);
+/* Wait until it was stopped, and all volumes and connections are closed. Returns the first error
+ * of closing a volume since then. */
+int pfs_node_table_wait(struct pfs_node_table *t);
+/* Stop it, wait, and free it. t may be NULL. */
+void pfs_node_table_destroy(struct pfs_node_table *t);
+
+/* Its parts, borrowed. */
+struct pfs_registry *pfs_node_table_registry(struct pfs_node_table *t);
+const struct pfs_mount_options *pfs_node_table_options(const struct pfs_node_table *t);
+struct pfs_tls *pfs_node_table_tls(struct pfs_node_table *t); /* NULL: it has none */
+struct pfs_peers *pfs_node_table_peers(struct pfs_node_table *t);
+struct pfs_problems *pfs_node_table_problems(struct pfs_node_table *t); /* of no single volume */
+/* The directory that has each volume's local directory, under its uuid; "": the prefix is one. */
+struct pfs_path pfs_node_table_local(const struct pfs_node_table *t);
+
+/* Use a volume until pfs_node_table_put(); it is opened if necessary. Errors: PFS_EAGAIN it is
+ * another pageserver's, or takes long to open; PFS_ENOENT there is none; those of opening it. */
+int pfs_node_table_open(struct pfs_node_table *t, const uint8_t uuid[16],
+                        struct pfs_node **out) PFS_MUST_USE;
+/* The same if it is open here; this doesn't keep it open afterwards. */
+bool pfs_node_table_peek(struct pfs_node_table *t, const uint8_t uuid[16], struct pfs_node **out);
+void pfs_node_table_put(struct pfs_node_table *t, struct pfs_node *node);
+
+/* The registry's copy has changed: act on that now. */
+void pfs_node_table_changed(struct pfs_node_table *t);
+/* Wait until a volume that the registry's copy shows as deleted is closed here. Other pageservers
+ * close it within seconds. Errors: PFS_ECANCELED. */
+int pfs_node_table_evict(struct pfs_node_table *t, const uint8_t uuid[16]) PFS_MUST_USE;
+
+/* How many volumes aren't closed here, although another pageserver should have them. */
+unsigned pfs_node_table_leaving(struct pfs_node_table *t);
+/* Wait until that is none, here and on all pageservers that answer. Errors: PFS_ECANCELED; PFS_EIO
+ * the table was stopped. */
+int pfs_node_table_await_moves(struct pfs_node_table *t) PFS_MUST_USE;
+
+enum pfs_volume_state {
+    PFS_VOLUME_CLOSED,
+    PFS_VOLUME_OPENING, /* or waiting until its owner is gone */
+    PFS_VOLUME_OPEN,
+    PFS_VOLUME_CLOSING,
+};
+
+struct pfs_node_table_stats {
+    uint64_t known, assigned;
+    uint64_t opening, open, closing, failed;
+    uint64_t opens, failures; /* since the start */
+};
+extern const struct pfs_metric pfs_node_table_metrics[]; /* the last row has no name */
+
+/* The answer to pageserver.status: "address", "drained", the fields above, "pageservers"
+ * (pfs_peers_status()), and "volumes", a list of { "name", "uuid", "pageserver": the one that
+ * should have it, "state": "closed", "opening", "open", "closing" or "failed", and then "error" }.
+ * "safekeepers" is pfs_trunks_status(). It opens nothing. NULL: out of memory. */
+json_t *pfs_node_table_status(struct pfs_node_table *t);
+
+#endif

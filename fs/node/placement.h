@@ -1,0 +1,33 @@
+/* Which pageserver should have a volume: rendezvous hashing (Thaler and Ravishankar, 1996). Each
+ * pair of a pageserver and a volume has a score, and the highest wins. So all pageservers come to
+ * the same result, whatever the order of their lists. When one goes, only its volumes move, evenly
+ * to all others; when it returns, only these move back. The scores must never change, since
+ * pageservers of different versions work together. Threads: any. */
+#ifndef PFS_NODE_PLACEMENT_H
+#define PFS_NODE_PLACEMENT_H
+
+#include <stdint.h>
+
+#include "consensus/members.h"
+#include "fs/serve/pageserver_client.h"
+
+_Static_assert(PFS_PAGESERVERS_MAX <= 32, "a set of pageservers is an unsigned");
+
+struct pfs_placement {
+    unsigned n;
+    char addresses[PFS_PAGESERVERS_MAX][PFS_ADDRESS_MAX];
+};
+
+/* Read "HOST:PORT+HOST:PORT". Errors: PFS_EINVAL. */
+int pfs_placement_parse(const char *list, struct pfs_placement *out) PFS_MUST_USE;
+
+/* Find the pageserver that "HOST:PORT" or "HOST" means. Errors: PFS_ENOENT; PFS_EINVAL the host has
+ * several. */
+int pfs_placement_find(const struct pfs_placement *p, const char *host, unsigned *out) PFS_MUST_USE;
+
+/* The index of the one that should have the volume. live and drained have a bit for each index, and
+ * live isn't 0. One that is drained is chosen only if no other lives. */
+unsigned pfs_placement_choose(const struct pfs_placement *p, unsigned live, unsigned drained,
+                              const uint8_t uuid[16]);
+
+#endif

@@ -1,0 +1,26 @@
+/* What the listener needs of a pageserver. Private to fs/serve. */
+#ifndef PFS_SERVE_PAGESERVER_IMPL_H
+#define PFS_SERVE_PAGESERVER_IMPL_H
+
+#include <pthread.h>
+#include <stdatomic.h>
+
+#include "fs/serve/pageserver.h"
+
+#define PFS_VOLUME_CONNECTIONS_MAX 1024 /* that have a thread */
+
+struct pfs_pageserver {
+    struct pfs_pageserver_config config; /* without the strings, which aren't copied */
+    struct pfs_listener *own_listener;   /* NULL: it has config.listener */
+    int stop_fd;                         /* readable: its connections are to end */
+    struct pfs_kept_states *kept;
+    struct pfs_catalog_push *push; /* NULL: it stands by */
+    struct pfs_room_grants *grants;
+    _Atomic uint64_t calls, refused_calls, bytes_out;
+
+    pthread_mutex_t mu;
+    pthread_cond_t none;
+    unsigned n_connections; /* guarded by mu */
+};
+
+#endif

@@ -1,0 +1,27 @@
+/* Wakes tasks (base/workers.h) when their sockets are ready, so that a task can keep connections
+ * without keeping a thread. One thread, named "sockets", waits for all sockets of the process, and
+ * does nothing else. It exists while any socket is added. Threads: any; its lock is taken before
+ * those of the lanes. */
+#ifndef PFS_NET_TASK_SOCKETS_H
+#define PFS_NET_TASK_SOCKETS_H
+
+#include "base/workers.h"
+
+/* Embedded in its owner. */
+struct pfs_task_socket {
+    struct pfs_task *task; /* NULL: adding it has failed */
+    int fd;
+    atomic_bool is_ready; /* set before the task is woken; the task clears it */
+    uint32_t watched;     /* private */
+};
+
+/* Add a socket, which must be removed before it is closed. Errors: PFS_ENOMEM; those of the
+ * system. */
+int pfs_task_socket_add(struct pfs_task_socket *s, int fd, struct pfs_task *task) PFS_MUST_USE;
+void pfs_task_socket_remove(struct pfs_task_socket *s);
+
+/* Wake the task once, when the socket has one of these events of epoll. It is never woken unless
+ * it awaits one, but then may be without a reason. Returns false if the kernel refuses. */
+bool pfs_task_socket_await(struct pfs_task_socket *s, uint32_t events);
+
+#endif

@@ -1,0 +1,82 @@
+# Alert rules for mounts, pageservers and safekeepers: see docs/guides/monitoring.md.
+groups:
+  - name: pagefs
+    rules:
+      - alert: PagefsDown
+        expr: up{job=~"pagefs.*"} == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.instance }} does not answer: look at its process and its log'
+      - alert: PagefsProblem
+        expr: pagefs_problems > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.instance }} has a problem: pagefs status says which, and what to do'
+      - alert: PagefsDiskNearlyFull
+        expr: min by (instance) (pagefs_branch_disk_room_bytes / pagefs_branch_disk_total_bytes) < 0.1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} has less than a tenth of its disk left: keep less history, and run pagefs gc'
+      - alert: PagefsCrashed
+        expr: increase(pagefs_supervisor_crashes_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} has crashed and was restarted: its log says why'
+      - alert: PagefsSlowCommits
+        expr: histogram_quantile(0.99, rate(pagefs_request_seconds_bucket{op="fsync"}[5m])) > 0.25
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} takes long to sync: look at its disk, or at its safekeepers'
+      - alert: PagefsUploadLags
+        expr: pagefs_home_lag_bytes > 2^28
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} writes faster than object storage takes it'
+      - alert: PagefsSafekeeperLags
+        expr: pagefs_replication_lag_bytes > 2^26
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} has a safekeeper that is far behind: pagefs safekeeper list'
+      - alert: PagefsTrimmingOff
+        # Only volumes in object storage have the second metric; the others are never trimmed.
+        expr: pagefs_replication_trim_off > 0 and on (instance) pagefs_home_lag_bytes
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} has a safekeeper that keeps journal which is in object storage: pagefs status says why'
+      - alert: PagefsIngestLags
+        expr: pagefs_ingest_lag_bytes > 2^28
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} is a pageserver that slows its writers down: pagefs cluster status'
+      - alert: PagefsSafekeeperNearlyFull
+        expr: pagefs_safekeeper_disk_free_bytes / pagefs_safekeeper_disk_total_bytes < 0.1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} is a safekeeper with less than a tenth of its disk left'
+      - alert: PagefsSafekeeperDamaged
+        expr: pagefs_safekeeper_branches_out_of_service > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.instance }} is a safekeeper with a damaged journal: pagefs safekeeper replace'
+      - alert: PagefsCertificateExpiring
+        expr: pagefs_certificate_expiry_timestamp_seconds - time() < 30 * 86400
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.file }} of {{ $labels.instance }} expires within 30 days: renew it, see pagefs-cert(8)'
+      - alert: PagefsCertificateNearlyExpired
+        expr: pagefs_certificate_expiry_timestamp_seconds - time() < 3 * 86400
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.file }} of {{ $labels.instance }} expires within 3 days, and new connections fail then: renew it now'

@@ -1,0 +1,221 @@
+/* What the parts of databases.h share.
+ *
+ * 1. One thread at a time *holds* a database. Only it changes the record, the branch or the server.
+ * 2. Clients get in only while the record says "ready". That is saved last, and withdrawn first. So
+ *    whatever is interrupted leaves a database that admits nobody, and is done again from the start
+ *    by the next create or reset.
+ * 3. Before a branch is used, it is looked up, and compared with the record by uuid and id. If the
+ *    name has passed to another branch, the database is gone, and that branch is left alone.
+ * 4. A mask's floor is closed before its branch can be reached, and opened only after the masked
+ *    server has been stopped and its files are durable.
+ *
+ * A record is a JSON object in STATE/db/ROLE.json:
+ *
+ *     uuid, volume_name, volume   the volume; the last is where it was found
+ *     branch, branch_id           0: the branch is being created, and is known by claim_ns
+ *     claim_ns                    the expiry time that it is created with
+ *     previous_id                 the branch before a reset, until config.replaced has been told
+ *     stage                       preparing; replacing (the id isn't known); ready; failed; gone
+ *     error                       why it has failed
+ *     from, created_ns, created_by, changed_by, expires_ns, superuser, database
+ *     rotations                   how often its password was changed
+ *     script                      its own mask
+ *     floors                      {"ID": LSN} for the branches that it has had with a mask. While
+ *                                 one exists, the record stays, if need be as "gone"
+ *     masked                      it has a mask, or descends from a masked state */
+#ifndef PFS_PG_GATEWAY_DATABASE_IMPL_H
+#define PFS_PG_GATEWAY_DATABASE_IMPL_H
+
+#include <pthread.h>
+
+#include "base/io.h"
+#include "base/json.h"
+#include "base/uuid.h"
+#include "fs/api/scope.h"
+#include "pg/gateway/databases.h"
+#include "pg/server/cluster.h"
+
+#define PFS_DB_ROLE_PREFIX "pagefs_" /* and 20 hexadecimal digits */
+#define PFS_DB_ROLE_BYTES  28
+#define PFS_DB_PORT        "5432" /* only a part of the socket's name */
+
+enum pfs_db_server { PFS_DB_SLEEPING, PFS_DB_STARTING, PFS_DB_RUNNING, PFS_DB_STOPPING };
+
+struct pfs_db {
+    struct pfs_databases *all;
+    char role[PFS_DB_ROLE_BYTES], uuid[PFS_UUID_TEXT], branch[PFS_REF_NAME_MAX + 1];
+
+    /* Changed by the holder, under mu. */
+    json_t *record;            /* NULL: it has none yet, or none any more */
+    enum pfs_db_server server; /* all but SLEEPING count against the limit */
+    pid_t pid;
+    int pidfd;          /* -1: no process */
+    uint64_t failed_ns; /* monotonic: when waking it for a client has last failed */
+    int failed_err;     /* 0: a server has run since */
+    char failure[1024];
+
+    /* Guarded by mu. */
+    bool held;
+    unsigned routes, clients;
+    uint64_t turned_away_ns;      /* monotonic: when a route last ended without a login; or 0 */
+    uint64_t used_ns, checked_ns; /* monotonic: its last use, and check; 0: check it at once */
+};
+
+struct pfs_databases {
+    struct pfs_databases_config config;
+    struct pfs_io *state, *run;
+    unsigned char secret[32];
+    pthread_t watcher;
+
+    pthread_mutex_t mu;     /* never held while waiting for a file, a volume or a server */
+    pthread_cond_t changed; /* a database was put back, a server has ended, or `canceled` is set */
+    struct pfs_db **dbs;
+    size_t n;
+    unsigned servers, jobs;
+    bool canceled;
+    uint64_t starts, start_failures, refusals;
+};
+
+/* A database's branch, as it was just looked up. Release it with json_decref(view.answer). */
+struct pfs_db_view {
+    const char *volume; /* borrowed */
+    json_t *answer;     /* of branch.lineage */
+    uint32_t id;        /* 0: it has no branch */
+};
+
+/* --- database_table.c ------------------------------------------------------------------------- */
+
+/* Hold a database, after waiting for its holder. If there is none, *out is a new one without a
+ * record. interrupts: a mask that the holder runs is made to fail. Errors: PFS_ECANCELED. */
+int pfs_db_take(struct pfs_databases *d, const char *uuid, const char *branch, bool interrupts,
+                struct pfs_db **out) PFS_MUST_USE;
+/* End that. db may be NULL. */
+void pfs_db_put(struct pfs_db *db);
+/* Whether connections keep its server from being stopped. The caller holds mu. */
+bool pfs_db_is_wanted(const struct pfs_db *db);
+/* Free a database that has no record, no holder and no routes. The caller holds mu. */
+void pfs_db_collect(struct pfs_db *db);
+/* Hold a database that nobody holds, and call job in a new thread. The caller holds mu. */
+int pfs_db_delegate(struct pfs_db *db, void (*job)(struct pfs_db *db)) PFS_MUST_USE;
+
+/* --- database_record.c ------------------------------------------------------------------------ */
+
+/* Read or make the secret; pass each record to `add`, which takes it. */
+int pfs_db_records_load(struct pfs_databases *d,
+                        int (*add)(struct pfs_databases *d, const char *role,
+                                   json_t *record)) PFS_MUST_USE;
+/* Durably set these fields of the record. Takes `changes`, which may be NULL: out of memory. Texts
+ * of the fields that it replaces are no longer valid. */
+int pfs_db_save(struct pfs_db *db, json_t *changes) PFS_MUST_USE;
+/* What one record, which may be NULL, says about pfs_databases_floor(). */
+uint64_t pfs_db_record_floor(const json_t *record, const char *uuid, uint32_t branch_id,
+                             const char *branch);
+/* Remove the record. */
+int pfs_db_erase(struct pfs_db *db) PFS_MUST_USE;
+/* Whether the record is at this stage; whether there is one that isn't "gone". */
+bool pfs_db_is(const struct pfs_db *db, const char *stage);
+bool pfs_db_exists(const struct pfs_db *db);
+/* Set the message `why`, which an earlier failure had, with its lines. Returns err. */
+int pfs_db_fail_again(int err, struct pfs_path why);
+/* Make a name for a role. */
+int pfs_db_new_role(char role[PFS_DB_ROLE_BYTES]) PFS_MUST_USE;
+/* The role's password, for the holder; "" if it can't be computed. */
+struct pfs_path pfs_db_password(const struct pfs_db *db);
+/* The URL of a database in its cluster. password may be "". */
+struct pfs_path pfs_db_url(const struct pfs_db *db, const char *host, const char *password,
+                           const char *database);
+
+/* --- database_branch.c: from the fourth on, for the holder ------------------------------------ */
+
+/* Send a request, which is taken, within a caller's scope. reply may be NULL. */
+int pfs_db_ask(const struct pfs_db_caller *caller, json_t *request, json_t **reply) PFS_MUST_USE;
+/* The answer of branch.lineage for a name. */
+int pfs_db_lineage(const char *volume, const char *branch, bool head, json_t **out) PFS_MUST_USE;
+/* The branch's id in such an answer; 0: there is none. */
+uint32_t pfs_db_id_in(const json_t *answer);
+/* Look up its branch. If it has none any more, its server is ended and it is forgotten. */
+int pfs_db_look(struct pfs_db *db, struct pfs_db_view *view) PFS_MUST_USE;
+/* Where its volume is. */
+int pfs_db_find_volume(struct pfs_db *db, struct pfs_path *volume) PFS_MUST_USE;
+/* Erase its record, or keep only its floors. */
+int pfs_db_forget(struct pfs_db *db, const char *volume) PFS_MUST_USE;
+/* Those of its floors whose branches exist. Ownership: the caller's. */
+int pfs_db_floors(const struct pfs_db *db, const char *volume, json_t **out) PFS_MUST_USE;
+/* Whether the branch's time is up. */
+bool pfs_db_has_expired(const struct pfs_db_view *view);
+
+/* --- database_server.c: for the holder -------------------------------------------------------- */
+
+enum pfs_db_purpose {
+    PFS_DB_TO_SERVE,
+    PFS_DB_TO_PREPARE, /* until it is admitted, superusers get in without a password */
+    PFS_DB_TO_MASK,    /* the same, and autovacuum is off */
+};
+
+/* Get a place for a new server: that of its present one, which is stopped; a free one; or that of a
+ * server without clients. It is then STARTING, and must be admitted or stopped. Errors:
+ * PFS_EAGAIN. */
+int pfs_db_server_reserve(struct pfs_db *db) PFS_MUST_USE;
+/* Start it there, and wait until it is ready.
+ * Errors: PFS_EBUSY another runs there; PFS_EPERM; PFS_EIO. */
+int pfs_db_server_start(struct pfs_db *db, const struct pfs_db_view *view,
+                        enum pfs_db_purpose purpose, struct pfs_pg_cluster *c) PFS_MUST_USE;
+/* Let its role in, and nobody else. */
+int pfs_db_server_admit(struct pfs_db *db) PFS_MUST_USE;
+/* All three, for a database that is ready, unless its server runs. Also PFS_ENOENT it has
+ * expired. */
+int pfs_db_server_wake(struct pfs_db *db, const struct pfs_db_view *view) PFS_MUST_USE;
+/* End it, if it runs, by SIGINT or SIGQUIT, and by stronger signals if it doesn't obey. The
+ * thread's error message stays as it is. */
+void pfs_db_server_stop(struct pfs_db *db, int signal);
+/* Go on with the server of an earlier gateway, or end it if it wasn't admitted. */
+void pfs_db_server_adopt(struct pfs_db *db);
+/* For the holder, or under mu: send it a signal; whether its process has ended. */
+void pfs_db_server_signal(const struct pfs_db *db, int signal);
+bool pfs_db_server_has_ended(const struct pfs_db *db);
+/* The directory of its socket, and the socket. Threads: any. */
+struct pfs_path pfs_db_socket_dir(const struct pfs_db *db);
+struct pfs_path pfs_db_socket(const struct pfs_db *db);
+
+/* --- database_watch.c ------------------------------------------------------------------------- */
+
+/* The thread that stops idle servers, and notices what has happened to branches. */
+void *pfs_db_watch(void *databases);
+
+/* --- database_build.c: for the holder --------------------------------------------------------- */
+
+/* What a database is to be. */
+struct pfs_db_plan {
+    const char *from;     /* what a reset goes to by default */
+    const char *point;    /* the state that it gets now; both are encoded */
+    const char *script;   /* or NULL */
+    const char *database; /* or NULL */
+    bool superuser;
+    uint64_t expires_ns;
+};
+
+/* What a database's branch has from its ancestors (database_heritage.c). */
+struct pfs_db_heritage {
+    bool masked;              /* it descends from a masked state */
+    struct pfs_path database; /* that of the nearest ancestor's URL; or "" */
+};
+
+/* Check that a plan gives away nothing that a mask hides: by its point, which is resolved for this,
+ * or by the branch that was made from it. Errors: PFS_EACCES; those of the point. */
+int pfs_db_check_point(const struct pfs_db *db, const struct pfs_db_caller *caller,
+                       const struct pfs_db_plan *plan) PFS_MUST_USE;
+int pfs_db_check_branch(const struct pfs_db *db, const struct pfs_db_plan *plan,
+                        const struct pfs_db_view *view, struct pfs_db_heritage *out) PFS_MUST_USE;
+
+/* Give a database a new branch, whether it has one or not, prepare it, and make it ready. The view
+ * is kept up to date. */
+int pfs_db_build(struct pfs_db *db, const struct pfs_db_caller *caller,
+                 const struct pfs_db_plan *plan, struct pfs_db_view *view) PFS_MUST_USE;
+/* Give a database that is ready a new password. Its server is started anew for that. After a
+ * failure the old password may still be valid, and the new one not. */
+int pfs_db_rotate(struct pfs_db *db, const struct pfs_db_view *view) PFS_MUST_USE;
+/* Delete it with its branch. */
+int pfs_db_remove(struct pfs_db *db, const struct pfs_db_caller *caller,
+                  struct pfs_db_view *view) PFS_MUST_USE;
+
+#endif

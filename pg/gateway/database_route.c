@@ -1,0 +1,170 @@
+/* Leads the port's clients to their servers. They haven't logged in yet, so messages tell them
+ * nothing about the machine or the data, and all that they can cause is the start of a server. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/log.h"
+#include "pg/gateway/database_impl.h"
+#include "pg/gateway/port_guests.h"
+
+#define RETRY_NS   PFS_NS_PER_S /* after a start that has failed */
+#define SUSPECT_NS (2 * PFS_GUEST_LOGIN_S * PFS_NS_PER_S)
+
+struct pfs_db_route {
+    struct pfs_db *db;
+    uint64_t since_ns;
+    bool has_woken, logged_in;
+};
+
+static int wake(struct pfs_db *db)
+{
+    struct pfs_path volume;
+    struct pfs_db_view view = {.volume = volume.s};
+    int err = pfs_db_find_volume(db, &volume);
+
+    if (!err && !(err = pfs_db_look(db, &view)))
+        err = view.id ? pfs_db_server_wake(db, &view) : pfs_fail(PFS_ENOENT, "it is gone");
+    json_decref(view.answer);
+    return err;
+}
+
+static void wake_job(struct pfs_db *db)
+{
+    const int err = wake(db);
+
+    if (!err)
+        return;
+    pfs_log_warn("db", "database '%s' can't be woken: %.*s", pfs_db_decode(db->branch).s,
+                 (int)strcspn(pfs_err_message(), "\n"), pfs_err_message());
+    pthread_mutex_lock(&db->all->mu);
+    db->failed_ns = pfs_mono_ns();
+    db->failed_err = err;
+    snprintf(db->failure, sizeof(db->failure), "%s", pfs_err_message());
+    pthread_mutex_unlock(&db->all->mu);
+}
+
+/* The caller holds mu. */
+static int advance(struct pfs_db_route *r)
+{
+    struct pfs_db *db = r->db;
+
+    if (!pfs_db_exists(db))
+        return pfs_fail(PFS_ENOENT, "the database is gone");
+    if (db->server == PFS_DB_RUNNING && pfs_db_is(db, "ready") && !pfs_db_server_has_ended(db))
+        return 1;
+    if (db->held)
+        return 0;
+    if (!pfs_db_is(db, "ready"))
+        return pfs_fail(PFS_EACCES, "the database admits nobody, since its mask or its reset has "
+                                    "failed: `pagefs db list` shows why");
+    if (db->failed_err == PFS_EAGAIN && r->since_ns <= db->failed_ns)
+        return pfs_fail(PFS_EAGAIN, "%s", db->failure);
+    if (db->all->canceled)
+        return pfs_fail(PFS_ECANCELED, "the gateway is stopping");
+    if (r->has_woken ||
+        (db->failed_err && db->failed_err != PFS_EAGAIN && r->since_ns < db->failed_ns + RETRY_NS))
+        return pfs_fail(
+            PFS_EIO,
+            "the database's server didn't start, or it has expired: `pagefs db start` shows why");
+    r->has_woken = true;
+    return pfs_db_delegate(db, wake_job);
+}
+
+int pfs_databases_route(struct pfs_databases *d, const char *user, struct pfs_db_route **out)
+{
+    struct pfs_db_route *r = calloc(1, sizeof(*r));
+    int err;
+
+    *out = NULL;
+    if (!r)
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    r->since_ns = pfs_mono_ns();
+    pthread_mutex_lock(&d->mu);
+    for (size_t i = 0; i < d->n && !r->db; i++)
+        if (strcmp(d->dbs[i]->role, user) == 0)
+            r->db = d->dbs[i];
+    err = r->db ? advance(r) : pfs_fail(PFS_ENOENT, "no database has this user");
+    if (err >= 0) {
+        r->db->routes++;
+        *out = r;
+    }
+    pthread_mutex_unlock(&d->mu);
+    if (err < 0)
+        free(r);
+    return err < 0 ? err : 0;
+}
+
+int pfs_db_route_poll(struct pfs_db_route *r, struct pfs_path *socket)
+{
+    int result;
+
+    pthread_mutex_lock(&r->db->all->mu);
+    result = advance(r);
+    pthread_mutex_unlock(&r->db->all->mu);
+    if (result == 1)
+        *socket = pfs_db_socket(r->db);
+    return result;
+}
+
+void pfs_db_route_logged_in(struct pfs_db_route *r)
+{
+    pthread_mutex_lock(&r->db->all->mu);
+    r->db->clients += !r->logged_in;
+    r->logged_in = true;
+    pthread_mutex_unlock(&r->db->all->mu);
+}
+
+/* A login that is under way counts, unless one has just failed. So a series of connections that
+ * never log in holds a server only until the first of them ends. */
+bool pfs_db_is_wanted(const struct pfs_db *db)
+{
+    return db->clients ||
+           (db->routes && (!db->turned_away_ns || pfs_mono_ns() - db->turned_away_ns > SUSPECT_NS));
+}
+
+void pfs_db_route_release(struct pfs_db_route *r)
+{
+    struct pfs_databases *d = r ? r->db->all : NULL;
+
+    if (!d)
+        return;
+    pthread_mutex_lock(&d->mu);
+    if (r->logged_in) {
+        r->db->clients--;
+        r->db->used_ns = pfs_mono_ns();
+    } else {
+        r->db->turned_away_ns = pfs_mono_ns();
+    }
+    r->db->routes--;
+    pfs_db_collect(r->db);
+    pthread_mutex_unlock(&d->mu);
+    free(r);
+}
+
+/* 0 if it isn't known. */
+static pid_t parent_of(pid_t pid)
+{
+    FILE *f = fopen(pfs_path("/proc/%d/status", (int)pid).s, "re");
+    char line[128];
+    int parent = 0;
+
+    while (f && fgets(line, sizeof(line), f) && sscanf(line, "PPid: %d", &parent) != 1)
+        continue;
+    if (f)
+        fclose(f);
+    return parent;
+}
+
+bool pfs_databases_find_backend(struct pfs_databases *d, pid_t backend, struct pfs_path *socket)
+{
+    const pid_t parent = parent_of(backend);
+    bool found = false;
+
+    pthread_mutex_lock(&d->mu);
+    for (size_t i = 0; i < d->n && !found; i++)
+        if ((found = d->dbs[i]->server == PFS_DB_RUNNING && d->dbs[i]->pid == parent))
+            *socket = pfs_db_socket(d->dbs[i]);
+    pthread_mutex_unlock(&d->mu);
+    return found;
+}

@@ -1,0 +1,460 @@
+/* A database's server. It outlives the gateway, which finds it again by its socket:
+ *
+ *     RUN/ROLE.hba   its pg_hba.conf
+ *     RUN/ROLE/      has its socket. It belongs to the cluster's owner until the server is
+ *                    admitted, and then to root. So nobody but the gateway reaches the socket, and
+ *                    the owner can't put a link to another one in its place.
+ *
+ * The server sees nothing else of RUN, nor of the other directories of pagefs. */
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <sys/un.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "base/beneath.h"
+#include "base/clock.h"
+#include "base/log.h"
+#include "fs/api/delegation.h"
+#include "fs/client/compute_mount.h"
+#include "fs/client/locate.h"
+#include "pg/gateway/database_impl.h"
+#include "pg/ha/branch_start.h"
+#include "pg/server/isolation.h"
+#include "pg/server/owner.h"
+
+#define BY_PIDFD  ((idtype_t)3) /* P_PIDFD, which older headers lack */
+#define STOP_MS   60000         /* for each signal */
+#define ROOM_NS   (30 * PFS_NS_PER_S)
+#define NAMES_MAX 512
+
+/* The texts of the original's statements, which may have passwords. */
+#define STATEMENTS "pg_stat/pg_stat_statements.stat"
+
+/* --- the process ------------------------------------------------------------------------------ */
+
+struct pfs_path pfs_db_socket_dir(const struct pfs_db *db)
+{
+    return pfs_path("%s/%s", db->all->config.run_dir, db->role);
+}
+
+struct pfs_path pfs_db_socket(const struct pfs_db *db)
+{
+    return pfs_path("%s/%s/.s.PGSQL." PFS_DB_PORT, db->all->config.run_dir, db->role);
+}
+
+static struct pfs_path hba_of(const struct pfs_db *db)
+{
+    return pfs_path("%s/%s.hba", db->all->config.run_dir, db->role);
+}
+
+void pfs_db_server_signal(const struct pfs_db *db, int signal)
+{
+    if (db->pidfd >= 0)
+        (void)syscall(SYS_pidfd_send_signal, db->pidfd, signal, NULL, 0);
+}
+
+static bool ends_within(const struct pfs_db *db, int ms)
+{
+    int n = 1;
+
+    while (db->pidfd >= 0 &&
+           (n = poll(&(struct pollfd){.fd = db->pidfd, .events = POLLIN}, 1, ms)) < 0 &&
+           errno == EINTR)
+        continue;
+    return n > 0;
+}
+
+bool pfs_db_server_has_ended(const struct pfs_db *db)
+{
+    return ends_within(db, 0);
+}
+
+static void set_state(struct pfs_db *db, enum pfs_db_server state)
+{
+    pthread_mutex_lock(&db->all->mu);
+    db->server = state;
+    db->used_ns = pfs_mono_ns();
+    if (state == PFS_DB_RUNNING)
+        db->failed_err = 0;
+    pthread_cond_broadcast(&db->all->changed);
+    pthread_mutex_unlock(&db->all->mu);
+}
+
+static int set_process(struct pfs_db *db, pid_t pid)
+{
+    const int fd = (int)syscall(SYS_pidfd_open, pid, 0);
+
+    if (fd < 0)
+        return pfs_fail_errno(errno, "watching process %d", (int)pid);
+    pthread_mutex_lock(&db->all->mu);
+    db->pid = pid;
+    db->pidfd = fd;
+    if (db->all->canceled)
+        pfs_db_server_signal(db, SIGQUIT);
+    pthread_mutex_unlock(&db->all->mu);
+    return 0;
+}
+
+static void remove_files(const struct pfs_db *db)
+{
+    const struct pfs_path why = pfs_path("%s", pfs_err_message());
+
+    (void)unlink(hba_of(db).s);
+    if (pfs_io_remove_tree(db->all->run, db->role))
+        pfs_db_fail_again(PFS_EIO, why);
+}
+
+/* Its place stays taken. */
+static void end_process(struct pfs_db *db, int signal)
+{
+    const int signals[] = {signal, SIGQUIT, SIGKILL};
+    siginfo_t info;
+
+    set_state(db, PFS_DB_STOPPING);
+    for (unsigned i = 0; i < 3 && !ends_within(db, i ? STOP_MS : 0); i++)
+        pfs_db_server_signal(db, signals[i]);
+    if (!ends_within(db, STOP_MS))
+        pfs_log_error("db", "process %d doesn't end: does its mount hang?", (int)db->pid);
+    if (db->pidfd >= 0) /* it is no child if an earlier gateway has started it */
+        (void)waitid(BY_PIDFD, (id_t)db->pidfd, &info, WEXITED | WNOHANG);
+    remove_files(db);
+    pthread_mutex_lock(&db->all->mu);
+    pfs_close_quietly(db->pidfd);
+    db->pidfd = -1;
+    db->pid = 0;
+    pthread_mutex_unlock(&db->all->mu);
+}
+
+void pfs_db_server_stop(struct pfs_db *db, int signal)
+{
+    struct pfs_databases *d = db->all;
+
+    if (db->server == PFS_DB_SLEEPING)
+        return;
+    end_process(db, signal);
+    pthread_mutex_lock(&d->mu);
+    db->server = PFS_DB_SLEEPING;
+    d->servers--;
+    pthread_cond_broadcast(&d->changed);
+    pthread_mutex_unlock(&d->mu);
+}
+
+/* --- the limit -------------------------------------------------------------------------------- */
+
+/* The server that has been without clients for longest. *soon: one that is held may end, or be put
+ * back. */
+static struct pfs_db *find_idle(const struct pfs_databases *d, bool *soon)
+{
+    struct pfs_db *idle = NULL;
+
+    *soon = false;
+    for (size_t i = 0; i < d->n; i++) {
+        struct pfs_db *db = d->dbs[i];
+
+        if (db->server == PFS_DB_SLEEPING ||
+            (pfs_db_is_wanted(db) && db->server != PFS_DB_STOPPING))
+            continue;
+        if (db->held)
+            *soon |= db->server != PFS_DB_STARTING;
+        else if (!idle || db->used_ns < idle->used_ns)
+            idle = db;
+    }
+    return idle;
+}
+
+static int take_room(struct pfs_db *db)
+{
+    struct pfs_databases *d = db->all;
+    const uint64_t until_ns = pfs_mono_ns() + ROOM_NS;
+    int err = 0;
+
+    pthread_mutex_lock(&d->mu);
+    while (!err && !d->canceled && d->servers >= d->config.max_servers) {
+        bool soon;
+        struct pfs_db *idle = find_idle(d, &soon);
+
+        if (idle) {
+            idle->held = true;
+            idle->server = PFS_DB_STOPPING;
+            pthread_mutex_unlock(&d->mu);
+            pfs_db_server_stop(idle, SIGINT);
+            pfs_db_put(idle);
+            pthread_mutex_lock(&d->mu);
+        } else if (!soon || !pfs_cond_wait_until(&d->changed, &d->mu, until_ns)) {
+            d->refusals++;
+            err = pfs_fail(PFS_EAGAIN,
+                           "the gateway runs %u servers, its limit, and all are in use: try again "
+                           "later, stop one with `pagefs db stop`, or raise --max-servers",
+                           d->servers);
+        }
+    }
+    if (!err && d->canceled)
+        err = pfs_fail(PFS_ECANCELED, "the gateway is stopping");
+    if (!err) {
+        d->servers++;
+        db->server = PFS_DB_STARTING;
+    }
+    pthread_mutex_unlock(&d->mu);
+    return err;
+}
+
+int pfs_db_server_reserve(struct pfs_db *db)
+{
+    if (db->server == PFS_DB_SLEEPING)
+        return take_room(db);
+    end_process(db, SIGINT);
+    set_state(db, PFS_DB_STARTING);
+    return 0;
+}
+
+/* --- who gets in ------------------------------------------------------------------------------ */
+
+/* The role's line comes first, so it needs its password at all times. The file is changed in
+ * place, since it is mounted in the server's sandbox. */
+static int write_hba(const struct pfs_db *db, bool others)
+{
+    const struct pfs_path path = hba_of(db);
+    const struct pfs_path text =
+        pfs_path("local all %s scram-sha-256\n%s", db->role, others ? "local all all trust\n" : "");
+    const ssize_t len = (ssize_t)strlen(text.s);
+    const int fd = open(path.s, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0644);
+    const bool written = fd >= 0 && fchmod(fd, 0644) == 0 &&
+                         write(fd, text.s, (size_t)len) == len && ftruncate(fd, len) == 0;
+
+    pfs_close_quietly(fd);
+    return written ? 0 : pfs_fail_errno(errno, "%s", path.s);
+}
+
+static int make_socket_dir(const struct pfs_db *db, const struct pfs_pg_cluster *c)
+{
+    const struct pfs_path dir = pfs_db_socket_dir(db);
+
+    remove_files(db);
+    if (mkdir(dir.s, 0700) != 0 || chown(dir.s, c->uid, c->gid) != 0)
+        return pfs_fail_errno(errno, "%s", dir.s);
+    return 0;
+}
+
+/* Take the directory from the cluster's owner, and check what it has left there. */
+static int seal(const struct pfs_db *db, uid_t *owner)
+{
+    const struct pfs_path dir = pfs_db_socket_dir(db), path = pfs_db_socket(db);
+    struct stat st;
+
+    if (chown(dir.s, 0, 0) != 0 || chmod(dir.s, 0700) != 0 || lstat(path.s, &st) != 0)
+        return pfs_fail_errno(errno, "%s", path.s);
+    *owner = st.st_uid;
+    if (!S_ISSOCK(st.st_mode) || st.st_nlink != 1 || st.st_uid == 0)
+        return pfs_fail(PFS_EPERM, "%s is not the server's socket", path.s);
+    return 0;
+}
+
+/* A postmaster handles a signal before it accepts a connection that was made later. */
+int pfs_db_server_admit(struct pfs_db *db)
+{
+    uid_t owner;
+    int err = write_hba(db, false);
+
+    if (!err)
+        pfs_db_server_signal(db, SIGHUP);
+    if (!err && !(err = seal(db, &owner)))
+        set_state(db, PFS_DB_RUNNING);
+    return err;
+}
+
+/* The process that listens on the socket; 0: none. */
+static pid_t listener(const struct pfs_db *db)
+{
+    struct sockaddr_un address = {.sun_family = AF_UNIX};
+    const int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    struct ucred peer = {0};
+    socklen_t len = sizeof(peer);
+    uid_t owner = 0;
+
+    snprintf(address.sun_path, sizeof(address.sun_path), "%.107s", pfs_db_socket(db).s);
+    if (seal(db, &owner) || connect(fd, (struct sockaddr *)&address, sizeof(address)) != 0 ||
+        getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &len) != 0 || peer.uid != owner)
+        peer.pid = 0;
+    pfs_close_quietly(fd);
+    return peer.pid;
+}
+
+void pfs_db_server_adopt(struct pfs_db *db)
+{
+    struct stat dir;
+    pid_t pid;
+
+    if (lstat(pfs_db_socket_dir(db).s, &dir) != 0)
+        return;
+    db->server = PFS_DB_STARTING;
+    db->all->servers++;
+    if ((pid = listener(db)) > 0 && set_process(db, pid) == 0 && dir.st_uid == 0 &&
+        pfs_db_is(db, "ready"))
+        set_state(db, PFS_DB_RUNNING);
+    else
+        pfs_db_server_stop(db, SIGQUIT);
+}
+
+/* --- starting --------------------------------------------------------------------------------- */
+
+/* The operator's settings come between those that are only wise and those that are needed. */
+static int choose_settings(const struct pfs_db *db, enum pfs_db_purpose purpose,
+                           const struct pfs_pg_cluster *c, struct pfs_pg_settings *s)
+{
+    static const char *const small[] = {"shared_buffers=64MB", "wal_buffers=-1",
+                                        "autovacuum_work_mem=64MB", "pg_prewarm.autoprewarm=off",
+                                        NULL};
+    static const char *const needed[] = {(PFS_PG_ISOLATED "=on"),
+                                         "listen_addresses=",
+                                         ("port=" PFS_DB_PORT),
+                                         "unix_socket_group=",
+                                         "unix_socket_permissions=0700",
+                                         "ident_file=/dev/null",
+                                         "ssl=off",
+                                         "archive_command=", /* all may read it: it can have keys */
+                                         "update_process_title=on", /* for activity.h */
+                                         NULL};
+    const char *const *given = db->all->config.settings;
+    int err;
+
+    if ((err = pfs_pg_settings_add_list(s, small)) ||
+        (given && (err = pfs_pg_settings_add_list(s, given))) ||
+        (err = pfs_pg_settings_add_list(s, needed)) ||
+        (err = pfs_pg_settings_add(s, "unix_socket_directories=%s", pfs_db_socket_dir(db).s)) ||
+        (err = pfs_pg_settings_add(s, "hba_file=%s", hba_of(db).s)) ||
+        (atoi(c->version) <= 16 && (err = pfs_pg_settings_add(s, "db_user_namespace=off"))))
+        return err;
+    return purpose == PFS_DB_TO_MASK ? pfs_pg_settings_add(s, "autovacuum=off") : 0;
+}
+
+/* The branches whose paths the cluster may know: its own, the default one, and its ancestors. */
+static void list_ancestors(const struct pfs_db *db, const json_t *answer,
+                           const char *names[NAMES_MAX])
+{
+    const json_t *lineage = json_object_get(answer, "lineage");
+    size_t n = 0;
+
+    names[n++] = db->branch;
+    for (size_t i = 0; i <= 2 * json_array_size(lineage) && n < NAMES_MAX - 1; i++) {
+        const char *name =
+            i ? pfs_json_string(json_array_get(lineage, (i - 1) / 2), i % 2 ? "name" : "upstream")
+              : pfs_json_string(answer, "default");
+
+        if (*name && strcmp(name, db->branch) != 0)
+            names[n++] = name;
+    }
+    names[n] = NULL;
+}
+
+/* One of ours is left if a gateway was killed just after it had started it. */
+static int end_other_server(const struct pfs_db *db, const struct pfs_pg_cluster *c)
+{
+    struct pfs_pg_server server;
+
+    pfs_pg_server_look(c->data, &server);
+    if (!server.pid)
+        return 0;
+    if (strcmp(server.sockets, pfs_db_socket_dir(db).s) == 0)
+        return pfs_pg_server_stop(server.pid, SIGQUIT, STOP_MS / 1000);
+    return pfs_fail(PFS_EBUSY,
+                    "a server that the gateway hasn't started runs on the database's branch: end "
+                    "it with `pagefs pg stop %s`",
+                    pfs_shell_word(db->branch).s);
+}
+
+static int spawn(struct pfs_db *db, const struct pfs_db_view *view, const char *root,
+                 enum pfs_db_purpose purpose, struct pfs_pg_cluster *c, struct pfs_pg_child *child)
+{
+    struct pfs_pg_options o = {0};
+    struct pfs_pg_settings s = {0};
+    const struct pfs_path sockets = pfs_db_socket_dir(db), hba = hba_of(db);
+    const struct pfs_databases_config *config = &db->all->config;
+    const char *const hidden[] = {config->run_dir,
+                                  config->state_dir,
+                                  PFS_DELEGATION_DIR,
+                                  "/etc/pagefs",
+                                  "/var/lib/pagefs",
+                                  "/var/cache/pagefs",
+                                  NULL};
+    const char *const kept[] = {sockets.s, hba.s, NULL};
+    const char *ancestors[NAMES_MAX];
+    const struct pfs_pg_confinement confinement = {ancestors, hidden, kept};
+    int err;
+
+    list_ancestors(db, view->answer, ancestors);
+    if (!(err = choose_settings(db, purpose, c, &o.settings)) &&
+        !(err = pfs_pg_cluster_find_config(c, &o.settings, true)) &&
+        !(err = end_other_server(db, c)) && !(err = make_socket_dir(db, c)) &&
+        !(err = write_hba(db, purpose != PFS_DB_TO_SERVE)) &&
+        !(err = pfs_pg_branch_confine(c, root, &confinement, &o, &s)) &&
+        (purpose == PFS_DB_TO_SERVE || !(err = pfs_pg_remove_as_owner(c, STATEMENTS))))
+        err = pfs_pg_server_spawn(c, &s, c->data, false, child);
+    pfs_pg_sandbox_release(&c->sandbox);
+    pfs_pg_settings_release(&s);
+    pfs_pg_settings_release(&o.settings);
+    if (!err && (err = set_process(db, child->pid))) {
+        close(child->log_fd);
+        (void)!pfs_pg_server_stop(child->pid, SIGQUIT, STOP_MS / 1000);
+    }
+    return err;
+}
+
+static int start(struct pfs_db *db, const struct pfs_db_view *view, enum pfs_db_purpose purpose,
+                 struct pfs_pg_cluster *c)
+{
+    const struct pfs_databases_config *config = &db->all->config;
+    struct pfs_pg_server server;
+    struct pfs_pg_child child;
+    struct pfs_path root;
+    char *mount;
+    int lock = -1, err = pfs_find_mount(view->volume, &mount);
+
+    if (err)
+        return err;
+    root = pfs_path("%s/branches/%s", mount, db->branch);
+    free(mount);
+    /* An open directory keeps the branch from being replaced. */
+    if (!(err = pfs_pg_cluster_open(root.s, config->pgdata, config->bindir, c)) &&
+        !(err = pfs_pg_server_lock(c, &lock)) &&
+        pfs_client_branch_id(pfs_path("/proc/self/fd/%d", lock).s) != view->id)
+        err = pfs_fail(PFS_ESTALE, "the database's branch was replaced meanwhile");
+    if (!err && !(err = spawn(db, view, root.s, purpose, c, &child)))
+        err = pfs_pg_server_wait(c, &child, NULL, &server);
+    pfs_close_quietly(lock);
+    return err;
+}
+
+int pfs_db_server_start(struct pfs_db *db, const struct pfs_db_view *view,
+                        enum pfs_db_purpose purpose, struct pfs_pg_cluster *c)
+{
+    const int err = start(db, view, purpose, c);
+
+    pthread_mutex_lock(&db->all->mu);
+    db->all->starts++;
+    db->all->start_failures += err != 0;
+    pthread_mutex_unlock(&db->all->mu);
+    return err;
+}
+
+int pfs_db_server_wake(struct pfs_db *db, const struct pfs_db_view *view)
+{
+    struct pfs_pg_cluster c;
+    int err;
+
+    if (pfs_db_has_expired(view))
+        return pfs_fail(PFS_ENOENT, "the database has expired");
+    if (!pfs_db_server_has_ended(db))
+        return 0;
+    if ((err = pfs_db_server_reserve(db)) ||
+        (err = pfs_db_server_start(db, view, PFS_DB_TO_SERVE, &c)) ||
+        (err = pfs_db_server_admit(db)))
+        pfs_db_server_stop(db, SIGQUIT);
+    return err;
+}

@@ -1,0 +1,536 @@
+/* The operations db.*. Each holds its database, and has the volume check the caller's scope. */
+#include <signal.h>
+#include <string.h>
+
+#include "base/bytes.h"
+#include "base/clock.h"
+#include "pg/gateway/database_impl.h"
+
+#define NAME_MAX_BYTES 200 /* leaves room for the name of an earlier branch */
+
+/* An operation on one database. */
+struct call {
+    const struct pfs_db_caller *caller;
+    const json_t *request;
+    const char *name;
+    struct pfs_db *db;
+    struct pfs_db_view view;
+    bool interrupts; /* it doesn't wait for a mask, which may never end */
+    bool is_missing; /* or outside the subtree */
+};
+
+/* --- answers ---------------------------------------------------------------------------------- */
+
+/* The caller holds mu, as for the next two. */
+static const char *state_of(const struct pfs_db *db)
+{
+    static const char *const servers[] = {[PFS_DB_SLEEPING] = "sleeping",
+                                          [PFS_DB_STARTING] = "starting",
+                                          [PFS_DB_RUNNING] = "running",
+                                          [PFS_DB_STOPPING] = "stopping"};
+
+    if (pfs_db_is(db, "ready"))
+        return servers[db->server];
+    if (pfs_arg_given(db->record, "error") || !db->held)
+        return "failed";
+    return *pfs_json_string(db->record, "script") ? "masking" : "preparing";
+}
+
+/* What a mask's script has said may contain the data that it was to hide. */
+static const char *error_of(const struct pfs_db *db, const struct pfs_db_caller *caller)
+{
+    if (pfs_db_is(db, "ready"))
+        return db->failed_err ? db->failure : NULL;
+    if (!pfs_arg_given(db->record, "error"))
+        return db->held ? NULL : "it was interrupted: create or reset it again";
+    if (caller->subtree && *pfs_json_string(db->record, "script") &&
+        strcmp(caller->who, pfs_json_string(db->record, "changed_by")) != 0)
+        return "its mask has failed";
+    return pfs_json_string(db->record, "error");
+}
+
+/* entry: its branch, as the caller may see it. */
+static void describe(const struct pfs_db *db, const struct pfs_db_caller *caller,
+                     const json_t *entry, json_t *j)
+{
+    const json_t *r = db->record;
+    const char *parent = pfs_json_string(entry, "parent");
+
+    pfs_json_set_text(j, "name", pfs_db_decode(db->branch).s);
+    pfs_json_set_text(j, "branch", db->branch);
+    pfs_json_set_uint(j, "branch_id", pfs_json_uint(entry, "id"));
+    pfs_json_set_text(j, "parent", *parent ? pfs_db_decode(parent).s : NULL);
+    pfs_json_set_text(j, "from",
+                      *parent || !caller->subtree ? pfs_db_decode(pfs_json_string(r, "from")).s
+                                                  : NULL);
+    pfs_json_set_text(j, "state", state_of(db));
+    pfs_json_set_text(j, "error", error_of(db, caller));
+    pfs_json_set_uint(j, "clients", db->clients);
+    pfs_json_set_uint(j, "created_ns", pfs_json_uint(r, "created_ns"));
+    pfs_json_set_text(j, "created_by", pfs_json_string(r, "created_by"));
+    pfs_json_set_uint(j, "expires_ns", pfs_json_uint(entry, "expires_ns"));
+    pfs_json_set_text(j, "user", db->role);
+    pfs_json_set_text(j, "database", pfs_json_string(r, "database"));
+    pfs_json_set_bool(j, "superuser", pfs_json_bool(r, "superuser"));
+    pfs_json_set_bool(j, "masked", pfs_json_bool(r, "masked"));
+    pfs_json_set_text(j, "address",
+                      pfs_db_url(db, caller->host, "", pfs_json_string(r, "database")).s);
+}
+
+static int check_branch(const struct call *c, bool change, json_t **entry)
+{
+    return pfs_db_ask(c->caller,
+                      json_pack("{s:s, s:s, s:b}", "op", "branch.check", "name",
+                                pfs_db_encode(c->name).s, "change", change),
+                      entry);
+}
+
+static int answer_with(const struct call *c, bool url, json_t *answer)
+{
+    const char *given = pfs_arg_text(c->request, "database");
+    struct pfs_db *db = c->db;
+    json_t *entry;
+    const int err = check_branch(c, false, &entry);
+
+    if (err)
+        return err;
+    pthread_mutex_lock(&db->all->mu);
+    describe(db, c->caller, entry, answer);
+    pthread_mutex_unlock(&db->all->mu);
+    if (url)
+        pfs_json_set_text(answer, "url",
+                          pfs_db_url(db, c->caller->host, pfs_db_password(db).s,
+                                     given ? given : pfs_json_string(db->record, "database"))
+                              .s);
+    json_decref(entry);
+    return 0;
+}
+
+/* --- holding a database ----------------------------------------------------------------------- */
+
+static void let_go(struct call *c)
+{
+    pfs_db_put(c->db);
+    c->db = NULL;
+}
+
+/* Afterwards it has a branch and a record, or it is new. */
+static int hold(struct pfs_databases *d, struct call *c)
+{
+    const struct pfs_path branch = pfs_db_encode(c->name);
+    struct pfs_path uuid;
+    bool existed = true;
+    int err;
+
+    if (strlen(c->name) > NAME_MAX_BYTES || strlen(branch.s) > NAME_MAX_BYTES)
+        return pfs_fail(PFS_ENAMETOOLONG, "a database's name has at most %d bytes", NAME_MAX_BYTES);
+    if ((err = pfs_ref_name_check(branch.s)))
+        return err;
+    json_decref(c->view.answer);
+    c->view = (struct pfs_db_view){.volume = c->caller->volume};
+    if ((err = pfs_db_lineage(c->view.volume, "", false, &c->view.answer)))
+        return err;
+    uuid = pfs_path("%s", pfs_json_string(c->view.answer, "uuid"));
+    if (c->interrupts && c->caller->within && check_branch(c, true, NULL))
+        c->interrupts = false;
+    while (!err && existed && !c->view.id) { /* one that turns out to be gone gives way */
+        let_go(c);
+        if ((err = pfs_db_take(d, uuid.s, branch.s, c->interrupts, &c->db)))
+            break;
+        existed = pfs_db_exists(c->db);
+        err = pfs_db_look(c->db, &c->view);
+    }
+    return err;
+}
+
+static int no_database(struct call *c)
+{
+    c->is_missing = true;
+    return pfs_fail(PFS_ENOENT, "there is no database '%s'; `pagefs db list` shows them", c->name);
+}
+
+/* Hold one that exists, and that the caller may change. A URL lets it write, so that counts. */
+static int hold_own(struct pfs_databases *d, struct call *c)
+{
+    int err = hold(d, c);
+
+    if (!err && !c->view.id)
+        return no_database(c);
+    if (!err && c->caller->within && (err = check_branch(c, true, NULL)) == PFS_ENOENT)
+        return no_database(c);
+    return err;
+}
+
+static int check_superuser(const struct call *c, bool superuser)
+{
+    if (superuser && !c->caller->superuser)
+        return pfs_fail(PFS_EACCES, "a superuser needs a token with the right 'superuser'");
+    return 0;
+}
+
+static int check_ready(const struct call *c)
+{
+    if (pfs_db_is(c->db, "ready"))
+        return 0;
+    return pfs_fail(PFS_EBUSY,
+                    "database '%s' admits nobody, since its mask or its reset has failed or was "
+                    "interrupted: see `pagefs db list`, and reset it",
+                    c->name);
+}
+
+static struct call begin(const struct pfs_db_caller *caller, const json_t *request)
+{
+    return (struct call){caller, request, pfs_json_string(request, "name")};
+}
+
+static int end(struct call *c, int err)
+{
+    let_go(c);
+    json_decref(c->view.answer);
+    return err;
+}
+
+/* --- create, reset, mask ---------------------------------------------------------------------- */
+
+/* Returns whether the request says when it expires. */
+static bool read_expiry(const json_t *request, uint64_t *expires_ns)
+{
+    uint64_t ttl_ns;
+
+    if (!pfs_arg_uint(request, "ttl_ns", &ttl_ns))
+        return pfs_arg_uint(request, "expires_ns", expires_ns);
+    *expires_ns = ttl_ns ? pfs_min64(pfs_wall_ns() + ttl_ns, INT64_MAX) : 0;
+    return true;
+}
+
+static int check_script(const char *script)
+{
+    return script && !script[strspn(script, " \t\r\n")]
+               ? pfs_fail(PFS_EINVAL, "the mask's script is empty")
+               : 0;
+}
+
+/* A mask that has never succeeded may be corrected. */
+static int check_same(const struct call *c, const struct pfs_db_plan *plan)
+{
+    const json_t *r = c->db->record;
+    const char *script = pfs_json_string(r, "script"), *differs = NULL;
+    const bool was_ready = json_object_get(r, "masked") != NULL;
+
+    if (strcmp(pfs_json_string(r, "from"), plan->from) != 0)
+        differs = "source";
+    else if (pfs_json_bool(r, "superuser") != plan->superuser)
+        differs = "kind of role";
+    else if (plan->script ? was_ready && strcmp(script, plan->script) != 0 : *script)
+        differs = "mask";
+    return differs ? pfs_fail(PFS_EEXIST,
+                              "there is a database '%s' already, with another %s: reset or delete "
+                              "it, or choose another name",
+                              c->name, differs)
+                   : 0;
+}
+
+static int renew(struct call *c, uint64_t expires_ns)
+{
+    int err = pfs_db_ask(c->caller,
+                         json_pack("{s:s, s:s, s:I}", "op", "branch.set", "name", c->db->branch,
+                                   "expires_ns", (json_int_t)expires_ns),
+                         NULL);
+
+    return err ? err : pfs_db_save(c->db, json_pack("{s:I}", "expires_ns", (json_int_t)expires_ns));
+}
+
+/* The name is taken: by a database that the caller may use, or one whose time is up. */
+static int hold_for_create(struct pfs_databases *d, struct call *c)
+{
+    int err = hold(d, c);
+
+    if (!err && c->view.id && c->caller->within)
+        err = check_branch(c, true, NULL);
+    if (c->view.id ? err == PFS_ENOENT : !err && pfs_db_id_in(c->view.answer))
+        return pfs_fail(PFS_EEXIST, "the name '%s' is taken by a branch: choose another", c->name);
+    if (err || !c->view.id || !pfs_db_has_expired(&c->view) ||
+        pfs_json_bool(c->view.answer, "needed"))
+        return err;
+    err = pfs_db_remove(c->db, c->caller, &c->view);
+    return err && err != PFS_ENOENT ? err : hold(d, c);
+}
+
+static int create_held(struct call *c, json_t *answer)
+{
+    const char *given = pfs_arg_text(c->request, "from");
+    const struct pfs_path from =
+        pfs_db_encode(given                ? given
+                      : c->caller->subtree ? c->caller->subtree
+                                           : pfs_json_string(c->view.answer, "default"));
+    struct pfs_db_plan plan = {.from = from.s,
+                               .point = from.s,
+                               .script = pfs_arg_text(c->request, "mask"),
+                               .database = pfs_arg_text(c->request, "database"),
+                               .superuser = pfs_json_bool(c->request, "superuser")};
+    const bool expires = read_expiry(c->request, &plan.expires_ns);
+    const bool is_ready = pfs_db_is(c->db, "ready");
+    int err;
+
+    if ((err = check_superuser(c, plan.superuser)) || (err = check_script(plan.script)) ||
+        (c->view.id && (err = check_same(c, &plan))))
+        return err;
+    if (!is_ready)
+        err = pfs_db_build(c->db, c->caller, &plan, &c->view);
+    else if (expires)
+        err = renew(c, plan.expires_ns);
+    pfs_json_set_bool(answer, "created", !is_ready);
+    return err ? err : answer_with(c, true, answer);
+}
+
+static int create(struct pfs_databases *d, const struct pfs_db_caller *caller,
+                  const json_t *request, json_t *answer)
+{
+    struct call c = begin(caller, request);
+    const int err = hold_for_create(d, &c);
+
+    return end(&c, err ? err : create_held(&c, answer));
+}
+
+/* script: a new one, or NULL. */
+static int rebuild(struct call *c, const char *script)
+{
+    json_t *r = json_incref(c->db->record); /* the plan borrows its texts */
+    const char *to = pfs_arg_text(c->request, "to"), *database = pfs_json_string(r, "database");
+    const struct pfs_path point = pfs_db_encode(to ? to : pfs_json_string(r, "from"));
+    const uint64_t expires_ns = pfs_json_uint(c->view.answer, "expires_ns");
+    const bool is_claim = expires_ns == pfs_json_uint(r, "claim_ns"); /* it was never completed */
+    const struct pfs_db_plan plan = {.from = pfs_json_string(r, "from"),
+                                     .point = point.s,
+                                     .script = script ? script : pfs_arg_text(r, "script"),
+                                     .database = *database ? database : NULL,
+                                     .superuser = pfs_json_bool(r, "superuser"),
+                                     .expires_ns =
+                                         is_claim ? pfs_json_uint(r, "expires_ns") : expires_ns};
+    int err = check_superuser(c, plan.superuser);
+
+    if (!err)
+        err = pfs_db_build(c->db, c->caller, &plan, &c->view);
+    json_decref(r);
+    return err;
+}
+
+static int reset(struct pfs_databases *d, const struct pfs_db_caller *caller, const json_t *request,
+                 json_t *answer)
+{
+    struct call c = begin(caller, request);
+    int err = hold_own(d, &c);
+
+    if (!err && !(err = rebuild(&c, NULL)))
+        err = answer_with(&c, true, answer);
+    return end(&c, err);
+}
+
+static int mask(struct pfs_databases *d, const struct pfs_db_caller *caller, const json_t *request,
+                json_t *answer)
+{
+    const char *script = pfs_json_string(request, "script");
+    struct call c = begin(caller, request);
+    int err = check_script(script);
+
+    if (!err && !(err = hold_own(d, &c)) && !(err = rebuild(&c, script)))
+        err = answer_with(&c, false, answer);
+    return end(&c, err);
+}
+
+/* --- the others ------------------------------------------------------------------------------- */
+
+static int delete_db(struct pfs_databases *d, const struct pfs_db_caller *caller,
+                     const json_t *request, json_t *answer)
+{
+    struct call c = begin(caller, request);
+    int err;
+
+    c.interrupts = true;
+    err = hold_own(d, &c);
+    pfs_json_set_bool(answer, "deleted", !err);
+    if (c.is_missing)
+        return end(&c, 0);
+    return end(&c, err ? err : pfs_db_remove(c.db, caller, &c.view));
+}
+
+static int url(struct pfs_databases *d, const struct pfs_db_caller *caller, const json_t *request,
+               json_t *answer)
+{
+    struct call c = begin(caller, request);
+    int err = hold_own(d, &c);
+
+    if (!err && !(err = check_ready(&c)) &&
+        !(err = check_superuser(&c, pfs_json_bool(c.db->record, "superuser"))))
+        err = answer_with(&c, true, answer);
+    return end(&c, err);
+}
+
+static int rotate(struct pfs_databases *d, const struct pfs_db_caller *caller,
+                  const json_t *request, json_t *answer)
+{
+    struct call c = begin(caller, request);
+    int err = hold_own(d, &c);
+
+    if (!err && !(err = check_ready(&c)) &&
+        !(err = check_superuser(&c, pfs_json_bool(c.db->record, "superuser"))) &&
+        !(err = pfs_db_rotate(c.db, &c.view)))
+        err = answer_with(&c, true, answer);
+    return end(&c, err);
+}
+
+static int start(struct pfs_databases *d, const struct pfs_db_caller *caller, const json_t *request,
+                 json_t *answer)
+{
+    struct call c = begin(caller, request);
+    int err = hold_own(d, &c);
+
+    if (!err && !(err = check_ready(&c)) && !(err = pfs_db_server_wake(c.db, &c.view)))
+        err = answer_with(&c, false, answer);
+    return end(&c, err);
+}
+
+static int stop(struct pfs_databases *d, const struct pfs_db_caller *caller, const json_t *request,
+                json_t *answer)
+{
+    struct call c = begin(caller, request);
+    int err;
+
+    c.interrupts = true;
+    if (!(err = hold_own(d, &c)))
+        pfs_db_server_stop(c.db, SIGINT);
+    return end(&c, err ? err : answer_with(&c, false, answer));
+}
+
+/* The name is held meanwhile, so that it doesn't become a database's. */
+int pfs_databases_take_branch(struct pfs_databases *d, const struct pfs_db_caller *caller,
+                              const json_t *request, json_t **reply)
+{
+    struct call c = begin(caller, request);
+    int err = strlen(c.name) > NAME_MAX_BYTES || pfs_ref_name_check(c.name) ? 0 : hold(d, &c);
+
+    if (!err && !c.view.id)
+        err = pfs_db_ask(caller, json_deep_copy(request), reply);
+    else if (!err && !(err = check_branch(&c, true, NULL)))
+        err = pfs_fail(PFS_EBUSY, "branch '%s' is a database's: use db.reset or db.delete", c.name);
+    return end(&c, err);
+}
+
+/* The caller holds mu. by_name: the branches that the caller may see. */
+static json_t *list_visible(struct pfs_databases *d, const struct pfs_db_caller *caller,
+                            const char *uuid, const json_t *by_name)
+{
+    json_t *all = json_array();
+
+    for (size_t i = 0; i < d->n; i++) {
+        struct pfs_db *db = d->dbs[i];
+        const json_t *entry = json_object_get(by_name, db->branch);
+        const uint64_t id = pfs_json_uint(db->record, "branch_id");
+
+        if (!pfs_db_exists(db) || strcmp(db->uuid, uuid) != 0)
+            continue;
+        if (entry && (!id || id == pfs_json_uint(entry, "id") || pfs_db_is(db, "replacing"))) {
+            json_t *j = json_object();
+
+            describe(db, caller, entry, j);
+            json_array_append_new(all, j);
+        } else if (!caller->subtree) {
+            db->checked_ns = 0; /* it seems to be gone */
+        }
+    }
+    return all;
+}
+
+static int list(struct pfs_databases *d, const struct pfs_db_caller *caller, const json_t *request,
+                json_t *answer)
+{
+    json_t *volume = NULL, *names = NULL, *by_name = json_object(), *entry;
+    int err = pfs_db_lineage(caller->volume, "", false, &volume);
+
+    (void)request;
+    if (!err)
+        err = pfs_db_ask(caller, json_pack("{s:s}", "op", "branch.names"), &names);
+    for (size_t i = 0; (entry = json_array_get(json_object_get(names, "branches"), i)); i++)
+        json_object_set(by_name, pfs_json_string(entry, "name"), entry);
+    pthread_mutex_lock(&d->mu);
+    if (!err)
+        json_object_set_new(answer, "databases",
+                            list_visible(d, caller, pfs_json_string(volume, "uuid"), by_name));
+    pfs_json_set_uint(answer, "servers", d->servers);
+    pfs_json_set_uint(answer, "max_servers", d->config.max_servers);
+    pthread_mutex_unlock(&d->mu);
+    json_decref(by_name);
+    json_decref(names);
+    json_decref(volume);
+    return err;
+}
+
+/* --- the table -------------------------------------------------------------------------------- */
+
+/* clang-format off */
+#define NAME     {"name", PFS_FIELD_TEXT, "the database's name", .required = true}
+#define DATABASE {"database", PFS_FIELD_TEXT, "the cluster's database that the URL names"}
+
+static const struct pfs_field one_database[] = {
+    {"created", PFS_FIELD_BOOL, "only of db.create; false: it existed"},
+    {"url", PFS_FIELD_TEXT, "with the password; only of db.create, db.reset, db.rotate and db.url"},
+    {"name", PFS_FIELD_TEXT, "the database's name"},
+    {"branch", PFS_FIELD_TEXT, "its branch's name, which has %2F for a slash"},
+    {"branch_id", PFS_FIELD_COUNT, "its branch's id"},
+    {"parent", PFS_FIELD_TEXT, "its branch's parent; null outside the token's subtree"},
+    {"from", PFS_FIELD_POINT, "what it was made from, and is reset to"},
+    {"state", PFS_FIELD_TEXT,
+     "running, sleeping, starting, stopping, preparing, masking or failed"},
+    {"error", PFS_FIELD_TEXT, "why it has failed, or didn't wake; or null"},
+    {"clients", PFS_FIELD_COUNT, "connections that have logged in"},
+    {"created_ns", PFS_FIELD_COUNT, "when it was made, in ns since 1970"},
+    {"created_by", PFS_FIELD_TEXT, "the name of the token that has made it"},
+    {"expires_ns", PFS_FIELD_EXPIRY, "when it is deleted; 0: never"},
+    {"user", PFS_FIELD_TEXT, "its login role"},
+    {"database", PFS_FIELD_TEXT, "the cluster's database that its URL names"},
+    {"superuser", PFS_FIELD_BOOL, "whether the role is one"},
+    {"masked", PFS_FIELD_BOOL, "it has a mask, or descends from a masked state"},
+    {"address", PFS_FIELD_TEXT, "its URL without the password"},
+    {0},
+};
+
+static const struct pfs_field deleted[] = {
+    {"deleted", PFS_FIELD_BOOL, "false: there was none"},
+    {0},
+};
+
+static const struct pfs_field listed[] = {
+    {"databases", PFS_FIELD_ANY, "a list, each as the answer of db.start"},
+    {"servers", PFS_FIELD_COUNT, "that run on this gateway"},
+    {"max_servers", PFS_FIELD_COUNT, "their limit"},
+    {0},
+};
+
+const struct pfs_db_operation pfs_db_operations[] = {
+    {{"db.create", .summary = "create a database, or get the URL of the same one again",
+      .fields = {NAME, {"from", PFS_FIELD_POINT, "a branch, database, snapshot or point"},
+                 {"expires_ns", PFS_FIELD_EXPIRY, "when it is deleted"},
+                 {"ttl_ns", PFS_FIELD_SPAN, "the same, as a time from now"}, DATABASE,
+                 {"superuser", PFS_FIELD_BOOL, "make its role a superuser"},
+                 {"mask", PFS_FIELD_TEXT, "SQL that runs before its first client; needs `mask`"}}},
+     create, PFS_DB_CREATE, one_database},
+    {{"db.reset", .summary = "give a database the state of its source again, and keep its URL",
+      .fields = {NAME, {"to", PFS_FIELD_POINT, "another state"}}},
+     reset, PFS_DB_RESET, one_database},
+    {{"db.mask", .summary = "give a database a mask, and reset it",
+      .fields = {NAME, {"script", PFS_FIELD_TEXT, "the mask's SQL", .required = true}}},
+     mask, PFS_DB_MASK, one_database},
+    {{"db.delete", .summary = "delete a database and its branch", .fields = {NAME}},
+     delete_db, PFS_DB_DELETE, deleted},
+    {{"db.list", .summary = "list databases", .reads = true}, list, PFS_DB_LIST, listed},
+    {{"db.url", .summary = "get a database's URL", .fields = {NAME, DATABASE}, .reads = true},
+     url, PFS_DB_CONNECT, one_database},
+    {{"db.rotate", .summary = "give a database a new password, and keep its data",
+      .fields = {NAME}},
+     rotate, PFS_DB_RESET, one_database},
+    {{"db.start", .summary = "start a database's server", .fields = {NAME}},
+     start, PFS_DB_CONNECT, one_database},
+    {{"db.stop", .summary = "stop a database's server until its next client", .fields = {NAME}},
+     stop, PFS_DB_CONNECT, one_database},
+    {{0}},
+};

@@ -1,0 +1,136 @@
+#include "pg/ha/first_cluster.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <glob.h>
+#include <pwd.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/io.h"
+#include "base/log.h"
+#include "fs/node/mountpoint.h"
+#include "pg/ha/pg_replica.h"
+#include "pg/ha/replication_access.h"
+#include "pg/server/owner.h"
+#include "pg/server/run_tool.h"
+
+#define DEBIAN_ROOT "/usr/lib/postgresql/"
+#define OWNER       "postgres"
+
+static int is_users_file(const struct dirent *entry)
+{
+    const char *name = entry->d_name;
+
+    return strcmp(name, ".") != 0 && strcmp(name, "..") != 0 &&
+           strcmp(name, PFS_HIDDEN_NAME) != 0 && strcmp(name, PFS_HA_INITDB_DRAFT) != 0;
+}
+
+static int count_files(const char *root, int *n)
+{
+    struct dirent **names;
+
+    *n = scandir(root, &names, is_users_file, NULL);
+    if (*n < 0)
+        return pfs_fail_errno(errno, "%s", root);
+    for (int i = 0; i < *n; i++)
+        free(names[i]);
+    free(names);
+    return 0;
+}
+
+/* The given ones, or the newest that Debian has installed. */
+static int find_programs(const char *given, struct pfs_pg_cluster *c)
+{
+    int newest = 0;
+    glob_t found;
+
+    if (given)
+        return realpath(given, c->bindir) ? 0 : pfs_fail_errno(errno, "%s", given);
+    if (glob(DEBIAN_ROOT "*/bin/initdb", 0, NULL, &found) == 0)
+        for (size_t i = 0; i < found.gl_pathc; i++)
+            if (atoi(found.gl_pathv[i] + strlen(DEBIAN_ROOT)) > newest)
+                newest = atoi(found.gl_pathv[i] + strlen(DEBIAN_ROOT));
+    globfree(&found);
+    snprintf(c->bindir, sizeof(c->bindir), DEBIAN_ROOT "%d/bin", newest);
+    return newest ? 0
+                  : pfs_fail(PFS_ENOENT, "there is no Postgres in " DEBIAN_ROOT
+                                         ": install it, or give --pg-bindir");
+}
+
+static int find_owner(struct pfs_pg_cluster *c)
+{
+    struct passwd user, *found;
+    char scratch[16384];
+
+    if (getpwnam_r(OWNER, &user, scratch, sizeof(scratch), &found) != 0 || !found)
+        return pfs_fail(PFS_ENOENT, "there is no user " OWNER ": install Postgres");
+    c->uid = user.pw_uid;
+    c->gid = user.pw_gid;
+    strcpy(c->user, OWNER);
+    return 0;
+}
+
+/* A host that died in its initdb has left one. */
+static int make_draft(const char *root, const struct pfs_pg_cluster *c)
+{
+    struct pfs_io *io;
+    int err = pfs_io_posix_create(root, &io);
+
+    if (err)
+        return err;
+    err = pfs_io_remove_tree(io, PFS_HA_INITDB_DRAFT);
+    if (!err || err == PFS_ENOENT)
+        err = io->ops->mkdir(io, PFS_HA_INITDB_DRAFT);
+    if (!err && lchown(c->data, c->uid, c->gid) != 0)
+        err = pfs_fail_errno(errno, "%s", c->data);
+    io->ops->destroy(io);
+    return err;
+}
+
+/* A service has no locale to inherit. Later options win. */
+static int run_initdb(const struct pfs_ha *ha, const struct pfs_pg_cluster *c)
+{
+    const char *args[PFS_HA_INITDB_OPTIONS + 9] = {"initdb",
+                                                   "--no-sync",
+                                                   "--encoding=UTF8",
+                                                   "--locale=C.UTF-8",
+                                                   "--auth-local=peer",
+                                                   "--auth-host=scram-sha-256",
+                                                   "--pgdata",
+                                                   c->data};
+
+    memcpy(args + 8, ha->initdb_options, sizeof(ha->initdb_options));
+    return pfs_pg_run_tool(c, args);
+}
+
+static int admit_other_hosts(const struct pfs_pg_cluster *c)
+{
+    const int err = pfs_pg_append_as_owner(c, "postgresql.conf", "\nlisten_addresses = '*'\n");
+
+    return err ? err
+               : pfs_pg_append_as_owner(c, "pg_hba.conf",
+                                        "\n# Other hosts: clients, and the standbys of pagefs ha.\n"
+                                        "host all all all scram-sha-256\n" PFS_REPLICATION_RULE);
+}
+
+int pfs_ha_first_cluster(const struct pfs_ha *ha)
+{
+    const struct pfs_path data = pfs_path("%s/%s", ha->dir.s, ha->pgdata ? ha->pgdata : "data");
+    struct pfs_pg_cluster c = {0};
+    int n, err = count_files(ha->dir.s, &n);
+
+    if (err || n > 0)
+        return err;
+    pfs_log_info("ha", "branch %s is empty: making a cluster in %s", ha->branch, data.s);
+    strcpy(c.data, pfs_path("%s/" PFS_HA_INITDB_DRAFT, ha->dir.s).s);
+    if ((err = find_programs(ha->bindir, &c)) || (err = find_owner(&c)) ||
+        (err = make_draft(ha->dir.s, &c)) || (err = run_initdb(ha, &c)) ||
+        (!ha->manual_access && (err = admit_other_hosts(&c))))
+        return pfs_context(err, "--initdb");
+    if (rename(c.data, data.s) != 0)
+        return pfs_fail_errno(errno, "--initdb: %s", data.s);
+    strcpy(c.data, data.s);
+    return pfs_pg_cluster_sync(&c);
+}

@@ -1,0 +1,195 @@
+# shellcheck shell=bash
+# One pageserver for many volumes, in a store: what idle ones cost, and what a busy one does to
+# another. The network is that of pageserver.sh.
+
+volumes_alone=(volumes-idle volumes-neighbour)
+
+volumes_count=${BENCH_VOLUMES:-1000}
+volumes_seconds=${BENCH_VOLUMES_SECONDS:-40} # for which closed volumes are watched
+volumes_port=$((pageserver_ports + 11))
+volumes_url=pagefs://127.0.0.1:$volumes_port
+
+# Safekeepers of their own, since those of other cases would keep these journals until the end.
+volumes_start_safekeepers() {
+    local i at=()
+    volumes_keeper_pids=()
+    mkdir -p "$T/volumes/store"
+    for i in 1 2 3; do
+        at+=("127.0.0.1:$((volumes_port + 1 + i))")
+        spawn pagefs-safekeeper --id "$i" --data-dir "$T/volumes/sk$i" --listen "${at[-1]}" --trim
+        volumes_keeper_pids+=("$!")
+        wait_for 20 "$PAGEFS_TEST_TOOLS/skreport" "${at[-1]}" || die 'no safekeeper'
+    done
+    volumes_keepers=$(IFS=+ && echo "${at[*]}")
+}
+
+# volumes_start CLOSE-AFTER [COMMAND THAT RUNS IT…]
+# It is insecure, on loopback: to look up each connection's user would take most of the set-up.
+volumes_start() {
+    local given=safekeepers=$volumes_keepers,local=$T/volumes/local,cache_dir=$T/volumes/cache
+    given+=,insecure,metrics=127.0.0.1:$((volumes_port + 1))
+    spawn "${@:2}" pagefs-pageserver --volumes "file://$T/volumes/store" --close-after "$1" \
+        --listen "127.0.0.1:$volumes_port" -o "$given"
+    volumes_pid=$!
+    wait_for 60 pagefs volume list -V "$volumes_url" ||
+        die "no pageserver: $(tail -n2 "$T/spawn.$volumes_pid.log")"
+}
+
+volumes_stop() {
+    local id
+    for id in "$volumes_pid" "${volumes_keeper_pids[@]}"; do end_process KILL "$id"; done
+    rm -rf "$T/volumes"
+}
+
+volumes_create() { pagefs volume create "$volumes_url/$1" >/dev/null; }
+
+# volumes_mount NAME [URL [,OPTIONS]]: on $T/volumes/NAME, with nothing in any cache of its own
+volumes_mount() {
+    local point=$T/volumes/$1
+    mkdir -p "$point"
+    mount.pagefs "${2-$volumes_url}/$1" "$point" </dev/null \
+        -o "branch=main,$mount_options,nodiskcache,local=$point.local,log=$T/volumes/log${3-}"
+}
+
+volumes_daemon() { sed -n 's/^pid=//p' "$T/volumes/$1".local.ro-*/lock; }
+
+# volumes_umount NAME
+volumes_umount() {
+    local id
+    id=$(volumes_daemon "$1")
+    umount "$T/volumes/$1" && wait_for 60 ended "$id"
+}
+
+# ---- idle volumes --------------------------------------------------------------------------------
+
+# volumes_each COMMAND: for each volume, a few at a time
+volumes_each() {
+    local first i ids=() id
+    for first in 1 2 3 4 5 6 7 8; do
+        (for ((i = first; i <= volumes_count; i += 8)); do "$1" "v$i" || exit; done) &
+        ids+=("$!")
+    done
+    for id in "${ids[@]}"; do
+        wait "$id" || die "$1 has failed: $(tail -n2 "$T/spawn.$volumes_pid.log")"
+    done
+}
+
+volumes_write_once() {
+    volumes_create "$1" && volumes_mount "$1" &&
+        dd if=/dev/urandom of="$T/volumes/$1/file" bs=64k count=1 conv=fsync status=none &&
+        volumes_umount "$1"
+}
+volumes_look_at() { pagefs branch list -V "$volumes_url/$1" >/dev/null; }
+
+volumes_are_open() {
+    curl -fsS "http://127.0.0.1:$((volumes_port + 1))/metrics" |
+        awk -v n="$1" '$1 == "pagefs_volumes_open" { found = $NF == n } END { exit !found }'
+}
+
+volumes_ticks() { awk '{ print $14 + $15 }' "/proc/$volumes_pid/stat"; }
+
+# volumes_watch ROW SECONDS: the most memory and threads that are seen, and the CPU time
+volumes_watch() {
+    local ticks start i
+    ticks=$(volumes_ticks) start=$(now_ns)
+    for ((i = 0; i < 4 * $2; i++)); do
+        cat "/proc/$volumes_pid/status"
+        sleep 0.25
+    done >"$T/volumes/status"
+    ticks=$(($(volumes_ticks) - ticks))
+    result "$1-cpu" "$(calc "100 * $ticks / $(getconf CLK_TCK) / $(seconds_since "$start")")"
+    result "$1-memory" "$(awk '/^VmRSS/ && $2 > n { n = $2 } END { print n / 1024 }' \
+        "$T/volumes/status")"
+    result "$1-threads" "$(awk '/^Threads/ && $2 > n { n = $2 } END { print n }' \
+        "$T/volumes/status")"
+}
+
+# All are written while none closes. A second pageserver then opens each, and closes it soon. It
+# surveys closed volumes after five times as long, so the time that is watched includes a survey.
+case_volumes-idle() {
+    local close_after=$(((volumes_seconds + 4) / 5))
+    volumes_start_safekeepers
+    volumes_start 1h
+    volumes_each volumes_write_once
+    volumes_are_open "$volumes_count" || die 'not all volumes are open'
+    sleep 10 # until the last writes are published
+    result volumes-count "$volumes_count"
+    volumes_watch volumes-open $(((volumes_seconds + 3) / 4))
+    end_process TERM "$volumes_pid"
+
+    volumes_start "${close_after}s"
+    volumes_each volumes_look_at
+    wait_for 120 volumes_are_open 0 || die 'the volumes do not close'
+    volumes_watch volumes-closed $((5 * close_after))
+    volumes_stop
+    remark "volumes-idle: closed ones are surveyed every $((5 * close_after)) s; by default, 300."
+}
+
+# ---- a busy neighbour ----------------------------------------------------------------------------
+
+# Above the real-time threads of the safekeepers.
+volumes_raise() { chrt --all-tasks --fifo -p 9 "$1" || die 'no right to real time'; }
+
+# volumes_read_cold ROW
+volumes_read_cold() {
+    (
+        volumes_raise "$BASHPID"
+        volumes_mount quiet "pagefs://127.0.0.1:$(far "$volumes_port")" || die 'no mount'
+        read_cold "$T/volumes/quiet/random" "$1"
+    ) || exit
+    volumes_umount quiet || die 'it is not unmounted'
+}
+
+volumes_is_loaded() { test "$(stat -c %s "$T/volumes/busy/load")" -gt $((16 << 20)); }
+
+# The CPUs that this script may use, one in a line.
+volumes_cpus() { python3 -c 'import os; print(*sorted(os.sched_getaffinity(0)), sep="\n")'; }
+volumes_list() { local IFS=, && echo "$*"; }
+
+# One machine stands for several here; the remark says how. Both rows are measured in this way.
+# The load goes on until it is ended, and its rate is taken from the size of its file.
+case_volumes-neighbour() {
+    local round writer start cpus half
+    mapfile -t cpus < <(volumes_cpus)
+    half=$((${#cpus[@]} / 2))
+    test "$half" -gt 0 || { note 'only one CPU here: no neighbour' && return; }
+    remark "volumes-neighbour: the pageserver has $half of ${#cpus[@]} CPUs to itself, and sets \
+its own priorities. The writer and the safekeepers share the rest with the reader, its mount and \
+its network. These three stand for another machine, and are real-time with and without the load."
+    taskset -cp "$(volumes_list "${cpus[@]:half}")" $$ >/dev/null
+    volumes_start_safekeepers
+    volumes_start 1h taskset -c "$(volumes_list "${cpus[@]:0:half}")"
+    connect_far "$pageserver_delay" "$volumes_port"
+    volumes_raise "$!"
+    volumes_create quiet && volumes_create busy && volumes_mount quiet &&
+        volumes_mount busy "$volumes_url" ,nopriority || die 'no volumes'
+    fill_with_random "$T/volumes/quiet/random"
+    volumes_umount quiet
+    for ((round = 1; round <= rounds; round++)); do
+        wait_for 120 volumes_rests || die 'the pageserver does not come to rest'
+        volumes_read_cold volumes-read
+        : >"$T/volumes/busy/load"
+        start=$(now_ns)
+        fio --name=load --filename="$T/volumes/busy/load" --size=1T --bs=1M --rw=write --thread \
+            --fallocate=none --create_on_open=1 --refill_buffers --buffer_compress_percentage=50 \
+            --fsync=16 >"$T/load.log" 2>&1 &
+        writer=$!
+        adopt "$writer"
+        wait_for 60 volumes_is_loaded || die "no load: $(tail -n2 "$T/load.log")"
+        volumes_read_cold volumes-read-beside
+        result volumes-load \
+            "$(calc "$(stat -c %s "$T/volumes/busy/load") / 1048576 / $(seconds_since "$start")")"
+        end_process TERM "$writer"
+    done
+    volumes_umount busy
+    volumes_stop
+    taskset -cp "$(volumes_list "${cpus[@]}")" $$ >/dev/null
+}
+
+# Whether the pageserver has finished what the last load has left.
+volumes_rests() {
+    local before
+    before=$(volumes_ticks)
+    sleep 1
+    (($(volumes_ticks) - before <= 2))
+}

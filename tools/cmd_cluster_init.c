@@ -1,0 +1,112 @@
+/* pagefs cluster init: writes all that the hosts of a cluster need. */
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "tools/cli/cmd.h"
+#include "tools/cli/table.h"
+#include "tools/cluster_init/cluster_dir.h"
+
+static void print_hosts(const struct cmd_plan *plan)
+{
+    static const char *const titles[] = {"HOST", "ROLES", NULL};
+    struct cmd_table t;
+
+    cmd_table_init(&t, false, titles);
+    for (const struct cmd_host *h = plan->hosts; h < plan->hosts + plan->n_hosts; h++) {
+        struct pfs_path roles = {""};
+
+        for (enum cmd_role role = 0; role < CMD_ROLES; role++)
+            if (h->is[role])
+                roles = pfs_path("%s%s%s", roles.s, *roles.s ? ", " : "", cmd_role_names[role]);
+        cmd_table_text(&t, h->name);
+        cmd_table_text(&t, roles.s);
+    }
+    cmd_table_print(&t);
+}
+
+static void print_next_steps(const struct cmd_cluster *c)
+{
+    const struct cmd_plan *plan = &c->plan;
+    const struct pfs_path dir = pfs_shell_word(c->dir);
+    const struct cmd_host *pageserver = plan->hosts;
+
+    while (!pageserver->is[CMD_PAGESERVER])
+        pageserver++;
+    printf("\nEach host has a script with new certificates. With the packages installed, run:\n"
+           "    for h in");
+    for (unsigned i = 0; i < plan->n_hosts; i++)
+        printf(" %s", plan->hosts[i].name);
+    printf("; do ssh root@$h sh <%s/$h.sh; done\n", dir.s);
+    for (unsigned i = 0; i < plan->n_postgres; i++)
+        printf("Postgres starts on port %u once its volume exists:\n"
+               "    ssh root@%s pagefs volume create %s\n"
+               "    PGSERVICEFILE=%s/pg_service.conf psql service=%s\n",
+               plan->postgres[i].port, pageserver->name, plan->postgres[i].volume, dir.s,
+               plan->postgres[i].volume);
+    for (const struct cmd_host *h = plan->hosts; h < plan->hosts + plan->n_hosts; h++)
+        if (h->is[CMD_SPARE_SAFEKEEPER])
+            printf(
+                "The spare safekeeper gets a volume by `pagefs safekeeper add %s`, or replace.\n",
+                cmd_host_address(h, CMD_PORT_SAFEKEEPER).s);
+    if (strncmp(plan->store.s, "s3:", 3) == 0 && !strstr(c->store_variables.s, "AWS_ACCESS_KEY_ID"))
+        printf(
+            "The pageservers get no keys for the store. Unless their machines have a role, put\n"
+            "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY into %s/store.env, and run this again.\n",
+            dir.s);
+    printf("Keep %s secret, and back it up: it has the key that signs certificates.\n", dir.s);
+}
+
+static int run(const struct cmd *cmd, int argc, char **argv)
+{
+    static struct cmd_cluster cluster; /* too large for a stack */
+    struct cmd_plan_wishes w = {0};
+    const struct pfs_option options[] = {
+        {"store", 's', .text = &w.store},
+        {"postgres", 'p', .texts = w.postgres, .max = CMD_PLAN_POSTGRES},
+        {"dir", 'd', .text = &cluster.dir},
+        {"options", 'o', .text = &w.pageserver_options},
+        {"safekeepers", .text = &w.roles[CMD_SAFEKEEPER]},
+        {"pageservers", .text = &w.roles[CMD_PAGESERVER]},
+        {"computes", .text = &w.roles[CMD_COMPUTE]},
+        {"gateway", .text = &w.roles[CMD_GATEWAY]},
+        {0},
+    };
+    const int code = cmd_options(cmd, argc, argv, options);
+
+    if (code >= 0)
+        return code;
+    if (!cluster.dir)
+        cluster.dir = "pagefs-cluster";
+    w.hosts = (const char *const *)argv + optind;
+    umask(077);
+    if (cmd_cluster_dir_write(&cluster, &w))
+        return cmd_fail(argv, CMD_FAILED);
+    print_hosts(&cluster.plan);
+    print_next_steps(&cluster);
+    return CMD_OK;
+}
+
+const struct cmd cmd_cluster_init = {
+    .name = "cluster init",
+    .summary = "write certificates and configuration for the hosts of a cluster",
+    .usage = "HOST... --store URL [--postgres VOLUME] [OPTION...]",
+    .help =
+        "Write a script for each HOST, which installs its certificates and configuration, and\n"
+        "starts its services. The first three hosts get a safekeeper, the first two a pageserver,\n"
+        "and all may run Postgres. No host is contacted. Run it again to renew the certificates,\n"
+        "or to add hosts and roles; what was given before is remembered.\n"
+        "\n"
+        "  -s, --store URL          s3://BUCKET/PREFIX, for all volumes. The first run takes its\n"
+        "                           keys, region and endpoint from the variables AWS_...\n"
+        "  -p, --postgres VOLUME    run Postgres on this volume, with fail-over; may be repeated\n"
+        "  -d, --dir DIR            where the files are kept (default: pagefs-cluster)\n"
+        "  -o, --options OPTIONS    more for the pageservers' -o\n"
+        "      --safekeepers HOST,...\n"
+        "      --pageservers HOST,...\n"
+        "      --computes HOST,...  these hosts have that role, instead of those above\n"
+        "      --gateway HOST       run pagefs-gateway there\n"
+        "\n"
+        "Exit codes: 0 written, 1 not written, 2 wrong usage.\n",
+    .run = run,
+};

@@ -1,0 +1,327 @@
+/* pagefs db: databases from a gateway, by its HTTP API. They need no root, FUSE or mount. */
+#include "tools/cmd_db.h"
+
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/human_text.h"
+#include "base/path.h"
+#include "base/quote.h"
+#include "base/textfile.h"
+#include "base/timetext.h"
+#include "tools/cli/gateway_client.h"
+#include "tools/cli/moment.h"
+#include "tools/cli/table.h"
+
+#define SCRIPT_MAX ((size_t)1 << 20)
+
+struct db_cmd {
+    struct cmd cmd;
+    const char *op;
+    const char *letters; /* of its options */
+    int operands;        /* a name, and a file */
+    int (*print)(const char *name, const json_t *reply, bool script);
+};
+
+/* --- requests --------------------------------------------------------------------------------- */
+
+static int set_text(json_t *request, const char *field, const char *text)
+{
+    if (text && json_object_set_new(request, field, json_string(text)))
+        return pfs_fail(PFS_EINVAL, "the %s is not UTF-8", field);
+    return 0;
+}
+
+static int set_file(json_t *request, const char *field, const char *file)
+{
+    struct pfs_buf text;
+    int err;
+
+    if (!file)
+        return 0;
+    pfs_buf_init(&text, SCRIPT_MAX);
+    err = pfs_textfile_read(strcmp(file, "-") == 0 ? "/dev/stdin" : file, &text);
+    if (!err)
+        err = set_text(request, field, (const char *)text.data);
+    pfs_buf_release(&text);
+    return err;
+}
+
+/* A span counts by the gateway's clock, since ours may be wrong. */
+static int set_expiry(json_t *request, const char *when)
+{
+    uint64_t ns = 0;
+    bool is_span;
+    int err;
+
+    if (!when)
+        return 0;
+    is_span = pfs_duration_parse(when, 0, &ns) == 0 && ns > 0;
+    err = is_span ? 0 : pfs_parse_until(when, pfs_wall_ns(), &ns);
+    pfs_json_set_uint(request, is_span ? "ttl_ns" : "expires_ns", ns);
+    return err;
+}
+
+int cmd_db_request(const char *op, const struct cmd_db_fields *f, json_t **request)
+{
+    json_t *r = *request = json_pack("{s:s}", "op", op);
+    int err;
+
+    if (f->superuser)
+        pfs_json_set_bool(r, "superuser", true);
+    if ((err = set_text(r, "name", f->name)) || (err = set_text(r, "from", f->from)) ||
+        (err = set_text(r, "to", f->to)) || (err = set_text(r, "database", f->database)) ||
+        (err = set_expiry(r, f->expires)) || (err = set_file(r, "mask", f->mask)))
+        return err;
+    return set_file(r, "script", f->script);
+}
+
+/* --- answers ---------------------------------------------------------------------------------- */
+
+const char *cmd_db_url(const json_t *reply)
+{
+    const char *url = pfs_json_string(reply, "url");
+
+    if (strncmp(url, "postgresql://", 13) == 0 && !pfs_has_control(url))
+        return url;
+    (void)pfs_fail(PFS_EIO, "the gateway's answer has no URL");
+    return NULL;
+}
+
+static int print_url(const char *name, const json_t *reply, bool script)
+{
+    const char *url = cmd_db_url(reply);
+
+    (void)name, (void)script;
+    if (url)
+        puts(url);
+    return url ? 0 : PFS_EIO;
+}
+
+static int print_created(const char *name, const json_t *reply, bool script)
+{
+    const uint64_t ns = pfs_json_uint(reply, "expires_ns");
+    const int err = print_url(name, reply, script);
+
+    if (!err && isatty(STDERR_FILENO))
+        fprintf(stderr,
+                pfs_json_bool(reply, "created") ? "Created database %s. It %s%s.\n"
+                                                : "Database %s was there already. It %s%s.\n",
+                name, ns ? "expires " : "doesn't expire", ns ? pfs_when(ns, pfs_wall_ns()).s : "");
+    return err;
+}
+
+static int print_list(const char *name, const json_t *reply, bool script)
+{
+    static const struct cmd_column columns[] = {{"NAME", cmd_table_text_of, "name"},
+                                                {"PARENT", cmd_table_text_of, "parent"},
+                                                {"STATE", cmd_table_text_of, "state"},
+                                                {">CLIENTS", cmd_table_number_of, "clients"},
+                                                {"MADE", cmd_table_when_of, "created_ns"},
+                                                {"BY", cmd_table_text_of, "created_by"},
+                                                {"EXPIRES", cmd_table_when_of, "expires_ns"},
+                                                {"ERROR", cmd_table_text_of, "error"},
+                                                {0}};
+
+    (void)name;
+    cmd_table_list(json_object_get(reply, "databases"), columns, script);
+    return 0;
+}
+
+static int print_reset(const char *name, const json_t *reply, bool script)
+{
+    (void)reply, (void)script;
+    printf("Reset database %s. Its URL is the same as before.\n", name);
+    return 0;
+}
+
+static int print_masked(const char *name, const json_t *reply, bool script)
+{
+    (void)reply, (void)script;
+    printf("Reset and masked database %s.\n", name);
+    return 0;
+}
+
+static int print_deleted(const char *name, const json_t *reply, bool script)
+{
+    (void)script;
+    printf(pfs_json_bool(reply, "deleted") ? "Deleted database %s.\n"
+                                           : "There is no database %s.\n",
+           name);
+    return 0;
+}
+
+static int print_state(const char *name, const json_t *reply, bool script)
+{
+    char state[64];
+
+    (void)script;
+    pfs_quote(pfs_json_string(reply, "state"), false, state, sizeof(state));
+    printf("Database %s is %s.\n", name, state);
+    return 0;
+}
+
+/* --- the commands ----------------------------------------------------------------------------- */
+
+static int run(const struct cmd *cmd, int argc, char **argv)
+{
+    const struct db_cmd *db = (const struct db_cmd *)cmd;
+    struct cmd_db_fields f = {0};
+    bool json = false, script = false;
+    struct pfs_option options[] = {{"json", 'j', .flag = &json},
+                                   {"script", 'H', .flag = &script},
+                                   {"from", 'f', .text = &f.from},
+                                   {"to", 't', .text = &f.to},
+                                   {"expires", 'e', .text = &f.expires},
+                                   {"database", 'd', .text = &f.database},
+                                   {"superuser", 'S', .flag = &f.superuser},
+                                   {"mask", 'm', .text = &f.mask},
+                                   {0}};
+    json_t *request, *reply = NULL;
+    int code = cmd_options_and_operands(
+        cmd, argc, argv, pfs_options_only(options, db->letters), db->operands, db->operands,
+        db->operands > 1 ? "give a database's name and a file" : "the database's name is missing");
+
+    if (code >= 0)
+        return code;
+    f.name = db->operands > 0 ? argv[optind] : NULL;
+    f.script = db->operands > 1 ? argv[optind + 1] : NULL;
+    if (cmd_db_request(db->op, &f, &request))
+        code = cmd_usage_error(cmd, argv, "%s", pfs_err_message());
+    else if (cmd_gateway_ask(request, NULL, &reply))
+        code = cmd_fail(argv, CMD_FAILED);
+    else if (json)
+        code = cmd_print_json(argv, json_incref(reply), false);
+    else
+        code = db->print(f.name, reply, script) ? cmd_fail(argv, CMD_FAILED) : CMD_OK;
+    json_decref(request);
+    json_decref(reply);
+    return code;
+}
+
+#define HELP_END                                                                                   \
+    "  -j, --json           print the answer as JSON\n" CMD_GATEWAY_HELP "\n"                      \
+    "Exit codes: 0 done, 1 refused or failed, 2 wrong usage.\n"
+
+static const struct db_cmd create = {
+    {.name = "db create",
+     .summary = "make a database on a gateway, and print its URL",
+     .usage = "NAME [--from POINT] [--expires WHEN] [OPTION...]",
+     .help = "Make a database: a branch with a role and a password of its own, whose server runs\n"
+             "while it is needed. Only its URL is printed on standard output. If the database\n"
+             "exists, it keeps its data and its URL, and gets the new expiry.\n"
+             "\n"
+             "The role owns the data, and is no superuser. To keep it so, event triggers are\n"
+             "disabled in the copy, and no function runs as a superuser: see pagefs-db(8).\n"
+             "\n" CMD_DB_CREATE_HELP
+             "  -e, --expires WHEN   delete it automatically then: 2h, 3d, 2026-11-23T10:00:00Z\n"
+             "  -m, --mask FILE      run this SQL before anybody gets in\n" HELP_END,
+     .run = run},
+    "db.create",
+    "jfedSm",
+    1,
+    print_created};
+
+static const struct db_cmd reset = {
+    {.name = "db reset",
+     .summary = "give a database fresh data, under the same URL",
+     .usage = "NAME [--to POINT]",
+     .help = "Discard all changes to a database, without asking. Its clients are disconnected.\n"
+             "\n"
+             "  -t, --to POINT       default: what it was made from, as that is now\n" HELP_END,
+     .run = run},
+    "db.reset",
+    "jt",
+    1,
+    print_reset};
+
+static const struct db_cmd list = {
+    {.name = "db list",
+     .summary = "list a gateway's databases",
+     .usage = "[OPTION...]",
+     .help = "List the databases that your token can see.\n"
+             "\n"
+             "  -H, --script         no headings, tabs between columns, plain numbers\n" HELP_END,
+     .run = run},
+    "db.list",
+    "jH",
+    0,
+    print_list};
+
+static const struct db_cmd delete_command = {
+    {.name = "db delete",
+     .summary = "delete a database and its branch",
+     .usage = "NAME",
+     .help = "Delete a database at once, without asking. That there is none is no error.\n"
+             "\n" HELP_END,
+     .run = run},
+    "db.delete",
+    "j",
+    1,
+    print_deleted};
+
+static const struct db_cmd url = {
+    {.name = "db url",
+     .summary = "print a database's URL",
+     .usage = "NAME [--database NAME]",
+     .help = "Print the URL of a database, with its password.\n"
+             "\n"
+             "  -d, --database NAME  the Postgres database that the URL names\n" HELP_END,
+     .run = run},
+    "db.url",
+    "jd",
+    1,
+    print_url};
+
+static const struct db_cmd rotate = {
+    {.name = "db rotate",
+     .summary = "give a database a new password, and print its URL",
+     .usage = "NAME",
+     .help = "Give a database a new password, as after its URL has leaked. Its clients are\n"
+             "disconnected, and its data stay. The new URL is printed.\n"
+             "\n" HELP_END,
+     .run = run},
+    "db.rotate",
+    "j",
+    1,
+    print_url};
+
+static const struct db_cmd start = {
+    {.name = "db start",
+     .summary = "wake a database's server",
+     .usage = "NAME",
+     .help = "Start a database's server now, so that its next client needn't wait.\n\n" HELP_END,
+     .run = run},
+    "db.start",
+    "j",
+    1,
+    print_state};
+
+static const struct db_cmd stop = {
+    {.name = "db stop",
+     .summary = "put a database's server to sleep",
+     .usage = "NAME",
+     .help = "Stop a database's server, and disconnect its clients. The next client wakes it.\n"
+             "\n" HELP_END,
+     .run = run},
+    "db.stop",
+    "j",
+    1,
+    print_state};
+
+static const struct db_cmd mask = {
+    {.name = "db mask",
+     .summary = "set the script that masks a database's data",
+     .usage = "NAME FILE",
+     .help = "Set the SQL that runs before a database's first client, and after each reset. The\n"
+             "database is reset now. If the script fails, nobody gets in. FILE may be -.\n"
+             "\n" HELP_END,
+     .run = run},
+    "db.mask",
+    "j",
+    2,
+    print_masked};
+
+const struct cmd *const cmd_db[] = {&create.cmd, &reset.cmd,  &list.cmd,  &delete_command.cmd,
+                                    &url.cmd,    &rotate.cmd, &start.cmd, &stop.cmd,
+                                    &mask.cmd,   NULL};

@@ -1,0 +1,28 @@
+/* What `pagefs db run` shares with the other commands for databases. */
+#ifndef PFS_TOOLS_CMD_DB_H
+#define PFS_TOOLS_CMD_DB_H
+
+#include "tools/cli/cmd.h"
+
+/* What users give for the fields of a request; NULL or false: nothing. */
+struct cmd_db_fields {
+    const char *name, *from, *to, *expires, *database;
+    const char *mask, *script; /* files */
+    bool superuser;
+};
+
+#define CMD_DB_CREATE_HELP                                                                         \
+    "  -f, --from POINT     a database, a branch, BRANCH@TIME, BRANCH@-5min, a snapshot;\n"        \
+    "                       default: the default branch, or the root of your token's subtree\n"    \
+    "  -d, --database NAME  the Postgres database that the URL names\n"                            \
+    "  -S, --superuser      make the role a superuser, if your token allows that\n"
+
+/* Make the request for an operation. Ownership: the caller releases *request, also after an error.
+ * Errors: PFS_EINVAL; a file can't be read. */
+int cmd_db_request(const char *op, const struct cmd_db_fields *fields,
+                   json_t **request) PFS_MUST_USE;
+
+/* The URL in an answer, borrowed. NULL, with a message, if it has none that scripts can rely on. */
+const char *cmd_db_url(const json_t *reply);
+
+#endif

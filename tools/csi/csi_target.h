@@ -1,0 +1,19 @@
+/* The little that the driver does on a mount itself. A child process does it, so that no handler
+ * hangs with the mount. Errors of both: PFS_EAGAIN the mount doesn't answer; PFS_EIO it fails, or
+ * isn't there; PFS_ECANCELED. Threads: any. */
+#ifndef PFS_TOOLS_CSI_TARGET_H
+#define PFS_TOOLS_CSI_TARGET_H
+
+#include <sys/types.h>
+#include <sys/vfs.h>
+
+#include "base/err.h"
+
+/* Get what df shows. */
+int csi_target_usage(const char *target, struct statfs *out) PFS_MUST_USE;
+
+/* Apply an fsGroup, to the root directory only: the group may make directories there, which inherit
+ * it. If the root is a data directory, its mode stays, since Postgres would refuse any other. */
+int csi_target_set_group(const char *target, gid_t group) PFS_MUST_USE;
+
+#endif

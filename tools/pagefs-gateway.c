@@ -1,0 +1,219 @@
+/* pagefs-gateway: gives databases to whoever has a token, by an HTTP API and one Postgres port. */
+#include <errno.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/log.h"
+#include "base/options.h"
+#include "base/process.h"
+#include "fs/client/prefix_options.h"
+#include "net/address.h"
+#include "pg/gateway/gateway_server.h"
+#include "pg/gateway/openapi.h"
+#include "tools/web_files.h"
+
+#define EXIT_USAGE 2
+#define LISTEN     "127.0.0.1:8433"
+#define PG_PORT    "6543"
+#define RUN_DIR    "/run/pagefs/gateway"
+#define LIST_MAX   64
+#define RELOAD_S   3600 /* for a certificate that is renewed without a signal */
+
+static const char help[] =
+    "Give databases, which are branches with a Postgres server, to whoever has a token. With no\n"
+    "options, serve the volumes that are mounted here to this machine. See pagefs-gateway(8).\n"
+    "\n"
+    "  --listen HOST:PORT        of the HTTPS API (default " LISTEN "; *:PORT: all addresses)\n"
+    "  --pg-listen HOST:PORT     of Postgres (default: the same host, port " PG_PORT ")\n"
+    "  --host NAME               its public name, for URLs and its own certificate; repeatable\n"
+    "  --cert FILE, --key FILE   use this certificate instead; SIGHUP loads it again\n"
+    "  --volume [NAME=]VOLUME    serve only this mounted volume; repeatable\n"
+    "  --volumes pagefs://HOSTS  serve those of these pageservers, each mounted while in use\n"
+    "  -o OPTION,...             for these mounts, such as ca=FILE,cert=FILE,key=FILE\n"
+    "  --max-servers N           that run at once (default: one for each 256 MiB of memory)\n"
+    "  --idle SPAN               stop a server that has had no client for so long (default 5min)\n"
+    "  --pgdata DIR              the cluster's directory in a branch, if it has several\n"
+    "  --bindir DIR              where Postgres' programs are\n"
+    "  --set NAME=VALUE          a setting for all servers; repeatable\n"
+    "  --rate N                  calls a second for each token (default 50)\n"
+    "  --metrics HOST:PORT       serve /metrics and /health there, without TLS\n"
+    "  --state-dir DIR           default " PFS_GATEWAY_STATE_DIR "\n"
+    "  --run-dir DIR             for sockets and mounts (default " RUN_DIR ")\n"
+    "  --openapi                 print the API's OpenAPI file\n"
+    "  -v, --verbose             also log calls that only list\n"
+    "  --help, --version\n"
+    "\n"
+    "Exit codes: 0 ended by SIGTERM or SIGINT, 1 failed, 2 wrong usage.\n";
+
+static const struct pfs_usage usage = {
+    .program = "pagefs-gateway",
+    .title = "pagefs-gateway",
+    .synopsis = "[OPTION...]",
+    .help = {help},
+    .code = EXIT_USAGE,
+};
+
+struct arguments {
+    struct pfs_gateway_config config;
+    const char *volumes[LIST_MAX + 1], *settings[LIST_MAX + 1];
+    struct pfs_path pg_listen, url;
+    bool openapi;
+};
+
+/* --- the command line ------------------------------------------------------------------------- */
+
+static int complete_volumes(struct arguments *a)
+{
+    struct pfs_gateway_volumes *v = &a->config.volumes;
+
+    v->named = a->volumes[0] ? a->volumes : NULL;
+    if (!v->url)
+        return v->options ? pfs_fail(PFS_EINVAL, "-o is for --volumes") : 0;
+    if (v->named)
+        return pfs_fail(PFS_EINVAL, "--volume and --volumes exclude each other");
+    if (pfs_prefix_options_url(v->url, &a->url))
+        return PFS_EINVAL;
+    v->url = a->url.s;
+    return v->options ? pfs_prefix_options_use(v->options) : 0;
+}
+
+static int complete(struct arguments *a)
+{
+    struct pfs_gateway_config *c = &a->config;
+    char host[PFS_HOST_MAX], port[8];
+
+    if (!c->cert != !c->key)
+        return pfs_fail(PFS_EINVAL, "--cert and --key go together");
+    if (pfs_address_split(c->listen, host, port))
+        return pfs_context(PFS_EINVAL, "--listen");
+    a->pg_listen = pfs_path("%.*s:" PG_PORT, (int)(strrchr(c->listen, ':') - c->listen), c->listen);
+    if (!c->pg_listen)
+        c->pg_listen = a->pg_listen.s;
+    if (pfs_address_split(c->pg_listen, host, port))
+        return pfs_context(PFS_EINVAL, "--pg-listen");
+    c->databases.settings = a->settings;
+    return complete_volumes(a);
+}
+
+/* Returns an exit code, or -1 to continue. */
+static int parse(struct arguments *a, int argc, char **argv)
+{
+    struct pfs_gateway_config *c = &a->config;
+    uint64_t max_servers = 0, rate = 0;
+    bool verbose = false;
+    const struct pfs_option options[] = {
+        {"listen", .text = &c->listen},
+        {"pg-listen", .text = &c->pg_listen},
+        {"host", .texts = c->hosts, .max = PFS_GATEWAY_HOSTS_MAX},
+        {"cert", .text = &c->cert},
+        {"key", .text = &c->key},
+        {"volume", .texts = a->volumes, .max = LIST_MAX},
+        {"volumes", .text = &c->volumes.url},
+        {NULL, 'o', .text = &c->volumes.options},
+        {"max-servers", .number = &max_servers, .min = 1, .max = 100000},
+        {"idle", .span = &c->databases.idle_ns},
+        {"pgdata", .text = &c->databases.pgdata},
+        {"bindir", .text = &c->databases.bindir},
+        {"set", .texts = a->settings, .max = LIST_MAX},
+        {"rate", .number = &rate, .min = 1, .max = 100000},
+        {"metrics", .text = &c->metrics},
+        {"state-dir", .text = &c->state_dir},
+        {"run-dir", .text = &c->run_dir},
+        {"openapi", .flag = &a->openapi},
+        {"verbose", 'v', .flag = &verbose},
+        {0},
+    };
+    const int code = pfs_options_parse(&usage, options, argc, argv);
+
+    if (code >= 0)
+        return code;
+    if (verbose)
+        pfs_log_set_level(PFS_LOG_DEBUG);
+    if (optind < argc)
+        return pfs_usage_error(&usage, "'%s' is no option; a volume is named by --volume",
+                               argv[optind]);
+    c->databases.max_servers = (unsigned)max_servers;
+    c->rate = (unsigned)rate;
+    return complete(a) ? pfs_usage_error(&usage, "%s", pfs_err_message()) : -1;
+}
+
+/* --- running ---------------------------------------------------------------------------------- */
+
+/* This may go to the system's log, so it only says where the token is. */
+static void say_what_to_type(const struct pfs_gateway_config *c, const struct pfs_gateway_facts *f)
+{
+    const bool is_usual = strcmp(c->state_dir, PFS_GATEWAY_STATE_DIR) == 0;
+    const struct pfs_path url = pfs_path("%s/%s", f->url.s, *f->volume.s ? f->volume.s : "VOLUME");
+
+    printf("The gateway is ready at %s, with Postgres on port %u. To get a database:\n\n"
+           "    export PAGEFS_URL=%s\n",
+           f->url.s, f->pg_port, pfs_shell_word(url.s).s);
+    if (*f->ca.s)
+        printf("    export PAGEFS_CA=%s\n", pfs_shell_word(f->ca.s).s);
+    if (*f->first_token.s)
+        printf("    export PAGEFS_TOKEN=$(sudo cat %s)\n", pfs_shell_word(f->first_token.s).s);
+    else
+        printf("    export PAGEFS_TOKEN=$(sudo pagefs token create \"$USER\"%s%s)\n",
+               is_usual ? "" : " --state-dir ", is_usual ? "" : pfs_shell_word(c->state_dir).s);
+    printf("    psql \"$(pagefs db create first --expires 2h)\"\n\n");
+    if (*f->first_token.s)
+        printf("That token may do everything. For others, use `pagefs token create NAME`.\n");
+    if (pfs_address_is_loopback(c->listen))
+        printf("Only this machine can connect. For others, add --listen '*:8433'.\n");
+    fflush(stdout);
+}
+
+static int run(const struct pfs_gateway_config *config)
+{
+    static struct pfs_gateway_facts facts;
+    struct pfs_gateway_server *server;
+    sigset_t signals;
+    int signo, err;
+
+    sigemptyset(&signals);
+    sigaddset(&signals, SIGHUP);
+    sigaddset(&signals, SIGINT);
+    sigaddset(&signals, SIGTERM);
+    pthread_sigmask(SIG_BLOCK, &signals, NULL);
+    pfs_process_raise_file_limit();
+    if ((err = pfs_gateway_start(config, &facts, &server)))
+        return err;
+    say_what_to_type(config, &facts);
+    pfs_process_notify("READY=1");
+    while ((signo = sigtimedwait(&signals, NULL, &(struct timespec){RELOAD_S, 0})) != SIGINT &&
+           signo != SIGTERM)
+        if (pfs_gateway_reload(server) && signo == SIGHUP)
+            pfs_log_info("gateway", "the certificate was loaded again");
+    pfs_process_notify("STOPPING=1");
+    pfs_gateway_stop(server);
+    return 0;
+}
+
+static int print_openapi(void)
+{
+    char *text = pfs_openapi_text(pfs_gateway_tables());
+    const bool good = text && puts(text) >= 0 && fflush(stdout) == 0;
+
+    free(text);
+    return good ? 0 : pfs_fail_errno(errno, "printing the file");
+}
+
+int main(int argc, char **argv)
+{
+    static struct arguments a = {.config = {.state_dir = PFS_GATEWAY_STATE_DIR,
+                                            .run_dir = RUN_DIR,
+                                            .listen = LISTEN,
+                                            .files = web_files}};
+    int code;
+
+    pfs_process_begin();
+    code = parse(&a, argc, argv);
+    if (code >= 0)
+        return code;
+    if ((a.openapi ? print_openapi() : run(&a.config)) == 0)
+        return EXIT_SUCCESS;
+    fprintf(stderr, "pagefs-gateway: %s%s\n", pfs_err_message(),
+            geteuid() != 0 && !a.openapi ? " (a gateway needs root)" : "");
+    return EXIT_FAILURE;
+}
