@@ -18,6 +18,19 @@
 #include "fs/node/latency.h"
 #include "fs/tree/tree.h"
 
+/* The kernel orders requests after answers: a file's RELEASE follows the answer to its last WRITE.
+ * ThreadSanitizer infers that order only for a descriptor that this process has opened, not for an
+ * inherited one, nor for io_uring. So it is told. */
+#ifdef __SANITIZE_THREAD__
+#include <sanitizer/tsan_interface.h>
+static char kernel;
+#define BEFORE_ANSWER() __tsan_release(&kernel)
+#define AFTER_REQUEST() __tsan_acquire(&kernel)
+#else
+#define BEFORE_ANSWER() ((void)0)
+#define AFTER_REQUEST() ((void)0)
+#endif
+
 #define OPCODES    64
 #define WAS_OPCODE 39 /* a byte of padding in the header: the opcode before disguise() */
 
@@ -251,6 +264,7 @@ static void note(char *request, size_t len)
 
 void pfs_wire_take(char *request, size_t len, size_t size)
 {
+    AFTER_REQUEST();
     find_scratch(request, len, size);
     note(request, len);
 }
@@ -329,6 +343,7 @@ static ssize_t wire_writev(int fd, struct iovec *iov, int count, void *userdata)
     if (((const struct fuse_out_header *)iov[0].iov_base)->unique) { /* no notification */
         (void)!PFS_FAILPOINT_FILE(names[opcode], "unanswered");
         pfs_latency_add(&latency, timed_op(opcode), pfs_mono_ns() - began_ns);
+        BEFORE_ANSWER();
         taken = pfs_uring_answer(iov, count);
     }
     return taken ? (ssize_t)taken : writev(fd, iov, count);
