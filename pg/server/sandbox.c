@@ -227,6 +227,15 @@ static int cover_mounts(const struct builder *b)
 
 /* --- covering what servers have outside the volume -------------------------------------------- */
 
+/* What can't be opened is skipped: the process may have ended, or be no server. But if it is we who
+ * lack something, the copy might get to see a server's files. */
+static int skip_unless_exhausted(const char *path)
+{
+    const bool is_exhausted = errno == EMFILE || errno == ENFILE || errno == ENOMEM;
+
+    return is_exhausted ? pfs_fail_errno(errno, "%s", path) : 0;
+}
+
 /* The link is the server's, so it may lead anywhere: only its owner's directories are covered. */
 static int cover_target(const struct builder *b, const char *link)
 {
@@ -236,12 +245,12 @@ static int cover_target(const struct builder *b, const char *link)
     int inside, err = 0;
 
     if (outside < 0)
-        return 0;
+        return skip_unless_exhausted(link);
     (void)!readlink(pfs_path("/proc/thread-self/fd/%d", outside).s, path.s, sizeof(path.s) - 1);
     close(outside);
     inside = open(path.s, O_PATH | O_DIRECTORY | O_CLOEXEC);
     if (inside < 0)
-        return 0;
+        return skip_unless_exhausted(path.s);
     if (fstat(inside, &st) == 0 && st.st_uid == b->cluster->uid &&
         st.st_dev != b->root_stat.st_dev && !is_above(path.s, b->root))
         err = cover(pfs_path("/proc/thread-self/fd/%d", inside).s);
@@ -255,8 +264,9 @@ static int cover_parts(const struct builder *b, const char *data)
     struct names tablespaces = {0};
     int err;
 
-    if (list(dir.s, &tablespaces))
-        return 0; /* this process is no server, or has ended */
+    tablespaces.n = scandir(dir.s, &tablespaces.at, is_entry, NULL);
+    if (tablespaces.n < 0)
+        return skip_unless_exhausted(dir.s);
     err = cover_target(b, pfs_path("%s/pg_wal", data).s);
     for (int i = 0; i < tablespaces.n && !err; i++)
         err = cover_target(b, pfs_path("%s/%s", dir.s, tablespaces.at[i]->d_name).s);
@@ -274,10 +284,13 @@ static int cover_outside_parts(const struct builder *b)
 
     for (int i = 0; i < processes.n && !err; i++) {
         const int fd = pfs_pg_open_cwd(atoi(processes.at[i]->d_name));
-        const struct pfs_path cwd = pfs_path("/proc/thread-self/fd/%d", fd);
+        struct pfs_path cwd;
 
-        if (fd < 0)
+        if (fd < 0) {
+            err = skip_unless_exhausted("looking for servers in /proc");
             continue;
+        }
+        cwd = pfs_path("/proc/thread-self/fd/%d", fd);
         if (is_on(cwd.s, b->root_stat.st_dev, &ino) && ino != last) {
             last = ino;
             err = cover_parts(b, cwd.s);

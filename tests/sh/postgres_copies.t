@@ -104,6 +104,8 @@ label+=" (file $(pg_control "$main/data" 'REDO WAL file'))"
 sql "$port" "create tablespace outside location '$T/outside'" && sql "$port" checkpoint
 outputs "an earlier copy doesn't see the original's tablespace outside the volume" 0 \
     pagefs psql other -Atc "select count(*) from pg_ls_dir('$T/outside')"
+outputs '... nor where root may not trace the server' 0 setpriv --bounding-set -sys_ptrace \
+    pagefs psql other -Atc "select count(*) from pg_ls_dir('$T/outside')"
 fails 125 'not part of the branch' 'a tablespace outside the volume: no psql' \
     pagefs psql main -c 'select 1'
 sql "$port" 'create table out (n int) with (autovacuum_enabled = off) tablespace outside'
