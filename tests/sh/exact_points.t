@@ -217,6 +217,8 @@ tells 0 'only approximate' '... and its LSNs say that they are not exact' \
     pagefs branch create copied --from "main@pg:$lsn"
 marked "$port"
 pg_stop "$m/branches/main/pg"
+sleep 0.2 # times are told apart by marks, one every 100 ms, and the stop may have been faster
+touch "$m/branches/main/later" && sync "$m/branches/main/later"
 stopped=$(date -u +%FT%T.%NZ)
 pagefs branch create a --from "main@$time" >"$T/.out"
 is "$(last_commit "main@before-xid:$two") $(last_commit - "$m/branches/a/pg")" "$low $low" \
