@@ -294,6 +294,23 @@ is "$(mounts_on db) $(find "$state/keepers" -mindepth 1 -maxdepth 1 | wc -l)" '0
     '... and nothing is mounted'
 delete_pod ninth
 
+# ---- a paused mount whose last holder is frozen; the driver waits half a minute for it -----------
+
+if test -n "${SOAK-}"; then
+    new_pod tenth && start_driver && wait_for 120 publish db || bail 'no mount'
+    echo synced >"$T/pods/db/last" && sync "$T/pods/db/last" "$T/pods/db"
+    wait_for 120 compgen -G "$(dir_of db)/held.node.*" || bail 'no holder'
+    kill -STOP "$driver" && kill_pod tenth
+    start_pod eleventh && connect eleventh
+    csi_start second --role node --state-dir "$state" && disown "$CSI_PID"
+    ok 'a paused mount whose last holder is frozen is unpublished' wait_for 300 unpublish db
+    is "$(mounts_on db)$(find "$T/pods" "$state/mounts" -mindepth 1)" 0 '... which leaves nothing'
+    ok '... and the next pod gets the branch' wait_for 120 publish db
+    outputs '... with what was synced' synced cat "$T/pods/db/last"
+    unpublish db >"$T/.out"
+    delete_pod eleventh
+fi
+
 # ---- without hostPID -----------------------------------------------------------------------------
 
 spawn unshare -p --kill-child --mount-proc pagefs-csi --role mounts --state-dir "$T/blind" \
