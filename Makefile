@@ -206,6 +206,7 @@ $(UNIT_BIN) $(SIM_BIN) $(TOOL_BIN): $(OUT)/%: $(OUT)/obj/%.o $(TESTLIB) $(LIB)
 
 $(filter-out %/sim_cluster,$(SIM_BIN)): $(call obj,$(SIMLIB_SRC))
 $(OUT)/tests/unit/test_pg_sandbox: private WRAPS = -Wl,--wrap=pfs_pg_open_cwd
+$(OUT)/tests/unit/test_reserve: private WRAPS = -Wl,--wrap=pfs_reserve_merge_ends
 $(OUT)/tests/unit/test_catalog_crash: $(call obj,$(filter tests/sim/simdisk%,$(SIMLIB_SRC)))
 
 # A simulation again for each fault that it must find: one source is another. Those of takeovers,

@@ -120,15 +120,30 @@ struct claim {
     struct pfs_store *store;
     pthread_t thread;
     bool made;
-    uint64_t free_bytes; /* when it returned */
+    bool has_waited;
+    uint64_t free_bytes; /* when it was granted */
 };
+
+static struct claim *watched;
+
+void real_merge_ends(struct pfs_reserve *r) __asm__("__real_pfs_reserve_merge_ends");
+void merge_ends(struct pfs_reserve *r) __asm__("__wrap_pfs_reserve_merge_ends");
+
+/* The claiming thread can't measure this: it may only run when the next merge has written. */
+void merge_ends(struct pfs_reserve *r)
+{
+    if (watched && r->claimed) {
+        (void)pfs_store_drop_spares(watched->store); /* as the writer will */
+        watched->free_bytes = free_bytes(watched->store->io);
+    }
+    real_merge_ends(r);
+}
 
 static void *claim_space(void *arg)
 {
     struct claim *c = arg;
 
-    if (pfs_reserve_claim(c->store->config.reserve))
-        c->free_bytes = free_bytes(c->store->io);
+    c->has_waited = pfs_reserve_claim(c->store->config.reserve);
     return NULL;
 }
 
@@ -163,9 +178,12 @@ static void test_reserve__a_claim_gets_all_that_a_merge_has_held(void **state)
     write_layer(c.store, 1);
     (void)pfs_store_drop_spares(c.store);
     before = free_bytes(x->io);
+    watched = &c;
     (void)!pfs_store_compact(c.store, PFS_COMPACT_FULL, stall_merge, &c);
+    watched = NULL;
     assert_true(c.made);
     assert_int_equal(pthread_join(c.thread, NULL), 0);
+    assert_true(c.has_waited);
     /* Only the new layer takes space: not its journal, nor two copies of the older layers. */
     assert_in_range(before - c.free_bytes, 3 * MIB, 5 * MIB);
     pfs_volume_put(x->volume, c.store);
