@@ -87,6 +87,23 @@ static bool reaches_from(const struct pfs_acquire *how)
     return pfs_segment_offset(&how->id, how->from) != 0;
 }
 
+/* A fresh journal lacks records below how->from, as it does if the layers have come from object
+ * storage. Those above are nowhere else, so they stay, and the quorum's journal begins there. */
+static int look_above_layers(const struct pfs_acquire *how, pfs_lsn *first, pfs_lsn *have)
+{
+    struct scan scan;
+    int err = scan_to(how, how->from, PFS_LSN_MAX, &scan);
+
+    if (err == PFS_ENOENT && pfs_segment_offset(&how->id, how->from) == 0)
+        err = 0; /* that segment is yet to be made */
+    if (!err && scan.end < how->known)
+        err = pfs_fail(PFS_ECORRUPT, "%s: the journal ends at LSN %s, but once reached %s",
+                       how->dir, pfs_lsn_print(scan.end).s, pfs_lsn_print(how->known).s);
+    *first = how->from;
+    *have = scan.end;
+    return err == PFS_ENOENT ? PFS_ECORRUPT : err;
+}
+
 /* A writer may have to send the records below how->from to a safekeeper. A follower has applied
  * them, and doesn't read them again. */
 static int look(const struct pfs_acquire *how, bool follows, pfs_lsn *first, pfs_lsn *have)
@@ -104,8 +121,7 @@ static int look(const struct pfs_acquire *how, bool follows, pfs_lsn *first, pfs
     if (err)
         return err;
     if (scan.end < how->from && how->fresh)
-        return pfs_fail(PFS_ECORRUPT, "%s: the journal ends at LSN %s, but once reached %s",
-                        how->dir, pfs_lsn_print(scan.end).s, pfs_lsn_print(how->from).s);
+        return look_above_layers(how, first, have);
     scan.committed = pfs_max64(scan.committed, how->known);
     *first = scan.end < how->from ? how->from : how->first;
     if (scan.end <= how->from)

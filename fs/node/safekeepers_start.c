@@ -315,7 +315,8 @@ static int learn(struct pfs_safekeepers *sk, struct pfs_volume_dir *volume_dir,
         return pfs_context(
             err, "to become replicated, a volume needs an answer from all of its safekeepers");
     sk->first = true;
-    warn_if_partial(volume_dir, c);
+    if (!sk->opt->home) /* which has the layers */
+        warn_if_partial(volume_dir, c);
     pfs_log_info("mount", "volume %s is replicated to %u safekeepers from now on", sk->opt->volume,
                  sk->members.n);
     return 0;

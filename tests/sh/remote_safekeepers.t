@@ -106,4 +106,22 @@ later
 much' '... as it is now'
 umount_vol "$T/m"
 ok 'whole' pagefs check "$T/c"
+
+# ---- becoming replicated where the journal begins in the middle of a segment ---------------------
+
+s=file://$T/second interval=3600
+mkdir "$T/second" && quietly mkfs.pagefs "$s" && on e "$T/m" || bail 'no second volume'
+echo layer >"$T/m/branches/main/layer" && quietly pagefs gc -V "$T/m"
+umount_vol "$T/m"
+on f "$T/m" && echo journal >"$T/m/branches/main/journal" && umount_vol "$T/m"
+ok "a machine that has its layers from the store gets safekeepers" on f "$T/m" ",$three" ||
+    bail 'no safekeepers'
+unlike "$(<"$T/f.log")" 'only on this disk' '... without a warning that others could not take over'
+echo quorum >"$T/m/branches/main/quorum" && sync "$T/m/branches/main/"{quorum,.}
+lose f "$T/m"
+ok '... it is lost, and another takes over' on g "$T/m" ,takeover
+is "$(cat "$T/m/branches/main/"{layer,journal,quorum} | xargs)" 'layer journal quorum' \
+    '... with everything'
+umount_vol "$T/m"
+ok '... whole' pagefs check "$T/g"
 done_testing
