@@ -205,6 +205,7 @@ $(UNIT_BIN) $(SIM_BIN) $(TOOL_BIN): $(OUT)/%: $(OUT)/obj/%.o $(TESTLIB) $(LIB)
 	$(Q)$(LINK) $(WRAPS) -o $@ $(filter %.o $(CSILIB),$^) $(TESTLIB) $(LIB) $(PKG_LIBS) $(TEST_LIBS)
 
 $(filter-out %/sim_cluster,$(SIM_BIN)): $(call obj,$(SIMLIB_SRC))
+$(OUT)/tests/unit/test_pageserver_client: private WRAPS = -Wl,--wrap=connect
 $(OUT)/tests/unit/test_pg_sandbox: private WRAPS = -Wl,--wrap=pfs_pg_open_cwd
 $(OUT)/tests/unit/test_reserve: private WRAPS = -Wl,--wrap=pfs_reserve_merge_ends
 $(OUT)/tests/unit/test_catalog_crash: $(call obj,$(filter tests/sim/simdisk%,$(SIMLIB_SRC)))

@@ -276,6 +276,12 @@ bool pfs_conn_was_hung_up(const struct pfs_conn *c)
     return c->state == PFS_CONN_CLOSED && (c->ended || c->reset);
 }
 
+bool pfs_conn_is_unanswered(const struct pfs_conn *c)
+{
+    return c->state == PFS_CONN_CONNECTING && c->phase == PFS_PHASE_TCP &&
+           c->dial.at + 1 >= c->dial.n;
+}
+
 const char *pfs_conn_peer(const struct pfs_conn *c)
 {
     return c->peer;

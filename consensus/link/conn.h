@@ -92,6 +92,8 @@ const char *pfs_conn_why(const struct pfs_conn *conn);  /* why it is CLOSED, for
 const char *pfs_conn_peer(const struct pfs_conn *conn); /* "127.0.0.1:5454", for people */
 /* Whether it is CLOSED because the other side has ended or reset it, without giving a reason. */
 bool pfs_conn_was_hung_up(const struct pfs_conn *conn);
+/* Whether it waits for the name's last address to accept or refuse it. */
+bool pfs_conn_is_unanswered(const struct pfs_conn *conn);
 
 /* The other side's greeting and rights; valid once the connection is OPEN. */
 const struct pfs_greeting *pfs_conn_greeting(const struct pfs_conn *conn);

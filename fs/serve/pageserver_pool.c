@@ -5,11 +5,13 @@
 #include <pthread.h>
 #include <stdlib.h>
 
+#include "base/backoff.h"
 #include "base/cancel.h"
 #include "base/clock.h"
 #include "net/address.h"
 
-#define TURN_NS (PFS_NS_PER_S / 10) /* how often a thread that waits for its turn looks around */
+#define TURN_NS   (PFS_NS_PER_S / 10) /* how often a thread that waits for its turn looks around */
+#define REDIAL_MS 1000                /* until an attempt to connect counts as lost, at first */
 
 struct pfs_pool {
     struct pfs_pool_config config;
@@ -110,32 +112,56 @@ static int judge(const struct pfs_conn *conn, bool is_late)
     return (received || sent) && !is_late ? PFS_EACCES : PFS_EIO;
 }
 
-int pfs_pool_dial(struct pfs_pool *pool, uint64_t patience_ms, struct pfs_pooled **out)
+/* Make one attempt. *out stays NULL if nothing at all has answered for silence_ms. */
+static int dial_once(const struct pfs_pool_config *c, uint64_t until_ms, uint64_t silence_ms,
+                     struct pfs_conn **out)
 {
-    const struct pfs_pool_config *c = &pool->config;
-    const uint64_t until_ms = pfs_mono_ms() + patience_ms;
-    struct pfs_pooled *pooled = calloc(1, sizeof(*pooled));
-    int err = pooled ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
+    struct pfs_conn *conn = NULL;
+    uint64_t since_ms;
+    bool is_lost = false;
+    int err = 0;
 
     while (!err && pfs_dial_would_block(c->address))
         err = pfs_wait_for(c->end, NULL, PFS_DIAL_POLL_MS);
     if (!err)
-        err = pfs_conn_connect(c->address, c->tls, c->own, &pooled->conn);
-    if (err) {
-        free(pooled);
-        /* A name without an address is a server that is away, not a volume that is missing. */
+        err = pfs_conn_connect(c->address, c->tls, c->own, &conn);
+    if (err) /* a name without an address is a server that is away, not a volume that is missing */
         return pfs_context(err == PFS_ENOENT ? PFS_EIO : err, "%s", c->address);
-    }
-    while (!err && pfs_conn_state(pooled->conn) == PFS_CONN_CONNECTING) {
-        err = pfs_mono_ms() < until_ms ? pfs_wait_for(c->end, pooled->conn, 100)
+    since_ms = pfs_mono_ms();
+    while (!err && !is_lost && pfs_conn_state(conn) == PFS_CONN_CONNECTING) {
+        uint64_t now_ms;
+
+        err = pfs_mono_ms() < until_ms ? pfs_wait_for(c->end, conn, 100)
                                        : pfs_fail(PFS_EIO, "%s: no answer", c->address);
-        pfs_conn_step(pooled->conn, pfs_mono_ms());
+        now_ms = pfs_mono_ms();
+        pfs_conn_step(conn, now_ms);
+        if (!pfs_conn_is_unanswered(conn))
+            since_ms = now_ms;
+        is_lost = now_ms - since_ms >= silence_ms && now_ms < until_ms;
     }
-    if (!err && pfs_conn_state(pooled->conn) == PFS_CONN_CLOSED)
-        err = pfs_fail(judge(pooled->conn, pfs_mono_ms() >= until_ms), "%s: %s", c->address,
-                       pfs_conn_why(pooled->conn));
+    if (!err && pfs_conn_state(conn) == PFS_CONN_CLOSED)
+        err = pfs_fail(judge(conn, pfs_mono_ms() >= until_ms), "%s: %s", c->address,
+                       pfs_conn_why(conn));
+    if (err || is_lost)
+        pfs_conn_free(conn);
+    else
+        *out = conn;
+    return err;
+}
+
+/* The kernel would repeat a lost attempt, but to the same place. A name, or a service of
+ * Kubernetes, may lead to the server's successor by then, and only a new attempt finds that. */
+int pfs_pool_dial(struct pfs_pool *pool, uint64_t patience_ms, struct pfs_pooled **out)
+{
+    const uint64_t until_ms = pfs_mono_ms() + patience_ms;
+    struct pfs_pooled *pooled = calloc(1, sizeof(*pooled));
+    int err = pooled ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
+
+    for (unsigned retries = 0; !err && !pooled->conn; retries++)
+        err = dial_once(&pool->config, until_ms, pfs_backoff(retries, REDIAL_MS, UINT32_MAX),
+                        &pooled->conn);
     if (err)
-        pfs_pool_hang_up(pooled);
+        free(pooled);
     else
         *out = pooled;
     return err;

@@ -1,5 +1,6 @@
 /* A mount's connections to two pageservers, one of which hangs. Time stands still unless a server
  * lets it pass, so only connections and calls are counted. */
+#include <linux/filter.h>
 #include <poll.h>
 #include <pthread.h>
 #include <setjmp.h>
@@ -25,12 +26,26 @@
 #define PATIENCE  3 /* a server answers after so many silences, or a test would never end */
 
 static _Atomic uint64_t now_ns = PFS_NS_PER_S;
+static _Thread_local int black_hole = -1; /* a socket that gets the next attempt to connect */
+static _Thread_local bool waits_in_vain;  /* for that one; then time passes */
 
 int clock_gettime(clockid_t id, struct timespec *ts)
 {
     (void)id;
-    *ts = pfs_timespec_of_ns(now_ns);
+    *ts = pfs_timespec_of_ns(now_ns += waits_in_vain ? PFS_NS_PER_S / 10 : 0);
     return 0;
+}
+
+int real_connect(int fd, const struct sockaddr *to, socklen_t len) __asm__("__real_connect");
+int divert_connect(int fd, const struct sockaddr *to, socklen_t len) __asm__("__wrap_connect");
+
+int divert_connect(int fd, const struct sockaddr *to, socklen_t len)
+{
+    struct sockaddr_storage hole;
+
+    waits_in_vain = black_hole >= 0 && getsockname(black_hole, (void *)&hole, &len) == 0;
+    black_hole = -1;
+    return real_connect(fd, waits_in_vain ? (void *)&hole : to, len);
 }
 
 /* Longer than a mount waits for an answer. */
@@ -304,6 +319,24 @@ static void test_pageserver_client__one_that_stalls_in_the_handshake_is_only_awa
     assert_int_equal(open_after(STALLS, 1, false), 0);
 }
 
+/* As with a service of Kubernetes that still led to a pod which was gone. */
+static void test_pageserver_client__a_lost_attempt_to_connect_is_made_anew(void **state)
+{
+    struct sock_filter drop = BPF_STMT(BPF_RET | BPF_K, 0);
+    const struct sock_fprog filter = {1, &drop};
+    const uint64_t began_ns = now_ns;
+    struct conn_pair hole;
+
+    (void)state;
+    pair_listen(&hole, "127.0.0.1");
+    assert_int_equal(
+        setsockopt(hole.listen_fd, SOL_SOCKET, SO_ATTACH_FILTER, &filter, sizeof(filter)), 0);
+    black_hole = hole.listen_fd;
+    assert_int_equal(open_after(ANSWERS, 0, false), 0);
+    assert_in_range(now_ns - began_ns, PFS_NS_PER_S / 2, 2 * PFS_NS_PER_S);
+    pair_end(&hole);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -313,6 +346,7 @@ int main(void)
         cmocka_unit_test(test_pageserver_client__requests_dont_fill_the_pool),
         cmocka_unit_test(test_pageserver_client__one_that_dies_in_the_handshake_is_only_away),
         cmocka_unit_test(test_pageserver_client__one_that_stalls_in_the_handshake_is_only_away),
+        cmocka_unit_test(test_pageserver_client__a_lost_attempt_to_connect_is_made_anew),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
