@@ -32,7 +32,9 @@ static _Thread_local bool waits_in_vain;  /* for that one; then time passes */
 int clock_gettime(clockid_t id, struct timespec *ts)
 {
     (void)id;
-    *ts = pfs_timespec_of_ns(now_ns += waits_in_vain ? PFS_NS_PER_S / 10 : 0);
+    if (waits_in_vain)
+        now_ns += PFS_NS_PER_S / 10;
+    *ts = pfs_timespec_of_ns(now_ns);
     return 0;
 }
 
