@@ -11,8 +11,7 @@ untouched=yes
 hosts_up a b || bail 'no cluster'
 locally() { as_postgres "$PGBIN/psql" -h "$T/$1.run" -XAtqc "$2"; }
 has_role() { [[ $(pagefs ha status "$T/$1") = "$1: $2"* ]] || ! sleep 0.2; }
-# One of these waits takes in a whole initdb.
-becomes() { wait_for 300 has_role "$@" || hosts_fail "$1 doesn't become $2"; }
+becomes() { wait_for 120 has_role "$@" || hosts_fail "$1 doesn't become $2"; }
 replicates() {
     test "$(locally "$1" 'select distinct usename from pg_stat_replication')" = pagefs_replicator
 }

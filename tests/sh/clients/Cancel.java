@@ -2,23 +2,9 @@
 import java.sql.*;
 
 public class Cancel {
-    static int stalls;
-
-    // On a busy machine, Java may load its TLS for longer than the gateway waits for a greeting.
-    static Connection connect(String url) throws SQLException {
-        long began = System.nanoTime();
-        try {
-            return DriverManager.getConnection(url, System.getenv("PGUSER"),
-                                               System.getenv("PGPASSWORD"));
-        } catch (SQLException e) {
-            if (System.nanoTime() - began < 10_000_000_000L || ++stalls > 3)
-                throw e;
-            return connect(url);
-        }
-    }
-
     public static void main(String[] args) throws Exception {
-        try (Connection c = connect(args[0])) {
+        try (Connection c = DriverManager.getConnection(args[0], System.getenv("PGUSER"),
+                                                        System.getenv("PGPASSWORD"))) {
             ResultSet rows = c.createStatement().executeQuery("select count(*) from items");
             rows.next();
             System.out.println(rows.getInt(1));
