@@ -5,6 +5,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 struct pfs_path pfs_path(const char *fmt, ...)
@@ -70,4 +71,14 @@ struct pfs_path pfs_escaped(const char *text, char special)
     }
     out.s[len] = '\0';
     return out;
+}
+
+uint64_t pfs_born_us(const char *path)
+{
+    struct statx st;
+
+    if (statx(AT_FDCWD, path, 0, STATX_BTIME, &st) != 0 || !(st.stx_mask & STATX_BTIME) ||
+        st.stx_btime.tv_sec <= 0)
+        return 0;
+    return (uint64_t)st.stx_btime.tv_sec * 1000000 + st.stx_btime.tv_nsec / 1000;
 }

@@ -5,6 +5,7 @@
 #include <limits.h>
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 
 #include "base/err.h"
 
@@ -13,6 +14,10 @@ struct pfs_path {
     char s[PATH_MAX];
 };
 struct pfs_path pfs_path(const char *fmt, ...) __attribute__((format(printf, 1, 2)));
+
+/* When a file or directory was made, in microseconds since 1970. No tool that copies files can
+ * preserve that. 0: it isn't there, or its filesystem doesn't tell. */
+uint64_t pfs_born_us(const char *path);
 
 /* A word as it has to be typed in a shell. */
 struct pfs_path pfs_shell_word(const char *word);

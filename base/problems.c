@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "base/clock.h"
+#include "base/json.h"
 
 #define EACH_MAX 32 /* of one kind */
 
@@ -22,16 +23,15 @@ const struct pfs_problem_help pfs_problem_help[PFS_PROBLEM_LIMIT] = {
          "New data stays here meanwhile. Try network, keys and bucket: pagefs objstore check URL"},
     [PFS_PROBLEM_QUORUM] = {"quorum",
                             "Commits wait. Start the missing safekeepers: pagefs safekeeper list"},
-    [PFS_PROBLEM_PAGESERVER] = {"pageserver",
-                                "Reads wait. Start a pageserver, or look at the network to it."},
+    [PFS_PROBLEM_PAGESERVER] =
+        {"pageserver", "Reads wait. Start a pageserver, or look at its log and the network to it."},
     [PFS_PROBLEM_INGEST] =
         {"ingest",
          "Writers will slow down. Look at this disk and the safekeepers: pagefs cluster status"},
     [PFS_PROBLEM_FENCED] =
         {"fenced", "Nothing can be written here any more. Unmount it, and use the other mount."},
     [PFS_PROBLEM_DAMAGE] =
-        {"damage",
-         "A program got an error. Unmount, and run pagefs check; a clone may have the data."},
+        {"damage", "Reading this fails. Run pagefs check, while a clone may still have the data."},
     [PFS_PROBLEM_SUPERVISOR] =
         {"supervisor", "A crash would end the mount. When it suits you, unmount and mount again."},
     [PFS_PROBLEM_SCHEDULE] =
@@ -40,6 +40,10 @@ const struct pfs_problem_help pfs_problem_help[PFS_PROBLEM_LIMIT] = {
     [PFS_PROBLEM_UNSEEN] =
         {"unseen",
          "Leave full_page_writes on, or mount as root in the host's pid namespace (hostPID)."},
+    [PFS_PROBLEM_SPACE] =
+        {"space", "Writes fail. Remove files, or keep less: pagefs retention -t 1h; pagefs gc"},
+    [PFS_PROBLEM_COPIES] =
+        {"copies", "Stop no other safekeeper. Start or replace this one: pagefs safekeeper list"},
 };
 
 struct problem {
@@ -72,11 +76,11 @@ void pfs_problems_destroy(struct pfs_problems *list)
     free(list);
 }
 
-void pfs_problems_clear_all(struct pfs_problems *list)
+void pfs_problems_clear_all(struct pfs_problems *list, unsigned kept)
 {
     pthread_mutex_lock(&list->mu);
     for (unsigned kind = 0; kind < PFS_PROBLEM_LIMIT; kind++)
-        for (unsigned i = 0; list->all[kind] && i < EACH_MAX; i++)
+        for (unsigned i = 0; list->all[kind] && !(kept >> kind & 1) && i < EACH_MAX; i++)
             list->all[kind][i].whose = NULL;
     pthread_mutex_unlock(&list->mu);
 }
@@ -137,6 +141,19 @@ void pfs_problem_clear(struct pfs_problems *list, enum pfs_problem_kind kind, co
     pthread_mutex_unlock(&list->mu);
 }
 
+bool pfs_problem_exists(struct pfs_problems *list, enum pfs_problem_kind kind, const void *whose)
+{
+    bool found = false;
+
+    if (!list)
+        return false;
+    pthread_mutex_lock(&list->mu);
+    for (const struct problem *p = list->all[kind]; p && p < list->all[kind] + EACH_MAX; p++)
+        found |= p->whose && (!whose || p->whose == whose);
+    pthread_mutex_unlock(&list->mu);
+    return found;
+}
+
 void pfs_problems_each(struct pfs_problems *list, pfs_problem_cb *cb, void *ctx)
 {
     if (!list)
@@ -158,4 +175,21 @@ void pfs_problems_each(struct pfs_problems *list, pfs_problem_cb *cb, void *ctx)
             cb(ctx, kind, count, now_ns - oldest->since_ns, oldest->text);
     }
     pthread_mutex_unlock(&list->mu);
+}
+
+static void add_problem(void *list, enum pfs_problem_kind kind, unsigned count, uint64_t lasts_ns,
+                        const char *text)
+{
+    json_array_append_new(
+        list, json_pack("{s:s, s:i, s:I, s:o, s:s}", "kind", pfs_problem_help[kind].name, "count",
+                        count, "lasts_s", (json_int_t)(lasts_ns / PFS_NS_PER_S), "text",
+                        pfs_json_text(text), "advice", pfs_problem_help[kind].advice));
+}
+
+json_t *pfs_problems_json(struct pfs_problems *list)
+{
+    json_t *array = json_array();
+
+    pfs_problems_each(list, add_problem, array);
+    return array;
 }

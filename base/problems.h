@@ -5,6 +5,7 @@
 #define PFS_BASE_PROBLEMS_H
 
 #include <stdatomic.h>
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/err.h"
@@ -22,6 +23,8 @@ enum pfs_problem_kind {
     PFS_PROBLEM_SUPERVISOR,
     PFS_PROBLEM_SCHEDULE,
     PFS_PROBLEM_UNSEEN,
+    PFS_PROBLEM_SPACE,
+    PFS_PROBLEM_COPIES,
     PFS_PROBLEM_LIMIT
 };
 
@@ -35,8 +38,9 @@ extern const struct pfs_problem_help {
 struct pfs_problems;
 int pfs_problems_create(struct pfs_problems **out) PFS_MUST_USE;
 void pfs_problems_destroy(struct pfs_problems *list);
-/* End all problems, also those that are final, such as a failed journal. */
-void pfs_problems_clear_all(struct pfs_problems *list);
+/* End all problems, also those that are final, such as a failed journal. kept: a bit for each kind
+ * that stays. */
+void pfs_problems_clear_all(struct pfs_problems *list, unsigned kept);
 /* From now on, also set *flag, which is borrowed, when a problem of this kind begins. */
 void pfs_problems_raise(struct pfs_problems *list, enum pfs_problem_kind kind, atomic_bool *flag);
 
@@ -46,10 +50,14 @@ void pfs_problem_set(struct pfs_problems *list, enum pfs_problem_kind kind, cons
                      uint64_t grace_ns, const char *fmt, ...) __attribute__((format(printf, 5, 6)));
 /* End it, if it exists. */
 void pfs_problem_clear(struct pfs_problems *list, enum pfs_problem_kind kind, const void *whose);
+/* Whether it exists, even if it doesn't count yet. whose NULL: any of this kind. */
+bool pfs_problem_exists(struct pfs_problems *list, enum pfs_problem_kind kind, const void *whose);
 
 /* Call cb for the oldest problem of each kind that has any, with their number. */
 typedef void pfs_problem_cb(void *ctx, enum pfs_problem_kind kind, unsigned count,
                             uint64_t lasts_ns, const char *text);
 void pfs_problems_each(struct pfs_problems *list, pfs_problem_cb *cb, void *ctx);
+/* The same as a JSON array of { "kind", "count", "lasts_s", "text", "advice" }. */
+struct json_t *pfs_problems_json(struct pfs_problems *list);
 
 #endif

@@ -2,6 +2,7 @@
 
 #include <ctype.h>
 #include <stdio.h>
+#include <string.h>
 
 void pfs_uuid_print(const uint8_t u[16], char text[37])
 {
@@ -28,4 +29,20 @@ int pfs_uuid_parse(const char *text, uint8_t u[16])
         p += 2;
     }
     return *p == '\0' ? 0 : pfs_fail(PFS_EINVAL, "'%s' isn't a UUID", text);
+}
+
+#define INCARNATION_AT  10
+#define INCARNATION_END 14
+
+void pfs_uuid_of_journals(const uint8_t uuid[16], uint32_t incarnation, uint8_t out[16])
+{
+    memmove(out, uuid, 16);
+    for (unsigned i = INCARNATION_AT; i < INCARNATION_END; i++, incarnation >>= 8)
+        out[i] ^= (uint8_t)incarnation;
+}
+
+bool pfs_uuid_same_volume(const uint8_t x[16], const uint8_t y[16])
+{
+    return memcmp(x, y, INCARNATION_AT) == 0 &&
+           memcmp(x + INCARNATION_END, y + INCARNATION_END, 16 - INCARNATION_END) == 0;
 }

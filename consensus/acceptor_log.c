@@ -35,7 +35,7 @@ void pfs_acceptor_trim(struct pfs_acceptor *a, pfs_lsn lsn, struct pfs_actions *
     pfs_acceptor_audit(a);
 }
 
-/* The leader says that everything below `trim` is durable elsewhere. */
+/* Everything below `trim` is durable elsewhere: the leader says so, or a peer has dropped it. */
 static void heed_trim(struct pfs_acceptor *a, pfs_lsn trim, struct pfs_actions *out)
 {
     bool reset = a->write < trim;
@@ -111,11 +111,15 @@ void pfs_acceptor_on_data(struct pfs_acceptor *a, const struct pfs_message *m,
 
     if (a->fetch_end == 0 || !same_leader || !pfs_acceptor_adopted(a) || m->begin != a->write)
         return;
-    if (m->end == m->begin) {
+    if (m->end > m->begin) {
+        write_journal(a, m, out);
+    } else if (m->first > a->write) {
+        /* Don't wait for a leader to say so: there may be none, or it may need us to commit. */
+        heed_trim(a, m->first, out);
+    } else {
         pfs_acceptor_fetch_failed(a);
         return;
     }
-    write_journal(a, m, out);
     if (a->write < a->fetch_end) {
         pfs_acceptor_fetch(a, out);
     } else {

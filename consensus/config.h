@@ -33,7 +33,8 @@
 #include "consensus/members.h"
 #include "consensus/terms.h"
 
-/* Real terms and generations never come near this: a higher value means damage. */
+/* Real terms and generations never come near this: a higher value means damage. A journal
+ * whose acceptors have voted in this term is sealed: it can never have another leader. */
 #define PFS_TERM_MAX (UINT64_C(1) << 62)
 
 struct pfs_config {

@@ -16,9 +16,10 @@
 #include "base/bytes.h"
 #include "consensus/learner_impl.h"
 
-/* These decide only how long the leader gets before others do its work. */
+/* These decide only how long the leader gets before others do its work. The second is about six
+ * seconds: a mount gives up a call after ten, and the barrier of its next call counts from 0. */
 #define ELECT_TICKS    16 /* if fetching from peers can't help */
-#define HOPELESS_TICKS 48 /* if it should have helped, but hasn't */
+#define HOPELESS_TICKS 24 /* if it should have helped, but hasn't */
 
 static uint64_t say_welcomed(const void *ctx, struct pfs_peer_id node)
 {

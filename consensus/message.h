@@ -33,8 +33,10 @@
  *   BEAT          p     a    all who lead by this connection are there. ENDING: not for long
  *   ECHO          a     p    answer to a BEAT
  *   PUBLISHED     p     a    from the volume's owner, whoever leads the branch: everything below
- *                            `end` is in layers in object storage. For branch 0 only a question:
- *   TRIMMING      a     p    the answer. GRANTED: I drop what is published
+ *                            `end` is in layers in object storage. For branch 0, `end` is the
+ *                            sequence of the volume's root, or 0, and it is also a question:
+ *   TRIMMING      a     p    the answer. GRANTED: I drop what is published. If the question is to
+ *                            another incarnation, the volume misses that disk (client/report.h)
  *
  * Journal bytes follow APPEND, DATA and JOURNAL: data_len of them; the rest up to `end` are zeros.
  * They always end at the end of a record, so the journal of an acceptor always ends with a whole

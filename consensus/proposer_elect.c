@@ -66,7 +66,8 @@ static void request_vote(struct pfs_proposer *p, struct pfs_peer_id node, struct
 void pfs_proposer_campaign(struct pfs_proposer *p, pfs_term term, struct pfs_actions *out)
 {
     if (term > PFS_TERM_MAX) {
-        pfs_proposer_break(p, "all possible terms have been used", out);
+        pfs_proposer_break(
+            p, "all possible terms have been used: `pagefs recover` has sealed this journal", out);
         return;
     }
     pfs_proposer_enter(p, PFS_PROPOSER_CAMPAIGN);

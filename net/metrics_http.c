@@ -47,6 +47,14 @@ static char *all_metrics(const struct pfs_metrics_source *source)
     return NULL;
 }
 
+/* This is a parameter and no path, so that a probe with it also works with earlier releases. */
+static bool asks_about_process(struct MHD_Connection *connection)
+{
+    const char *of = MHD_lookup_connection_value(connection, MHD_GET_ARGUMENT_KIND, "of");
+
+    return of && strcmp(of, "process") == 0;
+}
+
 static enum MHD_Result ask_source(struct pfs_metrics_http *http, struct MHD_Connection *connection,
                                   const char *method, const char *url)
 {
@@ -57,7 +65,9 @@ static enum MHD_Result ask_source(struct pfs_metrics_http *http, struct MHD_Conn
         return answer(connection, MHD_HTTP_METHOD_NOT_ALLOWED, "GET only\n",
                       MHD_RESPMEM_PERSISTENT);
     if (asks_ready || strcmp(url, "/health") == 0) {
-        const char *why = http->source.why_unhealthy(http->source.ctx);
+        const char *why = !asks_ready && asks_about_process(connection) && http->source.why_unfit
+                              ? http->source.why_unfit(http->source.ctx)
+                              : http->source.why_unhealthy(http->source.ctx);
 
         if (!why && asks_ready)
             why = http->source.why_unready(http->source.ctx);

@@ -11,8 +11,10 @@ struct pfs_metrics_source {
     char *(*text)(void *ctx);                /* to be freed; NULL: out of memory */
     const char *(*why_unhealthy)(void *ctx); /* a constant line; NULL: all is well */
     void *ctx;
-    const char *(*why_unready)(
-        void *ctx); /* the same for /ready, which also needs health; or NULL */
+    /* The same for /ready, which also needs health; or NULL. */
+    const char *(*why_unready)(void *ctx);
+    /* The same for /health?of=process, which no single volume may fail; NULL: why_unhealthy. */
+    const char *(*why_unfit)(void *ctx);
 };
 
 /* Listen at "host:port". Errors: PFS_EINVAL, PFS_EBUSY the port is taken, PFS_EIO. */

@@ -29,7 +29,7 @@ bool pfs_rights_allow(const struct pfs_rights *rights, enum pfs_right right,
     for (unsigned i = 0; i < rights->n; i++) {
         const struct pfs_grant *g = &rights->grants[i];
 
-        if (g->right >= right && (g->all_volumes || memcmp(g->volume, volume, 16) == 0) &&
+        if (g->right >= right && (g->all_volumes || pfs_uuid_same_volume(g->volume, volume)) &&
             (g->branch == 0 || g->branch == branch || branch == PFS_ANY_BRANCH))
             return true;
     }

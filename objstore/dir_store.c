@@ -22,6 +22,7 @@
 #include "base/checksum.h"
 #include "base/clock.h"
 #include "base/create_at.h"
+#include "base/path.h"
 #include "objstore/objstore_impl.h"
 
 #define TMP_PREFIX   ".tmp."
@@ -549,6 +550,7 @@ int pfs_obj_dir_open(const char *path, const struct pfs_obj_options *options,
         return err;
     }
     d->store.place = hash_place(path);
+    d->store.born_us = pfs_born_us(path);
     remove_old_tmp(d);
     *out = &d->store;
     return 0;

@@ -387,6 +387,8 @@ static int set_endpoint(struct pfs_s3 *s3, const char *endpoint)
     snprintf(s3->host, sizeof(s3->host), "%s%s%.*s", path ? "" : s3->bucket, path ? "" : ".", n,
              scheme_end + 3);
     snprintf(s3->base, sizeof(s3->base), "%s://%s", scheme, s3->host);
+    snprintf(s3->endpoint, sizeof(s3->endpoint), "%s://%.*s", scheme, n, scheme_end + 3);
+    s3->store.endpoint = s3->endpoint;
     if (path)
         snprintf(s3->root, sizeof(s3->root), "/%s", s3->bucket);
     return 0;

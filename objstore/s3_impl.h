@@ -13,8 +13,9 @@ struct pfs_s3 {
     struct pfs_obj_options options; /* owned */
     struct pfs_http *http;
     struct pfs_auth *auth;
-    char base[512]; /* "https://host:port" */
-    char host[256]; /* value of the Host header */
+    char endpoint[200]; /* as given, or Amazon's: without the bucket */
+    char base[512];     /* "https://host:port" */
+    char host[256];     /* value of the Host header */
     char bucket[64], region[64];
     char root[80];                     /* prefix of each path: "" or "/bucket" */
     char prefix[PFS_OBJ_NAME_MAX + 2]; /* "" or "a/b/" */

@@ -9,7 +9,7 @@ set -eu
 export SOAK_MINUTES=${SOAK_MINUTES:-30}
 end=$((SECONDS + SOAK_MINUTES * 60))
 round=0
-export SOAK=1
+export SOAK=1 SIM_SECONDS=${SIM_SECONDS:-30}
 mkdir -p "${TEST_LOGS:?is set by the Makefile}"
 declare -A running
 for name in ${SOAK_TESTS:?is set by the Makefile}; do

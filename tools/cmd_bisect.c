@@ -187,7 +187,7 @@ const struct cmd cmd_bisect = {
         "  -d, --database NAME  default: $PGDATABASE, or postgres\n"
         "  -D, --pgdata PATH    the data directory, below the root of the branch; needed if\n"
         "                       there are several\n"
-        "      --pg-bindir DIR  Postgres's programs (default: /usr/lib/postgresql/VERSION/bin)\n"
+        "      --pg-bindir DIR  Postgres's programs (default: those of the cluster's version)\n"
         "      --set NAME=VALUE a setting of the temporary servers; may be given several times\n"
         "  -j, --json           print JSON\n"
         "  -V, --volume VOLUME  its directory, or any path on a mount of it\n"

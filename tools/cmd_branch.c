@@ -10,11 +10,11 @@
 #include "base/err.h"
 #include "base/human_text.h"
 #include "fs/client/locate.h"
-#include "pg/server/branch_servers.h"
-#include "pg/server/cluster.h"
-#include "pg/server/going_back.h"
-#include "pg/server/server.h"
-#include "pg/server/timeline_recovery.h"
+#include "pg/cluster/cluster.h"
+#include "pg/cluster/server.h"
+#include "pg/instance/branch_restart.h"
+#include "pg/instance/branch_servers.h"
+#include "pg/instance/timeline_recovery.h"
 #include "tools/cli/op_command.h"
 #include "tools/cli/table.h"
 #include "tools/cmd_pg.h"
@@ -258,7 +258,7 @@ static const struct cmd reset = {
                        {"restart", 'r', ".restart"},
                        {"keep-as", 'k', "keep_as"},
                        {"discard", 'd', "discard"}},
-           .complete = one_way, .check = pfs_pg_check_going_back, .around = pfs_pg_restart_around,
+           .complete = one_way, .check = pfs_pg_check_going_back, .around = cmd_pg_restart_around,
            .then = pfs_pg_timelines_changed, .print = print_reset),
 };
 
@@ -276,7 +276,7 @@ static const struct cmd restore = {
                        {"restart", 'r', ".restart"},
                        {"keep-as", 'k', "keep_as"},
                        {"discard", 'd', "discard"}},
-           .complete = back_to, .check = pfs_pg_check_going_back, .around = pfs_pg_restart_around,
+           .complete = back_to, .check = pfs_pg_check_going_back, .around = cmd_pg_restart_around,
            .then = pfs_pg_timelines_changed, .print = print_reset),
 };
 

@@ -15,6 +15,8 @@
 #include "fs/client/locate.h"
 #include "fs/remote/clone.h"
 #include "fs/remote/home.h"
+#include "fs/remote/records.h"
+#include "fs/remote/registry.h"
 #include "tools/cli/check_objects.h"
 #include "tools/cli/clone_list.h"
 #include "tools/cli/cmd.h"
@@ -104,7 +106,8 @@ static int full_options(const char *options, char *out, size_t size)
     return len < size ? 0 : pfs_fail(PFS_EINVAL, "the options are too long");
 }
 
-static int ask_mount(const char *volume, const char *to, const char *options, json_t **reply)
+static int ask_mount(const char *volume, const char *to, const char *options, unsigned flags,
+                     json_t **reply)
 {
     const struct pfs_path path = full_path(to);
     char all[OPTIONS_MAX];
@@ -116,17 +119,20 @@ static int ask_mount(const char *volume, const char *to, const char *options, js
         return err;
     if (!*path.s)
         return pfs_fail(PFS_EINVAL, "%s: the path is too long, or this directory is gone", to);
-    err = pfs_client_ask_new(
-        volume,
-        json_pack("{s:s, s:s, s:s*}", "op", "clone", "to", path.s, "options", *all ? all : NULL),
-        reply);
+    err = pfs_client_ask_new(volume,
+                             json_pack("{s:s, s:s, s:s*, s:o*, s:o*}", "op", "clone", "to", path.s,
+                                       "options", *all ? all : NULL, "force",
+                                       flags & PFS_CLONE_FORCE ? json_true() : NULL, "move",
+                                       flags & PFS_CLONE_MOVE ? json_true() : NULL),
+                             reply);
     explicit_bzero(all, sizeof(all));
     return err;
 }
 
 /* from: the directory of a volume that isn't mounted, or a store, which has its own options. */
 static int clone_here(const char *from, const char *from_options, const char *to,
-                      const char *options, struct pfs_progress *progress, json_t *reply)
+                      const char *options, unsigned flags, struct pfs_progress *progress,
+                      json_t *reply)
 {
     struct pfs_clone_stats stats;
     struct pfs_objstore *store;
@@ -141,7 +147,7 @@ static int clone_here(const char *from, const char *from_options, const char *to
         err = pfs_node_open_dir(dir ? dir : from, dir ? from : NULL, from_options, false, &node);
     free(dir);
     if (!err) {
-        err = pfs_clone_out(node->volume, store, pfs_progress_bytes, progress, &stats);
+        err = pfs_clone_out(node->volume, store, flags, pfs_progress_bytes, progress, &stats);
         pfs_progress_clear(progress);
         if (!err)
             pfs_json_set_clone(reply, &stats);
@@ -180,7 +186,8 @@ static int written_here(const char *url, const char *options, char **out)
 }
 
 static int clone_out(const char *from, const char *from_options, const char *to,
-                     const char *options, struct pfs_progress *progress, json_t **reply)
+                     const char *options, unsigned flags, struct pfs_progress *progress,
+                     json_t **reply)
 {
     const uint64_t began_ns = pfs_wall_ns();
     char *volume = NULL, *store = NULL, holder[512];
@@ -190,7 +197,7 @@ static int clone_out(const char *from, const char *from_options, const char *to,
     if (pfs_objstore_is_url(from)) {
         err = written_here(from, from_options, &volume);
         if (!err && !volume)
-            return clone_here(from, from_options, to, options, progress, *reply);
+            return clone_here(from, from_options, to, options, flags, progress, *reply);
     } else {
         err = pfs_find_volume(from, &volume);
         if (!err)
@@ -199,9 +206,9 @@ static int clone_out(const char *from, const char *from_options, const char *to,
     if (!err && (mounted || pfs_served_is_url(volume))) {
         json_decref(*reply);
         *reply = NULL;
-        err = ask_mount(volume, to, options, reply);
+        err = ask_mount(volume, to, options, flags, reply);
     } else if (!err) {
-        err = clone_here(volume, NULL, to, options, progress, *reply);
+        err = clone_here(volume, NULL, to, options, flags, progress, *reply);
     }
     if (!err && !pfs_served_is_url(volume) &&
         (pfs_home_full_url(to, &store) || cmd_clone_note(volume, store, began_ns, *reply)))
@@ -213,7 +220,7 @@ static int clone_out(const char *from, const char *from_options, const char *to,
 
 /* --- cloning back ----------------------------------------------------------------------------- */
 
-static int clone_in(const char *from, const char *to, const char *options,
+static int clone_in(const char *from, const char *to, const char *options, unsigned flags,
                     struct pfs_progress *progress, json_t *reply)
 {
     struct pfs_clone_stats stats;
@@ -222,7 +229,7 @@ static int clone_in(const char *from, const char *to, const char *options,
 
     if (err)
         return err;
-    err = pfs_clone_in(store, to, pfs_progress_bytes, progress, &stats);
+    err = pfs_clone_in(store, to, flags, pfs_progress_bytes, progress, &stats);
     pfs_progress_clear(progress);
     if (!err)
         pfs_json_set_clone(reply, &stats);
@@ -232,25 +239,86 @@ static int clone_in(const char *from, const char *to, const char *options,
 
 /* --- the command ------------------------------------------------------------------------------ */
 
-static int answer(char **argv, json_t *reply, bool in, bool json, bool quiet)
+static void print_result(const char *from, const json_t *reply, bool in)
 {
     const uint64_t copied =
         pfs_json_uint(reply, "bytes_copied") + pfs_json_uint(reply, "journal_copied");
 
+    printf("%s %s: %s %s, with journal; it has %s of layers, %" PRIu64
+           " branches, and is clone %" PRIu64 "\n",
+           pfs_shown(from), in ? "is a volume again" : "is cloned", pfs_bytes(copied).s,
+           in ? "fetched" : "sent", pfs_bytes(pfs_json_uint(reply, "bytes")).s,
+           pfs_json_uint(reply, "branches"), pfs_json_uint(reply, "sequence"));
+}
+
+static int answer(char **argv, json_t *reply, bool in, bool json, bool quiet)
+{
     if (json)
         return cmd_print_json(argv, reply, false);
-    if (!quiet) {
-        printf("%s %s: %s %s, with journal; it has %s of layers, %" PRIu64
-               " branches, and is clone %" PRIu64 "\n",
-               pfs_shown(argv[optind]), in ? "is a volume again" : "is cloned", pfs_bytes(copied).s,
-               in ? "fetched" : "sent", pfs_bytes(pfs_json_uint(reply, "bytes")).s,
-               pfs_json_uint(reply, "branches"), pfs_json_uint(reply, "sequence"));
-        if (in)
-            printf("It is the same volume: don't write to both. mount.pagefs %s DIR\n",
-                   pfs_shown(argv[optind + 1]));
-    }
+    if (!quiet)
+        print_result(argv[optind], reply, in);
+    if (!quiet && in)
+        printf("It is the same volume: don't write to both. mount.pagefs %s DIR\n",
+               pfs_shown(argv[optind + 1]));
     json_decref(reply);
     return CMD_OK;
+}
+
+struct prefix_order {
+    const char *from_options, *options;
+    unsigned flags;
+    bool json, quiet;
+};
+
+/* Append the volume's result to `results`. Returns whether it was cloned. */
+static bool clone_entry(char **argv, const struct prefix_order *o, struct pfs_registry *from,
+                        struct pfs_registry *to, const struct pfs_registry_entry *e,
+                        struct pfs_progress *progress, json_t *results)
+{
+    const struct pfs_path source = pfs_registry_place(from, e);
+    json_t *reply = json_object();
+    int err = pfs_registry_make_place(to, e);
+
+    if (!err)
+        err = clone_here(source.s, o->from_options, pfs_registry_place(to, e).s, o->options,
+                         o->flags, progress, reply);
+    if (err)
+        (void)cmd_fail(argv, pfs_context(err, "volume %s", e->name));
+    else if (!o->json && !o->quiet)
+        print_result(source.s, reply, false);
+    pfs_json_set_text(reply, "name", e->name);
+    pfs_json_set_bool(reply, "failed", err != 0);
+    json_array_append_new(results, reply);
+    return !err;
+}
+
+/* A volume that fails doesn't hold up the others. The records follow only if all were cloned, which
+ * shows that the other prefix holds clones. */
+static int clone_prefix(char **argv, const struct prefix_order *o, struct pfs_progress *progress)
+{
+    struct pfs_registry *from = NULL, *to = NULL;
+    struct pfs_registry_entry *all = NULL;
+    json_t *results = json_array();
+    unsigned n = 0, failed = 0;
+    int code, err = pfs_registry_open(argv[optind], o->from_options, NULL, &from);
+
+    if (!err && !(err = pfs_registry_open(argv[optind + 1], o->options, NULL, &to)))
+        err = pfs_registry_list(from, &all, &n);
+    for (unsigned i = 0; i < n && !err; i++)
+        if (all[i].state == PFS_REGISTRY_LIVE)
+            failed += !clone_entry(argv, o, from, to, &all[i], progress, results);
+    if (!err)
+        err = pfs_registry_scan(to);
+    if (!err && !failed && json_array_size(results) > 0)
+        err = pfs_records_copy(pfs_registry_store(from), pfs_registry_store(to));
+    code = err ? cmd_fail(argv, CMD_FAILED) : failed ? CMD_FAILED : CMD_OK;
+    if (!err && o->json && cmd_print_json(argv, json_pack("{s:O}", "volumes", results), false))
+        code = CMD_FAILED;
+    json_decref(results);
+    free(all);
+    pfs_registry_close(to);
+    pfs_registry_close(from);
+    return code;
 }
 
 static int verify(const struct cmd *cmd, int argc, char **argv, const char *options, bool json)
@@ -278,7 +346,8 @@ static int list(const struct cmd *cmd, int argc, char **argv, bool json)
 
 static int run(const struct cmd *cmd, int argc, char **argv)
 {
-    bool json = false, quiet = false, lists = false, verifies = false, in, out;
+    bool json = false, quiet = false, lists = false, verifies = false, force = false, move = false,
+         in, out;
     const char *options = NULL, *from_options = NULL;
     const struct pfs_option table[] = {
         {"options", 'o', .text = &options},
@@ -286,11 +355,14 @@ static int run(const struct cmd *cmd, int argc, char **argv)
         {"json", 'j', .flag = &json},
         {"quiet", 'q', .flag = &quiet},
         {"list", 'l', .flag = &lists},
+        {"force", .flag = &force},
+        {"move", .flag = &move},
         {"verify", .flag = &verifies},
         {0},
     };
     const int code = cmd_options(cmd, argc, argv, table);
     struct pfs_progress progress;
+    unsigned flags;
     json_t *reply;
     int err;
 
@@ -311,9 +383,14 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     if (from_options && (in || !pfs_objstore_is_url(argv[optind])))
         return cmd_usage_error(cmd, argv, "--from-options is for clones from store to store");
     pfs_progress_start(&progress, !json && !quiet);
+    flags = (force ? PFS_CLONE_FORCE : 0) | (move ? PFS_CLONE_MOVE : 0);
+    if (out && pfs_objstore_is_url(argv[optind]) && pfs_registry_is_at(argv[optind], from_options))
+        return clone_prefix(argv, &(struct prefix_order){from_options, options, flags, json, quiet},
+                            &progress);
     reply = json_object();
-    err = in ? clone_in(argv[optind], argv[optind + 1], options, &progress, reply)
-             : clone_out(argv[optind], from_options, argv[optind + 1], options, &progress, &reply);
+    err = in ? clone_in(argv[optind], argv[optind + 1], options, flags, &progress, reply)
+             : clone_out(argv[optind], from_options, argv[optind + 1], options, flags, &progress,
+                         &reply);
     if (err) {
         json_decref(reply);
         return cmd_fail(argv, err == PFS_EINVAL ? CMD_USAGE : CMD_FAILED);
@@ -324,7 +401,8 @@ static int run(const struct cmd *cmd, int argc, char **argv)
 const struct cmd cmd_clone = {
     .name = "clone",
     .summary = "copy a volume to object storage, or back",
-    .usage = "[-jq] [-o OPTIONS] VOLUME STORE | STORE VOLUME | [-f OPTIONS] STORE STORE",
+    .usage = "[-jq] [--force] [--move] [-o OPTIONS] VOLUME STORE | STORE VOLUME | [-f OPTIONS] "
+             "STORE STORE",
     .help =
         "Copy VOLUME, with all its branches, snapshots and history, to STORE: s3://BUCKET/PREFIX "
         "or\n"
@@ -340,15 +418,19 @@ const struct cmd cmd_clone = {
         "Cloning from store to store also copies only what is new: for a backup, a move, or "
         "another\n"
         "region. A volume mounted from the first store may be written to meanwhile.\n"
-        "A clone can be mounted in its store, too. But what is written to it then is lost with "
-        "the\n"
-        "next clone to the same place.\n"
+        "Only an earlier clone of the same source is replaced. A clone can be mounted in its\n"
+        "store, too; once it was mounted for writing, it is no longer replaced.\n"
+        "If the first store is the prefix of pageservers, all its volumes are cloned.\n"
         "For pagefs://..., the pageserver makes the clone, and file:// is on its machine.\n"
         "\n"
         "  -o, --options OPTIONS  options of the store: endpoint=URL, region=, profile=, ... as "
         "for\n"
         "                         objstore check\n"
         "  -f, --from-options OPTIONS  options of the first of two stores\n"
+        "      --force            replace any copy of this volume in STORE, or the volume itself\n"
+        "      --move             the source won't be written to again: Postgres on the clone "
+        "keeps\n"
+        "                         its timeline and its logical slots\n"
         "  -l, --list [VOLUME]    only show where it was cloned to from here, and how long ago\n"
         "      --verify STORE     only read all of a clone, and check that it is whole\n"
         "  -j, --json             print what was done as JSON\n"

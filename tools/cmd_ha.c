@@ -178,7 +178,7 @@ static int run_switch(const struct cmd *cmd, int argc, char **argv)
 
 static int run_mount(const struct cmd *cmd, int argc, char **argv)
 {
-    return run_with(cmd, argc, argv, "obnDBt", pfs_ha_mount);
+    return run_with(cmd, argc, argv, "obnDBtO", pfs_ha_mount);
 }
 
 static int run_claim(const struct cmd *cmd, int argc, char **argv)
@@ -209,7 +209,7 @@ static const struct cmd agent = {
         "  -P, --primary CONNINFO  for the standby, such as 'user=replicator'\n"
         "  -s, --set NAME=VALUE    a setting of the server; may be given several times\n"
         "  -D, --pgdata PATH       the data directory below DIR, if there are several\n"
-        "  -B, --pg-bindir DIR     default: /usr/lib/postgresql/VERSION/bin\n"
+        "  -B, --pg-bindir DIR     default: the installed programs of the cluster's version\n"
         "\n"
         "Exit codes: 0 it was told to end, 1 it can't begin, 2 wrong usage.\n",
     .run = run_agent,
@@ -249,7 +249,8 @@ static const struct cmd mounting = {
         "Mount a new replica of the branch on DIR, or the branch itself if nobody writes to it.\n"
         "No server is started. The mount removes itself when it is fenced.\n"
         "\n"
-        "-o, --branch, --node, --timeout, --pgdata and --pg-bindir are those of `pagefs ha run`.\n"
+        "-o, --branch, --original, --node, --timeout, --pgdata and --pg-bindir are those of\n"
+        "`pagefs ha run`.\n"
         "\n"
         "Exit codes: 0 mounted, 1 not, 2 wrong usage.\n",
     .run = run_mount,

@@ -5,9 +5,9 @@
 #include "base/daemon.h"
 #include "base/interrupt.h"
 #include "fs/client/locate.h"
-#include "pg/server/import.h"
-#include "pg/server/subscriptions.h"
-#include "pg/server/temp_copy.h"
+#include "pg/import/export.h"
+#include "pg/import/import.h"
+#include "pg/policy/subscriptions.h"
 #include "tools/cli/moment.h"
 #include "tools/cmd_pg.h"
 
@@ -82,7 +82,7 @@ const struct cmd cmd_import = {
         "  -s, --switch-over    then stop the original and start the copy in its place, losing\n"
         "                       no commit; with CONNINFO, you are told when to stop it. VOLUME\n"
         "                       must be mounted\n"
-        "      --pg-bindir DIR  Postgres's programs (default: /usr/lib/postgresql/VERSION/bin)\n"
+        "      --pg-bindir DIR  Postgres's programs (default: those of the cluster's version)\n"
         "      --set config_file=PATH  its configuration, if that is neither in DATADIR nor "
         "Debian's\n"
         "\n"
@@ -96,7 +96,7 @@ const struct cmd cmd_import = {
 static int export_to(void *options, const struct pfs_temp_branch *branch, const char *target)
 {
     struct pfs_pg_cluster c;
-    const int err = pfs_pg_temp_export(branch, options, target, &c);
+    const int err = pfs_pg_export(branch, options, target, &c);
 
     if (!err)
         printf("exported to %s; it has the original's settings, such as port and archive_command\n"
@@ -137,7 +137,7 @@ const struct cmd cmd_export = {
         "  -D, --pgdata PATH    the data directory, below the root of the branch\n"
         "      --copy           it will run beside the original: disconnect its subscriptions\n"
         "      --original       it replaces the original: reconnect those that a copy has lost\n"
-        "      --pg-bindir DIR  Postgres's programs (default: /usr/lib/postgresql/VERSION/bin)\n"
+        "      --pg-bindir DIR  Postgres's programs (default: those of the cluster's version)\n"
         "  -V, --volume VOLUME  its directory, or any path on a mount of it\n"
         "\n"
         "Exit codes: 0 exported, 1 not exported, 2 wrong usage.\n",

@@ -7,8 +7,8 @@
 #include "base/json.h"
 #include "fs/client/client.h"
 #include "fs/client/locate.h"
-#include "pg/server/branch_servers.h"
-#include "pg/server/isolation.h"
+#include "pg/cluster/isolation.h"
+#include "pg/instance/branch_servers.h"
 #include "tools/cli/table.h"
 
 int cmd_pg_take_setting(void *settings, const char *text)
@@ -109,10 +109,10 @@ void cmd_pg_print_timelines(const json_t *reply, bool is_own_past)
     if (!pfs_json_bool(reply, "new_timeline"))
         return;
     printf("Postgres %s a new timeline there%s.\n"
-           "Its unlogged tables are empty.\n"
-           "%s: see TIMELINES in pagefs(7)\n",
+           "%s%s: see TIMELINES in pagefs(7)\n",
            pfs_json_bool(reply, "recovered") ? "has begun" : "will begin",
            pfs_json_bool(reply, "recovered") ? "" : ", when it is started and has recovered",
+           pfs_json_bool(reply, "keeps_unlogged") ? "" : "Its unlogged tables are empty.\n",
            is_own_past
                ? "Its standbys need pg_rewind or a new base backup"
                : "Take a new full base backup, also for each standby. pg_rewind and incremental\n"

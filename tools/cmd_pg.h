@@ -2,7 +2,7 @@
 #ifndef PFS_TOOLS_CMD_PG_H
 #define PFS_TOOLS_CMD_PG_H
 
-#include "pg/server/server.h"
+#include "pg/cluster/server.h"
 #include "tools/cli/cmd.h"
 
 struct cmd_pg_options {
@@ -25,6 +25,10 @@ int cmd_pg_delegate(const struct cmd_pg_options *o, const char *op, char **argv)
 /* Print for people what pfs_pg_timelines_changed() has done, and what to do about standbys and
  * subscribers. is_own_past: the new state has no WAL that a copy wrote. */
 void cmd_pg_print_timelines(const json_t *reply, bool is_own_past);
+
+/* For --restart: pfs_pg_restart_around(), with its report on standard error. */
+int cmd_pg_restart_around(const char *volume, const json_t *request, int (*work)(void *ctx),
+                          void *ctx);
 
 extern const struct cmd cmd_pg_start, cmd_pg_replica, cmd_pg_promote, cmd_pg_on_request;
 extern const struct cmd cmd_pg_keep_warm;

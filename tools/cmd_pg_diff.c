@@ -101,7 +101,7 @@ const struct cmd cmd_pg_diff = {
         "  -f, --format FORMAT  table (default), csv, json, or sql, which turns A into B\n"
         "  -j, --json           the same as --format json\n"
         "  -D, --pgdata PATH    the data directory, if the branch has several\n"
-        "      --pg-bindir DIR  Postgres's programs (default: /usr/lib/postgresql/VERSION/bin)\n"
+        "      --pg-bindir DIR  Postgres's programs (default: those of the cluster's version)\n"
         "      --set NAME=VALUE a setting of the temporary servers; may be given several times\n"
         "  -V, --volume VOLUME  its directory, or any path on a mount of it\n"
         "\n"

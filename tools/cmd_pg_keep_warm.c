@@ -2,8 +2,8 @@
 #include <stdio.h>
 
 #include "base/human_text.h"
-#include "pg/server/keep_warm.h"
-#include "pg/server/pg_place.h"
+#include "pg/cluster/pg_place.h"
+#include "pg/policy/keep_warm.h"
 #include "tools/cmd_pg.h"
 
 #define LIMIT_MIN (UINT64_C(64) << 10) /* far more than a checkpoint itself logs */

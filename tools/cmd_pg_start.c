@@ -6,15 +6,17 @@
 #include "base/human_text.h"
 #include "base/json.h"
 #include "fs/node/tls_files.h"
+#include "pg/cluster/owner.h"
+#include "pg/cluster/roles.h"
 #include "pg/ha/promotion.h"
-#include "pg/server/branch_servers.h"
-#include "pg/server/on_request.h"
-#include "pg/server/owner.h"
-#include "pg/server/roles.h"
+#include "pg/instance/branch_restart.h"
+#include "pg/instance/branch_servers.h"
+#include "pg/policy/plan.h"
+#include "pg/wake/on_request.h"
 #include "tools/cmd_pg.h"
 
 /* Recovery ends with a checkpoint, which gives each of them a file. */
-static void print_prepared(const struct pfs_pg_cluster *c)
+static void print_prepared(FILE *to, const struct pfs_pg_cluster *c)
 {
     const struct dirent *entry;
     unsigned n = 0;
@@ -29,35 +31,50 @@ static void print_prepared(const struct pfs_pg_cluster *c)
         n += entry->d_name[0] != '.';
     closedir(dir);
     if (n > 0)
-        printf("Prepared transactions hold locks in it (%u): see pg_prepared_xacts, and end them "
-               "with ROLLBACK PREPARED or COMMIT PREPARED.\n",
-               n);
+        fprintf(to,
+                "Prepared transactions hold locks in it (%u): see pg_prepared_xacts, and end them "
+                "with ROLLBACK PREPARED or COMMIT PREPARED.\n",
+                n);
 }
 
-static void print_text(const struct pfs_pg_started *s, const struct pfs_pg_options *given)
+/* What a server is, for people and in JSON. */
+enum part { ORIGINAL, COPY, REPLICA, PROMOTED };
+
+static enum part part_of(const struct pfs_pg_spec *spec)
+{
+    if (spec->mode != PFS_PG_PRIMARY)
+        return spec->mode == PFS_PG_STANDBY ? REPLICA : PROMOTED;
+    return spec->role == PFS_PG_COPY ? COPY : ORIGINAL;
+}
+
+static void print_text(FILE *to, const struct pfs_pg_started *s)
 {
     static const char *const parts[] = {"", " as a copy", " as a replica", " as the primary"};
     const struct pfs_pg_cluster *c = &s->cluster;
     const struct pfs_pg_server *server = &s->server;
-    const bool sudo = geteuid() == 0 && *c->user && !getenv("PAGEFS_DELEGATED");
+    const bool by_grant = s->spec.manager == PFS_PG_BY_GRANT;
+    const bool sudo = geteuid() == 0 && *c->user && !by_grant;
     const struct pfs_pg_role role = pfs_pg_role_choose(c, false);
+    const enum part part = part_of(&s->spec);
 
-    printf("branch %s: Postgres %s runs on it%s, process %d, port %u\n", s->branch.s, c->version,
-           parts[s->part], (int)server->pid, server->port);
-    printf(
-        "connect: %spsql -h %s -p %u%s postgres\n", sudo ? pfs_path("sudo -u %s ", c->user).s : "",
-        *server->sockets ? pfs_shell_word(server->sockets).s : "localhost", server->port,
-        strcmp(role.name, c->user) != 0 ? pfs_path(" -U %s", pfs_shell_word(role.name).s).s : "");
-    if (s->part == PFS_PG_COPY && given->port && s->sockets_only && *server->sockets &&
-        !pfs_pg_settings_find(&given->settings, "listen_addresses"))
-        puts("As a copy of the past it takes no TCP connections; --set listen_addresses=localhost "
-             "allows them.");
-    if (given->sockets_only && !s->sockets_only)
-        printf("or with a role's password, if the original listens on loopback: psql -h localhost "
-               "-p %u -U ROLE DATABASE\n",
-               server->port);
-    if (s->part == PFS_PG_COPY)
-        print_prepared(c);
+    fprintf(to, "branch %s: Postgres %s runs on it%s, process %d, port %u\n", s->branch.s,
+            c->version, parts[part], (int)server->pid, server->port);
+    fprintf(to, "connect: %spsql -h %s -p %u%s postgres\n",
+            sudo ? pfs_path("sudo -u %s ", c->user).s : "",
+            *server->sockets ? pfs_shell_word(server->sockets).s : "localhost", server->port,
+            strcmp(role.name, c->user) != 0 ? pfs_path(" -U %s", pfs_shell_word(role.name).s).s
+                                            : "");
+    if (part == COPY && s->wants_tcp && s->sockets_only && *server->sockets)
+        fputs("As a copy of the past it takes no TCP connections; --set listen_addresses=localhost "
+              "allows them.\n",
+              to);
+    if (by_grant && !s->sockets_only)
+        fprintf(to,
+                "or with a role's password, if the original listens on loopback: psql -h localhost "
+                "-p %u -U ROLE DATABASE\n",
+                server->port);
+    if (part == COPY)
+        print_prepared(to, c);
 }
 
 static int print_json(char **argv, const struct pfs_pg_started *s)
@@ -65,7 +82,7 @@ static int print_json(char **argv, const struct pfs_pg_started *s)
     static const char *const roles[] = {"original", "copy", "replica", "primary"};
     json_t *doc = pfs_pg_servers_describe(s->branch.s, &s->cluster, &s->server);
 
-    pfs_json_set_text(doc, "role", roles[s->part]);
+    pfs_json_set_text(doc, "role", roles[part_of(&s->spec)]);
     pfs_json_set_bool(doc, "sandbox", s->sandboxed);
     return cmd_print_json(argv, doc, false);
 }
@@ -102,7 +119,7 @@ struct job {
 static int run_on_branch(const struct cmd *cmd, int argc, char **argv, const char *letters,
                          int (*work)(struct job *j))
 {
-    struct job j = {.o.pg.sockets_only = getenv("PAGEFS_DELEGATED") != NULL};
+    struct job j = {.o.pg.manager = getenv("PAGEFS_DELEGATED") ? PFS_PG_BY_GRANT : PFS_PG_BY_USER};
     int code = cmd_pg_read_options(cmd, argc, argv, letters, 1, &j.o);
 
     if (code < 0 && cmd == &cmd_pg_start)
@@ -116,10 +133,11 @@ static int run_on_branch(const struct cmd *cmd, int argc, char **argv, const cha
         else
             code = cmd_fail(argv, CMD_FAILED);
     }
+    fputs(j.started.notices.s, stderr);
     if (j.started.server.pid && j.o.json)
         code = print_json(argv, &j.started) == CMD_OK ? code : CMD_FAILED;
     else if (j.started.server.pid)
-        print_text(&j.started, &j.o.pg);
+        print_text(stdout, &j.started);
     pfs_pg_place_close(&j.place);
     pfs_pg_settings_release(&j.o.pg.settings);
     return code;
@@ -163,7 +181,7 @@ const struct cmd cmd_pg_start = {
         "      --isolated       a copy can't connect to anything: foreign servers, dblink and\n"
         "                       programs reach neither the network nor other servers' sockets\n"
         "  -P, --primary INFO   for a replica: as for `pagefs pg replica`\n"
-        "      --pg-bindir DIR  Postgres's programs (default: /usr/lib/postgresql/VERSION/bin)\n"
+        "      --pg-bindir DIR  Postgres's programs (default: those of the cluster's version)\n"
         "      --set NAME=VALUE a setting of the server; may be given several times\n"
         "  -j, --json           print the server's port, process and sockets as JSON\n"
         "  -V, --volume VOLUME  its directory, or any path on a mount of it\n"
@@ -235,6 +253,35 @@ const struct cmd cmd_pg_promote = {
     .run = run_promote,
 };
 
+/* --- around a reset or a restore -------------------------------------------------------------- */
+
+static void tell_outage(const char *branch, const struct pfs_pg_outage *server)
+{
+    fprintf(stderr, "branch %s: process %d has stopped\n", branch, (int)server->pid);
+    if (!pfs_pg_spec_is_restarted(&server->spec))
+        fprintf(stderr, "Its next start is left to %s.\n",
+                pfs_pg_manager_name(server->spec.manager));
+}
+
+static void tell_restart(const struct pfs_pg_started *s)
+{
+    fputs(s->notices.s, stderr);
+    print_text(stderr, s);
+}
+
+static void tell_failure(void)
+{
+    fprintf(stderr, "pagefs pg start: %s\n", pfs_err_message());
+}
+
+int cmd_pg_restart_around(const char *volume, const json_t *request, int (*work)(void *ctx),
+                          void *ctx)
+{
+    static const struct pfs_pg_restart_report report = {tell_outage, tell_restart, tell_failure};
+
+    return pfs_pg_restart_around(volume, request, work, ctx, &report);
+}
+
 /* --- on-request ------------------------------------------------------------------------------- */
 
 static int start_requested(const struct pfs_pg_on_request *r)
@@ -242,10 +289,12 @@ static int start_requested(const struct pfs_pg_on_request *r)
     struct pfs_pg_started started;
     const int err = pfs_pg_branch_start(r->place, r->branch, r->options, &started);
 
-    if (!err)
-        print_text(&started, r->options);
+    if (err)
+        return err;
+    fputs(started.notices.s, stderr);
+    print_text(stdout, &started);
     fflush(stdout);
-    return err;
+    return 0;
 }
 
 static void tell_stopped(const struct pfs_pg_on_request *r)

@@ -3,7 +3,7 @@
 
 #include "base/json.h"
 #include "fs/client/client.h"
-#include "pg/server/tune.h"
+#include "pg/policy/tune.h"
 #include "tools/cli/table.h"
 #include "tools/cmd_pg.h"
 
@@ -27,6 +27,18 @@ static void add_advice(struct cmd_table *t, const json_t *setting, const char *f
                        pfs_path("%sset %s", is_in(setting, "unsafe") ? "UNSAFE: " : "", value).s);
     else
         cmd_table_text(t, is_in(setting, "good") ? "good" : "keep");
+}
+
+/* A base backup has all that ALTER SYSTEM has set. */
+static void warn_of_backups(const struct pfs_pg_tune *t)
+{
+    const json_t *images = pfs_json_named(t->settings, "full_page_writes");
+
+    if (strcmp(pfs_json_string(images, "advised"), "off") == 0 &&
+        !*pfs_json_string(images, "obstacle"))
+        fputs("warning: full_page_writes = off goes into base backups, and is unsafe on other\n"
+              "filesystems: turn it on in each backup that you restore there.\n",
+              stderr);
 }
 
 static void print_consequence(const json_t *setting)
@@ -98,6 +110,8 @@ static int tune(char **argv, const struct cmd_pg_options *o, const char *branch,
         branch = pfs_pg_place_default(&p);
     if (!err)
         err = pfs_pg_tune_look(&p, status, branch, &o->pg, &t);
+    if (!err && (apply || !o->json))
+        warn_of_backups(&t);
     if (!err && apply)
         err = pfs_pg_tune_apply(&t);
     code = err ? cmd_fail(argv, CMD_FAILED) : report(argv, &p, branch, &t, o->json);

@@ -136,24 +136,23 @@ const struct cmd cmd_pg_undo = {
     .name = "pg undo",
     .summary = "take one transaction back, and keep all later work",
     .usage = "[OPTION...] XID",
-    .help =
-        "Print the SQL that takes a transaction back: its rows, TRUNCATE and DROP TABLE. The\n"
-        "SQL looks for conflicts with later work when it runs, and fires no triggers.\n"
-        "\n"
-        "      --apply          take a snapshot, and run it on the branch's server\n"
-        "  -b, --branch BRANCH  where the transaction ran (default: the default branch)\n"
-        "  -t, --table TABLE    only its part in this table; may be given several times\n"
-        "      --on-conflict HOW\n"
-        "                       stop: list them, and change nothing (default)\n"
-        "                       skip: leave these rows as they are\n"
-        "                       overwrite: discard later changes of the same rows\n"
-        "                       overwrite,skip: that, and skip what it can't settle\n"
-        "  -j, --json           print the numbers of rows and the conflicts as JSON\n"
-        "  -D, --pgdata PATH    the data directory, below the root of the branch\n"
-        "      --pg-bindir DIR  Postgres's programs (default: /usr/lib/postgresql/VERSION/bin)\n"
-        "  -V, --volume VOLUME  its directory, or any path on a mount of it\n"
-        "\n"
-        "Exit codes: 0 done, 1 conflicts, refused or failed, 2 wrong usage.\n",
+    .help = "Print the SQL that takes a transaction back: its rows, TRUNCATE and DROP TABLE. The\n"
+            "SQL looks for conflicts with later work when it runs, and fires no triggers.\n"
+            "\n"
+            "      --apply          take a snapshot, and run it on the branch's server\n"
+            "  -b, --branch BRANCH  where the transaction ran (default: the default branch)\n"
+            "  -t, --table TABLE    only its part in this table; may be given several times\n"
+            "      --on-conflict HOW\n"
+            "                       stop: list them, and change nothing (default)\n"
+            "                       skip: leave these rows as they are\n"
+            "                       overwrite: discard later changes of the same rows\n"
+            "                       overwrite,skip: that, and skip what it can't settle\n"
+            "  -j, --json           print the numbers of rows and the conflicts as JSON\n"
+            "  -D, --pgdata PATH    the data directory, below the root of the branch\n"
+            "      --pg-bindir DIR  Postgres's programs (default: those of the cluster's version)\n"
+            "  -V, --volume VOLUME  its directory, or any path on a mount of it\n"
+            "\n"
+            "Exit codes: 0 done, 1 conflicts, refused or failed, 2 wrong usage.\n",
     .takes_url = true,
     .run = run,
 };

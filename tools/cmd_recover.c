@@ -1,5 +1,5 @@
-/* pagefs recover: creates a new root for a volume in object storage from the objects that still
- * exist. */
+/* pagefs recover: creates a new root for a volume in object storage, or for each one below a
+ * prefix, from the objects and the journals that still exist. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -8,12 +8,22 @@
 #include "base/human_text.h"
 #include "base/json.h"
 #include "base/timetext.h"
+#include "fs/node/tls_files.h"
+#include "fs/remote/binding.h"
 #include "fs/remote/home.h"
 #include "fs/remote/recover.h"
+#include "fs/remote/registry.h"
 #include "fs/volume/volume_dir.h"
 #include "tools/cli/cmd.h"
 
 #define LOST 4
+
+struct order {
+    struct pfs_recover how;
+    struct pfs_mount_options tls; /* only its ca, cert, key and safekeepers are set */
+    const char *options, *dir;
+    bool json, same_place;
+};
 
 struct report {
     json_t *branches, *lost; /* NULL: print them */
@@ -52,30 +62,42 @@ static void on_lost(void *ctx, const char *text)
 
 static const char *outcome(const struct pfs_recovered *out, const struct pfs_recover *how)
 {
+    if (*out->no_quorum)
+        return out->done ? "it has a new root, but may be unable to take a commit"
+                         : "nothing was changed, and it may be unable to take a commit";
     if (out->whole)
         return "nothing is wrong with it, and nothing was changed";
     if (out->done && out->goes_on)
         return "it has a new root, and the next mount here continues with everything that was "
                "written here";
+    if (out->done && out->detached)
+        return "it has a new root, and begins new journals on the safekeepers that its next mount "
+               "or pageserver is given";
     if (out->done)
         return "it has a new root, and can be mounted";
-    return how->dry_run ? "nothing was changed"
-                        : "nothing was changed; --accept-loss creates a root nevertheless";
+    if (how->dry_run)
+        return out->detached ? "it needs new journals; nothing was changed" : "nothing was changed";
+    return "nothing was changed; --accept-loss creates a root nevertheless";
 }
 
+/* *doc is set if the report is JSON. Returns the exit code. */
 static int answer(char **argv, const char *url, const struct pfs_recover *how,
-                  const struct pfs_recovered *out, struct report *r)
+                  const struct pfs_recovered *out, struct report *r, json_t **doc)
 {
-    const int code = out->lost ? LOST : CMD_OK;
-    json_t *doc;
-
-    if (!r->branches) {
+    if (r->branches)
+        *doc = json_pack("{s:s, s:b, s:b, s:b, s:O, s:O}", "store", url, "whole",
+                         out->whole && !*out->no_quorum, "recovered", out->done, "detached",
+                         out->detached, "branches", r->branches, "lost", r->lost);
+    else
         printf("%s: %s\n", pfs_shown(url), outcome(out, how));
-        return code;
-    }
-    doc = json_pack("{s:s, s:b, s:b, s:o, s:o}", "store", url, "whole", out->whole, "recovered",
-                    out->done, "branches", r->branches, "lost", r->lost);
-    return cmd_print_json(argv, doc, false) ? CMD_FAILED : code;
+    if (!*out->no_quorum)
+        return out->lost ? LOST : CMD_OK;
+    (void)pfs_fail(PFS_EAGAIN,
+                   "%s: most of its safekeepers don't answer (%s). Start them, or check "
+                   "--safekeepers and the certificate; if they are gone for good, add "
+                   "--safekeepers-lost",
+                   url, out->no_quorum);
+    return cmd_fail(argv, CMD_FAILED);
 }
 
 /* Find this machine's directory of the volume; home->url is NULL if it has none. */
@@ -101,87 +123,169 @@ static int find_home(const char *url, const char *dir, char **path, struct pfs_h
     return err;
 }
 
-/* Open the store with the options that this machine has stored. */
-static int open_store(const char *url, const char *options, const struct pfs_home *home,
-                      struct pfs_objstore **out)
+/* Recover the volume in an open store. dir: this machine's directory of it, which may not exist. */
+static int recover_store(const struct order *o, struct pfs_objstore *store, const char *dir,
+                         const struct pfs_home *home, struct pfs_recover *how,
+                         struct pfs_recovered *out)
 {
-    char *all;
-    int err = pfs_home_all_options(home, options, &all);
+    struct pfs_volume_dir *held = NULL;
+    struct pfs_tls_files files;
+    int err = pfs_tls_files_find(&o->tls, dir, &files);
 
-    if (err)
-        return err;
-    err = pfs_objstore_open(url, all, out);
-    explicit_bzero(all, strlen(all));
-    free(all);
+    if (!err) /* without a certificate, it is up to the safekeepers to refuse */
+        err = pfs_tls_files_load(&files, &(struct pfs_members){0}, &how->tls);
+    pfs_tls_files_release(&files);
+    if (!err)
+        err = pfs_objstore_check_plain(store, NULL);
+    if (!err && o->same_place)
+        err = pfs_binding_add_name(store);
+    /* The last writer, if it isn't mounted, can recover without losing anything. The volume stays
+     * locked until `held` is closed. */
+    if (!err && home->url && home->generation != 0 &&
+        pfs_volume_dir_open(dir, PFS_VOLUME_WRITE, 0, &held) == 0)
+        how->writer_id = home->writer_id;
+    if (!err)
+        err = pfs_recover_store(store, how, out);
+    if (held)
+        pfs_volume_dir_close(held);
+    pfs_tls_free(how->tls);
     return err;
 }
 
-static int recover(char **argv, const char *url, const char *options, const char *dir,
-                   struct pfs_recover how, bool json)
+/* Returns the exit code. *doc is set if there is JSON to print. */
+static int recover_volume(char **argv, const struct order *o, const char *url, json_t **doc)
 {
-    struct pfs_volume_dir *held = NULL;
+    struct report report = {o->json ? json_array() : NULL, o->json ? json_array() : NULL};
+    struct pfs_recover how = o->how;
     struct pfs_home home = {0};
-    char *path = NULL;
-    struct report report = {json ? json_array() : NULL, json ? json_array() : NULL};
+    char *path = NULL, *options = NULL;
     struct pfs_objstore *store;
     struct pfs_recovered out;
-    int err = find_home(url, dir, &path, &home), code;
+    int err = find_home(url, o->dir, &path, &home), code;
 
+    if (!err) /* with those that this machine has stored */
+        err = pfs_home_all_options(&home, o->options, &options);
     if (!err)
-        err = open_store(url, options, &home, &store);
-    how.branch = on_branch;
-    how.lost = on_lost;
+        err = pfs_objstore_open(url, options, &store);
+    how.store_options = options;
     how.ctx = &report;
     if (!err) {
-        err = pfs_objstore_check_plain(store, NULL);
-        /* The last writer, if it isn't mounted, can recover without losing anything. The volume
-         * stays locked until `held` is closed. */
-        if (!err && home.url && home.generation != 0 &&
-            pfs_volume_dir_open(path, PFS_VOLUME_WRITE, 0, &held) == 0)
-            how.writer_id = home.writer_id;
-        if (!err)
-            err = pfs_recover_store(store, &how, &out);
-        code = err ? cmd_fail(argv, CMD_FAILED) : answer(argv, store->url, &how, &out, &report);
-        if (held)
-            pfs_volume_dir_close(held);
+        code = recover_store(o, store, path, &home, &how, &out)
+                   ? cmd_fail(argv, CMD_FAILED)
+                   : answer(argv, store->url, &how, &out, &report, doc);
         pfs_objstore_close(store);
     } else {
         code = cmd_fail(argv, err == PFS_EINVAL ? CMD_USAGE : CMD_FAILED);
     }
-    if (err) {
-        json_decref(report.branches);
-        json_decref(report.lost);
-    }
+    if (options)
+        explicit_bzero(options, strlen(options));
+    free(options);
+    json_decref(report.branches);
+    json_decref(report.lost);
     pfs_home_release(&home);
     free(path);
     return code;
 }
 
+/* --- all volumes below a prefix --------------------------------------------------------------- */
+
+/* A volume that fails doesn't hold up the others. Deleted ones count, since they may be brought
+ * back. */
+static int recover_prefix(char **argv, const struct order *o, const char *url, json_t **doc)
+{
+    struct pfs_registry_entry *all;
+    struct pfs_registry *registry = NULL;
+    json_t *volumes;
+    int worst = CMD_OK;
+    unsigned n;
+
+    if (pfs_registry_open(url, o->options, NULL, &registry) ||
+        pfs_registry_list(registry, &all, &n)) {
+        worst = cmd_fail(argv, CMD_FAILED);
+        pfs_registry_close(registry);
+        return worst;
+    }
+    volumes = json_array();
+    for (const struct pfs_registry_entry *e = all; e < all + n; e++) {
+        const struct pfs_path place = pfs_registry_place(registry, e);
+        json_t *one = NULL;
+        int code;
+
+        if (e->state != PFS_REGISTRY_LIVE && e->state != PFS_REGISTRY_DELETED)
+            continue;
+        if (!o->json)
+            printf("volume %s%s\n", e->name, e->state == PFS_REGISTRY_DELETED ? " (deleted)" : "");
+        code = recover_volume(argv, o, place.s, &one);
+        fflush(stdout);
+        if (!one)
+            one = json_pack("{s:s}", "store", place.s);
+        pfs_json_set_text(one, "name", e->name);
+        pfs_json_set_bool(one, "failed", code != CMD_OK && code != LOST);
+        json_array_append_new(volumes, one);
+        if (code != CMD_OK && worst != CMD_FAILED)
+            worst = code == LOST ? LOST : CMD_FAILED;
+    }
+    if (o->json)
+        *doc = json_pack("{s:s, s:O}", "prefix", url, "volumes", volumes);
+    json_decref(volumes);
+    free(all);
+    pfs_registry_close(registry);
+    return worst;
+}
+
+/* --- the command ------------------------------------------------------------------------------ */
+
 static int run(const struct cmd *cmd, int argc, char **argv)
 {
-    struct pfs_recover how = {0};
-    const char *options = NULL, *dir = NULL;
-    bool json = false;
+    struct order o = {.how = {.branch = on_branch, .lost = on_lost}};
+    const char *ca = NULL, *cert = NULL, *key = NULL, *safekeepers = NULL, *url;
+    bool copy = false, move = false;
     const struct pfs_option table[] = {
-        {"options", 'o', .text = &options},  {"dry-run", 'n', .flag = &how.dry_run},
-        {"verify", .flag = &how.read_all},   {"accept-loss", .flag = &how.accept_loss},
-        {"takeover", .flag = &how.takeover}, {"local", .text = &dir},
-        {"json", 'j', .flag = &json},        {0},
+        {"options", 'o', .text = &o.options},
+        {"dry-run", 'n', .flag = &o.how.dry_run},
+        {"verify", .flag = &o.how.read_all},
+        {"accept-loss", .flag = &o.how.accept_loss},
+        {"takeover", .flag = &o.how.takeover},
+        {"copy", .flag = &copy},
+        {"move", .flag = &move},
+        {"same-place", .flag = &o.same_place},
+        {"safekeepers", .text = &safekeepers},
+        {"safekeepers-lost", .flag = &o.how.safekeepers_lost},
+        {"ca", .text = &ca},
+        {"cert", .text = &cert},
+        {"key", .text = &key},
+        {"local", .text = &o.dir},
+        {"json", 'j', .flag = &o.json},
+        {0},
     };
-    const int code = cmd_options(cmd, argc, argv, table);
+    int code = cmd_options(cmd, argc, argv, table);
+    json_t *doc = NULL;
 
     if (code >= 0)
         return code;
-    if (argc - optind != 1 || !pfs_objstore_is_url(argv[optind]))
+    url = argv[optind];
+    if (argc - optind != 1 || !pfs_objstore_is_url(url))
         return cmd_usage_error(cmd, argv,
                                "one store is needed: s3://BUCKET/PREFIX or file://DIRECTORY");
-    return recover(argv, argv[optind], options, dir, how, json);
+    if (copy + move + o.same_place > 1)
+        return cmd_usage_error(cmd, argv, "--copy, --move and --same-place exclude each other");
+    if (o.same_place && o.how.dry_run)
+        return cmd_usage_error(cmd, argv, "--same-place has no dry run");
+    o.how.as = copy ? PFS_RECOVER_COPY : move ? PFS_RECOVER_MOVED : PFS_RECOVER_IN_PLACE;
+    o.tls = (struct pfs_mount_options){.ca = (char *)ca,
+                                       .cert = (char *)cert,
+                                       .key = (char *)key,
+                                       .safekeepers = (char *)safekeepers};
+    pfs_mount_options_safekeepers(&o.tls, &o.how.safekeepers);
+    code = !o.dir && pfs_registry_is_at(url, o.options) ? recover_prefix(argv, &o, url, &doc)
+                                                        : recover_volume(argv, &o, url, &doc);
+    return doc && cmd_print_json(argv, doc, false) ? CMD_FAILED : code;
 }
 
 const struct cmd cmd_recover = {
     .name = "recover",
-    .summary = "repair a volume in object storage that has lost objects",
-    .usage = "[-jn] [-o OPTIONS] [--verify] [--accept-loss] [--takeover] [--local DIR] STORE",
+    .summary = "repair volumes in object storage that have lost objects or safekeepers",
+    .usage = "[-jn] [-o OPTIONS] [--accept-loss] [--takeover] [--copy | --move] [OPTION...] STORE",
     .help =
         "Recover a volume in STORE, s3://BUCKET/PREFIX or file://DIRECTORY, whose root is missing\n"
         "or damaged, or something that the root refers to: catalog, manifests, layers, journal.\n"
@@ -189,6 +293,9 @@ const struct cmd cmd_recover = {
         "volume keeps its journal (mkfs.pagefs --keep-journal), that alone is enough. If anything\n"
         "is lost, nothing is changed without --accept-loss. Nothing is deleted now, but objects\n"
         "to which the new root doesn't refer are, some time after a mount for writing.\n"
+        "A volume that has lost most of its safekeepers keeps what the others have, and begins\n"
+        "new journals when it is next opened. Stop its pageservers first.\n"
+        "STORE may be the prefix of pageservers: then all its volumes are recovered.\n"
         "\n"
         "  -n, --dry-run          only print what would be recovered\n"
         "      --verify           read all layers instead of only checking their sizes\n"
@@ -196,6 +303,15 @@ const struct cmd cmd_recover = {
         "      --takeover         fence the mount that writes to the volume, or whose machine was\n"
         "                         lost. Not needed on that machine if it has come back: the\n"
         "                         volume then continues there with everything that was written\n"
+        "      --copy             STORE is a copy: make it independent, and leave the original be\n"
+        "      --move             STORE takes the place of the original, which is fenced for\n"
+        "                         good; or it is the original, after a rollback of its bucket\n"
+        "      --same-place       STORE is the original, under a new name or endpoint\n"
+        "      --safekeepers LIST also look for its safekeepers at HOST:PORT+HOST:PORT...\n"
+        "      --safekeepers-lost those that don't answer are gone for good\n"
+        "      --ca FILE, --cert FILE, --key FILE\n"
+        "                         the owner's certificate for the safekeepers; by default\n"
+        "                         $PAGEFS_CA, $PAGEFS_CERT and $PAGEFS_KEY\n"
         "      --local DIR        this machine's directory of the volume, if not the default one\n"
         "  -o, --options OPTIONS  options of the store: endpoint=URL, region=, profile=, ... as\n"
         "                         for objstore check\n"

@@ -9,6 +9,7 @@
 #include "base/human_text.h"
 #include "base/workers.h"
 #include "fs/client/client.h"
+#include "fs/serve/served_url.h"
 #include "tools/cli/op_command.h"
 #include "tools/cli/status_print.h"
 #include "tools/cli/table.h"
@@ -174,17 +175,68 @@ static int run_change(const struct cmd *cmd, int argc, char **argv)
     return code;
 }
 
+/* --- all volumes ------------------------------------------------------------------------------ */
+
+/* Change one volume of a list, and note the outcome in its entry. */
+static bool change_listed(const struct cmd_op *op, char **argv, const char *hosts,
+                          const json_t *request, json_t *volume)
+{
+    const struct pfs_path url = pfs_path("%s/%s", hosts, pfs_json_string(volume, "uuid"));
+    json_t *copy = json_deep_copy(request), *reply = NULL;
+    const int err =
+        copy ? cmd_op_perform(op, url.s, copy, &reply) : pfs_fail(PFS_ENOMEM, "out of memory");
+
+    if (err)
+        (void)cmd_fail(argv, pfs_context(err, "volume %s", pfs_json_string(volume, "name")));
+    pfs_task_stop(&progress.task);
+    pfs_json_set_bool(volume, "failed", err != 0);
+    json_decref(reply);
+    json_decref(copy);
+    return !err;
+}
+
+/* A volume that fails doesn't hold up the others. */
+static int change_all(const struct cmd_op *op, char **argv, const char *cluster, json_t *request,
+                      bool json)
+{
+    const struct pfs_path hosts = pfs_served_url_hosts(cluster);
+    json_t *list = NULL, *volume;
+    unsigned failed = 0;
+    size_t i;
+
+    if (pfs_client_ask_new(hosts.s, json_pack("{s:s}", "op", "volume.list"), &list)) {
+        json_decref(list);
+        return cmd_fail(argv, CMD_FAILED);
+    }
+    json_array_foreach(json_object_get(list, "volumes"), i, volume)
+    {
+        const bool done = change_listed(op, argv, hosts.s, request, volume);
+
+        failed += !done;
+        if (!json)
+            printf("%s: %s\n", pfs_shown(pfs_json_string(volume, "name")),
+                   done ? "done" : "FAILED");
+        fflush(stdout);
+    }
+    if (json)
+        return cmd_print_json(argv, list, false) || failed ? CMD_FAILED : CMD_OK;
+    json_decref(list);
+    return failed ? CMD_FAILED : CMD_OK;
+}
+
 /* Like CMD_OP; the arguments are the operands. */
 #define CHANGE_OP(name, ...)                                                                       \
     .takes_url = true, .run = run_change, .op = &(const struct cmd_op)                             \
     {                                                                                              \
         .op = (name), .operands = {__VA_ARGS__}, .table = true, .check = start_progress,           \
-        .print = print_list                                                                        \
+        .options = {{"all", 'a', ".all"}}, .for_all = change_all, .print = print_list              \
     }
 
 #define CHANGE_HELP                                                                                \
     "Commits continue meanwhile. Keep the old safekeepers running until the command succeeds.\n"   \
-    "If it is interrupted, the change continues, and repeating the command waits for it.\n"
+    "If it is interrupted, the change continues, and repeating the command waits for it.\n"        \
+    "\n"                                                                                           \
+    "  -a, --all            do it for all volumes of the pageservers, except deleted ones\n"
 
 /* --- the commands ----------------------------------------------------------------------------- */
 
@@ -205,7 +257,7 @@ static const struct cmd list_command = {
 static const struct cmd add_command = {
     .name = "safekeeper add",
     .summary = "add a safekeeper",
-    .usage = "HOST:PORT",
+    .usage = "[--all] HOST:PORT",
     .help = "Add the safekeeper at HOST:PORT to the volume's. It receives all existing "
             "journal.\n" CHANGE_HELP,
     CHANGE_OP("safekeeper.add", "address"),
@@ -214,7 +266,7 @@ static const struct cmd add_command = {
 static const struct cmd remove_command = {
     .name = "safekeeper remove",
     .summary = "remove a safekeeper",
-    .usage = "ID",
+    .usage = "[--all] ID",
     .help =
         "Remove a safekeeper from those of the volume. Its data stays on its disk.\n" CHANGE_HELP,
     CHANGE_OP("safekeeper.remove", "id"),
@@ -223,7 +275,7 @@ static const struct cmd remove_command = {
 static const struct cmd replace_command = {
     .name = "safekeeper replace",
     .summary = "replace a safekeeper, for example one that lost its disk",
-    .usage = "ID HOST:PORT",
+    .usage = "[--all] ID HOST:PORT",
     .help =
         "Replace the safekeeper with this id by the one at HOST:PORT, in one step. One that has\n"
         "lost its disk has forgotten its votes, and doesn't count until it is replaced, perhaps\n"

@@ -37,7 +37,7 @@
 #include "fs/serve/served_volume.h"
 #include "fs/volume/scratch_dir.h"
 #include "objstore/objstore.h"
-#include "pg/server/timeline_recovery.h"
+#include "pg/instance/timeline_recovery.h"
 
 #define EXIT_USAGE     1
 #define EXIT_SYSTEM    2
@@ -96,6 +96,8 @@ static const char help[] =
     "          journal_upload_interval=S   how often to upload what was written (default 5)\n"
     "          archive_after=SPAN    keep branches unused for so long only there (default 7d; "
     "never)\n"
+    "          verify_every=SPAN     verify all objects there so often (default 7d; never)\n"
+    "          verify_rate=SIZE      how much that may read in a second (default 4M)\n"
     "          cache=kernel|direct   let the kernel cache files (default), or not\n"
     "          noatime, relatime, strictatime   when a read updates the access time\n"
     "          noxattr               no extended attributes or ACLs: fewer requests\n"

@@ -236,9 +236,15 @@ static const char *why_unready(void *sk)
     return pfs_safekeeper_why_unready(sk);
 }
 
+static const char *why_unfit(void *sk)
+{
+    return pfs_safekeeper_runs(sk) ? NULL : "the loop hangs\n";
+}
+
 static int serve(void)
 {
-    const struct pfs_metrics_source source = {metrics_text, why_unhealthy, running, why_unready};
+    const struct pfs_metrics_source source = {metrics_text, why_unhealthy, running, why_unready,
+                                              why_unfit};
     struct pfs_metrics_http *http = NULL;
     int err = 0;
 

@@ -56,7 +56,8 @@ id_in() {
 }
 
 daemon() { id_in "$volume/lock" "$volume"; }
-server() { id_in "$top/server.id" "$data"; }
+# The copy of its id outlives the mount, but is written only once the server is up.
+server() { id_in "$data/postmaster.pid" "$data" | grep . || id_in "$top/server.id" "$data"; }
 
 as_postgres() { (cd "$top" && runuser -u postgres -- "$@"); }
 
@@ -69,9 +70,21 @@ check_machine() {
     test "$(id -u)" = 0 || die "mounting takes root: sudo make quickstart"
     test -c /dev/fuse || modprobe fuse 2>/dev/null || true
     test -c /dev/fuse ||
-        die "/dev/fuse is missing: load the kernel module fuse, or give the container that device"
-    pgbin=$(printf '%s\n' /usr/lib/postgresql/*/bin | sort -V | tail -n1)
-    test -x "$pgbin/postgres" || die "there is no Postgres in /usr/lib/postgresql"
+        die "/dev/fuse is missing: load the kernel module fuse. A container needs the options" \
+            "--device /dev/fuse --cap-add SYS_ADMIN --cap-add SYS_PTRACE"
+    find_postgres || die "there is no Postgres: install it, or put its programs on PATH"
+}
+
+newest() { printf '%s\n' "$@" | sort -V | tail -n1; }
+
+# Sets $pgbin. The order is that of pagefs itself, which must find the same version.
+find_postgres() {
+    for pgbin in "$(newest /usr/lib/postgresql/*/bin)" "$(dirname "$(command -v postgres)")" \
+        "$(pg_config --bindir 2>/dev/null)" "$(newest /usr/pgsql-*/bin)" \
+        "$(newest /usr/lib64/pgsql/postgresql-*/bin)" /usr/local/pgsql/bin; do
+        [[ $pgbin != /* || ! -x $pgbin/postgres ]] || return 0
+    done
+    return 1
 }
 
 free_port() {
@@ -325,9 +338,9 @@ END
 stop_and_remove() {
     local server_id mount_id family branch
     # Servers on branches, of an interrupted run or the user's.
-    pagefs pg list -V "$volume" -H 2>/dev/null | while read -r branch _; do
+    while read -r branch _; do
         test "$branch" = main || pagefs pg stop -V "$volume" "$branch" >/dev/null || true
-    done
+    done < <(pagefs pg list -V "$volume" -H 2>/dev/null) # fails if the volume isn't mounted
     server_id=$(server)
     if test -n "$server_id"; then
         say "        stopping Postgres (process $server_id)"
@@ -342,6 +355,8 @@ stop_and_remove() {
     fi
     test -z "$mount_id" || wait_until_gone "$mount_id"
     say "        removing $top"
+    # The marker goes last, so that an interrupted removal can be repeated.
+    find "$top" -mindepth 1 -maxdepth 1 ! -path "$marker" -exec rm -rf --one-file-system {} +
     rm -rf --one-file-system "$top"
 }
 
@@ -356,8 +371,9 @@ start() {
     elif test -e "$top" && test -n "$(ls -A "$top")"; then
         die "$top holds something else. Choose another directory: QUICKSTART_DIR=/some/where"
     fi
-    mkdir -p "$top" "$data" "$sockets" "$logs"
+    mkdir -p "$top"
     touch "$marker"
+    mkdir "$data" "$sockets" "$logs"
     chmod 755 "$top"
     chown postgres "$sockets" "$logs"
 
@@ -404,6 +420,7 @@ start() {
 
 stop() {
     test "$(id -u)" = 0 || die "unmounting takes root: sudo make quickstart-stop"
+    test -e "$marker" || ! rmdir "$top" 2>/dev/null || return 0 # it had only just begun
     test -e "$marker" || die "there is no quickstart in $top"
     step "Ending the quickstart in $top"
     stop_and_remove

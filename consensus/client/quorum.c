@@ -361,6 +361,8 @@ void pfs_quorum_destroy(struct pfs_quorum *q)
     else
         pthread_join(q->thread, NULL);
     pfs_problem_clear(q->config.problems, PFS_PROBLEM_QUORUM, q);
+    pfs_problem_clear(q->config.problems, PFS_PROBLEM_QUORUM, &q->stands);
+    pfs_problem_clear(q->config.problems, PFS_PROBLEM_COPIES, q);
     release(q);
 }
 

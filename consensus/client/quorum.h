@@ -28,7 +28,7 @@ struct pfs_trunks;
 struct pfs_workers;
 
 struct pfs_quorum_config {
-    uint8_t uuid[16];           /* of the volume */
+    uint8_t uuid[16];           /* of the journals: pfs_uuid_of_journals() */
     struct pfs_members members; /* addresses are required; unknown nodes are zeros */
     struct pfs_tls *tls;        /* borrowed; NULL: plain */
     /* Borrowed. If set, the quorum has no thread and no connections of its own, and `lost` is
@@ -121,8 +121,8 @@ int pfs_quorum_move(struct pfs_quorum *q, const struct pfs_members *members,
 void pfs_quorum_locate(struct pfs_quorum *q, struct pfs_members *members);
 
 /* Everything of the branch below lsn is in layers in object storage: have the safekeepers drop it,
- * whoever writes the branch. Only for the process that has the volume, which calls this once with
- * zeros, too, to have them asked whether they drop journal at all. Never waits. */
+ * whoever writes the branch. Only for the process that has the volume. For branch 0, lsn is the
+ * sequence of its root, and they are asked whether they drop journal at all. Never waits. */
 void pfs_quorum_published(struct pfs_quorum *q, uint32_t branch, pfs_lsn lsn);
 /* List the connected safekeepers that don't: "safekeeper 2 runs without --trim; …", or "". */
 void pfs_quorum_name_keeping(struct pfs_quorum *q, char *text, size_t size);

@@ -8,6 +8,7 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/uuid.h"
 #include "consensus/client/quorum_impl.h"
 
 #define OWNER_SILENCE_MS 3000
@@ -143,6 +144,7 @@ static int make_branch(struct pfs_quorum *q, const struct pfs_acquire *how, bool
     b->base.behind_bytes = q->config.behind_bytes;
     b->q = q;
     b->id = how->id;
+    memcpy(b->id.uuid, q->config.uuid, sizeof(b->id.uuid));
     b->fresh = how->fresh;
     b->mode = how->mode;
     b->from = how->from;
@@ -221,12 +223,12 @@ int pfs_quorum_acquire(struct pfs_replication *all, const struct pfs_acquire *ho
     int err = pfs_tls_check(q->config.tls, how->id.branch == 0 ? PFS_MAY_OWN : PFS_MAY_WRITE,
                             how->id.uuid, how->id.branch);
 
-    assert(memcmp(how->id.uuid, q->config.uuid, 16) == 0);
+    assert(pfs_uuid_same_volume(how->id.uuid, q->config.uuid));
     if (!err)
         err = make_branch(q, how, false, &b);
     if (err)
         return pfs_context(err, "branch %u", how->id.branch);
-    b->overruled = pfs_quorum_term_to_take(q, &how->id);
+    b->overruled = pfs_quorum_term_to_take(q, &b->id);
     pthread_mutex_lock(&q->mu);
     err = begin_and_lead(q, b, &begun);
     if (!err)

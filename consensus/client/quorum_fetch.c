@@ -16,6 +16,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/problems.h"
+#include "base/uuid.h"
 #include "consensus/client/quorum_impl.h"
 #include "consensus/client/safekeeper_reports.h"
 
@@ -315,9 +316,10 @@ static int new_learner(struct pfs_quorum *q, const struct pfs_segment_id *id,
 
     if (!l)
         return pfs_fail(PFS_ENOMEM, "out of memory");
-    assert(memcmp(id->uuid, q->config.uuid, 16) == 0);
+    assert(pfs_uuid_same_volume(id->uuid, q->config.uuid));
     l->q = q;
     l->id = *id;
+    memcpy(l->id.uuid, q->config.uuid, sizeof(l->id.uuid));
     l->may_lead = pfs_tls_check(q->config.tls, id->branch ? PFS_MAY_WRITE : PFS_MAY_OWN, id->uuid,
                                 id->branch) == 0;
     pthread_cond_init(&l->turned, NULL);

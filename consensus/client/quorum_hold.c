@@ -19,6 +19,7 @@ static int add_held(struct pfs_quorum *q, const struct pfs_segment_id *id,
         return pfs_fail(PFS_ENOMEM, "out of memory");
     b->q = q;
     b->id = *id;
+    memcpy(b->id.uuid, q->config.uuid, sizeof(b->id.uuid));
     b->mode = mode;
     b->holders = 1;
     b->endless = endless;

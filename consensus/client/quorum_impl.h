@@ -125,6 +125,8 @@ struct q_branch {
     uint64_t began_ms;
     uint64_t tick_ms;
     uint64_t announce_ms; /* when to tell the safekeepers the last commit; 0: they know it */
+    pfs_lsn stands_at;    /* what it waits for hasn't got beyond this, */
+    uint64_t stands_ms;   /* since then; 0: it waits for nothing (quorum_status.c) */
     struct pfs_proposer p;
     struct pfs_actions actions;
     unsigned carried; /* number of actions already carried out */
@@ -240,6 +242,7 @@ struct pfs_quorum {
     char why[256];
     uint64_t missed_ms; /* since when the quorum is missing; 0: it isn't */
     bool missed_logged;
+    bool waits, stands;   /* a branch waits for the safekeepers; one has for long */
     uint64_t regained_ms; /* when a quorum was back after that; 0: never */
 };
 

@@ -3,7 +3,8 @@
  * believed. It takes no election, and doesn't concern the branch's writer.
  *
  * Each connection gets all branches once, and from then on those that change. Branch 0 is never
- * trimmed this way: its PUBLISHED only asks whether the safekeeper drops journal at all. */
+ * trimmed this way: its PUBLISHED has the sequence of the root, and asks whether the safekeeper
+ * drops journal at all. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,4 +1,5 @@
-/* Watches whether there is a quorum, for the log and the status. */
+/* Watches whether there is a quorum, whether commits get on, and whether each member keeps its
+ * copy, for the log, the status and the list of problems. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -11,7 +12,9 @@
 #include "consensus/client/quorum_impl.h"
 
 #define CHECK_MS     250
-#define LOG_AFTER_MS 2000 /* shorter interruptions aren't logged */
+#define LOG_AFTER_MS 2000  /* shorter interruptions aren't logged */
+#define STANDS_MS    10000 /* a commit or an election that gets nowhere for so long is a problem */
+#define AWAY_NS      (60 * PFS_NS_PER_S) /* so is a member that is away for longer than a restart */
 
 static struct pfs_link *link_of(const struct pfs_quorum *q, const struct pfs_member *member)
 {
@@ -28,6 +31,13 @@ static struct pfs_link *link_of(const struct pfs_quorum *q, const struct pfs_mem
     return at;
 }
 
+/* Whether another disk answers in this member's place. */
+static bool is_gone(const struct pfs_link *link, const struct pfs_member *member)
+{
+    return link && link->open && member->node.id != 0 &&
+           !pfs_peer_id_same(link->node, member->node);
+}
+
 /* What is wrong with a member; NULL: nothing. */
 static const char *problem_of(const struct pfs_quorum *q, const struct pfs_member *member)
 {
@@ -37,7 +47,7 @@ static const char *problem_of(const struct pfs_quorum *q, const struct pfs_membe
         return "not connected";
     if (!link->open)
         return link->why[0] ? link->why : "connecting";
-    if (member->node.id != 0 && !pfs_peer_id_same(link->node, member->node))
+    if (is_gone(link, member))
         return link->node.id == member->node.id ? "it has lost its disk"
                                                 : "another safekeeper answers there";
     if (!pfs_quorum_link_alive(q, link))
@@ -75,8 +85,20 @@ static unsigned count_available(const struct pfs_quorum *q, const struct pfs_mem
     return n;
 }
 
-/* Find a set of members that lacks its majority; NULL: none does. */
-static const struct pfs_members *find_lacking(const struct pfs_quorum *q)
+static bool lacks_majority(const struct pfs_quorum *q, const struct pfs_members *members)
+{
+    return count_available(q, members) <= members->n / 2;
+}
+
+static bool lacks_any(const struct pfs_quorum *q, const struct pfs_members *members)
+{
+    return count_available(q, members) < members->n;
+}
+
+/* Find a set of members in use for which `lacks` is true; NULL: there is none. */
+static const struct pfs_members *find_set(const struct pfs_quorum *q,
+                                          bool (*lacks)(const struct pfs_quorum *q,
+                                                        const struct pfs_members *members))
 {
     bool asked = false;
 
@@ -86,19 +108,19 @@ static const struct pfs_members *find_lacking(const struct pfs_quorum *q)
         if (!b->started || b->err || config->generation == 0)
             continue;
         asked = true;
-        if (count_available(q, &config->now) <= config->now.n / 2)
+        if (lacks(q, &config->now))
             return &config->now;
-        if (pfs_config_joint(config) && count_available(q, &config->next) <= config->next.n / 2)
+        if (pfs_config_joint(config) && lacks(q, &config->next))
             return &config->next;
     }
-    if (!asked && count_available(q, &q->config.members) <= q->config.members.n / 2)
+    if (!asked && lacks(q, &q->config.members))
         return &q->config.members;
     return NULL;
 }
 
-static void check(struct pfs_quorum *q)
+static void check_quorum(struct pfs_quorum *q)
 {
-    const struct pfs_members *lacking = find_lacking(q);
+    const struct pfs_members *lacking = find_set(q, lacks_majority);
     char missing[1024];
 
     if (!lacking) {
@@ -126,19 +148,82 @@ static void check(struct pfs_quorum *q)
                  missing);
 }
 
+/* Commits go on, but with fewer copies than there should be. */
+static void check_copies(struct pfs_quorum *q)
+{
+    const struct pfs_members *members = q->missed_logged ? NULL : find_set(q, lacks_any);
+    uint64_t grace_ns = AWAY_NS;
+    char missing[1024];
+
+    if (!members) {
+        pfs_problem_clear(q->config.problems, PFS_PROBLEM_COPIES, q);
+        return;
+    }
+    for (unsigned i = 0; i < members->n; i++)
+        if (is_gone(link_of(q, &members->at[i]), &members->at[i]))
+            grace_ns = 0;
+    pfs_quorum_name_missing(q, members, missing, sizeof(missing));
+    pfs_problem_set(q->config.problems, PFS_PROBLEM_COPIES, q, grace_ns,
+                    "a copy of the journal is missing: safekeeper %s", missing);
+}
+
+/* Whether the branch waits for the safekeepers, and for how long it has got no further. Waiting for
+ * another writer to end doesn't count, nor does the time without a quorum. */
+static uint64_t stands_for_ms(struct q_branch *b)
+{
+    const bool waits =
+        !b->err && (b->leads ? b->p.commit < b->p.written
+                             : !b->endless && !(b->started && pfs_proposer_finds_writer(&b->p)));
+    const pfs_lsn at = b->leads ? b->p.commit : b->p.written;
+
+    if (!waits)
+        b->stands_ms = 0;
+    else if (!b->stands_ms || at != b->stands_at || b->q->missed_logged)
+        b->stands_ms = b->q->now_ms;
+    b->stands_at = at;
+    return waits ? b->q->now_ms - pfs_min64(b->stands_ms, b->q->now_ms) : 0;
+}
+
+/* Safekeepers that answer may still be unable to commit, as when one has much to catch up. */
+static void check_progress(struct pfs_quorum *q)
+{
+    const struct q_branch *stuck = NULL;
+
+    q->waits = false;
+    for (struct q_branch *b = q->branches; b; b = b->next) {
+        if (stands_for_ms(b) >= STANDS_MS)
+            stuck = b;
+        q->waits |= b->stands_ms != 0;
+    }
+    if (stuck && !q->stands) {
+        const char *what = stuck->leads ? "a commit" : "the election of its writer";
+
+        pfs_log_warn("quorum", "branch %u: %s waits, although most safekeepers answer",
+                     stuck->id.branch, what);
+        pfs_problem_set(q->config.problems, PFS_PROBLEM_QUORUM, &q->stands, 0,
+                        "branch %u: %s waits, although most safekeepers answer", stuck->id.branch,
+                        what);
+    } else if (!stuck && q->stands) {
+        pfs_problem_clear(q->config.problems, PFS_PROBLEM_QUORUM, &q->stands);
+    }
+    q->stands = stuck != NULL;
+}
+
 /* Whether the result of the last check holds until something happens. */
 static bool is_steady(struct pfs_quorum *q)
 {
     for (struct pfs_link *link = q->links.first; link; link = link->next)
         if (q_link_of(link)->asked_ms || pfs_quorum_link_full(q, link))
             return false;
-    return !q->unchecked && !q->missed_ms;
+    return !q->unchecked && !q->missed_ms && !q->waits;
 }
 
 uint64_t pfs_quorum_check(struct pfs_quorum *q)
 {
     if (q->now_ms >= q->check_ms) {
-        check(q);
+        check_quorum(q);
+        check_copies(q);
+        check_progress(q);
         q->check_ms = q->now_ms + CHECK_MS;
         q->unchecked = false;
     }
@@ -150,7 +235,7 @@ bool pfs_quorum_is_missing(struct pfs_quorum *q)
     bool missing;
 
     pthread_mutex_lock(&q->mu);
-    missing = find_lacking(q) != NULL;
+    missing = find_set(q, lacks_majority) != NULL;
     pthread_mutex_unlock(&q->mu);
     return missing;
 }
@@ -243,8 +328,8 @@ json_t *pfs_quorum_status(struct pfs_quorum *q)
             json_array_append_new(links, describe_link(q, link));
     for (const struct q_branch *b = q->branches; b; b = b->next)
         json_array_append_new(branches, describe_branch(b));
-    all = json_pack("{s:b, s:o, s:o}", "quorum", find_lacking(q) == NULL, "safekeepers", links,
-                    "branches", branches);
+    all = json_pack("{s:b, s:o, s:o}", "quorum", find_set(q, lacks_majority) == NULL, "safekeepers",
+                    links, "branches", branches);
     pthread_mutex_unlock(&q->mu);
     return all;
 }

@@ -4,7 +4,7 @@
  *
  *   { "id": 1, "incarnation": "9f3c…", "version": "…", "address": "127.0.0.1:5454",
  *     "disk": { "free_bytes": …, "total_bytes": … },
- *     "volumes": [ { "uuid": "…", "bytes": …, "quota_bytes": …,
+ *     "volumes": [ { "uuid": "…", "bytes": …, "quota_bytes": …, "root": 17,
  *         "branches": [ { "branch": 1, "term": 3, "leader": "6f…", "heard_ms": 120,
  *             "writer": "10.0.0.9:41234", "connected": true,
  *             "first": "0/1000000", "commit": "…", "flush": "…", "write": "…", "config": {
@@ -12,15 +12,23 @@
  *                 "now": [ { "id": 1, "incarnation": "…", "address": "…" } ],
  *                 "next": [] } } ] } ] }
  *
+ * Each incarnation of a volume is listed by itself, with the id of its journals (base/uuid.h).
+ * root: the highest sequence of a root that its owners have named.
  * heard_ms: time since the last message from the leader of the term, which connects from `writer`;
  * -1: this process has received none. connected: the leader still is, and hasn't announced that it
- * stopped writing. Random 64-bit IDs are hexadecimal strings. */
+ * stopped writing. Random 64-bit IDs are hexadecimal strings.
+ *
+ * Whoever may read all volumes also gets "missed_by", the uuid of a volume that expects this
+ * safekeeper's former disk, if a pageserver has named one. */
 #ifndef PFS_CONSENSUS_CLIENT_REPORT_H
 #define PFS_CONSENSUS_CLIENT_REPORT_H
 
 #include <jansson.h>
 
 #include "consensus/acceptor.h"
+
+/* A PUBLISHED of branch 0 to this incarnation ends "missed_by", if that names its volume. */
+#define PFS_NO_FORMER_DISK UINT64_MAX
 
 /* The JSON object of a branch, and of a configuration. NULL: out of memory. */
 json_t *pfs_report_branch(uint32_t branch, const struct pfs_acceptor *acceptor, int64_t heard_ms,

@@ -5,12 +5,14 @@
 #include <string.h>
 
 #include "base/bytes.h"
+#include "base/cancel.h"
 #include "base/json.h"
 #include "base/uuid.h"
 #include "consensus/client/report.h"
 #include "consensus/link/conn.h"
 
-#define ASK_MS 2000
+#define ASK_MS      2000
+#define MINORITY_MS 100
 
 /* --- asking ----------------------------------------------------------------------------------- */
 
@@ -120,6 +122,30 @@ int pfs_reports_quorum(const struct pfs_members *members, struct pfs_tls *tls,
     err = check_asked(&reports, PFS_EBUSY);
     pfs_reports_release(&reports);
     return err;
+}
+
+static bool is_wanted(void *unused)
+{
+    (void)unused;
+    return !pfs_canceled();
+}
+
+bool pfs_reports_newest_root(const struct pfs_members *members, struct pfs_tls *tls,
+                             struct pfs_trunks *trunks, const uint8_t uuid[16], uint64_t *out)
+{
+    const struct pfs_report_wait wait = {
+        .timeout_ms = ASK_MS, .minority_ms = MINORITY_MS, .meanwhile = is_wanted, .trunks = trunks};
+    struct pfs_reports reports;
+    bool most;
+
+    *out = 0;
+    if (pfs_reports_await(members, tls, uuid, &wait, &reports))
+        return false;
+    for (unsigned i = 0; i < reports.n; i++)
+        *out = pfs_max64(*out, pfs_json_uint(pfs_report_volume(&reports.at[i], uuid), "root"));
+    most = check_asked(&reports, PFS_EAGAIN) == 0;
+    pfs_reports_release(&reports);
+    return most;
 }
 
 bool pfs_report_node(const struct pfs_report *report, struct pfs_peer_id *out)

@@ -54,6 +54,11 @@ int pfs_reports_ask_majority(struct pfs_members *members, struct pfs_tls *tls,
                              struct pfs_trunks *trunks, const uint8_t uuid[16],
                              struct pfs_reports *out) PFS_MUST_USE;
 
+/* Find the highest sequence of a root that the members were told of; 0: none. Doesn't wait long for
+ * a minority. Returns whether most have answered; *out is set in any case. */
+bool pfs_reports_newest_root(const struct pfs_members *members, struct pfs_tls *tls,
+                             struct pfs_trunks *trunks, const uint8_t uuid[16], uint64_t *out);
+
 /* The node that sent the report. False: the report doesn't say. */
 bool pfs_report_node(const struct pfs_report *report, struct pfs_peer_id *out);
 /* Whether the expected member has answered. One that has lost its disk knows nothing. */

@@ -210,9 +210,14 @@ char *pfs_safekeeper_metrics(struct pfs_safekeeper *sk)
     return copy;
 }
 
+bool pfs_safekeeper_runs(struct pfs_safekeeper *sk)
+{
+    return pfs_mono_ms() - sk->turn_ms < 10000;
+}
+
 bool pfs_safekeeper_healthy(struct pfs_safekeeper *sk)
 {
-    return pfs_mono_ms() - sk->turn_ms < 10000 && !sk->failing;
+    return pfs_safekeeper_runs(sk) && !sk->failing;
 }
 
 const char *pfs_safekeeper_why_unready(struct pfs_safekeeper *sk)

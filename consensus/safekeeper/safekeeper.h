@@ -51,7 +51,8 @@ void pfs_safekeeper_stop(struct pfs_safekeeper *sk);
 /* Reload the certificates, even if their files look the same. Async-signal-safe. */
 void pfs_safekeeper_reload(struct pfs_safekeeper *sk);
 
-/* Whether the loop is running, and the disk works. Threads: any. */
+/* Whether the loop is running; and whether the disk works, too. Threads: any. */
+bool pfs_safekeeper_runs(struct pfs_safekeeper *sk);
 bool pfs_safekeeper_healthy(struct pfs_safekeeper *sk);
 
 /* Why writers can't count on it, so that no other safekeeper should be stopped now: a constant

@@ -203,7 +203,8 @@ static void take(struct pfs_safekeeper *sk, struct sk_client *client,
         sk_feed_follow(sk, client, whose, m);
     } else {
         sk_deliver(sk, client, whose, m,
-                   may_create && check_leader(client, whose->uuid, whose->branch) == 0);
+                   may_create && check_leader(client, whose->uuid, whose->branch) == 0 &&
+                       sk_volume_may_add(sk, pfs_conn_rights(client->conn), whose->uuid));
     }
 }
 

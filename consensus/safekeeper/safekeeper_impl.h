@@ -120,6 +120,8 @@ struct sk_volume {
     struct sk_volume *next;
     struct sk_branch *branches;
     uint64_t bytes; /* of journal, in all its branches */
+    uint64_t root;  /* the highest sequence of a root that an owner has told; or 0 */
+    bool root_is_synced;
     unsigned n_branches;
     bool over; /* its quota is exhausted: appends are refused */
 };
@@ -213,7 +215,8 @@ struct pfs_safekeeper {
     unsigned warnings;            /* since the last tick */
     uint64_t stranger_logged_ms;  /* when it was last logged that the wrong peer answers */
     uint64_t mistaken_until_ms; /* a leader has lately addressed another incarnation of this node */
-    uint64_t log_unready_ms;    /* why it isn't ready isn't logged before */
+    char missed_by[PFS_UUID_TEXT]; /* a volume that expects one, says its pageserver; "": none */
+    uint64_t log_unready_ms;       /* why it isn't ready isn't logged before */
     struct sk_client *clients;
     unsigned n_clients;
     struct sk_client *trunks;   /* those of them that carry channels */
@@ -312,6 +315,10 @@ void sk_table_each(struct pfs_safekeeper *sk, void (*cb)(void *ctx, struct sk_br
 /* The same for those of one volume. */
 void sk_volume_each(struct pfs_safekeeper *sk, const uint8_t uuid[16],
                     void (*cb)(void *ctx, struct sk_branch *b), void *ctx);
+/* Whether a client may begin journals under this id. Each incarnation counts as a volume with a
+ * quota of its own, so a certificate for one volume may begin only a few. */
+bool sk_volume_may_add(const struct pfs_safekeeper *sk, const struct pfs_rights *rights,
+                       const uint8_t uuid[16]);
 
 /* --- safekeeper_branches.c -------------------------------------------------------------------- */
 
@@ -357,6 +364,9 @@ int64_t sk_branch_heard(const struct sk_branch *b);
 
 /* A message has come about a branch, which may be unknown here. */
 void sk_ready_note(struct pfs_safekeeper *sk, const struct pfs_message *m);
+/* A PUBLISHED of branch 0 has come, from the volume's owner. */
+void sk_ready_note_owner(struct pfs_safekeeper *sk, const uint8_t uuid[16],
+                         const struct pfs_message *m);
 /* Set sk->why_unready. */
 void sk_ready_tick(struct pfs_safekeeper *sk);
 
@@ -389,6 +399,15 @@ void sk_space_measure(struct sk_branch *b);
 /* pfs_disk_acceptor_config.may_grow */
 bool sk_space_may_grow(void *ctx, struct pfs_disk_acceptor *hosted, uint64_t bytes);
 void sk_space_check(struct pfs_safekeeper *sk);
+
+/* --- safekeeper_root.c ------------------------------------------------------------------------ */
+
+void sk_root_load(struct pfs_safekeeper *sk, struct sk_volume *v);
+/* An owner has told the number of its root. */
+void sk_root_note(struct pfs_safekeeper *sk, struct sk_volume *v, uint64_t root);
+/* Call this before journal of the volume is dropped. */
+void sk_root_sync(struct pfs_safekeeper *sk, struct sk_volume *v);
+void sk_root_remove(struct pfs_safekeeper *sk, const struct sk_volume *v);
 
 /* --- safekeeper_trim.c ------------------------------------------------------------------------ */
 

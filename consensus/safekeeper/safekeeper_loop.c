@@ -90,7 +90,7 @@ static uint64_t watch_listener(struct pfs_safekeeper *sk)
 static bool is_at_rest(const struct pfs_safekeeper *sk)
 {
     return !sk->clients && !sk->peers.first && !sk->n_open && !sk->deleted && !sk->failing &&
-           sk->now_ms >= sk->return_ms;
+           sk->now_ms >= sk->return_ms && !sk->why_unready && !*sk->missed_by;
 }
 
 /* Returns when the next turn is due. */

@@ -1,9 +1,11 @@
 /* Whether writers can count on this safekeeper, so that another one may be stopped without a pause.
  * This is advice for whoever restarts safekeepers; no commit depends on it. It needs no other
- * safekeeper and no writer, so a new cluster gets ready, too. */
+ * safekeeper and no writer, so a new cluster gets ready, too. That a closed volume lacks its
+ * copy here, it can only learn from a pageserver (fs/node/lost_disks.h). */
 #include <string.h>
 
 #include "base/log.h"
+#include "consensus/client/report.h"
 #include "consensus/safekeeper/safekeeper_impl.h"
 
 #define MISTAKEN_MS 3000 /* a leader repeats each second what a member hasn't answered */
@@ -13,6 +15,20 @@ void sk_ready_note(struct pfs_safekeeper *sk, const struct pfs_message *m)
     if ((m->type == PFS_MSG_APPEND || m->type == PFS_MSG_ELECTED) && m->to.id == sk->node.id &&
         m->to.incarnation != sk->node.incarnation)
         sk->mistaken_until_ms = sk->now_ms + MISTAKEN_MS;
+}
+
+void sk_ready_note_owner(struct pfs_safekeeper *sk, const uint8_t uuid[16],
+                         const struct pfs_message *m)
+{
+    char volume[PFS_UUID_TEXT];
+
+    if (m->to.id != sk->node.id || m->to.incarnation == sk->node.incarnation)
+        return;
+    pfs_uuid_print(uuid, volume);
+    if (m->to.incarnation != PFS_NO_FORMER_DISK)
+        memcpy(sk->missed_by, volume, sizeof(volume));
+    else if (strcmp(sk->missed_by, volume) == 0)
+        sk->missed_by[0] = '\0';
 }
 
 static const char *why_branch_is_unready(struct sk_branch *b)
@@ -44,7 +60,7 @@ void sk_ready_tick(struct pfs_safekeeper *sk)
 
     if (sk->disk_full)
         why = "its disk is full\n";
-    else if (sk->now_ms < sk->mistaken_until_ms)
+    else if (*sk->missed_by || sk->now_ms < sk->mistaken_until_ms)
         why = "a volume expects this safekeeper's former disk: see `pagefs safekeeper replace`\n";
     sk_table_each(sk, look_at, &why);
     /* Whoever probes may not show the answer's text. */

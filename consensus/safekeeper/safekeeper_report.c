@@ -63,9 +63,10 @@ static json_t *volume_object(struct pfs_safekeeper *sk, const struct sk_volume *
     struct listing l = {sk, json_array(), json_array(), until_ns, room};
 
     sk_volume_each(sk, v->uuid, add_branch, &l);
-    return json_pack("{s:s, s:I, s:I, s:b, s:o, s:o}", "uuid", v->text, "bytes",
+    return json_pack("{s:s, s:I, s:I, s:b, s:I, s:o, s:o}", "uuid", v->text, "bytes",
                      (json_int_t)v->bytes, "quota_bytes", (json_int_t)sk->config.quota_bytes,
-                     "over_quota", v->over, "branches", l.branches, "damaged", l.damaged);
+                     "over_quota", v->over, "root", (json_int_t)v->root, "branches", l.branches,
+                     "damaged", l.damaged);
 }
 
 char *sk_report_make(struct pfs_safekeeper *sk, const struct pfs_rights *rights,
@@ -80,7 +81,7 @@ char *sk_report_make(struct pfs_safekeeper *sk, const struct pfs_rights *rights,
     for (const struct sk_volume *v = sk->volumes; v; v = v->next)
         if ((rights->safekeeper ||
              pfs_rights_allow(rights, PFS_MAY_READ, v->uuid, PFS_ANY_BRANCH)) &&
-            (memcmp(uuid, any, 16) == 0 || memcmp(uuid, v->uuid, 16) == 0))
+            (memcmp(uuid, any, 16) == 0 || pfs_uuid_same_volume(uuid, v->uuid)))
             json_array_append_new(volumes, volume_object(sk, v, room, until_ns));
     free(room);
     doc = json_pack(
@@ -89,6 +90,8 @@ char *sk_report_make(struct pfs_safekeeper *sk, const struct pfs_rights *rights,
         sk->config.version ? sk->config.version : "", "address", sk->address, "disk", "free_bytes",
         (json_int_t)sk->disk_free, "total_bytes", (json_int_t)sk->disk_total, "reserve_bytes",
         (json_int_t)sk->config.reserve_bytes, "full", (int)sk->disk_full, "volumes", volumes);
+    if (doc && *sk->missed_by && pfs_rights_allow(rights, PFS_MAY_READ, any, PFS_ANY_BRANCH))
+        json_object_set_new(doc, "missed_by", json_string(sk->missed_by));
     text = doc ? json_dumps(doc, JSON_COMPACT) : NULL;
     json_decref(doc);
     return text;

@@ -1,6 +1,6 @@
 /* Drops journal that the volume's owner says is in object storage. Recording where a journal begins
  * takes syncs, for which everything else waits, so only a few branches are trimmed in each tick.
- * Nothing of this is remembered across a restart: the owner says it again on each connection. */
+ * What is published isn't remembered across a restart: the owner says it on each connection. */
 #include <stdlib.h>
 
 #include "base/bytes.h"
@@ -20,6 +20,9 @@ void sk_trim_published(struct pfs_safekeeper *sk, struct sk_client *client,
                                            .from = sk->node,
                                            .to = m->from};
 
+        sk_ready_note_owner(sk, whose->uuid, m);
+        if (b)
+            sk_root_note(sk, b->volume, m->end);
         pfs_conn_send(client->conn, whose, &answer);
     } else if (b && !sk->config.keep_all && m->end % 8 == 0 && m->end > b->published) {
         b->published = m->end;
@@ -62,6 +65,7 @@ static void trim(void *ctx, struct sk_branch *b)
     b->trim_due = false;
     if (was_closed && (!is_worth_opening(b) || sk_branch_open(b, false)))
         return;
+    sk_root_sync(b->sk, b->volume);
     err = pfs_disk_acceptor_trim(b->hosted, b->published);
     if (err) {
         sk_branch_give_up(b, err, pfs_err_message());

@@ -2,6 +2,7 @@
  * when the volume has deleted branches.
  *
  *     volumes/UUID/BRANCH/    an acceptor (disk_acceptor.h)
+ *     volumes/UUID/root       the number of its newest root (safekeeper_root.c)
  *     made/UUID.BRANCH        empty: that acceptor was created here once
  *
  * If an acceptor loses its directory, by a user's mistake or by fsck, the next writer must not
@@ -17,6 +18,8 @@
 #include "base/log.h"
 #include "consensus/control_file.h"
 #include "consensus/safekeeper/safekeeper_impl.h"
+
+#define INCARNATIONS_MAX 8
 
 static struct sk_branch **bucket_of(struct pfs_safekeeper *sk, const struct pfs_segment_id *whose)
 {
@@ -45,6 +48,19 @@ static struct sk_volume *find_volume(const struct pfs_safekeeper *sk, const uint
     return v;
 }
 
+bool sk_volume_may_add(const struct pfs_safekeeper *sk, const struct pfs_rights *rights,
+                       const uint8_t uuid[16])
+{
+    static const uint8_t any[16];
+    unsigned n = 0;
+
+    if (pfs_rights_allow(rights, PFS_MAY_OWN, any, 0) || find_volume(sk, uuid))
+        return true;
+    for (const struct sk_volume *v = sk->volumes; v; v = v->next)
+        n += pfs_uuid_same_volume(v->uuid, uuid);
+    return n < INCARNATIONS_MAX;
+}
+
 static struct sk_volume *volume_of(struct pfs_safekeeper *sk, const uint8_t uuid[16])
 {
     struct sk_volume *v = find_volume(sk, uuid);
@@ -62,6 +78,7 @@ static struct sk_volume *volume_of(struct pfs_safekeeper *sk, const uint8_t uuid
     }
     memcpy(v->uuid, uuid, 16);
     pfs_uuid_print(uuid, v->text);
+    sk_root_load(sk, v);
     v->next = sk->volumes;
     sk->volumes = v;
     sk->n_volumes++;
@@ -136,6 +153,7 @@ static void remove_volume(struct pfs_safekeeper *sk, struct sk_volume *v)
     struct sk_volume **at = &sk->volumes;
     char dir[64];
 
+    sk_root_remove(sk, v);
     snprintf(dir, sizeof(dir), "volumes/%s", v->text);
     (void)sk->io->ops->unlink(sk->io, dir);
     while (*at != v)

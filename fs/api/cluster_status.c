@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include "base/bytes.h"
+#include "base/uuid.h"
 #include "consensus/client/safekeeper_reports.h"
 #include "fs/api/forward.h"
 #include "fs/node/member_change.h"
@@ -164,10 +165,11 @@ static json_t *describe(struct pfs_node *node)
 void pfs_cluster_status_sum(struct pfs_node *node, const struct pfs_reports *reports, json_t *j)
 {
     static const char *const lags[] = {"commit_lag_bytes", "apply_lag_bytes", "publish_lag_bytes"};
-    const uint8_t *uuid = pfs_volume_dir_info(node->volume_dir)->uuid;
     const struct pfs_catalog *c = pfs_volume_catalog(node->volume);
     json_t *safekeepers = json_array(), *writers = json_array();
+    uint8_t uuid[16];
 
+    pfs_uuid_of_journals(pfs_volume_dir_info(node->volume_dir)->uuid, c->incarnation, uuid);
     for (unsigned i = 0; i < reports->n; i++)
         json_array_append_new(
             safekeepers, json_pack("{s:O*}", "volume", pfs_report_volume(&reports->at[i], uuid)));

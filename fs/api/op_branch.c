@@ -336,6 +336,18 @@ static int check_reset(struct pfs_node *node, const json_t *request, json_t *ans
     return 0;
 }
 
+/* A promotion may have waited for a request that renamed the parent. Then the branch has taken the
+ * parent's new name, and `place` means another one. */
+static void find_place(struct pfs_volume *vol, uint32_t id, char place[PFS_REF_NAME_MAX + 1])
+{
+    const struct pfs_catalog *c = pfs_volume_catalog(vol);
+    const struct pfs_branch_ref *ref = pfs_catalog_branch(c, id);
+
+    if (ref && ref->succeeds && *ref->name)
+        snprintf(place, PFS_REF_NAME_MAX + 1, "%s", ref->name);
+    pfs_volume_catalog_put(vol, c);
+}
+
 static int promote(struct pfs_node *node, const json_t *request, json_t *answer)
 {
     struct pfs_volume *vol = node->volume;
@@ -364,6 +376,7 @@ static int promote(struct pfs_node *node, const json_t *request, json_t *answer)
     if (err)
         return err;
     pfs_json_set_text(answer, "kept_as", retired_name);
+    find_place(vol, head.branch, place);
     return describe(vol, place, answer);
 }
 

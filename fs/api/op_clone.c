@@ -5,13 +5,15 @@
 static int clone_to(struct pfs_node *node, const json_t *request, json_t *answer)
 {
     const char *to = pfs_arg_text(request, "to");
+    const unsigned flags = (pfs_json_bool(request, "force") ? PFS_CLONE_FORCE : 0) |
+                           (pfs_json_bool(request, "move") ? PFS_CLONE_MOVE : 0);
     struct pfs_clone_stats stats;
     struct pfs_objstore *store;
     int err = pfs_objstore_open(to, pfs_arg_text(request, "options"), &store);
 
     if (err)
         return err;
-    err = pfs_clone_out(node->volume, store, NULL, NULL, &stats);
+    err = pfs_clone_out(node->volume, store, flags, NULL, NULL, &stats);
     pfs_objstore_close(store);
     pfs_json_set_text(answer, "store", to);
     pfs_json_set_clone(answer, &stats);
@@ -31,7 +33,9 @@ void pfs_json_set_clone(json_t *j, const struct pfs_clone_stats *stats)
 
 /* clang-format off */
 const struct pfs_operation pfs_clone_operations[] = {
-    {"clone", clone_to, .fields = {{"to", .required = true}, {"options"}}, .role = PFS_MAY_OWN,
-     .uses_host = true},
+    {"clone", clone_to,
+     .fields = {{"to", .required = true}, {"options"}, {"force", PFS_FIELD_BOOL},
+                {"move", PFS_FIELD_BOOL}},
+     .role = PFS_MAY_OWN, .uses_host = true},
     {0},
 };

@@ -34,7 +34,9 @@ static int own_view(struct pfs_node_table *t, const struct pfs_rights *rights,
         static const uint8_t all[16];
         const char *text = pfs_json_string(volume, "uuid");
 
-        if (err || strcmp(pfs_json_string(volume, "state"), "closed") == 0 ||
+        if (err ||
+            (strcmp(pfs_json_string(volume, "state"), "closed") == 0 &&
+             !json_object_get(volume, "problems")) ||
             (only && !json_object_get(only, text)) || (err = pfs_uuid_parse(text, uuid)))
             continue;
         json_object_set(volumes, text, volume);

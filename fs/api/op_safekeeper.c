@@ -1,4 +1,5 @@
 /* Requests about the safekeepers of a volume. fs/node/member_change.h carries out the changes. */
+#include "base/uuid.h"
 #include "consensus/client/safekeeper_reports.h"
 #include "fs/api/operation.h"
 #include "fs/node/member_change.h"
@@ -48,9 +49,10 @@ static int change(struct pfs_node *node, const json_t *request, json_t *answer)
 
 /* --- without a mount -------------------------------------------------------------------------- */
 
-static int list_here(struct pfs_volume_dir *volume_dir, const struct pfs_members *members,
-                     json_t *answer)
+static int list_here(struct pfs_volume_dir *volume_dir, const struct pfs_catalog *c, json_t *answer)
 {
+    const struct pfs_members *members = &c->safekeepers;
+    uint8_t uuid[16];
     struct pfs_tls_files files;
     struct pfs_tls *tls = NULL;
     json_t *list = NULL;
@@ -59,7 +61,8 @@ static int list_here(struct pfs_volume_dir *volume_dir, const struct pfs_members
     if (!err)
         err = pfs_tls_files_load(&files, members, &tls);
     if (!err) {
-        list = pfs_reports_list(members, tls, NULL, pfs_volume_dir_info(volume_dir)->uuid);
+        pfs_uuid_of_journals(pfs_volume_dir_info(volume_dir)->uuid, c->incarnation, uuid);
+        list = pfs_reports_list(members, tls, NULL, uuid);
         err = json_object_set_new(answer, "safekeepers", list)
                   ? pfs_fail(PFS_ENOMEM, "out of memory")
                   : 0;
@@ -88,7 +91,7 @@ static int unmounted(const char *path, const json_t *request, json_t *answer)
             err = pfs_fail(PFS_EBUSY,
                            "only a mount of %s can change its safekeepers: mount it first", path);
         else
-            err = list_here(volume_dir, &catalog.safekeepers, answer);
+            err = list_here(volume_dir, &catalog, answer);
         pfs_catalog_release(&catalog);
     }
     pfs_volume_dir_close(volume_dir);

@@ -54,15 +54,17 @@ static int find(struct pfs_registry *r, const struct pfs_rights *rights, const c
     const bool sees_all = pfs_prefix_allows(rights, PFS_MAY_READ);
     uint8_t uuid[16];
     const bool is_uuid = pfs_uuid_parse(name, uuid) == 0;
+    struct pfs_path why;
     int err = is_uuid ? 0 : pfs_volume_name_check(name);
 
     if (err || (err = pfs_registry_refresh(r)))
         return err;
     err = is_uuid ? 0 : pfs_registry_adopt(r, name);
+    why = pfs_path("%s", pfs_err_message());
     if (is_visible(r, rights, name, out))
         return 0;
     if (err && err != PFS_ENOENT && err != PFS_ENOTDIR && sees_all)
-        return pfs_context(err, "volume %s", name);
+        return pfs_fail(err, "volume %s: %s", name, why.s);
     return pfs_fail(PFS_ENOENT, "there is no volume '%s'%s; `pagefs volume list` shows the volumes",
                     name, sees_all ? "" : " to which this certificate gives access");
 }
@@ -209,7 +211,7 @@ static int inspect(struct pfs_node_table *t, const struct pfs_registry_entry *e,
 
     if (err != PFS_ECORRUPT && err != PFS_ENOENT)
         return err;
-    if (e->state != PFS_REGISTRY_PURGING)
+    if (e->state != PFS_REGISTRY_PURGING && facts->claim != PFS_JOURNALS_FOREIGN)
         pfs_prefix_safekeepers(t, &facts->safekeepers);
     return 0;
 }
@@ -217,8 +219,9 @@ static int inspect(struct pfs_node_table *t, const struct pfs_registry_entry *e,
 static int check_unused(struct pfs_node_table *t, const struct pfs_registry_entry *e,
                         const struct pfs_registry_facts *facts)
 {
-    const int err = *facts->mount ? pfs_fail(PFS_EBUSY, "it is mounted by %s", facts->mount)
-                                  : pfs_prefix_check_unwritten(t, e->uuid, &facts->safekeepers);
+    const int err = *facts->mount
+                        ? pfs_fail(PFS_EBUSY, "it is mounted by %s", facts->mount)
+                        : pfs_prefix_check_unwritten(t, facts->journals, &facts->safekeepers);
 
     if (err != PFS_EBUSY)
         return err;
@@ -257,7 +260,9 @@ static int take_away(struct pfs_node_table *t, struct pfs_registry_entry *e,
     if (err)
         return err;
     pfs_log_info("registry", "volume %s is deleted", e->name);
-    if (pfs_prefix_fence(t, e->uuid, &facts->safekeepers, &fenced))
+    if (pfs_prefix_check_journals(t, e, facts) == 0
+            ? pfs_prefix_fence(t, facts->journals, &facts->safekeepers, &fenced)
+            : pfs_prefix_check_unwritten(t, facts->journals, &facts->safekeepers))
         pfs_json_set_text(answer, "unfenced", pfs_err_message());
     else
         pfs_json_set_uint(answer, "fenced", fenced);

@@ -20,6 +20,51 @@ void pfs_prefix_safekeepers(const struct pfs_node_table *t, struct pfs_members *
     pfs_mount_options_safekeepers(pfs_node_table_options(t), out);
 }
 
+/* Where no place is recorded, a copy shows by a cluster that has none of its safekeepers. */
+static bool is_in_place(const struct pfs_node_table *t, const struct pfs_registry_facts *facts)
+{
+    struct pfs_members ours;
+    bool shared;
+
+    if (facts->claim != PFS_JOURNALS_UNBOUND)
+        return facts->claim == PFS_JOURNALS_OWN;
+    pfs_prefix_safekeepers(t, &ours);
+    shared = ours.n == 0;
+    for (unsigned i = 0; i < ours.n; i++)
+        shared |= pfs_members_at(&facts->safekeepers, ours.at[i].address) != NULL;
+    return shared;
+}
+
+/* Those that the options no longer have may have been retired, and never answer again. */
+static bool expects_majority(const struct pfs_node_table *t, const struct pfs_members *members)
+{
+    struct pfs_members current;
+    unsigned n = 0;
+
+    pfs_prefix_safekeepers(t, &current);
+    for (unsigned i = 0; i < members->n; i++)
+        n += pfs_members_at(&current, members->at[i].address) != NULL;
+    return n > members->n / 2;
+}
+
+int pfs_prefix_check_journals(struct pfs_node_table *t, const struct pfs_registry_entry *entry,
+                              const struct pfs_registry_facts *facts)
+{
+    struct pfs_registry_facts now = *facts;
+    uint64_t newest = 0;
+
+    if (!is_in_place(t, facts))
+        return pfs_fail(PFS_ESTALE, "it may be a copy");
+    if (facts->has_root && facts->safekeepers.n > 0 &&
+        !pfs_reports_newest_root(&facts->safekeepers, pfs_node_table_tls(t), NULL, facts->journals,
+                                 &newest) &&
+        expects_majority(t, &facts->safekeepers))
+        return pfs_fail(PFS_EAGAIN, "most of its safekeepers don't answer");
+    if (facts->vouched < newest) /* its owner may have stored further roots since */
+        (void)!pfs_registry_inspect(pfs_node_table_registry(t), entry, &now);
+    return now.vouched < newest ? pfs_fail(PFS_ESTALE, "it may be a copy") : 0;
+}
+
 /* --- writers ---------------------------------------------------------------------------------- */
 
 /* Set the field "ID" of `writers` to the address of that branch's writer. */
@@ -138,8 +183,8 @@ static int check_unowned(struct pfs_node_table *t, const uint8_t uuid[16],
     return err;
 }
 
-/* An owner may live on a copy of the volume's files, with the same journals. And one that hasn't
- * noticed the deletion would make them anew. */
+/* An owner may live on a copy of a volume that records no place, with the same journals. And one
+ * that hasn't noticed the deletion would make them anew. */
 static int await_unowned(struct pfs_node_table *t, const uint8_t uuid[16],
                          const struct pfs_members *members)
 {
@@ -152,9 +197,32 @@ static int await_unowned(struct pfs_node_table *t, const uint8_t uuid[16],
     return err;
 }
 
-/* Only the volume's catalog tells that journals are its own: a clone has the uuid of its original,
- * but not its safekeepers. A safekeeper that the options no longer have may have been retired since
- * the volume was deleted, and doesn't hold up the purge. */
+/* Those that a recovery has sealed. They don't hold up the purge: their safekeepers may be gone. */
+static int forget_sealed(struct pfs_node_table *t, const struct pfs_registry_entry *entry,
+                         const struct pfs_binding *binding)
+{
+    struct pfs_members ours;
+    uint8_t id[16];
+
+    pfs_prefix_safekeepers(t, &ours);
+    for (unsigned i = 0; i < ours.n; i++) {
+        int err = 0;
+
+        for (unsigned k = 0; k < binding->n_sealed && !err; k++) {
+            pfs_uuid_of_journals(entry->uuid, binding->sealed[k], id);
+            err = pfs_journals_purge(ours.at[i].address, pfs_node_table_tls(t), id);
+        }
+        if (err == PFS_ECANCELED)
+            return err;
+        if (err)
+            pfs_log_warn("registry", "volume %s may leave sealed journal behind: %s", entry->name,
+                         pfs_err_message());
+    }
+    return 0;
+}
+
+/* Journals that aren't known to be the volume's own stay. A safekeeper that the options no longer
+ * have may have been retired since the volume was deleted, and doesn't hold up the purge. */
 int pfs_prefix_forget(void *table, const struct pfs_registry_entry *entry)
 {
     struct pfs_registry_facts facts;
@@ -168,14 +236,23 @@ int pfs_prefix_forget(void *table, const struct pfs_registry_entry *entry)
                      pfs_err_message());
     if (err)
         return err == PFS_ENOENT || err == PFS_ECORRUPT ? 0 : err;
-    if (facts.safekeepers.n > 0 && (err = await_unowned(table, entry->uuid, &facts.safekeepers)))
+    if (facts.safekeepers.n == 0 && facts.binding.n_sealed == 0)
+        return 0;
+    if ((err = pfs_prefix_check_journals(table, entry, &facts)) == PFS_ESTALE) {
+        pfs_log_warn("registry", "volume %s leaves journal behind, since %s", entry->name,
+                     pfs_err_message());
+        return 0;
+    }
+    if (err || (err = forget_sealed(table, entry, &facts.binding)) || facts.safekeepers.n == 0)
+        return err;
+    if ((err = await_unowned(table, facts.journals, &facts.safekeepers)))
         return err;
     pfs_prefix_safekeepers(table, &current);
-    (void)!pfs_prefix_fence(table, entry->uuid, &facts.safekeepers, &n);
+    (void)!pfs_prefix_fence(table, facts.journals, &facts.safekeepers, &n);
     for (unsigned i = 0; i < facts.safekeepers.n; i++) {
         const char *address = facts.safekeepers.at[i].address;
 
-        err = pfs_journals_purge(address, pfs_node_table_tls(table), entry->uuid);
+        err = pfs_journals_purge(address, pfs_node_table_tls(table), facts.journals);
         if (err == PFS_ECANCELED)
             return err;
         if (err && pfs_members_at(&current, address))

@@ -8,6 +8,11 @@
 /* The safekeepers in the pageserver's options. */
 void pfs_prefix_safekeepers(const struct pfs_node_table *t, struct pfs_members *out);
 
+/* Check that the journals in a volume's facts may be fenced and purged. Each uuid below is their
+ * id. Errors: PFS_ESTALE it may be a copy; PFS_EAGAIN too few safekeepers answer to tell. */
+int pfs_prefix_check_journals(struct pfs_node_table *t, const struct pfs_registry_entry *entry,
+                              const struct pfs_registry_facts *facts) PFS_MUST_USE;
+
 /* Check that no branch has a writer. members: the volume's safekeepers, if it has any. Errors:
  * PFS_EBUSY one has, or too few safekeepers answer to tell; the message says which. */
 int pfs_prefix_check_unwritten(struct pfs_node_table *t, const uint8_t uuid[16],

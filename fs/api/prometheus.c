@@ -42,6 +42,10 @@ static const struct group groups[] = {
     {PREFIX "tree_", pfs_tree_metrics, {"branches"}, "branch", "name", "tree"},
     {PREFIX "scratch_", pfs_scratch_metrics, .path = {"scratch"}},
     {PREFIX "home_", pfs_home_metrics, .path = {"home"}},
+    {PREFIX "verified_",
+     TABLE(ROW("age_seconds", PFS_GAUGE,
+               "time since all objects were found intact; of many volumes, the longest")),
+     .path = {"verified"}},
     {PREFIX "replication_",
      TABLE(ROW("quorum", PFS_GAUGE, "true: enough safekeepers answer"),
            ROW("trim_off", PFS_GAUGE,
@@ -294,15 +298,13 @@ int pfs_prometheus_start(struct pfs_node *node, struct pfs_metrics_http **out)
 static json_t *status_of_volume(struct pfs_node_table *t, const json_t *volume)
 {
     const char *text = pfs_json_string(volume, "uuid");
+    json_t *problems = json_object_get(volume, "problems");
     struct pfs_node *node;
     uint8_t uuid[16];
     json_t *status;
 
-    if (json_object_get(volume, "error"))
-        return json_pack("{s:s, s:[{s:s, s:i}]}", "uuid", text, "problems", "kind",
-                         pfs_problem_help[PFS_PROBLEM_PAGESERVER].name, "count", 1);
     if (pfs_uuid_parse(text, uuid) || !pfs_node_table_peek(t, uuid, &node))
-        return NULL;
+        return problems ? json_pack("{s:s, s:O}", "uuid", text, "problems", problems) : NULL;
     status = pfs_status_json(node);
     pfs_node_table_put(t, node);
     json_object_del(status, "memory");
@@ -321,22 +323,40 @@ static char *text_of_table(void *t)
         if ((status = status_of_volume(t, volume)) != NULL)
             json_object_set_new(all, pfs_json_string(volume, "name"), status);
     }
+    if (json_object_get(table, "verified"))
+        json_object_set(own, "verified", json_object_get(table, "verified"));
     json_object_set_new(own, "table", table);
     json_object_set_new(all, "", own);
     return make_text(all);
 }
 
-/* Whoever watches this restarts or avoids the process, which one volume must not cause. */
-static const char *why_table_is_unhealthy(void *t)
+/* Whoever watches this avoids the process, or stops no other, which one volume must not cause. */
+static const char *why_table_is_unfit(void *t)
 {
     return has_problems(pfs_node_table_problems(t))
                ? "there are problems with the store, the safekeepers or the disk: see the log\n"
                : NULL;
 }
 
+static const char *why_table_is_unhealthy(void *t)
+{
+    const char *why = why_table_is_unfit(t);
+    json_t *table = why ? NULL : pfs_node_table_status(t), *volume;
+    size_t i;
+
+    json_array_foreach(json_object_get(table, "volumes"), i, volume)
+    {
+        if (json_object_get(volume, "problems"))
+            why = "a volume has problems: see pagefs cluster status\n";
+    }
+    json_decref(table);
+    return why;
+}
+
 int pfs_prometheus_start_table(struct pfs_node_table *t, struct pfs_metrics_http **out)
 {
     return start(pfs_node_table_options(t),
-                 &(struct pfs_metrics_source){text_of_table, why_table_is_unhealthy, .ctx = t},
+                 &(struct pfs_metrics_source){text_of_table, why_table_is_unhealthy, .ctx = t,
+                                              .why_unfit = why_table_is_unfit},
                  out);
 }

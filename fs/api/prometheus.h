@@ -9,7 +9,7 @@
 /* Serve them, if the options say so. Errors: those of pfs_metrics_http_start(). */
 int pfs_prometheus_start(struct pfs_node *node, struct pfs_metrics_http **out) PFS_MUST_USE;
 /* The same for all open volumes of a table, each with the label "volume". A volume that can't be
- * opened has a problem of the kind "pageserver". /health is only about the process. */
+ * opened has a problem of the kind "pageserver". Any problem fails /health. */
 int pfs_prometheus_start_table(struct pfs_node_table *t,
                                struct pfs_metrics_http **out) PFS_MUST_USE;
 

@@ -174,30 +174,10 @@ static json_t *pageserver_json(struct pfs_pageserver *server)
     return j;
 }
 
-static void add_problem(void *list, enum pfs_problem_kind kind, unsigned count, uint64_t lasts_ns,
-                        const char *text)
-{
-    json_array_append_new(
-        list, json_pack("{s:s, s:i, s:I, s:o, s:s}", "kind", pfs_problem_help[kind].name, "count",
-                        count, "lasts_s", (json_int_t)(lasts_ns / PFS_NS_PER_S), "text",
-                        pfs_json_text(text), "advice", pfs_problem_help[kind].advice));
-}
-
 json_t *pfs_status_of_process(struct pfs_problems *list)
 {
-    json_t *problems = json_array();
-
-    pfs_problems_each(list, add_problem, problems);
     return json_pack("{s:s, s:o, s:o, s:o}", "version", PFS_VERSION, "memory", memory_json(),
-                     "priority", priority_json(), "problems", problems);
-}
-
-json_t *pfs_problems_json(struct pfs_problems *problems)
-{
-    json_t *list = json_array();
-
-    pfs_problems_each(problems, add_problem, list);
-    return list;
+                     "priority", priority_json(), "problems", pfs_problems_json(list));
 }
 
 json_t *pfs_status_json(struct pfs_node *node)
@@ -228,6 +208,7 @@ json_t *pfs_status_json(struct pfs_node *node)
     add_trees(node, j);
     if (pfs_remote_stats(node->remote, &home))
         json_object_set_new(j, "home", home_json(&home));
+    pfs_scrubber_status(node->scrubber.scrub.verified_ns, j);
     if (node->pageserver)
         json_object_set_new(j, "pageserver", pageserver_json(node->pageserver));
     if (node->served)

@@ -16,7 +16,4 @@ json_t *pfs_status_json(struct pfs_node *node);
 /* The fields of that which are about no volume, with these problems. */
 json_t *pfs_status_of_process(struct pfs_problems *list);
 
-/* The field "problems" of a status. The caller releases it. */
-json_t *pfs_problems_json(struct pfs_problems *problems);
-
 #endif

@@ -8,9 +8,10 @@
 #include <sched.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/sysinfo.h>
+#include <unistd.h>
 
-#include "base/blocking.h"
 #include "base/epoch.h"
 #include "base/log.h"
 #include "base/priority.h"
@@ -18,8 +19,7 @@
 #include "fs/mount/fuse_wire.h"
 #include "fs/mount/handover.h"
 
-#define FIRST_THREADS 2
-#define LONG_READ     (128 << 10) /* reading ahead: its caller has use for its own CPU meanwhile */
+#define LONG_READ (128 << 10) /* reading ahead: its caller has use for its own CPU meanwhile */
 
 /* The kernel's ABI, version 7.42, which the headers of Debian 12 lack. */
 enum { REGISTER = 1, COMMIT_AND_FETCH = 2 };
@@ -28,6 +28,12 @@ struct command {
     uint64_t flags, commit_id;
     uint16_t queue;
     uint8_t padding[6];
+};
+
+/* With IORING_SETUP_SQE128, a command may be longer than struct io_uring_sqe has room for. */
+struct wide_sqe {
+    char head[offsetof(struct io_uring_sqe, cmd)];
+    struct command command;
 };
 
 struct headers {
@@ -42,35 +48,37 @@ struct headers {
 };
 _Static_assert(sizeof(struct command) == 24 && sizeof(struct headers) == 288, "the kernel's ABI");
 
-struct queue {
-    _Alignas(64) atomic_uint idle; /* threads that have no request */
-    unsigned threads;              /* guarded by mu */
+struct entry {
     struct pfs_uring *u;
+    uint16_t cpu;
+    bool away; /* its thread, from that CPU */
+    struct headers headers;
+    struct iovec iov[2];
+    /* PFS_REQUEST_BYTES. The payload begins at the second page; libfuse gets the headers right
+     * before it. */
+    char *bytes;
 };
+#define PAYLOAD_AT 4096
 
 struct pfs_uring {
     struct fuse_session *se;
     struct pfs_cpu_latency *latency;
     int stop_fd;
-    unsigned max_threads;
     cpu_set_t allowed;
+    char *buffers;
     pthread_mutex_t mu;
     pthread_cond_t gone;
     unsigned threads; /* guarded by mu */
-    struct queue queues[];
+    size_t n_entries;
+    struct entry entries[];
 };
 
-struct entry {
-    struct queue *queue;
-    uint16_t cpu;
-    bool away; /* from its CPU */
+/* What a thread is started with. */
+struct worker {
+    struct pfs_uring *u;
+    struct entry *entry; /* with its first request; NULL: this is the starter */
     struct io_uring ring;
-    struct headers headers;
-    struct iovec iov[2];
-    /* The payload begins at the second page. libfuse gets the headers right before it. */
-    _Alignas(4096) char bytes[PFS_REQUEST_BYTES];
 };
-#define PAYLOAD_AT 4096
 
 static _Thread_local struct entry *self;
 
@@ -96,49 +104,38 @@ bool pfs_uring_is_allowed(void)
 
 /* --- threads ---------------------------------------------------------------------------------- */
 
-/* Called with mu. */
-static bool add_thread(struct queue *q)
+static void count_threads(struct pfs_uring *u, int change)
 {
-    struct entry *e = aligned_alloc(_Alignof(struct entry), sizeof(*e));
-
-    if (!e)
-        return false;
-    memset(e, 0, offsetof(struct entry, bytes));
-    e->queue = q;
-    e->cpu = (uint16_t)(q - q->u->queues);
-    if (make_ring(&e->ring) != 0) {
-        free(e);
-        return false;
-    }
-    q->idle++;
-    if (pfs_thread_start(NULL, "fuse-uring", work, e) != 0) {
-        q->idle--;
-        io_uring_queue_exit(&e->ring);
-        free(e);
-        return false;
-    }
-    q->threads++;
-    q->u->threads++;
-    return true;
+    pthread_mutex_lock(&u->mu);
+    u->threads += (unsigned)change;
+    if (u->threads == 0)
+        pthread_cond_signal(&u->gone);
+    pthread_mutex_unlock(&u->mu);
 }
 
-/* If no thread can be added, requests wait for those that there are. */
-static void about_to_block(void *arg)
+static bool start_worker(struct pfs_uring *u, struct entry *e)
 {
-    struct queue *q = arg;
+    struct worker *w = malloc(sizeof(*w));
 
-    if (q->idle > 0)
-        return;
-    pthread_mutex_lock(&q->u->mu);
-    if (q->threads < q->u->max_threads)
-        (void)add_thread(q);
-    pthread_mutex_unlock(&q->u->mu);
+    if (!w || make_ring(&w->ring) != 0) {
+        free(w);
+        return false;
+    }
+    w->u = u;
+    w->entry = e;
+    count_threads(u, 1);
+    if (pfs_thread_start(NULL, "fuse-uring", work, w) == 0)
+        return true;
+    io_uring_queue_exit(&w->ring);
+    free(w);
+    count_threads(u, -1);
+    return false;
 }
 
 /* Run on the queue's CPU, if this process may, or on any. */
 static void place(struct entry *e, bool away)
 {
-    cpu_set_t cpus = e->queue->u->allowed;
+    cpu_set_t cpus = e->u->allowed;
 
     if (!away && CPU_ISSET(e->cpu, &cpus)) {
         CPU_ZERO(&cpus);
@@ -184,87 +181,125 @@ static void handle(struct entry *e)
     assert(head_len >= sizeof(h->in) && head_len <= sizeof(h->in) + sizeof(h->op));
     memcpy(request, &h->in, sizeof(h->in));
     memcpy(request + sizeof(h->in), h->op, head_len - sizeof(h->in));
-    if (is_long_read(h) != e->away)
-        place(e, !e->away);
-    e->queue->idle--;
+    self = e;
     pfs_priority_urgent();
-    pfs_cpu_latency_request(e->queue->u->latency);
-    pfs_wire_take(request, buf.size, sizeof(e->bytes) - PAYLOAD_AT + head_len);
-    pfs_blocking_expect(about_to_block, e->queue);
+    pfs_cpu_latency_request(e->u->latency);
+    pfs_wire_take(request, buf.size, PFS_REQUEST_BYTES - PAYLOAD_AT + head_len);
     pfs_epoch_begin();
-    fuse_session_process_buf(e->queue->u->se, &buf);
+    fuse_session_process_buf(e->u->se, &buf);
     pfs_epoch_end();
-    pfs_blocking_expect(NULL, NULL);
-    e->queue->idle++;
+    self = NULL;
 }
 
-/* Send a command, and wait. Returns 0 when the next request is there, else a negative errno. */
-static int exchange(struct entry *e, uint32_t op)
+/* Prepare a command, which completes when the entry has its next request. */
+static void offer(struct io_uring *ring, struct entry *e, uint32_t op)
 {
     const struct command command = {.commit_id = e->headers.commit_id, .queue = e->cpu};
-    struct io_uring_sqe *sqe = io_uring_get_sqe(&e->ring);
+    struct io_uring_sqe *sqe = io_uring_get_sqe(ring);
+
+    io_uring_prep_rw(IORING_OP_URING_CMD, sqe, fuse_session_fd(e->u->se), e->iov, 2, 0);
+    io_uring_sqe_set_data(sqe, e);
+    sqe->cmd_op = op;
+    memcpy(&((struct wide_sqe *)sqe)->command, &command, sizeof(command));
+}
+
+/* Send what is prepared, and wait for a request. Returns 0, or a negative errno. */
+static int await_request(struct io_uring *ring, struct entry **e)
+{
     struct io_uring_cqe *cqe;
     int result;
 
-    io_uring_prep_rw(IORING_OP_URING_CMD, sqe, fuse_session_fd(e->queue->u->se), e->iov, 2, 0);
-    io_uring_sqe_set_data(sqe, e);
-    sqe->cmd_op = op;
-    memcpy((char *)sqe + offsetof(struct io_uring_sqe, cmd), &command, sizeof(command));
     do {
-        result = io_uring_submit_and_wait(&e->ring, 1);
-        if (result < 0 && result != -EINTR && result != -EAGAIN)
+        result = io_uring_submit_and_wait(ring, 1);
+        if (result < 0 && result != -EINTR && result != -EAGAIN && result != -EBUSY)
             return result;
-    } while (io_uring_peek_cqe(&e->ring, &cqe) != 0);
-    result = io_uring_cqe_get_data(cqe) ? cqe->res : -ECANCELED;
-    io_uring_cqe_seen(&e->ring, cqe);
+    } while (io_uring_peek_cqe(ring, &cqe) != 0);
+    *e = io_uring_cqe_get_data(cqe);
+    result = *e ? cqe->res : -ECANCELED;
+    io_uring_cqe_seen(ring, cqe);
     return result;
 }
 
-static void serve(struct entry *e)
+static int serve_entry(struct io_uring *ring, struct entry *e)
 {
-    struct io_uring_sqe *stop = io_uring_get_sqe(&e->ring);
-    int err = io_uring_register((unsigned)e->ring.ring_fd, IORING_REGISTER_ENABLE_RINGS, NULL, 0);
+    int err;
 
-    io_uring_prep_poll_add(stop, e->queue->u->stop_fd, POLLIN);
-    io_uring_sqe_set_data(stop, NULL);
-    e->iov[0] = (struct iovec){&e->headers, sizeof(e->headers)};
-    e->iov[1] = (struct iovec){e->bytes + PAYLOAD_AT, PFS_IO_MAX};
-    place(e, false);
-    for (uint32_t op = REGISTER; !err && (err = exchange(e, op)) == 0; op = COMMIT_AND_FETCH)
+    place(e, is_long_read(&e->headers));
+    do {
+        if (is_long_read(&e->headers) != e->away)
+            place(e, !e->away);
         handle(e);
-    if (err != -ECANCELED && err != -ENOTCONN && err != -ECONNABORTED)
-        pfs_log_warn("mount", "a thread for io_uring has ended: %s", strerror(-err));
+        offer(ring, e, COMMIT_AND_FETCH);
+    } while ((err = await_request(ring, &e)) == 0);
+    return err;
+}
+
+/* The starter registers all entries, and gives each a thread with its first request. If there is
+ * none to be had, it answers that request itself. */
+static int start_entries(struct io_uring *ring, struct pfs_uring *u)
+{
+    struct entry *e;
+    int err;
+
+    for (size_t i = 0; i < u->n_entries; i++) {
+        offer(ring, &u->entries[i], REGISTER);
+        while ((err = io_uring_submit(ring)) < 0)
+            if (err != -EINTR && err != -EAGAIN)
+                return err;
+    }
+    while ((err = await_request(ring, &e)) == 0) {
+        if (start_worker(u, e))
+            continue;
+        handle(e);
+        offer(ring, e, COMMIT_AND_FETCH);
+    }
+    return err;
 }
 
 static void *work(void *arg)
 {
-    struct entry *e = arg;
-    struct queue *q = e->queue;
-    struct pfs_uring *u = q->u;
+    struct worker *w = arg;
+    struct pfs_uring *u = w->u;
+    struct io_uring_sqe *stop = io_uring_get_sqe(&w->ring);
+    int err = io_uring_register((unsigned)w->ring.ring_fd, IORING_REGISTER_ENABLE_RINGS, NULL, 0);
 
-    self = e;
-    serve(e);
-    self = NULL;
-    io_uring_queue_exit(&e->ring); /* only this thread could have had a request copied here */
-    free(e);
-    pthread_mutex_lock(&u->mu);
-    q->idle--;
-    q->threads--;
-    if (--u->threads == 0)
-        pthread_cond_signal(&u->gone);
-    pthread_mutex_unlock(&u->mu);
+    io_uring_prep_poll_add(stop, u->stop_fd, POLLIN);
+    io_uring_sqe_set_data(stop, NULL);
+    if (!err)
+        err = w->entry ? serve_entry(&w->ring, w->entry) : start_entries(&w->ring, u);
+    if (err != -ECANCELED && err != -ENOTCONN && err != -ECONNABORTED)
+        pfs_log_warn("mount", "a thread for io_uring has ended: %s", strerror(-err));
+    io_uring_queue_exit(&w->ring); /* only this thread could have had a request copied */
+    free(w);
+    count_threads(u, -1);
     return NULL;
 }
 
 /* --- all queues ------------------------------------------------------------------------------- */
 
+/* Most entries are never used. The pages of a file in memory only count once they are, even where
+ * overcommitting is off, as is usual for Postgres. */
+static char *map_buffers(size_t len)
+{
+    const int fd = memfd_create("fuse-uring", MFD_CLOEXEC);
+    void *at = MAP_FAILED;
+
+    if (fd < 0)
+        return NULL;
+    if (ftruncate(fd, (off_t)len) == 0)
+        at = mmap(NULL, len, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+    close(fd);
+    if (at == MAP_FAILED)
+        return NULL;
+    (void)madvise(at, len, MADV_DONTDUMP);
+    return at;
+}
+
 int pfs_uring_start(struct fuse_session *se, int stop_fd, unsigned max_threads,
                     struct pfs_cpu_latency *latency, struct pfs_uring **out)
 {
-    const unsigned n = (unsigned)get_nprocs_conf(); /* all CPUs that there could be */
-    struct pfs_uring *u =
-        aligned_alloc(_Alignof(struct pfs_uring), sizeof(*u) + n * sizeof(*u->queues));
-    bool ok = true;
+    const size_t n = (size_t)get_nprocs_conf() * max_threads; /* all CPUs that there could be */
+    struct pfs_uring *u = malloc(sizeof(*u) + n * sizeof(*u->entries));
     pthread_attr_t attr;
 
     *out = u;
@@ -273,9 +308,10 @@ int pfs_uring_start(struct fuse_session *se, int stop_fd, unsigned max_threads,
     *u = (struct pfs_uring){.se = se,
                             .latency = latency,
                             .stop_fd = stop_fd,
-                            .max_threads = max_threads,
+                            .buffers = map_buffers(n * PFS_REQUEST_BYTES),
                             .mu = PTHREAD_MUTEX_INITIALIZER,
-                            .gone = PTHREAD_COND_INITIALIZER};
+                            .gone = PTHREAD_COND_INITIALIZER,
+                            .n_entries = n};
     (void)sched_getaffinity(0, sizeof(u->allowed), &u->allowed);
     /* A request may open a branch, whose threads must not inherit a single CPU. */
     if (pthread_getattr_default_np(&attr) == 0) {
@@ -283,15 +319,19 @@ int pfs_uring_start(struct fuse_session *se, int stop_fd, unsigned max_threads,
         pthread_setattr_default_np(&attr);
         pthread_attr_destroy(&attr);
     }
-    pthread_mutex_lock(&u->mu);
-    for (unsigned i = 0; i < n; i++) {
-        u->queues[i] = (struct queue){.u = u};
-        for (unsigned k = 0; k < FIRST_THREADS && k < max_threads && ok; k++)
-            ok = add_thread(&u->queues[i]);
+    for (size_t i = 0; u->buffers && i < n; i++) {
+        struct entry *e = &u->entries[i];
+        char *bytes = u->buffers + i * PFS_REQUEST_BYTES;
+
+        *e = (struct entry){
+            .u = u,
+            .cpu = (uint16_t)(i / max_threads),
+            .iov = {{&e->headers, sizeof(e->headers)}, {bytes + PAYLOAD_AT, PFS_IO_MAX}},
+            .bytes = bytes};
     }
-    pthread_mutex_unlock(&u->mu);
-    return ok ? 0
-              : pfs_fail(PFS_ENOMEM, "no memory or threads for io_uring: mount with -o nouring");
+    return u->buffers && start_worker(u, NULL)
+               ? 0
+               : pfs_fail(PFS_ENOMEM, "no memory or threads for io_uring: mount with -o nouring");
 }
 
 void pfs_uring_stop(struct pfs_uring *u)
@@ -302,5 +342,7 @@ void pfs_uring_stop(struct pfs_uring *u)
     while (u->threads > 0)
         pthread_cond_wait(&u->gone, &u->mu);
     pthread_mutex_unlock(&u->mu);
+    if (u->buffers)
+        munmap(u->buffers, u->n_entries * PFS_REQUEST_BYTES);
     free(u);
 }

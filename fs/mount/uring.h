@@ -4,10 +4,11 @@
  * queue has entries: buffers, each with a command that completes when a request is in it. The next
  * command carries the answer and asks for another request, so a request costs one system call.
  *
- * Here each entry has a thread and a ring of its own, bound to its queue's CPU. So the thread that
- * gets a request also answers it, as in loop.h, and may block without holding up others. The kernel
- * uses the entry that became free last, whose memory is warm. A queue gets another thread when its
- * last free one is about to block.
+ * Here each entry gets a thread and a ring of its own with its first request, bound to its queue's
+ * CPU. So the thread that gets a request also answers it, as in loop.h, and may block without
+ * holding up others. The kernel uses the entry that became free last, whose memory is warm, so most
+ * entries never need a thread. All are registered at the start: the kernel doesn't give a new entry
+ * the requests that already wait, which would stay behind those that block.
  *
  * FORGET, INTERRUPT and notifications stay on /dev/fuse, so loop.h goes on running. If the kernel
  * refuses the entries, it sends everything there. Entries end with their process, so a supervised

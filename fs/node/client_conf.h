@@ -5,7 +5,7 @@
  *     ca = /etc/pagefs/cluster/ca.pem
  *     cert = /etc/pagefs/cluster/compute.pem
  *     key = /etc/pagefs/cluster/compute.key
- *     secret = /etc/pagefs/cluster/replication.secret      see pg/ha/replication_access.h
+ *     secret = /etc/pagefs/cluster/replication.secret      see pg/replica/replication_access.h
  *
  * It only says what options and the environment leave open. */
 #ifndef PFS_NODE_CLIENT_CONF_H

@@ -132,6 +132,7 @@ static int catch_up(struct pfs_node *node, struct pfs_reminder *r)
         if (lacks(node, c, &ends.at[i]))
             err = pfs_branch_barrier(node->volume, (uint32_t)ends.at[i].branch);
     r->journal = digest(&ends);
+    r->incarnation = c->incarnation;
     free(ends.at);
     json_decref(members);
     pfs_volume_catalog_put(node->volume, c);

@@ -17,13 +17,16 @@
 #define POOL_LIMIT   1024
 #define UPLOAD_MAX_S 3600
 
+#define VERIFY_NS (7 * 86400 * PFS_NS_PER_S)
+
 static const struct pfs_mount_options defaults = {.threads = PFS_MOUNT_THREADS_DEFAULT,
                                                   .spin_us = PFS_MOUNT_SPIN_DEFAULT,
                                                   .idle_s = PFS_MOUNT_IDLE_DEFAULT,
                                                   .pool_min = PFS_POOL_MIN,
                                                   .pool_max = PFS_POOL_MAX,
                                                   .pool_idle_s = PFS_POOL_IDLE_S,
-                                                  .archive_ns = PFS_MOUNT_ARCHIVE_NS};
+                                                  .archive_ns = PFS_MOUNT_ARCHIVE_NS,
+                                                  .verify_ns = VERIFY_NS};
 
 enum kind {
     /* Without a value: */
@@ -151,15 +154,26 @@ static int parse_cache(struct pfs_mount_options *opt, const char *value)
     return 0;
 }
 
-static int parse_archive(struct pfs_mount_options *opt, const char *value)
+/* "never" is 0. */
+static int parse_span(const char *name, const char *value, uint64_t *ns)
 {
     int err = 0;
 
     if (strcmp(value, "never") == 0)
-        opt->archive_ns = 0;
-    else if ((err = pfs_duration_parse(value, 0, &opt->archive_ns)))
-        err = pfs_context(err, "option archive_after");
+        *ns = 0;
+    else if ((err = pfs_duration_parse(value, 0, ns)))
+        err = pfs_context(err, "option %s", name);
     return err;
+}
+
+static int parse_archive(struct pfs_mount_options *opt, const char *value)
+{
+    return parse_span("archive_after", value, &opt->archive_ns);
+}
+
+static int parse_verify(struct pfs_mount_options *opt, const char *value)
+{
+    return parse_span("verify_every", value, &opt->verify_ns);
 }
 
 static void print_pool(const struct pfs_mount_options *opt, struct pfs_text_builder *text)
@@ -174,6 +188,13 @@ static void print_archive(const struct pfs_mount_options *opt, struct pfs_text_b
     if (opt->archive_ns != defaults.archive_ns)
         pfs_text_builder_printf(text, ",archive_after=%s",
                                 opt->archive_ns ? pfs_duration_print(opt->archive_ns).s : "never");
+}
+
+static void print_verify(const struct pfs_mount_options *opt, struct pfs_text_builder *text)
+{
+    if (opt->verify_ns != defaults.verify_ns)
+        pfs_text_builder_printf(text, ",verify_every=%s",
+                                opt->verify_ns ? pfs_duration_print(opt->verify_ns).s : "never");
 }
 
 /* --- the table -------------------------------------------------------------------------------- */
@@ -234,6 +255,8 @@ static const struct row rows[] = {
     {"cache_size", SIZE, AT(cache_bytes)},
     {"journal_upload_interval", DURATION, AT(upload_interval_s), SECONDS(UPLOAD_MAX_S)},
     {"archive_after", OWN, .parse = parse_archive, .print = print_archive},
+    {"verify_every", OWN, .parse = parse_verify, .print = print_verify},
+    {"verify_rate", SIZE, AT(verify_bytes)},
     {"local", TEXT, AT(local), .quiet = true},
     {"log", TEXT, AT(log_file), .quiet = true},
     {"suid", KERNEL, .opposite = "nosuid"},

@@ -57,6 +57,8 @@ struct pfs_mount_options {
     /* Archive a branch after it was unused for so long: it stays in object storage only; 0:
      * never. */
     uint64_t archive_ns;
+    uint64_t verify_ns;  /* between two verifications of all objects; 0: never */
+    size_t verify_bytes; /* that these read in a second; 0: default */
     /* "pagefs://...": pageservers have the volume's files, and this mount reads them there
      * (fs/serve/served_volume.h); set by the caller, owned. */
     char *served;

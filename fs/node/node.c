@@ -171,7 +171,7 @@ static int leave(struct pfs_node *node, int earlier)
     set_role(node, PFS_NODE_CLOSED);
     pfs_problem_clear(node->problems, PFS_PROBLEM_FENCED, node);
     if (!node->config.problems)
-        pfs_problems_clear_all(node->problems);
+        pfs_problems_clear_all(node->problems, 0);
     if (err && !earlier)
         return err;
     (void)pfs_fail(PFS_EIO, "%s", why);

@@ -25,6 +25,7 @@
 #include "base/problems.h"
 #include "fs/node/mount_options.h"
 #include "fs/node/resume_journals.h"
+#include "fs/node/scrubber.h"
 #include "fs/node/wait_notice.h"
 #include "fs/remote/remote.h"
 #include "fs/serve/pageserver.h"
@@ -122,6 +123,7 @@ struct pfs_node {
     struct pfs_ingest *ingest;               /* follows the journals that others write */
     struct pfs_pageserver *pageserver;       /* serves the volume to other machines */
     struct pfs_standby *standby;             /* answers reads until this node has the volume */
+    struct pfs_scrubber scrubber;            /* verifies the objects of `remote` */
     struct pfs_claim *claims;                /* of the requests that are under way (fs/api) */
     uint32_t page_size;
     bool writes_lost; /* it was taken over from another machine, whose last writes are missing */

@@ -62,18 +62,20 @@ static int open_remote(struct pfs_node *node, struct pfs_remote_config config)
 int pfs_node_open_home(struct pfs_node *node)
 {
     const struct pfs_mount_options *opt = node->opt;
+    const struct pfs_remote_config config = {
+        .mount = is_service(node) ? pfs_node_mountpoint(node) : NULL,
+        .listen = opt->listen,
+        .interval_ns = opt->upload_interval_s * PFS_NS_PER_S,
+        .readonly = opt->readonly || node->role == PFS_NODE_READER,
+        .takeover = opt->takeover,
+        .resumes = opt->resumes,
+        .standby = opt->standby,
+        .replicates = node->config.prefix_store && opt->safekeepers,
+        .offline = opt->offline,
+        .cold = opt->cold};
+    const int err = open_remote(node, config);
 
-    return open_remote(node, (struct pfs_remote_config){
-                                 .mount = is_service(node) ? pfs_node_mountpoint(node) : NULL,
-                                 .listen = opt->listen,
-                                 .interval_ns = opt->upload_interval_s * PFS_NS_PER_S,
-                                 .readonly = opt->readonly || node->role == PFS_NODE_READER,
-                                 .takeover = opt->takeover,
-                                 .resumes = opt->resumes,
-                                 .standby = opt->standby,
-                                 .replicates = node->config.prefix_store && opt->safekeepers,
-                                 .offline = opt->offline,
-                                 .cold = opt->cold});
+    return err || config.readonly ? err : pfs_safekeepers_check_place(node);
 }
 
 static int open_home_in_turn(struct pfs_node *node)
@@ -365,10 +367,14 @@ static int start_ingest(struct pfs_node *node)
 
 static int start_managing(struct pfs_node *node)
 {
-    int err = pfs_remote_start(node->remote, node->volume);
+    int err = pfs_safekeepers_check_again(node);
 
     if (!err)
+        err = pfs_remote_start(node->remote, node->volume);
+    if (!err)
         err = start_ingest(node);
+    if (!err)
+        err = pfs_scrubber_start(node);
     return err ? err : start_pageserver(node);
 }
 
@@ -471,6 +477,7 @@ static int close_volume(struct pfs_node *node)
     int err, close_err;
 
     pfs_volume_stop(node->volume);
+    pfs_scrubber_stop(&node->scrubber);
     node->frontend->detach(node->frontend_ctx);
     pfs_pageserver_stop(node->pageserver);
     pfs_served_volume_stop_in(node->served, PFS_ENDING_MS);

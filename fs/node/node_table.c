@@ -50,12 +50,23 @@ struct pfs_table_entry *pfs_table_get(struct pfs_node_table *t, const uint8_t uu
 
     if (e || pfs_array_grow(&t->entries, t->n_entries, 1, size) || !(e = calloc(1, sizeof(*e))))
         return e;
+    if (pfs_problems_create(&e->problems)) {
+        free(e);
+        return NULL;
+    }
+    pfs_scrubber_configure(&e->scrub, t->config.node.opt, e->problems);
     e->table = t;
     e->due_ns = UINT64_MAX;
     memcpy(e->uuid, uuid, 16);
     memmove(t->entries + at + 1, t->entries + at, (t->n_entries++ - at) * size);
     t->entries[at] = e;
     return e;
+}
+
+void pfs_table_free(struct pfs_table_entry *e)
+{
+    pfs_problems_destroy(e->problems);
+    free(e);
 }
 
 bool pfs_table_is_live(struct pfs_node_table *t, const uint8_t uuid[16])
@@ -329,6 +340,7 @@ static void wind_up(struct pfs_node_table *t)
     pfs_listener_stop(t->listener);
     pfs_task_stop(&t->surveyor);
     pfs_task_stop(&t->checker);
+    pfs_task_stop(&t->scrubber);
     pfs_task_stop(&t->keeper);
     pthread_mutex_lock(&t->mu);
     while (t->n_active > 0)
@@ -365,7 +377,7 @@ void pfs_node_table_destroy(struct pfs_node_table *t)
     if (t->problems)
         pfs_problems_destroy(t->problems);
     for (size_t i = 0; i < t->n_entries; i++)
-        free(t->entries[i]);
+        pfs_table_free(t->entries[i]);
     free(t->entries);
     pthread_cond_destroy(&t->event);
     pthread_mutex_destroy(&t->mu);

@@ -103,8 +103,9 @@ extern const struct pfs_metric pfs_node_table_metrics[]; /* the last row has no 
 
 /* The answer to pageserver.status: "address", "drained", the fields above, "pageservers"
  * (pfs_peers_status()), and "volumes", a list of { "name", "uuid", "pageserver": the one that
- * should have it, "state": "closed", "opening", "open", "closing" or "failed", and then "error" }.
- * "safekeepers" is pfs_trunks_status(). It opens nothing. NULL: out of memory. */
+ * should have it, "state": "closed", "opening", "open", "closing" or "failed", and then "error";
+ * "problems", if it has any }. "verified" is about the volume whose objects were verified longest
+ * ago. "safekeepers" is pfs_trunks_status(). It opens nothing. NULL: out of memory. */
 json_t *pfs_node_table_status(struct pfs_node_table *t);
 
 #endif

@@ -29,6 +29,11 @@ struct pfs_table_entry {
     int err;           /* 0: none */
     bool was_open;     /* when it failed, so that is no reason to refuse its callers */
     char why[512];
+
+    /* Its nodes use this list, too. Some problems outlast them: that it doesn't open, damage, and
+     * a lost copy of its journal. The address of the table's own is the entry's. */
+    struct pfs_problems *problems;
+    struct pfs_scrub scrub; /* for the scrubber */
 };
 
 struct pfs_node_table {
@@ -41,7 +46,9 @@ struct pfs_node_table {
     struct pfs_task keeper;   /* opens and closes volumes; it never waits */
     struct pfs_task surveyor; /* reads the store, and asks the safekeepers */
     atomic_bool survey_now;
-    uint64_t survey_ns; /* for the surveyor: when the next is due */
+    uint64_t survey_ns;       /* for the surveyor: when the next is due, */
+    uint64_t surveyed_ns;     /* and when the last has ended */
+    struct pfs_task scrubber; /* verifies the objects of its volumes, without opening them */
 
     struct pfs_task checker;        /* finds out whether this pageserver is fit */
     unsigned failed_checks;         /* for the checker: in a row, */
@@ -64,6 +71,8 @@ struct pfs_node_table {
 struct pfs_table_entry *pfs_table_find(const struct pfs_node_table *t, const uint8_t uuid[16]);
 /* The same, but add one if necessary. NULL: out of memory. */
 struct pfs_table_entry *pfs_table_get(struct pfs_node_table *t, const uint8_t uuid[16]);
+/* Free an entry that is in no table. */
+void pfs_table_free(struct pfs_table_entry *e);
 /* Whether the registry's copy has the volume, and it isn't deleted. This one needs no lock. */
 bool pfs_table_is_live(struct pfs_node_table *t, const uint8_t uuid[16]);
 
@@ -78,7 +87,7 @@ void pfs_table_end(struct pfs_table_entry *e);
 
 /* --- node_table_upkeep.c --- */
 
-/* Start the keeper, the surveyor and the checker. Errors: no thread can be started. */
+/* Start the keeper, the surveyor, the checker and the scrubber. Errors: no thread starts. */
 int pfs_table_upkeep_start(struct pfs_node_table *t) PFS_MUST_USE;
 /* A volume was opened: look in time whether it is deleted. */
 void pfs_table_watch_registry(struct pfs_node_table *t);
@@ -86,6 +95,11 @@ void pfs_table_watch_registry(struct pfs_node_table *t);
 bool pfs_table_must_leave(const struct pfs_table_entry *e);
 /* Whether any volume isn't closed. Takes mu. */
 bool pfs_table_is_active(struct pfs_node_table *t);
+
+/* --- node_table_scrub.c --- */
+
+/* The scrubber's task. */
+uint64_t pfs_table_scrub(void *table);
 
 /* --- node_table_fitness.c --- */
 

@@ -46,8 +46,18 @@ static const char *count(const struct pfs_table_entry *e, struct pfs_node_table_
     }
 }
 
+static void add_problems(const struct pfs_table_entry *e, json_t *volume)
+{
+    json_t *problems = pfs_problems_json(e->problems);
+
+    if (json_array_size(problems) > 0)
+        json_object_set(volume, "problems", problems);
+    json_decref(problems);
+}
+
+/* *verified_ns: the oldest so far. */
 static json_t *describe(struct pfs_node_table *t, const struct pfs_registry_entry *volume,
-                        struct pfs_node_table_stats *stats)
+                        struct pfs_node_table_stats *stats, uint64_t *verified_ns)
 {
     const char *other = pfs_peers_other(t->peers, volume->uuid);
     const struct pfs_table_entry *e;
@@ -65,6 +75,11 @@ static json_t *describe(struct pfs_node_table *t, const struct pfs_registry_entr
     pfs_json_set_text(j, "state", count(e, stats));
     if (e && e->err)
         pfs_json_set_text(j, "error", e->why);
+    if (e && (!other || e->state != PFS_VOLUME_CLOSED))
+        add_problems(e, j);
+    if (e && !other && e->scrub.verified_ns &&
+        (!*verified_ns || e->scrub.verified_ns < *verified_ns))
+        *verified_ns = e->scrub.verified_ns;
     pthread_mutex_unlock(&t->mu);
     return j;
 }
@@ -74,6 +89,7 @@ json_t *pfs_node_table_status(struct pfs_node_table *t)
     struct pfs_node_table_stats stats = {0};
     struct pfs_registry_entry *all;
     json_t *status, *volumes, *peers;
+    uint64_t verified_ns = 0;
     unsigned n;
 
     if (pfs_registry_list(t->registry, &all, &n))
@@ -83,7 +99,7 @@ json_t *pfs_node_table_status(struct pfs_node_table *t)
     peers = pfs_peers_status(t->peers);
     for (unsigned i = 0; i < n; i++)
         if (all[i].state == PFS_REGISTRY_LIVE)
-            json_array_append_new(volumes, describe(t, &all[i], &stats));
+            json_array_append_new(volumes, describe(t, &all[i], &stats, &verified_ns));
     free(all);
     pthread_mutex_lock(&t->mu);
     stats.opens = t->opens;
@@ -92,6 +108,7 @@ json_t *pfs_node_table_status(struct pfs_node_table *t)
     pfs_json_set_text(status, "address", pfs_peers_self(t->peers));
     pfs_json_set_bool(status, "drained", pfs_peers_is_drained(t->peers));
     pfs_json_set_metrics(status, pfs_node_table_metrics, &stats);
+    pfs_scrubber_status(verified_ns, status);
     json_object_set_new(status, "pageservers", peers);
     json_object_set_new(status, "safekeepers", pfs_trunks_status(t->config.node.trunks));
     json_object_set_new(status, "volumes", volumes);

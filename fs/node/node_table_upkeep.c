@@ -15,6 +15,7 @@
 #include "base/uuid.h"
 #include "consensus/client/safekeeper_reports.h"
 #include "fs/node/due_work.h"
+#include "fs/node/lost_disks.h"
 
 #define AT_ONCE      4                    /* volumes that open for their work, or move away */
 #define SLOW_NS      (15 * PFS_NS_PER_S)  /* one that takes longer doesn't count among those */
@@ -23,6 +24,7 @@
 #define CLOCK_NS     (60 * PFS_NS_PER_S)  /* the clock may be set while a time of day is awaited */
 #define REFRESH_NS   (5 * PFS_NS_PER_S)   /* of the registry, while a volume is open */
 #define SURVEY_TIMES 5                    /* as long as an unused volume stays open */
+#define RESURVEY_NS  (20 * PFS_NS_PER_S)  /* at the most, while a copy of a journal is missing */
 #define ASK_MS       5000
 
 /* --- the keeper ------------------------------------------------------------------------------- */
@@ -87,6 +89,7 @@ static void open_if_due(struct pfs_table_entry *e, struct round *r)
     if (pfs_peers_other(e->table->peers, e->uuid) || !pfs_table_is_live(e->table, e->uuid)) {
         e->err = 0;
         e->failures = 0;
+        pfs_problem_clear(e->problems, PFS_PROBLEM_PAGESERVER, e);
     } else if (at_ns > r->now_ns) {
         r->next_ns = pfs_min64(r->next_ns, at_ns);
     } else if (r->working < AT_ONCE) { /* otherwise it is woken when one of these is through */
@@ -125,6 +128,7 @@ struct survey {
     size_t n;
     struct pfs_reports reports;       /* about all volumes */
     json_t *by_uuid[PFS_MEMBERS_MAX]; /* the parts of each report, so that none is searched */
+    struct pfs_lost_disks lost;
 };
 
 static int index_reports(struct survey *s)
@@ -153,17 +157,49 @@ static int ask_safekeepers(struct pfs_node_table *t, struct survey *s)
     return pfs_reports_ask_by(&members, t->tls, t->config.node.trunks, all, ASK_MS, &s->reports);
 }
 
+/* What each safekeeper says about a volume's journals. */
+static void find_parts(const struct survey *s, const struct pfs_reminder *r, const json_t **parts)
+{
+    char uuid[PFS_UUID_TEXT];
+    uint8_t id[16];
+
+    pfs_uuid_of_journals(r->uuid, r->incarnation, id);
+    pfs_uuid_print(id, uuid);
+    for (unsigned i = 0; i < s->reports.n; i++)
+        parts[i] = json_object_get(s->by_uuid[i], uuid);
+}
+
 /* The digest of a volume's journal as it is now; that of its reminder if it isn't known. */
 static uint64_t journal_now(const struct survey *s, const struct pfs_reminder *r)
 {
     const json_t *parts[PFS_MEMBERS_MAX];
-    char uuid[PFS_UUID_TEXT];
     uint64_t journal;
 
-    pfs_uuid_print(r->uuid, uuid);
-    for (unsigned i = 0; i < s->reports.n; i++)
-        parts[i] = json_object_get(s->by_uuid[i], uuid);
+    find_parts(s, r, parts);
     return pfs_journal_digest(parts, s->reports.n, &journal) ? r->journal : journal;
+}
+
+/* A closed volume has no quorum that would notice a safekeeper with a new disk. */
+static void check_copies(struct pfs_node_table *t, struct survey *s, const struct pfs_reminder *r)
+{
+    const json_t *parts[PFS_MEMBERS_MAX];
+    const struct pfs_report *lost = NULL;
+    struct pfs_table_entry *e;
+    uint8_t journals[16];
+
+    find_parts(s, r, parts);
+    pfs_uuid_of_journals(r->uuid, r->incarnation, journals);
+    if (pfs_table_is_live(t, r->uuid))
+        lost = pfs_lost_disks_find(&s->lost, &s->reports, journals, parts);
+    pthread_mutex_lock(&t->mu);
+    e = pfs_table_find(t, r->uuid);
+    if (e && lost)
+        pfs_problem_set(e->problems, PFS_PROBLEM_COPIES, e, 0,
+                        "a copy of the journal is missing: the safekeeper at %s has lost its disk",
+                        lost->address);
+    else if (e && pfs_lost_disks_are_known(&s->reports))
+        pfs_problem_clear(e->problems, PFS_PROBLEM_COPIES, e);
+    pthread_mutex_unlock(&t->mu);
 }
 
 static int note_reminder(struct pfs_node_table *t, const struct survey *s,
@@ -199,7 +235,7 @@ static void drop_purged(struct pfs_node_table *t)
             pfs_registry_by_uuid(t->registry, e->uuid, &known))
             t->entries[kept++] = e;
         else
-            free(e);
+            pfs_table_free(e);
     }
     t->n_entries = kept;
     pthread_mutex_unlock(&t->mu);
@@ -223,6 +259,10 @@ static int survey(struct pfs_node_table *t)
             err = pfs_reminder_remove(store, &s.reminders[i]);
         else if (!pfs_peers_other(t->peers, known.uuid))
             err = note_reminder(t, &s, &s.reminders[i]);
+    for (size_t i = 0; i < s.n && !err; i++)
+        check_copies(t, &s, &s.reminders[i]);
+    if (!err)
+        pfs_lost_disks_tell(&s.lost, &s.reports, t->registry, t->tls);
     for (unsigned i = 0; i < s.reports.n; i++)
         json_decref(s.by_uuid[i]);
     pfs_reports_release(&s.reports);
@@ -242,6 +282,16 @@ bool pfs_table_is_active(struct pfs_node_table *t)
     return any;
 }
 
+/* If one volume misses a copy, others may. And whoever replaces a disk wants to see the effect. */
+static void hasten_survey(struct pfs_node_table *t)
+{
+    pthread_mutex_lock(&t->mu);
+    for (size_t i = 0; i < t->n_entries; i++)
+        if (pfs_problem_exists(t->entries[i]->problems, PFS_PROBLEM_COPIES, NULL))
+            t->survey_ns = pfs_min64(t->survey_ns, t->surveyed_ns + RESURVEY_NS);
+    pthread_mutex_unlock(&t->mu);
+}
+
 static uint64_t look_around(void *arg)
 {
     struct pfs_node_table *t = arg;
@@ -252,7 +302,9 @@ static uint64_t look_around(void *arg)
     pfs_tls_refresh(t->tls);
     if (atomic_exchange(&t->survey_now, false) || now_ns >= t->survey_ns) {
         err = survey(t);
-        t->survey_ns = pfs_mono_ns() + (err ? REFRESH_NS : SURVEY_TIMES * t->config.close_after_ns);
+        t->surveyed_ns = pfs_mono_ns();
+        t->survey_ns =
+            t->surveyed_ns + (err ? REFRESH_NS : SURVEY_TIMES * t->config.close_after_ns);
     } else {
         err = pfs_registry_refresh(t->registry);
     }
@@ -260,6 +312,7 @@ static uint64_t look_around(void *arg)
         pfs_problem_set(t->problems, PFS_PROBLEM_STORE, t, 0, "%s", pfs_err_message());
     else
         pfs_problem_clear(t->problems, PFS_PROBLEM_STORE, t);
+    hasten_survey(t);
     pfs_task_wake(&t->keeper);
     return err || pfs_table_is_active(t) ? pfs_min64(t->survey_ns, pfs_mono_ns() + REFRESH_NS)
                                          : t->survey_ns;
@@ -276,8 +329,13 @@ int pfs_table_upkeep_start(struct pfs_node_table *t)
     const struct pfs_task_config surveyor = {.lane = PFS_LANE_VOLUME, .run = look_around, .arg = t};
     const struct pfs_task_config checker = {
         .lane = PFS_LANE_VOLUME, .run = pfs_table_check_fitness, .arg = t};
+    const struct pfs_task_config scrubber = {
+        .lane = PFS_LANE_VOLUME, .run = pfs_table_scrub, .arg = t};
+    const struct pfs_mount_options *opt = t->config.node.opt;
     int err = pfs_task_start(&t->keeper, &keeper, PFS_NEVER);
 
+    if (!err && t->config.local && opt->verify_ns)
+        err = pfs_task_start(&t->scrubber, &scrubber, pfs_scrubber_next_ns(opt));
     if (!err)
         err = pfs_task_start(&t->checker, &checker, 0);
     return err ? err : pfs_task_start(&t->surveyor, &surveyor, 0);

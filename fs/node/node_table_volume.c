@@ -17,9 +17,10 @@
 #include "fs/remote/home.h"
 #include "fs/volume/scratch_dir.h"
 
-#define LOOK_MAX_NS (5 * PFS_NS_PER_S) /* between two looks at whether it is used */
-#define LOOK_PARTS  4                  /* of the time after which it is closed */
-#define LOOK_SLACK  8                  /* a look may be early by this part of that */
+#define LOOK_MAX_NS (5 * PFS_NS_PER_S)  /* between two looks at whether it is used */
+#define OPENING_NS  (10 * PFS_NS_PER_S) /* an opening that takes longer is a problem */
+#define LOOK_PARTS  4                   /* of the time after which it is closed */
+#define LOOK_SLACK  8                   /* a look may be early by this part of that */
 
 struct session {
     struct pfs_node_table *table;
@@ -80,6 +81,7 @@ static int make_node(struct session *s)
     config.opt = &s->opt;
     config.listener = t->listener;
     config.prefix_store = pfs_registry_store(t->registry);
+    config.problems = s->entry->problems;
     config.on_loss = &s->entry->watcher;
     err = pfs_node_open(&config, PFS_NODE_CLOSED, &s->node);
     if (err)
@@ -235,6 +237,7 @@ static int announce(struct session *s)
     t->opens++;
     s->was_open = true;
     s->entry->err = 0;
+    pfs_problem_clear(s->entry->problems, PFS_PROBLEM_PAGESERVER, s->entry);
     if (s->entry->used_ns) /* its callers may have to come again */
         s->entry->used_ns = pfs_mono_ns();
     set_state(s->entry, PFS_VOLUME_OPEN);
@@ -319,6 +322,9 @@ static int close_volume(struct session *s)
     s->entry->node = NULL;
     pthread_mutex_unlock(&t->mu);
     (void)pfs_node_close(s->node);
+    pfs_problems_clear_all(s->entry->problems, 1u << PFS_PROBLEM_PAGESERVER |
+                                                   1u << PFS_PROBLEM_DAMAGE |
+                                                   1u << PFS_PROBLEM_COPIES);
     why = pfs_path("%s", pfs_err_message());
     is_published = !s->opt.home || tidy_local_dir(s);
     if (err || !was_owner || !is_published) {
@@ -343,6 +349,7 @@ static bool note_failure(struct pfs_table_entry *e, int err, const char *why)
     e->failures++;
     e->err = err;
     snprintf(e->why, sizeof(e->why), "%.*s", (int)sizeof(e->why) - 1, why);
+    pfs_problem_set(e->problems, PFS_PROBLEM_PAGESERVER, e, 0, "%s", e->why);
     return is_new;
 }
 
@@ -424,6 +431,10 @@ void pfs_table_begin(struct pfs_table_entry *e)
     e->stop = false;
     e->was_open = false;
     e->used_ns = 0;
+    if (!e->err) /* it lasts through attempts that are given up */
+        pfs_problem_set(e->problems, PFS_PROBLEM_PAGESERVER, e, OPENING_NS,
+                        "the volume doesn't open: it waits for its safekeepers, the store or its "
+                        "last owner");
     if (s) {
         s->table = e->table;
         s->entry = e;

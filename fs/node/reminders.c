@@ -29,8 +29,11 @@ static int add(void *ctx, const char *name, const struct pfs_obj_info *info)
 
     (void)info;
     if (strlen(name) >= sizeof(r.name) ||
-        sscanf(name, DIRECTORY "%36[^.].%" SCNx64 ".%" SCNx64 ".%" SCNx64 ".%" SCNx64 ".%" SCNx64,
-               uuid, &r.due_ns, &r.changed_ns, &r.swept_ns, &r.collected_ns, &r.journal) < 1 ||
+        sscanf(name,
+               DIRECTORY "%36[^.].%" SCNx64 ".%" SCNx64 ".%" SCNx64 ".%" SCNx64 ".%" SCNx64
+                         ".%*[^.].%" SCNx32,
+               uuid, &r.due_ns, &r.changed_ns, &r.swept_ns, &r.collected_ns, &r.journal,
+               &r.incarnation) < 1 ||
         pfs_uuid_parse(uuid, r.uuid))
         return 0;
     memcpy(r.name, name, strlen(name) + 1);
@@ -85,9 +88,10 @@ static int put(struct pfs_objstore *store, struct pfs_reminder *r, uint64_t due_
 
     pfs_uuid_print(r->uuid, uuid);
     snprintf(r->name, sizeof(r->name),
-             DIRECTORY "%s.%" PRIx64 ".%" PRIx64 ".%" PRIx64 ".%" PRIx64 ".%" PRIx64 ".%" PRIx64,
-             uuid, due_ns, r->changed_ns, r->swept_ns, r->collected_ns, r->journal,
-             pfs_random_id());
+             DIRECTORY "%s.%" PRIx64 ".%" PRIx64 ".%" PRIx64 ".%" PRIx64 ".%" PRIx64 ".%" PRIx64
+                       ".%" PRIx32,
+             uuid, due_ns, r->changed_ns, r->swept_ns, r->collected_ns, r->journal, pfs_random_id(),
+             r->incarnation);
     return pfs_obj_put(store, &call, r->name, "\n", 1, PFS_OBJ_ALWAYS, NULL, NULL);
 }
 

@@ -1,7 +1,9 @@
 /* Reminders say when a closed volume must be opened again. They are objects in the registry's
  * store, whose names say everything, so one list finds the work of all volumes:
  *
- *     pageservers/reminders/UUID.DUE.CHANGED.SWEPT.COLLECTED.JOURNAL.RANDOM       in hexadecimal
+ *     pageservers/reminders/UUID.DUE.CHANGED.SWEPT.COLLECTED.JOURNAL.RANDOM.INCARNATION
+ *
+ * Numbers are hexadecimal; older programs omit the last.
  *
  * Only a volume's owner replaces its reminder. It first stores a new one, and then removes those
  * that it has seen since it became the owner. So after any interruption there is at least one, and
@@ -23,6 +25,7 @@ struct pfs_reminder { /* times are in ns of the wall clock */
     uint64_t swept_ns;            /* when its garbage in the store was last removed */
     uint64_t collected_ns;        /* when retention was last applied to all its branches */
     uint64_t journal;             /* pfs_journal_digest() of what is published */
+    uint32_t incarnation;         /* of that journal */
     char name[PFS_REMINDER_NAME]; /* of its object; "": it has none */
 };
 

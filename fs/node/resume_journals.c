@@ -39,8 +39,8 @@ static int ask_quorum(const struct pfs_members *members, struct pfs_tls *tls,
 /* A later term of a branch may be that of a holder, who wrote nothing; the election tells, without
  * disturbing a writer that has replaced us. Nobody holds branch 0 but to take the volume. */
 static int resume_journal(const struct pfs_kept_journal *kept, struct pfs_volume_dir *volume_dir,
-                          struct pfs_quorum *quorum, const struct pfs_reports *reports, uint32_t id,
-                          bool served)
+                          struct pfs_quorum *quorum, const uint8_t uuid[16],
+                          const struct pfs_reports *reports, uint32_t id, bool served)
 {
     bool doubted = false, exists = false;
     char dir[64];
@@ -50,7 +50,7 @@ static int resume_journal(const struct pfs_kept_journal *kept, struct pfs_volume
     memcpy(how.id.uuid, pfs_volume_dir_info(volume_dir)->uuid, sizeof(how.id.uuid));
     snprintf(dir, sizeof(dir), "branches/%u/journal", id);
     for (unsigned i = 0; i < reports->n; i++) {
-        const json_t *branch = pfs_report_branch_of(&reports->at[i], how.id.uuid, id);
+        const json_t *branch = pfs_report_branch_of(&reports->at[i], uuid, id);
         const char *commit = json_string_value(json_object_get(branch, "commit"));
         pfs_lsn lsn;
 
@@ -70,17 +70,17 @@ static int resume_journal(const struct pfs_kept_journal *kept, struct pfs_volume
 }
 
 int pfs_resume_journals(const struct pfs_node_handover *from, struct pfs_volume_dir *volume_dir,
-                        struct pfs_quorum *quorum, const struct pfs_members *members,
-                        struct pfs_tls *tls)
+                        struct pfs_quorum *quorum, const uint8_t uuid[16],
+                        const struct pfs_members *members, struct pfs_tls *tls)
 {
     struct pfs_reports reports;
-    int err = ask_quorum(members, tls, pfs_volume_dir_info(volume_dir)->uuid, &reports);
+    int err = ask_quorum(members, tls, uuid, &reports);
 
     if (err)
         return err;
     for (uint32_t id = 0; id < from->n_journals && !err; id++)
         if (from->journals[id].term)
-            err = resume_journal(&from->journals[id], volume_dir, quorum, &reports, id,
+            err = resume_journal(&from->journals[id], volume_dir, quorum, uuid, &reports, id,
                                  from->journals[0].term == 0);
     pfs_reports_release(&reports);
     return err;

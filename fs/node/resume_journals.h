@@ -35,7 +35,7 @@ struct pfs_node_handover {
 /* Before any branch is opened: have the safekeepers commit what the old process had written but not
  * sent. Waits for a quorum. Errors: PFS_EFENCED another writer was elected; those of the quorum. */
 int pfs_resume_journals(const struct pfs_node_handover *from, struct pfs_volume_dir *volume_dir,
-                        struct pfs_quorum *quorum, const struct pfs_members *members,
-                        struct pfs_tls *tls) PFS_MUST_USE;
+                        struct pfs_quorum *quorum, const uint8_t uuid[16],
+                        const struct pfs_members *members, struct pfs_tls *tls) PFS_MUST_USE;
 
 #endif

@@ -8,6 +8,7 @@
 #include "consensus/client/follower.h"
 #include "consensus/client/safekeeper_reports.h"
 #include "fs/node/safekeepers_impl.h"
+#include "fs/remote/dir_place.h"
 
 void pfs_safekeepers_configure(struct pfs_safekeepers *sk, struct pfs_volume_config *config)
 {
@@ -15,6 +16,7 @@ void pfs_safekeepers_configure(struct pfs_safekeepers *sk, struct pfs_volume_con
         return;
     config->replication = pfs_quorum_replication(sk->quorum);
     config->safekeepers = sk->first ? &sk->members : NULL;
+    config->incarnation = sk->incarnation;
     config->writer = sk->writer;
 }
 
@@ -83,6 +85,8 @@ void pfs_safekeepers_ready(struct pfs_safekeepers *sk)
     pfs_quorum_set_patience(sk->quorum, PFS_QUORUM_PATIENCE_MS);
     if (sk->node->role != PFS_NODE_COMPUTE)
         write_term(sk);
+    if (sk->node->role != PFS_NODE_COMPUTE && !sk->node->remote)
+        pfs_dir_place_record(sk->node->volume_dir);
     pfs_tls_files_save(&sk->files, sk->opt->volume);
 }
 

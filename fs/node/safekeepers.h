@@ -14,6 +14,7 @@
  * this directory doesn't count: it held the lock that we hold now, and VOLUME/branches/0/term has
  * its term.
  *
+ * Every uuid here is that of the journals (base/uuid.h).
  * find, start and join set node->safekeepers, which the node closes also after an error.
  * Threads: one at a time, except for status and change. */
 #ifndef PFS_NODE_SAFEKEEPERS_H
@@ -31,6 +32,13 @@ struct pfs_node;
 struct pfs_safekeepers; /* NULL: a local volume without safekeepers; all functions accept that */
 
 #define PFS_ENDING_MS 10000
+
+/* Before anything else: pfs_remote_check_place() and pfs_remote_check_current() for node->remote,
+ * which may be NULL. Errors: theirs; those of TLS files. */
+int pfs_safekeepers_check_place(struct pfs_node *node) PFS_MUST_USE;
+/* Repeat the second check if too few safekeepers had answered. For the time after the election, and
+ * before anything is published or trimmed. It waits until most answer, or the node is stopped. */
+int pfs_safekeepers_check_again(struct pfs_node *node) PFS_MUST_USE;
 
 /* Before a takeover: would the volume's safekeepers accept this machine? members: as recorded in
  * the object store. Errors: PFS_EBUSY too few answer; those of TLS files. */

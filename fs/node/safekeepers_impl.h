@@ -13,7 +13,8 @@
 struct pfs_safekeepers {
     struct pfs_node *node;
     const struct pfs_mount_options *opt; /* the node's */
-    uint8_t uuid[16];
+    uint8_t uuid[16];                    /* of the journals */
+    uint32_t incarnation;
     struct pfs_members members; /* as known to the catalog, or the safekeepers, at the start */
     bool first;                 /* the volume is to become replicated */
     bool holds;                 /* it only holds branch 0, for a standby */

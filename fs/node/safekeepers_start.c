@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "base/bytes.h"
+#include "base/clock.h"
 #include "base/json.h"
 #include "base/log.h"
 #include "base/path.h"
@@ -15,10 +16,12 @@
 #include "fs/node/member_search.h"
 #include "fs/node/safekeepers_impl.h"
 #include "fs/node/standby.h"
+#include "fs/remote/dir_place.h"
 #include "fs/store/manifest.h"
 
 #define LEARN_MS             10000
 #define MOUNTING_PATIENCE_MS 3000 /* the last mount may still be ending */
+#define CHECK_AGAIN_NS       (PFS_NS_PER_S / 4)
 
 /* --- creation --------------------------------------------------------------------------------- */
 
@@ -91,11 +94,20 @@ static int open_quorum(struct pfs_safekeepers *sk)
     return pfs_quorum_wait_start(&sk->wait, sk->quorum, sk->node->config.tell, 0);
 }
 
-/* Unless the user wants a takeover, have the election of branch 0 fail if another mount writes to
- * the volume. Our own leaders don't count: the last one in this directory, and a standby's hold. */
+/* A mount that is resumed was checked before. One that is offline has written the last root that it
+ * knows of, and is fenced if the store has another. */
+static bool needs_check(const struct pfs_node *node)
+{
+    return pfs_remote_is_online(node->remote) && !node->opt->resumes &&
+           pfs_remote_is_unchecked(node->remote);
+}
+
+/* Have the election of branch 0 fail if another mount writes to the volume, unless the user wants a
+ * takeover, and our root isn't that of a copy. Our own leaders don't count: the last one in this
+ * directory, and a standby's hold. */
 static void spare_owner(struct pfs_safekeepers *sk, uint64_t own_term)
 {
-    if (!sk->opt->takeover)
+    if (!sk->opt->takeover || needs_check(sk->node))
         pfs_quorum_spare_owner(sk->quorum,
                                pfs_max64(own_term, pfs_standby_term(sk->node->standby)));
 }
@@ -248,6 +260,93 @@ static int find_members(struct pfs_node *node, const uint8_t uuid[16],
     return err;
 }
 
+static int check_place(struct pfs_node *node)
+{
+    struct pfs_safekeepers *sk;
+    int err;
+
+    if (pfs_remote_is_in_place(node->remote))
+        return 0;
+    err = new_safekeepers(node, &sk);
+    if (err)
+        return err;
+    pfs_mount_options_safekeepers(sk->opt, &sk->members);
+    err = load_tls(sk);
+    if (!err)
+        err = pfs_remote_check_place(node->remote, &sk->members, sk->tls);
+    pfs_safekeepers_close(sk);
+    return err;
+}
+
+/* Compare the root with what the safekeepers know. If most of them answer, it is vouched for. */
+static int check_current(struct pfs_safekeepers *sk, const struct pfs_members *members)
+{
+    uint64_t newest;
+    const bool answered = pfs_reports_newest_root(members, sk->tls, sk->trunks, sk->uuid, &newest);
+    const int err = pfs_remote_check_current(sk->node->remote, newest);
+
+    if (!err && answered)
+        pfs_remote_vouch(sk->node->remote);
+    return err;
+}
+
+/* Whatever keeps it from asking the safekeepers is reported by the steps that follow. */
+static int check_root(struct pfs_node *node)
+{
+    struct pfs_safekeepers *sk;
+    int err = new_safekeepers(node, &sk);
+
+    if (err)
+        return err;
+    if (pfs_remote_members(node->remote, sk->uuid, &sk->members) == 0) {
+        /* It may have been copied before the original got safekeepers. */
+        if (sk->members.n == 0 && pfs_remote_is_in_place(node->remote))
+            pfs_mount_options_safekeepers(sk->opt, &sk->members);
+        if (sk->members.n > 0 && load_tls(sk) == 0)
+            err = check_current(sk, &sk->members);
+    }
+    pfs_safekeepers_close(sk);
+    return err;
+}
+
+/* Other commands leave the journals alone. */
+int pfs_safekeepers_check_place(struct pfs_node *node)
+{
+    const int err = check_place(node);
+
+    return err || !needs_check(node) || node->config.use == PFS_NODE_COMMAND ? err
+                                                                             : check_root(node);
+}
+
+/* Silence says nothing. The members that have just elected us are asked until they answer. */
+int pfs_safekeepers_check_again(struct pfs_node *node)
+{
+    struct pfs_safekeepers *sk = node->safekeepers;
+    const struct pfs_catalog *c;
+    struct pfs_members members;
+    int err = 0;
+
+    if (!sk || !node->remote)
+        return 0;
+    c = pfs_volume_catalog(node->volume);
+    members = c->safekeepers.n > 0 ? c->safekeepers : sk->members;
+    pfs_volume_catalog_put(node->volume, c);
+    for (unsigned tries = 0; !err && needs_check(node); tries++) {
+        if (tries == 1)
+            pfs_log_warn("mount", "waiting for most safekeepers to say which root they know");
+        if (tries > 0)
+            err = pfs_node_wait_until(node, pfs_mono_ns() + CHECK_AGAIN_NS);
+        if (!err && node->stopped)
+            err = pfs_fail(PFS_ECANCELED, "ended before it was ready");
+        pfs_quorum_locate(sk->quorum, &members);
+        if (!err)
+            err = check_current(sk, &members);
+    }
+    if (!err)
+        pfs_remote_vouch(node->remote);
+    return err;
+}
+
 int pfs_safekeepers_look(struct pfs_node *node, const uint8_t uuid[16],
                          const struct pfs_members *members)
 {
@@ -328,12 +427,17 @@ static int start(struct pfs_safekeepers *sk, struct pfs_volume_dir *volume_dir,
     const bool replicated = c->safekeepers.n > 0;
     int err;
 
-    memcpy(sk->uuid, pfs_volume_dir_info(volume_dir)->uuid, sizeof(sk->uuid));
+    sk->incarnation = replicated ? c->incarnation : pfs_remote_incarnation(sk->node->remote);
+    pfs_uuid_of_journals(pfs_volume_dir_info(volume_dir)->uuid, sk->incarnation, sk->uuid);
     if (replicated)
         sk->members = c->safekeepers;
-    else
+    else if (sk->opt->safekeepers)
         pfs_mount_options_safekeepers(sk->opt, &sk->members);
-    err = load_tls(sk);
+    else /* a volume that was moved mustn't silently do without */
+        sk->members = pfs_remote_former_members(sk->node->remote);
+    err = replicated ? pfs_dir_place_check(volume_dir) : 0;
+    if (!err)
+        err = load_tls(sk);
     if (!err && replicated)
         err = locate(sk);
     else if (!err)
@@ -344,11 +448,13 @@ static int start(struct pfs_safekeepers *sk, struct pfs_volume_dir *volume_dir,
         err = open_quorum(sk);
     if (!err && !replicated)
         err = learn(sk, volume_dir, c);
+    if (!err && sk->opt->takeover && needs_check(sk->node))
+        err = check_current(sk, &sk->members);
     if (!err)
         spare_owner(sk, read_term(volume_dir));
     if (!err && sk->opt->resumes)
-        err = pfs_resume_journals(&sk->node->config.handover, volume_dir, sk->quorum, &sk->members,
-                                  sk->tls);
+        err = pfs_resume_journals(&sk->node->config.handover, volume_dir, sk->quorum, sk->uuid,
+                                  &sk->members, sk->tls);
     return err;
 }
 
@@ -362,7 +468,8 @@ int pfs_safekeepers_start(struct pfs_node *node)
     err = pfs_volume_dir_catalog(node->volume_dir, &catalog);
     if (err)
         return err;
-    if (catalog.safekeepers.n > 0 || node->opt->safekeepers) {
+    if (catalog.safekeepers.n > 0 || node->opt->safekeepers ||
+        pfs_remote_former_members(node->remote).n > 0) {
         err = new_safekeepers(node, &node->safekeepers);
         if (!err)
             err = start(node->safekeepers, node->volume_dir, &catalog);

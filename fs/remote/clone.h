@@ -2,9 +2,9 @@
  * earlier clone; and turns a clone into a volume in a directory. A clone is a volume in object
  * storage (root.h) without a writer, so it can also be mounted.
  *
- * Only one volume at a time may be cloned to one place, because it removes objects that aren't its
- * own. A volume made from a clone is the same volume, but without its safekeepers, which stay with
- * the original. */
+ * A clone removes objects that aren't its own. So it replaces only an earlier clone of the same
+ * source, which nobody has opened for writing. A volume made from a clone has the uuid of the
+ * original, but not its safekeepers. */
 #ifndef PFS_REMOTE_CLONE_H
 #define PFS_REMOTE_CLONE_H
 
@@ -22,23 +22,34 @@ struct pfs_clone_stats {
     uint64_t journal_copied;        /* compressed bytes */
 };
 
+enum pfs_clone_flags {
+    /* The original may go on, so Postgres on the copy must begin a new timeline. */
+    PFS_CLONE_COPY = 0,
+    PFS_CLONE_FORCE =
+        1, /* replace any copy of the volume that isn't mounted, or the volume itself */
+    PFS_CLONE_MOVE = 2, /* the original won't go on, so the timeline stays */
+    PFS_CLONE_NEW = 4,  /* the source was only made for this: the result is a new volume */
+};
+
 /* Reports how many bytes of layers were copied, and how many there are. Called by any of the
  * threads, one at a time. */
 typedef void pfs_clone_progress(void *ctx, uint64_t done_bytes, uint64_t total_bytes);
 
 /* Clone the volume to the store. The volume may be read-only. Errors: PFS_EEXIST the store holds
- * another volume; PFS_ENOTEMPTY it holds something else; PFS_EBUSY the clone is mounted;
- * PFS_EFENCED another clone was started meanwhile; PFS_ECORRUPT a layer is damaged, or the store
- * has lost objects that can't be sent again; those of both sides. Threads: any; starts some.
- * progress may be NULL. */
-int pfs_clone_out(struct pfs_volume *vol, struct pfs_objstore *to, pfs_clone_progress *progress,
-                  void *ctx, struct pfs_clone_stats *stats) PFS_MUST_USE;
+ * another volume, or this one but no earlier clone; PFS_ENOTEMPTY it holds something else;
+ * PFS_EBUSY the clone is mounted; PFS_EFENCED another clone was started meanwhile; PFS_ECORRUPT a
+ * layer is damaged, or the store has lost objects that can't be sent again; those of both sides.
+ * Threads: any; starts some. progress may be NULL. */
+int pfs_clone_out(struct pfs_volume *vol, struct pfs_objstore *to, unsigned flags,
+                  pfs_clone_progress *progress, void *ctx,
+                  struct pfs_clone_stats *stats) PFS_MUST_USE;
 
 /* Create a volume in directory `path` from the clone in the store. The directory is created if
  * necessary. It must be empty, or contain the result of an interrupted attempt, which is continued.
  * Every layer is verified. Errors: PFS_ENOENT the store has no volume; PFS_EEXIST the directory has
  * a volume; PFS_ENOTEMPTY, PFS_ECORRUPT, those of both sides. Threads: any; starts some. */
-int pfs_clone_in(struct pfs_objstore *from, const char *path, pfs_clone_progress *progress,
-                 void *ctx, struct pfs_clone_stats *stats) PFS_MUST_USE;
+int pfs_clone_in(struct pfs_objstore *from, const char *path, unsigned flags,
+                 pfs_clone_progress *progress, void *ctx,
+                 struct pfs_clone_stats *stats) PFS_MUST_USE;
 
 #endif

@@ -30,6 +30,7 @@ struct layer {
 struct in {
     struct pfs_objstore *from;
     struct pfs_io *io;
+    unsigned flags;
     struct pfs_block_cache *cache;
     struct pfs_root root;
     struct pfs_manifest *manifests; /* one per branch of the root */
@@ -165,6 +166,22 @@ static int make_branches(struct in *in)
 
 /* --- the whole clone -------------------------------------------------------------------------- */
 
+/* The store may be the home of a volume with safekeepers, which stay with it. */
+static int make_volume(struct in *in)
+{
+    struct pfs_catalog catalog;
+    int err = pfs_fetch_catalog(in->from, NULL, &in->root, &catalog);
+
+    if (err)
+        return err;
+    pfs_catalog_drop_safekeepers(&catalog);
+    if (!(in->flags & PFS_CLONE_MOVE))
+        pfs_catalog_rewind_all(&catalog);
+    err = pfs_fetch_volume_with(in->from, NULL, &catalog, in->io);
+    pfs_catalog_release(&catalog);
+    return err;
+}
+
 static int fill(struct in *in)
 {
     int err;
@@ -175,7 +192,7 @@ static int fill(struct in *in)
     if (!err) {
         err = make_branches(in);
         if (!err)
-            err = pfs_fetch_volume(in->from, NULL, &in->root, in->io);
+            err = make_volume(in);
         pfs_block_cache_destroy(in->cache);
     }
     while (in->n_manifests > 0)
@@ -203,11 +220,11 @@ static int missing(struct in *in)
                            in->from->url);
 }
 
-int pfs_clone_in(struct pfs_objstore *from, const char *path, pfs_clone_progress *progress,
-                 void *ctx, struct pfs_clone_stats *stats)
+int pfs_clone_in(struct pfs_objstore *from, const char *path, unsigned flags,
+                 pfs_clone_progress *progress, void *ctx, struct pfs_clone_stats *stats)
 {
     char etag[PFS_OBJ_ETAG_MAX], why[1024];
-    struct in in = {.from = from, .progress = progress, .ctx = ctx, .stats = stats};
+    struct in in = {.from = from, .flags = flags, .progress = progress, .ctx = ctx, .stats = stats};
     struct pfs_lease *lease = NULL;
     int lock_fd, err = pfs_objstore_check_plain(from, NULL);
 

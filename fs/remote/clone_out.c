@@ -3,7 +3,10 @@
 #include <string.h>
 
 #include "base/cancel.h"
+#include "base/human_text.h"
+#include "base/json.h"
 #include "fs/remote/clone.h"
+#include "fs/remote/home.h"
 #include "fs/remote/object_check.h"
 #include "fs/remote/publish.h"
 #include "fs/remote/writer.h"
@@ -70,18 +73,67 @@ static int find_root(struct pfs_volume *vol, struct pfs_objstore *to,
     return err ? err : put_volume(vol, to, call);
 }
 
+/* Where the volume is: its store, if it has one, and otherwise its directory. */
+static int find_source(struct pfs_volume *vol, struct pfs_path *out)
+{
+    struct pfs_volume_dir *dir = pfs_volume_get_dir(vol);
+    struct pfs_home home;
+    const int err = pfs_home_read(pfs_volume_dir_io(dir), &home);
+    json_t *text;
+
+    if (err && err != PFS_ENOENT)
+        return err;
+    /* It is compared with what JSON has made of it. */
+    text = pfs_json_text(pfs_home_real_name(err ? pfs_volume_dir_path(dir) : home.url).s);
+    pfs_home_release(&home);
+    if (!text)
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    *out = pfs_path("%s", json_string_value(text));
+    json_decref(text);
+    return 0;
+}
+
+/* All copies of a volume have its uuid, so only the root's last writer tells an earlier clone from
+ * the volume itself. Older versions didn't record the source. */
+static int check_replaceable(const struct pfs_objstore *to, const struct pfs_root *root,
+                             const char *source)
+{
+    const struct pfs_path earlier = pfs_writer_source(root);
+
+    if (!pfs_writer_is_clone(root))
+        return pfs_fail(PFS_EEXIST,
+                        "%s isn't replaced: it was opened for writing, last at %s, so it may have "
+                        "data that %s lacks. Are the operands swapped? To discard what is there, "
+                        "add --force",
+                        to->url, pfs_time(root->written_ns).s, source);
+    if (*earlier.s && strcmp(earlier.s, source) != 0)
+        return pfs_fail(PFS_EEXIST,
+                        "%s isn't replaced: it is a clone of %s, not of %s. Are the operands "
+                        "swapped? To discard what is there, add --force",
+                        to->url, earlier.s, source);
+    return 0;
+}
+
 static int claim(struct pfs_volume *vol, struct pfs_objstore *to, const struct pfs_obj_call *call,
-                 struct pfs_root *root, char etag[PFS_OBJ_ETAG_MAX])
+                 unsigned flags, struct pfs_root *root, char etag[PFS_OBJ_ETAG_MAX])
 {
     struct pfs_writer who = {.uuid = pfs_volume_dir_info(pfs_volume_get_dir(vol))->uuid_text};
+    struct pfs_path source;
     char *writer;
-    int err = pfs_writer_id_make(&who.writer_id);
+    int err = find_source(vol, &source);
 
     if (!err)
-        err = pfs_writer_text(NULL, NULL, false, &writer);
+        err = pfs_writer_id_make(&who.writer_id);
+    /* Another volume and a mounted one are refused by the claim, also with force. */
+    if (!err && *etag && !(flags & PFS_CLONE_FORCE) && strcmp(root->uuid, who.uuid) == 0 &&
+        pfs_root_check_free(to, root, &who) == 0)
+        err = check_replaceable(to, root, source.s);
+    if (!err)
+        err = pfs_writer_clone_text(source.s, &writer);
     if (err)
         return err;
     who.writer = writer;
+    root->binding = pfs_binding_make(to, flags & PFS_CLONE_NEW ? 0 : pfs_incarnation_make());
     err = pfs_root_claim(to, call, &who, root, etag);
     free(writer);
     return err;
@@ -135,8 +187,8 @@ static int pass_barriers(struct pfs_volume *vol)
     return err;
 }
 
-int pfs_clone_out(struct pfs_volume *vol, struct pfs_objstore *to, pfs_clone_progress *progress,
-                  void *ctx, struct pfs_clone_stats *stats)
+int pfs_clone_out(struct pfs_volume *vol, struct pfs_objstore *to, unsigned flags,
+                  pfs_clone_progress *progress, void *ctx, struct pfs_clone_stats *stats)
 {
     const struct pfs_obj_call call = {.cancel = pfs_cancel_flag()};
     char etag[PFS_OBJ_ETAG_MAX] = "";
@@ -157,7 +209,7 @@ int pfs_clone_out(struct pfs_volume *vol, struct pfs_objstore *to, pfs_clone_pro
                        "volume now. Clone from that mount, or clone to another place",
                        to->url);
     if (!err)
-        err = claim(vol, to, &call, &root, etag);
+        err = claim(vol, to, &call, flags, &root, etag);
     if (!err) {
         const struct pfs_publisher_config config = {.volume = vol,
                                                     .store = to,
@@ -165,6 +217,8 @@ int pfs_clone_out(struct pfs_volume *vol, struct pfs_objstore *to, pfs_clone_pro
                                                     .etag = etag,
                                                     .hold = PFS_HOLD_CLONE,
                                                     .alone = true,
+                                                    .rewinds =
+                                                        !(flags & (PFS_CLONE_MOVE | PFS_CLONE_NEW)),
                                                     .progress = progress,
                                                     .ctx = ctx};
 

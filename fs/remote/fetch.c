@@ -171,24 +171,32 @@ int pfs_fetch_branch(struct pfs_objstore *store, const struct pfs_obj_call *call
     return err ? err : pfs_manifest_write(io, dir, &m);
 }
 
+int pfs_fetch_volume_with(struct pfs_objstore *store, const struct pfs_obj_call *call,
+                          const struct pfs_catalog *catalog, struct pfs_io *io)
+{
+    struct pfs_buf volume;
+    int err = pfs_fetch_text(store, call, PFS_OBJECT_VOLUME, &volume);
+
+    if (err)
+        return err;
+    err = pfs_catalog_write(io, catalog);
+    if (!err)
+        err = PFS_FAILPOINT("clone-refs-written");
+    if (!err)
+        err = pfs_io_replace_file(io, ".", "volume", volume.data, volume.len);
+    pfs_buf_release(&volume);
+    return err;
+}
+
 int pfs_fetch_volume(struct pfs_objstore *store, const struct pfs_obj_call *call,
                      const struct pfs_root *root, struct pfs_io *io)
 {
     struct pfs_catalog catalog;
-    struct pfs_buf volume;
     int err = pfs_fetch_catalog(store, call, root, &catalog);
 
     if (err)
         return err;
-    err = pfs_fetch_text(store, call, PFS_OBJECT_VOLUME, &volume);
-    if (!err) {
-        err = pfs_catalog_write(io, &catalog);
-        if (!err)
-            err = PFS_FAILPOINT("clone-refs-written");
-        if (!err)
-            err = pfs_io_replace_file(io, ".", "volume", volume.data, volume.len);
-        pfs_buf_release(&volume);
-    }
+    err = pfs_fetch_volume_with(store, call, &catalog, io);
     pfs_catalog_release(&catalog);
     return err;
 }

@@ -37,6 +37,9 @@ int pfs_fetch_branch(struct pfs_objstore *store, const struct pfs_obj_call *call
 /* Fetch the catalog, then the volume file. A directory that contains a volume file is complete. */
 int pfs_fetch_volume(struct pfs_objstore *store, const struct pfs_obj_call *call,
                      const struct pfs_root *root, struct pfs_io *io) PFS_MUST_USE;
+/* The same with this catalog. */
+int pfs_fetch_volume_with(struct pfs_objstore *store, const struct pfs_obj_call *call,
+                          const struct pfs_catalog *catalog, struct pfs_io *io) PFS_MUST_USE;
 
 /* Read a whole layer and verify its checksums. objects: the store as files (objio.h). Errors:
  * PFS_ENOENT, PFS_ECORRUPT. */

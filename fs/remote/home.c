@@ -181,6 +181,18 @@ int pfs_home_full_url(const char *given, char **out)
     return 0;
 }
 
+struct pfs_path pfs_home_real_name(const char *given)
+{
+    const int scheme = strncmp(given, "file://", 7) == 0 ? 7 : 0;
+    char *real = scheme || !pfs_objstore_is_url(given) ? realpath(given + scheme, NULL) : NULL;
+    struct pfs_path name = real ? pfs_path("%.*s%s", scheme, given, real) : pfs_path("%s", given);
+
+    for (size_t len = strlen(name.s); !real && len > 1 && name.s[len - 1] == '/'; len--)
+        name.s[len - 1] = '\0';
+    free(real);
+    return name;
+}
+
 int pfs_home_default_dir(const char *url, char **out)
 {
     const struct pfs_path parent = pfs_user_place("/var/lib/pagefs", ".local/state/pagefs");

@@ -16,6 +16,7 @@
 
 #include "base/err.h"
 #include "base/io.h"
+#include "base/path.h"
 #include "objstore/objstore.h"
 
 struct pfs_home {
@@ -54,6 +55,9 @@ char *pfs_home_plain_options(const char *options);
  * without a trailing '/'. The caller frees *out. Errors: PFS_ENOMEM; PFS_ENOENT the working
  * directory was deleted. */
 int pfs_home_full_url(const char *given, char **out) PFS_MUST_USE;
+
+/* A path, or the URL of a store, in one spelling: without links, and without a trailing '/'. */
+struct pfs_path pfs_home_real_name(const char *given);
 
 /* The default local directory for a volume in object storage: below /var/lib/pagefs for root, else
  * ~/.local/state/pagefs. The caller frees *out. Errors: PFS_ENOMEM. */

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/array.h"
+#include "base/cancel.h"
 #include "base/clock.h"
 #include "base/parallel.h"
 #include "fs/remote/fetch.h"
@@ -33,6 +34,7 @@ struct named {
 
 struct examine {
     struct pfs_objstore *store;
+    struct pfs_obj_call call;
     const struct pfs_object_check *how;
     struct pfs_object_check_result *out;
     struct pfs_root root;
@@ -99,7 +101,7 @@ static int add_branch(struct examine *x, const struct pfs_root_branch *b)
     }
     if (err)
         return err;
-    err = pfs_fetch_manifest(x->store, NULL, b, &m);
+    err = pfs_fetch_manifest(x->store, &x->call, b, &m);
     if (err == PFS_ECORRUPT) {
         x->out->damaged++;
         report(x, PFS_OBJECT_DAMAGED, manifest.name, pfs_err_message());
@@ -132,7 +134,7 @@ static int add_refs(struct examine *x, const char *tag, bool *usable)
     if (err || !*usable)
         return err;
     snprintf(up_to.refs, sizeof(up_to.refs), "%s", tag);
-    err = pfs_fetch_catalog(x->store, NULL, &up_to, &c);
+    err = pfs_fetch_catalog(x->store, &x->call, &up_to, &c);
     *usable = !err;
     x->keeps_journal = err || c.keep_journal;
     if (!err)
@@ -218,7 +220,7 @@ static int check_root(struct examine *x)
 
     for (size_t i = 0; i < x->n; i++)
         missing |= !x->named[i].there;
-    err = missing ? pfs_obj_head(x->store, NULL, PFS_OBJECT_ROOT, &info) : 0;
+    err = missing ? pfs_obj_head(x->store, &x->call, PFS_OBJECT_ROOT, &info) : 0;
     if (!err && missing && strcmp(info.etag, x->etag) != 0)
         err = pfs_fail(PFS_ECHANGED, "%s keeps changing", x->store->url);
     return err;
@@ -256,7 +258,7 @@ static int verify_piece(struct examine *x, const struct named *n)
     memcpy(whose.uuid, x->uuid, sizeof(whose.uuid));
     pfs_buf_init(&data, PFS_PIECE_MAX);
     pfs_buf_init(&raw, PFS_SEGMENT_SIZE);
-    err = pfs_obj_get(x->store, NULL, n->name, 0, UINT64_MAX, &data, NULL);
+    err = pfs_obj_get(x->store, &x->call, n->name, 0, UINT64_MAX, &data, NULL);
     if (!err)
         err = pfs_piece_decode(n->name, &whose, &n->piece, data.data, data.len, &raw);
     pfs_buf_release(&data);
@@ -282,8 +284,8 @@ static int repair(struct examine *x, struct named *n)
     bytes = malloc(n->layer.info.size_bytes);
     err = bytes ? pfs_layer_copy(layer, bytes) : pfs_fail(PFS_ENOMEM, "out of memory");
     if (!err)
-        err = pfs_obj_put(x->store, NULL, n->name, bytes, n->layer.info.size_bytes, PFS_OBJ_ALWAYS,
-                          NULL, NULL);
+        err = pfs_obj_put(x->store, &x->call, n->name, bytes, n->layer.info.size_bytes,
+                          PFS_OBJ_ALWAYS, NULL, NULL);
     free(bytes);
     pfs_layer_close(layer);
     return err;
@@ -317,8 +319,18 @@ static bool has_gone(struct examine *x)
 {
     struct pfs_obj_info info;
 
-    return pfs_obj_head(x->store, NULL, PFS_OBJECT_ROOT, &info) == 0 &&
+    return pfs_obj_head(x->store, &x->call, PFS_OBJECT_ROOT, &info) == 0 &&
            strcmp(info.etag, x->etag) != 0;
+}
+
+/* Pause for as long as this object may take. */
+static int pace(const struct examine *x, const struct named *n)
+{
+    const uint64_t bytes = n->layer.number ? n->size_bytes : n->piece.to - n->piece.from;
+
+    if (!x->how->bytes_per_s)
+        return 0;
+    return pfs_cancel_sleep(bytes * 1000000 / x->how->bytes_per_s * 1000);
 }
 
 static int check_object(void *ctx, unsigned i)
@@ -336,7 +348,7 @@ static int check_object(void *ctx, unsigned i)
     if (err && err != PFS_ECORRUPT && err != PFS_ENOENT)
         return err;
     report_or_repair(x, n, err);
-    return 0;
+    return pace(x, n);
 }
 
 /* --- the whole check -------------------------------------------------------------------------- */
@@ -348,11 +360,11 @@ static int once(struct examine *x)
     memset(x->out, 0, sizeof(*x->out));
     x->done = 0;
     pfs_root_release(&x->root);
-    err = pfs_root_get(x->store, NULL, &x->root, x->etag);
+    err = pfs_root_get(x->store, &x->call, &x->root, x->etag);
     if (!err)
         err = list_named(x);
     if (!err)
-        err = pfs_obj_list(x->store, NULL, "", "", note, x);
+        err = pfs_obj_list(x->store, &x->call, "", "", note, x);
     if (!err)
         err = check_root(x);
     if (err)
@@ -360,13 +372,13 @@ static int once(struct examine *x)
     take_kept(x);
     x->out->objects = x->n;
     report_leaked(x);
-    return pfs_parallel(THREADS, (unsigned)x->n, check_object, x);
+    return pfs_parallel(x->how->bytes_per_s ? 1 : THREADS, (unsigned)x->n, check_object, x);
 }
 
 int pfs_check_objects(struct pfs_objstore *store, const struct pfs_object_check *how,
                       struct pfs_object_check_result *out)
 {
-    struct examine x = {.store = store, .how = how, .out = out};
+    struct examine x = {.store = store, .call.cancel = pfs_cancel_flag(), .how = how, .out = out};
     int err = pfs_obj_io_create(store, NULL, &x.objects);
 
     if (err)

@@ -18,6 +18,8 @@ enum pfs_object_fault {
 
 struct pfs_object_check {
     bool read_all; /* read and verify each object, instead of only checking its size */
+    /* Read one object at a time, and at most so much on average; 0: no limit. */
+    uint64_t bytes_per_s;
     /* Receives each fault: the object's name, and what is wrong. May be NULL. */
     void (*fault)(void *ctx, enum pfs_object_fault fault, const char *name, const char *text);
     /* Reports how many objects were checked, and how many there are. May be NULL. Threads: any, one

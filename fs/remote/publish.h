@@ -31,6 +31,8 @@ struct pfs_publisher_config {
     const char *etag;            /* of the root; "": there is none yet */
     enum pfs_hold hold;          /* holds journal until it is uploaded */
     bool alone;                  /* the copy is a volume without safekeepers */
+    bool rewinds;                /* with alone: its branches are marked as rewound */
+    bool vouches;                /* for its roots (root.h) */
     bool settled;                /* branches that aren't opened are uploaded already */
     uint64_t interval_ns;        /* between two roots; 0: 5 s */
     uint64_t garbage_ns;         /* how long unreferenced objects are kept */

@@ -12,6 +12,7 @@ static uint64_t hash_root(const struct pfs_root *root)
 {
     uint64_t hash = pfs_hash(root->refs, strlen(root->refs), root->writer_id ^ root->generation);
 
+    hash = pfs_hash(root->binding.ids, root->binding.n_ids * sizeof(*root->binding.ids), hash);
     for (unsigned i = 0; i < root->n_branches; i++) {
         const struct pfs_root_branch *b = &root->branches[i];
 

@@ -258,6 +258,8 @@ static int make_root(struct pfs_publisher *p, const struct pfs_catalog *c, struc
     next->branches = NULL;
     next->n_branches = 0;
     next->sequence++;
+    if (p->config.vouches)
+        next->vouched = next->sequence;
     next->written_ns = pfs_wall_ns();
     next->writer = p->leaving       ? pfs_writer_leaving(p->root.writer)
                    : p->root.writer ? strdup(p->root.writer)
@@ -335,16 +337,15 @@ static int replace(struct pfs_publisher *p, struct pfs_root *next, bool *replace
 }
 
 /* Copy the catalog for a clone that has no safekeepers. */
-static int copy_alone(const struct pfs_catalog *c, struct pfs_catalog *out)
+static int copy_alone(const struct pfs_catalog *c, bool rewinds, struct pfs_catalog *out)
 {
     const int err = pfs_catalog_copy(c, out);
 
-    if (err)
-        return err;
-    out->safekeepers = (struct pfs_members){0};
-    for (unsigned i = 0; i < out->n_branches; i++)
-        out->branches[i].replicated = false;
-    return 0;
+    if (!err)
+        pfs_catalog_drop_safekeepers(out);
+    if (!err && rewinds)
+        pfs_catalog_rewind_all(out);
+    return err;
 }
 
 /* Upload everything that the next root needs. */
@@ -353,7 +354,7 @@ static int send_parts(struct pfs_publisher *p, bool sync, struct pfs_root *next,
     const struct pfs_catalog *current = pfs_volume_catalog(p->config.volume);
     struct pfs_catalog alone = {0};
     const struct pfs_catalog *c = p->config.alone ? &alone : current;
-    int err = p->config.alone ? copy_alone(current, &alone) : 0;
+    int err = p->config.alone ? copy_alone(current, p->config.rewinds, &alone) : 0;
 
     p->keeps = current->keep_journal;
     for (struct pub_branch *b = pfs_pub_branches(p); b; b = b->next)

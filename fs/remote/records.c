@@ -278,3 +278,27 @@ int pfs_records_list(struct pfs_objstore *store, const char *kind, const char *g
     }
     return err;
 }
+
+static int copy_shard(void *ctx, const char *name, const struct pfs_obj_info *info)
+{
+    const struct pfs_obj_call call = {.cancel = pfs_cancel_flag()};
+    struct pfs_objstore **stores = ctx;
+    struct pfs_buf text;
+    int err;
+
+    (void)info;
+    pfs_buf_init(&text, PFS_SEALED_MAX);
+    err = pfs_obj_get(stores[0], &call, name, 0, UINT64_MAX, &text, NULL);
+    if (!err)
+        err = pfs_obj_put(stores[1], &call, name, text.data, text.len, PFS_OBJ_ALWAYS, NULL, NULL);
+    pfs_buf_release(&text);
+    return err;
+}
+
+int pfs_records_copy(struct pfs_objstore *from, struct pfs_objstore *to)
+{
+    const struct pfs_obj_call call = {.cancel = pfs_cancel_flag()};
+
+    return pfs_obj_list(from, &call, "records/", "", copy_shard,
+                        (struct pfs_objstore *[]){from, to});
+}

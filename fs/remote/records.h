@@ -43,6 +43,9 @@ int pfs_records_put(struct pfs_objstore *store, const char *kind, const char *ke
 int pfs_records_list(struct pfs_objstore *store, const char *kind, const char *group,
                      const char *after, json_t *list, bool *more) PFS_MUST_USE;
 
+/* Replace the records in `to` by those in `from`. Nobody may use `to` meanwhile. */
+int pfs_records_copy(struct pfs_objstore *from, struct pfs_objstore *to) PFS_MUST_USE;
+
 /* Decode a shard; `name` is for messages. The caller releases *records, its field of that name. */
 int pfs_records_parse(const char *name, const void *text, size_t len,
                       json_t **records) PFS_MUST_USE;

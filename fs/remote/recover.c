@@ -1,5 +1,6 @@
 #include "fs/remote/recover.h"
 
+#include <assert.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -7,6 +8,7 @@
 
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "base/failpoint.h"
 #include "base/timetext.h"
 #include "fs/remote/fetch.h"
 #include "fs/remote/object_check.h"
@@ -16,9 +18,10 @@
 #include "objstore/conditions.h"
 #include "objstore/objio.h"
 
-#define CACHE_BYTES    ((size_t)1 << 20)
-#define UNSEEN_WRITERS 1000
-#define UNSEEN_ROOTS   (UINT64_C(1) << 30)
+#define CACHE_BYTES     ((size_t)1 << 20)
+#define UNSEEN_WRITERS  1000
+#define UNSEEN_ROOTS    (UINT64_C(1) << 30)
+#define UNSEEN_CATALOGS (UINT64_C(1) << 24)
 
 void pfs_rec_lost(struct recovery *r, const char *fmt, ...)
 {
@@ -78,14 +81,20 @@ static int read_copy(struct recovery *r)
     return err == PFS_ENOENT || err == PFS_ECORRUPT ? 0 : err;
 }
 
-/* Check whether anything is wrong. */
+/* Check whether anything is wrong, with the objects or with the safekeepers. */
 static int examine(struct recovery *r)
 {
     const struct pfs_object_check how = {.read_all = r->how->read_all};
     struct pfs_object_check_result x;
+    struct pfs_catalog catalog;
     int err = pfs_check_objects(r->store, &how, &x);
 
-    r->out->whole = !err && x.missing + x.damaged == 0;
+    r->intact = !err && x.missing + x.damaged == 0;
+    if (!r->intact || (err = pfs_fetch_catalog(r->store, NULL, &r->old, &catalog)))
+        return err;
+    err = pfs_rec_decide(r, &catalog);
+    pfs_catalog_release(&catalog);
+    r->out->whole = !err && !r->out->detached;
     return err;
 }
 
@@ -122,12 +131,31 @@ static void begin_next(struct recovery *r)
 
     next->generation = pfs_max64(r->generation, r->old.generation) + 1;
     next->sequence = pfs_max64(pfs_max64(r->sequence, r->old.sequence), next->generation) + 1;
+    next->vouched = r->old.vouched;
     if (!r->old.generation || r->copied) {
         next->generation += UNSEEN_WRITERS;
-        next->sequence += UNSEEN_ROOTS;
+        next->vouched = next->sequence += UNSEEN_ROOTS;
     }
     next->written_ns = pfs_wall_ns();
     strcpy(next->uuid, r->volume.uuid_text);
+    next->binding = r->old.binding;
+}
+
+/* Mounts of the old incarnation may know later catalogs than this one. They must still take it for
+ * news, which fences them. */
+static void detach(struct recovery *r)
+{
+    assert(r->catalog.safekeepers.n > 0 && !r->out->goes_on && !r->next.writer_id);
+    if (r->foreign || !r->old.binding.n_ids)
+        r->next.binding = pfs_binding_make(r->store, 0);
+    do
+        r->next.binding.incarnation = pfs_incarnation_make();
+    while (r->next.binding.incarnation == r->catalog.incarnation);
+    if (r->seals && !r->foreign && r->old.binding.n_ids)
+        pfs_binding_note_sealed(&r->next.binding, r->catalog.incarnation);
+    pfs_catalog_drop_safekeepers(&r->catalog);
+    r->catalog.generation += UNSEEN_CATALOGS;
+    r->other_catalog = true;
 }
 
 static int put_catalog(struct recovery *r)
@@ -153,6 +181,8 @@ static int put_catalog(struct recovery *r)
  * uploaded still exists. */
 static int leave_to_owner(struct recovery *r)
 {
+    if (r->out->detached) /* its disk is a cache of the journals that are given up */
+        return 0;
     r->out->goes_on = r->how->writer_id && r->how->writer_id == r->old.writer_id && !r->out->lost &&
                       !r->other_layers && !r->other_catalog;
     if (!r->out->goes_on && r->how->writer_id && r->how->writer_id == r->old.writer_id)
@@ -165,19 +195,29 @@ static int leave_to_owner(struct recovery *r)
 }
 
 /* Unless there was no active writer, the last writes may be lost, and the Postgres clusters in the
- * branches must begin a new timeline. With safekeepers nothing is lost. */
+ * branches must begin a new timeline. With safekeepers nothing is lost, unless the volume leaves
+ * them without all that they had. */
 static void rewind_branches(struct recovery *r)
 {
     const bool ended = r->old.generation && !r->old.writer_id && !r->out->lost;
 
-    if (ended || r->out->goes_on || r->catalog.safekeepers.n > 0)
+    if (r->out->detached ? r->salvage && !r->out->lost
+                         : ended || r->out->goes_on || r->catalog.safekeepers.n > 0)
         return;
-    for (unsigned i = 0; i < r->catalog.n_branches; i++)
-        r->catalog.branches[i].rewound |= *r->catalog.branches[i].name != '\0';
+    pfs_catalog_rewind_all(&r->catalog);
     r->other_catalog = true;
 }
 
-static int make_root(struct recovery *r)
+static int check_free(const struct recovery *r)
+{
+    const struct pfs_writer self = {.writer_id = r->how->writer_id,
+                                    .takeover = r->how->takeover || r->how->dry_run};
+
+    return r->foreign ? 0 : pfs_root_check_free(r->store, &r->old, &self);
+}
+
+/* Find out what the new root would have. */
+static int plan(struct recovery *r)
 {
     int err = read_volume(r);
 
@@ -185,20 +225,40 @@ static int make_root(struct recovery *r)
         return err;
     begin_next(r);
     err = pfs_rec_catalog(r);
+    if (!err && !r->intact)
+        err = pfs_rec_decide(r, &r->catalog);
     if (!err)
-        err = pfs_rec_prune(r);
-    if (!err)
-        err = leave_to_owner(r);
-    if (err || r->how->dry_run || (r->out->lost && !r->how->accept_loss))
+        err = check_free(r);
+    if (!err && r->salvage)
+        err = pfs_rec_salvage_catalog(r);
+    if (err)
+        return err;
+    pfs_rec_note_unknown(r);
+    err = pfs_rec_prune(r);
+    return err ? err : leave_to_owner(r);
+}
+
+static int make_root(struct recovery *r)
+{
+    int err = plan(r);
+
+    if (err || !r->writes || (r->out->lost && !r->how->accept_loss))
         return err;
     rewind_branches(r);
+    if (r->out->detached)
+        detach(r);
     err = pfs_obj_check_conditions(r->store, NULL);
     if (!err)
         err = pfs_rec_put_manifests(r);
     if (!err && r->other_catalog)
         err = put_catalog(r);
     if (!err)
+        err = PFS_FAILPOINT("recover-root");
+    if (!err)
         err = pfs_root_put(r->store, NULL, &r->next, r->etag);
+    /* Should this root be lost, an older copy would bring the old journals back. */
+    if (!err && r->out->detached)
+        (void)!pfs_root_put_copy(r->store, NULL, &r->next, (char[PFS_TAG_MAX]){0});
     r->out->done = !err;
     r->out->generation = r->next.generation;
     return err;
@@ -208,8 +268,6 @@ static int make_root(struct recovery *r)
 
 static int recover(struct recovery *r)
 {
-    const struct pfs_writer self = {.writer_id = r->how->writer_id,
-                                    .takeover = r->how->takeover || r->how->dry_run};
     int err = read_root(r);
 
     if (!err && r->old.generation)
@@ -221,15 +279,13 @@ static int recover(struct recovery *r)
         err = pfs_fail(PFS_ENOENT, "%s holds no volume", r->store->url);
     if (!err && !r->old.generation)
         err = read_copy(r);
-    if (!err)
-        err = pfs_root_check_free(r->store, &r->old, &self);
     return err ? err : make_root(r);
 }
 
 int pfs_recover_store(struct pfs_objstore *store, const struct pfs_recover *how,
                       struct pfs_recovered *out)
 {
-    struct recovery r = {.store = store, .how = how, .out = out};
+    struct recovery r = {.store = store, .how = how, .out = out, .writes = !how->dry_run};
     int err;
 
     memset(out, 0, sizeof(*out));
@@ -239,6 +295,7 @@ int pfs_recover_store(struct pfs_objstore *store, const struct pfs_recover *how,
     err = pfs_block_cache_create(CACHE_BYTES, &r.cache);
     if (!err)
         err = recover(&r);
+    pfs_salvage_close(r.salvage);
     pfs_rec_release_list(&r);
     pfs_catalog_release(&r.catalog);
     pfs_root_release(&r.old);

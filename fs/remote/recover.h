@@ -7,6 +7,10 @@
  *                 (catalog.h, keep_journal). If there is a copy of the root, what it says counts
  *     dependents  snapshots and branches that need something lost are removed from the catalog
  *
+ * A volume with safekeepers is *detached* from them if they can't take commits any more, or if it
+ * isn't at the place to which its journals belong (binding.h): its new root has as much of the
+ * journals as can be had, no safekeepers, and a new incarnation for those that it gets next.
+ *
  * No objects are removed. Those to which the new root doesn't refer are collected after the volume
  * was written to. The new root has a new generation, which fences the previous writer. */
 #ifndef PFS_REMOTE_RECOVER_H
@@ -16,6 +20,8 @@
 #include <stdint.h>
 
 #include "base/err.h"
+#include "consensus/members.h"
+#include "net/tls.h"
 #include "objstore/objstore.h"
 #include "wal/lsn.h"
 
@@ -29,7 +35,21 @@ struct pfs_recovered_branch {
     uint64_t journal; /* and bytes of journal after them */
 };
 
+/* What the objects are, if they aren't at the volume's place. */
+enum pfs_recover_as {
+    PFS_RECOVER_IN_PLACE, /* it isn't known: that is an error */
+    PFS_RECOVER_COPY,     /* a copy; the original's journals aren't even read */
+    PFS_RECOVER_MOVED,    /* the volume itself; its old journals are read, and sealed */
+    PFS_RECOVER_UNUSED,   /* either, and nobody uses it; its old journals are only read */
+};
+
 struct pfs_recover {
+    enum pfs_recover_as as;
+    bool is_elsewhere;              /* the caller has found out that it isn't at its place */
+    const char *store_options;      /* to find that out; may be NULL */
+    struct pfs_tls *tls;            /* for the safekeepers; borrowed, or NULL */
+    struct pfs_members safekeepers; /* addresses to ask besides the catalog's */
+    bool safekeepers_lost;          /* those that don't answer are gone for good */
     bool read_all; /* read and verify layers, instead of only checking their sizes */
     bool takeover; /* recover even if another mount writes to the volume */
     bool dry_run;  /* only report what would be recovered */
@@ -46,16 +66,28 @@ struct pfs_recover {
 };
 
 struct pfs_recovered {
-    bool whole;   /* root and all referenced objects are intact: nothing had to be done */
-    bool done;    /* a new root was created */
-    bool goes_on; /* the local directory's next mount continues with its contents */
+    bool whole;    /* root and all referenced objects are intact: nothing had to be done */
+    bool done;     /* a new root was created */
+    bool goes_on;  /* the local directory's next mount continues with its contents */
+    bool detached; /* from its safekeepers; or would be, if it isn't `done` */
+    /* It keeps its safekeepers, but too few of them answer to take a commit: why. Otherwise "". */
+    char no_quorum[768];
     unsigned branches, lost;
     uint64_t generation; /* of the new root */
 };
 
 /* Errors: PFS_ENOENT there is no volume, or nothing from which to recover it; PFS_EBUSY another
- * mount writes to it; PFS_ECHANGED the root was replaced meanwhile; those of the store. */
+ * mount writes to it; PFS_ECHANGED the root was replaced meanwhile; PFS_ESTALE it isn't at its
+ * place, and `as` doesn't say what it is; PFS_EAGAIN, PFS_EIO of safekeepers; those of the
+ * store. */
 int pfs_recover_store(struct pfs_objstore *store, const struct pfs_recover *how,
                       struct pfs_recovered *out) PFS_MUST_USE;
+
+/* Fail with PFS_ESTALE, and a message that says how to tell what the objects in this store are. Its
+ * first words are `why`. */
+int pfs_recover_ask_which(const struct pfs_objstore *store, const char *why) PFS_MUST_USE;
+/* The same for a root with this sequence, if the safekeepers know of a newer one. */
+int pfs_recover_ask_behind(const struct pfs_objstore *store, uint64_t sequence,
+                           uint64_t newest) PFS_MUST_USE;
 
 #endif

@@ -8,28 +8,21 @@
 #include "fs/remote/fetch.h"
 #include "fs/remote/recover_impl.h"
 
-/* A possible result. */
-struct way {
-    struct pfs_root_branch ref; /* manifest "": it has no layers, and gets an empty manifest */
-    uint64_t when_ns, layers;
-    bool found;
-};
-
 struct search {
     struct recovery *r;
     const struct pfs_branch_ref *ref;
     struct rec_branch *b;
     struct rec_line line;
-    struct way best;
+    struct rec_way best;
     pfs_lsn seen; /* the branch is known to have reached this LSN */
 };
 
 /* Takes over `way`. */
-static void keep_better(struct search *s, struct way *way)
+static void keep_better(struct search *s, struct rec_way *way)
 {
     const bool better =
         !s->best.found || pfs_root_branch_end(&way->ref) > pfs_root_branch_end(&s->best.ref);
-    struct way *worse = better ? &s->best : way;
+    struct rec_way *worse = better ? &s->best : way;
 
     free(worse->ref.pieces);
     if (better)
@@ -93,7 +86,7 @@ static int read_manifest(const struct search *s, const char *tag, struct pfs_man
 
 static int try_manifest(struct search *s, const char *tag, uint64_t modified_ns)
 {
-    struct way way = {.ref = {.id = s->b->id}, .when_ns = modified_ns, .found = true};
+    struct rec_way way = {.ref = {.id = s->b->id}, .when_ns = modified_ns, .found = true};
     struct pfs_manifest m;
     int err = read_manifest(s, tag, &m);
 
@@ -109,8 +102,7 @@ static int try_manifest(struct search *s, const char *tag, uint64_t modified_ns)
         way.ref.flushed = m.flushed;
         strcpy(way.ref.manifest, tag);
         if (!err)
-            err = pfs_rec_follow(s->r, s->b, &s->line, m.flushed_prev, &way.ref, &way.when_ns,
-                                 &s->seen);
+            err = pfs_rec_follow(s->r, s->b, &s->line, m.flushed_prev, &way, &s->seen);
         if (!err)
             keep_better(s, &way);
     }
@@ -122,8 +114,8 @@ static int try_manifest(struct search *s, const char *tag, uint64_t modified_ns)
 
 static int try_journal(struct search *s)
 {
-    struct way way = {.ref = {.id = s->b->id, .flushed = s->ref->start}, .found = true};
-    int err = pfs_rec_follow(s->r, s->b, &s->line, 0, &way.ref, &way.when_ns, &s->seen);
+    struct rec_way way = {.ref = {.id = s->b->id, .flushed = s->ref->start}, .found = true};
+    int err = pfs_rec_follow(s->r, s->b, &s->line, 0, &way, &s->seen);
 
     if (err)
         return err;
@@ -233,9 +225,13 @@ int pfs_rec_branch(struct recovery *r, const struct pfs_branch_ref *ref, bool *f
     const struct pfs_root_branch *old;
     int err = find_best(&s);
 
+    if (!err && r->salvage)
+        err = pfs_rec_salvage_branch(r, ref, &s.best, &s.seen);
     *found = !err && s.best.found;
-    if (!*found)
+    if (!*found) {
+        free(s.best.ref.pieces);
         return err;
+    }
     report(&s);
     old = pfs_root_find(&r->old, ref->id);
     r->other_layers |= !old || strcmp(old->manifest, s.best.ref.manifest) != 0;

@@ -49,18 +49,20 @@ static int make_up(struct recovery *r)
     return 0;
 }
 
-/* Report branches that were created after the catalog. */
-static void report_unknown(struct recovery *r)
+/* Beside an intact root they were never published, and so are part of what the safekeepers had. */
+void pfs_rec_note_unknown(struct recovery *r)
 {
-    for (unsigned i = 0; i < r->n_branches; i++)
-        if (r->branches[i].id >= r->catalog.next_id) {
+    for (unsigned i = 0; i < r->n_branches; i++) {
+        if (r->branches[i].id < r->catalog.next_id)
+            continue;
+        if (!r->intact)
             pfs_rec_lost(r,
                          "a branch with number %u is younger than the catalog, so it is unknown "
                          "what it was made from",
                          r->branches[i].id);
-            r->catalog.next_id = r->branches[i].id + 1;
-            r->other_catalog = true;
-        }
+        r->catalog.next_id = r->branches[i].id + 1;
+        r->other_catalog = true;
+    }
 }
 
 int pfs_rec_catalog(struct recovery *r)
@@ -76,11 +78,7 @@ int pfs_rec_catalog(struct recovery *r)
                          "they were at %s",
                          pfs_time_print(r->refs[i].modified_ns).s);
     }
-    if (!err && !found)
-        return make_up(r);
-    if (!err)
-        report_unknown(r);
-    return err;
+    return err || found ? err : make_up(r);
 }
 
 /* --- lost branches and snapshots -------------------------------------------------------------- */

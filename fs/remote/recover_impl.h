@@ -4,10 +4,12 @@
  *     recover_list.c     lists the existing objects
  *     recover_branch.c   recovers a branch from a manifest, or from its journal alone
  *     recover_journal.c  finds out how far the pieces of a journal lead
- *     recover_catalog.c  finds a catalog, and removes lost branches and snapshots from it */
+ *     recover_catalog.c  finds a catalog, and removes lost branches and snapshots from it
+ *     recover_detach.c   decides whether it keeps its safekeepers, and reads what they have left */
 #ifndef PFS_REMOTE_RECOVER_IMPL_H
 #define PFS_REMOTE_RECOVER_IMPL_H
 
+#include "consensus/client/salvage.h"
 #include "fs/remote/recover.h"
 #include "fs/remote/root.h"
 #include "fs/store/manifest.h"
@@ -79,6 +81,21 @@ struct recovery {
     uint64_t sequence, generation; /* at least as large as all earlier ones */
     struct pfs_io *objects;        /* for reading layers */
     struct pfs_block_cache *cache;
+
+    bool intact;  /* the root exists, and so does all that it refers to */
+    bool writes;  /* it isn't a dry run */
+    bool foreign; /* the root's owner, if any, writes at another place */
+    bool seals;   /* the old journals are to be sealed */
+    /* The safekeepers, if the volume is detached and their journals are read; otherwise NULL. */
+    struct pfs_salvage *salvage;
+};
+
+/* How far a branch has come. */
+struct rec_way {
+    struct pfs_root_branch ref; /* manifest "": it has no layers, and gets an empty manifest */
+    uint64_t when_ns, layers;
+    uint64_t tail; /* checksum of its last record; 0: not known */
+    bool found;
 };
 
 /* Report that something is lost. */
@@ -95,12 +112,11 @@ struct rec_branch *pfs_rec_find(const struct recovery *r, uint32_t id);
 
 /* --- recover_journal.c --- */
 
-/* Collect the pieces of journal after out->flushed up to the first gap. `prev` is the checksum of
- * the last record before that (0: not known). The caller frees the pieces. Sets *when_ns if there
+/* Collect the pieces of journal after way->ref.flushed up to the first gap. `prev` is the checksum
+ * of the last record before that (0: not known). The caller frees the pieces. Sets when_ns if there
  * are any. *seen: the end of pieces that exist but can't be reached. */
 int pfs_rec_follow(struct recovery *r, struct rec_branch *b, const struct rec_line *line,
-                   uint64_t prev, struct pfs_root_branch *out, uint64_t *when_ns,
-                   pfs_lsn *seen) PFS_MUST_USE;
+                   uint64_t prev, struct rec_way *way, pfs_lsn *seen) PFS_MUST_USE;
 
 /* --- recover_branch.c --- */
 
@@ -109,10 +125,23 @@ int pfs_rec_branch(struct recovery *r, const struct pfs_branch_ref *ref, bool *f
 /* Store manifests for branches that no longer have layers. */
 int pfs_rec_put_manifests(struct recovery *r) PFS_MUST_USE;
 
+/* --- recover_detach.c --- */
+
+/* Decide whether a volume with this catalog is detached, and set out->detached. */
+int pfs_rec_decide(struct recovery *r, const struct pfs_catalog *c) PFS_MUST_USE;
+/* Replace r->catalog by that on the safekeepers, if it is newer. */
+int pfs_rec_salvage_catalog(struct recovery *r) PFS_MUST_USE;
+/* Continue a branch with what the safekeepers have, or begin it if it wasn't found. Raises *seen to
+ * the end of their journal. */
+int pfs_rec_salvage_branch(struct recovery *r, const struct pfs_branch_ref *ref,
+                           struct rec_way *way, pfs_lsn *seen) PFS_MUST_USE;
+
 /* --- recover_catalog.c --- */
 
 /* Find the newest intact catalog, or create one. */
 int pfs_rec_catalog(struct recovery *r) PFS_MUST_USE;
+/* Account for branches that have objects, but are younger than the catalog. */
+void pfs_rec_note_unknown(struct recovery *r);
 const char *pfs_rec_name(const struct pfs_branch_ref *ref); /* for messages */
 /* Remove from the catalog what depends on something that `next` doesn't have. Errors: PFS_ENOENT
  * nothing is left. */

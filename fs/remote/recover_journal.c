@@ -225,9 +225,9 @@ static bool is_missed(const struct rec_piece *p, const struct rec_line *line, ui
 }
 
 int pfs_rec_follow(struct recovery *r, struct rec_branch *b, const struct rec_line *line,
-                   uint64_t prev, struct pfs_root_branch *out, uint64_t *when_ns, pfs_lsn *seen)
+                   uint64_t prev, struct rec_way *way, pfs_lsn *seen)
 {
-    const pfs_lsn base = out->flushed;
+    const pfs_lsn base = way->ref.flushed;
     struct look l = {.r = r,
                      .b = b,
                      .line = line,
@@ -248,15 +248,16 @@ int pfs_rec_follow(struct recovery *r, struct rec_branch *b, const struct rec_li
         last = find_way(&l, ends);
     free(ends);
     if (!err)
-        err = take_way(b, last, out);
+        err = take_way(b, last, &way->ref);
     if (err)
         return err;
+    way->tail = last >= 0 ? b->pieces[last].tail : prev;
     if (last >= 0) {
-        *when_ns = b->pieces[last].when;
+        way->when_ns = b->pieces[last].when;
         *seen = pfs_max64(*seen, b->pieces[last].ref.to); /* a root may not have room for all */
     }
     for (unsigned i = 0; i < b->n_pieces; i++)
-        if (b->pieces[i].ref.to > base && is_missed(&b->pieces[i], line, *when_ns))
+        if (b->pieces[i].ref.to > base && is_missed(&b->pieces[i], line, way->when_ns))
             *seen = pfs_max64(*seen, b->pieces[i].ref.to);
     return 0;
 }

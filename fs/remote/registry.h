@@ -34,6 +34,7 @@
 #include "base/path.h"
 #include "base/uuid.h"
 #include "consensus/members.h"
+#include "fs/remote/binding.h"
 #include "objstore/objstore.h"
 
 #define PFS_VOLUME_NAME_MAX 63
@@ -72,11 +73,18 @@ int pfs_registry_open(const char *prefix, const char *options, struct pfs_proble
                       struct pfs_registry **out) PFS_MUST_USE;
 void pfs_registry_close(struct pfs_registry *r); /* r may be NULL */
 
+/* Whether a store has a list of volumes. False also if that can't be found out. */
+bool pfs_registry_is_at(const char *url, const char *options);
+
 /* The store PREFIX/.registry, borrowed. Others may keep objects there, below a name and a '/'. */
 struct pfs_objstore *pfs_registry_store(struct pfs_registry *r);
 /* Where a volume is: its directory, or its URL if the prefix is one. */
 struct pfs_path pfs_registry_place(const struct pfs_registry *r,
                                    const struct pfs_registry_entry *entry);
+
+/* Prepare that place for a clone: make its directory and its key ring, if it needs them. */
+int pfs_registry_make_place(const struct pfs_registry *r,
+                            const struct pfs_registry_entry *entry) PFS_MUST_USE;
 
 /* Bring the copy up to date: on return it has all changes that were complete before the call. One
  * request if nothing has changed. */
@@ -110,12 +118,26 @@ int pfs_registry_create(struct pfs_registry *r, const char *name, uint32_t page_
  * entry was removed. */
 int pfs_registry_complete(struct pfs_registry *r, struct pfs_registry_entry *entry) PFS_MUST_USE;
 
+/* Whose the journals are that a volume's files name (binding.h). */
+enum pfs_journal_claim {
+    PFS_JOURNALS_UNKNOWN, /* it can't be found out */
+    PFS_JOURNALS_UNBOUND, /* no place is recorded: by an older program, or in a directory */
+    PFS_JOURNALS_OWN,
+    PFS_JOURNALS_FOREIGN, /* it is a copy: its facts have no safekeepers */
+};
+
 struct pfs_registry_facts {
     uint64_t retention_ns; /* the longest of the volume and its branches */
     struct pfs_members safekeepers;
-    char mount[512]; /* describes a mount that writes it without a pageserver; or "" */
+    uint8_t journals[16]; /* their id there */
+    enum pfs_journal_claim claim;
+    bool has_root;
+    uint64_t vouched;           /* of its root */
+    struct pfs_binding binding; /* from the same */
+    char mount[512];            /* describes a mount that writes it without a pageserver; or "" */
 };
-/* Read these from a volume's files, without opening it. After an error, *out has the defaults. */
+/* Read these from a volume's files, without opening it. After an error, *out has the defaults,
+ * or what the root says. */
 int pfs_registry_inspect(struct pfs_registry *r, const struct pfs_registry_entry *entry,
                          struct pfs_registry_facts *out) PFS_MUST_USE;
 

@@ -68,6 +68,7 @@ static int put_root(struct pfs_objstore *store, const struct pfs_volume_info *in
                             .generation = 1,
                             .written_ns = info->created_ns,
                             .catalog = c->generation,
+                            .binding = pfs_binding_make(store, 0),
                             .n_branches = 1,
                             .branches = &branch};
     size_t len;

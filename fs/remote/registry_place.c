@@ -10,10 +10,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/bytes.h"
 #include "base/cancel.h"
 #include "fs/remote/fetch.h"
-#include "fs/remote/writer.h"
 #include "objstore/keyring_store.h"
 
 #define TOMBSTONE      "purged"
@@ -100,6 +98,11 @@ static int make_store(const struct pfs_registry *r, const char *url)
     return err;
 }
 
+int pfs_registry_make_place(const struct pfs_registry *r, const struct pfs_registry_entry *e)
+{
+    return make_store(r, pfs_registry_place(r, e).s);
+}
+
 int pfs_place_open(const struct pfs_registry *r, const char *url, bool make,
                    struct pfs_objstore **out)
 {
@@ -125,6 +128,21 @@ static int open_plain(const struct pfs_registry *r, const char *url, struct pfs_
     if (!err)
         pfs_key_secret_release(&secret);
     return err;
+}
+
+bool pfs_registry_is_at(const char *url, const char *options)
+{
+    struct pfs_key_secret secret;
+    struct pfs_objstore *plain;
+    struct pfs_obj_info info;
+    bool yes;
+
+    if (pfs_objstore_open_plain(url, options, &plain, &secret))
+        return false;
+    yes = pfs_obj_head(plain, NULL, ".registry/volumes", &info) == 0;
+    pfs_key_secret_release(&secret);
+    pfs_objstore_close(plain);
+    return yes;
 }
 
 /* --- looking ---------------------------------------------------------------------------------- */
@@ -217,76 +235,6 @@ int pfs_place_look(const struct pfs_registry *r, const struct pfs_registry_entry
     err = pfs_place_info(store, info);
     pfs_objstore_close(store);
     return err;
-}
-
-/* The process that asks is the directory's pageserver, if it has any. */
-static int inspect_dir(const char *place, struct pfs_catalog *c, struct pfs_registry_facts *out)
-{
-    const struct pfs_path own = pfs_path("pid=%d ", (int)getpid());
-    struct pfs_volume_dir *dir;
-    int err = pfs_volume_dir_open(place, PFS_VOLUME_PEEK, 0, &dir);
-
-    if (err)
-        return err;
-    if (pfs_volume_dir_holder(dir, out->mount, sizeof(out->mount)) ||
-        strncmp(out->mount, own.s, strlen(own.s)) == 0)
-        out->mount[0] = '\0';
-    err = pfs_volume_dir_catalog(dir, c);
-    pfs_volume_dir_close(dir);
-    return err;
-}
-
-static int inspect_store(const struct pfs_registry *r, const char *place, struct pfs_catalog *c,
-                         struct pfs_registry_facts *out)
-{
-    const struct pfs_obj_call call = {.cancel = pfs_cancel_flag()};
-    char etag[PFS_OBJ_ETAG_MAX];
-    struct pfs_objstore *store;
-    struct pfs_root root;
-    int err = pfs_place_open(r, place, false, &store);
-
-    if (err)
-        return err;
-    /* A writer may replace the root and remove its catalog between the two requests. */
-    for (uint64_t sequence = 0; (err = pfs_root_get(store, &call, &root, etag)) == 0;) {
-        const bool is_new = root.sequence != sequence;
-
-        sequence = root.sequence;
-        if (root.writer_id && !*pfs_writer_address(&root).s)
-            pfs_writer_say(&root, out->mount, sizeof(out->mount));
-        err = pfs_fetch_catalog(store, &call, &root, c);
-        pfs_root_release(&root);
-        if (err != PFS_ENOENT || !is_new)
-            break;
-    }
-    pfs_objstore_close(store);
-    return err;
-}
-
-/* A limit of size alone says nothing about time. */
-static uint64_t span_ns(uint64_t retention_ns, uint64_t retention_bytes)
-{
-    return retention_ns || !retention_bytes ? retention_ns : PFS_RETENTION_NS_DEFAULT;
-}
-
-int pfs_registry_inspect(struct pfs_registry *r, const struct pfs_registry_entry *entry,
-                         struct pfs_registry_facts *out)
-{
-    const struct pfs_path place = pfs_registry_place(r, entry);
-    struct pfs_catalog c = {0};
-    int err;
-
-    *out = (struct pfs_registry_facts){.retention_ns = PFS_RETENTION_NS_DEFAULT};
-    err = r->is_store ? inspect_store(r, place.s, &c, out) : inspect_dir(place.s, &c, out);
-    if (err)
-        return err;
-    out->retention_ns = span_ns(c.retention_ns, c.retention_bytes);
-    for (const struct pfs_branch_ref *b = c.branches; b < c.branches + c.n_branches; b++)
-        out->retention_ns =
-            pfs_max64(out->retention_ns, span_ns(b->retention_ns, b->retention_bytes));
-    out->safekeepers = c.safekeepers;
-    pfs_catalog_release(&c);
-    return 0;
 }
 
 struct walk {

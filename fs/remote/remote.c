@@ -243,6 +243,8 @@ int pfs_remote_members(struct pfs_remote *r, uint8_t uuid[16], struct pfs_member
     if (err)
         return pfs_context(err, "%s", r->store->url);
     *out = catalog.safekeepers;
+    pfs_uuid_of_journals(uuid, out->n > 0 ? catalog.incarnation : r->root.binding.incarnation,
+                         uuid);
     pfs_catalog_release(&catalog);
     return 0;
 }
@@ -339,7 +341,7 @@ static void tell_published(const struct pfs_remote *r, const struct pfs_root *ro
 {
     if (!r->config.published)
         return;
-    r->config.published(r->config.ctx, 0, 0);
+    r->config.published(r->config.ctx, 0, root->vouched);
     for (unsigned i = 0; i < root->n_branches; i++)
         r->config.published(r->config.ctx, root->branches[i].id, root->branches[i].flushed);
 }
@@ -386,6 +388,7 @@ int pfs_remote_publish(struct pfs_remote *r)
                                                 .root = &r->root,
                                                 .etag = r->etag,
                                                 .hold = PFS_HOLD_HOME,
+                                                .vouches = r->vouches,
                                                 .settled = r->home.settled,
                                                 .interval_ns = r->config.interval_ns,
                                                 .garbage_ns = pfs_remote_garbage_ns(),

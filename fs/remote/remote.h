@@ -61,7 +61,7 @@ struct pfs_remote_config {
     bool cold;       /* don't prefetch anything */
     struct pfs_problems *problems; /* borrowed, or NULL */
     /* Told how much of each branch is in the root's layers, when a writer starts and after each of
-     * its roots; first with zeros. Must not wait. May be NULL. */
+     * its roots; first with branch 0 and the root's `vouched`. Must not wait. May be NULL. */
     void (*published)(void *ctx, uint32_t branch, pfs_lsn lsn);
     void *ctx;
 };
@@ -69,6 +69,29 @@ struct pfs_remote_config {
 /* *out is NULL if the directory itself is the volume. Errors: PFS_ENOENT there is no volume;
  * PFS_ENOTEMPTY; those of the store. */
 int pfs_remote_open(const struct pfs_remote_config *config, struct pfs_remote **out) PFS_MUST_USE;
+
+/* Whether the root is known to be at the place to which its journals belong (binding.h). */
+bool pfs_remote_is_in_place(const struct pfs_remote *r);
+/* If it isn't, a writer calls this before it asks any safekeeper for anything. Afterwards the
+ * catalog names no safekeepers, or journals that belong here. given: the safekeepers in the
+ * options. tls: for them, or NULL. Errors: PFS_ESTALE only the user can tell a copy from a move;
+ * PFS_EAGAIN too few safekeepers answer; those of pfs_recover_store(). */
+struct pfs_tls;
+int pfs_remote_check_place(struct pfs_remote *r, const struct pfs_members *given,
+                           struct pfs_tls *tls) PFS_MUST_USE;
+/* Then it compares the root with `newest`, the highest sequence that the safekeepers have just
+ * reported. Errors: PFS_ESTALE the root is behind; those of pfs_root_get(). */
+int pfs_remote_check_current(struct pfs_remote *r, uint64_t newest) PFS_MUST_USE;
+/* That needs a volume in a store which has answered. */
+bool pfs_remote_is_online(const struct pfs_remote *r);
+/* Most safekeepers have answered for it, so the roots of this writer are vouched for (root.h). */
+void pfs_remote_vouch(struct pfs_remote *r);
+/* Whether that is still to come. */
+bool pfs_remote_is_unchecked(const struct pfs_remote *r);
+/* The safekeepers from which the first check has detached the volume; n is 0 if it hasn't. */
+struct pfs_members pfs_remote_former_members(const struct pfs_remote *r);
+/* The incarnation of the journals that the volume's writer may begin. */
+uint32_t pfs_remote_incarnation(const struct pfs_remote *r);
 
 /* Open the volume, like pfs_volume_dir_open_held(). Errors: its errors, and PFS_EBUSY another mount
  * writes to the volume, and takeover wasn't requested; PFS_EFENCED (standby) another was faster. */
@@ -86,8 +109,8 @@ bool pfs_remote_writer_replicates(const struct pfs_remote *r);
  * Threads: any. */
 struct pfs_path pfs_remote_writer_address(struct pfs_remote *r);
 
-/* Read the volume's safekeepers from the store; n is 0 if it has none. uuid: of the volume. Errors:
- * those of the store. */
+/* Read the volume's safekeepers from the store; n is 0 if it has none. uuid: of its journals.
+ * Errors: those of the store. */
 int pfs_remote_members(struct pfs_remote *r, uint8_t uuid[16],
                        struct pfs_members *out) PFS_MUST_USE;
 

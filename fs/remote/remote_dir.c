@@ -166,6 +166,8 @@ static int take_root(struct pfs_remote *r, const struct pfs_writer *self, bool *
             err = r->config.resumes ? pfs_fail(PFS_EFENCED, "another mount has taken over")
                                     : forget(r);
         if (!err)
+            err = pfs_remote_bind(r);
+        if (!err)
             err = pfs_root_claim(r->store, &call, self, &r->root, r->etag);
         if (err == PFS_ECHANGED && r->config.standby)
             err = pfs_fail(PFS_EFENCED, "another pageserver was faster to take the volume over");
@@ -184,7 +186,8 @@ static int claim(struct pfs_remote *r, struct pfs_volume_dir *volume_dir)
 {
     struct pfs_writer self = {.uuid = pfs_volume_dir_info(volume_dir)->uuid_text,
                               .writer_id = r->home.writer_id,
-                              .takeover = r->config.takeover};
+                              .takeover = r->config.takeover,
+                              .vouches = r->vouches};
     struct pfs_catalog catalog;
     bool ours = true; /* until the store says otherwise */
     int err = pfs_volume_dir_catalog(volume_dir, &catalog);
@@ -193,6 +196,7 @@ static int claim(struct pfs_remote *r, struct pfs_volume_dir *volume_dir)
         return err;
     /* With safekeepers, missing data comes from them. */
     r->catalog = catalog.safekeepers.n > 0 ? UINT64_MAX : catalog.generation;
+    r->binds |= catalog.safekeepers.n > 0;
     pfs_catalog_release(&catalog);
     err = pfs_writer_text(r->config.mount ? r->config.mount : "-", r->config.listen,
                           r->config.replicates, &r->writer);

@@ -4,7 +4,8 @@
  *     remote_branches.c  requests of the volume
  *     remote_dir.c       the local directory, and the ownership of the volume
  *     remote_follow.c    readers that stay up to date
- *     remote_offline.c   mounts while the store doesn't answer */
+ *     remote_offline.c   mounts while the store doesn't answer
+ *     remote_place.c     whether the objects are where the volume's journals belong */
 #ifndef PFS_REMOTE_REMOTE_IMPL_H
 #define PFS_REMOTE_REMOTE_IMPL_H
 
@@ -58,6 +59,11 @@ struct pfs_remote {
     atomic_bool fenced;  /* it has answered, and somebody else is the writer */
     char unreached[256]; /* guarded by mu: the error */
     struct pfs_task asker;
+    /* For an unbound root: the volume is about to use safekeepers, which may have journals of
+     * another copy of it. */
+    bool binds, uuid_taken;
+    bool vouches;              /* the safekeepers know of no root that is later than ours */
+    struct pfs_members former; /* its safekeepers, if it was detached when it was opened */
 };
 
 /* Set up r->remote_branches, except its io. */
@@ -94,6 +100,10 @@ int pfs_remote_reach(struct pfs_remote *r) PFS_MUST_USE;
 /* The mount is ending (`ending` is set): ask the store a last time. If there is no publisher
  * afterwards, there will be none. */
 void pfs_remote_stop_asking(struct pfs_remote *r);
+
+/* Bind r->root to this place before it is claimed, if need be. Errors: PFS_EAGAIN it has the
+ * journals of another place. */
+int pfs_remote_bind(struct pfs_remote *r) PFS_MUST_USE;
 
 /* Record in the directory that it may have unsent data from now on. home.settled keeps its value,
  * which the publisher needs. */

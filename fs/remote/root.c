@@ -1,5 +1,6 @@
 #include "fs/remote/root.h"
 
+#include <assert.h>
 #include <inttypes.h>
 #include <openssl/rand.h>
 #include <stdio.h>
@@ -137,8 +138,13 @@ int pfs_root_text(const struct pfs_root *root, char **text, size_t *len)
                     "refs", root->refs, "catalog", (json_int_t)root->catalog, "branches", branches);
     if (doc && root->writer)
         err |= json_object_set_new(doc, "writer", json_loads(root->writer, 0, NULL));
+    assert(root->vouched <= root->sequence);
+    if (doc && root->vouched != root->sequence)
+        err |= json_object_set_new(doc, "vouched", json_integer((json_int_t)root->vouched));
     if (doc && *root->base)
         err |= json_object_set_new(doc, "base", json_string(root->base));
+    if (doc && root->binding.n_ids)
+        err |= json_object_set_new(doc, "place", pfs_binding_to_json(&root->binding));
     if (!doc || err)
         err = pfs_fail(PFS_ENOMEM, "out of memory");
     else
@@ -257,6 +263,10 @@ static int get_fields(const json_t *doc, struct pfs_root *root)
         strcpy(root->uuid, uuid);
     if (!err)
         err = pfs_json_get_uint(doc, "sequence", &root->sequence);
+    root->vouched = root->sequence;
+    if (!err && json_object_get(doc, "vouched") &&
+        (pfs_json_get_uint(doc, "vouched", &root->vouched) || root->vouched > root->sequence))
+        err = wrong("vouched");
     if (!err)
         err = pfs_json_get_uint(doc, "generation", &root->generation);
     if (!err)
@@ -269,6 +279,8 @@ static int get_fields(const json_t *doc, struct pfs_root *root)
         err = get_tag(doc, "base", root->base);
     if (!err)
         err = pfs_json_get_uint(doc, "catalog", &root->catalog);
+    if (!err)
+        err = pfs_binding_from_json(json_object_get(doc, "place"), &root->binding);
     if (!err && writer && !(root->writer = json_dumps(writer, JSON_COMPACT | JSON_SORT_KEYS)))
         err = wrong("writer");
     return err ? err : get_branches(json_object_get(doc, "branches"), root);
@@ -411,7 +423,8 @@ void pfs_object_parse(const char *name, struct pfs_object_id *out)
     if (strncmp(name, "readers/", strlen("readers/")) == 0 ||
         strncmp(name, PFS_OBJ_SCRATCH, strlen(PFS_OBJ_SCRATCH)) == 0 ||
         strcmp(name, PFS_OBJECT_ROOT) == 0 || strcmp(name, PFS_OBJECT_VOLUME) == 0 ||
-        strcmp(name, PFS_OBJECT_HOT) == 0 || strcmp(name, "keyring") == 0) {
+        strcmp(name, PFS_OBJECT_HOT) == 0 || strcmp(name, PFS_OBJECT_VERIFIED) == 0 ||
+        strcmp(name, "keyring") == 0) {
         out->kind = PFS_OBJECT_FIXED;
         return;
     }

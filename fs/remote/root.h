@@ -5,6 +5,9 @@
  *     root                              sealed JSON, replaced by compare-and-swap:
  *         uuid                          of the volume
  *         sequence                      grows with each replacement
+ *         vouched                       the sequence of the last root whose writer had made sure
+ *                                       that the safekeepers know of no later one; omitted if that
+ *                                       is this root. The safekeepers are told this number
  *         generation                    incremented by each new writer, which fences the last
  *         owner                 hex     id of the writer's local directory; 0: there is no writer
  *         writer, written_ns            the writer (host, pid, mount), and when it last said so;
@@ -13,6 +16,8 @@
  *         base                          if that is a change: tag of the whole catalog before it.
  *                                       Only such a root has version 2
  *         catalog                       generation of the catalog
+ *         place                         where its journals belong (binding.h): url, endpoint, ids
+ *                                       (hex), born_us, incarnation, sealed. Older programs omit it
  *         branches              array:  id, manifest (a tag), flushed (LSN), journal (array of
  *                                       [from, to, checksum]), generation (of the writer that last
  *                                       uploaded journal; 0 is omitted)
@@ -25,13 +30,14 @@
  *                                       diverged
  *     branches/ID/journal/FROM-TO-SUM   a piece of its journal (journal_piece.h), from `flushed` on
  *     hot                               the list of the most-read layers (hot_layers.h)
+ *     verified                          when all objects were last found intact (scrub.h)
  *     readers/ID-SEQUENCE               leases of readers (lease.h)
  *     keyring                           of an encrypted store (objstore/keyring_store.h)
  *
  * All objects except `root` are immutable, and are stored before the root refers to them. They are
  * removed only after a new root no longer does. So after any interruption, everything to which the
- * root refers exists. The same objects under another prefix, or in another store, are the same
- * volume. */
+ * root refers exists. The same objects under another prefix, or in another store, are a copy
+ * of the volume, which has no right to its journals. */
 #ifndef PFS_REMOTE_ROOT_H
 #define PFS_REMOTE_ROOT_H
 
@@ -39,15 +45,17 @@
 #include <stdint.h>
 
 #include "base/err.h"
+#include "fs/remote/binding.h"
 #include "objstore/objstore.h"
 #include "wal/lsn.h"
 
-#define PFS_TAG_MAX       48
-#define PFS_OBJ_NAME_ROOM 256
-#define PFS_OBJECT_ROOT   "root"
-#define PFS_OBJECT_VOLUME "volume"
-#define PFS_ROOT_TEXT_MAX ((size_t)64 << 20)
-#define PFS_REFS_AFTER    "pagefs-refs 3 after "
+#define PFS_TAG_MAX         48
+#define PFS_OBJ_NAME_ROOM   256
+#define PFS_OBJECT_ROOT     "root"
+#define PFS_OBJECT_VOLUME   "volume"
+#define PFS_OBJECT_VERIFIED "verified"
+#define PFS_ROOT_TEXT_MAX   ((size_t)64 << 20)
+#define PFS_REFS_AFTER      "pagefs-refs 3 after "
 /* Per branch; normally a few, except after its layers were lost. */
 #define PFS_ROOT_PIECE_MAX (1 << 17)
 
@@ -68,13 +76,14 @@ struct pfs_root_branch {
 
 struct pfs_root {
     char uuid[37];
-    uint64_t sequence, generation;
+    uint64_t sequence, vouched, generation;
     uint64_t writer_id;
     char *writer; /* heap: JSON; NULL: not given */
     uint64_t written_ns;
     char refs[PFS_TAG_MAX];
     char base[PFS_TAG_MAX]; /* "": refs is a whole catalog */
     uint64_t catalog;
+    struct pfs_binding binding;
     unsigned n_branches;
     struct pfs_root_branch *branches; /* heap: sorted by id */
 };

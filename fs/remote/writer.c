@@ -24,23 +24,41 @@ int pfs_writer_id_make(uint64_t *out)
     return 0;
 }
 
-int pfs_writer_text(const char *mount, const char *listen, bool replicates, char **out)
+static json_t *describe_process(void)
 {
     char host[256] = "?";
-    json_t *doc;
 
     gethostname(host, sizeof(host) - 1);
-    doc = json_pack("{s:o, s:I}", "host", pfs_json_text(host), "pid", (json_int_t)getpid());
-    if (doc)
-        json_object_set_new(doc, mount ? "mount" : "clone",
-                            mount ? pfs_json_text(mount) : json_true());
+    return json_pack("{s:o, s:I}", "host", pfs_json_text(host), "pid", (json_int_t)getpid());
+}
+
+/* Takes over doc, which may be NULL. */
+static int dump(json_t *doc, char **out)
+{
+    *out = doc ? json_dumps(doc, JSON_COMPACT) : NULL;
+    json_decref(doc);
+    return *out ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
+}
+
+int pfs_writer_text(const char *mount, const char *listen, bool replicates, char **out)
+{
+    json_t *doc = describe_process();
+
+    pfs_json_set_text(doc, "mount", mount);
     if (listen)
         pfs_json_set_text(doc, "listen", listen);
     if (replicates)
         pfs_json_set_bool(doc, "replicates", true);
-    *out = doc ? json_dumps(doc, JSON_COMPACT) : NULL;
-    json_decref(doc);
-    return *out ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
+    return dump(doc, out);
+}
+
+int pfs_writer_clone_text(const char *source, char **out)
+{
+    json_t *doc = describe_process();
+
+    pfs_json_set_bool(doc, "clone", true);
+    pfs_json_set_text(doc, "source", source);
+    return dump(doc, out);
 }
 
 char *pfs_writer_leaving(const char *writer)
@@ -73,6 +91,20 @@ bool pfs_writer_is_leaving(const struct pfs_root *root)
 bool pfs_writer_replicates(const struct pfs_root *root)
 {
     return writer_has(root, "replicates");
+}
+
+bool pfs_writer_is_clone(const struct pfs_root *root)
+{
+    return writer_has(root, "clone");
+}
+
+struct pfs_path pfs_writer_source(const struct pfs_root *root)
+{
+    json_t *writer = root->writer ? json_loads(root->writer, 0, NULL) : NULL;
+    const struct pfs_path source = pfs_path("%s", pfs_json_string(writer, "source"));
+
+    json_decref(writer);
+    return source;
 }
 
 struct pfs_path pfs_writer_address(const struct pfs_root *root)
@@ -137,16 +169,11 @@ static int in_use(const struct pfs_objstore *store, const struct pfs_root *root)
 }
 
 /* An interrupted clone blocks nobody. */
-static bool is_clone(const struct pfs_root *root)
-{
-    return writer_has(root, "clone");
-}
-
 int pfs_root_check_free(const struct pfs_objstore *store, const struct pfs_root *root,
                         const struct pfs_writer *self)
 {
     return root->writer_id && root->writer_id != self->writer_id && !self->takeover &&
-                   !is_clone(root)
+                   !pfs_writer_is_clone(root)
                ? in_use(store, root)
                : 0;
 }
@@ -192,6 +219,8 @@ int pfs_root_claim(struct pfs_objstore *store, const struct pfs_obj_call *call,
     root->writer_id = self->writer_id;
     root->generation++;
     root->sequence += 2; /* the fenced writer may be about to store a copy of the next root */
+    if (self->vouches)
+        root->vouched = root->sequence;
     root->written_ns = pfs_wall_ns();
     if (!*etag)
         return 0;

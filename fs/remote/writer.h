@@ -12,18 +12,26 @@ struct pfs_writer {
     uint64_t writer_id; /* our id, never 0 */
     const char *writer; /* describes us, as JSON */
     bool takeover;      /* fence the current writer */
+    bool vouches;       /* for the root (root.h) */
 };
 
 /* Create a unique id for a writer. Errors: PFS_EINTERNAL. */
 int pfs_writer_id_make(uint64_t *out) PFS_MUST_USE;
 
 /* Describe this process as JSON, with its mount point and the address at which it serves the
- * volume; both may be NULL. replicates: it acknowledges nothing before the root names safekeepers.
+ * volume, or NULL. replicates: it acknowledges nothing before the root names safekeepers.
  * The caller frees *out. */
 int pfs_writer_text(const char *mount, const char *listen, bool replicates,
                     char **out) PFS_MUST_USE;
 /* Whether the writer in a root has said that. */
 bool pfs_writer_replicates(const struct pfs_root *root);
+
+/* Describe this process as one that clones the volume at `source`. The caller frees *out. */
+int pfs_writer_clone_text(const char *source, char **out) PFS_MUST_USE;
+/* Whether the root's last writer was such a process, so that nobody has opened it for writing
+ * since; and its source, which is "" if it didn't say. */
+bool pfs_writer_is_clone(const struct pfs_root *root);
+struct pfs_path pfs_writer_source(const struct pfs_root *root);
 
 /* The same description, marked as leaving: its mount was unmounted, but it is still uploading. The
  * caller frees the result; NULL: out of memory. */

@@ -5,6 +5,7 @@
 
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "base/problems.h"
 #include "consensus/message.h"
 #include "fs/serve/room_calls.h"
 #include "fs/volume/branch_names.h"
@@ -236,11 +237,21 @@ static int carry_out(struct pfs_answerer *a, const struct pfs_call *call)
     return add_catalog(a, call->lsn, call->count & PFS_REQUEST_CHANGES);
 }
 
+/* Damage stays a problem until a verification of the volume's objects finds none. Returns err. */
+static int note_damage(const struct pfs_answerer *a, int err)
+{
+    struct pfs_problems *problems = pfs_volume_problems(a->config->volume);
+
+    if (err == PFS_ECORRUPT)
+        pfs_problem_set(problems, PFS_PROBLEM_DAMAGE, problems, 0, "%s", pfs_err_message());
+    return err;
+}
+
 static int read_branch(struct pfs_answerer *a, uint32_t branch, const struct pfs_call *call)
 {
     int err = get_store(a, branch, call->lsn);
 
-    return err ? err : pfs_answer_from(a->store, call, &a->answer);
+    return note_damage(a, err ? err : pfs_answer_from(a->store, call, &a->answer));
 }
 
 /* Another pageserver has the volume: whatever can't be answered here can be answered there. */
@@ -304,7 +315,8 @@ static int answer(struct pfs_answerer *a, uint32_t branch, const void *data, siz
     if (call.kind == PFS_CALL_KEEP)
         return pfs_kept_states_list(a->kept, a->rights, &call, &a->answer);
     if (call.kind == PFS_CALL_STATE)
-        return unless_replaced(pfs_kept_states_ask(a->kept, branch, &call, traits(a), &a->answer));
+        return unless_replaced(
+            note_damage(a, pfs_kept_states_ask(a->kept, branch, &call, traits(a), &a->answer)));
     return unless_replaced(read_branch(a, branch, &call));
 }
 

@@ -296,7 +296,7 @@ int pfs_pageservers_call(struct pfs_caller *caller, uint32_t branch, const struc
                              .reads = pfs_call_reads(call->kind),
                              .patience_ms = SILENT_MS};
     const uint64_t began_ns = pfs_mono_ns();
-    bool over = false;
+    bool over = false, waits = false;
     int err;
 
     pfs_buf_init(&reply->bytes, PFS_MESSAGE_DATA_MAX);
@@ -313,6 +313,8 @@ int pfs_pageservers_call(struct pfs_caller *caller, uint32_t branch, const struc
         if (turn_to(ps, owner))
             continue;
         pfs_waiting_for(began_ns, 0, "%s: %s", awaited(call), pfs_err_message());
+        ps->waiting += !waits;
+        waits = true;
         log_outage(ps, true);
         err = pfs_wait_for(&ps->end, NULL, PAUSE_MS);
         /* A change that was interrupted must not happen later. No store depends on these calls. */
@@ -322,7 +324,10 @@ int pfs_pageservers_call(struct pfs_caller *caller, uint32_t branch, const struc
             break;
     }
     pfs_waiting_over();
-    if (err != PFS_ECANCELED)
+    if (waits)
+        ps->waiting--;
+    /* The pageserver may answer some calls, while others wait for a branch's journal. */
+    if (err != PFS_ECANCELED && ps->waiting == 0)
         log_outage(ps, false);
     tidy(ps);
     if (err)

@@ -33,7 +33,8 @@ struct pfs_pageservers {
     atomic_uint owner; /* index of the server that had the volume last */
     atomic_uint near;  /* the one to ask first for reads, so that mounts share them */
     _Atomic uint64_t numbers;
-    atomic_bool outage; /* it was logged that no pageserver answers */
+    atomic_bool outage;  /* it was logged that no pageserver answers */
+    atomic_uint waiting; /* calls that have asked all in vain, and go on asking */
     _Atomic uint64_t tidied_ms;
     struct pfs_problems *problems;
 

@@ -152,6 +152,7 @@ int pfs_store_open(const struct pfs_store_config *config, struct pfs_store **out
     int err;
 
     assert(!config->parent || config->fork <= first_lsn(config));
+    assert(!config->parent || config->fork <= pfs_store_head(config->parent));
     if (!s)
         return pfs_fail(PFS_ENOMEM, "out of memory");
     err = init(s, config);

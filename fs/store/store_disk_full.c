@@ -96,10 +96,11 @@ int pfs_store_check_room(struct pfs_store *s, enum pfs_op op)
     if (!s->journaled.head || s->head < s->room_until || pfs_op_frees_space(op) || has_room(s) ||
         find_room(s) || (pfs_reserve_claim(s->config.reserve) && find_room(s)))
         return 0;
-    return pfs_fail(
+    (void)pfs_fail(
         PFS_ENOSPC,
         "%s: the disk is full; what is left is reserved for removing files and collecting history",
         s->dir);
+    return pfs_store_refuse_write(s, 0);
 }
 
 void pfs_store_free_space(struct pfs_store *s)

@@ -155,11 +155,17 @@ struct pfs_store {
         pfs_lsn asked_head;    /* the head at the last request, and its time */
         uint64_t asked_ns, requests;
     } grant;
+    _Atomic uint32_t refused_bytes; /* of a write that found no room; 0: there is room again */
     /* Guarded by flush_mu: with this much free space, the last flush found too little. */
     uint64_t starved_bytes;
 
     _Atomic uint64_t recovered_records, recovery_ms; /* a follower goes on counting */
 };
+
+/* A write of this size fails, with this thread's message: report that as a problem until there is
+ * room again, which the second function finds out for the upkeep. Returns PFS_ENOSPC. */
+int pfs_store_refuse_write(struct pfs_store *store, uint32_t bytes);
+uint64_t pfs_store_recheck_room(struct pfs_store *store);
 
 /* Take a reference on the current source set. Release it with pfs_source_set_put(). */
 struct pfs_source_set *pfs_store_sources(struct pfs_store *store);

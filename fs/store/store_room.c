@@ -6,14 +6,16 @@
 #include "base/log.h"
 #include "base/problems.h"
 #include "fs/store/layers.h"
+#include "fs/store/reserve.h"
 #include "fs/store/room.h"
 #include "fs/store/store_impl.h"
 
 #define MIB         (UINT64_C(1) << 20)
 #define SMALL_BYTES (2 * MIB) /* an idle writer keeps so much without asking again */
 #define RENEW_NS    (15 * PFS_NS_PER_S)
-#define NAP_NS      20000000 /* pause while the pageserver applies what was written */
-#define LONG_NAPS   250      /* after so many pauses the wait is reported */
+#define RECHECK_NS  (2 * PFS_NS_PER_S) /* while writes are refused */
+#define NAP_NS      20000000           /* pause while the pageserver applies what was written */
+#define LONG_NAPS   250                /* after so many pauses the wait is reported */
 
 static struct pfs_room_source *source_of(const struct pfs_store *s)
 {
@@ -111,10 +113,11 @@ int pfs_store_await_grant(struct pfs_store *s, enum pfs_op op, uint32_t bytes)
     }
     pfs_problem_clear(s->io->problems, PFS_PROBLEM_PAGESERVER, &s->grant);
     pthread_mutex_unlock(&s->room_mu);
-    if (!err && room.full)
-        return pfs_fail(PFS_ENOSPC, "the pageserver's disk is full; what is left is reserved for "
-                                    "removing files and collecting history");
-    return err ? err : PFS_EAGAIN;
+    if (err || !room.full)
+        return err ? err : PFS_EAGAIN;
+    (void)pfs_fail(PFS_ENOSPC, "the pageserver's disk is full; what is left is reserved for "
+                               "removing files and collecting history");
+    return pfs_store_refuse_write(s, bytes);
 }
 
 int pfs_store_check_granted(struct pfs_store *s, uint64_t bytes)
@@ -162,4 +165,45 @@ uint64_t pfs_store_renew_grant(struct pfs_store *s)
     due_ns = renewal_due(s);
     pthread_mutex_unlock(&s->room_mu);
     return due_ns;
+}
+
+/* --- writes that were refused ----------------------------------------------------------------- */
+
+int pfs_store_refuse_write(struct pfs_store *s, uint32_t bytes)
+{
+    pfs_problem_set(s->io->problems, PFS_PROBLEM_SPACE, s, 0, "branch %u can't be written: %s",
+                    s->config.branch_id, pfs_err_message());
+    s->refused_bytes = bytes ? bytes : 1;
+    pfs_task_nudge(&s->upkeep);
+    return PFS_ENOSPC;
+}
+
+/* Ask the owner, unless that was just done. */
+static bool would_be_granted(struct pfs_store *s, uint32_t bytes)
+{
+    struct pfs_room room;
+    bool granted;
+
+    if (pthread_mutex_trylock(&s->room_mu))
+        return false;
+    granted =
+        s->head + bytes <= s->grant.until || (pfs_mono_ns() >= s->grant.asked_ns + RECHECK_NS &&
+                                              ask(s, bytes, &room) == 0 && !room.full);
+    pthread_mutex_unlock(&s->room_mu);
+    return granted;
+}
+
+/* The writer may have given up, so no later write can be relied on to end the problem. */
+uint64_t pfs_store_recheck_room(struct pfs_store *s)
+{
+    const uint32_t bytes = s->refused_bytes;
+
+    if (!bytes || pfs_store_is_fenced(s))
+        return PFS_NEVER;
+    if ((s->config.reserve && pfs_reserve_room(s->config.reserve, s->io) == 0) ||
+        (source_of(s) && !would_be_granted(s, bytes)))
+        return pfs_mono_ns() + RECHECK_NS;
+    s->refused_bytes = 0;
+    pfs_problem_clear(s->io->problems, PFS_PROBLEM_SPACE, s);
+    return PFS_NEVER;
 }

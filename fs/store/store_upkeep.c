@@ -153,6 +153,7 @@ static uint64_t upkeep(void *arg)
     next_ns = pfs_min64(next_ns, sync_if_due(s));
     next_ns = pfs_min64(next_ns, pfs_store_copy_if_due(s));
     next_ns = pfs_min64(next_ns, pfs_store_renew_grant(s));
+    next_ns = pfs_min64(next_ns, pfs_store_recheck_room(s));
     return more ? 0 : pfs_max64(next_ns, pfs_mono_ns() + TICK_NS);
 }
 
@@ -177,4 +178,5 @@ void pfs_store_upkeep_stop(struct pfs_store *s)
     pfs_task_stop(&s->upkeep);
     pfs_store_compact_stop(s);
     pfs_problem_clear(s->io->problems, PFS_PROBLEM_FLUSH, s);
+    pfs_problem_clear(s->io->problems, PFS_PROBLEM_SPACE, s);
 }

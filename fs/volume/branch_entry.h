@@ -147,6 +147,9 @@ enum pfs_catch_up {
 };
 int pfs_entry_catch_up(struct pfs_volume *vol, struct pfs_branch_entry *entry,
                        enum pfs_catch_up what) PFS_MUST_USE;
+/* Catch up until the store has everything below lsn. Errors: PFS_EAGAIN it can't get that far. */
+int pfs_entry_reach(struct pfs_volume *vol, struct pfs_branch_entry *entry,
+                    pfs_lsn lsn) PFS_MUST_USE;
 /* Become the writer, unless this process is (volume_roles.c). May replace entry->store. */
 int pfs_entry_lead(struct pfs_volume *vol, struct pfs_branch_entry *entry,
                    enum pfs_acquire_mode mode) PFS_MUST_USE;

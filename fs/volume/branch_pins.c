@@ -226,6 +226,18 @@ int pfs_volume_head(struct pfs_volume *vol, uint32_t id, bool all, struct pfs_st
     return err;
 }
 
+int pfs_entry_reach(struct pfs_volume *vol, struct pfs_branch_entry *entry, pfs_lsn lsn)
+{
+    int err = 0;
+
+    for (pfs_lsn head; !err && (head = pfs_store_head(entry->store)) < lsn;) {
+        err = vol->role->catch_up(vol, entry, PFS_TO_READ, lsn);
+        if (!err && pfs_store_head(entry->store) == head)
+            err = pfs_fail(PFS_EAGAIN, "LSN %s isn't written here", pfs_lsn_print(lsn).s);
+    }
+    return err;
+}
+
 int pfs_volume_reach(struct pfs_volume *vol, uint32_t id, pfs_lsn lsn)
 {
     struct pfs_branch_entry *entry;
@@ -233,11 +245,7 @@ int pfs_volume_reach(struct pfs_volume *vol, uint32_t id, pfs_lsn lsn)
 
     if (err)
         return err;
-    for (pfs_lsn head; !err && (head = pfs_store_head(entry->store)) < lsn;) {
-        err = vol->role->catch_up(vol, entry, PFS_TO_READ, lsn);
-        if (!err && pfs_store_head(entry->store) == head)
-            err = pfs_fail(PFS_EAGAIN, "LSN %s isn't written here", pfs_lsn_print(lsn).s);
-    }
+    err = pfs_entry_reach(vol, entry, lsn);
     pfs_entry_put(vol, entry);
     return err;
 }

@@ -11,9 +11,7 @@ int pfs_branches_rewound(struct pfs_volume *vol)
 
     if (err)
         return err;
-    for (unsigned i = 0; i < draft.n_branches; i++)
-        if (*draft.branches[i].name)
-            pfs_catalog_edit_branch(&draft, draft.branches[i].id)->rewound = true;
+    pfs_catalog_rewind_all(&draft);
     return pfs_volume_commit(vol, &draft);
 }
 

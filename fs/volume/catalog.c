@@ -56,6 +56,21 @@ static void free_array(void *first, const struct pfs_catalog_room *room, size_t 
         free((char *)first - room->before * size);
 }
 
+void pfs_catalog_drop_safekeepers(struct pfs_catalog *c)
+{
+    c->safekeepers = c->next_safekeepers = (struct pfs_members){0};
+    c->incarnation = 0;
+    for (unsigned i = 0; i < c->n_branches; i++)
+        c->branches[i].replicated = false;
+}
+
+void pfs_catalog_rewind_all(struct pfs_catalog *c)
+{
+    for (unsigned i = 0; i < c->n_branches; i++)
+        if (*c->branches[i].name)
+            pfs_catalog_edit_branch(c, c->branches[i].id)->rewound = true;
+}
+
 void pfs_catalog_release(struct pfs_catalog *c)
 {
     pfs_catalog_unindex(c);

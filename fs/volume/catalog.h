@@ -101,6 +101,8 @@ struct pfs_catalog {
     struct pfs_members safekeepers; /* of a replicated volume; otherwise n is 0 */
     /* While the branches move to other safekeepers: these; otherwise n is 0. */
     struct pfs_members next_safekeepers;
+    /* Of the journals on the safekeepers (fs/remote/binding.h); 0 without safekeepers. */
+    uint32_t incarnation;
     struct pfs_grants grants;
 
     /* The entries. */
@@ -117,6 +119,10 @@ struct pfs_catalog {
 int pfs_catalog_init(struct pfs_catalog *c, uint64_t now_ns) PFS_MUST_USE;
 int pfs_catalog_copy(const struct pfs_catalog *from, struct pfs_catalog *to) PFS_MUST_USE;
 void pfs_catalog_release(struct pfs_catalog *c);
+/* Make a catalog that isn't in use that of a volume without safekeepers. */
+void pfs_catalog_drop_safekeepers(struct pfs_catalog *c);
+/* Mark all branches that have a name as rewound. */
+void pfs_catalog_rewind_all(struct pfs_catalog *c);
 
 /* Read or replace VOLUME/refs. Reading: PFS_ENOENT, PFS_ECORRUPT, PFS_EVERSION. Writing asserts the
  * invariants, and is durable on return; after an error it isn't known which catalog is on disk. */

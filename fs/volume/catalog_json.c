@@ -19,7 +19,9 @@
  *
  *    "safekeepers": [{"id": 1, "incarnation": "16 hex digits", "address": "host:port"}]
  *
- * and, while the branches move to other safekeepers, "next_safekeepers" in the same form. */
+ * and, while the branches move to other safekeepers, "next_safekeepers" in the same form.
+ *
+ * With an "incarnation" the version is 4: older programs would use the journals of another one. */
 #include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -31,8 +33,9 @@
 #include "fs/volume/volume_settings.h"
 
 /* Other catalogs keep version 1, which older programs can use, too. */
-#define REFS_VERSION       2
-#define REFS_VERSION_LOCAL 1
+#define REFS_VERSION             2
+#define REFS_VERSION_LOCAL       1
+#define REFS_VERSION_INCARNATION 4
 
 /* --- writing ---------------------------------------------------------------------------------- */
 
@@ -175,7 +178,8 @@ json_t *pfs_catalog_to_json(const struct pfs_catalog *c, const struct pfs_catalo
     json_t *doc = json_object(), *branches = json_array(), *snapshots = json_array();
     bool failed = set_uint(doc, "generation", c->generation) ||
                   set_uint(doc, "next_id", c->next_id) ||
-                  set_uint(doc, "default_branch", c->default_branch) || set_settings(doc, c);
+                  set_uint(doc, "default_branch", c->default_branch) ||
+                  set_uint(doc, "incarnation", c->incarnation) || set_settings(doc, c);
 
     if (c->grants.n && !failed)
         failed = json_object_set_new(doc, "grants", pfs_grants_json(&c->grants));
@@ -193,7 +197,9 @@ json_t *pfs_catalog_to_json(const struct pfs_catalog *c, const struct pfs_catalo
 
 int pfs_catalog_text(const struct pfs_catalog *c, char **text_out, size_t *len_out)
 {
-    const unsigned version = c->safekeepers.n > 0 ? REFS_VERSION : REFS_VERSION_LOCAL;
+    const unsigned version = c->incarnation         ? REFS_VERSION_INCARNATION
+                             : c->safekeepers.n > 0 ? REFS_VERSION
+                                                    : REFS_VERSION_LOCAL;
     int err = pfs_catalog_check(c);
     json_t *doc = err ? NULL : pfs_catalog_to_json(c, NULL);
 
@@ -403,6 +409,7 @@ int pfs_catalog_from_json(const json_t *doc, struct pfs_catalog *c)
     if (!(err = get_uint(doc, "generation", INT64_MAX - 1, &c->generation)) &&
         !(err = get_uint32(doc, "next_id", &c->next_id)) &&
         !(err = get_uint32(doc, "default_branch", &c->default_branch)) &&
+        !(err = get_uint32(doc, "incarnation", &c->incarnation)) &&
         !(err = settings_from_json(doc, c)) &&
         !(err = pfs_grants_from_json(json_object_get(doc, "grants"), &c->grants)) &&
         !(err = safekeepers_from_json(doc, "safekeepers", &c->safekeepers)) &&
@@ -417,7 +424,7 @@ int pfs_catalog_parse_whole(const void *text, size_t len, struct pfs_catalog *c)
 {
     json_t *doc;
     int err =
-        pfs_sealed_parse(PFS_REFS_NAME, text, len, PFS_REFS_MAGIC, PFS_REFS_VERSION_CHANGES, &doc);
+        pfs_sealed_parse(PFS_REFS_NAME, text, len, PFS_REFS_MAGIC, REFS_VERSION_INCARNATION, &doc);
 
     if (err)
         return err;

@@ -47,6 +47,7 @@ struct pfs_volume_config {
      * can then only be read. Borrowed, like everything below. */
     struct pfs_replication *replication;
     const struct pfs_members *safekeepers; /* makes an unreplicated volume a replicated one */
+    uint32_t incarnation;                  /* of the journals that it begins there */
     /* JSON for branch 0 that describes this process; NULL: "{}". */
     const char *writer;
     const struct pfs_liveness *liveness; /* what else merges may drop, see store.h */
@@ -217,7 +218,7 @@ int pfs_branch_check_reset(struct pfs_volume *vol, const char *name, struct pfs_
  * it isn't 0, nobody may use the child meanwhile. */
 int pfs_branch_promote(struct pfs_volume *vol, const char *child, const char *retired_name,
                        uint32_t timeline) PFS_MUST_USE;
-/* Complete a fail-over (pg/ha/failover.h): the branch `heir` gets the name and settings of
+/* Complete a fail-over (pg/replica/failover.h): the branch `heir` gets the name and settings of
  * `old`, while both may have writers elsewhere. `old` is renamed to retired_name, and expires with
  * its history. If this was done already, it succeeds. Returns 1 if `heir` is gone for good.
  * Errors: PFS_ESTALE `old` was deleted, or replaced by another; PFS_EBUSY it is in use here. */

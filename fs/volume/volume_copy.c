@@ -1,6 +1,10 @@
 /* The catalog of a volume that another process manages: this is a copy, which follows that one. */
 #include "fs/volume/catalog_impl.h"
+#include "fs/volume/mirror.h"
 #include "fs/volume/volume_impl.h"
+
+/* Nobody publishes the journals of an earlier incarnation any more. */
+#define SUPERSEDED "the volume was recovered or moved, and has other journals now: mount it again"
 
 /* Whether the branch `was` has given its name to another branch. That one is new, or has just taken
  * its parent's place; after a plain rename it is neither. A fail-over doesn't count: a mount of the
@@ -72,6 +76,11 @@ int pfs_volume_take_catalog(struct pfs_volume *vol, const void *text, size_t len
     pthread_mutex_lock(&vol->edit_mu);
     old = pfs_volume_catalog(vol);
     err = decode(vol, text, len, &catalog);
+    if (!err && catalog.incarnation != old->incarnation) {
+        pfs_volume_draft_drop(vol, &catalog);
+        pfs_mirror_fence(vol, SUPERSEDED);
+        err = pfs_fail(PFS_EFENCED, SUPERSEDED);
+    }
     newer = !err && catalog.generation > old->generation;
     if (newer)
         err = pfs_volume_show(vol, &catalog);

@@ -142,6 +142,36 @@ const struct pfs_volume_texts *pfs_volume_log_last(const struct pfs_volume_log *
     return log->any ? &log->last : NULL;
 }
 
+int pfs_volume_log_catalog(const struct pfs_segment_id *id, const unsigned char *bytes,
+                           pfs_lsn from, pfs_lsn to, struct pfs_catalog *out)
+{
+    struct pfs_entry *entries = malloc(PFS_RECORD_ENTRIES_MAX * sizeof(*entries));
+    struct pfs_volume_log log = {0};
+    struct pfs_record rec;
+    int err = entries ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
+
+    for (pfs_lsn at = from; at < to && !err; at += rec.len) {
+        const uint64_t left = pfs_segment_size(id) - pfs_segment_offset(id, at);
+
+        rec.len = (uint32_t)left;
+        if (left < PFS_RECORD_HEADER)
+            continue;
+        if (to - at < PFS_RECORD_HEADER ||
+            pfs_record_decode_header(bytes + (at - from), at, &rec) || rec.len > to - at ||
+            (rec.op != PFS_OP_PAD && pfs_record_decode(bytes + (at - from), &rec, entries)))
+            err = pfs_fail(PFS_ECORRUPT, "no record at LSN %s", pfs_lsn_print(at).s);
+        else if (rec.op != PFS_OP_PAD)
+            err = take_record(&log, &rec, entries);
+    }
+    if (!err)
+        err = log.any ? pfs_catalog_parse(log.last.refs, log.last.refs_len, out)
+                      : pfs_fail(PFS_ECORRUPT, "it has no catalog");
+    for (unsigned i = 0; i < N_FILES; i++)
+        free(log.files[i].text);
+    free(entries);
+    return err ? pfs_context(err, "the volume's own journal") : 0;
+}
+
 /* --- opening ---------------------------------------------------------------------------------- */
 
 static int make_dir(struct pfs_io *io, const char *name, const char *above)

@@ -52,6 +52,11 @@ struct pfs_volume_texts {
 };
 const struct pfs_volume_texts *pfs_volume_log_last(const struct pfs_volume_log *log);
 
+/* Find the last catalog in a copy of the journal's bytes [from, to), which are whole records. The
+ * caller releases *out. Errors: PFS_ECORRUPT, PFS_EVERSION, PFS_ENOMEM. */
+int pfs_volume_log_catalog(const struct pfs_segment_id *id, const unsigned char *bytes,
+                           pfs_lsn from, pfs_lsn to, struct pfs_catalog *out) PFS_MUST_USE;
+
 /* The end of what this process has read or appended. */
 pfs_lsn pfs_volume_log_end(const struct pfs_volume_log *log);
 

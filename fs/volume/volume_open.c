@@ -123,6 +123,9 @@ int pfs_entry_open_local(struct pfs_volume *vol, const struct pfs_catalog *c,
         uint32_t origin = pfs_catalog_origin(c, ref->parent, &config->fork);
 
         err = pfs_entry_get(vol, origin, &entry->parent);
+        /* A follower that was open before the branch was made may still be short of the fork. */
+        if (!err)
+            err = pfs_entry_reach(vol, entry->parent, config->fork);
         if (err)
             return err;
         config->parent = entry->parent->store;

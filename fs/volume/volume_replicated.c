@@ -221,6 +221,7 @@ static int begin(struct pfs_volume *vol, struct pfs_catalog *catalog)
     if (!err)
         err = settle(vol);
     catalog->safekeepers = *vol->config.safekeepers;
+    catalog->incarnation = vol->config.incarnation;
     catalog->generation = pfs_max64(there.generation, catalog->generation) + 1;
     pfs_catalog_release(&there);
     return err;

@@ -37,6 +37,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: '{{ $labels.instance }} writes faster than object storage takes it'
+      - alert: PagefsNotVerified
+        expr: pagefs_verified_age_seconds > 14 * 86400
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} has objects that were not verified for two weeks: look at its log, or raise verify_rate'
       - alert: PagefsSafekeeperLags
         expr: pagefs_replication_lag_bytes > 2^26
         for: 5m

@@ -41,7 +41,7 @@ struct recovery {
 };
 
 /* Offsets in the file where 64-bit numbers are aligned to 8 bytes, from catalog/pg_control.h of
- * each version. tests/sh/pg_wal_reader.t compares the result with pg_controldata. */
+ * each version. tests/sh/history/pg_wal_reader.t compares the result with pg_controldata. */
 static const struct layout {
     uint32_t number;
     uint16_t checkpoint, recovery, align, wal_page, crc;

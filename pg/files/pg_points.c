@@ -99,6 +99,19 @@ static int find_range(struct pfs_pg_wal_history *w, const struct pfs_target *tar
     return target->kind == PFS_TARGET_TIME ? 0 : skip_copying(w, at.in_end, out);
 }
 
+/* Fail if a server without WAL in the branch ran between the start of the history and `last`. It
+ * may have stopped by then, since the state near a time can be a little too new. */
+static int check_no_server_ran(const struct pfs_pg_cluster_state *last)
+{
+    struct pfs_pg_cluster_state first;
+    const int err = pfs_pg_cluster_state_open(last->of, last->of->history.first, &first);
+
+    pfs_pg_cluster_state_close(&first);
+    if (!err && (first.lacks_wal || last->lacks_wal))
+        return pfs_fail(PFS_ENOENT, "a server's WAL isn't in the branch");
+    return err;
+}
+
 /* out->first is 0 if the directory has no cluster in this state. */
 static int find_in(const struct pfs_history *h, uint64_t dir, pfs_lsn state,
                    const struct pfs_target *target, struct range *out)
@@ -109,8 +122,8 @@ static int find_in(const struct pfs_history *h, uint64_t dir, pfs_lsn state,
     *out = (struct range){0};
     if (!err && w.last.exists)
         err = find_range(&w, target, out);
-    else if (!err && w.last.lacks_wal && target->kind == PFS_TARGET_TIME)
-        err = pfs_fail(PFS_ENOENT, "a server's WAL isn't in the branch");
+    else if (!err && target->kind == PFS_TARGET_TIME)
+        err = check_no_server_ran(&w.last);
     pfs_pg_wal_history_close(&w);
     return err;
 }

@@ -32,8 +32,8 @@
 #include "base/json.h"
 #include "base/uuid.h"
 #include "fs/api/scope.h"
+#include "pg/cluster/cluster.h"
 #include "pg/gateway/databases.h"
-#include "pg/server/cluster.h"
 
 #define PFS_DB_ROLE_PREFIX "pagefs_" /* and 20 hexadecimal digits */
 #define PFS_DB_ROLE_BYTES  28

@@ -7,8 +7,8 @@
 
 #include "base/buf.h"
 #include "base/parallel.h"
-#include "pg/server/passwords.h"
-#include "pg/server/roles.h"
+#include "pg/cluster/passwords.h"
+#include "pg/cluster/roles.h"
 
 #define SESSIONS  3
 #define TEXTS_MAX (256u << 20)

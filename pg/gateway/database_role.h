@@ -16,7 +16,7 @@
 #ifndef PFS_PG_GATEWAY_DATABASE_ROLE_H
 #define PFS_PG_GATEWAY_DATABASE_ROLE_H
 
-#include "pg/server/sql.h"
+#include "pg/cluster/sql.h"
 
 /* A server that lets superusers in without a password, and the role that is to get it. */
 struct pfs_db_login {

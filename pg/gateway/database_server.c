@@ -24,10 +24,11 @@
 #include "fs/api/delegation.h"
 #include "fs/client/compute_mount.h"
 #include "fs/client/locate.h"
+#include "pg/cluster/isolation.h"
+#include "pg/cluster/owner.h"
 #include "pg/gateway/database_impl.h"
-#include "pg/ha/branch_start.h"
-#include "pg/server/isolation.h"
-#include "pg/server/owner.h"
+#include "pg/instance/instance.h"
+#include "pg/replica/pg_replica.h"
 
 #define BY_PIDFD  ((idtype_t)3) /* P_PIDFD, which older headers lack */
 #define STOP_MS   60000         /* for each signal */
@@ -372,8 +373,7 @@ static int end_other_server(const struct pfs_db *db, const struct pfs_pg_cluster
 static int spawn(struct pfs_db *db, const struct pfs_db_view *view, const char *root,
                  enum pfs_db_purpose purpose, struct pfs_pg_cluster *c, struct pfs_pg_child *child)
 {
-    struct pfs_pg_options o = {0};
-    struct pfs_pg_settings s = {0};
+    struct pfs_pg_settings given = {0};
     const struct pfs_path sockets = pfs_db_socket_dir(db), hba = hba_of(db);
     const struct pfs_databases_config *config = &db->all->config;
     const char *const hidden[] = {config->run_dir,
@@ -386,19 +386,23 @@ static int spawn(struct pfs_db *db, const struct pfs_db_view *view, const char *
     const char *const kept[] = {sockets.s, hba.s, NULL};
     const char *ancestors[NAMES_MAX];
     const struct pfs_pg_confinement confinement = {ancestors, hidden, kept};
+    struct pfs_pg_instance i = {.spec = {PFS_PG_COPY, PFS_PG_PRIMARY, PFS_PG_BY_GATEWAY},
+                                .cluster = c,
+                                .root = root,
+                                .given = &given,
+                                .confinement = &confinement};
     int err;
 
     list_ancestors(db, view->answer, ancestors);
-    if (!(err = choose_settings(db, purpose, c, &o.settings)) &&
-        !(err = pfs_pg_cluster_find_config(c, &o.settings, true)) &&
-        !(err = end_other_server(db, c)) && !(err = make_socket_dir(db, c)) &&
-        !(err = write_hba(db, purpose != PFS_DB_TO_SERVE)) &&
-        !(err = pfs_pg_branch_confine(c, root, &confinement, &o, &s)) &&
+    if (!(err = choose_settings(db, purpose, c, &given)) &&
+        !(err = pfs_pg_cluster_find_config(c, &given, true)) && !(err = end_other_server(db, c)) &&
+        !(err = make_socket_dir(db, c)) && !(err = write_hba(db, purpose != PFS_DB_TO_SERVE)) &&
+        !(err = pfs_pg_instance_prepare(&i)) && !(err = pfs_pg_instance_configure(&i)) &&
+        !(err = pfs_pg_remove_as_owner(c, PFS_PG_MARK_REPLICA)) &&
         (purpose == PFS_DB_TO_SERVE || !(err = pfs_pg_remove_as_owner(c, STATEMENTS))))
-        err = pfs_pg_server_spawn(c, &s, c->data, false, child);
-    pfs_pg_sandbox_release(&c->sandbox);
-    pfs_pg_settings_release(&s);
-    pfs_pg_settings_release(&o.settings);
+        err = pfs_pg_instance_spawn(&i, c->data, child);
+    pfs_pg_instance_release(&i);
+    pfs_pg_settings_release(&given);
     if (!err && (err = set_process(db, child->pid))) {
         close(child->log_fd);
         (void)!pfs_pg_server_stop(child->pid, SIGQUIT, STOP_MS / 1000);

@@ -10,7 +10,7 @@
 #include "base/log.h"
 #include "fs/client/compute_mount.h"
 #include "pg/gateway/database_impl.h"
-#include "pg/server/activity.h"
+#include "pg/wake/activity.h"
 
 #define TICK_NS    (PFS_NS_PER_S / 2)
 #define RUNNING_NS (5 * PFS_NS_PER_S) /* between two looks at the branch of a server */

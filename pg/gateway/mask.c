@@ -8,7 +8,7 @@
 
 #include "base/beneath.h"
 #include "base/buf.h"
-#include "pg/server/owner.h"
+#include "pg/cluster/owner.h"
 
 #define NOT_POPULATED "55000" /* an SQLSTATE */
 

@@ -28,7 +28,7 @@
 #include "base/thread.h"
 #include "pg/gateway/port_guests.h"
 #include "pg/gateway/startup.h"
-#include "pg/server/relay.h"
+#include "pg/wake/relay.h"
 
 #define SESSIONS_MAX 10000
 #define POLL_MS      3

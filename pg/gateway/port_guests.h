@@ -10,7 +10,7 @@
 #include <sys/socket.h>
 
 #define PFS_GUESTS_MAX       1024 /* beyond that, the source with the most loses its oldest */
-#define PFS_GUEST_GREETING_S 10   /* for TLS and the startup packet */
+#define PFS_GUEST_GREETING_S 60   /* for TLS and the startup packet, as in Postgres */
 #define PFS_GUEST_WAITING_S  60   /* for its server to start */
 #define PFS_GUEST_LOGIN_S    10   /* at the server, for the password */
 /* Guests of one source at servers; further ones wait. Each takes one of a server's connections. */

@@ -9,9 +9,9 @@
 #include "base/clock.h"
 #include "base/json.h"
 #include "base/log.h"
-#include "pg/server/commits.h"
-#include "pg/server/keep_warm.h"
-#include "pg/server/last_words.h"
+#include "pg/cluster/commits.h"
+#include "pg/cluster/startup_error.h"
+#include "pg/policy/keep_warm.h"
 
 #define RECONNECT_MS 400 /* a writer whose connections break has new ones by then */
 #define RETRY_MAX_MS 16000
@@ -181,7 +181,7 @@ void pfs_agent_look_at_host(struct pfs_agent *a)
     if (pfs_compute_is_lost(&a->ha->own)) {
         pfs_fail(PFS_ESTALE, "the mount was fenced, or has ended");
     } else if (a->child.pid && pfs_child_has_ended(a->child.pid)) {
-        pfs_pg_last_words(&a->ha->cluster, &a->child, 0, "Postgres has ended; it said:");
+        pfs_pg_startup_error(&a->ha->cluster, &a->child, 0, "Postgres has ended; it said:");
     } else {
         a->f.server = a->child.pid ? ask_server(a) : PFS_SERVER_NONE;
         return;

@@ -3,9 +3,9 @@
 #ifndef PFS_PG_HA_AGENT_FACTS_H
 #define PFS_PG_HA_AGENT_FACTS_H
 
-#include "pg/ha/failover.h"
+#include "pg/cluster/sql.h"
 #include "pg/ha/ha_watch.h"
-#include "pg/server/sql.h"
+#include "pg/replica/failover.h"
 
 #define PFS_AGENT_RETRY_MS 500 /* after a failure; doubles with each further one */
 

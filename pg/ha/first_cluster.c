@@ -2,7 +2,6 @@
 
 #include <dirent.h>
 #include <errno.h>
-#include <glob.h>
 #include <pwd.h>
 #include <stdlib.h>
 #include <string.h>
@@ -11,13 +10,12 @@
 #include "base/io.h"
 #include "base/log.h"
 #include "fs/node/mountpoint.h"
-#include "pg/ha/pg_replica.h"
-#include "pg/ha/replication_access.h"
-#include "pg/server/owner.h"
-#include "pg/server/run_tool.h"
+#include "pg/cluster/owner.h"
+#include "pg/cluster/run_tool.h"
+#include "pg/replica/pg_replica.h"
+#include "pg/replica/replication_access.h"
 
-#define DEBIAN_ROOT "/usr/lib/postgresql/"
-#define OWNER       "postgres"
+#define OWNER "postgres"
 
 static int is_users_file(const struct dirent *entry)
 {
@@ -38,25 +36,6 @@ static int count_files(const char *root, int *n)
         free(names[i]);
     free(names);
     return 0;
-}
-
-/* The given ones, or the newest that Debian has installed. */
-static int find_programs(const char *given, struct pfs_pg_cluster *c)
-{
-    int newest = 0;
-    glob_t found;
-
-    if (given)
-        return realpath(given, c->bindir) ? 0 : pfs_fail_errno(errno, "%s", given);
-    if (glob(DEBIAN_ROOT "*/bin/initdb", 0, NULL, &found) == 0)
-        for (size_t i = 0; i < found.gl_pathc; i++)
-            if (atoi(found.gl_pathv[i] + strlen(DEBIAN_ROOT)) > newest)
-                newest = atoi(found.gl_pathv[i] + strlen(DEBIAN_ROOT));
-    globfree(&found);
-    snprintf(c->bindir, sizeof(c->bindir), DEBIAN_ROOT "%d/bin", newest);
-    return newest ? 0
-                  : pfs_fail(PFS_ENOENT, "there is no Postgres in " DEBIAN_ROOT
-                                         ": install it, or give --pg-bindir");
 }
 
 static int find_owner(struct pfs_pg_cluster *c)
@@ -125,7 +104,7 @@ int pfs_ha_first_cluster(const struct pfs_ha *ha)
         return err;
     pfs_log_info("ha", "branch %s is empty: making a cluster in %s", ha->branch, data.s);
     strcpy(c.data, pfs_path("%s/" PFS_HA_INITDB_DRAFT, ha->dir.s).s);
-    if ((err = find_programs(ha->bindir, &c)) || (err = find_owner(&c)) ||
+    if ((err = find_owner(&c)) || (err = pfs_pg_cluster_programs(&c, ha->bindir)) ||
         (err = make_draft(ha->dir.s, &c)) || (err = run_initdb(ha, &c)) ||
         (!ha->manual_access && (err = admit_other_hosts(&c))))
         return pfs_context(err, "--initdb");

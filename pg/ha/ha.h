@@ -6,7 +6,7 @@
 #include "fs/client/compute_mount.h"
 #include "fs/serve/served_volume.h"
 #include "fs/volume/catalog.h"
-#include "pg/server/server.h"
+#include "pg/cluster/server.h"
 
 #define PFS_HA_INITDB_OPTIONS 16
 
@@ -21,9 +21,10 @@ struct pfs_ha {
 
     struct pfs_served_volume *pageservers;
     struct pfs_tls *tls;
-    struct pfs_catalog catalog;    /* as of the last request */
-    struct pfs_compute own;        /* on dir */
-    struct pfs_pg_cluster cluster; /* in own */
+    struct pfs_catalog catalog;     /* as of the last request */
+    struct pfs_compute own;         /* on dir */
+    struct pfs_pg_cluster cluster;  /* in own */
+    enum pfs_pg_instance_role role; /* of the server on it */
 };
 
 /* ha_host.c. Connect to the pageservers. Call pfs_ha_release() in any case. */

@@ -1,6 +1,6 @@
-/* The agent of one host. In each turn it collects facts, lets pg/ha/failover.h choose, and does
- * that. It stores nothing: its mount and its server die with it, so to the others a crashed agent
- * is a lost host, and a new one begins like the first. */
+/* The agent of one host. In each turn it collects facts, lets pg/replica/failover.h choose, and
+ * does that. It stores nothing: its mount and its server die with it, so to the others a crashed
+ * agent is a lost host, and a new one begins like the first. */
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
@@ -11,17 +11,17 @@
 #include "base/bytes.h"
 #include "base/cancel.h"
 #include "base/clock.h"
+#include "base/failpoint.h"
 #include "base/log.h"
 #include "fs/node/mountpoint.h"
 #include "net/address.h"
+#include "pg/cluster/owner.h"
 #include "pg/ha/agent_facts.h"
-#include "pg/ha/branch_start.h"
-#include "pg/ha/pg_replica.h"
-#include "pg/ha/replication_access.h"
-#include "pg/ha/slot_handover.h"
-#include "pg/ha/succession.h"
-#include "pg/server/copy_settings.h"
-#include "pg/server/owner.h"
+#include "pg/instance/instance.h"
+#include "pg/replica/pg_replica.h"
+#include "pg/replica/replication_access.h"
+#include "pg/replica/slot_handover.h"
+#include "pg/replica/succession.h"
 
 #define TURN_MS      100
 #define HOLD_MS      600000 /* the primary keeps WAL for a standby that is starting */
@@ -57,14 +57,6 @@ static void drop(struct pfs_agent *a, bool gently)
     a->stalled = a->failures = 0;
 }
 
-/* Compares names: during a fail-over, the catalog may be newer than the id that we know. */
-static bool runs_as_copy(const struct pfs_ha *ha)
-{
-    const struct pfs_catalog *c = &ha->catalog;
-
-    return !ha->original && strcmp(pfs_catalog_branch(c, c->default_branch)->name, ha->branch) != 0;
-}
-
 /* Let standbys in, if they may come from other hosts, and the user hasn't said how. */
 static int prepare_access(const struct pfs_ha *ha)
 {
@@ -81,34 +73,31 @@ static int prepare_access(const struct pfs_ha *ha)
     return pfs_pg_access_configure(&ha->cluster, &ha->settings);
 }
 
+/* The cluster was prepared when it was mounted. */
 static int start(struct pfs_agent *a)
 {
-    struct pfs_pg_cluster *c = &a->ha->cluster;
-    struct pfs_pg_settings s = {0};
-    int err = pfs_pg_cluster_find_config(c, &a->ha->settings, false);
+    struct pfs_ha *ha = a->ha;
+    struct pfs_pg_cluster *c = &ha->cluster;
+    struct pfs_pg_instance i = {.spec = {.role = ha->role,
+                                         .mode = a->f.replica ? PFS_PG_STANDBY : PFS_PG_PRIMARY,
+                                         .manager = PFS_PG_BY_HA},
+                                .cluster = c,
+                                .root = ha->dir.s,
+                                .given = &ha->settings};
+    int err = pfs_pg_cluster_find_config(c, &ha->settings, false);
 
     /* Also for a standby, which is promoted without a restart. The server is needed in any case. */
-    if (!err && prepare_access(a->ha))
+    if (!err && prepare_access(ha))
         pfs_log_warn("ha", "standbys may not get in: %s", pfs_err_message());
     if (!err && !a->f.replica)
         err = pfs_pg_replica_stop_streaming(c);
-    if (!err && !a->f.replica)
-        err = pfs_pg_slots_install(c);
-    if (!err && !a->f.replica)
-        err = pfs_pg_slots_settings(&s, c);
-    if (!err)
-        err = pfs_pg_standby_settings(&s, c, runs_as_copy(a->ha));
-    if (!err && a->f.replica)
-        err = pfs_pg_replica_settings(&s);
-    if (!err)
-        err = pfs_pg_settings_append(&s, &a->ha->settings);
     a->watch.reads = true; /* Postgres may recover first, however long that takes */
-    if (!err && !a->f.replica)
-        err = pfs_pg_settle_subscriptions(c, &s, runs_as_copy(a->ha));
+    if (!err)
+        err = pfs_pg_instance_configure(&i);
     a->watch.reads = false;
     if (!err)
-        err = pfs_pg_server_spawn(c, &s, c->data, true, &a->child);
-    pfs_pg_settings_release(&s);
+        err = pfs_pg_instance_spawn(&i, c->data, &a->child);
+    pfs_pg_instance_release(&i);
     a->watch.server = a->child.pid = err ? 0 : a->child.pid;
     a->f.lost = err != 0;
     return err;
@@ -202,7 +191,7 @@ static int take_instead(struct pfs_agent *a, const char *why)
     pfs_log_info("ha", "giving up the standby: %s", why);
     drop(a, false);
     a->watch.reads = true;
-    return take(a);
+    return PFS_FAILPOINT("ha-given-up") ? PFS_EIO : take(a);
 }
 
 static int succeed(struct pfs_agent *a)
@@ -222,8 +211,12 @@ static int succeed(struct pfs_agent *a)
     pfs_log_info("ha", "taking over branch %s, with the standby", ha->branch);
     pfs_pg_sql_close(&a->hold);
     err = pfs_pg_succession_run(&s);
-    if (s.declined)
-        return take_instead(a, "copying the WAL of the replication slots would take longer");
+    if (s.declined) {
+        err = take_instead(a, "copying the WAL of the replication slots would take longer");
+        pfs_compute_end(s.fence, SIGKILL);
+        pfs_pg_succession_clean(ha->dir.s);
+        return err;
+    }
     if (!err)
         a->f.named = a->f.own;
     a->f.lost = s.unfit || (err && ++a->failures == FAILURES_MAX);

@@ -9,11 +9,11 @@
 #include "base/json.h"
 #include "base/progress.h"
 #include "fs/node/mountpoint.h"
+#include "pg/cluster/commits.h"
 #include "pg/ha/ha.h"
-#include "pg/ha/succession.h"
-#include "pg/server/branch_servers.h"
-#include "pg/server/commits.h"
-#include "pg/server/outage.h"
+#include "pg/instance/branch_servers.h"
+#include "pg/policy/outage.h"
+#include "pg/replica/succession.h"
 
 #define SWITCH_MS   600000
 #define STORAGE_MS  15000
@@ -69,7 +69,7 @@ static int wait_for_switch(const struct pfs_ha *ha, bool here, json_t **status)
                                   "no other host has taken over, so this one is the primary again");
             break;
         }
-        /* While this host gives up its standby, the branch has no writer, and any may take it. */
+        /* If this host fails after it has fenced the primary, any may take the branch. */
         has_tried |= has_role(*status, "starting");
         if (here && has_tried && !has_role(*status, "starting") && has_handed_over(*status)) {
             err = pfs_fail(PFS_EAGAIN, "another host has become the primary instead: see "

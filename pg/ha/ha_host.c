@@ -10,10 +10,11 @@
 #include "fs/api/api.h"
 #include "fs/node/client_conf.h"
 #include "fs/node/tls_files.h"
+#include "pg/cluster/owner.h"
 #include "pg/ha/first_cluster.h"
 #include "pg/ha/ha.h"
-#include "pg/ha/pg_replica.h"
-#include "pg/server/owner.h"
+#include "pg/instance/instance.h"
+#include "pg/replica/pg_replica.h"
 
 #define LEFT_NS (3600 * PFS_NS_PER_S) /* by then safekeepers know that its writer is gone */
 
@@ -132,6 +133,38 @@ int pfs_ha_discard(struct pfs_ha *ha, bool keep)
     return err;
 }
 
+/* Each host decides for itself, by the same facts. This compares names: during a fail-over, the
+ * catalog may be newer than the id that we know. */
+static int decide_role(struct pfs_ha *ha)
+{
+    const struct pfs_catalog *c = &ha->catalog;
+    const struct pfs_pg_role_facts facts = {
+        .given = ha->original ? PFS_PG_ORIGINAL : PFS_PG_NO_ROLE,
+        .is_default = strcmp(pfs_catalog_branch(c, c->default_branch)->name, ha->branch) == 0};
+    struct pfs_path notice;
+    const int err = pfs_pg_instance_role(&ha->cluster, ha->branch, facts, &ha->role, &notice);
+
+    if (*notice.s)
+        pfs_log_warn("ha", "%s", notice.s);
+    return err;
+}
+
+static int prepare(struct pfs_ha *ha, bool replica)
+{
+    struct pfs_pg_instance i = {.spec = {.role = ha->role,
+                                         .mode = replica ? PFS_PG_STANDBY : PFS_PG_PRIMARY,
+                                         .manager = PFS_PG_BY_HA},
+                                .cluster = &ha->cluster,
+                                .root = ha->dir.s,
+                                .given = &ha->settings};
+    int err = replica ? pfs_pg_replica_prepare(&ha->cluster, ha->branch) : 0;
+
+    if (!err)
+        err = pfs_pg_instance_prepare(&i);
+    pfs_pg_instance_release(&i);
+    return err;
+}
+
 static int mount_cluster(struct pfs_ha *ha, const char *branch, bool replica)
 {
     struct pfs_pg_cluster *c = &ha->cluster;
@@ -145,9 +178,9 @@ static int mount_cluster(struct pfs_ha *ha, const char *branch, bool replica)
     if (!err) /* its server was fenced, but a process here may have that pid */
         err = pfs_pg_remove_as_owner(c, "postmaster.pid");
     if (!err)
-        err = replica ? pfs_pg_replica_prepare(c, ha->branch) : pfs_pg_replica_resume_promotion(c);
+        err = decide_role(ha);
     if (!err)
-        err = pfs_pg_cluster_attach(c);
+        err = prepare(ha, replica);
     if (err)
         pfs_compute_end(&ha->own, SIGKILL);
     return err;

@@ -11,9 +11,9 @@
 #include "base/clock.h"
 #include "fs/client/locate.h"
 #include "pg/ha/ha.h"
-#include "pg/ha/pg_replica.h"
-#include "pg/ha/succession.h"
 #include "pg/ha/writer_news.h"
+#include "pg/replica/pg_replica.h"
+#include "pg/replica/succession.h"
 
 #define LOOK_MS 200
 #define LOG     "/var/log/pagefs.log"

@@ -6,17 +6,19 @@
 #include "base/clock.h"
 #include "fs/client/locate.h"
 #include "fs/client/open_files.h"
-#include "pg/ha/catch_up.h"
-#include "pg/ha/pg_replica.h"
-#include "pg/ha/slot_handover.h"
-#include "pg/ha/succession.h"
-#include "pg/server/branch_servers.h"
-#include "pg/server/commits.h"
-#include "pg/server/config_files.h"
-#include "pg/server/config_values.h"
-#include "pg/server/listening.h"
-#include "pg/server/outage.h"
-#include "pg/server/owner.h"
+#include "pg/cluster/commits.h"
+#include "pg/cluster/config_values.h"
+#include "pg/cluster/isolation.h"
+#include "pg/cluster/owner.h"
+#include "pg/instance/branch_servers.h"
+#include "pg/policy/listening.h"
+#include "pg/policy/outage.h"
+#include "pg/policy/plan.h"
+#include "pg/replica/catch_up.h"
+#include "pg/replica/config_files.h"
+#include "pg/replica/pg_replica.h"
+#include "pg/replica/slot_handover.h"
+#include "pg/replica/succession.h"
 
 #define PATIENCE_MS 60000
 #define ENDING_MS   10000 /* a fenced server on this machine gives up its port by then */
@@ -33,6 +35,7 @@ struct promotion {
     const char *pgdata;   /* below the roots */
     struct pfs_pg_cluster replica, primary;
     struct pfs_pg_server standby;
+    struct pfs_pg_spec standby_spec;
 
     struct pfs_path primary_root; /* on a served volume, that of a recent state */
     uint32_t primary_id;
@@ -52,6 +55,7 @@ static bool is_mounted_branch(const struct pfs_pg_place *p, const char *name)
 
 static int find_replica(struct promotion *pr)
 {
+    struct pfs_pg_outage standby;
     bool is_standby;
     int err = pfs_pg_place_cluster(pr->place, pr->name, pr->options, &pr->root, &pr->replica);
 
@@ -71,7 +75,10 @@ static int find_replica(struct promotion *pr)
     pr->pgdata = pr->replica.data + strlen(pr->root.s);
     if (!is_mounted_branch(pr->place, pr->of.s))
         pr->url = pfs_served_url(pr->root.s);
-    return 0;
+    err = pfs_pg_outage_note(&pr->standby, &standby);
+    pr->standby_spec = standby.spec;
+    pfs_pg_settings_release(&standby.settings);
+    return err;
 }
 
 static int find_primary(struct promotion *pr)
@@ -92,12 +99,25 @@ static int find_primary(struct promotion *pr)
     if (*pr->url.s) {
         pr->old.port = *state.writer.s ? state.server.port : 0;
         pr->old.pid = state.server.pid;
-        pr->old.part = pr->options->original ? "--original" : pr->options->copy ? "--copy" : NULL;
         pr->old.bindir = pfs_path("%s", pr->replica.bindir);
-        return 0;
+    } else {
+        pfs_pg_server_look(pr->primary.data, &state.server);
+        if (state.server.pid && !state.server.lost)
+            return pfs_pg_outage_note(&state.server, &pr->old);
     }
-    pfs_pg_server_look(pr->primary.data, &state.server);
-    return state.server.pid && !state.server.lost ? pfs_pg_outage_note(&state.server, &pr->old) : 0;
+    if (pfs_pg_last_spec(pr->primary.data, &pr->old.spec)) /* no reason to stay without a primary */
+        pr->old.spec.role = PFS_PG_NO_ROLE;
+    return 0;
+}
+
+/* The role of the next primary, unless the user or the branch decide. */
+static enum pfs_pg_instance_role inherited_role(const struct promotion *pr)
+{
+    const struct pfs_pg_options *o = pr->options;
+
+    return o->copy       ? PFS_PG_COPY
+           : o->original ? PFS_PG_ORIGINAL
+                         : pfs_pg_role_after_promotion(&pr->standby_spec, &pr->old.spec);
 }
 
 static bool is_taken(const struct promotion *pr, unsigned port)
@@ -255,10 +275,24 @@ static int remove_lock(const struct promotion *pr)
     return server.pid ? 0 : pfs_pg_remove_as_owner(&c, "postmaster.pid");
 }
 
+static int start_again(const struct promotion *pr, const struct pfs_pg_outage *old,
+                       enum pfs_pg_instance_role role)
+{
+    struct pfs_pg_started started;
+    int err = pfs_pg_place_refresh(pr->place);
+
+    if (!err)
+        err = pfs_pg_branch_start_again(pr->place, pr->of.s, pr->pgdata, old, role, &started);
+    if (err)
+        fprintf(stderr, "The old primary doesn't start again: %s\n", pfs_err_message());
+    return err;
+}
+
 /* On a served volume the primary's own mount is fenced for good, so it is started here. */
 static int start_old_here(const struct promotion *pr)
 {
     const uint64_t until_ms = pfs_mono_ms() + ENDING_MS;
+    const struct pfs_pg_outage old = {.port = pr->old.port, .bindir = pr->old.bindir};
     uint32_t named;
     int err = pfs_pg_branch_named(pr->place->volume, pr->of.s, &named);
 
@@ -270,8 +304,7 @@ static int start_old_here(const struct promotion *pr)
         pfs_pg_pause();
     if (!err)
         err = remove_lock(pr);
-    return err ? err
-               : pfs_pg_outage_start(&pr->old, pr->place->volume, pr->of.s, pr->pgdata, false);
+    return err ? err : start_again(pr, &old, inherited_role(pr));
 }
 
 static int start_old(const struct promotion *pr, const struct pfs_pg_succession *s)
@@ -285,7 +318,9 @@ static int start_old(const struct promotion *pr, const struct pfs_pg_succession 
     if (server.pid)
         return server.ready ? 0 : PFS_EBUSY;
     err = pfs_pg_succession_undo(pr->place->volume, pr->of.s, &pr->primary, pr->primary_id);
-    return err ? err : pfs_pg_outage_start(&pr->old, pr->place->volume, pr->of.s, pr->pgdata, true);
+    if (err || !pfs_pg_spec_is_restarted(&pr->old.spec))
+        return err ? err : PFS_EBUSY;
+    return start_again(pr, &pr->old, pr->old.spec.role);
 }
 
 static int take_over(const struct promotion *pr)
@@ -329,6 +364,7 @@ static int start_new(const struct promotion *pr, const struct pfs_pg_settings *k
 
     if (err || (err = pfs_pg_place_refresh(pr->place)))
         return err;
+    o.inherited = plain.inherited = inherited_role(pr);
     plain.port = pr->standby.port;
     plain.settings = *kept;
     for (unsigned i = 0; i < kept->n && o.settings.n < PFS_PG_SETTINGS_MAX; i++)
@@ -344,13 +380,15 @@ static int start_new(const struct promotion *pr, const struct pfs_pg_settings *k
     return pfs_fail(err, "it has taken over, but runs without the given --port and --set");
 }
 
-/* What the old primary's command line has promised about commits stays, unless it is overridden. */
-static int keep_synchrony(const struct promotion *pr, struct pfs_pg_settings *kept)
+/* What the old primary's command line has promised about commits stays, unless it is overridden. So
+ * does the isolation of a copy. */
+static int keep_promises(const struct promotion *pr, struct pfs_pg_settings *kept)
 {
-    static const char *const names[] = {SYNC_NAMES, "synchronous_commit"};
+    static const char *const names[] = {SYNC_NAMES, "synchronous_commit", PFS_PG_ISOLATED};
+    const unsigned n = inherited_role(pr) == PFS_PG_COPY ? 3 : 2;
     int err = 0;
 
-    for (unsigned i = 0; i < 2 && !err; i++) {
+    for (unsigned i = 0; i < n && !err; i++) {
         const char *value = pfs_pg_settings_find(&pr->old.settings, names[i]);
 
         if (value && !pfs_pg_settings_find(&pr->options->settings, names[i]))
@@ -386,7 +424,7 @@ int pfs_pg_promote(struct pfs_pg_place *p, const char *name, const struct pfs_pg
     if (!err && pr.old.port)
         err = check_all(&pr);
     if (!err)
-        err = keep_synchrony(&pr, &kept);
+        err = keep_promises(&pr, &kept);
     if (!err)
         err = keep_images(&pr, &kept);
     if (!err && pr.old.port)

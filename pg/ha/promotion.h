@@ -1,8 +1,8 @@
-/* A fail-over by hand, in the three steps of pg/server/outage.h. */
+/* A fail-over by hand, in the three steps of pg/policy/outage.h. */
 #ifndef PFS_PG_HA_PROMOTION_H
 #define PFS_PG_HA_PROMOTION_H
 
-#include "pg/ha/branch_start.h"
+#include "pg/instance/branch_start.h"
 
 /* Let the replica on a branch take its primary's place, and start it as the primary. If that fails
  * before the replica has got the name, the old primary is started again. *out is set if the new one

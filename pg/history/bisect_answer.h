@@ -8,7 +8,7 @@
 
 #include <jansson.h>
 
-#include "pg/server/server.h"
+#include "pg/cluster/server.h"
 
 struct pfs_bisect_question {
     const char *volume; /* from pfs_find_volume() */

@@ -9,7 +9,7 @@
 #include "base/json.h"
 #include "fs/api/api.h"
 #include "fs/client/client.h"
-#include "pg/server/owner.h"
+#include "pg/cluster/owner.h"
 
 #define ALL_RUNS_MAX       4000000 /* of 8 bytes */
 #define XID_RANGES_MAX     1000    /* in a request */

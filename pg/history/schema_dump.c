@@ -6,7 +6,7 @@
 
 #include "base/array.h"
 #include "base/interrupt.h"
-#include "pg/server/owner.h"
+#include "pg/cluster/owner.h"
 
 #define SCHEMA_BYTES_MAX (80 << 20) /* in memory; a comparison holds two */
 #define SECTION_PRE_DATA 2

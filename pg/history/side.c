@@ -7,8 +7,8 @@
 #include "base/clock.h"
 #include "base/daemon.h"
 #include "base/interrupt.h"
-#include "pg/server/isolation.h"
-#include "pg/server/roles.h"
+#include "pg/cluster/isolation.h"
+#include "pg/cluster/roles.h"
 
 #define RENEW_NS (PFS_TEMP_BRANCH_NS / 4)
 

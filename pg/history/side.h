@@ -7,8 +7,8 @@
 #ifndef PFS_PG_HISTORY_SIDE_H
 #define PFS_PG_HISTORY_SIDE_H
 
-#include "pg/server/sql.h"
-#include "pg/server/temp_copy.h"
+#include "pg/cluster/sql.h"
+#include "pg/instance/temp_copy.h"
 
 /* With these, a value has the same text in every session, and is read back from it exactly. */
 #define PFS_PG_TEXT_SETTINGS                                                                       \

@@ -7,8 +7,8 @@
 
 #include "base/json.h"
 #include "fs/client/client.h"
+#include "pg/cluster/pg_place.h"
 #include "pg/history/undo_impl.h"
-#include "pg/server/pg_place.h"
 
 static int find_transaction(struct pfs_undo_job *job)
 {

@@ -12,7 +12,7 @@
 #include <stdio.h>
 
 #include "base/progress.h"
-#include "pg/server/server.h"
+#include "pg/cluster/server.h"
 
 #define PFS_PG_UNDO_TABLES_MAX 256
 

@@ -6,8 +6,8 @@
 #include "base/array.h"
 #include "base/interrupt.h"
 #include "base/json.h"
+#include "pg/cluster/owner.h"
 #include "pg/history/undo_impl.h"
-#include "pg/server/owner.h"
 
 PFS_UNDO_EMBED(undo_survey_sql, "undo_survey.sql");
 

@@ -7,9 +7,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "pg/server/config_text.h"
-#include "pg/server/config_values.h"
-#include "pg/server/plain_settings.h"
+#include "pg/cluster/config_text.h"
+#include "pg/cluster/config_values.h"
+#include "pg/cluster/plain_settings.h"
 
 static char dir[256];
 static struct pfs_pg_cluster copy;

@@ -7,7 +7,7 @@
 
 #include "base/timetext.h"
 #include "base/typed_time.h"
-#include "pg/server/proxy.h"
+#include "pg/wake/proxy.h"
 
 #define NOW UINT64_C(1767441600000000000)
 

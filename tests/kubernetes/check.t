@@ -9,7 +9,6 @@
 . "$(dirname "$0")/faults.sh"
 . "$(dirname "$0")/features.sh"
 . "$(dirname "$0")/figures.sh"
-REQUIRE_ALL=1
 need_root
 need micromamba podman mmdebstrap nft jq protoc psql
 

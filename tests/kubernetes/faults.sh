@@ -177,8 +177,9 @@ old_server_is_down() { ! on "$node" pg_isready -t 10 -h "$old_address"; }
 # after_cut NAME CLIENT: the old server has acknowledged nothing since the new one's first commit.
 after_cut() {
     kill -KILL -- "-$2"
-    is "$(awk -v from="$(first_commit_elsewhere)" '$2 > from' "$T/acked.$node")" '' \
-        '... the old server has never committed beside the new one'
+    # shellcheck disable=SC2016 # for awk
+    outputs '... the old server has never committed beside the new one' '' \
+        awk -v from="$(first_commit_elsewhere)" '$2 > from' "$T/acked.$node"
     must k uncordon "$node"
     ok '... its mount is removed' eventually no_mounts "$node"
     ok '... all pods are ready' eventually settled

@@ -1,10 +1,10 @@
-/* A directory with the skeleton of a cluster, for tests of pg/server and pg/ha. It has the control
+/* A directory with the skeleton of a cluster, for tests of the rooms of pg/. It has the control
  * file of a sample. If root runs the test, another user owns it. */
 #ifndef PFS_TESTS_LIB_PG_CLUSTER_H
 #define PFS_TESTS_LIB_PG_CLUSTER_H
 
 #include "base/path.h"
-#include "pg/server/cluster.h"
+#include "pg/cluster/cluster.h"
 #include "tests/lib/pg_sample.h"
 
 struct pg_cluster {

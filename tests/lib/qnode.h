@@ -1,5 +1,5 @@
 /* An acceptor and a proposer with a disk in memory, that carry out what their cores want: for the
- * simulator (tests/sim/quorum_world.h) and for scripted runs (tests/unit/test_consensus_trace.c).
+ * simulator (tests/sim/quorum_world.h) and for scripted runs (test_consensus_trace.c).
  *
  * The journal is made of cells of 8 bytes, each a number of its own: term of its writer << 32 |
  * counter << 1 | 1 if it is the last of its record. */

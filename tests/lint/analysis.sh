@@ -6,7 +6,8 @@ cd "$(dirname "$0")/../.."
 shopt -s nullglob
 files=("$@")
 test $# -gt 0 ||
-    files=({base,wal,net,consensus,objstore,tools}/*.c {consensus,fs,pg,tests,tools}/*/*.c)
+    files=({base,wal,net,consensus,objstore,tools}/*.c {consensus,fs,pg,tests,tools}/*/*.c
+        tests/unit/*/*.c)
 mapfile -t product < <(printf '%s\n' "${files[@]}" | grep -v ^tests/)
 flags=$(pkg-config --cflags fuse3 libcurl openssl libzstd jansson libpq)
 jobs=$(nproc)

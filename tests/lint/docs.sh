@@ -15,10 +15,11 @@ tests/lint/json.sh
 tests/lint/features.sh
 
 # What is in pieces is checked whole, from the piece that sources the others.
-scripts=(.ci/run tests/{run-one,with-uring} {tools,tests}/*.sh packaging/*/*.bash tests/sh/*.t)
+scripts=(.ci/run tests/{run,run-one,with-uring} {tools,tests}/*.sh packaging/*/*.bash)
+scripts+=(tests/sh/*/*.t tests/sh/docs/packages.sh)
 scripts+=(tests/bench/{run,measure,failovers}.sh examples/*/*.sh tests/lint/*.sh)
 scripts+=(tests/sim/*.sh tests/soak/*.t tests/sh/lib.sh tools/cluster_init/installer.sh)
 scripts+=(tests/kubernetes/{check.t,cluster.sh,images.sh,postgres/entrypoint.sh})
 # Functions are called by name (ok, wait_for), which it takes for dead code.
-shellcheck -a -s bash -e SC2317 "${scripts[@]}"
+printf '%s\0' "${scripts[@]}" | xargs -0 -P "$(nproc)" -n 16 shellcheck -a -s bash -e SC2317
 echo "scripts: ${#scripts[@]} right"

@@ -18,17 +18,18 @@ room fs/store base wal objstore
 room fs/tree base wal fs/store
 room fs/volume base wal consensus objstore fs/store fs/tree
 room pg/files base wal fs/store fs/tree fs/volume
-room fs/remote base wal consensus objstore fs/store fs/volume
+room fs/remote base wal net consensus consensus/client objstore fs/store fs/volume
 room fs/serve base wal net consensus consensus/link consensus/client objstore fs/store fs/volume
 # From here on, each sees all before it but the safekeeper's server.
-for name in fs/node fs/api fs/mount fs/client pg/server pg/ha pg/history pg/gateway \
+for name in fs/node fs/api fs/mount fs/client \
+    pg/cluster pg/policy pg/replica pg/instance pg/import pg/wake pg/ha pg/history pg/gateway \
     tools/cli tools/cluster_init tools/dev_cluster tools/csi; do
     before=" ${!sees[*]} "
     room "$name" "${before/ consensus\/safekeeper / }"
 done
 room tools "${!sees[@]}"
 
-declare -A knows=([fuse]=fs/mount [curl]=objstore [libpq]=pg/server [curses]=tools [gnutls]=net
+declare -A knows=([fuse]=fs/mount [curl]=objstore [libpq]=pg/cluster [curses]=tools [gnutls]=net
     [nghttp2]=net)
 
 faults=0

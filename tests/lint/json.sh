@@ -1,6 +1,6 @@
 #!/bin/bash
 # pagefs(5) names each request, and each field that the code puts into the JSON of a command, also
-# those that are rarely there. tests/sh/json_manual.t compares what commands print with their entry.
+# those that are rarely there. json_manual.t compares what commands print with their entry.
 set -eu
 cd "$(dirname "$0")/../.."
 
@@ -14,7 +14,8 @@ from_code() {
         print "$1\n" while $ARGV =~ m{^fs/api/} &&
             /^    \{"([a-z]+(?:\.[a-z_]+)?)", (?:\w+, \.|\w+,$|\.stream)/gm;
     ' tools/cmd_*.c tools/{cli,cluster_init,dev_cluster}/*.c fs/{node,api,mount,client}/*.c \
-        pg/{server,ha}/*.c consensus/client/{quorum_status,report}.c \
+        pg/{cluster,policy,replica,instance,import,wake,ha}/*.c \
+        consensus/client/{quorum_status,report}.c \
         consensus/safekeeper/safekeeper_report.c | sort -u
 }
 

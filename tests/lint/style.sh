@@ -54,7 +54,7 @@ done | fault 'no newline at the end of the file'
 printf '%s\n' "${c[@]}" | grep -vE '^(tests/|objstore/auth_process\.c$)' |
     xargs grep -nE '\b(popen|system|wordexp)\(|"([a-z/]*/)?(ba|da|z)?sh"' |
     fault 'the product runs a shell'
-printf '%s\n' "${c[@]}" | grep -vE '^(tests/|pg/server/owner\.c$)' |
+printf '%s\n' "${c[@]}" | grep -vE '^(tests/|pg/cluster/owner\.c$)' |
     xargs grep -nE '\b(SYS_)?set(e|re|res|fs)?[ug]id\b[(,]' |
     fault 'only owner.c acts as another user'
 printf '%s\n' "${c[@]}" | grep -vE '^(tests/|base/thread\.c$)' | xargs grep -nw pthread_create |
@@ -67,6 +67,9 @@ grep -nE '\b(getopt(_long)?(_only)?\(|optarg\b)' "${product[@]}" | grep -v '^bas
 grep -nE '\b(posix_spawnp?|vfork|f?exec[lv]p?e?(at)?)\(' "${product[@]}" |
     grep -vE '^(base/child|fs/mount/supervisor|tools/cmd_takeover)\.c:' |
     fault 'only base/child.c starts programs'
+grep -nw pfs_pg_server_spawn "${product[@]}" | grep -vE '^pg/(cluster/server|instance/instance)\.' |
+    fault 'only instance.c starts Postgres servers'
+grep -LxE '# tier: (quick|full|integration|models)' tests/sh/*/*.t | fault 'tests without a tier'
 grep -LE '^(static )?const struct cmd ' tools/cmd_*.c | fault 'files cmd_*.c without a command'
 
 printf '%s\n' "${c[@]##*/}" | sort | uniq -d | fault 'names of more than one file'

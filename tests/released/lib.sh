@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# What a version stores and offers, as text: for make.sh, which keeps it, and tests/sh/released.t.
+# What a version stores and offers, as text: for make.sh, which keeps it, and released.t.
 
 # content DIR: names, kinds, modes, owners, sizes, links, attributes and sums of all files there.
 content() {

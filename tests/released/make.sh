@@ -16,7 +16,7 @@
 #
 # Add mount_options.txt: the mount options of its manual that no earlier list has, one a line.
 #
-# tests/sh/released.t holds every later version to it. To be run once for each released version. The
+# released.t holds every later version to it. To be run once for each released version. The
 # directory 1 is of the first one, which had no pageserver.
 set -eu
 . "$(dirname "$0")/lib.sh"

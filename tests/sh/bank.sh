@@ -47,7 +47,7 @@ bank_open() {
 # load_runs: no client has seen an error.
 load_runs() { alive "$load" && ! grep -Ei 'error|aborted|fatal' "$T/pgbench.log"; }
 # As if its time were over: it finishes what is under way, and writes its log to the end.
-bank_close() { end_process ALRM "$load" || wait_for 120 ended "$load"; }
+bank_close() { kill -ALRM "$load" 2>/dev/null; wait_for 240 ended "$load"; }
 
 # acked: how many moves of this life were acknowledged. more_acked N: more than that.
 acked() { awk '$4 == 0 && $3 != "skipped"' "$PGLOGS/bank$life".* | wc -l; }

@@ -4,7 +4,7 @@
 
 need pagefs-csi protoc jq
 /usr/bin/python3 -c 'import importlib.util as u; assert u.find_spec("grpc")' 2>/dev/null ||
-    lacking 'needs python3-grpcio and python3-protobuf'
+    skip_all 'needs python3-grpcio and python3-protobuf'
 # A test that runs in a pod must not find that pod's cluster.
 unset KUBERNETES_SERVICE_HOST KUBERNETES_SERVICE_PORT CSI_ENDPOINT
 

@@ -18,7 +18,7 @@ hosts_up() {
     local i host
     hosts=("$@")
     need pagefs-safekeeper pagefs-pageserver jq
-    networks_up core "$@" || lacking 'needs network namespaces'
+    networks_up core "$@" || skip_all 'needs network namespaces'
     certificates && mkvol "$v" || return
     certificate=ca=$certs/ca.pem,cert=$certs/writer.pem,key=$certs/writer.key
     ps_address=${net_of[core]}:5455

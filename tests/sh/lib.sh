@@ -1,10 +1,13 @@
 # shellcheck shell=bash
-# Helpers of the shell tests: TAP, volumes and mounts, Postgres. A test begins with
+# Helpers of the shell tests: processes, volumes and mounts, ports. A test begins with
 #
-#     . "$(dirname "$0")/lib.sh"
+#     . "$(dirname "$0")/../lib.sh"
 #     need_mounts                    (and need_postgres, need sqlite3 ...)
 #
 # and ends with `done_testing`; without that line `prove` calls it failed, however it ended.
+#
+# A line of its own names the test's tier: `# tier: quick`, `full` or `integration`
+# (docs/design/testing.md).
 #
 # $T is a directory of its own for each test. When the test ends, however it does, the processes it
 # started through these helpers are ended by their ids, what is mounted below $T is unmounted and
@@ -15,7 +18,10 @@ set -u
 set -o pipefail
 umask 022
 export LC_ALL=C
-export PATH="${PAGEFS_BIN:?is set by the Makefile}:$PATH:/usr/sbin:/sbin"
+# The distribution's programs come before those of version managers, which are slow to start and
+# lack its modules. Debian 12's jq is slow to start, too: fetch-programs.sh brings a later one.
+: "${PAGEFS_BIN:?is set by the Makefile}"
+export PATH="$PAGEFS_BIN:$PAGEFS_BIN/../../jq/bin:/usr/bin:$PATH:/usr/sbin:/sbin"
 
 # without_mounts COMMAND…: where no pagefs is mounted, or only the one on the directory KEEP_MOUNT.
 # A copy of a mount would keep its daemon alive after it is unmounted outside.
@@ -38,9 +44,13 @@ top=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd) # of the sources
 T=$(mktemp -d "${TMPDIR:-/tmp}/pagefs-test.XXXXXX") || exit
 chmod 755 "$T" # the postgres user passes through it
 
-# The pages that served mounts cache by default stay in the test's namespace.
-if test -n "${PAGEFS_NAMESPACE-}" && (umask 077 && mkdir -p /var/cache/pagefs/served); then
-    mount -t tmpfs -o size=128m,mode=700 tmpfs /var/cache/pagefs/served
+# A test neither sees nor touches the files of an installed pagefs.
+hide() { { test -d "$1" || mkdir -m "$2" "$1"; } && mount -t tmpfs -o "mode=$2${3-}" tmpfs "$1"; }
+if test -n "${PAGEFS_NAMESPACE-}"; then
+    hide /run/pagefs 755
+    hide /var/lib/pagefs 700
+    hide /var/cache/pagefs 700 && hide /var/cache/pagefs/served 700 ,size=128m
+    test ! -d /etc/pagefs || hide /etc/pagefs 755
 fi
 
 # Lets the test change /sbin, in its own namespace. The overlay keeps its layer when that is
@@ -59,159 +69,10 @@ if [[ -n ${PAGEFS_NAMESPACE-} ]] && compgen -G '/usr/sbin/*mount.*pagefs' >/dev/
     own_sbin && rm -f /usr/sbin/*mount.*pagefs
 fi
 
-# ---- TAP ---------------------------------------------------------------------------------------
+# shellcheck source=tests/sh/checks.sh
+. "$top/tests/sh/checks.sh"
 
-tap_count=0
-tap_failed=0
-tap_done=
-
-diag() { printf '%s\n' "$*" | sed 's/^/# /'; }
-
-pass() {
-    tap_count=$((tap_count + 1))
-    printf 'ok %d - %s\n' "$tap_count" "$*"
-}
-
-fail() {
-    tap_count=$((tap_count + 1))
-    tap_failed=$((tap_failed + 1))
-    printf 'not ok %d - %s\n' "$tap_count" "$*"
-    diag "at ${BASH_SOURCE[-1]} line ${BASH_LINENO[-2]}"
-    return 1
-}
-
-# plan N: says beforehand how many tests there will be; done_testing holds it to that.
-plan() {
-    tap_planned=$1
-    printf '1..%d\n' "$1"
-}
-
-done_testing() {
-    test -n "${tap_planned-}" || printf '1..%d\n' "$tap_count"
-    tap_done=yes
-    exit $((tap_failed > 0))
-}
-
-skip_all() {
-    printf '1..0 # SKIP %s\n' "$*"
-    tap_done=yes
-    exit 0
-}
-
-# skip NAME WHY: one test that can't be made here.
-skip() {
-    tap_count=$((tap_count + 1))
-    printf 'ok %d # SKIP %s: %s\n' "$tap_count" "$1" "$2"
-}
-
-# bail WHY: the rest of this test makes no sense.
-bail() {
-    fail "goes on: $*"
-    done_testing
-}
-
-# ok NAME COMMAND…: it succeeds. Its output is shown if it doesn't. The command may be a function:
-# it runs in this shell, so what it sets stays.
-ok() {
-    local name=$1 output=$T/.output.$tap_count code
-    shift
-    "$@" >"$output" 2>&1
-    code=$?
-    if test "$code" = 0; then
-        pass "$name"
-    else
-        fail "$name"
-        diag "exit code $code of: $*"
-        diag "$(<"$output")"
-        return 1
-    fi
-}
-
-# Of a command: its exit code, and what it says on standard error, on standard output, on either.
-fails() { run "${@:4}" && ended_with "$1" "$2" "$err" "$3"; } # CODE REGEX NAME COMMAND…
-prints() { run "${@:4}" && ended_with "$1" "$2" "$out" "$3"; }
-tells() { run "${@:4}" && ended_with "$1" "$2" "$out$err" "$3"; }
-says() { prints 0 "$@"; } # REGEX NAME COMMAND…: it succeeds
-
-# The command that was run has this exit code, and this is in that part of what it said.
-ended_with() {
-    if test "$code" = "$1" && [[ $3 =~ $2 ]]; then
-        pass "$4"
-    else
-        fail "$4"
-        diag "exit code $code (not $1)"
-        diag "on standard output: $out"
-        diag "on standard error: $err"
-    fi
-}
-
-# json FILTER WANTED NAME COMMAND…: what jq makes of its output.
-json() {
-    local filter=$1 wanted=$2 name=$3
-    shift 3
-    run "$@"
-    is "$(jq -cr "$filter" <<<"$out" 2>&1)" "$wanted" "$name"
-}
-
-# not_ok NAME COMMAND…: it fails, by an exit code and not by a signal.
-not_ok() {
-    local name=$1 output=$T/.output.$tap_count code
-    shift
-    "$@" >"$output" 2>&1
-    code=$?
-    if test "$code" -gt 0 && test "$code" -lt 126; then
-        pass "$name"
-    else
-        fail "$name"
-        diag "exit code $code of: $*"
-        diag "$(<"$output")"
-        return 1
-    fi
-}
-
-# is GOT WANTED NAME
-is() {
-    if test "$1" = "$2"; then
-        pass "$3"
-    else
-        fail "$3"
-        diag "     got: $1"
-        diag "expected: $2"
-        return 1
-    fi
-}
-
-# like GOT REGEX NAME      unlike GOT REGEX NAME
-like() {
-    if [[ $1 =~ $2 ]]; then
-        pass "$3"
-    else
-        fail "$3"
-        diag "          got: $1"
-        diag "doesn't match: $2"
-        return 1
-    fi
-}
-
-unlike() {
-    if [[ $1 =~ $2 ]]; then
-        fail "$3"
-        diag "    got: $1"
-        diag "matches: $2"
-        return 1
-    else
-        pass "$3"
-    fi
-}
-
-# run COMMAND…: leaves $code, $out and $err, of which the tests that use them are the judges.
-# shellcheck disable=SC2034
-run() {
-    "$@" >"$T/.out" 2>"$T/.err"
-    code=$?
-    out=$(<"$T/.out")
-    err=$(<"$T/.err")
-}
+# ---- odds and ends -------------------------------------------------------------------------------
 
 # on_terminal COMMAND…: what a terminal gets of it.
 on_terminal() { script -qec "$(printf '%q ' "$@")" /dev/null </dev/null; }
@@ -239,7 +100,7 @@ completes() {
     declare -F _pagefs >/dev/null || . "$top/packaging/completion/pagefs.bash"
     COMP_WORDS=(pagefs "$@") COMP_CWORD=$#
     _pagefs
-    is "${COMPREPLY[*]}" "$wanted" "completion: pagefs $*"
+    outputs "completion: pagefs $*" "$wanted" echo "${COMPREPLY[*]}"
 }
 
 # json_of FILTER COMMAND…: prints what jq makes of its answer.
@@ -249,49 +110,29 @@ json_of() {
     "$@" -j | jq -c "$filter"
 }
 
-# outputs NAME WANTED COMMAND…: it succeeds and this is what it prints on standard output.
-outputs() {
-    local name=$1 wanted=$2
-    shift 2
-    run "$@"
-    if test "$code" = 0 && test "$out" = "$wanted"; then
-        pass "$name"
-    else
-        fail "$name"
-        diag "exit code $code of: $*"
-        printf '%s\n' "$wanted" >"$T/.wanted"
-        printf '%s\n' "$out" >"$T/.out"
-        diag "$(diff -u --label expected --label got "$T/.wanted" "$T/.out")"
-        test -z "$err" || diag "$err"
-        return 1
-    fi
-}
-
 # ---- what a test needs ---------------------------------------------------------------------------
-
-# Where everything must be there (REQUIRE_ALL=1, as in CI) a lack is a failure.
-lacking() {
-    test -z "${REQUIRE_ALL-}" || bail "$1"
-    skip_all "$1"
-}
 
 need() {
     local program
     for program in "$@"; do
-        command -v "$program" >/dev/null || lacking "needs $program"
+        command -v "$program" >/dev/null || skip_all "needs the program $program"
     done
 }
 
-need_root() { test "$(id -u)" = 0 || lacking 'needs root'; }
+# A sanitizer must be the first library, so only the plain build makes checks that preload one.
+is_sanitized() { test -n "${SAN-}"; }
+
+need_root() { test "$(id -u)" = 0 || skip_all 'needs root'; }
 
 need_mounts() {
     need_root
     need mount.pagefs pagefs mountpoint
     test -e /dev/fuse || modprobe fuse 2>/dev/null
-    test -c /dev/fuse || lacking 'needs /dev/fuse'
+    { test -c /dev/fuse && : <>/dev/fuse; } 2>/dev/null || skip_all 'needs /dev/fuse'
+    test -n "${PAGEFS_NAMESPACE-}" || unshare -m true 2>/dev/null || skip_all 'needs CAP_SYS_ADMIN'
 }
 
-need_namespace() { test -n "${PAGEFS_NAMESPACE-}" || lacking 'needs mount namespaces'; }
+need_namespace() { test -n "${PAGEFS_NAMESPACE-}" || skip_all 'needs mount namespaces'; }
 
 # need_helpers: mount(8) and umount(8) look for theirs in /sbin alone.
 need_helpers() {
@@ -300,13 +141,13 @@ need_helpers() {
     need findmnt
     mkdir -p /run/mount
     # Of its own: what mount(8) knows of mounts, besides the kernel.
-    mount -t tmpfs tmpfs /run/mount && own_sbin || lacking 'no way to put helpers into /sbin'
+    mount -t tmpfs tmpfs /run/mount && own_sbin || skip_all 'no way to put helpers into /sbin'
     ln -sf "$(command -v mount.pagefs)" /usr/sbin/mount.pagefs
     ln -sf "$(command -v mount.pagefs)" /usr/sbin/mount.fuse.pagefs
     ln -sf "$(command -v pagefs)" /usr/sbin/umount.fuse.pagefs
 }
 
-# shellcheck source=../sh/postgres.sh
+# shellcheck source=tests/sh/postgres.sh
 . "$top/tests/sh/postgres.sh"
 
 # ---- processes -----------------------------------------------------------------------------------
@@ -358,17 +199,6 @@ ended() {
 # Not a zombie either: Postgres takes one for a living server.
 gone() { test -z "$1" || test ! -e "/proc/$1"; }
 
-# wait_for SECONDS COMMAND…: tries until it succeeds; fails when the time is over.
-wait_for() {
-    local end=$((SECONDS + $1)) nap=0.002
-    shift
-    until "$@" >/dev/null 2>&1; do
-        test "$SECONDS" -le "$end" || return 1
-        sleep "$nap"
-        case $nap in 0.002) nap=0.01 ;; *) nap=0.05 ;; esac
-    done
-}
-
 # spawn COMMAND…: in the background; its id is in $!, its output in $T/spawn.ID.log
 spawn() {
     local log
@@ -386,7 +216,7 @@ stands_still() { ! grep -qv '^[0-9]* (.*) [TZ] ' "/proc/$1"/task/*/stat; }
 # store's lock: then nobody else could write there.
 hang() {
     kill -STOP "$1"
-    until wait_for 60 stands_still "$1" && flock -n "$2/.lock" true; do
+    until succeeds_within 60 stands_still "$1" && flock -n "$2/.lock" true; do
         kill -CONT "$1"
         sleep 0.01
         kill -STOP "$1"
@@ -513,13 +343,12 @@ clean_up() {
         umount -c "$dir" 2>/dev/null || umount -cl "$dir" 2>/dev/null
     done < <(mounts_below "$T")
     for id in "${daemons[@]}"; do
-        ! is_ours "$id" || wait_for 30 ended "$id" || kill -KILL "$id" 2>/dev/null
+        ! is_ours "$id" || succeeds_within 30 ended "$id" || kill -KILL "$id" 2>/dev/null
     done
     for ((id = ${#at_end[@]} - 1; id >= 0; id--)); do
         eval "${at_end[id]}"
     done
     release_ports
-    rm -rf /var/lib/pagefs/*"${T##*/}"-* # what commands were told of stores in $T
     for report in "$T"/sanitizer.*; do
         # The search for leaks says so of a process that is killed meanwhile.
         grep -qsv 'Unable to get registers from thread' "$report" || continue

@@ -23,7 +23,7 @@ need_postgres() {
     need_mounts
     need runuser
     PGBIN=${PGBIN:-$(newest_debians)}
-    test -x "$PGBIN/postgres" || lacking "needs PostgreSQL in $PGBIN"
+    test -x "$PGBIN/postgres" || skip_all "needs PostgreSQL in $PGBIN"
     PGMAJOR=$("$PGBIN/postgres" --version | sed -E 's/[^0-9]*([0-9]+).*/\1/')
     [[ $PGBIN = /usr/lib/postgresql/* ]] || show_as_debians || bail "can't use $PGBIN"
     PGSOCKETS=$T/sockets PGLOGS=$T/pglogs

@@ -218,7 +218,7 @@ static void change_members(struct pfs_node *node)
     uint32_t id;
     int err;
 
-    if (c->by)
+    if (c->by || world->frozen)
         return;
     if (!c->leaves && !c->joins)
         plan_members(c);

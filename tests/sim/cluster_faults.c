@@ -35,7 +35,7 @@ void faults_mend(unsigned machine)
     m->slow_ns = 0;
     m->full = false;
     for (unsigned other = 0; other < OS_MACHINES; other++)
-        if (!world->hosts[other].mend_ns)
+        if (!world->hosts[other].mend_ns && !(world->frozen >> other & 1))
             os->blocked[machine][other] = os->blocked[other][machine] = false;
     os_net_changed();
 }
@@ -118,7 +118,7 @@ void faults_inject(void)
                                        : os_span(SEC, 16 * SEC);
     struct os_machine *m = &os->machines[machine];
 
-    if (!m->pid || (fault == STOP && machine >= FIRST_CLIENT))
+    if (!m->pid || world->frozen >> machine & 1 || (fault == STOP && machine >= FIRST_CLIENT))
         return;
     aim(machine);
     if (m->ended)
@@ -161,5 +161,55 @@ void faults_inject(void)
     default:
         break_for(machine, ns);
         m->full = true;
+    }
+}
+
+/* --- a minority that stays broken ------------------------------------------------------------- */
+
+static void freeze(unsigned machine)
+{
+    static const char *const names[] = {"is killed", "stalls", "is cut off", "has a full disk"};
+    struct os_machine *m = &os->machines[machine];
+    const uint64_t how = m->pid && !m->ended ? os_below(4) : 0;
+
+    os_say("FAULT %s %s, for good", m->name, names[how]);
+    world->counts[INJECTED]++;
+    world->frozen |= 1u << machine;
+    world->hosts[machine].mend_ns = 0;
+    os_trouble(machine, NEVER);
+    if (how == 0 && m->pid)
+        faults_kill(machine, 0);
+    else if (how == 1)
+        m->stalled_ns = NEVER;
+    else if (how == 2)
+        partition(machine, true);
+    else if (how == 3)
+        m->full = true;
+}
+
+void faults_freeze(unsigned spared)
+{
+    for (int left = (__builtin_popcount(world->members) - 1) / 2; left > 0;) {
+        const unsigned machine = FIRST_KEEPER + (unsigned)os_below(FIRST_SERVER - FIRST_KEEPER);
+
+        if ((world->members & ~world->frozen & ~spared) >> machine & 1) {
+            freeze(machine);
+            left--;
+        }
+    }
+}
+
+void faults_thaw(void)
+{
+    for (unsigned machine = FIRST_KEEPER; machine < FIRST_SERVER; machine++) {
+        struct os_machine *m = &os->machines[machine];
+
+        if (!(world->frozen >> machine & 1))
+            continue;
+        world->frozen &= ~(1u << machine);
+        m->troubled_ns = os->now_ns;
+        if (!m->ended)
+            m->stalled_ns = 0;
+        faults_mend(machine);
     }
 }

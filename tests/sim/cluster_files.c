@@ -6,6 +6,8 @@
 #include <sys/stat.h>
 
 #include "base/epoch.h"
+#include "base/problems.h"
+#include "base/thread.h"
 #include "fs/volume/branch_names.h"
 #include "fs/volume/branches.h"
 #include "tests/sim/cluster_world.h"
@@ -13,6 +15,8 @@
 #define FILE_NAME       "f"
 #define ENTRY_BYTES_MAX 16384
 #define LOOKED_AT       4 /* entries at the end of a file, unless all are */
+
+#define SILENT_NS (20 * SEC) /* a writer may wait so long without a problem */
 
 struct file {
     struct pfs_volume *vol;
@@ -170,6 +174,50 @@ int files_read_point(struct pfs_node *node, const char *text, bool whole, struct
 
 /* --- appending -------------------------------------------------------------------------------- */
 
+static void count_problem(void *count, enum pfs_problem_kind kind, unsigned n, uint64_t lasts_ns,
+                          const char *text)
+{
+    (void)lasts_ns, (void)text;
+    if (kind != PFS_PROBLEM_COPIES) /* that one says that commits go on */
+        *(unsigned *)count += n;
+}
+
+static bool has_problem(struct pfs_node *node)
+{
+    unsigned count = 0;
+
+    pfs_problems_each(node->problems, count_problem, &count);
+    return count > 0;
+}
+
+void files_expect_problem(struct pfs_node *node, const char *what)
+{
+    if (!has_problem(node))
+        model_broken("silent: %s, and its mount reports no problem", what);
+}
+
+/* A problem ends a moment before the call that it has held up, which may then wait for something
+ * else. So the time counts from when a problem was last seen. */
+static void *watch(void *node)
+{
+    for (;;) {
+        os_wait(&this_host()->busy_ns, NEVER);
+        os_atomic = true; /* the call can't end meanwhile */
+        if (this_host()->busy_ns && has_problem(node))
+            this_host()->busy_ns = os->now_ns;
+        else if (model_silence_ns(os_self->machine) > SILENT_NS)
+            files_expect_problem(node, "a writer waits");
+        os_atomic = false;
+    }
+    return NULL;
+}
+
+void files_watch(struct pfs_node *node)
+{
+    if (pfs_thread_start(NULL, "watcher", watch, node))
+        os_fail("limit: %s", pfs_err_message());
+}
+
 /* Append a few entries, and sync them. */
 static int commit(struct file *f, struct reading *at)
 {
@@ -204,13 +252,16 @@ bool files_append(struct pfs_node *node, unsigned name, uint32_t id, uint64_t si
     int err;
 
     this_host()->asked |= UINT64_C(1) << id;
+    this_host()->busy_ns = os->now_ns;
     err = open_file(&f, true);
     if (!err)
         err = read_file(&f, world->calm, &at);
     while (!err) {
         const struct known before = world->model.known;
 
+        this_host()->busy_ns = os->now_ns;
         err = commit(&f, &at);
+        this_host()->busy_ns = 0;
         if (err)
             break;
         holds = this_host()->writes = true;
@@ -224,6 +275,7 @@ bool files_append(struct pfs_node *node, unsigned name, uint32_t id, uint64_t si
             break;
         os_sleep(os_span(pause_ns / 64, pause_ns));
     }
+    this_host()->busy_ns = 0;
     if (err)
         os_say("can't write %s (branch %u): %s: %s", model_names[name], id, pfs_err_name(err),
                pfs_err_message());

@@ -115,6 +115,20 @@ static bool may_be_taken_over(uint64_t since_ns)
     return world->model.takeover_ns > since_ns;
 }
 
+/* A process that stalls can't report anything, so that time doesn't count. */
+uint64_t model_silence_ns(unsigned machine)
+{
+    uint64_t since_ns = world->hosts[machine].busy_ns;
+
+    if (!since_ns)
+        return 0;
+    since_ns = pfs_max64(since_ns, os->machines[machine].stalled_ns);
+    for (unsigned i = 0; i < os->n_threads; i++)
+        if (os->threads[i].used && os->threads[i].machine == machine)
+            since_ns = pfs_max64(since_ns, os->threads[i].stalled_ns);
+    return os->now_ns > since_ns ? os->now_ns - since_ns : 0;
+}
+
 void model_fenced(uint32_t branch, uint64_t since_ns)
 {
     world->counts[FENCED]++;

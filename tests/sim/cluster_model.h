@@ -15,7 +15,9 @@
  *             an owner that is connected
  *   fenced    a connected writer keeps its branch, unless another asks for a takeover
  *   error     reading gives no error: it waits
- *   progress  when the faults are over, all that was begun ends, and each branch can be written
+ *   progress  when the faults are over, all that was begun ends, and each branch can be written;
+ *             also if those of a minority of the safekeepers last
+ *   silent    a mount reports a problem while its writer waits for long, or has no space
  *   room      writers get ENOSPC before the owner's disk is full, and can still remove files; the
  *             owner counts all that it has granted, also after a crash
  *   trim      safekeepers drop the journal that is published
@@ -76,6 +78,8 @@ void model_now(uint32_t state, uint32_t at_least, const char *what);
 void model_named(const struct known *before, unsigned name, uint32_t branch, const char *what);
 /* Whether no fault has come between a machine and a majority of the safekeepers since then. */
 bool model_connected(unsigned machine, uint64_t since_ns);
+/* For how long a mount's writer has waited without a problem having been seen. */
+uint64_t model_silence_ns(unsigned machine);
 /* A writer that began at since_ns has got an error, whose message is this thread's. */
 void model_fenced(uint32_t branch, uint64_t since_ns);
 

@@ -138,6 +138,8 @@ static int open_mount(const char *options)
         err = pfs_node_become(mount.node, PFS_NODE_COMPUTE);
     if (err)
         os_say("can't mount: %s: %s", pfs_err_name(err), pfs_err_message());
+    else
+        files_watch(mount.node);
     return err;
 }
 

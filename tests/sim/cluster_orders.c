@@ -120,6 +120,8 @@ void order_fill(struct pfs_node *node)
         if (!err)
             model_broken("room: a writer has written more than the owner's disk holds");
         must(err == PFS_ENOSPC ? 0 : err, "error", "filling the disk");
+        if (size == BULK_BYTES) /* a smaller write may fit again at any moment */
+            files_expect_problem(node, "a writer has no space");
     }
 }
 

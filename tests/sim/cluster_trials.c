@@ -189,6 +189,29 @@ static void restart(void)
     }
 }
 
+/* A writer dies before it has told the safekeepers of its last commit, so no stream brings that to
+ * the standby. A branch begins there, and new mounts read it from either pageserver. */
+static void fork_ahead(void)
+{
+    have(WRITER, order_append, 0);
+    world_pass(15 * SEC); /* the standby follows main */
+    world->hosts[WRITER].dies_at_ack = true;
+    begin(WRITER, order_append, 0);
+    while (os->machines[WRITER].stalled_ns != NEVER)
+        os_wait(os, os->now_ns + SEC);
+    os_say("FAULT %s is killed", os->machines[WRITER].name);
+    faults_kill(WRITER, 0);
+    world->hosts[OTHER].name = 1;
+    have(OTHER, order_branch, 0);
+    have(OTHER, order_append, 0);
+    for (int i = 0; i < 8; i++) {
+        world_pass(3 * SEC);
+        world->hosts[THIRD].name = 1;
+        have(THIRD, order_read, 0);
+        faults_kill(THIRD, 0);
+    }
+}
+
 /* --- cost ------------------------------------------------------------------------------------- */
 
 struct cost {
@@ -298,6 +321,57 @@ static void move(void)
         have(WRITER, order_append, 0);
 }
 
+/* A safekeeper returns with much to catch up, and then a minority of the others fails. While a new
+ * writer waits for it, what it lacks is published, and trimmed on its peers. */
+static void rolling(void)
+{
+    const unsigned lags = FIRST_KEEPER + (unsigned)os_below(3);
+
+    have(WRITER, order_append, 0);
+    os_say("FAULT %s is killed", os->machines[lags].name);
+    faults_kill(lags, 3600 * SEC);
+    cut_off_store();
+    have(WRITER, order_bulk, 3 * world->flush_bytes / 4096 * 4096);
+    have(WRITER, order_append, 0);
+    faults_kill(WRITER, 0);
+    world->hosts[lags].start_ns = 0;
+    for (unsigned i = FIRST_KEEPER; i < FIRST_SERVER; i++) /* it fetches nothing for now */
+        os->blocked[lags][i] = true;
+    world_pass(os_span(SEC, 8 * SEC));
+    faults_freeze(1u << lags);
+    begin(OTHER, order_append, 0);
+    world_pass(os_span(SEC, 16 * SEC));
+    faults_mend(OS_CONTROL);
+    world_pass(os_span(SEC, 32 * SEC));
+    faults_mend(lags);
+    finish(OTHER);
+}
+
+/* A writer has a majority of the safekeepers, but one of these can't get what it lacks: the writer
+ * has dropped that, and the peers are out of its reach. */
+static void stuck(void)
+{
+    const unsigned lags = FIRST_KEEPER + (unsigned)os_below(3);
+
+    have(WRITER, order_append, 0);
+    os_say("FAULT %s is killed", os->machines[lags].name);
+    faults_kill(lags, 3600 * SEC);
+    cut_off_store(); /* it would skip what is published */
+    have(WRITER, order_bulk, 3 * world->flush_bytes / 4096 * 4096);
+    faults_kill(WRITER, 0);
+    have(OTHER, order_append, 0);
+    world->hosts[lags].start_ns = 0;
+    for (unsigned i = FIRST_KEEPER; i < FIRST_SERVER; i++)
+        os->blocked[lags][i] = true;
+    world_pass(8 * SEC);
+    faults_freeze(1u << lags);
+    begin(OTHER, order_append, 0);
+    world_pass(30 * SEC);
+    faults_mend(lags);
+    faults_mend(OS_CONTROL);
+    finish(OTHER);
+}
+
 const struct trial trials[TRIALS] = {
     {"room", room, .disk_mib = 24, .in_directory = true},
     {"late", .run = late},
@@ -308,4 +382,8 @@ const struct trial trials[TRIALS] = {
     {"restart", .run = restart},
     {"idle", .run = idle},
     {"backlog", backlog, .disk_mib = 32},
+    {"fork", .run = fork_ahead},
+    {"rolling", .run = rolling},
+    {"stuck", .run = stuck},
+    {"disasters", .run = trial_disasters},
 };

@@ -1,5 +1,6 @@
 /* The director: it starts the servers, gives jobs to the clients, and causes faults. Then it ends
- * all faults, and has the volume verified. */
+ * them, and has the volume verified: first while a minority of the safekeepers stays broken, and
+ * again when all is well. */
 #include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -101,6 +102,7 @@ void world_start(unsigned machine)
     struct host *h = &world->hosts[machine];
 
     h->start_ns = os->now_ns;
+    h->busy_ns = 0;
     if (machine >= FIRST_CLIENT && !world->calm && !world->trial->name) {
         h->job = world_choose(world->scenario->jobs, JOBS);
         h->name = (unsigned)os_below(world->scenario->names);
@@ -115,6 +117,8 @@ void world_start(unsigned machine)
 
 static bool is_needed(unsigned machine)
 {
+    if (world->frozen >> machine & 1)
+        return false;
     if (machine < FIRST_SERVER)
         return world->members >> machine & 1 || machine == world->change.joins;
     if (machine < FIRST_CLIENT)
@@ -142,6 +146,8 @@ static void tick(uint64_t until_ns)
         if (os->machines[i].ended)
             faults_kill(i,
                         world->calm && i >= FIRST_CLIENT ? 15 * SEC : os_span(200 * MS, 4 * SEC));
+        if (model_silence_ns(i) > 2 * SEC)
+            os_wake(i, &h->busy_ns, true);
         if (h->wipe)
             replace_disk(i);
         if (h->mend_ns && h->mend_ns <= os->now_ns)
@@ -207,6 +213,27 @@ static void make_volume(void)
     world_await(is_served, "the volume isn't served");
 }
 
+static void cause_faults_until(uint64_t end_ns, uint64_t gap_ns)
+{
+    while (os->now_ns < end_ns) {
+        world_pass(pfs_min64(os_below(gap_ns), end_ns - os->now_ns));
+        if (os->now_ns < end_ns)
+            faults_inject();
+    }
+}
+
+/* The member whose fault has ended last, or will. It is the most likely one to lag. */
+static unsigned last_troubled(void)
+{
+    unsigned last = 0;
+
+    for (unsigned i = FIRST_KEEPER; i < FIRST_SERVER; i++)
+        if (world->members >> i & 1 &&
+            (!last || os->machines[i].troubled_ns > os->machines[last].troubled_ns))
+            last = i;
+    return last;
+}
+
 static void cause_faults(void)
 {
     const uint64_t end_ns = os->now_ns + os_span(20 * SEC, 60 * SEC);
@@ -215,10 +242,11 @@ static void cause_faults(void)
     os->stall_in = os_one_in(4) ? 0 : (unsigned)os_span(300, 10000);
     os->stall_max_ns = os_one_in(3) ? 16 * SEC : 200 * MS;
     os->stall_in *= os->stall_max_ns > SEC ? 8 : 1;
-    while (os->now_ns < end_ns) {
-        world_pass(pfs_min64(os_below(gap_ns), end_ns - os->now_ns));
-        if (os->now_ns < end_ns)
-            faults_inject();
+    cause_faults_until(end_ns, gap_ns);
+    /* A change of members needs all of the new ones, and may have wiped a disk. */
+    if (!world->change.leaves && !world->change.joins && !os_one_in(4)) {
+        faults_freeze(1u << last_troubled());
+        cause_faults_until(os->now_ns + os_span(SEC, 16 * SEC), gap_ns);
     }
     os->stall_in = 0;
 }
@@ -240,6 +268,8 @@ void world_outlast_faults(void)
     uint64_t until_ns = 0;
 
     for (unsigned i = 1; i < OS_MACHINES; i++) {
+        if (world->frozen >> i & 1)
+            continue;
         until_ns = pfs_max64(until_ns, world->hosts[i].mend_ns);
         if (!os->machines[i].ended)
             until_ns = pfs_max64(until_ns, os->machines[i].stalled_ns);
@@ -248,6 +278,14 @@ void world_outlast_faults(void)
     }
     while (os->now_ns < until_ns)
         tick(until_ns);
+}
+
+static void verify(const char *what)
+{
+    world_await(jobs_are_over, "a mount doesn't end its job");
+    world->hosts[FIRST_CLIENT].start_ns = 0;
+    world->hosts[FIRST_CLIENT].succeeded = false;
+    world_await(is_verified, what);
 }
 
 void world_run(uint64_t seed, const char *scenario)
@@ -263,9 +301,11 @@ void world_run(uint64_t seed, const char *scenario)
     world->calm = true;
     os_say("no new faults or jobs begin");
     world_outlast_faults();
-    world_await(jobs_are_over, "a mount doesn't end its job");
-    world->hosts[FIRST_CLIENT].start_ns = 0;
-    world_await(is_verified, "the branches can't be written, or the safekeepers changed,");
+    if (world->frozen) {
+        verify("the branches can't be written with a healthy majority of the safekeepers");
+        faults_thaw();
+    }
+    verify("the branches can't be written, or the safekeepers changed,");
     if (!world->counts[ELECTIONS] || !world->counts[OWNERS])
         os_fail("limit: the log no longer tells of elections");
 }

@@ -8,6 +8,7 @@
  *   cluster_admin.c    their users who change branches, snapshots and safekeepers
  *   cluster_trials.c   runs with a script, for what chance would hardly bring about
  *   cluster_orders.c   what these have their mounts do
+ *   cluster_disasters.c  one more of these: copies of the store, lost disks, and recovery
  *   cluster_model.c    what the users were told, and the rules for it */
 #ifndef PFS_TESTS_SIM_CLUSTER_WORLD_H
 #define PFS_TESTS_SIM_CLUSTER_WORLD_H
@@ -56,8 +57,9 @@ struct trial {
     bool in_directory; /* the volume is, on the first pageserver */
 };
 
-#define TRIALS 9
+#define TRIALS 13
 extern const struct trial trials[TRIALS];
+void trial_disasters(void);
 
 typedef void order_fn(struct pfs_node *node);
 
@@ -70,17 +72,18 @@ struct host {
     uint32_t written; /* the last entry whose write has returned */
     char dir[128];    /* of its mount */
     struct pfs_kept_journal journals[MODEL_BRANCHES]; /* what a supervisor keeps */
-    order_fn *order;      /* that it is carrying out; NULL: none. The key of os_wake() */
-    uint64_t amount;      /* of the order */
-    uint64_t pause_ns;    /* its process stalls so long when it has opened a file to read */
-    bool writes;          /* it appends, and has had an acknowledgement */
-    bool stop;            /* as by SIGTERM; the key of os_wake() */
-    bool dies_at_ack;     /* os_trap() after the next fsync */
-    bool wipe;            /* its disk is to be replaced */
-    bool succeeded;       /* JOB_VERIFY has done all */
-    uint64_t start_ns;    /* of its process; without one: of the next */
-    uint64_t mend_ns;     /* when its network and disk work again; 0: they do */
-    uint64_t asked;       /* a bit for each branch that its users have tried to write */
+    order_fn *order;   /* that it is carrying out; NULL: none. The key of os_wake() */
+    uint64_t amount;   /* of the order */
+    uint64_t pause_ns; /* its process stalls so long when it has opened a file to read */
+    bool writes;       /* it appends, and has had an acknowledgement */
+    bool stop;         /* as by SIGTERM; the key of os_wake() */
+    bool dies_at_ack;  /* os_trap() after the next fsync */
+    bool wipe;         /* its disk is to be replaced */
+    bool succeeded;    /* JOB_VERIFY has done all */
+    uint64_t start_ns; /* of its process; without one: of the next */
+    uint64_t mend_ns;  /* when its network and disk work again; 0: they do */
+    uint64_t busy_ns;  /* since when its user waits unreported; 0: not at all. The watcher's key */
+    uint64_t asked;    /* a bit for each branch that its users have tried to write */
     uint64_t owner_since; /* it was elected as the volume's owner then, and isn't ending; 0: no */
 };
 
@@ -98,6 +101,7 @@ struct world {
     const struct trial *trial; /* one without a name: none */
     struct host hosts[OS_MACHINES];
     unsigned members, former_members; /* a bit for each safekeeper */
+    unsigned frozen;                  /* the same for those whose fault doesn't end by itself */
     struct member_change change;
     bool served;        /* the volume has its safekeepers */
     bool calm;          /* the faults are over */
@@ -130,6 +134,9 @@ unsigned world_choose(const unsigned *weights, unsigned n);
 /* Let one fault happen; end those of a machine. */
 void faults_inject(void);
 void faults_mend(unsigned machine);
+/* Let as many safekeepers fail as a quorum can spare, but none of `spared`, until faults_thaw(). */
+void faults_freeze(unsigned spared);
+void faults_thaw(void);
 /* End a machine's process, and let the next begin after a while. */
 void faults_kill(unsigned machine, uint64_t down_ns);
 
@@ -150,6 +157,9 @@ int files_find(struct pfs_node *node, unsigned name, uint32_t *id);    /* in the
 int files_look_up(struct pfs_node *node, unsigned name, uint32_t *id); /* as branches/NAME */
 int files_read(struct pfs_node *node, uint32_t id, bool whole, struct reading *out);
 int files_read_point(struct pfs_node *node, const char *point, bool whole, struct reading *out);
+/* Start a thread that checks the rule "silent" for this mount when the director wakes it. */
+void files_watch(struct pfs_node *node);
+void files_expect_problem(struct pfs_node *node, const char *what);
 /* Append and sync until then, and at least once. since_ns: when the user began to ask for the
  * branch. Returns whether all was acknowledged. */
 bool files_append(struct pfs_node *node, unsigned name, uint32_t id, uint64_t since_ns,

@@ -1,6 +1,8 @@
 /* The shipped safekeepers, pageservers and mounts of a served volume under faults: runs seeds as
  * the environment says. cluster_os.h tells how, and cluster_model.h what is checked.
  *
+ *   (nothing)                  the short list of fixed runs below
+ *   TIER=full                  the long one
  *   SEED=n                     replay this one, and print its trace
  *   DETAIL=ms                  ... with each step in the half second from this time on
  *   SEEDS, SIM_SECONDS         how many to run from SEED_BASE on, or for how much CPU time
@@ -25,6 +27,27 @@
 #define STUCK_S    120 /* of real time without a step */
 #define TAIL_LINES 50
 
+struct run {
+    uint64_t seed;
+    const char *scenario; /* NULL: the seed chooses it */
+};
+
+/* Every run that has ever failed. Add a new one here, as its "replay with" line names it. A change
+ * of the product changes the schedule, so a fault also needs a trial or a unit test. */
+static const struct run once_failed[] = {
+    {10, "names"},    /* a standby opened a branch on a parent that hadn't reached the fork */
+    {1, "fork"},      /* the same, as a trial */
+    {1, "rolling"},   /* a safekeeper waited for journal that its peers had trimmed */
+    {1034, "owners"}, /* a replaced owner answered a lookup with its last names */
+    {2035, "owners"}, /* the answer to a promotion described another branch */
+    {2152, "names"},  /* each barrier was given up before it turned to an election */
+};
+#define ONCE_FAILED (sizeof(once_failed) / sizeof(once_failed[0]))
+
+/* After those come the seeds from 1 on. Every third is a trial, so the long list has each once. */
+#define SHORT_SEEDS 2
+#define FULL_SEEDS  (3 * TRIALS)
+
 static struct {
     uint64_t seeds, failures, steps, switches, stalls, simulated_ns, counts[COUNTS];
 } total;
@@ -48,7 +71,7 @@ static uint64_t cpu_ms(void)
 /* --- one seed --------------------------------------------------------------------------------- */
 
 /* Passing the baton is cheapest on one CPU, and if a thread that is woken doesn't interrupt. */
-static _Noreturn void direct(uint64_t seed, const char *dir, pid_t parent)
+static _Noreturn void direct(struct run run, const char *dir, pid_t parent)
 {
     static const char *const settings[] = {
         "PAGEFS_CA",        "PAGEFS_CERT",          "PAGEFS_KEY",
@@ -68,7 +91,7 @@ static _Noreturn void direct(uint64_t seed, const char *dir, pid_t parent)
     sigprocmask(SIG_SETMASK, &(sigset_t){0}, NULL);
     os->detail_ns = getenv("DETAIL") ? OS_BOOT_NS + number("DETAIL", 0) * MS : 0;
     if (getppid() == parent && chdir(dir) == 0) {
-        world_run(seed, getenv("SCENARIO"));
+        world_run(run.seed, run.scenario);
         os->finished = true;
     }
     _exit(EXIT_SUCCESS);
@@ -111,7 +134,7 @@ static int watch(pid_t director, const sigset_t *signals)
 }
 
 /* Leaves the result in `os` and `world`. */
-static void run_seed(uint64_t seed)
+static void run_seed(struct run run)
 {
     char dir[] = "/dev/shm/pagefs-sim.XXXXXX";
     const pid_t self = getpid();
@@ -137,7 +160,7 @@ static void run_seed(uint64_t seed)
         exit(2);
     }
     if (pid == 0)
-        direct(seed, dir, self);
+        direct(run, dir, self);
     ended_by = watch(pid, &signals);
     os_remove_tree(dir);
     sigprocmask(SIG_SETMASK, &before, NULL);
@@ -182,7 +205,7 @@ static void print_totals(void)
 }
 
 /* Run a seed again in a new process, whose addresses are different. */
-static bool replays(uint64_t seed, uint64_t hash)
+static bool replays(struct run run, uint64_t hash)
 {
     char text[32];
     int status;
@@ -192,8 +215,10 @@ static bool replays(uint64_t seed, uint64_t hash)
     pid = fork();
     if (pid == 0) {
         prctl(PR_SET_PDEATHSIG, SIGTERM);
-        snprintf(text, sizeof(text), "%" PRIu64, seed);
+        snprintf(text, sizeof(text), "%" PRIu64, run.seed);
         setenv("SEED", text, 1);
+        if (run.scenario)
+            setenv("SCENARIO", run.scenario, 1);
         snprintf(text, sizeof(text), "%" PRIu64, hash);
         execl("/proc/self/exe", "sim_cluster", text, (char *)NULL);
         _exit(127);
@@ -201,35 +226,56 @@ static bool replays(uint64_t seed, uint64_t hash)
     return pid > 0 && waitpid(pid, &status, 0) == pid && status == 0;
 }
 
+/* The run with this index. False: there are no more. */
+static bool choose_run(uint64_t i, struct run *out)
+{
+    const char *tier = getenv("TIER"), *scenario = getenv("SCENARIO");
+    const uint64_t ms = number("SIM_SECONDS", 0) * 1000;
+    uint64_t seeds = getenv("SEED") ? 1 : number("SEEDS", 0);
+
+    if (!seeds && !ms) {
+        seeds = tier && strcmp(tier, "full") == 0 ? FULL_SEEDS : SHORT_SEEDS;
+        if (!scenario && i < ONCE_FAILED) {
+            *out = once_failed[i];
+            return true;
+        }
+        i -= scenario ? 0 : ONCE_FAILED;
+    }
+    *out = (struct run){number("SEED", number("SEED_BASE", 1)) + i, scenario};
+    return seeds ? i < seeds : cpu_ms() < ms;
+}
+
 int main(int argc, char **argv)
 {
     const bool one = getenv("SEED"), survey = number("SURVEY", 0);
-    const uint64_t first = number("SEED", number("SEED_BASE", 1));
-    const uint64_t ms = number("SIM_SECONDS", 0) * 1000;
-    const uint64_t seeds = one ? 1 : number("SEEDS", ms ? 0 : 3 * TRIALS); /* each trial once */
+    struct run run, first = {0};
     uint64_t hash = 0;
     bool same;
 
     prctl(PR_SET_CHILD_SUBREAPER, 1);
-    for (uint64_t seed = first; seeds ? total.seeds < seeds : cpu_ms() < ms; seed++) {
-        run_seed(seed);
+    while (choose_run(total.seeds, &run)) {
+        run_seed(run);
         if (argc > 1) /* from replays() */
             return os->hash != strtoull(argv[1], NULL, 10);
+        if (total.seeds == 0) {
+            first = run;
+            hash = os->hash;
+        }
         count();
-        hash = seed == first ? os->hash : hash;
         if (one || (os->failure[0] && !survey))
             print_trace(one ? UINT32_MAX : TAIL_LINES);
         if (os->failure[0] && survey) {
-            printf("# %" PRIu64 " %s %s\n", seed, world->name, os->failure);
+            printf("# %" PRIu64 " %s %s\n", run.seed, world->name, os->failure);
         } else if (os->failure[0]) {
-            printf("# %s\n# replay with SEED=%" PRIu64 "\n", os->failure, seed);
+            printf("# %s\n# replay with SEED=%" PRIu64 " SCENARIO=%s\n", os->failure, run.seed,
+                   world->name ? world->name : run.scenario);
             break;
         }
     }
     print_totals();
     printf("%sok 1 - no rule of served volumes is broken\n", total.failures ? "not " : "");
     same = total.failures || replays(first, hash);
-    printf("%sok 2 - seed %" PRIu64 " replays exactly%s\n1..2\n", same ? "" : "not ", first,
+    printf("%sok 2 - seed %" PRIu64 " replays exactly%s\n1..2\n", same ? "" : "not ", first.seed,
            total.failures ? " # SKIP" : "");
     return total.failures || !same ? EXIT_FAILURE : EXIT_SUCCESS;
 }

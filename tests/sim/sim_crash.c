@@ -1,11 +1,8 @@
 /* Power cuts, kills and failing disks under the journal, the store and the tree: crash.h says what
  * must hold.
  *
- *     SEEDS=n      so many seeds                      (default: as many as SIM_SECONDS allow)
- *     SIM_SECONDS  seconds to spend                   (default: 30)
- *     SEED_BASE=n  the first seed                     (default: 1)
- *     SEED=n       that one only, with a trace of its operations; TRACE=2: of the disk as well
- *     PLANT=name   on a disk with that fault: the simulation must fail */
+ * seeds.h says which seeds are run.
+ * With PLANT=name, it runs on a disk with that fault: the simulation must fail */
 #include <malloc.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -32,7 +29,7 @@ int main(void)
 
     mallopt(M_MMAP_THRESHOLD, 64 << 20);
     mallopt(M_TRIM_THRESHOLD, 512 << 20);
-    seeds_run(crash_run, plant(), &result);
+    seeds_run(crash_run, 180, plant(), &result);
     printf("%sok 1 - what was synced survives, and nothing else is there\n1..1\n",
            result.failure[0] ? "not " : "");
     return result.failure[0] ? EXIT_FAILURE : EXIT_SUCCESS;

@@ -1,4 +1,4 @@
-/* Agents that decide by pg/ha/failover.c, in a model of branches and servers. Each step is one
+/* Agents that decide by pg/replica/failover.c, in a model of branches and servers. Each step is one
  * message or system call of one host, so any host can be paused anywhere, for any time. Agents
  * crash, suspect healthy primaries, and act on old facts; requests are lost or late; standbys lag;
  * replicas are deleted. That a branch has one writer per term is taken from sim_consensus.
@@ -10,7 +10,7 @@
 #include <stdlib.h>
 
 #include "base/err.h"
-#include "pg/ha/failover.h"
+#include "pg/replica/failover.h"
 #include "tests/lib/envnum.h"
 #include "tests/sim/rng.h"
 

@@ -6,10 +6,7 @@
  *
  * At the end disks with faults that nobody can cope with: each has to be found.
  *
- *     SEEDS=n      so many seeds                 (default: as many as SIM_SECONDS allow)
- *     SIM_SECONDS  seconds to spend              (default: 30)
- *     SEED_BASE=n  the first seed                (default: 1)
- *     SEED=n       that one only, with a trace; TRACE=2: of the disk as well */
+ * seeds.h says which seeds are run. */
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -432,7 +429,7 @@ int main(void)
     int failed;
 
     pfs_log_set_level(PFS_LOG_ERROR);
-    seeds_run(run_one, SIMDISK_HONEST, &result);
+    seeds_run(run_one, 500, SIMDISK_HONEST, &result);
     failed = result.failure[0] != 0;
     printf("%sok 1 - what was synced is there, and nothing that was taken back\n",
            failed ? "not " : "");

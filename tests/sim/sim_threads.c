@@ -6,7 +6,7 @@
  * again. Afterwards: of each writer exactly its first writes are there, at least those that a sync
  * had covered.
  *
- * Threads run as they like, so a seed does not replay. SIM_SECONDS (default 10), SEED_BASE. */
+ * Threads run as they like, so a seed does not replay. seeds.h says which are run. */
 #include <fcntl.h>
 #include <inttypes.h>
 #include <pthread.h>
@@ -21,6 +21,7 @@
 #include "base/log.h"
 #include "fs/tree/tree.h"
 #include "pg/files/pgfiles.h"
+#include "tests/sim/seeds.h"
 #include "tests/sim/simclock.h"
 #include "tests/sim/simdisk.h"
 #include "tests/sim/simdisk_impl.h"
@@ -331,16 +332,12 @@ static void run_seed(uint64_t seed)
 
 int main(void)
 {
-    const char *base = getenv("SEED_BASE"), *seconds = getenv("SIM_SECONDS");
-    uint64_t seed = base ? strtoull(base, NULL, 10) : 1, first = seed;
-    uint64_t budget = (seconds ? strtoull(seconds, NULL, 10) : 10) * UINT64_C(1000000000);
-    uint64_t started = simclock_real();
+    struct seeds seeds = seeds_begin(10);
 
     pfs_log_set_level((enum pfs_log_level) - 1);
     simclock_set(simclock_real()); /* the upkeep task waits by the real clock */
-    do
-        run_seed(seed++);
-    while (simclock_real() - started < budget);
-    printf("# %" PRIu64 " seeds\nok 1 - threads and power cuts\n1..1\n", seed - first);
+    while (seeds_next(&seeds))
+        run_seed(seeds.seed);
+    printf("# %" PRIu64 " seeds\nok 1 - threads and power cuts\n1..1\n", seeds.done);
     return 0;
 }

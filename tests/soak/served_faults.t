@@ -187,7 +187,7 @@ all_is_well() {
 
 # ---- the run -------------------------------------------------------------------------------------
 
-networks_up sk1 sk2 sk3 a b w1 w2 r1 r2 || lacking 'needs network namespaces'
+networks_up sk1 sk2 sk3 a b w1 w2 r1 r2 || skip_all 'needs network namespaces'
 sk_extra=(--trim) ps_extra=(-o "$small")
 several_up a b || bail 'no volume, or no safekeepers'
 start_pageserver a

@@ -254,15 +254,22 @@ static bool is_about_cluster(const json_t *request)
 
 static int ask(const struct cmd *cmd, const struct call *call, char **argv)
 {
+    const bool all = cmd->op->for_all && json_object_get(call->request, ".all");
     struct pfs_progress progress;
     json_t *reply;
     char *volume;
     int err;
 
-    err = is_about_cluster(call->request) ? pfs_find_cluster(call->volume, &volume)
-                                          : pfs_find_volume(call->volume, &volume);
+    err = all || is_about_cluster(call->request) ? pfs_find_cluster(call->volume, &volume)
+                                                 : pfs_find_volume(call->volume, &volume);
     if (err)
         return cmd_no_volume(cmd, argv, err);
+    if (all) {
+        const int code = cmd->op->for_all(cmd->op, argv, volume, call->request, call->json);
+
+        free(volume);
+        return code;
+    }
     pfs_progress_start(&progress, cmd->op->doing != NULL);
     if (cmd->op->doing)
         pfs_progress_show(&progress, "%s", cmd->op->doing);

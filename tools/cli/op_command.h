@@ -42,6 +42,10 @@ struct cmd_op {
     /* With the field .restart, if the operation takes a branch away: do `work` while nothing uses
      * the branch. */
     int (*around)(const char *volume, const json_t *request, int (*work)(void *ctx), void *ctx);
+    /* With the field .all: does the whole work for the volumes of these pageservers, and returns
+     * the exit code. */
+    int (*for_all)(const struct cmd_op *op, char **argv, const char *cluster, json_t *request,
+                   bool json);
     const char *doing; /* is shown on a terminal while a long request runs; or NULL */
     /* What people are told: this line, see cmd_op_sentence(), and then what `print` prints. */
     const char *says;

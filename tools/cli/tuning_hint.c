@@ -12,8 +12,8 @@
 #include "base/human_text.h"
 #include "base/json.h"
 #include "fs/client/locate.h"
-#include "pg/server/keep_warm.h"
-#include "pg/server/tune.h"
+#include "pg/policy/keep_warm.h"
+#include "pg/policy/tune.h"
 
 #define PATIENCE_MS 2000
 

@@ -3,7 +3,7 @@
 #ifndef PFS_TOOLS_CLUSTER_INIT_HOST_SCRIPT_H
 #define PFS_TOOLS_CLUSTER_INIT_HOST_SCRIPT_H
 
-#include "pg/server/passwords.h"
+#include "pg/cluster/passwords.h"
 #include "tools/cluster_init/cluster_plan.h"
 
 #define CMD_SECRET_FILE "replication.secret"
@@ -27,7 +27,7 @@ struct cmd_cluster {
     char name[64];                   /* that of the CA, by which a host knows its cluster */
     struct pfs_path authority;       /* the CA's certificate, as PEM */
     struct pfs_path store_variables; /* lines NAME='VALUE' */
-    struct pfs_path secret; /* of the hosts that run Postgres (pg/ha/replication_access.h) */
+    struct pfs_path secret; /* of the hosts that run Postgres (pg/replica/replication_access.h) */
     struct pfs_pg_verifier superusers[CMD_PLAN_POSTGRES]; /* as plan.postgres */
 };
 

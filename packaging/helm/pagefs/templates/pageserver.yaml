@@ -101,8 +101,9 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 70
             failureThreshold: 300
+          # A problem of one volume must hold up neither an upgrade nor a drain.
           readinessProbe:
-            httpGet: {path: /health, port: metrics}
+            httpGet: {path: '/health?of=process', port: metrics}
             periodSeconds: 5
             timeoutSeconds: 5
           livenessProbe: {{- include "pagefs.liveness" . | nindent 12 }}

@@ -51,8 +51,9 @@ spec:
             timeoutSeconds: 5
             successThreshold: 3
             failureThreshold: 2
+          # A restart mends neither a full disk nor a damaged journal.
           livenessProbe:
-            httpGet: {path: /health, port: metrics}
+            httpGet: {path: '/health?of=process', port: metrics}
             periodSeconds: 30
             timeoutSeconds: 20
             failureThreshold: 10

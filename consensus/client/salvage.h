@@ -1,0 +1,56 @@
+/* Reads what is left of a volume's journals from whichever safekeepers answer, without an election
+ * and without a quorum. Unless it is told to seal them, it changes nothing there.
+ *
+ * Of the copies of a journal it takes the one that an election would: that with the latest term,
+ * and then the longest. If a majority has answered, this has all that was acknowledged.
+ *
+ * Threads: one at a time. Waits end when the thread is canceled (base/cancel.h). */
+#ifndef PFS_CONSENSUS_CLIENT_SALVAGE_H
+#define PFS_CONSENSUS_CLIENT_SALVAGE_H
+
+#include "base/buf.h"
+#include "consensus/config.h"
+#include "net/tls.h"
+#include "wal/segment.h"
+
+struct pfs_salvage;
+
+/* members: as the catalog has them. Ask at their addresses, and at those of `also`, which may be
+ * empty. uuid: of the journals. tls is borrowed, or NULL. Errors: PFS_ENOMEM. Missing answers are
+ * no error. */
+int pfs_salvage_open(const uint8_t uuid[16], const struct pfs_config *members,
+                     const struct pfs_members *also, struct pfs_tls *tls,
+                     struct pfs_salvage **out) PFS_MUST_USE;
+void pfs_salvage_close(struct pfs_salvage *s); /* s may be NULL */
+
+/* What the safekeepers reported when they were asked. */
+struct pfs_salvage_state {
+    bool quorum;   /* a majority of the members answers, with their disks */
+    bool lost;     /* so many answer without their disks that there is no majority for good */
+    bool damaged;  /* the same holds for one journal, counting those that have it out of service */
+    bool exists;   /* a safekeeper has the volume's own journal, */
+    bool sealed;   /* and has sealed it */
+    uint64_t root; /* the highest sequence of a root that they were told of */
+    char writer[128];  /* the address of a connected writer; "": there is none */
+    char missing[768]; /* which members don't answer, and why */
+};
+const struct pfs_salvage_state *pfs_salvage_state(const struct pfs_salvage *s);
+/* The lowest LSN at which one of their copies of a journal began; 0: they had none. */
+pfs_lsn pfs_salvage_first(const struct pfs_salvage *s, uint32_t branch);
+
+struct pfs_salvage_range {
+    pfs_lsn first, end; /* of the best copy; both 0: there is none */
+    bool complete;      /* a majority has answered */
+};
+/* Choose the copy of a journal to read. `seal`: first fence its writer, and keep it from ever
+ * having another. Errors: PFS_EIO a safekeeper has stopped answering; PFS_EACCES; PFS_ECANCELED. */
+int pfs_salvage_choose(struct pfs_salvage *s, uint32_t branch, bool seal,
+                       struct pfs_salvage_range *out) PFS_MUST_USE;
+
+/* Append the bytes [from, to) of the chosen copy to out, unverified. Both are ends of records or of
+ * segments. *end is less than `to` if the rest can't be read there. Errors: PFS_EIO; PFS_EAGAIN
+ * the journal has had an election since; PFS_ENOMEM, PFS_ECANCELED. */
+int pfs_salvage_read(struct pfs_salvage *s, pfs_lsn from, pfs_lsn to, struct pfs_buf *out,
+                     pfs_lsn *end) PFS_MUST_USE;
+
+#endif

@@ -1,0 +1,58 @@
+#include "fs/node/scrubber.h"
+
+#include "base/bytes.h"
+#include "base/cancel.h"
+#include "base/clock.h"
+#include "base/log.h"
+#include "fs/node/node.h"
+
+#define LOOK_NS     (600 * PFS_NS_PER_S)
+#define BYTES_PER_S (UINT64_C(4) << 20)
+
+void pfs_scrubber_configure(struct pfs_scrub *scrub, const struct pfs_mount_options *opt,
+                            struct pfs_problems *problems)
+{
+    scrub->every_ns = opt->verify_ns;
+    scrub->bytes_per_s = opt->verify_bytes ? opt->verify_bytes : BYTES_PER_S;
+    scrub->problems = problems;
+}
+
+uint64_t pfs_scrubber_next_ns(const struct pfs_mount_options *opt)
+{
+    return pfs_mono_ns() + pfs_min64(pfs_max64(opt->verify_ns, PFS_NS_PER_S), LOOK_NS);
+}
+
+void pfs_scrubber_status(uint64_t verified_ns, json_t *status)
+{
+    const uint64_t age_ns = pfs_max64(pfs_wall_ns(), verified_ns) - verified_ns;
+
+    if (verified_ns)
+        json_object_set_new(status, "verified",
+                            json_pack("{s:I}", "age_seconds", (json_int_t)(age_ns / PFS_NS_PER_S)));
+}
+
+static uint64_t run(void *arg)
+{
+    struct pfs_node *node = arg;
+
+    pfs_cancel_by(&node->scrubber.task.stopping);
+    if (pfs_scrub_remote(&node->scrubber.scrub, node->remote) && !pfs_canceled())
+        pfs_log_warn("remote", "the objects can't be verified: %s", pfs_err_message());
+    return pfs_scrubber_next_ns(node->opt);
+}
+
+int pfs_scrubber_start(struct pfs_node *node)
+{
+    const struct pfs_task_config config = {node->config.workers, PFS_LANE_VOLUME, run, node, 0};
+
+    if (!node->remote || !node->opt->verify_ns || node->config.use != PFS_NODE_SERVICE ||
+        node->config.prefix_store)
+        return 0;
+    pfs_scrubber_configure(&node->scrubber.scrub, node->opt, node->problems);
+    return pfs_task_start(&node->scrubber.task, &config, pfs_scrubber_next_ns(node->opt));
+}
+
+void pfs_scrubber_stop(struct pfs_scrubber *scrubber)
+{
+    pfs_task_stop(&scrubber->task);
+}

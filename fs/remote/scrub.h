@@ -1,0 +1,34 @@
+/* Scrubbing: reads and verifies all objects of a volume now and then, slowly, so that damage is
+ * found while a backup still has the data. The volume may be open, here or elsewhere.
+ *
+ * A pass that finds nothing stores its time in the object `verified`, as a line with the seconds
+ * since 1970. So restarts and takeovers neither repeat a pass nor put it off. Until the first one,
+ * the volume's creation counts. A fault is a problem of the kind "damage", whose address is the
+ * list itself. While that exists, a pass is due, and one that finds nothing ends it.
+ *
+ * Threads: any; base/cancel.h ends a pass. */
+#ifndef PFS_REMOTE_SCRUB_H
+#define PFS_REMOTE_SCRUB_H
+
+#include <stdint.h>
+
+#include "base/problems.h"
+
+struct pfs_registry;
+struct pfs_registry_entry;
+struct pfs_remote;
+
+struct pfs_scrub {
+    uint64_t every_ns, bytes_per_s;
+    struct pfs_problems *problems; /* of the volume; borrowed */
+    _Atomic uint64_t verified_ns;  /* by the wall clock; 0: not known yet */
+};
+
+/* Find out when the volume was verified, and make a pass if one is due. Otherwise only the first
+ * call makes requests. Damage is no error. Errors: PFS_ECANCELED; those of the store. */
+int pfs_scrub_remote(struct pfs_scrub *scrub, struct pfs_remote *remote) PFS_MUST_USE;
+/* The same for a volume below a prefix in object storage. */
+int pfs_scrub_registered(struct pfs_scrub *scrub, struct pfs_registry *registry,
+                         const struct pfs_registry_entry *entry) PFS_MUST_USE;
+
+#endif

@@ -1,0 +1,99 @@
+/* A Postgres cluster in a branch: its data directory, owner, programs and configuration, and what
+ * separates a copy from the original cluster. */
+#ifndef PFS_PG_CLUSTER_CLUSTER_H
+#define PFS_PG_CLUSTER_CLUSTER_H
+
+#include <limits.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <sys/types.h>
+
+#include "base/err.h"
+#include "pg/cluster/sandbox.h"
+#include "pg/files/pg_control.h"
+
+struct pfs_pg_settings;
+
+struct pfs_pg_cluster {
+    char data[PATH_MAX];
+    char version[16]; /* "15" */
+    char bindir[PATH_MAX];
+    char config[PATH_MAX + 320];   /* path of its postgresql.conf */
+    uid_t uid;                     /* owner of the data directory, who also runs the server */
+    gid_t gid;                     /* that user's own group, which needn't be the directory's */
+    char user[64];                 /* name of that user; "" if it has none */
+    struct pfs_pg_sandbox sandbox; /* of a copy */
+};
+
+/* Find the data directory in the branch with this root: the root itself, or a directory up to two
+ * levels below. pgdata (relative to the root) selects one of several. A data directory has
+ * PG_VERSION and global/pg_control. Errors: PFS_ENOENT there is none; PFS_EINVAL there are several
+ * (the message names them); PFS_EPERM root owns it. */
+int pfs_pg_cluster_find(const char *root, const char *pgdata,
+                        struct pfs_pg_cluster *out) PFS_MUST_USE;
+
+/* Call cb for each data directory that pfs_pg_cluster_find() would find, or only for pgdata, with
+ * its path relative to the root ("" is the root itself). A nonzero result ends the loop and is
+ * returned. Errors: PFS_ENOENT pgdata isn't a data directory; those of reading. */
+typedef int pfs_pg_data_cb(void *ctx, const char *relative);
+int pfs_pg_cluster_each(const char *root, const char *pgdata, pfs_pg_data_cb *cb,
+                        void *ctx) PFS_MUST_USE;
+
+/* Find the programs of the cluster's version, or of any if that is "" (programs.c): in bindir, or
+ * if that is NULL, in the order that pagefs-pg(8) gives for --pg-bindir. Its owner must be known.
+ * Errors: PFS_ENOENT, and the message lists the installed versions; PFS_EINVAL those in bindir are
+ * of another one. */
+int pfs_pg_cluster_programs(struct pfs_pg_cluster *c, const char *bindir) PFS_MUST_USE;
+
+/* pfs_pg_cluster_find(), and then its programs. */
+int pfs_pg_cluster_open(const char *root, const char *pgdata, const char *bindir,
+                        struct pfs_pg_cluster *out) PFS_MUST_USE;
+
+/* Read the cluster's control file as its owner. Errors: those of pfs_pg_control_read(). */
+int pfs_pg_cluster_control(const struct pfs_pg_cluster *c, enum pfs_pg_control_part need,
+                           struct pfs_pg_control *out) PFS_MUST_USE;
+
+/* Get the output of one of the cluster's programs, run as the cluster's owner. The arguments end
+ * with NULL. Errors: PFS_EIO it failed, and the message has its reason; PFS_ERANGE it said too
+ * much. text is then "". */
+int pfs_pg_cluster_ask(const struct pfs_pg_cluster *c, char *text, size_t size, const char *program,
+                       ...) __attribute__((sentinel)) PFS_MUST_USE;
+/* Get the value of a Postgres setting from the cluster's configuration. Errors: those above. */
+int pfs_pg_cluster_setting(const struct pfs_pg_cluster *c, const char *name, char *value,
+                           size_t size) PFS_MUST_USE;
+
+/* Find the cluster's configuration: given as config_file, in the data directory, or where Debian
+ * keeps it for this cluster, or for the one that it is a copy of. Its programs must be known. If
+ * there is none for a copy, pfs_pg_cluster_detach() creates one. Errors: PFS_ENOENT. */
+int pfs_pg_cluster_find_config(struct pfs_pg_cluster *c, const struct pfs_pg_settings *given,
+                               bool copy) PFS_MUST_USE;
+
+/* Prepare a copy to start as an independent cluster, whatever its original was: not as a standby,
+ * and without recovering from an archive; with its own configuration files, even if the original
+ * has them elsewhere; and with links to its own tablespaces and WAL. Errors: PFS_EINVAL these
+ * aren't in the branch. */
+int pfs_pg_cluster_detach(const struct pfs_pg_cluster *c) PFS_MUST_USE;
+/* Remove its replication slots. */
+int pfs_pg_cluster_drop_slots(const struct pfs_pg_cluster *c) PFS_MUST_USE;
+/* Prepare a cluster to continue as the original, even in another branch: links into its former
+ * branch are changed to lead into this one, and what is left of a temporary slot is removed.
+ * Errors: PFS_EINVAL it has gone back in time without its parts outside the volume. */
+int pfs_pg_cluster_attach(const struct pfs_pg_cluster *c) PFS_MUST_USE;
+/* Change links of the data directory that lead into other branches to the same place in this
+ * branch. Detaching and attaching call it, as the cluster's owner (cluster_links.c).
+ * The links of an original may lead out of the volume and are absolute, as pg_basebackup expects.
+ * Those of a copy are relative, because its branch may be renamed. */
+int pfs_pg_cluster_turn_links(const struct pfs_pg_cluster *c, bool original) PFS_MUST_USE;
+
+/* Call cb for each directory of a cluster that may be a link, with its name below `data`: pg_wal,
+ * each database, each tablespace, and so on. A nonzero result ends the loop and is returned. */
+typedef int pfs_pg_part_cb(void *ctx, const char *data, const char *name);
+int pfs_pg_cluster_each_part(const char *data, pfs_pg_part_cb *cb, void *ctx) PFS_MUST_USE;
+
+/* A standby repeats CREATE TABLESPACE with its primary's path, and would then write to the
+ * primary's files. While pg_tblspc is locked, which means read-only, it ends instead. Detaching and
+ * attaching unlock it, too. */
+int pfs_pg_cluster_lock_tablespaces(const struct pfs_pg_cluster *c) PFS_MUST_USE;
+int pfs_pg_cluster_unlock_tablespaces(const struct pfs_pg_cluster *c) PFS_MUST_USE;
+
+#endif

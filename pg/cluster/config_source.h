@@ -1,0 +1,30 @@
+/* Reads the configuration files of a cluster: as its owner on this machine, or through its server
+ * on another. */
+#ifndef PFS_PG_CLUSTER_CONFIG_SOURCE_H
+#define PFS_PG_CLUSTER_CONFIG_SOURCE_H
+
+#include "base/buf.h"
+#include "pg/cluster/sql.h"
+
+struct pfs_pg_config_source {
+    const struct pfs_pg_cluster *cluster; /* its `data` is "" if it is on another machine */
+    struct pfs_pg_session *conn;          /* NULL: no server runs, or it doesn't tell */
+    const char *overrides;                /* lines that come after all files; or NULL */
+    bool warns;                           /* of settings that a copy can't take along */
+};
+
+/* The value of a setting: that of the server, or else that of the files. */
+int pfs_pg_config_setting(const struct pfs_pg_config_source *from, const char *name,
+                          struct pfs_path *out) PFS_MUST_USE;
+
+/* Read a file. *text ends with a '\0' that isn't counted; release it in any case.
+ * Errors: PFS_ENOENT; PFS_EACCES; PFS_EINVAL it isn't a regular file; those of reading. */
+int pfs_pg_config_read(const struct pfs_pg_config_source *from, const char *path,
+                       struct pfs_buf *text) PFS_MUST_USE;
+
+/* The names that include_dir takes from a directory, in its order, each with its '\0'. Release them
+ * in any case. Errors: the same. */
+int pfs_pg_config_list(const struct pfs_pg_config_source *from, const char *dir,
+                       struct pfs_buf *names) PFS_MUST_USE;
+
+#endif

@@ -1,0 +1,50 @@
+/* Clusters that Debian's pg_createcluster has made are started and stopped by its pg_ctlcluster.
+ * That gives them their environment and their log, and lets systemd know. */
+#include <string.h>
+
+#include "base/interrupt.h"
+#include "base/path.h"
+#include "pg/cluster/run_tool.h"
+#include "pg/cluster/server.h"
+
+#define STOP_S 300
+
+struct pfs_path pfs_pg_debian_name(const struct pfs_pg_cluster *c)
+{
+    const char *slash = strrchr(c->config, '/');
+    const struct pfs_path dir = pfs_path("%.*s", slash ? (int)(slash - c->config) : 0, c->config);
+    const bool is_debian =
+        *dir.s == '/' && strcmp(dir.s, c->data) != 0 && pfs_exists(dir.s, "start.conf");
+
+    return pfs_path("%s", is_debian ? strrchr(dir.s, '/') + 1 : "");
+}
+
+int pfs_pg_debian_start(const struct pfs_pg_cluster *c, struct pfs_pg_server *server)
+{
+    int err = pfs_pg_run_tool(
+        NULL, PFS_ARGS("pg_ctlcluster", c->version, pfs_pg_debian_name(c).s, "start"));
+
+    if (err)
+        return err;
+    /* It doesn't wait for a long recovery. */
+    for (pfs_pg_server_look(c->data, server); !err && server->pid && !server->ready;
+         pfs_pg_server_look(c->data, server)) {
+        pfs_pg_pause();
+        err = pfs_check_interrupt();
+    }
+    return err || server->pid
+               ? err
+               : pfs_fail(PFS_EIO, "Postgres did not start: pg_lsclusters shows where its log is");
+}
+
+/* systemd knows one mode only, and nothing of a server that was started without it. */
+int pfs_pg_debian_stop(const struct pfs_pg_cluster *c, pid_t pid, int signal)
+{
+    const struct pfs_path name = pfs_pg_debian_name(c);
+    struct pfs_pg_server server = {.pid = pid};
+
+    if (*name.s && signal == SIGINT &&
+        pfs_pg_run_tool(NULL, PFS_ARGS("pg_ctlcluster", c->version, name.s, "stop")) == 0)
+        pfs_pg_server_look(c->data, &server);
+    return server.pid ? pfs_pg_server_stop(pid, signal, STOP_S) : 0;
+}

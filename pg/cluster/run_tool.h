@@ -1,0 +1,21 @@
+/* Runs the tools that do a part of the work on a cluster: pg_basebackup, rsync, pagefs itself. */
+#ifndef PFS_PG_CLUSTER_RUN_TOOL_H
+#define PFS_PG_CLUSTER_RUN_TOOL_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+#include "base/child.h"
+#include "pg/cluster/cluster.h"
+
+/* Run a program and wait for it; all its output goes to our standard error. With a cluster it runs
+ * as its owner, and is looked for among its programs first. It doesn't outlive this process.
+ * Errors: PFS_EIO it failed; PFS_ENOENT it isn't installed; PFS_ECANCELED (base/interrupt.h). */
+int pfs_pg_run_tool(const struct pfs_pg_cluster *c, const char *const *args) PFS_MUST_USE;
+
+/* The same, but only keep the last line of its standard output. False: it couldn't be run, or has
+ * failed. */
+bool pfs_pg_tool_last_line(const struct pfs_pg_cluster *c, const char *const *args, char *line,
+                           size_t size) PFS_MUST_USE;
+
+#endif

@@ -1,0 +1,68 @@
+/* A mount namespace for a copy of a cluster, in which the original's files can't be reached.
+ *
+ * A copy is full of its original's absolute paths: in links, in its configuration, in its WAL and
+ * in its tables. In the sandbox, each mount of the volume is replaced by a tree of links:
+ *
+ *     MOUNT/NAME                      leads to NAME in the copy's branch
+ *     MOUNT/branches/ANY              leads to the root of the copy's branch
+ *     MOUNT/.pagefs/branches/ANY      the same
+ *
+ * So all those paths lead to the copy's own files, and its own paths stay as they are. Where a
+ * running server of the volume has tablespaces or WAL outside it, there is an empty directory.
+ * Network and sockets are shared with the machine, unless the copy is isolated.
+ *
+ * This prevents accidents. It doesn't confine a superuser of the copy, whose server runs as the
+ * same user as the original's.
+ *
+ * A *confined* copy is one for strangers. It has no mounts of other volumes either, and some
+ * directories are hidden from it. From Linux 5.19 on, Landlock keeps it from going around its
+ * namespace by way of another server's /proc/PID/root. Its superuser can still use the owner's
+ * other files, and send signals to the owner's processes. */
+#ifndef PFS_PG_CLUSTER_SANDBOX_H
+#define PFS_PG_CLUSTER_SANDBOX_H
+
+#include <stdbool.h>
+
+#include "base/err.h"
+
+struct pfs_pg_cluster;
+
+/* Descriptors; all are 0 if there is no sandbox. */
+struct pfs_pg_sandbox {
+    int mounts, root;
+    /* A file that was opened outside. The server gets it, which keeps the real mount busy. */
+    int pin;
+    int network; /* the namespace of an isolated copy (isolation.h), with or without the others */
+    bool confined;
+};
+
+/* Each list ends with NULL. */
+struct pfs_pg_confinement {
+    /* Only these branches exist; the copy's own stands once among them. Its ancestors are enough,
+     * and then more branches don't make a start slower. */
+    const char *const *branches;
+    const char *const *hidden; /* directories that are empty, if they exist */
+    const char *const *kept;   /* files and directories in those that stay, as the volume does */
+};
+
+/* Give the cluster in the branch with this root a sandbox; from now on all its programs run in it.
+ * If this process may not make one, that is no error, and the cluster has none. */
+int pfs_pg_sandbox_make(struct pfs_pg_cluster *c, const char *root) PFS_MUST_USE;
+/* The same for a confined copy, unless that is NULL. */
+int pfs_pg_sandbox_make_with(struct pfs_pg_cluster *c, const char *root,
+                             const struct pfs_pg_confinement *confinement) PFS_MUST_USE;
+/* The namespace lives on as long as a process is in it. */
+void pfs_pg_sandbox_release(struct pfs_pg_sandbox *s);
+
+static inline bool pfs_pg_sandbox_exists(const struct pfs_pg_sandbox *s)
+{
+    return s->mounts > 0;
+}
+
+/* Move a child of root into the sandbox, if there is one. False, with errno, if that fails. */
+bool pfs_pg_sandbox_enter(const struct pfs_pg_sandbox *s);
+
+/* Whether a path that exists leads to another file in the sandbox, or to none. */
+bool pfs_pg_sandbox_hides(const struct pfs_pg_sandbox *s, const char *path);
+
+#endif

@@ -1,0 +1,382 @@
+#include "pg/cluster/server.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "base/child.h"
+#include "base/clock.h"
+#include "base/interrupt.h"
+#include "base/json.h"
+#include "base/path.h"
+#include "base/progress.h"
+#include "pg/cluster/owner.h"
+#include "pg/cluster/startup_error.h"
+
+#define COLLECTOR_MS 10000 /* for the logging collector of a server that has failed to start */
+
+/* --- settings --------------------------------------------------------------------------------- */
+
+int pfs_pg_settings_add(struct pfs_pg_settings *s, const char *fmt, ...)
+{
+    va_list ap;
+    int len;
+
+    if (s->n == PFS_PG_SETTINGS_MAX)
+        return pfs_fail(PFS_EINVAL, "too many settings");
+    va_start(ap, fmt);
+    len = vasprintf(&s->all[s->n], fmt, ap);
+    va_end(ap);
+    if (len < 0)
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    for (unsigned i = 0; i < s->n; i++) { /* say nothing twice: command lines are passed on */
+        if (strcmp(s->all[i], s->all[s->n]) == 0) {
+            free(s->all[i]);
+            memmove(s->all + i, s->all + i + 1, (s->n - i) * sizeof(*s->all));
+            return 0;
+        }
+    }
+    s->n++;
+    return 0;
+}
+
+int pfs_pg_settings_add_list(struct pfs_pg_settings *s, const char *const *list)
+{
+    int err = 0;
+
+    for (; *list && !err; list++)
+        err = pfs_pg_settings_add(s, "%s", *list);
+    return err;
+}
+
+int pfs_pg_settings_append(struct pfs_pg_settings *s, const struct pfs_pg_settings *more)
+{
+    int err = 0;
+
+    for (unsigned i = 0; i < more->n && !err; i++)
+        err = pfs_pg_settings_add(s, "%s", more->all[i]);
+    return err;
+}
+
+const char *pfs_pg_settings_find(const struct pfs_pg_settings *s, const char *name)
+{
+    const size_t len = strlen(name);
+
+    for (unsigned i = s->n; i-- > 0;)
+        if (strncasecmp(s->all[i], name, len) == 0 && s->all[i][len] == '=')
+            return s->all[i] + len + 1;
+    return NULL;
+}
+
+void pfs_pg_settings_release(struct pfs_pg_settings *s)
+{
+    while (s->n > 0)
+        free(s->all[--s->n]);
+}
+
+/* --- state ------------------------------------------------------------------------------------ */
+
+/* The DATA of a process `postgres -D DATA`; "" for any other process. */
+static void read_data(pid_t pid, char *out, size_t size)
+{
+    static const char name[] = "postgres";
+    char path[64], *arg = NULL;
+    size_t room = 0;
+    bool is_next = false;
+    ssize_t n;
+    FILE *f;
+
+    out[0] = '\0';
+    snprintf(path, sizeof(path), "/proc/%d/cmdline", (int)pid);
+    f = fopen(path, "re");
+    n = f ? getdelim(&arg, &room, '\0', f) : 0;
+    if (n >= (ssize_t)sizeof(name) && strcmp(arg + n - sizeof(name), name) == 0)
+        while (!*out && getdelim(&arg, &room, '\0', f) > 0) {
+            if (is_next)
+                snprintf(out, size, "%s", arg);
+            is_next = strcmp(arg, "-D") == 0;
+        }
+    free(arg);
+    if (f)
+        fclose(f);
+}
+
+/* Like stat(), of a process's working directory. */
+static int stat_cwd(pid_t pid, struct stat *out)
+{
+    const int fd = pfs_pg_open_cwd(pid);
+    const int result = fd < 0 ? -1 : fstat(fd, out), errnum = errno;
+
+    if (fd >= 0)
+        close(fd);
+    errno = errnum;
+    return result;
+}
+
+/* Whether another mount has replaced the one with the server's data directory. dir: the directory
+ * that is there now. */
+static bool is_lost(pid_t pid, const char *data, struct stat *dir)
+{
+    struct stat cwd;
+
+    return *data == '/' && stat(data, dir) == 0 &&
+           (stat_cwd(pid, &cwd) == 0 ? cwd.st_dev != dir->st_dev : errno == ENOTCONN);
+}
+
+/* Whether the process is a server on this data directory. The pid in the file may be stale and
+ * reused, or the file may have been manipulated. A real server works in its data directory, as its
+ * owner. */
+static bool serves(pid_t pid, const char *data, bool *lost)
+{
+    struct stat process, cwd, dir, given;
+    char path[64], given_data[PATH_MAX];
+
+    if (pid <= 0 || stat(data, &dir) != 0)
+        return false;
+    snprintf(path, sizeof(path), "/proc/%d", (int)pid);
+    if (stat(path, &process) != 0 || process.st_uid != dir.st_uid)
+        return false;
+    if (stat_cwd(pid, &cwd) == 0 && cwd.st_dev == dir.st_dev)
+        return cwd.st_ino == dir.st_ino;
+    read_data(pid, given_data, sizeof(given_data));
+    *lost = is_lost(pid, given_data, &given) && given.st_dev == dir.st_dev &&
+            given.st_ino == dir.st_ino;
+    return *lost;
+}
+
+json_t *pfs_pg_server_all_lost(void)
+{
+    json_t *all = json_array();
+    DIR *dir = opendir("/proc");
+    const struct dirent *entry;
+    char data[PATH_MAX];
+    struct stat st;
+
+    while (dir && (entry = readdir(dir))) {
+        const pid_t pid = (pid_t)atoi(entry->d_name);
+
+        if (pid <= 0)
+            continue;
+        read_data(pid, data, sizeof(data));
+        if (is_lost(pid, data, &st))
+            json_array_append_new(all, pfs_json_text(data));
+    }
+    if (dir)
+        closedir(dir);
+    return all;
+}
+
+/* A server that accepts no connections during recovery also reports itself as a standby. */
+static bool is_standby(const char *data)
+{
+    return pfs_exists(data, "standby.signal") || pfs_exists(data, "recovery.conf");
+}
+
+/* The lines of postmaster.pid: pid, data directory, start time, port, socket directory, address,
+ * shared memory, status. */
+void pfs_pg_server_read(const char *data, struct pfs_pg_server *out)
+{
+    char line[PATH_MAX];
+    FILE *f;
+
+    *out = (struct pfs_pg_server){0};
+    if (pfs_pg_read_as_owner(data, "postmaster.pid", &f))
+        return;
+    for (int n = 1; n <= 8 && fgets(line, sizeof(line), f); n++) {
+        line[strcspn(line, "\n")] = '\0';
+        if (n == 1)
+            out->pid = (pid_t)atoi(line);
+        else if (n == 2)
+            snprintf(out->data, sizeof(out->data), "%s", line);
+        else if (n == 4)
+            out->port = (unsigned)atoi(line);
+        else if (n == 5)
+            snprintf(out->sockets, sizeof(out->sockets), "%s", line);
+        else if (n == 8)
+            out->ready = strncmp(line, "ready", 5) == 0 ||
+                         (strncmp(line, "standby", 7) == 0 && is_standby(data));
+    }
+    fclose(f);
+}
+
+void pfs_pg_server_look(const char *data, struct pfs_pg_server *out)
+{
+    pfs_pg_server_read(data, out);
+    if (!serves(out->pid, data, &out->lost))
+        *out = (struct pfs_pg_server){0};
+    out->ready &= !out->lost;
+}
+
+/* Postgres puts each argument between quotes. */
+int pfs_pg_last_spec(const char *data, struct pfs_pg_spec *out)
+{
+    char *word = NULL;
+    size_t room = 0;
+    FILE *f;
+    int err = pfs_pg_read_as_owner(data, "postmaster.opts", &f);
+
+    *out = (struct pfs_pg_spec){0};
+    if (err)
+        return err == PFS_ENOENT ? 0 : err;
+    while (getdelim(&word, &room, '"', f) > 0) {
+        word[strcspn(word, "\"")] = '\0';
+        pfs_pg_spec_read(out, word);
+    }
+    if (ferror(f))
+        err = pfs_fail_errno(errno, "%s/postmaster.opts", data);
+    free(word);
+    fclose(f);
+    return err;
+}
+
+/* --- start ------------------------------------------------------------------------------------ */
+
+int pfs_pg_server_lock(const struct pfs_pg_cluster *c, int *fd)
+{
+    struct pfs_progress progress;
+    int err = 0;
+
+    *fd = open(c->data, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (*fd < 0)
+        return pfs_fail_errno(errno, "%s", c->data);
+    pfs_progress_start(&progress, true);
+    while (!err && flock(*fd, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
+        pfs_progress_waiting(&progress,
+                             "another command that starts this server, or keeps it warm");
+        pfs_pg_pause();
+        err = pfs_interrupted() ? pfs_fail(PFS_ECANCELED, "interrupted") : 0;
+    }
+    pfs_progress_clear(&progress);
+    return err;
+}
+
+static const char *keep_files_private(void *unused)
+{
+    (void)unused;
+    umask(077);
+    return NULL;
+}
+
+int pfs_pg_server_spawn(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *s,
+                        const char *log_dir, bool mortal, struct pfs_pg_child *out)
+{
+    const struct pfs_path program = pfs_path("%s/postgres", c->bindir);
+    const struct pfs_path config = pfs_path("config_file=%s", c->config);
+    const char *args[6 + 2 * PFS_PG_SETTINGS_MAX] = {program.s, "-D", c->data, "-c", config.s};
+    struct pfs_child child = {.args = args,
+                              .dir = "/",
+                              .in = PFS_CHILD_NULL,
+                              .fourth = c->sandbox.pin,
+                              .group = PFS_CHILD_OWN_SESSION,
+                              .death_signal = mortal ? SIGQUIT : 0,
+                              .prepare = keep_files_private};
+    int err;
+
+    pfs_pg_owner_begin(c);
+    err =
+        pfs_pg_open_as_owner(log_dir, PFS_PG_SERVER_LOG, O_RDWR | O_CREAT | O_APPEND, &out->log_fd);
+    pfs_pg_owner_end();
+    if (err)
+        return pfs_context(err, "the server's log");
+    out->log_start = lseek(out->log_fd, 0, SEEK_END);
+    for (unsigned i = 0; i < s->n; i++) {
+        args[5 + 2 * i] = "-c";
+        args[6 + 2 * i] = s->all[i];
+    }
+    child.out = child.err = out->log_fd;
+    err = pfs_pg_owner_start(c, NULL, &child);
+    out->pid = child.pid;
+    if (err)
+        close(out->log_fd);
+    return err;
+}
+
+void pfs_pg_pause(void)
+{
+    const struct timespec ts = {.tv_nsec = 5000000};
+
+    nanosleep(&ts, NULL);
+}
+
+static int wait_for(const struct pfs_pg_cluster *c, const struct pfs_pg_child *child,
+                    bool (*interrupted)(void), struct pfs_progress *progress,
+                    struct pfs_pg_server *out)
+{
+    int status;
+
+    for (;;) {
+        pfs_pg_server_look(c->data, out);
+        if (out->pid == child->pid && out->ready)
+            return 0;
+        if (waitpid(child->pid, &status, WNOHANG) == child->pid)
+            return pfs_pg_startup_error(c, child, COLLECTOR_MS, "Postgres did not start; it said:");
+        if (interrupted && interrupted())
+            return 1;
+        pfs_progress_waiting(progress, "Postgres to start and recover");
+        pfs_pg_pause();
+    }
+}
+
+int pfs_pg_server_wait(const struct pfs_pg_cluster *c, const struct pfs_pg_child *child,
+                       bool (*interrupted)(void), struct pfs_pg_server *out)
+{
+    struct pfs_progress progress;
+    int err;
+
+    pfs_progress_start(&progress, true);
+    err = wait_for(c, child, interrupted, &progress, out);
+    pfs_progress_clear(&progress);
+    close(child->log_fd);
+    return err;
+}
+
+/* --- stop ------------------------------------------------------------------------------------- */
+
+/* Whether a process has ended. A zombie with another parent counts as ended. Our own child may look
+ * like one while some of its threads still wait in the kernel. */
+static bool is_gone(pid_t pid)
+{
+    const pid_t reaped = waitpid(pid, NULL, WNOHANG);
+    char path[64], state = '?';
+    FILE *f;
+
+    if (reaped >= 0)
+        return reaped == pid;
+    snprintf(path, sizeof(path), "/proc/%d/stat", (int)pid);
+    f = fopen(path, "re");
+    if (!f)
+        return errno == ENOENT || errno == ESRCH;
+    if (fscanf(f, "%*d (%*[^)]) %c", &state) != 1)
+        state = '?';
+    fclose(f);
+    return state == 'Z' || state == 'X';
+}
+
+int pfs_pg_server_stop(pid_t pid, int signal, unsigned seconds)
+{
+    const uint64_t deadline = pfs_mono_ns() + seconds * PFS_NS_PER_S;
+    struct pfs_progress progress;
+    bool gone;
+
+    if (kill(pid, signal) != 0 && errno != ESRCH)
+        return pfs_fail_errno(errno, "stopping process %d", (int)pid);
+    pfs_progress_start(&progress, true);
+    while (!(gone = is_gone(pid)) && pfs_mono_ns() <= deadline) {
+        pfs_progress_waiting(&progress, "the server to save its data and end");
+        pfs_pg_pause();
+    }
+    pfs_progress_clear(&progress);
+    return gone ? 0
+                : pfs_fail(PFS_EBUSY, "process %d has not ended after %u seconds", (int)pid,
+                           seconds);
+}

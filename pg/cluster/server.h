@@ -1,0 +1,101 @@
+/* Starts a Postgres server on a cluster, waits until it is ready, and stops it. */
+#ifndef PFS_PG_CLUSTER_SERVER_H
+#define PFS_PG_CLUSTER_SERVER_H
+
+#include <jansson.h>
+#include <signal.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <sys/types.h>
+
+#include "base/child.h"
+#include "base/err.h"
+#include "base/path.h"
+#include "pg/cluster/cluster.h"
+#include "pg/cluster/spec.h"
+
+#define PFS_PG_SETTINGS_MAX 96
+#define PFS_PG_SERVER_LOG   "pagefs-postgres.log"
+
+/* "name=value" strings; later ones win. */
+struct pfs_pg_settings {
+    unsigned n;
+    char *all[PFS_PG_SETTINGS_MAX];
+};
+
+/* Errors: PFS_EINVAL there are too many; PFS_ENOMEM. */
+int pfs_pg_settings_add(struct pfs_pg_settings *s, const char *fmt, ...)
+    __attribute__((format(printf, 2, 3))) PFS_MUST_USE;
+/* Add those of a list that ends with NULL; those of another set. */
+int pfs_pg_settings_add_list(struct pfs_pg_settings *s, const char *const *list) PFS_MUST_USE;
+int pfs_pg_settings_append(struct pfs_pg_settings *s,
+                           const struct pfs_pg_settings *more) PFS_MUST_USE;
+/* The value that a setting ends up with; NULL if it isn't among them. */
+const char *pfs_pg_settings_find(const struct pfs_pg_settings *s, const char *name);
+void pfs_pg_settings_release(struct pfs_pg_settings *s);
+
+/* What the user has said about a cluster and its server. Texts are borrowed, or NULL. */
+struct pfs_pg_options {
+    const char *pgdata, *bindir;         /* see pfs_pg_cluster_open() */
+    const char *primary;                 /* a connection string, for a replica */
+    unsigned port;                       /* 0: not given */
+    bool copy, original;                 /* what it is to be, whatever its branch is */
+    enum pfs_pg_instance_role inherited; /* from a server that it replaces (plan.h) */
+    enum pfs_pg_instance_manager manager;
+    struct pfs_pg_settings settings;
+};
+
+/* The contents of postmaster.pid. */
+struct pfs_pg_server {
+    pid_t pid; /* 0: no server is running */
+    unsigned port;
+    char data[PATH_MAX];    /* the path that the server uses */
+    char sockets[PATH_MAX]; /* directory of its sockets; "" if it has none */
+    bool ready;             /* it accepts connections, or is a standby that doesn't accept any */
+    bool lost;              /* its mount was replaced by another one: it can only be stopped */
+};
+void pfs_pg_server_look(const char *data, struct pfs_pg_server *out);
+/* The same, whether or not that server runs on this machine. */
+void pfs_pg_server_read(const char *data, struct pfs_pg_server *out);
+/* The spec of the last server on this data directory, from postmaster.opts; no role if there was
+ * none. */
+int pfs_pg_last_spec(const char *data, struct pfs_pg_spec *out) PFS_MUST_USE;
+/* The data directories of all servers on this machine that have lost their mount. */
+json_t *pfs_pg_server_all_lost(void) PFS_MUST_USE;
+
+/* Wait for other commands on this cluster, and keep them out until the caller closes *fd, which it
+ * does in any case. Two would both find that no server runs, and one would clean what the other has
+ * started. Errors: PFS_ECANCELED (base/interrupt.h). */
+int pfs_pg_server_lock(const struct pfs_pg_cluster *c, int *fd) PFS_MUST_USE;
+
+/* A server process that this program has started. */
+struct pfs_pg_child {
+    pid_t pid;
+    int log_fd;      /* open until pfs_pg_server_wait() */
+    off_t log_start; /* where this server's output begins */
+};
+
+/* Start a server in its own session as the cluster's owner. Its output is appended to
+ * PFS_PG_SERVER_LOG in log_dir, which that user must own. mortal: the server ends immediately when
+ * this process ends. */
+int pfs_pg_server_spawn(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *s,
+                        const char *log_dir, bool mortal, struct pfs_pg_child *out) PFS_MUST_USE;
+
+/* Wait until the server is ready; may be called once. Returns 1 if `interrupted` (may be NULL) says
+ * so. Errors: PFS_EIO it has exited; the message has the last lines of its output. */
+int pfs_pg_server_wait(const struct pfs_pg_cluster *c, const struct pfs_pg_child *child,
+                       bool (*interrupted)(void), struct pfs_pg_server *out) PFS_MUST_USE;
+
+/* Send a signal and wait up to `seconds` until the process has ended. Errors: PFS_EBUSY. */
+int pfs_pg_server_stop(pid_t pid, int signal, unsigned seconds) PFS_MUST_USE;
+
+/* debian.c. The name of the cluster for Debian's tools; "" if they haven't made it. Start such
+ * a cluster, and wait until it is ready. Stop any cluster, by these tools if they have made it. */
+struct pfs_path pfs_pg_debian_name(const struct pfs_pg_cluster *c);
+int pfs_pg_debian_start(const struct pfs_pg_cluster *c, struct pfs_pg_server *server) PFS_MUST_USE;
+int pfs_pg_debian_stop(const struct pfs_pg_cluster *c, pid_t pid, int signal) PFS_MUST_USE;
+
+/* Sleep briefly between two checks. */
+void pfs_pg_pause(void);
+
+#endif

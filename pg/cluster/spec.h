@@ -1,0 +1,64 @@
+/* What a Postgres instance is: its role, its mode and its manager.
+ *
+ * Each server that pagefs starts has them recorded in one setting on its command line:
+ *
+ *     postgres -D ... -c archive_mode=off ... -c pagefs.instance=copy,primary,user -c work_mem=8MB
+ *
+ * The settings before it are the plan's (plan.h), and those after it the user's. So the record is
+ * outside the branch, where no restore reverts it and no SQL changes it, and it lasts exactly as
+ * long as the server. Postgres also copies it to postmaster.opts, where other machines can read it;
+ * but the branch's users can write that file, so it alone never makes a server an original. */
+#ifndef PFS_PG_CLUSTER_SPEC_H
+#define PFS_PG_CLUSTER_SPEC_H
+
+#include <stdbool.h>
+
+#include "base/path.h"
+
+#define PFS_PG_SPEC_SETTING "pagefs.instance"
+/* Versions that made no record gave this setting to each copy and its replicas. */
+#define PFS_PG_COPY_SIGN "cron.launch_active_jobs=off"
+
+enum pfs_pg_instance_role {
+    PFS_PG_NO_ROLE, /* not known, or not given */
+    PFS_PG_ORIGINAL,
+    PFS_PG_COPY,
+};
+
+enum pfs_pg_mode {
+    PFS_PG_PRIMARY,
+    PFS_PG_STANDBY,   /* on a replica's branch */
+    PFS_PG_PROMOTING, /* a standby whose branch has got its primary's name; recorded as a primary */
+    PFS_PG_MODES,
+};
+
+/* Who starts the server, and stops it. */
+enum pfs_pg_instance_manager {
+    PFS_PG_BY_USER,
+    PFS_PG_BY_GRANT, /* a user with a grant, through the mount */
+    PFS_PG_BY_ON_REQUEST,
+    PFS_PG_BY_GATEWAY,
+    PFS_PG_BY_HA,
+    PFS_PG_BY_COMMAND, /* one that needs it for a while, such as `pagefs psql` */
+    PFS_PG_MANAGERS,
+};
+
+struct pfs_pg_spec {
+    enum pfs_pg_instance_role role;
+    enum pfs_pg_mode mode;
+    enum pfs_pg_instance_manager manager;
+    bool is_recorded; /* of a server that was found: pagefs has started it, with a record */
+};
+
+/* The record, as "NAME=VALUE". */
+struct pfs_path pfs_pg_spec_setting(const struct pfs_pg_spec *spec);
+
+/* Find the spec of a server from the arguments of its command line: begin with zeros, and pass each
+ * setting in turn. A server without a record is a user's primary: a copy if it has the sign of one,
+ * and else an original. */
+void pfs_pg_spec_read(struct pfs_pg_spec *spec, const char *setting);
+
+/* The manager's name, for messages. */
+const char *pfs_pg_manager_name(enum pfs_pg_instance_manager manager);
+
+#endif

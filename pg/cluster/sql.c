@@ -1,0 +1,586 @@
+#include "pg/cluster/sql.h"
+
+#include <libpq-fe.h>
+#include <poll.h>
+#include <pthread.h>
+#include <pwd.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/bytes.h"
+#include "base/clock.h"
+#include "base/interrupt.h"
+#include "pg/cluster/owner.h"
+#include "pg/cluster/roles.h"
+
+struct pfs_pg_session {
+    PGconn *conn;
+    PGresult *result; /* of the last statement; or NULL */
+    void (*tick)(void *ctx);
+    void *tick_ctx;
+    uint64_t tick_ns; /* monotonic: when it is due */
+};
+
+static int fail(const PGconn *conn)
+{
+    const char *text = PQerrorMessage(conn);
+
+    return pfs_fail(PFS_EIO, "%.*s", (int)strcspn(text, "\n"), text);
+}
+
+/* --- opening ---------------------------------------------------------------------------------- */
+
+/* What a session needs, whatever the server, the database and the role have set for applications.
+ * These are sent with the request to connect, since a timeout could end even the first SET, and
+ * since programs and standbys can be given them in the same way. The database's users may have made
+ * functions with the names that we call. A version of 0 gets none. */
+static struct pfs_path options_for(int version)
+{
+    static const char all[] =
+        "-c statement_timeout=0 -c lock_timeout=0 -c idle_in_transaction_session_timeout=0 "
+        "-c search_path= -c role=none -c exit_on_error=off -c standard_conforming_strings=on "
+        "-c default_transaction_read_only=off -c default_transaction_isolation=read\\ committed "
+        "-c DateStyle=ISO -c IntervalStyle=postgres";
+
+    return pfs_path("%s%s%s%s", version ? all : "",
+                    version >= 12 ? " -c wal_sender_timeout=2min" : "",
+                    version >= 14 ? " -c idle_session_timeout=0" : "",
+                    version >= 17 ? " -c transaction_timeout=0" : "");
+}
+
+struct login {
+    const struct pfs_pg_cluster *cluster;
+    const char *conninfo;
+    const char *role;     /* for a connection string that names none; "" leaves that to libpq */
+    const char *database; /* instead of that of the connection string, unless it is "" */
+    const char *options;  /* the same */
+};
+
+/* libpq looks for .pgpass, .pg_service.conf and certificates in $HOME, which is root's. Without
+ * that variable it finds the owner's by itself. Changing a variable that exists leaves the
+ * environment valid for other threads. */
+static void use_home_of(const struct pfs_pg_cluster *c, bool begin)
+{
+    static pthread_mutex_t mu = PTHREAD_MUTEX_INITIALIZER;
+    static struct pfs_path own; /* guarded by mu */
+    static unsigned users;      /* guarded by mu */
+    struct passwd user, *found;
+    char scratch[16384];
+
+    if (getuid() != 0 || !getenv("HOME") ||
+        getpwuid_r(c->uid, &user, scratch, sizeof(scratch), &found) != 0)
+        found = NULL;
+    pthread_mutex_lock(&mu);
+    if (begin && users++ == 0)
+        own = pfs_path("%s", found ? getenv("HOME") : "");
+    if (begin && *own.s && found)
+        setenv("HOME", user.pw_dir, 1);
+    if (!begin && --users == 0 && *own.s)
+        setenv("HOME", own.s, 1);
+    pthread_mutex_unlock(&mu);
+}
+
+/* The encoding SQL_ASCII turns conversions off, so that no name or path is refused or changed. */
+static PGconn *connect_once(const struct login *l)
+{
+    static const char *const keys[] = {"connect_timeout", "keepalives_idle", "user",
+                                       "options",         "dbname",          "dbname",
+                                       "options",         "client_encoding", NULL};
+    const struct pfs_path options = options_for(atoi(l->cluster->version));
+    const char *const values[] = {"30",        "10",       l->role,     options.s, l->conninfo,
+                                  l->database, l->options, "SQL_ASCII", NULL};
+    PGconn *conn;
+
+    use_home_of(l->cluster, true);
+    pfs_pg_owner_begin(l->cluster);
+    conn = PQconnectdbParams(keys, values, 1);
+    pfs_pg_owner_end();
+    use_home_of(l->cluster, false);
+    return conn;
+}
+
+/* Try another login, and if that works, go on with it. */
+static void try_instead(PGconn **conn, struct login *l, struct login other)
+{
+    PGconn *second = connect_once(&other);
+    const bool works = PQstatus(second) == CONNECTION_OK;
+
+    PQfinish(works ? *conn : second);
+    if (works) {
+        *conn = second;
+        *l = other;
+    }
+}
+
+/* In any language, a server's message follows a colon and two spaces. */
+static bool refuses_database(const PGconn *conn)
+{
+    const char *said = PQstatus(conn) == CONNECTION_OK ? NULL : strstr(PQerrorMessage(conn), ":  ");
+
+    return said && PQdb(conn) && strstr(said, PQdb(conn));
+}
+
+/* A session in template1 would make CREATE DATABASE fail. */
+static void leave_template(PGconn **conn, struct login *l, struct pfs_path *name)
+{
+    PGresult *found = PQexec(*conn, "select datname from pg_catalog.pg_database where datallowconn "
+                                    "and not datistemplate order by oid");
+    struct login other = *l;
+
+    other.database = name->s;
+    for (int i = 0; i < PQntuples(found) && l->database != name->s; i++) {
+        *name = pfs_path("%s", PQgetvalue(found, i, 0));
+        try_instead(conn, l, other);
+    }
+    PQclear(found);
+}
+
+/* All that we do concerns the whole cluster, so any database will do. name: room for one. */
+static PGconn *connect_anywhere(struct login *l, struct pfs_path *name)
+{
+    PGconn *conn = connect_once(l);
+    struct login other = *l;
+
+    other.database = "postgres";
+    if (refuses_database(conn) && strcmp(PQdb(conn), other.database) != 0)
+        try_instead(&conn, l, other);
+    if (!refuses_database(conn))
+        return conn;
+    other.database = "template1";
+    try_instead(&conn, l, other);
+    if (PQstatus(conn) == CONNECTION_OK)
+        leave_template(&conn, l, name);
+    return conn;
+}
+
+static bool may_name_database(const char *conninfo)
+{
+    PQconninfoOption *all = PQconninfoParse(conninfo, NULL);
+    bool named = getenv("PGDATABASE") || getenv("PGSERVICE");
+
+    for (const PQconninfoOption *o = all; o && o->keyword; o++)
+        named |= o->val && (!strcmp(o->keyword, "dbname") || !strcmp(o->keyword, "service"));
+    PQconninfoFree(all);
+    return named;
+}
+
+/* If the server's version wasn't known, or the user has given options, ours are still missing. */
+static PGconn *add_options(PGconn *conn, struct login *l)
+{
+    const struct pfs_path ours = options_for(PQserverVersion(conn) / 10000);
+    const struct pfs_path all = pfs_path("%s %s", PQoptions(conn), ours.s);
+    struct login again = *l;
+
+    if (strstr(PQoptions(conn), ours.s))
+        return conn;
+    PQfinish(conn);
+    again.options = all.s;
+    return connect_once(&again);
+}
+
+/* A login trigger may refuse us, and one that writes refuses everybody on a standby. Only a
+ * superuser may turn them off, so this isn't the first attempt. options: room for them. */
+static void try_without_triggers(PGconn **conn, struct login *l, struct pfs_path *options)
+{
+    const int version = atoi(l->cluster->version);
+    struct login other = *l;
+
+    if (version < 17 || !strstr(PQerrorMessage(*conn), ":  "))
+        return;
+    *options = pfs_path("%s -c event_triggers=off", options_for(version).s);
+    other.options = options->s;
+    try_instead(conn, l, other);
+}
+
+int pfs_pg_sql_open(const struct pfs_pg_cluster *c, const char *conninfo,
+                    struct pfs_pg_session **out)
+{
+    const struct pfs_pg_role role = pfs_pg_role_choose(c, true);
+    const bool is_other = !getenv("PGUSER") && strcmp(role.name, c->user) != 0;
+    const struct login as_owner = {c, conninfo, "", may_name_database(conninfo) ? "" : "postgres",
+                                   ""};
+    struct pfs_pg_session *s = *out = calloc(1, sizeof(*s));
+    struct login l = as_owner;
+    struct pfs_path database, options;
+    int err;
+
+    if (!s)
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    l.role = is_other ? role.name : "";
+    s->conn = connect_anywhere(&l, &database);
+    if (PQstatus(s->conn) != CONNECTION_OK)
+        try_without_triggers(&s->conn, &l, &options);
+    if (is_other && PQstatus(s->conn) != CONNECTION_OK) /* pg_hba.conf may admit only the owner */
+        try_instead(&s->conn, &l, as_owner);
+    if (PQstatus(s->conn) == CONNECTION_OK)
+        s->conn = add_options(s->conn, &l);
+    if (PQstatus(s->conn) == CONNECTION_OK)
+        return 0;
+    err = fail(s->conn);
+    pfs_pg_sql_close(out);
+    return err;
+}
+
+/* The environment must neither lead to another server, nor ask for one of another kind. */
+int pfs_pg_sql_open_local(const struct pfs_pg_cluster *c, const struct pfs_pg_server *server,
+                          struct pfs_pg_session **out)
+{
+    return pfs_pg_sql_open(
+        c, pfs_path("%s hostaddr='' target_session_attrs=any", pfs_pg_conninfo_local(server).s).s,
+        out);
+}
+
+static void drop_notice(void *ctx, const char *message)
+{
+    (void)ctx;
+    (void)message;
+}
+
+int pfs_pg_sql_open_as(const struct pfs_pg_cluster *c, const char *dir, const char *port,
+                       const char *role, const char *password, const char *database,
+                       struct pfs_pg_session **out)
+{
+    static const char *const keys[] = {
+        "host", "port", "user", "password", "dbname", "options", "client_encoding", NULL};
+    const int version = atoi(c->version);
+    const struct pfs_path options =
+        password ? pfs_path("-c statement_timeout=0 -c default_transaction_read_only=off%s",
+                            version >= 17 ? " -c transaction_timeout=0" : "")
+                 : pfs_path("%s -c jit=off -c local_preload_libraries= "
+                            "-c max_parallel_workers_per_gather=0%s",
+                            options_for(version).s, version >= 17 ? " -c event_triggers=off" : "");
+    const char *const values[] = {
+        dir, port, role, password, database, options.s, password ? "UTF8" : "SQL_ASCII", NULL};
+    struct pfs_pg_session *s = *out = calloc(1, sizeof(*s));
+    int err;
+
+    if (!s)
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    pfs_pg_owner_begin(c);
+    s->conn = PQconnectdbParams(keys, values, 0);
+    pfs_pg_owner_end();
+    PQsetNoticeProcessor(s->conn, drop_notice, NULL);
+    if (PQstatus(s->conn) == CONNECTION_OK)
+        return 0;
+    err = fail(s->conn);
+    pfs_pg_sql_close(out);
+    return err;
+}
+
+int pfs_pg_sql_hold_wal(const struct pfs_pg_cluster *c, const char *conninfo,
+                        struct pfs_pg_session **out)
+{
+    const struct pfs_path create =
+        pfs_path("CREATE_REPLICATION_SLOT pagefs_%llx TEMPORARY PHYSICAL RESERVE_WAL",
+                 (unsigned long long)pfs_wall_ns());
+    int err = pfs_pg_sql_open(c, pfs_path("%s replication=true", conninfo).s, out);
+
+    if (!*out)
+        return err;
+    PQclear(PQexec((*out)->conn, create.s));
+    if (!*PQerrorMessage((*out)->conn))
+        return 0;
+    err = fail((*out)->conn);
+    pfs_pg_sql_close(out);
+    return err;
+}
+
+void pfs_pg_sql_close(struct pfs_pg_session **s)
+{
+    if (!*s)
+        return;
+    PQclear((*s)->result);
+    PQfinish((*s)->conn);
+    free(*s);
+    *s = NULL;
+}
+
+const char *pfs_pg_sql_user(const struct pfs_pg_session *s)
+{
+    return PQuser(s->conn);
+}
+
+struct pfs_path pfs_pg_sql_default_database(const struct pfs_pg_cluster *c)
+{
+    struct pfs_path name = {"postgres"};
+    struct pfs_pg_session *s = NULL;
+    struct pfs_pg_server server;
+
+    pfs_pg_server_look(c->data, &server);
+    if (server.pid && !getenv("PGDATABASE") && pfs_pg_sql_open_local(c, &server, &s) == 0)
+        name = pfs_path("%s", PQdb(s->conn));
+    pfs_pg_sql_close(&s);
+    return name;
+}
+
+bool pfs_pg_sql_is_superuser(const struct pfs_pg_session *s)
+{
+    const char *value = PQparameterStatus(s->conn, "is_superuser");
+
+    return value && strcmp(value, "on") == 0;
+}
+
+const char *pfs_pg_sql_port(const struct pfs_pg_session *s)
+{
+    return PQport(s->conn);
+}
+
+int pfs_pg_sql_socket(const struct pfs_pg_session *s)
+{
+    return PQsocket(s->conn);
+}
+
+int pfs_pg_sql_version(const struct pfs_pg_session *s)
+{
+    return PQserverVersion(s->conn) / 10000;
+}
+
+/* --- statements ------------------------------------------------------------------------------- */
+
+int pfs_pg_sql(struct pfs_pg_session *s, const char *sql, const char *arg, char *value, size_t size)
+{
+    ExecStatusType status;
+
+    PQclear(s->result);
+    s->result = PQexecParams(s->conn, sql, arg != NULL, NULL, &arg, NULL, NULL, 0);
+    status = PQresultStatus(s->result);
+    if (size)
+        snprintf(value, size, "%s", pfs_pg_sql_value(s, 0, 0));
+    return status == PGRES_TUPLES_OK || status == PGRES_COMMAND_OK ? 0 : fail(s->conn);
+}
+
+int pfs_pg_sql_bytes(struct pfs_pg_session *s, const char *sql, void *buf, size_t size, size_t *got)
+{
+    PQclear(s->result);
+    s->result = PQexecParams(s->conn, sql, 0, NULL, NULL, NULL, NULL, 1);
+    if (PQresultStatus(s->result) != PGRES_TUPLES_OK)
+        return fail(s->conn);
+    *got = pfs_min64((size_t)PQgetlength(s->result, 0, 0), size);
+    memcpy(buf, pfs_pg_sql_value(s, 0, 0), *got);
+    return 0;
+}
+
+int pfs_pg_sql_once(const struct pfs_pg_cluster *c, const struct pfs_pg_server *server,
+                    const char *sql, char *value, size_t size)
+{
+    struct pfs_pg_session *s;
+    int err = pfs_pg_sql_open_local(c, server, &s);
+
+    if (s)
+        err = pfs_pg_sql(s, sql, NULL, value, size);
+    pfs_pg_sql_close(&s);
+    return err;
+}
+
+int pfs_pg_sql_rows(const struct pfs_pg_session *s)
+{
+    return PQntuples(s->result);
+}
+
+const char *pfs_pg_sql_value(const struct pfs_pg_session *s, int row, int column)
+{
+    return row < PQntuples(s->result) && column < PQnfields(s->result)
+               ? PQgetvalue(s->result, row, column)
+               : "";
+}
+
+const char *pfs_pg_sql_state(const struct pfs_pg_session *s)
+{
+    const char *state = PQresultErrorField(s->result, PG_DIAG_SQLSTATE);
+
+    return state ? state : "";
+}
+
+void pfs_pg_sql_send(struct pfs_pg_session *s, const char *sql)
+{
+    (void)PQsendQuery(s->conn, sql);
+}
+
+bool pfs_pg_sql_is_busy(struct pfs_pg_session *s)
+{
+    return PQconsumeInput(s->conn) && PQisBusy(s->conn);
+}
+
+void pfs_pg_sql_cancel(struct pfs_pg_session *s)
+{
+    PGcancel *cancel = PQgetCancel(s->conn);
+    char why[256];
+
+    (void)PQcancel(cancel, why, sizeof(why));
+    PQfreeCancel(cancel);
+}
+
+/* --- long statements and large results -------------------------------------------------------- */
+
+#define LOOK_MS 100 /* between two looks for a Ctrl-C */
+
+static int go_on(struct pfs_pg_session *s)
+{
+    if (s->tick && pfs_mono_ns() >= s->tick_ns) {
+        s->tick_ns = pfs_mono_ns() + PFS_NS_PER_S;
+        s->tick(s->tick_ctx);
+    }
+    if (pfs_interrupted())
+        pfs_pg_sql_cancel(s);
+    return pfs_check_interrupt();
+}
+
+static int receive(struct pfs_pg_session *s)
+{
+    (void)poll(&(struct pollfd){.fd = PQsocket(s->conn), .events = POLLIN}, 1, LOOK_MS);
+    return PQconsumeInput(s->conn) ? go_on(s) : fail(s->conn);
+}
+
+/* Take results up to the last one, a single row, or the beginning of a COPY. */
+static int take_results(struct pfs_pg_session *s)
+{
+    int err = go_on(s), refused = 0;
+
+    while (!err) {
+        if (PQisBusy(s->conn)) {
+            err = receive(s);
+            continue;
+        }
+        PGresult *result = PQgetResult(s->conn);
+        const ExecStatusType status = PQresultStatus(result);
+
+        if (!result)
+            break;
+        PQclear(refused ? result : s->result);
+        if (refused)
+            continue;
+        s->result = result;
+        if (status == PGRES_SINGLE_TUPLE || status == PGRES_COPY_IN || status == PGRES_COPY_OUT)
+            break;
+        if (status == PGRES_FATAL_ERROR || status == PGRES_BAD_RESPONSE)
+            refused = fail(s->conn);
+    }
+    return err ? err : refused;
+}
+
+int pfs_pg_sql_run(struct pfs_pg_session *s, const char *sql, unsigned n, const char *const *args)
+{
+    const int sent = n ? PQsendQueryParams(s->conn, sql, (int)n, NULL, args, NULL, NULL, 0)
+                       : PQsendQuery(s->conn, sql);
+
+    return sent ? take_results(s) : fail(s->conn);
+}
+
+int pfs_pg_sql_stream(struct pfs_pg_session *s, const char *sql)
+{
+    return PQsendQuery(s->conn, sql) && PQsetSingleRowMode(s->conn) ? 0 : fail(s->conn);
+}
+
+int pfs_pg_sql_next(struct pfs_pg_session *s)
+{
+    const int err = take_results(s);
+
+    return err ? err : PQresultStatus(s->result) == PGRES_SINGLE_TUPLE;
+}
+
+int pfs_pg_sql_script(struct pfs_pg_session *s, const char *sql)
+{
+    int err = pfs_pg_sql_stream(s, sql);
+
+    while (!err && (err = pfs_pg_sql_next(s)) == 1)
+        err = 0;
+    if (!err && PQtransactionStatus(s->conn) != PQTRANS_IDLE)
+        return pfs_fail(PFS_EINVAL, "it has a BEGIN without a COMMIT, or a COPY to or from its "
+                                    "client");
+    return err;
+}
+
+/* A request to cancel could hit the next statement, so it is sent only if the rest is long. */
+void pfs_pg_sql_abandon(struct pfs_pg_session *s)
+{
+    PGresult *result;
+
+    if (PQisBusy(s->conn))
+        pfs_pg_sql_cancel(s);
+    for (unsigned n = 1; (result = PQgetResult(s->conn)); n++) {
+        PQclear(result);
+        if (n == 10000)
+            pfs_pg_sql_cancel(s);
+    }
+}
+
+const char *pfs_pg_sql_nullable(const struct pfs_pg_session *s, int row, int column)
+{
+    return PQgetisnull(s->result, row, column) ? NULL : PQgetvalue(s->result, row, column);
+}
+
+int pfs_pg_sql_columns(const struct pfs_pg_session *s)
+{
+    return PQnfields(s->result);
+}
+
+const char *pfs_pg_sql_database(const struct pfs_pg_session *s)
+{
+    return PQdb(s->conn);
+}
+
+void pfs_pg_sql_on_wait(struct pfs_pg_session *s, void (*tick)(void *ctx), void *ctx)
+{
+    s->tick = tick;
+    s->tick_ctx = ctx;
+}
+
+/* --- connection strings ----------------------------------------------------------------------- */
+
+void pfs_pg_conninfo_add(struct pfs_path *conninfo, const char *key, const char *value)
+{
+    *conninfo = pfs_path("%s%s%s='%s'", conninfo->s, *conninfo->s ? " " : "", key,
+                         pfs_escaped(value, '\'').s);
+}
+
+struct pfs_path pfs_pg_conninfo_local(const struct pfs_pg_server *server)
+{
+    return pfs_path("host='%s' port=%u",
+                    pfs_escaped(*server->sockets ? server->sockets : "localhost", '\'').s,
+                    server->port);
+}
+
+bool pfs_pg_conninfo_merge(struct pfs_path *conninfo, const char *given)
+{
+    PQconninfoOption *all = PQconninfoParse(given, NULL);
+
+    if (!all)
+        return false;
+    for (const PQconninfoOption *o = all; o->keyword; o++)
+        if (o->val)
+            pfs_pg_conninfo_add(conninfo, o->keyword, o->val);
+    PQconninfoFree(all);
+    return true;
+}
+
+int pfs_pg_conninfo_of(struct pfs_pg_session *s, const char *dir, struct pfs_path *out)
+{
+    const struct pfs_path passfile = pfs_path("%s/pagefs.pgpass", dir);
+    PQconninfoOption *all = PQconninfo(s->conn);
+
+    out->s[0] = '\0';
+    for (const PQconninfoOption *o = all; o && o->keyword; o++)
+        if (o->val && *o->val && *o->dispchar != '*' && strcmp(o->keyword, "passfile") != 0 &&
+            strcmp(o->keyword, "service") != 0 &&
+            (!o->compiled || strcmp(o->val, o->compiled) != 0))
+            pfs_pg_conninfo_add(out, o->keyword, o->val);
+    PQconninfoFree(all);
+    pfs_pg_conninfo_add(out, "port", PQport(s->conn));
+    if (!*PQpass(s->conn))
+        return 0;
+    pfs_pg_conninfo_add(out, "passfile", passfile.s);
+    (void)unlink(passfile.s);
+    return pfs_pg_append_in(dir, "pagefs.pgpass",
+                            pfs_path("*:*:*:*:%s\n", pfs_escaped(PQpass(s->conn), ':').s).s);
+}
+
+bool pfs_pg_conninfo_answers(const char *conninfo)
+{
+    return PQping(conninfo) != PQPING_NO_RESPONSE;
+}
+
+bool pfs_pg_conninfo_is_ready(const char *conninfo)
+{
+    return PQping(conninfo) == PQPING_OK;
+}

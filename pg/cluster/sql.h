@@ -1,0 +1,111 @@
+/* SQL sessions with Postgres servers. Nothing else in pagefs knows libpq.
+ *
+ * Every session is opened in the same way: with the rights of the cluster's owner, and the
+ * .pgpass and service file in that user's home; to the database postgres, or another if that is
+ * refused; as a superuser (roles.h) unless the connection string or PGUSER names a role; with a
+ * limit on the time to connect, and keepalives. It has an empty search_path, ISO dates, no
+ * conversion of encodings, and none of the limits that are meant for applications.
+ * Threads: one for each session. */
+#ifndef PFS_PG_CLUSTER_SQL_H
+#define PFS_PG_CLUSTER_SQL_H
+
+#include "base/path.h"
+#include "pg/cluster/server.h"
+
+struct pfs_pg_session;
+
+/* Open a session by a connection string, or with a server on this machine.
+ * Ownership: the caller closes it; *out is NULL after an error.
+ * Errors:    PFS_EIO, with libpq's message. */
+int pfs_pg_sql_open(const struct pfs_pg_cluster *c, const char *conninfo,
+                    struct pfs_pg_session **out) PFS_MUST_USE;
+int pfs_pg_sql_open_local(const struct pfs_pg_cluster *c, const struct pfs_pg_server *server,
+                          struct pfs_pg_session **out) PFS_MUST_USE;
+/* Open a session by the socket in `dir`, with nothing guessed and no notices printed. Without a
+ * password it is one for a superuser, in which no login trigger runs. With one it is as an
+ * application's, in UTF-8, but without time limits. */
+int pfs_pg_sql_open_as(const struct pfs_pg_cluster *c, const char *dir, const char *port,
+                       const char *role, const char *password, const char *database,
+                       struct pfs_pg_session **out) PFS_MUST_USE;
+/* Connect as a standby on the cluster would. That takes no SQL, but the server keeps its WAL while
+ * this is open. */
+int pfs_pg_sql_hold_wal(const struct pfs_pg_cluster *c, const char *conninfo,
+                        struct pfs_pg_session **out) PFS_MUST_USE;
+/* Close *s, if there is one, and set it to NULL. */
+void pfs_pg_sql_close(struct pfs_pg_session **s);
+
+/* Run a statement, with $1 unless arg is NULL, and copy the first value of its result, which is ""
+ * if there is none. size may be 0. Errors: PFS_EIO, with the server's message. */
+int pfs_pg_sql(struct pfs_pg_session *s, const char *sql, const char *arg, char *value,
+               size_t size) PFS_MUST_USE;
+/* The same in a session of its own. */
+int pfs_pg_sql_once(const struct pfs_pg_cluster *c, const struct pfs_pg_server *server,
+                    const char *sql, char *value, size_t size) PFS_MUST_USE;
+
+/* Run a statement that gives one bytea, and copy at most `size` bytes of it. NULL has none. */
+int pfs_pg_sql_bytes(struct pfs_pg_session *s, const char *sql, void *buf, size_t size,
+                     size_t *got) PFS_MUST_USE;
+
+/* The result of the last statement: its number of rows; a value, or ""; and if the server has
+ * refused it, the SQLSTATE, or "". Texts are valid until the next statement. */
+int pfs_pg_sql_rows(const struct pfs_pg_session *s);
+const char *pfs_pg_sql_value(const struct pfs_pg_session *s, int row, int column);
+const char *pfs_pg_sql_state(const struct pfs_pg_session *s);
+
+/* Send a statement without waiting for it; the session can then only be watched and closed. */
+void pfs_pg_sql_send(struct pfs_pg_session *s, const char *sql);
+bool pfs_pg_sql_is_busy(struct pfs_pg_session *s);
+/* Ask the postmaster to cancel the session's statement, if it has one, and wait for its answer. */
+void pfs_pg_sql_cancel(struct pfs_pg_session *s);
+
+/* The session's role, whether that is a superuser, the server's port, and its major version. */
+const char *pfs_pg_sql_user(const struct pfs_pg_session *s);
+bool pfs_pg_sql_is_superuser(const struct pfs_pg_session *s);
+const char *pfs_pg_sql_port(const struct pfs_pg_session *s);
+int pfs_pg_sql_version(const struct pfs_pg_session *s);
+/* Its descriptor. */
+int pfs_pg_sql_socket(const struct pfs_pg_session *s);
+
+/* The database for a user who names none: postgres, unless the cluster's server refuses that. */
+struct pfs_path pfs_pg_sql_default_database(const struct pfs_pg_cluster *c);
+
+/* --- long statements and large results: a Ctrl-C cancels these (base/interrupt.h) ------------- */
+
+/* Run a statement with n parameters, of which any may be NULL. Without parameters it may be
+ * several statements; the result is that of the last. Errors: PFS_EIO; PFS_ECANCELED. */
+int pfs_pg_sql_run(struct pfs_pg_session *s, const char *sql, unsigned n,
+                   const char *const *args) PFS_MUST_USE;
+/* Send a query whose rows are fetched one at a time. pfs_pg_sql_next() returns 1 if there is one,
+ * which is then row 0 of the result, and 0 at the end. pfs_pg_sql_abandon() ends it early. */
+int pfs_pg_sql_stream(struct pfs_pg_session *s, const char *sql) PFS_MUST_USE;
+int pfs_pg_sql_next(struct pfs_pg_session *s) PFS_MUST_USE;
+void pfs_pg_sql_abandon(struct pfs_pg_session *s);
+/* Run a user's statements, and drop their results. Errors: also PFS_EINVAL they leave a transaction
+ * or a COPY open. */
+int pfs_pg_sql_script(struct pfs_pg_session *s, const char *sql) PFS_MUST_USE;
+/* Of the result: a value, or NULL for SQL's NULL; its columns. */
+const char *pfs_pg_sql_nullable(const struct pfs_pg_session *s, int row, int column);
+int pfs_pg_sql_columns(const struct pfs_pg_session *s);
+/* The session's database. */
+const char *pfs_pg_sql_database(const struct pfs_pg_session *s);
+/* Call this about once a second while these functions wait. */
+void pfs_pg_sql_on_wait(struct pfs_pg_session *s, void (*tick)(void *ctx), void *ctx);
+
+/* --- connection strings ----------------------------------------------------------------------- */
+
+/* That of a server on this machine. */
+struct pfs_path pfs_pg_conninfo_local(const struct pfs_pg_server *server);
+/* Append KEY='VALUE'. */
+void pfs_pg_conninfo_add(struct pfs_path *conninfo, const char *key, const char *value);
+/* Append all that a string from the user says, which may be a URI. False: it isn't one. */
+bool pfs_pg_conninfo_merge(struct pfs_path *conninfo, const char *given) PFS_MUST_USE;
+/* The string with which other programs make the same connection, with the same settings.
+ * Everybody can read command lines, so a password goes into a file in `dir`. */
+int pfs_pg_conninfo_of(struct pfs_pg_session *s, const char *dir,
+                       struct pfs_path *out) PFS_MUST_USE;
+/* Whether a server answers there, even if it lets nobody in. */
+bool pfs_pg_conninfo_answers(const char *conninfo);
+/* Whether it is neither starting nor shutting down. */
+bool pfs_pg_conninfo_is_ready(const char *conninfo);
+
+#endif

@@ -1,0 +1,13 @@
+/* Takes the cluster on a temporary branch out of its volume. */
+#ifndef PFS_PG_IMPORT_EXPORT_H
+#define PFS_PG_IMPORT_EXPORT_H
+
+#include "fs/client/temp_branch.h"
+#include "pg/cluster/server.h"
+
+/* Copy it to an ordinary directory, as in transfer.h. *out is the cluster there. Its
+ * subscriptions are disconnected if the options say "copy", and reconnected if "original". */
+int pfs_pg_export(const struct pfs_temp_branch *branch, const struct pfs_pg_options *o,
+                  const char *target, struct pfs_pg_cluster *out) PFS_MUST_USE;
+
+#endif

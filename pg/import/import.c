@@ -1,0 +1,338 @@
+#include "pg/import/import.h"
+
+#include <errno.h>
+#include <pwd.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "fs/client/locate.h"
+#include "pg/cluster/commits.h"
+#include "pg/cluster/owner.h"
+#include "pg/cluster/pg_place.h"
+#include "pg/cluster/run_tool.h"
+#include "pg/instance/instance.h"
+#include "pg/policy/import_source.h"
+
+#define STANDBYS_MS 120000 /* they try again every 5 seconds, unless they were told otherwise */
+#define NOT_MOUNTED "to switch over, first mount the volume where it is to stay"
+
+/* --- the original ----------------------------------------------------------------------------- */
+
+/* A running server knows where its configuration is, however it was told. But it can't make itself
+ * one of Debian's clusters, which root starts and stops by name. */
+static int find_running(const struct pfs_pg_options *o, struct pfs_pg_import *im)
+{
+    struct pfs_pg_cluster *c = &im->from;
+    const int err = pfs_pg_sql_open_local(c, &im->server, &im->conn);
+
+    if (err)
+        return err;
+    if (pfs_pg_settings_find(&o->settings, "config_file") ||
+        pfs_pg_sql(im->conn, "show config_file", NULL, c->config, sizeof(c->config)) ||
+        *pfs_pg_debian_name(c).s)
+        return pfs_pg_cluster_find_config(c, &o->settings, false);
+    return 0;
+}
+
+static int find_here(const char *dir, const struct pfs_pg_options *o, struct pfs_pg_import *im)
+{
+    char data[PATH_MAX];
+    bool is_locked;
+    int err = realpath(dir, data) ? 0 : pfs_fail_errno(errno, "%s", dir);
+
+    if (!err && !pfs_exists(data, "global/pg_control") && pfs_exists(data, "global/pg_control.old"))
+        err = pfs_fail(PFS_EINVAL,
+                       "%s was replaced by an import or an upgrade; to use it again, rename its "
+                       "global/pg_control.old to pg_control",
+                       dir);
+    if (!err && !pfs_exists(data, "global/pg_control"))
+        err = pfs_fail(PFS_ENOENT,
+                       "%s is not a data directory of Postgres, or you may not read it; "
+                       "pg_lsclusters shows those of Debian",
+                       dir);
+    if (!err)
+        err = pfs_pg_cluster_open(data, NULL, o->bindir, &im->from);
+    if (err)
+        return err;
+    pfs_pg_server_look(data, &im->server);
+    if (im->server.pid)
+        return find_running(o, im);
+    err = pfs_look_for(data, "postmaster.pid", &is_locked);
+    if (is_locked)
+        return pfs_fail(
+            PFS_EBUSY,
+            "%s has a postmaster.pid, but no server that can be seen from here. If it runs in a "
+            "container, give a connection string; if it has crashed, start it first",
+            dir);
+    return err ? err : pfs_pg_cluster_find_config(&im->from, &o->settings, false);
+}
+
+static int find_elsewhere(const char *conninfo, const struct pfs_pg_options *o,
+                          struct pfs_pg_import *im)
+{
+    const struct passwd *user = geteuid() == 0 ? getpwnam("postgres") : getpwuid(geteuid());
+    int err;
+
+    if (!user)
+        return pfs_fail(PFS_ENOENT, "there is no user postgres to own the copy: install Postgres");
+    im->from.uid = user->pw_uid;
+    im->from.gid = user->pw_gid;
+    snprintf(im->from.user, sizeof(im->from.user), "%s", user->pw_name);
+    err = pfs_pg_sql_open(&im->from, conninfo, &im->conn);
+    if (err)
+        return err;
+    snprintf(im->from.version, sizeof(im->from.version), "%d", pfs_pg_sql_version(im->conn));
+    strcpy(im->from.data, "it"); /* for messages */
+    err = pfs_pg_cluster_programs(&im->from, o->bindir);
+    im->from.data[0] = '\0';
+    return err;
+}
+
+#define STARTED "select pg_postmaster_start_time() at time zone 'UTC'"
+
+/* Only its files have all that a switch-over should keep. A process with the number of our backend
+ * may be another server's, but no two have started in the same microsecond. */
+static void look_for_files(const struct pfs_pg_options *o, struct pfs_pg_import *im)
+{
+    struct pfs_pg_import here = {.switches = true};
+    char pid[16], started[64], started_here[64];
+
+    if (!pfs_pg_sql(im->conn, "select pg_backend_pid()", NULL, pid, sizeof(pid)) &&
+        !pfs_pg_sql(im->conn, STARTED, NULL, started, sizeof(started)) &&
+        !find_here(pfs_path("/proc/%d/cwd", atoi(pid)).s, o, &here) && here.conn &&
+        !pfs_pg_sql(here.conn, STARTED, NULL, started_here, sizeof(started_here)) &&
+        strcmp(started, started_here) == 0 && here.from.uid == im->from.uid) {
+        fprintf(stderr, "the original is on this machine, in %s\n", here.from.data);
+        here.given = im->conn;
+        *im = here;
+    } else {
+        pfs_pg_import_release(&here);
+    }
+}
+
+int pfs_pg_import_find(struct pfs_pg_import *im, const char *original, const char *target,
+                       const struct pfs_pg_options *o, char **volume)
+{
+    const bool is_dir = access(original, F_OK) == 0 || !strpbrk(original, "=:");
+    int err = is_dir ? find_here(original, o, im) : find_elsewhere(original, o, im);
+
+    if (!err && !is_dir && im->switches)
+        look_for_files(o, im);
+    if (!err && atoi(im->from.version) < (im->conn ? 12 : 10))
+        err = pfs_fail(PFS_ENOTSUP, "Postgres %s is too old: it takes 10, or 12 while it runs",
+                       im->from.version);
+    if (!err && !strstr(target, "://") && access(target, F_OK) != 0)
+        err = im->switches
+                  ? pfs_fail(PFS_EINVAL, NOT_MOUNTED)
+                  : pfs_pg_run_tool(NULL, PFS_ARGS(PFS_SELF, "init", "--quiet", "--", target));
+    return err ? err : pfs_find_volume(target, volume);
+}
+
+void pfs_pg_import_release(struct pfs_pg_import *im)
+{
+    pfs_pg_sql_close(&im->conn);
+    pfs_pg_sql_close(&im->given);
+    pfs_pg_settings_release(&im->outage.settings);
+    free(im->physical_slots);
+}
+
+/* --- the copy --------------------------------------------------------------------------------- */
+
+/* Each start of a server leaves a new checkpoint. */
+static int copy_stopped(const struct pfs_pg_import *im)
+{
+    struct pfs_pg_control before, after;
+    bool is_locked;
+    int err;
+
+    if ((err = pfs_pg_cluster_control(&im->from, PFS_PG_CONTROL_HEAD, &before)) ||
+        (err = pfs_pg_import_drop_gathered(im)) || (err = pfs_pg_transfer_files(&im->transfer)) ||
+        (err = pfs_pg_cluster_control(&im->from, PFS_PG_CONTROL_HEAD, &after)) ||
+        (err = pfs_look_for(im->from.data, "postmaster.pid", &is_locked)))
+        return err;
+    if (is_locked || before.checkpoint != after.checkpoint)
+        err = pfs_fail(PFS_EBUSY, "its server was started meanwhile: run this command again");
+    return err ? err : pfs_pg_import_config(im);
+}
+
+static void tell_way_back(const struct pfs_pg_import *im)
+{
+    const struct pfs_path data = pfs_shell_word(im->from.data);
+
+    fprintf(stderr, "Mend that and run `pagefs pg start`, or go back to the original:\n");
+    if (pfs_exists(im->from.data, "global/pg_control.old"))
+        fprintf(stderr, "    mv %s/global/pg_control.old %s/global/pg_control\n", data.s, data.s);
+    if (*pfs_pg_debian_name(&im->from).s)
+        fprintf(stderr, "    pg_conftool %s set data_directory %s\n",
+                pfs_shell_word(im->from.config).s, data.s);
+    fprintf(stderr, "    and start it as before\n");
+}
+
+/* Start the original again, if this command has stopped it and the copy's server doesn't run. Takes
+ * the error, and returns it with what has become of the original. */
+static int go_back(const struct pfs_pg_import *im, int err, bool is_replaced)
+{
+    const struct pfs_path why = pfs_path("%s", pfs_err_message());
+    const struct pfs_path control = pfs_path("%s/global/pg_control", im->from.data);
+    struct pfs_pg_server server;
+    bool failed = !im->outage.pid;
+
+    if (!failed) {
+        pfs_pg_server_look(im->transfer.to.data, &server);
+        failed = server.pid != 0;
+    }
+    if (!failed && pfs_exists(im->from.data, "global/pg_control.old"))
+        failed = pfs_pg_run_tool(&im->from,
+                                 PFS_ARGS("mv", "-n", pfs_path("%s.old", control.s).s, control.s));
+    if (!failed && is_replaced && *pfs_pg_debian_name(&im->from).s)
+        failed = pfs_pg_run_tool(&im->from, PFS_ARGS("pg_conftool", im->from.config, "set",
+                                                     "data_directory", im->from.data));
+    if (!failed && (failed = pfs_pg_instance_start_outside(&im->outage, &im->from)))
+        fprintf(stderr, "the original is stopped, and doesn't start: %s\n", pfs_err_message());
+    if (failed && is_replaced)
+        tell_way_back(im);
+    else if (is_replaced)
+        fprintf(stderr, "the copy is outdated from now on: remove it before you try again\n");
+    return pfs_fail(err, "%s%s", why.s, failed ? "" : "; the original runs again");
+}
+
+/* A service manager may have started the original again. */
+static int check_still_stopped(const struct pfs_pg_import *im)
+{
+    struct pfs_pg_control theirs, ours;
+    bool is_locked;
+    int err;
+
+    if ((err = pfs_pg_cluster_control(&im->from, PFS_PG_CONTROL_HEAD, &theirs)) ||
+        (err = pfs_pg_cluster_control(&im->transfer.to, PFS_PG_CONTROL_HEAD, &ours)) ||
+        (err = pfs_look_for(im->from.data, "postmaster.pid", &is_locked)))
+        return err;
+    return is_locked || theirs.checkpoint != ours.checkpoint
+               ? pfs_fail(PFS_ECHANGED, "the original was started again meanwhile")
+               : 0;
+}
+
+/* Like pg_upgrade, see to it that nobody starts the original by mistake, also after a power cut. */
+static int retire_original(const struct pfs_pg_import *im)
+{
+    const struct pfs_path global = pfs_path("%s/global", im->from.data);
+    const struct pfs_path control = pfs_path("%s/pg_control", global.s);
+    int err = check_still_stopped(im);
+
+    if (!err)
+        err =
+            pfs_pg_run_tool(&im->from, PFS_ARGS("mv", control.s, pfs_path("%s.old", control.s).s));
+    return err ? err : pfs_pg_run_tool(&im->from, PFS_ARGS("sync", global.s));
+}
+
+/* Its standbys had all WAL when the original shut down, so their slots can begin now. */
+static void make_physical_slots(const struct pfs_pg_import *im, const struct pfs_pg_server *server)
+{
+    struct pfs_pg_session *s;
+
+    if (pfs_pg_sql_open_local(&im->transfer.to, server, &s) ||
+        pfs_pg_sql(s,
+                   "select pg_create_physical_replication_slot(slot::name, true) "
+                   "from unnest(string_to_array($1, ',')) slot",
+                   im->physical_slots, NULL, 0))
+        fprintf(stderr, "warning: create the physical replication slots %s by hand: %s\n",
+                im->physical_slots, pfs_err_message());
+    pfs_pg_sql_close(&s);
+}
+
+/* If the server lets nobody in from here, its configuration tells whether commits have to wait. */
+static int await_commits(const struct pfs_pg_import *im)
+{
+    struct pfs_pg_cluster copy = im->transfer.to;
+    struct pfs_pg_server server;
+    char names[PATH_MAX];
+    int err;
+
+    if (*pfs_pg_debian_name(&im->from).s)
+        memcpy(copy.config, im->from.config, sizeof(copy.config));
+    pfs_pg_server_look(copy.data, &server);
+    if (im->physical_slots)
+        make_physical_slots(im, &server);
+    if (pfs_exists(copy.data, "standby.signal")) /* so was the original */
+        return 0;
+    err = pfs_pg_cluster_setting(&copy, "synchronous_standby_names", names, sizeof(names));
+    if (err)
+        return err;
+    if (*names)
+        fprintf(stderr, "waiting for the synchronous standbys%s\n",
+                *im->from.data ? "" : ": let them connect to this machine");
+    pfs_pg_outage_end();
+    err = pfs_pg_commits_await(&copy, &server, STANDBYS_MS);
+    if (err != PFS_EIO || *names)
+        return err;
+    pfs_pg_server_look(copy.data, &server);
+    return server.ready ? 0 : err;
+}
+
+static int replace_original(const struct pfs_pg_import *im, const char *volume, const char *branch)
+{
+    const struct pfs_path name = pfs_pg_debian_name(&im->from);
+    int err = 0;
+
+    if (*name.s)
+        err = pfs_pg_run_tool(&im->from, PFS_ARGS("pg_conftool", im->from.config, "set",
+                                                  "data_directory", im->transfer.to.data));
+    if (!err && *im->from.data)
+        err = retire_original(im);
+    if (!err)
+        err = pfs_pg_run_tool(NULL, PFS_ARGS(PFS_SELF, "pg", "start", branch, "-V", volume, "-D",
+                                             "data", "--original", "--pg-bindir", im->from.bindir));
+    if (err) {
+        pfs_context(err, "the copy in %s is complete, but doesn't run", im->transfer.to.data);
+        return go_back(im, err, true);
+    }
+    if (!*im->from.data)
+        fprintf(stderr, "see to it that nothing starts the original again, such as a reboot\n");
+    pfs_pg_import_tell_boot(im, volume, branch);
+    fflush(stdout);
+    err = await_commits(im);
+    return err ? pfs_context(err, "the cluster runs on %s now, but isn't known to accept commits",
+                             im->transfer.to.data)
+               : 0;
+}
+
+static int copy_in(struct pfs_pg_import *im, const char *root)
+{
+    const struct pfs_path source = pfs_pg_source_describe(im->from.data, im->conn);
+    int err = pfs_pg_transfer_begin(&im->from, root, &im->transfer);
+
+    if (!err)
+        err = pfs_pg_import_try_config(im);
+    if (!err)
+        err = im->conn ? pfs_pg_import_running(im) : copy_stopped(im);
+    if (!err)
+        err = pfs_pg_replace_as_owner(&im->transfer.to, PFS_PG_SOURCE_FILE, source.s);
+    if (!err)
+        err = pfs_pg_transfer_finish(&im->transfer);
+    pfs_pg_transfer_release(&im->transfer);
+    return err && im->outage.pid ? go_back(im, err, false) : err;
+}
+
+int pfs_pg_import_run(struct pfs_pg_import *im, const struct pfs_temp_branch *place,
+                      struct pfs_path *branch)
+{
+    struct pfs_pg_place p = {0};
+    struct pfs_path root;
+    int err = pfs_temp_branch_let_in(place, im->from.uid, im->from.gid);
+
+    if (im->switches && place->mount_pid)
+        return pfs_fail(PFS_EINVAL, NOT_MOUNTED);
+    if (!err)
+        err = pfs_pg_place_open(place->volume, &p);
+    *branch = pfs_path("%s", pfs_pg_place_default(&p));
+    im->private_dir = place->own;
+    if (!err)
+        err = pfs_pg_place_root(&p, branch->s, &root);
+    if (!err && im->switches)
+        err = pfs_pg_place_check_quota(&p, branch->s);
+    pfs_pg_place_close(&p);
+    if (!err)
+        err = copy_in(im, root.s);
+    return err || !im->switches ? err : replace_original(im, place->volume, branch->s);
+}

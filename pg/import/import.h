@@ -1,0 +1,71 @@
+/* Brings an existing cluster into the default branch of a volume. Progress and warnings go to
+ * standard error. */
+#ifndef PFS_PG_IMPORT_IMPORT_H
+#define PFS_PG_IMPORT_IMPORT_H
+
+#include "fs/client/temp_branch.h"
+#include "pg/cluster/sql.h"
+#include "pg/files/pg_wal_reader.h"
+#include "pg/import/transfer.h"
+#include "pg/policy/outage.h"
+
+#define PFS_PG_IMPORT_SLOT "pagefs_import" /* and the application_name of the standby */
+
+struct pfs_pg_import {
+    struct pfs_pg_cluster from;
+    struct pfs_pg_server server; /* pid 0: none runs on this machine */
+    struct pfs_pg_session *conn; /* NULL: none runs at all */
+    /* If a connection string has led to a server on this machine: that session. It says how to
+     * replicate, and the user stops the server. Otherwise NULL. */
+    struct pfs_pg_session *given;
+    bool switches;
+    struct pfs_pg_outage outage; /* pid 0: this command hasn't begun to stop the server */
+    const char *private_dir;     /* of the cluster's owner */
+    struct pfs_pg_transfer transfer;
+    /* Of a running original, for a switch-over: */
+    uint32_t segment_bytes;
+    struct pfs_path service; /* of systemd; "" if it isn't known to have one */
+    char *physical_slots;    /* if it is on another machine: their names, with commas; or NULL */
+};
+
+/* Find the original by its directory or a connection string, and the volume, which is made if it
+ * doesn't exist. *im is zeros at first, but for `switches`; release it in any case. The caller
+ * frees *volume. */
+int pfs_pg_import_find(struct pfs_pg_import *im, const char *original, const char *target,
+                       const struct pfs_pg_options *o, char **volume) PFS_MUST_USE;
+void pfs_pg_import_release(struct pfs_pg_import *im);
+
+/* Copy it, and if it switches over, start the copy in its place; after an error the original then
+ * runs again, if that is possible, unless the copy runs and only fails to accept commits.
+ * *branch is the name of the default branch. */
+int pfs_pg_import_run(struct pfs_pg_import *im, const struct pfs_temp_branch *place,
+                      struct pfs_path *branch) PFS_MUST_USE;
+
+/* --- its parts -------------------------------------------------------------------------------- */
+
+/* Give the copy the settings that the original has now. May be repeated. Errors: PFS_EINVAL no
+ * server could start with them. */
+int pfs_pg_import_config(const struct pfs_pg_import *im) PFS_MUST_USE;
+/* The same with a scratch directory, to find mistakes before anything is copied. */
+int pfs_pg_import_try_config(const struct pfs_pg_import *im) PFS_MUST_USE;
+
+/* Copy a running cluster, with its settings. If the import switches over, the original is stopped
+ * on return, and the copy has all of its WAL. */
+int pfs_pg_import_running(struct pfs_pg_import *im) PFS_MUST_USE;
+
+/* For an original on this machine, which has shut down with this record: give the copy what a
+ * standby lacks, and end its recovery. Errors: PFS_ECHANGED the original has run since. */
+int pfs_pg_import_rest(const struct pfs_pg_import *im,
+                       const struct pfs_pg_record *shutdown) PFS_MUST_USE;
+/* Do the bulk of that while the original still runs. */
+void pfs_pg_import_gather_wal(const struct pfs_pg_import *im);
+/* Remove what an earlier attempt has gathered in that way. */
+int pfs_pg_import_drop_gathered(const struct pfs_pg_import *im) PFS_MUST_USE;
+
+/* After a switch-over, print the commands that are still needed for the next boot, if any. */
+void pfs_pg_import_tell_boot(const struct pfs_pg_import *im, const char *volume,
+                             const char *branch);
+/* The service of systemd that runs a server; or "". */
+struct pfs_path pfs_pg_import_service(pid_t server);
+
+#endif

@@ -1,0 +1,232 @@
+/* Tells what a cluster that was switched over still needs in order to come back after a reboot.
+ * The machine's configuration is only read. */
+#include <ctype.h>
+#include <mntent.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/human_text.h"
+#include "base/json.h"
+#include "fs/client/client.h"
+#include "fs/node/mount_options.h"
+#include "fs/node/mountpoint.h"
+#include "pg/import/import.h"
+
+#define UNITS "/etc/systemd/system"
+
+/* --- the original's service ------------------------------------------------------------------- */
+
+static struct pfs_path service_of(pid_t pid)
+{
+    FILE *f = fopen(pfs_path("/proc/%d/cgroup", (int)pid).s, "re");
+    struct pfs_path unit = {""};
+    char line[PATH_MAX];
+
+    while (f && fgets(line, sizeof(line), f)) {
+        const char *name = strrchr(line, '/'), *end = name ? strstr(name, ".service\n") : NULL;
+
+        if (end && strstr(line, ":/system.slice/"))
+            unit = pfs_path("%.*s", (int)(end - name - 1), name + 1);
+    }
+    if (f)
+        fclose(f);
+    return unit;
+}
+
+/* A server that was started by hand is in the service of its shell, such as ssh or cron. */
+struct pfs_path pfs_pg_import_service(pid_t server)
+{
+    const struct pfs_path unit = service_of(server);
+
+    return strstr(unit.s, "postgres") || strstr(unit.s, "pgsql") || strstr(unit.s, "patroni")
+               ? unit
+               : (struct pfs_path){""};
+}
+
+/* --- the mount -------------------------------------------------------------------------------- */
+
+struct mount {
+    const char *data;
+    struct pfs_path dir, source;
+};
+
+static int note_mount(void *ctx, const struct pfs_mount_entry *entry)
+{
+    struct mount *m = ctx;
+    const size_t len = strlen(entry->dir);
+
+    if (strcmp(entry->type, PFS_MOUNT_TYPE) == 0 && strncmp(m->data, entry->dir, len) == 0 &&
+        m->data[len] == '/') {
+        m->dir = pfs_path("%s", entry->dir);
+        m->source = pfs_path("%s", entry->source);
+    }
+    return 0;
+}
+
+/* Write the characters that aren't letters, digits or among `plain` as numbers. */
+static struct pfs_path with_codes(const char *text, const char *plain, bool octal)
+{
+    struct pfs_path out = {""};
+
+    for (; *text; text++) {
+        const unsigned char c = (unsigned char)*text;
+
+        out = isalnum(c) || strchr(plain, c) ? pfs_path("%s%c", out.s, c)
+              : octal                        ? pfs_path("%s\\%03o", out.s, c)
+                                             : pfs_path("%s\\x%02x", out.s, c);
+    }
+    return out;
+}
+
+static struct pfs_path in_fstab(const char *text)
+{
+    return with_codes(text, "/:._-+=@%?&~,[]*", true);
+}
+
+/* As `systemd-escape --path` prints it. */
+static struct pfs_path unit_name(const char *dir)
+{
+    const bool dot = dir[1] == '.';
+    struct pfs_path name =
+        pfs_path("%s%s", dot ? "\\x2e" : "", with_codes(dir + 1 + dot, "/:._", false).s);
+
+    for (char *at = name.s; (at = strchr(at, '/'));)
+        *at = '-';
+    return name;
+}
+
+static bool is_mounted_at_boot(const char *dir, const char *unit)
+{
+    FILE *f = setmntent("/etc/fstab", "re");
+    bool found = pfs_exists(UNITS, pfs_path("%s.mount", unit).s);
+    const struct mntent *entry;
+    char real[PATH_MAX];
+
+    while (f && !found && (entry = getmntent(f)))
+        found = strstr(entry->mnt_type, "pagefs") && !hasmntopt(entry, "noauto") &&
+                realpath(entry->mnt_dir, real) && strcmp(real, dir) == 0;
+    if (f)
+        endmntent(f);
+    return found;
+}
+
+/* Those of the mount's options that aren't defaults. `takeover` is meant for one mount only. */
+static struct pfs_path lasting_options(const char *all)
+{
+    static const char dropped[] = ",rw,relatime,cache=kernel,threads=64,takeover,supervise,";
+    struct pfs_path kept = {""};
+
+    _Static_assert(PFS_MOUNT_THREADS_DEFAULT == 64, "see above");
+    for (size_t len; *all; all += len + (all[len] == ',')) {
+        len = strcspn(all, ",");
+        if (!strstr(dropped, pfs_path(",%.*s,", (int)len, all).s))
+            kept = pfs_path("%s%.*s,", kept.s, (int)len, all);
+    }
+    return kept;
+}
+
+static struct pfs_path options_for_boot(const struct mount *m, const json_t *status)
+{
+    const char *log = pfs_json_string(status, "log"), *dir = pfs_json_string(status, "volume");
+    const bool is_served = json_object_get(status, "pageservers") != NULL;
+    struct pfs_path all = lasting_options(pfs_json_string(status, "options"));
+
+    if (*m->source.s != '/' && !is_served)
+        all = pfs_path("%slocal=%s,", all.s, dir);
+    if (*log == '/' && strcmp(log, "/var/log/pagefs.log") != 0) /* the default without syslog */
+        all = pfs_path("%slog=%s,", all.s, log);
+    all = pfs_path("%ssupervise,nofail", all.s);
+    if (is_served || json_object_get(status, "home") || json_object_get(status, "replication"))
+        all = pfs_path("%s,_netdev", all.s);
+    return is_served ? all : pfs_path("%s,x-systemd.requires-mounts-for=%s", all.s, dir);
+}
+
+static bool has_relative_path(const char *options)
+{
+    static const char *const names[] = {",ca=", ",cert=", ",key=", ",cache_dir="};
+    const struct pfs_path all = pfs_path(",%s", options);
+    const char *at;
+
+    for (unsigned i = 0; i < sizeof(names) / sizeof(*names); i++)
+        if ((at = strstr(all.s, names[i])) && at[strlen(names[i])] != '/')
+            return true;
+    return false;
+}
+
+static void tell_mount(const struct mount *m, const char *volume)
+{
+    json_t *status = NULL;
+    struct pfs_path options, line;
+
+    if (pfs_client_ask_new(volume, json_pack("{s:s}", "op", "status"), &status)) {
+        printf("    # add the mount on %s to /etc/fstab\n", pfs_shown(m->dir.s));
+        return;
+    }
+    options = options_for_boot(m, status);
+    line = pfs_path("%s %s pagefs %s 0 0", in_fstab(m->source.s).s, in_fstab(m->dir.s).s,
+                    in_fstab(options.s).s);
+    json_decref(status);
+    if (has_relative_path(options.s))
+        printf("    # first make the relative paths in the next line absolute\n");
+    printf("    printf '%%s\\n' %s >>/etc/fstab\n", pfs_shell_word(line.s).s);
+}
+
+/* --- the server ------------------------------------------------------------------------------- */
+
+static void tell_debian(const struct mount *m, const char *service, const char *unit)
+{
+    const struct pfs_path dir = pfs_path(UNITS "/%s.service.d", service);
+
+    printf("    mkdir -p %s\n"
+           "    printf '%%s\\n' '[Unit]' %s '[Install]' %s >%s\n",
+           pfs_shell_word(dir.s).s,
+           pfs_shell_word(pfs_path("RequiresMountsFor=\"%s\"", m->dir.s).s).s,
+           pfs_shell_word(pfs_path("WantedBy=%s.mount", unit).s).s,
+           pfs_shell_word(pfs_path("%s/pagefs.conf", dir.s).s).s);
+}
+
+static void tell_options(const struct pfs_pg_cluster *c, const char *branch, const char *unit)
+{
+    printf("    mkdir -p /etc/pagefs\n"
+           "    printf '%%s\\n' %s %s >%s\n",
+           pfs_shell_word(pfs_path("BRANCH=%s", branch).s).s,
+           pfs_shell_word(pfs_path("OPTIONS=-D data --pg-bindir %s", c->bindir).s).s,
+           pfs_shell_word(pfs_path("/etc/pagefs/postgres-%s.conf", unit).s).s);
+}
+
+void pfs_pg_import_tell_boot(const struct pfs_pg_import *im, const char *volume, const char *branch)
+{
+    const struct pfs_path debian = pfs_pg_debian_name(&im->from);
+    struct mount m = {.data = im->transfer.to.data};
+    struct pfs_path unit, service;
+    bool is_mounted, is_started;
+
+    if (pfs_mounts_walk(note_mount, &m) || !*m.dir.s) {
+        printf("see to it that the volume is mounted at boot, and the server started after it\n");
+        return;
+    }
+    unit = unit_name(m.dir.s);
+    service = *debian.s ? pfs_path("postgresql@%s-%s", im->from.version, debian.s)
+                        : pfs_path("pagefs-postgres@%s", unit.s);
+    is_mounted = is_mounted_at_boot(m.dir.s, unit.s);
+    is_started = pfs_exists(UNITS, pfs_path("%s.mount.wants/%s.service", unit.s, service.s).s);
+    if (!is_mounted || !is_started)
+        printf("the cluster will not come back after a reboot until you run:\n");
+    if (!is_mounted)
+        tell_mount(&m, volume);
+    if (!is_started && *debian.s)
+        tell_debian(&m, service.s, unit.s);
+    else if (!is_started)
+        tell_options(&im->from, branch, unit.s);
+    if (!is_mounted || !is_started)
+        printf("    systemctl daemon-reload\n    systemctl enable %s %s\n",
+               pfs_shell_word(service.s).s,
+               pfs_shell_word(pfs_path("pagefs-watch@%s", unit.s).s).s);
+    if (!*debian.s && *im->service.s)
+        printf("the original's service can't start it any more; turn that off:\n"
+               "    systemctl disable %s\n",
+               pfs_shell_word(im->service.s).s);
+    else if (!*debian.s && *im->from.data)
+        printf("the original can't be started any more; turn off whatever starts it at boot\n");
+}

@@ -1,0 +1,212 @@
+#include "pg/import/transfer.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/beneath.h"
+#include "base/path.h"
+#include "pg/cluster/owner.h"
+#include "pg/cluster/run_tool.h"
+
+#define WORK ".incomplete"
+
+static void place_copy(struct pfs_pg_transfer *t, const char *dir)
+{
+    snprintf(t->to.data, sizeof(t->to.data), "%s", pfs_path("%s/data", dir).s);
+    snprintf(t->to.config, sizeof(t->to.config), "%s", pfs_path("%s/data/postgresql.conf", dir).s);
+}
+
+/* The cluster's owner may replace the work directory by a link, so both are held open. */
+static int move(const struct pfs_pg_transfer *t, int from, int to, const char *name)
+{
+    struct stat st;
+
+    if (fstatat(from, name, &st, AT_SYMLINK_NOFOLLOW) != 0)
+        return errno == ENOENT ? 0 : pfs_fail_errno(errno, "%s/%s", t->work.s, name);
+    if (!S_ISDIR(st.st_mode))
+        return pfs_fail(PFS_ENOTDIR, "%s of the copy in %s isn't a directory: remove it", name,
+                        t->target.s);
+    if (renameat(from, name, to, name) != 0)
+        return pfs_fail_errno(errno, "moving %s of the copy in %s", name, t->target.s);
+    return 0;
+}
+
+static int open_target(struct pfs_pg_transfer *t, const char *target)
+{
+    const bool made = mkdir(target, 0755) == 0;
+
+    if (made || errno == EEXIST)
+        t->target_fd = open(target, O_RDONLY | O_DIRECTORY | O_CLOEXEC | (made ? O_NOFOLLOW : 0));
+    if (t->target_fd < 0 || (made && fchmod(t->target_fd, 0755) != 0) ||
+        !realpath(target, t->target.s))
+        return pfs_fail_errno(errno, "%s", target);
+    return 0;
+}
+
+static int each_name(const struct pfs_pg_transfer *t, const char *in, const char *name,
+                     int (*cb)(const struct pfs_pg_transfer *t, const char *name))
+{
+    const int fd = pfs_beneath_open_in(in, name, O_RDONLY | O_DIRECTORY);
+    DIR *dir = fd < 0 ? NULL : fdopendir(fd);
+    const struct dirent *entry;
+    int err = 0;
+
+    if (!dir) {
+        pfs_close_quietly(fd);
+        return errno == ENOENT ? 0 : pfs_beneath_fail(errno, "%s/%s", in, name);
+    }
+    while (!err && (errno = 0, entry = readdir(dir)) != NULL)
+        if (entry->d_name[0] != '.')
+            err = cb(t, entry->d_name);
+    if (!err && errno)
+        err = pfs_fail_errno(errno, "%s/%s", in, name);
+    closedir(dir);
+    return err;
+}
+
+static int refuse_foreign(const struct pfs_pg_transfer *t, const char *name)
+{
+    return pfs_fail(PFS_EEXIST, "%s has %s, and doesn't belong to the cluster's owner: remove it",
+                    t->work.s, name);
+}
+
+/* Root gives the directory away only while it is empty: anybody who may write to the target can
+ * give that name to a directory of somebody else. */
+static int open_work(struct pfs_pg_transfer *t)
+{
+    struct stat st;
+    int err;
+
+    if (mkdirat(t->target_fd, WORK, 0700) == 0 || errno == EEXIST)
+        t->work_fd = openat(t->target_fd, WORK, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    if (t->work_fd < 0 || fstat(t->work_fd, &st) != 0)
+        return pfs_fail_errno(errno, "%s", t->work.s);
+    if (geteuid() != 0 || st.st_uid == t->from->uid)
+        return 0;
+    err = each_name(t, pfs_path("/proc/self/fd/%d", t->work_fd).s, ".", refuse_foreign);
+    if (!err && fchown(t->work_fd, t->from->uid, t->from->gid) != 0)
+        err = pfs_fail_errno(errno, "%s", t->work.s);
+    return err;
+}
+
+int pfs_pg_transfer_begin(const struct pfs_pg_cluster *from, const char *target,
+                          struct pfs_pg_transfer *t)
+{
+    struct stat st;
+    int err;
+
+    *t = (struct pfs_pg_transfer){.from = from,
+                                  .to = *from,
+                                  .target_fd = -1,
+                                  .work_fd = -1,
+                                  .progress = isatty(STDERR_FILENO)};
+    err = open_target(t, target);
+    if (err)
+        return err;
+    t->work = pfs_path("%s/" WORK, t->target.s);
+    place_copy(t, t->work.s);
+    t->resumes = pfs_beneath_stat(t->target_fd, WORK "/data", &st) == 0;
+    if (pfs_exists(target, "data") || pfs_exists(target, "PG_VERSION") ||
+        (pfs_exists(target, "tablespaces") && !t->resumes))
+        return pfs_fail(PFS_EEXIST, "the target already has a cluster, or a directory data or "
+                                    "tablespaces: choose an empty one");
+    if (t->resumes && !S_ISDIR(st.st_mode))
+        return pfs_fail(PFS_ENOTDIR, "%s isn't a directory: remove it", t->to.data);
+    err = open_work(t);
+    if (err)
+        return err;
+    if (flock(t->work_fd, LOCK_EX | LOCK_NB) != 0)
+        return pfs_fail(PFS_EBUSY, "another command is copying a cluster to %s", target);
+    if (t->resumes)
+        fprintf(stderr, "going on where an earlier attempt ended\n");
+    /* It may have been interrupted at its very end. */
+    return move(t, t->target_fd, t->work_fd, "tablespaces");
+}
+
+void pfs_pg_transfer_release(struct pfs_pg_transfer *t)
+{
+    pfs_close_quietly(t->work_fd);
+    pfs_close_quietly(t->target_fd);
+    t->work_fd = t->target_fd = -1;
+}
+
+/* --- files ------------------------------------------------------------------------------------ */
+
+/* The original may have changed since an earlier attempt, and file times are too coarse to tell.
+ * Links that lead out of the directory are followed, so that the copy stands alone. */
+static int copy_dir(const struct pfs_pg_transfer *t, const char *from, const char *to,
+                    const char *only)
+{
+    fprintf(stderr, "copying %s\n", to);
+    return pfs_pg_run_tool(
+        t->from,
+        PFS_ARGS(
+            "rsync", "-rlpt", "--copy-unsafe-links", "--mkpath", "--delete", "--inplace",
+            "--no-inc-recursive", "--human-readable", t->resumes ? "--checksum" : "--whole-file",
+            t->progress ? "--info=progress2" : "--quiet", "--exclude=/pg_wal",
+            "--exclude=/pg_tblspc/*", "--exclude=/postmaster.pid", "--exclude=/postmaster.opts",
+            "--exclude=/lost+found", pfs_path("--include=/%s", only).s, "--exclude=/*",
+            pfs_path("%s/%s/", t->from->data, from).s, pfs_path("%s/%s/", t->work.s, to).s));
+}
+
+/* An empty one was dropped while the copy was a standby. */
+static int link_tablespace(const struct pfs_pg_transfer *t, const char *oid)
+{
+    bool dropped;
+
+    pfs_pg_owner_begin(&t->to);
+    dropped = rmdir(pfs_path("%s/tablespaces/%s", t->work.s, oid).s) == 0;
+    pfs_pg_owner_end();
+    if (dropped)
+        return 0;
+    return pfs_pg_run_tool(t->from, PFS_ARGS("ln", "-sfT", pfs_path("../../tablespaces/%s", oid).s,
+                                             pfs_path("%s/pg_tblspc/%s", t->to.data, oid).s));
+}
+
+/* Clusters of other versions may share a tablespace's directory. */
+static int copy_tablespace(const struct pfs_pg_transfer *t, const char *oid)
+{
+    return copy_dir(t, pfs_path("pg_tblspc/%s", oid).s, pfs_path("tablespaces/%s", oid).s,
+                    pfs_path("PG_%s_*", t->from->version).s);
+}
+
+int pfs_pg_transfer_files(const struct pfs_pg_transfer *t)
+{
+    int err = copy_dir(t, ".", "data", "*");
+
+    if (!err)
+        err = copy_dir(t, "pg_wal", "data/pg_wal", "*");
+    return err ? err : each_name(t, t->from->data, "pg_tblspc", copy_tablespace);
+}
+
+/* --- the end ---------------------------------------------------------------------------------- */
+
+/* On pagefs, syncing the last change syncs all before it; elsewhere syncfs() does. */
+static int sync_all(int fd, const char *dir)
+{
+    return syncfs(fd) != 0 || fsync(fd) != 0 ? pfs_fail_errno(errno, "syncing %s", dir) : 0;
+}
+
+int pfs_pg_transfer_finish(struct pfs_pg_transfer *t)
+{
+    int err = each_name(t, t->target.s, WORK "/tablespaces", link_tablespace);
+
+    if (!err)
+        err = sync_all(t->work_fd, t->work.s);
+    if (!err)
+        err = move(t, t->work_fd, t->target_fd, "tablespaces");
+    if (!err)
+        err = move(t, t->work_fd, t->target_fd, "data");
+    if (err)
+        return err;
+    (void)unlinkat(t->target_fd, WORK, AT_REMOVEDIR);
+    place_copy(t, t->target.s);
+    return sync_all(t->target_fd, t->target.s);
+}

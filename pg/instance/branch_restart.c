@@ -1,0 +1,245 @@
+#include "pg/instance/branch_restart.h"
+
+#include <string.h>
+
+#include "base/json.h"
+#include "fs/client/client.h"
+#include "fs/client/locate.h"
+#include "fs/client/open_files.h"
+#include "pg/cluster/outside.h"
+#include "pg/cluster/owner.h"
+#include "pg/instance/branch_servers.h"
+#include "pg/policy/outage.h"
+#include "pg/policy/plan.h"
+
+#define SERVERS_MAX 16
+
+struct around {
+    const char *volume, *branch;
+    const struct pfs_pg_restart_report *report;
+    struct pfs_path root;
+    unsigned n, stopped;
+    struct pfs_pg_outage servers[SERVERS_MAX];
+    struct pfs_path pgdata[SERVERS_MAX]; /* for each, as --pgdata takes it */
+};
+
+/* --- while the servers run -------------------------------------------------------------------- */
+
+static int note_server(void *ctx, const char *root, const char *relative,
+                       const struct pfs_pg_server *server)
+{
+    struct around *a = ctx;
+
+    (void)root;
+    if (a->n == SERVERS_MAX)
+        return pfs_fail(PFS_EBUSY, "more than %d servers run on it", SERVERS_MAX);
+    a->pgdata[a->n] = pfs_path("/%s", relative);
+    return pfs_pg_outage_note(server, &a->servers[a->n++]);
+}
+
+/* Have the volume check the request. *state is the directory of the state that the branch would
+ * get, or "" if it has none: its branch has no name, or the mount is of an older version. */
+static int check_request(const struct pfs_pg_place *p, const json_t *request,
+                         struct pfs_path *state)
+{
+    json_t *check = json_deep_copy(request), *reply;
+    int err;
+
+    json_object_del(check, ".restart");
+    json_object_set_new(check, "op", json_string("branch.check_reset"));
+    json_object_set_new(
+        check, "restore",
+        json_boolean(strcmp(pfs_json_string(request, "op"), "branch.restore") == 0));
+    err = pfs_client_ask_new(p->volume, check, &reply);
+    state->s[0] = '\0';
+    if (*pfs_json_string(reply, "branch") && strchr(pfs_json_string(reply, "lsn"), '/')) {
+        *state = pfs_path("%s/snapshots/%s@%s", p->mount, pfs_json_string(reply, "branch"),
+                          pfs_json_string(reply, "lsn"));
+        *strrchr(state->s, '/') = '-';
+    }
+    json_decref(reply);
+    return err == PFS_EINVAL && strstr(pfs_err_message(), "there is no operation") ? 0 : err;
+}
+
+/* The server's settings, with paths that lead into `data` instead of its own data directory. */
+static int move_settings(const struct pfs_pg_outage *server, const char *data,
+                         struct pfs_pg_settings *out)
+{
+    const size_t len = strlen(server->data.s);
+    int err = 0;
+
+    for (unsigned i = 0; i < server->settings.n && !err; i++) {
+        const char *setting = server->settings.all[i], *at = strstr(setting, server->data.s);
+
+        if (at && len > 0 && (at[len] == '/' || !at[len]))
+            err =
+                pfs_pg_settings_add(out, "%.*s%s%s", (int)(at - setting), setting, data, at + len);
+        else
+            err = pfs_pg_settings_add(out, "%s", setting);
+    }
+    return err;
+}
+
+static int check_state(const char *state, const char *pgdata, const struct pfs_pg_outage *server)
+{
+    struct pfs_pg_cluster c;
+    struct pfs_pg_settings settings = {0};
+    bool configured = false;
+    int err = pfs_pg_cluster_open(state, pgdata, *server->bindir.s ? server->bindir.s : NULL, &c);
+
+    if (!err)
+        err = move_settings(server, c.data, &settings);
+    if (!err)
+        err = pfs_pg_cluster_find_config(&c, &settings, true);
+    if (!err) /* a copy that has none gets one when it is started */
+        err = pfs_look_for("", c.config, &configured);
+    if (configured)
+        err = pfs_pg_outage_check_config(&c, &settings);
+    pfs_pg_settings_release(&settings);
+    return err ? pfs_context(err, "the server couldn't start on that state") : 0;
+}
+
+/* A cluster that can't be started can't be harmed either. */
+static int check_outside(void *state, const char *relative)
+{
+    struct pfs_pg_cluster c;
+
+    return pfs_pg_cluster_find(state, relative, &c) ? 0
+                                                    : pfs_pg_owner_run(&c, pfs_pg_outside_check);
+}
+
+/* What can't be seen from here is checked when the server is started. */
+int pfs_pg_check_going_back(const char *volume, const json_t *request)
+{
+    const char *name = pfs_json_string(request, "name");
+    struct pfs_pg_place p = {0};
+    struct pfs_path state = {""};
+    int err = 0;
+
+    if (pfs_client_is_delegated(volume, NULL) || pfs_pg_place_open(volume, &p) ||
+        !pfs_pg_place_branch(&p, name)) {
+        /* Nothing is mounted, or the request will be refused. */
+    } else if (strcmp(pfs_json_string(request, "op"), "branch.promote") == 0) {
+        if (strcmp(pfs_json_string(pfs_pg_place_branch(&p, name), "parent"),
+                   pfs_pg_place_default(&p)) == 0)
+            err = pfs_pg_place_root(&p, name, &state);
+    } else if (strcmp(name, pfs_pg_place_default(&p)) == 0) {
+        err = check_request(&p, request, &state);
+    }
+    pfs_pg_place_close(&p);
+    if (!err && *state.s &&
+        pfs_pg_cluster_each(state.s, NULL, check_outside, state.s) == PFS_EINVAL)
+        err = pfs_context(PFS_EINVAL, "nothing was changed");
+    return err;
+}
+
+/* A quota is no obstacle: going back may be what frees the space. */
+static int check_all(struct around *a, const struct pfs_pg_place *p, const json_t *request)
+{
+    pid_t pids[SERVERS_MAX];
+    bool has_outside = false;
+    struct pfs_path state;
+    int err = pfs_pg_servers_each(a->root.s, NULL, note_server, a);
+
+    if (err || a->n == 0)
+        return err;
+    err = check_request(p, request, &state);
+    for (unsigned i = 0; i < a->n; i++)
+        has_outside |= pfs_pg_outside_may_exist(pfs_path("%s%s", a->root.s, a->pgdata[i].s).s);
+    if (!err && has_outside) {
+        /* So that the check sees what the shutdown would write. It may be refused to us. */
+        (void)!pfs_pg_servers_checkpoint(a->volume, a->branch);
+        err = pfs_pg_check_going_back(a->volume, request);
+    }
+    for (unsigned i = 0; i < a->n && !err; i++) {
+        pids[i] = a->servers[i].pid;
+        err = *state.s ? check_state(state.s, a->pgdata[i].s, &a->servers[i]) : 0;
+    }
+    return err ? err : pfs_check_open_files(a->root.s, a->branch, pids, a->n);
+}
+
+/* --- the outage ------------------------------------------------------------------------------- */
+
+static int stop_all(struct around *a)
+{
+    if (a->n > 0)
+        pfs_pg_outage_begin();
+    for (; a->stopped < a->n; a->stopped++) {
+        const char *pgdata = a->pgdata[a->stopped].s;
+        struct pfs_pg_server server;
+        int err;
+
+        pfs_pg_server_look(pfs_path("%s%s", a->root.s, pgdata).s, &server);
+        if (server.pid && (err = pfs_pg_servers_stop(a->root.s, pgdata + 1, &server, SIGINT)))
+            return err;
+        a->report->stopped(a->branch, &a->servers[a->stopped]);
+    }
+    return 0;
+}
+
+static bool start_again(const struct around *a, unsigned i, enum pfs_pg_new_state change)
+{
+    const struct pfs_pg_outage *was = &a->servers[i];
+    struct pfs_pg_started started;
+    struct pfs_pg_place p = {0};
+    int err = pfs_pg_place_open(a->volume, &p);
+    const bool is_default = !err && strcmp(pfs_pg_place_default(&p), a->branch) == 0;
+
+    if (!err)
+        err = pfs_pg_branch_start_again(&p, a->branch, a->pgdata[i].s, was,
+                                        pfs_pg_role_after_restart(&was->spec, change, is_default),
+                                        &started);
+    if (err)
+        a->report->failed();
+    else
+        a->report->started(&started);
+    pfs_pg_place_close(&p);
+    return !err;
+}
+
+/* err: of the work, which has changed nothing if it has failed. */
+static int start_all(const struct around *a, const json_t *request, int err)
+{
+    const struct pfs_path why = pfs_path("%s", pfs_err_message());
+    const bool is_restore = strcmp(pfs_json_string(request, "op"), "branch.restore") == 0;
+    const enum pfs_pg_new_state change = err          ? PFS_PG_UNCHANGED
+                                         : is_restore ? PFS_PG_RESTORED
+                                                      : PFS_PG_RESET;
+    bool started = true;
+
+    for (unsigned i = 0; i < a->stopped; i++)
+        if (pfs_pg_spec_is_restarted(&a->servers[i].spec))
+            started &= start_again(a, i, change);
+    if (err)
+        return pfs_fail(err, "%s%s", why.s, started ? "" : "; and its server didn't start again");
+    return started ? 0
+                   : pfs_fail(PFS_EIO, "the branch was changed, but its server didn't start again");
+}
+
+int pfs_pg_restart_around(const char *volume, const json_t *request, int (*work)(void *ctx),
+                          void *ctx, const struct pfs_pg_restart_report *report)
+{
+    struct around a = {
+        .volume = volume, .branch = pfs_json_string(request, "name"), .report = report};
+    struct pfs_pg_place p = {0};
+    int err;
+
+    if (pfs_client_is_delegated(volume, NULL))
+        return pfs_fail(PFS_EACCES, "--restart is for root and the volume's owner: use `pagefs pg "
+                                    "stop` before, and `pagefs pg start` afterwards");
+    err = pfs_pg_place_open(volume, &p);
+    if (!err)
+        err = pfs_pg_place_root(&p, a.branch, &a.root);
+    if (!err)
+        err = check_all(&a, &p, request);
+    else if (err == PFS_ENOENT) /* without a mount or the branch, no server runs there */
+        err = 0;
+    pfs_pg_place_close(&p);
+    if (!err) {
+        err = stop_all(&a);
+        err = start_all(&a, request, err ? err : work(ctx));
+    }
+    for (unsigned i = 0; i < a.n; i++)
+        pfs_pg_settings_release(&a.servers[i].settings);
+    return err;
+}

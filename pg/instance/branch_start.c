@@ -1,0 +1,450 @@
+#include "pg/instance/branch_start.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/beneath.h"
+#include "base/interrupt.h"
+#include "base/json.h"
+#include "fs/client/client.h"
+#include "pg/cluster/isolation.h"
+#include "pg/cluster/owner.h"
+#include "pg/instance/instance.h"
+#include "pg/policy/grant_login.h"
+#include "pg/policy/import_source.h"
+#include "pg/policy/keep_warm.h"
+#include "pg/policy/listening.h"
+#include "pg/policy/tuning.h"
+#include "pg/replica/pg_replica.h"
+#include "pg/replica/succession.h"
+
+struct start {
+    const struct pfs_pg_place *place;
+    const struct pfs_pg_options *options;
+    const char *name;
+    struct pfs_path root;
+    struct pfs_path of; /* for a replica, its primary's branch */
+    struct pfs_pg_primary primary;
+    struct pfs_pg_instance instance;
+    struct pfs_pg_started started;
+};
+
+static void add_notice(struct start *s, const char *text)
+{
+    if (*text)
+        s->started.notices = pfs_path("%s%s\n", s->started.notices.s, text);
+}
+
+/* --- what it is ------------------------------------------------------------------------------- */
+
+static int decide_role(struct start *s, const json_t *branch, enum pfs_pg_instance_role inherited)
+{
+    const struct pfs_pg_options *o = s->options;
+    const struct pfs_pg_role_facts facts = {
+        .given = o->copy       ? PFS_PG_COPY
+                 : o->original ? PFS_PG_ORIGINAL
+                               : PFS_PG_NO_ROLE,
+        .inherited = inherited,
+        .is_default = pfs_json_bool(branch, "default"),
+        .was_replaced = s->instance.spec.mode != PFS_PG_STANDBY &&
+                        strcmp(pfs_json_string(branch, "fork"), "0/0") == 0};
+    struct pfs_path notice;
+    const int err = pfs_pg_instance_role(&s->started.cluster, pfs_json_string(branch, "name"),
+                                         facts, &s->instance.spec.role, &notice);
+
+    add_notice(s, notice.s);
+    return err;
+}
+
+/* If its heir is gone, an original goes on. */
+static int check_seal(struct start *s)
+{
+    const struct pfs_pg_cluster *c = &s->started.cluster;
+    struct pfs_path heir;
+    int err = pfs_pg_mark_read(c, PFS_PG_MARK_SEAL, &heir);
+
+    if (!err && *heir.s && s->instance.spec.role == PFS_PG_ORIGINAL &&
+        !pfs_pg_place_branch_by_id(s->place, strtoull(heir.s, NULL, 10))) {
+        s->instance.spec.mode = PFS_PG_PROMOTING;
+        err = pfs_pg_succession_resume(s->place->volume, c);
+        if (!err)
+            err = pfs_pg_mark_read(c, PFS_PG_MARK_SEAL, &heir);
+    }
+    if (err || !*heir.s)
+        return err;
+    return pfs_fail(PFS_EPERM,
+                    "a replica has taken over from %s, so no server may run on it: make a branch "
+                    "of it. If `pagefs pg promote` was interrupted, run that again",
+                    s->name);
+}
+
+/* Where the primary's files can be read: in its branch, or on a served volume in a recent state. */
+static int find_primarys_data(const struct start *s, struct pfs_path *data, bool *is_here)
+{
+    struct pfs_pg_primary_state state;
+    int err = pfs_pg_primary_look(&s->primary, &state);
+
+    *is_here = !err && !state.served;
+    if (*is_here)
+        err = pfs_pg_place_root(s->place, s->of.s, &state.root);
+    if (!err)
+        *data = pfs_path("%s%s", state.root.s, s->primary.pgdata);
+    return err;
+}
+
+/* If nothing can be learned of the primary, the replica's own last start tells. */
+static int role_from_primary(const struct start *s, enum pfs_pg_instance_role *out)
+{
+    struct pfs_pg_outage primary = {0};
+    struct pfs_pg_server server = {0};
+    struct pfs_path data;
+    bool is_here;
+    int err = find_primarys_data(s, &data, &is_here);
+
+    if (!err && is_here)
+        pfs_pg_server_look(data.s, &server);
+    if (server.pid)
+        err = pfs_pg_outage_note(&server, &primary);
+    else if (err || pfs_pg_last_spec(data.s, &primary.spec) || !primary.spec.role)
+        err = pfs_pg_last_spec(s->started.cluster.data, &primary.spec);
+    *out = pfs_pg_role_of_standby(&primary.spec, server.pid != 0);
+    pfs_pg_settings_release(&primary.settings);
+    return err;
+}
+
+static int find_standbys_role(struct start *s)
+{
+    enum pfs_pg_instance_role inherited = s->options->inherited;
+    int err = 0;
+
+    if (s->options->copy || *pfs_json_string(pfs_pg_place_branch(s->place, s->name), "owner"))
+        return pfs_fail(PFS_EPERM,
+                        "%s is a replica, which can't run as a copy: make a branch of it", s->name);
+    if (!pfs_exists(s->started.cluster.data, "standby.signal"))
+        return pfs_fail(PFS_EINVAL, "this replica was promoted by hand, and has left its primary's "
+                                    "history: delete the branch, and make another");
+    s->instance.spec.mode = PFS_PG_STANDBY;
+    if (!inherited && !s->options->original)
+        err = role_from_primary(s, &inherited);
+    return err ? err : decide_role(s, pfs_pg_place_branch(s->place, s->of.s), inherited);
+}
+
+/* Marks are files that a branch's users may write, so they never give its server more than a copy
+ * has. A copy needs no promotion, since detaching it ends its recovery. */
+static int find_spec(struct start *s)
+{
+    const struct pfs_pg_cluster *c = &s->started.cluster;
+    struct pfs_pg_spec *spec = &s->instance.spec;
+    int err;
+
+    if ((err = decide_role(s, pfs_pg_place_branch(s->place, s->name), s->options->inherited)) ||
+        (err = check_seal(s)) || (err = pfs_pg_mark_read(c, PFS_PG_MARK_REPLICA, &s->of)) ||
+        !*s->of.s)
+        return err;
+    if (strcmp(s->of.s, s->name) != 0)
+        return find_standbys_role(s);
+    spec->mode = spec->role == PFS_PG_COPY ? PFS_PG_PRIMARY : PFS_PG_PROMOTING;
+    return pfs_pg_replica_stop_streaming(c);
+}
+
+/* --- its start -------------------------------------------------------------------------------- */
+
+/* If the user interrupts this, the server is stopped again. */
+static int run(struct start *s)
+{
+    const struct pfs_pg_cluster *c = &s->started.cluster;
+    struct pfs_pg_child child;
+    int err;
+
+    if ((err = pfs_pg_instance_spawn(&s->instance, c->data, &child)) ||
+        (err = pfs_pg_server_wait(c, &child, pfs_interrupted, &s->started.server)) <= 0)
+        return err;
+    err = pfs_pg_server_stop(child.pid, SIGINT, 60);
+    return err ? err : pfs_fail(PFS_ECANCELED, "interrupted: the server was stopped again");
+}
+
+static bool is_local(const char *addresses)
+{
+    return !addresses || !*addresses || !strcmp(addresses, "localhost") ||
+           !strcmp(addresses, "127.0.0.1");
+}
+
+/* The original's key or its passphrase may not be had here. A copy can do without TLS if only this
+ * machine reaches it, which isn't known of a server on request. */
+static bool may_drop_tls(const struct pfs_pg_cluster *c, const struct pfs_pg_options *o)
+{
+    char ssl[8];
+
+    return o->manager != PFS_PG_BY_ON_REQUEST && !pfs_pg_settings_find(&o->settings, "ssl") &&
+           is_local(pfs_pg_settings_find(&o->settings, "listen_addresses")) &&
+           is_local(pfs_pg_settings_find(&o->settings, "listen-addresses")) &&
+           pfs_pg_cluster_setting(c, "ssl", ssl, sizeof(ssl)) == 0 && strcmp(ssl, "on") == 0;
+}
+
+static int run_copy(struct start *s)
+{
+    const char *workers = pfs_pg_settings_find(&s->instance.settings, "max_worker_processes");
+    struct pfs_path why;
+    int err;
+
+    if (workers && strcmp(workers, "0") == 0 &&
+        !pfs_pg_settings_find(&s->options->settings, "max_worker_processes"))
+        add_notice(s, "To keep pg_cron before 1.6 from starting jobs, the copy has no workers for "
+                      "parallel queries or subscriptions. With --set max_worker_processes=8 it has "
+                      "them instead of pg_cron.");
+    if ((err = run(s)) != PFS_EIO || !may_drop_tls(&s->started.cluster, s->options))
+        return err;
+    why = pfs_path("The copy runs with ssl=off. With its original's TLS settings, %s",
+                   pfs_err_message());
+    add_notice(s, why.s);
+    err = pfs_pg_settings_add(&s->instance.settings, "ssl=off");
+    return err ? err : run(s);
+}
+
+/* Whether Debian's tools know the cluster, and would start it as the options say. */
+static bool is_for_debian(const struct pfs_pg_cluster *c, const struct pfs_pg_options *o)
+{
+    char port[16];
+
+    for (unsigned i = 0; i < o->settings.n; i++)
+        if (strncmp(o->settings.all[i], "config_file=", strlen("config_file=")) != 0)
+            return false;
+    if (!*pfs_pg_debian_name(c).s ||
+        strcmp(c->bindir, pfs_path("/usr/lib/postgresql/%s/bin", c->version).s) != 0)
+        return false;
+    /* A configuration that can't be read stops either way of starting it. */
+    return !o->port || (pfs_pg_cluster_setting(c, "port", port, sizeof(port)) == 0 &&
+                        o->port == (unsigned)atoi(port));
+}
+
+static int start_server(struct start *s)
+{
+    struct pfs_pg_instance *i = &s->instance;
+    const struct pfs_pg_cluster *c = i->cluster;
+    int err = pfs_pg_instance_prepare(i);
+    const bool by_debian = !err && i->spec.role == PFS_PG_ORIGINAL &&
+                           i->spec.mode == PFS_PG_PRIMARY && is_for_debian(c, s->options);
+
+    if (!err && !by_debian)
+        err = pfs_pg_choose_port(c, i->plan.own_port, &i->port);
+    if (err || (err = pfs_pg_instance_configure(i)))
+        return err;
+    return by_debian        ? pfs_pg_debian_start(c, &s->started.server)
+           : i->plan.detach ? run_copy(s)
+                            : run(s);
+}
+
+/* A replica that has run before can start while its primary is away. */
+static int start_standby(struct start *s)
+{
+    const struct pfs_pg_cluster *c = &s->started.cluster;
+    struct pfs_pg_control control;
+    struct pfs_pg_session *hold;
+    int err = pfs_pg_cluster_control(c, PFS_PG_CONTROL_HEAD, &control);
+
+    if (err)
+        return err;
+    err = pfs_pg_replica_stream_from(c, &s->primary, s->name, &hold);
+    if (control.state == PFS_PG_SHUT_DOWN_IN_RECOVERY ||
+        control.state == PFS_PG_IN_ARCHIVE_RECOVERY)
+        err = 0;
+    if (!err)
+        err = start_server(s);
+    pfs_pg_sql_close(&hold);
+    return err;
+}
+
+static int promote(const struct pfs_pg_cluster *c, const struct pfs_pg_server *server)
+{
+    char standby[2] = "t";
+    struct pfs_pg_session *conn = NULL;
+    int err = pfs_pg_replica_promote(c, server->pid);
+
+    if (!err)
+        err = pfs_pg_sql_open_local(c, server, &conn);
+    for (; !err && *standby == 't'; pfs_pg_pause())
+        err = pfs_pg_sql(conn, "select pg_is_in_recovery()", NULL, standby, sizeof(standby));
+    if (!err) /* new replicas need one */
+        err = pfs_pg_sql(conn, "checkpoint", NULL, NULL, 0);
+    pfs_pg_sql_close(&conn);
+    return err;
+}
+
+static int start_primary(struct start *s)
+{
+    const struct pfs_pg_cluster *c = &s->started.cluster;
+    int err = start_server(s);
+
+    if (!err && s->instance.spec.mode == PFS_PG_PROMOTING)
+        err = promote(c, &s->started.server);
+    if (!err && s->instance.spec.role == PFS_PG_ORIGINAL)
+        err = pfs_pg_remove_as_owner(c, PFS_PG_SOURCE_FILE);
+    return err ? err : pfs_pg_remove_as_owner(c, PFS_PG_MARK_REPLICA);
+}
+
+static int check_none_runs(const struct pfs_pg_cluster *c)
+{
+    struct pfs_pg_server server;
+
+    pfs_pg_server_look(c->data, &server);
+    if (server.lost)
+        return pfs_fail(PFS_EEXIST,
+                        "a server whose mount is gone still runs, process %d: end it with pagefs "
+                        "pg stop",
+                        (int)server.pid);
+    return server.pid ? pfs_fail(PFS_EEXIST, "a server runs there already: process %d, port %u",
+                                 (int)server.pid, server.port)
+                      : 0;
+}
+
+/* Find the cluster, and what its server is to be. */
+static int find_all(struct start *s)
+{
+    const struct pfs_pg_options *o = s->options;
+    const struct pfs_pg_spec *spec = &s->instance.spec;
+    struct pfs_pg_cluster *c = &s->started.cluster;
+    int err;
+
+    if (o->copy && o->original)
+        return pfs_fail(PFS_EINVAL, "--copy and --original can't be combined");
+    if ((err = pfs_pg_place_check_quota(s->place, s->name)) ||
+        (err = pfs_pg_place_cluster(s->place, s->name, o, &s->root, c)))
+        return err;
+    s->primary = (struct pfs_pg_primary){s->place->volume, s->place->mount, s->of.s,
+                                         c->data + strlen(s->root.s), o->primary};
+    if ((err = find_spec(s)) ||
+        (err = pfs_pg_cluster_find_config(
+             c, &o->settings, spec->role == PFS_PG_COPY || spec->mode != PFS_PG_PRIMARY)))
+        return err;
+    if ((spec->role != PFS_PG_COPY || spec->mode != PFS_PG_PRIMARY) &&
+        pfs_pg_isolation_is_wanted(&o->settings))
+        return pfs_fail(
+            PFS_EINVAL,
+            "--isolated is for copies, and the server on %s is none: make a branch of it", s->name);
+    /* In a copy of the past, roles and passwords are valid that the original has dropped since. */
+    s->instance.sockets_only =
+        (o->manager == PFS_PG_BY_GRANT && !pfs_pg_grant_may_listen(c)) ||
+        !json_is_false(json_object_get(pfs_pg_place_branch(s->place, s->name), "of_past"));
+    return 0;
+}
+
+int pfs_pg_branch_start(const struct pfs_pg_place *p, const char *name,
+                        const struct pfs_pg_options *given, struct pfs_pg_started *out)
+{
+    struct start s = {.place = p, .options = given, .name = name};
+    const struct pfs_pg_spec *spec = &s.instance.spec;
+    struct pfs_pg_cluster *c = &s.started.cluster;
+    int lock, err;
+
+    s.instance = (struct pfs_pg_instance){.spec.manager = given->manager,
+                                          .cluster = c,
+                                          .root = s.root.s,
+                                          .given = &given->settings,
+                                          .port = given->port,
+                                          .interrupted = pfs_interrupted};
+    pfs_catch_interrupts();
+    if ((err = find_all(&s)))
+        return err;
+    if (!(err = pfs_pg_server_lock(c, &lock)) && !(err = check_none_runs(c)))
+        err = spec->mode == PFS_PG_STANDBY ? start_standby(&s) : start_primary(&s);
+    pfs_close_quietly(lock);
+    if (err == PFS_EROFS)
+        pfs_context(err,
+                    "branch %s can't be written here (`pagefs cluster status` shows its writer)",
+                    name);
+    s.started.sandboxed = pfs_pg_sandbox_exists(&c->sandbox);
+    pfs_pg_instance_release(&s.instance);
+    if (err)
+        return err;
+    if (spec->mode != PFS_PG_STANDBY && spec->role == PFS_PG_ORIGINAL)
+        pfs_pg_tuning_warn(c, &given->settings);
+    if (spec->mode != PFS_PG_STANDBY)
+        (void)pfs_pg_warm_resume(c, p->volume, name, s.primary.pgdata, true);
+    *out = s.started;
+    out->branch = pfs_path("%s", name);
+    out->spec = *spec;
+    out->sockets_only = s.instance.sockets_only;
+    out->wants_tcp = given->port && !pfs_pg_settings_find(&given->settings, "listen_addresses");
+    return 0;
+}
+
+int pfs_pg_branch_start_again(const struct pfs_pg_place *p, const char *name, const char *pgdata,
+                              const struct pfs_pg_outage *was, enum pfs_pg_instance_role inherited,
+                              struct pfs_pg_started *out)
+{
+    const struct pfs_path data = pfs_path("/%s", pgdata + strspn(pgdata, "/"));
+    struct pfs_pg_options o = {.pgdata = data.s,
+                               .bindir = *was->bindir.s ? was->bindir.s : NULL,
+                               .port = was->port,
+                               .inherited = inherited,
+                               .manager = was->spec.manager};
+    int err = pfs_pg_outage_given(was, &o.settings);
+
+    if (!err)
+        err = pfs_pg_branch_start(p, name, &o, out);
+    pfs_pg_settings_release(&o.settings);
+    return err;
+}
+
+/* --- new replicas ----------------------------------------------------------------------------- */
+
+static int create_child(const struct pfs_pg_place *p, const char *of, const char *name)
+{
+    return pfs_client_ask_new(
+        p->volume, json_pack("{s:s, s:s, s:s}", "op", "branch.create", "name", name, "from", of),
+        NULL);
+}
+
+static int delete_child(const struct pfs_pg_place *p, const char *name)
+{
+    return pfs_client_ask_new(p->volume,
+                              json_pack("{s:s, s:s}", "op", "branch.delete", "name", name), NULL);
+}
+
+/* A primary that was just promoted by others may take minutes for its first checkpoint. If it makes
+ * one for us, the child is made again. */
+static int prepare_child(struct pfs_pg_place *p, const char *of, const char *name,
+                         const struct pfs_pg_options *o)
+{
+    struct pfs_pg_cluster c;
+    struct pfs_path root, why;
+    int err;
+
+    if ((err = pfs_pg_place_refresh(p)) || (err = pfs_pg_place_cluster(p, name, o, &root, &c)) ||
+        (err = pfs_pg_replica_prepare(&c, of)) != PFS_EAGAIN)
+        return err;
+    why = pfs_path("%s", pfs_err_message());
+    if (pfs_exists(c.data, "standby.signal") ||
+        pfs_pg_primary_checkpoint(
+            &c,
+            &(struct pfs_pg_primary){p->volume, p->mount, of, c.data + strlen(root.s), o->primary}))
+        return pfs_fail(err, "%s", why.s);
+    if ((err = delete_child(p, name)) || (err = create_child(p, of, name)) ||
+        (err = pfs_pg_place_refresh(p)))
+        return err;
+    return pfs_pg_replica_prepare(&c, of);
+}
+
+int pfs_pg_branch_start_replica(struct pfs_pg_place *p, const char *of, const char *given,
+                                const struct pfs_pg_options *o, struct pfs_pg_started *out)
+{
+    struct pfs_path name = given ? pfs_path("%s", given) : pfs_path("%s-replica", of), why;
+    char *title, *rest;
+    int err;
+
+    if (!pfs_pg_place_branch(p, of))
+        return PFS_ENOENT;
+    for (unsigned n = 2; !given && pfs_pg_place_branch(p, name.s); n++)
+        name = pfs_path("%s-replica-%u", of, n);
+    pfs_catch_interrupts();
+    if ((err = create_child(p, of, name.s)))
+        return err;
+    if (!(err = prepare_child(p, of, name.s, o)) && !(err = pfs_pg_branch_start(p, name.s, o, out)))
+        return 0;
+    why = pfs_path("%s", pfs_err_message());
+    if (delete_child(p, name.s))
+        fprintf(stderr, "branch %s is left: %s\n", name.s, pfs_err_message());
+    rest = why.s;
+    title = strsep(&rest, "\n"); /* the server's last words may follow */
+    return rest ? pfs_fail_lines(err, title, rest) : pfs_fail(err, "%s", title);
+}

@@ -1,0 +1,268 @@
+#include "pg/instance/instance.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "pg/cluster/isolation.h"
+#include "pg/cluster/owner.h"
+#include "pg/cluster/pending_timeline.h"
+#include "pg/cluster/unlogged.h"
+#include "pg/policy/copy_settings.h"
+#include "pg/policy/import_source.h"
+#include "pg/policy/listening.h"
+#include "pg/policy/subscriptions.h"
+#include "pg/policy/tuning.h"
+#include "pg/replica/pg_replica.h"
+#include "pg/replica/slot_handover.h"
+
+/* --- the role --------------------------------------------------------------------------------- */
+
+int pfs_pg_instance_role(const struct pfs_pg_cluster *c, const char *name,
+                         struct pfs_pg_role_facts facts, enum pfs_pg_instance_role *out,
+                         struct pfs_path *notice)
+{
+    struct pfs_path source = {""};
+    const int err =
+        pfs_pg_role_needs_source(&facts) ? pfs_pg_source_look(c, &facts.source, &source) : 0;
+
+    notice->s[0] = '\0';
+    if (err)
+        return err;
+    if (facts.source == PFS_PG_SOURCE_RUNS)
+        *notice = pfs_path("The server that %s was imported from still runs (%s), so this one is a "
+                           "copy. To replace that server, stop it first, or give --original.",
+                           name, source.s);
+    if ((*out = pfs_pg_role_decide(&facts)))
+        return 0;
+    if (facts.source == PFS_PG_SOURCE_UNKNOWN)
+        return pfs_fail(PFS_EINVAL,
+                        "can't find out whether the server that %s was imported from still runs "
+                        "(%s): give --original if this one replaces it, with its archive and its "
+                        "subscriptions, or else start it with `pagefs pg start --copy`",
+                        name, source.s);
+    return pfs_fail(PFS_EINVAL,
+                    "another branch has taken the place of %s: give --copy to keep its server "
+                    "apart from the one there, or --original if it continues as the original, "
+                    "with its archive and replication slots",
+                    name);
+}
+
+/* --- the plan --------------------------------------------------------------------------------- */
+
+/* Find out whether a copy's slots and subscriptions are its own: it has run on this branch, or is
+ * the replica of such a copy and has taken over from it. If pg_ctl has run it as an original since,
+ * they may be those of production. Its mark is made to agree. */
+static int look_at_copy(const struct pfs_pg_cluster *c, struct pfs_pg_plan_facts *f)
+{
+    struct pfs_path mark, of;
+    struct pfs_pg_spec last;
+    int err;
+
+    if ((err = pfs_pg_last_spec(c->data, &last)) ||
+        (err = pfs_pg_mark_read(c, PFS_PG_MARK_COPY, &mark)) ||
+        (err = pfs_pg_mark_read(c, PFS_PG_MARK_REPLICA, &of)))
+        return err;
+    f->ran_as_copy = last.role == PFS_PG_COPY;
+    f->ran_here = f->ran_as_copy && (*mark.s || (*of.s && pfs_exists(c->data, PFS_PG_MARK_COPY)));
+    if (!f->ran_here)
+        return pfs_pg_remove_as_owner(c, PFS_PG_MARK_COPY);
+    return *mark.s ? 0 : pfs_pg_mark_write(c, PFS_PG_MARK_COPY, pfs_path("%d", PFS_PG_BUILT_IN).s);
+}
+
+static int make_plan(struct pfs_pg_instance *i)
+{
+    struct pfs_pg_plan_facts facts = {0};
+    int err = 0;
+
+    if (i->has_plan)
+        return 0;
+    if (i->spec.role == PFS_PG_COPY && i->spec.mode != PFS_PG_STANDBY)
+        err = look_at_copy(i->cluster, &facts);
+    i->plan = pfs_pg_plan(&i->spec, &facts);
+    i->has_plan = !err;
+    return err;
+}
+
+/* --- 1: sandbox and links --------------------------------------------------------------------- */
+
+static int turn_links_inward(const struct pfs_pg_cluster *c)
+{
+    return pfs_pg_cluster_turn_links(c, false);
+}
+
+/* A copy that keeps its sockets among the original's files has to do without a sandbox. */
+static int detach(const struct pfs_pg_instance *i)
+{
+    struct pfs_pg_cluster *c = i->cluster;
+    bool hidden = false;
+    int err = pfs_pg_cluster_detach(c);
+
+    if (!err && i->spec.manager != PFS_PG_BY_COMMAND) /* whose own settings say where they are */
+        err = pfs_pg_sockets_are_hidden(c, i->given, &hidden);
+    if (!err && hidden) {
+        pfs_pg_sandbox_release(&c->sandbox);
+        err = pfs_pg_cluster_detach(c);
+    }
+    if (!err)
+        err = pfs_pg_isolate(c, i->given);
+    if (!err && i->confinement && (!pfs_pg_sandbox_exists(&c->sandbox) || c->sandbox.network <= 0))
+        return pfs_fail(PFS_EPERM, "the server can't be kept from its original's files and from "
+                                   "the network: that takes root, and in a container "
+                                   "CAP_SYS_ADMIN and CAP_NET_ADMIN");
+    return err;
+}
+
+int pfs_pg_instance_prepare(struct pfs_pg_instance *i)
+{
+    const struct pfs_pg_plan *plan = &i->plan;
+    struct pfs_pg_cluster *c = i->cluster;
+    int err = make_plan(i);
+
+    if (!err) /* what an interrupted recovery has left */
+        err = pfs_pg_unlogged_discard(c);
+    if (!err && plan->resumes_timeline)
+        err = pfs_pg_timeline_resume(c);
+    if (!err && plan->resumes_promotion)
+        err = pfs_pg_replica_resume_promotion(c);
+    if (!err && plan->sandbox)
+        err = pfs_pg_sandbox_make_with(c, i->root, i->confinement);
+    if (!err && plan->own_links)
+        err = plan->detach ? detach(i) : pfs_pg_owner_run(c, turn_links_inward);
+    return err || !plan->attach ? err : pfs_pg_cluster_attach(c);
+}
+
+/* --- 2: settings, slots and subscriptions ----------------------------------------------------- */
+
+static int add_settings(struct pfs_pg_instance *i)
+{
+    const struct pfs_pg_plan *plan = &i->plan;
+    const struct pfs_pg_cluster *c = i->cluster;
+    struct pfs_pg_settings *s = &i->settings;
+    int err = plan->may_stand_by ? pfs_pg_standby_settings(s, c, plan->apart)
+              : plan->apart      ? pfs_pg_copy_settings(s, c, i->given)
+                                 : 0;
+
+    if (!err && plan->sized && !(err = pfs_pg_copy_memory(s, c)))
+        err = pfs_pg_tuning_add_images(s, c, i->given);
+    if (!err && i->spec.mode == PFS_PG_STANDBY)
+        err = pfs_pg_replica_settings(s);
+    else if (!err && (plan->may_stand_by || plan->apart))
+        err = pfs_pg_slots_settings(s, c);
+    if (!err && plan->listening == PFS_PG_LISTEN_LOOPBACK)
+        err = pfs_pg_copy_listening(s, c, !i->sockets_only);
+    if (!err && i->port)
+        err = pfs_pg_settings_add(s, "port=%u", i->port);
+    if (!err && i->own)
+        err = pfs_pg_settings_add_list(s, i->own);
+    if (!err)
+        err = pfs_pg_settings_add(s, "%s", pfs_pg_spec_setting(&i->spec).s);
+    return err ? err : pfs_pg_settings_append(s, i->given);
+}
+
+/* Disconnect the kinds of subscriptions that this branch hasn't dealt with yet. The mark lists
+ * those that it has: any that exist of them now are its own, and so are its slots. A command's
+ * branch has only this one start. A server that still has to be promoted can't be changed, and has
+ * no workers for subscriptions. */
+static int disconnect_inherited(const struct pfs_pg_instance *i, const char *mark)
+{
+    const struct pfs_pg_cluster *c = i->cluster;
+    const unsigned done = (unsigned)atoi(mark);
+    const unsigned kinds = pfs_pg_subscription_kinds(&i->settings) & ~done;
+    int err;
+
+    if (!kinds || pfs_exists(c->data, "standby.signal"))
+        return 0;
+    err = pfs_pg_subscriptions_disconnect(c, &i->settings, kinds, i->interrupted);
+    if (err || i->spec.manager == PFS_PG_BY_COMMAND)
+        return err;
+    return pfs_pg_mark_write(c, PFS_PG_MARK_COPY, pfs_path("%u", done | kinds).s);
+}
+
+int pfs_pg_instance_configure(struct pfs_pg_instance *i)
+{
+    const struct pfs_pg_plan *plan = &i->plan;
+    const struct pfs_pg_cluster *c = i->cluster;
+    struct pfs_path mark = {""};
+    int err = make_plan(i);
+
+    if (!err && plan->subscriptions == PFS_PG_SUBSCRIPTIONS_DISCONNECT)
+        err = pfs_pg_mark_read(c, PFS_PG_MARK_COPY, &mark);
+    if (!err && plan->drops_slots)
+        err = pfs_pg_cluster_drop_slots(c);
+    if (!err && plan->installs_slots)
+        err = pfs_pg_slots_install(c);
+    if (!err)
+        err = add_settings(i);
+    if (err || plan->subscriptions == PFS_PG_SUBSCRIPTIONS_STAY)
+        return err;
+    return plan->subscriptions == PFS_PG_SUBSCRIPTIONS_DISCONNECT
+               ? disconnect_inherited(i, mark.s)
+               : pfs_pg_subscriptions_reconnect(c, &i->settings, i->interrupted);
+}
+
+/* --- 3: the process --------------------------------------------------------------------------- */
+
+int pfs_pg_instance_spawn(const struct pfs_pg_instance *i, const char *log_dir,
+                          struct pfs_pg_child *out)
+{
+    const struct pfs_pg_cluster *c = i->cluster;
+    struct pfs_pg_isolated_port port;
+    int err = pfs_pg_isolated_port_open(c, &i->settings, &port);
+
+    if (!err && !(err = pfs_pg_server_spawn(c, &i->settings, log_dir, i->plan.mortal, out)) &&
+        (err = pfs_pg_isolated_port_start(c, &port, out->pid))) {
+        close(out->log_fd);
+        (void)!pfs_pg_server_stop(out->pid, SIGQUIT, 60);
+        out->pid = 0;
+    }
+    pfs_pg_isolated_port_close(&port);
+    return err;
+}
+
+int pfs_pg_instance_spawn_follower(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *s,
+                                   struct pfs_pg_child *out)
+{
+    const struct pfs_pg_spec spec = {PFS_PG_COPY, PFS_PG_STANDBY, PFS_PG_BY_COMMAND, false};
+    struct pfs_pg_settings line = {0};
+    int err;
+
+    if (!(err = pfs_pg_settings_append(&line, s)) &&
+        !(err = pfs_pg_settings_add(&line, "%s", pfs_pg_spec_setting(&spec).s)))
+        err = pfs_pg_server_spawn(c, &line, c->data, true, out);
+    pfs_pg_settings_release(&line);
+    return err;
+}
+
+int pfs_pg_instance_start(struct pfs_pg_instance *i, const char *log_dir, struct pfs_pg_child *out)
+{
+    int err;
+
+    if ((err = pfs_pg_instance_prepare(i)) || (err = pfs_pg_instance_configure(i)))
+        return err;
+    return pfs_pg_instance_spawn(i, log_dir, out);
+}
+
+int pfs_pg_instance_start_outside(const struct pfs_pg_outage *o, const struct pfs_pg_cluster *c)
+{
+    struct pfs_pg_settings s = {0};
+    struct pfs_pg_server server;
+    struct pfs_pg_child child;
+    int err;
+
+    if (*pfs_pg_debian_name(c).s)
+        return pfs_pg_debian_start(c, &server);
+    err = pfs_pg_settings_append(&s, &o->settings);
+    if (!err)
+        err = pfs_pg_settings_add(&s, "port=%u", o->port);
+    if (!err)
+        err = pfs_pg_server_spawn(c, &s, c->data, false, &child);
+    pfs_pg_settings_release(&s);
+    return err ? err : pfs_pg_server_wait(c, &child, NULL, &server);
+}
+
+void pfs_pg_instance_release(struct pfs_pg_instance *i)
+{
+    pfs_pg_settings_release(&i->settings);
+    pfs_pg_sandbox_release(&i->cluster->sandbox);
+}

@@ -1,0 +1,59 @@
+/* Starts Postgres servers; nothing else in pagefs does. A caller says what the instance is
+ * (spec.h), and this carries out the plan for that (plan.h). */
+#ifndef PFS_PG_INSTANCE_INSTANCE_H
+#define PFS_PG_INSTANCE_INSTANCE_H
+
+#include "pg/cluster/server.h"
+#include "pg/policy/outage.h"
+#include "pg/policy/plan.h"
+
+/* The caller sets the first group of fields, leaves the rest zeros, and releases it in any case. */
+struct pfs_pg_instance {
+    struct pfs_pg_spec spec;
+    struct pfs_pg_cluster *cluster;               /* with its programs and its configuration */
+    const char *root;                             /* of its branch */
+    const struct pfs_pg_settings *given;          /* by the user; they win */
+    const char *const *own;                       /* the manager's settings, up to NULL; or NULL */
+    const struct pfs_pg_confinement *confinement; /* it must be confined and isolated; or NULL */
+    unsigned port;                                /* 0: the configured one */
+    bool sockets_only;                            /* a copy doesn't even listen on loopback */
+    bool (*interrupted)(void);                    /* may be NULL */
+
+    bool has_plan;
+    struct pfs_pg_plan plan;
+    struct pfs_pg_settings settings; /* the server's command line */
+};
+
+/* Decide the role of the server on a cluster, and look at its source if that matters. name: of its
+ * branch. *notice is a sentence for the user, or "". Errors: PFS_EINVAL the user must say it. */
+int pfs_pg_instance_role(const struct pfs_pg_cluster *c, const char *name,
+                         struct pfs_pg_role_facts facts, enum pfs_pg_instance_role *out,
+                         struct pfs_path *notice) PFS_MUST_USE;
+
+/* The steps of a start. No server may run on the cluster. Threads: any, for different clusters.
+ *
+ * 1. Make the plan and the sandbox, and turn the links. Errors: PFS_EINVAL, PFS_ENOENT, PFS_EBUSY
+ *    the server would write to another's files; PFS_EPERM it can't be confined or isolated. */
+int pfs_pg_instance_prepare(struct pfs_pg_instance *i) PFS_MUST_USE;
+/* 2. Choose the settings, and see to slots and subscriptions, for which Postgres may recover the
+ *    cluster. Step 1 may have been done with another struct, if the plan has no sandbox. */
+int pfs_pg_instance_configure(struct pfs_pg_instance *i) PFS_MUST_USE;
+/* 3. Start the server with i->settings, as pfs_pg_server_spawn() does. May be repeated. */
+int pfs_pg_instance_spawn(const struct pfs_pg_instance *i, const char *log_dir,
+                          struct pfs_pg_child *out) PFS_MUST_USE;
+/* Only step 3, for the standby of an import: it has none of its cluster's configuration, and the
+ * caller has chosen all settings. It ends with this process. */
+int pfs_pg_instance_spawn_follower(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *s,
+                                   struct pfs_pg_child *out) PFS_MUST_USE;
+/* All three steps. */
+int pfs_pg_instance_start(struct pfs_pg_instance *i, const char *log_dir,
+                          struct pfs_pg_child *out) PFS_MUST_USE;
+
+/* Start a stopped cluster outside any volume again, just as it ran, and wait until it is ready. */
+int pfs_pg_instance_start_outside(const struct pfs_pg_outage *o,
+                                  const struct pfs_pg_cluster *c) PFS_MUST_USE;
+
+/* Release the settings and the cluster's sandbox. The server keeps running. */
+void pfs_pg_instance_release(struct pfs_pg_instance *i);
+
+#endif

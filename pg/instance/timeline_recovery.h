@@ -1,0 +1,20 @@
+/* Recovers Postgres clusters whose branch was set back to an older state (pg/files/timeline.h).
+ * They would recover at their next start, but such a server is reported as ready long before it
+ * accepts connections. So the recovery is done at once if the volume is mounted and programs of the
+ * cluster's version are installed. */
+#ifndef PFS_PG_INSTANCE_TIMELINE_RECOVERY_H
+#define PFS_PG_INSTANCE_TIMELINE_RECOVERY_H
+
+#include <jansson.h>
+
+/* Called by a mount: have Postgres recover the clusters below this root that must begin a new
+ * timeline. To keep the mount short, clusters that need more than ten seconds are left to their
+ * next start. */
+void pfs_pg_timelines_recover_soon(const char *root);
+
+/* Call this after a change that set a branch back to an older state. Recovers its clusters, and
+ * adds the results to the reply as "recovered" and "keeps_unlogged". Those of the default branch
+ * also get their subscriptions back (subscriptions.h). */
+void pfs_pg_timelines_changed(const char *volume, json_t *reply);
+
+#endif

@@ -1,0 +1,24 @@
+/* Settings for a server on a copy of a cluster: they keep it from acting in its original's name,
+ * and provide what it needs to recover. */
+#ifndef PFS_PG_POLICY_COPY_SETTINGS_H
+#define PFS_PG_POLICY_COPY_SETTINGS_H
+
+#include "base/err.h"
+#include "pg/cluster/cluster.h"
+#include "pg/cluster/server.h"
+
+/* Add these settings. Later ones win, so the user's, `given`, must follow. They don't stop
+ * subscriptions: see subscriptions.h. Errors: those of pfs_pg_settings_add(). */
+int pfs_pg_copy_settings(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c,
+                         const struct pfs_pg_settings *given) PFS_MUST_USE;
+
+/* Add a smaller shared_buffers if the machine has no room for them beside the original's. */
+int pfs_pg_copy_memory(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c) PFS_MUST_USE;
+/* The size that it chooses, from the configured one and the machine's memory. */
+uint64_t pfs_pg_copy_buffers_kb(uint64_t configured_kb, uint64_t total_kb, uint64_t available_kb);
+
+/* Add those of a server that is a standby, or may be one. of_copy: its primary is a copy. */
+int pfs_pg_standby_settings(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c,
+                            bool of_copy) PFS_MUST_USE;
+
+#endif

@@ -1,0 +1,131 @@
+#include "pg/policy/import_source.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <string.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "net/address.h"
+#include "pg/cluster/owner.h"
+
+#define ANSWER_MS 10000
+
+static struct pfs_path this_host(void)
+{
+    struct pfs_path name = {""};
+
+    (void)gethostname(name.s, HOST_NAME_MAX + 1);
+    return name;
+}
+
+/* The address, not the name: after a move, that may lead to the new server. */
+static struct pfs_path peer_of(int fd)
+{
+    struct sockaddr_un peer = {0};
+    socklen_t len = sizeof(peer);
+    char address[96];
+
+    if (getpeername(fd, (struct sockaddr *)&peer, &len) == 0 && peer.sun_family == AF_UNIX)
+        return pfs_path("socket %s%.107s", *peer.sun_path ? "" : "@",
+                        peer.sun_path + !*peer.sun_path);
+    pfs_address_print(fd, true, address, sizeof(address));
+    return pfs_path("address %s", address);
+}
+
+struct pfs_path pfs_pg_source_describe(const char *data, const struct pfs_pg_session *session)
+{
+    const struct pfs_path place = *data ? pfs_path("%s %s", session ? "running" : "stopped", data)
+                                        : peer_of(pfs_pg_sql_socket(session));
+
+    return pfs_path("%s\n%s\n", this_host().s, place.s);
+}
+
+/* --- looking ---------------------------------------------------------------------------------- */
+
+/* A lock file without a server may be that of a crash, or of a server in a container. */
+static enum pfs_pg_source_state look_at_directory(const char *data)
+{
+    struct pfs_pg_server server;
+    bool is_locked;
+
+    pfs_pg_server_look(data, &server);
+    if (server.pid)
+        return PFS_PG_SOURCE_RUNS;
+    return pfs_look_for(data, "postmaster.pid", &is_locked) || is_locked ? PFS_PG_SOURCE_UNKNOWN
+                                                                         : PFS_PG_SOURCE_GONE;
+}
+
+static enum pfs_pg_source_state look_at_socket(const char *path)
+{
+    struct sockaddr_un address = {.sun_family = AF_UNIX};
+    const int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    const size_t len = strnlen(path, sizeof(address.sun_path) - 1);
+    int errnum = 0;
+
+    if (fd < 0)
+        return PFS_PG_SOURCE_UNKNOWN;
+    memcpy(address.sun_path, path, len);
+    if (*path == '@')
+        address.sun_path[0] = '\0';
+    if (connect(fd, (struct sockaddr *)&address,
+                (socklen_t)(offsetof(struct sockaddr_un, sun_path) + len)) != 0)
+        errnum = errno;
+    close(fd);
+    return !errnum                                      ? PFS_PG_SOURCE_RUNS
+           : errnum == ENOENT || errnum == ECONNREFUSED ? PFS_PG_SOURCE_GONE
+                                                        : PFS_PG_SOURCE_UNKNOWN;
+}
+
+static enum pfs_pg_source_state look_at_address(const char *address)
+{
+    const uint64_t until_ms = pfs_mono_ms() + ANSWER_MS;
+    struct pfs_dial dial;
+    int result;
+
+    if (pfs_dial_begin(address, &dial))
+        return PFS_PG_SOURCE_UNKNOWN;
+    while ((result = pfs_dial_step(&dial, pfs_mono_ms())) == 0 && pfs_mono_ms() < until_ms)
+        (void)poll(&(struct pollfd){.fd = dial.fd, .events = POLLOUT}, 1, 100);
+    close(dial.fd);
+    return result > 0                                  ? PFS_PG_SOURCE_RUNS
+           : result < 0 && dial.errnum == ECONNREFUSED ? PFS_PG_SOURCE_GONE
+                                                       : PFS_PG_SOURCE_UNKNOWN;
+}
+
+/* What only the importing machine could see stays as it was, if it was stopped. */
+static enum pfs_pg_source_state look_at(const char *host, const char *kind, const char *place)
+{
+    const bool is_address = strcmp(kind, "address") == 0, was_stopped = !strcmp(kind, "stopped");
+
+    if (strcmp(host, this_host().s) != 0 && (!is_address || pfs_address_is_loopback(place)))
+        return was_stopped ? PFS_PG_SOURCE_GONE : PFS_PG_SOURCE_UNKNOWN;
+    if (is_address)
+        return look_at_address(place);
+    if (was_stopped || strcmp(kind, "running") == 0)
+        return look_at_directory(place);
+    return strcmp(kind, "socket") == 0 ? look_at_socket(place) : PFS_PG_SOURCE_UNKNOWN;
+}
+
+int pfs_pg_source_look(const struct pfs_pg_cluster *c, enum pfs_pg_source_state *state,
+                       struct pfs_path *place)
+{
+    char host[256], kind[16];
+    struct pfs_pg_spec last;
+    bool is_whole;
+    FILE *f;
+    int err = pfs_pg_last_spec(c->data, &last);
+
+    *state = PFS_PG_SOURCE_GONE;
+    if (err || last.role == PFS_PG_ORIGINAL) /* pg_ctl leaves the file there */
+        return err;
+    if ((err = pfs_pg_read_as_owner(c->data, PFS_PG_SOURCE_FILE, &f)))
+        return err == PFS_ENOENT ? 0 : err;
+    is_whole = fscanf(f, "%255[^\n] %15s %4095[^\n]", host, kind, place->s) == 3;
+    fclose(f);
+    *state = is_whole ? look_at(host, kind, place->s) : PFS_PG_SOURCE_UNKNOWN;
+    if (!is_whole)
+        *place = pfs_path("see " PFS_PG_SOURCE_FILE);
+    return 0;
+}

@@ -1,0 +1,47 @@
+/* Keeps a server warm: its last checkpoint stays so recent that a branch of it has next to nothing
+ * to recover. Branches remain ordinary ones, so only their speed depends on this.
+ *
+ * A process beside the server, its *keeper*, asks for the checkpoints (warm_pace.h). It runs as the
+ * cluster's owner and ends with the server. It works by SQL alone, so it never keeps a branch or
+ * the mount busy. Two files in the data directory belong to it; a copy inherits them, but they name
+ * another branch and another server:
+ *
+ *     pagefs.warm      the limit in bytes, and the name of the branch that is to be kept warm
+ *     pagefs.warm.pid  the process ids of the server, the keeper and the keeper's backend */
+#ifndef PFS_PG_POLICY_KEEP_WARM_H
+#define PFS_PG_POLICY_KEEP_WARM_H
+
+#include <stdint.h>
+
+#include "pg/cluster/server.h"
+
+#define PFS_PG_WARM_BYTES (UINT64_C(256) << 10) /* the default limit */
+#define PFS_PG_WARM_WISH  "pagefs.warm"
+#define PFS_PG_WARM_SLOT  "pagefs_keep_warm_" /* and a number. It serves no standby */
+
+/* The limit with which this branch is to be kept warm; 0: it isn't. */
+uint64_t pfs_pg_warm_limit(const struct pfs_pg_cluster *c, const char *branch);
+
+/* Keep the cluster's server warm, now if it runs, and after each pfs_pg_warm_resume(). A keeper
+ * that runs is replaced. Returns when the server is warm.
+ * *limit_bytes: of WAL between two checkpoints; 0 is replaced by the last one given, or the
+ * default. *server: the one that runs, or zeros.
+ * Errors:  those of pfs_pg_keeper_open() and _step(), and of files.
+ * Threads: the process must have only one, since the keeper is a fork of it. */
+int pfs_pg_warm_on(const struct pfs_pg_cluster *c, const char *branch, uint64_t *limit_bytes,
+                   struct pfs_pg_server *server) PFS_MUST_USE;
+
+/* End that. It is no error if the cluster isn't kept warm. */
+int pfs_pg_warm_off(const struct pfs_pg_cluster *c) PFS_MUST_USE;
+
+/* Call this when a primary has started: if its branch is to be kept warm, start its keeper, by
+ * another pagefs. That tells the user how it went. pgdata: below the root of the branch.
+ * Unless this waits for that pagefs, it returns its id, and the caller reaps it; 0: there is
+ * none. */
+pid_t pfs_pg_warm_resume(const struct pfs_pg_cluster *c, const char *volume, const char *branch,
+                         const char *pgdata, bool waits);
+
+/* The process in which this server serves its keeper; 0: it isn't being kept warm. */
+pid_t pfs_pg_warm_backend(const struct pfs_pg_cluster *c, const struct pfs_pg_server *server);
+
+#endif

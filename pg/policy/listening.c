@@ -1,0 +1,140 @@
+#include "pg/policy/listening.h"
+
+#include <arpa/inet.h>
+#include <errno.h>
+#include <netinet/in.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+#define FIRST_PORT 5433
+#define LAST_PORT  5999
+#define SOCKETS    "unix_socket_directories"
+
+/* Take the next item of a setting that is a list. False at its end. */
+static bool next_item(const char **list, struct pfs_path *item)
+{
+    const char *start = *list + strspn(*list, ", \"");
+    size_t len = strcspn(start, ",\"");
+
+    *list = start + len;
+    while (len > 0 && start[len - 1] == ' ')
+        len--;
+    *item = pfs_path("%.*s", (int)len, start);
+    return len > 0;
+}
+
+/* --- the port --------------------------------------------------------------------------------- */
+
+bool pfs_pg_port_is_bound(unsigned port)
+{
+    const struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons((uint16_t)port)};
+    const int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0), on = 1;
+    bool bound;
+
+    if (fd < 0)
+        return false;
+    setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
+    bound = bind(fd, (const struct sockaddr *)&address, sizeof(address)) != 0;
+    close(fd);
+    return bound;
+}
+
+/* dirs: where servers may have their sockets, as in unix_socket_directories. */
+static bool is_free(unsigned port, const char *dirs)
+{
+    bool free_port = !pfs_pg_port_is_bound(port);
+
+    for (struct pfs_path dir; next_item(&dirs, &dir);)
+        free_port &= access(pfs_path("%s/.s.PGSQL.%u", dir.s, port).s, F_OK) != 0;
+    return free_port;
+}
+
+/* Keep other commands from choosing the port before the server has it: an abstract socket is this
+ * process's until it ends. */
+static bool reserve(unsigned port)
+{
+    struct sockaddr_un address = {.sun_family = AF_UNIX};
+    const int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+
+    snprintf(address.sun_path + 1, sizeof(address.sun_path) - 1, "pagefs-port-%u", port);
+    if (fd < 0 || bind(fd, (struct sockaddr *)&address, sizeof(address)) == 0)
+        return true;
+    close(fd);
+    return false;
+}
+
+int pfs_pg_choose_port(const struct pfs_pg_cluster *c, bool copy, unsigned *port)
+{
+    char text[16] = "0", dirs[PATH_MAX] = "/var/run/postgresql,/tmp,";
+    unsigned p = FIRST_PORT;
+    int err;
+
+    if (*port)
+        return 0;
+    if ((copy && (err = pfs_pg_cluster_setting(c, "port", text, sizeof(text)))) ||
+        (err =
+             pfs_pg_cluster_setting(c, SOCKETS, dirs + strlen(dirs), sizeof(dirs) - strlen(dirs))))
+        return err;
+    while (p <= LAST_PORT && (p == (unsigned)atoi(text) || !reserve(p) || !is_free(p, dirs)))
+        p++;
+    if (p > LAST_PORT)
+        return pfs_fail(PFS_EBUSY, "no port from %d to %d is free: choose another with --port",
+                        FIRST_PORT, LAST_PORT);
+    snprintf(text, sizeof(text), "%u", p);
+    if (copy)
+        *port = p;
+    else if (setenv("PGPORT", text, 1) != 0)
+        return pfs_fail_errno(errno, "PGPORT");
+    return 0;
+}
+
+/* --- addresses and sockets -------------------------------------------------------------------- */
+
+/* The part of an item of listen_addresses that is loopback; NULL if there is none. */
+static const char *loopback_of(const char *address)
+{
+    struct in6_addr v6;
+    struct in_addr v4;
+
+    if (strcmp(address, "*") == 0 || strcasecmp(address, "localhost") == 0)
+        return "localhost";
+    if (inet_pton(AF_INET, address, &v4) == 1)
+        return v4.s_addr == INADDR_ANY                    ? "127.0.0.1"
+               : ntohl(v4.s_addr) >> 24 == IN_LOOPBACKNET ? address
+                                                          : NULL;
+    if (inet_pton(AF_INET6, address, &v6) == 1)
+        return IN6_IS_ADDR_UNSPECIFIED(&v6) || IN6_IS_ADDR_LOOPBACK(&v6) ? "::1" : NULL;
+    return NULL;
+}
+
+int pfs_pg_copy_listening(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c, bool loopback)
+{
+    struct pfs_path configured = {""}, kept = {""}, item;
+    const char *list = configured.s;
+    int err = loopback ? pfs_pg_cluster_setting(c, "listen_addresses", configured.s, PATH_MAX) : 0;
+
+    while (next_item(&list, &item))
+        if (loopback_of(item.s))
+            kept = pfs_path("%s%s%s", kept.s, *kept.s ? "," : "", loopback_of(item.s));
+    if (!err && !*kept.s && !(err = pfs_pg_cluster_setting(c, SOCKETS, item.s, PATH_MAX)) &&
+        !*item.s)
+        kept = pfs_path("localhost");
+    return err ? err : pfs_pg_settings_add(s, PFS_PG_CHOSEN_ADDRESSES "%s", kept.s);
+}
+
+int pfs_pg_sockets_are_hidden(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *given,
+                              bool *out)
+{
+    const char *list = pfs_pg_settings_find(given, SOCKETS);
+    struct pfs_path configured, dir;
+    const int err = list ? 0 : pfs_pg_cluster_setting(c, SOCKETS, configured.s, PATH_MAX);
+
+    *out = false;
+    for (list = list ? list : configured.s; !err && next_item(&list, &dir);)
+        *out |= *dir.s == '/' && pfs_pg_sandbox_hides(&c->sandbox, dir.s);
+    return err;
+}

@@ -1,0 +1,46 @@
+/* What every command needs that stops a server in order to replace it. It goes in three steps:
+ *
+ *  1. While the server runs, note how it was started, and check all that can be checked.
+ *  2. Stop it, and do the work. Signals don't interrupt this.
+ *  3. Start the new server. If the work has failed before anything else could accept a commit,
+ *     start the old one again. */
+#ifndef PFS_PG_POLICY_OUTAGE_H
+#define PFS_PG_POLICY_OUTAGE_H
+
+#include <stdio.h>
+
+#include "base/path.h"
+#include "pg/cluster/server.h"
+
+/* A server, and how it was started. */
+struct pfs_pg_outage {
+    pid_t pid;
+    unsigned port;
+    struct pfs_path data;   /* the path that it uses */
+    struct pfs_path bindir; /* "": unknown */
+    struct pfs_pg_spec spec;
+    struct pfs_pg_settings settings; /* of its command line; the caller releases them */
+    unsigned first_given;            /* the settings before this one are its plan's */
+};
+
+/* Read the command line of a server on this machine. */
+int pfs_pg_outage_note(const struct pfs_pg_server *server, struct pfs_pg_outage *out) PFS_MUST_USE;
+/* The same from a file whose arguments each end with '\0', for an `o` that is zeros. */
+int pfs_pg_outage_read(FILE *f, struct pfs_pg_outage *o) PFS_MUST_USE;
+/* Add the settings that its user has given. */
+int pfs_pg_outage_given(const struct pfs_pg_outage *o, struct pfs_pg_settings *out) PFS_MUST_USE;
+
+/* Check that Postgres accepts the cluster's configuration with these settings: it may have been
+ * edited since the last start. If a server runs there that lets us in, it checks pg_hba.conf, too.
+ * Errors: PFS_EINVAL. */
+int pfs_pg_outage_check_config(const struct pfs_pg_cluster *c,
+                               const struct pfs_pg_settings *s) PFS_MUST_USE;
+
+/* Step 2 begins: from now on this process and its children ignore Ctrl-C, SIGTERM and a lost
+ * terminal. */
+void pfs_pg_outage_begin(void);
+
+/* A server runs again: these signals count again, as in pfs_catch_interrupts(). */
+void pfs_pg_outage_end(void);
+
+#endif

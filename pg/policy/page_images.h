@@ -1,0 +1,43 @@
+/* Whether a cluster needs full_page_writes, by which Postgres puts images of pages into its WAL.
+ * It doesn't if no page of its own can be torn, and nothing replays its WAL where one can be.
+ * POSTGRES in pagefs(7) gives the reasons. What can't be found out never counts as safe. */
+#ifndef PFS_PG_POLICY_PAGE_IMAGES_H
+#define PFS_PG_POLICY_PAGE_IMAGES_H
+
+#include "pg/cluster/server.h"
+
+enum pfs_pg_need_level {
+    PFS_PG_NOT_NEEDED,
+    PFS_PG_MAYBE_NEEDED, /* reason enough to leave the setting on, but not to turn it on */
+    PFS_PG_NEEDED,
+};
+
+/* The strongest need that was found. It begins as zeros; the functions below only raise it. */
+struct pfs_pg_need {
+    enum pfs_pg_need_level level;
+    char why[512];
+};
+
+/* Can its own pages be torn? status: that of the cluster's mount, or NULL if that isn't known. */
+void pfs_pg_need_of_storage(const struct pfs_pg_cluster *c, const json_t *status,
+                            struct pfs_pg_need *need);
+
+/* Does its WAL go to an archive or to the holder of a slot, or is it set up for standbys, pg_rewind
+ * or incremental backups? values: see config_values.h. */
+void pfs_pg_need_of_receivers(const struct pfs_pg_cluster *c, const json_t *values,
+                              struct pfs_pg_need *need);
+
+/* Is a standby connected, or may there be one that isn't? server: as from pfs_pg_server_look().
+ * mount: as in pg_place.h. This opens a session only if the server has a process that sends WAL. */
+void pfs_pg_need_of_standbys(const struct pfs_pg_cluster *c, const struct pfs_pg_server *server,
+                             const json_t *values, const char *mount, struct pfs_pg_need *need);
+
+/* For a copy, which other machines reach only if its command line, `line`, says so: may it then
+ * have a standby there? values: those of its files and of that line. */
+void pfs_pg_need_of_visitors(const struct pfs_pg_cluster *c, const json_t *values,
+                             const json_t *line, struct pfs_pg_need *need);
+
+/* Whether Patroni manages the cluster. */
+bool pfs_pg_has_patroni(const struct pfs_pg_cluster *c);
+
+#endif

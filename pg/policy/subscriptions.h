@@ -1,0 +1,37 @@
+/* Disconnects the subscriptions that a copy has inherited, and reconnects them when it becomes the
+ * original. Their slots on the publishers are the original's: a copy must neither read nor drop
+ * them.
+ *
+ * Both are done by Postgres in single-user mode, so no client and no worker can come first. The
+ * connection string is replaced by one that reaches nothing, and that has the old values in it. So
+ * they are changed in one transaction, are inherited by further branches, and go away when the user
+ * drops the subscription or gives it another connection. The same holds for pglogical's nodes. */
+#ifndef PFS_PG_POLICY_SUBSCRIPTIONS_H
+#define PFS_PG_POLICY_SUBSCRIPTIONS_H
+
+#include "pg/cluster/server.h"
+
+/* In the data directory of a copy: which branch has cleaned up what it had inherited. */
+#define PFS_PG_MARK_COPY "pagefs.copy"
+
+enum pfs_pg_subscription_kind { PFS_PG_BUILT_IN = 1, PFS_PG_PGLOGICAL = 2 };
+
+/* The kinds that a server with these settings (copy_settings.h) can use. */
+unsigned pfs_pg_subscription_kinds(const struct pfs_pg_settings *s);
+
+/* Disconnect all subscriptions of these kinds in a detached cluster, on which no server runs. No
+ * program is run for a cluster that has never had one. May be repeated after a crash.
+ * s: the settings of its server. interrupted may be NULL.
+ * Errors: PFS_EIO, with Postgres's message; PFS_ECANCELED. */
+int pfs_pg_subscriptions_disconnect(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *s,
+                                    unsigned kinds, bool (*interrupted)(void)) PFS_MUST_USE;
+
+/* Whether the cluster may have subscriptions that were disconnected. */
+bool pfs_pg_subscriptions_are_disconnected(const char *data);
+
+/* Make the cluster an original again: reconnect those that are still disconnected. Errors: those
+ * above. */
+int pfs_pg_subscriptions_reconnect(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *s,
+                                   bool (*interrupted)(void)) PFS_MUST_USE;
+
+#endif

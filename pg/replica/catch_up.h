@@ -1,0 +1,23 @@
+/* Gives a standby the WAL that its primary has written but not sent, out of the primary's files. */
+#ifndef PFS_PG_REPLICA_CATCH_UP_H
+#define PFS_PG_REPLICA_CATCH_UP_H
+
+#include <stdint.h>
+
+#include "pg/replica/slot_handover.h"
+
+/* Nobody may write to the primary's branch any more. On success the running standby has replayed
+ * its last record, has all of that on disk, and will archive what the primary hasn't. The rest of
+ * *h is filled in.
+ * Errors: PFS_EINVAL it is no standby of this primary; PFS_EAGAIN it is too far behind, has lower
+ * limits, or isn't done within patience_ms; those of files. */
+int pfs_pg_catch_up(struct pfs_pg_handover *h, uint64_t patience_ms) PFS_MUST_USE;
+
+/* Call this while the primary still runs: check that pfs_pg_catch_up() is going to work, and wait
+ * until the standby has replayed what it has received. is_live: these are the primary's own files,
+ * not a recent state of them. Errors: the same. */
+int pfs_pg_catch_up_check(const struct pfs_pg_cluster *standby, const char *standby_root,
+                          const struct pfs_pg_cluster *primary, const char *primary_root,
+                          bool is_live, uint64_t patience_ms) PFS_MUST_USE;
+
+#endif

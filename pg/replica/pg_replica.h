@@ -1,0 +1,71 @@
+/* A replica: a streaming standby on a child of its primary's branch. To Postgres, the child is the
+ * primary's disk after a crash, so it takes no base backup. It needs Postgres 13 or later.
+ *
+ * Two small files in a data directory, its *marks*, say what part the branch has. Each begins with
+ * the branch's id, so it means nothing in a copy. */
+#ifndef PFS_PG_REPLICA_PG_REPLICA_H
+#define PFS_PG_REPLICA_PG_REPLICA_H
+
+#include <stdint.h>
+
+#include "pg/cluster/sql.h"
+#include "pg/files/timeline.h"
+
+#define PFS_PG_MARK_REPLICA "pagefs.replica" /* the name of the branch that it stands by for */
+#define PFS_PG_MARK_SEAL    PFS_SEAL_NAME    /* the id of its heir (pg/replica/failover.h) */
+
+/* Read a mark; "" if there is none. Write one, durably; NULL removes it. */
+int pfs_pg_mark_read(const struct pfs_pg_cluster *c, const char *mark,
+                     struct pfs_path *out) PFS_MUST_USE;
+int pfs_pg_mark_write(const struct pfs_pg_cluster *c, const char *mark,
+                      const char *text) PFS_MUST_USE;
+/* Make everything durable that was written to the cluster's branch. Fails if it was fenced. */
+int pfs_pg_cluster_sync(const struct pfs_pg_cluster *c) PFS_MUST_USE;
+
+/* Turn a new copy of a branch into a replica of it. Errors: PFS_EAGAIN a later copy will do;
+ * PFS_EINVAL the cluster can't have replicas. */
+int pfs_pg_replica_prepare(const struct pfs_pg_cluster *c, const char *of) PFS_MUST_USE;
+
+struct pfs_pg_primary {
+    const char *volume, *mount; /* as in struct pfs_pg_place */
+    const char *branch;
+    const char *pgdata;   /* below the root of the branch */
+    const char *conninfo; /* from the user, overrides what is found; or NULL */
+};
+
+/* A recent state of the primary's branch, wherever that is written. */
+struct pfs_pg_primary_state {
+    struct pfs_path root;
+    struct pfs_path writer;      /* its address; "": none is known */
+    struct pfs_pg_server server; /* as in postmaster.pid; port 0: there is none */
+    bool served;
+};
+int pfs_pg_primary_look(const struct pfs_pg_primary *p,
+                        struct pfs_pg_primary_state *out) PFS_MUST_USE;
+
+/* Have the server on that branch make a checkpoint. c: a copy of its cluster. */
+int pfs_pg_primary_checkpoint(const struct pfs_pg_cluster *c,
+                              const struct pfs_pg_primary *p) PFS_MUST_USE;
+
+/* Find the server on a branch, and have the replica stream from it after its next start or reload.
+ * It gets limits that the primary has raised, and files of its own where the two would share some.
+ * Its configuration must have been found. Until the caller closes *hold, the primary keeps its WAL.
+ * Errors: PFS_EAGAIN no server runs there; PFS_EIO it can't be reached, or refuses. */
+int pfs_pg_replica_stream_from(const struct pfs_pg_cluster *c, const struct pfs_pg_primary *primary,
+                               const char *name, struct pfs_pg_session **hold) PFS_MUST_USE;
+
+/* Remove those settings again. Until they or the replica's mark are gone, a promotion fails. */
+int pfs_pg_replica_stop_streaming(const struct pfs_pg_cluster *c) PFS_MUST_USE;
+
+/* Add the settings for a replica's command line, where ALTER SYSTEM can't undo them: it stops at no
+ * recovery target of its primary, and a promotion fails until its mark is gone. */
+int pfs_pg_replica_settings(struct pfs_pg_settings *s) PFS_MUST_USE;
+
+/* If the server is a standby, tell it to accept commits once it has replayed what it has. This
+ * doesn't wait, and needs no connection, which a standby without a primary may never accept. */
+int pfs_pg_replica_promote(const struct pfs_pg_cluster *c, pid_t server) PFS_MUST_USE;
+/* Call this before a start: a server that has died in the midst of its promotion becomes a standby
+ * again. Otherwise it would go on in its old timeline, beside files of the new one. */
+int pfs_pg_replica_resume_promotion(const struct pfs_pg_cluster *c) PFS_MUST_USE;
+
+#endif

@@ -1,0 +1,275 @@
+#include "pg/replica/replication_access.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <libgen.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/log.h"
+#include "base/textfile.h"
+#include "fs/client/compute_mount.h"
+#include "fs/node/client_conf.h"
+#include "pg/cluster/config_text.h"
+#include "pg/cluster/config_values.h"
+#include "pg/cluster/owner.h"
+#include "pg/cluster/passwords.h"
+
+/* "PASSWORD BRANCH". A copy that gets agents of its own thus gets another password. */
+#define PASSWORD_FILE ".pagefs-replication"
+#define MARK          "pagefs.access" /* in the data directory */
+#define ADDED         "\n# Added by pagefs ha, for standbys on other hosts.\n"
+
+/* --- rules and listening ---------------------------------------------------------------------- */
+
+static bool is_this_host(const char *address)
+{
+    return strcmp(address, "localhost") == 0 || strcmp(address, "::1/128") == 0 ||
+           (strncmp(address, "127.", 4) == 0 && !address[strspn(address, "0123456789./")]);
+}
+
+/* In doubt, a line is taken for a rule of the user's. */
+static void judge_line(char *line, struct pfs_pg_rules *r)
+{
+    const char *field[4] = {""}; /* type, databases, roles, address */
+    bool in_list = false;
+    unsigned n = 0;
+    char *rest;
+
+    line[strcspn(line, "#")] = '\0';
+    if (strstr(line, PFS_REPLICATION_ROLE)) {
+        r->has_ours = true;
+        return;
+    }
+    const bool may_replicate = strstr(line, "replication") || strpbrk(line, "@\\");
+
+    for (char *word = strtok_r(line, " \t\r", &rest); word && n < 4;
+         word = strtok_r(NULL, " \t\r", &rest)) {
+        if (!in_list)
+            field[n++] = word;
+        in_list = word[strlen(word) - 1] == ',';
+    }
+    if (n == 0 || strcmp(field[0], "local") == 0 || (n == 4 && is_this_host(field[3])))
+        return;
+    r->any = true;
+    r->replication |= may_replicate || strncmp(field[0], "host", 4) != 0;
+}
+
+struct pfs_pg_rules pfs_pg_rules_judge(char *text)
+{
+    struct pfs_pg_rules r = {0};
+
+    while (text)
+        judge_line(strsep(&text, "\n"), &r);
+    return r;
+}
+
+static int read_rules(const struct pfs_pg_cluster *c, const char *path, struct pfs_pg_rules *out)
+{
+    struct pfs_buf text;
+    const int err = pfs_pg_config_read(&(struct pfs_pg_config_source){.cluster = c}, path, &text);
+
+    *out = pfs_pg_rules_judge(err ? NULL : (char *)text.data);
+    pfs_buf_release(&text);
+    return err;
+}
+
+static int append(const struct pfs_pg_cluster *c, const char *path, const char *text)
+{
+    struct pfs_path dir = pfs_path("%s", path), name = dir;
+    int err;
+
+    pfs_pg_owner_begin(c);
+    err = pfs_pg_append_in(dirname(dir.s), basename(name.s), text);
+    pfs_pg_owner_end();
+    return err;
+}
+
+/* The rule comes last, since it says that all is done. */
+static int open_up(const struct pfs_pg_cluster *c, const json_t *values, const char *hba,
+                   const struct pfs_pg_rules *rules)
+{
+    const bool is_chosen = pfs_pg_value(values, "listen_addresses", NULL);
+    int err = 0;
+
+    if (!is_chosen && rules->any)
+        pfs_log_warn("ha",
+                     "standbys on other hosts need listen_addresses; set it yourself, since it "
+                     "puts the other rules of %s into effect, too",
+                     hba);
+    else if (!is_chosen)
+        err = append(c, c->config, ADDED "listen_addresses = '*'\n");
+    if (!err && !(err = append(c, hba, ADDED PFS_REPLICATION_RULE)))
+        pfs_log_info("ha", "%s now lets standbys in, as " PFS_REPLICATION_ROLE, hba);
+    return err;
+}
+
+/* Agents of all releases have put hot_standby on the command line, also of a primary. */
+int pfs_pg_access_adopt(const struct pfs_pg_cluster *c)
+{
+    json_t *last = pfs_pg_values_of_last_start(c);
+    const bool has_had_agent = pfs_pg_value(last, "hot_standby", NULL);
+
+    json_decref(last);
+    return has_had_agent ? 0 : pfs_pg_append_as_owner(c, MARK, "");
+}
+
+int pfs_pg_access_configure(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *given)
+{
+    struct pfs_pg_rules rules;
+    struct pfs_path hba;
+    json_t *values;
+    int err = pfs_pg_values_read(c, given, &values);
+
+    if (err)
+        return err;
+    hba = pfs_pg_config_beside(c->config, pfs_pg_value(values, "hba_file", "pg_hba.conf"));
+    err = read_rules(c, hba.s, &rules);
+    if (!err && !rules.has_ours && !rules.replication) {
+        if (pfs_exists(c->data, MARK))
+            err = open_up(c, values, hba.s, &rules);
+        else
+            pfs_log_info("ha",
+                         "%s lets no standbys of other hosts in; to have that set up, run `touch "
+                         "%s/" MARK "` on the primary's host, and restart the agents",
+                         hba.s, c->data);
+    }
+    json_decref(values);
+    return err;
+}
+
+/* --- the password ----------------------------------------------------------------------------- */
+
+/* *out is "" if there is none for this branch. */
+static int read_password(const char *root, const char *branch, struct pfs_pg_password *out)
+{
+    char name[256];
+    FILE *f;
+    int err = pfs_pg_read_as_owner(root, PASSWORD_FILE, &f);
+
+    *out->s = '\0';
+    if (err)
+        return err == PFS_ENOENT ? 0 : err;
+    if (fscanf(f, "%32[0-9a-f] %255[^\n]", out->s, name) != 2 || strcmp(name, branch) != 0)
+        *out->s = '\0';
+    if (ferror(f))
+        err = pfs_fail_errno(errno, "%s/" PASSWORD_FILE, root);
+    fclose(f);
+    return err;
+}
+
+/* The root of a mount can't be replaced by a link, so this removes nothing elsewhere. */
+static int remove_password(const char *root)
+{
+    const struct pfs_path path = pfs_path("%s/" PASSWORD_FILE, root);
+
+    return unlink(path.s) == 0 || errno == ENOENT ? 0 : pfs_fail_errno(errno, "%s", path.s);
+}
+
+static int write_password(const char *root, const char *branch, const struct pfs_pg_password *p)
+{
+    int fd, err = remove_password(root);
+
+    if (err || (err = pfs_pg_open_as_owner(root, PASSWORD_FILE, O_WRONLY | O_CREAT | O_EXCL, &fd)))
+        return err;
+    if (fchmod(fd, 0600) != 0 || dprintf(fd, "%s %s\n", p->s, branch) < 0 || fsync(fd) != 0)
+        err = pfs_fail_errno(errno, "%s/" PASSWORD_FILE, root);
+    close(fd);
+    return err;
+}
+
+/* Turn what the volume has into the role's password. */
+static int add_secret(struct pfs_pg_password *password)
+{
+    struct pfs_client_conf conf;
+    struct pfs_buf text;
+    int err = pfs_client_conf_read(&conf);
+
+    if (err || !*conf.secret.s)
+        return err;
+    pfs_buf_init(&text, 64 << 10);
+    if (!(err = pfs_textfile_read(conf.secret.s, &text))) {
+        const char *secret = pfs_textfile_trim((char *)text.data);
+
+        err = *secret ? pfs_pg_password_mix(password, secret)
+                      : pfs_fail(PFS_EINVAL, "%s has no secret", conf.secret.s);
+    }
+    pfs_textfile_wipe(&text);
+    return err;
+}
+
+/* The commit must not wait for synchronous standbys, which wait for this role. */
+static int set_role(struct pfs_pg_session *conn, struct pfs_pg_password password)
+{
+    struct pfs_pg_verifier verifier;
+    char exists[2];
+    int err;
+
+    if ((err = add_secret(&password)) || (err = pfs_pg_password_verifier(password.s, &verifier)) ||
+        (err = pfs_pg_sql(conn, "select 1 from pg_roles where rolname = $1", PFS_REPLICATION_ROLE,
+                          exists, sizeof(exists))))
+        return err;
+    return pfs_pg_sql_run(conn,
+                          pfs_path("set local synchronous_commit = local; "
+                                   "set local lock_timeout = '2s'; "
+                                   "%s role " PFS_REPLICATION_ROLE
+                                   " login replication password '%s'",
+                                   *exists ? "alter" : "create", verifier.s)
+                              .s,
+                          0, NULL);
+}
+
+int pfs_pg_access_grant(const struct pfs_pg_cluster *c, struct pfs_pg_session *conn,
+                        const char *root, const char *branch)
+{
+    struct pfs_pg_password password;
+    struct pfs_pg_rules rules;
+    struct pfs_path hba;
+    int err;
+
+    if ((err = pfs_pg_sql(conn, "show hba_file", NULL, hba.s, sizeof(hba.s))) ||
+        (err = read_rules(c, hba.s, &rules)))
+        return err;
+    if (!rules.has_ours)
+        return remove_password(root);
+    if ((err = read_password(root, branch, &password)))
+        return err;
+    if (*password.s)
+        return set_role(conn, password);
+    if ((err = pfs_pg_password_make(&password)) || (err = set_role(conn, password)))
+        return err;
+    return write_password(root, branch, &password);
+}
+
+/* Only root can change the directory. A standby that runs may read the file at any moment. */
+static int write_passfile(const struct pfs_pg_cluster *c, const char *path, const char *password)
+{
+    const struct pfs_path draft = pfs_path("%s.new", path);
+    int fd, err = 0;
+
+    (void)unlink(draft.s);
+    fd = open(draft.s, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    if (fd < 0 || dprintf(fd, "*:*:*:" PFS_REPLICATION_ROLE ":%s\n", password) < 0 ||
+        fchown(fd, c->uid, c->gid) != 0 || rename(draft.s, path) != 0)
+        err = pfs_fail_errno(errno, "%s", path);
+    if (fd >= 0)
+        close(fd);
+    return err;
+}
+
+int pfs_pg_access_login(const struct pfs_pg_cluster *c, const char *root, const char *branch,
+                        struct pfs_path *conninfo)
+{
+    struct pfs_pg_password password = {""};
+    struct pfs_path passfile;
+    int err = geteuid() == 0 ? read_password(root, branch, &password) : 0;
+
+    if (err || !*password.s || (err = add_secret(&password)))
+        return err;
+    passfile = pfs_runtime_path("replication", c->data);
+    if ((err = write_passfile(c, passfile.s, password.s)))
+        return err;
+    pfs_pg_conninfo_add(conninfo, "user", PFS_REPLICATION_ROLE);
+    pfs_pg_conninfo_add(conninfo, "passfile", passfile.s);
+    return 0;
+}

@@ -1,0 +1,248 @@
+#include "pg/replica/succession.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/failpoint.h"
+#include "base/json.h"
+#include "fs/client/client.h"
+#include "fs/node/tls_files.h"
+#include "pg/cluster/owner.h"
+#include "pg/replica/catch_up.h"
+#include "pg/replica/config_files.h"
+#include "pg/replica/failover.h"
+#include "pg/replica/pg_replica.h"
+
+struct run {
+    struct pfs_pg_succession *s;
+    struct pfs_path root; /* of the fenced branch */
+    struct pfs_pg_cluster primary;
+    struct pfs_path seal;
+    pfs_lsn checkpoint; /* the last one of a primary on this machine */
+};
+
+int pfs_pg_branch_named(const char *volume, const char *name, uint32_t *out)
+{
+    json_t *reply;
+    const int err =
+        pfs_client_ask_new(volume, json_pack("{s:s, s:s}", "op", "resolve", "point", name), &reply);
+
+    *out = (uint32_t)pfs_json_uint(reply, "id");
+    json_decref(reply);
+    return err;
+}
+
+/* --- fencing ---------------------------------------------------------------------------------- */
+
+/* With the certificate of the replica's mount. */
+static int mount_primary(const struct run *r)
+{
+    struct pfs_path options =
+        pfs_path("nosuid,nodev,noatime,nouring,local=%s/fence", pfs_escaped(r->s->volume, ',').s);
+    struct pfs_tls_files tls;
+    int err = pfs_tls_files_find(NULL, r->s->volume, &tls);
+
+    if (tls.ca)
+        options = pfs_path("%s,ca=%s,cert=%s,key=%s", options.s, pfs_escaped(tls.ca, ',').s,
+                           pfs_escaped(tls.cert, ',').s, pfs_escaped(tls.key, ',').s);
+    else if (tls.insecure)
+        options = pfs_path("%s,insecure", options.s);
+    if (r->s->fence_log)
+        options = pfs_path("%s,log=%s", options.s, pfs_escaped(r->s->fence_log, ',').s);
+    pfs_tls_files_release(&tls);
+    if (!err && mkdir(r->root.s, 0700) != 0 && errno != EEXIST && errno != ENOTCONN)
+        err = pfs_fail_errno(errno, "%s", r->root.s);
+    if (err)
+        return err;
+    err = pfs_compute_mount(r->s->fence, r->s->url, options.s, r->s->name, r->root.s);
+    return err && r->s->fence_log ? pfs_fail(err, "%s (see %s)", pfs_err_message(), r->s->fence_log)
+                                  : err;
+}
+
+void pfs_pg_succession_clean(const char *root)
+{
+    const struct pfs_path dir = pfs_runtime_path("fence", root);
+
+    if (pfs_compute_clear(dir.s) == 0)
+        (void)rmdir(dir.s);
+}
+
+static int stop_primary(struct run *r)
+{
+    struct pfs_pg_server server;
+    struct pfs_pg_control control;
+    int err;
+
+    pfs_pg_server_look(r->primary.data, &server);
+    err = server.pid ? pfs_pg_server_stop(server.pid, SIGINT, 300) : 0;
+    if (!err && !(err = pfs_pg_cluster_control(&r->primary, PFS_PG_CONTROL_HEAD, &control)))
+        r->checkpoint = control.checkpoint;
+    return err;
+}
+
+/* No election keeps a server on this machine from being started again. Its signal file does from
+ * now on, and one that was started before still has its lock file, or has made a checkpoint. */
+static int check_still_stopped(const struct run *r)
+{
+    struct pfs_pg_server server;
+    struct pfs_pg_control control;
+    int err;
+
+    pfs_pg_server_look(r->primary.data, &server);
+    err = pfs_pg_cluster_control(&r->primary, PFS_PG_CONTROL_HEAD, &control);
+    if (!err && (server.pid || control.checkpoint != r->checkpoint))
+        err = pfs_fail(PFS_EBUSY, "the primary was started again meanwhile");
+    if (err)
+        (void)!pfs_pg_remove_as_owner(&r->primary, "standby.signal");
+    return err;
+}
+
+static int fence(struct run *r)
+{
+    const struct pfs_pg_succession *s = r->s;
+    int err;
+
+    r->root = s->url ? pfs_runtime_path("fence", s->root) : pfs_path("%s", s->primary_root);
+    r->primary = *s->replica;
+    strcpy(r->primary.data, pfs_path("%s%s", r->root.s, s->replica->data + strlen(s->root)).s);
+    err = s->url ? mount_primary(r) : stop_primary(r);
+    if (!err)
+        err = pfs_pg_mark_read(&r->primary, PFS_PG_MARK_SEAL, &r->seal);
+    r->s->only_fenced = !err && !*r->seal.s;
+    return err;
+}
+
+/* --- the other steps -------------------------------------------------------------------------- */
+
+static int catch_up(const struct run *r)
+{
+    struct pfs_pg_succession *s = r->s;
+    struct pfs_pg_handover h = {.primary = &r->primary,
+                                .heir = s->replica,
+                                .primary_root = r->root.s,
+                                .heir_root = s->root,
+                                .stuck_ms = s->stuck_ms,
+                                .is_prepared = s->is_prepared,
+                                .may_decline = s->may_decline};
+    int err = pfs_pg_catch_up(&h, s->patience_ms);
+
+    if (!err && !s->own_config)
+        err = pfs_pg_slots_stage(&h, &s->declined);
+    if (s->declined)
+        return pfs_fail(PFS_EAGAIN, "a replication slot lags far behind");
+    s->unfit = err && pfs_client_branch_id(r->root.s) != 0;
+    return err || s->own_config ? err : pfs_pg_config_hand_down(&r->primary, s->replica);
+}
+
+/* standby.signal is for servers that are started by programs which don't know seals. */
+static int seal(struct run *r)
+{
+    const uint32_t heir = pfs_client_branch_id(r->s->root);
+    int err = heir ? pfs_pg_cluster_sync(r->s->replica) : pfs_fail_errno(errno, "%s", r->s->root);
+
+    if (err)
+        return err;
+    r->s->only_fenced = false;
+    err = pfs_pg_append_as_owner(&r->primary, "standby.signal", "");
+    if (!err && !r->s->url)
+        err = check_still_stopped(r);
+    r->seal = pfs_path("%u", heir);
+    return err ? err : pfs_pg_mark_write(&r->primary, PFS_PG_MARK_SEAL, r->seal.s);
+}
+
+static int rename_branches(const struct run *r)
+{
+    json_t *reply;
+    int err = pfs_client_ask_new(r->s->volume,
+                                 json_pack("{s:s, s:i, s:i}", "op", "branch.succeed", "id",
+                                           (int)pfs_client_branch_id(r->primary.data), "heir",
+                                           atoi(r->seal.s)),
+                                 &reply);
+
+    if (err == PFS_EBUSY)
+        return pfs_context(PFS_EIO, "try again when nothing uses the primary's branch");
+    if (err)
+        return PFS_EIO;
+    err = pfs_json_bool(reply, "heir_gone") ? PFS_ENOENT : 0;
+    json_decref(reply);
+    return err;
+}
+
+static int do_step(struct run *r, enum pfs_succession_step step)
+{
+    switch (step) {
+    case PFS_SUCCESSION_FENCE:
+        return fence(r);
+    case PFS_SUCCESSION_CATCH_UP:
+        return PFS_FAILPOINT("ha-fenced") ? PFS_EIO : catch_up(r);
+    case PFS_SUCCESSION_SEAL:
+        return PFS_FAILPOINT("ha-caught-up") ? PFS_EIO : seal(r);
+    case PFS_SUCCESSION_RENAME:
+        return PFS_FAILPOINT("ha-sealed") ? PFS_EIO : rename_branches(r);
+    default:
+        return pfs_pg_mark_write(&r->primary, PFS_PG_MARK_SEAL, NULL);
+    }
+}
+
+static int run_from(struct run *r, enum pfs_succession_step step)
+{
+    int err = 0;
+
+    for (; step != PFS_SUCCESSION_END; step = pfs_succession_next(step, err, *r->seal.s))
+        err = do_step(r, step);
+    return err;
+}
+
+int pfs_pg_succession_run(struct pfs_pg_succession *s)
+{
+    const uint32_t own = pfs_client_branch_id(s->root);
+    struct run r = {.s = s};
+    uint32_t named;
+    int err;
+
+    if (!own)
+        return pfs_fail_errno(errno, "%s", s->root);
+    err = run_from(&r, PFS_SUCCESSION_FENCE);
+    if (s->url && !s->declined) {
+        pfs_compute_end(s->fence, SIGKILL);
+        (void)rmdir(r.root.s);
+    }
+    if (!err)
+        err = pfs_pg_branch_named(s->volume, s->name, &named);
+    if (!err && named != own)
+        err = pfs_fail(PFS_EBUSY, "another standby has begun to take over before this one");
+    return err ? err : PFS_FAILPOINT("ha-renamed");
+}
+
+/* The mount renames no branch while one of its files is open. */
+int pfs_pg_succession_undo(const char *volume, const char *name,
+                           const struct pfs_pg_cluster *primary, uint32_t id)
+{
+    uint32_t named;
+    FILE *hold;
+    int err = pfs_pg_read_as_owner(primary->data, "PG_VERSION", &hold);
+
+    if (err)
+        return err;
+    err = pfs_pg_branch_named(volume, name, &named);
+    if (!err && (named != id || pfs_client_branch_id(primary->data) != id))
+        err = pfs_fail(PFS_ESTALE, "a replica has got the name %s", name);
+    if (!err)
+        err = pfs_pg_mark_write(primary, PFS_PG_MARK_SEAL, NULL);
+    if (!err)
+        err = pfs_pg_remove_as_owner(primary, "standby.signal");
+    fclose(hold);
+    return err;
+}
+
+int pfs_pg_succession_resume(const char *volume, const struct pfs_pg_cluster *sealed)
+{
+    struct pfs_pg_succession s = {.volume = volume};
+    struct run r = {.s = &s, .primary = *sealed};
+    const int err = pfs_pg_mark_read(sealed, PFS_PG_MARK_SEAL, &r.seal);
+
+    return err ? err : run_from(&r, PFS_SUCCESSION_RENAME);
+}

@@ -1,0 +1,36 @@
+/* Finds out whether a server on this machine is at work. Most of that shows in the titles of its
+ * processes, which can be read without logging in. */
+#ifndef PFS_PG_WAKE_ACTIVITY_H
+#define PFS_PG_WAKE_ACTIVITY_H
+
+#include <stdint.h>
+
+#include "pg/cluster/server.h"
+
+enum pfs_pg_process {
+    PFS_PG_PROCESS_SERVICE, /* always there, and finishes its work at a shutdown */
+    PFS_PG_PROCESS_IDLE,    /* a session outside of a transaction */
+    PFS_PG_PROCESS_BUSY,    /* any other session; a replication connection; a base backup */
+    PFS_PG_PROCESS_WORK,    /* autovacuum; a process that has only just started */
+    PFS_PG_PROCESS_OTHER,   /* a background worker: only the server knows what it does */
+    PFS_PG_PROCESS_KINDS,
+};
+
+/* The kind of a postmaster's child with this title. */
+enum pfs_pg_process pfs_pg_process_of(const char *title);
+
+struct pfs_pg_activity {
+    unsigned n[PFS_PG_PROCESS_KINDS];
+    uint64_t trace; /* changes when a session begins, ends, or has run since the last look */
+};
+
+/* Look at a postmaster's children, except `ignored`, which may be 0. If they can't be listed, there
+ * is one of the kind OTHER. */
+struct pfs_pg_activity pfs_pg_activity_look(pid_t postmaster, pid_t ignored);
+
+/* Ask the server whether any process is in a statement or a transaction, or sends WAL.
+ * Errors: those of pfs_pg_sql_once(); PFS_EACCES the role may not see that. */
+int pfs_pg_activity_ask(const struct pfs_pg_cluster *c, const struct pfs_pg_server *server,
+                        bool *at_work) PFS_MUST_USE;
+
+#endif

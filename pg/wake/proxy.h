@@ -1,0 +1,42 @@
+/* Takes connections from a listening socket, and passes those of Postgres' clients on to a server
+ * on 127.0.0.1. Nothing is passed on before the first packet has shown who is calling, and nothing
+ * behind that packet is looked at. Threads: one. */
+#ifndef PFS_PG_WAKE_PROXY_H
+#define PFS_PG_WAKE_PROXY_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+#include "base/err.h"
+
+enum pfs_pg_caller {
+    PFS_PG_CALLER_UNKNOWN,  /* more bytes are needed */
+    PFS_PG_CALLER_STRANGER, /* it speaks another protocol */
+    PFS_PG_CALLER_CANCEL,   /* it wants a statement to be cancelled */
+    PFS_PG_CALLER_CLIENT,   /* it wants to log in; so does pg_isready */
+};
+
+/* Tell from the first bytes of a connection who is calling. */
+enum pfs_pg_caller pfs_pg_caller_of(const unsigned char *bytes, size_t len);
+
+struct pfs_pg_proxy;
+
+/* Ownership: borrows the listening socket, and makes it nonblocking. */
+int pfs_pg_proxy_create(int listener, struct pfs_pg_proxy **out) PFS_MUST_USE;
+/* Close all connections. p may be NULL. */
+void pfs_pg_proxy_destroy(struct pfs_pg_proxy *p);
+
+/* Wait for events for at most timeout_ms, and handle them. port: the server's. With 0 there is no
+ * server: clients wait for one, and cancel requests are dropped. */
+void pfs_pg_proxy_step(struct pfs_pg_proxy *p, unsigned port, int timeout_ms);
+
+/* Whether any connection is open, whoever has made it. */
+bool pfs_pg_proxy_has_callers(const struct pfs_pg_proxy *p);
+/* The number of clients that are connected to the server, or wait for it. */
+unsigned pfs_pg_proxy_clients(const struct pfs_pg_proxy *p);
+/* The number of clients that it has had in all. */
+unsigned long pfs_pg_proxy_arrivals(const struct pfs_pg_proxy *p);
+/* Close the connections of all clients. */
+void pfs_pg_proxy_drop_clients(struct pfs_pg_proxy *p);
+
+#endif

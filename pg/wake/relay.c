@@ -1,0 +1,290 @@
+#include "pg/wake/relay.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+
+/* A client without a server is read until it has sent more than any first packet. One more read,
+ * with the rest of a TLS record, still fits into a queue. */
+#define GREETING_MAX (PFS_TLS_RECORD + 5)
+#define READ_BYTES   (PFS_PG_RELAY_QUEUE_MAX / 2 - 512) /* leaves room for what TLS adds */
+
+/* --- one connection --------------------------------------------------------------------------- */
+
+static size_t queued(const struct pfs_pg_end *e)
+{
+    return pfs_conn_buf_len(&e->queue);
+}
+
+static bool watch(struct pfs_pg_relay *r, struct pfs_pg_end *e, uint32_t events)
+{
+    return e->fd < 0 || pfs_poller_watch(&r->poller, e->fd, e, events, &e->watched);
+}
+
+/* Keepalives end the connection of a client whose machine is gone. */
+static void tune(int fd)
+{
+    const int on = 1;
+
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
+    (void)setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof(on));
+}
+
+bool pfs_pg_link_dial(struct pfs_pg_link *link, const void *address, socklen_t len)
+{
+    const struct sockaddr *to = address;
+    const int fd = socket(to->sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    int errnum;
+
+    assert(link->server.fd < 0);
+    if (fd < 0)
+        return false;
+    if (to->sa_family != AF_UNIX)
+        tune(fd);
+    if (connect(fd, to, len) == 0 || errno == EINPROGRESS) {
+        link->server.fd = fd;
+        return true;
+    }
+    errnum = errno;
+    close(fd);
+    errno = errnum;
+    return false;
+}
+
+bool pfs_pg_link_say(struct pfs_pg_link *link, const void *bytes, size_t len)
+{
+    return link->tls.ssl ? pfs_tls_write(&link->tls, bytes, len) == PFS_TLS_DONE
+                         : pfs_conn_buf_put(&link->client.queue, bytes, len);
+}
+
+/* Each read takes a whole record, so nothing is left inside OpenSSL when the input is used up. TLS
+ * answers some records by itself, also to a client that doesn't read. */
+static bool decrypt(struct pfs_pg_relay *r, struct pfs_pg_link *link, const unsigned char *bytes,
+                    size_t len)
+{
+    struct pfs_tls_stream *s = &link->tls;
+    enum pfs_tls_result result = PFS_TLS_DONE;
+    size_t n;
+
+    s->in = bytes;
+    s->in_len = len;
+    while (result == PFS_TLS_DONE && s->in_len > 0) {
+        result = pfs_tls_read(s, r->decrypted, sizeof(r->decrypted), &n);
+        if (n > 0 && !pfs_conn_buf_put(&link->server.queue, r->decrypted, n))
+            result = PFS_TLS_FAILED;
+    }
+    s->in_len = 0;
+    link->client.at_eof |= result == PFS_TLS_ENDED;
+    if (result == PFS_TLS_FAILED)
+        pfs_tls_end(s);
+    return result != PFS_TLS_FAILED && queued(&link->client) <= PFS_PG_RELAY_QUEUE_MAX;
+}
+
+bool pfs_pg_relay_start_tls(struct pfs_pg_relay *r, struct pfs_pg_link *link, struct pfs_tls *tls)
+{
+    struct pfs_conn_buf hello = link->server.queue;
+    bool good = pfs_tls_begin(&link->tls, tls, NULL, &link->client.queue);
+
+    link->server.queue = (struct pfs_conn_buf){0};
+    link->tls.protocol = "postgresql";
+    if (good && pfs_conn_buf_len(&hello) > 0)
+        good = decrypt(r, link, hello.data + hello.begin, pfs_conn_buf_len(&hello));
+    pfs_conn_buf_free(&hello);
+    return good;
+}
+
+/* False: the connection is over. */
+static bool receive(struct pfs_pg_relay *r, struct pfs_pg_end *e)
+{
+    struct pfs_pg_link *link = e->of;
+    const ssize_t n = recv(e->fd, r->received, READ_BYTES, 0);
+
+    if (n <= 0) {
+        e->at_eof = n == 0 || (errno != EAGAIN && errno != EINTR);
+        return true;
+    }
+    if (e == &link->client)
+        return link->tls.ssl ? decrypt(r, link, r->received, (size_t)n)
+                             : pfs_conn_buf_put(&link->server.queue, r->received, (size_t)n);
+    return (link->settled || !r->owner->overhear ||
+            r->owner->overhear(r->ctx, link, r->received, (size_t)n)) &&
+           pfs_pg_link_say(link, r->received, (size_t)n);
+}
+
+/* What a closed end can't take is dropped: its last words may still have to be passed on. */
+static void flush(struct pfs_pg_end *to, struct pfs_pg_end *from)
+{
+    ssize_t n;
+
+    if (queued(to) == 0 || to->fd < 0)
+        return;
+    n = send(to->fd, to->queue.data + to->queue.begin, queued(to), MSG_NOSIGNAL);
+    if (n >= 0) {
+        pfs_conn_buf_drop(&to->queue, (size_t)n);
+    } else if (errno != EAGAIN && errno != EINTR) {
+        pfs_conn_buf_drop(&to->queue, queued(to));
+        from->at_eof = true;
+    }
+}
+
+static uint32_t events_of(const struct pfs_pg_end *e, const struct pfs_pg_end *other)
+{
+    const bool reads = !e->at_eof && queued(other) <= (other->fd < 0 ? GREETING_MAX : 0);
+
+    return (reads ? EPOLLIN : 0U) | (queued(e) ? EPOLLOUT : 0U);
+}
+
+/* Do what can be done after an event. False: the connection is over. */
+static bool advance(struct pfs_pg_relay *r, struct pfs_pg_link *link)
+{
+    struct pfs_pg_end *client = &link->client, *server = &link->server;
+
+    if (!link->settled && !r->owner->look(r->ctx, link))
+        return false;
+    flush(server, client);
+    flush(client, server);
+    if (client->at_eof && server->fd < 0)
+        return false;
+    if (client->at_eof && queued(server) == 0)
+        (void)shutdown(server->fd, SHUT_WR);
+    return !server->at_eof && watch(r, client, events_of(client, server)) &&
+           watch(r, server, events_of(server, client));
+}
+
+/* A child process may hold a copy of the socket for a moment, which would keep it in the poller. */
+static void close_end(struct pfs_pg_relay *r, struct pfs_pg_end *e)
+{
+    (void)watch(r, e, 0);
+    if (e->fd >= 0)
+        close(e->fd);
+    pfs_conn_buf_free(&e->queue);
+}
+
+void pfs_pg_relay_close(struct pfs_pg_relay *r, struct pfs_pg_link *link)
+{
+    assert(!link->closed);
+    r->owner->closed(r->ctx, link);
+    if (link->tls.ssl)
+        pfs_tls_say_goodbye(&link->tls);
+    flush(&link->client, &link->server);
+    pfs_tls_end(&link->tls);
+    close_end(r, &link->client);
+    close_end(r, &link->server);
+    r->links--;
+    link->closed = true;
+    LIST_REMOVE(link, entry);
+    LIST_INSERT_HEAD(&r->closed, link, entry);
+}
+
+static void handle(struct pfs_pg_relay *r, struct pfs_pg_end *e)
+{
+    if (e->of->closed)
+        return;
+    if ((e->watched & EPOLLIN && !receive(r, e)) || !advance(r, e->of))
+        pfs_pg_relay_close(r, e->of);
+}
+
+void pfs_pg_relay_visit(struct pfs_pg_relay *r, struct pfs_pg_link *link)
+{
+    handle(r, link->server.fd >= 0 ? &link->server : &link->client);
+}
+
+/* --- all of them ------------------------------------------------------------------------------ */
+
+/* Without room for a connection, the listener rests until tidy() is called. */
+static void take_connection(struct pfs_pg_relay *r)
+{
+    struct pfs_pg_link *link = r->links < r->links_max ? calloc(1, r->owner->link_bytes) : NULL;
+    struct sockaddr_storage from = {0};
+    socklen_t len = sizeof(from);
+    const int fd =
+        link ? accept4(r->listener.fd, (struct sockaddr *)&from, &len, SOCK_NONBLOCK | SOCK_CLOEXEC)
+             : -1;
+
+    if (!link || fd < 0) {
+        if (!link || (errno != EAGAIN && errno != ECONNABORTED && errno != EINTR))
+            (void)watch(r, &r->listener, 0);
+        free(link);
+        return;
+    }
+    tune(fd);
+    link->client = (struct pfs_pg_end){.of = link, .fd = fd};
+    link->server = (struct pfs_pg_end){.of = link, .fd = -1};
+    LIST_INSERT_HEAD(&r->open, link, entry);
+    r->links++;
+    if (!r->owner->accepted(r->ctx, link, &from) || !receive(r, &link->client) || !advance(r, link))
+        pfs_pg_relay_close(r, link);
+}
+
+static void tidy(struct pfs_pg_relay *r)
+{
+    struct pfs_pg_link *link;
+
+    LIST_FOREACH(link, &r->open, entry)
+    {
+        if (queued(&link->client) == 0)
+            pfs_conn_buf_free(&link->client.queue);
+        if (queued(&link->server) == 0)
+            pfs_conn_buf_free(&link->server.queue);
+    }
+    (void)watch(r, &r->listener, EPOLLIN);
+}
+
+static void free_closed(struct pfs_pg_relay *r)
+{
+    for (struct pfs_pg_link *link = LIST_FIRST(&r->closed), *next; link; link = next) {
+        next = LIST_NEXT(link, entry);
+        free(link);
+    }
+    LIST_INIT(&r->closed);
+}
+
+void pfs_pg_relay_step(struct pfs_pg_relay *r, int timeout_ms)
+{
+    const uint64_t now = pfs_mono_coarse_ns();
+    void *ends[PFS_POLLER_EVENTS];
+    int n;
+
+    if (now >= r->tidy_ns) {
+        tidy(r);
+        r->tidy_ns = now + PFS_NS_PER_S;
+    }
+    n = pfs_poller_wait(&r->poller, timeout_ms, ends);
+    for (int i = 0; i < n; i++) {
+        if (ends[i] == &r->listener)
+            take_connection(r);
+        else
+            handle(r, ends[i]);
+    }
+    free_closed(r);
+}
+
+int pfs_pg_relay_init(struct pfs_pg_relay *r, int listener, unsigned links_max,
+                      const struct pfs_pg_relay_owner *owner, void *ctx)
+{
+    int err;
+
+    assert(owner->link_bytes >= sizeof(struct pfs_pg_link));
+    *r = (struct pfs_pg_relay){
+        .owner = owner, .ctx = ctx, .listener.fd = listener, .links_max = links_max};
+    err = pfs_poller_init(&r->poller);
+    if (!err && (fcntl(listener, F_SETFL, O_NONBLOCK) != 0 || !watch(r, &r->listener, EPOLLIN))) {
+        err = pfs_fail_errno(errno, "waiting for connections");
+        pfs_poller_release(&r->poller);
+    }
+    return err;
+}
+
+void pfs_pg_relay_release(struct pfs_pg_relay *r)
+{
+    while (!LIST_EMPTY(&r->open))
+        pfs_pg_relay_close(r, LIST_FIRST(&r->open));
+    free_closed(r);
+    pfs_poller_release(&r->poller);
+}

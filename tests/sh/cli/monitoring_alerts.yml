@@ -1,0 +1,44 @@
+# For `promtool test rules`: all is well for ten minutes, and then each alert has to fire.
+rule_files: [../../../packaging/monitoring/alerts.yml]
+tests:
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="pagefs",instance="a"}', values: 1x9 0x30}
+      - {series: 'pagefs_problems{instance="a"}', values: 0x9 1x30}
+      - {series: 'pagefs_branch_disk_room_bytes{instance="a"}', values: 50x9 5x30}
+      - {series: 'pagefs_branch_disk_total_bytes{instance="a"}', values: 100x40}
+      - {series: 'pagefs_supervisor_crashes_total{instance="a"}', values: 0x9 1x30}
+      - {series: 'pagefs_request_seconds_bucket{op="fsync",le="0.001",instance="a"}', values: 0+9x9 81x30}
+      - {series: 'pagefs_request_seconds_bucket{op="fsync",le="1",instance="a"}', values: 0+9x40}
+      - {series: 'pagefs_request_seconds_bucket{op="fsync",le="+Inf",instance="a"}', values: 0+9x40}
+      - {series: 'pagefs_home_lag_bytes{instance="a"}', values: 9x9 1e9x30}
+      - {series: 'pagefs_verified_age_seconds{instance="a"}', values: 9x9 2e6x30}
+      - {series: 'pagefs_replication_lag_bytes{instance="a"}', values: 9x9 1e9x30}
+      - {series: 'pagefs_replication_trim_off{instance="a"}', values: 0x9 1x30}
+      - {series: 'pagefs_replication_trim_off{instance="in-a-directory"}', values: 1x40}
+      - {series: 'pagefs_ingest_lag_bytes{instance="a"}', values: 9x9 1e9x30}
+      - {series: 'pagefs_safekeeper_disk_free_bytes{instance="a"}', values: 50x9 5x30}
+      - {series: 'pagefs_safekeeper_disk_total_bytes{instance="a"}', values: 100x40}
+      - {series: 'pagefs_safekeeper_branches_out_of_service{instance="a"}', values: 0x9 1x30}
+      # These have 30 days, and 3 days, left after ten minutes.
+      - {series: 'pagefs_certificate_expiry_timestamp_seconds{instance="a",kind="authority"}', values: 2592600x40}
+      - {series: 'pagefs_certificate_expiry_timestamp_seconds{instance="a",kind="own"}', values: 1e9x9 259800x30}
+    promql_expr_test:
+      - {expr: ALERTS, eval_time: 9m}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="PagefsDown"}', value: 1}
+          - {labels: '{alertname="PagefsProblem"}', value: 1}
+          - {labels: '{alertname="PagefsDiskNearlyFull"}', value: 1}
+          - {labels: '{alertname="PagefsCrashed"}', value: 1}
+          - {labels: '{alertname="PagefsSlowCommits"}', value: 1}
+          - {labels: '{alertname="PagefsUploadLags"}', value: 1}
+          - {labels: '{alertname="PagefsNotVerified"}', value: 1}
+          - {labels: '{alertname="PagefsSafekeeperLags"}', value: 1}
+          - {labels: '{alertname="PagefsTrimmingOff"}', value: 1}
+          - {labels: '{alertname="PagefsIngestLags"}', value: 1}
+          - {labels: '{alertname="PagefsSafekeeperNearlyFull"}', value: 1}
+          - {labels: '{alertname="PagefsSafekeeperDamaged"}', value: 1}
+          - {labels: '{alertname="PagefsCertificateExpiring"}', value: 2}
+          - {labels: '{alertname="PagefsCertificateNearlyExpired"}', value: 1}

@@ -1,0 +1,146 @@
+#!/bin/bash
+# tier: full
+# The commands of docs/guides/disasters.md, on 30 volumes with TLS. One has a Postgres that moves
+# money.
+. "$(dirname "$0")/../lib.sh"
+. "$(dirname "$0")/../quorum.sh"
+. "$(dirname "$0")/../served.sh"
+. "$(dirname "$0")/../examples.sh"
+. "$(dirname "$0")/../bank.sh"
+need_postgres
+need jq
+scripts+=(-R 100)
+port=$(free_port) bucket=$T/bucket
+mkdir -p "$bucket"/{volumes,backup,restored}
+certificates && quietly pagefs cert pageserver "$certs" ps '*' 127.0.0.1 || bail 'no certificates'
+for i in 1 2 3; do
+    sk_make "$i" "127.0.0.1:$(free_port)" && sk_start "$i" --reserve 64M || bail 'no safekeeper'
+done
+address=([main]=127.0.0.1:$(free_port) [drill]=127.0.0.1:$(free_port))
+export PAGEFS_VOLUME=pagefs://${address[main]} PAGEFS_DIRECT=1
+export PAGEFS_CA=$certs/ca.pem PAGEFS_CERT=$certs/writer.pem PAGEFS_KEY=$certs/writer.key
+
+# serve NAME PREFIX: on a machine with an empty disk. It uploads journal only when a volume closes.
+serve() {
+    rm -rf "${T:?}/$1.local"
+    spawn pagefs-pageserver --volumes "file://$bucket/$2" --listen "${address[$1]}" \
+        -o "$(sk_option),cert=$certs/ps.pem,key=$certs/ps.key,local=$T/$1.local" \
+        -o "cache_dir=$T/$1.cache,cache_size=64,journal_upload_interval=3600"
+    pid[$1]=$!
+    wait_for 60 pagefs volume list "pagefs://${address[$1]}"
+}
+guide() {
+    examples docs/guides/disasters.md "$1" |
+        sed "s,s3://bucket,file://$bucket,g; s,db2:5454,${sk_address[2]}," | bash -e
+}
+lose_disk() { sk_kill "$1" && rm -r "${sk_dir[$1]}/data" && sk_start "$1" --reserve 64M; }
+# attach NAME PAGESERVER: with a certificate for this one volume.
+attach() {
+    certificate=ca=$certs/ca.pem,cert=$certs/bank.pem,key=$certs/bank.key
+    ps_address=${address[$2]}/bank elsewhere "$1" branch=main,nodiskcache
+}
+put() { echo "$2" >"$T/$1/note" && sync "$T/$1/note"; }
+note_at() { pagefs cat -V "pagefs://${address[$1]}/bank" main:note; }
+timeline() { sql "$port" 'select timeline_id from pg_control_checkpoint()'; }
+
+serve main volumes || bail 'no pageserver'
+for name in bank v{1..29}; do quietly pagefs volume create "$name" || bail 'no volume'; done
+quietly pagefs cert volume "$certs" bank "$PAGEFS_VOLUME/bank" && attach a main || bail 'no mount'
+put a monday && pg_init "$T/a/data" -N --wal-segsize=1 && sync "$T/a/data" &&
+    pg_start "$T/a/data" "$port" "${settings[@]}" && bank_make || bail 'no bank'
+# Reading makes the pageserver catch up, so that it uploads the bank when it ends.
+quietly note_at main && end_process TERM "${pid[main]}" && serve main volumes && bank_open ||
+    bail 'no load'
+
+# ---- a backup and a drill ------------------------------------------------------------------------
+
+says 'v29 is cloned' 'a backup of the prefix' guide 1
+fails 1 'operands swapped' '... replaces no volume' \
+    pagefs clone "file://$bucket/backup" "file://$bucket/volumes"
+hang "${pid[main]}" "$bucket/volumes/bank"
+cp -a "$bucket/volumes" "$bucket/drill"
+kill -CONT "${pid[main]}"
+says 'drill/bank: it has a new root' 'a drill on a copy of the live prefix' guide 2
+serve drill drill && attach d drill || bail 'no drill'
+ok '... is written to, on the same safekeepers' put d drill
+umount_vol "$T/d"
+says 'All its data is removed' '... and purged' \
+    pagefs volume delete --force --purge "pagefs://${address[drill]}/bank"
+end_process TERM "${pid[drill]}"
+outputs '... and production has its own data' monday note_at main
+ok '... and goes on' wait_for 120 more_acked "$(acked)"
+
+# ---- one safekeeper's disk -----------------------------------------------------------------------
+
+lose_disk 2 || bail 'no safekeeper'
+says 'bank: done.*v9: done' 'a safekeeper is put back into all volumes' guide 3
+json '[.safekeepers[].state] | unique' '["there"]' '... and counts' \
+    pagefs safekeeper list -j -V "$PAGEFS_VOLUME/v17"
+ok '... and no client has noticed' load_runs
+
+# ---- two of three --------------------------------------------------------------------------------
+
+# From here on, each commit needs the first safekeeper, which survives.
+quietly pagefs volume delete v29 && sk_kill 3 && put a tuesday &&
+    wait_for 120 more_acked "$(acked)" || bail 'no commits'
+bank_close
+end_process KILL "${pid[main]}" "${sk_pid[2]}"
+postmaster=$(head -n1 "$T/a/data/postmaster.pid")
+end_process KILL "$(served_pid a)" && pg_kill9 "$postmaster" && umount_vol "$T/a"
+fails 1 "don't answer.*--safekeepers-lost" 'safekeepers that are silent may not be lost' \
+    pagefs recover --takeover --accept-loss "file://$bucket/volumes/bank"
+lose_disk 2 && lose_disk 3 || bail 'no safekeepers'
+cp "$bucket/volumes/bank/root" "$T/root"
+prints 4 'volume bank.LOST: later commits.*lost its disk.*branch main: up to LSN' \
+    'two safekeepers are lost: it says what may be' guide 4
+ok '... and changes nothing' cmp "$bucket/volumes/bank/root" "$T/root"
+prints 4 'v29 \(deleted\).*v29: it has a new root' '... and recovers all volumes' guide 5
+json '[.volumes[].whole] | [length, all]' '[30,true]' '... once' \
+    pagefs recover -j "file://$bucket/volumes"
+serve main volumes && attach b main && rm -f "$T/b/data/postmaster.pid" &&
+    pg_start "$T/b/data" "$port" "${settings[@]}" || bail 'no server'
+ok '... Postgres takes writes' wait_for 120 sql "$port" 'create table later (); checkpoint'
+outputs '... on a new timeline' 2 timeline
+no_money_lost 'two safekeepers'
+all_moves_there 'two safekeepers'
+ok '... a deleted volume can be brought back' pagefs volume undelete v29
+ok '... and changed' pagefs snapshot create back -V "$PAGEFS_VOLUME/v29"
+incarnations() { find "${sk_dir[1]}/data/volumes" -path "*/${v29:0:23}*" -name 0 | wc -l; }
+v29=$(pagefs volume list -j | jq -r '.volumes[] | select(.name == "v29").uuid')
+outputs '... beside its sealed journals' 2 incarnations
+says 'All its data is removed' '... until it is purged' pagefs volume delete --purge v29
+outputs '... with both' 0 incarnations
+pg_stop "$T/b/data" && umount_vol "$T/b"
+
+# ---- the bucket moves, and is lost ---------------------------------------------------------------
+
+attach c main && put c wednesday && end_process KILL "${pid[main]}" || bail 'no commit'
+mv "$bucket/volumes" "$bucket/moved"
+says 'moved/bank: it has a new root' 'a prefix that is in use is moved' guide 7
+fails 1 'Input/output error|Stale file handle|Read-only' '... its old mount commits no more' \
+    put c lost
+serve main moved || bail 'no pageserver'
+outputs '... and nothing is lost' wednesday note_at main
+end_process KILL "$(served_pid c)" "${pid[main]}" && umount_vol "$T/c"
+
+rm -r "$bucket/moved"
+says 'bank is cloned' 'the backup is restored' guide 6
+serve main restored && attach e main && rm -f "$T/e/data/postmaster.pid" &&
+    pg_start "$T/e/data" "$port" "${settings[@]}" || bail 'no server'
+ok '... Postgres takes writes' wait_for 120 sql "$port" 'create table later (); checkpoint'
+outputs '... on a new timeline' 2 timeline
+no_money_lost 'the backup'
+pg_stop "$T/e/data"
+
+# ---- safekeepers and a mount that were given up come back ----------------------------------------
+
+end_process TERM "${pid[main]}" && end_process KILL "${sk_pid[@]}"
+prints 4 'it has a new root' 'all but the bucket is given up' \
+    pagefs recover --takeover --accept-loss --safekeepers-lost "file://$bucket/restored/bank"
+for i in 1 2 3; do sk_start "$i" --reserve 64M || bail 'no safekeeper'; done
+serve main restored || bail 'no pageserver'
+is_fenced() { ! put e lost; }
+ok '... the old mount is fenced, though its safekeepers are back' wait_for 120 is_fenced
+outputs '... and has changed nothing' monday note_at main
+end_process KILL "$(served_pid e)" && umount_vol "$T/e"
+done_testing

@@ -1,0 +1,236 @@
+# The tests, for the Makefile at the top. docs/design/testing.md describes them.
+
+# How many tests, which mostly wait, run at the same time; a part of the names of the tests to run.
+TEST_JOBS ?= $(shell echo $$(($(JOBS) + 4)))
+TESTS     ?=
+# Seconds that each target is fuzzed by `make fuzz`, and the length of `make soak`.
+FUZZ_SECONDS ?= 60
+SOAK_MINUTES ?= 30
+
+# ---- building them -----------------------------------------------------------------------------
+.PHONY: tests
+
+# A unit test spends its time in the product, so optimizing the test itself only slows the build.
+$(call obj,$(UNIT_SRC)): private TEST_CFLAGS = -O0
+
+# There are 200 programs to link, which mold does in a fraction of the time.
+$(UNIT_BIN) $(SIM_BIN) $(FUZZ_BIN) $(TOOL_BIN): private LINKER = $(FAST_LINKER)
+FAST_LINKER := $(shell command -v mold >/dev/null && echo -fuse-ld=mold)
+
+# The many programs with a planted fault are built only where they run.
+tests: $(UNIT_BIN) $(filter-out %_plants,$(SIM_BIN)) $(FUZZ_BIN) $(TOOL_BIN) ## build the test programs
+
+$(UNIT_BIN) $(SIM_BIN) $(TOOL_BIN): $(OUT)/%: $(OUT)/obj/%.o $(TESTLIB) $(LIB)
+	@mkdir -p $(@D)
+	$(call say,LINK,$@)
+	$(Q)$(LINK) $(WRAPS) -o $@ $(filter %.o $(CSILIB),$^) $(TESTLIB) $(LIB) $(PKG_LIBS) $(TEST_LIBS)
+
+$(filter-out %/sim_cluster,$(SIM_BIN)): $(call obj,$(SIMLIB_SRC))
+$(OUT)/tests/unit/serve/test_pageserver_client: private WRAPS = -Wl,--wrap=connect
+$(OUT)/tests/unit/pg/test_pg_sandbox: private WRAPS = -Wl,--wrap=pfs_pg_open_cwd
+$(OUT)/tests/unit/store/test_reserve: private WRAPS = -Wl,--wrap=pfs_reserve_merge_ends
+$(OUT)/tests/unit/volume/test_catalog_crash: $(call obj,$(filter tests/sim/simdisk%,$(SIMLIB_SRC)))
+
+# A simulation again for each fault that it must find: one source is another. Those of takeovers,
+# fail-overs and clusters for those named so, and that of the consensus for the others.
+PLANTS    := $(shell awk '/^[a-z]/ { print $$1 }' tests/sim/plants)
+PLANT_BIN := $(PLANTS:%=$(OUT)/tests/sim/plants/%)
+TAKEOVERS := $(filter $(OUT)/tests/sim/plants/takeover-%,$(PLANT_BIN))
+FAILOVERS := $(filter $(OUT)/tests/sim/plants/failover-%,$(PLANT_BIN))
+CLUSTERS  := $(filter $(OUT)/tests/sim/plants/cluster-%,$(PLANT_BIN))
+
+$(OUT)/tests/sim/sim_consensus_plants: $(PLANT_BIN) | $(OUT)/tests/sim/sim_consensus
+$(TAKEOVERS): $(call obj,tests/sim/sim_takeover.c)
+$(FAILOVERS): $(call obj,tests/sim/sim_failover.c)
+$(filter-out $(TAKEOVERS) $(FAILOVERS) $(CLUSTERS),$(PLANT_BIN)): $(call obj,tests/sim/sim_consensus.c)
+$(filter-out $(CLUSTERS),$(PLANT_BIN)): $(call obj,$(SIMLIB_SRC))
+$(PLANT_BIN): $(TESTLIB) $(LIB) tests/sim/plants tests/sim/plant.sh
+	@mkdir -p $(@D)
+	$(call say,PLANT,$(@F))
+	$(Q)tests/sim/plant.sh $(@F) > $@.c
+	$(Q)$(CC) $(ALL_CFLAGS) -c -o $@.o $@.c
+	$(Q)$(LINK) $(WRAPS) -o $@ $@.o $(filter %.o,$^) $(TESTLIB) $(LIB) $(PKG_LIBS) $(TEST_LIBS)
+
+# In sim_cluster, the product calls a simulated operating system (tests/sim/cluster_os.h).
+$(OUT)/tests/sim/sim_cluster $(CLUSTERS): $(call obj,tests/sim/sim_cluster.c $(CLUSTER_SRC))
+$(OUT)/tests/sim/sim_cluster $(CLUSTERS): private WRAPS = -Wl,--export-dynamic-symbol='pfs_*' \
+    $(shell sed -n 's/^WRAP.[^,]*, \(\w*\),.*/-Wl,--wrap=\1/p' $(CLUSTER_SRC))
+
+$(FUZZ_BIN): $(OUT)/%: $(OUT)/obj/%.o $(if $(FUZZING),,$(OUT)/obj/tests/fuzz/driver.o) \
+    $(call obj,tests/lib/memio.c) $(LIB)
+	@mkdir -p $(@D)
+	$(call say,LINK,$@)
+	$(Q)$(if $(FUZZING),$(CC) $(CFLAGS) -pthread $(SAN_LINK),$(LINK)) -o $@ \
+	    $(filter %.o $(CSILIB),$^) $(LIB) $(PKG_LIBS)
+
+# ---- tiers -------------------------------------------------------------------------------------
+.PHONY: unit sim fuzz-replay sh check check-full check-integration run-tiers coverage coverage-run
+
+# These run no program that is shipped: a model, and programs with planted faults.
+MODEL_TESTS   := $(OUT)/tests/sim/sim_consensus_plants tests/sh/safekeeper/consensus_model.t
+TEST_PROGRAMS := $(filter-out $(MODEL_TESTS),$(SIM_BIN)) $(UNIT_BIN) $(FUZZ_BIN)
+# Some that take long begin first, so that no core is idle at the end.
+LONG_TESTS := $(wildcard $(addprefix tests/sh/*/,guides.t pageserver_faults.t remote_faults.t))
+SH_TESTS   := $(LONG_TESTS) $(filter-out $(LONG_TESTS),$(sort $(wildcard tests/sh/*/*.t)))
+# The shell tests that have the line `# $(1)`, a regular expression.
+marked = $(shell grep -lxE '\# $(1)' $(SH_TESTS))
+
+# Test programs come last: they are short. In the full tier, simulations run more seeds.
+quick_tests       = $(call marked,tier: quick) $(TEST_PROGRAMS)
+full_tests        = $(call marked,tier: full) $(filter $(SIM_BIN),$(TEST_PROGRAMS))
+integration_tests = $(call marked,tier: integration)
+
+# Those of $(1) with $(TESTS) in their names.
+chosen = $(strip $(if $(TESTS),$(foreach t,$(1),$(if $(findstring $(TESTS),$(t)),$(t))),$(1)))
+TEST_ENV = PAGEFS_BIN='$(abspath $(BIN))' PAGEFS_TEST_TOOLS='$(abspath $(OUT)/tests/tools)' \
+    SAN='$(SAN)' TEST_LOGS='$(OUT)/logs' TEST_RESULTS='$(BUILD)/test-results.tsv' \
+    TEST_JOBS=$(TEST_JOBS) TEST_GOAL='$(or $(GOAL),$(MAKECMDGOALS))'
+run_tests = $(Q)$(TEST_ENV) tests/run $(call chosen,$(1))
+
+unit: $(call chosen,$(UNIT_BIN)) ## unit tests
+	$(call run_tests,$(UNIT_BIN))
+
+sim: $(call chosen,$(SIM_BIN)) ## simulations with seeds (SEED=n replays one; TIER=full runs more)
+	$(call run_tests,$(SIM_BIN))
+
+fuzz-replay: $(call chosen,$(FUZZ_BIN)) ## the fuzz targets on their stored inputs
+	$(call run_tests,$(FUZZ_BIN))
+
+sh: all $(TOOL_BIN) ## shell tests: real mounts, real Postgres (as root)
+	$(call run_tests,$(SH_TESTS))
+
+# $(call tier,PACKAGES,TIERS): root installs the packages first; for others, tests say what they lack.
+define tier
+@test "$$(id -u)" != 0 || tools/install-packages.sh $(1)
+$(if $(filter-out quick,$(2)),@tests/fetch-programs.sh $(BUILD))
++@$(MAKE) --no-print-directory run-tiers TIERS='$(2)' GOAL=$@
+endef
+
+check: ## unit tests, simulations, and one real run of each part of the product
+	$(call tier,$(QUICK_PACKAGES),quick)
+
+check-full: ## all tests that need no foreign server (TIERS=full leaves out those of `make check`)
+	$(call tier,$(FULL_PACKAGES),$(or $(TIERS),quick full))
+
+check-integration: ## with Ceph, Patroni, Prometheus, a browser, JDBC, and hosts with systemd
+	$(call tier,$(INTEGRATION_PACKAGES),integration)
+
+all_of_tiers = $(foreach tier,$(TIERS),$($(tier)_tests))
+TIER_TESTS  := $(filter $(all_of_tiers),$(SH_TESTS) $(TEST_PROGRAMS))
+run-tiers: export TIER = $(if $(filter full,$(TIERS)),full,quick)
+run-tiers: all $(filter-out %.t,$(call chosen,$(TIER_TESTS))) $(TOOL_BIN)
+	$(call run_tests,$(TIER_TESTS))
+
+coverage: ## lines and branches of each folder that `make check` runs (TIERS='quick full': more)
+	@test ! -d $(BUILD) || find $(BUILD) -name '*.gcda' -delete
+	@$(MAKE) --no-print-directory coverage-run TIERS='$(or $(TIERS),quick)' GOAL=$@ CC=gcc \
+	    COVERAGE='--coverage -fprofile-update=atomic' CFLAGS='-Og -g1'
+
+coverage-run: run-tiers
+	@tests/coverage.py $(OUT)/obj
+
+# ---- other ways to run them --------------------------------------------------------------------
+.PHONY: check-models check-uring check-s3-full check-postgres check-kubernetes postgres-samples \
+    check-san check-san-build check-san-run
+
+check-models: $(MODEL_TESTS) ## Spin's search of the consensus; simulations must find planted faults
+	$(call run_tests,$(MODEL_TESTS))
+
+check-uring: all $(TOOL_BIN) ## some shell tests by FUSE over io_uring, which it switches on meanwhile
+	$(Q)tests/with-uring env $(TEST_ENV) tests/run \
+	    $(wildcard $(addprefix tests/sh/*/,uring.t killed_notifying.t posix_data.t posix_linux.t whole_writes.t))
+
+check-s3-full: all $(TOOL_BIN) ## the tests of object storage on a cluster: 3 disks, 2 gateways
+	$(Q)PAGEFS_TEST_S3_FULL=yes $(TEST_ENV) tests/run \
+	    $(call chosen,$(shell grep -l 'radosgw\.sh' $(SH_TESTS)))
+
+POSTGRES_VERSIONS := 13 14 15 16 17 18
+POSTGRES_DIR      := $(BUILD)/postgres
+# Those that a row of docs/guides/postgres-features.md relies on, and the others about pg/, but none
+# that takes long and doesn't depend on the version.
+POSTGRES_TESTS = $(sort $(shell grep -l '^ *\# feature: ' $(SH_TESTS)) $(addprefix tests/sh/*/, \
+    copy_sandbox.t import.t marks.t on_request.t pg_wal_reader.t postgres_branch.t \
+    postgres_copies.t postgres_timeline.t psql.t replica.t team.t exact_points_edges.t \
+    pg_diff.t pg_diff_places.t pg_log.t pg_names.t pg_undo.t gateway_port.t)))
+check-postgres: all $(TOOL_BIN) ## the tests of pg/ on each of POSTGRES_VERSIONS, from conda-forge
+	$(Q)$(TEST_ENV) tests/each-postgres.sh '$(abspath $(POSTGRES_DIR))' '$(POSTGRES_VERSIONS)' \
+	    tests/run \
+	    $(or $(call chosen,$(POSTGRES_TESTS)),$(error no test of Postgres has $(TESTS) in its name))
+
+# The packages are only built for the step that needs them.
+KUBERNETES_STEP = $(filter $(1),$(or $(STEPS),image))
+check-kubernetes: $(if $(call KUBERNETES_STEP,programs),all) ## the chart and the driver on a real cluster, under faults (as root; STEPS=...)
+	@tools/install-packages.sh $(KUBERNETES_PACKAGES)
+	$(if $(call KUBERNETES_STEP,image),@$(MAKE) --no-print-directory deb)
+	$(Q)$(TEST_ENV) PAGEFS_DEBS='$(abspath $(BUILD))/deb' STEPS='$(STEPS)' \
+	    KUBERNETES_DIR='$(abspath $(or $(KUBERNETES_DIR),$(BUILD)/kubernetes))' \
+	    TEST_TIMEOUT=7200 REQUIRE_ALL=1 tests/run tests/kubernetes/check.t
+
+postgres-samples: ## write the samples of each version in tests/unit/golden anew
+	@WRITE_GOLDEN=1 $(MAKE) --no-print-directory check-postgres TESTS=pg_wal_reader
+
+check-san: ## the tests under AddressSanitizer with UBSan, then under ThreadSanitizer
+	@$(MAKE) --no-print-directory check-san-run SAN=address,undefined
+	@$(MAKE) --no-print-directory check-san-run SAN=thread
+
+# Not those that prove that a simulation finds faults: they take long, and prove no more here. Nor,
+# under ThreadSanitizer, the longer ones that never start a thread.
+ONE_THREAD := $(filter-out %/sim_threads %/sim_takeover,$(SIM_BIN)) $(FUZZ_BIN) \
+    $(addprefix %/test_,clock_steps delta diff history_replicated marks reader retention sealed \
+    store store_ancestry store_compact tree_attr tree_check tree_check_names tree_files tree_names \
+    volume_log)
+NOT_SANITIZED := %_plants $(if $(filter thread,$(SAN)),$(ONE_THREAD) %/sim_cluster)
+# With SHORT=1, as in .ci/run, nor those that take the most time under that sanitizer.
+LONG_SANITIZED := $(addprefix %/,failover.t dev_cluster.t branch_kill9.t scratch.t monitoring.t \
+    supervise.t branches.t clone.t remote.t remote_past.t gateway_mask.t test_remote_torture \
+    test_store_merging $(if $(filter thread,$(SAN)), \
+    kill9.t history_mount.t gateway_db.t volumes.t test_safekeeper test_store_replicated \
+    test_store_faults test_obj_cache test_page_history test_quorum_torture safekeeper.t csi_node.t \
+    pageserver_clients.t test_quorum_fetch test_safekeeper_faults, \
+    copy_sandbox.t keep_warm.t pg_tune.t test_store_objects \
+    objstore.t objstore_faults.t layers_kill9.t cli_history.t psql.t replica.t recover.t \
+    sim_format test_store_compact test_branch_faults))
+# Shell tests that also run under the sanitizers, or all but ThreadSanitizer, say so in a line.
+SAN_SH_TESTS := $(call marked,sanitizers: (yes$(if $(filter thread,$(SAN)),,|address)))
+SANITIZED := $(filter-out $(NOT_SANITIZED) $(if $(SHORT),$(LONG_SANITIZED)), \
+    $(SAN_SH_TESTS) $(TEST_PROGRAMS))
+check-san-build: all $(filter-out %.t,$(SANITIZED)) $(TOOL_BIN)
+check-san-run: export SIM_SECONDS ?= 8
+check-san-run: check-san-build
+	$(call run_tests,$(SANITIZED))
+
+# ---- lint, fuzzing and long runs ---------------------------------------------------------------
+.PHONY: lint format fuzz fuzz-run soak plateau soak-served
+
+lint: ## include order, style, manual pages, shell scripts, static analysis
+	tests/lint/includes.sh
+	tests/lint/style.sh
+	tests/lint/docs.sh
+	@for name in $(PLANTS); do tests/sim/plant.sh $$name >/dev/null || exit; done
+	tests/lint/analysis.sh
+
+format: ## lay out the C sources with clang-format 14 (FILES=... for some of them)
+	clang-format -i $(or $(FILES),$(wildcard $(ROOMS:%=%/*.[ch]) tools/*.[ch] tools/*/*.[ch] tests/*/*.[ch] tests/unit/*/*.c))
+
+fuzz: ## fuzz each target for FUZZ_SECONDS with libFuzzer (clang)
+	@$(MAKE) --no-print-directory CC=clang SAN=fuzzer,address,undefined fuzz-run
+
+# New inputs are kept in the build directory; what is worth keeping is copied to tests/fuzz/corpus.
+fuzz-run: $(FUZZ_BIN)
+	@set -e; for f in $(call chosen,$(FUZZ_BIN)); do \
+	    t=$${f##*/fuzz_}; new=$(OUT)/corpus/$$t; old=tests/fuzz/corpus/$$t; mkdir -p $$new; \
+	    echo "== $$t"; \
+	    $$f -max_total_time=$(FUZZ_SECONDS) -timeout=10 -rss_limit_mb=2048 -print_final_stats=1 \
+	        -artifact_prefix=$$new- $$new $$(test ! -d $$old || echo $$old); \
+	done
+
+soak = SOAK_TESTS='$(1)' SOAK_MINUTES=$(SOAK_MINUTES) $(TEST_ENV) tests/soak.sh
+soak: all tests $(SIM_BIN) ## simulations and crash tests with new seeds for SOAK_MINUTES; check-san
+	$(call soak,plateau served_faults) $(SIM_BIN) $(SH_TESTS)
+	@$(MAKE) --no-print-directory check-san
+
+plateau: all ## of `make soak` only this: no disk keeps growing under steady writing
+	$(call soak,plateau)
+
+soak-served: all $(TOOL_BIN) ## ... or only this: random faults against a served volume
+	$(call soak,served_faults)
