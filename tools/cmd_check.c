@@ -7,6 +7,8 @@
 
 #include "base/err.h"
 #include "base/human_text.h"
+#include "base/json.h"
+#include "base/path.h"
 #include "base/progress.h"
 #include "fs/client/client.h"
 #include "fs/tree/tree.h"
@@ -32,7 +34,7 @@ struct checking {
     struct pfs_progress progress;
     uint64_t n_faults;
     int code;
-    json_t *faults, *branches; /* NULL unless --json is given */
+    json_t *faults, *branches, *unreadable; /* NULL unless --json is given */
     struct pfs_tree_check_stats sums;
 };
 
@@ -83,6 +85,19 @@ static void on_tree_fault(void *ctx, const char *text)
     add_fault(ctx, NULL, 0, text);
 }
 
+static void on_unreadable(void *ctx, const char *path, size_t len)
+{
+    struct checking *k = ctx;
+    const struct pfs_path text = pfs_path("%.*s", (int)len, path);
+
+    pfs_progress_clear(&k->progress);
+    if (k->json)
+        json_array_append_new(k->unreadable, json_pack("{s:s, s:o}", "branch", k->branch->name,
+                                                       "path", pfs_json_text(text.s)));
+    else
+        fprintf(stderr, "unreadable: %s:%s\n", k->branch->name, pfs_shown(text.s));
+}
+
 static void on_tree_progress(void *ctx, const struct pfs_tree_check_stats *s)
 {
     struct checking *k = ctx;
@@ -119,7 +134,7 @@ static void add_branch(struct checking *k, const struct pfs_store_stats *store,
 
 static void check_store(struct checking *k, struct pfs_store *store, uint64_t name_seed)
 {
-    const struct pfs_tree_check_cb cb = {on_tree_fault, on_tree_progress, k};
+    const struct pfs_tree_check_cb cb = {on_tree_fault, on_tree_progress, k, on_unreadable};
     struct pfs_tree_check_stats tree;
     struct pfs_store_stats stats;
     int err;
@@ -188,10 +203,10 @@ static void print_summary(const struct checking *k)
 
 static int print_answer(struct checking *k)
 {
-    json_t *doc =
-        json_pack("{s:s?, s:b, s:b, s:I, s:o, s:o, s:i}", "volume", k->path, "clean", k->code == 0,
-                  "complete", (k->code & CHECK_FAILED) == 0, "errors", (json_int_t)k->n_faults,
-                  "faults", k->faults, "branches", k->branches, "exit_code", k->code);
+    json_t *doc = json_pack("{s:s?, s:b, s:b, s:I, s:o, s:o, s:o, s:i}", "volume", k->path, "clean",
+                            k->code == 0, "complete", (k->code & CHECK_FAILED) == 0, "errors",
+                            (json_int_t)k->n_faults, "faults", k->faults, "branches", k->branches,
+                            "unreadable", k->unreadable, "exit_code", k->code);
 
     return cmd_print_json(k->argv, doc, false) ? CHECK_FAILED : 0;
 }
@@ -267,6 +282,7 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     if (k.json) {
         k.faults = json_array();
         k.branches = json_array();
+        k.unreadable = json_array();
     }
     pfs_progress_start(&k.progress, !k.json);
     return check(&k);

@@ -21,7 +21,7 @@
 struct order {
     struct pfs_recover how;
     struct pfs_mount_options tls; /* only its ca, cert, key and safekeepers are set */
-    const char *options, *dir;
+    const char *options, *dir, *from, *from_options;
     bool json, same_place;
 };
 
@@ -62,6 +62,10 @@ static void on_lost(void *ctx, const char *text)
 
 static const char *outcome(const struct pfs_recovered *out, const struct pfs_recover *how)
 {
+    if (out->put_back && !out->done)
+        return *out->no_quorum ? "it may be unable to take a commit"
+               : out->whole    ? "it is whole again"
+                            : "nothing else was changed; --accept-loss creates a root nevertheless";
     if (*out->no_quorum)
         return out->done ? "it has a new root, but may be unable to take a commit"
                          : "nothing was changed, and it may be unable to take a commit";
@@ -84,10 +88,13 @@ static const char *outcome(const struct pfs_recovered *out, const struct pfs_rec
 static int answer(char **argv, const char *url, const struct pfs_recover *how,
                   const struct pfs_recovered *out, struct report *r, json_t **doc)
 {
+    if (out->put_back && !r->branches)
+        printf("objects put back: %" PRIu64 "\n", out->put_back);
     if (r->branches)
-        *doc = json_pack("{s:s, s:b, s:b, s:b, s:O, s:O}", "store", url, "whole",
+        *doc = json_pack("{s:s, s:b, s:b, s:b, s:I, s:O, s:O}", "store", url, "whole",
                          out->whole && !*out->no_quorum, "recovered", out->done, "detached",
-                         out->detached, "branches", r->branches, "lost", r->lost);
+                         out->detached, "put_back", (json_int_t)out->put_back, "branches",
+                         r->branches, "lost", r->lost);
     else
         printf("%s: %s\n", pfs_shown(url), outcome(out, how));
     if (!*out->no_quorum)
@@ -144,8 +151,22 @@ static int recover_store(const struct order *o, struct pfs_objstore *store, cons
     if (!err && home->url && home->generation != 0 &&
         pfs_volume_dir_open(dir, PFS_VOLUME_WRITE, 0, &held) == 0)
         how->writer_id = home->writer_id;
+    if (!err && home->url)
+        err = pfs_io_posix_create(dir, &how->local);
+    if (!err && o->from)
+        err = pfs_objstore_open(o->from, o->from_options, &how->backup);
     if (!err)
         err = pfs_recover_store(store, how, out);
+    if (out->lost_layers && !out->done)
+        fprintf(stderr,
+                "Layers are lost. If a backup may have them, add --from BACKUP. `pagefs check %s` "
+                "names the files that can't be read: copy the others from a read-only mount before "
+                "you accept the loss.\n",
+                pfs_shown(store->url));
+    if (how->backup)
+        pfs_objstore_close(how->backup);
+    if (how->local)
+        how->local->ops->destroy(how->local);
     if (held)
         pfs_volume_dir_close(held);
     pfs_tls_free(how->tls);
@@ -160,7 +181,7 @@ static int recover_volume(char **argv, const struct order *o, const char *url, j
     struct pfs_home home = {0};
     char *path = NULL, *options = NULL;
     struct pfs_objstore *store;
-    struct pfs_recovered out;
+    struct pfs_recovered out = {0};
     int err = find_home(url, o->dir, &path, &home), code;
 
     if (!err) /* with those that this machine has stored */
@@ -189,19 +210,40 @@ static int recover_volume(char **argv, const struct order *o, const char *url, j
 
 /* --- all volumes below a prefix --------------------------------------------------------------- */
 
+static int open_backups(const struct order *o, struct pfs_registry **out)
+{
+    if (!pfs_registry_is_at(o->from, o->from_options))
+        return pfs_fail(PFS_EINVAL, "%s isn't the backup of a prefix", o->from);
+    return pfs_registry_open(o->from, o->from_options, NULL, out);
+}
+
+/* The backups may lack a volume that was made or deleted since. */
+static int recover_entry(char **argv, struct order o, const char *url, struct pfs_registry *backups,
+                         const uint8_t uuid[16], json_t **doc)
+{
+    struct pfs_registry_entry entry;
+    struct pfs_path backup = {""};
+
+    if (backups && pfs_registry_by_uuid(backups, uuid, &entry))
+        backup = pfs_registry_place(backups, &entry);
+    o.from = *backup.s ? backup.s : NULL;
+    return recover_volume(argv, &o, url, doc);
+}
+
 /* A volume that fails doesn't hold up the others. Deleted ones count, since they may be brought
  * back. */
 static int recover_prefix(char **argv, const struct order *o, const char *url, json_t **doc)
 {
     struct pfs_registry_entry *all;
-    struct pfs_registry *registry = NULL;
+    struct pfs_registry *registry = NULL, *backups = NULL;
     json_t *volumes;
     int worst = CMD_OK;
     unsigned n;
 
     if (pfs_registry_open(url, o->options, NULL, &registry) ||
-        pfs_registry_list(registry, &all, &n)) {
+        (o->from && open_backups(o, &backups)) || pfs_registry_list(registry, &all, &n)) {
         worst = cmd_fail(argv, CMD_FAILED);
+        pfs_registry_close(backups);
         pfs_registry_close(registry);
         return worst;
     }
@@ -215,7 +257,7 @@ static int recover_prefix(char **argv, const struct order *o, const char *url, j
             continue;
         if (!o->json)
             printf("volume %s%s\n", e->name, e->state == PFS_REGISTRY_DELETED ? " (deleted)" : "");
-        code = recover_volume(argv, o, place.s, &one);
+        code = recover_entry(argv, *o, place.s, backups, e->uuid, &one);
         fflush(stdout);
         if (!one)
             one = json_pack("{s:s}", "store", place.s);
@@ -229,6 +271,7 @@ static int recover_prefix(char **argv, const struct order *o, const char *url, j
         *doc = json_pack("{s:s, s:O}", "prefix", url, "volumes", volumes);
     json_decref(volumes);
     free(all);
+    pfs_registry_close(backups);
     pfs_registry_close(registry);
     return worst;
 }
@@ -246,6 +289,8 @@ static int run(const struct cmd *cmd, int argc, char **argv)
         {"verify", .flag = &o.how.read_all},
         {"accept-loss", .flag = &o.how.accept_loss},
         {"takeover", .flag = &o.how.takeover},
+        {"from", .text = &o.from},
+        {"from-options", .text = &o.from_options},
         {"copy", .flag = &copy},
         {"move", .flag = &move},
         {"same-place", .flag = &o.same_place},
@@ -271,6 +316,9 @@ static int run(const struct cmd *cmd, int argc, char **argv)
         return cmd_usage_error(cmd, argv, "--copy, --move and --same-place exclude each other");
     if (o.same_place && o.how.dry_run)
         return cmd_usage_error(cmd, argv, "--same-place has no dry run");
+    if (o.from && o.how.dry_run)
+        return cmd_usage_error(cmd, argv,
+                               "--from has no dry run; without --accept-loss, it loses nothing");
     o.how.as = copy ? PFS_RECOVER_COPY : move ? PFS_RECOVER_MOVED : PFS_RECOVER_IN_PLACE;
     o.tls = (struct pfs_mount_options){.ca = (char *)ca,
                                        .cert = (char *)cert,
@@ -294,18 +342,21 @@ const struct cmd cmd_recover = {
         "is lost, nothing is changed without --accept-loss. Nothing is deleted now, but objects\n"
         "to which the new root doesn't refer are, some time after a mount for writing.\n"
         "A volume that has lost most of its safekeepers keeps what the others have, and begins\n"
-        "new journals when it is next opened. Stop its pageservers first.\n"
+        "new journals when it is next opened. Stop its pageservers first if you can.\n"
         "STORE may be the prefix of pageservers: then all its volumes are recovered.\n"
         "\n"
         "  -n, --dry-run          only print what would be recovered\n"
         "      --verify           read all layers instead of only checking their sizes\n"
+        "      --from BACKUP      first put back lost objects that this clone or copy still has\n"
+        "      --from-options OPTIONS  options of that store\n"
         "      --accept-loss      create a root even if something is lost\n"
         "      --takeover         fence the mount that writes to the volume, or whose machine was\n"
         "                         lost. Not needed on that machine if it has come back: the\n"
         "                         volume then continues there with everything that was written\n"
         "      --copy             STORE is a copy: make it independent, and leave the original be\n"
-        "      --move             STORE takes the place of the original, which is fenced for\n"
-        "                         good; or it is the original, after a rollback of its bucket\n"
+        "      --move             STORE is a copy or a clone that replaces the original, which is\n"
+        "                         fenced for good; or the original, after a rollback of its "
+        "bucket\n"
         "      --same-place       STORE is the original, under a new name or endpoint\n"
         "      --safekeepers LIST also look for its safekeepers at HOST:PORT+HOST:PORT...\n"
         "      --safekeepers-lost those that don't answer are gone for good\n"

@@ -24,12 +24,18 @@ void sk_root_load(struct pfs_safekeeper *sk, struct sk_volume *v)
 {
     void *data;
     size_t len;
+    int err = pfs_io_read_file(sk->io, file_of(v).s, FILE_BYTES, &data, &len);
 
-    if (pfs_io_read_file(sk->io, file_of(v).s, FILE_BYTES, &data, &len))
-        return;
-    if (len == FILE_BYTES && pfs_checksum(data, 8) == pfs_get64((unsigned char *)data + 8))
-        v->root = pfs_get64(data);
-    free(data);
+    if (!err) {
+        if (len == FILE_BYTES && pfs_checksum(data, 8) == pfs_get64((unsigned char *)data + 8))
+            v->root = pfs_get64(data);
+        else
+            err = pfs_fail(PFS_ECORRUPT, "%s is damaged", file_of(v).s);
+        free(data);
+    }
+    if (err && err != PFS_ENOENT)
+        pfs_log_warn("safekeeper", "the newest root is unknown until its owner reports one: %s",
+                     pfs_err_message());
 }
 
 static int save(struct pfs_io *io, const struct sk_volume *v, bool sync)
@@ -64,9 +70,9 @@ void sk_root_sync(struct pfs_safekeeper *sk, struct sk_volume *v)
 {
     if (v->root == 0 || v->root_is_synced)
         return;
-    if (save(sk->io, v, true))
+    v->root_is_synced = save(sk->io, v, true) == 0;
+    if (!v->root_is_synced)
         pfs_log_warn("safekeeper", "can't save the number of a root: %s", pfs_err_message());
-    v->root_is_synced = true;
 }
 
 void sk_root_remove(struct pfs_safekeeper *sk, const struct sk_volume *v)

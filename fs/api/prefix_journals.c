@@ -57,9 +57,9 @@ int pfs_prefix_check_journals(struct pfs_node_table *t, const struct pfs_registr
         return pfs_fail(PFS_ESTALE, "it may be a copy");
     if (facts->has_root && facts->safekeepers.n > 0 &&
         !pfs_reports_newest_root(&facts->safekeepers, pfs_node_table_tls(t), NULL, facts->journals,
-                                 &newest) &&
-        expects_majority(t, &facts->safekeepers))
-        return pfs_fail(PFS_EAGAIN, "most of its safekeepers don't answer");
+                                 &newest))
+        return pfs_fail(expects_majority(t, &facts->safekeepers) ? PFS_EAGAIN : PFS_ESTALE,
+                        "most of its safekeepers don't answer");
     if (facts->vouched < newest) /* its owner may have stored further roots since */
         (void)!pfs_registry_inspect(pfs_node_table_registry(t), entry, &now);
     return now.vouched < newest ? pfs_fail(PFS_ESTALE, "it may be a copy") : 0;

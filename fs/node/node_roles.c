@@ -1,4 +1,5 @@
 /* What each role consists of, and the order in which its parts are opened and closed. */
+#include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -306,6 +307,7 @@ static int open_volume(struct pfs_node *node)
     };
     int err;
 
+    assert(node->volume_dir && !node->volume);
     node->page_size = pfs_volume_dir_info(node->volume_dir)->page_size;
     if (node->served)
         pfs_served_volume_set_page_size(node->served, node->page_size);
@@ -436,8 +438,10 @@ static int reach_volume(struct pfs_node *node, const struct role *role)
 
 static int open_parts(struct pfs_node *node, const struct role *role)
 {
-    int err = reach_volume(node, role);
+    int err;
 
+    assert(!node->volume && !node->ingest && !node->pageserver);
+    err = reach_volume(node, role);
     if (err || !role->start)
         return err;
     err = open_volume(node);

@@ -89,7 +89,7 @@ void pfs_table_end(struct pfs_table_entry *e);
 
 /* Start the keeper, the surveyor, the checker and the scrubber. Errors: no thread starts. */
 int pfs_table_upkeep_start(struct pfs_node_table *t) PFS_MUST_USE;
-/* A volume was opened: look in time whether it is deleted. */
+/* A volume is being opened: look in time whether it is deleted or recovered. */
 void pfs_table_watch_registry(struct pfs_node_table *t);
 /* Whether a volume is to be closed since another pageserver should have it. The caller holds mu. */
 bool pfs_table_must_leave(const struct pfs_table_entry *e);

@@ -13,9 +13,11 @@
 #include "base/json.h"
 #include "base/log.h"
 #include "base/uuid.h"
+#include "consensus/client/quorum.h"
 #include "consensus/client/safekeeper_reports.h"
 #include "fs/node/due_work.h"
 #include "fs/node/lost_disks.h"
+#include "fs/node/node_impl.h"
 
 #define AT_ONCE      4                    /* volumes that open for their work, or move away */
 #define SLOW_NS      (15 * PFS_NS_PER_S)  /* one that takes longer doesn't count among those */
@@ -292,6 +294,48 @@ static void hasten_survey(struct pfs_node_table *t)
     pthread_mutex_unlock(&t->mu);
 }
 
+/* Whether a volume in the store waits for its safekeepers, and as which incarnation. The caller
+ * holds mu. */
+static bool lacks_quorum(const struct pfs_table_entry *e, uint32_t *incarnation)
+{
+    struct pfs_node *node = e->node;
+    bool lacks;
+
+    if (!node)
+        return false;
+    pthread_mutex_lock(&node->mu);
+    lacks = node->remote && node->quorum && pfs_quorum_is_missing(node->quorum);
+    *incarnation = lacks ? pfs_remote_incarnation(node->remote) : 0;
+    pthread_mutex_unlock(&node->mu);
+    return lacks;
+}
+
+/* Safekeepers that are lost can't tell a volume that `pagefs recover` has given them up, so its root
+ * is read while it waits for them. Only this task removes entries. */
+static void close_recovered(struct pfs_node_table *t)
+{
+    pthread_mutex_lock(&t->mu);
+    for (size_t i = 0; i < t->n_entries && !pfs_canceled(); i++) {
+        struct pfs_table_entry *e = t->entries[i];
+        struct pfs_registry_entry volume;
+        struct pfs_registry_facts facts;
+        uint32_t before, now;
+        int err;
+
+        if (!lacks_quorum(e, &before) || !pfs_registry_by_uuid(t->registry, e->uuid, &volume))
+            continue;
+        pthread_mutex_unlock(&t->mu);
+        err = pfs_registry_inspect(t->registry, &volume, &facts);
+        pthread_mutex_lock(&t->mu);
+        if (err || facts.binding.incarnation == before || !lacks_quorum(e, &now) || now != before)
+            continue;
+        pfs_log_warn("pageserver", "volume %s was recovered, and is opened again", volume.name);
+        pfs_table_end(e);
+        pfs_node_hurry(e->node);
+    }
+    pthread_mutex_unlock(&t->mu);
+}
+
 static uint64_t look_around(void *arg)
 {
     struct pfs_node_table *t = arg;
@@ -312,6 +356,8 @@ static uint64_t look_around(void *arg)
         pfs_problem_set(t->problems, PFS_PROBLEM_STORE, t, 0, "%s", pfs_err_message());
     else
         pfs_problem_clear(t->problems, PFS_PROBLEM_STORE, t);
+    if (!err)
+        close_recovered(t);
     hasten_survey(t);
     pfs_task_wake(&t->keeper);
     return err || pfs_table_is_active(t) ? pfs_min64(t->survey_ns, pfs_mono_ns() + REFRESH_NS)

@@ -41,6 +41,8 @@ struct session {
 /* The caller holds mu. */
 static void set_state(struct pfs_table_entry *e, enum pfs_volume_state state)
 {
+    assert(state != PFS_VOLUME_OPEN || (e->state == PFS_VOLUME_OPENING && e->node));
+    assert(state != PFS_VOLUME_CLOSED || !e->node);
     e->state = state;
     e->since_ns = pfs_mono_ns();
     pthread_cond_broadcast(&e->table->event);
@@ -243,7 +245,6 @@ static int announce(struct session *s)
     set_state(s->entry, PFS_VOLUME_OPEN);
     pthread_mutex_unlock(&t->mu);
     pfs_log_info("pageserver", "volume %s is open", s->volume.name);
-    pfs_table_watch_registry(t);
     return 0;
 }
 
@@ -376,6 +377,7 @@ static void finish(struct session *s, int err, const char *why, int close_err)
         e->journal_seen = e->journal_found;
     e->due_ns = s->is_done ? s->reminder.due_ns : s->reminder.name[0] ? 0 : e->due_ns;
     set_state(e, PFS_VOLUME_CLOSED);
+    assert(t->n_active > 0);
     t->n_active--;
     pthread_mutex_unlock(&t->mu);
 }
@@ -447,6 +449,7 @@ void pfs_table_begin(struct pfs_table_entry *e)
     }
     e->table->n_active += !err;
     pfs_table_check_soon(e->table);
+    pfs_table_watch_registry(e->table);
     set_state(e, err ? PFS_VOLUME_CLOSED : PFS_VOLUME_OPENING);
 }
 

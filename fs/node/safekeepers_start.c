@@ -1,4 +1,5 @@
 /* Finds a node's safekeepers, and connects to them. */
+#include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -76,6 +77,7 @@ static int connect_quorum(struct pfs_safekeepers *sk)
                                        .leads = sk->node->config.handover.keep_journal};
     int err;
 
+    assert(!sk->quorum);
     memcpy(config.uuid, sk->uuid, sizeof(config.uuid));
     err = pfs_quorum_create(&config, &sk->quorum);
     if (!err)

@@ -9,6 +9,7 @@
 #include "fs/remote/home.h"
 #include "fs/remote/object_check.h"
 #include "fs/remote/publish.h"
+#include "fs/remote/remote_impl.h"
 #include "fs/remote/writer.h"
 #include "fs/volume/volume_follow.h"
 #include "objstore/conditions.h"
@@ -114,6 +115,27 @@ static int check_replaceable(const struct pfs_objstore *to, const struct pfs_roo
     return 0;
 }
 
+/* A clone records where its source's journals are, for `recover --move`. The clone of a clone
+ * passes that on. */
+static int describe_clone(struct pfs_volume *vol, const char *source, char **out)
+{
+    struct pfs_remote *remote = pfs_remote_of(pfs_volume_remote_branches(vol));
+    const struct pfs_catalog *c = pfs_volume_catalog(vol);
+    const bool inherits = remote && c->safekeepers.n == 0;
+    struct pfs_catalog inherited = {0};
+    int err = 0;
+
+    if (inherits) {
+        pthread_mutex_lock(&remote->mu);
+        err = pfs_writer_source_journals(&remote->root, &inherited);
+        pthread_mutex_unlock(&remote->mu);
+    }
+    if (!err)
+        err = pfs_writer_clone_text(source, inherits ? &inherited : c, out);
+    pfs_volume_catalog_put(vol, c);
+    return err;
+}
+
 static int claim(struct pfs_volume *vol, struct pfs_objstore *to, const struct pfs_obj_call *call,
                  unsigned flags, struct pfs_root *root, char etag[PFS_OBJ_ETAG_MAX])
 {
@@ -129,7 +151,7 @@ static int claim(struct pfs_volume *vol, struct pfs_objstore *to, const struct p
         pfs_root_check_free(to, root, &who) == 0)
         err = check_replaceable(to, root, source.s);
     if (!err)
-        err = pfs_writer_clone_text(source.s, &writer);
+        err = describe_clone(vol, source.s, &writer);
     if (err)
         return err;
     who.writer = writer;

@@ -10,6 +10,7 @@
 #include "base/cancel.h"
 #include "base/clock.h"
 #include "base/parallel.h"
+#include "base/uuid.h"
 #include "fs/remote/fetch.h"
 #include "fs/remote/journal_piece.h"
 #include "fs/store/block_cache.h"
@@ -19,6 +20,7 @@
 
 #define THREADS     4
 #define CACHE_BYTES ((size_t)1 << 20)
+#define OBJECT_MAX  ((size_t)1 << 30)
 #define TRIES       3
 #define YOUNG_NS    (600 * PFS_NS_PER_S) /* objects younger than this may be referenced soon */
 
@@ -56,6 +58,31 @@ static void report(struct examine *x, enum pfs_object_fault fault, const char *n
         x->how->fault(x->how->ctx, fault, name, text);
 }
 
+/* Copy an object from the backup. Names are never reused, so it has the same contents. */
+static int put_back(struct examine *x, const char *name)
+{
+    struct pfs_buf data;
+    int err;
+
+    if (!x->how->backup)
+        return PFS_ENOENT;
+    pfs_buf_init(&data, OBJECT_MAX);
+    err = pfs_obj_get(x->how->backup, &x->call, name, 0, UINT64_MAX, &data, NULL);
+    if (!err)
+        err =
+            pfs_obj_put(x->store, &x->call, name, data.data, data.len, PFS_OBJ_ALWAYS, NULL, NULL);
+    pfs_buf_release(&data);
+    return err;
+}
+
+/* A catalog or a manifest can't be parsed. */
+static void note_unreadable(struct examine *x, const char *name)
+{
+    x->out->damaged++;
+    report(x, PFS_OBJECT_DAMAGED, name, pfs_err_message());
+    x->out->repaired += put_back(x, name) == 0;
+}
+
 /* --- referenced objects ----------------------------------------------------------------------- */
 
 static int add(struct examine *x, const struct named *one)
@@ -70,7 +97,6 @@ static int add_layers(struct examine *x, const struct pfs_manifest *m)
 {
     int err = 0;
 
-    memcpy(x->uuid, m->uuid, sizeof(x->uuid));
     for (unsigned r = 0; r < m->n_runs; r++)
         for (unsigned i = 0; i < m->runs[r].n_layers && !err; i++) {
             const struct pfs_manifest_layer *l = &m->runs[r].layers[i];
@@ -102,10 +128,8 @@ static int add_branch(struct examine *x, const struct pfs_root_branch *b)
     if (err)
         return err;
     err = pfs_fetch_manifest(x->store, &x->call, b, &m);
-    if (err == PFS_ECORRUPT) {
-        x->out->damaged++;
-        report(x, PFS_OBJECT_DAMAGED, manifest.name, pfs_err_message());
-    }
+    if (err == PFS_ECORRUPT)
+        note_unreadable(x, manifest.name);
     /* A missing or damaged one is found later, with the others. */
     if (err == PFS_ENOENT || err == PFS_ECORRUPT)
         return 0;
@@ -139,10 +163,8 @@ static int add_refs(struct examine *x, const char *tag, bool *usable)
     x->keeps_journal = err || c.keep_journal;
     if (!err)
         pfs_catalog_release(&c);
-    if (err == PFS_ECORRUPT) {
-        x->out->damaged++;
-        report(x, PFS_OBJECT_DAMAGED, one.name, pfs_err_message());
-    }
+    if (err == PFS_ECORRUPT)
+        note_unreadable(x, one.name);
     return err == PFS_ENOENT || err == PFS_ECORRUPT ? 0 : err;
 }
 
@@ -249,7 +271,7 @@ static void report_leaked(struct examine *x)
 
 /* --- verification ----------------------------------------------------------------------------- */
 
-static int verify_piece(struct examine *x, const struct named *n)
+static int verify_piece(struct examine *x, struct pfs_objstore *store, const struct named *n)
 {
     struct pfs_segment_id whose = {.branch = n->branch};
     struct pfs_buf data, raw;
@@ -258,7 +280,7 @@ static int verify_piece(struct examine *x, const struct named *n)
     memcpy(whose.uuid, x->uuid, sizeof(whose.uuid));
     pfs_buf_init(&data, PFS_PIECE_MAX);
     pfs_buf_init(&raw, PFS_SEGMENT_SIZE);
-    err = pfs_obj_get(x->store, &x->call, n->name, 0, UINT64_MAX, &data, NULL);
+    err = pfs_obj_get(store, &x->call, n->name, 0, UINT64_MAX, &data, NULL);
     if (!err)
         err = pfs_piece_decode(n->name, &whose, &n->piece, data.data, data.len, &raw);
     pfs_buf_release(&data);
@@ -267,7 +289,7 @@ static int verify_piece(struct examine *x, const struct named *n)
 }
 
 /* Replace the object by the same layer from a local directory, which has the same bytes. */
-static int repair(struct examine *x, struct named *n)
+static int repair_from_dir(struct examine *x, struct named *n)
 {
     struct pfs_layer *layer;
     char dir[32], name[256];
@@ -291,13 +313,28 @@ static int repair(struct examine *x, struct named *n)
     return err;
 }
 
+/* Most of a damaged layer can still be read, so only an intact one may replace it. */
+static int repair_from_backup(struct examine *x, const struct named *n)
+{
+    struct pfs_io *objects;
+    int err = x->how->backup ? 0 : PFS_ENOENT;
+
+    if (!err && n->piece.to)
+        err = verify_piece(x, x->how->backup, n);
+    if (!err && n->layer.number && !(err = pfs_obj_io_create(x->how->backup, NULL, &objects))) {
+        err = pfs_fetch_verify_layer(objects, n->name, &n->layer.info, x->cache);
+        objects->ops->destroy(objects);
+    }
+    return err ? err : put_back(x, n->name);
+}
+
 static void report_or_repair(struct examine *x, struct named *n, int err)
 {
     char why[512];
     bool mended;
 
     snprintf(why, sizeof(why), "%s", err ? pfs_err_message() : "");
-    mended = (err || !n->there) && repair(x, n) == 0;
+    mended = (err || !n->there) && (repair_from_dir(x, n) == 0 || repair_from_backup(x, n) == 0);
     pthread_mutex_lock(&x->mu);
     x->out->repaired += mended;
     if (!n->there) {
@@ -342,7 +379,7 @@ static int check_object(void *ctx, unsigned i)
     if (n->there && !n->wrong && x->how->read_all && n->layer.number)
         err = pfs_fetch_verify_layer(x->objects, n->name, &n->layer.info, x->cache);
     else if (n->there && x->how->read_all && n->piece.to)
-        err = verify_piece(x, n);
+        err = verify_piece(x, x->store, n);
     if (err == PFS_ENOENT && has_gone(x))
         err = 0;
     if (err && err != PFS_ECORRUPT && err != PFS_ENOENT)
@@ -361,6 +398,8 @@ static int once(struct examine *x)
     x->done = 0;
     pfs_root_release(&x->root);
     err = pfs_root_get(x->store, &x->call, &x->root, x->etag);
+    if (!err)
+        err = pfs_uuid_parse(x->root.uuid, x->uuid);
     if (!err)
         err = list_named(x);
     if (!err)

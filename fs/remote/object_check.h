@@ -29,6 +29,10 @@ struct pfs_object_check {
     /* NULL, or the directory of a volume with which to repair: missing and damaged objects are
      * replaced by its layers, if these are intact. */
     struct pfs_io *repair_from;
+    /* NULL, or a clone or another copy of the volume: objects that are still missing or damaged are
+     * replaced by those of the same name there. Layers and journal are verified first; a catalog or
+     * a manifest only by the next check. */
+    struct pfs_objstore *backup;
 };
 
 struct pfs_object_check_result {

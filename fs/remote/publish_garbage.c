@@ -4,6 +4,7 @@
  *
  * If the process ends before that, a sweep finds the object, as well as those left by failed
  * attempts. */
+#include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -111,6 +112,8 @@ static int remove_batch(struct batch *b)
 
 static int add_to_batch(struct batch *b, const char *name)
 {
+    assert(b->n < BATCH);
+    assert(strcmp(name, PFS_OBJECT_ROOT) != 0 && strcmp(name, PFS_OBJECT_VOLUME) != 0);
     snprintf(b->names[b->n++], PFS_OBJ_NAME_ROOM, "%s", name);
     return b->n == BATCH ? remove_batch(b) : 0;
 }

@@ -2,6 +2,7 @@
  *
  * Manifests are those from before the catalog was read, journal is from after it. So everything in
  * the catalog is covered: it was written already, and no merge has dropped it yet. */
+#include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -39,6 +40,7 @@ static int adopt(struct pfs_publisher *p, struct pfs_root *next)
     struct pfs_root old = p->root;
     int err = 0;
 
+    assert(next->generation == old.generation && strcmp(next->uuid, old.uuid) == 0);
     p->root = *next;
     for (unsigned i = 0; i < next->n_branches; i++) {
         struct pub_branch *b = pfs_pub_branch(p, next->branches[i].id);
@@ -316,6 +318,8 @@ static int replace(struct pfs_publisher *p, struct pfs_root *next, bool *replace
     char etag[PFS_OBJ_ETAG_MAX];
     int err = PFS_FAILPOINT("publish-begins");
 
+    assert(!p->stats.fenced && next->sequence == p->root.sequence + 1 && *next->refs);
+    assert(next->binding.incarnation == p->root.binding.incarnation);
     memcpy(etag, p->etag, sizeof(etag));
     if (!err)
         err = pfs_pub_copy_root(p, next);
@@ -360,6 +364,7 @@ static int send_parts(struct pfs_publisher *p, bool sync, struct pfs_root *next,
     for (struct pub_branch *b = pfs_pub_branches(p); b; b = b->next)
         if (!pfs_catalog_branch(current, b->id)) /* it was deleted, whether uploaded or not */
             pfs_pub_forget_damage(p, b);
+    assert(!p->config.alone || c->safekeepers.n == 0 || err);
     if (!err)
         err = send_journals(p, c, sync);
     if (!err)

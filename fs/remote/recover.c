@@ -81,15 +81,48 @@ static int read_copy(struct recovery *r)
     return err == PFS_ENOENT || err == PFS_ECORRUPT ? 0 : err;
 }
 
+static int check_backup(const struct recovery *r)
+{
+    char etag[PFS_OBJ_ETAG_MAX];
+    struct pfs_root root;
+    int err = pfs_root_get(r->how->backup, NULL, &root, etag);
+
+    if (err)
+        return err == PFS_ENOENT ? pfs_root_none(r->how->backup, "") : err;
+    if (strcmp(root.uuid, r->old.uuid) != 0)
+        err = pfs_fail(PFS_EINVAL, "%s is a backup of another volume", r->how->backup->url);
+    pfs_root_release(&root);
+    return err;
+}
+
+/* Set r->intact. A manifest that is put back may name further lost objects, so there are two rounds
+ * of repairs. What counts is a check that has repaired nothing. */
+static int check_and_put_back(struct recovery *r)
+{
+    struct pfs_object_check_result x;
+    unsigned rounds = r->writes ? 2 : 0;
+    int err = r->how->backup ? check_backup(r) : 0;
+
+    for (; !err; rounds--) {
+        const struct pfs_object_check how = {.read_all = r->how->read_all,
+                                             .repair_from = rounds ? r->how->local : NULL,
+                                             .backup = rounds ? r->how->backup : NULL};
+
+        if ((err = pfs_check_objects(r->store, &how, &x)) || x.repaired == 0)
+            break;
+        assert(rounds > 0);
+        r->out->put_back += x.repaired;
+    }
+    r->intact = !err && x.missing + x.damaged == 0;
+    return err;
+}
+
 /* Check whether anything is wrong, with the objects or with the safekeepers. */
 static int examine(struct recovery *r)
 {
-    const struct pfs_object_check how = {.read_all = r->how->read_all};
-    struct pfs_object_check_result x;
     struct pfs_catalog catalog;
-    int err = pfs_check_objects(r->store, &how, &x);
+    int err = check_and_put_back(r);
 
-    r->intact = !err && x.missing + x.damaged == 0;
     if (!r->intact || (err = pfs_fetch_catalog(r->store, NULL, &r->old, &catalog)))
         return err;
     err = pfs_rec_decide(r, &catalog);
@@ -196,12 +229,12 @@ static int leave_to_owner(struct recovery *r)
 
 /* Unless there was no active writer, the last writes may be lost, and the Postgres clusters in the
  * branches must begin a new timeline. With safekeepers nothing is lost, unless the volume leaves
- * them without all that they had. */
+ * them without all that they had. The source of a clone may have begun other journals since. */
 static void rewind_branches(struct recovery *r)
 {
     const bool ended = r->old.generation && !r->old.writer_id && !r->out->lost;
 
-    if (r->out->detached ? r->salvage && !r->out->lost
+    if (r->out->detached ? r->salvage && !r->out->lost && !r->is_clone
                          : ended || r->out->goes_on || r->catalog.safekeepers.n > 0)
         return;
     pfs_catalog_rewind_all(&r->catalog);
@@ -227,6 +260,8 @@ static int plan(struct recovery *r)
     err = pfs_rec_catalog(r);
     if (!err && !r->intact)
         err = pfs_rec_decide(r, &r->catalog);
+    else if (!err && r->is_clone)
+        err = pfs_writer_source_journals(&r->old, &r->catalog);
     if (!err)
         err = check_free(r);
     if (!err && r->salvage)
@@ -244,6 +279,7 @@ static int make_root(struct recovery *r)
 
     if (err || !r->writes || (r->out->lost && !r->how->accept_loss))
         return err;
+    assert(r->next.generation > r->old.generation && r->next.sequence > r->old.sequence);
     rewind_branches(r);
     if (r->out->detached)
         detach(r);
@@ -288,6 +324,7 @@ int pfs_recover_store(struct pfs_objstore *store, const struct pfs_recover *how,
     struct recovery r = {.store = store, .how = how, .out = out, .writes = !how->dry_run};
     int err;
 
+    assert(how->dry_run || !how->objects_only);
     memset(out, 0, sizeof(*out));
     err = pfs_obj_io_create(store, NULL, &r.objects);
     if (err)

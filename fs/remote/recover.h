@@ -1,15 +1,18 @@
 /* Recovers a volume in object storage after objects were lost or damaged, by creating a new root
  * from what still exists.
  *
+ *     objects     first, those that a backup or a local directory still has are put back
  *     catalog     the newest intact one; if there is none, a new one with only the branch main
  *     branches    for each, its newest manifest whose layers all exist, and the journal after it up
  *                 to the first gap; or the journal alone, if it was kept from the branch's start
- *                 (catalog.h, keep_journal). If there is a copy of the root, what it says counts
+ *                 (catalog.h, keep_journal); or the layers that are older than the first lost one.
+ *                 If there is a copy of the root, what it says counts
  *     dependents  snapshots and branches that need something lost are removed from the catalog
  *
- * A volume with safekeepers is *detached* from them if they can't take commits any more, or if it
- * isn't at the place to which its journals belong (binding.h): its new root has as much of the
- * journals as can be had, no safekeepers, and a new incarnation for those that it gets next.
+ * A volume with safekeepers is *detached* from them if they can't take commits any more, if its
+ * objects alone would lose something, or if it isn't at the place to which its journals belong
+ * (binding.h): its new root has as much of the journals as can be had, no safekeepers, and a new
+ * incarnation for those that it gets next.
  *
  * No objects are removed. Those to which the new root doesn't refer are collected after the volume
  * was written to. The new root has a new generation, which fences the previous writer. */
@@ -20,6 +23,7 @@
 #include <stdint.h>
 
 #include "base/err.h"
+#include "base/io.h"
 #include "consensus/members.h"
 #include "net/tls.h"
 #include "objstore/objstore.h"
@@ -50,6 +54,10 @@ struct pfs_recover {
     struct pfs_tls *tls;            /* for the safekeepers; borrowed, or NULL */
     struct pfs_members safekeepers; /* addresses to ask besides the catalog's */
     bool safekeepers_lost;          /* those that don't answer are gone for good */
+    bool objects_only;              /* with dry_run: don't ask the safekeepers */
+    /* Where to find lost objects (object_check.h); borrowed, or NULL. A dry run uses neither. */
+    struct pfs_objstore *backup;
+    struct pfs_io *local;
     bool read_all; /* read and verify layers, instead of only checking their sizes */
     bool takeover; /* recover even if another mount writes to the volume */
     bool dry_run;  /* only report what would be recovered */
@@ -73,12 +81,14 @@ struct pfs_recovered {
     /* It keeps its safekeepers, but too few of them answer to take a commit: why. Otherwise "". */
     char no_quorum[768];
     unsigned branches, lost;
+    uint64_t put_back; /* number of objects */
+    bool lost_layers; /* a branch goes back, or is lost, although some of its files may be intact */
     uint64_t generation; /* of the new root */
 };
 
 /* Errors: PFS_ENOENT there is no volume, or nothing from which to recover it; PFS_EBUSY another
  * mount writes to it; PFS_ECHANGED the root was replaced meanwhile; PFS_ESTALE it isn't at its
- * place, and `as` doesn't say what it is; PFS_EAGAIN, PFS_EIO of safekeepers; those of the
+ * place, and `as` doesn't say what it is; PFS_EINVAL the backup is of another volume; PFS_EAGAIN, PFS_EIO of safekeepers; those of the
  * store. */
 int pfs_recover_store(struct pfs_objstore *store, const struct pfs_recover *how,
                       struct pfs_recovered *out) PFS_MUST_USE;

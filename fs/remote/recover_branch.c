@@ -1,6 +1,8 @@
 /* Recovers a branch from its newest manifest whose layers all exist, and the journal after it. If
  * there are signs that the branch went further than that leads, tries older manifests, and the
- * journal from the branch's start, if it was kept. */
+ * journal from the branch's start, if it was kept. Of a manifest with a lost layer, the older runs
+ * are used. */
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -14,6 +16,7 @@ struct search {
     struct rec_branch *b;
     struct rec_line line;
     struct rec_way best;
+    bool lacks_layer;
     pfs_lsn seen; /* the branch is known to have reached this LSN */
 };
 
@@ -54,15 +57,27 @@ static int check_layer(const struct search *s, const struct pfs_manifest_layer *
                                : 0;
 }
 
-/* Errors: PFS_ENOENT, PFS_ECORRUPT a layer is missing or damaged. */
-static int check_layers(const struct search *s, const struct pfs_manifest *m, uint64_t *n)
+/* Set way->layers and way->ref.flushed by the runs below the first that lacks a layer. Errors:
+ * PFS_ENOENT these show no state that is kept. */
+static int check_runs(struct search *s, const struct pfs_manifest *m, struct rec_way *way)
 {
-    int err = 0;
+    for (unsigned k = 0; k < m->n_runs; k++) {
+        const struct pfs_manifest_run *run = &m->runs[k];
+        int err = 0;
 
-    for (unsigned k = 0; k < m->n_runs; k++)
-        for (unsigned i = 0; i < m->runs[k].n_layers && !err; i++, (*n)++)
-            err = check_layer(s, &m->runs[k].layers[i]);
-    return err;
+        for (unsigned i = 0; i < run->n_layers && !err; i++)
+            err = check_layer(s, &run->layers[i]);
+        if (err == PFS_ENOENT || err == PFS_ECORRUPT) {
+            s->lacks_layer = true;
+            way->ref.flushed = run->from;
+            return run->from > m->start && run->from >= m->horizon ? 0 : PFS_ENOENT;
+        }
+        if (err)
+            return err;
+        way->layers += run->n_layers;
+    }
+    way->ref.flushed = m->flushed;
+    return 0;
 }
 
 static int read_manifest(const struct search *s, const char *tag, struct pfs_manifest *m)
@@ -97,12 +112,15 @@ static int try_manifest(struct search *s, const char *tag, uint64_t modified_ns)
         s->line.known_end_prev = m.flushed_prev;
     }
     if (m.flushed <= s->line.known_end) { /* otherwise it was uploaded by a fenced writer */
+        bool is_whole;
+
         s->seen = pfs_max64(s->seen, m.flushed);
-        err = check_layers(s, &m, &way.layers);
-        way.ref.flushed = m.flushed;
-        strcpy(way.ref.manifest, tag);
+        err = check_runs(s, &m, &way);
+        is_whole = way.ref.flushed == m.flushed;
+        strcpy(is_whole ? way.ref.manifest : way.cut_from, tag);
         if (!err)
-            err = pfs_rec_follow(s->r, s->b, &s->line, m.flushed_prev, &way, &s->seen);
+            err =
+                pfs_rec_follow(s->r, s->b, &s->line, is_whole ? m.flushed_prev : 0, &way, &s->seen);
         if (!err)
             keep_better(s, &way);
     }
@@ -126,9 +144,26 @@ static int try_journal(struct search *s)
     return 0;
 }
 
+/* --- new manifests ---------------------------------------------------------------------------- */
+
+/* Drop the runs after `end`, and any merge. */
+static void cut_manifest(struct pfs_manifest *m, pfs_lsn end)
+{
+    while (m->n_runs > 0 && m->runs[m->n_runs - 1].from >= end)
+        pfs_manifest_run_release(&m->runs[--m->n_runs]);
+    assert(m->n_runs > 0 && m->runs[m->n_runs - 1].to == end && m->horizon <= end);
+    if (m->merge)
+        pfs_manifest_run_release(m->merge);
+    free(m->merge);
+    m->merge = NULL;
+    m->flushed = m->durable = end;
+    m->flushed_prev = m->durable_prev = 0;
+}
+
 static int put_manifest(struct recovery *r, struct pfs_root_branch *b)
 {
     const struct pfs_branch_ref *ref = pfs_catalog_branch(&r->catalog, b->id);
+    const struct search s = {.r = r, .ref = ref, .b = pfs_rec_find(r, b->id)};
     struct pfs_manifest m = {.branch_id = b->id,
                              .start = b->flushed,
                              .flushed = b->flushed,
@@ -141,8 +176,12 @@ static int put_manifest(struct recovery *r, struct pfs_root_branch *b)
     int err = pfs_tag_make(b->manifest, r->next.sequence);
 
     memcpy(m.uuid, r->volume.uuid, sizeof(m.uuid));
-    if (!err)
-        err = pfs_manifest_text(&m, &text, &len);
+    if (!err && s.b && *s.b->cut_from && !(err = read_manifest(&s, s.b->cut_from, &m)))
+        cut_manifest(&m, b->flushed);
+    if (err)
+        return err;
+    err = pfs_manifest_text(&m, &text, &len);
+    pfs_manifest_release(&m);
     if (err)
         return err;
     pfs_object_manifest(name, b->id, b->manifest);
@@ -227,12 +266,14 @@ int pfs_rec_branch(struct recovery *r, const struct pfs_branch_ref *ref, bool *f
 
     if (!err && r->salvage)
         err = pfs_rec_salvage_branch(r, ref, &s.best, &s.seen);
+    r->out->lost_layers |= s.lacks_layer && !is_all(&s);
     *found = !err && s.best.found;
     if (!*found) {
         free(s.best.ref.pieces);
         return err;
     }
     report(&s);
+    strcpy(s.b->cut_from, s.best.cut_from);
     old = pfs_root_find(&r->old, ref->id);
     r->other_layers |= !old || strcmp(old->manifest, s.best.ref.manifest) != 0;
     return pfs_root_add(&r->next, &s.best.ref);

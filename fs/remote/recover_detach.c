@@ -11,6 +11,7 @@
 #include "base/uuid.h"
 #include "fs/remote/journal_piece.h"
 #include "fs/remote/recover_impl.h"
+#include "fs/remote/writer.h"
 #include "fs/volume/volume_log.h"
 #include "wal/record.h"
 
@@ -42,7 +43,7 @@ int pfs_recover_ask_behind(const struct pfs_objstore *store, uint64_t sequence, 
 static int locate(struct recovery *r)
 {
     const struct pfs_binding *b = &r->old.binding;
-    bool same = !r->how->is_elsewhere;
+    bool same = !r->how->is_elsewhere && !r->is_clone;
     const int err =
         same && b->n_ids ? pfs_binding_probe(b, r->store, r->how->store_options, &same) : 0;
 
@@ -81,12 +82,30 @@ static int locate_by_safekeepers(struct recovery *r)
     return pfs_recover_ask_behind(r->store, r->old.vouched, newest);
 }
 
-/* Whether the safekeepers have dropped journal that the root lacks, as after a rollback of the
- * bucket. */
+/* Make a silent dry run. */
+static int would_lose(const struct recovery *r, bool objects_only, bool *loses)
+{
+    struct pfs_recover how = *r->how;
+    struct pfs_recovered out;
+    int err;
+
+    how.dry_run = true;
+    how.objects_only = objects_only;
+    how.branch = NULL;
+    how.lost = NULL;
+    err = pfs_recover_store(r->store, &how, &out);
+    *loses = err || out.lost > 0;
+    return err == PFS_ENOENT && out.lost > 0 ? 0 : err;
+}
+
+/* Whether the journals may not continue what the store has: it has lost something, or the
+ * safekeepers have dropped journal that the root lacks, as after a rollback of the bucket. */
 static int find_gap(struct recovery *r, bool *gap)
 {
+    if (!r->intact)
+        return would_lose(r, true, gap);
     *gap = false;
-    for (unsigned i = 0; i < r->old.n_branches && r->intact; i++)
+    for (unsigned i = 0; i < r->old.n_branches; i++)
         *gap |= pfs_salvage_first(r->salvage, r->old.branches[i].id) >
                 pfs_root_branch_end(&r->old.branches[i]);
     return confirm(r, gap);
@@ -95,17 +114,10 @@ static int find_gap(struct recovery *r, bool *gap)
 /* A seal can't be taken back. So without permission to lose anything, look first. */
 static int rehearse(struct recovery *r)
 {
-    struct pfs_recover how = *r->how;
-    struct pfs_recovered out;
-    int err;
+    bool loses = false;
+    const int err = r->writes && !r->how->accept_loss ? would_lose(r, false, &loses) : 0;
 
-    if (!r->writes || how.accept_loss)
-        return 0;
-    how.dry_run = true;
-    how.branch = NULL;
-    how.lost = NULL;
-    err = pfs_recover_store(r->store, &how, &out);
-    r->writes = !err && out.lost == 0;
+    r->writes &= !loses;
     return err;
 }
 
@@ -154,13 +166,18 @@ static int open_salvage(struct recovery *r, const struct pfs_catalog *c)
 }
 
 /* For a copy, the safekeepers are only asked if its place doesn't show that it is one. */
-int pfs_rec_decide(struct recovery *r, const struct pfs_catalog *c)
+int pfs_rec_decide(struct recovery *r, struct pfs_catalog *c)
 {
     const bool is_copy = r->how->as == PFS_RECOVER_COPY;
     int err;
 
-    if (c->safekeepers.n == 0)
+    if (r->how->objects_only)
         return 0;
+    r->is_clone = r->how->as == PFS_RECOVER_MOVED && c->safekeepers.n == 0 && !r->copied &&
+                  pfs_writer_is_clone(&r->old);
+    err = r->is_clone ? pfs_writer_source_journals(&r->old, c) : 0;
+    if (err || c->safekeepers.n == 0)
+        return err;
     err = locate(r);
     if (!err && !(is_copy && r->foreign))
         err = open_salvage(r, c);
@@ -231,7 +248,7 @@ int pfs_rec_salvage_catalog(struct recovery *r)
         pfs_rec_lost(r, "later branches and snapshots may be lost: %s", pfs_err_message());
     if (err)
         return err == PFS_ECORRUPT ? 0 : err;
-    if (theirs.generation > r->catalog.generation && theirs.safekeepers.n > 0) {
+    if (theirs.generation >= r->catalog.generation && theirs.safekeepers.n > 0) {
         pfs_catalog_release(&r->catalog);
         r->catalog = theirs;
     } else {

@@ -59,6 +59,7 @@ struct rec_branch {
     unsigned n_layers;
     struct rec_piece *pieces; /* heap, sorted by beginning */
     unsigned n_pieces;
+    char cut_from[PFS_TAG_MAX]; /* of the way that was chosen */
 };
 
 struct recovery {
@@ -82,17 +83,19 @@ struct recovery {
     struct pfs_io *objects;        /* for reading layers */
     struct pfs_block_cache *cache;
 
-    bool intact;  /* the root exists, and so does all that it refers to */
-    bool writes;  /* it isn't a dry run */
-    bool foreign; /* the root's owner, if any, writes at another place */
-    bool seals;   /* the old journals are to be sealed */
+    bool intact;   /* the root exists, and so does all that it refers to */
+    bool writes;   /* it isn't a dry run */
+    bool foreign;  /* the root's owner, if any, writes at another place */
+    bool is_clone; /* which takes the place of its source, and continues with its journals */
+    bool seals;    /* the old journals are to be sealed */
     /* The safekeepers, if the volume is detached and their journals are read; otherwise NULL. */
     struct pfs_salvage *salvage;
 };
 
 /* How far a branch has come. */
 struct rec_way {
-    struct pfs_root_branch ref; /* manifest "": it has no layers, and gets an empty manifest */
+    struct pfs_root_branch ref; /* manifest "": it gets a new one, */
+    char cut_from[PFS_TAG_MAX]; /* with the runs of this one up to ref.flushed; "": with none */
     uint64_t when_ns, layers;
     uint64_t tail; /* checksum of its last record; 0: not known */
     bool found;
@@ -122,13 +125,14 @@ int pfs_rec_follow(struct recovery *r, struct rec_branch *b, const struct rec_li
 
 /* Recover a branch of the catalog for the new root. *found is false if nothing can be recovered. */
 int pfs_rec_branch(struct recovery *r, const struct pfs_branch_ref *ref, bool *found) PFS_MUST_USE;
-/* Store manifests for branches that no longer have layers. */
+/* Store manifests for branches that have lost layers. */
 int pfs_rec_put_manifests(struct recovery *r) PFS_MUST_USE;
 
 /* --- recover_detach.c --- */
 
-/* Decide whether a volume with this catalog is detached, and set out->detached. */
-int pfs_rec_decide(struct recovery *r, const struct pfs_catalog *c) PFS_MUST_USE;
+/* Decide whether a volume with this catalog is detached, and set out->detached. The catalog of a
+ * clone that replaces its source gets the source's safekeepers. */
+int pfs_rec_decide(struct recovery *r, struct pfs_catalog *c) PFS_MUST_USE;
 /* Replace r->catalog by that on the safekeepers, if it is newer. */
 int pfs_rec_salvage_catalog(struct recovery *r) PFS_MUST_USE;
 /* Continue a branch with what the safekeepers have, or begin it if it wasn't found. Raises *seen to

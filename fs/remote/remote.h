@@ -91,7 +91,7 @@ bool pfs_remote_is_unchecked(const struct pfs_remote *r);
 /* The safekeepers from which the first check has detached the volume; n is 0 if it hasn't. */
 struct pfs_members pfs_remote_former_members(const struct pfs_remote *r);
 /* The incarnation of the journals that the volume's writer may begin. */
-uint32_t pfs_remote_incarnation(const struct pfs_remote *r);
+uint32_t pfs_remote_incarnation(struct pfs_remote *r);
 
 /* Open the volume, like pfs_volume_dir_open_held(). Errors: its errors, and PFS_EBUSY another mount
  * writes to the volume, and takeover wasn't requested; PFS_EFENCED (standby) another was faster. */

@@ -18,7 +18,7 @@
 
 #define CHECK_NS (30 * PFS_NS_PER_S)
 
-static struct pfs_remote *remote_of(struct pfs_remote_branches *remote_branches)
+struct pfs_remote *pfs_remote_of(struct pfs_remote_branches *remote_branches)
 {
     return (struct pfs_remote *)remote_branches;
 }
@@ -57,7 +57,7 @@ static uint64_t first_layer(struct pfs_remote *r)
 static int fetch(struct pfs_remote_branches *remote_branches, const struct pfs_store_config *config)
 {
     const struct pfs_obj_call call = {.cancel = pfs_cancel_flag()};
-    struct pfs_remote *r = remote_of(remote_branches);
+    struct pfs_remote *r = pfs_remote_of(remote_branches);
     struct pfs_root_branch branch;
     struct pfs_manifest manifest;
     const uint64_t began_ns = pfs_mono_ns();
@@ -86,7 +86,7 @@ static int fetch(struct pfs_remote_branches *remote_branches, const struct pfs_s
 
 static pfs_lsn has(struct pfs_remote_branches *remote_branches, uint32_t id)
 {
-    struct pfs_remote *r = remote_of(remote_branches);
+    struct pfs_remote *r = pfs_remote_of(remote_branches);
     const struct pfs_root_branch *found;
     pfs_lsn end;
 
@@ -100,7 +100,7 @@ static pfs_lsn has(struct pfs_remote_branches *remote_branches, uint32_t id)
 static bool has_all(struct pfs_remote_branches *remote_branches, uint32_t id,
                     const struct pfs_mirrored *closed)
 {
-    struct pfs_remote *r = remote_of(remote_branches);
+    struct pfs_remote *r = pfs_remote_of(remote_branches);
     struct pfs_root_branch there;
     bool yes;
 
@@ -198,7 +198,7 @@ static pfs_lsn needs(struct pfs_remote_branches *remote_branches, uint32_t id)
     struct pfs_root_branch there;
     pfs_lsn from;
 
-    if (find_branch(remote_of(remote_branches), id, &there))
+    if (find_branch(pfs_remote_of(remote_branches), id, &there))
         return 0;
     from = there.n_pieces ? there.pieces[there.n_pieces - 1].from & ~(PFS_SEGMENT_SIZE - 1)
                           : pfs_root_branch_end(&there);
@@ -212,9 +212,9 @@ static bool goes_on(struct pfs_remote_branches *remote_branches, uint32_t id,
     struct pfs_root_branch there;
     bool yes;
 
-    if (find_branch(remote_of(remote_branches), id, &there))
+    if (find_branch(pfs_remote_of(remote_branches), id, &there))
         return true;
-    yes = pfs_remote_goes_on(remote_of(remote_branches), &there, store);
+    yes = pfs_remote_goes_on(pfs_remote_of(remote_branches), &there, store);
     free(there.pieces);
     return yes;
 }
@@ -226,7 +226,7 @@ static int no_writer(const struct pfs_remote *r)
 
 static int settle(struct pfs_remote_branches *remote_branches, uint32_t branch)
 {
-    struct pfs_remote *r = remote_of(remote_branches);
+    struct pfs_remote *r = pfs_remote_of(remote_branches);
     int err = pfs_remote_reach(r);
 
     if (err)
@@ -251,7 +251,7 @@ int pfs_remote_publish_catalog(struct pfs_remote *r)
 
 static int collect(struct pfs_remote_branches *remote_branches, bool now, uint64_t *removed)
 {
-    struct pfs_remote *r = remote_of(remote_branches);
+    struct pfs_remote *r = pfs_remote_of(remote_branches);
     int err = pfs_remote_reach(r);
 
     if (err)
@@ -264,7 +264,7 @@ static int collect(struct pfs_remote_branches *remote_branches, bool now, uint64
 
 static int warm(struct pfs_remote_branches *remote_branches, struct pfs_warmed *out)
 {
-    struct pfs_remote *r = remote_of(remote_branches);
+    struct pfs_remote *r = pfs_remote_of(remote_branches);
     int err = 0;
 
     pthread_mutex_lock(&r->warm_mu);
@@ -301,7 +301,7 @@ uint64_t pfs_remote_warm_all(void *arg)
 
 static int check_ours(struct pfs_remote_branches *remote_branches)
 {
-    const struct pfs_remote *r = remote_of(remote_branches);
+    const struct pfs_remote *r = pfs_remote_of(remote_branches);
     const struct pfs_obj_call call = {.deadline_ns = pfs_mono_ns() + CHECK_NS,
                                       .cancel = pfs_cancel_flag()};
     struct pfs_obj_info info;

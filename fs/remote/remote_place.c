@@ -39,9 +39,16 @@ struct pfs_members pfs_remote_former_members(const struct pfs_remote *r)
     return r ? r->former : (struct pfs_members){0};
 }
 
-uint32_t pfs_remote_incarnation(const struct pfs_remote *r)
+uint32_t pfs_remote_incarnation(struct pfs_remote *r)
 {
-    return r ? r->root.binding.incarnation : 0;
+    uint32_t incarnation;
+
+    if (!r)
+        return 0;
+    pthread_mutex_lock(&r->mu);
+    incarnation = r->root.binding.incarnation;
+    pthread_mutex_unlock(&r->mu);
+    return incarnation;
 }
 
 /* The root may have been read again since it was checked, so this checks it, too. */

@@ -1,5 +1,6 @@
 #include "fs/remote/writer.h"
 
+#include <assert.h>
 #include <jansson.h>
 #include <openssl/rand.h>
 #include <stdbool.h>
@@ -52,10 +53,15 @@ int pfs_writer_text(const char *mount, const char *listen, bool replicates, char
     return dump(doc, out);
 }
 
-int pfs_writer_clone_text(const char *source, char **out)
+int pfs_writer_clone_text(const char *source, const struct pfs_catalog *journals, char **out)
 {
     json_t *doc = describe_process();
+    const int err = pfs_catalog_journals_to_json(journals, doc);
 
+    if (err) {
+        json_decref(doc);
+        return err;
+    }
     pfs_json_set_bool(doc, "clone", true);
     pfs_json_set_text(doc, "source", source);
     return dump(doc, out);
@@ -105,6 +111,17 @@ struct pfs_path pfs_writer_source(const struct pfs_root *root)
 
     json_decref(writer);
     return source;
+}
+
+int pfs_writer_source_journals(const struct pfs_root *root, struct pfs_catalog *c)
+{
+    json_t *writer = root->writer ? json_loads(root->writer, 0, NULL) : NULL;
+    int err;
+
+    assert(c->safekeepers.n == 0 && c->next_safekeepers.n == 0);
+    err = pfs_catalog_journals_from_json(writer, c);
+    json_decref(writer);
+    return err;
 }
 
 struct pfs_path pfs_writer_address(const struct pfs_root *root)
@@ -205,6 +222,7 @@ int pfs_root_claim(struct pfs_objstore *store, const struct pfs_obj_call *call,
     char *writer, copy[PFS_TAG_MAX];
     int err;
 
+    assert(self->writer_id != 0);
     if (*etag && strcmp(root->uuid, self->uuid) != 0)
         return pfs_fail(PFS_EEXIST, "%s holds a volume already, %s", store->url, root->uuid);
     err = pfs_root_check_free(store, root, self);

@@ -26,12 +26,18 @@ int pfs_writer_text(const char *mount, const char *listen, bool replicates,
 /* Whether the writer in a root has said that. */
 bool pfs_writer_replicates(const struct pfs_root *root);
 
-/* Describe this process as one that clones the volume at `source`. The caller frees *out. */
-int pfs_writer_clone_text(const char *source, char **out) PFS_MUST_USE;
+/* Describe this process as one that clones the volume at `source`, whose journals are where
+ * that catalog says. The caller frees *out. */
+struct pfs_catalog;
+int pfs_writer_clone_text(const char *source, const struct pfs_catalog *journals,
+                          char **out) PFS_MUST_USE;
 /* Whether the root's last writer was such a process, so that nobody has opened it for writing
  * since; and its source, which is "" if it didn't say. */
 bool pfs_writer_is_clone(const struct pfs_root *root);
 struct pfs_path pfs_writer_source(const struct pfs_root *root);
+/* Give a catalog without safekeepers those of that source, if it had any, and its incarnation.
+ * Errors: PFS_ECORRUPT. */
+int pfs_writer_source_journals(const struct pfs_root *root, struct pfs_catalog *c) PFS_MUST_USE;
 
 /* The same description, marked as leaving: its mount was unmounted, but it is still uploading. The
  * caller frees the result; NULL: out of memory. */

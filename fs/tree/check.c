@@ -167,7 +167,7 @@ static int run(struct check *c)
         err = check_pages(c);
     if (!err)
         check_links(c);
-    return err;
+    return !err && c->stats->faults > 0 && c->cb && c->cb->unreadable ? check_files(c) : err;
 }
 
 int pfs_tree_check(struct pfs_store *store, uint64_t name_seed, const struct pfs_tree_check_cb *cb,

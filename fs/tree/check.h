@@ -4,7 +4,8 @@
  *   check.c        reads inodes and orphans, for which the other passes count
  *   check_names.c  counts directory entries and extended attributes, and checks their positions
  *   check_pages.c  reads all pages, and checks that none is past the end of its file
- *   check_links.c  finally compares the inodes' values with the counts */
+ *   check_links.c  finally compares the inodes' values with the counts
+ *   check_files.c  after damage, names the files that can't be read */
 #ifndef PFS_TREE_CHECK_H
 #define PFS_TREE_CHECK_H
 
@@ -28,8 +29,9 @@ struct check_node {
     int32_t xattrs_left;
     uint8_t type; /* mode >> 12 */
     uint8_t way;  /* enum check_way */
-    bool orphan;
-    bool named; /* a directory to which an entry refers */
+    bool orphan : 1;
+    bool named : 1;   /* a directory to which an entry refers */
+    bool suspect : 1; /* damage has kept some of its pages from being checked */
 };
 
 _Static_assert(sizeof(struct check_node) == 40, "40 bytes an inode are promised");
@@ -64,6 +66,7 @@ struct check_node *check_find(struct check *c, uint64_t ino);
 int check_dentries(struct check *c) PFS_MUST_USE;
 int check_xattrs(struct check *c) PFS_MUST_USE;
 int check_pages(struct check *c) PFS_MUST_USE;
+int check_files(struct check *c) PFS_MUST_USE;
 
 /* Compare each inode with the counts, after the passes. */
 void check_links(struct check *c);

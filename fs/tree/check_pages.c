@@ -23,6 +23,14 @@ struct pages {
     struct pfs_key last; /* the last key read: after damage, continue from there */
 };
 
+static void suspect(struct check *c, uint64_t ino)
+{
+    struct check_node *node = check_find(c, ino);
+
+    if (node)
+        node->suspect = true;
+}
+
 static int enter_owner(struct pages *p, uint64_t ino)
 {
     struct owner *o = &p->owner;
@@ -68,8 +76,10 @@ static int check_page(struct pages *p, uint64_t block)
         return 0;
     }
     err = pfs_store_read_page(p->c->store, p->owner.ino, block, p->c->lsn, p->page, &version);
-    if (err)
+    if (err) {
+        suspect(p->c, p->owner.ino);
         return check_judge(p->c, err, "a page can't be read");
+    }
     start = block * page_size;
     cut = pfs_truncations_cut(v->truncations, v->n_truncations, version.lsn);
     if (cut > start)
@@ -112,6 +122,7 @@ int check_pages(struct check *c)
         /* After damage, the file's later pages can't be found, but those of the next files can. */
         err = check_judge(c, err, "pages after page %" PRIu64 " of inode %" PRIu64, p.last.b,
                           p.last.a);
+        suspect(c, p.last.a);
         p.last = pfs_key(PFS_KEY_PAGE, next_inode(c, p.last.a), 0);
         if (p.last.a == 0)
             break;

@@ -265,6 +265,8 @@ struct pfs_tree_check_cb {
     /* Called from time to time; may be NULL. */
     void (*progress)(void *ctx, const struct pfs_tree_check_stats *so_far);
     void *ctx;
+    /* Receives the path of each file that damage has made unreadable; may be NULL. */
+    void (*unreadable)(void *ctx, const char *path, size_t len);
 };
 int pfs_tree_check(struct pfs_store *store, uint64_t name_seed, const struct pfs_tree_check_cb *cb,
                    struct pfs_tree_check_stats *stats) PFS_MUST_USE;

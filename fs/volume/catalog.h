@@ -131,6 +131,10 @@ int pfs_catalog_write(struct pfs_io *io, const struct pfs_catalog *c) PFS_MUST_U
 /* Encode the whole catalog as a text, which the caller frees. Decode such a text, and the changes
  * that may follow it. */
 int pfs_catalog_text(const struct pfs_catalog *c, char **text_out, size_t *len_out) PFS_MUST_USE;
+/* Only the fields that say where the journals are: the safekeepers and the incarnation. Errors:
+ * PFS_ENOMEM; PFS_ECORRUPT. */
+int pfs_catalog_journals_to_json(const struct pfs_catalog *c, json_t *doc) PFS_MUST_USE;
+int pfs_catalog_journals_from_json(const json_t *doc, struct pfs_catalog *c) PFS_MUST_USE;
 int pfs_catalog_parse(const void *text, size_t len, struct pfs_catalog *c) PFS_MUST_USE;
 /* Replace VOLUME/refs by such a text. */
 int pfs_catalog_write_text(struct pfs_io *io, const char *text, size_t len) PFS_MUST_USE;

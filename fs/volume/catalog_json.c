@@ -173,22 +173,29 @@ static bool add_entries(const struct pfs_catalog *c, const struct pfs_catalog_ke
     return !err;
 }
 
-json_t *pfs_catalog_to_json(const struct pfs_catalog *c, const struct pfs_catalog_keys *keys)
+int pfs_catalog_journals_to_json(const struct pfs_catalog *c, json_t *doc)
 {
-    json_t *doc = json_object(), *branches = json_array(), *snapshots = json_array();
-    bool failed = set_uint(doc, "generation", c->generation) ||
-                  set_uint(doc, "next_id", c->next_id) ||
-                  set_uint(doc, "default_branch", c->default_branch) ||
-                  set_uint(doc, "incarnation", c->incarnation) || set_settings(doc, c);
+    bool failed = set_uint(doc, "incarnation", c->incarnation);
 
-    if (c->grants.n && !failed)
-        failed = json_object_set_new(doc, "grants", pfs_grants_json(&c->grants));
     if (c->safekeepers.n > 0 && !failed)
         failed = json_object_set_new(doc, "safekeepers", safekeepers_to_json(&c->safekeepers));
     if (c->safekeepers.n > 0 && c->next_safekeepers.n && !failed)
         failed =
             json_object_set_new(doc, "next_safekeepers", safekeepers_to_json(&c->next_safekeepers));
-    failed = failed || !add_entries(c, keys, branches, snapshots);
+    return failed ? pfs_fail(PFS_ENOMEM, "out of memory") : 0;
+}
+
+json_t *pfs_catalog_to_json(const struct pfs_catalog *c, const struct pfs_catalog_keys *keys)
+{
+    json_t *doc = json_object(), *branches = json_array(), *snapshots = json_array();
+    bool failed = set_uint(doc, "generation", c->generation) ||
+                  set_uint(doc, "next_id", c->next_id) ||
+                  set_uint(doc, "default_branch", c->default_branch) || set_settings(doc, c);
+
+    if (c->grants.n && !failed)
+        failed = json_object_set_new(doc, "grants", pfs_grants_json(&c->grants));
+    failed = failed || pfs_catalog_journals_to_json(c, doc) ||
+             !add_entries(c, keys, branches, snapshots);
     /* These take the lists over even if they fail. */
     failed |= json_object_set_new(doc, "branches", branches) != 0;
     failed |= json_object_set_new(doc, "snapshots", snapshots) != 0;
@@ -401,6 +408,16 @@ static int settings_from_json(const json_t *doc, struct pfs_catalog *c)
     return err;
 }
 
+int pfs_catalog_journals_from_json(const json_t *doc, struct pfs_catalog *c)
+{
+    int err;
+
+    if ((err = get_uint32(doc, "incarnation", &c->incarnation)) ||
+        (err = safekeepers_from_json(doc, "safekeepers", &c->safekeepers)))
+        return err;
+    return safekeepers_from_json(doc, "next_safekeepers", &c->next_safekeepers);
+}
+
 int pfs_catalog_from_json(const json_t *doc, struct pfs_catalog *c)
 {
     int err;
@@ -409,11 +426,9 @@ int pfs_catalog_from_json(const json_t *doc, struct pfs_catalog *c)
     if (!(err = get_uint(doc, "generation", INT64_MAX - 1, &c->generation)) &&
         !(err = get_uint32(doc, "next_id", &c->next_id)) &&
         !(err = get_uint32(doc, "default_branch", &c->default_branch)) &&
-        !(err = get_uint32(doc, "incarnation", &c->incarnation)) &&
         !(err = settings_from_json(doc, c)) &&
         !(err = pfs_grants_from_json(json_object_get(doc, "grants"), &c->grants)) &&
-        !(err = safekeepers_from_json(doc, "safekeepers", &c->safekeepers)) &&
-        !(err = safekeepers_from_json(doc, "next_safekeepers", &c->next_safekeepers)))
+        !(err = pfs_catalog_journals_from_json(doc, c)))
         err = lists_from_json(doc, c);
     if (err)
         pfs_catalog_release(c);

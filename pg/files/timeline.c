@@ -327,6 +327,8 @@ static int prepare(struct pfs_tree *tree, const struct cluster *c, uint32_t late
         err = add_settings(tree, c);
     if (!err && c->own_label && (err = remove_file(tree, c, "tablespace_map")) == 0)
         err = remove_file(tree, c, "backup_label");
+    if (!err) /* a clone has that of its source's server, which may still run */
+        err = remove_file(tree, c, "postmaster.pid");
     if (!err)
         err = remove_file(tree, c, "standby.signal");
     if (!err)

@@ -57,6 +57,8 @@ quietly note_at main && end_process TERM "${pid[main]}" && serve main volumes &&
 says 'v29 is cloned' 'a backup of the prefix' guide 1
 fails 1 'operands swapped' '... replaces no volume' \
     pagefs clone "file://$bucket/backup" "file://$bucket/volumes"
+rm "$bucket/volumes/v5/volume"
+says 'v5: it is whole again' '... and has an object that is lost' guide 8
 hang "${pid[main]}" "$bucket/volumes/bank"
 cp -a "$bucket/volumes" "$bucket/drill"
 kill -CONT "${pid[main]}"
@@ -97,8 +99,7 @@ ok '... and changes nothing' cmp "$bucket/volumes/bank/root" "$T/root"
 prints 4 'v29 \(deleted\).*v29: it has a new root' '... and recovers all volumes' guide 5
 json '[.volumes[].whole] | [length, all]' '[30,true]' '... once' \
     pagefs recover -j "file://$bucket/volumes"
-serve main volumes && attach b main && rm -f "$T/b/data/postmaster.pid" &&
-    pg_start "$T/b/data" "$port" "${settings[@]}" || bail 'no server'
+serve main volumes && attach b main && pg_start "$T/b/data" "$port" "${settings[@]}" || bail 'no server'
 ok '... Postgres takes writes' wait_for 120 sql "$port" 'create table later (); checkpoint'
 outputs '... on a new timeline' 2 timeline
 no_money_lost 'two safekeepers'
@@ -125,8 +126,9 @@ end_process KILL "$(served_pid c)" "${pid[main]}" && umount_vol "$T/c"
 
 rm -r "$bucket/moved"
 says 'bank is cloned' 'the backup is restored' guide 6
-serve main restored && attach e main && rm -f "$T/e/data/postmaster.pid" &&
-    pg_start "$T/e/data" "$port" "${settings[@]}" || bail 'no server'
+serve main restored && attach e main || bail 'no mount'
+not_ok "... without the lock file of production's server" test -e "$T/e/data/postmaster.pid"
+pg_start "$T/e/data" "$port" "${settings[@]}" || bail 'no server'
 ok '... Postgres takes writes' wait_for 120 sql "$port" 'create table later (); checkpoint'
 outputs '... on a new timeline' 2 timeline
 no_money_lost 'the backup'
@@ -143,4 +145,15 @@ is_fenced() { ! put e lost; }
 ok '... the old mount is fenced, though its safekeepers are back' wait_for 120 is_fenced
 outputs '... and has changed nothing' monday note_at main
 end_process KILL "$(served_pid e)" && umount_vol "$T/e"
+
+# ---- under a pageserver that runs ----------------------------------------------------------------
+
+lose_disk 1 && lose_disk 2 && lose_disk 3 || bail 'no safekeepers'
+prints 4 'it has a new root' 'a volume is recovered while it is open' \
+    pagefs recover --takeover --accept-loss "file://$bucket/restored/bank"
+ok '... and the pageserver notices' \
+    wait_for 50 grep -q 'bank was recovered' "$T/spawn.${pid[main]}.log"
+attach f main || bail 'no mount'
+ok '... and takes commits' put f thursday
+umount_vol "$T/f"
 done_testing
