@@ -9,9 +9,8 @@
 #include "tools/cmd_pg.h"
 
 static int compare(const char *volume, char *const typed[2], const struct pfs_pg_options *o,
-                   struct pfs_pg_diff_request *request, enum cmd_diff_format format)
+                   struct pfs_pg_diff_request *request, struct cmd_diff_printer *printer)
 {
-    struct cmd_diff_printer printer = {.format = format, .with_rows = request->tables[0] != NULL};
     struct pfs_pg_side sides[2];
     struct pfs_path points[2];
     int err;
@@ -21,42 +20,45 @@ static int compare(const char *volume, char *const typed[2], const struct pfs_pg
             return err;
     pfs_catch_interrupts();
     signal(SIGPIPE, SIG_IGN); /* there is something to clean up after `| head` */
-    request->sql = format == CMD_DIFF_SQL ? stdout : NULL;
+    printer->with_rows = request->tables[0] != NULL;
+    request->sql = printer->format == CMD_DIFF_SQL ? stdout : NULL;
     err = pfs_pg_sides_start(volume, PFS_ARGS(points[0].s, points[1].s), 2, o, sides);
     if (!err) {
-        const struct pfs_pg_diff_report report = cmd_diff_print_begin(&printer);
+        const struct pfs_pg_diff_report report = cmd_diff_print_begin(printer);
 
         err = pfs_pg_diff(sides, request, &report);
-        cmd_diff_print_end(&printer, !err);
+        cmd_diff_print_end(printer, !err);
         fflush(stdout);
     }
     return pfs_pg_sides_end(sides, 2, err);
 }
 
-static int take_format(void *format, const char *text)
+static int take_format(void *ctx, const char *text)
 {
     static const char *const names[] = {"table", "csv", "json", "sql"};
+    struct cmd_diff_printer *printer = ctx;
 
+    printer->for_spreadsheet = strcmp(text, "spreadsheet") == 0;
     for (unsigned i = 0; i < 4; i++) {
-        if (strcmp(text, names[i]) == 0) {
-            *(enum cmd_diff_format *)format = i;
+        if (strcmp(printer->for_spreadsheet ? "csv" : text, names[i]) == 0) {
+            printer->format = i;
             return 0;
         }
     }
-    return pfs_fail(PFS_EINVAL, "--format %s: must be table, csv, json or sql", text);
+    return pfs_fail(PFS_EINVAL, "--format %s: must be table, csv, spreadsheet, json or sql", text);
 }
 
 static int run(const struct cmd *cmd, int argc, char **argv)
 {
     struct pfs_pg_diff_request request = {0};
-    enum cmd_diff_format format = CMD_DIFF_TABLE;
+    struct cmd_diff_printer printer = {.format = CMD_DIFF_TABLE};
     struct pfs_pg_options o = {0};
     const char *given = NULL;
     bool json = false;
     const struct pfs_option options[] = {
         {"database", 'd', .text = &request.database},
         {"table", 't', .texts = request.tables, .max = PFS_PG_DIFF_TABLES_MAX},
-        {"format", 'f', .take = take_format, .ctx = &format},
+        {"format", 'f', .take = take_format, .ctx = &printer},
         {"json", 'j', .flag = &json},
         {"volume", 'V', .text = &given},
         {"pgdata", 'D', .text = &o.pgdata},
@@ -69,12 +71,13 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     char *volume;
     int err;
 
-    if (code < 0 && json && format != CMD_DIFF_TABLE && format != CMD_DIFF_JSON)
+    if (code < 0 && json && printer.format != CMD_DIFF_TABLE && printer.format != CMD_DIFF_JSON)
         code = cmd_usage_error(cmd, argv, "--json and --format contradict each other");
     if (code < 0 && (err = pfs_find_volume(given, &volume))) {
         code = cmd_no_volume(cmd, argv, err);
     } else if (code < 0) {
-        err = compare(volume, argv + optind, &o, &request, json ? CMD_DIFF_JSON : format);
+        printer.format = json ? CMD_DIFF_JSON : printer.format;
+        err = compare(volume, argv + optind, &o, &request, &printer);
         code = err ? CMD_FAILED : CMD_OK;
         if (err && !ferror(stdout)) /* main() knows what to say about that */
             cmd_fail(argv, code);
@@ -98,7 +101,8 @@ const struct cmd cmd_pg_diff = {
         "  -d, --database NAME  only this database\n"
         "  -t, --table NAME     show the rows of this table, and nothing else; may be given\n"
         "                       several times. - deleted, + inserted, < old and > new\n"
-        "  -f, --format FORMAT  table (default), csv, json, or sql, which turns A into B\n"
+        "  -f, --format FORMAT  table (default), csv, json, or sql, which turns A into B;\n"
+        "                       spreadsheet is CSV in which no text is a formula\n"
         "  -j, --json           the same as --format json\n"
         "  -D, --pgdata PATH    the data directory, if the branch has several\n"
         "      --pg-bindir DIR  Postgres's programs (default: those of the cluster's version)\n"

@@ -16,13 +16,21 @@
 static int take_on_conflict(void *ctx, const char *value)
 {
     struct pfs_pg_undo *u = ctx;
-    const bool both = !strcmp(value, "overwrite,skip") || !strcmp(value, "skip,overwrite");
+    struct pfs_path list = pfs_path("%s", value);
+    char *rest = strcmp(value, "stop") == 0 ? NULL : list.s;
 
-    u->overwrite = both || !strcmp(value, "overwrite");
-    u->skip = both || !strcmp(value, "skip");
-    if (u->overwrite || u->skip || !strcmp(value, "stop"))
-        return 0;
-    return pfs_fail(PFS_EINVAL, "--on-conflict is stop, skip, overwrite or overwrite,skip");
+    u->overwrite = u->merge = u->skip = false;
+    for (const char *word; (word = strsep(&rest, ",")) != NULL;) {
+        bool *way = strcmp(word, "merge") == 0       ? &u->merge
+                    : strcmp(word, "overwrite") == 0 ? &u->overwrite
+                    : strcmp(word, "skip") == 0      ? &u->skip
+                                                     : NULL;
+
+        if (!way)
+            return pfs_fail(PFS_EINVAL, "--on-conflict is stop, or any of merge,overwrite,skip");
+        *way = true;
+    }
+    return 0;
 }
 
 static void print_texts(const json_t *list, const char *title)
@@ -144,9 +152,10 @@ const struct cmd cmd_pg_undo = {
             "  -t, --table TABLE    only its part in this table; may be given several times\n"
             "      --on-conflict HOW\n"
             "                       stop: list them, and change nothing (default)\n"
+            "                       merge: restore only the columns that it has changed\n"
             "                       skip: leave these rows as they are\n"
             "                       overwrite: discard later changes of the same rows\n"
-            "                       overwrite,skip: that, and skip what it can't settle\n"
+            "                       merge,skip and so on: skip what the others can't settle\n"
             "  -j, --json           print the numbers of rows and the conflicts as JSON\n"
             "  -D, --pgdata PATH    the data directory, below the root of the branch\n"
             "      --pg-bindir DIR  Postgres's programs (default: those of the cluster's version)\n"

@@ -3,17 +3,14 @@
 #ifndef PFS_TOOLS_WEB_FILES_H
 #define PFS_TOOLS_WEB_FILES_H
 
+#include "base/embed.h"
 #include "pg/gateway/http_api.h"
 
-#define WEB_EMBED(name, file)                                                                      \
-    __asm__(".pushsection .rodata\n" #name ": .incbin \"tools/web/" file                           \
-            "\"\n.byte 0\n.popsection");                                                           \
-    extern const char(name)[] __attribute__((visibility("hidden")))
-WEB_EMBED(web_html, "index.html");
-WEB_EMBED(web_css, "page.css");
-WEB_EMBED(web_js, "page.js");
-WEB_EMBED(web_common_js, "common.js");
-WEB_EMBED(web_databases_js, "databases.js");
+PFS_EMBED(web_html, "tools/web/index.html");
+PFS_EMBED(web_css, "tools/web/page.css");
+PFS_EMBED(web_js, "tools/web/page.js");
+PFS_EMBED(web_common_js, "tools/web/common.js");
+PFS_EMBED(web_databases_js, "tools/web/databases.js");
 
 static const struct pfs_http_file web_files[] = {
     {"", "text/html; charset=utf-8", web_html},

@@ -310,8 +310,8 @@ static bool lacks_quorum(const struct pfs_table_entry *e, uint32_t *incarnation)
     return lacks;
 }
 
-/* Safekeepers that are lost can't tell a volume that `pagefs recover` has given them up, so its root
- * is read while it waits for them. Only this task removes entries. */
+/* Safekeepers that are lost can't tell a volume that `pagefs recover` has given them up, so its
+ * root is read while it waits for them. Only this task removes entries. */
 static void close_recovered(struct pfs_node_table *t)
 {
     pthread_mutex_lock(&t->mu);

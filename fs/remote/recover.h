@@ -88,8 +88,8 @@ struct pfs_recovered {
 
 /* Errors: PFS_ENOENT there is no volume, or nothing from which to recover it; PFS_EBUSY another
  * mount writes to it; PFS_ECHANGED the root was replaced meanwhile; PFS_ESTALE it isn't at its
- * place, and `as` doesn't say what it is; PFS_EINVAL the backup is of another volume; PFS_EAGAIN, PFS_EIO of safekeepers; those of the
- * store. */
+ * place, and `as` doesn't say what it is; PFS_EINVAL the backup is of another volume; PFS_EAGAIN,
+ * PFS_EIO of safekeepers; those of the store. */
 int pfs_recover_store(struct pfs_objstore *store, const struct pfs_recover *how,
                       struct pfs_recovered *out) PFS_MUST_USE;
 

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/array.h"
+#include "base/embed.h"
 #include "base/interrupt.h"
 #include "pg/cluster/owner.h"
 
@@ -112,6 +113,17 @@ static void release_object(struct pfs_pg_object *o)
         free(texts[i]);
 }
 
+static bool is_public(const struct pfs_pg_object *o)
+{
+    return !strcmp(o->kind, "SCHEMA") && !strcmp(o->name, "public");
+}
+
+/* The default privileges of all roles have the same name. */
+static bool is_known_by_owner(const struct pfs_pg_object *o)
+{
+    return !strcmp(o->kind, "DEFAULT ACL");
+}
+
 /* Entries about the session, and the one that creates the database. */
 static bool is_preamble(const char *kind)
 {
@@ -137,11 +149,11 @@ int pfs_pg_schema_decode(FILE *archive, struct pfs_pg_schema *out)
         struct pfs_pg_object o = {0};
 
         read_entry(&a, &o);
-        if (!a.err && !has_own_owner(&o))
+        if (!a.err && !has_own_owner(&o) && !is_known_by_owner(&o))
             *o.owner = '\0';
         if (!a.err)
             a.err = pfs_array_grow(&out->objects, out->n, 1, sizeof(o));
-        if (a.err || is_preamble(o.kind))
+        if (a.err || is_preamble(o.kind) || is_public(&o))
             release_object(&o);
         else
             out->objects[out->n++] = o;
@@ -165,7 +177,8 @@ static int compare_names(const struct pfs_pg_object *a, const struct pfs_pg_obje
     int order = strcmp(a->name, b->name);
 
     order = order ? order : strcmp(a->schema, b->schema);
-    return order ? order : strcmp(a->kind, b->kind);
+    order = order ? order : strcmp(a->kind, b->kind);
+    return order || !is_known_by_owner(a) ? order : strcmp(a->owner, b->owner);
 }
 
 static int by_name(const void *a, const void *b, void *objects)
@@ -222,17 +235,11 @@ struct pfs_path pfs_pg_object_name(const struct pfs_pg_object *o)
 
 /* --- dumping ---------------------------------------------------------------------------------- */
 
-/* What pg_dump leaves out of a schema: kind, name, create, drop. */
-static const char omitted[] =
-    "select 'EXTENSION VERSION', extname::text, format('ALTER EXTENSION %I UPDATE TO %L;', "
-    "extname, "
-    "extversion), '' from pg_extension union all "
-    "select 'COMMENT', 'LARGE OBJECT ' || objoid, format('COMMENT ON LARGE OBJECT %s IS %L;', "
-    "objoid, description), '' from pg_description where classoid = 'pg_largeobject'::regclass";
+PFS_EMBED(schema_omitted_sql, "pg/history/schema_omitted.sql");
 
 static int add_omitted(struct pfs_pg_session *sql, struct pfs_pg_schema *s)
 {
-    int err = pfs_pg_sql_run(sql, omitted, 0, NULL);
+    int err = pfs_pg_sql_run(sql, schema_omitted_sql, 0, NULL);
 
     for (int i = 0; !err && i < pfs_pg_sql_rows(sql); i++) {
         struct pfs_pg_object o = {0};
@@ -242,10 +249,14 @@ static int add_omitted(struct pfs_pg_session *sql, struct pfs_pg_schema *s)
         for (unsigned k = 0; k < sizeof(texts) / sizeof(*texts); k++)
             if (!(*texts[k] = strdup(pfs_pg_sql_value(sql, i, (int)k))))
                 err = pfs_fail(PFS_ENOMEM, "out of memory");
-        if (err || (err = pfs_array_grow(&s->objects, s->n, 1, sizeof(o))))
+        if (err || (err = pfs_array_grow(&s->objects, s->n, 1, sizeof(o)))) {
             release_object(&o);
-        else
+        } else if ((o.before_data = is_public(&o))) { /* the others may depend on it */
+            memmove(s->objects + 1, s->objects, s->n++ * sizeof(o));
+            s->objects[0] = o;
+        } else {
             s->objects[s->n++] = o;
+        }
     }
     return err;
 }

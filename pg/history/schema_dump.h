@@ -17,14 +17,14 @@ struct pfs_pg_object {
     char *kind;          /* "TABLE", "FK CONSTRAINT" */
     char *schema, *name; /* not quoted; a constraint's name follows that of its table */
     char *create, *drop;
-    char *owner; /* only if it can be set, and then `drop` begins with DROP */
+    char *owner; /* if it can be set, and then `drop` begins with DROP; or of default privileges */
     char *tablespace, *method, *oid;
     bool before_data; /* it must exist before rows are loaded */
 };
 
 struct pfs_pg_schema {
     size_t n;
-    struct pfs_pg_object *objects; /* each behind what it depends on */
+    struct pfs_pg_object *objects; /* each after what it depends on */
     size_t *sorted;                /* their numbers, by kind and name */
 };
 

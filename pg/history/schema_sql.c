@@ -122,7 +122,7 @@ static struct pfs_path quoted(const char *name)
 
 static int set_owner(struct pfs_pg_script *s, const struct pfs_pg_object *o)
 {
-    if (!*o->owner)
+    if (!*o->owner || !*o->drop)
         return 1;
     return pfs_pg_script_try(s, "ALTER %.*s OWNER TO %s;", bare_len(o->drop + 5), o->drop + 5,
                              quoted(o->owner).s);
@@ -220,8 +220,12 @@ static size_t list_differences(const struct pfs_pg_script *s, const struct pfs_p
         for (size_t i = 0; i < schemas[side].n; i++) {
             const struct pfs_pg_object *o = &schemas[side].objects[i];
             const struct pfs_pg_object *other = pfs_pg_schema_find(&schemas[!side], o);
+            /* Names needn't be unique, so `other` may have a match of its own. */
+            const bool is_listed =
+                side == 1 && other &&
+                !pfs_pg_object_is_same(other, pfs_pg_schema_find(&schemas[1], other));
 
-            if (pfs_pg_object_is_same(o, other) || (side == 1 && other) || ++n > REFUSED_MAX || !f)
+            if (pfs_pg_object_is_same(o, other) || is_listed || ++n > REFUSED_MAX || !f)
                 continue;
             const char *why = pfs_json_string(s->failures, label_of(o).s);
 

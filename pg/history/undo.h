@@ -1,6 +1,6 @@
 /* Takes one transaction back, and keeps all later work.
  *
- * The exact points before and behind its commit differ by that transaction alone. A temporary
+ * The exact points before and after its commit differ by that transaction alone. A temporary
  * server runs at each; undo_survey.sql finds the tables and judges the DDL, and changed_rows.h
  * gives the rows. The result is one SQL script: undo_tools.sql and undo_run.sql, followed by the
  * data. It is printed or sent to the branch's server, and finds its conflicts when it runs.
@@ -21,7 +21,7 @@ struct pfs_pg_undo {
     const char *branch; /* NULL: the default one */
     uint64_t xid;
     const char *tables[PFS_PG_UNDO_TABLES_MAX + 1]; /* up to NULL; none: all */
-    bool overwrite, skip;                           /* how conflicts are settled */
+    bool overwrite, merge, skip;                    /* how conflicts are settled */
     struct pfs_pg_options pg;
     FILE *script; /* where to print it; NULL: apply it */
     struct pfs_progress *progress;

@@ -5,12 +5,6 @@
 #include "pg/history/side.h"
 #include "pg/history/undo.h"
 
-/* A file of this directory, as a string. */
-#define PFS_UNDO_EMBED(name, file)                                                                 \
-    __asm__(".pushsection .rodata\n" #name ": .incbin \"pg/history/" file                          \
-            "\"\n.byte 0\n.popsection");                                                           \
-    extern const char(name)[] __attribute__((visibility("hidden")))
-
 /* A result of undo_survey.sql, which explains the kinds. Texts are in the database's encoding. */
 struct pfs_undo_step {
     char *kind, *words, *pages;

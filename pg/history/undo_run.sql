@@ -18,20 +18,67 @@ CREATE FUNCTION pg_temp.undo_columns(t pg_temp.undo_tables, old bool) RETURNS na
         NOT attisdropped AND attgenerated = '' AND (attname = ANY (t.known)) = old ORDER BY attnum)
 $$;
 
+-- The fields of the row to write. A column that was added since keeps its value, or has that of
+-- other old rows. With `merge`, so does a column that the transaction hasn't changed.
+CREATE FUNCTION pg_temp.undo_wanted(t pg_temp.undo_tables, merge bool) RETURNS text
+LANGUAGE sql AS $$
+    SELECT string_agg(format(CASE
+        WHEN attname <> ALL (t.known) THEN CASE WHEN NOT atthasmissing THEN '(present).%1$I'
+            ELSE 'CASE WHEN place IS NULL THEN %4$L::%5$s ELSE (present).%1$I END' END
+        WHEN NOT $2 THEN '(before).%1$I'
+        ELSE 'CASE WHEN stays AND place IS NOT NULL AND %2$s = %3$s
+              THEN (present).%1$I ELSE (before).%1$I END' END,
+        attname, pg_temp.undo_image('(before).', ARRAY[attname]),
+        pg_temp.undo_image('(known_row).', ARRAY[attname]),
+        array_to_string(attmissingval, ''), format_type(atttypid, atttypmod)), ', ' ORDER BY attnum)
+    FROM pg_attribute WHERE attrelid = t.rel AND attnum > 0 AND NOT attisdropped
+$$;
+
+-- Why a change can't simply be taken back, as an expression; NULL if it can.
+CREATE FUNCTION pg_temp.undo_conflict(t pg_temp.undo_tables, overwrite bool, merge bool)
+RETURNS text LANGUAGE sql AS $$
+    SELECT format($case$CASE WHEN %1$L THEN NULL
+            WHEN place IS NULL THEN CASE WHEN stays THEN %2$L ELSE %3$L END
+            WHEN was AND %4$s = %5$s THEN NULL
+            WHEN NOT stays THEN 'its key is in use again'
+            WHEN %4$s <> %6$s THEN CASE WHEN NOT was %8$s THEN 'it was changed again' ELSE %9$L END
+            WHEN false %7$s THEN CASE WHEN NOT was THEN 'it was changed again' END
+            WHEN rewritten THEN 'it was written again, with the same values' END$case$,
+        overwrite AND t.key_match IS NOT NULL,
+        CASE WHEN t.key_match IS NULL THEN 'it was changed or deleted since' ELSE 'it is gone' END,
+        CASE WHEN NOT overwrite THEN 'its value in the new column ' || quote_ident(t.doubtful[1]) ||
+            ' isn''t known; overwrite gives it the default' END,
+        pg_temp.undo_image('(present).', cols), pg_temp.undo_image('(before).', cols),
+        pg_temp.undo_image('(known_row).', cols),
+        -- A column that was added since has been set.
+        (SELECT string_agg(format(' OR num_nonnulls((present).%1$I) = 1 AND
+                concat(ARRAY[(present).%1$I]) <> %2$L', attname, concat(attmissingval)), '')
+         FROM pg_attribute
+         WHERE attrelid = t.rel AND attname = ANY (pg_temp.undo_columns(t, false))),
+        -- A column that the transaction has changed has a third value.
+        (SELECT string_agg(format(' OR %2$s <> %3$s AND %1$s NOT IN (%2$s, %3$s)',
+                pg_temp.undo_image('(present).', ARRAY[c]),
+                pg_temp.undo_image('(before).', ARRAY[c]),
+                pg_temp.undo_image('(known_row).', ARRAY[c])), '') FROM unnest(cols) c),
+        CASE WHEN NOT $3 THEN 'it was changed again, in other columns; merge keeps those' END)
+    FROM pg_temp.undo_columns(t, true) cols
+$$;
+
 -- Find and lock today's row for each change, and decide what to do with it. Rows without a key are
 -- looked for by their values, among those that fulfil `near`.
-CREATE FUNCTION pg_temp.undo_locate(t pg_temp.undo_tables, overwrite bool, near text) RETURNS void
-LANGUAGE plpgsql AS $$
+CREATE FUNCTION pg_temp.undo_locate(t pg_temp.undo_tables, overwrite bool, merge bool, near text)
+RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
-    cols name[] := pg_temp.undo_columns(t, true); finder text; wanted text; filled text;
+    cols name[] := pg_temp.undo_columns(t, true); finder text;
     fixed name[] := ARRAY(SELECT unnest(cols) INTERSECT
                           SELECT unnest(pg_temp.undo_fixed_columns(t.rel)));
 BEGIN
     IF t.key_match IS NOT NULL THEN
-        finder := format('SELECT s.id, s.stays, t.ctid place, ROW(t.*)::%1$s present
+        finder := format('SELECT s.id, s.stays, t.ctid place, ROW(t.*)::%1$s present,
+                t.xmin::text::int8 NOT IN (TABLE pg_temp.undo_writers) rewritten
             FROM s JOIN ONLY %1$s t ON %2$s FOR UPDATE OF t', t.rel, t.key_match);
     ELSE
-        finder := format('SELECT id, true stays, place, present
+        finder := format('SELECT id, true stays, place, present, false rewritten
             FROM (SELECT id, %2$s image, row_number() OVER (PARTITION BY %2$s) k
                   FROM s WHERE stays) a
             JOIN (SELECT *, row_number() OVER (PARTITION BY image) k FROM (
@@ -41,15 +88,6 @@ BEGIN
             pg_temp.undo_image('t.', cols),
             CASE WHEN t.changes > t.removed THEN near ELSE 'false' END);
     END IF;
-    -- A column that was added since keeps its value. A row isn't deleted if it was set there.
-    SELECT string_agg(CASE WHEN attisdropped THEN NULL
-                           WHEN attname = ANY (t.known) THEN format('(before).%I', attname)
-                           ELSE format('(present).%I', attname) END, ', ' ORDER BY attnum),
-           string_agg(format(' OR num_nonnulls((present).%1$I) = 1 AND
-                              concat(ARRAY[(present).%1$I]) <> %2$L',
-                             attname, concat(attmissingval)), '')
-               FILTER (WHERE attname = ANY (pg_temp.undo_columns(t, false)))
-    INTO wanted, filled FROM pg_attribute WHERE attrelid = t.rel AND attnum > 0;
     PERFORM pg_temp.undo_as_owner(t.rel, t.n, format($job$
         WITH s AS MATERIALIZED (SELECT id, before IS NOT NULL was, after IS NOT NULL stays,
                 coalesce(after, before)::pg_temp.undo_row_%1$s known_row,
@@ -57,33 +95,28 @@ BEGIN
             FROM pg_temp.undo_text_%1$s),
         f AS MATERIALIZED (%2$s),
         pairs AS (
-            SELECT s.*, place, present, CASE WHEN s.stays THEN earlier ELSE known_row END AS before
+            SELECT s.*, place, present, rewritten,
+                CASE WHEN s.stays THEN earlier ELSE known_row END AS before
             FROM s LEFT JOIN (SELECT * FROM f WHERE stays UNION ALL
                 SELECT * FROM f WHERE NOT stays AND
-                NOT EXISTS (SELECT FROM f o WHERE o.stays AND o.place = f.place)) g USING (id))
+                NOT EXISTS (SELECT FROM f o WHERE o.stays AND o.place = f.place)) g USING (id)),
+        plan AS (SELECT *, CASE WHEN was THEN ROW(%3$s)::%9$s END wanted FROM pairs OFFSET 0)
         INSERT INTO pg_temp.undo_work_%1$s SELECT id,
             CASE WHEN place IS NULL THEN CASE WHEN was THEN 'insert' END
                  WHEN NOT was THEN 'delete'
                  WHEN %4$s = %5$s THEN NULL
-                 WHEN %7$s = %8$s THEN 'update' ELSE 'replace' END,
-            CASE WHEN %9$L THEN NULL
-                 WHEN place IS NULL THEN CASE WHEN stays THEN %10$L END
-                 WHEN was AND %4$s = %5$s THEN NULL
-                 WHEN NOT stays THEN 'its key is in use again'
-                 WHEN %4$s <> %6$s OR NOT was AND (false %11$s) THEN 'it was changed again' END,
-            was <> stays, place, CASE WHEN was THEN ROW(%3$s)::%12$s END, present
-        FROM pairs ORDER BY id $job$,
-        t.n, finder, wanted, pg_temp.undo_image('(present).', cols),
-        pg_temp.undo_image('(before).', cols), pg_temp.undo_image('(known_row).', cols),
-        pg_temp.undo_image('(present).', fixed), pg_temp.undo_image('(before).', fixed),
-        overwrite AND t.key_match IS NOT NULL,
-        CASE WHEN t.key_match IS NULL THEN 'it was changed or deleted since' ELSE 'it is gone' END,
-        filled, t.rel));
+                 WHEN %6$s = %7$s THEN 'update' ELSE 'replace' END,
+            %8$s, was <> stays, place, wanted, present
+        FROM plan ORDER BY id $job$,
+        t.n, finder, pg_temp.undo_wanted(t, merge),
+        pg_temp.undo_image('(present).', cols), pg_temp.undo_image('(wanted).', cols),
+        pg_temp.undo_image('(present).', fixed), pg_temp.undo_image('(wanted).', fixed),
+        pg_temp.undo_conflict(t, overwrite, merge), t.rel));
 END $$;
 
 -- A client that waits for a row would miss it if it were deleted and inserted again, so then the
 -- whole table is locked, before any of its rows.
-CREATE FUNCTION pg_temp.undo_plan(t pg_temp.undo_tables, overwrite bool) RETURNS void
+CREATE FUNCTION pg_temp.undo_plan(t pg_temp.undo_tables, overwrite bool, merge bool) RETURNS void
 LANGUAGE plpgsql AS $$
 DECLARE
     near bool := t.key_match IS NULL AND t.pages IS NOT NULL; missing bool; replaces bool;
@@ -96,7 +129,8 @@ BEGIN
     LOOP
         IF whole THEN EXECUTE format('LOCK TABLE ONLY %s IN EXCLUSIVE MODE', t.rel); END IF;
         BEGIN
-            PERFORM pg_temp.undo_locate(t, overwrite, CASE WHEN NOT near THEN 'true' ELSE format(
+            PERFORM pg_temp.undo_locate(t, overwrite, merge,
+                CASE WHEN NOT near THEN 'true' ELSE format(
                 't.ctid = ANY (ARRAY(SELECT concat(ROW(page, item))::tid
                  FROM generate_subscripts(%1$L::int8[], 1) i,
                  generate_series((%1$L::int8[])[i][1], (%1$L::int8[])[i][2]) page,
@@ -131,9 +165,16 @@ GRANT SELECT (n, id) ON pg_temp.undo_conflicts TO PUBLIC;
 -- Write the changes from lo to hi. If a constraint objects, find out to which by halving.
 CREATE FUNCTION pg_temp.undo_try(n int, job text, lo int8, hi int8) RETURNS void
 LANGUAGE plpgsql AS $$
+DECLARE
+    context text;
 BEGIN
     EXECUTE job || ' s.id BETWEEN $1 AND $2' USING lo, hi;
-EXCEPTION WHEN integrity_constraint_violation THEN
+    INSERT INTO pg_temp.undo_written DEFAULT VALUES;
+EXCEPTION WHEN undefined_function OR undefined_table OR undefined_object THEN
+    GET STACKED DIAGNOSTICS context = PG_EXCEPTION_CONTEXT;
+    RAISE '%, in %. The search_path is empty: give the function one by ALTER FUNCTION ... '
+        'SET search_path', SQLERRM, substring(context FROM '[^\n]* function [^\n]*');
+WHEN integrity_constraint_violation THEN
     IF lo = hi THEN
         INSERT INTO pg_temp.undo_faults VALUES (n, lo, SQLERRM);
     ELSE
@@ -147,6 +188,7 @@ CREATE FUNCTION pg_temp.undo_write(t pg_temp.undo_tables) RETURNS void LANGUAGE 
 DECLARE
     cols name[] := pg_temp.undo_columns(t, true);
     every name[] := cols || pg_temp.undo_columns(t, false);
+    sure name[] := ARRAY(SELECT c FROM unnest(every) c WHERE c <> ALL (t.doubtful));
     free name[] := ARRAY(SELECT unnest(cols) EXCEPT
                          SELECT unnest(pg_temp.undo_fixed_columns(t.rel)));
     ins text := 'INSERT INTO %s %s OVERRIDING SYSTEM VALUE SELECT %s FROM %s WHERE';
@@ -176,8 +218,8 @@ BEGIN
          format(ins, t.rel, '(' || pg_temp.undo_list('', every) || ')',
                 pg_temp.undo_list('(s.wanted).', every), pg_temp.undo_due(t.n, '{replace}'))),
         (due && '{insert}',
-         format(ins, t.rel, '(' || nullif(pg_temp.undo_list('', cols), '') || ')',
-                pg_temp.undo_list('(s.wanted).', cols), pg_temp.undo_due(t.n, '{insert}')))
+         format(ins, t.rel, '(' || nullif(pg_temp.undo_list('', sure), '') || ')',
+                pg_temp.undo_list('(s.wanted).', sure), pg_temp.undo_due(t.n, '{insert}')))
     ) v(needed, statement) WHERE needed LOOP
         jobs := jobs || format('SELECT pg_temp.undo_try(%s, %L, 0, %s);', t.n, job,
                                CASE WHEN t.direct THEN 0 ELSE t.changes END);
@@ -187,8 +229,10 @@ END $$;
 
 -- As Postgres does it: the parent of a written row is locked, and a deleted row, which no new row
 -- can refer to before we end, must have no children. If a parent can't come back, the row that has
--- its key now is another one, and mustn't get its children.
-CREATE FUNCTION pg_temp.undo_check_keys(t pg_temp.undo_tables) RETURNS void LANGUAGE plpgsql AS $$
+-- its key now is another one, and mustn't get its children. Nor may a parent that overwrites such a
+-- row get the children of that: this alone is checked before anything is written.
+CREATE FUNCTION pg_temp.undo_check_keys(t pg_temp.undo_tables, written bool) RETURNS void
+LANGUAGE plpgsql AS $$
 DECLARE
     k record; referring text; parent pg_temp.undo_tables;
 BEGIN
@@ -212,6 +256,16 @@ BEGIN
             (to_jsonb(c)->>'conenforced')::bool IS NOT FALSE
     LOOP
         IF k.period THEN RAISE 'the foreign key % of % has a PERIOD', k.conname, k.child; END IF;
+        IF NOT written AND k.is_referred THEN
+            PERFORM pg_temp.undo_as_owner(k.child, t.n, format(
+                'INSERT INTO pg_temp.undo_faults SELECT %s, id, %L FROM (SELECT * FROM %s) d
+                 WHERE loose AND EXISTS (SELECT FROM %s %s c WHERE %s)',
+                t.n, format('its key is in use again, by a row with children in %s (%I)',
+                            k.child, k.conname), pg_temp.undo_due(t.n, '{update,replace}'),
+                (SELECT 'ONLY' FROM pg_class WHERE oid = k.child AND relkind = 'r'),
+                k.child, k.to_child));
+        END IF;
+        CONTINUE WHEN NOT written;
         IF k.refers AND t.inserted + t.updated > 0 THEN
             referring := format('%s WHERE num_nonnulls(%s) >= %s AND (place IS NULL OR %s <> %s)',
                 pg_temp.undo_due(t.n, '{insert,update,replace}'),
@@ -297,7 +351,7 @@ END $$;
 
 -- Write all changes that have no conflict. If that shows more, go back and try without these.
 -- Rows that were only deleted are first simply inserted, which is several times as fast.
-CREATE PROCEDURE pg_temp.undo_run(overwrite bool, skip bool) LANGUAGE plpgsql AS $$
+CREATE PROCEDURE pg_temp.undo_all(overwrite bool, merge bool, skip bool) LANGUAGE plpgsql AS $$
 DECLARE
     back text; t pg_temp.undo_tables; faults pg_temp.undo_faults[]; attempts int := 0;
 BEGIN
@@ -307,24 +361,28 @@ BEGIN
         cardinality(known) = (SELECT count(*) FROM pg_attribute
                               WHERE attrelid = rel AND attnum > 0 AND NOT attisdropped);
     FOR t IN SELECT * FROM pg_temp.undo_tables WHERE changes > 0 AND NOT direct ORDER BY n LOOP
-        PERFORM pg_temp.undo_plan(t, overwrite);
+        PERFORM pg_temp.undo_plan(t, overwrite, merge);
     END LOOP;
     WHILE skip OR attempts < 4 LOOP
         IF attempts > 0 OR EXISTS (TABLE pg_temp.undo_conflicts) THEN
             FOR t IN UPDATE pg_temp.undo_tables SET direct = false WHERE direct RETURNING * LOOP
-                PERFORM pg_temp.undo_plan(t, overwrite);
+                PERFORM pg_temp.undo_plan(t, overwrite, merge);
             END LOOP;
         END IF;
         attempts := attempts + 1;
         IF skip THEN PERFORM pg_temp.undo_keep_together(); END IF;
         ANALYZE pg_temp.undo_conflicts (n, id);
         BEGIN
+            FOR t IN SELECT * FROM pg_temp.undo_tables
+                     WHERE overwrite AND removed > 0 AND NOT direct ORDER BY n LOOP
+                PERFORM pg_temp.undo_check_keys(t, written => false);
+            END LOOP;
             FOR t IN SELECT * FROM pg_temp.undo_tables WHERE changes > 0 ORDER BY n LOOP
                 PERFORM pg_temp.undo_write(t);
             END LOOP;
             FOR t IN SELECT * FROM pg_temp.undo_tables
                      WHERE changes > 0 AND NOT EXISTS (TABLE pg_temp.undo_faults) ORDER BY n LOOP
-                PERFORM pg_temp.undo_check_keys(t);
+                PERFORM pg_temp.undo_check_keys(t, written => true);
             END LOOP;
             faults := ARRAY(SELECT DISTINCT ON (n, id) f FROM pg_temp.undo_faults f);
             EXIT WHEN cardinality(faults) = 0;
@@ -335,6 +393,32 @@ BEGIN
         END;
     END LOOP;
     EXECUTE back;
+END $$;
+
+-- Whoever waits for our locks must neither wait for what we wait for, nor end in a deadlock. So we
+-- let go and begin again before Postgres looks for one. After ten such tries we wait ever longer,
+-- which also makes an autovacuum give way.
+CREATE PROCEDURE pg_temp.undo_run(overwrite bool, merge bool, skip bool) LANGUAGE plpgsql AS $$
+DECLARE
+    step_ms int8 := (SELECT least(setting::int / 2 + 1, 1000) FROM pg_settings
+                     WHERE name = 'deadlock_timeout');
+    tries int := 0;
+BEGIN
+    LOOP
+        tries := tries + 1;
+        BEGIN
+            PERFORM set_config('lock_timeout', (step_ms * greatest(1, tries - 9))::text, true);
+            CALL pg_temp.undo_all(overwrite, merge, skip);
+            EXIT;
+        EXCEPTION WHEN lock_not_available OR deadlock_detected THEN
+            PERFORM pg_sleep(step_ms * random() / 1000);
+        END;
+    END LOOP;
+    SET LOCAL lock_timeout = 0;
+    -- For undo_find_writers(). Origins are scarce, and without one there is only a conflict more.
+    PERFORM pg_replication_origin_create(mark) FROM (
+        SELECT DISTINCT 'pagefs_undo_by_' || xmin::text FROM pg_temp.undo_written LIMIT 100) w(mark)
+    WHERE pg_replication_origin_oid(mark) IS NULL;
 END $$;
 
 -- The first conflicts, and what was done.

@@ -7,13 +7,14 @@
 #include <string.h>
 
 #include "base/buf.h"
+#include "base/embed.h"
 #include "base/interrupt.h"
 #include "base/json.h"
 #include "pg/history/changed_rows.h"
 #include "pg/history/undo_impl.h"
 
-PFS_UNDO_EMBED(undo_tools_sql, "undo_tools.sql");
-PFS_UNDO_EMBED(undo_run_sql, "undo_run.sql");
+PFS_EMBED(undo_tools_sql, "pg/history/undo_tools.sql");
+PFS_EMBED(undo_run_sql, "pg/history/undo_run.sql");
 
 #define BATCH_BYTES   (1 << 20)
 #define ROW_MAX_BYTES ((size_t)1 << 30) /* Postgres takes no longer text */
@@ -233,6 +234,9 @@ static int put_beginning(struct script *s)
         return err;
     fprintf(s->f, "\n%s%s\n-- What is taken back\n\nCALL pg_temp.undo_begin(%llu, %s);\n",
             undo_tools_sql, undo_run_sql, xid, pfs_undo_step(job, "begin", NULL)->words);
+    fprintf(s->f, "CALL pg_temp.undo_find_writers(%llu, '", xid);
+    json_dumpf(json_object_get(job->transaction, "subxids"), s->f, JSON_COMPACT);
+    fputs("');\n", s->f);
     put_steps(s, "first");
     if (job->definitions)
         put_definitions(s->f, job->definitions);
@@ -246,9 +250,10 @@ static int put_conflicts(struct script *s)
     int err;
 
     fprintf(s->f,
-            "\nCALL pg_temp.undo_run(overwrite => %s, skip => %s);\n"
+            "\nCALL pg_temp.undo_run(overwrite => %s, merge => %s, skip => %s);\n"
             "SELECT * FROM pg_temp.undo_list_conflicts() LIMIT 1000;\n",
-            s->job->u->overwrite ? "true" : "false", s->job->u->skip ? "true" : "false");
+            s->job->u->overwrite ? "true" : "false", s->job->u->merge ? "true" : "false",
+            s->job->u->skip ? "true" : "false");
     if (live)
         pfs_progress_show(s->job->u->progress, "checking and writing %llu rows",
                           (unsigned long long)s->total);

@@ -4,12 +4,13 @@
 #include <string.h>
 
 #include "base/array.h"
+#include "base/embed.h"
 #include "base/interrupt.h"
 #include "base/json.h"
 #include "pg/cluster/owner.h"
 #include "pg/history/undo_impl.h"
 
-PFS_UNDO_EMBED(undo_survey_sql, "undo_survey.sql");
+PFS_EMBED(undo_survey_sql, "pg/history/undo_survey.sql");
 
 #define DEFINITIONS_MAX ((size_t)64 << 20)
 

@@ -99,7 +99,7 @@ BEGIN
     CREATE TEMP TABLE touched AS
         SELECT c.oid rel, relkind, relpersistence, f.blocks, f.updated, f.moved,
             w.object IS NOT NULL AND b.object IS NULL dropped,
-            coalesce(w.file <> b.file, false) rewritten
+            coalesce(w.file <> b.file, false) rewritten, coalesce(b.file, relfilenode) file
         FROM pg_class c LEFT JOIN pg_temp.undo_files(files) f ON f.rel = c.oid
         LEFT JOIN pg_temp.was w ON (w.catalog, w.object) = (pg_class_id, c.oid)
         LEFT JOIN pg_temp.became b ON (b.catalog, b.object) = (pg_class_id, c.oid)
@@ -180,6 +180,12 @@ BEGIN
             left(string_agg(oid::regclass::text, ', '), 200)
         FROM pg_class WHERE relkind = 'r' AND relpersistence = 'u' AND NOT chosen
         HAVING count(*) > 0;
+    INSERT INTO pg_temp.steps SELECT 'note',
+            'a subscription feeds these tables, and nothing is taken back on its publisher: ' ||
+            left(string_agg(DISTINCT srrelid::regclass::text, ', '), 200)
+        FROM pg_subscription_rel JOIN pg_temp.touched
+            ON srrelid = rel OR srrelid IN (SELECT pg_partition_ancestors(rel))
+        HAVING count(*) > 0;
 END $$;
 
 CREATE PROCEDURE pg_temp.undo_list_tables() LANGUAGE plpgsql AS $$
@@ -188,17 +194,26 @@ BEGIN
             (pg_control_system()).system_identifier,
             (SELECT oid FROM pg_database WHERE datname = current_database()), array_agg(rel))
         FROM pg_temp.touched WHERE relkind IN ('r', 'p', 'v') HAVING count(*) > 0;
-    INSERT INTO pg_temp.steps SELECT 'table', format(E'%L, %s,\n    %L,\n    %L, %L', rel::regclass,
-            CASE WHEN dropped THEN 'NULL' ELSE rel::text END,
+    INSERT INTO pg_temp.steps SELECT 'table', format(E'%L, %s,\n    %L,\n    %L, %L, %s',
+            rel::regclass, CASE WHEN dropped THEN 'NULL' ELSE rel::text END,
             (SELECT coalesce(jsonb_agg(jsonb_build_array(attnum, attname, atttypid::int8, atttypmod,
                                        attnum = ANY (conkey)) ORDER BY attnum), '[]')
              FROM pg_attribute WHERE attrelid = rel AND attnum > 0 AND NOT attisdropped),
             (rewritten OR moved > 0 OR updated > 0 AND conkey IS NULL) IS TRUE,
             (SELECT translate(blocks::text, '[] ', '{}') FROM jsonb_array_elements(blocks) b
-             HAVING NOT rewritten AND sum((b->>1)::int8 - (b->>0)::int8 + 1) <= 5000)), rel, blocks
+             HAVING NOT rewritten AND sum((b->>1)::int8 - (b->>0)::int8 + 1) <= 5000), file),
+            rel, blocks
         FROM pg_temp.touched LEFT JOIN pg_constraint ON conrelid = rel AND contype = 'p'
         WHERE relkind = 'r' ORDER BY rel;
 END $$;
+
+-- The statements that add a constraint.
+CREATE FUNCTION pg_temp.undo_constraint(id oid) RETURNS text LANGUAGE sql AS $$
+    SELECT format('ALTER TABLE %1$s ADD CONSTRAINT %2$I %3$s;
+                   COMMENT ON CONSTRAINT %2$I ON %1$s IS %4$L', conrelid::regclass, conname,
+        pg_get_constraintdef(oid), obj_description(oid, 'pg_constraint'))
+    FROM pg_constraint WHERE oid = id
+$$;
 
 -- What pg_dump is to say, and what it leaves out if it is asked for single tables.
 CREATE PROCEDURE pg_temp.undo_list_definitions() LANGUAGE plpgsql AS $$
@@ -224,11 +239,7 @@ BEGIN
     INSERT INTO pg_temp.steps SELECT 'second', format('%s; ALTER STATISTICS %s.%I OWNER TO %s',
             pg_get_statisticsobjdef(oid), stxnamespace::regnamespace, stxname, stxowner::regrole)
         FROM pg_statistic_ext WHERE (tableoid, oid) IN (TABLE pg_temp.parts);
-    INSERT INTO pg_temp.steps SELECT 'last',
-            format('ALTER TABLE %1$s ADD CONSTRAINT %2$I %3$s;
-                    COMMENT ON CONSTRAINT %2$I ON %1$s IS %4$L', conrelid::regclass, conname,
-                pg_get_constraintdef(oid), obj_description(oid, 'pg_constraint'))
-        FROM pg_temp.foreign_keys;
+    INSERT INTO pg_temp.steps SELECT 'last', pg_temp.undo_constraint(oid) FROM pg_temp.foreign_keys;
     FOR r IN SELECT rel::regclass seq, rel::text known_as FROM pg_temp.restarted UNION
         SELECT seqrelid, seqrelid::regclass::text FROM pg_sequence
         WHERE ('pg_class'::regclass::oid, seqrelid) IN (TABLE pg_temp.parts)
@@ -258,6 +269,19 @@ BEGIN
     END LOOP;
 END $$;
 
+-- Old rows needn't fulfil a constraint that is NOT VALID, so it is added after them.
+CREATE PROCEDURE pg_temp.undo_postpone_constraints() LANGUAGE plpgsql AS $$
+DECLARE
+    k record;
+BEGIN
+    FOR k IN SELECT oid, conrelid::regclass, conname FROM pg_constraint
+        WHERE conrelid IN (TABLE pg_temp.gone) AND NOT convalidated AND coninhcount = 0
+    LOOP
+        INSERT INTO pg_temp.steps SELECT 'last', pg_temp.undo_constraint(k.oid);
+        EXECUTE format('ALTER TABLE %s DROP CONSTRAINT %I', k.conrelid, k.conname);
+    END LOOP;
+END $$;
+
 -- later: the catalogs' rows of the other side. wanted: names of tables; none means all.
 CREATE FUNCTION pg_temp.undo_survey(files jsonb, later jsonb, wanted text[])
 RETURNS SETOF pg_temp.steps LANGUAGE plpgsql AS $$
@@ -269,6 +293,7 @@ BEGIN
     CALL pg_temp.undo_judge(files, wanted <> '{}');
     CALL pg_temp.undo_list_tables();
     CALL pg_temp.undo_list_definitions();
+    CALL pg_temp.undo_postpone_constraints();
     CALL pg_temp.undo_detach_partitions();
     RETURN QUERY TABLE pg_temp.steps;
 END $$;

@@ -11,16 +11,19 @@ CREATE TEMP TABLE undo_tables (
     pages int8[],            -- where the transaction has left its rows: {{first,last},...}
     known name[],            -- today's names of the columns that it had then
     key_match text,          -- compares the keys of t and s.known_row; NULL if there is no key
+    doubtful name[],         -- columns that were added since, whose value in old rows isn't known
     direct bool DEFAULT false, -- all rows are inserted straight from undo_batches_N
     changes int8 DEFAULT 0, removed int8 DEFAULT 0, added int8 DEFAULT 0,
     inserted int8, updated int8, deleted int8);
+CREATE TEMP TABLE undo_writers (xid int8); -- rows with these xmins hold no later work
 CREATE TEMP TABLE undo_conflicts (n int, id int8, reason text);
 CREATE TEMP TABLE undo_faults (n int, id int8, reason text); -- of one attempt
+CREATE TEMP TABLE undo_written (); -- a row from each subtransaction that has written
 CREATE TEMP TABLE undo_job (statement text);
 CREATE TEMP TABLE undo_job_done ();
 INSERT INTO undo_job VALUES (NULL);
-GRANT SELECT ON undo_job TO PUBLIC;
-GRANT INSERT ON undo_faults, undo_job_done TO PUBLIC;
+GRANT SELECT ON undo_job, undo_writers TO PUBLIC;
+GRANT INSERT ON undo_faults, undo_written, undo_job_done TO PUBLIC;
 
 -- Constraints, defaults and indexes call functions of a table's owner, which must not get our
 -- rights. A function can take SET ROLE back, or leave a deferred trigger behind. It can do neither
@@ -83,6 +86,16 @@ BEGIN
     END LOOP;
 END $$;
 
+-- The transaction's own subtransactions, [[first, last], ...], and those of earlier undos: after a
+-- later transaction was taken back, its rows are as they were before it.
+CREATE PROCEDURE pg_temp.undo_find_writers(own int8, subxids jsonb) LANGUAGE sql AS $$
+    INSERT INTO pg_temp.undo_writers SELECT x % 4294967296 FROM (SELECT own UNION
+        SELECT generate_series((r->>0)::int8, (r->>1)::int8) FROM jsonb_array_elements(subxids) r
+        UNION SELECT substr(roname, 16)::int8 FROM pg_replication_origin
+            WHERE roname ~ '^pagefs_undo_by_[0-9]+$') w(x);
+    ANALYZE pg_temp.undo_writers
+$$;
+
 -- The definition of a dropped table refers to others by the names that they had.
 CREATE PROCEDURE pg_temp.undo_expect(rel oid, name text) LANGUAGE plpgsql AS $$
 BEGIN
@@ -130,9 +143,9 @@ CREATE FUNCTION pg_temp.undo_image(prefix text, columns name[]) RETURNS text LAN
     $$ SELECT format('concat(ROW(%s)) COLLATE "C"', pg_temp.undo_list(prefix, columns)) $$;
 
 -- Declare table n, by its OID, or with NULL for one that was just made again. columns: as they
--- were, [[number, name, type, modifier, is in the primary key], ...].
+-- were, [[number, name, type, modifier, is in the primary key], ...]. file: its relfilenode then.
 CREATE PROCEDURE pg_temp.undo_table(n int, name text, id oid, columns jsonb, moved bool,
-                                    pages int8[]) LANGUAGE plpgsql AS $$
+                                    pages int8[], file oid) LANGUAGE plpgsql AS $$
 DECLARE
     rel regclass := coalesce(id, to_regclass(name)); c jsonb; a pg_attribute; bad text;
     fields text[] := '{}'; known name[] := '{}'; key int2[] := '{}'; key_match text;
@@ -173,8 +186,12 @@ BEGIN
                     (opcfamily, opcintype, opcintype, 3)
     WHERE indrelid = rel AND indisprimary AND NOT indisexclusion
     HAVING array_agg(attnum ORDER BY attnum) = key;
+    -- Postgres remembers what a new column has in old rows, but only until the table is rewritten.
     INSERT INTO pg_temp.undo_tables
-    VALUES (n, rel, coalesce(pg_partition_root(rel), rel), moved, pages, known, key_match);
+    VALUES (n, rel, coalesce(pg_partition_root(rel), rel), moved, pages, known, key_match, ARRAY(
+        SELECT attname FROM pg_attribute WHERE attrelid = rel AND attnum > 0 AND
+            NOT attisdropped AND attgenerated = '' AND attname <> ALL (known) AND
+            NOT atthasmissing AND (attnotnull OR pg_relation_filenode(rel) <> file)));
     EXECUTE format('CREATE TYPE pg_temp.undo_row_%1$s AS (%2$s);
         CREATE TABLE pg_temp.undo_batches_%1$s (first int8, pairs text[]);
         ALTER TABLE pg_temp.undo_batches_%1$s ALTER pairs SET STORAGE EXTERNAL;

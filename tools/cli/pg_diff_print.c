@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/quote.h"
 
@@ -68,14 +69,37 @@ static json_t *row_json(const struct pfs_pg_table *t, const char *const *row, bo
 
 /* --- CSV, as COPY has it: NULL is empty, and an empty text is quoted -------------------------- */
 
-static void put_field(FILE *f, const char *text, bool first)
+/* Whether a spreadsheet would compute this text. A plain negative number is none. */
+static bool is_formula(const char *text)
 {
+    text += strspn(text, " \t\r\n");
+    if (*text == '-' && isdigit((unsigned char)text[1]) &&
+        !text[1 + strspn(text + 1, "0123456789.")])
+        return false;
+    return *text && strchr("=+-@", *text);
+}
+
+/* Some spreadsheets also split at semicolons and tabs. */
+static void put_field(struct cmd_diff_printer *p, FILE *f, const char *text, bool first)
+{
+    const bool formula = text && is_formula(text), defused = formula && p->for_spreadsheet;
+
+    p->has_formula |= formula && !defused;
     if (!first)
         fputc(',', f);
-    if (text && *text && !strpbrk(text, ",\"\r\n"))
+    if (!text)
+        return;
+    if (*text && !defused && !strpbrk(text, p->for_spreadsheet ? ",\"\r\n;\t" : ",\"\r\n")) {
         fputs(text, f);
-    else if (text)
-        pfs_pg_put_name(f, text);
+        return;
+    }
+    fputs(defused ? "\"'" : "\"", f);
+    for (; *text; text++) {
+        if (*text == '"')
+            fputc('"', f);
+        fputc(*text, f);
+    }
+    fputc('"', f);
 }
 
 static void put_summary(struct cmd_diff_printer *p, const char *kind, const char *name,
@@ -83,10 +107,10 @@ static void put_summary(struct cmd_diff_printer *p, const char *kind, const char
 {
     if (p->n_changes++ == 0)
         puts("database,kind,name,change,inserted,updated,deleted");
-    put_field(stdout, p->database, true);
-    put_field(stdout, kind, false);
-    put_field(stdout, name, false);
-    put_field(stdout, change, false);
+    put_field(p, stdout, p->database, true);
+    put_field(p, stdout, kind, false);
+    put_field(p, stdout, name, false);
+    put_field(p, stdout, change, false);
     if (t && !t->unlogged)
         printf(",%llu,%llu,%llu\n", (unsigned long long)t->inserted, (unsigned long long)t->updated,
                (unsigned long long)t->deleted);
@@ -105,21 +129,21 @@ static void put_header(struct cmd_diff_printer *p, const struct pfs_pg_table *t)
         return;
     fputs("change,database,table", f);
     for (unsigned i = 0; i < t->n_columns; i++)
-        put_field(f, t->columns[i].name, false);
+        put_field(p, f, t->columns[i].name, false);
     if (fclose(f) == 0 && (!p->header || strcmp(header, p->header) != 0))
         puts(header);
     free(p->header);
     p->header = header;
 }
 
-static void put_csv_row(const struct cmd_diff_printer *p, const struct pfs_pg_table *t,
+static void put_csv_row(struct cmd_diff_printer *p, const struct pfs_pg_table *t,
                         const char *change, const char *const *row)
 {
     fputs(change, stdout);
-    put_field(stdout, p->database, false);
-    put_field(stdout, t->name, false);
+    put_field(p, stdout, p->database, false);
+    put_field(p, stdout, t->name, false);
     for (unsigned i = 0; i < t->n_columns; i++)
-        put_field(stdout, row[i], false);
+        put_field(p, stdout, row[i], false);
     putchar('\n');
 }
 
@@ -396,6 +420,10 @@ void cmd_diff_print_end(struct cmd_diff_printer *p, bool complete)
         puts(p->n_changes ? "\n]}" : "{\"changes\": []}");
     if (complete && p->format == CMD_DIFF_TABLE && p->n_changes == 0)
         puts("No differences.");
+    if (p->has_formula && isatty(STDERR_FILENO))
+        fputs("A spreadsheet would take some of these cells for formulas: use -f spreadsheet for "
+              "one.\n",
+              stderr);
     json_decref(p->rows);
     free(p->header);
 }

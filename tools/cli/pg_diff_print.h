@@ -11,14 +11,16 @@ enum cmd_diff_format { CMD_DIFF_TABLE, CMD_DIFF_CSV, CMD_DIFF_JSON, CMD_DIFF_SQL
 struct cmd_diff_printer {
     enum cmd_diff_format format;
     bool with_rows;
+    bool for_spreadsheet; /* CSV in which an apostrophe keeps texts from being formulas */
 
     /* Private. */
     struct pfs_progress progress;
     char database[256];
     bool has_title; /* the database's name was printed */
     uint64_t n_changes;
-    char *header; /* the last one of CSV */
-    bool in_rows; /* rows of the current table have come */
+    char *header;     /* the last one of CSV */
+    bool has_formula; /* a cell of CSV looks like one */
+    bool in_rows;     /* rows of the current table have come */
     enum { CMD_DIFF_NOTHING, CMD_DIFF_OBJECTS, CMD_DIFF_TABLES } listing; /* what `lines` has */
     struct cmd_table lines;
     json_t *rows; /* texts for people that wait to be aligned, the first of which are titles */

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/child.h"
+#include "base/embed.h"
 #include "fs/node/client_conf.h"
 #include "net/cert_make.h"
 
@@ -14,9 +15,7 @@
 #define PAGESERVER "pagefs-pageserver@cluster"
 #define STORAGE    SAFEKEEPER ".service " PAGESERVER ".service"
 
-__asm__(".pushsection .rodata\ncmd_installer: .incbin \"tools/cluster_init/installer.sh\"\n"
-        ".byte 0\n.popsection");
-extern const char cmd_installer[] __attribute__((visibility("hidden")));
+PFS_EMBED(cmd_installer, "tools/cluster_init/installer.sh");
 
 struct script {
     FILE *f;

@@ -99,7 +99,8 @@ ok '... and changes nothing' cmp "$bucket/volumes/bank/root" "$T/root"
 prints 4 'v29 \(deleted\).*v29: it has a new root' '... and recovers all volumes' guide 5
 json '[.volumes[].whole] | [length, all]' '[30,true]' '... once' \
     pagefs recover -j "file://$bucket/volumes"
-serve main volumes && attach b main && pg_start "$T/b/data" "$port" "${settings[@]}" || bail 'no server'
+serve main volumes && attach b main && pg_start "$T/b/data" "$port" "${settings[@]}" ||
+    bail 'no server'
 ok '... Postgres takes writes' wait_for 120 sql "$port" 'create table later (); checkpoint'
 outputs '... on a new timeline' 2 timeline
 no_money_lost 'two safekeepers'
