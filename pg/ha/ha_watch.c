@@ -125,6 +125,34 @@ static bool follow_members(struct pfs_ha_watch *w, const struct pfs_reports *rep
     return true;
 }
 
+static void hang_up(struct pfs_ha_watch *w)
+{
+    for (unsigned i = 0; i < PFS_MEMBERS_MAX; i++) {
+        if (w->links[i])
+            pfs_trunks_put(w->links[i]);
+        w->links[i] = NULL;
+    }
+    pfs_trunks_destroy(w->trunks);
+    w->trunks = NULL;
+}
+
+/* Open connections save each question a TLS handshake. After a missing answer they are closed: a
+ * new connection notices the end of an outage sooner than TCP's retransmissions do. */
+static void keep_connections(struct pfs_ha_watch *w, const struct pfs_reports *reports)
+{
+    for (unsigned i = 0; i < reports->n; i++) {
+        if (!reports->at[i].doc) {
+            hang_up(w);
+            return;
+        }
+    }
+    pfs_tls_refresh(w->ha->tls);
+    if (w->trunks || pfs_trunks_create(w->ha->tls, &w->trunks))
+        return;
+    for (unsigned i = 0; i < reports->n; i++)
+        w->links[i] = pfs_trunks_hold(w->trunks, reports->at[i].address);
+}
+
 static void ask(struct pfs_ha_watch *w)
 {
     const uint8_t *uuid = pfs_served_volume_uuid(w->ha->pageservers);
@@ -141,6 +169,10 @@ static void ask(struct pfs_ha_watch *w)
     pthread_mutex_lock(&w->mu);
     members = w->members;
     pthread_mutex_unlock(&w->mu);
+    if (!pfs_members_identical(&members, &w->asked))
+        hang_up(w);
+    w->asked = members;
+    wait.trunks = w->trunks;
     if (pfs_reports_await(&members, w->ha->tls, uuid, &wait, &reports))
         return;
     pfs_writer_judge(&reports, uuid, mounted, w->ha->timeout_ms, &news);
@@ -167,6 +199,7 @@ static void ask(struct pfs_ha_watch *w)
         w->lease_ms = 0;
     }
     keep_lease(w);
+    keep_connections(w, &reports); /* only this thread releases them */
 }
 
 static void *watch(void *arg)
@@ -178,6 +211,7 @@ static void *watch(void *arg)
         ask(w);
     while (look(w, LOOK_NS));
     pfs_server_resume(&w->pause, 0);
+    hang_up(w);
     return NULL;
 }
 

@@ -11,6 +11,7 @@
 
 #include <pthread.h>
 
+#include "consensus/link/trunks.h"
 #include "net/metrics_http.h"
 #include "pg/ha/ha.h"
 #include "pg/ha/server_pause.h"
@@ -37,9 +38,12 @@ struct pfs_ha_watch {
     uint64_t lease_ms;   /* until then, no other host takes over for the mount's silence */
     uint64_t unheard_ms; /* for so long, no quorum was known to hear from the mount */
     uint64_t looked_ms;
-    pid_t mount;   /* the one that was last seen, */
-    uint64_t term; /* and its term; 0: not known yet */
-    bool replaced; /* its branch has a later one */
+    pid_t mount;               /* the one that was last seen, */
+    uint64_t term;             /* and its term; 0: not known yet */
+    bool replaced;             /* its branch has a later one */
+    struct pfs_members asked;  /* in the last round */
+    struct pfs_trunks *trunks; /* to these, while all of them answer; otherwise NULL */
+    struct pfs_trunk_link *links[PFS_MEMBERS_MAX];
 
     struct pfs_ha *ha;
     struct pfs_metrics_http *http;
