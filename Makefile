@@ -160,6 +160,7 @@ $(BIN)/pagefs-csi $(call bin,$(CSI_TESTS)): $(CSILIB)
 $(call obj,tools/cmd_web.c tools/pagefs-gateway.c): $(wildcard tools/web/*)
 $(call obj,tools/cluster_init/host_script.c): tools/cluster_init/installer.sh
 $(call obj,$(addprefix pg/history/,undo_script.c undo_survey.c schema_dump.c)): $(wildcard pg/history/*.sql)
+$(call obj,pg/gateway/database_role.c): $(wildcard pg/gateway/*.sql)
 
 $(LIB): $(call obj,$(LIB_SRC))
 $(TESTLIB): $(call obj,$(TESTLIB_SRC))

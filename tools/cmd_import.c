@@ -57,7 +57,7 @@ static int run_import(const struct cmd *cmd, int argc, char **argv)
     struct cmd_pg_options o = {0};
     char *volume = NULL;
     int code = cmd_pg_read_options(cmd, argc, argv, "s", 2, &o);
-    struct pfs_pg_import im = {.switches = o.switch_over};
+    struct pfs_pg_import im = {.switches = o.switch_over, .advice = stdout};
 
     if (code < 0)
         code = pfs_pg_import_find(&im, argv[optind], argv[optind + 1], &o.pg, &volume)

@@ -348,7 +348,8 @@ const struct cmd cmd_pg_log = {
         "  -D, --pgdata DIR     the data directory within the branch, if there are several\n"
         "  -j, --json           print them as JSON\n"
         "  -H, --script         no headings, tabs between columns\n"
-        "  -V, --volume VOLUME  its directory, or any path on a mount of it\n" CMD_URL_HELP "\n"
+        "  -V, --volume VOLUME  its directory, or any path on a mount of it\n"
+        "\n"
         "Exit codes: 0 listed, 1 refused or failed, 2 wrong usage.\n",
     .takes_url = true,
     .asks_store = true,

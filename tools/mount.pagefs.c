@@ -20,6 +20,7 @@
 #include "base/human_text.h"
 #include "base/log.h"
 #include "base/log_volume.h"
+#include "base/notice.h"
 #include "base/options.h"
 #include "base/path.h"
 #include "base/process.h"
@@ -443,6 +444,7 @@ int main(int argc, char **argv)
     int code;
 
     pfs_process_begin();
+    pfs_notices_to(stderr);
     /* Many threads answer requests and allocate little, so an arena for each would only fragment
      * the memory. Blocks as large as the segments that are read when opening a branch are returned
      * to the system at once; by default glibc would keep them after the first time. */

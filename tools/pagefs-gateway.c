@@ -34,7 +34,7 @@ static const char help[] =
     "  --max-servers N           that run at once (default: one for each 256 MiB of memory)\n"
     "  --idle SPAN               stop a server that has had no client for so long (default 5min)\n"
     "  --pgdata DIR              the cluster's directory in a branch, if it has several\n"
-    "  --bindir DIR              where Postgres' programs are\n"
+    "  --pg-bindir DIR           where Postgres' programs are; or --bindir\n"
     "  --set NAME=VALUE          a setting for all servers; repeatable\n"
     "  --rate N                  calls a second for each token (default 50)\n"
     "  --metrics HOST:PORT       serve /metrics and /health there, without TLS\n"
@@ -114,6 +114,7 @@ static int parse(struct arguments *a, int argc, char **argv)
         {"max-servers", .number = &max_servers, .min = 1, .max = 100000},
         {"idle", .span = &c->databases.idle_ns},
         {"pgdata", .text = &c->databases.pgdata},
+        {"pg-bindir", .text = &c->databases.bindir},
         {"bindir", .text = &c->databases.bindir},
         {"set", .texts = a->settings, .max = LIST_MAX},
         {"rate", .number = &rate, .min = 1, .max = 100000},

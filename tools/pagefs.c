@@ -13,6 +13,7 @@
 #include "base/daemon.h"
 #include "base/human_text.h"
 #include "base/log.h"
+#include "base/notice.h"
 #include "base/path.h"
 #include "base/process.h"
 #include "base/program_version.h"
@@ -347,6 +348,7 @@ int main(int argc, char **argv)
     const char *name = slash ? slash + 1 : argc > 0 ? argv[0] : "pagefs";
 
     pfs_process_begin();
+    pfs_notices_to(stderr);
     pfs_log_set_level(PFS_LOG_WARN);
     if (strcmp(name, mkfs) == 0)
         return call(&cmd_init, mkfs, argc, argv);

@@ -4,6 +4,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/notice.h"
 #include "pg/cluster/owner.h"
 #include "pg/files/crc32c.h"
 
@@ -239,8 +240,8 @@ static int add_setting(const struct file *f, const char *line)
     }
     if (f->how->from->warns && !is_place && *f->how->from_data &&
         (below || strstr(value.s, pfs_path("%s/", f->how->from_data).s)))
-        fprintf(stderr, "warning: %s in %s names the original's data directory: change it\n",
-                name.s, f->path.s);
+        pfs_notice("warning: %s in %s names the original's data directory: change it", name.s,
+                   f->path.s);
     fprintf(f->out, "%s%s\n", is_place ? "#" : "", line);
     return 0;
 }

@@ -1,11 +1,12 @@
-/* Statements are put together by Postgres' format(), so that names stay data. Objects that initdb
- * has made have oids below 16384. */
+/* Each query in role_*.sql returns statements, put together by Postgres' format(), so that names
+ * stay data. Objects that initdb has made have oids below 16384. */
 #include "pg/gateway/database_role.h"
 
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/buf.h"
+#include "base/embed.h"
 #include "base/parallel.h"
 #include "pg/cluster/passwords.h"
 #include "pg/cluster/roles.h"
@@ -15,149 +16,22 @@
 
 /* --- statements; $1 is the role --------------------------------------------------------------- */
 
-/* clang-format off */
-
 /* DROP DATABASE was interrupted for those with the limit -2. */
-#define REACHABLE \
-    "pg_database where datconnlimit <> -2 and (datname <> 'template0' or datallowconn)"
-
 static const char list_databases[] =
-    "select datname, datistemplate from " REACHABLE " order by oid";
+    "select datname, datistemplate from pg_database where datconnlimit <> -2 and "
+    "(datname <> 'template0' or datallowconn) order by oid";
 
 /* Nobody would ever end a prepared transaction of the original, and its locks may be on anything,
  * also on a role. */
 static const char list_unfinished[] = "select distinct database from pg_prepared_xacts";
-static const char roll_back[] =
-    "select format('rollback prepared %L', gid) from pg_prepared_xacts "
-    "  where database = current_database()";
+static const char roll_back[] = "select format('rollback prepared %L', gid) from pg_prepared_xacts "
+                                "  where database = current_database()";
 
-static const char take_role[] =
-    "select coalesce((select case when rolname = $1::name then 'select' "
-    "  else format('alter role %I rename to %I', rolname, $1::name) end from pg_authid "
-    "  where oid >= 16384 and starts_with(rolname, 'pagefs_') "
-    "  and length(rolname) = length($1::name) "
-    "  and ltrim(substr(rolname, 8), '0123456789abcdef') = '' "
-    "  order by rolname <> $1::name, oid limit 1), format('create role %I', $1::name)) "
-    "union all select format('alter role %I nosuperuser', $1::name) "
-    "union all select format('alter database %I allow_connections true connection limit -1', "
-    "  datname) from " REACHABLE " and (not datallowconn or datconnlimit >= 0)";
-
-#define ORDINARY(role) role ".oid >= 16384 and not " role ".rolsuper"
-
-/* %s: what differs before Postgres 16; and from 15 on. */
-static const char disarm_roles[] =
-    "select format('revoke %%I from %%I %%s cascade', r.rolname, m.rolname, %s) "
-    "  from pg_auth_members a join pg_authid r on r.oid = a.roleid "
-    "  join pg_authid m on m.oid = a.member "
-    "  where " ORDINARY("m") " and not (" ORDINARY("r") ") "
-    "union all select format('alter role %%I noreplication %s', rolname) from pg_authid r "
-    "  where " ORDINARY("r") " and (rolreplication or rolcreaterole) "
-    "union all select format('grant %%I to %%I %s', rolname, $1::name) from pg_authid r "
-    "  where " ORDINARY("r") " and not pg_has_role(r.oid, $1::name, 'member') "
-    "union all select format('grant create on tablespace %%I to %%I', spcname, $1::name) "
-    "  from pg_tablespace where spcname <> 'pg_global' "
-    "%s";
-
-/* Fixtures and restores turn off triggers by session_replication_role. */
-static const char disarm_parameters[] =
-    "union all select format('revoke all on parameter %I from %s cascade', parname, "
-    "  case when grantee = 0 then 'public' else grantee::regrole::text end) "
-    "  from pg_parameter_acl, aclexplode(paracl) where grantee <> 10 "
-    "union all select format('grant set on parameter session_replication_role to %I', $1::name)";
-
-#define OWNED(catalog, prefix) \
-    "union all select tableoid, oid, " prefix "owner, " prefix "namespace from " catalog \
-    " where oid >= 16384 "
-
-#define GRANTEE "case when a.grantee = 0 then 'public' else a.grantee::regrole::text end"
-
-/* In each database. The owner of an event trigger could enable it again; 10 is the superuser that
- * initdb has made. The application's search_path may be a setting of the database's owner. */
-static const char hand_over[] =
-    "select format('alter event trigger %I disable', evtname) from pg_event_trigger "
-    "  where evtenabled <> 'D' and not exists (select from pg_depend where "
-    "  classid = 'pg_proc'::regclass and objid = evtfoid and deptype = 'e') "
-    "union all select format('alter event trigger %I owner to %s', evtname, 10::regrole) "
-    "  from pg_event_trigger where evtowner <> 10 "
-
-    "union all select format('update pg_user_mapping set umoptions = null where oid = %s', oid) "
-    "  from pg_user_mapping where umoptions is not null "
-    "union all select format('update pg_foreign_table set ftoptions = array[%L] "
-    "  where ftrelid = %s', 'filename=/dev/null', ftrelid) from pg_foreign_table "
-    "  join pg_foreign_server s on s.oid = ftserver "
-    "  join pg_foreign_data_wrapper w on w.oid = srvfdw "
-    "  where (select prosrc from pg_proc where oid = fdwhandler) = 'file_fdw_handler' "
-
-    "union all select format('alter default privileges for role %I %s grant %s on %s to %s', "
-    "  $1::text, 'in schema ' || nullif(defaclnamespace, 0)::regnamespace, a.privilege_type, "
-    "  case defaclobjtype when 'r' then 'tables' when 'S' then 'sequences' when 'f' then "
-    "  'routines' when 'T' then 'types' when 'n' then 'schemas' else 'large objects' end, "
-    GRANTEE ") from pg_default_acl, aclexplode(defaclacl) a where a.grantee <> defaclrole and "
-    "  defaclrole in (select oid from pg_authid where rolsuper) "
-
-    "union all select format('insert into pg_db_role_setting values (%s, %s, array[%L])', d.oid, "
-    "  to_regrole($1)::oid, replace(path, '\"$user\"', d.datdba::regrole::text)) "
-    "  from pg_database d, lateral (select coalesce((select item from pg_db_role_setting, "
-    "    unnest(setconfig) item where setrole = d.datdba and setdatabase in (0, d.oid) and "
-    "    starts_with(item, 'search_path=') order by setdatabase desc limit 1), "
-    "    (select 'search_path=\"$user\", public' from pg_namespace where "
-    "    nspname = pg_get_userbyid(d.datdba) and not exists (select from pg_db_role_setting "
-    "    where setdatabase = d.oid and setrole = 0))) path) p "
-    "  where datname = current_database() and path is not null and not exists (select from "
-    "  pg_db_role_setting where setdatabase = d.oid and setrole = to_regrole($1)) "
-
-    "union all select format('alter database %I owner to %I', datname, $1::text) from pg_database "
-    "  where datname = current_database() and datname not in ('template0', 'template1') "
-    "  and datdba in (select oid from pg_authid where rolsuper) "
-
-    "union all select format('alter large object %s owner to %I', oid, $1::text) "
-    "  from pg_largeobject_metadata where lomowner in (select oid from pg_authid where rolsuper) "
-
-    "union all select format('alter %s %s owner to %I', "
-    "  case type when 'statistics object' then 'statistics' when 'aggregate' then 'routine' "
-    "  else type end, identity, $1::text) from ("
-    "  select tableoid, oid, nspowner, oid from pg_namespace n where nspname = 'public' or "
-    "    oid >= 16384 and not starts_with(nspname, 'pg_') and nspname <> 'information_schema' and "
-    "    not exists (select from pg_extension where extnamespace = n.oid and not extrelocatable) "
-    OWNED("pg_class", "rel") "and relkind in ('r', 'p', 'v', 'm', 'S', 'f') "
-    "    and relpersistence <> 't' "
-    OWNED("pg_type", "typ") "and typtype in ('c', 'd', 'e', 'r') "
-    OWNED("pg_proc", "pro") "and (prokind = 'a' or "
-    "    prolang in (select oid from pg_language where lanpltrusted)) "
-    OWNED("pg_collation", "coll") OWNED("pg_operator", "opr") OWNED("pg_statistic_ext", "stx")
-    OWNED("pg_ts_config", "cfg") OWNED("pg_ts_dict", "dict")
-    "  union all select tableoid, oid, pubowner, 0 from pg_publication where not puballtables"
-    "  ) o (class, id, owner, space), pg_identify_object(class, id, 0) "
-    "  where space <> 11 and owner in (select oid from pg_authid where rolsuper) "
-    /* Not a part of an extension or of another object. A sequence goes with its column. */
-    "  and not exists (select from pg_depend where classid = class and objid = id and objsubid = 0 "
-    "    and (deptype in ('e', 'i') or deptype = 'a' and refobjsubid > 0 and "
-    "    class = 'pg_class'::regclass))";
-
-/* After that. What is left to a superuser, such as an extension's function, may use tables and
- * functions that are now the role's. */
-static const char disarm_objects[] =
-    "select format('alter routine %s security invoker', p.oid::regprocedure) from pg_proc p "
-    "  where p.oid >= 16384 and prosecdef and "
-    "  proowner not in (select oid from pg_authid r where " ORDINARY("r") ") "
-
-    "union all select format('revoke select (%I) on %s from %s cascade', attname, "
-    "  attrelid::regclass, " GRANTEE ") from pg_attribute, aclexplode(attacl) a "
-    "  where attrelid = any ('{pg_authid, pg_shadow, pg_subscription}'::regclass[]::oid[]) and "
-    "  attname in ('rolpassword', 'passwd', 'subconninfo') "
-
-    "union all select format('revoke %s on %s from %s cascade', a.privilege_type, name, "
-    GRANTEE ") from ("
-    "  select 'routine ' || objoid::regprocedure, (select proacl from pg_proc where oid = objoid), "
-    "    initprivs from pg_init_privs where classoid = 'pg_proc'::regclass "
-    "  union all select 'table ' || objoid::regclass, "
-    "    (select relacl from pg_class where oid = objoid), initprivs from pg_init_privs "
-    "    where classoid = 'pg_class'::regclass and objsubid = 0 and objoid < 16384"
-    "  ) o (name, acl, initial), aclexplode(nullif(acl, initial)) a "
-    "  where not exists (select from aclexplode(initial) b where b.grantee in (a.grantee, 0) and "
-    "  b.privilege_type = a.privilege_type)";
-
-/* clang-format on */
+PFS_EMBED(take_role, "pg/gateway/role_take.sql");
+PFS_EMBED(hand_over, "pg/gateway/role_hand_over.sql");
+PFS_EMBED(disarm_objects, "pg/gateway/role_disarm_objects.sql");
+PFS_EMBED(disarm_roles, "pg/gateway/role_disarm_roles.sql");
+PFS_EMBED(disarm_parameters, "pg/gateway/role_disarm_parameters.sql");
 
 /* --- sessions --------------------------------------------------------------------------------- */
 
@@ -242,16 +116,10 @@ static int choose_database(const struct pfs_pg_session *s, const char *wanted,
 
 static int disarm(const struct pfs_db_login *l, struct pfs_pg_session *s)
 {
-    const int version = pfs_pg_sql_version(s);
-    const bool has_grantors = version >= 16; /* and CREATEROLE is harmless */
+    const int err = pfs_db_run_generated(s, disarm_roles, l->role);
 
-    return pfs_db_run_generated(
-        s,
-        pfs_path(disarm_roles, has_grantors ? "'granted by ' || a.grantor::regrole" : "''",
-                 has_grantors ? "" : "nocreaterole", has_grantors ? "with admin true" : "",
-                 version >= 15 ? disarm_parameters : "")
-            .s,
-        l->role);
+    return err || pfs_pg_sql_version(s) < 15 ? err
+                                             : pfs_db_run_generated(s, disarm_parameters, l->role);
 }
 
 static int roll_back_prepared(const struct pfs_db_login *l, struct pfs_pg_session *s)

@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 
 #include "base/clock.h"
+#include "base/notice.h"
 #include "fs/client/locate.h"
 #include "fs/client/open_files.h"
 #include "pg/cluster/commits.h"
@@ -284,7 +285,7 @@ static int start_again(const struct promotion *pr, const struct pfs_pg_outage *o
     if (!err)
         err = pfs_pg_branch_start_again(pr->place, pr->of.s, pr->pgdata, old, role, &started);
     if (err)
-        fprintf(stderr, "The old primary doesn't start again: %s\n", pfs_err_message());
+        pfs_notice("The old primary doesn't start again: %s", pfs_err_message());
     return err;
 }
 
@@ -376,7 +377,7 @@ static int start_new(const struct promotion *pr, const struct pfs_pg_settings *k
     why = pfs_path("%s", pfs_err_message());
     if (pfs_pg_branch_start(pr->place, pr->of.s, &plain, out))
         return err;
-    fprintf(stderr, "%s\n", why.s);
+    pfs_notice("%s", why.s);
     return pfs_fail(err, "it has taken over, but runs without the given --port and --set");
 }
 

@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/notice.h"
 #include "pg/cluster/config_text.h"
 #include "pg/cluster/owner.h"
 
@@ -101,7 +102,7 @@ static int copy_main_files(struct pfs_pg_config_copy how)
         if (!err && (!is_here || !is_missing(path.s)))
             err = pfs_pg_config_copy(&how, path.s, files[i][1]);
         else if (!err && i == 1 && how.from->warns)
-            fprintf(stderr, "warning: there is no %s, so the copy has no pg_hba.conf\n", path.s);
+            pfs_notice("warning: there is no %s, so the copy has no pg_hba.conf", path.s);
     }
     return err;
 }

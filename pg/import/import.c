@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/notice.h"
 #include "fs/client/locate.h"
 #include "pg/cluster/commits.h"
 #include "pg/cluster/owner.h"
@@ -95,7 +96,7 @@ static int find_elsewhere(const char *conninfo, const struct pfs_pg_options *o,
  * may be another server's, but no two have started in the same microsecond. */
 static void look_for_files(const struct pfs_pg_options *o, struct pfs_pg_import *im)
 {
-    struct pfs_pg_import here = {.switches = true};
+    struct pfs_pg_import here = {.advice = im->advice, .switches = true};
     char pid[16], started[64], started_here[64];
 
     if (!pfs_pg_sql(im->conn, "select pg_backend_pid()", NULL, pid, sizeof(pid)) &&
@@ -103,7 +104,7 @@ static void look_for_files(const struct pfs_pg_options *o, struct pfs_pg_import 
         !find_here(pfs_path("/proc/%d/cwd", atoi(pid)).s, o, &here) && here.conn &&
         !pfs_pg_sql(here.conn, STARTED, NULL, started_here, sizeof(started_here)) &&
         strcmp(started, started_here) == 0 && here.from.uid == im->from.uid) {
-        fprintf(stderr, "the original is on this machine, in %s\n", here.from.data);
+        pfs_notice("the original is on this machine, in %s", here.from.data);
         here.given = im->conn;
         *im = here;
     } else {
@@ -160,13 +161,13 @@ static void tell_way_back(const struct pfs_pg_import *im)
 {
     const struct pfs_path data = pfs_shell_word(im->from.data);
 
-    fprintf(stderr, "Mend that and run `pagefs pg start`, or go back to the original:\n");
+    pfs_notice("Mend that and run `pagefs pg start`, or go back to the original:");
     if (pfs_exists(im->from.data, "global/pg_control.old"))
-        fprintf(stderr, "    mv %s/global/pg_control.old %s/global/pg_control\n", data.s, data.s);
+        pfs_notice("    mv %s/global/pg_control.old %s/global/pg_control", data.s, data.s);
     if (*pfs_pg_debian_name(&im->from).s)
-        fprintf(stderr, "    pg_conftool %s set data_directory %s\n",
-                pfs_shell_word(im->from.config).s, data.s);
-    fprintf(stderr, "    and start it as before\n");
+        pfs_notice("    pg_conftool %s set data_directory %s", pfs_shell_word(im->from.config).s,
+                   data.s);
+    pfs_notice("    and start it as before");
 }
 
 /* Start the original again, if this command has stopped it and the copy's server doesn't run. Takes
@@ -189,11 +190,11 @@ static int go_back(const struct pfs_pg_import *im, int err, bool is_replaced)
         failed = pfs_pg_run_tool(&im->from, PFS_ARGS("pg_conftool", im->from.config, "set",
                                                      "data_directory", im->from.data));
     if (!failed && (failed = pfs_pg_instance_start_outside(&im->outage, &im->from)))
-        fprintf(stderr, "the original is stopped, and doesn't start: %s\n", pfs_err_message());
+        pfs_notice("the original is stopped, and doesn't start: %s", pfs_err_message());
     if (failed && is_replaced)
         tell_way_back(im);
     else if (is_replaced)
-        fprintf(stderr, "the copy is outdated from now on: remove it before you try again\n");
+        pfs_notice("the copy is outdated from now on: remove it before you try again");
     return pfs_fail(err, "%s%s", why.s, failed ? "" : "; the original runs again");
 }
 
@@ -236,8 +237,8 @@ static void make_physical_slots(const struct pfs_pg_import *im, const struct pfs
                    "select pg_create_physical_replication_slot(slot::name, true) "
                    "from unnest(string_to_array($1, ',')) slot",
                    im->physical_slots, NULL, 0))
-        fprintf(stderr, "warning: create the physical replication slots %s by hand: %s\n",
-                im->physical_slots, pfs_err_message());
+        pfs_notice("warning: create the physical replication slots %s by hand: %s",
+                   im->physical_slots, pfs_err_message());
     pfs_pg_sql_close(&s);
 }
 
@@ -260,8 +261,8 @@ static int await_commits(const struct pfs_pg_import *im)
     if (err)
         return err;
     if (*names)
-        fprintf(stderr, "waiting for the synchronous standbys%s\n",
-                *im->from.data ? "" : ": let them connect to this machine");
+        pfs_notice("waiting for the synchronous standbys%s",
+                   *im->from.data ? "" : ": let them connect to this machine");
     pfs_pg_outage_end();
     err = pfs_pg_commits_await(&copy, &server, STANDBYS_MS);
     if (err != PFS_EIO || *names)
@@ -288,9 +289,9 @@ static int replace_original(const struct pfs_pg_import *im, const char *volume, 
         return go_back(im, err, true);
     }
     if (!*im->from.data)
-        fprintf(stderr, "see to it that nothing starts the original again, such as a reboot\n");
+        pfs_notice("see to it that nothing starts the original again, such as a reboot");
     pfs_pg_import_tell_boot(im, volume, branch);
-    fflush(stdout);
+    fflush(im->advice);
     err = await_commits(im);
     return err ? pfs_context(err, "the cluster runs on %s now, but isn't known to accept commits",
                              im->transfer.to.data)

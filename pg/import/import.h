@@ -3,6 +3,8 @@
 #ifndef PFS_PG_IMPORT_IMPORT_H
 #define PFS_PG_IMPORT_IMPORT_H
 
+#include <stdio.h>
+
 #include "fs/client/temp_branch.h"
 #include "pg/cluster/sql.h"
 #include "pg/files/pg_wal_reader.h"
@@ -19,6 +21,7 @@ struct pfs_pg_import {
      * replicate, and the user stops the server. Otherwise NULL. */
     struct pfs_pg_session *given;
     bool switches;
+    FILE *advice;                /* receives the commands that the user has to run afterwards */
     struct pfs_pg_outage outage; /* pid 0: this command hasn't begun to stop the server */
     const char *private_dir;     /* of the cluster's owner */
     struct pfs_pg_transfer transfer;
@@ -29,8 +32,8 @@ struct pfs_pg_import {
 };
 
 /* Find the original by its directory or a connection string, and the volume, which is made if it
- * doesn't exist. *im is zeros at first, but for `switches`; release it in any case. The caller
- * frees *volume. */
+ * doesn't exist. *im is zeros at first, but for `switches` and `advice`; release it in any case.
+ * The caller frees *volume. */
 int pfs_pg_import_find(struct pfs_pg_import *im, const char *original, const char *target,
                        const struct pfs_pg_options *o, char **volume) PFS_MUST_USE;
 void pfs_pg_import_release(struct pfs_pg_import *im);
@@ -62,7 +65,7 @@ void pfs_pg_import_gather_wal(const struct pfs_pg_import *im);
 /* Remove what an earlier attempt has gathered in that way. */
 int pfs_pg_import_drop_gathered(const struct pfs_pg_import *im) PFS_MUST_USE;
 
-/* After a switch-over, print the commands that are still needed for the next boot, if any. */
+/* After a switch-over, advise the commands that are still needed for the next boot, if any. */
 void pfs_pg_import_tell_boot(const struct pfs_pg_import *im, const char *volume,
                              const char *branch);
 /* The service of systemd that runs a server; or "". */

@@ -154,13 +154,13 @@ static bool has_relative_path(const char *options)
     return false;
 }
 
-static void tell_mount(const struct mount *m, const char *volume)
+static void tell_mount(FILE *f, const struct mount *m, const char *volume)
 {
     json_t *status = NULL;
     struct pfs_path options, line;
 
     if (pfs_client_ask_new(volume, json_pack("{s:s}", "op", "status"), &status)) {
-        printf("    # add the mount on %s to /etc/fstab\n", pfs_shown(m->dir.s));
+        fprintf(f, "    # add the mount on %s to /etc/fstab\n", pfs_shown(m->dir.s));
         return;
     }
     options = options_for_boot(m, status);
@@ -168,31 +168,34 @@ static void tell_mount(const struct mount *m, const char *volume)
                     in_fstab(options.s).s);
     json_decref(status);
     if (has_relative_path(options.s))
-        printf("    # first make the relative paths in the next line absolute\n");
-    printf("    printf '%%s\\n' %s >>/etc/fstab\n", pfs_shell_word(line.s).s);
+        fprintf(f, "    # first make the relative paths in the next line absolute\n");
+    fprintf(f, "    printf '%%s\\n' %s >>/etc/fstab\n", pfs_shell_word(line.s).s);
 }
 
 /* --- the server ------------------------------------------------------------------------------- */
 
-static void tell_debian(const struct mount *m, const char *service, const char *unit)
+static void tell_debian(FILE *f, const struct mount *m, const char *service, const char *unit)
 {
     const struct pfs_path dir = pfs_path(UNITS "/%s.service.d", service);
 
-    printf("    mkdir -p %s\n"
-           "    printf '%%s\\n' '[Unit]' %s '[Install]' %s >%s\n",
-           pfs_shell_word(dir.s).s,
-           pfs_shell_word(pfs_path("RequiresMountsFor=\"%s\"", m->dir.s).s).s,
-           pfs_shell_word(pfs_path("WantedBy=%s.mount", unit).s).s,
-           pfs_shell_word(pfs_path("%s/pagefs.conf", dir.s).s).s);
+    fprintf(f,
+            "    mkdir -p %s\n"
+            "    printf '%%s\\n' '[Unit]' %s '[Install]' %s >%s\n",
+            pfs_shell_word(dir.s).s,
+            pfs_shell_word(pfs_path("RequiresMountsFor=\"%s\"", m->dir.s).s).s,
+            pfs_shell_word(pfs_path("WantedBy=%s.mount", unit).s).s,
+            pfs_shell_word(pfs_path("%s/pagefs.conf", dir.s).s).s);
 }
 
-static void tell_options(const struct pfs_pg_cluster *c, const char *branch, const char *unit)
+static void tell_options(FILE *f, const struct pfs_pg_cluster *c, const char *branch,
+                         const char *unit)
 {
-    printf("    mkdir -p /etc/pagefs\n"
-           "    printf '%%s\\n' %s %s >%s\n",
-           pfs_shell_word(pfs_path("BRANCH=%s", branch).s).s,
-           pfs_shell_word(pfs_path("OPTIONS=-D data --pg-bindir %s", c->bindir).s).s,
-           pfs_shell_word(pfs_path("/etc/pagefs/postgres-%s.conf", unit).s).s);
+    fprintf(f,
+            "    mkdir -p /etc/pagefs\n"
+            "    printf '%%s\\n' %s %s >%s\n",
+            pfs_shell_word(pfs_path("BRANCH=%s", branch).s).s,
+            pfs_shell_word(pfs_path("OPTIONS=-D data --pg-bindir %s", c->bindir).s).s,
+            pfs_shell_word(pfs_path("/etc/pagefs/postgres-%s.conf", unit).s).s);
 }
 
 void pfs_pg_import_tell_boot(const struct pfs_pg_import *im, const char *volume, const char *branch)
@@ -200,10 +203,12 @@ void pfs_pg_import_tell_boot(const struct pfs_pg_import *im, const char *volume,
     const struct pfs_path debian = pfs_pg_debian_name(&im->from);
     struct mount m = {.data = im->transfer.to.data};
     struct pfs_path unit, service;
+    FILE *f = im->advice;
     bool is_mounted, is_started;
 
     if (pfs_mounts_walk(note_mount, &m) || !*m.dir.s) {
-        printf("see to it that the volume is mounted at boot, and the server started after it\n");
+        fprintf(f,
+                "see to it that the volume is mounted at boot, and the server started after it\n");
         return;
     }
     unit = unit_name(m.dir.s);
@@ -212,21 +217,22 @@ void pfs_pg_import_tell_boot(const struct pfs_pg_import *im, const char *volume,
     is_mounted = is_mounted_at_boot(m.dir.s, unit.s);
     is_started = pfs_exists(UNITS, pfs_path("%s.mount.wants/%s.service", unit.s, service.s).s);
     if (!is_mounted || !is_started)
-        printf("the cluster will not come back after a reboot until you run:\n");
+        fprintf(f, "the cluster will not come back after a reboot until you run:\n");
     if (!is_mounted)
-        tell_mount(&m, volume);
+        tell_mount(f, &m, volume);
     if (!is_started && *debian.s)
-        tell_debian(&m, service.s, unit.s);
+        tell_debian(f, &m, service.s, unit.s);
     else if (!is_started)
-        tell_options(&im->from, branch, unit.s);
+        tell_options(f, &im->from, branch, unit.s);
     if (!is_mounted || !is_started)
-        printf("    systemctl daemon-reload\n    systemctl enable %s %s\n",
-               pfs_shell_word(service.s).s,
-               pfs_shell_word(pfs_path("pagefs-watch@%s", unit.s).s).s);
+        fprintf(f, "    systemctl daemon-reload\n    systemctl enable %s %s\n",
+                pfs_shell_word(service.s).s,
+                pfs_shell_word(pfs_path("pagefs-watch@%s", unit.s).s).s);
     if (!*debian.s && *im->service.s)
-        printf("the original's service can't start it any more; turn that off:\n"
-               "    systemctl disable %s\n",
-               pfs_shell_word(im->service.s).s);
+        fprintf(f,
+                "the original's service can't start it any more; turn that off:\n"
+                "    systemctl disable %s\n",
+                pfs_shell_word(im->service.s).s);
     else if (!*debian.s && *im->from.data)
-        printf("the original can't be started any more; turn off whatever starts it at boot\n");
+        fprintf(f, "the original can't be started any more; turn off whatever starts it at boot\n");
 }

@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 
 #include "base/human_text.h"
+#include "base/notice.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/run_tool.h"
 #include "pg/import/config_carry.h"
@@ -42,10 +43,9 @@ static void warn_of_last_start(const struct pfs_pg_cluster *c)
     line[strcspn(line, "\n")] = '\0';
     for (const char *at = line; (at = strstr(at, " \"-")); at++)
         if (at[3] != 'D' && strncmp(at, " \"-c\" \"config_file=", 19) != 0) {
-            fprintf(stderr,
-                    "warning: the copy lacks the settings on the command line of the original's "
-                    "last start; if they are meant to stay, add them to postgresql.conf:%s\n",
-                    pfs_shown(at));
+            pfs_notice("warning: the copy lacks the settings on the command line of the original's "
+                       "last start; if they are meant to stay, add them to postgresql.conf:%s",
+                       pfs_shown(at));
             return;
         }
 }
@@ -92,8 +92,7 @@ static int make_missing(const struct pfs_pg_cluster *copy)
     for (unsigned i = 0; i < 3 && !err; i++) {
         if ((err = pfs_look_for(copy->data, files[i][0], &found)) || found)
             continue;
-        fprintf(stderr, "warning: copy %s by hand, since only a superuser can read it\n",
-                files[i][0]);
+        pfs_notice("warning: copy %s by hand, since only a superuser can read it", files[i][0]);
         err = pfs_pg_append_as_owner(copy, files[i][0], files[i][1]);
     }
     return err;
@@ -113,7 +112,7 @@ static int share_debian(const struct pfs_pg_config_source *from, const struct pf
                               PFS_ARGS("grep", "-RlF", "--include=*.conf", "-e",
                                        pfs_path("%s/", from->cluster->data).s, dir.s),
                               file, sizeof(file)))
-        fprintf(stderr, "warning: %s names the original's data directory: change it\n", file);
+        pfs_notice("warning: %s names the original's data directory: change it", file);
     memcpy(shared.config, config, sizeof(shared.config));
     return err ? err : pfs_pg_config_check_ssl(&shared);
 }
@@ -143,7 +142,7 @@ static int carry(const struct pfs_pg_import *im, const struct pfs_pg_cluster *co
     free(overrides);
     if (!err && (err = pfs_pg_config_check_ssl(copy)) && !im->switches) {
         if (is_trial)
-            fprintf(stderr, "warning: %s\n", pfs_err_message());
+            pfs_notice("warning: %s", pfs_err_message());
         err = 0;
     }
     return err || is_trial ? err : keep_port(im, copy);

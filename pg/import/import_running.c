@@ -13,6 +13,7 @@
 
 #include "base/human_text.h"
 #include "base/interrupt.h"
+#include "base/notice.h"
 #include "base/path.h"
 #include "base/progress.h"
 #include "pg/cluster/commits.h"
@@ -113,7 +114,7 @@ static int take_backup(const struct pfs_pg_import *im, const char *conninfo)
     if (!err)
         err = pfs_pg_run_tool(t->from, PFS_ARGS("find", t->work.s, "-mindepth", "1", "-delete"));
     if (!err) {
-        fprintf(stderr, "taking a base backup\n");
+        pfs_notice("taking a base backup");
         err = pfs_pg_run_tool(t->from, args);
     }
     return err;
@@ -150,8 +151,8 @@ static void warn_of_slots(const struct pfs_pg_import *im)
                    im->switches ? "true" : "false", slots, sizeof(slots)))
         snprintf(slots, sizeof(slots), "the original doesn't tell whether it has any");
     if (*slots)
-        fprintf(stderr, "warning: the copy has no %sreplication slots; to keep them, %s: %s\n",
-                im->switches ? "logical " : "", TO_KEEP, slots);
+        pfs_notice("warning: the copy has no %sreplication slots; to keep them, %s: %s",
+                   im->switches ? "logical " : "", TO_KEEP, slots);
 }
 
 /* Nor the rows of unlogged tables. Of those, there is only a file `_init` until it recovers. */
@@ -163,8 +164,8 @@ static void warn_of_unlogged(const struct pfs_pg_transfer *t)
     (void)glob(pfs_path("%s/pg_tblspc/*/*/*/*_init", t->to.data).s, GLOB_NOSORT | GLOB_APPEND, NULL,
                &found);
     if (found.gl_pathc > 0)
-        fprintf(stderr, "warning: unlogged tables are empty in the copy; to keep their rows, %s\n",
-                TO_KEEP);
+        pfs_notice("warning: unlogged tables are empty in the copy; to keep their rows, %s",
+                   TO_KEEP);
     globfree(&found);
 }
 
@@ -252,7 +253,7 @@ static int catch_up(const struct pfs_pg_import *im, pid_t *standby)
     char lag[32];
     int err;
 
-    fprintf(stderr, "catching up, as a standby\n");
+    pfs_notice("catching up, as a standby");
     pfs_progress_start(&progress, true);
     do {
         /* Only some users may see how far a standby has replayed. */
@@ -315,14 +316,14 @@ static int note_physical_slots(struct pfs_pg_import *im)
     return im->physical_slots ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
 }
 
-#define NOW_STOP "the copy has caught up: now stop the original, with mode fast. Waiting\n"
+#define NOW_STOP "the copy has caught up: now stop the original, with mode fast. Waiting"
 
 static int await_stop(const struct pfs_pg_import *im, pid_t *standby)
 {
     struct pfs_pg_server server = im->server;
     int err = 0;
 
-    fputs(NOW_STOP, stderr);
+    pfs_notice(NOW_STOP);
     while (!err && server.pid == im->server.pid) {
         err = wait_a_moment(im, standby);
         pfs_pg_server_look(im->from.data, &server);
@@ -345,7 +346,7 @@ static int stop_original(struct pfs_pg_import *im, pid_t *standby)
     }
     im->outage = outage;
     pfs_pg_outage_begin();
-    fprintf(stderr, "stopping the original\n");
+    pfs_notice("stopping the original");
     return pfs_pg_debian_stop(&im->from, im->server.pid, SIGINT);
 }
 
@@ -363,7 +364,7 @@ static int end_original(struct pfs_pg_import *im, const char *conninfo, pid_t *s
         return err;
     warn_of_slots(im); /* again: the base backup may have been hours ago */
     warn_of_unlogged(&im->transfer);
-    fputs(NOW_STOP, stderr);
+    pfs_notice(NOW_STOP);
     /* The shutdown begins by ending connections, so one unanswered ping proves nothing. */
     for (unsigned silent = 0; !err && silent < GONE_PINGS;) {
         silent = pfs_pg_conninfo_answers(conninfo) ? 0 : silent + 1;
@@ -473,8 +474,8 @@ static int prepare_switch(struct pfs_pg_import *im)
     if (!pfs_pg_tool_last_line(&im->from, PFS_ARGS("rsync", "--version"), line, sizeof(line)))
         return pfs_fail(PFS_ENOENT, "rsync is needed, but isn't installed");
     if (pfs_exists(im->from.data, "patroni.dynamic.json"))
-        fprintf(stderr, "warning: if Patroni manages this cluster, it will fail over when the "
-                        "original stops, unless you have run `patronictl pause`\n");
+        pfs_notice("warning: if Patroni manages this cluster, it will fail over when the "
+                   "original stops, unless you have run `patronictl pause`");
     im->service = pfs_pg_import_service(im->server.pid);
     return 0;
 }
@@ -517,8 +518,7 @@ int pfs_pg_import_running(struct pfs_pg_import *im)
     if (!err)
         err = im->switches ? switch_over(im, conninfo.s) : pfs_pg_import_config(im);
     if (err && im->switches)
-        fprintf(stderr,
-                "The same command goes on from here. Until then the original keeps its WAL; to "
-                "give up, run there: select pg_drop_replication_slot('" SLOT "')\n");
+        pfs_notice("The same command goes on from here. Until then the original keeps its WAL; to "
+                   "give up, run there: select pg_drop_replication_slot('" SLOT "')");
     return err;
 }

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/beneath.h"
+#include "base/notice.h"
 #include "base/path.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/run_tool.h"
@@ -125,7 +126,7 @@ int pfs_pg_transfer_begin(const struct pfs_pg_cluster *from, const char *target,
     if (flock(t->work_fd, LOCK_EX | LOCK_NB) != 0)
         return pfs_fail(PFS_EBUSY, "another command is copying a cluster to %s", target);
     if (t->resumes)
-        fprintf(stderr, "going on where an earlier attempt ended\n");
+        pfs_notice("going on where an earlier attempt ended");
     /* It may have been interrupted at its very end. */
     return move(t, t->target_fd, t->work_fd, "tablespaces");
 }
@@ -144,7 +145,7 @@ void pfs_pg_transfer_release(struct pfs_pg_transfer *t)
 static int copy_dir(const struct pfs_pg_transfer *t, const char *from, const char *to,
                     const char *only)
 {
-    fprintf(stderr, "copying %s\n", to);
+    pfs_notice("copying %s", to);
     return pfs_pg_run_tool(
         t->from,
         PFS_ARGS(

@@ -6,6 +6,7 @@
 #include "base/beneath.h"
 #include "base/interrupt.h"
 #include "base/json.h"
+#include "base/notice.h"
 #include "fs/client/client.h"
 #include "pg/cluster/isolation.h"
 #include "pg/cluster/owner.h"
@@ -443,7 +444,7 @@ int pfs_pg_branch_start_replica(struct pfs_pg_place *p, const char *of, const ch
         return 0;
     why = pfs_path("%s", pfs_err_message());
     if (delete_child(p, name.s))
-        fprintf(stderr, "branch %s is left: %s\n", name.s, pfs_err_message());
+        pfs_notice("branch %s is left: %s", name.s, pfs_err_message());
     rest = why.s;
     title = strsep(&rest, "\n"); /* the server's last words may follow */
     return rest ? pfs_fail_lines(err, title, rest) : pfs_fail(err, "%s", title);

@@ -12,6 +12,7 @@
 #include "base/child.h"
 #include "base/failpoint.h"
 #include "base/json.h"
+#include "base/notice.h"
 #include "base/path.h"
 #include "fs/client/compute_mount.h"
 #include "fs/client/locate.h"
@@ -199,8 +200,8 @@ static int reconnect(void *root, const char *relative)
     if (pfs_pg_cluster_open(root, relative, NULL, &c) || pfs_pg_cluster_attach(&c) ||
         pfs_pg_cluster_find_config(&c, &none, false) ||
         pfs_pg_subscriptions_reconnect(&c, &none, NULL))
-        fprintf(stderr, "The subscriptions in %s stay disconnected until `pagefs pg start`: %s\n",
-                data.s, pfs_err_message());
+        pfs_notice("The subscriptions in %s stay disconnected until `pagefs pg start`: %s", data.s,
+                   pfs_err_message());
     return 0;
 }
 
@@ -238,9 +239,9 @@ static bool run_briefly(bool (*work)(const char *root), const char *root)
     if (is_late) {
         kill(child, SIGKILL);
         (void)poll(&all, 1, SOON_MS);
-        fputs("Postgres is left to recover when it is started. If the branch has run as a copy, "
-              "use `pagefs pg start`, which reconnects its subscriptions.\n",
-              stderr);
+        pfs_notice(
+            "Postgres is left to recover when it is started. If the branch has run as a copy, "
+            "use `pagefs pg start`, which reconnects its subscriptions.");
     }
     close(ends[0]);
     return !is_late;

@@ -12,6 +12,7 @@
 
 #include "base/beneath.h"
 #include "base/bytes.h"
+#include "base/notice.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/run_tool.h"
 #include "pg/policy/warm_keeper.h"
@@ -257,6 +258,6 @@ pid_t pfs_pg_warm_resume(const struct pfs_pg_cluster *c, const char *volume, con
         return 0;
     if (!(waits ? pfs_pg_run_tool(NULL, child.args) : pfs_child_start(&child)))
         return child.pid;
-    fputs("The server runs, but isn't kept warm.\n", stderr);
+    pfs_notice("The server runs, but isn't kept warm.");
     return 0;
 }

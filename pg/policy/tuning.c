@@ -6,6 +6,7 @@
 
 #include "base/human_text.h"
 #include "base/json.h"
+#include "base/notice.h"
 #include "fs/client/client.h"
 #include "pg/cluster/config_values.h"
 
@@ -156,8 +157,8 @@ void pfs_pg_tuning_warn(const struct pfs_pg_cluster *c, const struct pfs_pg_sett
     if (pfs_pg_value_is_altered(values, r->name) && is_good(r, pfs_pg_value(values, r->name, "")))
         pfs_pg_need_of_receivers(c, values, &need);
     if (need.level == PFS_PG_NEEDED)
-        fprintf(stderr, "warning: %s is off, but %s: see `pagefs pg tune`\n", r->name,
-                pfs_shown(need.why));
+        pfs_notice("warning: %s is off, but %s: see `pagefs pg tune`", r->name,
+                   pfs_shown(need.why));
     json_decref(values);
 }
 

@@ -10,6 +10,7 @@
 
 #include "base/clock.h"
 #include "base/interrupt.h"
+#include "base/notice.h"
 #include "net/address.h"
 #include "pg/cluster/sql.h"
 #include "pg/policy/keep_warm.h"
@@ -83,10 +84,10 @@ static bool may_be_at_work(const struct pfs_pg_cluster *c, const struct pfs_pg_s
         return true;
     err = pfs_pg_activity_ask(c, server, &at_work);
     if (err)
-        fprintf(stderr,
-                "The server stays up, since it can't be asked whether its background workers are "
-                "at work. Let the user %s log in, by peer or ~/.pgpass: %s\n",
-                c->user, pfs_err_message());
+        pfs_notice(
+            "The server stays up, since it can't be asked whether its background workers are "
+            "at work. Let the user %s log in, by peer or ~/.pgpass: %s",
+            c->user, pfs_err_message());
     *ask_ns = pfs_mono_ns() + (err ? ASK_AGAIN_S : 1) * PFS_NS_PER_S;
     return err || at_work;
 }
@@ -186,7 +187,7 @@ static int wait_for_clients(const struct pfs_pg_on_request *r, int fd, struct pf
                   pfs_mono_ns() - began_ns > LINGER_S * PFS_NS_PER_S))
             break;               /* systemd waits for the next connection */
         if (err == PFS_EEXIST) { /* started by hand, with settings that may not suit this port */
-            fprintf(stderr, "Refused a connection: %s\n", pfs_err_message());
+            pfs_notice("Refused a connection: %s", pfs_err_message());
             pfs_pg_proxy_drop_clients(proxy);
             err = 0;
         }

@@ -69,6 +69,8 @@ grep -nE '\b(posix_spawnp?|vfork|f?exec[lv]p?e?(at)?)\(' "${product[@]}" |
     fault 'only base/child.c starts programs'
 grep -nw pfs_pg_server_spawn "${product[@]}" | grep -vE '^pg/(cluster/server|instance/instance)\.' |
     fault 'only instance.c starts Postgres servers'
+grep -nE '\b(printf|puts|putchar|perror)\(|\(std(out|err),|, std(out|err)\)' "${product[@]}" |
+    grep -vE '^(base|tools)/' | fault "libraries don't print: see base/notice.h"
 grep -LxE '# tier: (quick|full|integration|models)' tests/sh/*/*.t | fault 'tests without a tier'
 grep -LE '^(static )?const struct cmd ' tools/cmd_*.c | fault 'files cmd_*.c without a command'
 
