@@ -196,11 +196,12 @@ static void offer(struct io_uring *ring, struct entry *e, uint32_t op)
 {
     const struct command command = {.commit_id = e->headers.commit_id, .queue = e->cpu};
     struct io_uring_sqe *sqe = io_uring_get_sqe(ring);
+    struct wide_sqe *volatile wide = (void *)sqe; /* or gcc 14 assumes the narrow size */
 
     io_uring_prep_rw(IORING_OP_URING_CMD, sqe, fuse_session_fd(e->u->se), e->iov, 2, 0);
     io_uring_sqe_set_data(sqe, e);
     sqe->cmd_op = op;
-    memcpy(&((struct wide_sqe *)sqe)->command, &command, sizeof(command));
+    memcpy(&wide->command, &command, sizeof(command));
 }
 
 /* Send what is prepared, and wait for a request. Returns 0, or a negative errno. */

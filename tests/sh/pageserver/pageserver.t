@@ -6,7 +6,7 @@
 . "$(dirname "$0")/../quorum.sh"
 . "$(dirname "$0")/../served.sh"
 need_mounts
-need pagefs-safekeeper pagefs-pageserver jq mandoc
+need pagefs-safekeeper pagefs-pageserver jq mandoc col
 sums() { (cd "$1" && find . -type f ! -path './.pagefs*' -print0 | sort -z | xargs -0 md5sum); }
 
 # ---- help, wrong usage ---------------------------------------------------------------------------
