@@ -14,7 +14,7 @@ struct pfs_pg_restart_report {
 };
 
 /* Check a request to reset or restore a branch. Then stop the servers on it, call `work`, which
- * carries the request out, and start them again as they were, even if it fails. Those that have a
+ * carries the request out, and start them again (plan.h), even if it fails. Those that have a
  * manager are left to that. */
 int pfs_pg_restart_around(const char *volume, const json_t *request, int (*work)(void *ctx),
                           void *ctx, const struct pfs_pg_restart_report *report) PFS_MUST_USE;
