@@ -76,11 +76,13 @@ static int enter(struct pfs_task_socket *s)
 {
     if ((size_t)s->fd >= all.room) {
         const size_t room = 2 * (size_t)s->fd + 1;
-        struct pfs_task_socket **grown = reallocarray(all.by_fd, room, sizeof(*grown));
+        struct pfs_task_socket **grown = calloc(room, sizeof(*grown)); /* it may be sparse */
 
         if (!grown)
             return pfs_fail(PFS_ENOMEM, "out of memory");
-        memset(grown + all.room, 0, (room - all.room) * sizeof(*grown));
+        if (all.room > 0)
+            memcpy(grown, all.by_fd, all.room * sizeof(*grown));
+        free(all.by_fd);
         all.by_fd = grown;
         all.room = room;
     }

@@ -68,8 +68,9 @@ $(FUZZ_BIN): $(OUT)/%: $(OUT)/obj/%.o $(if $(FUZZING),,$(OUT)/obj/tests/fuzz/dri
 
 # These run no program that is shipped: a model, and programs with planted faults.
 MODEL_TESTS   := $(OUT)/tests/sim/sim_consensus_plants tests/sh/safekeeper/consensus_model.t
-TEST_PROGRAMS := $(filter-out $(MODEL_TESTS),$(SIM_BIN)) $(UNIT_BIN) $(FUZZ_BIN)
 # Some that take long begin first, so that no core is idle at the end.
+LONG_UNITS    := $(filter $(addprefix %/test_,store_served remote_torture store_compact),$(UNIT_BIN))
+TEST_PROGRAMS := $(LONG_UNITS) $(filter-out $(MODEL_TESTS) $(LONG_UNITS),$(SIM_BIN) $(UNIT_BIN)) $(FUZZ_BIN)
 LONG_TESTS := $(wildcard $(addprefix tests/sh/*/,guides.t pageserver_faults.t remote_faults.t))
 SH_TESTS   := $(LONG_TESTS) $(filter-out $(LONG_TESTS),$(sort $(wildcard tests/sh/*/*.t)))
 # The shell tests that have the line `# $(1)`, a regular expression.
