@@ -153,10 +153,17 @@ static int recover_store(const struct order *o, struct pfs_objstore *store, cons
         how->writer_id = home->writer_id;
     if (!err && home->url)
         err = pfs_io_posix_create(dir, &how->local);
-    if (!err && o->from)
-        err = pfs_objstore_open(o->from, o->from_options, &how->backup);
-    if (!err)
-        err = pfs_recover_store(store, how, out);
+    if (!err && o->from &&
+        ((err = pfs_objstore_open(o->from, o->from_options, &how->backup)) ||
+         (err = pfs_objstore_check_plain(how->backup, NULL))))
+        err = pfs_context(err, "the backup, whose options are --from-options");
+    if (!err && (err = pfs_recover_store(store, how, out)) == PFS_ECHANGED)
+        err = pfs_context(err, "stop the volume's pageservers, and repeat this");
+    if (out->whole && how->as == PFS_RECOVER_MOVED)
+        fprintf(stderr,
+                "Nothing was taken over or fenced: %s is a volume of its own already. If it is a "
+                "clone that was opened too early, clone the backup again.\n",
+                pfs_shown(store->url));
     if (out->lost_layers && !out->done)
         fprintf(stderr,
                 "Layers are lost. If a backup may have them, add --from BACKUP. `pagefs check %s` "

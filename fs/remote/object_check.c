@@ -397,14 +397,15 @@ static int once(struct examine *x)
     memset(x->out, 0, sizeof(*x->out));
     x->done = 0;
     pfs_root_release(&x->root);
-    err = pfs_root_get(x->store, &x->call, &x->root, x->etag);
+    err = x->how->root ? pfs_root_copy(x->how->root, &x->root)
+                       : pfs_root_get(x->store, &x->call, &x->root, x->etag);
     if (!err)
         err = pfs_uuid_parse(x->root.uuid, x->uuid);
     if (!err)
         err = list_named(x);
     if (!err)
         err = pfs_obj_list(x->store, &x->call, "", "", note, x);
-    if (!err)
+    if (!err && !x->how->root)
         err = check_root(x);
     if (err)
         return err;

@@ -8,6 +8,7 @@
 
 #include "base/err.h"
 #include "base/io.h"
+#include "fs/remote/root.h"
 #include "objstore/objstore.h"
 
 enum pfs_object_fault {
@@ -17,6 +18,7 @@ enum pfs_object_fault {
 };
 
 struct pfs_object_check {
+    const struct pfs_root *root; /* NULL, or what to use instead of a root that is lost */
     bool read_all; /* read and verify each object, instead of only checking its size */
     /* Read one object at a time, and at most so much on average; 0: no limit. */
     uint64_t bytes_per_s;

@@ -104,7 +104,8 @@ static int check_and_put_back(struct recovery *r)
     int err = r->how->backup ? check_backup(r) : 0;
 
     for (; !err; rounds--) {
-        const struct pfs_object_check how = {.read_all = r->how->read_all,
+        const struct pfs_object_check how = {.root = r->copied ? &r->old : NULL,
+                                             .read_all = r->how->read_all,
                                              .repair_from = rounds ? r->how->local : NULL,
                                              .backup = rounds ? r->how->backup : NULL};
 
@@ -113,7 +114,7 @@ static int check_and_put_back(struct recovery *r)
         assert(rounds > 0);
         r->out->put_back += x.repaired;
     }
-    r->intact = !err && x.missing + x.damaged == 0;
+    r->intact = !err && !r->copied && x.missing + x.damaged == 0;
     return err;
 }
 
@@ -277,7 +278,8 @@ static int make_root(struct recovery *r)
 {
     int err = plan(r);
 
-    if (err || !r->writes || (r->out->lost && !r->how->accept_loss))
+    /* Safekeepers that are only silent may have what is missing, and couldn't follow it back. */
+    if (err || !r->writes || (r->out->lost && (!r->how->accept_loss || *r->out->no_quorum)))
         return err;
     assert(r->next.generation > r->old.generation && r->next.sequence > r->old.sequence);
     rewind_branches(r);
@@ -295,12 +297,32 @@ static int make_root(struct recovery *r)
     /* Should this root be lost, an older copy would bring the old journals back. */
     if (!err && r->out->detached)
         (void)!pfs_root_put_copy(r->store, NULL, &r->next, (char[PFS_TAG_MAX]){0});
+    if (!err && r->seals)
+        (void)!pfs_obj_remove(r->store, NULL, &(const char *){PFS_OBJECT_SEALING}, 1);
     r->out->done = !err;
     r->out->generation = r->next.generation;
     return err;
 }
 
 /* --- the whole recovery ----------------------------------------------------------------------- */
+
+/* A copy of the root names the objects to put back. */
+static int examine_without_root(struct recovery *r)
+{
+    int err = read_copy(r);
+
+    if (err || !r->writes || (!r->how->backup && !(r->how->local && r->copied)))
+        return err;
+    if (!r->copied)
+        return pfs_fail(PFS_ENOENT,
+                        "%s has lost its root and all copies of it, so nothing says what to put "
+                        "back. Restore the whole backup with `pagefs clone`, or leave --from out",
+                        r->store->url);
+    if ((err = check_and_put_back(r)) || !r->out->put_back)
+        return err;
+    pfs_rec_release_list(r);
+    return pfs_rec_list(r);
+}
 
 static int recover(struct recovery *r)
 {
@@ -314,7 +336,7 @@ static int recover(struct recovery *r)
     if (!err && r->n_refs == 0 && r->n_branches == 0)
         err = pfs_fail(PFS_ENOENT, "%s holds no volume", r->store->url);
     if (!err && !r->old.generation)
-        err = read_copy(r);
+        err = examine_without_root(r);
     return err ? err : make_root(r);
 }
 

@@ -242,10 +242,12 @@ static void report(const struct search *s)
 {
     const struct pfs_root_branch *ref = &s->best.ref;
     const pfs_lsn end = pfs_root_branch_end(ref);
+    /* A root or a manifest may be much younger than the state that is left of it. */
+    const bool is_dated = ref->n_pieces > 0 || end >= s->seen;
     const struct pfs_recovered_branch branch = {.id = ref->id,
                                                 .name = s->ref->name,
                                                 .end = end,
-                                                .end_ns = s->best.when_ns,
+                                                .end_ns = is_dated ? s->best.when_ns : 0,
                                                 .layers = s->best.layers,
                                                 .journal = end - ref->flushed};
 

@@ -110,6 +110,7 @@ static int recover_branches(struct recovery *r)
         if (!found) {
             pfs_rec_lost(r, "branch %s is lost, because the state it was made from is lost",
                          pfs_rec_name(ref));
+            err = pfs_rec_seal_branch(r, ref);
         } else if (ref->made) {
             err = pfs_rec_branch(r, ref, &found);
             if (!err && !found)
@@ -141,10 +142,10 @@ static void drop_snapshots(struct recovery *r)
     }
 }
 
-/* If the default branch is lost, the branch from which it was created takes its place. */
-static void replace_default(struct recovery *r, const struct pfs_catalog *before)
+/* If a branch is lost, the one from which it was created gets its name, unless that has one. */
+static void fall_back(struct recovery *r, const struct pfs_catalog *before,
+                      const struct pfs_branch_ref *was)
 {
-    const struct pfs_branch_ref *was = pfs_catalog_branch(before, before->default_branch);
     const struct pfs_branch_ref *old = was;
     struct pfs_branch_ref *now;
 
@@ -152,9 +153,19 @@ static void replace_default(struct recovery *r, const struct pfs_catalog *before
         old = pfs_catalog_branch(before, old->parent);
     if (!old || old == was)
         return;
-    r->catalog.default_branch = now->id;
+    if (was->id == before->default_branch)
+        r->catalog.default_branch = now->id;
     if (!*now->name)
         strcpy(now->name, was->name);
+}
+
+/* For the default branch, and those that a restore or promotion has put in another's place. */
+static void keep_names(struct recovery *r, const struct pfs_catalog *before)
+{
+    fall_back(r, before, pfs_catalog_branch(before, before->default_branch));
+    for (unsigned i = 0; i < before->n_branches; i++)
+        if (before->branches[i].succeeds)
+            fall_back(r, before, &before->branches[i]);
 }
 
 /* Remove deleted branches that were kept only for others which are lost. */
@@ -185,7 +196,7 @@ int pfs_rec_prune(struct recovery *r)
     err = recover_branches(r);
     if (!err) {
         drop_snapshots(r);
-        replace_default(r, &before);
+        keep_names(r, &before);
         drop_nameless(r);
         if (r->catalog.n_branches == 0)
             err = pfs_fail(PFS_ENOENT, "%s: nothing of the volume can be recovered", r->store->url);

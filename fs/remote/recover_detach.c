@@ -223,15 +223,40 @@ static int read_catalog(struct recovery *r, const struct pfs_salvage_range *rang
     return err;
 }
 
+/* If another recovery has sealed the journals, the volume has gone on in new ones. An object tells
+ * that from an earlier attempt at this place: it exists from the first seal until the new root. */
+static int check_own_seal(struct recovery *r)
+{
+    const struct pfs_path own =
+        pfs_path("%016" PRIx64 " %" PRIu64 " %" PRIu32 "\n", r->store->place, r->store->born_us,
+                 r->catalog.incarnation);
+    const size_t len = strlen(own.s);
+    struct pfs_buf text;
+    int err;
+
+    if (!pfs_salvage_state(r->salvage)->sealed)
+        return r->writes ? pfs_obj_put(r->store, NULL, PFS_OBJECT_SEALING, own.s, len,
+                                       PFS_OBJ_ALWAYS, NULL, NULL)
+                         : 0;
+    pfs_buf_init(&text, sizeof(own.s));
+    err = pfs_obj_get(r->store, NULL, PFS_OBJECT_SEALING, 0, UINT64_MAX, &text, NULL);
+    if (err == PFS_ENOENT || (!err && (text.len != len || memcmp(text.data, own.s, len) != 0)))
+        pfs_rec_lost(r,
+                     "the volume was moved or recovered after this state. Its commits since then "
+                     "are missing here, and its mounts aren't fenced: stop them");
+    pfs_buf_release(&text);
+    return err == PFS_ENOENT ? 0 : err;
+}
+
 /* Branch 0 is sealed first, so that no branches are added while the others are. */
 int pfs_rec_salvage_catalog(struct recovery *r)
 {
     const struct pfs_salvage_state *state = pfs_salvage_state(r->salvage);
     struct pfs_salvage_range range;
     struct pfs_catalog theirs;
-    int err = pfs_salvage_choose(r->salvage, 0, r->seals && r->writes, &range);
+    int err = r->seals ? check_own_seal(r) : 0;
 
-    if (err)
+    if (err || (err = pfs_salvage_choose(r->salvage, 0, r->seals && r->writes, &range)))
         return err;
     if (!state->quorum)
         pfs_rec_lost(r,
@@ -328,6 +353,15 @@ static int extend(struct recovery *r, struct rec_way *way, pfs_lsn end)
     }
     pfs_buf_release(&bytes);
     return err;
+}
+
+int pfs_rec_seal_branch(struct recovery *r, const struct pfs_branch_ref *ref)
+{
+    struct pfs_salvage_range range;
+
+    return r->seals && r->writes && ref->made
+               ? pfs_salvage_choose(r->salvage, ref->id, true, &range)
+               : 0;
 }
 
 int pfs_rec_salvage_branch(struct recovery *r, const struct pfs_branch_ref *ref,

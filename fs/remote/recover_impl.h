@@ -135,6 +135,8 @@ int pfs_rec_put_manifests(struct recovery *r) PFS_MUST_USE;
 int pfs_rec_decide(struct recovery *r, struct pfs_catalog *c) PFS_MUST_USE;
 /* Replace r->catalog by that on the safekeepers, if it is newer. */
 int pfs_rec_salvage_catalog(struct recovery *r) PFS_MUST_USE;
+/* Fence the writer of a branch that can't be recovered, if the others are. */
+int pfs_rec_seal_branch(struct recovery *r, const struct pfs_branch_ref *ref) PFS_MUST_USE;
 /* Continue a branch with what the safekeepers have, or begin it if it wasn't found. Raises *seen to
  * the end of their journal. */
 int pfs_rec_salvage_branch(struct recovery *r, const struct pfs_branch_ref *ref,

@@ -155,4 +155,7 @@ void pfs_rec_release_list(struct recovery *r)
     free(r->branches);
     free(r->refs);
     free(r->copies);
+    r->branches = NULL;
+    r->refs = r->copies = NULL;
+    r->n_branches = r->n_refs = r->n_copies = 0;
 }

@@ -424,7 +424,7 @@ void pfs_object_parse(const char *name, struct pfs_object_id *out)
         strncmp(name, PFS_OBJ_SCRATCH, strlen(PFS_OBJ_SCRATCH)) == 0 ||
         strcmp(name, PFS_OBJECT_ROOT) == 0 || strcmp(name, PFS_OBJECT_VOLUME) == 0 ||
         strcmp(name, PFS_OBJECT_HOT) == 0 || strcmp(name, PFS_OBJECT_VERIFIED) == 0 ||
-        strcmp(name, "keyring") == 0) {
+        strcmp(name, PFS_OBJECT_SEALING) == 0 || strcmp(name, "keyring") == 0) {
         out->kind = PFS_OBJECT_FIXED;
         return;
     }

@@ -31,6 +31,7 @@
  *     branches/ID/journal/FROM-TO-SUM   a piece of its journal (journal_piece.h), from `flushed` on
  *     hot                               the list of the most-read layers (hot_layers.h)
  *     verified                          when all objects were last found intact (scrub.h)
+ *     sealing                           a recovery has begun to seal journals (recover_detach.c)
  *     readers/ID-SEQUENCE               leases of readers (lease.h)
  *     keyring                           of an encrypted store (objstore/keyring_store.h)
  *
@@ -54,6 +55,7 @@
 #define PFS_OBJECT_ROOT     "root"
 #define PFS_OBJECT_VOLUME   "volume"
 #define PFS_OBJECT_VERIFIED "verified"
+#define PFS_OBJECT_SEALING  "sealing"
 #define PFS_ROOT_TEXT_MAX   ((size_t)64 << 20)
 #define PFS_REFS_AFTER      "pagefs-refs 3 after "
 /* Per branch; normally a few, except after its layers were lost. */

@@ -52,6 +52,9 @@ flip "$(layers a | sed -n 2p)" 500000
 says 'whole again' '... also a damaged one' recover a --verify --from "file://$T/backup"
 rm -r "$T/a/branches" "$T"/a/refs-*
 says 'whole again' 'all but the root comes back from a copy' recover a --from "file://$T/v"
+rm "$T/a/root" "$(layers a | sed -n 1p)"
+json '[.put_back, .recovered, .lost]' '[1,true,[]]' 'a layer comes back without the root' \
+    recover a -j --from "file://$T/backup"
 ok '... intact' pagefs check --objects "file://$T/a"
 
 # ---- the smallest loss ---------------------------------------------------------------------------
@@ -80,6 +83,10 @@ certificates && sk_make 1 "127.0.0.1:$(free_port)" && sk_start 1 --reserve 64M &
     umount_vol "$m" || bail 'no volume with a safekeeper'
 export PAGEFS_CA=$certs/ca.pem PAGEFS_CERT=$certs/writer.pem PAGEFS_KEY=$certs/writer.key
 layers safe | sed -n 2p | xargs rm && rm -r "$T/safe/branches/1/journal"
+sk_stop 1
+prints 1 'nothing was changed' 'nothing is given up while the safekeeper is only silent' \
+    recover safe --accept-loss
+sk_start 1 --reserve 64M || bail 'no safekeeper'
 json '[.recovered, .lost]' '[true,[]]' "the safekeeper's journal replaces a layer" recover safe -j
 on safe ",$(sk_option)" || bail 'no mount'
 ok '... and all files are there' has 1 2 3
@@ -95,5 +102,23 @@ kill9_daemon "$state" && umount_vol "$m" && rm -r "$T/safe"
 json '[.recovered, .lost]' '[true,[]]' 'it replaces its lost source' recover restored -j --move
 on restored ",$(sk_option)" || bail 'no mount'
 ok '... with what was committed after the backup' has 1 2 3 4
+prints 4 'LOST: the volume was moved' 'after that, the backup lacks commits' recover nightly --move
+umount_vol "$m"
+
+# ---- journal that no longer continues the backup -------------------------------------------------
+
+b=$m/.pagefs/branches
+commit() { dd if=/dev/urandom of="$b/$1/file" bs=1M count="$2" conv=fsync status=none; }
+first_of_kid() { sk_report 1 | jq -c '[.volumes[].branches[] | select(.branch == 2).first]'; }
+is_trimmed() { test "$(first_of_kid)" != "$first"; }
+sk_stop 1 && sk_start 1 --reserve 64M --trim && on restored && mkdir "$b/kid" "$T/old" &&
+    cp "$T/1" "$b/kid/kept" && commit kid 1 && quietly pagefs clone "$m" "file://$T/old" &&
+    first=$(first_of_kid) && commit kid 50 && wait_for 120 is_trimmed &&
+    quietly pagefs branch restore kid --to kid --discard -V "$m" && commit kid 1 || bail 'no gap'
+prints 4 'kid is lost.*new root' 'a branch was restored since' recover old --move --accept-loss
+json '[.volumes[].branches[] | select(.branch == 3).term > 1000000]' '[true]' \
+    '... its journal is sealed, too' sk_report 1
+kill9_daemon "$state" && umount_vol "$m" && on old || bail 'no mount'
+ok '... and its name has the state of the backup' cmp "$T/1" "$b/kid/kept"
 umount_vol "$m"
 done_testing
