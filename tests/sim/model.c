@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "tests/sim/simclock.h"
 #include "tests/sim/simdisk_impl.h"
@@ -73,6 +74,8 @@ struct mstate *mtree_create(void)
     s->nodes[0]->refs = 1;
     s->nodes[0]->ino = 1;
     s->nodes[0]->mode = S_IFDIR | 0755;
+    s->nodes[0]->uid = geteuid();
+    s->nodes[0]->gid = getegid();
     s->nodes[0]->mtime_ns = simclock_now();
     return s;
 }
