@@ -103,7 +103,7 @@ if test "$(q 'show server_version_num')" -ge 150000; then
     ok '... and the reverse' apply xid before-xid
     is "$(schema spared)" "$before" '... makes it again'
 else
-    fails 1 'SCHEMA public' '... and the reverse is refused' apply xid before-xid
+    fails 1 't express.*schema "public"' '... and the reverse is refused' apply xid before-xid
 fi
 pg_stop "$m/pg" immediate
 done_testing

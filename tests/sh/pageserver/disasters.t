@@ -153,7 +153,7 @@ lose_disk 1 && lose_disk 2 && lose_disk 3 || bail 'no safekeepers'
 prints 4 'it has a new root' 'a volume is recovered while it is open' \
     pagefs recover --takeover --accept-loss "file://$bucket/restored/bank"
 ok '... and the pageserver notices' \
-    wait_for 50 grep -q 'bank was recovered' "$T/spawn.${pid[main]}.log"
+    wait_for 50 grep -qE 'bank was recovered|bank.*taken over by' "$T/spawn.${pid[main]}.log"
 attach f main || bail 'no mount'
 ok '... and takes commits' put f thursday
 umount_vol "$T/f"
