@@ -75,7 +75,8 @@ DECLARE
 BEGIN
     IF t.key_match IS NOT NULL THEN
         finder := format('SELECT s.id, s.stays, t.ctid place, ROW(t.*)::%1$s present,
-                t.xmin::text::int8 NOT IN (TABLE pg_temp.undo_writers) rewritten
+                NOT EXISTS (SELECT FROM pg_temp.undo_writers w
+                            WHERE w.xid = t.xmin::text::int8) rewritten
             FROM s JOIN ONLY %1$s t ON %2$s FOR UPDATE OF t', t.rel, t.key_match);
     ELSE
         finder := format('SELECT id, true stays, place, present, false rewritten

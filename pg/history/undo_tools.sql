@@ -15,7 +15,7 @@ CREATE TEMP TABLE undo_tables (
     direct bool DEFAULT false, -- all rows are inserted straight from undo_batches_N
     changes int8 DEFAULT 0, removed int8 DEFAULT 0, added int8 DEFAULT 0,
     inserted int8, updated int8, deleted int8);
-CREATE TEMP TABLE undo_writers (xid int8); -- rows with these xmins hold no later work
+CREATE TEMP TABLE undo_writers (xid int8 PRIMARY KEY); -- rows with these xmins hold no later work
 CREATE TEMP TABLE undo_conflicts (n int, id int8, reason text);
 CREATE TEMP TABLE undo_faults (n int, id int8, reason text); -- of one attempt
 CREATE TEMP TABLE undo_written (); -- a row from each subtransaction that has written
@@ -89,7 +89,7 @@ END $$;
 -- The transaction's own subtransactions, [[first, last], ...], and those of earlier undos: after a
 -- later transaction was taken back, its rows are as they were before it.
 CREATE PROCEDURE pg_temp.undo_find_writers(own int8, subxids jsonb) LANGUAGE sql AS $$
-    INSERT INTO pg_temp.undo_writers SELECT x % 4294967296 FROM (SELECT own UNION
+    INSERT INTO pg_temp.undo_writers SELECT DISTINCT x % 4294967296 FROM (SELECT own UNION
         SELECT generate_series((r->>0)::int8, (r->>1)::int8) FROM jsonb_array_elements(subxids) r
         UNION SELECT substr(roname, 16)::int8 FROM pg_replication_origin
             WHERE roname ~ '^pagefs_undo_by_[0-9]+$') w(x);
