@@ -336,19 +336,7 @@ static int check_reset(struct pfs_node *node, const json_t *request, json_t *ans
     return 0;
 }
 
-/* A promotion may have waited for a request that renamed the parent. Then the branch has taken the
- * parent's new name, and `place` means another one. */
-static void find_place(struct pfs_volume *vol, uint32_t id, char place[PFS_REF_NAME_MAX + 1])
-{
-    const struct pfs_catalog *c = pfs_volume_catalog(vol);
-    const struct pfs_branch_ref *ref = pfs_catalog_branch(c, id);
-
-    if (ref && ref->succeeds && *ref->name)
-        snprintf(place, PFS_REF_NAME_MAX + 1, "%s", ref->name);
-    pfs_volume_catalog_put(vol, c);
-}
-
-static int promote(struct pfs_node *node, const json_t *request, json_t *answer)
+static int try_promote(struct pfs_node *node, const json_t *request, json_t *answer)
 {
     struct pfs_volume *vol = node->volume;
     char chosen[PFS_REF_NAME_MAX + 1], place[PFS_REF_NAME_MAX + 1] = "";
@@ -372,12 +360,24 @@ static int promote(struct pfs_node *node, const json_t *request, json_t *answer)
         retired_name = chosen;
     }
     timeline = pfs_rewind_effects(vol, place, &head, answer);
-    err = pfs_branch_promote(vol, name, retired_name, timeline);
+    err = pfs_branch_promote(vol, name, retired_name,
+                             &(struct pfs_promote_plan){head.branch, place, timeline});
     if (err)
         return err;
     pfs_json_set_text(answer, "kept_as", retired_name);
-    find_place(vol, head.branch, place);
     return describe(vol, place, answer);
+}
+
+/* It may have to wait for a request that replaces the branch, or renames its parent. */
+static int promote(struct pfs_node *node, const json_t *request, json_t *answer)
+{
+    int err = try_promote(node, request, answer);
+
+    for (unsigned tries = 1; err == PFS_ECHANGED && tries < NAME_TRIES; tries++) {
+        json_object_clear(answer);
+        err = try_promote(node, request, answer);
+    }
+    return err;
 }
 
 /* Complete a fail-over. */

@@ -320,8 +320,9 @@ static int shut_both(struct pfs_volume *vol, struct pfs_branch_change *change, c
 }
 
 static int promote(struct pfs_volume *vol, struct pfs_branch_change *change, const char *child,
-                   const char *retired_name, uint32_t timeline)
+                   const char *retired_name, const struct pfs_promote_plan *plan)
 {
+    const uint32_t timeline = plan ? plan->timeline : 0;
     const struct pfs_branch_ref *ref, *parent;
     char name[PFS_REF_NAME_MAX + 1] = "";
     struct pfs_catalog draft;
@@ -333,6 +334,9 @@ static int promote(struct pfs_volume *vol, struct pfs_branch_change *change, con
     if (err)
         return err;
     err = check_promote(&draft, child, retired_name, &ref, &parent);
+    if (!err && plan && plan->parent &&
+        (ref->id != plan->child || strcmp(parent->name, plan->parent) != 0))
+        err = pfs_fail(PFS_ECHANGED, "branch '%s' or its parent was replaced meanwhile", child);
     if (!err) {
         old = parent->id;
         memcpy(name, parent->name, sizeof(name));
@@ -346,13 +350,13 @@ static int promote(struct pfs_volume *vol, struct pfs_branch_change *change, con
 }
 
 int pfs_branch_promote(struct pfs_volume *vol, const char *child, const char *retired_name,
-                       uint32_t timeline)
+                       const struct pfs_promote_plan *plan)
 {
     struct pfs_branch_change change;
     int err;
 
     pfs_branch_change_begin(vol, &change);
-    err = pfs_branch_change_end(vol, &change, promote(vol, &change, child, retired_name, timeline));
+    err = pfs_branch_change_end(vol, &change, promote(vol, &change, child, retired_name, plan));
     if (!err)
         pfs_volume_changed(vol);
     return err;

@@ -214,10 +214,16 @@ int pfs_branch_reset(struct pfs_volume *vol, const char *name, const struct pfs_
  * for the head, it is replaced by its LSN. */
 int pfs_branch_check_reset(struct pfs_volume *vol, const char *name, struct pfs_point *to,
                            const char *retired_name) PFS_MUST_USE;
-/* Give the child its parent's name, and rename the parent to retired_name. timeline: as above; if
- * it isn't 0, nobody may use the child meanwhile. */
+/* What the caller of a promotion has found out beforehand. */
+struct pfs_promote_plan {
+    uint32_t child;     /* its id */
+    const char *parent; /* its name; NULL: neither is checked */
+    uint32_t timeline;  /* as above; if it isn't 0, nobody may use the child meanwhile */
+};
+/* Give the child its parent's name, and rename the parent to retired_name. plan may be NULL.
+ * PFS_ECHANGED: the plan is out of date. */
 int pfs_branch_promote(struct pfs_volume *vol, const char *child, const char *retired_name,
-                       uint32_t timeline) PFS_MUST_USE;
+                       const struct pfs_promote_plan *plan) PFS_MUST_USE;
 /* Complete a fail-over (pg/replica/failover.h): the branch `heir` gets the name and settings of
  * `old`, while both may have writers elsewhere. `old` is renamed to retired_name, and expires with
  * its history. If this was done already, it succeeds. Returns 1 if `heir` is gone for good.

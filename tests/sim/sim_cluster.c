@@ -41,6 +41,7 @@ static const struct run once_failed[] = {
     {1034, "owners"}, /* a replaced owner answered a lookup with its last names */
     {2035, "owners"}, /* the answer to a promotion described another branch */
     {2152, "names"},  /* each barrier was given up before it turned to an election */
+    {70840, "all"},   /* a promotion that had waited for a reset answered for another branch */
 };
 #define ONCE_FAILED (sizeof(once_failed) / sizeof(once_failed[0]))
 

@@ -60,7 +60,7 @@ static int do_reset_discard(struct hist *x)
 
 static int do_promote(struct hist *x)
 {
-    return pfs_branch_promote(x->volume, "leaf", "new", 0);
+    return pfs_branch_promote(x->volume, "leaf", "new", NULL);
 }
 
 static int do_snapshot(struct hist *x)

@@ -285,7 +285,7 @@ static void *promote_some(void *arg)
     for (unsigned i = 0; i < ROUNDS; i++) {
         create(arg, "b", "main");
         create(arg, "trial", "b");
-        must(pfs_branch_promote(arg, "trial", "b-old", 1));
+        must(pfs_branch_promote(arg, "trial", "b-old", &(struct pfs_promote_plan){.timeline = 1}));
         must(pfs_branch_delete(arg, "b-old"));
         must(pfs_branch_delete(arg, "b"));
     }

@@ -337,7 +337,7 @@ static void test_branches__protect(void **state)
     hist_said("'a' is protected");
     assert_int_equal(hist_reset(x, "a", "main", "kept"), PFS_EBUSY);
     hist_said("'a' is protected");
-    assert_int_equal(pfs_branch_promote(x->volume, "a", "kept", 0), PFS_EBUSY);
+    assert_int_equal(pfs_branch_promote(x->volume, "a", "kept", NULL), PFS_EBUSY);
     hist_said("'main' is protected");
     in.protect = false;
     assert_int_equal(pfs_branch_set(x->volume, "a", PFS_BRANCH_SET_PROTECT, &in), 0);
@@ -430,7 +430,7 @@ static void test_branches__restore(void **state)
     hist_reopen(x);
     hist_check(x, 5, 3, 5);
     assert_int_equal(hist_create(x, "dev", "main"), 0);
-    assert_int_equal(pfs_branch_promote(x->volume, "dev", "old", 0), 0);
+    assert_int_equal(pfs_branch_promote(x->volume, "dev", "old", NULL), 0);
     assert_int_equal(pfs_branch_delete(x->volume, "old"), 0);
     assert_int_equal(catalog(x)->n_branches, 4); /* 1, 4, 5 carry it */
     hist_check(x, hist_id(x, "main"), 3, 5);
@@ -492,11 +492,14 @@ static void test_branches__promote(void **state)
     hist_write(x, 2, 3, 2);
     assert_int_equal(pfs_branch_set(x->volume, "dev", PFS_BRANCH_SET_EXPIRES, &in), 0);
     assert_int_equal(pfs_branch_set(x->volume, "main", PFS_BRANCH_SET_RETENTION, &in), 0);
-    assert_int_equal(pfs_branch_promote(x->volume, "main", "x", 0), PFS_EINVAL);
+    assert_int_equal(pfs_branch_promote(x->volume, "main", "x", NULL), PFS_EINVAL);
     hist_said("is the default branch");
-    assert_int_equal(pfs_branch_promote(x->volume, "dev", "other", 0), PFS_EEXIST);
-    assert_int_equal(pfs_branch_promote(x->volume, "nope", "y", 0), PFS_ENOENT);
-    assert_int_equal(pfs_branch_promote(x->volume, "dev", "main-old", 0), 0);
+    assert_int_equal(pfs_branch_promote(x->volume, "dev", "other", NULL), PFS_EEXIST);
+    assert_int_equal(pfs_branch_promote(x->volume, "nope", "y", NULL), PFS_ENOENT);
+    assert_int_equal(
+        pfs_branch_promote(x->volume, "dev", "y", &(struct pfs_promote_plan){99, "main", 0}),
+        PFS_ECHANGED);
+    assert_int_equal(pfs_branch_promote(x->volume, "dev", "main-old", NULL), 0);
     assert_int_equal(hist_id(x, "main"), 2);
     assert_int_equal(hist_id(x, "main-old"), 1);
     assert_int_equal(catalog(x)->default_branch, 2);
@@ -507,7 +510,7 @@ static void test_branches__promote(void **state)
     hist_said("first: other");
     assert_int_equal(pfs_branch_delete(x->volume, "other"), 0);
     assert_int_equal(pfs_branch_delete(x->volume, "main-old"), 0);
-    assert_int_equal(pfs_branch_promote(x->volume, "main", "x", 0), PFS_EINVAL);
+    assert_int_equal(pfs_branch_promote(x->volume, "main", "x", NULL), PFS_EINVAL);
     hist_said("is the default branch");
     hist_reopen(x);
     hist_check(x, 2, 3, 2);

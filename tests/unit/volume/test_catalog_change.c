@@ -198,7 +198,7 @@ static void any_change(struct hist *x, struct rng *rng)
         (void)hist_reset(x, a, a, b);
         break;
     case 8:
-        (void)!pfs_branch_promote(x->volume, a, b, 1);
+        (void)!pfs_branch_promote(x->volume, a, b, &(struct pfs_promote_plan){.timeline = 1});
         break;
     case 9:
         must(pfs_volume_set(x->volume, "max_branches", rng_next(rng) % 20));

@@ -222,7 +222,7 @@ static void test_history__whoever_comes_waits_for_a_change(void **state)
     assert_int_equal(hist_create(x, "other", "main"), 0);
     pfs_volume_set_hooks(x->volume,
                          &(struct pfs_volume_hooks){.moved = look_meanwhile, .ctx = &comer});
-    assert_int_equal(pfs_branch_promote(x->volume, "dev", "main-old", 0), 0);
+    assert_int_equal(pfs_branch_promote(x->volume, "dev", "main-old", NULL), 0);
     pfs_volume_set_hooks(x->volume, NULL);
     pthread_join(comer.thread, NULL);
     assert_true(comer.came);
