@@ -20,7 +20,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "objstore/http.h"
+#include "net/http_client.h"
 #include "objstore/store_options.h"
 
 #define PFS_AUTH_TOKEN_MAX 4096

@@ -2,8 +2,8 @@
 #ifndef PFS_OBJSTORE_S3_IMPL_H
 #define PFS_OBJSTORE_S3_IMPL_H
 
+#include "net/http_client.h"
 #include "objstore/auth.h"
-#include "objstore/http.h"
 #include "objstore/objstore_impl.h"
 
 #define PFS_S3_PATH_MAX (PFS_OBJ_NAME_MAX * 2 + 80)

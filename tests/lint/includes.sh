@@ -13,7 +13,7 @@ room consensus base wal
 room consensus/link base wal net consensus
 room consensus/client base wal net consensus consensus/link
 room consensus/safekeeper base wal net consensus consensus/link consensus/client
-room objstore base
+room objstore base net
 room fs/store base wal objstore
 room fs/tree base wal fs/store
 room fs/volume base wal consensus objstore fs/store fs/tree
@@ -29,7 +29,7 @@ for name in fs/node fs/api fs/mount fs/client \
 done
 room tools "${!sees[@]}"
 
-declare -A knows=([fuse]=fs/mount [curl]=objstore [libpq]=pg/cluster [curses]=tools [gnutls]=net
+declare -A knows=([fuse]=fs/mount [curl]=net [libpq]=pg/cluster [curses]=tools [gnutls]=net
     [nghttp2]=net)
 
 faults=0

@@ -14,7 +14,7 @@
 #include "base/quote.h"
 #include "base/textfile.h"
 #include "fs/api/api.h"
-#include "objstore/http.h"
+#include "net/http_client.h"
 
 #define ANSWER_MAX  ((size_t)256 << 20)
 #define ANSWER_S    (6 * 3600) /* masking may take long; keepalives notice a host that is gone */

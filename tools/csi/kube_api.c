@@ -12,7 +12,7 @@
 #include "base/quote.h"
 #include "base/textfile.h"
 #include "net/address.h"
-#include "objstore/http.h"
+#include "net/http_client.h"
 
 #define TIMEOUT_NS (10 * PFS_NS_PER_S)
 #define OBJECT_MAX (4 << 20) /* etcd stores 1.5 MiB */

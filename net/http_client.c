@@ -1,4 +1,4 @@
-#include "objstore/http.h"
+#include "net/http_client.h"
 
 #include <curl/curl.h>
 #include <pthread.h>

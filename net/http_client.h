@@ -1,7 +1,7 @@
 /* HTTP requests through libcurl, with persistent connections. No other file includes curl's
  * headers. Redirects are never followed. */
-#ifndef PFS_OBJSTORE_HTTP_H
-#define PFS_OBJSTORE_HTTP_H
+#ifndef PFS_NET_HTTP_CLIENT_H
+#define PFS_NET_HTTP_CLIENT_H
 
 #include <stdatomic.h>
 #include <stdbool.h>
