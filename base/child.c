@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/path.h"
 
 #define FOURTH_FD   3
 #define CAPTURE_MAX ((size_t)16 << 20)
@@ -186,6 +187,9 @@ int pfs_child_start(struct pfs_child *c)
 
     c->status = c->captured[0] = c->captured[1] = -1;
     c->out_text = c->err_text = NULL;
+    for (const char *const *arg = c->args; *arg; arg++)
+        if (pfs_path_check(*arg))
+            return pfs_context(PFS_ENAMETOOLONG, "starting %.200s", program_of(c));
     fflush(stdout); /* what we have printed comes before what it prints */
     if (open_capture(c->out, &c->captured[0]) && open_capture(c->err, &c->captured[1]))
         failure = launch(c);

@@ -49,7 +49,7 @@ static const struct {
 
 _Static_assert(sizeof(table) / sizeof(table[0]) == -PFS_ERR_LIMIT, "one row an error");
 
-static _Thread_local char message[1024];
+static _Thread_local struct pfs_error last;
 
 static int row(int err)
 {
@@ -96,25 +96,26 @@ int pfs_err_from_errno(int errnum)
 /* Formats into a copy first, because an argument may be the current message. */
 static size_t set_message(const char *fmt, va_list ap)
 {
-    char text[sizeof(message)];
+    char text[sizeof(last.message)];
 
     vsnprintf(text, sizeof(text), fmt, ap);
-    pfs_quote(text, false, message, sizeof(message));
-    return strlen(message);
+    pfs_quote(text, false, last.message, sizeof(last.message));
+    return strlen(last.message);
 }
 
 int pfs_fail_lines(int err, const char *title, const char *lines)
 {
-    char copy[sizeof(message)], *rest = copy, *line;
+    char copy[sizeof(last.message)], *rest = copy, *line;
     size_t len = 0;
 
     snprintf(copy, sizeof(copy), "%s\n%s", title, lines);
-    while ((line = strsep(&rest, "\n")) != NULL && len + 1 < sizeof(message)) {
+    while ((line = strsep(&rest, "\n")) != NULL && len + 1 < sizeof(last.message)) {
         if (len > 0)
-            message[len++] = '\n';
-        pfs_quote(line, false, message + len, sizeof(message) - len);
-        len += strlen(message + len);
+            last.message[len++] = '\n';
+        pfs_quote(line, false, last.message + len, sizeof(last.message) - len);
+        len += strlen(last.message + len);
     }
+    last.reason = PFS_REASON_NONE;
     return err;
 }
 
@@ -125,6 +126,7 @@ int pfs_fail(int err, const char *fmt, ...)
     va_start(ap, fmt);
     set_message(fmt, ap);
     va_end(ap);
+    last.reason = PFS_REASON_NONE;
     return err;
 }
 
@@ -136,26 +138,55 @@ int pfs_fail_errno(int errnum, const char *fmt, ...)
     va_start(ap, fmt);
     len = set_message(fmt, ap);
     va_end(ap);
-    snprintf(message + len, sizeof(message) - len, ": %s", strerror(errnum));
+    snprintf(last.message + len, sizeof(last.message) - len, ": %s", strerror(errnum));
+    last.reason = PFS_REASON_NONE;
     return pfs_err_from_errno(errnum);
 }
 
 int pfs_context(int err, const char *fmt, ...)
 {
-    char inner[sizeof(message)];
+    char inner[sizeof(last.message)];
     va_list ap;
     size_t len;
 
-    memcpy(inner, message, sizeof(inner));
+    memcpy(inner, last.message, sizeof(inner));
     va_start(ap, fmt);
     len = set_message(fmt, ap);
     va_end(ap);
-    snprintf(message + len, sizeof(message) - len, ": %.*s", (int)(sizeof(message) - len),
-             inner[0] ? inner : pfs_err_text(err));
+    snprintf(last.message + len, sizeof(last.message) - len, ": %.*s",
+             (int)(sizeof(last.message) - len), inner[0] ? inner : pfs_err_text(err));
     return err;
 }
 
 const char *pfs_err_message(void)
 {
-    return message;
+    return last.message;
+}
+
+int pfs_because(enum pfs_reason reason, const char *subject, int err)
+{
+    last.reason = reason;
+    snprintf(last.subject, sizeof(last.subject), "%s", subject);
+    return err;
+}
+
+enum pfs_reason pfs_err_reason(int err)
+{
+    return err < 0 ? last.reason : PFS_REASON_NONE;
+}
+
+const char *pfs_err_subject(void)
+{
+    return last.reason ? last.subject : "";
+}
+
+struct pfs_error pfs_err_save(void)
+{
+    return last;
+}
+
+int pfs_err_restore(int err, const struct pfs_error *saved)
+{
+    last = *saved;
+    return err;
 }

@@ -2,7 +2,8 @@
  *
  * A function that can fail returns int: 0, or a negative enum pfs_err. The function that detects
  * the failure sets the message with pfs_fail(); callers may prepend context with pfs_context().
- * Tools print the message, and the log shows it. */
+ * Tools print the message, and the log shows it. Programs never read it: where a caller needs more
+ * than the code, the error also has a reason and a subject. */
 #ifndef PFS_BASE_ERR_H
 #define PFS_BASE_ERR_H
 
@@ -43,6 +44,28 @@ enum pfs_err {
     PFS_ERR_LIMIT = -33,   /* one past the last */
 };
 
+/* Why something failed, where callers act on that. peer_error.h has their names on the wire. */
+enum pfs_reason {
+    PFS_REASON_NONE,
+    PFS_REASON_UNKNOWN_OPERATION, /* the mount or pageserver is older than the request */
+    PFS_REASON_UNKNOWN_FIELD,     /* likewise */
+    PFS_REASON_MAY_NOT_MANAGE,    /* the certificate lacks that right */
+    PFS_REASON_NOT_OWNER,         /* the pageserver is a standby; subject: the owner, if known */
+    PFS_REASON_NOT_A_PAGESERVER,  /* another program listens at that address */
+    PFS_REASON_COMMITS_WAIT,      /* Postgres lacks synchronous standbys */
+    /* The message names branches or snapshots that the request didn't, and that a token may not be
+     * allowed to see. Subject: these names, separated by slashes. */
+    PFS_REASON_OTHER_NAMES,
+    PFS_REASONS,
+};
+
+/* All that is known about an error besides its code. */
+struct pfs_error {
+    enum pfs_reason reason;
+    char subject[512];
+    char message[1024];
+};
+
 #define PFS_MUST_USE __attribute__((warn_unused_result))
 
 /* Short name ("ENOSPC"), plain text, and the errno a file operation answers. */
@@ -63,10 +86,22 @@ int pfs_fail_errno(int errnum, const char *fmt, ...) __attribute__((format(print
 /* Report the output of another program, line by line below a title. */
 int pfs_fail_lines(int err, const char *title, const char *lines);
 
-/* Put "<context>: " in front of the message and return err. */
+/* Put "<context>: " in front of the message and return err. The reason stays. */
 int pfs_context(int err, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 
 /* This thread's message; never NULL. Only meaningful after a call has failed. */
 const char *pfs_err_message(void);
+
+/* Give this thread's error a reason and a subject, which may be "", and return err:
+ *
+ *     return pfs_because(PFS_REASON_NOT_OWNER, address, pfs_fail(PFS_EAGAIN, ...)); */
+int pfs_because(enum pfs_reason reason, const char *subject, int err);
+/* The reason of err, which is this thread's last error or 0; and its subject. */
+enum pfs_reason pfs_err_reason(int err);
+const char *pfs_err_subject(void);
+
+/* Keep this thread's error across calls that may replace it, such as a cleanup. Returns err. */
+struct pfs_error pfs_err_save(void);
+int pfs_err_restore(int err, const struct pfs_error *saved);
 
 #endif

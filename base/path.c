@@ -8,6 +8,25 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+/* Not UTF-8, so that no JSON string can be made of it. */
+#define TOO_LONG "(too long\xff)"
+
+static struct pfs_path too_long(void)
+{
+    struct pfs_path path;
+
+    snprintf(path.s, sizeof(path.s), "%-*s", PATH_MAX - 1, TOO_LONG);
+    return path;
+}
+
+int pfs_path_check(const char *text)
+{
+    if (strstr(text, TOO_LONG))
+        return pfs_fail(PFS_ENAMETOOLONG, "a path or value is too long: %d bytes is the limit",
+                        PATH_MAX - 1);
+    return 0;
+}
+
 struct pfs_path pfs_path(const char *fmt, ...)
 {
     struct pfs_path path;
@@ -15,7 +34,7 @@ struct pfs_path pfs_path(const char *fmt, ...)
 
     va_start(ap, fmt);
     if (vsnprintf(path.s, sizeof(path.s), fmt, ap) >= (int)sizeof(path.s))
-        path.s[0] = '\0';
+        path = too_long();
     va_end(ap);
     return path;
 }
@@ -30,7 +49,7 @@ struct pfs_path pfs_shell_word(const char *word)
     for (; *word && end < out.s + sizeof(out.s) - 6; word++)
         end = *word == '\'' ? stpcpy(end, "'\\''") : mempcpy(end, word, 1);
     *end = '\'';
-    return out;
+    return *word ? too_long() : out;
 }
 
 bool pfs_exists(const char *dir, const char *name)
@@ -70,7 +89,7 @@ struct pfs_path pfs_escaped(const char *text, char special)
         out.s[len++] = *text;
     }
     out.s[len] = '\0';
-    return out;
+    return *text ? too_long() : out;
 }
 
 uint64_t pfs_born_us(const char *path)

@@ -9,11 +9,15 @@
 
 #include "base/err.h"
 
-/* A path, returned by value. One that is too long is empty, so nothing can be found there. */
+/* A path, returned by value. One that doesn't fit becomes an error value, which spreads to all that
+ * is built from it, as a NaN does. It is too long for a file name, and is refused as a program's
+ * argument, as SQL, as a setting, and as the content of a cluster's file. */
 struct pfs_path {
     char s[PATH_MAX];
 };
 struct pfs_path pfs_path(const char *fmt, ...) __attribute__((format(printf, 1, 2)));
+/* For other uses. Errors: PFS_ENAMETOOLONG the text contains that error value. */
+int pfs_path_check(const char *text) PFS_MUST_USE;
 
 /* When a file or directory was made, in microseconds since 1970. No tool that copies files can
  * preserve that. 0: it isn't there, or its filesystem doesn't tell. */

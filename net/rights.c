@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/peer_error.h"
 #include "base/uuid.h"
 
 static const struct {
@@ -51,11 +52,13 @@ int pfs_rights_check(const struct pfs_rights *rights, enum pfs_right right,
     pfs_uuid_print(volume, uuid);
     if (branch != 0 && branch != PFS_ANY_BRANCH)
         snprintf(what, sizeof(what), "branch number %" PRIu32 " of ", branch);
-    return pfs_fail(PFS_EACCES,
-                    "the certificate gives no right to %s %svolume %s; `pagefs cert volume DIR "
-                    "NAME %s --role %s` makes one that does%s",
-                    to[right], what, uuid, uuid, kinds[writes ? PFS_MAY_MANAGE : right].role,
-                    writes ? ", and so does `--role compute`" : "");
+    pfs_fail(PFS_EACCES,
+             PFS_SAYS_NO_RIGHT " %s %svolume %s; `pagefs cert volume DIR "
+                               "NAME %s --role %s` makes one that does%s",
+             to[right], what, uuid, uuid, kinds[writes ? PFS_MAY_MANAGE : right].role,
+             writes ? ", and so does `--role compute`" : "");
+    return pfs_because(right == PFS_MAY_MANAGE ? PFS_REASON_MAY_NOT_MANAGE : PFS_REASON_NONE, "",
+                       PFS_EACCES);
 }
 
 /* --- URIs ------------------------------------------------------------------------------------- */

@@ -117,7 +117,7 @@ static int ask_mount(const char *volume, const char *to, const char *options, un
         err = add_environment(all, sizeof(all));
     if (err)
         return err;
-    if (!*path.s)
+    if (!*path.s || pfs_path_check(path.s))
         return pfs_fail(PFS_EINVAL, "%s: the path is too long, or this directory is gone", to);
     err = pfs_client_ask_new(volume,
                              json_pack("{s:s, s:s, s:s*, s:o*, s:o*}", "op", "clone", "to", path.s,

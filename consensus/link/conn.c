@@ -266,6 +266,11 @@ enum pfs_conn_state pfs_conn_state(const struct pfs_conn *c)
     return c->state;
 }
 
+enum pfs_reason pfs_conn_reason(const struct pfs_conn *c)
+{
+    return c->is_wrong_program ? PFS_REASON_NOT_A_PAGESERVER : PFS_REASON_NONE;
+}
+
 const char *pfs_conn_why(const struct pfs_conn *c)
 {
     return c->why;

@@ -88,8 +88,9 @@ uint32_t pfs_conn_events(const struct pfs_conn *conn);
 /* A channel has no socket (-1). For it, this tells whether epoll would report one of the events. */
 bool pfs_conn_is_ready(const struct pfs_conn *conn, uint32_t events);
 enum pfs_conn_state pfs_conn_state(const struct pfs_conn *conn);
-const char *pfs_conn_why(const struct pfs_conn *conn);  /* why it is CLOSED, for people */
-const char *pfs_conn_peer(const struct pfs_conn *conn); /* "127.0.0.1:5454", for people */
+const char *pfs_conn_why(const struct pfs_conn *conn);        /* why it is CLOSED, for people */
+const char *pfs_conn_peer(const struct pfs_conn *conn);       /* "127.0.0.1:5454", for people */
+enum pfs_reason pfs_conn_reason(const struct pfs_conn *conn); /* why it is CLOSED, for programs */
 /* Whether it is CLOSED because the other side has ended or reset it, without giving a reason. */
 bool pfs_conn_was_hung_up(const struct pfs_conn *conn);
 /* Whether it waits for the name's last address to accept or refuse it. */

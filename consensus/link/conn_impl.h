@@ -59,6 +59,7 @@ struct pfs_conn {
     bool slow;
     char peer[PFS_ADDRESS_MAX];
     char why[512];
+    bool is_wrong_program; /* a pageserver was wanted */
 };
 
 /* Create a connection in its first phase; host: for the connecting side. NULL: out of memory. */

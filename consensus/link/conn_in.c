@@ -192,7 +192,8 @@ static void take_pageserver(struct pfs_conn *c, enum pfs_conn_refusal refused)
     char uuid[PFS_UUID_TEXT];
 
     pfs_uuid_print(c->greeting.uuid, uuid);
-    if (c->greeting.role != PFS_ROLE_PAGESERVER)
+    c->is_wrong_program = c->greeting.role != PFS_ROLE_PAGESERVER;
+    if (c->is_wrong_program)
         pfs_conn_fail(c, "the program at that address is not a pageserver");
     else if (refused == PFS_CONN_NO_VOLUME && memcmp(c->own.uuid, any, 16) != 0 &&
              memcmp(c->own.uuid, c->greeting.uuid, 16) != 0)

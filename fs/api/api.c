@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "base/peer_error.h"
 #include "fs/api/forward.h"
 #include "fs/api/principal.h"
 #include "fs/api/scope.h"
@@ -182,25 +183,19 @@ json_t *pfs_api_answer(int err, json_t *answer)
     if (!err)
         return answer;
     json_decref(answer);
-    /* The message may hold a path, or be cut in the middle of a character. */
-    return json_pack("{s:{s:s, s:i, s:o}}", "error", "code", pfs_err_name(err), "errno",
-                     pfs_err_errno(err), "text", pfs_json_text(pfs_err_message()));
+    return json_pack("{s:o}", "error", pfs_peer_error_json(err));
 }
 
 int pfs_api_judge(json_t **reply)
 {
     const json_t *error = json_object_get(*reply, "error");
-    const char *text = json_string_value(json_object_get(error, "text"));
     int err;
 
     if (!*reply)
         return pfs_fail(PFS_ENOMEM, "out of memory");
     if (!error)
         return 0;
-    if (json_is_string(error)) /* a mount of an older version */
-        text = json_string_value(error);
-    err = pfs_answer_error_code(json_string_value(json_object_get(error, "code")));
-    pfs_fail(err, "%s", text ? text : pfs_err_text(err));
+    err = pfs_peer_error_take(error);
     json_decref(*reply);
     *reply = NULL;
     return err;

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/path.h"
+#include "base/peer_error.h"
 #include "fs/api/scope.h"
 
 /* --- the table -------------------------------------------------------------------------------- */
@@ -77,7 +78,9 @@ static int refuse_field(const struct pfs_operation *op, const char *key)
 
     for (const struct pfs_field *field = op->fields; field->name && len < sizeof(names); field++)
         len += (size_t)snprintf(names + len, sizeof(names) - len, " %s", field->name);
-    return pfs_fail(PFS_EINVAL, "%s has no field '%s'; it has:%s", op->name, key, names);
+    return pfs_because(PFS_REASON_UNKNOWN_FIELD, key,
+                       pfs_fail(PFS_EINVAL, "%s " PFS_SAYS_UNKNOWN_FIELD " '%s'; it has:%s",
+                                op->name, key, names));
 }
 
 static int check_field(const json_t *request, const struct pfs_field *field)
@@ -99,7 +102,9 @@ int pfs_operation_check(const struct pfs_operation *op, const json_t *request)
     if (err)
         return err;
     if (!op)
-        return pfs_fail(PFS_EINVAL, "there is no operation '%s'", pfs_arg_text(request, "op"));
+        return pfs_because(
+            PFS_REASON_UNKNOWN_OPERATION, pfs_arg_text(request, "op"),
+            pfs_fail(PFS_EINVAL, PFS_SAYS_UNKNOWN_OPERATION " '%s'", pfs_arg_text(request, "op")));
     json_object_foreach((json_t *)(uintptr_t)request, key, value)
     {
         if (strcmp(key, PFS_SCOPE_FIELD) == 0 && json_is_object(value))

@@ -216,24 +216,25 @@ static void hide_in(const struct pfs_catalog *c, const json_t *roots, json_t *ob
     }
 }
 
-static bool gives_away(const struct pfs_catalog *c, const json_t *roots, const char *name)
+/* Whether this thread's error names something out of reach. A name that was cut off is, too. */
+static bool gives_away(const struct pfs_catalog *c, const json_t *roots, int err)
 {
-    return *name && strstr(pfs_err_message(), pfs_path("'%s'", name).s) &&
-           !has_name(c, roots, name);
+    struct pfs_error error = pfs_err_save();
+    char *rest = error.reason == PFS_REASON_OTHER_NAMES ? error.subject : NULL;
+
+    while (rest)
+        if (!has_name(c, roots, strsep(&rest, "/")))
+            return true;
+    return err == PFS_ENOENT; /* such messages suggest names */
 }
 
 int pfs_scope_hide(const struct pfs_catalog *c, const json_t *request, int err, json_t *answer)
 {
     const json_t *roots = roots_of(request);
-    bool hides = err == PFS_ENOENT; /* such messages list names */
 
     if (roots && !err)
         hide_in(c, roots, answer);
-    if (!roots || !err || err == PFS_EEXIST) /* that one has only the name that was asked for */
-        return err;
-    for (unsigned i = 0; i < c->n_branches && !hides; i++)
-        hides = gives_away(c, roots, c->branches[i].name);
-    for (unsigned i = 0; i < c->n_snapshots && !hides; i++)
-        hides = gives_away(c, roots, c->snapshots[i].name);
-    return hides ? pfs_fail(err, "%s: %s", pfs_json_string(request, "op"), pfs_err_text(err)) : err;
+    if (roots && err && gives_away(c, roots, err))
+        return pfs_fail(err, "%s: %s", pfs_json_string(request, "op"), pfs_err_text(err));
+    return err;
 }

@@ -30,7 +30,7 @@ static int advise(const struct pfs_client *c, int err)
 {
     const struct pfs_path why = pfs_path("%s", pfs_err_message());
 
-    if (err == PFS_EIO && strstr(why.s, PFS_STANDS_BY))
+    if (err == PFS_EIO && pfs_err_reason(err) == PFS_REASON_NOT_OWNER)
         return pfs_fail(err,
                         "%s: %s; name all pageservers, separated by commas, or try again after "
                         "the takeover",
@@ -40,7 +40,7 @@ static int advise(const struct pfs_client *c, int err)
                         "no pageserver serves %s (%s); check the address, and that "
                         "pagefs-pageserver runs there",
                         c->volume, why.s);
-    if (strstr(why.s, "is not a pageserver")) /* so the certificate isn't the cause */
+    if (pfs_err_reason(err) == PFS_REASON_NOT_A_PAGESERVER) /* so the certificate isn't the cause */
         return err;
     if (err == PFS_EACCES && !c->opt.ca)
         return pfs_fail(err,
@@ -155,11 +155,14 @@ int pfs_client_ask_served(struct pfs_client *c, const json_t *request, unsigned 
               ? pfs_cluster_status_ask(c->served, NULL, request, *reply)
               : pfs_forward_ask(c->served, NULL, request, *reply);
     /* Older pageservers ask for the right to manage before they look for the operation. */
-    if (op && ((err == PFS_EINVAL && strstr(pfs_err_message(), "there is no operation")) ||
-               (err == PFS_EACCES && op->reads && strstr(pfs_err_message(), "right to manage"))))
-        return pfs_fail(PFS_ENOTSUP,
-                        "the pageserver is too old to answer '%s' from here: upgrade it, or run "
-                        "this on its machine; `pagefs cluster status` works",
-                        name);
+    if (op &&
+        ((err == PFS_EINVAL && pfs_err_reason(err) == PFS_REASON_UNKNOWN_OPERATION) ||
+         (err == PFS_EACCES && op->reads && pfs_err_reason(err) == PFS_REASON_MAY_NOT_MANAGE)))
+        return pfs_because(
+            PFS_REASON_UNKNOWN_OPERATION, name,
+            pfs_fail(PFS_ENOTSUP,
+                     "the pageserver is too old to answer '%s' from here: upgrade it, or run "
+                     "this on its machine; `pagefs cluster status` works",
+                     name));
     return err;
 }

@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/log_volume.h"
+#include "base/peer_error.h"
 #include "fs/serve/calls.h"
 #include "fs/serve/listener.h"
 
@@ -117,7 +118,7 @@ static int await_open(struct pfs_node_table *t, struct pfs_table_entry *e)
         if (t->stopped)
             return pfs_fail(PFS_EAGAIN, "it is ending");
         if (other)
-            return pfs_fail(PFS_EAGAIN, PFS_STANDS_BY_FOR "%s", other);
+            return pfs_fail_not_owner(other);
         if (e->state == PFS_VOLUME_CLOSED && !backs_off(e))
             pfs_table_begin(e);
         if (e->state == PFS_VOLUME_CLOSED)

@@ -5,6 +5,7 @@
 
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "base/peer_error.h"
 #include "base/problems.h"
 #include "consensus/message.h"
 #include "fs/serve/room_calls.h"
@@ -263,7 +264,7 @@ static int answer_standing_by(struct pfs_answerer *a, uint32_t branch, const str
         const struct pfs_path owner =
             config->owner ? config->owner(config->ctx) : pfs_path("%s", "");
 
-        return pfs_fail(PFS_EAGAIN, "%s%s", *owner.s ? PFS_STANDS_BY_FOR : PFS_STANDS_BY, owner.s);
+        return pfs_fail_not_owner(owner.s);
     }
     if (!config->has(config->ctx, branch, call->lsn))
         return pfs_fail(PFS_EAGAIN, "it stands by, and doesn't have that yet");

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/bytes.h"
+#include "base/peer_error.h"
 
 /* --- calls ------------------------------------------------------------------------------------ */
 
@@ -90,14 +91,6 @@ int pfs_answer_fail(struct pfs_buf *answer, int err)
     return pfs_buf_add(answer, text, strlen(text));
 }
 
-int pfs_answer_error_code(const char *name)
-{
-    for (int err = -1; name && err > PFS_ERR_LIMIT; err--)
-        if (strcmp(pfs_err_name(err), name) == 0)
-            return err;
-    return PFS_EIO;
-}
-
 int pfs_answer_senseless(void)
 {
     return pfs_fail(PFS_ECORRUPT, "the pageserver's answer makes no sense");
@@ -114,8 +107,9 @@ int pfs_answer_read(const void *data, size_t len, struct pfs_answer *out)
     if (err > 0 || err <= PFS_ERR_LIMIT)
         return pfs_answer_senseless();
     if (err)
-        return pfs_fail(err, "%.*s", (int)(len - PFS_ANSWER_HEAD),
-                        (const char *)buf + PFS_ANSWER_HEAD);
+        return pfs_peer_error_take_text(pfs_fail(err, "%.*s", (int)(len - PFS_ANSWER_HEAD),
+                                                 (const char *)buf + PFS_ANSWER_HEAD),
+                                        pfs_err_message());
     *out = (struct pfs_answer){.at = buf + PFS_ANSWER_HEAD,
                                .end = buf + len,
                                .left = pfs_get32(buf + 4) & ~PFS_ANSWER_MORE,

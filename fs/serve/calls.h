@@ -41,8 +41,7 @@
  * answer has the bit "more". Older pageservers send all pages instead.
  *
  * A pageserver that stands by answers GET, PAGES, SCAN and ROUND if it can, and everything else
- * with PFS_EAGAIN: ask another one. If it knows which, the text is PFS_STANDS_BY_FOR and an
- * address.
+ * with PFS_EAGAIN: ask another one. It names that one if it can (pfs_fail_not_owner()).
  *
  * A pageserver with many volumes answers a greeting without a volume by one without. On such a
  * connection it takes only REQUESTs with text, which are about its prefix. For a volume that
@@ -89,9 +88,6 @@
 #define PFS_REQUEST_WATCH     2 /* wait for news; only without text and PFS_REQUEST_CONFIRMED */
 #define PFS_REQUEST_CHANGES   4 /* instead of the catalog, its changes will do (catalog_change.h) */
 #define PFS_REQUEST_REPEATS   8 /* its text may be carried out any number of times */
-
-#define PFS_STANDS_BY     "it stands by, and another has the volume"
-#define PFS_STANDS_BY_FOR PFS_STANDS_BY ": "
 
 enum pfs_call_kind {
     PFS_CALL_VOLUME = 1,
@@ -180,8 +176,6 @@ int pfs_answer_next(struct pfs_answer *answer, struct pfs_version *v) PFS_MUST_U
 /* The same for a GET or PAGES: the version must be of this key, and at or below lsn. */
 int pfs_answer_next_of(struct pfs_answer *answer, const struct pfs_key *key, pfs_lsn lsn,
                        struct pfs_version *v) PFS_MUST_USE;
-/* The error that the answer to a request names, such as "ENOENT"; PFS_EIO for NULL or others. */
-int pfs_answer_error_code(const char *name);
 /* Fail with PFS_ECORRUPT, because an answer doesn't fit its call. */
 int pfs_answer_senseless(void) PFS_MUST_USE;
 

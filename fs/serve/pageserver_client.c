@@ -197,16 +197,6 @@ static void log_outage(struct pfs_pageservers *ps, bool outage)
     }
 }
 
-/* The owner that a server has named in this thread's error; or "". */
-static const char *named_owner(int err)
-{
-    const size_t len = strlen(PFS_STANDS_BY_FOR);
-
-    return err == PFS_EAGAIN && strncmp(pfs_err_message(), PFS_STANDS_BY_FOR, len) == 0
-               ? pfs_err_message() + len
-               : "";
-}
-
 /* None of them has the volume: ask the one that they name, which may have joined them since. Of one
  * volume's pageservers, it may instead be another address of one that is away. */
 static bool turn_to(struct pfs_pageservers *ps, const char *address)
@@ -240,8 +230,9 @@ int pfs_pageservers_call_each(struct pfs_pageservers *ps, const struct pfs_quest
             continue;
         q->reply->bytes.len = 0;
         err = pfs_pageservers_call_one(ps, s, q, over);
-        if (*named_owner(err)) {
-            snprintf(q->owner, PFS_SERVER_ADDRESS, "%s", named_owner(err));
+        if (err == PFS_EAGAIN && pfs_err_reason(err) == PFS_REASON_NOT_OWNER &&
+            *pfs_err_subject()) {
+            snprintf(q->owner, PFS_SERVER_ADDRESS, "%s", pfs_err_subject());
             if (q->reads && at == ps->near) /* so it has no copy of the volume */
                 ps->near = (at + 1) % n;
         }

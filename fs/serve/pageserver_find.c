@@ -12,6 +12,7 @@
 #include "base/clock.h"
 #include "base/json.h"
 #include "base/log.h"
+#include "base/peer_error.h"
 #include "base/uuid.h"
 #include "base/waiting.h"
 #include "fs/serve/pageserver_client_impl.h"
@@ -112,8 +113,7 @@ static int take_resolved(struct pfs_pageservers *ps, struct pfs_answer *answer)
         doc = json_loadb(said.data, said.len, 0, NULL);
     error = json_object_get(doc, "error");
     if (error)
-        err = pfs_fail(pfs_answer_error_code(pfs_json_string(error, "code")), "%s",
-                       pfs_json_string(error, "text"));
+        err = pfs_peer_error_take(error);
     else if (pfs_uuid_parse(pfs_json_string(doc, "uuid"), ps->own.uuid))
         err = pfs_answer_senseless();
     json_array_foreach(json_object_get(doc, "pageservers"), i, address)
@@ -149,7 +149,7 @@ static int resolve(struct pfs_pageservers *ps, const char *name)
     pfs_buf_release(&reply.bytes);
     json_decref(request);
     free(text);
-    return err == PFS_EAGAIN ? pfs_fail(PFS_EIO, "%s", pfs_err_message()) : err;
+    return err == PFS_EAGAIN ? PFS_EIO : err;
 }
 
 /* The greeting has told whether they serve one volume or many: find the one that is wanted. */
@@ -207,7 +207,8 @@ static int ask_named(struct pfs_pageservers *ps, const struct pfs_question *q, i
         return err;
     }
     pfs_pool_destroy(ps->servers[--ps->n].pool);
-    return pfs_fail(PFS_EIO, "%s", pfs_path(PFS_STANDS_BY_FOR "%s", pfs_err_message()).s);
+    pfs_fail_not_owner(pfs_err_save().message); /* which begins with its address */
+    return PFS_EIO;
 }
 
 /* Wait until one of them has the volume. One that stands by may be about to replace an owner that
@@ -243,7 +244,7 @@ static int find_owner(struct pfs_pageservers *ps, uint64_t until_ms,
     }
     pfs_waiting_over();
     pfs_buf_release(&reply.bytes);
-    return err == PFS_EAGAIN ? pfs_fail(PFS_EIO, "%s", pfs_err_message()) : err;
+    return err == PFS_EAGAIN ? PFS_EIO : err;
 }
 
 /* --- the object ------------------------------------------------------------------------------- */

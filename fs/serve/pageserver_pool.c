@@ -140,8 +140,9 @@ static int dial_once(const struct pfs_pool_config *c, uint64_t until_ms, uint64_
         is_lost = now_ms - since_ms >= silence_ms && now_ms < until_ms;
     }
     if (!err && pfs_conn_state(conn) == PFS_CONN_CLOSED)
-        err = pfs_fail(judge(conn, pfs_mono_ms() >= until_ms), "%s: %s", c->address,
-                       pfs_conn_why(conn));
+        err = pfs_because(pfs_conn_reason(conn), "",
+                          pfs_fail(judge(conn, pfs_mono_ms() >= until_ms), "%s: %s", c->address,
+                                   pfs_conn_why(conn)));
     if (err || is_lost)
         pfs_conn_free(conn);
     else

@@ -29,7 +29,7 @@ int pfs_served_url_parse(const char *url, struct pfs_served_url *out)
                 pfs_path("%s%s%.*s%s", out->addresses.s, *out->addresses.s ? "+" : "", (int)len, at,
                          at[len - 1] == ']' || !memchr(at, ':', len) ? ":" PFS_SERVED_PORT : "");
     }
-    if (!*out->addresses.s)
+    if (!*out->addresses.s || pfs_path_check(out->addresses.s))
         return pfs_fail(PFS_EINVAL, "%s: it names no pageserver; use pagefs://HOST:PORT/VOLUME",
                         url);
     at += *at == '/';

@@ -485,11 +485,10 @@ void pfs_served_volume_stop_in(struct pfs_served_volume *v, unsigned ms)
 
 void pfs_served_volume_close(struct pfs_served_volume *v)
 {
-    char why[1024];
+    const struct pfs_error why = pfs_err_save();
 
     if (!v)
         return;
-    snprintf(why, sizeof(why), "%s", pfs_err_message()); /* the caller may still need the message */
     pfs_served_volume_unfollow(v);
     pfs_room_client_drain(v->served.base.room);
     pfs_pageservers_stop(v->ps);
@@ -502,5 +501,5 @@ void pfs_served_volume_close(struct pfs_served_volume *v)
     free(v->dir);
     pthread_mutex_destroy(&v->look_mu);
     free(v);
-    (void)pfs_fail(PFS_EIO, "%s", why);
+    pfs_err_restore(0, &why);
 }

@@ -14,6 +14,7 @@
 struct names {
     unsigned n;
     char text[NAMES_SHOWN];
+    char subject[NAMES_SHOWN]; /* the same names, for PFS_REASON_OTHER_NAMES */
 };
 
 static void add_name(struct names *names, const char *name)
@@ -21,10 +22,13 @@ static void add_name(struct names *names, const char *name)
     size_t len = strlen(names->text);
 
     names->n++;
-    if (len + strlen(name) + 8 < sizeof(names->text))
+    if (len + strlen(name) + 8 < sizeof(names->text)) {
         snprintf(names->text + len, sizeof(names->text) - len, "%s%s", len ? ", " : "", name);
-    else if (len + 6 < sizeof(names->text) && names->text[len - 1] != '.')
+        len = strlen(names->subject);
+        snprintf(names->subject + len, sizeof(names->subject) - len, "%s%s", len ? "/" : "", name);
+    } else if (len + 6 < sizeof(names->text) && names->text[len - 1] != '.') {
         strcat(names->text, ", ...");
+    }
 }
 
 /* Add the branch's name. If it has none, add the names of the branches that are based on it. */
@@ -51,14 +55,16 @@ int pfs_branch_check_needed(const struct pfs_catalog *c, uint32_t id, const char
         if (c->branches[i].parent == id && !c->branches[i].succeeds)
             add_named(c, &c->branches[i], &children);
     if (children.n)
-        return pfs_fail(PFS_EBUSY, "branch '%s' has children, delete them first: %s", name,
-                        children.text);
+        return pfs_because(PFS_REASON_OTHER_NAMES, children.subject,
+                           pfs_fail(PFS_EBUSY, "branch '%s' has children, delete them first: %s",
+                                    name, children.text));
     for (unsigned i = 0; i < c->n_snapshots; i++)
         if (c->snapshots[i].branch == id)
             add_name(&snapshots, c->snapshots[i].name);
     if (snapshots.n)
-        return pfs_fail(PFS_EBUSY, "branch '%s' has snapshots, delete them first: %s", name,
-                        snapshots.text);
+        return pfs_because(PFS_REASON_OTHER_NAMES, snapshots.subject,
+                           pfs_fail(PFS_EBUSY, "branch '%s' has snapshots, delete them first: %s",
+                                    name, snapshots.text));
     return 0;
 }
 

@@ -96,8 +96,9 @@ static int find_target(struct pfs_volume *vol, const struct pfs_branch_ref *bran
     pfs_epoch_pause();
     err = vol->config.find_target(&h, target, found);
     pfs_epoch_resume();
-    if (err)
-        return pfs_context(err, "branch '%s'", branch->name);
+    if (err) /* it may be one that a failover has replaced */
+        return pfs_because(PFS_REASON_OTHER_NAMES, branch->name,
+                           pfs_context(err, "branch '%s'", branch->name));
     if (found->lsn)
         err = resolve_lsn(vol, branch, found->lsn, out);
     out->approximate = found->approximate;

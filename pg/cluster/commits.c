@@ -8,6 +8,7 @@
 
 #include "base/clock.h"
 #include "base/interrupt.h"
+#include "base/peer_error.h"
 #include "base/progress.h"
 
 #define LOOK_MS 100
@@ -139,12 +140,13 @@ int pfs_pg_commits_check(struct pfs_pg_session *s)
                         pfs_pg_sql_value(s, 0, 1));
     if ((err = pfs_pg_commits_synchrony(s, NULL, &sync)) || sync.streaming >= sync.needed)
         return err;
-    return pfs_fail(PFS_EAGAIN,
-                    PFS_PG_COMMITS_WAIT
-                    ", of which %u of %u are there "
-                    "(synchronous_standby_names = '%.200s'): connect one, or run ALTER SYSTEM SET "
-                    "synchronous_standby_names = '' and SELECT pg_reload_conf()",
-                    sync.streaming, sync.needed, sync.names.s);
+    pfs_fail(PFS_EAGAIN,
+             PFS_SAYS_COMMITS_WAIT
+             ", of which %u of %u are there "
+             "(synchronous_standby_names = '%.200s'): connect one, or run ALTER SYSTEM SET "
+             "synchronous_standby_names = '' and SELECT pg_reload_conf()",
+             sync.streaming, sync.needed, sync.names.s);
+    return pfs_because(PFS_REASON_COMMITS_WAIT, "", PFS_EAGAIN);
 }
 
 int pfs_pg_commits_await(const struct pfs_pg_cluster *c, const struct pfs_pg_server *server,

@@ -11,8 +11,6 @@
 
 #include "pg/cluster/sql.h"
 
-#define PFS_PG_COMMITS_WAIT "commits wait for synchronous standbys" /* how that error begins */
-
 /* What commits wait for. */
 struct pfs_pg_synchrony {
     struct pfs_path names; /* synchronous_standby_names */

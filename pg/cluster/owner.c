@@ -329,9 +329,10 @@ int pfs_pg_read_as_owner(const char *dir, const char *name, FILE **out)
 
 int pfs_pg_append_in(const char *dir, const char *name, const char *text)
 {
-    int fd = -1, err = pfs_pg_open_as_owner(dir, name, O_WRONLY | O_CREAT | O_APPEND, &fd);
+    int fd = -1, err;
 
-    if (err)
+    if ((err = pfs_path_check(text)) ||
+        (err = pfs_pg_open_as_owner(dir, name, O_WRONLY | O_CREAT | O_APPEND, &fd)))
         return err;
     if (dprintf(fd, "%s", text) < 0)
         err = pfs_fail_errno(errno, "%s/%s", dir, name);

@@ -39,6 +39,10 @@ int pfs_pg_settings_add(struct pfs_pg_settings *s, const char *fmt, ...)
     va_end(ap);
     if (len < 0)
         return pfs_fail(PFS_ENOMEM, "out of memory");
+    if (pfs_path_check(s->all[s->n])) {
+        free(s->all[s->n]);
+        return pfs_context(PFS_ENAMETOOLONG, "a setting");
+    }
     for (unsigned i = 0; i < s->n; i++) { /* say nothing twice: command lines are passed on */
         if (strcmp(s->all[i], s->all[s->n]) == 0) {
             free(s->all[i]);

@@ -342,6 +342,8 @@ int pfs_pg_sql(struct pfs_pg_session *s, const char *sql, const char *arg, char 
 {
     ExecStatusType status;
 
+    if (pfs_path_check(sql) || (arg && pfs_path_check(arg)))
+        return PFS_ENAMETOOLONG;
     PQclear(s->result);
     s->result = PQexecParams(s->conn, sql, arg != NULL, NULL, &arg, NULL, NULL, 0);
     status = PQresultStatus(s->result);

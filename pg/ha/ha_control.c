@@ -7,6 +7,7 @@
 
 #include "base/clock.h"
 #include "base/json.h"
+#include "base/peer_error.h"
 #include "base/progress.h"
 #include "fs/node/mountpoint.h"
 #include "pg/cluster/commits.h"
@@ -37,6 +38,11 @@ int pfs_ha_status(const struct pfs_ha *ha, json_t **status)
     if (json_object_set_new(*status, "pid", json_integer(lock.l_pid)))
         return pfs_fail(PFS_ENOENT, "no agent runs for %s: `pagefs ha run` is one", ha->dir.s);
     return 0;
+}
+
+static enum pfs_reason problem_of(const json_t *status)
+{
+    return pfs_err_reason(pfs_peer_error_take_text(PFS_EAGAIN, pfs_json_string(status, "problem")));
 }
 
 static bool has_role(const json_t *status, const char *role)
@@ -80,7 +86,7 @@ static int wait_for_switch(const struct pfs_ha *ha, bool here, json_t **status)
             err = pfs_fail(PFS_EAGAIN, "it isn't done after ten minutes: see `pagefs ha status`");
             break;
         }
-        if (!strstr(pfs_json_string(*status, "problem"), PFS_PG_COMMITS_WAIT)) {
+        if (problem_of(*status) != PFS_REASON_COMMITS_WAIT) {
             waits_ms = pfs_mono_ms();
         } else if (pfs_mono_ms() > waits_ms + STANDBYS_MS) {
             err = pfs_fail(PFS_EAGAIN, "this host has taken over, but %s",

@@ -58,7 +58,7 @@ static int check_request(const struct pfs_pg_place *p, const json_t *request,
         *strrchr(state->s, '/') = '-';
     }
     json_decref(reply);
-    return err == PFS_EINVAL && strstr(pfs_err_message(), "there is no operation") ? 0 : err;
+    return err == PFS_EINVAL && pfs_err_reason(err) == PFS_REASON_UNKNOWN_OPERATION ? 0 : err;
 }
 
 /* The server's settings, with paths that lead into `data` instead of its own data directory. */

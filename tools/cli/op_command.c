@@ -189,10 +189,10 @@ static int carry_out(void *ctx)
 
     if (!err)
         err = pfs_client_ask(a->volume, sent, &a->reply);
-    if (err == PFS_EINVAL && a->op->extra && strstr(pfs_err_message(), "has no field") &&
+    if (err == PFS_EINVAL && a->op->extra && pfs_err_reason(err) == PFS_REASON_UNKNOWN_FIELD &&
         json_object_del(sent, a->op->extra) == 0)
         err = pfs_client_ask(a->volume, sent, &a->reply);
-    if (err == PFS_EINVAL && strstr(pfs_err_message(), "there is no operation"))
+    if (err == PFS_EINVAL && pfs_err_reason(err) == PFS_REASON_UNKNOWN_OPERATION)
         err = pfs_context(err, "the mount is too old for this; mount the volume again");
     json_decref(sent);
     if (!err && a->op->then && !pfs_client_is_delegated(a->volume, NULL))

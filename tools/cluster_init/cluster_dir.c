@@ -122,7 +122,7 @@ static int take_store_variable(void *ctx, const char *name, char *value)
     if ((err = pfs_settings_value(value, &value)) || (err = check_variable(name, value)))
         return err;
     *all = pfs_path("%s%s='%s'\n", all->s, name, value);
-    return *all->s ? 0 : pfs_fail(PFS_EINVAL, "the file is too long");
+    return pfs_path_check(all->s) == 0 ? 0 : pfs_fail(PFS_EINVAL, "the file is too long");
 }
 
 static int print_password(FILE *f, struct writing *w)
@@ -146,7 +146,8 @@ static int open_secret(struct writing *w, const char *name, struct pfs_path *out
     if (!err && !(err = pfs_textfile_read_in(w->c->dir, name, &text)))
         *out = pfs_path("%s", pfs_textfile_trim((char *)text.data));
     pfs_textfile_wipe(&text);
-    if (!err && (!*out->s || strchr(out->s, '\n') || strcmp(out->s, "END") == 0))
+    if (!err &&
+        (!*out->s || pfs_path_check(out->s) || strchr(out->s, '\n') || strcmp(out->s, "END") == 0))
         err = pfs_fail(PFS_EINVAL, "%s/%s must have one line: a password", w->c->dir, name);
     return err;
 }

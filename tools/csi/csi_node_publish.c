@@ -83,7 +83,7 @@ static int start_mount(const struct publishing *p, const struct csi_id *id, cons
                  id->is_snapshot ? "snapshot" : "branch", pfs_escaped(id->name, ',').s,
                  p->asked.flags.s, names);
 
-    if (!*options.s)
+    if (pfs_path_check(options.s))
         return pfs_fail(PFS_EINVAL, "there are too many mount options");
     return csi_mount_start(&(struct csi_mount){
         .target = p->asked.target, .url = url.s, .options = options.s, .note = p->note});

@@ -31,7 +31,9 @@ static int add_flag(struct csi_publication *p, const char *name, const char *val
         return 0;
     p->flags = pfs_path("%s,%s%s%s", p->flags.s, name, value ? "=" : "",
                         value ? pfs_escaped(value, ',').s : "");
-    return *p->flags.s ? 0 : pfs_fail(PFS_EINVAL, "there are too many mount options");
+    return pfs_path_check(p->flags.s) == 0
+               ? 0
+               : pfs_fail(PFS_EINVAL, "there are too many mount options");
 }
 
 /* Each may be a list. They are written anew, so that the mount reads just what was checked. */

@@ -60,7 +60,7 @@ static int ask_records(struct csi_session *s, json_t *request, json_t **reply)
 {
     const int err = csi_ask(s, NULL, request, reply);
 
-    if (err == PFS_ENOTSUP && strstr(pfs_err_message(), "too old"))
+    if (err == PFS_ENOTSUP && pfs_err_reason(err) == PFS_REASON_UNKNOWN_OPERATION)
         return pfs_fail(err,
                         "a pageserver of %s is too old to keep the records of pagefs-csi: upgrade "
                         "all of them to this version",
