@@ -157,6 +157,8 @@ $(CSI_USERS): $(PROTOS:%=%.h)
 $(CSI_USERS): private GEN_CFLAGS = -isystem $(GEN)
 $(BIN)/pagefs-csi $(call bin,$(CSI_TESTS)): $(CSILIB)
 
+$(call obj,pg/files/timeline.c): pg/files/disown_wal.sh
+
 $(call obj,tools/cmd_web.c tools/pagefs-gateway.c): $(wildcard tools/web/*)
 $(call obj,tools/cluster_init/host_script.c): tools/cluster_init/installer.sh
 $(call obj,$(addprefix pg/history/,undo_script.c undo_survey.c schema_dump.c)): $(wildcard pg/history/*.sql)

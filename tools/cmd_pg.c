@@ -116,7 +116,7 @@ void cmd_pg_print_timelines(const json_t *reply, bool is_own_past)
            is_own_past
                ? "Its standbys need pg_rewind or a new base backup"
                : "Take a new full base backup, also for each standby. pg_rewind and incremental\n"
-                 "backups on an older one may mix two histories");
+                 "backups on an older one may be refused");
 }
 
 /* --- stop ------------------------------------------------------------------------------------- */

@@ -12,6 +12,15 @@ struct pfs_inode;
  * from an earlier use of the tree must drop it. */
 typedef void pfs_renewed_cb(void *ctx, uint64_t dir, const char *name, uint64_t ino);
 
+/* A place where a branch's past leaves that of a branch which has had its name. */
+struct pfs_fork {
+    struct pfs_tree *shared; /* the last state that both have; NULL: it can't be read */
+    struct pfs_tree *other;  /* the head of that branch; NULL: likewise */
+    bool took_name;          /* our side has had the name, too, at some time since */
+};
+/* Returns whether to go on to the next older fork. */
+typedef bool pfs_fork_cb(void *arg, const struct pfs_fork *fork);
+
 /* A branch's name now stands for an older state than before. */
 struct pfs_rewind {
     struct pfs_tree *before; /* the newer state that was replaced; or NULL */
@@ -19,6 +28,9 @@ struct pfs_rewind {
     pfs_renewed_cb *renewed;
     /* Called with the name of each thing that had to be made unusable. */
     void (*invalidated)(void *ctx, const char *name);
+    /* Call cb for each fork, the newest first. Returns false if the state is foreign: it has
+     * replaced a branch, but doesn't descend from one that has had the name. */
+    bool (*each_fork)(void *ctx, pfs_fork_cb *cb, void *arg);
     void *ctx;
 };
 

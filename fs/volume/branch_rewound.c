@@ -45,29 +45,71 @@ static int clear_rewound(struct pfs_volume *vol, const struct pfs_branch_ref *pr
 
 /* --- preparing the files ---------------------------------------------------------------------- */
 
-/* Open the head of a branch for reading. The caller ends this with pfs_branches_close_preview(). */
-static int open_head(struct pfs_volume *vol, uint32_t branch, struct pfs_tree **out)
+/* Open a state of a branch for reading, until pfs_branches_close_preview(). NULL: it was deleted,
+ * or can't be read. */
+static struct pfs_tree *open_state(struct pfs_volume *vol, uint32_t branch, pfs_lsn lsn)
 {
     struct pfs_tree_config config = {.branch_id = branch,
                                      .name_seed =
                                          pfs_volume_dir_info(vol->config.volume_dir)->name_seed,
                                      .atime = PFS_ATIME_NOATIME};
     struct pfs_pin *pin;
-    int err = pfs_view_open(vol, branch, PFS_LSN_MAX, &pin);
+    struct pfs_tree *tree;
 
-    if (err)
-        return err;
+    if (pfs_view_open(vol, branch, lsn, &pin))
+        return NULL;
     config.store = pin->view;
-    err = pfs_tree_open(&config, out);
-    if (err)
-        pfs_view_close(vol, pin);
-    return err;
+    if (pfs_tree_open(&config, &tree) == 0)
+        return tree;
+    pfs_view_close(vol, pin);
+    return NULL;
 }
 
 struct renewal {
+    struct pfs_volume *vol;
     const struct pfs_trees_config *trees;
     uint32_t branch;
 };
+
+/* Whether branch `id` has had the name that `ref` has now. */
+static bool had_name(const struct pfs_catalog *c, const struct pfs_branch_ref *ref, uint32_t id)
+{
+    for (unsigned steps = 0; ref && steps < c->n_branches; steps++) {
+        const uint32_t previous = pfs_catalog_branch(c, ref->before) ? ref->before
+                                  : ref->replaced                    ? ref->replaced
+                                  : ref->succeeds                    ? ref->parent
+                                                                     : 0;
+
+        if (previous == id)
+            return true;
+        ref = pfs_catalog_branch(c, previous);
+    }
+    return false;
+}
+
+/* A branch that got the name by a failover has replayed its predecessor's WAL: that is no fork. */
+static bool each_fork(void *ctx, pfs_fork_cb *cb, void *arg)
+{
+    const struct renewal *r = ctx;
+    const struct pfs_catalog *c = pfs_volume_catalog(r->vol);
+    const struct pfs_branch_ref *own = pfs_catalog_branch(c, r->branch);
+    struct pfs_fork fork = {.took_name = !own || !own->before};
+    bool goes_on = true;
+
+    for (const struct pfs_branch_ref *b = own; b && b->parent && goes_on;
+         b = pfs_catalog_branch(c, b->parent)) {
+        if (!had_name(c, own, b->parent) || (b->replaced && fork.took_name))
+            continue;
+        fork.shared = open_state(r->vol, b->parent, b->fork);
+        fork.other = open_state(r->vol, b->parent, PFS_LSN_MAX);
+        goes_on = cb(arg, &fork);
+        pfs_branches_close_preview(r->vol, fork.shared);
+        pfs_branches_close_preview(r->vol, fork.other);
+        fork.took_name = true;
+    }
+    pfs_volume_catalog_put(r->vol, c);
+    return fork.took_name;
+}
 
 static void tell_renewed(void *ctx, uint64_t dir, const char *name, uint64_t ino)
 {
@@ -90,7 +132,8 @@ bool pfs_rewound_prepare(struct pfs_volume *vol, uint32_t id, struct pfs_tree *t
     const struct pfs_trees_config *trees = vol->config.trees;
     struct pfs_rewind rewind = {.renewed = tell_renewed,
                                 .invalidated = tell_invalidated,
-                                .ctx = &(struct renewal){trees, id}};
+                                .each_fork = each_fork,
+                                .ctx = &(struct renewal){vol, trees, id}};
     struct pfs_store *store = pfs_tree_store(tree);
     struct pfs_branch_ref ref;
     bool must_recover = false;
@@ -101,8 +144,7 @@ bool pfs_rewound_prepare(struct pfs_volume *vol, uint32_t id, struct pfs_tree *t
         return false;
     head = pfs_store_head(store);
     rewind.timeline = ref.timeline;
-    if (ref.before && open_head(vol, ref.before, &rewind.before))
-        rewind.before = NULL; /* it was deleted, or can't be read */
+    rewind.before = ref.before ? open_state(vol, ref.before, PFS_LSN_MAX) : NULL;
     err = trees->observer->rewound(tree, &rewind, &must_recover);
     pfs_branches_close_preview(vol, rewind.before);
     if (!err)

@@ -66,9 +66,14 @@ void pfs_catalog_drop_safekeepers(struct pfs_catalog *c)
 
 void pfs_catalog_rewind_all(struct pfs_catalog *c)
 {
-    for (unsigned i = 0; i < c->n_branches; i++)
-        if (*c->branches[i].name)
-            pfs_catalog_edit_branch(c, c->branches[i].id)->rewound = true;
+    for (unsigned i = 0; i < c->n_branches; i++) {
+        if (*c->branches[i].name && !c->branches[i].rewound) {
+            struct pfs_branch_ref *ref = pfs_catalog_edit_branch(c, c->branches[i].id);
+
+            ref->rewound = true;
+            ref->before = 0; /* it replaces no other branch this time */
+        }
+    }
 }
 
 void pfs_catalog_release(struct pfs_catalog *c)

@@ -261,6 +261,21 @@ void pfs_pg_cluster_state_close(struct pfs_pg_cluster_state *s)
     s->exists = false;
 }
 
+int pfs_pg_wal_end_in(struct pfs_tree *tree, uint64_t data, uint64_t system_id, pfs_lsn *end,
+                      uint32_t *timeline)
+{
+    const struct pfs_pg_lifetime of = {.data = data, .system_id = system_id};
+    struct pfs_pg_cluster_state s = {.of = &of, .tree = tree};
+    int err = look(&s);
+
+    *end = 0;
+    *timeline = s.exists ? pfs_pg_control_timeline(&s.control) : 0;
+    if (!err && s.exists)
+        err = pfs_pg_wal_end(&s.wal, s.control.redo, end);
+    close_segment(&s);
+    return err == PFS_ENOENT ? 0 : err;
+}
+
 int pfs_pg_cluster_state_has_ended(struct pfs_pg_cluster_state *s, uint64_t xid, bool *out)
 {
     enum { COMMITTED = 1, ABORTED = 2 };

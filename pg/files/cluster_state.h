@@ -38,6 +38,11 @@ int pfs_pg_cluster_state_open(const struct pfs_pg_lifetime *of, pfs_lsn lsn,
 /* May be repeated, and be called for zeros. */
 void pfs_pg_cluster_state_close(struct pfs_pg_cluster_state *s);
 
+/* Find where the WAL of the cluster in a tree's directory ends, and its latest timeline. Both are 0
+ * if the tree has no cluster with this identifier there. */
+int pfs_pg_wal_end_in(struct pfs_tree *tree, uint64_t data, uint64_t system_id, pfs_lsn *end,
+                      uint32_t *timeline) PFS_MUST_USE;
+
 /* Find the inode of the segment that has this LSN. Errors: PFS_ENOENT. */
 int pfs_pg_cluster_state_segment(struct pfs_pg_cluster_state *s, pfs_lsn lsn,
                                  uint64_t *ino) PFS_MUST_USE;

@@ -257,7 +257,7 @@ static int rewound(struct pfs_tree *tree, const struct pfs_rewind *r, bool *must
         r->invalidated(r->ctx, (char *)slots.data + at);
     pfs_buf_release(&slots);
     if (!err)
-        err = pfs_timelines_begin(tree, r->timeline, r->before, r->renewed, r->ctx, &n);
+        err = pfs_timelines_begin(tree, r, &n);
     *must_recover = n > 0;
     return err ? pfs_context(err, "its Postgres can't begin a new timeline yet") : 0;
 }

@@ -7,10 +7,12 @@
 #include <sys/stat.h>
 
 #include "base/buf.h"
+#include "base/embed.h"
 #include "base/log.h"
 #include "fs/tree/named_files.h"
 #include "fs/tree/stand_ins.h"
 #include "pg/files/cluster_state.h"
+#include "pg/files/divergence.h"
 #include "pg/files/exclusive_backup.h"
 #include "pg/files/pg_control.h"
 #include "pg/files/pg_segments.h"
@@ -21,6 +23,9 @@
 #define AUTO_CONF    "postgresql.auto.conf"
 #define LAYOUT_MIN   1201 /* of pg_control: Postgres 12 has brought recovery.signal */
 #define OURS         PFS_TIMELINE_MARK
+#define DISOWN       "pagefs.diverged"
+
+PFS_EMBED(pfs_disown_wal, "pg/files/disown_wal.sh");
 
 static const char settings[] =
     "hot_standby = off" OURS "\n" /* accept no connections before recovery has ended */
@@ -33,7 +38,8 @@ static const char settings[] =
     "recovery_min_apply_delay = 0" OURS "\n"
     "restore_command = 'false'" OURS "\n"
     "archive_cleanup_command = ''" OURS "\n"
-    "recovery_end_command = 'sed -i \"/" OURS "$/d\" " AUTO_CONF "'" OURS "\n";
+    "recovery_end_command = 'test ! -e " DISOWN " || sh " DISOWN " || exit 126; "
+    "sed -i \"/" OURS "$/d\" " AUTO_CONF "'" OURS "\n";
 
 struct cluster {
     uint64_t data, wal; /* directories; wal is 0 if it isn't in the branch */
@@ -315,14 +321,15 @@ static int remove_file(struct pfs_tree *tree, const struct cluster *c, const cha
     return err == PFS_ENOENT ? 0 : err;
 }
 
-static int prepare(struct pfs_tree *tree, const struct cluster *c, uint32_t latest,
-                   struct pfs_tree *before)
+static int prepare(struct pfs_tree *tree, const struct cluster *c, const struct pfs_rewind *r)
 {
     const bool changes_wal = c->wal && c->renewed;
-    int err = changes_wal ? add_histories(tree, c, latest) : 0;
+    int err = changes_wal ? add_histories(tree, c, r->timeline) : 0;
 
     if (!err && changes_wal)
-        err = mark_archived(tree, c, before);
+        err = mark_archived(tree, c, r->before);
+    if (!err && changes_wal && r->each_fork && pfs_pg_has_diverged(tree, c->data, c->system, r))
+        err = write_file(tree, c, c->data, DISOWN, pfs_disown_wal, strlen(pfs_disown_wal));
     if (!err)
         err = add_settings(tree, c);
     if (!err && c->own_label && (err = remove_file(tree, c, "tablespace_map")) == 0)
@@ -336,8 +343,7 @@ static int prepare(struct pfs_tree *tree, const struct cluster *c, uint32_t late
     return err ? err : write_file(tree, c, c->data, "recovery.signal", NULL, 0);
 }
 
-int pfs_timelines_begin(struct pfs_tree *tree, uint32_t latest, struct pfs_tree *before,
-                        pfs_renewed_cb *renewed, void *ctx, unsigned *n_out)
+int pfs_timelines_begin(struct pfs_tree *tree, const struct pfs_rewind *r, unsigned *n_out)
 {
     struct dirs dirs = {0};
     struct cluster c;
@@ -346,10 +352,10 @@ int pfs_timelines_begin(struct pfs_tree *tree, uint32_t latest, struct pfs_tree 
 
     for (unsigned i = 0; i < dirs.n && !err; i++) {
         err = look_at(tree, dirs.all[i], &c);
-        c.renewed = renewed;
-        c.ctx = ctx;
+        c.renewed = r->renewed;
+        c.ctx = r->ctx;
         if (!err && c.begins)
-            err = prepare(tree, &c, latest, before);
+            err = prepare(tree, &c, r);
         n += c.begins;
     }
     *n_out = n;
@@ -360,5 +366,5 @@ int pfs_timelines_show(struct pfs_tree *tree)
 {
     unsigned n;
 
-    return pfs_timelines_begin(tree, 0, NULL, NULL, NULL, &n);
+    return pfs_timelines_begin(tree, &(struct pfs_rewind){0}, &n);
 }

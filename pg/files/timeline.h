@@ -12,7 +12,8 @@
  * - a history file in pg_wal for each timeline that was used after this state: that is how Postgres
  *   knows that it is taken;
  * - marking the existing WAL as archived, unless it was still to be archived: the archive already
- *   has these files, or others by the same names, and might refuse them.
+ *   has these files, or others by the same names, and might refuse them;
+ * - if the cluster has diverged from the one it replaces, a script for that (divergence.h).
  *
  * Not prepared are standbys, which follow their primary; clusters that are being recovered, and
  * base backups, whose users have already decided how to recover; clusters with wal_level=minimal,
@@ -37,12 +38,11 @@ struct pfs_timelines {
 /* Find the timelines that the clusters in the tree have used. */
 int pfs_timelines_look(struct pfs_tree *tree, struct pfs_timelines *out) PFS_MUST_USE;
 
-/* Prepare all clusters to begin a timeline later than `latest` and than those that they have used.
- * *n_out is the number of prepared clusters. `before` is the newer state that was replaced, or
- * NULL: it tells what has been archived since. May be repeated. Nobody else may use the tree
- * yet. */
-int pfs_timelines_begin(struct pfs_tree *tree, uint32_t latest, struct pfs_tree *before,
-                        pfs_renewed_cb *renewed, void *ctx, unsigned *n_out) PFS_MUST_USE;
+/* Prepare all clusters to begin a timeline later than r->timeline and than those that they have
+ * used. *n_out is the number of prepared clusters. r->before tells what has been archived since.
+ * May be repeated. Nobody else may use the tree yet. */
+int pfs_timelines_begin(struct pfs_tree *tree, const struct pfs_rewind *r,
+                        unsigned *n_out) PFS_MUST_USE;
 
 /* Let a provisional tree show the settings and signal files that pfs_timelines_begin() will make.
  * Postgres reads its settings before its first write, and commands look for the signals. */

@@ -134,7 +134,14 @@ at=$((0x${head%/*} << 32 | 0x${head#*/}))
 is "$(for point in pr masked "pr@$floor" "masked@$floor" unmasked; do above $at "$point"; done |
     xargs) $(above 9223372036854775807 pr)" 'null null ERANGE ERANGE ENOENT ERANGE' \
     'nothing below a floor is in reach'
-branch delete unmasked && branch delete masked
+refusal() {
+    V=$T/shop control "{\"op\": \"branch.delete\", \"name\": \"pr\", \"within\": \
+        {\"protected\": true, \"roots\": [{\"id\": $(id_of pr), \"floor\": $at}]}}" | jq -r .error.text
+}
+is "$(refusal)" 'branch.delete: in use' '... or is named in an error'
+branch delete unmasked
+like "$(refusal)" 'delete them first: masked$' '... as branches in reach are'
+branch delete masked
 branch reset team && branch create fresh --from team
 answers 404 'a root that was replaced behind its back is out of reach' \
     resolve '{"point": "fresh"}'

@@ -79,7 +79,10 @@ static unsigned begin(struct calls *c, uint32_t latest)
 {
     unsigned n;
 
-    assert_int_equal(pfs_timelines_begin(c->tree, latest, NULL, renewed, c, &n), 0);
+    assert_int_equal(
+        pfs_timelines_begin(
+            c->tree, &(struct pfs_rewind){.timeline = latest, .renewed = renewed, .ctx = c}, &n),
+        0);
     return n;
 }
 
