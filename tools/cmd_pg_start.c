@@ -5,7 +5,7 @@
 
 #include "base/human_text.h"
 #include "base/json.h"
-#include "fs/node/tls_files.h"
+#include "fs/client/mount_launch.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/roles.h"
 #include "pg/ha/promotion.h"
@@ -92,12 +92,8 @@ static int print_json(char **argv, const struct pfs_pg_started *s)
 static int advise_mount(const char *url, int argc, char **argv)
 {
     struct pfs_path options = {"X-mount.mkdir"}, again = pfs_path("%s", argv[0]);
-    struct pfs_tls_files tls;
 
-    if (pfs_tls_files_from_environment(&tls) == 0 && tls.ca)
-        options = pfs_path("%s,ca=%s,cert=%s,key=%s", options.s, pfs_escaped(tls.ca, ',').s,
-                           pfs_escaped(tls.cert, ',').s, pfs_escaped(tls.key, ',').s);
-    pfs_tls_files_release(&tls);
+    pfs_mount_add_certificate(&options);
     for (int i = 1; i < argc; i++)
         again = pfs_path("%s %s", again.s, pfs_shell_word(argv[i]).s);
     fprintf(stderr,

@@ -6,7 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "fs/client/temp_branch.h"
+#include "fs/client/mount_launch.h"
 #include "tools/cli/cmd.h"
 
 #define ARGS_MAX 64
@@ -24,7 +24,7 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     };
     const int code = cmd_options_and_operands(cmd, argc, argv, options, 2, 2,
                                               "a volume and a directory are needed");
-    char program[PATH_MAX + 32];
+    const struct pfs_path program = pfs_mount_program();
     int n = 3;
 
     if (code >= 0)
@@ -39,9 +39,8 @@ static int run(const struct cmd *cmd, int argc, char **argv)
         args[n++] = "-v";
     args[n++] = argv[optind];
     args[n++] = argv[optind + 1];
-    pfs_mount_program(program, sizeof(program));
-    execv(program, (char **)(uintptr_t)args);
-    fprintf(stderr, "%s: %s: %s\n", argv[0], program, strerror(errno));
+    execv(program.s, (char **)(uintptr_t)args);
+    fprintf(stderr, "%s: %s: %s\n", argv[0], program.s, strerror(errno));
     return CMD_FAILED;
 }
 

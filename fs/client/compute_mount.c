@@ -16,7 +16,7 @@
 #include "base/child.h"
 #include "base/path.h"
 #include "fs/api/delegation.h"
-#include "fs/client/temp_branch.h"
+#include "fs/client/mount_launch.h"
 #include "fs/node/mountpoint.h"
 #include "fs/tree/tree.h"
 #include "fs/volume/scratch_dir.h"
@@ -62,16 +62,9 @@ static int spawn(const char *url, const char *options, const char *branch, const
     /* A supervisor would make it the writer again, in another term. */
     const struct pfs_path ours =
         pfs_path("rw,takeover,nosupervise,branch=%s", pfs_escaped(branch, ',').s);
-    char program[PATH_MAX + 32];
-    struct pfs_child child = {
-        .args = PFS_ARGS("mount.pagefs", "-f", "-o", options, "-o", ours.s, url, dir),
-        .program = program,
-        .group = PFS_CHILD_OWN_SESSION,
-        .death_signal = SIGKILL};
-    int err;
+    struct pfs_child child = {.death_signal = SIGKILL};
+    const int err = pfs_mount_launch(PFS_ARGS("-f", "-o", options, "-o", ours.s), url, dir, &child);
 
-    pfs_mount_program(program, sizeof(program));
-    err = pfs_child_start(&child);
     *pid = child.pid;
     return err;
 }

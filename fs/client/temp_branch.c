@@ -20,53 +20,25 @@
 #include "base/path.h"
 #include "fs/client/client.h"
 #include "fs/client/locate.h"
-#include "fs/node/tls_files.h"
+#include "fs/client/mount_launch.h"
 #include "fs/node/wait_notice.h"
 
 #define BUSY_SECONDS 30 /* the kernel may still be closing files */
 /* Before an interrupt ends a request: most are finished by then, and cleaned up. */
 #define ASK_SECONDS 2
-#define WAITS       "mount.pagefs: waiting for "
+#define WAITS       "mount.pagefs: " PFS_WAIT_NOTICE
 
 /* --- a mount of our own ----------------------------------------------------------------------- */
 
-/* Find mount.pagefs next to this program, in its sbin, or where root's programs are. */
-void pfs_mount_program(char *path, size_t size)
-{
-    if (!pfs_program_find("mount.pagefs", path, size))
-        snprintf(path, size, "/sbin/mount.pagefs");
-}
-
-/* A mount of pageservers takes its certificate only from its options. It leaves no pages behind. */
-static struct pfs_path mount_options(const char *volume)
-{
-    struct pfs_path options = pfs_path("nosuid,nodev");
-    struct pfs_tls_files files = {0};
-
-    if (pfs_served_is_url(volume))
-        options = pfs_path("%s,nodiskcache", options.s);
-    if (pfs_served_is_url(volume) && pfs_tls_files_from_environment(&files) == 0 && files.ca)
-        options = pfs_path("%s,ca=%s,cert=%s,key=%s", options.s, pfs_escaped(files.ca, ',').s,
-                           pfs_escaped(files.cert, ',').s, pfs_escaped(files.key, ',').s);
-    pfs_tls_files_release(&files);
-    return options;
-}
-
 static int start_mount(struct pfs_temp_branch *t, int log_fd)
 {
-    const struct pfs_path options = mount_options(t->volume);
-    char program[PATH_MAX + 32];
-    struct pfs_child child = {
-        .args = PFS_ARGS("mount.pagefs", "-f", "-o", options.s, t->volume, t->mount),
-        .program = program,
-        .out = log_fd,
-        .err = log_fd,
-        .group = PFS_CHILD_OWN_SESSION,
-        .death_signal = SIGTERM}; /* it then unmounts */
-    int err;
+    const bool is_served = pfs_served_is_url(t->volume); /* then it leaves no pages behind */
+    struct pfs_path options = pfs_path("nosuid,nodev%s", is_served ? ",nodiskcache" : "");
+    struct pfs_child child = {.out = log_fd, .err = log_fd, .death_signal = SIGTERM};
+    int err = is_served ? pfs_mount_add_certificate(&options) : 0;
 
-    pfs_mount_program(program, sizeof(program));
-    err = pfs_child_start(&child);
+    if (!err)
+        err = pfs_mount_launch(PFS_ARGS("-f", "-o", options.s), t->volume, t->mount, &child);
     t->mount_pid = child.pid;
     return err;
 }
@@ -82,7 +54,8 @@ static void listen_to(const struct pfs_temp_branch *t, FILE *log, char *last, si
 
     while ((n = getline(&line, &room, log)) > 0 && line[n - 1] == '\n') {
         if (strncmp(line, WAITS, strlen(WAITS)) == 0)
-            t->tell("waiting for %.*s", (int)((size_t)n - 1 - strlen(WAITS)), line + strlen(WAITS));
+            t->tell(PFS_WAIT_NOTICE "%.*s", (int)((size_t)n - 1 - strlen(WAITS)),
+                    line + strlen(WAITS));
         snprintf(last, size, "%.*s", (int)n - 1, line);
         at = ftell(log);
     }

@@ -42,7 +42,4 @@ void pfs_temp_branch_renew(struct pfs_temp_branch *t); /* never waits */
  * the message says what is left. */
 int pfs_temp_branch_end(struct pfs_temp_branch *t, bool (*interrupted)(void)) PFS_MUST_USE;
 
-/* The path of mount.pagefs. */
-void pfs_mount_program(char *path, size_t size);
-
 #endif

@@ -23,7 +23,7 @@ static uint64_t run(void *arg)
     if (until_ns)
         snprintf(most, sizeof(most), " (%u s more at most)",
                  (unsigned)(until_ns > ns ? (until_ns - ns) / PFS_NS_PER_S + 1 : 0));
-    p->tell("waiting for %s%s", what, most);
+    p->tell(PFS_WAIT_NOTICE "%s%s", what, most);
     memcpy(p->last, what, sizeof(what));
     return ns + AGAIN_NS;
 }

@@ -6,6 +6,8 @@
 #include "base/waiting.h"
 #include "base/workers.h"
 
+#define PFS_WAIT_NOTICE "waiting for " /* begins each line */
+
 /* Shows a line to the user, as pfs_daemon_tell() does. */
 typedef void pfs_tell_fn(const char *fmt, ...) __attribute__((format(printf, 1, 2)));
 

@@ -366,14 +366,22 @@ static bool is_gone(pid_t pid)
     return state == 'Z' || state == 'X';
 }
 
+int pfs_pg_server_shut_down(pid_t pid, int signal)
+{
+    if (pid > 0 && (kill(pid, signal) != 0 || kill(pid, SIGCONT) != 0) && errno != ESRCH)
+        return pfs_fail_errno(errno, "stopping process %d", (int)pid);
+    return 0;
+}
+
 int pfs_pg_server_stop(pid_t pid, int signal, unsigned seconds)
 {
     const uint64_t deadline = pfs_mono_ns() + seconds * PFS_NS_PER_S;
     struct pfs_progress progress;
+    const int err = pfs_pg_server_shut_down(pid, signal);
     bool gone;
 
-    if (kill(pid, signal) != 0 && errno != ESRCH)
-        return pfs_fail_errno(errno, "stopping process %d", (int)pid);
+    if (err || pid <= 0)
+        return err;
     pfs_progress_start(&progress, true);
     while (!(gone = is_gone(pid)) && pfs_mono_ns() <= deadline) {
         pfs_progress_waiting(&progress, "the server to save its data and end");
@@ -383,4 +391,13 @@ int pfs_pg_server_stop(pid_t pid, int signal, unsigned seconds)
     return gone ? 0
                 : pfs_fail(PFS_EBUSY, "process %d has not ended after %u seconds", (int)pid,
                            seconds);
+}
+
+int pfs_pg_server_end(pid_t pid, int signal, unsigned seconds)
+{
+    int err = pfs_pg_server_stop(pid, signal, seconds);
+
+    if (err == PFS_EBUSY && signal != SIGQUIT)
+        err = pfs_pg_server_stop(pid, SIGQUIT, seconds);
+    return err == PFS_EBUSY ? pfs_pg_server_stop(pid, SIGKILL, seconds) : err;
 }

@@ -19,7 +19,7 @@
 #include "fs/client/client.h"
 #include "fs/client/compute_mount.h"
 #include "fs/client/locate.h"
-#include "fs/client/temp_branch.h"
+#include "fs/client/mount_launch.h"
 #include "fs/node/mountpoint.h"
 #include "fs/serve/served_volume.h"
 #include "pg/gateway/token.h"
@@ -111,21 +111,16 @@ static int run_mount(const struct pfs_gateway_mount *m, const char *mountpoint, 
 {
     const struct pfs_gateway_mounts_config *c = &m->all->config;
     const struct pfs_path url = pfs_path("%s/%s", c->url, m->name);
-    char program[PATH_MAX + 32];
     struct pfs_child child = {
-        .args = PFS_ARGS("mount.pagefs", "-o", c->options ? c->options : "rw", url.s, mountpoint),
-        .program = program,
-        .in = PFS_CHILD_NULL,
-        .out = PFS_CHILD_NULL,
-        .err = PFS_CHILD_CAPTURE,
-        .group = PFS_CHILD_OWN_SESSION,
-        .deadline_ns = pfs_mono_ns() + MOUNT_NS};
+        .out = PFS_CHILD_NULL, .err = PFS_CHILD_CAPTURE, .deadline_ns = pfs_mono_ns() + MOUNT_NS};
     int err;
 
     if (mkdir(mountpoint, 0755) != 0 && errno != EEXIST)
         return pfs_fail_errno(errno, "%s", mountpoint);
-    pfs_mount_program(program, sizeof(program));
-    if ((err = pfs_compute_clear(mountpoint)) || (err = pfs_child_run(&child)))
+    if ((err = pfs_compute_clear(mountpoint)) ||
+        (err = pfs_mount_launch(PFS_ARGS("-o", c->options ? c->options : "rw"), url.s, mountpoint,
+                                &child)) ||
+        (err = pfs_child_wait(&child)))
         return err;
     if (!(*dir = volume_on(mountpoint)))
         err = pfs_fail_lines(PFS_EIO, "mount.pagefs has failed", child.err_text);

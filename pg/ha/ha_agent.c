@@ -41,15 +41,14 @@ static void drop(struct pfs_agent *a, bool gently)
     a->watch.commits = a->counted = a->has_granted = false;
     pfs_pg_sql_close(&a->conn);
     pfs_pg_sql_close(&a->hold);
-    if (pid && kill(pid, gently ? SIGINT : SIGQUIT) == 0)
+    if (pid && pfs_pg_server_shut_down(pid, gently ? SIGINT : SIGQUIT) == 0)
         while ((gently || pfs_mono_ms() < until_ms) && !pfs_child_has_ended(pid))
             pfs_pg_pause();
     if (pid)
         close(a->child.log_fd);
     pfs_compute_end(&a->ha->own, gently ? SIGTERM : SIGKILL);
     a->watch.server = a->child.pid = 0;
-    if (pid && pfs_pg_server_stop(pid, SIGCONT, 10))
-        (void)!pfs_pg_server_stop(pid, SIGKILL, 10);
+    (void)!pfs_pg_server_end(pid, SIGQUIT, 10);
     a->dropped_ms = pfs_mono_ms();
     if (a->f.own == a->f.named) /* what has failed here may work elsewhere */
         a->yield_ms = pfs_mono_ms() + (gently ? 2 * a->ha->timeout_ms : a->pause_ms);
@@ -231,14 +230,14 @@ static int restart(struct pfs_agent *a)
 
     pfs_log_info("ha", "restarting the standby, with the primary's replication slots");
     pfs_pg_sql_close(&a->conn);
-    kill(pid, SIGINT);
+    pfs_pg_server_shut_down(pid, SIGINT);
     while (!pfs_child_has_ended(pid) && !pfs_compute_is_lost(&a->ha->own))
         pfs_pg_pause();
     if (!pfs_child_has_ended(pid))
         return 0; /* the next turn drops it */
     close(a->child.log_fd);
     a->watch.server = a->child.pid = 0;
-    return pfs_pg_server_stop(pid, SIGCONT, 10) ? PFS_EIO : start(a);
+    return pfs_pg_server_stop(pid, 0, 10) ? PFS_EIO : start(a);
 }
 
 static int promote(struct pfs_agent *a)

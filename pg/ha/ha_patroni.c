@@ -141,8 +141,7 @@ static int claim(struct pfs_ha *ha, const char *volume, const char *url)
     if (!s.unfit)
         return err ? err : pfs_pg_mark_write(&ha->cluster, PFS_PG_MARK_REPLICA, NULL);
     pfs_pg_server_look(ha->cluster.data, &server);
-    if (server.pid)
-        kill(server.pid, SIGQUIT);
+    pfs_pg_server_shut_down(server.pid, SIGQUIT);
     (void)umount2(ha->dir.s, MNT_DETACH);
     return pfs_context(
         err, "the replica was given up; the next `pagefs ha mount` mounts the branch itself");

@@ -39,8 +39,7 @@ static void end_all(struct pfs_ha_watch *w, const char *why)
     w->role = PFS_HA_SPARE;
     pfs_log_warn("ha", "ending the server and its mount: %s", why);
     pfs_server_resume(&w->pause, SIGQUIT);
-    if (server && kill(server, SIGQUIT) == 0)
-        kill(server, SIGCONT);
+    pfs_pg_server_shut_down(server, SIGQUIT);
     if (fence)
         kill(fence, SIGKILL);
     kill(mount, SIGKILL);

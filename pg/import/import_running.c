@@ -446,7 +446,7 @@ static int switch_over(struct pfs_pg_import *im, const char *conninfo)
         err = pfs_pg_import_config(im);
     if (!err)
         err = end_original(im, conninfo, &standby);
-    if (standby > 0 && pfs_pg_server_stop(standby, SIGINT, STANDBY_S))
+    if (pfs_pg_server_stop(standby, SIGINT, STANDBY_S))
         err = PFS_EBUSY;
     if (!err)
         err = complete(im, &s);

@@ -72,7 +72,5 @@ int pfs_pg_temp_start(const struct pfs_temp_branch *branch, const struct pfs_pg_
 
 int pfs_pg_temp_end(const struct pfs_pg_child *server)
 {
-    const int err = server->pid > 0 ? pfs_pg_server_stop(server->pid, SIGQUIT, 10) : 0;
-
-    return err == PFS_EBUSY ? pfs_pg_server_stop(server->pid, SIGKILL, 10) : err;
+    return pfs_pg_server_end(server->pid, SIGQUIT, 10);
 }

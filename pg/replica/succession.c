@@ -77,7 +77,7 @@ static int stop_primary(struct run *r)
     int err;
 
     pfs_pg_server_look(r->primary.data, &server);
-    err = server.pid ? pfs_pg_server_stop(server.pid, SIGINT, 300) : 0;
+    err = pfs_pg_server_stop(server.pid, SIGINT, 300);
     if (!err && !(err = pfs_pg_cluster_control(&r->primary, PFS_PG_CONTROL_HEAD, &control)))
         r->checkpoint = control.checkpoint;
     return err;

@@ -8,7 +8,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/clock.h"
+#include "base/notice.h"
 #include "pg/cluster/sql.h"
+#include "pg/policy/keep_warm.h"
 
 static const struct {
     const char *pattern;
@@ -94,8 +97,10 @@ struct pfs_pg_activity pfs_pg_activity_look(pid_t postmaster, pid_t ignored)
     return a;
 }
 
-int pfs_pg_activity_ask(const struct pfs_pg_cluster *c, const struct pfs_pg_server *server,
-                        bool *at_work)
+#define ASK_AGAIN_S 60 /* after a login that has failed */
+
+/* Ask whether any process is in a statement or a transaction, or sends WAL. */
+static int ask(const struct pfs_pg_cluster *c, const struct pfs_pg_server *server, bool *at_work)
 {
     char answer[2] = "";
     const int err =
@@ -108,4 +113,37 @@ int pfs_pg_activity_ask(const struct pfs_pg_cluster *c, const struct pfs_pg_serv
 
     *at_work = *answer == 't';
     return err || *answer ? err : pfs_fail(PFS_EACCES, "the role needs pg_read_all_stats");
+}
+
+static bool workers_are_busy(struct pfs_pg_use *use)
+{
+    bool at_work;
+    int err;
+
+    if (pfs_mono_ns() < use->ask_ns)
+        return true;
+    err = ask(use->cluster, use->server, &at_work);
+    if (err)
+        pfs_notice(
+            "The server stays up, since it can't be asked whether its background workers are "
+            "at work. Let the user %s log in, by peer or ~/.pgpass: %s",
+            use->cluster->user, pfs_err_message());
+    use->ask_ns = pfs_mono_ns() + (err ? ASK_AGAIN_S : 1) * PFS_NS_PER_S;
+    return err || at_work;
+}
+
+/* Work that no client waits for only postpones the stop, and doesn't count as use: autovacuum comes
+ * by so often that a server would never be idle for long enough. */
+bool pfs_pg_is_idle(struct pfs_pg_use *use, pid_t postmaster, uint64_t idle_ns)
+{
+    const struct pfs_pg_activity a = pfs_pg_activity_look(
+        postmaster, use->cluster ? pfs_pg_warm_backend(use->cluster, use->server) : 0);
+    const bool is_used = a.n[PFS_PG_PROCESS_BUSY] || a.trace != use->trace;
+
+    use->trace = a.trace;
+    if (is_used)
+        use->used_ns = pfs_mono_ns();
+    if (is_used || pfs_mono_ns() - use->used_ns < idle_ns || a.n[PFS_PG_PROCESS_WORK])
+        return false;
+    return !a.n[PFS_PG_PROCESS_OTHER] || !use->cluster || !workers_are_busy(use);
 }

@@ -28,9 +28,15 @@ struct pfs_pg_activity {
  * is one of the kind OTHER. */
 struct pfs_pg_activity pfs_pg_activity_look(pid_t postmaster, pid_t ignored);
 
-/* Ask the server whether any process is in a statement or a transaction, or sends WAL.
- * Errors: those of pfs_pg_sql_once(); PFS_EACCES the role may not see that. */
-int pfs_pg_activity_ask(const struct pfs_pg_cluster *c, const struct pfs_pg_server *server,
-                        bool *at_work) PFS_MUST_USE;
+/* What is known about a server's use between two looks. The caller sets the first three fields. */
+struct pfs_pg_use {
+    const struct pfs_pg_cluster *cluster; /* NULL: its background workers don't count */
+    const struct pfs_pg_server *server;   /* with a cluster: where to ask about them */
+    uint64_t used_ns;                     /* pfs_mono_ns() when it last had a client */
+    uint64_t ask_ns, trace;
+};
+
+/* Whether a server may be stopped: no session has run for idle_ns, and no other work goes on. */
+bool pfs_pg_is_idle(struct pfs_pg_use *use, pid_t postmaster, uint64_t idle_ns);
 
 #endif

@@ -17,11 +17,10 @@
 #include "pg/wake/activity.h"
 #include "pg/wake/proxy.h"
 
-#define PASSED_FD   3 /* sd_listen_fds(3) */
-#define LOOK_MS     200
-#define SILENT_S    86400 /* the kernel makes about eight hours of it */
-#define LINGER_S    10    /* systemd gives up on a service that starts too often */
-#define ASK_AGAIN_S 60    /* after a login that has failed */
+#define PASSED_FD 3 /* sd_listen_fds(3) */
+#define LOOK_MS   200
+#define SILENT_S  86400 /* the kernel makes about eight hours of it */
+#define LINGER_S  10    /* systemd gives up on a service that starts too often */
 
 static int get_socket(const char *address, int *fd)
 {
@@ -69,57 +68,28 @@ static int check_access(int fd, const struct pfs_pg_cluster *c, const struct pfs
                     line, address);
 }
 
-/* Whether work may go on that no client waits for. It only postpones the stop: autovacuum comes by
- * so often that a server would never be idle for long enough. *ask_ns: when the server may be asked
- * again. */
-static bool may_be_at_work(const struct pfs_pg_cluster *c, const struct pfs_pg_server *server,
-                           const struct pfs_pg_activity *a, uint64_t *ask_ns)
-{
-    bool at_work;
-    int err;
-
-    if (a->n[PFS_PG_PROCESS_WORK] || !a->n[PFS_PG_PROCESS_OTHER])
-        return a->n[PFS_PG_PROCESS_WORK] > 0;
-    if (pfs_mono_ns() < *ask_ns)
-        return true;
-    err = pfs_pg_activity_ask(c, server, &at_work);
-    if (err)
-        pfs_notice(
-            "The server stays up, since it can't be asked whether its background workers are "
-            "at work. Let the user %s log in, by peer or ~/.pgpass: %s",
-            c->user, pfs_err_message());
-    *ask_ns = pfs_mono_ns() + (err ? ASK_AGAIN_S : 1) * PFS_NS_PER_S;
-    return err || at_work;
-}
-
 /* Returns when nobody has used the server for idle_ns and it isn't at work, or it has ended. */
 static void pass_on(struct pfs_pg_proxy *proxy, const struct pfs_pg_cluster *c,
                     const struct pfs_pg_server *server, uint64_t idle_ns)
 {
-    uint64_t used_ns = pfs_mono_ns(), look_ns = 0, ask_ns = 0, trace = 0;
+    struct pfs_pg_use use = {.cluster = c, .server = server, .used_ns = pfs_mono_ns()};
+    uint64_t look_ns = 0;
     unsigned long arrivals = 0;
 
     while (!pfs_interrupted()) {
-        struct pfs_pg_activity a;
         uint64_t now;
 
         pfs_pg_proxy_step(proxy, server->port, LOOK_MS);
         now = pfs_mono_ns();
         if (pfs_pg_proxy_clients(proxy) || pfs_pg_proxy_arrivals(proxy) != arrivals)
-            used_ns = now;
+            use.used_ns = now;
         arrivals = pfs_pg_proxy_arrivals(proxy);
         if (now < look_ns)
             continue;
         look_ns = now + LOOK_MS * (PFS_NS_PER_S / 1000);
         if (pfs_child_has_ended(server->pid))
             return;
-        if (used_ns == now)
-            continue;
-        a = pfs_pg_activity_look(server->pid, pfs_pg_warm_backend(c, server));
-        if (a.n[PFS_PG_PROCESS_BUSY] || a.trace != trace)
-            used_ns = now;
-        trace = a.trace;
-        if (now - used_ns >= idle_ns && !may_be_at_work(c, server, &a, &ask_ns))
+        if (use.used_ns != now && pfs_pg_is_idle(&use, server->pid, idle_ns))
             return;
     }
 }
@@ -128,7 +98,7 @@ static void pass_on(struct pfs_pg_proxy *proxy, const struct pfs_pg_cluster *c,
  * lets it finish. */
 static int stop(pid_t pid)
 {
-    if (!pfs_interrupted() && kill(pid, SIGTERM) == 0)
+    if (!pfs_interrupted() && pfs_pg_server_shut_down(pid, SIGTERM) == 0)
         while (!pfs_interrupted() && pfs_pg_activity_look(pid, 0).n[PFS_PG_PROCESS_BUSY])
             pfs_pg_pause();
     return pfs_pg_server_stop(pid, SIGINT, 3600);

@@ -69,6 +69,10 @@ grep -nE '\b(posix_spawnp?|vfork|f?exec[lv]p?e?(at)?)\(' "${product[@]}" |
     fault 'only base/child.c starts programs'
 grep -nw pfs_pg_server_spawn "${product[@]}" | grep -vE '^pg/(cluster/server|instance/instance)\.' |
     fault 'only instance.c starts Postgres servers'
+grep -nE '\bkill\(.*SIG(INT|QUIT)' pg/*/*.c | fault 'only server.c stops Postgres servers'
+grep -n 'PFS_ARGS("mount.pagefs"' "${product[@]}" | fault 'only mount_launch.c launches mounts'
+grep -nE '(strstr|strncmp)\(pfs_err_message' "${product[@]}" | grep -v '^base/peer_error\.c' |
+    fault "don't decide by a message: give the error a reason"
 grep -nE '\b(printf|puts|putchar|perror)\(|\(std(out|err),|, std(out|err)\)' "${product[@]}" |
     grep -vE '^(base|tools)/' | fault "libraries don't print: see base/notice.h"
 grep -LxE '# tier: (quick|full|integration|models)' tests/sh/*/*.t | fault 'tests without a tier'

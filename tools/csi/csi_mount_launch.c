@@ -10,9 +10,8 @@
 #include "base/child.h"
 #include "base/clock.h"
 #include "base/json.h"
-#include "fs/client/temp_branch.h"
+#include "fs/client/mount_launch.h"
 #include "fs/mount/handover_dir.h"
-#include "fs/node/tls_files.h"
 #include "tools/csi/csi_mount_spares.h"
 
 static pthread_mutex_t mu = PTHREAD_MUTEX_INITIALIZER;
@@ -54,12 +53,11 @@ void csi_supervisor_kill(pid_t pid)
 
 bool csi_supervisor_is_current(pid_t pid)
 {
-    char program[PATH_MAX + 32];
     struct stat ours, its;
 
-    pfs_mount_program(program, sizeof(program));
-    return stat(program, &ours) == 0 && stat(pfs_path("/proc/%d/exe", (int)pid).s, &its) == 0 &&
-           ours.st_dev == its.st_dev && ours.st_ino == its.st_ino;
+    return stat(pfs_mount_program().s, &ours) == 0 &&
+           stat(pfs_path("/proc/%d/exe", (int)pid).s, &its) == 0 && ours.st_dev == its.st_dev &&
+           ours.st_ino == its.st_ino;
 }
 
 unsigned csi_supervisors_signal(int signal)
@@ -80,40 +78,22 @@ void csi_supervisors_leave(void)
     leaves = true;
 }
 
-/* The certificate is this keeper's: another one's files may be gone with its container. */
-static int own_options(const char *dir, struct pfs_path *out)
-{
-    struct pfs_tls_files files = {0};
-    const int err = pfs_tls_files_from_environment(&files);
-
-    *out = pfs_path("supervise,notakeover,local=%s/volume", pfs_escaped(dir, ',').s);
-    if (!err && files.ca)
-        *out = pfs_path("%s,ca=%s,cert=%s,key=%s", out->s, pfs_escaped(files.ca, ',').s,
-                        pfs_escaped(files.cert, ',').s, pfs_escaped(files.key, ',').s);
-    pfs_tls_files_release(&files);
-    return err;
-}
-
 static int spawn(const char *dir, const json_t *record, bool continues, pid_t *pid)
 {
-    char program[PATH_MAX + 32];
-    struct pfs_path ours;
-    struct pfs_child child = {
-        .args = PFS_ARGS("mount.pagefs", "--handover", dir, continues ? "--continue" : "-n", "-f",
-                         "-o", pfs_json_string(record, "all_options"), "-o", ours.s, "--",
-                         pfs_json_string(record, "url"), pfs_json_string(record, "mountpoint")),
-        .program = program,
-        .in = PFS_CHILD_NULL,
-        .out = PFS_CHILD_NULL,
-        .group = PFS_CHILD_OWN_SESSION};
-    int err = own_options(dir, &ours);
+    struct pfs_path ours =
+        pfs_path("supervise,notakeover,local=%s/volume", pfs_escaped(dir, ',').s);
+    struct pfs_child child = {.out = PFS_CHILD_NULL};
+    /* The recorded certificate's files may be gone with their container. */
+    int err = pfs_mount_add_certificate(&ours);
 
-    pfs_mount_program(program, sizeof(program));
     pthread_mutex_lock(&mu);
     if (!err)
         err = pfs_array_grow(&children, n_children, 1, sizeof(*children));
-    if (!err && pfs_child_start(&child))
-        err = PFS_EIO; /* it isn't the volume that is missing */
+    if (!err)
+        err = pfs_mount_launch(PFS_ARGS("--handover", dir, continues ? "--continue" : "-n", "-f",
+                                        "-o", pfs_json_string(record, "all_options"), "-o", ours.s),
+                               pfs_json_string(record, "url"),
+                               pfs_json_string(record, "mountpoint"), &child);
     if (!err)
         children[n_children++] = *pid = child.pid;
     pthread_mutex_unlock(&mu);
