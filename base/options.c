@@ -119,6 +119,52 @@ static const struct pfs_option *find_row(const struct pfs_option *options, int f
     return NULL;
 }
 
+/* --- help ------------------------------------------------------------------------------------- */
+
+enum { HELP_COLUMN = 26, HELP_WIDTH = 80 };
+
+/* Print words from column `at` on, and continue at `indent` on further lines. */
+static void print_wrapped(const char *text, int at, int indent)
+{
+    for (bool is_first = true; *text; is_first = false) {
+        const int len = (int)strcspn(text, " \n");
+
+        if (!is_first && (text[-1] == '\n' || at + 1 + len > HELP_WIDTH))
+            at = printf("\n%*s", indent, "") - 1;
+        else if (!is_first)
+            at += printf(" ");
+        at += printf("%.*s", len, text);
+        text += len + (text[len] != '\0');
+    }
+    putchar('\n');
+}
+
+static void print_row(const struct pfs_option *o)
+{
+    int at = o->letter ? printf("  -%c%s", o->letter, o->name ? ", " : "") : printf("      ");
+
+    if (o->name)
+        at += printf("--%s", o->name);
+    if (o->value)
+        at += printf(" %s", o->value);
+    if (at > HELP_COLUMN - 2)
+        at = printf("\n") - 1;
+    printf("%*s", HELP_COLUMN - at, "");
+    print_wrapped(o->help, HELP_COLUMN, HELP_COLUMN);
+}
+
+static void print_help(const struct pfs_usage *usage, const struct pfs_option *options)
+{
+    printf("Usage: %s %s\n%s\n", usage->title, usage->synopsis, usage->help);
+    for (const struct pfs_option *o = options; is_row(o); o++)
+        if (o->help)
+            print_row(o);
+    puts("  -h, --help, --version\n");
+    print_wrapped(usage->exit_codes ? usage->exit_codes
+                                    : "0 done, 1 refused or failed, 2 wrong usage",
+                  printf("Exit codes: "), 0);
+}
+
 /* --- the command line ------------------------------------------------------------------------- */
 
 static int point_to_help(const struct pfs_usage *usage)
@@ -163,8 +209,7 @@ int pfs_options_parse(const struct pfs_usage *usage, const struct pfs_option *op
         const struct pfs_option *o = find_row(options, found);
 
         if (found == 'h') {
-            printf("Usage: %s %s\n%s%s", usage->title, usage->synopsis, usage->help[0],
-                   usage->help[1] ? usage->help[1] : "");
+            print_help(usage, options);
             return EXIT_SUCCESS;
         }
         if (found == LONG_VERSION || (o && o->version)) {

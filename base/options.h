@@ -1,10 +1,12 @@
 /* The options of every program, as a table with one row for each:
  *
- *     const struct pfs_option options[] = {{"json", 'j', .flag = &json},
- *                                          {"port", 'p', .number = &port, .min = 1, .max = 65535},
- *                                          {0}};
+ *     const struct pfs_option options[] = {
+ *         {"quiet", 'q', NULL, "print only errors", .flag = &quiet},
+ *         {"port", 'p', "N", "the port to listen on", .number = &port, .min = 1, .max = 65535},
+ *         {0}};
  *
- * The same rows serve the command line, the environment and configuration files (settings.h). */
+ * The same rows serve the command line, --help, the environment and configuration files
+ * (settings.h). */
 #ifndef PFS_BASE_OPTIONS_H
 #define PFS_BASE_OPTIONS_H
 
@@ -17,8 +19,10 @@
 #define PFS_OPTIONS_MAX 32 /* rows in a table */
 
 struct pfs_option {
-    const char *name; /* "from" for --from; or NULL */
-    char letter;      /* or 0 */
+    const char *name;  /* "from" for --from; or NULL */
+    char letter;       /* or 0 */
+    const char *value; /* what --help calls its value; NULL if it has none */
+    const char *help;  /* is wrapped to fit; NULL: --help doesn't list the option */
 
     /* One of these is set. It says of which kind the option is, and where its value goes. */
     bool *flag;         /* has no value on the command line; elsewhere yes or no */
@@ -29,20 +33,23 @@ struct pfs_option {
     uint64_t *span;     /* in nanoseconds: pfs_parse_span() */
     int (*take)(void *ctx, const char *value); /* its message must say which option is wrong */
     bool version;                              /* another spelling of --version */
+    const char *field; /* of a request; the caller turns the row into one with `take` */
 
     uint64_t min, max;
     void *ctx;
-    bool bare; /* `take` has no value, and gets NULL */
+    bool bare;   /* `take` has no value, and gets NULL */
+    bool clears; /* it makes a boolean `field` false */
 };
 
 /* How a program or command presents itself. */
 struct pfs_usage {
-    const char *program;  /* for --version */
-    const char *title;    /* begins messages: "pagefs branch create" */
-    const char *synopsis; /* what follows the title in the first line of --help */
-    const char *help[2];  /* the rest of --help; the second part may be NULL */
-    int code;             /* exit code for a wrong command line */
-    bool options_first;   /* what follows the first operand is left alone */
+    const char *program;    /* for --version */
+    const char *title;      /* begins messages: "pagefs branch create" */
+    const char *synopsis;   /* what follows the title in the first line of --help */
+    const char *help;       /* the lines between that and the options */
+    const char *exit_codes; /* the end of --help; NULL: the usual three */
+    int code;               /* exit code for a wrong command line */
+    bool options_first;     /* what follows the first operand is left alone */
 };
 
 /* Read the options of a command line, as getopt_long() does; -h, --help and --version are always

@@ -49,7 +49,7 @@ static const struct cmd allow = {
     .usage = "[USER | @GROUP [RIGHT,...]]",
     .help = "Let a user, or the members of a group, work with branches wherever root has\n"
             "mounted the volume. They can never change the default branch or a protected one.\n"
-            "By default they get all rights but the last:\n"
+            "By default they get all permissions except the last:\n"
             "\n"
             "  list     see branches, snapshots, sizes and times\n"
             "  create   make branches from any point\n"
@@ -63,9 +63,9 @@ static const struct cmd allow = {
 
 static const struct cmd unallow = {
     .name = "unallow",
-    .summary = "take back what was allowed",
+    .summary = "revoke a user's permissions",
     .usage = "USER | @GROUP [RIGHT,...]",
-    .help = "Take back these rights, or all. Branches and servers stay as they are.\n",
+    .help = "Revoke these permissions, or all of them. Branches and servers stay as they are.\n",
     CMD_OP("allow", .operands = {"who", "take"}, .optional = 1, .table = true,
            .complete = complete_unallow, .print = print_grants),
 };

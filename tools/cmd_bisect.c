@@ -139,14 +139,15 @@ static int run(const struct cmd *cmd, int argc, char **argv)
 {
     struct arguments a = {0};
     const struct pfs_option options[] = {
-        {"volume", 'V', .text = &a.volume},
-        {"since", .text = &a.since},
-        {"until", .text = &a.until},
-        {"database", 'd', .text = &a.database},
-        {"pgdata", 'D', .text = &a.pg.pgdata},
-        {"pg-bindir", .text = &a.pg.bindir},
-        {"set", .take = cmd_pg_take_setting, .ctx = &a.pg.settings},
-        {"json", 'j', .flag = &a.json},
+        CMD_VOLUME(&a.volume),
+        {"since", 0, "WHEN", "a time or a point at which the result was still right",
+         .text = &a.since},
+        {"until", 0, "WHEN", "one at which it was wrong (default: now)", .text = &a.until},
+        {"database", 'd', "NAME", "default: $PGDATABASE, or postgres", .text = &a.database},
+        CMD_PGDATA(&a.pg.pgdata),
+        CMD_PG_BINDIR(&a.pg.bindir),
+        CMD_PG_SET(&a.pg.settings),
+        CMD_JSON(&a.json),
         {0},
     };
     int code = cmd_options_and_operands(cmd, argc, argv, options, 1, 2,
@@ -172,28 +173,16 @@ static int run(const struct cmd *cmd, int argc, char **argv)
 
 const struct cmd cmd_bisect = {
     .name = "bisect",
-    .summary = "find the transaction with which a query's answer changed",
+    .summary = "find the transaction that changed a query's result",
     .usage = "[BRANCH] --since WHEN [OPTION...] QUERY",
-    .help =
-        "Ask QUERY at points in the history of BRANCH (default: the default branch), in temporary\n"
-        "servers, and halve the time until one transaction is left. The database itself isn't\n"
-        "disturbed. Any answer will do, also an error such as a missing table. Choose a query\n"
-        "that ordinary work doesn't affect: of several changes, one is found.\n"
-        "\n"
-        "  pagefs bisect --since 12:00 'select count(*) > 50000 from orders'\n"
-        "\n"
-        "      --since WHEN     a time or a point at which all was still well\n"
-        "      --until WHEN     one at which it wasn't (default: now)\n"
-        "  -d, --database NAME  default: $PGDATABASE, or postgres\n"
-        "  -D, --pgdata PATH    the data directory, below the root of the branch; needed if\n"
-        "                       there are several\n"
-        "      --pg-bindir DIR  Postgres's programs (default: those of the cluster's version)\n"
-        "      --set NAME=VALUE a setting of the temporary servers; may be given several times\n"
-        "  -j, --json           print JSON\n"
-        "  -V, --volume VOLUME  its directory, or any path on a mount of it\n"
-        "\n"
-        "Exit codes: 0 found, 1 the answer is the same at both ends, or a failure, 2 wrong "
-        "usage.\n",
+    .help = "Run QUERY at points in the history of BRANCH (default: the default branch), in\n"
+            "temporary servers, and bisect until one transaction is left. The database itself\n"
+            "isn't disturbed. Any result can be compared, including an error such as a\n"
+            "missing table. Choose a query that ordinary work doesn't affect: if the result\n"
+            "changed several times, only one change is found.\n"
+            "\n"
+            "  pagefs bisect --since 12:00 'select count(*) > 50000 from orders'\n",
+    .exit_codes = "0 found, 1 the answer is the same at both ends, or a failure, 2 wrong usage",
     .takes_url = true,
     .run = run,
 };

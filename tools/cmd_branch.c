@@ -91,8 +91,8 @@ static const struct cmd list = {
     .name = "branch list",
     .summary = "list branches with their parents, LSNs and settings",
     .usage = "[OPTION...]",
-    .help = "List the branches of a volume. A branch that was deleted while others depend on it\n"
-            "is listed without a name until the last of them is gone.\n",
+    .help = "List the branches of a volume. A branch that was deleted while others depend on\n"
+            "it is listed without a name until the last of them is gone.\n",
     CMD_OP("branch.list", .table = true, .print = print_list),
 };
 
@@ -111,22 +111,22 @@ static const struct cmd create = {
     .name = "branch create",
     .summary = "create a branch from any point in history",
     .usage = "NAME [--from POINT] [--expires WHEN] [--protect] [--checkpoint]",
-    .help = "Create a writable branch that begins with the state at POINT. No data is copied, and\n"
-            "the parent branch isn't disturbed.\n"
-            "\n"
-            "  -f, --from POINT     a branch (its head), a snapshot, BRANCH@LSN, BRANCH@TIME,\n"
-            "                       BRANCH@-5min (30s, 2h, 3d, 1w), BRANCH@pg:LSN, BRANCH@xid:N,\n"
-            "                       BRANCH@before-xid:N, BRANCH@restore-point:NAME; default: the\n"
-            "                       head of the default branch, main\n"
-            "  -e, --expires WHEN   delete it automatically then: 2h, 3d, 2026-11-23T10:00:00Z\n"
-            "  -c, --checkpoint     have Postgres on the parent make a checkpoint first, so that\n"
-            "                       a server on the new branch has next to nothing to recover\n"
-            "  -p, --protect        refuse to delete or reset it\n",
+    .help = "Create a writable branch that begins with the state at POINT. No data is copied,\n"
+            "and the parent branch isn't disturbed.\n",
     CMD_OP("branch.create", .operands = {"name"},
-           .options = {{"from", 'f', "from"},
-                       {"expires", 'e', "expires_ns"},
-                       {"checkpoint", 'c', ".checkpoint"},
-                       {"protect", 'p', "protect"}},
+           .options = {{"from", 'f', "POINT",
+                        "a branch (its head), a snapshot, BRANCH@LSN, BRANCH@TIME, BRANCH@-5min "
+                        "(30s, 2h, 3d, 1w), BRANCH@pg:LSN, BRANCH@xid:N, BRANCH@before-xid:N, "
+                        "BRANCH@restore-point:NAME; default: the head of the default branch, main",
+                        .field = "from"},
+                       {"expires", 'e', "WHEN",
+                        "when to delete it automatically: 2h, 3d, 2026-11-23T10:00:00Z",
+                        .field = "expires_ns"},
+                       {"checkpoint", 'c', NULL,
+                        "have Postgres on the parent run a checkpoint first, so that a server on "
+                        "the new branch has almost nothing to recover",
+                        .field = ".checkpoint"},
+                       {"protect", 'p', NULL, "refuse to delete or reset it", .field = "protect"}},
            .check = checkpoint_first, .says = "Created branch {name} from {parent} at {fork}.",
            .print = cmd_print_made),
 };
@@ -166,9 +166,8 @@ static const struct cmd rename_command = {
     .name = "branch rename",
     .summary = "rename a branch",
     .usage = "NAME NEW-NAME",
-    .help =
-        "Rename a branch. Open files stay open. It is refused while a Postgres server uses the\n"
-        "branch under its old name, because the server would fail.\n",
+    .help = "Rename a branch. Open files stay open. It is refused while a Postgres server\n"
+            "uses the branch under its old name, because the server would fail.\n",
     CMD_OP("branch.rename", .operands = {"name", "to"}, .check = check_no_server,
            .says = "Renamed branch {name} to {to}."),
 };
@@ -177,8 +176,8 @@ static const struct cmd delete_command = {
     .name = "branch delete",
     .summary = "delete a branch and its data",
     .usage = "NAME",
-    .help = "Delete a branch at once, without asking. It is refused, with the reason, while the\n"
-            "branch is protected, has children or snapshots, or is in use.\n",
+    .help = "Delete a branch at once, without asking. It is refused, with the reason, while\n"
+            "the branch is protected, has children or snapshots, or is in use.\n",
     CMD_OP("branch.delete", .operands = {"name"}, .says = "Deleted branch {name}."),
 };
 
@@ -187,8 +186,8 @@ static const struct cmd archive = {
     .summary = "remove a branch from this disk (volumes in object storage)",
     .usage = "NAME",
     .help = "Upload what isn't in object storage yet, and remove the branch from this disk.\n"
-            "Otherwise the branch is unchanged: when it is opened again, its data is fetched as\n"
-            "far as it is read. Archiving is refused while the branch is in use.\n",
+            "Otherwise the branch is unchanged: when it is opened again, its data is fetched\n"
+            "on demand. Archiving is refused while the branch is in use.\n",
     CMD_OP("branch.archive", .operands = {"name"},
            .says = "Archived branch {name}: it is now only in object storage."),
 };
@@ -236,28 +235,21 @@ static void print_reset(const struct cmd_output *o)
                            strcmp(pfs_json_string(o->request, "op"), "branch.restore") == 0);
 }
 
-#define KEEP_HELP                                                                                  \
-    "  -k, --keep-as NAME   keep the replaced state as branch NAME (default: the name with\n"      \
-    "                       date and time)\n"                                                      \
-    "  -d, --discard        delete the replaced state\n"
-
-#define RESTART_HELP                                                                               \
-    "  -r, --restart        stop its Postgres before, and start it again afterwards\n"
-
 static const struct cmd reset = {
     .name = "branch reset",
     .summary = "reset a branch to its parent or another point",
     .usage = "NAME [--to POINT] [--keep-as NAME | --discard]",
-    .help =
-        "Replace the branch's contents by the state at POINT. Refused while it is protected or\n"
-        "in use: stop the database on it first.\n"
-        "\n"
-        "  -t, --to POINT       default: the head of its parent\n" RESTART_HELP KEEP_HELP,
+    .help = "Replace the branch's contents with the state at POINT. Refused while it is\n"
+            "protected or in use: stop the database on it first.\n",
     CMD_OP("branch.reset", .points_of = "name", .operands = {"name"},
-           .options = {{"to", 't', "to"},
-                       {"restart", 'r', ".restart"},
-                       {"keep-as", 'k', "keep_as"},
-                       {"discard", 'd', "discard"}},
+           .options =
+               {{"to", 't', "POINT", "default: the head of its parent", .field = "to"},
+                {"restart", 'r', NULL, "stop its Postgres first, and start it again afterwards",
+                 .field = ".restart"},
+                {"keep-as", 'k', "NAME",
+                 "keep the replaced state as branch NAME (default: the name with date and time)",
+                 .field = "keep_as"},
+                {"discard", 'd', NULL, "delete the replaced state", .field = "discard"}},
            .complete = one_way, .check = pfs_pg_check_going_back, .around = cmd_pg_restart_around,
            .then = pfs_pg_timelines_changed, .print = print_reset),
 };
@@ -267,15 +259,18 @@ static const struct cmd restore = {
     .summary = "take a branch back to a point in its own past",
     .usage = "NAME --to POINT [--keep-as NAME | --discard]",
     .help = "Take a branch back to a point in its past: point-in-time recovery, in place. It\n"
-            "is refused while the branch is protected or in use: stop the database on it first.\n"
-            "\n"
-            "  -t, --to POINT       -5min, 'yesterday 14:00 local', NAME@LSN, ...\n" RESTART_HELP
-                KEEP_HELP,
+            "is refused while the branch is protected or in use: stop the database on it\n"
+            "first.\n",
     CMD_OP("branch.restore", .points_of = "name", .operands = {"name"},
-           .options = {{"to", 't', "to"},
-                       {"restart", 'r', ".restart"},
-                       {"keep-as", 'k', "keep_as"},
-                       {"discard", 'd', "discard"}},
+           .options =
+               {{"to", 't', "POINT", "such as -5min, 'yesterday 14:00 local' or NAME@LSN",
+                 .field = "to"},
+                {"restart", 'r', NULL, "stop its Postgres first, and start it again afterwards",
+                 .field = ".restart"},
+                {"keep-as", 'k', "NAME",
+                 "keep the replaced state as branch NAME (default: the name with date and time)",
+                 .field = "keep_as"},
+                {"discard", 'd', NULL, "delete the replaced state", .field = "discard"}},
            .complete = back_to, .check = pfs_pg_check_going_back, .around = cmd_pg_restart_around,
            .then = pfs_pg_timelines_changed, .print = print_reset),
 };
@@ -309,11 +304,11 @@ static const struct cmd promote = {
     .summary = "let a branch replace its parent",
     .usage = "NAME [--keep-as NAME]",
     .help = "Give a branch its parent's name. The parent gets another name and is kept.\n"
-            "Servers on both branches must be stopped.\n"
-            "\n"
-            "  -k, --keep-as NAME   the parent's new name (default: its name with date\n"
-            "                       and time)\n",
-    CMD_OP("branch.promote", .operands = {"name"}, .options = {{"keep-as", 'k', "keep_as"}},
+            "Servers on both branches must be stopped.\n",
+    CMD_OP("branch.promote", .operands = {"name"},
+           .options = {{"keep-as", 'k', "NAME",
+                        "the parent's new name (default: its name with date and time)",
+                        .field = "keep_as"}},
            .check = check_promotion, .then = pfs_pg_timelines_changed, .print = print_promoted),
 };
 
@@ -377,9 +372,8 @@ static const struct cmd expire = {
     .name = "branch expire",
     .summary = "delete a branch automatically at a given time",
     .usage = "NAME WHEN",
-    .help = "Delete the branch at that time, unless it is in use. WHEN is 30s, 5min, 2h, 3d or 1w "
-            "from\n"
-            "now, 2026-11-23 or 2026-11-23T10:00:00Z, or never.\n",
+    .help = "Delete the branch at that time, unless it is in use. WHEN is 30s, 5min, 2h, 3d\n"
+            "or 1w from now, 2026-11-23 or 2026-11-23T10:00:00Z, or never.\n",
     CMD_OP("branch.set", .operands = {"name", "expires_ns"}, .print = print_set),
 };
 
@@ -388,24 +382,24 @@ static const struct cmd set = {
     .summary = "change several settings of a branch at once",
     .usage = "NAME [--protect | --no-protect] [--expires WHEN]\n"
              "                         [--time SPAN] [--bytes SIZE] [--quota SIZE]",
-    .help =
-        "Change the given settings and leave the others.\n"
-        "\n"
-        "  -p, --protect        refuse to delete, reset or restore it\n"
-        "      --no-protect     allow it again\n"
-        "  -e, --expires WHEN   delete it automatically then: 2h, 3d, 2026-11-23T10:00:00Z, never\n"
-        "  -t, --time SPAN      keep its history for this long: 1h, 7d, forever; 0 with no\n"
-        "                       --bytes: use the volume's setting\n"
-        "  -q, --quota SIZE     refuse writes while it takes more; none: as the volume says\n"
-        "  -b, --bytes SIZE     keep at most this much history: 500M, 50G; none: no limit\n",
-    CMD_OP("branch.set", .operands = {"name"},
-           .options = {{"protect", 'p', "protect"},
-                       {"no-protect", 0, "protect", .clears = true},
-                       {"expires", 'e', "expires_ns"},
-                       {"time", 't', "keep_ns"},
-                       {"quota", 'q', "quota_bytes"},
-                       {"bytes", 'b', "keep_bytes"}},
-           .complete = something_to_set, .print = print_set),
+    .help = "Change the given settings and leave the others.\n",
+    CMD_OP(
+        "branch.set", .operands = {"name"},
+        .options =
+            {{"protect", 'p', NULL, "refuse to delete, reset or restore it", .field = "protect"},
+             {"no-protect", 0, NULL, "allow it again", .field = "protect", .clears = true},
+             {"expires", 'e', "WHEN",
+              "when to delete it automatically: 2h, 3d, 2026-11-23T10:00:00Z, never",
+              .field = "expires_ns"},
+             {"time", 't', "SPAN",
+              "keep its history for this long: 1h, 7d, forever; 0 with no --bytes: use the "
+              "volume's setting",
+              .field = "keep_ns"},
+             {"quota", 'q', "SIZE", "refuse writes while it takes more; none: the volume's default",
+              .field = "quota_bytes"},
+             {"bytes", 'b', "SIZE", "keep at most this much history: 500M, 50G; none: no limit",
+              .field = "keep_bytes"}},
+        .complete = something_to_set, .print = print_set),
 };
 
 const struct cmd *const cmd_branch[] = {

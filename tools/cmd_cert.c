@@ -22,12 +22,6 @@
 #define HOSTS_MAX 64
 #define ALL_NAME  "volumes" /* name of the certificate that `cluster` creates for mounts */
 
-#define MAKE_OPTIONS_HELP                                                                          \
-    "  -d, --days N   number of days for which it is valid\n"                                      \
-    "  -f, --force    replace existing files\n"                                                    \
-    "\n"                                                                                           \
-    "Exit codes: 0 made, 1 not made, 2 wrong usage.\n"
-
 struct order {
     time_t end; /* 0: not given */
     bool replace;
@@ -59,21 +53,29 @@ static int take_days(void *end, const char *text)
 }
 
 /* Parse the command line, with min to max operands. Returns an exit code, or -1 to continue. */
-static int read_line(const struct cmd *cmd, int argc, char **argv, const char *letters, int min,
-                     int max, struct order *out)
+static int read_line(const struct cmd *cmd, int argc, char **argv, int min, int max,
+                     struct order *out)
 {
-    struct pfs_option options[] = {
-        {"days", 'd', .take = take_days, .ctx = &out->end},
-        {"force", 'f', .flag = &out->replace},
-        {"role", 'r', .take = take_role, .ctx = &out->right},
-        {"branch", 'b', .texts = out->branches, .max = PFS_GRANTS_MAX},
+    const struct pfs_option options[] = {
+        {"days", 'd', "N", "number of days for which it is valid", .take = take_days,
+         .ctx = &out->end},
+        {"force", 'f', NULL, "replace existing files", .flag = &out->replace},
+        {"role", 'r', "ROLE",
+         "owner (default): everything; mounts of a volume's own files need it\nwriter: like "
+         "compute, and change the default branch, protection, snapshots, settings, quotas and "
+         "grants\ncompute: write, create branches, and change or delete those that are neither "
+         "protected nor the default one\nreader: only read",
+         .take = take_role, .ctx = &out->right},
+        {"branch", 'b', "N",
+         "only this branch, whose id `pagefs branch list -j` shows; repeatable. The role is "
+         "writer, unless another is given",
+         .texts = out->branches, .max = PFS_GRANTS_MAX},
         {0},
     };
     int code;
 
     memset(out, 0, sizeof(*out));
-    code = cmd_options_and_operands(cmd, argc, argv, pfs_options_only(options, letters), min, max,
-                                    NULL);
+    code = cmd_options_and_operands(cmd, argc, argv, options, min, max, NULL);
     while (out->branches[out->n_branches])
         out->n_branches++;
     out->n = argc - optind;
@@ -218,7 +220,7 @@ static int finish(char **argv, int err)
 static int run_init(const struct cmd *cmd, int argc, char **argv)
 {
     struct order order;
-    int code = read_line(cmd, argc, argv, "df", 1, 1, &order);
+    int code = read_line(cmd, argc, argv, 1, 1, &order);
 
     return code >= 0 ? code : finish(argv, make_ca(order.operands[0], &order));
 }
@@ -226,7 +228,7 @@ static int run_init(const struct cmd *cmd, int argc, char **argv)
 static int run_safekeeper(const struct cmd *cmd, int argc, char **argv)
 {
     struct order order;
-    int code = read_line(cmd, argc, argv, "df", 3, INT_MAX, &order);
+    int code = read_line(cmd, argc, argv, 3, INT_MAX, &order);
 
     if (code >= 0)
         return code;
@@ -237,7 +239,7 @@ static int run_safekeeper(const struct cmd *cmd, int argc, char **argv)
 static int run_pageserver(const struct cmd *cmd, int argc, char **argv)
 {
     struct order order;
-    int code = read_line(cmd, argc, argv, "df", 4, INT_MAX, &order);
+    int code = read_line(cmd, argc, argv, 4, INT_MAX, &order);
 
     if (code >= 0)
         return code;
@@ -251,7 +253,7 @@ static int run_volume(const struct cmd *cmd, int argc, char **argv)
     char uuids[PFS_GRANTS_MAX][PFS_GRANT_URI];
     const char *volumes[PFS_GRANTS_MAX + 1] = {NULL};
     struct order order;
-    int err = 0, code = read_line(cmd, argc, argv, "dfrb", 3, INT_MAX, &order);
+    int err = 0, code = read_line(cmd, argc, argv, 3, INT_MAX, &order);
 
     if (code >= 0)
         return code;
@@ -297,7 +299,7 @@ static int make_cluster(const struct order *order)
 static int run_cluster(const struct cmd *cmd, int argc, char **argv)
 {
     struct order order;
-    int code = read_line(cmd, argc, argv, "df", 2, INT_MAX, &order);
+    int code = read_line(cmd, argc, argv, 2, INT_MAX, &order);
 
     return code >= 0 ? code : finish(argv, make_cluster(&order));
 }
@@ -308,11 +310,11 @@ static const struct cmd cert_cluster = {
     .name = "cert cluster",
     .summary = "create all certificates for a small cluster",
     .usage = "DIR HOST[:PORT]... [--days N] [--force]",
-    .help = "Create in the directory DIR, which is created if necessary: a CA (ca), a\n"
-            "certificate for the safekeeper on each HOST (safekeeper-1, safekeeper-2, ...), and\n"
-            "one that lets mounts write all volumes (volumes). Each consists of two files:\n"
-            "NAME.pem, the certificate, and NAME.key, the key, which must be kept secret.\n"
-            "\n" MAKE_OPTIONS_HELP,
+    .help = "Create in DIR a CA (ca), a certificate for the safekeeper on each HOST\n"
+            "(safekeeper-1, safekeeper-2, ...), and one that lets mounts write all volumes\n"
+            "(volumes). Each consists of two files: NAME.pem, the certificate, and NAME.key,\n"
+            "the key, which must be kept secret.\n",
+    .shared_options = "days force",
     .run = run_cluster,
 };
 
@@ -320,10 +322,9 @@ static const struct cmd cert_init = {
     .name = "cert init",
     .summary = "create a CA for safekeepers and mounts",
     .usage = "DIR [--days N] [--force]",
-    .help = "Create in the directory DIR, which is created if necessary, a CA: ca.pem and its\n"
-            "key, ca.key. A program that knows only the new CA refuses certificates of an earlier\n"
-            "one.\n"
-            "\n" MAKE_OPTIONS_HELP,
+    .help = "Create in DIR a CA: ca.pem and its key, ca.key. A program that knows only the\n"
+            "new CA refuses certificates of an earlier one.\n",
+    .shared_options = "days force",
     .run = run_init,
 };
 
@@ -331,10 +332,10 @@ static const struct cmd cert_safekeeper = {
     .name = "cert safekeeper",
     .summary = "create a certificate for a safekeeper",
     .usage = "DIR NAME HOST[:PORT]... [--days N] [--force]",
-    .help = "Create DIR/NAME.pem and DIR/NAME.key, signed by the CA in DIR, for a safekeeper that\n"
-            "is found at these hosts: names and IP addresses, as its clients use them to connect.\n"
-            "With --force, renew an existing one.\n"
-            "\n" MAKE_OPTIONS_HELP,
+    .help = "Create DIR/NAME.pem and DIR/NAME.key, signed by the CA in DIR, for a safekeeper\n"
+            "that is found at these hosts: names and IP addresses, as its clients use them to\n"
+            "connect. With --force, renew an existing one.\n",
+    .shared_options = "days force",
     .run = run_safekeeper,
 };
 
@@ -342,10 +343,10 @@ static const struct cmd cert_pageserver = {
     .name = "cert pageserver",
     .summary = "create a certificate for a pageserver",
     .usage = "DIR NAME UUID HOST[:PORT]... [--days N] [--force]",
-    .help = "Create DIR/NAME.pem and DIR/NAME.key, signed by the CA in DIR, for a pageserver that\n"
-            "is found at these hosts and serves the volume UUID, as shown by `pagefs status`, or\n"
-            "'*' for any volume.\n"
-            "\n" MAKE_OPTIONS_HELP,
+    .help = "Create DIR/NAME.pem and DIR/NAME.key, signed by the CA in DIR, for a pageserver\n"
+            "that is found at these hosts and serves the volume UUID, as shown by `pagefs\n"
+            "status`, or '*' for any volume.\n",
+    .shared_options = "days force",
     .run = run_pageserver,
 };
 
@@ -353,22 +354,17 @@ static const struct cmd cert_volume = {
     .name = "cert volume",
     .summary = "create a certificate for mounts of a volume",
     .usage = "DIR NAME UUID... [--role ROLE] [--branch N]... [--days N] [--force]",
-    .help = "Create DIR/NAME.pem and DIR/NAME.key, signed by the CA in DIR, for mounts of these\n"
-            "volumes: UUIDs as shown by `pagefs status`, or '*' for all volumes. For\n"
-            "pagefs://HOSTS/VOLUME, or just VOLUME if $PAGEFS_VOLUME has the hosts, the UUID is\n"
-            "looked up, with the certificate in $PAGEFS_CA, $PAGEFS_CERT and $PAGEFS_KEY.\n"
+    .help = "Create DIR/NAME.pem and DIR/NAME.key, signed by the CA in DIR, for mounts of\n"
+            "these volumes: UUIDs as shown by `pagefs status`, or '*' for all volumes. For\n"
+            "pagefs://HOSTS/VOLUME, or just VOLUME if $PAGEFS_VOLUME has the hosts, the UUID\n"
+            "is looked up, with the certificate in $PAGEFS_CA, $PAGEFS_CERT and $PAGEFS_KEY.\n"
             "\n"
-            "  -r, --role ROLE\n"
             "    owner        everything (default); mounts of a volume's own files need it\n"
             "    writer       with pagefs://: like compute, and change the default branch,\n"
             "                 protection, snapshots, settings, quotas and grants\n"
             "    compute      with pagefs://: write, make branches, and change or delete those\n"
             "                 that are neither protected nor the default one\n"
-            "    reader       with pagefs://: only read\n"
-            "  -b, --branch N\n"
-            "                 only this branch, whose id `pagefs branch list -j` shows; may be\n"
-            "                 repeated. The role is writer, unless another is "
-            "given\n" MAKE_OPTIONS_HELP,
+            "    reader       with pagefs://: only read\n",
     .run = run_volume,
 };
 

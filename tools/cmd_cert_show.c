@@ -146,7 +146,7 @@ static int run_show(const struct cmd *cmd, int argc, char **argv)
 {
     struct facts facts;
     bool json = false;
-    const struct pfs_option options[] = {{"json", 'j', .flag = &json}, {0}};
+    const struct pfs_option options[] = {CMD_JSON(&json), {0}};
     const int code = cmd_options_and_operands(cmd, argc, argv, options, 1, 1, NULL);
     X509 *cert;
 
@@ -166,11 +166,8 @@ const struct cmd cmd_cert_show = {
     .name = "cert show",
     .summary = "show what a certificate allows, and until when",
     .usage = "FILE [--json]",
-    .help = "Show the owner of the first certificate in FILE, what it allows, for which hosts it\n"
-            "is valid, and when.\n"
-            "\n"
-            "  -j, --json     print it as JSON\n"
-            "\n"
-            "Exit codes: 0 shown, 1 there is none, 2 wrong usage.\n",
+    .help = "Show the owner of the first certificate in FILE, what it allows, for which hosts\n"
+            "it is valid, and when.\n",
+    .exit_codes = "0 shown, 1 there is none, 2 wrong usage",
     .run = run_show,
 };

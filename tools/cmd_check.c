@@ -243,11 +243,16 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     bool objects = false, repair = false, ignored;
     const char *progress_fd;
     const struct pfs_option options[] = {
-        {"json", 'j', .flag = &k.json},
-        {"objects", .flag = &objects},
-        {"repair", .flag = &repair},
+        CMD_JSON(&k.json),
+        {"objects", 0, NULL,
+         "for a volume in object storage, mounted or not: check that each object exists and is "
+         "intact, and list unreferenced ones",
+         .flag = &objects},
+        {"repair", 0, NULL,
+         "replace missing or damaged objects with layers that are on this machine",
+         .flag = &repair},
         as_fsck ? (struct pfs_option){NULL, 'V', .version = true}
-                : (struct pfs_option){NULL, 'V', .text = &k.path},
+                : (struct pfs_option){NULL, 'V', "VOLUME", "same as the operand", .text = &k.path},
         /* fsck(8) passes these to every checker. */
         {NULL, 'a', .flag = &ignored},
         {NULL, 'A', .flag = &ignored},
@@ -292,22 +297,15 @@ const struct cmd cmd_check = {
     .name = "check",
     .summary = "verify every checksum and the whole tree (fsck.pagefs)",
     .usage = "[VOLUME] [--json] | --objects [--repair] [VOLUME]",
-    .help = "Read all of a volume that isn't mounted writable and verify it: each checksum of\n"
-            "manifests, layers and journal, then each inode, name, link count and page. Faults\n"
-            "are printed a line each. Nothing is changed; there is no repair. Of pagefs://...,\n"
-            "the files are checked as the pageserver reads them.\n"
+    .help = "Verify all of a volume that isn't mounted writable: each checksum of manifests,\n"
+            "layers and journal, then each inode, name, link count and page. Each error is\n"
+            "printed on its own line. Nothing is changed. For pagefs://..., the files are\n"
+            "checked as the pageserver reads them.\n"
             "\n"
-            "  -V VOLUME        same as the operand (in fsck.pagefs: print the version)\n"
-            "  -j, --json       print the result as JSON\n"
-            "      --objects    for a volume in object storage, mounted or not: check that each\n"
-            "                   object exists and is intact, and list unreferenced ones\n"
-            "      --repair     replace missing or damaged objects by layers that are on\n"
-            "                   this machine\n"
-            "  -a -A -f -n -p -r -t -v -y -C FD\n"
-            "                   accepted for fsck(8), without effect\n"
-            "\n"
-            "Exit codes, as for fsck(8): 0 no errors, 4 errors were found, 8 the check could\n"
-            "not be done (no such volume, in use, newer format), 12 both, 16 wrong usage.\n",
+            "For fsck(8), -a -A -f -n -p -r -t -v -y and -C FD are accepted and ignored. In\n"
+            "fsck.pagefs, -V prints the version.\n",
+    .exit_codes = "0 no errors, 4 errors were found, 8 the check could not run (no such volume, in "
+                  "use, newer format), 12 both, 16 wrong usage",
     .usage_code = CHECK_USAGE,
     .failed_code = CHECK_FAILED,
     .asks_store = true,

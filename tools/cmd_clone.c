@@ -350,14 +350,23 @@ static int run(const struct cmd *cmd, int argc, char **argv)
          in, out;
     const char *options = NULL, *from_options = NULL;
     const struct pfs_option table[] = {
-        {"options", 'o', .text = &options},
-        {"from-options", 'f', .text = &from_options},
-        {"json", 'j', .flag = &json},
-        {"quiet", 'q', .flag = &quiet},
-        {"list", 'l', .flag = &lists},
-        {"force", .flag = &force},
-        {"move", .flag = &move},
-        {"verify", .flag = &verifies},
+        {"options", 'o', "OPTIONS",
+         "options of the store: endpoint=URL, region=, profile=, ... as for objstore check",
+         .text = &options},
+        {"from-options", 'f', "OPTIONS", "options of the first of two stores",
+         .text = &from_options},
+        CMD_JSON(&json),
+        {"quiet", 'q', NULL, "print only errors, no progress", .flag = &quiet},
+        {"list", 'l', NULL, "only show where VOLUME was cloned to from here, and how long ago",
+         .flag = &lists},
+        {"force", 0, NULL, "replace any copy of this volume in STORE, or the volume itself",
+         .flag = &force},
+        {"move", 0, NULL,
+         "the source won't be written to again: Postgres on the clone keeps its timeline and its "
+         "logical slots",
+         .flag = &move},
+        {"verify", 0, NULL, "only read all of the clone in STORE, and check that it is intact",
+         .flag = &verifies},
         {0},
     };
     const int code = cmd_options(cmd, argc, argv, table);
@@ -403,40 +412,21 @@ const struct cmd cmd_clone = {
     .summary = "copy a volume to object storage, or back",
     .usage = "[-jq] [--force] [--move] [-o OPTIONS] VOLUME STORE | STORE VOLUME | [-f OPTIONS] "
              "STORE STORE",
-    .help =
-        "Copy VOLUME, with all its branches, snapshots and history, to STORE: s3://BUCKET/PREFIX "
-        "or\n"
-        "file://DIRECTORY. It may be mounted and written to meanwhile. The clone has what was "
-        "written\n"
-        "before the command began. Cloning to the same place again sends only what is new, "
-        "and\n"
-        "removes there what the volume has dropped. If it is interrupted, the previous\n"
-        "clone stays valid, and the next attempt continues where this one stopped.\n"
-        "In the other direction, a clone becomes a volume in an empty or new directory VOLUME. It "
-        "is\n"
-        "the same volume (without its safekeepers, if it had any): mount only one of the two.\n"
-        "Cloning from store to store also copies only what is new: for a backup, a move, or "
-        "another\n"
-        "region. A volume mounted from the first store may be written to meanwhile.\n"
-        "Only an earlier clone of the same source is replaced. A clone can be mounted in its\n"
-        "store, too; once it was mounted for writing, it is no longer replaced.\n"
-        "If the first store is the prefix of pageservers, all its volumes are cloned.\n"
-        "For pagefs://..., the pageserver makes the clone, and file:// is on its machine.\n"
-        "\n"
-        "  -o, --options OPTIONS  options of the store: endpoint=URL, region=, profile=, ... as "
-        "for\n"
-        "                         objstore check\n"
-        "  -f, --from-options OPTIONS  options of the first of two stores\n"
-        "      --force            replace any copy of this volume in STORE, or the volume itself\n"
-        "      --move             the source won't be written to again: Postgres on the clone "
-        "keeps\n"
-        "                         its timeline and its logical slots\n"
-        "  -l, --list [VOLUME]    only show where it was cloned to from here, and how long ago\n"
-        "      --verify STORE     only read all of a clone, and check that it is whole\n"
-        "  -j, --json             print what was done as JSON\n"
-        "  -q, --quiet            print only errors, no progress\n"
-        "\n"
-        "Exit codes: 0 done, 1 it failed, 2 wrong usage.\n",
+    .help = "Copy VOLUME, with all its branches, snapshots and history, to STORE:\n"
+            "s3://BUCKET/PREFIX or file://DIRECTORY. It may be mounted and written to\n"
+            "meanwhile. The clone has what was written before the command began. Cloning to\n"
+            "the same place again sends only what is new, and removes there what the volume\n"
+            "has dropped. If it is interrupted, the previous clone stays valid, and the next\n"
+            "attempt continues where this one stopped. In the other direction, a clone\n"
+            "becomes a volume in an empty or new directory VOLUME. It is the same volume\n"
+            "(without its safekeepers, if it had any): mount only one of the two. Cloning\n"
+            "from store to store also copies only what is new: for a backup, a move, or\n"
+            "another region. A volume mounted from the first store may be written to\n"
+            "meanwhile. Only an earlier clone of the same source is replaced. A clone can be\n"
+            "mounted in its store, too; once it was mounted for writing, it is no longer\n"
+            "replaced. If the first store is the prefix of pageservers, all its volumes are\n"
+            "cloned. For pagefs://..., the pageserver makes the clone, and file:// is on its\n"
+            "machine.\n",
     .asks_store = true,
     .takes_url = true,
     .run = run,

@@ -20,9 +20,9 @@ static const struct cmd drain = {
     .name = "cluster drain",
     .summary = "move all volumes away from a pageserver",
     .usage = "HOST[:PORT]",
-    .help = "Have the other pageservers of a prefix take the volumes of this one, and wait until\n"
-            "it has given them up. Mounts go on without an error. It stays drained, also after a\n"
-            "restart, and gets volumes only while no other pageserver answers.\n"
+    .help = "Move this pageserver's volumes to the other pageservers, and wait until that is\n"
+            "done. Mounts continue without an error. It stays drained, even after a restart,\n"
+            "and gets volumes only while no other pageserver answers.\n"
             "\n"
             "  pagefs cluster drain db1 -V pagefs://db1+db2\n",
     CMD_OP("pageserver.drain", .operands = {"host"}, .doing = "moving the volumes",
@@ -33,8 +33,8 @@ static const struct cmd undrain = {
     .name = "cluster undrain",
     .summary = "give a drained pageserver its volumes back",
     .usage = "HOST[:PORT]",
-    .help = "Undo `pagefs cluster drain`, and wait until the other pageservers have given up the\n"
-            "volumes that belong to this one.\n",
+    .help = "Undo `pagefs cluster drain`, and wait until the other pageservers have given up\n"
+            "the volumes that belong to this one.\n",
     CMD_OP("pageserver.undrain", .operands = {"host"}, .doing = "moving the volumes",
            .says = "{address} has its share of the volumes again.", .print = print_absent),
 };

@@ -62,14 +62,23 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     static struct cmd_cluster cluster; /* too large for a stack */
     struct cmd_plan_wishes w = {0};
     const struct pfs_option options[] = {
-        {"store", 's', .text = &w.store},
-        {"postgres", 'p', .texts = w.postgres, .max = CMD_PLAN_POSTGRES},
-        {"dir", 'd', .text = &cluster.dir},
-        {"options", 'o', .text = &w.pageserver_options},
-        {"safekeepers", .text = &w.roles[CMD_SAFEKEEPER]},
-        {"pageservers", .text = &w.roles[CMD_PAGESERVER]},
-        {"computes", .text = &w.roles[CMD_COMPUTE]},
-        {"gateway", .text = &w.roles[CMD_GATEWAY]},
+        {"store", 's', "URL",
+         "s3://BUCKET/PREFIX, for all volumes. The first run takes its keys, region and endpoint "
+         "from the variables AWS_...",
+         .text = &w.store},
+        {"postgres", 'p', "VOLUME", "run Postgres on this volume, with failover; repeatable",
+         .texts = w.postgres, .max = CMD_PLAN_POSTGRES},
+        {"dir", 'd', "DIR", "where the files are kept (default: pagefs-cluster)",
+         .text = &cluster.dir},
+        {"options", 'o', "OPTIONS", "extra mount options for the pageservers",
+         .text = &w.pageserver_options},
+        {"safekeepers", 0, "HOST,...", "the hosts that run a safekeeper",
+         .text = &w.roles[CMD_SAFEKEEPER]},
+        {"pageservers", 0, "HOST,...", "the hosts that run a pageserver",
+         .text = &w.roles[CMD_PAGESERVER]},
+        {"computes", 0, "HOST,...", "the hosts that may run Postgres",
+         .text = &w.roles[CMD_COMPUTE]},
+        {"gateway", 0, "HOST", "run pagefs-gateway there", .text = &w.roles[CMD_GATEWAY]},
         {0},
     };
     const int code = cmd_options(cmd, argc, argv, options);
@@ -91,22 +100,10 @@ const struct cmd cmd_cluster_init = {
     .name = "cluster init",
     .summary = "write certificates and configuration for the hosts of a cluster",
     .usage = "HOST... --store URL [--postgres VOLUME] [OPTION...]",
-    .help =
-        "Write a script for each HOST, which installs its certificates and configuration, and\n"
-        "starts its services. The first three hosts get a safekeeper, the first two a pageserver,\n"
-        "and all may run Postgres. No host is contacted. Run it again to renew the certificates,\n"
-        "or to add hosts and roles; what was given before is remembered.\n"
-        "\n"
-        "  -s, --store URL          s3://BUCKET/PREFIX, for all volumes. The first run takes its\n"
-        "                           keys, region and endpoint from the variables AWS_...\n"
-        "  -p, --postgres VOLUME    run Postgres on this volume, with fail-over; may be repeated\n"
-        "  -d, --dir DIR            where the files are kept (default: pagefs-cluster)\n"
-        "  -o, --options OPTIONS    more for the pageservers' -o\n"
-        "      --safekeepers HOST,...\n"
-        "      --pageservers HOST,...\n"
-        "      --computes HOST,...  these hosts have that role, instead of those above\n"
-        "      --gateway HOST       run pagefs-gateway there\n"
-        "\n"
-        "Exit codes: 0 written, 1 not written, 2 wrong usage.\n",
+    .help = "Write a script for each HOST, which installs its certificates and configuration,\n"
+            "and starts its services. The first three hosts get a safekeeper, the first two a\n"
+            "pageserver, and all may run Postgres. No host is contacted. Run it again to\n"
+            "renew the certificates, or to add hosts and roles; what was given before is\n"
+            "remembered.\n",
     .run = run,
 };

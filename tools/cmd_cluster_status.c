@@ -157,13 +157,14 @@ const struct cmd cmd_cluster_status = {
     .name = "cluster status",
     .summary = "show who writes and serves each branch, and the lags",
     .usage = "[--json]",
-    .help =
-        "Show for each branch which machine writes it, which serves it, and how far its journal\n"
-        "is written, committed by the safekeepers, applied by the pageserver, and published in\n"
-        "object storage. Each LAG is how far a stage is behind the one before it. Works\n"
-        "wherever the volume is mounted or served, and with the address of a pageserver.\n"
-        "\n"
-        "With -V pagefs://HOSTS of pageservers that serve many volumes, show each volume in a\n"
-        "line instead: whether it is open, its pageserver, writers, lags and problems.\n",
+    .help = "Show for each branch which machine writes it, which serves it, and how far its\n"
+            "journal is written, committed by the safekeepers, applied by the pageserver, and\n"
+            "published in object storage. Each LAG is how far a stage is behind the one\n"
+            "before it. Works wherever the volume is mounted or served, and with the address\n"
+            "of a pageserver.\n"
+            "\n"
+            "With -V pagefs://HOSTS of pageservers that serve many volumes, show each volume\n"
+            "in a line instead: whether it is open, its pageserver, writers, lags and\n"
+            "problems.\n",
     CMD_OP("cluster.status", .table = true, .print = print),
 };

@@ -360,21 +360,31 @@ static int run_status(const struct order *o, char **argv)
 
 /* --- the commands ----------------------------------------------------------------------------- */
 
-static int run_with(const struct cmd *cmd, int argc, char **argv, const char *letters,
+static int run_with(const struct cmd *cmd, int argc, char **argv,
                     int (*work)(const struct order *o, char **argv))
 {
     struct order o = {0};
-    struct pfs_option options[] = {
-        {"safekeepers", 'n', .number = &o.n, .min = 1, .max = CMD_DEV_MAX},
-        {"port", 'p', .number = &o.port, .min = 1, .max = 65535 - 2 * CMD_DEV_MAX},
-        {"pageservers", 's', .number = &o.pageservers, .max = CMD_DEV_PAGESERVERS_MAX},
-        {"volumes", 'm', .text = &o.volumes},
-        {"json", 'j', .flag = &o.json},
-        {"script", 'H', .flag = &o.script},
+    const struct pfs_option options[] = {
+        {"safekeepers", 'n', "N", "number of safekeepers, at most 7 (default: 3)", .number = &o.n,
+         .min = 1, .max = CMD_DEV_MAX},
+        {"port", 'p', "P",
+         "listen on 127.0.0.1, ports P, P+1 and so on, with metrics on the next N ports, then "
+         "pageservers (default: free ports)",
+         .number = &o.port, .min = 1, .max = 65535 - 2 * CMD_DEV_MAX},
+        {"pageservers", 's', "M",
+         "also make a volume, and M pageservers, at most 3: one serves the volume, the others "
+         "stand by (default: 0)",
+         .number = &o.pageservers, .max = CMD_DEV_PAGESERVERS_MAX},
+        {"volumes", 'm', "NAMES",
+         "instead, the pageservers (default: 1) share many volumes, as pagefs://HOSTS/NAME; create "
+         "these, which may be none: ''",
+         .text = &o.volumes},
+        CMD_JSON(&o.json),
+        CMD_SCRIPT(&o.script),
         {0},
     };
-    const int code = cmd_options_and_operands(cmd, argc, argv, pfs_options_only(options, letters),
-                                              1, 1, "which directory? It is missing");
+    const int code =
+        cmd_options_and_operands(cmd, argc, argv, options, 1, 1, "which directory? It is missing");
 
     if (code >= 0)
         return code;
@@ -384,38 +394,29 @@ static int run_with(const struct cmd *cmd, int argc, char **argv, const char *le
 
 static int start(const struct cmd *cmd, int argc, char **argv)
 {
-    return run_with(cmd, argc, argv, "npsm", run_start);
+    return run_with(cmd, argc, argv, run_start);
 }
 
 static int stop(const struct cmd *cmd, int argc, char **argv)
 {
-    return run_with(cmd, argc, argv, "", run_stop);
+    return run_with(cmd, argc, argv, run_stop);
 }
 
 static int status(const struct cmd *cmd, int argc, char **argv)
 {
-    return run_with(cmd, argc, argv, "jH", run_status);
+    return run_with(cmd, argc, argv, run_status);
 }
 
 static const struct cmd dev_start = {
     .name = "dev-cluster start",
     .summary = "start safekeepers with certificates on this machine",
     .usage = "DIR [--safekeepers N] [--port P] [--pageservers M] [--volumes NAME,...]",
-    .help =
-        "Create in the directory DIR, which is created if necessary, a cluster of N\n"
-        "safekeepers with certificates, start them, wait until they answer, and print how to\n"
-        "mount a volume on them. If DIR has a cluster, those of its safekeepers that\n"
-        "aren't running are started. Only for trying things out: it is lost with this machine.\n"
-        "\n"
-        "  -n, --safekeepers N   number of safekeepers, at most 7 (default: 3)\n"
-        "  -p, --port P          listen on 127.0.0.1, ports P, P+1 and so on, with metrics on\n"
-        "                        the next N ports, then pageservers (default: free ports)\n"
-        "  -s, --pageservers M   also make a volume, and M pageservers, at most 3: one serves\n"
-        "                        the volume, the others stand by (default: 0)\n"
-        "  -m, --volumes NAMES   instead, the pageservers (default: 1) share many volumes, as\n"
-        "                        pagefs://HOSTS/NAME; create these, which may be none: ''\n"
-        "\n"
-        "Exit codes: 0 all are running, 1 not, 2 wrong usage.\n",
+    .help = "Create in DIR a cluster of N safekeepers with certificates, start them, wait\n"
+            "until they answer, and print how to mount a volume on them. If DIR has a\n"
+            "cluster, those of its safekeepers that aren't running are started. Only for\n"
+            "trying things out: it is lost with this machine.\n",
+    .exit_codes = "0 all are running, 1 not, 2 wrong usage",
+    .shared_options = "safekeepers port pageservers volumes",
     .run = start,
 };
 
@@ -424,9 +425,9 @@ static const struct cmd dev_stop = {
     .summary = "stop these safekeepers, but keep their data",
     .usage = "DIR",
     .help = "Stop the safekeepers of the cluster in the directory DIR. Their data stay there,\n"
-            "and `pagefs dev-cluster start` starts them again with it.\n"
-            "\n"
-            "Exit codes: 0 none is running, 1 some are, 2 wrong usage.\n",
+            "and `pagefs dev-cluster start` starts them again with it.\n",
+    .exit_codes = "0 none is running, 1 some are, 2 wrong usage",
+    .shared_options = "",
     .run = stop,
 };
 
@@ -434,12 +435,9 @@ static const struct cmd dev_status = {
     .name = "dev-cluster status",
     .summary = "show which of them are running, with addresses and data",
     .usage = "DIR [--json] [-H]",
-    .help = "List the safekeepers of the cluster in the directory DIR.\n"
-            "\n"
-            "  -j, --json     as JSON, with the options to mount a volume on them\n"
-            "  -H, --script   without headings, a tab between the cells, sizes in bytes\n"
-            "\n"
-            "Exit codes: 0 all of them answer, 1 some don't, 2 wrong usage.\n",
+    .help = "List the safekeepers of the cluster in the directory DIR.\n",
+    .exit_codes = "0 all of them answer, 1 some don't, 2 wrong usage",
+    .shared_options = "json script",
     .run = status,
 };
 

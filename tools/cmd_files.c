@@ -113,7 +113,7 @@ static int copy_out(struct target *t)
 static int run_cat(const struct cmd *cmd, int argc, char **argv)
 {
     const char *given = NULL;
-    const struct pfs_option options[] = {{"volume", 'V', .text = &given}, {0}};
+    const struct pfs_option options[] = {CMD_VOLUME(&given), {0}};
     int code = cmd_options_and_operands(cmd, argc, argv, options, 1, argc, "POINT:PATH is missing");
     char *volume = NULL;
     struct target t;
@@ -138,13 +138,8 @@ const struct cmd cmd_cat = {
     .points_are_operands = true,
     .summary = "print files as they were at a point in history",
     .usage = "POINT:PATH... [-V VOLUME]",
-    .help =
-        "Copy files, as they were at a point in history, to standard output. PATH begins at the\n"
-        "root of the branch.\n"
-        "\n"
-        "  -V, --volume VOLUME  its directory, or any path on a mount of it\n"
-        "\n"
-        "Exit codes: 0 printed, 1 not available, 2 wrong usage.\n",
+    .help = "Copy files, as they were at a point in history, to standard output. PATH begins\n"
+            "at the root of the branch.\n",
     .takes_url = true,
     .run = run_cat,
 };
@@ -292,9 +287,9 @@ static int run_ls(const struct cmd *cmd, int argc, char **argv)
     bool in_long = false, script = false;
     const char *given = NULL;
     const struct pfs_option options[] = {
-        {"volume", 'V', .text = &given},
-        {"long", 'l', .flag = &in_long},
-        {"script", 'H', .flag = &script},
+        CMD_VOLUME(&given),
+        {"long", 'l', NULL, "with type, permissions, owner, size and time", .flag = &in_long},
+        CMD_SCRIPT(&script),
         {0},
     };
     const int code =
@@ -317,15 +312,8 @@ const struct cmd cmd_ls = {
     .points_are_operands = true,
     .summary = "list a directory as it was at a point in history",
     .usage = "POINT[:PATH] [-l] [-V VOLUME]",
-    .help =
-        "List a directory as it was at a point in history. PATH begins at the root of the\n"
-        "branch.\n"
-        "\n"
-        "  -l, --long           with type, permissions, owner, size and time\n"
-        "  -H, --script         the same without headings, tabs between columns, plain numbers\n"
-        "  -V, --volume VOLUME  its directory, or any path on a mount of it\n"
-        "\n"
-        "Exit codes: 0 listed, 1 not available, 2 wrong usage.\n",
+    .help = "List a directory as it was at a point in history. PATH begins at the root of the\n"
+            "branch.\n",
     .takes_url = true,
     .run = run_ls,
 };

@@ -28,32 +28,44 @@ static int take_mount_options(void *ctx, const char *text)
 }
 
 /* Returns an exit code, or -1 to continue. Commands with mount options take a URL. */
-static int parse(const struct cmd *cmd, int argc, char **argv, const char *letters,
-                 struct pfs_ha *ha)
+static int parse(const struct cmd *cmd, int argc, char **argv, struct pfs_ha *ha)
 {
-    const bool has_url = strchr(letters, 'o');
+    const bool has_url = strstr(cmd->shared_options, "options");
     uint64_t timeout_ns = ha->timeout_ms * 1000000;
     const char *node = NULL;
-    struct pfs_option options[] = {
-        {"options", 'o', .take = take_mount_options, .ctx = &ha->options},
-        {"branch", 'b', .text = &ha->branch},
-        {"node", 'n', .text = &node},
-        {"pgdata", 'D', .text = &ha->pgdata},
-        {"pg-bindir", 'B', .text = &ha->bindir},
-        {"timeout", 't', .span = &timeout_ns},
-        {"primary", 'P', .text = &ha->primary},
-        {"health", 'l', .text = &ha->health},
-        {"set", 's', .take = cmd_pg_take_setting, .ctx = &ha->settings},
-        {"cold", 'c', .flag = &ha->cold},
-        {"original", 'O', .flag = &ha->original},
-        {"initdb", 'i', .flag = &ha->initdb},
-        {"initdb-option", 'I', .texts = ha->initdb_options, .max = PFS_HA_INITDB_OPTIONS},
-        {"manual-access", 'M', .flag = &ha->manual_access},
-        {"json", 'j', .flag = &as_json},
-        {"here", 'H', .flag = &here},
+    const struct pfs_option options[] = {
+        {"options", 'o', "OPTIONS", "as for mount.pagefs: ca=, cert=, key=, ...",
+         .take = take_mount_options, .ctx = &ha->options},
+        {"branch", 'b', "NAME", "the branch to run (default: main)", .text = &ha->branch},
+        {"node", 'n', "NAME", "this host's name in the cluster (default: its host name)",
+         .text = &node},
+        CMD_PGDATA(&ha->pgdata),
+        {"pg-bindir", 'B', "DIR", "default: the installed programs of the cluster's version",
+         .text = &ha->bindir},
+        {"timeout", 't', "TIME", "how long the primary's host may be silent (default: 5s)",
+         .span = &timeout_ns},
+        {"primary", 'P', "CONNINFO", "for the standby, such as 'user=replicator'",
+         .text = &ha->primary},
+        {"health", 'l', "HOST:PORT", "GET /health is 200 on the primary only; also /metrics",
+         .text = &ha->health},
+        {"set", 's', "NAME=VALUE", "a setting of the server; repeatable",
+         .take = cmd_pg_take_setting, .ctx = &ha->settings},
+        {"cold", 'c', NULL, "run no standby; only start the server when it is needed",
+         .flag = &ha->cold},
+        {"original", 'O', NULL, "run the original, even though the branch isn't the default one",
+         .flag = &ha->original},
+        {"initdb", 'i', NULL, "if the branch is empty, make a cluster in DIR/data",
+         .flag = &ha->initdb},
+        {"initdb-option", 'I', "X", "an option for initdb; repeatable", .texts = ha->initdb_options,
+         .max = PFS_HA_INITDB_OPTIONS},
+        {"manual-access", 'M', NULL, "change neither roles, nor pg_hba.conf, nor listen_addresses",
+         .flag = &ha->manual_access},
+        CMD_JSON(&as_json),
+        {"here", 'H', NULL,
+         "on another host: fence the primary, as if it had failed, and take over", .flag = &here},
         {0},
     };
-    const int code = cmd_options(cmd, argc, argv, pfs_options_only(options, letters));
+    const int code = cmd_options(cmd, argc, argv, options);
 
     if (code >= 0)
         return code;
@@ -91,14 +103,13 @@ static int resolve_dir(const char *given, struct pfs_path *out)
     return realpath(given, out->s) ? 0 : pfs_fail_errno(errno, "%s", given);
 }
 
-static int run_with(const struct cmd *cmd, int argc, char **argv, const char *letters,
-                    int (*work)(struct pfs_ha *ha))
+static int run_with(const struct cmd *cmd, int argc, char **argv, int (*work)(struct pfs_ha *ha))
 {
     struct pfs_ha ha = {.branch = "main", .options = {"rw"}, .timeout_ms = TIMEOUT_MS};
     int code;
 
     gethostname(ha.node.s, HOST_NAME_MAX + 1);
-    code = parse(cmd, argc, argv, letters, &ha);
+    code = parse(cmd, argc, argv, &ha);
     if (code < 0 && geteuid() != 0) {
         pfs_fail(PFS_EPERM, "only root can do this: use sudo");
         code = cmd_fail(argv, CMD_FAILED);
@@ -163,55 +174,41 @@ static int switch_over(struct pfs_ha *ha)
 
 static int run_agent(const struct cmd *cmd, int argc, char **argv)
 {
-    return run_with(cmd, argc, argv, "obnDBtPlscOiIM", pfs_ha_agent);
+    return run_with(cmd, argc, argv, pfs_ha_agent);
 }
 
 static int run_status(const struct cmd *cmd, int argc, char **argv)
 {
-    return run_with(cmd, argc, argv, "j", show_status);
+    return run_with(cmd, argc, argv, show_status);
 }
 
 static int run_switch(const struct cmd *cmd, int argc, char **argv)
 {
-    return run_with(cmd, argc, argv, "H", switch_over);
+    return run_with(cmd, argc, argv, switch_over);
 }
 
 static int run_mount(const struct cmd *cmd, int argc, char **argv)
 {
-    return run_with(cmd, argc, argv, "obnDBtO", pfs_ha_mount);
+    return run_with(cmd, argc, argv, pfs_ha_mount);
 }
 
 static int run_claim(const struct cmd *cmd, int argc, char **argv)
 {
-    return run_with(cmd, argc, argv, "bDBt", pfs_ha_claim);
+    return run_with(cmd, argc, argv, pfs_ha_claim);
 }
 
 static const struct cmd agent = {
     .name = "ha run",
     .summary = "keep a branch's server running, on this host or another",
     .usage = "pagefs://HOST:PORT DIR [-o OPTIONS] [OPTION...]",
-    .help =
-        "Run this on each host, as pagefs-ha@.service does. One of them mounts the branch on DIR\n"
-        "and runs the primary; the others run standbys there. When the primary fails, it is\n"
-        "fenced, and another host takes over with every acknowledged commit. The agents set\n"
-        "up a role and a rule for their standbys, unless pg_hba.conf has its own for that.\n"
-        "\n"
-        "  -o, --options OPTIONS   as for mount.pagefs: ca=, cert=, key=, ...\n"
-        "  -b, --branch NAME       default: main\n"
-        "  -O, --original          it is no copy, though the branch isn't the default one\n"
-        "  -n, --node NAME         of this host (default: its host name)\n"
-        "  -t, --timeout TIME      how long the primary's host may be silent (default: 5s)\n"
-        "  -l, --health HOST:PORT  GET /health is 200 on the primary only; also /metrics\n"
-        "  -c, --cold              run no standby; only start the server when it is needed\n"
-        "  -i, --initdb            if the branch is empty, make a cluster in DIR/data\n"
-        "  -I, --initdb-option X   an option for initdb; may be given several times\n"
-        "  -M, --manual-access     change neither roles, nor pg_hba.conf, nor listen_addresses\n"
-        "  -P, --primary CONNINFO  for the standby, such as 'user=replicator'\n"
-        "  -s, --set NAME=VALUE    a setting of the server; may be given several times\n"
-        "  -D, --pgdata PATH       the data directory below DIR, if there are several\n"
-        "  -B, --pg-bindir DIR     default: the installed programs of the cluster's version\n"
-        "\n"
-        "Exit codes: 0 it was told to end, 1 it can't begin, 2 wrong usage.\n",
+    .help = "Run this on each host, as pagefs-ha@.service does. One of them mounts the branch\n"
+            "on DIR and runs the primary; the others run standbys there. When the primary\n"
+            "fails, it is fenced, and another host takes over with every acknowledged commit.\n"
+            "The agents set up a role and a rule for their standbys, unless pg_hba.conf has\n"
+            "its own for that.\n",
+    .exit_codes = "0 stopped by a signal, 1 it failed to start, 2 wrong usage",
+    .shared_options = "options branch node pgdata pg-bindir timeout primary health set cold "
+                      "original initdb initdb-option manual-access",
     .run = run_agent,
 };
 
@@ -219,11 +216,9 @@ static const struct cmd status = {
     .name = "ha status",
     .summary = "show this host's role",
     .usage = "DIR [--json]",
-    .help = "Show what the agent for DIR runs, where the primary is, and what fails.\n"
-            "\n"
-            "  -j, --json  print it as JSON\n"
-            "\n"
-            "Exit codes: 0 shown, 1 no agent runs, 2 wrong usage.\n",
+    .help = "Show what the agent for DIR runs, where the primary is, and what fails.\n",
+    .exit_codes = "0 shown, 1 no agent runs, 2 wrong usage",
+    .shared_options = "json",
     .run = run_status,
 };
 
@@ -231,13 +226,11 @@ static const struct cmd switching = {
     .name = "ha switch-over",
     .summary = "move the primary to another host",
     .usage = "DIR [--here]",
-    .help = "On the primary's host: shut the server down, and wait until another host has taken\n"
-            "over. This one then runs a standby. It is refused while no pageserver answers, or\n"
-            "Postgres wouldn't start with its configuration files.\n"
-            "\n"
-            "  -H, --here  on another host: fence the primary, as if it had failed, and take over\n"
-            "\n"
-            "Exit codes: 0 it has moved, 1 it hasn't, 2 wrong usage.\n",
+    .help = "On the primary's host: shut the server down, and wait until another host has\n"
+            "taken over. This one then runs a standby. It is refused while no pageserver\n"
+            "answers, or Postgres wouldn't start with its configuration files.\n",
+    .exit_codes = "0 it has moved, 1 it hasn't, 2 wrong usage",
+    .shared_options = "here",
     .run = run_switch,
 };
 
@@ -245,14 +238,9 @@ static const struct cmd mounting = {
     .name = "ha mount",
     .summary = "for Patroni: mount a new replica",
     .usage = "pagefs://HOST:PORT DIR [-o OPTIONS] [OPTION...]",
-    .help =
-        "Mount a new replica of the branch on DIR, or the branch itself if nobody writes to it.\n"
-        "No server is started. The mount removes itself when it is fenced.\n"
-        "\n"
-        "-o, --branch, --original, --node, --timeout, --pgdata and --pg-bindir are those of\n"
-        "`pagefs ha run`.\n"
-        "\n"
-        "Exit codes: 0 mounted, 1 not, 2 wrong usage.\n",
+    .help = "Mount a new replica of the branch on DIR, or the branch itself if nobody writes\n"
+            "to it. No server is started. The mount removes itself when it is fenced.\n",
+    .shared_options = "options branch node pgdata pg-bindir timeout original",
     .run = run_mount,
 };
 
@@ -260,12 +248,11 @@ static const struct cmd claim = {
     .name = "ha claim",
     .summary = "for Patroni: fence the primary before a promotion",
     .usage = "DIR [OPTION...]",
-    .help = "Fence the primary, give the standby on DIR the rest of its WAL, and give its branch\n"
-            "the primary's name. A standby that can't catch up is stopped and unmounted.\n"
-            "\n"
-            "--branch, --timeout, --pgdata and --pg-bindir are those of `pagefs ha run`.\n"
-            "\n"
-            "Exit codes: 0 it may be promoted, 1 it must not, 2 wrong usage.\n",
+    .help = "Fence the primary, give the standby on DIR the rest of its WAL, and give its\n"
+            "branch the primary's name. A standby that can't catch up is stopped and\n"
+            "unmounted.\n",
+    .exit_codes = "0 it may be promoted, 1 it must not, 2 wrong usage",
+    .shared_options = "branch pgdata pg-bindir timeout",
     .run = run_claim,
 };
 

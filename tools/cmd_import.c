@@ -56,7 +56,7 @@ static int run_import(const struct cmd *cmd, int argc, char **argv)
 {
     struct cmd_pg_options o = {0};
     char *volume = NULL;
-    int code = cmd_pg_read_options(cmd, argc, argv, "s", 2, &o);
+    int code = cmd_pg_read_options(cmd, argc, argv, 2, &o);
     struct pfs_pg_import im = {.switches = o.switch_over, .advice = stdout};
 
     if (code < 0)
@@ -73,20 +73,11 @@ const struct cmd cmd_import = {
     .name = "import",
     .summary = "bring an existing cluster into a volume",
     .usage = "DATADIR|CONNINFO VOLUME [--switch-over]",
-    .help =
-        "Copy a Postgres cluster, stopped or running, with its tablespaces, WAL and configuration\n"
-        "into the default branch of VOLUME, which is made if it doesn't exist. CONNINFO, such as\n"
-        "'host=db1 user=postgres', needs the right to replicate. After an interruption, the same\n"
-        "command goes on.\n"
-        "\n"
-        "  -s, --switch-over    then stop the original and start the copy in its place, losing\n"
-        "                       no commit; with CONNINFO, you are told when to stop it. VOLUME\n"
-        "                       must be mounted\n"
-        "      --pg-bindir DIR  Postgres's programs (default: those of the cluster's version)\n"
-        "      --set config_file=PATH  its configuration, if that is neither in DATADIR nor "
-        "Debian's\n"
-        "\n"
-        "Exit codes: 0 imported, 1 not imported, 2 wrong usage.\n",
+    .help = "Copy a Postgres cluster, stopped or running, with its tablespaces, WAL and\n"
+            "configuration into the default branch of VOLUME, which is created if it doesn't\n"
+            "exist. CONNINFO, such as 'host=db1 user=postgres', must name a role with\n"
+            "REPLICATION. After an interruption, run the same command again to resume.\n",
+    .shared_options = "switch-over pg-bindir set",
     .takes_url = true,
     .run = run_import,
 };
@@ -113,7 +104,7 @@ static int run_export(const struct cmd *cmd, int argc, char **argv)
 {
     struct cmd_pg_options o = {0};
     char *volume = NULL;
-    int code = cmd_pg_read_options(cmd, argc, argv, "VD", 2, &o);
+    int code = cmd_pg_read_options(cmd, argc, argv, 2, &o);
 
     if (code < 0)
         code = pfs_find_volume(o.volume, &volume)
@@ -129,18 +120,11 @@ const struct cmd cmd_export = {
     .points_are_operands = true,
     .summary = "copy a cluster out of a volume, to an ordinary directory",
     .usage = "POINT DIR [OPTION...]",
-    .help =
-        "Copy the Postgres cluster of a branch, a snapshot or a past state to DIR/data, and its\n"
-        "tablespaces to DIR/tablespaces. Its server may go on running; the copy then recovers\n"
-        "when it is first started. After an interruption, the same command goes on.\n"
-        "\n"
-        "  -D, --pgdata PATH    the data directory, below the root of the branch\n"
-        "      --copy           it will run beside the original: disconnect its subscriptions\n"
-        "      --original       it replaces the original: reconnect those that a copy has lost\n"
-        "      --pg-bindir DIR  Postgres's programs (default: those of the cluster's version)\n"
-        "  -V, --volume VOLUME  its directory, or any path on a mount of it\n"
-        "\n"
-        "Exit codes: 0 exported, 1 not exported, 2 wrong usage.\n",
+    .help = "Copy the Postgres cluster of a branch, a snapshot or a past state to DIR/data,\n"
+            "and its tablespaces to DIR/tablespaces. Its server may keep running; the copy\n"
+            "then recovers when it is first started. After an interruption, run the same\n"
+            "command again to resume.\n",
+    .shared_options = "volume pgdata pg-bindir copy original",
     .takes_url = true,
     .run = run_export,
 };

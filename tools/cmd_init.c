@@ -92,10 +92,18 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     uint32_t page_size = PFS_PAGE_SIZE_DEFAULT;
     bool quiet = false, keep_journal = false, ignored;
     const struct pfs_option table[] = {
-        {"page-size", 'p', .take = take_page_size, .ctx = &page_size},
-        {"options", 'o', .text = &options},
-        {"keep-journal", 'k', .flag = &keep_journal},
-        {"quiet", 'q', .flag = &quiet},
+        {"page-size", 'p', "N",
+         "page size: 4096, 8192 (default), 16384, 32768, 65536, or 4k to 64k; it can't be changed "
+         "later. Postgres has pages of 8k",
+         .take = take_page_size, .ctx = &page_size},
+        {"options", 'o', "OPTIONS",
+         "options of the store: endpoint=URL,...; see pagefs-objstore(8)", .text = &options},
+        {"keep-journal", 'k', NULL,
+         "keep journal in object storage after layers have it: a second copy of history, from "
+         "which `pagefs recover` can rebuild the volume. It takes the space of everything ever "
+         "written, compressed",
+         .flag = &keep_journal},
+        {"quiet", 'q', NULL, "print only errors", .flag = &quiet},
         {"verbose", 'v', .flag = &ignored}, /* mkfs(8) passes it on */
         {NULL, 'V', .version = true},       /* as for every mkfs(8) */
         {0},
@@ -118,20 +126,9 @@ const struct cmd cmd_init = {
     .name = "init",
     .summary = "create a volume (same as mkfs.pagefs)",
     .usage = "VOLUME [--page-size N] [-o OPTIONS] [--keep-journal] [--quiet]",
-    .help =
-        "Create a pagefs volume in the directory VOLUME, which is created if necessary and\n"
-        "must be empty; or in object storage, if VOLUME is s3://BUCKET/PREFIX. It\n"
-        "begins with one branch, main.\n"
-        "\n"
-        "  -p, --page-size N  bytes of a page: 4096, 8192 (default), 16384, 32768, 65536, or\n"
-        "                     4k to 64k; it can't be changed later. Postgres has pages of 8k\n"
-        "  -o, --options OPTIONS  options of the store: endpoint=URL,...; see pagefs-objstore(8)\n"
-        "  -k, --keep-journal keep journal in object storage after layers have it: a second copy\n"
-        "                     of history, from which `pagefs recover` can rebuild the volume.\n"
-        "                     It takes the space of everything ever written, compressed\n"
-        "  -q, --quiet        print only errors\n"
-        "\n"
-        "Exit codes: 0 made, 1 not made, 2 wrong usage.\n",
+    .help = "Create a pagefs volume in the directory VOLUME, which is created if necessary\n"
+            "and must be empty; or in object storage, if VOLUME is s3://BUCKET/PREFIX. It\n"
+            "begins with one branch, main.\n",
     .asks_store = true,
     .run = run,
 };

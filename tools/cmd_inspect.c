@@ -70,18 +70,19 @@ static const struct cmd log_command = {
     .name = "log",
     .summary = "show times and LSNs in a branch's history, with branches and snapshots",
     .usage = "[POINT..POINT] [--branch NAME] [--limit N]",
-    .help =
-        "Print marks in a branch's history: times, their LSNs, how far Postgres's own WAL had\n"
-        "been written, and how much journal there is between them; also where branches were\n"
-        "created and snapshots are.\n"
-        "\n"
-        "  POINT..POINT         the range; either end may be omitted\n"
-        "  -b, --branch NAME    this branch (default: that of the points, or main)\n"
-        "  -l, --limit N        at most N marks, evenly chosen (default 1000); 0: only branches\n"
-        "                       and snapshots\n",
+    .help = "Print marks in a branch's history: times, their LSNs, how far Postgres' own WAL\n"
+            "had been written, and how much journal there is between them; also where\n"
+            "branches were created and snapshots are.\n"
+            "\n"
+            "  POINT..POINT         the range; either end may be omitted\n",
     CMD_OP("log", .points_of = "branch", .operands = {".range"}, .optional = 1,
-           .options = {{"branch", 'b', "branch"}, {"limit", 'l', "limit"}}, .table = true,
-           .complete = split_range, .print = print_log),
+           .options =
+               {{"branch", 'b', "NAME", "this branch (default: that of the points, or main)",
+                 .field = "branch"},
+                {"limit", 'l', "N",
+                 "at most N marks, evenly chosen (default 1000); 0: only branches and snapshots",
+                 .field = "limit"}},
+           .table = true, .complete = split_range, .print = print_log),
 };
 
 /* --- diff ------------------------------------------------------------------------------------- */
@@ -201,16 +202,14 @@ static const struct cmd diff = {
     .points_are_operands = true,
     .summary = "show the files and pages that differ between two points",
     .usage = "POINT POINT [--stat] [--pages]",
-    .help =
-        "Print which files were added, removed, renamed or changed from the first point to the\n"
-        "second, and how many of their pages. It compares versions, not their data. Beside a file\n"
-        "of Postgres stands its table. To compare the rows, use pagefs pg diff.\n"
-        "\n"
-        "  -s, --stat           print only the totals\n"
-        "  -p, --pages          list the pages\n",
+    .help = "Print which files were added, removed, renamed or changed from the first point\n"
+            "to the second, and how many of their pages. It compares versions, not their\n"
+            "data. Postgres files are shown with the name of their table. To compare the\n"
+            "rows, use pagefs pg diff.\n",
     CMD_OP("diff", .operands = {"a", "b"},
-           .options = {{"stat", 's', "stat"}, {"pages", 'p', "pages"}}, .table = true,
-           .extra = "tables", .print = print_diff),
+           .options = {{"stat", 's', NULL, "print only the totals", .field = "stat"},
+                       {"pages", 'p', NULL, "list the pages", .field = "pages"}},
+           .table = true, .extra = "tables", .print = print_diff),
 };
 
 /* --- tree ------------------------------------------------------------------------------------- */
@@ -352,9 +351,9 @@ static const struct cmd tree = {
     .name = "tree",
     .summary = "show the branches as a tree, with LSNs, ages and sizes",
     .usage = "[OPTION...]",
-    .help =
-        "Draw the branches below their parents, and the snapshots of each. SIZE is that of its\n"
-        "files, UNIQUE what deleting the branch would free, HISTORY what older versions take.\n",
+    .help = "Draw the branches below their parents, and the snapshots of each. SIZE is that\n"
+            "of its files, UNIQUE what deleting the branch would free, HISTORY what older\n"
+            "versions take.\n",
     CMD_OP("tree", .table = true, .print = print_tree),
 };
 

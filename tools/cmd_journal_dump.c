@@ -208,13 +208,18 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     struct dump d = {.argv = argv, .to = PFS_LSN_MAX, .limit = UINT64_MAX};
     const char *from = NULL, *to = NULL;
     const struct pfs_option options[] = {
-        {"volume", 'V', .text = &d.path},
-        {"branch", 'b', .text = &d.branch},
-        {"from", 'f', .text = &from},
-        {"to", 't', .text = &to},
-        {"limit", 'l', .take = take_limit, .ctx = &d.limit},
-        {"json", 'j', .flag = &d.form.json},
-        {"entries", 'e', .flag = &d.form.entries},
+        CMD_VOLUME(&d.path),
+        {"branch", 'b', "NAME", "this branch (default: the default one)", .text = &d.branch},
+        {"from", 'f', "LSN", "from the first record at or past LSN on (default: the oldest)",
+         .text = &from},
+        {"to", 't', "LSN", "records that begin before LSN", .text = &to},
+        {"limit", 'l', "N", "at most N records", .take = take_limit, .ctx = &d.limit},
+        {"json", 'j', NULL, "print one JSON object per line; the last one says how it ended",
+         .flag = &d.form.json},
+        {"entries", 'e', NULL,
+         "print the keys that each record writes: P a page, I an inode, D a directory entry, X an "
+         "extended attribute, O an orphan, M a mark: of time, or of a postmaster.pid",
+         .flag = &d.form.entries},
         {0},
     };
     int code = cmd_options(cmd, argc, argv, options);
@@ -239,20 +244,8 @@ const struct cmd cmd_journal_dump = {
     .summary = "print the records of a branch's journal, one per line",
     .usage = "[VOLUME] [--branch NAME] [--from LSN] [--to LSN] [--limit N]\n"
              "                           [--entries] [--json]",
-    .help = "Print the journal's records, oldest first, even while the volume is mounted. Records\n"
-            "that are in layers are shown only until their segments are reused.\n"
-            "\n"
-            "  -V, --volume VOLUME  same as the operand: its directory, or a path on a mount of "
-            "it\n"
-            "  -b, --branch NAME  this branch (default: the default one)\n"
-            "  -f, --from LSN     from the first record at or past LSN on (default: the oldest)\n"
-            "  -t, --to LSN       records that begin before LSN\n"
-            "  -l, --limit N      at most N records\n"
-            "  -e, --entries      print the keys that each record writes: P a page, I an inode,\n"
-            "                     D a directory entry, X an extended attribute, O an orphan,\n"
-            "                     M a mark: of time, or of a postmaster.pid\n"
-            "  -j, --json         print one JSON object per line; the last one says how it ended\n"
-            "\n"
-            "Exit codes: 0 printed, 1 not available, 2 wrong usage, 4 the journal is damaged.\n",
+    .help = "Print the journal's records, oldest first, even while the volume is mounted.\n"
+            "Records that are in layers are shown only until their segments are reused.\n",
+    .exit_codes = "0 printed, 1 not available, 2 wrong usage, 4 the journal is damaged",
     .run = run,
 };

@@ -29,13 +29,13 @@
     ONE(pg_tune)                                                                                   \
     ONE(import)                                                                                    \
     ONE(export)                                                                                    \
-    SECTION("Finding and taking back mistakes", "mistakes")                                        \
+    SECTION("Finding and undoing mistakes", "mistakes")                                            \
     ONE(pg_log)                                                                                    \
     ONE(bisect)                                                                                    \
     ONE(pg_diff)                                                                                   \
     ONE(pg_undo)                                                                                   \
     ONE(pg_du)                                                                                     \
-    SECTION("Looking into history", "history")                                                     \
+    SECTION("Inspecting history", "history")                                                       \
     GROUP(look)                                                                                    \
     ONE(cat)                                                                                       \
     ONE(ls)                                                                                        \
@@ -65,7 +65,7 @@
     GROUP(dev_cluster)                                                                             \
     SECTION("Certificates", "cert")                                                                \
     GROUP(cert)                                                                                    \
-    SECTION("Automatic fail-over", "ha")                                                           \
+    SECTION("Automatic failover", "ha")                                                            \
     GROUP(ha)
 
 /* What the commands' files define, as the list says. */

@@ -61,9 +61,16 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     const char *options = NULL;
     bool json = false, quick = false;
     const struct pfs_option table[] = {
-        {"quick", 'q', .flag = &quick},
-        {"options", 'o', .text = &options},
-        {"json", 'j', .flag = &json},
+        {"quick", 'q', NULL,
+         "only check that an object can be put, read and removed, and that conditions on puts are "
+         "honoured",
+         .flag = &quick},
+        {"options", 'o', "OPTIONS",
+         "endpoint=URL, region=, profile=, style=path|virtual, ca=FILE, timeout=30s, sse=, "
+         "storage_class=, ... separated by commas: see pagefs-objstore(8), also for credentials "
+         "key_file=FILE or passphrase_file=FILE if it is encrypted",
+         .text = &options},
+        CMD_JSON(&json),
         {0},
     };
     int err, code;
@@ -94,23 +101,12 @@ static const struct cmd cmd_objstore_check = {
     .name = "objstore check",
     .summary = "test an object store, and measure its speed",
     .usage = "[-jq] [-o OPTIONS] STORE",
-    .help =
-        "Put, read, list and remove objects in STORE, s3://BUCKET/PREFIX or a directory, also "
-        "with\n"
-        "eight threads that compete for one object. Check that each put appears as a whole and at\n"
-        "once, that one of several conditional puts wins, and that lists are complete and sorted.\n"
-        "Then measure the speed. The test objects are below .pagefs-check/ and are removed again.\n"
-        "\n"
-        "  -q, --quick            only check that an object can be put, read and removed, and\n"
-        "                         that conditions on puts are honoured\n"
-        "  -o, --options OPTIONS  endpoint=URL, region=, profile=, style=path|virtual, ca=FILE,\n"
-        "                         timeout=30s, sse=, storage_class=, ... separated by commas:\n"
-        "                         see pagefs-objstore(8), also for credentials\n"
-        "                         key_file=FILE or passphrase_file=FILE if it is encrypted\n"
-        "  -j, --json             print the answer as JSON\n"
-        "\n"
-        "Exit codes: 0 pagefs can use the store, 1 it can't, or it can't be reached, 2 wrong "
-        "usage.\n",
+    .help = "Put, read, list and remove objects in STORE, s3://BUCKET/PREFIX or a directory,\n"
+            "also with eight threads that compete for one object. Check that each put appears\n"
+            "as a whole and at once, that one of several conditional puts wins, and that\n"
+            "lists are complete and sorted. Then measure the speed. The test objects are\n"
+            "below .pagefs-check/ and are removed again.\n",
+    .exit_codes = "0 pagefs can use the store, 1 it can't, or it can't be reached, 2 wrong usage",
     .asks_store = true,
     .run = run,
 };

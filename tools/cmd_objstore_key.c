@@ -42,7 +42,13 @@ static int open_store(const struct cmd *cmd, char **argv, struct order *o, bool 
 static int read_line(const struct cmd *cmd, int argc, char **argv, const struct pfs_option own[2],
                      const char *second, bool secret, struct order *out)
 {
-    struct pfs_option options[4] = {{"options", 'o', .text = &out->options}};
+    struct pfs_option options[4] = {
+        {"options", 'o', "OPTIONS",
+         "the store's options, as for `pagefs objstore check`, and the secret that opens its key "
+         "ring: key_file=FILE, with 32 bytes or 64 hexadecimal digits (openssl rand -out FILE 32), "
+         "or passphrase_file=FILE, whose first line is a passphrase. Only their owner may have "
+         "access to these files",
+         .text = &out->options}};
     int code;
 
     memset(out, 0, sizeof(*out));
@@ -70,13 +76,6 @@ static const char *kind_text(enum pfs_secret_kind kind)
     return kind == PFS_SECRET_PASSPHRASE ? "passphrase" : "key file";
 }
 
-#define OPTIONS_HELP                                                                               \
-    "  -o, --options OPTIONS  those of the store, as for `pagefs objstore check`, and what\n"      \
-    "                         opens its key ring, with a comma between: key_file=FILE, 32 bytes\n" \
-    "                         or 64 hexadecimal digits (openssl rand -out FILE 32), or\n"          \
-    "                         passphrase_file=FILE, whose first line is a passphrase. Nobody\n"    \
-    "                         but their owner may have access to these files\n"
-
 /* --- create ----------------------------------------------------------------------------------- */
 
 static int run_create(const struct cmd *cmd, int argc, char **argv)
@@ -99,15 +98,10 @@ static const struct cmd key_create = {
     .name = "objstore key create",
     .summary = "encrypt an empty object store",
     .usage = "STORE -o OPTIONS",
-    .help =
-        "Create a random key for STORE, s3://BUCKET/PREFIX or a directory, which must not have "
-        "any\n"
-        "objects yet. The key is stored there in a key ring, the object `" PFS_KEYRING_NAME
-        "`, wrapped\n"
-        "by the secret that OPTIONS names. All other objects are encrypted with it before they\n"
-        "leave this machine.\n"
-        "\n" OPTIONS_HELP "\n"
-        "Exit codes: 0 made, 1 not made, 2 wrong usage.\n",
+    .help = "Create a random key for STORE, s3://BUCKET/PREFIX or a directory, which must be\n"
+            "empty. The key is stored there in the object `" PFS_KEYRING_NAME "`, wrapped by the\n"
+            "secret that OPTIONS names. All other objects are encrypted with it before they\n"
+            "leave this machine.\n",
     .run = run_create,
 };
 
@@ -191,8 +185,7 @@ static int run_list(const struct cmd *cmd, int argc, char **argv)
     struct pfs_obj_info info;
     struct pfs_keyring ring;
     struct order o;
-    const struct pfs_option own[] = {{"json", 'j', .flag = &o.json},
-                                     {"script", 'H', .flag = &o.script}};
+    const struct pfs_option own[] = {CMD_JSON(&o.json), CMD_SCRIPT(&o.script)};
     int code = read_line(cmd, argc, argv, own, NULL, false, &o), err;
 
     if (code >= 0)
@@ -211,13 +204,9 @@ static const struct cmd key_list = {
     .name = "objstore key list",
     .summary = "list the secrets that open an encrypted object store",
     .usage = "STORE [-o OPTIONS] [-j | -H]",
-    .help = "List the slots of the key ring in STORE: each holds the store's key, wrapped by a\n"
-            "passphrase or by a key file. If OPTIONS names one, the slot that it opens is marked,\n"
-            "and it is an error if it opens none.\n"
-            "\n" OPTIONS_HELP "  -j, --json             print the answer as JSON\n"
-            "  -H, --script           for scripts: no headings, a tab between fields\n"
-            "\n"
-            "Exit codes: 0 listed, 1 not, 2 wrong usage.\n",
+    .help = "List the slots of the key ring in STORE: each holds the store's key, wrapped by\n"
+            "a passphrase or by a key file. If OPTIONS names one, the slot that it opens is\n"
+            "marked, and it is an error if it opens none.\n",
     .run = run_list,
 };
 
@@ -235,8 +224,10 @@ static int run_add(const struct cmd *cmd, int argc, char **argv)
     struct pfs_key_secret added;
     struct pfs_keyring ring;
     struct order o;
-    const struct pfs_option own[] = {{"new-key-file", .text = &o.new_key_file},
-                                     {"new-passphrase-file", .text = &o.new_passphrase_file}};
+    const struct pfs_option own[] = {
+        {"new-key-file", 0, "FILE", "the new secret is a key", .text = &o.new_key_file},
+        {"new-passphrase-file", 0, "FILE", "the new secret is a passphrase",
+         .text = &o.new_passphrase_file}};
     int code = read_line(cmd, argc, argv, own, NULL, true, &o), err;
 
     if (code >= 0)
@@ -264,11 +255,7 @@ static const struct cmd key_add = {
     .summary = "add a secret that opens an encrypted object store",
     .usage = "STORE -o OPTIONS --new-key-file FILE | --new-passphrase-file FILE",
     .help = "Add a slot to the key ring in STORE, which can have up to 8. Objects stay as\n"
-            "they are.\n"
-            "\n" OPTIONS_HELP "      --new-key-file FILE, --new-passphrase-file FILE\n"
-            "                         the new secret\n"
-            "\n"
-            "Exit codes: 0 added, 1 not added, 2 wrong usage.\n",
+            "they are.\n",
     .run = run_add,
 };
 
@@ -302,12 +289,10 @@ static const struct cmd key_remove = {
     .name = "objstore key remove",
     .summary = "remove a secret from an encrypted object store",
     .usage = "STORE -o OPTIONS SLOT",
-    .help =
-        "Remove a slot, named as in `pagefs objstore key list`, from the key ring in STORE. The\n"
-        "secret in OPTIONS must open another slot. This doesn't lock out anyone who already had\n"
-        "the key, or who kept an old key ring and a secret that opens it.\n"
-        "\n" OPTIONS_HELP "\n"
-        "Exit codes: 0 removed, 1 not removed, 2 wrong usage.\n",
+    .help = "Remove a slot, named as in `pagefs objstore key list`, from the key ring in\n"
+            "STORE. The secret in OPTIONS must open another slot. This doesn't lock out\n"
+            "anyone who already had the key, or who kept an old key ring and a secret that\n"
+            "opens it.\n",
     .run = run_remove,
 };
 

@@ -17,32 +17,52 @@ int cmd_pg_take_setting(void *settings, const char *text)
                              : pfs_fail(PFS_EINVAL, "--set %s: must be NAME=VALUE", text);
 }
 
-int cmd_pg_read_options(const struct cmd *cmd, int argc, char **argv, const char *letters,
-                        unsigned operands, struct cmd_pg_options *o)
+int cmd_pg_read_options(const struct cmd *cmd, int argc, char **argv, unsigned operands,
+                        struct cmd_pg_options *o)
 {
     uint64_t port = o->pg.port;
     bool isolated = false;
-    struct pfs_option options[] = {
-        {"volume", 'V', .text = &o->volume},
-        {"pgdata", 'D', .text = &o->pg.pgdata},
-        {"mode", 'm', .text = &o->mode},
-        {"name", 'n', .text = &o->name},
-        {"primary", 'P', .text = &o->pg.primary},
-        {"listen", 'l', .text = &o->listen},
-        {"idle", 'i', .text = &o->idle},
-        {"pg-bindir", .text = &o->pg.bindir},
-        {"set", .take = cmd_pg_take_setting, .ctx = &o->pg.settings},
-        {"copy", .flag = &o->pg.copy},
-        {"original", .flag = &o->pg.original},
-        {"isolated", .flag = &isolated},
-        {"port", 'p', .number = &port, .min = 1, .max = 65535},
-        {"json", 'j', .flag = &o->json},
-        {"script", 'H', .flag = &o->script},
-        {"switch-over", 's', .flag = &o->switch_over},
+    const struct pfs_option options[] = {
+        CMD_VOLUME(&o->volume),
+        CMD_PGDATA(&o->pg.pgdata),
+        {"mode", 'm', "MODE",
+         "fast (default): disconnect clients; smart: wait for them; immediate: like a crash",
+         .text = &o->mode},
+        {"name", 'n', "NAME", "the replica's branch (default: BRANCH-replica)", .text = &o->name},
+        {"primary", 'P', "CONNINFO",
+         "how a replica logs in, such as 'user=replicator'; host and port are found automatically",
+         .text = &o->pg.primary},
+        {"listen", 'l', "[HOST:]PORT",
+         "HOST is 127.0.0.1 by default. Without this option, the socket comes from systemd: "
+         "pagefs-on-request@.socket",
+         .text = &o->listen},
+        {"idle", 'i', "TIME", "stop the server after this long without use (default: 5min)",
+         .text = &o->idle},
+        CMD_PG_BINDIR(&o->pg.bindir),
+        CMD_PG_SET(&o->pg.settings),
+        {"copy", 0, NULL, "it runs beside the original, and leaves its subscriptions alone",
+         .flag = &o->pg.copy},
+        {"original", 0, NULL,
+         "it replaces the original: it archives, subscribes, and keeps its slots",
+         .flag = &o->pg.original},
+        {"isolated", 0, NULL,
+         "block a copy's outgoing connections: foreign servers, dblink and programs reach neither "
+         "the network nor other servers' sockets",
+         .flag = &isolated},
+        {"port", 'p', "N",
+         "default: the original's configured port; for a copy, or if none is configured, the first "
+         "free port from 5433",
+         .number = &port, .min = 1, .max = 65535},
+        CMD_JSON(&o->json),
+        CMD_SCRIPT(&o->script),
+        {"switch-over", 's', NULL,
+         "then stop the original and start the copy in its place, losing no commit; with CONNINFO, "
+         "you are told when to stop it. VOLUME must be mounted",
+         .flag = &o->switch_over},
         {0},
     };
     const int code = cmd_options_and_operands(
-        cmd, argc, argv, pfs_options_only(options, letters), (int)operands, (int)operands,
+        cmd, argc, argv, options, (int)operands, (int)operands,
         operands == 1 ? "which branch?" : pfs_path("it takes %s", cmd->usage).s);
 
     o->pg.port = (unsigned)port;
@@ -149,7 +169,7 @@ static int run_stop(const struct cmd *cmd, int argc, char **argv)
     struct stopping s = {0};
     struct pfs_pg_place p = {0};
     struct pfs_path root;
-    int code = cmd_pg_read_options(cmd, argc, argv, "VDm", 1, &o), err;
+    int code = cmd_pg_read_options(cmd, argc, argv, 1, &o), err;
 
     if (code < 0)
         code = cmd_pg_delegate(&o, "pg.stop", argv);
@@ -176,14 +196,9 @@ static const struct cmd stop = {
     .name = "pg stop",
     .summary = "stop the Postgres server on a branch",
     .usage = "BRANCH [--mode fast|smart|immediate]",
-    .help = "Stop the Postgres server on a branch, and wait until it has stopped.\n"
-            "\n"
-            "  -m, --mode MODE      fast (default): disconnect clients; smart: wait for them;\n"
-            "                       immediate: like a crash\n"
-            "  -D, --pgdata PATH    only the server in this data directory\n"
-            "  -V, --volume VOLUME  its directory, or any path on a mount of it\n"
-            "\n"
-            "Exit codes: 0 stopped, 1 none is running, or it doesn't stop, 2 wrong usage.\n",
+    .help = "Stop the Postgres server on a branch, and wait until it has stopped.\n",
+    .exit_codes = "0 stopped, 1 none is running, or it doesn't stop, 2 wrong usage",
+    .shared_options = "volume pgdata mode",
     .run = run_stop,
 };
 
@@ -242,7 +257,7 @@ static int run_list(const struct cmd *cmd, int argc, char **argv)
     struct pfs_pg_place p = {0};
     json_t *servers;
     char *volume;
-    int code = cmd_pg_read_options(cmd, argc, argv, "VjH", 0, &o), err;
+    int code = cmd_pg_read_options(cmd, argc, argv, 0, &o), err;
 
     if (code >= 0)
         return code;
@@ -269,14 +284,9 @@ static const struct cmd list = {
     .name = "pg list",
     .summary = "list the Postgres servers that run on branches",
     .usage = "[--json | --script]",
-    .help = "List all Postgres servers on the branches of a mounted volume, whoever\n"
-            "started them.\n"
-            "\n"
-            "  -j, --json           print them as JSON\n"
-            "  -H, --script         no headings, tabs between columns\n"
-            "  -V, --volume VOLUME  its directory, or any path on a mount of it\n"
-            "\n"
-            "Exit codes: 0 listed, 1 not available, 2 wrong usage.\n",
+    .help = "List all Postgres servers on the branches of a mounted volume, whoever started\n"
+            "them.\n",
+    .shared_options = "volume json script",
     .run = run_list,
 };
 

@@ -11,12 +11,14 @@ struct cmd_pg_options {
     bool json, script, switch_over;
 };
 
-/* Parse the options. letters: the short options that the command supports. Returns an exit code, or
- * -1 to continue. */
-int cmd_pg_read_options(const struct cmd *cmd, int argc, char **argv, const char *letters,
-                        unsigned operands, struct cmd_pg_options *o);
+/* Parse the options. Returns an exit code, or -1 to continue. */
+int cmd_pg_read_options(const struct cmd *cmd, int argc, char **argv, unsigned operands,
+                        struct cmd_pg_options *o);
 /* For a row of options: add NAME=VALUE to a struct pfs_pg_settings. */
 int cmd_pg_take_setting(void *settings, const char *text);
+#define CMD_PG_SET(to)                                                                             \
+    CMD_ROW("set", 0, "NAME=VALUE", "a Postgres setting, such as config_file=PATH; repeatable",    \
+            .take = cmd_pg_take_setting, .ctx = (to))
 
 /* If the volume is another user's, ask its mount to do `op` on the branch argv[optind]. Returns an
  * exit code, or -1 to continue. */

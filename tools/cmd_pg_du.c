@@ -103,14 +103,15 @@ const struct cmd cmd_pg_du = {
     .name = "pg du",
     .summary = "show size, history and writes by table",
     .usage = "[BRANCH] [--since POINT] [--limit N]",
-    .help =
-        "List a branch's tables, each with its indexes and TOAST, the largest first. SIZE is that\n"
-        "of the files, HISTORY what their older versions take before compression, WRITES how\n"
-        "many pages were written. Dropped tables are listed while their history is kept.\n"
-        "\n"
-        "  -s, --since POINT    count writes from there (default: all of the branch's history)\n"
-        "  -l, --limit N        at most N rows (default 1000); 0: all\n",
-    CMD_OP("pg.du", .points_of = "branch", .operands = {"branch"}, .optional = 1,
-           .options = {{"limit", 'l', "limit"}, {"since", 's', "since"}}, .table = true,
-           .doing = "reading the history", .print = print_du),
+    .help = "List a branch's tables, each with its indexes and TOAST, the largest first. SIZE\n"
+            "is that of the files, HISTORY what their older versions take before compression,\n"
+            "WRITES how many pages were written. Dropped tables are listed while their\n"
+            "history is kept.\n",
+    CMD_OP(
+        "pg.du", .points_of = "branch", .operands = {"branch"}, .optional = 1,
+        .options = {{"limit", 'l', "N", "at most N rows (default 1000); 0: all", .field = "limit"},
+                    {"since", 's', "POINT",
+                     "count writes from there (default: all of the branch's history)",
+                     .field = "since"}},
+        .table = true, .doing = "reading the history", .print = print_du),
 };

@@ -45,11 +45,13 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     const char *volume = NULL, *pgdata = NULL;
     uint64_t limit_bytes = UINT64_MAX;
     bool off = false;
-    const struct pfs_option options[] = {{"volume", 'V', .text = &volume},
-                                         {"pgdata", 'D', .text = &pgdata},
-                                         {"wal", .size = &limit_bytes},
-                                         {"off", .flag = &off},
-                                         {0}};
+    const struct pfs_option options[] = {
+        CMD_VOLUME(&volume),
+        CMD_PGDATA(&pgdata),
+        {"wal", 0, "SIZE", "WAL between two checkpoints (default: as before, or 256K)",
+         .size = &limit_bytes},
+        {"off", 0, NULL, "stop keeping it warm", .flag = &off},
+        {0}};
     const int code = cmd_options_and_operands(cmd, argc, argv, options, 1, 1, "which branch?");
     const bool has_limit = limit_bytes != UINT64_MAX;
     struct pfs_pg_place place = {0};
@@ -76,16 +78,11 @@ const struct cmd cmd_pg_keep_warm = {
     .name = "pg keep-warm",
     .summary = "let branches of a busy server start at once",
     .usage = "BRANCH [--wal SIZE | --off] [OPTION...]",
-    .help = "Have the server on BRANCH make a checkpoint whenever it has written a little WAL, so\n"
-            "that a server on a new branch of it has next to nothing to recover. A process in the\n"
-            "background does that until the server ends, and `pagefs pg start` starts it again.\n"
-            "To fill caches, see `pagefs warm`.\n"
-            "\n" PRICE "\n"
-            "      --wal SIZE       WAL between two checkpoints (default: as before, or 256K)\n"
-            "      --off            stop keeping it warm\n"
-            "  -D, --pgdata PATH    the data directory, as for `pagefs pg start`\n"
-            "  -V, --volume VOLUME  its directory, or any path on a mount of it\n"
-            "\n"
-            "Exit codes: 0 done, 1 it can't be kept warm, 2 wrong usage.\n",
+    .help = "Have the server on BRANCH run a checkpoint whenever it has written a little WAL,\n"
+            "so that a server on a new branch of it has almost nothing to recover. A process\n"
+            "in the background does that until the server ends, and `pagefs pg start` starts\n"
+            "it again. To fill caches, see `pagefs warm`.\n"
+            "\n" PRICE,
+    .exit_codes = "0 done, 1 it can't be kept warm, 2 wrong usage",
     .run = run,
 };

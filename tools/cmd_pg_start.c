@@ -112,11 +112,10 @@ struct job {
     struct pfs_pg_started started;
 };
 
-static int run_on_branch(const struct cmd *cmd, int argc, char **argv, const char *letters,
-                         int (*work)(struct job *j))
+static int run_on_branch(const struct cmd *cmd, int argc, char **argv, int (*work)(struct job *j))
 {
     struct job j = {.o.pg.manager = getenv("PAGEFS_DELEGATED") ? PFS_PG_BY_GRANT : PFS_PG_BY_USER};
-    int code = cmd_pg_read_options(cmd, argc, argv, letters, 1, &j.o);
+    int code = cmd_pg_read_options(cmd, argc, argv, 1, &j.o);
 
     if (code < 0 && cmd == &cmd_pg_start)
         code = cmd_pg_delegate(&j.o, "pg.start", argv);
@@ -148,7 +147,7 @@ static int start(struct job *j)
 
 static int run_start(const struct cmd *cmd, int argc, char **argv)
 {
-    return run_on_branch(cmd, argc, argv, "VDpPj", start);
+    return run_on_branch(cmd, argc, argv, start);
 }
 
 const struct cmd cmd_pg_start = {
@@ -156,36 +155,23 @@ const struct cmd cmd_pg_start = {
     .summary = "start a Postgres server on a branch",
     .usage = "BRANCH [--port N] [OPTION...]",
     .help =
-        "Start a Postgres server on a branch of a mounted volume, as the owner of its data\n"
-        "directory, and wait until it accepts connections. On the default branch it is the\n"
-        "original and continues as it was. On any other branch it is a copy, and is kept apart\n"
-        "from the original: it isn't a standby, archives nothing, runs no scheduled jobs, and\n"
-        "has its own tablespaces. At its first start it loses the original's replication slots,\n"
-        "and the original's subscriptions are disconnected in it. Its unlogged tables are empty.\n"
-        "If root starts it, the original's paths lead to the copy's files.\n"
+        "Start a Postgres server on a branch of a mounted volume, as the owner of its\n"
+        "data directory, and wait until it accepts connections. On the default branch it\n"
+        "is the original and continues as it was. On any other branch it is a copy, and\n"
+        "is kept apart from the original: it isn't a standby, archives nothing, runs no\n"
+        "scheduled jobs, and has its own tablespaces. At its first start it loses the\n"
+        "original's replication slots, and the original's subscriptions are disconnected\n"
+        "in it. Its unlogged tables are empty. If root starts it, the original's paths\n"
+        "lead to the copy's files.\n"
         "\n"
-        "A copy listens on its sockets, and on loopback if its configuration does. A copy of the\n"
-        "past only has its sockets; so has one that is started by a grant, unless TCP needs a\n"
-        "password. --set listen_addresses= overrides that.\n"
-        "\n"
-        "  -p, --port N         default: the port in the original's configuration; for a copy, or\n"
-        "                       if none is configured, the first free port from 5433 on\n"
-        "  -D, --pgdata PATH    the data directory, below the root of the branch; needed if\n"
-        "                       there are several, or if it is more than two levels deep\n"
-        "      --copy           keep it apart from the original, whatever the branch is\n"
-        "      --original       it is the original: it archives, subscribes, and keeps its slots\n"
-        "      --isolated       a copy can't connect to anything: foreign servers, dblink and\n"
-        "                       programs reach neither the network nor other servers' sockets\n"
-        "  -P, --primary INFO   for a replica: as for `pagefs pg replica`\n"
-        "      --pg-bindir DIR  Postgres's programs (default: those of the cluster's version)\n"
-        "      --set NAME=VALUE a setting of the server; may be given several times\n"
-        "  -j, --json           print the server's port, process and sockets as JSON\n"
-        "  -V, --volume VOLUME  its directory, or any path on a mount of it\n"
+        "A copy listens on its sockets, and on loopback if its configuration does. A copy\n"
+        "of a past state listens only on its sockets. So does one started under `pagefs\n"
+        "allow`, unless TCP needs a password. --set listen_addresses= overrides that.\n"
         "\n"
         "The server's output is in " PFS_PG_SERVER_LOG " in the data directory. An original that\n"
-        "Debian's pg_createcluster has made is started by pg_ctlcluster, and keeps its log.\n"
-        "\n"
-        "Exit codes: 0 it is running, 1 it isn't, 2 wrong usage.\n",
+        "Debian's pg_createcluster has made is started by pg_ctlcluster, and keeps its log.\n",
+    .exit_codes = "0 it is running, 1 it isn't, 2 wrong usage",
+    .shared_options = "volume pgdata pg-bindir set port primary json copy original isolated",
     .run = run_start,
 };
 
@@ -198,24 +184,18 @@ static int make_replica(struct job *j)
 
 static int run_replica(const struct cmd *cmd, int argc, char **argv)
 {
-    return run_on_branch(cmd, argc, argv, "VDpnP", make_replica);
+    return run_on_branch(cmd, argc, argv, make_replica);
 }
 
 const struct cmd cmd_pg_replica = {
     .name = "pg replica",
     .summary = "start a streaming standby, without a base backup",
     .usage = "BRANCH [--name NAME] [--primary CONNINFO] [OPTION...]",
-    .help =
-        "Make a child of BRANCH, and start a hot standby on it that streams from the server on\n"
-        "BRANCH, on whichever machine that runs. `pagefs pg promote` lets it take over\n"
-        "without losing a commit. To remove it, stop it and delete its branch.\n"
-        "\n"
-        "  -n, --name NAME         of the child (default: BRANCH-replica)\n"
-        "  -P, --primary CONNINFO  such as 'user=replicator'; host and port are found out\n"
-        "\n"
-        "--port, --pgdata, --pg-bindir, --set and --volume are those of `pagefs pg start`.\n"
-        "\n"
-        "Exit codes: 0 it is running, 1 it isn't, 2 wrong usage.\n",
+    .help = "Create a child of BRANCH, and start a hot standby on it that streams from the\n"
+            "server on BRANCH, on whichever machine that runs. `pagefs pg promote` lets it\n"
+            "take over without losing a commit. To remove it, stop it and delete its branch.\n",
+    .exit_codes = "0 it is running, 1 it isn't, 2 wrong usage",
+    .shared_options = "volume pgdata pg-bindir set port name primary",
     .run = run_replica,
 };
 
@@ -226,26 +206,24 @@ static int promote(struct job *j)
 
 static int run_promote(const struct cmd *cmd, int argc, char **argv)
 {
-    return run_on_branch(cmd, argc, argv, "VDp", promote);
+    return run_on_branch(cmd, argc, argv, promote);
 }
 
 const struct cmd cmd_pg_promote = {
     .name = "pg promote",
     .summary = "let a replica take its primary's place, without loss",
     .usage = "REPLICA [OPTION...]",
-    .help =
-        "Fence the primary, wherever it runs, and give the standby on the branch REPLICA the WAL\n"
-        "that it hasn't received, out of the volume. Its branch then gets the name of the\n"
-        "primary's, and its server is started again there as the primary, on the same port.\n"
-        "It has the primary's replication slots. The old branch is kept as NAME-DATE for as long\n"
-        "as history is.\n"
-        "\n"
-        "A running primary is only stopped once the replica has replayed what it has received,\n"
-        "and nothing else is in the way. If the replica fails even so, it is started again.\n"
-        "\n"
-        "--port, --pgdata, --pg-bindir, --set and --volume are those of `pagefs pg start`.\n"
-        "\n"
-        "Exit codes: 0 it is the primary and accepts commits, 1 it doesn't, 2 wrong usage.\n",
+    .help = "Fence the primary, wherever it runs, and give the standby on the branch REPLICA\n"
+            "the WAL that it hasn't received, out of the volume. Its branch then gets the\n"
+            "name of the primary's, and its server is started again there as the primary, on\n"
+            "the same port. It has the primary's replication slots. The old branch is kept as\n"
+            "NAME-DATE for as long as history is.\n"
+            "\n"
+            "A running primary is only stopped once the replica has replayed what it has\n"
+            "received, and nothing else is in the way. If the replica fails even so, it is\n"
+            "started again.\n",
+    .exit_codes = "0 it is the primary and accepts commits, 1 it doesn't, 2 wrong usage",
+    .shared_options = "volume pgdata pg-bindir set port",
     .run = run_promote,
 };
 
@@ -314,24 +292,18 @@ static int serve_requests(struct job *j)
 
 static int run_on_request(const struct cmd *cmd, int argc, char **argv)
 {
-    return run_on_branch(cmd, argc, argv, "VDli", serve_requests);
+    return run_on_branch(cmd, argc, argv, serve_requests);
 }
 
 const struct cmd cmd_pg_on_request = {
     .name = "pg on-request",
     .summary = "start a server at its first connection, stop it when idle",
     .usage = "BRANCH [--listen [HOST:]PORT] [--idle TIME] [OPTION...]",
-    .help =
-        "Wait for a client, start the server on BRANCH, and pass connections on to it. Stop it\n"
-        "when nobody has used it for some time and its work is done, and wait again. Port checks\n"
-        "don't count as clients; pg_isready does. To the server, all clients come from 127.0.0.1.\n"
-        "\n"
-        "  -l, --listen [HOST:]PORT  HOST is 127.0.0.1 by default. Without this option, the\n"
-        "                            socket comes from systemd: pagefs-on-request@.socket\n"
-        "  -i, --idle TIME           default: 5min\n"
-        "\n"
-        "The other options are those of `pagefs pg start`, except --port.\n"
-        "\n"
-        "Exit codes: 0 it was told to end, 1 the server can't run, 2 wrong usage.\n",
+    .help = "Wait for a client, start the server on BRANCH, and pass connections on to it.\n"
+            "Stop it when nobody has used it for some time and its work is done, and wait\n"
+            "again. Port checks don't count as clients; pg_isready does. To the server, all\n"
+            "clients come from 127.0.0.1.\n",
+    .exit_codes = "0 stopped by a signal, 1 the server can't run, 2 wrong usage",
+    .shared_options = "volume pgdata pg-bindir set listen idle copy original isolated",
     .run = run_on_request,
 };

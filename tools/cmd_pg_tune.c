@@ -139,12 +139,16 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     struct cmd_pg_options o = {0};
     bool apply = false;
     const struct pfs_option options[] = {
-        {"volume", 'V', .text = &o.volume},
-        {"pgdata", 'D', .text = &o.pg.pgdata},
-        {"pg-bindir", .text = &o.pg.bindir},
-        {"set", .take = take_config, .ctx = &o.pg.settings},
-        {"apply", .flag = &apply},
-        {"json", 'j', .flag = &o.json},
+        CMD_VOLUME(&o.volume),
+        CMD_PGDATA(&o.pg.pgdata),
+        CMD_PG_BINDIR(&o.pg.bindir),
+        {"set", 0, "config_file=PATH", "the configuration, if it isn't found", .take = take_config,
+         .ctx = &o.pg.settings},
+        {"apply", 0, NULL,
+         "follow the advice: by ALTER SYSTEM and a reload, or if no server runs, in "
+         "postgresql.auto.conf",
+         .flag = &apply},
+        CMD_JSON(&o.json),
         {0},
     };
     int code = cmd_options_and_operands(cmd, argc, argv, options, 0, 1, NULL);
@@ -160,19 +164,9 @@ const struct cmd cmd_pg_tune = {
     .summary = "show and apply the settings that make Postgres faster here",
     .usage = "[BRANCH] [--apply] [--json]",
     .help = "Show which settings would make the cluster on a branch (default: the default\n"
-            "branch) faster, and are safe for it, its standbys and its archive; and which are no\n"
-            "longer safe. Values that you have set stay, unless they are unsafe. Copies get these\n"
-            "settings by themselves.\n"
-            "\n"
-            "      --apply          follow the advice: by ALTER SYSTEM and a reload, or if no\n"
-            "                       server runs, in postgresql.auto.conf\n"
-            "  -j, --json           print the settings as JSON\n"
-            "  -D, --pgdata PATH    the data directory within the branch, if it has several\n"
-            "      --pg-bindir DIR  Postgres's programs, if they aren't Debian's\n"
-            "      --set config_file=PATH\n"
-            "                       the configuration, if it isn't found\n"
-            "  -V, --volume VOLUME  its directory, or any path on a mount of it\n"
-            "\n"
-            "Exit codes: 0 shown or applied, 1 not available or not all applied, 2 wrong usage.\n",
+            "branch) faster, and are safe for it, its standbys and its archive; and which are\n"
+            "no longer safe. Values that you have set stay, unless they are unsafe. Copies\n"
+            "get these settings automatically.\n",
+    .exit_codes = "0 shown or applied, 1 not available or not all applied, 2 wrong usage",
     .run = run,
 };

@@ -158,11 +158,12 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     const char *given = NULL;
     bool isolated = false;
     const struct pfs_option options[] = {
-        {"volume", 'V', .text = &given},
-        {"pgdata", 'D', .text = &o.pgdata},
-        {"pg-bindir", .text = &o.bindir},
-        {"isolated", .flag = &isolated},
-        {"set", .take = cmd_pg_take_setting, .ctx = &o.settings},
+        CMD_VOLUME(&given),
+        CMD_PGDATA(&o.pgdata),
+        CMD_PG_BINDIR(&o.bindir),
+        {"isolated", 0, NULL, "the server can't connect to anything, as for `pagefs pg start`",
+         .flag = &isolated},
+        CMD_PG_SET(&o.settings),
         {0},
     };
     int code = cmd_options_and_operands(cmd, argc, argv, options, 1, argc,
@@ -188,22 +189,13 @@ const struct cmd cmd_psql = {
     .points_are_operands = true,
     .summary = "query a database as it was at a point in history",
     .usage = "[OPTION...] POINT [ARGUMENT OF PSQL...]",
-    .help =
-        "Create a temporary branch at POINT, start a temporary Postgres on it that only this\n"
-        "command can reach, run psql, and remove everything again. The database itself isn't\n"
-        "disturbed. Changes made in psql are lost. Unlogged tables are empty.\n"
-        "\n"
-        "  pagefs psql main@-5min -c 'select count(*) from orders'\n"
-        "\n"
-        "  -D, --pgdata PATH    the data directory, below the root of the branch; needed if\n"
-        "                       there are several, or if it is more than two levels deep\n"
-        "      --isolated       the server can't connect to anything, as for `pagefs pg start`\n"
-        "      --pg-bindir DIR  Postgres's programs (default: those of the cluster's version)\n"
-        "      --set NAME=VALUE a setting of the temporary server; may be given several times\n"
-        "  -V, --volume VOLUME  its directory, or any path on a mount of it\n"
-        "\n"
-        "The exit code is psql's; 125: psql was not reached, or the command line is wrong; 128\n"
-        "and the number of a signal that ended it.\n",
+    .help = "Create a temporary branch at POINT, start a private Postgres server on it, run\n"
+            "psql, and remove everything again. The original database isn't disturbed.\n"
+            "Changes made in psql are lost. Unlogged tables are empty.\n"
+            "\n"
+            "    pagefs psql main@-5min -c 'select count(*) from orders'\n",
+    .exit_codes =
+        "psql's own; 125 psql was not reached, or wrong usage; 128 plus the signal that ended it",
     .usage_code = PSQL_FAILED,
     .failed_code = PSQL_FAILED,
     .options_first = true,

@@ -291,23 +291,41 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     const char *ca = NULL, *cert = NULL, *key = NULL, *safekeepers = NULL, *url;
     bool copy = false, move = false;
     const struct pfs_option table[] = {
-        {"options", 'o', .text = &o.options},
-        {"dry-run", 'n', .flag = &o.how.dry_run},
-        {"verify", .flag = &o.how.read_all},
-        {"accept-loss", .flag = &o.how.accept_loss},
-        {"takeover", .flag = &o.how.takeover},
-        {"from", .text = &o.from},
-        {"from-options", .text = &o.from_options},
-        {"copy", .flag = &copy},
-        {"move", .flag = &move},
-        {"same-place", .flag = &o.same_place},
-        {"safekeepers", .text = &safekeepers},
-        {"safekeepers-lost", .flag = &o.how.safekeepers_lost},
-        {"ca", .text = &ca},
-        {"cert", .text = &cert},
-        {"key", .text = &key},
-        {"local", .text = &o.dir},
-        {"json", 'j', .flag = &o.json},
+        {"options", 'o', "OPTIONS",
+         "options of the store: endpoint=URL, region=, profile=, ... as for objstore check",
+         .text = &o.options},
+        {"dry-run", 'n', NULL, "only print what would be recovered", .flag = &o.how.dry_run},
+        {"verify", 0, NULL, "read all layers instead of only checking their sizes",
+         .flag = &o.how.read_all},
+        {"accept-loss", 0, NULL, "create a root even if something is lost",
+         .flag = &o.how.accept_loss},
+        {"takeover", 0, NULL,
+         "fence the mount that writes to the volume, or whose machine was lost. Not needed on that "
+         "machine if it has come back: the volume then continues there with everything that was "
+         "written",
+         .flag = &o.how.takeover},
+        {"from", 0, "BACKUP", "first put back lost objects that this clone or copy still has",
+         .text = &o.from},
+        {"from-options", 0, "OPTIONS", "options of that store", .text = &o.from_options},
+        {"copy", 0, NULL, "STORE is a copy: make it independent, and leave the original alone",
+         .flag = &copy},
+        {"move", 0, NULL,
+         "STORE is a copy or a clone that replaces the original, which is fenced for good; or the "
+         "original, after a rollback of its bucket",
+         .flag = &move},
+        {"same-place", 0, NULL, "STORE is the original, under a new name or endpoint",
+         .flag = &o.same_place},
+        {"safekeepers", 0, "LIST", "also look for its safekeepers at HOST:PORT+HOST:PORT...",
+         .text = &safekeepers},
+        {"safekeepers-lost", 0, NULL, "those that don't answer are gone for good",
+         .flag = &o.how.safekeepers_lost},
+        {"ca", 0, "FILE", "the CA's certificate, for the safekeepers (default: $PAGEFS_CA)",
+         .text = &ca},
+        {"cert", 0, "FILE", "the owner's certificate (default: $PAGEFS_CERT)", .text = &cert},
+        {"key", 0, "FILE", "its key (default: $PAGEFS_KEY)", .text = &key},
+        {"local", 0, "DIR", "this machine's directory of the volume, if not the default one",
+         .text = &o.dir},
+        CMD_JSON(&o.json),
         {0},
     };
     int code = cmd_options(cmd, argc, argv, table);
@@ -341,42 +359,18 @@ const struct cmd cmd_recover = {
     .name = "recover",
     .summary = "repair volumes in object storage that have lost objects or safekeepers",
     .usage = "[-jn] [-o OPTIONS] [--accept-loss] [--takeover] [--copy | --move] [OPTION...] STORE",
-    .help =
-        "Recover a volume in STORE, s3://BUCKET/PREFIX or file://DIRECTORY, whose root is missing\n"
-        "or damaged, or something that the root refers to: catalog, manifests, layers, journal.\n"
-        "Create a new root from what exists, and print how far each branch was recovered. If the\n"
-        "volume keeps its journal (mkfs.pagefs --keep-journal), that alone is enough. If anything\n"
-        "is lost, nothing is changed without --accept-loss. Nothing is deleted now, but objects\n"
-        "to which the new root doesn't refer are, some time after a mount for writing.\n"
-        "A volume that has lost most of its safekeepers keeps what the others have, and begins\n"
-        "new journals when it is next opened. Stop its pageservers first if you can.\n"
-        "STORE may be the prefix of pageservers: then all its volumes are recovered.\n"
-        "\n"
-        "  -n, --dry-run          only print what would be recovered\n"
-        "      --verify           read all layers instead of only checking their sizes\n"
-        "      --from BACKUP      first put back lost objects that this clone or copy still has\n"
-        "      --from-options OPTIONS  options of that store\n"
-        "      --accept-loss      create a root even if something is lost\n"
-        "      --takeover         fence the mount that writes to the volume, or whose machine was\n"
-        "                         lost. Not needed on that machine if it has come back: the\n"
-        "                         volume then continues there with everything that was written\n"
-        "      --copy             STORE is a copy: make it independent, and leave the original be\n"
-        "      --move             STORE is a copy or a clone that replaces the original, which is\n"
-        "                         fenced for good; or the original, after a rollback of its "
-        "bucket\n"
-        "      --same-place       STORE is the original, under a new name or endpoint\n"
-        "      --safekeepers LIST also look for its safekeepers at HOST:PORT+HOST:PORT...\n"
-        "      --safekeepers-lost those that don't answer are gone for good\n"
-        "      --ca FILE, --cert FILE, --key FILE\n"
-        "                         the owner's certificate for the safekeepers; by default\n"
-        "                         $PAGEFS_CA, $PAGEFS_CERT and $PAGEFS_KEY\n"
-        "      --local DIR        this machine's directory of the volume, if not the default one\n"
-        "  -o, --options OPTIONS  options of the store: endpoint=URL, region=, profile=, ... as\n"
-        "                         for objstore check\n"
-        "  -j, --json             print the result as JSON\n"
-        "\n"
-        "Exit codes: 0 recovered, or nothing was wrong; 1 it failed; 2 wrong usage; 4 something\n"
-        "is lost.\n",
+    .help = "Recover a volume in STORE, s3://BUCKET/PREFIX or file://DIRECTORY, whose root is\n"
+            "missing or damaged, or something that the root refers to: catalog, manifests,\n"
+            "layers, journal. Create a new root from what exists, and print how far each\n"
+            "branch was recovered. If the volume keeps its journal (mkfs.pagefs\n"
+            "--keep-journal), that alone is enough. If anything is lost, nothing is changed\n"
+            "without --accept-loss. Nothing is deleted now, but objects to which the new root\n"
+            "doesn't refer are, some time after a mount for writing. A volume that has lost\n"
+            "most of its safekeepers keeps what the others have, and begins new journals when\n"
+            "it is next opened. Stop its pageservers first if you can. STORE may be the\n"
+            "prefix of pageservers: then all its volumes are recovered.\n",
+    .exit_codes =
+        "0 recovered, or nothing was wrong; 1 it failed; 2 wrong usage; 4 something is lost",
     .asks_store = true,
     .run = run,
 };

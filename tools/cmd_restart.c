@@ -56,16 +56,12 @@ static int run(const struct cmd *cmd, int argc, char **argv)
 
 const struct cmd cmd_restart = {
     .name = "restart",
-    .summary = "have the installed version serve a mount, without unmounting",
+    .summary = "restart a mount's process without unmounting",
     .usage = "[VOLUME]",
-    .help =
-        "Replace the process of a mount by the mount.pagefs that is installed now, for example\n"
-        "after an upgrade. Programs keep their files, and only notice a pause. The volume must\n"
-        "be mounted with -o supervise.\n"
-        "\n"
-        "  -V, --volume VOLUME  same as the operand: its directory, or any path on its mount\n"
-        "\n"
-        "Exit codes: 0 the new process serves the mount, 1 it doesn't, 2 wrong usage.\n",
+    .help = "Replace a mount's process with the mount.pagefs that is installed now, for\n"
+            "example after an upgrade. Programs keep their files, and only notice a pause.\n"
+            "The volume must be mounted with -o supervise.\n",
+    .exit_codes = "0 the new process serves the mount, 1 it doesn't, 2 wrong usage",
     .asks_store = true,
     .run = run,
 };

@@ -45,25 +45,24 @@ static const struct cmd retention = {
     .name = "retention",
     .summary = "show or change how much history is kept",
     .usage = "[--time SPAN] [--bytes SIZE] [--branch NAME] [--keep-journal | --drop-journal]",
-    .help =
-        "Show or change how much history is kept: every state within the last SPAN can be read,\n"
-        "as long as that takes no more than SIZE. What snapshots and branches need is always\n"
-        "kept. A new volume keeps 7 days.\n"
-        "\n"
-        "  -t, --time SPAN      1h, 7d, 4w, forever, or 0: no history\n"
-        "  -b, --bytes SIZE     500M, 50G, or none, which is 0 as well: no limit\n"
-        "  -B, --branch NAME    only this branch; --time 0 --bytes none: as for the volume\n"
-        "  -K, --keep-journal   keep journal in object storage even after layers have it: a\n"
-        "                       second copy of history, for `pagefs recover`. It takes as much\n"
-        "                       space as everything ever written, compressed\n"
-        "  -D, --drop-journal   stop keeping it\n",
-    CMD_OP("keep",
-           .options = {{"time", 't', "keep_ns"},
-                       {"bytes", 'b', "keep_bytes"},
-                       {"branch", 'B', "branch"},
-                       {"keep-journal", 'K', "keep_journal"},
-                       {"drop-journal", 'D', "keep_journal", .clears = true}},
-           .print = print_retention),
+    .help = "Show or change how much history is kept: every state within the last SPAN can be\n"
+            "read, as long as that takes no more than SIZE. What snapshots and branches need\n"
+            "is always kept. A new volume keeps 7 days.\n",
+    CMD_OP(
+        "keep",
+        .options =
+            {{"time", 't', "SPAN", "1h, 7d, 4w, forever, or 0: no history", .field = "keep_ns"},
+             {"bytes", 'b', "SIZE", "500M, 50G, or none, which is 0 as well: no limit",
+              .field = "keep_bytes"},
+             {"branch", 'B', "NAME", "only this branch; --time 0 --bytes none: as for the volume",
+              .field = "branch"},
+             {"keep-journal", 'K', NULL,
+              "keep journal in object storage even after layers have it: a second copy of history, "
+              "for `pagefs recover`. It takes as much space as everything ever written, compressed",
+              .field = "keep_journal"},
+             {"drop-journal", 'D', NULL, "stop keeping it", .field = "keep_journal",
+              .clears = true}},
+        .print = print_retention),
 };
 
 /* --- settings --------------------------------------------------------------------------------- */
@@ -177,18 +176,17 @@ static const struct cmd gc = {
     .name = "gc",
     .summary = "free the space of history that is no longer kept",
     .usage = "[--dry-run] [--now]",
-    .help =
-        "Delete what has expired, and reclaim the space of all versions that no branch, no\n"
-        "snapshot, no reader and no retention can reach. A mount does this regularly;\n"
-        "this command does it at once, and prints for each branch since when its history can\n"
-        "be read before and after, and what holds it back.\n"
-        "\n"
-        "  -n, --dry-run        only print what would be done\n"
-        "  -N, --now            for a volume in object storage: also remove objects at once that\n"
-        "                       other readers of the volume may still need (default: after 10\n"
-        "                       minutes)\n",
-    CMD_OP("gc", .options = {{"dry-run", 'n', "dry_run"}, {"now", 'N', "now"}}, .table = true,
-           .print = print_gc),
+    .help = "Delete what has expired, and reclaim the space of all versions that no branch,\n"
+            "no snapshot, no reader and no retention can reach. A mount does this regularly;\n"
+            "this command does it at once, and prints for each branch since when its history\n"
+            "can be read before and after, and what holds it back.\n",
+    CMD_OP("gc",
+           .options = {{"dry-run", 'n', NULL, "only print what would be done", .field = "dry_run"},
+                       {"now", 'N', NULL,
+                        "for a volume in object storage: also remove objects at once that other "
+                        "readers of the volume may still need (default: after 10 minutes)",
+                        .field = "now"}},
+           .table = true, .print = print_gc),
 };
 
 const struct cmd *const cmd_retention[] = {&retention, &settings, &gc, NULL};

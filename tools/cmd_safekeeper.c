@@ -229,14 +229,11 @@ static int change_all(const struct cmd_op *op, char **argv, const char *cluster,
     .takes_url = true, .run = run_change, .op = &(const struct cmd_op)                             \
     {                                                                                              \
         .op = (name), .operands = {__VA_ARGS__}, .table = true, .check = start_progress,           \
-        .options = {{"all", 'a', ".all"}}, .for_all = change_all, .print = print_list              \
+        .options = {{"all", 'a', NULL,                                                             \
+                     "do it for all volumes of the pageservers, except deleted ones",              \
+                     .field = ".all"}},                                                            \
+        .for_all = change_all, .print = print_list                                                 \
     }
-
-#define CHANGE_HELP                                                                                \
-    "Commits continue meanwhile. Keep the old safekeepers running until the command succeeds.\n"   \
-    "If it is interrupted, the change continues, and repeating the command waits for it.\n"        \
-    "\n"                                                                                           \
-    "  -a, --all            do it for all volumes of the pageservers, except deleted ones\n"
 
 /* --- the commands ----------------------------------------------------------------------------- */
 
@@ -244,22 +241,25 @@ static const struct cmd list_command = {
     .name = "safekeeper list",
     .summary = "list the safekeepers and their state",
     .usage = "[--verbose] [--json]",
-    .help = "List the safekeepers of a replicated volume with what each one reports: its address,\n"
-            "whether it is available, how far its journal is behind the others, and how much it\n"
-            "holds of the volume. \"stranger\" is one that has lost its disk, or another in its "
-            "place.\n"
-            "\n"
-            "  -v, --verbose        each branch on each of them (0 is the volume's own journal)\n",
-    CMD_OP("safekeeper.list", .options = {{"verbose", 'v', ".verbose"}}, .table = true,
-           .print = print_list),
+    .help = "List the safekeepers of a replicated volume with what each one reports: its\n"
+            "address, whether it is available, how far its journal is behind the others, and\n"
+            "how much it holds of the volume. \"stranger\" is one that has lost its disk, or\n"
+            "another in its place.\n",
+    CMD_OP("safekeeper.list",
+           .options = {{"verbose", 'v', NULL,
+                        "each branch on each of them (0 is the volume's own journal)",
+                        .field = ".verbose"}},
+           .table = true, .print = print_list),
 };
 
 static const struct cmd add_command = {
     .name = "safekeeper add",
     .summary = "add a safekeeper",
     .usage = "[--all] HOST:PORT",
-    .help = "Add the safekeeper at HOST:PORT to the volume's. It receives all existing "
-            "journal.\n" CHANGE_HELP,
+    .help = "Add the safekeeper at HOST:PORT to the volume. It receives all existing journal.\n"
+            "Commits continue meanwhile. Keep the old safekeepers running until the command\n"
+            "succeeds. If it is interrupted, the change continues, and repeating the command\n"
+            "waits for it.\n",
     CHANGE_OP("safekeeper.add", "address"),
 };
 
@@ -267,8 +267,10 @@ static const struct cmd remove_command = {
     .name = "safekeeper remove",
     .summary = "remove a safekeeper",
     .usage = "[--all] ID",
-    .help =
-        "Remove a safekeeper from those of the volume. Its data stays on its disk.\n" CHANGE_HELP,
+    .help = "Remove a safekeeper from the volume. Its data stays on its disk. Commits\n"
+            "continue meanwhile. Keep the old safekeepers running until the command succeeds.\n"
+            "If it is interrupted, the change continues, and repeating the command waits for\n"
+            "it.\n",
     CHANGE_OP("safekeeper.remove", "id"),
 };
 
@@ -276,10 +278,11 @@ static const struct cmd replace_command = {
     .name = "safekeeper replace",
     .summary = "replace a safekeeper, for example one that lost its disk",
     .usage = "[--all] ID HOST:PORT",
-    .help =
-        "Replace the safekeeper with this id by the one at HOST:PORT, in one step. One that has\n"
-        "lost its disk has forgotten its votes, and doesn't count until it is replaced, perhaps\n"
-        "by itself at the same address.\n" CHANGE_HELP,
+    .help = "Replace the safekeeper with this id with the one at HOST:PORT, in one step. One\n"
+            "that has lost its disk has forgotten its votes, and doesn't count until it is\n"
+            "replaced, perhaps by itself at the same address. Commits continue meanwhile.\n"
+            "Keep the old safekeepers running until the command succeeds. If it is\n"
+            "interrupted, the change continues, and repeating the command waits for it.\n",
     CHANGE_OP("safekeeper.replace", "id", "address"),
 };
 

@@ -38,16 +38,17 @@ static const struct cmd create = {
     .name = "snapshot create",
     .summary = "name a point in history, and keep it",
     .usage = "NAME [--of POINT] [--expires WHEN]",
-    .help = "Give a point in history a name. As long as the snapshot exists, the state at that\n"
-            "point is kept, however old it gets.\n"
-            "\n"
-            "  -o, --of POINT       a branch (its head), BRANCH@LSN, BRANCH@TIME, BRANCH@-5min\n"
-            "                       (30s, 2h, 3d, 1w), BRANCH@pg:LSN, BRANCH@[before-]xid:N,\n"
-            "                       BRANCH@restore-point:NAME, a snapshot; default: the\n"
-            "                       head of the default branch, main\n"
-            "  -e, --expires WHEN   delete it automatically then: 2h, 3d, 2026-11-23T10:00:00Z\n",
+    .help = "Give a point in history a name. As long as the snapshot exists, the state at\n"
+            "that point is kept, however old it gets.\n",
     CMD_OP("snapshot.create", .operands = {"name"},
-           .options = {{"of", 'o', "of"}, {"expires", 'e', "expires_ns"}},
+           .options = {{"of", 'o', "POINT",
+                        "a branch (its head), BRANCH@LSN, BRANCH@TIME, BRANCH@-5min (30s, 2h, 3d, "
+                        "1w), BRANCH@pg:LSN, BRANCH@[before-]xid:N, BRANCH@restore-point:NAME, a "
+                        "snapshot; default: the head of the default branch, main",
+                        .field = "of"},
+                       {"expires", 'e', "WHEN",
+                        "when to delete it automatically: 2h, 3d, 2026-11-23T10:00:00Z",
+                        .field = "expires_ns"}},
            .says = "Created snapshot {name} of {branch} at {lsn}.", .print = cmd_print_made),
 };
 
@@ -64,9 +65,8 @@ static const struct cmd delete_command = {
     .name = "snapshot delete",
     .summary = "delete a snapshot",
     .usage = "NAME",
-    .help =
-        "Delete a snapshot at once, without asking. It is refused while the snapshot has holds.\n"
-        "Its state stays readable as long as retention keeps it.\n",
+    .help = "Delete a snapshot at once, without asking. It is refused while the snapshot has\n"
+            "holds. Its state stays readable as long as retention keeps it.\n",
     CMD_OP("snapshot.delete", .operands = {"name"}, .says = "Deleted snapshot {name}."),
 };
 
@@ -74,9 +74,8 @@ static const struct cmd hold = {
     .name = "snapshot hold",
     .summary = "keep a snapshot from being deleted",
     .usage = "NAME TAG",
-    .help =
-        "Keep a snapshot from being deleted and from expiring, until the hold is released. TAG\n"
-        "says who holds it, or why; a snapshot may be held by several.\n",
+    .help = "Keep a snapshot from being deleted and from expiring, until the hold is\n"
+            "released. TAG says who holds it, or why; a snapshot may be held by several.\n",
     CMD_OP("snapshot.hold", .operands = {"name", "tag"},
            .says = "Snapshot {name} is now held by {tag}."),
 };

@@ -10,8 +10,8 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     bool json = false;
     const char *path = NULL;
     const struct pfs_option options[] = {
-        {"volume", 'V', .text = &path},
-        {"json", 'j', .flag = &json},
+        CMD_VOLUME(&path),
+        CMD_JSON(&json),
         {0},
     };
     const int code = cmd_options_and_volume(cmd, argc, argv, options, &path);
@@ -38,18 +38,9 @@ const struct cmd cmd_status = {
     .name = "status",
     .summary = "show LSNs, sizes, counters, and the mount",
     .usage = "[VOLUME] [--json]",
-    .help =
-        "Show what a volume is and how it is doing. If it is mounted, the mount is asked;\n"
-        "otherwise the volume is opened read-only. The last lines point to `pagefs pg tune` if\n"
-        "Postgres could be faster, or has a setting that isn't safe.\n"
-        "\n"
-        "  -V, --volume VOLUME  same as the operand: its directory, or any path on a mount of\n"
-        "                       it (default: $PAGEFS_VOLUME, or the mount that the working\n"
-        "                       directory is on, or the only volume that is mounted)\n"
-        "  -j, --json           print everything as JSON; numbers are bytes, counts or what their\n"
-        "                       names say\n"
-        "\n"
-        "Exit codes: 0 shown, 1 not available, 2 wrong usage.\n",
+    .help = "Show what a volume is and how it is doing. If it is mounted, the mount is asked;\n"
+            "otherwise the volume is opened read-only. The last lines point to `pagefs pg\n"
+            "tune` if Postgres could be faster, or has a setting that isn't safe.\n",
     .asks_store = true,
     .takes_url = true,
     .run = run,

@@ -17,9 +17,11 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     const char *args[2 * ARGS_MAX + 8] = {"mount.pagefs", "-o", "takeover"};
     bool foreground = false, verbose = false;
     const struct pfs_option options[] = {
-        {"options", 'o', .texts = lists, .max = ARGS_MAX},
-        {"foreground", 'f', .flag = &foreground},
-        {"verbose", 'v', .flag = &verbose},
+        {"options", 'o', "OPTIONS",
+         "as for mount.pagefs: safekeepers=, branch=, ca=, cert=, key=, ...", .texts = lists,
+         .max = ARGS_MAX},
+        {"foreground", 'f', NULL, "stay in the foreground", .flag = &foreground},
+        {"verbose", 'v', NULL, "print what is done", .flag = &verbose},
         {0},
     };
     const int code = cmd_options_and_operands(cmd, argc, argv, options, 2, 2,
@@ -48,23 +50,12 @@ const struct cmd cmd_takeover = {
     .name = "takeover",
     .summary = "mount a volume here, and fence any other writer",
     .usage = "[-o OPTIONS] VOLUME DIR",
-    .help =
-        "Mount VOLUME on DIR as mount.pagefs(8) does, even if another mount is writing to it: "
-        "that\n"
-        "mount is fenced, and can write nothing from now on. VOLUME has safekeepers, is in object\n"
-        "storage, or both. With safekeepers, everything is here for which the other mount's "
-        "fsyncs\n"
-        "have returned. Without, its writes of the last seconds may be missing.\n"
-        "VOLUME may be an empty directory, or be missing, if -o safekeepers=HOST:PORT+... names "
-        "the\n"
-        "safekeepers that have the volume.\n"
-        "\n"
-        "  -o, --options OPTIONS  as for mount.pagefs: safekeepers=, branch=, ca=, cert=, key=, "
-        "...\n"
-        "  -f, --foreground       stay in the foreground\n"
-        "  -v, --verbose          print what is done\n"
-        "\n"
-        "Exit codes: those of mount.pagefs(8): 0 mounted, 1 wrong usage, 2 the system, 32 it\n"
-        "failed.\n",
+    .help = "Mount VOLUME on DIR as mount.pagefs(8) does, even if another mount is writing to\n"
+            "it: that mount is fenced, and can write nothing from now on. VOLUME has\n"
+            "safekeepers, is in object storage, or both. With safekeepers, nothing that the\n"
+            "other mount has synced is lost. Without them, its writes of the last seconds may\n"
+            "be missing. VOLUME may be an empty directory, or be missing, if -o\n"
+            "safekeepers=HOST:PORT+... names the safekeepers that have the volume.\n",
+    .exit_codes = "those of mount.pagefs(8): 0 mounted, 1 wrong usage, 2 the system, 32 it failed",
     .run = run,
 };

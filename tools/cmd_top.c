@@ -234,13 +234,8 @@ const struct cmd cmd_top = {
     .name = "top",
     .summary = "show requests, latencies and lags, live",
     .usage = "[VOLUME]",
-    .help = "Show each second what a mount or pageserver does, until q is pressed. Without a "
-            "terminal,\n"
-            "print one second and end.\n"
-            "\n"
-            "  -V, --volume VOLUME  same as the operand: its directory, or any path on its mount\n"
-            "\n"
-            "Exit codes: 0 shown, 1 not available, 2 wrong usage.\n",
+    .help = "Show the activity of a mount or pageserver every second, until q is pressed.\n"
+            "Without a terminal, print one sample and exit.\n",
     .takes_url = true,
     .run = run,
 };

@@ -205,12 +205,12 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     bool force = false, lazy = false, no_mtab = false, read_only = false, verbose = false;
     const char *namespace = NULL, *type;
     const struct pfs_option options[] = {
-        {"force", 'f', .flag = &force},
-        {"lazy", 'l', .flag = &lazy},
-        {"no-mtab", 'n', .flag = &no_mtab},
-        {"read-only", 'r', .flag = &read_only},
-        {"verbose", 'v', .flag = &verbose},
-        {"namespace", 'N', .text = &namespace},
+        {"force", 'f', NULL, "force the unmount", .flag = &force},
+        {"lazy", 'l', NULL, "detach the mount now, and don't wait", .flag = &lazy},
+        {"no-mtab", 'n', NULL, "don't write /etc/mtab", .flag = &no_mtab},
+        {"read-only", 'r', NULL, "remount read-only if the unmount fails", .flag = &read_only},
+        {"verbose", 'v', NULL, "print what is done", .flag = &verbose},
+        {"namespace", 'N', "NS", "unmount in this mount namespace", .text = &namespace},
         {"types", 't', .text = &type}, /* already known */
         {0},
     };
@@ -253,16 +253,12 @@ const struct cmd cmd_umount = {
     .name = "umount",
     .summary = "unmount, and wait until everything is saved",
     .usage = "[-flnrv] DIR | VOLUME",
-    .help =
-        "Unmount as umount(8) does, and return when the process that served the mount has\n"
-        "saved everything: on disk, on safekeepers, in object storage. Then another machine can\n"
-        "mount the volume. If the store can't be reached, that is reported; unsent data\n"
-        "stays on this machine, and is sent when the volume is mounted here again.\n"
-        "`umount DIR` does the same where pagefs is installed.\n"
-        "\n"
-        "  -f, -l, -n, -r, -v, -N  as for umount(8); with -l, don't wait\n"
-        "\n"
-        "Exit codes: 0 unmounted, 2 wrong usage, 16 unmounted, but not all that was written is\n"
-        "saved, else those of umount(8).\n",
+    .help = "Unmount as umount(8) does, and return when the process that served the mount has\n"
+            "saved everything: on disk, on safekeepers, in object storage. Then another\n"
+            "machine can mount the volume. If the store can't be reached, that is reported;\n"
+            "unsent data stays on this machine, and is sent when the volume is mounted here\n"
+            "again. `umount DIR` does the same where pagefs is installed.\n",
+    .exit_codes = "0 unmounted, 2 wrong usage, 16 unmounted, but not all that was written is "
+                  "saved, else those of umount(8)",
     .run = run,
 };

@@ -57,16 +57,18 @@ static const struct cmd list = {
     .name = "volume list",
     .summary = "list the volumes that pageservers serve",
     .usage = "[pagefs://HOSTS] [--deleted] [--scan]",
-    .help = "List the volumes below the prefix of these pageservers, as far as the certificate\n"
-            "gives access to them. None of them is opened.\n"
-            "\n"
-            "  -d, --deleted        also those that are deleted, and when they will be purged\n"
-            "  -s, --scan           first search the prefix for volumes that `pagefs init` or\n"
-            "                       `pagefs clone` has made. Otherwise they are found when they\n"
-            "                       are first named, or when a pageserver starts\n",
-    CMD_OP("volume.list", .operands = {".volume"}, .optional = 1,
-           .options = {{"deleted", 'd', "deleted"}, {"scan", 's', "scan"}}, .complete = take_url,
-           .table = true, .print = print_list),
+    .help = "List the volumes below the prefix of these pageservers, if the certificate gives\n"
+            "access to them. None of them is opened.\n",
+    CMD_OP(
+        "volume.list", .operands = {".volume"}, .optional = 1,
+        .options =
+            {{"deleted", 'd', NULL, "also those that are deleted, and when they will be purged",
+              .field = "deleted"},
+             {"scan", 's', NULL,
+              "first search the prefix for volumes that `pagefs init` or `pagefs clone` has made. "
+              "Otherwise they are found when they are first named, or when a pageserver starts",
+              .field = "scan"}},
+        .complete = take_url, .table = true, .print = print_list),
 };
 
 /* --- create ----------------------------------------------------------------------------------- */
@@ -95,11 +97,12 @@ static const struct cmd create = {
     .name = "volume create",
     .summary = "create a volume on pageservers",
     .usage = "NAME [--page-size N]",
-    .help = "Create a volume with one branch, main. If it exists, nothing is changed; so this can\n"
-            "be repeated after any failure. NAME has up to 63 letters, digits and ._-.\n" WHERE_HELP
-            "\n"
-            "  -p, --page-size N    bytes of a page: 4k, 8k (default), 16k, 32k or 64k\n",
-    CMD_OP("volume.create", .operands = {"name"}, .options = {{"page-size", 'p', "page_size"}},
+    .help =
+        "Create a volume with one branch, main. If it exists, nothing is changed; so this can\n"
+        "be repeated after any failure. NAME has up to 63 letters, digits and ._-.\n" WHERE_HELP,
+    CMD_OP("volume.create", .operands = {"name"},
+           .options = {{"page-size", 'p', "N", "page size: 4k, 8k (default), 16k, 32k or 64k",
+                        .field = "page_size"}},
            .complete = split_url, .then = add_url, .print = print_created),
 };
 
@@ -143,12 +146,15 @@ static const struct cmd delete_command = {
     .help =
         "Delete a volume at once, without asking. Its data stays for as long as any history is\n"
         "kept (`pagefs retention`), and until then `pagefs volume undelete` brings it back.\n"
-        "NAME may be its uuid.\n" WHERE_HELP "\n"
-        "  -f, --force          even if it is mounted writable; those mounts are fenced\n"
-        "      --purge          remove its data now. If it was deleted before, give its uuid\n",
-    CMD_OP("volume.delete", .operands = {"name"},
-           .options = {{"force", 'f', "force"}, {"purge", 0, "purge"}}, .complete = split_url,
-           .says = "Deleted volume {name}.", .print = print_deleted),
+        "NAME may be its uuid.\n" WHERE_HELP,
+    CMD_OP(
+        "volume.delete", .operands = {"name"},
+        .options = {{"force", 'f', NULL, "even if it is mounted writable; those mounts are fenced",
+                     .field = "force"},
+                    {"purge", 0, NULL,
+                     "remove its data now. If it was deleted before, give its uuid",
+                     .field = "purge"}},
+        .complete = split_url, .says = "Deleted volume {name}.", .print = print_deleted),
 };
 
 static void print_undeleted(const struct cmd_output *o)

@@ -41,9 +41,9 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     uint64_t all_bytes = 0;
     const char *path = NULL;
     const struct pfs_option options[] = {
-        {"volume", 'V', .text = &path},
-        {"json", 'j', .flag = &json},
-        {"quiet", 'q', .flag = &quiet},
+        CMD_VOLUME(&path),
+        CMD_JSON(&json),
+        {"quiet", 'q', NULL, "print only errors, no progress", .flag = &quiet},
         {0},
     };
     struct pfs_client *client;
@@ -71,15 +71,9 @@ const struct cmd cmd_warm = {
     .name = "warm",
     .summary = "fetch the most-read data of a volume in object storage",
     .usage = "[VOLUME] [-jq]",
-    .help = "Fetch the layers that the volume's last mounts read most into this machine's cache,\n"
-            "the hottest first and up to half of the cache. A mount on a machine that has nothing\n"
-            "of the volume does this automatically, except with -o nowarm.\n"
-            "\n"
-            "  -V, --volume VOLUME  same as the operand\n"
-            "  -j, --json           print what was done as JSON\n"
-            "  -q, --quiet          print only errors, no progress\n"
-            "\n"
-            "Exit codes: 0 done, 1 it failed, 2 wrong usage.\n",
+    .help = "Fetch the layers that the volume's last mounts read most into this machine's\n"
+            "cache, the hottest first and up to half of the cache. A mount on a machine that\n"
+            "has nothing of the volume does this automatically, except with -o nowarm.\n",
     .asks_store = true,
     .takes_url = true,
     .run = run,

@@ -48,10 +48,9 @@ const struct cmd cmd_watch = {
     .name = "watch",
     .summary = "wait until a mount has died, for a service manager",
     .usage = "DIR",
-    .help =
-        "Wait until the mount on DIR has ended. If it has died, stop the Postgres servers on it,\n"
-        "remove it, and fail. pagefs-watch@.service then has systemd bring all of it back.\n"
-        "\n"
-        "Exit codes: 0 it was unmounted, 1 it has died, 2 wrong usage.\n",
+    .help = "Wait until the mount on DIR has ended. If it has died, stop the Postgres servers\n"
+            "on it, remove it, and fail. pagefs-watch@.service then has systemd bring all of\n"
+            "it back.\n",
+    .exit_codes = "0 it was unmounted, 1 it has died, 2 wrong usage",
     .run = run,
 };

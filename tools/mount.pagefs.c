@@ -64,61 +64,49 @@ static const char help[] =
     "mkfs.pagefs, or pagefs://HOST:PORT[/NAME], which a pagefs-pageserver serves.\n"
     "Also called as: mount -t pagefs VOLUME DIR [-o OPTION,...]\n"
     "\n"
-    "  -f    stay in the foreground and log to stderr (not the same as -f of mount(8))\n"
-    "  -n    accepted; /etc/mtab is never written\n"
-    "  -s    ignore unknown options\n"
-    "  -v    print what is done\n"
-    "  -N    mount in another mount namespace: its process id or its file\n"
-    "  -o    options, separated by commas (may be given several times):\n"
-    "          branch=NAME           mount this branch instead of the whole volume\n"
-    "          lsn=LSN, time=TIME    the branch as it was at that point, read-only (also "
-    "time=-5min)\n"
-    "          snapshot=NAME         mount this snapshot, read-only\n"
-    "          ro, rw                read-only or writable (default)\n"
-    "          isolate               .pagefs/ leads to no other branch, and not to the past\n"
-    "          refuse_unseen         no writing by programs whose pages might be torn\n"
-    "          supervise             a crash or an upgrade is a pause, not an unmount\n"
-    "          safekeepers=HOST:PORT+...   replicate the journal to these; an unreplicated volume\n"
-    "                                becomes replicated, an empty VOLUME is fetched\n"
-    "          ca=FILE, cert=FILE, key=FILE   TLS to the safekeepers; insecure: plain TCP\n"
-    "          listen=HOST:PORT      serve snapshots and past states to other machines\n"
-    "          takeover              fence another mount that writes to the volume\n"
-    "          writer=NAME, takeover_from=NAME+...   fence only a mount with such a name\n"
-    "          volume-uuid=UUID      which of the safekeepers' volumes\n"
-    "          store_NAME=VALUE      for a volume in object storage: endpoint, region, profile, "
-    "...\n"
-    "          local=DIR             its local directory (default: below /var/lib/pagefs)\n"
-    "          cache_dir=DIR, cache_size=MIB   what was fetched of it (default: a tenth of the "
-    "disk)\n"
-    "          nodiskcache           keep no pages of a served volume there\n"
-    "          offline               mount it even if the store doesn't answer, if it was last "
-    "here\n"
-    "          nowarm                don't prefetch its most-read data\n"
-    "          journal_upload_interval=S   how often to upload what was written (default 5)\n"
-    "          archive_after=SPAN    keep branches unused for so long only there (default 7d; "
-    "never)\n"
-    "          verify_every=SPAN     verify all objects there so often (default 7d; never)\n"
-    "          verify_rate=SIZE      how much that may read in a second (default 4M)\n"
-    "          cache=kernel|direct   let the kernel cache files (default), or not\n"
-    "          noatime, relatime, strictatime   when a read updates the access time\n"
-    "          noxattr               no extended attributes or ACLs: fewer requests\n"
-    "          scratch_size=SIZE     the most that Postgres's temporary files may take here\n"
-    "          noscratch             keep them in the history, like all other files\n"
-    "          allow_other, noallow_other, allow_root   who else may use it (if root mounts it: "
-    "all)\n"
-    "          metrics=HOST:PORT     serve /metrics for Prometheus, and /health\n"
-    "          log=FILE              append the log to FILE instead of sending it to syslog\n"
-    "          threads=N, spin=US, idle=S, memtable=MIB, block_cache=MIB, flush_journal=MIB,\n"
-    "          noawake, nopriority, nouring, pool=MIN-MAX, pool_idle=S   see mount.pagefs(8)\n"
-    "        and those of mount(8): dev, suid, exec, sync, dirsync, their opposites, ...\n"
-    "  --handover DIR, --continue   for pagefs-csi: see mount.pagefs(8)\n"
-    "  --help, --version\n";
+    "Mount options:\n"
+    "  branch=NAME           mount this branch instead of the whole volume\n"
+    "  lsn=LSN, time=TIME    the branch as it was at that point, read-only (also time=-5min)\n"
+    "  snapshot=NAME         mount this snapshot, read-only\n"
+    "  ro, rw                read-only or writable (default)\n"
+    "  isolate               .pagefs/ leads to no other branch, and not to the past\n"
+    "  refuse_unseen         refuse writes by programs whose pages might be torn\n"
+    "  supervise             a crash or an upgrade is a pause, not an unmount\n"
+    "  safekeepers=HOST:PORT+...   replicate the journal to these; an unreplicated volume\n"
+    "                        becomes replicated, an empty VOLUME is fetched\n"
+    "  ca=FILE, cert=FILE, key=FILE   TLS to the safekeepers; insecure: plain TCP\n"
+    "  listen=HOST:PORT      serve snapshots and past states to other machines\n"
+    "  takeover              fence another mount that writes to the volume\n"
+    "  writer=NAME, takeover_from=NAME+...   fence only a mount with such a name\n"
+    "  volume-uuid=UUID      which of the safekeepers' volumes\n"
+    "  store_NAME=VALUE      for a volume in object storage: endpoint, region, profile, ...\n"
+    "  local=DIR             its local directory (default: below /var/lib/pagefs)\n"
+    "  cache_dir=DIR, cache_size=MIB   its local cache (default: a tenth of the disk)\n"
+    "  nodiskcache           keep no pages of a served volume there\n"
+    "  offline               mount it even if the store doesn't answer, if it was last here\n"
+    "  nowarm                don't prefetch its most-read data\n"
+    "  journal_upload_interval=S   how often to upload what was written (default 5)\n"
+    "  archive_after=SPAN    archive branches unused for this long (default 7d; never)\n"
+    "  verify_every=SPAN     how often to verify all objects (default 7d; never)\n"
+    "  verify_rate=SIZE      how much that may read in a second (default 4M)\n"
+    "  cache=kernel|direct   let the kernel cache files (default), or not\n"
+    "  noatime, relatime, strictatime   when a read updates the access time\n"
+    "  noxattr               no extended attributes or ACLs: fewer requests\n"
+    "  scratch_size=SIZE     the most that Postgres's temporary files may take here\n"
+    "  noscratch             keep them in the history, like all other files\n"
+    "  allow_other, noallow_other, allow_root   who else may use it (if root mounts it: all)\n"
+    "  metrics=HOST:PORT     serve /metrics for Prometheus, and /health\n"
+    "  log=FILE              append the log to FILE instead of sending it to syslog\n"
+    "  threads=N, spin=US, idle=S, memtable=MIB, block_cache=MIB, flush_journal=MIB,\n"
+    "  noawake, nopriority, nouring, pool=MIN-MAX, pool_idle=S   see mount.pagefs(8)\n"
+    "        and those of mount(8): dev, suid, exec, sync, dirsync, their opposites, ...\n";
 
 static const struct pfs_usage usage = {
     .program = "mount.pagefs",
     .title = "mount.pagefs",
     .synopsis = "VOLUME DIR [-fnsv] [-N NAMESPACE] [-o OPTION,...] [-t TYPE]",
-    .help = {help},
+    .help = help,
+    .exit_codes = "0 mounted, 1 wrong usage, 2 system error, 8 interrupted, 32 the mount failed",
     .code = EXIT_USAGE,
 };
 
@@ -128,16 +116,19 @@ static int parse(struct command *c, int argc, char **argv)
     const char *lists[LISTS_MAX + 1] = {0}, *format = NULL, *type;
     bool sloppy = false, no_mtab;
     const struct pfs_option options[] = {
-        {NULL, 'f', .flag = &c->foreground},
-        {NULL, 'n', .flag = &no_mtab},
-        {NULL, 's', .flag = &sloppy},
-        {NULL, 'v', .flag = &c->verbose},
-        {NULL, 'N', .text = &c->namespace},
-        {NULL, 'o', .texts = lists, .max = LISTS_MAX},
+        {NULL, 'f', NULL,
+         "stay in the foreground and log to stderr (not the same as -f of mount(8))",
+         .flag = &c->foreground},
+        {NULL, 'n', NULL, "accepted; /etc/mtab is never written", .flag = &no_mtab},
+        {NULL, 's', NULL, "ignore unknown options", .flag = &sloppy},
+        {NULL, 'v', NULL, "print what is done", .flag = &c->verbose},
+        {NULL, 'N', "NAMESPACE", "mount in another mount namespace: its process id or its file",
+         .text = &c->namespace},
+        {NULL, 'o', "OPTION,...", "mount options; repeatable", .texts = lists, .max = LISTS_MAX},
         {NULL, 't', .text = &type},
         {NULL, 'V', .version = true},
-        {"handover", .text = &c->handover},
-        {"continue", .flag = &c->continues},
+        {"handover", 0, "DIR", "for pagefs-csi: see mount.pagefs(8)", .text = &c->handover},
+        {"continue", 0, NULL, "likewise", .flag = &c->continues},
         {"can-resume", .text = &format}, /* asked by running mounts */
         {0},
     };

@@ -27,35 +27,18 @@ static const struct csi_part *const parts[] = {
     &csi_controller_part,   &csi_inline_part,   &csi_node_part,   NULL,
 };
 
-static const char help[] =
-    "Serve the Container Storage Interface as " CSI_DRIVER_NAME ": a claim is a volume of the\n"
-    "pageservers, a clone is a branch. See pagefs-csi(8).\n"
-    "\n"
-    "  --endpoint unix:///PATH   the socket to listen at (default: $CSI_ENDPOINT)\n"
-    "  --volumes pagefs://HOSTS  the pageservers\n"
-    "  --node-id NAME            this node's name in Kubernetes (default: the host's name)\n"
-    "  --role ROLE               all (the default), or only controller, node or mounts;\n"
-    "                            or certificates, which keeps those of the Helm chart\n"
-    "  --state-dir DIR           what is kept about mounts (default " STATE_DIR ")\n"
-    "  -o OPTION,...             for all mounts; see mount.pagefs(8)\n"
-    "  --inline-from PATTERN     any pod may have an inline volume from such a VOLUME/BRANCH\n"
-    "  --kube-api URL|none       Kubernetes' API server (default: the pod's, or else none)\n"
-    "  --kube-account DIR        has the files token and ca.crt for it (default: the pod's)\n"
-    "  --authority NAMESPACE/SECRET, --issue SECRET=ROLE[,HOST...]   for the role certificates\n"
-    "  --metrics HOST:PORT       serve /metrics and /health there, without TLS\n"
-    "  -v, --verbose             also log calls that only read\n"
-    "  --help, --version\n"
-    "\n"
-    "PAGEFS_CA, PAGEFS_CERT and PAGEFS_KEY name the certificate for the pageservers.\n"
-    "To try it, `pagefs dev-cluster start DIR --volumes ''` starts pageservers, and prints\n"
-    "these variables and, as PAGEFS_VOLUME, the value for --volumes.\n"
-    "Exit codes: 0 ended by SIGTERM or SIGINT, 1 failed, 2 wrong usage.\n";
-
 static const struct pfs_usage usage = {
     .program = "pagefs-csi",
     .title = "pagefs-csi",
     .synopsis = "--endpoint unix:///PATH --volumes pagefs://HOSTS [OPTION...]",
-    .help = {help},
+    .help =
+        "Serve the Container Storage Interface as " CSI_DRIVER_NAME ": a claim is a volume of the\n"
+        "pageservers, a clone is a branch. See pagefs-csi(8).\n"
+        "\n"
+        "PAGEFS_CA, PAGEFS_CERT and PAGEFS_KEY name the certificate for the pageservers.\n"
+        "To try it, `pagefs dev-cluster start DIR --volumes ''` starts pageservers, and\n"
+        "prints these variables and, as PAGEFS_VOLUME, the value for --volumes.\n",
+    .exit_codes = "0 ended by SIGTERM or SIGINT, 1 failed, 2 wrong usage",
     .code = EXIT_USAGE,
 };
 
@@ -143,19 +126,31 @@ static int parse(struct arguments *a, int argc, char **argv)
     struct csi_driver *d = &a->driver;
     bool verbose = false;
     const struct pfs_option options[] = {
-        {"endpoint", .text = &d->endpoint},
-        {"volumes", .text = &d->volumes},
-        {"node-id", .text = &d->node_id},
-        {"role", .take = take_role, .ctx = &d->roles},
-        {"state-dir", .text = &d->state_dir},
-        {NULL, 'o', .text = &d->mount_options},
-        {"inline-from", .texts = d->inline_from, .max = CSI_INLINE_FROM_MAX},
-        {"kube-api", .text = &a->kube_url},
-        {"kube-account", .text = &a->kube_account},
-        {"authority", .text = &d->authority},
-        {"issue", .texts = d->issue, .max = CSI_ISSUE_MAX},
-        {"metrics", .text = &a->metrics},
-        {"verbose", 'v', .flag = &verbose},
+        {"endpoint", 0, "unix:///PATH", "the socket to listen at (default: $CSI_ENDPOINT)",
+         .text = &d->endpoint},
+        {"volumes", 0, "pagefs://HOSTS", "the pageservers", .text = &d->volumes},
+        {"node-id", 0, "NAME", "this node's name in Kubernetes (default: the host's name)",
+         .text = &d->node_id},
+        {"role", 0, "ROLE",
+         "all (the default), or only controller, node or mounts; or certificates, which keeps "
+         "those of the Helm chart",
+         .take = take_role, .ctx = &d->roles},
+        {"state-dir", 0, "DIR", "what is kept about mounts (default " STATE_DIR ")",
+         .text = &d->state_dir},
+        {NULL, 'o', "OPTION,...", "for all mounts; see mount.pagefs(8)", .text = &d->mount_options},
+        {"inline-from", 0, "PATTERN", "any pod may have an inline volume from such a VOLUME/BRANCH",
+         .texts = d->inline_from, .max = CSI_INLINE_FROM_MAX},
+        {"kube-api", 0, "URL|none", "Kubernetes' API server (default: the pod's, or else none)",
+         .text = &a->kube_url},
+        {"kube-account", 0, "DIR", "has the files token and ca.crt for it (default: the pod's)",
+         .text = &a->kube_account},
+        {"authority", 0, "NAMESPACE/SECRET", "for the role certificates: where the CA is kept",
+         .text = &d->authority},
+        {"issue", 0, "SECRET=ROLE[,HOST...]", "a certificate that it issues and renews; repeatable",
+         .texts = d->issue, .max = CSI_ISSUE_MAX},
+        {"metrics", 0, "HOST:PORT", "serve /metrics and /health there, without TLS",
+         .text = &a->metrics},
+        {"verbose", 'v', NULL, "also log calls that only read", .flag = &verbose},
         {0},
     };
     const int code = pfs_options_parse(&usage, options, argc, argv);

@@ -50,7 +50,7 @@ static const struct pfs_usage usage = {
     .program = "pagefs-gateway",
     .title = "pagefs-gateway",
     .synopsis = "[OPTION...]",
-    .help = {help},
+    .help = help,
     .code = EXIT_USAGE,
 };
 

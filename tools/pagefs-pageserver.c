@@ -32,33 +32,13 @@
 #define CLOSE_AFTER_MIN_NS (PFS_NS_PER_S / 10)
 #define CLOSE_AFTER_MAX_NS (365 * 86400 * PFS_NS_PER_S)
 
-static const char help[] =
-    "Serve the pagefs volume VOLUME, a directory or s3://BUCKET/PREFIX, to other machines. They\n"
-    "mount it as pagefs://HOST:PORT. See pagefs-pageserver(8).\n"
-    "\n"
-    "  --volumes PREFIX     instead of VOLUME: serve all volumes below this directory or URL,\n"
-    "                       as pagefs://HOST:PORT/NAME\n"
-    "  --close-after TIME   with --volumes: close one that was unused for so long (default 1min)\n"
-    "  --advertise HOST:PORT  with --volumes: which of the option pageservers this one is\n"
-    "  --listen HOST:PORT   the address to listen on (default " LISTEN_DEFAULT ";\n"
-    "                       *:PORT: all addresses)\n"
-    "  -o OPTION,...        options of mount.pagefs(8), mainly:\n"
-    "                         safekeepers=HOST:PORT+...      the safekeepers of the journals\n"
-    "                         pageservers=HOST:PORT+...      with --volumes: all that share them\n"
-    "                         ca=FILE, cert=FILE, key=FILE   use TLS; insecure: no TLS\n"
-    "                         takeover   take the volume over from another mount or pageserver\n"
-    "                         standby    only answer reads until the other one is gone, then take "
-    "over\n"
-    "  -v, --verbose        log more\n"
-    "  --help, --version\n"
-    "\n"
-    "Exit codes: 0 ended by SIGTERM or SIGINT, 1 failed, 2 wrong usage.\n";
-
 static const struct pfs_usage usage = {
     .program = "pagefs-pageserver",
     .title = "pagefs-pageserver",
     .synopsis = "VOLUME|--volumes PREFIX --listen HOST:PORT [-o OPTION,...]",
-    .help = {help},
+    .help = "Serve the pagefs volume VOLUME, a directory or s3://BUCKET/PREFIX, to other\n"
+            "machines. They mount it as pagefs://HOST:PORT. See pagefs-pageserver(8).\n",
+    .exit_codes = "0 ended by SIGTERM or SIGINT, 1 failed, 2 wrong usage",
     .code = EXIT_USAGE,
 };
 
@@ -120,12 +100,25 @@ static int parse(struct pfs_mount_options *opt, const char **volume,
     const char *listen = NULL;
     bool verbose = false;
     const struct pfs_option options[] = {
-        {"listen", .text = &listen},
-        {"volumes", .text = &many->prefix},
-        {"advertise", .text = &many->advertise},
-        {"close-after", .take = take_close_after, .ctx = &many->close_after_ns},
-        {NULL, 'o', .take = take_mount_options, .ctx = opt},
-        {"verbose", 'v', .flag = &verbose},
+        {"listen", 0, "HOST:PORT",
+         "the address to listen on (default " LISTEN_DEFAULT "; *:PORT: all addresses)",
+         .text = &listen},
+        {"volumes", 0, "PREFIX",
+         "instead of VOLUME: serve all volumes below this directory or URL, as "
+         "pagefs://HOST:PORT/NAME",
+         .text = &many->prefix},
+        {"advertise", 0, "HOST:PORT", "with --volumes: which of the option pageservers this one is",
+         .text = &many->advertise},
+        {"close-after", 0, "TIME",
+         "with --volumes: close one that was unused for this long (default 1min)",
+         .take = take_close_after, .ctx = &many->close_after_ns},
+        {NULL, 'o', "OPTION,...",
+         "options of mount.pagefs(8), "
+         "mainly:\nsafekeepers=HOST:PORT+...\npageservers=HOST:PORT+...: all that share "
+         "--volumes\nca=FILE, cert=FILE, key=FILE: use TLS; insecure: no TLS\ntakeover: fence "
+         "another mount or pageserver\nstandby: only answer reads until the owner is gone",
+         .take = take_mount_options, .ctx = opt},
+        {"verbose", 'v', NULL, "log more", .flag = &verbose},
         {0},
     };
     const int code = pfs_options_parse(&usage, options, argc, argv);

@@ -21,35 +21,17 @@
 #define EXIT_USAGE 2
 #define RESERVE    (UINT64_C(1) << 30)
 
-static const char help[] =
-    "Store the journal of pagefs volumes on this disk, as a member of a quorum. See\n"
-    "pagefs-safekeeper(8).\n"
-    "\n"
-    "  --id N               number of this safekeeper, from 1 on; needed only at its first start\n"
-    "  --data-dir DIR       its data directory, created if necessary\n"
-    "  --listen HOST:PORT   address for writers and peers (127.0.0.1:5454; *:PORT: everywhere)\n"
-    "  --ca, --cert, --key FILE   TLS: the CA's certificate, its own, and its key; created\n"
-    "                       with `pagefs cert`. Renewed files are noticed\n"
-    "  --insecure           no TLS: anyone who can reach the port can read and write everything\n"
-    "  --quota SIZE         maximum journal per volume (default: no limit)\n"
-    "  --reserve SIZE       refuse appends while less disk space is free (1G)\n"
-    "  --trim               drop journal that is in layers in object storage\n"
-    "  --metrics HOST:PORT  /metrics for Prometheus, /health and /ready, over plain HTTP\n"
-    "  --no-priority        don't run ahead of other programs while the CPUs are busy\n"
-    "  --config FILE        options as lines NAME = VALUE\n"
-    "  -v, --verbose        log more\n"
-    "  --help, --version\n"
-    "\n"
-    "Each option can also be set in the environment: PAGEFS_SAFEKEEPER_DATA_DIR and so "
-    "on.\n"
-    "The command line has precedence over the environment, and that over the file. Switches\n"
-    "are 'yes' or 'no' there. Exit codes: 0 ended by SIGTERM or SIGINT, 1 failed, 2 wrong usage.\n";
-
 static const struct pfs_usage usage = {
     .program = "pagefs-safekeeper",
     .title = "pagefs-safekeeper",
     .synopsis = "--id N --data-dir DIR [OPTION...]",
-    .help = {help},
+    .help = "Store the journal of pagefs volumes on this disk, as a member of a quorum. See\n"
+            "pagefs-safekeeper(8).\n"
+            "\n"
+            "Each option can also be set in the environment: PAGEFS_SAFEKEEPER_DATA_DIR and\n"
+            "so on. The command line has precedence over the environment, and that over the\n"
+            "file. Switches are 'yes' or 'no' there.\n",
+    .exit_codes = "0 ended by SIGTERM or SIGINT, 1 failed, 2 wrong usage",
     .code = EXIT_USAGE,
 };
 
@@ -63,20 +45,30 @@ static struct {
 
 /* Each row is an option, a variable of the environment and a key of the file. */
 static const struct pfs_option options[] = {
-    {"id", .number = &settings.sk.id, .min = 1, .max = INT64_MAX - 1},
-    {"data-dir", .text = &settings.sk.data_dir},
-    {"listen", .text = &settings.sk.listen},
-    {"ca", .text = &settings.sk.ca_file},
-    {"cert", .text = &settings.sk.cert_file},
-    {"key", .text = &settings.sk.key_file},
-    {"insecure", .flag = &settings.sk.insecure},
-    {"quota", .size = &settings.sk.quota_bytes},
-    {"reserve", .size = &settings.sk.reserve_bytes},
-    {"trim", .flag = &settings.trim},
-    {"metrics", .text = &settings.metrics},
-    {"no-priority", .flag = &settings.no_priority},
-    {"config", .text = &settings.config},
-    {"verbose", 'v', .flag = &settings.verbose},
+    {"id", 0, "N", "number of this safekeeper, from 1 on; needed only at its first start",
+     .number = &settings.sk.id, .min = 1, .max = INT64_MAX - 1},
+    {"data-dir", 0, "DIR", "its data directory, created if necessary",
+     .text = &settings.sk.data_dir},
+    {"listen", 0, "HOST:PORT", "address for writers and peers (127.0.0.1:5454; *:PORT: everywhere)",
+     .text = &settings.sk.listen},
+    {"ca", 0, "FILE", "the CA's certificate, created with `pagefs cert`",
+     .text = &settings.sk.ca_file},
+    {"cert", 0, "FILE", "this safekeeper's certificate; renewed files are noticed",
+     .text = &settings.sk.cert_file},
+    {"key", 0, "FILE", "its key", .text = &settings.sk.key_file},
+    {"insecure", 0, NULL, "no TLS: anyone who can reach the port can read and write everything",
+     .flag = &settings.sk.insecure},
+    {"quota", 0, "SIZE", "maximum journal per volume (default: no limit)",
+     .size = &settings.sk.quota_bytes},
+    {"reserve", 0, "SIZE", "refuse appends while less disk space is free (1G)",
+     .size = &settings.sk.reserve_bytes},
+    {"trim", 0, NULL, "drop journal that is in layers in object storage", .flag = &settings.trim},
+    {"metrics", 0, "HOST:PORT", "/metrics for Prometheus, /health and /ready, over plain HTTP",
+     .text = &settings.metrics},
+    {"no-priority", 0, NULL, "don't run ahead of other programs while the CPUs are busy",
+     .flag = &settings.no_priority},
+    {"config", 0, "FILE", "options as lines NAME = VALUE", .text = &settings.config},
+    {"verbose", 'v', NULL, "log more", .flag = &settings.verbose},
     {0},
 };
 

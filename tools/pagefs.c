@@ -94,9 +94,9 @@ static void print_help(void)
     }
     puts(
         "\n"
-        "Which volume: -V VOLUME, its directory or any path on a mount of it; else the one that\n"
-        "PAGEFS_VOLUME names; else the one on whose mount the working directory is; else the\n"
-        "only one that is mounted. A POINT of history is a branch (its head), a snapshot,\n"
+        "Name the volume with -V VOLUME: its directory, or any path on its mount. The default is\n"
+        "$PAGEFS_VOLUME, then the mount of the working directory, then the only mounted volume.\n"
+        "A POINT in history is a branch (its head), a snapshot,\n"
         "BRANCH@LSN, BRANCH@TIME, BRANCH@pg:LSN, BRANCH@xid:N, BRANCH@before-xid:N,\n"
         "BRANCH@restore-point:NAME, or a TIME alone: -5min, '2 hours ago', 14:05,\n"
         "'yesterday 14:00 local', '2026-12-22 21:06 Europe/Berlin'. Without a zone it is UTC.\n"

@@ -12,7 +12,7 @@
  *   disk cache, local layers    a volume may always have an equal part of layers   remote.h
  *   objects read ahead          likewise                                           objio.h
  *
- * Connections to an object store, and its keys, are shared by the whole process (net/http_client.h).
+ * Connections to an object store, and its keys, are shared by the process (net/http_client.h).
  * Threads: any, except create and destroy. */
 #ifndef PFS_NODE_COMMONS_H
 #define PFS_NODE_COMMONS_H

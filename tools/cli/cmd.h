@@ -21,12 +21,15 @@ struct cmd_op;
 struct pfs_client;
 
 struct cmd {
-    const char *name;    /* one to three words, such as "journal dump" */
-    const char *summary; /* one line in `pagefs --help` */
-    const char *usage;   /* what follows the command's name on the command line */
-    const char *help;    /* printed by --help below the usage */
-    int usage_code;      /* exit code for a wrong command line; 0: CMD_USAGE */
-    int failed_code;     /* exit code if the reply can't be written; 0: CMD_FAILED */
+    const char *name;       /* one to three words, such as "journal dump" */
+    const char *summary;    /* one line in `pagefs --help` */
+    const char *usage;      /* what follows the command's name on the command line */
+    const char *help;       /* printed by --help below the usage */
+    const char *exit_codes; /* for --help; NULL: those of enum cmd_exit */
+    /* If several commands share a table of options: the names of this one's, between blanks. */
+    const char *shared_options;
+    int usage_code;  /* exit code for a wrong command line; 0: CMD_USAGE */
+    int failed_code; /* exit code if the reply can't be written; 0: CMD_FAILED */
     /* May wait for a store or a pageserver, and reports that, like commands with an op. */
     bool asks_store;
     bool takes_url;           /* the volume may be pagefs://…, so it has --ca, --cert and --key */
@@ -47,13 +50,27 @@ static inline int cmd_failed_code(const struct cmd *cmd)
     return cmd->failed_code ? cmd->failed_code : CMD_FAILED;
 }
 
-/* What --help says of takes_url. */
-#define CMD_URL_HELP                                                                               \
-    "\n"                                                                                           \
-    "The volume may be pagefs://HOST:PORT[,HOST:PORT...], which needn't be mounted. For TLS:\n"    \
-    "      --ca FILE        the authority's certificate (default: $PAGEFS_CA)\n"                   \
-    "      --cert FILE      your certificate (default: $PAGEFS_CERT)\n"                            \
-    "      --key FILE       its key (default: $PAGEFS_KEY)\n"
+/* The rows of the options that many commands have. */
+#define CMD_ROW(...)                                                                               \
+    {                                                                                              \
+        __VA_ARGS__                                                                                \
+    }
+#define CMD_VOLUME(to)                                                                             \
+    CMD_ROW("volume", 'V', "VOLUME",                                                               \
+            "its directory, or any path on its mount (default: $PAGEFS_VOLUME, the mount of the "  \
+            "working directory, or the only mounted volume)",                                      \
+            .text = (to))
+#define CMD_JSON(to) CMD_ROW("json", 'j', NULL, "print JSON", .flag = (to))
+#define CMD_SCRIPT(to)                                                                             \
+    CMD_ROW("script", 'H', NULL, "no headings, tabs between columns, plain numbers", .flag = (to))
+#define CMD_PGDATA(to)                                                                             \
+    CMD_ROW("pgdata", 'D', "PATH",                                                                 \
+            "the data directory within the branch, if there are several or it is more than two "   \
+            "levels deep",                                                                         \
+            .text = (to))
+#define CMD_PG_BINDIR(to)                                                                          \
+    CMD_ROW("pg-bindir", 0, "DIR", "Postgres' programs (default: those of the cluster's version)", \
+            .text = (to))
 
 /* Read a command's options (base/options.h). Returns -1 to continue, with the operands from
  * argv[optind] on, or else the exit code. */

@@ -100,28 +100,28 @@ struct derived {
 static void derive(const struct pfs_operation *row, struct derived *d)
 {
     static const char *const values[] = {
-        [PFS_FIELD_TEXT] = " TEXT", [PFS_FIELD_POINT] = " POINT", [PFS_FIELD_BOOL] = "",
-        [PFS_FIELD_ANY] = " TEXT",  [PFS_FIELD_COUNT] = " N",     [PFS_FIELD_BYTES] = " SIZE",
-        [PFS_FIELD_SPAN] = " SPAN", [PFS_FIELD_EXPIRY] = " WHEN"};
+        [PFS_FIELD_TEXT] = "TEXT", [PFS_FIELD_POINT] = "POINT", [PFS_FIELD_BOOL] = NULL,
+        [PFS_FIELD_ANY] = "TEXT",  [PFS_FIELD_COUNT] = "N",     [PFS_FIELD_BYTES] = "SIZE",
+        [PFS_FIELD_SPAN] = "SPAN", [PFS_FIELD_EXPIRY] = "WHEN"};
     unsigned operands = 0, options = 0;
 
     d->name = spell(row->name, '-', false);
     d->op = (struct cmd_op){.op = row->name, .table = true, .print = print_any};
-    d->help = pfs_path("%c%s.\n%s", toupper(*row->summary), row->summary + 1,
-                       row->fields[0].name ? "\n" : "");
+    d->help = pfs_path("%c%s.\n", toupper(*row->summary), row->summary + 1);
     for (const struct pfs_field *f = row->fields; f->name; f++) {
-        struct pfs_path typed = pfs_path("%s", spell(f->name, '-', true).s);
+        const struct word typed = spell(f->name, '-', f->required);
+        const char *what = f->what ? f->what : "";
 
         if (f->required) {
             d->op.operands[operands++] = f->name;
             d->usage = pfs_path("%s%s ", d->usage.s, typed.s);
+            d->help = pfs_path("%s  %-22s  %s\n", d->help.s, typed.s, what);
         } else {
-            d->options[options] = spell(f->name, '-', false);
-            d->op.options[options] =
-                (struct cmd_op_option){d->options[options].s, .field = f->name};
-            typed = pfs_path("    --%s%s", d->options[options++].s, values[f->type]);
+            d->options[options] = typed;
+            d->op.options[options] = (struct pfs_option){d->options[options].s, 0, values[f->type],
+                                                         what, .field = f->name};
+            options++;
         }
-        d->help = pfs_path("%s  %-19s  %s\n", d->help.s, typed.s, f->what ? f->what : "");
     }
     d->usage = pfs_path("%s[OPTION...]", d->usage.s);
     d->cmd = (struct cmd){.name = d->name.s,

@@ -129,22 +129,22 @@ static int take_field(void *ctx, const char *text)
 /* Returns an exit code, or -1 to continue. */
 static int read_line(const struct cmd *cmd, struct call *call, int argc, char **argv)
 {
-    struct pfs_option options[3 + PFS_FIELDS_MAX + 1] = {{"volume", 'V', .text = &call->volume},
-                                                         {"json", 'j', .flag = &call->json}};
+    struct pfs_option options[3 + PFS_FIELDS_MAX + 1] = {0};
     struct field fields[PFS_FIELDS_MAX];
-    int n = 2, code, err;
+    int n = 0, code, err;
 
-    if (cmd->op->table)
-        options[n++] = (struct pfs_option){"script", 'H', .flag = &call->script};
-    for (unsigned i = 0; cmd->op->options[i].name; i++) {
-        const struct cmd_op_option *own = &cmd->op->options[i];
-
-        fields[i] = (struct field){field_of(cmd->op, own->field, PFS_FIELD_BOOL), own->clears,
+    for (const struct pfs_option *own = cmd->op->options; own->name; own++, n++) {
+        fields[n] = (struct field){field_of(cmd->op, own->field, PFS_FIELD_BOOL), own->clears,
                                    call->request};
-        options[n++] =
-            (struct pfs_option){own->name, own->letter, .take = take_field, .ctx = &fields[i],
-                                .bare = fields[i].field.type == PFS_FIELD_BOOL};
+        options[n] = *own;
+        options[n].take = take_field;
+        options[n].ctx = &fields[n];
+        options[n].bare = fields[n].field.type == PFS_FIELD_BOOL;
     }
+    options[n++] = (struct pfs_option)CMD_VOLUME(&call->volume);
+    options[n++] = (struct pfs_option)CMD_JSON(&call->json);
+    if (cmd->op->table)
+        options[n] = (struct pfs_option)CMD_SCRIPT(&call->script);
     code = cmd_options(cmd, argc, argv, options);
     if (code >= 0)
         return code;
@@ -295,23 +295,6 @@ int cmd_op_run(const struct cmd *cmd, int argc, char **argv)
         code = ask(cmd, &call, argv);
     json_decref(call.request);
     return code;
-}
-
-const char *cmd_op_help(const struct cmd_op *op)
-{
-    static char text[1024];
-
-    snprintf(text, sizeof(text),
-             "\n"
-             "  -V, --volume VOLUME  its directory, or any path on a mount of it (default:\n"
-             "                       $PAGEFS_VOLUME, or the mount that the working directory is\n"
-             "                       on, or the only volume that is mounted)\n"
-             "  -j, --json           print the reply as JSON\n"
-             "%s" CMD_URL_HELP "\n"
-             "Exit codes: 0 done, 1 refused or failed, 2 wrong usage.\n",
-             op->table ? "  -H, --script         no headings, tabs between columns, plain numbers\n"
-                       : "");
-    return text;
 }
 
 void cmd_print_made(const struct cmd_output *o)

@@ -10,13 +10,6 @@
 #include "fs/api/operation.h"
 #include "tools/cli/cmd.h"
 
-struct cmd_op_option {
-    const char *name; /* "from": --from */
-    char letter;      /* or 0 */
-    const char *field;
-    bool clears; /* it makes a boolean field false */
-};
-
 /* What a command has to tell. */
 struct cmd_output {
     const json_t *request, *reply;
@@ -25,10 +18,10 @@ struct cmd_output {
 
 struct cmd_op {
     const char *op;
-    const char *operands[PFS_FIELDS_MAX + 1];         /* their fields */
-    unsigned optional;                                /* how many of the last ones may be missing */
-    struct cmd_op_option options[PFS_FIELDS_MAX + 1]; /* up to the first without a name */
-    bool table;                                       /* prints tables, so -H is available */
+    const char *operands[PFS_FIELDS_MAX + 1];      /* their fields */
+    unsigned optional;                             /* how many of the last ones may be missing */
+    struct pfs_option options[PFS_FIELDS_MAX + 1]; /* up to the first without a name */
+    bool table;                                    /* prints tables, so -H is available */
     /* A boolean field that asks for more than -H prints, and that older mounts lack; or NULL. */
     const char *extra;
     const char *points_of; /* the field with the branch to which a time alone refers; or NULL */
@@ -76,9 +69,6 @@ int cmd_op_perform(const struct cmd_op *op, const char *volume, json_t *request,
 /* op->says, with each {field} replaced by its text in the request, or else in the reply. */
 struct pfs_path cmd_op_sentence(const struct cmd_op *op, const json_t *request,
                                 const json_t *reply);
-
-/* The end of each such command's help: common options and exit codes. */
-const char *cmd_op_help(const struct cmd_op *op);
 
 /* The `print` of commands that create something from a point: says if the point was rounded down to
  * the end of a record, and when the thing expires. */

@@ -7,19 +7,18 @@
 #include <string.h>
 
 #include "base/err.h"
+#include "base/path.h"
 #include "fs/client/client.h"
 #include "fs/client/locate.h"
 #include "tools/cli/cmd.h"
-#include "tools/cli/op_command.h"
 
 static struct pfs_usage usage_of(const struct cmd *cmd, char **argv)
 {
     return (struct pfs_usage){.program = "pagefs",
                               .title = argv[0],
                               .synopsis = cmd->usage,
-                              .help = {cmd->help, cmd->op          ? cmd_op_help(cmd->op)
-                                                  : cmd->takes_url ? CMD_URL_HELP
-                                                                   : NULL},
+                              .help = cmd->help,
+                              .exit_codes = cmd->exit_codes,
                               .code = cmd_usage_code(cmd),
                               .options_first = cmd->options_first};
 }
@@ -47,31 +46,53 @@ static const struct pfs_option *abbreviated(const struct pfs_option *options, co
     return found;
 }
 
+/* Copy the command's rows. Released commands accept all options of a shared table that have no
+ * letter, so these are only hidden. Returns the number of rows. */
+static unsigned own_rows(const struct cmd *cmd, const struct pfs_option *o, struct pfs_option *out)
+{
+    unsigned n = 0;
+
+    for (; o->name || o->letter; o++) {
+        const bool is_own = !cmd->shared_options || strstr(pfs_path(" %s ", cmd->shared_options).s,
+                                                           pfs_path(" %s ", o->name).s);
+
+        assert(n < PFS_OPTIONS_MAX);
+        if (is_own || !o->letter) {
+            out[n] = *o;
+            out[n++].help = is_own ? o->help : NULL;
+        }
+    }
+    return n;
+}
+
 int cmd_options(const struct cmd *cmd, int argc, char **argv, const struct pfs_option *options)
 {
     /* These stand for a command's own option, as they did before there were --cert and --key. */
-    static const char *const shared[] = {"c", "k", "ke"};
+    static const char *const short_names[] = {"c", "k", "ke"};
+    const struct pfs_option tls[] = {
+        {"ca", 0, "FILE",
+         "if the volume is pagefs://HOST:PORT[,HOST:PORT...], which needn't be mounted: the CA's "
+         "certificate (default: $PAGEFS_CA)",
+         .take = put_in_environment, .ctx = (char[]){"PAGEFS_CA"}},
+        {"cert", 0, "FILE", "your certificate (default: $PAGEFS_CERT)", .take = put_in_environment,
+         .ctx = (char[]){"PAGEFS_CERT"}},
+        {"key", 0, "FILE", "its key (default: $PAGEFS_KEY)", .take = put_in_environment,
+         .ctx = (char[]){"PAGEFS_KEY"}}};
     const struct pfs_usage usage = usage_of(cmd, argv);
-    struct pfs_option all[PFS_OPTIONS_MAX + 1] = {
-        {"ca", .take = put_in_environment, .ctx = (char[]){"PAGEFS_CA"}},
-        {"cert", .take = put_in_environment, .ctx = (char[]){"PAGEFS_CERT"}},
-        {"key", .take = put_in_environment, .ctx = (char[]){"PAGEFS_KEY"}}};
-    unsigned n = 3;
+    struct pfs_option all[PFS_OPTIONS_MAX + 7] = {0};
+    unsigned n = own_rows(cmd, options, all);
 
-    if (!cmd->takes_url)
-        return pfs_options_parse(&usage, options, argc, argv);
-    for (unsigned i = 0; i < sizeof(shared) / sizeof(shared[0]); i++) {
-        const struct pfs_option *own = abbreviated(options, shared[i]);
+    for (unsigned i = 0; i < 3 && cmd->takes_url; i++) {
+        const struct pfs_option *own = abbreviated(all, short_names[i]);
 
         if (own) {
             all[n] = *own;
-            all[n++].name = shared[i];
+            all[n].help = NULL;
+            all[n++].name = short_names[i];
         }
     }
-    for (; options->name || options->letter; options++) {
-        assert(n < PFS_OPTIONS_MAX);
-        all[n++] = *options;
-    }
+    if (cmd->takes_url)
+        memcpy(all + n, tls, sizeof(tls));
     return pfs_options_parse(&usage, all, argc, argv);
 }
 
@@ -165,7 +186,7 @@ int cmd_print_json(char **argv, json_t *doc, bool one_line)
 int cmd_on_client(const struct cmd *cmd, int argc, char **argv, int (*work)(struct pfs_client *))
 {
     const char *path = NULL;
-    const struct pfs_option options[] = {{"volume", 'V', .text = &path}, {0}};
+    const struct pfs_option options[] = {CMD_VOLUME(&path), {0}};
     const int code = cmd_options_and_volume(cmd, argc, argv, options, &path);
     struct pfs_client *client;
     int err;

@@ -136,7 +136,8 @@ is "$(for point in pr masked "pr@$floor" "masked@$floor" unmasked; do above $at 
     'nothing below a floor is in reach'
 refusal() {
     V=$T/shop control "{\"op\": \"branch.delete\", \"name\": \"pr\", \"within\": \
-        {\"protected\": true, \"roots\": [{\"id\": $(id_of pr), \"floor\": $at}]}}" | jq -r .error.text
+        {\"protected\": true, \"roots\": [{\"id\": $(id_of pr), \"floor\": $at}]}}" |
+        jq -r .error.text
 }
 is "$(refusal)" 'branch.delete: in use' '... or is named in an error'
 branch delete unmasked

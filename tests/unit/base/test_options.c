@@ -36,10 +36,11 @@ static int ask(void *ctx, const char *value)
 }
 
 static const struct pfs_option options[] = {
-    {"json", 'j', .flag = &got.json},
+    {"json", 'j', NULL, "print JSON", .flag = &got.json},
     {NULL, 'q', .flag = &got.quiet},
     {"from", 'f', .text = &got.from},
-    {"set", .texts = got.sets, .max = 2},
+    {"set", 0, "A_LONG_NAME=VALUE", "a setting, with so many words that they need a second line",
+     .texts = got.sets, .max = 2},
     {"port", 'p', .number = &got.port, .min = 1, .max = 65535},
     {"quota", .size = &got.quota},
     {"idle", .span = &got.idle_ns},
@@ -51,8 +52,8 @@ static const struct pfs_option options[] = {
 
 static int parse_by(const struct pfs_option *table, bool options_first, const char *line)
 {
-    const struct pfs_usage usage = {"tool", "tool run",   "[FILE]", {"Runs.\n", "More.\n"},
-                                    WRONG,  options_first};
+    const struct pfs_usage usage = {"tool", "tool run", "[FILE]",     "Runs.\n",
+                                    NULL,   WRONG,      options_first};
     const int out = dup(STDOUT_FILENO), err = dup(STDERR_FILENO), file = memfd_create("out", 0);
     static char words[256];
     char *argv[32] = {0}, *rest = words;
@@ -126,7 +127,15 @@ static void test_options__help_and_version(void **state)
 {
     (void)state;
     assert_int_equal(parse("a -h --frob"), 0);
-    assert_string_equal(got.printed, "Usage: tool run [FILE]\nRuns.\nMore.\n");
+    assert_string_equal(
+        got.printed,
+        "Usage: tool run [FILE]\nRuns.\n\n"
+        "  -j, --json              print JSON\n"
+        "      --set A_LONG_NAME=VALUE\n"
+        "                          a setting, with so many words that they need a second\n"
+        "                          line\n"
+        "  -h, --help, --version\n\n"
+        "Exit codes: 0 done, 1 refused or failed, 2 wrong usage\n");
     assert_int_equal(parse("--version"), 0);
     assert_string_equal(got.printed, "tool " PFS_VERSION "\n");
     assert_int_equal(parse("-V"), 0);
