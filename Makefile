@@ -34,7 +34,7 @@ FULL_PACKAGES := $(QUICK_PACKAGES) git acl e2fsprogs sudo \
     postgresql-@PG@-cron postgresql-@PG@-pglogical
 INTEGRATION_PACKAGES := $(FULL_PACKAGES) $(DEB_PACKAGES) lintian mmdebstrap systemd-container \
     prometheus chromium-driver python3-selenium fonts-dejavu-core haproxy patroni etcd-server \
-    python3-etcd pgbouncer libpostgresql-jdbc-java default-jdk-headless \
+    python3-etcd pgbackrest pgbouncer libpostgresql-jdbc-java default-jdk-headless \
     ceph-common ceph-mon ceph-osd radosgw
 # Of lint, the sanitizers and the models.
 ANALYSIS_PACKAGES := clang clang-format clang-tidy cppcheck libclang-rt-dev mandoc shellcheck spin
@@ -62,7 +62,8 @@ GEN    := $(OUT)/gen
 # ---- sources -----------------------------------------------------------------------------------
 ROOMS    := base wal net consensus consensus/link consensus/client consensus/safekeeper objstore \
     fs/store fs/tree fs/volume pg/files fs/remote fs/serve fs/node fs/api fs/mount fs/client \
-    pg/cluster pg/policy pg/replica pg/instance pg/import pg/wake pg/ha pg/history pg/gateway
+    pg/cluster pg/policy pg/replica pg/instance pg/import pg/follow \
+    pg/wake pg/ha pg/history pg/gateway
 LIB_SRC  := $(sort $(wildcard $(ROOMS:%=%/*.c)))
 PROGRAMS := $(patsubst tools/%.c,%,$(wildcard tools/pagefs.c tools/mount.pagefs.c tools/pagefs-*.c))
 CSI_SRC  := $(sort $(wildcard tools/csi/*.c))
@@ -158,6 +159,9 @@ $(CSI_USERS): private GEN_CFLAGS = -isystem $(GEN)
 $(BIN)/pagefs-csi $(call bin,$(CSI_TESTS)): $(CSILIB)
 
 $(call obj,pg/files/timeline.c): pg/files/disown_wal.sh
+$(call obj,pg/policy/subscriptions.c): pg/policy/advance_sequences.sql
+$(call obj,pg/import/import_dump.c): $(wildcard pg/import/*.sql) pg/import/dump_roles.sed
+$(call obj,pg/follow/follow_source.c pg/follow/follow_agent.c): $(wildcard pg/follow/*.sql)
 
 $(call obj,tools/cmd_web.c tools/pagefs-gateway.c): $(wildcard tools/web/*)
 $(call obj,tools/cluster_init/host_script.c): tools/cluster_init/installer.sh

@@ -35,3 +35,8 @@ int pfs_check_interrupt(void)
 {
     return pfs_interrupted() ? pfs_fail(PFS_ECANCELED, "interrupted") : 0;
 }
+
+void pfs_forget_interrupt(void)
+{
+    interrupted = 0;
+}

@@ -37,6 +37,7 @@ const struct pfs_problem_help pfs_problem_help[PFS_PROBLEM_LIMIT] = {
     [PFS_PROBLEM_SCHEDULE] =
         {"schedule",
          "It is tried again each second. If a branch has the snapshot's name, rename it."},
+    [PFS_PROBLEM_FOLLOWER] = {"follower", "New copies get old data. See pagefs-follow(8)."},
     [PFS_PROBLEM_UNSEEN] =
         {"unseen",
          "Leave full_page_writes on, or mount as root in the host's pid namespace (hostPID)."},

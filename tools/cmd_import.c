@@ -44,6 +44,9 @@ static int import_to(void *ctx, const struct pfs_temp_branch *place, const char 
     if (!err && im->switches)
         printf("the cluster runs on %s now; the original's files are no longer needed\n",
                im->transfer.to.data);
+    else if (!err && im->restore)
+        printf("imported into the directory data of branch %s\nquery it: pagefs psql -V %s %s\n",
+               name.s, volume.s, pfs_shell_word(name.s).s);
     else if (!err)
         printf("imported into the directory data of branch %s, with the original's settings\n"
                "start it in place of the original: pagefs pg start -V %s %s\n"
@@ -57,10 +60,15 @@ static int run_import(const struct cmd *cmd, int argc, char **argv)
     struct cmd_pg_options o = {0};
     char *volume = NULL;
     int code = cmd_pg_read_options(cmd, argc, argv, 2, &o);
-    struct pfs_pg_import im = {.switches = o.switch_over, .advice = stdout};
+    struct pfs_path source;
+    struct pfs_pg_import im = {.switches = o.switch_over,
+                               .replaces = o.replace,
+                               .restore = o.logical ? pfs_pg_import_dump : NULL,
+                               .advice = stdout};
 
     if (code < 0)
-        code = pfs_pg_import_find(&im, argv[optind], argv[optind + 1], &o.pg, &volume)
+        code = pfs_pg_import_find(&im, cmd_hide_argument(argv[optind], &source), argv[optind + 1],
+                                  &o.pg, &volume)
                    ? cmd_fail(argv, CMD_FAILED)
                    : on_temp_branch(argv, volume, NULL, import_to, &im);
     pfs_pg_import_release(&im);
@@ -72,12 +80,13 @@ static int run_import(const struct cmd *cmd, int argc, char **argv)
 const struct cmd cmd_import = {
     .name = "import",
     .summary = "bring an existing cluster into a volume",
-    .usage = "DATADIR|CONNINFO VOLUME [--switch-over]",
+    .usage = "DATADIR|CONNINFO|DUMP VOLUME [--switch-over] [--logical] [--replace]",
     .help = "Copy a Postgres cluster, stopped or running, with its tablespaces, WAL and\n"
             "configuration into the default branch of VOLUME, which is created if it doesn't\n"
             "exist. CONNINFO, such as 'host=db1 user=postgres', must name a role with\n"
-            "REPLICATION. After an interruption, run the same command again to resume.\n",
-    .shared_options = "switch-over pg-bindir set",
+            "REPLICATION. After an interruption, run the same command again to resume.\n"
+            "A DUMP is what pg_dump has written, in any format.\n",
+    .shared_options = "switch-over logical replace pg-bindir set",
     .takes_url = true,
     .run = run_import,
 };

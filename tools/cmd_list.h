@@ -29,6 +29,8 @@
     ONE(pg_tune)                                                                                   \
     ONE(import)                                                                                    \
     ONE(export)                                                                                    \
+    SECTION("Beside production", "follow")                                                         \
+    GROUP(follow)                                                                                  \
     SECTION("Finding and undoing mistakes", "mistakes")                                            \
     ONE(pg_log)                                                                                    \
     ONE(bisect)                                                                                    \

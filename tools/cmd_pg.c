@@ -59,6 +59,10 @@ int cmd_pg_read_options(const struct cmd *cmd, int argc, char **argv, unsigned o
          "then stop the original and start the copy in its place, losing no commit; with CONNINFO, "
          "you are told when to stop it. VOLUME must be mounted",
          .flag = &o->switch_over},
+        {"logical", 'L', NULL, "copy one database with pg_dump, which needs no REPLICATION",
+         .flag = &o->logical},
+        {"replace", 'R', NULL, "replace an earlier logical import; its history and branches stay",
+         .flag = &o->replace},
         {0},
     };
     const int code = cmd_options_and_operands(
@@ -226,6 +230,8 @@ static const char *state_of(const json_t *server, bool script)
         return "mount gone";
     if (!pfs_json_bool(server, "ready"))
         return "not ready";
+    if (json_is_false(json_object_get(server, "streaming")) && !script)
+        return "ready, not streaming";
     return pfs_json_bool(server, "warm") && !script ? "ready, kept warm" : "ready";
 }
 

@@ -8,7 +8,7 @@
 struct cmd_pg_options {
     struct pfs_pg_options pg; /* the caller releases its settings */
     const char *volume, *mode, *name, *listen, *idle;
-    bool json, script, switch_over;
+    bool json, script, switch_over, logical, replace;
 };
 
 /* Parse the options. Returns an exit code, or -1 to continue. */

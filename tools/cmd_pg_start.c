@@ -8,6 +8,7 @@
 #include "fs/client/mount_launch.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/roles.h"
+#include "pg/follow/follow.h"
 #include "pg/ha/promotion.h"
 #include "pg/instance/branch_restart.h"
 #include "pg/instance/branch_servers.h"
@@ -201,7 +202,16 @@ const struct cmd cmd_pg_replica = {
 
 static int promote(struct job *j)
 {
-    return pfs_pg_promote(&j->place, j->branch, &j->o.pg, &j->started);
+    const struct pfs_path dir = pfs_follow_of(&j->place, j->branch);
+    struct pfs_follow f;
+    int err;
+
+    if (!*dir.s)
+        return pfs_pg_promote(&j->place, j->branch, &j->o.pg, &j->started);
+    if (!(err = pfs_follow_open(dir.s, false, &f)))
+        err = pfs_follow_promote(&f, &j->o.pg, &j->started);
+    pfs_follow_close(&f);
+    return err;
 }
 
 static int run_promote(const struct cmd *cmd, int argc, char **argv)
@@ -221,7 +231,9 @@ const struct cmd cmd_pg_promote = {
             "\n"
             "A running primary is only stopped once the replica has replayed what it has\n"
             "received, and nothing else is in the way. If the replica fails even so, it is\n"
-            "started again.\n",
+            "started again.\n"
+            "\n"
+            "REPLICA may be the branch of `pagefs follow`, once you have stopped its source.\n",
     .exit_codes = "0 it is the primary and accepts commits, 1 it doesn't, 2 wrong usage",
     .shared_options = "volume pgdata pg-bindir set port",
     .run = run_promote,
@@ -302,7 +314,8 @@ const struct cmd cmd_pg_on_request = {
     .help = "Wait for a client, start the server on BRANCH, and pass connections on to it.\n"
             "Stop it when nobody has used it for some time and its work is done, and wait\n"
             "again. Port checks don't count as clients; pg_isready does. To the server, all\n"
-            "clients come from 127.0.0.1.\n",
+            "clients come from 127.0.0.1.\n"
+            "It chooses its own port, so there is no --port.\n",
     .exit_codes = "0 stopped by a signal, 1 the server can't run, 2 wrong usage",
     .shared_options = "volume pgdata pg-bindir set listen idle copy original isolated",
     .run = run_on_request,

@@ -6,6 +6,7 @@
 
 #include "base/json.h"
 #include "base/problems.h"
+#include "fs/api/follower_report.h"
 #include "fs/api/status.h"
 #include "fs/node/latency.h"
 #include "fs/serve/disk_pages.h"
@@ -38,6 +39,10 @@ static const struct group groups[] = {
      TABLE(ROW("restarts", PFS_COUNTER, "processes that were replaced"),
            ROW("crashes", PFS_COUNTER, "processes that died")),
      .path = {"supervisor"}},
+    {PREFIX "follower_",
+     TABLE(ROW("following", PFS_GAUGE, "true: pagefs follow replicates its source"),
+           ROW("lag_seconds", PFS_GAUGE, "how far the follower is behind its source")),
+     .path = {"follower"}},
     {PREFIX "branch_", pfs_store_metrics, {"branches"}, "branch", "name", "store"},
     {PREFIX "tree_", pfs_tree_metrics, {"branches"}, "branch", "name", "tree"},
     {PREFIX "scratch_", pfs_scratch_metrics, .path = {"scratch"}},
@@ -278,6 +283,7 @@ static const char *why_node_is_unhealthy(void *ctx)
     unsigned counts[PFS_PROBLEM_LIMIT] = {0};
 
     node->frontend->check_health(node->frontend_ctx);
+    json_decref(pfs_follow_status(node));
     pfs_problems_each(node->problems, count_problem, counts);
     if (counts[PFS_PROBLEM_UNSEEN])
         return "there are problems: the mount can't see the programs that write, so it can't keep "

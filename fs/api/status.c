@@ -8,6 +8,7 @@
 #include "base/priority.h"
 #include "base/problems.h"
 #include "base/program_version.h"
+#include "fs/api/follower_report.h"
 #include "fs/node/member_change.h"
 #include "fs/node/safekeepers.h"
 #include "fs/serve/ingest.h"
@@ -203,6 +204,7 @@ json_t *pfs_status_json(struct pfs_node *node)
     json_object_set_new(j, "certificates", pfs_cert_expiry_status());
     node->frontend->status(node->frontend_ctx, j);
     node->frontend->check_health(node->frontend_ctx);
+    json_object_set_new(j, "follower", pfs_follow_status(node));
     json_object_set_new(j, "problems", pfs_problems_json(node->problems));
     pfs_json_set_text(j, "log", node->opt->log_file ? node->opt->log_file : pfs_log_place());
     add_trees(node, j);

@@ -29,6 +29,9 @@ int pfs_history_bisect(pfs_lsn low, pfs_lsn *high, pfs_history_test *test, void 
 
 enum pfs_target_kind {
     PFS_TARGET_TIME,
+    /* A time on the server that a cluster follows, whenever its WAL has arrived. `near` is 0 if the
+     * branch is younger. Nothing is found if no cluster follows one. */
+    PFS_TARGET_SOURCE_TIME,
     PFS_TARGET_PG_LSN,
     PFS_TARGET_XID,
     PFS_TARGET_BEFORE_XID,

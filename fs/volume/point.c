@@ -211,17 +211,19 @@ static int as_shown(struct pfs_store *store, bool is_right, struct pfs_target *t
     return err;
 }
 
+/* is_now: all that has arrived is meant, even if the branch follows a source that is further on. */
 static int resolve_time(struct pfs_volume *vol, const struct pfs_branch_ref *named, uint64_t ns,
-                        struct pfs_point *out)
+                        bool is_now, struct pfs_point *out)
 {
     struct pfs_branch_ref then = *named, *branch = &then;
     struct pfs_target target = {.kind = PFS_TARGET_TIME, .value = ns};
-    struct pfs_target_found found;
+    struct pfs_target_found found = {0};
     struct pfs_time_mark first;
     struct pfs_store *store;
-    pfs_lsn last = 0;
+    struct pfs_error why;
+    pfs_lsn last = 0, head;
     bool is_right;
-    int err;
+    int err, source_err;
 
     if (ns > pfs_wall_ns())
         return pfs_fail(PFS_ERANGE, "%s lies in the future", pfs_time_print(ns).s);
@@ -238,11 +240,22 @@ static int resolve_time(struct pfs_volume *vol, const struct pfs_branch_ref *nam
         err = as_shown(store, is_right, &target, &last);
     if (err == PFS_ENOENT)
         err = before_all(vol, store, branch, ns, &first);
+    head = pfs_store_head(store);
     pfs_volume_put(vol, store);
-    if (!err && target.near >= branch->fork)
-        err = check_gap(vol, branch, ns);
-    if (!err)
-        err = resolve_lsn(vol, branch, target.near, out);
+    if (err && err != PFS_ERANGE)
+        return err;
+    if (!err && target.near >= branch->fork && (err = check_gap(vol, branch, ns)))
+        return err;
+    why = pfs_err_save(); /* a follower may have times from before the branch */
+    source_err = is_now ? 0
+                        : find_target(vol, branch, head,
+                                      &(struct pfs_target){PFS_TARGET_SOURCE_TIME, ns,
+                                                           .near = err ? 0 : target.near},
+                                      &found, out);
+    out->exact = true;
+    if (source_err || found.lsn)
+        return source_err;
+    err = err ? pfs_err_restore(err, &why) : resolve_lsn(vol, branch, target.near, out);
     if (!err)
         err = find_target(vol, branch, last, &target, &found, out);
     out->exact = true; /* this is the state at that time */
@@ -256,7 +269,7 @@ static int resolve_ago(struct pfs_volume *vol, const struct pfs_branch_ref *bran
     int err = pfs_duration_parse(text, 0, &ago);
 
     if (!err)
-        err = resolve_time(vol, branch, ago < now ? now - ago : 0, out);
+        err = resolve_time(vol, branch, ago < now ? now - ago : 0, ago == 0, out);
     out->forever = false; /* a moment later it means another state */
     return err;
 }
@@ -390,7 +403,7 @@ static int resolve_at(struct pfs_volume *vol, const struct pfs_branch_ref *branc
     if (pfs_lsn_parse(at, &lsn) == 0)
         return resolve_lsn(vol, branch, lsn, out);
     if (pfs_time_parse(at, &ns) == 0)
-        return resolve_time(vol, branch, ns, out);
+        return resolve_time(vol, branch, ns, false, out);
     if (at[0] < '0' || at[0] > '9')
         return pfs_fail(PFS_EINVAL, "'@%s' is not understood; " FORMS, at);
     snprintf(why, sizeof(why), "%s", pfs_err_message());

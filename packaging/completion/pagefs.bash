@@ -132,7 +132,7 @@ _pagefs() {
                 return
                 ;;
             init | status | check | umount | clone | recover | takeover | journal* | \
-                dev-cluster* | top | restart | watch | import | 'ha '*)
+                dev-cluster* | top | restart | watch | import | follow | unfollow | 'ha '*)
                 _pagefs_offer_files -d
                 return
                 ;;

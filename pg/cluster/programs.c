@@ -196,7 +196,9 @@ int pfs_pg_cluster_programs(struct pfs_pg_cluster *c, const char *bindir)
                         note.s);
     return pfs_fail(PFS_ENOENT,
                     "%s is a cluster of Postgres %s, and there is no %s/postgres, nor that version "
-                    "on PATH (%s%s%s); --pg-bindir names the directory of its programs",
+                    "on PATH (%s%s%s); --pg-bindir names the directory of its programs, and "
+                    "Debian's package is postgresql-%s",
                     c->data, c->version, c->bindir,
-                    *s.others.s ? "there is version " : "none is installed", s.others.s, note.s);
+                    *s.others.s ? "there is version " : "none is installed", s.others.s, note.s,
+                    c->version);
 }

@@ -1,43 +1,82 @@
 #include "pg/cluster/run_tool.h"
 
+#include <errno.h>
+#include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/child.h"
 #include "base/interrupt.h"
 #include "base/path.h"
 #include "pg/cluster/owner.h"
 
-static int run(const struct pfs_pg_cluster *c, struct pfs_child *child)
+static int start(const struct pfs_pg_cluster *c, struct pfs_child *child)
 {
     const char *path = getenv("PATH");
-    int err;
 
     child->death_signal = SIGTERM;
     if (!c)
-        return pfs_child_run(child);
+        return pfs_child_start(child);
     child->dir = "/";
-    err = pfs_pg_owner_start(
+    return pfs_pg_owner_start(
         c, *c->bindir ? pfs_path("PATH=%s:%s", c->bindir, path ? path : "/usr/bin:/bin").s : NULL,
         child);
+}
+
+static int run(const struct pfs_pg_cluster *c, struct pfs_child *child)
+{
+    const int err = start(c, child);
+
     return err ? err : pfs_child_wait(child);
 }
 
-int pfs_pg_run_tool(const struct pfs_pg_cluster *c, const char *const *args)
+static int outcome(const struct pfs_child *child, int err)
 {
-    const char *name = strcmp(args[0], PFS_SELF) == 0 ? "pagefs" : args[0];
-    struct pfs_child child = {.args = args, .out = fileno(stderr), .interrupted = pfs_interrupted};
-    const int err = run(c, &child);
+    const char *name = strcmp(child->args[0], PFS_SELF) == 0 ? "pagefs" : child->args[0];
 
     if (pfs_interrupted())
         return pfs_check_interrupt();
     /* A directory of root's PATH that the owner can't search makes it EACCES. */
     if (err == PFS_ENOENT || err == PFS_EACCES)
         return pfs_fail(PFS_ENOENT, "%s is needed, but isn't installed", name);
-    if (!err && child.status != 0)
+    if (!err && child->status != 0)
         return pfs_fail(PFS_EIO, "%s has failed; its message is above", name);
+    return err;
+}
+
+int pfs_pg_run_tool(const struct pfs_pg_cluster *c, const char *const *args)
+{
+    struct pfs_child child = {.args = args, .out = STDERR_FILENO, .interrupted = pfs_interrupted};
+
+    return outcome(&child, run(c, &child));
+}
+
+int pfs_pg_run_pipe(const struct pfs_pg_cluster *c, int in, const char *const *first,
+                    const char *const *second, char **output)
+{
+    struct pfs_child from = {.args = first, .in = in, .interrupted = pfs_interrupted};
+    struct pfs_child to = {.args = second,
+                           .out = output ? PFS_CHILD_CAPTURE : PFS_CHILD_NULL,
+                           .interrupted = pfs_interrupted};
+    int ends[2], err, first_err;
+
+    if (pipe2(ends, O_CLOEXEC) != 0)
+        return pfs_fail_errno(errno, "a pipe");
+    from.out = ends[1];
+    to.in = ends[0];
+    first_err = start(c, &from);
+    close(ends[1]);
+    err = first_err ? 0 : outcome(&to, run(c, &to));
+    close(ends[0]);
+    if (!first_err)
+        first_err = pfs_child_wait(&from);
+    if (!err && !(err = outcome(&from, first_err)) && output &&
+        !(*output = strdup(to.out_text ? to.out_text : "")))
+        err = pfs_fail(PFS_ENOMEM, "out of memory");
+    pfs_child_release(&to);
     return err;
 }
 

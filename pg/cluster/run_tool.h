@@ -13,8 +13,13 @@
  * Errors: PFS_EIO it failed; PFS_ENOENT it isn't installed; PFS_ECANCELED (base/interrupt.h). */
 int pfs_pg_run_tool(const struct pfs_pg_cluster *c, const char *const *args) PFS_MUST_USE;
 
-/* The same, but only keep the last line of its standard output. False: it couldn't be run, or has
- * failed. */
+/* The same for `first | second`. in: the input of the first; 0: ours. *output, unless that is NULL,
+ * gets what the second prints, for the caller to free. */
+int pfs_pg_run_pipe(const struct pfs_pg_cluster *c, int in, const char *const *first,
+                    const char *const *second, char **output) PFS_MUST_USE;
+
+/* Like pfs_pg_run_tool(), but only keep the last line of its standard output. False: it couldn't be
+ * run, or has failed. */
 bool pfs_pg_tool_last_line(const struct pfs_pg_cluster *c, const char *const *args, char *line,
                            size_t size) PFS_MUST_USE;
 

@@ -11,6 +11,7 @@ static const struct {
     [PFS_PG_BY_GATEWAY] = {"gateway", "the gateway"},
     [PFS_PG_BY_HA] = {"ha", "`pagefs ha run`"},
     [PFS_PG_BY_COMMAND] = {"command", "the command that has started it"},
+    [PFS_PG_BY_FOLLOW] = {"follow", "`pagefs follow`"},
 };
 _Static_assert(sizeof(managers) / sizeof(*managers) == PFS_PG_MANAGERS, "each has a name");
 

@@ -40,6 +40,7 @@ enum pfs_pg_instance_manager {
     PFS_PG_BY_GATEWAY,
     PFS_PG_BY_HA,
     PFS_PG_BY_COMMAND, /* one that needs it for a while, such as `pagefs psql` */
+    PFS_PG_BY_FOLLOW,  /* its server is a follower: a copy that replicates from an outside server */
     PFS_PG_MANAGERS,
 };
 

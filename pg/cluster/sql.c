@@ -321,6 +321,11 @@ bool pfs_pg_sql_is_superuser(const struct pfs_pg_session *s)
     return value && strcmp(value, "on") == 0;
 }
 
+const char *pfs_pg_sql_host(const struct pfs_pg_session *s)
+{
+    return PQhost(s->conn);
+}
+
 const char *pfs_pg_sql_port(const struct pfs_pg_session *s)
 {
     return PQport(s->conn);
@@ -568,7 +573,8 @@ int pfs_pg_conninfo_of(struct pfs_pg_session *s, const char *dir, struct pfs_pat
             (!o->compiled || strcmp(o->val, o->compiled) != 0))
             pfs_pg_conninfo_add(out, o->keyword, o->val);
     PQconninfoFree(all);
-    pfs_pg_conninfo_add(out, "port", PQport(s->conn));
+    if (!strstr(out->s, " port=")) /* there may be a list of them */
+        pfs_pg_conninfo_add(out, "port", PQport(s->conn));
     if (!*PQpass(s->conn))
         return 0;
     pfs_pg_conninfo_add(out, "passfile", passfile.s);

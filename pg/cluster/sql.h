@@ -58,9 +58,10 @@ bool pfs_pg_sql_is_busy(struct pfs_pg_session *s);
 /* Ask the postmaster to cancel the session's statement, if it has one, and wait for its answer. */
 void pfs_pg_sql_cancel(struct pfs_pg_session *s);
 
-/* The session's role, whether that is a superuser, the server's port, and its major version. */
+/* The session's role, whether that is a superuser, and the server's address and major version. */
 const char *pfs_pg_sql_user(const struct pfs_pg_session *s);
 bool pfs_pg_sql_is_superuser(const struct pfs_pg_session *s);
+const char *pfs_pg_sql_host(const struct pfs_pg_session *s);
 const char *pfs_pg_sql_port(const struct pfs_pg_session *s);
 int pfs_pg_sql_version(const struct pfs_pg_session *s);
 /* Its descriptor. */

@@ -7,11 +7,13 @@
 
 #include "fs/tree/named_files.h"
 #include "pg/files/pg_segments.h"
+#include "pg/files/timeline.h"
 
 /* Places in the control file since Postgres 12. */
 #define LAYOUT_XIDS   1201
 #define NEXT_XID_AT   64
 #define OLDEST_XID_AT 84
+#define TIME_AT       104 /* in the layouts that are known */
 
 #define XIDS_PER_BYTE   4 /* in pg_xact */
 #define BLOCKS_PER_FILE 32
@@ -210,6 +212,8 @@ static void take_xids(struct pfs_pg_cluster_state *s, const unsigned char *contr
         return;
     memcpy(&s->next_xid, control + NEXT_XID_AT, sizeof(s->next_xid));
     memcpy(&s->oldest_xid, control + OLDEST_XID_AT, sizeof(s->oldest_xid));
+    if (s->control.block_bytes)
+        memcpy(&s->checkpoint_s, control + TIME_AT, sizeof(s->checkpoint_s));
     s->block_bytes = s->control.block_bytes;
     if (s->block_bytes < 1024 || s->block_bytes > 32768)
         s->block_bytes = 8192; /* an unknown layout */
@@ -274,6 +278,24 @@ int pfs_pg_wal_end_in(struct pfs_tree *tree, uint64_t data, uint64_t system_id, 
         err = pfs_pg_wal_end(&s.wal, s.control.redo, end);
     close_segment(&s);
     return err == PFS_ENOENT ? 0 : err;
+}
+
+int pfs_pg_cluster_state_follows(struct pfs_pg_cluster_state *s, bool *follows,
+                                 struct pfs_follow_mark *mark)
+{
+    bool is_standby = false, is_ours = false;
+    char text[128] = "";
+    size_t len;
+    int err = read_file(s, "", PFS_PG_FOLLOWER_MARK, 0, text, sizeof(text) - 1, &len);
+
+    *follows = pfs_follow_mark_parse(text, mark);
+    if (err || *follows ||
+        (err = pfs_named_has(s->tree, s->of->data, "standby.signal", &is_standby)) ||
+        (err = pfs_named_has(s->tree, s->of->data, PFS_REPLICA_NAME, &is_ours)) ||
+        (err = pfs_named_has(s->tree, s->of->data, PFS_SEAL_NAME, &is_ours)))
+        return err;
+    *follows = is_standby && !is_ours;
+    return 0;
 }
 
 int pfs_pg_cluster_state_has_ended(struct pfs_pg_cluster_state *s, uint64_t xid, bool *out)

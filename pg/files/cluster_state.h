@@ -4,6 +4,7 @@
 #define PFS_PG_FILES_CLUSTER_STATE_H
 
 #include "fs/volume/history.h"
+#include "pg/files/follower_mark.h"
 #include "pg/files/pg_wal_reader.h"
 
 /* A cluster through the history. One that is made anew in the same directory is another. */
@@ -20,6 +21,7 @@ struct pfs_pg_cluster_state {
     bool runs;      /* a server is writing it, or was when it crashed */
     struct pfs_pg_control control;
     uint64_t next_xid;            /* at its last checkpoint, with the epoch; 0: not known */
+    uint64_t checkpoint_s;        /* when that began, on the server that made it; 0: not known */
     struct pfs_pg_wal_source wal; /* of the newest timeline */
 
     struct pfs_tree *tree;
@@ -46,6 +48,11 @@ int pfs_pg_wal_end_in(struct pfs_tree *tree, uint64_t data, uint64_t system_id, 
 /* Find the inode of the segment that has this LSN. Errors: PFS_ENOENT. */
 int pfs_pg_cluster_state_segment(struct pfs_pg_cluster_state *s, pfs_lsn lsn,
                                  uint64_t *ino) PFS_MUST_USE;
+
+/* Whether its commits come from a server outside the volume: it is a follower, or a standby that
+ * isn't a replica of another branch. *mark is zeros unless `pagefs follow` has run it. */
+int pfs_pg_cluster_state_follows(struct pfs_pg_cluster_state *s, bool *follows,
+                                 struct pfs_follow_mark *mark) PFS_MUST_USE;
 
 /* Whether the files say that a transaction has ended. They do at the latest when a checkpoint that
  * began after its end is complete. */

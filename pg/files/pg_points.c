@@ -6,6 +6,7 @@
 #include "base/bytes.h"
 #include "base/log.h"
 #include "base/path.h"
+#include "base/timetext.h"
 #include "pg/files/pgfiles.h"
 #include "pg/files/wal_places.h"
 
@@ -73,15 +74,14 @@ static int cut_at(struct pfs_pg_wal_history *w, pfs_lsn state, pfs_lsn lsn,
 }
 
 static int find_range(struct pfs_pg_wal_history *w, const struct pfs_target *target,
-                      struct range *out)
+                      struct pfs_pg_wal_place at, struct range *out)
 {
     const struct pfs_history *h = &w->life.history;
-    struct pfs_pg_wal_place at;
     pfs_lsn too_late = 0;
-    int err = pfs_pg_wal_place_find(w, target, &at);
+    int err = 0;
 
     *out = (struct range){h->first, {.lsn = h->last, .record = at.record}, at.out_end != 0};
-    if (!err && at.in_end)
+    if (at.in_end)
         err = pfs_pg_wal_history_first(w, pfs_pg_wal_history_has, at.in_end, &out->first);
     if (!err && at.out_end)
         err = pfs_pg_wal_history_first(w, pfs_pg_wal_history_has, at.out_end, &too_late);
@@ -96,7 +96,10 @@ static int find_range(struct pfs_pg_wal_history *w, const struct pfs_target *tar
     }
     if (too_late)
         out->last.lsn = too_late - 1;
-    return target->kind == PFS_TARGET_TIME ? 0 : skip_copying(w, at.in_end, out);
+    return target->kind == PFS_TARGET_TIME ||
+                   (target->kind == PFS_TARGET_SOURCE_TIME && !at.out_end)
+               ? 0
+               : skip_copying(w, at.in_end, out);
 }
 
 /* Fail if a server without WAL in the branch ran between the start of the history and `last`. It
@@ -117,13 +120,69 @@ static int find_in(const struct pfs_history *h, uint64_t dir, pfs_lsn state,
                    const struct pfs_target *target, struct range *out)
 {
     struct pfs_pg_wal_history w;
+    struct pfs_pg_wal_place at;
     int err = pfs_pg_wal_history_open(h, dir, state, &w);
 
     *out = (struct range){0};
-    if (!err && w.last.exists)
-        err = find_range(&w, target, out);
+    if (!err && w.last.exists && !(err = pfs_pg_wal_place_find(&w, target, &at)))
+        err = find_range(&w, target, at, out);
     else if (!err && target->kind == PFS_TARGET_TIME)
         err = check_no_server_ran(&w.last);
+    pfs_pg_wal_history_close(&w);
+    return err;
+}
+
+/* --- a follower ------------------------------------------------------------------------------- */
+
+/* The last state before the next commit is the one that surely has all earlier ones. If there is no
+ * next commit, only the follower's mark tells an idle source from one that is out of reach. */
+static int find_source_time(struct pfs_pg_wal_history *w, const struct pfs_target *target,
+                            const struct pfs_follow_mark *then, struct range *out)
+{
+    struct pfs_follow_mark last;
+    struct pfs_pg_wal_place at;
+    bool follows;
+    int err;
+
+    if (target->value < then->since_ns)
+        return pfs_fail(PFS_ERANGE, "its history of the source begins at %s",
+                        pfs_time_print(then->since_ns).s);
+    if ((err = pfs_pg_wal_place_at_source(w, target, then->is_logical, &at)) ||
+        (err = pfs_pg_cluster_state_follows(&w->last, &follows, &last)))
+        return err;
+    /* Beyond its mark, a subscriber may lack a table that the source has created. */
+    if ((!at.out_end || last.is_logical) && last.as_of_ns && last.as_of_ns < target->value)
+        return pfs_fail(PFS_ERANGE,
+                        "the source's commits have arrived only up to %s: try again in a moment, "
+                        "or see `pagefs status`",
+                        last.as_of_ns > 1 ? pfs_time_print(last.as_of_ns).s : "its first copy");
+    err = find_range(w, target, at, out);
+    /* Later states may have the commits of a server that no longer follows. */
+    if (!err && !at.out_end && target->near)
+        out->last.lsn = pfs_min64(out->last.lsn, pfs_max64(out->first, target->near));
+    return err;
+}
+
+/* out->first is 0 unless the directory has a follower in this state. */
+static int find_in_follower(const struct pfs_history *h, uint64_t dir, pfs_lsn state,
+                            const struct pfs_target *target, bool *exists, struct range *out)
+{
+    const struct pfs_pg_lifetime life = {.history = *h, .data = dir};
+    struct pfs_pg_cluster_state s;
+    struct pfs_follow_mark mark;
+    struct pfs_pg_wal_history w;
+    bool follows = false;
+    int err = pfs_pg_cluster_state_open(&life, state, &s);
+
+    *out = (struct range){0};
+    *exists |= s.exists;
+    if (!err && s.exists)
+        err = pfs_pg_cluster_state_follows(&s, &follows, &mark);
+    pfs_pg_cluster_state_close(&s);
+    if (err || !follows)
+        return pfs_target_is_unreadable(err) ? 0 : err;
+    if (!(err = pfs_pg_wal_history_open(h, dir, state, &w)))
+        err = find_source_time(&w, target, &mark, out);
     pfs_pg_wal_history_close(&w);
     return err;
 }
@@ -237,13 +296,47 @@ static int ask_all(const struct pfs_history *h, pfs_lsn state, struct choice *c)
     return err;
 }
 
+/* Ask the clusters of a state. *exists is set if it has any. */
+static int ask_followers(const struct pfs_history *h, pfs_lsn state,
+                         const struct pfs_target *target, bool *exists, struct range *out)
+{
+    struct dirs dirs = {0};
+    int err = list_dirs(h, state, NULL, &dirs);
+
+    for (size_t i = 0; i < dirs.n && !err && !out->first; i++)
+        err = find_in_follower(h, dirs.all[i], state, target, exists, out);
+    free(dirs.all);
+    return err;
+}
+
+/* The follower is the one that the branch had at that time. If it had no cluster yet, a later one
+ * may have brought that time along, from an archive or with its first copy. */
+static int find_at_source(const struct pfs_history *h, const struct pfs_target *target,
+                          struct pfs_target_found *out)
+{
+    struct pfs_target earlier = *target;
+    struct range range = {0};
+    bool exists = false;
+    int err =
+        target->near >= h->first ? ask_followers(h, target->near, target, &exists, &range) : 0;
+
+    earlier.near = 0;
+    if (!err && !exists)
+        err = ask_followers(h, h->last, &earlier, &exists, &range);
+    *out = range.last;
+    return err;
+}
+
 int pfs_pg_points_find(const struct pfs_history *h, const struct pfs_target *target,
                        struct pfs_target_found *out)
 {
     const bool is_time = target->kind == PFS_TARGET_TIME;
     struct choice c = {.target = target};
-    int err = ask_all(h, is_time ? target->near : h->last, &c);
+    int err;
 
+    if (target->kind == PFS_TARGET_SOURCE_TIME)
+        return find_at_source(h, target, out);
+    err = ask_all(h, is_time ? target->near : h->last, &c);
     /* The cluster may have been removed since, or replaced. */
     if (!err && !is_time && c.n == 0 && target->near >= h->first && target->near < h->last &&
         (!*c.why.s || target->kind == PFS_TARGET_PG_LSN))

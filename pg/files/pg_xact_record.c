@@ -15,6 +15,7 @@ enum {
     RELATIONS = 1 << 2,
     INVALIDATIONS = 1 << 3,
     PREPARED = 1 << 4,
+    ORIGIN = 1 << 5,
     STATISTICS = 1 << 8,
 };
 
@@ -86,6 +87,10 @@ int pfs_pg_xact_decode(const struct pfs_pg_record *record, uint32_t layout, stru
         if (flags & INVALIDATIONS)
             (void)skip_list(&c, 16);
         take(&c, &out->xid, sizeof(out->xid));
+    }
+    if (c.at && (flags & ORIGIN) && c.left_bytes >= sizeof(time_us)) {
+        memcpy(&time_us, c.at + c.left_bytes - sizeof(time_us), sizeof(time_us));
+        out->origin_ns = time_us ? (time_us + US_UNTIL_2000) * 1000 : 0;
     }
     if (c.at)
         return 0;

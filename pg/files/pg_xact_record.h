@@ -8,17 +8,19 @@
  *            relations to be dropped: a count, and 12 bytes for each
  *            statistics to be dropped (Postgres 15): a count, and 12 bytes for each; 16 since 18
  *            cache invalidations: a count, and 16 bytes for each
- *         4  the prepared transaction that it ends */
+ *         4  the prepared transaction that it ends, and its name
+ *        16  on a subscriber: the LSN and the time of the commit on the publisher */
 #ifndef PFS_PG_FILES_PG_XACT_RECORD_H
 #define PFS_PG_FILES_PG_XACT_RECORD_H
 
 #include "pg/files/pg_wal_reader.h"
 
 struct pfs_pg_xact {
-    bool commits;     /* or it is rolled back */
-    bool is_forced;   /* to the disk at once, as it has made or removed directories */
-    uint64_t time_ns; /* since 1970 */
-    uint32_t xid;     /* also of a prepared one */
+    bool commits;       /* or it is rolled back */
+    bool is_forced;     /* to the disk at once, as it has made or removed directories */
+    uint64_t time_ns;   /* since 1970 */
+    uint64_t origin_ns; /* the same on its publisher; 0: it has none */
+    uint32_t xid;       /* also of a prepared one */
     uint32_t n_subxids;
     const unsigned char *subxids; /* borrowed from the record; 4 bytes each, not aligned */
     uint32_t database;            /* 0: the record doesn't say */

@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/path.h"
+#include "base/timetext.h"
 #include "base/waiting.h"
 #include "pg/files/pg_xact_record.h"
 
@@ -29,8 +30,9 @@ struct walk {
     pfs_lsn end;      /* of out->record */
     pfs_lsn reached;  /* for a time: the `next` of the last record that was read */
     bool is_rolled_back, is_forced;
-    /* A primary may write a commit well after its time. A standby has what it had then. */
+    /* A primary may write a commit well after its time. A replica has what it had then. */
     bool looks_ahead;
+    bool by_origin; /* only the commits of a publisher count, with its times */
     /* For a time: the first record after the last commit, and whether a database was made or
      * dropped since. */
     pfs_lsn open_lsn, open_end;
@@ -83,9 +85,9 @@ static int see_time(void *ctx, const struct pfs_pg_record *record)
         walk->open_end = record->end;
     }
     walk->has_database |= record->type >> 8 == PFS_PG_DATABASES;
-    if (!xact.commits)
+    if (!xact.commits || (walk->by_origin && !xact.origin_ns))
         return 0;
-    if (xact.time_ns > walk->target->value)
+    if ((walk->by_origin ? xact.origin_ns : xact.time_ns) > walk->target->value)
         return leave_out(walk, record);
     walk->out->in_end = record->end;
     walk->open_lsn = 0;
@@ -108,16 +110,10 @@ static int end_in(struct pfs_pg_wal_history *w, pfs_lsn state, pfs_lsn *end, boo
     return err;
 }
 
-static int find_time(struct pfs_pg_wal_history *w, struct walk *walk)
+static int walk_to_time(struct pfs_pg_wal_history *w, pfs_lsn from, struct walk *walk)
 {
-    const struct pfs_target *target = walk->target;
-    bool is_primary;
-    pfs_lsn from;
     int err;
 
-    if ((err = end_in(w, w->life.history.first, &from, &is_primary)) ||
-        (err = end_in(w, target->near, &walk->near_end, &walk->looks_ahead)) || !from)
-        return err;
     walk->reached = from;
     err = walk_from(w, from, see_time, walk);
     if (!err && !walk->out->out_lsn && walk->reached < walk->near_end)
@@ -127,6 +123,50 @@ static int find_time(struct pfs_pg_wal_history *w, struct walk *walk)
         walk->out->out_lsn = walk->open_lsn;
         walk->out->out_end = walk->open_end;
     }
+    return err;
+}
+
+static int find_time(struct pfs_pg_wal_history *w, struct walk *walk)
+{
+    bool is_primary;
+    pfs_lsn from;
+    int err;
+
+    if ((err = end_in(w, w->life.history.first, &from, &is_primary)) ||
+        (err = end_in(w, walk->target->near, &walk->near_end, &walk->looks_ahead)) || !from)
+        return err;
+    return walk_to_time(w, from, walk);
+}
+
+static int has_later_checkpoint(struct pfs_pg_cluster_state *s, uint64_t time_ns, bool *has)
+{
+    *has = !s->checkpoint_s || s->checkpoint_s + 1 >= time_ns / PFS_NS_PER_S;
+    return 0;
+}
+
+/* As with recovery_target_time, the place is before the first commit with a later time. */
+int pfs_pg_wal_place_at_source(struct pfs_pg_wal_history *w, const struct pfs_target *target,
+                               bool is_logical, struct pfs_pg_wal_place *out)
+{
+    struct walk walk = {target, out, w->last.control.layout, .by_origin = is_logical};
+    struct pfs_pg_cluster_state older = {0};
+    const struct pfs_pg_cluster_state *start = &w->last;
+    pfs_lsn state;
+    int err = pfs_pg_wal_history_first(w, has_later_checkpoint, target->value, &state);
+
+    *out = (struct pfs_pg_wal_place){0};
+    if (!err && state) {
+        err = pfs_pg_wal_history_before(w, state, &older);
+        start = &older;
+    }
+    if (!err && start->checkpoint_s > target->value / PFS_NS_PER_S && !is_logical)
+        err = pfs_fail(PFS_ERANGE, "its history of the source begins at %s",
+                       pfs_time_print(start->checkpoint_s * PFS_NS_PER_S).s);
+    if (!err)
+        err = pfs_pg_wal_end(&w->last.wal, w->last.control.redo, &walk.near_end);
+    if (!err)
+        err = walk_to_time(w, start->control.redo, &walk);
+    pfs_pg_cluster_state_close(&older);
     return err;
 }
 

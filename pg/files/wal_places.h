@@ -24,5 +24,8 @@ struct pfs_pg_wal_place {
  * Errors: PFS_ERANGE the WAL hasn't the target; PFS_ECANCELED; those of reading. */
 int pfs_pg_wal_place_find(struct pfs_pg_wal_history *w, const struct pfs_target *target,
                           struct pfs_pg_wal_place *out) PFS_MUST_USE;
+/* The same for PFS_TARGET_SOURCE_TIME. is_logical: the cluster subscribes to its source. */
+int pfs_pg_wal_place_at_source(struct pfs_pg_wal_history *w, const struct pfs_target *target,
+                               bool is_logical, struct pfs_pg_wal_place *out) PFS_MUST_USE;
 
 #endif

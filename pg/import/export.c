@@ -16,7 +16,7 @@
 static int copy_out(const struct pfs_pg_cluster *c, const char *target, struct pfs_pg_cluster *out)
 {
     struct pfs_pg_transfer t;
-    int err = pfs_pg_transfer_begin(c, target, &t);
+    int err = pfs_pg_transfer_begin(c, target, false, &t);
 
     if (!err)
         err = pfs_pg_transfer_files(&t);

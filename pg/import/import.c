@@ -4,6 +4,7 @@
 #include <pwd.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/notice.h"
@@ -12,6 +13,7 @@
 #include "pg/cluster/owner.h"
 #include "pg/cluster/pg_place.h"
 #include "pg/cluster/run_tool.h"
+#include "pg/instance/branch_start.h"
 #include "pg/instance/instance.h"
 #include "pg/policy/import_source.h"
 
@@ -69,25 +71,53 @@ static int find_here(const char *dir, const struct pfs_pg_options *o, struct pfs
     return err ? err : pfs_pg_cluster_find_config(&im->from, &o->settings, false);
 }
 
-static int find_elsewhere(const char *conninfo, const struct pfs_pg_options *o,
-                          struct pfs_pg_import *im)
+int pfs_pg_import_owner(struct pfs_pg_cluster *c)
 {
     const struct passwd *user = geteuid() == 0 ? getpwnam("postgres") : getpwuid(geteuid());
-    int err;
 
     if (!user)
         return pfs_fail(PFS_ENOENT, "there is no user postgres to own the copy: install Postgres");
-    im->from.uid = user->pw_uid;
-    im->from.gid = user->pw_gid;
-    snprintf(im->from.user, sizeof(im->from.user), "%s", user->pw_name);
-    err = pfs_pg_sql_open(&im->from, conninfo, &im->conn);
-    if (err)
+    c->uid = user->pw_uid;
+    c->gid = user->pw_gid;
+    snprintf(c->user, sizeof(c->user), "%s", user->pw_name);
+    return 0;
+}
+
+/* A session falls back to another database if the one that was named is refused. */
+static int check_database(const struct pfs_pg_session *conn, const char *conninfo)
+{
+    struct pfs_path given = {""}, found = {""};
+
+    pfs_pg_conninfo_add(&found, "dbname", pfs_pg_sql_database(conn));
+    if (pfs_pg_conninfo_merge(&given, conninfo) && strstr(given.s, found.s))
+        return 0;
+    return pfs_fail(
+        PFS_EINVAL,
+        "name a database that this role may connect to, as in postgresql://ROLE@HOST/DATABASE");
+}
+
+int pfs_pg_import_connect(struct pfs_pg_import *im, const char *conninfo, const char *bindir)
+{
+    int err;
+
+    if ((err = pfs_pg_import_owner(&im->from)) ||
+        (err = pfs_pg_sql_open(&im->from, conninfo, &im->conn)) ||
+        (im->restore && (err = check_database(im->conn, conninfo))))
         return err;
     snprintf(im->from.version, sizeof(im->from.version), "%d", pfs_pg_sql_version(im->conn));
     strcpy(im->from.data, "it"); /* for messages */
-    err = pfs_pg_cluster_programs(&im->from, o->bindir);
+    err = pfs_pg_cluster_programs(&im->from, bindir);
     im->from.data[0] = '\0';
     return err;
+}
+
+static int find_dump(const char *path, const struct pfs_pg_options *o, struct pfs_pg_import *im)
+{
+    const int err = pfs_pg_import_owner(&im->from);
+
+    im->restore = pfs_pg_import_dump;
+    im->backup = path;
+    return err ? err : pfs_pg_cluster_programs(&im->from, o->bindir);
 }
 
 #define STARTED "select pg_postmaster_start_time() at time zone 'UTC'"
@@ -116,11 +146,20 @@ int pfs_pg_import_find(struct pfs_pg_import *im, const char *original, const cha
                        const struct pfs_pg_options *o, char **volume)
 {
     const bool is_dir = access(original, F_OK) == 0 || !strpbrk(original, "=:");
-    int err = is_dir ? find_here(original, o, im) : find_elsewhere(original, o, im);
+    struct stat st;
+    const bool is_dump =
+        stat(original, &st) == 0 && (S_ISREG(st.st_mode) || pfs_exists(original, "toc.dat"));
+    int err = is_dump  ? find_dump(original, o, im)
+              : is_dir ? find_here(original, o, im)
+                       : pfs_pg_import_connect(im, original, o->bindir);
 
+    if (!err && im->restore && (im->switches || (is_dir && !is_dump)))
+        err = pfs_fail(PFS_EINVAL, "a logical import takes a URL or a dump, and can't switch over");
+    if (!err && im->replaces && !im->restore)
+        err = pfs_fail(PFS_EINVAL, "--replace needs a dump, or --logical");
     if (!err && !is_dir && im->switches)
         look_for_files(o, im);
-    if (!err && atoi(im->from.version) < (im->conn ? 12 : 10))
+    if (!err && !is_dump && atoi(im->from.version) < (im->conn ? 12 : 10))
         err = pfs_fail(PFS_ENOTSUP, "Postgres %s is too old: it takes 10, or 12 while it runs",
                        im->from.version);
     if (!err && !strstr(target, "://") && access(target, F_OK) != 0)
@@ -271,6 +310,20 @@ static int await_commits(const struct pfs_pg_import *im)
     return server.ready ? 0 : err;
 }
 
+static int start_copy(const struct pfs_pg_import *im, const char *volume, const char *branch)
+{
+    const struct pfs_pg_options o = {.pgdata = "data", .bindir = im->from.bindir, .original = true};
+    struct pfs_pg_place place = {0};
+    struct pfs_pg_started started;
+    int err = pfs_pg_place_open(volume, &place);
+
+    if (!err && !(err = pfs_pg_branch_start(&place, branch, &o, &started)))
+        pfs_notice("branch %s: Postgres %s runs on it, process %d, port %u", branch,
+                   started.cluster.version, (int)started.server.pid, started.server.port);
+    pfs_pg_place_close(&place);
+    return err;
+}
+
 static int replace_original(const struct pfs_pg_import *im, const char *volume, const char *branch)
 {
     const struct pfs_path name = pfs_pg_debian_name(&im->from);
@@ -282,8 +335,7 @@ static int replace_original(const struct pfs_pg_import *im, const char *volume, 
     if (!err && *im->from.data)
         err = retire_original(im);
     if (!err)
-        err = pfs_pg_run_tool(NULL, PFS_ARGS(PFS_SELF, "pg", "start", branch, "-V", volume, "-D",
-                                             "data", "--original", "--pg-bindir", im->from.bindir));
+        err = start_copy(im, volume, branch);
     if (err) {
         pfs_context(err, "the copy in %s is complete, but doesn't run", im->transfer.to.data);
         return go_back(im, err, true);
@@ -298,18 +350,47 @@ static int replace_original(const struct pfs_pg_import *im, const char *volume, 
                : 0;
 }
 
-static int copy_in(struct pfs_pg_import *im, const char *root)
+/* Only what an import has made, and nobody has run since, is replaced. */
+static int check_replaceable(const struct pfs_pg_import *im, const char *root)
 {
-    const struct pfs_path source = pfs_pg_source_describe(im->from.data, im->conn);
-    int err = pfs_pg_transfer_begin(&im->from, root, &im->transfer);
+    if (!im->replaces || !pfs_exists(root, "data/global/pg_control") ||
+        (im->mark ? pfs_exists(root, "data/" PFS_PG_FOLLOWER_MARK)
+                  : pfs_exists(root, "data/" PFS_PG_DUMP_MARK) &&
+                        !pfs_exists(root, "data/postmaster.opts")))
+        return 0;
+    return pfs_fail(PFS_EEXIST,
+                    "%s/data has a cluster with data of its own, which isn't replaced: remove it, "
+                    "or choose another volume",
+                    root);
+}
 
-    if (!err)
+static int write_marks(const struct pfs_pg_import *im, const char *source)
+{
+    const struct pfs_pg_cluster *copy = &im->transfer.to;
+    const bool is_dump = im->restore == pfs_pg_import_dump;
+    int err = is_dump && !im->mark ? pfs_pg_append_as_owner(copy, PFS_PG_DUMP_MARK, "")
+                                   : pfs_pg_replace_as_owner(copy, PFS_PG_SOURCE_FILE, source);
+
+    if (!err && im->mark && !is_dump)
+        err = pfs_pg_append_as_owner(copy, "standby.signal", "");
+    return err || !im->mark ? err : pfs_pg_replace_as_owner(copy, PFS_PG_FOLLOWER_MARK, im->mark);
+}
+
+int pfs_pg_import_copy(struct pfs_pg_import *im, const char *root)
+{
+    /* A backup doesn't tell whether its server still runs. */
+    const struct pfs_path source = im->restore && !im->conn
+                                       ? pfs_path("backup\nunknown a backup\n")
+                                       : pfs_pg_source_describe(im->from.data, im->conn);
+    int err = pfs_pg_transfer_begin(&im->from, root, im->replaces, &im->transfer);
+
+    if (!err && !(err = check_replaceable(im, root)) && !im->restore)
         err = pfs_pg_import_try_config(im);
     if (!err)
-        err = im->conn ? pfs_pg_import_running(im) : copy_stopped(im);
-    if (!err)
-        err = pfs_pg_replace_as_owner(&im->transfer.to, PFS_PG_SOURCE_FILE, source.s);
-    if (!err)
+        err = im->restore ? im->restore(im)
+              : im->conn  ? pfs_pg_import_running(im)
+                          : copy_stopped(im);
+    if (!err && !(err = write_marks(im, source.s)) && !(err = check_replaceable(im, root)))
         err = pfs_pg_transfer_finish(&im->transfer);
     pfs_pg_transfer_release(&im->transfer);
     return err && im->outage.pid ? go_back(im, err, false) : err;
@@ -334,6 +415,6 @@ int pfs_pg_import_run(struct pfs_pg_import *im, const struct pfs_temp_branch *pl
         err = pfs_pg_place_check_quota(&p, branch->s);
     pfs_pg_place_close(&p);
     if (!err)
-        err = copy_in(im, root.s);
+        err = pfs_pg_import_copy(im, root.s);
     return err || !im->switches ? err : replace_original(im, place->volume, branch->s);
 }

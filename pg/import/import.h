@@ -21,6 +21,14 @@ struct pfs_pg_import {
      * replicate, and the user stops the server. Otherwise NULL. */
     struct pfs_pg_session *given;
     bool switches;
+    bool replaces; /* it takes the place of an earlier import */
+    /* Fills transfer.to instead of a copy of the original's files; or NULL. */
+    int (*restore)(struct pfs_pg_import *im);
+    const char *backup;          /* for that: a dump's file, or a stanza of pgBackRest */
+    const char *backup_config;   /* pgBackRest's configuration file; "": its default */
+    const char *snapshot;        /* for pg_dump; or NULL */
+    const char *epilogue;        /* SQL to run after pg_dump's; or NULL */
+    const char *mark;            /* the text of a follower's mark; or NULL */
     FILE *advice;                /* receives the commands that the user has to run afterwards */
     struct pfs_pg_outage outage; /* pid 0: this command hasn't begun to stop the server */
     const char *private_dir;     /* of the cluster's owner */
@@ -32,8 +40,8 @@ struct pfs_pg_import {
 };
 
 /* Find the original by its directory or a connection string, and the volume, which is made if it
- * doesn't exist. *im is zeros at first, but for `switches` and `advice`; release it in any case.
- * The caller frees *volume. */
+ * doesn't exist. *im is zeros at first, but for the choices; release it in any case. The
+ * caller frees *volume. */
 int pfs_pg_import_find(struct pfs_pg_import *im, const char *original, const char *target,
                        const struct pfs_pg_options *o, char **volume) PFS_MUST_USE;
 void pfs_pg_import_release(struct pfs_pg_import *im);
@@ -46,6 +54,23 @@ int pfs_pg_import_run(struct pfs_pg_import *im, const struct pfs_temp_branch *pl
 
 /* --- its parts -------------------------------------------------------------------------------- */
 
+/* Set the owner of a copy that has no files here yet: postgres, or the user if that isn't root. */
+int pfs_pg_import_owner(struct pfs_pg_cluster *c) PFS_MUST_USE;
+/* Connect to the original, and find the programs of its version. bindir may be NULL. */
+int pfs_pg_import_connect(struct pfs_pg_import *im, const char *conninfo,
+                          const char *bindir) PFS_MUST_USE;
+/* Copy it into the branch with this root. */
+int pfs_pg_import_copy(struct pfs_pg_import *im, const char *root) PFS_MUST_USE;
+
+/* Functions for `restore`. import_dump.c: make a new cluster, and load a dump into it: that in the
+ * file im->backup, or one of im->conn's database. */
+int pfs_pg_import_dump(struct pfs_pg_import *im) PFS_MUST_USE;
+#define PFS_PG_DUMP_MARK "pagefs.dump" /* in such a cluster */
+/* import_backup.c: copy the base backup in im->from; restore the oldest one of pgBackRest, or the
+ * newest if it replaces another. */
+int pfs_pg_import_base_backup(struct pfs_pg_import *im) PFS_MUST_USE;
+int pfs_pg_import_pgbackrest(struct pfs_pg_import *im) PFS_MUST_USE;
+
 /* Give the copy the settings that the original has now. May be repeated. Errors: PFS_EINVAL no
  * server could start with them. */
 int pfs_pg_import_config(const struct pfs_pg_import *im) PFS_MUST_USE;
@@ -55,6 +80,11 @@ int pfs_pg_import_try_config(const struct pfs_pg_import *im) PFS_MUST_USE;
 /* Copy a running cluster, with its settings. If the import switches over, the original is stopped
  * on return, and the copy has all of its WAL. */
 int pfs_pg_import_running(struct pfs_pg_import *im) PFS_MUST_USE;
+
+/* Find the checkpoint of the original's shutdown at the end of a stopped standby's WAL.
+ * Errors: PFS_EIO it ends otherwise. */
+int pfs_pg_import_find_shutdown(const struct pfs_pg_cluster *copy, struct pfs_pg_record *last,
+                                bool *is_replayed) PFS_MUST_USE;
 
 /* For an original on this machine, which has shut down with this record: give the copy what a
  * standby lacks, and end its recovery. Errors: PFS_ECHANGED the original has run since. */
@@ -70,5 +100,7 @@ void pfs_pg_import_tell_boot(const struct pfs_pg_import *im, const char *volume,
                              const char *branch);
 /* The service of systemd that runs a server; or "". */
 struct pfs_path pfs_pg_import_service(pid_t server);
+/* A path as `systemd-escape --path` prints it. */
+struct pfs_path pfs_systemd_escape(const char *path);
 
 #endif

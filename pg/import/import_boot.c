@@ -84,8 +84,7 @@ static struct pfs_path in_fstab(const char *text)
     return with_codes(text, "/:._-+=@%?&~,[]*", true);
 }
 
-/* As `systemd-escape --path` prints it. */
-static struct pfs_path unit_name(const char *dir)
+struct pfs_path pfs_systemd_escape(const char *dir)
 {
     const bool dot = dir[1] == '.';
     struct pfs_path name =
@@ -211,7 +210,7 @@ void pfs_pg_import_tell_boot(const struct pfs_pg_import *im, const char *volume,
                 "see to it that the volume is mounted at boot, and the server started after it\n");
         return;
     }
-    unit = unit_name(m.dir.s);
+    unit = pfs_systemd_escape(m.dir.s);
     service = *debian.s ? pfs_path("postgresql@%s-%s", im->from.version, debian.s)
                         : pfs_path("pagefs-postgres@%s", unit.s);
     is_mounted = is_mounted_at_boot(m.dir.s, unit.s);

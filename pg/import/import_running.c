@@ -110,9 +110,7 @@ static int take_backup(const struct pfs_pg_import *im, const char *conninfo)
     if (im->switches)
         args[n] = "-CS" SLOT;
     if (!err)
-        err = pfs_pg_cluster_unlock_tablespaces(&t->to);
-    if (!err)
-        err = pfs_pg_run_tool(t->from, PFS_ARGS("find", t->work.s, "-mindepth", "1", "-delete"));
+        err = pfs_pg_transfer_clear(t);
     if (!err) {
         pfs_notice("taking a base backup");
         err = pfs_pg_run_tool(t->from, args);
@@ -223,7 +221,7 @@ static int start_standby(const struct pfs_pg_import *im, const struct pfs_pg_set
     int err = pfs_pg_cluster_lock_tablespaces(&c);
 
     snprintf(c.config, sizeof(c.config), "/dev/null");
-    if (err || (err = pfs_pg_instance_spawn_follower(&c, s, &child)))
+    if (err || (err = pfs_pg_instance_spawn_private(&c, s, &child)))
         return err;
     close(child.log_fd);
     *pid = child.pid;
@@ -373,14 +371,16 @@ static int end_original(struct pfs_pg_import *im, const char *conninfo, pid_t *s
     return err;
 }
 
-/* Find the checkpoint of the original's shutdown at the end of the copy's WAL. */
-static int find_shutdown(const struct pfs_pg_cluster *copy, struct pfs_pg_record *last,
-                         bool *is_replayed)
+int pfs_pg_import_find_shutdown(const struct pfs_pg_cluster *copy, struct pfs_pg_record *last,
+                                bool *is_replayed)
 {
     struct pfs_pg_control control;
     int err = pfs_pg_cluster_control(copy, PFS_PG_CONTROL_HEAD, &control);
 
     pfs_pg_owner_begin(copy);
+    /* A standby's control file lags behind its source's failover. */
+    while (!err && pfs_exists(copy->data, pfs_path("pg_wal/%08X.history", control.timeline + 1).s))
+        control.timeline++;
     if (!err)
         err = pfs_pg_wal_last(pfs_path("%s/pg_wal", copy->data).s, &control, control.timeline,
                               control.checkpoint, last);
@@ -416,7 +416,7 @@ static int complete(const struct pfs_pg_import *im, struct pfs_pg_settings *s)
     const struct pfs_pg_cluster *copy = &im->transfer.to;
     struct pfs_pg_record shutdown = {0};
     bool is_replayed = false;
-    int err = find_shutdown(copy, &shutdown, &is_replayed);
+    int err = pfs_pg_import_find_shutdown(copy, &shutdown, &is_replayed);
 
     if (!err && takes_the_rest(im) && !is_replayed)
         err = replay_to(im, s, shutdown.lsn);
@@ -510,10 +510,10 @@ int pfs_pg_import_running(struct pfs_pg_import *im)
         err = find_earlier(im, &earlier);
     if (err)
         return err;
-    if (!takes_the_rest(im))
+    if (!takes_the_rest(im) && !im->mark)
         warn_of_slots(im);
     err = earlier ? 0 : base_backup(im, conninfo.s);
-    if (!err && !im->switches)
+    if (!err && !im->switches && !im->mark)
         warn_of_unlogged(&im->transfer);
     if (!err)
         err = im->switches ? switch_over(im, conninfo.s) : pfs_pg_import_config(im);

@@ -97,7 +97,7 @@ static int open_work(struct pfs_pg_transfer *t)
     return err;
 }
 
-int pfs_pg_transfer_begin(const struct pfs_pg_cluster *from, const char *target,
+int pfs_pg_transfer_begin(const struct pfs_pg_cluster *from, const char *target, bool replaces,
                           struct pfs_pg_transfer *t)
 {
     struct stat st;
@@ -105,6 +105,7 @@ int pfs_pg_transfer_begin(const struct pfs_pg_cluster *from, const char *target,
 
     *t = (struct pfs_pg_transfer){.from = from,
                                   .to = *from,
+                                  .replaces = replaces,
                                   .target_fd = -1,
                                   .work_fd = -1,
                                   .progress = isatty(STDERR_FILENO)};
@@ -114,8 +115,9 @@ int pfs_pg_transfer_begin(const struct pfs_pg_cluster *from, const char *target,
     t->work = pfs_path("%s/" WORK, t->target.s);
     place_copy(t, t->work.s);
     t->resumes = pfs_beneath_stat(t->target_fd, WORK "/data", &st) == 0;
-    if (pfs_exists(target, "data") || pfs_exists(target, "PG_VERSION") ||
-        (pfs_exists(target, "tablespaces") && !t->resumes))
+    if (pfs_exists(target, "PG_VERSION") ||
+        (!replaces &&
+         (pfs_exists(target, "data") || (pfs_exists(target, "tablespaces") && !t->resumes))))
         return pfs_fail(PFS_EEXIST, "the target already has a cluster, or a directory data or "
                                     "tablespaces: choose an empty one");
     if (t->resumes && !S_ISDIR(st.st_mode))
@@ -128,7 +130,7 @@ int pfs_pg_transfer_begin(const struct pfs_pg_cluster *from, const char *target,
     if (t->resumes)
         pfs_notice("going on where an earlier attempt ended");
     /* It may have been interrupted at its very end. */
-    return move(t, t->target_fd, t->work_fd, "tablespaces");
+    return replaces ? 0 : move(t, t->target_fd, t->work_fd, "tablespaces");
 }
 
 void pfs_pg_transfer_release(struct pfs_pg_transfer *t)
@@ -178,6 +180,14 @@ static int copy_tablespace(const struct pfs_pg_transfer *t, const char *oid)
                     pfs_path("PG_%s_*", t->from->version).s);
 }
 
+int pfs_pg_transfer_clear(const struct pfs_pg_transfer *t)
+{
+    const int err = pfs_pg_cluster_unlock_tablespaces(&t->to);
+
+    return err ? err
+               : pfs_pg_run_tool(t->from, PFS_ARGS("find", t->work.s, "-mindepth", "1", "-delete"));
+}
+
 int pfs_pg_transfer_files(const struct pfs_pg_transfer *t)
 {
     int err = copy_dir(t, ".", "data", "*");
@@ -195,16 +205,38 @@ static int sync_all(int fd, const char *dir)
     return syncfs(fd) != 0 || fsync(fd) != 0 ? pfs_fail_errno(errno, "syncing %s", dir) : 0;
 }
 
+/* The old cluster goes into the work directory. Its control file is removed first, so that no state
+ * in the history has a cluster without its tablespaces. */
+static int set_old_aside(const struct pfs_pg_transfer *t)
+{
+    struct pfs_pg_cluster old = t->to;
+    int err;
+
+    snprintf(old.data, sizeof(old.data), "%s", pfs_path("%s/data", t->target.s).s);
+    if ((err = pfs_pg_cluster_unlock_tablespaces(&old)) ||
+        (err = pfs_pg_remove_as_owner(&old, "global/pg_control")))
+        return err;
+    for (const char *const *name = PFS_ARGS("data", "tablespaces"); *name; name++)
+        if (renameat(t->target_fd, *name, t->work_fd, pfs_path("old-%s", *name).s) != 0 &&
+            errno != ENOENT)
+            return pfs_fail_errno(errno, "replacing %s/%s", t->target.s, *name);
+    return 0;
+}
+
 int pfs_pg_transfer_finish(struct pfs_pg_transfer *t)
 {
     int err = each_name(t, t->target.s, WORK "/tablespaces", link_tablespace);
 
     if (!err)
         err = sync_all(t->work_fd, t->work.s);
+    if (!err && t->replaces)
+        err = set_old_aside(t);
     if (!err)
         err = move(t, t->work_fd, t->target_fd, "tablespaces");
     if (!err)
         err = move(t, t->work_fd, t->target_fd, "data");
+    if (!err && t->replaces)
+        err = pfs_pg_transfer_clear(t);
     if (err)
         return err;
     (void)unlinkat(t->target_fd, WORK, AT_REMOVEDIR);

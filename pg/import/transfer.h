@@ -17,15 +17,18 @@ struct pfs_pg_transfer {
     struct pfs_pg_cluster to;          /* the copy, where it is at the moment */
     struct pfs_path target, work;
     int target_fd, work_fd; /* the second one is locked */
-    bool resumes, progress;
+    bool replaces, resumes, progress;
 };
 
-/* Errors: PFS_EEXIST the target has a cluster; PFS_EBUSY another command copies there. End it with
+/* replaces: at the end, any cluster in the target is removed.
+ * Errors: PFS_EEXIST the target has a cluster; PFS_EBUSY another command copies there. End it with
  * pfs_pg_transfer_release() in any case. */
-int pfs_pg_transfer_begin(const struct pfs_pg_cluster *from, const char *target,
+int pfs_pg_transfer_begin(const struct pfs_pg_cluster *from, const char *target, bool replaces,
                           struct pfs_pg_transfer *t) PFS_MUST_USE;
 void pfs_pg_transfer_release(struct pfs_pg_transfer *t);
 
+/* Remove what an earlier attempt has left. */
+int pfs_pg_transfer_clear(const struct pfs_pg_transfer *t) PFS_MUST_USE;
 /* Copy the files of a cluster that nobody changes. */
 int pfs_pg_transfer_files(const struct pfs_pg_transfer *t) PFS_MUST_USE;
 /* Make the copy durable, and move it to its place. */

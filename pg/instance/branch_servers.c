@@ -9,6 +9,7 @@
 #include "pg/cluster/owner.h"
 #include "pg/cluster/sql.h"
 #include "pg/policy/keep_warm.h"
+#include "pg/policy/page_images.h"
 
 struct walk {
     const char *root;
@@ -94,6 +95,8 @@ static int add_server(void *ctx, const char *root, const char *relative,
     pfs_json_set_bool(one, "ready", server->ready);
     pfs_json_set_bool(one, "lost", server->lost);
     pfs_json_set_bool(one, "warm", pfs_pg_warm_backend(&c, server) != 0);
+    if (pfs_exists(c.data, "standby.signal"))
+        pfs_json_set_bool(one, "streaming", pfs_pg_may_have_process(server->pid, "walreceiver"));
     json_array_append_new(l->servers, one);
     return 0;
 }

@@ -119,6 +119,8 @@ int pfs_pg_instance_prepare(struct pfs_pg_instance *i)
     struct pfs_pg_cluster *c = i->cluster;
     int err = make_plan(i);
 
+    if (!err && !plan->follows)
+        err = pfs_pg_source_leave(c);
     if (!err) /* what an interrupted recovery has left */
         err = pfs_pg_unlogged_discard(c);
     if (!err && plan->resumes_timeline)
@@ -143,6 +145,8 @@ static int add_settings(struct pfs_pg_instance *i)
               : plan->apart      ? pfs_pg_copy_settings(s, c, i->given)
                                  : 0;
 
+    if (plan->follows)
+        pfs_pg_allow_restore(s);
     if (!err && plan->sized && !(err = pfs_pg_copy_memory(s, c)))
         err = pfs_pg_tuning_add_images(s, c, i->given);
     if (!err && i->spec.mode == PFS_PG_STANDBY)
@@ -220,8 +224,8 @@ int pfs_pg_instance_spawn(const struct pfs_pg_instance *i, const char *log_dir,
     return err;
 }
 
-int pfs_pg_instance_spawn_follower(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *s,
-                                   struct pfs_pg_child *out)
+int pfs_pg_instance_spawn_private(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *s,
+                                  struct pfs_pg_child *out)
 {
     const struct pfs_pg_spec spec = {PFS_PG_COPY, PFS_PG_STANDBY, PFS_PG_BY_COMMAND, false};
     struct pfs_pg_settings line = {0};

@@ -41,10 +41,10 @@ int pfs_pg_instance_configure(struct pfs_pg_instance *i) PFS_MUST_USE;
 /* 3. Start the server with i->settings, as pfs_pg_server_spawn() does. May be repeated. */
 int pfs_pg_instance_spawn(const struct pfs_pg_instance *i, const char *log_dir,
                           struct pfs_pg_child *out) PFS_MUST_USE;
-/* Only step 3, for the standby of an import: it has none of its cluster's configuration, and the
- * caller has chosen all settings. It ends with this process. */
-int pfs_pg_instance_spawn_follower(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *s,
-                                   struct pfs_pg_child *out) PFS_MUST_USE;
+/* Only step 3, for the private server of an import: the caller has chosen all its settings.
+ * It ends with this process. */
+int pfs_pg_instance_spawn_private(const struct pfs_pg_cluster *c, const struct pfs_pg_settings *s,
+                                  struct pfs_pg_child *out) PFS_MUST_USE;
 /* All three steps. */
 int pfs_pg_instance_start(struct pfs_pg_instance *i, const char *log_dir,
                           struct pfs_pg_child *out) PFS_MUST_USE;

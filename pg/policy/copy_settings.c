@@ -10,6 +10,7 @@
 
 #include "base/bytes.h"
 #include "pg/cluster/owner.h"
+#include "pg/cluster/prerequisites.h"
 #include "pg/policy/recovery_targets.h"
 #include "pg/policy/tuning.h"
 
@@ -153,6 +154,8 @@ static int add_libraries(struct pfs_pg_settings *s, const struct pfs_pg_cluster 
         if (old_cron)
             err = pfs_pg_settings_add(s, "max_worker_processes=0");
     }
+    if (!err && given)
+        err = pfs_pg_check_libraries(c, kept);
     return err || !is_named ? err : pfs_pg_settings_add(s, LIBRARIES "=%s", kept);
 }
 
@@ -293,4 +296,16 @@ int pfs_pg_standby_settings(struct pfs_pg_settings *s, const struct pfs_pg_clust
         (err = pfs_pg_recovery_targets_cancel(s, c)) == 0)
         err = add_limits(s, c, true);
     return err;
+}
+
+void pfs_pg_allow_restore(struct pfs_pg_settings *s)
+{
+    unsigned kept = 0;
+
+    for (unsigned i = 0; i < s->n; i++)
+        if (strcmp(s->all[i], "restore_command=false") == 0)
+            free(s->all[i]);
+        else
+            s->all[kept++] = s->all[i];
+    s->n = kept;
 }

@@ -20,5 +20,7 @@ uint64_t pfs_pg_copy_buffers_kb(uint64_t configured_kb, uint64_t total_kb, uint6
 /* Add those of a server that is a standby, or may be one. of_copy: its primary is a copy. */
 int pfs_pg_standby_settings(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c,
                             bool of_copy) PFS_MUST_USE;
+/* A follower fetches WAL as its own configuration says: take back the setting that forbids it. */
+void pfs_pg_allow_restore(struct pfs_pg_settings *s);
 
 #endif

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "fs/client/compute_mount.h"
 #include "net/address.h"
 #include "pg/cluster/owner.h"
 
@@ -128,4 +129,34 @@ int pfs_pg_source_look(const struct pfs_pg_cluster *c, enum pfs_pg_source_state 
     if (!is_whole)
         *place = pfs_path("see " PFS_PG_SOURCE_FILE);
     return 0;
+}
+
+int pfs_pg_source_mark(const char *data, const char *name, struct pfs_follow_mark *out)
+{
+    char line[128] = "";
+    FILE *f;
+    int err = pfs_pg_read_as_owner(data, name, &f);
+
+    if (!err) {
+        if (!fgets(line, sizeof(line), f) && ferror(f))
+            err = pfs_fail_errno(errno, "%s/%s", data, name);
+        fclose(f);
+    }
+    pfs_follow_mark_parse(line, out);
+    return err == PFS_ENOENT ? 0 : err;
+}
+
+int pfs_pg_source_leave(const struct pfs_pg_cluster *c)
+{
+    struct pfs_follow_mark mark;
+    int err = pfs_pg_source_mark(c->data, PFS_PG_FOLLOWER_MARK, &mark);
+
+    if (err || !mark.as_of_ns)
+        return err;
+    if (mark.branch && mark.branch == pfs_client_branch_id(c->data))
+        return pfs_fail(PFS_EBUSY,
+                        "this branch follows another server, so no other may run on it: create a "
+                        "branch of it, or end that with `pagefs pg promote` or `pagefs unfollow`");
+    err = pfs_pg_replace_as_owner(c, PFS_PG_FOLLOWED_MARK, pfs_follow_mark_print(&mark).s);
+    return err ? err : pfs_pg_remove_as_owner(c, PFS_PG_FOLLOWER_MARK);
 }

@@ -8,6 +8,7 @@
 #define PFS_PG_POLICY_IMPORT_SOURCE_H
 
 #include "pg/cluster/sql.h"
+#include "pg/files/follower_mark.h"
 #include "pg/policy/plan.h"
 
 #define PFS_PG_SOURCE_FILE "pagefs.source"
@@ -20,5 +21,12 @@ struct pfs_path pfs_pg_source_describe(const char *data, const struct pfs_pg_ses
  * lock file, or its machine refuses connections. *place says where it is, for messages. */
 int pfs_pg_source_look(const struct pfs_pg_cluster *c, enum pfs_pg_source_state *state,
                        struct pfs_path *place) PFS_MUST_USE;
+
+/* Read a follower's mark under one of its two names; *out is zeros if there is none. */
+int pfs_pg_source_mark(const char *data, const char *name,
+                       struct pfs_follow_mark *out) PFS_MUST_USE;
+/* Note that the cluster no longer follows a source, if it did. Errors: PFS_EBUSY its branch is the
+ * one that follows. */
+int pfs_pg_source_leave(const struct pfs_pg_cluster *c) PFS_MUST_USE;
 
 #endif

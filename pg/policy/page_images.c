@@ -207,8 +207,7 @@ void pfs_pg_need_of_receivers(const struct pfs_pg_cluster *c, const json_t *valu
 
 /* --- standbys that are connected -------------------------------------------------------------- */
 
-/* Whether a child of the server may be sending or archiving WAL. They always have these titles. */
-static bool may_send_wal(pid_t server)
+bool pfs_pg_may_have_process(pid_t server, const char *title)
 {
     DIR *dir = opendir("/proc");
     const struct dirent *entry;
@@ -223,7 +222,7 @@ static bool may_send_wal(pid_t server)
         if (atoi(field(&text, "PPid")) != server)
             continue;
         text = read_proc(entry->d_name, "cmdline");
-        found = strstr(text.s, "walsender") || strstr(text.s, "archiver");
+        found = strstr(text.s, title) != NULL;
     }
     if (dir)
         closedir(dir);
@@ -330,7 +329,9 @@ void pfs_pg_need_of_visitors(const struct pfs_pg_cluster *c, const json_t *value
 void pfs_pg_need_of_standbys(const struct pfs_pg_cluster *c, const struct pfs_pg_server *server,
                              const json_t *values, const char *mount, struct pfs_pg_need *need)
 {
-    if (need->level < PFS_PG_NEEDED && server->pid && may_send_wal(server->pid))
+    if (need->level < PFS_PG_NEEDED && server->pid &&
+        (pfs_pg_may_have_process(server->pid, "walsender") ||
+         pfs_pg_may_have_process(server->pid, "archiver")))
         ask_server(c, server, mount, need);
     if (pfs_pg_has_patroni(c))
         note(need, PFS_PG_MAYBE_NEEDED, "Patroni's standbys and pg_rewind may need it");

@@ -40,4 +40,7 @@ void pfs_pg_need_of_visitors(const struct pfs_pg_cluster *c, const json_t *value
 /* Whether Patroni manages the cluster. */
 bool pfs_pg_has_patroni(const struct pfs_pg_cluster *c);
 
+/* Whether a server has a child with this word in its title, or that can't be found out. */
+bool pfs_pg_may_have_process(pid_t server, const char *title);
+
 #endif

@@ -71,6 +71,13 @@ struct pfs_pg_plan pfs_pg_plan(const struct pfs_pg_spec *spec, const struct pfs_
     const bool detach = copy && !standby && !ha;
 
     assert(spec->role != PFS_PG_NO_ROLE);
+    /* A follower's links were made with its files, and its subscription is its own. */
+    if (spec->manager == PFS_PG_BY_FOLLOW)
+        return (struct pfs_pg_plan){.follows = true,
+                                    .apart = true,
+                                    .may_stand_by = true,
+                                    .listening = PFS_PG_LISTEN_PRIVATE,
+                                    .mortal = true};
     return (struct pfs_pg_plan){
         .resumes_promotion = !standby && !detach && (ha || spec->mode == PFS_PG_PROMOTING),
         .resumes_timeline = !standby && !detach,

@@ -71,6 +71,7 @@ enum pfs_pg_listening_plan {
 struct pfs_pg_plan {
     /* Its files. A replica's links were turned to its own branch when that was made. */
     bool resumes_promotion, resumes_timeline; /* if one was interrupted */
+    bool follows; /* otherwise it is refused on a branch that follows an outside server */
     bool sandbox;
     bool own_links; /* its links lead into its own branch, or it is refused */
     bool detach;    /* likewise, and it ends any recovery (cluster.h) */

@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/embed.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/pending_timeline.h"
 
@@ -81,6 +82,14 @@ static const char list_databases[] =
     "from pg_database "
     "where datconnlimit <> -2 and datname <> current_database() "
     "and (datname <> 'template0' or datallowconn)\n";
+
+/* Those whose subscriptions are about to be disconnected. */
+#define SUBSCRIBER "subscriber:"
+static const char list_subscribers[] =
+    "select '" SUBSCRIBER "' || oid || ':' || encode(namesend(datname), 'hex') from pg_database "
+    "where oid in (select subdbid from pg_subscription where not " IS_DEAD("subconninfo") ")\n";
+
+PFS_EMBED(pfs_advance_sequences, "pg/policy/advance_sequences.sql");
 
 /* --- single-user mode ------------------------------------------------------------------------- */
 
@@ -204,23 +213,46 @@ static bool may_have_pglogical(const struct pfs_pg_cluster *c, unsigned long dat
     return len == 0 || memmem(pages, len, name, sizeof(name));
 }
 
-/* Run `shared` once, and `each` in every database with pglogical. Either may be "". */
+/* Find the next database with this label in a listing. Returns its oid, or 0. */
+static unsigned long next_database(const char **at, const char *label, char name[NAME_BYTES])
+{
+    char *end = *at ? strstr(*at, label) : NULL;
+    const unsigned long oid = end ? strtoul(end + strlen(label), &end, 10) : 0;
+    unsigned len = 0;
+
+    if (!oid)
+        return 0;
+    for (end += *end == ':'; len < NAME_BYTES - 1 && isxdigit((unsigned char)*end) && end[1];
+         end += 2)
+        name[len++] = (char)strtoul((char[]){end[0], end[1], '\0'}, NULL, 16);
+    name[len] = '\0';
+    *at = end;
+    return oid;
+}
+
+static int advance_sequences(const struct job *j, const char *database)
+{
+    struct pfs_path line = pfs_path("%s", pfs_advance_sequences);
+
+    for (char *at = line.s; (at = strchr(at, '\n')) && at[1];)
+        *at = ' ';
+    return run_single(j, database, line.s, NULL);
+}
+
+/* Run `shared` once, and `each` in every database with pglogical. Either may be "". Then advance
+ * the sequences of any subscribers that `shared` has listed. */
 static int run_everywhere(const struct job *j, const char *shared, const char *each)
 {
-    char *output = NULL;
+    char *output = NULL, name[NAME_BYTES];
+    unsigned long oid;
     int err =
         run_anywhere(j, pfs_path("%s%s%s", shared, each, *each ? list_databases : "").s, &output);
 
-    for (const char *at = output ? output : ""; !err && (at = strstr(at, DATABASE));) {
-        char name[NAME_BYTES] = "", *end;
-        const unsigned long oid = strtoul(at + strlen(DATABASE), &end, 10);
-
-        at = end + (*end == ':');
-        for (unsigned i = 0; i < NAME_BYTES - 1 && isxdigit((unsigned char)*at) && at[1]; at += 2)
-            name[i++] = (char)strtoul((char[]){at[0], at[1], '\0'}, NULL, 16);
+    for (const char *at = output; !err && (oid = next_database(&at, DATABASE, name));)
         if (may_have_pglogical(j->cluster, oid))
             err = run_single(j, name, each, NULL);
-    }
+    for (const char *at = output; !err && next_database(&at, SUBSCRIBER, name);)
+        err = advance_sequences(j, name);
     free(output);
     return err;
 }
@@ -279,8 +311,9 @@ int pfs_pg_subscriptions_disconnect(const struct pfs_pg_cluster *c, const struct
     if (!err && pglogical)
         err = pfs_pg_append_as_owner(c, SIGN_PGLOGICAL, "");
     if (!err && (built_in || pglogical))
-        err = run_everywhere(&j, built_in ? disconnect_built_in : "",
-                             pglogical ? disconnect_pglogical : "");
+        err = run_everywhere(
+            &j, built_in ? pfs_path("%s%s", list_subscribers, disconnect_built_in).s : "",
+            pglogical ? disconnect_pglogical : "");
     if (!err && built_in && !may_have_built_in(c)) /* the recovery has brought none */
         err = pfs_pg_remove_as_owner(c, SIGN_BUILT_IN);
     return err;

@@ -11,7 +11,7 @@
 #include "pg/cluster/sql.h"
 #include "pg/files/timeline.h"
 
-#define PFS_PG_MARK_REPLICA "pagefs.replica" /* the name of the branch that it stands by for */
+#define PFS_PG_MARK_REPLICA PFS_REPLICA_NAME /* the name of the branch that it stands by for */
 #define PFS_PG_MARK_SEAL    PFS_SEAL_NAME    /* the id of its heir (pg/replica/failover.h) */
 
 /* Read a mark; "" if there is none. Write one, durably; NULL removes it. */

@@ -10,6 +10,7 @@
 #include <stdint.h>
 
 #include "base/options.h"
+#include "base/path.h"
 
 enum cmd_exit {
     CMD_OK = 0,
@@ -101,6 +102,10 @@ int cmd_on_client(const struct cmd *cmd, int argc, char **argv, int (*work)(stru
 
 /* Print "TITLE: <this thread's error message>" on stderr. Returns code. */
 int cmd_fail(char **argv, int code);
+
+/* Move an argument that may hold a password out of the process list, into *copy. Returns that copy,
+ * or NULL if the argument is. */
+const char *cmd_hide_argument(const char *argument, struct pfs_path *copy);
 
 /* Print doc on stdout, indented unless one_line is set, and free it. Returns the exit code. */
 int cmd_print_json(char **argv, json_t *doc, bool one_line);

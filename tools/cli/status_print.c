@@ -330,6 +330,14 @@ static void print_home(const json_t *j)
            pfs_bytes(pfs_json_uint(h, "cache_size")).s);
 }
 
+static void print_follower(const json_t *f)
+{
+    if (f)
+        printf("follows    %s (%s), %s behind\n", string(f, "source"), string(f, "kind"),
+               has(f, "lag_seconds") ? duration(pfs_json_uint(f, "lag_seconds")).s
+                                     : "an unknown time");
+}
+
 static void print_disk_cache(const json_t *c)
 {
     if (pfs_json_bool(c, "in_use"))
@@ -409,6 +417,7 @@ void cmd_status_print(const json_t *j)
         printf("created    %.19sZ\n", pfs_time(pfs_json_uint(j, "created_s") * 1000000000).s);
     printf("page size  %s\n", pfs_bytes(pfs_json_uint(j, "page_size")).s);
     print_mount(j);
+    print_follower(json_object_get(j, "follower"));
     cmd_status_print_problems(stdout, j);
     print_home(j);
     print_replication(j);

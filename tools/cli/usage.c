@@ -169,6 +169,15 @@ int cmd_fail(char **argv, int code)
     return code;
 }
 
+const char *cmd_hide_argument(const char *argument, struct pfs_path *copy)
+{
+    if (!argument)
+        return NULL;
+    *copy = pfs_path("%s", argument);
+    memset((char *)(uintptr_t)argument, '*', strlen(argument));
+    return copy->s;
+}
+
 int cmd_print_json(char **argv, json_t *doc, bool one_line)
 {
     int failed = !doc || json_dumpf(doc, stdout, one_line ? JSON_COMPACT : JSON_INDENT(2));

@@ -49,6 +49,7 @@ static const struct way {
     {"on-request dev", "c --- ccc", PFS_PG_BY_ON_REQUEST, {0}, NULL},
     {"a gateway", "c --- ccc", PFS_PG_BY_GATEWAY, {.given = PFS_PG_COPY}, NULL},
     {"psql", "c --- ccc", PFS_PG_BY_COMMAND, {.given = PFS_PG_COPY}, NULL},
+    {"follow", "c --- ccc", PFS_PG_BY_FOLLOW, {PFS_PG_COPY, .is_default = true}, NULL},
     {"ha run", "O --- OOO", PFS_PG_BY_HA, {.is_default = true}, NULL},
     {"ha run --branch dev", "c --- ccc", PFS_PG_BY_HA, {0}, NULL},
     {"ha run --branch dev --original", "O --- OcO", PFS_PG_BY_HA, {.given = PFS_PG_ORIGINAL}, NULL},
@@ -144,7 +145,12 @@ static void assert_plan(const struct pfs_pg_spec *spec)
 {
     const struct pfs_pg_plan plan = pfs_pg_plan(spec, &(struct pfs_pg_plan_facts){0});
 
-    if (spec->role == PFS_PG_COPY)
+    assert_int_equal(plan.follows, spec->manager == PFS_PG_BY_FOLLOW);
+    if (plan.follows)
+        assert_true(plan.apart && !plan.attach && !plan.detach &&
+                    plan.listening == PFS_PG_LISTEN_PRIVATE &&
+                    plan.subscriptions == PFS_PG_SUBSCRIPTIONS_STAY);
+    else if (spec->role == PFS_PG_COPY)
         assert_takes_nothing(spec, &plan);
     else
         assert_keeps_all(spec, &plan);

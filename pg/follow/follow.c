@@ -1,0 +1,303 @@
+#include "pg/follow/follow.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <libgen.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/beneath.h"
+#include "base/clock.h"
+#include "base/interrupt.h"
+#include "base/io.h"
+#include "base/json.h"
+#include "base/notice.h"
+#include "base/progress.h"
+#include "fs/api/follower_report.h"
+#include "fs/client/compute_mount.h"
+#include "fs/client/mount_launch.h"
+#include "fs/node/mountpoint.h"
+#include "pg/cluster/owner.h"
+#include "pg/cluster/run_tool.h"
+#include "pg/policy/import_source.h"
+
+#define STOP_S   60
+#define BEGIN_MS 20000 /* a first problem may pass by itself */
+
+enum { COMMAND_BYTE, AGENT_BYTE };
+
+const char *const pfs_follow_kinds[] = {"streaming", "logical", "archive"};
+
+/* --- its directory ---------------------------------------------------------------------------- */
+
+static int set_lock(const struct pfs_follow *f, off_t byte, short type)
+{
+    if (fcntl(f->lock_fd, F_SETLK, &(struct flock){.l_type = type, .l_start = byte, .l_len = 1}) !=
+        0)
+        return pfs_fail(PFS_EBUSY, "another `pagefs follow` is at work on %s", f->dir.s);
+    return 0;
+}
+
+/* The mount there may be dead, so it isn't touched. */
+static int find_paths(const char *dir, struct pfs_follow *f)
+{
+    struct pfs_path a = pfs_path("%s", dir), b = a, parent;
+    const char *name = basename(b.s);
+
+    if (!realpath(dirname(a.s), parent.s))
+        return pfs_fail_errno(errno, "%s", dir);
+    if (name[strspn(name, "./")] == '\0')
+        return pfs_fail(PFS_EINVAL, "%s: name the mount point, as in /srv/pg", dir);
+    f->dir = pfs_path("%s/%s", parent.s + (parent.s[1] == '\0'), name);
+    f->state = pfs_path("%s.follow", f->dir.s);
+    f->server_dir = pfs_path("%s/server", f->state.s);
+    return 0;
+}
+
+static int open_state(struct pfs_follow *f, bool creates)
+{
+    struct pfs_pg_cluster owner;
+    struct stat st;
+    const int err = pfs_pg_import_owner(&owner);
+
+    if (err)
+        return err;
+    if (!creates && !pfs_exists(f->state.s, "settings"))
+        return pfs_fail(PFS_ENOENT, "%s follows no server: begin with `pagefs follow SOURCE %s`",
+                        f->dir.s, f->dir.s);
+    if ((mkdir(f->state.s, 0700) != 0 && errno != EEXIST) || lstat(f->state.s, &st) != 0)
+        return pfs_fail_errno(errno, "%s", f->state.s);
+    if (st.st_uid != 0 || !S_ISDIR(st.st_mode) || (st.st_mode & 022))
+        return pfs_fail(PFS_EPERM, "%s must be a directory that only root can change", f->state.s);
+    (void)mkdir(f->server_dir.s, 0700);
+    f->lock_fd = open(pfs_path("%s/lock", f->state.s).s, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+    if (f->lock_fd < 0 || chown(f->state.s, 0, owner.gid) != 0 || chmod(f->state.s, 0750) != 0 ||
+        lchown(f->server_dir.s, owner.uid, owner.gid) != 0)
+        return pfs_fail_errno(errno, "%s", f->state.s);
+    return set_lock(f, COMMAND_BYTE, F_WRLCK);
+}
+
+int pfs_follow_open(const char *dir, bool creates, struct pfs_follow *f)
+{
+    json_error_t error = {0};
+    int err;
+
+    *f = (struct pfs_follow){.lock_fd = -1};
+    if (geteuid() != 0)
+        return pfs_fail(PFS_EPERM, "only root can do this: use sudo");
+    if ((err = find_paths(dir, f)) || (err = open_state(f, creates)))
+        return err;
+    f->settings = pfs_exists(f->state.s, "settings")
+                      ? json_load_file(pfs_path("%s/settings", f->state.s).s, 0, &error)
+                      : json_object();
+    if (!json_is_object(f->settings))
+        return pfs_fail(PFS_ECORRUPT, "%s/settings: %s", f->state.s, error.text);
+    while (f->kind < PFS_FOLLOW_ARCHIVE &&
+           strcmp(pfs_json_string(f->settings, "kind"), pfs_follow_kinds[f->kind]) != 0)
+        f->kind++;
+    return 0;
+}
+
+void pfs_follow_close(struct pfs_follow *f)
+{
+    pfs_close_quietly(f->lock_fd);
+    json_decref(f->settings);
+    pfs_pg_place_close(&f->place);
+}
+
+struct pfs_path pfs_follow_of(const struct pfs_pg_place *p, const char *branch)
+{
+    json_t *report =
+        strcmp(branch, pfs_pg_place_default(p)) == 0 ? pfs_follow_report_read(p->volume) : NULL;
+    const struct pfs_path dir = pfs_path("%s", pfs_json_string(report, "dir"));
+
+    json_decref(report);
+    return dir;
+}
+
+const char *pfs_follow_setting(const struct pfs_follow *f, const char *name)
+{
+    const char *text = pfs_json_string(f->settings, name);
+
+    return *text ? text : NULL;
+}
+
+int pfs_follow_save(const struct pfs_follow *f)
+{
+    char *text = json_dumps(f->settings, JSON_INDENT(2));
+    struct pfs_io *io = NULL;
+    int err = text ? pfs_io_posix_create(f->state.s, &io) : pfs_fail(PFS_ENOMEM, "out of memory");
+
+    if (text && !err) {
+        err = pfs_io_replace_file(io, ".", "settings", text, strlen(text));
+        io->ops->destroy(io);
+    }
+    free(text);
+    return err;
+}
+
+int pfs_follow_remove(const struct pfs_follow *f)
+{
+    struct pfs_child rm = {.args = PFS_ARGS("rm", "-rf", "--one-file-system", "--", f->state.s)};
+
+    if (f->place.volume)
+        pfs_follow_report_write(f->place.volume, NULL);
+    return pfs_child_run(&rm) || rm.status ? pfs_fail(PFS_EIO, "%s can't be removed", f->state.s)
+                                           : 0;
+}
+
+/* --- its volume ------------------------------------------------------------------------------- */
+
+static int mount_own(const struct pfs_follow *f)
+{
+    const struct pfs_path volume = pfs_path("%s.pagefs", f->dir.s);
+    struct pfs_child child = {0};
+    int err = 0;
+
+    if (access(volume.s, F_OK) != 0) {
+        if (pfs_json_bool(f->settings, "copied"))
+            return pfs_fail(PFS_ENOENT, "mount the volume on %s first", f->dir.s);
+        if (rmdir(f->dir.s) != 0 && errno != ENOENT)
+            return pfs_fail_errno(
+                errno, "%s must be a mount of pagefs, or a new or empty directory", f->dir.s);
+        pfs_notice("creating the volume %s", volume.s);
+        err = pfs_pg_run_tool(NULL, PFS_ARGS(PFS_SELF, "init", "--quiet", "--", volume.s));
+    }
+    (void)mkdir(f->dir.s, 0755);
+    if (err ||
+        (err = pfs_mount_launch(PFS_ARGS("-o", "branch=main"), volume.s, f->dir.s, &child)) ||
+        (err = pfs_child_wait(&child)))
+        return err;
+    return child.status ? pfs_fail(PFS_EIO, "%s can't be mounted", volume.s) : 0;
+}
+
+int pfs_follow_mount(struct pfs_follow *f)
+{
+    int err = pfs_compute_clear(f->dir.s) == PFS_EBUSY ? 0 : mount_own(f);
+
+    if (err)
+        return err;
+    pfs_pg_place_close(&f->place);
+    f->place = (struct pfs_pg_place){0};
+    if ((err = pfs_pg_place_open(f->dir.s, &f->place)))
+        return err;
+    f->branch = pfs_path("%s", pfs_pg_place_default(&f->place));
+    err = pfs_pg_place_root(&f->place, f->branch.s, &f->root);
+    f->data = pfs_path("%s/data", f->root.s);
+    f->branch_id = pfs_client_branch_id(f->root.s);
+    return err;
+}
+
+int pfs_follow_cluster(const struct pfs_follow *f, struct pfs_pg_cluster *c)
+{
+    return pfs_pg_cluster_open(f->root.s, "data", pfs_follow_setting(f, "bindir"), c);
+}
+
+int pfs_follow_write_mark(const struct pfs_pg_cluster *c, const struct pfs_follow_mark *mark)
+{
+    const struct pfs_path text = pfs_follow_mark_print(mark);
+    int fd = -1, err;
+
+    pfs_pg_owner_begin(c);
+    err = pfs_pg_open_as_owner(c->data, PFS_PG_FOLLOWER_MARK, O_WRONLY, &fd);
+    pfs_pg_owner_end();
+    if (!err && (pwrite(fd, text.s, strlen(text.s), 0) < 0 || (!mark->branch && fsync(fd) != 0)))
+        err = pfs_fail_errno(errno, "%s/" PFS_PG_FOLLOWER_MARK, c->data);
+    pfs_close_quietly(fd);
+    return err;
+}
+
+int pfs_follow_unmark(const struct pfs_follow *f)
+{
+    struct pfs_follow_mark mark;
+    struct pfs_pg_cluster c;
+    int err = pfs_pg_source_mark(f->data.s, PFS_PG_FOLLOWER_MARK, &mark);
+
+    if (err || !mark.branch || (err = pfs_pg_cluster_find(f->root.s, "data", &c)))
+        return err;
+    mark.branch = 0;
+    return pfs_follow_write_mark(&c, &mark);
+}
+
+/* --- its agent -------------------------------------------------------------------------------- */
+
+static pid_t agent_of(const struct pfs_follow *f)
+{
+    struct flock lock = {.l_type = F_WRLCK, .l_start = AGENT_BYTE, .l_len = 1};
+
+    return fcntl(f->lock_fd, F_GETLK, &lock) == 0 && lock.l_type != F_UNLCK ? lock.l_pid : 0;
+}
+
+/* The server of an agent that was killed is already shutting down. Any other isn't ours to stop. */
+int pfs_follow_pause(const struct pfs_follow *f)
+{
+    struct pfs_pg_server server = {0};
+    const int err = pfs_pg_server_end(agent_of(f), SIGTERM, STOP_S);
+
+    if (!err && *f->data.s)
+        pfs_pg_server_look(f->data.s, &server);
+    return server.pid && strcmp(server.sockets, f->server_dir.s) == 0
+               ? pfs_pg_server_end(server.pid, SIGQUIT, STOP_S)
+               : err;
+}
+
+int pfs_follow_become_agent(const struct pfs_follow *f)
+{
+    const int err = set_lock(f, AGENT_BYTE, F_WRLCK);
+
+    return err ? err : set_lock(f, COMMAND_BYTE, F_UNLCK);
+}
+
+struct pfs_path pfs_follow_unit(const struct pfs_follow *f)
+{
+    return pfs_path("pagefs-follow@%s", pfs_systemd_escape(f->dir.s).s);
+}
+
+static int start_agent(const struct pfs_follow *f)
+{
+    const struct pfs_path unit = pfs_follow_unit(f), log = pfs_path("%s/log", f->state.s);
+    struct pfs_child child = {.args = PFS_ARGS("pagefs", "follow", "--foreground", f->dir.s),
+                              .program = PFS_SELF,
+                              .dir = "/",
+                              .in = PFS_CHILD_NULL,
+                              .group = PFS_CHILD_OWN_SESSION};
+    int err;
+
+    if (pfs_exists("/run/systemd", "system") &&
+        pfs_exists("/etc/systemd/system/multi-user.target.wants", pfs_path("%s.service", unit.s).s))
+        return pfs_pg_run_tool(NULL, PFS_ARGS("systemctl", "restart", unit.s));
+    child.out = child.err = open(log.s, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
+    err = child.out < 0 ? pfs_fail_errno(errno, "%s", log.s) : pfs_child_start(&child);
+    pfs_close_quietly(child.out);
+    return err;
+}
+
+int pfs_follow_resume(struct pfs_follow *f)
+{
+    const uint64_t began_ns = pfs_wall_ns(), until_ms = pfs_mono_ms() + BEGIN_MS;
+    struct pfs_progress progress;
+    bool follows = false;
+    int err;
+
+    if ((err = set_lock(f, COMMAND_BYTE, F_UNLCK)) || (err = start_agent(f)))
+        return err;
+    pfs_progress_start(&progress, true);
+    while (!err && !follows && !(err = pfs_check_interrupt())) {
+        json_t *report = pfs_follow_report_read(f->place.volume);
+        const bool is_new = pfs_json_uint(report, "checked_ns") > began_ns;
+        const char *problem = is_new ? pfs_json_string(report, "problem") : "";
+
+        follows = is_new && !*problem && pfs_json_bool(report, "has_begun");
+        if (*problem && (pfs_json_bool(report, "needs_resync") || pfs_mono_ms() > until_ms))
+            err = pfs_fail(PFS_EAGAIN, "the agent runs, but can't follow: %s", problem);
+        else if (pfs_mono_ms() > until_ms && !agent_of(f))
+            err = pfs_fail(PFS_EIO, "the agent has ended: see %s/log", f->state.s);
+        json_decref(report);
+        pfs_progress_waiting(&progress, "the follower to replicate");
+        pfs_pg_pause();
+    }
+    pfs_progress_clear(&progress);
+    return err;
+}

@@ -1,0 +1,114 @@
+/* A follower: the default branch of a volume replicates a Postgres server that runs elsewhere.
+ * docs/design/following.md has the reasons. Beside its mount point DIR there are:
+ *
+ *     DIR.pagefs/               the volume, unless the user has mounted one on DIR
+ *     DIR.follow/settings       JSON; see `settings` below
+ *     DIR.follow/lock           byte 0 is locked by a command, byte 1 by the agent
+ *     DIR.follow/log            the agent's, unless it runs in the foreground
+ *     DIR.follow/server/        the server's socket, configuration and log, and the password
+ *
+ * So no copy of the branch can reach the source. Only root runs this. Threads: one. */
+#ifndef PFS_PG_FOLLOW_FOLLOW_H
+#define PFS_PG_FOLLOW_FOLLOW_H
+
+#include "pg/cluster/pg_place.h"
+#include "pg/files/follower_mark.h"
+#include "pg/import/import.h"
+#include "pg/instance/branch_start.h"
+
+#define PFS_FOLLOWER_PORT "5432" /* only a part of its socket's name */
+
+enum pfs_follow_kind { PFS_FOLLOW_STREAMING, PFS_FOLLOW_LOGICAL, PFS_FOLLOW_ARCHIVE };
+extern const char *const pfs_follow_kinds[3];
+
+struct pfs_follow {
+    struct pfs_path dir, state, server_dir;
+    int lock_fd;
+    /* "kind"; "source", a connection string without its password, or where the backups are;
+     * "shown", the same for people; "name" of its slot and publication; "system", the source's
+     * identifier; "schema", a hash of its tables; "restore_command", "backup_config", "bindir",
+     * "set" and "unbounded", as the user gave them; "copied", once there was a first copy.
+     * Empty if nothing is followed yet. */
+    json_t *settings;
+    enum pfs_follow_kind kind;
+
+    /* Set by pfs_follow_mount(). */
+    struct pfs_pg_place place;
+    struct pfs_path branch, root, data;
+    uint32_t branch_id;
+};
+
+/* What the user asks for. Texts may be NULL. */
+struct pfs_follow_order {
+    const char *source, *restore_command;
+    bool logical, unbounded, resync;
+    struct pfs_pg_options pg;
+};
+
+/* --- follow.c --------------------------------------------------------------------------------- */
+
+/* Lock the follower on this mount point, and read its settings. Close it in any case.
+ * Errors: PFS_ENOENT there is none, unless `creates`; PFS_EBUSY another command has it. */
+int pfs_follow_open(const char *dir, bool creates, struct pfs_follow *f) PFS_MUST_USE;
+void pfs_follow_close(struct pfs_follow *f);
+/* The mount point of a volume if this branch of it is a follower; or "". */
+struct pfs_path pfs_follow_of(const struct pfs_pg_place *p, const char *branch);
+/* A text among its settings, or NULL if it is empty; and saving them durably. */
+const char *pfs_follow_setting(const struct pfs_follow *f, const char *name);
+int pfs_follow_save(const struct pfs_follow *f) PFS_MUST_USE;
+/* Find its volume, which is created and mounted if need be. */
+int pfs_follow_mount(struct pfs_follow *f) PFS_MUST_USE;
+/* Its cluster, with the programs. */
+int pfs_follow_cluster(const struct pfs_follow *f, struct pfs_pg_cluster *c) PFS_MUST_USE;
+/* Overwrite the cluster's mark; or only note in it that the branch no longer follows. */
+int pfs_follow_write_mark(const struct pfs_pg_cluster *c,
+                          const struct pfs_follow_mark *mark) PFS_MUST_USE;
+int pfs_follow_unmark(const struct pfs_follow *f) PFS_MUST_USE;
+/* End its agent and its server, if they run. */
+int pfs_follow_pause(const struct pfs_follow *f) PFS_MUST_USE;
+/* Exchange the command's lock for the agent's. */
+int pfs_follow_become_agent(const struct pfs_follow *f) PFS_MUST_USE;
+/* Start an agent in the background, and wait until it follows. Gives up the lock. */
+int pfs_follow_resume(struct pfs_follow *f) PFS_MUST_USE;
+/* Its unit of systemd. */
+struct pfs_path pfs_follow_unit(const struct pfs_follow *f);
+/* Remove DIR.follow, and the report in the volume's status. */
+int pfs_follow_remove(const struct pfs_follow *f) PFS_MUST_USE;
+
+/* --- follow_source.c: all that is done on the source ------------------------------------------ */
+
+/* Connect, and check that it is the server that was followed before. */
+int pfs_follow_connect(const struct pfs_follow *f, struct pfs_pg_session **out) PFS_MUST_USE;
+/* Check that following can work and does no harm, and say what it will create. Notes "system". */
+int pfs_follow_check(struct pfs_follow *f, const struct pfs_pg_import *im) PFS_MUST_USE;
+/* Check the source's settings again. For streaming, also have a permanent slot if, and only if, it
+ * can't fill the source's disk. Errors: PFS_EPERM following could harm the source. */
+int pfs_follow_keep_slot(const struct pfs_follow *f, struct pfs_pg_session *s,
+                         bool *has_slot) PFS_MUST_USE;
+/* Create the publication and the logical slot, and note "schema". The slot's snapshot is valid
+ * until the caller closes *holder. */
+int pfs_follow_publish(struct pfs_follow *f, const struct pfs_pg_import *im,
+                       struct pfs_pg_session **holder, struct pfs_path *snapshot) PFS_MUST_USE;
+/* Errors: PFS_ECHANGED the tables differ from those that were copied. Any that have lost their key
+ * are then no longer published. */
+int pfs_follow_check_schema(const struct pfs_follow *f, struct pfs_pg_session *s) PFS_MUST_USE;
+/* Drop the slot and the publication, if they exist. */
+int pfs_follow_clean_source(const struct pfs_follow *f, struct pfs_pg_session *s) PFS_MUST_USE;
+
+/* --- follow_setup.c --------------------------------------------------------------------------- */
+
+/* Take the order into the settings, end a running agent, and copy the source if there is no copy
+ * yet or the order asks for a new one. A first attempt that fails leaves nothing on the source. */
+int pfs_follow_set_up(struct pfs_follow *f, const struct pfs_follow_order *order) PFS_MUST_USE;
+/* Stop following for good. force: even if the source can't be cleaned up. */
+int pfs_follow_end(struct pfs_follow *f, bool force) PFS_MUST_USE;
+/* Make a streaming follower the original, if it has all commits of its stopped source. */
+int pfs_follow_promote(struct pfs_follow *f, const struct pfs_pg_options *o,
+                       struct pfs_pg_started *out) PFS_MUST_USE;
+
+/* --- follow_agent.c --------------------------------------------------------------------------- */
+
+/* Keep mount and server running, and report, until this process is interrupted. */
+int pfs_follow_agent(struct pfs_follow *f) PFS_MUST_USE;
+
+#endif

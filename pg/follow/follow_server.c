@@ -1,0 +1,165 @@
+#include "pg/follow/follow_server.h"
+
+#include <string.h>
+#include <unistd.h>
+
+#include "base/bytes.h"
+#include "base/json.h"
+#include "pg/cluster/config_values.h"
+#include "pg/cluster/owner.h"
+#include "pg/files/pg_recovery.h"
+#include "pg/instance/instance.h"
+
+#define STOP_S        20
+#define LOG_MAX_BYTES (16 << 20)
+
+/* pgBackRest's configuration may be production's own, with a spool directory. */
+static struct pfs_path restore_command(const struct pfs_follow *f)
+{
+    const char *config = pfs_follow_setting(f, "backup_config");
+    const char *stanza = strchr(pfs_json_string(f->settings, "source"), ':');
+
+    if (f->kind != PFS_FOLLOW_ARCHIVE || !stanza || pfs_follow_setting(f, "restore_command"))
+        return pfs_path("%s", pfs_json_string(f->settings, "restore_command"));
+    return pfs_path("pgbackrest archive-get %%f \"$PWD\"/%%p --no-archive-async --reset-pg1-host "
+                    "--pg1-path=\"$PWD\" --log-level-console=error --stanza=%s%s%s",
+                    pfs_shell_word(stanza + 1).s, config ? " --config=" : "",
+                    config ? pfs_shell_word(config).s : "");
+}
+
+static int write_private(const struct pfs_follow *f, const char *name, const char *text)
+{
+    (void)unlink(pfs_path("%s/%s", f->server_dir.s, name).s);
+    return pfs_pg_append_in(f->server_dir.s, name, text);
+}
+
+/* The source's configuration is for the source's machine, and stays for copies and a promotion.
+ * What may hold a secret goes into a file: the command line is public, and is saved in the branch.
+ */
+static int write_config(const struct pfs_follow *f, struct pfs_pg_cluster *c)
+{
+    const struct pfs_path command = restore_command(f);
+    const struct pfs_path config = pfs_path(
+        "restore_command = '%s'\nprimary_conninfo = '%s'\n", pfs_escaped(command.s, '\'').s,
+        f->kind == PFS_FOLLOW_STREAMING
+            ? pfs_escaped(pfs_json_string(f->settings, "source"), '\'').s
+            : "");
+    int err;
+
+    snprintf(c->config, sizeof(c->config), "%s/postgresql.conf", f->server_dir.s);
+    if ((err = write_private(f, "postgresql.conf", config.s)) ||
+        (err = write_private(f, "hba", "local all all trust\n")) ||
+        (err = pfs_pg_values_change(c, "restore_command", NULL, NULL)))
+        return err;
+    return pfs_pg_values_change(c, "primary_conninfo", NULL, NULL);
+}
+
+static int add_given(const struct pfs_follow *f, const struct pfs_follow_server *s,
+                     struct pfs_pg_settings *out)
+{
+    const json_t *list = json_object_get(f->settings, "set");
+    struct pfs_pg_control control;
+    int err;
+
+    if ((err = pfs_pg_cluster_control(&s->cluster, PFS_PG_CONTROL_HEAD, &control)) ||
+        (err = pfs_pg_settings_add(out, "min_wal_size=%uMB",
+                                   (unsigned)pfs_max64(80, control.shape.segment_bytes >> 19))) ||
+        (err = pfs_pg_settings_add(out, "unix_socket_directories=\"%s\"", f->server_dir.s)) ||
+        (err = pfs_pg_settings_add(out, "hba_file=%s/hba", f->server_dir.s)))
+        return err;
+    err = pfs_pg_settings_add(out, "primary_slot_name=%s",
+                              s->has_slot ? pfs_json_string(f->settings, "name") : "");
+    for (size_t i = 0; !err && i < json_array_size(list); i++)
+        err = pfs_pg_settings_add(out, "%s", json_string_value(json_array_get(list, i)));
+    return err;
+}
+
+/* Frequent restartpoints leave little for a copy to recover. */
+int pfs_follow_server_start(const struct pfs_follow *f, bool has_slot, struct pfs_follow_server *s)
+{
+    const bool is_logical = f->kind == PFS_FOLLOW_LOGICAL;
+    struct pfs_pg_settings given = {0};
+    struct pfs_pg_instance i = {
+        .spec = {PFS_PG_COPY, is_logical ? PFS_PG_PRIMARY : PFS_PG_STANDBY, PFS_PG_BY_FOLLOW,
+                 false},
+        .cluster = &s->cluster,
+        .root = f->root.s,
+        .given = &given,
+        .own = PFS_ARGS(
+            "listen_addresses=", ("port=" PFS_FOLLOWER_PORT), "ssl=off",
+            "shared_preload_libraries=", "session_preload_libraries=", "shared_buffers=256MB",
+            "fsync=on", "hot_standby_feedback=off", "wal_receiver_create_temp_slot=on",
+            "wal_receiver_status_interval=1s", "wal_retrieve_retry_interval=2s",
+            "max_replication_slots=100", "max_wal_size=2GB", "checkpoint_timeout=30s",
+            "checkpoint_completion_target=0.1", "lc_messages=C", "log_line_prefix=%m | ",
+            "log_checkpoints=off", "log_statement=none",
+            is_logical ? "max_logical_replication_workers=2" : NULL)};
+    int err;
+
+    s->has_slot = has_slot;
+    if (!(err = pfs_follow_cluster(f, &s->cluster)) && !(err = write_config(f, &s->cluster)) &&
+        !(err = add_given(f, s, &given)) && !(err = pfs_pg_cluster_lock_tablespaces(&s->cluster)))
+        err = pfs_pg_instance_start(&i, f->server_dir.s, &s->child);
+    pfs_pg_instance_release(&i);
+    pfs_pg_settings_release(&given);
+    return err;
+}
+
+void pfs_follow_server_stop(struct pfs_follow_server *s, int signal)
+{
+    if (!s->child.pid)
+        return;
+    (void)!pfs_pg_server_end(s->child.pid, signal, STOP_S);
+    close(s->child.log_fd);
+    s->child.pid = 0;
+}
+
+int pfs_follow_server_connect(const struct pfs_follow_server *s, struct pfs_pg_session **out)
+{
+    struct pfs_pg_server server;
+
+    pfs_pg_server_look(s->cluster.data, &server);
+    if (server.pid != s->child.pid || !server.ready)
+        return pfs_fail(PFS_EAGAIN, "its server is still recovering");
+    return pfs_pg_sql_open_local(&s->cluster, &server, out);
+}
+
+bool pfs_follow_server_error(struct pfs_follow_server *s, struct pfs_logged_error *out)
+{
+    char tail[16384], level[8], *rest = tail;
+    const off_t end = lseek(s->child.log_fd, 0, SEEK_END), size = sizeof(tail) - 1;
+    const ssize_t len = pread(s->child.log_fd, tail, (size_t)size,
+                              end - s->child.log_start > size ? end - size : s->child.log_start);
+    struct pfs_logged_error line;
+    bool found = false;
+
+    tail[len > 0 ? len : 0] = '\0';
+    while (rest) {
+        if (sscanf(strsep(&rest, "\n"), "%*[^|]| %7[A-Z]: %399[^\n]", level, line.text) == 2 &&
+            strstr("ERROR FATAL PANIC", level)) {
+            *out = line;
+            found = true;
+        }
+    }
+    s->child.log_start = end > LOG_MAX_BYTES && ftruncate(s->child.log_fd, 0) == 0 ? 0 : end;
+    return found;
+}
+
+static int see_tablespace(void *found, const char *location)
+{
+    (void)location;
+    *(bool *)found = true;
+    return 0;
+}
+
+bool pfs_follow_server_meets_tablespace(const struct pfs_follow_server *s)
+{
+    struct pfs_pg_control control;
+    bool found = false;
+
+    pfs_pg_owner_begin(&s->cluster);
+    if (pfs_pg_cluster_control(&s->cluster, PFS_PG_CONTROL_HEAD, &control) == 0)
+        (void)!pfs_pg_recovery_tablespaces(s->cluster.data, &control, see_tablespace, &found);
+    pfs_pg_owner_end();
+    return found;
+}

@@ -1,0 +1,30 @@
+/* The Postgres server of a follower. Only its agent can connect to it. */
+#ifndef PFS_PG_FOLLOW_FOLLOW_SERVER_H
+#define PFS_PG_FOLLOW_FOLLOW_SERVER_H
+
+#include "pg/follow/follow.h"
+
+struct pfs_follow_server {
+    struct pfs_pg_cluster cluster;
+    struct pfs_pg_child child; /* pid 0: it doesn't run */
+    bool has_slot;             /* it was started for a permanent one */
+};
+
+/* Start it, and don't wait. */
+int pfs_follow_server_start(const struct pfs_follow *f, bool has_slot,
+                            struct pfs_follow_server *s) PFS_MUST_USE;
+/* Stop it, if it runs. */
+void pfs_follow_server_stop(struct pfs_follow_server *s, int signal);
+/* Connect to it. Errors: PFS_EAGAIN it isn't consistent yet. */
+int pfs_follow_server_connect(const struct pfs_follow_server *s,
+                              struct pfs_pg_session **out) PFS_MUST_USE;
+
+/* The last error that it has logged since the previous call, if any. */
+struct pfs_logged_error {
+    char text[400];
+};
+bool pfs_follow_server_error(struct pfs_follow_server *s, struct pfs_logged_error *out);
+/* Whether its WAL creates a tablespace, at which it has to stop. */
+bool pfs_follow_server_meets_tablespace(const struct pfs_follow_server *s);
+
+#endif

@@ -1,0 +1,340 @@
+/* Begins following, begins again with a new copy, and ends it. */
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "base/human_text.h"
+#include "base/interrupt.h"
+#include "base/json.h"
+#include "base/notice.h"
+#include "fs/api/follower_report.h"
+#include "fs/client/client.h"
+#include "fs/volume/catalog.h"
+#include "pg/cluster/owner.h"
+#include "pg/cluster/passwords.h"
+#include "pg/cluster/prerequisites.h"
+#include "pg/cluster/run_tool.h"
+#include "pg/follow/follow.h"
+#include "pg/policy/import_source.h"
+#include "pg/replica/pg_replica.h"
+
+#define PGBACKREST "pgbackrest:"
+
+/* --- the source ------------------------------------------------------------------------------- */
+
+static const char *stanza_of(const char *source)
+{
+    return strncmp(source, PGBACKREST, strlen(PGBACKREST)) == 0 ? source + strlen(PGBACKREST)
+                                                                : NULL;
+}
+
+static void set_if_given(struct pfs_follow *f, const char *name, const char *text)
+{
+    if (text)
+        pfs_json_set_text(f->settings, name, text);
+}
+
+static int take_order(struct pfs_follow *f, const struct pfs_follow_order *o)
+{
+    const bool is_archive = o->source && (stanza_of(o->source) || access(o->source, F_OK) == 0 ||
+                                          !strpbrk(o->source, "=:"));
+    struct pfs_pg_password random;
+
+    if (!pfs_follow_setting(f, "name")) {
+        if (pfs_pg_password_make(&random))
+            return PFS_EIO;
+        f->kind = is_archive   ? PFS_FOLLOW_ARCHIVE
+                  : o->logical ? PFS_FOLLOW_LOGICAL
+                               : PFS_FOLLOW_STREAMING;
+        pfs_json_set_text(f->settings, "kind", pfs_follow_kinds[f->kind]);
+        pfs_json_set_text(f->settings, "name", pfs_path("pagefs_follow_%.8s", random.s).s);
+    }
+    if ((o->logical && f->kind != PFS_FOLLOW_LOGICAL) ||
+        (o->source && is_archive != (f->kind == PFS_FOLLOW_ARCHIVE)))
+        return pfs_fail(PFS_EINVAL,
+                        "%s is a follower of the kind '%s': use another directory for another kind",
+                        f->dir.s, pfs_follow_kinds[f->kind]);
+    set_if_given(f, "restore_command", o->restore_command);
+    set_if_given(f, "bindir", o->pg.bindir);
+    set_if_given(f, "backup_config", o->source ? getenv("PGBACKREST_CONFIG") : NULL);
+    if (o->unbounded)
+        pfs_json_set_bool(f->settings, "unbounded", true);
+    if (o->pg.settings.n)
+        json_object_set_new(f->settings, "set", json_array());
+    for (unsigned i = 0; i < o->pg.settings.n; i++)
+        json_array_append_new(json_object_get(f->settings, "set"),
+                              pfs_json_text(o->pg.settings.all[i]));
+    if (o->resync && o->source) /* it may have been upgraded */
+        json_object_del(f->settings, "system");
+    return 0;
+}
+
+static int find_backup(struct pfs_follow *f, const char *source, struct pfs_pg_import *im)
+{
+    struct pfs_path path = pfs_path("%s", source);
+
+    im->backup = stanza_of(source);
+    im->backup_config = pfs_json_string(f->settings, "backup_config");
+    im->restore = im->backup ? pfs_pg_import_pgbackrest : pfs_pg_import_base_backup;
+    if (!im->backup && (!realpath(source, path.s) || !pfs_exists(path.s, "backup_label")))
+        return pfs_fail(PFS_EINVAL,
+                        "%s is neither a URL, nor " PGBACKREST
+                        "STANZA, nor the directory of an unpacked base backup",
+                        source);
+    if (!im->backup && !pfs_follow_setting(f, "restore_command"))
+        return pfs_fail(PFS_EINVAL, "a base backup needs its WAL archive: give --restore-command, "
+                                    "such as 'cp /archive/%%f %%p'");
+    pfs_json_set_text(f->settings, "source", path.s);
+    pfs_json_set_text(f->settings, "shown", path.s);
+    return im->backup
+               ? pfs_pg_import_owner(&im->from)
+               : pfs_pg_cluster_open(path.s, NULL, pfs_follow_setting(f, "bindir"), &im->from);
+}
+
+/* The password moves into its file only after the checks: an agent may be using that file. */
+static int find_server(struct pfs_follow *f, const char *source, struct pfs_pg_import *im)
+{
+    struct pfs_path conninfo = {"connect_timeout=10 tcp_user_timeout=30000"};
+    int err;
+
+    if (!pfs_pg_conninfo_merge(&conninfo, source))
+        return pfs_fail(PFS_EINVAL, "the source is no valid URL or connection string");
+    pfs_pg_conninfo_add(&conninfo, "application_name", pfs_json_string(f->settings, "name"));
+    im->restore = f->kind == PFS_FOLLOW_LOGICAL ? pfs_pg_import_dump : NULL;
+    pfs_json_set_text(f->settings, "source", conninfo.s);
+    if ((err = pfs_pg_import_connect(im, conninfo.s, pfs_follow_setting(f, "bindir"))) ||
+        (err = pfs_follow_check(f, im)) ||
+        (err = pfs_pg_conninfo_of(im->conn, f->server_dir.s, &conninfo)))
+        return err;
+    pfs_json_set_text(f->settings, "source", conninfo.s);
+    pfs_json_set_text(f->settings, "shown",
+                      pfs_path("%s:%s", pfs_pg_sql_host(im->conn), pfs_pg_sql_port(im->conn)).s);
+    return 0;
+}
+
+/* --- the copy --------------------------------------------------------------------------------- */
+
+/* Transactions are found by number only in a branch's current cluster. */
+static int keep_old_cluster(const struct pfs_follow *f)
+{
+    const uint64_t now_ns = pfs_wall_ns();
+    struct pfs_path name = pfs_path("%s-%.19s", f->branch.s, pfs_time(now_ns).s);
+    int err;
+
+    for (char *at = name.s; (at = strchr(at, ':'));)
+        *at = '-';
+    err = pfs_client_ask_new(f->place.volume,
+                             json_pack("{s:s, s:s, s:s, s:I}", "op", "branch.create", "name",
+                                       name.s, "from", f->branch.s, "expires_ns",
+                                       (json_int_t)(now_ns + PFS_RETENTION_NS_DEFAULT)),
+                             NULL);
+    if (!err)
+        pfs_notice("for a week, `pagefs pg log %s` lists the transactions so far", name.s);
+    return err == PFS_EEXIST ? 0 : err;
+}
+
+static int source_time(struct pfs_pg_session *s, uint64_t *ns)
+{
+    char text[32];
+    const int err = pfs_pg_sql(s, "select (extract(epoch from clock_timestamp()) * 1e6)::int8",
+                               NULL, text, sizeof(text));
+
+    *ns = strtoull(text, NULL, 10) * 1000;
+    return err;
+}
+
+static int copy(struct pfs_follow *f, struct pfs_pg_import im)
+{
+    const char *name = pfs_json_string(f->settings, "name");
+    const struct pfs_path subscribe =
+        pfs_path("create subscription %s connection E'%s' publication %s with (create_slot = "
+                 "false, copy_data = false)",
+                 name, pfs_escaped(pfs_json_string(f->settings, "source"), '\'').s, name);
+    struct pfs_follow_mark mark = {f->branch_id, f->kind == PFS_FOLLOW_LOGICAL, .as_of_ns = 1};
+    struct pfs_pg_session *holder = NULL;
+    struct pfs_path snapshot = {""}, text;
+    int err = im.conn ? pfs_follow_clean_source(f, im.conn) : 0;
+
+    if (!err && f->kind == PFS_FOLLOW_STREAMING)
+        err = pfs_follow_keep_slot(f, im.conn, &(bool){false});
+    /* The dump has exactly the commits from before the slot, and the subscription all others. */
+    if (!err && mark.is_logical && !(err = pfs_follow_publish(f, &im, &holder, &snapshot)))
+        err = source_time(im.conn, &mark.since_ns);
+    text = pfs_follow_mark_print(&mark);
+    im.mark = text.s;
+    im.snapshot = snapshot.s;
+    im.epilogue = subscribe.s;
+    if (!err && !(err = pfs_follow_save(f)) &&
+        !(err = pfs_pg_run_tool(&im.from,
+                                PFS_ARGS("rm", "-rf", pfs_path("%s/trial", im.private_dir).s))))
+        err = pfs_pg_import_copy(&im, f->root.s);
+    pfs_pg_sql_close(&holder);
+    return err;
+}
+
+/* Check what a copy or a promotion will need, beyond the follower's own server. */
+static int check_libraries(const struct pfs_follow *f, const struct pfs_pg_settings *given,
+                           struct pfs_pg_cluster *c)
+{
+    const char *list = pfs_pg_settings_find(given, "shared_preload_libraries");
+    char configured[2048];
+    int err;
+
+    if ((err = pfs_follow_cluster(f, c)) || (err = pfs_pg_cluster_find_config(c, given, true)) ||
+        (err =
+             pfs_pg_cluster_setting(c, "shared_preload_libraries", configured, sizeof(configured))))
+        return err;
+    return pfs_pg_check_libraries(c, list ? list : configured);
+}
+
+static int set_up(struct pfs_follow *f, const struct pfs_follow_order *o, struct pfs_pg_import *im)
+{
+    const struct pfs_path source =
+        pfs_path("%s", o->source ? o->source : pfs_json_string(f->settings, "source"));
+    const bool copies = o->resync || !pfs_json_bool(f->settings, "copied");
+    struct pfs_pg_cluster c;
+    int err = take_order(f, o);
+
+    if (!err && (copies || o->source))
+        err = f->kind == PFS_FOLLOW_ARCHIVE ? find_backup(f, source.s, im)
+                                            : find_server(f, source.s, im);
+    if (err || (err = pfs_follow_mount(f)) || (err = pfs_follow_pause(f)) ||
+        (err = pfs_follow_save(f)) || !copies)
+        return err;
+    /* From here on the old cluster doesn't match the slot, so it must never follow again. */
+    im->replaces =
+        pfs_json_bool(f->settings, "copied") || pfs_exists(f->data.s, PFS_PG_FOLLOWER_MARK);
+    if (im->replaces && ((err = keep_old_cluster(f)) || (err = pfs_follow_unmark(f))))
+        return err;
+    if ((err = copy(f, *im)))
+        return err;
+    pfs_json_set_bool(f->settings, "copied", true);
+    if (check_libraries(f, &(struct pfs_pg_settings){0}, &c))
+        pfs_notice("warning: copies won't start yet: %s", pfs_err_message());
+    return pfs_follow_save(f);
+}
+
+static int clean_source(const struct pfs_follow *f)
+{
+    struct pfs_pg_session *s = NULL;
+    int err = f->kind == PFS_FOLLOW_ARCHIVE ? 0 : pfs_follow_connect(f, &s);
+
+    if (s)
+        err = pfs_follow_clean_source(f, s);
+    pfs_pg_sql_close(&s);
+    return err ? pfs_context(err, "the source may still have a replication slot%s named %s",
+                             f->kind == PFS_FOLLOW_LOGICAL ? " and a publication" : "",
+                             pfs_json_string(f->settings, "name"))
+               : 0;
+}
+
+int pfs_follow_set_up(struct pfs_follow *f, const struct pfs_follow_order *order)
+{
+    struct pfs_pg_import im = {.private_dir = f->server_dir.s};
+    const int err = set_up(f, order, &im);
+    const struct pfs_error why = pfs_err_save();
+
+    pfs_pg_import_release(&im);
+    if (!err || pfs_json_bool(f->settings, "copied"))
+        return err;
+    pfs_forget_interrupt();
+    if ((pfs_exists(f->state.s, "settings") && clean_source(f)) || pfs_follow_remove(f))
+        pfs_notice("run `pagefs unfollow %s`: %s", f->dir.s, pfs_err_message());
+    return pfs_err_restore(err, &why);
+}
+
+/* --- the end ---------------------------------------------------------------------------------- */
+
+/* The source comes first: it is cleaned up even if the volume is lost. */
+int pfs_follow_end(struct pfs_follow *f, bool force)
+{
+    int err = pfs_follow_pause(f);
+
+    if (!err && (err = clean_source(f))) {
+        if (!force)
+            return pfs_context(err, "it is paused; try again, or give --force");
+        pfs_notice("warning: %s", pfs_err_message());
+        err = 0;
+    }
+    if (!err && !(err = pfs_follow_mount(f)))
+        err = pfs_follow_unmark(f);
+    return err && !force ? err : pfs_follow_remove(f);
+}
+
+/* The WAL must end with a shutdown, and that must be the last one. An agent that has been running
+ * since it last talked to the source has seen any restart. */
+static int check_complete(const struct pfs_follow *f, const struct pfs_pg_cluster *c)
+{
+    json_t *report = pfs_follow_report_read(f->place.volume);
+    const pfs_lsn seen = pfs_json_uint(report, "source_lsn");
+    struct pfs_pg_record last;
+    const int err = pfs_pg_import_find_shutdown(c, &last, &(bool){false});
+
+    json_decref(report);
+    if (err || seen <= last.end)
+        return err;
+    return pfs_fail(PFS_EAGAIN,
+                    "the source has WAL up to %s, and the follower only to %s: start the source, "
+                    "and let the follower catch up",
+                    pfs_lsn_print(seen).s, pfs_lsn_print(last.end).s);
+}
+
+static int check_promotion(const struct pfs_follow *f, const struct pfs_pg_options *o,
+                           struct pfs_pg_cluster *c)
+{
+    json_t *report = pfs_follow_report_read(f->place.volume);
+    const bool has_watched = pfs_follow_report_is_live(report) &&
+                             pfs_json_uint(report, "source_lsn") &&
+                             !pfs_json_bool(report, "needs_resync");
+    int err;
+
+    json_decref(report);
+    if (f->kind != PFS_FOLLOW_STREAMING)
+        return pfs_fail(PFS_ENOTSUP,
+                        "only a streaming follower is known to have all commits. To go on with "
+                        "what it has: pagefs unfollow %s; pagefs pg start %s --copy",
+                        f->dir.s, f->branch.s);
+    if ((err = check_libraries(f, &o->settings, c)) ||
+        (err = pfs_pg_outage_check_config(c, &o->settings)))
+        return err;
+    if (pfs_pg_conninfo_answers(pfs_json_string(f->settings, "source")))
+        return pfs_fail(PFS_EBUSY,
+                        "the source, %s, still runs: stop it with mode fast, and run this again",
+                        pfs_json_string(f->settings, "shown"));
+    return has_watched
+               ? 0
+               : pfs_fail(
+                     PFS_EAGAIN,
+                     "the follower hasn't seen the source shut down, so it may lack commits: start "
+                     "the source, wait until `pagefs status` shows no problem, and stop it again");
+}
+
+int pfs_follow_promote(struct pfs_follow *f, const struct pfs_pg_options *o,
+                       struct pfs_pg_started *out)
+{
+    struct pfs_pg_options start = *o;
+    struct pfs_pg_cluster c;
+    int err;
+
+    if ((err = pfs_follow_mount(f)) || (err = check_promotion(f, o, &c)) ||
+        (err = check_complete(f, &c)) || (err = pfs_follow_pause(f)))
+        return err;
+    if ((err = check_complete(f, &c)))
+        return pfs_context(err, "it is paused, until `pagefs follow %s`", f->dir.s);
+    /* A replica of its own branch is promoted by its next start. */
+    if ((err = pfs_pg_mark_write(&c, PFS_PG_MARK_REPLICA, f->branch.s)) ||
+        (err = pfs_follow_unmark(f)) || (err = pfs_follow_remove(f)))
+        return err;
+    pfs_notice("See to it that nothing starts the source again. Unlogged tables are empty here, "
+               "and replication slots are missing.");
+    start.original = true;
+    start.pgdata = "data";
+    start.bindir = o->bindir ? o->bindir : pfs_follow_setting(f, "bindir");
+    err = pfs_pg_branch_start(&f->place, f->branch.s, &start, out);
+    return err ? pfs_context(
+                     err,
+                     "it has all commits; `pagefs pg start %s --original` completes the promotion",
+                     f->branch.s)
+               : 0;
+}

@@ -1,0 +1,20 @@
+-- The source's tables, for the query that follows. `obstacle` says why one must not be published:
+-- Postgres refuses UPDATE and DELETE on a published table whose rows it can't identify.
+with tables as (
+    select c.oid, c.oid::regclass::text as name,
+           (select array_agg(attname || ' ' || format_type(atttypid, atttypmod) order by attnum)
+            from pg_attribute where attrelid = c.oid and attnum > 0 and not attisdropped)
+               as columns,
+           case when relpersistence = 'u' then 'unlogged'
+                when relreplident <> 'f' and i.indrelid is null then 'no key'
+                when exists (select from pg_attribute where attrelid = c.oid and attgenerated <> ''
+                             and (relreplident = 'f' or attnum = any (indkey)))
+                    then 'generated column in its key'
+                when not pg_has_role(relowner, 'usage') then 'another owner'
+           end as obstacle
+    from pg_class c
+    left join pg_index i on indrelid = c.oid and indisvalid and indimmediate
+        and case relreplident when 'd' then indisprimary when 'i' then indisreplident end
+    where relkind = 'r' and relpersistence <> 't' and c.oid >= 16384
+        and not exists (select from pg_depend
+                        where classid = 'pg_class'::regclass and objid = c.oid and deptype = 'e'))

@@ -1,0 +1,105 @@
+# shellcheck shell=bash
+# For the tests of `pagefs follow`: production is a bank on an ordinary disk, at $port.
+# Sourced after lib.sh.
+need_postgres
+need jq
+. "$top/tests/sh/bank.sh"
+port=$(free_port) prod=$T/prod m=$T/m secret=s3cret-of-$$
+export PAGEFS_VOLUME=$m
+install -d -o postgres "$T/archive" "$T/plain"
+
+# production [LINE of its configuration…]
+production() {
+    pg_init "$prod" -N --wal-segsize=1 || bail 'no cluster'
+    printf '%s\n' >>"$prod/postgresql.conf" "listen_addresses = '127.0.0.1'" 'fsync = off' \
+        'full_page_writes = on' 'archive_mode = on' "archive_command = 'cp %p $T/archive/%f'" "$@"
+    printf '%s\n' >"$prod/pg_hba.conf" 'local all,replication all trust' \
+        'host all,replication all 127.0.0.1/32 scram-sha-256'
+    pg_start "$prod" "$port" && bank_make &&
+        sql "$port" "create role app login replication password '$secret';
+            alter table account owner to app; alter table moved owner to app;
+            grant create on database postgres to app" &&
+        as_postgres "$PGBIN/pg_basebackup" -p "$port" -D "$T/plain/base" -c fast -N ||
+        bail 'no production'
+}
+
+agent() { jq .pid "$m.pagefs/follower"; }
+# follow [ARGUMENT…]: the test ends its agent.
+follow() {
+    local code=0
+    pagefs follow --pg-bindir "$PGBIN" "$@" "$m" || code=$?
+    test ! -e "$m.pagefs/follower" || adopt "$(agent)"
+    return "$code"
+}
+at() { pagefs psql "$1" -XAtq -c "$2"; }
+has_arrived() { pagefs ls "main@$1"; }
+catches_up() { wait_for 120 has_arrived "$(now)"; }
+has_problem() { pagefs status | grep -E "PROBLEM.*$1"; }
+
+# transfer: moves some money, and adds a time at which that went on to $moments.
+moments=()
+transfer() {
+    life=$((life + 1))
+    quietly "$PGBIN/pgbench" -n -p "$port" -c 4 -t 100 -D n=0 -D "life=$life" \
+        -D "accounts=$accounts" "${scripts[@]}" postgres
+    moments+=("$(sql "$port" "select to_char(at at time zone 'UTC', 'YYYY-MM-DD\"T\"HH24:MI:SS.USZ')
+        from moved where life = $life order by random() limit 1")")
+}
+# under_load COMMAND…: runs it while money moves.
+under_load() {
+    life=$((life + 1))
+    bench_start "bank$life" -R 200 -D n=0 -D "life=$life" -D "accounts=$accounts" "${scripts[@]}"
+    "$@"
+    bank_close
+}
+kill_agent() { end_process KILL "$(agent)"; }
+kill_server() { pg_kill9 "$(head -n1 "$m/data/postmaster.pid")"; }
+kill_mount() { kill -KILL "$(daemon_pid "$m.pagefs")"; }
+kill_source() { pg_kill9 "$(head -n1 "$prod/postmaster.pid")"; }
+
+# Kill each part in turn, under load.
+survives_kills() {
+    under_load kill_agent && transfer
+    ok 'an agent that was killed is a problem' wait_for 60 has_problem "doesn't report"
+    fails 1 'arrived only up to' "... and a time that hasn't arrived is refused" \
+        has_arrived "${moments[-1]}"
+    ok '... until it is resumed' follow
+    under_load kill_server && transfer
+    ok 'it catches up after its server was killed' catches_up
+    under_load kill_mount && transfer
+    ok '... and its mount' catches_up
+    under_load kill_source
+    pg_start "$prod" "$port" && transfer
+    ok '... and its source' catches_up
+}
+
+digest="select count(*), (select md5(string_agg(money::text, ',' order by id)) from account)
+    from moved"
+is_archived() { test -e "$T/archive/$1" -a ! -e "$prod/pg_wal/archive_status/$1.ready"; }
+archive_all() {
+    quietly sql "$port" 'select txid_current()'
+    wait_for 120 is_archived "$(sql "$port" 'select pg_walfile_name(pg_switch_wal())')"
+}
+answers() { test "$(sql "$1" "$2")" = "$3"; }
+
+# Compare each of $moments with a real point-in-time recovery.
+moments_are_exact() {
+    local moment other real=$T/plain/real
+    other=$(free_port)
+    archive_all
+    cp -a "$T/plain/base" "$real" && as_postgres touch "$real/recovery.signal"
+    for moment in "${moments[@]}"; do
+        printf '%s\n' >"$real/postgresql.auto.conf" "restore_command = 'cp $T/archive/%f %p'" \
+            "recovery_target_time = '${moment%Z}+00'" 'archive_mode = off'
+        pg_start "$real" "$other" &&
+            wait_for 120 answers "$other" 'select pg_is_wal_replay_paused()' t
+        is "$(at "main@$moment" "$digest")" "$(sql "$other" "$digest")" \
+            'a time has what recovery_target_time gives'
+        pg_stop "$real" immediate
+    done
+}
+
+keeps_secret() {
+    ! grep -rlsF -D skip -f <(echo "$secret") /proc/[0-9]*/cmdline "$m/data" "$m.follow" \
+        --exclude=pagefs.pgpass | grep .
+}

@@ -1,0 +1,67 @@
+#!/bin/bash
+# tier: integration
+# Following a WAL archive: what happened before the volume existed becomes its history.
+. "$(dirname "$0")/../lib.sh"
+. "$(dirname "$0")/../follow.sh"
+need pgbackrest
+
+catches_up() {
+    local time
+    time=$(now)
+    archive_all && wait_for 120 has_arrived "$time"
+}
+# The accident, before there is a follower.
+accident() {
+    sql "$port" 'insert into orders select generate_series(1, 100)'
+    transfer
+    xid=$(sql "$port" 'delete from orders; select txid_current()')
+}
+finds_accident() {
+    ok '... and replays the archive' catches_up
+    is "$(at "main@${moments[-1]}" 'select count(*) from orders')" 100 'a time before the volume'
+    says "before-xid:$xid" '... pg log finds the DELETE' \
+        pagefs pg log -k delete --since "${moments[-1]}"
+}
+
+early=$(now)
+production
+sql "$port" 'create table orders (id int primary key)' && accident
+fails 1 'needs its WAL archive' 'a base backup alone is refused' follow "$T/plain/base"
+ok 'it follows a restore_command' \
+    follow "$T/plain/base" --restore-command "cp '$T/archive/%f' %p # $secret"
+finds_accident
+says "transaction $xid" '... and so does bisect' \
+    pagefs bisect --since "${moments[-1]}" 'select count(*) from orders'
+fails 1 'begins at|no longer kept|before' 'a time before the backup is refused' has_arrived "$early"
+not_ok 'the command is in no copy' grep -rqF "$secret" "$m/data"
+test -n "${SHORT-}" || survives_kills
+moments_are_exact
+quietly pagefs unfollow "$m" && quietly pagefs umount "$m"
+
+# ---- pgBackRest ----------------------------------------------------------------------------------
+
+m=$T/rest
+export PAGEFS_VOLUME=$m PGBACKREST_CONFIG=$T/pgbackrest.conf
+printf '%s\n' >"$PGBACKREST_CONFIG" '[global]' "repo1-path=$T/plain/repo" 'log-level-file=off' \
+    "lock-path=$T/plain/lock" 'start-fast=y' 'compress-type=none' 'repo1-bundle=y' '[shop]' \
+    "pg1-path=$prod" "pg1-port=$port" "pg1-socket-path=$PGSOCKETS"
+rest=(pgbackrest "--config=$PGBACKREST_CONFIG" --stanza=shop)
+run as_postgres "${rest[@]}" stanza-create
+if [[ $out$err == *'unexpected control version'* ]]; then
+    skip 'pgBackRest' 'it is older than this Postgres'
+else
+    install -d -o postgres "$T/space"
+    for statement in "create tablespace s location '$T/space'" \
+        'alter table orders set tablespace s' \
+        "alter system set archive_command = '${rest[*]} archive-push %p && cp %p $T/archive/%f'" \
+        'select pg_reload_conf()'; do
+        quietly sql "$port" "$statement"
+    done
+    fails 1 'has no backup' 'a stanza without a backup' follow pgbackrest:shop
+    quietly as_postgres "${rest[@]}" backup && accident
+    ok 'it follows a repository of pgBackRest' follow pgbackrest:shop
+    finds_accident
+    quietly pagefs unfollow "$m" && quietly pagefs umount "$m"
+fi
+pg_stop "$prod"
+done_testing
