@@ -368,11 +368,11 @@ static int write_marks(const struct pfs_pg_import *im, const char *source)
 {
     const struct pfs_pg_cluster *copy = &im->transfer.to;
     const bool is_dump = im->restore == pfs_pg_import_dump;
-    int err = is_dump && !im->mark ? pfs_pg_append_as_owner(copy, PFS_PG_DUMP_MARK, "")
-                                   : pfs_pg_replace_as_owner(copy, PFS_PG_SOURCE_FILE, source);
+    int err = im->mark && !is_dump ? pfs_pg_append_as_owner(copy, "standby.signal", "") : 0;
 
-    if (!err && im->mark && !is_dump)
-        err = pfs_pg_append_as_owner(copy, "standby.signal", "");
+    if (!err)
+        err = is_dump && !im->mark ? pfs_pg_append_as_owner(copy, PFS_PG_DUMP_MARK, "")
+                                   : pfs_pg_replace_as_owner(copy, PFS_PG_SOURCE_FILE, source);
     return err || !im->mark ? err : pfs_pg_replace_as_owner(copy, PFS_PG_FOLLOWER_MARK, im->mark);
 }
 

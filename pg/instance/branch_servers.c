@@ -82,6 +82,8 @@ struct listing {
     json_t *servers;
 };
 
+#define WAL_RECEIVER "walreceiver"
+
 static int add_server(void *ctx, const char *root, const char *relative,
                       const struct pfs_pg_server *server)
 {
@@ -96,7 +98,7 @@ static int add_server(void *ctx, const char *root, const char *relative,
     pfs_json_set_bool(one, "lost", server->lost);
     pfs_json_set_bool(one, "warm", pfs_pg_warm_backend(&c, server) != 0);
     if (pfs_exists(c.data, "standby.signal"))
-        pfs_json_set_bool(one, "streaming", pfs_pg_may_have_process(server->pid, "walreceiver"));
+        pfs_json_set_bool(one, "streaming", pfs_pg_may_have_process(server->pid, WAL_RECEIVER));
     json_array_append_new(l->servers, one);
     return 0;
 }

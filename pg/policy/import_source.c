@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <poll.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/un.h>
 #include <unistd.h>
 
@@ -10,6 +11,7 @@
 #include "fs/client/compute_mount.h"
 #include "net/address.h"
 #include "pg/cluster/owner.h"
+#include "pg/files/timeline.h"
 
 #define ANSWER_MS 10000
 
@@ -109,6 +111,17 @@ static enum pfs_pg_source_state look_at(const char *host, const char *kind, cons
     return strcmp(kind, "socket") == 0 ? look_at_socket(place) : PFS_PG_SOURCE_UNKNOWN;
 }
 
+/* The user has made the import a standby since. pagefs numbers inodes in the order of creation. */
+static bool was_made_standby(const char *data)
+{
+    struct stat signal, source;
+
+    return lstat(pfs_path("%s/standby.signal", data).s, &signal) == 0 &&
+           lstat(pfs_path("%s/" PFS_PG_SOURCE_FILE, data).s, &source) == 0 &&
+           signal.st_ino > source.st_ino && !pfs_exists(data, PFS_REPLICA_NAME) &&
+           !pfs_exists(data, PFS_SEAL_NAME);
+}
+
 int pfs_pg_source_look(const struct pfs_pg_cluster *c, enum pfs_pg_source_state *state,
                        struct pfs_path *place)
 {
@@ -119,7 +132,8 @@ int pfs_pg_source_look(const struct pfs_pg_cluster *c, enum pfs_pg_source_state 
     int err = pfs_pg_last_spec(c->data, &last);
 
     *state = PFS_PG_SOURCE_GONE;
-    if (err || last.role == PFS_PG_ORIGINAL) /* pg_ctl leaves the file there */
+    /* pg_ctl leaves the file there. */
+    if (err || last.role == PFS_PG_ORIGINAL || was_made_standby(c->data))
         return err;
     if ((err = pfs_pg_read_as_owner(c->data, PFS_PG_SOURCE_FILE, &f)))
         return err == PFS_ENOENT ? 0 : err;

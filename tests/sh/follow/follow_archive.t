@@ -24,7 +24,7 @@ finds_accident() {
 }
 
 early=$(now)
-production
+production 'wal_level = replica'
 sql "$port" 'create table orders (id int primary key)' && accident
 fails 1 'needs its WAL archive' 'a base backup alone is refused' follow "$T/plain/base"
 ok 'it follows a restore_command' \
@@ -37,6 +37,22 @@ not_ok 'the command is in no copy' grep -rqF "$secret" "$m/data"
 test -n "${SHORT-}" || survives_kills
 moments_are_exact
 quietly pagefs unfollow "$m" && quietly pagefs umount "$m"
+
+# ---- a standby that was set up by hand -----------------------------------------------------------
+
+m=$T/manual
+export PAGEFS_VOLUME=$m
+mkvol "$m.v" && mount_vol "$m.v" "$m" -o branch=main && quietly pagefs import "$prod" "$m" &&
+    as_postgres touch "$m/data/standby.signal" || bail 'no import'
+accident && archive_all
+standby=$(free_port)
+quietly pagefs pg start main -p "$standby" --set "restore_command=cp $T/archive/%f %p"
+adopt "$(head -n1 "$m/data/postmaster.pid")"
+ok 'an import that was made a standby starts as one' \
+    wait_for 60 answers "$standby" "select txid_status($xid)" committed
+is "$(at "main@${moments[-1]}" 'select count(*) from orders')" 100 "... and has its source's times"
+says 'not streaming' "... and pg list says that it doesn't stream" pagefs pg list
+quietly pagefs pg stop main && umount_vol "$m"
 
 # ---- pgBackRest ----------------------------------------------------------------------------------
 
