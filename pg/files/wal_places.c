@@ -159,13 +159,14 @@ int pfs_pg_wal_place_at_source(struct pfs_pg_wal_history *w, const struct pfs_ta
         err = pfs_pg_wal_history_before(w, state, &older);
         start = &older;
     }
-    if (!err && start->checkpoint_s > target->value / PFS_NS_PER_S && !is_logical)
-        err = pfs_fail(PFS_ERANGE, "its history of the source begins at %s",
-                       pfs_time_print(start->checkpoint_s * PFS_NS_PER_S).s);
     if (!err)
         err = pfs_pg_wal_end(&w->last.wal, w->last.control.redo, &walk.near_end);
     if (!err)
         err = walk_to_time(w, start->control.redo, &walk);
+    /* Unless the walk is known to have begun before that time, it may have missed the place. */
+    if (!err && !out->in_end && start->checkpoint_s >= target->value / PFS_NS_PER_S)
+        err = pfs_fail(PFS_ERANGE, "its history of the source begins at %s",
+                       pfs_time_print((start->checkpoint_s + 1) * PFS_NS_PER_S).s);
     pfs_pg_cluster_state_close(&older);
     return err;
 }

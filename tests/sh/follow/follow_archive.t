@@ -32,7 +32,7 @@ ok 'it follows a restore_command' \
 finds_accident
 says "transaction $xid" '... and so does bisect' \
     pagefs bisect --since "${moments[-1]}" 'select count(*) from orders'
-fails 1 'begins at|no longer kept|before' 'a time before the backup is refused' has_arrived "$early"
+fails 1 'history of the source begins' 'a time before the backup is refused' has_arrived "$early"
 not_ok 'the command is in no copy' grep -rqF "$secret" "$m/data"
 test -n "${SHORT-}" || survives_kills
 moments_are_exact

@@ -45,7 +45,7 @@ fails 1 'arrived only up to' '... but a time in the gap is refused' has_arrived 
 install -d -o postgres "$T/space"
 sql "$port" "create tablespace s location '$T/space'" &&
     sql "$port" 'create table far tablespace s as select 7'
-wait_for 120 test -e "$m/tablespaces" && catches_up
+wait_for 120 test -e "$m/tablespaces" && transfer && catches_up
 is "$(at main 'table far')" 7 'it follows into a new tablespace'
 
 as_postgres "$PGBIN/pg_basebackup" -p "$port" -D "$T/plain/second" -c fast -NR \
