@@ -66,19 +66,23 @@ rounds=${BENCH_ROUNDS:-3}
 . "$here/gateway_selects.sh"
 # shellcheck source=databases.sh
 . "$here/databases.sh"
+. "$here/sustained.sh"
+. "$here/following.sh"
 
 on_any_system=" ${postgres_together[*]} ${workloads_together[*]} ${cold_together[*]} "
 together=("${postgres_together[@]}" "${workloads_together[@]}" "${cold_together[@]}"
     "${copies_together[@]}" "${files_together[@]}" "${history_together[@]}" "${quorum_together[@]}")
 alone+=("${history_alone[@]}" "${remote_alone[@]}" "${pageserver_alone[@]}" mistakes)
-alone+=("${volumes_alone[@]}")
+together+=(sustained)
+alone+=("${volumes_alone[@]}" follow)
 alone+=(gateway-selects "${databases_alone[@]}")
 # In one round: they take long, and say quantiles or sizes themselves.
-once=" ${history_together[*]} failover history "
+once=" ${history_together[*]} failover history sustained "
 test -n "${BENCH_FULL-}" || once+='init '
 
 # The systems of a case unless BENCH_SYSTEMS is set, where they aren't pagefs and ext4.
 declare -A compared=(
+    [sustained]='pagefs ext4 btrfs'
     [tpcb-8]='pagefs ext4 pagefs-defaults ext4-defaults served standbys nouring awake'
     [snapshots]='pagefs btrfs' [first-write]='pagefs btrfs'
     [copy]='pagefs ext4 served' [cold]='pagefs ext4 served' [warm-restart]=served

@@ -5,6 +5,7 @@ from html import escape
 
 # The plot shows rates, of which more is better. Its labels must make sense without a neighbour.
 PLOTTED = {
+    "sustained": "Sustained TPC-B, larger than memory",
     "tpcb-1": "TPC-B, 1 client",
     "tpcb-8": "TPC-B, 8 clients",
     "tpcb-8-fpw": "TPC-B, 8 clients, full_page_writes on",
@@ -30,10 +31,19 @@ PLOTTED = {
     "stat": "Small files: first stat",
     "rename": "Small files: rename",
 }
+HEADLINE = {
+    "sustained": "TPC-B for three minutes, with twice as much data as memory",
+    "tpcb-8": "TPC-B for seconds, with all data in memory",
+    "copy": "COPY",
+    "cold-scan": "a cold scan",
+    "throttled-scan": "a cold scan on a slow disk (125 MB/s)",
+}
+COLOURS = {"pagefs": "#1f6fb5", "ext4": "black", "btrfs": "#c46a00"}
 LEFT, WIDTH, TOP, STEP = 270, 430, 56, 26
 
 # Finds in a page what tables() has made.
 TABLES = re.compile(r"^Machine: (?P<machine>.*)\.\n(\n(\|.*\n)+)+", re.MULTILINE)
+HEADLINE_TABLE = re.compile(r"^\| workload .*\n(\|.*\n)+", re.MULTILINE)
 
 
 def number(value):
@@ -62,11 +72,11 @@ def tables(rows, comparisons, machine):
 
 def comparison_table(comparisons):
     """A column for each version of Postgres."""
-    yield "| what | beside | goal |" + "".join(f" ratio, Postgres {v} |" for v in comparisons)
-    yield "|---|---|--:|" + "--:|" * len(comparisons)
+    yield "| what | compared with |" + "".join(f" ratio, Postgres {v} |" for v in comparisons)
+    yield "|---|---|" + "--:|" * len(comparisons)
     described = {place: c for found in comparisons.values() for place, c in found.items()}
     for place, c in sorted(described.items()):
-        cells = [c["text"], c["beside"], c["goal"].replace(">=", "≥").replace("<=", "≤")]
+        cells = [c["text"], c["beside"]]
         for found in comparisons.values():
             ratio = f"{found[place]['ratio']:.2f}" if place in found else ""
             rounds = spread(found[place]["rounds"]) if place in found else ""
@@ -75,25 +85,66 @@ def comparison_table(comparisons):
 
 
 def row_table(rows, version):
-    """Beside ext4 there is a ratio, of the other systems only their values."""
-    yield f"| on Postgres {version} | unit | pagefs | ext4 | ratio | range of the rounds | others |"
-    yield "|---|---|--:|--:|--:|--:|---|"
+    """The values themselves."""
+    yield f"| on Postgres {version} | unit | pagefs | ext4 | others |"
+    yield "|---|---|--:|--:|---|"
     # Where CPUs can't be kept awake, the benchmark has no system "awake", and noawake no effect.
     awake = any("awake" in row["median"] for row in rows)
     for row in rows:
         if row["name"].endswith("-noawake") and not awake:
             continue
-        ratio, rounds = row["ratio"].get("ext4"), round_ratios(row)
         others = sorted(item for item in row["median"].items() if item[0] not in ("pagefs", "ext4"))
         cells = [
             ("... " if row["text"].startswith(" ") else "") + row["text"].strip(),
             row["unit"],
             *(number(row["median"][s]) if s in row["median"] else "" for s in ("pagefs", "ext4")),
-            "" if ratio is None else f"{ratio:.2f}" if ratio >= 0.01 else f"{ratio:.1g}",
-            spread(rounds),
             "; ".join(f"{s} {number(m)}" for s, m in others),
         ]
         yield "| " + " | ".join(cells) + " |"
+
+
+def headline(rows):
+    """The table of the README."""
+    ratios = {row["name"]: row["ratio"].get("ext4") for row in rows}
+    yield "| workload | speed relative to ext4 |\n|---|--:|"
+    for name, label in HEADLINE.items():
+        if ratios.get(name):
+            yield f"| {label} | {ratios[name]:.2f} |"
+
+
+def text(x, y, words, more=""):
+    """An element of SVG."""
+    return f'<text x="{x:.0f}" y="{y}" {more}>{escape(words)}</text>'
+
+
+def line(x1, y1, x2, y2):
+    """Another."""
+    return f'<path d="M{x1:.0f} {y1}L{x2:.0f} {y2}" stroke="black"/>'
+
+
+def begin_svg(height, title):
+    """The start of a plot."""
+    yield (
+        f'<svg xmlns="http://www.w3.org/2000/svg" width="760" height="{height}" '
+        'font-family="sans-serif" font-size="13">'
+    )
+    yield '<rect width="100%" height="100%" fill="white"/>'
+    yield text(10, 22, title, 'font-size="16"')
+
+
+def course(series):
+    """SVG: each system's rate over time, from values that are ten seconds apart."""
+    most = max((max(values) for values in series.values()), default=1)
+    steps = max(map(len, series.values()), default=1)
+    yield from begin_svg(290, "Sustained TPC-B: transactions a second")
+    yield line(60, 40, 60, 260) + line(60, 260, 680, 260)
+    yield text(54, 50, number(most), 'text-anchor="end"') + text(54, 264, "0", 'text-anchor="end"')
+    yield text(680, 278, f"{10 * steps} s", 'text-anchor="end"')
+    for place, (system, values) in enumerate(series.items()):
+        points = (f"{60 + 620 * i // steps},{260 - 215 * v / most:.0f}" for i, v in enumerate(values, 1))
+        yield f'<polyline points="{" ".join(points)}" fill="none" stroke="{COLOURS[system]}" stroke-width="2"/>'
+        yield text(695, 60 + 20 * place, system, f'fill="{COLOURS[system]}"')
+    yield "</svg>"
 
 
 def plot(rows, machine):
@@ -103,18 +154,7 @@ def plot(rows, machine):
     scale = WIDTH / max([1.25] + [max(round_ratios(row)) for _, row in shown])
     bottom = TOP + STEP * len(shown)
 
-    def text(x, y, words, more=""):
-        return f'<text x="{x:.0f}" y="{y}" {more}>{escape(words)}</text>'
-
-    def line(x1, y1, x2, y2):
-        return f'<path d="M{x1:.0f} {y1}L{x2:.0f} {y2}" stroke="black"/>'
-
-    yield (
-        f'<svg xmlns="http://www.w3.org/2000/svg" width="760" height="{bottom + 48}" '
-        'font-family="sans-serif" font-size="13">'
-    )
-    yield '<rect width="100%" height="100%" fill="white"/>'
-    yield text(10, 22, "Throughput of pagefs relative to ext4 on the same disk", 'font-size="16"')
+    yield from begin_svg(bottom + 48, "Throughput of pagefs relative to ext4 on the same disk")
     for i, (label, row) in enumerate(shown):
         y, ratio, rounds = TOP + STEP * i, row["ratio"]["ext4"], round_ratios(row)
         yield text(LEFT - 8, y + 14, label, 'text-anchor="end"')

@@ -23,6 +23,8 @@ import page
 
 # name, text, unit, goal: ("ratio", at least, against ext4) or ("max", at most) or None
 ROWS = [
+    ("sustained", "Sustained TPC-B, twice as much data as memory", "tps", None),
+    ("sustained-bytes", "  bytes to disk", "B/transaction", None),
     ("init", "Bulk load (pgbench -i)", "rows/s", ("ratio", 0.9)),
     ("tpcb-1", "TPC-B, 1 client", "tps", ("ratio", 1.1)),
     ("tpcb-1-fpw", "  full_page_writes on everywhere", "tps", ("ratio", 1.0)),
@@ -34,9 +36,9 @@ ROWS = [
     ("select-first", "  in the first seconds after writes", "tps", None),
     ("snapshots", "TPC-B, 8 clients, a snapshot each second", "tps", None),
     ("busy", "TPC-B, 8 clients, beside four busy loops", "tps", None),
-    ("latency-checkpoint", "Commits during a checkpoint: 99 of 100 within", "ms", None),
+    ("latency-checkpoint", "Commits during a checkpoint: p99", "ms", None),
     ("latency-checkpoint-p50", "  median", "ms", None),
-    ("latency-sort", "Commits during a sort: 99 of 100 within", "ms", None),
+    ("latency-sort", "Commits during a sort: p99", "ms", None),
     ("latency-sort-p50", "  median", "ms", None),
     ("spill-sort", "A sort that spills", "rows/s", None),
     ("spill-join", "A hash join that spills", "rows/s", None),
@@ -104,9 +106,9 @@ ROWS = [
     ("quorum-bytes", "  sent to each, 8 clients", "B/transaction", ("below", 2.0)),
     ("quorum-commit-p50", "Commit of a row, 1 client: median", "ms", None),
     ("quorum-commit-p50-embedded", "  embedded", "ms", None),
-    ("quorum-commit-p99", "  99 of 100 within", "ms", None),
+    ("quorum-commit-p99", "  p99", "ms", None),
     ("quorum-commit-p99-embedded", "  embedded", "ms", None),
-    ("failover", "Fail-over to an empty machine: to a commit", "s", ("max", 2)),
+    ("failover", "Failover to an empty machine: to a commit", "s", ("max", 2)),
     ("failover-mount", "  of it until the mount was there", "s", None),
     ("failover-warm", "To one that has the volume of before", "s", ("max", 2)),
     ("failover-mount-warm", "  of it until the mount was there", "s", None),
@@ -131,7 +133,7 @@ ROWS = [
     ("remote-random-kib", "  fetched for each", "KiB", ("max", 128)),
     ("pageserver-read-p50", "Cold 8 KiB reads, random, by a pageserver: median", "ms", None),
     ("pageserver-read-store-p50", "  from S3 at 20 ms a request", "ms", ("slower", "pageserver-read-p50", 20)),
-    ("pageserver-read-p99", "  99 of 100 within", "ms", None),
+    ("pageserver-read-p99", "  p99", "ms", None),
     ("pageserver-read-store-p99", "  from S3 at 20 ms a request", "ms", None),
     ("pageserver-read-all", "A cold file from end to end, by a pageserver", "MiB/s", None),
     ("pageserver-memory-1", "Pages of a pageserver's memory, one a call", "1/s", None),
@@ -160,7 +162,7 @@ ROWS = [
     ("volumes-closed-cpu", "  its part of one CPU", "%", ("max", 1)),
     ("volumes-read-p50", "Cold 8 KiB reads of one volume of several: median", "ms", None),
     ("volumes-read-beside-p50", "  while another is loaded", "ms", None),
-    ("volumes-read-p99", "  99 of 100 within", "ms", None),
+    ("volumes-read-p99", "  p99", "ms", None),
     ("volumes-read-beside-p99", "  while another is loaded", "ms", ("within", "volumes-read-p99", 3.0)),
     ("volumes-load", "  that load", "MiB/s", None),
     ("ha-replica", "pagefs ha: a new standby, to its first query", "s", None),
@@ -169,13 +171,17 @@ ROWS = [
     ("ha-cold", "The same without a standby", "s", None),
     ("ha-cold-recovery", "  of it Postgres' recovery", "s", None),
     ("ha-cold-detected", "  the rest, from its detection", "s", ("max", 2)),
-    ("ha-failovers", "Fail-overs", "", None),
+    ("ha-failovers", "Failovers", "", None),
     ("ha-acknowledged", "  commits that one client has noted", "", None),
     ("ha-lost", "  of them lost", "", ("max", 1)),
     ("ha-stores", "  stores that a read then searches", "", None),
     ("ha-reads", "  a cold table, in a snapshot from before", "MiB/s", None),
     ("ha-reads-after", "  and after", "MiB/s", None),
     ("ha-wake", "A server that sleeps: to the first query", "s", ("max", 1)),
+    ("follow-replay", "A follower catches up; ext4: a standby", "MiB/s", None),
+    ("follow-copy", "  pagefs psql on it, just after its source's checkpoint", "s", None),
+    ("follow-copy-late", "  the same after more WAL", "s", None),
+    ("follow-wal", "  that WAL", "MiB", None),
     ("db-create-stopped", "db create, to the first query: from a stopped parent", "s", ("max", 0.3)),
     ("db-create-busy", "  from a busy one", "s", ("max", 1)),
     ("db-create-warm", "  from a busy one that is kept warm", "s", ("max", 1)),
@@ -202,12 +208,16 @@ SYSTEMS += ["standbys", "xfs", "btrfs"]
 
 # Text, what is divided by what (each a row and a system), and the goal for that ratio.
 COMPARISONS = [
+    ("Sustained TPC-B, twice as much data as memory", "sustained pagefs", "sustained ext4", ">= 0.8"),
+    ("... the same", "sustained pagefs", "sustained btrfs", ""),
+    ("... bytes written to disk", "sustained-bytes pagefs", "sustained-bytes ext4", "<= 0.25"),
+    ("A follower's replay, beside a standby's", "follow-replay pagefs", "follow-replay ext4", ">= 0.8"),
     ("TPC-B, 8 clients", "tpcb-8 pagefs", "tpcb-8 ext4", ">= 1.0"),
     ("... the same", "tpcb-8 pagefs", "tpcb-8 ext4-defaults", ""),
     ("... with Postgres' defaults on pagefs, too", "tpcb-8 pagefs-defaults", "tpcb-8 ext4-defaults", ""),
     ("... with a snapshot each second", "snapshots pagefs", "snapshots btrfs", ">= 1.5"),
     ("... beside four busy loops", "busy pagefs", "busy ext4", ">= 1.2"),
-    ("Time of commits during a checkpoint, 99 of 100", "latency-checkpoint pagefs", "latency-checkpoint ext4", "<= 1.0"),
+    ("Time of commits during a checkpoint, p99", "latency-checkpoint pagefs", "latency-checkpoint ext4", "<= 1.0"),
     ("... during a sort", "latency-sort pagefs", "latency-sort ext4", "<= 1.0"),
     ("A sort that spills", "spill-sort pagefs", "spill-sort ext4", ">= 0.95"),
     ("A hash join that spills", "spill-join pagefs", "spill-join ext4", ">= 0.95"),
@@ -374,18 +384,24 @@ def report(path, json_path=None):
 
 
 def render(path, machine):
-    """The tables in Markdown, and the plot. Only comparisons are shown for later versions."""
+    """The tables, both plots, and the headline. Of later versions only comparisons are shown."""
     versions = read(path)
     oldest = min(versions, default=0)
     rows = list(summarize(versions.get(oldest, {})))
     comparisons = {version: compare(values) for version, values in versions.items()}
-    parts = page.tables(rows, comparisons, machine), page.plot(rows, f"{machine}, Postgres {oldest}")
+    parts = (
+        page.tables(rows, comparisons, machine),
+        page.plot(rows, f"{machine}, Postgres {oldest}"),
+        page.course(versions.get(oldest, {}).get("sustained-course", {})),
+        page.headline(rows),
+    )
     return ["\n".join(lines) + "\n" for lines in parts]
 
 
 def write_page(path, directory, machine):
-    """Write table.md and ratios.svg."""
-    for name, text in zip(("table.md", "ratios.svg"), render(path, machine)):
+    """Write all of that into a directory."""
+    names = "table.md", "ratios.svg", "sustained.svg", "headline.md"
+    for name, text in zip(names, render(path, machine)):
         pathlib.Path(directory, name).write_text(text, "utf-8")
 
 
@@ -401,9 +417,12 @@ def publish(*paths):
     published.write_text("".join("\t".join(fields) + "\n" for fields in kept), "ascii")
     figures = (docs / "figures.md").read_text("utf-8")
     shown = page.TABLES.search(figures)
-    tables, plot = render(published, shown["machine"])
+    tables, plot, course, headline = render(published, shown["machine"])
     (docs / "figures.md").write_text(figures.replace(shown[0], tables, 1), "utf-8")
     (docs / "ratios.svg").write_text(plot, "utf-8")
+    (docs / "sustained.svg").write_text(course, "utf-8")
+    readme = docs.parent / "README.md"
+    readme.write_text(page.HEADLINE_TABLE.sub(headline, readme.read_text("utf-8"), 1), "utf-8")
 
 
 if sys.argv[1] == "--page":

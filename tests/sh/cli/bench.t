@@ -13,4 +13,6 @@ ok 'a table and a plot are made' python3 -B "$top/tests/bench/report.py" --page 
     "$top/tests/bench/published.tsv" "$T" "$machine"
 ok '... the plot is the published one' cmp "$T/ratios.svg" "$top/docs/ratios.svg"
 not_ok '... and so is the table' grep -vxFf "$top/docs/figures.md" "$T/table.md"
+ok '... the plot over time' cmp "$T/sustained.svg" "$top/docs/sustained.svg"
+not_ok "... and the README's table" grep -vxFf "$top/README.md" "$T/headline.md"
 done_testing
