@@ -429,8 +429,8 @@ static int prepare_child(struct pfs_pg_place *p, const char *of, const char *nam
 int pfs_pg_branch_start_replica(struct pfs_pg_place *p, const char *of, const char *given,
                                 const struct pfs_pg_options *o, struct pfs_pg_started *out)
 {
-    struct pfs_path name = given ? pfs_path("%s", given) : pfs_path("%s-replica", of), why;
-    char *title, *rest;
+    struct pfs_path name = given ? pfs_path("%s", given) : pfs_path("%s-replica", of);
+    struct pfs_error why;
     int err;
 
     if (!pfs_pg_place_branch(p, of))
@@ -442,10 +442,8 @@ int pfs_pg_branch_start_replica(struct pfs_pg_place *p, const char *of, const ch
         return err;
     if (!(err = prepare_child(p, of, name.s, o)) && !(err = pfs_pg_branch_start(p, name.s, o, out)))
         return 0;
-    why = pfs_path("%s", pfs_err_message());
+    why = pfs_err_save();
     if (delete_child(p, name.s))
         pfs_notice("branch %s is left: %s", name.s, pfs_err_message());
-    rest = why.s;
-    title = strsep(&rest, "\n"); /* the server's last words may follow */
-    return rest ? pfs_fail_lines(err, title, rest) : pfs_fail(err, "%s", title);
+    return pfs_err_restore(err, &why);
 }

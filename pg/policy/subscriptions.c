@@ -182,15 +182,13 @@ static int run_single(const struct job *j, const char *database, const char *sql
 static int run_anywhere(const struct job *j, const char *sql, char **output)
 {
     int err = run_single(j, "template1", sql, output);
-    struct pfs_path why = pfs_path("%s", pfs_err_message());
-    char *rest = why.s;
-    const char *title = strsep(&rest, "\n");
+    const struct pfs_error why = pfs_err_save();
 
     if (err != PFS_EIO)
         return err;
     if (run_single(j, "postgres", sql, output) == 0 || run_single(j, "template0", sql, output) == 0)
         return 0;
-    return rest ? pfs_fail_lines(err, title, rest) : pfs_fail(err, "%s", title);
+    return pfs_err_restore(err, &why);
 }
 
 /* Saves a run of Postgres for most databases. After a shutdown, pg_extension's file has all rows.
