@@ -37,52 +37,50 @@ static int check_volume(const struct pfs_db *db, const json_t *answer)
     return pfs_fail(PFS_ESTALE, "another volume has taken the place of the database's");
 }
 
-int pfs_db_floors(const struct pfs_db *db, const char *volume, json_t **out)
+int pfs_db_floors(const struct pfs_db *db, const char *volume, struct pfs_db_record *r)
 {
-    const char *id;
-    json_t *floor, *answer;
     int err = 0;
 
-    *out = json_object();
-    json_object_foreach(json_object_get(db->record, "floors"), id, floor)
-    {
+    r->n_floors = 0;
+    if (!(r->floors = calloc(db->record.n_floors + 2, sizeof(*r->floors))))
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    for (size_t i = 0; i < db->record.n_floors && !err; i++) {
+        const struct pfs_db_floor *floor = &db->record.floors[i];
+        json_t *answer;
+
         err = pfs_client_ask_new(
-            volume, json_pack("{s:s, s:i}", "op", "branch.lineage", "id", atoi(id)), &answer);
-        if (!err)
-            err = check_volume(db, answer);
-        if (!err && pfs_db_id_in(answer) && json_object_set(*out, id, floor) != 0)
-            err = pfs_fail(PFS_ENOMEM, "out of memory");
+            volume, json_pack("{s:s, s:I}", "op", "branch.lineage", "id", (json_int_t)floor->id),
+            &answer);
+        if (!err && !(err = check_volume(db, answer)) && pfs_db_id_in(answer))
+            r->floors[r->n_floors++] = *floor;
         json_decref(answer);
-        if (err)
-            break;
     }
     return err;
 }
 
 int pfs_db_forget(struct pfs_db *db, const char *volume)
 {
-    json_t *floors;
-    int err = pfs_db_floors(db, volume, &floors);
+    struct pfs_db_record r = db->record;
+    int err = pfs_db_floors(db, volume, &r);
 
     pfs_db_server_stop(db, SIGINT);
-    if (!err && json_object_size(floors) == 0)
-        err = pfs_db_erase(db);
-    else if (!err)
-        err = pfs_db_save(
-            db, json_pack("{s:s, s:O, s:n}", "stage", "gone", "floors", floors, "script"));
-    json_decref(floors);
+    r.stage = PFS_DB_GONE;
+    r.script = "";
+    if (!err)
+        err = r.n_floors ? pfs_db_save(db, &r) : pfs_db_erase(db);
+    free(r.floors);
     return err;
 }
 
 static bool is_its_branch(const struct pfs_db *db, const json_t *answer)
 {
-    const uint64_t id = pfs_json_uint(db->record, "branch_id");
+    const uint64_t id = db->record.branch_id;
 
     if (!pfs_db_id_in(answer) || !pfs_db_exists(db))
         return false;
     if (!id)
-        return pfs_json_uint(answer, "expires_ns") == pfs_json_uint(db->record, "claim_ns");
-    return id == pfs_db_id_in(answer) || pfs_db_is(db, "replacing");
+        return pfs_json_uint(answer, "expires_ns") == db->record.claim_ns;
+    return id == pfs_db_id_in(answer) || db->record.stage == PFS_DB_REPLACING;
 }
 
 int pfs_db_look(struct pfs_db *db, struct pfs_db_view *view)
@@ -99,7 +97,7 @@ int pfs_db_look(struct pfs_db *db, struct pfs_db_view *view)
     view->id = is_its_branch(db, answer) ? pfs_db_id_in(answer) : 0;
     if (view->id || !pfs_db_exists(db))
         return 0;
-    if (pfs_db_is(db, "ready"))
+    if (db->record.stage == PFS_DB_READY)
         pfs_log_info("db", "database '%s' is gone: its branch %s", pfs_db_decode(db->branch).s,
                      pfs_db_id_in(answer) ? "was replaced"
                                           : "has expired, or was deleted or renamed");
@@ -110,10 +108,8 @@ int pfs_db_find_volume(struct pfs_db *db, struct pfs_path *volume)
 {
     const struct pfs_databases_config *c = &db->all->config;
 
-    *volume = pfs_path("%s", pfs_json_string(db->record, "volume"));
-    return c->find_volume
-               ? c->find_volume(c->ctx, pfs_json_string(db->record, "volume_name"), volume)
-               : 0;
+    *volume = pfs_path("%s", db->record.volume);
+    return c->find_volume ? c->find_volume(c->ctx, db->record.volume_name, volume) : 0;
 }
 
 bool pfs_db_has_expired(const struct pfs_db_view *view)

@@ -14,11 +14,6 @@
 #define RETIRED_NS  (5 * PFS_NS_PER_S)
 #define CLOSE_TRIES 100 /* the kernel tells a mount only later that files were closed */
 
-static struct pfs_path key_of(uint64_t id)
-{
-    return pfs_path("%u", (unsigned)id);
-}
-
 static struct pfs_path why_now(void)
 {
     return pfs_path("%s", pfs_err_message());
@@ -68,13 +63,22 @@ int pfs_db_remove(struct pfs_db *db, const struct pfs_db_caller *caller, struct 
 
 /* --- the branch ------------------------------------------------------------------------------- */
 
-static json_t *describe_plan(const struct pfs_db_caller *caller, const struct pfs_db_plan *plan)
+static struct pfs_db_record planned(const struct pfs_db *db, const struct pfs_db_caller *caller,
+                                    const struct pfs_db_plan *plan)
 {
-    return json_pack("{s:s, s:s, s:s, s:s?, s:s, s:b, s:I, s:s, s:n}", "volume_name",
-                     caller->volume_name, "volume", caller->volume, "from", plan->from, "script",
-                     plan->script, "database", plan->database ? plan->database : "", "superuser",
-                     plan->superuser, "expires_ns", (json_int_t)plan->expires_ns, "changed_by",
-                     caller->who, "error");
+    struct pfs_db_record r = db->record;
+
+    r.stage = PFS_DB_PREPARING;
+    r.error = "";
+    r.volume_name = caller->volume_name;
+    r.volume = caller->volume;
+    r.changed_by = caller->who;
+    r.from = plan->from;
+    r.script = plan->script ? plan->script : "";
+    r.database = plan->database ? plan->database : "";
+    r.superuser = plan->superuser;
+    r.expires_ns = plan->expires_ns;
+    return r;
 }
 
 /* The branch is made with an expiry time that the record has, and so can be recognized if the
@@ -84,16 +88,15 @@ static int create_branch(struct pfs_db *db, const struct pfs_db_caller *caller,
 {
     const uint64_t now_ns = pfs_wall_ns();
     const uint64_t claim_ns = plan->expires_ns ? plan->expires_ns : now_ns + CLAIM_NS;
-    json_t *record = describe_plan(caller, plan);
+    struct pfs_db_record r = planned(db, caller, plan);
     int err;
 
-    pfs_json_set_text(record, "uuid", db->uuid);
-    pfs_json_set_text(record, "branch", db->branch);
-    pfs_json_set_text(record, "stage", "preparing");
-    pfs_json_set_text(record, "created_by", caller->who);
-    pfs_json_set_uint(record, "created_ns", now_ns);
-    pfs_json_set_uint(record, "claim_ns", claim_ns);
-    if ((err = pfs_db_save(db, record)) || (err = PFS_FAILPOINT("db-claimed")))
+    r.uuid = db->uuid;
+    r.branch = db->branch;
+    r.created_by = caller->who;
+    r.created_ns = now_ns;
+    r.claim_ns = claim_ns;
+    if ((err = pfs_db_save(db, &r)) || (err = PFS_FAILPOINT("db-claimed")))
         return err;
     return pfs_db_ask(caller,
                       json_pack("{s:s, s:s, s:s, s:I}", "op", "branch.create", "name", db->branch,
@@ -105,14 +108,16 @@ static int create_branch(struct pfs_db *db, const struct pfs_db_caller *caller,
 static int announce(struct pfs_db *db)
 {
     const struct pfs_databases_config *c = &db->all->config;
-    const uint32_t old = (uint32_t)pfs_json_uint(db->record, "previous_id");
+    const uint32_t old = (uint32_t)db->record.previous_id;
+    struct pfs_db_record r = db->record;
 
     if (!old)
         return 0;
     if (c->replaced)
         c->replaced(c->ctx, db->uuid, old, pfs_databases_floor(db->all, db->uuid, old, NULL),
-                    (uint32_t)pfs_json_uint(db->record, "branch_id"));
-    return pfs_db_save(db, json_pack("{s:i}", "previous_id", 0));
+                    (uint32_t)db->record.branch_id);
+    r.previous_id = 0;
+    return pfs_db_save(db, &r);
 }
 
 /* An old branch that has children is kept, and expires with the last of them. The volume chooses
@@ -137,21 +142,21 @@ static int replace(const struct pfs_db *db, const struct pfs_db_caller *caller,
 static int reset_branch(struct pfs_db *db, const struct pfs_db_caller *caller,
                         const struct pfs_db_plan *plan, const struct pfs_db_view *view)
 {
-    const struct pfs_path stage = pfs_path("%s", pfs_json_string(db->record, "stage"));
+    const enum pfs_db_stage stage = db->record.stage;
     json_t *after = NULL;
     struct pfs_path why;
     int err = announce(db);
 
     if (err || (err = pfs_db_server_reserve(db)))
         return err;
-    if (!(err = pfs_db_save(db, json_pack("{s:s, s:n}", "stage", "replacing", "error"))) &&
+    if (!(err = pfs_db_save_stage(db, PFS_DB_REPLACING, "")) &&
         !(err = replace(db, caller, plan, view)))
         return 0;
     why = why_now();
     pfs_db_server_stop(db, SIGQUIT);
     if (pfs_db_lineage(view->volume, db->branch, false, &after) == 0 &&
         pfs_db_id_in(after) == view->id) /* nothing has happened */
-        (void)!pfs_db_save(db, json_pack("{s:s}", "stage", stage.s));
+        (void)!pfs_db_save_stage(db, stage, "");
     json_decref(after);
     return pfs_db_fail_again(err, why);
 }
@@ -160,26 +165,23 @@ static int reset_branch(struct pfs_db *db, const struct pfs_db_caller *caller,
 static int bind_branch(struct pfs_db *db, const struct pfs_db_caller *caller,
                        const struct pfs_db_plan *plan, const struct pfs_db_view *view)
 {
-    const uint64_t old = pfs_json_uint(db->record, "branch_id");
-    json_t *changes = describe_plan(caller, plan), *floors;
-    int err = pfs_db_floors(db, view->volume, &floors);
+    const uint64_t old = db->record.branch_id;
+    const struct pfs_db_floor *had = pfs_db_record_find(&db->record, old);
+    struct pfs_db_record r = planned(db, caller, plan);
+    int err = pfs_db_floors(db, view->volume, &r);
 
-    if (plan->script && old) { /* the tokens need its floor even if it was discarded */
-        const uint64_t floor = pfs_json_uint(json_object_get(db->record, "floors"), key_of(old).s);
-
-        pfs_json_set_uint(floors, key_of(old).s, floor ? floor : PFS_SCOPE_CLOSED);
-    }
-    if (plan->script)
-        pfs_json_set_uint(floors, key_of(view->id).s, PFS_SCOPE_CLOSED);
-    json_object_set_new(changes, "floors", floors);
-    pfs_json_set_uint(changes, "branch_id", view->id);
-    pfs_json_set_uint(changes, "previous_id", old);
-    pfs_json_set_text(changes, "stage", "preparing");
-    if (err) {
-        json_decref(changes);
-        return err;
-    }
-    if ((err = pfs_db_save(db, changes)) || (err = announce(db)) ||
+    /* The tokens need the old floor even if that branch was discarded. */
+    if (!err && plan->script && old && !pfs_db_record_find(&r, old))
+        r.floors[r.n_floors++] =
+            had ? *had : (struct pfs_db_floor){(uint32_t)old, PFS_SCOPE_CLOSED};
+    if (!err && plan->script)
+        r.floors[r.n_floors++] = (struct pfs_db_floor){view->id, PFS_SCOPE_CLOSED};
+    r.branch_id = view->id;
+    r.previous_id = old;
+    if (!err)
+        err = pfs_db_save(db, &r);
+    free(r.floors);
+    if (err || (err = announce(db)) ||
         pfs_json_uint(view->answer, "expires_ns") == plan->expires_ns)
         return err;
     return set_expiry(view->volume, db->branch, plan->expires_ns);
@@ -187,22 +189,28 @@ static int bind_branch(struct pfs_db *db, const struct pfs_db_caller *caller,
 
 /* --- the cluster ------------------------------------------------------------------------------ */
 
-/* Stop the masked server, and add the floor to the changes. */
+/* Stop the masked server, and save the record with its floor. */
 static int finish_mask(struct pfs_db *db, const struct pfs_db_view *view,
-                       const struct pfs_pg_cluster *c, json_t *changes)
+                       const struct pfs_pg_cluster *c, struct pfs_db_record r)
 {
-    json_t *answer = NULL, *floors = json_copy(json_object_get(db->record, "floors"));
+    json_t *answer = NULL;
     pfs_lsn head = 0;
     int err;
 
+    r.floors = NULL;
     pfs_db_server_stop(db, SIGINT);
     if (!(err = pfs_mask_finish(c)) &&
         !(err = pfs_db_lineage(view->volume, db->branch, true, &answer)))
         err = pfs_lsn_parse(pfs_json_string(answer, "head"), &head);
     if (!err && pfs_db_id_in(answer) != view->id)
         err = pfs_fail(PFS_ESTALE, "the database's branch was replaced meanwhile");
-    pfs_json_set_uint(floors, key_of(view->id).s, head);
-    json_object_set_new(changes, "floors", floors);
+    if (!err && !(err = pfs_db_floors(db, view->volume, &r))) {
+        for (size_t i = 0; i < r.n_floors; i++)
+            if (r.floors[i].id == view->id)
+                r.floors[i].lsn = head;
+        err = pfs_db_save(db, &r);
+    }
+    free(r.floors);
     json_decref(answer);
     return err;
 }
@@ -216,7 +224,7 @@ static int prepare(struct pfs_db *db, const struct pfs_db_plan *plan,
     const struct pfs_db_login login = {&c,       dir.s,      PFS_DB_PORT,
                                        db->role, password.s, plan->superuser};
     struct pfs_path database;
-    json_t *changes;
+    struct pfs_db_record r = db->record;
     int err;
 
     if (!*password.s)
@@ -230,13 +238,13 @@ static int prepare(struct pfs_db *db, const struct pfs_db_plan *plan,
     if ((*masks && (err = pfs_mask_run(&login, database.s, plan->script))) ||
         (err = PFS_FAILPOINT("db-prepared")))
         return err;
-    changes = json_pack("{s:s, s:s, s:b}", "stage", "ready", "database", database.s, "masked",
-                        plan->script || h->masked);
-    if (plan->script && (err = finish_mask(db, view, &c, changes))) {
-        json_decref(changes);
-        return err;
-    }
-    if ((err = pfs_db_save(db, changes)) || plan->script)
+    r.stage = PFS_DB_READY;
+    r.database = database.s;
+    r.was_ready = true;
+    r.masked = plan->script || h->masked;
+    if (plan->script)
+        return finish_mask(db, view, &c, r);
+    if ((err = pfs_db_save(db, &r)))
         return err;
     if (pfs_db_server_admit(db)) /* the first client starts another */
         pfs_db_server_stop(db, SIGINT);
@@ -247,8 +255,8 @@ static int set_password(struct pfs_db *db, const struct pfs_db_view *view)
 {
     const struct pfs_path dir = pfs_db_socket_dir(db), password = pfs_db_password(db);
     struct pfs_pg_cluster c;
-    const struct pfs_db_login login = {
-        &c, dir.s, PFS_DB_PORT, db->role, password.s, pfs_json_bool(db->record, "superuser")};
+    const struct pfs_db_login login = {&c,       dir.s,      PFS_DB_PORT,
+                                       db->role, password.s, db->record.superuser};
     const int err = *password.s ? pfs_db_server_start(db, view, PFS_DB_TO_PREPARE, &c)
                                 : pfs_fail(PFS_EINTERNAL, "OpenSSL has no HMAC-SHA-256");
 
@@ -258,11 +266,11 @@ static int set_password(struct pfs_db *db, const struct pfs_db_view *view)
 /* The record stays "ready": the only way out of any other stage would discard the data. */
 int pfs_db_rotate(struct pfs_db *db, const struct pfs_db_view *view)
 {
-    const json_int_t rotations = (json_int_t)pfs_json_uint(db->record, "rotations") + 1;
+    struct pfs_db_record r = db->record;
     int err;
 
-    if ((err = pfs_db_server_reserve(db)) ||
-        (err = pfs_db_save(db, json_pack("{s:I}", "rotations", rotations))) ||
+    r.rotations++;
+    if ((err = pfs_db_server_reserve(db)) || (err = pfs_db_save(db, &r)) ||
         (err = set_password(db, view)) || (err = pfs_db_server_admit(db)))
         pfs_db_server_stop(db, SIGQUIT);
     return err;
@@ -280,9 +288,8 @@ static int give_up(struct pfs_db *db, const struct pfs_db_caller *caller, bool s
     if (!stays && pfs_db_look(db, view) == 0 && view->id)
         (void)!pfs_db_remove(db, caller, view);
     if (pfs_db_exists(db))
-        (void)!pfs_db_save(db, json_pack("{s:s, s:o}", "stage",
-                                         pfs_db_is(db, "replacing") ? "replacing" : "failed",
-                                         "error", pfs_json_text(why.s)));
+        (void)!pfs_db_save_stage(
+            db, db->record.stage == PFS_DB_REPLACING ? PFS_DB_REPLACING : PFS_DB_FAILED, why.s);
     return pfs_db_fail_again(err, why);
 }
 

@@ -14,19 +14,16 @@ enum verdict { NO_MASK, MASKED, BEFORE_MASK };
 static void note_ancestor(const struct pfs_db *db, uint64_t id, pfs_lsn seen, enum verdict *verdict,
                           struct pfs_path *database)
 {
-    char key[24];
-
-    snprintf(key, sizeof(key), "%u", (unsigned)id);
     for (size_t i = 0; i < db->all->n; i++) {
         const struct pfs_db *other = db->all->dbs[i];
-        const uint64_t floor = pfs_json_uint(json_object_get(other->record, "floors"), key);
+        const uint64_t floor = pfs_db_record_floor(&other->record, db->uuid, (uint32_t)id, NULL);
 
         if (strcmp(other->uuid, db->uuid) != 0)
             continue;
         if (floor && *verdict == NO_MASK)
-            *verdict = floor != PFS_SCOPE_CLOSED && seen >= floor ? MASKED : BEFORE_MASK;
-        if (!*database->s && pfs_json_uint(other->record, "branch_id") == id)
-            *database = pfs_path("%s", pfs_json_string(other->record, "database"));
+            *verdict = floor != UINT64_MAX && seen >= floor ? MASKED : BEFORE_MASK;
+        if (!*database->s && other->record.branch_id == id)
+            *database = pfs_path("%s", other->record.database);
     }
 }
 
@@ -41,7 +38,7 @@ static bool must_be_masked(const struct pfs_db *db, const char *point)
 
         if ((other == db || strcmp(other->branch, named.s) == 0) &&
             strcmp(other->uuid, db->uuid) == 0 && pfs_db_exists(other) &&
-            (pfs_json_bool(other->record, "masked") || *pfs_json_string(other->record, "script")))
+            (other->record.masked || *other->record.script))
             return true;
     }
     return false;

@@ -7,22 +7,7 @@
  * 3. Before a branch is used, it is looked up, and compared with the record by uuid and id. If the
  *    name has passed to another branch, the database is gone, and that branch is left alone.
  * 4. A mask's floor is closed before its branch can be reached, and opened only after the masked
- *    server has been stopped and its files are durable.
- *
- * A record is a JSON object in STATE/db/ROLE.json:
- *
- *     uuid, volume_name, volume   the volume; the last is where it was found
- *     branch, branch_id           0: the branch is being created, and is known by claim_ns
- *     claim_ns                    the expiry time that it is created with
- *     previous_id                 the branch before a reset, until config.replaced has been told
- *     stage                       preparing; replacing (the id isn't known); ready; failed; gone
- *     error                       why it has failed
- *     from, created_ns, created_by, changed_by, expires_ns, superuser, database
- *     rotations                   how often its password was changed
- *     script                      its own mask
- *     floors                      {"ID": LSN} for the branches that it has had with a mask. While
- *                                 one exists, the record stays, if need be as "gone"
- *     masked                      it has a mask, or descends from a masked state */
+ *    server has been stopped and its files are durable. */
 #ifndef PFS_PG_GATEWAY_DATABASE_IMPL_H
 #define PFS_PG_GATEWAY_DATABASE_IMPL_H
 
@@ -33,6 +18,7 @@
 #include "base/uuid.h"
 #include "fs/api/scope.h"
 #include "pg/cluster/cluster.h"
+#include "pg/gateway/database_record.h"
 #include "pg/gateway/databases.h"
 
 #define PFS_DB_ROLE_PREFIX "pagefs_" /* and 20 hexadecimal digits */
@@ -46,7 +32,7 @@ struct pfs_db {
     char role[PFS_DB_ROLE_BYTES], uuid[PFS_UUID_TEXT], branch[PFS_REF_NAME_MAX + 1];
 
     /* Changed by the holder, under mu. */
-    json_t *record;            /* NULL: it has none yet, or none any more */
+    struct pfs_db_record record;
     enum pfs_db_server server; /* all but SLEEPING count against the limit */
     pid_t pid;
     int pidfd;          /* -1: no process */
@@ -98,22 +84,20 @@ void pfs_db_collect(struct pfs_db *db);
 /* Hold a database that nobody holds, and call job in a new thread. The caller holds mu. */
 int pfs_db_delegate(struct pfs_db *db, void (*job)(struct pfs_db *db)) PFS_MUST_USE;
 
-/* --- database_record.c ------------------------------------------------------------------------ */
+/* --- database_store.c ------------------------------------------------------------------------- */
 
 /* Read or make the secret; pass each record to `add`, which takes it. */
 int pfs_db_records_load(struct pfs_databases *d,
                         int (*add)(struct pfs_databases *d, const char *role,
-                                   json_t *record)) PFS_MUST_USE;
-/* Durably set these fields of the record. Takes `changes`, which may be NULL: out of memory. Texts
- * of the fields that it replaces are no longer valid. */
-int pfs_db_save(struct pfs_db *db, json_t *changes) PFS_MUST_USE;
-/* What one record, which may be NULL, says about pfs_databases_floor(). */
-uint64_t pfs_db_record_floor(const json_t *record, const char *uuid, uint32_t branch_id,
-                             const char *branch);
+                                   struct pfs_db_record *record)) PFS_MUST_USE;
+/* Durably replace the record by a copy of r. Pointers into the old one are then invalid. */
+int pfs_db_save(struct pfs_db *db, const struct pfs_db_record *r) PFS_MUST_USE;
+/* The same for one field, or two. */
+int pfs_db_save_expiry(struct pfs_db *db, uint64_t expires_ns) PFS_MUST_USE;
+int pfs_db_save_stage(struct pfs_db *db, enum pfs_db_stage stage, const char *error) PFS_MUST_USE;
 /* Remove the record. */
 int pfs_db_erase(struct pfs_db *db) PFS_MUST_USE;
-/* Whether the record is at this stage; whether there is one that isn't "gone". */
-bool pfs_db_is(const struct pfs_db *db, const char *stage);
+/* Whether it has a record, and isn't gone. */
 bool pfs_db_exists(const struct pfs_db *db);
 /* Set the message `why`, which an earlier failure had, with its lines. Returns err. */
 int pfs_db_fail_again(int err, struct pfs_path why);
@@ -139,8 +123,10 @@ int pfs_db_look(struct pfs_db *db, struct pfs_db_view *view) PFS_MUST_USE;
 int pfs_db_find_volume(struct pfs_db *db, struct pfs_path *volume) PFS_MUST_USE;
 /* Erase its record, or keep only its floors. */
 int pfs_db_forget(struct pfs_db *db, const char *volume) PFS_MUST_USE;
-/* Those of its floors whose branches exist. Ownership: the caller's. */
-int pfs_db_floors(const struct pfs_db *db, const char *volume, json_t **out) PFS_MUST_USE;
+/* Give r those of the database's floors whose branches exist, with room for two more.
+ * Ownership: the caller frees r->floors, also after an error. */
+int pfs_db_floors(const struct pfs_db *db, const char *volume,
+                  struct pfs_db_record *r) PFS_MUST_USE;
 /* Whether the branch's time is up. */
 bool pfs_db_has_expired(const struct pfs_db_view *view);
 

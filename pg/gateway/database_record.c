@@ -1,265 +1,133 @@
-/* The records of databases on disk, and the names, passwords and URLs that follow from them. */
-#include <ctype.h>
-#include <dirent.h>
-#include <errno.h>
-#include <fnmatch.h>
-#include <openssl/hmac.h>
+#include "pg/gateway/database_record.h"
+
+#include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/random.h>
-#include <unistd.h>
 
-#include "base/bytes.h"
-#include "pg/gateway/database_impl.h"
+#include "base/path.h"
+#include "fs/api/scope.h"
 
-#define DIR_NAME       "db"
-#define SUFFIX         ".json"
-#define RECORD_MAX     (16u << 20)
-#define PASSWORD_BYTES 16
-#define SLASH          "%2F"
-
-/* --- files ------------------------------------------------------------------------------------ */
-
-static int random_bytes(void *bytes, size_t len)
-{
-    if (getrandom(bytes, len, 0) != (ssize_t)len)
-        return pfs_fail_errno(errno, "getting random numbers");
-    return 0;
-}
-
-static int load_secret(struct pfs_databases *d)
-{
-    void *bytes;
-    size_t len;
-    int err = pfs_io_read_file(d->state, DIR_NAME "/secret", 4096, &bytes, &len);
-
-    if (err == PFS_ENOENT && !(err = random_bytes(d->secret, sizeof(d->secret))))
-        return pfs_io_replace_file(d->state, DIR_NAME, DIR_NAME "/secret", d->secret,
-                                   sizeof(d->secret));
-    if (err)
-        return err;
-    if (len == sizeof(d->secret))
-        memcpy(d->secret, bytes, len);
-    else
-        err = pfs_fail(PFS_ECORRUPT, "the file 'secret' is damaged");
-    explicit_bzero(bytes, len);
-    free(bytes);
-    return err;
-}
-
-struct loading {
-    struct pfs_databases *d;
-    int (*add)(struct pfs_databases *d, const char *role, json_t *record);
+struct record_field {
+    const char *name;
+    size_t offset;
 };
 
-/* A damaged record stops the gateway: it may have had the floor of a mask. */
-static int load_record(void *ctx, const char *name)
-{
-    const struct loading *l = ctx;
-    const size_t role_len = PFS_DB_ROLE_BYTES - 1;
-    json_t *record;
-    void *text;
-    size_t len;
-    int err;
+/* clang-format off */
+#define FIELD(name) {#name, offsetof(struct pfs_db_record, name)}
 
-    if (strlen(name) <= role_len || strcmp(name + role_len, SUFFIX) != 0)
-        return 0;
-    err = pfs_io_read_file(l->d->state, pfs_path(DIR_NAME "/%s", name).s, RECORD_MAX, &text, &len);
-    if (err)
-        return err;
-    record = json_loadb(text, len, 0, NULL);
-    free(text);
-    if (*pfs_json_string(record, "uuid") && *pfs_json_string(record, "branch"))
-        return l->add(l->d, pfs_path("%.*s", (int)role_len, name).s, record);
-    json_decref(record);
-    return pfs_fail(PFS_ECORRUPT,
-                    "%s is damaged: restore it, or remove it and delete its branch. If that has a "
-                    "mask, also revoke the tokens for its subtree",
-                    name);
+static const struct record_field texts[] = {
+    FIELD(uuid), FIELD(volume_name), FIELD(volume), FIELD(branch), FIELD(from), FIELD(database),
+    FIELD(created_by), FIELD(changed_by), FIELD(script), {0}};
+static const struct record_field numbers[] = {
+    FIELD(branch_id), FIELD(claim_ns), FIELD(previous_id), FIELD(created_ns), FIELD(expires_ns),
+    FIELD(rotations), {0}};
+static const char *const stages[] = {
+    [PFS_DB_PREPARING] = "preparing", [PFS_DB_REPLACING] = "replacing", [PFS_DB_READY] = "ready",
+    [PFS_DB_FAILED] = "failed", [PFS_DB_GONE] = "gone"};
+/* clang-format on */
+
+static void *field_in(struct pfs_db_record *r, const struct record_field *f)
+{
+    return (char *)r + f->offset;
 }
 
-int pfs_db_records_load(struct pfs_databases *d,
-                        int (*add)(struct pfs_databases *d, const char *role, json_t *record))
+static void read_fields(json_t *json, struct pfs_db_record *r)
 {
-    int err = d->state->ops->mkdir(d->state, DIR_NAME);
-
-    if (!err || err == PFS_EEXIST)
-        err = d->state->ops->sync_dir(d->state, ".");
-    if (!err)
-        err = load_secret(d);
-    if (!err)
-        err = d->state->ops->list(d->state, DIR_NAME, load_record, &(struct loading){d, add});
-    return err ? pfs_context(err, "%s/" DIR_NAME, d->config.state_dir) : 0;
+    *r = (struct pfs_db_record){.error = pfs_json_string(json, "error"),
+                                .superuser = pfs_json_bool(json, "superuser"),
+                                .was_ready = json_object_get(json, "masked") != NULL,
+                                .masked = pfs_json_bool(json, "masked"),
+                                .storage = json};
+    for (const struct record_field *f = texts; f->name; f++)
+        *(const char **)field_in(r, f) = pfs_json_string(json, f->name);
+    for (const struct record_field *f = numbers; f->name; f++)
+        *(uint64_t *)field_in(r, f) = pfs_json_uint(json, f->name);
+    for (enum pfs_db_stage s = PFS_DB_PREPARING; s <= PFS_DB_GONE; s++)
+        if (strcmp(pfs_json_string(json, "stage"), stages[s]) == 0)
+            r->stage = s;
 }
 
-uint64_t pfs_db_record_floor(const json_t *record, const char *uuid, uint32_t branch_id,
-                             const char *branch)
+void pfs_db_record_init(struct pfs_db_record *r)
 {
-    char key[16];
-    uint64_t floor;
-    const bool awaits_id = !pfs_json_uint(record, "branch_id") ||
-                           strcmp(pfs_json_string(record, "stage"), "replacing") == 0;
-
-    if (strcmp(pfs_json_string(record, "uuid"), uuid) != 0)
-        return 0;
-    snprintf(key, sizeof(key), "%u", branch_id);
-    floor = pfs_json_uint(json_object_get(record, "floors"), key);
-    if (!floor && branch && awaits_id && *pfs_json_string(record, "script") &&
-        strcmp(pfs_json_string(record, "branch"), branch) == 0)
-        return UINT64_MAX;
-    return floor == PFS_SCOPE_CLOSED ? UINT64_MAX : floor;
+    read_fields(NULL, r);
 }
 
-uint64_t pfs_databases_stored_floor(const char *state_dir, const char *uuid, uint32_t branch_id,
-                                    const char *branch)
+void pfs_db_record_release(struct pfs_db_record *r)
 {
-    DIR *dir = opendir(pfs_path("%s/" DIR_NAME, state_dir).s);
-    uint64_t floor = dir || errno == ENOENT ? 0 : UINT64_MAX;
+    json_decref(r->storage);
+    free(r->floors);
+    pfs_db_record_init(r);
+}
 
-    for (const struct dirent *e; dir && (e = readdir(dir));) {
-        const struct pfs_path file = pfs_path("%s/" DIR_NAME "/%s", state_dir, e->d_name);
-        json_t *record;
+int pfs_db_record_decode(json_t *json, struct pfs_db_record *out)
+{
+    json_t *floors = json_object_get(json, "floors"), *lsn;
+    const char *id;
 
-        if (fnmatch("*" SUFFIX, e->d_name, 0) != 0)
-            continue;
-        record = json_load_file(file.s, 0, NULL);
-        if (!record && access(file.s, F_OK) == 0)
-            floor = UINT64_MAX;
-        else
-            floor = pfs_max64(floor, pfs_db_record_floor(record, uuid, branch_id, branch));
-        json_decref(record);
+    read_fields(json, out);
+    if (!out->stage || !*out->uuid || !*out->branch) {
+        pfs_db_record_release(out);
+        return pfs_fail(PFS_ECORRUPT, "the database's record is incomplete");
     }
-    if (dir)
-        closedir(dir);
-    return floor;
-}
-
-static void publish(struct pfs_db *db, json_t *record)
-{
-    json_t *old = db->record;
-
-    pthread_mutex_lock(&db->all->mu);
-    db->record = record;
-    pthread_mutex_unlock(&db->all->mu);
-    json_decref(old);
-}
-
-int pfs_db_save(struct pfs_db *db, json_t *changes)
-{
-    json_t *record = db->record ? json_copy(db->record) : json_object();
-    char *text = json_object_update(record, changes) ? NULL : json_dumps(record, JSON_INDENT(1));
-    const int err =
-        text ? pfs_io_replace_file(db->all->state, DIR_NAME,
-                                   pfs_path(DIR_NAME "/%s" SUFFIX, db->role).s, text, strlen(text))
-             : pfs_fail(PFS_ENOMEM, "out of memory, or a name is not UTF-8");
-
-    free(text);
-    json_decref(changes);
-    if (err) {
-        json_decref(record);
-        return pfs_context(err, "saving the database's record");
+    if (!(out->floors = calloc(json_object_size(floors) + 1, sizeof(*out->floors)))) {
+        pfs_db_record_release(out);
+        return pfs_fail(PFS_ENOMEM, "out of memory");
     }
-    publish(db, record);
+    json_object_foreach(floors, id, lsn)
+    {
+        out->floors[out->n_floors++] = (struct pfs_db_floor){(uint32_t)strtoul(id, NULL, 10),
+                                                             (uint64_t)json_integer_value(lsn)};
+    }
     return 0;
 }
 
-int pfs_db_erase(struct pfs_db *db)
+json_t *pfs_db_record_encode(const struct pfs_db_record *r)
 {
-    struct pfs_io *io = db->all->state;
-    int err = io->ops->unlink(io, pfs_path(DIR_NAME "/%s" SUFFIX, db->role).s);
+    json_t *json = json_pack("{s:s, s:b, s:{}}", "stage", stages[r->stage], "superuser",
+                             r->superuser, "floors");
+    struct pfs_db_record copy = *r;
+    int failed = 0;
 
-    if (!err || err == PFS_ENOENT)
-        err = io->ops->sync_dir(io, DIR_NAME);
-    if (!err)
-        publish(db, NULL);
-    return err;
-}
+    for (const struct record_field *f = texts; f->name; f++) {
+        const char *text = *(const char **)field_in(&copy, f);
 
-bool pfs_db_is(const struct pfs_db *db, const char *stage)
-{
-    return strcmp(pfs_json_string(db->record, "stage"), stage) == 0;
-}
-
-bool pfs_db_exists(const struct pfs_db *db)
-{
-    return db->record && !pfs_db_is(db, "gone");
-}
-
-int pfs_db_fail_again(int err, struct pfs_path why)
-{
-    char *rest = why.s;
-    const char *title = strsep(&rest, "\n");
-
-    return rest ? pfs_fail_lines(err, title, rest) : pfs_fail(err, "%s", title);
-}
-
-/* --- names ------------------------------------------------------------------------------------ */
-
-static void put_hex(char *text, const unsigned char *bytes, size_t len)
-{
-    for (size_t i = 0; i < len; i++)
-        snprintf(text + 2 * i, 3, "%02x", bytes[i]);
-}
-
-int pfs_db_new_role(char role[PFS_DB_ROLE_BYTES])
-{
-    unsigned char bytes[(PFS_DB_ROLE_BYTES - sizeof(PFS_DB_ROLE_PREFIX)) / 2];
-    const int err = random_bytes(bytes, sizeof(bytes));
-
-    if (!err)
-        put_hex(stpcpy(role, PFS_DB_ROLE_PREFIX), bytes, sizeof(bytes));
-    return err;
-}
-
-struct pfs_path pfs_db_password(const struct pfs_db *db)
-{
-    const struct pfs_path of =
-        pfs_path("%s %u", db->role, (unsigned)pfs_json_uint(db->record, "rotations"));
-    unsigned char mac[EVP_MAX_MD_SIZE];
-    struct pfs_path text = {""};
-
-    if (HMAC(EVP_sha256(), db->all->secret, sizeof(db->all->secret), (const unsigned char *)of.s,
-             strlen(of.s), mac, NULL))
-        put_hex(text.s, mac, PASSWORD_BYTES);
-    return text;
-}
-
-struct pfs_path pfs_db_url(const struct pfs_db *db, const char *host, const char *password,
-                           const char *database)
-{
-    const char *query = db->all->config.url_query;
-    const bool brackets = strchr(host, ':') && *host != '[';
-    char name[3 * 64 + 1] = "";
-
-    for (size_t len = 0; *database && len + 3 < sizeof(name); database++) {
-        const unsigned char c = (unsigned char)*database;
-
-        len += (size_t)snprintf(name + len, 4,
-                                (c < 128 && isalnum(c)) || strchr("-._", c) ? "%c" : "%%%02X", c);
+        failed |= json_object_set_new(json, f->name, *text ? json_string(text) : json_null());
     }
-    return pfs_path("postgresql://%s%s%s@%s%s%s:%u/%s%s%s", db->role, *password ? ":" : "",
-                    password, brackets ? "[" : "", host, brackets ? "]" : "", db->all->config.port,
-                    name, query ? "?" : "", query ? query : "");
+    for (const struct record_field *f = numbers; f->name; f++) {
+        const uint64_t number = *(uint64_t *)field_in(&copy, f);
+
+        failed |= json_object_set_new(json, f->name, json_integer((json_int_t)number));
+    }
+    for (size_t i = 0; i < r->n_floors; i++)
+        failed |=
+            json_object_set_new(json_object_get(json, "floors"), pfs_path("%u", r->floors[i].id).s,
+                                json_integer((json_int_t)r->floors[i].lsn));
+    if (r->was_ready)
+        failed |= json_object_set_new(json, "masked", json_boolean(r->masked));
+    pfs_json_set_text(json, "error", *r->error ? r->error : NULL); /* it needn't be UTF-8 */
+    if (!failed)
+        return json;
+    json_decref(json);
+    return NULL;
 }
 
-/* Replace `from` in the first len bytes. A result that is too long is empty. */
-static struct pfs_path replace(const char *text, size_t len, const char *from, const char *to)
+struct pfs_db_floor *pfs_db_record_find(const struct pfs_db_record *r, uint64_t id)
 {
-    struct pfs_path out = {""};
-    const char *end = text + len, *at;
-
-    for (; (at = strstr(text, from)) && at < end; text = at + strlen(from))
-        if (!*(out = pfs_path("%s%.*s%s", out.s, (int)(at - text), text, to)).s)
-            return out;
-    return pfs_path("%s%s", out.s, text);
+    for (size_t i = 0; i < r->n_floors; i++)
+        if (r->floors[i].id == id)
+            return &r->floors[i];
+    return NULL;
 }
 
-struct pfs_path pfs_db_encode(const char *name)
+uint64_t pfs_db_record_floor(const struct pfs_db_record *r, const char *uuid, uint32_t branch_id,
+                             const char *branch)
 {
-    return replace(name, strcspn(name, "@"), "/", SLASH);
-}
+    const struct pfs_db_floor *floor = pfs_db_record_find(r, branch_id);
+    const bool awaits_id = !r->branch_id || r->stage == PFS_DB_REPLACING;
 
-struct pfs_path pfs_db_decode(const char *branch)
-{
-    return replace(branch, strcspn(branch, "@"), SLASH, "/");
+    if (strcmp(r->uuid, uuid) != 0)
+        return 0;
+    if (floor)
+        return floor->lsn == PFS_SCOPE_CLOSED ? UINT64_MAX : floor->lsn;
+    return branch && awaits_id && *r->script && strcmp(r->branch, branch) == 0 ? UINT64_MAX : 0;
 }

@@ -51,11 +51,12 @@ static int advance(struct pfs_db_route *r)
 
     if (!pfs_db_exists(db))
         return pfs_fail(PFS_ENOENT, "the database is gone");
-    if (db->server == PFS_DB_RUNNING && pfs_db_is(db, "ready") && !pfs_db_server_has_ended(db))
+    if (db->server == PFS_DB_RUNNING && db->record.stage == PFS_DB_READY &&
+        !pfs_db_server_has_ended(db))
         return 1;
     if (db->held)
         return 0;
-    if (!pfs_db_is(db, "ready"))
+    if (db->record.stage != PFS_DB_READY)
         return pfs_fail(PFS_EACCES, "the database admits nobody, since its mask or its reset has "
                                     "failed: `pagefs db list` shows why");
     if (db->failed_err == PFS_EAGAIN && r->since_ns <= db->failed_ns)

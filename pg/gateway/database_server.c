@@ -297,7 +297,7 @@ void pfs_db_server_adopt(struct pfs_db *db)
     db->server = PFS_DB_STARTING;
     db->all->servers++;
     if ((pid = listener(db)) > 0 && set_process(db, pid) == 0 && dir.st_uid == 0 &&
-        pfs_db_is(db, "ready"))
+        db->record.stage == PFS_DB_READY)
         set_state(db, PFS_DB_RUNNING);
     else
         pfs_db_server_stop(db, SIGQUIT);

@@ -30,6 +30,7 @@ static int add(struct pfs_databases *d, const char *role, const char *uuid, cons
         return pfs_fail(PFS_ENOMEM, "out of memory");
     }
     *db = (struct pfs_db){.all = d, .pidfd = -1, .checked_ns = pfs_mono_ns()};
+    pfs_db_record_init(&db->record);
     snprintf(db->role, sizeof(db->role), "%s", role);
     snprintf(db->uuid, sizeof(db->uuid), "%s", uuid);
     snprintf(db->branch, sizeof(db->branch), "%s", branch);
@@ -42,7 +43,7 @@ void pfs_db_collect(struct pfs_db *db)
     struct pfs_databases *d = db->all;
     size_t i = 0;
 
-    if (db->record || db->held || db->routes)
+    if (db->record.stage || db->held || db->routes)
         return;
     assert(db->server == PFS_DB_SLEEPING);
     while (d->dbs[i] != db)
@@ -73,7 +74,7 @@ int pfs_db_take(struct pfs_databases *d, const char *uuid, const char *branch, b
 
     pthread_mutex_lock(&d->mu);
     while (!err && !d->canceled && (db = find(d, uuid, branch)) && db->held) {
-        if (interrupts && pfs_db_is(db, "preparing") && *pfs_json_string(db->record, "script"))
+        if (interrupts && db->record.stage == PFS_DB_PREPARING && *db->record.script)
             pfs_db_server_signal(db, SIGQUIT);
         pfs_cond_wait_until(&d->changed, &d->mu,
                             interrupts ? pfs_mono_ns() + AGAIN_NS : UINT64_MAX);
@@ -148,19 +149,18 @@ int pfs_db_delegate(struct pfs_db *db, void (*run)(struct pfs_db *db))
 /* --- opening and closing ---------------------------------------------------------------------- */
 
 /* No volume is asked here: it may not be mounted yet. */
-static int add_loaded(struct pfs_databases *d, const char *role, json_t *record)
+static int add_loaded(struct pfs_databases *d, const char *role, struct pfs_db_record *record)
 {
     struct pfs_db *db = NULL;
-    const int err =
-        add(d, role, pfs_json_string(record, "uuid"), pfs_json_string(record, "branch"), &db);
+    const int err = add(d, role, record->uuid, record->branch, &db);
 
     if (!db) {
-        json_decref(record);
+        pfs_db_record_release(record);
         return err;
     }
-    db->record = record;
+    db->record = *record;
     pfs_db_server_adopt(db);
-    if (!pfs_db_is(db, "ready"))
+    if (db->record.stage != PFS_DB_READY)
         db->checked_ns = 0;
     return 0;
 }
@@ -193,7 +193,7 @@ static void destroy(struct pfs_databases *d)
     for (size_t i = 0; i < d->n; i++) {
         if (d->dbs[i]->pidfd >= 0)
             close(d->dbs[i]->pidfd);
-        json_decref(d->dbs[i]->record);
+        pfs_db_record_release(&d->dbs[i]->record);
         free(d->dbs[i]);
     }
     free(d->dbs);
@@ -273,7 +273,7 @@ uint64_t pfs_databases_floor(struct pfs_databases *d, const char *uuid, uint32_t
 
     pthread_mutex_lock(&d->mu);
     for (size_t i = 0; i < d->n; i++)
-        floor = pfs_max64(floor, pfs_db_record_floor(d->dbs[i]->record, uuid, branch_id, branch));
+        floor = pfs_max64(floor, pfs_db_record_floor(&d->dbs[i]->record, uuid, branch_id, branch));
     pthread_mutex_unlock(&d->mu);
     return floor;
 }
@@ -285,7 +285,7 @@ bool pfs_databases_need_volume(struct pfs_databases *d, const char *volume_name)
     pthread_mutex_lock(&d->mu);
     for (size_t i = 0; i < d->n && !needed; i++)
         needed = (d->dbs[i]->held || d->dbs[i]->server != PFS_DB_SLEEPING) &&
-                 strcmp(pfs_json_string(d->dbs[i]->record, "volume_name"), volume_name) == 0;
+                 strcmp(d->dbs[i]->record.volume_name, volume_name) == 0;
     pthread_mutex_unlock(&d->mu);
     return needed;
 }

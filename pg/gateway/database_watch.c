@@ -51,9 +51,9 @@ static int check_branch(struct pfs_db *db, struct pfs_db_view *view)
         pfs_log_info("db", "database '%s' has expired", pfs_db_decode(db->branch).s);
         pfs_db_server_stop(db, SIGINT);
     }
-    if (!pfs_db_is(db, "ready") || expires_ns == pfs_json_uint(db->record, "expires_ns"))
+    if (db->record.stage != PFS_DB_READY || expires_ns == db->record.expires_ns)
         return 0;
-    return pfs_db_save(db, json_pack("{s:I}", "expires_ns", (json_int_t)expires_ns));
+    return pfs_db_save_expiry(db, expires_ns);
 }
 
 /* Its mount has died. */
@@ -82,7 +82,7 @@ static void tend(struct pfs_db *db)
 /* The caller holds mu. A branch that has children outlasts its time. */
 static bool is_due(const struct pfs_db *db, uint64_t wall_ns)
 {
-    const uint64_t expires_ns = pfs_json_uint(db->record, "expires_ns");
+    const uint64_t expires_ns = db->record.expires_ns;
     const uint64_t ago_ns = db->checked_ns ? pfs_mono_ns() - db->checked_ns : UINT64_MAX;
     const bool expired = expires_ns && expires_ns <= wall_ns;
 
@@ -106,7 +106,8 @@ void *pfs_db_watch(void *databases)
         for (size_t i = 0; i < d->n && d->jobs < d->config.max_servers + SPARE_JOBS; i++) {
             struct pfs_db *db = d->dbs[i];
 
-            if (db->record && !db->held && is_due(db, wall_ns) && pfs_db_delegate(db, tend) == 0)
+            if (db->record.stage && !db->held && is_due(db, wall_ns) &&
+                pfs_db_delegate(db, tend) == 0)
                 db->checked_ns = pfs_mono_ns();
         }
         while (!d->canceled && pfs_cond_wait_until(&d->changed, &d->mu, until_ns))

@@ -8,50 +8,23 @@
 
 #include "base/beneath.h"
 #include "base/buf.h"
+#include "base/embed.h"
 #include "pg/cluster/owner.h"
 
 #define NOT_POPULATED "55000" /* an SQLSTATE */
 
+PFS_EMBED(mask_clean, "pg/gateway/mask_clean.sql");
+PFS_EMBED(mask_views, "pg/gateway/mask_views.sql");
+
 /* --- as a superuser --------------------------------------------------------------------------- */
 
-/* clang-format off */
-
-#define OTHERS "from pg_database where datname not in (current_database(), 'template0') "
-
-/* Copying files writes half as much as the newer way through the WAL. */
-#define FROM_TEMPLATE0 "' template template0' || case when " \
-    "current_setting('server_version_num')::int >= 150000 then ' strategy file_copy' else '' end "
-
-/* $1: the role. A subscription would keep its database from being dropped. */
-static const char drop_others[] =
-    "select format('delete from pg_subscription where subdbid = %s', oid) " OTHERS
-    "union all select format('alter database %I is_template false', datname) " OTHERS
-    "  and datistemplate "
-    "union all select format('drop database %I with (force)', datname) " OTHERS
-    "union all select 'create database template1 is_template true' || " FROM_TEMPLATE0
-    "union all select format('create database postgres owner %I', $1::text) || " FROM_TEMPLATE0
-    "  where current_database() <> 'postgres'";
-
-/* clang-format on */
-
-/* ANALYZE would keep the statistics of a table that the script has emptied. Before Postgres 15,
- * extended statistics must keep their row. */
 static int clean_cluster(const struct pfs_db_login *l, const char *database)
 {
     struct pfs_pg_session *s;
     int err = pfs_db_open_as_admin(l, database, &s);
-    const int version = err ? 0 : pfs_pg_sql_version(s);
 
-    if (!err && !(err = pfs_db_run_generated(s, drop_others, l->role)) &&
-        !(err = pfs_pg_sql(s, "delete from pg_statistic", NULL, NULL, 0)))
-        err =
-            pfs_pg_sql(s,
-                       version >= 15 ? "delete from pg_statistic_ext_data"
-                                     : pfs_path("update pg_statistic_ext_data set stxdmcv = null, "
-                                                "stxdndistinct = null, stxddependencies = null%s",
-                                                version == 14 ? ", stxdexpr = null" : "")
-                                           .s,
-                       NULL, NULL, 0);
+    if (!err)
+        err = pfs_db_run_generated(s, mask_clean, l->role);
     pfs_pg_sql_close(&s);
     return err;
 }
@@ -93,15 +66,12 @@ static int refresh_some(struct pfs_pg_session *s, const struct pfs_buf *texts, u
  * been refreshed, and so never gets its old rows. */
 static int refresh_views(struct pfs_pg_session *s)
 {
-    static const char list[] = "select 'refresh materialized view ' || oid::regclass || $1::text "
-                               "from pg_catalog.pg_class where relkind = 'm' and relispopulated "
-                               "order by oid";
     struct pfs_buf texts;
     unsigned left = UINT_MAX, before;
-    int err = pfs_db_query_texts(s, list, "", &texts);
+    int err = pfs_db_query_texts(s, mask_views, "", &texts);
 
     if (!err)
-        err = pfs_db_run_generated(s, list, " with no data");
+        err = pfs_db_run_generated(s, mask_views, " with no data");
     while (!err && (before = left) > 0 && !(err = refresh_some(s, &texts, &left)))
         if (left == before)
             err = pfs_context(PFS_EIO, "a materialized view can't be refreshed");

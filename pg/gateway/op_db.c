@@ -29,52 +29,48 @@ static const char *state_of(const struct pfs_db *db)
                                           [PFS_DB_RUNNING] = "running",
                                           [PFS_DB_STOPPING] = "stopping"};
 
-    if (pfs_db_is(db, "ready"))
+    if (db->record.stage == PFS_DB_READY)
         return servers[db->server];
-    if (pfs_arg_given(db->record, "error") || !db->held)
+    if (*db->record.error || !db->held)
         return "failed";
-    return *pfs_json_string(db->record, "script") ? "masking" : "preparing";
+    return *db->record.script ? "masking" : "preparing";
 }
 
 /* What a mask's script has said may contain the data that it was to hide. */
 static const char *error_of(const struct pfs_db *db, const struct pfs_db_caller *caller)
 {
-    if (pfs_db_is(db, "ready"))
+    if (db->record.stage == PFS_DB_READY)
         return db->failed_err ? db->failure : NULL;
-    if (!pfs_arg_given(db->record, "error"))
+    if (!*db->record.error)
         return db->held ? NULL : "it was interrupted: create or reset it again";
-    if (caller->subtree && *pfs_json_string(db->record, "script") &&
-        strcmp(caller->who, pfs_json_string(db->record, "changed_by")) != 0)
+    if (caller->subtree && *db->record.script && strcmp(caller->who, db->record.changed_by) != 0)
         return "its mask has failed";
-    return pfs_json_string(db->record, "error");
+    return db->record.error;
 }
 
 /* entry: its branch, as the caller may see it. */
 static void describe(const struct pfs_db *db, const struct pfs_db_caller *caller,
                      const json_t *entry, json_t *j)
 {
-    const json_t *r = db->record;
+    const struct pfs_db_record *r = &db->record;
     const char *parent = pfs_json_string(entry, "parent");
 
     pfs_json_set_text(j, "name", pfs_db_decode(db->branch).s);
     pfs_json_set_text(j, "branch", db->branch);
     pfs_json_set_uint(j, "branch_id", pfs_json_uint(entry, "id"));
     pfs_json_set_text(j, "parent", *parent ? pfs_db_decode(parent).s : NULL);
-    pfs_json_set_text(j, "from",
-                      *parent || !caller->subtree ? pfs_db_decode(pfs_json_string(r, "from")).s
-                                                  : NULL);
+    pfs_json_set_text(j, "from", *parent || !caller->subtree ? pfs_db_decode(r->from).s : NULL);
     pfs_json_set_text(j, "state", state_of(db));
     pfs_json_set_text(j, "error", error_of(db, caller));
     pfs_json_set_uint(j, "clients", db->clients);
-    pfs_json_set_uint(j, "created_ns", pfs_json_uint(r, "created_ns"));
-    pfs_json_set_text(j, "created_by", pfs_json_string(r, "created_by"));
+    pfs_json_set_uint(j, "created_ns", r->created_ns);
+    pfs_json_set_text(j, "created_by", r->created_by);
     pfs_json_set_uint(j, "expires_ns", pfs_json_uint(entry, "expires_ns"));
     pfs_json_set_text(j, "user", db->role);
-    pfs_json_set_text(j, "database", pfs_json_string(r, "database"));
-    pfs_json_set_bool(j, "superuser", pfs_json_bool(r, "superuser"));
-    pfs_json_set_bool(j, "masked", pfs_json_bool(r, "masked"));
-    pfs_json_set_text(j, "address",
-                      pfs_db_url(db, caller->host, "", pfs_json_string(r, "database")).s);
+    pfs_json_set_text(j, "database", r->database);
+    pfs_json_set_bool(j, "superuser", r->superuser);
+    pfs_json_set_bool(j, "masked", r->masked);
+    pfs_json_set_text(j, "address", pfs_db_url(db, caller->host, "", r->database).s);
 }
 
 static int check_branch(const struct call *c, bool change, json_t **entry)
@@ -100,7 +96,7 @@ static int answer_with(const struct call *c, bool url, json_t *answer)
     if (url)
         pfs_json_set_text(answer, "url",
                           pfs_db_url(db, c->caller->host, pfs_db_password(db).s,
-                                     given ? given : pfs_json_string(db->record, "database"))
+                                     given ? given : db->record.database)
                               .s);
     json_decref(entry);
     return 0;
@@ -170,7 +166,7 @@ static int check_superuser(const struct call *c, bool superuser)
 
 static int check_ready(const struct call *c)
 {
-    if (pfs_db_is(c->db, "ready"))
+    if (c->db->record.stage == PFS_DB_READY)
         return 0;
     return pfs_fail(PFS_EBUSY,
                     "database '%s' admits nobody, since its mask or its reset has failed or was "
@@ -213,15 +209,14 @@ static int check_script(const char *script)
 /* A mask that has never succeeded may be corrected. */
 static int check_same(const struct call *c, const struct pfs_db_plan *plan)
 {
-    const json_t *r = c->db->record;
-    const char *script = pfs_json_string(r, "script"), *differs = NULL;
-    const bool was_ready = json_object_get(r, "masked") != NULL;
+    const struct pfs_db_record *r = &c->db->record;
+    const char *script = r->script, *differs = NULL;
 
-    if (strcmp(pfs_json_string(r, "from"), plan->from) != 0)
+    if (strcmp(r->from, plan->from) != 0)
         differs = "source";
-    else if (pfs_json_bool(r, "superuser") != plan->superuser)
+    else if (r->superuser != plan->superuser)
         differs = "kind of role";
-    else if (plan->script ? was_ready && strcmp(script, plan->script) != 0 : *script)
+    else if (plan->script ? r->was_ready && strcmp(script, plan->script) != 0 : *script)
         differs = "mask";
     return differs ? pfs_fail(PFS_EEXIST,
                               "there is a database '%s' already, with another %s: reset or delete "
@@ -237,7 +232,7 @@ static int renew(struct call *c, uint64_t expires_ns)
                                    "expires_ns", (json_int_t)expires_ns),
                          NULL);
 
-    return err ? err : pfs_db_save(c->db, json_pack("{s:I}", "expires_ns", (json_int_t)expires_ns));
+    return err ? err : pfs_db_save_expiry(c->db, expires_ns);
 }
 
 /* The name is taken: by a database that the caller may use, or one whose time is up. */
@@ -269,7 +264,7 @@ static int create_held(struct call *c, json_t *answer)
                                .database = pfs_arg_text(c->request, "database"),
                                .superuser = pfs_json_bool(c->request, "superuser")};
     const bool expires = read_expiry(c->request, &plan.expires_ns);
-    const bool is_ready = pfs_db_is(c->db, "ready");
+    const bool is_ready = c->db->record.stage == PFS_DB_READY;
     int err;
 
     if ((err = check_superuser(c, plan.superuser)) || (err = check_script(plan.script)) ||
@@ -295,23 +290,25 @@ static int create(struct pfs_databases *d, const struct pfs_db_caller *caller,
 /* script: a new one, or NULL. */
 static int rebuild(struct call *c, const char *script)
 {
-    json_t *r = json_incref(c->db->record); /* the plan borrows its texts */
-    const char *to = pfs_arg_text(c->request, "to"), *database = pfs_json_string(r, "database");
-    const struct pfs_path point = pfs_db_encode(to ? to : pfs_json_string(r, "from"));
+    const struct pfs_db_record *r = &c->db->record;
+    json_t *storage = json_incref(r->storage); /* the plan borrows its texts */
+    const char *to = pfs_arg_text(c->request, "to"), *database = r->database;
+    const struct pfs_path point = pfs_db_encode(to ? to : r->from);
     const uint64_t expires_ns = pfs_json_uint(c->view.answer, "expires_ns");
-    const bool is_claim = expires_ns == pfs_json_uint(r, "claim_ns"); /* it was never completed */
-    const struct pfs_db_plan plan = {.from = pfs_json_string(r, "from"),
+    const bool is_claim = expires_ns == r->claim_ns; /* it was never completed */
+    const struct pfs_db_plan plan = {.from = r->from,
                                      .point = point.s,
-                                     .script = script ? script : pfs_arg_text(r, "script"),
+                                     .script = script       ? script
+                                               : *r->script ? r->script
+                                                            : NULL,
                                      .database = *database ? database : NULL,
-                                     .superuser = pfs_json_bool(r, "superuser"),
-                                     .expires_ns =
-                                         is_claim ? pfs_json_uint(r, "expires_ns") : expires_ns};
+                                     .superuser = r->superuser,
+                                     .expires_ns = is_claim ? r->expires_ns : expires_ns};
     int err = check_superuser(c, plan.superuser);
 
     if (!err)
         err = pfs_db_build(c->db, c->caller, &plan, &c->view);
-    json_decref(r);
+    json_decref(storage);
     return err;
 }
 
@@ -360,8 +357,7 @@ static int url(struct pfs_databases *d, const struct pfs_db_caller *caller, cons
     struct call c = begin(caller, request);
     int err = hold_own(d, &c);
 
-    if (!err && !(err = check_ready(&c)) &&
-        !(err = check_superuser(&c, pfs_json_bool(c.db->record, "superuser"))))
+    if (!err && !(err = check_ready(&c)) && !(err = check_superuser(&c, c.db->record.superuser)))
         err = answer_with(&c, true, answer);
     return end(&c, err);
 }
@@ -372,8 +368,7 @@ static int rotate(struct pfs_databases *d, const struct pfs_db_caller *caller,
     struct call c = begin(caller, request);
     int err = hold_own(d, &c);
 
-    if (!err && !(err = check_ready(&c)) &&
-        !(err = check_superuser(&c, pfs_json_bool(c.db->record, "superuser"))) &&
+    if (!err && !(err = check_ready(&c)) && !(err = check_superuser(&c, c.db->record.superuser)) &&
         !(err = pfs_db_rotate(c.db, &c.view)))
         err = answer_with(&c, true, answer);
     return end(&c, err);
@@ -425,11 +420,12 @@ static json_t *list_visible(struct pfs_databases *d, const struct pfs_db_caller 
     for (size_t i = 0; i < d->n; i++) {
         struct pfs_db *db = d->dbs[i];
         const json_t *entry = json_object_get(by_name, db->branch);
-        const uint64_t id = pfs_json_uint(db->record, "branch_id");
+        const uint64_t id = db->record.branch_id;
 
         if (!pfs_db_exists(db) || strcmp(db->uuid, uuid) != 0)
             continue;
-        if (entry && (!id || id == pfs_json_uint(entry, "id") || pfs_db_is(db, "replacing"))) {
+        if (entry &&
+            (!id || id == pfs_json_uint(entry, "id") || db->record.stage == PFS_DB_REPLACING)) {
             json_t *j = json_object();
 
             describe(db, caller, entry, j);

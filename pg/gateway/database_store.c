@@ -1,0 +1,262 @@
+/* The records of databases on disk, and the names, passwords and URLs that follow from them. */
+#include <ctype.h>
+#include <dirent.h>
+#include <errno.h>
+#include <fnmatch.h>
+#include <openssl/hmac.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/random.h>
+#include <unistd.h>
+
+#include "base/bytes.h"
+#include "pg/gateway/database_impl.h"
+
+#define DIR_NAME       "db"
+#define SUFFIX         ".json"
+#define RECORD_MAX     (16u << 20)
+#define PASSWORD_BYTES 16
+#define SLASH          "%2F"
+
+/* --- files ------------------------------------------------------------------------------------ */
+
+static int random_bytes(void *bytes, size_t len)
+{
+    if (getrandom(bytes, len, 0) != (ssize_t)len)
+        return pfs_fail_errno(errno, "getting random numbers");
+    return 0;
+}
+
+static int load_secret(struct pfs_databases *d)
+{
+    void *bytes;
+    size_t len;
+    int err = pfs_io_read_file(d->state, DIR_NAME "/secret", 4096, &bytes, &len);
+
+    if (err == PFS_ENOENT && !(err = random_bytes(d->secret, sizeof(d->secret))))
+        return pfs_io_replace_file(d->state, DIR_NAME, DIR_NAME "/secret", d->secret,
+                                   sizeof(d->secret));
+    if (err)
+        return err;
+    if (len == sizeof(d->secret))
+        memcpy(d->secret, bytes, len);
+    else
+        err = pfs_fail(PFS_ECORRUPT, "the file 'secret' is damaged");
+    explicit_bzero(bytes, len);
+    free(bytes);
+    return err;
+}
+
+struct loading {
+    struct pfs_databases *d;
+    int (*add)(struct pfs_databases *d, const char *role, struct pfs_db_record *record);
+};
+
+/* A damaged record stops the gateway: it may have had the floor of a mask. */
+static int load_record(void *ctx, const char *name)
+{
+    const struct loading *l = ctx;
+    const size_t role_len = PFS_DB_ROLE_BYTES - 1;
+    struct pfs_db_record record;
+    void *text;
+    size_t len;
+    int err;
+
+    if (strlen(name) <= role_len || strcmp(name + role_len, SUFFIX) != 0)
+        return 0;
+    err = pfs_io_read_file(l->d->state, pfs_path(DIR_NAME "/%s", name).s, RECORD_MAX, &text, &len);
+    if (err)
+        return err;
+    err = pfs_db_record_decode(json_loadb(text, len, 0, NULL), &record);
+    free(text);
+    if (err != PFS_ECORRUPT)
+        return err ? err : l->add(l->d, pfs_path("%.*s", (int)role_len, name).s, &record);
+    return pfs_fail(PFS_ECORRUPT,
+                    "%s is damaged: restore it, or remove it and delete its branch. If that has a "
+                    "mask, also revoke the tokens for its subtree",
+                    name);
+}
+
+int pfs_db_records_load(struct pfs_databases *d,
+                        int (*add)(struct pfs_databases *d, const char *role,
+                                   struct pfs_db_record *record))
+{
+    int err = d->state->ops->mkdir(d->state, DIR_NAME);
+
+    if (!err || err == PFS_EEXIST)
+        err = d->state->ops->sync_dir(d->state, ".");
+    if (!err)
+        err = load_secret(d);
+    if (!err)
+        err = d->state->ops->list(d->state, DIR_NAME, load_record, &(struct loading){d, add});
+    return err ? pfs_context(err, "%s/" DIR_NAME, d->config.state_dir) : 0;
+}
+
+uint64_t pfs_databases_stored_floor(const char *state_dir, const char *uuid, uint32_t branch_id,
+                                    const char *branch)
+{
+    DIR *dir = opendir(pfs_path("%s/" DIR_NAME, state_dir).s);
+    uint64_t floor = dir || errno == ENOENT ? 0 : UINT64_MAX;
+
+    for (const struct dirent *e; dir && (e = readdir(dir));) {
+        const struct pfs_path file = pfs_path("%s/" DIR_NAME "/%s", state_dir, e->d_name);
+        struct pfs_db_record record;
+
+        if (fnmatch("*" SUFFIX, e->d_name, 0) != 0)
+            continue;
+        if (pfs_db_record_decode(json_load_file(file.s, 0, NULL), &record) &&
+            access(file.s, F_OK) == 0)
+            floor = UINT64_MAX;
+        else
+            floor = pfs_max64(floor, pfs_db_record_floor(&record, uuid, branch_id, branch));
+        pfs_db_record_release(&record);
+    }
+    if (dir)
+        closedir(dir);
+    return floor;
+}
+
+static void publish(struct pfs_db *db, const struct pfs_db_record *record)
+{
+    struct pfs_db_record old = db->record;
+
+    pthread_mutex_lock(&db->all->mu);
+    db->record = *record;
+    pthread_mutex_unlock(&db->all->mu);
+    pfs_db_record_release(&old);
+}
+
+int pfs_db_save(struct pfs_db *db, const struct pfs_db_record *r)
+{
+    struct pfs_db_record copy;
+    char *text = pfs_db_record_decode(pfs_db_record_encode(r), &copy)
+                     ? NULL
+                     : json_dumps(copy.storage, JSON_INDENT(1));
+    const int err =
+        text && strlen(text) < RECORD_MAX
+            ? pfs_io_replace_file(db->all->state, DIR_NAME,
+                                  pfs_path(DIR_NAME "/%s" SUFFIX, db->role).s, text, strlen(text))
+            : pfs_fail(PFS_ENOMEM, "it is too large, or a name is not UTF-8");
+
+    free(text);
+    if (err) {
+        pfs_db_record_release(&copy);
+        return pfs_context(err, "saving the database's record");
+    }
+    publish(db, &copy);
+    return 0;
+}
+
+int pfs_db_save_expiry(struct pfs_db *db, uint64_t expires_ns)
+{
+    struct pfs_db_record r = db->record;
+
+    r.expires_ns = expires_ns;
+    return pfs_db_save(db, &r);
+}
+
+int pfs_db_save_stage(struct pfs_db *db, enum pfs_db_stage stage, const char *error)
+{
+    struct pfs_db_record r = db->record;
+
+    r.stage = stage;
+    r.error = error;
+    return pfs_db_save(db, &r);
+}
+
+int pfs_db_erase(struct pfs_db *db)
+{
+    struct pfs_io *io = db->all->state;
+    struct pfs_db_record none;
+    int err = io->ops->unlink(io, pfs_path(DIR_NAME "/%s" SUFFIX, db->role).s);
+
+    pfs_db_record_init(&none);
+    if (!err || err == PFS_ENOENT)
+        err = io->ops->sync_dir(io, DIR_NAME);
+    if (!err)
+        publish(db, &none);
+    return err;
+}
+
+bool pfs_db_exists(const struct pfs_db *db)
+{
+    return db->record.stage != PFS_DB_UNRECORDED && db->record.stage != PFS_DB_GONE;
+}
+
+int pfs_db_fail_again(int err, struct pfs_path why)
+{
+    char *rest = why.s;
+    const char *title = strsep(&rest, "\n");
+
+    return rest ? pfs_fail_lines(err, title, rest) : pfs_fail(err, "%s", title);
+}
+
+/* --- names ------------------------------------------------------------------------------------ */
+
+static void put_hex(char *text, const unsigned char *bytes, size_t len)
+{
+    for (size_t i = 0; i < len; i++)
+        snprintf(text + 2 * i, 3, "%02x", bytes[i]);
+}
+
+int pfs_db_new_role(char role[PFS_DB_ROLE_BYTES])
+{
+    unsigned char bytes[(PFS_DB_ROLE_BYTES - sizeof(PFS_DB_ROLE_PREFIX)) / 2];
+    const int err = random_bytes(bytes, sizeof(bytes));
+
+    if (!err)
+        put_hex(stpcpy(role, PFS_DB_ROLE_PREFIX), bytes, sizeof(bytes));
+    return err;
+}
+
+struct pfs_path pfs_db_password(const struct pfs_db *db)
+{
+    const struct pfs_path of = pfs_path("%s %u", db->role, (unsigned)db->record.rotations);
+    unsigned char mac[EVP_MAX_MD_SIZE];
+    struct pfs_path text = {""};
+
+    if (HMAC(EVP_sha256(), db->all->secret, sizeof(db->all->secret), (const unsigned char *)of.s,
+             strlen(of.s), mac, NULL))
+        put_hex(text.s, mac, PASSWORD_BYTES);
+    return text;
+}
+
+struct pfs_path pfs_db_url(const struct pfs_db *db, const char *host, const char *password,
+                           const char *database)
+{
+    const char *query = db->all->config.url_query;
+    const bool brackets = strchr(host, ':') && *host != '[';
+    char name[3 * 64 + 1] = "";
+
+    for (size_t len = 0; *database && len + 3 < sizeof(name); database++) {
+        const unsigned char c = (unsigned char)*database;
+
+        len += (size_t)snprintf(name + len, 4,
+                                (c < 128 && isalnum(c)) || strchr("-._", c) ? "%c" : "%%%02X", c);
+    }
+    return pfs_path("postgresql://%s%s%s@%s%s%s:%u/%s%s%s", db->role, *password ? ":" : "",
+                    password, brackets ? "[" : "", host, brackets ? "]" : "", db->all->config.port,
+                    name, query ? "?" : "", query ? query : "");
+}
+
+/* Replace `from` in the first len bytes. A result that is too long is empty. */
+static struct pfs_path replace(const char *text, size_t len, const char *from, const char *to)
+{
+    struct pfs_path out = {""};
+    const char *end = text + len, *at;
+
+    for (; (at = strstr(text, from)) && at < end; text = at + strlen(from))
+        if (!*(out = pfs_path("%s%.*s%s", out.s, (int)(at - text), text, to)).s)
+            return out;
+    return pfs_path("%s%s", out.s, text);
+}
+
+struct pfs_path pfs_db_encode(const char *name)
+{
+    return replace(name, strcspn(name, "@"), "/", SLASH);
+}
+
+struct pfs_path pfs_db_decode(const char *branch)
+{
+    return replace(branch, strcspn(branch, "@"), SLASH, "/");
+}
