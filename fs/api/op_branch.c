@@ -298,9 +298,11 @@ static int replace(struct pfs_volume *vol, const json_t *request, bool restores,
     struct reset r;
     int err = read_reset(vol, request, restores, &r);
 
+    r.point.adopt = pfs_json_bool(request, "adopt");
     if (!err)
-        err = pfs_branch_reset(vol, r.name, &r.point, r.retired_name,
-                               pfs_rewind_effects(vol, r.name, &r.point, answer), r.user);
+        err = pfs_branch_reset(
+            vol, r.name, &r.point, r.retired_name,
+            r.point.adopt ? 0 : pfs_rewind_effects(vol, r.name, &r.point, answer), r.user);
     if (err)
         return err;
     pfs_json_set_rounded(answer, request, "to", &r.point);
@@ -491,9 +493,10 @@ const struct pfs_operation pfs_branch_operations[] = {
      .grant = {PFS_GRANT_DELETE, "name"},
      .token = {PFS_TOKEN_DELETE, "delete a branch", .branch = "name"}},
     {"branch.reset", reset, .takes = PFS_TAKES_BRANCH,
-     .fields = {NAME, {"to", PFS_FIELD_POINT}, {"keep_as"}, {"discard", PFS_FIELD_BOOL}, {"user"}},
+     .fields = {NAME, {"to", PFS_FIELD_POINT}, {"keep_as"}, {"discard", PFS_FIELD_BOOL}, {"user"},
+                {"adopt", PFS_FIELD_BOOL}},
      .role = PFS_MAY_MANAGE,
-     .compute = {{"name to keep_as discard user", PFS_ADDS | PFS_ALTERS, "keep_as"}},
+     .compute = {{"name to keep_as discard user adopt", PFS_ADDS | PFS_ALTERS, "keep_as"}},
      .grant = {PFS_GRANT_RESET, "name to keep_as discard", "user"},
      .token = {PFS_TOKEN_RESET, "give a branch another state, by default its parent's",
                "name to keep_as discard", .branch = "name", .new_name = "keep_as"}},

@@ -422,13 +422,20 @@ static int charge_kept(struct pfs_catalog *draft, struct pfs_branch_ref *kept, c
 static int reset_in(struct pfs_volume *vol, struct pfs_branch_change *change,
                     struct pfs_catalog *draft, const struct reset *r, uint32_t *old)
 {
+    const uint32_t id = r->to->adopt ? r->to->branch : draft->next_id;
+    const struct pfs_branch_ref *given = pfs_catalog_branch(draft, id);
     struct pfs_branch_ref *ref;
     int err = check_reset(draft, r->name, r->retired_name, old);
 
+    if (!err && r->to->adopt &&
+        (!given || id <= *old || given->succeeds || given->replaced || r->to->lsn != PFS_LSN_MAX))
+        return pfs_fail(PFS_EINVAL, "'adopt' needs a branch that was created after '%s'", r->name);
     if (!err)
-        err = add_branch(draft, r->to, r->pin, &ref);
+        err = given ? pfs_reserved_check_branch(draft, given)
+                    : add_branch(draft, r->to, r->pin, &ref);
     if (err)
         return err;
+    ref = pfs_catalog_edit_branch(draft, id);
     take_place(draft, ref, pfs_catalog_edit_branch(draft, *old),
                r->retired_name ? r->retired_name : "", r->timeline);
     /* No limit stands in the way of the volume's owner, who may have to save the day. */
@@ -438,7 +445,7 @@ static int reset_in(struct pfs_volume *vol, struct pfs_branch_change *change,
         err = pfs_branch_discard(vol, change, draft, *old, r->name);
     else if (!err && r->user)
         err = charge_kept(draft, pfs_catalog_edit_branch(draft, *old), r->user);
-    return err ? err : pfs_quota_mark_new(vol, draft, draft->next_id - 1);
+    return err ? err : pfs_quota_mark_new(vol, draft, id);
 }
 
 static int reset(struct pfs_volume *vol, struct pfs_branch_change *change, const struct reset *r)

@@ -153,6 +153,7 @@ struct pfs_point {
     bool exact;   /* false: the requested point wasn't the end of a record, and was rounded down */
     bool forever; /* it always means the same: an LSN, a snapshot, a time that has passed */
     bool approximate;    /* a cluster's WAL didn't tell it, so it may have later commits */
+    bool adopt;          /* for pfs_branch_reset(): the branch itself gets the name, not a copy */
     struct pfs_cut cut;  /* it lies within the write that ends at lsn */
     uint64_t cut_pg_lsn; /* where Postgres' WAL ends by that cut, if that is known; or 0 */
 };
