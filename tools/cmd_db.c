@@ -71,7 +71,8 @@ int cmd_db_request(const char *op, const struct cmd_db_fields *f, json_t **reque
         pfs_json_set_bool(r, "superuser", true);
     if ((err = set_text(r, "name", f->name)) || (err = set_text(r, "from", f->from)) ||
         (err = set_text(r, "to", f->to)) || (err = set_text(r, "database", f->database)) ||
-        (err = set_expiry(r, f->expires)) || (err = set_file(r, "mask", f->mask)))
+        (err = set_text(r, "role", f->role)) || (err = set_expiry(r, f->expires)) ||
+        (err = set_file(r, "mask", f->mask)))
         return err;
     return set_file(r, "script", f->script);
 }
@@ -161,6 +162,47 @@ static int print_state(const char *name, const json_t *reply, bool script)
     return 0;
 }
 
+/* A schema may have control characters. */
+static int print_text(const char *name, const json_t *reply, bool script)
+{
+    (void)name, (void)script;
+    for (const char *at = pfs_json_string(reply, "text"); *at;) {
+        const unsigned len = pfs_utf8_len(at) ? pfs_utf8_len(at) : 1;
+
+        printf("%.*s", (int)len, pfs_control_len(at) && !strchr("\n\t", *at) ? "?" : at);
+        at += len;
+    }
+    return 0;
+}
+
+static void print_warning(const json_t *database)
+{
+    const struct pfs_path text = pfs_path("database %s: %s", pfs_json_string(database, "name"),
+                                          pfs_json_string(database, "warning"));
+    struct pfs_path shown;
+
+    pfs_quote(text.s, false, shown.s, sizeof(shown.s));
+    if (*pfs_json_string(database, "warning"))
+        fprintf(stderr, "Warning: %s\n", shown.s);
+}
+
+static void print_warnings(const json_t *reply)
+{
+    const json_t *listed = json_object_get(reply, "databases");
+
+    print_warning(reply);
+    for (size_t i = 0; i < json_array_size(listed); i++)
+        print_warning(json_array_get(listed, i));
+}
+
+/* If the gateway was killed during a reset, another one has the same result. */
+static int ask(const json_t *request, json_t **reply)
+{
+    const int err = cmd_gateway_ask(request, NULL, reply);
+
+    return err == PFS_EUNKNOWN ? cmd_gateway_ask(request, NULL, reply) : err;
+}
+
 /* --- the commands ----------------------------------------------------------------------------- */
 
 static int run(const struct cmd *cmd, int argc, char **argv)
@@ -168,15 +210,12 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     const struct db_cmd *db = (const struct db_cmd *)cmd;
     struct cmd_db_fields f = {0};
     bool json = false, script = false;
-    struct pfs_option options[] = {{"json", 'j', .flag = &json},
-                                   {"script", 'H', .flag = &script},
-                                   {"from", 'f', .text = &f.from},
-                                   {"to", 't', .text = &f.to},
-                                   {"expires", 'e', .text = &f.expires},
-                                   {"database", 'd', .text = &f.database},
-                                   {"superuser", 'S', .flag = &f.superuser},
-                                   {"mask", 'm', .text = &f.mask},
-                                   {0}};
+    struct pfs_option options[] = {
+        {"json", 'j', .flag = &json},         {"script", 'H', .flag = &script},
+        {"from", 'f', .text = &f.from},       {"to", 't', .text = &f.to},
+        {"expires", 'e', .text = &f.expires}, {"database", 'd', .text = &f.database},
+        {"role", 'U', .text = &f.role},       {"superuser", 'S', .flag = &f.superuser},
+        {"mask", 'm', .text = &f.mask},       {0}};
     json_t *request, *reply = NULL;
     int code = cmd_options_and_operands(
         cmd, argc, argv, pfs_options_only(options, db->letters), db->operands, db->operands,
@@ -188,12 +227,14 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     f.script = db->operands > 1 ? argv[optind + 1] : NULL;
     if (cmd_db_request(db->op, &f, &request))
         code = cmd_usage_error(cmd, argv, "%s", pfs_err_message());
-    else if (cmd_gateway_ask(request, NULL, &reply))
+    else if (ask(request, &reply))
         code = cmd_fail(argv, CMD_FAILED);
     else if (json)
         code = cmd_print_json(argv, json_incref(reply), false);
     else
         code = db->print(f.name, reply, script) ? cmd_fail(argv, CMD_FAILED) : CMD_OK;
+    if (!json && !script)
+        print_warnings(reply);
     json_decref(request);
     json_decref(reply);
     return code;
@@ -215,10 +256,10 @@ static const struct db_cmd create = {
              "disabled in the copy, and no function runs as a superuser: see pagefs-db(8).\n"
              "\n" CMD_DB_CREATE_HELP
              "  -e, --expires WHEN   delete it automatically then: 2h, 3d, 2026-11-23T10:00:00Z\n"
-             "  -m, --mask FILE      run this SQL before anybody gets in\n" HELP_END,
+             "  -m, --mask FILE      mask its data by these rules or this SQL\n" HELP_END,
      .run = run},
     "db.create",
-    "jfedSm",
+    "jfedUSm",
     1,
     print_created};
 
@@ -226,9 +267,11 @@ static const struct db_cmd reset = {
     {.name = "db reset",
      .summary = "give a database fresh data, under the same URL",
      .usage = "NAME [--to POINT]",
-     .help = "Discard all changes to a database, without asking. Its clients are disconnected.\n"
-             "\n"
-             "  -t, --to POINT       default: what it was made from, as that is now\n" HELP_END,
+     .help =
+         "Discard all changes to a database, without asking. Its clients are disconnected.\n"
+         "It serves its old data until the new data is ready, and keeps it if the reset fails.\n"
+         "\n"
+         "  -t, --to POINT       default: what it was made from, as that is now\n" HELP_END,
      .run = run},
     "db.reset",
     "jt",
@@ -252,7 +295,7 @@ static const struct db_cmd delete_command = {
     {.name = "db delete",
      .summary = "delete a database and its branch",
      .usage = "NAME",
-     .help = "Delete a database at once, without asking. That there is none is no error.\n"
+     .help = "Delete a database at once, without asking. Succeeds if it doesn't exist.\n"
              "\n" HELP_END,
      .run = run},
     "db.delete",
@@ -263,13 +306,14 @@ static const struct db_cmd delete_command = {
 static const struct db_cmd url = {
     {.name = "db url",
      .summary = "print a database's URL",
-     .usage = "NAME [--database NAME]",
+     .usage = "NAME [--database NAME] [--role NAME]",
      .help = "Print the URL of a database, with its password.\n"
              "\n"
-             "  -d, --database NAME  the Postgres database that the URL names\n" HELP_END,
+             "  -d, --database NAME  the Postgres database that the URL names\n" CMD_DB_ROLE_HELP
+                 HELP_END,
      .run = run},
     "db.url",
-    "jd",
+    "jdU",
     1,
     print_url};
 
@@ -279,10 +323,10 @@ static const struct db_cmd rotate = {
      .usage = "NAME",
      .help = "Give a database a new password, as after its URL has leaked. Its clients are\n"
              "disconnected, and its data stay. The new URL is printed.\n"
-             "\n" HELP_END,
+             "\n" CMD_DB_ROLE_HELP HELP_END,
      .run = run},
     "db.rotate",
-    "j",
+    "jU",
     1,
     print_url};
 
@@ -311,17 +355,50 @@ static const struct db_cmd stop = {
 
 static const struct db_cmd mask = {
     {.name = "db mask",
-     .summary = "set the script that masks a database's data",
+     .summary = "set the rules or the script that mask a database's data",
      .usage = "NAME FILE",
-     .help = "Set the SQL that runs before a database's first client, and after each reset. The\n"
-             "database is reset now. If the script fails, nobody gets in. FILE may be -.\n"
-             "\n" HELP_END,
+     .help =
+         "Set the mask that is applied at each reset, and reset the database now. FILE has\n"
+         "rules, as `pagefs db draft-mask` prints them, or SQL; it may be -. If the mask fails,\n"
+         "the last masked data goes on serving; if there is none, nobody gets in.\n"
+         "\n" HELP_END,
      .run = run},
     "db.mask",
     "j",
     2,
     print_masked};
 
-const struct cmd *const cmd_db[] = {&create.cmd, &reset.cmd,  &list.cmd,  &delete_command.cmd,
-                                    &url.cmd,    &rotate.cmd, &start.cmd, &stop.cmd,
-                                    &mask.cmd,   NULL};
+static const struct db_cmd draft_mask = {
+    {.name = "db draft-mask",
+     .summary = "print a first draft of a mask's rules",
+     .usage = "[--from POINT] [--database NAME]",
+     .help = "Print a rule for each column, guessed from its name and type. Review them, and give\n"
+             "the file to `pagefs db create --mask`.\n"
+             "\n"
+             "  -f, --from POINT     whose schema; default: as for `pagefs db create`\n"
+             "  -d, --database NAME  the Postgres database, if the cluster has several\n" HELP_END,
+     .run = run},
+    "db.draft_mask",
+    "jfd",
+    0,
+    print_text};
+
+static const struct db_cmd diff = {
+    {.name = "db diff",
+     .summary = "show how a database's schema differs from its parent's",
+     .usage = "NAME [--database NAME]",
+     .help =
+         "Show how a database's schema has changed since it was made or reset, in the style of\n"
+         "diff -u. Nothing is printed if it is the same.\n"
+         "\n"
+         "  -d, --database NAME  the Postgres database; default: the one that its URL "
+         "names\n" HELP_END,
+     .run = run},
+    "db.diff",
+    "jd",
+    1,
+    print_text};
+
+const struct cmd *const cmd_db[] = {&create.cmd, &reset.cmd,      &list.cmd,  &delete_command.cmd,
+                                    &url.cmd,    &rotate.cmd,     &start.cmd, &stop.cmd,
+                                    &mask.cmd,   &draft_mask.cmd, &diff.cmd,  NULL};

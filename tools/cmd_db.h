@@ -6,15 +6,17 @@
 
 /* What users give for the fields of a request; NULL or false: nothing. */
 struct cmd_db_fields {
-    const char *name, *from, *to, *expires, *database;
+    const char *name, *from, *to, *expires, *database, *role;
     const char *mask, *script; /* files */
     bool superuser;
 };
 
+#define CMD_DB_ROLE_HELP                                                                           \
+    "  -U, --role NAME      log in as this role of the source, with its rights and settings\n"
 #define CMD_DB_CREATE_HELP                                                                         \
     "  -f, --from POINT     a database, a branch, BRANCH@TIME, BRANCH@-5min, a snapshot;\n"        \
     "                       default: the default branch, or the root of your token's subtree\n"    \
-    "  -d, --database NAME  the Postgres database that the URL names\n"                            \
+    "  -d, --database NAME  the Postgres database that the URL names\n" CMD_DB_ROLE_HELP           \
     "  -S, --superuser      make the role a superuser, if your token allows that\n"
 
 /* Make the request for an operation. Ownership: the caller releases *request, also after an error.

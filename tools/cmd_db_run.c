@@ -6,6 +6,7 @@
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 
 #include "base/backoff.h"
@@ -13,6 +14,7 @@
 #include "base/clock.h"
 #include "base/json.h"
 #include "base/path.h"
+#include "base/textfile.h"
 #include "base/timetext.h"
 #include "tools/cli/gateway_client.h"
 #include "tools/cmd_db.h"
@@ -20,6 +22,8 @@
 #define LEASE_NS (15 * 60 * PFS_NS_PER_S)
 #define RENEWALS 5 /* within one lease */
 #define LOOK_MS  200
+
+#define AUTHORITIES_MAX ((size_t)16 << 20)
 
 /* As with env(1) and timeout(1). */
 enum { OWN_FAILURE = 125, CANT_RUN = 126, NOT_FOUND = 127 };
@@ -94,7 +98,7 @@ static bool set_host(const char **at)
  * another server are removed: that may be the one which the command must not touch. */
 static int set_variables(const char *name, const char *url)
 {
-    const char *at = strstr(url, "//") + 2, *ca = getenv("PAGEFS_CA"), *mode;
+    const char *at = strstr(url, "//") + 2, *mode;
 
     if (!set_part("PGUSER", &at, ":") || !set_part("PGPASSWORD", &at, "@") || !set_host(&at) ||
         !set_part("PGPORT", &at, "/") || !set_part("PGDATABASE", &at, "?"))
@@ -105,10 +109,71 @@ static int set_variables(const char *name, const char *url)
         (void)set_part("PGSSLMODE", &mode, "&");
     }
     if (unsetenv("PGHOSTADDR") || unsetenv("PGSERVICE") || setenv("DATABASE_URL", url, 1) ||
-        setenv("PAGEFS_DB", name, 1) ||
-        (ca && access(ca, R_OK) == 0 && setenv("PGSSLROOTCERT", ca, 0)))
+        setenv("PAGEFS_DB", name, 1))
         return pfs_fail(PFS_ENOMEM, "out of memory");
     return 0;
+}
+
+/* Temporary files, which last as long as the command. */
+struct authority_files {
+    unsigned n;
+    struct pfs_path paths[2];
+};
+
+/* Write certificates to the next of these, and set *path to it. */
+static int write_authorities(struct authority_files *files, const char *a, const char *b,
+                             struct pfs_path *path)
+{
+    const char *dir = getenv("TMPDIR");
+    int fd, err = 0;
+
+    *path = pfs_path("%s/pagefs-ca-XXXXXX", dir && *dir == '/' ? dir : "/tmp");
+    if ((fd = mkstemp(path->s)) < 0)
+        return pfs_fail_errno(errno, "%s, a file for PAGEFS_CA; set TMPDIR", path->s);
+    files->paths[files->n++] = *path;
+    if (fchmod(fd, 0644) != 0 || dprintf(fd, "%s\n%s\n", a, b) < 0)
+        err = pfs_fail_errno(errno, "%s", path->s);
+    close(fd);
+    return err;
+}
+
+/* Node reads only one file, and the user may have named another. */
+static int add_node_authorities(struct authority_files *files, struct pfs_path *path)
+{
+    const char *other = getenv("NODE_EXTRA_CA_CERTS");
+    struct pfs_buf ours, theirs;
+    int err = 0;
+
+    pfs_buf_init(&ours, AUTHORITIES_MAX);
+    pfs_buf_init(&theirs, AUTHORITIES_MAX);
+    if (other && pfs_textfile_read(other, &theirs) == 0 &&
+        !(err = pfs_textfile_read(path->s, &ours)))
+        err = write_authorities(files, (char *)ours.data, (char *)theirs.data, path);
+    pfs_buf_release(&ours);
+    pfs_buf_release(&theirs);
+    return err;
+}
+
+/* Have libpq and Node trust the gateway's authority, wherever the command changes directory to. */
+static int set_authority(struct authority_files *files)
+{
+    const char *ca = getenv("PAGEFS_CA");
+    struct pfs_path path;
+    int err;
+
+    if (!ca || !*ca)
+        return 0;
+    if (!strstr(ca, "-----BEGIN ")) {
+        if (!realpath(ca, path.s))
+            path = pfs_path("%s", ca);
+    } else if ((err = write_authorities(files, ca, "", &path))) {
+        return err;
+    }
+    if (setenv("PGSSLROOTCERT", path.s, 0))
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    if ((err = add_node_authorities(files, &path)))
+        return err;
+    return setenv("NODE_EXTRA_CA_CERTS", path.s, 1) ? pfs_fail(PFS_ENOMEM, "out of memory") : 0;
 }
 
 /* --- the command ------------------------------------------------------------------------------ */
@@ -172,15 +237,18 @@ static int with_database(const json_t *create, uint64_t lease_ns, char **argv)
     const char *name = pfs_json_string(create, "name"), *url;
     json_t *reply;
     const int err = cmd_gateway_ask(create, &cancel, &reply);
+    struct authority_files files = {0};
     int code;
 
     if (caught)
         code = -caught;
-    else if (err || !(url = cmd_db_url(reply)) || set_variables(name, url))
+    else if (err || !(url = cmd_db_url(reply)) || set_variables(name, url) || set_authority(&files))
         code = cmd_fail(argv, OWN_FAILURE);
     else
         code = run_command(create, lease_ns, argv);
     json_decref(reply);
+    for (unsigned i = 0; i < files.n; i++)
+        (void)unlink(files.paths[i].s);
     if (!err || caught)
         delete_database(name, !err, argv);
     return code;
@@ -191,11 +259,10 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     const struct pfs_path name = pfs_path("run/%012" PRIx64, pfs_random_id() >> 16);
     struct cmd_db_fields f = {.name = name.s};
     uint64_t lease_ns = LEASE_NS;
-    const struct pfs_option options[] = {{"from", 'f', .text = &f.from},
-                                         {"expires", 'e', .span = &lease_ns},
-                                         {"database", 'd', .text = &f.database},
-                                         {"superuser", 'S', .flag = &f.superuser},
-                                         {0}};
+    const struct pfs_option options[] = {
+        {"from", 'f', .text = &f.from},           {"expires", 'e', .span = &lease_ns},
+        {"database", 'd', .text = &f.database},   {"role", 'U', .text = &f.role},
+        {"superuser", 'S', .flag = &f.superuser}, {0}};
     int code =
         cmd_options_and_operands(cmd, argc, argv, options, 1, argc, "the command is missing");
     struct pfs_time_str lease;
@@ -225,7 +292,8 @@ const struct cmd cmd_db_run = {
     .help =
         "Make a database, run the command, and delete the database. The command gets\n"
         "DATABASE_URL, PGHOST, PGPORT, PGUSER, PGPASSWORD, PGDATABASE and PGSSLMODE, and the\n"
-        "database's name in PAGEFS_DB. Signals are passed on to it.\n"
+        "database's name in PAGEFS_DB. PAGEFS_CA is passed on as PGSSLROOTCERT and\n"
+        "NODE_EXTRA_CA_CERTS. Signals are passed on, too.\n"
         "\n" CMD_DB_CREATE_HELP
         "  -e, --expires SPAN   the gateway deletes it after hearing nothing from this process\n"
         "                       for so long; default: 15min\n" CMD_GATEWAY_HELP "\n"

@@ -78,12 +78,14 @@ static int run(const struct cmd *cmd, int argc, char **argv)
 {
     const struct token_cmd *t = (const struct token_cmd *)cmd;
     const char *rights[PFS_TOKEN_VOLUMES_MAX + 1] = {0}, *volumes[PFS_TOKEN_VOLUMES_MAX + 1] = {0};
+    const char *roles[PFS_ROLE_LIST_MAX + 1] = {0};
     const char *state_dir = NULL, *subtree = NULL, *expires = NULL;
     bool json = false, script = false;
     struct pfs_option options[] = {
         {"rights", 'r', .texts = rights, .max = PFS_TOKEN_VOLUMES_MAX},
         {"volume", 'V', .texts = volumes, .max = PFS_TOKEN_VOLUMES_MAX},
         {"subtree", 's', .text = &subtree},
+        {"role", 'U', .texts = roles, .max = PFS_ROLE_LIST_MAX},
         {"expires", 'e', .text = &expires},
         {"state-dir", .text = &state_dir},
         {"json", 'j', .flag = &json},
@@ -102,6 +104,7 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     set_if_given(fields, "name", t->operands ? argv[optind] : NULL);
     set_if_given(fields, "rights", *rights ? joined(rights).s : NULL);
     set_if_given(fields, "volumes", *volumes ? joined(volumes).s : NULL);
+    set_if_given(fields, "roles", *roles ? joined(roles).s : NULL);
     set_if_given(fields, "subtree", subtree);
     set_if_given(fields, "expires_ns", expires);
     err = ask(state_dir, fields, t->op, &reply);
@@ -175,17 +178,18 @@ static void print_revoked(const json_t *reply, bool script)
 static const struct token_cmd create = {
     {.name = "token create",
      .summary = "create a token for a gateway",
-     .usage = "NAME [--rights LIST] [--volume NAME] [--subtree BRANCH] [--expires WHEN]",
+     .usage = "NAME [--rights LIST] [--volume NAME] [--subtree BRANCH] [OPTION...]",
      .help = "Create a token, and print it. It can't have more than your own.\n"
              "\n"
              "  -r, --rights LIST      default: list,connect,start,create,reset,delete. Further:\n"
              "                         history, mask, superuser, protected, admin; or all\n"
              "  -V, --volume NAME      repeatable; default: that of PAGEFS_URL, else '*', for all\n"
              "  -s, --subtree BRANCH   only this branch or database and its descendants\n"
+             "  -U, --role NAME        only URLs for this role of the source; repeatable\n"
              "  -e, --expires WHEN     12h, 2027-01-31, never; default: 90d\n" HELP_END,
      .run = run},
     "token.create",
-    "rVsej",
+    "rVsUej",
     1,
     print_created};
 

@@ -32,6 +32,7 @@ static const char help[] =
     "  --volumes pagefs://HOSTS  serve those of these pageservers, each mounted while in use\n"
     "  -o OPTION,...             for these mounts, such as ca=FILE,cert=FILE,key=FILE\n"
     "  --max-servers N           that run at once (default: one for each 256 MiB of memory)\n"
+    "  --wait SPAN               how long others wait their turn at that limit (default 10min)\n"
     "  --idle SPAN               stop a server that has had no client for so long (default 5min)\n"
     "  --pgdata DIR              the cluster's directory in a branch, if it has several\n"
     "  --pg-bindir DIR           where Postgres' programs are; or --bindir\n"
@@ -112,6 +113,7 @@ static int parse(struct arguments *a, int argc, char **argv)
         {"volumes", .text = &c->volumes.url},
         {NULL, 'o', .text = &c->volumes.options},
         {"max-servers", .number = &max_servers, .min = 1, .max = 100000},
+        {"wait", .span = &c->databases.wait_ns},
         {"idle", .span = &c->databases.idle_ns},
         {"pgdata", .text = &c->databases.pgdata},
         {"pg-bindir", .text = &c->databases.bindir},
@@ -125,9 +127,10 @@ static int parse(struct arguments *a, int argc, char **argv)
         {"verbose", 'v', .flag = &verbose},
         {0},
     };
-    const int code = pfs_options_parse(&usage, options, argc, argv);
+    int code;
 
-    if (code >= 0)
+    c->databases.wait_ns = PFS_DB_WAIT_NS;
+    if ((code = pfs_options_parse(&usage, options, argc, argv)) >= 0)
         return code;
     if (verbose)
         pfs_log_set_level(PFS_LOG_DEBUG);

@@ -8,14 +8,52 @@
 #include "fs/client/client.h"
 #include "pg/gateway/database_impl.h"
 
+#define RETIRED_NS (5 * PFS_NS_PER_S)
+
+/* The caller's scope, with the branches that resets have given its root since the call began. */
+static json_t *current_scope(const struct pfs_db_caller *caller)
+{
+    struct pfs_databases *d = caller->databases;
+    json_t *scope = json_deep_copy(caller->within), *roots = json_object_get(scope, "roots");
+    const uint64_t root = pfs_json_uint(json_array_get(roots, 0), "id");
+    const char *name = pfs_json_string(scope, "name");
+
+    pthread_mutex_lock(&d->mu);
+    for (size_t i = 0; root && i < d->n; i++) {
+        const struct pfs_db_record *r = &d->dbs[i]->record;
+
+        if (!pfs_db_record_has_had(r, caller->uuid, root, name))
+            continue;
+        for (size_t k = 0; k < r->n_floors; k++)
+            if (r->floors[k].id > root)
+                json_array_append_new(roots,
+                                      json_pack("{s:I, s:I}", "id", (json_int_t)r->floors[k].id,
+                                                "floor", (json_int_t)r->floors[k].lsn));
+    }
+    pthread_mutex_unlock(&d->mu);
+    return scope;
+}
+
+static int ask_once(const struct pfs_db_caller *caller, const json_t *request, json_t **reply)
+{
+    json_t *confined = json_deep_copy(request);
+
+    if (caller->within && json_object_set_new(confined, PFS_SCOPE_FIELD, current_scope(caller))) {
+        json_decref(confined);
+        confined = NULL;
+    }
+    return pfs_client_ask_new(caller->volume, confined, reply);
+}
+
+/* A request can miss a branch that a reset replaces at that moment. The next one finds the new. */
 int pfs_db_ask(const struct pfs_db_caller *caller, json_t *request, json_t **reply)
 {
-    if (request && caller->within &&
-        json_object_set_new(request, PFS_SCOPE_FIELD, json_deep_copy(caller->within)) != 0) {
-        json_decref(request);
-        request = NULL;
-    }
-    return pfs_client_ask_new(caller->volume, request, reply);
+    int err = ask_once(caller, request, reply);
+
+    if (err == PFS_ENOENT || err == PFS_ERANGE || err == PFS_ESTALE)
+        err = ask_once(caller, request, reply);
+    json_decref(request);
+    return err;
 }
 
 int pfs_db_lineage(const char *volume, const char *branch, bool head, json_t **out)
@@ -42,7 +80,7 @@ int pfs_db_floors(const struct pfs_db *db, const char *volume, struct pfs_db_rec
     int err = 0;
 
     r->n_floors = 0;
-    if (!(r->floors = calloc(db->record.n_floors + 2, sizeof(*r->floors))))
+    if (!(r->floors = calloc(db->record.n_floors + 1, sizeof(*r->floors))))
         return pfs_fail(PFS_ENOMEM, "out of memory");
     for (size_t i = 0; i < db->record.n_floors && !err; i++) {
         const struct pfs_db_floor *floor = &db->record.floors[i];
@@ -65,7 +103,8 @@ int pfs_db_forget(struct pfs_db *db, const char *volume)
 
     pfs_db_server_stop(db, SIGINT);
     r.stage = PFS_DB_GONE;
-    r.script = "";
+    r.script = r.columns = r.pending_point = r.pending_script = "";
+    pfs_db_record_keep_masks(&r);
     if (!err)
         err = r.n_floors ? pfs_db_save(db, &r) : pfs_db_erase(db);
     free(r.floors);
@@ -97,11 +136,40 @@ int pfs_db_look(struct pfs_db *db, struct pfs_db_view *view)
     view->id = is_its_branch(db, answer) ? pfs_db_id_in(answer) : 0;
     if (view->id || !pfs_db_exists(db))
         return 0;
-    if (db->record.stage == PFS_DB_READY)
+    if (db->record.stage == PFS_DB_READY && !*db->record.login)
         pfs_log_info("db", "database '%s' is gone: its branch %s", pfs_db_decode(db->branch).s,
                      pfs_db_id_in(answer) ? "was replaced"
                                           : "has expired, or was deleted or renamed");
     return pfs_db_forget(db, view->volume);
+}
+
+int pfs_db_look_again(struct pfs_db *db, struct pfs_db_view *view)
+{
+    const int err = pfs_db_look(db, view);
+
+    return err || view->id ? err
+                           : pfs_fail(PFS_ESTALE, "the database's branch was deleted meanwhile");
+}
+
+static int set_expiry(const char *volume, const char *branch, uint64_t ns)
+{
+    return pfs_client_ask_new(volume,
+                              json_pack("{s:s, s:s, s:I}", "op", "branch.set", "name", branch,
+                                        "expires_ns", (json_int_t)ns),
+                              NULL);
+}
+
+int pfs_db_apply_expiry(const struct pfs_db *db, const struct pfs_db_view *view)
+{
+    if (pfs_json_uint(view->answer, "expires_ns") == db->record.expires_ns)
+        return 0;
+    return set_expiry(view->volume, db->branch, db->record.expires_ns);
+}
+
+void pfs_db_retire(const char *volume, const char *branch)
+{
+    if (set_expiry(volume, branch, pfs_wall_ns() + RETIRED_NS))
+        pfs_log_warn("db", "branch '%s' stays until it is deleted: %s", branch, pfs_err_message());
 }
 
 int pfs_db_find_volume(struct pfs_db *db, struct pfs_path *volume)

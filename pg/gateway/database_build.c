@@ -1,30 +1,18 @@
-/* Creates, resets and deletes databases, by the rules in database_impl.h. */
+/* Creates and deletes databases, and sets their passwords, by the rules in database_impl.h. */
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/clock.h"
 #include "base/failpoint.h"
-#include "base/log.h"
-#include "fs/client/client.h"
 #include "pg/gateway/database_impl.h"
 #include "pg/gateway/mask.h"
 
-#define CLAIM_NS    (86400 * PFS_NS_PER_S)
-#define RETIRED_NS  (5 * PFS_NS_PER_S)
-#define CLOSE_TRIES 100 /* the kernel tells a mount only later that files were closed */
+#define CLAIM_NS (86400 * PFS_NS_PER_S)
 
 static struct pfs_path why_now(void)
 {
     return pfs_path("%s", pfs_err_message());
-}
-
-static int set_expiry(const char *volume, const char *branch, uint64_t ns)
-{
-    return pfs_client_ask_new(volume,
-                              json_pack("{s:s, s:s, s:I}", "op", "branch.set", "name", branch,
-                                        "expires_ns", (json_int_t)ns),
-                              NULL);
 }
 
 /* Send a request, which is taken, that needs the branch to be unused. */
@@ -34,7 +22,7 @@ static int take_away(const struct pfs_db_caller *caller, json_t *request, json_t
 
     for (unsigned tries = 1;
          (err = pfs_db_ask(caller, json_deep_copy(request), reply)) == PFS_EBUSY &&
-         tries < CLOSE_TRIES;
+         tries < PFS_DB_CLOSE_TRIES;
          tries++)
         pfs_pg_pause();
     json_decref(request);
@@ -61,9 +49,32 @@ int pfs_db_remove(struct pfs_db *db, const struct pfs_db_caller *caller, struct 
     return pfs_db_forget(db, view->volume);
 }
 
+/* Somebody may have made a branch from it. */
+void pfs_db_discard(struct pfs_db *temp, const char *volume)
+{
+    struct pfs_db_view view = {.volume = volume};
+
+    pfs_db_server_stop(temp, SIGQUIT);
+    if (pfs_db_exists(temp) && pfs_db_look(temp, &view) == 0 && view.id &&
+        pfs_db_remove(temp, &(struct pfs_db_caller){.volume = volume}, &view) == PFS_EBUSY) {
+        pfs_db_retire(volume, temp->branch);
+        (void)!pfs_db_forget(temp, volume);
+    }
+    json_decref(view.answer);
+}
+
+int pfs_db_end_temp(struct pfs_db *temp, const char *volume, int err)
+{
+    const struct pfs_path why = why_now();
+
+    pfs_db_discard(temp, volume);
+    pfs_db_put(temp);
+    return err ? pfs_db_fail_again(err, why) : 0;
+}
+
 /* --- the branch ------------------------------------------------------------------------------- */
 
-static struct pfs_db_record planned(const struct pfs_db *db, const struct pfs_db_caller *caller,
+struct pfs_db_record pfs_db_planned(const struct pfs_db *db, const struct pfs_db_caller *caller,
                                     const struct pfs_db_plan *plan)
 {
     struct pfs_db_record r = db->record;
@@ -76,141 +87,85 @@ static struct pfs_db_record planned(const struct pfs_db *db, const struct pfs_db
     r.from = plan->from;
     r.script = plan->script ? plan->script : "";
     r.database = plan->database ? plan->database : "";
+    r.columns = plan->columns ? plan->columns : "";
     r.superuser = plan->superuser;
     r.expires_ns = plan->expires_ns;
     return r;
 }
 
 /* The branch is made with an expiry time that the record has, and so can be recognized if the
- * answer is lost. */
+ * answer is lost. With a mask, it is closed. login: as in the record. */
 static int create_branch(struct pfs_db *db, const struct pfs_db_caller *caller,
-                         const struct pfs_db_plan *plan)
+                         const struct pfs_db_plan *plan, const char *login,
+                         struct pfs_db_view *view)
 {
-    const uint64_t now_ns = pfs_wall_ns();
-    const uint64_t claim_ns = plan->expires_ns ? plan->expires_ns : now_ns + CLAIM_NS;
-    struct pfs_db_record r = planned(db, caller, plan);
+    struct pfs_db_record r = pfs_db_planned(db, caller, plan);
     int err;
 
     r.uuid = db->uuid;
     r.branch = db->branch;
+    r.login = login;
+    r.roles = plan->roles ? plan->roles : "";
+    r.rotations = plan->rotations;
     r.created_by = caller->who;
-    r.created_ns = now_ns;
-    r.claim_ns = claim_ns;
+    r.created_ns = pfs_wall_ns();
+    r.claim_ns = plan->expires_ns ? plan->expires_ns : r.created_ns + CLAIM_NS;
     if ((err = pfs_db_save(db, &r)) || (err = PFS_FAILPOINT("db-claimed")))
         return err;
-    return pfs_db_ask(caller,
-                      json_pack("{s:s, s:s, s:s, s:I}", "op", "branch.create", "name", db->branch,
-                                "from", plan->point, "expires_ns", (json_int_t)claim_ns),
-                      NULL);
-}
-
-/* Have the tokens whose root was the previous branch follow. */
-static int announce(struct pfs_db *db)
-{
-    const struct pfs_databases_config *c = &db->all->config;
-    const uint32_t old = (uint32_t)db->record.previous_id;
-    struct pfs_db_record r = db->record;
-
-    if (!old)
-        return 0;
-    if (c->replaced)
-        c->replaced(c->ctx, db->uuid, old, pfs_databases_floor(db->all, db->uuid, old, NULL),
-                    (uint32_t)db->record.branch_id);
-    r.previous_id = 0;
-    return pfs_db_save(db, &r);
-}
-
-/* An old branch that has children is kept, and expires with the last of them. The volume chooses
- * its name: any that we chose could have been taken by a token in the subtree. */
-static int replace(const struct pfs_db *db, const struct pfs_db_caller *caller,
-                   const struct pfs_db_plan *plan, const struct pfs_db_view *view)
-{
-    json_t *reply;
-    const int err =
-        take_away(caller,
-                  json_pack("{s:s, s:s, s:s, s:b}", "op", "branch.reset", "name", db->branch, "to",
-                            plan->point, "discard", !pfs_json_bool(view->answer, "needed")),
-                  &reply);
-    const char *retired = pfs_json_string(reply, "kept_as");
-
-    if (*retired && set_expiry(view->volume, retired, pfs_wall_ns() + RETIRED_NS))
-        pfs_log_warn("db", "branch '%s' stays until it is deleted: %s", retired, pfs_err_message());
-    json_decref(reply);
-    return err;
-}
-
-static int reset_branch(struct pfs_db *db, const struct pfs_db_caller *caller,
-                        const struct pfs_db_plan *plan, const struct pfs_db_view *view)
-{
-    const enum pfs_db_stage stage = db->record.stage;
-    json_t *after = NULL;
-    struct pfs_path why;
-    int err = announce(db);
-
-    if (err || (err = pfs_db_server_reserve(db)))
+    err = pfs_db_ask(caller,
+                     json_pack("{s:s, s:s, s:s, s:I}", "op", "branch.create", "name", db->branch,
+                               "from", plan->point, "expires_ns", (json_int_t)r.claim_ns),
+                     NULL);
+    if (err || (err = PFS_FAILPOINT("db-branched")) || (err = pfs_db_look_again(db, view)))
         return err;
-    if (!(err = pfs_db_save_stage(db, PFS_DB_REPLACING, "")) &&
-        !(err = replace(db, caller, plan, view)))
-        return 0;
-    why = why_now();
-    pfs_db_server_stop(db, SIGQUIT);
-    if (pfs_db_lineage(view->volume, db->branch, false, &after) == 0 &&
-        pfs_db_id_in(after) == view->id) /* nothing has happened */
-        (void)!pfs_db_save_stage(db, stage, "");
-    json_decref(after);
-    return pfs_db_fail_again(err, why);
-}
-
-/* Note the new branch. With a mask, it and all earlier ones without a floor are closed. */
-static int bind_branch(struct pfs_db *db, const struct pfs_db_caller *caller,
-                       const struct pfs_db_plan *plan, const struct pfs_db_view *view)
-{
-    const uint64_t old = db->record.branch_id;
-    const struct pfs_db_floor *had = pfs_db_record_find(&db->record, old);
-    struct pfs_db_record r = planned(db, caller, plan);
-    int err = pfs_db_floors(db, view->volume, &r);
-
-    /* The tokens need the old floor even if that branch was discarded. */
-    if (!err && plan->script && old && !pfs_db_record_find(&r, old))
-        r.floors[r.n_floors++] =
-            had ? *had : (struct pfs_db_floor){(uint32_t)old, PFS_SCOPE_CLOSED};
-    if (!err && plan->script)
-        r.floors[r.n_floors++] = (struct pfs_db_floor){view->id, PFS_SCOPE_CLOSED};
+    r = db->record;
     r.branch_id = view->id;
-    r.previous_id = old;
-    if (!err)
-        err = pfs_db_save(db, &r);
-    free(r.floors);
-    if (err || (err = announce(db)) ||
-        pfs_json_uint(view->answer, "expires_ns") == plan->expires_ns)
-        return err;
-    return set_expiry(view->volume, db->branch, plan->expires_ns);
+    err = pfs_db_save_floor(db, &r, view->id, plan->script ? PFS_SCOPE_CLOSED : 0);
+    return err ? err : pfs_db_apply_expiry(db, view);
 }
 
 /* --- the cluster ------------------------------------------------------------------------------ */
 
-/* Stop the masked server, and save the record with its floor. */
-static int finish_mask(struct pfs_db *db, const struct pfs_db_view *view,
-                       const struct pfs_pg_cluster *c, struct pfs_db_record r)
+/* All but the cluster. */
+static int describe_login(const struct pfs_db *db, struct pfs_db_login *l)
 {
-    json_t *answer = NULL;
-    pfs_lsn head = 0;
+    l->socket_dir = pfs_db_socket_dir(db);
+    l->port = PFS_DB_PORT;
+    l->is_sealed = db->server == PFS_DB_RUNNING;
+    l->role = pfs_path("%s", pfs_db_login_role(db));
+    l->password = pfs_db_password(db);
+    l->roles = pfs_path("%s", db->record.roles);
+    l->superuser = db->record.superuser;
+    return *l->password.s ? 0 : pfs_fail(PFS_EINTERNAL, "OpenSSL has no HMAC-SHA-256");
+}
+
+static int start_and_set_up(struct pfs_db *db, const struct pfs_db_plan *plan,
+                            const struct pfs_db_view *view, const char *inherited,
+                            struct pfs_db_login *l, struct pfs_path *database)
+{
+    const enum pfs_db_purpose purpose = plan->script ? PFS_DB_TO_MASK : PFS_DB_TO_PREPARE;
     int err;
 
-    r.floors = NULL;
+    if ((err = describe_login(db, l)) ||
+        (err = pfs_db_server_start(db, view, purpose, &l->cluster)) ||
+        (err = PFS_FAILPOINT("db-started")))
+        return err;
+    return pfs_db_role_set_up(l, plan->database, inherited, database);
+}
+
+/* Stop the masked server, and find the floor. */
+static int finish_mask(struct pfs_db *db, const struct pfs_db_view *view,
+                       const struct pfs_pg_cluster *c, pfs_lsn *floor)
+{
+    json_t *answer = NULL;
+    int err;
+
     pfs_db_server_stop(db, SIGINT);
     if (!(err = pfs_mask_finish(c)) &&
         !(err = pfs_db_lineage(view->volume, db->branch, true, &answer)))
-        err = pfs_lsn_parse(pfs_json_string(answer, "head"), &head);
+        err = pfs_lsn_parse(pfs_json_string(answer, "head"), floor);
     if (!err && pfs_db_id_in(answer) != view->id)
         err = pfs_fail(PFS_ESTALE, "the database's branch was replaced meanwhile");
-    if (!err && !(err = pfs_db_floors(db, view->volume, &r))) {
-        for (size_t i = 0; i < r.n_floors; i++)
-            if (r.floors[i].id == view->id)
-                r.floors[i].lsn = head;
-        err = pfs_db_save(db, &r);
-    }
-    free(r.floors);
     json_decref(answer);
     return err;
 }
@@ -219,97 +174,121 @@ static int finish_mask(struct pfs_db *db, const struct pfs_db_view *view,
 static int prepare(struct pfs_db *db, const struct pfs_db_plan *plan,
                    const struct pfs_db_view *view, const struct pfs_db_heritage *h, bool *masks)
 {
-    const struct pfs_path dir = pfs_db_socket_dir(db), password = pfs_db_password(db);
-    struct pfs_pg_cluster c;
-    const struct pfs_db_login login = {&c,       dir.s,      PFS_DB_PORT,
-                                       db->role, password.s, plan->superuser};
-    struct pfs_path database;
     struct pfs_db_record r = db->record;
-    int err;
+    struct pfs_mask mask = {.text = plan->script, .key = pfs_db_mask_key(db), .known = r.columns};
+    struct pfs_db_login login;
+    struct pfs_path database;
+    pfs_lsn floor = 0;
+    int err = start_and_set_up(db, plan, view, h->database.s, &login, &database);
 
-    if (!*password.s)
-        return pfs_fail(PFS_EINTERNAL, "OpenSSL has no HMAC-SHA-256");
-    if ((err = pfs_db_server_start(db, view, plan->script ? PFS_DB_TO_MASK : PFS_DB_TO_PREPARE,
-                                   &c)) ||
-        (err = PFS_FAILPOINT("db-started")) ||
-        (err = pfs_db_role_set_up(&login, plan->database, h->database.s, &database)))
-        return err;
-    *masks = plan->script != NULL;
-    if ((*masks && (err = pfs_mask_run(&login, database.s, plan->script))) ||
-        (err = PFS_FAILPOINT("db-prepared")))
-        return err;
+    if ((*masks = !err && plan->script))
+        err = pfs_mask_run(&login, database.s, &mask);
+    if (!err && !(err = PFS_FAILPOINT("db-prepared")) && plan->script)
+        err = finish_mask(db, view, &login.cluster, &floor);
     r.stage = PFS_DB_READY;
     r.database = database.s;
+    r.roles = login.roles.s;
+    r.columns = mask.columns ? mask.columns : r.columns;
+    r.warning = mask.warning.s;
     r.was_ready = true;
     r.masked = plan->script || h->masked;
-    if (plan->script)
-        return finish_mask(db, view, &c, r);
-    if ((err = pfs_db_save(db, &r)))
-        return err;
-    if (pfs_db_server_admit(db)) /* the first client starts another */
-        pfs_db_server_stop(db, SIGINT);
-    return 0;
+    if (!err)
+        err = pfs_db_save_floor(db, &r, view->id, floor);
+    free(mask.columns);
+    if (!err && !plan->script && (db->origin || pfs_db_server_admit(db)))
+        pfs_db_server_stop(db, SIGINT); /* the first client starts another */
+    return err;
 }
 
-static int set_password(struct pfs_db *db, const struct pfs_db_view *view)
-{
-    const struct pfs_path dir = pfs_db_socket_dir(db), password = pfs_db_password(db);
-    struct pfs_pg_cluster c;
-    const struct pfs_db_login login = {&c,       dir.s,      PFS_DB_PORT,
-                                       db->role, password.s, db->record.superuser};
-    const int err = *password.s ? pfs_db_server_start(db, view, PFS_DB_TO_PREPARE, &c)
-                                : pfs_fail(PFS_EINTERNAL, "OpenSSL has no HMAC-SHA-256");
+/* --- passwords -------------------------------------------------------------------------------- */
 
-    return err ? err : pfs_db_role_set_password(&login);
+static int save_roles(struct pfs_db *db, const char *roles)
+{
+    struct pfs_db_record r = db->record;
+
+    r.roles = roles;
+    return pfs_db_save(db, &r);
 }
 
 /* The record stays "ready": the only way out of any other stage would discard the data. */
 int pfs_db_rotate(struct pfs_db *db, const struct pfs_db_view *view)
 {
     struct pfs_db_record r = db->record;
+    struct pfs_db_login l;
     int err;
 
     r.rotations++;
-    if ((err = pfs_db_server_reserve(db)) || (err = pfs_db_save(db, &r)) ||
-        (err = set_password(db, view)) || (err = pfs_db_server_admit(db)))
+    if ((err = pfs_db_server_reserve(db, PFS_DB_IN_TURN)) || (err = pfs_db_save(db, &r)) ||
+        (err = describe_login(db, &l)) ||
+        (err = pfs_db_server_start(db, view, PFS_DB_TO_PREPARE, &l.cluster)) ||
+        (err = pfs_db_role_set_passwords(&l, NULL)) || (err = save_roles(db, l.roles.s)) ||
+        (err = pfs_db_server_admit(db)))
         pfs_db_server_stop(db, SIGQUIT);
+    return err;
+}
+
+/* Until the record lists the role, it may have its password of production, and isn't let in. */
+int pfs_db_add_role(struct pfs_db *db, const struct pfs_db_view *view, const char *role)
+{
+    struct pfs_db_login l;
+    int err;
+
+    if (pfs_role_list_has(db->record.roles, role))
+        return 0;
+    if ((err = pfs_db_server_wake(db, view, PFS_DB_IN_TURN)) || (err = describe_login(db, &l)))
+        return err;
+    if (!(err = pfs_db_server_enter(db, view, &l.cluster)) &&
+        !(err = pfs_db_role_set_passwords(&l, role)))
+        err = save_roles(db, l.roles.s);
+    if (pfs_db_server_admit(db))
+        pfs_db_server_stop(db, SIGINT);
     return err;
 }
 
 /* --- all of it -------------------------------------------------------------------------------- */
 
-/* A new database is taken back, unless its mask has failed: that stays to be seen. */
-static int give_up(struct pfs_db *db, const struct pfs_db_caller *caller, bool stays, int err,
-                   struct pfs_db_view *view)
-{
-    const struct pfs_path why = why_now();
-
-    pfs_db_server_stop(db, SIGQUIT);
-    if (!stays && pfs_db_look(db, view) == 0 && view->id)
-        (void)!pfs_db_remove(db, caller, view);
-    if (pfs_db_exists(db))
-        (void)!pfs_db_save_stage(
-            db, db->record.stage == PFS_DB_REPLACING ? PFS_DB_REPLACING : PFS_DB_FAILED, why.s);
-    return pfs_db_fail_again(err, why);
-}
-
-/* Whatever can refuse a reset does so before the data are gone. The heritage is checked again on
- * the branch that was really made, before any token follows to it. */
+/* A database that can't be built is removed, unless its mask has failed: that stays to be seen. */
 int pfs_db_build(struct pfs_db *db, const struct pfs_db_caller *caller,
                  const struct pfs_db_plan *plan, struct pfs_db_view *view)
 {
-    const bool is_new = !view->id;
     struct pfs_db_heritage heritage;
+    struct pfs_path why;
     bool masks = false;
-    int err = is_new ? pfs_db_server_reserve(db) : pfs_db_check_point(db, caller, plan);
+    int err = create_branch(db, caller, plan, db->origin ? db->origin->role : "", view);
 
-    if (err || (!is_new && (err = reset_branch(db, caller, plan, view))))
-        return err;
-    if ((!is_new || !(err = create_branch(db, caller, plan))) &&
-        !(err = PFS_FAILPOINT("db-branched")) && !(err = pfs_db_look(db, view)) && !view->id)
-        err = pfs_fail(PFS_ESTALE, "the database's branch was deleted meanwhile");
     if (!err && !(err = pfs_db_check_branch(db, plan, view, &heritage)) &&
-        !(err = bind_branch(db, caller, plan, view)))
-        err = prepare(db, plan, view, &heritage, &masks);
-    return err ? give_up(db, caller, !is_new || masks, err, view) : 0;
+        !(err = prepare(db, plan, view, &heritage, &masks)))
+        return 0;
+    why = why_now();
+    pfs_db_server_stop(db, SIGQUIT);
+    if (!masks && pfs_db_look(db, view) == 0 && view->id)
+        (void)!pfs_db_remove(db, caller, view);
+    if (pfs_db_exists(db))
+        (void)!pfs_db_save_stage(db, PFS_DB_FAILED, why.s);
+    return pfs_db_fail_again(err, why);
+}
+
+int pfs_db_inspect(const struct pfs_db_caller *caller, struct pfs_db *origin, const char *point,
+                   const char *database, pfs_db_look_fn *look, void *ctx)
+{
+    const struct pfs_db_plan plan = {.from = point, .point = point, .database = database};
+    struct pfs_db_view view = {.volume = caller->volume};
+    struct pfs_db_login login;
+    struct pfs_path chosen;
+    struct pfs_db *temp;
+    int err = pfs_db_take_temp(caller->databases, caller->uuid, origin, &temp);
+
+    if (err)
+        return err;
+    if (origin)
+        pfs_db_lend(origin);
+    if (!(err = pfs_db_server_reserve(temp, PFS_DB_IN_TURN)) &&
+        !(err = create_branch(temp, caller, &plan, origin ? origin->role : temp->role, &view)) &&
+        !(err = start_and_set_up(temp, &plan, &view, "", &login, &chosen)))
+        err = look(&login, chosen.s, ctx);
+    pfs_db_server_stop(temp, SIGQUIT);
+    if (origin)
+        pfs_db_reclaim(origin);
+    json_decref(view.answer);
+    return pfs_db_end_temp(temp, caller->volume, err);
 }

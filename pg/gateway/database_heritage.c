@@ -36,7 +36,7 @@ static bool must_be_masked(const struct pfs_db *db, const char *point)
     for (size_t i = 0; i < db->all->n; i++) {
         const struct pfs_db *other = db->all->dbs[i];
 
-        if ((other == db || strcmp(other->branch, named.s) == 0) &&
+        if ((other == db || other == db->origin || strcmp(other->branch, named.s) == 0) &&
             strcmp(other->uuid, db->uuid) == 0 && pfs_db_exists(other) &&
             (other->record.masked || *other->record.script))
             return true;
@@ -90,7 +90,8 @@ int pfs_db_check_point(const struct pfs_db *db, const struct pfs_db_caller *call
                                  json_pack("{s:s, s:I}", "op", "branch.lineage", "id",
                                            (json_int_t)pfs_json_uint(point, "id")),
                                  &answer);
-    if (!err)
+    /* If the point's branch was replaced just now, pfs_db_check_branch() decides. */
+    if (!err && pfs_db_id_in(answer))
         err = check(db, plan, json_object_get(answer, "lineage"), lsn, &heritage);
     json_decref(answer);
     json_decref(point);

@@ -2,16 +2,21 @@
  *
  * 1. One thread at a time *holds* a database. Only it changes the record, the branch or the server.
  * 2. Clients get in only while the record says "ready". That is saved last, and withdrawn first. So
- *    whatever is interrupted leaves a database that admits nobody, and is done again from the start
- *    by the next create or reset.
+ *    a create that is interrupted leaves a database that admits nobody, and is done again from the
+ *    start by the next create or reset.
  * 3. Before a branch is used, it is looked up, and compared with the record by uuid and id. If the
  *    name has passed to another branch, the database is gone, and that branch is left alone.
  * 4. A mask's floor is closed before its branch can be reached, and opened only after the masked
- *    server has been stopped and its files are durable. */
+ *    server has been stopped and its files are durable.
+ * 5. A *temporary* database serves one call, which holds it throughout. It has no clients and isn't
+ *    listed. The watcher removes one that is left over.
+ * 6. While a call works on a temporary database, it *lends* the real one: others may wake and use
+ *    that, but wait if they want to change its data, its passwords or its branch. */
 #ifndef PFS_PG_GATEWAY_DATABASE_IMPL_H
 #define PFS_PG_GATEWAY_DATABASE_IMPL_H
 
 #include <pthread.h>
+#include <sys/queue.h>
 
 #include "base/io.h"
 #include "base/json.h"
@@ -19,11 +24,14 @@
 #include "fs/api/scope.h"
 #include "pg/cluster/cluster.h"
 #include "pg/gateway/database_record.h"
+#include "pg/gateway/database_role.h"
 #include "pg/gateway/databases.h"
 
 #define PFS_DB_ROLE_PREFIX "pagefs_" /* and 20 hexadecimal digits */
 #define PFS_DB_ROLE_BYTES  28
 #define PFS_DB_PORT        "5432" /* only a part of the socket's name */
+#define PFS_DB_CLOSE_TRIES 100    /* the kernel tells a mount only later that files were closed */
+#define PFS_DB_UNCHANGED   "the reset has failed, and the database keeps its earlier data"
 
 enum pfs_db_server { PFS_DB_SLEEPING, PFS_DB_STARTING, PFS_DB_RUNNING, PFS_DB_STOPPING };
 
@@ -42,6 +50,9 @@ struct pfs_db {
 
     /* Guarded by mu. */
     bool held;
+    bool interrupted;             /* its holder is to stop waiting for a server */
+    struct pfs_db *temp, *origin; /* link a database and the temporary one that is made for it */
+    TAILQ_ENTRY(pfs_db) in_queue;
     unsigned routes, clients;
     uint64_t turned_away_ns;      /* monotonic: when a route last ended without a login; or 0 */
     uint64_t used_ns, checked_ns; /* monotonic: its last use, and check; 0: check it at once */
@@ -57,7 +68,8 @@ struct pfs_databases {
     pthread_cond_t changed; /* a database was put back, a server has ended, or `canceled` is set */
     struct pfs_db **dbs;
     size_t n;
-    unsigned servers, jobs;
+    TAILQ_HEAD(pfs_db_queue, pfs_db) queue; /* those that wait for a place for their server */
+    unsigned servers, waiting, jobs;
     bool canceled;
     uint64_t starts, start_failures, refusals;
 };
@@ -71,12 +83,27 @@ struct pfs_db_view {
 
 /* --- database_table.c ------------------------------------------------------------------------- */
 
+enum pfs_db_intent {
+    PFS_DB_TO_USE, /* it may be lent */
+    PFS_DB_TO_CHANGE,
+    PFS_DB_TO_END, /* a mask, or a wait for a server, is made to fail */
+};
+
 /* Hold a database, after waiting for its holder. If there is none, *out is a new one without a
- * record. interrupts: a mask that the holder runs is made to fail. Errors: PFS_ECANCELED. */
-int pfs_db_take(struct pfs_databases *d, const char *uuid, const char *branch, bool interrupts,
-                struct pfs_db **out) PFS_MUST_USE;
+ * record. Errors: PFS_ECANCELED. */
+int pfs_db_take(struct pfs_databases *d, const char *uuid, const char *branch,
+                enum pfs_db_intent intent, struct pfs_db **out) PFS_MUST_USE;
 /* End that. db may be NULL. */
 void pfs_db_put(struct pfs_db *db);
+/* Hold a new temporary database. origin, which the caller holds, may be NULL. */
+int pfs_db_take_temp(struct pfs_databases *d, const char *uuid, struct pfs_db *origin,
+                     struct pfs_db **out) PFS_MUST_USE;
+/* Lend that origin, and hold it again. The temporary one must have no server by then: the origin's
+ * holder may be waiting for its place. */
+void pfs_db_lend(struct pfs_db *db);
+void pfs_db_reclaim(struct pfs_db *db);
+/* Check that the gateway isn't stopping. Errors: PFS_ECANCELED. */
+int pfs_db_check_running(struct pfs_databases *d) PFS_MUST_USE;
 /* Whether connections keep its server from being stopped. The caller holds mu. */
 bool pfs_db_is_wanted(const struct pfs_db *db);
 /* Free a database that has no record, no holder and no routes. The caller holds mu. */
@@ -92,7 +119,10 @@ int pfs_db_records_load(struct pfs_databases *d,
                                    struct pfs_db_record *record)) PFS_MUST_USE;
 /* Durably replace the record by a copy of r. Pointers into the old one are then invalid. */
 int pfs_db_save(struct pfs_db *db, const struct pfs_db_record *r) PFS_MUST_USE;
-/* The same for one field, or two. */
+/* The same, with the floor of one branch set. */
+int pfs_db_save_floor(struct pfs_db *db, const struct pfs_db_record *r, uint32_t id,
+                      uint64_t lsn) PFS_MUST_USE;
+/* Save only these fields. */
 int pfs_db_save_expiry(struct pfs_db *db, uint64_t expires_ns) PFS_MUST_USE;
 int pfs_db_save_stage(struct pfs_db *db, enum pfs_db_stage stage, const char *error) PFS_MUST_USE;
 /* Remove the record. */
@@ -103,11 +133,14 @@ bool pfs_db_exists(const struct pfs_db *db);
 int pfs_db_fail_again(int err, struct pfs_path why);
 /* Make a name for a role. */
 int pfs_db_new_role(char role[PFS_DB_ROLE_BYTES]) PFS_MUST_USE;
-/* The role's password, for the holder; "" if it can't be computed. */
+/* For the holder: the name of its role in the cluster; that role's password, and the key of its
+ * mask, or "" if these can't be computed. */
+const char *pfs_db_login_role(const struct pfs_db *db);
 struct pfs_path pfs_db_password(const struct pfs_db *db);
-/* The URL of a database in its cluster. password may be "". */
-struct pfs_path pfs_db_url(const struct pfs_db *db, const char *host, const char *password,
-                           const char *database);
+struct pfs_path pfs_db_mask_key(const struct pfs_db *db);
+/* The URL of a database in its cluster. role: one of the source, or NULL. password may be "". */
+struct pfs_path pfs_db_url(const struct pfs_db *db, const char *host, const char *role,
+                           const char *password, const char *database);
 
 /* --- database_branch.c: from the fourth on, for the holder ------------------------------------ */
 
@@ -119,18 +152,24 @@ int pfs_db_lineage(const char *volume, const char *branch, bool head, json_t **o
 uint32_t pfs_db_id_in(const json_t *answer);
 /* Look up its branch. If it has none any more, its server is ended and it is forgotten. */
 int pfs_db_look(struct pfs_db *db, struct pfs_db_view *view) PFS_MUST_USE;
+/* The same for one that has had a branch. Errors: also PFS_ESTALE it has none. */
+int pfs_db_look_again(struct pfs_db *db, struct pfs_db_view *view) PFS_MUST_USE;
+/* Give its branch the expiry time of its record. */
+int pfs_db_apply_expiry(const struct pfs_db *db, const struct pfs_db_view *view) PFS_MUST_USE;
+/* Have a branch deleted as soon as it has no children. A failure is logged. */
+void pfs_db_retire(const char *volume, const char *branch);
 /* Where its volume is. */
 int pfs_db_find_volume(struct pfs_db *db, struct pfs_path *volume) PFS_MUST_USE;
 /* Erase its record, or keep only its floors. */
 int pfs_db_forget(struct pfs_db *db, const char *volume) PFS_MUST_USE;
-/* Give r those of the database's floors whose branches exist, with room for two more.
+/* Give r those of the database's floors whose branches exist, with room for one more.
  * Ownership: the caller frees r->floors, also after an error. */
 int pfs_db_floors(const struct pfs_db *db, const char *volume,
                   struct pfs_db_record *r) PFS_MUST_USE;
 /* Whether the branch's time is up. */
 bool pfs_db_has_expired(const struct pfs_db_view *view);
 
-/* --- database_server.c: for the holder -------------------------------------------------------- */
+/* --- database_server.c, database_queue.c: for the holder -------------------------------------- */
 
 enum pfs_db_purpose {
     PFS_DB_TO_SERVE,
@@ -138,19 +177,32 @@ enum pfs_db_purpose {
     PFS_DB_TO_MASK,    /* the same, and autovacuum is off */
 };
 
+/* How long to wait for a place. */
+enum pfs_db_patience {
+    PFS_DB_AT_ONCE,
+    PFS_DB_IN_TURN,      /* up to config.wait_ns */
+    PFS_DB_WHILE_ROUTED, /* the same, as long as a client waits */
+};
+
 /* Get a place for a new server: that of its present one, which is stopped; a free one; or that of a
  * server without clients. It is then STARTING, and must be admitted or stopped. Errors:
- * PFS_EAGAIN. */
-int pfs_db_server_reserve(struct pfs_db *db) PFS_MUST_USE;
+ * PFS_EAGAIN; PFS_EBUSY it was interrupted; PFS_ECANCELED. */
+int pfs_db_server_reserve(struct pfs_db *db, enum pfs_db_patience patience) PFS_MUST_USE;
+/* Stop one's server, and reserve its place for the other. Both are held, and may be the same. */
+void pfs_db_server_pass(struct pfs_db *from, struct pfs_db *to);
 /* Start it there, and wait until it is ready.
  * Errors: PFS_EBUSY another runs there; PFS_EPERM; PFS_EIO. */
 int pfs_db_server_start(struct pfs_db *db, const struct pfs_db_view *view,
                         enum pfs_db_purpose purpose, struct pfs_pg_cluster *c) PFS_MUST_USE;
-/* Let its role in, and nobody else. */
+/* Let the gateway into a running server as a superuser, until it is admitted again. */
+int pfs_db_server_enter(struct pfs_db *db, const struct pfs_db_view *view,
+                        struct pfs_pg_cluster *c) PFS_MUST_USE;
+/* Let its roles in, and nobody else. */
 int pfs_db_server_admit(struct pfs_db *db) PFS_MUST_USE;
-/* All three, for a database that is ready, unless its server runs. Also PFS_ENOENT it has
- * expired. */
-int pfs_db_server_wake(struct pfs_db *db, const struct pfs_db_view *view) PFS_MUST_USE;
+/* Reserve, start and admit the server of a database that is ready, unless it runs.
+ * Errors: also PFS_ENOENT it has expired. */
+int pfs_db_server_wake(struct pfs_db *db, const struct pfs_db_view *view,
+                       enum pfs_db_patience patience) PFS_MUST_USE;
 /* End it, if it runs, by SIGINT or SIGQUIT, and by stronger signals if it doesn't obey. The
  * thread's error message stays as it is. */
 void pfs_db_server_stop(struct pfs_db *db, int signal);
@@ -178,6 +230,9 @@ struct pfs_db_plan {
     const char *database; /* or NULL */
     bool superuser;
     uint64_t expires_ns;
+    const char *columns; /* that the mask was written for (mask.h); NULL: the mask is new */
+    const char *roles;   /* as in a record; or NULL */
+    uint64_t rotations;  /* the same */
 };
 
 /* What a database's branch has from its ancestors (database_heritage.c). */
@@ -193,15 +248,60 @@ int pfs_db_check_point(const struct pfs_db *db, const struct pfs_db_caller *call
 int pfs_db_check_branch(const struct pfs_db *db, const struct pfs_db_plan *plan,
                         const struct pfs_db_view *view, struct pfs_db_heritage *out) PFS_MUST_USE;
 
-/* Give a database a new branch, whether it has one or not, prepare it, and make it ready. The view
- * is kept up to date. */
+/* Its record while it is being built by this plan. */
+struct pfs_db_record pfs_db_planned(const struct pfs_db *db, const struct pfs_db_caller *caller,
+                                    const struct pfs_db_plan *plan);
+/* Give a new database, whose server's place is reserved, a branch, and make it ready. The view is
+ * kept up to date. A temporary one has no server afterwards. */
 int pfs_db_build(struct pfs_db *db, const struct pfs_db_caller *caller,
                  const struct pfs_db_plan *plan, struct pfs_db_view *view) PFS_MUST_USE;
 /* Give a database that is ready a new password. Its server is started anew for that. After a
  * failure the old password may still be valid, and the new one not. */
 int pfs_db_rotate(struct pfs_db *db, const struct pfs_db_view *view) PFS_MUST_USE;
+/* Give a role of its source a password, and let it in. Errors: PFS_EINVAL it can't have a URL. */
+int pfs_db_add_role(struct pfs_db *db, const struct pfs_db_view *view,
+                    const char *role) PFS_MUST_USE;
 /* Delete it with its branch. */
 int pfs_db_remove(struct pfs_db *db, const struct pfs_db_caller *caller,
                   struct pfs_db_view *view) PFS_MUST_USE;
+/* Delete a temporary database with its branch. */
+void pfs_db_discard(struct pfs_db *temp, const char *volume);
+/* The same, and put it back. Returns err, with its message. */
+int pfs_db_end_temp(struct pfs_db *temp, const char *volume, int err) PFS_MUST_USE;
+
+/* Call `look` with a server on a temporary copy of a point, which is within the caller's scope.
+ * origin: a database that the caller holds, whose role the copy gets; or NULL. database: as in a
+ * plan. */
+typedef int pfs_db_look_fn(const struct pfs_db_login *login, const char *database, void *ctx);
+int pfs_db_inspect(const struct pfs_db_caller *caller, struct pfs_db *origin, const char *point,
+                   const char *database, pfs_db_look_fn *look, void *ctx) PFS_MUST_USE;
+
+/* --- database_reset.c: for the holder --------------------------------------------------------- */
+
+/* Give a database another branch. If that fails, it stays as it was, and its record says why; only
+ * one that was to get its first mask is closed. The view is kept up to date. */
+int pfs_db_rebuild(struct pfs_db *db, const struct pfs_db_caller *caller,
+                   const struct pfs_db_plan *plan, struct pfs_db_view *view) PFS_MUST_USE;
+/* The same with the plan in its record. point and script replace those unless they are NULL. */
+int pfs_db_reset(struct pfs_db *db, const struct pfs_db_caller *caller, const char *point,
+                 const char *script, struct pfs_db_view *view) PFS_MUST_USE;
+/* Complete the reset that an earlier gateway has begun, if there is one. */
+int pfs_db_resume(struct pfs_db *db, struct pfs_db_view *view) PFS_MUST_USE;
+
+/* --- database_diff.c: for the holder ---------------------------------------------------------- */
+
+/* How its schema has changed since it was made or reset, in the style of diff -u.
+ * Ownership: the caller frees *text. */
+int pfs_db_diff(struct pfs_db *db, const struct pfs_db_caller *caller,
+                const struct pfs_db_view *view, const char *database, char **text) PFS_MUST_USE;
+
+/* --- database_status.c: under mu -------------------------------------------------------------- */
+
+/* Add the fields that answers have about a database. entry: its branch, as the caller may see it. */
+void pfs_db_describe(const struct pfs_db *db, const struct pfs_db_caller *caller,
+                     const json_t *entry, json_t *j);
+/* The operation db.list, which takes mu itself. */
+int pfs_db_list(struct pfs_databases *d, const struct pfs_db_caller *caller, const json_t *request,
+                json_t *answer) PFS_MUST_USE;
 
 #endif

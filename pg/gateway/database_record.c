@@ -17,7 +17,9 @@ struct record_field {
 
 static const struct record_field texts[] = {
     FIELD(uuid), FIELD(volume_name), FIELD(volume), FIELD(branch), FIELD(from), FIELD(database),
-    FIELD(created_by), FIELD(changed_by), FIELD(script), {0}};
+    FIELD(created_by), FIELD(changed_by), FIELD(script), FIELD(columns), FIELD(warning),
+    FIELD(roles), FIELD(login), FIELD(pending_point), FIELD(pending_script), FIELD(pending_scope),
+    {0}};
 static const struct record_field numbers[] = {
     FIELD(branch_id), FIELD(claim_ns), FIELD(previous_id), FIELD(created_ns), FIELD(expires_ns),
     FIELD(rotations), {0}};
@@ -117,6 +119,23 @@ struct pfs_db_floor *pfs_db_record_find(const struct pfs_db_record *r, uint64_t 
         if (r->floors[i].id == id)
             return &r->floors[i];
     return NULL;
+}
+
+bool pfs_db_record_has_had(const struct pfs_db_record *r, const char *uuid, uint64_t id,
+                           const char *branch)
+{
+    return r->stage != PFS_DB_GONE && strcmp(r->branch, branch) == 0 &&
+           strcmp(r->uuid, uuid) == 0 && (r->branch_id == id || pfs_db_record_find(r, id));
+}
+
+void pfs_db_record_keep_masks(struct pfs_db_record *r)
+{
+    size_t kept = 0;
+
+    for (size_t i = 0; i < r->n_floors; i++)
+        if (r->floors[i].lsn)
+            r->floors[kept++] = r->floors[i];
+    r->n_floors = kept;
 }
 
 uint64_t pfs_db_record_floor(const struct pfs_db_record *r, const char *uuid, uint32_t branch_id,

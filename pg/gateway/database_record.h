@@ -15,7 +15,8 @@ enum pfs_db_stage {
     PFS_DB_GONE, /* only its floors matter */
 };
 
-/* The first LSN at which a branch is masked; PFS_SCOPE_CLOSED if its mask isn't complete. */
+/* The first LSN at which a branch is masked; PFS_SCOPE_CLOSED if its mask isn't complete;
+ * 0 if it has none. */
 struct pfs_db_floor {
     uint32_t id;
     uint64_t lsn;
@@ -25,7 +26,7 @@ struct pfs_db_floor {
  * that variable, which only borrows what it points to. */
 struct pfs_db_record {
     enum pfs_db_stage stage;
-    const char *error; /* why it has failed */
+    const char *error; /* why it has failed or, if it is ready, why its last reset has */
 
     const char *uuid, *volume_name, *volume; /* the last is where the volume was found */
     const char *branch;
@@ -37,11 +38,17 @@ struct pfs_db_record {
     uint64_t created_ns, expires_ns;
     uint64_t rotations; /* how often its password was changed */
     bool superuser;
+    const char *roles; /* those of the source that have a URL, separated by commas */
+    const char *login; /* only of a temporary database: the login role that it is set up for */
 
-    const char *script; /* its own mask */
-    bool was_ready;     /* stored as the presence of "masked" */
-    bool masked;        /* it has a mask, or descends from a masked state */
-    /* Of the branches that it has had with a mask. While one of these exists, the record stays. */
+    /* A reset that is under way: its point, its mask if that is new, and its scope as JSON. */
+    const char *pending_point, *pending_script, *pending_scope;
+
+    const char *script;            /* its own mask */
+    const char *columns, *warning; /* see mask.h */
+    bool was_ready;                /* stored as the presence of "masked" */
+    bool masked;                   /* it has a mask, or descends from a masked state */
+    /* The branches that it has had, oldest first. While one with a mask exists, the record stays. */
     struct pfs_db_floor *floors;
     size_t n_floors;
 
@@ -61,6 +68,11 @@ int pfs_db_record_decode(json_t *json, struct pfs_db_record *out) PFS_MUST_USE;
 
 /* The entry for a branch, or NULL. */
 struct pfs_db_floor *pfs_db_record_find(const struct pfs_db_record *r, uint64_t id);
+/* Whether it is of the database `branch`, and the branch with this id is or was that one's. */
+bool pfs_db_record_has_had(const struct pfs_db_record *r, const char *uuid, uint64_t id,
+                           const char *branch);
+/* Remove the entries of branches without a mask. */
+void pfs_db_record_keep_masks(struct pfs_db_record *r);
 /* What the record says about pfs_databases_floor(). */
 uint64_t pfs_db_record_floor(const struct pfs_db_record *r, const char *uuid, uint32_t branch_id,
                              const char *branch);

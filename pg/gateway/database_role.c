@@ -2,6 +2,7 @@
  * stay data. Objects that initdb has made have oids below 16384. */
 #include "pg/gateway/database_role.h"
 
+#include <openssl/hmac.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -10,9 +11,11 @@
 #include "base/parallel.h"
 #include "pg/cluster/passwords.h"
 #include "pg/cluster/roles.h"
+#include "pg/gateway/token.h"
 
-#define SESSIONS  3
-#define TEXTS_MAX (256u << 20)
+#define PASSWORD_BYTES 16
+#define SESSIONS       3
+#define TEXTS_MAX      (256u << 20)
 
 /* --- statements; $1 is the role --------------------------------------------------------------- */
 
@@ -27,6 +30,11 @@ static const char list_unfinished[] = "select distinct database from pg_prepared
 static const char roll_back[] = "select format('rollback prepared %L', gid) from pg_prepared_xacts "
                                 "  where database = current_database()";
 
+static const char find_role[] = "select quote_ident(rolname), rolsuper or oid < 16384 "
+                                "from pg_authid where rolname = $1";
+
+PFS_EMBED(stand_ins, "pg/gateway/role_stand_ins.sql");
+PFS_EMBED(grant_all_data, "pg/gateway/role_grant_all_data.sql");
 PFS_EMBED(take_role, "pg/gateway/role_take.sql");
 PFS_EMBED(hand_over, "pg/gateway/role_hand_over.sql");
 PFS_EMBED(disarm_objects, "pg/gateway/role_disarm_objects.sql");
@@ -38,10 +46,13 @@ PFS_EMBED(disarm_parameters, "pg/gateway/role_disarm_parameters.sql");
 int pfs_db_open_as_admin(const struct pfs_db_login *l, const char *database,
                          struct pfs_pg_session **out)
 {
-    const struct pfs_pg_role admin = pfs_pg_role_choose(l->cluster, true);
-    int err =
-        pfs_pg_sql_open_as(l->cluster, l->socket_dir, l->port, admin.name, NULL, database, out);
+    const struct pfs_pg_role admin = pfs_pg_role_choose(&l->cluster, true);
+    struct pfs_pg_cluster as = l->cluster; /* its owner is the one who connects */
+    int err;
 
+    if (l->is_sealed)
+        as.uid = 0;
+    err = pfs_pg_sql_open_as(&as, l->socket_dir.s, l->port, admin.name, NULL, database, out);
     if (!err && !pfs_pg_sql_is_superuser(*out))
         err = pfs_fail(PFS_EPERM, "the cluster has no superuser that may log in");
     return err ? err : pfs_pg_sql(*out, "set synchronous_commit = off", NULL, NULL, 0);
@@ -50,8 +61,8 @@ int pfs_db_open_as_admin(const struct pfs_db_login *l, const char *database,
 int pfs_db_open_as_role(const struct pfs_db_login *l, const char *database,
                         struct pfs_pg_session **out)
 {
-    return pfs_pg_sql_open_as(l->cluster, l->socket_dir, l->port, l->role, l->password, database,
-                              out);
+    return pfs_pg_sql_open_as(&l->cluster, l->socket_dir.s, l->port, l->role.s, l->password.s,
+                              database, out);
 }
 
 int pfs_db_query_texts(struct pfs_pg_session *s, const char *query, const char *arg,
@@ -116,10 +127,11 @@ static int choose_database(const struct pfs_pg_session *s, const char *wanted,
 
 static int disarm(const struct pfs_db_login *l, struct pfs_pg_session *s)
 {
-    const int err = pfs_db_run_generated(s, disarm_roles, l->role);
+    const int err = pfs_db_run_generated(s, disarm_roles, l->role.s);
 
-    return err || pfs_pg_sql_version(s) < 15 ? err
-                                             : pfs_db_run_generated(s, disarm_parameters, l->role);
+    return err || pfs_pg_sql_version(s) < 15
+               ? err
+               : pfs_db_run_generated(s, disarm_parameters, l->role.s);
 }
 
 static int roll_back_prepared(const struct pfs_db_login *l, struct pfs_pg_session *s)
@@ -128,9 +140,9 @@ static int roll_back_prepared(const struct pfs_db_login *l, struct pfs_pg_sessio
     return pfs_db_run_generated(s, roll_back, NULL);
 }
 
-static int hand_over_objects(const struct pfs_db_login *l, struct pfs_pg_session *s)
+int pfs_db_role_hand_over(const struct pfs_db_login *l, struct pfs_pg_session *s)
 {
-    const int err = pfs_db_run_generated(s, hand_over, l->role);
+    const int err = pfs_db_run_generated(s, hand_over, l->role.s);
 
     return err ? err : pfs_db_run_generated(s, disarm_objects, NULL);
 }
@@ -179,21 +191,94 @@ static int in_each(const struct pfs_db_login *l, struct pfs_pg_session *first, c
     return err;
 }
 
-/* This commit waits for the disk, and so for all before it. */
-static int let_in(const struct pfs_db_login *l, struct pfs_pg_session *s)
+static int grant_to_stand_ins(const struct pfs_db_login *l, struct pfs_pg_session *s)
+{
+    return pfs_db_run_generated(s, grant_all_data, l->role.s);
+}
+
+static int confine(const struct pfs_db_login *l, struct pfs_pg_session *s)
+{
+    int err = in_each(l, s, list_databases, pfs_db_role_hand_over);
+
+    if (!err && !(err = pfs_pg_sql(s, stand_ins, NULL, NULL, 0)) && pfs_pg_sql_rows(s) > 0 &&
+        !(err = pfs_db_run_generated(s, stand_ins, NULL)))
+        err = in_each(l, s, list_databases, grant_to_stand_ins);
+    return err ? err : disarm(l, s);
+}
+
+/* --- passwords -------------------------------------------------------------------------------- */
+
+struct pfs_path pfs_db_derive(const void *key, size_t key_len, const char *text)
+{
+    unsigned char mac[EVP_MAX_MD_SIZE];
+    struct pfs_path out = {""};
+
+    if (HMAC(EVP_sha256(), key, (int)key_len, (const unsigned char *)text, strlen(text), mac, NULL))
+        pfs_token_hex(mac, PASSWORD_BYTES, out.s);
+    return out;
+}
+
+struct pfs_path pfs_db_role_password(const char *password, const char *role)
+{
+    return pfs_db_derive(password, strlen(password), role);
+}
+
+/* Give a role of the source its password, and add it to l->roles. */
+static int let_in_other(struct pfs_db_login *l, struct pfs_pg_session *s, const char *role)
+{
+    const struct pfs_path password = pfs_db_role_password(l->password.s, role);
+    struct pfs_pg_verifier verifier;
+    char name[160];
+    int err;
+
+    if (!*password.s)
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    if ((err = pfs_pg_sql(s, find_role, role, name, sizeof(name))))
+        return err;
+    if (!*name || strcmp(role, l->role.s) == 0)
+        return pfs_fail(PFS_EINVAL, "the database has no role '%s'; psql's \\du lists them", role);
+    if (*pfs_pg_sql_value(s, 0, 1) == 't')
+        return pfs_fail(PFS_EINVAL,
+                        "role '%s' is a superuser or a predefined role, and can't have a URL: "
+                        "without --role, you get a role that owns what superusers have made",
+                        role);
+    if ((err = pfs_role_list_add(&l->roles, role)) ||
+        (err = pfs_pg_password_verifier(password.s, &verifier)))
+        return err;
+    return pfs_pg_sql(
+        s, pfs_path("alter role %s login valid until 'infinity' password '%s'", name, verifier.s).s,
+        NULL, NULL, 0);
+}
+
+static int let_in_others(struct pfs_db_login *l, struct pfs_pg_session *s, const char *added)
+{
+    const struct pfs_path listed = l->roles;
+    struct pfs_path role;
+    int err;
+
+    *l->roles.s = '\0';
+    for (const char *list = listed.s; pfs_role_list_next(&list, &role);)
+        if ((err = let_in_other(l, s, role.s)) && err != PFS_EINVAL)
+            return err;
+    return added ? let_in_other(l, s, added) : 0;
+}
+
+/* The last commit waits for the disk, and so for all before it. */
+static int let_in(struct pfs_db_login *l, struct pfs_pg_session *s, const char *added)
 {
     struct pfs_pg_verifier verifier;
     int err;
 
-    if ((err = pfs_pg_password_verifier(l->password, &verifier)) ||
+    if ((err = let_in_others(l, s, added)) ||
+        (err = pfs_pg_password_verifier(l->password.s, &verifier)) ||
         (err = pfs_pg_sql(s, "set synchronous_commit = on", NULL, NULL, 0)))
         return err;
     return pfs_pg_sql(s,
-                      pfs_path("alter role %s login createdb inherit %s %s connection limit -1 "
+                      pfs_path("alter role %s login createdb inherit %s %s %s connection limit -1 "
                                "valid until 'infinity' password '%s'",
-                               l->role, l->superuser ? "superuser" : "noreplication",
+                               l->role.s, l->superuser ? "superuser" : "noreplication",
                                pfs_pg_sql_version(s) >= 16 ? "createrole" : "nocreaterole",
-                               verifier.s)
+                               *l->roles.s ? "bypassrls" : "nobypassrls", verifier.s)
                           .s,
                       NULL, NULL, 0);
 }
@@ -207,7 +292,7 @@ static int open_first(const struct pfs_db_login *l, struct pfs_pg_session **s)
     return pfs_db_open_as_admin(l, "postgres", s);
 }
 
-int pfs_db_role_set_up(const struct pfs_db_login *l, const char *wanted, const char *inherited,
+int pfs_db_role_set_up(struct pfs_db_login *l, const char *wanted, const char *inherited,
                        struct pfs_path *database)
 {
     struct pfs_pg_session *s;
@@ -216,23 +301,23 @@ int pfs_db_role_set_up(const struct pfs_db_login *l, const char *wanted, const c
     if (!err && !(err = pfs_pg_sql(s, list_databases, NULL, NULL, 0)) &&
         !(err = choose_database(s, wanted, inherited, database)) &&
         !(err = in_each(l, s, list_unfinished, roll_back_prepared)))
-        err = pfs_db_run_generated(s, take_role, l->role);
-    if (!err && !l->superuser && !(err = in_each(l, s, list_databases, hand_over_objects)))
-        err = disarm(l, s);
+        err = pfs_db_run_generated(s, take_role, l->role.s);
+    if (!err && !l->superuser)
+        err = confine(l, s);
     if (!err)
-        err = let_in(l, s);
+        err = let_in(l, s, NULL);
     pfs_pg_sql_close(&s);
     return err && err != PFS_EINVAL ? pfs_context(err, "setting up the database's role") : err;
 }
 
 /* A prepared transaction may have locked the role, and here it is the user's to end. */
-int pfs_db_role_set_password(const struct pfs_db_login *l)
+int pfs_db_role_set_passwords(struct pfs_db_login *l, const char *added)
 {
     struct pfs_pg_session *s;
     int err = open_first(l, &s);
 
     if (!err && !(err = pfs_pg_sql(s, "set lock_timeout = '30s'", NULL, NULL, 0)))
-        err = let_in(l, s);
+        err = let_in(l, s, added);
     pfs_pg_sql_close(&s);
-    return err ? pfs_context(err, "changing the database's password") : 0;
+    return err && err != PFS_EINVAL ? pfs_context(err, "setting the database's passwords") : err;
 }

@@ -10,6 +10,9 @@
  *    superuser when a trusted extension is created. Functions that are left to a superuser
  *    lose SECURITY DEFINER.
  * 4. User mappings lose their options, which have passwords, and tables of file_fdw are empty.
+ * 5. An ordinary role of the source can get a password, and then logs in as itself. The new role has
+ *    BYPASSRLS from then on, so that the views and functions that it has taken over from superusers
+ *    give that role the same rows as in the source.
  *
  * A copy of such a copy has the role already, which only gets another name and password. Since a
  * stranger may have controlled it, the superuser's sessions run no code of the cluster's. */
@@ -17,22 +20,36 @@
 #define PFS_PG_GATEWAY_DATABASE_ROLE_H
 
 #include "pg/cluster/sql.h"
+#include "pg/gateway/role_list.h"
 
 /* A server that lets superusers in without a password, and the role that is to get it. */
 struct pfs_db_login {
-    const struct pfs_pg_cluster *cluster;
-    const char *socket_dir, *port;
-    const char *role, *password;
-    bool superuser; /* then none of the above is needed */
+    struct pfs_pg_cluster cluster;
+    struct pfs_path socket_dir;
+    const char *port;
+    bool is_sealed; /* only root reaches the socket */
+    struct pfs_path role, password;
+    struct pfs_path roles; /* those of the source that have a URL (role_list.h) */
+    bool superuser;        /* then none of the above is needed */
 };
 
 /* Set up the role, durably, and choose the database for its URL: `wanted` unless that is NULL; the
  * only one that initdb hasn't made; `inherited` if there are several; postgres if there is none.
  * Errors: PFS_EINVAL there is no such database, or it isn't clear which; PFS_EIO. */
-int pfs_db_role_set_up(const struct pfs_db_login *l, const char *wanted, const char *inherited,
+int pfs_db_role_set_up(struct pfs_db_login *l, const char *wanted, const char *inherited,
                        struct pfs_path *database) PFS_MUST_USE;
-/* Durably give a role that was set up the password. Errors: PFS_EIO. */
-int pfs_db_role_set_password(const struct pfs_db_login *l) PFS_MUST_USE;
+/* Durably give the roles their passwords, as pfs_db_role_set_up() does. Those that no longer exist,
+ * or have become superusers, leave l->roles. added: one that joins them, or NULL.
+ * Errors: PFS_EINVAL that one can't have a URL; PFS_EIO. */
+int pfs_db_role_set_passwords(struct pfs_db_login *l, const char *added) PFS_MUST_USE;
+
+/* A password that follows from a key and a text; "" if it can't be computed. */
+struct pfs_path pfs_db_derive(const void *key, size_t key_len, const char *text);
+/* The password of a role of the source, from that of the database's own role. */
+struct pfs_path pfs_db_role_password(const char *password, const char *role);
+
+/* Apply rules 1, 3 and 4 to the database of a superuser's session. */
+int pfs_db_role_hand_over(const struct pfs_db_login *l, struct pfs_pg_session *s) PFS_MUST_USE;
 
 /* Open a session as a superuser, or as the role. */
 int pfs_db_open_as_admin(const struct pfs_db_login *l, const char *database,

@@ -9,12 +9,15 @@
 #include "pg/gateway/port_guests.h"
 
 #define RETRY_NS   PFS_NS_PER_S /* after a start that has failed */
+#define WAKES_MAX  3            /* a reset may stop the server that a client has just woken */
 #define SUSPECT_NS (2 * PFS_GUEST_LOGIN_S * PFS_NS_PER_S)
 
 struct pfs_db_route {
     struct pfs_db *db;
     uint64_t since_ns;
-    bool has_woken, logged_in;
+    bool logged_in;
+    unsigned wakes;
+    char user[PFS_DB_ROLE_BYTES + 64];
 };
 
 static int wake(struct pfs_db *db)
@@ -24,7 +27,8 @@ static int wake(struct pfs_db *db)
     int err = pfs_db_find_volume(db, &volume);
 
     if (!err && !(err = pfs_db_look(db, &view)))
-        err = view.id ? pfs_db_server_wake(db, &view) : pfs_fail(PFS_ENOENT, "it is gone");
+        err = view.id ? pfs_db_server_wake(db, &view, PFS_DB_WHILE_ROUTED)
+                      : pfs_fail(PFS_ENOENT, "it is gone");
     json_decref(view.answer);
     return err;
 }
@@ -44,6 +48,16 @@ static void wake_job(struct pfs_db *db)
     pthread_mutex_unlock(&db->all->mu);
 }
 
+/* Its own role, or ROLE.NAME for a role of its source. The caller holds mu. */
+static bool has_user(const struct pfs_db *db, const char *user)
+{
+    const size_t len = strlen(db->role);
+
+    return strncmp(user, db->role, len) == 0 && !*db->record.login &&
+           (!user[len] ||
+            (user[len] == '.' && pfs_role_list_has(db->record.roles, user + len + 1)));
+}
+
 /* The caller holds mu. */
 static int advance(struct pfs_db_route *r)
 {
@@ -51,10 +65,12 @@ static int advance(struct pfs_db_route *r)
 
     if (!pfs_db_exists(db))
         return pfs_fail(PFS_ENOENT, "the database is gone");
+    if (!has_user(db, r->user))
+        return pfs_fail(PFS_ENOENT, "the database has no such role since its reset");
     if (db->server == PFS_DB_RUNNING && db->record.stage == PFS_DB_READY &&
         !pfs_db_server_has_ended(db))
         return 1;
-    if (db->held)
+    if (db->held || (db->record.stage != PFS_DB_READY && *db->record.pending_point))
         return 0;
     if (db->record.stage != PFS_DB_READY)
         return pfs_fail(PFS_EACCES, "the database admits nobody, since its mask or its reset has "
@@ -63,12 +79,12 @@ static int advance(struct pfs_db_route *r)
         return pfs_fail(PFS_EAGAIN, "%s", db->failure);
     if (db->all->canceled)
         return pfs_fail(PFS_ECANCELED, "the gateway is stopping");
-    if (r->has_woken ||
+    if (r->wakes == WAKES_MAX ||
         (db->failed_err && db->failed_err != PFS_EAGAIN && r->since_ns < db->failed_ns + RETRY_NS))
         return pfs_fail(
             PFS_EIO,
             "the database's server didn't start, or it has expired: `pagefs db start` shows why");
-    r->has_woken = true;
+    r->wakes++;
     return pfs_db_delegate(db, wake_job);
 }
 
@@ -81,9 +97,10 @@ int pfs_databases_route(struct pfs_databases *d, const char *user, struct pfs_db
     if (!r)
         return pfs_fail(PFS_ENOMEM, "out of memory");
     r->since_ns = pfs_mono_ns();
+    snprintf(r->user, sizeof(r->user), "%s", user);
     pthread_mutex_lock(&d->mu);
     for (size_t i = 0; i < d->n && !r->db; i++)
-        if (strcmp(d->dbs[i]->role, user) == 0)
+        if (has_user(d->dbs[i], user))
             r->db = d->dbs[i];
     err = r->db ? advance(r) : pfs_fail(PFS_ENOENT, "no database has this user");
     if (err >= 0) {

@@ -32,7 +32,6 @@
 
 #define BY_PIDFD  ((idtype_t)3) /* P_PIDFD, which older headers lack */
 #define STOP_MS   60000         /* for each signal */
-#define ROOM_NS   (30 * PFS_NS_PER_S)
 #define NAMES_MAX 512
 
 /* The texts of the original's statements, which may have passwords. */
@@ -147,83 +146,34 @@ void pfs_db_server_stop(struct pfs_db *db, int signal)
     pthread_mutex_unlock(&d->mu);
 }
 
-/* --- the limit -------------------------------------------------------------------------------- */
-
-/* The server that has been without clients for longest. *soon: one that is held may end, or be put
- * back. */
-static struct pfs_db *find_idle(const struct pfs_databases *d, bool *soon)
+void pfs_db_server_pass(struct pfs_db *from, struct pfs_db *to)
 {
-    struct pfs_db *idle = NULL;
-
-    *soon = false;
-    for (size_t i = 0; i < d->n; i++) {
-        struct pfs_db *db = d->dbs[i];
-
-        if (db->server == PFS_DB_SLEEPING ||
-            (pfs_db_is_wanted(db) && db->server != PFS_DB_STOPPING))
-            continue;
-        if (db->held)
-            *soon |= db->server != PFS_DB_STARTING;
-        else if (!idle || db->used_ns < idle->used_ns)
-            idle = db;
-    }
-    return idle;
-}
-
-static int take_room(struct pfs_db *db)
-{
-    struct pfs_databases *d = db->all;
-    const uint64_t until_ns = pfs_mono_ns() + ROOM_NS;
-    int err = 0;
-
-    pthread_mutex_lock(&d->mu);
-    while (!err && !d->canceled && d->servers >= d->config.max_servers) {
-        bool soon;
-        struct pfs_db *idle = find_idle(d, &soon);
-
-        if (idle) {
-            idle->held = true;
-            idle->server = PFS_DB_STOPPING;
-            pthread_mutex_unlock(&d->mu);
-            pfs_db_server_stop(idle, SIGINT);
-            pfs_db_put(idle);
-            pthread_mutex_lock(&d->mu);
-        } else if (!soon || !pfs_cond_wait_until(&d->changed, &d->mu, until_ns)) {
-            d->refusals++;
-            err = pfs_fail(PFS_EAGAIN,
-                           "the gateway runs %u servers, its limit, and all are in use: try again "
-                           "later, stop one with `pagefs db stop`, or raise --max-servers",
-                           d->servers);
-        }
-    }
-    if (!err && d->canceled)
-        err = pfs_fail(PFS_ECANCELED, "the gateway is stopping");
-    if (!err) {
-        d->servers++;
-        db->server = PFS_DB_STARTING;
-    }
-    pthread_mutex_unlock(&d->mu);
-    return err;
-}
-
-int pfs_db_server_reserve(struct pfs_db *db)
-{
-    if (db->server == PFS_DB_SLEEPING)
-        return take_room(db);
-    end_process(db, SIGINT);
-    set_state(db, PFS_DB_STARTING);
-    return 0;
+    end_process(from, SIGINT);
+    pthread_mutex_lock(&from->all->mu);
+    from->server = PFS_DB_SLEEPING;
+    to->server = PFS_DB_STARTING;
+    pthread_mutex_unlock(&from->all->mu);
 }
 
 /* --- who gets in ------------------------------------------------------------------------------ */
 
-/* The role's line comes first, so it needs its password at all times. The file is changed in
- * place, since it is mounted in the server's sandbox. */
+/* The roles come first, so they need their passwords at all times. One of them may be a superuser
+ * in a cluster that is yet to be prepared; no client reaches that. */
+static struct pfs_path hba_text(const struct pfs_db *db, bool others)
+{
+    const bool has_clients = !others || db->server == PFS_DB_RUNNING;
+    struct pfs_path names = pfs_path("%s", pfs_db_login_role(db)), role;
+
+    for (const char *list = db->record.roles; has_clients && pfs_role_list_next(&list, &role);)
+        names = pfs_path("%s,\"%s\"", names.s, role.s);
+    return pfs_path("local all %s scram-sha-256\n%s", names.s,
+                    others ? "local all all trust\n" : "");
+}
+
+/* The file is changed in place, since it is mounted in the server's sandbox. */
 static int write_hba(const struct pfs_db *db, bool others)
 {
-    const struct pfs_path path = hba_of(db);
-    const struct pfs_path text =
-        pfs_path("local all %s scram-sha-256\n%s", db->role, others ? "local all all trust\n" : "");
+    const struct pfs_path path = hba_of(db), text = hba_text(db, others);
     const ssize_t len = (ssize_t)strlen(text.s);
     const int fd = open(path.s, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0644);
     const bool written = fd >= 0 && fchmod(fd, 0644) == 0 &&
@@ -296,10 +246,8 @@ void pfs_db_server_adopt(struct pfs_db *db)
         return;
     db->server = PFS_DB_STARTING;
     db->all->servers++;
-    if ((pid = listener(db)) > 0 && set_process(db, pid) == 0 && dir.st_uid == 0 &&
-        db->record.stage == PFS_DB_READY)
-        set_state(db, PFS_DB_RUNNING);
-    else
+    if ((pid = listener(db)) <= 0 || set_process(db, pid) || dir.st_uid != 0 ||
+        db->record.stage != PFS_DB_READY || pfs_db_server_admit(db))
         pfs_db_server_stop(db, SIGQUIT);
 }
 
@@ -410,23 +358,40 @@ static int spawn(struct pfs_db *db, const struct pfs_db_view *view, const char *
     return err;
 }
 
-static int start(struct pfs_db *db, const struct pfs_db_view *view, enum pfs_db_purpose purpose,
-                 struct pfs_pg_cluster *c)
+static int open_cluster(const struct pfs_db *db, const struct pfs_db_view *view,
+                        struct pfs_path *root, struct pfs_pg_cluster *c)
 {
-    const struct pfs_databases_config *config = &db->all->config;
-    struct pfs_pg_server server;
-    struct pfs_pg_child child;
-    struct pfs_path root;
     char *mount;
-    int lock = -1, err = pfs_find_mount(view->volume, &mount);
+    const int err = pfs_find_mount(view->volume, &mount);
 
     if (err)
         return err;
-    root = pfs_path("%s/branches/%s", mount, db->branch);
+    *root = pfs_path("%s/branches/%s", mount, db->branch);
     free(mount);
+    return pfs_pg_cluster_open(root->s, db->all->config.pgdata, db->all->config.bindir, c);
+}
+
+/* Only root reaches the socket, and the port passes on no other roles than those of the record. */
+int pfs_db_server_enter(struct pfs_db *db, const struct pfs_db_view *view, struct pfs_pg_cluster *c)
+{
+    struct pfs_path root;
+    int err = open_cluster(db, view, &root, c);
+
+    if (!err && !(err = write_hba(db, true)))
+        pfs_db_server_signal(db, SIGHUP);
+    return err;
+}
+
+static int start(struct pfs_db *db, const struct pfs_db_view *view, enum pfs_db_purpose purpose,
+                 struct pfs_pg_cluster *c)
+{
+    struct pfs_pg_server server;
+    struct pfs_pg_child child;
+    struct pfs_path root;
+    int lock = -1, err = open_cluster(db, view, &root, c);
+
     /* An open directory keeps the branch from being replaced. */
-    if (!(err = pfs_pg_cluster_open(root.s, config->pgdata, config->bindir, c)) &&
-        !(err = pfs_pg_server_lock(c, &lock)) &&
+    if (!err && !(err = pfs_pg_server_lock(c, &lock)) &&
         pfs_client_branch_id(pfs_path("/proc/self/fd/%d", lock).s) != view->id)
         err = pfs_fail(PFS_ESTALE, "the database's branch was replaced meanwhile");
     if (!err && !(err = spawn(db, view, root.s, purpose, c, &child)))
@@ -447,7 +412,8 @@ int pfs_db_server_start(struct pfs_db *db, const struct pfs_db_view *view,
     return err;
 }
 
-int pfs_db_server_wake(struct pfs_db *db, const struct pfs_db_view *view)
+int pfs_db_server_wake(struct pfs_db *db, const struct pfs_db_view *view,
+                       enum pfs_db_patience patience)
 {
     struct pfs_pg_cluster c;
     int err;
@@ -456,7 +422,7 @@ int pfs_db_server_wake(struct pfs_db *db, const struct pfs_db_view *view)
         return pfs_fail(PFS_ENOENT, "the database has expired");
     if (!pfs_db_server_has_ended(db))
         return 0;
-    if ((err = pfs_db_server_reserve(db)) ||
+    if ((err = pfs_db_server_reserve(db, patience)) ||
         (err = pfs_db_server_start(db, view, PFS_DB_TO_SERVE, &c)) ||
         (err = pfs_db_server_admit(db)))
         pfs_db_server_stop(db, SIGQUIT);

@@ -3,7 +3,6 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fnmatch.h>
-#include <openssl/hmac.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
@@ -11,12 +10,12 @@
 
 #include "base/bytes.h"
 #include "pg/gateway/database_impl.h"
+#include "pg/gateway/token.h"
 
-#define DIR_NAME       "db"
-#define SUFFIX         ".json"
-#define RECORD_MAX     (16u << 20)
-#define PASSWORD_BYTES 16
-#define SLASH          "%2F"
+#define DIR_NAME   "db"
+#define SUFFIX     ".json"
+#define RECORD_MAX (16u << 20)
+#define SLASH      "%2F"
 
 /* --- files ------------------------------------------------------------------------------------ */
 
@@ -92,28 +91,47 @@ int pfs_db_records_load(struct pfs_databases *d,
     return err ? pfs_context(err, "%s/" DIR_NAME, d->config.state_dir) : 0;
 }
 
+/* Returns 1 and the next record, 0 at the end, or an error for one that can't be read. */
+static int next_stored(DIR *dir, const char *state_dir, struct pfs_db_record *out)
+{
+    for (const struct dirent *e; dir && (e = readdir(dir));) {
+        const struct pfs_path file = pfs_path("%s/" DIR_NAME "/%s", state_dir, e->d_name);
+        int err;
+
+        if (fnmatch("*" SUFFIX, e->d_name, 0) != 0)
+            continue;
+        err = pfs_db_record_decode(json_load_file(file.s, 0, NULL), out);
+        if (!err || access(file.s, F_OK) == 0)
+            return err ? err : 1;
+    }
+    pfs_db_record_init(out);
+    return 0;
+}
+
 uint64_t pfs_databases_stored_floor(const char *state_dir, const char *uuid, uint32_t branch_id,
                                     const char *branch)
 {
     DIR *dir = opendir(pfs_path("%s/" DIR_NAME, state_dir).s);
     uint64_t floor = dir || errno == ENOENT ? 0 : UINT64_MAX;
+    struct pfs_db_record r;
+    int found;
 
-    for (const struct dirent *e; dir && (e = readdir(dir));) {
-        const struct pfs_path file = pfs_path("%s/" DIR_NAME "/%s", state_dir, e->d_name);
-        struct pfs_db_record record;
-
-        if (fnmatch("*" SUFFIX, e->d_name, 0) != 0)
-            continue;
-        if (pfs_db_record_decode(json_load_file(file.s, 0, NULL), &record) &&
-            access(file.s, F_OK) == 0)
-            floor = UINT64_MAX;
-        else
-            floor = pfs_max64(floor, pfs_db_record_floor(&record, uuid, branch_id, branch));
-        pfs_db_record_release(&record);
-    }
+    for (; (found = next_stored(dir, state_dir, &r)) > 0; pfs_db_record_release(&r))
+        floor = pfs_max64(floor, pfs_db_record_floor(&r, uuid, branch_id, branch));
     if (dir)
         closedir(dir);
-    return floor;
+    return found ? UINT64_MAX : floor;
+}
+
+void pfs_databases_stored_record(const char *state_dir, const char *uuid, uint32_t branch_id,
+                                 const char *branch, struct pfs_db_record *out)
+{
+    DIR *dir = opendir(pfs_path("%s/" DIR_NAME, state_dir).s);
+
+    while (next_stored(dir, state_dir, out) && !pfs_db_record_has_had(out, uuid, branch_id, branch))
+        pfs_db_record_release(out);
+    if (dir)
+        closedir(dir);
 }
 
 static void publish(struct pfs_db *db, const struct pfs_db_record *record)
@@ -145,6 +163,23 @@ int pfs_db_save(struct pfs_db *db, const struct pfs_db_record *r)
     }
     publish(db, &copy);
     return 0;
+}
+
+int pfs_db_save_floor(struct pfs_db *db, const struct pfs_db_record *r, uint32_t id, uint64_t lsn)
+{
+    struct pfs_db_record next = *r;
+    int err;
+
+    if (!(next.floors = calloc(r->n_floors + 1, sizeof(*r->floors))))
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    next.n_floors = 0;
+    for (size_t i = 0; i < r->n_floors; i++)
+        if (r->floors[i].id != id)
+            next.floors[next.n_floors++] = r->floors[i];
+    next.floors[next.n_floors++] = (struct pfs_db_floor){id, lsn};
+    err = pfs_db_save(db, &next);
+    free(next.floors);
+    return err;
 }
 
 int pfs_db_save_expiry(struct pfs_db *db, uint64_t expires_ns)
@@ -193,50 +228,59 @@ int pfs_db_fail_again(int err, struct pfs_path why)
 
 /* --- names ------------------------------------------------------------------------------------ */
 
-static void put_hex(char *text, const unsigned char *bytes, size_t len)
-{
-    for (size_t i = 0; i < len; i++)
-        snprintf(text + 2 * i, 3, "%02x", bytes[i]);
-}
-
 int pfs_db_new_role(char role[PFS_DB_ROLE_BYTES])
 {
     unsigned char bytes[(PFS_DB_ROLE_BYTES - sizeof(PFS_DB_ROLE_PREFIX)) / 2];
     const int err = random_bytes(bytes, sizeof(bytes));
 
     if (!err)
-        put_hex(stpcpy(role, PFS_DB_ROLE_PREFIX), bytes, sizeof(bytes));
+        pfs_token_hex(bytes, sizeof(bytes), stpcpy(role, PFS_DB_ROLE_PREFIX));
     return err;
+}
+
+const char *pfs_db_login_role(const struct pfs_db *db)
+{
+    return *db->record.login ? db->record.login : db->role;
 }
 
 struct pfs_path pfs_db_password(const struct pfs_db *db)
 {
-    const struct pfs_path of = pfs_path("%s %u", db->role, (unsigned)db->record.rotations);
-    unsigned char mac[EVP_MAX_MD_SIZE];
-    struct pfs_path text = {""};
-
-    if (HMAC(EVP_sha256(), db->all->secret, sizeof(db->all->secret), (const unsigned char *)of.s,
-             strlen(of.s), mac, NULL))
-        put_hex(text.s, mac, PASSWORD_BYTES);
-    return text;
+    return pfs_db_derive(
+        db->all->secret, sizeof(db->all->secret),
+        pfs_path("%s %u", pfs_db_login_role(db), (unsigned)db->record.rotations).s);
 }
 
-struct pfs_path pfs_db_url(const struct pfs_db *db, const char *host, const char *password,
-                           const char *database)
+struct pfs_path pfs_db_mask_key(const struct pfs_db *db)
+{
+    return pfs_db_derive(db->all->secret, sizeof(db->all->secret),
+                         pfs_path("%s mask", pfs_db_login_role(db)).s);
+}
+
+/* Postgres' names have fewer than 64 bytes. */
+static struct pfs_path percent_encoded(const char *name)
+{
+    struct pfs_path out = {""};
+
+    for (size_t i = 0, len = 0; name[i] && i < 64; i++) {
+        const unsigned char c = (unsigned char)name[i];
+
+        len += (size_t)snprintf(out.s + len, 4,
+                                (c < 128 && isalnum(c)) || strchr("-._", c) ? "%c" : "%%%02X", c);
+    }
+    return out;
+}
+
+struct pfs_path pfs_db_url(const struct pfs_db *db, const char *host, const char *role,
+                           const char *password, const char *database)
 {
     const char *query = db->all->config.url_query;
     const bool brackets = strchr(host, ':') && *host != '[';
-    char name[3 * 64 + 1] = "";
+    const struct pfs_path user =
+        role ? pfs_path("%s.%s", db->role, percent_encoded(role).s) : pfs_path("%s", db->role);
 
-    for (size_t len = 0; *database && len + 3 < sizeof(name); database++) {
-        const unsigned char c = (unsigned char)*database;
-
-        len += (size_t)snprintf(name + len, 4,
-                                (c < 128 && isalnum(c)) || strchr("-._", c) ? "%c" : "%%%02X", c);
-    }
-    return pfs_path("postgresql://%s%s%s@%s%s%s:%u/%s%s%s", db->role, *password ? ":" : "",
-                    password, brackets ? "[" : "", host, brackets ? "]" : "", db->all->config.port,
-                    name, query ? "?" : "", query ? query : "");
+    return pfs_path("postgresql://%s%s%s@%s%s%s:%u/%s%s%s", user.s, *password ? ":" : "", password,
+                    brackets ? "[" : "", host, brackets ? "]" : "", db->all->config.port,
+                    percent_encoded(database).s, query ? "?" : "", query ? query : "");
 }
 
 /* Replace `from` in the first len bytes. A result that is too long is empty. */

@@ -1,6 +1,7 @@
 /* The table of databases, and who holds them. */
 #include <assert.h>
 #include <errno.h>
+#include <inttypes.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/array.h"
+#include "base/backoff.h"
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/thread.h"
@@ -43,7 +45,7 @@ void pfs_db_collect(struct pfs_db *db)
     struct pfs_databases *d = db->all;
     size_t i = 0;
 
-    if (db->record.stage || db->held || db->routes)
+    if (db->record.stage || db->held || db->temp || db->routes)
         return;
     assert(db->server == PFS_DB_SLEEPING);
     while (d->dbs[i] != db)
@@ -65,19 +67,35 @@ static struct pfs_db *find(const struct pfs_databases *d, const char *uuid, cons
     return NULL;
 }
 
-int pfs_db_take(struct pfs_databases *d, const char *uuid, const char *branch, bool interrupts,
-                struct pfs_db **out)
+static bool is_taken(const struct pfs_db *db, enum pfs_db_intent intent)
+{
+    return db->held || (db->temp && (intent != PFS_DB_TO_USE || db->record.stage != PFS_DB_READY));
+}
+
+static void interrupt(struct pfs_db *db)
+{
+    const struct pfs_db *built = db->temp ? db->temp : db;
+
+    if (*db->record.login)
+        return;
+    db->interrupted = true;
+    if (built->record.stage == PFS_DB_PREPARING && *built->record.script)
+        pfs_db_server_signal(built, SIGQUIT);
+}
+
+int pfs_db_take(struct pfs_databases *d, const char *uuid, const char *branch,
+                enum pfs_db_intent intent, struct pfs_db **out)
 {
     char role[PFS_DB_ROLE_BYTES];
     struct pfs_db *db = NULL;
     int err = pfs_db_new_role(role);
 
     pthread_mutex_lock(&d->mu);
-    while (!err && !d->canceled && (db = find(d, uuid, branch)) && db->held) {
-        if (interrupts && db->record.stage == PFS_DB_PREPARING && *db->record.script)
-            pfs_db_server_signal(db, SIGQUIT);
+    while (!err && !d->canceled && (db = find(d, uuid, branch)) && is_taken(db, intent)) {
+        if (intent == PFS_DB_TO_END)
+            interrupt(db);
         pfs_cond_wait_until(&d->changed, &d->mu,
-                            interrupts ? pfs_mono_ns() + AGAIN_NS : UINT64_MAX);
+                            intent == PFS_DB_TO_END ? pfs_mono_ns() + AGAIN_NS : UINT64_MAX);
     }
     if (!err && d->canceled)
         err = pfs_fail(PFS_ECANCELED, "the gateway is stopping");
@@ -93,7 +111,10 @@ int pfs_db_take(struct pfs_databases *d, const char *uuid, const char *branch, b
 static void put_locked(struct pfs_db *db)
 {
     assert(db->held && db->server != PFS_DB_STARTING && db->server != PFS_DB_STOPPING);
-    db->held = false;
+    db->held = db->interrupted = false;
+    if (db->origin)
+        db->origin->temp = NULL;
+    db->origin = NULL;
     pthread_cond_broadcast(&db->all->changed);
     pfs_db_collect(db);
 }
@@ -107,6 +128,47 @@ void pfs_db_put(struct pfs_db *db)
     pthread_mutex_lock(&d->mu);
     put_locked(db);
     pthread_mutex_unlock(&d->mu);
+}
+
+int pfs_db_take_temp(struct pfs_databases *d, const char *uuid, struct pfs_db *origin,
+                     struct pfs_db **out)
+{
+    const struct pfs_path branch = pfs_path("pagefs-temp-%016" PRIx64, pfs_random_id());
+    const int err = pfs_db_take(d, uuid, branch.s, PFS_DB_TO_CHANGE, out);
+
+    if (!*out || !origin)
+        return err;
+    pthread_mutex_lock(&d->mu);
+    origin->temp = *out;
+    (*out)->origin = origin;
+    pthread_mutex_unlock(&d->mu);
+    return 0;
+}
+
+void pfs_db_lend(struct pfs_db *db)
+{
+    assert(db->temp);
+    pfs_db_put(db);
+}
+
+void pfs_db_reclaim(struct pfs_db *db)
+{
+    pthread_mutex_lock(&db->all->mu);
+    assert(db->temp->server == PFS_DB_SLEEPING);
+    while (db->held)
+        pthread_cond_wait(&db->all->changed, &db->all->mu);
+    db->held = true;
+    pthread_mutex_unlock(&db->all->mu);
+}
+
+int pfs_db_check_running(struct pfs_databases *d)
+{
+    bool canceled;
+
+    pthread_mutex_lock(&d->mu);
+    canceled = d->canceled;
+    pthread_mutex_unlock(&d->mu);
+    return canceled ? pfs_fail(PFS_ECANCELED, "the gateway is stopping") : 0;
 }
 
 struct job {
@@ -160,7 +222,8 @@ static int add_loaded(struct pfs_databases *d, const char *role, struct pfs_db_r
     }
     db->record = *record;
     pfs_db_server_adopt(db);
-    if (db->record.stage != PFS_DB_READY)
+    if (db->record.stage != PFS_DB_READY || *record->login || *record->pending_point ||
+        record->previous_id)
         db->checked_ns = 0;
     return 0;
 }
@@ -220,6 +283,7 @@ int pfs_databases_open(const struct pfs_databases_config *config, struct pfs_dat
         d->config.max_servers = (unsigned)pfs_max64(memory / SERVER_BYTES, 2);
     if (!config->idle_ns)
         d->config.idle_ns = PFS_DB_IDLE_NS;
+    TAILQ_INIT(&d->queue);
     pthread_mutex_init(&d->mu, NULL);
     pthread_cond_init(&d->changed, NULL);
     if ((err = make_run_dir(config->run_dir)) ||
@@ -265,7 +329,6 @@ void pfs_databases_close(struct pfs_databases *d)
 
 /* --- questions -------------------------------------------------------------------------------- */
 
-/* During a reset the new branch isn't known yet, but no token has it as a root either. */
 uint64_t pfs_databases_floor(struct pfs_databases *d, const char *uuid, uint32_t branch_id,
                              const char *branch)
 {
@@ -292,17 +355,22 @@ bool pfs_databases_need_volume(struct pfs_databases *d, const char *volume_name)
 
 void pfs_databases_status(struct pfs_databases *d, json_t *status)
 {
-    uint64_t databases = 0, clients = 0;
+    uint64_t databases = 0, clients = 0, failed = 0;
 
     pthread_mutex_lock(&d->mu);
     for (size_t i = 0; i < d->n; i++) {
-        databases += pfs_db_exists(d->dbs[i]);
+        if (!pfs_db_exists(d->dbs[i]) || *d->dbs[i]->record.login)
+            continue;
+        databases++;
+        failed += *d->dbs[i]->record.error != 0;
         clients += d->dbs[i]->clients;
     }
     pfs_json_set_uint(status, "databases", databases);
     pfs_json_set_uint(status, "servers", d->servers);
     pfs_json_set_uint(status, "max_servers", d->config.max_servers);
     pfs_json_set_uint(status, "clients", clients);
+    pfs_json_set_uint(status, "waiting", d->waiting);
+    pfs_json_set_uint(status, "failed", failed);
     pfs_json_set_uint(status, "starts", d->starts);
     pfs_json_set_uint(status, "start_failures", d->start_failures);
     pfs_json_set_uint(status, "refusals", d->refusals);

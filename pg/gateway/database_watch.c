@@ -40,6 +40,12 @@ static void stop_if_idle(struct pfs_db *db)
         pfs_db_server_stop(db, SIGINT);
 }
 
+/* For the holder, or under mu. */
+static bool is_unfinished(const struct pfs_db *db)
+{
+    return !db->temp && (*db->record.login || *db->record.pending_point || db->record.previous_id);
+}
+
 static int check_branch(struct pfs_db *db, struct pfs_db_view *view)
 {
     const int err = pfs_db_exists(db) ? pfs_db_look(db, view) : pfs_db_forget(db, view->volume);
@@ -47,6 +53,12 @@ static int check_branch(struct pfs_db *db, struct pfs_db_view *view)
 
     if (err || !view->id)
         return err;
+    if (*db->record.login) {
+        pfs_db_discard(db, view->volume);
+        return 0;
+    }
+    if (is_unfinished(db))
+        return pfs_db_resume(db, view);
     if (db->server == PFS_DB_RUNNING && pfs_db_has_expired(view)) {
         pfs_log_info("db", "database '%s' has expired", pfs_db_decode(db->branch).s);
         pfs_db_server_stop(db, SIGINT);
@@ -88,6 +100,8 @@ static bool is_due(const struct pfs_db *db, uint64_t wall_ns)
 
     if (!pfs_db_exists(db))
         return ago_ns >= GONE_NS;
+    if (is_unfinished(db) && ago_ns >= RUNNING_NS)
+        return true;
     if (expired && (wall_ns - expires_ns < EXPIRED_NS ? ago_ns >= TICK_NS : ago_ns >= EXPIRED_NS))
         return true;
     if (db->server == PFS_DB_RUNNING)
@@ -103,7 +117,8 @@ void *pfs_db_watch(void *databases)
     while (!d->canceled) {
         const uint64_t until_ns = pfs_mono_ns() + TICK_NS, wall_ns = pfs_wall_ns();
 
-        for (size_t i = 0; i < d->n && d->jobs < d->config.max_servers + SPARE_JOBS; i++) {
+        for (size_t i = 0; i < d->n && d->jobs < d->config.max_servers + d->waiting + SPARE_JOBS;
+             i++) {
             struct pfs_db *db = d->dbs[i];
 
             if (db->record.stage && !db->held && is_due(db, wall_ns) &&

@@ -9,8 +9,10 @@
 
 #include "base/path.h"
 #include "fs/api/operation.h"
+#include "pg/gateway/database_record.h"
 
 #define PFS_DB_IDLE_NS (300 * PFS_NS_PER_S) /* by default */
+#define PFS_DB_WAIT_NS (600 * PFS_NS_PER_S)
 
 struct pfs_databases;
 
@@ -21,6 +23,7 @@ struct pfs_databases_config {
     const char *url_query;       /* what follows "?" in URLs, such as "sslmode=require"; or NULL */
     unsigned max_servers;        /* that run at once; 0: one for each 256 MiB of memory */
     uint64_t idle_ns;            /* after which a server without clients stops; 0: five minutes */
+    uint64_t wait_ns;            /* how long a call or a client waits its turn at max_servers */
     const char *pgdata, *bindir; /* as for `pagefs pg start`; or NULL */
     const char *const *settings; /* "NAME=VALUE" for all servers, up to a NULL; or NULL */
     /* Find a volume by its name, mounting it if need be; *volume is for pfs_client_open(). Needed
@@ -47,19 +50,22 @@ void pfs_databases_close(struct pfs_databases *d);
 /* Who calls. The adapter has checked its right to the operation and to the volume; the volume
  * checks what lies in its subtree. */
 struct pfs_db_caller {
+    struct pfs_databases *databases;
     const char *who;         /* the token's name */
     const char *volume_name; /* "shop" */
     const char *volume;      /* for pfs_client_open(); it is mounted on this machine */
+    const char *uuid;        /* of the volume */
     const char *subtree;     /* the name of a branch; NULL: the whole volume */
     const json_t *within;    /* its scope (fs/api/scope.h); or NULL */
     bool protected_too;      /* the scope has "protected" */
     bool superuser;          /* it may ask for a superuser, and get the URL of one */
+    const char *roles;       /* it gets URLs only for these, separated by commas; or NULL */
     const char *host;        /* for URLs: the name by which it has reached the gateway */
 };
 
 enum pfs_db_right {
     PFS_DB_LIST,    /* db.list, which has no passwords */
-    PFS_DB_CONNECT, /* db.url, db.start, db.stop */
+    PFS_DB_CONNECT, /* db.url, db.diff, db.start, db.stop */
     PFS_DB_CREATE,
     PFS_DB_RESET,
     PFS_DB_DELETE,
@@ -95,6 +101,11 @@ uint64_t pfs_databases_floor(struct pfs_databases *d, const char *uuid, uint32_t
 uint64_t pfs_databases_stored_floor(const char *state_dir, const char *uuid, uint32_t branch_id,
                                     const char *branch);
 
+/* Read from the disk the record of the database `branch`, if branch_id is or was its branch.
+ * Ownership: the caller releases *out, which is empty if there is none. */
+void pfs_databases_stored_record(const char *state_dir, const char *uuid, uint32_t branch_id,
+                                 const char *branch, struct pfs_db_record *out);
+
 /* Whether a database of this volume has a server, or is being worked on. */
 bool pfs_databases_need_volume(struct pfs_databases *d, const char *volume_name);
 
@@ -103,8 +114,8 @@ bool pfs_databases_need_volume(struct pfs_databases *d, const char *volume_name)
 struct pfs_path pfs_db_encode(const char *name);
 struct pfs_path pfs_db_decode(const char *branch);
 
-/* Add "databases", "servers", "max_servers", "clients", "starts", "start_failures" and "refusals",
- * all numbers, to an object. */
+/* Add "databases", "servers", "max_servers", "clients", "waiting", "failed", "starts",
+ * "start_failures" and "refusals", all numbers, to an object. */
 void pfs_databases_status(struct pfs_databases *d, json_t *status);
 
 /* --- the Postgres port: none of these blocks -------------------------------------------------- */

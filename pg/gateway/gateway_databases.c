@@ -18,13 +18,16 @@ static struct pfs_db_caller caller_of(const struct pfs_gateway_call *call)
 {
     const struct pfs_token *t = call->token;
 
-    return (struct pfs_db_caller){.who = t->name,
+    return (struct pfs_db_caller){.databases = call->gateway->databases,
+                                  .who = t->name,
+                                  .uuid = call->volume.uuid,
                                   .volume_name = call->volume.name,
                                   .volume = call->volume.dir.s,
                                   .subtree = t->n_roots ? t->subtree : NULL,
                                   .within = call->scope,
                                   .protected_too = t->rights & PFS_TOKEN_PROTECTED,
                                   .superuser = t->rights & PFS_TOKEN_SUPERUSER,
+                                  .roles = *t->roles ? t->roles : NULL,
                                   .host = call->host};
 }
 

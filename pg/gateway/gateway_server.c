@@ -216,6 +216,8 @@ static char *metrics_text(void *ctx)
         {"servers", PFS_GAUGE, PFS_UNIT_NONE, "Postgres servers that run"},
         {"max_servers", PFS_GAUGE, PFS_UNIT_NONE, "the limit on running servers"},
         {"clients", PFS_GAUGE, PFS_UNIT_NONE, "clients of Postgres that have logged in"},
+        {"waiting", PFS_GAUGE, PFS_UNIT_NONE, "databases that wait their turn at the limit"},
+        {"failed", PFS_GAUGE, PFS_UNIT_NONE, "databases whose creation or last reset has failed"},
         {"starts", PFS_COUNTER, PFS_UNIT_NONE, "starts of servers"},
         {"start_failures", PFS_COUNTER, PFS_UNIT_NONE, "starts of servers that have failed"},
         {"refusals", PFS_COUNTER, PFS_UNIT_NONE, "starts that were refused at the limit"},
@@ -279,7 +281,8 @@ static int open_databases(struct pfs_gateway_server *s, unsigned *pg_port)
 static int open_ports(struct pfs_gateway_server *s)
 {
     const struct pfs_port_config port = {s->pg_listener, s->pg_tls, &pfs_port_databases,
-                                         s->gateway.databases};
+                                         s->gateway.databases,
+                                         .queue_ns = s->config.databases.wait_ns};
     const struct pfs_http_api_config api = {.address = s->config.listen,
                                             .files = s->config.files,
                                             .gateway = &s->gateway,

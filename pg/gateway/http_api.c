@@ -315,7 +315,7 @@ static struct pfs_path logged_fields(const json_t *request)
 {
     static const char *const keys[] = {"name",    "branch",    "from",    "to",     "point",
                                        "a",       "b",         "keep_as", "rights", "volumes",
-                                       "subtree", "superuser", NULL};
+                                       "subtree", "superuser", "role",    "roles",  NULL};
     struct pfs_path text = {""};
 
     for (const char *const *key = keys; *key; key++) {

@@ -11,27 +11,114 @@
 #include "base/embed.h"
 #include "pg/cluster/owner.h"
 
-#define NOT_POPULATED "55000" /* an SQLSTATE */
-
 PFS_EMBED(mask_clean, "pg/gateway/mask_clean.sql");
-PFS_EMBED(mask_views, "pg/gateway/mask_views.sql");
+PFS_EMBED(mask_extensions, "pg/gateway/mask_extensions.sql");
+PFS_EMBED(mask_tools, "pg/gateway/mask_tools.sql");
+PFS_EMBED(mask_values, "pg/gateway/mask_values.sql");
+PFS_EMBED(mask_rules, "pg/gateway/mask_rules.sql");
+PFS_EMBED(mask_draft, "pg/gateway/mask_draft.sql");
 
 /* --- as a superuser --------------------------------------------------------------------------- */
 
-static int clean_cluster(const struct pfs_db_login *l, const char *database)
+static int alter_role(const struct pfs_db_login *l, const char *database, const char *how)
 {
     struct pfs_pg_session *s;
     int err = pfs_db_open_as_admin(l, database, &s);
 
     if (!err)
-        err = pfs_db_run_generated(s, mask_clean, l->role);
+        err = pfs_pg_sql(s, pfs_path("alter role %s %s", l->role.s, how).s, NULL, NULL, 0);
     pfs_pg_sql_close(&s);
+    return err;
+}
+
+/* The statements that give the new template1 the extensions of a database. */
+static int list_extensions(const struct pfs_db_login *l, const char *database, struct pfs_buf *out)
+{
+    struct pfs_pg_session *s;
+    int err = pfs_db_open_as_admin(l, database, &s);
+
+    if (!err)
+        err = pfs_db_query_texts(s, mask_extensions, NULL, out);
+    pfs_pg_sql_close(&s);
+    return err;
+}
+
+/* Some extensions, such as pg_cron, can exist in only one database. They are left out. */
+static int create_extensions(const struct pfs_db_login *l, const struct pfs_buf *texts)
+{
+    struct pfs_pg_session *s;
+    int err;
+
+    if (texts->len == 0)
+        return 0;
+    err = pfs_db_open_as_admin(l, "template1", &s);
+    for (size_t at = 0; !err && at < texts->len; at += strlen((char *)texts->data + at) + 1)
+        (void)!pfs_pg_sql_run(s, (char *)texts->data + at, 0, NULL);
+    if (!err)
+        err = pfs_db_role_hand_over(l, s);
+    pfs_pg_sql_close(&s);
+    return err;
+}
+
+static int clean_cluster(const struct pfs_db_login *l, const char *database)
+{
+    struct pfs_buf of_template = {0}, of_database = {0};
+    struct pfs_pg_session *s = NULL;
+    int err;
+
+    (void)!list_extensions(l, "template1", &of_template); /* a cluster needn't have that */
+    if (!(err = list_extensions(l, database, &of_database)) &&
+        !(err = pfs_db_open_as_admin(l, database, &s)) &&
+        !(err = pfs_db_run_generated(s, mask_clean, l->role.s)) &&
+        !(err = create_extensions(l, &of_template)))
+        err = create_extensions(l, &of_database);
+    pfs_pg_sql_close(&s);
+    pfs_buf_release(&of_template);
+    pfs_buf_release(&of_database);
     return err;
 }
 
 /* --- as the role ------------------------------------------------------------------------------ */
 
-/* Without row_security a policy would hide rows from the script; with it, that is an error. */
+static int open_tools(const struct pfs_db_login *l, const char *database, struct pfs_pg_session **s)
+{
+    const int err = pfs_db_open_as_role(l, database, s);
+
+    return err ? err : pfs_pg_sql_run(*s, mask_tools, 0, NULL);
+}
+
+static int copy_value(const struct pfs_pg_session *s, char **out)
+{
+    *out = strdup(pfs_pg_sql_value(s, 0, 0));
+    return *out ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
+}
+
+static int blame_mask(const struct pfs_pg_session *s, int err, const char *what)
+{
+    return pfs_context(*pfs_pg_sql_state(s) ? PFS_EINVAL : err, "%s", what);
+}
+
+/* Neither triggers nor foreign keys may act. Before Postgres 15, only a superuser can say so. */
+static int apply_rules(const struct pfs_db_login *l, const char *database, const struct pfs_mask *m,
+                       struct pfs_pg_session **s)
+{
+    const char *const args[] = {m->text, m->key.s};
+    int err;
+
+    if (!*m->key.s)
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    if ((err = alter_role(l, database, "set session_replication_role = replica")) ||
+        (err = open_tools(l, database, s)) ||
+        (err = alter_role(l, database, "reset session_replication_role")) ||
+        (err = pfs_pg_sql_run(*s, mask_values, 0, NULL)) ||
+        (err = pfs_pg_sql_run(*s, mask_rules, 0, NULL)))
+        return err;
+    err = pfs_pg_sql_run(*s, "call pg_temp.apply_rules($1, $2)", 2, args);
+    return err ? blame_mask(*s, err, "the mask's rules have failed") : 0;
+}
+
+/* The script has a session of its own. If it sets a role that policies apply to, these must not
+ * hide rows from it: without row_security, that is an error. */
 static int run_script(const struct pfs_db_login *l, const char *database, const char *script)
 {
     struct pfs_pg_session *s;
@@ -39,58 +126,61 @@ static int run_script(const struct pfs_db_login *l, const char *database, const 
 
     if (!err && !(err = pfs_pg_sql(s, "set row_security = off", NULL, NULL, 0)) &&
         (err = pfs_pg_sql_script(s, script)))
-        err = pfs_context(*pfs_pg_sql_state(s) ? PFS_EINVAL : err, "the mask's script has failed");
+        err = blame_mask(s, err, "the mask's script has failed");
     pfs_pg_sql_close(&s);
     return err;
 }
 
-/* Run those of the statements that can be by now, and overwrite their first byte. */
-static int refresh_some(struct pfs_pg_session *s, const struct pfs_buf *texts, unsigned *left)
+static int apply_script(const struct pfs_db_login *l, const char *database, struct pfs_mask *m,
+                        struct pfs_pg_session **s)
 {
-    *left = 0;
-    for (size_t at = 0; at < texts->len; at += strlen((char *)texts->data + at) + 1) {
-        char *sql = (char *)texts->data + at;
-        const int err = *sql == '-' ? 0 : pfs_pg_sql(s, sql, NULL, NULL, 0);
+    char xid[24], changed[2];
+    int err;
 
-        if (err && strcmp(pfs_pg_sql_state(s), NOT_POPULATED) != 0)
-            return pfs_context(err, "%.200s", sql);
-        if (err)
-            ++*left;
-        else
-            *sql = '-';
-    }
-    return 0;
+    if ((err = open_tools(l, database, s)) ||
+        (err = pfs_pg_sql(*s, "select pg_temp.compare_columns($1)", m->known, NULL, 0)) ||
+        (!*m->known && (err = copy_value(*s, &m->columns))) ||
+        (err = pfs_pg_sql(*s, "select txid_current()", NULL, xid, sizeof(xid))) ||
+        (err = run_script(l, database, m->text)) ||
+        (err = pfs_pg_sql(*s, "select pg_temp.has_commits($1)", xid, changed, sizeof(changed))))
+        return err;
+    return *changed == 't'
+               ? 0
+               : pfs_fail(PFS_EINVAL,
+                          "the mask's script has changed nothing in database '%s', so it is no "
+                          "mask: check its conditions, and that it doesn't roll back",
+                          database);
 }
 
-/* All are emptied first. Then one that reads another, even through a function, fails until that has
- * been refreshed, and so never gets its old rows. */
-static int refresh_views(struct pfs_pg_session *s)
+/* The role bypasses row security meanwhile, as the superusers did whose views it refreshes. */
+int pfs_mask_run(const struct pfs_db_login *l, const char *database, struct pfs_mask *m)
 {
-    struct pfs_buf texts;
-    unsigned left = UINT_MAX, before;
-    int err = pfs_db_query_texts(s, mask_views, "", &texts);
+    const bool has_rules = m->text[strspn(m->text, " \t\r\n")] == '#';
+    struct pfs_pg_session *s = NULL;
+    int err = alter_role(l, database, "bypassrls");
 
     if (!err)
-        err = pfs_db_run_generated(s, mask_views, " with no data");
-    while (!err && (before = left) > 0 && !(err = refresh_some(s, &texts, &left)))
-        if (left == before)
-            err = pfs_context(PFS_EIO, "a materialized view can't be refreshed");
-    pfs_buf_release(&texts);
-    return err;
+        err = has_rules ? apply_rules(l, database, m, &s) : apply_script(l, database, m, &s);
+    if (!err && ((err = clean_cluster(l, database)) ||
+                 (err = pfs_pg_sql(s, "call pg_temp.refresh_views()", NULL, NULL, 0)) ||
+                 (err = pfs_pg_sql(s, "select pg_temp.warnings()", NULL, m->warning.s,
+                                   sizeof(m->warning.s))) ||
+                 (err = pfs_pg_sql(s, "discard temp", NULL, NULL, 0)) ||
+                 (err = pfs_pg_sql(s, "vacuum (analyze)", NULL, NULL, 0))))
+        pfs_context(err, "cleaning up after the mask");
+    pfs_pg_sql_close(&s);
+    return err || *l->roles.s ? err : alter_role(l, database, "nobypassrls");
 }
 
-int pfs_mask_run(const struct pfs_db_login *l, const char *database, const char *script)
+int pfs_mask_draft(const struct pfs_db_login *l, const char *database, char **text)
 {
-    struct pfs_pg_session *s = NULL;
-    int err = run_script(l, database, script);
+    struct pfs_pg_session *s;
+    int err = open_tools(l, database, &s);
 
-    if (err)
-        return err;
-    if (!(err = clean_cluster(l, database)) && !(err = pfs_db_open_as_role(l, database, &s)) &&
-        !(err = refresh_views(s)))
-        err = pfs_pg_sql(s, "vacuum (analyze)", NULL, NULL, 0);
+    if (!err && !(err = pfs_pg_sql_run(s, mask_draft, 0, NULL)))
+        err = copy_value(s, text);
     pfs_pg_sql_close(&s);
-    return err ? pfs_context(err, "cleaning up after the mask's script") : 0;
+    return err;
 }
 
 /* --- files ------------------------------------------------------------------------------------ */

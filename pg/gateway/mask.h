@@ -1,7 +1,7 @@
-/* Masks a copy of a cluster: runs a user's script, and then removes what else would show the data
- * of before to a role that is no superuser:
+/* Masks a copy of a cluster: applies a user's rules or script, and then removes what else would
+ * show the unmasked data to a role that is no superuser:
  *
- *     other databases          dropped; postgres and template1 are made anew
+ *     other databases          dropped; postgres and template1 are made anew, with extensions
  *     materialized views       refreshed
  *     planner statistics       deleted, and collected again
  *     pg_stat_statements, logs their files are removed
@@ -13,10 +13,23 @@
 
 #include "pg/gateway/database_role.h"
 
-/* Run the script as the role, in this database, and clean up. The server must have no autovacuum.
- * Errors: PFS_EINVAL the script has failed, with Postgres' message; PFS_EIO. */
+struct pfs_mask {
+    const char *text;    /* rules if it begins with '#' (mask_rules.sql), and else SQL */
+    struct pfs_path key; /* of the rules' hashes */
+    const char *known;   /* the columns that a script was written for, as a JSON array; or "" */
+
+    /* Results. */
+    char *columns;           /* for `known`, if that was empty; or NULL. The caller frees it */
+    struct pfs_path warning; /* what the mask's author should look at; or "" */
+};
+
+/* Run the mask as the role, in this database, and clean up. The server must have no autovacuum.
+ * Errors: PFS_EINVAL the mask has failed, with Postgres' message; PFS_EIO. */
 int pfs_mask_run(const struct pfs_db_login *l, const char *database,
-                 const char *script) PFS_MUST_USE;
+                 struct pfs_mask *mask) PFS_MUST_USE;
+
+/* Write rules for all columns of a database. Ownership: the caller frees *text. */
+int pfs_mask_draft(const struct pfs_db_login *l, const char *database, char **text) PFS_MUST_USE;
 
 /* When that server has ended: remove the files, and make all durable. */
 int pfs_mask_finish(const struct pfs_pg_cluster *c) PFS_MUST_USE;

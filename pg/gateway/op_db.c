@@ -1,10 +1,12 @@
 /* The operations db.*. Each holds its database, and has the volume check the caller's scope. */
 #include <signal.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "pg/gateway/database_impl.h"
+#include "pg/gateway/mask.h"
 
 #define NAME_MAX_BYTES 200 /* leaves room for the name of an earlier branch */
 
@@ -15,63 +17,12 @@ struct call {
     const char *name;
     struct pfs_db *db;
     struct pfs_db_view view;
-    bool interrupts; /* it doesn't wait for a mask, which may never end */
-    bool is_missing; /* or outside the subtree */
+    enum pfs_db_intent intent;
+    bool is_missing;      /* or outside the subtree */
+    struct pfs_path role; /* of the source, for the URL; "": the database's own */
 };
 
 /* --- answers ---------------------------------------------------------------------------------- */
-
-/* The caller holds mu, as for the next two. */
-static const char *state_of(const struct pfs_db *db)
-{
-    static const char *const servers[] = {[PFS_DB_SLEEPING] = "sleeping",
-                                          [PFS_DB_STARTING] = "starting",
-                                          [PFS_DB_RUNNING] = "running",
-                                          [PFS_DB_STOPPING] = "stopping"};
-
-    if (db->record.stage == PFS_DB_READY)
-        return servers[db->server];
-    if (*db->record.error || !db->held)
-        return "failed";
-    return *db->record.script ? "masking" : "preparing";
-}
-
-/* What a mask's script has said may contain the data that it was to hide. */
-static const char *error_of(const struct pfs_db *db, const struct pfs_db_caller *caller)
-{
-    if (db->record.stage == PFS_DB_READY)
-        return db->failed_err ? db->failure : NULL;
-    if (!*db->record.error)
-        return db->held ? NULL : "it was interrupted: create or reset it again";
-    if (caller->subtree && *db->record.script && strcmp(caller->who, db->record.changed_by) != 0)
-        return "its mask has failed";
-    return db->record.error;
-}
-
-/* entry: its branch, as the caller may see it. */
-static void describe(const struct pfs_db *db, const struct pfs_db_caller *caller,
-                     const json_t *entry, json_t *j)
-{
-    const struct pfs_db_record *r = &db->record;
-    const char *parent = pfs_json_string(entry, "parent");
-
-    pfs_json_set_text(j, "name", pfs_db_decode(db->branch).s);
-    pfs_json_set_text(j, "branch", db->branch);
-    pfs_json_set_uint(j, "branch_id", pfs_json_uint(entry, "id"));
-    pfs_json_set_text(j, "parent", *parent ? pfs_db_decode(parent).s : NULL);
-    pfs_json_set_text(j, "from", *parent || !caller->subtree ? pfs_db_decode(r->from).s : NULL);
-    pfs_json_set_text(j, "state", state_of(db));
-    pfs_json_set_text(j, "error", error_of(db, caller));
-    pfs_json_set_uint(j, "clients", db->clients);
-    pfs_json_set_uint(j, "created_ns", r->created_ns);
-    pfs_json_set_text(j, "created_by", r->created_by);
-    pfs_json_set_uint(j, "expires_ns", pfs_json_uint(entry, "expires_ns"));
-    pfs_json_set_text(j, "user", db->role);
-    pfs_json_set_text(j, "database", r->database);
-    pfs_json_set_bool(j, "superuser", r->superuser);
-    pfs_json_set_bool(j, "masked", r->masked);
-    pfs_json_set_text(j, "address", pfs_db_url(db, caller->host, "", r->database).s);
-}
 
 static int check_branch(const struct call *c, bool change, json_t **entry)
 {
@@ -81,24 +32,51 @@ static int check_branch(const struct call *c, bool change, json_t **entry)
                       entry);
 }
 
-static int answer_with(const struct call *c, bool url, json_t *answer)
+static const char *database_of(const struct call *c)
 {
     const char *given = pfs_arg_text(c->request, "database");
-    struct pfs_db *db = c->db;
-    json_t *entry;
-    const int err = check_branch(c, false, &entry);
 
-    if (err)
+    return given ? given : c->db->record.database;
+}
+
+static struct pfs_path url_of(const struct call *c)
+{
+    struct pfs_path password = pfs_db_password(c->db);
+
+    if (*c->role.s)
+        password = pfs_db_role_password(password.s, c->role.s);
+    return pfs_db_url(c->db, c->caller->host, *c->role.s ? c->role.s : NULL, password.s,
+                      database_of(c));
+}
+
+static int answer_with(const struct call *c, bool url, json_t *answer)
+{
+    json_t *entry;
+    int err = url && *c->role.s ? pfs_db_add_role(c->db, &c->view, c->role.s) : 0;
+
+    if (err || (err = check_branch(c, false, &entry)))
         return err;
-    pthread_mutex_lock(&db->all->mu);
-    describe(db, c->caller, entry, answer);
-    pthread_mutex_unlock(&db->all->mu);
+    pthread_mutex_lock(&c->db->all->mu);
+    pfs_db_describe(c->db, c->caller, entry, answer);
+    pthread_mutex_unlock(&c->db->all->mu);
     if (url)
-        pfs_json_set_text(answer, "url",
-                          pfs_db_url(db, c->caller->host, pfs_db_password(db).s,
-                                     given ? given : db->record.database)
-                              .s);
+        pfs_json_set_text(answer, "url", url_of(c).s);
     json_decref(entry);
+    return 0;
+}
+
+/* A token that is limited to roles gets the first of them by default. */
+static int choose_role(struct call *c)
+{
+    const char *given = pfs_arg_text(c->request, "role"), *allowed = c->caller->roles;
+
+    if (given && allowed && !pfs_role_list_has(allowed, given))
+        return pfs_fail(PFS_EACCES, "token '%s' is only for these roles: %s", c->caller->who,
+                        allowed);
+    if (given)
+        return pfs_role_list_add(&c->role, given);
+    if (allowed)
+        (void)pfs_role_list_next(&allowed, &c->role);
     return 0;
 }
 
@@ -120,22 +98,26 @@ static int hold(struct pfs_databases *d, struct call *c)
 
     if (strlen(c->name) > NAME_MAX_BYTES || strlen(branch.s) > NAME_MAX_BYTES)
         return pfs_fail(PFS_ENAMETOOLONG, "a database's name has at most %d bytes", NAME_MAX_BYTES);
-    if ((err = pfs_ref_name_check(branch.s)))
+    if ((err = pfs_ref_name_check(branch.s)) || (err = choose_role(c)))
         return err;
     json_decref(c->view.answer);
     c->view = (struct pfs_db_view){.volume = c->caller->volume};
     if ((err = pfs_db_lineage(c->view.volume, "", false, &c->view.answer)))
         return err;
     uuid = pfs_path("%s", pfs_json_string(c->view.answer, "uuid"));
-    if (c->interrupts && c->caller->within && check_branch(c, true, NULL))
-        c->interrupts = false;
+    if (c->intent == PFS_DB_TO_END && c->caller->within && check_branch(c, true, NULL))
+        c->intent = PFS_DB_TO_CHANGE;
+    if (c->intent == PFS_DB_TO_USE && *c->role.s) /* the role may need a password */
+        c->intent = PFS_DB_TO_CHANGE;
     while (!err && existed && !c->view.id) { /* one that turns out to be gone gives way */
         let_go(c);
-        if ((err = pfs_db_take(d, uuid.s, branch.s, c->interrupts, &c->db)))
+        if ((err = pfs_db_take(d, uuid.s, branch.s, c->intent, &c->db)))
             break;
         existed = pfs_db_exists(c->db);
         err = pfs_db_look(c->db, &c->view);
     }
+    if (!err && *c->db->record.login)
+        return pfs_fail(PFS_EBUSY, "'%s' is a temporary branch of the gateway's", c->name);
     return err;
 }
 
@@ -174,16 +156,18 @@ static int check_ready(const struct call *c)
                     c->name);
 }
 
-static struct call begin(const struct pfs_db_caller *caller, const json_t *request)
+static struct call begin(const struct pfs_db_caller *caller, const json_t *request,
+                         enum pfs_db_intent intent)
 {
-    return (struct call){caller, request, pfs_json_string(request, "name")};
+    return (struct call){caller, request, pfs_json_string(request, "name"), .intent = intent};
 }
 
 static int end(struct call *c, int err)
 {
     let_go(c);
     json_decref(c->view.answer);
-    return err;
+    /* The gateway's end makes servers fail. The client is to repeat its request then. */
+    return err && pfs_db_check_running(c->caller->databases) ? PFS_ECANCELED : err;
 }
 
 /* --- create, reset, mask ---------------------------------------------------------------------- */
@@ -251,13 +235,34 @@ static int hold_for_create(struct pfs_databases *d, struct call *c)
     return err && err != PFS_ENOENT ? err : hold(d, c);
 }
 
-static int create_held(struct call *c, json_t *answer)
+static struct pfs_path source_of(const struct call *c)
 {
     const char *given = pfs_arg_text(c->request, "from");
-    const struct pfs_path from =
-        pfs_db_encode(given                ? given
-                      : c->caller->subtree ? c->caller->subtree
-                                           : pfs_json_string(c->view.answer, "default"));
+
+    return pfs_db_encode(given                ? given
+                         : c->caller->subtree ? c->caller->subtree
+                                              : pfs_json_string(c->view.answer, "default"));
+}
+
+/* A role that is refused leaves no database, unless a mask would have to run again. */
+static int create_new(struct call *c, struct pfs_db_plan *plan)
+{
+    struct pfs_path why;
+    int err = pfs_db_server_reserve(c->db, PFS_DB_IN_TURN);
+
+    (void)read_expiry(c->request, &plan->expires_ns); /* the wait doesn't count */
+    plan->roles = c->role.s;
+    if (err || (err = pfs_db_build(c->db, c->caller, plan, &c->view)) || !*c->role.s ||
+        !(err = pfs_db_add_role(c->db, &c->view, c->role.s)) || plan->script)
+        return err;
+    why = pfs_path("%s", pfs_err_message());
+    (void)!pfs_db_remove(c->db, c->caller, &c->view);
+    return pfs_db_fail_again(err, why);
+}
+
+static int create_held(struct call *c, json_t *answer)
+{
+    const struct pfs_path from = source_of(c);
     struct pfs_db_plan plan = {.from = from.s,
                                .point = from.s,
                                .script = pfs_arg_text(c->request, "mask"),
@@ -270,8 +275,10 @@ static int create_held(struct call *c, json_t *answer)
     if ((err = check_superuser(c, plan.superuser)) || (err = check_script(plan.script)) ||
         (c->view.id && (err = check_same(c, &plan))))
         return err;
-    if (!is_ready)
-        err = pfs_db_build(c->db, c->caller, &plan, &c->view);
+    if (!c->view.id)
+        err = create_new(c, &plan);
+    else if (!is_ready)
+        err = pfs_db_rebuild(c->db, c->caller, &plan, &c->view);
     else if (expires)
         err = renew(c, plan.expires_ns);
     pfs_json_set_bool(answer, "created", !is_ready);
@@ -281,7 +288,7 @@ static int create_held(struct call *c, json_t *answer)
 static int create(struct pfs_databases *d, const struct pfs_db_caller *caller,
                   const json_t *request, json_t *answer)
 {
-    struct call c = begin(caller, request);
+    struct call c = begin(caller, request, PFS_DB_TO_USE);
     const int err = hold_for_create(d, &c);
 
     return end(&c, err ? err : create_held(&c, answer));
@@ -290,32 +297,17 @@ static int create(struct pfs_databases *d, const struct pfs_db_caller *caller,
 /* script: a new one, or NULL. */
 static int rebuild(struct call *c, const char *script)
 {
-    const struct pfs_db_record *r = &c->db->record;
-    json_t *storage = json_incref(r->storage); /* the plan borrows its texts */
-    const char *to = pfs_arg_text(c->request, "to"), *database = r->database;
-    const struct pfs_path point = pfs_db_encode(to ? to : r->from);
-    const uint64_t expires_ns = pfs_json_uint(c->view.answer, "expires_ns");
-    const bool is_claim = expires_ns == r->claim_ns; /* it was never completed */
-    const struct pfs_db_plan plan = {.from = r->from,
-                                     .point = point.s,
-                                     .script = script       ? script
-                                               : *r->script ? r->script
-                                                            : NULL,
-                                     .database = *database ? database : NULL,
-                                     .superuser = r->superuser,
-                                     .expires_ns = is_claim ? r->expires_ns : expires_ns};
-    int err = check_superuser(c, plan.superuser);
+    const char *to = pfs_arg_text(c->request, "to");
+    const struct pfs_path point = pfs_db_encode(to ? to : c->db->record.from);
+    const int err = check_superuser(c, c->db->record.superuser);
 
-    if (!err)
-        err = pfs_db_build(c->db, c->caller, &plan, &c->view);
-    json_decref(storage);
-    return err;
+    return err ? err : pfs_db_reset(c->db, c->caller, point.s, script, &c->view);
 }
 
 static int reset(struct pfs_databases *d, const struct pfs_db_caller *caller, const json_t *request,
                  json_t *answer)
 {
-    struct call c = begin(caller, request);
+    struct call c = begin(caller, request, PFS_DB_TO_CHANGE);
     int err = hold_own(d, &c);
 
     if (!err && !(err = rebuild(&c, NULL)))
@@ -327,7 +319,7 @@ static int mask(struct pfs_databases *d, const struct pfs_db_caller *caller, con
                 json_t *answer)
 {
     const char *script = pfs_json_string(request, "script");
-    struct call c = begin(caller, request);
+    struct call c = begin(caller, request, PFS_DB_TO_CHANGE);
     int err = check_script(script);
 
     if (!err && !(err = hold_own(d, &c)) && !(err = rebuild(&c, script)))
@@ -340,12 +332,16 @@ static int mask(struct pfs_databases *d, const struct pfs_db_caller *caller, con
 static int delete_db(struct pfs_databases *d, const struct pfs_db_caller *caller,
                      const json_t *request, json_t *answer)
 {
-    struct call c = begin(caller, request);
+    struct call c = begin(caller, request, PFS_DB_TO_END);
     int err;
 
-    c.interrupts = true;
     err = hold_own(d, &c);
     pfs_json_set_bool(answer, "deleted", !err);
+    if (c.is_missing && c.view.id)
+        return end(&c, pfs_fail(PFS_EACCES,
+                                "the name '%s' is taken outside the token's subtree, so "
+                                "nothing was deleted: use a token for the whole volume",
+                                c.name));
     if (c.is_missing)
         return end(&c, 0);
     return end(&c, err ? err : pfs_db_remove(c.db, caller, &c.view));
@@ -354,7 +350,7 @@ static int delete_db(struct pfs_databases *d, const struct pfs_db_caller *caller
 static int url(struct pfs_databases *d, const struct pfs_db_caller *caller, const json_t *request,
                json_t *answer)
 {
-    struct call c = begin(caller, request);
+    struct call c = begin(caller, request, PFS_DB_TO_USE);
     int err = hold_own(d, &c);
 
     if (!err && !(err = check_ready(&c)) && !(err = check_superuser(&c, c.db->record.superuser)))
@@ -365,7 +361,7 @@ static int url(struct pfs_databases *d, const struct pfs_db_caller *caller, cons
 static int rotate(struct pfs_databases *d, const struct pfs_db_caller *caller,
                   const json_t *request, json_t *answer)
 {
-    struct call c = begin(caller, request);
+    struct call c = begin(caller, request, PFS_DB_TO_CHANGE);
     int err = hold_own(d, &c);
 
     if (!err && !(err = check_ready(&c)) && !(err = check_superuser(&c, c.db->record.superuser)) &&
@@ -377,10 +373,11 @@ static int rotate(struct pfs_databases *d, const struct pfs_db_caller *caller,
 static int start(struct pfs_databases *d, const struct pfs_db_caller *caller, const json_t *request,
                  json_t *answer)
 {
-    struct call c = begin(caller, request);
+    struct call c = begin(caller, request, PFS_DB_TO_USE);
     int err = hold_own(d, &c);
 
-    if (!err && !(err = check_ready(&c)) && !(err = pfs_db_server_wake(c.db, &c.view)))
+    if (!err && !(err = check_ready(&c)) &&
+        !(err = pfs_db_server_wake(c.db, &c.view, PFS_DB_IN_TURN)))
         err = answer_with(&c, false, answer);
     return end(&c, err);
 }
@@ -388,20 +385,54 @@ static int start(struct pfs_databases *d, const struct pfs_db_caller *caller, co
 static int stop(struct pfs_databases *d, const struct pfs_db_caller *caller, const json_t *request,
                 json_t *answer)
 {
-    struct call c = begin(caller, request);
+    struct call c = begin(caller, request, PFS_DB_TO_END);
     int err;
 
-    c.interrupts = true;
     if (!(err = hold_own(d, &c)))
         pfs_db_server_stop(c.db, SIGINT);
     return end(&c, err ? err : answer_with(&c, false, answer));
+}
+
+static int diff(struct pfs_databases *d, const struct pfs_db_caller *caller, const json_t *request,
+                json_t *answer)
+{
+    struct call c = begin(caller, request, PFS_DB_TO_CHANGE);
+    char *text = NULL;
+    int err = hold_own(d, &c);
+
+    if (!err && !(err = check_ready(&c)) &&
+        !(err = pfs_db_diff(c.db, caller, &c.view, pfs_path("%s", database_of(&c)).s, &text)))
+        pfs_json_set_text(answer, "text", text);
+    free(text);
+    return end(&c, err);
+}
+
+static int write_draft(const struct pfs_db_login *login, const char *database, void *text)
+{
+    return pfs_mask_draft(login, database, text);
+}
+
+static int draft_mask(struct pfs_databases *d, const struct pfs_db_caller *caller,
+                      const json_t *request, json_t *answer)
+{
+    struct call c = begin(caller, request, PFS_DB_TO_USE);
+    const char *database = pfs_arg_text(request, "database");
+    char *text = NULL;
+    int err = pfs_db_lineage(caller->volume, "", false, &c.view.answer);
+
+    (void)d;
+    if (!err &&
+        !(err = pfs_db_inspect(caller, NULL, source_of(&c).s, database, write_draft, &text)))
+        pfs_json_set_text(answer, "text", text);
+    free(text);
+    return end(&c, err);
 }
 
 /* The name is held meanwhile, so that it doesn't become a database's. */
 int pfs_databases_take_branch(struct pfs_databases *d, const struct pfs_db_caller *caller,
                               const json_t *request, json_t **reply)
 {
-    struct call c = begin(caller, request);
+    struct call c = begin(caller, request, PFS_DB_TO_CHANGE);
     int err = strlen(c.name) > NAME_MAX_BYTES || pfs_ref_name_check(c.name) ? 0 : hold(d, &c);
 
     if (!err && !c.view.id)
@@ -411,61 +442,13 @@ int pfs_databases_take_branch(struct pfs_databases *d, const struct pfs_db_calle
     return end(&c, err);
 }
 
-/* The caller holds mu. by_name: the branches that the caller may see. */
-static json_t *list_visible(struct pfs_databases *d, const struct pfs_db_caller *caller,
-                            const char *uuid, const json_t *by_name)
-{
-    json_t *all = json_array();
-
-    for (size_t i = 0; i < d->n; i++) {
-        struct pfs_db *db = d->dbs[i];
-        const json_t *entry = json_object_get(by_name, db->branch);
-        const uint64_t id = db->record.branch_id;
-
-        if (!pfs_db_exists(db) || strcmp(db->uuid, uuid) != 0)
-            continue;
-        if (entry &&
-            (!id || id == pfs_json_uint(entry, "id") || db->record.stage == PFS_DB_REPLACING)) {
-            json_t *j = json_object();
-
-            describe(db, caller, entry, j);
-            json_array_append_new(all, j);
-        } else if (!caller->subtree) {
-            db->checked_ns = 0; /* it seems to be gone */
-        }
-    }
-    return all;
-}
-
-static int list(struct pfs_databases *d, const struct pfs_db_caller *caller, const json_t *request,
-                json_t *answer)
-{
-    json_t *volume = NULL, *names = NULL, *by_name = json_object(), *entry;
-    int err = pfs_db_lineage(caller->volume, "", false, &volume);
-
-    (void)request;
-    if (!err)
-        err = pfs_db_ask(caller, json_pack("{s:s}", "op", "branch.names"), &names);
-    for (size_t i = 0; (entry = json_array_get(json_object_get(names, "branches"), i)); i++)
-        json_object_set(by_name, pfs_json_string(entry, "name"), entry);
-    pthread_mutex_lock(&d->mu);
-    if (!err)
-        json_object_set_new(answer, "databases",
-                            list_visible(d, caller, pfs_json_string(volume, "uuid"), by_name));
-    pfs_json_set_uint(answer, "servers", d->servers);
-    pfs_json_set_uint(answer, "max_servers", d->config.max_servers);
-    pthread_mutex_unlock(&d->mu);
-    json_decref(by_name);
-    json_decref(names);
-    json_decref(volume);
-    return err;
-}
-
 /* --- the table -------------------------------------------------------------------------------- */
 
 /* clang-format off */
 #define NAME     {"name", PFS_FIELD_TEXT, "the database's name", .required = true}
 #define DATABASE {"database", PFS_FIELD_TEXT, "the cluster's database that the URL names"}
+#define FROM     {"from", PFS_FIELD_POINT, "a branch, database, snapshot or point"}
+#define ROLE     {"role", PFS_FIELD_TEXT, "the role of the source that the URL logs in as"}
 
 static const struct pfs_field one_database[] = {
     {"created", PFS_FIELD_BOOL, "only of db.create; false: it existed"},
@@ -477,7 +460,8 @@ static const struct pfs_field one_database[] = {
     {"from", PFS_FIELD_POINT, "what it was made from, and is reset to"},
     {"state", PFS_FIELD_TEXT,
      "running, sleeping, starting, stopping, preparing, masking or failed"},
-    {"error", PFS_FIELD_TEXT, "why it has failed, or didn't wake; or null"},
+    {"error", PFS_FIELD_TEXT, "why it or its last reset has failed, or it didn't wake; or null"},
+    {"warning", PFS_FIELD_TEXT, "what its mask may have missed; or null"},
     {"clients", PFS_FIELD_COUNT, "connections that have logged in"},
     {"created_ns", PFS_FIELD_COUNT, "when it was made, in ns since 1970"},
     {"created_by", PFS_FIELD_TEXT, "the name of the token that has made it"},
@@ -495,6 +479,11 @@ static const struct pfs_field deleted[] = {
     {0},
 };
 
+static const struct pfs_field lines[] = {
+    {"text", PFS_FIELD_TEXT, "as the command prints it"},
+    {0},
+};
+
 static const struct pfs_field listed[] = {
     {"databases", PFS_FIELD_ANY, "a list, each as the answer of db.start"},
     {"servers", PFS_FIELD_COUNT, "that run on this gateway"},
@@ -504,29 +493,36 @@ static const struct pfs_field listed[] = {
 
 const struct pfs_db_operation pfs_db_operations[] = {
     {{"db.create", .summary = "create a database, or get the URL of the same one again",
-      .fields = {NAME, {"from", PFS_FIELD_POINT, "a branch, database, snapshot or point"},
+      .fields = {NAME, FROM,
                  {"expires_ns", PFS_FIELD_EXPIRY, "when it is deleted"},
-                 {"ttl_ns", PFS_FIELD_SPAN, "the same, as a time from now"}, DATABASE,
+                 {"ttl_ns", PFS_FIELD_SPAN, "the same, as a time from now"}, DATABASE, ROLE,
                  {"superuser", PFS_FIELD_BOOL, "make its role a superuser"},
-                 {"mask", PFS_FIELD_TEXT, "SQL that runs before its first client; needs `mask`"}}},
+                 {"mask", PFS_FIELD_TEXT, "rules or SQL that mask its data; needs `mask`"}}},
      create, PFS_DB_CREATE, one_database},
     {{"db.reset", .summary = "give a database the state of its source again, and keep its URL",
       .fields = {NAME, {"to", PFS_FIELD_POINT, "another state"}}},
      reset, PFS_DB_RESET, one_database},
     {{"db.mask", .summary = "give a database a mask, and reset it",
-      .fields = {NAME, {"script", PFS_FIELD_TEXT, "the mask's SQL", .required = true}}},
+      .fields = {NAME, {"script", PFS_FIELD_TEXT, "rules or SQL", .required = true}}},
      mask, PFS_DB_MASK, one_database},
     {{"db.delete", .summary = "delete a database and its branch", .fields = {NAME}},
      delete_db, PFS_DB_DELETE, deleted},
-    {{"db.list", .summary = "list databases", .reads = true}, list, PFS_DB_LIST, listed},
-    {{"db.url", .summary = "get a database's URL", .fields = {NAME, DATABASE}, .reads = true},
+    {{"db.list", .summary = "list databases", .reads = true}, pfs_db_list, PFS_DB_LIST, listed},
+    {{"db.url", .summary = "get a database's URL", .fields = {NAME, DATABASE, ROLE},
+      .reads = true},
      url, PFS_DB_CONNECT, one_database},
     {{"db.rotate", .summary = "give a database a new password, and keep its data",
-      .fields = {NAME}},
+      .fields = {NAME, ROLE}},
      rotate, PFS_DB_RESET, one_database},
     {{"db.start", .summary = "start a database's server", .fields = {NAME}},
      start, PFS_DB_CONNECT, one_database},
     {{"db.stop", .summary = "stop a database's server until its next client", .fields = {NAME}},
      stop, PFS_DB_CONNECT, one_database},
+    {{"db.diff", .summary = "show how a database's schema has changed since it was made or reset",
+      .fields = {NAME, DATABASE}, .reads = true},
+     diff, PFS_DB_CONNECT, lines},
+    {{"db.draft_mask", .summary = "write a first draft of a mask's rules",
+      .fields = {FROM, DATABASE}, .reads = true},
+     draft_mask, PFS_DB_MASK, lines},
     {{0}},
 };

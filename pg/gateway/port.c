@@ -141,6 +141,7 @@ static bool wait_for_server(struct pfs_port *p, struct client *c)
 
 static bool begin_login(struct pfs_port *p, struct client *c, const char *user)
 {
+    struct pfs_conn_buf *in = &c->link.server.queue;
     int err;
 
     if (!c->link.tls.ssl && !c->guest.local)
@@ -156,8 +157,10 @@ static bool begin_login(struct pfs_port *p, struct client *c, const char *user)
     }
     if (err)
         return refuse_route(p, c, err);
-    c->packet_len = pfs_conn_buf_len(&c->link.server.queue);
+    c->packet_len = pfs_startup_strip_user(in->data + in->begin, user);
+    in->end = in->begin + c->packet_len;
     enter(p, c, WAITING, PFS_GUEST_WAITING_S);
+    c->deadline_ns += p->config.queue_ns;
     return wait_for_server(p, c);
 }
 

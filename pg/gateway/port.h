@@ -1,5 +1,6 @@
 /* The gateway's one Postgres port. It reads a client's startup packet, has the server of that user
- * woken, and passes the packet and all further bytes on unchanged. Postgres checks the password.
+ * woken, and passes the packet and all further bytes on. Postgres checks the password. Of a user
+ * name with a dot, the server gets only the part after the first dot.
  * Clients need TLS, unless they come from this machine. One thread serves all connections.
  *
  * A connection is a guest until its server has accepted the password. port_guests.h has the limits
@@ -41,6 +42,7 @@ struct pfs_port_config {
     void *ctx;
     /* Clients that have logged in; 0: 10,000. Fewer if the limit on open files says so. */
     unsigned sessions_max;
+    uint64_t queue_ns; /* how long a server may wait its turn before it starts */
 };
 
 struct pfs_port;

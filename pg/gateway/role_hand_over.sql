@@ -1,6 +1,5 @@
 -- In each database: give the role $1 what superusers own. The owner of an event trigger could
--- enable it again; 10 is the superuser that initdb has made. The application's search_path may be
--- a setting of the database's owner.
+-- enable it again; 10 is the superuser that initdb has made.
 select format('alter event trigger %I disable', evtname) from pg_event_trigger
   where evtenabled <> 'D' and not exists (select from pg_depend where
   classid = 'pg_proc'::regclass and objid = evtfoid and deptype = 'e')
@@ -23,16 +22,30 @@ union all select format('alter default privileges for role %I %s grant %s on %s 
   from pg_default_acl, aclexplode(defaclacl) a where a.grantee <> defaclrole and
   defaclrole in (select oid from pg_authid where rolsuper)
 
-union all select format('insert into pg_db_role_setting values (%s, %s, array[%L])', d.oid,
-  to_regrole($1)::oid, replace(path, '"$user"', d.datdba::regrole::text))
-  from pg_database d, lateral (select coalesce((select item from pg_db_role_setting,
-    unnest(setconfig) item where setrole = d.datdba and setdatabase in (0, d.oid) and
-    starts_with(item, 'search_path=') order by setdatabase desc limit 1),
-    (select 'search_path="$user", public' from pg_namespace where
-    nspname = pg_get_userbyid(d.datdba) and not exists (select from pg_db_role_setting
-    where setdatabase = d.oid and setrole = 0))) path) p
-  where datname = current_database() and path is not null and not exists (select from
+-- The role gets the settings of the database's owner, but none that takes a superuser or that
+-- would limit it.
+union all select format('insert into pg_db_role_setting values (%s, %s, %L)', d.oid,
+  to_regrole($1)::oid, items)
+  from pg_database d, lateral (select array_agg(case when key = 'search_path' then
+    replace(item, '"$user"', d.datdba::regrole::text) else item end) items from (
+      select distinct on (key) key, item from (
+        select item, setdatabase::int8 from pg_db_role_setting, unnest(setconfig) item
+          where setrole = d.datdba and setdatabase in (0, d.oid)
+        union all select 'search_path="$user", public', -1 from pg_namespace
+          where nspname = pg_get_userbyid(d.datdba) and not exists (select from pg_db_role_setting
+          where setdatabase = d.oid and setrole = 0)
+      ) given (item, rank), split_part(item, '=', 1) key
+      where coalesce((select context = 'user' from pg_settings where name = key), key like '%.%')
+        and key !~ '_timeout$|_read_only$|^row_security$'
+      order by key, rank desc) chosen) p
+  where datname = current_database() and items is not null and not exists (select from
   pg_db_role_setting where setdatabase = d.oid and setrole = to_regrole($1))
+
+-- A dump that is loaded into a new database has COMMENT ON EXTENSION, which takes the owner. The
+-- extension's objects stay a superuser's.
+union all select format('update pg_extension set extowner = %s where oid = %s',
+  to_regrole($1)::oid, oid) from pg_extension where current_database() = 'template1'
+  and oid >= 16384 and extowner in (select oid from pg_authid where rolsuper)
 
 union all select format('alter database %I owner to %I', datname, $1::text) from pg_database
   where datname = current_database() and datname not in ('template0', 'template1')
@@ -46,7 +59,10 @@ union all select format('alter %s %s owner to %I',
   else type end, identity, $1::text) from (
   select tableoid, oid, nspowner, oid from pg_namespace n where nspname = 'public' or
     oid >= 16384 and not starts_with(nspname, 'pg_') and nspname <> 'information_schema' and
-    not exists (select from pg_extension where extnamespace = n.oid and not extrelocatable)
+    -- An extension that prescribes its schema, as pg_cron does, trusts what it finds there.
+    not exists (select from pg_extension where extnamespace = n.oid and
+      case when not extrelocatable then not exists (select from pg_available_extension_versions v
+      where v.name = extname and v.schema is null) end)
   union all select tableoid, oid, relowner, relnamespace from pg_class
     where oid >= 16384 and relkind in ('r', 'p', 'v', 'm', 'S', 'f')
     and relpersistence <> 't'

@@ -74,6 +74,17 @@ struct pfs_startup pfs_startup_decode(const unsigned char *bytes, size_t len)
     return decode_login((const char *)bytes + 8, (const char *)bytes + size);
 }
 
+size_t pfs_startup_strip_user(unsigned char *packet, const char *user)
+{
+    const size_t at = (size_t)(user - (const char *)packet);
+    const size_t cut = strchr(user, '.') ? strcspn(user, ".") + 1 : 0, len = u32_at(packet) - cut;
+    const uint32_t size = htonl((uint32_t)len);
+
+    memmove(packet + at, packet + at + cut, len - at);
+    memcpy(packet, &size, sizeof(size));
+    return len;
+}
+
 size_t pfs_startup_error(unsigned char out[PFS_STARTUP_ERROR_MAX], const char *sqlstate,
                          const char *text)
 {

@@ -39,6 +39,10 @@ struct pfs_startup {
  * are invalid: somebody on the way may have added them, to have them taken for encrypted ones. */
 struct pfs_startup pfs_startup_decode(const unsigned char *bytes, size_t len);
 
+/* Remove all up to the first dot, if there is one, from the user name of a packet that was decoded.
+ * Returns the packet's new length. */
+size_t pfs_startup_strip_user(unsigned char *packet, const char *user);
+
 /* Encode an ErrorResponse that ends the session, and return its length. A long text is cut. */
 size_t pfs_startup_error(unsigned char out[PFS_STARTUP_ERROR_MAX], const char *sqlstate,
                          const char *text);

@@ -7,9 +7,14 @@
 
 #include "objstore/sign.h"
 
-#define PREFIX  "pagefs_"
-#define DIGITS  "0123456789abcdef"
-#define VERSION 1
+#define PREFIX "pagefs_"
+#define DIGITS "0123456789abcdef"
+
+/* Programs that don't know the limit to roles must refuse a token that has it. */
+static unsigned version_of(const struct pfs_token *t)
+{
+    return *t->roles ? 2 : 1;
+}
 
 /* In the order of their bits. */
 static const char *const right_names[] = {"list",      "connect",   "start",   "create",
@@ -138,6 +143,7 @@ json_t *pfs_token_json(const struct pfs_token *t, bool stored)
     json_object_set_new(j, "rights", rights);
     json_object_set_new(j, "volumes", volumes);
     pfs_json_set_text(j, "subtree", *t->subtree ? t->subtree : NULL);
+    pfs_json_set_text(j, "roles", *t->roles ? t->roles : NULL);
     pfs_json_set_uint(j, "expires_ns", t->expires_ns);
     pfs_json_set_uint(j, "created_ns", t->created_ns);
     pfs_json_set_text(j, "created_by", t->created_by);
@@ -154,7 +160,7 @@ json_t *pfs_token_json(const struct pfs_token *t, bool stored)
     json_object_set_new(j, "makers", makers);
     pfs_json_set_text(j, "uuid", t->uuid);
     pfs_json_set_text(j, "sha256", t->hash);
-    pfs_json_set_uint(j, "version", VERSION);
+    pfs_json_set_uint(j, "version", version_of(t));
     return j;
 }
 
@@ -197,7 +203,8 @@ int pfs_token_from_json(const json_t *json, struct pfs_token *t)
 {
     *t = (struct pfs_token){.created_ns = pfs_json_uint(json, "created_ns"),
                             .expires_ns = pfs_json_uint(json, "expires_ns")};
-    if (pfs_json_uint(json, "version") == VERSION && COPY(t->id, json, "id") &&
+    if (copy(t->roles, sizeof(t->roles), pfs_json_string(json, "roles")) &&
+        pfs_json_uint(json, "version") == version_of(t) && COPY(t->id, json, "id") &&
         COPY(t->name, json, "name") && COPY(t->hash, json, "sha256") &&
         COPY(t->created_by, json, "created_by") && COPY(t->uuid, json, "uuid") &&
         json_is_integer(json_object_get(json, "expires_ns")) && read_lists(json, t) &&

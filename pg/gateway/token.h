@@ -9,6 +9,7 @@
 
 #include "base/uuid.h"
 #include "fs/api/operation.h"
+#include "pg/gateway/role_list.h"
 
 #define PFS_TOKEN_ID_LEN      16
 #define PFS_TOKEN_TEXT_LEN    (7 + PFS_TOKEN_ID_LEN + 1 + 64)
@@ -30,6 +31,7 @@ struct pfs_token {
     unsigned rights;                 /* enum pfs_token_right */
     unsigned n_volumes;              /* 0: all */
     char volumes[PFS_TOKEN_VOLUMES_MAX][PFS_GATEWAY_NAME_MAX + 1];
+    char roles[PFS_ROLE_LIST_BYTES]; /* it gets URLs only for these (role_list.h); "": for all */
     /* The ids of the token that has made it, of that one's maker, and so on. It goes with each. */
     unsigned n_makers;
     char makers[PFS_TOKEN_MAKERS_MAX][PFS_TOKEN_ID_LEN + 1];

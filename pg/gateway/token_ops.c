@@ -5,6 +5,7 @@
 
 #include "base/clock.h"
 #include "base/human_text.h"
+#include "pg/gateway/databases.h"
 #include "pg/gateway/gateway.h"
 #include "pg/gateway/token_store.h"
 
@@ -82,6 +83,78 @@ static int set_volumes(const struct pfs_token *giver, const char *text, struct p
     return 0;
 }
 
+static bool has_roles_of(const struct pfs_token *giver, const struct pfs_token *t)
+{
+    struct pfs_path role;
+
+    if (!*giver->roles)
+        return true;
+    for (const char *list = t->roles; pfs_role_list_next(&list, &role);)
+        if (!pfs_role_list_has(giver->roles, role.s))
+            return false;
+    return *t->roles;
+}
+
+static int set_roles(const struct pfs_token *giver, const char *text, struct pfs_token *t)
+{
+    struct pfs_path roles = {""}, role;
+    int err = text && !*text ? pfs_fail(PFS_EINVAL, "the list of roles is empty") : 0;
+
+    for (const char *list = text ? text : giver->roles; !err && pfs_role_list_next(&list, &role);)
+        err = pfs_role_list_add(&roles, role.s);
+    if (err)
+        return err;
+    memcpy(t->roles, roles.s, strlen(roles.s) + 1);
+    if (!has_roles_of(giver, t))
+        return pfs_fail(PFS_EACCES, "token '%s' is only for these roles: %s", giver->name,
+                        giver->roles);
+    if (*t->roles && t->rights & (PFS_TOKEN_MASK | PFS_TOKEN_SUPERUSER))
+        return pfs_fail(PFS_EINVAL, "a token that is limited to roles can't have the rights 'mask' "
+                                    "and 'superuser', which act as any role");
+    return 0;
+}
+
+static bool has_id(const json_t *branches, uint32_t id)
+{
+    for (size_t i = 0; i < json_array_size(branches); i++)
+        if (pfs_json_uint(json_array_get(branches, i), "id") == id)
+            return true;
+    return false;
+}
+
+/* What was made from a database before it was reset is in its subtree, too, as far as the giver
+ * reaches it. */
+static int add_earlier_roots(struct pfs_gateway_call *call, struct pfs_token *t)
+{
+    json_t *request = json_pack("{s:s}", "op", "branch.names"), *reply;
+    const int err = pfs_call_ask(call, request, &reply);
+    struct pfs_db_record r;
+
+    pfs_databases_stored_record(call->gateway->state_dir, t->uuid, t->roots[0].id, t->subtree, &r);
+    for (size_t i = r.n_floors; i-- > 0 && t->n_roots < PFS_TOKEN_ROOTS_MAX;)
+        if (r.floors[i].id < t->roots[0].id &&
+            has_id(json_object_get(reply, "branches"), r.floors[i].id))
+            t->roots[t->n_roots++] = (struct pfs_token_root){r.floors[i].id, r.floors[i].lsn};
+    pfs_db_record_release(&r);
+    json_decref(request);
+    json_decref(reply);
+    return err;
+}
+
+/* A reset that has ended while the token was being made hasn't found it. */
+static void follow_missed_reset(struct pfs_gateway *gateway, const struct pfs_token *t)
+{
+    const struct pfs_token_root *root = &t->roots[0];
+    struct pfs_db_record r;
+
+    pfs_databases_stored_record(gateway->state_dir, t->uuid, root->id, t->subtree, &r);
+    if (r.branch_id > root->id)
+        pfs_gateway_follow_reset(gateway, t->uuid, root->id,
+                                 pfs_db_record_floor(&r, t->uuid, root->id, NULL),
+                                 (uint32_t)r.branch_id);
+    pfs_db_record_release(&r);
+}
+
 /* The branch is looked up with the giver's own scope, so it lies in the giver's subtree. */
 static int set_subtree(struct pfs_gateway_call *call, const char *name, struct pfs_token *t)
 {
@@ -107,7 +180,7 @@ static int set_subtree(struct pfs_gateway_call *call, const char *name, struct p
     memcpy(t->volumes[0], call->volume.name, sizeof(t->volumes[0]));
     memcpy(t->uuid, call->volume.uuid, sizeof(t->uuid));
     snprintf(t->subtree, sizeof(t->subtree), "%.255s", branch.s);
-    return 0;
+    return add_earlier_roots(call, t);
 }
 
 static int create(struct pfs_gateway_call *call, const json_t *request, json_t *answer)
@@ -122,6 +195,7 @@ static int create(struct pfs_gateway_call *call, const json_t *request, json_t *
 
     if ((err = pfs_token_check_name(name)) || (err = set_makers(giver, &t)) ||
         (err = set_rights(giver, pfs_arg_text(request, "rights"), &t)) ||
+        (err = set_roles(giver, pfs_arg_text(request, "roles"), &t)) ||
         (err = set_expiry(giver, request, &t)) ||
         (err = set_volumes(giver, volumes ? volumes : of_url, &t)) ||
         ((subtree || giver->n_roots) &&
@@ -130,6 +204,8 @@ static int create(struct pfs_gateway_call *call, const json_t *request, json_t *
     snprintf(t.name, sizeof(t.name), "%s", name);
     if (!(err = pfs_token_generate(&t, text)) &&
         !(err = pfs_tokens_add(call->gateway->state_dir, &t))) {
+        if (t.n_roots)
+            follow_missed_reset(call->gateway, &t);
         pfs_json_set_text(answer, "token", text);
         err = add_token(answer, &t);
     }
@@ -147,12 +223,8 @@ struct seeing {
 
 static bool is_in_subtree(const struct seeing *s, const struct pfs_token *t)
 {
-    if (t->n_roots == 0 || strcmp(t->uuid, s->call->token->uuid) != 0)
-        return false;
-    for (size_t i = 0; i < json_array_size(s->branches); i++)
-        if (pfs_json_uint(json_array_get(s->branches, i), "id") == t->roots[0].id)
-            return true;
-    return false;
+    return t->n_roots && strcmp(t->uuid, s->call->token->uuid) == 0 &&
+           has_id(s->branches, t->roots[0].id);
 }
 
 static int see_token(void *ctx, struct pfs_token *t)
@@ -160,7 +232,7 @@ static int see_token(void *ctx, struct pfs_token *t)
     const struct seeing *s = ctx;
     const struct pfs_token *admin = s->call->token;
     bool sees = !(t->rights & ~admin->rights) && (t->n_volumes || !admin->n_volumes) &&
-                (!admin->n_roots || is_in_subtree(s, t));
+                has_roles_of(admin, t) && (!admin->n_roots || is_in_subtree(s, t));
 
     for (unsigned i = 0; i < t->n_volumes; i++)
         sees = sees && pfs_token_has_volume(admin, t->volumes[i]);
@@ -249,6 +321,7 @@ static int list_volumes(struct pfs_gateway_call *call, const json_t *request, js
     NAME, {"id"}, {"rights", PFS_FIELD_ANY, "a list of names"},                                    \
     {"volumes", PFS_FIELD_ANY, "a list of names; *: all"},                                         \
     {"subtree", PFS_FIELD_TEXT, "the name of its root, or null"},                                  \
+    {"roles", PFS_FIELD_TEXT, "those that it is limited to, separated by commas; or null"},        \
     {"expires_ns", PFS_FIELD_EXPIRY}, {"created_ns", PFS_FIELD_COUNT}, {"created_by"}
 
 static const struct pfs_field
@@ -266,6 +339,7 @@ const struct pfs_operation pfs_token_operations[] = {
                 {"volumes", PFS_FIELD_TEXT,
                  "separated by commas, or * for all of the caller's; default: that of the URL"},
                 {"subtree", PFS_FIELD_TEXT, "only this branch and its descendants"},
+                {"roles", PFS_FIELD_TEXT, "only URLs for these roles, separated by commas"},
                 {"expires_ns", PFS_FIELD_EXPIRY, "default: in 90 days"}},
      .token = {PFS_TOKEN_ADMIN, "create a token that has no more than the caller's",
                .no_volume = true, .answer = created}},

@@ -52,7 +52,7 @@ alter default privileges in schema sales grant select on tables to rewinder;
 select lo_from_bytea(4711, 'large');
 begin; lock sales.orders in row exclusive mode; prepare transaction 'left over';
 SQL
-gateway_start --volume "$v" --max-servers 2 || bail 'no gateway'
+gateway_start --volume "$v" --max-servers 2 --wait 0 || bail 'no gateway'
 
 # ---- a database and its role ---------------------------------------------------------------------
 
@@ -210,18 +210,22 @@ for step in claimed branched started prepared; do
 done 2> >(grep -v Killed >&2)
 is "$(at "$url" 'table notes') $(server_of kept)" "first $server" 'a server outlives the gateway'
 
-for call in 'branched db.reset kept' 'deleted db.delete killed'; do
-    read -r step op name <<<"$call"
-    ended "$gateway_pid" || gateway_stop KILL
-    PAGEFS_FAILPOINT=db-$step gateway_start --volume "$v" || bail 'no gateway'
-    gateway_call "$op" "{\"name\": \"$name\"}" >/dev/null 2>&1
-    wait_for 60 ended "$gateway_pid" || bail "not killed at $step"
-done 2> >(grep -v Killed >&2)
-gateway_start --volume "$v" --idle 1s || bail 'no gateway'
-is "$(names) $(field kept state)" 'kept failed' 'killed in a delete, and in a reset'
-fails 2 'admits nobody' '... which admits nobody' at "$url" ''
-ok '... until it is repeated' pagefs db reset kept
-is "$(at "$url" 'table notes') $(branches)" 'first kept main' '... under the same URL'
+# killed_in STEP OPERATION NAME
+killed_in() {
+    gateway_stop KILL
+    PAGEFS_FAILPOINT=db-$1 gateway_start --volume "$v" || bail 'no gateway'
+    gateway_call "$2" "{\"name\": \"$3\"}" >/dev/null 2>&1
+    wait_for 60 ended "$gateway_pid" || bail "not killed at $1"
+    gateway_start --volume "$v" --idle 1s || bail 'no gateway'
+} 2> >(grep -v Killed >&2)
+killed_in deleted db.delete killed
+is "$(names)" kept 'killed in a delete'
+is_fresh() { test "$(at "$url" 'table notes' 2>&1) $(branches)" = 'first kept main'; }
+for step in started swapped; do
+    at "$url" "update orders set note = 'changed'"
+    killed_in $step db.reset kept
+    ok "killed at db-$step of a reset: the next gateway completes it" wait_for 120 is_fresh
+done
 ok 'an idle server sleeps' wait_for 60 has_field kept state sleeping
 connect kept "$url" && server=$(server_of kept)
 ok 'the gateway ends' gateway_stop

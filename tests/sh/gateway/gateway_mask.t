@@ -77,13 +77,23 @@ PAGEFS_TOKEN=$plain fails 1 "root of the token's" 'the root stays' pagefs db del
 is "$(names) $(at "$url" 'select distinct mail from people')" 'masked pr hidden' \
     'none of that has changed anything'
 
+quietly pagefs db create open
+first=$(pagefs token create open --subtree open)
+fails 1 'script has failed' 'a first mask fails' pagefs db mask open "$T/bad.sql"
+fails 1 'admits nobody' "... and the unmasked data doesn't go on serving" pagefs db url open
+PAGEFS_TOKEN=$first fails 1 'subtree has no state' '... nor is anything branched from it' \
+    pagefs db create late
+like "$(PAGEFS_TOKEN=$first gateway_call branch.create '{"name": "late"}')" '^40' \
+    '... by any operation'
+
 # ---- resets --------------------------------------------------------------------------------------
 
 fails 1 'invalid input syntax.*secret' 'the error reaches whoever has set the script' \
     pagefs db mask masked "$T/bad.sql"
-is "$(as_ci field masked error)" 'its mask has failed' '... and not the subtree'
-fails 1 'subtree has no state' 'nothing is branched from it then' as_ci pagefs db create late
-like "$(as_ci gateway_call branch.create '{"name": "late"}')" '^40' '... by any operation'
+like "$(as_ci field masked error)" 'keeps its earlier data: its mask has failed$' \
+    '... and not the subtree'
+outputs 'the last masked state goes on serving' hidden \
+    as_ci pagefs db run -- "$PGBIN/psql" -XAtc 'select distinct mail from people'
 ok 'earlier databases go on' at "$(as_ci pagefs db url pr)" ''
 
 gateway_stop
@@ -94,8 +104,7 @@ sql "$port" "insert into people values (10, 'secret')" -d shop
     wait_for 60 ended "$gateway_pid" || bail 'not killed'
     gateway_start --volume "$m" || bail 'no gateway'
 } 2>/dev/null
-fails 1 'subtree has no state' 'nor from a mask that was interrupted' as_ci pagefs db create late
-ok 'a reset masks again' pagefs db reset masked
+ok 'a mask that was interrupted is completed' wait_for 120 has_field masked state sleeping
 ok 'the token follows it' as_ci pagefs db reset pr
 is "$(at "$url" 'select count(*), min(mail), max(mail) from people')" '10|hidden|hidden' \
     '... to the new rows, masked'

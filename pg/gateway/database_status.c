@@ -1,0 +1,113 @@
+/* What answers say about databases. */
+#include <string.h>
+
+#include "pg/gateway/database_impl.h"
+
+/* The caller holds mu, as for the next two. */
+static const char *state_of(const struct pfs_db *db)
+{
+    static const char *const servers[] = {[PFS_DB_SLEEPING] = "sleeping",
+                                          [PFS_DB_STARTING] = "starting",
+                                          [PFS_DB_RUNNING] = "running",
+                                          [PFS_DB_STOPPING] = "stopping"};
+
+    if (db->record.stage == PFS_DB_READY && !*db->record.pending_point)
+        return servers[db->server];
+    if (*db->record.error || (!db->held && !*db->record.pending_point))
+        return "failed";
+    return *db->record.script ? "masking" : "preparing";
+}
+
+/* What a mask has said may contain the data that it was to hide. */
+static struct pfs_path error_of(const struct pfs_db *db, const struct pfs_db_caller *caller)
+{
+    const struct pfs_db_record *r = &db->record;
+    const bool hides = caller->subtree && *r->script && strcmp(caller->who, r->changed_by) != 0;
+    const bool is_ready = r->stage == PFS_DB_READY;
+
+    if (is_ready && db->failed_err)
+        return pfs_path("%s", db->failure);
+    if (*r->error)
+        return pfs_path("%s%s", is_ready ? PFS_DB_UNCHANGED ": " : "",
+                        hides ? "its mask has failed" : r->error);
+    if (is_ready || db->held || *r->pending_point)
+        return (struct pfs_path){""};
+    return pfs_path("it was interrupted: create or reset it again");
+}
+
+void pfs_db_describe(const struct pfs_db *db, const struct pfs_db_caller *caller,
+                     const json_t *entry, json_t *j)
+{
+    const struct pfs_db_record *r = &db->record;
+    const char *parent = pfs_json_string(entry, "parent");
+    const struct pfs_path error = error_of(db, caller);
+
+    pfs_json_set_text(j, "name", pfs_db_decode(db->branch).s);
+    pfs_json_set_text(j, "branch", db->branch);
+    pfs_json_set_uint(j, "branch_id", pfs_json_uint(entry, "id"));
+    pfs_json_set_text(j, "parent", *parent ? pfs_db_decode(parent).s : NULL);
+    pfs_json_set_text(j, "from", *parent || !caller->subtree ? pfs_db_decode(r->from).s : NULL);
+    pfs_json_set_text(j, "state", state_of(db));
+    pfs_json_set_text(j, "error", *error.s ? error.s : NULL);
+    pfs_json_set_text(j, "warning", *r->warning ? r->warning : NULL);
+    pfs_json_set_uint(j, "clients", db->clients);
+    pfs_json_set_uint(j, "created_ns", r->created_ns);
+    pfs_json_set_text(j, "created_by", r->created_by);
+    pfs_json_set_uint(j, "expires_ns", pfs_json_uint(entry, "expires_ns"));
+    pfs_json_set_text(j, "user", db->role);
+    pfs_json_set_text(j, "database", r->database);
+    pfs_json_set_bool(j, "superuser", r->superuser);
+    pfs_json_set_bool(j, "masked", r->masked);
+    pfs_json_set_text(j, "address", pfs_db_url(db, caller->host, NULL, "", r->database).s);
+}
+
+/* The caller holds mu. by_name: the branches that the caller may see. */
+static json_t *list_visible(struct pfs_databases *d, const struct pfs_db_caller *caller,
+                            const char *uuid, const json_t *by_name)
+{
+    json_t *all = json_array();
+
+    for (size_t i = 0; i < d->n; i++) {
+        struct pfs_db *db = d->dbs[i];
+        const json_t *entry = json_object_get(by_name, db->branch);
+        const uint64_t id = db->record.branch_id;
+
+        if (!pfs_db_exists(db) || *db->record.login || strcmp(db->uuid, uuid) != 0)
+            continue;
+        if (entry && (!id || id == pfs_json_uint(entry, "id") ||
+                      pfs_db_record_find(&db->record, pfs_json_uint(entry, "id")) ||
+                      db->record.stage == PFS_DB_REPLACING)) {
+            json_t *j = json_object();
+
+            pfs_db_describe(db, caller, entry, j);
+            json_array_append_new(all, j);
+        } else if (!caller->subtree) {
+            db->checked_ns = 0; /* it seems to be gone */
+        }
+    }
+    return all;
+}
+
+int pfs_db_list(struct pfs_databases *d, const struct pfs_db_caller *caller, const json_t *request,
+                json_t *answer)
+{
+    json_t *volume = NULL, *names = NULL, *by_name = json_object(), *entry;
+    int err = pfs_db_lineage(caller->volume, "", false, &volume);
+
+    (void)request;
+    if (!err)
+        err = pfs_db_ask(caller, json_pack("{s:s}", "op", "branch.names"), &names);
+    for (size_t i = 0; (entry = json_array_get(json_object_get(names, "branches"), i)); i++)
+        json_object_set(by_name, pfs_json_string(entry, "name"), entry);
+    pthread_mutex_lock(&d->mu);
+    if (!err)
+        json_object_set_new(answer, "databases",
+                            list_visible(d, caller, pfs_json_string(volume, "uuid"), by_name));
+    pfs_json_set_uint(answer, "servers", d->servers);
+    pfs_json_set_uint(answer, "max_servers", d->config.max_servers);
+    pthread_mutex_unlock(&d->mu);
+    json_decref(by_name);
+    json_decref(names);
+    json_decref(volume);
+    return err;
+}
