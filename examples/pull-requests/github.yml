@@ -25,32 +25,47 @@ jobs:
     # Pull requests from forks get no secrets.
     if: github.event.action != 'closed' && github.event.pull_request.head.repo.full_name == github.repository
     runs-on: ubuntu-latest
-    container: ${{ vars.PAGEFS_IMAGE }}
     steps:
+      - name: Get the client
+        run: |
+          cd "$RUNNER_TEMP"
+          echo "$PAGEFS_CA" >ca.pem
+          curl -fsS --retry 4 --retry-connrefused ${PAGEFS_CA:+--cacert ca.pem} -O "$PAGEFS_URL/pagefs-db.sh"
+          echo "DB=$(printf %.80s "$REQUEST" | tr -c 'A-Za-z0-9/.-' _)" >>"$GITHUB_ENV"
       - name: Get a database with fresh data
         env:
           PAGEFS_TOKEN: ${{ secrets.PAGEFS_TOKEN }}
         run: |
-          DB=$(printf %.80s "$REQUEST" | tr -c 'A-Za-z0-9/.-' _)
-          url=$(pagefs db create --expires 7d "$DB")
+          url=$(sh "$RUNNER_TEMP/pagefs-db.sh" create --role app --expires 7d "$DB")
           password=${url%%@*}
           echo "::add-mask::${password##*:}"
           echo "DATABASE_URL=$url" >>"$GITHUB_ENV"
-          pagefs db reset "$DB"
+          test -z "$PAGEFS_CA" || echo "NODE_EXTRA_CA_CERTS=$RUNNER_TEMP/ca.pem" >>"$GITHUB_ENV"
+          sh "$RUNNER_TEMP/pagefs-db.sh" reset "$DB"
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
       - name: Migrate and test
         run: make migrate test
+      - name: Show what the migrations have changed
+        env:
+          PAGEFS_TOKEN: ${{ secrets.PAGEFS_TOKEN }}
+        run: |
+          changes=$(sh "$RUNNER_TEMP/pagefs-db.sh" diff "$DB")
+          printf '~~~diff\n%s\n~~~\n' "${changes:-No schema changes.}" | tee -a "$GITHUB_STEP_SUMMARY"
 
   delete:
     if: github.event.action == 'closed' && github.event.pull_request.head.repo.full_name == github.repository
     runs-on: ubuntu-latest
-    container: ${{ vars.PAGEFS_IMAGE }}
     steps:
+      - name: Get the client
+        run: |
+          cd "$RUNNER_TEMP"
+          echo "$PAGEFS_CA" >ca.pem
+          curl -fsS --retry 4 --retry-connrefused ${PAGEFS_CA:+--cacert ca.pem} -O "$PAGEFS_URL/pagefs-db.sh"
+          echo "DB=$(printf %.80s "$REQUEST" | tr -c 'A-Za-z0-9/.-' _)" >>"$GITHUB_ENV"
       - name: Delete the database
         env:
           PAGEFS_TOKEN: ${{ secrets.PAGEFS_TOKEN }}
         run: |
-          DB=$(printf %.80s "$REQUEST" | tr -c 'A-Za-z0-9/.-' _)
-          pagefs db delete "$DB"
+          sh "$RUNNER_TEMP/pagefs-db.sh" delete "$DB"

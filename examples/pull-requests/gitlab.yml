@@ -1,11 +1,14 @@
 # A database for each merge request. Include this file in .gitlab-ci.yml, or copy its jobs.
 # docs/guides/pull-requests.md explains it.
 .database:
-  image: $PAGEFS_IMAGE
   stage: test
   # One job at a time for each merge request, since they share its database.
   resource_group: database-$CI_MERGE_REQUEST_IID
   before_script:
+    - tmp=$(mktemp -d)
+    - echo "$PAGEFS_CA" >"$tmp/ca.pem"
+    - curl -fsS --retry 4 --retry-connrefused ${PAGEFS_CA:+--cacert "$tmp/ca.pem"}
+      -o "$tmp/pagefs-db.sh" "$PAGEFS_URL/pagefs-db.sh"
     # Anybody can choose a branch's name. Under "variables", GitLab might expand what stands in it.
     - REQUEST="mr/$CI_MERGE_REQUEST_IID/$CI_MERGE_REQUEST_SOURCE_BRANCH_NAME"
     - DB=$(printf %.80s "$REQUEST" | tr -c 'A-Za-z0-9/.-' _)
@@ -19,11 +22,11 @@ test:
     on_stop: delete
     auto_stop_in: 7 days
   script:
-    - DATABASE_URL=$(pagefs db create --expires 7d "$DB")
-    - export DATABASE_URL
-    - pagefs db reset "$DB"
-    - unset PAGEFS_TOKEN
-    - make migrate test
+    - DATABASE_URL=$(sh "$tmp/pagefs-db.sh" create --role app --expires 7d "$DB")
+    - export DATABASE_URL ${PAGEFS_CA:+NODE_EXTRA_CA_CERTS="$tmp/ca.pem"}
+    - sh "$tmp/pagefs-db.sh" reset "$DB"
+    - (unset PAGEFS_TOKEN && make migrate test)
+    - sh "$tmp/pagefs-db.sh" diff "$DB"
 
 # GitLab starts this job when the merge request is merged or closed.
 delete:
@@ -38,4 +41,4 @@ delete:
     name: database/$CI_MERGE_REQUEST_IID
     action: stop
   script:
-    - pagefs db delete "$DB"
+    - sh "$tmp/pagefs-db.sh" delete "$DB"

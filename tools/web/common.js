@@ -15,6 +15,9 @@ export const cell = (kind, ...children) => html('td', {class: kind}, ...children
 export const button = (text, onclick, disabled = false) =>
   Object.assign(html('button', {}, text), {onclick, disabled});
 
+// A database's branch has %2F for each slash in its name.
+export const readable = (branch) => me.gateway ? branch.replaceAll('%2F', '/') : branch;
+
 export const date = (ns) => ns ? new Date(ns / 1e6).toLocaleString([], {timeZoneName: 'short'}) : '';
 
 // ---- calls ----
@@ -59,12 +62,12 @@ export async function repeat(work, pause) {
 // ---- the dialog ----
 
 // Asks for the fields of a verb, and passes them to `perform`, which returns what to tell.
-export function askFor(verb, {title, effect = '', ...values}, perform) {
+export function askFor(verb, {title, effect = '', kind = verb, ...values}, perform) {
   const form = $('#change form');
   const label = verb[0].toUpperCase() + verb.slice(1);
   form.reset();
   for (const [name, value] of Object.entries(values)) form.elements[name].value = value;
-  for (const field of form.querySelectorAll('label')) field.hidden = !field.dataset.for.includes(verb);
+  for (const field of form.querySelectorAll('label')) field.hidden = !field.dataset.for.includes(kind);
   $('#change h2').textContent = `${label} ${title}`;
   $('#go').textContent = label;
   $('#refused').textContent = '';

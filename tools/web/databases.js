@@ -1,6 +1,6 @@
 // A gateway's databases: their servers, URLs and expiry.
 
-import {$, askFor, button, call, cell, date, html, may, report, send} from './common.js';
+import {$, askFor, button, call, cell, date, html, may, readable, report, send} from './common.js';
 
 let list = {databases: []};
 export const isDatabase = (branch) => list.databases.some((d) => d.branch === branch);
@@ -35,9 +35,12 @@ const atOnce = (operation, name, then) => () => perform(operation, {name}).then(
   (answer) => (report('action', ''), then(answer)), (error) => report('action', error.message));
 const tell = (text) => () => $('#done').textContent = text;
 
-export const createDatabase = (point) => askFor('create', {title: 'a database', point, expires: '1d'},
-  async ({name, point, expires}) => {
-    const made = await perform('db.create', {name, from: point || null, expires_ns: expires});
+export const createDatabase = (point) => askFor('create',
+  {title: 'a database', kind: 'database', point: readable(point), expires: '1d'},
+  async ({name, point, expires, database, role}) => {
+    const made = await perform('db.create',
+      {name, from: point || null, expires_ns: expires, database: database || null, role: role || null})
+      .catch((error) => { throw Error(error.message.replace('with --database', 'in the field above')); });
     showUrl(made);
     return made.created ? `Created database ${name}.` : `Database ${name} was there already.`;
   });
@@ -49,16 +52,29 @@ const reset = (d) => askFor('reset',
 const remove = (d) => askFor('delete', {title: d.name, effect: 'Its server stops, and its data is gone for good.'},
   () => perform('db.delete', {name: d.name}).then(() => `Deleted database ${d.name}.`));
 
+let comparing;
+async function showDiff({name}) {
+  const mine = comparing = send('db.diff', {name}), colors = {'+': 's2', '-': 'bad', '@': 's0'};
+  $('#diff h2').textContent = `Schema changes in ${name}`;
+  $('#diff pre').textContent = 'Comparing…';
+  $('#diff').showModal();
+  const text = await mine.then((answer) => answer.text || 'None.', (error) => error.message);
+  if (mine === comparing) {
+    $('#diff pre').replaceChildren(...text.split('\n').map((line) => html('div', {class: colors[line[0]] ?? ''}, line)));
+  }
+}
+
 function row(d) {
-  const runs = d.state === 'running', ready = runs || d.state === 'sleeping';
+  const runs = d.state === 'running', ready = runs || d.state === 'sleeping', problem = d.error ?? d.warning;
   const notes = [d.masked && 'masked', d.superuser && 'superuser', `by ${d.created_by}`];
   return html('tr', {}, html('td', {title: d.name}, d.name),
     html('td', {class: d.error ? 'bad' : runs ? 's2' : 'notes', title: d.error ?? ''}, d.state),
     cell('number', runs ? `${d.clients}` : ''), cell('', d.from ?? ''),
     html('td', {title: date(d.expires_ns)}, timeLeft(d.expires_ns)),
     cell('notes', notes.filter(Boolean).join(', ')),
-    html('td', {class: d.error ? 'what bad' : 'what', title: d.error ?? d.address}, d.error ?? d.address),
+    html('td', {class: problem ? 'what bad' : 'what', title: problem ?? d.address}, problem ?? d.address),
     cell('actions', button('URL', atOnce('db.url', d.name, showUrl), !ready || !may('connect')),
+      button('Diff', () => showDiff(d), !ready || !may('connect')),
       runs ? button('Stop', atOnce('db.stop', d.name, tell(`Stopped ${d.name}; its next client wakes it.`)), !may('start'))
         : button('Start', atOnce('db.start', d.name, tell(`Started ${d.name}.`)), !ready || !may('start')),
       button('Reset', () => reset(d), !may('reset')), button('Delete', () => remove(d), !may('delete'))));
@@ -71,7 +87,8 @@ export function drawDatabases() {
   $('#new').hidden = !may('create');
   $('#new').onclick = () => createDatabase('');
   $('#databases').replaceChildren(
-    ...list.databases.filter((d) => `${d.name} ${d.created_by}`.toLowerCase().includes(filter)).map(row));
+    ...list.databases.filter((d) => `${d.name} ${d.created_by}`.toLowerCase().includes(filter))
+      .sort((a, b) => a.name.localeCompare(b.name, [], {numeric: true})).map(row));
 }
 
 export async function loadDatabases() {

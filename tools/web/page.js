@@ -1,6 +1,7 @@
 // The page of `pagefs web` and of pagefs-gateway: branches, snapshots, transactions and plots.
 
-import {$, askFor, button, call, cell, date, html, may, me, problems, repeat, report, send, svg} from './common.js';
+import {$, askFor, button, call, cell, date, html, may, me, problems, readable, repeat, report, send, svg}
+  from './common.js';
 import {createDatabase, drawDatabases, isDatabase, loadDatabases} from './databases.js';
 
 const SAMPLES = 150;
@@ -80,7 +81,7 @@ const marks = (x) => log.transactions.filter((t) => x(t.time_ns) !== '0%').sort(
 
 function drawLog(note) {
   $('#log').hidden = false;
-  $('#log h2').textContent = `Large transactions and DDL in ${log.branch}`;
+  $('#log h2').textContent = `Large transactions and DDL in ${readable(log.branch)}`;
   $('#log [role=status]').textContent = note;
   $('#transactions').replaceChildren(...log.transactions.map((t) => html('tr', {},
     cell('', `${t.xid}`), cell('', date(t.time_ns)), cell('', t.database ?? ''),
@@ -113,10 +114,28 @@ async function loadLog(branch) {
 let tree = {branches: [], snapshots: [], sizes: []};
 const begin = (branch) => branch.fork_ns ?? branch.created_ns;
 
+// A reset keeps the old branch while that has children, and builds the new one under another name.
+const successor = (b) => b.expires_ns && !isDatabase(b.name) && b.name?.match(/^(.*)-\d{8}T\d{6}(-\d+)?$/)?.[1];
+const isRetired = (b) => me.gateway && (isDatabase(successor(b)) || /^pagefs-temp-[0-9a-f]{16}$/.test(b.name));
+
+// Without these, their children are shown below the branch that has the name now.
+function withoutRetired() {
+  const byId = new Map(tree.branches.map((b) => [b.id, b])), byName = new Map(tree.branches.map((b) => [b.name, b]));
+  const parents = new Map(tree.branches.map((b) => [b.id, b.parent_id]));
+  const isBelow = (id, top) => id && (id === top || isBelow(parents.get(id), top));
+  return tree.branches.filter((b) => !isRetired(b)).map((b) => {
+    for (let parent; (parent = byId.get(parents.get(b.id))) && isRetired(parent);) {
+      const next = byName.get(successor(parent));
+      parents.set(b.id, next && !isBelow(next.id, b.id) ? next.id : parent.parent_id);
+    }
+    return {...b, parent_id: parents.get(b.id)};
+  });
+}
+
 // The branches that match, with their ancestors. Later forks come first, so that no lines cross.
 function ordered(wanted) {
-  const children = {};
-  for (const b of tree.branches) (children[b.parent_id] ??= []).push(b);
+  const children = {}, all = $('#retired input').checked ? tree.branches : withoutRetired();
+  for (const b of all) (children[b.parent_id] ??= []).push(b);
   const below = (id) => (children[id] ?? []).sort((a, b) => begin(b) - begin(a) || b.id - a.id).flatMap((b) => {
     const rest = below(b.id);
     return rest.length || wanted(b) ? [b, ...rest] : [];
@@ -143,7 +162,7 @@ function lifeline(branch, rowsToParent, x) {
   return svg('svg', {},
     svg('line', {x1: start, x2: start, y1: `${50 - 100 * rowsToParent}%`, y2: '50%', class: 'fork'}),
     svg('line', {x1: start, x2: '100%', y1: '50%', y2: '50%', class: color}),
-    dot(begin(branch), color, 3, branch.parent ? `forked from ${branch.parent}` : 'begins'),
+    dot(begin(branch), color, 3, branch.parent ? `forked from ${readable(branch.parent)}` : 'begins'),
     ...tree.snapshots.filter((s) => s.branch === branch.name)
       .map((s) => dot(s.time_ns ?? s.created_ns, 's1', 5, `snapshot ${s.name}`)),
     ...branch.name === log.branch ? marks(x) : []);
@@ -157,7 +176,7 @@ function branchRow(b, line, size, largest) {
     b.expires_ns && `expires ${new Date(b.expires_ns / 1e6).toLocaleDateString()}`];
   const own = cell('number size', bytes(size?.unique_bytes ?? 0));
   own.style.setProperty('--part', `${100 * (size?.unique_bytes ?? 0) / largest}%`);
-  return html('tr', {}, html('td', {title: name}, name),
+  return html('tr', {}, html('td', {title: name}, readable(name)),
     cell(b.over_quota ? 'bad' : 'notes', notes.filter(Boolean).join(', ')), cell('time', line),
     cell('number', bytes(size?.logical_bytes ?? 0)), own,
     cell('actions', uses(b.name),
@@ -169,16 +188,17 @@ function branchRow(b, line, size, largest) {
 
 function drawTree() {
   const filter = $('#filter').value.toLowerCase();
-  const wanted = (of) => `${of.name ?? ''} ${of.owner ?? ''}`.toLowerCase().includes(filter);
+  const wanted = (of) => `${readable(of.name ?? '')} ${of.owner ?? ''}`.toLowerCase().includes(filter);
   const shown = ordered(wanted), x = drawAxis(shown);
   const row = new Map(shown.map((b, i) => [b.id, i]));
   const sizes = new Map(tree.sizes.map((s) => [s.id, s]));
   const largest = Math.max(1, ...tree.sizes.map((s) => s.unique_bytes));
-  $('#count').textContent = (filter ? `${shown.length} of ` : '') + tree.branches.length;
+  $('#retired').hidden = !tree.branches.some(isRetired);
+  $('#count').textContent = (filter || shown.length < tree.branches.length ? `${shown.length} of ` : '') + tree.branches.length;
   $('#branches').replaceChildren(...shown.map((b, i) =>
     branchRow(b, lifeline(b, i - (row.get(b.parent_id) ?? i), x), sizes.get(b.id), largest)));
   $('#snapshots').replaceChildren(...tree.snapshots.filter(wanted).map((s) => html('tr', {},
-    cell('s1', s.name), cell('', s.branch ?? ''), cell('', date(s.time_ns)),
+    cell('s1', s.name), cell('', readable(s.branch ?? '')), cell('', date(s.time_ns)),
     cell('', date(s.expires_ns) || 'never'),
     cell('actions', uses(s.name), button('Branch', () => change('create', '', s.name), !may('create'))))));
 }
@@ -285,7 +305,7 @@ async function start() {
 }
 
 for (const close of document.querySelectorAll('.close')) close.onclick = () => close.closest('dialog').close();
-$('#filter').oninput = $('#span').onchange = () => (drawTree(), drawDatabases());
+$('#filter').oninput = $('#span').onchange = $('#retired').onchange = () => (drawTree(), drawDatabases());
 $('#reread').onclick = $('#hours').onchange = () => loadLog(log.branch);
 $('#login').onsubmit = (event) => {
   event.preventDefault();

@@ -3,7 +3,7 @@
 # `pagefs db` repeats requests safely, and keeps its token to itself. The gateway is a mock.
 # sanitizers: address
 . "$(dirname "$0")/../lib.sh"
-need python3
+need python3 curl
 unset PAGEFS_URL PAGEFS_TOKEN PAGEFS_CA
 
 spawn python3 -B "$top/tests/sh/gateway/clients/unreliable.py" "$T"
@@ -50,4 +50,27 @@ kill -TERM $runner
 wait $runner
 is "$? $(requests | sed 's/^[0-9]* //')" '143 /good/v1/db.create 1 /good/v1/db.delete' \
     'a signal ends the command, and then the database'
+
+# ---- the client for sh and curl ------------------------------------------------------------------
+
+small=$top/tools/web/pagefs-db.sh
+db() { : >"$T/requests" && PAGEFS_URL=$1 "$small" "${@:2}"; }
+fails 1 'use https' 'sh: plain HTTP is for loopback only' db "http://0.0.0.0:${at#*:}/good" url a
+fails 2 'no option --to' 'sh: a wrong option' db "http://$at/good" create a --to b
+fails 2 'one database' 'sh: two names' db "http://$at/good" delete a b
+outputs 'sh: a gateway in trouble' "$url" db "http://$at/flaky2/" create a
+is "$(requests) $(sort -u "$T/requests" | wc -l)" '4 /flaky2/v1/db.create 1' '... under one key'
+fails 1 'status 307' "sh: a redirect isn't followed" db "http://$at/moved" create a
+fails 1 'no URL' 'sh: a URL is one line' db "http://$at/lines" create a
+fails 125 'too many servers' 'sh: no database, no command' db "http://$at/full" run -- true
+# shellcheck disable=SC2016 # for the inner shell
+is "$(PGSERVICE=other db "http://$at/good" run sh -c 'echo $(cat) $PGUSER $PGPASSWORD $PGHOST \
+    $PGPORT $PGDATABASE $PGSSLMODE .$PGSERVICE; exit 7' <<<input) $?" \
+    'input u p@ss ::1 1 a b require . 7' 'sh: run passes on input, variables and the exit code'
+: >"$T/requests"
+PAGEFS_URL=http://$at/good spawn "$small" run -- sh -c "touch '$T/runs'; exec sleep 600"
+runner=$!
+wait_for 60 test -e "$T/runs" && kill -TERM $runner
+wait $runner
+is "$? $(requests)" '143 1 /good/v1/db.create 1 /good/v1/db.delete' '... and a signal'
 done_testing

@@ -23,8 +23,10 @@ ip link set lo up && ip address add 192.0.2.1/32 dev lo || bail 'no network'
 gateway_pg_port=6543
 mkvol "$T/shop" && mount_vol "$T/shop" "$T/m" && data=$T/m/branches/main/pgdata &&
     pg_init "$data" -N && pg_start "$data" 5432 &&
-    sql 5432 'create table items as select generate_series(1, 3) id' && pg_stop "$data" &&
-    gateway_start --volume "$T/shop" --max-servers 1 --pg-listen "*:$gateway_pg_port" ||
+    sql 5432 'create table items as select generate_series(1, 3) id;
+        create role app; alter table items owner to app; grant create on schema public to app' &&
+    pg_stop "$data" &&
+    gateway_start --volume "$T/shop" --max-servers 1 --wait 0 --pg-listen "*:$gateway_pg_port" ||
     bail 'no gateway'
 unset PGHOST PGUSER PGDATABASE
 other=$(pagefs db create other) && url=$(pagefs db create app) || bail 'no database'
@@ -163,7 +165,7 @@ PAGEFS_TOKEN=$(eval "$(grep '^    pagefs token create' "$top/docs/guides/pull-re
     bail 'no token'
 for system in github gitlab; do
     says '\(2 rows\)' "$system: a request is opened" job $system test
-    says '\(2 rows\)' '... a push migrates fresh data' job $system test
+    says '\(2 rows\).*\+    note text' '... a push migrates fresh data' job $system test
     says $'r/7/fix/_a__id_run[^\t]*\tmasked\t' '... in its own database' pagefs db list -H
     says '^Deleted' '... which goes when it is closed' job $system delete
 done

@@ -22,8 +22,9 @@ def github(workflow, job):
 
         return {name: re.sub(r"\$\{\{ (.*?) \}\}", value, text) for name, text in variables.items()}
 
-    with tempfile.NamedTemporaryFile("r") as exported:
+    with tempfile.NamedTemporaryFile("r") as exported, tempfile.TemporaryDirectory() as temp:
         env = base | filled(workflow["env"]) | {"GITHUB_ENV": exported.name}
+        env |= {"RUNNER_TEMP": temp, "GITHUB_STEP_SUMMARY": f"{temp}/summary"}
         for step in workflow["jobs"][job]["steps"]:
             if "run" in step:
                 assert "${{" not in step["run"], "an expression would become a part of the script"

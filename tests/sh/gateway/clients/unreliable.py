@@ -16,6 +16,7 @@ answers = {
     "lines": [(200, '{"url": "postgresql://u:p@h:1/d\\nPATH=x"}')],
     "good": [(200, DATABASE)],
 }
+answers["flaky2"] = answers["flaky"].copy()
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
