@@ -11,6 +11,7 @@ PFS_EMBED(web_css, "tools/web/page.css");
 PFS_EMBED(web_js, "tools/web/page.js");
 PFS_EMBED(web_common_js, "tools/web/common.js");
 PFS_EMBED(web_databases_js, "tools/web/databases.js");
+PFS_EMBED(web_client, "tools/web/pagefs-db.sh");
 
 static const struct pfs_http_file web_files[] = {
     {"", "text/html; charset=utf-8", web_html},
@@ -18,6 +19,7 @@ static const struct pfs_http_file web_files[] = {
     {"page.js", "text/javascript; charset=utf-8", web_js},
     {"common.js", "text/javascript; charset=utf-8", web_common_js},
     {"databases.js", "text/javascript; charset=utf-8", web_databases_js},
+    {"pagefs-db.sh", "text/plain; charset=utf-8", web_client},
     {0}};
 
 #endif
