@@ -395,7 +395,7 @@ static void take_place(struct pfs_catalog *draft, struct pfs_branch_ref *ref,
 }
 
 static int check_reset(const struct pfs_catalog *c, const char *name, const char *retired_name,
-                       uint32_t *id)
+                       bool adopts, uint32_t *id)
 {
     const struct pfs_branch_ref *old;
     int err = pfs_catalog_get_branch(c, name, &old);
@@ -405,6 +405,8 @@ static int check_reset(const struct pfs_catalog *c, const char *name, const char
     *id = old->id;
     if (old->protect)
         return pfs_fail(PFS_EBUSY, "branch '%s' is protected", name);
+    if (adopts && !retired_name) /* the adopted branch may be its child; discarding checks that */
+        return 0;
     return retired_name ? pfs_catalog_new_name(c, retired_name)
                         : pfs_branch_check_needed(c, *id, name);
 }
@@ -425,7 +427,7 @@ static int reset_in(struct pfs_volume *vol, struct pfs_branch_change *change,
     const uint32_t id = r->to->adopt ? r->to->branch : draft->next_id;
     const struct pfs_branch_ref *given = pfs_catalog_branch(draft, id);
     struct pfs_branch_ref *ref;
-    int err = check_reset(draft, r->name, r->retired_name, old);
+    int err = check_reset(draft, r->name, r->retired_name, r->to->adopt, old);
 
     if (!err && r->to->adopt &&
         (!given || id <= *old || given->succeeds || given->replaced || r->to->lsn != PFS_LSN_MAX))
@@ -454,7 +456,7 @@ static int reset(struct pfs_volume *vol, struct pfs_branch_change *change, const
     struct pfs_catalog draft;
     uint32_t old = 0;
     int err =
-        check_reset(c, r->name, r->retired_name, &old); /* checked before anybody has to wait */
+        check_reset(c, r->name, r->retired_name, r->to->adopt, &old); /* before anybody waits */
 
     if (!err)
         err = r->retired_name ? pfs_branch_change_take(change, old, r->name)
@@ -508,7 +510,7 @@ int pfs_branch_check_reset(struct pfs_volume *vol, const char *name, struct pfs_
     to->lsn = pin->lsn;
     pfs_pin_drop(vol, pin);
     c = pfs_volume_catalog(vol);
-    err = check_reset(c, name, retired_name, &id);
+    err = check_reset(c, name, retired_name, false, &id);
     pfs_volume_catalog_put(vol, c);
     return err;
 }
