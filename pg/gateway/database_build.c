@@ -135,6 +135,7 @@ static int describe_login(const struct pfs_db *db, struct pfs_db_login *l)
     l->role = pfs_path("%s", pfs_db_login_role(db));
     l->password = pfs_db_password(db);
     l->roles = pfs_path("%s", db->record.roles);
+    l->may_bypass = db->record.may_bypass;
     l->superuser = db->record.superuser;
     return *l->password.s ? 0 : pfs_fail(PFS_EINTERNAL, "OpenSSL has no HMAC-SHA-256");
 }
@@ -190,6 +191,7 @@ static int prepare(struct pfs_db *db, const struct pfs_db_plan *plan,
     r.roles = login.roles.s;
     r.columns = mask.columns ? mask.columns : r.columns;
     r.warning = mask.warning.s;
+    r.may_bypass = login.may_bypass;
     r.was_ready = true;
     r.masked = plan->script || h->masked;
     if (!err)

@@ -50,6 +50,7 @@ struct pfs_db {
 
     /* Guarded by mu. */
     bool held;
+    const char *holder;           /* the name of its token; or NULL */
     bool interrupted;             /* its holder is to stop waiting for a server */
     struct pfs_db *temp, *origin; /* link a database and the temporary one that is made for it */
     TAILQ_ENTRY(pfs_db) in_queue;
@@ -86,13 +87,14 @@ struct pfs_db_view {
 enum pfs_db_intent {
     PFS_DB_TO_USE, /* it may be lent */
     PFS_DB_TO_CHANGE,
-    PFS_DB_TO_END, /* a mask, or a wait for a server, is made to fail */
+    PFS_DB_TO_END,     /* a mask, or a wait for a server, is made to fail */
+    PFS_DB_TO_END_OWN, /* the same, if the holder is a call of the same token */
 };
 
 /* Hold a database, after waiting for its holder. If there is none, *out is a new one without a
- * record. Errors: PFS_ECANCELED. */
+ * record. who: the token's name, which is borrowed; or NULL. Errors: PFS_ECANCELED. */
 int pfs_db_take(struct pfs_databases *d, const char *uuid, const char *branch,
-                enum pfs_db_intent intent, struct pfs_db **out) PFS_MUST_USE;
+                enum pfs_db_intent intent, const char *who, struct pfs_db **out) PFS_MUST_USE;
 /* End that. db may be NULL. */
 void pfs_db_put(struct pfs_db *db);
 /* Hold a new temporary database. origin, which the caller holds, may be NULL. */
@@ -297,7 +299,7 @@ int pfs_db_diff(struct pfs_db *db, const struct pfs_db_caller *caller,
 
 /* --- database_status.c: under mu -------------------------------------------------------------- */
 
-/* Add the fields that answers have about a database. entry: its branch, as the caller may see it. */
+/* Add its fields to an answer. entry: its branch, as the caller may see it. */
 void pfs_db_describe(const struct pfs_db *db, const struct pfs_db_caller *caller,
                      const json_t *entry, json_t *j);
 /* The operation db.list, which takes mu itself. */

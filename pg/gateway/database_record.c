@@ -37,6 +37,7 @@ static void read_fields(json_t *json, struct pfs_db_record *r)
 {
     *r = (struct pfs_db_record){.error = pfs_json_string(json, "error"),
                                 .superuser = pfs_json_bool(json, "superuser"),
+                                .may_bypass = pfs_json_bool(json, "may_bypass"),
                                 .was_ready = json_object_get(json, "masked") != NULL,
                                 .masked = pfs_json_bool(json, "masked"),
                                 .storage = json};
@@ -85,8 +86,8 @@ int pfs_db_record_decode(json_t *json, struct pfs_db_record *out)
 
 json_t *pfs_db_record_encode(const struct pfs_db_record *r)
 {
-    json_t *json = json_pack("{s:s, s:b, s:{}}", "stage", stages[r->stage], "superuser",
-                             r->superuser, "floors");
+    json_t *json = json_pack("{s:s, s:b, s:b, s:{}}", "stage", stages[r->stage], "superuser",
+                             r->superuser, "may_bypass", r->may_bypass, "floors");
     struct pfs_db_record copy = *r;
     int failed = 0;
 

@@ -38,6 +38,7 @@ struct pfs_db_record {
     uint64_t created_ns, expires_ns;
     uint64_t rotations; /* how often its password was changed */
     bool superuser;
+    bool may_bypass;   /* row security: see database_role.h */
     const char *roles; /* those of the source that have a URL, separated by commas */
     const char *login; /* only of a temporary database: the login role that it is set up for */
 
@@ -48,7 +49,7 @@ struct pfs_db_record {
     const char *columns, *warning; /* see mask.h */
     bool was_ready;                /* stored as the presence of "masked" */
     bool masked;                   /* it has a mask, or descends from a masked state */
-    /* The branches that it has had, oldest first. While one with a mask exists, the record stays. */
+    /* Its branches so far, oldest first. While one with a mask exists, the record stays. */
     struct pfs_db_floor *floors;
     size_t n_floors;
 

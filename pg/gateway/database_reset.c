@@ -113,6 +113,7 @@ static int note_end(struct pfs_db *db, const struct pfs_db_record *next, uint64_
     r.columns = next->columns;
     r.warning = next->warning;
     r.masked = next->masked;
+    r.may_bypass = next->may_bypass;
     r.was_ready = true;
     r.pending_point = r.pending_script = r.pending_scope = "";
     return pfs_db_save_floor(db, &r, id, floor);
@@ -122,11 +123,12 @@ static int note_end(struct pfs_db *db, const struct pfs_db_record *next, uint64_
 
 /* An old branch that has children is kept under a name that the volume chooses. A volume that is
  * run by an older version refuses "adopt"; the new branch is then a child of the temporary one. */
-static int try_replace(struct pfs_db *db, const struct pfs_db *temp, struct pfs_db_view *view)
+static int try_replace(struct pfs_db *db, const struct pfs_db *temp, bool keeps,
+                       struct pfs_db_view *view)
 {
-    json_t *reply, *request = json_pack("{s:s, s:s, s:s, s:b, s:b}", "op", "branch.reset", "name",
-                                        db->branch, "to", temp->branch, "adopt", true, "discard",
-                                        !pfs_json_bool(view->answer, "needed"));
+    json_t *reply,
+        *request = json_pack("{s:s, s:s, s:s, s:b, s:b}", "op", "branch.reset", "name", db->branch,
+                             "to", temp->branch, "adopt", true, "discard", !keeps);
     int err = pfs_client_ask_new(view->volume, json_deep_copy(request), &reply);
 
     if (err == PFS_EINVAL || err == PFS_EACCES) {
@@ -142,20 +144,23 @@ static int try_replace(struct pfs_db *db, const struct pfs_db *temp, struct pfs_
     return err;
 }
 
-static int replace(struct pfs_db *db, const struct pfs_db *temp, struct pfs_db_view *view)
+static int replace(struct pfs_db *db, const struct pfs_db *temp, bool keeps,
+                   struct pfs_db_view *view)
 {
     int err;
 
     for (unsigned tries = 1;
-         (err = try_replace(db, temp, view)) == PFS_EBUSY && tries < PFS_DB_CLOSE_TRIES; tries++) {
+         (err = try_replace(db, temp, keeps, view)) == PFS_EBUSY && tries < PFS_DB_CLOSE_TRIES;
+         tries++) {
         pfs_pg_pause();
-        if ((err = pfs_db_look_again(db, view))) /* it may have got a child */
+        if ((err = pfs_db_look_again(db, view)))
             break;
+        keeps = pfs_json_bool(view->answer, "needed"); /* it may have got a child */
     }
     return err;
 }
 
-static int swap(struct pfs_db *db, struct pfs_db *temp, struct pfs_db_view *view)
+static int swap(struct pfs_db *db, struct pfs_db *temp, bool keeps, struct pfs_db_view *view)
 {
     const struct pfs_db_record *next = &temp->record;
     const uint64_t floor = pfs_db_record_floor(next, db->uuid, (uint32_t)next->branch_id, NULL);
@@ -166,7 +171,7 @@ static int swap(struct pfs_db *db, struct pfs_db *temp, struct pfs_db_view *view
     if (err)
         return err;
     pfs_db_server_stop(db, SIGINT);
-    if ((err = replace(db, temp, view))) {
+    if ((err = replace(db, temp, keeps, view))) {
         const struct pfs_path why = pfs_path("%s", pfs_err_message());
 
         if (pfs_db_look(db, view) == 0 && view->id == old) /* nothing has happened */
@@ -197,6 +202,8 @@ static int build_and_swap(struct pfs_db *db, struct pfs_db *temp,
                           struct pfs_db_view *view)
 {
     json_t *storage = json_incref(db->record.storage); /* others may replace the record meanwhile */
+    const bool had_children = pfs_json_bool(view->answer, "needed");
+    bool is_child;
     struct pfs_db_view built = {.volume = view->volume};
     int err;
 
@@ -206,11 +213,14 @@ static int build_and_swap(struct pfs_db *db, struct pfs_db *temp,
     pfs_db_lend(db);
     err = pfs_db_build(temp, caller, &plan, &built);
     pfs_db_reclaim(db);
+    is_child = pfs_json_uint(json_array_get(json_object_get(built.answer, "lineage"), 1), "id") ==
+               view->id;
     json_decref(built.answer);
     json_decref(storage);
     if (err || (err = pfs_db_look_again(db, view)))
         return err;
-    return swap(db, temp, view);
+    /* After a reset to its own past, the new branch is a child that needn't keep it. */
+    return swap(db, temp, is_child ? had_children : pfs_json_bool(view->answer, "needed"), view);
 }
 
 int pfs_db_rebuild(struct pfs_db *db, const struct pfs_db_caller *caller,

@@ -30,6 +30,8 @@ static const char list_unfinished[] = "select distinct database from pg_prepared
 static const char roll_back[] = "select format('rollback prepared %L', gid) from pg_prepared_xacts "
                                 "  where database = current_database()";
 
+static const char find_policies[] = "select from pg_class join pg_authid r on r.oid = relowner "
+                                    "where relrowsecurity and rolsuper";
 static const char find_role[] = "select quote_ident(rolname), rolsuper or oid < 16384 "
                                 "from pg_authid where rolname = $1";
 
@@ -134,7 +136,7 @@ static int disarm(const struct pfs_db_login *l, struct pfs_pg_session *s)
                : pfs_db_run_generated(s, disarm_parameters, l->role.s);
 }
 
-static int roll_back_prepared(const struct pfs_db_login *l, struct pfs_pg_session *s)
+static int roll_back_prepared(struct pfs_db_login *l, struct pfs_pg_session *s)
 {
     (void)l;
     return pfs_db_run_generated(s, roll_back, NULL);
@@ -147,10 +149,10 @@ int pfs_db_role_hand_over(const struct pfs_db_login *l, struct pfs_pg_session *s
     return err ? err : pfs_db_run_generated(s, disarm_objects, NULL);
 }
 
-typedef int step_fn(const struct pfs_db_login *l, struct pfs_pg_session *s);
+typedef int step_fn(struct pfs_db_login *l, struct pfs_pg_session *s);
 
 struct tour {
-    const struct pfs_db_login *login;
+    struct pfs_db_login *login;
     step_fn *step;
     struct pfs_pg_session *first;
     struct pfs_path first_name;
@@ -176,7 +178,7 @@ static int visit(void *ctx, unsigned number)
 
 /* Take a step in each database that the query lists. Several at once, since most of the time goes
  * into reading each one's catalogs. */
-static int in_each(const struct pfs_db_login *l, struct pfs_pg_session *first, const char *query,
+static int in_each(struct pfs_db_login *l, struct pfs_pg_session *first, const char *query,
                    step_fn *step)
 {
     struct tour t = {.login = l,
@@ -191,14 +193,23 @@ static int in_each(const struct pfs_db_login *l, struct pfs_pg_session *first, c
     return err;
 }
 
-static int grant_to_stand_ins(const struct pfs_db_login *l, struct pfs_pg_session *s)
+static int hand_over_and_look(struct pfs_db_login *l, struct pfs_pg_session *s)
+{
+    int err = pfs_db_role_hand_over(l, s);
+
+    if (!err && !(err = pfs_pg_sql(s, find_policies, NULL, NULL, 0)) && pfs_pg_sql_rows(s) > 0)
+        l->may_bypass = false;
+    return err;
+}
+
+static int grant_to_stand_ins(struct pfs_db_login *l, struct pfs_pg_session *s)
 {
     return pfs_db_run_generated(s, grant_all_data, l->role.s);
 }
 
-static int confine(const struct pfs_db_login *l, struct pfs_pg_session *s)
+static int confine(struct pfs_db_login *l, struct pfs_pg_session *s)
 {
-    int err = in_each(l, s, list_databases, pfs_db_role_hand_over);
+    int err = in_each(l, s, list_databases, hand_over_and_look);
 
     if (!err && !(err = pfs_pg_sql(s, stand_ins, NULL, NULL, 0)) && pfs_pg_sql_rows(s) > 0 &&
         !(err = pfs_db_run_generated(s, stand_ins, NULL)))
@@ -278,7 +289,8 @@ static int let_in(struct pfs_db_login *l, struct pfs_pg_session *s, const char *
                                "valid until 'infinity' password '%s'",
                                l->role.s, l->superuser ? "superuser" : "noreplication",
                                pfs_pg_sql_version(s) >= 16 ? "createrole" : "nocreaterole",
-                               *l->roles.s ? "bypassrls" : "nobypassrls", verifier.s)
+                               *l->roles.s && l->may_bypass ? "bypassrls" : "nobypassrls",
+                               verifier.s)
                           .s,
                       NULL, NULL, 0);
 }
@@ -302,6 +314,7 @@ int pfs_db_role_set_up(struct pfs_db_login *l, const char *wanted, const char *i
         !(err = choose_database(s, wanted, inherited, database)) &&
         !(err = in_each(l, s, list_unfinished, roll_back_prepared)))
         err = pfs_db_run_generated(s, take_role, l->role.s);
+    l->may_bypass = !l->superuser;
     if (!err && !l->superuser)
         err = confine(l, s);
     if (!err)

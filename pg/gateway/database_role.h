@@ -10,9 +10,10 @@
  *    superuser when a trusted extension is created. Functions that are left to a superuser
  *    lose SECURITY DEFINER.
  * 4. User mappings lose their options, which have passwords, and tables of file_fdw are empty.
- * 5. An ordinary role of the source can get a password, and then logs in as itself. The new role has
+ * 5. An ordinary role of the source can get a password, and log in as itself. The new role has
  *    BYPASSRLS from then on, so that the views and functions that it has taken over from superusers
- *    give that role the same rows as in the source.
+ *    give that role the same rows as in the source. It may not if a table that is left to a
+ *    superuser has row security.
  *
  * A copy of such a copy has the role already, which only gets another name and password. Since a
  * stranger may have controlled it, the superuser's sessions run no code of the cluster's. */
@@ -21,6 +22,7 @@
 
 #include "pg/cluster/sql.h"
 #include "pg/gateway/role_list.h"
+#include <stdatomic.h>
 
 /* A server that lets superusers in without a password, and the role that is to get it. */
 struct pfs_db_login {
@@ -29,8 +31,9 @@ struct pfs_db_login {
     const char *port;
     bool is_sealed; /* only root reaches the socket */
     struct pfs_path role, password;
-    struct pfs_path roles; /* those of the source that have a URL (role_list.h) */
-    bool superuser;        /* then none of the above is needed */
+    struct pfs_path roles;  /* those of the source that have a URL (role_list.h) */
+    atomic_bool may_bypass; /* see rule 5; pfs_db_role_set_up() finds out */
+    bool superuser;         /* then none of the above is needed */
 };
 
 /* Set up the role, durably, and choose the database for its URL: `wanted` unless that is NULL; the

@@ -261,7 +261,7 @@ static struct pfs_path percent_encoded(const char *name)
 {
     struct pfs_path out = {""};
 
-    for (size_t i = 0, len = 0; name[i] && i < 64; i++) {
+    for (size_t i = 0, len = 0; i < 64 && name[i]; i++) {
         const unsigned char c = (unsigned char)name[i];
 
         len += (size_t)snprintf(out.s + len, 4,

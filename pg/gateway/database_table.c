@@ -84,7 +84,7 @@ static void interrupt(struct pfs_db *db)
 }
 
 int pfs_db_take(struct pfs_databases *d, const char *uuid, const char *branch,
-                enum pfs_db_intent intent, struct pfs_db **out)
+                enum pfs_db_intent intent, const char *who, struct pfs_db **out)
 {
     char role[PFS_DB_ROLE_BYTES];
     struct pfs_db *db = NULL;
@@ -92,7 +92,8 @@ int pfs_db_take(struct pfs_databases *d, const char *uuid, const char *branch,
 
     pthread_mutex_lock(&d->mu);
     while (!err && !d->canceled && (db = find(d, uuid, branch)) && is_taken(db, intent)) {
-        if (intent == PFS_DB_TO_END)
+        if (intent == PFS_DB_TO_END ||
+            (intent == PFS_DB_TO_END_OWN && who && db->holder && strcmp(db->holder, who) == 0))
             interrupt(db);
         pfs_cond_wait_until(&d->changed, &d->mu,
                             intent == PFS_DB_TO_END ? pfs_mono_ns() + AGAIN_NS : UINT64_MAX);
@@ -102,8 +103,10 @@ int pfs_db_take(struct pfs_databases *d, const char *uuid, const char *branch,
     if (!err && !db)
         err = add(d, role, uuid, branch, &db);
     *out = err ? NULL : db;
-    if (*out)
+    if (*out) {
         db->held = true;
+        db->holder = who;
+    }
     pthread_mutex_unlock(&d->mu);
     return err;
 }
@@ -112,6 +115,7 @@ static void put_locked(struct pfs_db *db)
 {
     assert(db->held && db->server != PFS_DB_STARTING && db->server != PFS_DB_STOPPING);
     db->held = db->interrupted = false;
+    db->holder = NULL;
     if (db->origin)
         db->origin->temp = NULL;
     db->origin = NULL;
@@ -134,7 +138,7 @@ int pfs_db_take_temp(struct pfs_databases *d, const char *uuid, struct pfs_db *o
                      struct pfs_db **out)
 {
     const struct pfs_path branch = pfs_path("pagefs-temp-%016" PRIx64, pfs_random_id());
-    const int err = pfs_db_take(d, uuid, branch.s, PFS_DB_TO_CHANGE, out);
+    const int err = pfs_db_take(d, uuid, branch.s, PFS_DB_TO_CHANGE, NULL, out);
 
     if (!*out || !origin)
         return err;

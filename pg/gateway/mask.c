@@ -117,8 +117,8 @@ static int apply_rules(const struct pfs_db_login *l, const char *database, const
     return err ? blame_mask(*s, err, "the mask's rules have failed") : 0;
 }
 
-/* The script has a session of its own. If it sets a role that policies apply to, these must not
- * hide rows from it: without row_security, that is an error. */
+/* The script has a session of its own. Policies must not hide rows from it: without row_security,
+ * that is an error. */
 static int run_script(const struct pfs_db_login *l, const char *database, const char *script)
 {
     struct pfs_pg_session *s;
@@ -152,12 +152,12 @@ static int apply_script(const struct pfs_db_login *l, const char *database, stru
                           database);
 }
 
-/* The role bypasses row security meanwhile, as the superusers did whose views it refreshes. */
+/* If it may, the role bypasses row security, as the superusers did whose views it refreshes. */
 int pfs_mask_run(const struct pfs_db_login *l, const char *database, struct pfs_mask *m)
 {
     const bool has_rules = m->text[strspn(m->text, " \t\r\n")] == '#';
     struct pfs_pg_session *s = NULL;
-    int err = alter_role(l, database, "bypassrls");
+    int err = l->may_bypass ? alter_role(l, database, "bypassrls") : 0;
 
     if (!err)
         err = has_rules ? apply_rules(l, database, m, &s) : apply_script(l, database, m, &s);

@@ -185,12 +185,25 @@ begin
       raise 'they break foreign key % from % to %: give both sides the same rule', k.conname,
         k.conrelid::regclass, k.confrelid::regclass;
     end if;
+    commit;
+  end loop;
+end $$;
+
+create procedure pg_temp.alter_tables(tables regclass[], how text) language plpgsql as $$
+declare
+  one regclass;
+begin
+  foreach one in array tables loop
+    execute format('alter table only %s %s', one, how);
+    commit;
   end loop;
 end $$;
 
 -- It commits often, since a transaction can hold only so many locks.
 create procedure pg_temp.apply_rules(file text, key text) language plpgsql as $$
 declare
+  forced constant regclass[] := array(select oid from pg_class where relforcerowsecurity
+    and coalesce(pg_partition_root(oid), oid) in (select id from mask_tables));
   t mask_tables;
 begin
   if current_setting('session_replication_role') <> 'replica' then
@@ -199,6 +212,8 @@ begin
   perform set_config('pagefs.mask_key', key, false);
   call pg_temp.read_rules(file);
   call pg_temp.check_rules();
+  call pg_temp.alter_tables(forced, 'no force row level security');
+  set row_security = off; -- a policy that still applies is an error
   for t in select * from mask_tables where name in (select target from mask_rules) or
     id in (select id from mask_plan where rule <> 'keep') order by name
   loop
@@ -216,5 +231,7 @@ begin
     commit;
   end loop;
   call pg_temp.check_foreign_keys();
+  reset row_security;
+  call pg_temp.alter_tables(forced, 'force row level security');
   perform set_config('pagefs.mask_key', '', false);
 end $$;

@@ -51,7 +51,8 @@ begin
 end $$;
 
 -- The expression for a column's rule; null if the rule doesn't fit the type.
-create function pg_temp.expression_for(c mask_columns, rule text) returns text language sql as $$
+create function pg_temp.expression_for(c mask_columns, rule text) returns text
+  language sql stable as $$
   select case
     when rule = 'keep' then quote_ident(c.attname)
     when rule like '=%' then '(' || substr(rule, 2) || E'\n)'

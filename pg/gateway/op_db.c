@@ -106,12 +106,12 @@ static int hold(struct pfs_databases *d, struct call *c)
         return err;
     uuid = pfs_path("%s", pfs_json_string(c->view.answer, "uuid"));
     if (c->intent == PFS_DB_TO_END && c->caller->within && check_branch(c, true, NULL))
-        c->intent = PFS_DB_TO_CHANGE;
+        c->intent = PFS_DB_TO_END_OWN; /* a create that waits its turn has no branch yet */
     if (c->intent == PFS_DB_TO_USE && *c->role.s) /* the role may need a password */
         c->intent = PFS_DB_TO_CHANGE;
     while (!err && existed && !c->view.id) { /* one that turns out to be gone gives way */
         let_go(c);
-        if ((err = pfs_db_take(d, uuid.s, branch.s, c->intent, &c->db)))
+        if ((err = pfs_db_take(d, uuid.s, branch.s, c->intent, c->caller->who, &c->db)))
             break;
         existed = pfs_db_exists(c->db);
         err = pfs_db_look(c->db, &c->view);

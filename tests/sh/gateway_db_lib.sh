@@ -18,6 +18,7 @@ trap 'end_servers; clean_up' EXIT
 
 # make_shop SETTING…: a cluster on $port, in the volume that is mounted on $m. Its database shop
 # gets the SQL on standard input.
+# shellcheck disable=SC2120 # the settings are optional
 make_shop() {
     port=$(free_port)
     pg_init "$data" -N &&

@@ -63,7 +63,7 @@ call() {
             return 1 ;;
         *) patience=0 ;;
         esac
-        test $((waited += 1)) -le $patience || break
+        test $((waited += 1)) -le "$patience" || break
         sleep 1
     done
     why=$(field text && cat "$answer.error")
@@ -137,10 +137,16 @@ renew() {
     done
 }
 
+delete_own() {
+    fields='' && add name "$name"
+    call delete || say "database $name stays until it expires"
+}
+
 # The command runs in the background, since a shell handles no signal while one is in the
 # foreground. There it ignores INT, so it gets TERM for that.
 run() {
     add ttl_ns 15min
+    trap 'delete_own; exit $failed' HUP INT TERM
     call create || exit $failed
     read_url && export_url
     renew >/dev/null 2>&1 &
@@ -155,8 +161,7 @@ run() {
     done
     kill $renewer 2>/dev/null
     wait $renewer 2>/dev/null
-    fields='' && add name "$name"
-    call delete || say "database $name stays until it expires"
+    delete_own
     exit "$code"
 }
 

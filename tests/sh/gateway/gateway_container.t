@@ -1,7 +1,7 @@
 #!/bin/bash
 # tier: integration
-# packaging/container/compose.yaml gives a volume, Postgres and a gateway, under podman. Building the
-# real image takes minutes, so this one is nearly empty and borrows this machine's /usr. The test
+# packaging/container/compose.yaml gives a volume, Postgres and a gateway, under podman. Building
+# the image takes minutes, so this one is nearly empty and borrows this machine's /usr. The test
 # has namespaces of its own, so podman leaves no networks, mounts or files on the machine.
 if test -z "${OWN_NAMESPACES-}" && unshare -nm true 2>/dev/null; then
     OWN_NAMESPACES=yes exec unshare -nm --propagation private "$0"
@@ -38,7 +38,8 @@ cp /etc/{passwd,group,ld.so.cache} etc && cp "$top/packaging/container/all-in-on
 tar -c . | quietly podman import --change ENV=PATH=/opt/bin:/usr/sbin:/usr/bin - localhost/pagefs ||
     bail 'no image'
 cd "$T/project" || exit
-sed "s,/usr/share/pagefs/,/opt/,; /- data:/a\\      - /usr:/usr:ro\n      - $PAGEFS_BIN:/opt/bin:ro" \
+sed "s,/usr/share/pagefs/,/opt/,
+    /- data:/a\\      - /usr:/usr:ro\n      - $PAGEFS_BIN:/opt/bin:ro" \
     "$top/packaging/container/compose.yaml" >compose.yaml
 remove_container() {
     local status=$?
@@ -69,7 +70,8 @@ export PAGEFS_TOKEN
 ok 'the gateway has its client' \
     curl -fsS --noproxy '*' --cacert "$PAGEFS_CA" -O "$PAGEFS_URL/pagefs-db.sh"
 url=$(sh pagefs-db.sh create 'my "copy"' --role app --expires 1h)
-outputs '... and gives a copy' 2 ask "$url" 'insert into items values (2); select count(*) from items'
+outputs '... and gives a copy' 2 \
+    ask "$url" 'insert into items values (2); select count(*) from items'
 
 quietly podman stop -t 120 pagefs
 outputs 'the container stops in good order' 0 podman inspect -f '{{.State.ExitCode}}' pagefs

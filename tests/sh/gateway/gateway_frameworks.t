@@ -23,7 +23,8 @@ gateway_start --volume "$T/shop" && pagefs db draft-mask >"$T/rules" &&
 job() { pagefs db run "$@" 2>&1; }
 
 echo '[{"model": "auth.group", "fields": {"name": "staff"}}]' >"$T/groups.json"
-says 'Ran 1 test' Django job --role app /usr/bin/python3 -B "$clients/django_app.py" "$T/groups.json"
+says 'Ran 1 test' Django \
+    job --role app /usr/bin/python3 -B "$clients/django_app.py" "$T/groups.json"
 
 if pg_since 15; then
     echo 'first: {id: 1, person_id: 7}' >"$T/orders.yml"

@@ -82,5 +82,18 @@ spawn pagefs db mask masked <(echo 'select pg_sleep(3600)')
 wait_for 60 has_field masked state masking
 says @example.org 'a database wakes during its refresh' at "$url" 'table people'
 says sleeping '... which can be stopped' pagefs db stop masked
+
+metrics=127.0.0.1:$(free_port)
+gateway_stop && gateway_start --volume "$v" --max-servers 1 --metrics "$metrics" &&
+    connect masked "$url" || bail 'no gateway'
+has_metric() { curl -s --noproxy '*' "http://$metrics/metrics" | grep -x "pagefs_gateway_$1"; }
+
+ok 'the failed refresh is in the metrics' has_metric 'failed 1'
+spawn pagefs db run -- true
+job=$!
+ok 'a job waits its turn' wait_for 60 has_metric 'waiting 1'
+kill $job
+ok '... and can be cancelled meanwhile' wait_for 60 ended $job
+ok '... which empties the queue' wait_for 60 has_metric 'waiting 0'
 ok 'the gateway ends' gateway_stop
 done_testing

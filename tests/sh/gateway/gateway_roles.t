@@ -86,7 +86,7 @@ is "$(dump "$own")" "$expected" "... is the copy's"
 
 changes=$(pagefs db diff pr)
 like "$changes" $'@@ TABLE public.people @@\n CREATE[^-+]*\\+    note text\n \\);\n' 'db diff'
-like "$changes" $'\n-    AS ..select 0.*\n\\+CREATE TABLE public.tags' '... has all kinds of objects'
+like "$changes" $'\n-    AS ..select 0.*\n\\+CREATE TABLE public.tags' '... has all objects'
 is "$("$top/tools/web/pagefs-db.sh" diff pr) $(branches)" "$changes main pr" \
     '... is the same by sh and curl, and leaves nothing'
 

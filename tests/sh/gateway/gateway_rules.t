@@ -15,8 +15,8 @@ create table people (id int generated always as identity primary key, email cite
     status text check (status in ('new', 'old')), "Odd: a,b" text,
     loud text generated always as (upper(name)) stored);
 insert into people (email, name, phone, born, details, status, "Odd: a,b")
-    select 'Secret' || n, 'secret ' || n, to_char(n, 'FM"+"0"-"00'), '1980-05-06', '"secret"', 'new',
-    'secret' from generate_series(0, 999) n;
+    select 'Secret' || n, 'secret ' || n, to_char(n, 'FM"+"0"-"00'), '1980-05-06', '"secret"',
+    'new', 'secret' from generate_series(0, 999) n;
 create table orders (id int, buyer citext references people (email) on delete cascade)
     partition by hash (buyer);
 create table even partition of orders for values with (modulus 2, remainder 0);
@@ -89,5 +89,16 @@ json .warning null 'one with an effect is' \
 sql "$port" 'alter table cards add pin text' -d shop
 like "$(pagefs db reset masked 2>&1)" 'newer than .*: public.cards.pin' 'a new column is named'
 like "$(pagefs db reset masked 2>&1)" 'public.cards.pin' '... at each refresh'
+
+# ---- an extension's rows, which no mask covers ---------------------------------------------------
+
+sql "$port" "alter table cards drop pin; create role web; create table jobs as select 'secret';
+    grant select on jobs to public; alter table jobs enable row level security;
+    alter extension pgrowlocks add table jobs" -d shop
+like "$(pagefs db mask masked "$T/rules" 2>&1)" 'may have hidden rows: public.everybody' \
+    "if an extension has policies, these aren't bypassed"
+quietly pagefs db url masked --role web
+outputs '... nor with --role; and rules still reach all rows' 1000 \
+    people "table jobs; select count(*) from people where email !~ 'secret'"
 ok 'the gateway ends' gateway_stop
 done_testing

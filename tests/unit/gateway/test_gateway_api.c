@@ -10,9 +10,11 @@
 
 #include "base/clock.h"
 #include "base/io.h"
+#include "pg/gateway/database_record.h"
 #include "pg/gateway/gateway.h"
 #include "pg/gateway/http_limits.h"
 #include "pg/gateway/http_request.h"
+#include "pg/gateway/startup.h"
 #include "pg/gateway/token_store.h"
 
 static void test_gateway_api__routes(void **state)
@@ -122,6 +124,44 @@ static void test_gateway_api__tokens_follow_their_roots(void **state)
     tmp->ops->destroy(tmp);
 }
 
+static void test_gateway_api__records_keep_what_was_stored(void **state)
+{
+    json_t *stored = json_pack("{s:s, s:s, s:s, s:i, s:n, s:s, s:{s:i, s:I}}", "uuid", "u",
+                               "branch", "m", "stage", "replacing", "branch_id", 7, "error",
+                               "script", "sql", "floors", "5", 100, "7", (json_int_t)INT64_MAX);
+    struct pfs_db_record r;
+    json_t *again, *value;
+    const char *key;
+
+    (void)state;
+    assert_int_equal(pfs_db_record_decode(json_incref(stored), &r), 0);
+    assert_int_equal(pfs_db_record_floor(&r, "u", 5, NULL), 100);
+    assert_int_equal(pfs_db_record_floor(&r, "u", 7, NULL), UINT64_MAX);
+    assert_int_equal(pfs_db_record_floor(&r, "u", 8, "m"), UINT64_MAX);
+    again = pfs_db_record_encode(&r);
+    json_object_foreach(stored, key, value)
+    {
+        assert_true(json_equal(value, json_object_get(again, key)));
+    }
+    assert_null(json_object_get(again, "masked")); /* it was never ready */
+    pfs_db_record_release(&r);
+    json_decref(stored);
+    json_object_del(again, "stage");
+    assert_int_equal(pfs_db_record_decode(again, &r), PFS_ECORRUPT);
+}
+
+static void test_gateway_api__servers_get_the_role(void **state)
+{
+    unsigned char packet[] = "\0\0\0\31\0\3\0\0user\0db.a.b\0k\0v\0";
+    static const char expected[] = "\0\0\0\26\0\3\0\0user\0a.b\0k\0v\0";
+    const struct pfs_startup s = pfs_startup_decode(packet, sizeof(packet));
+
+    (void)state;
+    assert_int_equal(s.kind, PFS_STARTUP_LOGIN);
+    assert_int_equal(pfs_startup_strip_user(packet, s.user), sizeof(expected));
+    assert_memory_equal(packet, expected, sizeof(expected));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -129,6 +169,8 @@ int main(void)
         cmocka_unit_test(test_gateway_api__rows_name_their_branches),
         cmocka_unit_test(test_gateway_api__limits),
         cmocka_unit_test(test_gateway_api__tokens_follow_their_roots),
+        cmocka_unit_test(test_gateway_api__records_keep_what_was_stored),
+        cmocka_unit_test(test_gateway_api__servers_get_the_role),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

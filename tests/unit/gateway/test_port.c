@@ -100,7 +100,7 @@ static int set_up(void **state)
     assert_int_equal(bind(server_listener, (struct sockaddr *)&at, sizeof(at)), 0);
     assert_int_equal(listen(server_listener, 64), 0);
     assert_int_equal(pfs_address_listen("127.0.0.1:0", &listener), 0);
-    return pfs_port_start(&(struct pfs_port_config){listener, tls, &servers, NULL, 2}, &port);
+    return pfs_port_start(&(struct pfs_port_config){listener, tls, &servers, NULL, 2, 0}, &port);
 }
 
 static int tear_down(void **state)
