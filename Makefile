@@ -35,7 +35,8 @@ FULL_PACKAGES := $(QUICK_PACKAGES) git acl e2fsprogs sudo \
 INTEGRATION_PACKAGES := $(FULL_PACKAGES) $(DEB_PACKAGES) lintian mmdebstrap systemd-container \
     prometheus chromium-driver python3-selenium fonts-dejavu-core haproxy patroni etcd-server \
     python3-etcd pgbackrest pgbouncer libpostgresql-jdbc-java default-jdk-headless \
-    ceph-common ceph-mon ceph-osd radosgw
+    python3-django python3-psycopg2 ruby ruby-activerecord ruby-pg podman podman-compose iptables \
+    runc ceph-common ceph-mon ceph-osd radosgw
 # Of lint, the sanitizers and the models.
 ANALYSIS_PACKAGES := clang clang-format clang-tidy cppcheck libclang-rt-dev mandoc shellcheck spin
 KUBERNETES_PACKAGES := podman mmdebstrap iproute2 nftables openssl curl jq postgresql-client \
@@ -249,7 +250,8 @@ install: all ## install below PREFIX (/usr/local); DESTDIR stages
 	install -m 644 packaging/completion/pagefs.bash $(COMPDIR)/pagefs
 	$(call fill_in,completion/pagefs.zsh,$(ZSHDIR)/_pagefs)
 	$(call fill_in,completion/pagefs.fish,$(FISHDIR)/pagefs.fish)
-	install -m 644 packaging/monitoring/* packaging/failover/* $(DATADIR)
+	install -m 644 packaging/monitoring/* packaging/failover/* packaging/container/*.yaml $(DATADIR)
+	install -m 755 packaging/container/all-in-one.sh tools/web/pagefs-db.sh $(DATADIR)
 	$(foreach u,$(UNITS),$(call fill_in,$(u),$(UNITDIR)/$(u)) &&) true
 	$(foreach n,$(NAMES),ln -sf ../bin/pagefs $(SBINDIR)/$(n) &&) true
 	$(if $(HELPER),ln -sf $(PREFIX)/sbin/mount.pagefs $(HELPER))

@@ -4,8 +4,8 @@
 # jq only makes them faster.
 set -eu
 build=$(realpath -m "$1")
-test -d "$build/node/node_modules/pg" || ! command -v npm >/dev/null ||
-    npm install --silent --no-audit --no-fund --ignore-scripts --prefix "$build/node" pg@8
+test -d "$build/node/node_modules/knex" || ! command -v npm >/dev/null ||
+    npm install --silent --no-audit --no-fund --ignore-scripts --prefix "$build/node" pg@8 knex@3
 command -v micromamba >/dev/null || exit 0
 
 fetch() { # DIRECTORY PACKAGE PROGRAM

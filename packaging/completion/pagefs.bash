@@ -113,7 +113,8 @@ _pagefs() {
             words=$(_pagefs_commands "${command[*]}")
         else
             case ${command[*]} in
-            'branch create' | 'snapshot create' | 'db create' | 'db list' | 'db run') ;;
+            'branch create' | 'snapshot create' | 'db create' | 'db list' | 'db run' | \
+                'db draft-mask') ;;
             'db mask')
                 if test "$prev" != mask; then
                     _pagefs_offer_files -f

@@ -70,7 +70,7 @@ for option in (
     "disable-dev-shm-usage",
     "no-proxy-server",
     "host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE localhost",
-    "window-size=1400,1000",
+    "window-size=1280,1000",
     f"user-data-dir={sys.argv[1]}",
 ):
     options.add_argument(f"--{option}")

@@ -131,11 +131,26 @@ if test "$(id -u)" = 0; then
     page press '#new'
     page type '[name=name]' 'feature/<b>'
     page type '[name=expires]' 3h
+    page type '[name=database]' none
+    page press '#go'
+    page see '#refused' "no database 'none'"
+    page type '[name=database]' postgres
     page press '#go'
     page see '#url' 'URL of feature/<b>'
     page press '#url .close'
     page see '#databases' '^feature/<b> running 0 main in 3 h by ann postgresql://[^:]*@127'
+    "$PGBIN/psql" -Xq "$(pagefs db url 'feature/<b>')" -c 'create table "<i>" ()'
+    page click 'feature/<b>' Diff
+    page see '#diff' '\+CREATE TABLE public."<i>"'
+    page press '#diff .close'
+    quietly pagefs db create a/child --from 'feature/<b>' && quietly pagefs db reset 'feature/<b>'
+    page see '#databases' '^a/child'
+    page see '#count' '^4 of 5'
+    page see '#branches' 'feature/<b>.*a/child'
     page shot "$shots/web-databases.png"
+    page press '#retired input'
+    page count '#branches tr' 5
+    quietly pagefs db delete a/child
     page click 'feature/<b>' Stop
     page see '#databases' sleeping
     is "$(pagefs db list --json | jq .servers)" 0 "the gateway's page stops a server"
