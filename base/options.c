@@ -69,17 +69,6 @@ static bool is_row(const struct pfs_option *o)
     return o->name || o->letter;
 }
 
-struct pfs_option *pfs_options_only(struct pfs_option *options, const char *letters)
-{
-    struct pfs_option *kept = options;
-
-    for (const struct pfs_option *o = options; is_row(o); o++)
-        if (!o->letter || strchr(letters, o->letter))
-            *kept++ = *o;
-    *kept = (struct pfs_option){0};
-    return options;
-}
-
 /* A table in the form that getopt_long() takes. */
 struct getopt_table {
     struct option longs[PFS_OPTIONS_MAX + 3];

@@ -59,10 +59,6 @@ struct pfs_usage {
 int pfs_options_parse(const struct pfs_usage *usage, const struct pfs_option *options, int argc,
                       char **argv) PFS_MUST_USE;
 
-/* For a table that several commands share: remove the rows that have a letter which isn't among
- * these. Returns the table. */
-struct pfs_option *pfs_options_only(struct pfs_option *options, const char *letters);
-
 /* Give an option a value; NULL if it has none. Errors: PFS_EINVAL; those of `take`. */
 int pfs_option_set(const struct pfs_option *option, const char *value) PFS_MUST_USE;
 

@@ -15,11 +15,9 @@
 
 #define SCRIPT_MAX ((size_t)1 << 20)
 
-struct db_cmd {
-    struct cmd cmd;
+struct db_call {
     const char *op;
-    const char *letters; /* of its options */
-    int operands;        /* a name, and a file */
+    int operands; /* a name, and a file */
     int (*print)(const char *name, const json_t *reply, bool script);
 };
 
@@ -207,19 +205,23 @@ static int ask(const json_t *request, json_t **reply)
 
 static int run(const struct cmd *cmd, int argc, char **argv)
 {
-    const struct db_cmd *db = (const struct db_cmd *)cmd;
+    const struct db_call *db = cmd->data;
     struct cmd_db_fields f = {0};
     bool json = false, script = false;
-    struct pfs_option options[] = {
-        {"json", 'j', .flag = &json},         {"script", 'H', .flag = &script},
-        {"from", 'f', .text = &f.from},       {"to", 't', .text = &f.to},
-        {"expires", 'e', .text = &f.expires}, {"database", 'd', .text = &f.database},
-        {"role", 'U', .text = &f.role},       {"superuser", 'S', .flag = &f.superuser},
-        {"mask", 'm', .text = &f.mask},       {0}};
+    const struct pfs_option options[] = {
+        CMD_JSON(&json),
+        CMD_SCRIPT(&script),
+        CMD_DB_OPTIONS(&f),
+        {"to", 't', "POINT", "default: what it was made from, as that is now", .text = &f.to},
+        {"expires", 'e', "WHEN", "when to delete it automatically: 2h, 3d, 2026-11-23T10:00:00Z",
+         .text = &f.expires},
+
+        {"mask", 'm', "FILE", "mask its data by these rules or this SQL", .text = &f.mask},
+        {0}};
     json_t *request, *reply = NULL;
-    int code = cmd_options_and_operands(
-        cmd, argc, argv, pfs_options_only(options, db->letters), db->operands, db->operands,
-        db->operands > 1 ? "give a database's name and a file" : "the database's name is missing");
+    int code = cmd_options_and_operands(cmd, argc, argv, options, db->operands, db->operands,
+                                        db->operands > 1 ? "give a database's name and a file"
+                                                         : "the database's name is missing");
 
     if (code >= 0)
         return code;
@@ -240,165 +242,138 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     return code;
 }
 
-#define HELP_END                                                                                   \
-    "  -j, --json           print the answer as JSON\n" CMD_GATEWAY_HELP "\n"                      \
-    "Exit codes: 0 done, 1 refused or failed, 2 wrong usage.\n"
+static const struct cmd create = {
+    .name = "db create",
+    .summary = "create a database on a gateway, and print its URL",
+    .usage = "NAME [--from POINT] [--expires WHEN] [OPTION...]",
+    .help = "Create a database: a branch with a role and a password of its own, whose server\n"
+            "runs while it is needed. Only its URL is printed on standard output. If the\n"
+            "database exists, it keeps its data and its URL, and gets the new expiry.\n"
+            "\n"
+            "The role owns the data, and is not a superuser. To keep it so, event triggers\n"
+            "are disabled in the copy, and no function runs as a superuser: see pagefs-db(8).\n"
+            "\n" CMD_GATEWAY_HELP,
+    .shared_options = "json from expires database role superuser mask",
+    .run = run,
+    .data = &(const struct db_call){"db.create", 1, print_created},
+};
 
-static const struct db_cmd create = {
-    {.name = "db create",
-     .summary = "make a database on a gateway, and print its URL",
-     .usage = "NAME [--from POINT] [--expires WHEN] [OPTION...]",
-     .help = "Make a database: a branch with a role and a password of its own, whose server runs\n"
-             "while it is needed. Only its URL is printed on standard output. If the database\n"
-             "exists, it keeps its data and its URL, and gets the new expiry.\n"
-             "\n"
-             "The role owns the data, and is no superuser. To keep it so, event triggers are\n"
-             "disabled in the copy, and no function runs as a superuser: see pagefs-db(8).\n"
-             "\n" CMD_DB_CREATE_HELP
-             "  -e, --expires WHEN   delete it automatically then: 2h, 3d, 2026-11-23T10:00:00Z\n"
-             "  -m, --mask FILE      mask its data by these rules or this SQL\n" HELP_END,
-     .run = run},
-    "db.create",
-    "jfedUSm",
-    1,
-    print_created};
+static const struct cmd reset = {
+    .name = "db reset",
+    .summary = "give a database fresh data, under the same URL",
+    .usage = "NAME [--to POINT]",
+    .help = "Discard all changes to a database, without asking. Its clients are disconnected.\n"
+            "It serves its old data until the new data is ready, and keeps it if the reset\n"
+            "fails.\n"
+            "\n" CMD_GATEWAY_HELP,
+    .shared_options = "json to",
+    .run = run,
+    .data = &(const struct db_call){"db.reset", 1, print_reset},
+};
 
-static const struct db_cmd reset = {
-    {.name = "db reset",
-     .summary = "give a database fresh data, under the same URL",
-     .usage = "NAME [--to POINT]",
-     .help =
-         "Discard all changes to a database, without asking. Its clients are disconnected.\n"
-         "It serves its old data until the new data is ready, and keeps it if the reset fails.\n"
-         "\n"
-         "  -t, --to POINT       default: what it was made from, as that is now\n" HELP_END,
-     .run = run},
-    "db.reset",
-    "jt",
-    1,
-    print_reset};
+static const struct cmd list = {
+    .name = "db list",
+    .summary = "list a gateway's databases",
+    .usage = "[OPTION...]",
+    .help = "List the databases that your token can see.\n"
+            "\n" CMD_GATEWAY_HELP,
+    .shared_options = "json script",
+    .run = run,
+    .data = &(const struct db_call){"db.list", 0, print_list},
+};
 
-static const struct db_cmd list = {
-    {.name = "db list",
-     .summary = "list a gateway's databases",
-     .usage = "[OPTION...]",
-     .help = "List the databases that your token can see.\n"
-             "\n"
-             "  -H, --script         no headings, tabs between columns, plain numbers\n" HELP_END,
-     .run = run},
-    "db.list",
-    "jH",
-    0,
-    print_list};
+static const struct cmd delete_command = {
+    .name = "db delete",
+    .summary = "delete a database and its branch",
+    .usage = "NAME",
+    .help = "Delete a database at once, without asking. Succeeds if it doesn't exist.\n"
+            "\n" CMD_GATEWAY_HELP,
+    .shared_options = "json",
+    .run = run,
+    .data = &(const struct db_call){"db.delete", 1, print_deleted},
+};
 
-static const struct db_cmd delete_command = {
-    {.name = "db delete",
-     .summary = "delete a database and its branch",
-     .usage = "NAME",
-     .help = "Delete a database at once, without asking. Succeeds if it doesn't exist.\n"
-             "\n" HELP_END,
-     .run = run},
-    "db.delete",
-    "j",
-    1,
-    print_deleted};
+static const struct cmd url = {
+    .name = "db url",
+    .summary = "print a database's URL",
+    .usage = "NAME [--database NAME] [--role NAME]",
+    .help = "Print the URL of a database, with its password.\n"
+            "\n" CMD_GATEWAY_HELP,
+    .shared_options = "json database role",
+    .run = run,
+    .data = &(const struct db_call){"db.url", 1, print_url},
+};
 
-static const struct db_cmd url = {
-    {.name = "db url",
-     .summary = "print a database's URL",
-     .usage = "NAME [--database NAME] [--role NAME]",
-     .help = "Print the URL of a database, with its password.\n"
-             "\n"
-             "  -d, --database NAME  the Postgres database that the URL names\n" CMD_DB_ROLE_HELP
-                 HELP_END,
-     .run = run},
-    "db.url",
-    "jdU",
-    1,
-    print_url};
+static const struct cmd rotate = {
+    .name = "db rotate",
+    .summary = "give a database a new password, and print its URL",
+    .usage = "NAME",
+    .help = "Give a database a new password, as after its URL has leaked. Its clients are\n"
+            "disconnected, and its data stays. The new URL is printed.\n"
+            "\n" CMD_GATEWAY_HELP,
+    .shared_options = "json role",
+    .run = run,
+    .data = &(const struct db_call){"db.rotate", 1, print_url},
+};
 
-static const struct db_cmd rotate = {
-    {.name = "db rotate",
-     .summary = "give a database a new password, and print its URL",
-     .usage = "NAME",
-     .help = "Give a database a new password, as after its URL has leaked. Its clients are\n"
-             "disconnected, and its data stay. The new URL is printed.\n"
-             "\n" CMD_DB_ROLE_HELP HELP_END,
-     .run = run},
-    "db.rotate",
-    "jU",
-    1,
-    print_url};
+static const struct cmd start = {
+    .name = "db start",
+    .summary = "wake a database's server",
+    .usage = "NAME",
+    .help = "Start a database's server now, so that its next client needn't wait.\n"
+            "\n" CMD_GATEWAY_HELP,
+    .shared_options = "json",
+    .run = run,
+    .data = &(const struct db_call){"db.start", 1, print_state},
+};
 
-static const struct db_cmd start = {
-    {.name = "db start",
-     .summary = "wake a database's server",
-     .usage = "NAME",
-     .help = "Start a database's server now, so that its next client needn't wait.\n\n" HELP_END,
-     .run = run},
-    "db.start",
-    "j",
-    1,
-    print_state};
+static const struct cmd stop = {
+    .name = "db stop",
+    .summary = "put a database's server to sleep",
+    .usage = "NAME",
+    .help = "Stop a database's server, and disconnect its clients. The next client wakes it.\n"
+            "\n" CMD_GATEWAY_HELP,
+    .shared_options = "json",
+    .run = run,
+    .data = &(const struct db_call){"db.stop", 1, print_state},
+};
 
-static const struct db_cmd stop = {
-    {.name = "db stop",
-     .summary = "put a database's server to sleep",
-     .usage = "NAME",
-     .help = "Stop a database's server, and disconnect its clients. The next client wakes it.\n"
-             "\n" HELP_END,
-     .run = run},
-    "db.stop",
-    "j",
-    1,
-    print_state};
+static const struct cmd mask = {
+    .name = "db mask",
+    .summary = "set the rules or the script that mask a database's data",
+    .usage = "NAME FILE",
+    .help = "Set the mask that is applied at each reset, and reset the database now. FILE has\n"
+            "rules, as `pagefs db draft-mask` prints them, or SQL; it may be -. If the mask\n"
+            "fails, the last masked data keeps serving; if there is none, nobody gets in.\n"
+            "\n" CMD_GATEWAY_HELP,
+    .shared_options = "json",
+    .run = run,
+    .data = &(const struct db_call){"db.mask", 2, print_masked},
+};
 
-static const struct db_cmd mask = {
-    {.name = "db mask",
-     .summary = "set the rules or the script that mask a database's data",
-     .usage = "NAME FILE",
-     .help =
-         "Set the mask that is applied at each reset, and reset the database now. FILE has\n"
-         "rules, as `pagefs db draft-mask` prints them, or SQL; it may be -. If the mask fails,\n"
-         "the last masked data goes on serving; if there is none, nobody gets in.\n"
-         "\n" HELP_END,
-     .run = run},
-    "db.mask",
-    "j",
-    2,
-    print_masked};
+static const struct cmd draft_mask = {
+    .name = "db draft-mask",
+    .summary = "print a first draft of a mask's rules",
+    .usage = "[--from POINT] [--database NAME]",
+    .help = "Print a rule for each column, guessed from its name and type. Review them, and\n"
+            "give the file to `pagefs db create --mask`.\n"
+            "\n" CMD_GATEWAY_HELP,
+    .shared_options = "json from database",
+    .run = run,
+    .data = &(const struct db_call){"db.draft_mask", 0, print_text},
+};
 
-static const struct db_cmd draft_mask = {
-    {.name = "db draft-mask",
-     .summary = "print a first draft of a mask's rules",
-     .usage = "[--from POINT] [--database NAME]",
-     .help = "Print a rule for each column, guessed from its name and type. Review them, and give\n"
-             "the file to `pagefs db create --mask`.\n"
-             "\n"
-             "  -f, --from POINT     whose schema; default: as for `pagefs db create`\n"
-             "  -d, --database NAME  the Postgres database, if the cluster has several\n" HELP_END,
-     .run = run},
-    "db.draft_mask",
-    "jfd",
-    0,
-    print_text};
+static const struct cmd diff = {
+    .name = "db diff",
+    .summary = "show how a database's schema differs from its parent's",
+    .usage = "NAME [--database NAME]",
+    .help = "Show how a database's schema has changed since it was made or reset, in the\n"
+            "style of diff -u. Nothing is printed if it is the same.\n"
+            "\n" CMD_GATEWAY_HELP,
+    .shared_options = "json database",
+    .run = run,
+    .data = &(const struct db_call){"db.diff", 1, print_text},
+};
 
-static const struct db_cmd diff = {
-    {.name = "db diff",
-     .summary = "show how a database's schema differs from its parent's",
-     .usage = "NAME [--database NAME]",
-     .help =
-         "Show how a database's schema has changed since it was made or reset, in the style of\n"
-         "diff -u. Nothing is printed if it is the same.\n"
-         "\n"
-         "  -d, --database NAME  the Postgres database; default: the one that its URL "
-         "names\n" HELP_END,
-     .run = run},
-    "db.diff",
-    "jd",
-    1,
-    print_text};
-
-const struct cmd *const cmd_db[] = {&create.cmd, &reset.cmd,      &list.cmd,  &delete_command.cmd,
-                                    &url.cmd,    &rotate.cmd,     &start.cmd, &stop.cmd,
-                                    &mask.cmd,   &draft_mask.cmd, &diff.cmd,  NULL};
+const struct cmd *const cmd_db[] = {&create, &reset, &list, &delete_command, &url,  &rotate,
+                                    &start,  &stop,  &mask, &draft_mask,     &diff, NULL};

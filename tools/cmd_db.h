@@ -11,13 +11,18 @@ struct cmd_db_fields {
     bool superuser;
 };
 
-#define CMD_DB_ROLE_HELP                                                                           \
-    "  -U, --role NAME      log in as this role of the source, with its rights and settings\n"
-#define CMD_DB_CREATE_HELP                                                                         \
-    "  -f, --from POINT     a database, a branch, BRANCH@TIME, BRANCH@-5min, a snapshot;\n"        \
-    "                       default: the default branch, or the root of your token's subtree\n"    \
-    "  -d, --database NAME  the Postgres database that the URL names\n" CMD_DB_ROLE_HELP           \
-    "  -S, --superuser      make the role a superuser, if your token allows that\n"
+#define CMD_DB_OPTIONS(f)                                                                          \
+    CMD_ROW("from", 'f', "POINT",                                                                  \
+            "a database, a branch, BRANCH@TIME, BRANCH@-5min, a snapshot; default: the default "   \
+            "branch, or the root of your token's subtree",                                         \
+            .text = &(f)->from),                                                                   \
+        CMD_ROW("database", 'd', "NAME", "the Postgres database, if the cluster has several",      \
+                .text = &(f)->database),                                                           \
+        CMD_ROW("role", 'U', "NAME",                                                               \
+                "log in as this role of the source, with its privileges and settings",             \
+                .text = &(f)->role),                                                               \
+        CMD_ROW("superuser", 'S', NULL, "make the role a superuser, if your token allows that",    \
+                .flag = &(f)->superuser)
 
 /* Make the request for an operation. Ownership: the caller releases *request, also after an error.
  * Errors: PFS_EINVAL; a file can't be read. */

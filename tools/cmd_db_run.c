@@ -259,10 +259,13 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     const struct pfs_path name = pfs_path("run/%012" PRIx64, pfs_random_id() >> 16);
     struct cmd_db_fields f = {.name = name.s};
     uint64_t lease_ns = LEASE_NS;
-    const struct pfs_option options[] = {
-        {"from", 'f', .text = &f.from},           {"expires", 'e', .span = &lease_ns},
-        {"database", 'd', .text = &f.database},   {"role", 'U', .text = &f.role},
-        {"superuser", 'S', .flag = &f.superuser}, {0}};
+    const struct pfs_option options[] = {CMD_DB_OPTIONS(&f),
+                                         {"expires", 'e', "SPAN",
+                                          "the gateway deletes it after hearing nothing from this "
+                                          "process for this long; default: 15min",
+                                          .span = &lease_ns},
+
+                                         {0}};
     int code =
         cmd_options_and_operands(cmd, argc, argv, options, 1, argc, "the command is missing");
     struct pfs_time_str lease;
@@ -289,16 +292,13 @@ const struct cmd cmd_db_run = {
     .name = "db run",
     .summary = "run a command with a database of its own",
     .usage = "[OPTION...] -- COMMAND [ARGUMENT...]",
-    .help =
-        "Make a database, run the command, and delete the database. The command gets\n"
-        "DATABASE_URL, PGHOST, PGPORT, PGUSER, PGPASSWORD, PGDATABASE and PGSSLMODE, and the\n"
-        "database's name in PAGEFS_DB. PAGEFS_CA is passed on as PGSSLROOTCERT and\n"
-        "NODE_EXTRA_CA_CERTS. Signals are passed on, too.\n"
-        "\n" CMD_DB_CREATE_HELP
-        "  -e, --expires SPAN   the gateway deletes it after hearing nothing from this process\n"
-        "                       for so long; default: 15min\n" CMD_GATEWAY_HELP "\n"
-        "Exit codes: the command's, or 128 plus the signal that has ended it; 125 there is no\n"
-        "database, or wrong usage; 126 the command can't be run; 127 it isn't found.\n",
+    .help = "Create a database, run the command, and delete the database. The command gets\n"
+            "DATABASE_URL, PGHOST, PGPORT, PGUSER, PGPASSWORD, PGDATABASE and PGSSLMODE, and\n"
+            "the database's name in PAGEFS_DB. PAGEFS_CA is passed on as PGSSLROOTCERT and\n"
+            "NODE_EXTRA_CA_CERTS. Signals are passed on, too.\n"
+            "\n" CMD_GATEWAY_HELP,
+    .exit_codes = "the command's, or 128 plus the signal that has ended it; 125 there is no "
+                  "database, or wrong usage; 126 the command can't be run; 127 it isn't found",
     .usage_code = OWN_FAILURE,
     .options_first = true,
     .run = run,

@@ -12,10 +12,8 @@
 #include "tools/cli/table.h"
 #include "tools/cmd_list.h"
 
-struct token_cmd {
-    struct cmd cmd;
+struct token_call {
     const char *op;
-    const char *letters; /* of its options */
     int operands;
     void (*print)(const json_t *reply, bool script);
 };
@@ -76,25 +74,33 @@ static void set_if_given(json_t *fields, const char *key, const char *text)
 
 static int run(const struct cmd *cmd, int argc, char **argv)
 {
-    const struct token_cmd *t = (const struct token_cmd *)cmd;
+    const struct token_call *t = cmd->data;
     const char *rights[PFS_TOKEN_VOLUMES_MAX + 1] = {0}, *volumes[PFS_TOKEN_VOLUMES_MAX + 1] = {0};
     const char *roles[PFS_ROLE_LIST_MAX + 1] = {0};
     const char *state_dir = NULL, *subtree = NULL, *expires = NULL;
     bool json = false, script = false;
-    struct pfs_option options[] = {
-        {"rights", 'r', .texts = rights, .max = PFS_TOKEN_VOLUMES_MAX},
-        {"volume", 'V', .texts = volumes, .max = PFS_TOKEN_VOLUMES_MAX},
-        {"subtree", 's', .text = &subtree},
-        {"role", 'U', .texts = roles, .max = PFS_ROLE_LIST_MAX},
-        {"expires", 'e', .text = &expires},
-        {"state-dir", .text = &state_dir},
-        {"json", 'j', .flag = &json},
-        {NULL, 'H', .flag = &script},
+    const struct pfs_option options[] = {
+        {"rights", 'r', "LIST",
+         "default: list,connect,start,create,reset,delete. Further: history, mask, superuser, "
+         "protected, admin; or all",
+         .texts = rights, .max = PFS_TOKEN_VOLUMES_MAX},
+        {"volume", 'V', "NAME", "repeatable; default: that of PAGEFS_URL, else '*', for all",
+         .texts = volumes, .max = PFS_TOKEN_VOLUMES_MAX},
+        {"subtree", 's', "BRANCH", "only this branch or database and its descendants",
+         .text = &subtree},
+        {"role", 'U', "NAME", "only URLs for this role of the source; repeatable", .texts = roles,
+         .max = PFS_ROLE_LIST_MAX},
+        {"expires", 'e', "WHEN", "12h, 2027-01-31, never; default: 90d", .text = &expires},
+        {"state-dir", 0, "DIR",
+         "work on the gateway's own files, as their owner. That is the default without PAGEFS_URL, "
+         "in " PFS_GATEWAY_STATE_DIR,
+         .text = &state_dir},
+        CMD_JSON(&json),
+        CMD_SCRIPT(&script),
         {0},
     };
-    const int code =
-        cmd_options_and_operands(cmd, argc, argv, pfs_options_only(options, t->letters),
-                                 t->operands, t->operands, "the token's name is missing");
+    const int code = cmd_options_and_operands(cmd, argc, argv, options, t->operands, t->operands,
+                                              "the token's name is missing");
     json_t *fields, *reply = NULL;
     int err;
 
@@ -168,55 +174,38 @@ static void print_revoked(const json_t *reply, bool script)
 
 /* --- the commands ----------------------------------------------------------------------------- */
 
-#define HELP_END                                                                                   \
-    "      --state-dir DIR    work on the gateway's own files, as their owner. That is the\n"      \
-    "                         default without PAGEFS_URL, in " PFS_GATEWAY_STATE_DIR "\n"          \
-    "  -j, --json             print JSON\n" CMD_GATEWAY_HELP "Your token needs the right admin.\n" \
-    "\n"                                                                                           \
-    "Exit codes: 0 done, 1 failed, 2 wrong usage.\n"
+static const struct cmd create = {
+    .name = "token create",
+    .summary = "create a token for a gateway",
+    .usage = "NAME [--rights LIST] [--volume NAME] [--subtree BRANCH] [OPTION...]",
+    .help = "Create a token, and print it. It can't have more rights than your own.\n"
+            "\n" CMD_GATEWAY_HELP "Your token needs the right admin.\n",
+    .shared_options = "rights volume subtree role expires json state-dir",
+    .run = run,
+    .data = &(const struct token_call){"token.create", 1, print_created},
+};
 
-static const struct token_cmd create = {
-    {.name = "token create",
-     .summary = "create a token for a gateway",
-     .usage = "NAME [--rights LIST] [--volume NAME] [--subtree BRANCH] [OPTION...]",
-     .help = "Create a token, and print it. It can't have more than your own.\n"
-             "\n"
-             "  -r, --rights LIST      default: list,connect,start,create,reset,delete. Further:\n"
-             "                         history, mask, superuser, protected, admin; or all\n"
-             "  -V, --volume NAME      repeatable; default: that of PAGEFS_URL, else '*', for all\n"
-             "  -s, --subtree BRANCH   only this branch or database and its descendants\n"
-             "  -U, --role NAME        only URLs for this role of the source; repeatable\n"
-             "  -e, --expires WHEN     12h, 2027-01-31, never; default: 90d\n" HELP_END,
-     .run = run},
-    "token.create",
-    "rVsUej",
-    1,
-    print_created};
+static const struct cmd list = {
+    .name = "token list",
+    .summary = "list a gateway's tokens",
+    .usage = "[-H]",
+    .help = "List the tokens that have no more rights than your own, without their secrets.\n"
+            "\n" CMD_GATEWAY_HELP "Your token needs the right admin.\n",
+    .shared_options = "json state-dir script",
+    .run = run,
+    .data = &(const struct token_call){"token.list", 0, print_list},
+};
 
-static const struct token_cmd list = {
-    {.name = "token list",
-     .summary = "list a gateway's tokens",
-     .usage = "[-H]",
-     .help = "List the tokens that have no more than your own, without their secrets.\n"
-             "\n"
-             "  -H                     for scripts: no headings, tabs between cells\n" HELP_END,
-     .run = run},
-    "token.list",
-    "jH",
-    0,
-    print_list};
+static const struct cmd revoke_command = {
+    .name = "token revoke",
+    .summary = "revoke a token",
+    .usage = "NAME",
+    .help = "Revoke a token at once, and all tokens that it has made. Its databases stay, and\n"
+            "so do their passwords: `pagefs db rotate` changes one.\n"
+            "\n" CMD_GATEWAY_HELP "Your token needs the right admin.\n",
+    .shared_options = "json state-dir",
+    .run = run,
+    .data = &(const struct token_call){"token.revoke", 1, print_revoked},
+};
 
-static const struct token_cmd revoke_command = {
-    {.name = "token revoke",
-     .summary = "revoke a token",
-     .usage = "NAME",
-     .help = "Revoke a token at once, and all tokens that it has made. Its databases stay, and so\n"
-             "do their passwords: `pagefs db rotate` changes one.\n"
-             "\n" HELP_END,
-     .run = run},
-    "token.revoke",
-    "j",
-    1,
-    print_revoked};
-
-const struct cmd *const cmd_token[] = {&create.cmd, &list.cmd, &revoke_command.cmd, NULL};
+const struct cmd *const cmd_token[] = {&create, &list, &revoke_command, NULL};

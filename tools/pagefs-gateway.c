@@ -20,38 +20,14 @@
 #define LIST_MAX   64
 #define RELOAD_S   3600 /* for a certificate that is renewed without a signal */
 
-static const char help[] =
-    "Give databases, which are branches with a Postgres server, to whoever has a token. With no\n"
-    "options, serve the volumes that are mounted here to this machine. See pagefs-gateway(8).\n"
-    "\n"
-    "  --listen HOST:PORT        of the HTTPS API (default " LISTEN "; *:PORT: all addresses)\n"
-    "  --pg-listen HOST:PORT     of Postgres (default: the same host, port " PG_PORT ")\n"
-    "  --host NAME               its public name, for URLs and its own certificate; repeatable\n"
-    "  --cert FILE, --key FILE   use this certificate instead; SIGHUP loads it again\n"
-    "  --volume [NAME=]VOLUME    serve only this mounted volume; repeatable\n"
-    "  --volumes pagefs://HOSTS  serve those of these pageservers, each mounted while in use\n"
-    "  -o OPTION,...             for these mounts, such as ca=FILE,cert=FILE,key=FILE\n"
-    "  --max-servers N           that run at once (default: one for each 256 MiB of memory)\n"
-    "  --wait SPAN               how long others wait their turn at that limit (default 10min)\n"
-    "  --idle SPAN               stop a server that has had no client for so long (default 5min)\n"
-    "  --pgdata DIR              the cluster's directory in a branch, if it has several\n"
-    "  --pg-bindir DIR           where Postgres' programs are; or --bindir\n"
-    "  --set NAME=VALUE          a setting for all servers; repeatable\n"
-    "  --rate N                  calls a second for each token (default 50)\n"
-    "  --metrics HOST:PORT       serve /metrics and /health there, without TLS\n"
-    "  --state-dir DIR           default " PFS_GATEWAY_STATE_DIR "\n"
-    "  --run-dir DIR             for sockets and mounts (default " RUN_DIR ")\n"
-    "  --openapi                 print the API's OpenAPI file\n"
-    "  -v, --verbose             also log calls that only list\n"
-    "  --help, --version\n"
-    "\n"
-    "Exit codes: 0 ended by SIGTERM or SIGINT, 1 failed, 2 wrong usage.\n";
-
 static const struct pfs_usage usage = {
     .program = "pagefs-gateway",
     .title = "pagefs-gateway",
     .synopsis = "[OPTION...]",
-    .help = help,
+    .help = "Give databases, which are branches with a Postgres server, to whoever has a\n"
+            "token. With no options, serve the volumes that are mounted here to this machine.\n"
+            "See pagefs-gateway(8).\n",
+    .exit_codes = "0 ended by SIGTERM or SIGINT, 1 failed, 2 wrong usage",
     .code = EXIT_USAGE,
 };
 
@@ -104,27 +80,44 @@ static int parse(struct arguments *a, int argc, char **argv)
     uint64_t max_servers = 0, rate = 0;
     bool verbose = false;
     const struct pfs_option options[] = {
-        {"listen", .text = &c->listen},
-        {"pg-listen", .text = &c->pg_listen},
-        {"host", .texts = c->hosts, .max = PFS_GATEWAY_HOSTS_MAX},
-        {"cert", .text = &c->cert},
-        {"key", .text = &c->key},
-        {"volume", .texts = a->volumes, .max = LIST_MAX},
-        {"volumes", .text = &c->volumes.url},
-        {NULL, 'o', .text = &c->volumes.options},
-        {"max-servers", .number = &max_servers, .min = 1, .max = 100000},
-        {"wait", .span = &c->databases.wait_ns},
-        {"idle", .span = &c->databases.idle_ns},
-        {"pgdata", .text = &c->databases.pgdata},
-        {"pg-bindir", .text = &c->databases.bindir},
+        {"listen", 0, "HOST:PORT",
+         "address of the HTTPS API (default 127.0.0.1:8433; *:PORT: all addresses)",
+         .text = &c->listen},
+        {"pg-listen", 0, "HOST:PORT",
+         "address for Postgres clients (default: the same host, port 6543)", .text = &c->pg_listen},
+        {"host", 0, "NAME", "its public name, for URLs and its own certificate; repeatable",
+         .texts = c->hosts, .max = PFS_GATEWAY_HOSTS_MAX},
+        {"cert", 0, "FILE", "use this certificate instead of a generated one; SIGHUP reloads it",
+         .text = &c->cert},
+        {"key", 0, "FILE", "its key", .text = &c->key},
+        {"volume", 0, "[NAME=]VOLUME", "serve only this mounted volume; repeatable",
+         .texts = a->volumes, .max = LIST_MAX},
+        {"volumes", 0, "pagefs://HOSTS",
+         "serve those of these pageservers, each mounted while in use", .text = &c->volumes.url},
+        {NULL, 'o', "OPTION,...", "for these mounts, such as ca=FILE,cert=FILE,key=FILE",
+         .text = &c->volumes.options},
+        {"max-servers", 0, "N",
+         "how many servers may run at once (default: one for each 256 MiB of memory)",
+         .number = &max_servers, .min = 1, .max = 100000},
+        {"wait", 0, "SPAN", "how long others wait their turn at that limit (default 10min)",
+         .span = &c->databases.wait_ns},
+        {"idle", 0, "SPAN", "stop a server that has had no client for this long (default 5min)",
+         .span = &c->databases.idle_ns},
+        {"pgdata", 0, "DIR", "the cluster's directory in a branch, if it has several",
+         .text = &c->databases.pgdata},
+        {"pg-bindir", 0, "DIR", "where Postgres' programs are; or --bindir",
+         .text = &c->databases.bindir},
         {"bindir", .text = &c->databases.bindir},
-        {"set", .texts = a->settings, .max = LIST_MAX},
-        {"rate", .number = &rate, .min = 1, .max = 100000},
-        {"metrics", .text = &c->metrics},
-        {"state-dir", .text = &c->state_dir},
-        {"run-dir", .text = &c->run_dir},
-        {"openapi", .flag = &a->openapi},
-        {"verbose", 'v', .flag = &verbose},
+        {"set", 0, "NAME=VALUE", "a setting for all servers; repeatable", .texts = a->settings,
+         .max = LIST_MAX},
+        {"rate", 0, "N", "calls a second for each token (default 50)", .number = &rate, .min = 1,
+         .max = 100000},
+        {"metrics", 0, "HOST:PORT", "serve /metrics and /health there, without TLS",
+         .text = &c->metrics},
+        {"state-dir", 0, "DIR", "default " PFS_GATEWAY_STATE_DIR, .text = &c->state_dir},
+        {"run-dir", 0, "DIR", "for sockets and mounts (default " RUN_DIR ")", .text = &c->run_dir},
+        {"openapi", 0, NULL, "print the API's OpenAPI file", .flag = &a->openapi},
+        {"verbose", 'v', NULL, "also log calls that only list", .flag = &verbose},
         {0},
     };
     int code;

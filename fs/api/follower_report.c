@@ -4,6 +4,7 @@
 
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "base/human_text.h"
 #include "base/json.h"
 #include "base/path.h"
 #include "base/problems.h"
@@ -42,6 +43,22 @@ bool pfs_follow_report_is_live(const json_t *report)
 {
     return pfs_json_uint(report, "checked_ns") + STALE_NS > pfs_wall_ns() &&
            getsid((pid_t)pfs_json_uint(report, "pid")) >= 0;
+}
+
+struct pfs_path pfs_follow_age_warning(const char *volume)
+{
+    json_t *report = pfs_follow_report_read(volume);
+    const bool has_stopped =
+        report && (!pfs_follow_report_is_live(report) || *pfs_json_string(report, "problem"));
+    const bool lags = report && pfs_json_uint(report, "fresh_ns") + STALE_NS < pfs_wall_ns();
+    const uint64_t as_of_ns = pfs_json_uint(report, "as_of_ns");
+
+    json_decref(report);
+    if (!has_stopped && !lags)
+        return (struct pfs_path){""};
+    return pfs_path("its data may be old: the volume %s production, and is current as of %s",
+                    has_stopped ? "has stopped following" : "lags behind",
+                    as_of_ns > 1 ? pfs_time(as_of_ns).s : "its first copy");
 }
 
 json_t *pfs_follow_status(struct pfs_node *node)

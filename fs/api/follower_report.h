@@ -6,6 +6,8 @@
 #include <jansson.h>
 #include <stdbool.h>
 
+#include "base/path.h"
+
 struct pfs_node;
 
 /* Replace the report, or remove it if that is NULL. If this fails, the old one goes stale. */
@@ -14,6 +16,8 @@ void pfs_follow_report_write(const char *volume, const json_t *report);
 json_t *pfs_follow_report_read(const char *volume);
 /* Whether its agent still runs and reports. */
 bool pfs_follow_report_is_live(const json_t *report);
+/* For the users of new copies: how old the data is, if the follower has stopped or lags; or "". */
+struct pfs_path pfs_follow_age_warning(const char *volume);
 
 /* Update the node's problems, and return the field "follower" of its status, or NULL. */
 json_t *pfs_follow_status(struct pfs_node *node);

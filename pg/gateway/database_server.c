@@ -60,20 +60,9 @@ void pfs_db_server_signal(const struct pfs_db *db, int signal)
         (void)syscall(SYS_pidfd_send_signal, db->pidfd, signal, NULL, 0);
 }
 
-static bool ends_within(const struct pfs_db *db, int ms)
-{
-    int n = 1;
-
-    while (db->pidfd >= 0 &&
-           (n = poll(&(struct pollfd){.fd = db->pidfd, .events = POLLIN}, 1, ms)) < 0 &&
-           errno == EINTR)
-        continue;
-    return n > 0;
-}
-
 bool pfs_db_server_has_ended(const struct pfs_db *db)
 {
-    return ends_within(db, 0);
+    return db->pidfd < 0 || poll(&(struct pollfd){.fd = db->pidfd, .events = POLLIN}, 1, 0) > 0;
 }
 
 static void set_state(struct pfs_db *db, enum pfs_db_server state)
@@ -114,13 +103,10 @@ static void remove_files(const struct pfs_db *db)
 /* Its place stays taken. */
 static void end_process(struct pfs_db *db, int signal)
 {
-    const int signals[] = {signal, SIGQUIT, SIGKILL};
     siginfo_t info;
 
     set_state(db, PFS_DB_STOPPING);
-    for (unsigned i = 0; i < 3 && !ends_within(db, i ? STOP_MS : 0); i++)
-        pfs_db_server_signal(db, signals[i]);
-    if (!ends_within(db, STOP_MS))
+    if (!pfs_db_server_has_ended(db) && pfs_pg_server_end(db->pid, signal, STOP_MS / 1000))
         pfs_log_error("db", "process %d doesn't end: does its mount hang?", (int)db->pid);
     if (db->pidfd >= 0) /* it is no child if an earlier gateway has started it */
         (void)waitid(BY_PIDFD, (id_t)db->pidfd, &info, WEXITED | WNOHANG);

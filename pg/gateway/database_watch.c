@@ -28,11 +28,11 @@ static bool is_unused(const struct pfs_db *db)
 /* A statement may go on after its client has left. That, and autovacuum, postpone the stop. */
 static void stop_if_idle(struct pfs_db *db)
 {
-    const struct pfs_pg_activity a = pfs_pg_activity_look(db->pid, 0);
+    const bool is_idle = pfs_pg_is_idle(&(struct pfs_pg_use){0}, db->pid, 0);
     bool stops;
 
     pthread_mutex_lock(&db->all->mu);
-    stops = is_unused(db) && !a.n[PFS_PG_PROCESS_BUSY] && !a.n[PFS_PG_PROCESS_WORK];
+    stops = is_unused(db) && is_idle;
     if (stops)
         db->server = PFS_DB_STOPPING;
     pthread_mutex_unlock(&db->all->mu);

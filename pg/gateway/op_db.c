@@ -5,6 +5,7 @@
 
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "fs/api/follower_report.h"
 #include "pg/gateway/database_impl.h"
 #include "pg/gateway/mask.h"
 
@@ -285,13 +286,26 @@ static int create_held(struct call *c, json_t *answer)
     return err ? err : answer_with(c, true, answer);
 }
 
+/* All data of a volume comes from its follower, if it has one. */
+static void warn_of_age(const struct call *c, json_t *answer)
+{
+    const struct pfs_path age = pfs_follow_age_warning(c->view.volume);
+    const char *other = pfs_json_string(answer, "warning");
+
+    if (*age.s)
+        pfs_json_set_text(answer, "warning",
+                          pfs_path("%s%s%s", age.s, *other ? "; " : "", other).s);
+}
+
 static int create(struct pfs_databases *d, const struct pfs_db_caller *caller,
                   const json_t *request, json_t *answer)
 {
     struct call c = begin(caller, request, PFS_DB_TO_USE);
-    const int err = hold_for_create(d, &c);
+    int err = hold_for_create(d, &c);
 
-    return end(&c, err ? err : create_held(&c, answer));
+    if (!err && !(err = create_held(&c, answer)))
+        warn_of_age(&c, answer);
+    return end(&c, err);
 }
 
 /* script: a new one, or NULL. */
@@ -310,8 +324,8 @@ static int reset(struct pfs_databases *d, const struct pfs_db_caller *caller, co
     struct call c = begin(caller, request, PFS_DB_TO_CHANGE);
     int err = hold_own(d, &c);
 
-    if (!err && !(err = rebuild(&c, NULL)))
-        err = answer_with(&c, true, answer);
+    if (!err && !(err = rebuild(&c, NULL)) && !(err = answer_with(&c, true, answer)))
+        warn_of_age(&c, answer);
     return end(&c, err);
 }
 
@@ -461,7 +475,7 @@ static const struct pfs_field one_database[] = {
     {"state", PFS_FIELD_TEXT,
      "running, sleeping, starting, stopping, preparing, masking or failed"},
     {"error", PFS_FIELD_TEXT, "why it or its last reset has failed, or it didn't wake; or null"},
-    {"warning", PFS_FIELD_TEXT, "what its mask may have missed; or null"},
+    {"warning", PFS_FIELD_TEXT, "what its mask may have missed, or that its data is old; or null"},
     {"clients", PFS_FIELD_COUNT, "connections that have logged in"},
     {"created_ns", PFS_FIELD_COUNT, "when it was made, in ns since 1970"},
     {"created_by", PFS_FIELD_TEXT, "the name of the token that has made it"},

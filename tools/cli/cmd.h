@@ -38,6 +38,7 @@ struct cmd {
     bool options_first;       /* what follows the first operand is for another program */
     /* argv[0] is the command as the user called it. Returns the exit code. */
     int (*run)(const struct cmd *cmd, int argc, char **argv);
+    const void *data;        /* for a `run` that several commands share */
     const struct cmd_op *op; /* if the command is a single request; run then calls cmd_op_run */
 };
 

@@ -10,7 +10,6 @@
 
 /* What --help says of it. */
 #define CMD_GATEWAY_HELP                                                                           \
-    "\n"                                                                                           \
     "PAGEFS_URL names the gateway and the volume, as in https://db.example.org/shop, and\n"        \
     "PAGEFS_TOKEN has your token. If the system doesn't trust the gateway's certificate, set\n"    \
     "PAGEFS_CA to its authority's certificate: a file, or the text.\n"

@@ -255,6 +255,8 @@ async function loadStatus() {
   try {
     const status = await call('status'), ms = Date.now();
     if (!me.gateway) $('#volume').textContent = status.volume;
+    const {source, lag_seconds: lag} = status.follower ?? {};
+    report('follower', lag > 60 ? `This volume is ${Math.round(lag / 60)} min behind ${source}.` : '');
     report('status', (status.problems ?? []).map((p) => p.text).join('\n'));
     const {branches} = await call('cluster.status');
     const size = sum(tree.sizes.map((s) => s.unique_bytes));

@@ -25,6 +25,7 @@ says 'Usage: mkfs.pagefs VOLUME' 'mkfs.pagefs --help' mkfs.pagefs --help
 says 'Usage: fsck.pagefs .?VOLUME' 'fsck.pagefs --help' fsck.pagefs --help
 says '^pagefs [0-9]' 'mkfs.pagefs -V' mkfs.pagefs -V
 
+fails 2 "unrecognized option '--port'" "another command's option" pagefs pg list --port 1
 fails 2 'a command is missing.*--help' 'no command' pagefs
 fails 2 "no command 'frobnicate'" 'unknown command' pagefs frobnicate
 fails 2 'Usage: pagefs journal COMMAND.*journal dump' 'half a command' pagefs journal

@@ -160,17 +160,6 @@ static void test_options__mistakes_are_named(void **state)
     assert_string_equal(got.printed, "tool run: the user has said no\n");
 }
 
-static void test_options__a_command_takes_a_part_of_a_table(void **state)
-{
-    struct pfs_option part[sizeof(options) / sizeof(options[0])];
-
-    (void)state;
-    memcpy(part, options, sizeof(part));
-    assert_int_equal(parse_by(pfs_options_only(part, "j"), false, "-j --idle 1s"), -1);
-    assert_int_equal(parse_by(part, false, "--from a"), WRONG);
-    assert_int_equal(parse_by(part, false, "-q"), WRONG);
-}
-
 static void test_options__a_flag_in_a_file_is_yes_or_no(void **state)
 {
     (void)state;
@@ -188,7 +177,6 @@ int main(void)
         cmocka_unit_test(test_options__operands_and_abbreviations),
         cmocka_unit_test(test_options__help_and_version),
         cmocka_unit_test(test_options__mistakes_are_named),
-        cmocka_unit_test(test_options__a_command_takes_a_part_of_a_table),
         cmocka_unit_test(test_options__a_flag_in_a_file_is_yes_or_no),
     };
 
