@@ -189,6 +189,10 @@ static void add_ddl(json_t *list, const struct pfs_pg_ddl *ddl)
         pfs_json_set_text(j, "object", object_of(r->kind));
         set_name(j, "schema", has_schema ? r->schema : "");
         set_name(j, "name", r->name);
+        if (k == TRUNCATE || k == REWRITE) {
+            pfs_json_set_uint(j, "database_oid", r->database_oid);
+            pfs_json_set_uint(j, "oid", r->oid);
+        }
         if (k == ALTER && ddl->what & PFS_PG_DDL_RENAMED) {
             set_name(j, "old_schema", has_schema ? ddl->old_schema : "");
             set_name(j, "old_name", ddl->old_name);

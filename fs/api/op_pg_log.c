@@ -1,12 +1,15 @@
-/* Requests that read the WAL of a Postgres cluster in history: pg.log, pg.transaction and pg.pages.
- * pagefs(5) describes their answers. */
+/* Requests that read the WAL of a Postgres cluster in history. pagefs(5) describes their answers. */
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 
+#include "base/buf.h"
 #include "base/bytes.h"
 #include "fs/api/commit_json.h"
 #include "fs/api/operation.h"
 #include "fs/store/marks.h"
+#include "pg/files/pg_page_image.h"
+#include "pg/files/pg_row_write.h"
 #include "pg/files/pg_xact_record.h"
 #include "pg/files/xact_pages.h"
 
@@ -242,11 +245,11 @@ static void set_subxids(json_t *answer, const struct pfs_pg_touched *t)
 {
     json_t *list = json_array();
 
-    for (size_t i = 0; i < t->n_xids; i++) {
-        uint64_t first = t->xids[i].first + (i == 0);
+    for (size_t i = 0; i < t->xids.n; i++) {
+        uint64_t first = t->xids.runs[i].first + (i == 0);
 
-        while (first <= t->xids[i].last) { /* in two parts where the numbers go round */
-            const uint64_t last = pfs_min64(t->xids[i].last, first | UINT32_MAX);
+        while (first <= t->xids.runs[i].last) { /* in two parts where the numbers go round */
+            const uint64_t last = pfs_min64(t->xids.runs[i].last, first | UINT32_MAX);
 
             add_pair(list, (uint32_t)first, (uint32_t)last);
             first = last + 1;
@@ -262,7 +265,7 @@ static int pg_transaction(struct pfs_node *node, const json_t *request, json_t *
     int err = open_source(node->volume, request, "branch", answer, &s);
 
     if (!err && !(err = pfs_pg_touched_by_commit(&s.range, pfs_json_uint(request, "xid"), &t))) {
-        set_commit(answer, &s, t.xids[0].first, t.time_ns, t.commit);
+        set_commit(answer, &s, t.xids.runs[0].first, t.time_ns, t.commit);
         pfs_json_set_uint(answer, "database_oid", t.database);
         set_subxids(answer, &t);
         set_files(answer, &t);
@@ -272,22 +275,36 @@ static int pg_transaction(struct pfs_node *node, const json_t *request, json_t *
     return err;
 }
 
-static int read_xids(const json_t *list, uint64_t next_xid, struct pfs_pg_touched *t)
+static int read_xids(const json_t *request, const struct source *s, struct pfs_xid_set *out)
 {
-    bool is_valid = json_is_array(list);
-    int err = 0;
+    return pfs_xid_set_add_json(out, json_object_get(request, "xids"), s->range.wal.last.next_xid);
+}
 
-    for (size_t i = 0; i < json_array_size(list) && is_valid && !err; i++) {
-        json_int_t first = 0, last = 0;
-        uint64_t whole;
+static int pg_transactions(struct pfs_node *node, const json_t *request, json_t *answer)
+{
+    struct pfs_xid_set xids = {0};
+    struct pfs_pg_window w = {0};
+    struct source s;
+    int err = open_source(node->volume, request, "branch", answer, &s);
 
-        is_valid = json_unpack(json_array_get(list, i), "[II!]", &first, &last) == 0 &&
-                   first >= 0 && last >= first;
-        whole = pfs_pg_xid_with_epoch((uint64_t)first, next_xid);
-        if (is_valid)
-            err = pfs_pg_touched_add_xids(t, whole, whole + (uint64_t)(last - first));
+    if (!err && !(err = read_xids(request, &s, &xids)) && xids.n == 0)
+        err = pfs_fail(PFS_EINVAL, "'xids' in the request is empty");
+    if (!err && !(err = pfs_pg_touched_by_commits(&s.range, &xids, &w))) {
+        json_t *others = json_pack("{s:o}", "subxids", pfs_xid_set_json(&w.others.xids));
+
+        set_commit(answer, &s, w.first_xid, w.chosen.time_ns, w.chosen.commit);
+        set_point(answer, "after", &s, "xid", w.last_xid);
+        json_object_set_new(answer, "subxids", pfs_xid_set_json(&w.chosen.xids));
+        set_files(answer, &w.chosen);
+        w.others.n_runs = 0;
+        set_files(others, &w.others);
+        json_object_set_new(answer, "others", others);
     }
-    return is_valid ? err : pfs_fail(PFS_EINVAL, "'xids' in the request is not a list of ranges");
+    pfs_xid_set_release(&xids);
+    pfs_pg_touched_release(&w.chosen);
+    pfs_pg_touched_release(&w.others);
+    pfs_pg_wal_range_close(&s.range);
+    return err;
 }
 
 static int pg_pages(struct pfs_node *node, const json_t *request, json_t *answer)
@@ -296,11 +313,117 @@ static int pg_pages(struct pfs_node *node, const json_t *request, json_t *answer
     struct source s;
     int err = open_source(node->volume, request, "branch", answer, &s);
 
-    if (!err &&
-        !(err = read_xids(json_object_get(request, "xids"), s.range.wal.last.next_xid, &t)) &&
+    if (!err && !(err = read_xids(request, &s, &t.xids)) &&
         !(err = pfs_pg_touched_find(&s.range, &t)))
         set_files(answer, &t);
     pfs_pg_touched_release(&t);
+    pfs_pg_wal_range_close(&s.range);
+    return err;
+}
+
+/* --- pg.writes -------------------------------------------------------------------------------- */
+
+#define LINES_BYTES     (64 << 10) /* in an element of the answer */
+#define LINE_HEAD_BYTES 128
+
+struct write_listing {
+    const struct pfs_api_list *list;
+    struct pfs_pg_file_id *files;
+    size_t n_files, file, page_bytes;
+    struct pfs_xid_set xids;
+    struct pfs_buf lines;
+};
+
+static int send_lines(struct write_listing *l)
+{
+    const size_t len = l->lines.len;
+
+    l->lines.len = 0;
+    return l->list->add(l->list->ctx,
+                        json_pack("{s:s%}", "lines", len ? (char *)l->lines.data : "", len));
+}
+
+/* An empty element now and then shows the client that the walk goes on. */
+static int keep_alive(void *ctx, uint64_t done_bytes, uint64_t total_bytes)
+{
+    (void)done_bytes, (void)total_bytes;
+    return send_lines(ctx);
+}
+
+static int add_write(void *ctx, const struct pfs_pg_row_write *w)
+{
+    struct write_listing *l = ctx;
+    struct pfs_buf *b = &l->lines;
+    const int err = pfs_buf_reserve(b, LINE_HEAD_BYTES + 2 * w->len_bytes + 1);
+
+    if (err)
+        return err;
+    b->len +=
+        (size_t)snprintf((char *)b->data + b->len, LINE_HEAD_BYTES,
+                         "%zu %u %" PRIu64 " %" PRIu64 " %d %zu %zu ", l->file, w->xid, w->old_tid,
+                         w->new_tid, w->leaves_partition, w->prefix_bytes, w->suffix_bytes);
+    for (size_t i = 0; i < 2 * w->len_bytes; i++)
+        b->data[b->len++] =
+            (unsigned char)"0123456789abcdef"[w->bytes[i / 2] >> (i % 2 ? 0 : 4) & 15];
+    b->data[b->len++] = '\n';
+    return b->len < LINES_BYTES ? 0 : send_lines(l);
+}
+
+static int see_write(void *ctx, const struct pfs_pg_record *record)
+{
+    struct write_listing *l = ctx;
+    struct pfs_pg_record_parts parts;
+    int err;
+
+    if (!pfs_pg_heap_is_change(record) || (l->xids.n && !pfs_xid_set_has(&l->xids, record->xid)))
+        return 0;
+    if ((err = pfs_pg_record_parts_decode(record, &parts)) || parts.n_blocks == 0)
+        return err;
+    for (l->file = 0; l->file < l->n_files; l->file++)
+        if (pfs_pg_file_id_equal(&l->files[l->file], &parts.blocks[0].file))
+            return pfs_pg_row_writes(record, &parts, l->page_bytes, add_write, l);
+    return 0;
+}
+
+static int read_files(const json_t *request, struct write_listing *l)
+{
+    const json_t *files = json_object_get(request, "files"), *f;
+
+    l->page_bytes = pfs_json_uint(request, "page_bytes");
+    if (l->page_bytes < 1024 || l->page_bytes > PFS_PG_PAGE_BYTES_MAX)
+        return pfs_fail(PFS_EINVAL, "'page_bytes' in the request is not a block size of Postgres");
+    if (!(l->files = calloc(json_array_size(files) + 1, sizeof(*l->files))))
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    for (; (f = json_array_get(files, l->n_files)); l->n_files++)
+        l->files[l->n_files] = (struct pfs_pg_file_id){(uint32_t)pfs_json_uint(f, "tablespace"),
+                                                       (uint32_t)pfs_json_uint(f, "database"),
+                                                       (uint32_t)pfs_json_uint(f, "number")};
+    return 0;
+}
+
+static int pg_writes(struct pfs_node *node, const json_t *request, json_t *answer,
+                     const struct pfs_api_list *list)
+{
+    struct write_listing l = {.list = list};
+    struct source s;
+    pfs_lsn from = 0;
+    int err = open_source(node->volume, request, "branch", answer, &s);
+
+    pfs_buf_init(&l.lines, (size_t)4 * LINES_BYTES);
+    s.range.progress = keep_alive;
+    s.range.ctx = &l;
+    if (!err && !(err = read_files(request, &l)) && pfs_arg_given(request, "xids"))
+        err = read_xids(request, &s, &l.xids);
+    if (!err)
+        err = l.xids.n ? pfs_pg_find_beginning(&s.range, l.xids.runs[0].first, &from)
+                       : pfs_lsn_parse(pfs_json_string(request, "since_pg_lsn"), &from);
+    if (!err && !(err = list->begin(list->ctx, answer, "writes")) &&
+        !(err = pfs_pg_wal_range_walk(&s.range, from, PFS_LSN_MAX, see_write, &l)))
+        err = send_lines(&l);
+    pfs_json_set_lsn(answer, "end_pg_lsn", s.range.end);
+    free(l.files);
+    pfs_buf_release(&l.lines);
+    pfs_xid_set_release(&l.xids);
     pfs_pg_wal_range_close(&s.range);
     return err;
 }
@@ -320,6 +443,16 @@ const struct pfs_operation pfs_pg_log_operations[] = {
      .token = {PFS_TOKEN_HISTORY, "list transactions from Postgres' WAL", .whole = true}},
     {"pg.transaction", pg_transaction, .reads = true, .place = PFS_AT_READER,
      .fields = {{"xid", PFS_FIELD_COUNT, "the transaction", true},
+                {"branch", PFS_FIELD_POINT}, {"cluster", PFS_FIELD_TEXT}},
+     .role = PFS_MAY_READ},
+    {"pg.transactions", pg_transactions, .reads = true, .place = PFS_AT_READER,
+     .fields = {{"xids", PFS_FIELD_ANY, "the transactions", true},
+                {"branch", PFS_FIELD_POINT}, {"cluster", PFS_FIELD_TEXT}},
+     .role = PFS_MAY_READ},
+    {"pg.writes", .stream = pg_writes, .reads = true, .place = PFS_AT_READER,
+     .fields = {{"files", PFS_FIELD_ANY, "the tables' files", true},
+                {"page_bytes", PFS_FIELD_COUNT, "Postgres' block size", true},
+                {"xids", PFS_FIELD_ANY}, {"since_pg_lsn", PFS_FIELD_TEXT},
                 {"branch", PFS_FIELD_POINT}, {"cluster", PFS_FIELD_TEXT}},
      .role = PFS_MAY_READ},
     {"pg.pages", pg_pages, .reads = true, .place = PFS_AT_READER,

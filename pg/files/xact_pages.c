@@ -18,59 +18,10 @@ static int no_memory(void)
 
 void pfs_pg_touched_release(struct pfs_pg_touched *t)
 {
-    free(t->xids);
+    pfs_xid_set_release(&t->xids);
     free(t->files);
     free(t->runs);
     *t = (struct pfs_pg_touched){0};
-}
-
-/* --- transactions ----------------------------------------------------------------------------- */
-
-int pfs_pg_touched_add_xids(struct pfs_pg_touched *t, uint64_t first, uint64_t last)
-{
-    if (t->n_xids > 0 && t->xids[t->n_xids - 1].last + 1 == first) {
-        t->xids[t->n_xids - 1].last = last;
-        return 0;
-    }
-    if (pfs_array_grow(&t->xids, t->n_xids, 1, sizeof(*t->xids)))
-        return no_memory();
-    t->xids[t->n_xids++] = (struct pfs_pg_xid_run){first, last};
-    return 0;
-}
-
-static int by_first_xid(const void *a, const void *b)
-{
-    const struct pfs_pg_xid_run *x = a, *y = b;
-
-    return (x->first > y->first) - (x->first < y->first);
-}
-
-static void sort_xids(struct pfs_pg_touched *t)
-{
-    size_t last = 0;
-
-    qsort(t->xids, t->n_xids, sizeof(*t->xids), by_first_xid);
-    for (size_t i = 1; i < t->n_xids; i++) {
-        if (t->xids[i].first <= t->xids[last].last + 1)
-            t->xids[last].last = pfs_max64(t->xids[last].last, t->xids[i].last);
-        else
-            t->xids[++last] = t->xids[i];
-    }
-    t->n_xids = last + 1;
-}
-
-static int locate_xid(const void *xid, const void *run)
-{
-    const struct pfs_pg_xid_run *r = run;
-
-    return (*(const uint64_t *)xid > r->last) - (*(const uint64_t *)xid < r->first);
-}
-
-static bool has_xid(const struct pfs_pg_touched *t, uint32_t xid)
-{
-    const uint64_t whole = pfs_pg_xid_with_epoch(xid, t->xids[0].first);
-
-    return bsearch(&whole, t->xids, t->n_xids, sizeof(*t->xids), locate_xid) != NULL;
 }
 
 /* --- files and pages -------------------------------------------------------------------------- */
@@ -165,7 +116,7 @@ static int see_change(void *ctx, const struct pfs_pg_record *record)
     struct pfs_pg_touched_file *f;
     int err;
 
-    if (!record->xid || !pfs_pg_heap_is_change(record) || !has_xid(t, record->xid))
+    if (!record->xid || !pfs_pg_heap_is_change(record) || !pfs_xid_set_has(&t->xids, record->xid))
         return 0;
     err = pfs_pg_heap_decode(record, &change);
     if (err)
@@ -180,21 +131,29 @@ static int see_change(void *ctx, const struct pfs_pg_record *record)
     return err;
 }
 
+int pfs_pg_find_beginning(struct pfs_pg_wal_range *range, uint64_t xid, pfs_lsn *out)
+{
+    struct pfs_pg_walk_start start = {0};
+    const int err = pfs_pg_wal_range_before_xid(range, xid, &start);
+
+    *out = start.redo;
+    if (!err && start.next_xid > xid)
+        return pfs_fail(PFS_ERANGE, "the beginning of transaction %" PRIu64 " " PFS_PG_TOO_OLD,
+                        xid);
+    return err;
+}
+
 int pfs_pg_touched_find(struct pfs_pg_wal_range *range, struct pfs_pg_touched *t)
 {
-    struct pfs_pg_walk_start start;
+    pfs_lsn from;
     int err;
 
-    if (t->n_xids == 0)
+    if (t->xids.n == 0)
         return 0;
-    sort_xids(t);
-    err = pfs_pg_wal_range_before_xid(range, t->xids[0].first, &start);
-    if (!err && start.next_xid > t->xids[0].first)
-        return pfs_fail(PFS_ERANGE, "the beginning of transaction %" PRIu64 " " PFS_PG_TOO_OLD,
-                        t->xids[0].first);
-    if (!err)
-        err = pfs_pg_wal_range_walk(range, start.redo, t->commit ? t->commit : PFS_LSN_MAX,
-                                    see_change, t);
+    pfs_xid_set_sort(&t->xids);
+    if (!(err = pfs_pg_find_beginning(range, t->xids.runs[0].first, &from)))
+        err =
+            pfs_pg_wal_range_walk(range, from, t->commit ? t->commit : PFS_LSN_MAX, see_change, t);
     join_runs(t);
     return err;
 }
@@ -236,7 +195,7 @@ static int see_commit(void *ctx, const struct pfs_pg_record *record)
         const uint64_t xid = pfs_pg_xid_with_epoch(i ? pfs_pg_xact_subxid(&xact, i - 1) : xact.xid,
                                                    r->last->next_xid);
 
-        err = pfs_pg_touched_add_xids(t, xid, xid);
+        err = pfs_xid_set_add(&t->xids, xid, xid);
     }
     for (size_t i = 0; !err && i < xact.n_dropped; i++) {
         struct pfs_pg_touched_file *f;
@@ -263,4 +222,61 @@ int pfs_pg_touched_by_commit(struct pfs_pg_wal_range *range, uint64_t xid, struc
     for (size_t i = 0; i < t->n_files && !t->database; i++)
         t->database = t->files[i].id.database;
     return 0;
+}
+
+/* --- several commits -------------------------------------------------------------------------- */
+
+#define ALL_FOUND 1 /* ends a walk */
+
+struct window_search {
+    const struct pfs_pg_cluster_state *last;
+    const struct pfs_xid_set *xids;
+    struct pfs_pg_window *window;
+    uint64_t missing;
+};
+
+static int see_window(void *ctx, const struct pfs_pg_record *record)
+{
+    struct window_search *s = ctx;
+    struct pfs_pg_window *w = s->window;
+    struct pfs_pg_xact xact;
+    int err;
+
+    if (!pfs_pg_xact_is_end(record))
+        return 0;
+    if ((err = pfs_pg_xact_decode(record, s->last->control.layout, &xact)) || !xact.commits)
+        return err;
+    if (!pfs_xid_set_has(s->xids, xact.xid))
+        return w->first_xid ? see_commit(&(struct reading){s->last, &w->others}, record) : 0;
+    w->last_xid = pfs_pg_xid_with_epoch(xact.xid, s->last->next_xid);
+    w->first_xid = w->first_xid ? w->first_xid : w->last_xid;
+    w->chosen.commit = w->others.commit = record->lsn;
+    err = see_commit(&(struct reading){s->last, &w->chosen}, record);
+    return err || --s->missing ? err : ALL_FOUND;
+}
+
+static int name_missing(const struct pfs_xid_set *wanted, struct pfs_xid_set *found)
+{
+    pfs_xid_set_sort(found);
+    for (size_t i = 0; i < wanted->n; i++)
+        for (uint64_t xid = wanted->runs[i].first; xid <= wanted->runs[i].last; xid++)
+            if (!pfs_xid_set_has(found, (uint32_t)xid))
+                return pfs_fail(PFS_ERANGE, "transaction %" PRIu64 " has no commit on this branch",
+                                xid);
+    return pfs_fail(PFS_ERANGE, "one of these transactions is a subtransaction of another");
+}
+
+int pfs_pg_touched_by_commits(struct pfs_pg_wal_range *range, const struct pfs_xid_set *xids,
+                              struct pfs_pg_window *w)
+{
+    struct window_search s = {&range->wal.last, xids, w, pfs_xid_set_count(xids)};
+    pfs_lsn from;
+    int err = pfs_pg_find_beginning(range, xids->runs[0].first, &from);
+
+    if (!err)
+        err = pfs_pg_wal_range_walk(range, from, PFS_LSN_MAX, see_window, &s);
+    if (err != ALL_FOUND)
+        return err ? err : name_missing(xids, &w->chosen.xids);
+    err = pfs_pg_touched_find(range, &w->chosen);
+    return err ? err : pfs_pg_touched_find(range, &w->others);
 }

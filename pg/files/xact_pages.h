@@ -4,17 +4,14 @@
 
 #include "pg/files/pg_heap_record.h"
 #include "pg/files/wal_range.h"
+#include "pg/files/xid_set.h"
 
 #define PFS_PG_RUNS_MAX 100000
 
-struct pfs_pg_xid_run {
-    uint64_t first, last; /* with their epoch */
-};
-
 /* Zeros are an empty one. */
 struct pfs_pg_touched {
-    size_t n_xids, n_files, n_runs;
-    struct pfs_pg_xid_run *xids;
+    struct pfs_xid_set xids;
+    size_t n_files, n_runs;
     struct pfs_pg_touched_file {
         struct pfs_pg_file_id id;
         bool is_created, is_dropped;
@@ -36,10 +33,11 @@ struct pfs_pg_touched {
 /* Leaves it empty. */
 void pfs_pg_touched_release(struct pfs_pg_touched *t);
 
-/* Add transactions, in any order. Errors: PFS_ENOMEM. */
-int pfs_pg_touched_add_xids(struct pfs_pg_touched *t, uint64_t first, uint64_t last) PFS_MUST_USE;
+/* Find where a walk must begin to see all that a transaction and later ones did.
+ * Errors: PFS_ERANGE it began before the kept WAL does. */
+int pfs_pg_find_beginning(struct pfs_pg_wal_range *range, uint64_t xid, pfs_lsn *out) PFS_MUST_USE;
 
-/* Find what they did in the range, whether they committed or not. Errors: PFS_ERANGE one began
+/* Find what t->xids did in the range, whether they committed or not. Errors: PFS_ERANGE one began
  * before the kept WAL does; those of pfs_pg_wal_range_walk(). */
 int pfs_pg_touched_find(struct pfs_pg_wal_range *range, struct pfs_pg_touched *t) PFS_MUST_USE;
 
@@ -50,5 +48,16 @@ int pfs_pg_find_commit(struct pfs_pg_wal_range *range, uint64_t xid, pfs_lsn *ou
 /* Fill an empty *t for that commit's transaction, with the subtransactions that it has kept. */
 int pfs_pg_touched_by_commit(struct pfs_pg_wal_range *range, uint64_t xid,
                              struct pfs_pg_touched *t) PFS_MUST_USE;
+
+/* Several transactions, and the others that committed between them. */
+struct pfs_pg_window {
+    struct pfs_pg_touched chosen, others; /* `commit` is that of the last chosen one */
+    uint64_t first_xid, last_xid;         /* in the order of their commits */
+};
+
+/* Fill an empty *w; release both its parts in any case. xids: sorted, and not empty.
+ * Errors: PFS_ERANGE one of them has no commit in the range. */
+int pfs_pg_touched_by_commits(struct pfs_pg_wal_range *range, const struct pfs_xid_set *xids,
+                              struct pfs_pg_window *w) PFS_MUST_USE;
 
 #endif
