@@ -17,6 +17,7 @@
 #include "fs/client/client.h"
 #include "fs/client/locate.h"
 #include "tools/cli/cmd.h"
+#include "tools/cli/log_summary.h"
 #include "tools/cli/moment.h"
 
 #define ITEMS_MAX  12 /* in a line for people */
@@ -140,7 +141,8 @@ void cmd_pg_log_print(const json_t *transaction, bool script)
 struct output {
     FILE *out;
     bool json, script;
-    json_t *fields; /* of the answer, but for the list */
+    json_t *fields;  /* of the answer, but for the list */
+    json_t *summary; /* NULL: list each transaction */
     uint64_t n;
     struct pfs_progress progress;
 };
@@ -160,6 +162,9 @@ static int add_element(void *ctx, json_t *element)
     if (!json_object_get(element, "xid")) {
         pfs_progress_bytes(&o->progress, pfs_json_uint(element, "done_bytes"),
                            pfs_json_uint(element, "total_bytes"));
+    } else if (o->summary) {
+        o->n++;
+        cmd_log_summary_add(o->summary, element);
     } else if (o->json) {
         fputs(o->n++ ? ",\n    " : "\n    ", o->out);
         (void)json_dumpf(element, o->out, 0);
@@ -181,7 +186,9 @@ static int print_rest(struct output *o)
     json_t *value;
     size_t len;
 
-    if (o->out == stdout)
+    if (o->summary)
+        cmd_log_summary_print(o->summary, o->json ? o->fields : NULL, o->script);
+    if (o->summary || o->out == stdout)
         return 0;
     if (fseek(o->out, 0, SEEK_SET) != 0)
         return pfs_fail_errno(errno, "writing the list to a temporary file");
@@ -282,27 +289,46 @@ static int set_end(json_t *request, const char *key, const char *volume, const c
     return 0;
 }
 
+int cmd_pg_log_request(const char *volume, const struct cmd_log_filter *f, json_t **out)
+{
+    json_t *request = *out =
+        json_pack("{s:s, s:I}", "op", "pg.log", "min_rows", (json_int_t)f->min_rows);
+    struct pfs_path point = {""};
+    int err = 0;
+
+    if (f->branch && !(err = cmd_point(volume, f->branch, "", false, &point)))
+        err = set_text(request, "until", point.s);
+    if (err || (err = set_end(request, "since", volume, point.s, f->since)) ||
+        (err = set_end(request, "until", volume, point.s, f->until)) ||
+        (err = set_text(request, "table", f->table)) ||
+        (err = set_text(request, "database", f->database)) ||
+        (err = set_text(request, "kinds", f->kinds)))
+        return err;
+    return set_text(request, "cluster", f->pgdata);
+}
+
 static int run(const struct cmd *cmd, int argc, char **argv)
 {
-    const char *path = NULL, *since = NULL, *until = NULL, *table = NULL, *database = NULL;
-    const char *kinds = NULL, *pgdata = NULL, *branch;
-    uint64_t min_rows = 0, limit = 0;
+    struct cmd_log_filter f = {0};
+    const char *path = NULL;
+    uint64_t limit = 0;
+    bool summary = false;
     struct output o = {0};
     const struct pfs_option options[] = {
-        {"since", 's', .text = &since},
-        {"until", 'u', .text = &until},
-        {"table", 't', .text = &table},
-        {"database", 'd', .text = &database},
-        {"kind", 'k', .text = &kinds},
-        {"min-rows", 'm', .number = &min_rows, .max = INT64_MAX},
+        {"since", 's', .text = &f.since},
+        {"until", 'u', .text = &f.until},
+        {"table", 't', .text = &f.table},
+        {"database", 'd', .text = &f.database},
+        {"kind", 'k', .text = &f.kinds},
+        {"min-rows", 'm', .number = &f.min_rows, .max = INT64_MAX},
         {"limit", 'l', .number = &limit, .min = 1, .max = INT64_MAX},
-        {"pgdata", 'D', .text = &pgdata},
+        {"summary", .flag = &summary},
+        {"pgdata", 'D', .text = &f.pgdata},
         {"volume", 'V', .text = &path},
         {"json", 'j', .flag = &o.json},
         {"script", 'H', .flag = &o.script},
         {0}};
     const int code = cmd_options_and_operands(cmd, argc, argv, options, 0, 1, NULL);
-    struct pfs_path point = {""};
     json_t *request;
     char *volume;
     int err;
@@ -311,18 +337,14 @@ static int run(const struct cmd *cmd, int argc, char **argv)
         return code;
     if ((err = pfs_find_volume(path, &volume)))
         return cmd_no_volume(cmd, argv, err);
-    branch = optind < argc ? argv[optind] : NULL;
-    request = json_pack("{s:s, s:I}", "op", "pg.log", "min_rows", (json_int_t)min_rows);
+    f.branch = optind < argc ? argv[optind] : NULL;
+    o.summary = summary ? json_object() : NULL;
+    err = cmd_pg_log_request(volume, &f, &request);
     if (limit)
         pfs_json_set_uint(request, "limit", limit);
-    if (branch && !(err = cmd_point(volume, branch, "", false, &point)))
-        err = set_text(request, "until", point.s);
-    if (!err && !(err = set_end(request, "since", volume, point.s, since)) &&
-        !(err = set_end(request, "until", volume, point.s, until)) &&
-        !(err = set_text(request, "table", table)) &&
-        !(err = set_text(request, "database", database)) &&
-        !(err = set_text(request, "kinds", kinds)) && !(err = set_text(request, "cluster", pgdata)))
+    if (!err)
         err = ask(volume, request, &o);
+    json_decref(o.summary);
     json_decref(request);
     free(volume);
     return err ? cmd_fail(argv, CMD_FAILED) : CMD_OK;
@@ -345,6 +367,7 @@ const struct cmd cmd_pg_log = {
         "                       rewrite or other\n"
         "  -m, --min-rows N     only those that change N such rows, or drop, truncate or alter\n"
         "  -l, --limit N        only the first N\n"
+        "      --summary        add up their rows by minute and table\n"
         "  -D, --pgdata DIR     the data directory within the branch, if there are several\n"
         "  -j, --json           print them as JSON\n"
         "  -H, --script         no headings, tabs between columns\n"

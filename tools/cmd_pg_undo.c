@@ -1,5 +1,6 @@
-/* pagefs pg undo: takes one transaction back. */
+/* pagefs pg undo: takes transactions back. */
 #include <errno.h>
+#include <inttypes.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
@@ -8,10 +9,13 @@
 #include "base/interrupt.h"
 #include "base/json.h"
 #include "base/quote.h"
+#include "fs/api/api.h"
+#include "fs/client/client.h"
 #include "fs/client/locate.h"
 #include "pg/history/undo.h"
 #include "tools/cli/table.h"
 #include "tools/cmd_pg.h"
+#include "tools/cmd_pg_log.h"
 
 static int take_on_conflict(void *ctx, const char *value)
 {
@@ -43,7 +47,7 @@ static void print_texts(const json_t *list, const char *title)
     }
 }
 
-static void print_result(const json_t *result)
+static void print_result(const json_t *result, bool rehearsed)
 {
     static const struct cmd_column conflicts[] = {{"TABLE", cmd_table_text_of, "table"},
                                                   {"CONFLICT", cmd_table_text_of, "reason"},
@@ -69,22 +73,135 @@ static void print_result(const json_t *result)
             skipped += pfs_json_uint(json_array_get(list, i), "skipped");
         cmd_table_list(list, tables, false);
         printf("Took transaction %llu back", (unsigned long long)pfs_json_uint(result, "xid"));
+        if (pfs_json_uint(result, "transactions") > 1)
+            printf(", and %" PRIu64 " more", pfs_json_uint(result, "transactions") - 1);
         if (skipped)
             printf(", except for %llu skipped %s", skipped, skipped == 1 ? "row" : "rows");
         printf(". The snapshot %s has the state before that.\n",
                pfs_json_string(result, "snapshot"));
+    } else if (rehearsed) {
+        cmd_table_list(json_object_get(result, "tables"), tables, false);
+        puts("The rehearsal has succeeded. Nothing was changed; --apply does that.");
     }
     fflush(stdout);
 }
 
+/* --- choosing transactions -------------------------------------------------------------------- */
+
+struct undo_choice {
+    struct cmd_log_filter filter;
+    struct pfs_xid_set *xids;
+    pfs_lsn first, last;          /* of their commits */
+    struct pfs_path since, until; /* the points around them */
+};
+
+static int on_list(void *ctx, json_t *answer, const char *key)
+{
+    (void)ctx, (void)answer, (void)key;
+    return 0;
+}
+
+/* `pg log` also lists a transaction if it can't tell whether that passes the filter. */
+static int on_transaction(void *ctx, json_t *t)
+{
+    struct undo_choice *c = ctx;
+    const uint64_t xid = pfs_json_uint(t, "xid");
+    pfs_lsn lsn = 0;
+    int err = pfs_lsn_parse(pfs_json_string(t, "pg_lsn"), &lsn);
+
+    if (pfs_json_bool(t, "partial") || pfs_json_bool(t, "unreadable"))
+        err = pfs_fail(PFS_ENOTSUP,
+                       "it isn't known what transaction %" PRIu64 " did; begin after it, "
+                       "with --since xid:%" PRIu64,
+                       xid, xid);
+    if (!c->first || lsn < c->first) {
+        c->first = lsn;
+        c->since = pfs_shell_word(pfs_json_string(t, "before"));
+    }
+    if (lsn > c->last) {
+        c->last = lsn;
+        c->until = pfs_shell_word(pfs_json_string(t, "after"));
+    }
+    json_decref(t);
+    return err ? err : pfs_xid_set_add(c->xids, xid, xid);
+}
+
+static int choose(const struct pfs_pg_undo *u, struct undo_choice *c)
+{
+    const struct pfs_api_list list = {on_list, on_transaction, c};
+    struct pfs_client *client = NULL;
+    json_t *request;
+    int err;
+
+    c->filter.branch = u->branch;
+    c->filter.pgdata = u->pg.pgdata;
+    if (!(err = cmd_pg_log_request(u->volume, &c->filter, &request)))
+        err = pfs_client_open(u->volume, &client);
+    for (unsigned i = 0; !err && (i == 0 || u->tables[i]); i++) {
+        json_t *reply = NULL;
+
+        if (u->tables[i])
+            pfs_json_set_text(request, "table", u->tables[i]);
+        err = pfs_client_stream(client, request, &list, &reply);
+        json_decref(reply);
+    }
+    pfs_client_close(client);
+    json_decref(request);
+    return err || c->xids->n
+               ? err
+               : pfs_fail(PFS_ENOENT,
+                          "no such transaction was committed then; see `pagefs pg log --summary`");
+}
+
+static int read_operands(char **words, const struct undo_choice *c)
+{
+    const struct cmd_log_filter *f = &c->filter;
+    uint64_t xid = 0;
+    const struct pfs_option option = {"XID", .number = &xid, .min = 3, .max = INT64_MAX};
+    int err = 0;
+
+    if (!*words && !f->since)
+        return pfs_fail(PFS_EINVAL,
+                        "XID is missing, or --since; `pagefs pg log` lists transactions");
+    if (*words && (f->since || f->until || f->database || f->kinds || f->min_rows))
+        return pfs_fail(PFS_EINVAL,
+                        "choose transactions by XID or by --since and filters, not both");
+    for (; *words && !err; words++)
+        err = pfs_option_set(&option, *words)
+                  ? pfs_fail(PFS_EINVAL, "XID is the number that `pagefs pg log` shows")
+                  : pfs_xid_set_add(c->xids, xid, xid);
+    return err;
+}
+
+/* --- the command ------------------------------------------------------------------------------ */
+
+/* Times may mean other transactions when the command is repeated, such as the undo's own. */
+static void print_way_out(const json_t *result, const struct undo_choice *c)
+{
+    const bool has_begun =
+        pfs_json_uint(result, "batches") || json_is_null(json_object_get(result, "applied"));
+    char safe[4096];
+
+    pfs_quote(pfs_json_string(result, "recover"), false, safe, sizeof(safe));
+    if (*safe)
+        fprintf(stderr, "This brings the earlier data back beside today's:\n    %s\n", safe);
+    else if (has_begun && c->first)
+        fprintf(stderr, "To continue, repeat the command with --since %s --until %s\n", c->since.s,
+                c->until.s);
+    else if (has_begun)
+        fputs("To continue, repeat the command.\n", stderr);
+}
+
 /* With --json and without --apply, the script is only made for its numbers. */
-static int undo(char **argv, struct pfs_pg_undo *u, bool apply, bool json)
+static int undo(char **argv, struct pfs_pg_undo *u, const struct undo_choice *c, bool apply,
+                bool json)
 {
     struct pfs_progress progress;
     json_t *result;
     int code;
 
-    if (!apply && !(u->script = json ? fopen("/dev/null", "we") : stdout)) {
+    pfs_xid_set_sort(&u->xids);
+    if (!apply && !u->dry_run && !(u->script = json ? fopen("/dev/null", "we") : stdout)) {
         pfs_fail_errno(errno, "/dev/null");
         return cmd_fail(argv, CMD_FAILED);
     }
@@ -95,9 +212,11 @@ static int undo(char **argv, struct pfs_pg_undo *u, bool apply, bool json)
     code = pfs_pg_undo(u, result) ? CMD_FAILED : CMD_OK;
     u->progress = NULL;
     if (!json)
-        print_result(result);
-    if (code)
+        print_result(result, u->dry_run && !code);
+    if (code) {
         cmd_fail(argv, code);
+        print_way_out(result, c);
+    }
     if (json && u->script)
         fclose(u->script);
     if (json)
@@ -109,6 +228,7 @@ static int undo(char **argv, struct pfs_pg_undo *u, bool apply, bool json)
 static int run(const struct cmd *cmd, int argc, char **argv)
 {
     struct pfs_pg_undo u = {0};
+    struct undo_choice c = {.xids = &u.xids};
     const char *given = NULL;
     bool apply = false, json = false;
     const struct pfs_option options[] = {
@@ -117,42 +237,62 @@ static int run(const struct cmd *cmd, int argc, char **argv)
         {"table", 't', .texts = u.tables, .max = PFS_PG_UNDO_TABLES_MAX},
         {"on-conflict", .take = take_on_conflict, .ctx = &u},
         {"apply", .flag = &apply},
+        {"dry-run", 'n', .flag = &u.dry_run},
+        {"batch", .number = &u.batch_rows, .min = 1, .max = INT32_MAX},
+        {"where", .text = &u.where},
+        {"since", 's', .text = &c.filter.since},
+        {"until", 'u', .text = &c.filter.until},
+        {"database", 'd', .text = &c.filter.database},
+        {"kind", 'k', .text = &c.filter.kinds},
+        {"min-rows", 'm', .number = &c.filter.min_rows, .max = INT64_MAX},
         {"json", 'j', .flag = &json},
         {"pgdata", 'D', .text = &u.pg.pgdata},
         {"pg-bindir", .text = &u.pg.bindir},
         {0},
     };
-    const struct pfs_option xid = {"XID", .number = &u.xid, .min = 3, .max = INT64_MAX};
-    int code = cmd_options_and_operands(cmd, argc, argv, options, 1, 1,
-                                        "XID is missing; `pagefs pg log` lists transactions");
+    int code = cmd_options_and_operands(cmd, argc, argv, options, 0, argc, NULL);
     char *volume;
     int err;
 
     if (code >= 0)
         return code;
-    if (pfs_option_set(&xid, argv[optind]))
-        return cmd_usage_error(cmd, argv, "XID is the number that `pagefs pg log` shows");
-    if ((err = pfs_find_volume(given, &volume)))
-        return cmd_no_volume(cmd, argv, err);
-    u.volume = volume;
-    code = undo(argv, &u, apply, json);
-    free(volume);
+    if (read_operands(argv + optind, &c)) {
+        code = cmd_usage_error(cmd, argv, "%s", pfs_err_message());
+    } else if ((err = pfs_find_volume(given, &volume))) {
+        code = cmd_no_volume(cmd, argv, err);
+    } else {
+        u.volume = volume;
+        code = c.filter.since && choose(&u, &c) ? cmd_fail(argv, CMD_FAILED)
+                                                : undo(argv, &u, &c, apply, json);
+        free(volume);
+    }
+    pfs_xid_set_release(&u.xids);
     return code;
 }
 
 const struct cmd cmd_pg_undo = {
     .name = "pg undo",
-    .summary = "take one transaction back, and keep all later work",
-    .usage = "[OPTION...] XID",
-    .help = "Print the SQL that takes a transaction back: its rows, TRUNCATE and DROP TABLE. The\n"
-            "SQL looks for conflicts with later work when it runs, and fires no triggers.\n"
+    .summary = "take transactions back, and keep all other work",
+    .usage = "[OPTION...] XID... | --since WHEN",
+    .help = "Print the SQL that takes transactions back: their rows, column by column, and their\n"
+            "DDL. The SQL looks for conflicts with later work, and fires no triggers.\n"
             "\n"
-            "      --apply          take a snapshot, and run it on the branch's server\n"
+            "  pagefs pg undo --since 12:03 --until 12:20 --table orders --kind delete\n"
+            "\n"
+            "  -n, --dry-run        rehearse it on a temporary branch, and list the conflicts\n"
+            "      --apply          rehearse, take a snapshot, and run it on the branch's server\n"
+            "      --batch ROWS     commit after so many rows; a repeated command continues\n"
+            "  -s, --since WHEN     choose the transactions as `pg log` does, and also by:\n"
+            "  -u, --until WHEN     their end; default: now\n"
+            "  -d, --database NAME  their database\n"
+            "  -k, --kind KIND,...  insert, update, delete, truncate, drop, alter and so on\n"
+            "  -m, --min-rows N     their size\n"
+            "      --where SQL      only the rows that fulfilled this, before or afterwards\n"
             "  -b, --branch BRANCH  where the transaction ran (default: the default branch)\n"
             "  -t, --table TABLE    only its part in this table; may be given several times\n"
             "      --on-conflict HOW\n"
             "                       stop: list them, and change nothing (default)\n"
-            "                       merge: restore only the columns that it has changed\n"
+            "                       merge: go by a row's values, not by its history\n"
             "                       skip: leave these rows as they are\n"
             "                       overwrite: discard later changes of the same rows\n"
             "                       merge,skip and so on: skip what the others can't settle\n"

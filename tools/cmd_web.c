@@ -22,12 +22,15 @@
 #include "tools/cmd_list.h"
 #include "tools/web_files.h"
 
-#define TOKEN_MIN 16
+#define TOKEN_MIN      16
+#define ROWS_MAX_BYTES (64 << 10)
 
 struct web {
     const char *volume, *listen;
     struct pfs_path token;
 };
+
+static bool shows_rows; /* set before any thread starts */
 
 /* Held while a typed time is translated, which changes TZ. */
 static pthread_mutex_t time_zone_mu = PTHREAD_MUTEX_INITIALIZER;
@@ -130,6 +133,47 @@ static int reset(struct pfs_gateway_call *call, const json_t *request, json_t *a
                        answer);
 }
 
+/* Temporary servers need a process without other threads, too. */
+static int print_rows(const char *volume, const char *const *values, FILE *out)
+{
+    struct pfs_child child = {.args = PFS_ARGS("pagefs", "-V", volume, "pg", "diff", "--database",
+                                               values[0], "--table", values[1], "--", values[2],
+                                               values[3]),
+                              .program = PFS_SELF,
+                              .out = PFS_CHILD_CAPTURE,
+                              .err = PFS_CHILD_CAPTURE,
+                              .death_signal = SIGTERM,
+                              .capture_max = ROWS_MAX_BYTES};
+    char *end;
+    int err;
+
+    pthread_mutex_lock(&time_zone_mu);
+    err = pfs_child_start(&child);
+    pthread_mutex_unlock(&time_zone_mu);
+    if (err || (err = pfs_child_wait(&child)))
+        return err;
+    if (strlen(child.out_text) + 1 >= ROWS_MAX_BYTES && (end = strrchr(child.out_text, '\n')) &&
+        !child.status)
+        fprintf(out, "%.*s\n... pagefs pg diff shows the rest.\n", (int)(end - child.out_text),
+                child.out_text);
+    else
+        fputs(child.status ? child.err_text : child.out_text, out);
+    err = child.status ? pfs_fail(PFS_EIO, "the comparison has failed") : 0;
+    pfs_child_release(&child);
+    return err;
+}
+
+static int list_rows(struct pfs_gateway_call *call, const json_t *request, json_t *answer)
+{
+    if (!shows_rows)
+        return pfs_fail(PFS_EACCES, "rows are only shown by `pagefs web --rows`");
+    return answer_text(print_rows, call,
+                       PFS_ARGS(pfs_json_string(request, "database"),
+                                pfs_json_string(request, "table"), pfs_json_string(request, "a"),
+                                pfs_json_string(request, "b")),
+                       answer);
+}
+
 static const struct cmd_op *command_of(const char *op)
 {
     const struct cmd *const *cmd = cmd_branch;
@@ -164,6 +208,12 @@ static const struct pfs_operation operations[] = {
     {"ls", .serve = list_files, .reads = true,
      .fields = {{"path", PFS_FIELD_TEXT, "POINT:PATH", .required = true}},
      .token = {PFS_TOKEN_HISTORY, "as `pagefs ls -H`", .answer = text_answer}},
+    {"pg.diff", .serve = list_rows, .reads = true,
+     .fields = {{"a", PFS_FIELD_POINT, "the earlier point", .required = true},
+                {"b", PFS_FIELD_POINT, "the later point", .required = true},
+                {"database", PFS_FIELD_TEXT, "the database", .required = true},
+                {"table", PFS_FIELD_TEXT, "the table", .required = true}},
+     .token = {PFS_TOKEN_HISTORY, "as `pagefs pg diff --table`", .answer = text_answer}},
     {"branch.create", .serve = create,
      .fields = {{"name", PFS_FIELD_TEXT, "the branch's name", .required = true},
                 {"from", PFS_FIELD_POINT}, {"expires_ns", PFS_FIELD_EXPIRY}},
@@ -362,6 +412,7 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     const struct pfs_option options[] = {
         {"volume", 'V', .text = &w.volume},
         {"listen", 'l', .text = &w.listen},
+        {"rows", .flag = &shows_rows},
         {0},
     };
     const int code = cmd_options_and_volume(cmd, argc, argv, options, &w.volume);
@@ -380,6 +431,7 @@ const struct cmd cmd_web = {
             "TLS: from other machines, use ssh -L or a proxy.\n"
             "\n"
             "  -l, --listen HOST:PORT  default: 127.0.0.1:8432\n"
+            "      --rows              let the token read the rows of tables, too\n"
             "  -V, --volume VOLUME     same as the operand\n"
             "\n"
             "Exit codes: 0 it was ended, 1 it can't listen, 2 wrong usage.\n",

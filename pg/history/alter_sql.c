@@ -81,11 +81,11 @@ static const char table_parts[] = COLUMNS
     " v(holds, k, undo) where oid = $1 and holds";
 
 /* RESTART keeps the value within the new bounds; the right one is set with the rows. */
-static const char sequence_parts[] =
-    "select '', d, format('ALTER SEQUENCE %s %s RESTART', seqrelid::regclass, d), null "
-    "from pg_sequence, format('AS %s INCREMENT %s MINVALUE %s MAXVALUE %s START %s CACHE %s "
-    "%sCYCLE', seqtypid::regtype, seqincrement, seqmin, seqmax, seqstart, seqcache, "
-    "case when not seqcycle then 'NO ' end) d where seqrelid = $1";
+#define SEQUENCE_PARTS(restart)                                                                    \
+    "select '', d, format('ALTER SEQUENCE %s %s" restart "', seqrelid::regclass, d), null "        \
+    "from pg_sequence, format('AS %s INCREMENT %s MINVALUE %s MAXVALUE %s START %s CACHE %s "      \
+    "%sCYCLE', seqtypid::regtype, seqincrement, seqmin, seqmax, seqstart, seqcache, "              \
+    "case when not seqcycle then 'NO ' end) d where seqrelid = $1"
 
 /* The last one first, so that each has its successor. */
 static const char labels[] =
@@ -184,6 +184,7 @@ int pfs_pg_script_alter(struct pfs_pg_script *s, const struct pfs_pg_object *a,
                         const struct pfs_pg_object *b, enum pfs_pg_step step)
 {
     const char *const oids[2] = {a->oid, b->oid};
+    const char *sequence_parts = s->existing ? SEQUENCE_PARTS("") : SEQUENCE_PARTS(" RESTART");
     int err;
 
     if (strcmp(b->kind, "TYPE") == 0)

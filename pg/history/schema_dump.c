@@ -233,6 +233,11 @@ struct pfs_path pfs_pg_object_name(const struct pfs_pg_object *o)
     return pfs_path("%s%s%.3000s", o->schema, *o->schema ? "." : "", o->name);
 }
 
+struct pfs_path pfs_pg_object_label(const struct pfs_pg_object *o)
+{
+    return pfs_path("%s %s", o->kind, pfs_pg_object_name(o).s);
+}
+
 /* --- dumping ---------------------------------------------------------------------------------- */
 
 PFS_EMBED(schema_omitted_sql, "pg/history/schema_omitted.sql");
@@ -283,7 +288,7 @@ static int start_dump(struct pfs_pg_side *side, FILE *to, struct pfs_child *chil
                                 .out = fileno(to),
                                 .err = PFS_CHILD_CAPTURE,
                                 .death_signal = SIGTERM,
-                                .interrupted = pfs_interrupted};
+                                .interrupted = pfs_pg_sides_interrupted};
     if (!err)
         err = pfs_pg_owner_start(&side->cluster, NULL, child);
     child->args = NULL; /* they end here */

@@ -43,5 +43,7 @@ const struct pfs_pg_object *pfs_pg_schema_find(const struct pfs_pg_schema *s,
 bool pfs_pg_object_is_same(const struct pfs_pg_object *a, const struct pfs_pg_object *b);
 /* Its name with its schema, for people. */
 struct pfs_path pfs_pg_object_name(const struct pfs_pg_object *o);
+/* The same after its kind. */
+struct pfs_path pfs_pg_object_label(const struct pfs_pg_object *o);
 
 #endif

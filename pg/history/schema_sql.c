@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/json.h"
+#include "pg/history/definition_text.h"
 #include "pg/history/sql_script.h"
 
 #define ROUNDS      5
@@ -22,11 +23,6 @@ static bool is_one_of(const struct pfs_pg_object *o, const char *kinds)
 #define CASCADED ",TABLE,VIEW,MATERIALIZED VIEW,FUNCTION,CONSTRAINT,INDEX,"
 /* These would reach beyond the database, or can't be done in a transaction. */
 #define NEVER ",SUBSCRIPTION,SUBSCRIPTION TABLE,"
-
-static struct pfs_path label_of(const struct pfs_pg_object *o)
-{
-    return pfs_path("%s %s", o->kind, pfs_pg_object_name(o).s);
-}
 
 /* The first place of `word` outside quotes; NULL if there is none. */
 static const char *find_bare(const char *sql, const char *word)
@@ -142,6 +138,8 @@ static int create(struct pfs_pg_script *s, const struct pfs_pg_object *o)
                                 "SET default_table_access_method = heap;",
                                 *o->tablespace ? quoted(o->tablespace).s : "''",
                                 quoted(*o->method ? o->method : "heap").s, o->create);
+    if (!err)
+        json_object_set_new_nocheck(s->created, s->what.s, json_true());
     return err ? err : set_owner(s, o);
 }
 
@@ -161,6 +159,8 @@ static int change(struct pfs_pg_script *s, const struct pfs_pg_object *a,
     err = strncmp(b->create, "CREATE ", 7) == 0
               ? pfs_pg_script_try(s, "CREATE OR REPLACE %s", b->create + 7)
               : 1;
+    if (!err)
+        json_object_set_new_nocheck(s->created, s->what.s, json_true());
     if (err == 1 && step == PFS_PG_BEFORE_ROWS && (err = drop(s, a)) == 0)
         err = create(s, b);
     return err;
@@ -181,7 +181,7 @@ static int drop_round(struct pfs_pg_script *s, const struct pfs_pg_schema schema
     for (size_t i = schemas[0].n; i-- > 0 && err >= 0;) {
         const struct pfs_pg_object *a = &schemas[0].objects[i];
 
-        s->what = label_of(a);
+        s->what = pfs_pg_object_label(a);
         if (must_go(a, pfs_pg_schema_find(&schemas[1], a)))
             err = drop(s, a);
     }
@@ -199,7 +199,7 @@ static int create_round(struct pfs_pg_script *s, const struct pfs_pg_schema sche
 
         if (pfs_pg_object_is_same(b, a) || is_one_of(b, NEVER))
             continue;
-        s->what = label_of(b);
+        s->what = pfs_pg_object_label(b);
         if (a)
             err = change(s, a, b, step);
         else if (step == PFS_PG_BEFORE_ROWS
@@ -227,9 +227,9 @@ static size_t list_differences(const struct pfs_pg_script *s, const struct pfs_p
 
             if (pfs_pg_object_is_same(o, other) || is_listed || ++n > REFUSED_MAX || !f)
                 continue;
-            const char *why = pfs_json_string(s->failures, label_of(o).s);
+            const char *why = pfs_json_string(s->failures, pfs_pg_object_label(o).s);
 
-            fprintf(f, "%.200s%s%.200s\n", label_of(o).s, *why ? ": " : "", why);
+            fprintf(f, "%.200s%s%.200s\n", pfs_pg_object_label(o).s, *why ? ": " : "", why);
         }
     }
     if (f && n > REFUSED_MAX)
@@ -267,13 +267,46 @@ static int check_event_triggers(struct pfs_pg_script *s)
     return err;
 }
 
-/* Dump A again if it has had statements since there were `before`. Returns 1 if not. */
-static int dump_again(struct pfs_pg_script *s, struct pfs_pg_schema *a, uint64_t before)
+/* Where A only prints B's definition in another way, take that for B's. */
+static int adopt_wording(const struct pfs_pg_script *s, struct pfs_pg_schema schemas[2],
+                         enum pfs_pg_step step)
 {
-    if (s->n_changes == before)
-        return 1;
-    pfs_pg_schema_release(a);
-    return pfs_pg_schema_dump(s->sides, 1, a);
+    for (size_t i = 0; i < schemas[1].n; i++) {
+        struct pfs_pg_object *b = &schemas[1].objects[i];
+        const struct pfs_pg_object *a = pfs_pg_schema_find(&schemas[0], b);
+
+        if (!a || strcmp(a->create, b->create) == 0)
+            continue;
+        const struct pfs_path label = pfs_pg_object_label(b);
+        unsigned flags = json_object_get(s->created, label.s) ? PFS_DEFINITION_REREAD : 0;
+        char *copy;
+
+        if (is_one_of(b, ",TABLE,") && s->existing)
+            flags |= PFS_DEFINITION_ANY_ORDER;
+        if (is_one_of(b, ",TABLE,") && step == PFS_PG_AFTER_ROWS &&
+            !json_object_get(s->failures, label.s))
+            flags |= PFS_DEFINITION_REREAD_CHECKS;
+        if (!flags || !pfs_definition_is_same(a->create, b->create, flags))
+            continue;
+        if (!(copy = strdup(a->create)))
+            return pfs_fail(PFS_ENOMEM, "out of memory");
+        free(b->create);
+        b->create = copy;
+    }
+    return 0;
+}
+
+/* Dump A again if it has had statements since there were `before`. */
+static int dump_again(struct pfs_pg_script *s, struct pfs_pg_schema schemas[2], uint64_t before,
+                      enum pfs_pg_step step)
+{
+    int err = 0;
+
+    if (s->n_changes != before) {
+        pfs_pg_schema_release(&schemas[0]);
+        err = pfs_pg_schema_dump(s->sides, 1, &schemas[0]);
+    }
+    return err ? err : adopt_wording(s, schemas, step);
 }
 
 int pfs_pg_script_schema(struct pfs_pg_script *s, struct pfs_pg_schema schemas[2],
@@ -287,18 +320,18 @@ int pfs_pg_script_schema(struct pfs_pg_script *s, struct pfs_pg_schema schemas[2
     if (step == PFS_PG_LABELS)
         err = check_event_triggers(s);
     if (step == PFS_PG_BEFORE_ROWS && !(err = pfs_pg_script_renames(s)))
-        err = dump_again(s, schemas, before);
+        err = dump_again(s, schemas, before, step);
     if (step == PFS_PG_AFTER_ROWS)
         err = pfs_pg_script_catch_up(s);
     for (unsigned round = 0; round < ROUNDS && err >= 0; round++) {
         const uint64_t first = before = s->n_changes;
 
         if (step == PFS_PG_BEFORE_ROWS &&
-            ((err = drop_round(s, schemas)) || (err = dump_again(s, schemas, before)) < 0))
+            ((err = drop_round(s, schemas)) || (err = dump_again(s, schemas, before, step)) < 0))
             break;
         before = s->n_changes;
         if (!(err = create_round(s, schemas, step)))
-            err = dump_again(s, schemas, before);
+            err = dump_again(s, schemas, before, step);
         if (s->n_changes == first)
             break;
     }

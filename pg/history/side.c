@@ -23,7 +23,7 @@ void pfs_pg_side_renew(struct pfs_pg_side *side)
     pfs_temp_branch_renew(&side->branch);
 }
 
-static void renew_all(void *unused)
+void pfs_pg_sides_renew(void *unused)
 {
     (void)unused;
     for (unsigned i = 0; i < PFS_PG_SIDES_MAX; i++)
@@ -31,10 +31,16 @@ static void renew_all(void *unused)
             pfs_pg_side_renew(in_use[i]);
 }
 
-static bool renew_or_stop(void)
+bool pfs_pg_sides_interrupted(void)
 {
-    renew_all(NULL);
+    pfs_pg_sides_renew(NULL);
     return pfs_interrupted();
+}
+
+int pfs_pg_sides_tick(void)
+{
+    pfs_pg_sides_renew(NULL);
+    return pfs_check_interrupt();
 }
 
 static void replace_in_use(const struct pfs_pg_side *old, struct pfs_pg_side *with)
@@ -95,12 +101,14 @@ int pfs_pg_sides_recover(struct pfs_pg_side *sides, unsigned n, const struct pfs
     int err = add_settings(&ours.settings, &o->settings);
 
     for (struct pfs_pg_side *s = sides; s < sides + n && !err; s++)
-        if ((err = pfs_pg_temp_spawn(&s->branch, &ours, renew_or_stop, &s->cluster, &s->server)))
+        if ((err = pfs_pg_temp_spawn(&s->branch, &ours, pfs_pg_sides_interrupted, &s->cluster,
+                                     &s->server)))
             s->server.pid = 0;
     for (struct pfs_pg_side *s = sides; s < sides + n && s->server.pid; s++) {
         if (err)
             close(s->server.log_fd);
-        else if ((err = pfs_pg_server_wait(&s->cluster, &s->server, renew_or_stop, &running)) < 0)
+        else if ((err = pfs_pg_server_wait(&s->cluster, &s->server, pfs_pg_sides_interrupted,
+                                           &running)) < 0)
             s->server.pid = 0; /* it has exited */
     }
     pfs_pg_settings_release(&ours.settings);
@@ -179,7 +187,7 @@ int pfs_pg_side_connect(struct pfs_pg_side *side, const char *database, bool exa
                         wanted.s);
     if (!pfs_pg_sql_is_superuser(side->sql))
         return pfs_fail(PFS_EACCES, "no superuser was found that may log in");
-    pfs_pg_sql_on_wait(side->sql, renew_all, NULL);
+    pfs_pg_sql_on_wait(side->sql, pfs_pg_sides_renew, NULL);
     if ((err = roll_back_prepared(side->sql)))
         return err;
     if (!exact)

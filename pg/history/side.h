@@ -59,6 +59,12 @@ int pfs_pg_side_connect(struct pfs_pg_side *side, const char *database, bool exa
 /* Keep the branch from expiring. Cheap; call it now and then during long work. */
 void pfs_pg_side_renew(struct pfs_pg_side *side);
 
+/* The same for all sides. Errors: PFS_ECANCELED after a Ctrl-C. */
+int pfs_pg_sides_tick(void) PFS_MUST_USE;
+/* The same in the forms that sessions and children call while they wait. */
+void pfs_pg_sides_renew(void *unused);
+bool pfs_pg_sides_interrupted(void);
+
 /* Remove everything. Returns err, with its message, unless that is 0; then its own first error. */
 int pfs_pg_sides_end(struct pfs_pg_side *sides, unsigned n, int err) PFS_MUST_USE;
 

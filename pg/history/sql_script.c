@@ -69,7 +69,8 @@ int pfs_pg_script_try(struct pfs_pg_script *s, const char *fmt, ...)
         return pfs_fail(PFS_ENOMEM, "out of memory");
     err = pfs_pg_sql_run(s->sides[0].sql, statement, 0, NULL);
     if (!err) {
-        add_done(s, statement);
+        if (!json_object_get(s->existing, s->what.s))
+            add_done(s, statement);
         s->n_changes++;
     } else if (err == PFS_EIO && *pfs_pg_sql_state(s->sides[0].sql)) {
         if (!json_object_get(s->failures, s->what.s))
@@ -194,11 +195,23 @@ static int add_pairs(struct pfs_pg_script *s, struct pfs_pg_changed_pages *pages
 
 /* --- the whole -------------------------------------------------------------------------------- */
 
-static int begin(struct pfs_pg_script *s)
+void pfs_pg_script_release(struct pfs_pg_script *s)
+{
+    json_decref(s->failures);
+    json_decref(s->created);
+    if (s->f)
+        fclose(s->f);
+}
+
+int pfs_pg_script_init(struct pfs_pg_script *s, struct pfs_pg_side sides[2])
 {
     char encodings[2][64];
     int err = 0;
 
+    *s =
+        (struct pfs_pg_script){.sides = sides, .failures = json_object(), .created = json_object()};
+    if (!(s->f = tmpfile()))
+        return pfs_fail_errno(errno, "a temporary file in /tmp");
     for (unsigned i = 0; i < 2 && !err; i++)
         err = pfs_pg_sql(s->sides[i].sql,
                          "select set_config('client_encoding', getdatabaseencoding(), false)", NULL,
@@ -216,8 +229,8 @@ static int add_all(struct pfs_pg_script *s, struct pfs_pg_changed_pages *pages,
 {
     int err;
 
-    if ((err = begin(s)) || (!*names && ((err = pfs_pg_schema_dump(s->sides, 2, schemas)) ||
-                                         (err = pfs_pg_script_schema(s, schemas, PFS_PG_LABELS)))))
+    if (!*names && ((err = pfs_pg_schema_dump(s->sides, 2, schemas)) ||
+                    (err = pfs_pg_script_schema(s, schemas, PFS_PG_LABELS))))
         return err;
     add_done(s, "BEGIN;");
     if (!*names && (err = pfs_pg_script_schema(s, schemas, PFS_PG_BEFORE_ROWS)))
@@ -235,21 +248,19 @@ static int add_all(struct pfs_pg_script *s, struct pfs_pg_changed_pages *pages,
 int pfs_pg_script_make(struct pfs_pg_side sides[2], struct pfs_pg_changed_pages *pages,
                        const char *const *names, bool *found, FILE **out)
 {
-    struct pfs_pg_script s = {.sides = sides, .f = tmpfile()};
+    struct pfs_pg_script s;
     struct pfs_pg_schema schemas[2] = {{0}};
     int err;
 
     *out = NULL;
-    if (!s.f)
-        return pfs_fail_errno(errno, "a temporary file in /tmp");
-    s.failures = json_object();
-    err = add_all(&s, pages, names, found, schemas);
+    if (!(err = pfs_pg_script_init(&s, sides)))
+        err = add_all(&s, pages, names, found, schemas);
     pfs_pg_schema_release(&schemas[0]);
     pfs_pg_schema_release(&schemas[1]);
-    json_decref(s.failures);
-    if (!err && s.n_changes)
+    if (!err && s.n_changes) {
         *out = s.f;
-    else
-        fclose(s.f);
+        s.f = NULL;
+    }
+    pfs_pg_script_release(&s);
     return err;
 }

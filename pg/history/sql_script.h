@@ -22,6 +22,10 @@ struct pfs_pg_script {
     uint64_t n_changes;   /* statements, but those of the frame */
     json_t *failures;     /* by kind and name of an object: why its last statement has failed */
     struct pfs_path what; /* the object that statements are tried for */
+    json_t *created;      /* as keys: the objects that were made from B's definition */
+    /* Only for an undo, which runs on a later state than A: as keys, the objects that exist there
+     * already. Columns may then end up in another order, and no sequence is restarted. */
+    const json_t *existing;
 };
 
 /* Write the script for the database of the sessions. names, found: see pfs_pg_pairs_list(); with
@@ -34,6 +38,9 @@ int pfs_pg_script_print(FILE *script, FILE *to) PFS_MUST_USE;
 
 /* --- between its parts ------------------------------------------------------------------------ */
 
+/* Set up an empty script, with the session of A. Release it in any case. */
+int pfs_pg_script_init(struct pfs_pg_script *s, struct pfs_pg_side sides[2]) PFS_MUST_USE;
+void pfs_pg_script_release(struct pfs_pg_script *s);
 /* End a statement that was written to s->f. It runs on A only if another is tried later. */
 void pfs_pg_script_end(struct pfs_pg_script *s);
 /* Run those on A that haven't yet. */

@@ -2,95 +2,113 @@
 
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
-#include <unistd.h>
 
 #include "base/json.h"
+#include "fs/api/control_socket.h"
 #include "fs/client/client.h"
-#include "pg/cluster/pg_place.h"
+#include "pg/files/pg_xact_record.h"
 #include "pg/history/undo_impl.h"
 
-static int find_transaction(struct pfs_undo_job *job)
+json_t *pfs_undo_request(const struct pfs_undo_job *job, const char *op, const char *key)
 {
-    const struct pfs_pg_undo *u = job->u;
-    json_t *request = json_pack("{s:s,s:I}", "op", "pg.transaction", "xid", (json_int_t)u->xid);
+    json_t *request = json_pack("{s:s}", "op", op);
+
+    if (job->u->branch)
+        pfs_json_set_text(request, key, job->u->branch);
+    if (job->u->pg.pgdata)
+        pfs_json_set_text(request, "cluster", pfs_path("/%s", job->u->pg.pgdata).s);
+    return request;
+}
+
+int pfs_undo_add_xid(const struct pfs_undo_job *job, struct pfs_xid_set *set, uint64_t xid)
+{
+    xid = pfs_pg_xid_with_epoch(xid, pfs_json_uint(job->transaction, "xid"));
+    return pfs_xid_set_add(set, xid, xid);
+}
+
+void pfs_undo_note(struct pfs_undo_job *job, const char *text)
+{
+    json_array_append_new(json_object_get(job->result, "notes"), pfs_json_text(text));
+}
+
+static int name_database(const struct pfs_undo_job *job, struct pfs_pg_session *sql, char name[64])
+{
+    const int err = pfs_pg_sql(sql,
+                               "select datname from pg_database where oid = $1 or "
+                               "$1 = 0 and datname = current_database()",
+                               pfs_path("%u", job->database).s, name, 64);
+
+    return err || *name ? err : pfs_fail(PFS_ENOTSUP, "its database has been dropped since");
+}
+
+int pfs_undo_connect(const struct pfs_undo_job *job, struct pfs_pg_side *side)
+{
+    char name[64];
     int err;
 
-    if (u->branch)
-        pfs_json_set_text(request, "branch", u->branch);
-    if (u->pg.pgdata)
-        pfs_json_set_text(request, "cluster", pfs_path("/%s", u->pg.pgdata).s);
-    if ((err = pfs_client_ask_new(u->volume, request, &job->transaction)))
+    if ((err = pfs_pg_side_connect(side, NULL, true)) ||
+        (err = name_database(job, side->sql, name)))
         return err;
-    if (strcmp(pfs_json_string(job->transaction, "wal_level"), "minimal") == 0)
-        return pfs_fail(PFS_ENOTSUP, "with wal_level=minimal, the WAL doesn't have all changes");
-    pfs_json_set_uint(job->result, "xid", pfs_json_uint(job->transaction, "xid"));
-    return 0;
+    return strcmp(name, side->database) == 0 ? 0 : pfs_pg_side_connect(side, name, true);
 }
 
-/* --- the branch's server ---------------------------------------------------------------------- */
+/* --- the transactions ------------------------------------------------------------------------- */
 
-/* The database may have been renamed since. */
-static int enter_database(struct pfs_undo_job *job, const struct pfs_pg_cluster *c,
-                          const struct pfs_pg_server *server)
+static int find_database(struct pfs_undo_job *job)
 {
-    const unsigned long long oid = pfs_json_uint(job->transaction, "database_oid");
-    struct pfs_path conninfo =
-        pfs_path("%s hostaddr='' target_session_attrs=any", pfs_pg_conninfo_local(server).s);
-    char name[64];
-    int err = pfs_pg_sql(job->live, "select datname from pg_database where oid = $1",
-                         pfs_path("%llu", oid).s, name, sizeof(name));
+    const json_t *files = json_object_get(job->transaction, "files");
 
-    if (err || !oid || strcmp(name, pfs_pg_sql_database(job->live)) == 0)
-        return err;
-    if (!*name)
-        return pfs_fail(PFS_ENOTSUP, "its database has been dropped since");
-    pfs_pg_sql_close(&job->live);
-    pfs_pg_conninfo_add(&conninfo, "dbname", name);
-    return pfs_pg_sql_open(c, conninfo.s, &job->live);
-}
+    job->database = (uint32_t)pfs_json_uint(job->transaction, "database_oid");
+    for (size_t i = 0; i < json_array_size(files); i++) {
+        const json_t *file = json_array_get(files, i);
+        const uint32_t database = (uint32_t)pfs_json_uint(file, "database");
 
-static void renew_sides(void *ctx)
-{
-    struct pfs_undo_job *job = ctx;
-
-    pfs_pg_side_renew(&job->sides[0]);
-    pfs_pg_side_renew(&job->sides[1]);
-}
-
-static int connect_live(struct pfs_undo_job *job, struct pfs_path *branch)
-{
-    struct pfs_pg_place place = {0};
-    struct pfs_pg_cluster c;
-    struct pfs_pg_server server;
-    struct pfs_path root;
-    char standby[4];
-    int err = pfs_pg_place_open(job->u->volume, &place);
-
-    if (!err) {
-        *branch = pfs_path("%s", job->u->branch ? job->u->branch : pfs_pg_place_default(&place));
-        err = pfs_pg_place_cluster(&place, branch->s, &job->u->pg, &root, &c);
+        if (!database || json_array_size(json_object_get(file, "blocks")) == 0)
+            continue;
+        if (job->database && job->database != database)
+            return pfs_fail(PFS_EINVAL, "the transactions ran in several databases; take them back "
+                                        "separately, or choose one with --database");
+        job->database = database;
     }
-    pfs_pg_place_close(&place);
-    if (err)
-        return err;
-    pfs_pg_server_look(c.data, &server);
-    if (!server.pid)
-        return pfs_fail(PFS_ENOENT,
-                        "no server runs on %s on this machine; start one, or leave --apply out "
-                        "and give the SQL to psql",
-                        branch->s);
-    if ((err = pfs_pg_sql_open_local(&c, &server, &job->live)) ||
-        (err = enter_database(job, &c, &server)) ||
-        (err = pfs_pg_sql(job->live, "select pg_is_in_recovery()", NULL, standby, sizeof(standby))))
-        return pfs_context(err, "the server on %s", branch->s);
-    if (*standby == 't')
-        return pfs_fail(PFS_EROFS, "the server on %s is a standby", branch->s);
-    if (!pfs_pg_sql_is_superuser(job->live))
-        return pfs_fail(PFS_EACCES, "%s is no superuser; PGUSER chooses another role",
-                        pfs_pg_sql_user(job->live));
-    pfs_pg_sql_on_wait(job->live, renew_sides, job);
-    return 0;
+    job->files = json_dumps(files, JSON_COMPACT);
+    return job->files ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
+}
+
+static int read_xids(struct pfs_undo_job *job, const json_t *asked)
+{
+    const json_t *others = json_object_get(job->transaction, "others");
+    const uint64_t xid = pfs_json_uint(job->transaction, "xid");
+    struct pfs_xid_set *const sets[] = {&job->own, &job->window, &job->writers};
+    int err = others ? pfs_xid_set_add_json(&job->xids, asked, xid)
+                     : pfs_xid_set_add(&job->xids, xid, xid);
+
+    for (unsigned i = 0; i < 3 && !err; i++)
+        if (!(err = pfs_xid_set_add(sets[i], xid, xid)))
+            err = pfs_xid_set_add_json(sets[i], json_object_get(job->transaction, "subxids"), xid);
+    if (!err && others)
+        err = pfs_xid_set_add_json(&job->window, json_object_get(others, "subxids"), xid);
+    pfs_json_set_uint(job->result, "xid", xid);
+    return err;
+}
+
+static int find_transactions(struct pfs_undo_job *job)
+{
+    const struct pfs_pg_undo *u = job->u;
+    const bool several = pfs_xid_set_count(&u->xids) > 1;
+    json_t *asked =
+        several ? pfs_xid_set_text(&u->xids) : json_integer((json_int_t)u->xids.runs[0].first);
+    json_t *request =
+        pfs_undo_request(job, several ? "pg.transactions" : "pg.transaction", "branch");
+    int err = 0;
+
+    json_object_set_new(request, several ? "xids" : "xid", asked);
+    if (json_string_length(asked) > PFS_CONTROL_LINE_MAX - 2 * PATH_MAX)
+        err = pfs_fail(PFS_EINVAL, "these are too many transactions for one run; divide them with "
+                                   "--since and --until, and begin with the newest");
+    if (!err && !(err = pfs_client_ask_new(u->volume, json_incref(request), &job->transaction)))
+        err = read_xids(job, asked);
+    json_decref(request);
+    return err ? err : find_database(job);
 }
 
 /* --- applying --------------------------------------------------------------------------------- */
@@ -111,88 +129,159 @@ static int take_snapshot(struct pfs_undo_job *job, const char *branch, struct pf
     return err ? pfs_context(err, "can't take a snapshot first") : 0;
 }
 
-/* A commit waits for ever for a synchronous standby that is away, so a Ctrl-C must end it. */
-static int commit(struct pfs_undo_job *job)
+static int explain(int err, const char *outcome)
 {
-    int err;
+    const struct pfs_path why = pfs_path("%s", pfs_err_message());
 
-    pfs_progress_show(job->u->progress, "committing; that waits for any synchronous standbys");
-    err = pfs_pg_sql_run(job->live, "commit", 0, NULL);
-    json_object_set_new(job->result, "applied", err ? json_null() : json_true());
-    return err ? pfs_context(PFS_EUNKNOWN, "it may or may not have been taken back; repeating this "
-                                           "command is safe. The commit wasn't confirmed")
-               : 0;
+    return pfs_fail(err, "%s: %s", outcome, strncmp(why.s, "ERROR:  ", 8) == 0 ? why.s + 8 : why.s);
 }
 
-static int apply(struct pfs_undo_job *job, const char *branch)
+static int rehearse(struct pfs_undo_job *job)
 {
-    struct pfs_path snapshot, why;
-    int err = take_snapshot(job, branch, &snapshot);
+    int err = pfs_undo_play(job, job->sides[PFS_UNDO_NOW].sql);
 
-    if (err)
+    if (!err && job->migration)
+        err = pfs_undo_migration_check(job);
+    return err ? explain(err, "nothing was changed") : 0;
+}
+
+static int apply(struct pfs_undo_job *job)
+{
+    struct pfs_pg_session *sql = NULL;
+    struct pfs_path snapshot, why;
+    char database[64];
+    int err;
+
+    if ((err = name_database(job, job->live.sql, database)) ||
+        (err = take_snapshot(job, job->live.branch.s, &snapshot)))
         return err;
     pfs_json_set_text(job->result, "snapshot", snapshot.s);
-    if (!(err = pfs_undo_script(job)))
-        return commit(job);
+    if (!(err = pfs_live_server_enter(&job->live, database, &sql)))
+        err = pfs_undo_play(job, sql);
+    pfs_pg_sql_close(&sql);
+    pfs_json_set_uint(job->result, "batches", job->committed_batches);
+    json_object_set_new(job->result, "applied",
+                        err == PFS_EUNKNOWN ? json_null() : json_boolean(!err));
+    if (!err)
+        return 0;
+    if (err == PFS_EUNKNOWN)
+        return explain(err, "it may or may not have been taken back; repeating this command is "
+                            "safe. The commit wasn't confirmed");
+    if (job->committed_batches)
+        return explain(err, "only some batches were committed");
     why = pfs_path("%s", pfs_err_message());
-    pfs_pg_sql_close(&job->live);
-    json_array_clear(json_object_get(job->result, "tables"));
     if (!pfs_client_ask_new(job->u->volume,
                             json_pack("{s:s,s:s}", "op", "snapshot.delete", "name", snapshot.s),
                             NULL))
         pfs_json_set_text(job->result, "snapshot", NULL);
-    return pfs_fail(err, "nothing was changed: %s",
-                    strncmp(why.s, "ERROR:  ", 8) == 0 ? why.s + 8 : why.s);
+    return explain(pfs_fail(err, "%s", why.s), "nothing was changed");
 }
 
-static int work(struct pfs_undo_job *job, const char *branch)
+/* --- the whole -------------------------------------------------------------------------------- */
+
+static void add_option(struct pfs_path *command, const char *option, const char *value)
 {
-    const char *const points[] = {pfs_json_string(job->transaction, "before"),
-                                  pfs_json_string(job->transaction, "after")};
+    if (value)
+        *command = pfs_path("%s %s %s", command->s, option, pfs_shell_word(value).s);
+}
+
+/* The command that brings the earlier rows back beside today's: one table, or else the database. */
+static void suggest_recovery(struct pfs_undo_job *job)
+{
+    const struct pfs_undo_step *table = pfs_undo_step(job, "recover", NULL);
+    const struct pfs_undo_step *dropped = pfs_undo_step(job, "database", NULL);
+    const char *database = dropped ? dropped->words : job->sides[PFS_UNDO_BEFORE].database;
+    const unsigned long long xid = pfs_json_uint(job->transaction, "xid");
+    struct pfs_path command = {"pagefs pg"};
+
+    add_option(&command, "recover", pfs_json_string(job->transaction, "before"));
+    add_option(&command, "--database", database);
+    if (table && strcmp(database, job->sides[PFS_UNDO_NOW].database) == 0)
+        add_option(&command, "--table", table->words);
+    add_option(&command, "--as", pfs_path("before_%llu", xid).s);
+    add_option(&command, "--branch", job->u->branch);
+    add_option(&command, "--pgdata", job->u->pg.pgdata);
+    add_option(&command, "--pg-bindir", job->u->pg.bindir);
+    add_option(&command, "-V", job->u->volume);
+    pfs_json_set_text(job->result, "recover", *database ? command.s : NULL);
+}
+
+/* Only a rehearsal shows that a migration's script loses no later work, so a printed one has one. */
+static int work(struct pfs_undo_job *job)
+{
+    const struct pfs_pg_undo *u = job->u;
+    const char *const points[] = {
+        pfs_json_string(job->transaction, "before"), pfs_json_string(job->transaction, "after"),
+        u->branch ? u->branch : pfs_json_string(job->transaction, "branch")};
     int err;
 
-    pfs_progress_show(job->u->progress, "starting servers before and after the transaction");
-    err = pfs_pg_sides_start(job->u->volume, points, 2, &job->u->pg, job->sides);
-    if (!err && !(err = pfs_undo_survey(job)))
-        err = job->live ? apply(job, branch) : pfs_undo_script(job);
-    pfs_pg_sql_close(&job->live);
-    if (!pfs_json_bool(job->result, "applied"))
-        return pfs_pg_sides_end(job->sides, 2, err);
-    if (pfs_pg_sides_end(job->sides, 2, 0))
-        json_array_append_new(json_object_get(job->result, "notes"),
-                              pfs_json_text(pfs_err_message()));
-    return 0;
+    pfs_progress_show(u->progress, "starting temporary servers");
+    if ((err = pfs_pg_sides_start(u->volume, points, 3, &u->pg, job->sides)) ||
+        (err = pfs_undo_survey(job)) || (err = pfs_undo_later_begin(job)) ||
+        (err = pfs_undo_script(job)) || (err = pfs_undo_later_read(job)) ||
+        ((!u->script || job->migration) && (err = rehearse(job))))
+        return err;
+    if (!u->script)
+        return u->dry_run ? 0 : apply(job);
+    if (!job->migration)
+        pfs_undo_note(job, "conflicts with later work aren't known yet: --dry-run lists them, and "
+                           "so does the SQL when it runs");
+    return pfs_undo_play(job, NULL);
+}
+
+static void release(struct pfs_undo_job *job)
+{
+    pfs_pg_sql_close(&job->live.sql);
+    for (size_t i = 0; i < job->n_steps; i++) {
+        free(job->steps[i].kind);
+        free(job->steps[i].words);
+        free(job->steps[i].pages);
+    }
+    free(job->steps);
+    free(job->definitions);
+    free(job->files);
+    free(job->tables_hex);
+    free(job->where_hex);
+    pfs_undo_migration_destroy(job->migration);
+    pfs_row_versions_release(&job->later);
+    pfs_xid_set_release(&job->xids);
+    pfs_xid_set_release(&job->own);
+    pfs_xid_set_release(&job->window);
+    pfs_xid_set_release(&job->writers);
+    json_decref(job->later_request);
+    if (job->script)
+        fclose(job->script);
 }
 
 int pfs_pg_undo(const struct pfs_pg_undo *u, json_t *result)
 {
     struct pfs_undo_job job = {.u = u, .result = result};
-    struct pfs_path branch = {""};
     int err;
 
     json_object_update_new(result,
-                           json_pack("{s:I,s:n,s:b,s:n,s:[],s:[],s:[],s:[]}", "xid",
-                                     (json_int_t)u->xid, "database", "applied", false, "snapshot",
-                                     "tables", "conflicts", "refusals", "notes"));
+                           json_pack("{s:I,s:I,s:n,s:b,s:i,s:n,s:[],s:[],s:[],s:[],s:n}", "xid",
+                                     (json_int_t)u->xids.runs[0].first, "transactions",
+                                     (json_int_t)pfs_xid_set_count(&u->xids), "database", "applied",
+                                     false, "batches", 0, "snapshot", "tables", "conflicts",
+                                     "refusals", "notes", "recover"));
     pfs_progress_show(u->progress, "reading the WAL");
-    err = find_transaction(&job);
-    if (!err && !u->script)
-        err = connect_live(&job, &branch);
+    err = find_transactions(&job);
+    if (!err && !u->script && !u->dry_run &&
+        !(err = pfs_live_server_find(u->volume, u->branch, &u->pg, &job.live)))
+        err = pfs_live_server_flush(&job.live);
     if (!err)
-        err = work(&job, branch.s);
-    if (!err && u->script)
-        json_array_append_new(json_object_get(result, "notes"),
-                              json_string("conflicts with later work aren't known yet: the SQL "
-                                          "finds and lists them when it runs"));
-    pfs_progress_clear(u->progress);
-    pfs_pg_sql_close(&job.live);
-    for (size_t i = 0; i < job.n_steps; i++) {
-        free(job.steps[i].kind);
-        free(job.steps[i].words);
-        free(job.steps[i].pages);
+        err = work(&job);
+    if (err && err != PFS_EUNKNOWN && !job.committed_batches) {
+        json_array_clear(json_object_get(result, "tables"));
+        if (err != PFS_ECANCELED)
+            suggest_recovery(&job);
     }
-    free(job.steps);
-    free(job.definitions);
+    release(&job);
+    if (!pfs_json_bool(result, "applied"))
+        err = pfs_pg_sides_end(job.sides, PFS_UNDO_SIDES, err);
+    else if (pfs_pg_sides_end(job.sides, PFS_UNDO_SIDES, 0))
+        pfs_undo_note(&job, pfs_err_message());
+    pfs_progress_clear(u->progress);
     json_decref(job.transaction);
     return err;
 }

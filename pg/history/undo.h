@@ -1,9 +1,8 @@
-/* Takes one transaction back, and keeps all later work.
+/* Takes transactions back, and keeps all other work. docs/design/mistakes.md explains the steps.
  *
- * The exact points before and after its commit differ by that transaction alone. A temporary
- * server runs at each; undo_survey.sql finds the tables and judges the DDL, and changed_rows.h
- * gives the rows. The result is one SQL script: undo_tools.sql and undo_run.sql, followed by the
- * data. It is printed or sent to the branch's server, and finds its conflicts when it runs.
+ * Temporary servers run before the first commit, after the last, and on the branch as it is now.
+ * The first two give one SQL script: the tools in undo_*.sql, followed by the data. It is printed,
+ * or rehearsed on the third and then sent to the branch's server.
  * Call pfs_catch_interrupts() first. Threads: only the main one. */
 #ifndef PFS_PG_HISTORY_UNDO_H
 #define PFS_PG_HISTORY_UNDO_H
@@ -13,17 +12,21 @@
 
 #include "base/progress.h"
 #include "pg/cluster/server.h"
+#include "pg/files/xid_set.h"
 
 #define PFS_PG_UNDO_TABLES_MAX 256
 
 struct pfs_pg_undo {
-    const char *volume; /* from pfs_find_volume() */
-    const char *branch; /* NULL: the default one */
-    uint64_t xid;
+    const char *volume;                             /* from pfs_find_volume() */
+    const char *branch;                             /* NULL: the default one */
+    struct pfs_xid_set xids;                        /* sorted, and not empty */
+    const char *where;                              /* a condition for the rows; or NULL */
+    uint64_t batch_rows;                            /* commit after so many; 0: at the end */
+    bool dry_run;                                   /* only rehearse */
     const char *tables[PFS_PG_UNDO_TABLES_MAX + 1]; /* up to NULL; none: all */
     bool overwrite, merge, skip;                    /* how conflicts are settled */
     struct pfs_pg_options pg;
-    FILE *script; /* where to print it; NULL: apply it */
+    FILE *script; /* where to print it; NULL: run it */
     struct pfs_progress *progress;
 };
 

@@ -2,35 +2,116 @@
 #ifndef PFS_PG_HISTORY_UNDO_IMPL_H
 #define PFS_PG_HISTORY_UNDO_IMPL_H
 
-#include "pg/history/side.h"
+#include "pg/history/changed_rows.h"
+#include "pg/history/live_server.h"
+#include "pg/history/row_versions.h"
 #include "pg/history/undo.h"
 
 /* A result of undo_survey.sql, which explains the kinds. Texts are in the database's encoding. */
 struct pfs_undo_step {
     char *kind, *words, *pages;
-    uint32_t oid;
+    uint32_t oid, later_oid; /* of a table, before the transactions and after them */
+};
+
+/* The trial is a second copy of the side after them, on which a migration is reversed. */
+enum { PFS_UNDO_BEFORE, PFS_UNDO_AFTER, PFS_UNDO_NOW, PFS_UNDO_TRIAL, PFS_UNDO_SIDES };
+
+/* The script is a temporary file of pieces. Each is one of these bytes, its SQL, and a '\0'. */
+enum pfs_undo_piece {
+    PFS_UNDO_PLAIN = 'p',
+    PFS_UNDO_TOOLS = 't',  /* it defines the functions */
+    PFS_UNDO_ROWS = 'r',   /* a batch may end after it */
+    PFS_UNDO_PROOFS = 'w', /* what is known of later writes follows it */
+    PFS_UNDO_SETTLE = 's', /* the rows are written after it */
 };
 
 struct pfs_undo_job {
     const struct pfs_pg_undo *u;
     json_t *result;
-    json_t *transaction; /* the reply to pg.transaction */
-    struct pfs_pg_side sides[2];
-    struct pfs_pg_session *live; /* with the branch's server; NULL if the script is printed */
+    json_t *transaction;          /* the reply to pg.transaction or pg.transactions */
+    char *files;                  /* that field of it, as text */
+    char *tables_hex, *where_hex; /* as typed, they needn't be valid in the database's encoding */
+    uint32_t database;
+    struct pfs_xid_set xids, own; /* the mistakes; and with their subtransactions */
+    struct pfs_xid_set window;    /* those, and all that committed between them */
+    struct pfs_xid_set writers;   /* a row that has one of these xmins holds no later work */
+    struct pfs_pg_side sides[PFS_UNDO_SIDES];
+    struct pfs_live_server live; /* has no session unless the script is applied */
     char encoding[32];
     size_t n_steps;
     struct pfs_undo_step *steps;
-    char *definitions; /* from pg_dump; NULL if nothing was dropped */
+    char *definitions;                    /* of dropped tables and views; or NULL */
+    struct pfs_undo_migration *migration; /* instead, for all other DDL; or NULL */
+
+    struct pfs_row_versions later; /* of the changed rows, after the last commit */
+    json_t *later_request;         /* NULL: they aren't followed */
+
+    FILE *script;
+    char run[17];          /* a hash of what is taken back */
+    uint64_t resumed_rows; /* earlier batches have written so many, and the script lacks them */
+    uint64_t committed_batches; /* on the branch's server */
 };
 
-/* Connect to both sides, and fill in the encoding, the steps and the definitions.
+/* --- undo.c ----------------------------------------------------------------------------------- */
+
+/* A new request about the cluster, with its branch in the field `key`. */
+json_t *pfs_undo_request(const struct pfs_undo_job *job, const char *op, const char *key);
+/* Add a transaction to a set, with the epoch of the mistakes. */
+int pfs_undo_add_xid(const struct pfs_undo_job *job, struct pfs_xid_set *set,
+                     uint64_t xid) PFS_MUST_USE;
+/* Add a note to the result. */
+void pfs_undo_note(struct pfs_undo_job *job, const char *text);
+/* Connect a side to the mistakes' database, whatever it is called there. */
+int pfs_undo_connect(const struct pfs_undo_job *job, struct pfs_pg_side *side) PFS_MUST_USE;
+
+/* --- undo_survey.c ---------------------------------------------------------------------------- */
+
+/* Connect to the sides, and fill in the encoding, the steps, and the definitions or the migration.
  * Errors: PFS_ENOTSUP, with all reasons. */
 int pfs_undo_survey(struct pfs_undo_job *job) PFS_MUST_USE;
-/* The first step of a kind behind `after`, which may be NULL; or NULL. */
+/* Connect to a side, and give it the functions of the survey. */
+int pfs_undo_equip(const struct pfs_undo_job *job, struct pfs_pg_side *side) PFS_MUST_USE;
+/* Add the steps that are a session's result. Errors: PFS_ENOTSUP there is a refusal among them. */
+int pfs_undo_take_steps(struct pfs_undo_job *job, const struct pfs_pg_session *s) PFS_MUST_USE;
+/* The first step of a kind after `after`, which may be NULL; or NULL. */
 const struct pfs_undo_step *pfs_undo_step(const struct pfs_undo_job *job, const char *kind,
                                           const struct pfs_undo_step *after);
+/* Whether there is one for this table. */
+bool pfs_undo_has_step(const struct pfs_undo_job *job, const char *kind, uint32_t oid);
 
-/* Print the script, or run all of it but its COMMIT. */
+/* --- undo_migration.c ------------------------------------------------------------------------- */
+
+/* Start the trial, give it the earlier tables and columns, and add the steps for them. */
+int pfs_undo_migration_begin(struct pfs_undo_job *job) PFS_MUST_USE;
+/* Give it the rest of the earlier schema. Its rows are lost. has_rows: the script has some. */
+int pfs_undo_migration_finish(struct pfs_undo_job *job, bool has_rows) PFS_MUST_USE;
+/* Write the statements that the trial has had since the last call. */
+int pfs_undo_migration_put(struct pfs_undo_job *job, FILE *to) PFS_MUST_USE;
+/* Check the schema after the rehearsal. Errors: PFS_ENOTSUP later work would be lost. */
+int pfs_undo_migration_check(struct pfs_undo_job *job) PFS_MUST_USE;
+/* m may be NULL. */
+void pfs_undo_migration_destroy(struct pfs_undo_migration *m);
+
+/* --- undo_later.c ----------------------------------------------------------------------------- */
+
+/* Judge the DDL since the mistakes, and begin to follow their rows. Errors: PFS_ENOTSUP. */
+int pfs_undo_later_begin(struct pfs_undo_job *job) PFS_MUST_USE;
+/* Follow them to the end of the WAL. If that fails there is a note, and more conflicts. */
+int pfs_undo_later_read(struct pfs_undo_job *job) PFS_MUST_USE;
+/* Write a statement with some of the versions from *next on, and advance that. */
+void pfs_undo_later_put(const struct pfs_undo_job *job, size_t *next, FILE *to);
+
+/* --- undo_replay.c, undo_script.c, undo_play.c ------------------------------------------------ */
+
+/* As pfs_pg_changed_rows(), but only what the mistakes did, and only the rows for --where. */
+int pfs_undo_replay(struct pfs_undo_job *job, const struct pfs_pg_table *t, pfs_pg_row_cb *cb,
+                    void *ctx) PFS_MUST_USE;
+/* Give today's side the functions of undo_marks.sql, and set job->run and job->resumed_rows. */
+int pfs_undo_find_progress(struct pfs_undo_job *job) PFS_MUST_USE;
+/* Write job->script. */
 int pfs_undo_script(struct pfs_undo_job *job) PFS_MUST_USE;
+/* Run it in a session, or print it if that is NULL. Errors: PFS_ECHANGED conflicts; PFS_EUNKNOWN a
+ * commit of the branch's server wasn't confirmed. */
+int pfs_undo_play(struct pfs_undo_job *job, struct pfs_pg_session *sql) PFS_MUST_USE;
 
 #endif

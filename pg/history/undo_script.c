@@ -1,52 +1,49 @@
-/* Writes the script that takes a transaction back, piece by piece, and prints or runs each piece.
+/* Writes the script that takes transactions back, piece by piece.
  *
  * Rows are literals, and not the data of a COPY: if a COPY fails, psql takes its data for commands.
  * A script that is cut short has no COMMIT, and so changes nothing. */
 #include <errno.h>
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/buf.h"
 #include "base/embed.h"
-#include "base/interrupt.h"
 #include "base/json.h"
 #include "pg/history/changed_rows.h"
+#include "pg/history/table_pairs.h"
 #include "pg/history/undo_impl.h"
 
 PFS_EMBED(undo_tools_sql, "pg/history/undo_tools.sql");
+PFS_EMBED(undo_marks_sql, "pg/history/undo_marks.sql");
+PFS_EMBED(undo_plan_sql, "pg/history/undo_plan.sql");
+PFS_EMBED(undo_reshape_sql, "pg/history/undo_reshape.sql");
 PFS_EMBED(undo_run_sql, "pg/history/undo_run.sql");
 
+#define RUNS_MAX      20000 /* of transactions, in a statement */
 #define BATCH_BYTES   (1 << 20)
 #define ROW_MAX_BYTES ((size_t)1 << 30) /* Postgres takes no longer text */
 
 struct script {
     struct pfs_undo_job *job;
-    FILE *f; /* collects a piece in `text` */
-    char *text;
-    size_t len;
+    FILE *f;
 
     unsigned table, n_columns; /* whose rows are being written */
     struct pfs_buf row;
-    size_t batch_bytes; /* 0: no statement with rows is open */
     uint64_t inserted, updated, deleted, total;
+    bool inserts, deletes; /* in any table */
+
+    /* Of the open statement with rows. */
+    size_t batch_bytes, batch_rows;
+    bool contested, is_changed[PFS_ROW_COLUMNS_MAX];
 };
 
-static int send_piece(struct script *s)
+/* End a piece, and begin the next. */
+static int next_piece(struct script *s, enum pfs_undo_piece kind)
 {
-    FILE *out = s->job->u->script;
-    int err = pfs_check_interrupt();
-
-    if (fputc('\0', s->f) < 0 || fflush(s->f) != 0 || ferror(s->f))
-        return pfs_fail(PFS_ENOMEM, "out of memory");
-    if (!err && out) {
-        pfs_progress_clear(s->job->u->progress);
-        if (fputs(s->text, out) < 0 || fflush(out) != 0)
-            err = pfs_fail_errno(errno, "can't write the script");
-    } else if (!err) {
-        err = pfs_pg_sql_run(s->job->live, s->text, 0, NULL);
-    }
-    rewind(s->f);
-    return err;
+    fputc('\0', s->f);
+    fputc(kind, s->f);
+    return ferror(s->f) ? pfs_fail_errno(errno, "a temporary file in /tmp") : pfs_pg_sides_tick();
 }
 
 static void put_steps(struct script *s, const char *kind)
@@ -99,37 +96,72 @@ static int put_row(struct script *s, const char *const *values)
     return 0;
 }
 
+static int put_writers(struct script *s)
+{
+    struct pfs_xid_set *writers = &s->job->writers;
+    int err = 0;
+
+    pfs_xid_set_sort(writers);
+    for (size_t i = 0; i < writers->n && !err; i++) {
+        fprintf(s->f, "%s[%" PRIu64 ",%" PRIu64 "]",
+                i % RUNS_MAX ? "," : "CALL pg_temp.undo_add_writers('[", writers->runs[i].first,
+                writers->runs[i].last);
+        if (i + 1 == writers->n || (i + 1) % RUNS_MAX == 0) {
+            fputs("]');\n", s->f);
+            err = next_piece(s, PFS_UNDO_PLAIN);
+        }
+    }
+    pfs_xid_set_release(writers);
+    return err;
+}
+
 static int end_batch(struct script *s)
 {
-    if (s->batch_bytes)
-        fputs("]);\n", s->f);
-    s->batch_bytes = 0;
-    return send_piece(s);
+    if (!s->batch_rows)
+        return 0;
+    fprintf(s->f, "],\ncontested => %s, columns => '{", s->contested ? "true" : "false");
+    for (unsigned i = 0, n = 0; i < s->n_columns; i++)
+        if (s->is_changed[i])
+            fprintf(s->f, "%s%u", n++ ? "," : "", i + 1);
+    fputs("}');\n", s->f);
+    memset(s->is_changed, 0, sizeof(s->is_changed));
+    s->batch_bytes = s->batch_rows = 0;
+    pfs_progress_show(s->job->u->progress, "%" PRIu64 " rows", s->total);
+    return next_piece(s, PFS_UNDO_PLAIN);
+}
+
+static void count_change(struct script *s, const char *const *before, const char *const *after)
+{
+    s->inserted += !after;
+    s->deleted += !before;
+    s->updated += before && after;
+    s->inserts |= !after;
+    s->deletes |= !before;
+    for (unsigned i = 0; before && after && i < s->n_columns; i++)
+        s->is_changed[i] |=
+            before[i] && after[i] ? strcmp(before[i], after[i]) != 0 : before[i] != after[i];
 }
 
 static int put_change(void *ctx, const struct pfs_pg_row_change *change)
 {
     struct script *s = ctx;
-    int err;
+    int err = change->contested != s->contested ? end_batch(s) : 0;
 
-    if (s->batch_bytes)
+    if (err || s->total++ < s->job->resumed_rows)
+        return err;
+    s->contested = change->contested;
+    if (s->batch_rows++)
         fputs(",\n", s->f);
-    else
+    else if (!(err = put_writers(s)) && !(err = next_piece(s, PFS_UNDO_ROWS)))
         fprintf(s->f, "CALL pg_temp.undo_rows(%u, ARRAY[ -- before, after\n", s->table);
-    if ((err = put_row(s, change->old_row)))
+    if (err || (err = put_row(s, change->old_row)))
         return err;
     fputs(", ", s->f);
     if ((err = put_row(s, change->new_row)))
         return err;
-    s->inserted += !change->new_row;
-    s->deleted += !change->old_row;
-    s->updated += change->old_row && change->new_row;
-    s->total++;
-    if (s->batch_bytes < BATCH_BYTES)
-        return 0;
-    err = end_batch(s);
-    pfs_progress_show(s->job->u->progress, "%llu rows", (unsigned long long)s->total);
-    return err;
+    count_change(s, change->old_row, change->new_row);
+    return s->batch_bytes >= BATCH_BYTES || s->batch_rows == s->job->u->batch_rows ? end_batch(s)
+                                                                                   : 0;
 }
 
 /* --- tables ----------------------------------------------------------------------------------- */
@@ -163,39 +195,67 @@ static int read_pages(const char *text, struct pfs_pg_pages *pages)
     return err;
 }
 
-static void report_table(struct script *s, const char *name, uint64_t skipped)
+static void report_table(struct script *s, const char *name)
 {
     json_array_append_new(json_object_get(s->job->result, "tables"),
                           json_pack("{s:o,s:I,s:I,s:I,s:I}", "table", pfs_json_text(name),
                                     "inserted", (json_int_t)s->inserted, "updated",
                                     (json_int_t)s->updated, "deleted", (json_int_t)s->deleted,
-                                    "skipped", (json_int_t)skipped));
+                                    "skipped", (json_int_t)0));
+}
+
+/* Whether each earlier column has a namesake of its type on the trial, and there are no others. */
+static bool is_reversed(const struct pfs_pg_table *before, const struct pfs_pg_table *trial)
+{
+    return pfs_pg_pair_has_same_columns(&(struct pfs_pg_loaded_pair){.at = {before, trial}});
+}
+
+static int put_changes(struct script *s, const struct pfs_undo_step *step,
+                       struct pfs_pg_side sides[2], const struct pfs_pg_table *const tables[2])
+{
+    struct pfs_undo_job *job = s->job;
+    const bool is_unaltered = tables[1] && have_same_columns(tables[0], tables[1]);
+    struct pfs_pg_pages pages = {0};
+    int err;
+
+    if (job->migration ? !is_reversed(tables[0], tables[1]) : tables[1] && !is_unaltered)
+        return pfs_fail(
+            PFS_ENOTSUP, "the columns or the key of %s were altered, %s", tables[0]->name,
+            job->u->tables[0] ? "which --table doesn't take back" : "and can't be changed back");
+    if (job->u->where || pfs_undo_has_step(job, "shared", step->oid)) {
+        if (is_unaltered && strcmp(tables[0]->file, tables[1]->file) == 0)
+            return pfs_undo_replay(job, tables[0], put_change, s);
+        return pfs_fail(PFS_ENOTSUP,
+                        "other work has written %s between the transactions, and it had "
+                        "DDL; take them back one by one, newest first",
+                        tables[0]->name);
+    }
+    if (!(err = read_pages(step->pages, &pages)))
+        err = pfs_pg_changed_rows(sides, tables, &pages, put_change, s);
+    pfs_pg_pages_release(&pages);
+    return err;
 }
 
 static int put_table(struct script *s, const struct pfs_undo_step *step)
 {
-    struct pfs_pg_side *sides = s->job->sides;
+    const struct pfs_pg_side *all = s->job->sides;
+    struct pfs_pg_side sides[2] = {all[PFS_UNDO_BEFORE],
+                                   all[s->job->migration ? PFS_UNDO_TRIAL : PFS_UNDO_AFTER]};
     struct pfs_pg_table before = {0}, after = {0};
-    const struct pfs_pg_table *tables[2] = {&before, &after};
-    struct pfs_pg_pages pages = {0};
+    const struct pfs_pg_table *tables[2] = {&before, step->later_oid ? &after : NULL};
+    char file[16] = "";
     int err = pfs_pg_table_load(sides[0].sql, step->oid, &before);
 
-    if (!err && (err = pfs_pg_table_load(sides[1].sql, step->oid, &after)) == PFS_ENOENT) {
-        tables[1] = NULL;
-        err = 0;
-    }
-    if (!err && tables[1] && !have_same_columns(&before, &after))
-        err = pfs_fail(PFS_ENOTSUP, "the transaction has altered the columns or the key of %s",
-                       before.name);
+    if (!err && tables[1] && !(err = pfs_pg_table_load(sides[1].sql, step->later_oid, &after)))
+        err = pfs_pg_sql(all[PFS_UNDO_NOW].sql, "select relfilenode from pg_class where oid = $1",
+                         pfs_path("%u", step->later_oid).s, file, sizeof(file));
     s->table++;
     s->n_columns = before.n_columns;
     s->inserted = s->updated = s->deleted = 0;
-    fprintf(s->f, "\nCALL pg_temp.undo_table(%u, %s);\n", s->table, step->words);
-    if (!err && !(err = read_pages(step->pages, &pages)) &&
-        !(err = pfs_pg_changed_rows(sides, tables, &pages, put_change, s)) &&
-        !(err = end_batch(s)) && !s->job->live)
-        report_table(s, before.name, 0);
-    pfs_pg_pages_release(&pages);
+    fprintf(s->f, "\nCALL pg_temp.undo_table(%u, %s, %s);\n", s->table, step->words,
+            *file ? file : "0");
+    if (!err && !(err = put_changes(s, step, sides, tables)) && !(err = end_batch(s)))
+        report_table(s, before.name);
     pfs_pg_table_release(&before);
     pfs_pg_table_release(&after);
     return err;
@@ -215,100 +275,135 @@ static void put_definitions(FILE *f, const char *definitions)
     fprintf(f, "CALL pg_temp.undo_define(%s\n%s\n%s);\n", tag, definitions, tag);
 }
 
-static int put_beginning(struct script *s)
+int pfs_undo_find_progress(struct pfs_undo_job *job)
+{
+    struct pfs_pg_session *now = job->sides[PFS_UNDO_NOW].sql;
+    json_t *xids = pfs_xid_set_text(&job->xids);
+    int err = pfs_pg_sql_run(now, "set session_replication_role = replica", 0, NULL);
+
+    if (!err && !(err = pfs_pg_sql_run(now, undo_marks_sql, 0, NULL)))
+        err = pfs_pg_sql_run(now,
+                             "select run, (select pg_temp.undo_numbers('at_' || run)) "
+                             "from pg_temp.undo_hash(row($1::text, $2::text, $3::text)::text) run",
+                             3,
+                             PFS_ARGS(json_string_value(xids),
+                                      pfs_undo_step(job, "begin", NULL)->words, job->where_hex));
+    json_decref(xids);
+    if (err)
+        return err;
+    snprintf(job->run, sizeof(job->run), "%s", pfs_pg_sql_value(now, 0, 0));
+    job->resumed_rows = strtoull(pfs_pg_sql_value(now, 0, 1), NULL, 10);
+    if (job->resumed_rows)
+        pfs_undo_note(job,
+                      pfs_path("this continues after %" PRIu64 " rows that earlier batches have "
+                               "taken back",
+                               job->resumed_rows)
+                          .s);
+    return 0;
+}
+
+static int put_tools(struct script *s)
 {
     const struct pfs_undo_job *job = s->job;
-    const unsigned long long xid = pfs_json_uint(job->transaction, "xid");
+    const struct pfs_pg_undo *u = job->u;
     int err;
 
-    fprintf(
-        s->f,
-        "-- Takes transaction %llu back, entirely or not at all. Run it as a superuser, in the\n"
-        "-- database in which that ran. To see the rows, search for \"What is taken back\".\n"
-        "%sSET client_encoding = '%s';\n",
-        xid, job->live ? "" : "\\set ON_ERROR_STOP on\n\\set QUIET on\n", job->encoding);
-    if ((err = send_piece(s)))
+    fprintf(s->f, "%cSET client_encoding = '%s';\n", PFS_UNDO_PLAIN, job->encoding);
+    if ((err = next_piece(s, PFS_UNDO_PLAIN)))
         return err;
     fputs("BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE;\n" PFS_PG_TEXT_SETTINGS, s->f);
-    if ((err = send_piece(s)))
+    if ((err = next_piece(s, PFS_UNDO_TOOLS)))
         return err;
-    fprintf(s->f, "\n%s%s\n-- What is taken back\n\nCALL pg_temp.undo_begin(%llu, %s);\n",
-            undo_tools_sql, undo_run_sql, xid, pfs_undo_step(job, "begin", NULL)->words);
-    fprintf(s->f, "CALL pg_temp.undo_find_writers(%llu, '", xid);
-    json_dumpf(json_object_get(job->transaction, "subxids"), s->f, JSON_COMPACT);
-    fputs("');\n", s->f);
+    json_t *xids = pfs_xid_set_json(&job->xids);
+
+    fprintf(s->f, "\n%s%s%s%s%s\n-- What is taken back\n\nCALL pg_temp.undo_begin(%s, '",
+            undo_tools_sql, undo_marks_sql, undo_plan_sql, undo_run_sql,
+            job->migration ? undo_reshape_sql : "", pfs_undo_step(job, "begin", NULL)->words);
+    json_dumpf(xids, s->f, JSON_COMPACT);
+    json_decref(xids);
+    fputs("', ", s->f);
+    pfs_pg_put_value(s->f, job->where_hex);
+    fprintf(s->f, ", '%s', %" PRIu64 ",\n    overwrite => %s, merge => %s, skip => %s);\n",
+            job->run, job->resumed_rows, u->overwrite ? "true" : "false",
+            u->merge ? "true" : "false", u->skip ? "true" : "false");
+    return put_writers(s);
+}
+
+static int put_schema(struct script *s)
+{
+    struct pfs_undo_job *job = s->job;
+    char version[64];
+    int err;
+
+    if (job->migration) {
+        if ((err = pfs_pg_sql(job->sides[PFS_UNDO_NOW].sql, "select pg_temp.undo_schema_version()",
+                              NULL, version, sizeof(version))) ||
+            (err = next_piece(s, PFS_UNDO_PROOFS)))
+            return err;
+        put_steps(s, "hold");
+        fprintf(s->f, "CALL pg_temp.undo_expect_schema('%s');\n", version);
+    }
+    if ((err = next_piece(s, PFS_UNDO_PLAIN)))
+        return err;
     put_steps(s, "first");
     if (job->definitions)
         put_definitions(s->f, job->definitions);
+    if (job->migration)
+        err = pfs_undo_migration_put(job, s->f);
     put_steps(s, "second");
-    return send_piece(s);
+    return err;
 }
 
-static int put_conflicts(struct script *s)
+/* A batch knows nothing of the rows in others. */
+static int check_batches(const struct script *s)
 {
-    struct pfs_pg_session *live = s->job->live;
-    int err;
+    const struct pfs_undo_job *job = s->job;
+    const char *why = NULL;
 
-    fprintf(s->f,
-            "\nCALL pg_temp.undo_run(overwrite => %s, merge => %s, skip => %s);\n"
-            "SELECT * FROM pg_temp.undo_list_conflicts() LIMIT 1000;\n",
-            s->job->u->overwrite ? "true" : "false", s->job->u->merge ? "true" : "false",
-            s->job->u->skip ? "true" : "false");
-    if (live)
-        pfs_progress_show(s->job->u->progress, "checking and writing %llu rows",
-                          (unsigned long long)s->total);
-    if ((err = send_piece(s)))
-        return err;
-    for (int i = 0; live && i < pfs_pg_sql_rows(live); i++)
-        json_array_append_new(json_object_get(s->job->result, "conflicts"),
-                              json_pack("{s:o,s:o,s:o}", "table",
-                                        pfs_json_text(pfs_pg_sql_value(live, i, 0)), "reason",
-                                        pfs_json_text(pfs_pg_sql_value(live, i, 1)), "row",
-                                        pfs_json_text(pfs_pg_sql_value(live, i, 2))));
-    if (s->job->u->skip)
-        return 0;
-    fputs("CALL pg_temp.undo_stop_at_conflicts();\n", s->f);
-    err = send_piece(s);
-    return err && live && strcmp(pfs_pg_sql_state(live), "UNDO2") == 0 ? PFS_ECHANGED : err;
+    if (job->definitions || job->migration)
+        why = "changes of the schema are";
+    else if (s->inserts && s->deletes && pfs_undo_step(job, "moves", NULL))
+        why = "rows that may have changed their keys are";
+    else if (job->u->skip && (s->inserts || s->deletes) && pfs_undo_step(job, "related", NULL))
+        why = "with skip, rows that refer to each other are";
+    return why && job->u->batch_rows
+               ? pfs_fail(PFS_ENOTSUP, "%s only taken back all at once; leave --batch out", why)
+               : 0;
 }
 
 static int put_end(struct script *s)
 {
-    struct pfs_pg_session *live = s->job->live;
+    struct pfs_undo_job *job = s->job;
     int err;
 
-    put_steps(s, "last");
-    fputs("SELECT * FROM pg_temp.undo_result;\n", s->f);
-    if ((err = send_piece(s)))
+    if (!s->total && !job->definitions && !job->migration)
+        return pfs_fail(PFS_ENOTSUP, "%s",
+                        job->u->where ? "no changed row fulfils --where"
+                                      : "the transaction has left all rows as they were");
+    if ((err = check_batches(s)) || (err = next_piece(s, PFS_UNDO_SETTLE)) ||
+        (err = next_piece(s, PFS_UNDO_PLAIN)) ||
+        (job->migration && ((err = pfs_undo_migration_finish(job, s->total > 0)) ||
+                            (err = pfs_undo_migration_put(job, s->f)))))
         return err;
-    for (int i = 0; live && i < pfs_pg_sql_rows(live); i++) {
-        s->inserted = strtoull(pfs_pg_sql_value(live, i, 1), NULL, 10);
-        s->updated = strtoull(pfs_pg_sql_value(live, i, 2), NULL, 10);
-        s->deleted = strtoull(pfs_pg_sql_value(live, i, 3), NULL, 10);
-        report_table(s, pfs_pg_sql_value(live, i, 0),
-                     strtoull(pfs_pg_sql_value(live, i, 4), NULL, 10));
-    }
-    fputs(live ? "DISCARD TEMP;\n" : "DISCARD TEMP;\nCOMMIT;\nRESET ALL;\n", s->f);
-    return send_piece(s);
+    put_steps(s, "last");
+    fputs("CALL pg_temp.undo_note_progress(finished => true);\nDISCARD TEMP;\n", s->f);
+    if (fflush(s->f) != 0 || ferror(s->f))
+        return pfs_fail_errno(errno, "a temporary file in /tmp");
+    return pfs_pg_sql_run(job->sides[PFS_UNDO_NOW].sql, "discard temp", 0, NULL);
 }
 
 int pfs_undo_script(struct pfs_undo_job *job)
 {
-    struct script s = {.job = job};
+    struct script s = {.job = job, .f = tmpfile()};
     int err;
 
-    if (!(s.f = open_memstream(&s.text, &s.len)))
-        return pfs_fail(PFS_ENOMEM, "out of memory");
+    if (!(job->script = s.f))
+        return pfs_fail_errno(errno, "a temporary file in /tmp");
     pfs_buf_init(&s.row, ROW_MAX_BYTES);
-    err = put_beginning(&s);
+    if (!(err = put_tools(&s)))
+        err = put_schema(&s);
     for (const struct pfs_undo_step *t = NULL; !err && (t = pfs_undo_step(job, "table", t));)
         err = put_table(&s, t);
-    if (!err && !s.total && !job->definitions)
-        err = pfs_fail(PFS_ENOTSUP, "the transaction has left all rows as they were");
-    if (!err && !(err = put_conflicts(&s)))
-        err = put_end(&s);
     pfs_buf_release(&s.row);
-    fclose(s.f);
-    free(s.text);
-    return err;
+    return err ? err : put_end(&s);
 }

@@ -23,46 +23,56 @@ const struct pfs_undo_step *pfs_undo_step(const struct pfs_undo_job *job, const 
     return NULL;
 }
 
-static int connect_sides(struct pfs_undo_job *job)
+bool pfs_undo_has_step(const struct pfs_undo_job *job, const char *kind, uint32_t oid)
 {
-    const struct pfs_path oid =
-        pfs_path("%llu", (unsigned long long)pfs_json_uint(job->transaction, "database_oid"));
-    char name[64];
-    int err;
+    const struct pfs_undo_step *s = NULL;
 
-    if ((err = pfs_pg_side_connect(&job->sides[0], NULL, true)) ||
-        (err = pfs_pg_sql(job->sides[0].sql, "select datname from pg_database where oid = $1",
-                          oid.s, name, sizeof(name))))
-        return err;
-    for (unsigned i = 0; i < 2 && !err; i++)
-        if (!(err = pfs_pg_side_connect(&job->sides[i], *name ? name : NULL, true)))
-            err = pfs_pg_sql_run(job->sides[i].sql, undo_survey_sql, 0, NULL);
-    pfs_json_set_text(job->result, "database", job->sides[0].database);
-    return err ? err
-               : pfs_pg_sql(job->sides[0].sql, "show server_encoding", NULL, job->encoding,
-                            sizeof(job->encoding));
+    while ((s = pfs_undo_step(job, kind, s)) && s->oid != oid)
+        continue;
+    return s != NULL;
 }
 
-/* An array of the names in hexadecimal, since they needn't be valid in the database's encoding. */
-static char *wanted_tables(const char *const *tables)
+int pfs_undo_equip(const struct pfs_undo_job *job, struct pfs_pg_side *side)
 {
-    char *text = NULL;
+    const int err = pfs_undo_connect(job, side);
+
+    return err ? err : pfs_pg_sql_run(side->sql, undo_survey_sql, 0, NULL);
+}
+
+static int connect_sides(struct pfs_undo_job *job)
+{
+    struct pfs_pg_side *before = &job->sides[PFS_UNDO_BEFORE], *now = &job->sides[PFS_UNDO_NOW];
+    int err = pfs_undo_equip(job, before);
+
+    if (err)
+        return err;
+    pfs_json_set_text(job->result, "database", before->database);
+    if (strcmp(pfs_json_string(job->transaction, "wal_level"), "minimal") == 0)
+        return pfs_fail(PFS_ENOTSUP, "with wal_level=minimal, the WAL doesn't have all changes");
+    if ((err = pfs_undo_equip(job, &job->sides[PFS_UNDO_AFTER])) ||
+        (err = pfs_undo_connect(job, now)))
+        return err;
+    return pfs_pg_sql(before->sql, "show server_encoding", NULL, job->encoding,
+                      sizeof(job->encoding));
+}
+
+/* Texts up to NULL in hexadecimal, each followed by a space. */
+static char *in_hex(const char *const *texts)
+{
+    char *hex = NULL;
     size_t len;
-    FILE *f = open_memstream(&text, &len);
+    FILE *f = open_memstream(&hex, &len);
 
     if (!f)
         return NULL;
-    fputc('{', f);
-    for (unsigned i = 0; tables[i]; i++) {
-        fputs(i ? ",\"" : "\"", f);
-        for (const char *p = tables[i]; *p; p++)
+    for (; *texts; texts++) {
+        for (const char *p = *texts; *p; p++)
             fprintf(f, "%02x", (unsigned char)*p);
-        fputc('"', f);
+        fputc(' ', f);
     }
-    fputc('}', f);
     if (fclose(f) == 0)
-        return text;
-    free(text);
+        return hex;
+    free(hex);
     return NULL;
 }
 
@@ -80,6 +90,7 @@ static int keep_steps(struct pfs_undo_job *job, const struct pfs_pg_session *s)
             .words = strdup(pfs_pg_sql_value(s, i, 1)),
             .oid = (uint32_t)strtoul(pfs_pg_sql_value(s, i, 2), NULL, 10),
             .pages = strdup(pfs_pg_sql_value(s, i, 3)),
+            .later_oid = (uint32_t)strtoul(pfs_pg_sql_value(s, i, 4), NULL, 10),
         };
         if (!step->kind || !step->words || !step->pages)
             return pfs_fail(PFS_ENOMEM, "out of memory");
@@ -87,28 +98,57 @@ static int keep_steps(struct pfs_undo_job *job, const struct pfs_pg_session *s)
     return 0;
 }
 
-static int find_steps(struct pfs_undo_job *job)
+int pfs_undo_take_steps(struct pfs_undo_job *job, const struct pfs_pg_session *s)
 {
-    struct pfs_pg_session *earlier = job->sides[0].sql, *later = job->sides[1].sql;
-    char *files = json_dumps(json_object_get(job->transaction, "files"), JSON_COMPACT);
-    char *wanted = wanted_tables(job->u->tables);
-    int err = files && wanted ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
+    const size_t first = job->n_steps;
+    const int err = keep_steps(job, s);
+    const struct pfs_undo_step *refusal;
 
-    if (!err)
-        err = pfs_pg_sql_run(later, "select jsonb_agg(r) from pg_temp.undo_catalog_rows($1) r", 1,
-                             PFS_ARGS(files));
-    if (!err)
-        err = pfs_pg_sql_run(earlier, "select * from pg_temp.undo_survey($1, $2, $3)", 3,
-                             PFS_ARGS(files, pfs_pg_sql_nullable(later, 0, 0), wanted));
-    free(files);
-    free(wanted);
-    return err ? err : keep_steps(job, earlier);
+    for (size_t i = first; i < job->n_steps && !err; i++) {
+        const struct pfs_undo_step *step = &job->steps[i];
+
+        if (strcmp(step->kind, "note") == 0)
+            pfs_undo_note(job, step->words);
+        else if (strcmp(step->kind, "refusal") == 0)
+            json_array_append_new(json_object_get(job->result, "refusals"),
+                                  pfs_json_text(step->words));
+    }
+    if (err || !(refusal = pfs_undo_step(job, "refusal", NULL)))
+        return err;
+    return pfs_fail(PFS_ENOTSUP, "transaction %llu%s can't be taken back: %s%s",
+                    (unsigned long long)pfs_json_uint(job->transaction, "xid"),
+                    pfs_xid_set_count(&job->xids) > 1 ? " with the others" : "", refusal->words,
+                    !job->u->tables[0] && !job->migration && pfs_undo_step(job, "table", NULL)
+                        ? "; --table takes back its part in single tables"
+                        : "");
 }
 
-static void report(struct pfs_undo_job *job, const char *kind, const char *field)
+static int find_steps(struct pfs_undo_job *job)
 {
-    for (const struct pfs_undo_step *s = NULL; (s = pfs_undo_step(job, kind, s));)
-        json_array_append_new(json_object_get(job->result, field), pfs_json_text(s->words));
+    struct pfs_pg_session *before = job->sides[PFS_UNDO_BEFORE].sql;
+    struct pfs_pg_session *after = job->sides[PFS_UNDO_AFTER].sql,
+                          *now = job->sides[PFS_UNDO_NOW].sql;
+    const json_t *files = json_object_get(json_object_get(job->transaction, "others"), "files");
+    char *others = files ? json_dumps(files, JSON_COMPACT) : NULL;
+    int err = 0;
+
+    if ((files && !others) || !(job->tables_hex = in_hex(job->u->tables)) ||
+        (job->u->where && !(job->where_hex = in_hex(PFS_ARGS(job->u->where)))))
+        err = pfs_fail(PFS_ENOMEM, "out of memory");
+    if (!err)
+        err = pfs_pg_sql_run(after, "select jsonb_agg(r) from pg_temp.undo_catalog_rows($1) r", 1,
+                             PFS_ARGS(job->files));
+    if (!err)
+        err = pfs_pg_sql_run(now,
+                             "select array_agg(oid::regclass) from pg_class "
+                             "where oid >= 16384 and relkind in ('r', 'p', 'v')",
+                             0, NULL);
+    if (!err)
+        err = pfs_pg_sql_run(before, "select * from pg_temp.undo_survey($1, $2, $3, $4, $5)", 5,
+                             PFS_ARGS(job->files, pfs_pg_sql_nullable(after, 0, 0), job->tables_hex,
+                                      others, pfs_pg_sql_nullable(now, 0, 0)));
+    free(others);
+    return err ? err : pfs_undo_take_steps(job, before);
 }
 
 /* Newer versions of pg_dump put a command for psql near each end, with a random key. */
@@ -133,7 +173,7 @@ static int run_pg_dump(struct pfs_undo_job *job, const char *const *args)
                              .err = PFS_CHILD_CAPTURE,
                              .capture_max = DEFINITIONS_MAX,
                              .death_signal = SIGTERM,
-                             .interrupted = pfs_interrupted};
+                             .interrupted = pfs_pg_sides_interrupted};
     int err = pfs_pg_owner_start(&job->sides[0].cluster, NULL, &dump);
 
     if (err || (err = pfs_child_wait(&dump)))
@@ -178,19 +218,15 @@ static int dump_definitions(struct pfs_undo_job *job)
 int pfs_undo_survey(struct pfs_undo_job *job)
 {
     const unsigned long long xid = pfs_json_uint(job->transaction, "xid");
-    const struct pfs_undo_step *refusal;
     int err;
 
     if ((err = connect_sides(job)) || (err = find_steps(job)))
         return err;
-    report(job, "refusal", "refusals");
-    report(job, "note", "notes");
-    if ((refusal = pfs_undo_step(job, "refusal", NULL)))
-        return pfs_fail(PFS_ENOTSUP, "transaction %llu can't be taken back: %s%s", xid,
-                        refusal->words,
-                        !job->u->tables[0] && pfs_undo_step(job, "table", NULL)
-                            ? "; --table takes back its part in single tables"
-                            : "");
+    if (pfs_undo_step(job, "ddl", NULL) && job->u->where)
+        return pfs_fail(PFS_ENOTSUP,
+                        "--where can't choose among the rows of TRUNCATE or other DDL");
+    if (pfs_undo_step(job, "migration", NULL))
+        return pfs_undo_migration_begin(job);
     if (!pfs_undo_step(job, "begin", NULL))
         return pfs_fail(PFS_ENOTSUP, "transaction %llu has changed no table that has WAL", xid);
     return pfs_undo_step(job, "dump", NULL) ? dump_definitions(job) : 0;

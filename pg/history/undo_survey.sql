@@ -2,6 +2,7 @@
 -- `files` is that field of the operation pg.transaction.
 SET client_min_messages = error;
 SET session_replication_role = replica;
+SET check_function_bodies = off;
 DO $$
 DECLARE
     name name;
@@ -19,6 +20,10 @@ RETURNS TABLE (rel oid, blocks jsonb, updated int8, moved int8) LANGUAGE sql AS 
     WHERE database IN (0, (SELECT oid FROM pg_database WHERE datname = current_database())) AND
         jsonb_array_length(blocks) > 0
 $$;
+
+-- What the user has typed, from hexadecimal.
+CREATE FUNCTION pg_temp.undo_typed(hex text) RETURNS text LANGUAGE sql AS
+    $$ SELECT convert_from(decode(hex, 'hex'), 'UTF8') $$;
 
 -- An object's description; NULL if it is temporary.
 CREATE FUNCTION pg_temp.undo_describe(class oid, object oid) RETURNS text LANGUAGE plpgsql AS $$
@@ -83,13 +88,18 @@ $$;
 
 -- The rest runs on the earlier side. Its result is a list of steps, of these kinds:
 --     refusal, note    for the user
---     begin            the arguments of undo_begin() but the first
+--     recover, database  the only table that was changed; a database that was dropped
+--     ddl, migration   there is DDL; there is more than TRUNCATE and dropping tables and views
+--     moves, related   rows may have got another key; changed tables have foreign keys between them
+--     shared           the OID of a table that other work has written between the transactions
+--     begin            the first arguments of undo_begin()
+--     hold             a statement to run first, with the OID of a table whose columns change
 --     dump             a pattern for pg_dump
 --     first            a statement to run before what pg_dump says
 --     second           one to run after that
 --     table            the arguments of undo_table() but the first, with the table's OID and pages
 --     last             a statement to run after the rows are back
-CREATE TEMP TABLE steps (kind text, words text, id oid, pages jsonb);
+CREATE TEMP TABLE steps (kind text, words text, id oid, pages jsonb, later_id oid);
 
 -- Find the relations that were changed, among those that the user wants.
 CREATE PROCEDURE pg_temp.undo_find_tables(files jsonb, wanted text[]) LANGUAGE plpgsql AS $$
@@ -118,8 +128,11 @@ BEGIN
                 CASE WHEN meant <> '{}' THEN 'it may mean any of ' || array_to_string(meant, ', ')
                      ELSE 'it has changed no logged table that had this name then' END);
     END LOOP;
-    DELETE FROM pg_temp.touched WHERE wanted <> '{}' AND
-        NOT EXISTS (SELECT FROM unnest(wanted) w, pg_temp.undo_is_named(rel, w));
+    WITH unwanted AS (DELETE FROM pg_temp.touched WHERE wanted <> '{}' AND
+        NOT EXISTS (SELECT FROM unnest(wanted) w, pg_temp.undo_is_named(rel, w)) RETURNING *)
+    INSERT INTO pg_temp.steps SELECT 'note', 'its changes in other tables aren''t taken back: ' ||
+            left(string_agg(rel::regclass::text, ', ' ORDER BY rel), 200)
+        FROM unwanted WHERE relkind = 'r' HAVING count(*) > 0;
     DELETE FROM pg_temp.restarted WHERE NOT EXISTS (SELECT FROM pg_temp.touched t
         WHERE t.rewritten AND (t.rel = owner OR owner IN (SELECT pg_partition_ancestors(t.rel))));
 END $$;
@@ -150,6 +163,15 @@ BEGIN
                              pg_statistic_ext}'::regclass[]) END;
 END $$;
 
+-- Whether pg_dump shows a change of this object.
+CREATE FUNCTION pg_temp.undo_is_dumped(class oid, object oid) RETURNS bool LANGUAGE sql AS $$
+    SELECT NOT relisshared AND relname <> 'pg_largeobject' AND
+        ($2 >= 16384 OR (relname, $2) = ('pg_namespace', 2200)) IS TRUE AND
+        NOT EXISTS (SELECT FROM pg_depend WHERE (classid, objid, deptype) = ($1, $2, 'e') AND
+                    (refclassid, refobjid) NOT IN (TABLE pg_temp.removed))
+    FROM pg_class WHERE oid = $1
+$$;
+
 -- Name all else that it did. That is only a note if the user has chosen tables.
 CREATE PROCEDURE pg_temp.undo_judge(files jsonb, chosen bool) LANGUAGE plpgsql AS $$
 BEGIN
@@ -159,21 +181,23 @@ BEGIN
                 GROUP BY catalog, class, object, fields HAVING sum(side) <> 0),
     others AS (
         SELECT CASE WHEN min(side) > 0 THEN 'created or altered ' WHEN max(side) < 0
-                    THEN 'dropped or altered ' ELSE 'altered ' END || name what, class
+                    THEN 'dropped or altered ' ELSE 'altered ' END || name what, class, object
         FROM changed c WHERE NOT EXISTS (SELECT FROM pg_temp.parts p
                                          WHERE (p.class, p.object) = (c.class, c.object))
         GROUP BY class, object, name
-        UNION SELECT 'changed large objects', rel FROM pg_temp.undo_files(files)
+        UNION SELECT 'changed large objects', rel, NULL FROM pg_temp.undo_files(files)
         WHERE rel = 'pg_largeobject'::regclass)
-    SELECT CASE WHEN chosen THEN 'note' ELSE 'refusal' END,
+    SELECT CASE WHEN chosen THEN 'note' WHEN dumped THEN 'migration' ELSE 'refusal' END,
         'it has ' || what || CASE WHEN chosen THEN ', which isn''t taken back' ELSE '' END
-    FROM others ORDER BY class <> 'pg_class'::regclass, what LIMIT 20;
+    FROM others, pg_temp.undo_is_dumped(class, object) dumped
+    ORDER BY dumped, class <> 'pg_class'::regclass, what LIMIT 20;
 
     INSERT INTO pg_temp.steps SELECT 'refusal', CASE relkind
             WHEN 'm' THEN 'it has changed the materialized view '
             WHEN 'S' THEN 'it has restarted the sequence '
             ELSE 'it has dropped or emptied the unlogged table ' END || rel::regclass
-        FROM pg_temp.touched WHERE relkind = 'm' OR relkind = 'r' AND relpersistence = 'u' OR
+        FROM pg_temp.touched WHERE relkind = 'm' AND (chosen OR NOT dropped) OR
+            relkind = 'r' AND relpersistence = 'u' OR
             relkind = 'S' AND rewritten AND rel NOT IN (SELECT s.rel FROM pg_temp.restarted s);
     INSERT INTO pg_temp.steps SELECT 'note',
             'changes of unlogged tables leave no WAL, and aren''t taken back: ' ||
@@ -188,23 +212,73 @@ BEGIN
         HAVING count(*) > 0;
 END $$;
 
+-- The sides differ by the other work between the transactions, too. Its rows can be told from
+-- theirs, but its DDL can't. others: the files that it has changed.
+CREATE PROCEDURE pg_temp.undo_judge_others(files jsonb, others jsonb) LANGUAGE plpgsql AS $$
+BEGIN
+    CREATE TEMP TABLE written AS
+        SELECT own, created, dropped, pg_filenode_relation(tablespace, number)::oid rel
+        FROM (VALUES (true, files), (false, others)) v(own, list), jsonb_to_recordset(list)
+            f(tablespace oid, database oid, number oid, created bool, dropped bool,
+              inserted int8, updated int8, deleted int8)
+        WHERE database = (SELECT oid FROM pg_database WHERE datname = current_database()) AND
+            (inserted + updated + deleted > 0 OR dropped);
+    INSERT INTO pg_temp.steps SELECT 'shared', '', rel FROM pg_temp.written WHERE NOT own;
+    INSERT INTO pg_temp.steps SELECT 'refusal',
+            'other work ran between them, and so did DDL; take them back one by one, newest first'
+        FROM pg_temp.written WHERE CASE WHEN own THEN rel IS NULL AND NOT created
+            ELSE dropped AND rel IN (SELECT t.rel FROM pg_temp.touched t) OR
+                EXISTS (SELECT FROM pg_temp.steps WHERE kind = 'ddl') AND (rel IS NULL OR
+                    rel < 16384 AND rel::regclass::text !~ '^pg_(statistic(_ext_data)?$|toast)') END
+        LIMIT 1;
+END $$;
+
+-- A table's columns, for undo_table().
+CREATE FUNCTION pg_temp.undo_column_list(rel oid) RETURNS jsonb LANGUAGE sql AS $$
+    SELECT coalesce(jsonb_agg(jsonb_build_array(attnum, attname, atttypid::int8, atttypmod,
+        attnum = ANY (conkey), format_type(atttypid, atttypmod)) ORDER BY attnum), '[]')
+    FROM pg_attribute LEFT JOIN pg_constraint ON conrelid = rel AND contype = 'p'
+    WHERE attrelid = rel AND attnum > 0 AND NOT attisdropped
+$$;
+
+CREATE FUNCTION pg_temp.undo_beginning(tables oid[]) RETURNS text LANGUAGE sql AS $$
+    SELECT format('%s, %s, %L', (pg_control_system()).system_identifier, oid, tables)
+    FROM pg_database WHERE datname = current_database()
+$$;
+
+-- Parents come before their children, which matters for batches.
 CREATE PROCEDURE pg_temp.undo_list_tables() LANGUAGE plpgsql AS $$
 BEGIN
-    INSERT INTO pg_temp.steps SELECT 'begin', format('%s, %s, %L',
-            (pg_control_system()).system_identifier,
-            (SELECT oid FROM pg_database WHERE datname = current_database()), array_agg(rel))
+    INSERT INTO pg_temp.steps SELECT 'begin', pg_temp.undo_beginning(array_agg(rel ORDER BY rel))
         FROM pg_temp.touched WHERE relkind IN ('r', 'p', 'v') HAVING count(*) > 0;
+    UPDATE pg_temp.touched SET moved = 1 WHERE rewritten OR updated > 0 AND
+        NOT EXISTS (SELECT FROM pg_constraint WHERE conrelid = rel AND contype = 'p');
+    INSERT INTO pg_temp.steps SELECT 'moves', '' FROM pg_temp.touched WHERE moved > 0 LIMIT 1;
+    INSERT INTO pg_temp.steps SELECT 'related', ''
+        FROM pg_constraint, pg_temp.touched a, pg_temp.touched b
+        WHERE conrelid IN (a.rel, pg_partition_root(a.rel)) AND
+            confrelid IN (b.rel, pg_partition_root(b.rel)) LIMIT 1;
     INSERT INTO pg_temp.steps SELECT 'table', format(E'%L, %s,\n    %L,\n    %L, %L, %s',
             rel::regclass, CASE WHEN dropped THEN 'NULL' ELSE rel::text END,
-            (SELECT coalesce(jsonb_agg(jsonb_build_array(attnum, attname, atttypid::int8, atttypmod,
-                                       attnum = ANY (conkey)) ORDER BY attnum), '[]')
-             FROM pg_attribute WHERE attrelid = rel AND attnum > 0 AND NOT attisdropped),
-            (rewritten OR moved > 0 OR updated > 0 AND conkey IS NULL) IS TRUE,
+            pg_temp.undo_column_list(rel), moved > 0 IS TRUE,
             (SELECT translate(blocks::text, '[] ', '{}') FROM jsonb_array_elements(blocks) b
              HAVING NOT rewritten AND sum((b->>1)::int8 - (b->>0)::int8 + 1) <= 5000), file),
-            rel, blocks
-        FROM pg_temp.touched LEFT JOIN pg_constraint ON conrelid = rel AND contype = 'p'
-        WHERE relkind = 'r' ORDER BY rel;
+            rel, blocks, CASE WHEN NOT dropped THEN rel END
+        FROM pg_temp.touched WHERE relkind = 'r'
+        ORDER BY (WITH RECURSIVE up(id) AS (SELECT rel UNION SELECT confrelid FROM pg_constraint, up
+                      WHERE conrelid = id AND contype = 'f') SELECT count(*) FROM up), rel;
+END $$;
+
+-- What to recover if the undo is refused.
+CREATE PROCEDURE pg_temp.undo_list_losses() LANGUAGE plpgsql AS $$
+BEGIN
+    INSERT INTO pg_temp.steps SELECT 'database', datname FROM pg_database
+        WHERE (tableoid, oid) IN (TABLE pg_temp.removed);
+    INSERT INTO pg_temp.steps SELECT 'recover', min(name)
+        FROM pg_class c, concat(coalesce(pg_partition_root(c.oid), c.oid::regclass)) name
+        WHERE relkind IN ('r', 'p', 'm') AND c.oid IN (SELECT rel FROM pg_temp.touched UNION
+            SELECT object FROM (TABLE pg_temp.was EXCEPT TABLE pg_temp.became) changed)
+        HAVING count(DISTINCT name) = 1 AND min(name) ~ '^[ -~]*$';
 END $$;
 
 -- The statements that add a constraint.
@@ -282,18 +356,30 @@ BEGIN
     END LOOP;
 END $$;
 
--- later: the catalogs' rows of the other side. wanted: names of tables; none means all.
-CREATE FUNCTION pg_temp.undo_survey(files jsonb, later jsonb, wanted text[])
+-- later: the catalogs' rows of the other side. tables: names in hexadecimal; none means all.
+-- others: NULL for a single transaction. present: the names of today's tables and views.
+CREATE FUNCTION pg_temp.undo_survey(files jsonb, later jsonb, tables text, others jsonb,
+                                    present text[])
 RETURNS SETOF pg_temp.steps LANGUAGE plpgsql AS $$
+DECLARE
+    wanted text[] := ARRAY(SELECT m[1] FROM regexp_matches(tables, '([^ ]*) ', 'g') m);
 BEGIN
     CREATE TEMP TABLE was AS SELECT * FROM pg_temp.undo_catalog_rows(files);
     CREATE TEMP TABLE became AS SELECT * FROM jsonb_populate_recordset(NULL::pg_temp.was, later);
     CALL pg_temp.undo_find_tables(files, wanted);
     CALL pg_temp.undo_find_dropped();
     CALL pg_temp.undo_judge(files, wanted <> '{}');
-    CALL pg_temp.undo_list_tables();
-    CALL pg_temp.undo_list_definitions();
-    CALL pg_temp.undo_postpone_constraints();
-    CALL pg_temp.undo_detach_partitions();
+    CALL pg_temp.undo_list_losses();
+    INSERT INTO pg_temp.steps SELECT 'migration', '' FROM pg_temp.gone
+        WHERE wanted = '{}' AND rel::regclass::text = ANY (present) LIMIT 1;
+    INSERT INTO pg_temp.steps SELECT 'ddl', '' FROM pg_temp.touched WHERE dropped OR rewritten
+        UNION SELECT 'ddl', '' FROM pg_temp.steps WHERE kind = 'migration';
+    IF others IS NOT NULL THEN CALL pg_temp.undo_judge_others(files, others); END IF;
+    IF NOT EXISTS (SELECT FROM pg_temp.steps WHERE kind = 'migration') THEN
+        CALL pg_temp.undo_list_tables();
+        CALL pg_temp.undo_list_definitions();
+        CALL pg_temp.undo_postpone_constraints();
+        CALL pg_temp.undo_detach_partitions();
+    END IF;
     RETURN QUERY TABLE pg_temp.steps;
 END $$;

@@ -2,6 +2,7 @@
 SET client_min_messages = warning;
 SET LOCAL session_replication_role = replica; -- no triggers or cascades; we check foreign keys
 SET jit = off;
+SET check_function_bodies = off;
 SET CONSTRAINTS ALL IMMEDIATE;
 
 CREATE TEMP TABLE undo_tables (
@@ -10,11 +11,24 @@ CREATE TEMP TABLE undo_tables (
     moved bool,              -- a row that was removed and one that was added may be the same
     pages int8[],            -- where the transaction has left its rows: {{first,last},...}
     known name[],            -- today's names of the columns that it had then
+    fields name[],           -- the same in their order then, with NULL for those that are gone
+    changed name[] DEFAULT '{}', -- the columns that its updates have changed
     key_match text,          -- compares the keys of t and s.known_row; NULL if there is no key
     doubtful name[],         -- columns that were added since, whose value in old rows isn't known
+    disputed bool DEFAULT false, -- some rows are contested
     direct bool DEFAULT false, -- all rows are inserted straight from undo_batches_N
     changes int8 DEFAULT 0, removed int8 DEFAULT 0, added int8 DEFAULT 0,
+    quick int8 DEFAULT 0,    -- so many rows were updated straight from there; see undo_done_N
     inserted int8, updated int8, deleted int8);
+CREATE TEMP TABLE undo_options (overwrite bool, merge bool, skip bool, xid xid, run text,
+    done int8,               -- rows in earlier batches
+    back text);              -- see undo_silence()
+CREATE TEMP TABLE undo_totals (n int, inserted int8, updated int8, deleted int8, skipped int8);
+-- Later versions of rows, from the WAL: where each is, its xmin, that of the version from which it
+-- stems (0: the row is new), and a mask of the columns that were changed since; see undo_bit().
+CREATE TEMP TABLE undo_proofs (file oid, place tid, writer int8, origin int8, changed int8);
+CREATE INDEX ON undo_proofs (place, writer);
+CREATE TEMP TABLE undo_reshaped (rel oid); -- there, only rows that have a proof hold later work
 CREATE TEMP TABLE undo_writers (xid int8 PRIMARY KEY); -- rows with these xmins hold no later work
 CREATE TEMP TABLE undo_conflicts (n int, id int8, reason text);
 CREATE TEMP TABLE undo_faults (n int, id int8, reason text); -- of one attempt
@@ -22,7 +36,7 @@ CREATE TEMP TABLE undo_written (); -- a row from each subtransaction that has wr
 CREATE TEMP TABLE undo_job (statement text);
 CREATE TEMP TABLE undo_job_done ();
 INSERT INTO undo_job VALUES (NULL);
-GRANT SELECT ON undo_job, undo_writers TO PUBLIC;
+GRANT SELECT ON undo_job, undo_writers, undo_proofs TO PUBLIC;
 GRANT INSERT ON undo_faults, undo_written, undo_job_done TO PUBLIC;
 
 -- Constraints, defaults and indexes call functions of a table's owner, which must not get our
@@ -51,8 +65,10 @@ BEGIN
         EXECUTE format('CREATE TABLE %1$s (x int); CREATE INDEX ON %1$s (pg_temp.undo_gate(x));
                         INSERT INTO %1$s VALUES (0); ALTER TABLE %1$s OWNER TO %2$s', gate, owner);
     END IF;
-    EXECUTE format('GRANT SELECT ON pg_temp.undo_batches_%1$s, pg_temp.undo_work_%1$s TO %2$s',
-                   n, owner);
+    IF NOT has_table_privilege(owner, 'pg_temp.undo_batches_' || n, 'SELECT') THEN
+        EXECUTE format('GRANT SELECT ON pg_temp.undo_batches_%1$s, pg_temp.undo_work_%1$s TO %2$s',
+                       n, owner);
+    END IF;
     IF forced THEN EXECUTE format('ALTER TABLE %s NO FORCE ROW LEVEL SECURITY', rel); END IF;
     DELETE FROM pg_temp.undo_job_done;
     UPDATE pg_temp.undo_job SET statement = job;
@@ -64,37 +80,79 @@ BEGIN
     IF forced THEN EXECUTE format('ALTER TABLE %s FORCE ROW LEVEL SECURITY', rel); END IF;
 END $$;
 
--- Check that this is the right database. A replication origin, which has no other effect, records
--- for each table that the transaction was taken back there.
-CREATE PROCEDURE pg_temp.undo_begin(xid int8, system int8, db oid, tables oid[]) LANGUAGE plpgsql AS
-    $$
+-- The numbers in [[first, last], ...].
+CREATE FUNCTION pg_temp.undo_xids(runs jsonb) RETURNS SETOF int8 LANGUAGE sql AS
+    $$ SELECT generate_series((r->>0)::int8, (r->>1)::int8) FROM jsonb_array_elements(runs) r $$;
+
+-- Check that this is the right database, and record that the transactions are taken back in these
+-- tables; 0 stands for the schema. Different conditions may overlap, which only a key can show.
+CREATE PROCEDURE pg_temp.undo_begin(system int8, db oid, tables oid[], xids jsonb, condition text,
+    run text, done int8, overwrite bool, merge bool, skip bool) LANGUAGE plpgsql AS $$
 DECLARE
-    t oid; mark text;
+    suffix text := '_' || pg_temp.undo_hash(condition); old record;
 BEGIN
-    IF system <> (pg_control_system()).system_identifier OR txid_status(xid) <> 'committed' OR
+    IF system <> (pg_control_system()).system_identifier OR
+       EXISTS (SELECT FROM pg_temp.undo_xids(xids) x WHERE txid_status(x) <> 'committed') OR
        db <> (SELECT oid FROM pg_database WHERE datname = current_database()) THEN
-        RAISE 'transaction % didn''t run in this database', xid;
+        RAISE 'transaction % didn''t run in this database', xids->0->0;
     END IF;
-    FOREACH t IN ARRAY tables LOOP
-        mark := format('pagefs_undo_%s_%s', xid, t);
-        IF pg_replication_origin_oid(mark) IS NOT NULL THEN
-            RAISE 'transaction % was already taken back in table %; --table chooses others. '
-                'To repeat it there, which doubles rows without a key, first run: '
-                'SELECT pg_replication_origin_drop(%)', xid, t::regclass, quote_literal(mark);
-        END IF;
-        PERFORM pg_replication_origin_create(mark);
+    INSERT INTO pg_temp.undo_options
+    VALUES (overwrite, merge, skip, ((xids->0->>0)::int8 % 4294967296)::text::xid, run, done);
+    IF done <> coalesce((SELECT pg_temp.undo_numbers('at_' || run)), 0) THEN
+        RAISE 'batches were committed since this SQL was made; run pagefs pg undo again';
+    END IF;
+    IF done > 0 THEN RETURN; END IF;
+    FOR old IN SELECT * FROM pg_temp.undo_marks()
+        WHERE rel = ANY (tables) AND xid IN (SELECT pg_temp.undo_xids(xids)) AND
+            ((part = suffix) IS NOT FALSE OR
+             NOT EXISTS (SELECT FROM pg_index WHERE indrelid = rel AND indisprimary))
+    LOOP
+        RAISE 'transaction % was already taken back in %; --table chooses others. '
+            'To repeat it there, which doubles rows without a key, first run: '
+            'SELECT pg_replication_origin_drop(%)', old.xid,
+            coalesce('table ' || nullif(old.rel, 0)::regclass, 'the schema'),
+            quote_literal(old.mark);
+    END LOOP;
+    PERFORM pg_replication_origin_create(concat('pagefs_undo_', list, '_', t, suffix))
+    FROM unnest(tables) t, (
+        SELECT string_agg((CASE WHEN i % 64 = 0 THEN x ELSE step END)::text, '+' ORDER BY x) list
+        FROM (SELECT x, x - lag(x) OVER w step, row_number() OVER w - 1 i
+              FROM pg_temp.undo_xids(xids) x WINDOW w AS (ORDER BY x)) s GROUP BY i / 64) l;
+END $$;
+
+-- If two runs continue at the same place, only one can drop its mark.
+CREATE PROCEDURE pg_temp.undo_note_progress(finished bool) LANGUAGE sql AS $$
+    SET LOCAL lock_timeout = 0;
+    SELECT pg_replication_origin_drop(format('pagefs_undo_at_%s_%s', run, done))
+    FROM pg_temp.undo_options WHERE done > 0;
+    UPDATE pg_temp.undo_options SET done = done + (SELECT sum(changes) FROM pg_temp.undo_tables);
+    SELECT pg_replication_origin_create(format('pagefs_undo_at_%s_%s', run, done))
+    FROM pg_temp.undo_options WHERE NOT finished
+$$;
+
+CREATE PROCEDURE pg_temp.undo_next_batch() LANGUAGE plpgsql AS $$
+DECLARE
+    t pg_temp.undo_tables;
+BEGIN
+    SET LOCAL session_replication_role = replica;
+    DELETE FROM pg_temp.undo_conflicts;
+    DELETE FROM pg_temp.undo_written;
+    FOR t IN UPDATE pg_temp.undo_tables SET changes = 0, removed = 0, added = 0, quick = 0,
+        changed = '{}', direct = false, disputed = false WHERE changes > 0 RETURNING *
+    LOOP
+        EXECUTE format('LOCK TABLE ONLY %2$s IN ROW EXCLUSIVE MODE; TRUNCATE pg_temp.undo_done_%1$s,
+            pg_temp.undo_batches_%1$s, pg_temp.undo_text_%1$s, pg_temp.undo_work_%1$s', t.n, t.rel);
     END LOOP;
 END $$;
 
--- The transaction's own subtransactions, [[first, last], ...], and those of earlier undos: after a
--- later transaction was taken back, its rows are as they were before it.
-CREATE PROCEDURE pg_temp.undo_find_writers(own int8, subxids jsonb) LANGUAGE sql AS $$
-    INSERT INTO pg_temp.undo_writers SELECT DISTINCT x % 4294967296 FROM (SELECT own UNION
-        SELECT generate_series((r->>0)::int8, (r->>1)::int8) FROM jsonb_array_elements(subxids) r
-        UNION SELECT substr(roname, 16)::int8 FROM pg_replication_origin
-            WHERE roname ~ '^pagefs_undo_by_[0-9]+$') w(x);
-    ANALYZE pg_temp.undo_writers
+CREATE PROCEDURE pg_temp.undo_add_writers(runs jsonb) LANGUAGE sql AS $$
+    INSERT INTO pg_temp.undo_writers SELECT x % 4294967296 FROM pg_temp.undo_xids(runs) x
+    ON CONFLICT DO NOTHING
 $$;
+
+-- A column's bit in a mask. Columns that share one only cause needless conflicts.
+CREATE FUNCTION pg_temp.undo_bit(number int) RETURNS int8 LANGUAGE sql AS
+    'SELECT 1::int8 << (number - 1) % 63';
 
 -- The definition of a dropped table refers to others by the names that they had.
 CREATE PROCEDURE pg_temp.undo_expect(rel oid, name text) LANGUAGE plpgsql AS $$
@@ -142,13 +200,24 @@ CREATE FUNCTION pg_temp.undo_list(prefix text, columns name[]) RETURNS text LANG
 CREATE FUNCTION pg_temp.undo_image(prefix text, columns name[]) RETURNS text LANGUAGE sql AS
     $$ SELECT format('concat(ROW(%s)) COLLATE "C"', pg_temp.undo_list(prefix, columns)) $$;
 
+-- Whether all rows have lost the value that a new column had in old ones.
+CREATE FUNCTION pg_temp.undo_is_backfilled(rel regclass, col name, missing text, OUT filled bool)
+LANGUAGE plpgsql AS $$
+BEGIN
+    EXECUTE format('SELECT EXISTS (SELECT FROM ONLY %1$s) AND NOT EXISTS (SELECT FROM ONLY %1$s
+        WHERE CASE WHEN num_nulls(%2$I) = 0 THEN concat(%2$I) END COLLATE "C"
+        IS NOT DISTINCT FROM $1)', rel, col) INTO filled USING missing;
+END $$;
+
 -- Declare table n, by its OID, or with NULL for one that was just made again. columns: as they
--- were, [[number, name, type, modifier, is in the primary key], ...]. file: its relfilenode then.
+-- were, [[number, name, type, modifier, is in the primary key, the type's name], ...].
+-- file: its relfilenode then. checked: a later one, up to which no rewrite has changed values.
 CREATE PROCEDURE pg_temp.undo_table(n int, name text, id oid, columns jsonb, moved bool,
-                                    pages int8[], file oid) LANGUAGE plpgsql AS $$
+                                    pages int8[], file oid, checked oid) LANGUAGE plpgsql AS $$
 DECLARE
     rel regclass := coalesce(id, to_regclass(name)); c jsonb; a pg_attribute; bad text;
     fields text[] := '{}'; known name[] := '{}'; key int2[] := '{}'; key_match text;
+    names name[] := '{}';
 BEGIN
     IF NOT EXISTS (SELECT FROM pg_class WHERE oid = rel AND relkind = 'r') THEN
         RAISE 'table % has been dropped since; --table chooses others', name;
@@ -159,8 +228,15 @@ BEGIN
             CASE WHEN id IS NULL THEN attname = c->>1 ELSE attnum = (c->>0)::int END;
         IF a.attname IS NULL AND
            EXISTS (SELECT FROM pg_attribute WHERE attrelid = rel AND attname = c->>1)
-        OR (a.atttypid, a.atttypmod) <> ((c->>2)::oid, (c->>3)::int) AND
-           NOT ARRAY[a.atttypid, (c->>2)::oid] <@ '{text,varchar}'::regtype[]::oid[] THEN
+        OR a.attname IS NOT NULL AND (CASE
+            WHEN id IS NULL THEN format_type(a.atttypid, a.atttypmod) <> c->>5
+            WHEN pg_relation_filenode(rel) NOT IN (file, checked) AND
+                (SELECT age(x.xmin) BETWEEN 0 AND age(o.xid) FROM pg_temp.undo_options o,
+                 pg_attribute x WHERE (attrelid, attnum) = (rel, a.attnum)) THEN true
+            ELSE (a.atttypid, a.atttypmod) <> ((c->>2)::oid, (c->>3)::int) AND
+                NOT ARRAY[a.atttypid, (c->>2)::oid] <@ '{text,varchar}'::regtype[]::oid[] AND
+                NOT ARRAY[a.atttypid, (c->>2)::oid] <@ '{int2,int4,int8,numeric}'::regtype[]::oid[]
+            END) THEN
             RAISE 'column % of table % has been replaced since, or has another type', c->>1, rel;
         ELSIF a.attname IS NULL THEN
             fields := fields || format('"dropped since %s" text', c->>0);
@@ -168,6 +244,7 @@ BEGIN
             fields := fields || format('%I %s', a.attname, format_type(a.atttypid, a.atttypmod));
             known := known || a.attname;
         END IF;
+        names := names || a.attname;
         IF (c->>4)::bool THEN key := key || coalesce(a.attnum, 0::int2); END IF;
     END LOOP;
     SELECT attname INTO bad FROM pg_constraint
@@ -188,30 +265,41 @@ BEGIN
     HAVING array_agg(attnum ORDER BY attnum) = key;
     -- Postgres remembers what a new column has in old rows, but only until the table is rewritten.
     INSERT INTO pg_temp.undo_tables
-    VALUES (n, rel, coalesce(pg_partition_root(rel), rel), moved, pages, known, key_match, ARRAY(
-        SELECT attname FROM pg_attribute WHERE attrelid = rel AND attnum > 0 AND
-            NOT attisdropped AND attgenerated = '' AND attname <> ALL (known) AND
-            NOT atthasmissing AND (attnotnull OR pg_relation_filenode(rel) <> file)));
+        (n, rel, family, moved, pages, known, fields, key_match, doubtful)
+    VALUES (n, rel, coalesce(pg_partition_root(rel), rel), moved, pages, known, names, key_match,
+        ARRAY(SELECT attname FROM pg_attribute WHERE attrelid = rel AND CASE
+            WHEN attrelid <> rel OR attnum < 0 OR attisdropped OR attgenerated <> '' OR
+                attname = ANY (known) THEN false
+            WHEN NOT atthasmissing AND (attnotnull OR pg_relation_filenode(rel) <> file) THEN true
+            ELSE pg_temp.undo_is_backfilled(rel, attname, array_to_string(attmissingval, ''))
+            END));
     EXECUTE format('CREATE TYPE pg_temp.undo_row_%1$s AS (%2$s);
-        CREATE TABLE pg_temp.undo_batches_%1$s (first int8, pairs text[]);
+        CREATE TABLE pg_temp.undo_batches_%1$s (first int8, pairs text[], contested bool);
+        CREATE TABLE pg_temp.undo_done_%1$s (id int8);
         ALTER TABLE pg_temp.undo_batches_%1$s ALTER pairs SET STORAGE EXTERNAL;
-        CREATE TABLE pg_temp.undo_text_%1$s (id int8, before text, after text);
+        CREATE TABLE pg_temp.undo_text_%1$s (id int8, before text, after text, contested bool);
         CREATE TABLE pg_temp.undo_work_%1$s (id int8, action text, conflict text, loose bool,
-                                             place tid, wanted %3$s, present %3$s);
+            place tid, wanted %3$s, present %3$s, writer int8, needs int8, same bool);
         CREATE INDEX ON pg_temp.undo_work_%1$s USING brin (id) WITH (pages_per_range = 4);
-        GRANT SELECT, INSERT ON pg_temp.undo_text_%1$s, pg_temp.undo_work_%1$s TO %4$s',
+        GRANT SELECT, INSERT ON pg_temp.undo_text_%1$s, pg_temp.undo_work_%1$s,
+            pg_temp.undo_done_%1$s TO %4$s',
         n, array_to_string(fields, ', '), rel,
         (SELECT relowner::regrole FROM pg_class WHERE oid = rel));
 END $$;
 
 -- Changes of table n: each row before the transaction, and after it. NULL: it didn't exist.
-CREATE PROCEDURE pg_temp.undo_rows(table_n int, pairs text[]) LANGUAGE plpgsql AS $$
+-- contested: other work has written them in between. columns: those that differ in any pair.
+CREATE PROCEDURE pg_temp.undo_rows(table_n int, pairs text[], contested bool, columns int[])
+LANGUAGE plpgsql AS $$
 BEGIN
     EXECUTE format('INSERT INTO pg_temp.undo_batches_%1$s
-        SELECT changes, $1 FROM pg_temp.undo_tables WHERE n = %1$s', table_n) USING pairs;
+        SELECT changes, $1, $2 FROM pg_temp.undo_tables WHERE n = %1$s', table_n)
+    USING pairs, contested;
     UPDATE pg_temp.undo_tables SET (changes, added, removed) = (
         SELECT changes + cardinality(pairs) / 2, added + count(*) FILTER (WHERE i % 2 = 1),
             removed + count(*) FILTER (WHERE i % 2 = 0)
-        FROM unnest(array_positions(pairs, NULL)) i)
+        FROM unnest(array_positions(pairs, NULL)) i),
+        changed = ARRAY(SELECT unnest(changed) UNION SELECT fields[i] FROM unnest(columns) i),
+        disputed = disputed OR contested
     WHERE n = table_n;
 END $$;

@@ -27,7 +27,7 @@ mistakes_base() {
 # the mount, which reads the WAL for it, has grown by; not that of Postgres.
 mistakes_measure() {
     local seconds
-    wait_for 60 at_rest
+    test -n "${writers-}" || wait_for 60 at_rest
     read -r seconds mib < <(python3 -B "$here/peak.py" "${daemon_of[$mount]}" "$T/output" \
         "${@:2}") || die "${*:2}: $(tail -n3 "$T/output")"
     result "$1" "$seconds"
@@ -126,4 +126,62 @@ case_mistakes() {
     both=${BENCH_MISTAKES_MIB:-$both}
     mistakes_table "${both%,*}" ''
     mistakes_table "${both#*,}" -large
+}
+
+# ---- large mistakes, in a table with full pages that two clients keep writing --------------------
+
+# undo_writers ROWS: they log each transaction's time, until undo_rest ends them.
+undo_writers() {
+    rm -f "$work"/writer.*
+    printf '%s\n' "\\set id random(1, $1)" 'UPDATE users SET visits = visits + 1 WHERE id = :id;' \
+        '\sleep 5 ms' >"$work/script"
+    spawn "$PGBIN/pgbench" -p $mistakes_port -n -c 2 -T 3600 -f "$work/script" -l \
+        --log-prefix "$work/writer" postgres
+    writers=$!
+}
+undo_rest() { kill -ALRM "$writers" && wait "$writers" || die 'the writers have failed'; }
+
+# undo_measure ROW ARGUMENT…
+undo_measure() {
+    local mib
+    mistakes_measure "$1" pagefs pg undo -V "$mount" --apply "${@:2}"
+    peak=$(awk "BEGIN { print ($mib > $peak ? $mib : $peak) }")
+    test "$(mistakes_sql "$state")" = "$before" || die "$1 has not brought the rows back"
+}
+
+case_undo() {
+    local work=$T/undo sizes=100000,300 writers peak=0 rows small before start xid
+    local mount=$work/mount state='SELECT count(*), sum(hashtext(id || plan)) FROM users'
+    local update="UPDATE users SET plan = 'free'; SELECT txid_current()"
+    test -z "${BENCH_FULL-}" || sizes=1000000,3000
+    IFS=, read -r rows small <<<"${BENCH_UNDO:-$sizes}"
+    mkdir -p "$work" && mkvol "$work/volume" &&
+        mount_vol "$work/volume" "$mount" -o "branch=main,$mount_options" &&
+        pg_init "$mount/data" -N && pg_start "$mount/data" $mistakes_port || die 'no server'
+    mistakes_sql "CREATE TABLE users (id int PRIMARY KEY, email text, plan text, visits int);
+        INSERT INTO users SELECT i, md5(i::text), 'plan ' || i % 5, 0
+        FROM generate_series(1, $rows) i; ANALYZE users; CHECKPOINT"
+    before=$(mistakes_sql "$state")
+    result undo-rows "$rows"
+    result undo-transactions "$small"
+
+    undo_writers "$rows"
+    start=$(now_ns) && xid=$(mistakes_sql "$update")
+    result undo-update "$(awk "BEGIN { print ($(now_ns) - $start) / 1e9 }")"
+    undo_measure undo-whole "$xid"
+    mistakes_sql CHECKPOINT && xid=$(mistakes_sql "$update")
+    undo_rest && undo_writers "$rows"
+    undo_measure undo-batches "$xid" --batch 10000
+    undo_rest
+    result undo-wait "$(awk '$3 > max { max = $3 } END { print max / 1000 }' "$work"/writer.*)"
+
+    undo_writers "$rows" && mistakes_sql CHECKPOINT
+    xid=$(mistakes_sql 'DELETE FROM users WHERE id = 1; SELECT txid_current()')
+    undo_measure undo-one "$xid"
+    mistakes_sql "DO \$\$ BEGIN FOR i IN 1..$small LOOP
+        DELETE FROM users WHERE id = i * $((rows / small)); COMMIT; END LOOP; END \$\$"
+    undo_measure undo-many --since "xid:$xid" --table users --kind delete
+    result undo-memory "$peak"
+    undo_rest
+    pg_stop "$mount/data" immediate && umount_vol "$mount" && rm -rf "$work"
 }

@@ -167,8 +167,8 @@ is "$(q 'select count(*) from a where id in (7, 107)')" 1 "skip doesn't double a
 like "$(<"$T/.out")" 'back, except for 4 skipped rows' '... and says that rows were left'
 
 # A client has referred to a row that is to go, but commits only when we wait for it.
-commit 'insert into a values (50, 50); create index on emptied (v)'
-fails 1 'created or altered index public.emptied_v_idx' 'other DDL is refused by name' \
+commit 'insert into a values (50, 50); create role intern'
+fails 1 'created or altered role intern' 'DDL outside the database is refused by name' \
     pagefs pg undo "$xid"
 q "insert into r values (50, 50); do \$\$ begin
     while not exists (select from pg_locks where not granted) loop perform pg_sleep(0.05); end loop;

@@ -1,0 +1,420 @@
+#include "pg/history/row_versions.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/array.h"
+#include "base/bytes.h"
+#include "base/embed.h"
+#include "base/json.h"
+#include "fs/api/api.h"
+#include "fs/client/client.h"
+#include "pg/cluster/owner.h"
+#include "pg/files/pg_heap_page.h"
+#include "pg/files/pg_page_image.h"
+#include "pg/files/pg_row_write.h"
+
+PFS_EMBED(row_versions_sql, "pg/history/row_versions.sql");
+
+#define MEMORY_MAX_BYTES ((size_t)160 << 20)
+#define HEAPS_MAX        (1 << 14)
+
+/* What a place holds, if not the number of a version plus one. */
+#define AS_IN_BASE   0
+#define NOT_FOLLOWED UINT32_MAX
+
+struct pfs_row_files {
+    FILE *rows;
+    uint64_t rows_bytes;
+    size_t map_bytes;
+    /* The base's page that was read last, and its segment; fd is -1 if there is none. */
+    int fd;
+    size_t heap;
+    uint64_t segment, block;
+    unsigned char page[PFS_PG_PAGE_BYTES_MAX];
+    unsigned char logged[PFS_PG_PAGE_BYTES_MAX];
+    struct pfs_buf old_row, new_row;
+    struct pfs_datum old_values[PFS_ROW_COLUMNS_MAX], new_values[PFS_ROW_COLUMNS_MAX];
+};
+
+static int no_memory(void)
+{
+    return pfs_fail(PFS_ENOMEM, "out of memory");
+}
+
+static int damaged(void)
+{
+    return pfs_fail(PFS_ECORRUPT, "a row in the WAL doesn't fit its earlier version");
+}
+
+static void from_hex(const char *hex, size_t len_bytes, unsigned char *out)
+{
+    for (size_t i = 0; i < len_bytes; i++, hex += 2)
+        out[i] = (unsigned char)(((hex[0] & 15) + (hex[0] > '9' ? 9 : 0)) << 4 |
+                                 ((hex[1] & 15) + (hex[1] > '9' ? 9 : 0)));
+}
+
+/* --- tables ----------------------------------------------------------------------------------- */
+
+static int read_column(const json_t *j, struct pfs_row_attribute *c)
+{
+    const char *hex = pfs_json_string(j, "missing");
+    const size_t len = strlen(hex) / 2;
+    unsigned char *bytes;
+
+    c->len = (int)json_integer_value(json_object_get(j, "len"));
+    c->align = (unsigned)pfs_max64(1, pfs_json_uint(j, "align"));
+    c->key = pfs_json_bool(j, "key");
+    c->dropped = pfs_json_bool(j, "dropped");
+    c->generated = pfs_json_bool(j, "generated");
+    if (!len || c->dropped)
+        return 0;
+    if (!(bytes = calloc(1, len + 4)))
+        return no_memory();
+    from_hex(hex, len, bytes);
+    c->missing = (struct pfs_datum){bytes, c->len > 0 ? (size_t)c->len : pfs_pg_uint32(bytes) >> 2};
+    return c->missing.len > len || (c->len < 0 && c->missing.len < 4) ? damaged() : 0;
+}
+
+int pfs_row_versions_watch(struct pfs_row_versions *v, struct pfs_pg_session *sql, uint32_t oid,
+                           const struct pfs_xid_set *only)
+{
+    int err = v->n_heaps ? 0 : pfs_pg_sql_run(sql, row_versions_sql, 0, NULL);
+
+    if (err ||
+        (err = pfs_pg_sql_run(sql, "select pg_temp.stored_layout($1)", 1,
+                              PFS_ARGS(pfs_path("%u", oid).s))) ||
+        (err = pfs_array_grow(&v->heaps, v->n_heaps, 1, sizeof(*v->heaps))))
+        return err;
+    struct pfs_row_heap *h = &v->heaps[v->n_heaps++];
+
+    *h = (struct pfs_row_heap){.file = json_loads(pfs_pg_sql_value(sql, 0, 0), 0, NULL),
+                               .only = only};
+    const json_t *columns = json_object_get(h->file, "columns");
+    const size_t n = json_array_size(columns);
+
+    if (!pfs_json_uint(h->file, "segment_blocks") || n > PFS_ROW_COLUMNS_MAX ||
+        pfs_json_uint(h->file, "page_bytes") > PFS_PG_PAGE_BYTES_MAX || v->n_heaps > HEAPS_MAX)
+        return pfs_fail(PFS_ENOTSUP, "the rows of table %u can't be read from the WAL", oid);
+    h->layout.type = (uint32_t)pfs_json_uint(h->file, "type");
+    if (!(h->layout.columns = calloc(n + 1, sizeof(*h->layout.columns))))
+        return no_memory();
+    for (; h->layout.n < n && !err; h->layout.n++)
+        err = read_column(json_array_get(columns, h->layout.n), &h->layout.columns[h->layout.n]);
+    json_object_del(h->file, "columns");
+    return err;
+}
+
+/* --- places ----------------------------------------------------------------------------------- */
+
+static uint32_t held_at(const struct pfs_row_heap *h, uint64_t tid)
+{
+    const uint32_t *items = tid >> 16 < h->n_blocks ? h->blocks[tid >> 16] : NULL;
+
+    return items && (uint16_t)tid < items[0] ? items[1 + (uint16_t)tid] : AS_IN_BASE;
+}
+
+static int put_at(struct pfs_row_versions *v, struct pfs_row_heap *h, uint64_t tid, uint32_t what)
+{
+    const size_t block = tid >> 16, item = (uint16_t)tid;
+    const size_t more = block < h->n_blocks ? 0 : block + 1 - h->n_blocks;
+
+    v->files->map_bytes += more * sizeof(*h->blocks);
+    if (v->files->map_bytes + v->n * sizeof(*v->all) > MEMORY_MAX_BYTES)
+        return pfs_fail(PFS_ENOMEM, "too many rows were written to follow them all");
+    if (more && pfs_array_grow(&h->blocks, h->n_blocks, more, sizeof(*h->blocks)))
+        return no_memory();
+    while (h->n_blocks <= block)
+        h->blocks[h->n_blocks++] = NULL;
+    uint32_t *items = h->blocks[block];
+
+    if (!items || item >= items[0]) {
+        const size_t had = items ? items[0] : 0, n = item + 16;
+
+        if (!(items = realloc(items, (n + 1) * sizeof(*items))))
+            return no_memory();
+        memset(items + 1 + had, 0, (n - had) * sizeof(*items));
+        items[0] = (uint32_t)n;
+        h->blocks[block] = items;
+        v->files->map_bytes += (n - had) * sizeof(*items);
+    }
+    items[1 + item] = what;
+    return 0;
+}
+
+/* A live row stays as it is, but a server that prunes its page moves it there. So the page is read
+ * until it is the same twice. Returns 1 if the base has no such row. */
+static int find_in_base(struct pfs_row_versions *v, size_t heap, uint64_t tid,
+                        struct pfs_pg_row_write *row)
+{
+    const json_t *file = v->heaps[heap].file;
+    const uint64_t size = pfs_json_uint(file, "page_bytes"), block = tid >> 16;
+    const uint64_t blocks = pfs_max64(1, pfs_json_uint(file, "segment_blocks"));
+    struct pfs_row_files *f = v->files;
+
+    if (f->fd < 0 || f->heap != heap || f->segment != block / blocks) {
+        const unsigned segment = (unsigned)(block / blocks);
+        const struct pfs_path name =
+            pfs_path("%s%s%.0u", pfs_json_string(file, "path"), segment ? "." : "", segment);
+        int fd, err = pfs_pg_open_as_owner(v->base->cluster.data, name.s, O_RDONLY, &fd);
+
+        if (err)
+            return err == PFS_ENOENT ? 1 : err;
+        if (f->fd >= 0)
+            close(f->fd);
+        f->fd = fd;
+        f->heap = heap;
+        f->segment = segment;
+        f->block = UINT64_MAX;
+    }
+    while (f->block != block) {
+        unsigned char again[PFS_PG_PAGE_BYTES_MAX];
+        const ssize_t got = pread(f->fd, again, size, (off_t)(block % blocks * size));
+
+        if (got != (ssize_t)size)
+            return got < 0 ? pfs_fail_errno(errno, "%s", pfs_json_string(file, "path")) : 1;
+        f->block = memcmp(again, f->page, size) == 0 ? block : UINT64_MAX;
+        memcpy(f->page, again, size);
+    }
+    return !pfs_pg_row_on_page(f->page, size, (uint16_t)tid, row);
+}
+
+/* --- versions --------------------------------------------------------------------------------- */
+
+static int add_version(struct pfs_row_versions *v, struct pfs_row_version version,
+                       const unsigned char *bytes, size_t len)
+{
+    struct pfs_row_files *f = v->files;
+
+    if (pfs_array_grow(&v->all, v->n, 1, sizeof(version)))
+        return no_memory();
+    if (fwrite(bytes, 1, len, f->rows) != len)
+        return pfs_fail_errno(errno, "a temporary file in /tmp");
+    version.at = f->rows_bytes & ((UINT64_C(1) << 47) - 1);
+    version.len = (uint16_t)len;
+    f->rows_bytes += len;
+    v->all[v->n++] = version;
+    return put_at(v, &v->heaps[version.heap], version.tid, (uint32_t)v->n);
+}
+
+int pfs_row_versions_get(struct pfs_row_versions *v, const struct pfs_row_version *version,
+                         struct pfs_buf *bytes, struct pfs_datum *values)
+{
+    FILE *rows = v->files->rows;
+
+    bytes->len = 0;
+    if (!pfs_buf_extend(bytes, version->len))
+        return no_memory();
+    if (fflush(rows) != 0 ||
+        pread(fileno(rows), bytes->data, bytes->len, (off_t)version->at) != (ssize_t)bytes->len)
+        return pfs_fail_errno(errno, "a temporary file in /tmp");
+    return pfs_row_split(&v->heaps[version->heap].layout,
+                         (struct pfs_datum){bytes->data, bytes->len}, values);
+}
+
+static struct pfs_row_version first_version(size_t heap, uint64_t tid, uint32_t xid)
+{
+    return (struct pfs_row_version){.tid = tid & ((UINT64_C(1) << 48) - 1),
+                                    .heap = heap & (HEAPS_MAX - 1),
+                                    .is_first = true,
+                                    .xmin = xid};
+}
+
+/* *out is NULL if the row isn't followed. */
+static int find_version(struct pfs_row_versions *v, size_t heap, uint64_t tid,
+                        struct pfs_row_version **out)
+{
+    const struct pfs_row_heap *h = &v->heaps[heap];
+    const uint32_t held = held_at(h, tid);
+    struct pfs_pg_row_write row = {0};
+    int err;
+
+    *out = held == AS_IN_BASE || held == NOT_FOLLOWED ? NULL : &v->all[held - 1];
+    if (held != AS_IN_BASE)
+        return 0;
+    if ((err = find_in_base(v, heap, tid, &row)))
+        return err < 0 ? err : v->committed ? damaged() : 0;
+    if (h->only && !pfs_xid_set_has(h->only, row.xid))
+        return 0;
+    struct pfs_row_version first = first_version(heap, tid, row.xid);
+
+    first.in_base = true;
+    first.base_xmin = row.xid;
+    if (!(err = add_version(v, first, row.bytes, row.len_bytes)))
+        *out = &v->all[v->n - 1];
+    return err;
+}
+
+/* Put the new row of an update together. */
+static int complete(const struct pfs_pg_row_write *w, const struct pfs_buf *old,
+                    struct pfs_buf *out)
+{
+    const size_t at = pfs_row_columns_at((struct pfs_datum){w->bytes, w->len_bytes});
+    const size_t old_at = pfs_row_columns_at((struct pfs_datum){old->data, old->len});
+
+    out->len = 0;
+    if (!at || w->prefix_bytes + w->suffix_bytes > old->len - old_at ||
+        pfs_buf_add(out, w->bytes, at) || pfs_buf_add(out, old->data + old_at, w->prefix_bytes) ||
+        pfs_buf_add(out, w->bytes + at, w->len_bytes - at) ||
+        pfs_buf_add(out, old->data + old->len - w->suffix_bytes, w->suffix_bytes))
+        return damaged();
+    return 0;
+}
+
+static uint64_t changed_columns(const struct pfs_row_layout *l, const struct pfs_row_files *f)
+{
+    uint64_t changed = 0, outside_key = 0;
+
+    for (unsigned i = 0; i < l->n; i++) {
+        const uint64_t bit = UINT64_C(1) << i % PFS_ROW_MASK_BITS;
+
+        outside_key |= l->columns[i].key ? 0 : bit;
+        changed |= pfs_datum_is_same(&l->columns[i], f->old_values[i], f->new_values[i]) ? 0 : bit;
+    }
+    return changed ? changed : outside_key;
+}
+
+static int follow(struct pfs_row_versions *v, size_t heap, const struct pfs_pg_row_write *w)
+{
+    struct pfs_row_version *old = NULL, version = first_version(heap, w->new_tid, w->xid);
+    struct pfs_row_heap *h = &v->heaps[heap];
+    struct pfs_row_files *f = v->files;
+    int err = 0;
+
+    if (!w->old_tid && !h->only)
+        return add_version(v, version, w->bytes, w->len_bytes);
+    if (w->old_tid && !pfs_xid_set_has(&v->forgotten, w->xid))
+        err = find_version(v, heap, w->old_tid, &old);
+    if (err || !old)
+        return err || !w->new_tid ? err : put_at(v, h, w->new_tid, NOT_FOLLOWED);
+    if (v->committed && old->xmax)
+        return damaged();
+    old->xmax = w->xid;
+    old->leaves_partition = w->leaves_partition;
+    if (!w->new_tid || (err = pfs_row_versions_get(v, old, &f->old_row, f->old_values)) ||
+        (err = complete(w, &f->old_row, &f->new_row)) ||
+        (err = pfs_row_split(&h->layout, (struct pfs_datum){f->new_row.data, f->new_row.len},
+                             f->new_values)))
+        return err;
+    old->next = (uint32_t)v->n;
+    version.is_first = false;
+    version.base_xmin = old->base_xmin;
+    version.changed = old->changed;
+    if (!pfs_xid_set_has(&v->neutral, w->xid))
+        version.changed |= changed_columns(&h->layout, f);
+    return add_version(v, version, f->new_row.data, f->new_row.len);
+}
+
+/* --- reading the WAL -------------------------------------------------------------------------- */
+
+static int follow_line(struct pfs_row_versions *v, const char *line, const char *end)
+{
+    uint64_t n[7];
+
+    for (unsigned i = 0; i < 7; i++) {
+        char *rest;
+
+        n[i] = strtoull(line, &rest, 10);
+        if (rest >= end)
+            return damaged();
+        line = rest + 1;
+    }
+    const struct pfs_pg_row_write w = {.xid = (uint32_t)n[1],
+                                       .old_tid = n[2],
+                                       .new_tid = n[3],
+                                       .leaves_partition = n[4],
+                                       .prefix_bytes = (uint16_t)n[5],
+                                       .suffix_bytes = (uint16_t)n[6],
+                                       .bytes = v->files->logged,
+                                       .len_bytes = (size_t)(end - line) / 2};
+
+    if (n[0] >= v->n_heaps || w.len_bytes > sizeof(v->files->logged))
+        return damaged();
+    if (v->committed && !pfs_xid_set_has(v->committed, w.xid))
+        return 0;
+    from_hex(line, w.len_bytes, v->files->logged);
+    return follow(v, n[0], &w);
+}
+
+static int on_lines(void *ctx, json_t *element)
+{
+    const char *line = pfs_json_string(element, "lines"), *end;
+    int err = pfs_pg_sides_tick();
+
+    for (; !err && (end = strchr(line, '\n')); line = end + 1)
+        err = follow_line(ctx, line, end);
+    json_decref(element);
+    return err;
+}
+
+static int on_list(void *ctx, json_t *answer, const char *key)
+{
+    (void)ctx, (void)answer, (void)key;
+    return 0;
+}
+
+static int open_files(struct pfs_row_versions *v)
+{
+    if (!(v->files = calloc(1, sizeof(*v->files))))
+        return no_memory();
+    v->files->fd = -1;
+    pfs_buf_init(&v->files->old_row, PFS_PG_PAGE_BYTES_MAX);
+    pfs_buf_init(&v->files->new_row, PFS_PG_PAGE_BYTES_MAX);
+    if (!(v->files->rows = tmpfile()))
+        return pfs_fail_errno(errno, "a temporary file in /tmp");
+    return pfs_pg_sql_run(v->base->sql, "checkpoint", 0, NULL);
+}
+
+int pfs_row_versions_read(struct pfs_row_versions *v, json_t *request)
+{
+    const struct pfs_api_list list = {on_list, on_lines, v};
+    struct pfs_client *client = NULL;
+    json_t *files, *reply = NULL;
+    int err = 0;
+
+    if (v->n_heaps == 0 || (!v->files && (err = open_files(v))))
+        return err;
+    files = json_array();
+    for (size_t i = 0; i < v->n_heaps; i++)
+        json_array_append(files, v->heaps[i].file);
+    json_object_set_new(request, "files", files);
+    pfs_json_set_uint(request, "page_bytes", pfs_json_uint(v->heaps[0].file, "page_bytes"));
+    if (!(err = pfs_client_open(v->base->branch.volume, &client)) &&
+        !(err = pfs_client_stream(client, request, &list, &reply)))
+        pfs_json_set_text(request, "since_pg_lsn", pfs_json_string(reply, "end_pg_lsn"));
+    pfs_client_close(client);
+    json_decref(reply);
+    return err;
+}
+
+void pfs_row_versions_release(struct pfs_row_versions *v)
+{
+    for (size_t k = 0; k < v->n_heaps; k++) {
+        struct pfs_row_heap *h = &v->heaps[k];
+
+        for (size_t i = 0; i < h->n_blocks; i++)
+            free(h->blocks[i]);
+        for (unsigned i = 0; i < h->layout.n; i++)
+            free((void *)h->layout.columns[i].missing.bytes);
+        free(h->blocks);
+        free(h->layout.columns);
+        json_decref(h->file);
+    }
+    if (v->files) {
+        if (v->files->fd >= 0)
+            close(v->files->fd);
+        if (v->files->rows)
+            fclose(v->files->rows);
+        pfs_buf_release(&v->files->old_row);
+        pfs_buf_release(&v->files->new_row);
+    }
+    pfs_xid_set_release(&v->neutral);
+    pfs_xid_set_release(&v->forgotten);
+    free(v->files);
+    free(v->heaps);
+    free(v->all);
+    *v = (struct pfs_row_versions){0};
+}

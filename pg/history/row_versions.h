@@ -1,0 +1,66 @@
+/* Follows rows through the WAL, from version to version.
+ *
+ * The WAL has each new version of a row, and the place of the one that it replaces. That one is
+ * either in the WAL, too, or it is a live row of the *base*: a side from before these writes. So no
+ * page has to be redone, and it doesn't matter what VACUUM has removed since. The rows' bytes are
+ * kept in a temporary file. Threads: only the main one. */
+#ifndef PFS_PG_HISTORY_ROW_VERSIONS_H
+#define PFS_PG_HISTORY_ROW_VERSIONS_H
+
+#include "pg/files/xid_set.h"
+#include "pg/history/row_layout.h"
+#include "pg/history/side.h"
+
+#define PFS_ROW_MASK_BITS 63 /* column n has the bit (n - 1) % 63 */
+
+struct pfs_row_version {
+    uint64_t at : 47, len : 16, leaves_partition : 1; /* in the file */
+    uint64_t tid : 48, heap : 14, is_first : 1, in_base : 1;
+    /* The columns that were changed since the first version. An update that changes nothing was
+     * meant to set something, so it counts for all columns outside the key. */
+    uint64_t changed;
+    uint32_t xmin, xmax;
+    uint32_t base_xmin; /* of the first version; 0 if the row is newer than the base */
+    uint32_t next;      /* 0: none */
+};
+
+struct pfs_row_heap {
+    json_t *file; /* from row_versions.sql */
+    struct pfs_row_layout layout;
+    const struct pfs_xid_set *only; /* follow only the base's rows with these xmins; NULL: all */
+    size_t n_blocks;
+    uint32_t **blocks; /* for each: its number of items, and then the version at each */
+};
+
+/* Set the first fields, and leave the rest zeros. */
+struct pfs_row_versions {
+    struct pfs_pg_side *base;
+    /* Unless NULL, read only the writes of these, which are all that committed after the base up to
+     * some point. A row that can't be followed is then an error. */
+    const struct pfs_xid_set *committed;
+    struct pfs_xid_set neutral;   /* their updates don't count as changes */
+    struct pfs_xid_set forgotten; /* rows that they write are no longer followed */
+
+    size_t n_heaps, n;
+    struct pfs_row_heap *heaps;
+    struct pfs_row_version *all; /* each after its predecessor */
+    struct pfs_row_files *files;
+};
+
+/* Add a table, as a session sees it. Errors: PFS_ENOTSUP it is no heap. */
+int pfs_row_versions_watch(struct pfs_row_versions *v, struct pfs_pg_session *sql, uint32_t oid,
+                           const struct pfs_xid_set *only) PFS_MUST_USE;
+
+/* Read the writes that a request for pg.writes asks for; the tables are added to it. Its
+ * since_pg_lsn is then advanced, so that the next call continues.
+ * Errors: PFS_ENOMEM there are too many; PFS_ECORRUPT; those of the operation. */
+int pfs_row_versions_read(struct pfs_row_versions *v, json_t *request) PFS_MUST_USE;
+
+/* Read a version into *bytes, and point to its columns. */
+int pfs_row_versions_get(struct pfs_row_versions *v, const struct pfs_row_version *version,
+                         struct pfs_buf *bytes, struct pfs_datum *values) PFS_MUST_USE;
+
+/* Leaves zeros. */
+void pfs_row_versions_release(struct pfs_row_versions *v);
+
+#endif

@@ -1,0 +1,33 @@
+
+-- Replication origins, which have no other effect, record what was taken back:
+--     pagefs_undo_7421+2+5_16390[_HASH]  7421, 7423 and 7428 in a table; with the hash of --where
+--     pagefs_undo_at_HASH_5000           a run in batches has committed so many rows
+--     pagefs_undo_by_7500                this subtransaction has written rows for an undo
+CREATE FUNCTION pg_temp.undo_marks()
+RETURNS TABLE (xid int8, rel oid, part text, mark text, writer int8) LANGUAGE sql AS $$
+    SELECT sum(step::int8) OVER (PARTITION BY roname ORDER BY i)::int8, m[2]::oid, m[3], roname,
+        o.xmin::text::int8
+    FROM pg_replication_origin o, regexp_match(roname, '^pagefs_undo_([0-9+]+)_(\d+)(_\w+)?$') m,
+        unnest(string_to_array(m[1], '+')) WITH ORDINALITY u(step, i)
+$$;
+CREATE FUNCTION pg_temp.undo_numbers(prefix text) RETURNS SETOF int8 LANGUAGE sql AS $$
+    SELECT substring(roname FROM '\d+$')::int8 FROM pg_replication_origin
+    WHERE roname ~ ('^pagefs_undo_' || prefix || '_\d+$')
+$$;
+CREATE FUNCTION pg_temp.undo_hash(words text) RETURNS text LANGUAGE sql AS
+    $$ SELECT left(encode(sha256(textsend(words)), 'hex'), 16) $$;
+
+-- Changes when objects are created, dropped or replaced, or columns are altered.
+CREATE FUNCTION pg_temp.undo_schema_version() RETURNS text LANGUAGE sql AS $$
+    WITH lasting AS (SELECT oid FROM pg_namespace WHERE nspname !~ '^pg_(toast|temp)'),
+    rels AS (SELECT oid FROM pg_class WHERE oid >= 16384 AND relnamespace IN (TABLE lasting))
+    SELECT concat(sum(hashtextextended(part, 0))) FROM (
+        SELECT oid || oid::regclass::text FROM rels UNION ALL
+        SELECT xmin::text FROM pg_attribute WHERE attrelid IN (TABLE rels) UNION ALL
+        SELECT xmin::text FROM pg_constraint WHERE conrelid IN (TABLE rels) UNION ALL
+        SELECT xmin::text FROM pg_trigger WHERE tgrelid IN (TABLE rels) UNION ALL
+        SELECT xmin::text FROM pg_rewrite WHERE ev_class IN (TABLE rels) UNION ALL
+        SELECT xmin::text FROM pg_policy WHERE polrelid IN (TABLE rels) UNION ALL
+        SELECT xmin::text FROM pg_proc WHERE oid >= 16384 AND pronamespace IN (TABLE lasting)
+    ) p(part)
+$$;

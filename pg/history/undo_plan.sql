@@ -1,0 +1,229 @@
+
+-- The columns that an UPDATE can't be trusted with: unique values may have to swap.
+CREATE FUNCTION pg_temp.undo_fixed_columns(rel regclass) RETURNS name[] LANGUAGE sql AS $$
+    WITH used AS (
+        SELECT unnest(indkey::int2[] || ARRAY(SELECT refobjsubid::int2 FROM pg_depend WHERE
+            (classid, objid, refobjid) = ('pg_class'::regclass, indexrelid, rel))) AS number
+        FROM pg_index WHERE indrelid = rel AND (indisunique OR indisexclusion)),
+    columns AS (SELECT *, attnum IN (TABLE used) AS is_used FROM pg_attribute
+                WHERE attrelid = rel AND attnum > 0 AND NOT attisdropped)
+    SELECT ARRAY(SELECT attname FROM columns WHERE attgenerated = '' AND
+        (is_used OR attidentity = 'a' OR
+                 EXISTS (SELECT FROM columns WHERE is_used AND attgenerated <> '')))
+$$;
+-- Today's columns that can be written: those that it had then, or the others.
+CREATE FUNCTION pg_temp.undo_columns(t pg_temp.undo_tables, old bool) RETURNS name[]
+    LANGUAGE sql AS $$
+    SELECT ARRAY(SELECT attname FROM pg_attribute WHERE attrelid = t.rel AND attnum > 0 AND
+        NOT attisdropped AND attgenerated = '' AND (attname = ANY (t.known)) = old ORDER BY attnum)
+$$;
+
+-- The fields of the row to write. A column that was added since keeps its value, or has that of
+-- other old rows. With `merge`, so does a column that the transaction hasn't changed.
+CREATE FUNCTION pg_temp.undo_wanted(t pg_temp.undo_tables, merge bool) RETURNS text
+LANGUAGE sql AS $$
+    SELECT string_agg(format(CASE
+        WHEN attname <> ALL (t.known) THEN CASE WHEN NOT atthasmissing THEN '(present).%1$I'
+            ELSE 'CASE WHEN place IS NULL THEN %4$L::%5$s ELSE (present).%1$I END' END
+        WHEN NOT $2 THEN '(before).%1$I'
+        ELSE 'CASE WHEN stays AND place IS NOT NULL AND %2$s = %3$s
+              THEN (present).%1$I ELSE (before).%1$I END' END,
+        attname, pg_temp.undo_image('(before).', ARRAY[attname]),
+        pg_temp.undo_image('(known_row).', ARRAY[attname]),
+        array_to_string(attmissingval, ''), format_type(atttypid, atttypmod)), ', ' ORDER BY attnum)
+    FROM pg_attribute WHERE attrelid = t.rel AND attnum > 0 AND NOT attisdropped
+$$;
+
+-- Why the values forbid taking a change back, as an expression; NULL if they don't.
+CREATE FUNCTION pg_temp.undo_conflict(t pg_temp.undo_tables, overwrite bool)
+RETURNS text LANGUAGE sql AS $$
+    SELECT format($case$CASE WHEN %1$L THEN NULL
+            WHEN contested THEN 'other work has written it between the transactions'
+            WHEN place IS NULL THEN CASE WHEN stays THEN %2$L ELSE %3$L END
+            WHEN was AND %4$s = %5$s THEN NULL
+            WHEN NOT stays THEN 'its key is in use again'
+            WHEN NOT same AND (NOT was %6$s) THEN 'it was changed again' END$case$,
+        overwrite AND t.key_match IS NOT NULL,
+        CASE WHEN t.key_match IS NULL THEN 'it was changed or deleted since' ELSE 'it is gone' END,
+        CASE WHEN NOT overwrite THEN 'its value in the new column ' || quote_ident(t.doubtful[1]) ||
+            ' isn''t known; overwrite gives it the default' END,
+        pg_temp.undo_image('(present).', cols), pg_temp.undo_image('(before).', cols),
+        -- A column that the transaction has changed has a third value.
+        (SELECT string_agg(format(' OR %2$s <> %3$s AND %1$s NOT IN (%2$s, %3$s)',
+                pg_temp.undo_image('(present).', ARRAY[c]),
+                pg_temp.undo_image('(before).', ARRAY[c]),
+                pg_temp.undo_image('(known_row).', ARRAY[c])), '') FROM unnest(cols) c))
+    FROM pg_temp.undo_columns(t, true) cols
+$$;
+
+-- Whether a row has the values that the transaction left, and none in columns added since.
+CREATE FUNCTION pg_temp.undo_same(t pg_temp.undo_tables) RETURNS text LANGUAGE sql AS $$
+    SELECT concat(pg_temp.undo_image('(present).', cols), ' = ',
+        pg_temp.undo_image('(known_row).', cols),
+        (SELECT string_agg(format(' AND (num_nulls((present).%1$I) = 1 OR
+                concat(ARRAY[(present).%1$I]) = %2$L)', attname, concat(attmissingval)), '')
+         FROM pg_attribute
+         WHERE attrelid = t.rel AND attname = ANY (pg_temp.undo_columns(t, false))))
+    FROM pg_temp.undo_columns(t, true) cols
+$$;
+
+-- The mask of the columns that later work must have left alone: the key, and those to restore.
+CREATE FUNCTION pg_temp.undo_needs(t pg_temp.undo_tables) RETURNS text LANGUAGE sql AS $$
+    SELECT concat('0', string_agg(format(' | CASE WHEN %L OR %s <> %s THEN %s::int8 ELSE 0 END',
+        attnum = ANY (conkey), pg_temp.undo_image('(before).', ARRAY[attname]),
+        pg_temp.undo_image('(known_row).', ARRAY[attname]), pg_temp.undo_bit(attnum)), ''))
+    FROM pg_attribute JOIN pg_constraint ON conrelid = attrelid AND contype = 'p'
+    WHERE attrelid = t.rel AND attname = ANY (t.known) AND
+        (attnum = ANY (conkey) OR attgenerated = '' AND attname = ANY (t.changed))
+$$;
+
+-- Whether the row t is the very version that the transaction has left.
+CREATE FUNCTION pg_temp.undo_untouched(rel regclass) RETURNS text LANGUAGE sql AS $$
+    SELECT CASE WHEN $1 IN (TABLE pg_temp.undo_reshaped) THEN format(
+            '((SELECT true FROM pg_temp.undo_proofs p WHERE (p.file, p.place, p.writer) =
+               (%s::oid, t.ctid, t.xmin::text::int8) LIMIT 1) IS NULL)', pg_relation_filenode($1))
+        ELSE format('(t.xmin = %L OR (SELECT true FROM pg_temp.undo_writers w
+                                      WHERE w.xid = t.xmin::text::int8) IS TRUE)', xid) END
+    FROM pg_temp.undo_options
+$$;
+
+-- The common case needs no plan: updates of untouched rows, in columns that are part of no key.
+-- The test of s.id is never true; it keeps the planner from searching the table by xmin.
+CREATE FUNCTION pg_temp.undo_update_quickly(t pg_temp.undo_tables) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+    cols name[] := ARRAY(SELECT unnest(t.changed) INTERSECT
+                         SELECT unnest(pg_temp.undo_columns(t, true)));
+BEGIN
+    IF t.key_match IS NULL OR t.added + t.removed > 0 OR cols = '{}' OR
+        cols && pg_temp.undo_fixed_columns(t.rel) OR t.changed && ARRAY(
+            SELECT attname FROM pg_constraint JOIN pg_attribute ON attrelid = conrelid AND
+            attnum = ANY (conkey) WHERE conrelid = t.rel AND contype = 'f') THEN
+        RETURN;
+    END IF;
+    PERFORM pg_temp.undo_as_owner(t.rel, t.n, format($job$
+        SET LOCAL enable_hashjoin = %7$L; SET LOCAL enable_mergejoin = off;
+        WITH done AS (UPDATE ONLY %2$s t SET (%3$s) = ROW(%4$s)
+            FROM (SELECT first + i / 2 id, r::pg_temp.undo_row_%1$s known_row
+                  FROM pg_temp.undo_batches_%1$s, unnest(pairs) WITH ORDINALITY u(r, i)
+                  WHERE i %% 2 = 1 AND NOT contested OFFSET 0) s
+            WHERE %5$s AND (%6$s OR s.id < 0) RETURNING s.id)
+        INSERT INTO pg_temp.undo_done_%1$s TABLE done;
+        INSERT INTO pg_temp.undo_written DEFAULT VALUES $job$, t.n, t.rel,
+        pg_temp.undo_list('', cols), pg_temp.undo_list('(s.known_row).', cols), t.key_match,
+        pg_temp.undo_untouched(t.rel), -- a scan only pays with many changes on each page
+        t.changes > 1000 + pg_relation_size(t.rel) / 1024));
+    EXECUTE format('UPDATE pg_temp.undo_tables
+        SET quick = (SELECT count(*) FROM pg_temp.undo_done_%1$s) WHERE n = %1$s', t.n);
+EXCEPTION WHEN integrity_constraint_violation OR undefined_function OR undefined_table OR
+    undefined_object THEN -- undo_try() deals with these
+END $$;
+
+-- Find and lock today's row for each change, and decide what to do with it. Rows without a key are
+-- looked for by their values, among those that fulfil `near`.
+CREATE FUNCTION pg_temp.undo_locate(t pg_temp.undo_tables, overwrite bool, merge bool, near text)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    cols name[] := pg_temp.undo_columns(t, true); finder text;
+    fixed name[] := ARRAY(SELECT unnest(cols) INTERSECT
+                          SELECT unnest(pg_temp.undo_fixed_columns(t.rel)));
+BEGIN
+    IF t.key_match IS NOT NULL THEN
+        finder := format('SELECT s.id, s.stays, t.ctid place, ROW(t.*)::%1$s present,
+                CASE WHEN NOT %3$s THEN t.xmin::text::int8 END writer
+            FROM s JOIN ONLY %1$s t ON %2$s FOR UPDATE OF t', t.rel, t.key_match,
+            pg_temp.undo_untouched(t.rel));
+    ELSE
+        finder := format('SELECT id, true stays, place, present, NULL::int8 writer
+            FROM (SELECT id, %2$s image, row_number() OVER (PARTITION BY %2$s) k
+                  FROM s WHERE stays) a
+            JOIN (SELECT *, row_number() OVER (PARTITION BY image) k FROM (
+                SELECT t.ctid place, ROW(t.*)::%1$s present, %3$s image FROM ONLY %1$s t
+                WHERE %4$s AND %3$s IN (SELECT %2$s FROM s WHERE stays) FOR UPDATE OF t) l) b
+            USING (image, k)', t.rel, pg_temp.undo_image('(s.known_row).', cols),
+            pg_temp.undo_image('t.', cols),
+            CASE WHEN t.changes > t.removed THEN near ELSE 'false' END);
+    END IF;
+    PERFORM pg_temp.undo_as_owner(t.rel, t.n, format($job$
+        WITH s AS MATERIALIZED (SELECT id, before IS NOT NULL was, after IS NOT NULL stays,
+                contested, coalesce(after, before)::pg_temp.undo_row_%1$s known_row,
+                (CASE WHEN after IS NOT NULL THEN before END)::pg_temp.undo_row_%1$s earlier
+            FROM pg_temp.undo_text_%1$s),
+        f AS MATERIALIZED (%2$s),
+        pairs AS (
+            SELECT s.*, place, present, writer,
+                CASE WHEN s.stays THEN earlier ELSE known_row END AS before
+            FROM s LEFT JOIN (SELECT * FROM f WHERE stays UNION ALL
+                SELECT * FROM f WHERE NOT stays AND
+                NOT EXISTS (SELECT FROM f o WHERE o.stays AND o.place = f.place)) g USING (id)),
+        plan AS (SELECT *, CASE WHEN was THEN ROW(%3$s)::%9$s END wanted,
+                 stays AND place IS NOT NULL AND %10$s AS same FROM pairs OFFSET 0)
+        INSERT INTO pg_temp.undo_work_%1$s SELECT id,
+            CASE WHEN place IS NULL THEN CASE WHEN was THEN 'insert' END
+                 WHEN NOT was THEN 'delete'
+                 WHEN %4$s = %5$s THEN NULL
+                 WHEN %6$s = %7$s THEN 'update' ELSE 'replace' END,
+            %8$s, was <> stays, place, wanted, present, writer,
+            CASE WHEN writer IS NULL OR NOT stays THEN NULL WHEN was THEN %11$s ELSE -1 END, same
+        FROM plan ORDER BY id $job$,
+        t.n, finder, pg_temp.undo_wanted(t, merge OR NOT overwrite),
+        pg_temp.undo_image('(present).', cols), pg_temp.undo_image('(wanted).', cols),
+        pg_temp.undo_image('(present).', fixed), pg_temp.undo_image('(wanted).', fixed),
+        pg_temp.undo_conflict(t, overwrite), t.rel, pg_temp.undo_same(t), pg_temp.undo_needs(t)));
+END $$;
+
+-- A client that waits for a row would miss it if it were deleted and inserted again, so then the
+-- whole table is locked, before any of its rows.
+CREATE FUNCTION pg_temp.undo_plan(t pg_temp.undo_tables, overwrite bool, merge bool) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+    near bool := t.key_match IS NULL AND t.pages IS NOT NULL; missing bool; replaces bool;
+    whole bool := t.moved AND t.removed > 0 AND t.added > 0;
+BEGIN
+    EXECUTE format('INSERT INTO pg_temp.undo_text_%1$s SELECT id + 1, before, after, contested
+        FROM (SELECT first + i / 2 - 1 id, before, after, contested
+            FROM pg_temp.undo_batches_%1$s, LATERAL (SELECT i, lag(r) OVER () AS before, r AS after
+                FROM unnest(pairs) WITH ORDINALITY u(r, i)) p WHERE i %% 2 = 0) c %2$s;
+        ANALYZE pg_temp.undo_text_%1$s (id)', t.n, CASE WHEN t.quick > 0 THEN format(
+        'FULL JOIN pg_temp.undo_done_%s d USING (id) WHERE d.id IS NULL', t.n) END);
+    LOOP
+        IF whole THEN EXECUTE format('LOCK TABLE ONLY %s IN EXCLUSIVE MODE', t.rel); END IF;
+        BEGIN
+            PERFORM pg_temp.undo_locate(t, overwrite, merge,
+                CASE WHEN NOT near THEN 'true' ELSE format(
+                't.ctid = ANY (ARRAY(SELECT concat(ROW(page, item))::tid
+                 FROM generate_subscripts(%1$L::int8[], 1) i,
+                 generate_series((%1$L::int8[])[i][1], (%1$L::int8[])[i][2]) page,
+                 generate_series(1, %2$s) item))',
+                t.pages, current_setting('block_size')::int / 28) END);
+            EXECUTE format('SELECT bool_or(conflict IS NOT NULL), bool_or(action = ''replace'')
+                            FROM pg_temp.undo_work_%s', t.n) INTO missing, replaces;
+            EXIT WHEN (near AND missing OR replaces AND NOT whole) IS NOT TRUE;
+            RAISE SQLSTATE 'UNDO1';
+        EXCEPTION WHEN SQLSTATE 'UNDO1' THEN
+            near := near AND NOT missing;
+            whole := whole OR replaces IS TRUE;
+        END;
+    END LOOP;
+    EXECUTE format('ANALYZE pg_temp.undo_work_%1$s (id, action); INSERT INTO pg_temp.undo_conflicts
+        SELECT %1$s, id, conflict FROM pg_temp.undo_work_%1$s WHERE conflict IS NOT NULL', t.n);
+END $$;
+
+-- Values can't show that a column was changed and changed back, or that a row was replaced. So a
+-- row that was written again needs a proof, unless an undo has written it, and left it as it was.
+CREATE FUNCTION pg_temp.undo_doubts(t pg_temp.undo_tables)
+RETURNS TABLE (id int8, reason text, is_known bool) LANGUAGE plpgsql AS $$
+BEGIN
+    RETURN QUERY EXECUTE format($query$
+        SELECT id, CASE WHEN same THEN 'it was written again, with the same values'
+            WHEN changed IS NULL THEN 'it may have been replaced; merge goes by its values'
+            ELSE 'it was written again, in the same columns' END, changed IS NOT NULL
+        FROM pg_temp.undo_options o, pg_temp.undo_work_%s w, LATERAL (
+            SELECT bit_or(CASE WHEN (SELECT true FROM pg_temp.undo_writers WHERE xid = origin)
+                               THEN changed ELSE -1 END) changed
+            FROM pg_temp.undo_proofs p WHERE (file, p.place, p.writer) = ($1, w.place, w.writer)) p
+        WHERE needs IS NOT NULL AND action IS NOT NULL AND conflict IS NULL AND
+            NOT o.overwrite AND (same OR NOT o.merge) AND coalesce(changed & needs <> 0,
+                NOT same OR writer NOT IN (SELECT pg_temp.undo_numbers('by'))) $query$, t.n)
+    USING pg_relation_filenode(t.rel);
+END $$;

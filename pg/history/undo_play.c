@@ -1,0 +1,262 @@
+/* Prints the script of an undo, or runs it: in the rehearsal, or on the branch's server.
+ *
+ * Clients of that server go on writing. So once the rows are locked, the WAL is read up to its end,
+ * and tells what was done to them meanwhile. A lock that isn't granted soon makes us release ours
+ * and try again; see undo_patience(). */
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/json.h"
+#include "pg/history/undo_impl.h"
+
+#define CONFLICTS_MAX 1000
+
+struct undo_player {
+    struct pfs_undo_job *job;
+    struct pfs_pg_session *sql; /* NULL: print */
+    bool is_live, has_ddl;
+    size_t proofs; /* so many versions were sent */
+    unsigned tries;
+    uint64_t batches;
+    json_t *tables; /* what the open transaction has written, with the batches before it */
+};
+
+static int send_sql(struct undo_player *p, const char *text)
+{
+    FILE *out = p->job->u->script;
+    const int err = pfs_pg_sides_tick();
+
+    if (err || !*text)
+        return err;
+    if (p->sql)
+        return pfs_pg_sql_run(p->sql, text, 0, NULL);
+    return fputs(text, out) < 0 || fflush(out) != 0
+               ? pfs_fail_errno(errno, "can't write the script")
+               : 0;
+}
+
+static bool has_state(const struct undo_player *p, int err, const char *state)
+{
+    return err == PFS_EIO && p->sql && strcmp(pfs_pg_sql_state(p->sql), state) == 0;
+}
+
+static bool lacks_lock(const struct undo_player *p, int err)
+{
+    return has_state(p, err, "55P03") || has_state(p, err, "40P01");
+}
+
+/* --- later writes ----------------------------------------------------------------------------- */
+
+/* flush: include the newest commits. */
+static int send_proofs(struct undo_player *p, bool flush)
+{
+    struct pfs_undo_job *job = p->job;
+    int err = p->is_live && flush ? pfs_live_server_flush(&job->live) : 0;
+
+    if (!err && p->is_live)
+        err = pfs_undo_later_read(job);
+    while (!err && p->proofs < job->later.n) {
+        char *text = NULL;
+        size_t len;
+        FILE *f = open_memstream(&text, &len);
+
+        if (f)
+            pfs_undo_later_put(job, &p->proofs, f);
+        err = !f || fclose(f) ? pfs_fail(PFS_ENOMEM, "out of memory") : send_sql(p, text);
+        free(text);
+    }
+    return err;
+}
+
+/* Rows that we have written needn't be followed. */
+static int forget_own_rows(struct undo_player *p)
+{
+    struct pfs_xid_set *own = &p->job->later.forgotten;
+    int err = p->is_live ? send_sql(p, "SELECT DISTINCT xmin::text FROM pg_temp.undo_written") : 0;
+
+    for (int i = 0; p->is_live && !err && i < pfs_pg_sql_rows(p->sql); i++)
+        err = pfs_undo_add_xid(p->job, own, strtoull(pfs_pg_sql_value(p->sql, i, 0), NULL, 10));
+    pfs_xid_set_sort(own);
+    return err;
+}
+
+/* --- rows ------------------------------------------------------------------------------------- */
+
+static int try_rows(struct undo_player *p)
+{
+    int err = send_sql(p, pfs_path("SAVEPOINT attempt; SELECT pg_temp.undo_patience(%u);"
+                                   "SELECT pg_temp.undo_prepare()",
+                                   p->tries)
+                              .s);
+
+    if (!err && *pfs_pg_sql_value(p->sql, 0, 0) == 't' && !(err = forget_own_rows(p)))
+        err = send_proofs(p, true);
+    if (!err)
+        err = send_sql(p, "CALL pg_temp.undo_finish(); RELEASE attempt");
+    return err ? err : forget_own_rows(p);
+}
+
+/* The locks of DDL are older than the savepoint, so then the whole script begins again. */
+static int write_rows(struct undo_player *p)
+{
+    const size_t proofs = p->proofs;
+    int err;
+
+    while (lacks_lock(p, err = try_rows(p)) && !p->has_ddl) {
+        p->proofs = proofs;
+        p->tries++;
+        if ((err = send_sql(p,
+                            "ROLLBACK TO attempt; RELEASE attempt; SELECT pg_sleep(random() / 2)")))
+            break;
+    }
+    return err;
+}
+
+static json_t *text_at(const struct undo_player *p, int row, int column)
+{
+    return pfs_json_text(pfs_pg_sql_value(p->sql, row, column));
+}
+
+static json_int_t number_at(const struct undo_player *p, int row, int column)
+{
+    return strtoll(pfs_pg_sql_value(p->sql, row, column), NULL, 10);
+}
+
+static int settle(struct undo_player *p)
+{
+    json_t *conflicts = json_object_get(p->job->result, "conflicts");
+    int err = send_proofs(p, false);
+
+    if (err || (err = p->sql ? write_rows(p) : send_sql(p, "\nCALL pg_temp.undo_run();\n")) ||
+        (err = send_sql(p, "SELECT * FROM pg_temp.undo_list_conflicts() LIMIT 1000;\n")))
+        return err;
+    for (int i = 0;
+         p->sql && i < pfs_pg_sql_rows(p->sql) && json_array_size(conflicts) < CONFLICTS_MAX; i++)
+        json_array_append_new(conflicts,
+                              json_pack("{s:o,s:o,s:o}", "table", text_at(p, i, 0), "reason",
+                                        text_at(p, i, 1), "row", text_at(p, i, 2)));
+    err =
+        send_sql(p, "CALL pg_temp.undo_stop_at_conflicts();\nSELECT * FROM pg_temp.undo_result;\n");
+    json_array_clear(p->tables);
+    for (int i = 0; p->sql && !err && i < pfs_pg_sql_rows(p->sql); i++)
+        json_array_append_new(
+            p->tables, json_pack("{s:o,s:I,s:I,s:I,s:I}", "table", text_at(p, i, 0), "inserted",
+                                 number_at(p, i, 1), "updated", number_at(p, i, 2), "deleted",
+                                 number_at(p, i, 3), "skipped", number_at(p, i, 4)));
+    return has_state(p, err, "UNDO2") ? PFS_ECHANGED : err;
+}
+
+/* --- transactions ----------------------------------------------------------------------------- */
+
+/* A commit waits for ever for a synchronous standby that is away, so a Ctrl-C must end it. */
+static int commit(struct undo_player *p)
+{
+    int err = pfs_pg_sides_tick();
+
+    if (err)
+        return err;
+    if (p->is_live && !p->batches)
+        pfs_progress_show(p->job->u->progress,
+                          "committing; that waits for any synchronous standbys");
+    err = send_sql(p, "COMMIT;\n");
+    if (p->sql)
+        json_object_set_new(p->job->result, "tables", json_copy(p->tables));
+    return err && p->is_live ? PFS_EUNKNOWN : err;
+}
+
+static int end_batch(struct undo_player *p)
+{
+    int err;
+
+    if ((err = settle(p)) ||
+        (err = send_sql(p, "CALL pg_temp.undo_note_progress(finished => false);\n")) ||
+        (err = commit(p)))
+        return err;
+    p->tries = 0;
+    p->batches++;
+    p->job->committed_batches += p->is_live;
+    if (p->sql)
+        pfs_progress_show(p->job->u->progress, "%s: %" PRIu64 " batches",
+                          p->is_live ? "writing" : "rehearsing", p->batches);
+    return send_sql(
+        p, "BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE;\nCALL pg_temp.undo_next_batch();\n");
+}
+
+static int play_piece(struct undo_player *p, enum pfs_undo_piece kind, const char *text)
+{
+    int err = kind == PFS_UNDO_PROOFS ? send_proofs(p, false) : 0;
+
+    if (err || (err = send_sql(p, text)))
+        return err;
+    switch (kind) {
+    case PFS_UNDO_ROWS:
+        return p->job->u->batch_rows ? end_batch(p) : 0;
+    case PFS_UNDO_PROOFS:
+        return send_proofs(p, true);
+    case PFS_UNDO_SETTLE:
+        return settle(p);
+    case PFS_UNDO_TOOLS:
+        return p->sql && p->has_ddl
+                   ? send_sql(p, pfs_path("SELECT pg_temp.undo_patience(%u)", p->tries).s)
+                   : 0;
+    default:
+        return 0;
+    }
+}
+
+static int play_once(struct undo_player *p)
+{
+    FILE *f = p->job->script;
+    char *piece = NULL;
+    size_t room = 0;
+    int err = 0;
+
+    rewind(f);
+    p->proofs = 0;
+    if (p->sql)
+        json_array_clear(json_object_get(p->job->result, "conflicts"));
+    while (!err && getdelim(&piece, &room, '\0', f) > 0)
+        err = play_piece(p, (enum pfs_undo_piece)piece[0], piece + 1);
+    if (!err && (ferror(f) || !feof(f)))
+        err = pfs_fail_errno(errno, "a temporary file in /tmp");
+    free(piece);
+    return err ? err : commit(p);
+}
+
+static int print_title(struct undo_player *p)
+{
+    const uint64_t more = pfs_xid_set_count(&p->job->xids) - 1;
+
+    pfs_progress_clear(p->job->u->progress);
+    return send_sql(
+        p,
+        pfs_path(
+            "-- Takes transaction %" PRIu64 "%s back, %s. Run it as a superuser, in the\n"
+            "-- database in which that ran. To see the rows, search for \"What is taken back\".\n"
+            "\\set ON_ERROR_STOP on\n\\set QUIET on\n",
+            pfs_json_uint(p->job->transaction, "xid"),
+            more ? pfs_path(" and %" PRIu64 " more", more).s : "",
+            p->job->u->batch_rows ? "in batches" : "entirely or not at all")
+            .s);
+}
+
+int pfs_undo_play(struct pfs_undo_job *job, struct pfs_pg_session *sql)
+{
+    struct undo_player p = {.job = job,
+                            .sql = sql,
+                            .is_live = sql && sql != job->sides[PFS_UNDO_NOW].sql,
+                            .has_ddl = job->definitions || job->migration,
+                            .tables = json_array()};
+    int err = sql ? 0 : print_title(&p);
+
+    if (sql)
+        pfs_progress_show(job->u->progress, "%s", p.is_live ? "writing" : "rehearsing on a branch");
+    while (!err && lacks_lock(&p, err = play_once(&p)) && !p.batches) {
+        p.tries++;
+        err = send_sql(&p, "ROLLBACK; SELECT pg_sleep(random() / 2)");
+    }
+    json_decref(p.tables);
+    return err || sql ? err : send_sql(&p, "RESET ALL;\n");
+}

@@ -1,0 +1,336 @@
+/* Finds what several transactions did to a table that other work has written in between.
+ *
+ * The sides can't tell the two apart, so each row's versions are replayed without the mistakes.
+ * Other work keeps its changes. The row is *contested* if that work has written a column after a
+ * mistake did. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/array.h"
+#include "base/embed.h"
+#include "base/json.h"
+#include "pg/files/pg_heap_page.h"
+#include "pg/history/undo_impl.h"
+
+PFS_EMBED(undo_replay_sql, "pg/history/undo_replay.sql");
+
+#define STATEMENT_BYTES (1 << 20)
+#define ROW_MAX_BYTES   ((size_t)256 << 20)
+
+enum { TABLE_HEAP, TOAST_HEAP };
+enum { CHUNK_ID, CHUNK_NUMBER, CHUNK_DATA };
+
+struct toast_chunk {
+    uint32_t id, number, version;
+};
+
+struct row_replay {
+    struct pfs_undo_job *job;
+    struct pfs_row_versions versions;
+    const struct pfs_row_layout *layout;
+    size_t n_chunks;
+    struct toast_chunk *chunks; /* sorted */
+    struct pfs_buf statement, joined, chunk, rows[2];
+    struct pfs_datum values[2][PFS_ROW_COLUMNS_MAX];
+    /* Of the current row: the columns that a mistake has changed, and their values before that. */
+    bool is_wrong[PFS_ROW_COLUMNS_MAX];
+    struct pfs_buf right[PFS_ROW_COLUMNS_MAX], untoasted[PFS_ROW_COLUMNS_MAX];
+};
+
+/* --- values that were toasted after the earlier side ------------------------------------------ */
+
+static int by_chunk(const void *a, const void *b)
+{
+    const struct toast_chunk *x = a, *y = b;
+
+    return x->id != y->id ? (x->id > y->id) - (x->id < y->id)
+                          : (x->number > y->number) - (x->number < y->number);
+}
+
+static int get_chunk(struct row_replay *r, size_t version, struct pfs_datum fields[3])
+{
+    const int err =
+        pfs_row_versions_get(&r->versions, &r->versions.all[version], &r->chunk, fields);
+
+    if (!err &&
+        (fields[CHUNK_ID].len != 4 || fields[CHUNK_NUMBER].len != 4 || !fields[CHUNK_DATA].len))
+        return pfs_fail(PFS_ECORRUPT, "a chunk of a long value is damaged");
+    return err;
+}
+
+static int list_chunks(struct row_replay *r)
+{
+    for (size_t i = 0; i < r->versions.n; i++) {
+        struct pfs_datum fields[PFS_ROW_COLUMNS_MAX];
+        int err;
+
+        if (r->versions.all[i].heap != TOAST_HEAP || r->versions.all[i].in_base)
+            continue;
+        if ((err = get_chunk(r, i, fields)) ||
+            (err = pfs_array_grow(&r->chunks, r->n_chunks, 1, sizeof(*r->chunks))))
+            return err;
+        r->chunks[r->n_chunks++] =
+            (struct toast_chunk){pfs_pg_uint32(fields[CHUNK_ID].bytes),
+                                 pfs_pg_uint32(fields[CHUNK_NUMBER].bytes), (uint32_t)i};
+    }
+    if (r->n_chunks)
+        qsort(r->chunks, r->n_chunks, sizeof(*r->chunks), by_chunk);
+    return 0;
+}
+
+/* After two bytes, a pointer has the value's plain size with a header, its stored size, and its id.
+ * One whose chunks aren't in the WAL stays, since the side has them. */
+static int untoast(struct row_replay *r, struct pfs_datum *value, struct pfs_buf *out)
+{
+    const uint32_t size = (pfs_pg_uint32(value->bytes + 6) & 0x3FFFFFFF) + 4;
+    const uint32_t header = size << 2 | (size < pfs_pg_uint32(value->bytes + 2) ? 2 : 0);
+    const struct toast_chunk first = {.id = pfs_pg_uint32(value->bytes + 10)};
+    const struct toast_chunk *c =
+        r->n_chunks ? bsearch(&first, r->chunks, r->n_chunks, sizeof(first), by_chunk) : NULL;
+    int err;
+
+    if (!c)
+        return 0;
+    out->len = 0;
+    err = pfs_buf_add(out, &header, sizeof(header));
+    for (; !err && c < r->chunks + r->n_chunks && c->id == first.id; c++) {
+        struct pfs_datum fields[PFS_ROW_COLUMNS_MAX];
+
+        if (!(err = get_chunk(r, c->version, fields))) {
+            const struct pfs_datum data = pfs_datum_content(fields[CHUNK_DATA]);
+
+            err = pfs_buf_add(out, data.bytes, data.len);
+        }
+    }
+    *value = (struct pfs_datum){out->data, out->len};
+    return err || out->len == size ? err : pfs_fail(PFS_ECORRUPT, "a long value is incomplete");
+}
+
+/* --- sending rows to the side ----------------------------------------------------------------- */
+
+static int add_text(struct row_replay *r, const char *text)
+{
+    return pfs_buf_add(&r->statement, text, strlen(text));
+}
+
+static int add_row(struct row_replay *r, struct pfs_datum *values)
+{
+    int err = 0;
+
+    if (!values)
+        return add_text(r, "NULL,");
+    for (unsigned i = 0; i < r->layout->n && !err; i++)
+        if (r->layout->columns[i].len < 0 && values[i].bytes && *values[i].bytes == 1)
+            err = untoast(r, &values[i], &r->untoasted[i]);
+    if (err || (err = pfs_row_join(r->layout, values, &r->joined)) || (err = add_text(r, "'\\x")) ||
+        (err = pfs_buf_reserve(&r->statement, 2 * r->joined.len)))
+        return err;
+    for (size_t i = 8; i < 2 * r->joined.len; i++) /* a bytea gets its own length */
+        r->statement.data[r->statement.len++] =
+            (unsigned char)"0123456789abcdef"[r->joined.data[i / 2] >> (i % 2 ? 0 : 4) & 15];
+    return add_text(r, "',");
+}
+
+static int send_rows(struct row_replay *r)
+{
+    if (r->statement.len == 0)
+        return 0;
+    r->statement.data[r->statement.len - 1] = '\0'; /* the last comma */
+    r->statement.len = 0;
+    return pfs_pg_sql_run(r->versions.base->sql, (const char *)r->statement.data, 0, NULL);
+}
+
+static int add_change(struct row_replay *r, size_t id, struct pfs_datum *before,
+                      struct pfs_datum *after, bool contested)
+{
+    int err = r->statement.len ? 0 : add_text(r, "INSERT INTO pg_temp.undo_replayed VALUES ");
+
+    if (err || (err = add_text(r, pfs_path("(%zu,", id).s)) || (err = add_row(r, before)) ||
+        (err = add_row(r, after)) || (err = add_text(r, contested ? "true)," : "false),")))
+        return err;
+    return r->statement.len < STATEMENT_BYTES ? 0 : send_rows(r);
+}
+
+/* --- one row ---------------------------------------------------------------------------------- */
+
+static bool is_mistake(const struct row_replay *r, uint32_t xid)
+{
+    return xid && pfs_xid_set_has(&r->job->own, xid);
+}
+
+static int note_mistake(struct row_replay *r, const struct pfs_datum *old,
+                        const struct pfs_datum *new)
+{
+    int err = 0;
+
+    for (unsigned i = 0; i < r->layout->n && !err; i++) {
+        if (r->is_wrong[i] || pfs_datum_is_same(&r->layout->columns[i], old[i], new[i]))
+            continue;
+        r->is_wrong[i] = true;
+        r->right[i].len = 0;
+        if (old[i].bytes)
+            err = pfs_buf_add(&r->right[i], old[i].bytes, old[i].len);
+    }
+    return err;
+}
+
+static bool contests(const struct row_replay *r, const struct pfs_datum *old,
+                     const struct pfs_datum *new)
+{
+    bool any_wrong = false, any_changed = false;
+
+    for (unsigned i = 0; i < r->layout->n; i++) {
+        const struct pfs_row_attribute *c = &r->layout->columns[i];
+        const bool changed = !c->generated && !pfs_datum_is_same(c, old[i], new[i]);
+
+        if (r->is_wrong[i] && (changed || c->key))
+            return true;
+        any_wrong |= r->is_wrong[i];
+        any_changed |= changed;
+    }
+    return any_wrong && !any_changed;
+}
+
+static int replay_row(struct row_replay *r, size_t first)
+{
+    const struct pfs_row_version *all = r->versions.all, *v = &all[first];
+    const bool was_added = !v->in_base && is_mistake(r, v->xmin);
+    bool contested = false;
+    unsigned now = 0;
+    int err;
+
+    while (!was_added && !is_mistake(r, v->xmax)) {
+        if (!v->next)
+            return 0;
+        v = &all[v->next];
+    }
+    memset(r->is_wrong, 0, r->layout->n);
+    err = pfs_row_versions_get(&r->versions, v, &r->rows[now], r->values[now]);
+    while (!err && v->next) {
+        v = &all[v->next];
+        now = !now;
+        if ((err = pfs_row_versions_get(&r->versions, v, &r->rows[now], r->values[now])))
+            break;
+        if (is_mistake(r, v->xmin))
+            err = note_mistake(r, r->values[!now], r->values[now]);
+        else
+            contested |= was_added || contests(r, r->values[!now], r->values[now]);
+    }
+    const bool was_removed = is_mistake(r, v->xmax);
+
+    if (err || (was_added && was_removed && !(contested && v->leaves_partition)) ||
+        (v->xmax && !was_added && !was_removed && !v->leaves_partition))
+        return err;
+    /* An added row that other work has deleted may have stood for one that a mistake removed. */
+    contested |= v->xmax && !was_removed;
+    if (v->leaves_partition && (!was_removed || contested || r->job->u->where))
+        return pfs_fail(PFS_ENOTSUP,
+                        "a row has moved to another partition, and can't be followed there");
+    for (unsigned i = 0; i < r->layout->n; i++) {
+        const struct pfs_datum right = {r->right[i].len ? r->right[i].data : NULL, r->right[i].len};
+
+        r->values[!now][i] = r->is_wrong[i] ? right : r->values[now][i];
+    }
+    if (!was_removed && !is_mistake(r, v->xmin) &&
+        (err = pfs_undo_add_xid(r->job, &r->job->writers, v->xmin)))
+        return err;
+    return add_change(r, first, was_added ? NULL : r->values[!now],
+                      was_removed ? NULL : r->values[now], contested);
+}
+
+/* --- the table -------------------------------------------------------------------------------- */
+
+static int read_versions(struct row_replay *r, uint32_t oid)
+{
+    struct pfs_row_versions *v = &r->versions;
+    int err = pfs_row_versions_watch(v, v->base->sql, oid, NULL);
+    const uint32_t toast = err ? 0 : (uint32_t)pfs_json_uint(v->heaps[TABLE_HEAP].file, "toast");
+
+    if (err || (toast && (err = pfs_row_versions_watch(v, v->base->sql, toast, NULL))))
+        return err;
+    json_t *request = pfs_undo_request(r->job, "pg.writes", "branch");
+
+    pfs_json_set_text(request, "branch", pfs_json_string(r->job->transaction, "after"));
+    json_object_set_new(request, "xids",
+                        json_pack("[[I, I]]", (json_int_t)v->committed->runs[0].first,
+                                  (json_int_t)v->committed->runs[v->committed->n - 1].last));
+    err = pfs_row_versions_read(v, request);
+    json_decref(request);
+    r->layout = &v->heaps[TABLE_HEAP].layout;
+    return err ? err : list_chunks(r);
+}
+
+static int decode(struct pfs_undo_job *job, const struct pfs_pg_table *t, pfs_pg_row_cb *cb,
+                  void *ctx)
+{
+    struct pfs_pg_session *sql = job->sides[PFS_UNDO_BEFORE].sql;
+    const char *values[2 * PFS_ROW_COLUMNS_MAX];
+    char *query;
+    int err = pfs_pg_sql_run(sql, "select pg_temp.undo_replayed_query($1, pg_temp.undo_typed($2))",
+                             2, PFS_ARGS(t->name, job->where_hex));
+
+    if (err)
+        return job->u->where ? pfs_context(err, "--where") : err;
+    if (!(query = strdup(pfs_pg_sql_value(sql, 0, 0))))
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    err = pfs_pg_sql_stream(sql, query);
+    while (!err && (err = pfs_pg_sql_next(sql)) == 1) {
+        const struct pfs_pg_row_change change = {
+            .contested = *pfs_pg_sql_value(sql, 0, 0) == 't',
+            .old_row = *pfs_pg_sql_value(sql, 0, 1) == 't' ? values : NULL,
+            .new_row = *pfs_pg_sql_value(sql, 0, 2) == 't' ? values + t->n_columns : NULL};
+
+        for (unsigned i = 0; i < 2 * t->n_columns && i < 2 * PFS_ROW_COLUMNS_MAX; i++)
+            values[i] = pfs_pg_sql_nullable(sql, 0, 3 + (int)i);
+        if ((err = cb(ctx, &change)))
+            pfs_pg_sql_abandon(sql);
+    }
+    free(query);
+    return err;
+}
+
+static void for_buffers(struct row_replay *r, void (*work)(struct pfs_buf *))
+{
+    work(&r->statement);
+    work(&r->joined);
+    work(&r->chunk);
+    work(&r->rows[0]);
+    work(&r->rows[1]);
+    for (unsigned i = 0; i < PFS_ROW_COLUMNS_MAX; i++) {
+        work(&r->right[i]);
+        work(&r->untoasted[i]);
+    }
+}
+
+static void init_buffer(struct pfs_buf *b)
+{
+    pfs_buf_init(b, ROW_MAX_BYTES);
+}
+
+int pfs_undo_replay(struct pfs_undo_job *job, const struct pfs_pg_table *t, pfs_pg_row_cb *cb,
+                    void *ctx)
+{
+    struct row_replay *r = calloc(1, sizeof(*r));
+    int err;
+
+    if (!r)
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    r->job = job;
+    r->versions =
+        (struct pfs_row_versions){.base = &job->sides[PFS_UNDO_BEFORE], .committed = &job->window};
+    for_buffers(r, init_buffer);
+    if (!(err = read_versions(r, t->oid)))
+        err = pfs_pg_sql_run(r->versions.base->sql, undo_replay_sql, 0, NULL);
+    for (size_t i = 0; i < r->versions.n && !err; i++)
+        if (r->versions.all[i].is_first && r->versions.all[i].heap == TABLE_HEAP)
+            err = replay_row(r, i);
+    if (!err)
+        err = send_rows(r);
+    pfs_row_versions_release(&r->versions);
+    for_buffers(r, pfs_buf_release);
+    free(r->chunks);
+    free(r);
+    if (!err)
+        err = decode(job, t, cb, ctx);
+    return err && err != PFS_ECANCELED ? pfs_context(err, "%s", t->name) : err;
+}

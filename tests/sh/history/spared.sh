@@ -1,0 +1,17 @@
+# shellcheck shell=bash disable=SC2034
+# For the tests of pg undo: a server whose database `spared` gets all work but the mistakes.
+need_postgres
+need jq
+V=$T/v m=$T/m port=$(free_port)
+export PAGEFS_VOLUME=$V PGDATABASE=postgres
+
+q() { sql "$port" "$@"; }
+both() { q "$1" && q "$1" -d spared || bail "$1"; }
+mistake() { q checkpoint && xid=$(q "begin; select txid_current(); $1; commit") || bail "$1"; }
+undo() { pagefs pg undo "$xid" --apply "$@"; }
+as_if_spared() { is "$(q "$2")" "$(q "$2" -d spared)" "$1"; }
+reasons='[.conflicts[] | .table[7:] + .row[:2] + ": " + .reason] | join("\n")'
+
+mkvol "$V" && mount_vol "$V" "$m" -o branch=main && pg_init "$m/pg" -N --wal-segsize=1 &&
+    pg_start "$m/pg" "$port" fsync=off autovacuum=off client_min_messages=warning &&
+    q 'create database spared' || bail 'no server'

@@ -1,0 +1,105 @@
+/* pagefs pg recover: brings a table, a schema or a database back beside the present one. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/human_text.h"
+#include "base/interrupt.h"
+#include "base/json.h"
+#include "fs/client/locate.h"
+#include "pg/history/recover_object.h"
+#include "tools/cli/moment.h"
+#include "tools/cmd_pg.h"
+
+#define NAME_MAX_BYTES 63
+
+static void print_result(const json_t *result, bool is_database)
+{
+    const json_t *notes = json_object_get(result, "notes");
+
+    for (size_t i = 0; i < json_array_size(notes); i++)
+        fprintf(stderr, "Note: %s\n", pfs_shown(json_string_value(json_array_get(notes, i))));
+    printf("Recovered the %s as %s", pfs_json_string(result, "kind"),
+           pfs_shown(pfs_json_string(result, "name")));
+    if (!is_database)
+        printf(" in database %s", pfs_shown(pfs_json_string(result, "database")));
+    printf(" on %s.\n", pfs_json_string(result, "branch"));
+}
+
+static int recover(char **argv, struct pfs_object_recovery r, bool json)
+{
+    struct pfs_path point, branch;
+    json_t *result;
+    int err = cmd_point(r.volume, argv[optind], r.branch ? r.branch : "", false, &point);
+
+    if (err)
+        return cmd_fail(argv, CMD_FAILED);
+    r.point = point.s;
+    branch = pfs_path("%.*s", (int)strcspn(point.s, "@"), point.s);
+    if (!r.branch && *branch.s && strchr(point.s, '@'))
+        r.branch = branch.s;
+    result = json_object();
+    pfs_catch_interrupts();
+    err = pfs_recover_object(&r, result);
+    if (!err && json)
+        return cmd_print_json(argv, result, false);
+    if (!err)
+        print_result(result, !r.table && !r.schema);
+    json_decref(result);
+    return err ? cmd_fail(argv, CMD_FAILED) : CMD_OK;
+}
+
+static int run(const struct cmd *cmd, int argc, char **argv)
+{
+    struct pfs_object_recovery r = {0};
+    const char *given = NULL;
+    bool json = false;
+    const struct pfs_option options[] = {
+        {"table", 't', .text = &r.table},       {"schema", 'n', .text = &r.schema},
+        {"database", 'd', .text = &r.database}, {"as", .text = &r.name},
+        {"branch", 'b', .text = &r.branch},     {"json", 'j', .flag = &json},
+        {"pgdata", 'D', .text = &r.pg.pgdata},  {"pg-bindir", .text = &r.pg.bindir},
+        {"volume", 'V', .text = &given},        {0},
+    };
+    int code = cmd_options_and_operands(cmd, argc, argv, options, 1, 1,
+                                        "POINT is missing: main@before-xid:7421, for example");
+    char *volume;
+    int err;
+
+    if (code >= 0)
+        return code;
+    if (r.table ? r.schema != NULL : !r.schema && !r.database)
+        return cmd_usage_error(cmd, argv, "name one --table, one --schema, or a --database");
+    if (r.name && (!*r.name || strlen(r.name) > NAME_MAX_BYTES))
+        return cmd_usage_error(cmd, argv, "--as takes a name of 1 to %d bytes", NAME_MAX_BYTES);
+    if ((err = pfs_find_volume(given, &volume)))
+        return cmd_no_volume(cmd, argv, err);
+    r.volume = volume;
+    code = recover(argv, r, json);
+    free(volume);
+    return code;
+}
+
+const struct cmd cmd_pg_recover = {
+    .name = "pg recover",
+    .points_are_operands = true,
+    .summary = "bring back a table, schema or database beside today's",
+    .usage = "[OPTION...] POINT",
+    .help = "Copy a table, a schema or a database from a point in history to the running server,\n"
+            "with pg_dump and pg_restore. Nothing that exists there is replaced.\n"
+            "\n"
+            "  pagefs pg recover main@before-xid:7421 --table orders --as orders_before\n"
+            "\n"
+            "  -t, --table NAME     this table's rows and primary key\n"
+            "  -n, --schema NAME    this schema, with all that is in it\n"
+            "  -d, --database NAME  the database that has it; alone: the whole database\n"
+            "      --as NAME        its new name (default: the old one)\n"
+            "  -b, --branch BRANCH  whose server gets it (default: the branch before the @)\n"
+            "  -j, --json           print the result as JSON\n"
+            "  -D, --pgdata PATH    the data directory, below the root of the branch\n"
+            "      --pg-bindir DIR  Postgres's programs (default: those of the cluster's version)\n"
+            "  -V, --volume VOLUME  its directory, or any path on a mount of it\n"
+            "\n"
+            "Exit codes: 0 recovered, 1 refused or failed, 2 wrong usage.\n",
+    .takes_url = true,
+    .run = run,
+};

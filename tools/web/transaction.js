@@ -1,0 +1,40 @@
+// The dialog for one transaction: its changed rows, and the commands that take it back.
+
+import {$, button, html, send} from './common.js';
+
+const word = (text) => /^[\w@:./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
+const command = (...words) => `pagefs pg ${words.map(word).join(' ')}`;
+
+function tablesOf(t) {
+  const names = [...(t.tables ?? []).map((of) => [of.schema, of.table]),
+    ...(t.ddl ?? []).filter((d) => d.object === 'table').map((d) => [d.schema, d.name])];
+  return [...new Set(names.filter((parts) => parts.every(Boolean)).map((parts) => parts.join('.')))];
+}
+
+// The server decides who may read rows. Each comparison starts two servers, so one runs at a time.
+export function openTransaction(branch, t) {
+  const cluster = t.before?.match(/@\/(.*):before-xid:/)?.[1];
+  const where = cluster ? ['--pgdata', cluster] : [];
+  const undo = (option) => command('undo', '--branch', branch, ...where, `${t.xid}`, option);
+  const rows = html('pre', {class: 'scroll', role: 'status'});
+  const buttons = (t.database && t.before ? tablesOf(t) : []).map((table) => button(table, async () => {
+    rows.textContent = `Comparing ${table}…`;
+    for (const b of buttons) b.disabled = true;
+    rows.textContent = await send('pg.diff', {a: t.before, b: t.after, database: t.database, table}).then(
+      (answer) => answer.text,
+      (error) => `The rows can't be shown here: ${error.message}\nThis command shows them:\n` +
+        command('diff', ...where, '-d', t.database, '-t', table, t.before, t.after));
+    for (const b of buttons) b.disabled = false;
+  }));
+  const close = button('Close', () => dialog.close());
+  const dialog = html('dialog', {id: 'transaction'},
+    html('div', {class: 'bar'}, html('h2', {}, `Transaction ${t.xid}`), close),
+    html('p', {}, 'Rehearse taking it back, and then do it:'),
+    html('pre', {class: 'scroll'}, `${undo('--dry-run')}\n${undo('--apply')}`),
+    html('p', {}, ...buttons), rows);
+  dialog.style.width = 'min(800px, 95vw)';
+  $('#transaction')?.remove();
+  document.body.append(dialog);
+  dialog.showModal();
+  buttons[0]?.click();
+}
