@@ -1,4 +1,4 @@
-/* Requests that read the WAL of a Postgres cluster in history. pagefs(5) describes their answers. */
+/* Requests that read the WAL of a Postgres cluster in history. pagefs(5) has their answers. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>

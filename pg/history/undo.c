@@ -206,7 +206,7 @@ static void suggest_recovery(struct pfs_undo_job *job)
     pfs_json_set_text(job->result, "recover", *database ? command.s : NULL);
 }
 
-/* Only a rehearsal shows that a migration's script loses no later work, so a printed one has one. */
+/* A migration's script is rehearsed even if it is printed: nothing else shows what it loses. */
 static int work(struct pfs_undo_job *job)
 {
     const struct pfs_pg_undo *u = job->u;

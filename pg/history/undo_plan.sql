@@ -94,6 +94,7 @@ LANGUAGE plpgsql AS $$
 DECLARE
     cols name[] := ARRAY(SELECT unnest(t.changed) INTERSECT
                          SELECT unnest(pg_temp.undo_columns(t, true)));
+    action text := 'UPDATE ONLY %s t SET (%s) = ROW(%s) FROM %s RETURNING s.id';
 BEGIN
     IF t.key_match IS NULL OR t.added + t.removed > 0 OR cols = '{}' OR
         cols && pg_temp.undo_fixed_columns(t.rel) OR t.changed && ARRAY(
@@ -101,18 +102,26 @@ BEGIN
             attnum = ANY (conkey) WHERE conrelid = t.rel AND contype = 'f') THEN
         RETURN;
     END IF;
-    PERFORM pg_temp.undo_as_owner(t.rel, t.n, format($job$
-        SET LOCAL enable_hashjoin = %7$L; SET LOCAL enable_mergejoin = off;
-        WITH done AS (UPDATE ONLY %2$s t SET (%3$s) = ROW(%4$s)
-            FROM (SELECT first + i / 2 id, r::pg_temp.undo_row_%1$s known_row
-                  FROM pg_temp.undo_batches_%1$s, unnest(pairs) WITH ORDINALITY u(r, i)
-                  WHERE i %% 2 = 1 AND NOT contested OFFSET 0) s
-            WHERE %5$s AND (%6$s OR s.id < 0) RETURNING s.id)
-        INSERT INTO pg_temp.undo_done_%1$s TABLE done;
-        INSERT INTO pg_temp.undo_written DEFAULT VALUES $job$, t.n, t.rel,
-        pg_temp.undo_list('', cols), pg_temp.undo_list('(s.known_row).', cols), t.key_match,
-        pg_temp.undo_untouched(t.rel), -- a scan only pays with many changes on each page
-        t.changes > 1000 + pg_relation_size(t.rel) / 1024));
+    -- A rehearsal needn't write what no constraint can reject.
+    IF (SELECT rehearsal FROM pg_temp.undo_options) AND NOT EXISTS (
+        SELECT FROM pg_constraint WHERE conrelid = t.rel AND contype = 'c' UNION ALL
+        SELECT FROM pg_attribute WHERE attrelid = t.rel AND attgenerated <> '' UNION ALL
+        SELECT FROM pg_inherits WHERE inhrelid = t.rel) THEN
+        action := 'SELECT s.id FROM ONLY %1$s t, %4$s AND num_nulls(0' || concat((
+            SELECT string_agg(replace(format(', (s.known_row).%I', attname), '%', '%%'), '')
+            FROM pg_attribute WHERE attrelid = t.rel AND attname = ANY (cols) AND attnotnull),
+            ') = 0');
+    END IF;
+    action := format(action, t.rel, pg_temp.undo_list('', cols),
+        pg_temp.undo_list('(s.known_row).', cols), format(
+        '(SELECT first + i / 2 id, r::pg_temp.undo_row_%1$s known_row
+          FROM pg_temp.undo_batches_%1$s, unnest(pairs) WITH ORDINALITY u(r, i)
+          WHERE i %% 2 = 1 AND NOT contested OFFSET 0) s WHERE %2$s AND (%3$s OR s.id < 0)',
+        t.n, t.key_match, pg_temp.undo_untouched(t.rel)));
+    PERFORM pg_temp.undo_as_owner(t.rel, t.n, format(
+        'SET LOCAL enable_hashjoin = off; SET LOCAL enable_mergejoin = off;
+         WITH done AS (%s) INSERT INTO pg_temp.undo_done_%s TABLE done;
+         INSERT INTO pg_temp.undo_written DEFAULT VALUES', action, t.n));
     EXECUTE format('UPDATE pg_temp.undo_tables
         SET quick = (SELECT count(*) FROM pg_temp.undo_done_%1$s) WHERE n = %1$s', t.n);
 EXCEPTION WHEN integrity_constraint_violation OR undefined_function OR undefined_table OR
@@ -180,12 +189,16 @@ DECLARE
     near bool := t.key_match IS NULL AND t.pages IS NOT NULL; missing bool; replaces bool;
     whole bool := t.moved AND t.removed > 0 AND t.added > 0;
 BEGIN
-    EXECUTE format('INSERT INTO pg_temp.undo_text_%1$s SELECT id + 1, before, after, contested
-        FROM (SELECT first + i / 2 - 1 id, before, after, contested
-            FROM pg_temp.undo_batches_%1$s, LATERAL (SELECT i, lag(r) OVER () AS before, r AS after
-                FROM unnest(pairs) WITH ORDINALITY u(r, i)) p WHERE i %% 2 = 0) c %2$s;
-        ANALYZE pg_temp.undo_text_%1$s (id)', t.n, CASE WHEN t.quick > 0 THEN format(
-        'FULL JOIN pg_temp.undo_done_%s d USING (id) WHERE d.id IS NULL', t.n) END);
+    EXECUTE format('INSERT INTO pg_temp.undo_text_%1$s
+        SELECT first + i / 2, before, after, contested
+        FROM pg_temp.undo_batches_%1$s, LATERAL (SELECT i, lag(r) OVER () AS before, r AS after
+            FROM unnest(pairs) WITH ORDINALITY u(r, i) WHERE %2$s) p WHERE i %% 2 = 0;
+        ANALYZE pg_temp.undo_text_%1$s (id)', t.n, CASE WHEN t.quick = 0 THEN 'true' ELSE format(
+        -- The gaps between the rows that are done; as an array, they are sure to be hashed.
+        '(first + (i - 1) / 2 IN (SELECT unnest(ARRAY(SELECT generate_series(last + 1, id - 1)
+            FROM (SELECT id, lag(id, 1, -1::int8) OVER (ORDER BY id) AS last
+                  FROM (TABLE pg_temp.undo_done_%s UNION ALL SELECT %s) d) g
+            WHERE id > last + 1)))) IS TRUE', t.n, t.changes) END);
     LOOP
         IF whole THEN EXECUTE format('LOCK TABLE ONLY %s IN EXCLUSIVE MODE', t.rel); END IF;
         BEGIN

@@ -198,9 +198,10 @@ static int play_piece(struct undo_player *p, enum pfs_undo_piece kind, const cha
     case PFS_UNDO_SETTLE:
         return settle(p);
     case PFS_UNDO_TOOLS:
-        return p->sql && p->has_ddl
-                   ? send_sql(p, pfs_path("SELECT pg_temp.undo_patience(%u)", p->tries).s)
-                   : 0;
+        if (p->sql && p->has_ddl)
+            return send_sql(p, pfs_path("SELECT pg_temp.undo_patience(%u)", p->tries).s);
+        return send_sql(
+            p, p->sql && !p->is_live ? "UPDATE pg_temp.undo_options SET rehearsal = true" : "");
     default:
         return 0;
     }

@@ -19,8 +19,8 @@ BEGIN
         STRICT LANGUAGE internal AS ''byteasend''', rel);
     IF condition IS NOT NULL THEN
         condition := format(E'DELETE FROM pg_temp.undo_replayed WHERE
-            NOT EXISTS (SELECT FROM (SELECT r.* FROM unnest(ARRAY[undo_before, undo_after]) v(bytes),
-                pg_temp.undo_decode(v.bytes) r WHERE v.bytes IS NOT NULL) %I WHERE (%s\n))',
+            NOT EXISTS (SELECT FROM (SELECT r.* FROM unnest(ARRAY[undo_before, undo_after]) v(b),
+                pg_temp.undo_decode(v.b) r WHERE v.b IS NOT NULL) %I WHERE (%s\n))',
             (SELECT relname FROM pg_class WHERE oid = rel), condition);
         SET LOCAL search_path = public;
         EXECUTE condition;

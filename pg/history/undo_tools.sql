@@ -2,6 +2,7 @@
 SET client_min_messages = warning;
 SET LOCAL session_replication_role = replica; -- no triggers or cascades; we check foreign keys
 SET jit = off;
+SET work_mem = '64MB';
 SET check_function_bodies = off;
 SET CONSTRAINTS ALL IMMEDIATE;
 
@@ -22,6 +23,7 @@ CREATE TEMP TABLE undo_tables (
     inserted int8, updated int8, deleted int8);
 CREATE TEMP TABLE undo_options (overwrite bool, merge bool, skip bool, xid xid, run text,
     done int8,               -- rows in earlier batches
+    rehearsal bool,          -- nothing will read the result
     back text);              -- see undo_silence()
 CREATE TEMP TABLE undo_totals (n int, inserted int8, updated int8, deleted int8, skipped int8);
 -- Later versions of rows, from the WAL: where each is, its xmin, that of the version from which it

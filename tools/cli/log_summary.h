@@ -1,5 +1,5 @@
-/* Adds up transactions by minute and table, for `pg log --summary`. A summary is a JSON object, which
- * is empty at first. */
+/* Adds up transactions by minute and table, for `pg log --summary`. A summary is a JSON object,
+ * which is empty at first. */
 #ifndef PFS_TOOLS_CLI_LOG_SUMMARY_H
 #define PFS_TOOLS_CLI_LOG_SUMMARY_H
 
