@@ -12,6 +12,8 @@
 
 enum { HAS_NULLS = 1, HAS_VARIABLE = 2, HAS_POINTERS = 4 };
 
+static const struct pfs_datum null;
+
 static int damaged(void)
 {
     return pfs_fail(PFS_ECORRUPT, "a row doesn't fit the columns of its table");
@@ -51,7 +53,7 @@ int pfs_row_split(const struct pfs_row_layout *l, struct pfs_datum row, struct p
     for (unsigned i = 0; i < l->n; i++) {
         const struct pfs_row_attribute *c = &l->columns[i];
 
-        values[i] = i < n ? (struct pfs_datum){0} : c->missing;
+        values[i] = i < n ? null : c->missing;
         if (i >= n || (has_nulls && !(bitmap[i / 8] >> i % 8 & 1)))
             continue;
         if (c->len > 0 || (at < len && !data[at]))

@@ -16,6 +16,7 @@
 #include "pg/files/pg_heap_page.h"
 #include "pg/files/pg_page_image.h"
 #include "pg/files/pg_row_write.h"
+#include "pg/files/pg_xact_record.h"
 
 PFS_EMBED(row_versions_sql, "pg/history/row_versions.sql");
 
@@ -30,6 +31,7 @@ struct pfs_row_files {
     FILE *rows;
     uint64_t rows_bytes;
     size_t map_bytes;
+    struct pfs_xid_set movers; /* have moved rows between partitions */
     /* The base's page that was read last, and its segment; fd is -1 if there is none. */
     int fd;
     size_t heap;
@@ -134,7 +136,7 @@ static int put_at(struct pfs_row_versions *v, struct pfs_row_heap *h, uint64_t t
     if (!items || item >= items[0]) {
         const size_t had = items ? items[0] : 0, n = item + 16;
 
-        if (!(items = realloc(items, (n + 1) * sizeof(*items))))
+        if (!(items = realloc(h->blocks[block], (n + 1) * sizeof(*items))))
             return no_memory();
         memset(items + 1 + had, 0, (n - had) * sizeof(*items));
         items[0] = (uint32_t)n;
@@ -277,6 +279,17 @@ static uint64_t changed_columns(const struct pfs_row_layout *l, const struct pfs
     return changed ? changed : outside_key;
 }
 
+/* A row that arrives from another partition is logged as an insert, but it isn't new. */
+static int note_mover(struct pfs_xid_set *movers, uint32_t xid)
+{
+    const uint64_t whole = pfs_pg_xid_with_epoch(xid, movers->n ? movers->runs[0].first : xid);
+    int err = 0;
+
+    if (!pfs_xid_set_has(movers, xid) && !(err = pfs_xid_set_add(movers, whole, whole)))
+        pfs_xid_set_sort(movers);
+    return err;
+}
+
 static int follow(struct pfs_row_versions *v, size_t heap, const struct pfs_pg_row_write *w)
 {
     struct pfs_row_version *old = NULL, version = first_version(heap, w->new_tid, w->xid);
@@ -284,7 +297,9 @@ static int follow(struct pfs_row_versions *v, size_t heap, const struct pfs_pg_r
     struct pfs_row_files *f = v->files;
     int err = 0;
 
-    if (!w->old_tid && !h->only)
+    if (w->leaves_partition && !v->committed && !h->only && (err = note_mover(&f->movers, w->xid)))
+        return err;
+    if (!w->old_tid && !h->only && !pfs_xid_set_has(&f->movers, w->xid))
         return add_version(v, version, w->bytes, w->len_bytes);
     if (w->old_tid && !pfs_xid_set_has(&v->forgotten, w->xid))
         err = find_version(v, heap, w->old_tid, &old);
@@ -408,6 +423,7 @@ void pfs_row_versions_release(struct pfs_row_versions *v)
             close(v->files->fd);
         if (v->files->rows)
             fclose(v->files->rows);
+        pfs_xid_set_release(&v->files->movers);
         pfs_buf_release(&v->files->old_row);
         pfs_buf_release(&v->files->new_row);
     }

@@ -256,7 +256,7 @@ static void release(struct pfs_undo_job *job)
 int pfs_pg_undo(const struct pfs_pg_undo *u, json_t *result)
 {
     struct pfs_undo_job job = {.u = u, .result = result};
-    int err;
+    int err = 0;
 
     json_object_update_new(result,
                            json_pack("{s:I,s:I,s:n,s:b,s:i,s:n,s:[],s:[],s:[],s:[],s:n}", "xid",
@@ -265,11 +265,10 @@ int pfs_pg_undo(const struct pfs_pg_undo *u, json_t *result)
                                      false, "batches", 0, "snapshot", "tables", "conflicts",
                                      "refusals", "notes", "recover"));
     pfs_progress_show(u->progress, "reading the WAL");
-    err = find_transactions(&job);
-    if (!err && !u->script && !u->dry_run &&
+    if (!u->script && !u->dry_run &&
         !(err = pfs_live_server_find(u->volume, u->branch, &u->pg, &job.live)))
         err = pfs_live_server_flush(&job.live);
-    if (!err)
+    if (!err && !(err = find_transactions(&job)))
         err = work(&job);
     if (err && err != PFS_EUNKNOWN && !job.committed_batches) {
         json_array_clear(json_object_get(result, "tables"));

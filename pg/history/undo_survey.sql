@@ -46,7 +46,8 @@ BEGIN
     FOR catalog, pages IN SELECT rel, blocks FROM pg_temp.undo_files(files)
         JOIN pg_class c ON c.oid = rel
         WHERE relnamespace = 'pg_catalog'::regnamespace AND rel < 16384 AND relname NOT IN
-            ('pg_statistic', 'pg_statistic_ext_data', 'pg_replication_origin', 'pg_largeobject')
+            ('pg_statistic', 'pg_statistic_ext_data', 'pg_replication_origin', 'pg_largeobject',
+             'pg_aggregate') -- it only changes together with pg_proc
     LOOP
         FOR fields IN EXECUTE format('SELECT to_jsonb(t) FROM %s t WHERE ctid = ANY (ARRAY(
             SELECT concat(ROW(page, item))::tid FROM jsonb_array_elements($1) r,
@@ -56,13 +57,14 @@ BEGIN
             object := coalesce(fields->>'attrelid', fields->>'indexrelid', fields->>'inhrelid',
                                fields->>'seqrelid', fields->>'partrelid', fields->>'ftrelid');
             class := CASE WHEN object IS NOT NULL THEN 'pg_class'::regclass::oid
-                          WHEN fields ? 'enumtypid' THEN 'pg_type'::regclass::oid
+                          WHEN fields ?| '{enumtypid,rngtypid}' THEN 'pg_type'::regclass::oid
+                          WHEN fields ? 'mapcfg' THEN 'pg_ts_config'::regclass::oid
                           WHEN catalog = 'pg_largeobject_metadata'::regclass
                               THEN 'pg_largeobject'::regclass::oid
                           ELSE coalesce((fields->>'classid')::oid, (fields->>'classoid')::oid,
                                         catalog) END;
-            object := coalesce(object, coalesce(fields->>'enumtypid', fields->>'objid',
-                                                fields->>'objoid', fields->>'oid')::oid);
+            object := coalesce(object, coalesce(fields->>'enumtypid', fields->>'rngtypid',
+                fields->>'mapcfg', fields->>'objid', fields->>'objoid', fields->>'oid')::oid);
             name := CASE WHEN object IS NULL THEN 'the catalog ' || catalog::regclass
                          ELSE pg_temp.undo_describe(class, object) END;
             file := fields->>'relfilenode';

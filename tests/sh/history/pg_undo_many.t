@@ -3,6 +3,7 @@
 # pagefs pg undo of many transactions with other work between them, by filters and in batches.
 . "$(dirname "$0")/../lib.sh"
 . "$(dirname "$0")/spared.sh"
+need curl
 
 both "create function long(n int) returns text language sql
         as 'select string_agg(repeat(md5((i + n)::text), n), null) from generate_series(1, 400) i';
@@ -55,5 +56,12 @@ q "select pg_terminate_backend($client)" >/dev/null
 both 'update orders set shop = 7 where id = 1; update orders set n = 8'
 json '[.batches, .tables[0].updated]' '[2,14]' '... and a second run continues' undo -j --batch 7
 as_if_spared '... to the end' 'select id, shop, n from orders order by id'
+
+at=127.0.0.1:$(free_port)
+spawn env PAGEFS_WEB_TOKEN=0123456789abcdef "$PAGEFS_BIN/pagefs" web --listen "$at"
+wait_for 30 grep -q http "$T/spawn.$!.log"
+says 'only shown by .pagefs web --rows' "the page's token reads no rows by default" \
+    curl -s --noproxy '*' -H 'Authorization: Bearer 0123456789abcdef' "http://$at/v1/pg.diff" \
+    -d '{"a": "main", "b": "main", "database": "postgres", "table": "orders"}'
 pg_stop "$m/pg" immediate
 done_testing

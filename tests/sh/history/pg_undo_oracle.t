@@ -130,7 +130,8 @@ for ((round = 0; round < rounds; round++)); do
         wanted=$(state "$oracle") name+=': as the oracle'
     else
         refused=$((refused + 1)) name+=": $(grep -m1 '^pagefs pg undo' "$T/said" | cut -c17-150)"
-        like "$(<"$T/said")" '(conflicts|since|later|altered|as they were|t known).*pg recover' \
+        like "$(<"$T/said")" \
+            '(conflicts|used by a view|since|later|altered|as they were|t known).*pg recover' \
             'a refusal has its reason and a way out'
     fi
     [[ $wanted == *'CREATE TABLE s.t'*'"id"'* ]] || bail 'no state'
