@@ -3,6 +3,7 @@
 import {$, askFor, button, call, cell, date, html, may, me, problems, readable, repeat, report, send, svg}
   from './common.js';
 import {createDatabase, drawDatabases, isDatabase, loadDatabases} from './databases.js';
+import {openTransaction} from './transaction.js';
 
 const SAMPLES = 150;
 const LARGE_ROWS = 1000, TRANSACTIONS_MAX = 200;
@@ -86,7 +87,8 @@ function drawLog(note) {
   $('#transactions').replaceChildren(...log.transactions.map((t) => html('tr', {},
     cell('', `${t.xid}`), cell('', date(t.time_ns)), cell('', t.database ?? ''),
     html('td', {class: loses(t) ? 'what bad' : 'what', title: deeds(t)}, deeds(t)),
-    cell('actions', button('Branch before', branchBefore(t))))).reverse());
+    cell('actions', button('Open', () => openTransaction(log.branch, t)),
+      button('Branch before', branchBefore(t))))).reverse());
 }
 
 // This reads all WAL of that time, so it isn't repeated unasked. A mount, which is what gives

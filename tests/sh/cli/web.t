@@ -16,7 +16,7 @@ mkdir "$T/m/snapshots/release-1"
 
 at=127.0.0.1:$(free_port)
 fails 1 'at least 16' 'a short token is refused' env PAGEFS_WEB_TOKEN=short pagefs web -l "$at"
-spawn pagefs web --listen "$at"
+spawn pagefs web --listen "$at" --rows
 web=$!
 wait_for 30 grep -q http "$T/spawn.$web.log" || bail 'no server'
 url=$(<"$T/spawn.$web.log")
@@ -112,6 +112,10 @@ page click main Log
 page see '#transactions' "^$xid .* 2,001 deleted in public.<b>orders.*CREATE TABLE public.<b>orders"
 page count '#transactions tr' 2
 page shot "$shots/web-log.png"
+page press '#transactions button'
+page see '#transaction' "pg undo --branch main $xid --apply.*<b>orders.*1999"
+page shot "$shots/web-transaction.png"
+page press '#transaction .bar button'
 page press '#branches .mark.bad'
 page press '#go'
 page see '#done' "Created branch before-$xid from main"
