@@ -72,7 +72,7 @@ rounds=${BENCH_ROUNDS:-3}
 on_any_system=" ${postgres_together[*]} ${workloads_together[*]} ${cold_together[*]} "
 together=("${postgres_together[@]}" "${workloads_together[@]}" "${cold_together[@]}"
     "${copies_together[@]}" "${files_together[@]}" "${history_together[@]}" "${quorum_together[@]}")
-alone+=("${history_alone[@]}" "${remote_alone[@]}" "${pageserver_alone[@]}" mistakes)
+alone+=("${history_alone[@]}" "${remote_alone[@]}" "${pageserver_alone[@]}" mistakes undo)
 together+=(sustained)
 alone+=("${volumes_alone[@]}" follow)
 alone+=(gateway-selects "${databases_alone[@]}")

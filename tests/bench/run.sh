@@ -33,6 +33,7 @@
 #     BENCH_LOOP_GIB=8 (24)    size of the files that xfs and btrfs are in; twice the above at least
 #     BENCH_HISTORY_TRANSACTIONS=100000   for the case history: 1,000 times the scale
 #     BENCH_MISTAKES_MIB=100,1024 (100,10240)  a small and a large table for pg diff and pg undo
+#     BENCH_UNDO=100000,300 (1000000,3000)  updated rows and small transactions to take back
 #     BENCH_QUORUM_SCALE=20  of pgbench with safekeepers and with standbys
 #     BENCH_REMOTE_SCALE=68  of pgbench in object storage (1 GiB), and
 #     BENCH_REMOTE_TIMES=4   so many times that for the large database
