@@ -166,7 +166,7 @@ $(call obj,pg/follow/follow_source.c pg/follow/follow_agent.c): $(wildcard pg/fo
 
 $(call obj,tools/cmd_web.c tools/pagefs-gateway.c): $(wildcard tools/web/*)
 $(call obj,tools/cluster_init/host_script.c): tools/cluster_init/installer.sh
-$(call obj,$(addprefix pg/history/,undo_script.c undo_survey.c schema_dump.c)): $(wildcard pg/history/*.sql)
+$(call obj,$(wildcard pg/history/*.c)): $(wildcard pg/history/*.sql)
 $(call obj,pg/gateway/database_role.c pg/gateway/mask.c): $(wildcard pg/gateway/*.sql)
 
 $(LIB): $(call obj,$(LIB_SRC))

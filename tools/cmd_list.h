@@ -36,6 +36,7 @@
     ONE(bisect)                                                                                    \
     ONE(pg_diff)                                                                                   \
     ONE(pg_undo)                                                                                   \
+    ONE(pg_recover)                                                                                \
     ONE(pg_du)                                                                                     \
     SECTION("Inspecting history", "history")                                                       \
     GROUP(look)                                                                                    \

@@ -59,6 +59,7 @@ documented 'pg tune' pg tune --apply
 documented pg.log pg log
 documented bisect bisect --since main 'select 1'
 documented 'pg undo' pg undo 999999
+documented 'pg recover' pg recover main --schema public --as copy
 documented snapshot.create+snapshot.list+branch.create snapshot create before
 documented branch.create branch create dev --from before
 documented 'pg start' pg start dev --port "$(free_port)"
