@@ -150,11 +150,11 @@ undo_measure() {
 }
 
 case_undo() {
-    local work=$T/undo sizes=100000,300 writers peak=0 rows small before start xid
+    local work=$T/undo both=100000,300 writers peak=0 rows small before start xid
     local mount=$work/mount state='SELECT count(*), sum(hashtext(id || plan)) FROM users'
     local update="UPDATE users SET plan = 'free'; SELECT txid_current()"
-    test -z "${BENCH_FULL-}" || sizes=1000000,3000
-    IFS=, read -r rows small <<<"${BENCH_UNDO:-$sizes}"
+    test -z "${BENCH_FULL-}" || both=1000000,3000
+    IFS=, read -r rows small <<<"${BENCH_UNDO:-$both}"
     mkdir -p "$work" && mkvol "$work/volume" &&
         mount_vol "$work/volume" "$mount" -o "branch=main,$mount_options" &&
         pg_init "$mount/data" -N && pg_start "$mount/data" $mistakes_port || die 'no server'
