@@ -192,7 +192,12 @@ int pfs_view_open(struct pfs_volume *vol, uint32_t branch, pfs_lsn lsn, struct p
 
 void pfs_view_close(struct pfs_volume *vol, struct pfs_pin *pin)
 {
-    (void)!pfs_store_close(pin->view); /* it is read-only: there is nothing to write */
+    struct pfs_store *view = pin->view;
+
+    pthread_mutex_lock(&vol->mu);
+    pin->view = NULL; /* pins are found by this address, which the next view may get */
+    pthread_mutex_unlock(&vol->mu);
+    (void)!pfs_store_close(view); /* it is read-only: there is nothing to write */
     pfs_pin_drop(vol, pin);
 }
 
