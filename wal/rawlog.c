@@ -11,6 +11,7 @@
 #include <inttypes.h>
 #include <pthread.h>
 #include <stdatomic.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -19,7 +20,8 @@
 #include "wal/record.h"
 #include "wal/segment_pool.h"
 
-#define CHUNK (UINT64_C(1) << 20)
+#define CHUNK       (UINT64_C(1) << 20)
+#define SHRUNK_NAME "shrink.tmp"
 
 struct pfs_rawlog {
     struct pfs_io *io;
@@ -32,6 +34,7 @@ struct pfs_rawlog {
     pfs_lsn reserved;       /* space is reserved up to here; the writer's */
     _Atomic pfs_lsn synced; /* everything below is on disk */
     atomic_bool poisoned;
+    bool has_slack; /* the segment of `first` may take space for journal that was trimmed */
 };
 
 static unsigned char zeros[CHUNK]; /* never written, so it takes no memory */
@@ -311,6 +314,7 @@ int pfs_rawlog_write(struct pfs_rawlog *log, const void *data, uint32_t data_len
     if (err)
         return poison(log, "write failed");
     log->end = end;
+    log->has_slack |= pfs_segment_offset(&log->id, log->first) > 0; /* that is reserved, too */
     return 0;
 }
 
@@ -467,6 +471,7 @@ int pfs_rawlog_trim(struct pfs_rawlog *log, pfs_lsn lsn)
     if (lsn <= log->first)
         return 0;
     log->first = lsn;
+    log->has_slack = true;
     err = pfs_segment_pool_trim(log->pool, pfs_segment_start(&log->id, lsn));
     return err ? poison(log, "trimming failed") : 0;
 }
@@ -482,4 +487,77 @@ int pfs_rawlog_prepare(struct pfs_rawlog *log, bool *wanted_out)
             pfs_segment_pool_prepare(log->pool, pfs_segment_start(&log->id, log->end), wanted_out);
     pthread_mutex_unlock(&log->cut_mu);
     return err;
+}
+
+/* --- shrink ----------------------------------------------------------------------------------- */
+
+/* Make `copy` a durable, sparse segment with the whole log, which lies in one segment. */
+static int copy_tail(struct pfs_rawlog *log, struct pfs_file *copy)
+{
+    const size_t len = (size_t)(log->end - log->first);
+    unsigned char *buf = malloc(PFS_SEGMENT_HEADER + len);
+    struct pfs_file *file;
+    uint64_t off;
+    int err;
+
+    if (!buf)
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    pfs_segment_encode_header(buf, &log->id, pfs_segment_start(&log->id, log->first));
+    err = (copy->ops->truncate ? copy->ops->truncate : copy->ops->allocate)(
+        copy, PFS_SEGMENT_HEADER + pfs_segment_size(&log->id));
+    if (!err)
+        err = write_bytes(copy, 0, buf, PFS_SEGMENT_HEADER, 0);
+    if (!err && len > 0 && !(err = segment_of(log, log->first, &file, &off)) &&
+        !(err = file->ops->pread(file, buf, len, off)))
+        err = write_bytes(copy, off, buf, (uint32_t)len, 0);
+    free(buf);
+    return err ? err : copy->ops->sync(copy);
+}
+
+/* Replace the only segment by such a copy. A crash leaves either file under the name, and both have
+ * the whole log. Nothing is appended before the new name is durable. */
+static int replace_segment(struct pfs_rawlog *log)
+{
+    char from[PFS_SEGMENT_NAME], to[PFS_SEGMENT_NAME];
+    struct pfs_io *io = log->io;
+    struct pfs_segment_pool *pool;
+    struct pfs_file *copy;
+    int err;
+
+    snprintf(from, sizeof(from), "%s/" SHRUNK_NAME, log->dir);
+    pfs_segment_name(to, log->dir, pfs_segment_start(&log->id, log->first));
+    (void)!io->ops->unlink(io, from);
+    err = io->ops->open(io, from, PFS_IO_RDWR | PFS_IO_CREATE, &copy);
+    if (err)
+        return err;
+    err = copy_tail(log, copy);
+    io->ops->close(copy);
+    if (err) {
+        (void)!io->ops->unlink(io, from);
+        return err;
+    }
+    if (io->ops->rename(io, from, to) || /* opening the pool syncs the directory */
+        pfs_segment_pool_open(io, log->dir, &log->id, log->first, log->end, false, &pool))
+        return poison(log, "replacing a segment failed");
+    pfs_segment_pool_close(log->pool);
+    log->pool = pool;
+    log->reserved = 0;
+    log->has_slack = false;
+    return 0;
+}
+
+int pfs_rawlog_shrink(struct pfs_rawlog *log)
+{
+    const pfs_lsn last = pfs_segment_start(&log->id, log->end);
+
+    if (log->poisoned)
+        return poisoned();
+    if (!log->pool)
+        return 0;
+    log->has_slack |= pfs_segment_pool_drop_spares(log->pool);
+    if (pfs_segment_pool_drop(log->pool, last + pfs_segment_size(&log->id)))
+        return poison(log, "removing prepared segments failed");
+    if (!log->has_slack || log->first < last || log->end - log->first > CHUNK)
+        return 0;
+    return replace_segment(log);
 }

@@ -63,5 +63,9 @@ int pfs_rawlog_trim(struct pfs_rawlog *log, pfs_lsn lsn) PFS_MUST_USE;
 
 /* Prepare the next segments; see pfs_journal_prepare() in journal.h. */
 int pfs_rawlog_prepare(struct pfs_rawlog *log, bool *wanted_out) PFS_MUST_USE;
+/* Free the space that only further writes would use: spare and prepared segments, and, if at most
+ * 1 MiB of journal is left, the rest of its segment. The log's contents stay the same. Errors:
+ * PFS_ENOSPC, PFS_ENOMEM the log stays usable; PFS_EIO. Threads: no other call may be running. */
+int pfs_rawlog_shrink(struct pfs_rawlog *log) PFS_MUST_USE;
 
 #endif

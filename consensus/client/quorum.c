@@ -350,6 +350,7 @@ int pfs_quorum_create(const struct pfs_quorum_config *config, struct pfs_quorum 
 void pfs_quorum_destroy(struct pfs_quorum *q)
 {
     pthread_mutex_lock(&q->mu);
+    pfs_quorum_send_published(q); /* of the last root: nobody else will say it soon */
     q->ending = true;
     pfs_quorum_wake(q);
     pthread_cond_broadcast(&q->idle);

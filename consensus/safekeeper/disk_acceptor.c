@@ -372,6 +372,13 @@ int pfs_disk_acceptor_upkeep(struct pfs_disk_acceptor *h)
     return err == PFS_ENOSPC ? 0 : err;
 }
 
+int pfs_disk_acceptor_shrink(struct pfs_disk_acceptor *h)
+{
+    const int err = pfs_rawlog_shrink(h->log);
+
+    return err == PFS_ENOSPC ? 0 : err;
+}
+
 void pfs_disk_acceptor_unreachable(struct pfs_disk_acceptor *h, struct pfs_peer_id node)
 {
     pfs_acceptor_unreachable(&h->core, node);

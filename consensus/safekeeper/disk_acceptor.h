@@ -67,6 +67,8 @@ int pfs_disk_acceptor_sync(struct pfs_disk_acceptor *hosted) PFS_MUST_USE;
 
 /* Prepare the next segments if there are too few. Call this when there is nothing else to do. */
 int pfs_disk_acceptor_upkeep(struct pfs_disk_acceptor *hosted) PFS_MUST_USE;
+/* Free the space that is kept for further appends; see pfs_rawlog_shrink(). May take syncs. */
+int pfs_disk_acceptor_shrink(struct pfs_disk_acceptor *hosted) PFS_MUST_USE;
 
 /* Add journal of [m->begin, m->end) to the message: whole records of at most `most` bytes, or one
  * record that is longer. m->end becomes the end of the last. The data is valid until the next call.

@@ -229,10 +229,11 @@ static void note(struct sk_branch *b, const struct sk_client *client, const stru
 
 void sk_branch_receive(struct sk_branch *b, struct sk_client *client, const struct pfs_message *m)
 {
+    const struct pfs_acceptor *core = pfs_disk_acceptor_core(b->hosted);
+    const pfs_lsn first = core->state.first, write = core->write;
     struct pfs_message judged = *m;
     int err;
 
-    assert(b->hosted);
     b->used_ms = b->sk->now_ms;
     /* These are answered at once, so they don't take one of the routes, which the writer needs. */
     if (m->type == PFS_MSG_HELLO || m->type == PFS_MSG_PROBE || m->type == PFS_MSG_READ)
@@ -253,7 +254,9 @@ void sk_branch_receive(struct sk_branch *b, struct sk_client *client, const stru
     sk_feeds_moved(b);
     sk_space_measure(b);
     sk_sync_later(b);
-    prepare_segments(b);
+    b->shrink_due |= core->write != write || core->state.first != first;
+    if (core->write != write)
+        prepare_segments(b);
 }
 
 struct live_list {

@@ -148,6 +148,7 @@ struct sk_branch {
     uint64_t bytes;    /* of journal; an estimate while it is closed */
     pfs_lsn published; /* everything below is in object storage, says the volume's owner */
     bool trim_due;     /* it wasn't trimmed since that was said */
+    bool shrink_due;   /* it may take more space than its journal needs */
 
     int err; /* why it is out of service; try again at retry_ms */
     uint64_t retry_ms, logged_ms;
@@ -414,7 +415,7 @@ void sk_root_remove(struct pfs_safekeeper *sk, const struct sk_volume *v);
 /* Handle a PUBLISHED. */
 void sk_trim_published(struct pfs_safekeeper *sk, struct sk_client *client,
                        const struct pfs_segment_id *whose, const struct pfs_message *m);
-/* Trim some of the branches that need it. */
+/* Trim and shrink some of the branches that need it. */
 void sk_trim_tick(struct pfs_safekeeper *sk);
 
 /* --- safekeeper_report.c, safekeeper_metrics.c ------------------------------------------------ */

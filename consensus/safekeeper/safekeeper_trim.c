@@ -1,6 +1,9 @@
 /* Drops journal that the volume's owner says is in object storage. Recording where a journal begins
  * takes syncs, for which everything else waits, so only a few branches are trimmed in each tick.
- * What is published isn't remembered across a restart: the owner says it on each connection. */
+ * What is published isn't remembered across a restart: the owner says it on each connection.
+ *
+ * A branch without a writer also gives up the space that it keeps for further appends, so a closed
+ * volume takes only what isn't published. On a full disk, all branches do. */
 #include <stdlib.h>
 
 #include "base/bytes.h"
@@ -51,17 +54,36 @@ static bool is_due(const struct sk_branch *b)
     return b->hosted ? has_published(b, pfs_disk_acceptor_core(b->hosted)) : b->trim_due;
 }
 
-/* *ctx: when to stop; 0: no branch was due yet. */
+/* Whether another branch may be begun in this tick. *until_ns is 0 before the first. */
+static bool has_time(uint64_t *until_ns)
+{
+    if (*until_ns)
+        return pfs_mono_ns() <= *until_ns;
+    *until_ns = pfs_mono_ns() + TICK_NS;
+    return true;
+}
+
+static void shrink(struct sk_branch *b)
+{
+    int err;
+
+    sk_work_cancel(&b->sk->work, SK_UPKEEP, &b->upkeep);
+    b->prepared = 0;
+    b->shrink_due = false;
+    err = pfs_disk_acceptor_shrink(b->hosted);
+    if (err)
+        sk_branch_give_up(b, err, pfs_err_message());
+}
+
+/* *ctx: for has_time(). */
 static void trim(void *ctx, struct sk_branch *b)
 {
     uint64_t *until_ns = ctx;
     const bool was_closed = !b->hosted;
     int err;
 
-    if (b->deleted || !is_due(b) || (*until_ns && pfs_mono_ns() > *until_ns))
+    if (b->deleted || !is_due(b) || !has_time(until_ns))
         return;
-    if (!*until_ns)
-        *until_ns = pfs_mono_ns() + TICK_NS;
     b->trim_due = false;
     if (was_closed && (!is_worth_opening(b) || sk_branch_open(b, false)))
         return;
@@ -72,6 +94,26 @@ static void trim(void *ctx, struct sk_branch *b)
         return;
     }
     sk_space_measure(b);
+    b->shrink_due = true;
+    if (was_closed) {
+        shrink(b);
+        sk_branch_close(b);
+    }
+}
+
+/* *ctx: as for trim(). */
+static void shrink_if_unused(void *ctx, struct sk_branch *b)
+{
+    uint64_t *until_ns = ctx;
+    const bool was_closed = !b->hosted;
+
+    if (!b->shrink_due || b->deleted || b->dirty || (b->heard_on && !b->sk->disk_full) ||
+        !has_time(until_ns))
+        return;
+    b->shrink_due = false;
+    if (sk_branch_open(b, false))
+        return;
+    shrink(b);
     if (was_closed)
         sk_branch_close(b);
 }
@@ -82,4 +124,6 @@ void sk_trim_tick(struct pfs_safekeeper *sk)
 
     if (!sk->config.keep_all)
         sk_table_each(sk, trim, &until_ns);
+    until_ns = 0;
+    sk_table_each(sk, shrink_if_unused, &until_ns);
 }

@@ -224,6 +224,22 @@ static bool read_number(const char *text, uint32_t *out)
     return *text >= '0' && *text <= '9' && !*end && number <= UINT32_MAX;
 }
 
+/* Whether the last process has left spare or prepared segments. */
+static bool has_surplus_segments(const struct sk_branch *b, const struct pfs_acceptor_state *state)
+{
+    pfs_lsn *starts;
+    char dir[128];
+    unsigned n;
+    bool any;
+
+    snprintf(dir, sizeof(dir), "%s/journal", b->dir);
+    if (pfs_segment_list(b->sk->io, dir, &b->whose, &starts, &n))
+        return false;
+    any = n > 1 && (starts[1] <= state->first || starts[n - 1] > state->commit);
+    free(starts);
+    return any;
+}
+
 /* Estimate the branch's journal, without its last segment. This is used until it is opened. */
 static void estimate(struct sk_branch *b)
 {
@@ -234,8 +250,10 @@ static void estimate(struct sk_branch *b)
 
     snprintf(path, sizeof(path), "%s/control", b->dir);
     if (state && pfs_io_read_file(b->sk->io, path, PFS_CONTROL_MAX, &data, &len) == 0) {
-        if (pfs_control_decode(data, len, &b->whose, state) == 0)
+        if (pfs_control_decode(data, len, &b->whose, state) == 0) {
             b->bytes = state->commit - state->first;
+            b->shrink_due = has_surplus_segments(b, state);
+        }
         b->volume->bytes += b->bytes;
         free(data);
     }

@@ -15,8 +15,11 @@
 /* Between removals of what failed attempts have left. */
 #define SWEEP_NS   (6 * 3600 * PFS_NS_PER_S)
 #define LONG_BYTES (UINT64_C(8) << 20)
-#define HEAT_NS    (10 * PFS_NS_PER_S)  /* between updates of the heat of layers */
-#define HOT_NS     (300 * PFS_NS_PER_S) /* between uploads of the list of hot layers */
+
+/* Safekeepers keep all journal that isn't in layers, for as long as the volume is closed. */
+#define LONG_REPLICATED_BYTES (UINT64_C(256) << 10)
+#define HEAT_NS               (10 * PFS_NS_PER_S)  /* between updates of the heat of layers */
+#define HOT_NS                (300 * PFS_NS_PER_S) /* between uploads of the list of hot layers */
 /* After this time, an idle writer checks whether it was fenced. */
 #define OWNER_NS (60 * PFS_NS_PER_S)
 
@@ -182,18 +185,21 @@ int pfs_publisher_start(struct pfs_publisher *p)
  * a part of the volume then fetches only that part. Best effort: the journal is uploaded anyway. */
 static void shorten_journals(struct pfs_publisher *p)
 {
+    const struct pfs_catalog *c = pfs_volume_catalog(p->config.volume);
+    const uint64_t long_bytes = c->safekeepers.n > 0 ? LONG_REPLICATED_BYTES : LONG_BYTES;
     struct pfs_store_stats stats;
     struct pfs_store *store;
     uint32_t *ids;
     unsigned n;
 
+    pfs_volume_catalog_put(p->config.volume, c);
     if (pfs_pub_busy(p, &ids, &n))
         return;
     for (unsigned i = 0; i < n; i++) {
         if (pfs_mirror_look(p->config.volume, ids[i], NULL, &store) || !store)
             continue;
         pfs_store_stats(store, &stats);
-        if (stats.head - stats.flushed > LONG_BYTES && pfs_store_flush(store))
+        if (stats.head - stats.flushed > long_bytes && pfs_store_flush(store))
             pfs_log_info("remote", "branch %u: its long journal can't be turned into layers: %s",
                          ids[i], pfs_err_message());
         pfs_mirror_look_end(p->config.volume, store);

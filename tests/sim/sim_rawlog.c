@@ -333,6 +333,14 @@ static int do_prepare(struct run *r)
     return 0;
 }
 
+static int do_shrink(struct run *r)
+{
+    const int err = pfs_rawlog_shrink(r->log);
+
+    tell(r, "shrink: %d", err);
+    return err == PFS_ENOSPC ? 0 : err;
+}
+
 static int do_one(struct run *r)
 {
     switch (rng_below(&r->rng, 20)) {
@@ -350,6 +358,8 @@ static int do_one(struct run *r)
     case 7:
     case 8:
         return do_sync(r);
+    case 9:
+        return do_shrink(r);
     default:
         return do_write(r);
     }
