@@ -63,9 +63,36 @@ int pfs_layer_open(struct pfs_io *io, const char *name, const struct pfs_layer_i
     return pfs_layer_open_any(io, name, NULL, expect, cache, out);
 }
 
+struct pfs_layer *pfs_layer_share(struct pfs_layer *layer)
+{
+    layer->shares++;
+    return layer;
+}
+
+bool pfs_layer_is_shared(const struct pfs_layer *layer)
+{
+    return layer->shares > 0;
+}
+
+int pfs_layer_keys_at(struct pfs_layer *layer, uint64_t offset, struct pfs_key *first,
+                      struct pfs_key *last)
+{
+    const int err = pfs_layer_load(layer);
+    uint32_t i = 0;
+
+    if (err || layer->footer.blocks == 0)
+        return err;
+    while (i + 1 < layer->footer.blocks && layer->index[i + 1].offset <= offset)
+        i++;
+    *first = pfs_layer_index_key(&layer->index[i]);
+    if (i + 1 < layer->footer.blocks)
+        *last = pfs_layer_index_key(&layer->index[i + 1]);
+    return 0;
+}
+
 void pfs_layer_close(struct pfs_layer *layer)
 {
-    if (!layer)
+    if (!layer || atomic_fetch_sub(&layer->shares, 1) > 0)
         return;
     if (layer->owner)
         pfs_block_cache_drop(layer->cache, layer->owner);

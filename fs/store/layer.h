@@ -65,6 +65,14 @@ struct pfs_layer;
 int pfs_layer_open(struct pfs_io *io, const char *name, const struct pfs_layer_info *expect,
                    struct pfs_block_cache *cache, struct pfs_layer **out) PFS_MUST_USE;
 void pfs_layer_close(struct pfs_layer *layer);
+/* Take another reference, to be closed like the first; find out whether there are several. */
+struct pfs_layer *pfs_layer_share(struct pfs_layer *layer);
+bool pfs_layer_is_shared(const struct pfs_layer *layer);
+
+/* Narrow [*first, *last], the keys of the layer, to those of the block at an offset in its file.
+ * Errors: those of opening. */
+int pfs_layer_keys_at(struct pfs_layer *layer, uint64_t offset, struct pfs_key *first,
+                      struct pfs_key *last) PFS_MUST_USE;
 
 /* The same layer as an object in a store. A layer may be a file, an object, or both. */
 struct pfs_layer_object {

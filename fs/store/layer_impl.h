@@ -25,6 +25,7 @@ struct pfs_layer_index {
 _Static_assert(sizeof(struct pfs_layer_index) == 48, "an index entry is small");
 
 struct pfs_layer {
+    atomic_uint shares; /* references besides the first */
     struct pfs_layer_info info;
     bool expected;               /* info comes from the manifest; otherwise from the footer */
     char *name;                  /* of the file */

@@ -137,6 +137,8 @@ static int take(struct merge *m, const struct pfs_version *v)
 
     if (err || !admit(m, v))
         return err;
+    if (m->config->tick)
+        m->config->tick(m->config->ctx);
     if (!m->started || pfs_key_cmp(&v->key, &m->key) != 0) {
         err = end_key(m);
         m->key = v->key;

@@ -31,6 +31,7 @@ struct pfs_merge_config {
     /* See repack.h. */
     int (*below)(void *ctx, const struct pfs_key *key, pfs_lsn lsn, void *page);
     int (*sink)(void *ctx, const struct pfs_version *v);
+    void (*tick)(void *ctx); /* called before each version that is read; may be NULL */
     void *ctx;
 };
 

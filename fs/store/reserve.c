@@ -20,6 +20,8 @@
 #define SHRUNK     16 /* idle stores are nudged when the room has shrunk by 1/16 */
 #define ROOM       4  /* this many times its size must be free when the file is created */
 
+#define HEADROOM_MAX (4096 * MIB)
+
 uint64_t pfs_reserve_layer_bytes(uint64_t total)
 {
     return pfs_min64(pfs_max64(total / LAYER_PART, LAYER_MIN), LAYER_MAX);
@@ -28,6 +30,13 @@ uint64_t pfs_reserve_layer_bytes(uint64_t total)
 uint64_t pfs_reserve_bytes(uint64_t total)
 {
     return pfs_min64(pfs_reserve_layer_bytes(total) + OTHER, total / PART_MAX);
+}
+
+uint64_t pfs_reserve_headroom_bytes(struct pfs_io *io)
+{
+    uint64_t have, total;
+
+    return io->ops->space(io, &have, &total) ? 0 : pfs_min64(total / SCARCE, HEADROOM_MAX);
 }
 
 static uint64_t file_bytes(uint64_t total)

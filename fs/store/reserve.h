@@ -70,6 +70,8 @@ bool pfs_reserve_is_freeing(struct pfs_reserve *r);
  * compression. */
 uint64_t pfs_reserve_bytes(uint64_t total_bytes);
 uint64_t pfs_reserve_layer_bytes(uint64_t total_bytes);
+/* The headroom: the last part of the room, which copies leave to production. */
+uint64_t pfs_reserve_headroom_bytes(struct pfs_io *io);
 
 /* How much space ordinary writes may still take. 0 if the longest record may not fit; UINT64_MAX if
  * it isn't known. Threads: any. */

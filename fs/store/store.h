@@ -89,10 +89,12 @@ struct pfs_store_config {
     bool precedes_writer;
     /* Asked before each commit that frees no space; its error refuses the commit. May be NULL. */
     int (*may_grow)(void *ctx, uint32_t branch_id);
+    /* The bytes of the disk's room that the branch leaves to others (reserve.h). May be NULL. */
+    uint64_t (*headroom)(void *ctx, uint32_t branch_id);
     /* Called after each commit, and when the layers have changed, perhaps under the store's locks.
      * It must be as cheap as pfs_task_nudge(). May be NULL. */
     void (*changed)(void *ctx);
-    void *ctx; /* for both functions */
+    void *ctx; /* for these functions */
 };
 
 /* Create an empty branch in an existing, empty directory. Durable on return. */

@@ -1,4 +1,4 @@
-/* Collects history where there is no room for a merge. One layer after the other is written again
+/* Collects history without a merge. One layer after the other is written again
  * without the versions that needn't be kept, and the old layer is removed. So this never takes more
  * room than one layer, which the reserve has (reserve.h), however much history there is and however
  * much of it stays.
@@ -125,7 +125,7 @@ static int install(struct collection *x)
     if (!replaced)
         return pfs_fail(PFS_ENOMEM, "out of memory");
     s->replaced = replaced;
-    err = pfs_store_open_run(s, &x->next, &run);
+    err = pfs_store_reopen_run(s, &x->next, x->job.runs[x->job.n_runs - 1], &run);
     if (err)
         return err;
     pfs_merge_lock_manifest(s);
@@ -145,28 +145,24 @@ static int install(struct collection *x)
     return err;
 }
 
-/* How much of a run has been processed. */
-struct progress {
-    struct pfs_key after; /* the last key of the last processed layer */
-    bool any, more;
-    bool lacked; /* there was no room for what stays of some layer */
-};
-
-/* Process each layer that is left. If there is no room to write one again, stop if earlier layers
- * have changed, so that their space can be freed first; otherwise skip it. */
+/* Process the next layers, about as much as one of full size. If there is no room to write one
+ * again, stop if earlier ones have changed, so that their space is freed first; else skip it. */
 static int collect_layers(struct collection *x, const struct pfs_manifest_run *old,
-                          struct progress *p)
+                          struct pfs_collection *p)
 {
+    uint64_t done_bytes = 0;
     int err = 0;
 
     p->more = false;
     for (unsigned i = 0; i < old->n_layers && !err; i++) {
         const struct pfs_manifest_layer *l = &old->layers[i];
 
+        p->more |= done_bytes >= x->job.layer_bytes;
         if (p->more || (p->any && pfs_key_cmp(&l->last, &p->after) <= 0)) {
             err = pfs_manifest_run_add(&x->next, l);
             continue;
         }
+        done_bytes += l->info.raw_bytes;
         err = collect_layer(x, l);
         if (err == PFS_ENOSPC) {
             p->more = x->changed;
@@ -181,8 +177,8 @@ static int collect_layers(struct collection *x, const struct pfs_manifest_run *o
     return err;
 }
 
-/* Process as much of the run that ends at `to` as there is room for. */
-static int collect_part(struct pfs_store *s, pfs_lsn to, struct progress *p)
+/* Process the next piece of the run that ends at `to`. */
+static int collect_part(struct pfs_store *s, pfs_lsn to, struct pfs_collection *p)
 {
     struct pfs_source_set *sources = pfs_store_sources(s);
     struct pfs_manifest_run old;
@@ -210,37 +206,38 @@ static int collect_part(struct pfs_store *s, pfs_lsn to, struct progress *p)
     return err;
 }
 
-/* Find the newest run that ends before `to`. */
-static bool next_run(struct pfs_store *s, pfs_lsn *to)
+/* Find the run with the next piece. One that was merged since the last piece is skipped. */
+static bool find_run(struct pfs_store *s, struct pfs_collection *p)
 {
     struct pfs_source_set *sources = pfs_store_sources(s);
+    const pfs_lsn limit = p->more ? p->to : p->to - 1;
     unsigned i = 0;
-    bool found;
+    pfs_lsn to;
 
-    while (i < sources->n_runs && sources->runs[i]->to >= *to)
+    while (i < sources->n_runs && sources->runs[i]->to > limit)
         i++;
-    found = i < sources->n_runs;
-    if (found)
-        *to = sources->runs[i]->to;
+    to = i < sources->n_runs ? sources->runs[i]->to : 0;
     pfs_source_set_put(sources);
-    return found;
+    p->any &= to == p->to;
+    p->to = to;
+    return to != 0;
+}
+
+int pfs_store_collect_piece(struct pfs_store *s, struct pfs_collection *p)
+{
+    assert(p->to && !s->manifest.merge);
+    return find_run(s, p) ? collect_part(s, p->to, p) : 0;
 }
 
 int pfs_store_collect(struct pfs_store *s)
 {
-    pfs_lsn to = PFS_LSN_MAX;
-    bool lacked = false;
+    struct pfs_collection p = {.to = PFS_LSN_MAX};
     int err = pfs_merge_discard(s);
 
     (void)pfs_store_drop_spares(s);
-    while (!err && next_run(s, &to)) {
-        struct progress p = {.more = true};
-
-        while (!err && p.more)
-            err = collect_part(s, to, &p);
-        lacked |= p.lacked;
-    }
-    if (!err && lacked)
+    while (!err && p.to)
+        err = pfs_store_collect_piece(s, &p);
+    if (!err && p.lacked)
         err = pfs_fail(PFS_ENOSPC, "%s: there is no room to collect all of its history", s->dir);
     return err;
 }

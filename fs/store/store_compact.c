@@ -68,21 +68,64 @@ static bool last_merge_due(struct pfs_store *s, const struct pfs_source_set *sou
     return due && all <= pfs_store_merge_room(s);
 }
 
-/* Let compact.c choose from the runs of a source set. */
+/* Let compact.c choose from the runs of a source set that begin at or after an LSN. */
+static bool choose_above(const struct pfs_source_set *sources, pfs_lsn lsn, uint64_t max_bytes,
+                         unsigned *first, unsigned *count)
+{
+    uint64_t bytes[256];
+    unsigned n = 0;
+
+    for (; n < sources->n_runs && n < 256 && sources->runs[n]->from >= lsn; n++)
+        bytes[n] = pfs_run_size_bytes(sources->runs[n]);
+    return pfs_compact_pick(bytes, n, max_bytes, first, count);
+}
+
 static bool choose(struct pfs_store *s, const struct pfs_source_set *sources, unsigned *first,
                    unsigned *count)
 {
-    uint64_t bytes[256];
-    unsigned n = sources->n_runs < 256 ? sources->n_runs : 256;
-
     if (last_merge_due(s, sources)) {
         *first = 0;
         *count = sources->n_runs;
         return true;
     }
-    for (unsigned i = 0; i < n; i++)
-        bytes[i] = pfs_run_size_bytes(sources->runs[i]);
-    return pfs_compact_pick(bytes, n, pfs_store_merge_room(s), first, count);
+    return choose_above(sources, 0, pfs_store_merge_room(s), first, count);
+}
+
+/* Returns whether runs were merged. A failure is left to a later merge of them to report. */
+static bool merge_nested(struct pfs_merge_job *outer)
+{
+    struct pfs_store *s = outer->s;
+    struct pfs_source_set *sources;
+    struct pfs_merge_job j;
+    unsigned first, count;
+    int err;
+
+    pfs_low_priority_pause();
+    pfs_store_reap(s);
+    sources = pfs_store_sources(s);
+    pfs_low_priority_resume();
+    outer->seen_runs = sources->n_runs;
+    if (!choose_above(sources, outer->to, outer->bytes / PFS_COMPACT_RATIO, &first, &count)) {
+        pfs_source_set_put(sources);
+        return false;
+    }
+    err = pfs_merge_job_init(&j, s, sources, first, count);
+    j.is_nested = true;
+    if (!err)
+        err = pfs_merge_job_carry_out(&j);
+    if (err)
+        pfs_log_debug("store", "%s: %s", s->dir, pfs_err_message());
+    pfs_merge_job_release(&j);
+    return !err;
+}
+
+void pfs_merge_newer_runs(struct pfs_merge_job *outer)
+{
+    if (outer->now) /* it would keep journal and replaced layers meanwhile */
+        pfs_source_set_put(outer->now);
+    outer->now = NULL;
+    while (merge_nested(outer))
+        continue;
 }
 
 /* The range of the unfinished merge. Returns false if there is none. */

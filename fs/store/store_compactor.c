@@ -50,18 +50,30 @@ bool pfs_store_collect_wanted(struct pfs_store *s)
            s->n_runs > 0 && s->horizon > s->config.start && s->collected != rule_now(s);
 }
 
-static void collect_if_due(struct pfs_store *s)
+static void collect(struct pfs_store *s)
 {
-    const uint64_t began_ns = pfs_mono_ns();
-
-    if (began_ns < s->collect_ns || !pfs_store_collect_wanted(s))
-        return;
     pthread_mutex_lock(&s->compact_mu);
-    s->collected = rule_now(s);
-    if (pfs_store_collect(s))
-        pfs_log_debug("store", "%s: %s", s->dir, pfs_err_message());
+    if (pfs_store_collect_wanted(s)) { /* unless another thread has just done it */
+        const uint64_t began_ns = pfs_mono_ns(), rule = rule_now(s);
+
+        if (pfs_store_collect(s))
+            pfs_log_debug("store", "%s: %s", s->dir, pfs_err_message());
+        s->collected = rule;
+        s->collect_ns =
+            pfs_mono_ns() + COLLECT_EVERY_NS + COLLECT_PART * (pfs_mono_ns() - began_ns);
+    }
     pthread_mutex_unlock(&s->compact_mu);
-    s->collect_ns = pfs_mono_ns() + COLLECT_EVERY_NS + COLLECT_PART * (pfs_mono_ns() - began_ns);
+}
+
+bool pfs_store_collect_for_writer(struct pfs_store *s)
+{
+    if (!s->compactor.started || !pfs_store_collect_wanted(s))
+        return false;
+    pfs_blocking();
+    s->space_waiters++;
+    collect(s);
+    s->space_waiters--;
+    return true;
 }
 
 /* --- near a quota ----------------------------------------------------------------------------- */
@@ -69,6 +81,7 @@ static void collect_if_due(struct pfs_store *s)
 /* The upkeep task flushes, and then wakes the compactor. */
 void pfs_store_reclaim(struct pfs_store *s)
 {
+    s->reclaim_merges = s->horizon > pfs_store_reclaimed(s);
     s->reclaimed = s->horizon;
     s->is_reclaiming = true;
     s->flush_wanted = true;
@@ -85,29 +98,45 @@ pfs_lsn pfs_store_reclaimed(struct pfs_store *s)
 static uint64_t compactor(void *arg)
 {
     struct pfs_store *s = arg;
-    uint64_t next_ns;
+    uint64_t next_ns, garbage_ns;
     bool more;
     int err;
 
     pfs_low_priority_begin();
     if (atomic_exchange(&s->merge_all_wanted, false)) {
-        if (pfs_store_compact_layers(s, NULL, NULL))
+        if (s->reclaim_merges && pfs_store_compact_layers(s, NULL, NULL))
             pfs_log_debug("store", "%s: %s", s->dir, pfs_err_message());
         s->is_reclaiming = false;
         pfs_store_changed(s); /* its size is looked at again */
     }
     err = pfs_store_compact_one(s, &more);
-    pfs_low_priority_lift(more && pfs_store_compact_is_behind(s));
     report(s, err, s->compact_error);
     s->compact_error = err;
+    garbage_ns = s->compact_stop ? PFS_NEVER : pfs_store_garbage_step(s);
+    if (!more && !s->compact_stop && pfs_mono_ns() >= s->collect_ns && pfs_store_collect_wanted(s))
+        collect(s);
+    pfs_low_priority_lift(more && pfs_store_compact_is_urgent(s));
     if (more || s->compact_stop)
         return more ? 0 : PFS_NEVER;
-    collect_if_due(s);
     next_ns = err                      ? pfs_mono_ns() + RETRY_AFTER_NS
               : s->replaced_layers > 0 ? pfs_mono_ns() + REAP_EVERY_NS
               : s->n_runs > 1          ? pfs_mono_ns() + IDLE_EVERY_NS
                                        : PFS_NEVER;
+    next_ns = pfs_min64(next_ns, garbage_ns);
     return pfs_store_collect_wanted(s) ? pfs_min64(next_ns, s->collect_ns) : next_ns;
+}
+
+void pfs_store_collect_kick(struct pfs_store *s)
+{
+    uint64_t due_ns;
+
+    if (!s->compactor.started)
+        return;
+    due_ns = pfs_store_garbage_due_ns(s);
+    if (pfs_store_collect_wanted(s))
+        due_ns = pfs_min64(due_ns, s->collect_ns);
+    if (due_ns != PFS_NEVER)
+        pfs_task_wake_at(&s->compactor, due_ns);
 }
 
 void pfs_store_compact_kick(struct pfs_store *s)
@@ -134,9 +163,10 @@ void pfs_store_compact_stop(struct pfs_store *s)
     pfs_problem_clear(s->io->problems, PFS_PROBLEM_MERGE, s);
 }
 
-bool pfs_store_compact_is_behind(const struct pfs_store *s)
+bool pfs_store_compact_is_urgent(const struct pfs_store *s)
 {
-    return s->n_runs >= SLOW_FROM;
+    return s->n_runs >= SLOW_FROM || s->is_reclaiming || s->space_waiters > 0 ||
+           s->garbage.is_urgent || (s->config.reserve && s->config.reserve->claimed);
 }
 
 /* Delay writers while there are too many runs. If nobody merges, or merging fails, that wouldn't

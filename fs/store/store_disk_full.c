@@ -6,6 +6,7 @@
 #include "base/log.h"
 #include "fs/store/reserve.h"
 #include "fs/store/store_impl.h"
+#include "fs/store/store_reclaim.h"
 
 #define MIB       (UINT64_C(1) << 20)
 #define PART      8          /* measure the room again after 1/8 of it was written */
@@ -46,9 +47,17 @@ void pfs_store_room_leave(struct pfs_store *s)
     s->journaled.head = NULL;
 }
 
-static bool has_room(struct pfs_store *s)
+uint64_t pfs_store_headroom(struct pfs_store *s)
 {
-    const uint64_t room = pfs_reserve_room(s->config.reserve, s->io);
+    const struct pfs_store_config *c = &s->config;
+
+    return c->headroom ? c->headroom(c->ctx, c->branch_id) : 0;
+}
+
+static bool has_room(struct pfs_store *s, uint64_t headroom)
+{
+    const uint64_t all = pfs_reserve_room(s->config.reserve, s->io);
+    const uint64_t room = all - pfs_min64(all, headroom);
 
     s->room_until = s->head + pfs_min64(room / PART, LOOK_MAX);
     return room > 0;
@@ -74,18 +83,18 @@ static bool drop_replaced(struct pfs_store *s)
 }
 
 /* Try to make room. A writer waits for a flush only if that helps; otherwise it is told at once. */
-static bool find_room(struct pfs_store *s)
+static bool find_room(struct pfs_store *s, uint64_t headroom)
 {
     bool found;
     int err = 0;
 
     pfs_mutex_lock(&s->room_mu);
-    found = has_room(s) || (pfs_store_drop_spares(s) && has_room(s)) ||
-            (drop_replaced(s) && has_room(s));
+    found = has_room(s, headroom) || (pfs_store_drop_spares(s) && has_room(s, headroom)) ||
+            (drop_replaced(s) && has_room(s, headroom));
     while (!found && !err && flush_helps(s)) {
         pfs_blocking();
         err = pfs_store_flush(s);
-        found = has_room(s);
+        found = has_room(s, headroom);
     }
     pthread_mutex_unlock(&s->room_mu);
     return found;
@@ -93,13 +102,23 @@ static bool find_room(struct pfs_store *s)
 
 int pfs_store_check_room(struct pfs_store *s, enum pfs_op op)
 {
-    if (!s->journaled.head || s->head < s->room_until || pfs_op_frees_space(op) || has_room(s) ||
-        find_room(s) || (pfs_reserve_claim(s->config.reserve) && find_room(s)))
+    uint64_t headroom;
+
+    if (!s->journaled.head || s->head < s->room_until || pfs_op_frees_space(op))
         return 0;
-    (void)pfs_fail(
-        PFS_ENOSPC,
-        "%s: the disk is full; what is left is reserved for removing files and collecting history",
-        s->dir);
+    headroom = pfs_store_headroom(s);
+    if (has_room(s, headroom) || find_room(s, headroom))
+        return 0;
+    /* A copy that stays full doesn't keep stopping production's merges. */
+    if (!(headroom && s->refused_bytes) && pfs_reserve_claim(s->config.reserve) &&
+        find_room(s, headroom))
+        return 0;
+    /* A collection reads all layers, so only the first write that doesn't fit waits for one. */
+    if (!s->refused_bytes && pfs_store_collect_for_writer(s) && find_room(s, headroom))
+        return 0;
+    (void)pfs_fail(PFS_ENOSPC, "%s: the disk is full; what is left is reserved for %s", s->dir,
+                   headroom ? "the default branch and protected ones"
+                            : "removing files and collecting history");
     return pfs_store_refuse_write(s, 0);
 }
 
@@ -116,7 +135,7 @@ void pfs_store_free_space(struct pfs_store *s)
 /* Whether the journal and the layer made from it fit without the reserve. */
 static bool has_room_for(struct pfs_store *s, uint64_t bytes)
 {
-    if (has_room(s) && s->config.reserve->room >= 2 * bytes)
+    if (has_room(s, 0) && s->config.reserve->room >= 2 * bytes)
         return true;
     s->room_until = 0;
     return false;

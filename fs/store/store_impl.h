@@ -37,6 +37,14 @@ struct pfs_frozen {
     uint64_t prev; /* checksum of that record, for continuing the journal */
 };
 
+/* How far a collection has come (store_collect.c). */
+struct pfs_collection {
+    pfs_lsn to;           /* the end of the current run; PFS_LSN_MAX at first, 0 when it is done */
+    struct pfs_key after; /* if `any`: the last key of that run's last processed layer */
+    bool any, more;       /* more: that run has further layers */
+    bool lacked;          /* there was no room for what stays of some layer */
+};
+
 struct pfs_store {
     struct pfs_store_config config;
     struct pfs_segment_id segment_id; /* of the journal */
@@ -122,6 +130,14 @@ struct pfs_store {
     /* pfs_store_reclaim(): the horizon at the last time, and the two steps that it asks for. */
     _Atomic pfs_lsn reclaimed;
     atomic_bool is_reclaiming, flush_wanted, merge_all_wanted;
+    atomic_bool reclaim_merges;           /* the second step is wanted */
+    atomic_uint space_waiters;            /* writers that wait for compact_mu, or collect */
+    struct {                              /* store_garbage.c */
+        struct pfs_collection collection; /* only for the compactor */
+        _Atomic uint64_t sampled;   /* stands for the rule and the layers at the last sample */
+        _Atomic uint64_t sample_ns; /* monotonic: the next one isn't before this */
+        atomic_bool is_urgent;      /* most of the layers are garbage */
+    } garbage;
 
     _Atomic pfs_lsn inherit_from; /* copy what ancestors wrote from here on; 0: nothing */
 
@@ -224,6 +240,9 @@ uint64_t pfs_store_layer_number(struct pfs_store *store);
 /* Open the layers of a run. Errors: PFS_ECORRUPT, also if a layer is missing. */
 int pfs_store_open_run(struct pfs_store *store, const struct pfs_manifest_run *run,
                        struct pfs_run **out) PFS_MUST_USE;
+/* The same for a run that replaces `old`, with which it shares the layers that both have. */
+int pfs_store_reopen_run(struct pfs_store *store, const struct pfs_manifest_run *run,
+                         const struct pfs_run *old, struct pfs_run **out) PFS_MUST_USE;
 
 /* Allocate room for one more run in store->runs. The caller holds manifest_mu. */
 int pfs_store_reserve_run(struct pfs_store *store) PFS_MUST_USE;
@@ -298,11 +317,13 @@ void pfs_mark_recover(struct pfs_store *store);
 void pfs_store_room_join(struct pfs_store *store);
 void pfs_store_room_leave(struct pfs_store *store);
 /* Check whether there is space for a record of this kind. The caller holds no lock. Errors:
- * PFS_ENOSPC, without waiting. */
+ * PFS_ENOSPC, after all that the store can free is free. */
 int pfs_store_check_room(struct pfs_store *store, enum pfs_op op) PFS_MUST_USE;
 /* The same before a follower adds so many bytes to its journal. It flushes if that makes room. The
  * caller holds follow_mu. */
 int pfs_store_check_intake(struct pfs_store *store, uint64_t bytes) PFS_MUST_USE;
+/* How much of the disk's room the branch's writes must leave to others. The caller holds no lock. */
+uint64_t pfs_store_headroom(struct pfs_store *store);
 /* Whether the operation frees space, or needs almost none. */
 bool pfs_op_frees_space(enum pfs_op op);
 /* The amount of journal after which a memtable is frozen: less if there is little disk space. */
@@ -342,10 +363,19 @@ int pfs_store_drop_unnamed(struct pfs_store *store, const struct pfs_manifest_ru
 /* Collect history layer by layer, in place (store_collect.c). Errors: PFS_ENOSPC some of it
  * remains, because there was too little space. The caller holds compact_mu. */
 int pfs_store_collect(struct pfs_store *store) PFS_MUST_USE;
+/* Do the next piece of a collection, while no merge is unfinished. The caller holds compact_mu. */
+int pfs_store_collect_piece(struct pfs_store *store, struct pfs_collection *progress) PFS_MUST_USE;
 
-/* Whether the compactor should do this, because the disk is nearly full and there is something to
+/* On a disk with room (store_garbage.c): when the compactor should next look for garbage; look for
+ * it or collect a piece of it, and return when to go on. */
+uint64_t pfs_store_garbage_due_ns(struct pfs_store *store);
+uint64_t pfs_store_garbage_step(struct pfs_store *store);
+
+/* Whether the compactor should collect, because the disk is nearly full and there is something to
  * collect. */
 bool pfs_store_collect_wanted(struct pfs_store *store);
+/* Have the compactor run when either kind of collection is due. */
+void pfs_store_collect_kick(struct pfs_store *store);
 
 /* The task that merges (store_compactor.c). kick: wake it if a merge is due. */
 int pfs_store_compact_start(struct pfs_store *store) PFS_MUST_USE;
@@ -371,8 +401,9 @@ void pfs_store_slow_down(struct pfs_store *store, const struct pfs_entry *entrie
 uint64_t pfs_store_delay_ns(struct pfs_store *store, uint64_t bytes);
 /* Slow down a writer while reads suffer from too many runs. The caller holds no lock. */
 void pfs_store_compact_slow_down(struct pfs_store *store);
-/* Whether there are that many runs. Threads: any. */
-bool pfs_store_compact_is_behind(const struct pfs_store *store);
+/* Whether merges need normal priority: there are that many runs, or their space is needed.
+ * Threads: any. */
+bool pfs_store_compact_is_urgent(const struct pfs_store *store);
 
 /* Read and verify the payload of a version in a memtable into buf (v->len bytes). */
 int pfs_store_payload(struct pfs_store *store, const struct pfs_mem_version *v,

@@ -8,6 +8,10 @@
  *   4. A manifest with the merged run in place of the old ones is written. Then readers get it.
  *   5. When no source set contains an old run any more, its layers are unlinked.
  *
+ * A large merge pauses for small ones of newer runs, so that these don't pile up. Such a *nested*
+ * merge has at most a quarter of its size. It skips the manifest until step 4, so after a crash its
+ * layers are garbage, and it begins again.
+ *
  * At any time, the manifest on disk names only complete runs. If writing the manifest fails, either
  * the old or the new one may be on disk, so no file that one of them names is removed. */
 #include "fs/store/store_merge.h"
@@ -64,8 +68,8 @@ static int enter_layer(struct pfs_merge_job *j, bool last)
     int err;
 
     pfs_merge_lock_manifest(s);
-    err = pfs_manifest_run_add(s->manifest.merge, &j->layer);
-    if (!err && !last) /* install() writes the last one, with the complete run */
+    err = pfs_manifest_run_add(j->made, &j->layer);
+    if (!err && !last && !j->is_nested) /* install() writes the last one, with the complete run */
         err = pfs_manifest_write(s->io, s->dir, &s->manifest);
     pfs_merge_unlock_manifest(s);
     return err;
@@ -90,7 +94,8 @@ static int end_layer(struct pfs_merge_job *j, bool last)
     err = enter_layer(j, last);
     if (!err)
         err = PFS_FAILPOINT("merge-layer-entered");
-    s->merge_done = j->stats.bytes_in;
+    if (!j->is_nested)
+        s->merge_done = j->stats.bytes_in;
     if (j->progress)
         j->progress(j->progress_ctx, j->stats.bytes_in, s->merge_total);
     return err;
@@ -101,7 +106,7 @@ static int write_version(void *ctx, const struct pfs_version *v)
     struct pfs_merge_job *j = ctx;
     int err = 0;
 
-    pfs_low_priority_lift(pfs_store_compact_is_behind(j->s));
+    pfs_low_priority_lift(pfs_store_compact_is_urgent(j->s));
     if (j->s->config.reserve && j->s->config.reserve->claimed)
         return pfs_fail(PFS_ENOSPC, "%s: merging stopped, since writers need the disk space",
                         j->s->dir);
@@ -160,18 +165,6 @@ int pfs_merge_discard(struct pfs_store *s)
 
 /* --- installing the result -------------------------------------------------------------------- */
 
-/* Whether the manifest names the layer. A collection may reuse layers of the run that it
- * replaces. */
-static bool is_named(struct pfs_store *s, uint64_t number)
-{
-    bool yes;
-
-    pfs_merge_lock_manifest(s);
-    yes = pfs_manifest_names(&s->manifest, number);
-    pfs_merge_unlock_manifest(s);
-    return yes;
-}
-
 void pfs_store_reap(struct pfs_store *s)
 {
     unsigned left = 0;
@@ -186,6 +179,7 @@ void pfs_store_reap(struct pfs_store *s)
             continue;
         }
         for (unsigned k = 0; k < run->n; k++) {
+            const bool is_needed = pfs_layer_is_shared(run->layers[k].layer);
             char name[256];
             int err;
 
@@ -193,8 +187,8 @@ void pfs_store_reap(struct pfs_store *s)
             pfs_layer_close(run->layers[k].layer);
             run->layers[k].layer = NULL;
             (void)!PFS_FAILPOINT("merge-unlinks");
-            err = is_named(s, run->layers[k].number) ? 0 : s->io->ops->unlink(s->io, name);
-            /* PFS_ENOENT: it was only in object storage, or shared with a run removed earlier. */
+            err = is_needed ? 0 : s->io->ops->unlink(s->io, name);
+            /* PFS_ENOENT: it was only in object storage. */
             if (err && err != PFS_ENOENT)
                 pfs_log_warn("store", "cannot remove %s, which was merged: %s", name,
                              pfs_err_message());
@@ -229,7 +223,7 @@ static int install(struct pfs_merge_job *j)
     struct pfs_store *s = j->s;
     struct pfs_run **replaced =
         realloc(s->replaced, (s->n_replaced + j->n_runs + 1) * sizeof(*replaced));
-    struct pfs_manifest next;
+    struct pfs_manifest now, next;
     struct pfs_run *run;
     unsigned first, count;
     int err;
@@ -237,22 +231,27 @@ static int install(struct pfs_merge_job *j)
     if (!replaced)
         return pfs_fail(PFS_ENOMEM, "out of memory");
     s->replaced = replaced;
-    /* No lock is needed: only merges change manifest.merge, and no other merge is running. */
-    err = pfs_store_open_run(s, s->manifest.merge, &run);
+    /* No lock is needed: only this merge changes its result. */
+    err = pfs_store_open_run(s, j->made, &run);
     if (err)
         return err;
     pfs_merge_lock_manifest(s);
     err = pfs_store_reserve_run(s);
+    now = s->manifest;
+    now.merge = j->made;
     if (!err)
-        err = pfs_manifest_merged(&s->manifest, &next, &first, &count);
+        err = pfs_manifest_merged(&now, &next, &first, &count);
     if (!err) {
         assert(count == j->n_runs);
+        next.merge = j->is_nested ? s->manifest.merge : NULL;
         err = pfs_manifest_write(s->io, s->dir, &next);
         if (err)
             free(next.runs);
     }
     if (!err) {
         (void)!PFS_FAILPOINT("merge-entered");
+        s->manifest.merge = j->made;
+        j->made = NULL;
         pfs_manifest_adopt(&s->manifest, &next);
         pfs_merge_swap_in(s, run, first, count);
     }
@@ -262,7 +261,8 @@ static int install(struct pfs_merge_job *j)
     return err;
 }
 
-/* Remove the unfinished layer. If space ran out, remove the finished ones, too. */
+/* Remove the unfinished layer. Remove the finished ones, too, if space ran out, or if the merge
+ * can't be continued. */
 static void end_badly(struct pfs_merge_job *j, int err)
 {
     struct pfs_store *s = j->s;
@@ -272,8 +272,13 @@ static void end_badly(struct pfs_merge_job *j, int err)
         j->writer = NULL;
         (void)!s->io->ops->unlink(s->io, j->name);
     }
-    if (err == PFS_ENOSPC)
+    if (j->is_nested && j->made) {
+        (void)pfs_store_drop_unnamed(s, j->made, 0, err);
+        pfs_manifest_run_release(j->made);
+        free(j->made);
+    } else if (!j->is_nested && err == PFS_ENOSPC) {
         (void)!pfs_merge_discard(s);
+    }
 }
 
 /* --- the merge -------------------------------------------------------------------------------- */
@@ -303,7 +308,7 @@ static int verify_finished(struct pfs_store *s, bool *bad)
 static int begin(struct pfs_merge_job *j, struct pfs_merge_config *config)
 {
     struct pfs_store *s = j->s;
-    struct pfs_manifest_run *merge = s->manifest.merge;
+    struct pfs_manifest_run *merge = j->is_nested ? NULL : s->manifest.merge;
     uint64_t hash = pfs_retain_hash(&j->retain);
     bool bad = merge && (merge->from != j->from || merge->to != j->to ||
                          (j->exact && merge->retain != hash));
@@ -322,6 +327,7 @@ static int begin(struct pfs_merge_job *j, struct pfs_merge_config *config)
         config->after = merge->layers[merge->n_layers - 1].last;
     }
     if (merge) {
+        j->made = merge;
         pfs_merge_lock_manifest(s);
         if (merge->retain != hash)
             merge->retain = 0;
@@ -332,10 +338,22 @@ static int begin(struct pfs_merge_job *j, struct pfs_merge_config *config)
     if (!merge)
         return pfs_fail(PFS_ENOMEM, "out of memory");
     *merge = (struct pfs_manifest_run){.from = j->from, .to = j->to, .retain = hash};
+    j->made = merge;
+    if (j->is_nested)
+        return 0;
     pfs_merge_lock_manifest(s);
     s->manifest.merge = merge;
     pfs_merge_unlock_manifest(s);
     return 0;
+}
+
+static void tick(void *ctx)
+{
+    struct pfs_merge_job *j = ctx;
+
+    pfs_low_priority_lift(pfs_store_compact_is_urgent(j->s));
+    if (j->made && j->seen_runs != j->s->n_runs)
+        pfs_merge_newer_runs(j);
 }
 
 struct pfs_merge_config pfs_merge_job_config(struct pfs_merge_job *j)
@@ -349,6 +367,7 @@ struct pfs_merge_config pfs_merge_job_config(struct pfs_merge_job *j)
                                      .stop = &j->s->compact_stop,
                                      .hidden = j->live ? pfs_merge_job_hidden : NULL,
                                      .below = pfs_merge_job_below,
+                                     .tick = tick,
                                      .ctx = j};
 }
 
@@ -371,7 +390,7 @@ int pfs_merge_job_expect(struct pfs_merge_job *j, uint64_t *bytes_out)
 static int check_space(struct pfs_merge_job *j)
 {
     struct pfs_store *s = j->s;
-    const struct pfs_manifest_run *merge = s->manifest.merge;
+    const struct pfs_manifest_run *merge = j->made;
     const uint64_t room = pfs_store_merge_room(s);
     uint64_t need = j->bytes, made = 0, expected;
     int err;
@@ -427,6 +446,8 @@ int pfs_merge_job_carry_out(struct pfs_merge_job *j)
     struct pfs_store *s = j->s;
     int err;
 
+    if (j->is_nested)
+        return merge(j);
     s->merge_total = j->raw_bytes;
     err = merge(j);
     s->merge_total = s->merge_done = 0;

@@ -16,6 +16,11 @@ struct pfs_merge_job {
     uint64_t layer_bytes; /* raw size at which another layer is started */
     struct pfs_retain retain;
 
+    /* Its result so far: manifest.merge, unless it is nested in another merge. */
+    struct pfs_manifest_run *made;
+    bool is_nested;
+    unsigned seen_runs; /* how many the store had when newer runs were last looked at */
+
     struct pfs_layer_writer *writer; /* of the current layer */
     struct pfs_manifest_layer layer;
     char name[256];
@@ -48,6 +53,10 @@ int pfs_merge_job_expect(struct pfs_merge_job *j, uint64_t *bytes_out) PFS_MUST_
 /* Merge, and make the result visible to readers. The caller holds compact_mu. */
 int pfs_merge_job_carry_out(struct pfs_merge_job *j) PFS_MUST_USE;
 
+/* Make the small merges that are due among the runs that are newer than those of a running merge.
+ * The caller is that merge (store_compact.c). */
+void pfs_merge_newer_runs(struct pfs_merge_job *outer);
+
 /* Copies of what ancestors wrote (store_inherit.c). Whether a copy was begun and must be completed
  * before any merge; make the copy that was begun or requested, if there is one (*more_out). The
  * caller holds compact_mu. */
@@ -72,6 +81,10 @@ int pfs_merge_write_manifest(struct pfs_store *s) PFS_MUST_USE;
 /* Replace runs[first .. first + count) of the previous manifest by this run for readers.
  * s->replaced must have room for them. The caller holds manifest_mu. */
 void pfs_merge_swap_in(struct pfs_store *s, struct pfs_run *run, unsigned first, unsigned count);
+
+/* Estimate which part of the layers a collection would free, in percent (store_garbage.c). The
+ * caller holds compact_mu. */
+int pfs_store_sample_garbage(struct pfs_store *s, unsigned *percent_out) PFS_MUST_USE;
 
 /* A hash of a rule, never 0; different rules hardly ever have the same. */
 uint64_t pfs_retain_hash(const struct pfs_retain *r);

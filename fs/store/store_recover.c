@@ -42,6 +42,13 @@ uint64_t pfs_store_layer_number(struct pfs_store *s)
 int pfs_store_open_run(struct pfs_store *s, const struct pfs_manifest_run *from,
                        struct pfs_run **out)
 {
+    return pfs_store_reopen_run(s, from, NULL, out);
+}
+
+int pfs_store_reopen_run(struct pfs_store *s, const struct pfs_manifest_run *from,
+                         const struct pfs_run *old, struct pfs_run **out)
+{
+    unsigned at = 0; /* in old */
     struct pfs_run *run = pfs_run_create(from->from, from->to, from->n_layers);
     int err = 0;
 
@@ -54,6 +61,12 @@ int pfs_store_open_run(struct pfs_store *s, const struct pfs_manifest_run *from,
         const struct pfs_layer_object remote = {.io = s->config.remote_io, .name = object};
 
         *to = (struct pfs_run_layer){.number = l->number, .first = l->first, .last = l->last};
+        while (old && at < old->n && pfs_key_cmp(&old->layers[at].first, &l->first) < 0)
+            at++;
+        if (old && at < old->n && old->layers[at].number == l->number) {
+            to->layer = pfs_layer_share(old->layers[at].layer);
+            continue;
+        }
         pfs_manifest_layer_name(name, s->dir, l->number);
         pfs_manifest_object_name(object, s->config.branch_id, l);
         err = pfs_layer_open_any(s->io, name, remote.io ? &remote : NULL, &l->info, s->cache,

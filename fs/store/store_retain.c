@@ -44,8 +44,7 @@ int pfs_store_set_retain(struct pfs_store *s, const struct pfs_retain *retain)
     pthread_mutex_unlock(&s->manifest_mu);
     if (retain->ceiling) /* no flush will come to do this */
         pfs_store_compact_kick(s);
-    if (pfs_store_collect_wanted(s))
-        pfs_task_wake_at(&s->compactor, s->collect_ns);
+    pfs_store_collect_kick(s);
     return 0;
 }
 

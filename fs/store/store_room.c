@@ -200,7 +200,8 @@ uint64_t pfs_store_recheck_room(struct pfs_store *s)
 
     if (!bytes || pfs_store_is_fenced(s))
         return PFS_NEVER;
-    if ((s->config.reserve && pfs_reserve_room(s->config.reserve, s->io) == 0) ||
+    if ((s->config.reserve &&
+         pfs_reserve_room(s->config.reserve, s->io) <= pfs_store_headroom(s)) ||
         (source_of(s) && !would_be_granted(s, bytes)))
         return pfs_mono_ns() + RECHECK_NS;
     s->refused_bytes = 0;

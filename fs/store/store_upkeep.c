@@ -141,13 +141,13 @@ static uint64_t upkeep(void *arg)
     more = s->n_frozen > 0 && flush(s);
     if (reclaims) {
         s->merge_all_wanted = true;
+        pfs_task_hurry(&s->compactor);
         pfs_task_wake(&s->compactor);
     }
     if (!s->upkeep_error || s->n_frozen == 0)
         pfs_problem_clear(s->io->problems, PFS_PROBLEM_FLUSH, s);
     share_memory(s);
-    if (pfs_store_collect_wanted(s))
-        pfs_task_wake_at(&s->compactor, s->collect_ns);
+    pfs_store_collect_kick(s);
     if (!trim(s) || s->n_frozen > 0 || s->flush_wanted)
         next_ns = 0;
     next_ns = pfs_min64(next_ns, sync_if_due(s));

@@ -1,4 +1,4 @@
-/* Collecting history layer by layer, where a merge has no room (fs/store/store_collect.c). */
+/* Collecting history layer by layer, and merging new runs during long work. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "fs/store/store_impl.h"
+#include "fs/store/store_merge.h"
 #include "tests/lib/memio.h"
 #include "tests/lib/sparse.h"
 #include "tests/lib/store_model.h"
@@ -168,6 +168,103 @@ static void test_store_collect__failing_disk(void **state)
     pfs_retain_release(&r);
 }
 
+static unsigned garbage_percent(struct history *h)
+{
+    unsigned percent;
+
+    assert_int_equal(pfs_store_sample_garbage(h->store, &percent), 0);
+    return percent;
+}
+
+/* Writes and merges come between the pieces. An old reader keeps all of its files. */
+static void test_store_collect__in_pieces(void **state)
+{
+    struct history *h = *state;
+    struct pfs_collection progress = {.to = PFS_LSN_MAX};
+    struct pfs_source_set *reader;
+    struct pfs_retain r = {0};
+    unsigned pieces = 0;
+
+    commits_and_flush(h, 800);
+    assert_int_equal(pfs_store_compact(h->store, PFS_COMPACT_FULL, NULL, NULL), 0);
+    assert_int_equal(garbage_percent(h), 0);
+    move_on(h, &r, 60);
+    assert_in_range(garbage_percent(h), 60, 100);
+    reader = pfs_store_sources(h->store);
+    for (; progress.to; pieces++) {
+        assert_int_equal(pfs_store_collect_piece(h->store, &progress), 0);
+        commits_and_flush(h, 1);
+        assert_int_equal(pfs_store_compact(h->store, PFS_COMPACT_NORMAL, NULL, NULL), 0);
+        check(h, &r);
+    }
+    assert_in_range(pieces, 5, 1000);
+    assert_in_range(garbage_percent(h), 0, 10);
+    for (unsigned i = 0; i < reader->runs[0]->n; i++)
+        assert_true(memio_has(h->io, pfs_layer_name(reader->runs[0]->layers[i].layer)));
+    pfs_source_set_put(reader);
+    history_abandon(h);
+    history_open(h);
+    check(h, &r);
+    pfs_retain_release(&r);
+}
+
+struct beside {
+    struct history *h;
+    struct pfs_retain *rule;
+    unsigned rounds, most_runs;
+    unsigned fail_at; /* the disk fails at this call after the last round; 0: never */
+};
+
+/* Called by a merge after each of its layers. */
+static void write_beside(void *ctx, uint64_t done_bytes, uint64_t total_bytes)
+{
+    struct beside *b = ctx;
+
+    if (b->rounds == 0 || done_bytes == total_bytes)
+        return;
+    if (b->h->store->n_runs > b->most_runs)
+        b->most_runs = b->h->store->n_runs;
+    for (unsigned i = 0; i < 6; i++)
+        commits_and_flush(b->h, 1);
+    move_on(b->h, b->rule, 3);
+    if (--b->rounds == 0)
+        memio_fail_at(b->h->io, b->fail_at, b->fail_at % 2 ? PFS_EIO : PFS_ENOSPC, b->fail_at % 3);
+}
+
+static void test_store_collect__small_merges_beside_a_large_one(void **state)
+{
+    struct pfs_retain r = {0};
+    struct beside b = {*state, &r, .rounds = 8};
+
+    commits_and_flush(b.h, 800);
+    assert_int_equal(pfs_store_compact(b.h->store, PFS_COMPACT_FULL, write_beside, &b), 0);
+    assert_int_equal(b.rounds, 0);
+    assert_in_range(b.most_runs, 2, 20); /* of 48 */
+    check(b.h, &r);
+    pfs_retain_release(&r);
+}
+
+/* Each call of the small merge fails in its turn, and then the process is killed. */
+static void test_store_collect__small_merge_fails(void **state)
+{
+    for (unsigned nth = 1; nth < 60; nth += SPARSE) {
+        struct pfs_retain r = {0};
+        struct beside b = {*state, &r, .rounds = 2, .fail_at = nth};
+
+        commits_and_flush(b.h, 300);
+        (void)!pfs_store_compact_layers(b.h->store, write_beside, &b);
+        assert_true(memio_failed(b.h->io));
+        memio_fail_at(b.h->io, 0, 0, false);
+        check(b.h, &r);
+        history_abandon(b.h);
+        history_open(b.h);
+        assert_int_equal(pfs_store_compact(b.h->store, PFS_COMPACT_NORMAL, NULL, NULL), 0);
+        check(b.h, &r);
+        pfs_retain_release(&r);
+        assert_int_equal(teardown(state) || setup(state), 0);
+    }
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -176,6 +273,9 @@ int main(void)
         TEST(test_store_collect__takes_the_room_of_one_layer),
         TEST(test_store_collect__without_room),
         TEST(test_store_collect__failing_disk),
+        TEST(test_store_collect__in_pieces),
+        TEST(test_store_collect__small_merges_beside_a_large_one),
+        TEST(test_store_collect__small_merge_fails),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,0 +1,151 @@
+/* Frees expired history on a disk with room. Merges would do that only when the branch has grown
+ * several times over, which one of steady size never does.
+ *
+ * The compactor reads a few blocks to estimate how much is garbage. From a third on, it collects in
+ * pieces (store_collect.c), and merges between them. So it writes about two bytes for each that it
+ * frees, at most, and needs the space of one layer. */
+#include "base/bytes.h"
+#include "base/checksum.h"
+#include "base/clock.h"
+#include "base/log.h"
+#include "fs/store/low_priority.h"
+#include "fs/store/store_merge.h"
+
+#define SAMPLES        64
+#define WORTH_PERCENT  33
+#define URGENT_PERCENT 50                   /* from here on, it is collected at normal priority */
+#define LEAST_BYTES    (UINT64_C(16) << 20) /* smaller stores are left to their merges */
+#define RETRY_NS       (60 * PFS_NS_PER_S)
+
+/* The pause after a sample is the sum of these. */
+#define PAUSE_NS          (5 * PFS_NS_PER_S)
+#define PAUSE_PART        20 /* times as long as it took */
+#define PAUSE_NS_PER_BYTE 10 /* of layers: 10 s for each GB */
+
+static uint64_t layer_bytes(const struct pfs_source_set *sources)
+{
+    uint64_t bytes = 0;
+
+    for (unsigned i = 0; i < sources->n_runs; i++)
+        bytes += pfs_run_size_bytes(sources->runs[i]);
+    return bytes;
+}
+
+/* Samples are evenly spread over the bytes of all layers. */
+struct sampling {
+    uint64_t step_bytes, offset; /* of the next sample, from the start of the current layer */
+    uint64_t n, percent_sum;
+};
+
+/* Sample the last run of a job. */
+static int sample_run(struct pfs_merge_job *j, struct sampling *x)
+{
+    const struct pfs_merge_config config = pfs_merge_job_config(j);
+    const struct pfs_run *run = j->runs[j->n_runs - 1];
+
+    for (const struct pfs_run_layer *l = run->layers; l < run->layers + run->n; l++) {
+        const uint64_t size = pfs_layer_info(l->layer)->size_bytes;
+
+        for (; x->offset < size; x->offset += x->step_bytes) {
+            struct pfs_key first = l->first, last = l->last;
+            struct pfs_merge_stats stats = {0};
+            int err;
+
+            if ((err = pfs_layer_keys_at(l->layer, x->offset, &first, &last)) ||
+                (err = pfs_merge_collect(&config, &first, &last, &stats)))
+                return err;
+            x->percent_sum +=
+                100 * (stats.bytes_in - stats.bytes_out) / pfs_max64(stats.bytes_in, 1);
+            x->n++;
+        }
+        x->offset -= size;
+    }
+    return 0;
+}
+
+int pfs_store_sample_garbage(struct pfs_store *s, unsigned *percent_out)
+{
+    struct pfs_source_set *sources = pfs_store_sources(s);
+    struct sampling x = {.step_bytes = layer_bytes(sources) / SAMPLES + 1};
+    int err = 0;
+
+    x.offset = x.step_bytes / 2;
+    for (unsigned i = 0; i < sources->n_runs && !err; i++) {
+        struct pfs_merge_job j;
+
+        err = pfs_merge_job_init(&j, s, pfs_source_set_get(sources), 0, i + 1);
+        if (!err)
+            err = sample_run(&j, &x);
+        pfs_merge_job_release(&j);
+    }
+    pfs_source_set_put(sources);
+    *percent_out = (unsigned)(x.percent_sum / pfs_max64(x.n, 1));
+    return err;
+}
+
+/* A number that changes whenever there may be more garbage; 0: all history is kept. */
+static uint64_t garbage_version(struct pfs_store *s)
+{
+    const pfs_lsn expired = pfs_min64(s->flushed, s->horizon);
+    uint64_t version = 0;
+
+    if (expired <= s->config.start)
+        return 0;
+    pfs_merge_lock_manifest(s);
+    if (s->retain.horizon)
+        version = pfs_hash(&expired, sizeof(expired), pfs_retain_hash(&s->retain));
+    pfs_merge_unlock_manifest(s);
+    return version;
+}
+
+uint64_t pfs_store_garbage_due_ns(struct pfs_store *s)
+{
+    return garbage_version(s) == s->garbage.sampled ? PFS_NEVER : s->garbage.sample_ns;
+}
+
+/* Begin a collection if it is worth it. The caller holds compact_mu. */
+static int look_for_garbage(struct pfs_store *s)
+{
+    struct pfs_source_set *sources = pfs_store_sources(s);
+    const uint64_t began_ns = pfs_mono_ns(), bytes = layer_bytes(sources);
+    unsigned percent = 0;
+    int err;
+
+    pfs_source_set_put(sources);
+    s->garbage.sampled = garbage_version(s);
+    pfs_low_priority_pause(); /* or a busy machine would make the pause much longer */
+    err = bytes < LEAST_BYTES ? 0 : pfs_store_sample_garbage(s, &percent);
+    pfs_low_priority_resume();
+    s->garbage.sample_ns = pfs_mono_ns() + PAUSE_NS + PAUSE_PART * (pfs_mono_ns() - began_ns) +
+                           PAUSE_NS_PER_BYTE * bytes;
+    if (percent >= WORTH_PERCENT)
+        s->garbage.collection = (struct pfs_collection){.to = PFS_LSN_MAX};
+    s->garbage.is_urgent = percent >= URGENT_PERCENT;
+    return err;
+}
+
+uint64_t pfs_store_garbage_step(struct pfs_store *s)
+{
+    struct pfs_collection *collection = &s->garbage.collection;
+    int err;
+
+    if (!collection->to && pfs_mono_ns() < pfs_store_garbage_due_ns(s))
+        return pfs_store_garbage_due_ns(s);
+    pthread_mutex_lock(&s->compact_mu);
+    if (s->manifest.merge)
+        err = pfs_fail(PFS_EBUSY, "a merge is unfinished");
+    else
+        err = collection->to ? pfs_store_collect_piece(s, collection) : look_for_garbage(s);
+    pthread_mutex_unlock(&s->compact_mu);
+    if (err) {
+        pfs_log(err == PFS_EBUSY || err == PFS_ECANCELED ? PFS_LOG_DEBUG : PFS_LOG_WARN, "store",
+                "%s: expired history stays for now: %s", s->dir, pfs_err_message());
+        collection->to = 0;
+        s->garbage.sampled = 0;
+        s->garbage.sample_ns = pfs_max64(s->garbage.sample_ns, pfs_mono_ns() + RETRY_NS);
+    }
+    if (collection->to)
+        return 0;
+    s->garbage.is_urgent = false;
+    return pfs_store_garbage_due_ns(s);
+}
