@@ -45,6 +45,9 @@ const struct pfs_problem_help pfs_problem_help[PFS_PROBLEM_LIMIT] = {
         {"space", "Writes fail. Remove files, or keep less: pagefs retention -t 1h; pagefs gc"},
     [PFS_PROBLEM_COPIES] =
         {"copies", "Stop no other safekeeper. Start or replace this one: pagefs safekeeper list"},
+    [PFS_PROBLEM_HISTORY] =
+        {"history",
+         "Writes go on. Give it more room or less time: pagefs branch set --bytes, --time"},
 };
 
 struct problem {

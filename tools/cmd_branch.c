@@ -46,6 +46,8 @@ static void add_notes(struct cmd_table *t, const json_t *branch, const char *own
         add_word(&notes, "open");
     if (*pfs_json_string(branch, owner))
         add_word(&notes, "of %s", pfs_json_string(branch, owner));
+    if (pfs_json_uint(branch, "capacity_bytes"))
+        add_word(&notes, "capacity %s", pfs_bytes(pfs_json_uint(branch, "capacity_bytes")).s);
     if (pfs_json_uint(branch, "quota_bytes"))
         add_word(&notes, "quota %s", pfs_bytes(pfs_json_uint(branch, "quota_bytes")).s);
     if (pfs_json_bool(branch, "over_quota"))
@@ -349,6 +351,8 @@ static void print_set(const struct cmd_output *o)
                  pfs_bytes(n).s);
     if (pfs_arg_uint(o->request, "quota_bytes", &n))
         add_word(&text, n ? "quota %s" : "no quota of its own", pfs_bytes(n).s);
+    if (pfs_arg_uint(o->request, "capacity_bytes", &n))
+        add_word(&text, n ? "capacity %s" : "no limit on its files", pfs_bytes(n).s);
     printf("Changed branch %s: %s.\n", pfs_json_string(o->request, "name"), text.s);
 }
 
@@ -380,8 +384,9 @@ static const struct cmd expire = {
 static const struct cmd set = {
     .name = "branch set",
     .summary = "change several settings of a branch at once",
-    .usage = "NAME [--protect | --no-protect] [--expires WHEN]\n"
-             "                         [--time SPAN] [--bytes SIZE] [--quota SIZE]",
+    .usage =
+        "NAME [--protect | --no-protect] [--expires WHEN]\n"
+        "                         [--time SPAN] [--bytes SIZE] [--quota SIZE] [--capacity SIZE]",
     .help = "Change the given settings and leave the others.\n",
     CMD_OP(
         "branch.set", .operands = {"name"},
@@ -397,6 +402,8 @@ static const struct cmd set = {
               .field = "keep_ns"},
              {"quota", 'q', "SIZE", "refuse writes while it takes more; none: the volume's default",
               .field = "quota_bytes"},
+             {"capacity", 0, "SIZE", "limit its files, not counting history; none: no limit",
+              .field = "capacity_bytes"},
              {"bytes", 'b', "SIZE", "keep at most this much history: 500M, 50G; none: no limit",
               .field = "keep_bytes"}},
         .complete = something_to_set, .print = print_set),
