@@ -20,7 +20,8 @@ static bool sees_all_cgroups(const char *root)
 }
 
 /* Find the directory of the process's cgroup. Its first *top_len bytes name the topmost one. */
-static bool find_cgroup(const char *root, struct pfs_path *dir, size_t *top_len)
+static bool find_cgroup(const char *root, const char *controller, struct pfs_path *dir,
+                        size_t *top_len)
 {
     FILE *f = fopen(pfs_path("%s/proc/self/cgroup", root).s, "re");
     bool version1 = false;
@@ -36,9 +37,10 @@ static bool find_cgroup(const char *root, struct pfs_path *dir, size_t *top_len)
         if (!path)
             break;
         path[strcspn(path, "\n")] = '\0';
-        version1 = strstr(pfs_path(",%s,", controllers).s, ",cpu,") != NULL;
+        version1 = strstr(pfs_path(",%s,", controllers).s, pfs_path(",%s,", controller).s) != NULL;
         if (version1 || !*controllers) {
-            *dir = pfs_path("%s/sys/fs/cgroup%s%s", root, version1 ? "/cpu" : "", path);
+            *dir = pfs_path("%s/sys/fs/cgroup%s%s%s", root, version1 ? "/" : "",
+                            version1 ? controller : "", path);
             *top_len = strlen(dir->s) - strlen(path);
         }
     }
@@ -73,7 +75,7 @@ bool pfs_cpu_is_unlimited(const char *root)
     struct pfs_path dir;
     size_t top_len = 0;
 
-    if (!sees_all_cgroups(root) || !find_cgroup(root, &dir, &top_len))
+    if (!sees_all_cgroups(root) || !find_cgroup(root, "cpu", &dir, &top_len))
         return false;
     while (has_no_limit(dir.s)) {
         char *last = strrchr(dir.s + top_len, '/');
@@ -83,4 +85,27 @@ bool pfs_cpu_is_unlimited(const char *root)
         *last = '\0';
     }
     return false;
+}
+
+static uint64_t lower_to(uint64_t bytes, const char *dir, const char *name)
+{
+    const uint64_t limit = strtoull(word_in(dir, name, "").s, NULL, 10); /* 0 for "max" */
+
+    return limit > 0 && limit < bytes ? limit : bytes;
+}
+
+uint64_t pfs_memory_limit_bytes(const char *root)
+{
+    uint64_t bytes = (uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE);
+    struct pfs_path dir;
+    size_t top_len = 0;
+
+    (void)find_cgroup(root, "memory", &dir, &top_len); /* a container may see only the top */
+    while (*dir.s) {
+        char *last = strrchr(dir.s + top_len, '/');
+
+        bytes = lower_to(lower_to(bytes, dir.s, "memory.max"), dir.s, "memory.limit_in_bytes");
+        *(last ? last : dir.s) = '\0';
+    }
+    return bytes;
 }

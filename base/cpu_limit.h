@@ -4,10 +4,14 @@
 #define PFS_BASE_CPU_LIMIT_H
 
 #include <stdbool.h>
+#include <stdint.h>
 
 /* Whether neither the process's cgroup nor any above it has a CPU quota, or less than the default
  * weight. False if that can't be found out, as in a container that sees only its own cgroup.
  * `root` is the directory that has proc and sys: "", except in tests. Threads: any. */
 bool pfs_cpu_is_unlimited(const char *root);
+
+/* The machine's memory, or the lowest limit of the process's cgroups. root: as above. */
+uint64_t pfs_memory_limit_bytes(const char *root);
 
 #endif

@@ -13,6 +13,7 @@
 #include "base/backoff.h"
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "base/cpu_limit.h"
 #include "base/thread.h"
 #include "pg/gateway/database_impl.h"
 
@@ -276,7 +277,7 @@ static void destroy(struct pfs_databases *d)
 
 int pfs_databases_open(const struct pfs_databases_config *config, struct pfs_databases **out)
 {
-    const uint64_t memory = (uint64_t)sysconf(_SC_PHYS_PAGES) * (uint64_t)sysconf(_SC_PAGESIZE);
+    const uint64_t memory = pfs_memory_limit_bytes("");
     struct pfs_databases *d = calloc(1, sizeof(*d));
     int err;
 

@@ -56,6 +56,18 @@ static void test_cpu_limit__version_1(void **state)
     assert_false(is_unlimited_after("touch cpu/cgroup.procs && echo 2:cpu:/docker/1 >$P/cgroup"));
 }
 
+static void test_cpu_limit__memory(void **state)
+{
+    (void)state;
+    (void)is_unlimited_after("mkdir -p m/n && echo 0::/m/n >$P/cgroup && echo max >m/n/memory.max");
+    assert_true(pfs_memory_limit_bytes(root) > 8192);
+    (void)is_unlimited_after("echo 8192 >m/memory.max");
+    assert_int_equal(pfs_memory_limit_bytes(root), 8192);
+    (void)is_unlimited_after("echo 4:memory:/docker/1 >$P/cgroup && mkdir memory && "
+                             "echo 4096 >memory/memory.limit_in_bytes");
+    assert_int_equal(pfs_memory_limit_bytes(root), 4096);
+}
+
 static int make_root(void **state)
 {
     (void)state;
@@ -73,6 +85,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_cpu_limit__version_2),
         cmocka_unit_test(test_cpu_limit__version_1),
+        cmocka_unit_test(test_cpu_limit__memory),
     };
 
     return cmocka_run_group_tests(tests, make_root, remove_root);
