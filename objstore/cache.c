@@ -146,13 +146,21 @@ static bool may_write(struct pfs_obj_cache *cache)
     return false;
 }
 
+/* How many of the disk's blocks the environment asks to leave free. */
+static uint64_t blocks_kept_free(const struct statvfs *st)
+{
+    const char *percent = secure_getenv("PAGEFS_CACHE_KEEP_FREE");
+
+    return percent ? (uint64_t)st->f_blocks * pfs_min64(strtoull(percent, NULL, 10), 100) / 100 : 0;
+}
+
 /* Whether the file may take more disk space. */
 static bool may_grow(struct pfs_obj_cache *cache)
 {
     struct statvfs st;
 
     return !cache->full && fstatvfs(cache->fd, &st) == 0 &&
-           st.f_bavail > st.f_blocks / DISK_RESERVE;
+           st.f_bavail > pfs_max64(st.f_blocks / DISK_RESERVE, blocks_kept_free(&st));
 }
 
 /* --- sets ------------------------------------------------------------------------------------- */
@@ -311,7 +319,8 @@ static bool is_short(struct pfs_obj_cache *cache, unsigned share)
         return true;
     total = (uint64_t)st.f_blocks * st.f_frsize;
     spare = pfs_max64(total / DISK_RESERVE, pfs_min64(total / 4, SPARE_BYTES));
-    return (uint64_t)st.f_bavail * st.f_frsize < spare / share;
+    return (uint64_t)st.f_bavail * st.f_frsize < spare / share ||
+           st.f_bavail < blocks_kept_free(&st) / 5 * 4;
 }
 
 void pfs_obj_cache_put_parts(struct pfs_obj_cache *cache, const struct pfs_obj_key *key,
