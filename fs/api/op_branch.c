@@ -79,7 +79,8 @@ static int branch_json(struct pfs_volume *vol, const struct pfs_catalog *c,
     pfs_json_set_uint(j, "keep_bytes", ref->retention_bytes);
     pfs_json_set_text(j, "owner", *ref->owner ? ref->owner : NULL);
     pfs_json_set_uint(j, "quota_bytes", ref->quota_bytes);
-    pfs_json_set_bool(j, "over_quota", ref->over_quota);
+    pfs_json_set_bool(j, "over_quota", ref->over_quota && !ref->quota_waits);
+    pfs_json_set_uint(j, "capacity_bytes", ref->capacity_bytes);
     pfs_json_set_bool(j, "quota_trims", ref->quota_trims);
     pfs_json_set_bool(j, "default", ref->id == c->default_branch);
     pfs_json_set_bool(j, "of_past", ref->of_past);
@@ -455,6 +456,8 @@ static int set(struct pfs_node *node, const json_t *request, json_t *answer)
     what |= pfs_arg_uint(request, "keep_ns", &in.retention_ns) ? PFS_BRANCH_SET_RETENTION : 0;
     what |= pfs_arg_uint(request, "keep_bytes", &in.retention_bytes) ? PFS_BRANCH_SET_RETENTION : 0;
     what |= pfs_arg_uint(request, "quota_bytes", &in.quota_bytes) ? PFS_BRANCH_SET_QUOTA : 0;
+    if (pfs_arg_uint(request, "capacity_bytes", &in.capacity_bytes))
+        what |= PFS_BRANCH_SET_CAPACITY;
     if (pfs_arg_given(request, "quota_trims")) {
         in.quota_trims = pfs_json_bool(request, "quota_trims");
         what |= PFS_BRANCH_SET_QUOTA;
@@ -523,7 +526,7 @@ const struct pfs_operation pfs_branch_operations[] = {
                 {"expires_ns", PFS_FIELD_EXPIRY, "when it expires (2h, 3d, never)"},
                 {"keep_ns", PFS_FIELD_SPAN}, {"keep_bytes", PFS_FIELD_BYTES},
                 {"quota_bytes", PFS_FIELD_BYTES}, {"quota_trims", PFS_FIELD_BOOL},
-                {"rewound", PFS_FIELD_BOOL}},
+                {"capacity_bytes", PFS_FIELD_BYTES}, {"rewound", PFS_FIELD_BOOL}},
      .role = PFS_MAY_MANAGE, .compute = {{"name rewound"}, {"name expires_ns", PFS_ALTERS}},
      .grant = {PFS_GRANT_DELETE, "name expires_ns"},
      .token = {PFS_TOKEN_DELETE, "set when a branch expires", "name expires_ns", .branch = "name",

@@ -50,7 +50,8 @@ int pfs_op_lineage(struct pfs_node *node, const json_t *request, json_t *answer)
         pfs_json_set_uint(answer, "expires_ns", ref->expires_ns);
         pfs_json_set_bool(answer, "protect", ref->protect);
         pfs_json_set_uint(answer, "quota_bytes", ref->quota_bytes);
-        pfs_json_set_bool(answer, "over_quota", ref->over_quota);
+        pfs_json_set_bool(answer, "over_quota", ref->over_quota && !ref->quota_waits);
+        pfs_json_set_uint(answer, "capacity_bytes", ref->capacity_bytes);
         pfs_json_set_bool(answer, "needed", uses.forks + uses.snapshots > 0);
     }
     pfs_volume_catalog_put(node->volume, c);

@@ -101,10 +101,10 @@ static uint64_t number(const json_t *value)
     return json_is_true(value) ? 1 : (uint64_t)json_integer_value(value);
 }
 
-/* The label of a volume and a comma, to stand before others; "" for the process itself. */
+/* The labels of a volume and a comma, to stand before others; "" for the process itself. */
 static struct pfs_path volume_label(const char *volume)
 {
-    return *volume ? pfs_path("volume=\"%s\",", volume) : pfs_path("%s", "");
+    return *volume ? pfs_path("%s,", volume) : pfs_path("%s", "");
 }
 
 static void put_sample(FILE *f, const struct group *g, const struct pfs_metric *m,
@@ -118,7 +118,7 @@ static void put_sample(FILE *f, const struct group *g, const struct pfs_metric *
     if (value && !g->label && !*volume)
         pfs_metric_sample(f, g->prefix, m, number(value), NULL);
     else if (value && !g->label)
-        pfs_metric_sample(f, g->prefix, m, number(value), "volume=\"%s\"", volume);
+        pfs_metric_sample(f, g->prefix, m, number(value), "%s", volume);
     else if (value && *escaped(object, g->key).s) /* branches without a name can't be told apart */
         pfs_metric_sample(f, g->prefix, m, number(value), "%s%s=\"%s\"", volume_label(volume).s,
                           g->label, escaped(object, g->key).s);
@@ -154,9 +154,10 @@ static void put_group(FILE *f, const struct group *g, json_t *all)
     }
 }
 
-static void put_latency(FILE *f, const json_t *one)
+static void put_latency(FILE *f, const char *volume, const json_t *one)
 {
-    const struct label op = escaped(one, "op");
+    const struct pfs_path op =
+        pfs_path("%sop=\"%s\"", volume_label(volume).s, escaped(one, "op").s);
     uint64_t sum = 0;
 
     for (unsigned i = 0; i < PFS_LATENCY_BUCKETS; i++) {
@@ -165,12 +166,11 @@ static void put_latency(FILE *f, const json_t *one)
         if (i < PFS_LATENCY_BUCKETS - 1)
             snprintf(limit, sizeof(limit), "%.6f", (double)(PFS_LATENCY_FIRST_US << i) / 1e6);
         sum += number(json_array_get(json_object_get(one, "buckets"), i));
-        fprintf(f, PREFIX "request_seconds_bucket{op=\"%s\",le=\"%s\"} %" PRIu64 "\n", op.s, limit,
-                sum);
+        fprintf(f, PREFIX "request_seconds_bucket{%s,le=\"%s\"} %" PRIu64 "\n", op.s, limit, sum);
     }
-    fprintf(f, PREFIX "request_seconds_sum{op=\"%s\"} %.6f\n", op.s,
+    fprintf(f, PREFIX "request_seconds_sum{%s} %.6f\n", op.s,
             (double)number(json_object_get(one, "sum_ns")) / 1e9);
-    fprintf(f, PREFIX "request_seconds_count{op=\"%s\"} %" PRIu64 "\n", op.s, sum);
+    fprintf(f, PREFIX "request_seconds_count{%s} %" PRIu64 "\n", op.s, sum);
 }
 
 static void count_problem(void *counts, enum pfs_problem_kind kind, unsigned count,
@@ -213,7 +213,7 @@ static void put_general(FILE *f, json_t *all)
     json_object_foreach(all, volume, value)
     {
         pfs_metric_sample(f, PREFIX, &info, 1, "%sversion=\"%s\",uuid=\"%s\",mountpoint=\"%s\"",
-                          volume_label(volume).s, escaped(status, "version").s,
+                          volume_label(volume).s, escaped(status ? status : value, "version").s,
                           escaped(value, "uuid").s, escaped(value, "mountpoint").s);
     }
     pfs_metric_head(f, PREFIX, &problems);
@@ -222,18 +222,25 @@ static void put_general(FILE *f, json_t *all)
         put_problems(f, &problems, volume, value);
     }
     pfs_metric_head(f, PREFIX, &requests);
-    json_object_foreach(json_object_get(status, "requests"), op, value)
+    json_object_foreach(all, volume, status)
     {
-        pfs_metric_sample(f, PREFIX, &requests, number(value), "op=\"%s\"", op);
+        json_object_foreach(json_object_get(status, "requests"), op, value)
+        {
+            pfs_metric_sample(f, PREFIX, &requests, number(value), "%sop=\"%s\"",
+                              volume_label(volume).s, op);
+        }
     }
     pfs_metric_head(f, PREFIX, &latency);
-    json_array_foreach(json_object_get(status, "latency"), i, value)
+    json_object_foreach(all, volume, status)
     {
-        put_latency(f, value);
+        json_array_foreach(json_object_get(status, "latency"), i, value)
+        {
+            put_latency(f, volume, value);
+        }
     }
 }
 
-/* all: the status of each volume by its name, and that of the process by "". Takes it. */
+/* all: the status of each volume by its labels, and that of the process by "". Takes it. */
 static char *make_text(json_t *all)
 {
     char *text = NULL;
@@ -259,6 +266,7 @@ static bool has_problems(struct pfs_problems *list)
     unsigned counts[PFS_PROBLEM_LIMIT] = {0};
 
     pfs_problems_each(list, count_problem, counts);
+    counts[PFS_PROBLEM_HISTORY] = 0; /* only a warning */
     return memcmp(counts, none, sizeof(none)) != 0;
 }
 
@@ -268,6 +276,27 @@ static int start(const struct pfs_mount_options *opt, const struct pfs_metrics_s
     const int err = opt->metrics ? pfs_metrics_http_start(opt->metrics, source, out) : 0;
 
     return err ? pfs_context(err, "option metrics") : 0;
+}
+
+/* --- the mounts of a machine ------------------------------------------------------------------ */
+
+void pfs_prometheus_put_mounts(FILE *f, const json_t *mounts)
+{
+    json_t *all = json_object(), *mount;
+    char *text;
+    size_t i;
+
+    json_array_foreach(mounts, i, mount)
+    {
+        json_object_set(all,
+                        pfs_path("claim=\"%s\",target=\"%s\"", escaped(mount, "claim").s,
+                                 escaped(mount, "target").s)
+                            .s,
+                        json_object_get(mount, "status"));
+    }
+    text = make_text(all);
+    fputs(text ? text : "", f);
+    free(text);
 }
 
 /* --- one node --------------------------------------------------------------------------------- */
@@ -315,6 +344,8 @@ static json_t *status_of_volume(struct pfs_node_table *t, const json_t *volume)
     pfs_node_table_put(t, node);
     json_object_del(status, "memory");
     json_object_del(status, "priority");
+    json_object_del(status, "requests");
+    json_object_del(status, "latency");
     return status;
 }
 
@@ -327,7 +358,8 @@ static char *text_of_table(void *t)
     json_array_foreach(json_object_get(table, "volumes"), i, volume)
     {
         if ((status = status_of_volume(t, volume)) != NULL)
-            json_object_set_new(all, pfs_json_string(volume, "name"), status);
+            json_object_set_new(all, pfs_path("volume=\"%s\"", escaped(volume, "name").s).s,
+                                status);
     }
     if (json_object_get(table, "verified"))
         json_object_set(own, "verified", json_object_get(table, "verified"));
@@ -352,7 +384,7 @@ static const char *why_table_is_unhealthy(void *t)
 
     json_array_foreach(json_object_get(table, "volumes"), i, volume)
     {
-        if (json_object_get(volume, "problems"))
+        if (pfs_status_first_failure(volume))
             why = "a volume has problems: see pagefs cluster status\n";
     }
     json_decref(table);

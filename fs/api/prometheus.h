@@ -3,14 +3,20 @@
 #ifndef PFS_API_PROMETHEUS_H
 #define PFS_API_PROMETHEUS_H
 
+#include <stdio.h>
+
 #include "fs/node/node_table.h"
 #include "net/metrics_http.h"
 
 /* Serve them, if the options say so. Errors: those of pfs_metrics_http_start(). */
 int pfs_prometheus_start(struct pfs_node *node, struct pfs_metrics_http **out) PFS_MUST_USE;
 /* The same for all open volumes of a table, each with the label "volume". A volume that can't be
- * opened has a problem of the kind "pageserver". Any problem fails /health. */
+ * opened has a problem of the kind "pageserver". Any problem but "history" fails /health. */
 int pfs_prometheus_start_table(struct pfs_node_table *t,
                                struct pfs_metrics_http **out) PFS_MUST_USE;
+
+/* Write the metrics of several mounts. Each is { "claim", "target", "status" }; the first two become
+ * labels. */
+void pfs_prometheus_put_mounts(FILE *f, const json_t *mounts);
 
 #endif

@@ -1,6 +1,7 @@
 #include "fs/api/status.h"
 
 #include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "base/clock.h"
@@ -225,4 +226,18 @@ json_t *pfs_status_json(struct pfs_node *node)
     if (node->ingest)
         json_object_set_new(j, "followed", pfs_ingest_status(node->ingest));
     return j;
+}
+
+const json_t *pfs_status_first_failure(const json_t *status)
+{
+    const json_t *problem;
+    size_t i;
+
+    json_array_foreach(json_object_get(status, "problems"), i, problem)
+    {
+        if (strcmp(pfs_json_string(problem, "kind"), pfs_problem_help[PFS_PROBLEM_HISTORY].name) !=
+            0)
+            return problem;
+    }
+    return NULL;
 }

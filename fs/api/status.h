@@ -16,4 +16,8 @@ json_t *pfs_status_json(struct pfs_node *node);
 /* The fields of that which are about no volume, with these problems. */
 json_t *pfs_status_of_process(struct pfs_problems *list);
 
+/* The first element of an object's "problems" that affects its health; NULL: there is none. History
+ * that is cut short is only a warning. */
+const json_t *pfs_status_first_failure(const json_t *status);
+
 #endif

@@ -5,6 +5,7 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/problems.h"
 #include "fs/mount/caller.h"
 #include "fs/mount/fuse_node.h"
 #include "fs/mount/fuse_wire.h"
@@ -192,21 +193,41 @@ static void sync_before_umount(fuse_req_t req)
 
 /* A served mount shows the room of the volume. Its own disk has only a bounded amount of journal,
  * so that counts only when it is full. */
-static void show_served_room(struct pfs_mount *m, fuse_ino_t nodeid, struct statvfs *sv)
+static void show_served_room(struct pfs_mount *m, uint32_t branch, struct statvfs *sv)
 {
     const struct pfs_layers_server *server = pfs_served_volume_server(m->node->served);
-    uint32_t branch = nodeid >> PFS_INO_BITS ? (uint32_t)(nodeid >> PFS_INO_BITS) : m->root;
     const bool is_full = sv->f_blocks > 0 && sv->f_bavail == 0;
     struct pfs_room room;
-    pfs_lsn lsn;
 
-    if (pfs_newest_state_is_shown(m)) /* a view of the branch, whose quota counts */
-        (void)pfs_branches_state(m->node->volume, branch, &branch, &lsn);
     if (!server || !server->room->look(server->room, branch < PFS_VIEW_ID_MIN ? branch : 0, &room))
         return;
     sv->f_files = sv->f_blocks = room.total_bytes / sv->f_frsize;
     sv->f_ffree = sv->f_favail = sv->f_bfree = room.free_bytes / sv->f_frsize;
     sv->f_bavail = is_full ? 0 : room.room_bytes / sv->f_frsize;
+}
+
+/* A branch with a capacity shows its files in that. What else limits it lowers only the available
+ * space. Files aren't counted if that would keep an unmount waiting for a pageserver. */
+static void show_capacity(fuse_req_t req, uint32_t tree_id, uint32_t branch, struct statvfs *sv)
+{
+    const struct pfs_node *node = pfs_mount_of(req)->node;
+    const uint64_t capacity = pfs_branch_capacity(node->volume, branch);
+    struct pfs_tree *tree;
+    uint64_t used;
+    bool may_read;
+
+    if (!capacity)
+        return;
+    may_read = !pfs_caller_is(req, "umount") &&
+               !pfs_problem_exists(node->problems, PFS_PROBLEM_PAGESERVER, NULL);
+    tree = pfs_branches_shown(node->volume, tree_id);
+    if ((!tree && (!may_read || pfs_branches_tree(node->volume, tree_id, &tree))) ||
+        pfs_tree_used_bytes(tree, may_read, &used))
+        return;
+    sv->f_files = sv->f_blocks = capacity / sv->f_frsize;
+    sv->f_ffree = sv->f_favail = sv->f_bfree =
+        (capacity - pfs_min64(capacity, used)) / sv->f_frsize;
+    sv->f_bavail = pfs_min64(sv->f_bavail, sv->f_bfree);
 }
 
 /* All branches share the disk, so its size is the same for each. Inodes use the same space; one
@@ -218,16 +239,23 @@ void pfs_op_statfs(fuse_req_t req, fuse_ino_t nodeid)
     struct pfs_io *io = pfs_volume_dir_io(m->node->volume_dir);
     struct statvfs sv = {.f_bsize = unit, .f_frsize = unit, .f_namemax = PFS_NAME_MAX};
     uint64_t free_bytes, total_bytes, room;
+    const uint32_t tree_id = nodeid >> PFS_INO_BITS ? (uint32_t)(nodeid >> PFS_INO_BITS) : m->root;
+    uint32_t branch = tree_id;
+    pfs_lsn lsn;
 
+    if (pfs_newest_state_is_shown(m)) /* a view of the branch, whose limits count */
+        (void)pfs_branches_state(m->node->volume, tree_id, &branch, &lsn);
     sync_before_umount(req);
     if (io->ops->space(io, &free_bytes, &total_bytes) == 0) {
         sv.f_blocks = total_bytes / unit;
         sv.f_bfree = free_bytes / unit;
         room = pfs_reserve_room(pfs_volume_dir_reserve(m->node->volume_dir), io);
+        room -= pfs_min64(room, pfs_branch_headroom(m->node->volume, branch));
         sv.f_bavail = pfs_min64(room, free_bytes) / unit;
         sv.f_ffree = sv.f_favail = sv.f_bfree;
         sv.f_files = sv.f_blocks;
     }
-    show_served_room(m, nodeid, &sv);
+    show_served_room(m, branch, &sv);
+    show_capacity(req, tree_id, branch, &sv);
     fuse_reply_statfs(req, &sv);
 }

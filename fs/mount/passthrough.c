@@ -37,7 +37,8 @@ static bool has_quota(const struct pfs_mount *m, uint32_t branch)
 {
     const struct pfs_catalog *c = pfs_volume_catalog(m->node->volume);
     const struct pfs_branch_ref *ref = pfs_catalog_branch(c, branch);
-    const bool has = !ref || ref->quota_bytes || c->branch_quota_bytes || c->quota_bytes;
+    const bool has =
+        !ref || ref->quota_bytes || ref->capacity_bytes || c->branch_quota_bytes || c->quota_bytes;
 
     pfs_volume_catalog_put(m->node->volume, c);
     return has;

@@ -119,8 +119,9 @@ static int set_locked(struct pfs_tree *tree, struct pfs_inode *inode, unsigned w
         lsn = inode->last_lsn;
     } else if (!err) {
         entries[n++] = pfs_inode_change_entry(&c);
-        err = pfs_store_commit(tree->store, what & PFS_SET_SIZE ? PFS_OP_TRUNCATE : PFS_OP_SETATTR,
-                               entries, n, &lsn);
+        err = pfs_capacity_commit(tree, &inode->v, &c.v,
+                                  what & PFS_SET_SIZE ? PFS_OP_TRUNCATE : PFS_OP_SETATTR, entries,
+                                  n, &lsn);
     }
     if (err) {
         pfs_inode_change_drop(&c);
@@ -144,7 +145,8 @@ static int set_scratch(struct pfs_scratch_file *f, unsigned *what, const struct 
         err = in->size > PFS_FILE_MAX ? PFS_EFBIG : pfs_scratch_file_resize(f, in->size);
     if (!err && *what & (PFS_SET_MTIME | PFS_SET_MTIME_NOW))
         err = pfs_scratch_file_touch(f, *what & PFS_SET_MTIME ? in->mtime_ns : pfs_wall_ns());
-    *what &= ~(unsigned)(PFS_SET_SIZE | PFS_SET_MTIME | PFS_SET_MTIME_NOW | PFS_SET_KILL_PRIV);
+    if (!err)
+        *what &= ~(unsigned)(PFS_SET_SIZE | PFS_SET_MTIME | PFS_SET_MTIME_NOW | PFS_SET_KILL_PRIV);
     return err;
 }
 
@@ -162,6 +164,8 @@ int pfs_tree_setattr(struct pfs_tree *tree, uint64_t ino, unsigned what, const s
     pfs_mutex_lock(&inode->mu);
     if (inode->scratch)
         err = set_scratch(inode->scratch, &what, in);
+    if (pfs_inode_spill(tree, inode, err))
+        err = 0;
     if (!err && what)
         err = set_locked(tree, inode, what, in);
     pfs_inode_attr(tree, inode, attr);

@@ -44,7 +44,7 @@ static int change(struct pfs_tree *tree, struct pfs_inode *inode, int mode, uint
     if (mode & (FALLOC_FL_ZERO_RANGE | FALLOC_FL_PUNCH_HOLE))
         return pfs_pageio_zero(tree, inode, off, pfs_min64(end, inode->v.size), PFS_LSN_MAX, &c);
     entry = pfs_inode_change_entry(&c);
-    err = pfs_store_commit(tree->store, PFS_OP_FALLOCATE, &entry, 1, &lsn);
+    err = pfs_capacity_commit(tree, &inode->v, &c.v, PFS_OP_FALLOCATE, &entry, 1, &lsn);
     if (!err)
         pfs_inode_change_apply(&c, lsn);
     return err;
@@ -66,9 +66,14 @@ int pfs_file_fallocate(struct pfs_tree *tree, struct pfs_handle *handle, int mod
     if (what != 0 && what != FALLOC_FL_ZERO_RANGE &&
         mode != (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE))
         return PFS_ENOTSUP;
-    if (handle->scratch)
-        return pfs_scratch_file_allocate(handle->scratch, mode, off + len);
     pfs_mutex_lock(&inode->mu);
+    if (pfs_handle_has_scratch(handle)) {
+        err = pfs_scratch_file_allocate(handle->scratch, mode, off + len);
+        if (!pfs_inode_spill(tree, inode, err)) {
+            pthread_mutex_unlock(&inode->mu);
+            return err;
+        }
+    }
     err = S_ISREG(inode->v.mode) ? 0 : PFS_ENOTSUP;
     if (!err && what != FALLOC_FL_PUNCH_HOLE)
         err = check_space(tree, &inode->v, off, len);

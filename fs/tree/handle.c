@@ -21,7 +21,7 @@ static void reap(struct pfs_tree *tree, struct pfs_inode *inode)
 
     if (tree->readonly)
         return;
-    if (pfs_store_commit(tree->store, PFS_OP_REAP, entries, 2, &lsn))
+    if (pfs_capacity_commit(tree, &inode->v, NULL, PFS_OP_REAP, entries, 2, &lsn))
         pfs_log_warn("tree", "unlinked inode %llu can't be removed before the next mount: %s",
                      (unsigned long long)inode->ino, pfs_err_message());
     else
@@ -47,9 +47,9 @@ static int revive(struct pfs_tree *tree, struct pfs_inode *inode)
         return PFS_ESTALE;
     pfs_inode_change_begin(&c, inode);
     entries[1] = pfs_inode_change_entry(&c);
-    err = pfs_store_commit(tree->store, PFS_OP_UNLINK, entries, 2, &lsn);
-    if (err)
-        return err;
+    err = pfs_capacity_commit(tree, NULL, &c.v, PFS_OP_UNLINK, entries, 2, &lsn);
+    if (err) /* if it no longer fits, the kernel looks up the name again */
+        return err == PFS_ENOSPC ? PFS_ESTALE : err;
     pfs_inode_change_apply(&c, lsn);
     inode->gone = false;
     if (pfs_store_horizon(tree->store) < removed)

@@ -32,14 +32,13 @@ static struct pfs_inode *enter(struct pfs_tree *tree, struct pfs_icache_stripe *
     return inode;
 }
 
-/* An inode that another machine has written has its data in the journal. */
 static void find_scratch(struct pfs_tree *tree, struct pfs_inode *inode)
 {
     const struct pfs_scratch_id id = {tree->config.branch_id, inode->ino, inode->v.btime_ns};
 
     pfs_scratch_file_put(inode->scratch);
-    inode->scratch = S_ISREG(inode->v.mode) && inode->v.size == 0
-                         ? pfs_scratch_file_find(tree->config.scratch, &id)
+    inode->scratch = S_ISREG(inode->v.mode)
+                         ? pfs_scratch_file_of(tree->config.scratch, &id, inode->v.size)
                          : NULL;
 }
 

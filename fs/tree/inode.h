@@ -13,6 +13,7 @@
 #include <stdatomic.h>
 #include <stdbool.h>
 
+#include "fs/tree/capacity.h"
 #include "fs/tree/icache.h"
 #include "fs/tree/ivalue.h"
 #include "fs/tree/observer.h"
@@ -64,6 +65,7 @@ struct pfs_tree {
     /* End of the last record of an inode that left the cache without a note of its change. */
     _Atomic pfs_lsn unnoted;
     _Atomic uint64_t n_inodes, n_handles;
+    struct pfs_charges charges;
     struct pfs_icache icache;
 };
 
@@ -72,6 +74,17 @@ struct pfs_handle {
     struct pfs_scratch_file *scratch; /* the inode's when it was opened; referenced */
     bool noatime;                     /* O_NOATIME */
 };
+
+/* Whether an open file's data is in its scratch file. That ends only under the inode's mu. */
+static inline bool pfs_handle_has_scratch(const struct pfs_handle *handle)
+{
+    return handle->scratch && !pfs_scratch_file_has_moved(handle->scratch);
+}
+
+/* A change of the inode's scratch file has ended with err. If there was no room, and the branch has
+ * a capacity, move the data to the journal (write.c) and return true: the change is then made as
+ * for any other file. The caller holds inode->mu. */
+bool pfs_inode_spill(struct pfs_tree *tree, struct pfs_inode *inode, int err);
 
 /* Call the observer's `named`, if there is one. */
 static inline void pfs_observe_name(struct pfs_tree *tree, struct pfs_inode *dir, const char *name,

@@ -161,7 +161,7 @@ static int commit_birth(struct pfs_tree *tree, struct birth *b, struct pfs_ivalu
         entries[n++] = acls.entries[i];
     if (b->name)
         n += pfs_observe_mark(tree, b->dir->ino, b->name, &entries[n]);
-    err = pfs_store_commit(tree->store, b->op, entries, n, lsn);
+    err = pfs_capacity_commit(tree, NULL, v, b->op, entries, n, lsn);
     if (!err && b->name)
         pfs_inode_change_apply(&dir, *lsn);
     else
@@ -178,6 +178,8 @@ static int commit_temporary(struct pfs_tree *tree, struct birth *b, struct pfs_i
     struct pfs_scratch_file *f;
     int err = pfs_scratch_file_create(tree->config.scratch, &id, &f);
 
+    if (err == PFS_ENOSPC && pfs_capacity_of(tree))
+        return commit_birth(tree, b, v, ino, lsn);
     if (err)
         return err;
     err = PFS_FAILPOINT("scratch-made");

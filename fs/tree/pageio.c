@@ -226,7 +226,8 @@ int pfs_pageio_zero(struct pfs_tree *tree, struct pfs_inode *inode, uint64_t fro
     if (!err && last) {
         last->v.pages -= pfs_min64(last->v.pages, z.holes);
         z.entries[z.n++] = pfs_inode_change_entry(last);
-        err = pfs_store_commit(tree->store, PFS_OP_FALLOCATE, z.entries, z.n, &lsn);
+        err =
+            pfs_capacity_commit(tree, &inode->v, &last->v, PFS_OP_FALLOCATE, z.entries, z.n, &lsn);
         if (!err)
             pfs_inode_change_apply(last, lsn);
     } else if (!err) {

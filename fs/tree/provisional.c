@@ -81,6 +81,7 @@ int pfs_tree_take_store(struct pfs_tree *tree, struct pfs_store *store, enum pfs
         (void)pfs_icache_each(&tree->icache, renew, tree);
     if (!err && fresh && tree->config.observer)
         err = tree->config.observer->opened(tree);
+    pfs_capacity_recount(tree);
     return err ? err : pfs_cut_settle(tree);
 }
 

@@ -121,8 +121,11 @@ int pfs_file_read(struct pfs_tree *tree, struct pfs_handle *handle, void *buf, s
     *len_out = 0;
     if (size > PFS_IO_MAX)
         return PFS_EINVAL;
-    if (handle->scratch)
-        return pfs_scratch_file_read(handle->scratch, buf, size, off, len_out);
+    if (pfs_handle_has_scratch(handle)) {
+        err = pfs_scratch_file_read(handle->scratch, buf, size, off, len_out);
+        if (pfs_handle_has_scratch(handle)) /* it hasn't moved meanwhile */
+            return err;
+    }
     err = read_inode(tree, inode, buf, size, off, len_out);
     if (!err && size > 0 && !noatime)
         pfs_inode_accessed(tree, inode);
@@ -208,8 +211,11 @@ int pfs_file_seek(struct pfs_tree *tree, struct pfs_handle *handle, uint64_t off
 
     if (whence != SEEK_DATA && whence != SEEK_HOLE)
         return PFS_EINVAL;
-    if (handle->scratch)
-        return pfs_scratch_file_seek(handle->scratch, off, whence, off_out);
+    if (pfs_handle_has_scratch(handle)) {
+        err = pfs_scratch_file_seek(handle->scratch, off, whence, off_out);
+        if (pfs_handle_has_scratch(handle)) /* it hasn't moved meanwhile */
+            return err;
+    }
     if (pfs_stand_in_data(tree, handle->inode)) { /* it has no holes */
         *off_out = whence == SEEK_DATA ? off : handle->inode->v.size;
         return off < handle->inode->v.size ? 0 : PFS_ENXIO;

@@ -193,6 +193,8 @@ static int move(struct renaming *r)
         pfs_observe_name(r->tree, r->new_dir, r->new_name, r->src);
     if (!err && r->dst)
         pfs_removal_apply(&r->removal, r->c_src.inode->last_lsn);
+    if (!err && r->dst && r->removal.gone)
+        pfs_capacity_refund(r->tree, &r->dst->v, r->dst->last_lsn);
     return err;
 }
 

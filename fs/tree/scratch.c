@@ -162,15 +162,16 @@ static struct pfs_scratch_file **place_of(struct pfs_scratch *s, const struct pf
     return at;
 }
 
-struct pfs_scratch_file *pfs_scratch_file_find(struct pfs_scratch *s,
-                                               const struct pfs_scratch_id *id)
+struct pfs_scratch_file *pfs_scratch_file_of(struct pfs_scratch *s, const struct pfs_scratch_id *id,
+                                             uint64_t journaled_size)
 {
     struct pfs_scratch_file *f;
 
     if (!s)
         return NULL;
     pthread_mutex_lock(&s->mu);
-    f = pfs_scratch_file_hold(*place_of(s, id));
+    f = *place_of(s, id);
+    f = f && (journaled_size == 0 || f->is_moving) ? pfs_scratch_file_hold(f) : NULL;
     pthread_mutex_unlock(&s->mu);
     return f;
 }
@@ -363,6 +364,7 @@ static int take_over(void *ctx, const char *name)
         return pfs_fail_errno(errno, "%s/%s", DIR_NAME, name);
     err = add(s, &id, false, &f);
     if (!err) {
+        f->is_moving = st.st_mode & PFS_SCRATCH_MOVING;
         pfs_scratch_settle(f, (uint64_t)st.st_size, 0, 0);
         pfs_scratch_file_put(f);
     }

@@ -16,6 +16,8 @@
  *    three quarters of the room that the disk would have without scratch files.
  * 2. A file is lent only while the sum stays within half of the limit, so that promises to small
  *    files leave room for large ones. Files that aren't lent are written by requests.
+ * 3. On a branch with a capacity, a file that can't grow moves to the journal, and is an ordinary
+ *    one from then on. Elsewhere the write fails, since nothing would bound it.
  *
  * Threads: any. Lock order: an inode's mu, a scratch file's mu, the space's mu. */
 #ifndef PFS_TREE_SCRATCH_H

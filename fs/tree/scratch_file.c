@@ -170,6 +170,32 @@ void pfs_scratch_file_attr(struct pfs_scratch_file *f, struct pfs_attr *attr)
     pthread_mutex_unlock(&f->mu);
 }
 
+bool pfs_scratch_file_begin_move(struct pfs_scratch_file *f)
+{
+    int fd;
+    const bool begun = !begin(f, &fd) && !f->loan && fchmod(fd, 0600 | PFS_SCRATCH_MOVING) == 0;
+
+    if (begun)
+        f->is_moving = true;
+    (void)end(f, fd, 0);
+    return begun;
+}
+
+void pfs_scratch_file_end_move(struct pfs_scratch_file *f)
+{
+    f->has_moved = true;
+    pfs_scratch_file_remove(f);
+    pfs_mutex_lock(&f->mu);
+    if (f->fd >= 0) /* the descriptor would keep its blocks */
+        (void)!ftruncate(f->fd, 0);
+    pthread_mutex_unlock(&f->mu);
+}
+
+bool pfs_scratch_file_has_moved(const struct pfs_scratch_file *f)
+{
+    return f->has_moved;
+}
+
 /* --- the kernel's open files ------------------------------------------------------------------ */
 
 /* must: even if descriptors are scarce. */
@@ -191,7 +217,7 @@ int32_t pfs_scratch_file_enter(struct pfs_scratch_file *f, const struct pfs_scra
     keep_open(f, loan && loan->number);
     if (loan && loan->number)
         pfs_scratch_settle(f, f->size, loan->number, loan->reach_bytes);
-    else if (loan && f->users == 0 && f->fd >= 0 &&
+    else if (loan && f->users == 0 && !f->is_moving && f->fd >= 0 &&
              pfs_scratch_admit(f, loan->reach_bytes, true) == 0)
         pfs_scratch_settle(f, f->size, loan->lend(loan->ctx, f->fd), loan->reach_bytes);
     f->users++;

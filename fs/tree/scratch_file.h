@@ -13,9 +13,10 @@ struct pfs_scratch_file;
 /* Create an empty file, after pfs_scratch_accepts(). Ownership: the caller has a reference. */
 int pfs_scratch_file_create(struct pfs_scratch *s, const struct pfs_scratch_id *id,
                             struct pfs_scratch_file **out) PFS_MUST_USE;
-/* Take a reference to an inode's file. NULL: it has none, or s is NULL. */
-struct pfs_scratch_file *pfs_scratch_file_find(struct pfs_scratch *s,
-                                               const struct pfs_scratch_id *id);
+/* Take a reference to an inode's file. NULL: it has none, or s is NULL. An inode with a size has its
+ * data in the journal, by another machine's writes, unless a move is unfinished. */
+struct pfs_scratch_file *pfs_scratch_file_of(struct pfs_scratch *s, const struct pfs_scratch_id *id,
+                                             uint64_t journaled_size);
 /* Take another reference, and drop one; f may be NULL. The file stays until it is removed. */
 struct pfs_scratch_file *pfs_scratch_file_hold(struct pfs_scratch_file *f);
 void pfs_scratch_file_put(struct pfs_scratch_file *f);
@@ -36,6 +37,13 @@ int pfs_scratch_file_resize(struct pfs_scratch_file *f, uint64_t size) PFS_MUST_
 int pfs_scratch_file_touch(struct pfs_scratch_file *f, uint64_t mtime_ns) PFS_MUST_USE;
 /* Put its size, blocks and mtime into an inode's attributes. */
 void pfs_scratch_file_attr(struct pfs_scratch_file *f, struct pfs_attr *attr);
+
+/* Moving the data to the journal. From the beginning, the file stays valid whatever size its inode
+ * has, also for a process that continues the mount. That fails if the file is lent. The end removes
+ * it, and whoever still has it finds that it has moved. */
+bool pfs_scratch_file_begin_move(struct pfs_scratch_file *f);
+void pfs_scratch_file_end_move(struct pfs_scratch_file *f);
+bool pfs_scratch_file_has_moved(const struct pfs_scratch_file *f);
 
 /* --- the kernel's open files ------------------------------------------------------------------ */
 

@@ -7,12 +7,14 @@
 #include "fs/tree/scratch_file.h"
 
 #define PFS_SCRATCH_BUCKETS 4096
+#define PFS_SCRATCH_MOVING  0100 /* in the mode of a file: its move was begun */
 
 struct pfs_scratch_file {
     struct pfs_scratch *space;
     struct pfs_scratch_id id;
     char name[48];
-    atomic_uint refs;              /* the table has one */
+    atomic_uint refs; /* the table has one */
+    atomic_bool is_moving, has_moved;
     struct pfs_scratch_file *next; /* in the table; guarded by the space's mu */
     pthread_mutex_t mu;            /* guards the fields below, and is held during I/O */
     bool removed;

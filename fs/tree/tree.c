@@ -76,13 +76,18 @@ static int hold_root(struct pfs_tree *tree)
 static bool needs_scratch(void *ctx, const struct pfs_scratch_id *id)
 {
     const struct pfs_tree *tree = ctx;
+    struct pfs_scratch_file *f;
     struct pfs_ivalue v;
+    bool has_data;
     const int err = pfs_ivalue_get(tree->store, id->ino, PFS_LSN_MAX, &v, NULL);
 
     if (err)
         return err != PFS_ENOENT;
     pfs_ivalue_release(&v);
-    return v.btime_ns == id->btime_ns && v.size == 0;
+    f = pfs_scratch_file_of(tree->config.scratch, id, v.size);
+    has_data = f != NULL;
+    pfs_scratch_file_put(f);
+    return v.btime_ns == id->btime_ns && has_data;
 }
 
 int pfs_tree_reap_orphans(struct pfs_tree *tree)
@@ -145,6 +150,8 @@ int pfs_tree_open(const struct pfs_tree_config *config, struct pfs_tree **out)
      * which inodes they belong to. */
     tree->unnoted = pfs_store_head(config->store);
     pthread_mutex_init(&tree->names_mu, NULL);
+    pthread_mutex_init(&tree->charges.count_mu, NULL);
+    pthread_mutex_init(&tree->charges.mu, NULL);
     pfs_icache_init(&tree->icache);
     fresh = pfs_tree_is_fresh(tree);
     tree->recent = config->recent;
@@ -161,6 +168,7 @@ int pfs_tree_open(const struct pfs_tree_config *config, struct pfs_tree **out)
         pfs_tree_close(tree);
         return err;
     }
+    pfs_capacity_recount(tree);
     *out = tree;
     return 0;
 }
@@ -175,6 +183,8 @@ void pfs_tree_close(struct pfs_tree *tree)
     if (tree->recent && !tree->config.recent)
         pfs_recent_destroy(tree->recent);
     pthread_mutex_destroy(&tree->names_mu);
+    pthread_mutex_destroy(&tree->charges.count_mu);
+    pthread_mutex_destroy(&tree->charges.mu);
     free(tree->old_sizes);
     free(tree);
 }

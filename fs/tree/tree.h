@@ -92,7 +92,14 @@ struct pfs_tree_config {
     pfs_lsn fork;
     struct pfs_cut cut; /* of the state at cut_lsn, with which the store's may still agree */
     pfs_lsn cut_lsn;
+    /* The bytes that the branch's files may take now (capacity.h); 0 or NULL: any number. */
+    uint64_t (*capacity)(void *ctx, uint32_t branch_id);
+    void *ctx;
 };
+
+/* Get how much of a capacity the files take. The first call may have to read all inodes. Errors:
+ * PFS_EAGAIN that is necessary, but may_read isn't set; those of the store. */
+int pfs_tree_used_bytes(struct pfs_tree *tree, bool may_read, uint64_t *out) PFS_MUST_USE;
 
 /* Open the tree of a store. If the store is empty and writable, creates the root directory (mode
  * 0755, owned by the process's user). Also deletes files that were unlinked but still open at a

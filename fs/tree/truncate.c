@@ -130,7 +130,7 @@ int pfs_truncate(struct pfs_tree *tree, struct pfs_inode *inode, uint64_t size)
         return err;
     c.v.mtime_ns = c.v.ctime_ns = pfs_wall_ns();
     entry = pfs_inode_change_entry(&c);
-    err = pfs_store_commit(tree->store, PFS_OP_TRUNCATE, &entry, 1, &lsn);
+    err = pfs_capacity_commit(tree, &inode->v, &c.v, PFS_OP_TRUNCATE, &entry, 1, &lsn);
     if (err) {
         pfs_inode_change_drop(&c);
         return err;

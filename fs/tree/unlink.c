@@ -67,6 +67,8 @@ static int remove_locked(struct pfs_tree *tree, struct pfs_inode *dir, struct pf
         return err;
     pfs_inode_change_apply(&change, lsn);
     pfs_removal_apply(&removal, lsn);
+    if (removal.gone)
+        pfs_capacity_refund(tree, &inode->v, lsn);
     return 0;
 }
 

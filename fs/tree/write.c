@@ -8,6 +8,7 @@
 #include "base/blocking.h"
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "base/failpoint.h"
 #include "fs/store/delta.h"
 #include "fs/store/store_base.h"
 #include "fs/tree/name.h"
@@ -262,7 +263,7 @@ static int write_locked(struct writing *w, const void *buf, size_t size, uint64_
 {
     struct scratch *s = w->s;
     struct pfs_inode *inode = w->inode;
-    bool with_inode;
+    bool with_inode = false;
     pfs_lsn lsn;
     int err;
 
@@ -281,7 +282,8 @@ static int write_locked(struct writing *w, const void *buf, size_t size, uint64_
         with_inode = change_inode(w, off + size, kill_priv);
         if (with_inode)
             s->entries[w->n++] = pfs_inode_change_entry(&s->change);
-        err = pfs_store_commit(w->tree->store, PFS_OP_WRITE, s->entries, w->n, &lsn);
+        err = pfs_capacity_commit(w->tree, &inode->v, &s->change.v, PFS_OP_WRITE, s->entries, w->n,
+                                  &lsn);
     }
     if (err) {
         inode->epoch = pfs_recent_epoch(w->tree->recent); /* the cached pages were not written */
@@ -298,6 +300,52 @@ static int write_locked(struct writing *w, const void *buf, size_t size, uint64_
         inode->last_lsn = inode->written_lsn = lsn;
     }
     return 0;
+}
+
+/* Write the data of a scratch file to its inode, after dropping what a crash has left there. */
+static int copy_scratch(struct pfs_tree *tree, struct pfs_inode *inode, struct pfs_scratch_file *f)
+{
+    struct scratch *s = get_scratch();
+    void *buf = s ? malloc(PFS_IO_MAX) : NULL;
+    size_t len = PFS_IO_MAX;
+    int err;
+
+    if (!buf)
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    err = pfs_truncate(tree, inode, 0);
+    for (uint64_t off = 0; !err && len == PFS_IO_MAX; off += len) {
+        struct writing w = {.tree = tree, .inode = inode, .s = s};
+
+        err = pfs_scratch_file_read(f, buf, PFS_IO_MAX, off, &len);
+        if (!err && len > 0)
+            err = write_locked(&w, buf, len, off, false);
+    }
+    free(buf);
+    return err ? err : PFS_FAILPOINT("scratch-copied");
+}
+
+bool pfs_inode_spill(struct pfs_tree *tree, struct pfs_inode *inode, int err)
+{
+    struct pfs_scratch_file *f = inode->scratch;
+    const uint64_t capacity = err == PFS_ENOSPC && f && !inode->gone ? pfs_capacity_of(tree) : 0;
+    struct pfs_attr attr;
+    uint64_t used;
+
+    if (!capacity || pfs_tree_used_bytes(tree, true, &used))
+        return false;
+    pfs_scratch_file_attr(f, &attr);
+    if (used + attr.size > capacity + inode->v.size || !pfs_scratch_file_begin_move(f))
+        return false;
+    pfs_blocking();
+    inode->scratch = NULL;
+    if (copy_scratch(tree, inode, f)) {
+        (void)!pfs_truncate(tree, inode, 0);
+        inode->scratch = f;
+        return false;
+    }
+    pfs_scratch_file_end_move(f);
+    pfs_scratch_file_put(f);
+    return true;
 }
 
 int pfs_file_write(struct pfs_tree *tree, struct pfs_handle *handle, const void *buf, size_t size,
@@ -317,9 +365,14 @@ int pfs_file_write(struct pfs_tree *tree, struct pfs_handle *handle, const void 
         return PFS_EFBIG;
     if (size == 0)
         return 0;
-    if (handle->scratch)
-        return pfs_scratch_file_write(handle->scratch, buf, size, off);
     pfs_mutex_lock(&handle->inode->mu);
+    if (pfs_handle_has_scratch(handle)) {
+        err = pfs_scratch_file_write(handle->scratch, buf, size, off);
+        if (!pfs_inode_spill(tree, handle->inode, err)) {
+            pthread_mutex_unlock(&handle->inode->mu);
+            return err;
+        }
+    }
     err = write_locked(&w, buf, size, off, how & PFS_WRITE_KILL_PRIV);
     lsn = handle->inode->last_lsn;
     pthread_mutex_unlock(&handle->inode->mu);

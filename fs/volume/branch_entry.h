@@ -48,6 +48,13 @@ struct pfs_branch_entry {
     /* This process has opened it as its writer, and found no record. So no earlier process has kept
      * a state of it for a reader, other than the one at its start. */
     bool began_here;
+    /* While its writers wait at a quota. Only for the background task (quota_reclaim.c). */
+    struct {
+        bool is_on;
+        enum { PFS_FREEING_BEGUN, PFS_FREEING_MERGES, PFS_FREEING_MERGED } step;
+        uint64_t since_ns;
+        pfs_lsn head, goal; /* at that time: its head, and the horizon that it is to get */
+    } freeing;
     uint64_t idle_ns; /* monotonic: when its last user left */
     /* Of a served branch, for pfs_entry_only_reads(). */
     pfs_lsn read_from;  /* its head when its tree was opened, and clusters in it were prepared */

@@ -53,6 +53,7 @@ static int add_branch(struct pfs_catalog *draft, const struct pfs_point *from,
     /* The default branch is the present, whatever state it once began with. */
     ref.of_past =
         lsn != PFS_LSN_MAX || (parent && parent->of_past && from->branch != draft->default_branch);
+    ref.capacity_bytes = parent ? parent->capacity_bytes : 0;
     if (lsn == PFS_LSN_MAX)
         lsn = pin->lsn;
     while (parent && parent->parent && lsn < parent->fork)
@@ -191,6 +192,8 @@ int pfs_branch_set(struct pfs_volume *vol, const char *name, unsigned what,
             ref->quota_bytes = in->quota_bytes;
             ref->quota_trims = in->quota_trims;
         }
+        if (what & PFS_BRANCH_SET_CAPACITY)
+            ref->capacity_bytes = in->capacity_bytes;
         if (what & PFS_BRANCH_SET_PREPARED)
             ref->rewound = false;
         if (what & PFS_BRANCH_SET_RETENTION) {
@@ -287,6 +290,7 @@ static void pass_name(struct pfs_catalog *draft, struct pfs_branch_ref *ref,
     ref->retention_bytes = from->retention_bytes;
     ref->quota_bytes = from->quota_bytes;
     ref->quota_trims = from->quota_trims;
+    ref->capacity_bytes = from->capacity_bytes;
     memcpy(ref->owner, from->owner, sizeof(ref->owner));
     rewind_branch(ref, from, timeline);
 }

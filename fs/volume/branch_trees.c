@@ -146,6 +146,8 @@ static int open_tree(struct pfs_volume *vol, struct pfs_branch_entry *entry, str
         .scratch = trees->scratch,
         .recent = vol->trees.recent,
         .on_use = &vol->trees.closer,
+        .capacity = pfs_limits_capacity,
+        .ctx = vol,
     };
     /* First: if the mark is gone by now, the store has the preparation. */
     const struct pfs_branch_ref ref = ref_of(vol, entry->id);

@@ -73,6 +73,8 @@ struct pfs_branch_ref {
     uint64_t quota_bytes;              /* 0: the volume's branch_quota_bytes */
     bool over_quota;                   /* its own or the volume's: writes are refused */
     bool quota_trims;                  /* near its quota, history goes before its retention ends */
+    bool quota_waits; /* with over_quota: space is being freed, and writes are only delayed */
+    uint64_t capacity_bytes; /* of its live files (fs/tree/capacity.h); 0: no limit */
 };
 
 struct pfs_snapshot_ref {
@@ -187,7 +189,7 @@ struct pfs_branch_uses pfs_catalog_uses(const struct pfs_catalog *c, uint32_t id
 
 /* How many branches have a name or a property. */
 struct pfs_catalog_counts {
-    unsigned named, replicated, rewound, with_quota, over_quota;
+    unsigned named, replicated, rewound, with_quota, over_quota, with_capacity;
     unsigned expiring; /* includes snapshots */
 };
 struct pfs_catalog_counts pfs_catalog_counts(const struct pfs_catalog *c);

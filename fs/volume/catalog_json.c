@@ -96,7 +96,9 @@ static json_t *branch_to_json(const struct pfs_branch_ref *ref)
                set_bool(j, "of_past", ref->of_past) || set_uint(j, "upstream", ref->upstream) ||
                set_uint(j, "quota_bytes", ref->quota_bytes) ||
                set_bool(j, "over_quota", ref->over_quota) ||
-               set_bool(j, "quota_trims", ref->quota_trims) || set_cut(j, &ref->cut));
+               set_bool(j, "quota_trims", ref->quota_trims) ||
+               set_bool(j, "quota_waits", ref->quota_waits) ||
+               set_uint(j, "capacity_bytes", ref->capacity_bytes) || set_cut(j, &ref->cut));
 }
 
 static json_t *holds_to_json(const struct pfs_snapshot_ref *ref)
@@ -313,6 +315,8 @@ static int branch_from_json(const json_t *doc, struct pfs_branch_ref *ref)
         (err = get_uint(doc, "quota_bytes", INT64_MAX, &ref->quota_bytes)) ||
         (err = get_bool(doc, "over_quota", &ref->over_quota)) ||
         (err = get_bool(doc, "quota_trims", &ref->quota_trims)) ||
+        (err = get_bool(doc, "quota_waits", &ref->quota_waits)) ||
+        (err = get_uint(doc, "capacity_bytes", INT64_MAX, &ref->capacity_bytes)) ||
         (err = get_uint32(doc, "timeline", &ref->timeline)))
         return err;
     return get_cut(doc, &ref->cut);

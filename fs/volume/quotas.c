@@ -3,8 +3,8 @@
  * machines go by the mark.
  *
  * The limits of the whole volume stop users when all branches together reach them. They stop the
- * volume's owner only when the owner's branches alone do, or a user could stop the default branch,
- * or leave no room for its standby. */
+ * volume's owner only when the owner's branches alone do, or a user could leave no room for a
+ * standby. The quota stops production only when production alone reaches it. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,11 +13,8 @@
 #include "base/epoch.h"
 #include "base/log.h"
 #include "fs/store/room.h"
-#include "fs/store/store_reclaim.h"
 #include "fs/volume/branch_impl.h"
 #include "fs/volume/volume_impl.h"
-
-#define RECLAIM_PART 8 /* of a quota */
 
 int pfs_quota_check_count(const struct pfs_catalog *draft, const char *owner)
 {
@@ -40,38 +37,6 @@ int pfs_quota_check_count(const struct pfs_catalog *draft, const char *owner)
                         "%s may have %" PRIu64 " branches (user_branches): delete one first", owner,
                         draft->user_branches);
     return 0;
-}
-
-/* What the observer writes into a rewound branch while its tree is opened must never be refused. */
-static bool is_being_prepared(struct pfs_volume *vol, const struct pfs_branch_ref *ref)
-{
-    const struct pfs_branch_entry *entry;
-    bool opening;
-
-    if (!ref->rewound)
-        return false;
-    pthread_mutex_lock(&vol->mu);
-    entry = pfs_entry_find(vol, ref->id);
-    opening = entry && entry->tree_state == PFS_ENTRY_BUSY;
-    pthread_mutex_unlock(&vol->mu);
-    return opening;
-}
-
-int pfs_quota_check_write(void *volume, uint32_t id)
-{
-    struct pfs_volume *vol = volume;
-    const struct pfs_branch_ref *ref;
-    const struct pfs_catalog *c;
-    int err = 0;
-
-    if (!vol->any_over_quota)
-        return 0;
-    c = pfs_volume_catalog(vol);
-    ref = pfs_catalog_branch(c, id);
-    if (ref && ref->over_quota && !is_being_prepared(vol, ref))
-        err = pfs_fail(PFS_EDQUOT, "branch '%s' is over its quota", ref->name);
-    pfs_volume_catalog_put(vol, c);
-    return err;
 }
 
 /* --- sizes ------------------------------------------------------------------------------------ */
@@ -103,22 +68,32 @@ struct usage {
     const struct pfs_catalog *c;
     const _Atomic uint64_t *sizes; /* by id */
     uint64_t all, owners;          /* of all branches, and of those of the volume's owner */
-    bool *has_heir; /* by index: a branch with a name has taken this one's place, in some steps */
+    uint64_t production;           /* of those of the owner's that production needs */
+    struct usage_role {
+        bool has_heir; /* a branch with a name has taken this one's place, in some steps */
+        bool is_base;  /* it is an ancestor of production */
+    } * roles;         /* by index */
 };
 
 static int usage_init(struct usage *u, const struct pfs_volume *vol, const struct pfs_catalog *c)
 {
     *u = (struct usage){
-        .c = c, .sizes = vol->sizes, .has_heir = calloc(c->n_branches, sizeof(bool))};
-    if (!u->has_heir)
+        .c = c, .sizes = vol->sizes, .roles = calloc(c->n_branches, sizeof(*u->roles))};
+    if (!u->roles)
         return pfs_fail(PFS_ENOMEM, "out of memory");
     for (unsigned i = c->n_branches; i-- > 0;) { /* children before their parents */
         const struct pfs_branch_ref *ref = &c->branches[i];
+        const bool is_needed = u->roles[i].is_base || pfs_limits_is_production(c, ref);
 
         u->all += u->sizes[ref->id];
         u->owners += *ref->owner ? 0 : u->sizes[ref->id];
-        if (ref->succeeds && ref->parent && (*ref->name || u->has_heir[i]))
-            u->has_heir[pfs_catalog_branch(c, ref->parent) - c->branches] = true;
+        u->production += is_needed && !*ref->owner ? u->sizes[ref->id] : 0;
+        if (ref->parent) {
+            struct usage_role *parent = &u->roles[pfs_catalog_branch(c, ref->parent) - c->branches];
+
+            parent->has_heir |= ref->succeeds && (*ref->name || u->roles[i].has_heir);
+            parent->is_base |= is_needed;
+        }
     }
     return 0;
 }
@@ -131,19 +106,35 @@ static uint64_t size_of(const struct usage *u, const struct pfs_branch_ref *ref)
     bool is_heir = ref->succeeds;
 
     while ((ref = pfs_catalog_branch(u->c, ref->parent)) && !*ref->name) {
-        if (is_heir || !u->has_heir[ref - u->c->branches])
+        if (is_heir || !u->roles[ref - u->c->branches].has_heir)
             size += u->sizes[ref->id];
         is_heir &= ref->succeeds;
     }
     return size;
 }
 
-static bool is_over(const struct usage *u, const struct pfs_branch_ref *ref)
+/* What counts against the volume's quota for a branch (NULL: none). */
+static uint64_t sum_for(const struct usage *u, const struct pfs_branch_ref *ref)
 {
-    const uint64_t quota = quota_of(u->c, ref), sum = *ref->owner ? u->all : u->owners;
+    if (ref && pfs_limits_is_production(u->c, ref) && !*ref->owner)
+        return u->production;
+    return ref && !*ref->owner ? u->owners : u->all;
+}
 
-    return *ref->name &&
-           ((u->c->quota_bytes && sum > u->c->quota_bytes) || (quota && size_of(u, ref) > quota));
+static uint64_t beyond(uint64_t quota, uint64_t size)
+{
+    return quota && size > quota ? size - quota : 0;
+}
+
+/* By how many bytes a branch is over its quota or the volume's. */
+static uint64_t excess_of(const struct usage *u, const struct pfs_branch_ref *ref)
+{
+    const uint64_t quota = quota_of(u->c, ref);
+
+    if (!*ref->name)
+        return 0;
+    return pfs_max64(beyond(u->c->quota_bytes, sum_for(u, ref)),
+                     quota ? beyond(quota, size_of(u, ref)) : 0);
 }
 
 static void limit_room(struct pfs_room *room, uint64_t quota, uint64_t used)
@@ -165,17 +156,29 @@ void pfs_quota_limit_room(struct pfs_volume *vol, uint32_t id, struct pfs_room *
     struct usage u;
 
     if (vol->sizes && (quota || c->quota_bytes) && usage_init(&u, vol, c) == 0) {
-        limit_room(room, c->quota_bytes, ref && !*ref->owner ? u.owners : u.all);
+        limit_room(room, c->quota_bytes, sum_for(&u, ref));
         limit_room(room, quota, ref ? size_of(&u, ref) : 0);
-        free(u.has_heir);
+        free(u.roles);
     }
     pfs_volume_catalog_put(vol, c);
 }
 
+static bool is_freeing(struct pfs_volume *vol, uint32_t id)
+{
+    const struct pfs_branch_entry *entry;
+    bool yes;
+
+    pthread_mutex_lock(&vol->mu);
+    entry = pfs_entry_find_open(vol, id);
+    yes = entry && entry->freeing.is_on;
+    pthread_mutex_unlock(&vol->mu);
+    return yes;
+}
+
 /* Count the marks that are wrong. If c is also given as `draft`, correct them.
  * Errors: PFS_ENOMEM. */
-static int mark(const struct pfs_volume *vol, const struct pfs_catalog *c,
-                struct pfs_catalog *draft, unsigned *wrong)
+static int mark(struct pfs_volume *vol, const struct pfs_catalog *c, struct pfs_catalog *draft,
+                unsigned *wrong)
 {
     struct usage u;
     const int err = usage_init(&u, vol, c);
@@ -184,19 +187,22 @@ static int mark(const struct pfs_volume *vol, const struct pfs_catalog *c,
     if (err)
         return err;
     for (const struct pfs_branch_ref *ref = c->branches; ref < c->branches + c->n_branches; ref++) {
-        const bool over = is_over(&u, ref);
+        const bool over = excess_of(&u, ref) > 0, waits = over && is_freeing(vol, ref->id);
 
-        if (over == ref->over_quota)
+        if (over == ref->over_quota && waits == ref->quota_waits)
             continue;
         ++*wrong;
         if (!draft)
             continue;
         pfs_catalog_edit_branch(draft, ref->id)->over_quota = over;
+        pfs_catalog_edit_branch(draft, ref->id)->quota_waits = waits;
         if (*ref->name)
             pfs_log_warn("volume", "branch '%s' is %s", ref->name,
-                         over ? "over its quota or the volume's: writes fail" : "writable again");
+                         waits  ? "at a quota: writes are delayed while space is freed"
+                         : over ? "over its quota or the volume's: writes fail"
+                                : "writable again");
     }
-    free(u.has_heir);
+    free(u.roles);
     return 0;
 }
 
@@ -219,75 +225,40 @@ int pfs_quota_mark_new(struct pfs_volume *vol, struct pfs_catalog *draft, uint32
         return 0;
     err = usage_init(&u, vol, draft);
     if (!err)
-        ref->over_quota = is_over(&u, ref);
-    free(u.has_heir);
+        ref->over_quota = excess_of(&u, ref) > 0;
+    free(u.roles);
     return err;
 }
 
-static bool is_near(uint64_t quota, uint64_t size)
-{
-    return size > quota - quota / 4;
-}
-
-/* How far the horizon must move for a merge to be worth it. The less room is left, the less. */
-static uint64_t reclaim_step(uint64_t quota, uint64_t size)
-{
-    return size > quota ? 0 : pfs_max64(pfs_min64(quota / RECLAIM_PART, quota - size), quota / 32);
-}
-
-/* Give up the older half of the history, or more, so that the horizon passes `due`. */
-static void trim(struct pfs_volume *vol, struct pfs_branch_entry *entry, pfs_lsn due,
-                 uint64_t least)
-{
-    const pfs_lsn horizon = pfs_store_horizon(entry->store), head = pfs_store_head(entry->store);
-    const pfs_lsn to = pfs_max64(horizon + pfs_max64((head - horizon) / 2, least), due + 1);
-
-    if (head > due && pfs_rule_apply(vol, entry, pfs_min64(to, head)))
-        pfs_log_warn("volume", "history can't be shortened: %s", pfs_err_message());
-}
-
-/* A merge that has just ended may have made room, so the branch is measured after that check. */
-static void reclaim_branch(struct pfs_volume *vol, const struct pfs_branch_ref *ref,
-                           struct pfs_branch_entry *entry, uint64_t quota)
-{
-    const pfs_lsn done = pfs_store_reclaimed(entry->store);
-    struct pfs_store_stats stats;
-    uint64_t size;
-    pfs_lsn due;
-
-    pfs_store_stats(entry->store, &stats);
-    size = pfs_store_own_bytes(&stats);
-    if (done == PFS_LSN_MAX || !is_near(quota, size))
-        return;
-    due = done + (ref->quota_trims ? reclaim_step(quota, size) : quota / RECLAIM_PART);
-    if (ref->quota_trims && pfs_store_horizon(entry->store) <= due)
-        trim(vol, entry, due, quota / RECLAIM_PART);
-    if (pfs_store_horizon(entry->store) > due)
-        pfs_store_reclaim(entry->store);
-}
-
-/* What has left the retention must not fill a quota. In its last quarter, a branch is merged
- * whenever enough has left. If its quota trims, that isn't waited for. */
-static void reclaim(struct pfs_volume *vol, const struct pfs_catalog *c)
+/* Free space in the open branches that are near or over a quota. Errors: PFS_ENOMEM. */
+static int reclaim(struct pfs_volume *vol, const struct pfs_catalog *c)
 {
     bool has_moved = false;
+    struct usage u;
+    const int err = usage_init(&u, vol, c);
 
-    for (const struct pfs_branch_ref *ref = c->branches; ref < c->branches + c->n_branches; ref++) {
-        const uint64_t quota = quota_of(c, ref);
+    vol->is_freeing = false;
+    for (unsigned i = 0; i < c->n_branches && !err; i++) {
+        const struct pfs_branch_ref *ref = &c->branches[i];
+        const uint64_t quota = quota_of(c, ref), excess = excess_of(&u, ref);
+        const bool is_near = pfs_quota_is_near(quota, vol->sizes[ref->id]);
         struct pfs_branch_entry *entry;
 
-        if (!quota || !*ref->name || !is_near(quota, vol->sizes[ref->id]))
+        if (!*ref->name || !(is_near || excess || ref->over_quota))
             continue;
-        if (!has_moved)
+        if (is_near && !has_moved)
             (void)pfs_volume_move_horizons(vol);
-        has_moved = true;
+        has_moved |= is_near;
         pfs_epoch_begin();
         if ((entry = pfs_entry_peek(vol, ref->id))) {
-            reclaim_branch(vol, ref, entry, quota);
+            pfs_quota_reclaim(vol, c, entry, quota, excess);
+            vol->is_freeing |= entry->freeing.is_on;
             pfs_entry_put(vol, entry);
         }
         pfs_epoch_end();
     }
+    free(u.roles);
+    return err;
 }
 
 int pfs_quota_watch(struct pfs_volume *vol)
@@ -314,8 +285,9 @@ int pfs_quota_watch(struct pfs_volume *vol)
         else
             vol->sizes[ref->id] = 0;
     }
-    reclaim(vol, c);
-    err = mark(vol, c, NULL, &wrong);
+    err = reclaim(vol, c);
+    if (!err)
+        err = mark(vol, c, NULL, &wrong);
     pfs_volume_catalog_put(vol, c);
     if (!err && wrong)
         err = pfs_volume_edit(vol, &draft);

@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "base/epoch.h"
 #include "base/log.h"
+#include "base/problems.h"
 #include "base/timetext.h"
 #include "fs/store/marks.h"
 #include "fs/store/reserve.h"
@@ -162,6 +163,15 @@ static int find_horizon(struct pfs_volume *vol, const struct pfs_catalog *c,
         say(want, "deleted");
     }
     return err ? err : claims_of_successors(vol, c, ref->id, store, PFS_LSN_MAX, want);
+}
+
+pfs_lsn pfs_rule_wanted_horizon(struct pfs_volume *vol, const struct pfs_catalog *c,
+                                struct pfs_branch_entry *entry)
+{
+    const struct pfs_branch_ref *ref = pfs_catalog_branch(c, entry->id);
+    struct want want;
+
+    return find_horizon(vol, c, ref, entry->store, &want) ? 0 : want.horizon;
 }
 
 /* --- states kept below the horizon ------------------------------------------------------------ */
@@ -318,8 +328,35 @@ static uint64_t movable_at(struct pfs_volume *vol, struct pfs_store *store, cons
     return err && err != PFS_ENOENT ? 0 : pfs_mono_ns() + ns;
 }
 
+/* Report it if a branch's budget has cut its history short of its retention, and return whether it
+ * has. Only a branch with a size has a budget: any other limit is what its owner has asked for. */
+static bool report_short_history(struct pfs_volume *vol, const struct pfs_catalog *c,
+                                 const struct pfs_branch_ref *ref, struct pfs_store *store)
+{
+    const pfs_lsn horizon = pfs_store_horizon(store);
+    const uint64_t now = pfs_volume_now(vol);
+    struct pfs_time_mark oldest;
+    uint64_t ns, bytes, kept_ns;
+    bool is_spent;
+
+    window_of(c, ref, &ns, &bytes);
+    is_spent = ref->capacity_bytes && bytes && pfs_store_head(store) - horizon >= bytes;
+    if (!*ref->name || horizon <= ref->start || !(is_spent || ref->quota_trims) ||
+        pfs_marks_right_at_lsn(store, horizon, &oldest))
+        return false;
+    kept_ns = now - pfs_min64(now, oldest.time_ns);
+    if (kept_ns >= ns - ns / 16) /* marks are coarse */
+        return false;
+    pfs_problem_set(vol->io->problems, PFS_PROBLEM_HISTORY, vol, 0,
+                    "branch %s has room for only %s of history, but its retention is %s", ref->name,
+                    pfs_duration_print(kept_ns - kept_ns % PFS_NS_PER_S).s,
+                    pfs_duration_print(ns).s);
+    return true;
+}
+
+/* *is_short is set if its history is cut short. */
 static uint64_t move_horizon(struct pfs_volume *vol, const struct pfs_catalog *c,
-                             const struct pfs_branch_ref *ref)
+                             const struct pfs_branch_ref *ref, bool *is_short)
 {
     struct pfs_branch_entry *entry = pfs_entry_peek(vol, ref->id);
     uint64_t next_ns = 0;
@@ -332,21 +369,28 @@ static uint64_t move_horizon(struct pfs_volume *vol, const struct pfs_catalog *c
                      pfs_err_message());
     else
         next_ns = movable_at(vol, entry->store, &want);
+    if (report_short_history(vol, c, ref, entry->store)) {
+        *is_short = true;
+        next_ns = 0; /* time alone ends that */
+    }
     pfs_entry_put(vol, entry);
     return next_ns;
 }
 
-/* Advance the horizons of open branches. Their upkeep does the rest when new layers are written. */
+/* Advance the horizons of open branches. Their compactors do the rest. */
 uint64_t pfs_volume_move_horizons(struct pfs_volume *vol)
 {
     const struct pfs_catalog *c = pfs_volume_catalog(vol);
     uint64_t next_ns = PFS_NEVER;
+    bool is_short = false;
 
     for (unsigned i = 0; i < c->n_branches; i++) {
         pfs_epoch_begin();
-        next_ns = pfs_min64(next_ns, move_horizon(vol, c, &c->branches[i]));
+        next_ns = pfs_min64(next_ns, move_horizon(vol, c, &c->branches[i], &is_short));
         pfs_epoch_end();
     }
+    if (!is_short)
+        pfs_problem_clear(vol->io->problems, PFS_PROBLEM_HISTORY, vol);
     pfs_volume_catalog_put(vol, c);
     return next_ns;
 }

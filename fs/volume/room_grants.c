@@ -11,6 +11,7 @@
 #include "base/path.h"
 #include "fs/store/reserve.h"
 #include "fs/store/sealed.h"
+#include "fs/store/store_reclaim.h"
 #include "fs/volume/room_ledger.h"
 #include "fs/volume/volume_follow.h"
 #include "fs/volume/volume_impl.h"
@@ -238,7 +239,7 @@ static void measure(struct pfs_room_grants *g, uint64_t leave_bytes, struct pfs_
 static int decide(struct pfs_room_grants *g, struct pfs_promise *p,
                   const struct pfs_room_request *request, bool thorough, struct pfs_room *out)
 {
-    const uint64_t leave_bytes = left_to_others(g);
+    const uint64_t leave_bytes = left_to_others(g) + pfs_branch_headroom(g->vol, p->branch);
     int err;
 
     pthread_mutex_lock(&g->reserve->promised.mu);
@@ -313,13 +314,24 @@ static void free_space(struct pfs_room_grants *g, uint32_t branch)
         (void)pfs_reserve_claim(g->reserve);
 }
 
+/* A collection reads all layers, so only the first record that doesn't fit waits for one. */
+static void collect(struct pfs_room_grants *g, uint32_t branch)
+{
+    struct pfs_store *store;
+
+    if (g->is_full || pfs_mirror_look(g->vol, branch, NULL, &store) || !store)
+        return;
+    (void)pfs_store_collect_for_writer(store);
+    pfs_mirror_look_end(g->vol, store);
+}
+
 static void look(struct pfs_room_grants *g, uint32_t branch, struct pfs_room *out)
 {
     uint64_t leave_bytes;
 
     pthread_mutex_lock(&g->mu);
     update(g, false);
-    leave_bytes = left_to_others(g);
+    leave_bytes = left_to_others(g) + pfs_branch_headroom(g->vol, branch);
     pthread_mutex_lock(&g->reserve->promised.mu);
     measure(g, leave_bytes, out);
     pthread_mutex_unlock(&g->reserve->promised.mu);
@@ -359,6 +371,8 @@ int pfs_room_grants_ask(struct pfs_room_grants *g, uint32_t branch,
             return err;
         apply_backlog(g, branch);
         free_space(g, branch);
+        if (out->full)
+            collect(g, branch);
     }
 }
 

@@ -250,7 +250,12 @@ enum pfs_branch_set {
     PFS_BRANCH_SET_RETENTION = 4,
     PFS_BRANCH_SET_PREPARED = 8, /* it is no longer `rewound`, see above */
     PFS_BRANCH_SET_QUOTA = 16,
+    PFS_BRANCH_SET_CAPACITY = 32,
 };
+/* The bytes that a branch's live files may take; 0: there is no limit, or no such branch. */
+uint64_t pfs_branch_capacity(struct pfs_volume *vol, uint32_t id);
+/* How much of this disk's room a branch must leave to production (fs/store/reserve.h). */
+uint64_t pfs_branch_headroom(struct pfs_volume *vol, uint32_t id);
 /* Give and take rights of a user or @group (grants.h). */
 int pfs_volume_grant(struct pfs_volume *vol, const char *who, unsigned give,
                      unsigned take) PFS_MUST_USE;

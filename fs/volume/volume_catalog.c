@@ -245,7 +245,7 @@ void pfs_volume_catalog_put(struct pfs_volume *vol, const struct pfs_catalog *ca
 int pfs_volume_show(struct pfs_volume *vol, struct pfs_catalog *catalog)
 {
     struct pfs_shared_catalog *shown = malloc(sizeof(*shown)), *old;
-    bool over;
+    struct pfs_catalog_counts counts;
 
     if (!shown) {
         pfs_catalog_release(catalog);
@@ -253,14 +253,15 @@ int pfs_volume_show(struct pfs_volume *vol, struct pfs_catalog *catalog)
     }
     note_change(&vol->past, catalog);
     pfs_catalog_index(catalog);
-    over = pfs_catalog_counts(catalog).over_quota > 0;
+    counts = pfs_catalog_counts(catalog);
     shown->catalog = *catalog;
     atomic_init(&shown->refs, 1);
     pthread_mutex_lock(&vol->mu);
     old = vol->shown;
     vol->shown = shown;
     vol->generation = catalog->generation;
-    vol->any_over_quota = over;
+    vol->any_over_quota = counts.over_quota > 0;
+    vol->any_capacity = counts.with_capacity > 0;
     pthread_mutex_unlock(&vol->mu);
     if (old)
         pfs_volume_catalog_put(vol, &old->catalog);

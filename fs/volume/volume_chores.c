@@ -251,7 +251,7 @@ static uint64_t run(void *arg)
     note(vol, "scheduled snapshots", pfs_schedule_snapshots(vol), &vol->schedule_err);
     note(vol, "quotas", pfs_quota_watch(vol), &vol->quota_err);
     next_ns = pfs_min64(next_ns, move_horizons(vol));
-    if (shorten_chains(vol) || vol->schedule_err || vol->quota_err)
+    if (shorten_chains(vol) || vol->schedule_err || vol->quota_err || vol->is_freeing)
         next_ns = 0;
     next_ns = pfs_min64(next_ns, archive(vol));
     return pfs_max64(next_ns, pfs_mono_ns() + TICK_NS);
@@ -276,6 +276,7 @@ void pfs_volume_chores_stop(struct pfs_volume *vol)
     pfs_task_stop(&vol->chores);
     pfs_problem_clear(vol->io->problems, PFS_PROBLEM_SCHEDULE, &vol->schedule_err);
     pfs_problem_clear(vol->io->problems, PFS_PROBLEM_SCHEDULE, &vol->quota_err);
+    pfs_problem_clear(vol->io->problems, PFS_PROBLEM_HISTORY, vol);
 }
 
 void pfs_volume_nudge(void *volume)

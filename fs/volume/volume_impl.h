@@ -101,8 +101,8 @@ struct pfs_volume {
     struct pfs_pin *pins;             /* guarded by mu */
     struct pfs_volume_hooks hooks;    /* guarded by mu */
     _Atomic uint64_t generation;
-    atomic_bool any_over_quota; /* in the shown catalog */
-    _Atomic uint64_t *sizes;    /* by id, as the background task last saw them; NULL without it */
+    atomic_bool any_over_quota, any_capacity; /* in the shown catalog */
+    _Atomic uint64_t *sizes; /* by id, as the background task last saw them; NULL without it */
 
     struct pfs_branch_entry *by_id[PFS_ENTRY_BUCKETS];    /* guarded by mu */
     struct pfs_branch_entry *by_state[PFS_ENTRY_BUCKETS]; /* guarded by mu: views */
@@ -132,6 +132,7 @@ struct pfs_volume {
     uint64_t moved_ns, movable_ns, looked_ns;
     int quota_err, schedule_err;
     bool has_quotas; /* when it last looked */
+    bool is_freeing; /* writers were waiting at a quota then */
 };
 
 /* --- the current catalog (volume_catalog.c); the caller holds edit_mu, or is alone --- */
@@ -190,6 +191,9 @@ void pfs_rule_note_if_new(struct pfs_volume *vol, const struct pfs_branch_ref *r
                           struct pfs_store *store);
 /* Whether the rule keeps the state at lsn. The caller holds mu. */
 bool pfs_rule_keeps(const struct pfs_branch_entry *entry, pfs_lsn lsn);
+/* Where a branch's retention begins now, even if readers hold its horizon back; 0: not known. */
+pfs_lsn pfs_rule_wanted_horizon(struct pfs_volume *vol, const struct pfs_catalog *c,
+                                struct pfs_branch_entry *entry);
 /* Advance the horizons of open branches. Returns the monotonic time before which none of them can
  * move again, unless the volume changes. */
 uint64_t pfs_volume_move_horizons(struct pfs_volume *vol);
@@ -212,8 +216,20 @@ int pfs_quota_watch(struct pfs_volume *vol) PFS_MUST_USE;
 /* Lower the sizes to what the quotas leave for a branch (0: none), if that is less. */
 struct pfs_room;
 void pfs_quota_limit_room(struct pfs_volume *vol, uint32_t id, struct pfs_room *room);
-/* A store's may_grow(). Errors: PFS_EDQUOT. */
-int pfs_quota_check_write(void *volume, uint32_t id) PFS_MUST_USE;
+
+/* Free what a branch needn't keep, if it is near its own quota (quota_reclaim.c). excess_bytes: by
+ * how much it is over any quota. Sets entry->freeing.is_on. Only for the background task. */
+void pfs_quota_reclaim(struct pfs_volume *vol, const struct pfs_catalog *c,
+                       struct pfs_branch_entry *entry, uint64_t quota, uint64_t excess_bytes);
+/* Whether so many bytes are in the last quarter of a quota (0: none). */
+bool pfs_quota_is_near(uint64_t quota, uint64_t size);
+
+/* What limits a writer (write_limits.c). Whether a branch is production, to which others give way;
+ * a store's may_grow(), with PFS_EDQUOT, and its headroom(); a tree's capacity(). */
+bool pfs_limits_is_production(const struct pfs_catalog *c, const struct pfs_branch_ref *ref);
+int pfs_limits_check_quota(void *volume, uint32_t id) PFS_MUST_USE;
+uint64_t pfs_limits_headroom(void *volume, uint32_t id);
+uint64_t pfs_limits_capacity(void *volume, uint32_t id);
 
 /* Make the snapshots that are due (schedule.c). */
 int pfs_schedule_snapshots(struct pfs_volume *vol) PFS_MUST_USE;

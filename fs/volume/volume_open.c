@@ -151,7 +151,8 @@ static void configure(struct pfs_volume *vol, const struct pfs_catalog *c,
     config->fresh = vol->log && !ref->replicated;
     config->cache = vol->cache;
     config->index = vol->config.index ? vol->config.index : &vol->index;
-    config->may_grow = pfs_quota_check_write;
+    config->may_grow = pfs_limits_check_quota;
+    config->headroom = pfs_limits_headroom;
     config->changed = pfs_volume_nudge;
     config->ctx = vol;
     config->workers = vol->config.workers;

@@ -13,6 +13,7 @@
 
 #include <cmocka.h>
 
+#include "base/failpoint.h"
 #include "base/log.h"
 #include "pg/files/pgfiles.h"
 #include "tests/lib/tree_fixture.h"
@@ -26,7 +27,7 @@ static struct pfs_tree *tree;
 static struct pfs_scratch *space;
 static struct pfs_io *io;
 static char dir[64];
-static uint64_t room_bytes;
+static uint64_t room_bytes, capacity_bytes;
 static bool by_server;
 
 static bool is_server(void)
@@ -38,6 +39,12 @@ static uint64_t room(void *ctx)
 {
     (void)ctx;
     return room_bytes;
+}
+
+static uint64_t capacity(void *ctx, uint32_t branch)
+{
+    (void)ctx, (void)branch;
+    return capacity_bytes;
 }
 
 /* What a new process of a mount does. */
@@ -55,6 +62,7 @@ static void begin(bool resumes, uint64_t max_bytes)
                                                .branch_id = 1,
                                                .name_seed = 42,
                                                .observer = &pfs_pg_observer,
+                                               .capacity = capacity,
                                                .scratch = space},
                      &tree));
 }
@@ -315,6 +323,56 @@ static void test_scratch__is_bounded_even_when_lent(void **state)
     pfs_tree_release(tree, b);
 }
 
+static void begins_with_abc(struct pfs_handle *h)
+{
+    char buf[3];
+    size_t len;
+
+    OK(pfs_file_read(tree, h, buf, sizeof(buf), 0, &len));
+    assert_int_equal(len, 3);
+    assert_memory_equal(buf, "abc", 3);
+}
+
+static void test_scratch__moves_to_a_branch_with_a_capacity(void **state)
+{
+    struct pfs_handle *h, *other;
+    struct pfs_ivalue v;
+    uint64_t ino;
+
+    (void)state;
+    begin(false, 2 * MIB);
+    h = create("pg/base/pgsql_tmp/pgsql_tmp1.0");
+    ino = h->inode->ino;
+    OK(pfs_file_write(tree, h, "abc", 3, 0, 0));
+    OK(resize(h, 2 * MIB));
+    capacity_bytes = MIB;
+    assert_int_equal(pfs_file_write(tree, h, "x", 1, 2 * MIB, 0), PFS_ENOSPC);
+    capacity_bytes = 8 * MIB;
+    pfs_failpoint_set("scratch-copied", 1, PFS_EIO);
+    assert_int_equal(pfs_file_write(tree, h, "x", 1, 2 * MIB, 0), PFS_ENOSPC);
+    begins_with_abc(h);
+    pfs_tree_release(tree, h);
+
+    fixture_get_inode(x, ino, &v); /* as if the process had died half way */
+    v.size = MIB;
+    fixture_put_inode(x, ino, &v);
+    begin(true, 2 * MIB);
+    OK(pfs_tree_open_file(tree, ino, O_RDWR, &h));
+    begins_with_abc(h);
+    other = create("pg/base/pgsql_tmp/pgsql_tmp1.1");
+    assert_null(other->scratch);
+    pfs_tree_release(tree, other);
+
+    OK(pfs_tree_open_file(tree, ino, O_RDWR, &other));
+    OK(pfs_file_write(tree, h, "x", 1, 2 * MIB, 0));
+    assert_int_equal(stats().charged_bytes, 0);
+    assert_int_equal(h->inode->v.size, 2 * MIB + 1);
+    begins_with_abc(other);
+    pfs_tree_release(tree, other);
+    pfs_tree_release(tree, h);
+    capacity_bytes = 0;
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 
 int main(void)
@@ -325,6 +383,7 @@ int main(void)
         TEST(test_scratch__outlives_a_process_but_not_a_mount),
         TEST(test_scratch__without_its_directory_files_are_ordinary),
         TEST(test_scratch__is_bounded_even_when_lent),
+        TEST(test_scratch__moves_to_a_branch_with_a_capacity),
     };
 
     pfs_log_set_level((enum pfs_log_level) - 1);

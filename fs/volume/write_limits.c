@@ -1,0 +1,93 @@
+/* The limits that a writer takes from the catalog, on whichever machine it runs. */
+#include <time.h>
+
+#include "base/blocking.h"
+#include "base/clock.h"
+#include "fs/store/reserve.h"
+#include "fs/volume/volume_dir.h"
+#include "fs/volume/volume_impl.h"
+
+/* While space is being freed at a quota, each write waits for up to a second. It can't wait to the
+ * end: changes of branches wait for all requests, and the news may be queued behind one. */
+#define NAP_NS 20000000
+#define NAPS   50
+
+struct limits {
+    uint64_t capacity_bytes;
+    bool is_over, waits, gives_way;
+};
+
+bool pfs_limits_is_production(const struct pfs_catalog *c, const struct pfs_branch_ref *ref)
+{
+    return ref->id == c->default_branch || ref->protect;
+}
+
+/* What the observer writes into a rewound branch while its tree is opened must never be refused. */
+static bool is_being_prepared(struct pfs_volume *vol, const struct pfs_branch_ref *ref)
+{
+    const struct pfs_branch_entry *entry;
+    bool opening;
+
+    if (!ref->rewound)
+        return false;
+    pthread_mutex_lock(&vol->mu);
+    entry = pfs_entry_find(vol, ref->id);
+    opening = entry && entry->tree_state == PFS_ENTRY_BUSY;
+    pthread_mutex_unlock(&vol->mu);
+    return opening;
+}
+
+static struct limits limits_of(struct pfs_volume *vol, uint32_t id)
+{
+    const struct pfs_catalog *c = pfs_volume_catalog(vol);
+    const struct pfs_branch_ref *ref = pfs_catalog_branch(c, id);
+    struct limits limits = {0};
+
+    if (ref && !is_being_prepared(vol, ref))
+        limits = (struct limits){.capacity_bytes = ref->capacity_bytes,
+                                 .is_over = ref->over_quota,
+                                 .waits = ref->quota_waits,
+                                 .gives_way = !pfs_limits_is_production(c, ref)};
+    pfs_volume_catalog_put(vol, c);
+    return limits;
+}
+
+int pfs_limits_check_quota(void *volume, uint32_t id)
+{
+    struct pfs_volume *vol = volume;
+
+    for (unsigned i = 0; i < NAPS && vol->any_over_quota; i++) {
+        const struct limits limits = limits_of(vol, id);
+
+        if (!limits.is_over)
+            break;
+        if (!limits.waits)
+            return pfs_fail(PFS_EDQUOT, "the branch is over its quota");
+        pfs_blocking();
+        (void)nanosleep(&(struct timespec){.tv_nsec = NAP_NS}, NULL);
+    }
+    return 0;
+}
+
+/* If the volume is elsewhere, this disk has only what is on its way there. */
+uint64_t pfs_branch_headroom(struct pfs_volume *vol, uint32_t id)
+{
+    if (vol->role->served || vol->config.remote_branches || !limits_of(vol, id).gives_way)
+        return 0;
+    return pfs_reserve_headroom_bytes(vol->io);
+}
+
+uint64_t pfs_branch_capacity(struct pfs_volume *vol, uint32_t id)
+{
+    return vol->any_capacity ? limits_of(vol, id).capacity_bytes : 0;
+}
+
+uint64_t pfs_limits_headroom(void *volume, uint32_t id)
+{
+    return pfs_branch_headroom(volume, id);
+}
+
+uint64_t pfs_limits_capacity(void *volume, uint32_t id)
+{
+    return pfs_branch_capacity(volume, id);
+}
