@@ -17,7 +17,12 @@
 
 /* --- sizes ------------------------------------------------------------------------------------ */
 
-/* History counts for the quota. It has this share at most, and gives way if files need the room. */
+const char *csi_ref_size_field(const json_t *ref)
+{
+    return pfs_json_uint(ref, "capacity_bytes") ? "capacity_bytes" : "quota_bytes";
+}
+
+/* The budget of a claim's history. */
 static uint64_t history_bytes(const struct csi_item *item)
 {
     const uint64_t percent =
@@ -28,10 +33,10 @@ static uint64_t history_bytes(const struct csi_item *item)
 }
 
 /* A branch with any retention of its own has none of the volume's, so a new one gets both parts. */
-static int set_limits(struct csi_session *s, const struct csi_item *item)
+static int set_limits(struct csi_session *s, const struct csi_item *item, const char *field)
 {
-    json_t *request = json_pack("{s:s, s:s, s:I}", "op", "branch.set", "name", item->id.name,
-                                "quota_bytes", (json_int_t)item->capacity_bytes);
+    json_t *request = json_pack("{s:s, s:s, s:I}", "op", "branch.set", "name", item->id.name, field,
+                                (json_int_t)item->capacity_bytes);
 
     if (item->state != CSI_STATIC)
         pfs_json_set_uint(request, "keep_bytes", history_bytes(item));
@@ -39,33 +44,49 @@ static int set_limits(struct csi_session *s, const struct csi_item *item)
         pfs_json_set_uint(request, "keep_ns",
                           item->class.retention_ns ? item->class.retention_ns
                                                    : PFS_RETENTION_NS_DEFAULT);
-        pfs_json_set_bool(request, "quota_trims", true);
+        if (strcmp(field, "quota_bytes") == 0)
+            pfs_json_set_bool(request, "quota_trims", true);
     }
     return csi_ask(s, item->id.volume, request, NULL);
 }
 
-/* Raise the quota to the item's capacity, unless somebody has raised or removed it by hand. Another
+/* A new claim gets a capacity, if its pageserver knows them. A copy of a branch without one gets a
+ * quota, which counts only what it writes: its files may be much larger than its size. */
+static int set_first_limits(struct csi_session *s, const struct csi_item *item)
+{
+    json_t *ref;
+    const int err = csi_ref_describe(s, &item->id, &ref);
+    const char *field = !*item->source.text && json_object_get(ref, "capacity_bytes")
+                            ? "capacity_bytes"
+                            : csi_ref_size_field(ref);
+
+    json_decref(ref);
+    return err ? err : set_limits(s, item, field);
+}
+
+/* Raise the limit to the item's capacity, unless somebody has raised or removed it by hand. Another
  * call may do the same with a higher one, which it has first put into the record. So whoever sets a
- * quota then reads the record again, and the last to set one sets the highest. */
-static int raise_quota(struct csi_session *s, struct csi_item *item)
+ * limit then reads the record again, and the last to set one sets the highest. */
+static int raise_limit(struct csi_session *s, struct csi_item *item)
 {
     for (;;) {
         struct csi_item now;
-        uint64_t quota;
+        uint64_t limit;
         json_t *ref;
         int err = csi_ref_describe(s, &item->id, &ref);
+        const char *field = csi_ref_size_field(ref);
 
-        quota = pfs_json_uint(ref, "quota_bytes");
+        limit = pfs_json_uint(ref, field);
         json_decref(ref);
-        if (err || quota == 0 || quota >= item->capacity_bytes)
+        if (err || limit == 0 || limit >= item->capacity_bytes)
             return err;
-        if ((err = set_limits(s, item)) || (err = csi_item_load_id(s, &item->id, &now)))
+        if ((err = set_limits(s, item, field)) || (err = csi_item_load_id(s, &item->id, &now)))
             return err;
-        quota = now.capacity_bytes;
+        limit = now.capacity_bytes;
         csi_item_release(&now);
-        if (quota <= item->capacity_bytes)
+        if (limit <= item->capacity_bytes)
             return 0;
-        item->capacity_bytes = quota;
+        item->capacity_bytes = limit;
     }
 }
 
@@ -86,7 +107,7 @@ static int expand(struct csi_session *s, struct csi_item *item, uint64_t require
         if (item->state == CSI_READY)
             err = csi_item_store(s, item, CSI_READY);
     }
-    return err ? err : raise_quota(s, item);
+    return err ? err : raise_limit(s, item);
 }
 
 int csi_claim_expand(struct csi_session *s, const char *id, uint64_t required_bytes,
@@ -117,7 +138,9 @@ static int plan_point(const struct csi_wish *wish, struct csi_item *item)
     int err;
 
     strcpy(item->point, wish->class.point);
-    if (wish->choose_point && (err = wish->choose_point(wish->ctx, item->point)))
+    /* Backup tools restore a claim with the annotation from its own creation. */
+    if (wish->choose_point && !item->source.is_snapshot &&
+        (err = wish->choose_point(wish->ctx, item->point)))
         return err;
     if (*item->point && (!*item->source.text || item->source.is_snapshot))
         return pfs_fail(PFS_EINVAL, "the point '%s' needs a claim as the source, %s", item->point,
@@ -241,7 +264,7 @@ static int make(struct csi_session *s, struct csi_item *item)
     if ((err = PFS_FAILPOINT("csi-intended")) ||
         (err = *item->source.text ? make_ref(s, item) : make_volume(s, item)) ||
         (err = PFS_FAILPOINT("csi-made")) ||
-        (!item->id.is_snapshot && (err = set_limits(s, item))) ||
+        (!item->id.is_snapshot && (err = set_first_limits(s, item))) ||
         (*item->source.text && (err = check_source(s, item))))
         return err;
     return PFS_FAILPOINT("csi-complete");
@@ -284,7 +307,7 @@ static int catch_up(struct csi_session *s, const struct csi_id *id, struct csi_i
     int err = csi_item_load_id(s, id, out);
 
     if (err || out->state == CSI_READY)
-        return unfinished(err || id->is_snapshot ? err : raise_quota(s, out));
+        return unfinished(err || id->is_snapshot ? err : raise_limit(s, out));
     if (out->state != CSI_CREATING && (err = csi_retire(s, id)))
         return unfinished(err);
     return pfs_fail(PFS_ECHANGED, "%s was deleted while it was being created", id->text);

@@ -32,7 +32,7 @@ struct csi_item {
     enum csi_state state;
     char name[CSI_NAME_MAX + 1];
     struct csi_id source;    /* its text is "" if it has none */
-    uint64_t capacity_bytes; /* the branch's quota, or that of a snapshot's source; 0: no limit */
+    uint64_t capacity_bytes; /* the claim's size, or that of a snapshot's source; 0: no limit */
     uint64_t created_ns;
     struct csi_class class;
     char point[CSI_POINT_MAX + 1]; /* of the source, in words that always mean the same; "": now */
@@ -72,6 +72,9 @@ int csi_ref_describe(struct csi_session *s, const struct csi_id *id, json_t **ou
 int csi_claim_find_named(struct csi_session *s, const char *name,
                          struct csi_item *out) PFS_MUST_USE;
 
+/* The field of a described branch that has its size as a claim: its capacity, or else its quota. */
+const char *csi_ref_size_field(const json_t *ref);
+
 /* Delete an item in any state. Its branch stays as long as others need it. One that is static or
  * doesn't exist is no error. Errors: PFS_EBUSY it has a writer, is protected or held, and stays. */
 int csi_item_delete(struct csi_session *s, const char *id) PFS_MUST_USE;
@@ -82,7 +85,7 @@ int csi_claim_delete_named(struct csi_session *s, const char *name) PFS_MUST_USE
  * fails is logged. */
 int csi_sweep(struct csi_session *s) PFS_MUST_USE;
 
-/* Raise a claim's quota to at least required_bytes; *capacity_bytes is what it has then.
+/* Raise a claim's size to at least required_bytes; *capacity_bytes is what it has then.
  * Errors: PFS_ENOENT; PFS_ERANGE it is above limit_bytes already. */
 int csi_claim_expand(struct csi_session *s, const char *id, uint64_t required_bytes,
                      uint64_t limit_bytes, uint64_t *capacity_bytes) PFS_MUST_USE;

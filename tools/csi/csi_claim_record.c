@@ -204,7 +204,7 @@ int csi_item_find(struct csi_session *s, const char *text, struct csi_item *out)
     if ((err = csi_ref_describe(s, &id, &ref)))
         return err;
     *out = (struct csi_item){.id = id,
-                             .capacity_bytes = pfs_json_uint(ref, "quota_bytes"),
+                             .capacity_bytes = pfs_json_uint(ref, csi_ref_size_field(ref)),
                              .created_ns = pfs_json_uint(ref, "created_ns")};
     if (id.is_snapshot) /* a branch that has snapshots has a name */
         (void)!csi_id_parse(pfs_path("%s/%s", id.volume, pfs_json_string(ref, "branch")).s,

@@ -174,7 +174,7 @@ static int validate(struct csi_session *s, struct pfs_grpc_call *call,
     return pfs_grpc_reply(call, &response.base);
 }
 
-/* Mounts see the new quota by themselves, so nodes have nothing to do. */
+/* Mounts see the new size by themselves, so nodes have nothing to do. */
 static int expand_volume(struct csi_session *s, struct pfs_grpc_call *call,
                          const Csi__V1__ControllerExpandVolumeRequest *request)
 {

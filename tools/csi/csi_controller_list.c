@@ -7,6 +7,7 @@
 
 #include "base/array.h"
 #include "base/clock.h"
+#include "fs/api/status.h"
 
 #define TOKEN     "after:" /* and the key of the last entry, which may be gone by then */
 #define PAGE_MAX  8000     /* entries, so that a reply fits into gRPC's usual 4 MiB */
@@ -127,12 +128,13 @@ static int ask_overview(struct csi_session *s, json_t **out)
 static const char *trouble_of(const json_t *overview, const struct csi_id *id)
 {
     const json_t *volume = json_object_get(overview, id->volume);
+    const json_t *problem = pfs_status_first_failure(volume);
 
     if (!volume)
         return "its volume was deleted; `pagefs volume undelete` may bring it back";
     if (*pfs_json_string(volume, "error"))
         return pfs_json_string(volume, "error");
-    return pfs_json_string(json_array_get(json_object_get(volume, "problems"), 0), "text");
+    return pfs_json_string(problem, "text");
 }
 
 /* A string of protobuf must be UTF-8, so a long one is cut between two characters. */
@@ -147,6 +149,20 @@ static void set_condition(struct condition *c, const char *trouble)
     snprintf(c->why, sizeof(c->why), "%.*s", (int)len, text);
     c->message.abnormal = *trouble != '\0';
     c->message.message = c->why;
+}
+
+/* Whether a claim's files take 99 % of its capacity. Only its writer knows the exact number. */
+static bool is_filled(struct csi_session *s, const struct csi_id *id, uint64_t capacity)
+{
+    json_t *reply;
+    uint64_t used;
+
+    if (!capacity ||
+        csi_ask(s, id->volume, json_pack("{s:s, s:s}", "op", "sizes", "branch", id->name), &reply))
+        return false;
+    used = pfs_json_uint(json_array_get(json_object_get(reply, "branches"), 0), "logical_bytes");
+    json_decref(reply);
+    return used >= capacity - capacity / 100;
 }
 
 /* For one claim, the volume is opened and asked, too. */
@@ -164,6 +180,8 @@ static int find_condition(struct csi_session *s, const struct csi_id *id, struct
         set_condition(out, pfs_err_message());
     else if (pfs_json_bool(ref, "over_quota"))
         set_condition(out, "it is full, so writes fail: expand the claim, or keep less history");
+    else if (is_filled(s, id, pfs_json_uint(ref, "capacity_bytes")))
+        set_condition(out, "it is full, so writes fail: expand the claim, or remove files");
     json_decref(ref);
     return err == PFS_ECANCELED ? err : 0;
 }

@@ -16,6 +16,7 @@
 #include "fs/mount/handover_dir.h"
 #include "tools/csi/csi_mount_dir.h"
 #include "tools/csi/csi_mount_keeper.h"
+#include "tools/csi/csi_mount_metrics.h"
 #include "tools/csi/csi_mount_spares.h"
 #include "tools/csi/csi_mount_steps.h"
 
@@ -255,8 +256,10 @@ static bool unhealthy(void *ctx, char *why, size_t size)
 static void metrics(void *ctx, FILE *f)
 {
     (void)ctx;
-    if (is_keeper())
-        csi_keeper_metrics(f);
+    if (!is_keeper())
+        return;
+    csi_keeper_metrics(f);
+    csi_mount_metrics(f);
 }
 
 const struct csi_part csi_mounts_part = {.roles = CSI_ROLE_NODE | CSI_ROLE_MOUNTS,

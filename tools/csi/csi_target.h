@@ -12,8 +12,8 @@
 /* Get what df shows. */
 int csi_target_usage(const char *target, struct statfs *out) PFS_MUST_USE;
 
-/* Apply an fsGroup, to the root directory only: the group may make directories there, which inherit
- * it. If the root is a data directory, its mode stays, since Postgres would refuse any other. */
+/* Apply an fsGroup: to the root directory, and, if that had another group, to all below it. Data
+ * directories keep their modes and their contents, since Postgres would refuse any change. */
 int csi_target_set_group(const char *target, gid_t group) PFS_MUST_USE;
 
 #endif

@@ -57,6 +57,10 @@ pageserver:
   nodeSelector: {}
   tolerations: []
 
+# For safekeepers and pageservers without a priorityClassName: they are evicted after their users.
+priorityClass:
+  create: true
+
 # Gives databases to whoever has a token: see docs/guides/databases.md. Its pod is privileged.
 gateway:
   enabled: true

@@ -5,6 +5,7 @@ tests:
     input_series:
       - {series: 'up{job="pagefs",instance="a"}', values: 1x9 0x30}
       - {series: 'pagefs_problems{instance="a"}', values: 0x9 1x30}
+      - {series: 'pagefs_problems{instance="a",kind="history"}', values: 0x9 1x30}
       - {series: 'pagefs_branch_disk_room_bytes{instance="a"}', values: 50x9 5x30}
       - {series: 'pagefs_branch_disk_total_bytes{instance="a"}', values: 100x40}
       - {series: 'pagefs_supervisor_crashes_total{instance="a"}', values: 0x9 1x30}
@@ -30,6 +31,7 @@ tests:
         exp_samples:
           - {labels: '{alertname="PagefsDown"}', value: 1}
           - {labels: '{alertname="PagefsProblem"}', value: 1}
+          - {labels: '{alertname="PagefsHistoryCutShort"}', value: 1}
           - {labels: '{alertname="PagefsDiskNearlyFull"}', value: 1}
           - {labels: '{alertname="PagefsCrashed"}', value: 1}
           - {labels: '{alertname="PagefsSlowCommits"}', value: 1}

@@ -53,6 +53,8 @@ ok '... and give the same each time' cmp all.yaml \
 not_ok '... no pod shows the key' grep s3cr3t all.yaml
 renders '[.[] | select(.. | .secretRef?).metadata.name]' '["pagefs-pageserver"]' \
     '... which only pageservers get'
+renders '[named("PriorityClass"), pod("safekeeper", "pageserver").priorityClassName] | unique' \
+    '["pagefs-storage"]' '... the storage has a priority class'
 renders 'named("Secret")' pagefs-store '... certificates are no part of the release'
 renders '[.[] | select(.spec.template?) | [.metadata.name + "-tls"] as $own |
     [.. | .secretName? | strings] - $own | .[]]' '[]' '... each pod has only its own'

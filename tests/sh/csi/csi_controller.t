@@ -49,7 +49,8 @@ in_volume() { pagefs "${@:2}" -V "$CSI_VOLUMES/${1%%[/@]*}"; } # ID COMMAND…
 branches() { in_volume "$1" branch list -H | cut -f1 | sed 's/\.[0-9a-f]*$//' | sort | xargs; }
 limits() {
     in_volume "$1" branch list -j | jq -r --arg name "${1#*/}" \
-        '.branches[] | select(.name == $name) | "\(.quota_bytes) \(.keep_bytes) \(.keep_ns / 1e9)"'
+        '.branches[] | select(.name == $name) |
+        "\(.capacity_bytes) \(.keep_bytes) \(.keep_ns / 1e9)"'
 }
 # All volumes and records.
 remains() {
@@ -75,8 +76,8 @@ pvc='pvc-0b8e7f5c-31a4-4d2e-9c6f-5a7d8e9f0a1b'
 class='"parameters":{"retention":"2h","historyPercent":"25","pageSize":"4K"}'
 db=$(create $pvc "$(size 1000000000)" "$class")
 like "$db" "^$pvc\\.[0-9a-f]{8}/main$" 'a claim is a volume with its name' || bail 'nothing to test'
-is "$(limits "$db")" '1000000000 250000000 7200' '... and the quota and history of its class'
-json '.branches[0].quota_trims' true '... which gives way' in_volume "$db" branch list -j
+is "$(limits "$db")" '1000000000 250000000 7200' '... and the size and history of its class'
+json '.branches[0].quota_bytes' 0 '... and no quota' in_volume "$db" branch list -j
 json '.volumes[0].page_size' 4096 '... and its page size' pagefs volume list -j
 is "$(CSI_SOCKET=$other create $pvc "$(size 1000)" "$class")" "$db" 'another controller finds it'
 csi_fails ALREADY_EXISTS '... but not with other parameters' CreateVolume "$(wish $pvc)" parameters
@@ -123,6 +124,9 @@ csi_fails UNAVAILABLE 'no clone while its annotation is unknown' \
 kube_status
 noted=$(id_in "$(csi CreateVolume "$annotated")")
 is "$(content "$noted")" first "a clone from the claim's annotation"
+again=$(create again "$(from "$nightly")" "$of_claim")
+is "$(content "$again")" second '... which a restore from a snapshot ignores'
+quietly csi DeleteVolume "$(about volume "$again")"
 kube_delete persistentvolumeclaims n c
 is "$(id_in "$(csi CreateVolume "$annotated")")" "$noted" '... is found when the claim is gone'
 
@@ -199,16 +203,22 @@ small=$(create small "$(size $((1 << 20)))")
 grow() { csi ControllerExpandVolume "$(about volume "$small" "$(size "$@")")"; }
 is_full() { [[ $(csi ControllerGetVolume "$(about volume "$small")") == *'is full'* ]]; }
 mount_claim "$small"
-dd if=/dev/urandom of=m/big bs=2M count=1 conv=fsync 2>/dev/null
+dd if=/dev/urandom of=m/big bs=8K count=256 conv=fsync 2>/dev/null
 ok 'a full claim says so' wait_for 120 is_full
 json '[.capacity_bytes, .node_expansion_required]' "[$GIB,false]" 'it is expanded' grow $GIB
 ok '... and takes writes again' wait_for 120 eval '! is_full && write more'
 umount_vol "$T/m"
 json .capacity_bytes $GIB 'it never shrinks' grow 1000
 fails 11 "can't shrink" '... not even for a limit' grow 1000 1000
-quietly in_volume "$small" branch set main --quota 3G
+quietly in_volume "$small" branch set main --capacity 3G
 quietly grow $((2 * GIB))
-like "$(limits "$small")" "^$((3 * GIB)) " '... nor below a quota that was set by hand'
+like "$(limits "$small")" "^$((3 * GIB)) " '... nor below a size that was set by hand'
+quietly in_volume "$small" branch set main --capacity none --quota 3G
+quietly grow $((4 * GIB))
+old_copy=$(create old-copy "$(from "$small")")
+json '[.branches[] | [.capacity_bytes, .quota_bytes]] | unique' "[[0,$((4 * GIB))]]" \
+    'a claim with a quota keeps it, and so do its copies' in_volume "$small" branch list -j
+quietly csi DeleteVolume "$(about volume "$old_copy")"
 quietly pagefs volume delete "${small%/*}"
 json '.entries[].status.volume_condition | [.abnormal, (.message | test("undelete"))]' \
     '[true,true]' 'the list shows a claim that has lost its volume' csi ListVolumes

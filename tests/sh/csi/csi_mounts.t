@@ -137,6 +137,11 @@ is "$(readlink "/proc/$(status db .pid)"/ns/{mnt,net,cgroup})" \
 delete_pod first
 ok 'Postgres goes on without the old pod' commits
 is "$(metric second mount_handovers_total)" 'pagefs_csi_mount_handovers_total 2' 'a metric'
+has_own_metrics() {
+    curl -s --noproxy '*' "http://${address_of[second]}:9809/metrics" |
+        grep '^pagefs_request_seconds_count{claim=".*",target="/.*",op="write"}'
+}
+ok '... and those of the mounts' wait_for 60 has_own_metrics
 echo second >"$T/pods/db/new" && mv "$T/pods/db"/{new,news} && sync "$T/pods/db"
 ok 'the reader still follows' wait_for 120 reads second
 outputs '... and has its open file' first cat <&"$reading"

@@ -98,6 +98,7 @@ outputs 'it leads to no other branch' '' ls -A "$T/pods/p/.pagefs"
 outputs 'fsGroup gets the root' '999 2775' stat -c '%g %a' "$T/pods/p"
 ok '... and can make a data directory' setpriv --reuid 999 --regid 998 --groups 999 \
     sh -c "cd '$T/pods/p' && mkdir -m 700 data && : >data/PG_VERSION"
+(umask 77 && cd "$T/pods/p" && mkdir own && : >own/file && ln -s ../data own/link)
 says " $((1 << 20))\$" 'df shows the size of the claim' df -k --output=size "$T/pods/p"
 json '[.usage[0].total, .usage[0].total - .usage[0].used >= .usage[0].available,
     .usage[1].unit, .volume_condition.abnormal]' "[$((1 << 30)),true,\"INODES\",false]" \
@@ -149,6 +150,8 @@ if test "$first" = 0; then new=q node=a; else new=q2 node=b; fi
 outputs '... with all that was synced' $'p\np\np' cat "$T/pods/$new/log"
 outputs '... and fsGroup leaves the data directory alone' $'1000 2775\n999 2700' \
     stat -c '%g %a' "$T/pods/$new"{,/data}
+outputs '... but reaches other files' $'1000 2770\n1000 660' \
+    stat -c '%g %a' "$T/pods/$new"/own{,/file}
 ok 'the old mount is fenced' wait_for 60 is_fenced p
 wait_for 60 is_abnormal p
 json .volume_condition.message\|test\(\"another\"\) true '... which its condition says' stats p

@@ -9,11 +9,17 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} does not answer: look at its process and its log'
       - alert: PagefsProblem
-        expr: pagefs_problems > 0
+        expr: pagefs_problems{kind!="history"} > 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: '{{ $labels.instance }} has a problem: pagefs status says which, and what to do'
+      - alert: PagefsHistoryCutShort
+        expr: pagefs_problems{kind="history"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} has a branch with less history than its retention: pagefs status says how much'
       - alert: PagefsDiskNearlyFull
         expr: min by (instance) (pagefs_branch_disk_room_bytes / pagefs_branch_disk_total_bytes) < 0.1
         for: 5m

@@ -96,7 +96,8 @@ nodeSelector: {{- merge (dict "kubernetes.io/os" "linux") (default dict $part.no
 {{- with $part.tolerations }}
 tolerations: {{- toYaml . | nindent 2 }}
 {{- end }}
-{{- with $part.priorityClassName }}
+{{- $isStorage := and (not (empty (default dict $values.priorityClass).create)) (has (index . 1) (list "safekeeper" "pageserver")) }}
+{{- with $part.priorityClassName | default (ternary (include "pagefs.name" (list (first .) "storage")) "" $isStorage) }}
 priorityClassName: {{ quote . }}
 {{- end }}
 {{- with $values.image.pullSecrets }}

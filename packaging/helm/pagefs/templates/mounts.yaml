@@ -30,6 +30,8 @@ spec:
             - {{ print "-o" (join "," .) | quote }}
             {{- end }}
           env: {{- include "pagefs.tlsEnv" . | nindent 12 }}
+            # The kubelet evicts pods when less than 10 or 15 % of a disk is free.
+            - {name: PAGEFS_CACHE_KEEP_FREE, value: "20"}
           ports:
             - {name: metrics, containerPort: 9809}
           # No probe may kill it: the node's mounts are in it.
