@@ -228,11 +228,11 @@ fuzz-run: $(FUZZ_BIN)
 
 soak = SOAK_TESTS='$(1)' SOAK_MINUTES=$(SOAK_MINUTES) $(TEST_ENV) tests/soak.sh
 soak: all tests $(SIM_BIN) ## simulations and crash tests with new seeds for SOAK_MINUTES; check-san
-	$(call soak,plateau installation served_faults) $(SIM_BIN) $(SH_TESTS)
+	$(call soak,plateau served_faults) $(SIM_BIN) $(SH_TESTS)
 	@$(MAKE) --no-print-directory check-san
 
-plateau: all ## of `make soak` only this: no disk keeps growing under steady writing
+plateau: all ## no disk keeps growing under steady writing, nor in a busy installation
 	$(call soak,plateau installation)
 
-soak-served: all $(TOOL_BIN) ## ... or only this: random faults against a served volume
+soak-served: all $(TOOL_BIN) ## of `make soak` only this: random faults against a served volume
 	$(call soak,served_faults)
