@@ -288,11 +288,10 @@ void pfs_prometheus_put_mounts(FILE *f, const json_t *mounts)
 
     json_array_foreach(mounts, i, mount)
     {
-        json_object_set(all,
-                        pfs_path("claim=\"%s\",target=\"%s\"", escaped(mount, "claim").s,
-                                 escaped(mount, "target").s)
-                            .s,
-                        json_object_get(mount, "status"));
+        const struct pfs_path labels = pfs_path(
+            "claim=\"%s\",target=\"%s\"", escaped(mount, "claim").s, escaped(mount, "target").s);
+
+        json_object_set(all, labels.s, json_object_get(mount, "status"));
     }
     text = make_text(all);
     fputs(text ? text : "", f);

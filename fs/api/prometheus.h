@@ -15,8 +15,8 @@ int pfs_prometheus_start(struct pfs_node *node, struct pfs_metrics_http **out) P
 int pfs_prometheus_start_table(struct pfs_node_table *t,
                                struct pfs_metrics_http **out) PFS_MUST_USE;
 
-/* Write the metrics of several mounts. Each is { "claim", "target", "status" }; the first two become
- * labels. */
+/* Write the metrics of several mounts. Each is { "claim", "target", "status" }; the first two
+ * become labels. */
 void pfs_prometheus_put_mounts(FILE *f, const json_t *mounts);
 
 #endif

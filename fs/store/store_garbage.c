@@ -22,12 +22,14 @@
 #define PAUSE_PART        20 /* times as long as it took */
 #define PAUSE_NS_PER_BYTE 10 /* of layers: 10 s for each GB */
 
-static uint64_t layer_bytes(const struct pfs_source_set *sources)
+static uint64_t layer_bytes(struct pfs_store *s)
 {
+    struct pfs_source_set *sources = pfs_store_sources(s);
     uint64_t bytes = 0;
 
     for (unsigned i = 0; i < sources->n_runs; i++)
         bytes += pfs_run_size_bytes(sources->runs[i]);
+    pfs_source_set_put(sources);
     return bytes;
 }
 
@@ -66,7 +68,7 @@ static int sample_run(struct pfs_merge_job *j, struct sampling *x)
 int pfs_store_sample_garbage(struct pfs_store *s, unsigned *percent_out)
 {
     struct pfs_source_set *sources = pfs_store_sources(s);
-    struct sampling x = {.step_bytes = layer_bytes(sources) / SAMPLES + 1};
+    struct sampling x = {.step_bytes = layer_bytes(s) / SAMPLES + 1};
     int err = 0;
 
     x.offset = x.step_bytes / 2;
@@ -106,12 +108,10 @@ uint64_t pfs_store_garbage_due_ns(struct pfs_store *s)
 /* Begin a collection if it is worth it. The caller holds compact_mu. */
 static int look_for_garbage(struct pfs_store *s)
 {
-    struct pfs_source_set *sources = pfs_store_sources(s);
-    const uint64_t began_ns = pfs_mono_ns(), bytes = layer_bytes(sources);
+    const uint64_t began_ns = pfs_mono_ns(), bytes = layer_bytes(s);
     unsigned percent = 0;
     int err;
 
-    pfs_source_set_put(sources);
     s->garbage.sampled = garbage_version(s);
     pfs_low_priority_pause(); /* or a busy machine would make the pause much longer */
     err = bytes < LEAST_BYTES ? 0 : pfs_store_sample_garbage(s, &percent);
@@ -121,6 +121,7 @@ static int look_for_garbage(struct pfs_store *s)
     if (percent >= WORTH_PERCENT)
         s->garbage.collection = (struct pfs_collection){.to = PFS_LSN_MAX};
     s->garbage.is_urgent = percent >= URGENT_PERCENT;
+    s->garbage.urgent_bytes = bytes + bytes / 4;
     return err;
 }
 
@@ -144,8 +145,7 @@ uint64_t pfs_store_garbage_step(struct pfs_store *s)
         s->garbage.sampled = 0;
         s->garbage.sample_ns = pfs_max64(s->garbage.sample_ns, pfs_mono_ns() + RETRY_NS);
     }
-    if (collection->to)
-        return 0;
-    s->garbage.is_urgent = false;
-    return pfs_store_garbage_due_ns(s);
+    s->garbage.is_urgent =
+        collection->to && (s->garbage.is_urgent || layer_bytes(s) > s->garbage.urgent_bytes);
+    return collection->to ? 0 : pfs_store_garbage_due_ns(s);
 }

@@ -133,10 +133,11 @@ struct pfs_store {
     atomic_bool reclaim_merges;           /* the second step is wanted */
     atomic_uint space_waiters;            /* writers that wait for compact_mu, or collect */
     struct {                              /* store_garbage.c */
-        struct pfs_collection collection; /* only for the compactor */
+        struct pfs_collection collection; /* only for the compactor, like urgent_bytes */
+        uint64_t urgent_bytes;            /* of layers: the writers outrun that collection */
         _Atomic uint64_t sampled;   /* stands for the rule and the layers at the last sample */
         _Atomic uint64_t sample_ns; /* monotonic: the next one isn't before this */
-        atomic_bool is_urgent;      /* most of the layers are garbage */
+        atomic_bool is_urgent;      /* they do, or most of the layers are garbage */
     } garbage;
 
     _Atomic pfs_lsn inherit_from; /* copy what ancestors wrote from here on; 0: nothing */
@@ -322,7 +323,7 @@ int pfs_store_check_room(struct pfs_store *store, enum pfs_op op) PFS_MUST_USE;
 /* The same before a follower adds so many bytes to its journal. It flushes if that makes room. The
  * caller holds follow_mu. */
 int pfs_store_check_intake(struct pfs_store *store, uint64_t bytes) PFS_MUST_USE;
-/* How much of the disk's room the branch's writes must leave to others. The caller holds no lock. */
+/* How much of the disk's room the branch must leave to others. The caller holds no lock. */
 uint64_t pfs_store_headroom(struct pfs_store *store);
 /* Whether the operation frees space, or needs almost none. */
 bool pfs_op_frees_space(enum pfs_op op);

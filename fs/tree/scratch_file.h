@@ -13,8 +13,8 @@ struct pfs_scratch_file;
 /* Create an empty file, after pfs_scratch_accepts(). Ownership: the caller has a reference. */
 int pfs_scratch_file_create(struct pfs_scratch *s, const struct pfs_scratch_id *id,
                             struct pfs_scratch_file **out) PFS_MUST_USE;
-/* Take a reference to an inode's file. NULL: it has none, or s is NULL. An inode with a size has its
- * data in the journal, by another machine's writes, unless a move is unfinished. */
+/* Take a reference to an inode's file. NULL: it has none, or s is NULL. An inode with a size has
+ * its data in the journal, by another machine's writes, unless a move is unfinished. */
 struct pfs_scratch_file *pfs_scratch_file_of(struct pfs_scratch *s, const struct pfs_scratch_id *id,
                                              uint64_t journaled_size);
 /* Take another reference, and drop one; f may be NULL. The file stays until it is removed. */

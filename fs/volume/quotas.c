@@ -268,7 +268,7 @@ int pfs_quota_watch(struct pfs_volume *vol)
     const bool were_set = vol->has_quotas;
     struct pfs_catalog draft;
     bool any = false;
-    unsigned wrong;
+    unsigned wrong = 0;
     int err;
 
     vol->has_quotas =

@@ -1,7 +1,7 @@
 #!/bin/bash
 # tier: full
-# A whole installation at a small scale. A database at 90 % of its capacity is updated at full speed,
-# while snapshots, copies and other volumes come, fill up and go. Production sees no error.
+# A whole installation at a small scale. A database at 90 % of its capacity is updated at full
+# speed, while snapshots, copies and other volumes come, fill up and go. Production sees no error.
 #
 # With INSTALLATION_MINUTES (`make plateau`), it must also keep its speed, and each disk and process
 # must level off, within the sizes that docs/guides/volumes.md gives.
@@ -42,10 +42,12 @@ attach() { # NAME VOLUME BRANCH DISK
     adopt "${daemon_of[$T/$1]}"
 }
 settings=(full_page_writes=off wal_init_zero=off wal_recycle=off max_wal_size=8MB min_wal_size=2MB)
+noise="encode(sha512(aid::text::bytea), 'base64')::char(84)" # it hardly compresses
 bench() { "$PGBIN/pgbench" -p "$port" "$@" postgres; }
 
 attach prod shop main "$P/node" && pg_init "$T/prod/pg" -N --wal-segsize=1 &&
     pg_start "$T/prod/pg" "$port" "${settings[@]}" && quietly bench -i -s $scale -F 80 &&
+    quietly sql "$port" "alter table pgbench_accounts alter filler type char(84) using $noise" &&
     quietly sql "$port" checkpoint || bail 'no database'
 pid[node]=${daemon_of[$T/prod]}
 files=$(($(du -sm --apparent-size --exclude=pg_wal "$T/prod/pg" | cut -f1) + 8))
