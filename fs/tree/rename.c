@@ -66,16 +66,26 @@ static int is_above(struct pfs_tree *tree, struct pfs_inode *inode, struct pfs_i
     return 0;
 }
 
+static bool is_directory(struct pfs_inode *inode)
+{
+    bool yes;
+
+    pfs_mutex_lock(&inode->mu);
+    yes = S_ISDIR(inode->v.mode);
+    pthread_mutex_unlock(&inode->mu);
+    return yes;
+}
+
 static int check_loops(struct renaming *r, bool exchange)
 {
     bool above = false;
     int err = 0;
 
-    if (S_ISDIR(r->src->v.mode))
+    if (is_directory(r->src))
         err = is_above(r->tree, r->src, r->new_dir, &above);
     if (!err && above)
         return PFS_ELOOP;
-    if (!err && r->dst && S_ISDIR(r->dst->v.mode))
+    if (!err && r->dst && is_directory(r->dst))
         err = is_above(r->tree, r->dst, r->old_dir, &above);
     if (!err && above) /* the source is below the target, so the target isn't empty */
         return exchange ? PFS_ELOOP : PFS_ENOTEMPTY;
