@@ -56,14 +56,20 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     const char *given = NULL;
     bool json = false;
     const struct pfs_option options[] = {
-        {"database", 'd', .text = &request.database},
-        {"table", 't', .texts = request.tables, .max = PFS_PG_DIFF_TABLES_MAX},
-        {"format", 'f', .take = take_format, .ctx = &printer},
-        {"json", 'j', .flag = &json},
-        {"volume", 'V', .text = &given},
-        {"pgdata", 'D', .text = &o.pgdata},
-        {"pg-bindir", .text = &o.bindir},
-        {"set", .take = cmd_pg_take_setting, .ctx = &o.settings},
+        {"database", 'd', "NAME", "only this database", .text = &request.database},
+        {"table", 't', "NAME",
+         "show the rows of this table, and nothing else; repeatable. - deleted, + inserted, < old "
+         "and > new",
+         .texts = request.tables, .max = PFS_PG_DIFF_TABLES_MAX},
+        {"format", 'f', "FORMAT",
+         "table (default), csv, json, or sql, which turns A into B; spreadsheet is CSV in which no "
+         "text is a formula",
+         .take = take_format, .ctx = &printer},
+        CMD_JSON(&json),
+        CMD_VOLUME(&given),
+        CMD_PGDATA(&o.pgdata),
+        CMD_PG_BINDIR(&o.bindir),
+        CMD_PG_SET(&o.settings),
         {0},
     };
     int code = cmd_options_and_operands(cmd, argc, argv, options, 2, 2,
@@ -92,24 +98,12 @@ const struct cmd cmd_pg_diff = {
     .points_are_operands = true,
     .summary = "compare the schema and the rows at two points",
     .usage = "[OPTION...] A B",
-    .help =
-        "Show how the databases at point or branch B differ from those at A: the schema, and\n"
-        "how many rows of each table. Two temporary servers read only the pages that differ.\n"
-        "\n"
-        "  pagefs pg diff main@before-xid:7421 main --table orders\n"
-        "\n"
-        "  -d, --database NAME  only this database\n"
-        "  -t, --table NAME     show the rows of this table, and nothing else; may be given\n"
-        "                       several times. - deleted, + inserted, < old and > new\n"
-        "  -f, --format FORMAT  table (default), csv, json, or sql, which turns A into B;\n"
-        "                       spreadsheet is CSV in which no text is a formula\n"
-        "  -j, --json           the same as --format json\n"
-        "  -D, --pgdata PATH    the data directory, if the branch has several\n"
-        "      --pg-bindir DIR  Postgres's programs (default: those of the cluster's version)\n"
-        "      --set NAME=VALUE a setting of the temporary servers; may be given several times\n"
-        "  -V, --volume VOLUME  its directory, or any path on a mount of it\n"
-        "\n"
-        "Exit codes: 0 compared, 1 failed, or SQL can't express a change, 2 wrong usage.\n",
+    .help = "Show how the databases at point or branch B differ from those at A: the schema,\n"
+            "and how many rows of each table. Two temporary servers read only the pages that\n"
+            "differ.\n"
+            "\n"
+            "  pagefs pg diff main@before-xid:7421 main --table orders\n",
+    .exit_codes = "0 compared, 1 failed, or SQL can't express a change, 2 wrong usage",
     .takes_url = true,
     .run = run,
 };

@@ -244,7 +244,7 @@ static int ask(const char *volume, json_t *request, struct output *o)
         err = pfs_client_stream(client, request, &list, &reply);
     pfs_progress_clear(&o->progress);
     pfs_client_close(client);
-    if (err == PFS_EINVAL && strstr(pfs_err_message(), "there is no operation"))
+    if (pfs_err_reason(err) == PFS_REASON_UNKNOWN_OPERATION)
         err = pfs_fail(PFS_ENOTSUP, "the mount is too old for this: mount the volume again");
     if (!err && !(err = begin_list(o, reply, NULL)) && !(err = print_rest(o)) && !o->json)
         print_notes(o, request);
@@ -315,18 +315,22 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     bool summary = false;
     struct output o = {0};
     const struct pfs_option options[] = {
-        {"since", 's', .text = &f.since},
-        {"until", 'u', .text = &f.until},
-        {"table", 't', .text = &f.table},
-        {"database", 'd', .text = &f.database},
-        {"kind", 'k', .text = &f.kinds},
-        {"min-rows", 'm', .number = &f.min_rows, .max = INT64_MAX},
-        {"limit", 'l', .number = &limit, .min = 1, .max = INT64_MAX},
-        {"summary", .flag = &summary},
-        {"pgdata", 'D', .text = &f.pgdata},
-        {"volume", 'V', .text = &path},
-        {"json", 'j', .flag = &o.json},
-        {"script", 'H', .flag = &o.script},
+        {"since", 's', "WHEN", "a time (12:00, -2h) or a point; default: all that is kept",
+         .text = &f.since},
+        {"until", 'u', "WHEN", "likewise; default: now", .text = &f.until},
+        {"table", 't', "NAME", "only those that change TABLE or SCHEMA.TABLE", .text = &f.table},
+        {"database", 'd', "NAME", "only those of this database", .text = &f.database},
+        {"kind", 'k', "KIND,...",
+         "insert, update, delete, truncate, drop, alter, create, rewrite or other",
+         .text = &f.kinds},
+        {"min-rows", 'm', "N", "only those that change N such rows, or drop, truncate or alter",
+         .number = &f.min_rows, .max = INT64_MAX},
+        {"limit", 'l', "N", "only the first N", .number = &limit, .min = 1, .max = INT64_MAX},
+        {"summary", 0, NULL, "add up their rows by minute and table", .flag = &summary},
+        CMD_PGDATA(&f.pgdata),
+        CMD_VOLUME(&path),
+        CMD_JSON(&o.json),
+        CMD_SCRIPT(&o.script),
         {0}};
     const int code = cmd_options_and_operands(cmd, argc, argv, options, 0, 1, NULL);
     json_t *request;
@@ -354,26 +358,10 @@ const struct cmd cmd_pg_log = {
     .name = "pg log",
     .summary = "list committed transactions, with their tables, rows and DDL",
     .usage = "[BRANCH] [--since WHEN] [--until WHEN] [--table NAME] [--min-rows N]",
-    .help =
-        "List the transactions that Postgres has committed on a branch, oldest first: when,\n"
-        "which tables, how many rows, what was dropped, truncated, altered or created, and\n"
-        "the point just before each. This reads the WAL in history, and needs no server.\n"
-        "\n"
-        "  -s, --since WHEN     a time (12:00, -2h) or a point; default: all that is kept\n"
-        "  -u, --until WHEN     likewise; default: now\n"
-        "  -t, --table NAME     only those that change TABLE or SCHEMA.TABLE\n"
-        "  -d, --database NAME  only those of this database\n"
-        "  -k, --kind KIND,...  insert, update, delete, truncate, drop, alter, create,\n"
-        "                       rewrite or other\n"
-        "  -m, --min-rows N     only those that change N such rows, or drop, truncate or alter\n"
-        "  -l, --limit N        only the first N\n"
-        "      --summary        add up their rows by minute and table\n"
-        "  -D, --pgdata DIR     the data directory within the branch, if there are several\n"
-        "  -j, --json           print them as JSON\n"
-        "  -H, --script         no headings, tabs between columns\n"
-        "  -V, --volume VOLUME  its directory, or any path on a mount of it\n"
-        "\n"
-        "Exit codes: 0 listed, 1 refused or failed, 2 wrong usage.\n",
+    .help = "List the transactions that Postgres has committed on a branch, oldest first:\n"
+            "when, which tables, how many rows, what was dropped, truncated, altered or\n"
+            "created, and the point just before each. This reads the WAL in history, and\n"
+            "needs no server.\n",
     .takes_url = true,
     .asks_store = true,
     .run = run,

@@ -54,11 +54,18 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     const char *given = NULL;
     bool json = false;
     const struct pfs_option options[] = {
-        {"table", 't', .text = &r.table},       {"schema", 'n', .text = &r.schema},
-        {"database", 'd', .text = &r.database}, {"as", .text = &r.name},
-        {"branch", 'b', .text = &r.branch},     {"json", 'j', .flag = &json},
-        {"pgdata", 'D', .text = &r.pg.pgdata},  {"pg-bindir", .text = &r.pg.bindir},
-        {"volume", 'V', .text = &given},        {0},
+        {"table", 't', "NAME", "this table's rows and primary key", .text = &r.table},
+        {"schema", 'n', "NAME", "this schema, with all that is in it", .text = &r.schema},
+        {"database", 'd', "NAME", "the database that has it; alone: the whole database",
+         .text = &r.database},
+        {"as", 0, "NAME", "its new name (default: the old one)", .text = &r.name},
+        {"branch", 'b', "BRANCH", "whose server gets it (default: the branch before the @)",
+         .text = &r.branch},
+        CMD_JSON(&json),
+        CMD_PGDATA(&r.pg.pgdata),
+        CMD_PG_BINDIR(&r.pg.bindir),
+        CMD_VOLUME(&given),
+        {0},
     };
     int code = cmd_options_and_operands(cmd, argc, argv, options, 1, 1,
                                         "POINT is missing: main@before-xid:7421, for example");
@@ -84,22 +91,10 @@ const struct cmd cmd_pg_recover = {
     .points_are_operands = true,
     .summary = "bring back a table, schema or database beside today's",
     .usage = "[OPTION...] POINT",
-    .help = "Copy a table, a schema or a database from a point in history to the running server,\n"
-            "with pg_dump and pg_restore. Nothing that exists there is replaced.\n"
+    .help = "Copy a table, a schema or a database from a point in history to the running\n"
+            "server, with pg_dump and pg_restore. Nothing that exists there is replaced.\n"
             "\n"
-            "  pagefs pg recover main@before-xid:7421 --table orders --as orders_before\n"
-            "\n"
-            "  -t, --table NAME     this table's rows and primary key\n"
-            "  -n, --schema NAME    this schema, with all that is in it\n"
-            "  -d, --database NAME  the database that has it; alone: the whole database\n"
-            "      --as NAME        its new name (default: the old one)\n"
-            "  -b, --branch BRANCH  whose server gets it (default: the branch before the @)\n"
-            "  -j, --json           print the result as JSON\n"
-            "  -D, --pgdata PATH    the data directory, below the root of the branch\n"
-            "      --pg-bindir DIR  Postgres's programs (default: those of the cluster's version)\n"
-            "  -V, --volume VOLUME  its directory, or any path on a mount of it\n"
-            "\n"
-            "Exit codes: 0 recovered, 1 refused or failed, 2 wrong usage.\n",
+            "  pagefs pg recover main@before-xid:7421 --table orders --as orders_before\n",
     .takes_url = true,
     .run = run,
 };

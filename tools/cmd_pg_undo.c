@@ -232,22 +232,36 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     const char *given = NULL;
     bool apply = false, json = false;
     const struct pfs_option options[] = {
-        {"volume", 'V', .text = &given},
-        {"branch", 'b', .text = &u.branch},
-        {"table", 't', .texts = u.tables, .max = PFS_PG_UNDO_TABLES_MAX},
-        {"on-conflict", .take = take_on_conflict, .ctx = &u},
-        {"apply", .flag = &apply},
-        {"dry-run", 'n', .flag = &u.dry_run},
-        {"batch", .number = &u.batch_rows, .min = 1, .max = INT32_MAX},
-        {"where", .text = &u.where},
-        {"since", 's', .text = &c.filter.since},
-        {"until", 'u', .text = &c.filter.until},
-        {"database", 'd', .text = &c.filter.database},
-        {"kind", 'k', .text = &c.filter.kinds},
-        {"min-rows", 'm', .number = &c.filter.min_rows, .max = INT64_MAX},
-        {"json", 'j', .flag = &json},
-        {"pgdata", 'D', .text = &u.pg.pgdata},
-        {"pg-bindir", .text = &u.pg.bindir},
+        CMD_VOLUME(&given),
+        {"branch", 'b', "BRANCH", "where the transaction ran (default: the default branch)",
+         .text = &u.branch},
+        {"table", 't', "TABLE", "only its part in this table; repeatable", .texts = u.tables,
+         .max = PFS_PG_UNDO_TABLES_MAX},
+        {"on-conflict", 0, "HOW",
+         "stop: list them, and change nothing (default)\n"
+         "merge: go by a row's values, not by its history\n"
+         "skip: leave these rows as they are\n"
+         "overwrite: discard later changes of the same rows\n"
+         "merge,skip and so on: skip what the others can't settle",
+         .take = take_on_conflict, .ctx = &u},
+        {"apply", 0, NULL, "rehearse, take a snapshot, and run it on the branch's server",
+         .flag = &apply},
+        {"dry-run", 'n', NULL, "rehearse it on a temporary branch, and list the conflicts",
+         .flag = &u.dry_run},
+        {"batch", 0, "ROWS", "commit after so many rows; a repeated command continues",
+         .number = &u.batch_rows, .min = 1, .max = INT32_MAX},
+        {"where", 0, "SQL", "only rows that matched this, before or after the change",
+         .text = &u.where},
+        {"since", 's', "WHEN",
+         "choose the transactions as `pg log` does, and also by:", .text = &c.filter.since},
+        {"until", 'u', "WHEN", "their end; default: now", .text = &c.filter.until},
+        {"database", 'd', "NAME", "their database", .text = &c.filter.database},
+        {"kind", 'k', "KIND,...", "insert, update, delete, truncate, drop, alter and so on",
+         .text = &c.filter.kinds},
+        {"min-rows", 'm', "N", "their size", .number = &c.filter.min_rows, .max = INT64_MAX},
+        CMD_JSON(&json),
+        CMD_PGDATA(&u.pg.pgdata),
+        CMD_PG_BINDIR(&u.pg.bindir),
         {0},
     };
     int code = cmd_options_and_operands(cmd, argc, argv, options, 0, argc, NULL);
@@ -274,34 +288,11 @@ const struct cmd cmd_pg_undo = {
     .name = "pg undo",
     .summary = "take transactions back, and keep all other work",
     .usage = "[OPTION...] XID... | --since WHEN",
-    .help = "Print the SQL that takes transactions back: their rows, column by column, and their\n"
-            "DDL. The SQL looks for conflicts with later work, and fires no triggers.\n"
+    .help = "Print the SQL that takes transactions back: their rows, column by column, and\n"
+            "their DDL. The SQL looks for conflicts with later work, and fires no triggers.\n"
             "\n"
-            "  pagefs pg undo --since 12:03 --until 12:20 --table orders --kind delete\n"
-            "\n"
-            "  -n, --dry-run        rehearse it on a temporary branch, and list the conflicts\n"
-            "      --apply          rehearse, take a snapshot, and run it on the branch's server\n"
-            "      --batch ROWS     commit after so many rows; a repeated command continues\n"
-            "  -s, --since WHEN     choose the transactions as `pg log` does, and also by:\n"
-            "  -u, --until WHEN     their end; default: now\n"
-            "  -d, --database NAME  their database\n"
-            "  -k, --kind KIND,...  insert, update, delete, truncate, drop, alter and so on\n"
-            "  -m, --min-rows N     their size\n"
-            "      --where SQL      only the rows that fulfilled this, before or afterwards\n"
-            "  -b, --branch BRANCH  where the transaction ran (default: the default branch)\n"
-            "  -t, --table TABLE    only its part in this table; may be given several times\n"
-            "      --on-conflict HOW\n"
-            "                       stop: list them, and change nothing (default)\n"
-            "                       merge: go by a row's values, not by its history\n"
-            "                       skip: leave these rows as they are\n"
-            "                       overwrite: discard later changes of the same rows\n"
-            "                       merge,skip and so on: skip what the others can't settle\n"
-            "  -j, --json           print the numbers of rows and the conflicts as JSON\n"
-            "  -D, --pgdata PATH    the data directory, below the root of the branch\n"
-            "      --pg-bindir DIR  Postgres's programs (default: those of the cluster's version)\n"
-            "  -V, --volume VOLUME  its directory, or any path on a mount of it\n"
-            "\n"
-            "Exit codes: 0 done, 1 conflicts, refused or failed, 2 wrong usage.\n",
+            "  pagefs pg undo --since 12:03 --until 12:20 --table orders --kind delete\n",
+    .exit_codes = "0 done, 1 conflicts, refused or failed, 2 wrong usage",
     .takes_url = true,
     .run = run,
 };

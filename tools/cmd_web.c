@@ -410,9 +410,9 @@ static int run(const struct cmd *cmd, int argc, char **argv)
 {
     struct web w = {.listen = "127.0.0.1:8432"};
     const struct pfs_option options[] = {
-        {"volume", 'V', .text = &w.volume},
-        {"listen", 'l', .text = &w.listen},
-        {"rows", .flag = &shows_rows},
+        CMD_VOLUME(&w.volume),
+        {"listen", 'l', "HOST:PORT", "default: 127.0.0.1:8432", .text = &w.listen},
+        {"rows", 0, NULL, "let the token read the rows of tables, too", .flag = &shows_rows},
         {0},
     };
     const int code = cmd_options_and_volume(cmd, argc, argv, options, &w.volume);
@@ -424,17 +424,12 @@ const struct cmd cmd_web = {
     .name = "web",
     .summary = "show and change branches in a browser",
     .usage = "[VOLUME] [--listen HOST:PORT]",
-    .help = "Serve a page with the branches, large transactions and DDL on a time axis, sizes,\n"
-            "lags and latencies, until interrupted. The address that is printed has a token;\n"
-            "whoever knows it can create, reset and delete branches, and list files and tables,\n"
-            "with your rights. The token is new each time, or $PAGEFS_WEB_TOKEN. There is no\n"
-            "TLS: from other machines, use ssh -L or a proxy.\n"
-            "\n"
-            "  -l, --listen HOST:PORT  default: 127.0.0.1:8432\n"
-            "      --rows              let the token read the rows of tables, too\n"
-            "  -V, --volume VOLUME     same as the operand\n"
-            "\n"
-            "Exit codes: 0 it was ended, 1 it can't listen, 2 wrong usage.\n",
+    .help = "Serve a page with the branches, large transactions and DDL on a time axis,\n"
+            "sizes, lags and latencies, until interrupted. The address that is printed has a\n"
+            "token; whoever knows it can create, reset and delete branches, and list files\n"
+            "and tables, with your permissions. The token is new each time, or\n"
+            "$PAGEFS_WEB_TOKEN. There is no TLS: from other machines, use ssh -L or a proxy.\n",
+    .exit_codes = "0 stopped by a signal, 1 it can't listen, 2 wrong usage",
     .takes_url = true,
     .run = run,
 };
