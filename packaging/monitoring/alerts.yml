@@ -20,6 +20,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: '{{ $labels.instance }} has a branch with less history than its retention: pagefs status says how much'
+      - alert: PagefsFollowerLags
+        expr: pagefs_follower_lag_seconds > 900
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} is more than 15 minutes behind the server that it follows, so new copies have old data'
       - alert: PagefsDiskNearlyFull
         expr: min by (instance) (pagefs_branch_disk_room_bytes / pagefs_branch_disk_total_bytes) < 0.1
         for: 5m
