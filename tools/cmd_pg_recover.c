@@ -12,7 +12,7 @@
 
 #define NAME_MAX_BYTES 63
 
-static void print_result(const json_t *result, bool is_database)
+static void print_result(const json_t *result, bool is_database, bool on_source)
 {
     const json_t *notes = json_object_get(result, "notes");
 
@@ -22,7 +22,7 @@ static void print_result(const json_t *result, bool is_database)
            pfs_shown(pfs_json_string(result, "name")));
     if (!is_database)
         printf(" in database %s", pfs_shown(pfs_json_string(result, "database")));
-    printf(" on %s.\n", pfs_json_string(result, "branch"));
+    printf(" on %s%s.\n", on_source ? "the source of " : "", pfs_json_string(result, "branch"));
 }
 
 static int recover(char **argv, struct pfs_object_recovery r, bool json)
@@ -43,7 +43,7 @@ static int recover(char **argv, struct pfs_object_recovery r, bool json)
     if (!err && json)
         return cmd_print_json(argv, result, false);
     if (!err)
-        print_result(result, !r.table && !r.schema);
+        print_result(result, !r.table && !r.schema, r.on);
     json_decref(result);
     return err ? cmd_fail(argv, CMD_FAILED) : CMD_OK;
 }
@@ -61,6 +61,7 @@ static int run(const struct cmd *cmd, int argc, char **argv)
         {"as", 0, "NAME", "its new name (default: the old one)", .text = &r.name},
         {"branch", 'b', "BRANCH", "whose server gets it (default: the branch before the @)",
          .text = &r.branch},
+        {"on", 0, "URL", "for a follower: production, which gets it instead", .text = &r.on},
         CMD_JSON(&json),
         CMD_PGDATA(&r.pg.pgdata),
         CMD_PG_BINDIR(&r.pg.bindir),
@@ -69,9 +70,11 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     };
     int code = cmd_options_and_operands(cmd, argc, argv, options, 1, 1,
                                         "POINT is missing: main@before-xid:7421, for example");
+    struct pfs_path url;
     char *volume;
     int err;
 
+    r.on = cmd_hide_argument(r.on, &url);
     if (code >= 0)
         return code;
     if (r.table ? r.schema != NULL : !r.schema && !r.database)

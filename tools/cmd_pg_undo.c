@@ -246,6 +246,8 @@ static int run(const struct cmd *cmd, int argc, char **argv)
          .take = take_on_conflict, .ctx = &u},
         {"apply", 0, NULL, "rehearse, take a snapshot, and run it on the branch's server",
          .flag = &apply},
+        {"on", 0, "URL", "for a follower: run it on production, as the tables' owner",
+         .text = &u.on},
         {"dry-run", 'n', NULL, "rehearse it on a temporary branch, and list the conflicts",
          .flag = &u.dry_run},
         {"batch", 0, "ROWS", "commit after so many rows; a repeated command continues",
@@ -265,11 +267,14 @@ static int run(const struct cmd *cmd, int argc, char **argv)
         {0},
     };
     int code = cmd_options_and_operands(cmd, argc, argv, options, 0, argc, NULL);
+    struct pfs_path url;
     char *volume;
     int err;
 
     if (code >= 0)
         return code;
+    if ((u.on = cmd_hide_argument(u.on, &url)) && !apply && !u.dry_run)
+        return cmd_usage_error(cmd, argv, "--on needs --apply");
     if (read_operands(argv + optind, &c)) {
         code = cmd_usage_error(cmd, argv, "%s", pfs_err_message());
     } else if ((err = pfs_find_volume(given, &volume))) {

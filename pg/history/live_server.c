@@ -1,15 +1,52 @@
 #include "pg/history/live_server.h"
 
+#include <poll.h>
+#include <stdlib.h>
 #include <string.h>
 
+#include "base/clock.h"
+#include "base/json.h"
+#include "fs/api/follower_report.h"
+#include "fs/client/compute_mount.h"
 #include "pg/cluster/pg_place.h"
 #include "pg/history/side.h"
+#include "pg/policy/import_source.h"
 
-int pfs_live_server_find(const char *volume, const char *branch, const struct pfs_pg_options *o,
-                         struct pfs_live_server *out)
+#define ARRIVAL_MS 30000
+
+static int open_local(struct pfs_live_server *live)
+{
+    const char *name = live->branch.s;
+    int err;
+
+    pfs_pg_server_look(live->cluster.data, &live->server);
+    if (!live->server.pid)
+        return pfs_fail(PFS_ENOENT,
+                        "no server runs on %s on this machine; start one with `pagefs pg start %s`",
+                        name, name);
+    if ((err = pfs_pg_sql_open_local(&live->cluster, &live->server, &live->sql)))
+        return pfs_context(err, "the server on %s", name);
+    if (!pfs_pg_sql_is_superuser(live->sql))
+        return pfs_fail(PFS_EACCES, "%s is no superuser; PGUSER chooses another role",
+                        pfs_pg_sql_user(live->sql));
+    return 0;
+}
+
+static int open_source(struct pfs_live_server *live, const char *volume)
+{
+    json_t *report = pfs_follow_report_read(volume);
+
+    live->is_archive = strcmp(pfs_json_string(report, "kind"), "archive") == 0;
+    json_decref(report);
+    return pfs_live_server_enter(live, NULL, &live->sql);
+}
+
+int pfs_live_server_find(const char *volume, const char *branch, const char *url,
+                         const struct pfs_pg_options *o, struct pfs_live_server *out)
 {
     const char *name = out->branch.s;
     struct pfs_pg_place place = {0};
+    struct pfs_follow_mark mark;
     struct pfs_path root;
     char standby[4];
     int err = pfs_pg_place_open(volume, &place);
@@ -20,44 +57,104 @@ int pfs_live_server_find(const char *volume, const char *branch, const struct pf
         err = pfs_pg_place_cluster(&place, name, o, &root, &out->cluster);
     }
     pfs_pg_place_close(&place);
-    if (err)
+    if (err || (err = pfs_pg_source_mark(out->cluster.data, PFS_PG_FOLLOWER_MARK, &mark)))
         return err;
-    pfs_pg_server_look(out->cluster.data, &out->server);
-    if (!out->server.pid)
-        return pfs_fail(PFS_ENOENT,
-                        "no server runs on %s on this machine; start one with `pagefs pg start %s`",
-                        name, name);
-    if ((err = pfs_pg_sql_open_local(&out->cluster, &out->server, &out->sql)) ||
+    const bool follows = mark.branch && mark.branch == pfs_client_branch_id(out->cluster.data);
+
+    if (follows && !url)
+        return pfs_fail(PFS_EROFS,
+                        "%s only follows production; change production itself with "
+                        "--on postgresql://OWNER@HOST/DATABASE",
+                        name);
+    if (url && !follows)
+        return pfs_fail(PFS_EINVAL,
+                        "--on is for a branch that follows a server, and %s doesn't; "
+                        "see `pagefs follow --help`",
+                        name);
+    out->url = url;
+    out->is_logical = follows && mark.is_logical;
+    if ((err = url ? open_source(out, volume) : open_local(out)) ||
         (err = pfs_pg_sql(out->sql, "select pg_is_in_recovery()", NULL, standby, sizeof(standby))))
-        return pfs_context(err, "the server on %s", name);
-    if (*standby == 't')
-        return pfs_fail(PFS_EROFS, "the server on %s is a standby", name);
-    if (!pfs_pg_sql_is_superuser(out->sql))
-        return pfs_fail(PFS_EACCES, "%s is no superuser; PGUSER chooses another role",
-                        pfs_pg_sql_user(out->sql));
-    return 0;
+        return err;
+    return *standby == 't' ? pfs_fail(PFS_EROFS, "the server on %s is a standby",
+                                      url ? pfs_pg_sql_host(out->sql) : name)
+                           : 0;
 }
 
 int pfs_live_server_enter(const struct pfs_live_server *live, const char *database,
                           struct pfs_pg_session **out)
 {
-    struct pfs_path conninfo =
-        pfs_path("%s hostaddr='' target_session_attrs=any", pfs_pg_conninfo_local(&live->server).s);
+    const char *place = live->url ? "production" : live->branch.s;
+    struct pfs_path conninfo = {""};
     int err;
 
-    pfs_pg_conninfo_add(&conninfo, "dbname", database);
+    if (!live->url)
+        conninfo = pfs_path("%s hostaddr='' target_session_attrs=any",
+                            pfs_pg_conninfo_local(&live->server).s);
+    else if (!pfs_pg_conninfo_merge(&conninfo, live->url))
+        return pfs_fail(PFS_EINVAL, "--on takes a URL such as postgresql://OWNER@HOST/DATABASE");
+    if (database)
+        pfs_pg_conninfo_add(&conninfo, "dbname", database);
     if ((err = pfs_pg_sql_open(&live->cluster, conninfo.s, out)))
-        return pfs_context(err, "the server on %s", live->branch.s);
-    if (strcmp(pfs_pg_sql_database(*out), database) != 0)
+        return pfs_context(err, "the server on %s", place);
+    if (database && strcmp(pfs_pg_sql_database(*out), database) != 0)
         return pfs_fail(PFS_ENOENT, "database %s doesn't exist on %s, or allows no connections",
-                        database, live->branch.s);
+                        database, place);
     pfs_pg_sql_on_wait(*out, pfs_pg_sides_renew, NULL);
     return 0;
+}
+
+static int await_arrival(const struct pfs_live_server *live, uint64_t time_ns)
+{
+    const uint64_t until_ms = pfs_mono_ms() + ARRIVAL_MS;
+    struct pfs_follow_mark mark;
+    int err;
+
+    while (!(err = pfs_pg_sides_tick()) &&
+           !(err = pfs_pg_source_mark(live->cluster.data, PFS_PG_FOLLOWER_MARK, &mark)) &&
+           mark.as_of_ns < time_ns) {
+        if (pfs_mono_ms() > until_ms)
+            return pfs_fail(PFS_ETIMEDOUT,
+                            "that server's latest commits don't reach %s, so conflicts "
+                            "can't be found; `pagefs status` says what it follows, and its lag",
+                            live->branch.s);
+        (void)poll(NULL, 0, 20);
+    }
+    return err;
+}
+
+static uint64_t number_at(const struct pfs_live_server *live, int column)
+{
+    return strtoull(pfs_pg_sql_value(live->sql, 0, column), NULL, 10);
+}
+
+/* An empty commit carries the source's time to the follower. */
+static int flush_source(struct pfs_live_server *live)
+{
+    int err = pfs_pg_sql_run(live->sql,
+                             "select txid_current(), pg_current_wal_insert_lsn() - '0/0', "
+                             "(extract(epoch from now()) * 1e6)::int8",
+                             0, NULL);
+
+    if (err)
+        return err;
+    const uint64_t time_ns = number_at(live, 2) * 1000;
+
+    live->probe_xid = number_at(live, 0);
+    live->probe_between[0] = number_at(live, 1);
+    if ((err = pfs_pg_sql_run(live->sql, "select pg_current_wal_insert_lsn() - '0/0'", 0, NULL)))
+        return err;
+    live->probe_between[1] = number_at(live, 0);
+    if (live->is_archive)
+        err = pfs_pg_sql_run(live->sql, "select pg_switch_wal()", 0, NULL);
+    return err ? err : await_arrival(live, time_ns);
 }
 
 /* Only a commit that has written WAL flushes it. A row lock does, and changes nothing. */
 int pfs_live_server_flush(struct pfs_live_server *live)
 {
+    if (live->url)
+        return flush_source(live);
     return pfs_pg_sql_run(live->sql,
                           "begin read write; set local synchronous_commit = local; "
                           "select from pg_am limit 1 for key share; commit",

@@ -1,26 +1,34 @@
-/* The server that runs on a branch, on this machine. Threads: only the main one. */
+/* The server whose work is a branch's history: the one that runs on it, on this machine, or the
+ * source of a follower. Threads: only the main one. */
 #ifndef PFS_PG_HISTORY_LIVE_SERVER_H
 #define PFS_PG_HISTORY_LIVE_SERVER_H
 
+#include "base/lsn.h"
 #include "pg/cluster/sql.h"
 
 struct pfs_live_server {
     struct pfs_path branch;
     struct pfs_pg_cluster cluster;
     struct pfs_pg_server server;
-    struct pfs_pg_session *sql; /* of a superuser, with any database; close it in any case */
+    struct pfs_pg_session *sql; /* close it in any case */
+
+    const char *url; /* of a follower's source, or NULL. Only there may the role be no superuser. */
+    bool is_logical, is_archive;
+    uint64_t probe_xid;       /* the source's empty transaction of the last flush */
+    pfs_lsn probe_between[2]; /* its commit ends after the first, and not after the second */
 };
 
-/* branch: NULL for the default one. Errors: PFS_ENOENT no server runs; PFS_EROFS it is a standby;
- * PFS_EACCES the role is no superuser. */
-int pfs_live_server_find(const char *volume, const char *branch, const struct pfs_pg_options *o,
-                         struct pfs_live_server *out) PFS_MUST_USE;
+/* branch: NULL for the default one. Errors: PFS_ENOENT no server runs; PFS_EROFS it is a standby,
+ * or the branch is a follower and url is NULL; PFS_EACCES the role is no superuser. */
+int pfs_live_server_find(const char *volume, const char *branch, const char *url,
+                         const struct pfs_pg_options *o, struct pfs_live_server *out) PFS_MUST_USE;
 
 /* Open another session, with this database. Close it in any case. */
 int pfs_live_server_enter(const struct pfs_live_server *live, const char *database,
                           struct pfs_pg_session **out) PFS_MUST_USE;
 
-/* Make the server write its WAL, so that the branch's history has all commits so far. */
+/* Make the server write its WAL, so that the branch's history has all commits so far.
+ * Errors: PFS_ETIMEDOUT they don't reach the follower. */
 int pfs_live_server_flush(struct pfs_live_server *live) PFS_MUST_USE;
 
 #endif

@@ -245,7 +245,7 @@ int pfs_recover_object(const struct pfs_object_recovery *r, json_t *result)
 {
     struct recovery_job j = {
         .r = r, .result = result, .database = pfs_path("%s", r->database ? r->database : "")};
-    int err = pfs_live_server_find(r->volume, r->branch, &r->pg, &j.live);
+    int err = pfs_live_server_find(r->volume, r->branch, r->on, &r->pg, &j.live);
 
     pfs_json_set_text(result, "kind", r->table ? "table" : r->schema ? "schema" : "database");
     json_object_set_new(result, "notes", json_array());

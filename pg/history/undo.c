@@ -152,11 +152,14 @@ static int apply(struct pfs_undo_job *job)
     char database[64];
     int err;
 
-    if ((err = name_database(job, job->live.sql, database)) ||
+    if ((err = name_database(job, job->u->on ? job->sides[PFS_UNDO_NOW].sql : job->live.sql,
+                             database)) ||
         (err = take_snapshot(job, job->live.branch.s, &snapshot)))
         return err;
     pfs_json_set_text(job->result, "snapshot", snapshot.s);
-    if (!(err = pfs_live_server_enter(&job->live, database, &sql)))
+    if (!(err = pfs_live_server_enter(&job->live, database, &sql)) && job->u->on)
+        err = pfs_undo_source_prepare(job, sql);
+    if (!err)
         err = pfs_undo_play(job, sql);
     pfs_pg_sql_close(&sql);
     pfs_json_set_uint(job->result, "batches", job->committed_batches);
@@ -200,6 +203,11 @@ static void suggest_recovery(struct pfs_undo_job *job)
         add_option(&command, "--table", table->words);
     add_option(&command, "--as", pfs_path("before_%llu", xid).s);
     add_option(&command, "--branch", job->u->branch);
+    if (job->u->on && job->live.sql) /* without its password */
+        add_option(&command, "--on",
+                   pfs_path("host=%s port=%s user=%s", pfs_pg_sql_host(job->live.sql),
+                            pfs_pg_sql_port(job->live.sql), pfs_pg_sql_user(job->live.sql))
+                       .s);
     add_option(&command, "--pgdata", job->u->pg.pgdata);
     add_option(&command, "--pg-bindir", job->u->pg.bindir);
     add_option(&command, "-V", job->u->volume);
@@ -213,6 +221,7 @@ static int work(struct pfs_undo_job *job)
     const char *const points[] = {
         pfs_json_string(job->transaction, "before"), pfs_json_string(job->transaction, "after"),
         u->branch ? u->branch : pfs_json_string(job->transaction, "branch")};
+    const struct pfs_undo_step *fed;
     int err;
 
     pfs_progress_show(u->progress, "starting temporary servers");
@@ -221,6 +230,8 @@ static int work(struct pfs_undo_job *job)
         (err = pfs_undo_script(job)) || (err = pfs_undo_later_read(job)) ||
         ((!u->script || job->migration) && (err = rehearse(job))))
         return err;
+    if (!u->on && (fed = pfs_undo_step(job, "subscribed", NULL)))
+        pfs_undo_note(job, fed->words);
     if (!u->script)
         return u->dry_run ? 0 : apply(job);
     if (!job->migration)
@@ -266,8 +277,8 @@ int pfs_pg_undo(const struct pfs_pg_undo *u, json_t *result)
                                      "refusals", "notes", "recover"));
     pfs_progress_show(u->progress, "reading the WAL");
     if (!u->script && !u->dry_run &&
-        !(err = pfs_live_server_find(u->volume, u->branch, &u->pg, &job.live)))
-        err = pfs_live_server_flush(&job.live);
+        !(err = pfs_live_server_find(u->volume, u->branch, u->on, &u->pg, &job.live)))
+        err = u->on ? pfs_undo_source_begin(&job) : pfs_live_server_flush(&job.live);
     if (!err && !(err = find_transactions(&job)))
         err = work(&job);
     if (err && err != PFS_EUNKNOWN && !job.committed_batches) {

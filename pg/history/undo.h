@@ -19,6 +19,7 @@
 struct pfs_pg_undo {
     const char *volume;                             /* from pfs_find_volume() */
     const char *branch;                             /* NULL: the default one */
+    const char *on;                                 /* the URL of a follower's source; or NULL */
     struct pfs_xid_set xids;                        /* sorted, and not empty */
     const char *where;                              /* a condition for the rows; or NULL */
     uint64_t batch_rows;                            /* commit after so many; 0: at the end */

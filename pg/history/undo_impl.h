@@ -37,6 +37,7 @@ struct pfs_undo_job {
     struct pfs_xid_set writers;   /* a row that has one of these xmins holds no later work */
     struct pfs_pg_side sides[PFS_UNDO_SIDES];
     struct pfs_live_server live; /* has no session unless the script is applied */
+    char horizon[16]; /* on a follower's source, all lower XIDs ended before the rehearsal */
     char encoding[32];
     size_t n_steps;
     struct pfs_undo_step *steps;
@@ -100,6 +101,13 @@ int pfs_undo_later_begin(struct pfs_undo_job *job) PFS_MUST_USE;
 int pfs_undo_later_read(struct pfs_undo_job *job) PFS_MUST_USE;
 /* Write a statement with some of the versions from *next on, and advance that. */
 void pfs_undo_later_put(const struct pfs_undo_job *job, size_t *next, FILE *to);
+
+/* --- undo_source.c ---------------------------------------------------------------------------- */
+
+/* Check the role and the server, and wait until the follower has all its commits. */
+int pfs_undo_source_begin(struct pfs_undo_job *job) PFS_MUST_USE;
+/* After the rehearsal: check the session that will run the script, and set it up. */
+int pfs_undo_source_prepare(struct pfs_undo_job *job, struct pfs_pg_session *sql) PFS_MUST_USE;
 
 /* --- undo_replay.c, undo_script.c, undo_play.c ------------------------------------------------ */
 

@@ -1,13 +1,15 @@
 
 -- Replication origins, which have no other effect, record what was taken back:
 --     pagefs_undo_7421+2+5_16390[_HASH]  7421, 7423 and 7428 in a table; with the hash of --where
+--     pagefs_undo_of_SYSTEM_7421_16390   the same, in the numbers of a logical follower
 --     pagefs_undo_at_HASH_5000           a run in batches has committed so many rows
 --     pagefs_undo_by_7500                this subtransaction has written rows for an undo
-CREATE FUNCTION pg_temp.undo_marks()
+CREATE FUNCTION pg_temp.undo_marks(prefix text DEFAULT 'pagefs_undo_')
 RETURNS TABLE (xid int8, rel oid, part text, mark text, writer int8) LANGUAGE sql AS $$
     SELECT sum(step::int8) OVER (PARTITION BY roname ORDER BY i)::int8, m[2]::oid, m[3], roname,
         o.xmin::text::int8
-    FROM pg_replication_origin o, regexp_match(roname, '^pagefs_undo_([0-9+]+)_(\d+)(_\w+)?$') m,
+    FROM pg_replication_origin o,
+        regexp_match(roname, '^' || prefix || '([0-9+]+)_(\d+)(_\w+)?$') m,
         unnest(string_to_array(m[1], '+')) WITH ORDINALITY u(step, i)
 $$;
 CREATE FUNCTION pg_temp.undo_numbers(prefix text) RETURNS SETOF int8 LANGUAGE sql AS $$

@@ -87,7 +87,7 @@ BEGIN
     INSERT INTO pg_temp.steps SELECT 'begin', pg_temp.undo_beginning(0::oid || array_agg(id))
         FROM pg_temp.steps WHERE kind = 'table';
     INSERT INTO pg_temp.steps SELECT 'last',
-            format('CALL pg_temp.undo_sequence(%L, %s)', name, a.state)
+            format('CALL pg_temp.undo_sequence(%1$L, %1$L, %2$s)', name, a.state)
         FROM pg_temp.earlier a LEFT JOIN pg_temp.reversed c USING (name)
         WHERE a.kind = 'S' AND a.file IS DISTINCT FROM c.file;
     INSERT INTO pg_temp.steps SELECT v.*

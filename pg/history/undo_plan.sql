@@ -79,7 +79,8 @@ $$;
 
 -- Whether the row t is the very version that the transaction has left.
 CREATE FUNCTION pg_temp.undo_untouched(rel regclass) RETURNS text LANGUAGE sql AS $$
-    SELECT CASE WHEN $1 IN (TABLE pg_temp.undo_reshaped) THEN format(
+    SELECT CASE WHEN pg_temp.undo_horizon() IS NOT NULL THEN 'false'
+        WHEN $1 IN (TABLE pg_temp.undo_reshaped) THEN format(
             '((SELECT true FROM pg_temp.undo_proofs p WHERE (p.file, p.place, p.writer) =
                (%s::oid, t.ctid, t.xmin::text::int8) LIMIT 1) IS NULL)', pg_relation_filenode($1))
         ELSE format('(t.xmin = %L OR (SELECT true FROM pg_temp.undo_writers w
@@ -236,6 +237,7 @@ BEGIN
                                THEN changed ELSE -1 END) changed
             FROM pg_temp.undo_proofs p WHERE (file, p.place, p.writer) = ($1, w.place, w.writer)) p
         WHERE needs IS NOT NULL AND action IS NOT NULL AND conflict IS NULL AND
+            (age(w.writer::text::xid) > age(pg_temp.undo_horizon())) IS NOT TRUE AND
             NOT o.overwrite AND (same OR NOT o.merge) AND coalesce(changed & needs <> 0,
                 NOT same OR writer NOT IN (SELECT pg_temp.undo_numbers('by'))) $query$, t.n)
     USING pg_relation_filenode(t.rel);

@@ -53,8 +53,11 @@ static bool lacks_lock(const struct undo_player *p, int err)
 static int send_proofs(struct undo_player *p, bool flush)
 {
     struct pfs_undo_job *job = p->job;
-    int err = p->is_live && flush ? pfs_live_server_flush(&job->live) : 0;
+    int err;
 
+    if (p->is_live && job->live.is_logical)
+        return 0;
+    err = p->is_live && flush ? pfs_live_server_flush(&job->live) : 0;
     if (!err && p->is_live)
         err = pfs_undo_later_read(job);
     while (!err && p->proofs < job->later.n) {

@@ -90,6 +90,7 @@ $$;
 
 -- The rest runs on the earlier side. Its result is a list of steps, of these kinds:
 --     refusal, note    for the user
+--     subscribed       a note, unless the undo goes to the publisher
 --     recover, database  the only table that was changed; a database that was dropped
 --     ddl, migration   there is DDL; there is more than TRUNCATE and dropping tables and views
 --     moves, related   rows may have got another key; changed tables have foreign keys between them
@@ -206,7 +207,7 @@ BEGIN
             left(string_agg(oid::regclass::text, ', '), 200)
         FROM pg_class WHERE relkind = 'r' AND relpersistence = 'u' AND NOT chosen
         HAVING count(*) > 0;
-    INSERT INTO pg_temp.steps SELECT 'note',
+    INSERT INTO pg_temp.steps SELECT 'subscribed',
             'a subscription feeds these tables, and nothing is taken back on its publisher: ' ||
             left(string_agg(DISTINCT srrelid::regclass::text, ', '), 200)
         FROM pg_subscription_rel JOIN pg_temp.touched
@@ -321,8 +322,8 @@ BEGIN
         WHERE ('pg_class'::regclass::oid, seqrelid) IN (TABLE pg_temp.parts)
     LOOP
         EXECUTE format('INSERT INTO pg_temp.steps SELECT ''last'',
-            format($1, $2, last_value, is_called) FROM %s', r.seq)
-        USING 'CALL pg_temp.undo_sequence(%L, %s, %L)', r.known_as;
+            format($1, $2, $3, last_value, is_called) FROM %s', r.seq)
+        USING 'CALL pg_temp.undo_sequence(%L, %L, %s, %L)', r.known_as, r.seq;
     END LOOP;
 END $$;
 

@@ -86,14 +86,22 @@ END $$;
 CREATE FUNCTION pg_temp.undo_xids(runs jsonb) RETURNS SETOF int8 LANGUAGE sql AS
     $$ SELECT generate_series((r->>0)::int8, (r->>1)::int8) FROM jsonb_array_elements(runs) r $$;
 
+-- NULL, except on the source of a logical follower, whose OIDs and XIDs aren't those of this script.
+-- There, the rehearsal has checked the history of all rows that are older than this.
+CREATE FUNCTION pg_temp.undo_horizon() RETURNS xid STABLE LANGUAGE sql AS
+    $$ SELECT current_setting('pagefs.horizon', true)::xid $$;
+
 -- Check that this is the right database, and record that the transactions are taken back in these
 -- tables; 0 stands for the schema. Different conditions may overlap, which only a key can show.
 CREATE PROCEDURE pg_temp.undo_begin(system int8, db oid, tables oid[], xids jsonb, condition text,
     run text, done int8, overwrite bool, merge bool, skip bool) LANGUAGE plpgsql AS $$
 DECLARE
     suffix text := '_' || pg_temp.undo_hash(condition); old record;
+    is_logical bool := pg_temp.undo_horizon() IS NOT NULL; prefix text := 'pagefs_undo_';
 BEGIN
-    IF system <> (pg_control_system()).system_identifier OR
+    IF is_logical THEN
+        prefix := format('pagefs_undo_of_%s_', system);
+    ELSIF system <> (pg_control_system()).system_identifier OR
        EXISTS (SELECT FROM pg_temp.undo_xids(xids) x WHERE txid_status(x) <> 'committed') OR
        db <> (SELECT oid FROM pg_database WHERE datname = current_database()) THEN
         RAISE 'transaction % didn''t run in this database', xids->0->0;
@@ -104,18 +112,19 @@ BEGIN
         RAISE 'batches were committed since this SQL was made; run pagefs pg undo again';
     END IF;
     IF done > 0 THEN RETURN; END IF;
-    FOR old IN SELECT * FROM pg_temp.undo_marks()
+    FOR old IN SELECT * FROM pg_temp.undo_marks(prefix)
         WHERE rel = ANY (tables) AND xid IN (SELECT pg_temp.undo_xids(xids)) AND
-            ((part = suffix) IS NOT FALSE OR
+            ((part = suffix) IS NOT FALSE OR NOT is_logical AND
              NOT EXISTS (SELECT FROM pg_index WHERE indrelid = rel AND indisprimary))
     LOOP
         RAISE 'transaction % was already taken back in %; --table chooses others. '
             'To repeat it there, which doubles rows without a key, first run: '
             'SELECT pg_replication_origin_drop(%)', old.xid,
-            coalesce('table ' || nullif(old.rel, 0)::regclass, 'the schema'),
+            CASE WHEN is_logical THEN 'one of these tables' WHEN old.rel = 0 THEN 'the schema'
+                 ELSE 'table ' || old.rel::regclass END,
             quote_literal(old.mark);
     END LOOP;
-    PERFORM pg_replication_origin_create(concat('pagefs_undo_', list, '_', t, suffix))
+    PERFORM pg_replication_origin_create(concat(prefix, list, '_', t, suffix))
     FROM unnest(tables) t, (
         SELECT string_agg((CASE WHEN i % 64 = 0 THEN x ELSE step END)::text, '+' ORDER BY x) list
         FROM (SELECT x, x - lag(x) OVER w step, row_number() OVER w - 1 i
@@ -182,8 +191,11 @@ BEGIN
 END $$;
 
 -- Move a sequence forward to a value, but never back.
-CREATE PROCEDURE pg_temp.undo_sequence(seq regclass, value int8, used bool) LANGUAGE sql AS $$
-    SELECT setval(seq, value, used) FROM pg_sequence WHERE seqrelid = seq AND
+CREATE PROCEDURE pg_temp.undo_sequence(id text, name text, value int8, used bool)
+LANGUAGE sql AS $$
+    SELECT setval(seq, value, used) FROM pg_sequence,
+        regclassin(CASE WHEN pg_temp.undo_horizon() IS NULL THEN id ELSE name END::cstring) seq
+    WHERE seqrelid = seq AND
         (sign(value::numeric - pg_sequence_last_value(seq)) = sign(seqincrement)) IS NOT FALSE
 $$;
 
@@ -221,6 +233,9 @@ DECLARE
     fields text[] := '{}'; known name[] := '{}'; key int2[] := '{}'; key_match text;
     names name[] := '{}';
 BEGIN
+    IF pg_temp.undo_horizon() IS NOT NULL THEN
+        rel := to_regclass(name); id := NULL; pages := NULL; file := pg_relation_filenode(rel);
+    END IF;
     IF NOT EXISTS (SELECT FROM pg_class WHERE oid = rel AND relkind = 'r') THEN
         RAISE 'table % has been dropped since; --table chooses others', name;
     END IF;

@@ -18,6 +18,8 @@ production() {
     pg_start "$prod" "$port" && bank_make &&
         sql "$port" "create role app login replication password '$secret';
             alter table account owner to app; alter table moved owner to app;
+            create table item (id serial primary key, price int, stock int default 1);
+            insert into item (price) select generate_series(1, 10); alter table item owner to app;
             grant create on database postgres to app" &&
         as_postgres "$PGBIN/pg_basebackup" -p "$port" -D "$T/plain/base" -c fast -N ||
         bail 'no production'
@@ -102,4 +104,24 @@ moments_are_exact() {
 keeps_secret() {
     ! grep -rlsF -D skip -f <(echo "$secret") /proc/[0-9]*/cmdline "$m/data" "$m.follow" \
         --exclude=pagefs.pgpass | grep .
+}
+
+# last_xid KIND: the follower's number of the latest such transaction in the table item.
+last_xid() {
+    catches_up >&2
+    pagefs pg log -k "$1" -t item --json | jq '[.transactions[].xid] | max'
+}
+# A mistake is taken back on production, by the table's owner.
+undoes_on_source() {
+    local on=postgresql://app:$secret@127.0.0.1:$port/postgres xid
+    sql "$port" 'update item set price = 0 where id <= 5; delete from item where id > 8'
+    xid=$(last_xid delete)
+    sql "$port" 'update item set stock = 7 where id = 1'
+    fails 1 'only follows.*--on' "an undo doesn't change the follower" pagefs pg undo "$xid" --apply
+    fails 1 'GRANT EXECUTE' '... names missing permissions' pagefs pg undo "$xid" --apply --on "$on"
+    sql "$port" "${err##*database postgres: }"
+    says 'Took transaction' '... and then runs on production' \
+        pagefs pg undo "$xid" --apply --on "$on"
+    is "$(sql "$port" 'select sum(price), sum(stock) from item')" '55|16' '... where later work stays'
+    fails 1 'already taken back' '... and only once' pagefs pg undo "$xid" --apply --on "$on"
 }

@@ -36,6 +36,7 @@ fails 1 'history of the source begins' 'a time before the backup is refused' has
 not_ok 'the command is in no copy' grep -rqF "$secret" "$m/data"
 test -n "${SHORT-}" || survives_kills
 moments_are_exact
+undoes_on_source
 quietly pagefs unfollow "$m" && quietly pagefs umount "$m"
 
 # ---- a standby that was set up by hand -----------------------------------------------------------
