@@ -72,6 +72,11 @@ create temp view mask_plan as
   from mask_columns c left join mask_rules on target = c.name
   where id not in (select id from mask_tables join mask_rules on target = name);
 
+create temp view mask_unused as
+  select * from mask_rules where target in (
+    select target from mask_rules where target <> 'large objects'
+    except select name from mask_columns except select name from mask_tables);
+
 create procedure pg_temp.check_rules() language plpgsql as $$
 declare
   missing text[] := array(select name from mask_plan where rule is null order by id, attnum);
@@ -89,9 +94,18 @@ begin
     raise 'line %: "%" doesn''t fit %, of type %: use = EXPRESSION', wrong.line, wrong.rule,
       wrong.name, wrong.typname;
   end loop;
-  insert into mask_warnings select 'rules that match no table or stored column', target from (
-    select target from mask_rules where target <> 'large objects'
-    except select name from mask_columns except select name from mask_tables) unused;
+  -- A rule may outlive its column. But one for data that exists must not be ignored.
+  for wrong in select line, target from mask_unused, parse_ident(target, false) part,
+    pg_class c join pg_namespace n on n.oid = relnamespace
+    where rule <> 'keep' and (nspname, relname) = (part[1], part[2]) and (part[3] is null or
+      exists (select from pg_attribute where attrelid = c.oid and attname = part[3])) order by line
+  loop
+    raise 'line %: rules can''t mask %, since they don''t apply to single partitions, generated '
+      'columns, views, foreign tables or the tables of extensions: remove the rule, and mask '
+      'the source of the data', wrong.line, wrong.target;
+  end loop;
+  insert into mask_warnings
+    select 'rules that match no table or stored column', target from mask_unused;
 end $$;
 
 create function pg_temp.with_partitions(id oid) returns setof oid language sql as $$

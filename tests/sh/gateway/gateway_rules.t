@@ -68,6 +68,8 @@ first=$(people 'select email from people where id = 1')
 refused() { fails 1 "$1" "refused: $2" pagefs db mask masked <(sed "$2" "$T/rules"); }
 refused 'line [0-9]+: expected COLUMN' 's/: phone/: fone/'
 refused "doesn't fit public.orders.id" 's/^id: keep/id: email/'
+refused "can't mask public.odd," '1a [odd]\n*: empty'
+refused "can't mask public.people.loud" 's/^name: name/name, loud: name/'
 refused 'foreign key orders_buyer_fkey' 's/^buyer: email/buyer: keep/'
 refused 'table public.people: .*people_name_key' "s/^name: name/name: = 'same'/"
 
