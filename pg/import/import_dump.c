@@ -86,8 +86,10 @@ static int load_file(const struct pfs_pg_import *im, int fd)
                         PFS_ARGS("sed", "-nE", pfs_dump_roles_sed), &roles);
 
     if (!err && !strstr(roles, "--\n"))
-        err = pfs_fail(PFS_EINVAL, "%s is cut short, or isn't a dump of pg_dump, plain or gzipped",
-                       im->backup);
+        err = pfs_fail(
+            PFS_EINVAL,
+            "%s is cut short, or isn't a dump of one database by pg_dump, plain or gzipped",
+            im->backup);
     if (!err)
         err = run_sql(im, "postgres", pfs_create_roles_sql, roles);
     free(roles);

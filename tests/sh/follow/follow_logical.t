@@ -50,10 +50,14 @@ quietly pagefs umount "$m"
 
 export PAGEFS_VOLUME=$T/nightly
 import() { pagefs import --pg-bindir "$PGBIN" "$@" "$T/nightly"; }
+sql "$port" 'create role "a TO b"; create role "p(x)"; grant select on orders to "a TO b";
+    create policy p on orders to app, "p(x)" using (true)'
 grants="select count(*), (select relacl from pg_class where relname = 'orders') from orders"
 ok 'a database is imported by its URL' import --logical "$url"
 is "$(at main "$grants")" "$(sql "$port" "$grants")" '... with owners and grants'
 before=$(now)
+sql "$port" 'create role mapped; create foreign data wrapper w;
+    create server s foreign data wrapper w; create user mapping for mapped server s'
 for format in '-Fc' '-Z1' $(test -n "${SHORT-}" || echo -Fd -Ft -Fp); do
     as_app 'insert into orders (n) values (1)'
     as_postgres "$PGBIN/pg_dump" -p "$port" "$format" -f "$T/plain/dump$format" postgres
