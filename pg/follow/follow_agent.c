@@ -42,7 +42,7 @@ struct agent {
     uint64_t goal_ns, fresh_ns; /* by our clock: when this goal was set, and the last one reached */
     pfs_lsn reached;
 
-    bool has_slot, has_begun;
+    bool has_slot, has_begun, has_seen_primary;
     struct pfs_logged_error logged; /* since its last progress */
     struct pfs_error problem;
 };
@@ -78,6 +78,7 @@ static int ask_source(struct agent *a, pfs_lsn *confirmed)
         (err = pfs_pg_sql_run(a->source, pfs_source_position_sql, 1, &name)))
         return err;
     a->seen = position_of(a->source);
+    a->has_seen_primary |= a->seen.timeline != 0;
     slot = pfs_pg_sql_value(a->source, 0, 3);
     if (strcmp(slot, "lost") == 0 || (is_logical && !*slot))
         return pfs_fail(PFS_ECHANGED, "its replication slot on the source is lost");
@@ -239,6 +240,7 @@ static void report(struct agent *a, int err)
     pfs_json_set_uint(j, "fresh_ns", pfs_max64(a->fresh_ns, a->mark.as_of_ns));
     pfs_json_set_uint(j, "source_lsn", a->seen.lsn);
     pfs_json_set_bool(j, "has_begun", a->has_begun);
+    pfs_json_set_bool(j, "has_seen_primary", a->has_seen_primary);
     pfs_json_set_bool(j, "needs_resync", err == PFS_ECHANGED);
     if (f->place.volume)
         pfs_follow_report_write(f->place.volume, j);

@@ -92,6 +92,19 @@ static int find_backup(struct pfs_follow *f, const char *source, struct pfs_pg_i
                : pfs_pg_cluster_open(path.s, NULL, pfs_follow_setting(f, "bindir"), &im->from);
 }
 
+/* Two addresses may be one server, and the old one may be gone, so nothing is dropped there. */
+static void set_address(struct pfs_follow *f, const struct pfs_pg_session *s)
+{
+    const struct pfs_path now = pfs_path("%s:%s", pfs_pg_sql_host(s), pfs_pg_sql_port(s));
+    const char *old = pfs_follow_setting(f, "shown");
+
+    if (old && strcmp(old, now.s) != 0)
+        pfs_notice("warning: if %s is another server, drop the replication slot%s %s there", old,
+                   f->kind == PFS_FOLLOW_LOGICAL ? " and the publication" : "",
+                   pfs_json_string(f->settings, "name"));
+    pfs_json_set_text(f->settings, "shown", now.s);
+}
+
 /* The password moves into its file only after the checks: an agent may be using that file. */
 static int find_server(struct pfs_follow *f, const char *source, struct pfs_pg_import *im)
 {
@@ -108,8 +121,7 @@ static int find_server(struct pfs_follow *f, const char *source, struct pfs_pg_i
         (err = pfs_pg_conninfo_of(im->conn, f->server_dir.s, &conninfo)))
         return err;
     pfs_json_set_text(f->settings, "source", conninfo.s);
-    pfs_json_set_text(f->settings, "shown",
-                      pfs_path("%s:%s", pfs_pg_sql_host(im->conn), pfs_pg_sql_port(im->conn)).s);
+    set_address(f, im->conn);
     return 0;
 }
 
@@ -287,6 +299,7 @@ static int check_promotion(const struct pfs_follow *f, const struct pfs_pg_optio
     const bool has_watched = pfs_follow_report_is_live(report) &&
                              pfs_json_uint(report, "source_lsn") &&
                              !pfs_json_bool(report, "needs_resync");
+    const bool has_seen_primary = pfs_json_bool(report, "has_seen_primary");
     int err;
 
     json_decref(report);
@@ -295,6 +308,11 @@ static int check_promotion(const struct pfs_follow *f, const struct pfs_pg_optio
                         "only a streaming follower is known to have all commits. To go on with "
                         "what it has: pagefs unfollow %s; pagefs pg start %s --copy",
                         f->dir.s, f->branch.s);
+    if (has_watched && !has_seen_primary)
+        return pfs_fail(PFS_EAGAIN,
+                        "the source is a standby, whose primary may have later commits: follow the "
+                        "primary first, with `pagefs follow URL %s`",
+                        f->dir.s);
     if ((err = check_libraries(f, &o->settings, c)) ||
         (err = pfs_pg_outage_check_config(c, &o->settings)))
         return err;

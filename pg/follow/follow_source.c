@@ -197,7 +197,12 @@ static int run_made(struct pfs_pg_session *s, const char *query, const char *arg
 }
 
 #define SCHEMA_HASH                                                                                \
-    "select md5(coalesce(string_agg(tables::text, '' order by oid), '')) from tables"
+    "select md5(concat(string_agg(tables::text, '' order by oid), "                                \
+    "array(select enumlabel from pg_enum order by oid))) from tables"
+/* A table that was unpublished has missed changes, even if it has its key again. */
+#define STILL_PUBLISHED                                                                            \
+    " where obstacle is not null or oid in (select prrelid from pg_publication_rel "               \
+    "join pg_publication p on p.oid = prpubid where pubname = $1)"
 
 int pfs_follow_publish(struct pfs_follow *f, const struct pfs_pg_import *im,
                        struct pfs_pg_session **holder, struct pfs_path *snapshot)
@@ -231,7 +236,7 @@ int pfs_follow_publish(struct pfs_follow *f, const struct pfs_pg_import *im,
 
 int pfs_follow_check_schema(const struct pfs_follow *f, struct pfs_pg_session *s)
 {
-    int err = ask_tables(s, SCHEMA_HASH, NULL);
+    int err = ask_tables(s, SCHEMA_HASH STILL_PUBLISHED, name_of(f));
 
     if (err || strcmp(pfs_pg_sql_value(s, 0, 0), pfs_json_string(f->settings, "schema")) == 0)
         return err;

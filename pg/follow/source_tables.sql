@@ -1,16 +1,25 @@
 -- The source's tables, for the query that follows. `obstacle` says why one must not be published:
 -- Postgres refuses UPDATE and DELETE on a published table whose rows it can't identify.
+-- A change in any column of the result takes a new copy. Only xmin shows that a table's column was
+-- rewritten, or dropped and added again.
 with tables as (
     select c.oid, c.oid::regclass::text as name,
-           (select array_agg(attname || ' ' || format_type(atttypid, atttypmod) order by attnum)
+           (select array_agg((attname, format_type(atttypid, atttypmod), xmin) order by attnum)
             from pg_attribute where attrelid = c.oid and attnum > 0 and not attisdropped)
                as columns,
+           array(select inhparent::regclass from pg_inherits where inhrelid = c.oid order by 1)
+               as parents,
+           pg_partition_root(c.oid), relpartbound::text, indkey,
            case when relpersistence = 'u' then 'unlogged'
                 when relreplident <> 'f' and i.indrelid is null then 'no key'
                 when exists (select from pg_attribute where attrelid = c.oid and attgenerated <> ''
                              and (relreplident = 'f' or attnum = any (indkey)))
                     then 'generated column in its key'
                 when not pg_has_role(relowner, 'usage') then 'another owner'
+                -- What such a trigger, for rows or for TRUNCATE, does would be done twice.
+                when exists (select from pg_trigger where tgrelid = c.oid
+                             and tgenabled in ('A', 'R') and tgtype & 33 <> 0)
+                    then 'a trigger that fires on replicas'
            end as obstacle
     from pg_class c
     left join pg_index i on indrelid = c.oid and indisvalid and indimmediate
