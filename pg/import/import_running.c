@@ -88,12 +88,16 @@ static int check_tablespaces(struct pfs_pg_session *conn)
                     name);
 }
 
+/* A pg_basebackup that is terminated leaves its child, which streams WAL for ever. timeout(1),
+ * here without a limit, passes the signal on to both. But it takes the terminal away, at which an
+ * import may ask for a key's passphrase. */
 static int take_backup(const struct pfs_pg_import *im, const char *conninfo)
 {
     const struct pfs_pg_transfer *t = &im->transfer;
-    const char *args[PFS_PG_SETTINGS_MAX] = {"pg_basebackup", "-wN", "--checkpoint=fast", "-d",
-                                             conninfo,        "-D",  t->to.data};
-    unsigned n = 7;
+    const char *args[PFS_PG_SETTINGS_MAX + 2] = {"timeout",           "0",  "pg_basebackup", "-wN",
+                                                 "--checkpoint=fast", "-d", conninfo,        "-D",
+                                                 t->to.data};
+    unsigned n = 9;
     int err = pfs_pg_sql(im->conn,
                          "select '-T' || replace(pg_tablespace_location(oid), '=', E'\\\\=') || "
                          "'=' || replace($1, '=', E'\\\\=') || '/tablespaces/' || oid "
@@ -113,7 +117,8 @@ static int take_backup(const struct pfs_pg_import *im, const char *conninfo)
         err = pfs_pg_transfer_clear(t);
     if (!err) {
         pfs_notice("taking a base backup");
-        err = pfs_pg_run_tool(t->from, args);
+        if ((err = pfs_pg_run_tool(t->from, t->progress && !im->mark ? args + 2 : args)) == PFS_EIO)
+            pfs_fail(err, "pg_basebackup has failed; its message is above");
     }
     return err;
 }

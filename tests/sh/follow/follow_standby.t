@@ -8,6 +8,18 @@ production 'max_slot_wal_keep_size = 200MB' 'wal_keep_size = 64MB'
 second=$(free_port) host=postgresql://app:$secret@127.0.0.1
 as_postgres "$PGBIN/pg_basebackup" -p "$port" -D "$T/plain/second" -c fast -NR &&
     pg_start "$T/plain/second" "$second" || bail 'no standby'
+
+# A base backup that takes minutes.
+mkdir "$T/slow" && ln -s "$PGBIN"/* "$T/slow" && rm "$T/slow/pg_basebackup"
+printf '#!/bin/sh\nexec %q --max-rate=32k "$@"\n' "$PGBIN/pg_basebackup" >"$T/slow/pg_basebackup"
+chmod 755 "$T/slow" "$T/slow/pg_basebackup"
+streams() {
+    answers "$second" "select count(*) from pg_stat_replication where state = 'streaming'" "$1"
+}
+spawn pagefs follow --pg-bindir "$T/slow" "$host:$second" "$m"
+first=$!
+wait_for 120 streams 1 && end_process KILL "$first"
+ok 'a copy that is killed stops streaming WAL' wait_for 60 streams 0
 ok 'it follows a standby' follow "$host:$second"
 
 pg_stop "$prod" && pg_stop "$T/plain/second"
