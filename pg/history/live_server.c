@@ -114,7 +114,7 @@ static int await_arrival(const struct pfs_live_server *live, uint64_t time_ns)
            !(err = pfs_pg_source_mark(live->cluster.data, PFS_PG_FOLLOWER_MARK, &mark)) &&
            mark.as_of_ns < time_ns) {
         if (pfs_mono_ms() > until_ms)
-            return pfs_fail(PFS_ETIMEDOUT,
+            return pfs_fail(PFS_EAGAIN,
                             "that server's latest commits don't reach %s, so conflicts "
                             "can't be found; `pagefs status` says what it follows, and its lag",
                             live->branch.s);

@@ -3,8 +3,8 @@
 #ifndef PFS_PG_HISTORY_LIVE_SERVER_H
 #define PFS_PG_HISTORY_LIVE_SERVER_H
 
-#include "base/lsn.h"
 #include "pg/cluster/sql.h"
+#include "wal/lsn.h"
 
 struct pfs_live_server {
     struct pfs_path branch;
@@ -15,7 +15,7 @@ struct pfs_live_server {
     const char *url; /* of a follower's source, or NULL. Only there may the role be no superuser. */
     bool is_logical, is_archive;
     uint64_t probe_xid;       /* the source's empty transaction of the last flush */
-    pfs_lsn probe_between[2]; /* its commit ends after the first, and not after the second */
+    pfs_lsn probe_between[2]; /* the ends of the WAL before and after its commit */
 };
 
 /* branch: NULL for the default one. Errors: PFS_ENOENT no server runs; PFS_EROFS it is a standby,
@@ -28,7 +28,7 @@ int pfs_live_server_enter(const struct pfs_live_server *live, const char *databa
                           struct pfs_pg_session **out) PFS_MUST_USE;
 
 /* Make the server write its WAL, so that the branch's history has all commits so far.
- * Errors: PFS_ETIMEDOUT they don't reach the follower. */
+ * Errors: PFS_EAGAIN they don't reach the follower. */
 int pfs_live_server_flush(struct pfs_live_server *live) PFS_MUST_USE;
 
 #endif

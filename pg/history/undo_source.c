@@ -45,9 +45,11 @@ static int check_probe(const struct pfs_undo_job *job)
     if (!(err = pfs_client_ask_new(job->u->volume, request, &reply)))
         err = pfs_lsn_parse(pfs_json_string(reply, "pg_lsn"), &lsn);
     json_decref(reply);
-    if (err && err != PFS_ENOENT)
-        return err;
-    return lsn > between[0] && lsn <= between[1] ? 0 : refuse_stranger(job);
+    if (err)
+        return pfs_context(err,
+                           "--on isn't the server that %s follows, or its commit can't be read",
+                           job->live.branch.s);
+    return lsn >= between[0] && lsn < between[1] ? 0 : refuse_stranger(job);
 }
 
 int pfs_undo_source_begin(struct pfs_undo_job *job)
@@ -92,6 +94,7 @@ int pfs_undo_source_prepare(struct pfs_undo_job *job, struct pfs_pg_session *sql
              "where slot_name = any ($1) and active and database = current_database()",
              2, PFS_ARGS(slots, job->horizon))))
         return err;
-    pfs_undo_note(job, "nothing is taken back in tables that aren't followed, such as keyless ones");
+    pfs_undo_note(job,
+                  "nothing is taken back in tables that aren't followed, such as keyless ones");
     return pfs_pg_sql_rows(sql) ? 0 : refuse_stranger(job);
 }
