@@ -249,7 +249,7 @@ int pfs_client_call(struct pfs_client *client, const json_t *request, unsigned t
         await_turn();
     }
     if (is_old)
-        return pfs_fail(PFS_ENOTSUP, "the pageserver is too old to answer '%s' from here", op);
+        return pfs_because(PFS_REASON_UNKNOWN_OPERATION, op, pfs_fail(PFS_ENOTSUP, "too old"));
     if (fault == 0 || (refused_op && is(op, refused_op)))
         return pfs_fail(PFS_EIO, "the request is lost");
     answer = json_object();
