@@ -1,6 +1,6 @@
 #!/bin/bash
 # tier: full
-# The examples of the README, of the manual pages, and of the guides that need no systemd, do what
+# The examples of the manual pages, and of the guides that need no systemd, do what
 # they say. guides.t runs the others. They use fixed ports and leave servers running, so this test
 # has a network and processes of its own.
 if test $$ != 1 && unshare -npf --mount-proc true 2>/dev/null; then
@@ -27,7 +27,7 @@ try() {
     is "$code" 0 "$1" || { diag "$out"$'\n'"$err" && return 1; }
 }
 
-try README.md || bail 'see above'
+try docs/guides/tour.md || bail 'see above'
 is "$(grep -cx ' *1000' <<<"$out")" 4 '... every query counts 1000 rows'
 like "$out" "beside it: pagefs pg start -V $T/srv/served main --copy" '... import names its volume'
 outputs '... and nothing is left' '' ls -A "$T/srv"
