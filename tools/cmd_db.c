@@ -67,10 +67,12 @@ int cmd_db_request(const char *op, const struct cmd_db_fields *f, json_t **reque
 
     if (f->superuser)
         pfs_json_set_bool(r, "superuser", true);
-    if ((err = set_text(r, "name", f->name)) || (err = set_text(r, "from", f->from)) ||
-        (err = set_text(r, "to", f->to)) || (err = set_text(r, "database", f->database)) ||
-        (err = set_text(r, "role", f->role)) || (err = set_expiry(r, f->expires)) ||
-        (err = set_file(r, "mask", f->mask)))
+    if (f->checkpoint)
+        pfs_json_set_bool(r, "checkpoint", true);
+    if ((err = set_text(r, "max_age_ns", f->max_age)) || (err = set_text(r, "name", f->name)) ||
+        (err = set_text(r, "from", f->from)) || (err = set_text(r, "to", f->to)) ||
+        (err = set_text(r, "database", f->database)) || (err = set_text(r, "role", f->role)) ||
+        (err = set_expiry(r, f->expires)) || (err = set_file(r, "mask", f->mask)))
         return err;
     return set_file(r, "script", f->script);
 }
@@ -253,7 +255,7 @@ static const struct cmd create = {
             "The role owns the data, and is not a superuser. To keep it so, event triggers\n"
             "are disabled in the copy, and no function runs as a superuser: see pagefs-db(8).\n"
             "\n" CMD_GATEWAY_HELP,
-    .shared_options = "json from expires database role superuser mask",
+    .shared_options = "json from expires database role max-age checkpoint superuser mask",
     .run = run,
     .data = &(const struct db_call){"db.create", 1, print_created},
 };

@@ -6,9 +6,9 @@
 
 /* What users give for the fields of a request; NULL or false: nothing. */
 struct cmd_db_fields {
-    const char *name, *from, *to, *expires, *database, *role;
+    const char *name, *from, *to, *expires, *database, *role, *max_age;
     const char *mask, *script; /* files */
-    bool superuser;
+    bool checkpoint, superuser;
 };
 
 #define CMD_DB_OPTIONS(f)                                                                          \
@@ -21,6 +21,11 @@ struct cmd_db_fields {
         CMD_ROW("role", 'U', "NAME",                                                               \
                 "log in as this role of the source, with its privileges and settings",             \
                 .text = &(f)->role),                                                               \
+        CMD_ROW("max-age", 0, "SPAN",                                                              \
+                "accept data this old, such as 5min, to skip crash recovery",                      \
+                .text = &(f)->max_age),                                                            \
+        CMD_ROW("checkpoint", 0, NULL, "shorten crash recovery by a checkpoint on the source",     \
+                .flag = &(f)->checkpoint),                                                         \
         CMD_ROW("superuser", 'S', NULL, "make the role a superuser, if your token allows that",    \
                 .flag = &(f)->superuser)
 

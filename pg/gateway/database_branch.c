@@ -68,6 +68,11 @@ uint32_t pfs_db_id_in(const json_t *answer)
     return (uint32_t)pfs_json_uint(json_array_get(json_object_get(answer, "lineage"), 0), "id");
 }
 
+uint32_t pfs_db_parent_in(const json_t *answer)
+{
+    return (uint32_t)pfs_json_uint(json_array_get(json_object_get(answer, "lineage"), 1), "id");
+}
+
 static int check_volume(const struct pfs_db *db, const json_t *answer)
 {
     if (strcmp(pfs_json_string(answer, "uuid"), db->uuid) == 0)

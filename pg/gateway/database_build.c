@@ -154,21 +154,27 @@ static int start_and_set_up(struct pfs_db *db, const struct pfs_db_plan *plan,
     return pfs_db_role_set_up(l, plan->database, inherited, database);
 }
 
-/* Stop the masked server, and find the floor. */
-static int finish_mask(struct pfs_db *db, const struct pfs_db_view *view,
-                       const struct pfs_pg_cluster *c, pfs_lsn *floor)
+static int find_head(const struct pfs_db *db, const struct pfs_db_view *view, pfs_lsn *head)
 {
     json_t *answer = NULL;
-    int err;
+    int err = pfs_db_lineage(view->volume, db->branch, true, &answer);
 
-    pfs_db_server_stop(db, SIGINT);
-    if (!(err = pfs_mask_finish(c)) &&
-        !(err = pfs_db_lineage(view->volume, db->branch, true, &answer)))
-        err = pfs_lsn_parse(pfs_json_string(answer, "head"), floor);
+    if (!err)
+        err = pfs_lsn_parse(pfs_json_string(answer, "head"), head);
     if (!err && pfs_db_id_in(answer) != view->id)
         err = pfs_fail(PFS_ESTALE, "the database's branch was replaced meanwhile");
     json_decref(answer);
     return err;
+}
+
+/* Stop the masked server, and find the floor. */
+static int finish_mask(struct pfs_db *db, const struct pfs_db_view *view,
+                       const struct pfs_pg_cluster *c, pfs_lsn *floor)
+{
+    int err;
+
+    pfs_db_server_stop(db, SIGINT);
+    return (err = pfs_mask_finish(c)) ? err : find_head(db, view, floor);
 }
 
 /* *masks: it has come as far as the mask. */
@@ -293,4 +299,27 @@ int pfs_db_inspect(const struct pfs_db_caller *caller, struct pfs_db *origin, co
         pfs_db_reclaim(origin);
     json_decref(view.answer);
     return pfs_db_end_temp(temp, caller->volume, err);
+}
+
+int pfs_db_build_template(struct pfs_db *temp, const struct pfs_db_caller *caller,
+                          const char *source, uint64_t keep_ns, struct pfs_db_template *out)
+{
+    const struct pfs_db_plan plan = {.from = source, .point = source};
+    struct pfs_db_view view = {.volume = caller->volume};
+    struct pfs_pg_cluster cluster;
+    int err;
+
+    if (!(err = pfs_db_server_reserve(temp, PFS_DB_IN_TURN)) &&
+        !(err = create_branch(temp, caller, &plan, temp->role, &view)))
+        err = pfs_db_server_start(temp, &view, PFS_DB_TO_PREPARE, &cluster);
+    pfs_db_server_stop(temp, SIGINT);
+    if (!err && !(err = find_head(temp, &view, &out->lsn)) &&
+        !(err = pfs_db_save_expiry(temp, pfs_wall_ns() + keep_ns)) &&
+        !(err = pfs_db_apply_expiry(temp, &view)))
+        err = pfs_db_forget(temp, view.volume);
+    memcpy(out->branch, temp->branch, sizeof(out->branch));
+    out->id = view.id;
+    out->source_id = pfs_db_parent_in(view.answer);
+    json_decref(view.answer);
+    return err;
 }

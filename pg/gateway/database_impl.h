@@ -70,6 +70,7 @@ struct pfs_databases {
     struct pfs_db **dbs;
     size_t n;
     TAILQ_HEAD(pfs_db_queue, pfs_db) queue; /* those that wait for a place for their server */
+    struct pfs_db_source *sources;          /* of templates */
     unsigned servers, waiting, jobs;
     bool canceled;
     uint64_t starts, start_failures, refusals;
@@ -144,7 +145,7 @@ struct pfs_path pfs_db_mask_key(const struct pfs_db *db);
 struct pfs_path pfs_db_url(const struct pfs_db *db, const char *host, const char *role,
                            const char *password, const char *database);
 
-/* --- database_branch.c: from the fourth on, for the holder ------------------------------------ */
+/* --- database_branch.c: from the fifth on, for the holder ------------------------------------- */
 
 /* Send a request, which is taken, within a caller's scope. reply may be NULL. */
 int pfs_db_ask(const struct pfs_db_caller *caller, json_t *request, json_t **reply) PFS_MUST_USE;
@@ -152,6 +153,8 @@ int pfs_db_ask(const struct pfs_db_caller *caller, json_t *request, json_t **rep
 int pfs_db_lineage(const char *volume, const char *branch, bool head, json_t **out) PFS_MUST_USE;
 /* The branch's id in such an answer; 0: there is none. */
 uint32_t pfs_db_id_in(const json_t *answer);
+/* That of its parent. */
+uint32_t pfs_db_parent_in(const json_t *answer);
 /* Look up its branch. If it has none any more, its server is ended and it is forgotten. */
 int pfs_db_look(struct pfs_db *db, struct pfs_db_view *view) PFS_MUST_USE;
 /* The same for one that has had a branch. Errors: also PFS_ESTALE it has none. */
@@ -235,6 +238,15 @@ struct pfs_db_plan {
     const char *columns; /* that the mask was written for (mask.h); NULL: the mask is new */
     const char *roles;   /* as in a record; or NULL */
     uint64_t rotations;  /* the same */
+    uint32_t parent_id;  /* the branch that the point must be on; 0: any */
+};
+
+/* A recovered state of a branch; see database_template.c. */
+struct pfs_db_template {
+    char branch[PFS_REF_NAME_MAX + 1];
+    uint32_t id, source_id; /* 0: there is none */
+    pfs_lsn lsn;
+    uint64_t taken_ns; /* monotonic: it has all that its source had then */
 };
 
 /* What a database's branch has from its ancestors (database_heritage.c). */
@@ -277,6 +289,22 @@ int pfs_db_end_temp(struct pfs_db *temp, const char *volume, int err) PFS_MUST_U
 typedef int pfs_db_look_fn(const struct pfs_db_login *login, const char *database, void *ctx);
 int pfs_db_inspect(const struct pfs_db_caller *caller, struct pfs_db *origin, const char *point,
                    const char *database, pfs_db_look_fn *look, void *ctx) PFS_MUST_USE;
+
+/* Turn a new temporary database into a template that expires after keep_ns. All but out->taken_ns is
+ * set. After an error the caller discards the database. */
+int pfs_db_build_template(struct pfs_db *temp, const struct pfs_db_caller *caller,
+                          const char *source, uint64_t keep_ns,
+                          struct pfs_db_template *out) PFS_MUST_USE;
+
+/* --- database_template.c ---------------------------------------------------------------------- */
+
+/* Reserve the place of a new database's server, and find or make a template of the plan's point
+ * that was at most max_age_ns old at this call. If there can be none, *out is left as it is. */
+int pfs_db_reserve_with_template(struct pfs_db *db, const struct pfs_db_caller *caller,
+                                 const struct pfs_db_plan *plan, uint64_t max_age_ns,
+                                 struct pfs_db_template *out) PFS_MUST_USE;
+/* Forget all templates, once no job runs. */
+void pfs_db_templates_release(struct pfs_databases *d);
 
 /* --- database_reset.c: for the holder --------------------------------------------------------- */
 

@@ -265,6 +265,7 @@ static void destroy(struct pfs_databases *d)
         free(d->dbs[i]);
     }
     free(d->dbs);
+    pfs_db_templates_release(d);
     if (d->state)
         d->state->ops->destroy(d->state);
     if (d->run)

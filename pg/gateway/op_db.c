@@ -8,6 +8,7 @@
 #include "fs/api/follower_report.h"
 #include "pg/gateway/database_impl.h"
 #include "pg/gateway/mask.h"
+#include "pg/instance/branch_servers.h"
 
 #define NAME_MAX_BYTES 200 /* leaves room for the name of an earlier branch */
 
@@ -245,16 +246,41 @@ static struct pfs_path source_of(const struct call *c)
                                               : pfs_json_string(c->view.answer, "default"));
 }
 
-/* A role that is refused leaves no database, unless a mask would have to run again. */
-static int create_new(struct call *c, struct pfs_db_plan *plan)
+/* That costs production a burst of writes, so it isn't for a token that is confined. */
+static int checkpoint_source(const struct call *c, const char *source)
 {
-    struct pfs_path why;
-    int err = pfs_db_server_reserve(c->db, PFS_DB_IN_TURN);
+    int err;
 
-    (void)read_expiry(c->request, &plan->expires_ns); /* the wait doesn't count */
-    plan->roles = c->role.s;
-    if (err || (err = pfs_db_build(c->db, c->caller, plan, &c->view)) || !*c->role.s ||
-        !(err = pfs_db_add_role(c->db, &c->view, c->role.s)) || plan->script)
+    if (!pfs_json_bool(c->request, "checkpoint"))
+        return 0;
+    if (c->caller->subtree)
+        return pfs_fail(PFS_EACCES,
+                        "--checkpoint needs a token for the whole volume; try --max-age");
+    err = pfs_pg_servers_checkpoint(c->view.volume, source);
+    return err ? pfs_context(err, "--checkpoint") : 0;
+}
+
+/* A role that is refused leaves no database, unless a mask would have to run again. */
+static int create_new(struct call *c, struct pfs_db_plan plan)
+{
+    struct pfs_db_template shared = {0};
+    struct pfs_path point, why;
+    uint64_t max_age_ns = 0;
+    int err = checkpoint_source(c, plan.point);
+
+    (void)pfs_arg_uint(c->request, "max_age_ns", &max_age_ns);
+    if (!err)
+        err = max_age_ns
+                  ? pfs_db_reserve_with_template(c->db, c->caller, &plan, max_age_ns, &shared)
+                  : pfs_db_server_reserve(c->db, PFS_DB_IN_TURN);
+    if ((plan.parent_id = shared.id)) {
+        point = pfs_path("%s@%s", shared.branch, pfs_lsn_print(shared.lsn).s);
+        plan.point = point.s;
+    }
+    (void)read_expiry(c->request, &plan.expires_ns); /* the wait doesn't count */
+    plan.roles = c->role.s;
+    if (err || (err = pfs_db_build(c->db, c->caller, &plan, &c->view)) || !*c->role.s ||
+        !(err = pfs_db_add_role(c->db, &c->view, c->role.s)) || plan.script)
         return err;
     why = pfs_path("%s", pfs_err_message());
     (void)!pfs_db_remove(c->db, c->caller, &c->view);
@@ -277,7 +303,7 @@ static int create_held(struct call *c, json_t *answer)
         (c->view.id && (err = check_same(c, &plan))))
         return err;
     if (!c->view.id)
-        err = create_new(c, &plan);
+        err = create_new(c, plan);
     else if (!is_ready)
         err = pfs_db_rebuild(c->db, c->caller, &plan, &c->view);
     else if (expires)
@@ -511,6 +537,8 @@ const struct pfs_db_operation pfs_db_operations[] = {
                  {"expires_ns", PFS_FIELD_EXPIRY, "when it is deleted"},
                  {"ttl_ns", PFS_FIELD_SPAN, "the same, as a time from now"}, DATABASE, ROLE,
                  {"superuser", PFS_FIELD_BOOL, "make its role a superuser"},
+                 {"max_age_ns", PFS_FIELD_SPAN, "accept data this old, and share one recovery"},
+                 {"checkpoint", PFS_FIELD_BOOL, "have the source's server run a checkpoint first"},
                  {"mask", PFS_FIELD_TEXT, "rules or SQL that mask its data; needs `mask`"}}},
      create, PFS_DB_CREATE, one_database},
     {{"db.reset", .summary = "give a database the state of its source again, and keep its URL",

@@ -40,8 +40,9 @@ db_first() {
 
 # ---- to the first query --------------------------------------------------------------------------
 
+# db_once ROW [OPTION…]
 db_once() {
-    db_first once 'SELECT abalance FROM pgbench_accounts WHERE aid = 1'
+    db_first once 'SELECT abalance FROM pgbench_accounts WHERE aid = 1' "${@:2}"
     result "$1" "$took"
     quietly pagefs db delete once || die 'it is not deleted'
 }
@@ -54,7 +55,7 @@ db_from_busy() {
     for ((round = 0; round < rounds; round++)); do
         query CHECKPOINT
         sleep "$(calc "$seconds / 3")"
-        db_once "$1"
+        db_once "$@"
     done
     kill -ALRM "$clients"
     wait "$clients" || die "$(<"$T/spawn.$clients.log")"
@@ -66,6 +67,8 @@ case_db-create() {
     for ((round = 0; round < 3 * rounds; round++)); do db_once db-create-stopped; done
     pg_start "$db_data" $port || die 'the parent does not start'
     db_from_busy db-create-busy
+    db_first opener 'SELECT 1' --max-age 1min
+    db_from_busy db-create-shared --max-age 1min
     quietly pagefs -V "$db_work/shop" pg keep-warm main || die 'it is not kept warm'
     db_from_busy db-create-warm
     pg_stop "$db_data" || die 'the parent does not stop'

@@ -193,6 +193,7 @@ ROWS = [
     ("follow-wal", "  that WAL", "MiB", None),
     ("db-create-stopped", "db create, to the first query: from a stopped parent", "s", ("max", 0.3)),
     ("db-create-busy", "  from a busy one", "s", ("max", 1)),
+    ("db-create-shared", "  from a busy one, with --max-age 1min", "s", ("max", 0.5)),
     ("db-create-warm", "  from a busy one that is kept warm", "s", ("max", 1)),
     ("db-siblings", "Sibling databases, each written and queried", "", None),
     ("db-first", "  one of the first, to its first query", "s", None),

@@ -11,6 +11,7 @@ Usage: pagefs-db.sh create NAME [--from POINT] [--expires WHEN] [--database NAME
        pagefs-db.sh delete NAME
        pagefs-db.sh run [--from POINT] [--database NAME] [--role NAME] -- COMMAND [ARGUMENT...]
 
+create and run also take --max-age SPAN.
 These work like the commands of `pagefs db`; see pagefs-db(8). Set PAGEFS_URL, PAGEFS_TOKEN and,
 unless the gateway's certificate is a public one, PAGEFS_CA: the file or the text of its ca.pem.
 END
@@ -167,12 +168,12 @@ run() {
 
 verb=${1-} name='' fields=''
 case $verb in
-create) allowed='from expires database role' ;;
+create) allowed='from expires database role max-age' ;;
 url) allowed='database role' ;;
 reset) allowed=to ;;
 diff) allowed=database ;;
 delete) allowed='' ;;
-run) allowed='from database role' name=run/$(random 6) failed=125 misused=125 ;;
+run) allowed='from database role max-age' name=run/$(random 6) failed=125 misused=125 ;;
 -h | --help) usage && exit ;;
 *) usage >&2 && exit 2 ;;
 esac
@@ -187,6 +188,7 @@ while test $# -gt 0; do
         test $# -gt 1 || misuse "$1 needs a value"
         case $1:$2 in
         --expires:never | --expires:*[-:]*) add expires_ns "$2" ;;
+        --max-age:*) add max_age_ns "$2" ;;
         --expires:*) add ttl_ns "$2" ;;
         *) add "${1#--}" "$2" ;;
         esac

@@ -1,6 +1,6 @@
 #!/bin/bash
 # tier: full
-# A gateway on a follower tells its users when their data is old.
+# A gateway on a follower shares recoveries, and tells its users when their data is old.
 . "$(dirname "$0")/../lib.sh"
 . "$(dirname "$0")/../gateway_lib.sh"
 . "$(dirname "$0")/../gateway_db_lib.sh"
@@ -13,6 +13,21 @@ transfer && catches_up
 run pagefs db create fresh
 is "$code $err" '0 ' 'a database is created without a warning'
 is "$("$PGBIN/psql" "$out" -XAtc "$digest")" "$(sql "$port" "$digest")" "... with production's data"
+
+# copy NAME [OPTION…]: create a database, and print its digest.
+copy() { "$PGBIN/psql" "$(pagefs db create "$@")" -XAtc "$digest"; }
+parent() { pagefs db list -H | awk -F'\t' -v name="$1" '$1 == name { print $2 }'; }
+old=$(sql "$port" "$digest")
+copy a --max-age 1h >"$T/a" &
+is "$(copy b --max-age 1h)" "$old" 'with --max-age' && wait $!
+is "$(parent a)" "$(parent b | grep temp)" '... simultaneous copies share one recovery'
+transfer && catches_up
+new=$(sql "$port" "$digest")
+is "$(copy c --max-age 1h)" "$old" '... and so does a later one'
+is "$(copy d --max-age 1s)" "$new" '... unless that is too old for it'
+quietly pagefs db reset c
+is "$(copy c)" "$new" '... and a reset is current'
+fails 1 'max.age' 'an age that is none' pagefs db create e --max-age soon
 kill_agent && wait_for 60 has_problem "doesn't report"
 tells 0 'stopped following production, and is current as of 20' 'old data is reported' \
     pagefs db create stale
