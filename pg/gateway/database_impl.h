@@ -290,8 +290,8 @@ typedef int pfs_db_look_fn(const struct pfs_db_login *login, const char *databas
 int pfs_db_inspect(const struct pfs_db_caller *caller, struct pfs_db *origin, const char *point,
                    const char *database, pfs_db_look_fn *look, void *ctx) PFS_MUST_USE;
 
-/* Turn a new temporary database into a template that expires after keep_ns. All but out->taken_ns is
- * set. After an error the caller discards the database. */
+/* Turn a new temporary database into a template that expires after keep_ns. All but out->taken_ns
+ * is set. After an error the caller discards the database. */
 int pfs_db_build_template(struct pfs_db *temp, const struct pfs_db_caller *caller,
                           const char *source, uint64_t keep_ns,
                           struct pfs_db_template *out) PFS_MUST_USE;

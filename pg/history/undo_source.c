@@ -1,7 +1,7 @@
 /* What it takes to run an undo on the source of a follower.
  *
  * A physical follower has the source's OIDs, XIDs and row positions, so the script is the same.
- * A logical one shares only names and values. There the rehearsal vouches for every row whose writer
+ * A logical one shares only names and values. There the rehearsal vouches for each row whose writer
  * had ended before the follower caught up; undo_horizon() makes all other rows conflicts. */
 #include <string.h>
 

@@ -122,6 +122,6 @@ undoes_on_source() {
     sql "$port" "${err##*database postgres: }"
     says 'Took transaction' '... and then runs on production' \
         pagefs pg undo "$xid" --apply --on "$on"
-    is "$(sql "$port" 'select sum(price), sum(stock) from item')" '55|16' '... where later work stays'
+    is "$(sql "$port" 'select sum(price), sum(stock) from item')" '55|16' '... keeping later work'
     fails 1 'already taken back' '... and only once' pagefs pg undo "$xid" --apply --on "$on"
 }
