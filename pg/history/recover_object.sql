@@ -6,6 +6,12 @@ SET default_tablespace = '';
 CREATE FUNCTION pg_temp.pattern(name text) RETURNS text LANGUAGE sql AS
     $$ SELECT '"' || replace(name, '"', '""') || '"' $$;
 
+-- A logical follower has copied some tables only once, before it subscribed to the others.
+CREATE TEMP VIEW unfollowed AS SELECT c.oid, relnamespace,
+    c.oid::regclass || ' isn''t followed, so it lacks production''s changes since the copy' AS note
+FROM pg_class c JOIN pg_subscription s ON starts_with(subname, 'pagefs_follow_') AND c.oid < s.oid
+WHERE relkind IN ('r', 'm') AND c.oid NOT IN (SELECT srrelid FROM pg_subscription_rel);
+
 -- The copy has the rows of all partitions and children, and the primary key. It depends on nothing
 -- but types. A column becomes text unless today's database has its type, with the same labels.
 CREATE FUNCTION pg_temp.recover_table(rel regclass, new text, types text[])
@@ -18,6 +24,8 @@ BEGIN
     IF c.relpersistence = 'u' THEN
         RETURN QUERY VALUES ('note', rel || ' is unlogged, so its rows aren''t in the history');
     END IF;
+    RETURN QUERY SELECT 'note', note FROM pg_temp.unfollowed
+        WHERE oid = rel OR oid IN (SELECT relid FROM pg_partition_tree(rel));
     FOR a IN SELECT attname, coalesce(nullif(typbasetype, 0), atttypid) base, typtype, typtypmod
         FROM pg_attribute JOIN pg_type t ON t.oid = atttypid
         WHERE attrelid = rel AND attnum > 0 ORDER BY attnum
@@ -56,6 +64,7 @@ DECLARE
 BEGIN
     new := coalesce(new, old);
     kind := 'note';
+    RETURN QUERY SELECT kind, note FROM pg_temp.unfollowed WHERE relnamespace = id;
     FOR statement, words IN
         SELECT format(CASE WHEN c.relispartition THEN 'ALTER TABLE %2$s DETACH PARTITION %1$s'
                 ELSE 'ALTER TABLE %s NO INHERIT %s' END, c.oid::regclass, p.oid::regclass),

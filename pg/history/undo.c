@@ -161,6 +161,9 @@ static int apply(struct pfs_undo_job *job)
         err = pfs_undo_source_prepare(job, sql);
     if (!err)
         err = pfs_undo_play(job, sql);
+    if (err == PFS_EIO && job->u->on && sql && strcmp(pfs_pg_sql_state(sql), "42501") == 0)
+        err = pfs_fail(err, "%s; name a role in --on that may do this, such as a superuser",
+                       pfs_path("%s", pfs_err_message()).s);
     pfs_pg_sql_close(&sql);
     pfs_json_set_uint(job->result, "batches", job->committed_batches);
     json_object_set_new(job->result, "applied",

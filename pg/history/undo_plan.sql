@@ -229,7 +229,9 @@ CREATE FUNCTION pg_temp.undo_doubts(t pg_temp.undo_tables)
 RETURNS TABLE (id int8, reason text, is_known bool) LANGUAGE plpgsql AS $$
 BEGIN
     RETURN QUERY EXECUTE format($query$
-        SELECT id, CASE WHEN same THEN 'it was written again, with the same values'
+        SELECT id, CASE WHEN pg_temp.undo_horizon() IS NOT NULL
+                THEN 'it was just written, or an older transaction is still open; try again'
+            WHEN same THEN 'it was written again, with the same values'
             WHEN changed IS NULL THEN 'it may have been replaced; merge goes by its values'
             ELSE 'it was written again, in the same columns' END, changed IS NOT NULL
         FROM pg_temp.undo_options o, pg_temp.undo_work_%s w, LATERAL (

@@ -71,6 +71,22 @@ int pfs_undo_source_begin(struct pfs_undo_job *job)
     return live->is_logical ? 0 : check_probe(job);
 }
 
+static int note_unfollowed(struct pfs_undo_job *job)
+{
+    char names[1024];
+    const int err =
+        pfs_pg_sql(job->sides[PFS_UNDO_NOW].sql,
+                   "select left(string_agg(oid::regclass::text, ', '), 200) from pg_class "
+                   "where relkind = 'r' and relpersistence = 'p' and oid >= 16384 and "
+                   "oid not in (select srrelid from pg_subscription_rel)",
+                   NULL, names, sizeof(names));
+
+    if (!err && *names)
+        pfs_undo_note(
+            job, pfs_path("nothing is taken back in tables that aren't followed: %s", names).s);
+    return err;
+}
+
 int pfs_undo_source_prepare(struct pfs_undo_job *job, struct pfs_pg_session *sql)
 {
     const char *database = pfs_pg_sql_database(sql);
@@ -94,7 +110,5 @@ int pfs_undo_source_prepare(struct pfs_undo_job *job, struct pfs_pg_session *sql
              "where slot_name = any ($1) and active and database = current_database()",
              2, PFS_ARGS(slots, job->horizon))))
         return err;
-    pfs_undo_note(job,
-                  "nothing is taken back in tables that aren't followed, such as keyless ones");
-    return pfs_pg_sql_rows(sql) ? 0 : refuse_stranger(job);
+    return pfs_pg_sql_rows(sql) ? note_unfollowed(job) : refuse_stranger(job);
 }

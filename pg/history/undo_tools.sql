@@ -91,12 +91,22 @@ CREATE FUNCTION pg_temp.undo_xids(runs jsonb) RETURNS SETOF int8 LANGUAGE sql AS
 CREATE FUNCTION pg_temp.undo_horizon() RETURNS xid STABLE LANGUAGE sql AS
     $$ SELECT current_setting('pagefs.horizon', true)::xid $$;
 
+-- Earlier runs for these transactions and tables.
+CREATE TEMP TABLE undo_earlier (xid int8, rel oid, mark text, same_rows bool);
+CREATE FUNCTION pg_temp.undo_refuse_repeat(e pg_temp.undo_earlier, place text) RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    RAISE 'transaction % was already taken back in %; --table chooses others. '
+        'To repeat it there, which doubles rows without a key, first run: '
+        'SELECT pg_replication_origin_drop(%)', e.xid, place, quote_literal(e.mark);
+END $$;
+
 -- Check that this is the right database, and record that the transactions are taken back in these
--- tables; 0 stands for the schema. Different conditions may overlap, which only a key can show.
+-- tables; 0 stands for the schema.
 CREATE PROCEDURE pg_temp.undo_begin(system int8, db oid, tables oid[], xids jsonb, condition text,
     run text, done int8, overwrite bool, merge bool, skip bool) LANGUAGE plpgsql AS $$
 DECLARE
-    suffix text := '_' || pg_temp.undo_hash(condition); old record;
+    suffix text := '_' || pg_temp.undo_hash(condition);
     is_logical bool := pg_temp.undo_horizon() IS NOT NULL; prefix text := 'pagefs_undo_';
 BEGIN
     IF is_logical THEN
@@ -107,23 +117,18 @@ BEGIN
         RAISE 'transaction % didn''t run in this database', xids->0->0;
     END IF;
     INSERT INTO pg_temp.undo_options
-    VALUES (overwrite, merge, skip, ((xids->0->>0)::int8 % 4294967296)::text::xid, run, done);
+    VALUES (overwrite, merge, skip AND NOT is_logical,
+            ((xids->0->>0)::int8 % 4294967296)::text::xid, run, done);
     IF done <> coalesce((SELECT pg_temp.undo_numbers('at_' || run)), 0) THEN
         RAISE 'batches were committed since this SQL was made; run pagefs pg undo again';
     END IF;
     IF done > 0 THEN RETURN; END IF;
-    FOR old IN SELECT * FROM pg_temp.undo_marks(prefix)
-        WHERE rel = ANY (tables) AND xid IN (SELECT pg_temp.undo_xids(xids)) AND
-            ((part = suffix) IS NOT FALSE OR NOT is_logical AND
-             NOT EXISTS (SELECT FROM pg_index WHERE indrelid = rel AND indisprimary))
-    LOOP
-        RAISE 'transaction % was already taken back in %; --table chooses others. '
-            'To repeat it there, which doubles rows without a key, first run: '
-            'SELECT pg_replication_origin_drop(%)', old.xid,
-            CASE WHEN is_logical THEN 'one of these tables' WHEN old.rel = 0 THEN 'the schema'
-                 ELSE 'table ' || old.rel::regclass END,
-            quote_literal(old.mark);
-    END LOOP;
+    INSERT INTO pg_temp.undo_earlier SELECT xid, rel, mark, (part = suffix) IS NOT FALSE
+    FROM pg_temp.undo_marks(prefix)
+    WHERE rel = ANY (tables) AND xid IN (SELECT pg_temp.undo_xids(xids));
+    PERFORM pg_temp.undo_refuse_repeat(e, CASE WHEN is_logical THEN 'one of these tables'
+        WHEN rel = 0 THEN 'the schema' ELSE 'table ' || rel::regclass END)
+    FROM pg_temp.undo_earlier e WHERE same_rows;
     PERFORM pg_replication_origin_create(concat(prefix, list, '_', t, suffix))
     FROM unnest(tables) t, (
         SELECT string_agg((CASE WHEN i % 64 = 0 THEN x ELSE step END)::text, '+' ORDER BY x) list
@@ -232,6 +237,7 @@ DECLARE
     rel regclass := coalesce(id, to_regclass(name)); c jsonb; a pg_attribute; bad text;
     fields text[] := '{}'; known name[] := '{}'; key int2[] := '{}'; key_match text;
     names name[] := '{}';
+    earlier pg_temp.undo_earlier := (SELECT e FROM pg_temp.undo_earlier e WHERE e.rel = id LIMIT 1);
 BEGIN
     IF pg_temp.undo_horizon() IS NOT NULL THEN
         rel := to_regclass(name); id := NULL; pages := NULL; file := pg_relation_filenode(rel);
@@ -280,6 +286,11 @@ BEGIN
                     (opcfamily, opcintype, opcintype, 3)
     WHERE indrelid = rel AND indisprimary AND NOT indisexclusion
     HAVING array_agg(attnum ORDER BY attnum) = key;
+    -- Different conditions may overlap, which only a key can show.
+    IF earlier.mark IS NOT NULL AND
+       NOT EXISTS (SELECT FROM pg_index WHERE indrelid = rel AND indisprimary) THEN
+        PERFORM pg_temp.undo_refuse_repeat(earlier, 'table ' || rel);
+    END IF;
     -- Postgres remembers what a new column has in old rows, but only until the table is rewritten.
     INSERT INTO pg_temp.undo_tables
         (n, rel, family, moved, pages, known, fields, key_match, doubtful)

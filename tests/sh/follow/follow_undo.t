@@ -4,10 +4,12 @@
 . "$(dirname "$0")/../lib.sh"
 . "$(dirname "$0")/../follow.sh"
 
-production 'wal_level = logical' 'max_slot_wal_keep_size = 1GB'
+production 'wal_level = logical' 'max_slot_wal_keep_size = 1GB' 'max_prepared_transactions = 1'
 url=postgresql://app:$secret@127.0.0.1:$port/postgres other=$(free_port)
 undo() { pagefs pg undo "$xid" --apply --on "$url" "$@"; }
-sql "$port" 'grant create on schema public to app'
+sql "$port" 'grant create on schema public to app; set role app;
+    create table visit as select generate_series(1, 2) n; create table stale as table visit;
+    alter table visit replica identity full'
 pg_start "$T/plain/base" "$other" archive_mode=off || bail 'no copy'
 refuses_copy() {
     fails 1 "isn't the server that main follows" 'a copy of production is refused' \
@@ -20,13 +22,20 @@ sql "$port" 'truncate item restart identity' && xid=$(last_xid truncate)
 refuses_copy
 ok 'a TRUNCATE is taken back through logical replication' undo
 is "$(sql "$port" 'insert into item (price) values (0) returning id')" 11 '... with its sequence'
-sql "$port" 'update item set price = -1' && xid=$(last_xid update)
+sql "$port" "begin; select from txid_current(); prepare transaction 'old'"
+sql "$port" 'update item set price = -1; delete from visit' && xid=$(last_xid update)
+fails 1 'conflicts: 11' "rows aren't skipped for an old open transaction" undo --on-conflict skip
+sql "$port" "rollback prepared 'old'"
+ok 'some rows without a key come back' undo -t visit --where 'n = 1'
+fails 1 'already taken back in table public.visit' '... only once' undo -t visit --where 'n < 3'
 for price in 5 -1; do sql "$port" "update item set price = $price where id = 2"; done
-fails 1 "can't be skipped" 'a conflict that only the follower sees' undo --on-conflict skip
-ok '... can be left out' undo --where 'id <> 2'
+fails 1 "can't be skipped" 'a conflict that only the follower sees' undo -t item --on-conflict skip
+ok '... can be left out' undo -t item --where 'id <> 2'
 says 'on the source of main' 'pg recover' \
     pagefs pg recover "main@before-xid:$xid" -t item --as earlier --on "$url"
 is "$(sql "$port" 'table item except table earlier')" '2|-1|1' '... reaches production too'
+is "$(pagefs pg recover "main@before-xid:$xid" -t stale --as old --on "$url" 2>&1 |
+    grep -c "stale isn't followed")" 1 '... and says if a table was only copied'
 quietly pagefs unfollow "$m" && quietly pagefs umount "$m"
 
 m=$T/physical
