@@ -69,7 +69,7 @@ int pfs_live_server_find(const char *volume, const char *branch, const char *url
     if (url && !follows)
         return pfs_fail(PFS_EINVAL,
                         "--on is for a branch that follows a server, and %s doesn't; "
-                        "see `pagefs follow --help`",
+                        "pg recover --branch FOLLOWER brings its tables to production",
                         name);
     out->url = url;
     out->is_logical = follows && mark.is_logical;

@@ -230,7 +230,8 @@ RETURNS TABLE (id int8, reason text, is_known bool) LANGUAGE plpgsql AS $$
 BEGIN
     RETURN QUERY EXECUTE format($query$
         SELECT id, CASE WHEN pg_temp.undo_horizon() IS NOT NULL
-                THEN 'it was just written, or an older transaction is still open; try again'
+                THEN 'it was just written, or an older transaction is still open; try again' ||
+                    CASE WHEN same THEN '' ELSE ', or merge by its values' END
             WHEN same THEN 'it was written again, with the same values'
             WHEN changed IS NULL THEN 'it may have been replaced; merge goes by its values'
             ELSE 'it was written again, in the same columns' END, changed IS NOT NULL
