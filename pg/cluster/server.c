@@ -368,7 +368,10 @@ static bool is_gone(pid_t pid)
 
 int pfs_pg_server_shut_down(pid_t pid, int signal)
 {
-    if (pid > 0 && (kill(pid, signal) != 0 || kill(pid, SIGCONT) != 0) && errno != ESRCH)
+    /* A server that `pagefs ha` has paused must not write, as a clean shutdown would. */
+    const bool resumes = signal != SIGINT && signal != SIGTERM;
+
+    if (pid > 0 && (kill(pid, signal) || (resumes && kill(pid, SIGCONT))) && errno != ESRCH)
         return pfs_fail_errno(errno, "stopping process %d", (int)pid);
     return 0;
 }

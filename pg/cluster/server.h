@@ -86,8 +86,8 @@ int pfs_pg_server_spawn(const struct pfs_pg_cluster *c, const struct pfs_pg_sett
 int pfs_pg_server_wait(const struct pfs_pg_cluster *c, const struct pfs_pg_child *child,
                        bool (*interrupted)(void), struct pfs_pg_server *out) PFS_MUST_USE;
 
-/* Tell a server to shut down, even if it is paused, and don't wait. signal: SIGTERM (smart), SIGINT
- * (fast) or SIGQUIT (immediate). Succeeds if it has ended, or pid is 0. */
+/* Tell a server to shut down, and don't wait. signal: SIGTERM (smart), SIGINT (fast) or SIGQUIT
+ * (immediate), which also ends a paused one. Succeeds if it has ended, or pid is 0. */
 int pfs_pg_server_shut_down(pid_t pid, int signal);
 /* The same, and wait up to `seconds` until it has ended; signal 0 only waits. Errors: PFS_EBUSY. */
 int pfs_pg_server_stop(pid_t pid, int signal, unsigned seconds) PFS_MUST_USE;
