@@ -121,7 +121,7 @@ fi
 echo
 sort -u "$progress/remarks"
 cat <<END
-Autovacuum and JIT are off on all systems; what isn't named has Postgres' default.
+JIT is off, and so is autovacuum unless a row says sustained; what isn't named has its default.
 Postgres' files are read into the kernel's cache first, unless a row says cold. Then the mount is
 new, and the files below it are dropped from that cache. Each measurement begins after a checkpoint,
 and when pagefs has finished flushing and merging what was written before.
