@@ -3,6 +3,7 @@
 # Sourced after lib.sh.
 need_postgres
 need jq
+# shellcheck source=tests/sh/bank.sh
 . "$(dirname "${BASH_SOURCE[0]}")/bank.sh"
 port=$(free_port) prod=$T/prod m=$T/m secret=s3cret-of-$$
 export PAGEFS_VOLUME=$m
