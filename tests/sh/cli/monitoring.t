@@ -66,7 +66,8 @@ while read -r query; do
 done < <(
     jq -r '.panels[].targets[].expr' "$files/grafana.json" |
         sed 's/[$]instance/.*/g; s/[$]__rate_interval/1m/g'
-    grep -o 'pagefs_[a-z_]*' "$files/alerts.yml"
+    # Only a follower has its metrics: see follow_gateway.t.
+    grep -o 'pagefs_[a-z_]*' "$files/alerts.yml" | grep -v pagefs_follower_
 )
 
 # ---- top, and problems ---------------------------------------------------------------------------

@@ -7,9 +7,15 @@
 . "$(dirname "$0")/../follow.sh"
 
 production 'wal_keep_size = 64MB'
+metrics=127.0.0.1:$(free_port)
+mkvol "$m.pagefs" && mount_vol "$m.pagefs" "$m" -o "branch=main,metrics=$metrics" || bail 'no mount'
 quietly follow "postgresql://app:$secret@127.0.0.1:$port" && gateway_start --volume "shop=$m" ||
     bail 'no gateway'
 transfer && catches_up
+while read -r name; do
+    ok "the alerts' $name has a value" \
+        grep -E "^$name [0-9]" <(curl -sf --noproxy '*' "http://$metrics/metrics")
+done < <(grep -o 'pagefs_follower_[a-z_]*' "$top/packaging/monitoring/alerts.yml")
 run pagefs db create fresh
 is "$code $err" '0 ' 'a database is created without a warning'
 is "$("$PGBIN/psql" "$out" -XAtc "$digest")" "$(sql "$port" "$digest")" "... with production's data"
