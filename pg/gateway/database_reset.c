@@ -213,8 +213,7 @@ static int build_and_swap(struct pfs_db *db, struct pfs_db *temp,
     pfs_db_lend(db);
     err = pfs_db_build(temp, caller, &plan, &built);
     pfs_db_reclaim(db);
-    is_child = pfs_json_uint(json_array_get(json_object_get(built.answer, "lineage"), 1), "id") ==
-               view->id;
+    is_child = pfs_db_parent_in(built.answer) == view->id;
     json_decref(built.answer);
     json_decref(storage);
     if (err || (err = pfs_db_look_again(db, view)))
