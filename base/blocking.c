@@ -4,6 +4,7 @@
 
 static _Thread_local pfs_blocking_cb *expected;
 static _Thread_local void *expected_ctx;
+static _Thread_local bool memory_only;
 
 void pfs_blocking_expect(pfs_blocking_cb *cb, void *ctx)
 {
@@ -19,6 +20,16 @@ void pfs_blocking(void)
         expected = NULL;
         cb(expected_ctx);
     }
+}
+
+void pfs_memory_only(bool on)
+{
+    memory_only = on;
+}
+
+bool pfs_is_memory_only(void)
+{
+    return memory_only;
 }
 
 void pfs_mutex_lock(pthread_mutex_t *mu)

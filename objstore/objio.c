@@ -108,6 +108,10 @@ static int read_some(struct pfs_obj_file *file, uint64_t off, size_t len, void *
     const size_t in_chunk = (size_t)pfs_min64(len, PFS_OBJ_CHUNK - off % PFS_OBJ_CHUNK);
     int err = 0;
 
+    if (pfs_is_memory_only()) {
+        *done = in_chunk;
+        return read_cache(file, off, in_chunk, buf) ? 0 : PFS_EAGAIN;
+    }
     for (*done = 0; !err && *done == 0;) {
         struct pfs_objio_part *part =
             pfs_objio_part_get(file->io, &file->object, off / PFS_OBJ_CHUNK);
@@ -136,7 +140,7 @@ static int obj_pread(struct pfs_file *base, void *buf, size_t len, uint64_t off)
     size_t done;
     int err = 0;
 
-    if (len > 0)
+    if (len > 0 && !pfs_is_memory_only())
         pfs_ahead(file, off / PFS_OBJ_CHUNK, (off + len - 1) / PFS_OBJ_CHUNK + 1);
     for (; len > 0 && !err; len -= done, off += done, buf = (char *)buf + done)
         err = read_some(file, off, len, buf, &done);

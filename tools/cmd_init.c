@@ -36,24 +36,27 @@ static void say(const char *path, const struct pfs_volume_info *info, const stru
     printf("Mount it with: mount -t pagefs %s DIRECTORY -o branch=main\n", pfs_shown(path));
 }
 
-static int make(char **argv, const char *path, uint32_t page_size, bool quiet)
+static int make(char **argv, const char *path, uint32_t page_size, bool moves, bool quiet)
 {
     struct pfs_catalog catalog;
     struct pfs_volume_dir *volume_dir;
+    int err;
 
     /* Read the new volume back and print it, which proves that it can be read. */
     if (pfs_volume_dir_create(path, page_size) ||
-        pfs_volume_dir_open(path, PFS_VOLUME_PEEK, 0, &volume_dir))
+        pfs_volume_dir_open(path, PFS_VOLUME_READ, 0, &volume_dir))
         return cmd_fail(argv, CMD_FAILED);
     if (pfs_volume_dir_catalog(volume_dir, &catalog)) {
         pfs_volume_dir_close(volume_dir);
         return cmd_fail(argv, CMD_FAILED);
     }
-    if (!quiet)
+    catalog.delta_moves = moves;
+    err = moves ? pfs_catalog_write(pfs_volume_dir_io(volume_dir), &catalog) : 0;
+    if (!err && !quiet)
         say(path, pfs_volume_dir_info(volume_dir), &catalog);
     pfs_catalog_release(&catalog);
     pfs_volume_dir_close(volume_dir);
-    return CMD_OK;
+    return err ? cmd_fail(argv, CMD_FAILED) : CMD_OK;
 }
 
 /* Print how to mount the volume, without any keys. */
@@ -90,7 +93,7 @@ static int run(const struct cmd *cmd, int argc, char **argv)
 {
     const char *options = NULL;
     uint32_t page_size = PFS_PAGE_SIZE_DEFAULT;
-    bool quiet = false, keep_journal = false, ignored;
+    bool quiet = false, keep_journal = false, no_moves = false, ignored;
     const struct pfs_option table[] = {
         {"page-size", 'p', "N",
          "page size: 4096, 8192 (default), 16384, 32768, 65536, or 4k to 64k; it can't be changed "
@@ -103,6 +106,10 @@ static int run(const struct cmd *cmd, int argc, char **argv)
          "which `pagefs recover` can rebuild the volume. It takes the space of everything ever "
          "written, compressed",
          .flag = &keep_journal},
+        {"no-delta-moves", 0, NULL,
+         "keep the volume readable by pagefs 0.3 and older, at the cost of a larger history. One "
+         "in object storage always begins that way",
+         .flag = &no_moves},
         {"quiet", 'q', NULL, "print only errors", .flag = &quiet},
         {"verbose", 'v', .flag = &ignored}, /* mkfs(8) passes it on */
         {NULL, 'V', .version = true},       /* as for every mkfs(8) */
@@ -119,7 +126,7 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     return options || keep_journal
                ? cmd_usage_error(cmd, argv,
                                  "-o and --keep-journal are only for volumes in object storage")
-               : make(argv, path, page_size, quiet);
+               : make(argv, path, page_size, !no_moves, quiet);
 }
 
 const struct cmd cmd_init = {

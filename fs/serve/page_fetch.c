@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/blocking.h"
 #include "base/bytes.h"
 
 /* A fetch that uses the disk. Indexes, and the bits of sets of pages, count from `base`. */
@@ -38,6 +39,12 @@ static int next_page(struct pfs_answer *answer, const struct pfs_key *key, pfs_l
                : err;
 }
 
+static int call_server(struct pfs_caller *caller, uint32_t branch, const struct pfs_call *call,
+                       struct pfs_reply *reply)
+{
+    return pfs_is_memory_only() ? PFS_EAGAIN : pfs_call_read(caller, branch, call, reply);
+}
+
 static int fetch_plainly(struct pfs_caller *caller, const struct pfs_page_query *q,
                          const struct pfs_key *first, unsigned n, struct pfs_version *pages,
                          void **memory)
@@ -45,7 +52,7 @@ static int fetch_plainly(struct pfs_caller *caller, const struct pfs_page_query 
     const struct pfs_call call = {
         .kind = PFS_CALL_PAGES, .count = n, .from = *first, .lsn = q->lsn};
     struct pfs_reply reply;
-    int err = pfs_call_read(caller, q->branch, &call, &reply);
+    int err = call_server(caller, q->branch, &call, &reply);
 
     if (err)
         return err;
@@ -98,7 +105,7 @@ static int ask(struct fetch *f, uint64_t data, uint64_t digests, void **memory)
                                   .lsn = f->query->lsn};
     struct pfs_reply reply;
     uint64_t to_store = 0;
-    int err = pfs_call_read(s->caller, f->query->branch, &call, &reply);
+    int err = call_server(s->caller, f->query->branch, &call, &reply);
 
     if (err)
         return err;
@@ -183,6 +190,8 @@ static int learn(struct fetch *f, unsigned at, unsigned n, void **memory)
     f->known = pfs_page_index_get(s->index, f->query, &f->base, s->most, f->digests);
     if ((f->missing & ~f->known) == 0 && n == 1)
         return 0;
+    if (pfs_is_memory_only())
+        return PFS_EAGAIN;
     present = pfs_disk_pages_present(s->disk, branch, &first, n, n > 1) << at;
     if ((f->missing & ~f->known) == 0)
         return 0;

@@ -272,6 +272,8 @@ static struct pfs_page_batch *get(struct pfs_read_ahead *ra, const struct pfs_pa
 {
     struct pfs_page_batch *b;
 
+    if (pfs_is_memory_only() && (!(b = find(ra, q, key)) || b->progress != ARRIVED))
+        return create(ra, q, key, 1);
     while ((b = find(ra, q, key)) != NULL) {
         atomic_fetch_add(&b->refs, 1);
         if (b->progress == ARRIVED || (b->progress == WANTED && b->query.lsn == q->lsn))
@@ -305,7 +307,7 @@ int pfs_read_ahead_page(struct pfs_read_ahead *ra, const struct pfs_page_query *
         err = fetch(ra, b);
         pthread_mutex_lock(&ra->mu);
     }
-    if (b && !err) {
+    if (b && !err && !pfs_is_memory_only()) {
         if (b->read == 0)
             go_on(ra, q, b);
         b->read |= UINT64_C(1) << (key->b - b->first);

@@ -20,8 +20,10 @@
 #include <string.h>
 
 #include "fs/store/file_pool.h"
+#include "fs/store/layer_indexes.h"
 
 #define SHARDS       8
+#define INDEX_FACTOR 8
 #define BLOCK_USUAL  (16 * 1024)
 #define BLOCK_CHARGE (sizeof(struct pfs_block) + 2 * sizeof(void *)) /* with malloc's overhead */
 #define FRESH_PART   4  /* fresh blocks may keep a quarter of the memory from hot ones */
@@ -53,6 +55,7 @@ struct whole {
     size_t mask; /* table size - 1; the size is a power of two */
     atomic_uint_fast64_t next_owner;
     struct pfs_file_pool *files;
+    struct pfs_layer_indexes indexes;
 };
 
 struct pfs_block_cache {
@@ -246,6 +249,7 @@ static void destroy_whole(struct whole *w)
     }
     if (w->files)
         pfs_file_pool_destroy(w->files);
+    pthread_mutex_destroy(&w->indexes.mu);
     free(w);
 }
 
@@ -259,6 +263,8 @@ static struct whole *create_whole(size_t max_bytes)
         return NULL;
     memset(w, 0, sizeof(*w));
     complete = pfs_file_pool_create(0, &w->files) == 0;
+    pthread_mutex_init(&w->indexes.mu, NULL);
+    w->indexes.max_bytes = max_bytes * INDEX_FACTOR;
     w->shard_max = max_bytes / SHARDS;
     while (buckets < w->shard_max / BLOCK_USUAL)
         buckets *= 2;
@@ -331,6 +337,11 @@ void pfs_block_cache_destroy(struct pfs_block_cache *cache)
 struct pfs_file_pool *pfs_block_cache_files(struct pfs_block_cache *cache)
 {
     return cache->whole->files;
+}
+
+struct pfs_layer_indexes *pfs_block_cache_indexes(struct pfs_block_cache *cache)
+{
+    return &cache->whole->indexes;
 }
 
 uint64_t pfs_block_cache_owner(struct pfs_block_cache *cache)

@@ -12,6 +12,7 @@
 
 struct pfs_block_cache;
 struct pfs_file_pool;
+struct pfs_layer_indexes;
 
 struct pfs_block {
     uint64_t owner; /* number of the layer in this process, never reused */
@@ -42,6 +43,9 @@ void pfs_block_cache_destroy(struct pfs_block_cache *cache); /* asserts that not
 
 /* The open files of the cached blocks. */
 struct pfs_file_pool *pfs_block_cache_files(struct pfs_block_cache *cache);
+
+/* The indexes of those files, which may take eight times the cache's size. */
+struct pfs_layer_indexes *pfs_block_cache_indexes(struct pfs_block_cache *cache);
 
 /* A new, unique owner number. */
 uint64_t pfs_block_cache_owner(struct pfs_block_cache *cache);

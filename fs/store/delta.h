@@ -1,12 +1,19 @@
-/* Deltas: the ranges of a page that differ from its previous version.
+/* Deltas: how a page differs from its previous version. A delta is a sequence of steps, applied in
+ * order, so two deltas in a row are one. Numbers are little-endian.
  *
- *   a sequence of ranges, ascending, not touching:  off u16 | len u16 | len bytes
+ *   range   off u16    | len u16   | len bytes
+ *   moves   0xffff u16 | 6 * n u16 | n times: to u16 | from u16 | len u16
  *
- * Postgres rewrites the last page of its WAL with each commit, adding a little. As deltas this
- * costs hundreds of bytes per commit instead of 8 KiB. */
+ * Postgres rewrites the last page of its WAL with each commit, adding a little: that is a range.
+ * Pruning a heap page, or inserting into an index page, shifts bytes: those are moves. All moves of
+ * a step copy from the page as it was before the step.
+ *
+ * Programs before 0.4 don't know moves, and refuse a volume that may have them (the setting
+ * delta_moves). If one meets them all the same, it sees a range outside the page, and fails. */
 #ifndef PFS_STORE_DELTA_H
 #define PFS_STORE_DELTA_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -21,11 +28,20 @@
  * lets merges, which have that version, store the difference after all (repack.h). */
 #define PFS_DELTA_DEPTH_SPARE (PFS_DELTA_DEPTH_MAX / 2)
 
-/* Write the ranges in which new_page differs from old_page (page_size bytes each) to out. Returns
- * the length, or 0 if it would exceed cap. Equal pages give one empty range, so the length is 0
- * only in that case. */
-size_t pfs_delta_encode(const void *old_page, const void *new_page, size_t page_size, void *out,
-                        size_t cap);
+/* A chain also ends before reading it would take more layers than this, and when its deltas add up
+ * to so many pages. */
+#define PFS_DELTA_LAYERS_MAX 3
+#define PFS_DELTA_PAGES_MAX  2
+
+/* A served writer can't count layers. Instead, a base from the pageserver counts as this much
+ * deeper, so a chain has at most four such bases. */
+#define PFS_DELTA_DEPTH_SERVED 3
+
+/* Write the delta from old_page to new_page (page_size bytes each) to out; `moves` allows those.
+ * Returns the length, or 0 if it would exceed cap. Equal pages give one empty range, so the length
+ * is 0 only in that case. */
+size_t pfs_delta_encode(const void *old_page, const void *new_page, size_t page_size, bool moves,
+                        void *out, size_t cap);
 
 /* Apply to a page in place. Errors: PFS_ECORRUPT, the page is then undefined. */
 int pfs_delta_apply(void *page, size_t page_size, const void *delta, size_t len) PFS_MUST_USE;

@@ -34,7 +34,7 @@ int pfs_layer_open_any(struct pfs_io *io, const char *name, const struct pfs_lay
                        struct pfs_layer **out)
 {
     struct pfs_layer *layer = calloc(1, sizeof(*layer));
-    uint64_t size;
+    uint64_t size = UINT64_MAX;
     int err;
 
     assert(!object || expect);
@@ -44,8 +44,10 @@ int pfs_layer_open_any(struct pfs_io *io, const char *name, const struct pfs_lay
     err = init(layer, io, name, object, expect);
     if (!err && object)
         layer->away = pfs_layer_size(layer, &layer->here, &size) == PFS_ENOENT;
-    if (!err && !layer->away)
-        err = pfs_layer_load(layer);
+    else if (!err && expect)
+        err = pfs_layer_size(layer, &layer->here, &size);
+    if (!err && !layer->away && !(expect && size == expect->size_bytes))
+        err = pfs_layer_load(layer); /* which says what is wrong */
     if (err) {
         pfs_layer_close(layer);
         return err;
@@ -60,7 +62,16 @@ int pfs_layer_open_any(struct pfs_io *io, const char *name, const struct pfs_lay
 int pfs_layer_open(struct pfs_io *io, const char *name, const struct pfs_layer_info *expect,
                    struct pfs_block_cache *cache, struct pfs_layer **out)
 {
-    return pfs_layer_open_any(io, name, NULL, expect, cache, out);
+    struct pfs_layer *layer = NULL;
+    int err = pfs_layer_open_any(io, name, NULL, expect, cache, &layer);
+
+    if (!err)
+        err = pfs_layer_load(layer);
+    if (err)
+        pfs_layer_close(layer);
+    else
+        *out = layer;
+    return err;
 }
 
 struct pfs_layer *pfs_layer_share(struct pfs_layer *layer)
@@ -77,16 +88,18 @@ bool pfs_layer_is_shared(const struct pfs_layer *layer)
 int pfs_layer_keys_at(struct pfs_layer *layer, uint64_t offset, struct pfs_key *first,
                       struct pfs_key *last)
 {
-    const int err = pfs_layer_load(layer);
+    const int err = pfs_layer_pin(layer);
     uint32_t i = 0;
 
-    if (err || layer->footer.blocks == 0)
+    if (err)
         return err;
     while (i + 1 < layer->footer.blocks && layer->index[i + 1].offset <= offset)
         i++;
-    *first = pfs_layer_index_key(&layer->index[i]);
+    if (i < layer->footer.blocks)
+        *first = pfs_layer_index_key(&layer->index[i]);
     if (i + 1 < layer->footer.blocks)
         *last = pfs_layer_index_key(&layer->index[i + 1]);
+    pfs_layer_unpin(layer);
     return 0;
 }
 
@@ -98,9 +111,9 @@ void pfs_layer_close(struct pfs_layer *layer)
         pfs_block_cache_drop(layer->cache, layer->owner);
     pfs_file_pool_forget(pfs_block_cache_files(layer->cache), &layer->here);
     pfs_file_pool_forget(pfs_block_cache_files(layer->cache), &layer->object_file);
+    assert(layer->pins == 0);
+    pfs_layer_indexes_remove(pfs_block_cache_indexes(layer->cache), layer);
     pthread_mutex_destroy(&layer->load_mu);
-    free(layer->index);
-    free(layer->filter);
     free(layer->name);
     free(layer->object);
     free(layer);
@@ -118,8 +131,13 @@ const char *pfs_layer_name(const struct pfs_layer *layer)
 
 bool pfs_layer_may_have(struct pfs_layer *layer, const struct pfs_key *key)
 {
-    return pfs_layer_load(layer) ||
-           pfs_bloom_may_have(layer->filter, layer->footer.filter_len, pfs_bloom_hash(key));
+    bool may;
+
+    if (pfs_layer_pin(layer))
+        return true;
+    may = pfs_bloom_may_have(layer->filter, layer->footer.filter_len, pfs_bloom_hash(key));
+    pfs_layer_unpin(layer);
+    return may;
 }
 
 size_t pfs_layer_memory(const struct pfs_layer *layer)
@@ -193,6 +211,9 @@ void pfs_layer_cursor_release(struct pfs_layer_cursor *cur)
 {
     leave_block(cur);
     pfs_layer_ahead_release(&cur->ahead);
+    if (cur->pinned)
+        pfs_layer_unpin(cur->layer);
+    cur->pinned = false;
 }
 
 /* Load a block for this cursor only, not into the cache. */
@@ -280,7 +301,8 @@ int pfs_layer_cursor_seek(struct pfs_layer_cursor *cur, const struct pfs_key *ke
     int err;
 
     cur->valid = false;
-    err = pfs_layer_load(cur->layer);
+    err = cur->pinned ? 0 : pfs_layer_pin(cur->layer);
+    cur->pinned = !err;
     if (!err)
         err = enter_block(cur, find_block(cur->layer, key, lsn));
     if (err || !cur->block)

@@ -58,7 +58,7 @@ void pfs_layer_writer_destroy(struct pfs_layer_writer *w);
 
 struct pfs_layer;
 
-/* Open a layer: read and verify footer, index and filter, and keep them in memory. `expect` may be
+/* Open a layer: read and verify footer, index and filter. `expect` may be
  * NULL; otherwise the footer must agree with all of its fields. Blocks are cached in `cache`, which
  * is shared and borrowed. Errors: PFS_ENOENT, PFS_ECORRUPT (with file and offset), PFS_EVERSION,
  * PFS_EIO, PFS_ENOMEM. Threads: any number may read a layer at once. */
@@ -80,13 +80,17 @@ struct pfs_layer_object {
     const char *name;
 };
 
-/* Open a layer that may also be an object (NULL: it isn't). If there is no file, no request is made
- * until the layer is used; then one request reads footer, index and filter. Damaged parts of the
+/* Open a layer that may also be an object (NULL: it isn't). Only the file's size is checked
+ * until the layer is used. Without a file, one request then reads footer, index and filter. Damaged parts of the
  * file are read from the object, which is logged once. `expect` must not be NULL.
  * Errors: as above; PFS_ENOENT only if there is no object. */
 int pfs_layer_open_any(struct pfs_io *io, const char *name, const struct pfs_layer_object *object,
                        const struct pfs_layer_info *expect, struct pfs_block_cache *cache,
                        struct pfs_layer **out) PFS_MUST_USE;
+
+/* Read and verify footer, index and filter now, unless they are in memory. Errors: PFS_ENOENT there
+ * is neither file nor object; PFS_ECORRUPT, PFS_EVERSION, PFS_EIO, PFS_ENOMEM. */
+int pfs_layer_load(struct pfs_layer *layer) PFS_MUST_USE;
 
 /* Delete the file of a layer whose object is durable; the object is read from now on. After an
  * error, the file may be deleted by another call, or used again by the next open. Threads: any,
@@ -127,12 +131,13 @@ struct pfs_sweep {
     struct pfs_key from, at;
 };
 
-/* A position in a layer. A plain struct; it pins one block of the cache. */
+/* A position in a layer. A plain struct; it pins the index, and one block of the cache. */
 struct pfs_layer_cursor {
     struct pfs_layer *layer;
     struct pfs_block *block; /* pinned, or NULL */
     uint32_t block_no;
     uint32_t offset; /* of the entry after `at` in the block */
+    bool pinned;     /* the index */
     bool valid;      /* `at` is a version; false: past the end */
     /* Set by the owner before the first seek: blocks aren't cached, but are read ahead from an
      * object. */

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/blocking.h"
 #include "base/bytes.h"
 #include "base/checksum.h"
 #include "base/log.h"
@@ -125,7 +126,7 @@ int pfs_layer_take_any(struct pfs_layer *layer, pfs_layer_take *take, void *ctx)
 
     if (asked) {
         here = take(layer, &layer->here, ctx);
-        if (!here || !layer->object_file.io)
+        if (!here || !layer->object_file.io || pfs_is_memory_only())
             return here;
         snprintf(why, sizeof(why), "%s", pfs_err_message());
     }
@@ -164,7 +165,8 @@ static int take_part(struct pfs_layer *layer, struct pfs_pooled_file *copy, void
     const struct part *p = ctx;
     int err = read_part(layer, copy, p);
 
-    if (err == PFS_ECORRUPT && pfs_layer_distrust(layer, copy, p->ahead, p->offset, p->len))
+    if (err == PFS_ECORRUPT && !pfs_is_memory_only() &&
+        pfs_layer_distrust(layer, copy, p->ahead, p->offset, p->len))
         err = read_part(layer, copy, p);
     return err;
 }
@@ -203,14 +205,16 @@ int pfs_layer_copy(struct pfs_layer *layer, void *out)
 {
     struct pfs_layer_footer footer;
     struct pfs_layer_ahead ahead = {0};
-    int err = pfs_layer_load(layer);
+    int err = pfs_layer_pin(layer);
 
-    if (!err)
-        err = copy_parts(layer, &ahead, out);
+    if (err)
+        return err;
+    err = copy_parts(layer, &ahead, out);
+    footer = layer->footer;
+    pfs_layer_unpin(layer);
     pfs_layer_ahead_release(&ahead);
     if (err)
         return err;
-    footer = layer->footer;
     pfs_layer_header_encode(&footer, out);
     pfs_layer_footer_encode(&footer,
                             (unsigned char *)out + layer->info.size_bytes - PFS_LAYER_FOOTER_BYTES);

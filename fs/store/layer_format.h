@@ -82,7 +82,7 @@
  * the index those of the blocks. So a layer that matches the manifest is exactly the right one, and
  * every byte is verified before it is used.
  *
- * A reader reads and verifies the footer, index and filter, and keeps them in memory: 48 bytes per
+ * A reader reads and verifies the footer, index and filter, and caches them: 48 bytes per
  * block of 33 KiB, and 12 bits per key. To find (key, lsn), it checks the filter, then finds by
  * binary search the last block whose first entry isn't after it, or the next block if that begins
  * with the key's newest version. It reads that block, verifies and decompresses it, checks its

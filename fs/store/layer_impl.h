@@ -11,6 +11,7 @@
 
 #include "fs/store/file_pool.h"
 #include "fs/store/layer_format.h"
+#include "fs/store/layer_indexes.h"
 
 struct pfs_layer_index {
     uint64_t a, b; /* first version of the block */
@@ -38,8 +39,11 @@ struct pfs_layer {
     struct pfs_block_cache *cache;      /* borrowed */
     uint64_t owner;                     /* this layer's number in the cache */
 
-    pthread_mutex_t load_mu; /* held while loading, so that only one thread does it */
-    atomic_bool loaded;      /* written under load_mu: the fields below are set, and never change */
+    atomic_uint pins;              /* users of the index */
+    atomic_bool used;              /* since the clock's hand passed it (layer_indexes.h) */
+    struct pfs_layer *prev, *next; /* guarded by the clock's mu */
+    pthread_mutex_t load_mu;       /* held while loading or unloading */
+    atomic_bool loaded; /* written under load_mu: the fields below are set, and stay while pinned */
     struct pfs_layer_footer footer;
     struct pfs_layer_index *index; /* footer.blocks of them */
     unsigned char *filter;         /* footer.filter_len bytes, aligned to a cache line */
@@ -61,11 +65,13 @@ static inline uint32_t pfs_layer_block_table(const unsigned char *raw, uint32_t 
     return raw_len - 4 - 4 * pfs_layer_block_count(raw, raw_len);
 }
 
-/* Make sure that footer, index and filter are loaded; the first successful call reads them. Errors:
- * PFS_ENOENT there is neither file nor object; PFS_ECORRUPT, PFS_EVERSION, PFS_EIO, PFS_ENOMEM. */
-int pfs_layer_load(struct pfs_layer *layer) PFS_MUST_USE;
+/* Load footer, index and filter if necessary, and keep them until pfs_layer_unpin(). Takes no lock
+ * if they are loaded. Errors: those of pfs_layer_load(). */
+int pfs_layer_pin(struct pfs_layer *layer) PFS_MUST_USE;
+void pfs_layer_unpin(struct pfs_layer *layer);
+void pfs_layer_free_index(struct pfs_layer *layer);
 
-/* A pfs_block_load whose ctx is the layer, which must be loaded. */
+/* A pfs_block_load whose ctx is the layer, which must be pinned. */
 int pfs_layer_load_block(void *ctx, uint32_t block_no, unsigned char **data_out,
                          uint32_t *len_out) PFS_MUST_USE;
 /* Read, verify and decompress a block. Afterwards all offsets and lengths in the block are valid.

@@ -1,5 +1,6 @@
-/* Reads a layer's footer, index and filter, which then stay in memory. They are at the end of the
+/* Reads a layer's footer, index and filter. They are at the end of the
  * file, so one request gets all of them from an object, if it asks for enough. */
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -176,28 +177,59 @@ static int load(struct pfs_layer *layer)
     if (!err)
         err = read_index_and_filter(layer, &ahead);
     pfs_layer_ahead_release(&ahead);
-    if (!err)
-        return 0;
-    free(layer->index);
-    free(layer->filter);
-    layer->index = NULL;
-    layer->filter = NULL;
+    if (err)
+        pfs_layer_free_index(layer);
+    else
+        pfs_layer_indexes_add(pfs_block_cache_indexes(layer->cache), layer);
+    layer->loaded = !err;
     return err;
+}
+
+static int load_once(struct pfs_layer *layer)
+{
+    int err;
+
+    pfs_low_priority_pause();
+    pfs_mutex_lock(&layer->load_mu);
+    err = layer->loaded ? 0 : load(layer);
+    pthread_mutex_unlock(&layer->load_mu);
+    pfs_low_priority_resume();
+    return err;
+}
+
+int pfs_layer_pin(struct pfs_layer *layer)
+{
+    int err = 0;
+
+    layer->pins++;
+    atomic_store_explicit(&layer->used, true, memory_order_relaxed);
+    if (!layer->loaded)
+        err = pfs_is_memory_only() ? PFS_EAGAIN : load_once(layer);
+    if (err)
+        pfs_layer_unpin(layer);
+    return err;
+}
+
+void pfs_layer_unpin(struct pfs_layer *layer)
+{
+    const unsigned before = layer->pins--;
+
+    assert(before > 0);
 }
 
 int pfs_layer_load(struct pfs_layer *layer)
 {
-    int err = 0;
+    const int err = pfs_layer_pin(layer);
 
-    if (layer->loaded)
-        return 0;
-    pfs_low_priority_pause();
-    pfs_mutex_lock(&layer->load_mu);
-    if (!layer->loaded) {
-        err = load(layer);
-        layer->loaded = !err;
-    }
-    pthread_mutex_unlock(&layer->load_mu);
-    pfs_low_priority_resume();
+    if (!err)
+        pfs_layer_unpin(layer);
     return err;
+}
+
+void pfs_layer_free_index(struct pfs_layer *layer)
+{
+    free(layer->index);
+    free(layer->filter);
+    layer->index = NULL;
+    layer->filter = NULL;
 }

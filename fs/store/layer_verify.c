@@ -156,10 +156,12 @@ static int verify_all(struct verify *v)
 int pfs_layer_verify(struct pfs_layer *layer, pfs_layer_damage_cb *cb, void *ctx)
 {
     struct verify v = {.layer = layer, .cb = cb, .ctx = ctx};
-    int err = report_damage(&v, pfs_layer_load(layer), 0);
+    int err = report_damage(&v, pfs_layer_pin(layer), 0);
 
-    if (!err && !v.damaged)
+    if (!err && !v.damaged) {
         err = verify_all(&v);
+        pfs_layer_unpin(layer);
+    }
     pfs_layer_ahead_release(&v.ahead);
     if (err)
         return err;

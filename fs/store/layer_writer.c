@@ -4,12 +4,11 @@
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
-#include <zstd.h>
-#include <zstd_errors.h>
 
 #include "base/buf.h"
 #include "base/checksum.h"
 #include "base/failpoint.h"
+#include "fs/store/block_batch.h"
 #include "fs/store/bloom.h"
 #include "fs/store/layer_format.h"
 
@@ -17,11 +16,15 @@
 #define OFFSETS_MAX (PFS_LAYER_BLOCK_TARGET / (PFS_LAYER_ENTRY_BYTES + 4))
 #define HASHES_MAX  ((uint64_t)PFS_LAYER_FILTER_MAX * 8 / PFS_BLOOM_BITS_PER_KEY)
 
+/* A block of nothing but deltas ends at this size. A read needs only a few bytes of it, and has to
+ * decompress the block with their base as well. */
+#define DELTA_BLOCK (8 * 1024)
+
 struct pfs_layer_writer {
     struct pfs_layer_footer footer; /* updated until it is written at the end */
     struct pfs_file *file;
     char *name;
-    ZSTD_CCtx *cctx;
+    struct pfs_block_batch *batch;
     int failed; /* the error that made the file unusable */
     bool finished;
 
@@ -37,6 +40,7 @@ struct pfs_layer_writer {
     uint32_t out_len;
     uint32_t raw_len;
     uint32_t count;  /* number of entries in raw[] */
+    bool has_whole;  /* an entry in raw[] is no delta */
     bool begins_key; /* the first entry is the newest version of its key */
     /* If all versions of the last key so far are deltas, and in raw[]: their number. Else 0. */
     uint32_t chain;
@@ -90,31 +94,20 @@ static int out_add(struct pfs_layer_writer *w, const void *data, size_t len)
 
 /* --- blocks -------------------------------------------------------------------------------- */
 
-/* Add the raw block to out[], compressed if that saves a sixteenth. Returns its stored length, or 0
- * on an error. out[] has room for the longest raw block. */
-static uint32_t pack_block(struct pfs_layer_writer *w)
+/* Write a block that comes back from the batch, and complete its entry in the index. */
+static int write_block(void *ctx, const void *stored, uint32_t len, uint64_t checksum)
 {
-    unsigned char *at = w->out + w->out_len;
-    size_t n;
+    struct pfs_layer_writer *w = ctx;
+    unsigned char *e = w->index.data + (size_t)w->footer.blocks++ * PFS_LAYER_INDEX_ENTRY_BYTES;
 
-    assert(sizeof(w->out) - w->out_len >= w->raw_len);
-    n = ZSTD_compressCCtx(w->cctx, at, w->raw_len - w->raw_len / 16, w->raw, w->raw_len,
-                          PFS_LAYER_ZSTD_LEVEL);
-    if (!ZSTD_isError(n))
-        return (uint32_t)n;
-    if (ZSTD_getErrorCode(n) != ZSTD_error_dstSize_tooSmall) {
-        (void)pfs_fail(PFS_ENOMEM, "%s: cannot compress a block: %s", w->name,
-                       ZSTD_getErrorName(n));
-        return 0;
-    }
-    memcpy(at, w->raw, w->raw_len);
-    return w->raw_len;
+    pfs_put32(e + PFS_LAYER_INDEX_STORED, len);
+    pfs_put64(e + PFS_LAYER_INDEX_CHECKSUM, checksum);
+    return out_add(w, stored, len);
 }
 
 static int end_block(struct pfs_layer_writer *w)
 {
     unsigned char *e;
-    uint32_t stored;
     int err;
 
     if (w->count == 0)
@@ -125,9 +118,6 @@ static int end_block(struct pfs_layer_writer *w)
     w->raw_len += 4;
     assert(w->raw_len >= PFS_LAYER_RAW_MIN && w->raw_len <= sizeof(w->raw));
 
-    stored = pack_block(w);
-    if (stored == 0)
-        return PFS_ENOMEM;
     err = pfs_buf_reserve(&w->index, PFS_LAYER_INDEX_ENTRY_BYTES);
     if (err)
         return pfs_context(err, "%s: index", w->name);
@@ -136,14 +126,13 @@ static int end_block(struct pfs_layer_writer *w)
     e[0] = w->raw[0];
     e[1] = w->begins_key;
     memcpy(e + 8, w->raw + 8, 24); /* a, b, lsn */
-    pfs_put32(e + PFS_LAYER_INDEX_STORED, stored);
     pfs_put32(e + PFS_LAYER_INDEX_STORED + 4, w->raw_len);
-    pfs_put64(e + PFS_LAYER_INDEX_CHECKSUM, pfs_checksum(w->out + w->out_len, stored));
     w->index.len += PFS_LAYER_INDEX_ENTRY_BYTES;
-    w->footer.blocks++;
+    err = pfs_block_batch_add(w->batch, w->raw, w->raw_len);
     w->count = 0;
     w->raw_len = 0;
-    return out_added(w, stored);
+    w->has_whole = false;
+    return err;
 }
 
 /* Whether a block could hold the entries of raw[] from the one at index `first` on, and v. */
@@ -212,7 +201,7 @@ static int add(struct pfs_layer_writer *w, const struct pfs_version *v)
 
     if (newest)
         w->chain = 0;
-    err = make_room(w, v);
+    err = newest && !w->has_whole && w->raw_len >= DELTA_BLOCK ? end_block(w) : make_room(w, v);
     if (!err)
         err = add_hash(w, v);
     if (err)
@@ -220,6 +209,7 @@ static int add(struct pfs_layer_writer *w, const struct pfs_version *v)
     if (w->count == 0)
         w->begins_key = newest;
     w->chain = v->kind == PFS_KIND_DELTA && (newest || w->chain > 0) ? w->chain + 1 : 0;
+    w->has_whole |= v->kind != PFS_KIND_DELTA;
     assert(w->count < OFFSETS_MAX);
     w->offsets[w->count++] = w->raw_len;
     pfs_layer_entry_encode(v, w->raw + w->raw_len);
@@ -267,6 +257,8 @@ static int finish(struct pfs_layer_writer *w)
     unsigned char bytes[PFS_LAYER_FOOTER_BYTES];
     int err = end_block(w);
 
+    if (!err)
+        err = pfs_block_batch_drain(w->batch);
     if (err)
         return err;
     f->index_offset = w->written + w->out_len;
@@ -313,8 +305,8 @@ int pfs_layer_writer_create(struct pfs_io *io, const char *name, const struct pf
     pfs_buf_init(&w->index, PFS_LAYER_INDEX_MAX);
     pfs_buf_init(&w->hashes, HASHES_MAX * sizeof(uint64_t));
     w->name = strdup(name);
-    w->cctx = ZSTD_createCCtx();
-    if (!w->name || !w->cctx)
+    w->batch = pfs_block_batch_create(write_block, w);
+    if (!w->name || !w->batch)
         err = pfs_fail(PFS_ENOMEM, "%s: out of memory", name);
     else
         err = io->ops->open(io, name, PFS_IO_RDWR | PFS_IO_CREATE, &w->file);
@@ -376,7 +368,7 @@ void pfs_layer_writer_destroy(struct pfs_layer_writer *w)
         return;
     if (w->file)
         w->file->ops->close(w->file);
-    ZSTD_freeCCtx(w->cctx);
+    pfs_block_batch_destroy(w->batch);
     pfs_buf_release(&w->index);
     pfs_buf_release(&w->hashes);
     free(w->name);

@@ -18,6 +18,7 @@ struct pfs_merge_config {
     struct pfs_run *const *runs; /* newest first, adjacent */
     unsigned n_runs;
     uint32_t page_size;
+    bool moves; /* new deltas may contain them */
     const struct pfs_retain *retain;
     bool bottom; /* there are no versions older than those of the runs */
     bool resume; /* process only keys after `after` */

@@ -127,7 +127,7 @@ static int emit_kept(struct pfs_repack *r)
     for (unsigned i = 0; i + 1 < n; i++)
         if (r->kept[i].kind == PFS_KIND_VALUE && r->kept[i + 1].kind != PFS_KIND_DELETE)
             len[i] = pfs_delta_encode(page_at(r, r->wait, i + 1), page_at(r, r->wait, i), page_size,
-                                      r->deltas + (size_t)i * cap, cap);
+                                      r->config.moves, r->deltas + (size_t)i * cap, cap);
     if (!r->first_done)
         fit_in_block(len, page_size);
     for (unsigned i = n - 1; i-- > 0;)
@@ -182,6 +182,14 @@ static bool all_kept(const struct pfs_repack *r)
     return true;
 }
 
+/* The first version after given[at] that is kept, or n. */
+static unsigned next_kept(const struct pfs_repack *r, unsigned at, unsigned n)
+{
+    while (++at < n && !r->given[at].keep)
+        continue;
+    return at;
+}
+
 /* Build the complete pages of the group, whose oldest version is whole or based on `base`. */
 static int build_pages(struct pfs_repack *r, const unsigned char *base)
 {
@@ -207,10 +215,10 @@ static int build_pages(struct pfs_repack *r, const unsigned char *base)
 }
 
 /* Pass on the pages of the group that are kept. */
-static int unpack(struct pfs_repack *r, const unsigned char *base)
+static int unpack(struct pfs_repack *r)
 {
     const unsigned n = r->n_given;
-    int err = build_pages(r, base);
+    int err = build_pages(r, NULL);
 
     r->n_given = 0;
     for (unsigned i = 0; i < n && !err; i++)
@@ -246,8 +254,7 @@ static int shrink(struct pfs_repack *r)
 
     r->n_given = 0;
     for (unsigned at = 0, end; at < n && !err; at = end) {
-        for (end = at + 1; end < n && !r->given[end].keep; end++)
-            continue;
+        end = next_kept(r, at, n);
         if (r->given[at].keep)
             err = emit_shorter(r, at, end, built && end > at + 1);
     }
@@ -280,35 +287,50 @@ int pfs_repack_add(struct pfs_repack *r, const struct pfs_version *v, bool keep)
     if (r->config.only_shrink)
         return shrink(r);
     if (any_kept(r))
-        return unpack(r, NULL);
+        return unpack(r);
     r->n_given = 0;
     return 0;
 }
 
-/* The group consists of deltas based on an older version outside of this merge. Emit them
- * unchanged, unless a version that they need is dropped. */
+/* Emit given[at] as one delta against the page at index `base`, or whole if that is too long. */
+static int emit_rebased(struct pfs_repack *r, unsigned at, unsigned base)
+{
+    const unsigned char *page = page_at(r, r->pages, at);
+    struct pfs_version v = r->given[at].v;
+
+    v.data = r->deltas;
+    v.len = (uint32_t)pfs_delta_encode(page_at(r, r->pages, base), page, r->config.page_size,
+                                       r->config.moves, r->deltas, r->config.page_size / 2);
+    return v.len
+               ? r->config.emit(r->config.ctx, &v)
+               : emit_whole(r, &(struct kept){.lsn = v.lsn, .kind = PFS_KIND_VALUE}, v.depth, page);
+}
+
+/* The group consists of deltas based on an older version outside of this merge. Each one that is
+ * kept absorbs the dropped ones below it. */
 static int end_of_deltas(struct pfs_repack *r)
 {
-    unsigned n = r->n_given;
+    const unsigned n = r->n_given;
     int err;
 
     if (r->config.only_shrink)
         return shrink(r);
-    if (all_kept(r)) {
-        err = emit_kept(r);
-        r->n_given = 0;
-        for (unsigned i = 0; i < n && !err; i++)
-            err = r->config.emit(r->config.ctx, &r->given[i].v);
-        return err;
+    err = emit_kept(r);
+    if (!err && any_kept(r) && !all_kept(r)) {
+        unsigned char *base = page_at(r, r->pages, n);
+
+        assert(n < GROUP_MAX);
+        err = r->config.below(r->config.ctx, &r->key, r->given[n - 1].v.lsn - 1, base);
+        if (!err)
+            err = build_pages(r, base);
     }
-    if (!any_kept(r)) {
-        r->n_given = 0;
-        return 0;
+    for (unsigned at = 0, end; at < n && !err; at = end) {
+        end = next_kept(r, at, n);
+        if (r->given[at].keep)
+            err = end > at + 1 ? emit_rebased(r, at, end)
+                               : r->config.emit(r->config.ctx, &r->given[at].v);
     }
-    assert(r->n_given < GROUP_MAX);
-    err =
-        r->config.below(r->config.ctx, &r->key, r->given[n - 1].v.lsn - 1, page_at(r, r->pages, n));
-    return err ? err : unpack(r, page_at(r, r->pages, n));
+    return err;
 }
 
 int pfs_repack_end(struct pfs_repack *r)

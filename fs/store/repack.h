@@ -5,8 +5,8 @@
  * Two more rules limit the chain of the newest merged version. It has no more deltas than the
  * version's depth, which stays the same, because deltas in a newer run, or yet to be written, may
  * be based on it (delta.h). And it fits into one block of a layer, so that the head is read with
- * one request. Deltas based on a version in an older run aren't changed, unless one of them is
- * dropped. Private to fs/store. */
+ * one request. Deltas based on a version in an older run stay deltas, so that a merge of small runs
+ * has a small result. Private to fs/store. */
 #ifndef PFS_STORE_REPACK_H
 #define PFS_STORE_REPACK_H
 
@@ -21,6 +21,7 @@ struct pfs_repack;
 
 struct pfs_repack_config {
     uint32_t page_size;
+    bool moves; /* new deltas may contain them */
     /* For a full disk: the output is never longer than the input. Versions keep their form, except
      * that a delta is made whole if the dropped versions that it is based on take more room. If
      * they don't, they stay. `below` isn't called. */

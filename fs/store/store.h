@@ -8,6 +8,7 @@
 #ifndef PFS_STORE_STORE_H
 #define PFS_STORE_STORE_H
 
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -87,6 +88,7 @@ struct pfs_store_config {
     /* For a reader with a server: a writer's store is about to replace it. So it asks for its first
      * state as a writer does, which the server keeps no longer than it is used. */
     bool precedes_writer;
+    const atomic_bool *delta_moves; /* borrowed: new deltas may contain moves; NULL: no */
     /* Asked before each commit that frees no space; its error refuses the commit. May be NULL. */
     int (*may_grow)(void *ctx, uint32_t branch_id);
     /* The bytes of the disk's room that the branch leaves to others (reserve.h). May be NULL. */
@@ -201,6 +203,15 @@ int pfs_store_read_page(struct pfs_store *store, uint64_t ino, uint64_t block, p
 int pfs_store_sweep_page(struct pfs_store *store, uint64_t ino, uint64_t first, uint64_t block,
                          pfs_lsn lsn, void *page,
                          struct pfs_page_version *version_out) PFS_MUST_USE;
+
+/* Read the newest version of a page, to journal the next one as a delta. Never waits for a disk or
+ * the network. Returns false if the page isn't in memory (a cache of the kernel counts), can't be
+ * read, or its chain must end (delta.h). The tree applies truncations. Threads: any; the caller
+ * keeps others from writing the page. */
+bool pfs_store_delta_base(struct pfs_store *store, uint64_t ino, uint64_t block, void *page,
+                          struct pfs_page_version *version_out);
+/* Whether new deltas may contain moves. */
+bool pfs_store_delta_moves(const struct pfs_store *store);
 
 /* For serving other machines: get the newest version of any key at lsn, including deletes. A page
  * delta is returned as the complete page. The version's data is appended to `data`, where out->data
@@ -335,7 +346,7 @@ struct pfs_store_stats {
         uint64_t counters[PFS_STORE_N_COUNTERS];
     };
     uint64_t syncs, syncs_shared;
-    uint64_t cache_hits, cache_misses, cache_bytes;
+    uint64_t cache_hits, cache_misses, cache_bytes, index_bytes;
     uint64_t touched[PFS_TOUCHED_MAX];
     uint64_t merge_done_bytes, merge_total_bytes;
     uint64_t doomed_layers;

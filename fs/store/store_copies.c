@@ -6,6 +6,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/bytes.h"
 #include "base/clock.h"
 #include "fs/store/delta.h"
 #include "fs/store/store_impl.h"
@@ -24,6 +25,7 @@ struct copying {
     unsigned char *deltas; /* PFS_DELTA_DEPTH_MAX pages */
     unsigned naps;
     bool given_up;
+    bool early; /* the memtables stay, and reads still need what their deltas are based on */
 };
 
 static void end_run(struct copying *c)
@@ -48,13 +50,14 @@ static bool keeps_up(struct copying *c)
 }
 
 /* Build the page of this version, and return whether that was possible. Deltas whose base isn't in
- * the memtable go to the copy instead, which is never fetched for that. They overwrite ranges, so
- * it may have some of them already. */
+ * the memtable go to the copy instead, which is never fetched for that. */
 static bool build(struct copying *c, const struct pfs_mem_version *v, unsigned char *page)
 {
     const uint32_t page_size = c->s->config.page_size;
     const struct pfs_mem_version *deltas[PFS_DELTA_DEPTH_MAX];
     const struct pfs_key key = v->key;
+    const bool is_new = v->lsn > c->s->copied_early;
+    bool has_base;
     uint32_t len = 0;
     unsigned n = 0;
 
@@ -64,10 +67,13 @@ static bool build(struct copying *c, const struct pfs_mem_version *v, unsigned c
             return false;
         deltas[n++] = v;
     }
+    has_base = v && pfs_key_cmp(&v->key, &key) == 0;
+    if (has_base ? !is_new : c->early)
+        return false;
     for (; n-- > 0; len += deltas[n]->len)
         if (pfs_store_payload(c->s, deltas[n], c->deltas + len))
             return false;
-    if (!v || pfs_key_cmp(&v->key, &key) != 0) {
+    if (!has_base) {
         c->copies->patch(c->copies, c->s->config.branch_id, &key, c->deltas, len);
         return false;
     }
@@ -108,13 +114,11 @@ static bool has_copies(const struct pfs_store *s)
     return s->role == PFS_STORE_WRITER && server && server->copies && server->copies->in_use;
 }
 
-void pfs_store_copy_pages(struct pfs_store *s, pfs_lsn lsn)
+static void copy_pages(struct pfs_store *s, pfs_lsn lsn, bool early)
 {
     const size_t page_size = s->config.page_size;
-    struct copying c = {.s = s};
+    struct copying c = {.s = s, .early = early};
 
-    if (lsn <= s->copied)
-        return;
     c.run = has_copies(s) ? malloc((RUN_PAGES + PFS_DELTA_DEPTH_MAX) * page_size) : NULL;
     if (c.run) {
         struct pfs_source_set *sources = pfs_store_sources(s);
@@ -127,8 +131,16 @@ void pfs_store_copy_pages(struct pfs_store *s, pfs_lsn lsn)
         pfs_source_set_put(sources);
         free(c.run);
     }
-    s->copied = lsn;
+    s->copied_early = pfs_max64(s->copied_early, lsn);
     s->copied_ns = pfs_mono_ns();
+}
+
+void pfs_store_copy_pages(struct pfs_store *s, pfs_lsn lsn)
+{
+    if (lsn > s->copied) {
+        copy_pages(s, lsn, false);
+        s->copied = lsn;
+    }
 }
 
 uint64_t pfs_store_copy_if_due(struct pfs_store *s)
@@ -138,9 +150,9 @@ uint64_t pfs_store_copy_if_due(struct pfs_store *s)
     if (!has_copies(s))
         return due_ns;
     pthread_mutex_lock(&s->flush_mu);
-    if (pfs_mono_ns() >= s->copied_ns + EVERY_NS)
-        pfs_store_copy_pages(s, s->head);
-    if (s->copied < s->head)
+    if (s->copied_early < s->head && pfs_mono_ns() >= s->copied_ns + EVERY_NS)
+        copy_pages(s, s->head, true);
+    if (s->copied_early < s->head)
         due_ns = s->copied_ns + EVERY_NS;
     pthread_mutex_unlock(&s->flush_mu);
     return due_ns;

@@ -116,7 +116,7 @@ int pfs_store_freeze(struct pfs_store *s)
 
 /* The writer of a replicated journal and its followers begin their memtables at different records.
  * They all end one at each multiple of flush_journal_bytes. So a delta and the base that the writer
- * has found in its memtable (store_base.h) get into the same layer of a pageserver, too. */
+ * has found in its memtable get into the same layer of a pageserver, too. */
 static bool is_past_boundary(const struct pfs_store *s)
 {
     const uint64_t step = s->config.flush_journal_bytes;

@@ -103,6 +103,7 @@ struct pfs_store {
     _Atomic pfs_lsn served_end; /* the server had everything below then */
     atomic_bool slowed;         /* writers wait for the server; this was logged */
     pfs_lsn copied;             /* guarded by flush_mu: see pfs_store_copy_pages() */
+    pfs_lsn copied_early;       /* guarded by flush_mu: see pfs_store_copy_if_due() */
     uint64_t copied_ns;         /* guarded by flush_mu: when that was */
 
     pthread_mutex_t flush_mu;
@@ -194,6 +195,8 @@ struct pfs_walk {
     struct pfs_source_set *sources; /* NULL: the store has no data of its own */
     pfs_lsn lsn;                    /* everything written here up to this is visible */
     unsigned touched;               /* number of layers read */
+    uint64_t delta_bytes;           /* of the deltas applied */
+    pfs_lsn served_lsn; /* ask a pageserver at this LSN instead (see build_page()); or 0 */
     /* Go through all ancestors, and ignore copies of what they wrote (store_inherit.c), which lack
      * versions that only the ancestor keeps. */
     bool exact;
@@ -296,7 +299,8 @@ int pfs_store_flush_to_server(struct pfs_store *store) PFS_MUST_USE;
 /* Copy the pages that were written up to lsn to this machine's disk cache (store_copies.c). The
  * caller holds flush_mu, or is the only user. No memtable is dropped before that. */
 void pfs_store_copy_pages(struct pfs_store *store, pfs_lsn lsn);
-/* The same up to the head, if the last time is long ago. Returns when it is next due. */
+/* The same up to the head, if the last time is long ago, except for copies that deltas in a memtable
+ * are based on. Returns when it is next due. */
 uint64_t pfs_store_copy_if_due(struct pfs_store *store);
 /* The task that has the server keep the state that is read here, and its start. */
 uint64_t pfs_store_renew_served(void *store);

@@ -2,6 +2,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "base/blocking.h"
 #include "base/bytes.h"
 #include "base/checksum.h"
 #include "fs/store/delta.h"
@@ -84,6 +85,8 @@ void pfs_walk_begin(struct pfs_walk *w, struct pfs_store *s, pfs_lsn lsn)
     /* Read the head before the source set: see store_impl.h. */
     w->store = s;
     w->touched = 0;
+    w->delta_bytes = 0;
+    w->served_lsn = 0;
     w->exact = false;
     w->sweep = NULL;
     w->lsn = pfs_store_clamp(s, lsn);
@@ -130,6 +133,7 @@ static int find_here(struct pfs_walk *w, const struct pfs_key *key, pfs_lsn lsn,
         if (found_in_memtable(sources->memtables[i]->mt, key, lsn, f))
             return 0;
     layers = sources->layers;
+    lsn = pfs_max64(lsn, w->served_lsn);
     err =
         found_in_layers(layers, f, layers->ops->find(layers, key, lsn, &f->in_layers, &w->touched));
     if (err || !w->exact || f->lsn > pfs_store_fork(w->store))
@@ -265,7 +269,7 @@ int pfs_store_kept_versions(struct pfs_store *s, const struct pfs_key *key, pfs_
 #define CHAIN_BYTES_MAX ((size_t)256 << 20)
 
 /* The deltas to apply to a whole version: their payloads, newest first, each followed by its
- * length. PFS_DELTA_DEPTH_MAX limits their number in each store, but not in total: a branch's first
+ * trailer. PFS_DELTA_DEPTH_MAX limits their number in each store, but not in total: a branch's first
  * delta is based on the version that its parent had at the fork, and a merge in the parent may have
  * turned that version into a delta since. */
 struct chain {
@@ -273,8 +277,14 @@ struct chain {
     unsigned n; /* number of deltas in the current store */
 };
 
+struct chain_trailer {
+    pfs_lsn lsn;
+    size_t len;
+};
+
 static int chain_push(struct pfs_store *s, struct chain *c, const struct found *f)
 {
+    const struct chain_trailer trailer = {f->lsn, f->len};
     unsigned char *at;
 
     if (f->len == 0)
@@ -282,24 +292,26 @@ static int chain_push(struct pfs_store *s, struct chain *c, const struct found *
     if (c->n++ == PFS_DELTA_DEPTH_MAX)
         return pfs_fail(PFS_ECORRUPT, "a page version depends on more than %d deltas",
                         PFS_DELTA_DEPTH_MAX);
-    at = pfs_buf_extend(&c->bytes, f->len + sizeof(f->len));
+    at = pfs_buf_extend(&c->bytes, f->len + sizeof(trailer));
     if (!at)
         return PFS_ENOMEM;
-    memcpy(at + f->len, &f->len, sizeof(f->len));
+    memcpy(at + f->len, &trailer, sizeof(trailer));
     return found_payload(s, f, at);
 }
 
-static int chain_apply(const struct chain *c, void *page, uint32_t page_size)
+/* Apply the deltas that are newer than the page, which is the version at base_lsn. */
+static int chain_apply(const struct chain *c, pfs_lsn base_lsn, void *page, uint32_t page_size)
 {
+    struct chain_trailer trailer;
     size_t end = c->bytes.len;
-    uint32_t len;
     int err = 0;
 
     while (end > 0 && !err) {
-        end -= sizeof(len);
-        memcpy(&len, c->bytes.data + end, sizeof(len));
-        end -= len;
-        err = pfs_delta_apply(page, page_size, c->bytes.data + end, len);
+        end -= sizeof(trailer);
+        memcpy(&trailer, c->bytes.data + end, sizeof(trailer));
+        end -= trailer.len;
+        if (trailer.lsn > base_lsn)
+            err = pfs_delta_apply(page, page_size, c->bytes.data + end, trailer.len);
     }
     return err;
 }
@@ -318,28 +330,39 @@ static int base_page(struct pfs_store *s, const struct found *f, void *page, uin
     return err;
 }
 
+/* A pageserver keeps the state that is being read, but not the earlier one that a delta in a
+ * memtable is based on. So it is asked for the former, and its page may include some of the deltas.
+ * If it has received all of them and has no page, it has dropped one that a truncation hides. */
 static int build_page(struct pfs_walk *walk, const struct pfs_key *key, struct found *f, void *page)
 {
     uint32_t page_size = walk->store->config.page_size;
+    const pfs_lsn newest = f->lsn;
     struct chain chain = {0};
     int err = 0;
 
+    if (walk->store->config.server)
+        walk->served_lsn = walk->lsn;
     pfs_buf_init(&chain.bytes, CHAIN_BYTES_MAX);
     while (!err && f->kind == PFS_KIND_DELTA && !f->whole) {
         const struct pfs_store *here = walk->store;
 
+        walk->delta_bytes += f->len;
         err = chain_push(walk->store, &chain, f);
         if (!err)
             err = find_below(walk, key, f);
         if (walk->store != here)
             chain.n = 0;
-        if (err == PFS_ENOENT)
+        if (err == PFS_ENOENT && walk->served_lsn && newest <= here->served_end) {
+            *f = (struct found){.lsn = newest, .kind = PFS_KIND_ZERO};
+            err = 0;
+        } else if (err == PFS_ENOENT) {
             err = pfs_fail(PFS_ECORRUPT, "the base version of a page delta is missing");
+        }
     }
     if (!err)
         err = base_page(walk->store, f, page, page_size);
     if (!err)
-        err = chain_apply(&chain, page, page_size);
+        err = chain_apply(&chain, f->lsn, page, page_size);
     pfs_buf_release(&chain.bytes);
     return err;
 }
@@ -388,6 +411,41 @@ int pfs_store_sweep_page(struct pfs_store *s, uint64_t ino, uint64_t first, uint
                                     .at = pfs_key(PFS_KEY_PAGE, ino, block)};
 
     return read_page(s, &sweep, ino, block, lsn, page, version_out);
+}
+
+/* Whether reading would stay cheap with another delta on the version that the walk has built. */
+static bool may_continue(const struct pfs_walk *w)
+{
+    return w->touched < PFS_DELTA_LAYERS_MAX &&
+           w->delta_bytes <= (uint64_t)PFS_DELTA_PAGES_MAX * w->store->config.page_size;
+}
+
+bool pfs_store_delta_base(struct pfs_store *s, uint64_t ino, uint64_t block, void *page,
+                          struct pfs_page_version *version_out)
+{
+    const struct pfs_key key = pfs_key(PFS_KEY_PAGE, ino, block);
+    struct pfs_walk walk;
+    struct found f;
+    bool usable;
+
+    pfs_memory_only(true);
+    pfs_walk_begin(&walk, s, PFS_LSN_MAX);
+    usable = find(&walk, &key, PFS_LSN_MAX, &f) == 0 &&
+             (f.kind == PFS_KIND_VALUE || f.kind == PFS_KIND_DELTA);
+    *version_out = (struct pfs_page_version){
+        .lsn = f.lsn, .kind = f.kind, .depth = f.depth + (f.whole ? PFS_DELTA_DEPTH_SERVED : 0)};
+    usable = usable && version_out->depth < PFS_DELTA_DEPTH_MAX &&
+             build_page(&walk, &key, &f, page) == 0 && may_continue(&walk);
+    found_release(&f);
+    pfs_walk_end(&walk);
+    pfs_memory_only(false);
+    s->delta_bases += usable;
+    return usable;
+}
+
+bool pfs_store_delta_moves(const struct pfs_store *s)
+{
+    return s->config.delta_moves && *s->config.delta_moves;
 }
 
 int pfs_store_newest(struct pfs_store *s, const struct pfs_key *key, pfs_lsn lsn,

@@ -30,7 +30,7 @@ int pfs_store_ask_server(struct pfs_store *s)
         return err;
     s->served = state.layers;
     s->asked_ns = s->copied_ns = pfs_mono_ns();
-    s->served_end = s->copied = state.end;
+    s->served_end = s->copied = s->copied_early = state.end;
     memcpy(m->uuid, s->config.uuid, sizeof(m->uuid));
     m->branch_id = s->config.branch_id;
     m->start = s->config.start;

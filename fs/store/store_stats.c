@@ -1,6 +1,7 @@
 #include <string.h>
 
 #include "base/bytes.h"
+#include "fs/store/layer_indexes.h"
 #include "fs/store/store_impl.h"
 
 #define AT(field)                PFS_METRIC_AT(struct pfs_store_stats, field)
@@ -30,7 +31,7 @@ const struct pfs_metric pfs_store_metrics[] = {
     {NUMBER(memtable_versions, "versions in memtables")},
     {COUNT(commits, "records written to the journal")},
     {COUNT_BYTES(payload_bytes, "data in the records written to the journal")},
-    {COUNT(delta_bases, "pages read back from the journal, to write only how they have changed")},
+    {COUNT(delta_bases, "pages read back, to write only how they have changed")},
     {COUNT(syncs, "syncs of the journal")},
     {COUNT(syncs_shared, "calls that shared another call's sync")},
     {COUNT(flushes, "memtables written to layers")},
@@ -57,6 +58,7 @@ const struct pfs_metric pfs_store_metrics[] = {
            "free space for ordinary writes; the rest is reserved for operations that free space")},
     {ROW(poisoned, PFS_GAUGE, PFS_UNIT_SWITCH, "true: a sync has failed, and all writes fail")},
     {NUMBER(stores, "stores that a read may have to search: the branch's own and its ancestors'")},
+    {BYTES(index_bytes, "memory used by the indexes of layers, in the whole process")},
     {0},
 };
 
@@ -132,6 +134,7 @@ void pfs_store_stats(struct pfs_store *s, struct pfs_store_stats *out)
     out->cache_hits = cache.hits;
     out->cache_misses = cache.misses;
     out->cache_bytes = cache.bytes;
+    out->index_bytes = pfs_block_cache_indexes(s->cache)->bytes;
     out->recovered_records = s->recovered_records;
     out->recovery_ms = s->recovery_ms;
 }

@@ -28,6 +28,7 @@ static struct pfs_inode *enter(struct pfs_tree *tree, struct pfs_icache_stripe *
         return NULL;
     }
     pthread_mutex_init(&inode->mu, NULL);
+    pthread_mutex_init(&inode->lent_mu, NULL);
     tree->n_inodes++;
     return inode;
 }
@@ -50,6 +51,7 @@ static void destroy(struct pfs_tree *tree, struct pfs_inode *inode)
     pfs_scratch_file_put(inode->scratch);
     pfs_ivalue_release(&inode->v);
     pthread_mutex_destroy(&inode->mu);
+    pthread_mutex_destroy(&inode->lent_mu);
     free(inode);
     tree->n_inodes--;
 }
@@ -254,6 +256,8 @@ bool pfs_inode_accessed(struct pfs_tree *tree, struct pfs_inode *inode)
 
     if (tree->readonly || tree->config.atime == PFS_ATIME_NOATIME)
         return false;
+    if (inode->lent && tree->config.atime == PFS_ATIME_RELATIME)
+        return false; /* the write under way will leave the file unread since its last change */
     now = pfs_wall_ns();
     pfs_mutex_lock(&inode->mu);
     due = atime_due(tree, &inode->v, now);

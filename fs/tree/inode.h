@@ -29,6 +29,8 @@ struct pfs_inode {
     uint64_t refs;            /* guarded by the stripe */
     _Atomic uint64_t lookups; /* the kernel's references; decreased only while holding the stripe */
     _Atomic uint64_t told;    /* a bit for each thread, see provisional.h */
+    pthread_mutex_t lent_mu;  /* a leaf */
+    const struct pfs_read_state *_Atomic lent; /* see pageio.h; used and cleared under lent_mu */
     pthread_mutex_t mu;
     struct pfs_ivalue v;   /* guarded by mu, like all fields below */
     pfs_lsn last_lsn;      /* end of the last record about it: fsync must cover this */
@@ -43,6 +45,7 @@ struct pfs_inode {
     bool nameless;                    /* created without a name; may still get one */
     bool no_caps;                     /* known to have no security.capability */
     bool append_moved;                /* see pfs_file_place_append() */
+    uint8_t unrelated;                /* counts writes that were unlike their bases (write.c) */
     int load_error;                   /* it could not be loaded: drop the reference */
 };
 

@@ -19,9 +19,37 @@ static void state_of(struct pfs_tree *tree, const struct pfs_inode *inode,
                state->n_truncations * sizeof(*state->truncations));
 }
 
+void pfs_read_state_lend(struct pfs_tree *tree, struct pfs_inode *inode,
+                         struct pfs_read_state *state)
+{
+    state_of(tree, inode, state);
+    inode->lent = state;
+}
+
+void pfs_read_state_take_back(struct pfs_inode *inode)
+{
+    pthread_mutex_lock(&inode->lent_mu);
+    inode->lent = NULL;
+    pthread_mutex_unlock(&inode->lent_mu);
+}
+
+static bool borrow(struct pfs_inode *inode, struct pfs_read_state *state)
+{
+    const struct pfs_read_state *lent;
+
+    pthread_mutex_lock(&inode->lent_mu);
+    lent = inode->lent;
+    if (lent)
+        *state = *lent;
+    pthread_mutex_unlock(&inode->lent_mu);
+    return lent != NULL;
+}
+
 void pfs_read_state_take(struct pfs_tree *tree, struct pfs_inode *inode,
                          struct pfs_read_state *state)
 {
+    if (inode->lent && borrow(inode, state) && state->lsn >= pfs_store_horizon(tree->store))
+        return;
     pfs_mutex_lock(&inode->mu);
     state_of(tree, inode, state);
     pthread_mutex_unlock(&inode->mu);

@@ -75,7 +75,8 @@ static void unlock_slot(struct pfs_recent_pages *r, size_t i)
 }
 
 size_t pfs_recent_replace(struct pfs_recent_pages *r, uint64_t epoch, uint64_t block,
-                          const void *new_page, bool keep, void *delta, size_t cap, uint8_t *depth)
+                          const void *new_page, bool keep, bool moves, void *delta, size_t cap,
+                          uint8_t *depth)
 {
     size_t i = lock_slot(r, epoch, block), len = 0;
     struct slot *slot = &r->slots[i];
@@ -84,7 +85,7 @@ size_t pfs_recent_replace(struct pfs_recent_pages *r, uint64_t epoch, uint64_t b
 
     *depth = 0;
     if (here && slot->depth < PFS_DELTA_DEPTH_MAX)
-        len = pfs_delta_encode(page, new_page, r->page_size, delta, cap);
+        len = pfs_delta_encode(page, new_page, r->page_size, moves, delta, cap);
     if (len > 0)
         *depth = (uint8_t)(slot->depth + 1);
     if (here || keep) {

@@ -1,6 +1,6 @@
 /* A cache of recently written pages, so that the next write to one of them can be journaled as a
- * delta. Direct-mapped and bounded; other pages are looked for in the journal
- * (fs/store/store_base.h). All trees of a mount share one cache.
+ * delta. Direct-mapped and bounded; other pages are looked for in the store
+ * (pfs_store_delta_base()). All trees of a mount share one cache.
  *
  * A slot belongs to (epoch, block). An epoch belongs to one inode, which gets a new one whenever
  * its pages change other than by a write. The caller holds the inode's mu, so no two threads use
@@ -30,7 +30,8 @@ uint64_t pfs_recent_epoch(struct pfs_recent_pages *recent);
  * the delta would exceed cap, or the depth its maximum. The caller then journals the page whole,
  * and it is cached as such if it was cached before or `keep` is set. */
 size_t pfs_recent_replace(struct pfs_recent_pages *recent, uint64_t epoch, uint64_t block,
-                          const void *new_page, bool keep, void *delta, size_t cap, uint8_t *depth);
+                          const void *new_page, bool keep, bool moves, void *delta, size_t cap,
+                          uint8_t *depth);
 
 /* Whether a page is cached. Another one may take its place at any time. */
 bool pfs_recent_has(struct pfs_recent_pages *recent, uint64_t epoch, uint64_t block);

@@ -10,21 +10,22 @@
 #include "base/clock.h"
 #include "base/failpoint.h"
 #include "fs/store/delta.h"
-#include "fs/store/store_base.h"
 #include "fs/tree/name.h"
 #include "fs/tree/pageio.h"
 #include "fs/tree/truncate.h"
 #include "fs/tree/xattr.h"
 
 #define MAX_PAGES (PFS_IO_MAX / 4096 + 1)
+/* After so many writes in a row that were unlike their bases, only one in as many looks for one. */
+#define UNRELATED_MAX 16
 
 /* Buffers for a write, besides the caller's; each thread keeps its own. */
 struct scratch {
     struct pfs_entry entries[MAX_PAGES + 2];
     struct pfs_inode_change change;
-    struct pfs_read_state state;
+    struct pfs_read_state state, before; /* for the write itself, and for reads meanwhile */
     unsigned char edges[2][65536]; /* the first and the last page, if they are written partially */
-    unsigned char base[2 * 65536]; /* for pfs_store_delta_base() */
+    unsigned char base[65536];     /* for pfs_store_delta_base() */
     unsigned char deltas[PFS_IO_MAX / 2 + 65536];
     unsigned char caps[PFS_DENTRY_FIXED];
 };
@@ -64,6 +65,7 @@ struct writing {
     uint64_t new_pages; /* pages that held no data before */
     bool sparse;        /* the file has holes: check for each page whether it is new */
     bool unrelated;     /* a page was unlike its base, as in a reused log: read no more bases */
+    bool moves;         /* deltas may contain them */
     unsigned caps;      /* number of attributes that the write removes: 1 or 0 */
 };
 
@@ -113,8 +115,8 @@ static struct pfs_entry cached_entry(struct writing *w, uint64_t block, const vo
     unsigned char *delta = delta_room(w, &cap);
     uint8_t depth;
 
-    len =
-        pfs_recent_replace(w->tree->recent, w->inode->epoch, block, page, keep, delta, cap, &depth);
+    len = pfs_recent_replace(w->tree->recent, w->inode->epoch, block, page, keep, w->moves, delta,
+                             cap, &depth);
     return len ? delta_entry(w, block, len, depth)
                : pfs_pageio_entry(w->tree, w->inode->ino, block, page);
 }
@@ -125,6 +127,10 @@ static bool find_base(struct writing *w, uint64_t block, struct pfs_page_version
 {
     const struct pfs_read_state *state = &w->s->state;
 
+    if (!w->unrelated && w->inode->unrelated > UNRELATED_MAX) {
+        w->inode->unrelated--;
+        w->unrelated = true;
+    }
     return !w->unrelated &&
            pfs_store_delta_base(w->tree->store, state->ino, block, w->s->base, version_out) &&
            pfs_truncations_cut(state->truncations, state->n_truncations, version_out->lsn) >=
@@ -144,11 +150,16 @@ static struct pfs_entry uncached_entry(struct writing *w, uint64_t block, const 
     if (find_base(w, block, &base)) {
         size_t cap;
         unsigned char *delta = delta_room(w, &cap);
-        const size_t len = pfs_delta_encode(w->s->base, page, tree->page_size, delta, cap);
+        const size_t len =
+            pfs_delta_encode(w->s->base, page, tree->page_size, w->moves, delta, cap);
 
-        if (len)
+        if (len) {
+            w->inode->unrelated = 0;
             return delta_entry(w, block, len, base.depth + 1U);
+        }
         w->unrelated = true;
+        if (++w->inode->unrelated > UNRELATED_MAX)
+            w->inode->unrelated = 2 * UNRELATED_MAX - 1;
     }
     whole.depth = PFS_DELTA_DEPTH_SPARE;
     return whole;
@@ -267,13 +278,10 @@ static int write_locked(struct writing *w, const void *buf, size_t size, uint64_
     pfs_lsn lsn;
     int err;
 
-    s->state.ino = inode->ino;
-    s->state.size = inode->v.size;
+    pfs_read_state_lend(w->tree, inode, &s->before);
+    s->state = s->before;
     s->state.lsn = PFS_LSN_MAX; /* nobody else can write while we hold mu */
-    s->state.n_truncations = inode->v.n_truncations;
-    if (inode->v.n_truncations)
-        memcpy(s->state.truncations, inode->v.truncations,
-               inode->v.n_truncations * sizeof(*s->state.truncations));
+    w->moves = pfs_store_delta_moves(w->tree->store);
     w->sparse = inode->v.pages < pfs_pages_of(w->tree, inode->v.size);
     err = add_pages(w, buf, size, off);
     if (!err)
@@ -285,6 +293,7 @@ static int write_locked(struct writing *w, const void *buf, size_t size, uint64_
         err = pfs_capacity_commit(w->tree, &inode->v, &s->change.v, PFS_OP_WRITE, s->entries, w->n,
                                   &lsn);
     }
+    pfs_read_state_take_back(inode);
     if (err) {
         inode->epoch = pfs_recent_epoch(w->tree->recent); /* the cached pages were not written */
         return err;

@@ -21,7 +21,8 @@
  *
  * and, while the branches move to other safekeepers, "next_safekeepers" in the same form.
  *
- * With an "incarnation" the version is 4: older programs would use the journals of another one. */
+ * With an "incarnation" the version is 4: older programs would use the journals of another one.
+ * With "delta_moves" it is 5: they couldn't read the pages (fs/store/delta.h). */
 #include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -36,6 +37,7 @@
 #define REFS_VERSION             2
 #define REFS_VERSION_LOCAL       1
 #define REFS_VERSION_INCARNATION 4
+#define REFS_VERSION_MOVES       5
 
 /* --- writing ---------------------------------------------------------------------------------- */
 
@@ -206,7 +208,8 @@ json_t *pfs_catalog_to_json(const struct pfs_catalog *c, const struct pfs_catalo
 
 int pfs_catalog_text(const struct pfs_catalog *c, char **text_out, size_t *len_out)
 {
-    const unsigned version = c->incarnation         ? REFS_VERSION_INCARNATION
+    const unsigned version = c->delta_moves         ? REFS_VERSION_MOVES
+                             : c->incarnation       ? REFS_VERSION_INCARNATION
                              : c->safekeepers.n > 0 ? REFS_VERSION
                                                     : REFS_VERSION_LOCAL;
     int err = pfs_catalog_check(c);
@@ -442,8 +445,7 @@ int pfs_catalog_from_json(const json_t *doc, struct pfs_catalog *c)
 int pfs_catalog_parse_whole(const void *text, size_t len, struct pfs_catalog *c)
 {
     json_t *doc;
-    int err =
-        pfs_sealed_parse(PFS_REFS_NAME, text, len, PFS_REFS_MAGIC, REFS_VERSION_INCARNATION, &doc);
+    int err = pfs_sealed_parse(PFS_REFS_NAME, text, len, PFS_REFS_MAGIC, REFS_VERSION_MOVES, &doc);
 
     if (err)
         return err;

@@ -101,7 +101,7 @@ struct pfs_volume {
     struct pfs_pin *pins;             /* guarded by mu */
     struct pfs_volume_hooks hooks;    /* guarded by mu */
     _Atomic uint64_t generation;
-    atomic_bool any_over_quota, any_capacity; /* in the shown catalog */
+    atomic_bool any_over_quota, any_capacity, delta_moves; /* in the shown catalog */
     _Atomic uint64_t *sizes; /* by id, as the background task last saw them; NULL without it */
 
     struct pfs_branch_entry *by_id[PFS_ENTRY_BUCKETS];    /* guarded by mu */

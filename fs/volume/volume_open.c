@@ -149,6 +149,7 @@ static void configure(struct pfs_volume *vol, const struct pfs_catalog *c,
     config->replication = vol->log || vol->role->follows ? vol->config.replication : NULL;
     config->replicated = vol->log || ref->replicated;
     config->fresh = vol->log && !ref->replicated;
+    config->delta_moves = &vol->delta_moves;
     config->cache = vol->cache;
     config->index = vol->config.index ? vol->config.index : &vol->index;
     config->may_grow = pfs_limits_check_quota;

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "fs/volume/catalog_impl.h"
 #include "fs/volume/volume_impl.h"
 
 #define ROW(type, field, name, unit, help)                                                         \
@@ -36,14 +37,24 @@ int pfs_volume_set(struct pfs_volume *vol, const char *name, uint64_t value)
 {
     const struct pfs_metric *setting;
     struct pfs_catalog draft;
+    bool had_moves;
     int err = pfs_volume_setting_find(name, &setting);
 
     if (!err)
         err = pfs_volume_edit(vol, &draft);
     if (err)
         return err;
+    had_moves = draft.delta_moves;
     pfs_metric_set(setting, &draft, value);
-    return pfs_volume_finish(vol, &draft, 0);
+    if (had_moves && !draft.delta_moves)
+        err = pfs_fail(
+            PFS_EINVAL,
+            "delta_moves can't be turned off, because the volume's history may contain them. "
+            "For an older pagefs, copy the files to a volume made by: mkfs.pagefs "
+            "--no-delta-moves");
+    else if (draft.delta_moves != had_moves)
+        pfs_catalog_unindex(&draft); /* so it is stored and sent whole, with its new version */
+    return pfs_volume_finish(vol, &draft, err);
 }
 
 int pfs_volume_grant(struct pfs_volume *vol, const char *who, unsigned give, unsigned take)

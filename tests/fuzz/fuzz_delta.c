@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/bytes.h"
 #include "fs/store/delta.h"
 
 #define PAGE 4096
@@ -21,7 +22,8 @@ static void apply_any(const uint8_t *data, size_t size)
     free(page);
 }
 
-/* The first half of the input is strewn over one page, the second over the other. */
+/* The first half of the input is strewn over one page, the second over the other. Each four of its
+ * first bytes also copy a piece of the old page to the new one. */
 static void make_pages(const uint8_t *data, size_t size, unsigned char *old_page,
                        unsigned char *new_page)
 {
@@ -34,6 +36,11 @@ static void make_pages(const uint8_t *data, size_t size, unsigned char *old_page
         else
             new_page[at] = (unsigned char)(data[i] + 1);
     }
+    for (size_t i = 0; i + 4 <= size && i < 32; i += 4) {
+        const size_t to = pfs_get16(data + i) % PAGE, from = pfs_get16(data + i + 2) % PAGE;
+
+        memcpy(new_page + to, old_page + from, (PAGE - pfs_max64(to, from)) >> (data[i + 1] >> 6));
+    }
 }
 
 static void there_and_back(const uint8_t *data, size_t size, size_t cap)
@@ -45,7 +52,7 @@ static void there_and_back(const uint8_t *data, size_t size, size_t cap)
     if (!old_page || !new_page || !delta)
         abort();
     make_pages(data, size, old_page, new_page);
-    len = pfs_delta_encode(old_page, new_page, PAGE, delta, cap);
+    len = pfs_delta_encode(old_page, new_page, PAGE, size % 4 != 1, delta, cap);
     assert(len <= cap);
     if (len > 0) {
         assert(pfs_delta_apply(old_page, PAGE, delta, len) == 0);

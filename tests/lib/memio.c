@@ -1,4 +1,5 @@
 #include "tests/lib/memio.h"
+#include "base/blocking.h"
 
 #include <assert.h>
 #include <pthread.h>
@@ -19,6 +20,7 @@ struct node {
 
 struct memio {
     struct pfs_io base;
+    bool cold;
     pthread_mutex_t mu; /* guards all below and every node */
     struct node *nodes;
     unsigned opens;
@@ -202,6 +204,8 @@ static int mem_pread(struct pfs_file *base, void *buf, size_t len, uint64_t off)
     struct node *node = file->node;
     int err = begin_file(file, "pread");
 
+    if (!err && file->mem->cold && pfs_is_memory_only())
+        err = PFS_EAGAIN;
     if (!err && (off > node->len || len > node->len - off))
         err = pfs_fail(PFS_ECORRUPT, "%s: truncated: %zu bytes at offset %llu are needed",
                        name_of(file), len, (unsigned long long)off);
@@ -465,6 +469,11 @@ void memio_leave(struct pfs_io *io, uint64_t more)
 bool memio_failed(struct pfs_io *io)
 {
     return mem_of(io)->failed;
+}
+
+void memio_cold(struct pfs_io *io, bool cold)
+{
+    mem_of(io)->cold = cold;
 }
 
 uint64_t memio_written(struct pfs_io *io)

@@ -29,6 +29,9 @@ void memio_fail_at(struct pfs_io *io, unsigned nth, int err, bool lasting);
  * there are. Names and directories take nothing. */
 void memio_leave(struct pfs_io *io, uint64_t more);
 
+/* While this is on, nothing counts as being in memory (base/blocking.h). */
+void memio_cold(struct pfs_io *io, bool cold);
+
 /* Bytes that were to be written so far. */
 uint64_t memio_written(struct pfs_io *io);
 

@@ -114,6 +114,7 @@ static void end_life(struct crash *c)
 
 static void configure(struct crash *c)
 {
+    static const atomic_bool yes = true;
     struct rng *rng = &c->rng;
 
     c->config = (struct pfs_store_config){.io = c->io,
@@ -130,6 +131,7 @@ static void configure(struct crash *c)
     c->collects = !rng_one_in(rng, 3);
     c->max_write = c->config.segment_bytes / 2;
     c->name_seed = rng_next(rng);
+    c->config.delta_moves = c->name_seed % 4 ? &yes : NULL;
 }
 
 static void make_volume(struct crash *c)

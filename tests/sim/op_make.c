@@ -107,7 +107,8 @@ static int free_slot(const struct op_run *run)
 static void fill(struct op *op, struct rng *rng, unsigned pattern)
 {
     uint64_t word = rng_next(rng);
-    size_t constant = op->len; /* from here on the bytes are always the same */
+    size_t constant = op->len; /* from here on the bytes are always the same, */
+    const uint64_t shift = word % 4 == 0 ? word / 4 % 32 : 0; /* but sometimes moved */
 
     switch (pattern) {
     case 0:
@@ -126,7 +127,7 @@ static void fill(struct op *op, struct rng *rng, unsigned pattern)
         size_t n = pfs_min64(8, op->len - i);
 
         if (i >= constant)
-            word = i / 8;
+            word = i / 8 + shift;
         memcpy(op->bytes + i, &word, n);
         word = word * 5 + 1;
     }

@@ -80,5 +80,12 @@ ok 'nothing that was synced is lost' visit last
 elsewhere all
 is "$(cat "$T"/all/branches/{early,mixed,middle,late}/visitor | xargs)" 'early mixed middle late' \
     '... nor what the other machines wrote'
+
+ok 'then the volume can get deltas with moves' pagefs settings delta_moves=yes -V "$T/all"
 umount_vol "$T/all"
+like "$(released elsewhere refused 2>&1)" 'format 5 is newer' \
+    '... and an old mount refuses it'
+mkvol "$T/new" && quietly mkfs.pagefs --no-delta-moves "$T/compatible"
+like "$(released pagefs fsck "$T/new" 2>&1)" 'format 5 is newer' '... like a new directory'
+ok '... unless that was made without them' released pagefs fsck "$T/compatible"
 done_testing

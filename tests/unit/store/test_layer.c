@@ -8,6 +8,7 @@
 #include <cmocka.h>
 #include <pthread.h>
 
+#include "base/parallel.h"
 #include "fs/store/layer_format.h"
 #include "fs/store/layer_impl.h"
 #include "tests/lib/layer_model.h"
@@ -130,6 +131,49 @@ static void test_layer__agrees_with_a_sorted_array(void **state)
         close_and_unlink(f, layer);
         model_release(&m);
     }
+}
+
+#define MANY 40
+
+static struct {
+    struct model m;
+    struct pfs_layer *layers[MANY];
+} many;
+
+static int read_many(void *ctx, unsigned i)
+{
+    size_t wrong;
+    const int err = model_compare(&many.m, many.layers[i / 2 % MANY], &wrong);
+
+    (void)ctx;
+    return err || !wrong ? err : PFS_ECORRUPT;
+}
+
+static void test_layer__indexes_are_loaded_on_demand_within_a_budget(void **state)
+{
+    struct fixture *f = *state;
+    struct pfs_layer_indexes *indexes = pfs_block_cache_indexes(f->cache);
+    struct pfs_layer_cursor held;
+    struct pfs_layer_info info;
+
+    many.m = model_create(1, 40, 3000);
+    assert_int_equal(model_write(&many.m, f->io, "l", &info), 0);
+    for (unsigned i = 0; i < MANY; i++)
+        assert_int_equal(pfs_layer_open_any(f->io, "l", NULL, &info, f->cache, &many.layers[i]), 0);
+    assert_int_equal(indexes->bytes, 0);
+    pfs_layer_cursor_init(&held, many.layers[0]);
+    seek_and_compare(&held, &many.m, &many.m.v[0].key, PFS_LSN_MAX);
+    indexes->max_bytes = 3 * indexes->bytes;
+    assert_int_equal(pfs_parallel(4, 50 * MANY, read_many, NULL), 0);
+    for (unsigned i = 0; i < MANY; i++)
+        assert_int_equal(read_many(NULL, 2 * i), 0);
+    assert_int_equal(indexes->bytes, indexes->max_bytes);
+    seek_and_compare(&held, &many.m, &many.m.v[39].key, PFS_LSN_MAX);
+    pfs_layer_cursor_release(&held);
+    for (unsigned i = 0; i < MANY; i++)
+        pfs_layer_close(many.layers[i]);
+    assert_int_equal(indexes->bytes, 0);
+    model_release(&many.m);
 }
 
 static void test_layer__holds_the_largest_value_and_no_larger(void **state)
@@ -365,6 +409,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_layer__empty_one_has_nothing, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_layer__indexes_are_loaded_on_demand_within_a_budget,
+                                        setup, teardown),
         cmocka_unit_test_setup_teardown(test_layer__agrees_with_a_sorted_array, setup, teardown),
         cmocka_unit_test_setup_teardown(test_layer__holds_the_largest_value_and_no_larger, setup,
                                         teardown),

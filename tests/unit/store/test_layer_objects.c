@@ -216,8 +216,10 @@ static void test_layer_objects__damage_of_both_names_the_object(void **state)
 
     file_bytes(f)[f->len - 1] ^= 1; /* and its end */
     object_bytes(f)[f->len - 1] ^= 1;
-    assert_int_equal(try_open(f, &layer), PFS_ECORRUPT);
+    layer = open_layer(f);
+    assert_int_equal(pfs_layer_load(layer), PFS_ECORRUPT);
     assert_non_null(strstr(pfs_err_message(), "object: footer at offset"));
+    pfs_layer_close(layer);
 }
 
 /* What was never uploaded, or is gone: the damage is that of the file, and no key is missing. */

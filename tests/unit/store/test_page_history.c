@@ -1,5 +1,5 @@
 /* Pages that are written again are journaled and kept as differences, even if they aren't cached,
- * and reading them takes no more blocks of layers than reading whole pages does. */
+ * and reading them takes few blocks of layers. */
 #include <fcntl.h>
 #include <linux/falloc.h>
 #include <setjmp.h>
@@ -11,6 +11,7 @@
 #include <cmocka.h>
 
 #include "fs/store/delta.h"
+#include "fs/store/layer_impl.h"
 #include "fs/store/retain.h"
 #include "fs/store/store_impl.h"
 #include "tests/lib/layer_model.h"
@@ -26,6 +27,7 @@ static struct {
     struct pfs_store *store;
     struct pfs_handle *h;
     uint64_t ino, random;
+    atomic_bool moves;
     unsigned char pages[PAGES][PAGE];
 } f;
 
@@ -41,6 +43,8 @@ static int setup(void **state)
         return -1;
     f.c = *state;
     f.store = f.c->x->store;
+    f.moves = true;
+    f.store->config.delta_moves = &f.moves;
     f.ino = calls_file(f.c, PFS_ROOT_INO, "f");
     f.h = calls_open(f.c, f.ino);
     scramble((unsigned char *)f.pages, sizeof(f.pages));
@@ -98,6 +102,13 @@ static void change(uint64_t block, size_t len)
     calls_write(f.c, f.h, f.pages[block], PAGE, block * PAGE);
 }
 
+/* Shift most of a page, as pruning does. */
+static void shift(uint64_t block)
+{
+    memmove(f.pages[block] + 500, f.pages[block] + 372, 7000);
+    change(block, 20);
+}
+
 static void change_all(size_t len)
 {
     uncache();
@@ -108,6 +119,16 @@ static void change_all(size_t len)
 static void flush(void)
 {
     assert_int_equal(pfs_store_flush(f.store), 0);
+}
+
+/* Flush, and let nothing be in memory from now on. */
+static void flush_cold(void)
+{
+    flush();
+    uncache();
+    memio_cold(f.c->x->io, true);
+    for (unsigned i = 0; i < f.store->n_runs; i++)
+        pfs_block_cache_drop(f.store->cache, f.store->runs[i]->layers[0].layer->owner);
 }
 
 static void merge(void)
@@ -163,8 +184,8 @@ static void test_page_history__chains_end(void **state)
     }
 }
 
-/* The write doesn't look into layers, which may be far away. The merge finds the difference. */
-static void test_page_history__layers_are_left_to_merges(void **state)
+/* The write doesn't wait for the disk. The merge finds the difference. */
+static void test_page_history__cold_layers_are_left_to_merges(void **state)
 {
     unsigned char first[PAGE];
     pfs_lsn lsn = pfs_store_head(f.store);
@@ -172,12 +193,8 @@ static void test_page_history__layers_are_left_to_merges(void **state)
     (void)state;
     memcpy(first, f.pages[3], PAGE);
     for (unsigned i = 0; i < 4; i++) {
-        uint64_t before;
-
-        flush();
-        before = blocks_used();
+        flush_cold();
         change_all(100);
-        assert_int_equal(blocks_used(), before);
         assert_int_equal(newest(3).kind, PFS_KIND_VALUE);
         if (i % 2)
             merge();
@@ -193,24 +210,101 @@ static void test_page_history__layers_are_left_to_merges(void **state)
     assert_int_equal(newest(3).kind, PFS_KIND_VALUE);
 }
 
-/* A delta to a cached page may lie in a later layer than its base. None is added to that. */
-static void test_page_history__no_chain_is_continued_across_layers(void **state)
+static void test_page_history__a_chain_spans_few_layers(void **state)
 {
     (void)state;
-    change(0, 10);
+    for (unsigned i = 1; i <= 2 * PFS_DELTA_LAYERS_MAX; i++) {
+        flush();
+        uncache();
+        change(0, 10);
+        assert_int_equal(newest(0).kind == PFS_KIND_DELTA, i % PFS_DELTA_LAYERS_MAX != 0);
+    }
+}
+
+/* That holds for a base in a layer, for a cached one, and for merges. */
+static void test_page_history__moves_need_the_setting(void **state)
+{
+    uint64_t before;
+
+    (void)state;
+    f.moves = false;
     flush();
-    change(0, 10);
-    assert_int_equal(newest(0).kind, PFS_KIND_DELTA);
-    uncache();
-    change(0, 10);
-    assert_int_equal(newest(0).kind, PFS_KIND_VALUE);
+    for (unsigned i = 0; i < 2; i++) {
+        shift(0);
+        assert_int_equal(newest(0).kind, PFS_KIND_VALUE);
+    }
+    shift(1);
+    merge();
+    assert_int_equal(newest(1).kind, PFS_KIND_VALUE);
+
+    f.moves = true;
+    before = stats().payload_bytes;
+    shift(2);
+    shift(2);
+    assert_in_range(stats().payload_bytes - before, 0, 500);
+    merge();
+    assert_int_equal(newest(1).kind, PFS_KIND_DELTA);
+    newest(2);
+}
+
+/* The deltas that expire are folded into the newest, which stays based on the large run. */
+static void test_page_history__small_runs_merge_into_a_small_one(void **state)
+{
+    (void)state;
+    flush();
+    for (unsigned block = 0; block < 4; block++) {
+        for (unsigned i = 0; i < 4; i++)
+            change(block, 500);
+        flush();
+    }
+    assert_int_equal(
+        pfs_store_set_retain(f.store, &(struct pfs_retain){.horizon = pfs_store_head(f.store)}), 0);
+    assert_int_equal(pfs_store_compact(f.store, PFS_COMPACT_NORMAL, NULL, NULL), 0);
+    assert_int_equal(stats().runs, 2);
+    assert_true(stats().merged_bytes_out < stats().merged_bytes_in);
+    for (unsigned block = 0; block < 4; block++)
+        assert_int_equal(newest(block).kind, PFS_KIND_DELTA);
+}
+
+static void test_page_history__unrelated_writes_stop_looking(void **state)
+{
+    (void)state;
+    for (unsigned i = 0; i < 10; i++)
+        change_all(PAGE - 1);
+    assert_in_range(stats().delta_bases, 1, 2 * PAGES);
+    change_all(10);
+    assert_int_equal(newest(PAGES - 1).kind, PFS_KIND_DELTA);
+}
+
+/* A write calls this where a quota would delay it. A read that took its lock would never return. */
+static int read_meanwhile(void *before, uint32_t branch)
+{
+    unsigned char got[2 * PAGE];
+    size_t len;
+
+    (void)branch;
+    assert_int_equal(pfs_file_read(f.c->tree, f.h, got, sizeof(got), (PAGES - 1) * PAGE, &len), 0);
+    assert_int_equal(len, PAGE);
+    assert_memory_equal(got, before, PAGE);
+    f.store->config.may_grow = NULL;
+    return 0;
+}
+
+static void test_page_history__a_held_write_blocks_no_read(void **state)
+{
+    (void)state;
+    f.store->config.may_grow = read_meanwhile;
+    f.store->config.ctx = f.pages[PAGES - 1];
+    calls_write(f.c, f.h, f.pages, 2 * PAGE, (PAGES - 1) * PAGE);
+    assert_true(!f.store->config.may_grow);
+    expect(PAGES, PFS_LSN_MAX, f.pages[1]);
 }
 
 static void test_page_history__long_chains_are_cut_to_fit_a_block(void **state)
 {
     (void)state;
     for (unsigned i = 0; i < PFS_DELTA_DEPTH_SPARE; i++) {
-        flush();
+        flush_cold();
         change_all(4000);
     }
     merge();
@@ -234,7 +328,10 @@ static void test_page_history__a_full_disk_gets_rid_of_chains(void **state)
     assert_in_range(stats().layer_raw_bytes, 0, PAGES * 2 * (PAGE + 200));
     expect(3, pin, first);
 
-    for (unsigned i = 0; i < 3; i++)
+    flush_cold();
+    change_all(3000);
+    memio_cold(f.c->x->io, false);
+    for (unsigned i = 0; i < 2; i++)
         change_all(3000);
     flush();
     change(PAGES - 1, 10); /* based on the layer's */
@@ -248,8 +345,7 @@ static void test_page_history__merges_leave_room_for_the_writer(void **state)
 {
     (void)state;
     for (unsigned i = 0; i < 2 * PFS_DELTA_DEPTH_MAX; i++) {
-        flush();
-        uncache();
+        flush_cold();
         change(0, 10);
     }
     merge();
@@ -344,6 +440,8 @@ static void change_somehow(void)
     } else if (what < 20) {
         scramble(at, len);
         calls_write(f.c, f.h, at, len, off);
+    } else if (what >= 150) {
+        shift(off / PAGE);
     } else {
         change(off / PAGE, what < 50 ? 3000 : 20);
     }
@@ -367,6 +465,7 @@ static void test_page_history__random(void **state)
             pins[1] = pfs_store_head(f.store);
             retain.n_pins = pins[0] ? 2 : 0;
         }
+        memio_cold(f.c->x->io, below(4) == 0);
         if (below(4))
             flush();
         if (round >= 2 && below(6) == 0) {
@@ -389,8 +488,12 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(the_journal_has_the_base),
         TEST(chains_end),
-        TEST(layers_are_left_to_merges),
-        TEST(no_chain_is_continued_across_layers),
+        TEST(cold_layers_are_left_to_merges),
+        TEST(a_chain_spans_few_layers),
+        TEST(moves_need_the_setting),
+        TEST(small_runs_merge_into_a_small_one),
+        TEST(unrelated_writes_stop_looking),
+        TEST(a_held_write_blocks_no_read),
         TEST(long_chains_are_cut_to_fit_a_block),
         TEST(a_full_disk_gets_rid_of_chains),
         TEST(merges_leave_room_for_the_writer),

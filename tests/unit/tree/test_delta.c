@@ -33,10 +33,10 @@ static void test_delta__equal_pages_give_one_empty_range(void **state)
     (void)state;
     memset(old_page, 7, PAGE);
     memcpy(new_page, old_page, PAGE);
-    len = pfs_delta_encode(old_page, new_page, PAGE, delta, sizeof(delta));
+    len = pfs_delta_encode(old_page, new_page, PAGE, true, delta, sizeof(delta));
     assert_int_equal(len, 4);
     assert_makes_new(len);
-    assert_int_equal(pfs_delta_encode(old_page, new_page, PAGE, delta, 3), 0);
+    assert_int_equal(pfs_delta_encode(old_page, new_page, PAGE, true, delta, 3), 0);
 }
 
 /* One byte, wherever it stands. */
@@ -49,7 +49,7 @@ static void test_delta__one_byte(void **state)
         memset(old_page, 0, PAGE);
         memcpy(new_page, old_page, PAGE);
         new_page[at] = 1;
-        len = pfs_delta_encode(old_page, new_page, PAGE, delta, sizeof(delta));
+        len = pfs_delta_encode(old_page, new_page, PAGE, true, delta, sizeof(delta));
         assert_int_equal(len, 5);
         assert_int_equal(pfs_get16(delta), at);
         assert_makes_new(len);
@@ -65,7 +65,7 @@ static void test_delta__near_ranges_are_joined_far_ones_are_not(void **state)
 
         memset(new_page, 0, PAGE);
         new_page[100] = new_page[101 + gap] = 1;
-        len = pfs_delta_encode(old_page, new_page, PAGE, delta, sizeof(delta));
+        len = pfs_delta_encode(old_page, new_page, PAGE, true, delta, sizeof(delta));
         assert_makes_new(len);
         assert_true(len <= 4 + 2 + gap || len == 10);
     }
@@ -88,13 +88,58 @@ static void test_delta__any_two_pages(void **state)
             for (size_t k = rng_below(&rng, 60); k > 0 && at < PAGE; k--)
                 new_page[at++] ^= (unsigned char)rng_next(&rng);
         }
-        len = pfs_delta_encode(old_page, new_page, PAGE, delta, cap);
+        len = pfs_delta_encode(old_page, new_page, PAGE, true, delta, cap);
         assert_true(len <= cap);
         if (len > 0)
             assert_makes_new(len);
-        len = pfs_delta_encode(old_page, new_page, PAGE, delta, sizeof(delta));
+        len = pfs_delta_encode(old_page, new_page, PAGE, true, delta, sizeof(delta));
         assert_true(len > 0);
         assert_makes_new(len);
+    }
+}
+
+static void test_delta__moved_bytes_cost_little(void **state)
+{
+    struct rng rng = rng_make(2);
+
+    (void)state;
+    for (int round = 0; round < 2000; round++) {
+        const size_t n = 1 + rng_below(&rng, 5);
+        size_t len;
+
+        for (size_t i = 0; i < PAGE; i += 8)
+            pfs_put64(old_page + i, rng_next(&rng));
+        memcpy(new_page, old_page, PAGE);
+        for (size_t i = 0; i < n; i++) {
+            len = rng_below(&rng, PAGE);
+            memcpy(new_page + rng_below(&rng, PAGE - len + 1),
+                   old_page + (round & 1) * (PAGE - len), len);
+            new_page[rng_below(&rng, PAGE)]++;
+        }
+        len = pfs_delta_encode(old_page, new_page, PAGE, true, delta, PAGE / 2);
+        assert_in_range(len, 1, n * 200);
+        assert_makes_new(len);
+    }
+}
+
+/* The stored form. Both moves of a step read the page as it was; a later step sees their result. */
+static void test_delta__the_format_of_moves(void **state)
+{
+    unsigned char steps[] = "\xff\xff\x0c\0"
+                            "\0\0\4\0\4\0"
+                            "\4\0\0\0\4\0"
+                            "\1\0\1\0X"
+                            "\xff\xff\6\0"
+                            "\7\0\1\0\1\0";
+    char page[] = "abcdefgh";
+
+    (void)state;
+    assert_int_equal(pfs_delta_apply(page, 8, steps, sizeof(steps) - 1), 0);
+    assert_string_equal(page, "eXghabcX");
+    for (size_t at = 2; at <= 8; at += 2) { /* the step's length, then each field of a move */
+        steps[at] += 5;
+        assert_int_equal(pfs_delta_apply(page, 8, steps, sizeof(steps) - 1), PFS_ECORRUPT);
+        steps[at] -= 5;
     }
 }
 
@@ -107,14 +152,14 @@ static void test_delta__the_largest_page(void **state)
     (void)state;
     assert_true(x && y && d);
     memset(y, 1, size);
-    len = pfs_delta_encode(x, y, size, d, 2 * size);
+    len = pfs_delta_encode(x, y, size, true, d, 2 * size);
     if (len > 0) {
         assert_int_equal(pfs_delta_apply(x, size, d, len), 0);
         assert_memory_equal(x, y, size);
     }
     memset(x, 1, size);
     x[size - 1] = 2;
-    len = pfs_delta_encode(x, y, size, d, 2 * size);
+    len = pfs_delta_encode(x, y, size, true, d, 2 * size);
     assert_int_equal(len, 5);
     assert_int_equal(pfs_delta_apply(x, size, d, len), 0);
     assert_memory_equal(x, y, size);
@@ -156,15 +201,18 @@ static void test_recent__makes_deltas_of_what_is_here(void **state)
     memset(old_page, 1, PAGE);
     memcpy(new_page, old_page, PAGE);
     new_page[5] = 2;
-    assert_int_equal(pfs_recent_replace(recent, 1, 3, old_page, true, delta, 4096, &depth), 0);
+    assert_int_equal(pfs_recent_replace(recent, 1, 3, old_page, true, false, delta, 4096, &depth),
+                     0);
     assert_int_equal(depth, 0);
-    len = pfs_recent_replace(recent, 1, 3, new_page, true, delta, 4096, &depth);
+    len = pfs_recent_replace(recent, 1, 3, new_page, true, false, delta, 4096, &depth);
     assert_int_equal(len, 5);
     assert_int_equal(depth, 1);
     assert_makes_new(len);
     /* Another file, another block, another epoch of the same file: not here. */
-    assert_int_equal(pfs_recent_replace(recent, 2, 3, new_page, false, delta, 4096, &depth), 0);
-    assert_int_equal(pfs_recent_replace(recent, 1, 4, new_page, false, delta, 4096, &depth), 0);
+    assert_int_equal(pfs_recent_replace(recent, 2, 3, new_page, false, false, delta, 4096, &depth),
+                     0);
+    assert_int_equal(pfs_recent_replace(recent, 1, 4, new_page, false, false, delta, 4096, &depth),
+                     0);
     pfs_recent_destroy(recent);
 }
 
@@ -177,7 +225,8 @@ static void test_recent__keeps_only_what_it_should(void **state)
     (void)state;
     assert_int_equal(pfs_recent_create(1, PAGE, &recent), 0);
     memset(old_page, 1, PAGE);
-    assert_int_equal(pfs_recent_replace(recent, 1, 0, old_page, false, delta, 4096, &depth), 0);
+    assert_int_equal(pfs_recent_replace(recent, 1, 0, old_page, false, false, delta, 4096, &depth),
+                     0);
     assert_false(pfs_recent_get(recent, 1, 0, page, &depth));
     pfs_recent_put(recent, 1, 0, old_page, 4);
     assert_true(pfs_recent_get(recent, 1, 0, page, &depth));
@@ -200,7 +249,7 @@ static void test_recent__bounds_the_depth(void **state)
         size_t len;
 
         new_page[round % 100]++;
-        len = pfs_recent_replace(recent, 1, 0, new_page, true, delta, 4096, &depth);
+        len = pfs_recent_replace(recent, 1, 0, new_page, true, false, delta, 4096, &depth);
         assert_int_equal(len > 0, (round + 1) % (PFS_DELTA_DEPTH_MAX + 1) != 0);
         assert_int_equal(depth, (round + 1) % (PFS_DELTA_DEPTH_MAX + 1));
     }
@@ -218,7 +267,8 @@ static void test_recent__a_delta_too_long_is_a_whole_page(void **state)
     memset(old_page, 1, PAGE);
     memset(new_page, 2, PAGE);
     pfs_recent_put(recent, 1, 0, old_page, 3);
-    assert_int_equal(pfs_recent_replace(recent, 1, 0, new_page, false, delta, 4096, &depth), 0);
+    assert_int_equal(pfs_recent_replace(recent, 1, 0, new_page, false, false, delta, 4096, &depth),
+                     0);
     assert_true(pfs_recent_get(recent, 1, 0, page, &depth));
     assert_int_equal(depth, 0);
     assert_memory_equal(page, new_page, PAGE);
@@ -232,6 +282,8 @@ int main(void)
         cmocka_unit_test(test_delta__one_byte),
         cmocka_unit_test(test_delta__near_ranges_are_joined_far_ones_are_not),
         cmocka_unit_test(test_delta__any_two_pages),
+        cmocka_unit_test(test_delta__moved_bytes_cost_little),
+        cmocka_unit_test(test_delta__the_format_of_moves),
         cmocka_unit_test(test_delta__the_largest_page),
         cmocka_unit_test(test_delta__what_reaches_outside_is_damage),
         cmocka_unit_test(test_recent__makes_deltas_of_what_is_here),

@@ -47,7 +47,7 @@ static size_t replace(struct pfs_recent_pages *r, uint64_t epoch, uint64_t block
     unsigned char page[PAGE];
 
     fill(page, n);
-    return pfs_recent_replace(r, epoch, block, page, keep, delta, sizeof(delta), depth);
+    return pfs_recent_replace(r, epoch, block, page, keep, false, delta, sizeof(delta), depth);
 }
 
 /* Page number n is what is remembered; n 0: nothing is. */
@@ -111,10 +111,10 @@ static void test_tree_recent__a_delta_too_long_is_none(void **state)
 
     assert_int_equal(replace(r, 1, 0, 5, true, &depth), 0);
     memset(page, 0, sizeof(page));
-    assert_int_equal(pfs_recent_replace(r, 1, 0, page, false, delta, 100, &depth), 0);
+    assert_int_equal(pfs_recent_replace(r, 1, 0, page, false, false, delta, 100, &depth), 0);
     assert_int_equal(depth, 0);
     memset(page, 1, 50); /* it was remembered all the same */
-    assert_int_equal(pfs_recent_replace(r, 1, 0, page, false, delta, 100, &depth), 54);
+    assert_int_equal(pfs_recent_replace(r, 1, 0, page, false, false, delta, 100, &depth), 54);
     assert_int_equal(depth, 1);
 }
 
@@ -176,7 +176,8 @@ static void *work(void *arg)
         size_t len;
 
         fill(new, (unsigned)(r >> 32));
-        len = pfs_recent_replace(w->recent, w->epoch, block, new, true, mine, sizeof(mine), &depth);
+        len = pfs_recent_replace(w->recent, w->epoch, block, new, true, false, mine, sizeof(mine),
+                                 &depth);
         if (len) {
             w->deltas++;
             if (pfs_delta_apply(pages[block], PAGE, mine, len) ||
