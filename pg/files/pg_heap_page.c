@@ -7,18 +7,7 @@
 #include "base/bytes.h"
 #include "pg/files/pg_page_image.h"
 
-#define PAGE_HEADER_BYTES 24
-#define ROW_HEADER_BYTES  23
-#define NEW_PAGE          0x80 /* in the kind of a record */
-
-enum {
-    IMAGES = 0 << 8 | 0xB0,
-    MULTI_INSERT = 9 << 8 | 0x50,
-    INSERT = 10 << 8 | 0x00,
-    DELETE = 10 << 8 | 0x10,
-    UPDATE = 10 << 8 | 0x20,
-    HOT_UPDATE = 10 << 8 | 0x40,
-};
+#define IMAGES (0 << 8 | 0xB0) /* the type of a record */
 
 enum { /* flags of a row */
        XMAX_LOCKS = 0x0080,
@@ -28,8 +17,6 @@ enum { /* flags of a row */
        XMAX_ABORTED = 0x0800,
        XMAX_IS_MULTI = 0x1000,
 };
-
-enum { HAS_PREFIX = 1 << 5, HAS_SUFFIX = 1 << 6 }; /* flags of an update */
 
 static const struct pfs_pg_heap_row no_row;
 
@@ -72,7 +59,7 @@ static void add_columns(struct pfs_pg_heap_row *row, const unsigned char *from, 
 static int put_row(struct pfs_pg_heap_page *page, size_t number, size_t page_bytes,
                    const struct pfs_pg_heap_row *row)
 {
-    if (number == 0 || number > page_bytes / ROW_HEADER_BYTES)
+    if (number == 0 || number > page_bytes / PFS_PG_ROW_HEADER_BYTES)
         return damaged();
     while (page->n_rows < number) {
         const int err = pfs_array_grow(&page->rows, page->n_rows, 1, sizeof(*row));
@@ -114,18 +101,16 @@ int pfs_pg_heap_page_decode(struct pfs_pg_heap_page *page, const unsigned char *
 
     page->lsn = (uint64_t)pfs_pg_uint32(bytes) << 32 | pfs_pg_uint32(bytes + 4);
     page->n_rows = 0;
-    for (size_t at = PAGE_HEADER_BYTES, number = 1; !err && at + 4 <= items_end;
+    for (size_t at = PFS_PG_PAGE_HEADER_BYTES, number = 1; !err && at + 4 <= items_end;
          at += 4, number++) {
-        struct {
-            unsigned at : 15, state : 2, len_bytes : 15;
-        } item;
+        struct pfs_pg_item_id item;
         struct pfs_pg_heap_row row;
 
         memcpy(&item, bytes + at, sizeof(item));
-        if (item.state != 1)
+        if (item.state != PFS_PG_ITEM_IS_ROW)
             continue;
-        if ((size_t)item.at + item.len_bytes > page_bytes || item.len_bytes < ROW_HEADER_BYTES ||
-            bytes[item.at + 22] > item.len_bytes)
+        if ((size_t)item.at + item.len_bytes > page_bytes ||
+            item.len_bytes < PFS_PG_ROW_HEADER_BYTES || bytes[item.at + 22] > item.len_bytes)
             return damaged();
         row = decode_row(bytes + item.at, item.len_bytes);
         err = put_row(page, number, page_bytes, &row);
@@ -179,7 +164,6 @@ struct logged_row {
 
 static int add_row(const struct redoing *r, size_t number, const struct logged_row *logged)
 {
-    enum { HEADER_BYTES = 5 };
     const struct pfs_pg_heap_row *old = logged->old ? logged->old : &no_row;
     struct pfs_pg_heap_row row = {.xmin = r->redo->record->xid};
     size_t at, suffix_at = old->len_bytes - logged->suffix_bytes;
@@ -187,9 +171,9 @@ static int add_row(const struct redoing *r, size_t number, const struct logged_r
 
     if (!r->is_due)
         return report(r, number, 1);
-    if (logged->len_bytes < HEADER_BYTES || logged->bytes[4] < ROW_HEADER_BYTES)
+    if (logged->len_bytes < PFS_PG_ROW_HEAD_BYTES || logged->bytes[4] < PFS_PG_ROW_HEADER_BYTES)
         return damaged();
-    at = (size_t)HEADER_BYTES + logged->bytes[4] - ROW_HEADER_BYTES;
+    at = (size_t)PFS_PG_ROW_HEAD_BYTES + logged->bytes[4] - PFS_PG_ROW_HEADER_BYTES;
     if (at > logged->len_bytes ||
         logged->prefix_bytes + logged->len_bytes + logged->suffix_bytes > UINT16_MAX)
         return damaged();
@@ -220,8 +204,8 @@ static int update(const struct redoing *r, struct logged_row *logged)
     if (err || r->redo->block->id != 0)
         return err;
     logged->old = row_at(r->page, old);
-    logged->prefix_bytes = parts->main[7] & HAS_PREFIX ? take_length(logged) : 0;
-    logged->suffix_bytes = parts->main[7] & HAS_SUFFIX ? take_length(logged) : 0;
+    logged->prefix_bytes = parts->main[7] & PFS_PG_HEAP_HAS_PREFIX ? take_length(logged) : 0;
+    logged->suffix_bytes = parts->main[7] & PFS_PG_HEAP_HAS_SUFFIX ? take_length(logged) : 0;
     return add_row(r, new, logged);
 }
 
@@ -229,7 +213,7 @@ static int update(const struct redoing *r, struct logged_row *logged)
 static int multi_insert(const struct redoing *r, struct logged_row *rest)
 {
     const struct pfs_pg_record_parts *parts = r->redo->parts;
-    const bool is_new = r->redo->record->type & NEW_PAGE;
+    const bool is_new = r->redo->record->type & PFS_PG_HEAP_NEW_PAGE;
     const size_t n = pfs_pg_uint16(parts->main + 2);
     int err = !is_new && parts->main_bytes < 4 + 2 * n ? damaged() : 0;
 
@@ -239,7 +223,7 @@ static int multi_insert(const struct redoing *r, struct logged_row *rest)
         if (r->is_due) {
             size_t step;
 
-            logged.len_bytes = take_length(rest) + 5;
+            logged.len_bytes = take_length(rest) + PFS_PG_ROW_HEAD_BYTES;
             logged.bytes = rest->bytes;
             if (logged.len_bytes > rest->len_bytes)
                 return damaged();
@@ -258,15 +242,15 @@ static int change_rows(const struct redoing *r)
     struct logged_row logged = {.bytes = r->redo->block->data,
                                 .len_bytes = r->redo->block->data_bytes};
 
-    switch (r->redo->record->type & ~(unsigned)NEW_PAGE) {
-    case INSERT:
+    switch (r->redo->record->type & ~(unsigned)PFS_PG_HEAP_NEW_PAGE) {
+    case PFS_PG_HEAP_INSERT:
         return parts->main_bytes < 2 ? damaged() : add_row(r, pfs_pg_uint16(parts->main), &logged);
-    case DELETE:
+    case PFS_PG_HEAP_DELETE:
         return parts->main_bytes < 6 ? damaged() : remove_row(r, pfs_pg_uint16(parts->main + 4));
-    case UPDATE:
-    case HOT_UPDATE:
+    case PFS_PG_HEAP_UPDATE:
+    case PFS_PG_HEAP_HOT_UPDATE:
         return parts->main_bytes < 14 ? damaged() : update(r, &logged);
-    case MULTI_INSERT:
+    case PFS_PG_HEAP_MULTI_INSERT:
         return parts->main_bytes < 4 ? damaged() : multi_insert(r, &logged);
     default:
         return 0;
@@ -275,10 +259,11 @@ static int change_rows(const struct redoing *r)
 
 bool pfs_pg_heap_has_redo(const struct pfs_pg_record *record)
 {
-    const unsigned type = record->type & ~(unsigned)NEW_PAGE;
+    const unsigned type = record->type & ~(unsigned)PFS_PG_HEAP_NEW_PAGE;
 
-    return record->type == IMAGES || type == INSERT || type == DELETE || type == UPDATE ||
-           type == HOT_UPDATE || type == MULTI_INSERT;
+    return record->type == IMAGES || type == PFS_PG_HEAP_INSERT || type == PFS_PG_HEAP_DELETE ||
+           type == PFS_PG_HEAP_UPDATE || type == PFS_PG_HEAP_HOT_UPDATE ||
+           type == PFS_PG_HEAP_MULTI_INSERT;
 }
 
 int pfs_pg_heap_page_redo(struct pfs_pg_heap_page *page, const struct pfs_pg_heap_redo *redo)

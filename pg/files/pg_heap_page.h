@@ -19,6 +19,36 @@
 
 #include "pg/files/pg_record_parts.h"
 
+#define PFS_PG_PAGE_HEADER_BYTES 24
+#define PFS_PG_ROW_HEADER_BYTES  23
+#define PFS_PG_ITEM_IS_ROW       1
+
+struct pfs_pg_item_id {
+    unsigned at : 15, state : 2, len_bytes : 15;
+};
+
+/* A row as the WAL has it lacks the first bytes of its header. It begins with the number of its
+ * columns (2 bytes), flags (2), where its columns begin in the whole row (1), and a bitmap. */
+#define PFS_PG_ROW_CUT_BYTES  18
+#define PFS_PG_ROW_HEAD_BYTES 5
+
+/* The types of the records that add and remove rows. */
+enum {
+    PFS_PG_HEAP_MULTI_INSERT = 9 << 8 | 0x50,
+    PFS_PG_HEAP_INSERT = 10 << 8 | 0x00,
+    PFS_PG_HEAP_DELETE = 10 << 8 | 0x10,
+    PFS_PG_HEAP_UPDATE = 10 << 8 | 0x20,
+    PFS_PG_HEAP_HOT_UPDATE = 10 << 8 | 0x40,
+    PFS_PG_HEAP_NEW_PAGE = 0x80, /* a flag in the type */
+};
+
+/* Flags in their main data. */
+enum {
+    PFS_PG_HEAP_LEAVES_PARTITION = 1 << 4, /* of a delete */
+    PFS_PG_HEAP_HAS_PREFIX = 1 << 5,       /* of an update */
+    PFS_PG_HEAP_HAS_SUFFIX = 1 << 6,
+};
+
 #define PFS_PG_ROW_BYTES 136 /* are kept of a row's columns */
 
 struct pfs_pg_heap_row {

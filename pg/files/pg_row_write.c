@@ -3,35 +3,19 @@
 #include <string.h>
 
 #include "base/bytes.h"
-#include "pg/files/pg_heap_page.h"
 #include "pg/files/pg_page_image.h"
-
-#define PAGE_HEADER_BYTES 24
-#define NEW_PAGE          0x80 /* in the kind of a record */
-
-enum {
-    MULTI_INSERT = 9 << 8 | 0x50,
-    INSERT = 10 << 8 | 0x00,
-    DELETE = 10 << 8 | 0x10,
-    UPDATE = 10 << 8 | 0x20,
-    HOT_UPDATE = 10 << 8 | 0x40,
-};
-
-enum { LEAVES_PARTITION = 1 << 4, HAS_PREFIX = 1 << 5, HAS_SUFFIX = 1 << 6 };
 
 bool pfs_pg_row_on_page(const unsigned char *page, size_t page_bytes, uint16_t item,
                         struct pfs_pg_row_write *row)
 {
-    const size_t end = PAGE_HEADER_BYTES + 4 * (size_t)item;
-    struct {
-        unsigned at : 15, state : 2, len_bytes : 15;
-    } id;
+    const size_t end = PFS_PG_PAGE_HEADER_BYTES + 4 * (size_t)item;
+    struct pfs_pg_item_id id;
 
     if (!item || end > pfs_min64(pfs_pg_uint16(page + 12), page_bytes))
         return false;
     memcpy(&id, page + end - 4, sizeof(id));
-    if (id.state != 1 || (size_t)id.at + id.len_bytes > page_bytes ||
-        id.len_bytes < PFS_PG_ROW_CUT_BYTES + PFS_PG_ROW_HEAD_BYTES)
+    if (id.state != PFS_PG_ITEM_IS_ROW || (size_t)id.at + id.len_bytes > page_bytes ||
+        id.len_bytes < PFS_PG_ROW_HEADER_BYTES)
         return false;
     row->xid = pfs_pg_uint32(page + id.at);
     row->bytes = page + id.at + PFS_PG_ROW_CUT_BYTES;
@@ -77,7 +61,7 @@ static int add(const struct write_decoder *d, uint16_t item, struct pfs_pg_row_w
 /* Each row begins at an even offset, with its length. A new page's are numbered from 1. */
 static int add_several(const struct write_decoder *d, struct pfs_pg_row_write rest)
 {
-    const bool is_new = d->record->type & NEW_PAGE;
+    const bool is_new = d->record->type & PFS_PG_HEAP_NEW_PAGE;
     const size_t n = pfs_pg_uint16(d->parts->main + 2);
     int err = !is_new && d->parts->main_bytes < 4 + 2 * n ? damaged(d) : 0;
 
@@ -120,25 +104,26 @@ int pfs_pg_row_writes(const struct pfs_pg_record *record, const struct pfs_pg_re
 
     if (block->image && !pfs_pg_page_image_restore(block, page, page_bytes))
         return damaged(&d);
-    switch (record->type & ~(unsigned)NEW_PAGE) {
-    case INSERT:
+    switch (record->type & ~(unsigned)PFS_PG_HEAP_NEW_PAGE) {
+    case PFS_PG_HEAP_INSERT:
         return parts->main_bytes < 2 ? damaged(&d) : add(&d, pfs_pg_uint16(parts->main), w);
-    case MULTI_INSERT:
+    case PFS_PG_HEAP_MULTI_INSERT:
         return parts->main_bytes < 4 ? damaged(&d) : add_several(&d, w);
-    case DELETE:
+    case PFS_PG_HEAP_DELETE:
         if (parts->main_bytes < 8)
             return damaged(&d);
         w = (struct pfs_pg_row_write){.xid = record->xid,
                                       .old_tid = old_tid(parts),
-                                      .leaves_partition = parts->main[7] & LEAVES_PARTITION};
+                                      .leaves_partition =
+                                          parts->main[7] & PFS_PG_HEAP_LEAVES_PARTITION};
         return cb(ctx, &w);
-    case UPDATE:
-    case HOT_UPDATE:
+    case PFS_PG_HEAP_UPDATE:
+    case PFS_PG_HEAP_HOT_UPDATE:
         if (parts->main_bytes < 14)
             return damaged(&d);
         w.old_tid = old_tid(parts);
-        w.prefix_bytes = parts->main[7] & HAS_PREFIX ? take_length(&w) : 0;
-        w.suffix_bytes = parts->main[7] & HAS_SUFFIX ? take_length(&w) : 0;
+        w.prefix_bytes = parts->main[7] & PFS_PG_HEAP_HAS_PREFIX ? take_length(&w) : 0;
+        w.suffix_bytes = parts->main[7] & PFS_PG_HEAP_HAS_SUFFIX ? take_length(&w) : 0;
         return add(&d, pfs_pg_uint16(parts->main + 12), w);
     default:
         return 0;

@@ -3,12 +3,7 @@
 #ifndef PFS_PG_FILES_PG_ROW_WRITE_H
 #define PFS_PG_FILES_PG_ROW_WRITE_H
 
-#include "pg/files/pg_record_parts.h"
-
-/* A row as the WAL has it lacks the first bytes of its header. It begins with the number of its
- * columns (2 bytes), flags (2), where its columns begin in the whole row (1), and a bitmap. */
-#define PFS_PG_ROW_CUT_BYTES  18
-#define PFS_PG_ROW_HEAD_BYTES 5
+#include "pg/files/pg_heap_page.h"
 
 struct pfs_pg_row_write {
     uint32_t xid;
