@@ -442,7 +442,8 @@ static int receive(struct pfs_pg_session *s)
 /* Take results up to the last one, a single row, or the beginning of a COPY. */
 static int take_results(struct pfs_pg_session *s)
 {
-    int err = go_on(s), refused = 0;
+    /* A look for a Ctrl-C is a system call, so between rows only receive() makes one. */
+    int err = PQresultStatus(s->result) == PGRES_SINGLE_TUPLE ? 0 : go_on(s), refused = 0;
 
     while (!err) {
         if (PQisBusy(s->conn)) {
