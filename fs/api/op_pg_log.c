@@ -267,6 +267,7 @@ static int pg_transaction(struct pfs_node *node, const json_t *request, json_t *
     if (!err && !(err = pfs_pg_touched_by_commit(&s.range, pfs_json_uint(request, "xid"), &t))) {
         set_commit(answer, &s, t.xids.runs[0].first, t.time_ns, t.commit);
         pfs_json_set_uint(answer, "database_oid", t.database);
+        pfs_json_set_lsn(answer, "alone_pg_lsn", t.alone ? t.alone : t.commit);
         set_subxids(answer, &t);
         set_files(answer, &t);
     }
@@ -330,7 +331,8 @@ struct write_listing {
     const struct pfs_api_list *list;
     struct pfs_pg_file_id *files;
     size_t n_files, file, page_bytes;
-    struct pfs_xid_set xids;
+    struct pfs_xid_set xids, brief;
+    struct pfs_pg_row_write run; /* of brief updates in `file`; prefix_bytes counts them */
     struct pfs_buf lines;
 };
 
@@ -350,9 +352,8 @@ static int keep_alive(void *ctx, uint64_t done_bytes, uint64_t total_bytes)
     return send_lines(ctx);
 }
 
-static int add_write(void *ctx, const struct pfs_pg_row_write *w)
+static int add_line(struct write_listing *l, const struct pfs_pg_row_write *w)
 {
-    struct write_listing *l = ctx;
     struct pfs_buf *b = &l->lines;
     const int err = pfs_buf_reserve(b, LINE_HEAD_BYTES + 2 * w->len_bytes + 1);
 
@@ -369,6 +370,27 @@ static int add_write(void *ctx, const struct pfs_pg_row_write *w)
     return b->len < LINES_BYTES ? 0 : send_lines(l);
 }
 
+static int end_run(struct write_listing *l)
+{
+    const int err = l->run.prefix_bytes ? add_line(l, &l->run) : 0;
+
+    l->run = (struct pfs_pg_row_write){0};
+    return err;
+}
+
+static int add_write(void *ctx, const struct pfs_pg_row_write *w)
+{
+    struct write_listing *l = ctx;
+    const bool is_brief = w->old_tid && w->new_tid && pfs_xid_set_has(&l->brief, w->xid);
+    const int err = is_brief && w->new_tid == l->run.new_tid + l->run.prefix_bytes ? 0 : end_run(l);
+
+    if (err || !is_brief)
+        return err ? err : add_line(l, w);
+    if (l->run.prefix_bytes++ == 0)
+        l->run.new_tid = w->new_tid;
+    return 0;
+}
+
 static int see_write(void *ctx, const struct pfs_pg_record *record)
 {
     struct write_listing *l = ctx;
@@ -379,9 +401,13 @@ static int see_write(void *ctx, const struct pfs_pg_record *record)
         return 0;
     if ((err = pfs_pg_record_parts_decode(record, &parts)) || parts.n_blocks == 0)
         return err;
-    for (l->file = 0; l->file < l->n_files; l->file++)
-        if (pfs_pg_file_id_equal(&l->files[l->file], &parts.blocks[0].file))
-            return pfs_pg_row_writes(record, &parts, l->page_bytes, add_write, l);
+    for (size_t i = 0; i < l->n_files; i++) {
+        if (!pfs_pg_file_id_equal(&l->files[i], &parts.blocks[0].file))
+            continue;
+        err = i == l->file ? 0 : end_run(l);
+        l->file = i;
+        return err ? err : pfs_pg_row_writes(record, &parts, l->page_bytes, add_write, l);
+    }
     return 0;
 }
 
@@ -414,16 +440,21 @@ static int pg_writes(struct pfs_node *node, const json_t *request, json_t *answe
     s.range.ctx = &l;
     if (!err && !(err = read_files(request, &l)) && pfs_arg_given(request, "xids"))
         err = read_xids(request, &s, &l.xids);
+    if (!err && pfs_arg_given(request, "brief"))
+        err = pfs_xid_set_add_json(&l.brief, json_object_get(request, "brief"),
+                                   s.range.wal.last.next_xid);
     if (!err)
         err = l.xids.n ? pfs_pg_find_beginning(&s.range, l.xids.runs[0].first, &from)
                        : pfs_lsn_parse(pfs_json_string(request, "since_pg_lsn"), &from);
     if (!err && !(err = list->begin(list->ctx, answer, "writes")) &&
-        !(err = pfs_pg_wal_range_walk(&s.range, from, PFS_LSN_MAX, see_write, &l)))
+        !(err = pfs_pg_wal_range_walk(&s.range, from, PFS_LSN_MAX, see_write, &l)) &&
+        !(err = end_run(&l)))
         err = send_lines(&l);
     pfs_json_set_lsn(answer, "end_pg_lsn", s.range.end);
     free(l.files);
     pfs_buf_release(&l.lines);
     pfs_xid_set_release(&l.xids);
+    pfs_xid_set_release(&l.brief);
     pfs_pg_wal_range_close(&s.range);
     return err;
 }
@@ -452,7 +483,7 @@ const struct pfs_operation pfs_pg_log_operations[] = {
     {"pg.writes", .stream = pg_writes, .reads = true, .place = PFS_AT_READER,
      .fields = {{"files", PFS_FIELD_ANY, "the tables' files", true},
                 {"page_bytes", PFS_FIELD_COUNT, "Postgres' block size", true},
-                {"xids", PFS_FIELD_ANY}, {"since_pg_lsn", PFS_FIELD_TEXT},
+                {"xids", PFS_FIELD_ANY}, {"since_pg_lsn", PFS_FIELD_TEXT}, {"brief", PFS_FIELD_ANY},
                 {"branch", PFS_FIELD_POINT}, {"cluster", PFS_FIELD_TEXT}},
      .role = PFS_MAY_READ},
     {"pg.pages", pg_pages, .reads = true, .place = PFS_AT_READER,

@@ -116,8 +116,12 @@ static int see_change(void *ctx, const struct pfs_pg_record *record)
     struct pfs_pg_touched_file *f;
     int err;
 
+    if (pfs_pg_xact_is_end(record))
+        t->alone = 0;
     if (!record->xid || !pfs_pg_heap_is_change(record) || !pfs_xid_set_has(&t->xids, record->xid))
         return 0;
+    if (!t->alone)
+        t->alone = record->lsn;
     err = pfs_pg_heap_decode(record, &change);
     if (err)
         return err;

@@ -27,6 +27,7 @@ struct pfs_pg_touched {
     /* Of pfs_pg_touched_by_commit(). The first of `xids` is the transaction itself. */
     uint64_t time_ns;
     pfs_lsn commit;
+    pfs_lsn alone; /* its first change after which no other transaction ended before it; or 0 */
     uint32_t database;
 };
 
