@@ -140,9 +140,43 @@ static void put_runs(FILE *f, const struct pfs_pg_pages *p)
     fputs("}'::int8[]) r(a, b)", f);
 }
 
+/* The key's column, if that is a single integer. */
+static const char *integer_key(const struct comparison *c, const struct pfs_pg_table *t)
+{
+    const struct pfs_pg_column *key = NULL;
+    unsigned n = 0;
+
+    for (unsigned i = 0; c->by_key && i < t->n_columns; i++)
+        if (t->columns[i].key && n++ == 0)
+            key = &t->columns[i];
+    return n == 1 && (strcmp(key->type, "integer") == 0 || strcmp(key->type, "bigint") == 0)
+               ? key->quoted
+               : NULL;
+}
+
+/* The order of order_of(): shorter keys first, and then by the bytes that we receive, which
+ * textsend() gives. Integers sort faster as numbers; -1 to -9 then belong after 9, and so on. */
+static void put_key(FILE *f, const struct comparison *c, const struct pfs_pg_table *t)
+{
+    const char *n = integer_key(c, t);
+
+    if (n) {
+        fprintf(
+            f,
+            ", lateral (select '(' || t.%s::text || ')', t.%s) k(k, n) order by case when k.n >= 0 "
+            "then k.n else least(repeat('9', length(k.n::text) - 1)::numeric, "
+            "9223372036854775807)::int8 end, k.n desc",
+            n, n);
+        return;
+    }
+    fputs(", lateral (select row(", f);
+    put_columns(f, c, t, true);
+    fputs(")::text offset 0) k(k) order by int4send(octet_length(textsend(k.k))) || textsend(k.k)",
+          f);
+}
+
 /* OFFSET 0 makes it one scan for each run. Postgres 13 can't scan a range of ctids, so it is asked
- * for each one that a page can have. Shorter keys come first, which puts numbers in order.
- * textsend() gives the bytes that we receive. */
+ * for each one that a page can have. */
 static void put_query(FILE *f, const struct comparison *c, const struct pfs_pg_table *t,
                       int version)
 {
@@ -166,9 +200,7 @@ static void put_query(FILE *f, const struct comparison *c, const struct pfs_pg_t
                 "ctid = any (i.i) offset 0) t",
                 t->name);
     }
-    fputs(", lateral (select row(", f);
-    put_columns(f, c, t, true);
-    fputs(")::text) k(k) order by octet_length(textsend(k.k)), textsend(k.k)", f);
+    put_key(f, c, t);
 }
 
 static int start(struct pfs_pg_session *s, const struct comparison *c, const struct pfs_pg_table *t)

@@ -22,6 +22,7 @@ PFS_EMBED(row_versions_sql, "pg/history/row_versions.sql");
 
 #define MEMORY_MAX_BYTES ((size_t)160 << 20)
 #define HEAPS_MAX        (1 << 14)
+#define BRIEF_RUNS_MAX   100 /* of forgotten transactions, in a request */
 
 /* What a place holds, if not the number of a version plus one. */
 #define AS_IN_BASE   0
@@ -325,6 +326,16 @@ static int follow(struct pfs_row_versions *v, size_t heap, const struct pfs_pg_r
 
 /* --- reading the WAL -------------------------------------------------------------------------- */
 
+static int forget_run(struct pfs_row_versions *v, struct pfs_row_heap *h, uint64_t first_tid,
+                      size_t n)
+{
+    int err = 0;
+
+    for (; n && !err; n--)
+        err = put_at(v, h, first_tid + n - 1, NOT_FOLLOWED);
+    return err;
+}
+
 static int follow_line(struct pfs_row_versions *v, const char *line, const char *end)
 {
     uint64_t n[7];
@@ -348,6 +359,8 @@ static int follow_line(struct pfs_row_versions *v, const char *line, const char 
 
     if (n[0] >= v->n_heaps || w.len_bytes > sizeof(v->files->logged))
         return damaged();
+    if (!w.xid)
+        return forget_run(v, &v->heaps[n[0]], w.new_tid, w.prefix_bytes);
     if (v->committed && !pfs_xid_set_has(v->committed, w.xid))
         return 0;
     from_hex(line, w.len_bytes, v->files->logged);
@@ -396,6 +409,12 @@ int pfs_row_versions_read(struct pfs_row_versions *v, json_t *request)
     for (size_t i = 0; i < v->n_heaps; i++)
         json_array_append(files, v->heaps[i].file);
     json_object_set_new(request, "files", files);
+    if (v->forgotten.n) {
+        const size_t n = pfs_min64(v->forgotten.n, BRIEF_RUNS_MAX);
+        const struct pfs_xid_set newest = {n, v->forgotten.runs + v->forgotten.n - n};
+
+        json_object_set_new(request, "brief", pfs_xid_set_json(&newest));
+    }
     pfs_json_set_uint(request, "page_bytes", pfs_json_uint(v->heaps[0].file, "page_bytes"));
     if (!(err = pfs_client_open(v->base->branch.volume, &client)) &&
         !(err = pfs_client_stream(client, request, &list, &reply)))

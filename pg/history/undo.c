@@ -9,6 +9,9 @@
 #include "pg/files/pg_xact_record.h"
 #include "pg/history/undo_impl.h"
 
+#define FIRST_USER_OID  16384
+#define EARLY_MIN_BYTES (1 << 20)
+
 json_t *pfs_undo_request(const struct pfs_undo_job *job, const char *op, const char *key)
 {
     json_t *request = json_pack("{s:s}", "op", op);
@@ -217,20 +220,62 @@ static void suggest_recovery(struct pfs_undo_job *job)
     pfs_json_set_text(job->result, "recover", *database ? command.s : NULL);
 }
 
+/* Whether the transaction has left all files and the catalogs as they were. */
+static bool only_changes_rows(const json_t *transaction)
+{
+    const json_t *file;
+
+    for (size_t i = 0; (file = json_array_get(json_object_get(transaction, "files"), i)); i++)
+        if (pfs_json_bool(file, "created") || pfs_json_bool(file, "dropped") ||
+            pfs_json_uint(file, "number") < FIRST_USER_OID)
+            return false;
+    return true;
+}
+
+/* All points since the previous commit have the same rows, and the earliest has the least WAL to
+ * replay. It won't do for DDL, which needs the latest values of sequences, or for undo_replay.c.
+ * Returns "" if there is none that is worth it. */
+static struct pfs_path early_point(const struct pfs_undo_job *job)
+{
+    const json_t *t = job->transaction;
+    const char *text = pfs_json_string(t, "alone_pg_lsn");
+    pfs_lsn alone, commit;
+
+    if (!*text || job->u->where || !only_changes_rows(t) || pfs_lsn_parse(text, &alone) ||
+        pfs_lsn_parse(pfs_json_string(t, "pg_lsn"), &commit) || commit - alone < EARLY_MIN_BYTES)
+        return (struct pfs_path){""};
+    return pfs_path("%s@%s:pg:%s", pfs_json_string(t, "branch"), pfs_json_string(t, "cluster"),
+                    text);
+}
+
+static int start_sides(struct pfs_undo_job *job)
+{
+    const struct pfs_pg_undo *u = job->u;
+    const struct pfs_path early = early_point(job);
+    const char *points[] = {early.s, pfs_json_string(job->transaction, "after"),
+                            u->branch ? u->branch : pfs_json_string(job->transaction, "branch")};
+
+    if (*early.s) {
+        const int err = pfs_pg_sides_start(u->volume, points, 3, &u->pg, job->sides);
+
+        if (err == PFS_ECANCELED || job->sides[PFS_UNDO_BEFORE].has_branch)
+            return err; /* otherwise the history doesn't have that point */
+    }
+    points[PFS_UNDO_BEFORE] = pfs_json_string(job->transaction, "before");
+    return pfs_pg_sides_start(u->volume, points, 3, &u->pg, job->sides);
+}
+
 /* A migration's script is rehearsed even if it is printed: nothing else shows what it loses. */
 static int work(struct pfs_undo_job *job)
 {
     const struct pfs_pg_undo *u = job->u;
-    const char *const points[] = {
-        pfs_json_string(job->transaction, "before"), pfs_json_string(job->transaction, "after"),
-        u->branch ? u->branch : pfs_json_string(job->transaction, "branch")};
     const struct pfs_undo_step *fed;
     int err;
 
     pfs_progress_show(u->progress, "starting temporary servers");
-    if ((err = pfs_pg_sides_start(u->volume, points, 3, &u->pg, job->sides)) ||
-        (err = pfs_undo_survey(job)) || (err = pfs_undo_later_begin(job)) ||
-        (err = pfs_undo_script(job)) || (err = pfs_undo_later_read(job)) ||
+    if ((err = start_sides(job)) || (err = pfs_undo_survey(job)) ||
+        (err = pfs_undo_later_begin(job)) || (err = pfs_undo_script(job)) ||
+        (err = pfs_undo_later_read(job)) ||
         ((!u->script || job->migration) && (err = rehearse(job))))
         return err;
     if (!u->on && (fed = pfs_undo_step(job, "subscribed", NULL)))

@@ -275,7 +275,8 @@ int pfs_undo_later_begin(struct pfs_undo_job *job)
         if (!(err = check_types(job, s->oid)) && !pfs_undo_has_step(job, "hold", s->later_oid))
             err = look_at(job, s->later_oid, false, &log);
     json_decref(log);
-    return err ? err : find_undone(job);
+    /* The first read checkpoints the base, which is cheap until its rows have been compared. */
+    return err || (err = find_undone(job)) ? err : pfs_undo_later_read(job);
 }
 
 int pfs_undo_later_read(struct pfs_undo_job *job)

@@ -88,6 +88,35 @@ CREATE FUNCTION pg_temp.undo_untouched(rel regclass) RETURNS text LANGUAGE sql A
     FROM pg_temp.undo_options
 $$;
 
+-- Queries for the earlier rows in the batches and in the chunks, if there are any. Only the key and
+-- `cols` can be read from them. An id is that of the first row of 64, times 64, plus an offset.
+CREATE FUNCTION pg_temp.undo_sources(t pg_temp.undo_tables, cols name[]) RETURNS SETOF text
+LANGUAGE sql AS $$
+    SELECT format('SELECT (first + i / 128 * 64) * 64 + i / 2 %% 64 id,
+            r::pg_temp.undo_row_%1$s known_row
+        FROM pg_temp.undo_batches_%1$s, unnest(pairs) WITH ORDINALITY u(r, i)
+        WHERE i %% 2 = 1 AND NOT contested OFFSET 0', t.n)
+    WHERE pg_relation_size('pg_temp.undo_batches_' || t.n) > 0
+    UNION ALL
+    SELECT format('SELECT id, ROW(%2$s)%3$s::pg_temp.undo_row_%1$s known_row
+        FROM (SELECT generate_series(first * 64, first * 64 + size - 1) id, %4$s
+              FROM pg_temp.undo_chunks_%1$s) c %5$s', t.n,
+        string_agg(CASE WHEN is_read THEN 'c' || i ELSE 'NULL' END, ', ' ORDER BY i),
+        CASE WHEN whole THEN '::text' END,
+        string_agg(format('unnest(columns[%1$s]::text[])::%2$s c%1$s', i,
+            CASE WHEN whole THEN 'text' ELSE format_type(atttypid, atttypmod) END), ', ')
+            FILTER (WHERE is_read),
+        CASE WHEN whole THEN 'OFFSET 0' END)
+    FROM (SELECT cols || array_agg(attname) needed FROM pg_constraint JOIN pg_attribute
+          ON attrelid = conrelid AND attnum = ANY (conkey)
+          WHERE conrelid = t.rel AND contype = 'p') k,
+        unnest(t.fields) WITH ORDINALITY f(name, i)
+            LEFT JOIN pg_attribute ON (attrelid, attname) = (t.rel, name),
+        LATERAL (SELECT NOT needed <@ t.plain whole) w,
+        LATERAL (SELECT whole OR name = ANY (needed) is_read) r
+    WHERE pg_relation_size('pg_temp.undo_chunks_' || t.n) > 0 GROUP BY whole
+$$;
+
 -- The common case needs no plan: updates of untouched rows, in columns that are part of no key.
 -- The test of s.id is never true; it keeps the planner from searching the table by xmin.
 CREATE FUNCTION pg_temp.undo_update_quickly(t pg_temp.undo_tables) RETURNS void
@@ -96,6 +125,9 @@ DECLARE
     cols name[] := ARRAY(SELECT unnest(t.changed) INTERSECT
                          SELECT unnest(pg_temp.undo_columns(t, true)));
     action text := 'UPDATE ONLY %s t SET (%s) = ROW(%s) FROM %s RETURNING s.id';
+    source text; pages int8 := pg_relation_size(t.rel) / current_setting('block_size')::int;
+    -- A hash join beats the index if it finds many rows on each page, and the keys fit in memory.
+    scans bool := t.changes > 10 * pages AND pages < 50000;
 BEGIN
     IF t.key_match IS NULL OR t.added + t.removed > 0 OR cols = '{}' OR
         cols && pg_temp.undo_fixed_columns(t.rel) OR t.changed && ARRAY(
@@ -113,18 +145,21 @@ BEGIN
             FROM pg_attribute WHERE attrelid = t.rel AND attname = ANY (cols) AND attnotnull),
             ') = 0');
     END IF;
-    action := format(action, t.rel, pg_temp.undo_list('', cols),
-        pg_temp.undo_list('(s.known_row).', cols), format(
-        '(SELECT first + i / 2 id, r::pg_temp.undo_row_%1$s known_row
-          FROM pg_temp.undo_batches_%1$s, unnest(pairs) WITH ORDINALITY u(r, i)
-          WHERE i %% 2 = 1 AND NOT contested OFFSET 0) s WHERE %2$s AND (%3$s OR s.id < 0)',
-        t.n, t.key_match, pg_temp.undo_untouched(t.rel)));
-    PERFORM pg_temp.undo_as_owner(t.rel, t.n, format(
-        'SET LOCAL enable_hashjoin = off; SET LOCAL enable_mergejoin = off;
-         WITH done AS (%s) INSERT INTO pg_temp.undo_done_%s TABLE done;
-         INSERT INTO pg_temp.undo_written DEFAULT VALUES', action, t.n));
+    FOR source IN SELECT pg_temp.undo_sources(t, cols) LOOP
+        PERFORM pg_temp.undo_as_owner(t.rel, t.n, format(
+            'SET LOCAL enable_hashjoin = %L; SET LOCAL enable_nestloop = %L;
+             SET LOCAL enable_mergejoin = off;
+             WITH done AS (%s) INSERT INTO pg_temp.undo_done_%s
+             SELECT id / 64, count(*), bit_or(1::int8 << (id %% 64)::int) FROM done GROUP BY 1;
+             INSERT INTO pg_temp.undo_written DEFAULT VALUES', scans, NOT scans,
+            format(action, t.rel, pg_temp.undo_list('', cols),
+                pg_temp.undo_list('(s.known_row).', cols),
+                format('(%s) s WHERE %s AND (%s OR s.id < 0)', source, t.key_match,
+                       pg_temp.undo_untouched(t.rel))), t.n));
+    END LOOP;
     EXECUTE format('UPDATE pg_temp.undo_tables
-        SET quick = (SELECT count(*) FROM pg_temp.undo_done_%1$s) WHERE n = %1$s', t.n);
+        SET quick = (SELECT coalesce(sum(size), 0) FROM pg_temp.undo_done_%1$s)
+        WHERE n = %1$s', t.n);
 EXCEPTION WHEN integrity_constraint_violation OR undefined_function OR undefined_table OR
     undefined_object THEN -- undo_try() deals with these
 END $$;
@@ -154,7 +189,9 @@ BEGIN
             pg_temp.undo_image('t.', cols),
             CASE WHEN t.changes > t.removed THEN near ELSE 'false' END);
     END IF;
-    PERFORM pg_temp.undo_as_owner(t.rel, t.n, format($job$
+    PERFORM pg_temp.undo_as_owner(t.rel, t.n, concat(
+        -- The quick update has just read the table, and has left only a few rows to look up.
+        CASE WHEN t.quick > 0 THEN 'SET LOCAL random_page_cost = 1;' END) || format($job$
         WITH s AS MATERIALIZED (SELECT id, before IS NOT NULL was, after IS NOT NULL stays,
                 contested, coalesce(after, before)::pg_temp.undo_row_%1$s known_row,
                 (CASE WHEN after IS NOT NULL THEN before END)::pg_temp.undo_row_%1$s earlier
@@ -182,6 +219,33 @@ BEGIN
         pg_temp.undo_conflict(t, overwrite), t.rel, pg_temp.undo_same(t), pg_temp.undo_needs(t)));
 END $$;
 
+-- Fill undo_text_N with the changes that aren't done. undo_done_N has a bit for each that is.
+CREATE FUNCTION pg_temp.undo_unpack(t pg_temp.undo_tables) RETURNS void LANGUAGE plpgsql
+SET enable_nestloop = off SET enable_mergejoin = off AS $$
+BEGIN
+    EXECUTE format('INSERT INTO pg_temp.undo_text_%1$s
+        SELECT first + i + 1, before, after, contested
+        FROM (SELECT first, i / 2 - 1 i, before, after, contested FROM pg_temp.undo_batches_%1$s,
+                LATERAL (SELECT i, lag(r) OVER () AS before, r AS after
+                         FROM unnest(pairs) WITH ORDINALITY u(r, i)) p WHERE i %% 2 = 0 OFFSET 0) b
+        LEFT JOIN pg_temp.undo_done_%1$s ON chunk = first + i / 64 * 64
+        WHERE coalesce(mask, 0) >> (i %% 64)::int & 1 = 0', t.n);
+    IF pg_relation_size('pg_temp.undo_chunks_' || t.n) > 0 THEN
+        EXECUTE (SELECT format('INSERT INTO pg_temp.undo_text_%1$s
+            SELECT first + i, ROW(%2$s)::text, ROW(%3$s)::text, false
+            FROM (SELECT first, c.size, mask, %4$s FROM pg_temp.undo_chunks_%1$s c
+                  LEFT JOIN pg_temp.undo_done_%1$s d ON chunk = first
+                  WHERE d.size IS DISTINCT FROM c.size OFFSET 0) r, generate_series(1, size) i
+            WHERE coalesce(mask, 0) >> (i - 1) & 1 = 0', t.n,
+            string_agg(format('b%s[i]', i), ', ' ORDER BY i),
+            string_agg(format('(coalesce(a%1$s, b%1$s))[i]', i), ', ' ORDER BY i),
+            string_agg(format('columns[%1$s]::text[] b%1$s, columns[%2$s]::text[] a%1$s',
+                              i, i + cardinality(t.fields)), ', '))
+            FROM generate_subscripts(t.fields, 1) i);
+    END IF;
+    EXECUTE format('ANALYZE pg_temp.undo_text_%s (id)', t.n);
+END $$;
+
 -- A client that waits for a row would miss it if it were deleted and inserted again, so then the
 -- whole table is locked, before any of its rows.
 CREATE FUNCTION pg_temp.undo_plan(t pg_temp.undo_tables, overwrite bool, merge bool) RETURNS void
@@ -190,16 +254,7 @@ DECLARE
     near bool := t.key_match IS NULL AND t.pages IS NOT NULL; missing bool; replaces bool;
     whole bool := t.moved AND t.removed > 0 AND t.added > 0;
 BEGIN
-    EXECUTE format('INSERT INTO pg_temp.undo_text_%1$s
-        SELECT first + i / 2, before, after, contested
-        FROM pg_temp.undo_batches_%1$s, LATERAL (SELECT i, lag(r) OVER () AS before, r AS after
-            FROM unnest(pairs) WITH ORDINALITY u(r, i) WHERE %2$s) p WHERE i %% 2 = 0;
-        ANALYZE pg_temp.undo_text_%1$s (id)', t.n, CASE WHEN t.quick = 0 THEN 'true' ELSE format(
-        -- The gaps between the rows that are done; as an array, they are sure to be hashed.
-        '(first + (i - 1) / 2 IN (SELECT unnest(ARRAY(SELECT generate_series(last + 1, id - 1)
-            FROM (SELECT id, lag(id, 1, -1::int8) OVER (ORDER BY id) AS last
-                  FROM (TABLE pg_temp.undo_done_%s UNION ALL SELECT %s) d) g
-            WHERE id > last + 1)))) IS TRUE', t.n, t.changes) END);
+    PERFORM pg_temp.undo_unpack(t);
     LOOP
         IF whole THEN EXECUTE format('LOCK TABLE ONLY %s IN EXCLUSIVE MODE', t.rel); END IF;
         BEGIN

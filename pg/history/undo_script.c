@@ -13,6 +13,7 @@
 #include "pg/history/changed_rows.h"
 #include "pg/history/table_pairs.h"
 #include "pg/history/undo_impl.h"
+#include "pg/history/update_chunks.h"
 
 PFS_EMBED(undo_tools_sql, "pg/history/undo_tools.sql");
 PFS_EMBED(undo_marks_sql, "pg/history/undo_marks.sql");
@@ -35,6 +36,7 @@ struct script {
 
     /* Of the open statement with rows. */
     size_t batch_bytes, batch_rows;
+    struct pfs_update_chunks updates; /* its rows are held back while all are updates */
     bool contested, is_changed[PFS_ROW_COLUMNS_MAX];
 };
 
@@ -117,9 +119,19 @@ static int put_writers(struct script *s)
 
 static int end_batch(struct script *s)
 {
+    int err;
+
     if (!s->batch_rows)
         return 0;
-    fprintf(s->f, "],\ncontested => %s, columns => '{", s->contested ? "true" : "false");
+    if (s->updates.n_rows) {
+        fprintf(s->f, "CALL pg_temp.undo_updates(%u, %zu, ARRAY[\n", s->table, s->batch_rows);
+        if ((err = pfs_update_chunks_put(&s->updates, &s->row, s->f)))
+            return err;
+        pfs_update_chunks_release(&s->updates);
+        fputs("],\ncolumns => '{", s->f);
+    } else {
+        fprintf(s->f, "],\ncontested => %s, columns => '{", s->contested ? "true" : "false");
+    }
     for (unsigned i = 0, n = 0; i < s->n_columns; i++)
         if (s->is_changed[i])
             fprintf(s->f, "%s%u", n++ ? "," : "", i + 1);
@@ -142,6 +154,36 @@ static void count_change(struct script *s, const char *const *before, const char
             before[i] && after[i] ? strcmp(before[i], after[i]) != 0 : before[i] != after[i];
 }
 
+static int put_pair(struct script *s, const char *const *before, const char *const *after)
+{
+    int err;
+
+    if (s->batch_bytes)
+        fputs(",\n", s->f);
+    else
+        fprintf(s->f, "CALL pg_temp.undo_rows(%u, ARRAY[ -- before, after\n", s->table);
+    if ((err = put_row(s, before)))
+        return err;
+    fputs(", ", s->f);
+    return put_row(s, after);
+}
+
+/* A script that is printed has only whole rows, which people can read. */
+static int add_to_batch(struct script *s, const struct pfs_pg_row_change *change)
+{
+    struct pfs_update_chunks *held = &s->updates;
+    int err = s->job->u->script || s->batch_bytes ? 1 : pfs_update_chunks_add(held, change);
+
+    if (err <= 0)
+        return err;
+    for (size_t i = 0; i < held->n_rows; i++)
+        if ((err = put_pair(s, pfs_update_chunks_row(held, i, false),
+                            pfs_update_chunks_row(held, i, true))))
+            return err;
+    pfs_update_chunks_release(held);
+    return put_pair(s, change->old_row, change->new_row);
+}
+
 static int put_change(void *ctx, const struct pfs_pg_row_change *change)
 {
     struct script *s = ctx;
@@ -150,18 +192,15 @@ static int put_change(void *ctx, const struct pfs_pg_row_change *change)
     if (err || s->total++ < s->job->resumed_rows)
         return err;
     s->contested = change->contested;
-    if (s->batch_rows++)
-        fputs(",\n", s->f);
-    else if (!(err = put_writers(s)) && !(err = next_piece(s, PFS_UNDO_ROWS)))
-        fprintf(s->f, "CALL pg_temp.undo_rows(%u, ARRAY[ -- before, after\n", s->table);
-    if (err || (err = put_row(s, change->old_row)))
-        return err;
-    fputs(", ", s->f);
-    if ((err = put_row(s, change->new_row)))
+    if (s->batch_rows++ == 0 && !(err = put_writers(s)))
+        err = next_piece(s, PFS_UNDO_ROWS);
+    if (err || (err = add_to_batch(s, change)))
         return err;
     count_change(s, change->old_row, change->new_row);
-    return s->batch_bytes >= BATCH_BYTES || s->batch_rows == s->job->u->batch_rows ? end_batch(s)
-                                                                                   : 0;
+    return s->batch_bytes + s->updates.row_bytes >= BATCH_BYTES ||
+                   s->batch_rows == s->job->u->batch_rows
+               ? end_batch(s)
+               : 0;
 }
 
 /* --- tables ----------------------------------------------------------------------------------- */
@@ -250,7 +289,7 @@ static int put_table(struct script *s, const struct pfs_undo_step *step)
         err = pfs_pg_sql(all[PFS_UNDO_NOW].sql, "select relfilenode from pg_class where oid = $1",
                          pfs_path("%u", step->later_oid).s, file, sizeof(file));
     s->table++;
-    s->n_columns = before.n_columns;
+    s->n_columns = s->updates.n_columns = before.n_columns;
     s->inserted = s->updated = s->deleted = 0;
     fprintf(s->f, "\nCALL pg_temp.undo_table(%u, %s, %s);\n", s->table, step->words,
             *file ? file : "0");
@@ -405,5 +444,6 @@ int pfs_undo_script(struct pfs_undo_job *job)
     for (const struct pfs_undo_step *t = NULL; !err && (t = pfs_undo_step(job, "table", t));)
         err = put_table(&s, t);
     pfs_buf_release(&s.row);
+    pfs_update_chunks_release(&s.updates);
     return err ? err : put_end(&s);
 }

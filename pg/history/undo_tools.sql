@@ -7,19 +7,21 @@ SET check_function_bodies = off;
 SET CONSTRAINTS ALL IMMEDIATE;
 
 CREATE TEMP TABLE undo_tables (
-    n int PRIMARY KEY,       -- its changes go from undo_batches_N by undo_text_N to undo_work_N
+    n int PRIMARY KEY,       -- its changes arrive in undo_batches_N and undo_chunks_N, and go
+                             -- by undo_text_N to undo_work_N
     rel regclass, family regclass, -- the table, and the root of its partitions
     moved bool,              -- a row that was removed and one that was added may be the same
     pages int8[],            -- where the transaction has left its rows: {{first,last},...}
     known name[],            -- today's names of the columns that it had then
     fields name[],           -- the same in their order then, with NULL for those that are gone
+    plain name[],            -- those for which a cast from text is the type's input function
     changed name[] DEFAULT '{}', -- the columns that its updates have changed
     key_match text,          -- compares the keys of t and s.known_row; NULL if there is no key
     doubtful name[],         -- columns that were added since, whose value in old rows isn't known
     disputed bool DEFAULT false, -- some rows are contested
     direct bool DEFAULT false, -- all rows are inserted straight from undo_batches_N
     changes int8 DEFAULT 0, removed int8 DEFAULT 0, added int8 DEFAULT 0,
-    quick int8 DEFAULT 0,    -- so many rows were updated straight from there; see undo_done_N
+    quick int8 DEFAULT 0,    -- so many rows were updated without a plan; see undo_done_N
     inserted int8, updated int8, deleted int8);
 CREATE TEMP TABLE undo_options (overwrite bool, merge bool, skip bool, xid xid, run text,
     done int8,               -- rows in earlier batches
@@ -157,7 +159,8 @@ BEGIN
         changed = '{}', direct = false, disputed = false WHERE changes > 0 RETURNING *
     LOOP
         EXECUTE format('LOCK TABLE ONLY %2$s IN ROW EXCLUSIVE MODE; TRUNCATE pg_temp.undo_done_%1$s,
-            pg_temp.undo_batches_%1$s, pg_temp.undo_text_%1$s, pg_temp.undo_work_%1$s', t.n, t.rel);
+            pg_temp.undo_batches_%1$s, pg_temp.undo_chunks_%1$s, pg_temp.undo_text_%1$s,
+            pg_temp.undo_work_%1$s', t.n, t.rel);
     END LOOP;
 END $$;
 
@@ -236,7 +239,7 @@ CREATE PROCEDURE pg_temp.undo_table(n int, name text, id oid, columns jsonb, mov
 DECLARE
     rel regclass := coalesce(id, to_regclass(name)); c jsonb; a pg_attribute; bad text;
     fields text[] := '{}'; known name[] := '{}'; key int2[] := '{}'; key_match text;
-    names name[] := '{}';
+    names name[] := '{}'; plain name[] := '{}';
     earlier pg_temp.undo_earlier := (SELECT e FROM pg_temp.undo_earlier e WHERE e.rel = id LIMIT 1);
 BEGIN
     IF pg_temp.undo_horizon() IS NOT NULL THEN
@@ -267,6 +270,12 @@ BEGIN
             fields := fields || format('%I %s', a.attname, format_type(a.atttypid, a.atttypmod));
             known := known || a.attname;
         END IF;
+        IF (a.atttypid, a.atttypmod) = ((c->>2)::oid, (c->>3)::int) AND EXISTS (
+            SELECT FROM pg_type WHERE oid = a.atttypid AND typtype IN ('b', 'e') AND NOT EXISTS (
+                SELECT FROM pg_cast WHERE (castsource, casttarget) = ('text'::regtype, a.atttypid)
+                    AND casttarget <> ALL ('{varchar,bpchar}'::regtype[]))) THEN
+            plain := plain || a.attname;
+        END IF;
         names := names || a.attname;
         IF (c->>4)::bool THEN key := key || coalesce(a.attnum, 0::int2); END IF;
     END LOOP;
@@ -293,9 +302,9 @@ BEGIN
     END IF;
     -- Postgres remembers what a new column has in old rows, but only until the table is rewritten.
     INSERT INTO pg_temp.undo_tables
-        (n, rel, family, moved, pages, known, fields, key_match, doubtful)
-    VALUES (n, rel, coalesce(pg_partition_root(rel), rel), moved, pages, known, names, key_match,
-        ARRAY(SELECT attname FROM pg_attribute WHERE attrelid = rel AND CASE
+        (n, rel, family, moved, pages, known, fields, plain, key_match, doubtful)
+    VALUES (n, rel, coalesce(pg_partition_root(rel), rel), moved, pages, known, names, plain,
+        key_match, ARRAY(SELECT attname FROM pg_attribute WHERE attrelid = rel AND CASE
             WHEN attrelid <> rel OR attnum < 0 OR attisdropped OR attgenerated <> '' OR
                 attname = ANY (known) THEN false
             WHEN NOT atthasmissing AND (attnotnull OR pg_relation_filenode(rel) <> file) THEN true
@@ -303,16 +312,21 @@ BEGIN
             END));
     EXECUTE format('CREATE TYPE pg_temp.undo_row_%1$s AS (%2$s);
         CREATE TABLE pg_temp.undo_batches_%1$s (first int8, pairs text[], contested bool);
-        CREATE TABLE pg_temp.undo_done_%1$s (id int8);
+        CREATE TABLE pg_temp.undo_done_%1$s (chunk int8, size int8, mask int8);
+        CREATE TABLE pg_temp.undo_chunks_%1$s (first int8, size int, columns text[])
+            WITH (toast_tuple_target = %5$s);
+        ALTER TABLE pg_temp.undo_chunks_%1$s ALTER columns SET STORAGE EXTERNAL;
         ALTER TABLE pg_temp.undo_batches_%1$s ALTER pairs SET STORAGE EXTERNAL;
         CREATE TABLE pg_temp.undo_text_%1$s (id int8, before text, after text, contested bool);
         CREATE TABLE pg_temp.undo_work_%1$s (id int8, action text, conflict text, loose bool,
             place tid, wanted %3$s, present %3$s, writer int8, needs int8, same bool);
         CREATE INDEX ON pg_temp.undo_work_%1$s USING brin (id) WITH (pages_per_range = 4);
         GRANT SELECT, INSERT ON pg_temp.undo_text_%1$s, pg_temp.undo_work_%1$s,
-            pg_temp.undo_done_%1$s TO %4$s',
+            pg_temp.undo_done_%1$s TO %4$s;
+        GRANT SELECT ON pg_temp.undo_chunks_%1$s TO %4$s',
         n, array_to_string(fields, ', '), rel,
-        (SELECT relowner::regrole FROM pg_class WHERE oid = rel));
+        (SELECT relowner::regrole FROM pg_class WHERE oid = rel),
+        current_setting('block_size')::int - 32);
 END $$;
 
 -- Changes of table n: each row before the transaction, and after it. NULL: it didn't exist.
@@ -331,3 +345,19 @@ BEGIN
         disputed = disputed OR contested
     WHERE n = table_n;
 END $$;
+
+-- The same for `total` updates, in chunks of 64. A chunk has an array literal for each column
+-- before the transaction, and then one for each after it, or NULL if that is the same.
+CREATE PROCEDURE pg_temp.undo_updates(table_n int, total int, chunks text[], columns int[])
+LANGUAGE plpgsql AS $$
+BEGIN
+    EXECUTE format('INSERT INTO pg_temp.undo_chunks_%1$s
+        SELECT changes + (i - 1) * 64, least(64, $1 - (i - 1) * 64), chunk
+        FROM pg_temp.undo_tables, pg_temp.undo_slices($2) WITH ORDINALITY u(chunk, i)
+        WHERE n = %1$s', table_n) USING total, chunks;
+    UPDATE pg_temp.undo_tables SET changes = changes + total,
+        changed = ARRAY(SELECT unnest(changed) UNION SELECT fields[i] FROM unnest(columns) i)
+    WHERE n = table_n;
+END $$;
+CREATE FUNCTION pg_temp.undo_slices(matrix text[]) RETURNS TABLE (line text[]) LANGUAGE plpgsql AS
+    'BEGIN FOREACH line SLICE 1 IN ARRAY matrix LOOP RETURN NEXT; END LOOP; END';
