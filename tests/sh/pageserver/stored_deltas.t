@@ -65,14 +65,6 @@ unset PAGEFS_SMALL_CATALOG
 served() { elsewhere "$1" "branch=main,cache=direct,cache_dir=$T/$1.cache" || bail 'no mount'; }
 served_plain_up || bail 'no pageserver'
 served a && fill "$T/a" && umount_vol "$T/a"
-served b && cmp "$T/want" "$T/b/file" && umount_vol "$T/b" # which completes its disk cache
-served b
-ok 'a served mount uses bases from its disk cache' is_small "$T/b"
-end_process KILL "${daemon_of[$T/b]}"
-umount "$T/b"
-served c
-ok '... which survives kill -9' cmp "$T/want" "$T/c/file"
-umount_vol "$T/c"
 served d
 ok 'writes go on while the pageserver with their bases hangs' prune "$T/d/file" "$ps_pid"
 kill -CONT "$ps_pid"
@@ -95,4 +87,14 @@ is_collected() {
 ok 'history is collected' wait_for 120 is_collected
 ok '... and pages whose bases have gone with it are right' cmp "$T/want" "$T/e/file"
 umount_vol "$T/e"
+
+served a && fill "$T/a" && umount_vol "$T/a"
+served b && cmp "$T/want" "$T/b/file" && umount_vol "$T/b" # which completes its disk cache
+served b
+ok 'a served mount uses bases from its disk cache' is_small "$T/b"
+end_process KILL "${daemon_of[$T/b]}"
+umount "$T/b"
+served c
+ok '... which survives kill -9' cmp "$T/want" "$T/c/file"
+umount_vol "$T/c"
 done_testing
