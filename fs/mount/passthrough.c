@@ -1,6 +1,13 @@
 #include "fs/mount/passthrough.h"
 
+#include <errno.h>
+#include <linux/capability.h>
+#include <string.h>
+#include <sys/fsuid.h>
 #include <sys/ioctl.h>
+#include <sys/prctl.h>
+#include <sys/syscall.h>
+#include <unistd.h>
 
 #include "base/log.h"
 #include "fs/mount/fuse_node.h"
@@ -17,16 +24,48 @@ struct backing_map {
 #define BACKING_OPEN  _IOW(229, 1, struct backing_map)
 #define BACKING_CLOSE _IOW(229, 2, uint32_t)
 
+#define NO_USER ((uid_t)-2)
+
 static struct pfs_scratch_file *scratch_of(const struct pfs_open_handle *open)
 {
     return open->tree ? pfs_file_scratch(open->handle) : NULL;
+}
+
+/* The kernel writes a lent file with the credentials of the thread that registered it. With root's,
+ * the file could take the blocks that the disk reserves for root, and freeing the ballast
+ * (fs/tree/scratch_watch.h) would only refill those. Returns the file's number, or -1 and errno. */
+static int register_unprivileged(int connection, int fd)
+{
+    static pthread_mutex_t mu = PTHREAD_MUTEX_INITIALIZER; /* all threads share `dumpable` */
+    struct __user_cap_header_struct head = {.version = _LINUX_CAPABILITY_VERSION_3};
+    struct __user_cap_data_struct all[2] = {0}, fewer[2];
+    int id = -1, death_signal = 0, dumpable, uid, why;
+
+    if (syscall(SYS_capget, &head, all) != 0)
+        return -1;
+    memcpy(fewer, all, sizeof(all));
+    fewer[0].effective &= ~CAP_TO_MASK(CAP_SYS_RESOURCE);
+    pthread_mutex_lock(&mu);
+    dumpable = prctl(PR_GET_DUMPABLE); /* setfsuid() resets these two */
+    (void)prctl(PR_GET_PDEATHSIG, &death_signal);
+    uid = setfsuid(NO_USER);
+    if (syscall(SYS_capset, &head, fewer) == 0)
+        id = ioctl(connection, BACKING_OPEN, &(struct backing_map){.fd = fd});
+    why = errno;
+    (void)setfsuid((uid_t)uid);
+    (void)syscall(SYS_capset, &head, all);
+    (void)prctl(PR_SET_DUMPABLE, (long)dumpable);
+    (void)prctl(PR_SET_PDEATHSIG, (long)death_signal);
+    pthread_mutex_unlock(&mu);
+    errno = why;
+    return id;
 }
 
 static int32_t lend(void *mount, int fd)
 {
     static atomic_bool told;
     const struct pfs_mount *m = mount;
-    const int id = ioctl(m->handles.connection, BACKING_OPEN, &(struct backing_map){.fd = fd});
+    const int id = register_unprivileged(m->handles.connection, fd);
 
     if (id < 0 && !atomic_exchange(&told, true))
         pfs_log_info("mount", "no passthrough for temporary files, which makes them slower: %m");

@@ -44,6 +44,46 @@ static uint64_t file_bytes(uint64_t total)
     return pfs_min64(pfs_reserve_bytes(total), FILE_MAX);
 }
 
+/* --- ballast ---------------------------------------------------------------------------------- */
+
+static atomic_uint ballasts_freed;
+
+void pfs_reserve_on_recall(struct pfs_reserve *r, void (*recall)(void *ctx), void *ctx)
+{
+    pthread_mutex_lock(&r->recall_mu);
+    r->recall = recall;
+    r->recall_ctx = ctx;
+    pthread_mutex_unlock(&r->recall_mu);
+}
+
+void pfs_reserve_set_ballast(struct pfs_reserve *r, uint64_t bytes)
+{
+    ballasts_freed += bytes < r->ballast_bytes;
+    r->ballast_bytes = bytes;
+}
+
+/* Returns whether there was any. */
+static bool free_ballast(struct pfs_reserve *r)
+{
+    if (!r || r->ballast_bytes == 0)
+        return false;
+    pfs_mutex_lock(&r->recall_mu);
+    if (r->recall)
+        r->recall(r->recall_ctx);
+    pthread_mutex_unlock(&r->recall_mu);
+    return true;
+}
+
+bool pfs_reserve_recall(struct pfs_reserve *r)
+{
+    static _Thread_local unsigned seen;
+    const unsigned before = seen;
+
+    (void)free_ballast(r);
+    seen = ballasts_freed;
+    return seen != before;
+}
+
 /* --- room for ordinary writes ----------------------------------------------------------------- */
 
 void pfs_reserve_init(struct pfs_reserve *r)
@@ -52,6 +92,7 @@ void pfs_reserve_init(struct pfs_reserve *r)
     pfs_disk_accounts_init(&r->promised);
     pfs_disk_accounts_init(&r->copies);
     pthread_mutex_init(&r->mu, NULL);
+    pthread_mutex_init(&r->recall_mu, NULL);
     pthread_cond_init(&r->merges_over, NULL);
 }
 
@@ -59,6 +100,7 @@ void pfs_reserve_destroy(struct pfs_reserve *r)
 {
     assert(!r->stores && r->merges == 0);
     pthread_cond_destroy(&r->merges_over);
+    pthread_mutex_destroy(&r->recall_mu);
     pthread_mutex_destroy(&r->mu);
     pfs_disk_accounts_release(&r->promised);
     pfs_disk_accounts_release(&r->copies);
@@ -154,12 +196,21 @@ static uint64_t held(struct place f)
 uint64_t pfs_reserve_room(struct pfs_reserve *r, struct pfs_io *io)
 {
     uint64_t have, total, reserve, leave, room;
+    const uint64_t ballast =
+        r->ballast_bytes; /* first, or it may be freed and not be seen at all */
     bool scarce, shrunk;
 
     if (io->ops->space(io, &have, &total))
         return UINT64_MAX;
     reserve = pfs_reserve_bytes(total);
     leave = unflushed(r) + reserve - pfs_min64(held(place_of(r, io)), reserve);
+    if (ballast && have < leave + LEAST) {
+        (void)free_ballast(r);
+        if (io->ops->space(io, &have, &total))
+            return UINT64_MAX;
+    } else {
+        have += ballast;
+    }
     room = have > leave ? have - leave : 0;
     r->room = room = room < LEAST ? 0 : room;
     scarce = room < pfs_max64(total / SCARCE, SCARCE_MIN);
@@ -268,6 +319,8 @@ bool pfs_reserve_release(struct pfs_reserve *r, struct pfs_io *io, uint64_t need
     uint64_t have, total;
     char why[512];
 
+    if (free_ballast(r))
+        return true;
     if (f.io->ops->space(f.io, &have, &total))
         have = needs;
     if (size == 0 || have + size < needs)

@@ -51,6 +51,11 @@ struct pfs_reserve {
     pthread_cond_t merges_over;       /* with mu */
     /* Written under mu: writers need the space that merges take. */
     atomic_bool claimed;
+
+    _Atomic uint64_t ballast_bytes;
+    pthread_mutex_t recall_mu; /* guards the two below, and is held during the call */
+    void (*recall)(void *ctx);
+    void *recall_ctx;
 };
 
 /* Initialize without stores. All stores must have left before destroy. */
@@ -85,6 +90,15 @@ void pfs_reserve_merge_ends(struct pfs_reserve *r);
 /* Stop running merges, and wait for that. Returns false if there were none. The caller holds no
  * lock of a store. */
 bool pfs_reserve_claim(struct pfs_reserve *r);
+
+/* Ballast is disk space that is held for the volume's writers while something grows that can't be
+ * refused (fs/tree/scratch_watch.h). It counts as room. `recall` stops that growth, frees the
+ * ballast, and then sets it to 0; NULL: there is no such function any more. */
+void pfs_reserve_on_recall(struct pfs_reserve *r, void (*recall)(void *ctx), void *ctx);
+void pfs_reserve_set_ballast(struct pfs_reserve *r, uint64_t bytes);
+/* Recall the ballast for a caller that got PFS_ENOSPC. Returns whether it should try again, because
+ * any thread has freed ballast since this one last asked. */
+bool pfs_reserve_recall(struct pfs_reserve *r);
 
 /* Create or complete the file, unless the disk has little free space. Returns whether it is
  * complete now. */

@@ -14,6 +14,7 @@
 #include "base/bytes.h"
 #include "base/failpoint.h"
 #include "base/log.h"
+#include "fs/store/reserve.h"
 #include "fs/tree/scratch_impl.h"
 
 #define DIR_NAME   "pagefs-scratch"    /* it is removed, so it must be no name of a user's */
@@ -30,6 +31,8 @@ struct pfs_scratch *pfs_scratch_create(void)
     if (s) {
         s->dir = -1;
         pthread_mutex_init(&s->mu, NULL);
+        pthread_mutex_init(&s->watch.mu, NULL);
+        pthread_cond_init(&s->watch.wake, NULL);
     }
     return s;
 }
@@ -46,18 +49,21 @@ static uint64_t blocks_of(uint64_t size)
     return pfs_max64(pfs_round_up(size, BLOCK), BLOCK);
 }
 
-/* What the files take now, including what the kernel has written since they were last looked at.
- * The caller holds mu. */
-static uint64_t used_now(const struct pfs_scratch *s)
+/* Find out what the kernel has written to lent files since they were settled. The caller holds mu. */
+static void look_at_loans(struct pfs_scratch *s)
 {
-    uint64_t used = s->stats.used_bytes;
     struct stat st;
 
-    for (unsigned i = 0; s->stats.lent_files && i < PFS_SCRATCH_BUCKETS; i++)
-        for (const struct pfs_scratch_file *f = s->table[i]; f; f = f->next)
-            if (f->loan && fstat(f->fd, &st) == 0)
-                used += blocks_of((uint64_t)st.st_size) - f->used_bytes;
-    return used;
+    s->unseen_bytes = s->uncharged_bytes = 0;
+    for (unsigned i = 0; s->stats.lent_files && i < PFS_SCRATCH_BUCKETS; i++) {
+        for (const struct pfs_scratch_file *f = s->table[i]; f; f = f->next) {
+            const uint64_t used =
+                f->loan && fstat(f->fd, &st) == 0 ? blocks_of((uint64_t)st.st_size) : 0;
+
+            s->unseen_bytes += used - pfs_min64(used, f->used_bytes);
+            s->uncharged_bytes += used - pfs_min64(used, f->charged_bytes);
+        }
+    }
 }
 
 static uint64_t limit_of(const struct pfs_scratch *s, uint64_t room, uint64_t used)
@@ -76,10 +82,13 @@ static int look_at_disk(struct pfs_scratch *s, uint64_t more, bool for_loan)
     pthread_mutex_unlock(&s->mu);
     room = s->config.room(s->config.ctx);
     pthread_mutex_lock(&s->mu);
-    wanted = s->stats.charged_bytes + more;
+    wanted = s->stats.charged_bytes + s->uncharged_bytes + more;
     limit = limit_of(s, room, s->stats.used_bytes);
-    if (wanted > limit && !for_loan)
-        limit = limit_of(s, room, used_now(s));
+    if (wanted > limit && !for_loan) {
+        look_at_loans(s);
+        wanted = s->stats.charged_bytes + s->uncharged_bytes + more;
+        limit = limit_of(s, room, s->stats.used_bytes + s->unseen_bytes);
+    }
     if (wanted <= (for_loan ? limit / 2 : limit)) {
         s->credit_bytes = pfs_min64(limit - wanted, CREDIT_MAX);
         return 0;
@@ -126,6 +135,8 @@ void pfs_scratch_settle(struct pfs_scratch_file *f, uint64_t size, int32_t loan,
     stats->charged_bytes += charge - f->charged_bytes;
     stats->lent += loan && !f->loan;
     stats->lent_files += (uint64_t)(loan != 0) - (f->loan != 0);
+    if (stats->lent_files == 0)
+        f->space->unseen_bytes = f->space->uncharged_bytes = 0;
     f->used_bytes = used;
     f->charged_bytes = charge;
     f->loan = loan;
@@ -133,19 +144,41 @@ void pfs_scratch_settle(struct pfs_scratch_file *f, uint64_t size, int32_t loan,
     pthread_mutex_unlock(&f->space->mu);
 }
 
+bool pfs_scratch_may_overbook(struct pfs_scratch *s, uint64_t reach_bytes, bool is_lent)
+{
+    uint64_t used, limit;
+
+    if (!s->config.reserve || s->config.max_bytes || s->watch.cannot_freeze)
+        return false;
+    pthread_mutex_lock(&s->mu);
+    if (s->config.reserve->ballast_bytes == 0) /* otherwise the watch has looked recently */
+        look_at_loans(s);
+    used = s->stats.used_bytes + s->unseen_bytes;
+    pthread_mutex_unlock(&s->mu);
+    limit = limit_of(s, s->config.room(s->config.ctx), used);
+    return is_lent || (used < limit / 4 && reach_bytes <= limit / 2);
+}
+
+uint64_t pfs_scratch_measure(struct pfs_scratch *s, struct pfs_scratch_stats *out)
+{
+    const uint64_t room = s->config.room(s->config.ctx);
+
+    pthread_mutex_lock(&s->mu);
+    look_at_loans(s);
+    *out = s->stats;
+    out->used_bytes += s->unseen_bytes;
+    out->charged_bytes += s->uncharged_bytes;
+    pthread_mutex_unlock(&s->mu);
+    out->limit_bytes = limit_of(s, room, out->used_bytes);
+    return room;
+}
+
 bool pfs_scratch_stats(struct pfs_scratch *s, struct pfs_scratch_stats *out)
 {
-    uint64_t room;
-
     *out = (struct pfs_scratch_stats){0};
     if (!pfs_scratch_is_on(s))
         return false;
-    room = s->config.room(s->config.ctx);
-    pthread_mutex_lock(&s->mu);
-    *out = s->stats;
-    out->used_bytes = used_now(s);
-    pthread_mutex_unlock(&s->mu);
-    out->limit_bytes = limit_of(s, room, out->used_bytes);
+    (void)pfs_scratch_measure(s, out);
     return true;
 }
 
@@ -249,8 +282,10 @@ void pfs_scratch_file_remove(struct pfs_scratch_file *f)
             pfs_blocking();
         if (s->config.resumes && f->users == 0)
             free_blocks(f);
+        pfs_scratch_watch_pause(f);
         if (unlinkat(s->dir, f->name, 0) != 0 && errno != ENOENT)
             pfs_log_warn("tree", "%s/%s stays until the unmount: %m", DIR_NAME, f->name);
+        pfs_scratch_watch_resume(f);
         pthread_mutex_lock(&s->mu);
         *place_of(s, &f->id) = f->next;
         count_files(s, -1);
@@ -362,6 +397,7 @@ static int take_over(void *ctx, const char *name)
         return 0;
     if (fstatat(s->dir, name, &st, AT_SYMLINK_NOFOLLOW) != 0)
         return pfs_fail_errno(errno, "%s/%s", DIR_NAME, name);
+    pfs_scratch_watch_thaw_name(s, name);
     err = add(s, &id, false, &f);
     if (!err) {
         f->is_moving = st.st_mode & PFS_SCRATCH_MOVING;
@@ -369,6 +405,22 @@ static int take_over(void *ctx, const char *name)
         pfs_scratch_file_put(f);
     }
     return err;
+}
+
+static int thaw(void *space, const char *name)
+{
+    pfs_scratch_watch_thaw_name(space, name);
+    return 0;
+}
+
+static int remove_leftovers(struct pfs_scratch *s)
+{
+    if (open_dir(s) == 0) {
+        (void)!s->config.io->ops->list(s->config.io, DIR_NAME, thaw, s);
+        close(s->dir);
+        s->dir = -1;
+    }
+    return pfs_io_remove_tree(s->config.io, DIR_NAME);
 }
 
 int pfs_scratch_start(struct pfs_scratch *s, const struct pfs_scratch_config *config)
@@ -379,11 +431,13 @@ int pfs_scratch_start(struct pfs_scratch *s, const struct pfs_scratch_config *co
     s->config = *config;
     (void)getrlimit(RLIMIT_NOFILE, &files);
     s->spare_fds = (int)pfs_min64(files.rlim_cur / FDS_PART, FDS_MAX);
-    err = config->resumes ? open_dir(s) : pfs_io_remove_tree(config->io, DIR_NAME);
+    err = config->resumes ? open_dir(s) : remove_leftovers(s);
     if (!err && config->resumes)
         err = config->io->ops->list(config->io, DIR_NAME, take_over, s);
     if (err == PFS_ENOENT && !config->resumes)
         err = 0;
+    if (!err)
+        pfs_scratch_watch_start(s);
     s->on = !err && !config->off;
     return err;
 }
@@ -393,6 +447,7 @@ void pfs_scratch_stop(struct pfs_scratch *s)
     if (!s)
         return;
     s->on = false;
+    pfs_scratch_watch_stop(s);
     pfs_scratch_sweep(s, 0, NULL, NULL);
     if (s->dir >= 0) {
         close(s->dir);
@@ -410,6 +465,8 @@ void pfs_scratch_destroy(struct pfs_scratch *s)
             s->table[i] = f->next;
     if (s->dir >= 0)
         close(s->dir);
+    pthread_cond_destroy(&s->watch.wake);
+    pthread_mutex_destroy(&s->watch.mu);
     pthread_mutex_destroy(&s->mu);
     free(s);
 }

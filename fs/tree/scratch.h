@@ -9,14 +9,18 @@
  * The directory is all the state there is: a process that continues a mount lists it, and any other
  * removes it. Nothing in it is ever synced.
  *
- * The bound. Each file is charged its size. A file that the kernel writes directly (it is *lent*)
- * is charged the size that it can reach, since its writes can't be refused.
+ * The bound. Each file is charged its size. The writes to a file that the kernel writes directly
+ * (it is *lent*) can't be refused one by one, so it has a *reservation*, which charges it the size
+ * that it can reach, or it is watched.
  *
  * 1. A charge grows only while the sum stays within the limit: the configured size, and at most
  *    three quarters of the room that the disk would have without scratch files.
- * 2. A file is lent only while the sum stays within half of the limit, so that promises to small
- *    files leave room for large ones. Files that aren't lent are written by requests.
- * 3. On a branch with a capacity, a file that can't grow moves to the journal, and is an ordinary
+ * 2. A file gets a reservation only while the sum stays within half of the limit, so that promises
+ *    to small files leave room for large ones.
+ * 3. Further files are lent without one (scratch_watch.h), while the files take less than a quarter
+ *    of the limit. They may overshoot it briefly, so that isn't done with a configured size, or if
+ *    the limit is too small for a single reservation. Other files are written by requests.
+ * 4. On a branch with a capacity, a file that can't grow moves to the journal, and is an ordinary
  *    one from then on. Elsewhere the write fails, since nothing would bound it.
  *
  * Threads: any. Lock order: an inode's mu, a scratch file's mu, the space's mu. */
@@ -30,6 +34,7 @@
 #include "base/err.h"
 #include "base/io.h"
 
+struct pfs_reserve;
 struct pfs_scratch;
 
 /* The inode whose data a scratch file has. */
@@ -45,18 +50,21 @@ struct pfs_scratch_config {
     uint64_t max_bytes;          /* 0: only the disk limits it */
     uint64_t (*room)(void *ctx); /* the bytes that ordinary writes may still take on the disk */
     void *ctx;
-    bool (*is_server)(void); /* whether this thread works for a database server */
-    atomic_bool *in_use;     /* kept true while there are files; may be NULL */
+    struct pfs_reserve *reserve; /* of that disk, borrowed; NULL: every loan needs a reservation */
+    bool (*is_server)(void);     /* whether this thread works for a database server */
+    atomic_bool *in_use;         /* kept true while there are files; may be NULL */
 };
 
 /* A space that has no files and makes none, until it is started. NULL: out of memory. Destroy it
- * after all trees that use it were closed. */
+ * after all trees that use it were closed; stop it first if it has a `reserve`. */
 struct pfs_scratch *pfs_scratch_create(void);
 void pfs_scratch_destroy(struct pfs_scratch *s);
 
 /* Remove what an earlier mount has left, or take it over. The caller has locked the volume. After
  * an error the space stays stopped. */
 int pfs_scratch_start(struct pfs_scratch *s, const struct pfs_scratch_config *config) PFS_MUST_USE;
+/* All loans of the earlier process have been entered again. s may be NULL. */
+void pfs_scratch_loans_resumed(struct pfs_scratch *s);
 /* Remove all files, and the directory. No request may be running. */
 void pfs_scratch_stop(struct pfs_scratch *s);
 /* Whether new temporary files go here. s may be NULL. */

@@ -13,7 +13,9 @@
 
 static int fail(const struct pfs_scratch_file *f)
 {
-    return pfs_fail_errno(errno == EDQUOT ? ENOSPC : errno, "scratch file %s", f->name);
+    const bool is_full = errno == EDQUOT || (errno == EPERM && f->is_watched);
+
+    return pfs_fail_errno(is_full ? ENOSPC : errno, "scratch file %s", f->name);
 }
 
 static int open_file(const struct pfs_scratch_file *f)
@@ -144,10 +146,12 @@ int pfs_scratch_file_resize(struct pfs_scratch_file *f, uint64_t size)
         return end(f, fd, err ? err : extend(f, fd, size));
     if (f->size - size > PFS_IO_MAX)
         pfs_blocking();
-    if (ftruncate(fd, (off_t)size) != 0)
-        return end(f, fd, fail(f));
-    pfs_scratch_settle(f, size, f->loan, f->reach_bytes);
-    return end(f, fd, 0);
+    pfs_scratch_watch_pause(f);
+    err = ftruncate(fd, (off_t)size) == 0 ? 0 : fail(f);
+    pfs_scratch_watch_resume(f);
+    if (!err)
+        pfs_scratch_settle(f, size, f->loan, f->reach_bytes);
+    return end(f, fd, err);
 }
 
 int pfs_scratch_file_touch(struct pfs_scratch_file *f, uint64_t mtime_ns)
@@ -155,7 +159,11 @@ int pfs_scratch_file_touch(struct pfs_scratch_file *f, uint64_t mtime_ns)
     const struct timespec times[2] = {{.tv_nsec = UTIME_OMIT}, pfs_timespec_of_ns(mtime_ns)};
     int fd, err = begin(f, &fd);
 
-    return end(f, fd, err || futimens(fd, times) == 0 ? err : fail(f));
+    pfs_scratch_watch_pause(f);
+    if (!err && futimens(fd, times) != 0)
+        err = fail(f);
+    pfs_scratch_watch_resume(f);
+    return end(f, fd, err);
 }
 
 void pfs_scratch_file_attr(struct pfs_scratch_file *f, struct pfs_attr *attr)
@@ -209,17 +217,31 @@ static void keep_open(struct pfs_scratch_file *f, bool must)
         f->space->spare_fds++;
 }
 
+/* Lend the file if the bound allows it, or take over the loan of an earlier process. */
+static void begin_loan(struct pfs_scratch_file *f, const struct pfs_scratch_loan *loan)
+{
+    const bool is_lent = loan->number != 0;
+    const bool fits = pfs_scratch_admit(f, loan->reach_bytes, true) == 0;
+    const bool overbooks = !fits &&
+                           pfs_scratch_may_overbook(f->space, loan->reach_bytes, is_lent) &&
+                           pfs_scratch_watch_add(f, false, is_lent);
+    int32_t number = 0;
+
+    if (overbooks || ((fits || is_lent) && pfs_scratch_watch_add(f, true, is_lent)))
+        number = is_lent ? loan->number : loan->lend(loan->ctx, f->fd);
+    if (!number)
+        pfs_scratch_watch_remove(f);
+    pfs_scratch_settle(f, f->size, number, overbooks ? 0 : loan->reach_bytes);
+}
+
 int32_t pfs_scratch_file_enter(struct pfs_scratch_file *f, const struct pfs_scratch_loan *loan)
 {
     int32_t number;
 
     pfs_mutex_lock(&f->mu);
     keep_open(f, loan && loan->number);
-    if (loan && loan->number)
-        pfs_scratch_settle(f, f->size, loan->number, loan->reach_bytes);
-    else if (loan && f->users == 0 && !f->is_moving && f->fd >= 0 &&
-             pfs_scratch_admit(f, loan->reach_bytes, true) == 0)
-        pfs_scratch_settle(f, f->size, loan->lend(loan->ctx, f->fd), loan->reach_bytes);
+    if (loan && !f->loan && (loan->number || (f->users == 0 && !f->is_moving && f->fd >= 0)))
+        begin_loan(f, loan);
     f->users++;
     number = f->loan;
     pthread_mutex_unlock(&f->mu);
@@ -237,6 +259,7 @@ int32_t pfs_scratch_file_leave(struct pfs_scratch_file *f)
         ended = f->loan;
         (void)look(f, &st);
         pfs_scratch_settle(f, f->size, 0, 0);
+        pfs_scratch_watch_remove(f);
     }
     if (f->users == 0 && f->fd >= 0) {
         close(f->fd);

@@ -1,10 +1,11 @@
-/* What scratch.c and scratch_file.c share. */
+/* What the files of the scratch space share. */
 #ifndef PFS_TREE_SCRATCH_IMPL_H
 #define PFS_TREE_SCRATCH_IMPL_H
 
 #include <pthread.h>
 
 #include "fs/tree/scratch_file.h"
+#include "fs/tree/scratch_watch.h"
 
 #define PFS_SCRATCH_BUCKETS 4096
 #define PFS_SCRATCH_MOVING  0100 /* in the mode of a file: its move was begun */
@@ -24,18 +25,29 @@ struct pfs_scratch_file {
     /* These are changed under both mutexes. A lent file keeps its descriptor. */
     int32_t loan; /* the kernel's number; 0: it isn't lent */
     uint64_t reach_bytes, used_bytes, charged_bytes;
+    /* These are changed under the watch's mu; the flags also under the file's. */
+    bool is_watched, is_unreserved;
+    struct pfs_scratch_file *next_lent;
 };
 
 struct pfs_scratch {
     struct pfs_scratch_config config;
     atomic_bool on, has_warned;
     atomic_int spare_fds; /* how many more descriptors files may keep */
+    struct pfs_scratch_watch watch;
     pthread_mutex_t mu;
     int dir;                        /* -1 until the first file is made; set under mu */
     struct pfs_scratch_stats stats; /* guarded by mu, like all below */
     uint64_t credit_bytes;          /* may be charged without another look at the disk */
+    /* What the last measurement found in lent files beyond the sums in `stats`. */
+    uint64_t unseen_bytes, uncharged_bytes;
     struct pfs_scratch_file *table[PFS_SCRATCH_BUCKETS];
 };
+
+/* Like pfs_scratch_stats(), but also if the space is off. Returns the disk's room. */
+uint64_t pfs_scratch_measure(struct pfs_scratch *s, struct pfs_scratch_stats *out);
+/* Whether rule 3 allows a loan of this reach without a reservation. */
+bool pfs_scratch_may_overbook(struct pfs_scratch *s, uint64_t reach_bytes, bool is_lent);
 
 /* The functions below are called with the file's mu. */
 
