@@ -68,7 +68,7 @@ const struct pfs_metric pfs_scratch_metrics[] = {
      "temporary files that the kernel reads and writes itself", SCRATCH(lent_files)},
     {"used_bytes", PFS_GAUGE, PFS_UNIT_BYTES, "size of the temporary files", SCRATCH(used_bytes)},
     {"charged_bytes", PFS_GAUGE, PFS_UNIT_BYTES,
-     "what counts against the limit: a file in passthrough counts as 1 GiB",
+     "what counts against the limit: a file in passthrough may count as 1 GiB",
      SCRATCH(charged_bytes)},
     {"limit_bytes", PFS_GAUGE, PFS_UNIT_BYTES, "the most that temporary files may take now",
      SCRATCH(limit_bytes)},

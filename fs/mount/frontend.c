@@ -125,15 +125,16 @@ static int start_scratch(struct pfs_mount *m)
 {
     const struct pfs_mount_options *opt = m->node->opt;
     const bool is_older = pfs_handover && !pfs_handover->knows_scratch;
-    const struct pfs_scratch_config config = {.io = pfs_volume_dir_io(m->node->volume_dir),
-                                              .off = opt->no_scratch || is_older,
-                                              .resumes = pfs_handover && pfs_handover->has_scratch,
-                                              .max_bytes = opt->scratch_bytes,
-                                              .room = disk_room,
-                                              .ctx = m->node->volume_dir,
-                                              .is_server = pfs_caller_is_postgres,
-                                              .in_use =
-                                                  pfs_handover ? &pfs_handover->has_scratch : NULL};
+    const struct pfs_scratch_config config = {
+        .io = pfs_volume_dir_io(m->node->volume_dir),
+        .off = opt->no_scratch || is_older,
+        .resumes = pfs_handover && pfs_handover->has_scratch,
+        .max_bytes = opt->scratch_bytes,
+        .room = disk_room,
+        .ctx = m->node->volume_dir,
+        .reserve = pfs_volume_dir_reserve(m->node->volume_dir),
+        .is_server = pfs_caller_is_postgres,
+        .in_use = pfs_handover ? &pfs_handover->has_scratch : NULL};
     int err;
 
     if (opt->readonly)
@@ -158,8 +159,10 @@ static int attach(void *ctx)
     err = start_scratch(m);
     if (!err)
         err = open_root(m);
-    if (!err && m->node->opt->resumes)
+    if (!err && m->node->opt->resumes) {
         pfs_resume_handles(m);
+        pfs_scratch_loans_resumed(m->trees.config.scratch);
+    }
     return err;
 }
 

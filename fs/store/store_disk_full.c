@@ -174,8 +174,9 @@ uint64_t pfs_store_flush_bytes(const struct pfs_store *s)
 
 bool pfs_store_use_reserve(struct pfs_store *s, enum pfs_op op)
 {
-    return s->config.reserve && pfs_op_frees_space(op) &&
-           pfs_reserve_release(s->config.reserve, s->io, PFS_RESERVE_STEP);
+    return s->config.reserve && (pfs_reserve_recall(s->config.reserve) ||
+                                 (pfs_op_frees_space(op) &&
+                                  pfs_reserve_release(s->config.reserve, s->io, PFS_RESERVE_STEP)));
 }
 
 uint64_t pfs_store_merge_room(const struct pfs_store *s)
