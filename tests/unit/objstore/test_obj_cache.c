@@ -439,6 +439,22 @@ static void test_obj_cache__used_by_many(void **state)
     pfs_obj_cache_close(second);
 }
 
+static void test_obj_cache__leaves_free_what_the_environment_asks_for(void **state)
+{
+    struct fixture *f = *state;
+
+    assert_true(put(f->cache, 0));
+    assert_int_equal(setenv("PAGEFS_CACHE_KEEP_FREE", "100", 1), 0);
+    for (uint64_t n = 1; n < 32; n++)
+        (void)put(f->cache, n);
+    assert_int_equal(count(f->cache, 0, 32), 1);
+    assert_int_equal(setenv("PAGEFS_CACHE_KEEP_FREE", "1", 1), 0);
+    for (uint64_t n = 32; n < 64; n++)
+        (void)put(f->cache, n);
+    assert_int_equal(count(f->cache, 32, 64), 32);
+    assert_int_equal(unsetenv("PAGEFS_CACHE_KEEP_FREE"), 0);
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(test_obj_cache__##f, setup, teardown)
 
 int main(void)
@@ -457,6 +473,7 @@ int main(void)
         TEST(removed_in_use),
         TEST(that_cannot_be_written),
         TEST(on_a_full_disk),
+        TEST(leaves_free_what_the_environment_asks_for),
         TEST(opening),
         TEST(used_by_many),
     };
