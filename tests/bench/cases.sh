@@ -19,7 +19,7 @@ case_init() {
     start=$(now_ns)
     profiled load "$scale"
     stop_server
-    result init "$(calc "$scale * 100000 / $(seconds_since "$start")")"
+    result init "$(calc "$scale * 100000 / $(seconds_from "$start")")"
     profile init $((scale * 100))
     rm -rf "$cluster"
 }

@@ -98,7 +98,7 @@ copy_cluster() {
     local settings=$2/postgresql.auto.conf
     make_cluster "$1"
     test "$system" != btrfs || btrfs -q subvolume create "$2" || die 'no subvolume'
-    cp -aT --sparse=never "$progress/cluster.$1" "$2" || die "no copy in $2"
+    cp -aT --sparse=never "$progress/cluster.$1/" "$2" || die "no copy in $2"
     echo "unix_socket_directories = '$PGHOST'" >>"$2/postgresql.conf"
     if [[ $system != *-defaults ]]; then
         if is_pagefs "$system"; then tune "$2"; else settings_of "$system" "$1" >>"$settings"; fi

@@ -106,7 +106,7 @@ first_write() {
             pg_start "${root[btrfs]}/$name" $copy_port
     fi || die 'no server on the copy'
     write_on_copy || die 'the copy takes no write'
-    result "$1" "$(seconds_since "$start")"
+    result "$1" "$(seconds_from "$start")"
     kill -ALRM "$clients"
     wait "$clients" || die "$(<"$T/spawn.$clients.log")"
     if test "$system" = pagefs; then

@@ -73,16 +73,17 @@ on_any_system=" ${postgres_together[*]} ${workloads_together[*]} ${cold_together
 together=("${postgres_together[@]}" "${workloads_together[@]}" "${cold_together[@]}"
     "${copies_together[@]}" "${files_together[@]}" "${history_together[@]}" "${quorum_together[@]}")
 alone+=("${history_alone[@]}" "${remote_alone[@]}" "${pageserver_alone[@]}" mistakes undo)
-together+=(sustained)
+together+=("${sustained_together[@]}")
+on_any_system+='sustained-served '
 alone+=("${volumes_alone[@]}" follow)
 alone+=(gateway-selects "${databases_alone[@]}")
 # In one round: they take long, and say quantiles or sizes themselves.
-once=" ${history_together[*]} failover history sustained "
+once=" ${history_together[*]} failover history ${sustained_together[*]} "
 test -n "${BENCH_FULL-}" || once+='init '
 
 # The systems of a case unless BENCH_SYSTEMS is set, where they aren't pagefs and ext4.
 declare -A compared=(
-    [sustained]='pagefs ext4 btrfs'
+    [sustained]='pagefs ext4 btrfs' [sustained-copies]=pagefs [sustained-served]='served standbys'
     [tpcb-8]='pagefs ext4 pagefs-defaults ext4-defaults served standbys nouring awake'
     [snapshots]='pagefs btrfs' [first-write]='pagefs btrfs'
     [copy]='pagefs ext4 served' [cold]='pagefs ext4 served' [warm-restart]=served

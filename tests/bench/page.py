@@ -6,6 +6,7 @@ from html import escape
 # The plot shows rates, of which more is better. Its labels must make sense without a neighbour.
 PLOTTED = {
     "sustained": "Sustained TPC-B, larger than memory",
+    "sustained-slow": "Sustained TPC-B, slow disk",
     "tpcb-1": "TPC-B, 1 client",
     "tpcb-8": "TPC-B, 8 clients",
     "tpcb-8-fpw": "TPC-B, 8 clients, full_page_writes on",
@@ -33,6 +34,7 @@ PLOTTED = {
 }
 HEADLINE = {
     "sustained": "TPC-B for three minutes, with twice as much data as memory",
+    "sustained-slow": "the same on a slow disk (125 MB/s, 3,000 IOPS)",
     "tpcb-8": "TPC-B for seconds, with all data in memory",
     "copy": "COPY",
     "cold-scan": "a cold scan",

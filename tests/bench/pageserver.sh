@@ -135,7 +135,7 @@ case_pageserver-reads() {
     pageserver_mount
     start=$(now_ns)
     cat "$T/served/random" >/dev/null
-    took=$(seconds_since "$start")
+    took=$(seconds_from "$start")
     result pageserver-read-all "$(awk "BEGIN { print $pageserver_mib / $took }")"
     pageserver_umount
     read_from_store
@@ -237,10 +237,10 @@ case_pageserver-mount() {
         for ((round = 1; round <= rounds; round++)); do
             start=$(now_ns)
             pageserver_mount
-            result "pageserver-mount$suffix" "$(seconds_since "$start")"
+            result "pageserver-mount$suffix" "$(seconds_from "$start")"
             pg_start "$T/served/sizes" "$quorum_port" full_page_writes=off || die 'no server'
             sql "$quorum_port" 'select length(x) from of_1 limit 1' >"$T/.said"
-            result "pageserver-query$suffix" "$(seconds_since "$start")"
+            result "pageserver-query$suffix" "$(seconds_from "$start")"
             pg_stop "$T/served/sizes" || die 'Postgres does not stop'
             pageserver_umount
         done
@@ -320,11 +320,11 @@ case_pageserver-takeover() {
         (
             dd if="$T/served/file" of=/dev/null bs=8k count=1 skip=$((round * 1000)) iflag=direct \
                 status=none
-            seconds_since "$start" >"$T/.read"
+            seconds_from "$start" >"$T/.read"
         ) &
         reader=$!
         mkdir "$T/served/.pagefs/branches/round$round" || die 'no branch'
-        result pageserver-takeover-branch "$(seconds_since "$start")"
+        result pageserver-takeover-branch "$(seconds_from "$start")"
         wait "$reader"
         result pageserver-takeover-read "$(<"$T/.read")"
         pageserver_one_of "$now" "$(test $now = a && echo "$port" || echo $((port + 1)))"

@@ -3,7 +3,7 @@
 # Counting slows it down.
 
 now_ns() { echo "${EPOCHREALTIME/./}000"; }
-seconds_since() { calc "($(now_ns) - $1) / 1e9"; }
+seconds_from() { calc "($(now_ns) - $1) / 1e9"; }
 
 # quantile Q: of the numbers on standard input
 quantile() {

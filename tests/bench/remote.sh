@@ -108,10 +108,10 @@ remote_cold() {
     forget_machine two
     start=$(now_ns)
     on_machine two
-    result "remote-cold-mount$1" "$(seconds_since "$start")"
+    result "remote-cold-mount$1" "$(seconds_from "$start")"
     remote_start "$T/remote/data"
     sql "$remote_port" 'select count(*) from pgbench_branches' >"$T/.said"
-    result "remote-cold$1" "$(seconds_since "$start")"
+    result "remote-cold$1" "$(seconds_from "$start")"
     result "remote-gib$1" \
         "$(sql "$remote_port" 'select sum(pg_database_size(oid)) / 2.0 ^ 30 from pg_database')"
     pg_stop "$T/remote/data"
@@ -138,7 +138,7 @@ remote_base_backup() {
         tar -xz -C "$T/base" || die 'the base backup is not fetched'
     remote_start "$T/base"
     sql "$remote_port" 'select count(*) from pgbench_branches' >"$T/.said"
-    result remote-cold-backup "$(seconds_since "$start")"
+    result remote-cold-backup "$(seconds_from "$start")"
     pg_stop "$T/base"
     rm -rf "$T/base"
 }
@@ -162,7 +162,7 @@ remote_cat() {
     mib=$(($(stat -c %s "$T/remote/$2") >> 20))
     start=$(now_ns)
     cat "$T/remote/$2" >/dev/null
-    result "$1" "$(awk "BEGIN { print $mib / $(seconds_since "$start") }")"
+    result "$1" "$(awk "BEGIN { print $mib / $(seconds_from "$start") }")"
     off_machine
 }
 

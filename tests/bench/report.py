@@ -21,10 +21,28 @@ import sys
 sys.dont_write_bytecode = True
 import page
 
+
+def sustained_rows(name, text):
+    """What each variant of the sustained run measures."""
+    return [
+        (name, text, "tps", None),
+        (f"{name}-p99", "  p99", "ms", None),
+        (f"{name}-bytes", "  bytes to disk", "B/transaction", None),
+        (f"{name}-read", "  bytes from disk", "B/transaction", None),
+        (f"{name}-journal", "  journal; without pagefs: WAL", "B/transaction", None),
+        (f"{name}-cpu", "  CPU time of the mount", "µs/transaction", None),
+    ]
+
+
 # name, text, unit, goal: ("ratio", at least, against ext4) or ("max", at most) or None
 ROWS = [
-    ("sustained", "Sustained TPC-B, twice as much data as memory", "tps", None),
-    ("sustained-bytes", "  bytes to disk", "B/transaction", None),
+    *sustained_rows("sustained", "Sustained TPC-B, twice as much data as memory"),
+    ("sustained-history", "  history, without a manual gc", "B/transaction", ("max", 400)),
+    ("sustained-copy", "db create during sustained TPC-B, to the first write", "s", None),
+    ("sustained-copy-checkpoint", "  with --checkpoint", "s", ("max", 4)),
+    ("sustained-copy-shared", "  with --max-age 1min", "s", ("max", 0.5)),
+    *sustained_rows("sustained-slow", "Sustained TPC-B on a slow disk"),
+    *sustained_rows("sustained-served", "Sustained TPC-B, replicated"),
     ("init", "Bulk load (pgbench -i)", "rows/s", ("ratio", 0.9)),
     ("tpcb-1", "TPC-B, 1 client", "tps", ("ratio", 1.1)),
     ("tpcb-1-fpw", "  full_page_writes on everywhere", "tps", ("ratio", 1.0)),
@@ -221,6 +239,10 @@ COMPARISONS = [
     ("Sustained TPC-B, twice as much data as memory", "sustained pagefs", "sustained ext4", ">= 0.8"),
     ("... the same", "sustained pagefs", "sustained btrfs", ""),
     ("... bytes written to disk", "sustained-bytes pagefs", "sustained-bytes ext4", "<= 0.25"),
+    ("... bytes read from disk", "sustained-read pagefs", "sustained-read ext4", ""),
+    ("... time of a transaction, p99", "sustained-p99 pagefs", "sustained-p99 ext4", ""),
+    ("Sustained TPC-B on a slow disk", "sustained-slow pagefs", "sustained-slow ext4", ">= 1.5"),
+    ("Sustained TPC-B, served", "sustained-served served", "sustained-served standbys", ">= 1.5"),
     ("A follower's replay, beside a standby's", "follow-replay pagefs", "follow-replay ext4", ">= 0.8"),
     ("TPC-B, 8 clients", "tpcb-8 pagefs", "tpcb-8 ext4", ">= 1.0"),
     ("... the same", "tpcb-8 pagefs", "tpcb-8 ext4-defaults", ""),

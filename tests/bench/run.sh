@@ -27,7 +27,9 @@
 #     BENCH_DIR=/var/tmp       a directory on the disk to be used
 #     BENCH_GIB=10             size of the database that is written for the memory case
 #     BENCH_SCALE=20 (50)      of pgbench; the table for sorts, loads and cold reads grows with it
-#     BENCH_SUSTAINED_SCALE=200, BENCH_SUSTAINED_SECONDS=170   of the case sustained
+#     BENCH_SUSTAINED_SCALE=200, BENCH_SUSTAINED_SECONDS=170   of the cases sustained*
+#     BENCH_SUSTAINED_MIB=1536 their memory; by default half of the data
+#     BENCH_KEEP=dir           keep their filled cluster there, and use it again
 #     BENCH_FOLLOW_SECONDS=60  of TPC-B, whose WAL a follower then replays
 #     BENCH_HISTORY_GIB=1      size of the database of the cases branch*, history-space and restore
 #     BENCH_LOOP_GIB=8 (24)    size of the files that xfs and btrfs are in; twice the above at least

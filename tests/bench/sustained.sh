@@ -1,7 +1,10 @@
 # shellcheck shell=bash
 # TPC-B for minutes, on a database twice as large as its memory, with checkpoints and autovacuum.
 
+sustained_together=(sustained sustained-copies sustained-slow sustained-served)
+
 sustained_scale=${BENCH_SUSTAINED_SCALE:-200}
+sustained_seconds=${BENCH_SUSTAINED_SECONDS:-170}
 
 # pgbench's own filler is blank, and would compress to nothing.
 fill_large() {
@@ -13,6 +16,20 @@ fill_large() {
             FROM generate_series(1, $sustained_scale * 100000) i"
     pgbench -q -i -s "$sustained_scale" -I vp
 }
+
+# A cluster that is kept in $BENCH_KEEP is filled only once.
+make_large() {
+    local kept=${BENCH_KEEP-}/large-$PGMAJOR-$sustained_scale made=$progress/cluster.large
+    test -n "${BENCH_KEEP-}" -a ! -e "$made" || return 0
+    if test ! -e "$kept"; then
+        make_cluster large
+        mkdir -p "$BENCH_KEEP" && rm -rf "$kept.new" && mv "$made" "$kept.new" &&
+            mv "$kept.new" "$kept" || die "the cluster can't be kept in $BENCH_KEEP"
+    fi
+    ln -s "$(realpath "$kept")" "$made"
+}
+
+# ---- little memory, and a slow disk --------------------------------------------------------------
 
 # limit_memory MIB: makes the cgroup $small; processes go back to $roomy.
 limit_memory() {
@@ -33,33 +50,237 @@ lift_limit() {
     rmdir "$small"
 }
 
-case_sustained() {
-    local sectors each
-    [[ $system = @(pagefs|ext4|btrfs) ]] || return 0
-    cluster=${root[$system]}/large
+# A new ext4 on a loop device, so that its limits slow down nothing else.
+slow_disk=$T/slow-disk
+make_slow_disk() {
+    mkdir -p "$slow_disk"
+    BENCH_LOOP_GIB=$((2 + sustained_scale / 14)) set_up_loop slow-disk \
+        mkfs.ext4 -q -F -T largefile -N 50000 -E nodiscard,lazy_itable_init=0 ||
+        die 'no loop device'
+    slow_device=$(disk_of "$slow_disk")
+}
+
+# throttle BYTES REQUESTS: a second, for reads and for writes each; 0 0: no limit
+# Version 2 of cgroups charges write-back to the cgroup that owns the pages. Version 1 charges it
+# to the root, so the rule for this device must be there.
+throttle() {
+    local top way bytes=${1/#0/max} requests=${2/#0/max}
+    if top=$(findmnt -nfo TARGET -t cgroup -O blkio); then
+        for way in read write; do
+            echo "$slow_device $1" >"$top/blkio.throttle.${way}_bps_device" &&
+                echo "$slow_device $2" >"$top/blkio.throttle.${way}_iops_device" || return
+        done
+    else
+        echo "$slow_device rbps=$bytes wbps=$bytes riops=$requests wiops=$requests" >"$small/io.max"
+    fi
+}
+unthrottle() {
+    test -n "${slow_hold-}" || return 0
+    throttle 0 0
+    exec {slow_hold}<&-
+    unset slow_hold
+}
+
+# takes_a_second WHAT COMMAND…: the throttle allows short bursts
+takes_a_second() {
+    local start
+    start=$(now_ns)
+    "${@:2}" || die "$1 have failed on the slow disk"
+    took=$(seconds_from "$start")
+    note "    $1 worth a second: $took s"
+    test "$(calc "($took > 0.7)")" = 1 || die "$1 aren't throttled"
+}
+# syncfs leaves the writing to the kernel's threads; fsync would do it in the caller's.
+write_back() { head -c 125000000 /dev/zero >"$1" && sync -f "$1"; }
+
+slow_down() {
+    local file=$slow_disk/probe
+    # While the device is open, nobody else gets its number, and the rule with it.
+    exec {slow_hold}<"$(findmnt -no SOURCE "$slow_disk")"
+    at_end+=(unthrottle)
+    throttle 125000000 3000 || die 'that takes a cgroup with the controller io or blkio'
+    takes_a_second 'buffered writes' write_back "$file"
+    takes_a_second 'direct writes' \
+        dd if=/dev/zero of="$file" oflag=direct conv=notrunc bs=4k count=3000 status=none
+    takes_a_second reads dd if="$file" of=/dev/null iflag=direct bs=4k count=3000 status=none
+    rm "$file"
+}
+
+# ---- the server ----------------------------------------------------------------------------------
+
+large_mount=$T/large.mount
+
+mount_large() {
+    case $system in
+    pagefs) mount_vol "$large" "$large_mount" -o "$mount_options" && large_volume=$large ;;
+    served) mount_system served && large_volume=$(volume_of served) ;;
+    esac || die 'no mount'
+}
+umount_large() {
+    case $system in
+    pagefs) umount_vol "$large_mount" && unset "daemon_of[$large_mount]" ;;
+    served) umount_system served ;;
+    esac || die "$system is not unmounted"
+}
+
+# place_large DIR: the cluster, or on pagefs a volume with it, becomes $large. It isn't mounted.
+place_large() {
+    large=$1/large cluster=$1/large
+    test "$system" != pagefs || cluster=$large_mount/branches/main/cluster
+    test ! -e "$large" || return 0
+    make_large
+    test "$system" != pagefs || { mkvol "$large" && mount_large; } || die 'no volume'
     copy_cluster large "$cluster"
-    limit_memory $((sustained_scale * 768 / 100)) || die 'that takes a cgroup that limits memory'
-    at_end+=(lift_limit)
-    if test "$system" = pagefs; then
-        quietly pagefs gc -V "$T/volume"
-        daemon_pid "$T/volume" >"$small/cgroup.procs"
+    printf '%s\n' "shared_buffers=$((sustained_scale * 192 / 100))MB" autovacuum=on \
+        checkpoint_timeout=60s max_wal_size=4GB >>"$cluster/postgresql.conf"
+    case $system in
+    pagefs) quietly pagefs gc -V "$large" ;;
+    served) wait_for 300 pageserver_has_all && quietly pagefs gc -V "$T/served.volume" ;;
+    standbys) make_standbys ;;
+    esac || die "$system does not settle"
+    umount_large
+}
+
+# start_large [COMMAND]: the mount, Postgres and its clients share the memory. Standbys, safekeepers
+# and the pageserver stand for other machines, and have their own.
+start_large() {
+    local i
+    if test "$system" = standbys; then
+        for i in 1 2; do
+            pg_start "$cluster.$i" $((port + i)) wal_retrieve_retry_interval=200 || die 'no standby'
+        done
     fi
     # Pages that are cached already wouldn't count against the limit.
-    sync
-    find "$cluster" "$T/volume" -type f -size +1M \
-        -exec dd 'if={}' iflag=nocache count=0 status=none ';'
+    sync -f "${large%/*}" "$T"
+    uncache "$large" "$T"/served.{local*,cache}
+    limit_memory "${BENCH_SUSTAINED_MIB:-$((sustained_scale * 768 / 100))}" ||
+        die 'that takes a cgroup that limits memory'
+    at_end+=(lift_limit)
     echo "$BASHPID" >"$small/cgroup.procs"
-    pg_start "$cluster" $port "shared_buffers=$((sustained_scale * 192 / 100))MB" autovacuum=on \
-        checkpoint_timeout=60s max_wal_size=4GB || die 'Postgres does not start'
-    sectors=$(device_sectors)
-    pgbench -n -c 8 -j 2 -T "${BENCH_SUSTAINED_SECONDS:-170}" -P 10
-    result sustained "$(pgbench_tps)"
-    result sustained-bytes $((($(device_sectors) - sectors) * 512 /
-        $(awk '/actually processed/ { print $NF + 0 }' "$T/pgbench.log")))
+    "$@"
+    mount_large
+    pg_start "$cluster" $port || die 'Postgres does not start'
+    test "$system" != standbys || wait_for 60 standbys_stream || die 'the standbys do not follow'
+}
+
+# ---- what is measured ----------------------------------------------------------------------------
+
+# of_store EXPRESSION: of the metrics of main's store
+of_store() {
+    pagefs status --json "$large_volume" | jq ".branches[] | select(.name == \"main\").store | $1"
+}
+
+is_flushed() { (($(of_store '.head_bytes - .flushed_bytes') < 1 << 20)); }
+
+# counters DIR: lines with the end of a row's name and a count; DIR is on the disk
+counters() {
+    awk '{ printf "read %.0f\nbytes %.0f\n", $3 * 512, $7 * 512 }' \
+        "/sys/dev/block/$(disk_of "$1")/stat"
+    if is_pagefs "$system"; then
+        echo "journal $(of_store .head_bytes)"
+        awk -v hz="$(getconf CLK_TCK)" '{ printf "cpu %.0f\n", ($14 + $15) * 1e6 / hz }' \
+            "/proc/$(daemon_pid "$large_volume")/stat"
+    else
+        echo "journal $(query "SELECT pg_current_wal_lsn() - '0/0'")"
+    fi
+}
+
+# sustain ROW DIR: leaves $transactions
+sustain() {
+    local what before after
+    note "    [$(elapsed) s] $system is ready"
+    counters "$2" >"$T/counters.before"
+    pgbench -n -c 8 -j 2 -T "$sustained_seconds" -P 10 \
+        -l --sampling-rate 0.25 --log-prefix="$T/latencies"
+    counters "$2" >"$T/counters.after"
+    transactions=$(awk '/actually processed/ { print $NF + 0 }' "$T/pgbench.log")
+    result "$1" "$(pgbench_tps)"
+    result "$1-p99" "$(awk '{ print $3 / 1000 }' "$T"/latencies.* | quantile 0.99)"
+    rm "$T"/latencies.*
+    while read -r what before _ after; do
+        result "$1-$what" $(((after - before) / transactions))
+    done < <(paste "$T"/counters.{before,after})
+}
+
+# The next case goes on with this volume.
+case_sustained() {
+    local each stored history='.layer_bytes + .head_bytes - .flushed_bytes'
+    [[ $system = @(pagefs|ext4|btrfs) ]] || return 0
+    if test "$system" = pagefs; then place_large "$T"; else place_large "${root[$system]}"; fi
+    start_large
+    test "$system" != pagefs || stored=$(of_store "$history")
+    sustain sustained "$T"
     while read -r each; do
         result sustained-course "$each"
     done < <(awk '/^progress/ { print $4 }' "$T/pgbench.log")
-    pg_stop "$cluster" immediate
     lift_limit
-    rm -rf "$cluster"
+    if test "$system" = pagefs; then
+        # Postgres writes its last pages, and the mount flushes its journal.
+        stop_server
+        umount_large
+        mount_options=$mount_options,flush_journal=1M mount_large
+        touch "$cluster/flush" && wait_for 60 is_flushed || die 'the journal is not flushed'
+        result sustained-history $((($(of_store "$history") - stored) / transactions))
+        umount_large
+    else
+        pg_stop "$cluster" immediate
+        rm -rf "$large"
+    fi
+}
+
+case_sustained-slow() {
+    [[ $system = @(pagefs|ext4) ]] || return 0
+    make_slow_disk
+    place_large "$slow_disk"
+    start_large slow_down
+    sustain sustained-slow "$slow_disk"
+    unthrottle
+    lift_limit
+    pg_stop "$cluster" immediate
+    umount_large
+    wait_for 60 umount "$slow_disk" && rm "$slow_disk.image" || die "$slow_disk stays"
+}
+
+case_sustained-served() {
+    local each
+    [[ $system = @(served|standbys) ]] || return 0
+    place_large "${root[$system]}"
+    start_large
+    sustain sustained-served "$T"
+    lift_limit
+    for each in "$cluster"*; do pg_stop "$each" immediate; done
+    rm -rf "$cluster"*
+}
+
+# copy_large ROW [OPTION of db create…]
+copy_large() {
+    local url took
+    db_first copy 'INSERT INTO pgbench_history (tid) VALUES (0)' "${@:2}"
+    result "$1" "$took"
+    quietly pagefs db delete copy || die 'the copy is not deleted'
+}
+
+# Checkpoints are spread over 54 s of each minute, so a copy replays 54 to 114 s of WAL. Half of the
+# default run is in the middle of that. The gateway and its servers have memory of their own.
+case_sustained-copies() {
+    local clients
+    test "$system" = pagefs || return 0
+    place_large "$T"
+    start_large
+    spawn "$PGBIN/pgbench" -p $port -n -c 8 -j 2 -T 3600
+    clients=$!
+    echo "$BASHPID" >"$roomy/cgroup.procs"
+    gateway_start --volume "$large" || die 'no gateway'
+    sleep $((sustained_seconds / 2))
+    copy_large sustained-copy
+    copy_large sustained-copy-checkpoint --checkpoint
+    db_first opener 'SELECT 1' --max-age 1min
+    for _ in 1 2 3; do copy_large sustained-copy-shared --max-age 1min; done
+    kill -ALRM "$clients"
+    wait "$clients" || die "$(<"$T/spawn.$clients.log")"
+    lift_limit
+    gateway_stop TERM && pg_stop "$cluster" immediate || die 'the servers do not stop'
+    unset PAGEFS_URL PAGEFS_CA PAGEFS_TOKEN
+    umount_large
+    rm -rf "$large" "$T/gateway"
 }

@@ -61,14 +61,14 @@ set_up_served() { pageserver_start && mount_system served; }
 
 # set_up_loop SYSTEM MKFS…
 set_up_loop() {
-    local system=$1 device
+    local system=$1 type=${2#mkfs.} device
     shift
-    grep -qw "$system" /proc/filesystems || modprobe "$system" 2>/dev/null || return
+    grep -qw "$type" /proc/filesystems || modprobe "$type" 2>/dev/null || return
     command -v "$1" >/dev/null || return
     fallocate -l "${BENCH_LOOP_GIB:-8}G" "$T/$system.image" || return
     "$@" "$T/$system.image" >"$T/mkfs.$system.log" 2>&1 || return
     device=$(losetup --direct-io=on --show -f "$T/$system.image") || return
-    mount -t "$system" "$device" "$T/$system" 2>"$T/mount.$system.log"
+    mount -t "$type" "$device" "$T/$system" 2>"$T/mount.$system.log"
     local code=$?
     losetup -d "$device" # when it is unmounted
     return $code

@@ -97,7 +97,7 @@ volumes_watch() {
         sleep 0.25
     done >"$T/volumes/status"
     ticks=$(($(volumes_ticks) - ticks))
-    result "$1-cpu" "$(calc "100 * $ticks / $(getconf CLK_TCK) / $(seconds_since "$start")")"
+    result "$1-cpu" "$(calc "100 * $ticks / $(getconf CLK_TCK) / $(seconds_from "$start")")"
     result "$1-memory" "$(awk '/^VmRSS/ && $2 > n { n = $2 } END { print n / 1024 }' \
         "$T/volumes/status")"
     result "$1-threads" "$(awk '/^Threads/ && $2 > n { n = $2 } END { print n }' \
@@ -178,7 +178,7 @@ its network. These three stand for another machine, and are real-time with and w
         wait_for 60 volumes_is_loaded || die "no load: $(tail -n2 "$T/load.log")"
         volumes_read_cold volumes-read-beside
         result volumes-load \
-            "$(calc "$(stat -c %s "$T/volumes/busy/load") / 1048576 / $(seconds_since "$start")")"
+            "$(calc "$(stat -c %s "$T/volumes/busy/load") / 1048576 / $(seconds_from "$start")")"
         end_process TERM "$writer"
     done
     volumes_umount busy

@@ -117,7 +117,7 @@ case_copy() {
     start=$(now_ns)
     if test "$system" = served; then
         wait_for 60 pageserver_has_all || die 'the pageserver does not catch up'
-        result copy-ingest "$(seconds_since "$start")"
+        result copy-ingest "$(seconds_from "$start")"
     fi
     rate copy $loaded_orders
     stop_loading
@@ -144,7 +144,7 @@ case_dump() {
     start=$(now_ns)
     profiled "$PGBIN/pg_restore" -p $port -d postgres -j2 "$progress/cluster.files/dump" ||
         die 'pg_restore has failed'
-    took=$(seconds_since "$start")
+    took=$(seconds_from "$start")
     rate dump $loaded_orders
     stop_loading
 }
