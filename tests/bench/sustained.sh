@@ -92,6 +92,10 @@ takes_a_second() {
 }
 # syncfs leaves the writing to the kernel's threads; fsync would do it in the caller's.
 write_back() { head -c 125000000 /dev/zero >"$1" && sync -f "$1"; }
+small_requests() {
+    fio --name=probe --filename="$1" --rw="$2" --direct=1 --ioengine=libaio --iodepth=32 --bs=4k \
+        --number_ios=3000 >"$T/fio.log"
+}
 
 slow_down() {
     local file=$slow_disk/probe
@@ -100,9 +104,8 @@ slow_down() {
     at_end+=(unthrottle)
     throttle 125000000 3000 || die 'that takes a cgroup with the controller io or blkio'
     takes_a_second 'buffered writes' write_back "$file"
-    takes_a_second 'direct writes' \
-        dd if=/dev/zero of="$file" oflag=direct conv=notrunc bs=4k count=3000 status=none
-    takes_a_second reads dd if="$file" of=/dev/null iflag=direct bs=4k count=3000 status=none
+    takes_a_second 'direct writes' small_requests "$file" randwrite
+    takes_a_second reads small_requests "$file" randread
     rm "$file"
 }
 
