@@ -80,8 +80,10 @@ ok 'the ballast goes when they are closed' wait_for 60 test ! -e "$scratch/balla
 pagefs umount "$m"
 
 PAGEFS_FAILPOINT=scratch-watch:1:hang begin
+kill -STOP "${daemon_of[$m]}" # or any look at the disk might freeze them first
 leave 30
 answers ENOSPC 'write(100)' "without the watch they fill the disk, but not root's part"
+kill -CONT "${daemon_of[$m]}"
 ok '... and still the volume can be written' commits
 answers EPERM 'write(1)' "... in space that they can't take"
 kill9_daemon "$v"
