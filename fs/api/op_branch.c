@@ -83,6 +83,7 @@ static int branch_json(struct pfs_volume *vol, const struct pfs_catalog *c,
     pfs_json_set_uint(j, "capacity_bytes", ref->capacity_bytes);
     pfs_json_set_bool(j, "quota_trims", ref->quota_trims);
     pfs_json_set_bool(j, "default", ref->id == c->default_branch);
+    pfs_json_set_bool(j, "standby", ref->standby);
     pfs_json_set_bool(j, "of_past", ref->of_past);
     pfs_json_set_bool(j, "succeeds", ref->succeeds);
     json_object_set_new(j, "children", children_of(c, ref->id));
@@ -462,6 +463,8 @@ static int set(struct pfs_node *node, const json_t *request, json_t *answer)
         in.quota_trims = pfs_json_bool(request, "quota_trims");
         what |= PFS_BRANCH_SET_QUOTA;
     }
+    in.standby = pfs_json_bool(request, "standby");
+    what |= pfs_arg_given(request, "standby") ? PFS_BRANCH_SET_STANDBY : 0;
     /* Sent by a mount elsewhere, whose Postgres begins a new timeline. */
     what |= json_is_false(json_object_get(request, "rewound")) ? PFS_BRANCH_SET_PREPARED : 0;
     err = pfs_branch_set(vol, name, what, &in);
@@ -526,8 +529,9 @@ const struct pfs_operation pfs_branch_operations[] = {
                 {"expires_ns", PFS_FIELD_EXPIRY, "when it expires (2h, 3d, never)"},
                 {"keep_ns", PFS_FIELD_SPAN}, {"keep_bytes", PFS_FIELD_BYTES},
                 {"quota_bytes", PFS_FIELD_BYTES}, {"quota_trims", PFS_FIELD_BOOL},
-                {"capacity_bytes", PFS_FIELD_BYTES}, {"rewound", PFS_FIELD_BOOL}},
-     .role = PFS_MAY_MANAGE, .compute = {{"name rewound"}, {"name expires_ns", PFS_ALTERS}},
+                {"capacity_bytes", PFS_FIELD_BYTES}, {"rewound", PFS_FIELD_BOOL},
+                {"standby", PFS_FIELD_BOOL}},
+     .role = PFS_MAY_MANAGE, .compute = {{"name rewound"}, {"name expires_ns standby", PFS_ALTERS}},
      .grant = {PFS_GRANT_DELETE, "name expires_ns"},
      .token = {PFS_TOKEN_DELETE, "set when a branch expires", "name expires_ns", .branch = "name",
                .repeats = true}},

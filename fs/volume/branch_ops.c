@@ -194,6 +194,8 @@ int pfs_branch_set(struct pfs_volume *vol, const char *name, unsigned what,
         }
         if (what & PFS_BRANCH_SET_CAPACITY)
             ref->capacity_bytes = in->capacity_bytes;
+        if (what & PFS_BRANCH_SET_STANDBY)
+            ref->standby = in->standby;
         if (what & PFS_BRANCH_SET_PREPARED)
             ref->rewound = false;
         if (what & PFS_BRANCH_SET_RETENTION) {
@@ -291,6 +293,7 @@ static void pass_name(struct pfs_catalog *draft, struct pfs_branch_ref *ref,
     ref->quota_bytes = from->quota_bytes;
     ref->quota_trims = from->quota_trims;
     ref->capacity_bytes = from->capacity_bytes;
+    ref->standby = from->standby = false;
     memcpy(ref->owner, from->owner, sizeof(ref->owner));
     rewind_branch(ref, from, timeline);
 }

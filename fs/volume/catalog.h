@@ -53,6 +53,7 @@ struct pfs_branch_ref {
     bool replicated;
     /* It began with a snapshot or an earlier moment, or is a copy of a branch that did. */
     bool of_past;
+    bool standby;          /* it replicates its upstream branch, whose commits may wait for it */
     bool protect;          /* refuse to delete, reset or restore it */
     uint64_t expires_ns;   /* wall clock time of its automatic deletion; 0: never */
     uint64_t retention_ns; /* its own retention; both 0: use the volume's */

@@ -82,25 +82,25 @@ static json_t *branch_to_json(const struct pfs_branch_ref *ref)
     json_t *j = json_object();
 
     return whole(
-        j, set_uint(j, "id", ref->id) || set_text(j, "name", ref->name) ||
-               set_uint(j, "created_ns", ref->created_ns) || set_uint(j, "parent", ref->parent) ||
-               set_lsn(j, "fork", ref->fork) || set_lsn(j, "start", ref->start) ||
-               set_uint(j, "first_ino", ref->first_ino) || set_bool(j, "made", ref->made) ||
-               set_bool(j, "succeeds", ref->succeeds) ||
-               set_bool(j, "replicated", ref->replicated) || set_bool(j, "protect", ref->protect) ||
-               set_uint(j, "expires_ns", ref->expires_ns) ||
-               set_uint(j, "keep_ns", ref->retention_ns) ||
-               set_uint(j, "keep_bytes", ref->retention_bytes) ||
-               set_bool(j, "rewound", ref->rewound) || set_uint(j, "before", ref->before) ||
-               set_uint(j, "timeline", ref->timeline) || set_text(j, "owner", ref->owner) ||
-               set_uint(j, "replaced", ref->replaced) ||
-               set_uint(j, "replaced_ns", ref->replaced_ns) ||
-               set_bool(j, "of_past", ref->of_past) || set_uint(j, "upstream", ref->upstream) ||
-               set_uint(j, "quota_bytes", ref->quota_bytes) ||
-               set_bool(j, "over_quota", ref->over_quota) ||
-               set_bool(j, "quota_trims", ref->quota_trims) ||
-               set_bool(j, "quota_waits", ref->quota_waits) ||
-               set_uint(j, "capacity_bytes", ref->capacity_bytes) || set_cut(j, &ref->cut));
+        j,
+        set_uint(j, "id", ref->id) || set_text(j, "name", ref->name) ||
+            set_uint(j, "created_ns", ref->created_ns) || set_uint(j, "parent", ref->parent) ||
+            set_lsn(j, "fork", ref->fork) || set_lsn(j, "start", ref->start) ||
+            set_uint(j, "first_ino", ref->first_ino) || set_bool(j, "made", ref->made) ||
+            set_bool(j, "succeeds", ref->succeeds) || set_bool(j, "replicated", ref->replicated) ||
+            set_bool(j, "protect", ref->protect) || set_uint(j, "expires_ns", ref->expires_ns) ||
+            set_uint(j, "keep_ns", ref->retention_ns) ||
+            set_uint(j, "keep_bytes", ref->retention_bytes) ||
+            set_bool(j, "rewound", ref->rewound) || set_uint(j, "before", ref->before) ||
+            set_uint(j, "timeline", ref->timeline) || set_text(j, "owner", ref->owner) ||
+            set_uint(j, "replaced", ref->replaced) ||
+            set_uint(j, "replaced_ns", ref->replaced_ns) || set_bool(j, "of_past", ref->of_past) ||
+            set_uint(j, "upstream", ref->upstream) ||
+            set_uint(j, "quota_bytes", ref->quota_bytes) ||
+            set_bool(j, "over_quota", ref->over_quota) ||
+            set_bool(j, "quota_trims", ref->quota_trims) || set_bool(j, "standby", ref->standby) ||
+            set_bool(j, "quota_waits", ref->quota_waits) ||
+            set_uint(j, "capacity_bytes", ref->capacity_bytes) || set_cut(j, &ref->cut));
 }
 
 static json_t *holds_to_json(const struct pfs_snapshot_ref *ref)
@@ -304,6 +304,7 @@ static int branch_from_json(const json_t *doc, struct pfs_branch_ref *ref)
         (err = get_bool(doc, "made", &ref->made)) ||
         (err = get_bool(doc, "succeeds", &ref->succeeds)) ||
         (err = get_bool(doc, "replicated", &ref->replicated)) ||
+        (err = get_bool(doc, "standby", &ref->standby)) ||
         (err = get_bool(doc, "protect", &ref->protect)) ||
         (err = get_uint(doc, "expires_ns", INT64_MAX, &ref->expires_ns)) ||
         (err = get_uint(doc, "keep_ns", INT64_MAX, &ref->retention_ns)) ||

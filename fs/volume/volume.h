@@ -251,6 +251,7 @@ enum pfs_branch_set {
     PFS_BRANCH_SET_PREPARED = 8, /* it is no longer `rewound`, see above */
     PFS_BRANCH_SET_QUOTA = 16,
     PFS_BRANCH_SET_CAPACITY = 32,
+    PFS_BRANCH_SET_STANDBY = 64,
 };
 /* The bytes that a branch's live files may take; 0: there is no limit, or no such branch. */
 uint64_t pfs_branch_capacity(struct pfs_volume *vol, uint32_t id);

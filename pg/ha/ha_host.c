@@ -108,6 +108,14 @@ const struct pfs_branch_ref *pfs_ha_replica(const struct pfs_ha *ha)
     return ref ? ref : pfs_catalog_find_branch(&ha->catalog, replica_name(ha, true, ha->node.s).s);
 }
 
+/* An older pageserver refuses this. The standby works all the same, but gives way like a copy. */
+static void set_standby(struct pfs_ha *ha, const char *name, bool is_standby)
+{
+    if (change(ha, json_pack("{s:s, s:s, s:b}", "op", "branch.set", "name", name, "standby",
+                             is_standby)))
+        pfs_log_info("ha", "the role of branch %s isn't recorded: %s", name, pfs_err_message());
+}
+
 int pfs_ha_discard(struct pfs_ha *ha, bool keep)
 {
     const struct pfs_branch_ref *ref;
@@ -123,6 +131,8 @@ int pfs_ha_discard(struct pfs_ha *ha, bool keep)
         return 0;
     err = change(
         ha, json_pack("{s:s, s:s, s:s}", "op", "branch.rename", "name", name.s, "to", aside.s));
+    if (!err)
+        set_standby(ha, aside.s, false);
     if (!err && keep)
         pfs_log_error("ha",
                       "the standby was promoted by hand, and was stopped; its data is in branch %s",
@@ -200,5 +210,7 @@ int pfs_ha_copy(struct pfs_ha *ha)
     if (!err)
         err = change(ha, json_pack("{s:s, s:s, s:s}", "op", "branch.create", "name", name.s, "from",
                                    ha->branch));
+    if (!err)
+        set_standby(ha, name.s, true);
     return err ? err : mount_cluster(ha, name.s, true);
 }

@@ -391,9 +391,15 @@ int pfs_pg_branch_start_again(const struct pfs_pg_place *p, const char *name, co
 
 static int create_child(const struct pfs_pg_place *p, const char *of, const char *name)
 {
-    return pfs_client_ask_new(
+    const int err = pfs_client_ask_new(
         p->volume, json_pack("{s:s, s:s, s:s}", "op", "branch.create", "name", name, "from", of),
         NULL);
+
+    if (!err) /* refused by older versions, and to users with a grant; the replica still works */
+        (void)!pfs_client_ask_new(
+            p->volume,
+            json_pack("{s:s, s:s, s:b}", "op", "branch.set", "name", name, "standby", true), NULL);
+    return err;
 }
 
 static int delete_child(const struct pfs_pg_place *p, const char *name)
