@@ -4,7 +4,8 @@
  *
  * The limits of the whole volume stop users when all branches together reach them. They stop the
  * volume's owner only when the owner's branches alone do, or a user could leave no room for a
- * standby. The quota stops production only when production alone reaches it. */
+ * standby. The quota stops production only when production alone reaches it, and its standbys
+ * only when they alone do. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -69,6 +70,7 @@ struct usage {
     const _Atomic uint64_t *sizes; /* by id */
     uint64_t all, owners;          /* of all branches, and of those of the volume's owner */
     uint64_t production;           /* of those of the owner's that production needs */
+    uint64_t standbys;             /* of production's standbys */
     struct usage_role {
         bool has_heir; /* a branch with a name has taken this one's place, in some steps */
         bool is_base;  /* it is an ancestor of production */
@@ -88,6 +90,7 @@ static int usage_init(struct usage *u, const struct pfs_volume *vol, const struc
         u->all += u->sizes[ref->id];
         u->owners += *ref->owner ? 0 : u->sizes[ref->id];
         u->production += is_needed && !*ref->owner ? u->sizes[ref->id] : 0;
+        u->standbys += pfs_limits_backs_production(c, ref) ? u->sizes[ref->id] : 0;
         if (ref->parent) {
             struct usage_role *parent = &u->roles[pfs_catalog_branch(c, ref->parent) - c->branches];
 
@@ -118,6 +121,8 @@ static uint64_t sum_for(const struct usage *u, const struct pfs_branch_ref *ref)
 {
     if (ref && pfs_limits_is_production(u->c, ref) && !*ref->owner)
         return u->production;
+    if (ref && pfs_limits_backs_production(u->c, ref))
+        return u->standbys;
     return ref && !*ref->owner ? u->owners : u->all;
 }
 

@@ -2,6 +2,7 @@
 #include <time.h>
 
 #include "base/blocking.h"
+#include "base/bytes.h"
 #include "base/clock.h"
 #include "fs/store/reserve.h"
 #include "fs/volume/volume_dir.h"
@@ -20,6 +21,31 @@ struct limits {
 bool pfs_limits_is_production(const struct pfs_catalog *c, const struct pfs_branch_ref *ref)
 {
     return ref->id == c->default_branch || ref->protect;
+}
+
+/* The branch that a standby replicates; NULL: it is no standby. */
+static const struct pfs_branch_ref *primary_of(const struct pfs_catalog *c,
+                                               const struct pfs_branch_ref *ref)
+{
+    return ref->standby && !*ref->owner ? pfs_catalog_branch(c, pfs_catalog_upstream(c, ref))
+                                        : NULL;
+}
+
+bool pfs_limits_backs_production(const struct pfs_catalog *c, const struct pfs_branch_ref *ref)
+{
+    const struct pfs_branch_ref *primary = primary_of(c, ref);
+
+    return primary && pfs_limits_is_production(c, primary);
+}
+
+/* A standby has to hold its primary's files, also after the primary was enlarged. */
+static uint64_t capacity_of(const struct pfs_catalog *c, const struct pfs_branch_ref *ref)
+{
+    const struct pfs_branch_ref *primary = primary_of(c, ref);
+
+    if (!primary || !ref->capacity_bytes)
+        return ref->capacity_bytes;
+    return primary->capacity_bytes ? pfs_max64(ref->capacity_bytes, primary->capacity_bytes) : 0;
 }
 
 /* What the observer writes into a rewound branch while its tree is opened must never be refused. */
@@ -44,10 +70,11 @@ static struct limits limits_of(struct pfs_volume *vol, uint32_t id)
     struct limits limits = {0};
 
     if (ref && !is_being_prepared(vol, ref))
-        limits = (struct limits){.capacity_bytes = ref->capacity_bytes,
+        limits = (struct limits){.capacity_bytes = capacity_of(c, ref),
                                  .is_over = ref->over_quota,
                                  .waits = ref->quota_waits,
-                                 .gives_way = !pfs_limits_is_production(c, ref)};
+                                 .gives_way = !pfs_limits_is_production(c, ref) &&
+                                              !pfs_limits_backs_production(c, ref)};
     pfs_volume_catalog_put(vol, c);
     return limits;
 }
