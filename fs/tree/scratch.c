@@ -49,7 +49,7 @@ static uint64_t blocks_of(uint64_t size)
     return pfs_max64(pfs_round_up(size, BLOCK), BLOCK);
 }
 
-/* Find out what the kernel has written to lent files since they were settled. The caller holds mu. */
+/* Find out how much lent files have grown since they were settled. The caller holds mu. */
 static void look_at_loans(struct pfs_scratch *s)
 {
     struct stat st;
