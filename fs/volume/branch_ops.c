@@ -206,19 +206,6 @@ int pfs_branch_set(struct pfs_volume *vol, const char *name, unsigned what,
     return pfs_volume_finish(vol, &draft, err);
 }
 
-int pfs_volume_set_retention(struct pfs_volume *vol, uint64_t retention_ns,
-                             uint64_t retention_bytes)
-{
-    struct pfs_catalog draft;
-    int err = pfs_volume_edit(vol, &draft);
-
-    if (err)
-        return err;
-    draft.retention_ns = retention_ns;
-    draft.retention_bytes = retention_bytes;
-    return pfs_volume_finish(vol, &draft, 0);
-}
-
 /* --- taking another branch's place ------------------------------------------------------------ */
 
 static int check_promote(const struct pfs_catalog *c, const char *child, const char *retired_name,

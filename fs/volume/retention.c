@@ -427,3 +427,16 @@ int pfs_volume_horizon(struct pfs_volume *vol, uint32_t id, pfs_lsn *out)
     pfs_volume_catalog_put(vol, c);
     return err;
 }
+
+int pfs_volume_set_retention(struct pfs_volume *vol, uint64_t retention_ns,
+                             uint64_t retention_bytes)
+{
+    struct pfs_catalog draft;
+    int err = pfs_volume_edit(vol, &draft);
+
+    if (err)
+        return err;
+    draft.retention_ns = retention_ns;
+    draft.retention_bytes = retention_bytes;
+    return pfs_volume_finish(vol, &draft, 0);
+}
