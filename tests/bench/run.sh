@@ -31,6 +31,8 @@
 #     BENCH_SUSTAINED_MIB=1536 their memory; by default half of the data
 #     BENCH_KEEP=dir           keep their filled cluster there, and use it again
 #     BENCH_FOLLOW_SECONDS=60  of TPC-B, whose WAL a follower then replays
+#     BENCH_FOLLOW_WAIT=300    seconds from production's checkpoint to a copy of a warm follower
+#     BENCH_FOLLOW_TPS=1000    production's load meanwhile
 #     BENCH_HISTORY_GIB=1      size of the database of the cases branch*, history-space and restore
 #     BENCH_LOOP_GIB=8 (24)    size of the files that xfs and btrfs are in; twice the above at least
 #     BENCH_HISTORY_TRANSACTIONS=100000   for the case history: 1,000 times the scale
