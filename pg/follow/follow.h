@@ -6,6 +6,7 @@
  *     DIR.follow/lock           byte 0 is locked by a command, byte 1 by the agent
  *     DIR.follow/log            the agent's, unless it runs in the foreground
  *     DIR.follow/server/        the server's socket, configuration and log, and the password
+ *     DIR.follow/spare/         the same for its spare (follow_spare.h), without the password
  *
  * So no copy of the branch can reach the source. Only root runs this. Threads: one. */
 #ifndef PFS_PG_FOLLOW_FOLLOW_H

@@ -15,8 +15,9 @@
 #include "base/log.h"
 #include "fs/api/follower_report.h"
 #include "fs/client/compute_mount.h"
-#include "pg/follow/follow_server.h"
+#include "pg/follow/follow_spare.h"
 #include "pg/policy/import_source.h"
+#include "pg/policy/keep_warm.h"
 
 #define TURN_MS 1000
 
@@ -33,6 +34,7 @@ struct position {
 struct agent {
     struct pfs_follow *f;
     struct pfs_follow_server server;
+    struct pfs_follow_spare spare;
     struct pfs_pg_session *source, *local;
     struct pfs_follow_mark mark;
 
@@ -40,6 +42,7 @@ struct agent {
     /* Once the follower has this WAL, it has all commits until this time. lsn 0: none is set. */
     struct position goal;
     uint64_t goal_ns, fresh_ns; /* by our clock: when this goal was set, and the last one reached */
+    uint64_t turn_ns;           /* when this turn began */
     pfs_lsn reached;
 
     bool has_slot, has_begun, has_seen_primary;
@@ -60,6 +63,7 @@ static struct position position_of(const struct pfs_pg_session *s)
 static void stop_server(struct agent *a, int signal)
 {
     pfs_pg_sql_close(&a->local);
+    pfs_follow_spare_stop(&a->spare, a->f);
     pfs_follow_server_stop(&a->server, signal);
 }
 
@@ -150,8 +154,9 @@ static int ask_server(struct agent *a, struct position *out)
     int err = 0;
 
     if (!a->local && !(err = pfs_follow_server_connect(&a->server, &a->local)) &&
-        a->mark.is_logical)
-        err = update_subscription(a);
+        a->mark.is_logical && !(err = update_subscription(a)))
+        (void)pfs_pg_warm_resume(&a->server.cluster, a->f->place.volume, a->f->branch.s, "data",
+                                 true);
     if (err || a->mark.is_logical)
         return err;
     if ((err = pfs_pg_sql_run(a->local, pfs_standby_position_sql, 0, NULL))) {
@@ -161,6 +166,8 @@ static int ask_server(struct agent *a, struct position *out)
     *out = position_of(a->local);
     if (*pfs_pg_sql_value(a->local, 0, 3) == 't')
         stop_server(a, SIGINT);
+    else
+        pfs_follow_spare_tend(&a->spare, a->f, &a->server.cluster, a->local);
     return 0;
 }
 
@@ -213,8 +220,8 @@ static int turn(struct agent *a)
         return pfs_context(pfs_err_restore(source_err, &why), "the source can't be asked");
     if (!*a->logged.text)
         return 0;
-    return pfs_fail(strstr(a->logged.text, "has already been removed") ? PFS_ECHANGED : PFS_EIO,
-                    "%s", a->logged.text);
+    return pfs_fail(strstr(a->logged.text, PFS_FOLLOW_WAL_IS_GONE) ? PFS_ECHANGED : PFS_EIO, "%s",
+                    a->logged.text);
 }
 
 static void report(struct agent *a, int err)
@@ -229,12 +236,14 @@ static void report(struct agent *a, int err)
         pfs_log_warn("follow", "%s", err ? pfs_err_message() : "the problem is over");
     a->problem = err ? pfs_err_save() : (struct pfs_error){0};
     pfs_json_set_text(j, "dir", f->dir.s);
+    pfs_json_set_text(j, "branch", f->branch.s);
     pfs_json_set_text(
         j, "source",
         a->source ? pfs_path("%s:%s", pfs_pg_sql_host(a->source), pfs_pg_sql_port(a->source)).s
                   : pfs_json_string(f->settings, "shown"));
     pfs_json_set_text(j, "problem", err ? a->problem.message : NULL);
     pfs_json_set_uint(j, "pid", (uint64_t)getpid());
+    pfs_json_set_uint(j, "turn_ns", a->turn_ns);
     pfs_json_set_uint(j, "checked_ns", pfs_wall_ns());
     pfs_json_set_uint(j, "as_of_ns", a->mark.as_of_ns);
     pfs_json_set_uint(j, "fresh_ns", pfs_max64(a->fresh_ns, a->mark.as_of_ns));
@@ -242,6 +251,7 @@ static void report(struct agent *a, int err)
     pfs_json_set_bool(j, "has_begun", a->has_begun);
     pfs_json_set_bool(j, "has_seen_primary", a->has_seen_primary);
     pfs_json_set_bool(j, "needs_resync", err == PFS_ECHANGED);
+    pfs_follow_spare_report(&a->spare, j);
     if (f->place.volume)
         pfs_follow_report_write(f->place.volume, j);
     json_decref(j);
@@ -256,6 +266,7 @@ int pfs_follow_agent(struct pfs_follow *f)
         (err = pfs_pg_source_mark(f->data.s, PFS_PG_FOLLOWER_MARK, &a.mark)))
         return err;
     while (!pfs_interrupted()) {
+        a.turn_ns = pfs_wall_ns();
         err = turn(&a);
         if (!pfs_interrupted()) {
             report(&a, err);

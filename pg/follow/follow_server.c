@@ -36,19 +36,17 @@ static int write_private(const struct pfs_follow *f, const char *name, const cha
 /* The source's configuration is for the source's machine, and stays for copies and a promotion.
  * What may hold a secret goes into a file: the command line is public, and is saved in the branch.
  */
-static int write_config(const struct pfs_follow *f, struct pfs_pg_cluster *c)
+static int write_config(const struct pfs_follow *f, const char *command, const char *conninfo,
+                        struct pfs_pg_cluster *c)
 {
-    const struct pfs_path command = restore_command(f);
-    const struct pfs_path config = pfs_path(
-        "restore_command = '%s'\nprimary_conninfo = '%s'\n", pfs_escaped(command.s, '\'').s,
-        f->kind == PFS_FOLLOW_STREAMING
-            ? pfs_escaped(pfs_json_string(f->settings, "source"), '\'').s
-            : "");
+    const struct pfs_path config =
+        pfs_path("restore_command = '%s'\nprimary_conninfo = '%s'\n", pfs_escaped(command, '\'').s,
+                 pfs_escaped(conninfo, '\'').s);
     int err;
 
     snprintf(c->config, sizeof(c->config), "%s/postgresql.conf", f->server_dir.s);
     if ((err = write_private(f, "postgresql.conf", config.s)) ||
-        (err = write_private(f, "hba", "local all all trust\n")) ||
+        (err = write_private(f, "hba", "local all,replication all trust\n")) ||
         (err = pfs_pg_values_change(c, "restore_command", NULL, NULL)))
         return err;
     return pfs_pg_values_change(c, "primary_conninfo", NULL, NULL);
@@ -74,8 +72,9 @@ static int add_given(const struct pfs_follow *f, const struct pfs_follow_server 
     return err;
 }
 
-/* Frequent restartpoints leave little for a copy to recover. */
-int pfs_follow_server_start(const struct pfs_follow *f, bool has_slot, struct pfs_follow_server *s)
+/* Frequent restartpoints leave little for a copy to recover. last: settings that override the
+ * user's. */
+static int start(const struct pfs_follow *f, const char *const *last, struct pfs_follow_server *s)
 {
     const bool is_logical = f->kind == PFS_FOLLOW_LOGICAL;
     struct pfs_pg_settings given = {0};
@@ -96,13 +95,42 @@ int pfs_follow_server_start(const struct pfs_follow *f, bool has_slot, struct pf
             is_logical ? "max_logical_replication_workers=2" : NULL)};
     int err;
 
-    s->has_slot = has_slot;
-    if (!(err = pfs_follow_cluster(f, &s->cluster)) && !(err = write_config(f, &s->cluster)) &&
-        !(err = add_given(f, s, &given)) && !(err = pfs_pg_cluster_lock_tablespaces(&s->cluster)))
+    if (!(err = add_given(f, s, &given)) && !(err = pfs_pg_settings_add_list(&given, last)) &&
+        !(err = pfs_pg_cluster_lock_tablespaces(&s->cluster)))
         err = pfs_pg_instance_start(&i, f->server_dir.s, &s->child);
     pfs_pg_instance_release(&i);
     pfs_pg_settings_release(&given);
     return err;
+}
+
+int pfs_follow_server_start(const struct pfs_follow *f, bool has_slot, struct pfs_follow_server *s)
+{
+    const char *conninfo =
+        f->kind == PFS_FOLLOW_STREAMING ? pfs_json_string(f->settings, "source") : "";
+    int err;
+
+    s->has_slot = has_slot;
+    if ((err = pfs_follow_cluster(f, &s->cluster)) ||
+        (err = write_config(f, restore_command(f).s, conninfo, &s->cluster)))
+        return err;
+    return start(f, PFS_ARGS(NULL), s);
+}
+
+/* Few buffers keep its last checkpoint short. It is never started twice, so it needs no fsync.
+ * Without a slot, it can't make the follower keep WAL. */
+int pfs_follow_server_start_spare(const struct pfs_follow *f, const char *conninfo,
+                                  struct pfs_follow_server *s)
+{
+    int err;
+
+    if ((err = pfs_follow_cluster(f, &s->cluster)) ||
+        (err = write_config(f, "", conninfo, &s->cluster)) ||
+        (err = pfs_pg_owner_run(&s->cluster, pfs_pg_cluster_turn_standby_links)))
+        return err;
+    return start(f,
+                 PFS_ARGS("shared_buffers=16MB", "fsync=off", "wal_receiver_create_temp_slot=off",
+                          "max_slot_wal_keep_size=-1", "recovery_end_command=", "autovacuum=off"),
+                 s);
 }
 
 void pfs_follow_server_stop(struct pfs_follow_server *s, int signal)

@@ -4,6 +4,8 @@
 
 #include "pg/follow/follow.h"
 
+#define PFS_FOLLOW_WAL_IS_GONE "has already been removed" /* in a standby's log */
+
 struct pfs_follow_server {
     struct pfs_pg_cluster cluster;
     struct pfs_pg_child child; /* pid 0: it doesn't run */
@@ -13,6 +15,10 @@ struct pfs_follow_server {
 /* Start it, and don't wait. */
 int pfs_follow_server_start(const struct pfs_follow *f, bool has_slot,
                             struct pfs_follow_server *s) PFS_MUST_USE;
+/* The same for a spare (follow_spare.h), which streams from `conninfo`. f: the follower, with the
+ * spare's root and server_dir. */
+int pfs_follow_server_start_spare(const struct pfs_follow *f, const char *conninfo,
+                                  struct pfs_follow_server *s) PFS_MUST_USE;
 /* Stop it, if it runs. */
 void pfs_follow_server_stop(struct pfs_follow_server *s, int signal);
 /* Connect to it. Errors: PFS_EAGAIN it isn't consistent yet. */

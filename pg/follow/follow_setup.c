@@ -17,6 +17,7 @@
 #include "pg/cluster/run_tool.h"
 #include "pg/follow/follow.h"
 #include "pg/policy/import_source.h"
+#include "pg/policy/keep_warm.h"
 #include "pg/replica/pg_replica.h"
 
 #define PGBACKREST "pgbackrest:"
@@ -206,6 +207,7 @@ static int set_up(struct pfs_follow *f, const struct pfs_follow_order *o, struct
         pfs_path("%s", o->source ? o->source : pfs_json_string(f->settings, "source"));
     const bool copies = o->resync || !pfs_json_bool(f->settings, "copied");
     struct pfs_pg_cluster c;
+    uint64_t warm_bytes = 0;
     int err = take_order(f, o);
 
     if (!err && (copies || o->source))
@@ -219,8 +221,12 @@ static int set_up(struct pfs_follow *f, const struct pfs_follow_order *o, struct
         pfs_json_bool(f->settings, "copied") || pfs_exists(f->data.s, PFS_PG_FOLLOWER_MARK);
     if (im->replaces && ((err = keep_old_cluster(f)) || (err = pfs_follow_unmark(f))))
         return err;
+    if (im->replaces && !pfs_pg_cluster_find(f->root.s, "data", &c))
+        warm_bytes = pfs_pg_warm_limit(&c, f->branch.s);
     if ((err = copy(f, *im)))
         return err;
+    if (warm_bytes && (pfs_follow_cluster(f, &c) || pfs_pg_warm_save(&c, f->branch.s, &warm_bytes)))
+        pfs_notice("warning: it is no longer kept warm: %s", pfs_err_message());
     pfs_json_set_bool(f->settings, "copied", true);
     if (check_libraries(f, &(struct pfs_pg_settings){0}, &c))
         pfs_notice("warning: copies won't start yet: %s", pfs_err_message());

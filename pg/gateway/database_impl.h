@@ -247,6 +247,7 @@ struct pfs_db_template {
     uint32_t id, source_id; /* 0: there is none */
     pfs_lsn lsn;
     uint64_t taken_ns; /* monotonic: it has all that its source had then */
+    bool was_behind;   /* the volume's follower had stopped or lagged then */
 };
 
 /* What a database's branch has from its ancestors (database_heritage.c). */
@@ -299,10 +300,16 @@ int pfs_db_build_template(struct pfs_db *temp, const struct pfs_db_caller *calle
 /* --- database_template.c ---------------------------------------------------------------------- */
 
 /* Reserve the place of a new database's server, and find or make a template of the plan's point
- * that was at most max_age_ns old at this call. If there can be none, *out is left as it is. */
+ * that was at most max_age_ns old at this call. If there can be none, *out is left as it is.
+ * *warning is set if the last attempt to make one has failed. */
 int pfs_db_reserve_with_template(struct pfs_db *db, const struct pfs_db_caller *caller,
                                  const struct pfs_db_plan *plan, uint64_t max_age_ns,
-                                 struct pfs_db_template *out) PFS_MUST_USE;
+                                 struct pfs_db_template *out,
+                                 struct pfs_path *warning) PFS_MUST_USE;
+/* The same for current data, which only the spare of a follower provides. */
+int pfs_db_reserve_with_spare(struct pfs_db *db, const struct pfs_db_caller *caller,
+                              const struct pfs_db_plan *plan,
+                              struct pfs_db_template *out) PFS_MUST_USE;
 /* Forget all templates, once no job runs. */
 void pfs_db_templates_release(struct pfs_databases *d);
 

@@ -4,27 +4,35 @@
  * of some age gets a branch of that. Templates are made on demand, renewed in the background when
  * one is used at over half that age, and expire by themselves. They are only a cache: without one,
  * a copy comes straight from its source. They are known by id and LSN, so nobody can slip other
- * data in by writing to one or by taking its name. */
+ * data in by writing to one or by taking its name.
+ *
+ * The spare of a follower (pg/follow/follow_spare.h) becomes a template without a recovery. That
+ * one is current, so it also serves a caller who accepts no older data. */
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "fs/api/follower_report.h"
+#include "pg/follow/follow_spare.h"
 #include "pg/gateway/database_impl.h"
 
 #define MARGIN_NS (3 * PFS_NS_PER_S)     /* between choosing a template and branching from it */
 #define KEEP_NS   (86400 * PFS_NS_PER_S) /* at most: a template holds back its source's history */
+#define ONCE_NS   (60 * PFS_NS_PER_S)    /* for a template that serves a single copy */
 
 /* A branch that copies were asked of. It lives as long as the gateway. Guarded by mu. */
 struct pfs_db_source {
     struct pfs_db_source *next;
     char uuid[PFS_UUID_TEXT], branch[PFS_REF_NAME_MAX + 1];
     struct pfs_db_template current;
+    struct pfs_error failure; /* of the last renewal */
 
     struct pfs_db *renewal; /* while there is one, the rest doesn't change */
     struct pfs_path volume, volume_name;
     uint64_t keep_ns;
+    uint64_t wanted_ns; /* monotonic: a template lasts at least as long as the one it replaces */
 };
 
 /* The caller holds mu. A database gets no template, which would keep it from being deleted. */
@@ -66,13 +74,46 @@ static bool is_available(const char *volume, const struct pfs_db_template *t)
     return available;
 }
 
+static bool follower_is_behind(const char *volume)
+{
+    return *pfs_follow_age_warning(volume).s;
+}
+
+/* Returns whether the source had a spare, which *out now describes. */
+static bool take_spare(const struct pfs_databases *d, const char *volume, const char *source,
+                       uint64_t keep_ns, struct pfs_db_template *out)
+{
+    struct pfs_taken_spare spare;
+    json_t *answer = NULL;
+    int err = pfs_follow_spare_take(volume, source, d->config.pgdata, keep_ns, &spare);
+
+    if (!err && !spare.id)
+        return false;
+    if (!err && !(err = pfs_db_lineage(volume, spare.branch, true, &answer)))
+        err = pfs_db_id_in(answer) == spare.id
+                  ? pfs_lsn_parse(pfs_json_string(answer, "head"), &out->lsn)
+                  : pfs_fail(PFS_ESTALE, "its branch was replaced");
+    if (err) {
+        pfs_log_info("db", "a copy of '%s' does without the spare standby: %s", source,
+                     pfs_err_message());
+    } else {
+        memcpy(out->branch, spare.branch, sizeof(out->branch));
+        out->id = spare.id;
+        out->source_id = pfs_db_parent_in(answer);
+    }
+    json_decref(answer);
+    return !err;
+}
+
 /* --- renewing --------------------------------------------------------------------------------- */
 
 static void renew(struct pfs_db *temp)
 {
     struct pfs_databases *d = temp->all;
     struct pfs_db_template made = {.taken_ns = pfs_mono_ns()}, old = {0};
+    struct pfs_error failure = {0};
     struct pfs_db_source *s;
+    int err = 0;
 
     pthread_mutex_lock(&d->mu);
     for (s = d->sources; s->renewal != temp; s = s->next)
@@ -80,9 +121,12 @@ static void renew(struct pfs_db *temp)
     pthread_mutex_unlock(&d->mu);
     const struct pfs_path volume = s->volume;
     const struct pfs_db_caller gateway = {d, "pagefs-gateway", s->volume_name.s, volume.s, s->uuid};
-    const int err = pfs_db_build_template(temp, &gateway, s->branch, s->keep_ns, &made);
 
+    made.was_behind = follower_is_behind(volume.s);
+    if (!take_spare(d, volume.s, s->branch, s->keep_ns, &made))
+        err = pfs_db_build_template(temp, &gateway, s->branch, s->keep_ns, &made);
     if (err) {
+        failure = pfs_err_save();
         pfs_log_warn("db", "copies of '%s' can't share a recovery: %s", s->branch,
                      pfs_err_message());
         pfs_db_discard(temp, volume.s);
@@ -92,6 +136,7 @@ static void renew(struct pfs_db *temp)
         old = s->current;
         s->current = made;
     }
+    s->failure = failure;
     s->renewal = NULL;
     pthread_cond_broadcast(&d->changed);
     pthread_mutex_unlock(&d->mu);
@@ -104,6 +149,7 @@ static int begin_renewal(const struct pfs_db_caller *caller, struct pfs_db_sourc
                          uint64_t max_age_ns)
 {
     struct pfs_databases *d = caller->databases;
+    const uint64_t now_ns = pfs_mono_ns();
     struct pfs_db *temp;
     int err = pfs_db_take_temp(d, caller->uuid, NULL, &temp);
 
@@ -115,7 +161,8 @@ static int begin_renewal(const struct pfs_db_caller *caller, struct pfs_db_sourc
         s->renewal = temp;
         s->volume = pfs_path("%s", caller->volume);
         s->volume_name = pfs_path("%s", caller->volume_name);
-        s->keep_ns = pfs_min64(max_age_ns, KEEP_NS) + 2 * MARGIN_NS;
+        s->wanted_ns = pfs_max64(s->wanted_ns, now_ns + pfs_min64(max_age_ns, KEEP_NS));
+        s->keep_ns = s->wanted_ns - now_ns + 2 * MARGIN_NS;
     }
     pfs_db_collect(temp);
     pthread_mutex_unlock(&d->mu);
@@ -137,15 +184,40 @@ static struct pfs_db_template current_of(struct pfs_databases *d, const struct p
     return t;
 }
 
+/* Once a follower has caught up, nothing would warn of the age of a template from before. */
 static bool suits(const char *volume, const struct pfs_db_template *t, uint32_t source_id,
                   uint64_t since_ns)
 {
-    return t->source_id == source_id && t->taken_ns >= since_ns && is_available(volume, t);
+    return t->source_id == source_id && t->taken_ns >= since_ns &&
+           (!t->was_behind || follower_is_behind(volume)) && is_available(volume, t);
+}
+
+/* The spare is taken after the wait for a place, when the branch would otherwise be created. */
+int pfs_db_reserve_with_spare(struct pfs_db *db, const struct pfs_db_caller *caller,
+                              const struct pfs_db_plan *plan, struct pfs_db_template *out)
+{
+    int err = pfs_db_server_reserve(db, PFS_DB_IN_TURN);
+
+    if (!err && pfs_follow_spare_is_ready(caller->volume, plan->point) &&
+        !(err = pfs_db_check_point(db, caller, plan)))
+        take_spare(db->all, caller->volume, plan->point, ONCE_NS, out);
+    return err;
+}
+
+static void warn_of_failure(struct pfs_databases *d, const struct pfs_db_source *s,
+                            struct pfs_path *warning)
+{
+    pthread_mutex_lock(&d->mu);
+    if (*s->failure.message)
+        *warning = pfs_path("the last shared recovery for --max-age has failed, so new copies may "
+                            "be slow or fail: %s",
+                            s->failure.message);
+    pthread_mutex_unlock(&d->mu);
 }
 
 int pfs_db_reserve_with_template(struct pfs_db *db, const struct pfs_db_caller *caller,
                                  const struct pfs_db_plan *plan, uint64_t max_age_ns,
-                                 struct pfs_db_template *out)
+                                 struct pfs_db_template *out, struct pfs_path *warning)
 {
     const uint64_t now_ns = pfs_mono_ns(), since_ns = now_ns - pfs_min64(max_age_ns, now_ns);
     struct pfs_databases *d = db->all;
@@ -172,6 +244,7 @@ int pfs_db_reserve_with_template(struct pfs_db *db, const struct pfs_db_caller *
         (void)current_of(d, s, true);
     if (err || (err = pfs_db_server_reserve(db, PFS_DB_IN_TURN)))
         return err;
+    warn_of_failure(d, s, warning);
     t = current_of(d, s, false);
     if (!suits(caller->volume, &t, id, since_ns))
         return 0;

@@ -22,6 +22,7 @@ struct call {
     enum pfs_db_intent intent;
     bool is_missing;      /* or outside the subtree */
     struct pfs_path role; /* of the source, for the URL; "": the database's own */
+    struct pfs_path warning;
 };
 
 /* --- answers ---------------------------------------------------------------------------------- */
@@ -270,9 +271,9 @@ static int create_new(struct call *c, struct pfs_db_plan plan)
 
     (void)pfs_arg_uint(c->request, "max_age_ns", &max_age_ns);
     if (!err)
-        err = max_age_ns
-                  ? pfs_db_reserve_with_template(c->db, c->caller, &plan, max_age_ns, &shared)
-                  : pfs_db_server_reserve(c->db, PFS_DB_IN_TURN);
+        err = max_age_ns ? pfs_db_reserve_with_template(c->db, c->caller, &plan, max_age_ns,
+                                                        &shared, &c->warning)
+                         : pfs_db_reserve_with_spare(c->db, c->caller, &plan, &shared);
     if ((plan.parent_id = shared.id)) {
         point = pfs_path("%s@%s", shared.branch, pfs_lsn_print(shared.lsn).s);
         plan.point = point.s;
@@ -312,15 +313,19 @@ static int create_held(struct call *c, json_t *answer)
     return err ? err : answer_with(c, true, answer);
 }
 
+static void add_warning(json_t *answer, const char *text)
+{
+    const char *other = pfs_json_string(answer, "warning");
+
+    if (*text)
+        pfs_json_set_text(answer, "warning", pfs_path("%s%s%s", text, *other ? "; " : "", other).s);
+}
+
 /* All data of a volume comes from its follower, if it has one. */
 static void warn_of_age(const struct call *c, json_t *answer)
 {
-    const struct pfs_path age = pfs_follow_age_warning(c->view.volume);
-    const char *other = pfs_json_string(answer, "warning");
-
-    if (*age.s)
-        pfs_json_set_text(answer, "warning",
-                          pfs_path("%s%s%s", age.s, *other ? "; " : "", other).s);
+    add_warning(answer, c->warning.s);
+    add_warning(answer, pfs_follow_age_warning(c->view.volume).s);
 }
 
 static int create(struct pfs_databases *d, const struct pfs_db_caller *caller,

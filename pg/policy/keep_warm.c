@@ -40,6 +40,22 @@ uint64_t pfs_pg_warm_limit(const struct pfs_pg_cluster *c, const char *branch)
     return limit_bytes;
 }
 
+static uint64_t choose_limit(const struct pfs_pg_cluster *c, const char *branch, uint64_t given)
+{
+    const uint64_t bytes = given ? given : pfs_pg_warm_limit(c, branch);
+
+    return bytes ? bytes : PFS_PG_WARM_BYTES;
+}
+
+int pfs_pg_warm_save(const struct pfs_pg_cluster *c, const char *branch, uint64_t *limit_bytes)
+{
+    *limit_bytes = choose_limit(c, branch, *limit_bytes);
+    if (*limit_bytes == pfs_pg_warm_limit(c, branch))
+        return 0;
+    return pfs_pg_replace_as_owner(c, PFS_PG_WARM_WISH,
+                                   pfs_path("%" PRIu64 " %s\n", *limit_bytes, branch).s);
+}
+
 /* The cluster's owner may have written any id into the file. name: NULL for any. */
 static bool is_process(const struct pfs_pg_cluster *c, pid_t pid, const char *name)
 {
@@ -216,16 +232,12 @@ int pfs_pg_warm_on(const struct pfs_pg_cluster *c, const char *branch, uint64_t 
 {
     struct job j = {.cluster = *c};
     int lock, err = end_keeper(c, &lock, &j.server);
-    const uint64_t before = pfs_pg_warm_limit(c, branch);
 
-    if (!*limit_bytes)
-        *limit_bytes = before ? before : PFS_PG_WARM_BYTES;
-    j.limit_bytes = *limit_bytes;
+    j.limit_bytes = choose_limit(c, branch, *limit_bytes);
     if (!err && j.server.pid)
         err = pfs_pg_owner_run(&j.cluster, fork_keeper);
-    if (!err && j.limit_bytes != before)
-        err = pfs_pg_replace_as_owner(c, PFS_PG_WARM_WISH,
-                                      pfs_path("%" PRIu64 " %s\n", j.limit_bytes, branch).s);
+    if (!err)
+        err = pfs_pg_warm_save(c, branch, limit_bytes);
     pfs_close_quietly(lock);
     *server = j.server;
     return err;

@@ -31,6 +31,10 @@ uint64_t pfs_pg_warm_limit(const struct pfs_pg_cluster *c, const char *branch);
 int pfs_pg_warm_on(const struct pfs_pg_cluster *c, const char *branch, uint64_t *limit_bytes,
                    struct pfs_pg_server *server) PFS_MUST_USE;
 
+/* Only record the limit, and start no keeper. A follower's agent acts on it. */
+int pfs_pg_warm_save(const struct pfs_pg_cluster *c, const char *branch,
+                     uint64_t *limit_bytes) PFS_MUST_USE;
+
 /* End that. It is no error if the cluster isn't kept warm. */
 int pfs_pg_warm_off(const struct pfs_pg_cluster *c) PFS_MUST_USE;
 

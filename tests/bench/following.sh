@@ -13,6 +13,39 @@ time_copy() {
     result "$1" "$(seconds_since "$began")"
 }
 
+# follow_checkpoint DIR: production makes one, and the follower its restartpoint.
+follow_checkpoint() {
+    local follower=(-h "$1.follow/server" -p 5432)
+    query CHECKPOINT
+    wait_for 600 has_replayed "$(query 'SELECT pg_current_wal_lsn()')" "${follower[@]}" &&
+        "$PGBIN/psql" -Xq "${follower[@]}" -c CHECKPOINT || die 'no restartpoint'
+}
+
+# follow_warm DIR: `db create` just after production's checkpoint and long after it, while clients
+# work at a steady rate. Each create uses up the spare, so the one right after it has none.
+follow_warm() {
+    local clients checkpoint url took
+    gateway_start --volume "shop=$1" || die 'no gateway'
+    spawn "$PGBIN/pgbench" -p $port -n -c 4 -R "${BENCH_FOLLOW_TPS:-1000}" -T 86400
+    clients=$!
+    follow_checkpoint "$1"
+    db_once follow-create
+    quietly pagefs -V "$1" pg keep-warm main || die 'it is not kept warm'
+    follow_checkpoint "$1"
+    checkpoint=$(query 'SELECT redo_lsn FROM pg_control_checkpoint()')
+    db_once follow-warm
+    sleep "${BENCH_FOLLOW_WAIT:-300}"
+    db_once follow-warm-late
+    result follow-warm-wal "$(query "SELECT (pg_current_wal_lsn() - '$checkpoint') / 2 ^ 20")"
+    db_once follow-warm-next
+    test "$(query 'SELECT redo_lsn FROM pg_control_checkpoint()')" = "$checkpoint" ||
+        die 'production has made a checkpoint'
+    kill -ALRM "$clients"
+    wait "$clients" || die "$(<"$T/spawn.$clients.log")"
+    gateway_stop TERM && rm -rf "$T/gateway" || die 'the gateway does not end'
+    unset PAGEFS_URL PAGEFS_CA PAGEFS_TOKEN
+}
+
 case_follow() {
     local dir=$T/follower source=$T/source standby=$T/standby from to mib began agent
     system=ext4 copy_cluster tpcb "$source"
@@ -41,6 +74,7 @@ case_follow() {
     result follow-replay "$(awk "BEGIN { print $mib / $(seconds_since "$began") }")"
     result follow-wal "$mib"
     time_copy follow-copy-late "$dir"
+    follow_warm "$dir"
 
     quietly pagefs unfollow "$dir" && wait "$agent" && quietly pagefs umount "$dir"
     pg_stop "$source" immediate

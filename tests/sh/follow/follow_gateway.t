@@ -34,10 +34,19 @@ is "$(copy d --max-age 1s)" "$new" '... unless that is too old for it'
 quietly pagefs db reset c
 is "$(copy c)" "$new" '... and a reset is current'
 fails 1 'max.age' 'an age that is none' pagefs db create e --max-age soon
+echo 'work_mem = wrong' >>"$m/data/postgresql.conf"
+fails 1 'work_mem' "a source that can't start" pagefs db create e --max-age 1ms
+tells 0 'shared recovery.*failed' '... and is reported while the last recovery is used' \
+    pagefs db create f --max-age 1h
+sed -i '$d' "$m/data/postgresql.conf"
+run pagefs db create g --max-age 1ms
+is "$code $err" '0 ' '... until one succeeds'
 kill_agent && wait_for 60 has_problem "doesn't report"
 tells 0 'stopped following production, and is current as of 20' 'old data is reported' \
     pagefs db create stale
 tells 0 'stopped following' '... also by a reset' pagefs db reset fresh
+quietly pagefs db create h --max-age 1ms && transfer && quietly follow && catches_up
+is "$(copy i --max-age 1h)" "$(sql "$port" "$digest")" "a recovery of old data isn't shared later"
 gateway_stop
 pg_stop "$prod"
 done_testing
