@@ -12,6 +12,7 @@
 #include "base/human_text.h"
 #include "base/json.h"
 #include "fs/client/locate.h"
+#include "pg/follow/follow_spare.h"
 #include "pg/policy/keep_warm.h"
 #include "pg/policy/tune.h"
 
@@ -60,7 +61,8 @@ static int look_at(void *ctx, const char *relative)
     if (slow)
         printf("\npostgres   %u setting%s would make it faster: %s\n", slow, slow == 1 ? "" : "s",
                pfs_shown(command(l, relative).s));
-    if (pfs_pg_warm_backend(&t.cluster, &t.server))
+    if (pfs_pg_warm_backend(&t.cluster, &t.server) ||
+        pfs_follow_spare_is_ready(l->place.volume, name))
         printf("\npostgres   branch %s is kept warm\n", name);
     fflush(stdout);
     json_decref(t.settings);
