@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "base/beneath.h"
+#include "base/clock.h"
 #include "base/embed.h"
 #include "base/interrupt.h"
 #include "base/notice.h"
@@ -15,8 +16,10 @@
 #include "pg/import/import.h"
 #include "pg/instance/instance.h"
 
-#define PORT   "5432" /* only a part of its socket's name */
-#define STOP_S 3600
+#define EPOCH_MIN 3000 /* of XIDs; these have 14 digits */
+#define EPOCHS    20000
+#define PORT      "5432" /* only a part of its socket's name */
+#define STOP_S    3600
 /* Nothing of a dump may reach the source's publishers or directories. */
 #define AS_A_COPY                                                                                  \
     "--create", "--clean", "--if-exists", "--no-subscriptions", "--no-publications",               \
@@ -118,6 +121,9 @@ static int fill(const struct pfs_pg_import *im)
 static int make_cluster(const struct pfs_pg_import *im)
 {
     const struct pfs_pg_cluster *c = &im->transfer.to;
+    const struct pfs_path epoch =
+        pfs_path("%u", EPOCH_MIN + (unsigned)(pfs_wall_ns() / PFS_NS_PER_S % EPOCHS));
+    char said[256];
     int err = pfs_pg_transfer_clear(&im->transfer);
 
     if (!err)
@@ -126,6 +132,10 @@ static int make_cluster(const struct pfs_pg_import *im)
                                        "--auth-local=peer", "--auth-host=scram-sha-256", "-D",
                                        c->data),
                               PFS_ARGS("cat"), NULL);
+    /* An epoch of its own tells a follower's XIDs from its source's, and from an earlier copy's. */
+    if (!err && im->mark)
+        err =
+            pfs_pg_cluster_ask(c, said, sizeof(said), "pg_resetwal", "-e", epoch.s, c->data, NULL);
     return err || !im->mark ? err
                             : pfs_pg_append_as_owner(c, "postgresql.conf",
                                                      "max_logical_replication_workers = 0\n");
