@@ -118,15 +118,16 @@ static void put_line(FILE *out, const json_t *t, bool script)
     fputc('\n', out);
 }
 
-static void put_titles(FILE *out)
+/* An XID with an epoch may be wider than its column. */
+static void put_titles(FILE *out, int xid_digits)
 {
-    fprintf(out, FOR_PEOPLE "%s\n", "TIME", "XID", "DATABASE", "INSERTED", "UPDATED", "DELETED",
-            "POINT BEFORE", "TABLES");
+    fprintf(out, FOR_PEOPLE "%s\n", "TIME", pfs_path("%*s", xid_digits, "XID").s, "DATABASE",
+            "INSERTED", "UPDATED", "DELETED", "POINT BEFORE", "TABLES");
 }
 
 void cmd_pg_log_titles(void)
 {
-    put_titles(stdout);
+    put_titles(stdout, 0);
 }
 
 void cmd_pg_log_print(const json_t *transaction, bool script)
@@ -172,7 +173,7 @@ static int add_element(void *ctx, json_t *element)
         if (o->out == stdout)
             pfs_progress_clear(&o->progress);
         if (o->n++ == 0 && !o->script)
-            put_titles(o->out);
+            put_titles(o->out, (int)strlen(number_of(element, "xid").s));
         put_line(o->out, element, o->script);
     }
     json_decref(element);

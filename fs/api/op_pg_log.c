@@ -281,6 +281,21 @@ static int read_xids(const json_t *request, const struct source *s, struct pfs_x
     return pfs_xid_set_add_json(out, json_object_get(request, "xids"), s->range.wal.last.next_xid);
 }
 
+/* Check the numbers as the user has given them, before they get an epoch. */
+static int check_xids(const json_t *request, struct source *s)
+{
+    struct pfs_xid_set given = {0};
+    int err = pfs_xid_set_add_json(&given, json_object_get(request, "xids"), 0);
+
+    if (!err && given.n == 0)
+        err = pfs_fail(PFS_EINVAL, "'xids' in the request is empty");
+    else if (!err &&
+             !(err = pfs_pg_cluster_state_check_xid(&s->range.wal.last, given.runs[0].first)))
+        err = pfs_pg_cluster_state_check_xid(&s->range.wal.last, given.runs[given.n - 1].last);
+    pfs_xid_set_release(&given);
+    return err;
+}
+
 static int pg_transactions(struct pfs_node *node, const json_t *request, json_t *answer)
 {
     struct pfs_xid_set xids = {0};
@@ -288,8 +303,8 @@ static int pg_transactions(struct pfs_node *node, const json_t *request, json_t 
     struct source s;
     int err = open_source(node->volume, request, "branch", answer, &s);
 
-    if (!err && !(err = read_xids(request, &s, &xids)) && xids.n == 0)
-        err = pfs_fail(PFS_EINVAL, "'xids' in the request is empty");
+    if (!err && !(err = check_xids(request, &s)))
+        err = read_xids(request, &s, &xids);
     if (!err && !(err = pfs_pg_touched_by_commits(&s.range, &xids, &w))) {
         json_t *others = json_pack("{s:o}", "subxids", pfs_xid_set_json(&w.others.xids));
 

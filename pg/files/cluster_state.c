@@ -1,6 +1,7 @@
 #include "pg/files/cluster_state.h"
 
 #include <fcntl.h>
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -296,6 +297,27 @@ int pfs_pg_cluster_state_follows(struct pfs_pg_cluster_state *s, bool *follows,
         return err;
     *follows = is_standby && !is_ours;
     return 0;
+}
+
+int pfs_pg_cluster_state_check_xid(struct pfs_pg_cluster_state *s, uint64_t xid)
+{
+    struct pfs_follow_mark mark;
+    char text[128] = "";
+    size_t len;
+    int err;
+
+    if (xid + INT32_MAX >= s->next_xid && xid <= s->next_xid + INT32_MAX)
+        return 0;
+    err = read_file(s, "", PFS_PG_FOLLOWER_MARK, 0, text, sizeof(text) - 1, &len);
+    if (!err && !*text)
+        err = read_file(s, "", PFS_PG_FOLLOWED_MARK, 0, text, sizeof(text) - 1, &len);
+    if (err || !pfs_follow_mark_parse(text, &mark) || !mark.is_logical)
+        return err;
+    return pfs_fail(PFS_ERANGE,
+                    "%" PRIu64 " isn't an XID of this cluster: logical replication doesn't keep "
+                    "production's XIDs, and --resync assigns new ones. Look the transaction up "
+                    "with `pagefs pg log`",
+                    xid);
 }
 
 int pfs_pg_cluster_state_has_ended(struct pfs_pg_cluster_state *s, uint64_t xid, bool *out)

@@ -340,6 +340,8 @@ static int find_xid(struct pfs_pg_wal_history *w, struct walk *walk)
 
     if (!w->last.next_xid)
         return pfs_fail(PFS_ERANGE, "transactions are found only in Postgres 12 and later");
+    if ((err = pfs_pg_cluster_state_check_xid(&w->last, asked)))
+        return err;
     walk->until = xid > w->last.next_xid + INT32_MAX ? 0 : PFS_LSN_MAX;
     err = pfs_pg_wal_history_first(w, pfs_pg_cluster_state_has_ended, xid, &state);
     if (!err && state && !(err = end_in(w, state, &walk->until, &is_primary)) &&

@@ -13,6 +13,7 @@ struct pfs_pg_wal_range {
     bool has_siblings;   /* the branch has other clusters */
     pfs_lsn first_state; /* an LSN of pagefs */
     pfs_lsn first, end;  /* of Postgres: where the WAL ends in that state, and at the point */
+    struct pfs_follow_mark mark; /* zeros unless the cluster is a follower */
     /* Called now and then during a walk; may be NULL. A nonzero result ends the walk. */
     int (*progress)(void *ctx, uint64_t done_bytes, uint64_t total_bytes);
     void *ctx;

@@ -184,7 +184,13 @@ static int see_record(void *ctx, const struct pfs_pg_record *record)
     if (err)
         return err;
     l->newest_xid = pfs_max64(l->newest_xid, pfs_pg_xid_with_epoch(xact.xid, l->newest_xid));
-    if (xact.commits && record->lsn >= l->span.since && xact.time_ns >= l->span.since_ns)
+    /* A logical follower's own commits, such as those of its first copy, aren't production's. */
+    const bool is_local = l->range->mark.is_logical && !xact.origin_ns;
+
+    if (l->range->mark.is_logical)
+        xact.time_ns = xact.origin_ns;
+    if (xact.commits && !is_local && record->lsn >= l->span.since &&
+        xact.time_ns >= l->span.since_ns)
         return see_commit(l, record, &xact);
     forget(l, &xact);
     return pfs_pg_names_apply(l->names, record);

@@ -182,7 +182,7 @@ int pfs_pg_find_commit(struct pfs_pg_wal_range *range, uint64_t xid, pfs_lsn *ou
 }
 
 struct reading {
-    const struct pfs_pg_cluster_state *last;
+    const struct pfs_pg_wal_range *range;
     struct pfs_pg_touched *touched;
 };
 
@@ -191,13 +191,13 @@ static int see_commit(void *ctx, const struct pfs_pg_record *record)
     const struct reading *r = ctx;
     struct pfs_pg_touched *t = r->touched;
     struct pfs_pg_xact xact;
-    int err = pfs_pg_xact_decode(record, r->last->control.layout, &xact);
+    int err = pfs_pg_xact_decode(record, r->range->wal.last.control.layout, &xact);
 
-    t->time_ns = xact.time_ns;
+    t->time_ns = r->range->mark.is_logical && xact.origin_ns ? xact.origin_ns : xact.time_ns;
     t->database = xact.database;
     for (size_t i = 0; !err && i <= xact.n_subxids; i++) {
         const uint64_t xid = pfs_pg_xid_with_epoch(i ? pfs_pg_xact_subxid(&xact, i - 1) : xact.xid,
-                                                   r->last->next_xid);
+                                                   r->range->wal.last.next_xid);
 
         err = pfs_xid_set_add(&t->xids, xid, xid);
     }
@@ -216,7 +216,7 @@ static int see_commit(void *ctx, const struct pfs_pg_record *record)
 
 int pfs_pg_touched_by_commit(struct pfs_pg_wal_range *range, uint64_t xid, struct pfs_pg_touched *t)
 {
-    struct reading reading = {&range->wal.last, t};
+    struct reading reading = {range, t};
     int err;
 
     if ((err = pfs_pg_find_commit(range, xid, &t->commit)) ||
@@ -233,7 +233,7 @@ int pfs_pg_touched_by_commit(struct pfs_pg_wal_range *range, uint64_t xid, struc
 #define ALL_FOUND 1 /* ends a walk */
 
 struct window_search {
-    const struct pfs_pg_cluster_state *last;
+    const struct pfs_pg_wal_range *range;
     const struct pfs_xid_set *xids;
     struct pfs_pg_window *window;
     uint64_t missing;
@@ -248,14 +248,15 @@ static int see_window(void *ctx, const struct pfs_pg_record *record)
 
     if (!pfs_pg_xact_is_end(record))
         return 0;
-    if ((err = pfs_pg_xact_decode(record, s->last->control.layout, &xact)) || !xact.commits)
+    if ((err = pfs_pg_xact_decode(record, s->range->wal.last.control.layout, &xact)) ||
+        !xact.commits)
         return err;
     if (!pfs_xid_set_has(s->xids, xact.xid))
-        return w->first_xid ? see_commit(&(struct reading){s->last, &w->others}, record) : 0;
-    w->last_xid = pfs_pg_xid_with_epoch(xact.xid, s->last->next_xid);
+        return w->first_xid ? see_commit(&(struct reading){s->range, &w->others}, record) : 0;
+    w->last_xid = pfs_pg_xid_with_epoch(xact.xid, s->range->wal.last.next_xid);
     w->first_xid = w->first_xid ? w->first_xid : w->last_xid;
     w->chosen.commit = w->others.commit = record->lsn;
-    err = see_commit(&(struct reading){s->last, &w->chosen}, record);
+    err = see_commit(&(struct reading){s->range, &w->chosen}, record);
     return err || --s->missing ? err : ALL_FOUND;
 }
 
@@ -273,7 +274,7 @@ static int name_missing(const struct pfs_xid_set *wanted, struct pfs_xid_set *fo
 int pfs_pg_touched_by_commits(struct pfs_pg_wal_range *range, const struct pfs_xid_set *xids,
                               struct pfs_pg_window *w)
 {
-    struct window_search s = {&range->wal.last, xids, w, pfs_xid_set_count(xids)};
+    struct window_search s = {range, xids, w, pfs_xid_set_count(xids)};
     pfs_lsn from;
     int err = pfs_pg_find_beginning(range, xids->runs[0].first, &from);
 

@@ -17,6 +17,20 @@ refuses_copy() {
 }
 
 quietly follow --logical "$url"
+quietly pagefs follow --pause "$m"
+began=$(date +%s%N)
+sql "$port" 'delete from visit where n = 2'
+ended=$(date +%s%N) until=$(now)
+quietly follow && catches_up
+json "[.transactions[] | .time_ns > $began and .time_ns < $ended]" '[true]' \
+    "pg log has only production's commits, with its times" \
+    pagefs pg log --since -1h --until "$until" --json
+says 'visit' '--since may be before the first copy' pagefs pg undo --since -1h
+xid=$(pagefs pg log -H | cut -f2) short=$((xid % 2 ** 32))
+fails 1 "production's XIDs" "an XID that may be production's is refused" pagefs pg undo "$short"
+fails 1 "production's XIDs" '... among several' pagefs pg undo "$xid" "$short"
+fails 1 "production's XIDs" '... and in a point' pagefs ls "main@before-xid:$short"
+sql "$port" 'insert into visit values (2)'
 undoes_on_source
 sql "$port" 'truncate item restart identity' && xid=$(last_xid truncate)
 refuses_copy
@@ -46,6 +60,9 @@ sql "$port" 'update item set stock = 0'
 refuses_copy
 ok 'a migration is taken back through streaming' undo
 is "$(sql "$port" 'select sum(price), sum(stock) from item')" '52|0' '... and later work stays'
+quietly pagefs follow --pause "$m"
+xid=$(sql "$port" 'delete from visit; select txid_current()')
+fails 1 "latest commits don't reach main" "--on doesn't wait for ever for a stopped follower" undo
 quietly pagefs unfollow "$m" && quietly pagefs umount "$m"
 pg_stop "$T/plain/base" && pg_stop "$prod"
 done_testing
