@@ -44,6 +44,8 @@ static int run_follow(const struct cmd *cmd, int argc, char **argv)
         {"resync", 0, NULL,
          "copy the source again, after a lost slot or unreplicated DDL; history and branches stay",
          .flag = &o.resync},
+        {"options", 'o', "OPTIONS", "mount options, such as metrics=ADDRESS",
+         .text = &o.mount_options},
         {"pause", 0, NULL, "stop until the next `pagefs follow DIR`", .flag = &pause},
         {"foreground", 'f', NULL, "stay in the foreground, as pagefs-follow@.service does",
          .flag = &foreground},

@@ -153,6 +153,8 @@ int pfs_follow_remove(const struct pfs_follow *f)
 static int mount_own(const struct pfs_follow *f)
 {
     const struct pfs_path volume = pfs_path("%s.pagefs", f->dir.s);
+    const char *given = pfs_json_string(f->settings, "mount_options");
+    const struct pfs_path options = pfs_path("branch=main,supervise%s%s", *given ? "," : "", given);
     struct pfs_child child = {0};
     int err = 0;
 
@@ -166,8 +168,7 @@ static int mount_own(const struct pfs_follow *f)
         err = pfs_pg_run_tool(NULL, PFS_ARGS(PFS_SELF, "init", "--quiet", "--", volume.s));
     }
     (void)mkdir(f->dir.s, 0755);
-    if (err ||
-        (err = pfs_mount_launch(PFS_ARGS("-o", "branch=main"), volume.s, f->dir.s, &child)) ||
+    if (err || (err = pfs_mount_launch(PFS_ARGS("-o", options.s), volume.s, f->dir.s, &child)) ||
         (err = pfs_child_wait(&child)))
         return err;
     return child.status ? pfs_fail(PFS_EIO, "%s can't be mounted", volume.s) : 0;

@@ -28,8 +28,8 @@ struct pfs_follow {
     /* "kind"; "source", a connection string without its password, or where the backups are;
      * "shown", the same for people; "name" of its slot and publication; "system", the source's
      * identifier; "schema", a hash of its tables; "restore_command", "backup_config", "bindir",
-     * "set" and "unbounded", as the user gave them; "copied", once there was a first copy.
-     * Empty if nothing is followed yet. */
+     * "mount_options", "set" and "unbounded", as the user gave them; "copied", once there was a
+     * first copy. Empty if nothing is followed yet. */
     json_t *settings;
     enum pfs_follow_kind kind;
 
@@ -41,7 +41,7 @@ struct pfs_follow {
 
 /* What the user asks for. Texts may be NULL. */
 struct pfs_follow_order {
-    const char *source, *restore_command;
+    const char *source, *restore_command, *mount_options;
     bool logical, unbounded, resync;
     struct pfs_pg_options pg;
 };

@@ -1,7 +1,7 @@
 /* The agent of a follower. Postgres does the replicating. Once a second, the agent brings back a
  * mount or a server that has ended, compares the follower with its source, and reports.
  *
- * Invariant: the branch has every commit that the source made up to the time in its mark. */
+ * Invariant: the branch has every commit that the source had logged by the time in its mark. */
 #include <poll.h>
 #include <stdlib.h>
 #include <string.h>
@@ -46,6 +46,7 @@ struct agent {
     pfs_lsn reached;
 
     bool has_slot, has_begun, has_seen_primary;
+    bool has_requested_flush;       /* for this goal */
     struct pfs_logged_error logged; /* since its last progress */
     struct pfs_error problem;
 };
@@ -69,6 +70,16 @@ static void stop_server(struct agent *a, int signal)
 
 /* --- the source ------------------------------------------------------------------------------- */
 
+/* An idle primary leaves records without a commit unflushed for 15 s or more. An empty transaction
+ * has its WAL writer flush them, and waits for neither the disk nor a standby. */
+static int request_flush(struct agent *a)
+{
+    if (!a->seen.timeline || a->seen.lsn >= a->goal.lsn || a->has_requested_flush)
+        return 0;
+    a->has_requested_flush = true;
+    return pfs_pg_sql_run(a->source, "select txid_current()", 0, NULL);
+}
+
 /* For logical replication, *confirmed is how far the follower is, if it is connected. */
 static int ask_source(struct agent *a, pfs_lsn *confirmed)
 {
@@ -87,11 +98,16 @@ static int ask_source(struct agent *a, pfs_lsn *confirmed)
     if (strcmp(slot, "lost") == 0 || (is_logical && !*slot))
         return pfs_fail(PFS_ECHANGED, "its replication slot on the source is lost");
     *confirmed = *pfs_pg_sql_value(a->source, 0, 5) == 't' ? number(a->source, 4) : 0;
-    /* A commit is flushed a moment after its time, so the time is that of the turn before. */
-    if (!a->goal.lsn || a->goal.timeline != a->seen.timeline) {
-        a->goal = (struct position){before_ns, a->seen.lsn, a->seen.timeline};
-        a->goal_ns = pfs_wall_ns();
-    }
+    const pfs_lsn inserted = number(a->source, 6);
+
+    /* A goal stands until it is reached, unless a crash or a failover has lost its WAL. */
+    if (a->goal.lsn && a->goal.lsn <= inserted && a->goal.timeline == a->seen.timeline)
+        return request_flush(a);
+    /* The position covers every commit that was logged by now, however late it is flushed. Taking
+     * the time of the turn before also covers one that had read the clock but wasn't yet logged. */
+    a->goal = (struct position){before_ns, inserted, a->seen.timeline};
+    a->goal_ns = pfs_wall_ns();
+    a->has_requested_flush = false;
     return 0;
 }
 
@@ -220,8 +236,12 @@ static int turn(struct agent *a)
         return pfs_context(pfs_err_restore(source_err, &why), "the source can't be asked");
     if (!*a->logged.text)
         return 0;
-    return pfs_fail(strstr(a->logged.text, PFS_FOLLOW_WAL_IS_GONE) ? PFS_ECHANGED : PFS_EIO, "%s",
-                    a->logged.text);
+    if (strstr(a->logged.text, PFS_FOLLOW_WAL_IS_GONE))
+        return pfs_fail(PFS_ECHANGED, "%s", a->logged.text);
+    if (a->mark.is_logical)
+        return pfs_fail(PFS_EIO, "%s; if that persists, catch up with: pagefs follow --resync %s",
+                        a->logged.text, pfs_shell_word(a->f->dir.s).s);
+    return pfs_fail(PFS_EIO, "%s", a->logged.text);
 }
 
 static void report(struct agent *a, int err)

@@ -10,6 +10,7 @@
 #include "base/notice.h"
 #include "fs/api/follower_report.h"
 #include "fs/client/client.h"
+#include "fs/client/compute_mount.h"
 #include "fs/volume/catalog.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/passwords.h"
@@ -56,6 +57,15 @@ static int take_order(struct pfs_follow *f, const struct pfs_follow_order *o)
         return pfs_fail(PFS_EINVAL,
                         "%s is a follower of the kind '%s': use another directory for another kind",
                         f->dir.s, pfs_follow_kinds[f->kind]);
+    /* They are saved only after a mount has accepted them. */
+    if (o->mount_options &&
+        strcmp(o->mount_options, pfs_json_string(f->settings, "mount_options")) != 0 &&
+        pfs_compute_clear(f->dir.s) == PFS_EBUSY)
+        return pfs_fail(PFS_EBUSY,
+                        "%s is already mounted, so its options can't change: first run "
+                        "`pagefs follow --pause %s` and `pagefs umount %s`",
+                        f->dir.s, f->dir.s, f->dir.s);
+    set_if_given(f, "mount_options", o->mount_options);
     set_if_given(f, "restore_command", o->restore_command);
     set_if_given(f, "bindir", o->pg.bindir);
     set_if_given(f, "backup_config", o->source ? getenv("PGBACKREST_CONFIG") : NULL);

@@ -57,7 +57,14 @@ under_load() {
 }
 kill_agent() { end_process KILL "$(agent)"; }
 kill_server() { pg_kill9 "$(head -n1 "$m/data/postmaster.pid")"; }
-kill_mount() { kill -KILL "$(daemon_pid "$m.pagefs")"; }
+# Its supervisor goes first, or that would continue the mount.
+kill_mount() {
+    local daemon supervisor
+    daemon=$(daemon_pid "$m.pagefs")
+    supervisor=$(awk '$1 == "PPid:" { print $2 }' "/proc/$daemon/status")
+    grep -qF "$m" "/proc/$supervisor/cmdline" || bail 'the mount has no supervisor'
+    kill -KILL "$supervisor" "$daemon"
+}
 kill_source() { pg_kill9 "$(head -n1 "$prod/postmaster.pid")"; }
 
 # Kill each part in turn, under load.

@@ -8,9 +8,12 @@
 
 production 'wal_keep_size = 64MB'
 metrics=127.0.0.1:$(free_port)
-mkvol "$m.pagefs" && mount_vol "$m.pagefs" "$m" -o "branch=main,metrics=$metrics" || bail 'no mount'
-quietly follow "postgresql://app:$secret@127.0.0.1:$port" && gateway_start --volume "shop=$m" ||
-    bail 'no gateway'
+quietly follow -o "metrics=$metrics" "postgresql://app:$secret@127.0.0.1:$port" ||
+    bail 'no follower'
+fails 1 'already mounted' "a mount's options can't change" follow -o threads=8
+quietly pagefs follow --pause "$m" && quietly pagefs umount "$m"
+fails 1 'nonsense' "... and wrong ones aren't saved" follow -o nonsense
+quietly follow && gateway_start --volume "shop=$m" || bail 'no gateway'
 transfer && catches_up
 while read -r name; do
     ok "the alerts' $name has a value" \

@@ -12,6 +12,7 @@ traces() { sql "$port" 'select slot_name from pg_replication_slots
 sql "$port" 'grant create on schema public to app; create role "Read, er"'
 as_app 'create table orders (id serial primary key, n int); create table keyless as select 1 n;
     create table brief (id int primary key); insert into brief values (1);
+    alter table orders add constraint positive check (n >= 0);
     grant select on orders to "Read, er"'
 
 fails 1 "fill the source's disk" 'a slot needs a limit' follow --logical "$url"
@@ -31,12 +32,18 @@ moments_are_exact
 as_app 'insert into orders (n) select generate_series(1, 50)' && catches_up
 is "$(at main 'insert into orders (n) values (0) returning id')" 51 "a copy's sequences are set"
 
+quietly pagefs pg keep-warm main
+old_xid=$(pagefs pg log -H -t orders | cut -f2)
+as_app 'alter table orders drop constraint positive; update orders set n = -1 where id = 1'
+ok "a change that can't be applied is a problem" wait_for 60 has_problem 'positive.*--resync'
 as_app 'alter table brief drop constraint brief_pkey; alter table orders add note text default 1'
 ok 'DDL is a problem' wait_for 60 has_problem 'no DDL.*--resync'
 ok '... and a table that has lost its key is no longer published' as_app 'update brief set id = 2'
 ok '... and one command catches up' follow --resync
 as_app 'insert into orders (n) values (1)' && catches_up
 is "$(at main 'select count(note) from orders')" 51 '... with the new column'
+fails 1 'assigns new ones' '... and other XIDs' pagefs pg undo "$old_xid"
+json '[.. | .warm? | booleans]' '[true]' '... and is still kept warm' pagefs pg list --json
 
 quietly pagefs follow --pause "$m" && quietly pagefs branch restore main --to "${moments[0]}"
 fails 1 'was restored.*--resync' "a restored follower doesn't skip changes" follow

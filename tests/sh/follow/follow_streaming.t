@@ -23,6 +23,20 @@ ok 'a time arrives while the source is idle' catches_up
 json '.follower | [.kind, .following, .lag_seconds < 100]' '["streaming",true,true]' 'status' \
     pagefs status --json
 
+# Nothing flushes an asynchronous commit while the WAL writer is stopped.
+has_turned() { test "$(jq ".turn_ns > $1" "$m.pagefs/follower")" = true; }
+writer=$(sql "$port" "select pid from pg_stat_activity where backend_type = 'walwriter'")
+kill -STOP "$writer"
+sql "$port" 'set synchronous_commit = off; update item set stock = 2'
+stalled=$(now)
+for _ in 1 2 3; do wait_for 60 has_turned "$(date +%s%N)"; done
+like "$(at "main@$stalled" 'select min(stock) from item' 2>&1)" '^2$|arrived only up to' \
+    "a time hasn't arrived while one of its commits isn't flushed"
+kill -CONT "$writer"
+wait_for 120 has_arrived "$stalled"
+is "$(at "main@$stalled" 'select min(stock) from item')" 2 '... and then it has that commit'
+ok 'its mount can be restarted' pagefs restart "$m"
+
 survives_kills
 moments_are_exact
 
