@@ -44,6 +44,7 @@ is "$(in_copy first 'show work_mem')" 7MB "... and has the follower's latest con
 is "$(in_copy first 'select count(*) from pg_replication_slots')" 0 '... and no slot'
 is "$(in_copy first 'update far set n = n + 1; select sum(n) from far')" 17 '... and its tablespace'
 is "$(at main 'select sum(n) from far')" 15 '... to itself'
+ok '... and it can be reset' pagefs db reset first
 
 warm && quietly on_spare 'select pg_wal_replay_pause()' && transfer && catches_up
 is_current stalled main 'a spare that lacks commits is not used'
@@ -65,5 +66,18 @@ ok '... and unused spares leave no branch' wait_for 120 are_gone
 quietly pagefs follow --pause "$m"
 fails 1 "isn't following" "keep-warm doesn't wait for a paused follower" pagefs pg keep-warm main
 gateway_stop
+
+if test -z "${SHORT-}"; then
+    quietly pagefs umount "$m"
+    m=$T/archived
+    export PAGEFS_VOLUME=$m
+    sql "$port" 'drop table far' && sql "$port" 'drop tablespace s' &&
+        as_postgres "$PGBIN/pg_basebackup" -p "$port" -D "$T/plain/later" -c fast -N &&
+        quietly follow "$T/plain/later" --restore-command "cp $T/archive/%f %p" &&
+        rm -r "$T/gateway" && gateway_start --volume "shop=$m" && warm || bail 'no second follower'
+    transfer && moment=$(now) && archive_all && wait_for 120 has_arrived "$moment"
+    is_current archived spare "an archive's follower is kept warm, too"
+    gateway_stop
+fi
 pg_stop "$prod"
 done_testing
