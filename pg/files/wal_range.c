@@ -193,6 +193,7 @@ int pfs_pg_wal_range_open(struct pfs_volume *vol, const struct pfs_point *point,
 {
     struct pfs_history h = {.volume = vol, .branch = point->branch};
     struct pfs_store *view;
+    bool follows;
     int err;
 
     *out = (struct pfs_pg_wal_range){0};
@@ -205,7 +206,7 @@ int pfs_pg_wal_range_open(struct pfs_volume *vol, const struct pfs_point *point,
     pfs_volume_put(vol, view);
     if (!err && !out->wal.last.next_xid)
         err = pfs_fail(PFS_ENOTSUP, "transactions are found only in Postgres 12 and later");
-    if (!err && !(err = pfs_pg_cluster_state_follows(&out->wal.last, &(bool){false}, &out->mark)))
+    if (!err && !(err = pfs_pg_cluster_state_follows(&out->wal.last, &follows, &out->mark)))
         err = find_end(out, &point->cut);
     return err ? err : find_first(out);
 }
