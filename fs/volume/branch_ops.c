@@ -234,6 +234,11 @@ static int check_promote(const struct pfs_catalog *c, const char *child, const c
                         child);
     if ((*parent)->protect)
         return pfs_fail(PFS_EBUSY, "branch '%s' is protected", (*parent)->name);
+    if ((*parent)->capacity_bytes && found->capacity_bytes > (*parent)->capacity_bytes)
+        return pfs_fail(PFS_EINVAL,
+                        "branch '%s' would get its parent's smaller capacity, and might be full; "
+                        "make them equal with: pagefs branch set --capacity",
+                        child);
     if (strcmp(retired_name, child) == 0) /* the child's own name becomes free */
         return 0;
     return pfs_catalog_new_name(c, retired_name);

@@ -44,21 +44,23 @@ int pfs_quota_check_count(const struct pfs_catalog *draft, const char *owner)
 
 static uint64_t quota_of(const struct pfs_catalog *c, const struct pfs_branch_ref *ref)
 {
-    return ref->quota_bytes || ref->id == c->default_branch ? ref->quota_bytes
-                                                            : c->branch_quota_bytes;
+    return ref->quota_bytes || ref->id == c->default_branch || pfs_limits_backs_production(c, ref)
+               ? ref->quota_bytes
+               : c->branch_quota_bytes;
 }
 
 /* A closed branch doesn't grow, so it is opened only if its size isn't known. */
-static void measure(struct pfs_volume *vol, uint32_t id, _Atomic uint64_t *size)
+static void measure(struct pfs_volume *vol, uint32_t id, struct pfs_measured_branch *size)
 {
     struct pfs_store_stats stats;
     struct pfs_store *store;
 
     pfs_epoch_begin(); /* changes to the branch wait for this, as for a request */
     store = pfs_volume_peek(vol, id);
-    if (store || (*size == 0 && pfs_volume_branch(vol, id, &store) == 0)) {
+    if (store || (size->bytes == 0 && pfs_volume_branch(vol, id, &store) == 0)) {
         pfs_store_stats(store, &stats);
-        *size = pfs_max64(1, pfs_store_own_bytes(&stats));
+        size->head = stats.head;
+        size->bytes = pfs_max64(1, pfs_store_own_bytes(&stats));
         pfs_volume_put(vol, store);
     }
     pfs_epoch_end();
@@ -67,15 +69,23 @@ static void measure(struct pfs_volume *vol, uint32_t id, _Atomic uint64_t *size)
 /* What a catalog's branches take. */
 struct usage {
     const struct pfs_catalog *c;
-    const _Atomic uint64_t *sizes; /* by id */
-    uint64_t all, owners;          /* of all branches, and of those of the volume's owner */
-    uint64_t production;           /* of those of the owner's that production needs */
-    uint64_t standbys;             /* of production's standbys */
+    const struct pfs_measured_branch *sizes; /* by id */
+    uint64_t all, owners; /* of all branches, and of those of the volume's owner */
+    uint64_t production;  /* of those of the owner's that production needs */
+    uint64_t standbys;    /* of production's standbys */
     struct usage_role {
         bool has_heir; /* a branch with a name has taken this one's place, in some steps */
-        bool is_base;  /* it is an ancestor of production */
+        pfs_lsn base;  /* production is based on it up to here; 0: not at all */
     } * roles;         /* by index */
 };
+
+/* A lower bound. What an ancestor has written after production's fork is a copy's data. */
+static uint64_t size_up_to(const struct pfs_measured_branch *size, pfs_lsn lsn)
+{
+    const uint64_t bytes = size->bytes, head = size->head;
+
+    return bytes - pfs_min64(bytes, head - pfs_min64(head, lsn));
+}
 
 static int usage_init(struct usage *u, const struct pfs_volume *vol, const struct pfs_catalog *c)
 {
@@ -85,17 +95,17 @@ static int usage_init(struct usage *u, const struct pfs_volume *vol, const struc
         return pfs_fail(PFS_ENOMEM, "out of memory");
     for (unsigned i = c->n_branches; i-- > 0;) { /* children before their parents */
         const struct pfs_branch_ref *ref = &c->branches[i];
-        const bool is_needed = u->roles[i].is_base || pfs_limits_is_production(c, ref);
+        const pfs_lsn needed = pfs_limits_is_production(c, ref) ? PFS_LSN_MAX : u->roles[i].base;
 
-        u->all += u->sizes[ref->id];
-        u->owners += *ref->owner ? 0 : u->sizes[ref->id];
-        u->production += is_needed && !*ref->owner ? u->sizes[ref->id] : 0;
-        u->standbys += pfs_limits_backs_production(c, ref) ? u->sizes[ref->id] : 0;
+        u->all += u->sizes[ref->id].bytes;
+        u->owners += *ref->owner ? 0 : u->sizes[ref->id].bytes;
+        u->production += needed && !*ref->owner ? size_up_to(&u->sizes[ref->id], needed) : 0;
+        u->standbys += pfs_limits_backs_production(c, ref) ? u->sizes[ref->id].bytes : 0;
         if (ref->parent) {
             struct usage_role *parent = &u->roles[pfs_catalog_branch(c, ref->parent) - c->branches];
 
             parent->has_heir |= ref->succeeds && (*ref->name || u->roles[i].has_heir);
-            parent->is_base |= is_needed;
+            parent->base = pfs_max64(parent->base, needed ? ref->fork : 0);
         }
     }
     return 0;
@@ -105,12 +115,12 @@ static int usage_init(struct usage *u, const struct pfs_volume *vol, const struc
  * gone, too, it counts for each of those for which it is kept. */
 static uint64_t size_of(const struct usage *u, const struct pfs_branch_ref *ref)
 {
-    uint64_t size = u->sizes[ref->id];
+    uint64_t size = u->sizes[ref->id].bytes;
     bool is_heir = ref->succeeds;
 
     while ((ref = pfs_catalog_branch(u->c, ref->parent)) && !*ref->name) {
         if (is_heir || !u->roles[ref - u->c->branches].has_heir)
-            size += u->sizes[ref->id];
+            size += u->sizes[ref->id].bytes;
         is_heir &= ref->succeeds;
     }
     return size;
@@ -246,7 +256,7 @@ static int reclaim(struct pfs_volume *vol, const struct pfs_catalog *c)
     for (unsigned i = 0; i < c->n_branches && !err; i++) {
         const struct pfs_branch_ref *ref = &c->branches[i];
         const uint64_t quota = quota_of(c, ref), excess = excess_of(&u, ref);
-        const bool is_near = pfs_quota_is_near(quota, vol->sizes[ref->id]);
+        const bool is_near = pfs_quota_is_near(quota, vol->sizes[ref->id].bytes);
         struct pfs_branch_entry *entry;
 
         if (!*ref->name || !(is_near || excess || ref->over_quota))
@@ -288,7 +298,7 @@ int pfs_quota_watch(struct pfs_volume *vol)
         if (ref->made && (c->quota_bytes || (*ref->name ? quota_of(c, ref) > 0 : any)))
             measure(vol, ref->id, &vol->sizes[ref->id]);
         else
-            vol->sizes[ref->id] = 0;
+            vol->sizes[ref->id].bytes = 0;
     }
     err = reclaim(vol, c);
     if (!err)

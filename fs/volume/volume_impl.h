@@ -50,7 +50,7 @@ struct pfs_catalog_past {
     unsigned n_spares;
 };
 
-#define PFS_SIZES_BYTES ((PFS_BRANCH_ID_MAX + 1) * sizeof(uint64_t))
+#define PFS_SIZES_BYTES ((PFS_BRANCH_ID_MAX + 1) * sizeof(struct pfs_measured_branch))
 
 #define PFS_CHUNK_IDS 1024
 
@@ -71,6 +71,11 @@ struct pfs_trees {
 
     struct pfs_task closer;  /* idle_trees.c */
     uint64_t round_ended_ns; /* only for that task */
+};
+
+struct pfs_measured_branch {
+    _Atomic uint64_t bytes;
+    _Atomic pfs_lsn head;
 };
 
 struct pfs_volume {
@@ -102,7 +107,8 @@ struct pfs_volume {
     struct pfs_volume_hooks hooks;    /* guarded by mu */
     _Atomic uint64_t generation;
     atomic_bool any_over_quota, any_capacity, delta_moves; /* in the shown catalog */
-    _Atomic uint64_t *sizes; /* by id, as the background task last saw them; NULL without it */
+    /* By id, as the background task last saw them; NULL without it. */
+    struct pfs_measured_branch *sizes;
 
     struct pfs_branch_entry *by_id[PFS_ENTRY_BUCKETS];    /* guarded by mu */
     struct pfs_branch_entry *by_state[PFS_ENTRY_BUCKETS]; /* guarded by mu: views */

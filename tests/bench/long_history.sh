@@ -22,7 +22,7 @@ case_long-history() {
         for _ in 1 2 3 4 5; do
             start=$(now_ns)
             mount_vol "$long.volume" "$long" -o $long_options || die 'no mount'
-            result "long-$times-mount" "$(seconds_since "$start")"
+            result "long-$times-mount" "$(seconds_from "$start")"
             result "long-$times-memory" "$(long_memory)"
             fio --name=read --filename="$long/file" --bs=8k --rw=randread --number_ios=1000 \
                 >"$T/fio.log" || die "fio can't read"
@@ -48,7 +48,7 @@ case_merge-cores() {
         else
             quietly pagefs gc -V "$long.copy"
         fi || die 'no merge'
-        result "merge-cores-$cores" "$(seconds_since "$start")"
+        result "merge-cores-$cores" "$(seconds_from "$start")"
         rm -rf "$long.copy"
     done
     rm -rf "$long.volume"

@@ -68,6 +68,7 @@ rounds=${BENCH_ROUNDS:-3}
 . "$here/databases.sh"
 . "$here/sustained.sh"
 . "$here/following.sh"
+. "$here/long_history.sh"
 
 on_any_system=" ${postgres_together[*]} ${workloads_together[*]} ${cold_together[*]} "
 together=("${postgres_together[@]}" "${workloads_together[@]}" "${cold_together[@]}"
@@ -75,7 +76,7 @@ together=("${postgres_together[@]}" "${workloads_together[@]}" "${cold_together[
 alone+=("${history_alone[@]}" "${remote_alone[@]}" "${pageserver_alone[@]}" mistakes undo)
 together+=("${sustained_together[@]}")
 on_any_system+='sustained-served '
-alone+=("${volumes_alone[@]}" follow)
+alone+=("${volumes_alone[@]}" follow long-history merge-cores)
 alone+=(gateway-selects "${databases_alone[@]}")
 # In one round: they take long, and say quantiles or sizes themselves.
 once=" ${history_together[*]} failover history ${sustained_together[*]} "

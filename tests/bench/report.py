@@ -229,6 +229,17 @@ ROWS = [
     ("gateway-select-tls", "The same with TLS, through the gateway", "tps", ("times", "gateway-select-tls-pgbouncer", 0.9)),
     ("gateway-select-tls-pgbouncer", "  through PgBouncer", "tps", None),
     ("recovery", "Mount after a crash, 1 GiB journaled", "s", ("max", 3)),
+    *(
+        row
+        for times in (1, 10, 100)
+        for row in (
+            (f"long-{times}-mount", f"A history of size {times}: mounting it", "s", None),
+            (f"long-{times}-memory", "  the mount's memory", "MiB", None),
+            (f"long-{times}-read", "  after reads all over it", "MiB", None),
+        )
+    ),
+    ("merge-cores-one", "A full merge, on one core", "s", None),
+    ("merge-cores-all", "  on all", "s", None),
     ("memory", "Peak memory, a big database written", "MiB", ("max", 300)),
 ] + [
     (f"null-{request}-{way}-{cpus}", f"Empty {request}, {transport}{option}", "µs", None)

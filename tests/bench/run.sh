@@ -29,6 +29,7 @@
 #     BENCH_SCALE=20 (50)      of pgbench; the table for sorts, loads and cold reads grows with it
 #     BENCH_SUSTAINED_SCALE=200, BENCH_SUSTAINED_SECONDS=170   of the cases sustained*
 #     BENCH_SUSTAINED_MIB=1536 their memory; by default half of the data
+#     BENCH_LONG_MIB=128       the smallest history of the case long-history
 #     BENCH_KEEP=dir           keep their filled cluster there, and use it again
 #     BENCH_FOLLOW_SECONDS=60  of TPC-B, whose WAL a follower then replays
 #     BENCH_FOLLOW_WAIT=300    seconds from production's checkpoint to a copy of a warm follower

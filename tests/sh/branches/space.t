@@ -28,6 +28,8 @@ rm "$B/disk/g" && truncate -s 1500K "$B/disk/f"
 outputs 'df shows the files' '4 2' used "$B/disk"
 quietly pagefs branch create clone --from disk
 outputs '... also those that a copy inherits' '4 2' used "$B/clone"
+quietly pagefs branch set clone --capacity 8M
+fails 1 'smaller capacity' "a larger copy isn't promoted into it" pagefs branch promote clone
 ok 'freed space can be used at once' noise "$B/disk/g" 2
 
 # ---- at a quota ----------------------------------------------------------------------------------
@@ -50,6 +52,11 @@ quietly pagefs settings quota_bytes=4M
 ok "the owner's copies use up the volume's quota" wait_for 120 refuses "$B/clone"
 ok '... and the default branch goes on' noise "$B/main/f" 1
 ok '... as does a protected one' noise "$B/second/f" 1
+quietly pagefs settings quota_bytes=none
+mkdir "$B/next" && quietly pagefs branch promote next --keep-as old && noise "$B/old/f" 5
+quietly pagefs settings quota_bytes=4M && wait_for 120 refuses "$B/old"
+outputs 'the state that production has left is a copy, too' false \
+    json_of '.branches[] | select(.default).over_quota' pagefs branch list
 quietly pagefs settings quota_bytes=none
 
 # ---- expired history -----------------------------------------------------------------------------
