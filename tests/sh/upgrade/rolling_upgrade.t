@@ -86,6 +86,6 @@ umount_vol "$T/all"
 like "$(released elsewhere refused 2>&1)" 'format 5 is newer' \
     '... and an old mount refuses it'
 mkvol "$T/new" && quietly mkfs.pagefs --no-delta-moves "$T/compatible"
-like "$(released pagefs fsck "$T/new" 2>&1)" 'format 5 is newer' '... like a new directory'
-ok '... unless that was made without them' released pagefs fsck "$T/compatible"
+like "$(released pagefs check "$T/new" 2>&1)" 'format 5 is newer' '... like a new directory'
+ok '... unless that was made without them' released pagefs check "$T/compatible"
 done_testing
