@@ -29,6 +29,7 @@
 
 #define PFS_HANDOVER_FORMAT  1
 #define PFS_HANDOVER_SCRATCH 2 /* asked instead while has_scratch: the layout is the same */
+#define PFS_HANDOVER_CATALOG 3 /* likewise, while the catalog has version 4 or 5 */
 #define PFS_HANDOVER_HANDLES (1u << 22)
 #define PFS_HANDOVER_VIEWS   (PFS_VIEW_ID_MAX - PFS_VIEW_ID_MIN + 1)
 /* The largest WRITE, and behind it room for the rest of its pwrite (whole_write.h). */

@@ -270,6 +270,10 @@ pfs_lsn pfs_store_last_kept(const struct pfs_store *store);
  * its start, because the rest is up to its parent. */
 pfs_lsn pfs_store_horizon(const struct pfs_store *store);
 
+/* Whether an earlier head, which nobody has pinned, may be gone: it is below the horizon, or below
+ * the state that a pageserver keeps for this store. */
+bool pfs_store_has_moved_on(const struct pfs_store *store, pfs_lsn lsn);
+
 enum pfs_compact_mode {
     PFS_COMPACT_NORMAL, /* merge only if that is due */
     /* Flush, then merge everything into one run: exactly what must be kept remains. */

@@ -71,8 +71,9 @@ int pfs_store_reopen_run(struct pfs_store *s, const struct pfs_manifest_run *fro
         pfs_manifest_object_name(object, s->config.branch_id, l);
         err = pfs_layer_open_any(s->io, name, remote.io ? &remote : NULL, &l->info, s->cache,
                                  &to->layer);
-        /* A run in an unknown format, or of another volume, is refused at once. */
-        if (!err && run->n == 0 && pfs_layer_here(to->layer))
+        /* A run in an unknown format, or of another volume, is refused at once. Once the store is
+         * open, layers are new, and each must be readable before its sources are deleted. */
+        if (!err && (run->n == 0 || s->journal) && pfs_layer_here(to->layer))
             err = pfs_layer_load(to->layer);
         if (err == PFS_ENOENT)
             err = pfs_fail(PFS_ECORRUPT, "%s: missing, but the manifest names it", name);

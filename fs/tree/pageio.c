@@ -48,7 +48,7 @@ static bool borrow(struct pfs_inode *inode, struct pfs_read_state *state)
 void pfs_read_state_take(struct pfs_tree *tree, struct pfs_inode *inode,
                          struct pfs_read_state *state)
 {
-    if (inode->lent && borrow(inode, state) && state->lsn >= pfs_store_horizon(tree->store))
+    if (inode->lent && borrow(inode, state) && !pfs_store_has_moved_on(tree->store, state->lsn))
         return;
     pfs_mutex_lock(&inode->mu);
     state_of(tree, inode, state);

@@ -85,7 +85,8 @@ static int read_inode(struct pfs_tree *tree, struct pfs_inode *inode, void *buf,
         pfs_read_state_take(tree, inode, &state);
         *len_out = off < state.size ? (size_t)pfs_min64(size, state.size - off) : 0;
         err = read_state(tree, &state, off, *len_out, buf);
-    } while (is_stale(tree, &state));
+    } while (is_stale(tree, &state) ||
+             (err == PFS_ERANGE && pfs_store_has_moved_on(tree->store, state.lsn)));
     if (err)
         *len_out = 0;
     pfs_cut_hide(tree, inode->ino, buf, *len_out, off);

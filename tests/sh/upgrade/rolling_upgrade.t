@@ -87,5 +87,9 @@ like "$(released elsewhere refused 2>&1)" 'format 5 is newer' \
     '... and an old mount refuses it'
 mkvol "$T/new" && quietly mkfs.pagefs --no-delta-moves "$T/compatible"
 like "$(released pagefs check "$T/new" 2>&1)" 'format 5 is newer' '... like a new directory'
-ok '... unless that was made without them' released pagefs check "$T/compatible"
+PATH=$T/installed:$PATH mount_vol "$T/new" "$T/m" -o supervise
+install -m 755 "$old/mount.pagefs" "$T/installed"
+fails 1 'too old for this volume' '... whose mount is not handed to it' pagefs restart "$T/m"
+umount_vol "$T/m"
+ok 'it opens a directory that was made without them' released pagefs check "$T/compatible"
 done_testing
