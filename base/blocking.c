@@ -1,10 +1,21 @@
 #include "base/blocking.h"
 
-#include <stddef.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdatomic.h>
+#include <sys/uio.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+
+#define PATIENCE_NS 1000000
+#define NAP_NS      100000
+#define SLOW_READS  4 /* in a row, after which only one read a second waits */
 
 static _Thread_local pfs_blocking_cb *expected;
 static _Thread_local void *expected_ctx;
-static _Thread_local bool memory_only;
+static _Thread_local bool impatient;
 
 void pfs_blocking_expect(pfs_blocking_cb *cb, void *ctx)
 {
@@ -22,14 +33,56 @@ void pfs_blocking(void)
     }
 }
 
-void pfs_memory_only(bool on)
+void pfs_impatient(bool on)
 {
-    memory_only = on;
+    impatient = on;
 }
 
-bool pfs_is_memory_only(void)
+bool pfs_is_impatient(void)
 {
-    return memory_only;
+    return impatient;
+}
+
+static ssize_t pread_cached(int fd, void *buf, size_t len, off_t off)
+{
+    return preadv2(fd, &(struct iovec){.iov_base = buf, .iov_len = len}, 1, off, RWF_NOWAIT);
+}
+
+/* A read can't be canceled, so this has the kernel read ahead, and polls its cache. */
+static ssize_t pread_briefly(int fd, void *buf, size_t len, off_t off)
+{
+    static _Atomic uint64_t slow_reads, paused_until_ns;
+    const uint64_t began_ns = pfs_mono_ns();
+
+    if (began_ns >= paused_until_ns) {
+        pfs_blocking();
+        (void)posix_fadvise(fd, off, (off_t)len, POSIX_FADV_WILLNEED);
+        do {
+            ssize_t n;
+
+            (void)nanosleep(&(struct timespec){.tv_nsec = NAP_NS}, NULL);
+            if ((n = pread_cached(fd, buf, len, off)) >= 0) {
+                slow_reads = 0;
+                return n;
+            }
+        } while (pfs_mono_ns() - began_ns < PATIENCE_NS);
+        if (++slow_reads >= SLOW_READS)
+            paused_until_ns = began_ns + PFS_NS_PER_S;
+    }
+    errno = EAGAIN;
+    return -1;
+}
+
+ssize_t pfs_pread(int fd, void *buf, size_t len, off_t off)
+{
+    const ssize_t n = pread_cached(fd, buf, len, off);
+
+    if (n > 0)
+        return n;
+    if (n < 0 && errno == EAGAIN && impatient)
+        return pread_briefly(fd, buf, len, off);
+    pfs_blocking();
+    return pread(fd, buf, len, off);
 }
 
 void pfs_mutex_lock(pthread_mutex_t *mu)

@@ -6,6 +6,7 @@
 
 #include <pthread.h>
 #include <stdbool.h>
+#include <sys/types.h>
 
 typedef void pfs_blocking_cb(void *ctx);
 
@@ -16,9 +17,14 @@ void pfs_blocking_expect(pfs_blocking_cb *cb, void *ctx);
 void pfs_blocking(void);
 
 /* While this is on, the thread's reads of files, objects and served pages use only what is in
- * memory. Where they would wait for a disk or the network, they fail with PFS_EAGAIN instead. */
-void pfs_memory_only(bool on);
-bool pfs_is_memory_only(void);
+ * memory, or comes from a local disk at once. Otherwise they fail with PFS_EAGAIN. */
+void pfs_impatient(bool on);
+bool pfs_is_impatient(void);
+
+/* Like pread(), but calls pfs_blocking() if the bytes aren't in memory. An impatient thread gets
+ * EAGAIN after a millisecond, and immediately while disks have been slower than that. A filesystem
+ * that can't tell what is in memory, such as tmpfs, is always read. */
+ssize_t pfs_pread(int fd, void *buf, size_t len, off_t off);
 
 /* Lock mu; calls pfs_blocking() first if the lock is taken. */
 void pfs_mutex_lock(pthread_mutex_t *mu);

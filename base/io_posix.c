@@ -74,31 +74,18 @@ static void posix_close(struct pfs_file *base)
     free(file);
 }
 
-/* Like pread(), but announces a blocking read if the bytes aren't in memory. A filesystem that
- * can't tell, such as tmpfs, is always read. */
-static ssize_t pread_saying(int fd, void *buf, size_t len, off_t off)
-{
-    struct iovec iov = {.iov_base = buf, .iov_len = len};
-    ssize_t n = preadv2(fd, &iov, 1, off, RWF_NOWAIT);
-
-    if (n > 0 || (n < 0 && errno == EAGAIN && pfs_is_memory_only()))
-        return n;
-    pfs_blocking();
-    return pread(fd, buf, len, off);
-}
-
 static int posix_pread(struct pfs_file *base, void *buf, size_t len, uint64_t off)
 {
     struct posix_file *file = file_of(base);
     size_t done = 0;
 
     while (done < len) {
-        ssize_t n = pread_saying(file->fd, (char *)buf + done, len - done, (off_t)(off + done));
+        ssize_t n = pfs_pread(file->fd, (char *)buf + done, len - done, (off_t)(off + done));
 
         if (n < 0 && errno == EINTR)
             continue;
         if (n < 0 && errno == EAGAIN)
-            return pfs_fail(PFS_EAGAIN, "%s: not in memory", file->name);
+            return pfs_fail(PFS_EAGAIN, "%s: the disk is busy", file->name);
         if (n < 0)
             return pfs_fail_errno(errno, "%s: cannot read %zu bytes at offset %llu", file->name,
                                   len, (unsigned long long)off);

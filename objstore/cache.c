@@ -90,18 +90,14 @@ static void trouble(struct pfs_obj_cache *cache, const char *what, int errnum)
 /* Read up to len bytes and fill the rest with zeros. Returns how many were read. */
 static size_t read_at(struct pfs_obj_cache *cache, void *buf, size_t len, uint64_t off)
 {
-    struct iovec iov = {.iov_base = buf, .iov_len = len};
-    ssize_t n = preadv2(cache->fd, &iov, 1, (off_t)off, RWF_NOWAIT);
-    const bool waits = !pfs_is_memory_only() || (n < 0 && errno == EOPNOTSUPP);
-    size_t done = n > 0 ? (size_t)n : 0;
+    size_t done = 0;
 
-    if (done < len && waits)
-        pfs_blocking();
-    while (done < len && waits) {
-        n = pread(cache->fd, (char *)buf + done, len - done, (off_t)(off + done));
+    while (done < len) {
+        const ssize_t n = pfs_pread(cache->fd, (char *)buf + done, len - done, (off_t)(off + done));
+
         if (n < 0 && errno == EINTR)
             continue;
-        if (n < 0)
+        if (n < 0 && errno != EAGAIN)
             trouble(cache, "can't be read", errno);
         if (n <= 0)
             break;
@@ -228,7 +224,7 @@ bool pfs_obj_cache_peek(struct pfs_obj_cache *cache, const struct pfs_obj_key *k
     }
     end = (uint32_t)pfs_min64(pfs_round_up(at + len, PFS_CACHE_PAGE), e->len);
     if (read_at(cache, pages, end - begin, slot_at(set_off, &set, e) + begin) < end - begin &&
-        pfs_is_memory_only())
+        pfs_is_impatient())
         return false;
     for (uint32_t page = first; page * PFS_CACHE_PAGE < end; page++) {
         if (pfs_cache_entry_sum(e, page, pages + page * PFS_CACHE_PAGE - begin) == e->sums[page])
@@ -249,7 +245,7 @@ bool pfs_obj_cache_get(struct pfs_obj_cache *cache, const struct pfs_obj_key *ke
     bool due = false;
     const bool found = pfs_obj_cache_peek(cache, key, at, len, buf, &due);
 
-    if (due && !pfs_is_memory_only())
+    if (due && !pfs_is_impatient())
         pfs_obj_cache_credit(cache, key);
     return found;
 }

@@ -108,7 +108,7 @@ static int read_some(struct pfs_obj_file *file, uint64_t off, size_t len, void *
     const size_t in_chunk = (size_t)pfs_min64(len, PFS_OBJ_CHUNK - off % PFS_OBJ_CHUNK);
     int err = 0;
 
-    if (pfs_is_memory_only()) {
+    if (pfs_is_impatient()) {
         *done = in_chunk;
         return read_cache(file, off, in_chunk, buf) ? 0 : PFS_EAGAIN;
     }
@@ -140,7 +140,7 @@ static int obj_pread(struct pfs_file *base, void *buf, size_t len, uint64_t off)
     size_t done;
     int err = 0;
 
-    if (len > 0 && !pfs_is_memory_only())
+    if (len > 0 && !pfs_is_impatient())
         pfs_ahead(file, off / PFS_OBJ_CHUNK, (off + len - 1) / PFS_OBJ_CHUNK + 1);
     for (; len > 0 && !err; len -= done, off += done, buf = (char *)buf + done)
         err = read_some(file, off, len, buf, &done);

@@ -42,7 +42,7 @@ static int next_page(struct pfs_answer *answer, const struct pfs_key *key, pfs_l
 static int call_server(struct pfs_caller *caller, uint32_t branch, const struct pfs_call *call,
                        struct pfs_reply *reply)
 {
-    return pfs_is_memory_only() ? PFS_EAGAIN : pfs_call_read(caller, branch, call, reply);
+    return pfs_is_impatient() ? PFS_EAGAIN : pfs_call_read(caller, branch, call, reply);
 }
 
 static int fetch_plainly(struct pfs_caller *caller, const struct pfs_page_query *q,
@@ -190,7 +190,7 @@ static int learn(struct fetch *f, unsigned at, unsigned n, void **memory)
     f->known = pfs_page_index_get(s->index, f->query, &f->base, s->most, f->digests);
     if ((f->missing & ~f->known) == 0 && n == 1)
         return 0;
-    if (pfs_is_memory_only())
+    if (pfs_is_impatient())
         return PFS_EAGAIN;
     present = pfs_disk_pages_present(s->disk, branch, &first, n, n > 1) << at;
     if ((f->missing & ~f->known) == 0)

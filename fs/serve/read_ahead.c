@@ -272,7 +272,7 @@ static struct pfs_page_batch *get(struct pfs_read_ahead *ra, const struct pfs_pa
 {
     struct pfs_page_batch *b;
 
-    if (pfs_is_memory_only() && (!(b = find(ra, q, key)) || b->progress != ARRIVED))
+    if (pfs_is_impatient() && (!(b = find(ra, q, key)) || b->progress != ARRIVED))
         return create(ra, q, key, 1);
     while ((b = find(ra, q, key)) != NULL) {
         atomic_fetch_add(&b->refs, 1);
@@ -307,7 +307,7 @@ int pfs_read_ahead_page(struct pfs_read_ahead *ra, const struct pfs_page_query *
         err = fetch(ra, b);
         pthread_mutex_lock(&ra->mu);
     }
-    if (b && !err && !pfs_is_memory_only()) {
+    if (b && !err && !pfs_is_impatient()) {
         if (b->read == 0)
             go_on(ra, q, b);
         b->read |= UINT64_C(1) << (key->b - b->first);

@@ -126,7 +126,7 @@ int pfs_layer_take_any(struct pfs_layer *layer, pfs_layer_take *take, void *ctx)
 
     if (asked) {
         here = take(layer, &layer->here, ctx);
-        if (!here || !layer->object_file.io || pfs_is_memory_only())
+        if (!here || !layer->object_file.io || pfs_is_impatient())
             return here;
         snprintf(why, sizeof(why), "%s", pfs_err_message());
     }
@@ -165,7 +165,7 @@ static int take_part(struct pfs_layer *layer, struct pfs_pooled_file *copy, void
     const struct part *p = ctx;
     int err = read_part(layer, copy, p);
 
-    if (err == PFS_ECORRUPT && !pfs_is_memory_only() &&
+    if (err == PFS_ECORRUPT && !pfs_is_impatient() &&
         pfs_layer_distrust(layer, copy, p->ahead, p->offset, p->len))
         err = read_part(layer, copy, p);
     return err;

@@ -204,7 +204,7 @@ int pfs_layer_pin(struct pfs_layer *layer)
     layer->pins++;
     atomic_store_explicit(&layer->used, true, memory_order_relaxed);
     if (!layer->loaded)
-        err = pfs_is_memory_only() ? PFS_EAGAIN : load_once(layer);
+        err = pfs_is_impatient() ? PFS_EAGAIN : load_once(layer);
     if (err)
         pfs_layer_unpin(layer);
     return err;

@@ -204,8 +204,8 @@ int pfs_store_sweep_page(struct pfs_store *store, uint64_t ino, uint64_t first, 
                          pfs_lsn lsn, void *page,
                          struct pfs_page_version *version_out) PFS_MUST_USE;
 
-/* Read the newest version of a page, to journal the next one as a delta. Never waits for a disk or
- * the network. Returns false if the page isn't in memory (a cache of the kernel counts), can't be
+/* Read the newest version of a page, to journal the next one as a delta. Never waits for a busy
+ * disk or the network (base/blocking.h). Returns false if the page would take that, can't be
  * read, or its chain must end (delta.h). The tree applies truncations. Threads: any; the caller
  * keeps others from writing the page. */
 bool pfs_store_delta_base(struct pfs_store *store, uint64_t ino, uint64_t block, void *page,

@@ -428,7 +428,7 @@ bool pfs_store_delta_base(struct pfs_store *s, uint64_t ino, uint64_t block, voi
     struct found f;
     bool usable;
 
-    pfs_memory_only(true);
+    pfs_impatient(true);
     pfs_walk_begin(&walk, s, PFS_LSN_MAX);
     usable = find(&walk, &key, PFS_LSN_MAX, &f) == 0 &&
              (f.kind == PFS_KIND_VALUE || f.kind == PFS_KIND_DELTA);
@@ -440,7 +440,7 @@ bool pfs_store_delta_base(struct pfs_store *s, uint64_t ino, uint64_t block, voi
              build_page(&walk, &key, &f, page) == 0 && may_continue(&walk);
     found_release(&f);
     pfs_walk_end(&walk);
-    pfs_memory_only(false);
+    pfs_impatient(false);
     s->delta_bases += usable;
     return usable;
 }

@@ -204,7 +204,7 @@ static int mem_pread(struct pfs_file *base, void *buf, size_t len, uint64_t off)
     struct node *node = file->node;
     int err = begin_file(file, "pread");
 
-    if (!err && file->mem->cold && pfs_is_memory_only())
+    if (!err && file->mem->cold && pfs_is_impatient())
         err = PFS_EAGAIN;
     if (!err && (off > node->len || len > node->len - off))
         err = pfs_fail(PFS_ECORRUPT, "%s: truncated: %zu bytes at offset %llu are needed",
