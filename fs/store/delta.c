@@ -21,6 +21,9 @@
 /* The first difference at or after `at`; the page's size if there is none. */
 static size_t differs_at(const unsigned char *x, const unsigned char *y, size_t at, size_t size)
 {
+    while (at + 256 <= size && pfs_get64(x + at) == pfs_get64(y + at) &&
+           memcmp(x + at, y + at, 256) == 0)
+        at += 256;
     while (at + 8 <= size && pfs_get64(x + at) == pfs_get64(y + at))
         at += 8;
     while (at < size && x[at] == y[at])

@@ -48,11 +48,9 @@ int pfs_store_payload(struct pfs_store *s, const struct pfs_mem_version *v, void
         PFS_SEGMENT_HEADER + pfs_segment_offset(&s->segment_id, v->pos), pfs_lsn_print(v->pos).s);
 }
 
-static bool found_in_memtable(const struct pfs_memtable *mt, const struct pfs_key *key, pfs_lsn lsn,
+static bool found_in_memtable(const struct pfs_mem_version *v, const struct pfs_key *key,
                               struct found *f)
 {
-    const struct pfs_mem_version *v = pfs_memtable_seek(mt, key, lsn);
-
     if (!v || pfs_key_cmp(&v->key, key) != 0)
         return false;
     f->mem = v;
@@ -130,7 +128,7 @@ static int find_here(struct pfs_walk *w, const struct pfs_key *key, pfs_lsn lsn,
     if (err || !sources)
         return err ? err : PFS_ENOENT;
     for (unsigned i = 0; i < sources->n_memtables; i++)
-        if (found_in_memtable(sources->memtables[i]->mt, key, lsn, f))
+        if (found_in_memtable(pfs_memtable_seek(sources->memtables[i]->mt, key, lsn), key, f))
             return 0;
     layers = sources->layers;
     lsn = pfs_max64(lsn, w->served_lsn);
@@ -164,6 +162,8 @@ static int find_below(struct pfs_walk *w, const struct pfs_key *key, struct foun
     const struct pfs_layers *layers = f->layers;
     const pfs_lsn below = f->lsn - 1;
 
+    if (f->mem && found_in_memtable(pfs_memtable_next(f->mem), key, f))
+        return 0;
     if (layers) {
         int err = layers->ops->find_older(layers, &f->in_layers, &w->touched);
 

@@ -74,7 +74,7 @@ case_follow() {
     result follow-replay "$(awk "BEGIN { print $mib / $(seconds_since "$began") }")"
     result follow-wal "$mib"
     time_copy follow-copy-late "$dir"
-    follow_warm "$dir"
+    test "${BENCH_FOLLOW_WAIT-}" = 0 || follow_warm "$dir"
 
     quietly pagefs unfollow "$dir" && wait "$agent" && quietly pagefs umount "$dir"
     pg_stop "$source" immediate

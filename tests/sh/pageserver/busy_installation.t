@@ -103,6 +103,8 @@ while ((round == 0 || SECONDS - began < seconds)); do
         pagefs snapshot create "s$round" --expires ${snapshots}min >"$T/round" 2>&1 &&
             { copy_fills_up && volume_fills_up "job$round"; } >>"$T/round" 2>&1 ||
             bail "round $round: $(<"$T/round")"
+        ((!minutes)) || diag "minute $round: $(awk '/^progress/ { n = $4 } END { print n + 0 }' \
+            "$T/bench") tps; MiB: $(cd "$P" && du -sm -- bucket/* pageserver 2>/dev/null | xargs)"
     fi
     measure
     sleep 2 # sets the pace
