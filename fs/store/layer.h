@@ -80,10 +80,10 @@ struct pfs_layer_object {
     const char *name;
 };
 
-/* Open a layer that may also be an object (NULL: it isn't). Only the file's size is checked
- * until the layer is used. Without a file, one request then reads footer, index and filter. Damaged parts of the
- * file are read from the object, which is logged once. `expect` must not be NULL.
- * Errors: as above; PFS_ENOENT only if there is no object. */
+/* Open a layer that may also be an object (NULL: it isn't). Only the file's size is checked until
+ * the layer is used. Without a file, one request then reads footer, index and filter. Damaged parts
+ * of the file are read from the object, which is logged once. `expect` must not be NULL. Errors: as
+ * above; PFS_ENOENT only if there is no object. */
 int pfs_layer_open_any(struct pfs_io *io, const char *name, const struct pfs_layer_object *object,
                        const struct pfs_layer_info *expect, struct pfs_block_cache *cache,
                        struct pfs_layer **out) PFS_MUST_USE;

@@ -299,8 +299,8 @@ int pfs_store_flush_to_server(struct pfs_store *store) PFS_MUST_USE;
 /* Copy the pages that were written up to lsn to this machine's disk cache (store_copies.c). The
  * caller holds flush_mu, or is the only user. No memtable is dropped before that. */
 void pfs_store_copy_pages(struct pfs_store *store, pfs_lsn lsn);
-/* The same up to the head, if the last time is long ago, except for copies that deltas in a memtable
- * are based on. Returns when it is next due. */
+/* The same up to the head, if the last time is long ago, except for copies that deltas in a
+ * memtable are based on. Returns when it is next due. */
 uint64_t pfs_store_copy_if_due(struct pfs_store *store);
 /* The task that has the server keep the state that is read here, and its start. */
 uint64_t pfs_store_renew_served(void *store);

@@ -269,9 +269,9 @@ int pfs_store_kept_versions(struct pfs_store *s, const struct pfs_key *key, pfs_
 #define CHAIN_BYTES_MAX ((size_t)256 << 20)
 
 /* The deltas to apply to a whole version: their payloads, newest first, each followed by its
- * trailer. PFS_DELTA_DEPTH_MAX limits their number in each store, but not in total: a branch's first
- * delta is based on the version that its parent had at the fork, and a merge in the parent may have
- * turned that version into a delta since. */
+ * trailer. PFS_DELTA_DEPTH_MAX limits their number in each store, but not in total: a branch's
+ * first delta is based on the version that its parent had at the fork, and a merge in the parent
+ * may have turned that version into a delta since. */
 struct chain {
     struct pfs_buf bytes;
     unsigned n; /* number of deltas in the current store */

@@ -14,8 +14,9 @@ struct pfs_read_state {
     struct pfs_truncation truncations[PFS_TRUNCATIONS_MAX];
 };
 
-/* A write holds inode->mu, perhaps for long if it is throttled. Meanwhile it lends readers the state
- * before it, so that they don't wait. This fills in *state, which must stay until it is taken back. */
+/* A write holds inode->mu, perhaps for long if it is throttled. Meanwhile it lends readers the
+ * state before it, so that they don't wait. This fills in *state, which must stay until it is taken
+ * back. */
 void pfs_read_state_lend(struct pfs_tree *tree, struct pfs_inode *inode,
                          struct pfs_read_state *state);
 void pfs_read_state_take_back(struct pfs_inode *inode);
