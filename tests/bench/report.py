@@ -317,9 +317,10 @@ def compare(values):
         if goal:
             sign, limit = goal.split()
             met = ratio >= float(limit) if sign == ">=" else ratio <= float(limit)
+        baseline = "just after it" if text.endswith("after a checkpoint") else "without"
         found[place] = {
             "text": text,
-            "beside": other if other != "pagefs" else "embedded" if system == "served" else "without",
+            "beside": other if other != "pagefs" else "embedded" if system == "served" else baseline,
             "ratio": ratio,
             "rounds": [a / b for a, b in zip(ours, theirs)],
             "goal": goal,
