@@ -21,6 +21,7 @@
 #include <limits.h>
 #include <stdatomic.h>
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 #include "fs/node/mount_options.h"
@@ -80,6 +81,7 @@ struct pfs_handover {
 
     _Atomic uint32_t n_requests, n_handles, n_views, n_journals; /* no entry behind these is used */
     _Atomic uint32_t current;                                    /* which of `known` counts */
+    atomic_bool has_new_catalog;                                 /* see PFS_HANDOVER_CATALOG */
     struct pfs_kept_handle handles[PFS_HANDOVER_HANDLES];
     struct pfs_kept_view views[PFS_HANDOVER_VIEWS];
     struct pfs_kept_journal journals[PFS_BRANCH_ID_MAX + 1];
@@ -88,6 +90,7 @@ struct pfs_handover {
 };
 
 _Static_assert(sizeof(struct pfs_handover) == 291528704 &&
+                   offsetof(struct pfs_handover, handles) == 20824 &&
                    sizeof(struct pfs_request_slot) == 2109440,
                "a new layout needs a new PFS_HANDOVER_FORMAT");
 

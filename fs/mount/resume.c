@@ -162,7 +162,10 @@ void pfs_resume_keep_catalog(struct pfs_volume *vol, const struct pfs_catalog *c
     char *text = NULL;
     size_t len;
 
-    if (!pfs_handover || keep_change(vol, catalog, root))
+    if (!pfs_handover)
+        return;
+    pfs_handover->has_new_catalog = catalog->incarnation || catalog->delta_moves;
+    if (keep_change(vol, catalog, root))
         return;
     kept_chain = (struct pfs_catalog_chain){0};
     next = &pfs_handover->known[!pfs_handover->current];

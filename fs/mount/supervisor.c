@@ -91,19 +91,11 @@ static bool can_resume(int format)
     return pfs_child_run(&child) == 0 && child.status == 0;
 }
 
-static bool has_new_catalog(void)
-{
-    unsigned version;
-
-    return sscanf(pfs_handover->known[pfs_handover->current].text, "%*s %u", &version) == 1 &&
-           version >= 4;
-}
-
 /* A program that knows no scratch files would show them empty. One that refuses the catalog would
  * end the mount. */
 static bool can_continue(void)
 {
-    if (has_new_catalog())
+    if (pfs_handover->has_new_catalog)
         return can_resume(PFS_HANDOVER_CATALOG);
     return can_resume(pfs_handover->has_scratch ? PFS_HANDOVER_SCRATCH : PFS_HANDOVER_FORMAT);
 }
@@ -524,7 +516,7 @@ static int refuse_program(void)
 {
     const bool is_older = can_resume(PFS_HANDOVER_FORMAT);
 
-    if (is_older && has_new_catalog())
+    if (is_older && pfs_handover->has_new_catalog)
         return pfs_fail(
             PFS_EINVAL,
             "%s is too old for this volume, so nothing was changed: install pagefs 0.4 or later",

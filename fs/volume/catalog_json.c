@@ -443,6 +443,16 @@ int pfs_catalog_from_json(const json_t *doc, struct pfs_catalog *c)
     return err;
 }
 
+/* The seal's checksum doesn't cover the version, and one flipped bit turns 1 or 4 into 5. */
+static int check_version(const char *text, const struct pfs_catalog *c)
+{
+    const bool has_moves = strtol(text + sizeof(PFS_REFS_MAGIC), NULL, 10) == REFS_VERSION_MOVES;
+
+    return has_moves == c->delta_moves
+               ? 0
+               : pfs_fail(PFS_ECORRUPT, "its format version doesn't match its contents");
+}
+
 int pfs_catalog_parse_whole(const void *text, size_t len, struct pfs_catalog *c)
 {
     json_t *doc;
@@ -454,7 +464,7 @@ int pfs_catalog_parse_whole(const void *text, size_t len, struct pfs_catalog *c)
         err = pfs_fail(PFS_ECORRUPT, "a change without the catalog that it belongs to");
     else
         err = pfs_catalog_from_json(doc, c);
-    if (!err && (err = pfs_catalog_check(c)) != 0)
+    if (!err && ((err = check_version(text, c)) || (err = pfs_catalog_check(c))))
         pfs_catalog_release(c);
     json_decref(doc);
     return err ? pfs_context(err, "%s", PFS_REFS_NAME) : 0;
