@@ -25,6 +25,7 @@
 
 #define TURN_MS      100
 #define HOLD_MS      600000 /* the primary keeps WAL for a standby that is starting */
+#define REJOIN_MS    60000  /* a new primary keeps WAL for the other standbys */
 #define GRANT_MS     10000  /* between two tries to make the role for standbys */
 #define STALLED_MAX  30     /* tries to make a standby stream, before another one is made */
 #define FAILURES_MAX 3      /* successions in a row, before the standby is given up */
@@ -240,6 +241,30 @@ static int restart(struct pfs_agent *a)
     return pfs_pg_server_stop(pid, 0, 10) ? PFS_EIO : start(a);
 }
 
+static bool has_other_standbys(const struct pfs_agent *a)
+{
+    const struct pfs_catalog *c = &a->ha->catalog;
+
+    for (unsigned i = 0; i < c->n_branches; i++)
+        if (c->branches[i].id != a->f.own && pfs_ha_is_replica(a->ha, &c->branches[i]))
+            return true;
+    return false;
+}
+
+/* The first checkpoint after the promotion would remove WAL that other standbys may still lack.
+ * If this fails, the worst outcome is that they are made anew. */
+static void hold_wal_for_others(struct pfs_agent *a)
+{
+    if (a->hold || !has_other_standbys(a))
+        return;
+    a->rejoin_ms = pfs_mono_ms() + REJOIN_MS;
+    if (pfs_pg_sql_open_local(&a->ha->cluster, &a->server, &a->hold) ||
+        pfs_pg_sql(a->hold,
+                   "select pg_create_physical_replication_slot('pagefs_rejoin', true, true)", NULL,
+                   NULL, 0))
+        pfs_log_info("ha", "no WAL is kept for the other standbys: %s", pfs_err_message());
+}
+
 static int promote(struct pfs_agent *a)
 {
     const struct pfs_pg_cluster *c = &a->ha->cluster;
@@ -254,6 +279,7 @@ static int promote(struct pfs_agent *a)
     if (has_slots)
         return restart(a);
     if (is_marked) {
+        hold_wal_for_others(a);
         if ((err = pfs_pg_replica_stop_streaming(c)) ||
             (err = pfs_pg_remove_as_owner(c, PFS_PG_MARK_REPLICA)))
             return err;
@@ -333,6 +359,8 @@ static void turn(struct pfs_agent *a)
     a->f.replica &= a->f.own != a->f.named;
     pfs_agent_publish(a);
     grant_access(a);
+    if (a->f.server == PFS_SERVER_PRIMARY && pfs_mono_ms() >= a->rejoin_ms)
+        pfs_pg_sql_close(&a->hold);
     /* All safekeepers that we know may have been replaced. With a server, don't wait for that. */
     if (!err && !a->f.own && a->writer.state == PFS_WRITER_UNKNOWN)
         err = pfs_ha_look(a->ha, &(uint32_t){0});

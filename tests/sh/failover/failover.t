@@ -54,9 +54,14 @@ ask a 'select pg_switch_wal(); delete from unsent where generate_series > 7' >"$
 fails 1 'does not exist' 'a standby lacks commits' ask b 'table unsent'
 starts() { ask b 'select pg_postmaster_start_time()' && ask c 'select pg_postmaster_start_time()'; }
 before=$(starts)
+signal_part STOP c agent
 signal_part KILL a host
 rm "$T/archive/away"
 client_check 'the host is killed'
+# The other standby comes late: by then a checkpoint could have removed the WAL that it lacks.
+wait_for 60 holds b "count(*) = 0 from pg_ls_archive_statusdir() where name ~ 'ready'"
+ask b checkpoint
+signal_part CONT c agent
 sk_start 2 --reserve 64M
 settle
 is "$(ask any 'select count(*) from unsent')" 7 '... the rest was read from the volume'
