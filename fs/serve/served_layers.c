@@ -30,11 +30,11 @@ static const struct served *of(const struct pfs_layers *layers)
 static int find_page(const struct served *s, const struct pfs_key *key, pfs_lsn lsn,
                      struct pfs_layers_found *f)
 {
+    const pfs_lsn floor = f->floor ? pfs_min64(f->floor, s->base.floor) : s->base.floor;
     const struct pfs_page_query query = {.branch = s->branch,
                                          .era = *s->era,
                                          .lsn = lsn,
-                                         .floor =
-                                             s->base.floor ? pfs_min64(s->base.floor, lsn) : lsn};
+                                         .floor = floor ? pfs_min64(floor, lsn) : lsn};
     struct pfs_page_batch *batch;
     int err = pfs_read_ahead_page(s->pages, &query, key, &f->at, &batch);
 

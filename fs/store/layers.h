@@ -26,6 +26,7 @@ struct pfs_layers_found {
     /* The data are the whole page, even if it is a delta: nothing below is needed. */
     bool whole;
     const struct pfs_sweep *sweep; /* set by the caller of find; may be NULL */
+    pfs_lsn floor; /* likewise: the key has no version between this and the layers' floor; or 0 */
     struct pfs_layer_cursor cursor;
     void *memory; /* memory that belongs to it */
 };

@@ -97,4 +97,26 @@ umount "$T/b"
 served c
 ok '... which survives kill -9' cmp "$T/want" "$T/c/file"
 umount_vol "$T/c"
+
+# A database writes a page long after it has read it.
+served a && fill "$T/a" && umount_vol "$T/a"
+elsewhere f "branch=main,cache=direct,cache_dir=$T/f.cache" || bail 'no mount'
+is_flushed() {
+    dd if=/dev/urandom of="$T/f/other" bs=1M count=16 conv=fsync status=none &&
+        test "$(of_store "$T/f" flushed_bytes)" -gt "$1"
+}
+drop_memtable() { wait_for 120 is_flushed "$(of_store "$T/f" head_bytes)" || bail 'no flush'; }
+cmp "$T/want" "$T/f/file" && drop_memtable
+before=$(journaled "$T/f")
+prune "$T/f/file" "$ps_pid"
+kill -CONT "$ps_pid"
+ok 'bases outlive a memtable that has not changed them' \
+    test $(($(journaled "$T/f") - before)) -lt 500000
+drop_memtable
+prune "$T/f/file" "$ps_pid"
+kill -CONT "$ps_pid"
+umount_vol "$T/f"
+served g
+ok '... but not one that has' cmp "$T/want" "$T/g/file"
+umount_vol "$T/g"
 done_testing
