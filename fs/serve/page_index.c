@@ -7,6 +7,7 @@
 #include "base/checksum.h"
 
 #define EXTENTS 8192 /* 20 MiB of memory, for 4 GiB in pages of 8 KiB */
+#define WAYS    8    /* possible places of each */
 
 struct extent {
     uint32_t branch, era;
@@ -16,7 +17,8 @@ struct extent {
 
 struct pfs_page_index {
     pthread_mutex_t mu;
-    struct extent *extents[EXTENTS]; /* guarded by mu; each extent has one possible place */
+    struct extent *extents[EXTENTS]; /* guarded by mu */
+    unsigned victim;                 /* guarded by mu */
 };
 
 struct pfs_page_index *pfs_page_index_create(void)
@@ -38,19 +40,24 @@ void pfs_page_index_destroy(struct pfs_page_index *index)
     free(index);
 }
 
-/* The extents of a file have successive places, so they don't displace each other. */
-static struct extent **place(struct pfs_page_index *index, const struct pfs_page_query *q,
-                             const struct pfs_key *key)
-{
-    const uint64_t hash = pfs_hash(&key->a, sizeof(key->a), q->branch);
-
-    return &index->extents[(hash + key->b / PFS_EXTENT_PAGES) % EXTENTS];
-}
-
 static bool has(const struct extent *e, const struct pfs_page_query *q, const struct pfs_key *key)
 {
     return e && e->branch == q->branch && e->era == q->era && e->ino == key->a &&
            e->number == key->b / PFS_EXTENT_PAGES;
+}
+
+/* Where the extent is, or else where it should go. The extents of a file have successive sets of
+ * places, so files displace each other only when the index is nearly full. */
+static struct extent **place(struct pfs_page_index *index, const struct pfs_page_query *q,
+                             const struct pfs_key *key)
+{
+    const uint64_t hash = pfs_hash(&key->a, sizeof(key->a), q->branch);
+    struct extent **set = &index->extents[(hash + key->b / PFS_EXTENT_PAGES) * WAYS % EXTENTS];
+
+    for (unsigned i = 0; i < WAYS; i++)
+        if (!set[i] || has(set[i], q, key))
+            return &set[i];
+    return &set[index->victim % WAYS];
 }
 
 /* A version is the newest from its own LSN to newest_at. That must meet [floor, lsn]. */
@@ -85,9 +92,11 @@ void pfs_page_index_put(struct pfs_page_index *index, const struct pfs_page_quer
                         const struct pfs_page_digest *digests)
 {
     const unsigned at = first->b % PFS_EXTENT_PAGES;
-    struct extent **e = place(index, q, first);
+    struct extent **e;
 
     pthread_mutex_lock(&index->mu);
+    index->victim++;
+    e = place(index, q, first);
     if (!has(*e, q, first) && (*e || (*e = malloc(sizeof(**e))) != NULL))
         **e = (struct extent){.branch = q->branch,
                               .era = q->era,

@@ -351,6 +351,23 @@ static void test_page_fetch__whatever_happens_pages_are_right(void **state)
     }
 }
 
+static void test_page_fetch__large_files_keep_each_others_digests(void **state)
+{
+    struct fixture *x = *state;
+    const unsigned files = 3, extents = 2000; /* three quarters of the index */
+    struct pfs_page_digest digest = {.lsn = 1, .newest_at = x->query.lsn};
+
+    for (unsigned i = 0; i < 2 * files * extents; i++) {
+        const struct pfs_key key =
+            pfs_key(PFS_KEY_PAGE, i / extents % files, (uint64_t)(i % extents) * PFS_EXTENT_PAGES);
+
+        if (i < files * extents)
+            pfs_page_index_put(x->source.index, &x->query, &key, 1, &digest);
+        else
+            assert_int_equal(pfs_page_index_get(x->source.index, &x->query, &key, 1, &digest), 1);
+    }
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(test_page_fetch__##name, setup, teardown)
@@ -363,6 +380,7 @@ int main(void)
         TEST(other_users_get_no_pages),
         TEST(digests_last_up_to_the_floor_and_for_an_era),
         TEST(an_encrypted_volume_leaves_nothing),
+        TEST(large_files_keep_each_others_digests),
         TEST(whatever_happens_pages_are_right),
     };
 
