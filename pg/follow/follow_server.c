@@ -91,7 +91,7 @@ static int start(const struct pfs_follow *f, const char *const *last, struct pfs
             "wal_receiver_status_interval=1s", "wal_retrieve_retry_interval=2s",
             "max_replication_slots=100", "max_wal_size=2GB", "checkpoint_timeout=30s",
             "checkpoint_completion_target=0.1", "lc_messages=C", "log_line_prefix=%m | ",
-            "log_checkpoints=off", "log_statement=none",
+            "log_checkpoints=off", "log_statement=none", "wal_init_zero=off", "wal_recycle=off",
             is_logical ? "max_logical_replication_workers=2" : NULL)};
     int err;
 
