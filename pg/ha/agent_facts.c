@@ -91,10 +91,8 @@ static void probe_postmaster(struct pfs_agent *a)
     a->probed_ms = pfs_mono_ms();
     pfs_pg_sql_cancel(a->conn);
     pfs_pg_server_look(a->ha->cluster.data, &a->server);
-    if (a->server.ready)
-        return;
-    pfs_pg_sql_close(&a->conn);
-    pfs_pg_sql_close(&a->hold);
+    if (!a->server.ready)
+        pfs_pg_sql_close(&a->conn);
 }
 
 /* New replicas wait for the first checkpoint after a promotion, which Postgres would spread out. */

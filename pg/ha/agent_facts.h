@@ -23,10 +23,9 @@ struct pfs_agent {
 
     struct pfs_pg_child child;
     struct pfs_pg_server server;
-    struct pfs_pg_session *conn;
-    struct pfs_pg_session *hold; /* has a temporary slot on the primary, which keeps WAL */
-    uint64_t rejoin_ms;          /* when that ends, if this host has become the primary */
-    pid_t warming;               /* a `pagefs pg keep-warm` that is to be reaped, or 0 */
+    struct pfs_pg_session *conn, *hold;
+    uint64_t rejoin_ms; /* until then, conn keeps WAL for the other standbys; or 0 */
+    pid_t warming;      /* a `pagefs pg keep-warm` that is to be reaped, or 0 */
     uint64_t probed_ms, commits_ms;
     uint64_t delay_ms, lag_bytes; /* recovery_min_apply_delay; WAL received, but not replayed */
     bool holds_back;              /* it waits for that delay, and will ask for more WAL only then */

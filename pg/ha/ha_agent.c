@@ -26,9 +26,10 @@
 #define TURN_MS      100
 #define HOLD_MS      600000 /* the primary keeps WAL for a standby that is starting */
 #define REJOIN_MS    60000  /* a new primary keeps WAL for the other standbys */
-#define GRANT_MS     10000  /* between two tries to make the role for standbys */
-#define STALLED_MAX  30     /* tries to make a standby stream, before another one is made */
-#define FAILURES_MAX 3      /* successions in a row, before the standby is given up */
+#define REJOIN_SLOT  "pagefs_rejoin"
+#define GRANT_MS     10000 /* between two tries to make the role for standbys */
+#define STALLED_MAX  30    /* tries to make a standby stream, before another one is made */
+#define FAILURES_MAX 3     /* successions in a row, before the standby is given up */
 
 /* --- actions ---------------------------------------------------------------------------------- */
 
@@ -55,6 +56,7 @@ static void drop(struct pfs_agent *a, bool gently)
         a->yield_ms = pfs_mono_ms() + (gently ? 2 * a->ha->timeout_ms : a->pause_ms);
     a->f = (struct pfs_failover_facts){.named = a->f.named, .warm = a->f.warm};
     a->stalled = a->failures = 0;
+    a->rejoin_ms = 0;
 }
 
 /* Let standbys in, if they may come from other hosts, and the user hasn't said how. */
@@ -252,17 +254,30 @@ static bool has_other_standbys(const struct pfs_agent *a)
 }
 
 /* The first checkpoint after the promotion would remove WAL that other standbys may still lack.
- * If this fails, the worst outcome is that they are made anew. */
+ * This must not wait, not even for a login: the old primary's locks last until the promotion. */
 static void hold_wal_for_others(struct pfs_agent *a)
 {
-    if (a->hold || !has_other_standbys(a))
+    if (!a->conn || !has_other_standbys(a) ||
+        pfs_pg_sql(a->conn, "set lock_timeout = 100", NULL, NULL, 0))
         return;
-    a->rejoin_ms = pfs_mono_ms() + REJOIN_MS;
-    if (pfs_pg_sql_open_local(&a->ha->cluster, &a->server, &a->hold) ||
-        pfs_pg_sql(a->hold,
-                   "select pg_create_physical_replication_slot('pagefs_rejoin', true, true)", NULL,
-                   NULL, 0))
+    if (pfs_pg_sql(a->conn, "select pg_create_physical_replication_slot($1, true, true)",
+                   REJOIN_SLOT, NULL, 0))
         pfs_log_info("ha", "no WAL is kept for the other standbys: %s", pfs_err_message());
+    a->rejoin_ms = pfs_mono_ms() + REJOIN_MS;
+    (void)!pfs_pg_sql(a->conn, "set lock_timeout = 0", NULL, NULL, 0);
+}
+
+/* A temporary slot also goes with its session, and with any error in it. */
+static void release_wal(struct pfs_agent *a)
+{
+    if (!a->rejoin_ms || pfs_mono_ms() < a->rejoin_ms || a->watch.cut_off)
+        return;
+    a->rejoin_ms = 0;
+    if (a->conn)
+        (void)!pfs_pg_sql(a->conn,
+                          "select pg_drop_replication_slot(slot_name) from pg_replication_slots "
+                          "where slot_name = $1 and temporary",
+                          REJOIN_SLOT, NULL, 0);
 }
 
 static int promote(struct pfs_agent *a)
@@ -359,8 +374,7 @@ static void turn(struct pfs_agent *a)
     a->f.replica &= a->f.own != a->f.named;
     pfs_agent_publish(a);
     grant_access(a);
-    if (a->f.server == PFS_SERVER_PRIMARY && pfs_mono_ms() >= a->rejoin_ms)
-        pfs_pg_sql_close(&a->hold);
+    release_wal(a);
     /* All safekeepers that we know may have been replaced. With a server, don't wait for that. */
     if (!err && !a->f.own && a->writer.state == PFS_WRITER_UNKNOWN)
         err = pfs_ha_look(a->ha, &(uint32_t){0});
