@@ -131,8 +131,20 @@ static bool is_read(struct pfs_publisher *p, uint32_t branch)
     return yes;
 }
 
+/* Whether a branch of the catalog has layers in the store, or may get some once we release its
+ * lock. */
+static bool is_made(struct pfs_publisher *p, uint32_t id)
+{
+    const struct pfs_catalog *c = pfs_volume_catalog(p->config.volume);
+    const struct pfs_branch_ref *ref = pfs_catalog_branch(c, id);
+    const bool made = ref && ref->made;
+
+    pfs_volume_catalog_put(p->config.volume, c);
+    return made;
+}
+
 /* Whether a layer was uploaded again. That should never happen (see pfs_remote_branches.has_all),
- * but what is removed here is lost for good. */
+ * but what is removed here is lost for good. A deleted branch's last manifest doesn't count. */
 static bool is_sent(struct pfs_publisher *p, const struct pfs_object_id *id)
 {
     const struct pub_branch *b = pfs_pub_branch(p, id->branch);
@@ -141,7 +153,7 @@ static bool is_sent(struct pfs_publisher *p, const struct pfs_object_id *id)
     pthread_mutex_lock(&p->mu);
     yes = b && pfs_pub_find_layer(&b->sent.layers, id->number, id->checksum);
     pthread_mutex_unlock(&p->mu);
-    return yes;
+    return yes && (pfs_root_find(&p->root, id->branch) || is_made(p, id->branch));
 }
 
 static int new_batch(struct pfs_publisher *p, struct batch *b)
@@ -237,18 +249,6 @@ static int end_branch(struct sweep *s)
     pthread_mutex_unlock(&s->b->layers_mu);
     s->b = NULL;
     return err;
-}
-
-/* Whether a branch of the catalog has layers in the store, or may get some once we release its
- * lock. */
-static bool is_made(struct pfs_publisher *p, uint32_t id)
-{
-    const struct pfs_catalog *c = pfs_volume_catalog(p->config.volume);
-    const struct pfs_branch_ref *ref = pfs_catalog_branch(c, id);
-    const bool made = ref && ref->made;
-
-    pfs_volume_catalog_put(p->config.volume, c);
-    return made;
 }
 
 /* The caller holds layers_mu. */

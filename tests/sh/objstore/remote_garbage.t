@@ -1,0 +1,30 @@
+#!/bin/bash
+# tier: full
+# The objects of a deleted branch leave the bucket without `pagefs gc`.
+. "$(dirname "$0")/../lib.sh"
+need_mounts
+
+export PAGEFS_TEST_GARBAGE_SECONDS=1
+machine() {
+    mount.pagefs "file://$T/store" "$T/m" \
+        -o "local=$T/$1,cache_dir=$T/$1.cache,journal_upload_interval=1s" || bail 'no mount'
+    daemon_of[$T/m]=$(daemon_pid "$T/$1") && adopt "${daemon_of[$T/m]}"
+}
+layers() { find "$T/store/branches" -path "*/$1/layers/*" -type f | grep .; }
+is_gone() { date >"$T/m/branches/main/tick" && sync "$T/m/branches/main/tick" && ! layers "$1"; }
+
+mkdir "$T/store" "$T/m" && quietly mkfs.pagefs "file://$T/store"
+head -c 1M /dev/urandom >"$T/data"
+machine one
+for branch in job kept; do
+    mkdir "$T/m/branches/$branch" && cp "$T/data" "$T/m/branches/$branch/file"
+done
+quietly pagefs gc -V "$T/m"
+ok 'a branch has layers in the bucket' wait_for 60 layers 2
+ok '... is deleted' wait_for 60 pagefs branch delete job -V "$T/m"
+ok '... and they go' wait_for 60 is_gone 2
+umount_vol "$T/m"
+machine two
+ok "its sibling's stay" cmp "$T/data" "$T/m/branches/kept/file"
+umount_vol "$T/m"
+done_testing
