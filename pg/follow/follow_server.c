@@ -72,8 +72,8 @@ static int add_given(const struct pfs_follow *f, const struct pfs_follow_server 
     return err;
 }
 
-/* Frequent restartpoints leave little for a copy to recover. last: settings that override the
- * user's. */
+/* Frequent restartpoints leave little for a copy to recover. An eager background writer spares
+ * replay the wait for each page that it evicts. last: settings that override the user's. */
 static int start(const struct pfs_follow *f, const char *const *last, struct pfs_follow_server *s)
 {
     const bool is_logical = f->kind == PFS_FOLLOW_LOGICAL;
@@ -92,6 +92,7 @@ static int start(const struct pfs_follow *f, const char *const *last, struct pfs
             "max_replication_slots=100", "max_wal_size=2GB", "checkpoint_timeout=30s",
             "checkpoint_completion_target=0.1", "lc_messages=C", "log_line_prefix=%m | ",
             "log_checkpoints=off", "log_statement=none", "wal_init_zero=off", "wal_recycle=off",
+            "bgwriter_delay=10ms", "bgwriter_lru_maxpages=1000",
             is_logical ? "max_logical_replication_workers=2" : NULL)};
     int err;
 
