@@ -11,6 +11,7 @@ struct pfs_last_written;
 /* Any page may have been written up to `since`. Release it with free(). NULL: out of memory. */
 struct pfs_last_written *pfs_last_written_create(pfs_lsn since);
 
+/* Record the pages of a memtable. It may be noted again when it has grown. */
 void pfs_last_written_note(struct pfs_last_written *table, const struct pfs_memtable *mt);
 
 /* No memtable that was noted has a later version of the page. At least `since`. */

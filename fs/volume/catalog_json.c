@@ -446,7 +446,7 @@ int pfs_catalog_from_json(const json_t *doc, struct pfs_catalog *c)
 /* The seal's checksum doesn't cover the version, and one flipped bit turns 1 or 4 into 5. */
 static int check_version(const char *text, const struct pfs_catalog *c)
 {
-    const bool has_moves = strtol(text + sizeof(PFS_REFS_MAGIC), NULL, 10) == REFS_VERSION_MOVES;
+    const bool has_moves = text[sizeof(PFS_REFS_MAGIC)] == '0' + REFS_VERSION_MOVES;
 
     return has_moves == c->delta_moves
                ? 0
