@@ -223,9 +223,9 @@ for step in control-written control-renamed safekeeper-sync safekeeper-sync:7 sa
     export PAGEFS_FAILPOINT=$step
     ok "to be killed at $step" start one --data-dir one --listen "$address" --metrics "$metrics"
     unset PAGEFS_FAILPOINT
-    # Another branch is made meanwhile.
+    # Another branch is made meanwhile. Not under timeout(1): its SIGCONT can hang the leak check.
     branch=$((branch + 1))
-    timeout 60 "$load" write - $volume "$branch" "$address" >/dev/null 2>&1 &
+    "$load" write - $volume "$branch" "$address" >/dev/null 2>&1 &
     second=$!
     adopt "$second"
     ok '... it was' wait_for 60 ended "$pid"
