@@ -136,7 +136,7 @@ static void copy_pages(struct pfs_store *s, pfs_lsn lsn, bool early)
     s->copied_ns = pfs_mono_ns();
 }
 
-/* No memtable is retired before it has been here. */
+/* Every memtable passes through here before it is retired. */
 static void note_written(struct pfs_store *s, pfs_lsn lsn)
 {
     struct pfs_source_set *sources;

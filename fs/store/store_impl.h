@@ -105,7 +105,7 @@ struct pfs_store {
     pfs_lsn copied;             /* guarded by flush_mu: see pfs_store_copy_pages() */
     pfs_lsn copied_early;       /* guarded by flush_mu: see pfs_store_copy_if_due() */
     uint64_t copied_ns;         /* guarded by flush_mu: when that was */
-    /* Has noted every memtable that was retired since it exists; or NULL. Set under flush_mu. */
+    /* Covers every memtable retired since it was created; or NULL. Set under flush_mu. */
     struct pfs_last_written *_Atomic last_written;
 
     pthread_mutex_t flush_mu;

@@ -26,7 +26,7 @@
     SETTING(uint64_t, quota_bytes, "quota_bytes", PFS_UNIT_BYTES,                                  \
             "maximum size of all branches together; 0: no limit")                                  \
     SETTING(uint64_t, branch_quota_bytes, "branch_quota_bytes", PFS_UNIT_BYTES,                    \
-            "maximum size of each branch but the default one and standbys; 0: no limit")           \
+            "maximum size of each branch but the default one and its standbys; 0: no limit")       \
     SETTING(uint64_t, max_branches, "max_branches", PFS_UNIT_NONE,                                 \
             "maximum number of branches; 0: no limit")                                             \
     SETTING(uint64_t, user_branches, "user_branches", PFS_UNIT_NONE,                               \
