@@ -259,9 +259,11 @@ static int mount_and_serve(struct pfs_mount *m, pfs_mount_ready_cb *ready, void 
 
     if (err)
         return err;
-    err = mount_session(m);
-    if (!err && has_dir(m))
+    /* First, so that whoever sees the mount can also find its daemon. */
+    if (has_dir(m))
         err = pfs_volume_dir_set_holder(m->node->volume_dir, m->node->opt->mountpoint);
+    if (!err)
+        err = mount_session(m);
     if (!err)
         err = serve(m, ready, ctx);
     else
