@@ -25,7 +25,8 @@ struct head {
 /* The start of the copy of the checkpoint's record. */
 struct checkpoint {
     uint64_t redo;
-    uint32_t timeline;
+    uint32_t timeline, previous_timeline;
+    uint8_t full_page_writes;
 };
 
 /* What follows that copy. */
@@ -164,6 +165,7 @@ int pfs_pg_control_decode(const void *bytes, size_t len_bytes, enum pfs_pg_contr
                                 .checkpoint = head.checkpoint,
                                 .redo = checkpoint.redo,
                                 .timeline = checkpoint.timeline,
+                                .full_page_writes = checkpoint.full_page_writes != 0,
                                 .wal_level = guess_wal_level(bytes)};
     if (head.state > PFS_PG_IN_PRODUCTION || c.redo > c.checkpoint || c.timeline == 0 ||
         (l && !decode_rest(bytes, l, &c)))

@@ -8,6 +8,7 @@
  *     32  8  where the record of the latest checkpoint is
  *     40  8  where recovery from it begins
  *     48  4  its timeline
+ *     56  1  whether full_page_writes was on then
  *
  * The other fields move between versions, and end with a CRC-32C of all before it. Their places are
  * known for Postgres 10 to 18. Of a later version only the head can be read, which is enough to
@@ -48,9 +49,10 @@ struct pfs_pg_control {
     uint32_t layout;
     enum pfs_pg_state state;
     int64_t written_s;
-    pfs_lsn checkpoint; /* the record of the latest one */
-    pfs_lsn redo;       /* where recovery from it begins */
-    uint32_t timeline;  /* of that checkpoint */
+    pfs_lsn checkpoint;    /* the record of the latest one */
+    pfs_lsn redo;          /* where recovery from it begins */
+    uint32_t timeline;     /* of that checkpoint */
+    bool full_page_writes; /* at that checkpoint */
 
     /* In an unknown layout: PFS_PG_WAL_REPLICA, unless all signs say that it is minimal. */
     enum pfs_pg_wal_level wal_level;

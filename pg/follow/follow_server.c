@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "base/bytes.h"
+#include "base/cpu_limit.h"
 #include "base/json.h"
 #include "pg/cluster/config_values.h"
 #include "pg/cluster/owner.h"
@@ -72,11 +73,18 @@ static int add_given(const struct pfs_follow *f, const struct pfs_follow_server 
     return err;
 }
 
+/* Each eviction is a request that replay may wait for, and a version in the history. */
+static unsigned buffers_mb(void)
+{
+    return (unsigned)pfs_min64(pfs_max64(pfs_memory_limit_bytes("") / 16 >> 20, 256), 2048);
+}
+
 /* Frequent restartpoints leave little for a copy to recover. An eager background writer spares
  * replay the wait for each page that it evicts. last: settings that override the user's. */
 static int start(const struct pfs_follow *f, const char *const *last, struct pfs_follow_server *s)
 {
     const bool is_logical = f->kind == PFS_FOLLOW_LOGICAL;
+    const struct pfs_path buffers = pfs_path("shared_buffers=%uMB", buffers_mb());
     struct pfs_pg_settings given = {0};
     struct pfs_pg_instance i = {
         .spec = {PFS_PG_COPY, is_logical ? PFS_PG_PRIMARY : PFS_PG_STANDBY, PFS_PG_BY_FOLLOW,
@@ -84,16 +92,16 @@ static int start(const struct pfs_follow *f, const char *const *last, struct pfs
         .cluster = &s->cluster,
         .root = f->root.s,
         .given = &given,
-        .own = PFS_ARGS(
-            "listen_addresses=", ("port=" PFS_FOLLOWER_PORT), "ssl=off",
-            "shared_preload_libraries=", "session_preload_libraries=", "shared_buffers=256MB",
-            "fsync=on", "hot_standby_feedback=off", "wal_receiver_create_temp_slot=on",
-            "wal_receiver_status_interval=1s", "wal_retrieve_retry_interval=2s",
-            "max_replication_slots=100", "max_wal_size=2GB", "checkpoint_timeout=30s",
-            "checkpoint_completion_target=0.1", "lc_messages=C", "log_line_prefix=%m | ",
-            "log_checkpoints=off", "log_statement=none", "wal_init_zero=off", "wal_recycle=off",
-            "bgwriter_delay=10ms", "bgwriter_lru_maxpages=1000",
-            is_logical ? "max_logical_replication_workers=2" : NULL)};
+        .own =
+            PFS_ARGS("listen_addresses=", ("port=" PFS_FOLLOWER_PORT), "ssl=off",
+                     "shared_preload_libraries=", "session_preload_libraries=", buffers.s,
+                     "fsync=on", "hot_standby_feedback=off", "wal_receiver_create_temp_slot=on",
+                     "wal_receiver_status_interval=1s", "wal_retrieve_retry_interval=2s",
+                     "max_replication_slots=100", "max_wal_size=2GB", "checkpoint_timeout=30s",
+                     "checkpoint_completion_target=0.1", "lc_messages=C", "log_line_prefix=%m | ",
+                     "log_checkpoints=off", "log_statement=none", "wal_init_zero=off",
+                     "wal_recycle=off", "bgwriter_delay=10ms", "bgwriter_lru_maxpages=1000",
+                     is_logical ? "max_logical_replication_workers=2" : NULL)};
     int err;
 
     if (!(err = add_given(f, s, &given)) && !(err = pfs_pg_settings_add_list(&given, last)) &&

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "base/bytes.h"
+#include "base/cpu_limit.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/prerequisites.h"
 #include "pg/policy/recovery_targets.h"
@@ -74,6 +75,18 @@ static bool is_for_streaming(const char *setting)
     return strstr(setting, "primary_") == setting || strcmp(setting, "recovery_end_command=") == 0;
 }
 
+/* WAL with page images is replayed without reading pages. Postgres would prefetch most of them all
+ * the same, for the record after each image, and nothing of a new branch is in the kernel's cache. */
+static int add_prefetch(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c)
+{
+    struct pfs_pg_control control;
+
+    if (atoi(c->version) < 15 || pfs_pg_cluster_control(c, PFS_PG_CONTROL_HEAD, &control) ||
+        !control.full_page_writes)
+        return 0;
+    return pfs_pg_settings_add(s, "recovery_prefetch=off");
+}
+
 static int add_apart(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c, bool streams)
 {
     const int version = atoi(c->version);
@@ -83,7 +96,7 @@ static int add_apart(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c, 
         if (version >= apart[i].since && (!apart[i].until || version <= apart[i].until) &&
             !(streams && is_for_streaming(apart[i].setting)))
             err = pfs_pg_settings_add(s, "%s", apart[i].setting);
-    return err;
+    return err ? err : add_prefetch(s, c);
 }
 
 /* --- libraries -------------------------------------------------------------------------------- */
@@ -197,8 +210,7 @@ uint64_t pfs_pg_copy_buffers_kb(uint64_t configured_kb, uint64_t total_kb, uint6
 int pfs_pg_copy_memory(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c)
 {
     static const char info[] = "/proc/meminfo";
-    const uint64_t total_kb =
-        pfs_min64(number_in(info, "MemTotal:"), number_in("/sys/fs/cgroup/memory.max", "") / 1024);
+    const uint64_t total_kb = pfs_memory_limit_bytes("") / 1024;
     uint64_t available_kb = number_in(info, "MemAvailable:"), configured_kb, kb;
     char pages[32];
     const int err = pfs_pg_cluster_setting(c, "shared_buffers", pages, sizeof(pages));

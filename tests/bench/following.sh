@@ -46,32 +46,47 @@ follow_warm() {
     unset PAGEFS_URL PAGEFS_CA PAGEFS_TOKEN
 }
 
-case_follow() {
-    local dir=$T/follower source=$T/source standby=$T/standby from to mib began agent
-    system=ext4 copy_cluster tpcb "$source"
-    pg_start "$source" $port max_slot_wal_keep_size=20GB wal_keep_size=20GB max_wal_size=20GB \
-        checkpoint_timeout=1h && install -d -o postgres -m 700 "$standby" &&
-        as_postgres "$PGBIN/pg_basebackup" -p $port -D "$standby" -c fast -R &&
-        quietly pagefs follow --pg-bindir "$PGBIN" "host=$PGHOST port=$port user=postgres" "$dir" ||
-        die 'no follower'
-    time_copy follow-copy "$dir"
+# catch_up ROW BUFFERS: the standby and the follower stop at a checkpoint. Then each in turn starts
+# with these shared_buffers, and replays what it has missed. Leaves $mib and $agent.
+catch_up() {
+    local from to began
+    follow_checkpoint "$dir"
     pagefs follow --pause "$dir"
     from=$(query 'SELECT pg_current_wal_lsn()')
+    wait_for 600 has_replayed "$from" -p $((port + 1)) && sql $((port + 1)) CHECKPOINT &&
+        pg_stop "$standby" || die 'the standby does not stop'
     pgbench -n -c 8 -j 2 -T "${BENCH_FOLLOW_SECONDS:-60}"
     to=$(query 'SELECT pg_current_wal_lsn()')
     mib=$(query "SELECT ('$to'::pg_lsn - '$from') / 2 ^ 20")
 
     began=$EPOCHREALTIME
-    pg_start "$standby" $((port + 1)) shared_buffers=256MB &&
+    pg_start "$standby" $((port + 1)) "shared_buffers=$2" &&
         wait_for 600 has_replayed "$to" -p $((port + 1)) || die 'the standby does not catch up'
-    system=ext4 result follow-replay "$(awk "BEGIN { print $mib / $(seconds_since "$began") }")"
-    pg_stop "$standby" immediate
+    system=ext4 result "$1" "$(awk "BEGIN { print $mib / $(seconds_since "$began") }")"
 
     began=$EPOCHREALTIME
-    spawn pagefs follow --foreground "$dir"
+    spawn pagefs follow --foreground --set "shared_buffers=$2" "$dir"
     agent=$!
     wait_for 600 has_replayed "$to" -h "$dir.follow/server" -p 5432 || die 'it does not catch up'
-    result follow-replay "$(awk "BEGIN { print $mib / $(seconds_since "$began") }")"
+    result "$1" "$(awk "BEGIN { print $mib / $(seconds_since "$began") }")"
+}
+
+case_follow() {
+    local dir=$T/follower source=$T/source standby=$T/standby mib agent buffers
+    system=ext4 copy_cluster tpcb "$source"
+    pg_start "$source" $port max_slot_wal_keep_size=20GB wal_keep_size=20GB max_wal_size=20GB \
+        checkpoint_timeout=1h && install -d -o postgres -m 700 "$standby" &&
+        as_postgres "$PGBIN/pg_basebackup" -p $port -D "$standby" -c fast -R &&
+        pg_start "$standby" $((port + 1)) &&
+        quietly pagefs follow --pg-bindir "$PGBIN" "host=$PGHOST port=$port user=postgres" "$dir" ||
+        die 'no follower'
+    time_copy follow-copy "$dir"
+    buffers=$("$PGBIN/psql" -XAt -h "$dir.follow/server" -p 5432 -c 'SHOW shared_buffers')
+    for _ in 1 2 3; do
+        catch_up follow-replay-evicting 256MB
+        catch_up follow-replay "$buffers"
+    done
+    pg_stop "$standby" immediate
     result follow-wal "$mib"
     time_copy follow-copy-late "$dir"
     test "${BENCH_FOLLOW_WAIT-}" = 0 || follow_warm "$dir"

@@ -55,6 +55,12 @@ unlike "$out" 'pg tune' 'status is content'
 
 # ---- copies --------------------------------------------------------------------------------------
 
+if pg_since 15; then
+    prefetch() { pagefs psql "$1" -XAtc 'show recovery_prefetch'; }
+    is "$(prefetch dev)" off 'a copy prefetches no pages if its WAL has their images'
+    quietly sql "$port" checkpoint
+    is "$(prefetch main)" try '... but does if it has none'
+fi
 ok 'root starts a copy without CAP_SYS_PTRACE, as in a container' \
     timeout 300 setpriv --bounding-set -sys_ptrace \
     pagefs pg start dev --port "$copy_port" --set wal_recycle=on || bail 'no copy'
