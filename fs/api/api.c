@@ -30,8 +30,8 @@ static int run_in_scope(struct pfs_node *node, const struct pfs_operation *op,
 {
     json_t *array = NULL;
     const struct pfs_api_list in_answer = {begin_array, add_to_array, &array};
-    struct pfs_claim claim = {.name = ""};
-    int err = pfs_scope_admit(node, op, request, &claim);
+    struct pfs_name_lock lock = {.name = ""};
+    int err = pfs_scope_admit(node, op, request, &lock);
     const bool hides = !err && json_object_get(request, PFS_SCOPE_FIELD);
 
     if (!err)
@@ -43,7 +43,7 @@ static int run_in_scope(struct pfs_node *node, const struct pfs_operation *op,
         err = pfs_scope_hide(c, request, err, answer);
         pfs_volume_catalog_put(node->volume, c);
     }
-    pfs_claim_release(node, &claim);
+    pfs_name_lock_release(node, &lock);
     return err;
 }
 
@@ -104,18 +104,18 @@ int pfs_api_stream(struct pfs_node *node, const struct pfs_principal *principal,
 {
     const struct pfs_operation *op = pfs_operation_find(pfs_json_string(request, "op"));
     json_t *admitted = json_deep_copy(request);
-    struct pfs_claim claim = {.name = ""};
+    struct pfs_name_lock lock = {.name = ""};
     int err;
 
     *answer = json_object();
     err = *answer && admitted ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
     if (!err && principal)
-        err = pfs_principal_admit(node, principal, op, admitted, &claim);
+        err = pfs_principal_admit(node, principal, op, admitted, &lock);
     if (!err && principal && principal->user)
         err = name_user(node, principal->user, op, admitted);
     if (!err)
         err = carry_out(node, op, admitted, list, *answer);
-    pfs_claim_release(node, &claim);
+    pfs_name_lock_release(node, &lock);
     json_decref(admitted);
     if (err) {
         json_decref(*answer);
@@ -142,7 +142,7 @@ int pfs_api_change(struct pfs_node *node, json_t *request)
 }
 
 /* Check the user for whom a mount asks, and remove the field that names it. */
-static int admit_named_user(struct pfs_node *node, json_t *request, struct pfs_claim *claim)
+static int admit_named_user(struct pfs_node *node, json_t *request, struct pfs_name_lock *lock)
 {
     const struct pfs_operation *op = pfs_operation_find(pfs_json_string(request, "op"));
     struct pfs_user user;
@@ -151,7 +151,7 @@ static int admit_named_user(struct pfs_node *node, json_t *request, struct pfs_c
     json_object_del(request, "as");
     return err ? err
                : pfs_principal_admit(node, &(struct pfs_principal){.user = &user}, op, request,
-                                     claim);
+                                     lock);
 }
 
 int pfs_api_serve(void *ctx, const struct pfs_rights *rights, const char *text, size_t len,
@@ -159,16 +159,16 @@ int pfs_api_serve(void *ctx, const struct pfs_rights *rights, const char *text, 
 {
     json_error_t error;
     json_t *request = json_loadb(text, len, JSON_REJECT_DUPLICATES, &error), *answer = NULL;
-    struct pfs_claim claim = {.name = ""};
+    struct pfs_name_lock lock = {.name = ""};
     int err = 0;
 
     if (!request)
         return pfs_fail(PFS_EINVAL, "the request is not JSON: %s", error.text);
     if (json_object_get(request, "as"))
-        err = admit_named_user(ctx, request, &claim);
+        err = admit_named_user(ctx, request, &lock);
     if (!err)
         err = pfs_api_call(ctx, &(struct pfs_principal){.certificate = rights}, request, &answer);
-    pfs_claim_release(ctx, &claim);
+    pfs_name_lock_release(ctx, &lock);
     answer = pfs_api_answer(err, answer);
     *out = answer ? json_dumps(answer, JSON_COMPACT) : NULL;
     json_decref(answer);

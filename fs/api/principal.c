@@ -46,14 +46,14 @@ static int check_effects(const struct pfs_catalog *c, const struct pfs_compute_r
 
 static int admit_compute(struct pfs_node *node, const struct pfs_operation *op,
                          const struct pfs_compute_rule *rule, json_t *request,
-                         struct pfs_claim *claim)
+                         struct pfs_name_lock *lock)
 {
     const struct pfs_catalog *c;
     int err;
 
     /* Another such request might give the name to a reserved branch. */
-    claim->kind = PFS_CLAIM_ALL_NAMES;
-    if (rule->effects & (PFS_ALTERS | PFS_SUCCEEDS) && (err = pfs_claim_wait(node, claim)))
+    lock->kind = PFS_LOCK_ALL_NAMES;
+    if (rule->effects & (PFS_ALTERS | PFS_SUCCEEDS) && (err = pfs_name_lock_acquire(node, lock)))
         return err;
     c = pfs_volume_catalog(node->volume);
     err = check_effects(c, rule, request);
@@ -76,7 +76,7 @@ static const struct pfs_compute_rule *find_rule(const struct pfs_operation *op,
 
 static int admit_certificate(struct pfs_node *node, const struct pfs_rights *rights,
                              const struct pfs_operation *op, json_t *request,
-                             struct pfs_claim *claim)
+                             struct pfs_name_lock *lock)
 {
     const uint8_t *uuid = pfs_volume_dir_info(node->volume_dir)->uuid;
     const struct pfs_compute_rule *rule;
@@ -101,7 +101,7 @@ static int admit_certificate(struct pfs_node *node, const struct pfs_rights *rig
     if (!rule || pfs_rights_allow(rights, PFS_MAY_MANAGE, uuid, 0))
         return pfs_rights_check(rights, PFS_MAY_MANAGE, uuid, 0);
     err = pfs_rights_check(rights, PFS_MAY_WRITE, uuid, 0);
-    return err ? err : admit_compute(node, op, rule, request, claim);
+    return err ? err : admit_compute(node, op, rule, request, lock);
 }
 
 /* --- other users ------------------------------------------------------------------------------ */
@@ -161,7 +161,7 @@ static int check_branch(struct pfs_node *node, const struct pfs_user *u, const c
 }
 
 static int admit_user(struct pfs_node *node, const struct pfs_user *u,
-                      const struct pfs_operation *op, json_t *request, struct pfs_claim *claim)
+                      const struct pfs_operation *op, json_t *request, struct pfs_name_lock *lock)
 {
     int err;
 
@@ -172,19 +172,19 @@ static int admit_user(struct pfs_node *node, const struct pfs_user *u,
         op->grant.right == PFS_GRANT_LIST)
         return err;
     /* The name might pass to another user's branch. */
-    *claim = (struct pfs_claim){.kind = PFS_CLAIM_NAME, .name = pfs_json_string(request, "name")};
-    if ((err = pfs_claim_wait(node, claim)) ||
-        (op->grant.right & ON_A_BRANCH && (err = check_branch(node, u, claim->name))))
+    *lock = (struct pfs_name_lock){.kind = PFS_LOCK_NAME, .name = pfs_json_string(request, "name")};
+    if ((err = pfs_name_lock_acquire(node, lock)) ||
+        (op->grant.right & ON_A_BRANCH && (err = check_branch(node, u, lock->name))))
         return err;
     if (op->grant.user && json_object_set_new(request, op->grant.user, json_string(u->name)))
         return pfs_fail(PFS_EINVAL, "the user's name is not UTF-8");
-    pfs_log_info("mount", "user %s: %s %s", u->name, op->name, claim->name);
+    pfs_log_info("mount", "user %s: %s %s", u->name, op->name, lock->name);
     return 0;
 }
 
 int pfs_principal_admit(struct pfs_node *node, const struct pfs_principal *principal,
-                        const struct pfs_operation *op, json_t *request, struct pfs_claim *claim)
+                        const struct pfs_operation *op, json_t *request, struct pfs_name_lock *lock)
 {
-    return principal->user ? admit_user(node, principal->user, op, request, claim)
-                           : admit_certificate(node, principal->certificate, op, request, claim);
+    return principal->user ? admit_user(node, principal->user, op, request, lock)
+                           : admit_certificate(node, principal->certificate, op, request, lock);
 }

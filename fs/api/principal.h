@@ -22,7 +22,7 @@
 #ifndef PFS_API_PRINCIPAL_H
 #define PFS_API_PRINCIPAL_H
 
-#include "fs/api/claims.h"
+#include "fs/api/name_lock.h"
 #include "fs/api/operation.h"
 
 struct pfs_user {
@@ -35,11 +35,11 @@ struct pfs_user {
 int pfs_principal_user(struct pfs_node *node, const json_t *as, struct pfs_user *out) PFS_MUST_USE;
 
 /* Check that the principal may send this request, which may get a further field. op is NULL if the
- * operation is unknown. The caller releases the claim when the request is done, also after an
+ * operation is unknown. The caller releases the lock when the request is done, also after an
  * error; until then no name that was checked passes to a branch that the principal must not touch.
  * Errors: PFS_EACCES; PFS_EINVAL; PFS_ENOENT; PFS_ENOSPC; PFS_ECANCELED. Threads: any. */
 int pfs_principal_admit(struct pfs_node *node, const struct pfs_principal *principal,
                         const struct pfs_operation *op, json_t *request,
-                        struct pfs_claim *claim) PFS_MUST_USE;
+                        struct pfs_name_lock *lock) PFS_MUST_USE;
 
 #endif

@@ -137,7 +137,7 @@ static int check_names(const struct pfs_catalog *c, const struct pfs_operation *
 }
 
 int pfs_scope_admit(struct pfs_node *node, const struct pfs_operation *op, const json_t *request,
-                    struct pfs_claim *claim)
+                    struct pfs_name_lock *lock)
 {
     const struct pfs_catalog *c;
     int err;
@@ -146,10 +146,10 @@ int pfs_scope_admit(struct pfs_node *node, const struct pfs_operation *op, const
         return 0;
     if (!op->token.right || (op->token.whole && roots_of(request)))
         return pfs_fail(PFS_EACCES, "%s can't be confined to a subtree", op->name);
-    if (claim && pfs_request_changes(request)) { /* the name might pass to another subtree */
-        *claim =
-            (struct pfs_claim){.kind = PFS_CLAIM_NAME, .name = pfs_json_string(request, "name")};
-        if ((err = pfs_claim_wait(node, claim)))
+    if (lock && pfs_request_changes(request)) { /* the name might pass to another subtree */
+        *lock =
+            (struct pfs_name_lock){.kind = PFS_LOCK_NAME, .name = pfs_json_string(request, "name")};
+        if ((err = pfs_name_lock_acquire(node, lock)))
             return err;
     }
     c = pfs_volume_catalog(node->volume);

@@ -18,7 +18,7 @@
 #ifndef PFS_API_SCOPE_H
 #define PFS_API_SCOPE_H
 
-#include "fs/api/claims.h"
+#include "fs/api/name_lock.h"
 #include "fs/api/operation.h"
 
 #define PFS_SCOPE_FIELD  "within"
@@ -27,10 +27,10 @@
 /* All of the following accept everything if the request has no such field. */
 
 /* Check that the operation may be confined, and the names in the request. The caller releases the
- * claim when the request is done, also after an error; claim may be NULL. Errors: PFS_EACCES;
+ * lock when the request is done, also after an error; lock may be NULL. Errors: PFS_EACCES;
  * PFS_ENOENT; PFS_EINVAL; PFS_ENOSPC; PFS_ECANCELED. */
 int pfs_scope_admit(struct pfs_node *node, const struct pfs_operation *op, const json_t *request,
-                    struct pfs_claim *claim) PFS_MUST_USE;
+                    struct pfs_name_lock *lock) PFS_MUST_USE;
 
 /* Resolve a point that must be in reach; text NULL: see rule 4. Errors: those of
  * pfs_point_resolve(). */

@@ -124,7 +124,7 @@ struct pfs_node {
     struct pfs_pageserver *pageserver;       /* serves the volume to other machines */
     struct pfs_standby *standby;             /* answers reads until this node has the volume */
     struct pfs_scrubber scrubber;            /* verifies the objects of `remote` */
-    struct pfs_claim *claims;                /* of the requests that are under way (fs/api) */
+    struct pfs_name_lock *name_locks;        /* of the requests that are under way (fs/api) */
     uint32_t page_size;
     bool writes_lost; /* it was taken over from another machine, whose last writes are missing */
 

@@ -120,7 +120,7 @@ void pfs_databases_status(struct pfs_databases *d, json_t *status);
 
 /* --- the Postgres port: none of these blocks -------------------------------------------------- */
 
-/* One client's claim on a database. It keeps the server awake. */
+/* One client's hold on a database. It keeps the server awake. */
 struct pfs_db_route;
 
 /* Find the database of a login role, and have its server woken if it sleeps. Ownership: the caller

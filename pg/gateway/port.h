@@ -15,7 +15,7 @@
 #include "net/tls.h"
 
 /* What the port needs to know of databases. All are called by the port's thread, and none may
- * block. A route is one connection's claim on one database. */
+ * block. A route is one connection's hold on one database. */
 struct pfs_port_servers {
     /* Find the database of a login role, and have its server woken. Errors: PFS_ENOENT, which is
      * answered like a wrong password; PFS_EAGAIN too many servers run; any other: it isn't ready.

@@ -83,7 +83,7 @@ static bool admits(struct hist *x, struct pfs_principal principal, const struct 
                             .volume_dir = pfs_volume_get_dir(x->volume),
                             .frontend = &(struct pfs_frontend){.root = no_root}};
     struct pfs_path text = pfs_path("{'op': %s}", fields);
-    struct pfs_claim claim = {.name = ""};
+    struct pfs_name_lock lock = {.name = ""};
     json_t *request;
     int err;
 
@@ -92,8 +92,8 @@ static bool admits(struct hist *x, struct pfs_principal principal, const struct 
     request = json_loads(text.s, 0, NULL);
     assert_non_null(request);
     row = row ? row : pfs_operation_find(pfs_json_string(request, "op"));
-    err = pfs_principal_admit(&node, &principal, row, request, &claim);
-    pfs_claim_release(&node, &claim);
+    err = pfs_principal_admit(&node, &principal, row, request, &lock);
+    pfs_name_lock_release(&node, &lock);
     json_decref(request);
     assert_true(err == 0 || err == PFS_EACCES);
     return err == 0;

@@ -1,0 +1,20 @@
+/* Locks on branch names, which a request holds from its checks to its end. Threads: any. */
+#ifndef PFS_API_NAME_LOCK_H
+#define PFS_API_NAME_LOCK_H
+
+#include "fs/node/node.h"
+
+/* Lives on the stack of the thread that holds it. */
+struct pfs_name_lock {
+    enum { PFS_LOCK_NAME, PFS_LOCK_ALL_NAMES } kind;
+    const char *name; /* of a branch; "" for the other kinds */
+    struct pfs_name_lock *next;
+};
+
+/* Take a lock, when none of the same kind and name is held, before any other lock. Stopping a
+ * server may take minutes, so the user may give up meanwhile. Errors: PFS_ECANCELED. */
+int pfs_name_lock_acquire(struct pfs_node *node, struct pfs_name_lock *lock) PFS_MUST_USE;
+/* Does nothing if the lock isn't held. */
+void pfs_name_lock_release(struct pfs_node *node, const struct pfs_name_lock *lock);
+
+#endif
