@@ -93,6 +93,18 @@ read -r worker supervisor < <(there 'pagefs status -jV /srv/pg' |
 there "kill -9 $supervisor $worker"
 is_back() { both_run && test "$(began 5440)" != "$before"; }
 ok '... with its supervisor: mount and servers come back' wait_for 180 is_back || give_up
+
+ask 5432 "alter system set max_slot_wal_keep_size = '1GB'"
+quietly ask 5432 'select pg_reload_conf()'
+ok 'a follower gets its unit' there '
+    PGPASSWORD=x pagefs follow postgresql://postgres@127.0.0.1 /srv/beside
+    systemctl enable --now pagefs-follow@srv-beside' || give_up
+unit_follows() {
+    test "$(there 'systemctl show -P MainPID pagefs-follow@srv-beside')" = \
+        "$(there 'cat beside.pagefs/follower' | jq .pid)"
+}
+ok '... which takes over from the first agent' patiently 180 unit_follows || give_up
+
 there 'systemctl poweroff' 2>"$T/.err"
 wait_for 180 ended "$machine"
 like "$(chroot "$root" tail -n1 /var/log/postgresql/postgresql-15-shop.log)" 'is shut down' \
@@ -102,7 +114,15 @@ ok 'at boot, all of it starts' wait_for 180 both_run || give_up
 ok '... also the imported cluster' wait_for 180 ask 5432 'table moved' || give_up
 is "$(ask 5432 'show data_directory')" /srv/main/data '... on its volume'
 ok '... which is watched' wait_for 180 there 'systemctl is-active pagefs-watch@srv-main'
-quietly there 'systemctl disable --now pagefs-watch@srv-main postgresql@15-main
+ask 5432 'create table after_boot ()'
+ok '... and followed again' \
+    patiently 180 there "pagefs psql -V /srv/beside main -Xc 'table after_boot'" || give_up
+ok '... until pagefs unfollow' there 'pagefs unfollow /srv/beside' || give_up
+ok '... which ends the unit' wait_for 180 there \
+    'systemctl is-active pagefs-follow@srv-beside | grep -x inactive'
+is "$(ask 5432 'select count(*) from pg_replication_slots')" 0 '... and drops the slot'
+quietly there 'pagefs umount /srv/beside
+    systemctl disable --now pagefs-follow@srv-beside pagefs-watch@srv-main postgresql@15-main
     rm -r /etc/systemd/system/postgresql@15-main.service.d
     pg_dropcluster --stop 15 main
     systemctl stop srv-main.mount
