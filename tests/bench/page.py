@@ -33,9 +33,9 @@ PLOTTED = {
     "rename": "Small files: rename",
 }
 HEADLINE = {
-    "sustained": "TPC-B for three minutes, with twice as much data as memory",
+    "sustained": "sustained TPC-B, with twice as much data as memory",
     "sustained-slow": "the same on a slow disk (125 MB/s, 3,000 IOPS)",
-    "tpcb-8": "TPC-B for seconds, with all data in memory",
+    "tpcb-8": "a short TPC-B run, with all data in memory",
     "copy": "COPY",
     "cold-scan": "a cold scan",
     "throttled-scan": "a cold scan on a slow disk (125 MB/s)",

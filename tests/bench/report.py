@@ -261,7 +261,7 @@ COMPARISONS = [
     ("Sustained TPC-B on a slow disk", "sustained-slow pagefs", "sustained-slow ext4", ">= 1.5"),
     ("Sustained TPC-B, served", "sustained-served served", "sustained-served standbys", ">= 1.5"),
     ("A follower's replay, beside a standby's", "follow-replay pagefs", "follow-replay ext4", ">= 0.8"),
-    ("  with fewer buffers than data", "follow-replay-evicting pagefs",
+    ("... with fewer buffers than data", "follow-replay-evicting pagefs",
      "follow-replay-evicting ext4", ">= 0.8"),
     ("db create from a warm follower, long after a checkpoint", "follow-warm-late pagefs",
      "follow-warm pagefs", "<= 2"),
