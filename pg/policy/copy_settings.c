@@ -76,7 +76,7 @@ static bool is_for_streaming(const char *setting)
 }
 
 /* WAL with page images is replayed without reading pages. Postgres would prefetch most of them all
- * the same, for the record after each image, and nothing of a new branch is in the kernel's cache. */
+ * the same, for the record after each image, and a new branch isn't in the kernel's cache. */
 static int add_prefetch(struct pfs_pg_settings *s, const struct pfs_pg_cluster *c)
 {
     struct pfs_pg_control control;
