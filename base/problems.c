@@ -158,6 +158,26 @@ bool pfs_problem_exists(struct pfs_problems *list, enum pfs_problem_kind kind, c
     return found;
 }
 
+static bool counts(const struct problem *p, uint64_t now_ns)
+{
+    return p->whose && now_ns - p->since_ns >= p->grace_ns;
+}
+
+bool pfs_problem_counts(struct pfs_problems *list, enum pfs_problem_kind kind)
+{
+    bool found = false;
+
+    if (!list)
+        return false;
+    pthread_mutex_lock(&list->mu);
+    const uint64_t now_ns = pfs_mono_ns();
+
+    for (const struct problem *p = list->all[kind]; p && p < list->all[kind] + EACH_MAX; p++)
+        found |= counts(p, now_ns);
+    pthread_mutex_unlock(&list->mu);
+    return found;
+}
+
 void pfs_problems_each(struct pfs_problems *list, pfs_problem_cb *cb, void *ctx)
 {
     if (!list)
@@ -169,7 +189,7 @@ void pfs_problems_each(struct pfs_problems *list, pfs_problem_cb *cb, void *ctx)
         unsigned count = 0;
 
         for (const struct problem *p = list->all[kind]; p && p < list->all[kind] + EACH_MAX; p++) {
-            if (!p->whose || now_ns - p->since_ns < p->grace_ns)
+            if (!counts(p, now_ns))
                 continue;
             count++;
             if (!oldest || p->since_ns < oldest->since_ns)

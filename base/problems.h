@@ -54,6 +54,8 @@ void pfs_problem_set(struct pfs_problems *list, enum pfs_problem_kind kind, cons
 void pfs_problem_clear(struct pfs_problems *list, enum pfs_problem_kind kind, const void *whose);
 /* Whether it exists, even if it doesn't count yet. whose NULL: any of this kind. */
 bool pfs_problem_exists(struct pfs_problems *list, enum pfs_problem_kind kind, const void *whose);
+/* Whether any problem of this kind has outlasted its grace period. */
+bool pfs_problem_counts(struct pfs_problems *list, enum pfs_problem_kind kind);
 
 /* Call cb for the oldest problem of each kind that has any, with their number. */
 typedef void pfs_problem_cb(void *ctx, enum pfs_problem_kind kind, unsigned count,

@@ -284,12 +284,13 @@ bool pfs_table_is_active(struct pfs_node_table *t)
     return any;
 }
 
-/* If one volume misses a copy, others may. And whoever replaces a disk wants to see the effect. */
+/* If one volume misses a copy, others may. And whoever replaces a disk wants to see the effect.
+ * A volume that is still connecting to its safekeepers is no reason. */
 static void hasten_survey(struct pfs_node_table *t)
 {
     pthread_mutex_lock(&t->mu);
     for (size_t i = 0; i < t->n_entries; i++)
-        if (pfs_problem_exists(t->entries[i]->problems, PFS_PROBLEM_COPIES, NULL))
+        if (pfs_problem_counts(t->entries[i]->problems, PFS_PROBLEM_COPIES))
             t->survey_ns = pfs_min64(t->survey_ns, t->surveyed_ns + RESURVEY_NS);
     pthread_mutex_unlock(&t->mu);
 }

@@ -1,0 +1,33 @@
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "base/problems.h"
+
+static void test_problems__grace_period(void **state)
+{
+    struct pfs_problems *list;
+
+    assert_int_equal(pfs_problems_create(&list), 0);
+    pfs_problem_set(list, PFS_PROBLEM_COPIES, state, UINT64_MAX, "connecting");
+    assert_true(pfs_problem_exists(list, PFS_PROBLEM_COPIES, NULL));
+    assert_false(pfs_problem_counts(list, PFS_PROBLEM_COPIES));
+    pfs_problem_set(list, PFS_PROBLEM_COPIES, state, 0, "its disk is lost");
+    assert_true(pfs_problem_counts(list, PFS_PROBLEM_COPIES));
+    assert_false(pfs_problem_counts(list, PFS_PROBLEM_QUORUM));
+    pfs_problem_clear(list, PFS_PROBLEM_COPIES, state);
+    assert_false(pfs_problem_counts(list, PFS_PROBLEM_COPIES));
+    pfs_problems_destroy(list);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_problems__grace_period),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
