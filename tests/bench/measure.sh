@@ -69,6 +69,7 @@ rounds=${BENCH_ROUNDS:-3}
 . "$here/sustained.sh"
 . "$here/following.sh"
 . "$here/long_history.sh"
+. "$here/many_branches.sh"
 
 on_any_system=" ${postgres_together[*]} ${workloads_together[*]} ${cold_together[*]} "
 together=("${postgres_together[@]}" "${workloads_together[@]}" "${cold_together[@]}"
@@ -76,7 +77,7 @@ together=("${postgres_together[@]}" "${workloads_together[@]}" "${cold_together[
 alone+=("${history_alone[@]}" "${remote_alone[@]}" "${pageserver_alone[@]}" mistakes undo)
 together+=("${sustained_together[@]}")
 on_any_system+='sustained-served '
-alone+=("${volumes_alone[@]}" follow long-history merge-cores)
+alone+=("${volumes_alone[@]}" follow long-history merge-cores branches-many branches-small)
 alone+=(gateway-selects "${databases_alone[@]}")
 # In one round: they take long, and say quantiles or sizes themselves.
 once=" ${history_together[*]} failover history ${sustained_together[*]} "

@@ -43,9 +43,23 @@ HEADLINE = {
 COLOURS = {"pagefs": "#1f6fb5", "ext4": "black", "btrfs": "#c46a00"}
 LEFT, WIDTH, TOP, STEP = 270, 430, 56, 26
 
-# Finds in a page what tables() has made.
-TABLES = re.compile(r"^Machine: (?P<machine>.*)\.\n(\n(\|.*\n)+)+", re.MULTILINE)
-HEADLINE_TABLE = re.compile(r"^\| workload .*\n(\|.*\n)+", re.MULTILINE)
+# The tables of values, each with the prefixes of its rows' names. The longest prefix decides.
+TOPICS = {
+    "sustained load": ["sustained"],
+    "short runs": [""],
+    "copies": ["first-write", "branch-", "db-create", "restore"],
+    "followers": ["follow-"],
+    "mistakes": ["pg-", "undo-"],
+    "safekeepers and S3": ["quorum-", "remote-"],
+    "pageservers": ["pageserver-"],
+    "failover": ["ha-", "failover"],
+    "long histories": ["long-", "merge-"],
+    "many branches": ["branches-"],
+    "many volumes and databases": ["volumes-", "db-", "gateway-"],
+    "requests": ["null-"],
+}
+MACHINE = re.compile(r"^Machine: (.*)\.$", re.MULTILINE)
+TABLE = re.compile(r"^\| ([^|]+) \|.*\n(?:\|.*\n)+", re.MULTILINE)
 
 
 def number(value):
@@ -68,8 +82,24 @@ def tables(rows, comparisons, machine):
     """Markdown. The comparisons are by version of Postgres; the rows are of the first version."""
     yield f"Machine: {machine}.\n"
     yield from comparison_table(comparisons)
-    yield ""
-    yield from row_table(rows, min(comparisons, default=0))
+    # Where CPUs can't be kept awake, the benchmark has no system "awake", and noawake no effect.
+    if not any("awake" in row["median"] for row in rows):
+        rows = [row for row in rows if not row["name"].endswith("-noawake")]
+    for topic in TOPICS:
+        if found := [row for row in rows if topic_of(row["name"]) == topic]:
+            yield ""
+            yield from row_table(found, topic)
+
+
+def topic_of(name):
+    """The table that shows a row."""
+    return max((p, topic) for topic, ps in TOPICS.items() for p in ps if name.startswith(p))[1]
+
+
+def replace_tables(text, new):
+    """Put each table of `new` in place of the one in `text` that has the same first heading."""
+    by_heading = {table[1]: table[0] for table in TABLE.finditer(new)}
+    return TABLE.sub(lambda old: by_heading.get(old[1], old[0]), text)
 
 
 def comparison_table(comparisons):
@@ -86,15 +116,10 @@ def comparison_table(comparisons):
         yield "| " + " | ".join(cells) + " |"
 
 
-def row_table(rows, version):
-    """The values themselves."""
-    yield f"| on Postgres {version} | unit | pagefs | ext4 | others |"
-    yield "|---|---|--:|--:|---|"
-    # Where CPUs can't be kept awake, the benchmark has no system "awake", and noawake no effect.
-    awake = any("awake" in row["median"] for row in rows)
+def row_table(rows, topic):
+    """The values themselves. Empty columns are left out."""
+    lines = [[topic, "unit", "pagefs", "ext4", "others"], ["---", "---", "--:", "--:", "---"]]
     for row in rows:
-        if row["name"].endswith("-noawake") and not awake:
-            continue
         others = sorted(item for item in row["median"].items() if item[0] not in ("pagefs", "ext4"))
         cells = [
             ("... " if row["text"].startswith(" ") else "") + row["text"].strip(),
@@ -102,6 +127,8 @@ def row_table(rows, version):
             *(number(row["median"][s]) if s in row["median"] else "" for s in ("pagefs", "ext4")),
             "; ".join(f"{s} {number(m)}" for s, m in others),
         ]
+        lines.append(cells)
+    for cells in zip(*(column for column in zip(*lines) if any(column[2:]))):
         yield "| " + " | ".join(cells) + " |"
 
 
