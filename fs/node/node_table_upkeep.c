@@ -285,7 +285,7 @@ bool pfs_table_is_active(struct pfs_node_table *t)
 }
 
 /* If one volume misses a copy, others may. And whoever replaces a disk wants to see the effect.
- * A volume that is still connecting to its safekeepers is no reason. */
+ * The grace period excludes volumes that are still connecting to their safekeepers. */
 static void hasten_survey(struct pfs_node_table *t)
 {
     pthread_mutex_lock(&t->mu);
