@@ -15,9 +15,6 @@
 #define DICTIONARY_BYTES_MAX (48 * 1024) /* of a layer; they are in memory with its index */
 #define GIVER                1 /* the block with a new dictionary; a file's first is untypical */
 
-/* Faster than level 1, at which zstd copies the tables of a dictionary for inputs over 8 KiB. */
-#define DICTIONARY_LEVEL 3
-
 /* Blocks of one file that can be sliced. */
 struct stretch {
     struct pfs_block_packer *packer;
@@ -38,8 +35,7 @@ int pfs_block_packer_pack(const struct pfs_block_packer *packer, ZSTD_CCtx *cctx
     if (b->form.sliced && pfs_slices_cut(b->raw, b->raw_len, &slices)) {
         slices.dictionary = b->form.dictionary;
         slices.gives_dictionary = b->form.gives_dictionary;
-        len = pfs_slices_pack(&slices, cctx, packer->dictionaries[slices.dictionary], b->raw,
-                              b->packed, cap);
+        len = pfs_slices_pack(&slices, cctx, &packer->dictionaries, b->raw, b->packed, cap);
     } else {
         len = ZSTD_compressCCtx(cctx, b->packed, cap, b->raw, b->raw_len, PFS_LAYER_ZSTD_LEVEL);
     }
@@ -76,30 +72,31 @@ static int measure(const struct stretch *s, struct pfs_block_form form, uint32_t
 static int try_new_dictionary(const struct stretch *s, uint32_t limit)
 {
     struct pfs_block_packer *p = s->packer;
-    const unsigned number = p->n_dictionaries + 1;
+    struct pfs_dictionaries *all = &p->dictionaries;
+    const unsigned number = all->n + 1;
     struct pfs_packing giver = *s->blocks[GIVER];
     struct pfs_slices slices;
-    uint32_t bytes, len;
+    const struct pfs_slice *first = &slices.slice[0];
+    uint32_t len;
     int err;
 
-    (void)pfs_slices_cut(giver.raw, giver.raw_len, &slices);
-    bytes = slices.slice[0].raw_len;
-    if (number > PFS_LAYER_DICTIONARIES_MAX || p->dictionary_bytes + bytes > DICTIONARY_BYTES_MAX)
+    if (number > PFS_LAYER_DICTIONARIES_MAX)
         return 0;
     giver.form = sliced_with(0);
     err = pfs_block_packer_pack(p, s->cctx, &giver);
     if (err || giver.stored_len == giver.raw_len)
         return err;
-    p->dictionaries[number] = ZSTD_createCDict(giver.raw, bytes, DICTIONARY_LEVEL);
-    if (!p->dictionaries[number])
-        return pfs_fail(PFS_ENOMEM, "out of memory for compressing a layer");
+    if (!pfs_slices_decode(giver.packed, giver.stored_len, &slices) ||
+        all->end[all->n] + first->raw_len > DICTIONARY_BYTES_MAX)
+        return 0;
+    err = pfs_dictionaries_add(all, giver.packed + first->stored_at, first->stored_len);
+    if (err)
+        return pfs_fail(err, "cannot make a dictionary for a layer");
     err = measure(s, sliced_with(number), &len);
     if (err || len >= limit) {
-        ZSTD_freeCDict(p->dictionaries[number]);
+        all->n--;
         return err;
     }
-    p->n_dictionaries = number;
-    p->dictionary_bytes += bytes;
     p->form = sliced_with(number);
     return 0;
 }
@@ -119,7 +116,7 @@ static int choose_form(const struct stretch *s)
     if (err)
         return err;
     best = whole + whole / TOLERATED_PART;
-    for (unsigned number = 0; number <= (is_long ? p->n_dictionaries : 0); number++) {
+    for (unsigned number = 0; number <= (is_long ? p->dictionaries.n : 0); number++) {
         err = measure(s, sliced_with(number), &len);
         if (err)
             return err;
@@ -137,7 +134,7 @@ static int choose_form(const struct stretch *s)
 static int plan_stretch(struct stretch *s)
 {
     struct pfs_block_packer *p = s->packer;
-    const unsigned had = p->n_dictionaries;
+    const unsigned had = p->dictionaries.n;
 
     if (s->ino != p->ino || s->n > p->blocks_left) {
         const int err = choose_form(s);
@@ -149,7 +146,7 @@ static int plan_stretch(struct stretch *s)
     }
     p->blocks_left -= s->n;
     for (unsigned i = 0; i < s->n; i++) {
-        const bool precedes_dictionary = p->n_dictionaries > had && i <= GIVER;
+        const bool precedes_dictionary = p->dictionaries.n > had && i <= GIVER;
 
         s->blocks[i]->form = precedes_dictionary ? sliced_with(0) : p->form;
         s->blocks[i]->form.gives_dictionary = precedes_dictionary && i == GIVER;
@@ -182,6 +179,5 @@ int pfs_block_packer_plan(struct pfs_block_packer *packer, ZSTD_CCtx *cctx,
 
 void pfs_block_packer_release(struct pfs_block_packer *packer)
 {
-    for (unsigned i = 1; i <= packer->n_dictionaries; i++)
-        ZSTD_freeCDict(packer->dictionaries[i]);
+    pfs_dictionaries_release(&packer->dictionaries);
 }

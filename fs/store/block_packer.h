@@ -27,9 +27,7 @@ struct pfs_packing {
 
 /* Begins as zeros. */
 struct pfs_block_packer {
-    ZSTD_CDict *dictionaries[PFS_LAYER_DICTIONARIES_MAX + 1]; /* by number; the first is NULL */
-    unsigned n_dictionaries;
-    uint32_t dictionary_bytes;
+    struct pfs_dictionaries dictionaries;
 
     /* The last choice holds for so many more blocks of this file. */
     struct pfs_block_form form;

@@ -8,8 +8,26 @@
 #define ROW_BYTES  10
 #define SLICE_MIN  4096 /* shorter ones compress badly, and aren't read much faster */
 
+/* The shortest match, as zstd has it for a whole block. For small inputs it allows shorter ones.
+ * A dictionary has many of those by chance, and they cost more space and time than literals. */
+#define MATCH_MIN 6
+
 _Static_assert(PFS_LAYER_BLOCK_TARGET / SLICE_MIN <= PFS_LAYER_SLICES_MAX, "all slices fit");
 _Static_assert(PFS_LAYER_BLOCK_TARGET <= UINT16_MAX, "lengths of slices fit 16 bits");
+
+struct dictionary {
+    const unsigned char *bytes;
+    uint32_t len;
+};
+
+/* Number 0 is the empty one. */
+static struct dictionary dictionary_of(const struct pfs_dictionaries *d, unsigned number)
+{
+    assert(number <= d->n);
+    if (number == 0)
+        return (struct dictionary){0};
+    return (struct dictionary){d->bytes + d->end[number - 1], d->end[number] - d->end[number - 1]};
+}
 
 /* --- writing ---------------------------------------------------------------------------------- */
 
@@ -63,21 +81,29 @@ static void encode_directory(const struct pfs_slices *slices, unsigned char *out
     }
 }
 
-size_t pfs_slices_pack(struct pfs_slices *slices, ZSTD_CCtx *cctx, const ZSTD_CDict *dictionary,
-                       const unsigned char *raw, unsigned char *out, size_t cap)
+/* Set up the context for one frame. None of this can fail after a reset. */
+static void begin_frame(ZSTD_CCtx *cctx, struct dictionary dictionary)
+{
+    (void)ZSTD_CCtx_reset(cctx, ZSTD_reset_session_and_parameters);
+    (void)ZSTD_CCtx_setParameter(cctx, ZSTD_c_compressionLevel, PFS_LAYER_ZSTD_LEVEL);
+    if (dictionary.len == 0)
+        return;
+    (void)ZSTD_CCtx_setParameter(cctx, ZSTD_c_minMatch, MATCH_MIN);
+    (void)ZSTD_CCtx_refPrefix(cctx, dictionary.bytes, dictionary.len);
+}
+
+size_t pfs_slices_pack(struct pfs_slices *slices, ZSTD_CCtx *cctx,
+                       const struct pfs_dictionaries *dictionaries, const unsigned char *raw,
+                       unsigned char *out, size_t cap)
 {
     uint32_t at = HEAD_BYTES + slices->n * ROW_BYTES;
 
     assert(at < cap && cap <= UINT16_MAX);
-    assert(!dictionary == !slices->dictionary);
     for (struct pfs_slice *s = slices->slice; s < slices->slice + slices->n; s++) {
-        const unsigned char *in = raw + s->raw_at;
         size_t len;
 
-        if (dictionary)
-            len = ZSTD_compress_usingCDict(cctx, out + at, cap - at, in, s->raw_len, dictionary);
-        else
-            len = ZSTD_compressCCtx(cctx, out + at, cap - at, in, s->raw_len, PFS_LAYER_ZSTD_LEVEL);
+        begin_frame(cctx, dictionary_of(dictionaries, slices->dictionary));
+        len = ZSTD_compress2(cctx, out + at, cap - at, raw + s->raw_at, s->raw_len);
         if (ZSTD_isError(len))
             return len;
         s->stored_at = at;
@@ -147,22 +173,18 @@ bool pfs_slices_unpack(const struct pfs_slices *slices, unsigned from, unsigned 
 {
     const struct pfs_slice *first = &slices->slice[from], *last = &slices->slice[to - 1];
     unsigned char *table = raw + (last->raw_at + last->raw_len - first->raw_at);
-    const unsigned number = slices->dictionary;
-    const unsigned char *dictionary = NULL;
-    uint32_t dictionary_len = 0, entries = 0;
+    struct dictionary dictionary;
+    uint32_t entries = 0;
 
     assert(from < to && to <= slices->n);
-    if (number > dictionaries->n)
+    if (slices->dictionary > dictionaries->n)
         return false;
-    if (number > 0) {
-        dictionary = dictionaries->bytes + dictionaries->end[number - 1];
-        dictionary_len = dictionaries->end[number] - dictionaries->end[number - 1];
-    }
+    dictionary = dictionary_of(dictionaries, slices->dictionary);
     for (const struct pfs_slice *s = first; s <= last; s++) {
         const uint32_t at = s->raw_at - first->raw_at;
         const size_t len =
             ZSTD_decompress_usingDict(dctx, raw + at, s->raw_len, stored + s->stored_at,
-                                      s->stored_len, dictionary, dictionary_len);
+                                      s->stored_len, dictionary.bytes, dictionary.len);
 
         if (len != s->raw_len || !list_offsets(s, raw, at, table + 4 * entries))
             return false;

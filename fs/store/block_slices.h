@@ -32,10 +32,11 @@ struct pfs_dictionaries {
 /* Find where to cut a raw block. Returns false if it would have only one slice. */
 bool pfs_slices_cut(const unsigned char *raw, uint32_t len, struct pfs_slices *out);
 
-/* Compress a block that was cut, and set what `slices` says about the stored form. dictionary may
- * be NULL. Returns the length, or an error of zstd. */
-size_t pfs_slices_pack(struct pfs_slices *slices, ZSTD_CCtx *cctx, const ZSTD_CDict *dictionary,
-                       const unsigned char *raw, unsigned char *out, size_t cap);
+/* Compress a block that was cut, with the dictionary that `slices` names, and set what it says
+ * about the stored form. Returns the length, or an error of zstd. */
+size_t pfs_slices_pack(struct pfs_slices *slices, ZSTD_CCtx *cctx,
+                       const struct pfs_dictionaries *dictionaries, const unsigned char *raw,
+                       unsigned char *out, size_t cap);
 
 /* Decode the directory of the sliced block at the start of len bytes. Returns false if there is
  * none, or it is invalid. */
