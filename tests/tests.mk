@@ -27,6 +27,8 @@ $(UNIT_BIN) $(SIM_BIN) $(TOOL_BIN): $(OUT)/%: $(OUT)/obj/%.o $(TESTLIB) $(LIB)
 	$(Q)$(LINK) $(WRAPS) -o $@ $(filter %.o $(CSILIB),$^) $(TESTLIB) $(LIB) $(PKG_LIBS) $(TEST_LIBS)
 
 $(filter-out %/sim_cluster,$(SIM_BIN)): $(call obj,$(SIMLIB_SRC))
+$(OUT)/tests/unit/base/test_blocking: private WRAPS = \
+    -Wl,--wrap=clock_gettime,--wrap=nanosleep,--wrap=preadv2
 $(OUT)/tests/unit/serve/test_pageserver_client: private WRAPS = -Wl,--wrap=connect
 $(OUT)/tests/unit/pg/test_pg_sandbox: private WRAPS = -Wl,--wrap=pfs_pg_open_cwd
 $(OUT)/tests/unit/store/test_reserve: private WRAPS = -Wl,--wrap=pfs_reserve_merge_ends
