@@ -7,6 +7,10 @@
 #include "base/blocking.h"
 #include "base/bytes.h"
 
+/* A digest costs the pageserver a read of the page. So those of a whole extent are asked for only
+ * when so many are known, which shows that the extent is in use, and that they last. */
+#define IN_USE_PAGES 4
+
 /* A fetch that uses the disk. Indexes, and the bits of sets of pages, count from `base`. */
 struct fetch {
     const struct pfs_page_source *source;
@@ -196,7 +200,7 @@ static int learn(struct fetch *f, unsigned at, unsigned n, void **memory)
     present = pfs_disk_pages_present(s->disk, branch, &first, n, n > 1) << at;
     if ((f->missing & ~f->known) == 0)
         return 0;
-    if (present & ~f->known && n < s->most) /* then the neighbours won't need a call */
+    if (present & ~f->known && n < s->most && __builtin_popcountll(f->known) >= IN_USE_PAGES)
         present |= pfs_disk_pages_present(s->disk, branch, &f->base, s->most, false);
     err = ask(f, f->missing & ~present & ~empty_pages(f), present & ~f->known, memory);
     if (err == PFS_ECORRUPT && !*memory && present & ~f->missing) /* a neighbour may be damaged */

@@ -3,8 +3,9 @@
  *
  * Invariant: a page from the disk has the length and the checksum that a pageserver has given, in
  * the life of this process, for a version that answers the query. One call asks for the checksums
- * of all copies in an extent, and for the data of the wanted pages that have no copy. A second call
- * is needed only for copies that turn out to be wrong. Threads: any. */
+ * of the wanted pages that have a copy, and for the data of the others. In an extent that is read
+ * often, it asks for the checksums of all copies. A second call is needed only for copies that turn
+ * out to be wrong. Threads: any. */
 #ifndef PFS_SERVE_PAGE_FETCH_H
 #define PFS_SERVE_PAGE_FETCH_H
 

@@ -107,3 +107,46 @@ void pfs_page_index_put(struct pfs_page_index *index, const struct pfs_page_quer
             (*e)->pages[at + i] = digests[i];
     pthread_mutex_unlock(&index->mu);
 }
+
+/* A bit for each page of which the memtable has a version that its digest doesn't account for. */
+static uint64_t replaced_pages(const struct extent *e, const struct pfs_memtable *mt)
+{
+    const struct pfs_key first = pfs_key(PFS_KEY_PAGE, e->ino, e->number * PFS_EXTENT_PAGES);
+    const struct pfs_key last = pfs_key(PFS_KEY_PAGE, e->ino, first.b + PFS_EXTENT_PAGES - 1);
+    const struct pfs_mem_version *v = pfs_memtable_seek(mt, &first, PFS_LSN_MAX);
+    uint64_t replaced = 0;
+
+    for (; v && pfs_key_cmp(&v->key, &last) <= 0; v = pfs_memtable_next(v)) {
+        const uint64_t i = v->key.b - first.b;
+
+        if (v->lsn > e->pages[i].newest_at)
+            replaced |= UINT64_C(1) << i;
+    }
+    return replaced;
+}
+
+/* A digest from before the memtable's start stays behind: its page may have changed in between. */
+static void advance_extent(struct extent *e, const struct pfs_memtable *mt, pfs_lsn end)
+{
+    const uint64_t replaced = replaced_pages(e, mt);
+    const pfs_lsn start = pfs_memtable_start(mt);
+
+    assert(start > 0); /* so unknown digests stay unknown */
+    for (unsigned i = 0; i < PFS_EXTENT_PAGES; i++) {
+        struct pfs_page_digest *d = &e->pages[i];
+
+        if (start <= d->newest_at && d->newest_at < end && !(replaced >> i & 1))
+            d->newest_at = end;
+    }
+}
+
+void pfs_page_index_advance(struct pfs_page_index *index, uint32_t branch,
+                            const struct pfs_memtable *mt, pfs_lsn end)
+{
+    for (unsigned i = 0; i < EXTENTS; i++) {
+        pthread_mutex_lock(&index->mu); /* for one extent at a time, since reads wait for it */
+        if (index->extents[i] && index->extents[i]->branch == branch)
+            advance_extent(index->extents[i], mt, end);
+        pthread_mutex_unlock(&index->mu);
+    }
+}

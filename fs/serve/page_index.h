@@ -7,6 +7,7 @@
 #include <stdbool.h>
 
 #include "fs/serve/page_mac.h"
+#include "fs/store/memtable.h"
 #include "fs/store/version.h"
 
 #define PFS_EXTENT_PAGES 64 /* an extent: so many pages of a file, aligned */
@@ -44,5 +45,9 @@ uint64_t pfs_page_index_get(struct pfs_page_index *index, const struct pfs_page_
 void pfs_page_index_put(struct pfs_page_index *index, const struct pfs_page_query *query,
                         const struct pfs_key *first, uint64_t which,
                         const struct pfs_page_digest *digests);
+/* Record that the versions which a memtable hasn't replaced are still the newest at `end`. It must
+ * have all of the branch's versions from its start to `end`, and they must be committed. */
+void pfs_page_index_advance(struct pfs_page_index *index, uint32_t branch,
+                            const struct pfs_memtable *mt, pfs_lsn end);
 
 #endif

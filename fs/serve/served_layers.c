@@ -30,7 +30,7 @@ static const struct served *of(const struct pfs_layers *layers)
 static int find_page(const struct served *s, const struct pfs_key *key, pfs_lsn lsn,
                      struct pfs_layers_found *f)
 {
-    const pfs_lsn floor = f->floor ? pfs_min64(f->floor, s->base.floor) : s->base.floor;
+    const pfs_lsn floor = s->base.floor;
     const struct pfs_page_query query = {.branch = s->branch,
                                          .era = *s->era,
                                          .lsn = lsn,
@@ -300,6 +300,12 @@ static void pins_changed(struct pfs_layers_server *server)
     pfs_state_lease_changed(&((struct pfs_served *)server)->lease);
 }
 
+static void retiring(struct pfs_layers_server *server, uint32_t branch,
+                     const struct pfs_memtable *mt, pfs_lsn end)
+{
+    pfs_page_index_advance(((struct pfs_served *)server)->source.index, branch, mt, end);
+}
+
 int pfs_served_init(struct pfs_served *served, struct pfs_caller *caller)
 {
     *served = (struct pfs_served){
@@ -319,9 +325,11 @@ int pfs_served_use_disk(struct pfs_served *served, const struct pfs_disk_pages_c
     source->index = pfs_page_index_create();
     err = source->index ? pfs_disk_pages_open(config, &source->disk)
                         : pfs_fail(PFS_ENOMEM, "out of memory");
-    if (!err)
-        served->base.copies = &source->disk->base;
-    return err;
+    if (err)
+        return err;
+    served->base.copies = &source->disk->base;
+    served->base.retiring = retiring;
+    return 0;
 }
 
 void pfs_served_release(struct pfs_served *served)

@@ -9,6 +9,7 @@
 #include <stdatomic.h>
 #include <stdbool.h>
 
+#include "fs/store/memtable.h"
 #include "fs/store/run.h"
 
 /* Immutable. Shared by the source sets that refer to it. */
@@ -26,7 +27,6 @@ struct pfs_layers_found {
     /* The data are the whole page, even if it is a delta: nothing below is needed. */
     bool whole;
     const struct pfs_sweep *sweep; /* set by the caller of find; may be NULL */
-    pfs_lsn floor; /* likewise: the key has no version between this and the layers' floor; or 0 */
     struct pfs_layer_cursor cursor;
     void *memory; /* memory that belongs to it */
 };
@@ -119,6 +119,10 @@ struct pfs_layers_server {
                  struct pfs_layers_state *out);
     /* An older state has been pinned or released here. Never waits. May be NULL. */
     void (*pins_changed)(struct pfs_layers_server *server);
+    /* A writer is about to drop a memtable, which has all of the branch's versions from its start
+     * to `end`. They are committed. Never waits. May be NULL. */
+    void (*retiring)(struct pfs_layers_server *server, uint32_t branch,
+                     const struct pfs_memtable *mt, pfs_lsn end);
     struct pfs_room_source *room;   /* grants room on its disk (room.h); NULL: there is no limit */
     struct pfs_page_copies *copies; /* or NULL */
 };

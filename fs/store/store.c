@@ -99,7 +99,6 @@ static void destroy(struct pfs_store *s)
     free(s->runs);
     free(s->replaced);
     free(s->retired);
-    free(s->last_written);
     free(s->dir);
     free(s->journal_dir);
     free(s->layers_dir);

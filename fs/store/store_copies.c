@@ -9,7 +9,6 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "fs/store/delta.h"
-#include "fs/store/last_written.h"
 #include "fs/store/store_impl.h"
 
 #define RUN_PAGES   16                  /* handed over at once */
@@ -136,27 +135,10 @@ static void copy_pages(struct pfs_store *s, pfs_lsn lsn, bool early)
     s->copied_ns = pfs_mono_ns();
 }
 
-/* Every memtable passes through here before it is retired. */
-static void note_written(struct pfs_store *s, pfs_lsn lsn)
-{
-    struct pfs_source_set *sources;
-
-    if (!s->last_written && has_copies(s) && pfs_store_delta_moves(s))
-        s->last_written = pfs_last_written_create(s->flushed);
-    if (!s->last_written)
-        return;
-    sources = pfs_store_sources(s);
-    for (unsigned i = 0; i < sources->n_memtables; i++)
-        if (pfs_memtable_start(sources->memtables[i]->mt) < lsn)
-            pfs_last_written_note(s->last_written, sources->memtables[i]->mt);
-    pfs_source_set_put(sources);
-}
-
 void pfs_store_copy_pages(struct pfs_store *s, pfs_lsn lsn)
 {
     if (lsn > s->copied) {
         copy_pages(s, lsn, false);
-        note_written(s, lsn);
         s->copied = lsn;
     }
 }

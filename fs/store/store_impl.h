@@ -105,8 +105,6 @@ struct pfs_store {
     pfs_lsn copied;             /* guarded by flush_mu: see pfs_store_copy_pages() */
     pfs_lsn copied_early;       /* guarded by flush_mu: see pfs_store_copy_if_due() */
     uint64_t copied_ns;         /* guarded by flush_mu: when that was */
-    /* Covers every memtable retired since it was created; or NULL. Set under flush_mu. */
-    struct pfs_last_written *_Atomic last_written;
 
     pthread_mutex_t flush_mu;
     pthread_mutex_t manifest_mu;
@@ -205,8 +203,7 @@ struct pfs_walk {
     pfs_lsn lsn;                    /* everything written here up to this is visible */
     unsigned touched;               /* number of layers read */
     uint64_t delta_bytes;           /* of the deltas applied */
-    pfs_lsn served_lsn;   /* ask a pageserver at this LSN instead (see build_page()); or 0 */
-    pfs_lsn served_floor; /* see pfs_layers_found.floor */
+    pfs_lsn served_lsn; /* ask a pageserver at this LSN instead (see build_page()); or 0 */
     /* Go through all ancestors, and ignore copies of what they wrote (store_inherit.c), which lack
      * versions that only the ancestor keeps. */
     bool exact;

@@ -7,7 +7,6 @@
 #include "base/checksum.h"
 #include "fs/store/delta.h"
 #include "fs/store/kept_versions.h"
-#include "fs/store/last_written.h"
 #include "fs/store/read_debt.h"
 #include "fs/store/store_impl.h"
 
@@ -86,7 +85,7 @@ void pfs_walk_begin(struct pfs_walk *w, struct pfs_store *s, pfs_lsn lsn)
     w->store = s;
     w->touched = 0;
     w->delta_bytes = 0;
-    w->served_lsn = w->served_floor = 0;
+    w->served_lsn = 0;
     w->exact = false;
     w->sweep = NULL;
     w->lsn = pfs_store_clamp(s, lsn);
@@ -110,7 +109,6 @@ bool pfs_walk_up(struct pfs_walk *w)
     if (w->sources)
         pfs_source_set_put(w->sources);
     w->store = next;
-    w->served_floor = 0;
     w->sources = next->is_view ? NULL : pfs_store_sources(next);
     return true;
 }
@@ -135,7 +133,6 @@ static int find_here(struct pfs_walk *w, const struct pfs_key *key, pfs_lsn lsn,
             return 0;
     layers = sources->layers;
     lsn = pfs_max64(lsn, w->served_lsn);
-    f->in_layers.floor = w->served_floor;
     err =
         found_in_layers(layers, f, layers->ops->find(layers, key, lsn, &f->in_layers, &w->touched));
     if (err || !w->exact || f->lsn > pfs_store_fork(w->store))
@@ -474,8 +471,6 @@ bool pfs_store_delta_base(struct pfs_store *s, uint64_t ino, uint64_t block, voi
 
     pfs_impatient(true);
     pfs_walk_begin(&walk, s, PFS_LSN_MAX);
-    if (s->last_written) /* read after the sources, so it covers the memtables that they lack */
-        walk.served_floor = pfs_last_written_of(s->last_written, &key);
     usable = find(&walk, &key, PFS_LSN_MAX, &f) == 0 &&
              (f.kind == PFS_KIND_VALUE || f.kind == PFS_KIND_DELTA);
     *version_out = (struct pfs_page_version){

@@ -45,6 +45,25 @@ int pfs_store_ask_server(struct pfs_store *s)
     return 0;
 }
 
+/* Tell the server object about the memtables that retire() will take, oldest first. That takes
+ * milliseconds, so it is done without sources_mu. The caller holds flush_mu, which keeps them. */
+static void announce_retiring(struct pfs_store *s, pfs_lsn end)
+{
+    struct pfs_layers_server *server = s->config.server;
+
+    for (unsigned done = 0; server->retiring; done++) {
+        struct pfs_frozen next = {0};
+
+        pthread_mutex_lock(&s->sources_mu);
+        if (done < s->n_frozen)
+            next = s->frozen[s->n_frozen - 1 - done];
+        pthread_mutex_unlock(&s->sources_mu);
+        if (!next.memtable || next.end > end)
+            return;
+        server->retiring(server, s->config.branch_id, next.memtable->mt, next.end);
+    }
+}
+
 /* Retire the memtables that end at or before `end`, so that new readers don't use them. The caller
  * holds flush_mu and sources_mu. */
 static void retire(struct pfs_store *s, pfs_lsn end)
@@ -65,10 +84,12 @@ static int take_over(struct pfs_store *s, struct pfs_layers_state *state)
     const pfs_lsn end = s->role == PFS_STORE_WRITER
                             ? pfs_min64(state->end, pfs_journal_durable(s->journal))
                             : state->end;
+    const pfs_lsn retire_to = pfs_min64(end, s->copied);
     struct pfs_memtable_ref **retired;
     struct pfs_layers *old;
     int err;
 
+    announce_retiring(s, retire_to);
     pthread_mutex_lock(&s->sources_mu); /* no memtable is frozen meanwhile */
     retired = realloc(s->retired, (s->n_retired + s->n_frozen + 1) * sizeof(*retired));
     if (!retired) {
@@ -79,7 +100,7 @@ static int take_over(struct pfs_store *s, struct pfs_layers_state *state)
     s->retired = retired;
     old = s->served;
     s->served = state->layers;
-    retire(s, pfs_min64(end, s->copied));
+    retire(s, retire_to);
     if (s->role == PFS_STORE_WRITER)
         s->served->floor = s->flushed;
     err = pfs_store_publish(s);

@@ -33,7 +33,7 @@ struct fixture {
     struct pfs_version pages[PAGES];
     unsigned char bytes[PAGES][PAGE];
     bool is_old; /* the pageserver knows no digests */
-    unsigned calls, sent;
+    unsigned calls, sent, digests;
     uint64_t random;
 };
 
@@ -70,6 +70,7 @@ static int answer(struct pfs_caller *caller, uint32_t branch, const struct pfs_c
         if (!chosen || call->to.a >> i & 1) {
             x->sent += v.len > 0;
         } else if (call->to.b >> i & 1) {
+            x->digests++;
             pfs_put32(digest, v.len);
             assert_int_equal(pfs_page_mac_sum(&mac, v.data, v.len, digest + 4), 0);
             v.data = digest;
@@ -120,7 +121,7 @@ static void settle(struct fixture *x)
 {
     assert_int_equal(open_disk(x), 0);
     pfs_disk_pages_review(x->source.disk, PFS_SERVED_DIGESTS);
-    x->calls = x->sent = 0;
+    x->calls = x->sent = x->digests = 0;
 }
 
 static void restart(struct fixture *x)
@@ -186,7 +187,7 @@ static int teardown(void **state)
 
 /* --- tests ------------------------------------------------------------------------------------ */
 
-static void test_page_fetch__a_restart_costs_a_call_for_each_extent(void **state)
+static void test_page_fetch__a_restart_costs_five_calls_for_each_extent(void **state)
 {
     struct fixture *x = *state;
 
@@ -197,8 +198,65 @@ static void test_page_fetch__a_restart_costs_a_call_for_each_extent(void **state
     for (unsigned i = 0; i < PAGES; i++)
         check(x, i * 37 % PAGES, 1);
     assert_int_equal(x->sent, 0);
-    assert_int_equal(x->calls, PAGES / PFS_EXTENT_PAGES);
+    assert_int_equal(x->calls, 5 * PAGES / PFS_EXTENT_PAGES);
+    assert_int_equal(x->digests, PAGES);
     assert_int_equal(x->source.disk->hits, PAGES);
+}
+
+/* As for a reader that follows a branch, or a database that is much larger than the index. */
+static void test_page_fetch__a_lone_read_costs_the_pageserver_one_page(void **state)
+{
+    struct fixture *x = *state;
+
+    check_all(x);
+    settle(x);
+    for (unsigned i = 0; i < PAGES; i++) {
+        x->query.floor = ++x->query.lsn;
+        check(x, i * 37 % PAGES, 1);
+    }
+    assert_int_equal(x->digests + x->sent, PAGES);
+}
+
+/* This machine writes a page to a branch, and drops its memtable. The copy stays as it was. */
+static void write_and_retire(struct fixture *x, uint32_t branch, unsigned block)
+{
+    const struct pfs_entry entry = {.key = x->pages[block].key, .kind = PFS_KIND_VALUE};
+    struct pfs_memtable *mt;
+
+    assert_int_equal(pfs_memtable_create(x->query.lsn, NULL, &mt), 0);
+    assert_int_equal(pfs_memtable_reserve(mt, &entry, 1), 0);
+    change(x, block, PAGE);
+    pfs_memtable_insert(mt, &entry, x->query.lsn);
+    pfs_page_index_advance(x->source.index, branch, mt, x->query.lsn);
+    pfs_memtable_destroy(mt);
+}
+
+static void test_page_fetch__digests_outlive_memtables_without_their_pages(void **state)
+{
+    struct fixture *x = *state;
+
+    check_all(x);
+    settle(x);
+    write_and_retire(x, 1, PFS_EXTENT_PAGES - 1);
+    write_and_retire(x, 1, PFS_EXTENT_PAGES);
+    write_and_retire(x, 1, 5);
+    check_all(x);
+    assert_int_equal(x->digests, 3);
+}
+
+static void test_page_fetch__a_memtable_says_nothing_about_other_writers(void **state)
+{
+    struct fixture *x = *state;
+
+    check_all(x);
+    settle(x);
+    change(x, 9, PAGE);
+    write_and_retire(x, 1, 5);
+    check_all(x);
+    settle(x);
+    write_and_retire(x, 2, 5);
+    check_all(x);
+    assert_int_equal(x->digests, PAGES);
 }
 
 static void test_page_fetch__only_changed_pages_are_sent(void **state)
@@ -343,6 +401,8 @@ static void test_page_fetch__whatever_happens_pages_are_right(void **state)
         check(x, first, 1 + (unsigned)below(x, PFS_EXTENT_PAGES - first % PFS_EXTENT_PAGES));
         if (below(x, 3) == 0)
             change(x, (unsigned)below(x, PAGES), (uint32_t)below(x, 3) * PAGE / 2);
+        if (below(x, 3) == 0)
+            write_and_retire(x, 1, (unsigned)below(x, PAGES));
         if (below(x, 10) == 0)
             tear(x);
         if (below(x, 20) == 0)
@@ -372,7 +432,10 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(test_page_fetch__##name, setup, teardown)
     const struct CMUnitTest tests[] = {
-        TEST(a_restart_costs_a_call_for_each_extent),
+        TEST(a_restart_costs_five_calls_for_each_extent),
+        TEST(a_lone_read_costs_the_pageserver_one_page),
+        TEST(digests_outlive_memtables_without_their_pages),
+        TEST(a_memtable_says_nothing_about_other_writers),
         TEST(only_changed_pages_are_sent),
         TEST(another_history_is_not_mistaken),
         TEST(a_page_with_the_same_xxh3_is_not_mistaken),
