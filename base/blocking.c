@@ -10,11 +10,12 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 
-#define PATIENCE_NS 1000000
-#define NAP_NS      100000
-#define SLOW_READS  4 /* in a row, after which reads stop waiting for a while */
-#define PAUSE_NS    UINT64_C(4000000)
-#define DOUBLINGS   8 /* of that pause, which then lasts a second */
+#define PATIENCE_NS  1000000
+#define NAP_NS       100000
+#define SLOW_READS   4 /* in a row, after which reads don't wait for a while */
+#define PAUSE_MIN_NS 4000000
+#define PAUSE_MAX_NS PFS_NS_PER_S
+#define PAUSE_DECAY  64 /* a read that is in time shortens the next pause by this part */
 
 static _Thread_local pfs_blocking_cb *expected;
 static _Thread_local void *expected_ctx;
@@ -65,24 +66,28 @@ static ssize_t poll_cache(int fd, void *buf, size_t len, off_t off, uint64_t unt
     return n;
 }
 
-/* Wait for the disk unless it has been slow. The pause doubles for as long as that lasts. So a slow
- * disk delays one read a second, and a fast one that stalls for a moment is soon used again. */
+/* Wait for the disk unless it has been slow. Pauses double while that happens often, so a slow disk
+ * delays few reads, and a fast one that stalls for a moment is soon used again. Threads may
+ * overwrite each other's estimates. */
 static ssize_t pread_briefly(int fd, void *buf, size_t len, off_t off)
 {
-    static _Atomic uint64_t slow_reads, paused_until_ns;
+    static _Atomic uint64_t slow_reads, pause_ns, paused_until_ns;
     const uint64_t began_ns = pfs_mono_ns();
 
     if (began_ns >= paused_until_ns) {
         const ssize_t n = poll_cache(fd, buf, len, off, began_ns + PATIENCE_NS);
-        uint64_t in_a_row;
+        const uint64_t last_pause_ns = pause_ns;
 
         if (n >= 0) {
             slow_reads = 0;
+            pause_ns = last_pause_ns - last_pause_ns / PAUSE_DECAY;
             return n;
         }
-        in_a_row = ++slow_reads;
-        if (in_a_row >= SLOW_READS)
-            paused_until_ns = began_ns + (PAUSE_NS << pfs_min64(in_a_row - SLOW_READS, DOUBLINGS));
+        /* Another thread that met the same stall may have begun the pause. */
+        if (++slow_reads >= SLOW_READS && began_ns >= paused_until_ns) {
+            pause_ns = pfs_min64(pfs_max64(2 * last_pause_ns, PAUSE_MIN_NS), PAUSE_MAX_NS);
+            paused_until_ns = began_ns + pause_ns;
+        }
     }
     errno = EAGAIN;
     return -1;

@@ -78,11 +78,25 @@ static void test_blocking__a_slow_disk_delays_one_read_a_second(void **state)
     assert_int_equal(read_for(1000 * MS, FAST_NS), 0);
 }
 
+static void test_blocking__a_disk_that_is_often_slow_delays_few_reads(void **state)
+{
+    const uint64_t began_ns = now_ns;
+    uint64_t all_slept_ns = 0;
+
+    (void)state;
+    for (unsigned i = 0; i < 4000; i++) {
+        read_for(15 * MS, i % 2 ? SLOW_NS : FAST_NS);
+        all_slept_ns += slept_ns;
+    }
+    assert_in_range(all_slept_ns, 1, (now_ns - began_ns) / 50);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_blocking__a_short_stall_costs_few_reads),
         cmocka_unit_test(test_blocking__a_slow_disk_delays_one_read_a_second),
+        cmocka_unit_test(test_blocking__a_disk_that_is_often_slow_delays_few_reads),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
