@@ -281,7 +281,14 @@ static int unless_replaced(int err)
 
 static uint64_t traits(const struct pfs_answerer *a)
 {
-    return PFS_SERVED_DIGESTS | (a->config->encrypted ? PFS_SERVED_ENCRYPTED : 0);
+    struct pfs_problems *problems = pfs_volume_problems(a->config->volume);
+    uint64_t all = PFS_SERVED_DIGESTS;
+
+    if (a->config->encrypted)
+        all |= PFS_SERVED_ENCRYPTED;
+    if (pfs_problem_exists(problems, PFS_PROBLEM_DAMAGE, NULL))
+        all |= PFS_SERVED_DAMAGED;
+    return all;
 }
 
 static int answer(struct pfs_answerer *a, uint32_t branch, const void *data, size_t len)

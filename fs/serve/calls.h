@@ -82,6 +82,7 @@
 /* Bits of the traits of a state. */
 #define PFS_SERVED_DIGESTS   1 /* the pageserver knows PFS_PAGES_CHOSEN */
 #define PFS_SERVED_ENCRYPTED 2 /* the volume is encrypted in object storage */
+#define PFS_SERVED_DAMAGED   4 /* it may be unable to read versions that it has sent before */
 
 /* Bits of a REQUEST's count, which older pageservers ignore. */
 #define PFS_REQUEST_CONFIRMED 1 /* check with a quorum first that you still have the volume */

@@ -5,6 +5,7 @@
 #include "base/backoff.h"
 #include "base/bytes.h"
 #include "fs/serve/read_ahead.h"
+#include "fs/store/delta.h"
 
 #define SCAN_FIRST (UINT32_C(16) << 10) /* bytes that a scan requests first; then more each time */
 #define PAGES_ANY  32                   /* so many pages of any size fit into a message */
@@ -14,6 +15,7 @@ struct served {
     struct pfs_caller *caller;
     struct pfs_read_ahead *pages;
     _Atomic uint32_t *era;
+    const atomic_bool *damaged;
     uint32_t branch;
     pfs_lsn end;
     struct pfs_state_lease *lease;
@@ -30,6 +32,7 @@ static const struct served *of(const struct pfs_layers *layers)
 static int find_page(const struct served *s, const struct pfs_key *key, pfs_lsn lsn,
                      struct pfs_layers_found *f)
 {
+    const bool damaged = *s->damaged; /* read before the era: see note_damage() */
     const pfs_lsn floor = s->base.floor;
     const struct pfs_page_query query = {.branch = s->branch,
                                          .era = *s->era,
@@ -38,6 +41,9 @@ static int find_page(const struct served *s, const struct pfs_key *key, pfs_lsn 
     struct pfs_page_batch *batch;
     int err = pfs_read_ahead_page(s->pages, &query, key, &f->at, &batch);
 
+    /* This machine may have the last good copy. At this depth, no delta is based on it. */
+    if (damaged)
+        f->at.depth = PFS_DELTA_DEPTH_MAX;
     f->whole = true;
     f->memory = batch;
     return err;
@@ -248,6 +254,7 @@ static struct pfs_layers *create(struct pfs_served *server, uint32_t branch, pfs
     s->caller = server->caller;
     s->pages = server->pages;
     s->era = &server->eras[branch % PFS_SERVED_ERAS];
+    s->damaged = &server->damaged;
     s->branch = branch;
     s->end = up_to;
     s->lease = &server->lease;
@@ -256,6 +263,15 @@ static struct pfs_layers *create(struct pfs_served *server, uint32_t branch, pfs
 }
 
 /* --- the server object ------------------------------------------------------------------------ */
+
+/* Damage also ends when its versions are given up, so all that was known about pages ends first. */
+static void note_damage(struct pfs_served *served, bool damaged)
+{
+    if (served->damaged && !damaged)
+        for (unsigned i = 0; i < PFS_SERVED_ERAS; i++)
+            served->eras[i]++;
+    served->damaged = damaged;
+}
 
 static int ask_state(struct pfs_served *served, uint32_t branch, const struct pfs_call *call,
                      struct pfs_layers_state *out)
@@ -273,6 +289,7 @@ static int ask_state(struct pfs_served *served, uint32_t branch, const struct pf
     if (err)
         return err;
     pfs_disk_pages_review(served->source.disk, served_state.traits);
+    note_damage(served, served_state.traits & PFS_SERVED_DAMAGED);
     *out = (struct pfs_layers_state){.layers = create(served, branch, served_state.end),
                                      .end = served_state.end,
                                      .end_prev = served_state.end_prev,

@@ -18,6 +18,7 @@ struct pfs_served {
     struct pfs_page_source source;
     struct pfs_read_ahead *pages;
     _Atomic uint32_t eras[PFS_SERVED_ERAS]; /* of branches; several share a counter */
+    atomic_bool damaged;                    /* PFS_SERVED_DAMAGED, in the latest state */
     struct pfs_state_lease lease;
 };
 /* Borrows the caller. */

@@ -1,7 +1,8 @@
 #!/bin/bash
 # tier: full
-# A served writer goes on using its disk cache without calls when it drops a memtable, but never for
-# a page that has changed. A plain file gets the same operations.
+# A served writer goes on using its disk cache without calls when it drops a memtable. It never does
+# so for a page that has changed, and bases no delta on a version that may be damaged.
+# A plain file gets the same operations.
 # sanitizers: yes
 . "$(dirname "$0")/../lib.sh"
 . "$(dirname "$0")/../quorum.sh"
@@ -20,11 +21,19 @@ is_flushed() {
 }
 drop_memtable() { wait_for 120 is_flushed "$(of_store head_bytes)" || bail 'no flush'; }
 sent() { json_of .pageserver.sent_bytes pagefs status "$v"; }
+same_elsewhere() {
+    local result=0
+    elsewhere reader branch=main,ro,nodiskcache || bail 'no reader'
+    cmp "$T/copy" "$T/reader/file" || result=1
+    umount_vol "$T/reader"
+    return $result
+}
 same() { cmp "$T/copy" "$T/m/file"; }
 
 here || bail "$(<"$T/m.log")"
 head -c 8M /dev/urandom >"$T/copy" && cp "$T/copy" "$T/m/file"
 umount_vol "$T/m"
+same_elsewhere && quietly pagefs gc -V "$v" && layers=("$v"/branches/1/layers/*) || bail 'no layer'
 here && same && umount_vol "$T/m" || bail 'the cache is not filled'
 here && same || bail 'the checksums are not fetched'
 drop_memtable
@@ -32,6 +41,15 @@ drop_memtable
 before=$(sent)
 ok 'a file is read after its mount has dropped memtables' same
 ok '... and its 1,024 checksums are not sent again' test $(($(sent) - before)) -lt 20000
+
+ps_kill && flip "${layers[0]}" 4000000 && ps_start || bail 'no damage'
+fails 1 'Input/output error' 'another machine meets a damaged block' same_elsewhere
+drop_memtable
+dd if="$T/copy" of="$T/m/file" bs=8k conv=notrunc,fsync status=none
+ok '... which is mended by overwriting, though the writer has good copies' same_elsewhere
+ps_kill && flip "${layers[0]}" 4000000 && ps_start || bail 'no repair'
+drop_memtable
+same || bail 'the checksums are not fetched again'
 
 # change SEED: write, truncate and compare at random
 change() {
@@ -49,20 +67,24 @@ for _ in range(400):
         os.pwrite(fd, page, at)
         if truncates:
             os.ftruncate(fd, at + 100)
+# Seven each time, so that the inode's list of 16 truncations overflows after a merge.
+for i in range(7):
+    for fd in files:
+        os.ftruncate(fd, (800 + 7 * int(sys.argv[1]) + i) * 8192)
+        os.ftruncate(fd, 8 << 20)
 END
 }
+quietly pagefs retention -V "$v" -t 0 || bail 'history is kept'
 # Old copies come back, as if the disk had been too slow for the new ones.
 for round in 1 2 3; do
     cp "$T/disk/served/objects" "$T/old"
     ok "round $round: reads among writes and truncations are right" change "$round"
     drop_memtable
-    quietly pagefs gc -V "$v"
+    quietly pagefs gc -V "$v" || bail 'no merge'
     dd if="$T/old" of="$T/disk/served/objects" bs=64k conv=notrunc,sparse status=none
     ok '... and so is the file, with outdated copies' same
 done
 umount_vol "$T/m"
-elsewhere fresh branch=main,nodiskcache
-ok 'another machine reads the same' cmp "$T/copy" "$T/fresh/file"
-umount_vol "$T/fresh"
+ok 'another machine reads the same' same_elsewhere
 umount "$T/disk"
 done_testing
