@@ -43,8 +43,9 @@ profile() {
     {
         printf '| %s | %s |' "$1" "$system"
         awk -F, -v n="$2" '/^[0-9]/ { printf " %.3g |", $1 / n }' "$T/perf.stat"
-        perf script -i "$T/perf.data" -F comm,ip 2>/dev/null | awk '
-            { n[$1 == "swapper" ? "idle" : $1 !~ /pagefs|pfs/ ? "rest" : $NF ~ /^ffff/]++ }
+        # By process, since threads have names of their own.
+        perf script -i "$T/perf.data" -F pid,ip 2>/dev/null | awk -v ours="$(pgrep -d'|' pagefs)" '
+            { n[$1 == 0 ? "idle" : $1 !~ "^(" ours ")$" ? "rest" : $NF ~ /^ffff/]++ }
             END { printf " %d + %d | %d | ",
                 100 * n[0] / NR, 100 * n[1] / NR, 100 * n["idle"] / NR }'
         jq -r --argjson before "$requests_before" --argjson n "$2" <<<"$requests_after" '
