@@ -264,7 +264,8 @@ static struct pfs_layers *create(struct pfs_served *server, uint32_t branch, pfs
 
 /* --- the server object ------------------------------------------------------------------------ */
 
-/* Damage also ends when its versions are given up, so all that was known about pages ends first. */
+/* When damage is no longer reported, a merge may have given its versions up. So forget all digests
+ * before copies serve as bases again. */
 static void note_damage(struct pfs_served *served, bool damaged)
 {
     if (served->damaged && !damaged)
