@@ -42,12 +42,28 @@ before=$(sent)
 ok 'a file is read after its mount has dropped memtables' same
 ok '... and its 1,024 checksums are not sent again' test $(($(sent) - before)) -lt 20000
 
-ps_kill && flip "${layers[0]}" 4000000 && ps_start || bail 'no damage'
+# flip_layer MIB: damage or repair a block in that MiB of the file. The pageserver forgets problems.
+flip_layer() {
+    ps_kill && flip "${layers[0]}" $(($1 * 1048576 + 500000)) && ps_start || bail 'no flip'
+}
+overwrite() {
+    dd if="$T/copy" of="$T/m/file" bs=8k {skip,seek}=$(($1 * 128)) count=128 \
+        conv=notrunc,fsync status=none
+}
+
+flip_layer 1
 fails 1 'Input/output error' 'another machine meets a damaged block' same_elsewhere
 drop_memtable
-dd if="$T/copy" of="$T/m/file" bs=8k conv=notrunc,fsync status=none
+overwrite 1
 ok '... which is mended by overwriting, though the writer has good copies' same_elsewhere
-ps_kill && flip "${layers[0]}" 4000000 && ps_start || bail 'no repair'
+flip_layer 3
+drop_memtable
+overwrite 3
+ok '... also when damage is no longer reported' same_elsewhere
+same && flip_layer 5 && umount_vol "$T/m" && here || bail 'no new mount'
+overwrite 5
+ok '... and by a new mount, if it never was' same_elsewhere
+for mib in 1 3 5; do flip_layer "$mib"; done
 drop_memtable
 same || bail 'the checksums are not fetched again'
 
