@@ -36,8 +36,8 @@ $(OUT)/tests/unit/volume/test_catalog_crash: $(call obj,$(filter tests/sim/simdi
 
 # A simulation again for each fault that it must find: one source is another. Those of takeovers,
 # fail-overs and clusters for those named so, and that of the consensus for the others.
-PLANTS    := $(shell awk '/^[a-z]/ { print $$1 }' tests/sim/plants)
-PLANT_BIN := $(PLANTS:%=$(OUT)/tests/sim/plants/%)
+SIM_PLANTS := $(shell awk '/^[a-z]/ { print $$1 }' tests/sim/plants)
+PLANT_BIN := $(SIM_PLANTS:%=$(OUT)/tests/sim/plants/%)
 TAKEOVERS := $(filter $(OUT)/tests/sim/plants/takeover-%,$(PLANT_BIN))
 FAILOVERS := $(filter $(OUT)/tests/sim/plants/failover-%,$(PLANT_BIN))
 CLUSTERS  := $(filter $(OUT)/tests/sim/plants/cluster-%,$(PLANT_BIN))
@@ -67,7 +67,7 @@ $(FUZZ_BIN): $(OUT)/%: $(OUT)/obj/%.o $(if $(FUZZING),,$(OUT)/obj/tests/fuzz/dri
 	    $(filter %.o $(CSILIB),$^) $(LIB) $(PKG_LIBS)
 
 # ---- tiers -------------------------------------------------------------------------------------
-.PHONY: unit sim fuzz-replay sh check check-full check-integration run-tiers coverage coverage-run
+.PHONY: unit sim fuzz-replay sh sh-programs check check-full check-integration run-tiers coverage coverage-run
 
 # These run no program that is shipped: a model, and programs with planted faults.
 MODEL_TESTS   := $(OUT)/tests/sim/sim_consensus_plants tests/sh/safekeeper/consensus_model.t
@@ -101,7 +101,8 @@ sim: $(call chosen,$(SIM_BIN)) ## simulations with seeds (SEED=n replays one; TI
 fuzz-replay: $(call chosen,$(FUZZ_BIN)) ## the fuzz targets on their stored inputs
 	$(call run_tests,$(FUZZ_BIN))
 
-sh: all $(TOOL_BIN) ## shell tests: real mounts, real Postgres (as root)
+sh-programs: all $(TOOL_BIN)
+sh: sh-programs ## shell tests: real mounts, real Postgres (as root)
 	$(call run_tests,$(SH_TESTS))
 
 # $(call tier,PACKAGES,TIERS): root installs the packages first; for others, tests say what they lack.
@@ -157,11 +158,14 @@ coverage-run: run-tiers
 	@tests/coverage.py $(OUT)/obj
 
 # ---- other ways to run them --------------------------------------------------------------------
-.PHONY: check-models check-uring check-s3-full check-postgres check-kubernetes postgres-samples \
+.PHONY: check-models check-plants check-uring check-s3-full check-postgres check-kubernetes postgres-samples \
     check-old-libraries check-platforms check-san check-san-build check-san-run
 
 check-models: $(MODEL_TESTS) ## Spin's search of the consensus; simulations must find planted faults
 	$(call run_tests,$(MODEL_TESTS))
+
+check-plants: ## each fault of tests/plants must fail its test (as root; PLANTS=words chooses some)
+	+$(Q)$(TEST_ENV) OUT='$(OUT)' python3 -B tests/plants/check.py $(PLANTS)
 
 check-uring: all $(TOOL_BIN) ## some shell tests by FUSE over io_uring, which it switches on meanwhile
 	$(Q)tests/with-uring env $(TEST_ENV) tests/run \
@@ -172,7 +176,6 @@ check-s3-full: all $(TOOL_BIN) ## the tests of object storage on a cluster: 3 di
 	    $(call chosen,$(shell grep -l 'radosgw\.sh' $(SH_TESTS)))
 
 POSTGRES_VERSIONS := 13 14 15 16 17 18 19
-POSTGRES_DIR      := $(BUILD)/postgres
 # Those that a row of docs/guides/postgres-features.md relies on, and the others about pg/, but none
 # that takes long and doesn't depend on the version.
 POSTGRES_TESTS = $(sort $(shell grep -l '^ *\# feature: ' $(SH_TESTS)) $(addprefix tests/sh/*/, \
@@ -182,7 +185,7 @@ POSTGRES_TESTS = $(sort $(shell grep -l '^ *\# feature: ' $(SH_TESTS)) $(addpref
     gateway_roles.t gateway_rules.t follow_ddl.t quick_recovery.t oracle.t lazy_faults.t \
     truncated_map.t)))
 check-postgres: all $(TOOL_BIN) ## the tests of pg/ on each of POSTGRES_VERSIONS, which it fetches
-	$(Q)$(TEST_ENV) tests/each-postgres.sh '$(abspath $(POSTGRES_DIR))' '$(POSTGRES_VERSIONS)' \
+	$(Q)$(TEST_ENV) tests/each-postgres.sh '$(POSTGRES_VERSIONS)' \
 	    tests/run \
 	    $(or $(call chosen,$(POSTGRES_TESTS)),$(error no test of Postgres has $(TESTS) in its name))
 
@@ -237,7 +240,8 @@ lint: ## include order, style, manual pages, shell scripts, static analysis
 	tests/lint/includes.sh
 	tests/lint/style.sh
 	tests/lint/docs.sh
-	@for name in $(PLANTS); do tests/sim/plant.sh $$name >/dev/null || exit; done
+	@for name in $(SIM_PLANTS); do tests/sim/plant.sh $$name >/dev/null || exit; done
+	python3 -B tests/plants/check.py --lint
 	tests/lint/analysis.sh
 
 format: ## lay out the C sources with clang-format 14 (FILES=... for some of them)

@@ -1,14 +1,12 @@
 #!/bin/bash
-# Unpack Debian packages and their dependencies into DIR, which is replaced unless it has them.
-# No code of theirs runs, so any architecture will do. It uses this machine's apt and its
-# configuration, but none of its state.
+# Unpack Debian packages and their dependencies into DIR, which is replaced unless it has their
+# newest versions. No code of theirs runs, so any architecture will do. It uses this machine's apt
+# and its configuration, but none of its state.
 #
 #     tools/debian-tree.sh DIR ARCHITECTURE 'SUITE…' PACKAGE…
-set -eu
+set -euo pipefail
 tree=$(realpath -m "$1") arch=$2 suites=$3
 shift 3
-wanted="$arch $suites $*"
-! grep -qsxF "$wanted" "$tree/.complete" || exit 0
 
 state=$(mktemp -d)
 trap 'rm -r "$state"' EXIT
@@ -26,8 +24,11 @@ done >"$state/sources.list"
 apt=(apt-get -qq -o "Dir::State=$state" -o "Dir::State::status=$state/status" -o "Dir::Cache=$state"
     -o "Dir::Etc::SourceList=$state/sources.list" -o "Dir::Etc::SourceParts=$state/none"
     -o "APT::Architecture=$arch" -o "APT::Architectures=$arch")
+"${apt[@]}" -o Acquire::Languages=none update --error-on=any
+wanted=$("${apt[@]}" install --print-uris --no-install-recommends "$@" | cut -d' ' -f2 | sort)
+test "$wanted" != "$(cat "$tree/.complete" 2>/dev/null)" || exit 0
+
 echo "Unpacking packages of $suites for $arch into $tree"
-"${apt[@]}" update --error-on=any
 "${apt[@]}" install --download-only --no-install-recommends "$@"
 
 rm -rf --one-file-system "$tree"

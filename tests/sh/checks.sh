@@ -18,6 +18,7 @@ fail() {
     tap_failed=$((tap_failed + 1))
     printf 'not ok %d - %s\n' "$tap_count" "$*"
     diag "at ${BASH_SOURCE[-1]} line ${BASH_LINENO[-2]}"
+    test -z "${STOP_AT_FAILURE-}" || kill $$
     return 1
 }
 

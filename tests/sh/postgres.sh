@@ -3,17 +3,22 @@
 
 newest_debians() { printf '%s\n' /usr/lib/postgresql/*/bin | sort -V | tail -n1; }
 
-# Show the installation of PGBIN where Debian would have it, and no other, in the test's own mount
-# namespace. There pagefs finds it, and the user postgres can reach it. A psql before 15 prints
-# only the last result of a query with several statements, so Debian's takes its place.
-show_as_debians() {
-    local shown=$T/postgresql psql
-    psql=$(newest_debians)/psql
-    need_namespace
+# show_only SOURCE DIR: in the test's own mount namespace, DIR has only PGMAJOR, and that is SOURCE.
+show_only() {
+    local shown=$T/shown
     mkdir "$shown" && mount -t tmpfs -o mode=755 tmpfs "$shown" && mkdir "$shown/$PGMAJOR" &&
-        mount --bind "$PGBIN/.." "$shown/$PGMAJOR" &&
-        { pg_since 15 || mount --bind "$psql" "$shown/$PGMAJOR/bin/psql"; } &&
-        mount --move "$shown" /usr/lib/postgresql && rmdir "$shown" &&
+        mount --rbind "$1" "$shown/$PGMAJOR" && mount --move "$shown" "$2" && rmdir "$shown"
+}
+
+# Show the installation of PGBIN where Debian would have it, and no other. There pagefs finds it,
+# and the user postgres can reach it. A psql before 15 prints only the last result of a query with
+# several statements, so Debian's takes its place.
+show_as_debians() {
+    local share=$PGBIN/../../../../share/postgresql/$PGMAJOR # of an unpacked Debian package
+    need_namespace
+    { pg_since 15 || mount --bind "$(newest_debians)/psql" "$PGBIN/psql"; } &&
+        { test ! -d "$share" || show_only "$share" /usr/share/postgresql; } &&
+        show_only "$PGBIN/.." /usr/lib/postgresql &&
         PGBIN=/usr/lib/postgresql/$PGMAJOR/bin
 }
 

@@ -1,0 +1,81 @@
+#!/usr/bin/env python3
+"""Prove that tests can fail: plant each fault of the tables, and expect its test to notice.
+
+    check.py [WORD...]    those with one of the words in their table's, file's or own name
+    check.py --lint       only check that the tables still fit the source
+
+`make check-plants` calls it. A test counts only if it passes without the fault; KNOWN_GOOD=1 takes
+that for granted, after the tests have just run. The result is printed as TAP.
+"""
+
+import os
+import subprocess
+import sys
+import time
+from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
+
+from table import TOP, BadPlant, find_test, read_tables
+from trial import MAKE, Trial, build_goals
+
+
+def lint(plants):
+    names = Counter(plant.name for plant in plants)
+    faults = [f"{name}: {n} plants have this name" for name, n in names.items() if n > 1]
+    for plant in plants:
+        try:
+            find_test(plant.test)
+            plant.planted_source()
+        except (BadPlant, OSError) as error:
+            faults.append(f"tests/plants/{plant.table}.plants: {plant.name}: {error}")
+    print("\n".join(faults) or f"plants: {len(plants)} fit the source")
+    return not faults
+
+
+def fails_anyway(test_and_variables):
+    with Trial() as trial:
+        return trial.first_failure(*test_and_variables)
+
+
+def judge(plant, failure_without):
+    """Whether the plant is caught, and what to say about it."""
+    if failure_without:
+        return False, f"{plant.test} fails without it, too: {failure_without}"
+    began = time.monotonic()
+    try:
+        with Trial(plant.file, plant.planted_source()) as trial:
+            failure = trial.first_failure(plant.test, plant.variables)
+    except BadPlant as error:
+        return False, str(error)
+    if not failure:
+        return False, f"{plant.test} doesn't notice it"
+    return True, f"{plant.test} in {time.monotonic() - began:.0f} s: {failure.removeprefix('not ok ')}"
+
+
+def check(plants):
+    subprocess.run(MAKE[:2] + build_goals(p.test for p in plants), cwd=TOP, check=True)
+    runs = [] if os.environ.get("KNOWN_GOOD") else sorted({(p.test, p.variables) for p in plants})
+    missed = 0
+    print(f"1..{len(plants)}", flush=True)
+    with ThreadPoolExecutor(int(os.environ.get("PLANT_JOBS", os.cpu_count()))) as pool:
+        without = dict(zip(runs, pool.map(fails_anyway, runs)))
+        verdicts = pool.map(lambda p: judge(p, without.get((p.test, p.variables))), plants)
+        for number, (plant, (caught, text)) in enumerate(zip(plants, verdicts), 1):
+            print(f"{'ok' if caught else 'not ok'} {number} - {plant.name}: {text}", flush=True)
+            missed += not caught
+    print(f"{len(plants) - missed} passed, {missed} failed")
+    return not missed
+
+
+def main(words):
+    plants = read_tables()
+    if words == ["--lint"]:
+        return lint(plants)
+    chosen = [p for p in plants if any(w in f"{p.table}/{p.name} {p.file}" for w in words or [""])]
+    if not chosen:
+        raise SystemExit(f"No plant has {' or '.join(words)} in its name.")
+    return check(chosen)
+
+
+if __name__ == "__main__":
+    sys.exit(0 if main(sys.argv[1:]) else 1)
