@@ -1,7 +1,7 @@
 #!/bin/bash
 # A small file is overwritten steadily, with short retention and without `pagefs gc`, in each
-# topology at once: no disk and no store may keep growing. That takes SOAK_MINUTES, but at least 30,
-# since the largest merges come only every few minutes, and each third must see some.
+# topology at once: no disk and no store may keep growing. That takes SOAK_MINUTES, but at least 10.
+# Each third must see some of the largest merges, so a run of less than 30 minutes writes faster.
 #
 # The first third of the time fills the windows. A place has reached its plateau if its peak in the
 # last third exceeds the one before by less than half of what was written meanwhile.
@@ -9,10 +9,10 @@
 need_mounts
 need pagefs-safekeeper pagefs-pageserver
 
-minutes=$((${SOAK_MINUTES:-0} > 30 ? SOAK_MINUTES : 30))
-third=$((minutes * 20)) # seconds
-piece_kib=256           # written each second
-pieces=16
+minutes=$((${SOAK_MINUTES:-30} > 10 ? ${SOAK_MINUTES:-30} : 10))
+third=$((minutes * 20))                                # seconds
+piece_kib=$((minutes < 30 ? 256 * 30 / minutes : 256)) # written each second
+pieces=$((4096 / piece_kib))
 # Garbage stays in object storage for ten minutes, which a short run can't wait for.
 test "$minutes" -ge 60 || export PAGEFS_TEST_GARBAGE_SECONDS=60
 small=memtable=1,flush_journal=1

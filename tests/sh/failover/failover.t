@@ -74,7 +74,7 @@ says 'role\{role="primary"\} 1.*takeovers_total 1' '... metrics' \
 json '.branches[] | select(.name == "main") | [.id > 1, .default, .protect]' '[true,true,true]' \
     '... its branch is main now' pagefs branch list -jV "$v"
 # This takes a minute.
-test -n "${SHORT-}" || ok '... and it stops keeping WAL for late standbys' wait_for 120 holds b \
+ok '... and it stops keeping WAL for late standbys' wait_for 120 holds b \
     "count(*) = 0 from pg_replication_slots where slot_name = 'pagefs_rejoin'"
 
 # ---- switch-overs --------------------------------------------------------------------------------

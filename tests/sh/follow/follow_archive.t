@@ -34,7 +34,7 @@ says "transaction $xid" '... and so does bisect' \
     pagefs bisect --since "${moments[-1]}" 'select count(*) from orders'
 fails 1 'history of the source begins' 'a time before the backup is refused' has_arrived "$early"
 not_ok 'the command is in no copy' grep -rqF "$secret" "$m/data"
-test -n "${SHORT-}" || survives_kills
+survives_kills
 moments_are_exact
 undoes_on_source
 

@@ -89,7 +89,7 @@ is "$(at main "$grants")" "$(sql "$port" "$grants")" '... with owners and grants
 before=$(now)
 sql "$port" 'create role mapped; create foreign data wrapper w;
     create server s foreign data wrapper w; create user mapping for mapped server s'
-for format in '-Fc' '-Z1' $(test -n "${SHORT-}" || echo -Fd -Ft -Fp); do
+for format in '-Fc' '-Z1' -Fd -Ft -Fp; do
     as_app 'insert into orders (n) values (1)'
     as_postgres "$PGBIN/pg_dump" -p "$port" "$format" -f "$T/plain/dump$format" postgres
     ok "a dump of pg_dump $format replaces it" import --replace "$T/plain/dump$format"

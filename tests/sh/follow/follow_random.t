@@ -7,7 +7,7 @@
 . "$(dirname "$0")/../lib.sh"
 . "$(dirname "$0")/../follow.sh"
 need django-admin
-seed=${SEED-${SEED_BASE-1}} steps=${STEPS-$(test -n "${SHORT-}" && echo 2 || echo 8)}
+seed=${SEED-${SEED_BASE-1}} steps=${STEPS-8}
 RANDOM=$seed
 diag "SEED=$seed"
 

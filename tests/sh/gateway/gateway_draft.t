@@ -70,7 +70,7 @@ fails 0 'masked values: public.events.payload \(from public.people.contact\), pu
     s/^nick: .*/nick: = (select id from plans)/"
 outputs "a pattern reads its tenant's tables, and yields to a section" '1|2|own' \
     at "$url" 'select * from tenant_1.users a, tenant_2.users b, tenant_3.users c'
-test -n "${SHORT-}" || fails 0 'before they were masked: public.totals' 'a stale view' \
+fails 0 'before they were masked: public.totals' 'a stale view' \
     mask 's/^nick: .*/nick: = (table public.totals)/'
 fails 0 'masked values: public.events.payload \(from public.people.contact\)$' 'a script, too' \
     pagefs db mask masked - <<<'alter table people drop contact'

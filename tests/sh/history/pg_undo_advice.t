@@ -1,7 +1,6 @@
 #!/bin/bash
 # tier: full
 # The rules of docs/design/mistakes.md for later work, each by the command that a refusal prints.
-# With SHORT=1, the last part is left out.
 . "$(dirname "$0")/../lib.sh"
 . "$(dirname "$0")/spared.sh"
 
@@ -73,8 +72,6 @@ fails 1 'nothing was changed.*--fill' 'two migrations with writes between them' 
     undo "$first" "$second"
 says 'and 2 more' '... are taken back in one transaction' as_advised
 as_if_spared '... and each column has its last values' "$users"
-
-if test -n "${SHORT-}"; then pg_stop "$m/pg" immediate && done_testing; fi
 
 fresh && mistake 'alter table users drop plan; delete from users where id = 7' && first=$xid
 both "update users set email = 'between' where id = 1; insert into users (email) values ('new');

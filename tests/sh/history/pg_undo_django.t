@@ -3,12 +3,12 @@
 # pagefs pg undo of the incidents in forum/incidents.py. A Django project writes before, during and
 # after each, and must then have the data of a twin that never had the mistake, and go on working.
 #
-#     SEED=n replays; INCIDENTS=18, and 4 with SHORT=1
+#     SEED=n replays; INCIDENTS=18
 . "$(dirname "$0")/../lib.sh"
 need /usr/bin/python3 django-admin
 . "$(dirname "$0")/spared.sh"
 
-seed=${SEED:-${SEED_BASE:-1}} count=${INCIDENTS:-$((${SHORT:-0} ? 4 : 18))}
+seed=${SEED:-${SEED_BASE:-1}} count=${INCIDENTS:-18}
 diag "SEED=$seed"
 env PGPORT="$port" PGBIN="$PGBIN" PATH="$PAGEFS_BIN:$PATH" PYTHONPATH="$(dirname "$0")" \
     PYTHONHASHSEED=0 /usr/bin/python3 -B -m forum "$seed" "$count" >"$T/results" 2>"$T/said"

@@ -35,7 +35,6 @@ ok "an undo on the branch's own server, as the table's owner" undo --on "$(on "$
 is "$(count "$port")" 50 '... brings the rows back'
 ok 'pg recover reaches it, too' recover --on "$(on "$port")"
 is "$(count "$port" earlier)" 50 '... with the earlier rows'
-if test -n "${SHORT-}"; then done_testing; fi
 
 sql "$port" 'alter table orders owner to postgres'
 xid=$(sql "$port" 'delete from orders; select txid_current()')

@@ -1,6 +1,6 @@
 #!/bin/bash
 # tier: full
-# pg undo tells a row from another one with its key. With SHORT=1, the last part is left out.
+# pg undo tells a row from another one with its key.
 . "$(dirname "$0")/../lib.sh"
 . "$(dirname "$0")/spared.sh"
 
@@ -26,8 +26,6 @@ fails 1 'counter public.users.visits.*--absolute public.users.visits' 'keep asks
     undo --on-conflict keep
 ok '... and the advice works' as_advised
 is "$(q 'select sum(visits) from users')" 4 '... for a counter'
-
-if test -n "${SHORT-}"; then pg_stop "$m/pg" immediate && done_testing; fi
 
 shop && mistake 'update users set visits = 5' && q 'update users set visits = 9 where id = 1'
 run undo

@@ -1,7 +1,6 @@
 #!/bin/bash
 # tier: full
 # pagefs pg undo of many kinds of migrations, one after another on the same schema, with later work.
-# With SHORT=1, only the first two.
 . "$(dirname "$0")/../lib.sh"
 . "$(dirname "$0")/spared.sh"
 
@@ -15,7 +14,6 @@ n=0
 # taken_back MISTAKE LATER [COMMAND…]
 taken_back() {
     local command=("${@:3}")
-    ((++n <= 2)) || test -z "${SHORT-}" || return 0
     mistake "$1" && both "$2" && state spared >"$T/spared" || bail "$1"
     ok "${1%%$'\n'*}" "${command[@]:-undo}"
     ok '... as if it had not happened' diff <(state postgres) "$T/spared" || reset
@@ -66,9 +64,7 @@ taken_back 'drop schema public cascade; create schema public' ''
 taken_back "drop schema public cascade; create schema public;
     grant all on schema public to app; $schema" "insert into users values (7, 'new')"
 
-if test -z "${SHORT-}"; then
-    mistake 'alter table events drop what' && q 'update events set day = 2 where id = 2'
-    fails 1 'which rows of public.early are new' "a row from another partition isn't new" undo
-fi
+mistake 'alter table events drop what' && q 'update events set day = 2 where id = 2'
+fails 1 'which rows of public.early are new' "a row from another partition isn't new" undo
 pg_stop "$m/pg" immediate
 done_testing

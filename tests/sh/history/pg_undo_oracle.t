@@ -5,14 +5,13 @@
 # rows. Undo must give the oracle's schema and rows, or refuse and change nothing. Every other
 # round has an application's habits, and follows the advice of a refusal.
 #
-#     SEED=n replays; ROUNDS=20, always the same 3 with SHORT=1, and 200 with SOAK=1
+#     SEED=n replays; ROUNDS=20, and 200 with SOAK=1
 . "$(dirname "$0")/../lib.sh"
 need_postgres
 
-: "${SEED_BASE:=${SHORT:+1000}}"
-seed=${SEED:-${SEED_BASE:-$(od -An -N3 -tu4 /dev/urandom | tr -d ' ')}}
+seed=${SEED:-${SEED_BASE:-1000}}
 diag "SEED=$seed"
-rounds=${ROUNDS:-$((${SOAK:-0} ? 200 : ${SHORT:-0} ? 3 : 20))}
+rounds=${ROUNDS:-$((${SOAK:-0} ? 200 : 20))}
 export PAGEFS_VOLUME=$T/v PGDATABASE=postgres
 settings=(fsync=off autovacuum=off client_min_messages=error)
 mkvol "$T/v" && mount_vol "$T/v" "$T/m" -o branch=main && pg_init "$T/m/pg" -N --wal-segsize=1 &&

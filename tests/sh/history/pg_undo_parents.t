@@ -1,7 +1,7 @@
 #!/bin/bash
 # tier: full
 # pg undo gives no restored row to a parent that has merely taken the old one's key, however it got
-# that. With SHORT=1, the last part is left out.
+# that.
 . "$(dirname "$0")/../lib.sh"
 . "$(dirname "$0")/spared.sh"
 
@@ -24,8 +24,6 @@ begin_client 'perform from users where id = 4 for update' "$undo_waits" \
 says 'was replaced.*except for 1 skipped' 'a parent is replaced while the command runs' \
     undo --on-conflict skip
 is "$(buyers)" '2:u2 3:u3 4:u4' '... and those that are only updated get their rows'
-
-if test -n "${SHORT-}"; then pg_stop "$m/pg" immediate && done_testing; fi
 
 shop && mistake 'delete from orders' && q "alter table users alter visits type int8; $replace"
 only_first_is_orphan 'a transaction rewrites the table, and replaces a row'

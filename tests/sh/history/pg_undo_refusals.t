@@ -1,6 +1,6 @@
 #!/bin/bash
 # tier: full
-# Follows the advice that pg undo gives in words. With SHORT=1, the last part is left out.
+# Follows the advice that pg undo gives in words.
 . "$(dirname "$0")/../lib.sh"
 . "$(dirname "$0")/spared.sh"
 
@@ -14,8 +14,6 @@ shop && mistake 'delete from orders' && first=$xid
 PGDATABASE=spared mistake 'create table elsewhere as select 1'
 fails 1 'choose one with --database' 'transactions in two databases' undo "$first"
 then_works --since "before-xid:$first" --database postgres --kind insert,delete
-
-if test -n "${SHORT-}"; then pg_stop "$m/pg" immediate && done_testing; fi
 
 shop && mistake 'drop table orders' && q 'alter table users rename to people'
 fails 1 'leave --batch out' 'a dropped table in batches' undo --batch 1

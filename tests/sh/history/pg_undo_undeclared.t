@@ -1,7 +1,6 @@
 #!/bin/bash
 # tier: full
-# pg undo asks about each value that mentions a key which has belonged to two rows. With SHORT=1,
-# the last part is left out.
+# pg undo asks about each value that mentions a key which has belonged to two rows.
 . "$(dirname "$0")/../lib.sh"
 . "$(dirname "$0")/spared.sh"
 
@@ -26,8 +25,6 @@ fresh && q "$note" && mistake 'update notes set list = null, other = null'
 q "delete from users where id = 3; $newcomer"
 fails 1 unrelated 'a mistake has only updated the reference' undo
 is "$(asked)" list '... and only what comes back counts'
-
-if test -n "${SHORT-}"; then pg_stop "$m/pg" immediate && done_testing; fi
 
 q 'update notes set amount = 4'
 run undo

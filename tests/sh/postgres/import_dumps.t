@@ -65,19 +65,17 @@ dump --clean | sed -E '/^(--|\\.*restrict)/d; s/^SET lock_t.*/SET transaction_ti
     s/$/\r/' | lz4 >"$T/edited"
 fails 0 'looks complete' '--clean, newer, without comments, CRLF, lz4' import "$T/edited"
 arrived postgres
-if test -z "${SHORT-}"; then
-    ok 'a compressed tar' import <(dump -Ft | gzip)
-    arrived
-    ok 'INSERTs and quoted names in UTF-16' \
-        import <(dump -C --clean --inserts --quote-all-identifiers | iconv -fUTF-8 -tUTF-16)
-    arrived
-    PGHOSTADDR=no-address ok "psql's commands, and a variable that leads elsewhere" \
-        import <(echo '\set unused 1' && dump --no-tablespaces)
-    arrived postgres
-    fails 0 'no schema typo to exclude' 'a URL' import --exclude-schema typo \
-        --logical "host=$PGSOCKETS port=$port dbname='it\\'s shop'"
-    arrived
-fi
+ok 'a compressed tar' import <(dump -Ft | gzip)
+arrived
+ok 'INSERTs and quoted names in UTF-16' \
+    import <(dump -C --clean --inserts --quote-all-identifiers | iconv -fUTF-8 -tUTF-16)
+arrived
+PGHOSTADDR=no-address ok "psql's commands, and a variable that leads elsewhere" \
+    import <(echo '\set unused 1' && dump --no-tablespaces)
+arrived postgres
+fails 0 'no schema typo to exclude' 'a URL' import --exclude-schema typo \
+    --logical "host=$PGSOCKETS port=$port dbname='it\\'s shop'"
+arrived
 
 # ---- refusals ------------------------------------------------------------------------------------
 
@@ -130,9 +128,9 @@ unlike "$err" restoring '... is named before the load'
 options+=(--exclude-extension absent)
 fails 0 'left out.*TABLE public.vectors.*of_the_future.*subscription feed' 'omissions are named' \
     import "${options[@]}" "$T/foreign"
-test -n "${SHORT-}" || fails 1 pg_future 'nothing is left out of a transaction' \
+fails 1 pg_future 'nothing is left out of a transaction' \
     import - <<<'BEGIN; CREATE TABLE t (); GRANT pg_future TO app; COMMIT;'
-test -n "${SHORT-}" || fails 1 'COPY public.big.*invalid input' 'an error in a batch counts' \
+fails 1 'COPY public.big.*invalid input' 'an error in a batch counts' \
     import "${options[@]}" <(sed 's/^12999/x/' "$T/foreign")
 start
 outputs 'all rows arrive, in several parts' '13000|84506500|t|2||5MB' ask "select count(*), sum(id),

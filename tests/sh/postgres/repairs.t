@@ -1,7 +1,7 @@
 #!/bin/bash
 # tier: full
 # Wherever a cluster has come from, and whichever limit copies have reached, its owner can repair
-# it. With SHORT=1, each origin meets all limits at once.
+# it.
 . "$(dirname "$0")/../lib.sh"
 . "$(dirname "$0")/../follow.sh"
 need_namespace
@@ -83,6 +83,6 @@ repairs() {
 
 for origin in initdb import dump follower; do
     repairs "$origin" ids quota disk count
-    test -n "${SHORT-}" || for limit in ids quota disk count; do repairs "$origin" "$limit"; done
+    for limit in ids quota disk count; do repairs "$origin" "$limit"; done
 done
 done_testing

@@ -141,40 +141,38 @@ ok 'a copy catches up by itself' wait_for 120 is_over
 stop drained --mode immediate
 has_all drained '... and has stored all'
 
-if test -z "${SHORT-}"; then
-    for fault in redo-{{indexed,claimed,store,drained}:1,skeleton:3,control:{1,2,3,4}}{,:fail}; do
-        mount_with "$fault"
-        name=${fault//:/-}
-        quietly pagefs branch create "$name" --from standby
-        run pagefs pg start "$name" --port "$port" --set pagefs.lazy_redo=always \
-            --set restart_after_crash=off
-        like "$(try_sums)" '^(20000.40000|failed)$' "$fault: no wrong row"
-        run pagefs pg stop "$name"
-        wait_for 120 is_over || bail 'it never ends'
-        has_all "$name" '... and nothing is lost' '20000|40000'
-    done
+for fault in redo-{{indexed,claimed,store,drained}:1,skeleton:3,control:{1,2,3,4}}{,:fail}; do
+    mount_with "$fault"
+    name=${fault//:/-}
+    quietly pagefs branch create "$name" --from standby
+    run pagefs pg start "$name" --port "$port" --set pagefs.lazy_redo=always \
+        --set restart_after_crash=off
+    like "$(try_sums)" '^(20000.40000|failed)$' "$fault: no wrong row"
+    run pagefs pg stop "$name"
+    wait_for 120 is_over || bail 'it never ends'
+    has_all "$name" '... and nothing is lost' '20000|40000'
+done
 
-    mount_with redo-drain:1:fail
-    copy stalled
-    table=$m/branches/stalled/data/$(sql "$port" "select pg_relation_filepath('b')")
-    kill -STOP "$worker" && wait_for 60 stands_still "$worker"
-    for block in {1..80}; do
-        spawn dd if="$table" of=/dev/null bs=8k skip="$block" count=1 iflag=direct
-    done
-    ok "a stalled worker doesn't keep the mount's threads" wait_for 40 gone "$server"
-    kill -CONT "$worker"
-    comes_back stalled
+mount_with redo-drain:1:fail
+copy stalled
+table=$m/branches/stalled/data/$(sql "$port" "select pg_relation_filepath('b')")
+kill -STOP "$worker" && wait_for 60 stands_still "$worker"
+for block in {1..80}; do
+    spawn dd if="$table" of=/dev/null bs=8k skip="$block" count=1 iflag=direct
+done
+ok "a stalled worker doesn't keep the mount's threads" wait_for 40 gone "$server"
+kill -CONT "$worker"
+comes_back stalled
 
-    if test "$VOLUME" = local; then
-        copy full
-        run dd if=/dev/zero of="$T/disk/filler" bs=1M
-        like "$(try_sums)" '^(20100.40000|failed)$' 'a full disk: no wrong row'
-        run pagefs pg stop full
-        rm "$T/disk/filler" && wait_for 120 is_over || bail 'it never ends'
-        has_all full '... and nothing is lost'
-    fi
-    mount_with ''
+if test "$VOLUME" = local; then
+    copy full
+    run dd if=/dev/zero of="$T/disk/filler" bs=1M
+    like "$(try_sums)" '^(20100.40000|failed)$' 'a full disk: no wrong row'
+    run pagefs pg stop full
+    rm "$T/disk/filler" && wait_for 120 is_over || bail 'it never ends'
+    has_all full '... and nothing is lost'
 fi
+mount_with ''
 
 pg_start "$data" "$port" max_prepared_transactions=1
 sql "$port" "begin; update b set n = 3; prepare transaction 'open'"

@@ -1,5 +1,5 @@
 /* A damaged block costs only the page versions that depend on it, before and after merges. Random
- * histories are compared with a model; SEEDS says how many, and with SHORT=1 they are few. */
+ * histories are compared with a model; SEEDS says how many, and without TIER=full they are few. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -37,9 +37,9 @@ struct past {
 
 static bool is_short(void)
 {
-    const char *given = getenv("SHORT");
+    const char *tier = getenv("TIER");
 
-    return given && *given;
+    return !tier || strcmp(tier, "full") != 0;
 }
 
 /* With an odd seed, a third of it is constant, so that blocks are compressed and sliced. */
