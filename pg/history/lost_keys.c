@@ -23,7 +23,6 @@ static int file_error(void)
 int pfs_lost_keys_init(struct pfs_lost_keys *l)
 {
     pfs_buf_init(&l->raw, (size_t)2 * RAW_BYTES);
-    pfs_buf_init(&l->joined, RAW_BYTES);
     l->tables = json_object();
     l->watched = json_array();
     if (!l->tables || !l->watched)
@@ -31,11 +30,19 @@ int pfs_lost_keys_init(struct pfs_lost_keys *l)
     return (l->statements = tmpfile()) ? 0 : file_error();
 }
 
+static void release_base(struct pfs_lost_keys *l)
+{
+    for (size_t i = 0; l->decoded && i < l->versions.n_heaps; i++)
+        pfs_scratch_table_destroy(l->decoded[i]);
+    free(l->decoded);
+    l->decoded = NULL;
+    pfs_row_versions_release(&l->versions);
+}
+
 void pfs_lost_keys_release(struct pfs_lost_keys *l)
 {
-    pfs_row_versions_release(&l->versions);
+    release_base(l);
     pfs_buf_release(&l->raw);
-    pfs_buf_release(&l->joined);
     json_decref(l->tables);
     json_decref(l->watched);
     if (l->statements)
@@ -146,6 +153,19 @@ static bool changes_key(const struct pfs_row_layout *layout, const struct pfs_ro
     return changes;
 }
 
+/* Give the base a row to decode, and append its place to the statement. */
+static int add_place(struct pfs_lost_keys *l, size_t heap, const struct pfs_datum *values)
+{
+    const char *oid = oid_of(l, heap);
+    int err = 0;
+
+    if (!l->decoded[heap])
+        err = pfs_scratch_table_create(l->versions.base, pfs_path("lost_keys_%s", oid).s,
+                                       (uint32_t)strtoul(oid, NULL, 10),
+                                       &l->versions.heaps[heap].layout, &l->decoded[heap]);
+    return err ? err : pfs_scratch_table_add(l->decoded[heap], values, &l->raw);
+}
+
 /* The base gets only the key's columns, since it may be unable to decode newer values of others. */
 static int add_raw(struct pfs_lost_keys *l, const struct pfs_row_step *step, void *key, bool gives)
 {
@@ -173,8 +193,7 @@ static int add_raw(struct pfs_lost_keys *l, const struct pfs_row_step *step, voi
                  (uint16_t)step->base_tid, pfs_pg_xid_with_epoch(step->xid, l->near_xid), kind);
 
     if ((err = pfs_buf_add(&l->raw, head.s, strlen(head.s))) ||
-        (err = pfs_row_add_literal(layout, values, &l->joined, &l->raw)) ||
-        (err = pfs_buf_add(&l->raw, "),", 2)))
+        (err = add_place(l, step->heap, values)) || (err = pfs_buf_add(&l->raw, "),", 2)))
         return err;
     return l->raw.len < RAW_BYTES ? 0 : send_raw(l);
 }
@@ -213,11 +232,13 @@ int pfs_lost_keys_watch(struct pfs_lost_keys *l, struct pfs_pg_side *base)
 {
     int err = pfs_pg_sql_run(base->sql, lost_keys_sql, 0, NULL);
 
-    pfs_row_versions_release(&l->versions);
+    release_base(l);
     l->versions = (struct pfs_row_versions){.base = base, .on_step = on_step, .ctx = l};
     json_array_clear(l->watched);
     for (void *i = json_object_iter(l->tables); i && !err; i = json_object_iter_next(l->tables, i))
         err = watch_table(l, base->sql, json_object_iter_key(i));
+    if (!err && !(l->decoded = calloc(l->versions.n_heaps + 1, sizeof(struct pfs_scratch_table *))))
+        return pfs_fail(PFS_ENOMEM, "out of memory");
     return err ? err : end_statement(l);
 }
 
@@ -226,6 +247,9 @@ int pfs_lost_keys_collect(struct pfs_lost_keys *l)
     struct pfs_pg_session *sql = l->versions.base->sql;
     int err = send_raw(l);
 
+    for (size_t i = 0; i < l->versions.n_heaps && !err; i++)
+        if (l->decoded[i])
+            err = pfs_scratch_table_publish(l->decoded[i]);
     if (!err)
         err = pfs_pg_sql_stream(sql, "select * from pg_temp.lost_keys_decode()");
     while (!err && (err = pfs_pg_sql_next(sql)) == 1) {

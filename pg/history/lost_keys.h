@@ -7,6 +7,7 @@
 #include <stdio.h>
 
 #include "pg/history/row_versions.h"
+#include "pg/history/scratch_table.h"
 
 /* Set the first fields, and leave the rest zeros. */
 struct pfs_lost_keys {
@@ -18,9 +19,10 @@ struct pfs_lost_keys {
     json_t *tables;  /* {oid: {"[1, 2]": [1, 2], ...}}: the numbers of each key's columns */
     json_t *watched; /* the oid of each heap in `versions` */
     struct pfs_row_versions versions;
-    struct pfs_buf raw, joined; /* a statement for the base; a row in it */
-    FILE *statements;           /* each ends with '\0' */
-    size_t n_rows;              /* in the unfinished one */
+    struct pfs_scratch_table **decoded; /* for each heap; NULL until it has a key */
+    struct pfs_buf raw;                 /* a statement for the base */
+    FILE *statements;                   /* each ends with '\0' */
+    size_t n_rows;                      /* in the unfinished one */
 };
 
 /* Release it in any case. */

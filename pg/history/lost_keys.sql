@@ -1,8 +1,9 @@
 -- What lost_keys.c asks of a side. Keys and digests must be those that undo_is_intruder() computes.
 
--- origin: where this side has the row. bytes: a row of the table that has only the key.
+-- origin: where this side has the row. place: where the scratch table lost_keys_OID has a row with
+-- only the key.
 CREATE TEMP TABLE IF NOT EXISTS lost_keys_raw
-    (rel regclass, numbers jsonb, origin tid, xid int8, kind text, bytes bytea);
+    (rel regclass, numbers jsonb, origin tid, xid int8, kind text, place tid);
 
 -- The names of the columns with these numbers.
 CREATE OR REPLACE FUNCTION pg_temp.lost_keys_names(rel oid, numbers jsonb) RETURNS jsonb
@@ -20,23 +21,21 @@ LANGUAGE sql AS $$
     JOIN pg_attribute ON attrelid = rel AND attname = name AND NOT attisdropped
 $$;
 
--- Turn lost_keys_raw into rows for undo_key_events. undo_replay.sql explains byteasend().
+-- Turn lost_keys_raw into rows for undo_key_events.
 CREATE OR REPLACE FUNCTION pg_temp.lost_keys_decode()
 RETURNS TABLE (source text, key text[], digest int8, xid int8, kind text) LANGUAGE plpgsql AS $$
 DECLARE
     k record;
 BEGIN
     FOR k IN SELECT DISTINCT rel, numbers FROM pg_temp.lost_keys_raw LOOP
-        EXECUTE format('CREATE OR REPLACE FUNCTION pg_temp.lost_keys_row_%s(bytea) RETURNS %s
-                        STRICT LANGUAGE internal AS ''byteasend''', k.rel::oid, k.rel);
         RETURN QUERY EXECUTE format($query$
             SELECT concat(r.rel::oid, ' ', r.numbers), ARRAY[%s],
                 (SELECT hashtextextended(concat(ROW(p.*)) COLLATE "C", 0) FROM ONLY %s p
                  WHERE p.ctid = r.origin), r.xid, r.kind
-            FROM (SELECT *, pg_temp.lost_keys_row_%s(bytes) decoded FROM pg_temp.lost_keys_raw
-                  WHERE (rel, numbers) = ($1, $2) OFFSET 0) r $query$,
+            FROM pg_temp.lost_keys_raw r JOIN pg_temp.lost_keys_%s decoded ON decoded.ctid = r.place
+            WHERE (r.rel, r.numbers) = ($1, $2) $query$,
             pg_temp.lost_keys_list(k.rel, pg_temp.lost_keys_names(k.rel, k.numbers),
-                                   'concat((r.decoded).%I) COLLATE "C"'), k.rel, k.rel::oid)
+                                   'concat(decoded.%I) COLLATE "C"'), k.rel, k.rel::oid)
         USING k.rel, k.numbers;
     END LOOP;
     IF FOUND THEN TRUNCATE pg_temp.lost_keys_raw; END IF;

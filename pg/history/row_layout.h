@@ -1,11 +1,16 @@
 /* Splits the bytes of a row into those of its columns, and joins them again. That takes only each
- * column's length and alignment; the values are never interpreted.
+ * column's length and alignment; the values are never interpreted. All formats here are those on
+ * disk, which Postgres documents under "Database Physical Storage", and keeps for pg_upgrade.
  *
  * A value of variable length begins with a header. On a little-endian machine its first byte is:
  *
  *     00000001  a pointer to TOAST, of 18 bytes
  *     xxxxxxx1  the length, with this byte. Such a value isn't aligned
- *     xxxxxx00  the first of four bytes with the length; xxxxxx10 if the value is compressed */
+ *     xxxxxx00  the first of four bytes with the length; xxxxxx10 if the value is compressed
+ *
+ * A compressed value goes on with its plain size (30 bits) and the method (2). After two bytes, a
+ * pointer has four numbers of 32 bits: the plain size with a header; the stored size (30 bits) and
+ * the method; the value's id; and the oid of the TOAST table. */
 #ifndef PFS_PG_HISTORY_ROW_LAYOUT_H
 #define PFS_PG_HISTORY_ROW_LAYOUT_H
 
@@ -14,7 +19,8 @@
 
 #include "base/buf.h"
 
-#define PFS_ROW_COLUMNS_MAX 1600
+#define PFS_ROW_COLUMNS_MAX     1600
+#define PFS_TOAST_POINTER_BYTES 18
 
 struct pfs_datum {
     const unsigned char *bytes; /* with the header; NULL: SQL's NULL */
@@ -22,12 +28,11 @@ struct pfs_datum {
 };
 
 struct pfs_row_layout {
-    uint32_t type; /* the oid of the table's row type */
     unsigned n;
     struct pfs_row_attribute {
         int len; /* -1: variable */
         unsigned align;
-        bool key, dropped, generated;
+        bool key, dropped, generated, toastable;
         struct pfs_datum missing; /* its value in rows that are older than the column */
     } * columns;                  /* by attnum - 1 */
 };
@@ -39,12 +44,31 @@ size_t pfs_row_columns_at(struct pfs_datum row);
 int pfs_row_split(const struct pfs_row_layout *l, struct pfs_datum row,
                   struct pfs_datum *values) PFS_MUST_USE;
 
-/* Replace *out with a composite value as Postgres has it in memory. Errors: PFS_ENOMEM. */
+/* Replace *out with a whole row that every transaction sees. Errors: PFS_ENOMEM. */
 int pfs_row_join(const struct pfs_row_layout *l, const struct pfs_datum *values,
                  struct pfs_buf *out) PFS_MUST_USE;
-/* The same in *scratch, which is then appended to *out as a literal of the type bytea. */
-int pfs_row_add_literal(const struct pfs_row_layout *l, const struct pfs_datum *values,
-                        struct pfs_buf *scratch, struct pfs_buf *out) PFS_MUST_USE;
+
+/* The column that has to go to TOAST next; -1 if the row fits a page, or no column would help. */
+int pfs_row_next_to_toast(const struct pfs_row_layout *l, const struct pfs_datum *values,
+                          size_t page_bytes);
+
+/* Make a page of zeros an empty one. */
+void pfs_row_page_init(unsigned char *page, size_t page_bytes);
+/* Add a row from pfs_row_join(). Returns its place, block << 16 | item; or 0 if there is no room. */
+uint64_t pfs_row_page_add(unsigned char *page, uint32_t block, struct pfs_datum row);
+
+/* The place that Postgres prints as "(block,item)". */
+uint64_t pfs_row_tid_parse(const char *ctid);
+
+/* Fill `pointer` for a value whose content has this id in a TOAST table, and return it. */
+struct pfs_datum pfs_datum_point_to(struct pfs_datum value, uint32_t table, uint32_t id,
+                                    unsigned char pointer[PFS_TOAST_POINTER_BYTES]);
+
+/* Copy the only element of an array of a column's type. The array may be compressed.
+ * Ownership: the caller frees out->bytes, which is set only on success.
+ * Errors:    PFS_ECORRUPT, PFS_ENOMEM. */
+int pfs_datum_copy_element(const struct pfs_row_attribute *column, struct pfs_datum array,
+                           struct pfs_datum *out) PFS_MUST_USE;
 
 /* A value of variable length without its header. */
 struct pfs_datum pfs_datum_content(struct pfs_datum value);

@@ -8,7 +8,6 @@
 
 #include "base/array.h"
 #include "base/bytes.h"
-#include "base/embed.h"
 #include "base/json.h"
 #include "fs/api/api.h"
 #include "fs/client/client.h"
@@ -17,8 +16,7 @@
 #include "pg/files/pg_page_image.h"
 #include "pg/files/pg_row_write.h"
 #include "pg/files/pg_xact_record.h"
-
-PFS_EMBED(row_versions_sql, "pg/history/row_versions.sql");
+#include "pg/history/table_storage.h"
 
 #define MEMORY_MAX_BYTES ((size_t)160 << 20)
 #define HEAPS_MAX        (1 << 14)
@@ -64,53 +62,20 @@ static void from_hex(const char *hex, size_t len_bytes, unsigned char *out)
 
 /* --- tables ----------------------------------------------------------------------------------- */
 
-static int read_column(const json_t *j, struct pfs_row_attribute *c)
-{
-    const char *hex = pfs_json_string(j, "missing");
-    const size_t len = strlen(hex) / 2;
-    unsigned char *bytes;
-
-    c->len = (int)json_integer_value(json_object_get(j, "len"));
-    c->align = (unsigned)pfs_max64(1, pfs_json_uint(j, "align"));
-    c->key = pfs_json_bool(j, "key");
-    c->dropped = pfs_json_bool(j, "dropped");
-    c->generated = pfs_json_bool(j, "generated");
-    if (!len || c->dropped)
-        return 0;
-    if (!(bytes = calloc(1, len + 4)))
-        return no_memory();
-    from_hex(hex, len, bytes);
-    c->missing = (struct pfs_datum){bytes, c->len > 0 ? (size_t)c->len : pfs_pg_uint32(bytes) >> 2};
-    return c->missing.len > len || (c->len < 0 && c->missing.len < 4) ? damaged() : 0;
-}
-
 int pfs_row_versions_watch(struct pfs_row_versions *v, struct pfs_pg_session *sql, uint32_t oid,
                            const struct pfs_xid_set *only)
 {
-    int err = v->n_heaps ? 0 : pfs_pg_sql_run(sql, row_versions_sql, 0, NULL);
+    int err = v->n_heaps ? 0 : pfs_table_storage_equip(sql);
 
-    if (err ||
-        (err = pfs_pg_sql_run(sql, "select pg_temp.stored_layout($1)", 1,
-                              PFS_ARGS(pfs_path("%u", oid).s))) ||
-        (err = pfs_array_grow(&v->heaps, v->n_heaps, 1, sizeof(*v->heaps))))
+    if (v->n_heaps == HEAPS_MAX)
+        return pfs_fail(PFS_ENOTSUP, "the rows of more than %d tables can't be followed",
+                        HEAPS_MAX);
+    if (err || (err = pfs_array_grow(&v->heaps, v->n_heaps, 1, sizeof(*v->heaps))))
         return err;
     struct pfs_row_heap *h = &v->heaps[v->n_heaps++];
 
-    *h = (struct pfs_row_heap){.file = json_loads(pfs_pg_sql_value(sql, 0, 0), 0, NULL),
-                               .only = only};
-    const json_t *columns = json_object_get(h->file, "columns");
-    const size_t n = json_array_size(columns);
-
-    if (!pfs_json_uint(h->file, "segment_blocks") || n > PFS_ROW_COLUMNS_MAX ||
-        pfs_json_uint(h->file, "page_bytes") > PFS_PG_PAGE_BYTES_MAX || v->n_heaps > HEAPS_MAX)
-        return pfs_fail(PFS_ENOTSUP, "the rows of table %u can't be read from the WAL", oid);
-    h->layout.type = (uint32_t)pfs_json_uint(h->file, "type");
-    if (!(h->layout.columns = calloc(n + 1, sizeof(*h->layout.columns))))
-        return no_memory();
-    for (; h->layout.n < n && !err; h->layout.n++)
-        err = read_column(json_array_get(columns, h->layout.n), &h->layout.columns[h->layout.n]);
-    json_object_del(h->file, "columns");
-    return err;
+    *h = (struct pfs_row_heap){.only = only};
+    return pfs_table_storage_load(sql, oid, !v->only_marks_new, &h->file, &h->layout);
 }
 
 /* --- places ----------------------------------------------------------------------------------- */
@@ -400,13 +365,7 @@ static int mark_new(struct pfs_row_versions *v, struct pfs_row_heap *h,
 
 bool pfs_row_versions_is_new(const struct pfs_row_heap *h, const char *ctid, const char *xmin)
 {
-    char *comma;
-
-    if (!ctid || !xmin)
-        return false;
-    const uint64_t block = strtoull(ctid + 1, &comma, 10);
-
-    return held_at(h, block << 16 | strtoull(comma + 1, NULL, 10)) == strtoull(xmin, NULL, 10);
+    return ctid && xmin && held_at(h, pfs_row_tid_parse(ctid)) == strtoull(xmin, NULL, 10);
 }
 
 /* --- reading the WAL -------------------------------------------------------------------------- */
@@ -541,11 +500,8 @@ void pfs_row_versions_release(struct pfs_row_versions *v)
 
         for (size_t i = 0; i < h->n_blocks; i++)
             free(h->blocks[i]);
-        for (unsigned i = 0; i < h->layout.n; i++)
-            free((void *)h->layout.columns[i].missing.bytes);
         free(h->blocks);
-        free(h->layout.columns);
-        json_decref(h->file);
+        pfs_table_storage_release(h->file, &h->layout);
     }
     if (v->files) {
         if (v->files->fd >= 0)

@@ -28,7 +28,7 @@ struct pfs_row_version {
 };
 
 struct pfs_row_heap {
-    json_t *file; /* from row_versions.sql */
+    json_t *file; /* from table_storage.sql */
     struct pfs_row_layout layout;
     const struct pfs_xid_set *only; /* follow only the base's rows with these xmins; NULL: all */
     size_t n_blocks;

@@ -11,6 +11,7 @@
 #include "base/embed.h"
 #include "base/json.h"
 #include "pg/files/pg_heap_page.h"
+#include "pg/history/scratch_table.h"
 #include "pg/history/undo_impl.h"
 
 PFS_EMBED(undo_replay_sql, "pg/history/undo_replay.sql");
@@ -32,8 +33,9 @@ struct row_replay {
     struct pfs_row_versions versions;
     const struct pfs_row_layout *layout;
     size_t n_chunks;
-    struct toast_chunk *chunks; /* sorted */
-    struct pfs_buf statement, joined, chunk, rows[2];
+    struct toast_chunk *chunks;        /* sorted */
+    struct pfs_scratch_table *decoded; /* undo_decoded */
+    struct pfs_buf statement, chunk, rows[2];
     struct pfs_datum values[2][PFS_ROW_COLUMNS_MAX];
     enum counter_kind counters[PFS_ROW_COLUMNS_MAX];
     struct {
@@ -132,7 +134,7 @@ static int add_row(struct row_replay *r, struct pfs_datum *values)
         if (r->layout->columns[i].len < 0 && values[i].bytes && *values[i].bytes == 1)
             err = untoast(r, &values[i], &r->untoasted[i]);
     if (!err)
-        err = pfs_row_add_literal(r->layout, values, &r->joined, &r->statement);
+        err = pfs_scratch_table_add(r->decoded, values, &r->statement);
     return err ? err : add_text(r, ",");
 }
 
@@ -353,10 +355,14 @@ static int replay_all(struct row_replay *r, uint32_t oid,
 
     if (!err && !(err = list_chunks(r)))
         err = pfs_pg_sql_run(r->versions.base->sql, undo_replay_sql, 0, NULL);
+    if (!err)
+        err = pfs_scratch_table_create(r->versions.base, "undo_decoded", oid, r->layout, &r->decoded);
     for (size_t i = 0; i < r->versions.n && !err; i++)
         if (r->versions.all[i].is_first && r->versions.all[i].heap == TABLE_HEAP)
             err = replay(r, i);
-    return err ? err : send_rows(r);
+    if (!err)
+        err = send_rows(r);
+    return err ? err : pfs_scratch_table_publish(r->decoded);
 }
 
 static int find_counters(struct row_replay *r, const struct pfs_pg_table *t)
@@ -425,7 +431,6 @@ static int decode(struct pfs_undo_job *job, const struct pfs_pg_table *t, pfs_pg
 static void for_buffers(struct row_replay *r, void (*work)(struct pfs_buf *))
 {
     work(&r->statement);
-    work(&r->joined);
     work(&r->chunk);
     work(&r->rows[0]);
     work(&r->rows[1]);
@@ -453,6 +458,7 @@ static struct row_replay *create_replay(struct pfs_undo_job *job)
 
 static void destroy_replay(struct row_replay *r)
 {
+    pfs_scratch_table_destroy(r->decoded);
     pfs_row_versions_release(&r->versions);
     for_buffers(r, pfs_buf_release);
     free(r->chunks);

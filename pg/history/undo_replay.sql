@@ -1,15 +1,8 @@
--- Has the earlier side decode the rows that undo_replay.c has put together. byteasend() returns its
--- argument as it is, so with another result type it turns bytes into a row.
+-- Has the earlier side decode the rows that undo_replay.c has put together. They are in undo_decoded,
+-- a scratch table with the columns of the real one; undo_replayed has their places.
 CREATE TEMP TABLE IF NOT EXISTS undo_replayed
-    (undo_id int8, undo_before bytea, undo_after bytea, undo_contested bool);
+    (undo_id int8, undo_before tid, undo_after tid, undo_contested bool);
 TRUNCATE pg_temp.undo_replayed;
-
-CREATE OR REPLACE PROCEDURE pg_temp.undo_make_decoder(rel regclass) LANGUAGE plpgsql AS $$
-BEGIN
-    EXECUTE format('DROP FUNCTION IF EXISTS pg_temp.undo_decode CASCADE;
-        CREATE FUNCTION pg_temp.undo_decode(bytea) RETURNS %s
-        STRICT LANGUAGE internal AS ''byteasend''', rel);
-END $$;
 
 -- Returns a query for the changes: whether each is contested, has a row before, has one after, and
 -- whether that one was inserted; then the columns of both. A row whose key has changed is removed
@@ -18,23 +11,27 @@ END $$;
 CREATE OR REPLACE FUNCTION pg_temp.undo_replayed_query(rel regclass, condition text) RETURNS text
 LANGUAGE plpgsql AS $$
 DECLARE
-    key text := (SELECT 'ROW(' || string_agg(format('(r).%I', attname), ', ' ORDER BY attnum) || ')'
+    key text := (SELECT string_agg(format('r.%I', attname), ', ' ORDER BY attnum)
         FROM pg_constraint JOIN pg_attribute ON attrelid = rel AND attnum = ANY (conkey)
         WHERE conrelid = rel AND contype = 'p');
 BEGIN
-    CALL pg_temp.undo_make_decoder(rel);
     IF condition IS NOT NULL THEN
-        condition := format(E'DELETE FROM pg_temp.undo_replayed WHERE
-            NOT EXISTS (SELECT FROM (SELECT r.* FROM unnest(ARRAY[undo_before, undo_after]) v(b),
-                pg_temp.undo_decode(v.b) r WHERE v.b IS NOT NULL) %I WHERE (%s\n))',
+        condition := format(E'WITH undo_chosen AS MATERIALIZED (
+                SELECT ctid FROM pg_temp.undo_decoded undo_row
+                WHERE EXISTS (SELECT FROM (SELECT undo_row.*) %I WHERE (%s\n)))
+            DELETE FROM pg_temp.undo_replayed
+            WHERE NOT EXISTS (SELECT FROM undo_chosen c WHERE c.ctid = undo_before) AND
+                NOT EXISTS (SELECT FROM undo_chosen c WHERE c.ctid = undo_after)',
             (SELECT relname FROM pg_class WHERE oid = rel), condition);
         SET LOCAL search_path = public;
         EXECUTE condition;
     END IF;
     RETURN format($query$
         WITH keyed AS MATERIALIZED (SELECT *,
-            (SELECT concat(%1$s) FROM (SELECT pg_temp.undo_decode(before) r) d) COLLATE "C" old_key,
-            (SELECT concat(%1$s) FROM (SELECT pg_temp.undo_decode(after) r) d) COLLATE "C" new_key
+            concat((SELECT ROW(%1$s) FROM pg_temp.undo_decoded r WHERE r.ctid = u.before))
+                COLLATE "C" old_key,
+            concat((SELECT ROW(%1$s) FROM pg_temp.undo_decoded r WHERE r.ctid = u.after))
+                COLLATE "C" new_key
             FROM pg_temp.undo_replayed u(id, before, after, contested)),
         pairs AS (
             SELECT id, before, after, contested, false is_new FROM keyed WHERE old_key = new_key
@@ -46,11 +43,11 @@ BEGIN
             FULL JOIN (SELECT *, row_number() OVER (PARTITION BY new_key ORDER BY id) k FROM keyed
                        WHERE after IS NOT NULL AND old_key <> new_key) b
             ON (a.old_key, a.k) = (b.new_key, b.k))
-        SELECT contested, was, stays, is_new, (a).*, (b).*
-        FROM (SELECT contested, before IS NOT NULL was, after IS NOT NULL stays, is_new,
-                  pg_temp.undo_decode(before) a, pg_temp.undo_decode(after) b
-              FROM pairs ORDER BY contested, id, was) p
-        WHERE contested OR concat(a) <> concat(b) COLLATE "C" $query$, coalesce(key, 'r'));
+        SELECT p.contested, p.before IS NOT NULL, p.after IS NOT NULL, p.is_new, a.*, b.*
+        FROM pairs p LEFT JOIN pg_temp.undo_decoded a ON a.ctid = p.before
+            LEFT JOIN pg_temp.undo_decoded b ON b.ctid = p.after
+        WHERE p.contested OR concat(a.*) <> concat(b.*) COLLATE "C"
+        ORDER BY p.contested, p.id, p.before IS NOT NULL $query$, coalesce(key, 'r.*'));
 END $$;
 
 -- Make the view of undo_spared.c. An entry of undo_replayed is either a row, or only the place of
@@ -72,7 +69,7 @@ BEGIN
         WHERE attrelid = rel AND attnum > 0 AND NOT attisdropped ORDER BY attnum
     LOOP
         IF (newest > c.last_id) IS NOT TRUE OR c.expression IS NULL THEN
-            fields := fields || format('(r).%I', c.attname);
+            fields := fields || format('r.%I', c.attname);
             CONTINUE;
         ELSIF NOT c.is_constant THEN
             RETURN NULL;
@@ -80,17 +77,15 @@ BEGIN
             questions := questions ||
                 format(E'CALL pg_temp.undo_need_fill(%L, %L);\n', rel, c.attname);
         END IF;
-        fields := fields || format('CASE WHEN undo_id > %s THEN (%s)::%s ELSE (r).%I END',
+        fields := fields || format('CASE WHEN u.undo_id > %s THEN (%s)::%s ELSE r.%I END',
                                    c.last_id, c.expression, c.type, c.attname);
     END LOOP;
-    CALL pg_temp.undo_make_decoder(rel);
     EXECUTE format('CREATE TEMP VIEW undo_spared AS
         SELECT * FROM ONLY %s t WHERE NOT EXISTS (
             SELECT FROM pg_temp.undo_replayed WHERE undo_before IS NULL AND
                 t.ctid = concat(ROW(undo_id >> 16, undo_id & 65535))::tid)
         UNION ALL
-        SELECT %s FROM (SELECT undo_id, pg_temp.undo_decode(undo_before) r
-                        FROM pg_temp.undo_replayed WHERE undo_before IS NOT NULL) d',
+        SELECT %s FROM pg_temp.undo_replayed u JOIN pg_temp.undo_decoded r ON r.ctid = u.undo_before',
         rel, array_to_string(fields, ', '));
     RETURN questions;
 END $$;

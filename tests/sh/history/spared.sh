@@ -38,6 +38,7 @@ begin_client() {
 }
 undo_waits="exists (select from pg_locks where not granted and locktype <> 'extend')"
 
-mkvol "$V" && mount_vol "$V" "$m" -o branch=main && pg_init "$m/pg" -N --wal-segsize=1 &&
+mkvol "$V" && mount_vol "$V" "$m" -o branch=main &&
+    pg_init "$m/pg" -N --wal-segsize=1 "${initdb_options[@]}" &&
     pg_start "$m/pg" "$port" fsync=off autovacuum=off client_min_messages=warning &&
     q 'create database spared' || bail 'no server'

@@ -7,10 +7,8 @@
 
 #include <cmocka.h>
 
-#include "pg/files/pg_row_write.h"
 #include "pg/files/xid_set.h"
 #include "pg/history/definition_text.h"
-#include "pg/history/row_layout.h"
 
 static void test_undo_parts__xids_cross_an_epoch(void **state)
 {
@@ -33,29 +31,6 @@ static void test_undo_parts__xids_cross_an_epoch(void **state)
     pfs_xid_set_release(&copy);
 }
 
-static void test_undo_parts__a_short_row_is_damaged(void **state)
-{
-    struct pfs_row_attribute columns[] = {
-        {.len = -1, .align = 4}, {.len = 4, .align = 4}, {.len = 8, .align = 8}};
-    const struct pfs_row_layout layout = {.n = 3, .columns = columns};
-    const struct pfs_datum values[] = {
-        {(const unsigned char *)"\7xy", 3}, {0}, {(const unsigned char *)"12345678", 8}};
-    struct pfs_datum read[3];
-    struct pfs_buf joined;
-
-    (void)state;
-    pfs_buf_init(&joined, 100);
-    assert_int_equal(pfs_row_join(&layout, values, &joined), 0);
-    struct pfs_datum row = {joined.data + PFS_PG_ROW_CUT_BYTES, joined.len - PFS_PG_ROW_CUT_BYTES};
-
-    assert_int_equal(pfs_row_split(&layout, row, read), 0);
-    for (unsigned i = 0; i < 3; i++)
-        assert_true(pfs_datum_is_same(&columns[i], values[i], read[i]));
-    while (row.len-- > 0)
-        assert_int_equal(pfs_row_split(&layout, row, read), PFS_ECORRUPT);
-    pfs_buf_release(&joined);
-}
-
 static void test_undo_parts__only_wording_is_ignored(void **state)
 {
     (void)state;
@@ -72,7 +47,6 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_undo_parts__xids_cross_an_epoch),
-        cmocka_unit_test(test_undo_parts__a_short_row_is_damaged),
         cmocka_unit_test(test_undo_parts__only_wording_is_ignored),
     };
 

@@ -1,0 +1,21 @@
+/* Asks a side where a table's rows are, and how their columns are stored. */
+#ifndef PFS_PG_HISTORY_TABLE_STORAGE_H
+#define PFS_PG_HISTORY_TABLE_STORAGE_H
+
+#include <jansson.h>
+
+#include "pg/cluster/sql.h"
+#include "pg/history/row_layout.h"
+
+/* Define the functions of table_storage.sql, which the others here need in the session. */
+int pfs_table_storage_equip(struct pfs_pg_session *sql) PFS_MUST_USE;
+
+/* Set *file to what stored_layout() says of a table, and fill in its layout. with_missing: also the
+ * values of columns in the rows that are older than they; the side then writes a checkpoint.
+ * Ownership: the caller releases both, also after an error.
+ * Errors:    PFS_ENOTSUP it is no heap; PFS_ECORRUPT; those of the session. */
+int pfs_table_storage_load(struct pfs_pg_session *sql, uint32_t oid, bool with_missing,
+                           json_t **file, struct pfs_row_layout *layout) PFS_MUST_USE;
+void pfs_table_storage_release(json_t *file, struct pfs_row_layout *layout);
+
+#endif
