@@ -17,8 +17,8 @@
 #include "fs/mount/fuse_wire.h"
 #include "fs/store/stats_json.h"
 #include "fs/tree/named_files.h"
+#include "pg/files/data_page.h"
 #include "pg/files/pgfiles.h"
-#include "pg/redo/data_page.h"
 #include "pg/redo/lazy_recovery.h"
 #include "pg/redo/summary_cache.h"
 #include "pg/redo/summary_task.h"
@@ -219,16 +219,31 @@ static int claim(const struct pfs_open_handle *open, pid_t server)
     return put(t, err);
 }
 
+static int check_unused(const struct pfs_open_handle *open)
+{
+    const struct pfs_redo_token *t = open->token;
+
+    return t && t->recovery && !pfs_lazy_recovery_has_redone(t->recovery) ? 0 : PFS_ENOTSUP;
+}
+
+static int check_over(uint32_t branch)
+{
+    struct pfs_redo_token *t = get(branch);
+
+    return t ? put(t, PFS_EBUSY) : 0;
+}
+
 bool pfs_redo_ioctl(fuse_req_t req, fuse_ino_t nodeid, uint64_t fh, unsigned cmd, const void *in,
                     size_t in_size)
 {
     const bool asks = cmd == PFS_IOCTL_REDO_ASK && in_size == sizeof(struct pfs_redo_wish);
+    const bool looks = cmd == PFS_IOCTL_REDO_WAS_CLAIMED || cmd == PFS_IOCTL_REDO_IS_UNUSED ||
+                       cmd == PFS_IOCTL_REDO_IS_OVER;
     struct pfs_open_handle *open;
     struct pfs_redo_wish wish;
     int err;
 
-    if (!pfs_st_ino_branch(nodeid) ||
-        (!asks && cmd != PFS_IOCTL_REDO_CLAIM && cmd != PFS_IOCTL_REDO_WAS_CLAIMED))
+    if (!pfs_st_ino_branch(nodeid) || (!asks && !looks && cmd != PFS_IOCTL_REDO_CLAIM))
         return false;
     if (!(open = pfs_handles_get(req, fh)))
         return true;
@@ -237,6 +252,10 @@ bool pfs_redo_ioctl(fuse_req_t req, fuse_ino_t nodeid, uint64_t fh, unsigned cmd
         err = ask(req, open, fh, memcpy(&wish, in, sizeof(wish)));
     else if (cmd == PFS_IOCTL_REDO_CLAIM)
         err = claim(open, fuse_req_ctx(req)->pid);
+    else if (cmd == PFS_IOCTL_REDO_IS_UNUSED)
+        err = check_unused(open);
+    else if (cmd == PFS_IOCTL_REDO_IS_OVER)
+        err = check_over(pfs_st_ino_branch(nodeid));
     else
         err = open->token && open->token->was_claimed ? 0 : PFS_ENOTSUP;
     if (err)

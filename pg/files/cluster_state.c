@@ -272,6 +272,19 @@ int pfs_pg_wal_end_in(struct pfs_tree *tree, uint64_t data, uint64_t system_id, 
     return err == PFS_ENOENT ? 0 : err;
 }
 
+int pfs_pg_wal_read_in(struct pfs_tree *tree, uint64_t data, uint32_t block_bytes,
+                       pfs_pg_record_cb *cb, void *ctx)
+{
+    const struct pfs_pg_lifetime of = {.data = data};
+    struct pfs_pg_cluster_state s = {.of = &of, .tree = tree};
+    int err = look(&s);
+
+    if (!err && s.exists && s.block_bytes == block_bytes)
+        err = pfs_pg_wal_read(&s.wal, s.control.redo, cb, ctx);
+    close_segment(&s);
+    return err;
+}
+
 int pfs_pg_cluster_state_follows(struct pfs_pg_cluster_state *s, bool *follows,
                                  struct pfs_follow_mark *mark)
 {

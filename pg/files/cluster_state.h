@@ -48,6 +48,11 @@ int pfs_pg_cluster_state_check_version(const struct pfs_pg_cluster_state *s) PFS
 int pfs_pg_wal_end_in(struct pfs_tree *tree, uint64_t data, uint64_t system_id, pfs_lsn *end,
                       uint32_t *timeline) PFS_MUST_USE;
 
+/* pfs_pg_wal_read() for the WAL that the recovery of the cluster in a tree's directory would
+ * replay, if it has any, and pages of this size. */
+int pfs_pg_wal_read_in(struct pfs_tree *tree, uint64_t data, uint32_t block_bytes,
+                       pfs_pg_record_cb *cb, void *ctx) PFS_MUST_USE;
+
 /* Find the inode of the segment that has this LSN. Errors: PFS_ENOENT. */
 int pfs_pg_cluster_state_segment(struct pfs_pg_cluster_state *s, pfs_lsn lsn,
                                  uint64_t *ino) PFS_MUST_USE;

@@ -12,8 +12,10 @@
 #include "fs/tree/named_files.h"
 #include "fs/tree/stand_ins.h"
 #include "pg/files/cluster_state.h"
+#include "pg/files/data_page.h"
 #include "pg/files/divergence.h"
 #include "pg/files/exclusive_backup.h"
+#include "pg/files/map_repair.h"
 #include "pg/files/pg_control.h"
 #include "pg/files/pg_segments.h"
 #include "pg/files/pgfiles.h"
@@ -321,11 +323,25 @@ static int remove_file(struct pfs_tree *tree, const struct cluster *c, const cha
     return err == PFS_ENOENT ? 0 : err;
 }
 
+/* Most recoveries need no repair, so the others are left to report that it is missing. */
+static void repair_maps(struct pfs_tree *tree, const struct cluster *c)
+{
+    struct pfs_map_repair repair = {0};
+
+    if (pfs_pg_wal_read_in(tree, c->data, PFS_REDO_PAGE, pfs_map_repair_note_record, &repair) ||
+        pfs_map_repair_in_tree(&repair, tree, c->data, c->renewed, c->ctx))
+        pfs_log_warn("tree", "a cluster's visibility maps can't be prepared for its recovery: %s",
+                     pfs_err_message());
+    pfs_map_repair_release(&repair);
+}
+
 static int prepare(struct pfs_tree *tree, const struct cluster *c, const struct pfs_rewind *r)
 {
     const bool changes_wal = c->wal && c->renewed;
     int err = changes_wal ? add_histories(tree, c, r->timeline) : 0;
 
+    if (!err && changes_wal)
+        repair_maps(tree, c);
     if (!err && changes_wal)
         err = mark_archived(tree, c, r->before);
     if (!err && changes_wal && r->each_fork && pfs_pg_has_diverged(tree, c->data, c->system, r))

@@ -13,6 +13,7 @@
  *   knows that it is taken;
  * - marking the existing WAL as archived, unless it was still to be archived: the archive already
  *   has these files, or others by the same names, and might refuse them;
+ * - the pages of visibility maps that this kind of recovery would miss (map_repair.h);
  * - if the cluster has diverged from the one it replaces, a script for that (divergence.h).
  *
  * Not prepared are standbys, which follow their primary; clusters that are being recovered, and

@@ -11,9 +11,9 @@
 #include "base/interrupt.h"
 #include "base/notice.h"
 #include "pg/cluster/owner.h"
+#include "pg/files/data_page.h"
 #include "pg/history/side.h"
 #include "pg/policy/lazy_start.h"
-#include "pg/redo/data_page.h"
 
 enum { LAZY, PLAIN, WAYS };
 

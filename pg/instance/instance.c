@@ -1,9 +1,13 @@
 #include "pg/instance/instance.h"
 
+#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "base/beneath.h"
+#include "base/bytes.h"
+#include "base/notice.h"
 #include "pg/cluster/isolation.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/pending_timeline.h"
@@ -154,10 +158,11 @@ int pfs_pg_instance_prepare(struct pfs_pg_instance *i)
 
 static int add_buffers(struct pfs_pg_instance *i)
 {
+    i->budget_bytes = pfs_max64(i->budget_bytes, i->recovery_bytes);
     if (i->cluster->sandbox.is_token)
         i->recovery_bytes = 0;
     else
-        i->recovery_bytes = pfs_pg_recovery_prepare(i->cluster, i->recovery_bytes, i->interrupted);
+        i->recovery_bytes = pfs_pg_recovery_prepare(i->cluster, i->budget_bytes, i->interrupted);
     return pfs_pg_settings_add(&i->settings, "shared_buffers=%uMB",
                                (unsigned)((PFS_PG_SMALL_BUFFERS + i->recovery_bytes) >> 20));
 }
@@ -226,7 +231,7 @@ int pfs_pg_instance_configure(struct pfs_pg_instance *i)
         err = pfs_pg_slots_install(c);
     if (!err)
         err = add_settings(i);
-    if (!err)
+    if (!err && !c->sandbox.is_token) /* otherwise the mount, which has read the WAL, does it */
         pfs_pg_visibility_maps_fill(c, i->interrupted);
     if (err || plan->subscriptions == PFS_PG_SUBSCRIPTIONS_STAY)
         return err;
@@ -237,20 +242,71 @@ int pfs_pg_instance_configure(struct pfs_pg_instance *i)
 
 /* --- 3: the process --------------------------------------------------------------------------- */
 
-int pfs_pg_instance_spawn(const struct pfs_pg_instance *i, const char *log_dir,
-                          struct pfs_pg_child *out)
+static void discard_server(struct pfs_pg_child *child)
+{
+    const struct pfs_error why = pfs_err_save();
+
+    pfs_close_quietly(child->log_fd);
+    (void)!pfs_pg_server_stop(child->pid, SIGQUIT, 60);
+    child->pid = 0;
+    (void)!pfs_err_restore(PFS_EIO, &why);
+}
+
+/* A wait closes the log, so the caller's own wait gets another descriptor. That wait returns at
+ * once, since the server is ready or the user has interrupted this. */
+static int await_lazy_server(const struct pfs_pg_instance *i, struct pfs_pg_child *child)
+{
+    const struct pfs_pg_child first = *child;
+    struct pfs_pg_server server;
+    int err = pfs_pg_lazy_confirm(i->cluster);
+
+    if (err)
+        return err;
+    child->log_fd = open(pfs_path("/proc/self/fd/%d", first.log_fd).s, O_RDONLY | O_CLOEXEC);
+    err = pfs_pg_server_wait(i->cluster, &first, i->interrupted, &server);
+    if (err >= 0)
+        return 0;
+    child->pid = 0; /* it has exited */
+    return err;
+}
+
+/* What the mount has found out about the WAL still holds, so only the recovery is planned anew. */
+static int fall_back(struct pfs_pg_instance *i)
+{
+    int err;
+
+    pfs_notice("The lazy start has failed, so Postgres recovers by itself, which takes longer and "
+               "loses nothing. The reason: %s",
+               pfs_err_message());
+    if ((err = pfs_pg_lazy_withdraw(&i->lazy, i->cluster)))
+        return err;
+    pfs_pg_visibility_maps_fill(i->cluster, i->interrupted);
+    pfs_pg_settings_release(&i->settings);
+    return add_settings(i);
+}
+
+static int spawn_server(struct pfs_pg_instance *i, const char *log_dir, struct pfs_pg_child *out)
+{
+    int err = pfs_pg_server_spawn(i->cluster, &i->settings, log_dir, i->plan.mortal, out);
+
+    if (err || !i->cluster->sandbox.is_token || !(err = await_lazy_server(i, out)))
+        return err;
+    discard_server(out);
+    if (i->lazy.is_required || (err = fall_back(i)))
+        return err;
+    return pfs_pg_server_spawn(i->cluster, &i->settings, log_dir, i->plan.mortal, out);
+}
+
+int pfs_pg_instance_spawn(struct pfs_pg_instance *i, const char *log_dir, struct pfs_pg_child *out)
 {
     const struct pfs_pg_cluster *c = i->cluster;
     struct pfs_pg_isolated_port port;
     int err = pfs_pg_isolated_port_open(c, &i->settings, &port);
 
-    if (!err && !(err = pfs_pg_server_spawn(c, &i->settings, log_dir, i->plan.mortal, out)) &&
-        ((err = pfs_pg_lazy_confirm(&i->lazy, c)) ||
-         (err = pfs_pg_isolated_port_start(c, &port, out->pid)))) {
-        close(out->log_fd);
-        (void)!pfs_pg_server_stop(out->pid, SIGQUIT, 60);
-        out->pid = 0;
-    }
+    if (!err)
+        err = spawn_server(i, log_dir, out);
+    if (!err && (err = pfs_pg_isolated_port_start(c, &port, out->pid)))
+        discard_server(out);
     pfs_pg_isolated_port_close(&port);
     return err;
 }
@@ -279,8 +335,6 @@ int pfs_pg_instance_start(struct pfs_pg_instance *i, const char *log_dir, struct
     /* Only now: a standby's subscriptions couldn't be disconnected. */
     if (i->only_queried && i->recovery_bytes > 0 && !pfs_pg_recovery_is_steered(i->given))
         err = pfs_pg_recovery_skip_checkpoint(i->cluster, &i->settings, &promotes);
-    if (!err && promotes)
-        pfs_pg_visibility_maps_fill(i->cluster, i->interrupted);
     if (!err)
         err = pfs_pg_instance_spawn(i, log_dir, out);
     out->promotes = promotes;

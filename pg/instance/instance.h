@@ -27,6 +27,7 @@ struct pfs_pg_instance {
     bool may_be_lazy;   /* the first recovery of a copy may be (lazy_start.h) */
 
     bool has_plan;
+    uint64_t budget_bytes; /* recovery_bytes as it was given */
     struct pfs_pg_plan plan;
     struct pfs_pg_lazy_start lazy;
     struct pfs_pg_settings settings; /* the server's command line */
@@ -46,8 +47,10 @@ int pfs_pg_instance_prepare(struct pfs_pg_instance *i) PFS_MUST_USE;
 /* 2. Choose the settings, and see to slots and subscriptions, for which Postgres may recover the
  *    cluster. Step 1 may have been done with another struct, if the plan has no sandbox. */
 int pfs_pg_instance_configure(struct pfs_pg_instance *i) PFS_MUST_USE;
-/* 3. Start the server with i->settings, as pfs_pg_server_spawn() does. May be repeated. */
-int pfs_pg_instance_spawn(const struct pfs_pg_instance *i, const char *log_dir,
+/* 3. Start the server with i->settings, as pfs_pg_server_spawn() does. May be repeated.
+ *    A lazy start is waited for. If it fails, a notice says so, and a second server is started,
+ *    which recovers plainly. */
+int pfs_pg_instance_spawn(struct pfs_pg_instance *i, const char *log_dir,
                           struct pfs_pg_child *out) PFS_MUST_USE;
 /* Only step 3, for the private server of an import: the caller has chosen all its settings.
  * It ends with this process. */

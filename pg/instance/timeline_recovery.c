@@ -24,6 +24,7 @@
 #include "pg/cluster/server.h"
 #include "pg/cluster/unlogged.h"
 #include "pg/policy/subscriptions.h"
+#include "pg/policy/visibility_maps.h"
 
 #define SOON_MS   10000
 #define AUTO_CONF "postgresql.auto.conf"
@@ -146,13 +147,20 @@ static int turn_links_of_copy(const struct pfs_pg_cluster *c)
     return pfs_pg_cluster_turn_links(c, false);
 }
 
+/* A recovery that was cut short may have removed the pages that were added to visibility maps. */
+static void resume_cluster(const struct pfs_pg_cluster *c)
+{
+    if (pfs_pg_timeline_resume(c) == 0 && pfs_pg_timeline_is_pending(c->data))
+        pfs_pg_visibility_maps_fill(c, NULL);
+}
+
 static int resume(void *root, const char *relative)
 {
     struct pfs_pg_cluster c;
 
     if (pfs_pg_timeline_has_settings(pfs_path("%s/%s", (const char *)root, relative).s) &&
         pfs_pg_cluster_open(root, relative, NULL, &c) == 0)
-        (void)!pfs_pg_timeline_resume(&c);
+        resume_cluster(&c);
     return 0;
 }
 
@@ -180,7 +188,7 @@ static int recover(void *ctx, const char *relative)
     find_config(&c);
     if (pfs_pg_server_lock(&c, &lock) || !run_recovery(r, &c)) {
         r->all = false;
-        (void)!pfs_pg_timeline_resume(&c);
+        resume_cluster(&c);
     }
     pfs_close_quietly(lock);
     return 0;

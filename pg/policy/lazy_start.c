@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/beneath.h"
+#include "base/clock.h"
 #include "base/progress.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/pending_timeline.h"
@@ -19,6 +20,7 @@
 
 #define WAL_MIN_BYTES (16 << 20) /* less is replayed about as fast as a redo process starts */
 #define LOOK_MS       50
+#define RELEASE_MS    60000
 
 enum lazy_mode { OFF, ON, ALWAYS, REQUIRE, MODES };
 
@@ -161,6 +163,16 @@ static int find_logs_hints(const struct pfs_pg_lazy_start *l, const struct pfs_p
 }
 
 /* The mark comes first, so that no state has a lazily redone page without it. */
+static int add_mark(struct pfs_pg_lazy_start *l, const struct pfs_pg_cluster *c)
+{
+    struct stat st;
+
+    if (lstat(pfs_path("%s/" PFS_PG_LAZY_MARK, c->data).s, &st) == 0)
+        l->earlier_marks_bytes = st.st_size;
+    return pfs_pg_append_as_owner(c, PFS_PG_LAZY_MARK,
+                                  pfs_path("%s\n", pfs_lsn_print(l->offer.state).s).s);
+}
+
 int pfs_pg_lazy_start_worker(struct pfs_pg_lazy_start *l, const struct pfs_pg_cluster *c)
 {
     struct worker_order order = {*c, {c->bindir, c->version, false, l->offer}, l->mount_fd};
@@ -170,20 +182,68 @@ int pfs_pg_lazy_start_worker(struct pfs_pg_lazy_start *l, const struct pfs_pg_cl
         return 0;
     err = find_logs_hints(l, c, &order.setup.logs_hints);
     if (!err && l->is_kept)
-        err = pfs_pg_append_as_owner(c, PFS_PG_LAZY_MARK,
-                                     pfs_path("%s\n", pfs_lsn_print(l->offer.state).s).s);
+        err = add_mark(l, c);
     if (!err)
         err = pfs_pg_owner_run(&order.cluster, fork_worker);
     pfs_pg_lazy_release(l);
     return err;
 }
 
-int pfs_pg_lazy_confirm(const struct pfs_pg_lazy_start *l, const struct pfs_pg_cluster *c)
+int pfs_pg_lazy_confirm(const struct pfs_pg_cluster *c)
 {
-    if (!l->is_required ||
-        (c->sandbox.is_token && ioctl(c->sandbox.pin, PFS_IOCTL_REDO_WAS_CLAIMED) == 0))
+    if (ioctl(c->sandbox.pin, PFS_IOCTL_REDO_WAS_CLAIMED) == 0)
         return 0;
     return pfs_fail(PFS_ENOTSUP, "this state can't be recovered lazily: see the mount's log");
+}
+
+/* --- after a failure -------------------------------------------------------------------------- */
+
+static int remove_mark(const struct pfs_pg_lazy_start *l, const struct pfs_pg_cluster *c)
+{
+    int fd, err;
+
+    if (l->earlier_marks_bytes == 0)
+        return pfs_pg_remove_as_owner(c, PFS_PG_LAZY_MARK);
+    pfs_pg_owner_begin(c);
+    err = pfs_pg_open_as_owner(c->data, PFS_PG_LAZY_MARK, O_WRONLY, &fd);
+    pfs_pg_owner_end();
+    if (err)
+        return err;
+    if (ftruncate(fd, l->earlier_marks_bytes) != 0)
+        err = pfs_fail_errno(errno, "%s/" PFS_PG_LAZY_MARK, c->data);
+    close(fd);
+    return err;
+}
+
+/* The kernel releases the token some time after the server's last process has closed it. */
+static int await_release(const struct pfs_pg_lazy_start *l, int file_fd)
+{
+    const uint64_t until_ms = pfs_mono_ms() + RELEASE_MS;
+
+    while (ioctl(file_fd, PFS_IOCTL_REDO_IS_OVER) != 0 && errno == EBUSY) {
+        if (l->interrupted && l->interrupted())
+            return pfs_fail(PFS_ECANCELED, "interrupted");
+        if (pfs_mono_ms() > until_ms)
+            return pfs_fail(PFS_EBUSY, "processes of the server that has failed are still running: "
+                                       "end them, and start it again");
+        pfs_pg_pause();
+    }
+    return 0;
+}
+
+/* Without a redone page there is nothing to check, and a check would fail as this start has. */
+int pfs_pg_lazy_withdraw(const struct pfs_pg_lazy_start *l, struct pfs_pg_cluster *c)
+{
+    const bool is_unused = ioctl(c->sandbox.pin, PFS_IOCTL_REDO_IS_UNUSED) == 0;
+    int pin, err = pfs_pg_open_as_owner(c->data, "PG_VERSION", O_RDONLY, &pin);
+
+    if (err)
+        return err;
+    close(c->sandbox.pin);
+    c->sandbox.pin = pin;
+    c->sandbox.is_token = false;
+    err = await_release(l, pin);
+    return !err && l->is_kept && is_unused ? remove_mark(l, c) : err;
 }
 
 void pfs_pg_lazy_release(struct pfs_pg_lazy_start *l)

@@ -17,7 +17,8 @@ struct pfs_pg_lazy_start {
     bool is_kept;              /* the branch outlives its server */
 
     bool is_required;
-    int mount_fd; /* until the worker has it; 0: none */
+    off_t earlier_marks_bytes; /* in PFS_PG_LAZY_MARK */
+    int mount_fd;              /* until the worker has it; 0: none */
     struct pfs_redo_offer offer;
 };
 
@@ -27,9 +28,11 @@ int pfs_pg_lazy_ask(struct pfs_pg_lazy_start *l, struct pfs_pg_cluster *c) PFS_M
 /* After an offer, start the worker in the cluster's finished sandbox. */
 int pfs_pg_lazy_start_worker(struct pfs_pg_lazy_start *l,
                              const struct pfs_pg_cluster *c) PFS_MUST_USE;
-/* Call this when the server has been spawned. Errors: PFS_ENOTSUP it is required, but plain. */
-int pfs_pg_lazy_confirm(const struct pfs_pg_lazy_start *l,
-                        const struct pfs_pg_cluster *c) PFS_MUST_USE;
+/* Call this when a server has got the token. Errors: PFS_ENOTSUP it couldn't claim the offer. */
+int pfs_pg_lazy_confirm(const struct pfs_pg_cluster *c) PFS_MUST_USE;
+/* Call this when a server that had the token has ended during its start. It gives the token back,
+ * and waits until the next server can recover plainly. Errors: PFS_EBUSY, PFS_ECANCELED. */
+int pfs_pg_lazy_withdraw(const struct pfs_pg_lazy_start *l, struct pfs_pg_cluster *c) PFS_MUST_USE;
 /* Decline an offer that no worker has taken. */
 void pfs_pg_lazy_release(struct pfs_pg_lazy_start *l);
 

@@ -2,7 +2,7 @@
 
 #include "base/bytes.h"
 #include "pg/files/crc32c.h"
-#include "pg/redo/data_page.h"
+#include "pg/files/data_page.h"
 
 enum offset {
     LAYOUT = 8,

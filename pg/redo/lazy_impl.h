@@ -45,6 +45,7 @@ struct pfs_lazy_recovery {
     _Atomic pid_t server;
     _Atomic pid_t reader; /* of the skeleton; 0: none yet; -1: it has been read to its end */
     atomic_bool has_read_start;
+    atomic_bool has_redone;
 };
 
 /* Whether pages may be pending. */

@@ -16,6 +16,7 @@
 #include "base/log.h"
 #include "base/thread.h"
 #include "pg/redo/lazy_impl.h"
+#include "pg/redo/record_kinds.h"
 #include "pg/redo/summary_task.h"
 
 #define STALL_NS      (3 * PFS_NS_PER_S)
@@ -103,8 +104,10 @@ static int redo_group(struct pfs_lazy_recovery *z, const struct pfs_lazy_file *f
     int err = 0;
 
     await_turn(z);
-    if (pfs_lazy_is_active(z->state))
+    if (pfs_lazy_is_active(z->state)) {
+        z->has_redone = true;
         err = pfs_page_redo_run(z->redo, f, from, to);
+    }
     if (err && err != PFS_ENOSPC && err != PFS_EDQUOT) {
         give_up(z);
         err = 0;
@@ -181,6 +184,11 @@ struct pfs_lazy_progress pfs_lazy_recovery_progress(struct pfs_lazy_recovery *z)
     return (struct pfs_lazy_progress){false, z->pages, pfs_lazy_files_count(&z->files)};
 }
 
+bool pfs_lazy_recovery_has_redone(const struct pfs_lazy_recovery *z)
+{
+    return z->has_redone;
+}
+
 /* --- the offer -------------------------------------------------------------------------------- */
 
 static int check_worthwhile(struct pfs_lazy_recovery *z)
@@ -203,7 +211,7 @@ static int check_ends(const struct pfs_lazy_recovery *z)
     if (z->index.checkpoint_end > z->skeleton.last_page &&
         c->control.checkpoint < first_segment_end)
         return pfs_fail(PFS_ENOTSUP, "there is little WAL to replay");
-    if (z->index.last.end < c->control.min_recovery && z->index.last.type != PFS_PG_SWITCH)
+    if (z->index.last.end < c->control.min_recovery && z->index.last.type != XLOG_SWITCH)
         return pfs_fail(PFS_ECORRUPT, "the WAL ends before the data is consistent");
     return 0;
 }
@@ -280,6 +288,14 @@ static int change_files(struct pfs_lazy_recovery *z)
     return err ? err : pfs_lazy_files_resize(&z->files);
 }
 
+static void forget_map(void *recovery, uint64_t dir, const char *name, uint64_t ino)
+{
+    const struct pfs_lazy_recovery *z = recovery;
+
+    (void)dir, (void)name;
+    z->host.forget(z->host.ctx, ino);
+}
+
 static int forget_files(struct pfs_lazy_recovery *z)
 {
     for (size_t i = 0; i < z->files.n; i++)
@@ -305,6 +321,9 @@ int pfs_lazy_recovery_claim(struct pfs_lazy_recovery *z, pid_t server)
     pthread_mutex_unlock(&z->turn);
     if (!has_begun)
         return err;
+    if (!err)
+        err = pfs_map_repair_in_tree(&z->skeleton.repair, z->cluster.tree, z->cluster.data,
+                                     forget_map, z);
     forget_err = forget_files(z);
     if (err || (err = forget_err) || (err = PFS_FAILPOINT("redo-claimed")))
         give_up_in_turn(z);

@@ -57,6 +57,8 @@ struct pfs_lazy_progress {
 };
 /* How far it is. */
 struct pfs_lazy_progress pfs_lazy_recovery_progress(struct pfs_lazy_recovery *z);
+/* Whether it may have stored any page. */
+bool pfs_lazy_recovery_has_redone(const struct pfs_lazy_recovery *z);
 
 /* What an open file shows. The kernel must not cache any but the first. */
 enum pfs_lazy_content { PFS_LAZY_STORED, PFS_LAZY_CONTROL, PFS_LAZY_SKELETON };

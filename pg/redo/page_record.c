@@ -95,13 +95,13 @@ static void lead_beside_map(struct pfs_pg_block_ref *b)
 int pfs_page_record_isolate(const unsigned char *record, uint16_t magic, unsigned fork,
                             uint32_t block, struct pfs_buf *out)
 {
-    struct pfs_redo_truncation truncation = {0, file_of(PFS_REDO_WANTED), PFS_TRUNCATES_VISIBLE};
+    struct pfs_pg_truncation truncation = {0, file_of(PFS_REDO_WANTED), SMGR_TRUNCATE_VM};
     struct pfs_pg_record_parts parts;
     const int err = pfs_page_record_decode(record, magic, &parts);
 
     if (err)
         return err;
-    if ((pfs_get16(record + PFS_RECORD_TYPE_AT) & ~15) == PFS_REDO_TRUNCATE) {
+    if ((pfs_get16(record + PFS_RECORD_TYPE_AT) & ~PFS_RECORD_FLAGS) == XLOG_SMGR_TRUNCATE) {
         truncation.blocks = pfs_get32(parts.main);
         parts.main = (const unsigned char *)&truncation;
         parts.main_bytes = sizeof(truncation);
@@ -120,7 +120,7 @@ int pfs_page_record_isolate(const unsigned char *record, uint16_t magic, unsigne
 int pfs_page_record_image(const unsigned char *page, uint16_t magic, unsigned fork, uint32_t block,
                           struct pfs_buf *out)
 {
-    static const unsigned char head[PFS_RECORD_HEAD] = {[PFS_RECORD_TYPE_AT] = PFS_REDO_IMAGES};
+    static const unsigned char head[PFS_RECORD_HEAD] = {[PFS_RECORD_TYPE_AT] = XLOG_FPI};
     const uint8_t is_applied = magic < PFS_PG_MAGIC_15 ? 0x04 : 0x02;
     const struct pfs_pg_record_parts parts = {.n_blocks = 1,
                                               .blocks = {{.file = file_of(PFS_REDO_WANTED),

@@ -5,7 +5,7 @@
  * to a worker, which from then on answers the mount's messages. The server inherits the token.
  *
  * A message is a 4-byte type, a 4-byte length, and that many bytes. A negative type is an error,
- * with its text. Any change to this file needs new numbers for the ioctls: programs of different
+ * with its text. Any change to a message needs new numbers for the ioctls: programs of different
  * versions then use plain recovery. */
 #ifndef PFS_PG_REDO_REDO_CHANNEL_H
 #define PFS_PG_REDO_REDO_CHANNEL_H
@@ -31,6 +31,10 @@ struct pfs_redo_wish {
 #define PFS_IOCTL_REDO_CLAIM _IO(0xF7, 2)
 /* Succeeds if a claim has. */
 #define PFS_IOCTL_REDO_WAS_CLAIMED _IO(0xF7, 3)
+/* Succeeds if no page has been redone. */
+#define PFS_IOCTL_REDO_IS_UNUSED _IO(0xF7, 4)
+/* For any file of the branch. Fails with EBUSY until the mount has let go of a closed token. */
+#define PFS_IOCTL_REDO_IS_OVER _IO(0xF7, 5)
 
 enum pfs_redo_message {
     PFS_REDO_ANSWER,

@@ -46,7 +46,7 @@ static int find_relation(struct pfs_redo_index *x, const struct pfs_redo_entry *
     const struct pfs_pg_file_id *file = &e->page.file;
     const size_t had = x->by_key.n;
     struct pfs_redo_relation *r;
-    const int err = pfs_oid_map_put(&x->by_key, pfs_redo_relation_key(file), sizeof(*r), &r);
+    const int err = pfs_oid_map_put(&x->by_key, pfs_pg_relation_key(file), sizeof(*r), &r);
 
     if (err)
         return err;

@@ -4,8 +4,8 @@
 #ifndef PFS_PG_REDO_REDO_INDEX_H
 #define PFS_PG_REDO_REDO_INDEX_H
 
+#include "pg/files/data_page.h"
 #include "pg/files/oid_map.h"
-#include "pg/redo/data_page.h"
 #include "pg/redo/wal_summary.h"
 
 #define PFS_GROUP_BLOCKS 64u
@@ -48,7 +48,7 @@ struct pfs_redo_index {
     size_t n_summaries;
     struct pfs_summary_reader reader;
     struct pfs_redo_relation *relations;
-    struct pfs_oid_map by_key; /* the same, by pfs_redo_relation_key() */
+    struct pfs_oid_map by_key; /* the same, by pfs_pg_relation_key() */
     struct pfs_pg_record last; /* without its bytes */
     pfs_lsn checkpoint_end;    /* of the record that pg_control names */
     uint32_t newest_xid;       /* 0: no record has one */

@@ -187,7 +187,7 @@ static int make_cluster(const struct pfs_redo_setup *setup, struct pfs_redo_proc
     for (uint32_t number = PFS_REDO_WANTED; number <= PFS_REDO_APPLIED && !err; number++)
         err = make_relation(number, setup->offer.blocks_max);
     if (!err)
-        err = pfs_wal_writer_add_data(&p->wal, PFS_PG_CHECKPOINT_ONLINE,
+        err = pfs_wal_writer_add_data(&p->wal, XLOG_CHECKPOINT_ONLINE,
                                       control.bytes + PFS_CHECKPOINT_AT, PFS_CHECKPOINT_BYTES);
     return err;
 }
@@ -230,7 +230,8 @@ static int ask_for_pages(struct pfs_redo_process *p)
     enum { COPY = 2, EMPTY_TABLESPACE = 7 };
     static const uint32_t oids[] = {COPY, PFS_TABLESPACE_DEFAULT, PFS_REDO_DATABASE,
                                     EMPTY_TABLESPACE};
-    const int err = pfs_wal_writer_add_data(&p->wal, PFS_REDO_COPY_DATABASE, oids, sizeof(oids));
+    const int err =
+        pfs_wal_writer_add_data(&p->wal, XLOG_DBASE_CREATE_FILE_COPY, oids, sizeof(oids));
 
     return err ? err : pfs_wal_writer_flush(&p->wal);
 }

@@ -41,11 +41,11 @@ static bool is_of_lazy_relation(const struct pfs_redo_index *x, unsigned type,
 
     if (parts->n_blocks > 0)
         file = parts->blocks[0].file;
-    else if (type == PFS_REDO_TRUNCATE && parts->main_bytes == sizeof(struct pfs_redo_truncation))
-        memcpy(&file, parts->main + offsetof(struct pfs_redo_truncation, file), sizeof(file));
+    else if (type == XLOG_SMGR_TRUNCATE && parts->main_bytes == sizeof(struct pfs_pg_truncation))
+        memcpy(&file, parts->main + offsetof(struct pfs_pg_truncation, file), sizeof(file));
     else
         return false;
-    r = pfs_oid_map_get(&x->by_key, pfs_redo_relation_key(&file));
+    r = pfs_oid_map_get(&x->by_key, pfs_pg_relation_key(&file));
     return r && !r->is_eager;
 }
 
@@ -58,7 +58,7 @@ static int add_truncation(struct pfs_wal_writer *w, const unsigned char *record,
     if (len_bytes > sizeof(copy))
         return pfs_fail(PFS_ECORRUPT, "a truncation has an unknown format");
     memcpy(copy, record, len_bytes);
-    pfs_put32(copy + forks_at, pfs_get32(record + forks_at) & PFS_TRUNCATES_SPACE);
+    pfs_put32(copy + forks_at, pfs_get32(record + forks_at) & SMGR_TRUNCATE_FSM);
     return pfs_wal_writer_add(w, copy);
 }
 
@@ -73,9 +73,11 @@ static int add_record(struct skeleton_builder *b, const struct pfs_pg_record *re
     if (err)
         return err;
     is_lazy = is_of_lazy_relation(b->x, record->type, &parts);
-    is_pinned = is_last || pfs_record_treatment(record, parts.n_blocks > 0) != PFS_RECORD_MOVABLE;
-    if ((is_lazy && parts.n_blocks > 0) || (record->type == PFS_PG_SWITCH && !is_last))
+    is_pinned = is_last || pfs_record_treatment(record, &parts) != PFS_RECORD_MOVABLE;
+    if ((is_lazy && parts.n_blocks > 0) || (record->type == XLOG_SWITCH && !is_last))
         return 0;
+    if ((err = pfs_map_repair_note(&b->s->repair, record->type, &parts)))
+        return err;
     if (is_pinned && (err = pfs_wal_writer_skip_to(&b->writer, record->lsn, b->x->newest_xid)))
         return err;
     err = is_lazy ? add_truncation(&b->writer, record->bytes, record->len_bytes)
@@ -88,7 +90,8 @@ static int add_entry(void *builder, const struct pfs_redo_entry *e, const unsign
 {
     const struct pfs_pg_record record = {.lsn = e->lsn,
                                          .len_bytes = e->len_bytes,
-                                         .type = pfs_get16(kept + PFS_RECORD_TYPE_AT) & ~15u,
+                                         .type = pfs_get16(kept + PFS_RECORD_TYPE_AT) &
+                                                 ~PFS_RECORD_FLAGS,
                                          .bytes = kept,
                                          .kept_bytes = e->kept_bytes};
 
@@ -167,6 +170,7 @@ int pfs_skeleton_build(struct pfs_redo_index *x, struct pfs_skeleton *out)
 
 void pfs_skeleton_release(struct pfs_skeleton *s)
 {
+    pfs_map_repair_release(&s->repair);
     pfs_buf_release(&s->bytes);
     free(s->pages);
     s->pages = NULL;

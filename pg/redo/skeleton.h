@@ -5,6 +5,7 @@
 #ifndef PFS_PG_REDO_SKELETON_H
 #define PFS_PG_REDO_SKELETON_H
 
+#include "pg/files/map_repair.h"
 #include "pg/redo/redo_index.h"
 
 struct pfs_skeleton {
@@ -13,6 +14,7 @@ struct pfs_skeleton {
     struct pfs_skeleton_page {
         uint32_t at, len_bytes;
     } * pages;
+    struct pfs_map_repair repair; /* what its records need */
 };
 
 /* Call this when it is settled which relations are eager. Release it in any case, or zeros.

@@ -100,8 +100,8 @@ static struct linked_entry *linked_at(const struct summarizer *b, size_t offset)
 static int find_relation(struct summarizer *b, const struct pfs_pg_file_id *file, bool is_lazy,
                          struct relation_entries **out)
 {
-    const uint32_t usual = file->database ? PFS_TABLESPACE_DEFAULT : PFS_TABLESPACE_GLOBAL;
-    const int err = pfs_oid_map_put(&b->relations, pfs_redo_relation_key(file), sizeof(**out), out);
+    const uint32_t usual = pfs_usual_tablespace(file->database);
+    const int err = pfs_oid_map_put(&b->relations, pfs_pg_relation_key(file), sizeof(**out), out);
 
     if (err || (*out)->is_eager || (is_lazy && file->tablespace == usual))
         return err;
@@ -173,10 +173,10 @@ static int add_to_page(struct summarizer *b, struct relation_entries *r, struct 
                                .len_bytes = b->record->len_bytes,
                                .page = id,
                                .changes_rows = pfs_record_changes_rows(type),
-                               .extends = type != PFS_REDO_TRUNCATE,
+                               .extends = type != XLOG_SMGR_TRUNCATE,
                                .replaces = ref && (ref->is_new || ref->image),
                                .ignores_lsn = !ref,
-                               .is_image = type == PFS_REDO_IMAGES || type == PFS_REDO_HINT_IMAGES};
+                               .is_image = type == XLOG_FPI || type == XLOG_FPI_FOR_HINT};
     struct page_entries *p;
     int err = pfs_oid_map_put(&r->pages, (uint64_t)id.fork << 32 | id.block, sizeof(*p), &p);
 
@@ -236,16 +236,16 @@ static int truncate_at(struct summarizer *b, struct relation_entries *r,
 /* If the table ends within a page of the visibility map, that page's other bits are cleared. */
 static int note_truncation(struct summarizer *b)
 {
-    struct pfs_redo_truncation t = {0};
+    struct pfs_pg_truncation t = {0};
     struct pfs_redo_page_id map_end;
     struct relation_entries *r;
     int err = read_main(b, &t, sizeof(t));
 
     if (err || (err = find_relation(b, &t.file, b->parts.main_bytes == sizeof(t), &r)))
         return err;
-    if (t.forks & PFS_TRUNCATES_MAIN)
+    if (t.forks & SMGR_TRUNCATE_HEAP)
         err = truncate_at(b, r, (struct pfs_redo_page_id){t.file, PFS_FORK_MAIN, t.blocks});
-    if (err || !(t.forks & PFS_TRUNCATES_VISIBLE))
+    if (err || !(t.forks & SMGR_TRUNCATE_VM))
         return err;
     map_end = map_page_of(t.file, t.blocks);
     if (t.blocks % PFS_VISIBLE_BLOCKS != 0) {
@@ -278,19 +278,19 @@ static int note_effects(struct summarizer *b)
 
     if (pfs_pg_xact_is_end(b->record))
         return note_transaction_end(b);
-    if (type == PFS_REDO_TRUNCATE)
+    if (type == XLOG_SMGR_TRUNCATE)
         return note_truncation(b);
-    if (type == PFS_PG_CHECKPOINT_SHUTDOWN || type == PFS_PG_CHECKPOINT_ONLINE)
+    if (type == XLOG_CHECKPOINT_SHUTDOWN || type == XLOG_CHECKPOINT_ONLINE)
         return add_effect(b, PFS_EFFECT_CHECKPOINT, on);
-    if (type == PFS_REDO_PREPARE) {
+    if (type == XLOG_XACT_PREPARE) {
         on.block = b->record->xid;
         return add_effect(b, PFS_EFFECT_PREPARE, on);
     }
-    if (type == PFS_REDO_CREATE_FORK) {
+    if (type == XLOG_SMGR_CREATE) {
         err = read_main(b, &on, sizeof(on.file) + sizeof(on.fork));
         return err ? err : add_effect(b, PFS_EFFECT_CREATE, on);
     }
-    if (type >> 8 == PFS_PG_DATABASES) {
+    if ((type & PFS_RM_MASK) == RM_DBASE) {
         err = read_main(b, &on.file.database, sizeof(on.file.database));
         return err ? err : add_effect(b, PFS_EFFECT_DATABASE, on);
     }
@@ -301,7 +301,7 @@ static int note_effects(struct summarizer *b)
 
 static int sort_record(struct summarizer *b, const struct pfs_pg_record *record)
 {
-    const enum pfs_record_treatment treatment = pfs_record_treatment(record, b->parts.n_blocks > 0);
+    const enum pfs_record_treatment treatment = pfs_record_treatment(record, &b->parts);
     const struct pfs_redo_entry whole = {
         .lsn = record->lsn, .len_bytes = record->len_bytes, .kept_bytes = record->len_bytes};
     int err;

@@ -109,7 +109,7 @@ int pfs_wal_writer_add_filler(struct pfs_wal_writer *w, uint32_t len_bytes, uint
     assert(len_bytes == PFS_RECORD_HEAD || len_bytes >= sizeof(record));
     pfs_put32(record, len_bytes);
     pfs_put32(record + PFS_RECORD_XID_AT, xid);
-    pfs_put16(record + PFS_RECORD_TYPE_AT, PFS_REDO_NOOP);
+    pfs_put16(record + PFS_RECORD_TYPE_AT, XLOG_NOOP);
     pfs_put32(record + PFS_RECORD_HEAD + 1, len_bytes - (uint32_t)sizeof(record));
     return add_padded(w, record, pfs_min64(len_bytes, sizeof(record)));
 }
@@ -129,7 +129,7 @@ int pfs_wal_writer_skip_to(struct pfs_wal_writer *w, pfs_lsn lsn, uint32_t xid)
 
     assert(lsn >= w->at);
     while ((w->at + MARGIN_BYTES) / segment_bytes < (lsn - MARGIN_BYTES) / segment_bytes) {
-        if ((err = pfs_wal_writer_add_data(w, PFS_PG_SWITCH, zeros, 0)) ||
+        if ((err = pfs_wal_writer_add_data(w, XLOG_SWITCH, zeros, 0)) ||
             (err = pfs_wal_writer_flush(w)))
             return err;
         w->at = pfs_round_up(w->at, segment_bytes);

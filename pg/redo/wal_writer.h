@@ -4,17 +4,19 @@
 #define PFS_PG_REDO_WAL_WRITER_H
 
 #include "base/err.h"
+#include "pg/files/data_page.h"
 #include "pg/files/pg_segments.h"
-#include "pg/redo/data_page.h"
 
 /* Offsets in a record's header. */
 enum {
     PFS_RECORD_XID_AT = 4,
     PFS_RECORD_PREVIOUS_AT = 8,
-    PFS_RECORD_TYPE_AT = 16, /* 2 bytes: the type, with flags in its lowest 4 bits */
+    PFS_RECORD_TYPE_AT = 16, /* 2 bytes: the type, and PFS_RECORD_FLAGS */
     PFS_RECORD_CRC_AT = 20,
     PFS_RECORD_HEAD = 24,
 };
+
+#define PFS_RECORD_FLAGS 15u
 
 /* The caller sets all fields. */
 struct pfs_wal_writer {

@@ -1,7 +1,7 @@
 #!/bin/bash
 # tier: full
-# Replicas and restored servers start although VACUUM has truncated a visibility map to which WAL
-# without page images refers. Left to itself, Postgres 18.6 panics.
+# Replicas, lazy copies and restored servers start although VACUUM has truncated a visibility map to
+# which WAL without page images refers. Left to themselves, Postgres 17.12 and 18.6 panic.
 . "$(dirname "$0")/../lib.sh"
 need_postgres
 
@@ -23,9 +23,26 @@ ok 'a new replica starts' serve main-replica pg replica main --port "$replica_po
 quietly pagefs pg stop main-replica --mode immediate
 ok '... and starts again' serve main-replica pg start main-replica --port "$replica_port"
 is "$(sql "$replica_port" 'table t')" 7 '... with the right rows'
+if has_lazy_redo; then # a map that has grown again is left to the server's own replay
+    sql "$port" 'insert into t select generate_series(1, 500)' && sql "$port" 'vacuum t'
+    sql "$port" 'create table other_work as select generate_series(1, 1000)'
+    has_all() { test "$(sql "$replica_port" "select to_regclass('other_work')")" = other_work; }
+    wait_for 60 has_all
+    outputs 'a lazy copy of it starts' 501 \
+        pagefs psql --set pagefs.lazy_redo=require main-replica -XAtc 'select count(*) from t'
+fi
 quietly pagefs pg stop main-replica --mode immediate
 
 ok 'a restored server starts' serve main restore main --to emptied --restart
 is "$(sql "$port" "select i, pg_relation_size('t', 'vm') from t")" '7|0' '... as it was'
 quietly pagefs pg stop main --mode immediate
+
+# Without Postgres' programs, the command leaves the recovery to the next start.
+without_programs() { unshare -m sh -c 'mount -t tmpfs none /usr/lib/postgresql && exec "$@"' sh "$@"; }
+says '"recovered": *false' 'a restore can leave the recovery to others' \
+    without_programs pagefs restore main --to emptied --json
+ok '... and pg_ctl starts the server' pg_start "$T/m/branches/main/data" "$port"
+has_row() { test "$(sql "$port" 'table t' 2>&1)" = 7; }
+ok '... with the right rows' wait_for 60 has_row
+pg_stop "$T/m/branches/main/data" immediate
 done_testing

@@ -1,11 +1,12 @@
-#include "pg/redo/data_page.h"
+#include "pg/files/data_page.h"
 
 #include <assert.h>
 #include <stdio.h>
 
 #include "base/bytes.h"
 
-enum { CHECKSUM_AT = 8, UPPER_AT = 14 };
+enum { CHECKSUM_AT = 8, LOWER_AT = 12, UPPER_AT = 14, SPECIAL_AT = 16, SIZE_AT = 18 };
+enum { HEADER_BYTES = 24, LAYOUT_VERSION = 4 };
 
 #define LANES     32
 #define FNV_PRIME 16777619u
@@ -38,6 +39,15 @@ void pfs_data_page_set_lsn(unsigned char *at, pfs_lsn lsn)
 {
     pfs_put32(at, (uint32_t)(lsn >> 32));
     pfs_put32(at + 4, (uint32_t)lsn);
+}
+
+void pfs_data_page_init(unsigned char *page)
+{
+    memset(page, 0, PFS_REDO_PAGE);
+    pfs_put16(page + LOWER_AT, HEADER_BYTES);
+    pfs_put16(page + UPPER_AT, PFS_REDO_PAGE);
+    pfs_put16(page + SPECIAL_AT, PFS_REDO_PAGE);
+    pfs_put16(page + SIZE_AT, PFS_REDO_PAGE | LAYOUT_VERSION);
 }
 
 bool pfs_data_page_is_new(const unsigned char *page)

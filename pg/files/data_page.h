@@ -1,12 +1,14 @@
-/* What lazy redo knows of the pages of tables and indexes. It supports only Postgres' default
+/* The pages of tables and indexes, as far as a recovery needs to know them, in Postgres' default
  * sizes. Each page begins with:
  *
  *      0  8  the end of the last record that changed it, upper half first
  *      8  2  checksum
+ *     12  2  where its free space begins
  *     14  2  where its free space ends; 0: the page isn't initialized
- *     16  2  where the part begins that belongs to its access method */
-#ifndef PFS_PG_REDO_DATA_PAGE_H
-#define PFS_PG_REDO_DATA_PAGE_H
+ *     16  2  where the part begins that belongs to its access method
+ *     18  2  its size, plus the version of the layout */
+#ifndef PFS_PG_FILES_DATA_PAGE_H
+#define PFS_PG_FILES_DATA_PAGE_H
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -23,6 +25,12 @@ enum { PFS_FORK_MAIN, PFS_FORK_SPACE, PFS_FORK_VISIBLE, PFS_FORK_INIT };
 
 enum { PFS_TABLESPACE_DEFAULT = 1663, PFS_TABLESPACE_GLOBAL };
 
+/* Where a relation is unless the user has created a tablespace for it. */
+static inline uint32_t pfs_usual_tablespace(uint32_t database)
+{
+    return database ? PFS_TABLESPACE_DEFAULT : PFS_TABLESPACE_GLOBAL;
+}
+
 struct pfs_fork_name {
     char s[48];
 };
@@ -33,6 +41,8 @@ struct pfs_fork_name pfs_fork_name(uint32_t database, uint32_t number, unsigned 
 pfs_lsn pfs_data_page_lsn(const unsigned char *at);
 void pfs_data_page_set_lsn(unsigned char *at, pfs_lsn lsn);
 
+/* Make an empty page without a part for its access method. */
+void pfs_data_page_init(unsigned char *page);
 /* Whether the page isn't initialized. */
 bool pfs_data_page_is_new(const unsigned char *page);
 

@@ -1,0 +1,166 @@
+#include "pg/files/map_repair.h"
+
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "base/bytes.h"
+#include "fs/tree/named_files.h"
+#include "pg/files/cluster_state.h"
+#include "pg/files/data_page.h"
+#include "pg/files/pg_record_types.h"
+
+#define LAST_MAP_BLOCK (UINT32_MAX / PFS_VISIBLE_BLOCKS)
+
+/* In blocks of a table's visibility map. */
+struct table_map {
+    struct pfs_pg_file_id file;
+    uint32_t read_end;         /* records have read pages below this */
+    uint32_t gap_from, gap_to; /* those of them that were truncated afterwards */
+};
+
+/* --- which pages ------------------------------------------------------------------------------ */
+
+/* The record that sets bits in the map creates a page that is missing. */
+static bool needs_map_page(unsigned type, const struct pfs_pg_block_ref *ref)
+{
+    return ref->fork == PFS_FORK_VISIBLE && ref->block <= LAST_MAP_BLOCK && !ref->image &&
+           type != XLOG_HEAP2_VISIBLE &&
+           ref->file.tablespace == pfs_usual_tablespace(ref->file.database);
+}
+
+static int note_read(struct pfs_map_repair *r, const struct pfs_pg_block_ref *ref)
+{
+    struct table_map *map;
+    const int err =
+        pfs_oid_map_put(&r->tables, pfs_pg_relation_key(&ref->file), sizeof(*map), &map);
+
+    if (err)
+        return err;
+    map->file = ref->file;
+    map->read_end = (uint32_t)pfs_max64(map->read_end, ref->block + 1);
+    return 0;
+}
+
+static void note_truncation(struct pfs_map_repair *r, const struct pfs_pg_truncation *t)
+{
+    struct table_map *map = pfs_oid_map_get(&r->tables, pfs_pg_relation_key(&t->file));
+    const uint64_t kept = ((uint64_t)t->blocks + PFS_VISIBLE_BLOCKS - 1) / PFS_VISIBLE_BLOCKS;
+
+    if (!map || !(t->forks & SMGR_TRUNCATE_VM))
+        return;
+    map->gap_from = (uint32_t)(map->gap_to ? pfs_min64(map->gap_from, kept) : kept);
+    map->gap_to = map->read_end;
+}
+
+int pfs_map_repair_note(struct pfs_map_repair *r, unsigned type,
+                        const struct pfs_pg_record_parts *parts)
+{
+    struct pfs_pg_truncation truncation;
+    int err = 0;
+
+    if (type == XLOG_SMGR_TRUNCATE && parts->main_bytes >= sizeof(truncation))
+        note_truncation(r, memcpy(&truncation, parts->main, sizeof(truncation)));
+    for (unsigned i = 0; i < parts->n_blocks && !err; i++)
+        if (needs_map_page(type, &parts->blocks[i]))
+            err = note_read(r, &parts->blocks[i]);
+    return err;
+}
+
+int pfs_map_repair_note_record(void *repair, const struct pfs_pg_record *record)
+{
+    struct pfs_pg_record_parts parts;
+    const int err = pfs_pg_record_parts_decode(record, &parts);
+
+    return err ? err : pfs_map_repair_note(repair, record->type, &parts);
+}
+
+void pfs_map_repair_release(struct pfs_map_repair *r)
+{
+    pfs_oid_map_release(&r->tables, free);
+}
+
+/* A cluster without checksums ignores them. */
+static int offer_gap(const struct table_map *map, pfs_map_page_cb *cb, void *ctx)
+{
+    unsigned char page[PFS_REDO_PAGE];
+    int err = 0;
+
+    for (uint32_t block = map->gap_from; block < map->gap_to && !err; block++) {
+        const struct pfs_fork_name name = pfs_fork_name(map->file.database, map->file.number,
+                                                        PFS_FORK_VISIBLE, block / PFS_FILE_BLOCKS);
+
+        pfs_data_page_init(page);
+        pfs_data_page_seal(page, block);
+        err = cb(ctx, name.s, block % PFS_FILE_BLOCKS * PFS_REDO_PAGE, page);
+    }
+    return err;
+}
+
+int pfs_map_repair_each(const struct pfs_map_repair *r, pfs_map_page_cb *cb, void *ctx)
+{
+    int err = 0;
+
+    for (size_t i = 0; i < r->tables.n_slots && !err; i++)
+        if (r->tables.slots[i].value)
+            err = offer_gap(r->tables.slots[i].value, cb, ctx);
+    return err;
+}
+
+/* --- in a tree -------------------------------------------------------------------------------- */
+
+struct tree_repair {
+    struct pfs_tree *tree;
+    struct pfs_attr data;
+    pfs_renewed_cb *renewed;
+    void *ctx;
+};
+
+static int write_if_missing(struct pfs_tree *tree, uint64_t ino, uint64_t offset,
+                            const unsigned char *page, bool *is_missing)
+{
+    unsigned char stored[PFS_REDO_PAGE];
+    struct pfs_handle *file;
+    size_t got;
+    int err = pfs_tree_open_file(tree, ino, O_RDWR | O_NOATIME, &file);
+
+    if (err)
+        return err;
+    err = pfs_file_read(tree, file, stored, sizeof(stored), offset, &got);
+    *is_missing = !err && pfs_all_zero(stored, got);
+    if (*is_missing)
+        err = pfs_file_write(tree, file, page, PFS_REDO_PAGE, offset, 0);
+    pfs_tree_release(tree, file);
+    return err;
+}
+
+/* A file that is missing belongs to a dropped table, whose notes replay does withdraw. */
+static int fill_in_tree(void *repair, const char *path, uint64_t offset, const unsigned char *page)
+{
+    const struct tree_repair *t = repair;
+    const char *name = strrchr(path, '/') + 1;
+    const struct pfs_path parent = pfs_path("%.*s", (int)(name - path), path);
+    struct pfs_attr file = {0};
+    bool was_missing = false;
+    uint64_t dir;
+    int err = pfs_pg_find_path(t->tree, t->data.ino, parent.s, &dir);
+
+    if (dir)
+        err = pfs_named_find(t->tree, dir, name, &file);
+    if (err || !file.ino || !S_ISREG(file.mode) || file.uid != t->data.uid)
+        return err;
+    err = write_if_missing(t->tree, file.ino, offset, page, &was_missing);
+    if (was_missing)
+        t->renewed(t->ctx, dir, name, file.ino);
+    return err;
+}
+
+int pfs_map_repair_in_tree(const struct pfs_map_repair *r, struct pfs_tree *tree, uint64_t data,
+                           pfs_renewed_cb *renewed, void *ctx)
+{
+    struct tree_repair t = {.tree = tree, .renewed = renewed, .ctx = ctx};
+    const int err = pfs_tree_getattr(tree, data, &t.data);
+
+    return err ? err : pfs_map_repair_each(r, fill_in_tree, &t);
+}

@@ -1,0 +1,37 @@
+#!/bin/bash
+# tier: full
+# A lazy start that fails falls back on plain recovery, says so, and loses nothing.
+. "$(dirname "$0")/../lib.sh"
+. "$(dirname "$0")/../gateway_lib.sh"
+. "$(dirname "$0")/../gateway_db_lib.sh"
+has_lazy_redo || skip_all 'lazy redo is for Postgres 14 to 18'
+port=$(free_port) said='lazy start has failed.*loses nothing'
+export PAGEFS_VOLUME=$T/v PAGEFS_LAZY_REDO=always
+mkvol "$T/v" && mount_vol "$T/v" "$m" && pg_init "$data" -N && pg_start "$data" "$port" &&
+    sql "$port" 'create table t as select generate_series(1, 1000) n' &&
+    pg_stop "$data" immediate || bail 'no cluster'
+sum='select sum(n) from t'
+remount() { umount_vol "$m" && PAGEFS_FAILPOINT=$1 mount_vol "$T/v" "$m" || bail 'no mount'; }
+
+remount redo-skeleton:1:fail # the server ends during its replay
+tells 0 "^500500.*$said" 'psql falls back' pagefs psql main -XAtc "$sum"
+fails 125 'did not start' '... unless lazy redo is required' \
+    pagefs psql --set pagefs.lazy_redo=require main -XAtc "$sum"
+
+quietly pagefs branch create copy
+tells 0 "$said" 'pg start falls back' pagefs pg start copy --port "$port"
+adopt "$(head -n1 "$m/branches/copy/data/postmaster.pid")"
+outputs '... with all rows' 500500 sql "$port" "$sum"
+ok '... and leaves no lazy recovery to check' test ! -e "$m/branches/copy/data/pagefs.lazy"
+quietly pagefs pg stop copy --mode immediate
+
+gateway_start --volume "$m" || bail 'no gateway'
+url=$(pagefs db create dev)
+outputs "a gateway's database falls back" 500500 at "$url" "$sum"
+like "$(<"$gateway_log")" "$said" '... and its log says so'
+gateway_stop
+unset PAGEFS_URL
+
+remount redo-claimed:1:fail # the mount gives up when it has changed the files
+tells 0 "^500500.*$said" 'psql falls back after a failed claim' pagefs psql main -XAtc "$sum"
+done_testing
