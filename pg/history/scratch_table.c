@@ -12,8 +12,8 @@
 #include "base/bytes.h"
 #include "base/json.h"
 #include "pg/cluster/owner.h"
+#include "pg/files/data_page.h"
 #include "pg/history/table_storage.h"
-#include "pg/redo/data_page.h"
 
 #define PENDING_BYTES ((size_t)256 << 10) /* a multiple of any page's size */
 #define ROW_MAX_BYTES ((size_t)64 << 10)
