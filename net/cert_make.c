@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "base/buf.h"
+#include "base/durable.h"
 #include "net/cert.h"
 
 #define NAME_MAX_LEN 48
@@ -118,16 +119,13 @@ void pfs_cert_pem_release(struct pfs_cert_pem *pem)
 /* Takes the texts. */
 static int write_pem(const char *dir, const char *name, struct pfs_cert_pem *pem)
 {
-    int fd, err = pem->key ? write_file(dir, name, ".key", 0600, pem->key) : 0;
+    int err = pem->key ? write_file(dir, name, ".key", 0600, pem->key) : 0;
 
     if (!err)
         err = write_file(dir, name, ".pem", 0644, pem->cert);
     pfs_cert_pem_release(pem);
-    fd = err ? -1 : open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (fd >= 0) {
-        (void)fsync(fd);
-        close(fd);
-    }
+    if (!err && pfs_sync_dir(dir) != 0)
+        err = pfs_fail_errno(errno, "%s", dir);
     return err;
 }
 
@@ -323,7 +321,7 @@ int pfs_cert_make_ca(const char *dir, time_t end, bool replace)
     char name[32];
     int err;
 
-    if (mkdir(dir, 0700) != 0 && errno != EEXIST)
+    if (pfs_mkdir_durably(dir, 0700) != 0 && errno != EEXIST)
         return pfs_fail_errno(errno, "%s", dir);
     err = replace ? 0 : check_absent(dir, PFS_CERT_NAME);
     if (!err && RAND_bytes(random, sizeof(random)) != 1)

@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "base/daemon.h"
+#include "base/durable.h"
 #include "base/err.h"
 #include "base/human_text.h"
 #include "base/log.h"
@@ -293,7 +294,7 @@ static int prepare(struct command *c)
         err = check_order(c);
     if (!err)
         err = find_local(c);
-    if (!err && c->opt.safekeepers && mkdir(c->volume, 0700) != 0 && errno != EEXIST)
+    if (!err && c->opt.safekeepers && pfs_mkdir_durably(c->volume, 0700) != 0 && errno != EEXIST)
         err = pfs_fail_errno(errno, "volume %s", c->volume);
     if (!err)
         err = pfs_volume_resolve(c->volume, &c->opt.volume);

@@ -56,7 +56,8 @@ static int find_end_below(const struct pfs_acquire *how, pfs_lsn first, pfs_lsn 
     return err;
 }
 
-/* Remove the unreadable segment at lsn and all later ones. Their journal is fetched again. */
+/* Remove the unreadable segment at lsn and all later ones. Their journal is fetched again.
+ * Opening the log syncs the directory, before anything is written. */
 static int drop_segments(const struct pfs_acquire *how, pfs_lsn lsn)
 {
     char name[PFS_SEGMENT_NAME];
@@ -71,7 +72,7 @@ static int drop_segments(const struct pfs_acquire *how, pfs_lsn lsn)
         err = how->io->ops->unlink(how->io, name);
     }
     free(starts);
-    return err ? err : how->io->ops->sync_dir(how->io, how->dir);
+    return err;
 }
 
 /* Whether all segments are there, up to the one that how->from is in the middle of. */

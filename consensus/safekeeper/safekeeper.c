@@ -13,6 +13,7 @@
 #include "base/beneath.h"
 #include "base/clock.h"
 #include "base/create_at.h"
+#include "base/durable.h"
 #include "consensus/safekeeper/identity.h"
 #include "consensus/safekeeper/safekeeper_impl.h"
 #include "net/address.h"
@@ -20,28 +21,6 @@
 #define FILES_WANTED 1048576
 
 /* --- set-up ----------------------------------------------------------------------------------- */
-
-/* Create the directory durably, if it doesn't exist. */
-static int make_data_dir(const char *path)
-{
-    char above[PATH_MAX];
-    int fd;
-
-    if (mkdir(path, 0700) != 0)
-        return errno == EEXIST ? 0 : pfs_fail_errno(errno, "%s", path);
-    if (snprintf(above, sizeof(above), "%s/..", path) >= (int)sizeof(above))
-        return pfs_fail(PFS_ENAMETOOLONG, "%s", path);
-    fd = open(above, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (fd < 0 || fsync(fd) != 0) {
-        int err = pfs_fail_errno(errno, "%s", above);
-
-        if (fd >= 0)
-            close(fd);
-        return err;
-    }
-    close(fd);
-    return 0;
-}
 
 static int take_lock(struct pfs_safekeeper *sk)
 {
@@ -122,8 +101,9 @@ int pfs_safekeeper_create(const struct pfs_safekeeper_config *config, struct pfs
     pthread_mutex_init(&sk->metrics_mu, NULL);
     raise_file_limit();
     pfs_idle_init(&sk->idle);
-    err = make_data_dir(config->data_dir);
-    if (!err)
+    if (pfs_mkdir_durably(config->data_dir, 0700) != 0 && errno != EEXIST)
+        err = pfs_fail_errno(errno, "%s", config->data_dir);
+    else
         err = pfs_io_posix_create(config->data_dir, &sk->io);
     if (!err)
         err = take_lock(sk);

@@ -11,6 +11,7 @@
 
 #include "base/checksum.h"
 #include "base/clock.h"
+#include "base/durable.h"
 #include "base/json.h"
 #include "base/path.h"
 #include "base/user_dir.h"
@@ -220,7 +221,7 @@ int pfs_home_make_dir(const char *path)
         if ((path[i] != '/' && path[i] != '\0') || i >= sizeof(part))
             continue;
         snprintf(part, sizeof(part), "%.*s", (int)i, path);
-        if (mkdir(part, 0700) != 0 && errno != EEXIST)
+        if (pfs_mkdir_durably(part, 0700) != 0 && errno != EEXIST)
             return pfs_fail_errno(errno, "cannot create directory %s", part);
     }
     return 0;

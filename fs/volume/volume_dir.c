@@ -15,6 +15,7 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/create_at.h"
+#include "base/durable.h"
 #include "base/uuid.h"
 #include "fs/store/reserve.h"
 #include "fs/store/sealed.h"
@@ -210,8 +211,6 @@ int pfs_volume_dir_format(struct pfs_io *io, uint32_t page_size, const uint8_t u
     if (!err)
         err = pfs_store_create(&config);
     if (!err)
-        err = io->ops->sync_dir(io, "branches/1");
-    if (!err)
         err = io->ops->sync_dir(io, "branches");
     if (!err)
         err = pfs_catalog_init(&catalog, now_ns);
@@ -250,7 +249,7 @@ int pfs_volume_dir_create(const char *path, uint32_t page_size)
 
     if ((err = pfs_page_size_check(page_size)))
         return err;
-    if (mkdir(path, 0700) < 0 && errno != EEXIST)
+    if (pfs_mkdir_durably(path, 0700) < 0 && errno != EEXIST)
         return pfs_fail_errno(errno, "cannot create directory %s", path);
     err = pfs_io_posix_create(path, &io);
     if (err)

@@ -7,6 +7,7 @@
 
 #include "base/beneath.h"
 #include "base/create_at.h"
+#include "base/durable.h"
 #include "fs/volume/volume_dir.h"
 #include "fs/volume/volume_log.h"
 
@@ -74,7 +75,7 @@ int pfs_volume_dir_begin(const char *path, struct pfs_io **io, int *lock_fd)
 {
     int err;
 
-    if (mkdir(path, 0700) < 0 && errno != EEXIST)
+    if (pfs_mkdir_durably(path, 0700) < 0 && errno != EEXIST)
         return pfs_fail_errno(errno, "cannot create directory %s", path);
     err = pfs_io_posix_create(path, io);
     if (err)

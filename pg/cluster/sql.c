@@ -1,5 +1,6 @@
 #include "pg/cluster/sql.h"
 
+#include <errno.h>
 #include <libpq-fe.h>
 #include <pthread.h>
 #include <pwd.h>
@@ -9,6 +10,7 @@
 
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "base/durable.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/roles.h"
 #include "pg/cluster/sql_impl.h"
@@ -458,6 +460,7 @@ int pfs_pg_conninfo_of(struct pfs_pg_session *s, const char *dir, struct pfs_pat
 {
     const struct pfs_path passfile = pfs_path("%s/" PFS_PG_PASSWORD_FILE, dir ? dir : "");
     PQconninfoOption *all = PQconninfo(s->conn);
+    int err;
 
     out->s[0] = '\0';
     for (const PQconninfoOption *o = all; o && o->keyword; o++)
@@ -472,8 +475,11 @@ int pfs_pg_conninfo_of(struct pfs_pg_session *s, const char *dir, struct pfs_pat
         return 0;
     pfs_pg_conninfo_add(out, "passfile", passfile.s);
     (void)unlink(passfile.s);
-    return pfs_pg_append_in(dir, PFS_PG_PASSWORD_FILE,
-                            pfs_path("*:*:*:*:%s\n", pfs_escaped(PQpass(s->conn), ':').s).s);
+    err = pfs_pg_append_in(dir, PFS_PG_PASSWORD_FILE,
+                           pfs_path("*:*:*:*:%s\n", pfs_escaped(PQpass(s->conn), ':').s).s);
+    if (!err && pfs_sync_file(dir, PFS_PG_PASSWORD_FILE) != 0) /* a follower has no other copy */
+        err = pfs_fail_errno(errno, "syncing %s", passfile.s);
+    return err;
 }
 
 bool pfs_pg_conninfo_answers(const char *conninfo)

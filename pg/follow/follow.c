@@ -10,6 +10,7 @@
 
 #include "base/beneath.h"
 #include "base/clock.h"
+#include "base/durable.h"
 #include "base/interrupt.h"
 #include "base/io.h"
 #include "base/json.h"
@@ -67,7 +68,8 @@ static int open_state(struct pfs_follow *f, bool creates)
     if (!creates && !pfs_exists(f->state.s, "settings"))
         return pfs_fail(PFS_ENOENT, "%s follows no server: begin with `pagefs follow SOURCE %s`",
                         f->dir.s, f->dir.s);
-    if ((mkdir(f->state.s, 0700) != 0 && errno != EEXIST) || lstat(f->state.s, &st) != 0)
+    if ((pfs_mkdir_durably(f->state.s, 0700) != 0 && errno != EEXIST) ||
+        lstat(f->state.s, &st) != 0)
         return pfs_fail_errno(errno, "%s", f->state.s);
     if (st.st_uid != 0 || !S_ISDIR(st.st_mode) || (st.st_mode & 022))
         return pfs_fail(PFS_EPERM, "%s must be a directory that only root can change", f->state.s);

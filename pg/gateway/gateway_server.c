@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/durable.h"
 #include "base/io.h"
 #include "base/log.h"
 #include "base/metrics.h"
@@ -46,7 +47,7 @@ static int make_dirs(const char *path, struct pfs_path *real)
     for (size_t len = 1; len <= strlen(path); len++) {
         const struct pfs_path dir = pfs_path("%.*s", (int)len, path);
 
-        if ((path[len] == '/' || !path[len]) && mkdir(dir.s, 0755) == 0)
+        if ((path[len] == '/' || !path[len]) && pfs_mkdir_durably(dir.s, 0755) == 0)
             (void)chmod(dir.s, 0755);
     }
     return realpath(path, real->s) ? 0 : pfs_fail_errno(errno, "creating %s", path);

@@ -12,6 +12,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/durable.h"
 #include "base/log.h"
 #include "base/path.h"
 #include "pg/gateway/token.h"
@@ -99,16 +100,13 @@ static int open_file(const char *dir, const unsigned char *name, int *fd)
 
 static int write_intent(int fd, const char *dir, const unsigned char *mac)
 {
-    const int dir_fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     int err = 0;
 
-    errno = dir_fd < 0 ? errno : ENOSPC;
-    if (dir_fd < 0 || pwrite(fd, mac, MAC_LEN, 0) != MAC_LEN || fdatasync(fd) || fsync(dir_fd)) {
+    errno = ENOSPC;
+    if (pwrite(fd, mac, MAC_LEN, 0) != MAC_LEN || fdatasync(fd) || pfs_sync_dir(dir)) {
         err = pfs_fail_errno(errno, "saving the Idempotency-Key");
         (void)!ftruncate(fd, 0);
     }
-    if (dir_fd >= 0)
-        close(dir_fd);
     return err;
 }
 

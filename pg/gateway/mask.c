@@ -10,6 +10,7 @@
 #include "base/buf.h"
 #include "base/embed.h"
 #include "pg/cluster/owner.h"
+#include "pg/replica/pg_replica.h"
 
 PFS_EMBED(mask_clean, "pg/gateway/mask_clean.sql");
 PFS_EMBED(mask_extensions, "pg/gateway/mask_extensions.sql");
@@ -228,16 +229,12 @@ static int remove_below(const char *path, const struct stat *st, int type, struc
 static int remove_files(const struct pfs_pg_cluster *c)
 {
     static const char *const dirs[] = {"pg_stat", "pg_stat_tmp", "log", "pg_log", NULL};
-    int fd, err = pfs_pg_remove_as_owner(c, PFS_PG_SERVER_LOG);
+    int err = pfs_pg_remove_as_owner(c, PFS_PG_SERVER_LOG);
 
     for (const char *const *dir = dirs; *dir && !err; dir++)
         if (nftw(pfs_path("%s/%s", c->data, *dir).s, remove_below, 8, FTW_DEPTH | FTW_PHYS) != 0 &&
             errno != ENOENT)
             err = pfs_fail_errno(errno, "emptying %s/%s", c->data, *dir);
-    fd = open(c->data, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (!err && (fd < 0 || fsync(fd) != 0))
-        err = pfs_fail_errno(errno, "%s", c->data);
-    pfs_close_quietly(fd);
     return err;
 }
 
@@ -245,9 +242,11 @@ static int remove_files(const struct pfs_pg_cluster *c)
 int pfs_mask_finish(const struct pfs_pg_cluster *c)
 {
     struct pfs_pg_control control;
-    const int err = pfs_pg_cluster_control(c, PFS_PG_CONTROL_HEAD, &control);
+    int err = pfs_pg_cluster_control(c, PFS_PG_CONTROL_HEAD, &control);
 
     if (!err && control.state != PFS_PG_SHUT_DOWN)
         return pfs_fail(PFS_EIO, "the masked server wasn't shut down cleanly");
-    return err ? err : pfs_pg_owner_run(c, remove_files);
+    if (!err)
+        err = pfs_pg_owner_run(c, remove_files);
+    return err ? err : pfs_pg_cluster_sync(c);
 }

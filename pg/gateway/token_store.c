@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/durable.h"
 #include "base/human_text.h"
 #include "base/io.h"
 #include "base/log.h"
@@ -29,7 +30,7 @@ int pfs_tokens_prepare(const char *state_dir)
                         st.st_uid != geteuid()
                             ? "belongs to another user: use sudo, or another --state-dir"
                             : "may be changed by others, who could add tokens: chmod go-w");
-    if (mkdir(pfs_path("%s/tokens", state_dir).s, 0700) != 0 && errno != EEXIST)
+    if (pfs_mkdir_durably(pfs_path("%s/tokens", state_dir).s, 0700) != 0 && errno != EEXIST)
         return pfs_fail_errno(errno, "%s/tokens", state_dir);
     return 0;
 }

@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 
 #include "base/child.h"
+#include "base/durable.h"
 #include "base/io.h"
 #include "base/settings.h"
 #include "base/textfile.h"
@@ -273,7 +274,7 @@ int cmd_cluster_dir_write(struct cmd_cluster *c, const struct cmd_plan_wishes *w
 
     if (err)
         return err;
-    if ((mkdir(c->dir, 0700) != 0 && errno != EEXIST) || !realpath(c->dir, w.full.s))
+    if ((pfs_mkdir_durably(c->dir, 0700) != 0 && errno != EEXIST) || !realpath(c->dir, w.full.s))
         return pfs_fail_errno(errno, "%s", c->dir);
     if ((err = pfs_io_posix_create(c->dir, &w.io)))
         return err;
