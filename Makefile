@@ -28,10 +28,11 @@ QUICKSTART_PACKAGES := $(BUILD_PACKAGES) postgresql procps
 DEB_PACKAGES := build-essential debhelper
 # Of the tiers of tests. In a name, @PG@ stands for the distribution's version of Postgres.
 QUICK_PACKAGES := $(QUICKSTART_PACKAGES) libcmocka-dev perl python3 jq zstd attr curl openssl \
-    iproute2 locales tzdata mandoc sqlite3 faketime bsdextrautils
-FULL_PACKAGES := $(QUICK_PACKAGES) git acl e2fsprogs sudo lz4 \
+    iproute2 locales tzdata mandoc sqlite3 faketime bsdextrautils e2fsprogs strace \
+    protobuf-compiler python3-grpcio python3-protobuf
+FULL_PACKAGES := $(QUICK_PACKAGES) git acl sudo lz4 \
     tmux zsh fish gnuplot-nox python3-psycopg python3-psycopg-pool python3-yaml python3-jsonschema \
-    openapi-specification protobuf-compiler python3-grpcio python3-protobuf \
+    openapi-specification \
     postgresql-@PG@-cron postgresql-@PG@-pglogical
 INTEGRATION_PACKAGES := $(FULL_PACKAGES) $(DEB_PACKAGES) lintian mmdebstrap systemd-container \
     prometheus chromium-driver python3-selenium fonts-dejavu-core haproxy patroni etcd-server \

@@ -1,0 +1,16 @@
+#!/bin/bash
+# tier: full
+# pagefs dev makes the secret durable that its URLs are made from.
+. "$(dirname "$0")/../lib.sh"
+need_postgres
+. "$(dirname "$0")/trace.sh"
+
+export HOME=$T/home XDG_DATA_HOME=$T/data
+unset PGHOST PGUSER PGDATABASE
+mkdir "$T/home" "$T/data" "$T/shop" && cd "$T/shop" || bail 'no project'
+at_end+=("(cd '$T/shop' && pagefs dev stop) >/dev/null 2>&1")
+echo 'CREATE TABLE public.orders (id int);' >shop.dump
+quietly "${traced_alone[@]}" pagefs dev init shop.dump || bail 'no database'
+durable 'its choices' '.*/dev.json' --journal '.*/dev.json.*'
+quietly pagefs dev stop
+done_testing
