@@ -86,12 +86,36 @@ static void test_retain__is_what_its_definition_says(void **state)
     }
 }
 
+static void test_retain__frees_when_a_pin_below_the_horizon_goes(void **state)
+{
+    pfs_lsn pins[] = {50, 100};
+    const struct pfs_retain both = {.horizon = 100, .pins = pins, .n_pins = 2};
+    const struct pfs_retain lower = {.horizon = 100, .pins = pins, .n_pins = 1};
+    const struct pfs_retain upper = {.horizon = 100, .pins = pins + 1, .n_pins = 1};
+
+    (void)state;
+    assert_false(pfs_retain_frees(&both, &both));
+    assert_false(pfs_retain_frees(&both, &lower));
+    assert_true(pfs_retain_frees(&both, &upper));
+}
+
+static void test_retain__a_ceiling_keeps_itself_and_marks(void **state)
+{
+    (void)state;
+    assert_false(pfs_above_ceiling(0, PFS_KEY_PAGE, 101));
+    assert_false(pfs_above_ceiling(100, PFS_KEY_PAGE, 100));
+    assert_true(pfs_above_ceiling(100, PFS_KEY_PAGE, 101));
+    assert_false(pfs_above_ceiling(100, PFS_KEY_MARK, 101));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_retain__pins_stand_in_order_and_once),
         cmocka_unit_test(test_retain__edges),
         cmocka_unit_test(test_retain__is_what_its_definition_says),
+        cmocka_unit_test(test_retain__frees_when_a_pin_below_the_horizon_goes),
+        cmocka_unit_test(test_retain__a_ceiling_keeps_itself_and_marks),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

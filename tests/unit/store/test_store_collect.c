@@ -11,6 +11,7 @@
 #include "tests/lib/memio.h"
 #include "tests/lib/sparse.h"
 #include "tests/lib/store_model.h"
+#include "tests/sim/simdisk.h"
 
 #define DIR "branches/1"
 
@@ -265,6 +266,37 @@ static void test_store_collect__small_merge_fails(void **state)
     }
 }
 
+/* The power goes at each call to the disk. */
+static void test_store_collect__survives_a_power_cut(void **state)
+{
+    bool was_cut = true;
+
+    (void)state;
+    for (unsigned nth = 1; was_cut; nth++) {
+        struct pfs_io *io = simdisk_create(nth, SIMDISK_HONEST);
+        struct pfs_retain r = {0};
+        struct history h;
+
+        assert_int_equal(io->ops->mkdir(io, "branches"), 0);
+        assert_int_equal(io->ops->mkdir(io, DIR), 0);
+        assert_int_equal(io->ops->sync_dir(io, "."), 0);
+        assert_int_equal(io->ops->sync_dir(io, "branches"), 0);
+        history_init(&h, io, 23);
+        commits_and_flush(&h, 60);
+        move_on(&h, &r, 5);
+        simdisk_cut_at(io, nth);
+        was_cut = collect(&h) != 0 || simdisk_is_off(io);
+        simdisk_power_off(io);
+        history_abandon(&h);
+        simdisk_power_on(io, SIMDISK_POWER);
+        history_open(&h);
+        history_check(&h, PFS_LSN_MAX);
+        pfs_retain_release(&r);
+        history_release(&h);
+        io->ops->destroy(io);
+    }
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -276,6 +308,7 @@ int main(void)
         TEST(test_store_collect__in_pieces),
         TEST(test_store_collect__small_merges_beside_a_large_one),
         TEST(test_store_collect__small_merge_fails),
+        cmocka_unit_test(test_store_collect__survives_a_power_cut),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

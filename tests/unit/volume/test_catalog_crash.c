@@ -103,11 +103,51 @@ static void test_catalog_crash__in_a_deletion(void **state)
     end_anywhere(delete_dev);
 }
 
+static unsigned count_branches(struct pfs_io *io)
+{
+    struct pfs_catalog catalog;
+    unsigned n;
+
+    assert_int_equal(pfs_catalog_read(io, &catalog), 0);
+    n = catalog.n_branches;
+    pfs_catalog_release(&catalog);
+    return n;
+}
+
+/* A process is killed in a change. The next one can't write the first line again, only sync it. */
+static void test_catalog_crash__what_a_full_disk_shows_stays(void **state)
+{
+    bool ended = true;
+
+    (void)state;
+    for (unsigned round = 0; ended; round++) {
+        struct hist x = {.io = simdisk_create(round, SIMDISK_HONEST)};
+        unsigned shown;
+
+        assert_int_equal(hist_format(x.io), 0);
+        hist_open(&x);
+        assert_int_equal(hist_create(&x, "first", "main"), 0);
+        simdisk_cut_at(x.io, 1 + round / (4 * SEEDS));
+        ended = hist_create(&x, "second", "main") != 0;
+        simdisk_power_off(x.io);
+        hist_abandon(&x);
+        simdisk_power_on(x.io, SIMDISK_KILL);
+        simdisk_fail(x.io, SIMDISK_SPACE, 1);
+        assert_int_equal(pfs_catalog_sync(x.io), 0);
+        assert_int_equal(x.io->ops->sync_dir(x.io, "."), 0);
+        shown = count_branches(x.io);
+        simdisk_power_on(x.io, SIMDISK_POWER);
+        assert_int_equal(count_branches(x.io), shown);
+        x.io->ops->destroy(x.io);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_catalog_crash__in_the_first_opening),
         cmocka_unit_test(test_catalog_crash__in_a_deletion),
+        cmocka_unit_test(test_catalog_crash__what_a_full_disk_shows_stays),
     };
 
     setenv(PFS_CATALOG_SMALL_VARIABLE, "0", 1);

@@ -11,6 +11,7 @@
 
 #include "tests/lib/gateio.h"
 #include "tests/lib/wal_fixture.h"
+#include "wal/journal_impl.h"
 
 #define SEGMENT 4096
 
@@ -394,6 +395,7 @@ static void test_wal_journal__no_space_changes_nothing(void **state)
             assert_int_equal(err, PFS_ENOSPC);
             assert_false(pfs_journal_poisoned(w.journal));
             assert_in_range(pfs_journal_end(w.journal), end, PFS_LSN_FIRST + SEGMENT + 64);
+            assert_true(pfs_journal_durable(w.journal) >= w.journal->taken_back);
             assert_int_equal(wal_verdict(&w, 0, &n), 0);
             assert_int_equal(n, 1);
         }

@@ -323,6 +323,23 @@ static void test_journal_replica__a_disk_that_fails_poisons(void **state)
     wal_release(&w);
 }
 
+/* Or a record that was refused could come back after a power cut. */
+static void test_journal_replica__what_is_taken_back_is_synced_here(void **state)
+{
+    struct script s;
+    struct wal w;
+
+    (void)state;
+    begin(&w, &s);
+    wal_add(&w, 100, 100);
+    memio_fail_at(w.io, 1, PFS_ENOSPC, false);
+    assert_int_equal(wal_append(&w, 101, 100), PFS_ENOSPC);
+    memio_fail_at(w.io, 1, PFS_EIO, false);
+    assert_int_equal(pfs_journal_settle(w.journal, PFS_ENOSPC), PFS_EIO);
+    assert_true(pfs_journal_poisoned(w.journal));
+    wal_release(&w);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -335,6 +352,7 @@ int main(void)
         cmocka_unit_test(test_journal_replica__a_trim_is_told_first),
         cmocka_unit_test(test_journal_replica__says_that_it_waits),
         cmocka_unit_test(test_journal_replica__a_disk_that_fails_poisons),
+        cmocka_unit_test(test_journal_replica__what_is_taken_back_is_synced_here),
     };
 
     return cmocka_run_group_tests_name("journal with a replica", tests, NULL, NULL);
