@@ -174,6 +174,7 @@ enum {
 };
 
 enum { SMGR_TRUNCATE_HEAP = 1, SMGR_TRUNCATE_VM = 2, SMGR_TRUNCATE_FSM = 4 };
+#define SMGR_TRUNCATE_ALL 7u
 
 struct pfs_pg_truncation {
     uint32_t blocks; /* that the main fork keeps */

@@ -147,7 +147,7 @@ static int note_relation(struct pfs_redo_index *x, const struct pfs_redo_entry *
 
     if (err)
         return err;
-    r->is_eager |= e->effect == PFS_EFFECT_EAGER || e->page.fork == PFS_FORK_INIT;
+    r->is_eager |= e->effect == PFS_EFFECT_EAGER || e->page.fork >= PFS_FORK_INIT;
     r->is_dropped |= e->effect == PFS_EFFECT_DROP;
     if (e->effect == PFS_EFFECT_PAGE || e->effect == PFS_EFFECT_EAGER)
         r->summaries |= pfs_summary_bit(x->n_summaries - 1);

@@ -240,8 +240,9 @@ static int note_truncation(struct summarizer *b)
     struct pfs_redo_page_id map_end;
     struct relation_entries *r;
     int err = read_main(b, &t, sizeof(t));
+    const bool is_known = b->parts.main_bytes == sizeof(t) && !(t.forks & ~SMGR_TRUNCATE_ALL);
 
-    if (err || (err = find_relation(b, &t.file, b->parts.main_bytes == sizeof(t), &r)))
+    if (err || (err = find_relation(b, &t.file, is_known, &r)))
         return err;
     if (t.forks & SMGR_TRUNCATE_HEAP)
         err = truncate_at(b, r, (struct pfs_redo_page_id){t.file, PFS_FORK_MAIN, t.blocks});
