@@ -306,10 +306,24 @@ static int flush_source(struct pfs_live_server *live)
 /* Only a commit that has written WAL flushes it. A row lock does, and changes nothing. */
 int pfs_live_server_flush(struct pfs_live_server *live)
 {
+    char lsn[32], is_flushed[2];
+    int err;
+
     if (live->url)
         return flush_source(live);
-    return pfs_pg_sql_run(live->sql,
-                          "begin read write; set local synchronous_commit = local; "
-                          "select from pg_am limit 1 for key share; commit",
-                          0, NULL);
+    err = pfs_pg_sql(live->sql, "select pg_current_wal_insert_lsn()", NULL, lsn, sizeof(lsn));
+    if (!err)
+        err = pfs_pg_sql_run(live->sql,
+                             "begin read write; set local synchronous_commit = local; "
+                             "select from pg_am limit 1 for key share; commit",
+                             0, NULL);
+    if (!err)
+        err = pfs_pg_sql(live->sql, "select pg_current_wal_flush_lsn() >= $1", lsn, is_flushed,
+                         sizeof(is_flushed));
+    if (!err && *is_flushed != 't')
+        return pfs_fail(PFS_ENOTSUP,
+                        "a commit hasn't flushed the WAL of the server on %s, so its latest "
+                        "writes can't be read; give its URL with --on",
+                        live->branch.s);
+    return err;
 }

@@ -5,6 +5,12 @@
 #include "base/daemon.h"
 #include "pg/history/sql_script.h"
 
+/* A limit of -2 marks a database that is being dropped. */
+static const char allow_connections_sql[] =
+    "do $$ declare closed name; begin for closed in select datname from pg_database "
+    "where not datallowconn and not datistemplate and datconnlimit <> -2 loop "
+    "execute format('alter database %I allow_connections true', closed); end loop; end $$";
+
 struct database_diff {
     struct pfs_pg_side *sides;
     const struct pfs_pg_diff_request *request;
@@ -223,10 +229,7 @@ int pfs_pg_diff(struct pfs_pg_side sides[2], const struct pfs_pg_diff_request *r
     if (!err && !(err = pfs_pg_changed_pages_find(sides, &d.pages)) && d.pages.everything)
         pfs_daemon_tell("comparing whole tables, since %s", d.pages.why);
     for (unsigned i = 0; i < 2 && !err; i++) /* not earlier, since it takes an xid */
-        err = pfs_pg_sql_run(sides[i].sql,
-                             "update pg_database set datallowconn = true where not datallowconn "
-                             "and not datistemplate",
-                             0, NULL);
+        err = pfs_pg_sql_run(sides[i].sql, allow_connections_sql, 0, NULL);
     if (!err)
         err = compare_all(&d, names);
     report->progress(report->ctx, NULL);

@@ -18,6 +18,17 @@ CREATE FUNCTION pg_temp.undo_defaults(rel oid) RETURNS jsonb LANGUAGE sql AS $$
     WHERE attrelid = rel AND attnum > 0 AND attgenerated = ''
 $$;
 
+-- No function tells whether an expression is immutable, and the text of its tree may change.
+DO $$ BEGIN
+    CREATE TEMP TABLE undo_probe (a text DEFAULT lower('A'), b timestamptz DEFAULT now(),
+        c date DEFAULT current_date, d date DEFAULT 'today'::text::date);
+    IF (SELECT array_agg(key) FROM jsonb_each(pg_temp.undo_defaults('pg_temp.undo_probe'::regclass))
+        WHERE (value->1)::bool) IS DISTINCT FROM '{a}' THEN
+        RAISE 'with this release of Postgres, pagefs can''t tell which defaults are constant';
+    END IF;
+    DROP TABLE pg_temp.undo_probe;
+END $$;
+
 CREATE TEMP TABLE relation (id oid, name text, kind "char", file oid, unlogged bool, populated bool,
                             columns jsonb, shape jsonb, defaults jsonb, state text);
 CREATE FUNCTION pg_temp.undo_relations() RETURNS SETOF pg_temp.relation LANGUAGE sql AS $$

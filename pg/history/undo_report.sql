@@ -84,13 +84,14 @@ DECLARE
     c record; is_followed bool := t.rel IN (SELECT rel FROM pg_temp.undo_followed);
     key_name text := (SELECT conname FROM pg_constraint WHERE conrelid = t.rel AND contype = 'p');
 BEGIN
-    FOR c IN EXECUTE format('SELECT DISTINCT reason, was, stays, place IS NULL is_missing
+    FOR c IN EXECUTE format('SELECT DISTINCT reason, violated, was, stays,
+            place IS NULL is_missing
         FROM pg_temp.undo_conflicts JOIN pg_temp.undo_work_%1$s USING (id) WHERE n = %1$s', t.n)
     LOOP
         CONTINUE WHEN c.reason ~ '^its parent .* was (replaced between the|just written)';
         RETURN NEXT CASE
             WHEN c.reason ~ '^its value in the new' THEN 'overwrite'
-            WHEN c.reason ~ '^its key is in use' OR strpos(c.reason, key_name) > 0 THEN
+            WHEN c.reason ~ '^its key is in use' OR c.violated = key_name THEN
                 CASE WHEN pg_temp.undo_key_sequence(t) IS NOT NULL THEN 'renumber' END
             WHEN t.key_match IS NULL OR c.reason !~ '^(it|other work) ' THEN NULL -- a constraint
             WHEN c.stays AND c.is_missing AND is_followed THEN

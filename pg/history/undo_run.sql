@@ -26,7 +26,7 @@ $$;
 CREATE FUNCTION pg_temp.undo_try(n int, job text, lo int8, hi int8, path text DEFAULT NULL)
 RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
-    context text; usual text := pg_catalog.current_setting('search_path');
+    context text; violated text; usual text := pg_catalog.current_setting('search_path');
 BEGIN
     PERFORM pg_catalog.set_config('search_path', coalesce(path, usual), true);
     EXECUTE job || ' s.id BETWEEN $1 AND $2' USING lo, hi;
@@ -39,10 +39,12 @@ EXCEPTION WHEN undefined_function OR undefined_table OR undefined_object THEN
     END IF;
     GET STACKED DIAGNOSTICS context = PG_EXCEPTION_CONTEXT;
     RAISE '%, in %. Give the function a search_path with ALTER FUNCTION ... '
-        'SET search_path', SQLERRM, substring(context FROM '[^\n]* function [^\n]*');
+        'SET search_path', SQLERRM,
+        coalesce(substring(context FROM '[^\n]* function [^\n]*'), context);
 WHEN integrity_constraint_violation THEN
     IF lo = hi THEN
-        INSERT INTO pg_temp.undo_faults VALUES (n, lo, SQLERRM);
+        GET STACKED DIAGNOSTICS violated = CONSTRAINT_NAME;
+        INSERT INTO pg_temp.undo_faults VALUES (n, lo, SQLERRM, violated);
     ELSE
         PERFORM pg_temp.undo_try(n, job, lo, (lo + hi) / 2, path),
             pg_temp.undo_try(n, job, (lo + hi) / 2 + 1, hi, path);
@@ -169,7 +171,9 @@ DECLARE
     o record; back text := '';
 BEGIN
     FOR o IN SELECT * FROM (
-            SELECT 'TRIGGER', tgname, tgenabled, tgfoid = 'unique_key_recheck'::regproc
+            SELECT 'TRIGGER', tgname, tgenabled, EXISTS (
+                SELECT FROM pg_constraint c
+                WHERE c.oid = tgconstraint AND contype IN ('p', 'u', 'x'))
             FROM pg_trigger
             WHERE tgrelid = rel AND (pg_temp.undo_may('replica') OR NOT tgisinternal OR
                                      tgconstraint = 0)

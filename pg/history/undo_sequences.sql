@@ -6,8 +6,9 @@ CREATE PROCEDURE pg_temp.undo_sequence(id text, name text, value int8, used bool
 LANGUAGE sql AS $$
     SELECT setval(seq, value, used) FROM pg_sequence,
         regclassin(CASE WHEN pg_temp.undo_horizon() IS NULL THEN id ELSE name END::cstring) seq
-    WHERE seqrelid = seq AND
-        (sign(value::numeric - pg_sequence_last_value(seq)) = sign(seqincrement)) IS NOT FALSE
+    WHERE seqrelid = seq AND (sign(seqincrement) = sign(value::numeric - (
+        SELECT last_value FROM pg_sequences, pg_class c JOIN pg_namespace s ON s.oid = relnamespace
+        WHERE c.oid = seq AND (schemaname, sequencename) = (nspname, relname)))) IS NOT FALSE
 $$;
 
 -- The sequences that a table's columns of numbers get their values from.

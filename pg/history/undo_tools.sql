@@ -41,8 +41,9 @@ CREATE TEMP TABLE undo_writers (xid int8 PRIMARY KEY); -- rows with these xmins 
 CREATE TEMP TABLE undo_mistakes (xid int8);
 CREATE TEMP TABLE undo_overlapping (xid int8); -- began before the first mistake, and ended after it
 CREATE TEMP TABLE undo_followed (rel oid, file oid); -- the tables for which there are proofs
-CREATE TEMP TABLE undo_conflicts (n int, id int8, reason text);
-CREATE TEMP TABLE undo_faults (n int, id int8, reason text); -- of one attempt
+CREATE TEMP TABLE undo_conflicts (n int, id int8, reason text,
+    violated name);          -- the constraint, if Postgres has rejected the row
+CREATE TEMP TABLE undo_faults (LIKE undo_conflicts); -- of one attempt
 CREATE TEMP TABLE undo_written (); -- a row from each subtransaction that has written
 CREATE TEMP TABLE undo_committed (xid int8); -- those of earlier batches
 CREATE TEMP TABLE undo_job (statement text);
@@ -63,7 +64,23 @@ BEGIN
 END $$;
 CREATE FUNCTION pg_temp.undo_gate(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS
     'BEGIN RETURN pg_temp.undo_do_job(); END';
-GRANT EXECUTE ON FUNCTION pg_temp.undo_do_job, pg_temp.undo_gate TO PUBLIC;
+-- Postgres doesn't promise that, so each gate is tried first. What forbids a temporary table there
+-- also forbids the others.
+CREATE FUNCTION pg_temp.undo_check_gate(owner name) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    is_restricted bool := false;
+BEGIN
+    BEGIN
+        CREATE TEMP TABLE undo_forbidden ();
+    EXCEPTION WHEN insufficient_privilege THEN
+        is_restricted := true;
+    END;
+    IF current_user <> owner OR NOT is_restricted THEN
+        RAISE 'this release of Postgres doesn''t keep the functions of % from getting our rights; '
+            'pagefs pg recover brings the earlier rows back beside the others', owner;
+    END IF;
+END $$;
+GRANT EXECUTE ON FUNCTION pg_temp.undo_do_job, pg_temp.undo_gate, pg_temp.undo_check_gate TO PUBLIC;
 
 -- Run a statement as the owner of rel, who may read the changes of table n for that.
 CREATE FUNCTION pg_temp.undo_as_owner(rel regclass, n int, job text) RETURNS void
@@ -77,6 +94,7 @@ BEGIN
     IF to_regclass(gate) IS NULL THEN
         EXECUTE format('CREATE TABLE %1$s (x int); CREATE INDEX ON %1$s (pg_temp.undo_gate(x));
                         INSERT INTO %1$s VALUES (0); ALTER TABLE %1$s OWNER TO %2$s', gate, owner);
+        job := format('SELECT pg_temp.undo_check_gate(%L); %s', pg_get_userbyid(owner), job);
     END IF;
     IF NOT has_table_privilege(owner, 'pg_temp.undo_batches_' || n, 'SELECT') THEN
         EXECUTE format('GRANT SELECT ON pg_temp.undo_batches_%1$s, pg_temp.undo_work_%1$s TO %2$s',

@@ -1,6 +1,6 @@
 #!/bin/bash
 # tier: full
-# pagefs pg undo of migrations, its refusals, and pagefs pg recover.
+# pagefs pg undo of migrations, and pagefs pg recover.
 . "$(dirname "$0")/../lib.sh"
 . "$(dirname "$0")/spared.sh"
 
@@ -10,13 +10,6 @@ dump() {
         sed -E 's/,$|[()]|::text(\[\])?//g' | sort
 }
 rows() { echo "select to_jsonb(t) from $1 t order by 1"; }
-# refused REGEX NAME MISTAKE LATER: on a new table t.
-refused() {
-    q "drop table if exists t cascade; create table t (id int primary key, v int, r app.role,
-        at timestamptz default now()); insert into t values (1, 1, 'guest'), (2, 2, 'guest')"
-    mistake "$3" && q "$4" || bail "$4"
-    fails 1 "$1.*pagefs pg recover [^"$'\n'"]*\$" "$2" undo
-}
 
 q 'create role owner'
 jobs='create table if not exists jobs (id int primary key, what text)'
@@ -43,31 +36,6 @@ for table in items app.people app.names jobs; do
     as_if_spared "... and the rows of $table" "$(rows $table)"
 done
 is "$(q "select nextval('app.people_id_seq') > 2")" t '... and its sequence'
-
-refused "earlier columns can't hold" 'later values in a new column are never dropped' \
-    'alter table t add w int, drop v' 'update t set w = 5 where id = 1'
-ok '... and the command at the end works' eval "${err##*$'\n'}"
-is "$(q "select sum(v), min(r) from before_$xid")" '3|guest' '... it brings the old rows'
-refused 'converted the values' 'values that were converted since' \
-    'delete from t where id = 1' 'alter table t alter v type bigint using v * 100'
-refused 'VIEW public.later would be lost' 'a later view on a new column' \
-    'alter table t add w int' 'create view later as select w from t'
-refused 'would be dropped' 'later rows in a new table' \
-    'create table fresh (i int)' 'insert into fresh values (1)'
-refused 'changed again since' 'a table that was altered again' \
-    'alter table t drop v' 'alter table t add v text'
-refused "column at in the new rows of public.t isn't known" 'a default such as now()' \
-    'alter table t drop at' 'insert into t values (3)'
-refused 'conflicts: 1' "a replaced row doesn't get another's dropped value" \
-    'alter table t drop v' 'delete from t where id = 1; insert into t values (1)'
-refused 'may have converted' 'a conversion that no row shows' \
-    'delete from t' 'alter table t alter v type numeric using v / 100.0'
-refused 'has truncated' 'a table that was emptied since' 'delete from t' 'truncate t'
-refused 'conflicts: 1' 'a new column that was filled since' \
-    'delete from t where id = 1' 'alter table t add w int; update t set w = v'
-refused 'type app.role .* has been altered' 'labels that have changed their meaning' \
-    'delete from t' "alter type app.role rename value 'guest' to 'visitor';
-    alter type app.role rename value 'admin' to 'guest'"
 
 # ---- pg recover ----------------------------------------------------------------------------------
 

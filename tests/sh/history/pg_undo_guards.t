@@ -1,0 +1,138 @@
+#!/bin/bash
+# tier: full
+# What keeps pg undo from writing wrong rows. Each scenario is one undo, in which every row meets
+# another guard. tests/plants/undo.plants removes these one by one.
+#
+#     ONLY=NAME runs one scenario
+# shellcheck disable=SC2317 # scenarios are called by name
+. "$(dirname "$0")/../lib.sh"
+. "$(dirname "$0")/spared.sh"
+
+rows() { q "select string_agg(t::text, ' ' order by t) from $1 t"; }
+users() {
+    q "set role app; drop table if exists users cascade;
+        create table users (id serial primary key, plan text, visits int default 0);
+        insert into users (plan) select 'p' from generate_series(1, 9)"
+}
+q 'create role app; grant create on schema public to app'
+
+# The SQL is printed once, and then run in several ways.
+scenario_printed() {
+    users
+    q "set role app;
+        create function as_owner() returns bool language sql as 'select current_user = ''app''';
+        create table quick (id int primary key, v text);
+        create table parents (id int primary key, name text);
+        create table orders (id int primary key check (as_owner()), parent int references parents);
+        create table tags (name text); create table codes (code text unique);
+        create table uses (who int references users, code text references codes (code));
+        create table moved (id int primary key, v text); create table audit (what text);
+        create table seats (id int primary key, seat int unique deferrable);
+        create function audit() returns trigger language plpgsql
+            as 'begin insert into public.audit values (tg_op); return new; end';
+        create trigger audit after insert on orders for each row execute function audit();
+        alter table orders enable always trigger audit;
+        insert into quick values (1, 'p'), (2, 'p'); insert into tags values ('x');
+        insert into parents select generate_series(1, 4), 'old'; insert into moved values (1, 'p');
+        insert into orders select id, id from parents; insert into seats values (1, 1)"
+    mistake "update users set plan = 'wrong' where id < 7; delete from users where id > 7;
+        insert into users values (20, 'wrong'), (21, 'wrong'), (22, 'wrong');
+        select from setval('users_id_seq', 1); update quick set v = 'wrong'; delete from orders;
+        insert into tags values ('x'), ('x'); insert into codes values ('c');
+        update moved set id = 2; delete from seats"
+    q "update users set visits = 1 where id in (1, 20);
+        update users set plan = 'chosen' where id in (2, 3);
+        update users set plan = 'wrong' where id = 3; delete from users where id in (4, 5);
+        insert into users values (4, 'wrong', 4), (8, 'newcomer', 0);
+        insert into uses values (21, 'c'); update quick set v = 'chosen' where id = 1;
+        delete from parents where id < 3; insert into parents values (2, 'new');
+        update moved set v = 'chosen'; insert into seats values (2, 1); delete from audit"
+    pagefs pg undo "$xid" --on-conflict skip >"$T/sql" 2>"$T/.err" || bail "$(<"$T/.err")"
+    q "delete from parents where id = 4; insert into parents values (4, 'new')"
+    edited() { sed "$1" "$T/sql" | q '' -f - "${@:2}"; }
+
+    fails 3 "didn't run in this database" 'the SQL knows its database' edited '' -d spared
+    fails 3 'functions of app from getting our rights' "... and doesn't trust an open gate" \
+        edited "s/EXECUTE 'ANALYZE ' || gate;/SET ROLE app; PERFORM pg_temp.undo_do_job();/"
+    fails 3 'rows with conflicts' 'a conflict stops it' edited 's/skip => true/skip => false/'
+
+    # Just before the commit, another session lists the rows that it could still change.
+    echo "select 'free', array(select id from users where id = 2 for update skip locked),
+        array(select code from codes for update skip locked),
+        array(select id from parents where id = 3 for update skip locked)" >"$T/probe"
+    run edited "s|^COMMIT;|\\\\! $PGBIN/psql -XAtp $port -f $T/probe\n&|"
+    is "$code" 0 'with skip, it commits' || diag "$err"
+    is "$(grep ^free <<<"$out")" 'free|{}|{}|{}' 'rows that are judged, and parents, stay locked'
+    is "$(rows users)" '(1,p,1) (2,chosen,0) (3,wrong,0) (4,wrong,4) (6,p,0) (7,p,0)'\
+' (8,newcomer,0) (9,p,0) (20,wrong,1) (21,wrong,0)' 'later work stays, and the rest is restored'
+    is "$(sed -nE 's/^public.users\|([^|;]*)[^|]*\|\(([0-9]+).*/\2: \1/p' <<<"$out" | sort -n)" \
+        '2: it was changed again
+3: it was written again, with the same values
+4: it may have been replaced
+5: it is gone
+8: its key is in use again
+20: it was changed again
+21: a row in public.uses depends on it (uses_who_fkey)' '... and each conflict is reported'
+    is "$(rows quick)" '(1,chosen) (2,p)' 'the same where rows were only updated'
+    is "$(rows orders)" '(3,3)' 'no row gets a parent that is gone or replaced'
+    is "$(rows tags)" '(x)' 'of equal rows, only those that were added go'
+    is "$(rows moved)" '(2,chosen)' "a row with a new key isn't doubled"
+    is "$(rows seats)" '(2,1)' 'a deferrable constraint is checked'
+    is "$(q "select (select count(*) from audit), tgenabled from pg_trigger
+        where tgname = 'audit'")" '0|A' 'a trigger is off only for the undo'
+    is "$(q "select nextval('users_id_seq')")" 22 'a sequence is moved past the rows'
+    fails 3 'already taken back' 'the SQL runs only once' edited ''
+}
+
+scenario_between() {
+    users
+    mistake "update users set plan = 'wrong', visits = -5 where id < 8;
+        insert into users values (20, 'wrong')" && first=$xid
+    q "update users set plan = 'chosen' where id = 1; delete from users where id = 3;
+        update users set visits = visits + 1 where id in (2, 8, 20);
+        update users set plan = plan where id = 4"
+    q "begin; update users set plan = 'never' where id = 6; rollback"
+    mistake "update users set plan = 'worse' where id = 5; delete from users where id = 8"
+    run undo "$first" --on-conflict skip --counter users.visits
+    is "$code $(rows users)" '0 (1,chosen,-5) (2,p,1) (4,wrong,-5) (5,p,0) (6,p,0) (7,p,0) (8,p,1)'\
+' (9,p,0) (20,wrong,1)' 'work between two mistakes stays' || diag "$err"
+}
+
+scenario_keep() {
+    users
+    q "set role app; create table rekeyed (id int primary key, v text);
+        insert into rekeyed values (1, 'p')"
+    mistake "update users set plan = 'wrong', visits = -5 where id < 7;
+        update rekeyed set v = 'wrong'"
+    q "update users set plan = 'chosen' where id < 3; update users set plan = 'wrong' where id = 2;
+        update users set visits = visits + 1 where id = 3; delete from users where id in (4, 5);
+        insert into users values (5, 'wrong', -5); update rekeyed set id = 2"
+    json "$reasons" 'rekeyed(1: it is gone' "keep doesn't take a row with a new key for deleted" \
+        undo -j --on-conflict keep,skip --counter users.visits
+    is "$(rows users)" '(1,chosen,0) (2,wrong,0) (3,p,1) (5,wrong,-5) (6,p,0) (7,p,0) (8,p,0)'\
+' (9,p,0)' '... and keeps choices, steps of a counter, deletes and new rows'
+}
+
+# A constraint holds the undo up on this server, after its rehearsal, until a parent is replaced.
+scenario_live() {
+    users
+    q "create table signal (); insert into signal default values;
+        create function held_up() returns bool language plpgsql as 'begin
+            while current_setting(''port'') = ''$port'' and not exists (table public.signal)
+            loop perform pg_sleep(0.02); end loop; return true; end';
+        create table carts (id int primary key check (held_up()), buyer int references users);
+        insert into carts values (1, 1), (2, 2)"
+    mistake 'delete from carts' && q 'delete from signal'
+    spawn "$PAGEFS_BIN/pagefs" pg undo "$xid" --apply --on-conflict skip
+    wait_for 120 is_asleep || bail "$(<"$T/spawn.$!.log")"
+    q "set synchronous_commit = off; delete from users where id = 1;
+        insert into users values (1, 'new'); insert into signal default values"
+    wait $!
+    is "$? $(rows carts)" '0 (2,2)' 'a parent is replaced just before it is locked'
+}
+
+for name in ${ONLY:-printed between keep live}; do
+    "scenario_$name" || ((tap_failed)) || bail "no scenario $name"
+done
+pg_stop "$m/pg" immediate
+done_testing
