@@ -30,7 +30,7 @@ DEB_PACKAGES := build-essential debhelper
 QUICK_PACKAGES := $(QUICKSTART_PACKAGES) libcmocka-dev perl python3 jq zstd attr curl openssl \
     iproute2 locales tzdata mandoc sqlite3 faketime bsdextrautils e2fsprogs strace \
     protobuf-compiler python3-grpcio python3-protobuf
-FULL_PACKAGES := $(QUICK_PACKAGES) git acl sudo lz4 \
+FULL_PACKAGES := $(QUICK_PACKAGES) git patchelf acl sudo lz4 \
     tmux zsh fish gnuplot-nox python3-psycopg python3-psycopg-pool python3-yaml python3-jsonschema \
     openapi-specification \
     postgresql-@PG@-cron postgresql-@PG@-pglogical

@@ -18,7 +18,8 @@ case $release in
 15) from=('bookworm bookworm-security' postgresql-15-{cron,pglogical}) ;;
 17) from=('trixie trixie-security' postgresql-17-{cron,pglogical}) ;;
 18) from=(sid) ;;
-19) from=('sid experimental' {libpq5,libc6,libc-{bin,l10n,gconv-modules-extra},locales}/experimental) ;;
+19) from=('sid experimental' lib{pq5,c6,c-{bin,l10n,gconv-modules-extra}}/experimental
+    locales/experimental) ;;
 *) from=() ;;
 esac
 

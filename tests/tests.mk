@@ -82,7 +82,7 @@ marked = $(shell grep -lxE '\# $(1)' $(SH_TESTS))
 
 # Test programs come last: they are short. In the full tier, simulations run more seeds.
 quick_tests       = $(call marked,tier: quick) $(TEST_PROGRAMS)
-full_tests        = $(call marked,tier: full) $(filter $(SIM_BIN),$(TEST_PROGRAMS))
+full_tests        = $(call marked,tier: full) $(filter $(SIM_BIN) %/test_lost_pages,$(TEST_PROGRAMS))
 integration_tests = $(call marked,tier: integration)
 
 # Those of $(1) that have one of the words of $(TESTS) in their names.
@@ -122,30 +122,7 @@ check-full: ## all tests that need no foreign server (TIERS=full leaves out thos
 check-integration: ## with Ceph, Patroni, Prometheus, a browser, JDBC, and hosts with systemd
 	$(call tier,$(INTEGRATION_PACKAGES),integration)
 
-# With SHORT=1, as in .ci/run, a sanitizer leaves out the tests that take the most time under it.
-LONG_SANITIZED := $(addprefix %/,failover.t dev_cluster.t branch_kill9.t scratch.t monitoring.t \
-    supervise.t branches.t clone.t remote.t remote_past.t gateway_mask.t test_remote_torture \
-    test_store_merging import_dumps.t gateway_db.t test_obj_cache test_history_replicated \
-    test_store_collect test_volume_log test_retention test_sealed $(if $(filter thread,$(SAN)), \
-    kill9.t history_mount.t csi_mounts.t volumes.t test_safekeeper test_store_replicated \
-    test_store_faults test_page_history test_quorum_torture safekeeper.t csi_node.t \
-    pageserver_clients.t test_quorum_fetch test_safekeeper_faults lazy_faults.t journal_place.t \
-    test_store_served test_lost_pages test_obj_io test_costs, \
-    copy_sandbox.t keep_warm.t pg_tune.t test_store_objects \
-    objstore.t objstore_faults.t layers_kill9.t cli_history.t psql.t replica.t recover.t \
-    sim_format test_store_compact test_branch_faults))
-# The later tiers then leave the longest tests to `make soak`, and don't repeat those that run
-# under AddressSanitizer.
-LEFT_TO_SOAK := $(addprefix %/,guides.t disasters.t patroni.t failover_kills.t failover_silence.t \
-    failover_access.t failover_slots.t objstore.t objstore_faults.t pageserver_faults.t \
-    pageserver_standby.t pageserver_volumes.t stored_deltas.t quorum_faults.t gateway_jobs.t \
-    gateway_rules.t gateway_frameworks.t posix_programs.t layers_kill9.t supervise_postgres.t \
-    rolling_upgrade_from_0.2.t rolling_upgrade_from_0.3.t sim_cluster)
-left_out = $(if $(SHORT),$(LEFT_TO_SOAK) \
-    $(filter-out $(LONG_SANITIZED),$(call marked,sanitizers: (yes|address))))
-tests_of = $(filter-out $(if $(filter-out quick,$(1)),$(left_out)),$($(1)_tests))
-all_of_tiers = $(foreach tier,$(TIERS),$(call tests_of,$(tier)))
-TIER_TESTS  := $(filter $(all_of_tiers),$(SH_TESTS) $(TEST_PROGRAMS))
+TIER_TESTS := $(filter $(foreach tier,$(TIERS),$($(tier)_tests)),$(SH_TESTS) $(TEST_PROGRAMS))
 run-tiers: export TIER = $(if $(filter full,$(TIERS)),full,quick)
 run-tiers: all $(filter-out %.t,$(call chosen,$(TIER_TESTS))) $(TOOL_BIN)
 	$(call run_tests,$(TIER_TESTS))
@@ -160,7 +137,7 @@ coverage-run: run-tiers
 
 # ---- other ways to run them --------------------------------------------------------------------
 .PHONY: check-models check-plants check-uring check-s3-full check-postgres check-kubernetes postgres-samples \
-    check-old-libraries check-platforms check-san check-san-build check-san-run
+    check-postgres-short check-old-libraries check-debian check-platforms check-san check-san-run
 
 check-models: $(MODEL_TESTS) ## Spin's search of the consensus; simulations must find planted faults
 	$(call run_tests,$(MODEL_TESTS))
@@ -168,15 +145,17 @@ check-models: $(MODEL_TESTS) ## Spin's search of the consensus; simulations must
 check-plants: ## each fault of tests/plants must fail its test (as root; PLANTS=words chooses some)
 	+$(Q)$(TEST_ENV) OUT='$(OUT)' python3 -B tests/plants/check.py $(PLANTS)
 
-check-uring: all $(TOOL_BIN) ## some shell tests by FUSE over io_uring, which it switches on meanwhile
-	$(Q)tests/with-uring env $(TEST_ENV) tests/run \
-	    $(wildcard $(addprefix tests/sh/*/,uring.t killed_notifying.t posix_data.t posix_linux.t whole_writes.t))
+URING_TESTS := $(wildcard $(addprefix tests/sh/*/, \
+    uring.t killed_notifying.t posix_data.t posix_linux.t whole_writes.t))
+check-uring: sh-programs ## some shell tests by FUSE over io_uring, which it switches on meanwhile
+	$(Q)tests/with-uring env $(TEST_ENV) tests/run $(URING_TESTS)
 
 check-s3-full: all $(TOOL_BIN) ## the tests of object storage on a cluster: 3 disks, 2 gateways
 	$(Q)PAGEFS_TEST_S3_FULL=yes $(TEST_ENV) tests/run \
 	    $(call chosen,$(shell grep -l 'radosgw\.sh' $(SH_TESTS)))
 
-POSTGRES_VERSIONS := 13 14 15 16 17 18 19
+# The newest minor release of each, and one from before heap records referred to visibility maps.
+POSTGRES_VERSIONS := 13 14 15 16 17 18 19 17.2
 # Those that a row of docs/guides/postgres-features.md relies on, and the others about pg/, but none
 # that takes long and doesn't depend on the version.
 POSTGRES_TESTS = $(sort $(shell grep -l '^ *\# feature: ' $(SH_TESTS)) $(addprefix tests/sh/*/, \
@@ -190,6 +169,10 @@ check-postgres: all $(TOOL_BIN) ## the tests of pg/ on each of POSTGRES_VERSIONS
 	    tests/run \
 	    $(or $(call chosen,$(POSTGRES_TESTS)),$(error no test of Postgres has $(TESTS) in its name))
 
+# One short test each of undo, of a restore and of lazy redo.
+check-postgres-short:
+	@POINTS=1 $(MAKE) --no-print-directory check-postgres TESTS='/pg_undo.t /truncated_map.t /oracle.t'
+
 # The packages are only built for the step that needs them.
 KUBERNETES_STEP = $(filter $(1),$(or $(STEPS),image))
 check-kubernetes: $(if $(call KUBERNETES_STEP,programs),all) ## the chart and the driver on a real cluster, under faults (as root; STEPS=...)
@@ -202,6 +185,14 @@ check-kubernetes: $(if $(call KUBERNETES_STEP,programs),all) ## the chart and th
 check-old-libraries: ## `make check` with gcc 11 and the oldest libraries that pagefs accepts (as root)
 	@tools/install-packages.sh $(QUICK_PACKAGES) gcc-11
 	+@tests/platforms/old-libraries.sh $(BUILD) $(MAKE) --no-print-directory $(or $(GOALS),check)
+
+DEBIAN_SUITES := bookworm trixie
+check-debian: ## `make quickstart check` in bare trees of DEBIAN_SUITES, with their security updates (as root)
+	@tools/install-packages.sh git mmdebstrap
+	@for suite in $(DEBIAN_SUITES); do \
+	    tests/platforms/bare-debian.sh $(BUILD)/debian/$$suite $$suite \
+	        sh -c 'make quickstart && make quickstart-stop && REQUIRE_ALL=1 make check' || exit; \
+	done
 
 check-platforms: ## the tarballs on bare systems, and under qemu on x86-64 and arm64 (as root)
 	@tools/install-packages.sh $(PLATFORM_PACKAGES)
@@ -227,22 +218,39 @@ ONE_THREAD := $(filter-out %/sim_threads %/sim_takeover,$(SIM_BIN)) $(FUZZ_BIN) 
 NOT_SANITIZED := %_plants $(if $(filter thread,$(SAN)),$(ONE_THREAD) %/sim_cluster)
 # Shell tests that also run under the sanitizers, or all but ThreadSanitizer, say so in a line.
 SAN_SH_TESTS := $(call marked,sanitizers: (yes$(if $(filter thread,$(SAN)),,|address)))
-SANITIZED := $(filter-out $(NOT_SANITIZED) $(if $(SHORT),$(LONG_SANITIZED)), \
-    $(SAN_SH_TESTS) $(TEST_PROGRAMS))
-check-san-build: all $(filter-out %.t,$(SANITIZED)) $(TOOL_BIN)
-check-san-run: export SIM_SECONDS ?= 8
-check-san-run: check-san-build
+SANITIZED := $(filter-out $(NOT_SANITIZED),$(SAN_SH_TESTS) $(TEST_PROGRAMS))
+check-san-run: sh-programs $(filter-out %.t,$(call chosen,$(SANITIZED)))
 	$(call run_tests,$(SANITIZED))
 
-# ---- lint, fuzzing and long runs ---------------------------------------------------------------
-.PHONY: lint format fuzz fuzz-run soak plateau soak-masks soak-served
+# ---- for .ci/run, which chooses among all of them (tests/ci/plan.py) ---------------------------
+.PHONY: list-tests build-listed run-listed
 
-lint: ## include order, style, manual pages, shell scripts, static analysis
+# installation.t is only a longer busy_installation.t, and Redmine is never installed automatically.
+SOAK_TESTS := $(filter-out %/installation.t %/mask_redmine.t,$(wildcard tests/soak/*.t))
+list-tests:
+	@printf 'plain %s\n' $(patsubst $(OUT)/%,%,$(full_tests) $(integration_tests) $(MODEL_TESTS))
+	@printf 'plain %s\n' $(SOAK_TESTS)
+	@printf 'uring %s\n' $(URING_TESTS)
+	@printf 'sanitized %s\n' $(SANITIZED:$(OUT)/%=%)
+
+LISTED_FILES := $(foreach test,$(LISTED),$(if $(filter %.t,$(test)),,$(OUT)/)$(test))
+build-listed: $(if $(filter %.t,$(LISTED)),sh-programs) $(filter-out %.t,$(LISTED_FILES))
+run-listed: build-listed
+	$(call run_tests,$(LISTED_FILES))
+
+# ---- lint, fuzzing and long runs ---------------------------------------------------------------
+.PHONY: lint lint-style format fuzz fuzz-run soak plateau soak-masks soak-served
+
+lint-style: ## include order, style, manual pages, links, the tables of planted faults
 	tests/lint/includes.sh
 	tests/lint/style.sh
 	tests/lint/docs.sh
 	@for name in $(SIM_PLANTS); do tests/sim/plant.sh $$name >/dev/null || exit; done
 	python3 -B tests/plants/check.py --lint
+	python3 -B tests/ci/test_plan.py
+
+lint: lint-style ## that, and the static analysis of C and of shell scripts
+	tests/lint/scripts.sh
 	tests/lint/analysis.sh
 
 format: ## lay out the C sources with clang-format 14 (FILES=... for some of them)
@@ -261,9 +269,10 @@ fuzz-run: $(FUZZ_BIN)
 	done
 
 soak = SOAK_TESTS='$(1)' SOAK_MINUTES=$(SOAK_MINUTES) $(TEST_ENV) tests/soak.sh
-soak: all tests $(SIM_BIN) ## simulations and crash tests with new seeds for SOAK_MINUTES; all tiers; check-san
+soak: all tests $(SIM_BIN) ## simulations and crash tests with new seeds for SOAK_MINUTES; all tiers, plants, sanitizers
 	$(call soak,plateau served_faults lazy_redo) $(SIM_BIN) $(SH_TESTS)
 	@$(MAKE) --no-print-directory check-full TIERS='full integration'
+	@$(MAKE) --no-print-directory check-plants
 	@$(MAKE) --no-print-directory check-san
 
 plateau: all ## no disk keeps growing under steady writing, nor in a busy installation

@@ -35,7 +35,8 @@ fi
 format=$(command -v clang-format-14 || command -v clang-format || true)
 version=$("${format:-false}" --version 2>/dev/null | grep -oE 'version [0-9]+' | cut -d' ' -f2)
 if test "$version" = 14; then
-    test ${#c[@]} = 0 || "$format" --dry-run -Werror "${c[@]}" 2>&1 | fault clang-format
+    printf '%s\n' "${c[@]}" | xargs -rP "$(nproc)" -n 200 "$format" --dry-run -Werror 2>&1 |
+        fault clang-format
 else
     echo "######## style: the layout of C is NOT CHECKED" >&2
     echo "######## it takes clang-format 14, and here is '${version:-none}'" >&2

@@ -47,6 +47,9 @@ skip() {
     printf 'ok %d # SKIP %s: %s\n' "$tap_count" "$1" "${2//$'\n'/ }"
 }
 
+# shortened WHAT: this run leaves that out, and tests/run says so at its end.
+shortened() { diag "shortened: $*"; }
+
 # bail WHY: the rest of this test makes no sense.
 bail() {
     fail "goes on: $*"

@@ -84,6 +84,13 @@ as_nobody() { (cd / && runuser -u nobody -- "$@"); }
 
 now() { date -u +%Y-%m-%dT%H:%M:%S.%3NZ; }
 
+# Sets $seed, and seeds $RANDOM with it. SEED=n replays a run, and .ci/run sets CI_SEED.
+choose_seed() {
+    seed=${SEED:-${SEED_BASE:-${CI_SEED:-$((SRANDOM % 1000000 + 1))}}}
+    RANDOM=$((seed % 32768))
+    diag "SEED=$seed"
+}
+
 # flip FILE OFFSET: one bit of that byte.
 flip() {
     local byte

@@ -13,6 +13,7 @@ minutes=$((${SOAK_MINUTES:-30} > 10 ? ${SOAK_MINUTES:-30} : 10))
 third=$((minutes * 20))                                # seconds
 piece_kib=$((minutes < 30 ? 256 * 30 / minutes : 256)) # written each second
 pieces=$((4096 / piece_kib))
+test "$minutes" -ge 30 || shortened "$minutes minutes of 30, with $piece_kib KiB a second for 256"
 # Garbage stays in object storage for ten minutes, which a short run can't wait for.
 test "$minutes" -ge 60 || export PAGEFS_TEST_GARBAGE_SECONDS=60
 small=memtable=1,flush_journal=1

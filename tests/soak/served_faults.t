@@ -12,10 +12,9 @@
 need_mounts
 need pagefs-safekeeper pagefs-pageserver jq python3
 
-seed=${SEED:-$((SRANDOM % 1000000))}
-RANDOM=$seed
-diag "SEED=$seed"
+choose_seed
 end=$((SECONDS + ${SOAK_MINUTES:-30} * 60))
+test "${SOAK_MINUTES:-30}" -ge 30 || shortened "$SOAK_MINUTES minutes of 30"
 small=memtable=1,flush_journal=2
 ledger=(python3 "$top/tests/soak/ledger.py")
 declare -A count=() monitor=()

@@ -11,8 +11,7 @@
 need_postgres
 need jq perl pagefs-safekeeper pagefs-pageserver
 
-seed=${SEED:-${SEED_BASE:-$(od -An -N3 -tu4 /dev/urandom | tr -d ' ')}}
-diag "SEED=$seed"
+choose_seed
 points=${POINTS:-$((${SOAK:-0} ? 1000 : 40))} starts=${STARTS:-$((${SOAK:-0} ? 1000 : 2))}
 V=$T/embedded m=$T/m port=$(free_port)
 main=$m/branches/main/pg archive=$T/archive

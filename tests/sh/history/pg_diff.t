@@ -7,8 +7,7 @@ need_postgres
 need jq
 cd "$T" || exit
 
-seed=${SEED:-$((RANDOM + 1))}
-diag "SEED=$seed"
+choose_seed
 v=$T/v m=$T/m port=$(free_port)
 mkvol "$v" && mount_vol "$v" "$m" -o branch=main || bail 'no volume'
 export PAGEFS_VOLUME=$v
@@ -145,7 +144,6 @@ random_work() {
         ((RANDOM % 30)) || echo 'vacuum orders, audit;'
     done
 }
-RANDOM=$seed
 { echo "select setseed(0.$seed);" && random_work 20; } >one.sql
 random_work 60 >two.sql
 quietly script -f one.sql -c 'refresh materialized view total'

@@ -10,9 +10,7 @@
 need_postgres
 need jq
 
-seed=${SEED:-${SEED_BASE:-$(od -An -N3 -tu4 /dev/urandom | tr -d ' ')}}
-diag "SEED=$seed"
-RANDOM=$seed
+choose_seed
 rounds=${ROUNDS:-$((${SOAK:-0} ? 100 : 2))}
 V=$T/v m=$T/m port=$(free_port)
 export PAGEFS_VOLUME=$V PGDATABASE=shop PGCLIENTENCODING=UTF8

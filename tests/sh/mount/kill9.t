@@ -12,9 +12,8 @@ ackcheck=${PAGEFS_TEST_TOOLS:?is set by the Makefile}/ackcheck
 kills=${KILLS:-50}
 test -z "${SOAK-}" || kills=${KILLS:-200}
 test -z "${SAN-}" || kills=${KILLS:-10}
-seed=${SEED:-${SEED_BASE:-$(od -An -N3 -tu4 /dev/urandom | tr -d ' ')}}
-RANDOM=$((seed % 32768))
-diag "SEED=$seed KILLS=$kills"
+choose_seed
+diag "KILLS=$kills"
 
 # pause MILLISECONDS: the moment is random, nothing is waited for.
 pause() { sleep "$(printf '%d.%03d' $(($1 / 1000)) $(($1 % 1000)))"; }

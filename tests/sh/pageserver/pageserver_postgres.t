@@ -12,9 +12,7 @@
 need_postgres
 need pagefs-safekeeper pagefs-pageserver jq setpriv
 
-seed=${SEED:-${SEED_BASE:-$(od -An -N3 -tu4 /dev/urandom | tr -d ' ')}}
-RANDOM=$((seed % 32768))
-diag "SEED=$seed"
+choose_seed
 fault_seconds=${FAULT_SECONDS:-20}
 port=$(free_port)
 

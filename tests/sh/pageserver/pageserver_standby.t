@@ -10,8 +10,7 @@
 need_postgres
 need pagefs-safekeeper pagefs-pageserver jq setpriv
 
-seed=${SEED:-${SEED_BASE:-$(od -An -N3 -tu4 /dev/urandom | tr -d ' ')}}
-diag "SEED=$seed"
+choose_seed
 port=$(free_port)
 
 goes_on() { wait_for 120 more_acked $(($(acked) + 20)); }

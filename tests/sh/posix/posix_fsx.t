@@ -7,7 +7,8 @@
 need_mounts
 
 tool=${PAGEFS_TEST_TOOLS:?is set by the Makefile}/posix_fsx
-n=${FSX_OPERATIONS:-1500} seed=${FSX_SEED:-$RANDOM}
+SEED=${FSX_SEED:-${SEED-}} choose_seed
+n=${FSX_OPERATIONS:-1500}
 v=$T/v m=$T/m
 
 sums() { (cd "$m" && md5sum f.*); }

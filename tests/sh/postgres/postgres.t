@@ -11,9 +11,7 @@ test -e "$("$PGBIN/pg_config" --sharedir 2>/dev/null)/extension/amcheck.control"
     test -e "/usr/share/postgresql/$(basename "${PGBIN%/bin}")/extension/amcheck.control" ||
     skip_all 'needs the extension amcheck'
 
-seed=${SEED:-${SEED_BASE:-$(od -An -N3 -tu4 /dev/urandom | tr -d ' ')}}
-RANDOM=$((seed % 32768))
-diag "SEED=$seed"
+choose_seed
 
 # crash DATA VOLUME DIR MILLISECONDS: at that random moment the mount and the server are gone.
 crash() {

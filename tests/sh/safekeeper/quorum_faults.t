@@ -13,9 +13,7 @@ need_postgres
 need ip nsenter jq python3 mkfs.ext4 setpriv
 need pagefs-safekeeper
 
-seed=${SEED:-${SEED_BASE:-$(od -An -N3 -tu4 /dev/urandom | tr -d ' ')}}
-RANDOM=$((seed % 32768))
-diag "SEED=$seed"
+choose_seed
 fault_seconds=${FAULT_SECONDS:-30}
 
 networks_up sk1 sk2 sk3 one two || bail 'no networks'

@@ -4,6 +4,7 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -483,5 +484,7 @@ int main(void)
         cmocka_unit_test(test_lost_pages__a_scan_ends_at_its_last_key),
     };
 
+    if (is_short())
+        puts("# shortened: 4 histories of 24, and a fifth of the faults; TIER=full runs all");
     return cmocka_run_group_tests_name("lost pages", tests, NULL, NULL);
 }
