@@ -23,11 +23,12 @@ case $release in
 *) from=() ;;
 esac
 
-# Its programs get the loader and the libraries of their own suite.
+# Programs of another suite than this machine's get the loader and the libraries of their own.
 from_debian() {
     local program lib
     lib=$dir/usr/lib/$(gcc -print-multiarch)
     "$tools/debian-tree.sh" "$dir" "$(dpkg --print-architecture)" "$1" "postgresql-$major" "${@:2}"
+    ! grep -qx "VERSION_CODENAME=${1%% *}" /etc/os-release || return 0
     test ! -e "$dir/.patched" || return 0
     "$tools/install-packages.sh" patchelf
     for program in "$bin"/*; do
