@@ -54,7 +54,7 @@ int pfs_row_next_to_toast(const struct pfs_row_layout *l, const struct pfs_datum
 
 /* Make a page of zeros an empty one. */
 void pfs_row_page_init(unsigned char *page, size_t page_bytes);
-/* Add a row from pfs_row_join(). Returns its place, block << 16 | item; or 0 if there is no room. */
+/* Add a row from pfs_row_join(). Returns its place, block << 16 | item; 0 if there is no room. */
 uint64_t pfs_row_page_add(unsigned char *page, uint32_t block, struct pfs_datum row);
 
 /* The place that Postgres prints as "(block,item)". */

@@ -13,8 +13,8 @@ struct pfs_scratch_table;
 
 /* Make or replace pg_temp.NAME, with the columns of the table `model`, which has this layout.
  * The session needs pfs_table_storage_equip().
- * Ownership: borrows the side and the layout's columns. Destroy *out, also after an error; the table
- *            stays in the session.
+ * Ownership: borrows the side and the layout's columns. Destroy *out, also after an error; the
+ *            table stays in the session.
  * Errors:    PFS_ENOTSUP; PFS_ENOMEM; those of the session. */
 int pfs_scratch_table_create(struct pfs_pg_side *side, const char *name, uint32_t model,
                              const struct pfs_row_layout *layout,

@@ -356,7 +356,8 @@ static int replay_all(struct row_replay *r, uint32_t oid,
     if (!err && !(err = list_chunks(r)))
         err = pfs_pg_sql_run(r->versions.base->sql, undo_replay_sql, 0, NULL);
     if (!err)
-        err = pfs_scratch_table_create(r->versions.base, "undo_decoded", oid, r->layout, &r->decoded);
+        err =
+            pfs_scratch_table_create(r->versions.base, "undo_decoded", oid, r->layout, &r->decoded);
     for (size_t i = 0; i < r->versions.n && !err; i++)
         if (r->versions.all[i].is_first && r->versions.all[i].heap == TABLE_HEAP)
             err = replay(r, i);

@@ -1,5 +1,5 @@
--- Has the earlier side decode the rows that undo_replay.c has put together. They are in undo_decoded,
--- a scratch table with the columns of the real one; undo_replayed has their places.
+-- Has the earlier side decode the rows that undo_replay.c has put together. They are in
+-- undo_decoded, a scratch table with the real one's columns; undo_replayed has their places.
 CREATE TEMP TABLE IF NOT EXISTS undo_replayed
     (undo_id int8, undo_before tid, undo_after tid, undo_contested bool);
 TRUNCATE pg_temp.undo_replayed;
@@ -85,7 +85,8 @@ BEGIN
             SELECT FROM pg_temp.undo_replayed WHERE undo_before IS NULL AND
                 t.ctid = concat(ROW(undo_id >> 16, undo_id & 65535))::tid)
         UNION ALL
-        SELECT %s FROM pg_temp.undo_replayed u JOIN pg_temp.undo_decoded r ON r.ctid = u.undo_before',
+        SELECT %s FROM pg_temp.undo_replayed u
+            JOIN pg_temp.undo_decoded r ON r.ctid = u.undo_before',
         rel, array_to_string(fields, ', '));
     RETURN questions;
 END $$;

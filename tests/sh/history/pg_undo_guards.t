@@ -25,7 +25,9 @@ scenario_printed() {
         create table parents (id int primary key, name text);
         create table orders (id int primary key check (as_owner()), parent int references parents);
         create table tags (name text); create table codes (code text unique);
-        create table uses (who int references users, code text references codes (code));
+        create table swapped (id int primary key, v text);
+        create table uses (who int references users, code text references codes (code),
+            what int references swapped);
         create table moved (id int primary key, v text); create table audit (what text);
         create table seats (id int primary key, seat int unique deferrable);
         create function audit() returns trigger language plpgsql
@@ -34,17 +36,19 @@ scenario_printed() {
         alter table orders enable always trigger audit;
         insert into quick values (1, 'p'), (2, 'p'); insert into tags values ('x');
         insert into parents select generate_series(1, 4), 'old'; insert into moved values (1, 'p');
-        insert into orders select id, id from parents; insert into seats values (1, 1)"
+        insert into orders select id, id from parents; insert into seats values (1, 1);
+        insert into swapped values (1, 'p'), (2, 'p')"
     mistake "update users set plan = 'wrong' where id < 7; delete from users where id > 7;
         insert into users values (20, 'wrong'), (21, 'wrong'), (22, 'wrong');
         select from setval('users_id_seq', 1); update quick set v = 'wrong'; delete from orders;
         insert into tags values ('x'), ('x'); insert into codes values ('c');
-        update moved set id = 2; delete from seats"
+        update moved set id = 2; delete from seats; delete from swapped where id = 1;
+        insert into swapped values (1); update swapped set v = 'wrong'"
     q "update users set visits = 1 where id in (1, 20);
         update users set plan = 'chosen' where id in (2, 3);
         update users set plan = 'wrong' where id = 3; delete from users where id in (4, 5);
         insert into users values (4, 'wrong', 4), (8, 'newcomer', 0);
-        insert into uses values (21, 'c'); update quick set v = 'chosen' where id = 1;
+        insert into uses values (21, 'c', 1); update quick set v = 'chosen' where id = 1;
         delete from parents where id < 3; insert into parents values (2, 'new');
         update moved set v = 'chosen'; insert into seats values (2, 1); delete from audit"
     pagefs pg undo "$xid" --on-conflict skip >"$T/sql" 2>"$T/.err" || bail "$(<"$T/.err")"
@@ -77,6 +81,7 @@ scenario_printed() {
     is "$(rows orders)" '(3,3)' 'no row gets a parent that is gone or replaced'
     is "$(rows tags)" '(x)' 'of equal rows, only those that were added go'
     is "$(rows moved)" '(2,chosen)' "a row with a new key isn't doubled"
+    is "$(rows swapped)" '(1,wrong) (2,p)' "a row doesn't get the children of its replacement"
     is "$(rows seats)" '(2,1)' 'a deferrable constraint is checked'
     is "$(q "select (select count(*) from audit), tgenabled from pg_trigger
         where tgname = 'audit'")" '0|A' 'a trigger is off only for the undo'
@@ -113,6 +118,15 @@ scenario_keep() {
 ' (9,p,0)' '... and keeps choices, steps of a counter, deletes and new rows'
 }
 
+scenario_batches() {
+    users && mistake "update users set plan = 'wrong' where id < 4"
+    pagefs pg undo "$xid" --batch 1 2>"$T/.err" | sed '/^COMMIT AND CHAIN/q' >"$T/first"
+    quietly q '' -f "$T/first" || bail 'no first batch'
+    fails 3 'batches were committed' 'a batch runs only once' q '' -f "$T/first"
+    pagefs pg undo "$xid" 2>"$T/.err" | quietly q '' -f -
+    is "$(q "select count(*) from users where plan = 'p'")" 9 '... and the next run does the rest'
+}
+
 # A constraint holds the undo up on this server, after its rehearsal, until a parent is replaced.
 scenario_live() {
     users
@@ -131,7 +145,7 @@ scenario_live() {
     is "$? $(rows carts)" '0 (2,2)' 'a parent is replaced just before it is locked'
 }
 
-for name in ${ONLY:-printed between keep live}; do
+for name in ${ONLY:-printed between keep batches live}; do
     "scenario_$name" || ((tap_failed)) || bail "no scenario $name"
 done
 pg_stop "$m/pg" immediate
