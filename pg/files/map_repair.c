@@ -7,8 +7,8 @@
 
 #include "base/bytes.h"
 #include "fs/tree/named_files.h"
-#include "pg/files/cluster_state.h"
 #include "pg/files/data_page.h"
+#include "pg/files/pg_data_dir.h"
 #include "pg/files/pg_record_types.h"
 
 #define LAST_MAP_BLOCK (UINT32_MAX / PFS_VISIBLE_BLOCKS)
@@ -26,8 +26,7 @@ struct table_map {
 static bool needs_map_page(unsigned type, const struct pfs_pg_block_ref *ref)
 {
     return ref->fork == PFS_FORK_VISIBLE && ref->block <= LAST_MAP_BLOCK && !ref->image &&
-           type != XLOG_HEAP2_VISIBLE &&
-           ref->file.tablespace == pfs_usual_tablespace(ref->file.database);
+           type != XLOG_HEAP2_VISIBLE;
 }
 
 static int note_read(struct pfs_map_repair *r, const struct pfs_pg_block_ref *ref)
@@ -84,16 +83,18 @@ void pfs_map_repair_release(struct pfs_map_repair *r)
 /* A cluster without checksums ignores them. */
 static int offer_gap(const struct table_map *map, pfs_map_page_cb *cb, void *ctx)
 {
-    unsigned char page[PFS_REDO_PAGE];
+    unsigned char bytes[PFS_REDO_PAGE];
     int err = 0;
 
     for (uint32_t block = map->gap_from; block < map->gap_to && !err; block++) {
         const struct pfs_fork_name name = pfs_fork_name(map->file.database, map->file.number,
                                                         PFS_FORK_VISIBLE, block / PFS_FILE_BLOCKS);
+        const struct pfs_map_page page = {map->file, strrchr(name.s, '/') + 1,
+                                          block % PFS_FILE_BLOCKS * PFS_REDO_PAGE, bytes};
 
-        pfs_data_page_init(page);
-        pfs_data_page_seal(page, block);
-        err = cb(ctx, name.s, block % PFS_FILE_BLOCKS * PFS_REDO_PAGE, page);
+        pfs_data_page_init(bytes);
+        pfs_data_page_seal(bytes, block);
+        err = cb(ctx, &page);
     }
     return err;
 }
@@ -115,10 +116,11 @@ struct tree_repair {
     struct pfs_attr data;
     pfs_renewed_cb *renewed;
     void *ctx;
+    const struct pfs_map_page *page;
 };
 
-static int write_if_missing(struct pfs_tree *tree, uint64_t ino, uint64_t offset,
-                            const unsigned char *page, bool *is_missing)
+static int write_if_missing(struct pfs_tree *tree, uint64_t ino, const struct pfs_map_page *page,
+                            bool *is_missing)
 {
     unsigned char stored[PFS_REDO_PAGE];
     struct pfs_handle *file;
@@ -127,33 +129,40 @@ static int write_if_missing(struct pfs_tree *tree, uint64_t ino, uint64_t offset
 
     if (err)
         return err;
-    err = pfs_file_read(tree, file, stored, sizeof(stored), offset, &got);
+    err = pfs_file_read(tree, file, stored, sizeof(stored), page->offset, &got);
     *is_missing = !err && pfs_all_zero(stored, got);
     if (*is_missing)
-        err = pfs_file_write(tree, file, page, PFS_REDO_PAGE, offset, 0);
+        err = pfs_file_write(tree, file, page->bytes, PFS_REDO_PAGE, page->offset, 0);
     pfs_tree_release(tree, file);
     return err;
 }
 
 /* A file that is missing belongs to a dropped table, whose notes replay does withdraw. */
-static int fill_in_tree(void *repair, const char *path, uint64_t offset, const unsigned char *page)
+static int fill_in_database(void *repair, const struct pfs_pg_database_dir *dir)
 {
     const struct tree_repair *t = repair;
-    const char *name = strrchr(path, '/') + 1;
-    const struct pfs_path parent = pfs_path("%.*s", (int)(name - path), path);
-    struct pfs_attr file = {0};
+    const struct pfs_map_page *page = t->page;
+    struct pfs_attr file;
     bool was_missing = false;
-    uint64_t dir;
-    int err = pfs_pg_find_path(t->tree, t->data.ino, parent.s, &dir);
+    int err;
 
-    if (dir)
-        err = pfs_named_find(t->tree, dir, name, &file);
+    if (dir->tablespace != page->table.tablespace || dir->database != page->table.database)
+        return 0;
+    err = pfs_named_find(t->tree, dir->ino, page->name, &file);
     if (err || !file.ino || !S_ISREG(file.mode) || file.uid != t->data.uid)
         return err;
-    err = write_if_missing(t->tree, file.ino, offset, page, &was_missing);
+    err = write_if_missing(t->tree, file.ino, page, &was_missing);
     if (was_missing)
-        t->renewed(t->ctx, dir, name, file.ino);
+        t->renewed(t->ctx, dir->ino, page->name, file.ino);
     return err;
+}
+
+static int fill_in_tree(void *repair, const struct pfs_map_page *page)
+{
+    struct tree_repair *t = repair;
+
+    t->page = page;
+    return pfs_pg_data_dir_databases(t->tree, t->data.ino, fill_in_database, t);
 }
 
 int pfs_map_repair_in_tree(const struct pfs_map_repair *r, struct pfs_tree *tree, uint64_t data,

@@ -20,19 +20,24 @@ struct pfs_map_repair {
     struct pfs_oid_map tables;
 };
 
-/* Take note of a record that Postgres will replay; pass them in their order. Tables in tablespaces
- * are left out, since their links may lead to another cluster's files. Errors: PFS_ENOMEM. */
+/* Take note of a record that Postgres will replay; pass them in their order.
+ * Errors: PFS_ENOMEM. */
 int pfs_map_repair_note(struct pfs_map_repair *r, unsigned type,
                         const struct pfs_pg_record_parts *parts) PFS_MUST_USE;
 /* The same as a pfs_pg_record_cb. Errors also: PFS_ECORRUPT. */
 int pfs_map_repair_note_record(void *repair, const struct pfs_pg_record *record) PFS_MUST_USE;
 void pfs_map_repair_release(struct pfs_map_repair *r);
 
-/* Call cb for each of those pages, with its file's path below the data directory, and an empty
- * page. It is to write that if the file exists, and has only zeros or nothing at this offset.
- * A nonzero result of cb ends this, and is returned. */
-typedef int pfs_map_page_cb(void *ctx, const char *path, uint64_t offset,
-                            const unsigned char *page);
+struct pfs_map_page {
+    struct pfs_pg_file_id table;
+    const char *name; /* of the map's file, in the directory of the table's database */
+    uint64_t offset;
+    const unsigned char *bytes; /* an empty page */
+};
+
+/* Call cb for each of those pages. It is to write the page if the file exists, and has only zeros
+ * or nothing at its offset. A nonzero result of cb ends this, and is returned. */
+typedef int pfs_map_page_cb(void *ctx, const struct pfs_map_page *page);
 int pfs_map_repair_each(const struct pfs_map_repair *r, pfs_map_page_cb *cb,
                         void *ctx) PFS_MUST_USE;
 

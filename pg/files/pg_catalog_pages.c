@@ -13,12 +13,11 @@
 #include "fs/tree/named_files.h"
 #include "pg/files/pg_names_impl.h"
 #include "pg/files/pg_page_image.h"
+#include "pg/files/pg_record_types.h"
 
 #define SEGMENT_BYTES (UINT32_C(1) << 30) /* of a relation's files */
 #define ROWS_MAX      ((size_t)8 << 20)   /* in memory */
 #define MAP_MAGIC     0x592717
-#define FILE_CREATE   (2 << 8 | 0x10)
-#define MAP_UPDATE    (7 << 8 | 0x00)
 
 /* --- files ------------------------------------------------------------------------------------ */
 
@@ -270,12 +269,12 @@ int names_redo(struct pfs_pg_names *n, const struct pfs_pg_record *record, bool 
     int err;
 
     /* A database, its tablespace, a length, and the map. */
-    if (record->type == MAP_UPDATE && record->data_bytes >= 12)
+    if (record->type == XLOG_RELMAP_UPDATE && record->data_bytes >= 12)
         return enter_database(&c, pfs_pg_uint32(data))
                    ? names_map(c.db, data + 12, record->data_bytes - 12)
                    : 0;
     /* A tablespace, a database, a file, and a fork. */
-    if (record->type == FILE_CREATE && record->data_bytes >= 16 && !is_loading &&
+    if (record->type == XLOG_SMGR_CREATE && record->data_bytes >= 16 && !is_loading &&
         pfs_pg_uint32(data + 12) == 0 && enter_database(&c, pfs_pg_uint32(data + 4)))
         forget_file(c.db, pfs_pg_uint32(data + 8));
     if (!pfs_pg_heap_has_redo(record))

@@ -6,8 +6,7 @@
 #include "base/array.h"
 #include "base/bytes.h"
 #include "pg/files/pg_page_image.h"
-
-#define IMAGES (0 << 8 | 0xB0) /* the type of a record */
+#include "pg/files/pg_record_types.h"
 
 enum { /* flags of a row */
        XMAX_LOCKS = 0x0080,
@@ -263,7 +262,7 @@ bool pfs_pg_heap_has_redo(const struct pfs_pg_record *record)
 {
     const unsigned type = record->type & ~(unsigned)PFS_PG_HEAP_NEW_PAGE;
 
-    return record->type == IMAGES || type == PFS_PG_HEAP_INSERT || type == PFS_PG_HEAP_DELETE ||
+    return record->type == XLOG_FPI || type == PFS_PG_HEAP_INSERT || type == PFS_PG_HEAP_DELETE ||
            type == PFS_PG_HEAP_UPDATE || type == PFS_PG_HEAP_HOT_UPDATE ||
            type == PFS_PG_HEAP_MULTI_INSERT;
 }

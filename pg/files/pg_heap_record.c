@@ -2,17 +2,7 @@
 
 #include <string.h>
 
-#define INITIALIZES 0x80 /* in the kind: the page is new */
-
-enum {
-    CREATE_FILE = 2 << 8 | 0x10, /* data: the file, and the fork */
-    MULTI_INSERT = 9 << 8 | 0x50,
-    INSERT = 10 << 8 | 0x00,
-    DELETE = 10 << 8 | 0x10,
-    UPDATE = 10 << 8 | 0x20,
-    HOT_UPDATE = 10 << 8 | 0x40,
-    CONFIRM = 10 << 8 | 0x50,
-};
+#include "pg/files/pg_record_types.h"
 
 /* Places in the main data, and flags there. */
 #define INSERT_FLAGS_AT  2
@@ -26,15 +16,16 @@ enum {
 
 static unsigned kind_of(const struct pfs_pg_record *record)
 {
-    return record->type & ~(unsigned)INITIALIZES;
+    return record->type & ~(unsigned)XLOG_HEAP_INIT_PAGE;
 }
 
 bool pfs_pg_heap_is_change(const struct pfs_pg_record *record)
 {
     const unsigned kind = kind_of(record);
 
-    return kind == INSERT || kind == DELETE || kind == UPDATE || kind == HOT_UPDATE ||
-           kind == CONFIRM || kind == MULTI_INSERT || kind == CREATE_FILE;
+    return kind == XLOG_HEAP_INSERT || kind == XLOG_HEAP_DELETE || kind == XLOG_HEAP_UPDATE ||
+           kind == XLOG_HEAP_HOT_UPDATE || kind == XLOG_HEAP_CONFIRM ||
+           kind == XLOG_HEAP2_MULTI_INSERT || kind == XLOG_SMGR_CREATE;
 }
 
 /* False: the data is too short. */
@@ -44,19 +35,19 @@ static bool count_rows(unsigned kind, const unsigned char *data, size_t len_byte
     uint16_t n;
 
     switch (kind) {
-    case INSERT:
+    case XLOG_HEAP_INSERT:
         out->inserted = len_bytes > INSERT_FLAGS_AT && !(data[INSERT_FLAGS_AT] & IS_SPECULATIVE);
         return len_bytes > INSERT_FLAGS_AT;
-    case CONFIRM:
+    case XLOG_HEAP_CONFIRM:
         out->inserted = 1;
         return true;
-    case MULTI_INSERT:
+    case XLOG_HEAP2_MULTI_INSERT:
         if (len_bytes < ROWS_AT + sizeof(n))
             return false;
         memcpy(&n, data + ROWS_AT, sizeof(n));
         out->inserted = n;
         return true;
-    case DELETE:
+    case XLOG_HEAP_DELETE:
         out->deleted = len_bytes > DELETE_FLAGS_AT && !(data[DELETE_FLAGS_AT] & TAKES_BACK);
         out->moved = out->deleted && data[DELETE_FLAGS_AT] & LEAVES_PARTITION;
         return len_bytes > DELETE_FLAGS_AT;
@@ -77,13 +68,13 @@ int pfs_pg_heap_decode(const struct pfs_pg_record *record, struct pfs_pg_heap_ch
     *out = (struct pfs_pg_heap_change){0};
     if (err)
         return err;
-    if (kind == CREATE_FILE && parts.main_bytes >= sizeof(out->file) + sizeof(fork)) {
+    if (kind == XLOG_SMGR_CREATE && parts.main_bytes >= sizeof(out->file) + sizeof(fork)) {
         memcpy(&out->file, parts.main, sizeof(out->file));
         memcpy(&fork, parts.main + sizeof(out->file), sizeof(fork));
         out->creates = fork == 0;
         return 0;
     }
-    if (kind == CREATE_FILE || parts.n_blocks == 0 ||
+    if (kind == XLOG_SMGR_CREATE || parts.n_blocks == 0 ||
         !count_rows(kind, parts.main, parts.main_bytes, &out->rows))
         return pfs_fail(PFS_ECORRUPT, "the record of a row at %s has an unknown format",
                         pfs_lsn_print(record->lsn).s);

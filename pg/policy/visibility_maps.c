@@ -4,18 +4,21 @@
 #include <unistd.h>
 
 #include "base/bytes.h"
+#include "fs/client/compute_mount.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/server.h"
+#include "pg/cluster/unlogged.h"
 #include "pg/files/data_page.h"
 #include "pg/files/map_repair.h"
 
 #define RECORDS_PER_LOOK 1024 /* for an interrupt */
 
 struct map_filling {
-    const char *data;
+    const struct pfs_pg_cluster *cluster;
     bool (*interrupted)(void);
     uint64_t records;
     struct pfs_map_repair repair;
+    const struct pfs_map_page *page;
 };
 
 static int note_record(void *filling, const struct pfs_pg_record *record)
@@ -27,25 +30,60 @@ static int note_record(void *filling, const struct pfs_pg_record *record)
     return pfs_map_repair_note_record(&f->repair, record);
 }
 
-static int fill_page(void *filling, const char *path, uint64_t offset, const unsigned char *page)
+static void fill_file(const char *data, const char *path, const struct pfs_map_page *page)
 {
-    const struct map_filling *f = filling;
     unsigned char stored[PFS_REDO_PAGE];
     ssize_t got;
     int fd;
 
-    if (pfs_pg_open_as_owner(f->data, path, O_RDWR, &fd))
-        return 0;
-    got = pread(fd, stored, sizeof(stored), (off_t)offset);
+    if (pfs_pg_open_as_owner(data, path, O_RDWR, &fd))
+        return;
+    got = pread(fd, stored, sizeof(stored), (off_t)page->offset);
     if (got >= 0 && pfs_all_zero(stored, (size_t)got))
-        (void)!pwrite(fd, page, PFS_REDO_PAGE, (off_t)offset);
+        (void)!pwrite(fd, page->bytes, PFS_REDO_PAGE, (off_t)page->offset);
     close(fd);
+}
+
+/* The link of a copy's tablespace may still lead to its original's files. */
+static bool is_in_branch(const char *data, const char *path)
+{
+    const struct pfs_path full = pfs_path("%s/%s", data, path);
+    struct stat ours, theirs;
+
+    return stat(data, &ours) == 0 && stat(full.s, &theirs) == 0 && ours.st_dev == theirs.st_dev &&
+           pfs_client_branch_id(data) == pfs_client_branch_id(full.s);
+}
+
+/* dir: `base`, or a tablespace's directory for this version. */
+static int fill_in_tablespace(void *filling, const char *data, const char *dir)
+{
+    const struct pfs_map_page *page = ((struct map_filling *)filling)->page;
+    const struct pfs_path link = pfs_path("pg_tblspc/%u/", page->table.tablespace);
+    const struct pfs_path path = pfs_path("%s/%u/%s", dir, page->table.database, page->name);
+
+    if (strncmp(dir, link.s, strlen(link.s)) == 0 && is_in_branch(data, path.s))
+        fill_file(data, path.s, page);
+    return 0;
+}
+
+static int fill_page(void *filling, const struct pfs_map_page *page)
+{
+    struct map_filling *f = filling;
+    const char *data = f->cluster->data;
+
+    f->page = page;
+    if (page->table.tablespace == PFS_TABLESPACE_GLOBAL)
+        fill_file(data, pfs_path("global/%s", page->name).s, page);
+    else if (page->table.tablespace == PFS_TABLESPACE_DEFAULT)
+        fill_file(data, pfs_path("base/%u/%s", page->table.database, page->name).s, page);
+    else
+        return pfs_pg_unlogged_each_dir(f->cluster, fill_in_tablespace, f);
     return 0;
 }
 
 void pfs_pg_visibility_maps_fill(const struct pfs_pg_cluster *c, bool (*interrupted)(void))
 {
-    struct map_filling f = {.data = c->data, .interrupted = interrupted};
+    struct map_filling f = {.cluster = c, .interrupted = interrupted};
     struct pfs_pg_control control;
     struct pfs_pg_server server;
 

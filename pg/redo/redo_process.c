@@ -160,7 +160,7 @@ static struct pfs_path settings_of(const struct pfs_redo_setup *setup, const cha
                     "bgwriter_lru_maxpages = 0\n"
                     "update_process_title = off\n"
                     "lc_messages = 'C'\n"
-                    "log_line_prefix = '%%p '\n"
+                    "log_line_prefix = '%%p %%b '\n"
                     "wal_log_hints = %d\n"
                     "%s%s",
                     dir, setup->logs_hints,
@@ -305,12 +305,13 @@ static int spawn(const struct pfs_redo_setup *setup, struct pfs_redo_process *p)
     return err;
 }
 
+/* Each line of the log begins with a pid and the type of its process. */
 static int find_startup(struct pfs_redo_process *p)
 {
     struct pfs_path log = read_log(p);
 
     for (char *rest = log.s, *line; (line = strsep(&rest, "\n"));)
-        if (strstr(line, "redo starts"))
+        if (strncmp(line + strcspn(line, " "), " startup ", strlen(" startup ")) == 0)
             p->startup = atoi(line);
     return p->startup > 0 ? 0 : fail_with_log(p, "doesn't name its startup process");
 }

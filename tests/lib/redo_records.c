@@ -32,6 +32,8 @@ static unsigned char *put_image(unsigned char *at, const struct redo_ref *ref)
 
     pfs_data_page_init(page);
     page[REDO_TEXT_AT] = (unsigned char)('I' + ref->block + 4u * ref->fork);
+    if (ref->is_zeros)
+        memset(page, 0, sizeof(page));
     return mempcpy(at, page, IMAGE_BYTES);
 }
 

@@ -19,6 +19,7 @@ struct redo_ref {
     uint32_t number, block; /* number 0: no reference */
     uint8_t fork, id;       /* id 0: its position */
     bool is_new, has_image, is_shared;
+    bool is_zeros;       /* its image is */
     uint32_t tablespace; /* 0: the usual one */
 };
 

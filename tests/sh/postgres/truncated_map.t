@@ -12,8 +12,11 @@ serve() { # BRANCH COMMAND…
 }
 mkvol "$T/v" && mount_vol "$T/v" "$T/m" && pg_init "$T/m/branches/main/data" -N &&
     serve main pg start main --port "$port" --set autovacuum=off || bail 'no server'
-for statement in 'create table t as select generate_series(1, 1000) i' 'vacuum t' checkpoint \
-    'delete from t' 'vacuum t' 'insert into t values (7)'; do
+install -d -o postgres "$T/m/branches/main/space"
+for statement in "create tablespace s location '$T/m/branches/main/space'" \
+    'create table t as select generate_series(1, 1000) i' 'create table u tablespace s as table t' \
+    'vacuum t, u' checkpoint 'delete from t; delete from u' 'vacuum t, u' \
+    'insert into t values (7)'; do
     sql "$port" "$statement"
 done
 is "$(sql "$port" "select pg_relation_size('t', 'vm')")" 0 'the map is truncated'

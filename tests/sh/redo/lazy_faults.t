@@ -147,7 +147,12 @@ for fault in redo-{{indexed,claimed,store,drained}:1,skeleton:3,control:{1,2,3,4
     quietly pagefs branch create "$name" --from standby
     run pagefs pg start "$name" --port "$port" --set pagefs.lazy_redo=always \
         --set restart_after_crash=off
-    like "$(try_sums)" '^(20000.40000|failed)$' "$fault: no wrong row"
+    start_output=$out$err
+    if [[ $fault =~ store|drained ]]; then # these may come after the start
+        like "$(try_sums)" '^(20000.40000|failed)$' "$fault: no wrong row"
+    else
+        outputs "$fault: the start falls back" '20000|40000' try_sums || diag "$start_output"
+    fi
     run pagefs pg stop "$name"
     wait_for 120 is_over || bail 'it never ends'
     has_all "$name" '... and nothing is lost' '20000|40000'

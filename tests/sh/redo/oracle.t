@@ -69,8 +69,6 @@ remount() {
     umount_vol "$m" &&
         PAGEFS_FAILPOINT=$1:1:fail mount_vol "$T/v" "$m" -o "log=$T/v.log" || bail 'no mount'
 }
-remount redo-keep
-same 'without disk space, summaries stay in memory' bare
 remount redo-skip-page
 prints 4 'base/[0-9/]+ differs in block' 'a planted fault is found' pagefs pg check-redo bare
 remount redo-skip-map

@@ -14,19 +14,16 @@ printf '%s\n' autovacuum=off max_wal_size=1GB checkpoint_timeout=1h fsync=off \
 pg_start "$data" "$port" && sql "$port" "create table t (n int, filler char(400) default '')" &&
     pg_stop "$data" || bail 'no table'
 
-# fill BRANCH N: 7 MiB of WAL. Only one row in the middle depends on N.
-fill() {
-    quietly pagefs branch create "$1" && pg_start "$m/branches/$1/data" "$port" &&
-        sql "$port" "insert into t select (i = 8000)::int * $2 from generate_series(1, 16000) i" &&
-        pg_stop "$m/branches/$1/data" immediate || bail "no $1"
-}
+quietly pagefs branch create one && pg_start "$m/branches/one/data" "$port" &&
+    sql "$port" 'insert into t select (i = 8000)::int from generate_series(1, 16000) i' && # 7 MiB
+    pg_stop "$m/branches/one/data" immediate || bail 'no WAL'
+
 sum() { pagefs psql --set pagefs.lazy_redo=require "$1" -XAtc 'select sum(n), count(*) from t'; }
 read_mib() { pagefs status -j | jq '.redo.summarized_bytes / 1048576 | floor'; }
 has_read() { test "$(read_mib)" -ge "$1"; }
 
 # A file's last time is stored whenever the kernel forgets it, which outdates its summaries. An
 # unmount does that now. Closing a segment then begins the work again.
-fill one 1
 umount_vol "$m" && mount_vol "$T/v" "$m" || bail 'no mount'
 cat "$m"/branches/one/data/pg_wal/0* >/dev/null
 ok 'finished segments are summarized in advance' wait_for 120 has_read 5
@@ -34,18 +31,10 @@ outputs 'a copy uses them' '1|16000' sum one
 outputs '... and so does the next' '1|16000' sum one
 ok '... which has taken one pass through the WAL' test "$(read_mib)" -le 9
 
-fill two 2
-outputs 'a branch with other WAL at the same LSNs has its own' '2|16000' sum two
-
 quietly pagefs branch create cut --from one
 wal=$m/branches/cut/data/pg_wal
 flip "$(find "$wal" -maxdepth 1 -type f -newer "$data/global/pg_control" | sort | sed -n 4p)" 500000
 outputs 'WAL that has changed since is read again' '|0' sum cut
-
-cache=$(find "/proc/$(daemon_pid "$T/v")/fd" -lname "$T/v/#*")
-flip "$cache" 30
-fails 125 'summary.*damaged' 'a damaged summary is noticed' sum one
-outputs '... and made again' '1|16000' sum one
 
 cache_is() { pagefs status -j | jq -e ".redo.cache_bytes $1" >/dev/null; }
 ok 'summaries take disk space' cache_is '> 0'

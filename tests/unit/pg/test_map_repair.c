@@ -14,13 +14,13 @@
 #define PER_PAGE PFS_VISIBLE_BLOCKS
 #define MAP      PFS_FORK_VISIBLE
 
-static int note_page(void *blocks, const char *path, uint64_t offset, const unsigned char *page)
+static int note_page(void *blocks, const struct pfs_map_page *page)
 {
-    const uint32_t block = (uint32_t)(offset / PFS_REDO_PAGE);
+    const uint32_t block = (uint32_t)(page->offset / PFS_REDO_PAGE);
 
-    assert_string_equal(path, "base/5/100_vm");
-    assert_false(pfs_data_page_is_new(page));
-    assert_true(pfs_data_page_is_sealed(page, block));
+    assert_string_equal(page->name, "100_vm");
+    assert_false(pfs_data_page_is_new(page->bytes));
+    assert_true(pfs_data_page_is_sealed(page->bytes, block));
     *(unsigned *)blocks |= 1u << block;
     return 0;
 }
@@ -44,8 +44,6 @@ static const struct {
      {CLEAR_BY_REF(0), TRUNCATE(0), CLEAR_BY_REF(PER_PAGE), TRUNCATE(PER_PAGE)}, 3},
     {"setting bits", {SET_VISIBLE(0), TRUNCATE(0)}, 0},
     {"an image", {{XLOG_HEAP_DELETE, {{TABLE}, {TABLE, 0, MAP, .has_image = true}}}, TRUNCATE(0)}, 0},
-    {"a tablespace",
-     {{XLOG_HEAP_DELETE, {{TABLE}, {TABLE, 0, MAP, .tablespace = 7}}}, TRUNCATE(0)}, 0},
     {"another table", {{XLOG_HEAP_DELETE, {{OTHER_TABLE, 0, MAP}}}, TRUNCATE(0)}, 0},
     {"an impossible block", {{XLOG_HEAP_DELETE, {MAP_PAGE(1 << 20)}}, TRUNCATE(0)}, 0},
 };

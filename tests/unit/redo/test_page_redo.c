@@ -124,6 +124,19 @@ static void test_page_redo__a_page_gets_the_records_that_it_lacks(void **state)
     }
 }
 
+static void test_page_redo__an_image_of_zeros_gets_no_lsn(void **state)
+{
+    static const unsigned char zeros[PFS_REDO_PAGE];
+    struct redo_fixture *x = *state;
+    unsigned char page[PFS_REDO_PAGE];
+
+    redo_begin(x);
+    redo_add(x, (struct redo_record){XLOG_FPI, {{TABLE, .has_image = true, .is_zeros = true}}});
+    redo_expect("zeros", run(x, MAIN, 0, 1, WORKER_ANSWERS), NULL);
+    redo_read_page(x, MAIN, 0, page);
+    assert_memory_equal(page, zeros, sizeof(page));
+}
+
 static void test_page_redo__only_the_wanted_pages_are_stored(void **state)
 {
     static const struct redo_record wal[] = {CHANGE(0), CHANGE(1), CHANGE(3), INIT(4),
@@ -264,6 +277,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_page_redo__a_page_gets_the_records_that_it_lacks),
+        cmocka_unit_test(test_page_redo__an_image_of_zeros_gets_no_lsn),
         cmocka_unit_test(test_page_redo__only_the_wanted_pages_are_stored),
         cmocka_unit_test(test_page_redo__pages_of_a_map_go_alone_and_may_be_empty),
         cmocka_unit_test(test_page_redo__many_records_take_several_rounds),
