@@ -87,6 +87,7 @@ ok '... and goes on' wait_for 120 more_acked "$(acked)"
 
 lose_disk 2 || bail 'no safekeeper'
 says 'bank: done.*v9: done' 'a safekeeper is put back into all volumes' guide 5
+test "$code" = 0 || diag "$(cat "$T/spawn.${pid[main]}.log" "$T"/sk?.log)"
 json '[.safekeepers[].state] | unique' '["there"]' '... and counts' \
     pagefs safekeeper list -j -V "$PAGEFS_VOLUME/v17"
 ok '... and no client has noticed' load_runs
