@@ -218,6 +218,8 @@ if has_extensions; then
         tee -a "$main/postgresql.conf" >>"$T/pub/postgresql.conf"
     printf '%s\n' 'max_worker_processes = 16' 'cron.use_background_workers = on' \
         >>"$main/postgresql.conf"
+    ! grep -q output_plugin_libraries "$T/pub/postgresql.conf" || # newer minor releases have it
+        echo "output_plugin_libraries = 'pgoutput, pglogical_output'" >>"$T/pub/postgresql.conf"
     { pg_stop "$T/pub" && pg_start "$T/pub" "$pub"; } || bail 'no publisher'
     start main "$port"
     prepare "$pub" "create extension pglogical; select pglogical.create_node('pub', '$to_pub')"
