@@ -41,7 +41,9 @@ is "$(sql "$port" "select i, pg_relation_size('t', 'vm') from t")" '7|0' '... as
 quietly pagefs pg stop main --mode immediate
 
 # Without Postgres' programs, the command leaves the recovery to the next start.
-without_programs() { unshare -m sh -c 'mount -t tmpfs none /usr/lib/postgresql && exec "$@"' sh "$@"; }
+without_programs() {
+    unshare -m sh -c 'mount -t tmpfs none /usr/lib/postgresql && exec "$@"' sh "$@"
+}
 says '"recovered": *false' 'a restore can leave the recovery to others' \
     without_programs pagefs restore main --to emptied --json
 ok '... and pg_ctl starts the server' pg_start "$T/m/branches/main/data" "$port"

@@ -1,4 +1,4 @@
-/* The redo worker and its connection. This file stands in for redo_process.c, and so for Postgres. */
+/* The redo worker and its connection. This file stands in for redo_process.c and Postgres. */
 #include <fcntl.h>
 #include <setjmp.h>
 #include <signal.h>
