@@ -32,7 +32,7 @@ $(OUT)/tests/unit/base/test_blocking: private WRAPS = \
 $(OUT)/tests/unit/serve/test_pageserver_client: private WRAPS = -Wl,--wrap=connect
 $(OUT)/tests/unit/pg/test_pg_sandbox: private WRAPS = -Wl,--wrap=pfs_pg_open_cwd
 $(OUT)/tests/unit/store/test_reserve: private WRAPS = -Wl,--wrap=pfs_reserve_merge_ends
-$(OUT)/tests/unit/volume/test_catalog_crash $(OUT)/tests/unit/store/test_store_collect: \
+$(filter $(addprefix %/test_,catalog_crash store_collect disk_acceptor),$(UNIT_BIN)): \
     $(call obj,$(filter tests/sim/simdisk%,$(SIMLIB_SRC)))
 
 # A simulation again for each fault that it must find: one source is another. Those of takeovers,

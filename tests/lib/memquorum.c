@@ -26,7 +26,7 @@ struct memquorum {
     pthread_mutex_t mu; /* guards all */
     pthread_cond_t changed;
     struct branch *branches;
-    bool down, deaf;
+    bool down, deaf, inherits;
     unsigned fail_in;
     int fail_err;
     bool fail_committed, failed;
@@ -169,7 +169,7 @@ static int acquire(struct pfs_replication *all, const struct pfs_acquire *how,
                               .term = ++b->term,
                               .first = how->first,
                               .written = b->end,
-                              .committed = b->end};
+                              .committed = m->q->inherits ? how->from : b->end};
         b->leader = m;
         b->written = true;
         b->holders = 0;
@@ -440,6 +440,13 @@ static void deleted(struct pfs_replication *all, uint32_t id)
     pthread_mutex_lock(&q->mu);
     for (struct branch *b = q->deaf ? NULL : q->branches; b; b = b->next)
         b->dropped |= b->id == id;
+    pthread_mutex_unlock(&q->mu);
+}
+
+void memquorum_inherit(struct memquorum *q)
+{
+    pthread_mutex_lock(&q->mu);
+    q->inherits = true;
     pthread_mutex_unlock(&q->mu);
 }
 

@@ -31,6 +31,9 @@ void memquorum_set_down(struct memquorum *q, bool down);
 void memquorum_fail_at(struct memquorum *q, unsigned nth, int err, bool committed);
 bool memquorum_failed(const struct memquorum *q);
 
+/* From now on, the journal that a new writer finds counts as committed only after a wait. */
+void memquorum_inherit(struct memquorum *q);
+
 /* What it holds of a branch ends here; 0: nothing. */
 pfs_lsn memquorum_end(struct memquorum *q, uint32_t branch);
 /* And it begins here. */

@@ -1,4 +1,4 @@
-# shellcheck shell=bash
+# shellcheck shell=bash disable=SC2034,SC2154 # variables are shared with lib.sh and the tests
 # Power cuts, for programs whose files are below $disk. Sourced after lib.sh.
 #
 # kill -9 leaves the kernel's cache intact, so it can't show that a sync is missing. Here the cache

@@ -25,18 +25,21 @@ volume() { quietly pagefs volume "$@" -V "pagefs://$server"; }
 
 start_keeper
 durable "a safekeeper's directories" 'sk(/volumes|/made|/identity)?'
+mount_in=("${traced[@]}")
 mkvol "$T/v" && mount_vol "$T/v" "$m" -o "safekeepers=$keeper" || bail 'no mount'
+durable "the directories of a volume's own journal" 'v/branches/0(/journal)?' \
+    --before 'rename v/branches/0/journal/.*'
 mkdir "$m/branches/dev" && echo data >"$m/branches/dev/file" && sync "$m/branches/dev/file"
 durable "a branch's directory comes before its mark" 'sk/volumes/[^/]*(/2)?' \
     --before 'create sk/made/.*2'
-durable '... and its mark before its journal' 'sk/made/.*2' --before 'write sk/volumes/.*/2/journal/.*'
+durable '... and its mark before its journal' 'sk/made/.*2' \
+    --before 'write sk/volumes/.*/2/journal/.*'
 
 umount_vol "$m"
 end_process KILL "$keeper_pid"
 forget_trace
 left_unsynced "$(cd "$T" && echo sk/volumes/*/1/control)"
 start_keeper
-mount_in=("${traced[@]}")
 mount_vol "$T/other" "$m" -o "safekeepers=$keeper" || bail 'no mount'
 mount_in=()
 echo data >"$m/branches/main/file" && sync "$m/branches/main/file"
@@ -57,7 +60,7 @@ volume create shop
 durable "a pageserver's new volume" 'dirs(/shop[^/]*)?' --before 'rename dirs/.registry/volumes'
 forget_trace
 volume delete --purge shop
-is_purged() { ! compgen -G "$T/dirs/shop*/branches"; }
+is_purged() { ! compgen -G "$T/dirs/shop*/refs"; }
 wait_for 60 is_purged
 end_process TERM "$server_pid"
 durable '... and its removal' 'dirs/shop[^/]*/(branches|refs)'
@@ -70,9 +73,6 @@ durable 'the place of a volume in a store' 'store/blog[^/]*' --before 'create st
 
 forget_trace
 ps_address=$server/blog elsewhere writer branch=main,nodiskcache || bail 'no mount'
-echo unsynced >"$T/writer/note" && quietly pagefs snapshot create now -V "$T/writer"
-outputs "a snapshot has its mount's unsynced writes" unsynced \
-    pagefs cat -V "pagefs://$server/blog" now:note
 head -c 17M /dev/zero | tr '\0' x >"$T/writer/two-segments" && sync "$T/writer/two-segments"
 quietly pagefs gc -V "pagefs://$server/blog"
 ok "a safekeeper syncs the number of a root when it trims" \

@@ -49,7 +49,9 @@ umount_vol "$m"
 
 anew pagefs cert init "$T/certs"
 durable 'a certificate authority' 'certs(/.*)?'
-mkdir "$T/plans" && cd "$T/plans" || exit
-anew pagefs cluster init a b c --store s3://bucket/prefix
-durable "a cluster's plan" 'plans/[^/]*(/[^/]*)?'
+anew pagefs cluster init a b c --store s3://bucket/prefix --dir "$T/plan"
+durable "a cluster's plan" 'plan(/[^/]*)?'
+mkdir "$T/state"
+anew pagefs token create first --state-dir "$T/state"
+durable "a token for a gateway that hasn't run yet" 'state/tokens(/.*)?'
 done_testing

@@ -1,4 +1,4 @@
-# shellcheck shell=bash
+# shellcheck shell=bash disable=SC2034,SC2154 # variables are shared with lib.sh and the tests
 # Checks, by a program's system calls, that it relies on nothing that POSIX lets a power cut take.
 # Unlike ext4 (power.sh), that is strict about names, and about the order of syncs. Sourced after
 # lib.sh. Paths are relative to $T, and patterns are Python's regular expressions for a whole path.

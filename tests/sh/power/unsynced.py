@@ -68,7 +68,7 @@ class Disk:
 
     def remove(self, path):
         was_durable = ("name", path) not in self.unsynced
-        self.unsynced = {k: t for k, t in self.unsynced.items() if not is_within(k[1], path)}
+        self.forget(path)
         if was_durable:
             self.note("removal", path)
         self.changed = {p: t for p, t in self.changed.items() if not is_within(p, path)}
@@ -88,9 +88,13 @@ class Disk:
 
         self.unsynced = {k: t for k, t in self.unsynced.items() if not is_covered(*k, t)}
 
-    def syncfs(self, _):
-        if not self.is_journal:  # FUSE doesn't pass it on
-            self.unsynced = {}
+    def syncfs(self, path):
+        """Each directory in TOP may be a filesystem of its own. FUSE doesn't pass this call on."""
+        if not self.is_journal:
+            self.forget(path.split("/")[0])
+
+    def forget(self, directory):
+        self.unsynced = {k: t for k, t in self.unsynced.items() if not is_within(k[1], directory)}
 
     def at_risk(self, pattern):
         return [f"the {kind} of {path}" for kind, path in self.unsynced

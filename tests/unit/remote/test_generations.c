@@ -11,6 +11,7 @@
 #include "base/log.h"
 #include "fs/remote/clone.h"
 #include "fs/remote/generations.h"
+#include "fs/store/manifest.h"
 #include "tests/lib/history_fixture.h"
 
 static char dir[64];
@@ -78,6 +79,18 @@ static void test_generations__have_an_age_that_no_clock_can_inflate(void **state
     }
 }
 
+static void test_generations__of_one_day_are_thinned_out_below_the_newest(void **state)
+{
+    struct pfs_generation at[PFS_GENERATIONS_DENSE + 2];
+    const struct pfs_generations all = {at, PFS_GENERATIONS_DENSE + 2};
+
+    (void)state;
+    for (size_t i = 0; i < all.n; i++)
+        at[i] = (struct pfs_generation){.number = i + 1, .stored_ns = i + 1};
+    for (size_t i = 0; i < all.n; i++)
+        assert_int_equal(pfs_generation_has_expired(&all, i, UINT64_MAX, 100), i == 1);
+}
+
 static void test_generations__stay_if_held_or_needed_or_in_doubt(void **state)
 {
     json_t *second = json_pack("[i]", 2);
@@ -117,7 +130,8 @@ static void write_and_clone(struct hist *x, const struct pfs_keep_rule *keep)
     struct pfs_clone_stats stats;
 
     hist_write(x, 1, 3, 1);
-    assert_int_equal(pfs_clone_out(x->volume, store, PFS_CLONE_COPY, keep, NULL, NULL, &stats), 0);
+    if (pfs_clone_out(x->volume, store, PFS_CLONE_COPY, keep, NULL, NULL, &stats))
+        fail_msg("%s", pfs_err_message());
 }
 
 static void test_generations__are_kept_as_long_as_the_history(void **state)
@@ -150,16 +164,39 @@ static void test_generations__of_a_prefix_outlast_a_clone_of_one_volume(void **s
     json_decref(none);
 }
 
+/* The earlier one may have the only copy of what is lost. */
+static void test_generations__stay_while_a_clone_lacks_blocks(void **state)
+{
+    struct hist *x = *state;
+    struct pfs_store *main_store;
+    unsigned char *bytes;
+    char layer[256];
+    size_t len;
+
+    write_and_clone(x, &(struct pfs_keep_rule){.is_given = true});
+    hist_write(x, 1, 5000, 2);
+    assert_int_equal(pfs_volume_branch(x->volume, 1, &main_store), 0);
+    assert_int_equal(pfs_store_flush(main_store), 0);
+    pfs_volume_put(x->volume, main_store);
+    pfs_manifest_layer_name(layer, "branches/1", 1);
+    bytes = memio_bytes(x->io, layer, &len);
+    bytes[len / 3] ^= 1;
+    write_and_clone(x, NULL);
+    expect_left("1");
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_generations__have_an_age_that_no_clock_can_inflate),
+        TEST(test_generations__of_one_day_are_thinned_out_below_the_newest),
         TEST(test_generations__stay_if_held_or_needed_or_in_doubt),
         TEST(test_generations__that_are_damaged_need_every_object),
         TEST(test_generations__are_kept_as_long_as_the_history),
         TEST(test_generations__of_a_prefix_outlast_a_clone_of_one_volume),
+        TEST(test_generations__stay_while_a_clone_lacks_blocks),
     };
 
     pfs_log_set_level((enum pfs_log_level) - 1);

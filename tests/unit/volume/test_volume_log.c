@@ -252,6 +252,20 @@ static void test_volume_log__holds_nothing(void **state)
     assert_null(pfs_volume_log_last(x->log));
 }
 
+/* Its writer may have had no quorum, so a later one might not find it. */
+static void test_volume_log__an_inherited_record_needs_a_quorum(void **state)
+{
+    struct fixture *x = *state;
+
+    append(x, "v", "one", "{}");
+    pfs_volume_log_close(x->log);
+    x->log = NULL;
+    memquorum_inherit(x->q);
+    memquorum_fail_at(x->q, 1, PFS_ECANCELED, false);
+    assert_int_equal(open_log(x, false), PFS_ECANCELED);
+    expect(x, "v", "one", "{}");
+}
+
 static void test_volume_log__not_committed(void **state)
 {
     struct fixture *x = *state;
@@ -369,6 +383,7 @@ int main(void)
         TEST(test_volume_log__old_segments_go),
         TEST(test_volume_log__begins_where_the_quorum_does),
         TEST(test_volume_log__holds_nothing),
+        TEST(test_volume_log__an_inherited_record_needs_a_quorum),
         TEST(test_volume_log__not_committed),
         cmocka_unit_test(test_volume_log__strange_records),
         TEST(test_volume_log__golden),

@@ -89,6 +89,7 @@ static void test_windows__of_a_fork_hold_nothing_of_its_parent(void **state)
     struct hist *x = *state;
 
     assert_int_equal(hist_create(x, "fork", "main"), 0);
+    reset_main(x, heads[5], "before"); /* only a successor has such a claim */
     assert_int_equal(pfs_volume_set_retention(x->volume, 0, 0), 0);
     set_window(x, "fork", WEEK_NS, 0);
     assert_int_equal(planned_horizon(x), heads[8]);
