@@ -167,17 +167,11 @@ $(CSI_USERS): $(PROTOS:%=%.h)
 $(CSI_USERS): private GEN_CFLAGS = -isystem $(GEN)
 $(BIN)/pagefs-csi $(call bin,$(CSI_TESTS)): $(CSILIB)
 
-$(call obj,pg/files/timeline.c): pg/files/disown_wal.sh
-$(call obj,pg/policy/subscriptions.c): pg/policy/advance_sequences.sql
-$(call obj,pg/import/import_dump.c): $(wildcard pg/import/*.sql)
-$(call obj,pg/follow/follow_source.c pg/follow/follow_agent.c): $(wildcard pg/follow/*.sql)
-$(call obj,$(wildcard pg/logical/*.c)): $(wildcard pg/logical/*.sql)
-$(call obj,pg/cluster/collations.c): pg/cluster/collations.sql
-
+# The compiler doesn't list the files that a source embeds (base/embed.h).
+EMBEDDED := $(shell grep -oE '"pg/[a-z_/]+\.(sql|sh)"' pg/*/*.c | tr -d '"')
+$(foreach pair,$(EMBEDDED),$(eval $(OUT)/obj/$(subst .c:,.o: ,$(pair))))
 $(call obj,tools/cmd_web.c tools/pagefs-gateway.c): $(wildcard tools/web/*)
 $(call obj,tools/cluster_init/host_script.c): tools/cluster_init/installer.sh
-$(call obj,$(wildcard pg/history/*.c)): $(wildcard pg/history/*.sql)
-$(call obj,pg/gateway/database_role.c pg/gateway/mask.c): $(wildcard pg/gateway/*.sql)
 
 $(LIB): $(call obj,$(LIB_SRC))
 $(TESTLIB): $(call obj,$(TESTLIB_SRC))

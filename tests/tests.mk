@@ -163,7 +163,7 @@ POSTGRES_TESTS = $(sort $(shell grep -l '^ *\# feature: ' $(SH_TESTS)) $(addpref
     postgres_copies.t postgres_timeline.t psql.t replica.t team.t exact_points_edges.t \
     pg_diff.t pg_diff_places.t pg_log.t pg_names.t pg_undo.t pg_undo_later.t gateway_port.t \
     gateway_roles.t gateway_rules.t follow_ddl.t quick_recovery.t oracle.t lazy_faults.t \
-    truncated_map.t)))
+    truncated_map.t fallback.t pg_undo_stored.t pg_side_catalogs.t)))
 check-postgres: all $(TOOL_BIN) ## the tests of pg/ on each of POSTGRES_VERSIONS, which it fetches
 	$(Q)$(TEST_ENV) tests/each-postgres.sh '$(POSTGRES_VERSIONS)' \
 	    tests/run \
@@ -171,7 +171,8 @@ check-postgres: all $(TOOL_BIN) ## the tests of pg/ on each of POSTGRES_VERSIONS
 
 # One short test each of undo, of a restore and of lazy redo.
 check-postgres-short:
-	@POINTS=1 $(MAKE) --no-print-directory check-postgres TESTS='/pg_undo.t /truncated_map.t /oracle.t'
+	@POINTS=1 ONLY=sums $(MAKE) --no-print-directory check-postgres \
+	    TESTS='/pg_undo_stored.t /truncated_map.t /fallback.t /oracle.t'
 
 # The packages are only built for the step that needs them.
 KUBERNETES_STEP = $(filter $(1),$(or $(STEPS),image))
@@ -270,7 +271,7 @@ fuzz-run: $(FUZZ_BIN)
 
 soak = SOAK_TESTS='$(1)' SOAK_MINUTES=$(SOAK_MINUTES) $(TEST_ENV) tests/soak.sh
 soak: all tests $(SIM_BIN) ## simulations and crash tests with new seeds for SOAK_MINUTES; all tiers, plants, sanitizers
-	$(call soak,plateau served_faults lazy_redo) $(SIM_BIN) $(SH_TESTS)
+	$(call soak,plateau served_faults lazy_redo lazy_served lazy_s3) $(SIM_BIN) $(SH_TESTS)
 	@$(MAKE) --no-print-directory check-full TIERS='full integration'
 	@$(MAKE) --no-print-directory check-plants
 	@$(MAKE) --no-print-directory check-san

@@ -71,6 +71,8 @@ def main(words):
     plants = read_tables()
     if words == ["--lint"]:
         return lint(plants)
+    if "TEST_LOGS" not in os.environ:
+        raise SystemExit("The tests need their environment: run `make check-plants`.")
     chosen = [p for p in plants if any(w in f"{p.table}/{p.name} {p.file}" for w in words or [""])]
     if not chosen:
         raise SystemExit(f"No plant has {' or '.join(words)} in its name.")

@@ -1,14 +1,14 @@
 #!/bin/bash
 # tier: full
 # Lazy redo gives the same bytes as Postgres' own recovery, at the end of a workload and at POINTS
-# random records in it, for each kind of cluster. SEED=n chooses the same records again.
+# random records in it, for each kind of cluster. SEED=n chooses the same records again, and
+# ONLY=bare one kind of cluster.
 . "$(dirname "$0")/../lib.sh"
 need_postgres
 need python3
 has_lazy_redo || skip_all 'lazy redo is for Postgres 14 to 18'
-m=$T/m redo=$top/tests/sh/redo port=$(free_port) points=${POINTS:-${SHORT:+1}}
-SEED=${SEED:-$((${SHORT:-0} ? 1 : RANDOM))}
-diag "SEED=$SEED"
+m=$T/m redo=$top/tests/sh/redo port=$(free_port) points=${POINTS:-3}
+choose_seed
 export PAGEFS_VOLUME=$T/v
 mkvol "$T/v" && mount_vol "$T/v" "$m" -o "log=$T/v.log" || bail 'no mount'
 
@@ -46,10 +46,11 @@ run_workload() {
 }
 try_cluster() {
     local lsn branch
+    test "${ONLY:-$1}" = "$1" || return 0
     run_workload "$@" || bail "no workload on $1"
     for branch in "$1" "$1-standby"; do
         same "$branch, at its end" "$branch"
-        for lsn in $(records sample "$SEED$branch" "${points:-3}" <"$T/$1.wal"); do
+        for lsn in $(records sample "$seed$branch" "$points" <"$T/$1.wal"); do
             same "... at $lsn" "$branch@pg:$lsn"
         done
     done
@@ -58,9 +59,11 @@ try_cluster() {
 try_cluster images on full_page_writes=on wal_compression=on wal_level=logical \
     track_commit_timestamp=on
 try_cluster bare off
-if test -z "${SHORT-}"; then
-    try_cluster sums on
-    try_cluster hints off full_page_writes=on wal_log_hints=on
+try_cluster sums on
+try_cluster hints off full_page_writes=on wal_log_hints=on
+if test -n "${ONLY-}"; then
+    shortened "only the cluster $ONLY, at $points random points, and no planted faults"
+    done_testing
 fi
 outputs 'the workload has each type of record that is lazy' '' \
     records missing "$PGMAJOR" "$T"/*.wal
