@@ -60,10 +60,11 @@ volume create shop
 durable "a pageserver's new volume" 'dirs(/shop[^/]*)?' --before 'rename dirs/.registry/volumes'
 forget_trace
 volume delete --purge shop
-is_purged() { ! compgen -G "$T/dirs/shop*/refs"; }
+is_purged() { ! grep shop "$T/dirs/.registry/volumes"; }
 wait_for 60 is_purged
 end_process TERM "$server_pid"
-durable '... and its removal' 'dirs/shop[^/]*/(branches|refs)'
+durable '... and its removal, before the list says so' 'dirs/shop[^/]*/(branches|refs)' \
+    --before 'rename dirs/.registry/volumes'
 
 forget_trace
 mkdir "$T/store"
