@@ -10,6 +10,7 @@ start_all() { for i in 1 2 3; do sk_start "$i" --reserve 64M || bail 'no safekee
 
 certificates
 for i in 1 2 3; do
+    # shellcheck disable=SC2004,SC2034 # quorum.sh has it, by names
     sk_dir[$i]=$disk/sk$i
     sk_make "$i" "127.0.0.1:$(free_port)"
 done

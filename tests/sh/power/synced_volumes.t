@@ -41,6 +41,7 @@ forget_trace
 mkdir "$T/cache"
 quietly "${traced[@]}" mount.pagefs "$s" "$m" -o "branch=main,local=$T/a/b,cache_dir=$T/cache" \
     -o "cache_size=64,log=$T/log" || bail 'no mount'
+# shellcheck disable=SC2004 # lib.sh has it, by names
 daemon_of[$m]=$(daemon_pid "$T/a/b")
 adopt "${daemon_of[$m]}"
 echo third >"$m/new" && sync "$m/new"
