@@ -158,7 +158,7 @@ check-s3-full: all $(TOOL_BIN) ## the tests of object storage on a cluster: 3 di
 POSTGRES_VERSIONS := 13 14 15 16 17 18 19 17.2
 # Those that a row of docs/guides/postgres-features.md relies on, and the others about pg/, but none
 # that takes long and doesn't depend on the version.
-POSTGRES_TESTS = $(sort $(shell grep -l '^ *\# feature: ' $(SH_TESTS)) $(addprefix tests/sh/*/, \
+POSTGRES_TESTS = $(sort $(shell grep -l '^ *\# feature: ' $(SH_TESTS)) $(wildcard $(addprefix tests/sh/*/, \
     copy_sandbox.t import.t marks.t on_request.t pg_wal_reader.t postgres_branch.t \
     postgres_copies.t postgres_timeline.t psql.t replica.t team.t exact_points_edges.t \
     pg_diff.t pg_diff_places.t pg_log.t pg_names.t pg_undo.t pg_undo_later.t gateway_port.t \
@@ -248,6 +248,7 @@ lint-style: ## include order, style, manual pages, links, the tables of planted 
 	tests/lint/docs.sh
 	@for name in $(SIM_PLANTS); do tests/sim/plant.sh $$name >/dev/null || exit; done
 	python3 -B tests/plants/check.py --lint
+	python3 -B tests/plants/syncs.py
 	python3 -B tests/ci/test_plan.py
 
 lint: lint-style ## that, and the static analysis of C and of shell scripts
