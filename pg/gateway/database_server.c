@@ -20,6 +20,7 @@
 
 #include "base/beneath.h"
 #include "base/bytes.h"
+#include "base/cancel.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "fs/api/delegation.h"
@@ -319,6 +320,22 @@ static int end_other_server(const struct pfs_db *db, const struct pfs_pg_cluster
                     pfs_shell_word(db->branch).s);
 }
 
+static bool has_ended(void *databases)
+{
+    struct pfs_databases *all = databases;
+    bool canceled;
+
+    pthread_mutex_lock(&all->mu);
+    canceled = all->canceled;
+    pthread_mutex_unlock(&all->mu);
+    return canceled;
+}
+
+static bool is_canceled(void)
+{
+    return pfs_canceled() != 0;
+}
+
 static int spawn(struct pfs_db *db, const struct pfs_db_view *view, const char *root,
                  enum pfs_db_purpose purpose, struct pfs_pg_cluster *c, struct pfs_pg_child *child)
 {
@@ -340,11 +357,13 @@ static int spawn(struct pfs_db *db, const struct pfs_db_view *view, const char *
                                 .root = root,
                                 .given = &given,
                                 .confinement = &confinement,
+                                .interrupted = is_canceled,
                                 .may_be_lazy = purpose == PFS_DB_TO_PREPARE,
                                 .recovery_bytes = borrow_buffers(db, pfs_pg_recovery_budget())};
     int err;
 
     list_ancestors(db, view->answer, ancestors);
+    pfs_cancel_if(has_ended, db->all); /* a lazy start is waited for before its process is known */
     if (!(err = choose_settings(db, purpose, c, &given)) &&
         !(err = pfs_pg_cluster_find_config(c, &given, true)) && !(err = end_other_server(db, c)) &&
         !(err = make_socket_dir(db, c)) && !(err = write_hba(db, purpose != PFS_DB_TO_SERVE)) &&
@@ -352,6 +371,7 @@ static int spawn(struct pfs_db *db, const struct pfs_db_view *view, const char *
         !(err = pfs_pg_remove_as_owner(c, PFS_PG_MARK_REPLICA)) &&
         (purpose == PFS_DB_TO_SERVE || !(err = pfs_pg_remove_as_owner(c, STATEMENTS))))
         err = pfs_pg_instance_spawn(&i, c->data, child);
+    pfs_cancel_if(NULL, NULL);
     borrow_buffers(db, err ? 0 : i.recovery_bytes);
     pfs_pg_instance_release(&i);
     pfs_pg_settings_release(&given);

@@ -242,12 +242,12 @@ int pfs_pg_instance_configure(struct pfs_pg_instance *i)
 
 /* --- 3: the process --------------------------------------------------------------------------- */
 
-static void discard_server(struct pfs_pg_child *child)
+static void discard_server(struct pfs_pg_child *child, int signal)
 {
     const struct pfs_error why = pfs_err_save();
 
     pfs_close_quietly(child->log_fd);
-    (void)!pfs_pg_server_stop(child->pid, SIGQUIT, 60);
+    (void)!pfs_pg_server_stop(child->pid, signal, 60);
     child->pid = 0;
     (void)!pfs_err_restore(PFS_EIO, &why);
 }
@@ -291,7 +291,7 @@ static int spawn_server(struct pfs_pg_instance *i, const char *log_dir, struct p
 
     if (err || !i->cluster->sandbox.is_token || !(err = await_lazy_server(i, out)))
         return err;
-    discard_server(out);
+    discard_server(out, SIGINT); /* SIGQUIT would dump the core of one that has only just begun */
     if (i->lazy.is_required || (err = fall_back(i)))
         return err;
     return pfs_pg_server_spawn(i->cluster, &i->settings, log_dir, i->plan.mortal, out);
@@ -306,7 +306,7 @@ int pfs_pg_instance_spawn(struct pfs_pg_instance *i, const char *log_dir, struct
     if (!err)
         err = spawn_server(i, log_dir, out);
     if (!err && (err = pfs_pg_isolated_port_start(c, &port, out->pid)))
-        discard_server(out);
+        discard_server(out, SIGQUIT);
     pfs_pg_isolated_port_close(&port);
     return err;
 }

@@ -147,26 +147,44 @@ static int turn_links_of_copy(const struct pfs_pg_cluster *c)
     return pfs_pg_cluster_turn_links(c, false);
 }
 
-/* A recovery that was cut short may have removed the pages that were added to visibility maps. */
-static void resume_cluster(const struct pfs_pg_cluster *c)
-{
-    if (pfs_pg_timeline_resume(c) == 0 && pfs_pg_timeline_is_pending(c->data))
-        pfs_pg_visibility_maps_fill(c, NULL);
-}
-
 static int resume(void *root, const char *relative)
 {
     struct pfs_pg_cluster c;
 
     if (pfs_pg_timeline_has_settings(pfs_path("%s/%s", (const char *)root, relative).s) &&
         pfs_pg_cluster_open(root, relative, NULL, &c) == 0)
-        resume_cluster(&c);
+        (void)!pfs_pg_timeline_resume(&c);
     return 0;
 }
 
+/* A recovery that was cut short may have removed the pages that the restore has added to visibility
+ * maps. The caller holds the cluster's lock, since a single-user server isn't seen as running. */
+static void refill_maps(const struct pfs_pg_cluster *c)
+{
+    struct pfs_pg_control control;
+
+    if (pfs_pg_cluster_control(c, PFS_PG_CONTROL_HEAD, &control) == 0 &&
+        control.state == PFS_PG_IN_ARCHIVE_RECOVERY)
+        pfs_pg_visibility_maps_fill(c, NULL);
+}
+
+static int refill(void *root, const char *relative)
+{
+    struct pfs_pg_cluster c;
+    int lock = -1;
+
+    if (pfs_pg_timeline_is_pending(pfs_path("%s/%s", (const char *)root, relative).s) &&
+        pfs_pg_cluster_open(root, relative, NULL, &c) == 0 && pfs_pg_server_lock(&c, &lock) == 0)
+        refill_maps(&c);
+    pfs_close_quietly(lock);
+    return 0;
+}
+
+/* Refilling reads the WAL, so it comes last: the time may run out. */
 static bool resume_all(const char *root)
 {
-    return pfs_pg_cluster_each(root, NULL, resume, pfs_path("%s", root).s) == 0;
+    return pfs_pg_cluster_each(root, NULL, resume, pfs_path("%s", root).s) == 0 &&
+           pfs_pg_cluster_each(root, NULL, refill, pfs_path("%s", root).s) == 0;
 }
 
 /* Ignores errors: if something is wrong, the next start reports it. */
@@ -175,6 +193,7 @@ static int recover(void *ctx, const char *relative)
     struct recovery *r = ctx;
     struct pfs_pg_cluster c;
     int lock = -1;
+    bool is_done;
 
     resume(pfs_path("%s", r->root).s, relative);
     if (!pfs_pg_timeline_is_pending(pfs_path("%s/%s", r->root, relative).s))
@@ -186,11 +205,17 @@ static int recover(void *ctx, const char *relative)
         return 0;
     }
     find_config(&c);
-    if (pfs_pg_server_lock(&c, &lock) || !run_recovery(r, &c)) {
-        r->all = false;
-        resume_cluster(&c);
+    is_done = pfs_pg_server_lock(&c, &lock) == 0;
+    if (is_done) {
+        refill_maps(&c);
+        is_done = run_recovery(r, &c);
     }
     pfs_close_quietly(lock);
+    if (!is_done) {
+        r->all = false;
+        (void)!pfs_pg_timeline_resume(&c);
+        refill(pfs_path("%s", r->root).s, relative);
+    }
     return 0;
 }
 

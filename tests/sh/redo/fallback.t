@@ -34,4 +34,13 @@ unset PAGEFS_URL
 
 remount redo-claimed:1:fail # the mount gives up when it has changed the files
 tells 0 "^500500.*$said" 'psql falls back after a failed claim' pagefs psql main -XAtc "$sum"
+
+# Recovery begins by opening this file, and nobody writes to the pipe.
+origins=$data/pg_logical/replorigin_checkpoint
+remount '' && rm "$origins" && as_postgres mkfifo "$origins" && gateway_start --volume "$m" ||
+    bail 'no gateway'
+spawn pagefs db create stalled
+wait_for 60 test -s "$m/branches/stalled/data/pagefs.lazy"
+kill "$gateway_pid"
+ok "a gateway that is told to end doesn't wait for a lazy start" wait_for 60 ended "$gateway_pid"
 done_testing
