@@ -143,7 +143,7 @@ check-models: $(MODEL_TESTS) ## Spin's search of the consensus; simulations must
 	$(call run_tests,$(MODEL_TESTS))
 
 check-plants: ## each fault of tests/plants must fail its test (as root; PLANTS=words chooses some)
-	+$(Q)$(TEST_ENV) OUT='$(OUT)' python3 -B tests/plants/check.py $(PLANTS)
+	$(Q)$(TEST_ENV) OUT='$(OUT)' python3 -B tests/plants/check.py $(PLANTS)
 
 URING_TESTS := $(wildcard $(addprefix tests/sh/*/, \
     uring.t killed_notifying.t posix_data.t posix_linux.t whole_writes.t))

@@ -23,15 +23,24 @@ from pathlib import Path
 TOP = Path(__file__).resolve().parents[2]
 COSTS = TOP / "tests/ci/costs.tsv"
 
-SHARES = 14
+SHARES = 20
 SANITIZERS = ("address,undefined", "thread")  # of even and of odd shares
 
 # In CPU seconds. The budget is for all that is chosen here: the share, analysis, and changes.
 BUDGET = 1150
 COST_OF_NEW_TEST = 15
 COST_OF_ANALYSIS = 0.6  # of one file
-COST_OF_PLANT = 5
+COST_OF_PLANT = {"program": 3, "shell": 15}  # by the kind of its test
 SANITIZER_FACTOR = 2.5
+# What these tests need compiled beforehand isn't in their own time.
+COST_OF_BUILDS = {
+    "guides.t": 200,
+    "rolling_upgrade.t": 100,
+    "rolling_upgrade_from_0.2.t": 60,
+    "rolling_upgrade_from_0.3.t": 80,
+    "follow_logical.t": 100,
+    "sim_consensus_plants": 150,
+}
 
 # For each folder, those of tests/sh and tests/unit that test it. The longest match counts.
 TESTED_BY = {
@@ -122,8 +131,8 @@ def runs_for_changes(changed, runs, costs):
     with its cheapest test, so that a large change has some tests in each of its folders.
     """
     runs = sorted(runs, key=lambda run: (run.way != "plain", run.cost(costs), run.path))
-    own = [run for file in changed for run in runs
-           if run.way == "plain" and run.path == file.removesuffix(".c")]
+    tests = {file.removesuffix(".c") for file in changed}
+    own = [run for run in runs if run.way == "plain" and run.path in tests]
     folders = dict.fromkeys(folder for file in changed for folder in folders_that_test(file))
     queues = [[run for run in runs if run.path.split("/")[-2] == folder] for folder in folders]
     spent = []
@@ -172,7 +181,7 @@ def renew_costs(results):
     for line in Path(results).read_text().splitlines():
         _, name, sanitizer, result, _, seconds = line.split("\t")
         if (sanitizer, result) == ("plain", "passed"):
-            costs[name] = float(seconds)
+            costs[name] = float(seconds) + COST_OF_BUILDS.get(name, 0)
     names = {run.name for run in list_runs(SANITIZERS[0])}
     comments = [line for line in COSTS.read_text().splitlines() if line[0] == "#"]
     rows = [f"{name}\t{max(1, round(costs[name]))}" for name in sorted(names & set(costs))]
@@ -216,8 +225,9 @@ def read_includes():
 # ---- the plan --------------------------------------------------------------------------------
 
 
-def explain(title, words):
-    text = f"{title} ({len(words)}): {' '.join(words) or 'none'}"
+def explain(title, words, most=1000):
+    text = f"{title} ({len(words)}): {' '.join(words[:most]) or 'none'}"
+    text += " and more" if len(words) > most else ""
     print(textwrap.fill(text, 100, subsequent_indent="    ", break_on_hyphens=False), file=sys.stderr)
 
 
@@ -240,10 +250,13 @@ def main():
 
     runs = list_runs(sanitizer)
     todays = [run for run in runs if is_in_share(run, share, dealt)]
-    plants = [plant.name for plant in list_plants() if share_of(plant.name, {}) == share]
+    todays_plants = [plant for plant in list_plants() if share_of(plant.name, {}) == share]
+    plants = [f"{plant.table}/{plant.name}" for plant in todays_plants]
     sources = sources_to_analyse(changed, read_includes())
     budget -= sum(run.cost(costs) for run in todays)
-    budget -= len(plants) * COST_OF_PLANT + len(sources) * COST_OF_ANALYSIS
+    budget -= sum(COST_OF_PLANT["shell" if plant.test.endswith(".t") else "program"]
+                  for plant in todays_plants)
+    budget -= len(sources) * COST_OF_ANALYSIS
     others = [run for run in runs if run not in todays]
     for_changes, left_out = fit(runs_for_changes(changed, others, costs), budget, costs)
 
@@ -251,9 +264,11 @@ def main():
           f"    CI_SHARE={share} CI_BASE={base[:12]} .ci/run", file=sys.stderr)
     explain(f"For the {len(changed)} files that have changed", names(for_changes))
     if left_out:
-        explain("No time for these, which wait for their share or CI_BUDGET=99999", names(left_out))
+        explain("No time for these, which wait for their share or CI_BUDGET=99999",
+                names(left_out), most=40)
     explain("This share", names(todays))
     explain("Its planted faults", plants)
+    print(f"Static analysis reads {len(sources)} C files.", file=sys.stderr)
 
     assign("share", [str(share)])
     assign("sanitizer", [sanitizer])

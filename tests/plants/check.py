@@ -2,6 +2,7 @@
 """Prove that tests can fail: plant each fault of the tables, and expect its test to notice.
 
     check.py [WORD...]    those with one of the words in their table's, file's or own name
+    check.py TABLE/NAME   exactly this one
     check.py --lint       only check that the tables still fit the source
 
 `make check-plants` calls it. A test counts only if it passes without the fault; KNOWN_GOOD=1 takes
@@ -9,6 +10,7 @@ that for granted, after the tests have just run. The result is printed as TAP.
 """
 
 import os
+import re
 import subprocess
 import sys
 import time
@@ -53,7 +55,8 @@ def judge(plant, failure_without):
 
 
 def check(plants):
-    subprocess.run(MAKE[:2] + build_goals(p.test for p in plants), cwd=TOP, check=True)
+    goals = build_goals(plant.test for plant in plants)
+    subprocess.run(MAKE + [f"-j{os.cpu_count()}"] + goals, cwd=TOP, check=True)
     runs = [] if os.environ.get("KNOWN_GOOD") else sorted({(p.test, p.variables) for p in plants})
     missed = 0
     print(f"1..{len(plants)}", flush=True)
@@ -67,13 +70,20 @@ def check(plants):
     return not missed
 
 
+def is_chosen(plant, words):
+    """A word of the form TABLE/NAME means exactly that plant."""
+    full_name = f"{plant.table}/{plant.name}"
+    parts = [word for word in words if not re.fullmatch(rf"{plant.table}/[\w-]+", word)]
+    return not words or full_name in words or any(w in f"{full_name} {plant.file}" for w in parts)
+
+
 def main(words):
     plants = read_tables()
     if words == ["--lint"]:
         return lint(plants)
     if "TEST_LOGS" not in os.environ:
         raise SystemExit("The tests need their environment: run `make check-plants`.")
-    chosen = [p for p in plants if any(w in f"{p.table}/{p.name} {p.file}" for w in words or [""])]
+    chosen = [plant for plant in plants if is_chosen(plant, words)]
     if not chosen:
         raise SystemExit(f"No plant has {' or '.join(words)} in its name.")
     return check(chosen)
