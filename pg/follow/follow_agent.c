@@ -18,6 +18,7 @@
 #include "fs/client/compute_mount.h"
 #include "pg/cluster/collations.h"
 #include "pg/cluster/owner.h"
+#include "pg/follow/follow_progress.h"
 #include "pg/follow/follow_stall.h"
 #include "pg/logical/subscriber.h"
 #include "pg/policy/follower_gaps.h"
@@ -27,19 +28,14 @@
 #define TURN_MS     1000
 #define UNREAD_MS   60000  /* after which a slot that nothing limits is given up */
 #define HINDERED_MS 300000 /* after which giving way to the source is a problem */
-/* Between two copies that the agent makes by itself. */
-#define DELAY_MIN_NS (60 * PFS_NS_PER_S)
-#define DELAY_MAX_NS (6 * 3600 * PFS_NS_PER_S)
 
 PFS_EMBED(pfs_source_position_sql, "pg/follow/source_position.sql");
 PFS_EMBED(pfs_standby_position_sql, "pg/follow/standby_position.sql");
 
-/* The first columns of both queries. */
-struct position {
-    uint64_t time_ns;
-    pfs_lsn lsn;
-    uint32_t timeline; /* 0: not known */
-};
+/* The columns of both queries; then the source's own, and the standby's. */
+enum { TIME_US, LSN, TIMELINE };
+enum { INSERTED = TIMELINE + 1 };
+enum { NEEDS_RESTART = TIMELINE + 1, IS_STARVED };
 
 struct agent {
     struct pfs_follow *f;
@@ -51,28 +47,24 @@ struct agent {
     struct pfs_pg_session *source, *local;
     struct pfs_follow_mark mark;
 
-    struct position seen; /* on the source, in the last turn */
-    /* Once the follower has this WAL, it has all commits until this time. lsn 0: none is set. */
-    struct position goal;
-    uint64_t goal_ns, fresh_ns; /* by our clock: when this goal was set, and the last one reached */
-    uint64_t turn_ns;           /* when this turn began */
-    struct position reached;    /* by the follower */
-    uint64_t read_ms;           /* when the subscriber last completed a round */
+    struct pfs_follow_progress progress;
+    uint64_t turn_ns; /* when this turn began */
+    uint64_t read_ms; /* when the subscriber last completed a round */
     uint64_t watched_ms;
 
-    bool has_begun, has_seen_primary, is_streaming, is_copying, needs_user;
+    bool has_begun, is_streaming, is_copying, needs_user;
     bool has_ended;                 /* its server, which hasn't been ready since */
-    bool has_requested_flush;       /* for this goal */
     struct pfs_logged_error logged; /* since its last progress */
     struct pfs_pg_gaps gaps;
     struct pfs_path last_failure; /* of its own copy, as a part of a message */
     struct pfs_error problem;
 };
 
-static struct position position_of(const struct pfs_pg_session *s)
+static struct pfs_follow_position position_of(const struct pfs_pg_session *s)
 {
-    return (struct position){pfs_pg_sql_number(s, 0) * 1000, pfs_pg_sql_number(s, 1),
-                             (uint32_t)pfs_pg_sql_number(s, 2)};
+    return (struct pfs_follow_position){pfs_pg_sql_number(s, TIME_US) * 1000,
+                                        pfs_pg_sql_number(s, LSN),
+                                        (uint32_t)pfs_pg_sql_number(s, TIMELINE)};
 }
 
 static void stop_server(struct agent *a, int signal)
@@ -135,10 +127,10 @@ static void report(const struct agent *a)
     r.turn_ns = a->turn_ns;
     r.checked_ns = pfs_wall_ns();
     r.as_of_ns = a->mark.as_of_ns;
-    r.fresh_ns = pfs_max64(a->fresh_ns, a->mark.as_of_ns);
-    r.source_lsn = a->seen.lsn;
+    r.fresh_ns = pfs_max64(a->progress.fresh_ns, a->mark.as_of_ns);
+    r.source_lsn = a->progress.seen.lsn;
     r.has_begun = a->has_begun;
-    r.has_seen_primary = a->has_seen_primary;
+    r.has_seen_primary = a->progress.has_seen_primary;
     r.needs_resync = a->needs_user;
     r.is_streaming = a->is_streaming;
     r.is_copying = a->is_copying;
@@ -175,16 +167,6 @@ static void report_result(struct agent *a, int err)
 
 /* --- the source ------------------------------------------------------------------------------- */
 
-/* An idle primary leaves records without a commit unflushed for 15 s or more. An empty transaction
- * has its WAL writer flush them, and waits for neither the disk nor a standby. */
-static int request_flush(struct agent *a)
-{
-    if (!a->seen.timeline || a->seen.lsn >= a->goal.lsn || a->has_requested_flush)
-        return 0;
-    a->has_requested_flush = true;
-    return pfs_pg_sql_run(a->source, "select txid_current()", 0, NULL);
-}
-
 static void leave_source(struct agent *a)
 {
     pfs_subscriber_close(&a->subscriber);
@@ -218,27 +200,20 @@ static int note_rewound(struct agent *a)
 
 static int ask_source(struct agent *a)
 {
-    const uint64_t before_ns = a->seen.time_ns;
     int err = a->source ? 0 : connect_source(a);
 
     if (err || (err = pfs_follow_keep_slot(a->f, a->source, &a->slot)) ||
         (err = pfs_pg_sql_run(a->source, pfs_source_position_sql, 0, NULL)))
         return err;
-    a->seen = position_of(a->source);
-    a->has_seen_primary |= a->seen.timeline != 0;
-    const pfs_lsn inserted = pfs_pg_sql_number(a->source, 3);
+    const enum pfs_follow_source_state state =
+        pfs_follow_see_source(&a->progress, position_of(a->source),
+                              pfs_pg_sql_number(a->source, INSERTED), pfs_wall_ns());
 
-    if (a->f->settings.is_rewound ||
-        (a->seen.timeline && a->seen.timeline <= a->reached.timeline && inserted < a->reached.lsn))
+    if (state == PFS_FOLLOW_SOURCE_IS_REWOUND || a->f->settings.is_rewound)
         return note_rewound(a);
-    /* A goal stands until it is reached, unless a crash or a failover has lost its WAL. */
-    if (a->goal.lsn && a->goal.lsn <= inserted && a->goal.timeline == a->seen.timeline)
-        return request_flush(a);
-    /* The position covers every commit that was logged by now, however late it is flushed. Taking
-     * the time of the turn before also covers one that had read the clock but wasn't yet logged. */
-    a->goal = (struct position){before_ns, inserted, a->seen.timeline};
-    a->goal_ns = pfs_wall_ns();
-    a->has_requested_flush = false;
+    /* An empty transaction has the WAL writer flush, and waits for neither disk nor standby. */
+    if (state == PFS_FOLLOW_SOURCE_MUST_FLUSH)
+        return pfs_pg_sql_run(a->source, "select txid_current()", 0, NULL);
     return 0;
 }
 
@@ -249,7 +224,7 @@ static struct pfs_follow_feed wanted_feed(const struct agent *a)
     const bool has_both = a->f->kind == PFS_FOLLOW_STREAMING && *a->f->settings.restore_command;
 
     return (struct pfs_follow_feed){a->slot.is_permanent,
-                                    has_both ? a->seen.timeline : a->f->settings.timeline};
+                                    has_both ? a->progress.seen.timeline : a->f->settings.timeline};
 }
 
 static int start_server(struct agent *a)
@@ -282,7 +257,7 @@ static int handle_end(struct agent *a)
     if (a->f->kind == PFS_FOLLOW_STREAMING && a->source &&
         pfs_follow_stall_has_forked(&a->stall, a->f, &a->server.cluster))
         return PFS_ESTALE;
-    if (!pfs_follow_server_meets_tablespace(&a->server))
+    if (!pfs_pg_import_meets_tablespace(&a->server.cluster))
         return report_end(a);
     if (a->f->kind != PFS_FOLLOW_STREAMING)
         return pfs_fail(PFS_ECHANGED,
@@ -329,7 +304,7 @@ static int connect_server(struct agent *a)
     return 0;
 }
 
-static int advance_subscriber(struct agent *a, struct position *out)
+static int advance_subscriber(struct agent *a, struct pfs_follow_position *out)
 {
     int err = 0;
 
@@ -354,7 +329,7 @@ static int advance_subscriber(struct agent *a, struct position *out)
     return err == PFS_ECHANGED ? note_rewound(a) : err;
 }
 
-static int ask_standby(struct agent *a, struct position *out)
+static int ask_standby(struct agent *a, struct pfs_follow_position *out)
 {
     const int err = pfs_pg_sql_run(a->local, pfs_standby_position_sql, 0, NULL);
 
@@ -363,50 +338,40 @@ static int ask_standby(struct agent *a, struct position *out)
         return err;
     }
     *out = position_of(a->local);
-    a->stall.is_source_primary = a->seen.timeline != 0;
-    a->stall.is_starved = pfs_pg_sql_is_true(a->local, 4);
-    if (pfs_pg_sql_is_true(a->local, 3))
+    a->stall.is_source_primary = a->progress.seen.timeline != 0;
+    a->stall.is_starved = pfs_pg_sql_is_true(a->local, IS_STARVED);
+    if (pfs_pg_sql_is_true(a->local, NEEDS_RESTART))
         stop_server(a, SIGINT);
     return 0;
 }
 
 /* --- progress --------------------------------------------------------------------------------- */
 
-static int note_progress(struct agent *a, struct position at)
+static int note_progress(struct agent *a, struct pfs_follow_position at)
 {
-    const bool is_archive = a->f->kind == PFS_FOLLOW_ARCHIVE;
-    const bool is_connected =
-        a->mark.is_logical ? at.lsn != 0
-                           : at.timeline && (!a->goal.timeline || at.timeline == a->goal.timeline);
-    const bool has_goal = is_connected && a->goal.lsn && at.lsn >= a->goal.lsn;
-    const uint64_t as_of_ns = pfs_max64(at.time_ns, has_goal ? a->goal.time_ns : 0);
-    /* Otherwise it only replays the WAL that it had before its start. */
-    const bool is_fed = is_connected || *a->f->settings.restore_command;
+    const struct pfs_follow_step step =
+        pfs_follow_see_follower(&a->progress, a->f->kind, *a->f->settings.restore_command, at);
 
-    if (has_goal || is_archive || (is_fed && a->reached.lsn && at.lsn > a->reached.lsn)) {
+    read_gaps(a);
+    if (step.is_following) {
         a->has_begun = true;
         a->logged.text[0] = '\0';
     }
-    read_gaps(a);
-    a->reached.lsn = at.lsn ? at.lsn : a->reached.lsn;
-    a->reached.timeline = at.timeline ? at.timeline : a->reached.timeline;
-    if (has_goal) {
+    if (step.has_reached_goal) {
         a->is_streaming = true;
         a->stall = (struct pfs_follow_stall){0};
         pfs_wal_spool_stop(&a->f->spool);
-        a->fresh_ns = a->goal_ns;
-        a->goal.lsn = 0;
     }
-    if (as_of_ns <= a->mark.as_of_ns)
+    if (step.as_of_ns <= a->mark.as_of_ns)
         return 0;
-    a->mark.as_of_ns = as_of_ns;
+    a->mark.as_of_ns = step.as_of_ns;
     return pfs_follow_write_mark(&a->server.cluster, &a->mark);
 }
 
 static int check_stall(struct agent *a)
 {
     const int err = a->local ? pfs_follow_stall_check(&a->stall, a->f, &a->server.cluster, a->local,
-                                                      a->reached.lsn)
+                                                      a->progress.reached.lsn)
                              : 0;
 
     if (err == PFS_ECHANGED)
@@ -419,7 +384,7 @@ static int check_stall(struct agent *a)
 /* Errors: PFS_ESTALE a new copy helps; PFS_ECHANGED so it does, but the user has to ask for it. */
 static int turn(struct agent *a)
 {
-    struct position at = {0};
+    struct pfs_follow_position at = {0};
     const int source_err = a->f->kind == PFS_FOLLOW_ARCHIVE ? 0 : ask_source(a);
     const struct pfs_error why = pfs_err_save();
     int err;
@@ -464,10 +429,7 @@ static int heal(struct agent *a)
     a->is_copying = settings->is_copying = true;
     report_result(a,
                   pfs_fail(PFS_ESTALE, "%s; it is catching up with a new copy", pfs_err_message()));
-    if (pfs_wall_ns() > due_ns + DELAY_MAX_NS)
-        settings->resync_delay_ns = 0;
-    settings->resync_delay_ns =
-        pfs_min64(2 * settings->resync_delay_ns + DELAY_MIN_NS, DELAY_MAX_NS);
+    settings->resync_delay_ns = pfs_follow_next_delay_ns(settings, pfs_wall_ns());
     settings->resync_ns = pfs_wall_ns();
     stop_server(a, SIGINT);
     leave_source(a);

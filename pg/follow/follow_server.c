@@ -9,7 +9,6 @@
 #include "base/cpu_limit.h"
 #include "pg/cluster/config_values.h"
 #include "pg/cluster/owner.h"
-#include "pg/files/pg_recovery.h"
 #include "pg/instance/instance.h"
 
 #define STOP_S        20
@@ -177,24 +176,5 @@ bool pfs_follow_server_error(struct pfs_follow_server *s, struct pfs_logged_erro
         }
     }
     s->child.log_start = end > LOG_MAX_BYTES && ftruncate(s->child.log_fd, 0) == 0 ? 0 : end;
-    return found;
-}
-
-static int see_tablespace(void *found, const char *location)
-{
-    (void)location;
-    *(bool *)found = true;
-    return 0;
-}
-
-bool pfs_follow_server_meets_tablespace(const struct pfs_follow_server *s)
-{
-    struct pfs_pg_control control;
-    bool found = false;
-
-    pfs_pg_owner_begin(&s->cluster);
-    if (pfs_pg_cluster_control(&s->cluster, PFS_PG_CONTROL_HEAD, &control) == 0)
-        (void)!pfs_pg_recovery_tablespaces(s->cluster.data, &control, see_tablespace, &found);
-    pfs_pg_owner_end();
     return found;
 }

@@ -33,7 +33,5 @@ struct pfs_logged_error {
     char text[400];
 };
 bool pfs_follow_server_error(struct pfs_follow_server *s, struct pfs_logged_error *out);
-/* Whether its WAL creates a tablespace, at which it has to stop. */
-bool pfs_follow_server_meets_tablespace(const struct pfs_follow_server *s);
 
 #endif

@@ -8,6 +8,7 @@
 #include "base/bytes.h"
 #include "base/log.h"
 #include "pg/cluster/sql_bulk.h"
+#include "pg/cluster/sql_states.h"
 #include "pg/files/pg_segments.h"
 
 #define LOOK_TURNS     4   /* between two looks */
@@ -15,6 +16,10 @@
 #define ARCHIVE_TURNS  60  /* for which the archive may fail before a base backup is taken */
 #define ANSWER_TRIES   50
 #define FETCHED        "base/pgsql_tmp/pgsql_tmp.pagefs" /* its data stays out of the history */
+
+#define TIMELINE_DIGITS 8 /* at the start of a segment's name */
+
+enum { SYSTEM_ID, NEWEST_TIMELINE, WAL_END }; /* the columns of IDENTIFY_SYSTEM */
 
 struct look {
     struct pfs_follow_stall *stall;
@@ -42,7 +47,7 @@ static int find_timeline(struct look *l)
     l->segment_bytes = (uint32_t)pfs_pg_sql_number(l->local, 0);
     l->timeline = pfs_pg_control_timeline(&control);
     if (glob(pfs_path("%s/pg_wal/????????%s", pfs_escaped(l->cluster->data, '[').s,
-                      segment_at(l, l->stall->at - 1).s + 8)
+                      segment_at(l, l->stall->at - 1).s + TIMELINE_DIGITS)
                  .s,
              0, NULL, &files) == 0)
         sscanf(strrchr(files.gl_pathv[files.gl_pathc - 1], '/'), "/%8" SCNx32, &l->timeline);
@@ -93,7 +98,7 @@ static int check_wal(const struct look *l, struct pfs_pg_session *sender)
 
     for (int i = 0; err >= 0 && !m.data && i < ANSWER_TRIES; i++)
         err = pfs_pg_sql_receive(sender, true, &m);
-    if (err >= 0 || strcmp(pfs_pg_sql_state(sender), "58P01") != 0)
+    if (!PFS_PG_FAILED_WITH(sender, err, PFS_SQL_UNDEFINED_FILE))
         return pfs_fail(PFS_EIO,
                         "the follower gets no WAL that continues its own at %s; if the source has "
                         "gone back in time, it needs --resync",
@@ -112,12 +117,13 @@ static int look_at_source(const struct look *l)
 
     if (!err)
         err = pfs_pg_sql_runf(sender, "IDENTIFY_SYSTEM");
-    if (!err && strcmp(pfs_pg_sql_value(sender, 0, 0), l->f->settings.system) != 0)
+    if (!err && strcmp(pfs_pg_sql_value(sender, 0, SYSTEM_ID), l->f->settings.system) != 0)
         err = pfs_fail(PFS_EIO, "another cluster answers at the source's address");
-    if (!err && pfs_pg_sql_number(sender, 1) > l->timeline)
-        err = check_history(l, sender, pfs_pg_sql_number(sender, 1));
+    if (!err && pfs_pg_sql_number(sender, NEWEST_TIMELINE) > l->timeline)
+        err = check_history(l, sender, pfs_pg_sql_number(sender, NEWEST_TIMELINE));
     else if (!err && l->stall->is_source_primary &&
-             !(err = pfs_lsn_parse(pfs_pg_sql_value(sender, 0, 2), &end)) && end < l->stall->at)
+             !(err = pfs_lsn_parse(pfs_pg_sql_value(sender, 0, WAL_END), &end)) &&
+             end < l->stall->at)
         err = PFS_ECHANGED;
     if (!err)
         err = check_wal(l, sender);

@@ -6,7 +6,8 @@ select (extract(epoch from case when standby then pg_last_xact_replay_timestamp(
        case when standby then pg_last_wal_replay_lsn() else pg_current_wal_flush_lsn() end - '0/0',
        case when not standby
             then ('x' || left(pg_walfile_name(pg_current_wal_flush_lsn()), 8))::bit(32)::int8 end,
-       -- If a record ends with its page, the insert position is after the next page's header.
+       -- If a record ends with its page, the insert position is after the next page's header. That
+       -- has 40 bytes at the start of a segment, and 24 elsewhere.
        inserted - case when inserted % pg_size_bytes(current_setting('wal_segment_size')) = 40
                            then 40
                        when inserted % current_setting('wal_block_size')::int = 24 then 24

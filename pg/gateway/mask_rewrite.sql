@@ -37,6 +37,16 @@ create function pg_temp.has_read_pending(own oid) returns bool language sql as $
     where pid = pg_backend_pid() and id <> own)
 $$;
 
+-- Only a view's parse tree tells whether it uses a whole row, and Postgres doesn't promise that
+-- format. If it doesn't show in a view that is known to use one, every view may.
+create temp view mask_whole_row as select p::text from mask_pending p;
+
+create function pg_temp.may_use_whole_rows(probe regclass) returns bool language sql as $$
+  select bool_or(case when ev_class = probe then is_shown else not is_shown end)
+  from pg_rewrite, lateral (select ev_action::text ~ ':varattno 0 ') tree (is_shown)
+  where ev_class in (probe, 'pg_temp.mask_whole_row'::regclass)
+$$;
+
 -- Whether a query certainly reads only kept columns of the pending tables other than `own`. The
 -- dependencies of a view tell, unless it uses whole rows, inheritance, views or functions with SQL.
 create function pg_temp.reads_only_kept(own oid, query text) returns bool language plpgsql as $$
@@ -58,7 +68,7 @@ begin
     union select oprcode from used join pg_operator o
       on (refclassid, refobjid) = (o.tableoid, o.oid)
   )
-  select probe.ev_action::text ~ ':varattno 0 ' or query ~* '_to_xml|ts_stat|ts_rewrite'
+  select pg_temp.may_use_whole_rows(probe.ev_class) or query ~* '_to_xml|ts_stat|ts_rewrite'
     or exists (select from tables where relkind = 'v' or relkind = 'r' and relhassubclass)
     or exists (select from functions join pg_proc using (oid) join pg_language l on l.oid = prolang
       where pronamespace <> pg_my_temp_schema() and (lanname, provolatile) <> ('c', 'i')),

@@ -96,6 +96,9 @@ int pfs_pg_import_running(struct pfs_pg_import *im) PFS_MUST_USE;
 int pfs_pg_import_find_shutdown(const struct pfs_pg_cluster *copy, struct pfs_pg_record *last,
                                 bool *is_replayed) PFS_MUST_USE;
 
+/* Whether a stopped standby's WAL creates a tablespace, which it must not replay. */
+bool pfs_pg_import_meets_tablespace(const struct pfs_pg_cluster *copy);
+
 /* For an original on this machine, which has shut down with this record: give the copy what a
  * standby lacks, and end its recovery. Errors: PFS_ECHANGED the original has run since. */
 int pfs_pg_import_rest(const struct pfs_pg_import *im,

@@ -21,6 +21,7 @@
 #include "pg/cluster/commits.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/run_tool.h"
+#include "pg/files/pg_recovery.h"
 #include "pg/import/import.h"
 #include "pg/instance/instance.h"
 
@@ -252,21 +253,38 @@ static int start_standby(const struct pfs_pg_import *im, const struct pfs_pg_set
     return 0;
 }
 
+static int see_tablespace(void *found, const char *location)
+{
+    (void)location;
+    *(bool *)found = true;
+    return 0;
+}
+
+bool pfs_pg_import_meets_tablespace(const struct pfs_pg_cluster *copy)
+{
+    struct pfs_pg_control control;
+    bool found = false;
+
+    pfs_pg_owner_begin(copy);
+    if (pfs_pg_cluster_control(copy, PFS_PG_CONTROL_HEAD, &control) == 0)
+        (void)!pfs_pg_recovery_tablespaces(copy->data, &control, see_tablespace, &found);
+    pfs_pg_owner_end();
+    return found;
+}
+
 static int wait_a_moment(const struct pfs_pg_import *im, pid_t *standby)
 {
     const struct pfs_pg_cluster *copy = &im->transfer.to;
-    const struct pfs_path log = pfs_path("%s/" PFS_PG_SERVER_LOG, copy->data);
-    char line[16];
 
     (void)poll(NULL, 0, LOOK_MS);
     if (waitpid(*standby, NULL, WNOHANG) == 0)
         return pfs_check_interrupt();
     *standby = 0;
-    if (pfs_pg_tool_last_line(copy, PFS_ARGS("grep", "-o", "Tablespace/CREATE", log.s), line,
-                              sizeof(line)) &&
+    if (pfs_pg_import_meets_tablespace(copy) &&
         pfs_pg_remove_as_owner(copy, "standby.signal") == 0) /* it takes a new base backup */
         return pfs_fail(PFS_ECHANGED, NEW_TABLESPACE);
-    return pfs_fail(PFS_EIO, "the copy's server has stopped: see %s", log.s);
+    return pfs_fail(PFS_EIO, "the copy's server has stopped: see %s/" PFS_PG_SERVER_LOG,
+                    copy->data);
 }
 
 static int catch_up(const struct pfs_pg_import *im, pid_t *standby)

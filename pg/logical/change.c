@@ -8,8 +8,6 @@
 #include "base/path.h"
 #include "base/timetext.h"
 
-#define US_UNTIL_2000 UINT64_C(946684800000000)
-
 struct cursor {
     char *at, *end;
     bool is_bad; /* nothing that was read counts */
@@ -43,6 +41,8 @@ static int check(const struct cursor *in)
 }
 
 /* --- test_decoding -----------------------------------------------------------------------------
+ *
+ * Postgres' manual has only examples of this format, so any other message is refused.
  *
  *     BEGIN 731
  *     table public.a: UPDATE: old-key: id[integer]:1 new-tuple: id[integer]:2 "T"[text[]]:'{it''s}'
@@ -151,6 +151,7 @@ int pfs_pg_change_from_text(char *message, struct pfs_pg_change *c)
     } else if (skip(&in, "BEGIN ")) {
         c->kind = PFS_PG_CHANGE_BEGIN;
         c->xid = (uint32_t)strtoul(in.at, NULL, 10);
+        in.is_bad = c->xid == 0;
     } else if (skip(&in, "COMMIT ")) {
         c->kind = PFS_PG_CHANGE_COMMIT;
         in.is_bad = sscanf(in.at, "%*[0-9] (at %63[-+0-9:. ]", c->time) != 1;
@@ -166,7 +167,40 @@ int pfs_pg_change_from_text(char *message, struct pfs_pg_change *c)
     return err ? err : check(&in);
 }
 
-/* --- pgoutput: "Logical Replication Message Formats" in Postgres' manual ---------------------- */
+/* --- pgoutput: "Logical Replication Message Formats" in Postgres' manual -------------------------
+ *
+ * A message begins with a letter. Numbers have their highest byte first, and names end with '\0'.
+ *
+ *     B  begin     the commit's LSN, its time, the XID
+ *     C  commit    flags, its LSN, the LSN of its end, its time
+ *     R  relation  OID, schema, name, replica identity, the number of columns,
+ *                  and for each of them: flags, name, its type's OID, the type's modifier
+ *     I  insert    the table's OID, 'N' and the new tuple
+ *     U  update    the table's OID, perhaps 'K' or 'O' and the old key or tuple, then as above
+ *     D  delete    the table's OID, 'K' or 'O' and the old key or tuple
+ *     T  truncate  the number of tables, flags, their OIDs
+ *     O, Y         an origin or a type, which aren't needed
+ *
+ * A tuple is the number of its columns, and for each: 'n' for NULL, 'u' for an unchanged large
+ * value, or 't', a length and a text. */
+
+enum {
+    LETTER_BYTES = 1,
+    FLAGS_BYTES = 1,
+    COLUMN_COUNT_BYTES = 2,
+    TABLE_COUNT_BYTES = 4,
+    LENGTH_BYTES = 4,
+    MODIFIER_BYTES = 4,
+    OID_BYTES = 4,
+    XID_BYTES = 4,
+    LSN_BYTES = 8,
+    TIME_BYTES = 8, /* microseconds since 2000 */
+};
+
+#define US_UNTIL_2000    UINT64_C(946684800000000)
+#define RESTART_IDENTITY 2 /* among the flags of a truncation */
+
+enum { SCHEMA_NAME, TABLE_NAME, FIRST_COLUMN_NAME }; /* in the array that is kept for a table */
 
 static char *take_bytes(struct cursor *in, size_t len_bytes)
 {
@@ -192,19 +226,44 @@ static void take_name(struct cursor *in, json_t *names)
     json_array_append_new(names, json_string_nocheck(take_bytes(in, strlen(in->at) + 1)));
 }
 
-/* Keep the names of a table's schema, of the table and of its columns, by its oid. */
+static char take_letter(struct cursor *in)
+{
+    return (char)take_number(in, LETTER_BYTES);
+}
+
+/* As a key of c->relations. */
+static struct pfs_path take_oid(struct cursor *in)
+{
+    return pfs_path("%u", (unsigned)take_number(in, OID_BYTES));
+}
+
+static void take_begin(struct cursor *in, struct pfs_pg_change *c)
+{
+    c->kind = PFS_PG_CHANGE_BEGIN;
+    take_bytes(in, LSN_BYTES + TIME_BYTES);
+    c->xid = (uint32_t)take_number(in, XID_BYTES);
+}
+
+static void take_commit(struct cursor *in, struct pfs_pg_change *c)
+{
+    c->kind = PFS_PG_CHANGE_COMMIT;
+    take_bytes(in, FLAGS_BYTES + LSN_BYTES + LSN_BYTES);
+    PFS_SET_TEXT(c->time, pfs_time_print((take_number(in, TIME_BYTES) + US_UNTIL_2000) * 1000).s);
+}
+
+/* Keep the names of a table's schema, of the table and of its columns, by its OID. */
 static void take_relation(struct cursor *in, struct pfs_pg_change *c)
 {
-    const struct pfs_path oid = pfs_path("%u", (unsigned)take_number(in, 4));
+    const struct pfs_path oid = take_oid(in);
     json_t *names = json_array();
 
     take_name(in, names);
     take_name(in, names);
-    take_bytes(in, 1); /* its replica identity */
-    for (uint64_t n = take_number(in, 2); n > 0 && !in->is_bad; n--) {
-        take_bytes(in, 1); /* flags */
+    take_letter(in); /* its replica identity */
+    for (uint64_t n = take_number(in, COLUMN_COUNT_BYTES); n > 0 && !in->is_bad; n--) {
+        take_bytes(in, FLAGS_BYTES);
         take_name(in, names);
-        take_bytes(in, 8); /* the type */
+        take_bytes(in, OID_BYTES + MODIFIER_BYTES);
     }
     c->relations = c->relations ? c->relations : json_object();
     json_object_set_new(c->relations, oid.s, names);
@@ -217,59 +276,91 @@ static const char *name_at(const json_t *names, size_t i)
 
 static int take_table(struct cursor *in, struct pfs_pg_change *c, const json_t **names)
 {
-    *names = json_object_get(c->relations, pfs_path("%u", (unsigned)take_number(in, 4)).s);
-    in->is_bad |= !name_at(*names, 1);
-    return add_table(c, name_at(*names, 0), name_at(*names, 1));
+    *names = json_object_get(c->relations, take_oid(in).s);
+    in->is_bad |= !name_at(*names, TABLE_NAME);
+    return add_table(c, name_at(*names, SCHEMA_NAME), name_at(*names, TABLE_NAME));
 }
 
-/* Each text moves back into its length, to make room for a '\0'. */
+/* The text moves back into its length, to make room for a '\0'. */
+static const char *take_text(struct cursor *in)
+{
+    const size_t len_bytes = take_number(in, LENGTH_BYTES);
+    char *text = take_bytes(in, len_bytes);
+
+    if (!text)
+        return NULL;
+    text = memmove(text - 1, text, len_bytes);
+    text[len_bytes] = '\0';
+    return text;
+}
+
 static void take_tuple(struct cursor *in, const json_t *names, struct pfs_pg_tuple *tuple)
 {
-    tuple->exists = true;
-    for (uint64_t i = 0, n = take_number(in, 2); i < n && !in->is_bad; i++) {
-        const uint64_t form = take_number(in, 1), len = form == 't' ? take_number(in, 4) : 0;
-        char *text = form == 't' ? take_bytes(in, len) : NULL;
+    const size_t n = take_number(in, COLUMN_COUNT_BYTES);
 
-        if (text) {
-            text = memmove(text - 1, text, len);
-            text[len] = '\0';
-        }
-        add_value(in, tuple, (struct pfs_pg_datum){name_at(names, i + 2), text, form == 'u'});
+    tuple->exists = true;
+    for (size_t i = 0; i < n && !in->is_bad; i++) {
+        const char form = take_letter(in);
+        const struct pfs_pg_datum value = {.column = name_at(names, FIRST_COLUMN_NAME + i),
+                                           .text = form == 't' ? take_text(in) : NULL,
+                                           .is_unchanged = form == 'u'};
+
+        in->is_bad |= form != 't' && form != 'u' && form != 'n';
+        add_value(in, tuple, value);
     }
+}
+
+static int take_row(struct cursor *in, enum pfs_pg_change_kind kind, struct pfs_pg_change *c)
+{
+    const json_t *names;
+    const int err = take_table(in, c, &names);
+
+    c->kind = kind;
+    while (!in->is_bad && in->at < in->end) {
+        const char which = take_letter(in);
+
+        in->is_bad |= which != 'N' && which != 'K' && which != 'O';
+        take_tuple(in, names, which == 'N' ? &c->new : &c->old);
+    }
+    return err;
+}
+
+static int take_truncate(struct cursor *in, struct pfs_pg_change *c)
+{
+    const size_t n = take_number(in, TABLE_COUNT_BYTES);
+    const json_t *names;
+    int err = 0;
+
+    c->kind = PFS_PG_CHANGE_TRUNCATE;
+    c->restarts_identity = take_number(in, FLAGS_BYTES) & RESTART_IDENTITY;
+    for (size_t i = 0; i < n && !err && !in->is_bad; i++)
+        err = take_table(in, c, &names);
+    return err;
 }
 
 int pfs_pg_change_from_pgoutput(char *message, size_t len_bytes, struct pfs_pg_change *c)
 {
     struct cursor in = {message, message + len_bytes, false};
-    const uint64_t type = take_number(&in, 1);
-    const json_t *names;
+    const char type = take_letter(&in);
     int err = 0;
 
     reset(c);
-    if (type == 'B') {
-        c->kind = PFS_PG_CHANGE_BEGIN;
-        take_bytes(&in, 16); /* position and time */
-        c->xid = (uint32_t)take_number(&in, 4);
-    } else if (type == 'C') {
-        c->kind = PFS_PG_CHANGE_COMMIT;
-        take_bytes(&in, 17); /* flags and positions */
-        PFS_SET_TEXT(c->time, pfs_time_print((take_number(&in, 8) + US_UNTIL_2000) * 1000).s);
-    } else if (type == 'R') {
+    if (type == 'B')
+        take_begin(&in, c);
+    else if (type == 'C')
+        take_commit(&in, c);
+    else if (type == 'R')
         take_relation(&in, c);
-    } else if (type == 'T') {
-        c->kind = PFS_PG_CHANGE_TRUNCATE;
-        take_bytes(&in, 4); /* their number */
-        c->restarts_identity = take_number(&in, 1) & 2;
-        while (!err && !in.is_bad && in.at < in.end)
-            err = take_table(&in, c, &names);
-    } else if (type == 'I' || type == 'U' || type == 'D') {
-        c->kind = type == 'I'   ? PFS_PG_CHANGE_INSERT
-                  : type == 'U' ? PFS_PG_CHANGE_UPDATE
-                                : PFS_PG_CHANGE_DELETE;
-        err = take_table(&in, c, &names);
-        while (!in.is_bad && in.at < in.end)
-            take_tuple(&in, names, take_number(&in, 1) == 'N' ? &c->new : &c->old);
-    }
+    else if (type == 'I')
+        err = take_row(&in, PFS_PG_CHANGE_INSERT, c);
+    else if (type == 'U')
+        err = take_row(&in, PFS_PG_CHANGE_UPDATE, c);
+    else if (type == 'D')
+        err = take_row(&in, PFS_PG_CHANGE_DELETE, c);
+    else if (type == 'T')
+        err = take_truncate(&in, c);
+    else
+        in.is_bad = type != 'O' && type != 'Y';
     return err ? err : check(&in);
 }
 
@@ -281,15 +372,23 @@ void pfs_pg_change_release(struct pfs_pg_change *c)
     c->relations = NULL;
 }
 
-/* A snapshot is XMIN:XMAX:RUNNING,RUNNING,... */
+/* A snapshot is XMIN:XMAX:RUNNING,RUNNING,... Its numbers have an epoch in their high half, which
+ * the stream's lack. So XIDs are compared on a circle, as Postgres compares them. */
 bool pfs_pg_snapshot_sees(const char *snapshot, uint32_t xid)
 {
     char *at = strchr(snapshot, ':');
 
-    if (!at || (int32_t)(xid - (uint32_t)strtoull(at + 1, &at, 10)) >= 0)
+    if (!at)
         return false;
-    while (*at && at[1])
-        if ((uint32_t)strtoull(at + 1, &at, 10) == xid)
+    const uint32_t xmax = (uint32_t)strtoull(at + 1, &at, 10);
+
+    if ((int32_t)(xid - xmax) >= 0)
+        return false;
+    while (at[0] && at[1]) {
+        const uint32_t running = (uint32_t)strtoull(at + 1, &at, 10);
+
+        if (running == xid)
             return false;
+    }
     return true;
 }

@@ -7,6 +7,7 @@
 
 #include "base/clock.h"
 #include "base/json_fields.h"
+#include "pg/cluster/sql_states.h"
 #include "pg/logical/change_sql.h"
 #include "pg/logical/subscriber_impl.h"
 
@@ -18,6 +19,9 @@
 #define SNAPSHOT_MS      60000 /* for which a backlog may keep the source from vacuuming */
 
 #define SCANS_MS 30000 /* in one transaction, after which copying a table is taken to be quicker */
+
+#define COMMIT_STATEMENTS 3  /* the most that one change adds to a batch */
+#define XID_ERA_BITS      24 /* the caches last for that many bits' worth of XIDs */
 
 #define MET_STALE 2 /* a result, like PFS_APPLY_MET_DDL */
 
@@ -31,7 +35,7 @@ struct applier {
     struct pfs_subscriber *s;
     enum pfs_apply_mode mode;
     struct text batch, statement, arguments;
-    uint32_t tables[BATCH_STATEMENTS + 4]; /* the oid for each statement in the batch, or 0 */
+    uint32_t tables[BATCH_STATEMENTS + COMMIT_STATEMENTS]; /* each statement's, or 0 */
     size_t n_statements;
     uint32_t stale; /* with MET_STALE: the table, and the reason */
     char why[256];
@@ -59,9 +63,10 @@ static int give_up(struct applier *a, uint32_t table, const char *why)
 
 bool pfs_subscriber_was_refused(const struct pfs_subscriber *s, int err)
 {
-    const char *state = pfs_pg_sql_state(s->local.sql);
-
-    return err == PFS_EIO && *state && !strstr("08 53 57 58", pfs_path("%.2s", state).s);
+    return err == PFS_EIO && *pfs_pg_sql_state(s->local.sql) &&
+           !PFS_PG_FAILED_WITH(s->local.sql, err, PFS_SQL_CONNECTION_EXCEPTION,
+                               PFS_SQL_INSUFFICIENT_RESOURCES, PFS_SQL_OPERATOR_INTERVENTION,
+                               PFS_SQL_SYSTEM_ERROR);
 }
 
 /* --- batches ---------------------------------------------------------------------------------- */
@@ -93,7 +98,7 @@ static int run_batch(struct applier *a)
         return err;
     /* The message may quote a value, which the users of masked copies must not see. */
     return give_up(a, a->tables[failed],
-                   strcmp(pfs_pg_sql_state(sql), "22012") == 0
+                   PFS_PG_FAILED_WITH(sql, err, PFS_SQL_DIVISION_BY_ZERO)
                        ? "a changed row wasn't found"
                        : pfs_path("a change has failed with SQLSTATE %s", pfs_pg_sql_state(sql)).s);
 }
@@ -295,6 +300,7 @@ static int apply_message(struct applier *a)
 static int commit(struct applier *a)
 {
     struct pfs_subscriber *s = a->s;
+    const uint32_t xid_era = s->stream.change.xid >> XID_ERA_BITS;
     int err = 0;
 
     /* Before the stamp: a rollback after it might count as progress. */
@@ -312,9 +318,9 @@ static int commit(struct applier *a)
             pfs_lsn_print(s->applied).s, s->time);
     fputs("commit", add_statement(a, 0));
     /* A cached snapshot must be gone long before XIDs wrap around. */
-    if (json_object_size(s->statements) > PREPARED_MAX || s->stream.change.xid >> 24 != s->xid_era)
+    if (json_object_size(s->statements) > PREPARED_MAX || xid_era != s->xid_era)
         forget_tables(a);
-    s->xid_era = s->stream.change.xid >> 24;
+    s->xid_era = xid_era;
     return 0;
 }
 

@@ -7,9 +7,14 @@
 
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "pg/cluster/sql_states.h"
 #include "pg/logical/subscriber_impl.h"
 
-#define START_TRIES 100 /* while the previous sender ends */
+#define START_TRIES   100 /* while the previous sender ends */
+#define RETRY_MS      100
+#define KEEP_ALIVE_MS 1000
+
+enum { INSERTED, IS_SLOT_USABLE, CONFIRMED, HAS_PGOUTPUT }; /* the columns of the slot's query */
 
 static int refuse_rewound(const struct pfs_subscriber *s)
 {
@@ -34,12 +39,12 @@ int pfs_change_stream_locate(struct pfs_subscriber *s)
     if (err)
         return err;
     s->applied = pfs_pg_sql_number(s->local.sql, 0);
-    if (pfs_pg_sql_number(s->source, 0) < s->applied)
+    if (pfs_pg_sql_number(s->source, INSERTED) < s->applied)
         return refuse_rewound(s);
-    if (!pfs_pg_sql_is_true(s->source, 1))
+    if (!pfs_pg_sql_is_true(s->source, IS_SLOT_USABLE))
         return pfs_fail(PFS_ESTALE, "its replication slot on the source is lost");
-    s->stream.confirmed = pfs_pg_sql_number(s->source, 2);
-    s->has_publication = pfs_pg_sql_is_true(s->source, 3);
+    s->stream.confirmed = pfs_pg_sql_number(s->source, CONFIRMED);
+    s->has_publication = pfs_pg_sql_is_true(s->source, HAS_PGOUTPUT);
     return 0;
 }
 
@@ -62,10 +67,13 @@ static int open_stream(struct pfs_subscriber *s)
 
     if (err || (err = pfs_logical_prepare(s->scope, stream->sql)))
         return err;
-    for (int i = 0; (err = start(s)) == PFS_EIO && i < START_TRIES &&
-                    strcmp(pfs_pg_sql_state(stream->sql), "55006") == 0;
-         i++)
-        (void)poll(NULL, 0, 100);
+    err = start(s);
+    for (int tries = 1;
+         tries < START_TRIES && PFS_PG_FAILED_WITH(stream->sql, err, PFS_SQL_OBJECT_IN_USE);
+         tries++) {
+        (void)poll(NULL, 0, RETRY_MS);
+        err = start(s);
+    }
     if (err || (err = pfs_change_stream_locate(s))) /* now no other sender can move the slot */
         return err;
     stream->position = stream->confirmed;
@@ -82,7 +90,7 @@ void pfs_change_stream_close(struct pfs_change_stream *stream)
 
 int pfs_change_stream_keep_alive(struct pfs_change_stream *stream)
 {
-    if (stream->sent == stream->confirmed && pfs_mono_ms() < stream->sent_ms + 1000)
+    if (stream->sent == stream->confirmed && pfs_mono_ms() < stream->sent_ms + KEEP_ALIVE_MS)
         return 0;
     stream->sent = stream->confirmed;
     stream->sent_ms = pfs_mono_ms();

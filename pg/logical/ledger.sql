@@ -118,6 +118,12 @@ language sql stable as $$
     order by attnum
 $$;
 
+-- Null if the sequence hasn't been called.
+create function pg_temp.last_number(sequence oid) returns int8 language sql as $$
+    select last_value from pg_class c join pg_namespace n on n.oid = relnamespace
+    join pg_sequences on (schemaname, sequencename) = (nspname, relname) where c.oid = sequence
+$$;
+
 -- Both arguments map names to [last_value, is_called]. A sequence gets the one that is further on,
 -- so it goes back only after the rows that have used the earlier value are gone. Without `earlier`,
 -- its own value takes that place.
@@ -126,10 +132,10 @@ create function pg_temp.set_sequences(latest jsonb, earlier jsonb) returns void 
     from jsonb_each(latest) join pg_sequence on seqrelid = to_regclass(key),
         lateral (select (v->>0)::int8 as number, (v->>1)::bool as is_called
                  from unnest(array[value, coalesce(earlier->key,
-                          jsonb_build_array(pg_sequence_last_value(seqrelid), 1))]) v
+                          jsonb_build_array(pg_temp.last_number(seqrelid), 1))]) v
                  where v->>0 is not null
                  order by (v->>0)::numeric * seqincrement desc, 2 desc limit 1) furthest
-    where not is_called or pg_sequence_last_value(seqrelid) is distinct from number
+    where not is_called or pg_temp.last_number(seqrelid) is distinct from number
 $$;
 
 -- Before a new slot is made. The source may have gone back in time, so its old snapshots mean

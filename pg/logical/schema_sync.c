@@ -172,7 +172,7 @@ static int pass_window(struct sync *y)
     pfs_change_stream_close(&s->stream); /* the rest may take longer than its sender waits */
     if (s->has_publication || y->is_new_copy)
         pfs_subscriber_set_time(s, strtoull(pfs_subscriber_view(s, PFS_VIEW_TIME_US), NULL, 10) *
-                                       1000);
+                                       PFS_NS_PER_US);
     return err ? err : pfs_subscriber_mark(s);
 }
 

@@ -15,9 +15,9 @@ with tables as (
                              and (relreplident = 'f' or attnum = any (indkey)))
                     then 'generated column in its key'
                 when not pg_has_role(relowner, 'usage') then 'another owner'
-                -- What such a trigger, for rows or for TRUNCATE, does would be done twice.
+                -- What such a trigger does would be done twice. 1: for each row; 32: on TRUNCATE.
                 when exists (select from pg_trigger where tgrelid = c.oid
-                             and tgenabled in ('A', 'R') and tgtype & 33 <> 0)
+                             and tgenabled in ('A', 'R') and tgtype & (1 | 32) <> 0)
                     then 'a trigger that fires on replicas'
            end as obstacle
     from pg_class c

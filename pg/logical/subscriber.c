@@ -15,6 +15,7 @@
 #include "base/notice.h"
 #include "base/timetext.h"
 #include "pg/cluster/owner.h"
+#include "pg/cluster/sql_states.h"
 #include "pg/logical/subscriber_impl.h"
 #include "pg/policy/follower_gaps.h"
 
@@ -167,8 +168,7 @@ static int sync_some_sequences(struct pfs_subscriber *s, const char *query, bool
     int err = pfs_pg_sql_runf(s->source, "set local lock_timeout = '100ms'; %s", query);
 
     /* A migration has locked or dropped one of them. */
-    if (err == PFS_EIO && *pfs_pg_sql_state(s->source) &&
-        strstr("55P03 42P01", pfs_pg_sql_state(s->source)))
+    if (PFS_PG_FAILED_WITH(s->source, err, PFS_SQL_LOCK_NOT_AVAILABLE, PFS_SQL_UNDEFINED_TABLE))
         return PFS_EAGAIN;
     latest = pfs_pg_sql_value(s->source, 0, 0);
     const bool has_moved = !earlier || strcmp(earlier, latest) != 0;
@@ -197,6 +197,8 @@ int pfs_subscriber_sync_sequences(struct pfs_subscriber *s)
     s->sequences_have_moved = false;
     for (size_t i = 0; !err && i < json_array_size(s->sequence_queries); i++)
         err = sync_some_sequences(s, pfs_pg_kept(s->sequence_queries, i, 0), always);
+    if (err) /* the next attempt has to set them all, too */
+        s->sequences_have_moved |= always;
     return err;
 }
 
@@ -279,7 +281,7 @@ int pfs_subscriber_advance(struct pfs_subscriber *s, uint64_t as_of_ns, pfs_lsn 
     *position = 0;
     if (pfs_mono_ms() < s->look_ms)
         return 0;
-    pfs_subscriber_set_time(s, as_of_ns + 1000);
+    pfs_subscriber_set_time(s, as_of_ns + PFS_NS_PER_US);
     if ((err = run_round(s))) {
         replace(&s->view, NULL);
         pfs_change_stream_close(

@@ -10,6 +10,7 @@
 #include "pg/logical/subscriber.h"
 
 #define PFS_LEDGER_STATE "pg_temp.page('state')"
+#define PFS_NS_PER_US    1000 /* the step of Postgres' clock */
 
 /* The columns of fingerprint.sql. */
 enum pfs_view_field {

@@ -6,6 +6,7 @@
 
 #include "base/embed.h"
 #include "base/notice.h"
+#include "pg/cluster/sql_states.h"
 #include "pg/logical/subscriber_impl.h"
 
 #define DROP_TRIES 100 /* while the slot's sender ends */
@@ -36,7 +37,7 @@ int pfs_subscriber_drop_slot(struct pfs_pg_session *source, const char *name)
                 "select pg_terminate_backend(active_pid), pg_drop_replication_slot(slot_name) from "
                 "pg_replication_slots where slot_name = $1",
                 name, NULL, 0)) &&
-           strcmp(pfs_pg_sql_state(source), "55006") == 0 && ++tries < DROP_TRIES)
+           PFS_PG_FAILED_WITH(source, err, PFS_SQL_OBJECT_IN_USE) && ++tries < DROP_TRIES)
         (void)poll(NULL, 0, LOOK_MS);
     return err;
 }
@@ -90,15 +91,16 @@ int pfs_subscriber_update_publication(struct pfs_subscriber *s)
 
     if (!err)
         err = run_result(s->source);
-    return err == PFS_EIO && strcmp(pfs_pg_sql_state(s->source), "55P03") == 0 ? PFS_EAGAIN : err;
+    return PFS_PG_FAILED_WITH(s->source, err, PFS_SQL_LOCK_NOT_AVAILABLE) ? PFS_EAGAIN : err;
 }
 
-/* Whether the last statement has failed because the plugin is missing, broken or forbidden. */
+/* Whether the last statement has failed because the plugin is missing, broken or forbidden: by a
+ * provider, or by the setting output_plugin_libraries. */
 static bool lacks_plugin(const struct pfs_pg_session *source, int err)
 {
-    const char *state = pfs_pg_sql_state(source);
-
-    return err == PFS_EIO && *state && strstr("58P01 XX000 42501 0A000 22023", state);
+    return PFS_PG_FAILED_WITH(source, err, PFS_SQL_UNDEFINED_FILE, PFS_SQL_INTERNAL_ERROR,
+                              PFS_SQL_INSUFFICIENT_PRIVILEGE, PFS_SQL_FEATURE_NOT_SUPPORTED,
+                              PFS_SQL_INVALID_PARAMETER_VALUE);
 }
 
 static int create_slot(const struct pfs_subscriber *s)
@@ -151,7 +153,7 @@ int pfs_subscriber_start_over(struct pfs_subscriber *s, uint64_t as_of_ns)
     int err = pfs_pg_sql_runf(s->local.sql, "call pg_temp.forget_source()");
 
     pfs_change_stream_close(&s->stream);
-    pfs_subscriber_set_time(s, as_of_ns + 1000);
+    pfs_subscriber_set_time(s, as_of_ns + PFS_NS_PER_US);
     if (!err && !(err = set_position(s, 0)))
         err = pfs_subscriber_publish_gaps(s);
     if (!err && !(err = pfs_subscriber_drop_slot(s->source, s->scope->name)))

@@ -5,18 +5,20 @@
 #include "base/clock.h"
 #include "base/human_text.h"
 #include "base/progress.h"
+#include "pg/cluster/sql_states.h"
 #include "pg/logical/subscriber_impl.h"
 
 #define TURN_MS 120000 /* then the slot is read, and the next table gets a new snapshot */
 
 enum { LOCKING, READING, WRITING, ENDING }; /* the columns of pg_temp.begin_copy() */
+enum { OID, NAME, WAS_TRIED };              /* and those of the list of tables */
 
 static int transfer_rows(const struct pfs_subscriber *s, const char *oid, const json_t *steps)
 {
     struct pfs_pg_session *theirs = s->reader.db.sql, *ours = s->local.sql;
     int err = pfs_pg_sql_run(theirs, pfs_pg_kept(steps, 0, LOCKING), 0, NULL);
 
-    if (err ? err == PFS_EIO && strcmp(pfs_pg_sql_state(theirs), "42P01") == 0
+    if (err ? PFS_PG_FAILED_WITH(theirs, err, PFS_SQL_UNDEFINED_TABLE)
             : !pfs_pg_sql_is_true(theirs, 0))
         return pfs_fail(PFS_ECHANGED, "it has changed since the snapshot");
     if (!err)
@@ -43,7 +45,7 @@ static int handle_failure(const struct pfs_subscriber *s, const char *oid, uint6
                               oid, (unsigned long long)spent_ms, was_refused ? state.s : "");
 
     /* The source's rows may violate a check that is NOT VALID. It is added again after them. */
-    if (!err && strcmp(state.s, "23514") == 0 &&
+    if (!err && strcmp(state.s, PFS_SQL_CHECK_VIOLATION) == 0 &&
         !(err = pfs_pg_sql_runf(ours, "select pg_temp.drop_unchecked(%s)", oid)) &&
         pfs_pg_sql_is_true(ours, 0))
         return pfs_fail(PFS_EAGAIN, "a check has to wait for the rows");
@@ -77,14 +79,14 @@ int pfs_subscriber_copy_tables(struct pfs_subscriber *s)
 
     pfs_progress_start(&progress, s->is_filling);
     for (size_t i = 0; !err && i < json_array_size(tables); i++) {
-        const char *name = pfs_pg_kept(tables, i, 1);
+        const char *name = pfs_pg_kept(tables, i, NAME);
 
         pfs_progress_show(&progress, "copying table %zu of %zu, %s", i + 1, json_array_size(tables),
                           pfs_shown(name));
         /* Tables that have had a copy come last, and may go stale in every turn. */
-        if (pfs_mono_ms() > until_ms && *pfs_pg_kept(tables, i, 2) == 'f')
+        if (pfs_mono_ms() > until_ms && *pfs_pg_kept(tables, i, WAS_TRIED) == 'f')
             err = pfs_fail(PFS_EAGAIN, "tables left to copy: %zu", json_array_size(tables) - i);
-        else if ((err = copy_table(s, pfs_pg_kept(tables, i, 0))))
+        else if ((err = copy_table(s, pfs_pg_kept(tables, i, OID))))
             pfs_context(err, "copying %s", name);
     }
     pfs_progress_clear(&progress);

@@ -52,7 +52,8 @@ declare
     columns text := pg_temp.stored_columns(rel);
     numbered constant text := $sql$
         select id, hash, row_number() over (partition by hash) as n
-        from (select ctid as id, sha256(textsend(row(%s)::text)) as hash from only %s) hashed $sql$;
+        from (select ctid as id, sha256(convert_to(row(%s)::text, getdatabaseencoding())) as hash
+              from only %s) hashed $sql$;
 begin
     execute format($sql$
         create temp table unmatched on commit drop as

@@ -125,7 +125,8 @@ int pfs_pg_outage_note(const struct pfs_pg_server *server, struct pfs_pg_outage 
     return err;
 }
 
-/* A reload keeps the old rules if the file has a mistake, but a start fails. */
+/* A reload keeps the old rules if the file has a mistake, but a start fails. A rule that has a type
+ * as well as an error is accepted, and only can't match. */
 static int check_hba(const struct pfs_pg_cluster *c)
 {
     struct pfs_pg_server server;
@@ -136,8 +137,7 @@ static int check_hba(const struct pfs_pg_cluster *c)
         (void)!pfs_pg_sql_once(
             c, &server,
             "select 'line ' || line_number || ': ' || error from pg_hba_file_rules "
-            "where error is not null and error not like 'hostssl record cannot match%' "
-            "and error not like 'hostgssenc record cannot match%'",
+            "where error is not null and type is null",
             mistake, sizeof(mistake));
     return *mistake
                ? pfs_fail(PFS_EINVAL, "Postgres would not start with its pg_hba.conf: %s", mistake)

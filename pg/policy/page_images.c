@@ -327,12 +327,18 @@ void pfs_pg_need_of_visitors(const struct pfs_pg_cluster *c, const json_t *value
         check_rules(c, values, need);
 }
 
+/* Every server has a checkpointer. If none is found, the titles aren't as they are expected. */
+static bool may_send_wal(pid_t server)
+{
+    return pfs_pg_may_have_process(server, "walsender") ||
+           pfs_pg_may_have_process(server, "archiver") ||
+           !pfs_pg_may_have_process(server, "checkpointer");
+}
+
 void pfs_pg_need_of_standbys(const struct pfs_pg_cluster *c, const struct pfs_pg_server *server,
                              const json_t *values, const char *mount, struct pfs_pg_need *need)
 {
-    if (need->level < PFS_PG_NEEDED && server->pid &&
-        (pfs_pg_may_have_process(server->pid, "walsender") ||
-         pfs_pg_may_have_process(server->pid, "archiver")))
+    if (need->level < PFS_PG_NEEDED && server->pid && may_send_wal(server->pid))
         ask_server(c, server, mount, need);
     if (pfs_pg_has_patroni(c))
         note(need, PFS_PG_MAYBE_NEEDED, "Patroni's standbys and pg_rewind may need it");
