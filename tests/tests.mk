@@ -31,6 +31,11 @@ $(OUT)/tests/unit/base/test_blocking: private WRAPS = \
     -Wl,--wrap=clock_gettime,--wrap=nanosleep,--wrap=preadv2
 $(OUT)/tests/unit/serve/test_pageserver_client: private WRAPS = -Wl,--wrap=connect
 $(OUT)/tests/unit/pg/test_pg_sandbox: private WRAPS = -Wl,--wrap=pfs_pg_open_cwd
+wraps_in = $(shell sed -n 's/^WRAP.[^,]*, \(\w*\),.*/-Wl,--wrap=\1/p' $(1))
+$(addprefix $(OUT)/tests/unit/follow/,test_follow_source test_follow_stall): private WRAPS = \
+    $(call wraps_in,tests/lib/sql_mock.c tests/unit/follow/$(@F).c)
+$(OUT)/tests/unit/follow/test_subscriber_%: private WRAPS = \
+    $(call wraps_in,tests/lib/sql_mock.c tests/lib/subscriber_fixture.c)
 $(OUT)/tests/unit/store/test_reserve: private WRAPS = -Wl,--wrap=pfs_reserve_merge_ends
 $(filter $(addprefix %/test_,catalog_crash store_collect disk_acceptor),$(UNIT_BIN)): \
     $(call obj,$(filter tests/sim/simdisk%,$(SIMLIB_SRC)))
@@ -58,7 +63,7 @@ $(PLANT_BIN): $(TESTLIB) $(LIB) tests/sim/plants tests/sim/plant.sh
 # In sim_cluster, the product calls a simulated operating system (tests/sim/cluster_os.h).
 $(OUT)/tests/sim/sim_cluster $(CLUSTERS): $(call obj,tests/sim/sim_cluster.c $(CLUSTER_SRC))
 $(OUT)/tests/sim/sim_cluster $(CLUSTERS): private WRAPS = -Wl,--export-dynamic-symbol='pfs_*' \
-    $(shell sed -n 's/^WRAP.[^,]*, \(\w*\),.*/-Wl,--wrap=\1/p' $(CLUSTER_SRC))
+    $(call wraps_in,$(CLUSTER_SRC))
 
 $(FUZZ_BIN): $(OUT)/%: $(OUT)/obj/%.o $(if $(FUZZING),,$(OUT)/obj/tests/fuzz/driver.o) \
     $(call obj,tests/lib/memio.c) $(LIB)
