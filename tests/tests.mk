@@ -168,7 +168,7 @@ POSTGRES_TESTS = $(sort $(shell grep -l '^ *\# feature: ' $(SH_TESTS)) $(wildcar
     postgres_copies.t postgres_timeline.t psql.t replica.t team.t exact_points_edges.t \
     pg_diff.t pg_diff_places.t pg_log.t pg_names.t pg_undo.t pg_undo_later.t gateway_port.t \
     gateway_roles.t gateway_rules.t follow_ddl.t quick_recovery.t oracle.t lazy_faults.t \
-    truncated_map.t fallback.t pg_undo_stored.t pg_side_catalogs.t)))
+    truncated_map.t fallback.t pg_undo_stored.t pg_side_catalogs.t internals.t follow_sql.t)))
 check-postgres: all $(TOOL_BIN) ## the tests of pg/ on each of POSTGRES_VERSIONS, which it fetches
 	$(Q)$(TEST_ENV) tests/each-postgres.sh '$(POSTGRES_VERSIONS)' \
 	    tests/run \
