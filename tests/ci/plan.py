@@ -177,11 +177,13 @@ def read_costs():
 
 
 def renew_costs(results):
-    costs = read_costs()
+    measured = {}
     for line in Path(results).read_text().splitlines():
         _, name, sanitizer, result, _, seconds = line.split("\t")
         if (sanitizer, result) == ("plain", "passed"):
-            costs[name] = float(seconds) + COST_OF_BUILDS.get(name, 0)
+            cost = float(seconds) + COST_OF_BUILDS.get(name, 0)
+            measured[name] = max(cost, measured.get(name, 0))  # a simulation runs in two tiers
+    costs = read_costs() | measured
     names = {run.name for run in list_runs(SANITIZERS[0])}
     comments = [line for line in COSTS.read_text().splitlines() if line[0] == "#"]
     rows = [f"{name}\t{max(1, round(costs[name]))}" for name in sorted(names & set(costs))]
@@ -190,7 +192,7 @@ def renew_costs(results):
 
 def list_runs(sanitizer):
     """All that `make check` doesn't run."""
-    lines = output("make", "-s", "list-tests", f"SAN={sanitizer}")
+    lines = output("env", "MAKEFLAGS=", "make", "-s", "list-tests", f"SAN={sanitizer}")
     return [Run(*line.split()) for line in lines]
 
 
