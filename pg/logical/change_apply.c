@@ -133,13 +133,14 @@ struct table {
     bool has_change; /* it was copied after the current transaction */
 };
 
-static int find_table(struct pfs_subscriber *s, const struct pfs_pg_changed_table *named,
-                      struct table *t)
+static int find_table(struct applier *a, const struct pfs_pg_changed_table *named, struct table *t)
 {
+    struct pfs_subscriber *s = a->s;
     const struct pfs_path key =
         pfs_path("%zu %s%s", strlen(named->schema), named->schema, named->name);
+    const bool is_new = !json_object_get(s->layouts, key.s);
 
-    if (!json_object_get(s->layouts, key.s)) {
+    if (is_new) {
         const int err =
             pfs_pg_sql_run(s->local.sql, "select * from pg_temp.layout($1, $2, $3::pg_lsn - '0/0')",
                            3, PFS_ARGS(named->schema, named->name, pfs_lsn_print(s->applied).s));
@@ -155,13 +156,16 @@ static int find_table(struct pfs_subscriber *s, const struct pfs_pg_changed_tabl
     t->oid = (uint32_t)strtoul(pfs_pg_kept(t->layout, 0, PFS_LAYOUT_OID), NULL, 10);
     t->has_change =
         pfs_pg_snapshot_sees(pfs_pg_kept(t->layout, 0, PFS_LAYOUT_SNAPSHOT), s->stream.change.xid);
-    return 0;
+    if (!is_new || a->mode != PFS_APPLY_WINDOW || strcmp(t->treatment, "unknown") != 0)
+        return 0;
+    return pfs_pg_sql_run(s->local.sql, "select pg_temp.mark_namesakes($1, $2)", 2,
+                          PFS_ARGS(named->schema, named->name));
 }
 
 /* Find a table, and decide whether the current change is applied to it. */
 static int admit(struct applier *a, size_t index, struct table *t, bool *applies)
 {
-    const int err = find_table(a->s, &a->s->stream.change.tables[index], t);
+    const int err = find_table(a, &a->s->stream.change.tables[index], t);
 
     *applies = false;
     if (err)

@@ -32,9 +32,11 @@ $$;
 -- Why the changes in a window can't be matched to the rows of a table; or null.
 create function pg_temp.ambiguity(old jsonb, new jsonb) returns text language sql immutable as $$
     select case
-        when old->'name' <> new->'name'
-            or old->'naming' <> new->'naming' and old->'owner' = new->'owner'
-            then 'it was renamed'
+        when old->'name' <> new->'name' then 'it was renamed'
+        -- A new owner changes the row type, too, and would hide a rename that was taken back.
+        when old->'naming' <> new->'naming' and old->'owner' <> new->'owner'
+            then 'it has another owner'
+        when old->'naming' <> new->'naming' then 'it was renamed'
         when new ? 'published' and old->'published' is distinct from new->'published'
             then 'it wasn''t published'
         when old ? 'keys' and (new->'keys' @> (old#>'{keys, 0}')) is not true
@@ -120,6 +122,16 @@ create procedure pg_temp.mark_ambiguous() language sql as $$
             from pg_temp.columns(new) n join pg_attribute on attrelid = rel and attname = n.name
             where number not in (select number from pg_temp.columns(old)))) end) reason (why)
     where why is not null;
+$$;
+
+-- A window has a change of a table that neither side has. If a schema was renamed and has got its
+-- name back, that was one of the tables with the same name, whose shape doesn't show it.
+create function pg_temp.mark_namesakes(schema_name text, table_name text) returns void
+language sql as $$
+    select count(pg_temp.mark_stale(rel, 'its schema may have been renamed'))
+    from pg_temp.followed join pg_class c on c.oid = rel
+    where relname = table_name and not exists (
+        select from pg_temp.their_tables where name = format('%I.%I', schema_name, table_name))
 $$;
 
 -- Add and widen columns. Until the window ends, a new column's default is the value that the

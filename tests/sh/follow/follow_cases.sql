@@ -112,7 +112,7 @@ begin
          '(1,a,1,7)'),
         ('alter table public.t drop n', '(1,a)'),
         ('alter table public.t alter v type text', '(1,a,1)'),
-        ('alter table public.t owner to reader', '(1,a,1)'),
+        ('alter table public.t owner to reader', 'it has another owner'),
         ('truncate public.t', 'it was truncated or rewritten'),
         ('alter table public.t add c float8 default random()', 'a migration has rewritten it'),
         ('alter table public.t alter n type int using n + 1', 'a migration has rewritten it'),
