@@ -24,8 +24,14 @@ done >"$state/sources.list"
 apt=(apt-get -qq -o "Dir::State=$state" -o "Dir::State::status=$state/status" -o "Dir::Cache=$state"
     -o "Dir::Etc::SourceList=$state/sources.list" -o "Dir::Etc::SourceParts=$state/none"
     -o "APT::Architecture=$arch" -o "APT::Architectures=$arch")
-"${apt[@]}" -o Acquire::Languages=none update --error-on=any
-wanted=$("${apt[@]}" install --print-uris --no-install-recommends "$@" | cut -d' ' -f2 | sort)
+asked="$arch $suites $*"
+if ! "${apt[@]}" -o Acquire::Languages=none update --error-on=any; then
+    grep -qsxF "$asked" "$tree/.complete" || exit 1
+    echo "The mirror can't be read, so $tree may lack updates." >&2
+    exit 0
+fi
+wanted=$(echo "$asked" && "${apt[@]}" install --print-uris --no-install-recommends "$@" |
+    cut -d' ' -f2 | sort)
 test "$wanted" != "$(cat "$tree/.complete" 2>/dev/null)" || exit 0
 
 echo "Unpacking packages of $suites for $arch into $tree"
