@@ -477,7 +477,8 @@ int pfs_pg_conninfo_of(struct pfs_pg_session *s, const char *dir, struct pfs_pat
     (void)unlink(passfile.s);
     err = pfs_pg_append_in(dir, PFS_PG_PASSWORD_FILE,
                            pfs_path("*:*:*:*:%s\n", pfs_escaped(PQpass(s->conn), ':').s).s);
-    if (!err && pfs_sync_file(dir, PFS_PG_PASSWORD_FILE) != 0) /* a follower has no other copy */
+    /* A follower has no other copy. On NFS root may not read it, but closing it has synced it. */
+    if (!err && pfs_sync_file(dir, PFS_PG_PASSWORD_FILE) != 0 && errno != EACCES)
         err = pfs_fail_errno(errno, "syncing %s", passfile.s);
     return err;
 }

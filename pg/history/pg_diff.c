@@ -3,13 +3,8 @@
 #include <string.h>
 
 #include "base/daemon.h"
+#include "pg/cluster/sql_bulk.h"
 #include "pg/history/sql_script.h"
-
-/* A limit of -2 marks a database that is being dropped. */
-static const char allow_connections_sql[] =
-    "do $$ declare closed name; begin for closed in select datname from pg_database "
-    "where not datallowconn and not datistemplate and datconnlimit <> -2 loop "
-    "execute format('alter database %I allow_connections true', closed); end loop; end $$";
 
 struct database_diff {
     struct pfs_pg_side *sides;
@@ -214,6 +209,17 @@ static int compare_all(struct database_diff *d, json_t *const names[2])
     return err;
 }
 
+/* A limit of -2 marks a database that is being dropped. */
+static int allow_connections(struct pfs_pg_session *sql)
+{
+    const int err =
+        pfs_pg_sql_runf(sql, "select concat('select', string_agg(format('; alter database %%I "
+                             "allow_connections true', datname), '')) from pg_database "
+                             "where not datallowconn and not datistemplate and datconnlimit <> -2");
+
+    return err ? err : pfs_pg_sql_runf(sql, "%s", pfs_pg_sql_value(sql, 0, 0));
+}
+
 int pfs_pg_diff(struct pfs_pg_side sides[2], const struct pfs_pg_diff_request *request,
                 const struct pfs_pg_diff_report *report)
 {
@@ -229,7 +235,7 @@ int pfs_pg_diff(struct pfs_pg_side sides[2], const struct pfs_pg_diff_request *r
     if (!err && !(err = pfs_pg_changed_pages_find(sides, &d.pages)) && d.pages.everything)
         pfs_daemon_tell("comparing whole tables, since %s", d.pages.why);
     for (unsigned i = 0; i < 2 && !err; i++) /* not earlier, since it takes an xid */
-        err = pfs_pg_sql_run(sides[i].sql, allow_connections_sql, 0, NULL);
+        err = allow_connections(sides[i].sql);
     if (!err)
         err = compare_all(&d, names);
     report->progress(report->ctx, NULL);

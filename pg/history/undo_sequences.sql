@@ -3,13 +3,20 @@
 
 -- Move a sequence forward to a value, but never back.
 CREATE PROCEDURE pg_temp.undo_sequence(id text, name text, value int8, used bool)
-LANGUAGE sql AS $$
-    SELECT setval(seq, value, used) FROM pg_sequence,
-        regclassin(CASE WHEN pg_temp.undo_horizon() IS NULL THEN id ELSE name END::cstring) seq
+LANGUAGE plpgsql AS $$
+DECLARE
+    seq regclass := regclassin(
+        CASE WHEN pg_temp.undo_horizon() IS NULL THEN id ELSE name END::cstring);
+BEGIN
+    -- Without this right, pg_sequences shows it as unused.
+    IF NOT has_sequence_privilege(seq, 'SELECT, USAGE') THEN
+        RAISE 'permission denied for sequence %', seq USING ERRCODE = 'insufficient_privilege';
+    END IF;
+    PERFORM setval(seq, value, used) FROM pg_sequence
     WHERE seqrelid = seq AND (sign(seqincrement) = sign(value::numeric - (
         SELECT last_value FROM pg_sequences, pg_class c JOIN pg_namespace s ON s.oid = relnamespace
-        WHERE c.oid = seq AND (schemaname, sequencename) = (nspname, relname)))) IS NOT FALSE
-$$;
+        WHERE c.oid = seq AND (schemaname, sequencename) = (nspname, relname)))) IS NOT FALSE;
+END $$;
 
 -- The sequences that a table's columns of numbers get their values from.
 CREATE FUNCTION pg_temp.undo_sequences(t pg_temp.undo_tables)

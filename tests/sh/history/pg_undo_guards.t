@@ -145,7 +145,16 @@ scenario_live() {
     is "$? $(rows carts)" '0 (2,2)' 'a parent is replaced just before it is locked'
 }
 
-for name in ${ONLY:-printed between keep batches live}; do
+scenario_sequence() {
+    local move
+    move=$(sed '/^END/q' "$top/pg/history/undo_sequences.sql")
+    q "create sequence numbers; select setval('numbers', 9); grant update on numbers to app" >"$T/q"
+    fails 1 'permission denied for sequence' "a sequence that can't be read isn't set back" \
+        q "create function pg_temp.undo_horizon() returns int8 language sql as 'select 1'; $move
+           set role app; call pg_temp.undo_sequence('', 'numbers', 5, true)"
+}
+
+for name in ${ONLY:-printed between keep batches live sequence}; do
     "scenario_$name" || ((tap_failed)) || bail "no scenario $name"
 done
 pg_stop "$m/pg" immediate
