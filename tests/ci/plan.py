@@ -30,6 +30,8 @@ SANITIZERS = ("address,undefined", "thread")  # of even and of odd shares
 BUDGET = 1150
 COST_OF_NEW_TEST = 15
 COST_OF_ANALYSIS = 0.6  # of one file
+COST_OF_ALL_SCRIPTS = 240  # which shellcheck reads if their library has changed
+SHELL_LIBRARY = {f"tests/sh/{name}.sh" for name in ("lib", "checks", "postgres")}
 COST_OF_PLANT = {"program": 3, "shell": 15}  # by the kind of its test
 SANITIZER_FACTOR = 2.5
 # What these tests need compiled beforehand isn't in their own time.
@@ -259,6 +261,7 @@ def main():
     budget -= sum(COST_OF_PLANT["shell" if plant.test.endswith(".t") else "program"]
                   for plant in todays_plants)
     budget -= len(sources) * COST_OF_ANALYSIS
+    budget -= COST_OF_ALL_SCRIPTS if SHELL_LIBRARY & set(changed) else 0
     others = [run for run in runs if run not in todays]
     for_changes, left_out = fit(runs_for_changes(changed, others, costs), budget, costs)
 

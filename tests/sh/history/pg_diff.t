@@ -15,6 +15,7 @@ pg_init "$m" -N && pg_start "$m" "$port" max_prepared_transactions=2 autovacuum=
     full_page_writes=on wal_compression=on wal_level=logical || bail 'no server'
 
 q() { sql "$port" "$@"; }
+# shellcheck disable=SC2120 # quietly passes them
 script() { "$PGBIN/psql" -p "$port" -XAtq -v ON_ERROR_STOP=1 "$@"; }
 
 # dump_of POINT [FILE]: a copy's schema in order and its rows sorted, after running FILE there.

@@ -10,7 +10,6 @@ state() {
         where relkind = 'r' and oid >= 16384 order by 1" -d "$1" | q '' -d "$1" -f -
 }
 by_script() { pagefs pg undo "$xid" "$@" >"$T/sql" && q '' -f "$T/sql"; }
-n=0
 # taken_back MISTAKE LATER [COMMAND…]
 taken_back() {
     local command=("${@:3}")

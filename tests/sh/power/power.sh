@@ -20,6 +20,7 @@ mount_disk 2>"$T/.err" || skip_all "needs loop devices and ext4: $(head -n1 "$T/
 
 # cut_power PROCESS…: these are all that use the disk, and they are killed first. Afterwards the
 # disk is back, with what was durable. Dead mounts of pagefs are for the caller to remove.
+# shellcheck disable=SC2120 # there may be none
 cut_power() {
     end_process KILL "$@" &&
         python3 -IS "$top/tests/sh/power/shut_down.py" "$disk" "$disk.image" &&

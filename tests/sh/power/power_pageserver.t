@@ -3,6 +3,7 @@
 # A pageserver keeps its volumes, their layers and the CSI driver's records through a power cut.
 . "$(dirname "$0")/../lib.sh"
 . "$(dirname "$0")/power.sh"
+. "$(dirname "$0")/../quorum.sh"
 . "$(dirname "$0")/../served.sh"
 . "$(dirname "$0")/../csi.sh"
 

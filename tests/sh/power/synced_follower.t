@@ -5,7 +5,7 @@
 . "$(dirname "$0")/../follow.sh"
 . "$(dirname "$0")/trace.sh"
 
-production
+production 'autovacuum = off'
 # A mount of the test's own isn't traced.
 mkvol "$m.pagefs" && mount_vol "$m.pagefs" "$m" -o branch=main || bail 'no mount'
 pagefs() { "${traced[@]}" "$PAGEFS_BIN/pagefs" "$@"; }

@@ -2,6 +2,7 @@
 # tier: full
 # pagefs ha makes a new cluster durable, and the password of its standbys.
 . "$(dirname "$0")/../lib.sh"
+. "$(dirname "$0")/../quorum.sh"
 . "$(dirname "$0")/../served.sh"
 need_postgres
 . "$(dirname "$0")/trace.sh"

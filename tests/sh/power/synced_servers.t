@@ -4,6 +4,7 @@
 . "$(dirname "$0")/../lib.sh"
 need_mounts
 . "$(dirname "$0")/trace.sh"
+. "$(dirname "$0")/../quorum.sh"
 . "$(dirname "$0")/../served.sh"
 
 keeper=127.0.0.1:$(free_port) server=127.0.0.1:$(free_port) m=$T/m

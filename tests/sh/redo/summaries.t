@@ -38,8 +38,12 @@ outputs 'WAL that has changed since is read again' '|0' sum cut
 
 cache_is() { pagefs status -j | jq -e ".redo.cache_bytes $1" >/dev/null; }
 ok 'summaries take disk space' cache_is '> 0'
-mount -o "remount,size=$(($(df -k --output=used "$T/v" | tail -n1) + 4096))k" "$T/v"
-ok '... and give it back when the disk is nearly full' wait_for 120 cache_is '== 0'
+# The volume frees other space, too, so the disk has to keep shrinking to stay nearly full.
+is_given_back() {
+    mount -o "remount,size=$(($(df -k --output=used "$T/v" | tail -n1) + 4096))k" "$T/v" &&
+        cache_is '== 0'
+}
+ok '... and give it back when the disk is nearly full' wait_for 120 is_given_back
 mount -o remount,size=2G "$T/v"
 outputs '... after which a copy makes them again' '1|16000' sum one
 done_testing
