@@ -41,6 +41,7 @@ if [[ $0 = @(*.t|*/bench/measure.sh) && -z ${PAGEFS_NAMESPACE-} ]] &&
 fi
 
 top=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd) # of the sources
+test -z "${TEST_LOGS-}" || TEST_LOGS=$(realpath -m "$TEST_LOGS") # a test may change its directory
 T=$(mktemp -d "${TMPDIR:-/tmp}/pagefs-test.XXXXXX") || exit
 chmod 755 "$T" # the postgres user passes through it
 
