@@ -28,6 +28,7 @@ SANITIZERS = ("address,undefined", "thread")  # of even and of odd shares
 
 # In CPU seconds. The budget is for all that is chosen here: the share, analysis, and changes.
 BUDGET = 1150
+LEAST_FOR_CHANGES = 300  # even if a large change has used up the budget for its analysis
 COST_OF_NEW_TEST = 15
 COST_OF_ANALYSIS = 0.6  # of one file
 COST_OF_ALL_SCRIPTS = 240  # which shellcheck reads if their library has changed
@@ -262,6 +263,7 @@ def main():
                   for plant in todays_plants)
     budget -= len(sources) * COST_OF_ANALYSIS
     budget -= COST_OF_ALL_SCRIPTS if SHELL_LIBRARY & set(changed) else 0
+    budget = max(budget, LEAST_FOR_CHANGES)
     others = [run for run in runs if run not in todays]
     for_changes, left_out = fit(runs_for_changes(changed, others, costs), budget, costs)
 
