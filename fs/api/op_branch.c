@@ -313,6 +313,7 @@ static int replace(struct pfs_volume *vol, const json_t *request, bool restores,
             r.point.adopt ? 0 : pfs_rewind_effects(vol, r.name, &r.point, answer), r.user);
     if (err)
         return err;
+    pfs_branches_open_rewound(vol, r.name);
     pfs_json_set_rounded(answer, request, "to", &r.point);
     pfs_json_set_text(answer, "kept_as", r.retired_name);
     return describe(vol, r.name, answer);
@@ -374,6 +375,7 @@ static int try_promote(struct pfs_node *node, const json_t *request, json_t *ans
                              &(struct pfs_promote_plan){head.branch, place, timeline});
     if (err)
         return err;
+    pfs_branches_open_rewound(vol, place);
     pfs_json_set_text(answer, "kept_as", retired_name);
     return describe(vol, place, answer);
 }

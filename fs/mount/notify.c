@@ -294,7 +294,6 @@ static void tell(struct pfs_notifier *n, bool root, struct pfs_buf *names)
     const struct pfs_catalog *c = pfs_volume_catalog(n->m->node->volume);
 
     tell_ranges(n);
-    pfs_branches_open_rewound(n->m->node->volume, c);
     tell_renewed(n->m);
     tell_names(n->m, n->known, c);
     tell_outdated(n->m, false);

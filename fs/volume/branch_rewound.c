@@ -1,5 +1,6 @@
 /* Branches whose name now stands for an older state than before. They are marked as rewound until
  * the observer of their trees has prepared their files for that. */
+#include "base/failpoint.h"
 #include "base/log.h"
 #include "fs/tree/observer.h"
 #include "fs/volume/volume_impl.h"
@@ -145,7 +146,9 @@ bool pfs_rewound_prepare(struct pfs_volume *vol, uint32_t id, struct pfs_tree *t
     head = pfs_store_head(store);
     rewind.timeline = ref.timeline;
     rewind.before = ref.before ? open_state(vol, ref.before, PFS_LSN_MAX) : NULL;
-    err = trees->observer->rewound(tree, &rewind, &must_recover);
+    err = PFS_FAILPOINT("rewound-prepare");
+    if (!err)
+        err = trees->observer->rewound(tree, &rewind, &must_recover);
     pfs_branches_close_preview(vol, rewind.before);
     if (!err)
         err = pfs_store_sync(store, pfs_store_head(store));
@@ -168,18 +171,16 @@ void pfs_rewound_show(struct pfs_volume *vol, uint32_t id, struct pfs_tree *tree
                      id, pfs_err_message());
 }
 
-void pfs_branches_open_rewound(struct pfs_volume *vol, const struct pfs_catalog *c)
+void pfs_branches_open_rewound(struct pfs_volume *vol, const char *name)
 {
+    const struct pfs_catalog *c = pfs_volume_catalog(vol);
+    const struct pfs_branch_ref *ref = pfs_catalog_find_branch(c, name);
+    const uint32_t id = ref && ref->rewound ? ref->id : 0;
     struct pfs_tree *tree;
 
-    if (!vol->config.trees || !vol->role->manages) /* others may write them */
+    pfs_volume_catalog_put(vol, c);
+    if (!id || !vol->config.trees || !vol->role->manages) /* others may write it */
         return;
-    if (pfs_catalog_counts(c).rewound == 0)
-        return;
-    for (unsigned i = 0; i < c->n_branches; i++) {
-        if (!c->branches[i].rewound || !*c->branches[i].name)
-            continue;
-        if (pfs_branches_tree(vol, c->branches[i].id, &tree))
-            pfs_log_warn("volume", "branch %s: %s", c->branches[i].name, pfs_err_message());
-    }
+    if (pfs_branches_tree(vol, id, &tree))
+        pfs_log_warn("volume", "branch %s: %s", name, pfs_err_message());
 }

@@ -129,9 +129,9 @@ void pfs_branches_hold(struct pfs_volume *vol, uint32_t id, const char *mounted_
 /* Undo pfs_branches_hold(). */
 void pfs_branches_let_go(struct pfs_volume *vol, uint32_t id);
 
-/* Open branches that were set back to an older state, to prepare their files before anybody
- * accesses them. */
-void pfs_branches_open_rewound(struct pfs_volume *vol, const struct pfs_catalog *c);
+/* Open a branch that was set back to an older state, to prepare its files before anybody accesses
+ * them. That can take seconds, so the caller must hold nothing that other branches need. */
+void pfs_branches_open_rewound(struct pfs_volume *vol, const char *name);
 
 /* Call cb for each open tree. A lock is held, so cb must be quick. */
 typedef void pfs_branches_cb(void *ctx, uint32_t id, uint32_t branch, pfs_lsn lsn,

@@ -203,7 +203,7 @@ struct pfs_branch_uses pfs_catalog_uses(const struct pfs_catalog *c, uint32_t id
 
 /* How many branches have a name or a property. */
 struct pfs_catalog_counts {
-    unsigned named, replicated, rewound, with_quota, over_quota, with_capacity;
+    unsigned named, replicated, with_quota, over_quota, with_capacity;
     unsigned expiring; /* includes snapshots */
 };
 struct pfs_catalog_counts pfs_catalog_counts(const struct pfs_catalog *c);

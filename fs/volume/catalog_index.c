@@ -36,7 +36,6 @@ static void count_branch(struct pfs_catalog_counts *n, const struct pfs_branch_r
 {
     n->named += *ref->name ? (unsigned)one : 0;
     n->replicated += ref->replicated ? (unsigned)one : 0;
-    n->rewound += ref->rewound ? (unsigned)one : 0;
     n->with_quota += ref->quota_bytes ? (unsigned)one : 0;
     n->with_capacity += ref->capacity_bytes ? (unsigned)one : 0;
     n->over_quota += ref->over_quota ? (unsigned)one : 0;
