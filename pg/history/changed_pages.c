@@ -298,6 +298,10 @@ int pfs_pg_changed_pages_find(struct pfs_pg_side sides[2], struct pfs_pg_changed
     int err;
 
     *out = (struct pfs_pg_changed_pages){.all.all = true};
+    if (pfs_pg_version_is_unknown(sides[0].cluster.data, "")) {
+        give_up(out, "this pagefs doesn't know the formats of that version of Postgres");
+        return 0;
+    }
     if (!(err = checkpoint(&s)) && !(err = pfs_client_open(sides[0].branch.volume, &client)) &&
         !(err = ask_volume(&s, client)) && s.n_xids)
         err = ask_wal(&s, client);
