@@ -217,6 +217,6 @@ BEGIN
         PERFORM pg_temp.undo_set_aside(t, o) FROM pg_temp.undo_tables t WHERE unpacked;
         IF EXISTS (TABLE pg_temp.undo_aside) THEN CALL pg_temp.undo_write_side_table(o); END IF;
     END IF;
-    PERFORM pg_temp.undo_advance(t, col, seq)
+    PERFORM pg_temp.undo_advance(t, col, seq, is_direct)
     FROM pg_temp.undo_tables t, pg_temp.undo_sequences(t) WHERE t.removed > 0;
 END $$;

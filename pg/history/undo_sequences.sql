@@ -18,20 +18,23 @@ BEGIN
         WHERE c.oid = seq AND (schemaname, sequencename) = (nspname, relname)))) IS NOT FALSE;
 END $$;
 
--- The sequences that a table's columns of numbers get their values from.
+-- The sequences that a table's columns of numbers get their values from. is_direct: as they are,
+-- and not by way of an expression.
 CREATE FUNCTION pg_temp.undo_sequences(t pg_temp.undo_tables)
-RETURNS TABLE (col name, seq regclass) LANGUAGE sql AS $$
-    WITH links(rel, number, seq) AS (
-        SELECT refobjid, refobjsubid, objid FROM pg_depend
+RETURNS TABLE (col name, seq regclass, is_direct bool) LANGUAGE sql AS $$
+    WITH links(rel, number, seq, is_direct) AS (
+        SELECT refobjid, refobjsubid, objid, true FROM pg_depend
         WHERE classid = 'pg_class'::regclass AND refclassid = 'pg_class'::regclass
         UNION ALL
-        SELECT adrelid, adnum, refobjid FROM pg_attrdef JOIN pg_depend ON objid = oid
+        SELECT adrelid, adnum, refobjid, pg_get_expr(adbin, adrelid) ~ '^nextval\([^()]*\)$'
+        FROM pg_attrdef JOIN pg_depend ON objid = oid
         WHERE classid = 'pg_attrdef'::regclass AND refclassid = 'pg_class'::regclass AND
-            pg_get_expr(adbin, adrelid) ~ '^nextval\([^()]*\)$' AND adrelid IN (t.rel, t.family))
-    SELECT DISTINCT attname, seq::regclass FROM links JOIN pg_sequence ON seqrelid = seq
+            adrelid IN (t.rel, t.family))
+    SELECT attname, seq::regclass, bool_or(is_direct) FROM links JOIN pg_sequence ON seqrelid = seq
     JOIN pg_attribute ON (attrelid, attnum) = (rel, number)
     WHERE rel IN (t.rel, t.family) AND attname = ANY (t.known) AND NOT seqcycle AND
         atttypid = ANY ('{int2,int4,int8,numeric}'::regtype[])
+    GROUP BY attname, seq
 $$;
 
 CREATE TEMP TABLE undo_furthest (value int8);
@@ -75,14 +78,18 @@ END $$;
 
 -- setval() isn't part of a transaction, so only the rows show that a sequence was set back. Usually
 -- the primary key's index shows at once that it wasn't.
-CREATE FUNCTION pg_temp.undo_advance(t pg_temp.undo_tables, col name, seq regclass) RETURNS void
-LANGUAGE plpgsql AS $$
+CREATE FUNCTION pg_temp.undo_advance(t pg_temp.undo_tables, col name, seq regclass, is_direct bool)
+RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
     IF NOT has_sequence_privilege(seq, 'SELECT') THEN
         INSERT INTO pg_temp.undo_notes VALUES (format(
             'this role can''t check that the sequence %s is past the rows of %s', seq, t.family));
     ELSIF t.key = ARRAY[col] AND pg_temp.undo_ahead(t, col, seq, earlier => false) IS NULL THEN
         RETURN;
+    ELSIF NOT is_direct THEN
+        INSERT INTO pg_temp.undo_notes
+        SELECT format('check that the sequence %s is past the rows of %s', seq, t.family)
+        WHERE pg_temp.undo_ahead(t, col, seq, earlier => true) IS NOT NULL;
     ELSIF pg_temp.undo_pass(t, col, seq, earlier => true) THEN
         PERFORM pg_temp.undo_pass(t, col, seq, earlier => false);
     END IF;
@@ -92,7 +99,7 @@ END $$;
 CREATE FUNCTION pg_temp.undo_key_sequence(t pg_temp.undo_tables) RETURNS regclass
 LANGUAGE sql AS $$
     SELECT seq FROM pg_temp.undo_sequences(t)
-    WHERE t.key = ARRAY[col] AND t.key_match IS NOT NULL AND t.rel = t.family
+    WHERE is_direct AND t.key = ARRAY[col] AND t.key_match IS NOT NULL AND t.rel = t.family
 $$;
 
 -- added_id: the change by which the mistake itself has added the row; or NULL.

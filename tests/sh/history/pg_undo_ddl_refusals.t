@@ -22,6 +22,11 @@ if test -z "${ONLY-}"; then
     ok '... and the command at the end works' eval "${err##*$'\n'}"
     is "$(q "select sum(v), min(r) from before_$xid")" '3|guest' '... it brings the old rows'
 fi
+if [[ constant = *"${ONLY-}"* ]]; then
+    q 'create table plain (id int primary key)'
+    mistake 'alter table plain add w int, alter w set default 5' && q 'insert into plain values (1)'
+    ok "a new column's constant default is no later work" undo
+fi
 refused 'converted the values' 'values that were converted since' \
     'delete from t where id = 1' 'alter table t alter v type bigint using v * 100'
 refused 'VIEW public.later would be lost' 'a later view on a new column' \

@@ -154,7 +154,75 @@ scenario_sequence() {
            set role app; call pg_temp.undo_sequence('', 'numbers', 5, true)"
 }
 
-for name in ${ONLY:-printed between keep batches live sequence}; do
+# Sequences that no column owns are found by the text of the default.
+scenario_defaults() {
+    q "create sequence plain; create table shared (id int primary key default nextval('plain'));
+        create sequence tens; create table spaced (id int primary key default nextval('tens') * 10);
+        insert into shared values (default), (default); insert into spaced values (default)"
+    mistake "delete from shared; delete from spaced;
+        select from setval('plain', 1, false) a, setval('tens', 1, false) b"
+    tells 0 'check that the sequence public.tens' 'a sequence in an expression is named' undo
+    is "$(q "select nextval('plain'), nextval('tens')")" '3|1' '... and only a plain one is moved'
+}
+
+scenario_renumber() {
+    users
+    q "set role app; create table posts (id int primary key, author int references users);
+        insert into posts values (11, 1); delete from users where id > 4"
+    mistake "delete from posts; delete from users; select from setval('users_id_seq', 1);
+        insert into users values (1, 'needed'), (3, 'unused')"
+    q "insert into users (plan) values ('newcomer'); insert into posts values (12, 1), (13, 2)"
+    run undo --on-conflict renumber --side-table new_keys
+    is "$code $(rows users)" '0 (1,p,0) (2,p,0) (3,p,0) (4,p,0) (5,needed,0) (6,newcomer,0)' \
+        'newer rows make room, unless only the mistake had a use for them' || diag "$err"
+    is "$(rows posts)" '(11,1) (12,5) (13,6)' '... each keeps its children'
+    is "$(q "select string_agg(concat(data->'old', '>', data->'new'), ' ' order by id)
+        from new_keys")" '1>5 2>6' '... and the side table has their keys'
+
+    users && mistake "delete from users; select from setval('users_id_seq', 1)" && first=$xid
+    q "insert into users (plan) values ('newcomer')" && mistake 'update users set visits = 1'
+    fails 1 'renumber needs' 'a key that was used again between two mistakes is ambiguous' \
+        undo "$first" --on-conflict renumber
+}
+
+scenario_aside() {
+    users
+    q "create table pets (id int primary key, owner int references users);
+        insert into pets values (1, 9); create table taken (id int, source text, reason text, data jsonb)"
+    mistake "update users set plan = 'wrong' where id < 3; insert into users values (20, 'wrong');
+        delete from pets"
+    q "update users set plan = 'chosen' where id in (1, 20); delete from users where id = 9"
+    fails 1 'taken.* exists' "somebody's table isn't used as a side table" \
+        undo --on-conflict keep,overwrite,skip --side-table taken
+    run undo --on-conflict keep,overwrite,skip --side-table aside
+    is "$code $(q "select concat_ws(' ', source, data->>'id', data->>'plan', reason) from aside
+        order by 1")" '0 public.pets 1 not restored: its parent in public.users is gone (pets_owner_fkey)
+public.users 1 p not restored: a later value is kept
+public.users 20 chosen overwritten' 'each value that loses is set aside' || diag "$err"
+    is "$(q 'grant select on aside to app; set role app; select count(*) from aside')" 0 \
+        "... where other roles can't read it"
+}
+
+# Two migrations, and other work on their table between them.
+scenario_migrations() {
+    between() { # FIRST WORK SECOND
+        users && q "alter table users add name text default 'n'"
+        mistake "alter table users $1" && first=$xid && q "$2" && mistake "alter table users $3"
+    }
+    between 'drop plan' "update users set name = 'chosen' where id = 1;
+        delete from users where id > 2; insert into users values (3, 3, 'new')" 'drop name'
+    run undo "$first"
+    is "$code $(q 'select id, plan, name from users order by id' | xargs)" \
+        '0 1|p|chosen 2|p|n 3||new' 'each dropped column gets its last values' || diag "$err"
+
+    between 'add extra int' 'update users set extra = 1 where id = 1' 'drop plan'
+    fails 1 'one by one' 'values in a new column are refused' undo "$first"
+    between 'drop plan' 'update users set visits = 1' 'alter visits type int using visits * 2'
+    fails 1 'one by one' '... and so is a rewrite' undo "$first"
+}
+
+all='printed between keep batches live sequence defaults renumber aside migrations'
+for name in ${ONLY:-$all}; do
     "scenario_$name" || ((tap_failed)) || bail "no scenario $name"
 done
 pg_stop "$m/pg" immediate
