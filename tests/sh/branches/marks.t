@@ -96,8 +96,9 @@ run pagefs branch create --volume "$v" far --from 'main@pg:FF/0'
 like "$err" 'has no Postgres WAL up to FF/0' 'one that was never written is refused'
 fork=$(pagefs branch list --volume "$v" --json |
     jq -r '.branches[] | select(.name == "at-lsn").fork')
+later=$(awk -v here="$(number "$here")" '$1 >= here { print NR; exit }' "$T/numbers")
 ok '... lies where the marks say' test "$(number "$fork")" -le \
-    "$(number "$(jq -rs --arg pg "$here" '[.[] | select(.pg_lsn >= $pg)][0].lsn' "$T/marks")")"
+    "$(number "$(sed -n "${later}p" "$T/marks" | jq -r .lsn)")"
 pagefs log --volume "$v" --json >"$T/log"
 ok 'pagefs log has the marks' \
     jq -e '[.events[] | select(.kind == "mark")] | length >= 25' "$T/log"

@@ -126,10 +126,10 @@ if pg_since 17; then # Postgres keeps a slot of that name on the replica
     quietly pg replica main -p "$second" --primary dbname=postgres \
         --set primary_slot_name=heirs_own --set hot_standby_feedback=on --set wal_level=logical \
         --set max_replication_slots=10
-    syncs() {
+    syncs() { # Postgres 19 would wait for the slot to move on
         sql "$first" "select pg_log_standby_snapshot(), count(*)
             from pg_logical_slot_get_changes('synced', null, null)" &&
-            sql "$second" 'select pg_sync_replication_slots()' &&
+            sql "$second" 'select pg_sync_replication_slots()' -c 'set statement_timeout = 5000' &&
             holds "$second" 'count(*) = 1 from pg_replication_slots where synced and not temporary'
     }
     wait_for 60 syncs || bail 'no synchronized slot'

@@ -114,15 +114,17 @@ fails 1 'only for these roles: web' '... nor gives one' limited token create mor
 json .roles web '... but passes its own on' limited token create more --json
 fails 1 'act as any role' '... and has no masks' pagefs token create x --role web --rights mask
 
-sql "$port" "grant pg_read_all_data to \"Report's b.i\""
+! pg_since 14 || sql "$port" "grant pg_read_all_data to \"Report's b.i\""
 json .url "$web" "a reset keeps a role's URL" limited db reset pr --json
 outputs '... also those of the others' app at "$app" 'select user'
 outputs '... and there is no difference then' '' pagefs db diff pr
-report=$(pagefs db url pr --role "Report's b.i")
-at "$app" 'create table later as select 5'
-outputs 'a member of pg_read_all_data reads old and new tables' '7|5' \
-    at "$report" 'select * from tags, later'
-fails 1 'permission denied' '... but no passwords' at "$report" 'table pg_authid'
+if pg_since 14; then
+    report=$(pagefs db url pr --role "Report's b.i")
+    at "$app" 'create table later as select 5'
+    outputs 'a member of pg_read_all_data reads old and new tables' '7|5' \
+        at "$report" 'select * from tags, later'
+    fails 1 'permission denied' '... but no passwords' at "$report" 'table pg_authid'
+fi
 outputs "the database's own role has the owner's settings, but not its limits" 'Asia/Tokyo|0' \
     at "$own" "create table geo.roads ();
         select current_setting('timezone'), current_setting('statement_timeout')"

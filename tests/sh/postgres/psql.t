@@ -337,8 +337,6 @@ says 'runs on it' 'pg start' pagefs pg start main
 adopt "$(pagefs pg list -j | jq '.servers[0].pid')"
 says 'has stopped' 'pg stop' pagefs pg stop main
 
-# Is a SIGQUIT pending there?
-quit_waits() { grep -q '^ShdPnd:.*[4-7c-f]$' "/proc/$1/status"; }
 for signal in KILL TERM; do
     pagefs pg start main >"$T/.said" || bail 'no server'
     lost=$(head -n1 "$m/branches/main/data/postmaster.pid")
@@ -351,7 +349,6 @@ for signal in KILL TERM; do
         pagefs pg list -H
     fails 1 "mount is gone still runs, process $lost" '... pg start says that it is in the way' \
         pagefs pg start main
-    (wait_for 60 quit_waits "$lost" && kill -CONT "$lost") &
     says "process $lost has stopped" '... pg stop ends it' pagefs pg stop main
     says 'runs on it' '... and another can start' pagefs pg start main
     adopt "$(head -n1 "$m/branches/main/data/postmaster.pid")"
