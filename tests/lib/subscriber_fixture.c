@@ -46,6 +46,7 @@ static const struct sql_rule rules[] = {
     {"origin_progress($1", NULL, servers.answer},
     {"pg_temp.layout(", NULL, servers.answer},
     {"pg_temp.mark_stale(", NULL, servers.answer},
+    {"pg_temp.mark_namesakes(", "namesakes", ""},
     {"execute s", SQL_AS_IS, ""},
     {"=rollback", SQL_AS_IS, ""},
     {"=deallocate all", "forget", ""},

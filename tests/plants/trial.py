@@ -69,4 +69,7 @@ class Trial:
             return failure[0]
         if re.search(r"^1\.\.0 # SKIP", ran.stdout, re.M):
             raise BadPlant(f"{test} is skipped: {ran.stdout.strip()}")
-        return f"exit code {ran.returncode}" if ran.returncode != 0 else None
+        if ran.returncode == 0:
+            return None
+        assertion = re.search(r"\S+ Assertion .*", ran.stdout)
+        return assertion[0] if assertion else f"exit code {ran.returncode}"

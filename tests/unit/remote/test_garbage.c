@@ -14,6 +14,7 @@
 
 #include "base/clock.h"
 #include "base/log.h"
+#include "fs/remote/generations.h"
 #include "fs/remote/lease.h"
 #include "fs/remote/publish_impl.h"
 #include "fs/remote/remote_impl.h"
@@ -266,6 +267,22 @@ static void test_garbage__stays_if_the_root_is_anothers(void **state)
     assert_true(exists(name));
 }
 
+/* A generation that can't be read may need anything. */
+static void test_garbage__stays_for_as_long_as_a_generation_needs_it(void **state)
+{
+    const struct pfs_path generation = put(pfs_bundle_name(1)), name = put_stray(MAIN);
+
+    (void)state;
+    p->needs_nothing_older = false; /* as for a new writer */
+    for (unsigned round = 0; round < 2; round++) {
+        sweep(0);
+        assert_true(exists(name));
+    }
+    remove_object(generation);
+    sweep(0);
+    assert_false(exists(name));
+}
+
 /* --- what a sweep finds ----------------------------------------------------------------------- */
 
 static void test_garbage__is_nothing_that_is_named_or_strange(void **state)
@@ -324,6 +341,22 @@ static void test_garbage__is_swept_only_when_it_is_old(void **state)
     assert_false(exists(old));
 }
 
+static void test_garbage__of_a_busy_branch_is_left_to_the_next_sweep(void **state)
+{
+    const struct pfs_path name = put_stray(MAIN);
+    struct pub_branch *b = pfs_pub_branch(p, MAIN);
+
+    (void)state;
+    pthread_mutex_lock(&b->layers_mu);
+    const int err = pfs_pub_sweep(p, 0, true, NULL);
+
+    pthread_mutex_unlock(&b->layers_mu);
+    assert_int_equal(err, 0);
+    assert_true(exists(name));
+    assert_int_equal(pfs_pub_sweep(p, 0, true, NULL), 0);
+    assert_false(exists(name));
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 
 int main(void)
@@ -336,10 +369,12 @@ int main(void)
         TEST(test_garbage__waits_for_a_local_reader),
         TEST(test_garbage__stays_if_it_is_named_again),
         TEST(test_garbage__stays_if_the_root_is_anothers),
+        TEST(test_garbage__stays_for_as_long_as_a_generation_needs_it),
         TEST(test_garbage__is_nothing_that_is_named_or_strange),
         TEST(test_garbage__is_nothing_of_a_branch_that_the_next_root_names),
         TEST(test_garbage__is_no_journal_that_is_to_be_kept),
         TEST(test_garbage__is_swept_only_when_it_is_old),
+        TEST(test_garbage__of_a_busy_branch_is_left_to_the_next_sweep),
     };
 
     pfs_log_set_level((enum pfs_log_level) - 1);
