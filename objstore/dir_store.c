@@ -31,12 +31,14 @@
 #define READ_BYTES   ((size_t)1 << 20)
 #define TIMEOUT_NS   (60 * PFS_NS_PER_S)
 #define LOCK_POLL_NS 1000000
+#define KNOWN_DIRS   1024
 
 struct dir_store {
     struct pfs_objstore store;
     int fd;
     uint64_t timeout_ns;
     _Atomic uint64_t puts, gets, heads, lists, deletes, sent, received;
+    _Atomic uint64_t durable_dirs[KNOWN_DIRS]; /* a cache of their paths' checksums */
 };
 
 static struct dir_store *of(struct pfs_objstore *store)
@@ -128,7 +130,23 @@ static int sync_parent(struct dir_store *d, const char *name)
     return err;
 }
 
-/* Create the directories in the name, and sync each one's parent. */
+/* One that exists is synced once, too: its maker may have been killed before it did that. */
+static int make_dir(struct dir_store *d, const char *path)
+{
+    const uint64_t sum = pfs_checksum(path, strlen(path));
+    _Atomic uint64_t *known = &d->durable_dirs[sum % KNOWN_DIRS];
+    const bool is_new = pfs_mkdir_at(d->fd, path) == 0;
+    int err;
+
+    if (!is_new && errno != EEXIST)
+        return pfs_beneath_fail(errno, "cannot create the directory %s", path);
+    if (!is_new && *known == sum)
+        return 0;
+    err = sync_parent(d, path);
+    *known = err ? 0 : sum;
+    return err ? pfs_context(err, "%s", path) : 0;
+}
+
 static int make_parents(struct dir_store *d, const char *name)
 {
     char path[PFS_OBJ_NAME_MAX + 1];
@@ -136,11 +154,7 @@ static int make_parents(struct dir_store *d, const char *name)
 
     for (const char *slash = strchr(name, '/'); slash && !err; slash = strchr(slash + 1, '/')) {
         snprintf(path, sizeof(path), "%.*s", (int)(slash - name), name);
-        if (pfs_mkdir_at(d->fd, path) != 0)
-            err = errno == EEXIST ? 0
-                                  : pfs_beneath_fail(errno, "cannot create the directory %s", path);
-        else if ((err = sync_parent(d, path)))
-            pfs_context(err, "%s", path);
+        err = make_dir(d, path);
     }
     return err;
 }

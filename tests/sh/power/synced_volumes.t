@@ -28,6 +28,9 @@ anew pagefs clone "$T/v" "$s"
 durable 'a clone in a store' 'store/[^.].*'
 durable '... has its objects before its root' 'store/branches.*' --before 'rename store/root'
 quietly pagefs branch create dev -V "$T/v" && quietly pagefs clone "$T/v" "$s"
+mount_vol "$T/v" "$m" -o branch=main && echo more >"$m/more" && umount_vol "$m" || bail 'no change'
+forget_trace && left_unsynced store/branches/1 && quietly "${traced[@]}" pagefs clone "$T/v" "$s"
+durable "a killed clone's directory" store/branches/1
 anew pagefs clone --remove-generation 1 "$s"
 durable 'the removal of an object' 'store/.generations/1'
 
