@@ -29,6 +29,7 @@ from_debian() {
     lib=$dir/usr/lib/$(gcc -print-multiarch)
     "$tools/debian-tree.sh" "$dir" "$(dpkg --print-architecture)" "$1" "postgresql-$major" "${@:2}"
     ! grep -qx "VERSION_CODENAME=${1%% *}" /etc/os-release || return 0
+    rm -f "$bin/../lib/llvmjit.so" # it would load this machine's libraries beside them
     test ! -e "$dir/.patched" || return 0
     "$tools/install-packages.sh" patchelf
     for program in "$bin"/*; do
