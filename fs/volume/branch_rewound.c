@@ -179,8 +179,9 @@ void pfs_branches_open_rewound(struct pfs_volume *vol, const char *name)
     struct pfs_tree *tree;
 
     pfs_volume_catalog_put(vol, c);
-    if (!id || !vol->config.trees || !vol->role->manages) /* others may write it */
+    if (!vol->config.trees || !vol->role->manages) /* others may write it */
         return;
-    if (pfs_branches_tree(vol, id, &tree))
+    if (id && pfs_branches_tree(vol, id, &tree))
         pfs_log_warn("volume", "branch %s: %s", name, pfs_err_message());
+    pfs_volume_changed(vol); /* the kernel is to forget the files that were renewed */
 }
