@@ -10,6 +10,7 @@
 #include "base/array.h"
 #include "base/embed.h"
 #include "base/json.h"
+#include "pg/cluster/sql_states.h"
 #include "pg/files/pg_heap_page.h"
 #include "pg/history/scratch_table.h"
 #include "pg/history/undo_impl.h"
@@ -426,6 +427,11 @@ static int decode(struct pfs_undo_job *job, const struct pfs_pg_table *t, pfs_pg
             pfs_pg_sql_abandon(sql);
     }
     free(query);
+    if (PFS_PG_FAILED_WITH(sql, err, PFS_SQL_INVALID_BINARY)) {
+        pfs_undo_advise_separately(job);
+        return pfs_fail(PFS_ENOTSUP, "its rows have an enum's label that is newer than the first "
+                                     "transaction; take them back one by one, newest first");
+    }
     return err;
 }
 

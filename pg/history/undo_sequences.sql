@@ -19,19 +19,21 @@ BEGIN
 END $$;
 
 -- The sequences that a table's columns of numbers get their values from. is_direct: as they are,
--- and not by way of an expression.
+-- and not by way of a default that computes with them.
 CREATE FUNCTION pg_temp.undo_sequences(t pg_temp.undo_tables)
 RETURNS TABLE (col name, seq regclass, is_direct bool) LANGUAGE sql AS $$
-    WITH links(rel, number, seq, is_direct) AS (
-        SELECT refobjid, refobjsubid, objid, true FROM pg_depend
+    WITH links(rel, number, seq) AS (
+        SELECT refobjid, refobjsubid, objid FROM pg_depend
         WHERE classid = 'pg_class'::regclass AND refclassid = 'pg_class'::regclass
         UNION ALL
-        SELECT adrelid, adnum, refobjid, pg_get_expr(adbin, adrelid) ~ '^nextval\([^()]*\)$'
-        FROM pg_attrdef JOIN pg_depend ON objid = oid
+        SELECT adrelid, adnum, refobjid FROM pg_attrdef JOIN pg_depend ON objid = oid
         WHERE classid = 'pg_attrdef'::regclass AND refclassid = 'pg_class'::regclass AND
             adrelid IN (t.rel, t.family))
-    SELECT attname, seq::regclass, bool_or(is_direct) FROM links JOIN pg_sequence ON seqrelid = seq
+    SELECT attname, seq::regclass, bool_and(adbin IS NULL OR
+        pg_get_expr(adbin, adrelid) ~ '^(nextval\(.*\)|\(nextval\([^()]*\)\)::\w+)$')
+    FROM links JOIN pg_sequence ON seqrelid = seq
     JOIN pg_attribute ON (attrelid, attnum) = (rel, number)
+    LEFT JOIN pg_attrdef ON (adrelid, adnum) = (rel, number)
     WHERE rel IN (t.rel, t.family) AND attname = ANY (t.known) AND NOT seqcycle AND
         atttypid = ANY ('{int2,int4,int8,numeric}'::regtype[])
     GROUP BY attname, seq

@@ -98,9 +98,18 @@ scenario_between() {
         update users set plan = plan where id = 4"
     q "begin; update users set plan = 'never' where id = 6; rollback"
     mistake "update users set plan = 'worse' where id = 5; delete from users where id = 8"
+    q 'update users set visits = visits + 2 where id = 7'
     run undo "$first" --on-conflict skip --counter users.visits
-    is "$code $(rows users)" '0 (1,chosen,-5) (2,p,1) (4,wrong,-5) (5,p,0) (6,p,0) (7,p,0) (8,p,1)'\
+    is "$code $(rows users)" '0 (1,chosen,-5) (2,p,1) (4,wrong,-5) (5,p,0) (6,p,0) (7,p,2) (8,p,1)'\
 ' (9,p,0) (20,wrong,1)' 'work between two mistakes stays' || diag "$err"
+}
+
+scenario_label() {
+    q "create type mood as enum ('a'); create table moods (id int primary key, m mood, n int);
+        insert into moods values (1, 'a', 0)"
+    mistake 'update moods set n = 1' && first=$xid
+    q "alter type mood add value 'b'" && q "update moods set m = 'b'" && mistake 'delete from moods'
+    fails 1 'label.*one by one' 'a label that is newer than the first mistake' undo "$first"
 }
 
 scenario_keep() {
@@ -154,10 +163,11 @@ scenario_sequence() {
            set role app; call pg_temp.undo_sequence('', 'numbers', 5, true)"
 }
 
-# Sequences that no column owns are found by the text of the default.
+# The text of a default says whether the keys are the numbers of its sequence.
 scenario_defaults() {
     q "create sequence plain; create table shared (id int primary key default nextval('plain'));
         create sequence tens; create table spaced (id int primary key default nextval('tens') * 10);
+        alter sequence tens owned by spaced.id;
         insert into shared values (default), (default); insert into spaced values (default)"
     mistake "delete from shared; delete from spaced;
         select from setval('plain', 1, false) a, setval('tens', 1, false) b"
@@ -188,7 +198,8 @@ scenario_renumber() {
 scenario_aside() {
     users
     q "create table pets (id int primary key, owner int references users);
-        insert into pets values (1, 9); create table taken (id int, source text, reason text, data jsonb)"
+        insert into pets values (1, 9);
+        create table taken (id int, source text, reason text, data jsonb)"
     mistake "update users set plan = 'wrong' where id < 3; insert into users values (20, 'wrong');
         delete from pets"
     q "update users set plan = 'chosen' where id in (1, 20); delete from users where id = 9"
@@ -221,7 +232,7 @@ scenario_migrations() {
     fails 1 'one by one' '... and so is a rewrite' undo "$first"
 }
 
-all='printed between keep batches live sequence defaults renumber aside migrations'
+all='printed between label keep batches live sequence defaults renumber aside migrations'
 for name in ${ONLY:-$all}; do
     "scenario_$name" || ((tap_failed)) || bail "no scenario $name"
 done
