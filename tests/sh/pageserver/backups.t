@@ -139,4 +139,7 @@ json .held 5 '... unless it is forced' \
 ok 'a held generation is removed' pagefs clone --remove-generation 5 "file://$bucket/backup"
 json '[.generations[].number]' '[6]' '... and the others have expired' \
     pagefs clone --generations -j "file://$bucket/backup"
+quietly pagefs clone "file://$bucket/restored" "file://$bucket/backup"
+json '[.generations[].number]' '[6,7]' 'the one that was just replaced stays' \
+    pagefs clone --generations -j "file://$bucket/backup"
 done_testing

@@ -29,6 +29,9 @@ is "$(whole_rows 'select amname from pg_am')" f '... and that another does not'
 is "$(whole_rows 'select amname from pg_am' \
     "create or replace temp view mask_whole_row as select '' as p")" t \
     "... and trusts none if the parse tree doesn't tell"
+is "$(sql "$port" "create temp table u (a text, b text); create index on u (lower(b));
+    select substring(indexprs::text from ':varattno (\\d+) ') from pg_index
+    where indrelid = 'u'::regclass")" 2 "an index's expression names its column"
 pg_stop "$T/data"
 
 # The pid in a stale lock file has passed to another process of the same user.
