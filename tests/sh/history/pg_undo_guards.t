@@ -207,7 +207,8 @@ scenario_aside() {
         undo --on-conflict keep,overwrite,skip --side-table taken
     run undo --on-conflict keep,overwrite,skip --side-table aside
     is "$code $(q "select concat_ws(' ', source, data->>'id', data->>'plan', reason) from aside
-        order by 1")" '0 public.pets 1 not restored: its parent in public.users is gone (pets_owner_fkey)
+        order by 1")" '0 '\
+'public.pets 1 not restored: its parent in public.users is gone (pets_owner_fkey)
 public.users 1 p not restored: a later value is kept
 public.users 20 chosen overwritten' 'each value that loses is set aside' || diag "$err"
     is "$(q 'grant select on aside to app; set role app; select count(*) from aside')" 0 \
