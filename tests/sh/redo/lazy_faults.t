@@ -34,10 +34,11 @@ mount_with() {
     esac || bail 'no mount'
 }
 is_over() { pagefs status -j | jq -e '.lazy_redo == null'; }
-# copy NAME [FROM]: sets $server and $worker. All copies use one port.
+# copy NAME [FROM [OPTION…]]: sets $server and $worker. All copies use one port.
 copy() {
     quietly pagefs branch create "$1" --from "${2-main}" &&
-        quietly pagefs pg start "$1" --port "$port" --set pagefs.lazy_redo=require || bail "no $1"
+        quietly pagefs pg start "$1" --port "$port" --set pagefs.lazy_redo=require "${@:3}" ||
+        bail "no $1"
     server=$(head -n1 "$m/branches/$1/data/postmaster.pid") && adopt "$server"
     worker=$(pgrep -n --ns "$server" --nslist mnt -x pagefs-redo) # an earlier one may be ending
     sql "$port" 'update a set n = n + 1 where id <= 100'
@@ -170,10 +171,12 @@ kill -CONT "$worker"
 comes_back stalled
 
 if test "$VOLUME" = local; then
-    copy full
+    # A fast shutdown that meets Postgres' restart after a crash may never end.
+    copy full main --set restart_after_crash=off
     run dd if=/dev/zero of="$T/disk/filler" bs=1M
     like "$(try_sums)" '^(20100.40000|failed)$' 'a full disk: no wrong row'
     run pagefs pg stop full
+    ok '... the server can be stopped' wait_for 60 gone "$server"
     rm "$T/disk/filler" && wait_for 120 is_over || bail 'it never ends'
     has_all full '... and nothing is lost'
 fi
