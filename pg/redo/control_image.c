@@ -15,6 +15,7 @@ enum offset {
     MINIMUM_TIMELINE = 144,
     BACKUP_START = 152,
     WAL_LEVEL = 172,
+    LOGS_HINTS = 176,
     TRACKS_COMMITS = 200,
     ALIGN_BYTES = 204,
     BLOCK_BYTES = 216,
@@ -50,6 +51,16 @@ bool pfs_control_image_is_usual(const struct pfs_control_image *c)
 bool pfs_control_image_has_checksums(const struct pfs_control_image *c)
 {
     return field(c, CHECKSUMS) != 0;
+}
+
+bool pfs_control_image_logs_hints(const struct pfs_control_image *c)
+{
+    return pfs_control_image_has_checksums(c) || c->bytes[LOGS_HINTS];
+}
+
+bool pfs_control_image_tracks_commits(const struct pfs_control_image *c)
+{
+    return c->bytes[TRACKS_COMMITS];
 }
 
 void pfs_control_image_set_minimum(struct pfs_control_image *c, pfs_lsn lsn, uint32_t timeline)

@@ -16,6 +16,10 @@ struct pfs_control_image {
 bool pfs_control_image_is_usual(const struct pfs_control_image *c);
 /* Whether data pages have checksums. */
 bool pfs_control_image_has_checksums(const struct pfs_control_image *c);
+/* Whether setting a hint bit can write WAL: with checksums or wal_log_hints. */
+bool pfs_control_image_logs_hints(const struct pfs_control_image *c);
+/* Whether track_commit_timestamp is on. */
+bool pfs_control_image_tracks_commits(const struct pfs_control_image *c);
 
 /* Note that the data is consistent only from this LSN on. */
 void pfs_control_image_set_minimum(struct pfs_control_image *c, pfs_lsn lsn, uint32_t timeline);

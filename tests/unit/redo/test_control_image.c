@@ -48,6 +48,28 @@ static void test_control_image__only_known_layouts_and_default_sizes_are_usual(v
     }
 }
 
+static void test_control_image__settings_are_read(void **state)
+{
+    enum { LOG_HINTS = 176, TRACK_COMMITS = 200 };
+    static const struct {
+        uint8_t checksums, log_hints, track_commits;
+        bool logs_hints;
+    } rows[] = {{0, 0, 0, false}, {1, 0, 0, true}, {0, 1, 0, true}, {0, 0, 1, false}};
+
+    (void)state;
+    for (unsigned version = 14; version <= 18; version++) {
+        EACH_ROW(i, rows) {
+            struct pfs_control_image image = sample(version);
+
+            image.bytes[CONTROL_CHECKSUMS] = rows[i].checksums;
+            image.bytes[LOG_HINTS] = rows[i].log_hints;
+            image.bytes[TRACK_COMMITS] = rows[i].track_commits;
+            assert_int_equal(pfs_control_image_logs_hints(&image), rows[i].logs_hints);
+            assert_int_equal(pfs_control_image_tracks_commits(&image), rows[i].track_commits);
+        }
+    }
+}
+
 static void test_control_image__a_new_checkpoint_is_held_back(void **state)
 {
     static const struct {
@@ -107,6 +129,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_control_image__only_known_layouts_and_default_sizes_are_usual),
+        cmocka_unit_test(test_control_image__settings_are_read),
         cmocka_unit_test(test_control_image__a_new_checkpoint_is_held_back),
         cmocka_unit_test(test_control_image__the_redo_process_never_becomes_consistent),
     };
