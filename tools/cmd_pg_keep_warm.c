@@ -47,7 +47,7 @@ static int save_for_follower(const struct pfs_pg_cluster *c, const char *branch,
     if (err)
         return pfs_context(err, "branch %s can't be kept warm", branch);
     printf("branch %s is kept warm for `pagefs db create`, without a spare standby: copies of "
-           "Postgres 14 to 18 start by lazy redo\n",
+           "Postgres 14 to 19 start by lazy redo\n",
            branch);
     return 0;
 }

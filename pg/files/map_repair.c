@@ -22,11 +22,17 @@ struct table_map {
 
 /* --- which pages ------------------------------------------------------------------------------ */
 
-/* The record that sets bits in the map creates a page that is missing. */
-static bool needs_map_page(unsigned type, const struct pfs_pg_block_ref *ref)
+/* Such a record creates a page of the map that is missing. */
+static bool sets_map_bits(unsigned type, const struct pfs_pg_record_parts *parts)
 {
-    return ref->fork == PFS_FORK_VISIBLE && ref->block <= LAST_MAP_BLOCK && !ref->image &&
-           type != XLOG_HEAP2_VISIBLE;
+    if ((type & ~(unsigned)XLOG_HEAP_INIT_PAGE) == XLOG_HEAP2_MULTI_INSERT)
+        return parts->main_bytes > 0 && parts->main[0] & XLH_INSERT_ALL_FROZEN_SET;
+    return type == XLOG_HEAP2_VISIBLE || pfs_pg_type_is_pruning(type);
+}
+
+static bool reads_map_page(const struct pfs_pg_block_ref *ref)
+{
+    return ref->fork == PFS_FORK_VISIBLE && ref->block <= LAST_MAP_BLOCK && !ref->image;
 }
 
 static int note_read(struct pfs_map_repair *r, const struct pfs_pg_block_ref *ref)
@@ -62,7 +68,7 @@ int pfs_map_repair_note(struct pfs_map_repair *r, unsigned type,
     if (type == XLOG_SMGR_TRUNCATE && parts->main_bytes >= sizeof(truncation))
         note_truncation(r, memcpy(&truncation, parts->main, sizeof(truncation)));
     for (unsigned i = 0; i < parts->n_blocks && !err; i++)
-        if (needs_map_page(type, &parts->blocks[i]))
+        if (reads_map_page(&parts->blocks[i]) && !sets_map_bits(type, parts))
             err = note_read(r, &parts->blocks[i]);
     return err;
 }

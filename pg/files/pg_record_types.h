@@ -1,4 +1,4 @@
-/* The types of WAL records of Postgres 14 to 18, by the names that its headers give them. A type is
+/* The types of WAL records of Postgres 14 to 19, by the names that its headers give them. A type is
  * a resource manager and the upper four bits of a record's info, as in struct pfs_pg_record. */
 #ifndef PFS_PG_FILES_PG_RECORD_TYPES_H
 #define PFS_PG_FILES_PG_RECORD_TYPES_H
@@ -21,8 +21,10 @@ enum {
     XLOG_END_OF_RECOVERY = RM_XLOG | 0x90,
     XLOG_FPI_FOR_HINT = RM_XLOG | 0xA0,
     XLOG_FPI = RM_XLOG | 0xB0,
+    XLOG_ASSIGN_LSN = RM_XLOG | 0xC0, /* since Postgres 19 */
     XLOG_OVERWRITE_CONTRECORD = RM_XLOG | 0xD0,
     XLOG_CHECKPOINT_REDO = RM_XLOG | 0xE0,
+    XLOG_LOGICAL_DECODING_STATUS_CHANGE = RM_XLOG | 0xF0, /* since Postgres 19 */
 
     RM_XACT = 0x0100,
     XLOG_XACT_COMMIT = RM_XACT | 0x00,
@@ -70,7 +72,7 @@ enum {
     XLOG_HEAP2_PRUNE_ON_ACCESS = RM_HEAP2 | 0x10,      /* before Postgres 17: PRUNE */
     XLOG_HEAP2_PRUNE_VACUUM_SCAN = RM_HEAP2 | 0x20,    /* VACUUM */
     XLOG_HEAP2_PRUNE_VACUUM_CLEANUP = RM_HEAP2 | 0x30, /* FREEZE_PAGE */
-    XLOG_HEAP2_VISIBLE = RM_HEAP2 | 0x40,
+    XLOG_HEAP2_VISIBLE = RM_HEAP2 | 0x40,              /* since Postgres 19, pruning does this */
     XLOG_HEAP2_MULTI_INSERT = RM_HEAP2 | 0x50,
     XLOG_HEAP2_LOCK_UPDATED = RM_HEAP2 | 0x60,
     XLOG_HEAP2_NEW_CID = RM_HEAP2 | 0x70,
@@ -135,7 +137,7 @@ enum {
     XLOG_GIST_PAGE_REUSE = RM_GIST | 0x20,
     XLOG_GIST_PAGE_SPLIT = RM_GIST | 0x30,
     XLOG_GIST_PAGE_DELETE = RM_GIST | 0x60,
-    XLOG_GIST_ASSIGN_LSN = RM_GIST | 0x70,
+    XLOG_GIST_ASSIGN_LSN = RM_GIST | 0x70, /* before Postgres 19 */
 
     RM_SEQ = 0x0F00,
     XLOG_SEQ_LOG = RM_SEQ | 0x00,
@@ -172,6 +174,20 @@ enum {
     RM_LOGICALMSG = 0x1500,
     XLOG_LOGICAL_MESSAGE = RM_LOGICALMSG | 0x00,
 };
+
+/* In the first byte of a multi-insert: its page is all-frozen, as after COPY FREEZE. */
+#define XLH_INSERT_ALL_FROZEN_SET 0x20
+
+static inline bool pfs_pg_type_is_of_heap(unsigned type)
+{
+    return (type & PFS_RM_MASK) == RM_HEAP || (type & PFS_RM_MASK) == RM_HEAP2;
+}
+
+static inline bool pfs_pg_type_is_pruning(unsigned type)
+{
+    return type == XLOG_HEAP2_PRUNE_ON_ACCESS || type == XLOG_HEAP2_PRUNE_VACUUM_SCAN ||
+           type == XLOG_HEAP2_PRUNE_VACUUM_CLEANUP;
+}
 
 enum { SMGR_TRUNCATE_HEAP = 1, SMGR_TRUNCATE_VM = 2, SMGR_TRUNCATE_FSM = 4 };
 #define SMGR_TRUNCATE_ALL 7u

@@ -1,12 +1,11 @@
-/* The changes that lazy redo makes to the bytes of pg_control, in the layouts of Postgres 13 to 18
+/* The changes that lazy redo makes to the bytes of pg_control, in the layouts of Postgres 13 to 19
  * (pg/files/pg_control.h). Each function leaves a valid checksum. */
 #ifndef PFS_PG_REDO_CONTROL_IMAGE_H
 #define PFS_PG_REDO_CONTROL_IMAGE_H
 
 #include "pg/files/pg_control.h"
 
-#define PFS_CHECKPOINT_AT    40 /* the copy of the checkpoint record's data */
-#define PFS_CHECKPOINT_BYTES 88
+#define PFS_CHECKPOINT_AT 40 /* the copy of the checkpoint record's data */
 
 struct pfs_control_image {
     unsigned char bytes[PFS_PG_CONTROL_BYTES];
@@ -14,6 +13,8 @@ struct pfs_control_image {
 
 /* Whether it has such a layout and the default sizes, and isn't that of an unfinished backup. */
 bool pfs_control_image_is_usual(const struct pfs_control_image *c);
+/* The length of what is at PFS_CHECKPOINT_AT. */
+size_t pfs_control_image_checkpoint_bytes(const struct pfs_control_image *c);
 /* Whether data pages have checksums. */
 bool pfs_control_image_has_checksums(const struct pfs_control_image *c);
 /* Whether setting a hint bit can write WAL: with checksums or wal_log_hints. */

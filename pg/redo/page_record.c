@@ -84,10 +84,10 @@ static void lead_beside_page(struct pfs_pg_block_ref *b)
 }
 
 /* A heap record finds the map by its table, so that stays. Its page goes to a fork that doesn't
- * exist, where Postgres takes it for a dropped one. */
+ * exist, where Postgres takes it for a dropped one, and so needs neither its image nor its rows. */
 static void lead_beside_map(struct pfs_pg_block_ref *b)
 {
-    if (b->fork == PFS_FORK_MAIN && !b->is_new)
+    if (b->fork == PFS_FORK_MAIN)
         *b = (struct pfs_pg_block_ref){.id = b->id, .fork = PFS_FORK_INIT, .block = b->block};
     b->file = file_of(PFS_REDO_WANTED);
 }
@@ -96,12 +96,17 @@ int pfs_page_record_isolate(const unsigned char *record, uint16_t magic, unsigne
                             uint32_t block, struct pfs_buf *out)
 {
     struct pfs_pg_truncation truncation = {0, file_of(PFS_REDO_WANTED), SMGR_TRUNCATE_VM};
+    const unsigned type = pfs_get16(record + PFS_RECORD_TYPE_AT) & ~PFS_RECORD_FLAGS;
+    unsigned char head[PFS_RECORD_HEAD];
     struct pfs_pg_record_parts parts;
     const int err = pfs_page_record_decode(record, magic, &parts);
 
     if (err)
         return err;
-    if ((pfs_get16(record + PFS_RECORD_TYPE_AT) & ~PFS_RECORD_FLAGS) == XLOG_SMGR_TRUNCATE) {
+    memcpy(head, record, sizeof(head));
+    if (fork == PFS_FORK_VISIBLE && pfs_pg_type_is_of_heap(type)) /* it would create that page */
+        head[PFS_RECORD_TYPE_AT] &= (unsigned char)~XLOG_HEAP_INIT_PAGE;
+    if (type == XLOG_SMGR_TRUNCATE) {
         truncation.blocks = pfs_get32(parts.main);
         parts.main = (const unsigned char *)&truncation;
         parts.main_bytes = sizeof(truncation);
@@ -114,7 +119,7 @@ int pfs_page_record_isolate(const unsigned char *record, uint16_t magic, unsigne
         else
             lead_beside_page(b);
     }
-    return encode(record, &parts, out);
+    return encode(head, &parts, out);
 }
 
 int pfs_page_record_image(const unsigned char *page, uint16_t magic, unsigned fork, uint32_t block,

@@ -1,8 +1,12 @@
 #include "pg/redo/record_kinds.h"
 
+#include "base/bytes.h"
 #include "pg/redo/wal_writer.h"
 
 /* --- types ------------------------------------------------------------------------------------ */
+
+/* The magics of WAL pages. */
+enum { PG14 = 0xD10D, PG15 = 0xD110, PG16 = 0xD113, PG17 = 0xD116, PG18 = 0xD118, PG19 = 0xD122 };
 
 #define SLOT(type) ((type) >> 4)
 
@@ -19,10 +23,13 @@ static const uint8_t treatments[] = {
     [SLOT(XLOG_PARAMETER_CHANGE)] = PFS_RECORD_PINNED,
     [SLOT(XLOG_FPW_CHANGE)] = PFS_RECORD_PINNED,
     [SLOT(XLOG_XACT_PREPARE)] = PFS_RECORD_PINNED,
+    /* It changes a setting, as two of those do. */
+    [SLOT(XLOG_LOGICAL_DECODING_STATUS_CHANGE)] = PFS_RECORD_PINNED,
 
     /* They refer to no page. */
     [SLOT(XLOG_NOOP)] = PFS_RECORD_MOVABLE,
     [SLOT(XLOG_NEXTOID)] = PFS_RECORD_MOVABLE,
+    [SLOT(XLOG_ASSIGN_LSN)] = PFS_RECORD_MOVABLE,
     [SLOT(XLOG_RESTORE_POINT)] = PFS_RECORD_MOVABLE,
     [SLOT(XLOG_XACT_COMMIT)] = PFS_RECORD_MOVABLE,
     [SLOT(XLOG_XACT_COMMIT | XLOG_XACT_HAS_INFO)] = PFS_RECORD_MOVABLE,
@@ -141,9 +148,29 @@ static const uint8_t treatments[] = {
 
 bool pfs_record_version_is_covered(uint16_t magic)
 {
-    enum { PG14 = 0xD10D, PG15 = 0xD110, PG16 = 0xD113, PG17 = 0xD116, PG18 = 0xD118 };
+    return magic == PG14 || magic == PG15 || magic == PG16 || magic == PG17 || magic == PG18 ||
+           magic == PG19;
+}
 
-    return magic == PG14 || magic == PG15 || magic == PG16 || magic == PG17 || magic == PG18;
+static bool version_has_type(uint16_t magic, unsigned type)
+{
+    switch (type) {
+    case XLOG_HEAP2_VISIBLE:
+    case XLOG_GIST_ASSIGN_LSN:
+        return magic < PG19;
+    case XLOG_ASSIGN_LSN:
+    case XLOG_LOGICAL_DECODING_STATUS_CHANGE:
+        return magic >= PG19;
+    default:
+        return true;
+    }
+}
+
+static enum pfs_record_treatment usual_treatment(uint16_t magic, unsigned type)
+{
+    if (SLOT(type) >= sizeof(treatments) || !version_has_type(magic, type))
+        return PFS_RECORD_REFUSED;
+    return treatments[SLOT(type)];
 }
 
 /* --- the records of tables -------------------------------------------------------------------- */
@@ -154,7 +181,8 @@ bool pfs_record_version_is_covered(uint16_t magic)
  * that flag for the old row's page, and the next one for the new row's. */
 enum { CLEARS_MAP = 1, CLEARS_MAP_OF_NEW = 2 };
 
-/* Minor releases have added the references to the map. */
+/* Minor releases have added the references to the map. Postgres 19 has one more flag for a delete,
+ * which only REPACK CONCURRENTLY sets. The oracle hasn't seen that, so it counts as unknown. */
 struct heap_layout {
     unsigned table_ids, map_ids;
     unsigned flags_at, known_flags; /* a byte of the main data; without flags, it clears no bits */
@@ -183,11 +211,6 @@ static struct heap_layout layout_of(unsigned type)
     }
 }
 
-static bool is_of_heap(unsigned type)
-{
-    return (type & PFS_RM_MASK) == RM_HEAP || (type & PFS_RM_MASK) == RM_HEAP2;
-}
-
 static bool has_layout(const struct pfs_pg_record_parts *parts, struct heap_layout layout)
 {
     for (unsigned i = 0; i < parts->n_blocks; i++) {
@@ -203,6 +226,19 @@ static bool has_layout(const struct pfs_pg_record_parts *parts, struct heap_layo
         return true;
     return layout.flags_at < parts->main_bytes &&
            !(parts->main[layout.flags_at] & ~layout.known_flags);
+}
+
+/* Since Postgres 19, pruning can set bits in the map. It refers to the map exactly when it does. */
+static bool is_usual_pruning(const struct pfs_pg_record_parts *parts)
+{
+    enum { KNOWN_FLAGS = 0x3FE, SETS_VISIBLE = 0x100 };
+    const struct heap_layout layout = {.table_ids = ID(0), .map_ids = ID(1)};
+    unsigned flags;
+
+    if (parts->main_bytes < sizeof(uint16_t) || !has_layout(parts, layout))
+        return false;
+    flags = pfs_get16(parts->main);
+    return !(flags & ~(unsigned)KNOWN_FLAGS) && parts->n_blocks == (flags & SETS_VISIBLE ? 2 : 1);
 }
 
 bool pfs_record_clears_visible(unsigned type, const struct pfs_pg_record_parts *parts,
@@ -229,9 +265,11 @@ bool pfs_record_changes_rows(unsigned type)
 
 /* --- any record ------------------------------------------------------------------------------- */
 
-static bool has_usual_parts(unsigned type, const struct pfs_pg_record_parts *parts)
+static bool has_usual_parts(uint16_t magic, unsigned type, const struct pfs_pg_record_parts *parts)
 {
-    if (is_of_heap(type))
+    if (magic >= PG19 && pfs_pg_type_is_pruning(type))
+        return is_usual_pruning(parts);
+    if (pfs_pg_type_is_of_heap(type))
         return has_layout(parts, layout_of(type));
     if (type == XLOG_FPI || type == XLOG_FPI_FOR_HINT) /* of any fork */
         return true;
@@ -244,9 +282,7 @@ static bool has_usual_parts(unsigned type, const struct pfs_pg_record_parts *par
 enum pfs_record_treatment pfs_record_treatment(const struct pfs_pg_record *record,
                                                const struct pfs_pg_record_parts *parts)
 {
-    const unsigned slot = SLOT(record->type);
-    const enum pfs_record_treatment usual =
-        slot < sizeof(treatments) ? treatments[slot] : PFS_RECORD_REFUSED;
+    const enum pfs_record_treatment usual = usual_treatment(record->magic, record->type);
     /* It changes files in other ways, too, or has images only for wal_consistency_checking. */
     const bool is_special = record->bytes[PFS_RECORD_TYPE_AT] & PFS_RECORD_FLAGS;
 
@@ -254,7 +290,8 @@ enum pfs_record_treatment pfs_record_treatment(const struct pfs_pg_record *recor
         return usual;
     if (parts->n_blocks == 0)
         return usual == PFS_RECORD_MOVABLE ? usual : PFS_RECORD_PINNED;
-    if (usual == PFS_RECORD_LAZY && !is_special && has_usual_parts(record->type, parts))
+    if (usual == PFS_RECORD_LAZY && !is_special &&
+        has_usual_parts(record->magic, record->type, parts))
         return usual;
     return PFS_RECORD_PINNED;
 }

@@ -16,8 +16,8 @@ enum pfs_record_treatment {
 /* Whether the oracle has covered the version of Postgres whose WAL pages have this magic. */
 bool pfs_record_version_is_covered(uint16_t magic);
 
-/* How a record of such a version is recovered. An unknown type is refused. A record with flags or
- * pages that its type isn't known to have is pinned. */
+/* How a record of such a version is recovered. A type that the version, record->magic, isn't known
+ * to have is refused. A record with flags or pages that its type isn't known to have is pinned. */
 enum pfs_record_treatment pfs_record_treatment(const struct pfs_pg_record *record,
                                                const struct pfs_pg_record_parts *parts);
 

@@ -188,7 +188,8 @@ static int make_cluster(const struct pfs_redo_setup *setup, struct pfs_redo_proc
         err = make_relation(number, setup->offer.blocks_max);
     if (!err)
         err = pfs_wal_writer_add_data(&p->wal, XLOG_CHECKPOINT_ONLINE,
-                                      control.bytes + PFS_CHECKPOINT_AT, PFS_CHECKPOINT_BYTES);
+                                      control.bytes + PFS_CHECKPOINT_AT,
+                                      pfs_control_image_checkpoint_bytes(&control));
     return err;
 }
 

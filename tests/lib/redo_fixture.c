@@ -268,7 +268,8 @@ static void begin_wal(struct redo_fixture *x)
     x->n_records = 0;
     must(pfs_wal_writer_add_data(&x->wal, XLOG_NEXTOID, "1234", 4));
     must(pfs_wal_writer_add_data(&x->wal, XLOG_CHECKPOINT_ONLINE,
-                                 x->control.bytes + PFS_CHECKPOINT_AT, PFS_CHECKPOINT_BYTES));
+                                 x->control.bytes + PFS_CHECKPOINT_AT,
+                                 pfs_control_image_checkpoint_bytes(&x->control)));
     note_place(x);
 }
 

@@ -40,7 +40,7 @@ need_postgres() {
 # pg_since VERSION: the server is of that version, or a later one.
 pg_since() { test "$PGMAJOR" -ge "$1"; }
 
-has_lazy_redo() { pg_since 14 && ! pg_since 19; }
+has_lazy_redo() { pg_since 14 && ! pg_since 20; }
 as_postgres() { (cd "$T" && runuser -u postgres -- "$@"); }
 
 run_initdb() { # DIR OPTION…

@@ -6,7 +6,7 @@
 . "$(dirname "$0")/../gateway_db_lib.sh"
 . "$(dirname "$0")/../follow.sh"
 
-has_lazy_redo || skip_all 'lazy redo is for Postgres 14 to 18'
+has_lazy_redo || skip_all 'lazy redo is for Postgres 14 to 19'
 export PAGEFS_LAZY_REDO=always
 production 'wal_keep_size = 64MB' 'checkpoint_timeout = 1h' 'max_wal_size = 1GB'
 install -d -o postgres "$T/space"

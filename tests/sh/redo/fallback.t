@@ -4,7 +4,7 @@
 . "$(dirname "$0")/../lib.sh"
 . "$(dirname "$0")/../gateway_lib.sh"
 . "$(dirname "$0")/../gateway_db_lib.sh"
-has_lazy_redo || skip_all 'lazy redo is for Postgres 14 to 18'
+has_lazy_redo || skip_all 'lazy redo is for Postgres 14 to 19'
 port=$(free_port) said='lazy start has failed.*loses nothing'
 export PAGEFS_VOLUME=$T/v PAGEFS_LAZY_REDO=always
 mkvol "$T/v" && mount_vol "$T/v" "$m" && pg_init "$data" -N && pg_start "$data" "$port" &&

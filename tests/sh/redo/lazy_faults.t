@@ -10,7 +10,7 @@
 . "$(dirname "$0")/../radosgw.sh"
 need_postgres
 need jq
-has_lazy_redo || skip_all 'lazy redo is for Postgres 14 to 18'
+has_lazy_redo || skip_all 'lazy redo is for Postgres 14 to 19'
 m=$T/m port=$(free_port) other=$(free_port)
 export PAGEFS_VOLUME=$m
 case ${VOLUME:=local} in

@@ -6,7 +6,7 @@
 . "$(dirname "$0")/../lib.sh"
 need_postgres
 need python3
-has_lazy_redo || skip_all 'lazy redo is for Postgres 14 to 18'
+has_lazy_redo || skip_all 'lazy redo is for Postgres 14 to 19'
 m=$T/m redo=$top/tests/sh/redo port=$(free_port) points=${POINTS:-3}
 choose_seed
 export PAGEFS_VOLUME=$T/v

@@ -12,7 +12,7 @@ import sys
 LAZY = {
     "XLOG": "FPI FPI_FOR_HINT",
     "Heap": "INSERT INSERT+INIT DELETE UPDATE UPDATE+INIT HOT_UPDATE HEAP_CONFIRM LOCK INPLACE",
-    "Heap2": "VISIBLE MULTI_INSERT MULTI_INSERT+INIT LOCK_UPDATED",
+    "Heap2": "MULTI_INSERT MULTI_INSERT+INIT LOCK_UPDATED",
     "Btree": "INSERT_LEAF INSERT_UPPER INSERT_META SPLIT_L SPLIT_R INSERT_POST DEDUP DELETE "
     "UNLINK_PAGE UNLINK_PAGE_META NEWROOT MARK_PAGE_HALFDEAD VACUUM META_CLEANUP",
     "Hash": "INIT_META_PAGE INIT_BITMAP_PAGE INSERT ADD_OVFL_PAGE SPLIT_ALLOCATE_PAGE SPLIT_PAGE "
@@ -31,6 +31,9 @@ LAZY = {
 }
 PRUNING_BEFORE_17 = " PRUNE VACUUM FREEZE_PAGE"
 PRUNING = " PRUNE_ON_ACCESS PRUNE_VACUUM_SCAN PRUNE_VACUUM_CLEANUP"
+# +VM stands for a record that sets bits in the visibility map.
+SETTING_MAP_BEFORE_19 = " VISIBLE"
+SETTING_MAP = " PRUNE_ON_ACCESS+VM PRUNE_VACUUM_SCAN+VM PRUNE_VACUUM_CLEANUP+VM MULTI_INSERT+INIT+VM"
 FIRST_PAGE_RECORDS = 340  # a WAL that ends on its checkpoint's page isn't recovered lazily
 
 
@@ -39,7 +42,7 @@ def lsns_by_type(lines):
     for line in lines:
         record = re.match(r"rmgr: (\w+) .*?lsn: (\S+), .*?desc: ([\w+]+)", line)
         if record:
-            found[record[1], record[3]].append(record[2])
+            found[record[1], record[3] + ("+VM" if "vm_flags" in line else "")].append(record[2])
     return found
 
 
@@ -53,7 +56,11 @@ if sys.argv[1] == "sample":
     for _ in range(int(sys.argv[3])):
         print(random.choice(random.choice(types)))
 else:
-    LAZY["Heap2"] += PRUNING if int(sys.argv[2]) >= 17 else PRUNING_BEFORE_17
+    major = int(sys.argv[2])
+    LAZY["Heap2"] += PRUNING if major >= 17 else PRUNING_BEFORE_17
+    LAZY["Heap2"] += SETTING_MAP if major >= 19 else SETTING_MAP_BEFORE_19
+    if major >= 19:  # not lazy, but the skeleton must carry it
+        LAZY["XLOG"] += " LOGICAL_DECODING_STATUS_CHANGE"
     seen = lsns_by_type(fileinput.input(sys.argv[3:]))
     for manager, kinds in LAZY.items():
         for kind in kinds.split():

@@ -4,7 +4,7 @@
 . "$(dirname "$0")/../lib.sh"
 need_postgres
 need jq
-has_lazy_redo || skip_all 'lazy redo is for Postgres 14 to 18'
+has_lazy_redo || skip_all 'lazy redo is for Postgres 14 to 19'
 m=$T/m port=$(free_port) data=$T/m/branches/main/data
 export PAGEFS_VOLUME=$m
 mkdir "$T/v" && mount -t tmpfs -o size=2G tmpfs "$T/v" || skip_all 'needs a tmpfs'

@@ -12,7 +12,10 @@ insert into plain select -1, 0, string_agg(md5(i::text), '') from generate_serie
 \copy plain (id) from program 'seq 7000 9000'
 begin; select from plain where id = 2000 for share; savepoint s;
 update plain set n = 2 where id = 2000; commit;
-begin; update plain set n = 3 where id = 3000; prepare transaction 'p';
+create table unsettled (id int primary key);
+insert into unsettled values (1); delete from unsettled;
+begin; update plain set n = 3 where id = 3000; insert into unsettled values (2); prepare transaction 'p';
+vacuum unsettled; -- frees a row, but the page doesn't become all-visible
 select from plain where id = 3000 for key share;
 commit prepared 'p';
 begin; insert into plain values (-2); rollback;
@@ -22,6 +25,15 @@ select count(*) from plain where n > 0;
 vacuum (freeze, analyze) plain;
 insert into plain values (-3);
 update plain set n = 5 where id = 5000;
+
+-- since Postgres 19, COPY FREEZE and a scan set the visibility map in their own records
+begin; create table frozen (id int);
+\copy frozen from program 'seq 3000' with (freeze)
+commit;
+delete from frozen where id = 1;
+create table scanned as select * from plain limit 0;
+insert into scanned select * from plain limit 300;
+select count(*) from scanned;
 
 -- files: truncated and grown again, dropped, replaced
 delete from shrinks where id > 2000;
@@ -101,3 +113,11 @@ vacuum embedded;
 -- shared catalogs, and a message
 create role newcomer;
 select pg_logical_emit_message(true, 'p', 'm');
+
+-- since Postgres 19, a slot turns logical decoding on
+select current_setting('server_version_num')::int >= 190000 as since_19 \gset
+\if :since_19
+select from pg_create_logical_replication_slot('passing', 'pgoutput');
+insert into plain values (-4);
+select pg_drop_replication_slot('passing');
+\endif

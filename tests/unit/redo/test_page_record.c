@@ -42,7 +42,7 @@ static void test_page_record__other_pages_are_led_aside(void **state)
         {CLEAR_BY_REF(0), PFS_FORK_MAIN, 0, "wd"},
         {CLEAR_BY_REF(0), PFS_FORK_VISIBLE, 0, "xw"},
         {CLEAR(3), PFS_FORK_VISIBLE, 0, "x"},
-        {INIT(3), PFS_FORK_VISIBLE, 0, "w"},
+        {INIT(3), PFS_FORK_VISIBLE, 0, "x"},
         {{XLOG_HEAP_UPDATE, {{TABLE}, {TABLE, 1}, MAP_PAGE(0), MAP_PAGE(1)}},
          PFS_FORK_VISIBLE,
          1,
@@ -62,13 +62,37 @@ static void test_page_record__other_pages_are_led_aside(void **state)
             places[j] = b->fork == PFS_FORK_INIT ? 'x' : "?wda"[b->file.number];
             assert_int_equal(b->file.database, PFS_REDO_DATABASE);
             assert_int_equal(b->block, old.blocks[j].block);
-            assert_int_equal(b->is_new, old.blocks[j].is_new);
+            assert_int_equal(b->is_new, old.blocks[j].is_new && places[j] != 'x');
             assert_int_equal(b->image_bytes, old.blocks[j].image_bytes);
         }
         if (strcmp(places, rows[i].places) != 0)
             fail_msg("row %zu: %s instead of %s", i, places, rows[i].places);
         assert_int_equal(new.main_bytes, old.main_bytes);
         assert_memory_equal(new.main, old.main, old.main_bytes);
+        pfs_buf_release(&out);
+    }
+}
+
+static void test_page_record__for_the_map_no_heap_page_is_initialized(void **state)
+{
+    static const struct {
+        struct redo_record record;
+        unsigned fork, type;
+    } rows[] = {
+        {INIT(0), PFS_FORK_VISIBLE, XLOG_HEAP_INSERT},
+        {INIT(0), PFS_FORK_MAIN, XLOG_HEAP_INSERT | XLOG_HEAP_INIT_PAGE},
+        {{XLOG_HEAP2_MULTI_INSERT | XLOG_HEAP_INIT_PAGE, {{TABLE, .is_new = true}, MAP_PAGE(0)}},
+         PFS_FORK_VISIBLE,
+         XLOG_HEAP2_MULTI_INSERT},
+        {{XLOG_FPI, {MAP_PAGE(0)}}, PFS_FORK_VISIBLE, XLOG_FPI},
+    };
+
+    (void)state;
+    EACH_ROW(i, rows) {
+        struct pfs_buf out;
+
+        (void)isolate(redo_encode(&rows[i].record, bytes).bytes, rows[i].fork, 0, &out);
+        assert_int_equal(pfs_get16(out.data + PFS_RECORD_TYPE_AT), rows[i].type);
         pfs_buf_release(&out);
     }
 }
@@ -131,6 +155,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_page_record__other_pages_are_led_aside),
+        cmocka_unit_test(test_page_record__for_the_map_no_heap_page_is_initialized),
         cmocka_unit_test(test_page_record__data_and_compressed_images_are_kept),
         cmocka_unit_test(test_page_record__a_truncation_only_clears_the_map),
         cmocka_unit_test(test_page_record__an_image_has_the_flag_of_its_version),

@@ -16,12 +16,20 @@
 
 static unsigned char bytes[REDO_RECORD_MAX];
 
-static enum pfs_record_treatment treatment_of(const struct redo_record *r)
+enum { PG18 = 0xD118, PG19 = 0xD122 };
+
+static enum pfs_record_treatment treatment_in(uint16_t magic, const struct redo_record *r)
 {
-    const struct pfs_pg_record record = redo_encode(r, bytes);
+    struct pfs_pg_record record = redo_encode(r, bytes);
     const struct pfs_pg_record_parts parts = redo_parts(r, bytes);
 
+    record.magic = magic;
     return pfs_record_treatment(&record, &parts);
+}
+
+static enum pfs_record_treatment treatment_of(const struct redo_record *r)
+{
+    return treatment_in(REDO_MAGIC, r);
 }
 
 /* A letter for each of a manager's 16 kinds: pinned, movable, lazy, or a dot if it is refused. The
@@ -108,6 +116,40 @@ static void test_record_kinds__unknown_pages_and_flags_are_left_to_the_server(vo
             fail_msg("row %zu, %s", i, rows[i].name);
 }
 
+static void test_record_kinds__postgres_19_has_its_own_types_and_flags(void **state)
+{
+    enum { PRUNE = XLOG_HEAP2_PRUNE_VACUUM_SCAN, SETS = 0x100 };
+    static const struct {
+        const char *name;
+        struct redo_record record;
+        enum pfs_record_treatment in_18, in_19;
+    } rows[] = {
+        {"the record that only sets bits", SET_VISIBLE(0), LAZY, REFUSED},
+        {"GiST's new LSN", {0x0E70}, MOVABLE, REFUSED},
+        {"anyone's new LSN", {0x00C0}, REFUSED, MOVABLE},
+        {"the state of logical decoding", {0x00F0}, REFUSED, PINNED},
+        {"a further manager", {0x1600}, REFUSED, REFUSED},
+        {"pruning", {PRUNE, {{TABLE}}, {0xFE}}, LAZY, LAZY},
+        {"... that sets bits", {PRUNE, {{TABLE}, MAP_PAGE(0)}, {0x3FE}}, PINNED, LAZY},
+        {"... in a scan", {0x0910, {{TABLE}, MAP_PAGE(0)}, {SETS}}, PINNED, LAZY},
+        {"... in a second pass", {0x0930, {{TABLE}, MAP_PAGE(0)}, {SETS}}, PINNED, LAZY},
+        {"... without the map", {PRUNE, {{TABLE}}, {SETS}}, LAZY, PINNED},
+        {"... with a second page", {PRUNE, {{TABLE}, {TABLE, 1}}, {SETS}}, PINNED, PINNED},
+        {"... that only has the map", {PRUNE, {{TABLE}, MAP_PAGE(0)}}, PINNED, PINNED},
+        {"... with the next flag", {PRUNE, {{TABLE}}, {0x400}}, LAZY, PINNED},
+        {"... or the unused one", {PRUNE, {{TABLE}}, {1}}, LAZY, PINNED},
+        {"... with half of its flags", {PRUNE, {{TABLE}}, .main_bytes = 1}, LAZY, PINNED},
+        {"COPY FREEZE", {XLOG_HEAP2_MULTI_INSERT, {{TABLE}, MAP_PAGE(0)}, {0x20}}, LAZY, LAZY},
+        {"a delete by REPACK", {XLOG_HEAP_DELETE, {{TABLE}}, {0, 0x20 << 24}}, PINNED, PINNED},
+    };
+
+    (void)state;
+    EACH_ROW(i, rows)
+        if (treatment_in(PG18, &rows[i].record) != rows[i].in_18 ||
+            treatment_in(PG19, &rows[i].record) != rows[i].in_19)
+            fail_msg("row %zu, %s", i, rows[i].name);
+}
+
 static void test_record_kinds__flags_tell_whose_bits_are_cleared(void **state)
 {
     enum { OLD = 1 << 24, NEW = 2 << 24 };
@@ -132,6 +174,7 @@ static void test_record_kinds__flags_tell_whose_bits_are_cleared(void **state)
         {{XLOG_HEAP_UPDATE, {{TABLE}, {TABLE, 1}}, {0, OLD}}, 2},
         {{XLOG_HEAP_UPDATE, {{TABLE}, {TABLE, 1}, MAP_PAGE(0)}, {0, OLD | NEW}}, 3},
         {{XLOG_HEAP_INPLACE, {{TABLE}}, {UINT32_MAX, UINT32_MAX}}, 0},
+        {{XLOG_HEAP2_PRUNE_ON_ACCESS, {{TABLE}, MAP_PAGE(0)}, {0x3FE}}, 0},
         {{XLOG_BTREE_INSERT_LEAF, {{TABLE}}, {UINT32_MAX, UINT32_MAX}}, 0},
     };
 
@@ -166,9 +209,9 @@ static void test_record_kinds__transactions_wrap_around(void **state)
         assert_int_equal(pfs_record_newer_xid(rows[i][0], rows[i][1]), rows[i][2]);
 }
 
-static void test_record_kinds__only_five_versions_are_covered(void **state)
+static void test_record_kinds__only_six_versions_are_covered(void **state)
 {
-    static const uint16_t magics[] = {0xD10D, 0xD110, 0xD113, 0xD116, 0xD118};
+    static const uint16_t magics[] = {0xD10D, 0xD110, 0xD113, 0xD116, PG18, PG19};
     unsigned n = 0;
 
     (void)state;
@@ -176,7 +219,7 @@ static void test_record_kinds__only_five_versions_are_covered(void **state)
         assert_true(pfs_record_version_is_covered(magics[i]));
     for (unsigned magic = 0; magic <= UINT16_MAX; magic++)
         n += pfs_record_version_is_covered((uint16_t)magic);
-    assert_int_equal(n, 5);
+    assert_int_equal(n, 6);
 }
 
 int main(void)
@@ -184,10 +227,11 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_record_kinds__each_type_has_its_treatment),
         cmocka_unit_test(test_record_kinds__unknown_pages_and_flags_are_left_to_the_server),
+        cmocka_unit_test(test_record_kinds__postgres_19_has_its_own_types_and_flags),
         cmocka_unit_test(test_record_kinds__flags_tell_whose_bits_are_cleared),
         cmocka_unit_test(test_record_kinds__rows_change_by_inserts_but_not_by_pruning),
         cmocka_unit_test(test_record_kinds__transactions_wrap_around),
-        cmocka_unit_test(test_record_kinds__only_five_versions_are_covered),
+        cmocka_unit_test(test_record_kinds__only_six_versions_are_covered),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
