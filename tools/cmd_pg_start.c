@@ -12,6 +12,7 @@
 #include "pg/ha/promotion.h"
 #include "pg/instance/branch_restart.h"
 #include "pg/instance/branch_servers.h"
+#include "pg/instance/systemd_unit.h"
 #include "pg/policy/plan.h"
 #include "pg/wake/on_request.h"
 #include "tools/cmd_pg.h"
@@ -143,7 +144,11 @@ static int run_on_branch(const struct cmd *cmd, int argc, char **argv, int (*wor
 
 static int start(struct job *j)
 {
-    return pfs_pg_branch_start(&j->place, j->branch, &j->o.pg, &j->started);
+    int err = pfs_pg_branch_start(&j->place, j->branch, &j->o.pg, &j->started);
+
+    if (!err && (err = pfs_pg_unit_write_pid(j->started.server.pid)))
+        j->started.server.pid = 0; /* don't report it as running */
+    return err;
 }
 
 static int run_start(const struct cmd *cmd, int argc, char **argv)

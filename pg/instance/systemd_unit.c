@@ -1,8 +1,11 @@
 #include "pg/instance/systemd_unit.h"
 
 #include <assert.h>
+#include <errno.h>
+#include <fcntl.h>
 #include <fnmatch.h>
 #include <poll.h>
+#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -11,6 +14,7 @@
 #include "pg/cluster/run_tool.h"
 
 #define LOOK_MS   100
+#define STOP_S    60
 #define APPEAR_MS 60000 /* a unit may count as started before its server has a pid file */
 
 /* The service in whose control group a process is; or "". */
@@ -59,6 +63,32 @@ void pfs_pg_unit_find(struct pfs_pg_outage *o, bool is_default)
     if (fnmatch("pagefs-postgres@*", unit.s, 0) == 0 ||
         (is_default && is_main_process(unit.s, o->pid)))
         snprintf(o->unit, sizeof(o->unit), "%.255s", unit.s);
+}
+
+static int write_pid(const char *path, pid_t pid)
+{
+    const int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0644);
+    const bool is_written = fd >= 0 && dprintf(fd, "%d\n", (int)pid) > 0;
+    const int err = is_written ? 0 : pfs_fail_errno(errno, "writing PAGEFS_PID_FILE, %s", path);
+
+    if (fd >= 0)
+        close(fd);
+    return err;
+}
+
+int pfs_pg_unit_write_pid(pid_t server)
+{
+    const char *path = getenv("PAGEFS_PID_FILE");
+    const int err = path && *path ? write_pid(path, server) : 0;
+    struct pfs_error why;
+    int stop_err;
+
+    if (!err)
+        return 0;
+    why = pfs_err_save();
+    if ((stop_err = pfs_pg_server_stop(server, SIGINT, STOP_S)))
+        return stop_err;
+    return pfs_context(pfs_err_restore(err, &why), "the server was stopped again");
 }
 
 int pfs_pg_unit_stop(const char *unit)

@@ -11,6 +11,12 @@
  * is. On another branch, such a service wouldn't keep a copy apart from its original. */
 void pfs_pg_unit_find(struct pfs_pg_outage *o, bool is_default);
 
+/* If $PAGEFS_PID_FILE names a file, write a new server's pid to it, for the unit's PIDFile. The
+ * server is stopped if that fails, since nobody would watch it. MAINPID= on systemd's socket
+ * wouldn't do: the server is still our child then, and systemd doesn't wait for such a process to
+ * shut down before it kills it. */
+int pfs_pg_unit_write_pid(pid_t server) PFS_MUST_USE;
+
 /* Stop the unit. Errors: those of pfs_pg_run_tool(). */
 int pfs_pg_unit_stop(const char *unit) PFS_MUST_USE;
 /* Start it, and wait until a server in this data directory is ready. Errors: PFS_EIO. */

@@ -51,6 +51,18 @@ outputs '... but not a service that has merely started the server' '' restore_in
 touch "$T/broken"
 fails 1 'journalctl -u .own.service' '... and its failure is reported' restore_in own
 
+unit=$top/packaging/pagefs-postgres@.service
+ok 'the unit reads the pid file that it asks for' \
+    grep -qxF "PIDFile=$(sed -n s/^Environment=PAGEFS_PID_FILE=//p "$unit")" "$unit"
+PAGEFS_PID_FILE=$T/missing/pid fails 1 'stopped again.*PAGEFS_PID_FILE' \
+    "... a start that can't write it fails" pagefs pg start main -p "$port"
+ok '... and leaves no server' test ! -e "$data/postmaster.pid"
+PAGEFS_PID_FILE=$T/pid start
+PAGEFS_PID_FILE=$T/pid fails 1 'runs there already' '... so does a second start' \
+    pagefs pg start main -p "$port"
+is "$(<"$T/pid")" "$(server)" '... and the file names the first server'
+quietly pagefs pg stop main
+
 start --set max_connections=150 && quietly pagefs pg stop main
 as_postgres touch "$data/standby.signal"
 start

@@ -19,8 +19,10 @@ fails 125 'did not start' '... unless lazy redo is required' \
     pagefs psql --set pagefs.lazy_redo=require main -XAtc "$sum"
 
 quietly pagefs branch create copy
-tells 0 "$said" 'pg start falls back' pagefs pg start copy --port "$port"
-adopt "$(head -n1 "$m/branches/copy/data/postmaster.pid")"
+PAGEFS_PID_FILE=$T/pid tells 0 "$said" 'pg start falls back' pagefs pg start copy --port "$port"
+server=$(head -n1 "$m/branches/copy/data/postmaster.pid")
+adopt "$server"
+is "$(<"$T/pid")" "$server" '... and names the second server to systemd'
 outputs '... with all rows' 500500 sql "$port" "$sum"
 ok '... and leaves no lazy recovery to check' test ! -e "$m/branches/copy/data/pagefs.lazy"
 quietly pagefs pg stop copy --mode immediate
