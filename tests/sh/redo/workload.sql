@@ -26,15 +26,6 @@ vacuum (freeze, analyze) plain;
 insert into plain values (-3);
 update plain set n = 5 where id = 5000;
 
--- since Postgres 19, COPY FREEZE and a scan set the visibility map in their own records
-begin; create table frozen (id int);
-\copy frozen from program 'seq 3000' with (freeze)
-commit;
-delete from frozen where id = 1;
-create table scanned as select * from plain limit 0;
-insert into scanned select * from plain limit 300;
-select count(*) from scanned;
-
 -- files: truncated and grown again, dropped, replaced
 delete from shrinks where id > 2000;
 vacuum shrinks, emptied;
@@ -121,3 +112,13 @@ select from pg_create_logical_replication_slot('passing', 'pgoutput');
 insert into plain values (-4);
 select pg_drop_replication_slot('passing');
 \endif
+
+-- since Postgres 19, COPY FREEZE and a scan set the visibility map in their own records. This comes
+-- last, so that those maps haven't been written yet.
+begin; create table frozen (id int);
+\copy frozen from program 'seq 3000' with (freeze)
+commit;
+delete from frozen where id = 1;
+create table scanned as select * from plain limit 0;
+insert into scanned select * from plain limit 300;
+select count(*) from scanned;
