@@ -3,7 +3,8 @@
  *     dump_source.c   a file, a pipe, a directory or a server, as SQL
  *     dump_survey.c   first pass: is it complete, and what does it need?
  *     dump_adapt.c    second pass: change or leave out what can't apply to this cluster,
- *     dump_load.c     and run the rest */
+ *     dump_load.c     and run the rest
+ *     dump_vacuum.c   afterwards: analyze and freeze all tables */
 #ifndef PFS_PG_IMPORT_DUMP_H
 #define PFS_PG_IMPORT_DUMP_H
 
@@ -59,6 +60,8 @@ struct pfs_path pfs_dump_connects_to(const struct pfs_dump_script *s);
 int pfs_dump_connect(const struct pfs_dump *d, const char *database,
                      struct pfs_pg_session **out) PFS_MUST_USE;
 int pfs_dump_load(struct pfs_dump *d) PFS_MUST_USE;
+/* Analyze and freeze all tables of all databases. Other sessions are ended. */
+int pfs_dump_vacuum(const struct pfs_dump *d) PFS_MUST_USE;
 /* Create a role, unless it exists. */
 int pfs_dump_provide_role(struct pfs_pg_session *s, const char *name,
                           bool is_superuser) PFS_MUST_USE;

@@ -157,13 +157,11 @@ static int fill(struct pfs_dump *d)
     err = d->needs_psql ? load_with_psql(d) : pfs_dump_load(d);
     if (!err && im->fill)
         err = im->fill(im);
-    return err ? err
-               : pfs_pg_run_tool(&im->from, PFS_ARGS("vacuumdb", "-aqZ", "-h", im->private_dir,
-                                                     "-p", PFS_DUMP_PORT, "-U", im->from.user,
-                                                     "--maintenance-db", LOCAL_POSTGRES));
+    return err ? err : pfs_dump_vacuum(d);
 }
 
-/* Without background workers, no scheduled job runs. */
+/* Without background workers, no scheduled job runs. Autovacuum would only do a part of what
+ * pfs_dump_vacuum() does, and its snapshots could keep that from freezing rows. */
 static int start_and_fill(struct pfs_dump *d)
 {
     const struct pfs_pg_import *im = d->im;
@@ -175,7 +173,7 @@ static int start_and_fill(struct pfs_dump *d)
     int err = pfs_pg_settings_add_list(
         &settings, PFS_ARGS("listen_addresses=", ("port=" PFS_DUMP_PORT), sockets.s, "fsync=off",
                             "full_page_writes=off", "max_logical_replication_workers=0",
-                            "max_worker_processes=0"));
+                            "max_worker_processes=0", "autovacuum=off"));
 
     if (!err && im->settings)
         err = pfs_pg_settings_append(&settings, im->settings);
