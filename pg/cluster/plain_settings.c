@@ -22,6 +22,11 @@ static bool as_number(struct pfs_path *value)
     return *value->s && *value->s != '0' && !value->s[strspn(value->s, DIGITS)];
 }
 
+static bool as_switch(struct pfs_path *value)
+{
+    return strcmp(value->s, "on") == 0 || strcmp(value->s, "off") == 0;
+}
+
 /* Of 8 kB, like all that pagefs knows about Postgres' buffers. */
 static bool as_pages(struct pfs_path *value)
 {
@@ -50,6 +55,7 @@ static const struct {
     {"shared_buffers", as_pages, PFS_PG_PLAIN_UNKNOWN, ""},
     {"shared_preload_libraries", as_text, PFS_PG_PLAIN_KNOWN, ""},
     {"unix_socket_directories", as_text, PFS_PG_PLAIN_BUILT_IN, ""},
+    {"wal_log_hints", as_switch, PFS_PG_PLAIN_KNOWN, "off"},
 };
 
 enum pfs_pg_plain pfs_pg_plain_setting(const struct pfs_pg_cluster *c, const char *name,

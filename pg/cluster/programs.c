@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <glob.h>
 #include <libgen.h>
+#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -40,6 +41,40 @@ static bool is_of_major(const char *version, const char *major)
     return strncmp(version, major, len) == 0 && !isdigit((unsigned char)version[len]);
 }
 
+static bool is_same_file(const struct stat *a, const struct stat *b)
+{
+    return a->st_dev == b->st_dev && a->st_ino == b->st_ino &&
+           a->st_ctim.tv_sec == b->st_ctim.tv_sec && a->st_ctim.tv_nsec == b->st_ctim.tv_nsec;
+}
+
+/* A gateway starts the same program again and again, so the last answer that suited its cluster is
+ * kept. Only a new answer is ever a reason to refuse a program. */
+static struct pfs_path find_version(const struct pfs_pg_cluster *c)
+{
+    static pthread_mutex_t mu = PTHREAD_MUTEX_INITIALIZER;
+    static struct stat known_file; /* guarded by mu */
+    static struct pfs_path known;  /* guarded by mu */
+    struct pfs_path version = {""};
+    struct stat file;
+
+    if (!*c->version || stat(pfs_path("%s/postgres", c->bindir).s, &file) != 0)
+        return ask_version(c);
+    pthread_mutex_lock(&mu);
+    if (is_same_file(&file, &known_file))
+        version = known;
+    pthread_mutex_unlock(&mu);
+    if (is_of_major(version.s, c->version))
+        return version;
+    version = ask_version(c);
+    if (is_of_major(version.s, c->version)) {
+        pthread_mutex_lock(&mu);
+        known_file = file;
+        known = version;
+        pthread_mutex_unlock(&mu);
+    }
+    return version;
+}
+
 static int use_given(struct pfs_pg_cluster *c, const char *bindir)
 {
     struct pfs_path version;
@@ -49,7 +84,7 @@ static int use_given(struct pfs_pg_cluster *c, const char *bindir)
         return pfs_fail_errno(errno, "%s/postgres", bindir);
     if (access(pfs_path("%s/postgres", c->bindir).s, X_OK) != 0)
         return pfs_fail_errno(errno, "%s/postgres", c->bindir);
-    version = ask_version(c);
+    version = find_version(c);
     /* If it doesn't tell, let the server report the problem itself. */
     if (!*c->version || !*version.s || is_of_major(version.s, c->version))
         return 0;
@@ -119,7 +154,7 @@ static bool try_dir(struct search *s, const char *dir)
 
     if (!locate(s, dir, "postgres"))
         return false;
-    version = ask_version(s->cluster);
+    version = find_version(s->cluster);
     if (!*version.s)
         return false;
     note_other(s, version.s);

@@ -200,6 +200,9 @@ static void test_pg_server__reads_plain_settings_itself(void **state)
         {"listen_addresses", "listen_addresses = '\\052'", "?"},
         {"unix_socket_directories", "", "?"},
         {"ssl", "ssl = true", "?"},
+        {"wal_log_hints", "", "off"},
+        {"wal_log_hints", "wal_log_hints = on", "on"},
+        {"wal_log_hints", "wal_log_hints = yes", "?"},
     };
     struct pg_cluster *x = *state;
 
