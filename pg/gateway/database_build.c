@@ -137,6 +137,7 @@ static int describe_login(const struct pfs_db *db, struct pfs_db_login *l)
     l->roles = pfs_path("%s", db->record.roles);
     l->may_bypass = db->record.may_bypass;
     l->superuser = db->record.superuser;
+    l->is_of_template = false;
     return *l->password.s ? 0 : pfs_fail(PFS_EINTERNAL, "OpenSSL has no HMAC-SHA-256");
 }
 
@@ -151,6 +152,10 @@ static int start_and_set_up(struct pfs_db *db, const struct pfs_db_plan *plan,
         (err = pfs_db_server_start(db, view, purpose, &l->cluster)) ||
         (err = PFS_FAILPOINT("db-started")))
         return err;
+    if (plan->shared) {
+        l->is_of_template = true;
+        l->may_bypass = plan->shared->may_bypass;
+    }
     return pfs_db_role_set_up(l, plan->database, inherited, database);
 }
 
@@ -203,7 +208,7 @@ static int prepare(struct pfs_db *db, const struct pfs_db_plan *plan,
     if (!err)
         err = pfs_db_save_floor(db, &r, view->id, floor);
     free(mask.columns);
-    if (!err && !plan->script && (db->origin || pfs_db_server_admit(db)))
+    if (!err && !plan->script && !db->origin && pfs_db_server_admit(db))
         pfs_db_server_stop(db, SIGINT); /* the first client starts another */
     return err;
 }
@@ -301,17 +306,31 @@ int pfs_db_inspect(const struct pfs_db_caller *caller, struct pfs_db *origin, co
     return pfs_db_end_temp(temp, caller->volume, err);
 }
 
-int pfs_db_build_template(struct pfs_db *temp, const struct pfs_db_caller *caller,
-                          const char *source, uint64_t keep_ns, struct pfs_db_template *out)
+static int prepare_template(struct pfs_db *temp, const struct pfs_db_view *view, bool *may_bypass)
 {
-    const struct pfs_db_plan plan = {.from = source, .point = source, .is_template = true};
+    struct pfs_db_login login;
+    int err = describe_login(temp, &login);
+
+    if (!err)
+        err = pfs_db_server_start(temp, view, PFS_DB_TO_PREPARE, &login.cluster);
+    if (!err)
+        err = pfs_db_role_set_up_template(&login);
+    *may_bypass = login.may_bypass;
+    return err;
+}
+
+int pfs_db_build_template(struct pfs_db *temp, const struct pfs_db_caller *caller,
+                          const char *source, bool superuser, uint64_t keep_ns,
+                          struct pfs_db_template *out)
+{
+    const struct pfs_db_plan plan = {
+        .from = source, .point = source, .superuser = superuser, .is_template = true};
     struct pfs_db_view view = {.volume = caller->volume};
-    struct pfs_pg_cluster cluster;
     int err;
 
     if (!(err = pfs_db_server_reserve(temp, PFS_DB_IN_TURN)) &&
         !(err = create_branch(temp, caller, &plan, temp->role, &view)))
-        err = pfs_db_server_start(temp, &view, PFS_DB_TO_PREPARE, &cluster);
+        err = prepare_template(temp, &view, &out->may_bypass);
     pfs_db_server_stop(temp, SIGINT);
     if (!err && !(err = find_head(temp, &view, &out->lsn)) &&
         !(err = pfs_db_save_expiry(temp, pfs_wall_ns() + keep_ns)) &&

@@ -101,7 +101,7 @@ int pfs_db_check_point(const struct pfs_db *db, const struct pfs_db_caller *call
 int pfs_db_check_branch(const struct pfs_db *db, const struct pfs_db_plan *plan,
                         const struct pfs_db_view *view, struct pfs_db_heritage *out)
 {
-    if (plan->parent_id && plan->parent_id != pfs_db_parent_in(view->answer))
+    if (plan->shared && plan->shared->id != pfs_db_parent_in(view->answer))
         return pfs_fail(PFS_ESTALE,
                         "the database's source was replaced in the meantime: try again");
     return check(db, plan, json_object_get(view->answer, "lineage"), PFS_LSN_MAX, out);

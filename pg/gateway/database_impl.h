@@ -104,8 +104,8 @@ void pfs_db_put(struct pfs_db *db);
 /* Hold a new temporary database. origin, which the caller holds, may be NULL. */
 int pfs_db_take_temp(struct pfs_databases *d, const char *uuid, struct pfs_db *origin,
                      struct pfs_db **out) PFS_MUST_USE;
-/* Lend that origin, and hold it again. The temporary one must have no server by then: the origin's
- * holder may be waiting for its place. */
+/* Lend that origin, and hold it again. If its holder may be waiting for a place, the temporary
+ * one's server is stopped to make room. */
 void pfs_db_lend(struct pfs_db *db);
 void pfs_db_reclaim(struct pfs_db *db);
 /* Check that the gateway isn't stopping. Errors: PFS_ECANCELED. */
@@ -196,6 +196,10 @@ enum pfs_db_patience {
 int pfs_db_server_reserve(struct pfs_db *db, enum pfs_db_patience patience) PFS_MUST_USE;
 /* Stop one's server, and reserve its place for the other. Both are held, and may be the same. */
 void pfs_db_server_pass(struct pfs_db *from, struct pfs_db *to);
+/* Give the running server of a temporary database, with its place, to the origin, whose name its
+ * branch has got. The origin has none, and must then be admitted or stopped. After an error the
+ * caller stops the temporary one's server. */
+int pfs_db_server_take_over(struct pfs_db *origin, struct pfs_db *temp) PFS_MUST_USE;
 /* Start it there, and wait until it is ready.
  * Errors: PFS_EBUSY another runs there; PFS_EPERM; PFS_EIO. */
 int pfs_db_server_start(struct pfs_db *db, const struct pfs_db_view *view,
@@ -239,17 +243,18 @@ struct pfs_db_plan {
     const char *columns; /* that the mask was written for (mask.h); NULL: the mask is new */
     const char *roles;   /* as in a record; or NULL */
     uint64_t rotations;  /* the same */
-    uint32_t parent_id;  /* the branch that the point must be on; 0: any */
+    const struct pfs_db_template *shared; /* the template that the point must be on; or NULL */
     bool is_template;
 };
 
-/* A recovered state of a branch; see database_template.c. */
+/* A recovered state of a branch, with a role; see database_template.c. */
 struct pfs_db_template {
     char branch[PFS_REF_NAME_MAX + 1];
     uint32_t id, source_id; /* 0: there is none */
     pfs_lsn lsn;
     uint64_t taken_ns; /* monotonic: it has all that its source had then */
     bool was_behind;   /* the volume's follower had stopped or lagged then */
+    bool may_bypass;   /* its role: see database_role.h */
 };
 
 /* What a database's branch has from its ancestors (database_heritage.c). */
@@ -269,7 +274,7 @@ int pfs_db_check_branch(const struct pfs_db *db, const struct pfs_db_plan *plan,
 struct pfs_db_record pfs_db_planned(const struct pfs_db *db, const struct pfs_db_caller *caller,
                                     const struct pfs_db_plan *plan);
 /* Give a new database, whose server's place is reserved, a branch, and make it ready. The view is
- * kept up to date. A temporary one has no server afterwards. */
+ * kept up to date. The server of a temporary one isn't admitted; with a mask there is none. */
 int pfs_db_build(struct pfs_db *db, const struct pfs_db_caller *caller,
                  const struct pfs_db_plan *plan, struct pfs_db_view *view) PFS_MUST_USE;
 /* Give a database that is ready a new password. Its server is started anew for that. After a
@@ -293,10 +298,11 @@ typedef int pfs_db_look_fn(const struct pfs_db_login *login, const char *databas
 int pfs_db_inspect(const struct pfs_db_caller *caller, struct pfs_db *origin, const char *point,
                    const char *database, pfs_db_look_fn *look, void *ctx) PFS_MUST_USE;
 
-/* Turn a new temporary database into a template that expires after keep_ns. All but out->taken_ns
- * is set. After an error the caller discards the database. */
+/* Turn a new temporary database into a template that expires after keep_ns, for copies whose role
+ * is a superuser, or isn't. All but out->taken_ns is set. After an error the caller discards the
+ * database. */
 int pfs_db_build_template(struct pfs_db *temp, const struct pfs_db_caller *caller,
-                          const char *source, uint64_t keep_ns,
+                          const char *source, bool superuser, uint64_t keep_ns,
                           struct pfs_db_template *out) PFS_MUST_USE;
 
 /* --- database_template.c ---------------------------------------------------------------------- */

@@ -304,6 +304,33 @@ static int open_first(const struct pfs_db_login *l, struct pfs_pg_session **s)
     return pfs_db_open_as_admin(l, "postgres", s);
 }
 
+/* All but its password, and its right to log in. */
+static int give_cluster(struct pfs_db_login *l, struct pfs_pg_session *s)
+{
+    int err = in_each(l, s, list_unfinished, roll_back_prepared);
+
+    if (!err)
+        err = pfs_db_run_generated(s, take_role, l->role.s);
+    l->may_bypass = !l->superuser;
+    return err || l->superuser ? err : confine(l, s);
+}
+
+int pfs_db_role_set_up_template(struct pfs_db_login *l)
+{
+    struct pfs_pg_session *s;
+    int err = open_first(l, &s);
+
+    if (!err)
+        err = give_cluster(l, s);
+    if (!err) /* its copies rely on all of it, even if the server doesn't shut down cleanly */
+        err = pfs_pg_sql(s, "set synchronous_commit = on", NULL, NULL, 0);
+    if (!err)
+        err = pfs_pg_sql(s, pfs_path("alter role %s nologin password null", l->role.s).s, NULL,
+                         NULL, 0);
+    pfs_pg_sql_close(&s);
+    return err ? pfs_context(err, "setting up the database's role") : 0;
+}
+
 int pfs_db_role_set_up(struct pfs_db_login *l, const char *wanted, const char *inherited,
                        struct pfs_path *database)
 {
@@ -311,12 +338,9 @@ int pfs_db_role_set_up(struct pfs_db_login *l, const char *wanted, const char *i
     int err = open_first(l, &s);
 
     if (!err && !(err = pfs_pg_sql(s, list_databases, NULL, NULL, 0)) &&
-        !(err = choose_database(s, wanted, inherited, database)) &&
-        !(err = in_each(l, s, list_unfinished, roll_back_prepared)))
-        err = pfs_db_run_generated(s, take_role, l->role.s);
-    l->may_bypass = !l->superuser;
-    if (!err && !l->superuser)
-        err = confine(l, s);
+        !(err = choose_database(s, wanted, inherited, database)))
+        err =
+            l->is_of_template ? pfs_db_run_generated(s, take_role, l->role.s) : give_cluster(l, s);
     if (!err)
         err = let_in(l, s, NULL);
     pfs_pg_sql_close(&s);

@@ -16,7 +16,8 @@
  *    superuser has row security.
  *
  * A copy of such a copy has the role already, which only gets another name and password. Since a
- * stranger may have controlled it, the superuser's sessions run no code of the cluster's. */
+ * stranger may have controlled it, the superuser's sessions run no code of the cluster's, and the
+ * rules are applied again. Only a copy of a template is spared that: no client has been there. */
 #ifndef PFS_PG_GATEWAY_DATABASE_ROLE_H
 #define PFS_PG_GATEWAY_DATABASE_ROLE_H
 
@@ -34,6 +35,7 @@ struct pfs_db_login {
     struct pfs_path roles;  /* those of the source that have a URL (role_list.h) */
     atomic_bool may_bypass; /* see rule 5; pfs_db_role_set_up() finds out */
     bool superuser;         /* then none of the above is needed */
+    bool is_of_template;    /* the rules are applied already, and may_bypass is the template's */
 };
 
 /* Set up the role, durably, and choose the database for its URL: `wanted` unless that is NULL; the
@@ -41,6 +43,9 @@ struct pfs_db_login {
  * Errors: PFS_EINVAL there is no such database, or it isn't clear which; PFS_EIO. */
 int pfs_db_role_set_up(struct pfs_db_login *l, const char *wanted, const char *inherited,
                        struct pfs_path *database) PFS_MUST_USE;
+/* Durably apply the rules in a template, for copies with the same kind of role. The role has no
+ * password there, and can't log in. Errors: PFS_EIO. */
+int pfs_db_role_set_up_template(struct pfs_db_login *l) PFS_MUST_USE;
 /* Durably give the roles their passwords, as pfs_db_role_set_up() does. Those that no longer exist,
  * or have become superusers, leave l->roles. added: one that joins them, or NULL.
  * Errors: PFS_EINVAL that one can't have a URL; PFS_EIO. */

@@ -1,10 +1,10 @@
-/* Lets copies share one crash recovery.
+/* Lets copies share one crash recovery, and the work of setting up their role.
  *
- * A *template* is a branch on which a server has recovered and shut down. A caller who accepts data
- * of some age gets a branch of that. Templates are made on demand, renewed in the background when
- * one is used at over half that age, and expire by themselves. They are only a cache: without one,
- * a copy comes straight from its source. They are known by id and LSN, so nobody can slip other
- * data in by writing to one or by taking its name. */
+ * A *template* is a branch on which a server has recovered, got a role, and shut down. A caller who
+ * accepts data of some age gets a branch of that. Templates are made on demand, renewed in the
+ * background when one is used at over half that age, and expire by themselves. They are only a
+ * cache: without one, a copy comes straight from its source. They are known by id and LSN, so
+ * nobody can slip other data in by writing to one or by taking its name. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -21,6 +21,7 @@
 struct pfs_db_source {
     struct pfs_db_source *next;
     char uuid[PFS_UUID_TEXT], branch[PFS_REF_NAME_MAX + 1];
+    bool superuser; /* such a role gets the cluster as it is, so it has templates of its own */
     struct pfs_db_template current;
     struct pfs_error failure; /* of the last renewal */
 
@@ -32,7 +33,7 @@ struct pfs_db_source {
 
 /* The caller holds mu. A database gets no template, which would keep it from being deleted. */
 static struct pfs_db_source *find_source(struct pfs_databases *d, const char *uuid,
-                                         const char *branch)
+                                         const char *branch, bool superuser)
 {
     struct pfs_db_source *s = d->sources;
 
@@ -40,11 +41,13 @@ static struct pfs_db_source *find_source(struct pfs_databases *d, const char *uu
         if (pfs_db_exists(d->dbs[i]) && !strcmp(d->dbs[i]->uuid, uuid) &&
             !strcmp(d->dbs[i]->branch, branch))
             return NULL;
-    while (s && (strcmp(s->uuid, uuid) != 0 || strcmp(s->branch, branch) != 0))
+    while (s && (strcmp(s->uuid, uuid) != 0 || strcmp(s->branch, branch) != 0 ||
+                 s->superuser != superuser))
         s = s->next;
     if (!s && (s = calloc(1, sizeof(*s)))) {
         snprintf(s->uuid, sizeof(s->uuid), "%s", uuid);
         snprintf(s->branch, sizeof(s->branch), "%s", branch);
+        s->superuser = superuser;
         s->next = d->sources;
         d->sources = s;
     }
@@ -92,7 +95,7 @@ static void renew(struct pfs_db *temp)
     const struct pfs_db_caller gateway = {d, "pagefs-gateway", s->volume_name.s, volume.s, s->uuid};
 
     made.was_behind = follower_is_behind(volume.s);
-    err = pfs_db_build_template(temp, &gateway, s->branch, s->keep_ns, &made);
+    err = pfs_db_build_template(temp, &gateway, s->branch, s->superuser, s->keep_ns, &made);
     if (err) {
         failure = pfs_err_save();
         pfs_log_warn("db", "copies of '%s' can't share a recovery: %s", s->branch,
@@ -188,7 +191,8 @@ int pfs_db_reserve_with_template(struct pfs_db *db, const struct pfs_db_caller *
 
     json_decref(answer);
     pthread_mutex_lock(&d->mu);
-    struct pfs_db_source *s = id ? find_source(d, caller->uuid, plan->point) : NULL;
+    struct pfs_db_source *s =
+        id ? find_source(d, caller->uuid, plan->point, plan->superuser) : NULL;
 
     pthread_mutex_unlock(&d->mu);
     if (!s)

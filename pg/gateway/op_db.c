@@ -277,7 +277,8 @@ static int create_new(struct call *c, struct pfs_db_plan plan)
         err = max_age_ns ? pfs_db_reserve_with_template(c->db, c->caller, &plan, max_age_ns,
                                                         &shared, &c->warning)
                          : pfs_db_server_reserve(c->db, PFS_DB_IN_TURN);
-    if ((plan.parent_id = shared.id)) {
+    if (shared.id) {
+        plan.shared = &shared;
         point = pfs_path("%s@%s", shared.branch, pfs_lsn_print(shared.lsn).s);
         plan.point = point.s;
     }

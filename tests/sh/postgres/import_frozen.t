@@ -27,7 +27,7 @@ DELETE FROM public.toasted WHERE n = 1;
 CREATE MATERIALIZED VIEW public.summary AS SELECT n FROM public.toasted;
 SELECT lo_from_bytea(77, 'large');
 DO \$\$ BEGIN FOR i IN 1..60 LOOP
-    EXECUTE format('CREATE STATISTICS public.pairs%s (ndistinct) ON n, body FROM public.toasted', i);
+    EXECUTE format('CREATE STATISTICS public.s%s (ndistinct) ON n, body FROM public.toasted', i);
 END LOOP; END \$\$;
 INSERT INTO public.parts SELECT generate_series(1, 2000);
 \\connect postgres
