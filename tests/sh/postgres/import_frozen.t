@@ -47,16 +47,20 @@ tables="pg_class c left join pg_stat_all_tables s on s.relid = c.oid
 
 is "$(ask "it's shop" 'select count(*) from large')" 33000 'the copy has the rows'
 for database in postgres "it's shop" template1; do
-    outputs "$database: all pages are visible, and their rows frozen" '' ask "$database" "
-        select c.relname from $tables and (age(relfrozenxid) >= age(c.xmin) or
-            relallvisible < pg_relation_size(c.oid) / 8192)"
+    # From Postgres 16 on, COPY leaves empty pages, which VACUUM doesn't mark.
+    ok "$database: all pages with rows are visible and frozen" ask "$database" "
+        do \$\$ declare t record; pages int; begin
+            for t in select c.oid::regclass as name, relallvisible,
+                age(relfrozenxid) < age(c.xmin) as is_frozen from $tables
+            loop
+                execute format('select count(distinct (ctid::text::point)[0]) from %s', t.name)
+                    into pages;
+                assert t.is_frozen and t.relallvisible >= pages, t.name;
+            end loop;
+        end \$\$"
     outputs '... autovacuum has no work' '' ask "$database" "
         select c.relname from $tables and (n_dead_tup > 50 or n_ins_since_vacuum > 50 or
             n_mod_since_analyze > 50 and relkind <> 't' and c.relname <> 'pg_statistic')"
-    quietly ask "$database" "do \$\$ declare name regclass; begin
-        for name in select c.oid from $tables loop
-            execute format('select count(*) from %s', name);
-        end loop; end \$\$"
 done
 is "$(ask "it's shop" "select string_agg(distinct tablename, ' ') from pg_stats
     where schemaname = 'public'")" 'Odd "part" large summary toasted' 'the tables are analyzed'
