@@ -16,7 +16,7 @@ ALTER DATABASE "it's shop" SET synchronous_commit = off;
 \\connect "it's shop"
 CREATE TABLE public.large (n int, note text);
 COPY public.large (n, note) FROM stdin;
-$(seq -f "%g	$(printf %0400d 0)" 33000)
+$(seq -f "$(printf '%%g\t%0400d' 0)" 33000)
 \\.
 CREATE TABLE public.parts (n int) PARTITION BY RANGE (n);
 CREATE TABLE public."Odd ""part""" PARTITION OF public.parts DEFAULT;
