@@ -40,6 +40,8 @@
 #include "fs/volume/scratch_dir.h"
 #include "objstore/objstore.h"
 #include "pg/instance/timeline_recovery.h"
+#include "pg/redo/redo_ahead.h"
+#include "pg/redo/redo_worker.h"
 
 #define EXIT_USAGE     1
 #define EXIT_SYSTEM    2
@@ -95,6 +97,8 @@ static const char help[] =
     "  noxattr               no extended attributes or ACLs: fewer requests\n"
     "  scratch_size=SIZE     the most that Postgres's temporary files may take here\n"
     "  noscratch             keep them in the history, like all other files\n"
+    "  redo_cache=SIZE       memory for the recovered pages that copies of Postgres share\n"
+    "  noredo_ahead          don't run postgres in the background to prepare for copies\n"
     "  allow_other, noallow_other, allow_root   who else may use it (if root mounts it: all)\n"
     "  metrics=HOST:PORT     serve /metrics for Prometheus, and /health\n"
     "  log=FILE              append the log to FILE instead of sending it to syslog\n"
@@ -435,6 +439,8 @@ int main(int argc, char **argv)
     struct command c = {.log_fd = -1};
     int code;
 
+    if (argc > 0 && strcmp(argv[0], PFS_REDO_WORKER_NAME) == 0)
+        pfs_redo_ahead_work();
     pfs_process_begin();
     pfs_notices_to(stderr);
     /* Many threads answer requests and allocate little, so an arena for each would only fragment

@@ -70,6 +70,14 @@ const struct pfs_metric pfs_redo_metrics[] = {
      REDO(summarized_bytes)},
     {"lost", PFS_COUNTER, PFS_UNIT_NONE, "lazy recoveries that failed, and stopped their server",
      REDO(lost)},
+    {"waiting_requests", PFS_GAUGE, PFS_UNIT_NONE, "requests that wait for pages to be recovered",
+     REDO(waiting_requests)},
+    {"version_bytes", PFS_GAUGE, PFS_UNIT_BYTES, "memory of the recovered pages that copies share",
+     REDO(version_bytes)},
+    {"versions_used", PFS_COUNTER, PFS_UNIT_NONE, "times that such a page has saved work",
+     REDO(versions_used)},
+    {"replayed_records", PFS_COUNTER, PFS_UNIT_NONE, "WAL records that were replayed on pages",
+     REDO(replayed_records)},
     {0},
 };
 

@@ -13,6 +13,7 @@ extern const struct pfs_metric pfs_home_metrics[], pfs_tree_metrics[], pfs_scrat
 /* A mount's figures of lazy redo, and their metrics. */
 struct pfs_redo_stats {
     uint64_t cache_bytes, summarized_bytes, lost;
+    uint64_t waiting_requests, version_bytes, versions_used, replayed_records;
 };
 extern const struct pfs_metric pfs_redo_metrics[];
 

@@ -22,7 +22,7 @@
 #include "fs/tree/scratch.h"
 #include "fs/volume/branch_names.h"
 #include "pg/files/fenced_servers.h"
-#include "pg/redo/lazy_recovery.h"
+#include "pg/redo/page_versions.h"
 #include "pg/redo/summary_task.h"
 
 /* --- the root --------------------------------------------------------------------------------- */
@@ -154,6 +154,16 @@ static int start_scratch(struct pfs_mount *m)
     return 0;
 }
 
+static int start_redo(const struct pfs_mount *m)
+{
+    const struct pfs_summary_task_config config = {.volume = m->node->volume,
+                                                   .is_served = m->node->served != NULL,
+                                                   .redoes_ahead = !m->node->opt->no_redo_ahead};
+
+    pfs_page_versions_set_budget(m->node->opt->redo_cache_bytes);
+    return pfs_summary_task_start(&config);
+}
+
 static int attach(void *ctx)
 {
     struct pfs_mount *m = ctx;
@@ -163,8 +173,8 @@ static int attach(void *ctx)
     err = start_scratch(m);
     if (!err)
         err = open_root(m);
-    if (!err && !m->node->opt->readonly && m->node->opt->threads > PFS_LAZY_WAITING_MAX)
-        err = pfs_summary_task_start(m->node->volume, m->node->served != NULL);
+    if (!err && !m->node->opt->readonly)
+        err = start_redo(m);
     if (!err && m->node->opt->resumes) {
         pfs_resume_handles(m);
         pfs_scratch_loans_resumed(m->trees.config.scratch);

@@ -10,6 +10,7 @@
 #include "base/problems.h"
 #include "fs/mount/fuse_wire.h"
 #include "fs/mount/newest_state.h"
+#include "fs/mount/parking.h"
 #include "fs/mount/request_slot.h"
 #include "fs/store/store_mirror.h"
 #include "fs/tree/provisional.h"
@@ -190,6 +191,10 @@ void pfs_reply_result(fuse_req_t req, const char *op, int err)
     bool grave = err == PFS_ECORRUPT || err == PFS_EIO || err == PFS_EVERSION ||
                  err == PFS_EINTERNAL || err == PFS_ENOMEM;
 
+    if (err && pfs_request_is_parked()) {
+        fuse_reply_none(req);
+        return;
+    }
     if (err == PFS_ECORRUPT)
         pfs_problem_set(pfs_mount_of(req)->node->problems, PFS_PROBLEM_DAMAGE, &limit, 0,
                         "%s failed: %s", op, pfs_err_message());

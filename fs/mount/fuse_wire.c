@@ -99,8 +99,7 @@ static _Thread_local size_t scratch_size;
 static _Thread_local const char *buffer_end;
 static _Thread_local uint32_t open_flags;
 static _Thread_local int32_t backing_id; /* counts if open_flags has OPEN_PASSTHROUGH */
-static _Thread_local uint64_t began_ns;
-static _Thread_local uint32_t opcode; /* an index of `names` */
+static _Thread_local uint32_t opcode;    /* an index of `names` */
 
 /* Written by the thread that handles INIT, before others answer requests. A thread that notifies
  * the kernel may come earlier, so `offer` is read only if init_pending, which is set after it. */
@@ -109,7 +108,7 @@ static atomic_bool init_pending;
 static _Atomic uint64_t negotiated;
 static bool wants_uring, wants_passthrough;
 
-static _Atomic uint64_t counts[OPCODES]; /* by opcode; [0] counts those past the end */
+static _Atomic uint64_t counts[OPCODES]; /* by opcode; [0] counts those without a name */
 static struct pfs_latency latency;
 
 const struct pfs_wire_request *pfs_wire_request(void)
@@ -224,10 +223,9 @@ static void note(char *request, size_t len)
     struct fuse_in_header header;
 
     memcpy(&header, request, sizeof(header));
+    current.bytes = request;
+    current.len = len;
     len -= sizeof(header);
-    atomic_fetch_add_explicit(&counts[header.opcode < OPCODES ? header.opcode : 0], 1,
-                              memory_order_relaxed);
-    began_ns = pfs_mono_ns();
     current.unique = header.unique;
     opcode = header.opcode < OPCODES && names[header.opcode] ? header.opcode : 0;
     current.pid = header.pid;
@@ -265,11 +263,18 @@ static void note(char *request, size_t len)
     }
 }
 
+void pfs_wire_take_again(char *request, size_t len, size_t size, uint64_t began_ns)
+{
+    current.began_ns = began_ns;
+    find_scratch(request, len, size);
+    note(request, len);
+}
+
 void pfs_wire_take(char *request, size_t len, size_t size)
 {
     AFTER_REQUEST();
-    find_scratch(request, len, size);
-    note(request, len);
+    pfs_wire_take_again(request, len, size, pfs_mono_ns());
+    atomic_fetch_add_explicit(&counts[opcode], 1, memory_order_relaxed);
 }
 
 /* The kernel sends INIT only once, but the libfuse of each process needs it. The kernel ignores the
@@ -364,7 +369,7 @@ static size_t note_answer(const struct iovec *iov, int count)
     }
     if (((const struct fuse_out_header *)iov[0].iov_base)->unique) { /* no notification */
         (void)!PFS_FAILPOINT_FILE(names[opcode], "unanswered");
-        pfs_latency_add(&latency, timed_op(opcode), pfs_mono_ns() - began_ns);
+        pfs_latency_add(&latency, timed_op(opcode), pfs_mono_ns() - current.began_ns);
         BEFORE_ANSWER();
         taken = pfs_uring_answer(iov, count);
     }
@@ -439,17 +444,12 @@ int pfs_wire_shake_hands(struct fuse_session *se)
 
 void pfs_wire_counts(pfs_wire_count_cb *cb, void *ctx)
 {
-    uint64_t n, other = 0;
+    for (int i = 1; i <= OPCODES; i++) { /* "other" comes last */
+        const uint64_t n = atomic_load_explicit(&counts[i % OPCODES], memory_order_relaxed);
 
-    for (int i = 0; i < OPCODES; i++) {
-        n = atomic_load_explicit(&counts[i], memory_order_relaxed);
-        if (!names[i] || i == 0)
-            other += n;
-        else if (n)
-            cb(ctx, names[i], n);
+        if (n)
+            cb(ctx, names[i % OPCODES], n);
     }
-    if (other)
-        cb(ctx, names[0], other);
 }
 
 json_t *pfs_wire_latency(void)

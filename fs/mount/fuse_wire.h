@@ -18,6 +18,9 @@
 
 /* The missing fields of the request that this thread is answering. */
 struct pfs_wire_request {
+    const char *bytes; /* the whole request */
+    size_t len;
+    uint64_t began_ns;
     uint64_t unique;
     uint32_t pid, uid, gid;
     bool kill_priv;  /* WRITE, OPEN, CREATE, SETATTR: suid and sgid must be cleared */
@@ -61,6 +64,8 @@ int pfs_wire_receive(struct fuse_session *se, struct fuse_buf *buf);
 
 /* This thread is about to answer the request of `len` bytes at the start of a buffer of `size`. */
 void pfs_wire_take(char *request, size_t len, size_t size);
+/* The same for a request that has arrived earlier (parking.h). */
+void pfs_wire_take_again(char *request, size_t len, size_t size, uint64_t began_ns);
 
 /* Whether INIT has agreed on io_uring, and on passthrough. */
 bool pfs_wire_has_uring(void);

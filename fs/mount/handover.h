@@ -5,6 +5,7 @@
  *   ---------  -------------------------------------------------  ---------------
  *   head       what is mounted where; the kernel's INIT request   resume.c
  *   requests   the buffers into which requests are read           request_slot.c
+ *              and notes of the requests that are parked          parking.c
  *   handles    open files and directories                         handles.c
  *   views      which past state each number stands for            resume.c
  *   journals   the branches that this mount leads on safekeepers  resume.c
@@ -36,10 +37,18 @@
 #define PFS_HANDOVER_VIEWS   (PFS_VIEW_ID_MAX - PFS_VIEW_ID_MIN + 1)
 /* The largest WRITE, and behind it room for the rest of its pwrite (whole_write.h). */
 #define PFS_REQUEST_BYTES (2 * PFS_IO_MAX + 8192)
+#define PFS_SLOT_NOTES    255u
+
+struct pfs_parked_note {
+    _Atomic uint64_t unique; /* 0: neither this note nor a later one was ever used */
+    uint64_t nodeid;
+};
 
 struct pfs_request_slot {
     _Atomic uint64_t noted_unique; /* the request that `noted` is about */
     uint64_t noted;                /* see pfs_request_was_done() */
+    /* All slots together have one table of these. Older versions leave zeros here. */
+    struct pfs_parked_note parked[PFS_SLOT_NOTES];
     _Alignas(4096) char bytes[PFS_REQUEST_BYTES];
 };
 

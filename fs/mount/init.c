@@ -2,6 +2,7 @@
  * than libfuse are in init_patch.c. */
 #include "fs/mount/fuse_node.h"
 #include "fs/mount/ops.h"
+#include "fs/mount/parking.h"
 
 /* Requested if the kernel has them; the order is libfuse's. */
 #define WANTED                                                                                     \
@@ -21,10 +22,6 @@
      FUSE_CAP_POSIX_LOCKS | FUSE_CAP_FLOCK_LOCKS | FUSE_CAP_SPLICE_READ | FUSE_CAP_SPLICE_WRITE |  \
      FUSE_CAP_SPLICE_MOVE)
 
-/* How many requests of readahead and asynchronous direct I/O may be under way. The kernel's default
- * of 12 dates from single-threaded servers. */
-#define MAX_BACKGROUND 64
-
 static void negotiate(void *userdata, struct fuse_conn_info *conn)
 {
     const struct pfs_mount *m = userdata;
@@ -41,8 +38,8 @@ static void negotiate(void *userdata, struct fuse_conn_info *conn)
         conn->want &= ~(unsigned)FUSE_CAP_POSIX_ACL;
     conn->max_write = PFS_IO_MAX;
     conn->max_read = PFS_IO_MAX; /* must match the mount option max_read */
-    conn->max_background = MAX_BACKGROUND;
-    conn->congestion_threshold = MAX_BACKGROUND * 3 / 4;
+    conn->max_background = PFS_BACKGROUND_MAX;
+    conn->congestion_threshold = PFS_BACKGROUND_MAX * 3 / 4;
     conn->time_gran = 1;
 }
 

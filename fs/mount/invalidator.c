@@ -235,7 +235,7 @@ void pfs_invalidator_attach(int fuse_fd)
 
 bool pfs_invalidator_allow_uring(const char *device)
 {
-    connection.abort = pfs_connection_open_abort(device);
+    connection.abort = pfs_connection_open(device, "abort");
     return connection.abort >= 0;
 }
 

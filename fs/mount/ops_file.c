@@ -11,6 +11,7 @@
 #include "fs/mount/fuse_node.h"
 #include "fs/mount/fuse_wire.h"
 #include "fs/mount/ops.h"
+#include "fs/mount/parking.h"
 #include "fs/mount/redo_tokens.h"
 #include "fs/mount/request_slot.h"
 #include "fs/mount/whole_write.h"
@@ -338,6 +339,10 @@ void pfs_op_write(fuse_req_t req, fuse_ino_t nodeid, const char *data, size_t si
             err = write_whole(req, open, data + done, size - done, at + done, how);
     } else if (!err) {
         err = pfs_file_write(open->tree, open->handle, data, size, at, how);
+    }
+    if (err && pfs_request_is_parked()) {
+        fuse_reply_none(req);
+        return;
     }
     if (err || at != (uint64_t)off || open->content) {
         answer_and_forget(req, nodeid, (uint64_t)off, fi->writepage ? 0 : size, err ? done : size,

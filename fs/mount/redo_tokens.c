@@ -15,21 +15,26 @@
 #include "fs/api/status.h"
 #include "fs/mount/fuse_node.h"
 #include "fs/mount/fuse_wire.h"
+#include "fs/mount/handover.h"
+#include "fs/mount/parking.h"
 #include "fs/store/stats_json.h"
 #include "fs/tree/named_files.h"
 #include "pg/files/data_page.h"
 #include "pg/files/pgfiles.h"
 #include "pg/redo/lazy_recovery.h"
+#include "pg/redo/page_redo.h"
+#include "pg/redo/page_versions.h"
 #include "pg/redo/summary_cache.h"
 #include "pg/redo/summary_task.h"
 
-#define PATIENCE_S 60 /* for the worker, the kernel and a starting server */
+#define PATIENCE_S 60 /* for the kernel and a starting server */
 
 struct pfs_redo_token {
     struct pfs_mount *mount;
     uint32_t branch;
     struct pfs_lazy_recovery *recovery; /* NULL: it was lost with an earlier process */
     uint64_t fh;                        /* 0: its mark stays as it is; guarded by mu */
+    char *buffer;                       /* in which parked requests are repeated */
     atomic_bool was_claimed;
     struct pfs_redo_token *next; /* guarded by mu */
     unsigned n_users;            /* guarded by mu */
@@ -40,6 +45,7 @@ struct pfs_redo_token {
 static pthread_mutex_t mu = PTHREAD_MUTEX_INITIALIZER; /* before that of the handles */
 static pthread_cond_t unused = PTHREAD_COND_INITIALIZER;
 static struct pfs_redo_token *tokens; /* guarded by mu */
+static bool is_stopping;              /* guarded by mu */
 static atomic_uint n_tokens, n_lost;
 
 /* The caller holds mu. Branch 0 finds any token that has a recovery. */
@@ -57,7 +63,7 @@ static bool enlist(struct pfs_redo_token *t)
     bool is_first;
 
     pthread_mutex_lock(&mu);
-    is_first = !*place_of(t->branch);
+    is_first = !*place_of(t->branch) && !is_stopping;
     if (is_first) {
         *place_of(t->branch) = t;
         n_tokens++;
@@ -126,17 +132,26 @@ static int await_forgotten(void *token)
     return pfs_fail(PFS_EIO, "the kernel hasn't dropped its cached pages");
 }
 
+static void *park(void *token)
+{
+    (void)token;
+    return pfs_request_park();
+}
+
+static void repeat(void *token, void *request)
+{
+    pfs_request_repeat(request, ((struct pfs_redo_token *)token)->buffer);
+}
+
 static int connect_to(const struct pfs_redo_wish *wish, uid_t caller, int *out)
 {
-    const struct timeval limit = {.tv_sec = PATIENCE_S};
     struct ucred peer;
     int fd;
 
     if (wish->address_bytes > sizeof(wish->address) || wish->address.sun_path[0] != '\0')
         return PFS_EINVAL;
     fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    if (fd < 0 || setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof(limit)) != 0 ||
-        setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof(limit)) != 0 ||
+    if (fd < 0 || !pfs_redo_make_cancelable(fd) ||
         connect(fd, (const struct sockaddr *)&wish->address, wish->address_bytes) != 0 ||
         getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &(socklen_t){sizeof(peer)}) != 0 ||
         peer.uid != caller) {
@@ -147,7 +162,7 @@ static int connect_to(const struct pfs_redo_wish *wish, uid_t caller, int *out)
     return 0;
 }
 
-/* A recovery takes the mount's memory and threads, so not everybody may ask for one. If it fails,
+/* A recovery takes the mount's memory and a thread, so not everybody may ask for one. If it fails,
  * its whole branch does for a moment, so that is never the default one. */
 static int check_wish(fuse_req_t req, uint32_t branch, const struct pfs_redo_wish *wish)
 {
@@ -161,7 +176,7 @@ static int check_wish(fuse_req_t req, uint32_t branch, const struct pfs_redo_wis
         return PFS_EPERM;
     if (pfs_st_ino_branch(wish->data_st_ino) != branch || pfs_id_is_view(branch))
         return PFS_EINVAL;
-    if (is_default || caller->pid != wish->thread || m->node->opt->threads <= PFS_LAZY_WAITING_MAX)
+    if (is_default || caller->pid != wish->thread)
         return PFS_ENOTSUP;
     return 0;
 }
@@ -182,11 +197,13 @@ static int ask(fuse_req_t req, struct pfs_open_handle *open, uint64_t fh,
     t->mount = pfs_mount_of(req);
     t->branch = node.branch;
     t->fh = fh;
-    err = connect_to(wish, fuse_req_ctx(req)->uid, &fd);
+    t->buffer = malloc(PFS_REQUEST_BYTES);
+    err = t->buffer ? connect_to(wish, fuse_req_ctx(req)->uid, &fd) : PFS_ENOMEM;
     if (!err)
         err = pfs_lazy_recovery_create(t->mount->node->volume, node.tree,
                                        pfs_st_ino_inode(wish->data_st_ino), wish, fd, &t->recovery);
     if (err) {
+        free(t->buffer);
         free(t);
         return err;
     }
@@ -195,8 +212,8 @@ static int ask(fuse_req_t req, struct pfs_open_handle *open, uint64_t fh,
         pfs_redo_close(open);
         return PFS_EBUSY;
     }
-    return pfs_lazy_recovery_start(t->recovery,
-                                   &(struct pfs_lazy_host){forget, await_forgotten, leave, t});
+    return pfs_lazy_recovery_start(
+        t->recovery, &(struct pfs_lazy_host){forget, await_forgotten, park, repeat, leave, t});
 }
 
 static int claim(const struct pfs_open_handle *open, pid_t server)
@@ -284,7 +301,8 @@ void pfs_redo_close(struct pfs_open_handle *open)
 {
     struct pfs_redo_token *t = open->token;
 
-    if (open->tree && pfs_pgfiles_is_segment(open->handle))
+    /* A recovering copy has only WAL that is summarized already, and little that is new. */
+    if (open->tree && pfs_pgfiles_is_segment(open->handle) && !check_over(pfs_tree_id(open->tree)))
         pfs_summary_task_nudge(pfs_tree_id(open->tree));
     if (!t)
         return;
@@ -300,6 +318,7 @@ void pfs_redo_close(struct pfs_open_handle *open)
     n_lost += !t->recovery || pfs_lazy_recovery_progress(t->recovery).is_lost;
     if (t->recovery)
         pfs_lazy_recovery_destroy(t->recovery);
+    free(t->buffer);
     free(t);
     open->token = NULL;
 }
@@ -319,7 +338,7 @@ static bool is_short(struct pfs_tree *tree, uint64_t ino)
     return pfs_tree_getattr(tree, ino, &attr) == 0 && attr.size < PFS_REDO_PAGE;
 }
 
-int pfs_redo_before_access(struct pfs_tree *tree, uint64_t ino, uint64_t off, uint64_t len)
+static int settle(struct pfs_tree *tree, uint64_t ino, uint64_t off, uint64_t len, void *out)
 {
     struct pfs_redo_token *t = get(pfs_tree_id(tree));
     int err;
@@ -327,9 +346,14 @@ int pfs_redo_before_access(struct pfs_tree *tree, uint64_t ino, uint64_t off, ui
     if (!t)
         return 0;
     pfs_epoch_pause();
-    err = t->recovery ? pfs_lazy_recovery_settle(t->recovery, ino, off, len) : fail_as_lost();
+    err = t->recovery ? pfs_lazy_recovery_settle(t->recovery, ino, off, len, out) : fail_as_lost();
     pfs_epoch_resume();
     return put(t, err);
+}
+
+int pfs_redo_before_access(struct pfs_tree *tree, uint64_t ino, uint64_t off, uint64_t len)
+{
+    return settle(tree, ino, off, len, NULL);
 }
 
 int pfs_redo_before_open(struct pfs_tree *tree, uint64_t ino, int flags,
@@ -353,8 +377,8 @@ int pfs_redo_before_read(const struct pfs_open_handle *open, void *buf, size_t l
     int err;
 
     if (open->content != PFS_LAZY_SKELETON) {
-        err = pfs_redo_before_access(open->tree, ino, off, len);
-        return err && is_short(open->tree, ino) ? 0 : err;
+        err = settle(open->tree, ino, off, len, buf);
+        return err < 0 && !pfs_request_is_parked() && is_short(open->tree, ino) ? 0 : err;
     }
     if (!(t = get(pfs_tree_id(open->tree))))
         return fail_as_lost();
@@ -412,11 +436,28 @@ int pfs_redo_finish_all(void)
     return err ? pfs_context(err, "a copy's lazy recovery can't be finished") : 0;
 }
 
+void pfs_redo_stop(void)
+{
+    pthread_mutex_lock(&mu);
+    is_stopping = true;
+    for (struct pfs_redo_token *t = tokens; t; t = t->next)
+        if (t->recovery)
+            pfs_lazy_recovery_interrupt(t->recovery);
+    pthread_mutex_unlock(&mu);
+}
+
 void pfs_redo_status(const struct pfs_mount *m, json_t *status)
 {
     const struct pfs_catalog *c = pfs_volume_catalog(m->node->volume);
     const struct pfs_summary_stats summaries = pfs_summary_cache_stats();
-    const struct pfs_redo_stats stats = {summaries.disk_bytes, summaries.summarized_bytes, n_lost};
+    const struct pfs_page_versions_stats versions = pfs_page_versions_stats();
+    const struct pfs_redo_stats stats = {.cache_bytes = summaries.disk_bytes,
+                                         .summarized_bytes = summaries.summarized_bytes,
+                                         .lost = n_lost,
+                                         .waiting_requests = pfs_parking_count(),
+                                         .version_bytes = versions.bytes,
+                                         .versions_used = versions.used,
+                                         .replayed_records = pfs_page_redo_replayed()};
     json_t *all = json_array();
 
     pthread_mutex_lock(&mu);

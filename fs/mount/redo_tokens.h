@@ -22,7 +22,8 @@ void pfs_redo_resume(uint64_t nodeid, struct pfs_open_handle *open);
 /* A file is being closed. */
 void pfs_redo_close(struct pfs_open_handle *open);
 
-/* Call these before the request is carried out; they fail as those of lazy_recovery.h do.
+/* Call these before the request is carried out; they fail as those of lazy_recovery.h do. That
+ * includes parking it (parking.h), after which pfs_reply_result() sends no answer.
  * Opening sets open->content. Reading and writing return 1 if they have done all. */
 int pfs_redo_before_open(struct pfs_tree *tree, uint64_t ino, int flags,
                          struct pfs_open_handle *open) PFS_MUST_USE;
@@ -38,6 +39,8 @@ int pfs_redo_before_rename(struct pfs_tree *tree, uint64_t ino, const char *name
 
 /* Bring all recoveries to their end. Errors: those of pfs_lazy_recovery_finish(). */
 int pfs_redo_finish_all(void) PFS_MUST_USE;
+/* The mount is ending: lose all recoveries, which fails their parked requests, and begin no more. */
+void pfs_redo_stop(void);
 /* Add "redo" to a status, and "lazy_redo" if any is under way. */
 void pfs_redo_status(const struct pfs_mount *m, json_t *status);
 

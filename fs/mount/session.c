@@ -23,6 +23,8 @@
 #include "fs/mount/mount.h"
 #include "fs/mount/newest_state.h"
 #include "fs/mount/ops.h"
+#include "fs/mount/parking.h"
+#include "fs/mount/redo_tokens.h"
 #include "fs/mount/resume.h"
 #include "fs/mount/supervisor.h"
 #include "fs/node/mountpoint.h"
@@ -156,6 +158,7 @@ static int start_services(struct services *s)
 static void stop_services(struct services *s)
 {
     pfs_node_ending(s->m->node);
+    pfs_redo_stop();
     pfs_newest_state_end(s->m);
     pfs_control_stop(s->delegated);
     pfs_control_stop(s->control);
@@ -229,6 +232,7 @@ static int serve(struct pfs_mount *m, pfs_mount_ready_cb *ready, void *ctx)
     if (!err && !fuse_session_exited(m->se)) {
         pfs_fenced_servers_watch(fuse_session_fd(m->se), device);
         pfs_log_info("mount", "volume %s is mounted on %s", m->node->opt->volume, mountpoint);
+        pfs_parking_start(m, device);
         if (ready)
             ready(ctx);
         err = pfs_loop_run(m->se, m->node->opt->threads, m->node->opt->spin_us,
@@ -241,6 +245,8 @@ static int serve(struct pfs_mount *m, pfs_mount_ready_cb *ready, void *ctx)
     services.loop_ended = true;
     pfs_node_ending(m->node);
     pthread_join(services.stopper, NULL);
+    pfs_parking_await_empty();
+    pfs_parking_stop();
     pfs_invalidator_stop(); /* its descriptor would keep the connection */
     pfs_supervisor_ending();
     fuse_session_unmount(m->se);

@@ -42,15 +42,15 @@ static int open_in_own_fusectl(const char *name)
     return fd;
 }
 
-int pfs_connection_open_abort(const char *device)
+int pfs_connection_open(const char *device, const char *name)
 {
-    char path[sizeof(CONNECTIONS) + 32];
+    char path[sizeof(CONNECTIONS) + 64];
     unsigned minor;
     int fd;
 
     if (sscanf(device, "0:%u", &minor) != 1)
         return -1;
-    snprintf(path, sizeof(path), CONNECTIONS "/%u/abort", minor);
+    snprintf(path, sizeof(path), CONNECTIONS "/%u/%s", minor, name);
     fd = open(path, O_WRONLY | O_CLOEXEC);
     return fd >= 0 ? fd : open_in_own_fusectl(path + sizeof(CONNECTIONS));
 }
@@ -58,7 +58,7 @@ int pfs_connection_open_abort(const char *device)
 /* A connection that lives after the file was opened still had its number then. */
 void pfs_connection_abort(const char *device, int fuse_fd)
 {
-    const int fd = pfs_connection_open_abort(device);
+    const int fd = pfs_connection_open(device, "abort");
 
     if (!pfs_connection_has_ended(fuse_fd) && write(fd, "1", 1) != 1)
         pfs_log_warn("mount", "the connection of device %s can't be aborted", device);

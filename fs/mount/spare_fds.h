@@ -33,9 +33,9 @@ void pfs_spare_give(int listener, const struct pfs_spare_fds *spare);
 
 /* Whether a FUSE connection has been unmounted or aborted. */
 bool pfs_connection_has_ended(int fuse_fd);
-/* Open the file in fusectl that aborts the connection of this device ("0:52") when it is written.
- * It stays that of this connection, even when another one gets its number. -1: that has failed. */
-int pfs_connection_open_abort(const char *device);
+/* Open a file of this device's ("0:52") connection in fusectl, such as "abort", for writing. It
+ * stays that of this connection, even when another one gets its number. -1: that has failed. */
+int pfs_connection_open(const char *device, const char *name);
 /* Abort the connection. fuse_fd: the connection, or -1 if the device is known to be mounted. */
 void pfs_connection_abort(const char *device, int fuse_fd);
 

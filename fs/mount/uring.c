@@ -5,6 +5,7 @@
 #include <poll.h>
 #include <pthread.h>
 #include <sched.h>
+#include <semaphore.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -52,10 +53,13 @@ struct headers {
 };
 _Static_assert(sizeof(struct command) == 24 && sizeof(struct headers) == 288, "the kernel's ABI");
 
-struct entry {
+struct pfs_uring_entry {
     struct pfs_uring *u;
     uint16_t cpu;
     bool away; /* its thread, from that CPU */
+    bool is_parked;
+    sem_t unparked;
+    struct pfs_uring_entry *next_spare;
     struct headers headers;
     struct iovec iov[2];
     /* PFS_REQUEST_BYTES. The payload begins at the second page; libfuse gets the headers right
@@ -72,19 +76,22 @@ struct pfs_uring {
     char *buffers;
     pthread_mutex_t mu;
     pthread_cond_t gone;
-    unsigned threads; /* guarded by mu */
+    unsigned threads; /* guarded by mu, like the next two */
+    struct pfs_uring_entry *spares;
+    int idle_spares[CPU_SETSIZE]; /* of each queue: its spare entries, less its parked ones */
     size_t n_entries;
-    struct entry entries[];
+    struct pfs_uring_entry entries[];
 };
 
 /* What a thread is started with. */
 struct worker {
     struct pfs_uring *u;
-    struct entry *entry; /* with its first request; NULL: this is the starter */
+    struct pfs_uring_entry *entry; /* NULL: this is the starter */
+    bool is_spare;                 /* if not, the entry has its first request */
     struct io_uring ring;
 };
 
-static _Thread_local struct entry *self;
+static _Thread_local struct pfs_uring_entry *self;
 
 static void *work(void *arg);
 
@@ -117,7 +124,7 @@ static void count_threads(struct pfs_uring *u, int change)
     pthread_mutex_unlock(&u->mu);
 }
 
-static bool start_worker(struct pfs_uring *u, struct entry *e)
+static bool start_worker(struct pfs_uring *u, struct pfs_uring_entry *e, bool is_spare)
 {
     struct worker *w = malloc(sizeof(*w));
 
@@ -127,6 +134,7 @@ static bool start_worker(struct pfs_uring *u, struct entry *e)
     }
     w->u = u;
     w->entry = e;
+    w->is_spare = is_spare;
     count_threads(u, 1);
     if (pfs_thread_start(NULL, "fuse-uring", work, w) == 0)
         return true;
@@ -137,7 +145,7 @@ static bool start_worker(struct pfs_uring *u, struct entry *e)
 }
 
 /* Run on the queue's CPU, if this process may, or on any. */
-static void place(struct entry *e, bool away)
+static void place(struct pfs_uring_entry *e, bool away)
 {
     cpu_set_t cpus = e->u->allowed;
 
@@ -147,6 +155,93 @@ static void place(struct entry *e, bool away)
     }
     (void)sched_setaffinity(0, sizeof(cpus), &cpus);
     e->away = away;
+}
+
+/* --- entries ---------------------------------------------------------------------------------- */
+
+/* Most entries are never used. The pages of a file in memory only count once they are, even where
+ * overcommitting is off, as is usual for Postgres. */
+static char *map_buffers(size_t len)
+{
+    const int fd = memfd_create("fuse-uring", MFD_CLOEXEC);
+    void *at = MAP_FAILED;
+
+    if (fd < 0)
+        return NULL;
+    if (ftruncate(fd, (off_t)len) == 0)
+        at = mmap(NULL, len, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+    close(fd);
+    if (at == MAP_FAILED)
+        return NULL;
+    (void)madvise(at, len, MADV_DONTDUMP);
+    return at;
+}
+
+static void init_entry(struct pfs_uring_entry *e, struct pfs_uring *u, size_t cpu, char *bytes)
+{
+    *e = (struct pfs_uring_entry){
+        .u = u,
+        .cpu = (uint16_t)cpu,
+        .iov = {{&e->headers, sizeof(e->headers)}, {bytes + PAYLOAD_AT, PFS_IO_MAX}},
+        .bytes = bytes};
+    sem_init(&e->unparked, 0, 0);
+}
+
+/* The kernel never gives an entry back, so a spare one stays for the next parked request. */
+static void add_spare(struct pfs_uring *u, unsigned cpu)
+{
+    struct pfs_uring_entry *e = malloc(sizeof(*e));
+    char *bytes = e ? map_buffers(PFS_REQUEST_BYTES) : NULL;
+    bool is_started;
+
+    if (!bytes) {
+        free(e);
+        return;
+    }
+    init_entry(e, u, cpu, bytes);
+    is_started = start_worker(u, e, true);
+    pthread_mutex_lock(&u->mu);
+    e->next_spare = u->spares;
+    u->spares = e;
+    u->idle_spares[cpu] += is_started;
+    pthread_mutex_unlock(&u->mu);
+}
+
+static int count_idle_spares(const struct pfs_uring_entry *e, int change)
+{
+    int n;
+
+    pthread_mutex_lock(&e->u->mu);
+    n = e->u->idle_spares[e->cpu] += change;
+    pthread_mutex_unlock(&e->u->mu);
+    return n;
+}
+
+static void await_unparking(struct pfs_uring_entry *e)
+{
+    if (count_idle_spares(e, -1) < 0)
+        add_spare(e->u, e->cpu);
+    while (sem_wait(&e->unparked) != 0)
+        continue;
+    (void)count_idle_spares(e, 1);
+    e->is_parked = false;
+}
+
+struct pfs_uring_entry *pfs_uring_park(void)
+{
+    if (self)
+        self->is_parked = true;
+    return self;
+}
+
+void pfs_uring_unpark(struct pfs_uring_entry *e)
+{
+    sem_post(&e->unparked);
+}
+
+void pfs_uring_answer_for(struct pfs_uring_entry *e)
+{
+    self = e;
 }
 
 /* --- requests --------------------------------------------------------------------------------- */
@@ -175,7 +270,7 @@ static bool is_long_read(const struct headers *h)
     return h->in.opcode == FUSE_READ && read.size >= LONG_READ;
 }
 
-static void handle(struct entry *e)
+static void handle(struct pfs_uring_entry *e)
 {
     const struct headers *h = &e->headers;
     const size_t head_len = h->in.len - h->payload_len;
@@ -193,10 +288,12 @@ static void handle(struct entry *e)
     fuse_session_process_buf(e->u->se, &buf);
     pfs_epoch_end();
     self = NULL;
+    if (e->is_parked)
+        await_unparking(e);
 }
 
 /* Prepare a command, which completes when the entry has its next request. */
-static void offer(struct io_uring *ring, struct entry *e, uint32_t op)
+static void offer(struct io_uring *ring, struct pfs_uring_entry *e, uint32_t op)
 {
     const struct command command = {.commit_id = e->headers.commit_id, .queue = e->cpu};
     struct io_uring_sqe *sqe = io_uring_get_sqe(ring);
@@ -209,7 +306,7 @@ static void offer(struct io_uring *ring, struct entry *e, uint32_t op)
 }
 
 /* Send what is prepared, and wait for a request. Returns 0, or a negative errno. */
-static int await_request(struct io_uring *ring, struct entry **e)
+static int await_request(struct io_uring *ring, struct pfs_uring_entry **e)
 {
     struct io_uring_cqe *cqe;
     int result;
@@ -225,7 +322,7 @@ static int await_request(struct io_uring *ring, struct entry **e)
     return result;
 }
 
-static int serve_entry(struct io_uring *ring, struct entry *e)
+static int serve_entry(struct io_uring *ring, struct pfs_uring_entry *e)
 {
     int err;
 
@@ -243,7 +340,7 @@ static int serve_entry(struct io_uring *ring, struct entry *e)
  * none to be had, it answers that request itself. */
 static int start_entries(struct io_uring *ring, struct pfs_uring *u)
 {
-    struct entry *e;
+    struct pfs_uring_entry *e;
     int err;
 
     for (size_t i = 0; i < u->n_entries; i++) {
@@ -253,7 +350,7 @@ static int start_entries(struct io_uring *ring, struct pfs_uring *u)
                 return err;
     }
     while ((err = await_request(ring, &e)) == 0) {
-        if (start_worker(u, e))
+        if (start_worker(u, e, false))
             continue;
         handle(e);
         offer(ring, e, COMMIT_AND_FETCH);
@@ -270,6 +367,10 @@ static void *work(void *arg)
 
     io_uring_prep_poll_add(stop, u->stop_fd, POLLIN);
     io_uring_sqe_set_data(stop, NULL);
+    if (!err && w->is_spare) {
+        offer(&w->ring, w->entry, REGISTER);
+        err = await_request(&w->ring, &w->entry);
+    }
     if (!err)
         err = w->entry ? serve_entry(&w->ring, w->entry) : start_entries(&w->ring, u);
     if (err != -ECANCELED && err != -ENOTCONN && err != -ECONNABORTED)
@@ -281,24 +382,6 @@ static void *work(void *arg)
 }
 
 /* --- all queues ------------------------------------------------------------------------------- */
-
-/* Most entries are never used. The pages of a file in memory only count once they are, even where
- * overcommitting is off, as is usual for Postgres. */
-static char *map_buffers(size_t len)
-{
-    const int fd = memfd_create("fuse-uring", MFD_CLOEXEC);
-    void *at = MAP_FAILED;
-
-    if (fd < 0)
-        return NULL;
-    if (ftruncate(fd, (off_t)len) == 0)
-        at = mmap(NULL, len, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
-    close(fd);
-    if (at == MAP_FAILED)
-        return NULL;
-    (void)madvise(at, len, MADV_DONTDUMP);
-    return at;
-}
 
 int pfs_uring_start(struct fuse_session *se, int stop_fd, unsigned max_threads,
                     struct pfs_cpu_latency *latency, struct pfs_uring **out)
@@ -324,17 +407,9 @@ int pfs_uring_start(struct fuse_session *se, int stop_fd, unsigned max_threads,
         pthread_setattr_default_np(&attr);
         pthread_attr_destroy(&attr);
     }
-    for (size_t i = 0; u->buffers && i < n; i++) {
-        struct entry *e = &u->entries[i];
-        char *bytes = u->buffers + i * PFS_REQUEST_BYTES;
-
-        *e = (struct entry){
-            .u = u,
-            .cpu = (uint16_t)(i / max_threads),
-            .iov = {{&e->headers, sizeof(e->headers)}, {bytes + PAYLOAD_AT, PFS_IO_MAX}},
-            .bytes = bytes};
-    }
-    return u->buffers && start_worker(u, NULL)
+    for (size_t i = 0; u->buffers && i < n; i++)
+        init_entry(&u->entries[i], u, i / max_threads, u->buffers + i * PFS_REQUEST_BYTES);
+    return u->buffers && start_worker(u, NULL, false)
                ? 0
                : pfs_fail(PFS_ENOMEM, "no memory or threads for io_uring: mount with -o nouring");
 }
@@ -347,6 +422,10 @@ void pfs_uring_stop(struct pfs_uring *u)
     while (u->threads > 0)
         pthread_cond_wait(&u->gone, &u->mu);
     pthread_mutex_unlock(&u->mu);
+    for (struct pfs_uring_entry *e; (e = u->spares); free(e)) {
+        u->spares = e->next_spare;
+        munmap(e->bytes, PFS_REQUEST_BYTES);
+    }
     if (u->buffers)
         munmap(u->buffers, u->n_entries * PFS_REQUEST_BYTES);
     free(u);
@@ -364,6 +443,21 @@ size_t pfs_uring_answer(const struct iovec *iov, int count)
 {
     (void)iov, (void)count;
     return 0;
+}
+
+struct pfs_uring_entry *pfs_uring_park(void)
+{
+    return NULL;
+}
+
+void pfs_uring_unpark(struct pfs_uring_entry *e)
+{
+    assert(!e);
+}
+
+void pfs_uring_answer_for(struct pfs_uring_entry *e)
+{
+    assert(!e);
 }
 
 int pfs_uring_start(struct fuse_session *se, int stop_fd, unsigned max_threads,

@@ -24,6 +24,7 @@
 
 struct fuse_session;
 struct pfs_uring;
+struct pfs_uring_entry;
 
 /* False if pagefs was built without liburing 2.3 or later. */
 extern const bool pfs_uring_is_built;
@@ -39,5 +40,12 @@ void pfs_uring_stop(struct pfs_uring *u);
 
 /* If this thread's request came by a ring, take its answer and return its length. Otherwise 0. */
 size_t pfs_uring_answer(const struct iovec *iov, int count);
+
+/* Only its entry can carry a request's answer. So the entry of a parked request (parking.h) and its
+ * thread wait until it is unparked, and the queue gets a spare one. NULL: this thread has none. */
+struct pfs_uring_entry *pfs_uring_park(void);
+void pfs_uring_unpark(struct pfs_uring_entry *e);
+/* From now on this thread's answers go to a parked entry; NULL: no longer. */
+void pfs_uring_answer_for(struct pfs_uring_entry *e);
 
 #endif

@@ -222,6 +222,8 @@ static const struct row rows[] = {
     {"nouring", FLAG, AT(no_uring), .opposite = "uring"},
     {"noscratch", FLAG, AT(no_scratch), .opposite = "scratch"},
     {"scratch_size", SIZE, AT(scratch_bytes)},
+    {"noredo_ahead", FLAG, AT(no_redo_ahead), .opposite = "redo_ahead"},
+    {"redo_cache", SIZE, AT(redo_cache_bytes)},
     {"idle", DURATION, AT(idle_s), SECONDS(IDLE_MAX_S)},
     {"pool", OWN, .parse = parse_pool, .print = print_pool},
     {"pool_idle", DURATION, AT(pool_idle_s), SECONDS(IDLE_MAX_S), .quiet = true},

@@ -84,6 +84,8 @@ struct pfs_mount_options {
     bool no_uring;              /* use /dev/fuse even if the kernel offers io_uring (uring.h) */
     bool no_scratch;            /* journal temporary files like all others (fs/tree/scratch.h) */
     size_t scratch_bytes;       /* the most that they may take; 0: only the disk limits it */
+    bool no_redo_ahead;         /* never run Postgres in the background (pg/redo/redo_ahead.h) */
+    size_t redo_cache_bytes;    /* for pg/redo/page_versions.h; 0: default */
     unsigned idle_s;            /* close a branch or view after it was unused for so long */
     size_t memtable_bytes;      /* 0: the store's default; also for the next two */
     size_t block_cache_bytes;   /* decompressed layer blocks */

@@ -6,6 +6,8 @@
 
 #include "base/blocking.h"
 #include "base/bytes.h"
+#include "base/cancel.h"
+#include "base/clock.h"
 #include "base/thread.h"
 
 #define BATCHES 32  /* batches to keep */
@@ -265,12 +267,25 @@ static void go_on(struct pfs_read_ahead *ra, const struct pfs_page_query *q,
     }
 }
 
+/* Returns false if this thread is canceled first. The caller holds mu. */
+static bool await_batch(struct pfs_read_ahead *ra, const struct pfs_page_batch *b)
+{
+    pfs_blocking();
+    while (b->progress < ARRIVED && !pfs_canceled()) {
+        const struct timespec look = pfs_timespec_of_ns(pfs_wall_ns() + PFS_NS_PER_S);
+
+        (void)pthread_cond_timedwait(&ra->changed, &ra->mu, &look);
+    }
+    return b->progress >= ARRIVED;
+}
+
 /* Get a reference to a batch that has the page, or that the caller has to fetch for it (WANTED).
  * Waits for one that another thread is fetching. NULL: out of memory. The caller holds mu. */
 static struct pfs_page_batch *get(struct pfs_read_ahead *ra, const struct pfs_page_query *q,
                                   const struct pfs_key *key)
 {
     struct pfs_page_batch *b;
+    bool is_canceled;
 
     if (pfs_is_impatient() && (!(b = find(ra, q, key)) || b->progress != ARRIVED))
         return create(ra, q, key, 1);
@@ -278,10 +293,10 @@ static struct pfs_page_batch *get(struct pfs_read_ahead *ra, const struct pfs_pa
         atomic_fetch_add(&b->refs, 1);
         if (b->progress == ARRIVED || (b->progress == WANTED && b->query.lsn == q->lsn))
             return b;
-        pfs_blocking();
-        while (b->progress < ARRIVED)
-            pthread_cond_wait(&ra->changed, &ra->mu);
+        is_canceled = !await_batch(ra, b);
         pfs_page_batch_put(b); /* perhaps it has failed, or has only a newer version */
+        if (is_canceled)       /* as the caller's own fetch will be */
+            return create(ra, q, key, 1);
     }
     b = create(ra, q, key, wanted(ra, q->branch, key));
     if (b && b->n > 1) {

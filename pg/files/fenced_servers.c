@@ -52,6 +52,16 @@ static bool works_in(int process, uint32_t branch)
            (branch == 0 || pfs_st_ino_branch(st.stx_ino) == branch) && poll(&ended, 1, 0) == 0;
 }
 
+bool pfs_postgres_works_in(int process, uint32_t branch)
+{
+    bool does;
+
+    pthread_mutex_lock(&mu);
+    does = connection >= 0 && is_postgres(process) && works_in(process, branch);
+    pthread_mutex_unlock(&mu);
+    return does;
+}
+
 /* The signal goes by the descriptor, so it can't hit another process that got the same number. */
 static bool stop_process(int proc, const char *pid, uint32_t branch)
 {

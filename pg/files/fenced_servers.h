@@ -10,6 +10,7 @@
 #ifndef PFS_PG_FILES_FENCED_SERVERS_H
 #define PFS_PG_FILES_FENCED_SERVERS_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 /* The mount is ready. fuse_fd: its connection, borrowed until this is called with -1; device: as
@@ -21,5 +22,9 @@ void pfs_fenced_servers_stop(uint32_t branch);
 /* For other processes: stop all servers on a mount that has died, but is still mounted. Returns how
  * many processes there were. */
 unsigned pfs_fenced_servers_stop_dead(const char *device);
+
+/* Whether a process, given by its directory in /proc, is a Postgres that works in a branch of the
+ * watched mount. */
+bool pfs_postgres_works_in(int process, uint32_t branch);
 
 #endif

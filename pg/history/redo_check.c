@@ -12,6 +12,7 @@
 #include "base/notice.h"
 #include "pg/cluster/owner.h"
 #include "pg/files/data_page.h"
+#include "pg/history/redo_hints.h"
 #include "pg/history/side.h"
 #include "pg/policy/lazy_start.h"
 
@@ -19,11 +20,13 @@ enum { LAZY, PLAIN, WAYS };
 
 /* Of pg_control: the last checkpoint's timeline and counters. Its place depends on whether the
  * background writer has logged anything. */
-#define CONTROL_FROM 48
-#define CONTROL_TO   100
+#define CONTROL_FROM       48
+#define CONTROL_TO(layout) ((layout) < 1900 ? 100u : 112u)
 
 struct redo_pair {
     const char *data[WAYS];
+    const char *crashed; /* the cluster before either recovery */
+    struct pfs_hint_check *hints;
     struct pfs_redo_comparison *result;
 };
 
@@ -35,15 +38,44 @@ static void differ(const struct redo_pair *p, const char *name, const char *how)
         p->result->first = pfs_path("%s %s", name, how);
 }
 
+/* With checksums, lazy redo keeps a stored page that has all its records, while Postgres builds it
+ * anew from an image. Those two differ in what the WAL doesn't have, such as command numbers. */
+static bool has_kept_stored(const struct redo_pair *p, const char *name, uint64_t block,
+                            unsigned char pages[WAYS][PFS_REDO_PAGE])
+{
+    unsigned char stored[PFS_REDO_PAGE];
+    bool is_read;
+    int fd;
+
+    if (!p->hints->has_checksums || pfs_pg_open_as_owner(p->crashed, name, O_RDONLY, &fd))
+        return false;
+    is_read = pread(fd, stored, sizeof(stored), (off_t)(block * PFS_REDO_PAGE)) == sizeof(stored);
+    close(fd);
+    return is_read && pfs_data_page_lsn(stored) == pfs_data_page_lsn(pages[PLAIN]) &&
+           pfs_hint_check_page(p->hints, name, block, pages[LAZY], stored);
+}
+
+static bool may_differ(const struct redo_pair *p, const char *name, uint64_t block,
+                       unsigned char pages[WAYS][PFS_REDO_PAGE])
+{
+    const char *file = strrchr(name, '/') + 1;
+    const bool is_main_fork = strncmp(name, "pg_", 3) != 0 && !file[strspn(file, "0123456789.")];
+
+    return is_main_fork && (pfs_hint_check_page(p->hints, name, block, pages[LAZY], pages[PLAIN]) ||
+                            has_kept_stored(p, name, block, pages));
+}
+
 static void compare_page(const struct redo_pair *p, const char *name, uint64_t block,
                          unsigned char pages[WAYS][PFS_REDO_PAGE], size_t len)
 {
     const bool is_control = strcmp(name, "global/pg_control") == 0;
-    const size_t end = is_control ? CONTROL_TO : len;
+    const size_t end = is_control ? CONTROL_TO(pfs_pg_control_layout(pages[PLAIN])) : len;
     size_t at = is_control ? CONTROL_FROM : 0;
 
     p->result->pages++;
     if (memcmp(pages[LAZY] + at, pages[PLAIN] + at, end - at) == 0)
+        return;
+    if (len == PFS_REDO_PAGE && may_differ(p, name, block, pages))
         return;
     while (pages[LAZY][at] == pages[PLAIN][at])
         at++;
@@ -132,7 +164,7 @@ static int compare_dir(const struct redo_pair *p, unsigned way, const char *name
     return err;
 }
 
-static int compare_clusters(const struct redo_pair *p)
+static int compare_parts(const struct redo_pair *p)
 {
     static const char *const parts[] = {"base",         "global",       "pg_xact",
                                         "pg_multixact", "pg_commit_ts", "pg_twophase"};
@@ -142,6 +174,19 @@ static int compare_clusters(const struct redo_pair *p)
         for (size_t i = 0; i < sizeof(parts) / sizeof(*parts) && !err; i++)
             err = compare_entry(p, way, parts[i]);
     return err;
+}
+
+static int compare_clusters(const struct pfs_pg_side *base, const struct pfs_pg_side *sides,
+                            struct pfs_redo_comparison *out)
+{
+    const char *below_root = sides[PLAIN].cluster.data + strlen(sides[PLAIN].branch.root);
+    const struct pfs_path crashed = pfs_path("%s%s", base->branch.root, below_root);
+    struct pfs_hint_check hints;
+    const struct redo_pair pair = {
+        {sides[LAZY].cluster.data, sides[PLAIN].cluster.data}, crashed.s, &hints, out};
+    const int err = pfs_hint_check_init(&hints, sides[PLAIN].cluster.data);
+
+    return err ? err : compare_parts(&pair);
 }
 
 /* --- recovering ------------------------------------------------------------------------------- */
@@ -185,18 +230,18 @@ static int recover(struct pfs_pg_side *side, unsigned way, const struct pfs_pg_o
 }
 
 /* The point may be a branch that moves on, so both sides begin at a branch of it. */
-static int check_branch(const struct pfs_temp_branch *base, const struct pfs_pg_options *o,
+static int check_branch(const struct pfs_pg_side *base, const struct pfs_pg_options *o,
                         struct pfs_redo_comparison *out)
 {
+    const char *name = base->branch.branch;
     struct pfs_pg_side sides[WAYS];
-    const struct redo_pair pair = {{sides[LAZY].cluster.data, sides[PLAIN].cluster.data}, out};
-    int err = pfs_pg_sides_branch(base->volume, PFS_ARGS(base->branch, base->branch), WAYS, sides);
+    int err = pfs_pg_sides_branch(base->branch.volume, PFS_ARGS(name, name), WAYS, sides);
 
     *out = (struct pfs_redo_comparison){0};
     for (unsigned way = 0; way < WAYS && !err; way++)
         err = recover(&sides[way], way, o);
     if (!err)
-        err = compare_clusters(&pair);
+        err = compare_clusters(base, sides, out);
     return pfs_pg_sides_end(sides, WAYS, err);
 }
 
@@ -206,7 +251,7 @@ int pfs_redo_check(const char *volume, const char *point, const struct pfs_pg_op
     struct pfs_pg_side base;
     const int err = pfs_pg_sides_branch(volume, &point, 1, &base);
 
-    return pfs_pg_sides_end(&base, 1, err ? err : check_branch(&base.branch, o, out));
+    return pfs_pg_sides_end(&base, 1, err ? err : check_branch(&base, o, out));
 }
 
 /* --- a branch's past -------------------------------------------------------------------------- */

@@ -1,5 +1,6 @@
 /* The oracle of lazy redo: recovers one state both lazily and by Postgres alone, and compares every
  * byte of the relations and of the transactions' state. Free space maps are only hints, and differ.
+ * A row may have more hint bits, each of which is checked (redo_hints.h).
  * Threads: as in side.h. */
 #ifndef PFS_PG_HISTORY_REDO_CHECK_H
 #define PFS_PG_HISTORY_REDO_CHECK_H

@@ -19,6 +19,7 @@
 #include "pg/redo/redo_worker.h"
 
 #define WAL_MIN_BYTES (16 << 20) /* less is replayed about as fast as a redo process starts */
+#define DRAIN_AFTER_S 10         /* the first queries have the worker to themselves */
 #define LOOK_MS       50
 #define RELEASE_MS    60000
 
@@ -114,7 +115,7 @@ static int await_offer(struct pfs_pg_lazy_start *l, uint64_t secret)
 
 int pfs_pg_lazy_ask(struct pfs_pg_lazy_start *l, struct pfs_pg_cluster *c)
 {
-    struct pfs_redo_wish wish = {.drains = l->is_kept};
+    struct pfs_redo_wish wish = {.drain_after_s = l->is_kept ? DRAIN_AFTER_S : 0};
     enum lazy_mode mode;
     int err = find_mode(l->given, &mode);
 

@@ -134,6 +134,8 @@ static int write_control(struct pfs_lazy_recovery *z, const void *bytes, size_t 
     bool is_held = false;
     int err = 0;
 
+    if (z->state == PFS_LAZY_RUNNING)
+        return (err = pfs_lazy_redo_all(z)) ? err : pfs_lazy_end(z, true, false);
     pfs_mutex_lock(&z->turn);
     if (z->state == PFS_LAZY_REPLAYING)
         err = is_of_server(z, caller, &is_held);
@@ -142,20 +144,21 @@ static int write_control(struct pfs_lazy_recovery *z, const void *bytes, size_t 
     pthread_mutex_unlock(&z->turn);
     if (err)
         return err;
-    return is_held ? 1 : pfs_lazy_drain(z, false);
+    return is_held ? 1 : pfs_lazy_end(z, false, false);
 }
 
 /* --- pages ------------------------------------------------------------------------------------ */
 
-int pfs_lazy_recovery_settle(struct pfs_lazy_recovery *z, uint64_t ino, uint64_t off, uint64_t len)
+int pfs_lazy_recovery_settle(struct pfs_lazy_recovery *z, uint64_t ino, uint64_t off, uint64_t len,
+                             void *out)
 {
     const struct pfs_lazy_file *f =
         pfs_lazy_is_active(z->state) ? pfs_lazy_files_find(&z->files, ino) : NULL;
 
     if (!f)
         return pfs_lazy_check(z);
-    return pfs_lazy_redo(z, f, off / PFS_REDO_PAGE,
-                         (off + len + PFS_REDO_PAGE - 1) / PFS_REDO_PAGE);
+    return pfs_lazy_redo(z, f, off / PFS_REDO_PAGE, (off + len + PFS_REDO_PAGE - 1) / PFS_REDO_PAGE,
+                         (off | len) % PFS_REDO_PAGE ? NULL : out);
 }
 
 int pfs_lazy_recovery_write(struct pfs_lazy_recovery *z, uint64_t ino, const void *bytes,
@@ -167,5 +170,5 @@ int pfs_lazy_recovery_write(struct pfs_lazy_recovery *z, uint64_t ino, const voi
         return check_wal_stays(z, segment + off, bytes, len);
     if (ino == z->cluster.control_file.ino)
         return write_control(z, bytes, off == 0 ? len : 0, caller);
-    return pfs_lazy_recovery_settle(z, ino, off, len);
+    return pfs_lazy_recovery_settle(z, ino, off, len, NULL);
 }

@@ -1,4 +1,4 @@
-/* The state of a lazy recovery. Private to lazy_recovery.c and lazy_access.c. */
+/* The state of a lazy recovery. Private to lazy_recovery.c, lazy_pages.c and lazy_access.c. */
 #ifndef PFS_PG_REDO_LAZY_IMPL_H
 #define PFS_PG_REDO_LAZY_IMPL_H
 
@@ -23,7 +23,7 @@ struct pfs_lazy_recovery {
     int fd;
     pthread_t thread;
     bool has_thread;
-    atomic_bool is_abandoned;
+    atomic_bool is_abandoned, is_interrupted;
     struct pfs_crashed_cluster cluster;
 
     /* These belong to the thread while it is INDEXING. */
@@ -35,12 +35,18 @@ struct pfs_lazy_recovery {
     /* Whose turn it is to use the worker, to store a pending page or pg_control, or to change the
      * state. Pages that aren't pending are accessed without it. */
     pthread_mutex_t turn;
-    atomic_uint n_waiting; /* requests, which go before the drain */
-    atomic_uint n_turns;   /* that they have had */
     _Atomic enum pfs_lazy_state state;
     struct pfs_page_redo *redo;       /* guarded by turn */
     struct pfs_control_image written; /* what the server believes to be stored; guarded by turn */
     int server_pidfd;                 /* guarded by turn */
+    struct pfs_row_hints *hints;      /* guarded by turn */
+    size_t drained_files;             /* guarded by turn, like the next */
+    uint32_t drained_blocks;          /* of the file after those */
+
+    pthread_mutex_t mu;
+    void **parked; /* requests, oldest first; guarded by mu, like their number */
+    size_t n_parked;
+    int wake_fd; /* readable when one has been added */
 
     _Atomic pid_t server;
     _Atomic pid_t reader; /* of the skeleton; 0: none yet; -1: it has been read to its end */
@@ -56,12 +62,23 @@ static inline bool pfs_lazy_is_active(enum pfs_lazy_state state)
 
 /* Errors: PFS_EIO it is lost. */
 int pfs_lazy_check(const struct pfs_lazy_recovery *z) PFS_MUST_USE;
-/* Redo the pending pages among these blocks of a file. */
+/* End it, with this thread's error message as the reason. The caller has the turn. */
+void pfs_lazy_give_up(struct pfs_lazy_recovery *z);
+
+/* Redo the pending pages among these blocks of a file, or park the request. If all were pending,
+ * and `out` isn't NULL, that gets them, and the result is 1. */
 int pfs_lazy_redo(struct pfs_lazy_recovery *z, const struct pfs_lazy_file *f, uint64_t from,
-                  uint64_t to) PFS_MUST_USE;
-/* End the recovery; if the server runs, after redoing all pages. Errors: PFS_EBUSY it is still
- * starting, and may be alive; those of redo. */
-int pfs_lazy_drain(struct pfs_lazy_recovery *z, bool server_may_live) PFS_MUST_USE;
+                  uint64_t to, unsigned char *out) PFS_MUST_USE;
+/* Redo all pages, or park the request. */
+int pfs_lazy_redo_all(struct pfs_lazy_recovery *z) PFS_MUST_USE;
+/* Redo the next group that has pending pages, in any thread. Returns 1 if there is none. */
+int pfs_lazy_drain_step(struct pfs_lazy_recovery *z) PFS_MUST_USE;
+/* In the recovery's thread: repeat the oldest parked request. Returns false if there is none. */
+bool pfs_lazy_serve_next(struct pfs_lazy_recovery *z);
+
+/* End the recovery. is_drained: the server ran, and then all pages were redone.
+ * Errors: PFS_EBUSY the server is still starting, and may be alive; those of writing. */
+int pfs_lazy_end(struct pfs_lazy_recovery *z, bool is_drained, bool server_may_live) PFS_MUST_USE;
 /* Replace the stored control file. The caller has the turn. */
 int pfs_lazy_store_control(struct pfs_lazy_recovery *z,
                            const struct pfs_control_image *image) PFS_MUST_USE;

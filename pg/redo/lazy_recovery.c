@@ -3,6 +3,7 @@
 #include <poll.h>
 #include <signal.h>
 #include <stdlib.h>
+#include <sys/eventfd.h>
 #include <sys/socket.h>
 #include <sys/syscall.h>
 #include <unistd.h>
@@ -14,15 +15,16 @@
 #include "base/clock.h"
 #include "base/failpoint.h"
 #include "base/log.h"
+#include "base/priority.h"
 #include "base/thread.h"
 #include "pg/redo/lazy_impl.h"
 #include "pg/redo/record_kinds.h"
 #include "pg/redo/summary_task.h"
 
-#define STALL_NS      (3 * PFS_NS_PER_S)
-#define LOOK_MS       250
-#define LOOKS_AT_REST 4  /* before the drain: the first queries have the worker to themselves */
-#define YIELDS_MAX    20 /* milliseconds for which the drain lets requests go first */
+#define PAGE_COST_BYTES (64 << 10) /* of WAL, which Postgres replays in the time of one page */
+#define START_NS        (60 * PFS_NS_PER_S) /* for the worker; then recovery is plain */
+#define LOOK_MS         250
+#define REST_FACTOR     9 /* of the drain, while the CPUs are busy */
 
 /* --- endings ---------------------------------------------------------------------------------- */
 
@@ -37,8 +39,7 @@ static void end_as(struct pfs_lazy_recovery *z, enum pfs_lazy_state state)
     (void)shutdown(z->fd, SHUT_RDWR);
 }
 
-/* The reason is this thread's error message. The caller has the turn. */
-static void give_up(struct pfs_lazy_recovery *z)
+void pfs_lazy_give_up(struct pfs_lazy_recovery *z)
 {
     const bool is_needed = z->state >= PFS_LAZY_REPLAYING && !z->is_abandoned;
 
@@ -57,7 +58,7 @@ static void give_up(struct pfs_lazy_recovery *z)
 static void give_up_in_turn(struct pfs_lazy_recovery *z)
 {
     pthread_mutex_lock(&z->turn);
-    give_up(z);
+    pfs_lazy_give_up(z);
     pthread_mutex_unlock(&z->turn);
 }
 
@@ -66,95 +67,21 @@ int pfs_lazy_check(const struct pfs_lazy_recovery *z)
     return z->state == PFS_LAZY_LOST ? pfs_fail(PFS_EIO, "a lazy recovery has failed") : 0;
 }
 
-/* --- pages ------------------------------------------------------------------------------------ */
-
 int pfs_lazy_store_control(struct pfs_lazy_recovery *z, const struct pfs_control_image *image)
 {
     return pfs_file_write(z->cluster.tree, z->cluster.control_file.handle, image, sizeof(*image), 0,
                           0);
 }
 
-/* Waiting requests hold the mount's threads. If a worker stalls while they hold most of them, its
- * copy is given up for the sake of the other branches. */
-static void await_turn(struct pfs_lazy_recovery *z)
-{
-    static atomic_uint all_waiting;
-
-    pfs_blocking();
-    all_waiting++;
-    z->n_waiting++;
-    for (;;) {
-        const struct timespec until = pfs_timespec_of_ns(pfs_wall_ns() + STALL_NS);
-        const unsigned turns = z->n_turns;
-
-        if (pthread_mutex_timedlock(&z->turn, &until) == 0)
-            break;
-        if (z->n_turns == turns && all_waiting >= PFS_LAZY_WAITING_MAX)
-            (void)shutdown(z->fd, SHUT_RDWR);
-    }
-    z->n_turns++;
-    z->n_waiting--;
-    all_waiting--;
-}
-
-/* A lack of space may pass. After any other error the page can never be had. */
-static int redo_group(struct pfs_lazy_recovery *z, const struct pfs_lazy_file *f, uint64_t from,
-                      uint64_t to)
-{
-    int err = 0;
-
-    await_turn(z);
-    if (pfs_lazy_is_active(z->state)) {
-        z->has_redone = true;
-        err = pfs_page_redo_run(z->redo, f, from, to);
-    }
-    if (err && err != PFS_ENOSPC && err != PFS_EDQUOT) {
-        give_up(z);
-        err = 0;
-    }
-    pthread_mutex_unlock(&z->turn);
-    return err ? err : pfs_lazy_check(z);
-}
-
-int pfs_lazy_redo(struct pfs_lazy_recovery *z, const struct pfs_lazy_file *f, uint64_t from,
-                  uint64_t to)
-{
-    int err = 0;
-
-    for (; from < pfs_min64(to, f->blocks) && !err; from = pfs_round_up(from + 1, PFS_GROUP_BLOCKS))
-        if (pfs_lazy_file_pending(f, from, to))
-            err = redo_group(z, f, from, to);
-    return err;
-}
-
-static int drain_file(struct pfs_lazy_recovery *z, const struct pfs_lazy_file *f)
-{
-    int err = 0;
-
-    for (uint32_t at = 0; at < f->blocks && !err; at += PFS_GROUP_BLOCKS) {
-        if (!pfs_lazy_file_pending(f, at, f->blocks))
-            continue;
-        for (unsigned i = 0; i < YIELDS_MAX && z->n_waiting; i++)
-            (void)poll(NULL, 0, 1);
-        err = redo_group(z, f, at, f->blocks);
-    }
-    return err;
-}
-
 /* The journal has one order, so no state has the new checkpoint without all pages. */
-int pfs_lazy_drain(struct pfs_lazy_recovery *z, bool server_may_live)
+int pfs_lazy_end(struct pfs_lazy_recovery *z, bool is_drained, bool server_may_live)
 {
-    const bool is_running = z->state == PFS_LAZY_RUNNING;
-    int err = 0;
+    int err = is_drained ? PFS_FAILPOINT("redo-drained") : 0;
 
-    for (size_t i = 0; is_running && i < z->files.n && !err; i++)
-        err = drain_file(z, &z->files.all[i]);
     if (err)
         return err;
-    if (is_running && (err = PFS_FAILPOINT("redo-drained")))
-        return err;
     pfs_mutex_lock(&z->turn);
-    if (z->state == PFS_LAZY_RUNNING && is_running) {
+    if (z->state == PFS_LAZY_RUNNING && is_drained) {
         err = pfs_lazy_store_control(z, &z->written);
     } else if (z->state == PFS_LAZY_RUNNING ||
                (z->state == PFS_LAZY_REPLAYING && server_may_live)) {
@@ -162,7 +89,7 @@ int pfs_lazy_drain(struct pfs_lazy_recovery *z, bool server_may_live)
     } else if (z->state == PFS_LAZY_REPLAYING && z->reader != 0) {
         /* Its orphans may go on, and believe that the skeleton was all there is to replay. */
         err = pfs_fail(PFS_EIO, "it died during its recovery");
-        give_up(z);
+        pfs_lazy_give_up(z);
     }
     if (!err && z->state < PFS_LAZY_OVER)
         end_as(z, PFS_LAZY_OVER);
@@ -172,7 +99,12 @@ int pfs_lazy_drain(struct pfs_lazy_recovery *z, bool server_may_live)
 
 int pfs_lazy_recovery_finish(struct pfs_lazy_recovery *z)
 {
-    return pfs_lazy_drain(z, true);
+    const bool is_running = z->state == PFS_LAZY_RUNNING;
+    int result = 0;
+
+    while (is_running && result == 0)
+        result = pfs_lazy_drain_step(z);
+    return result < 0 ? result : pfs_lazy_end(z, is_running, true);
 }
 
 struct pfs_lazy_progress pfs_lazy_recovery_progress(struct pfs_lazy_recovery *z)
@@ -191,14 +123,14 @@ bool pfs_lazy_recovery_has_redone(const struct pfs_lazy_recovery *z)
 
 /* --- the offer -------------------------------------------------------------------------------- */
 
-static int check_worthwhile(struct pfs_lazy_recovery *z)
+/* To start a redo process takes longer than to recover a few pages. */
+static int check_worthwhile(const struct pfs_lazy_recovery *z)
 {
-    pfs_lsn end;
-    const int err = pfs_crashed_wal_end(&z->cluster, &end);
+    const uint64_t wal_bytes = z->index.last.end - z->cluster.control.redo;
 
-    if (!err && end - z->cluster.control.redo < z->wish.wal_min_bytes)
+    if (wal_bytes + z->pages * PAGE_COST_BYTES < z->wish.wal_min_bytes)
         return pfs_fail(PFS_ENOTSUP, "there is little WAL to replay");
-    return err;
+    return 0;
 }
 
 /* The server reads the checkpoint first, with the first page of its segment. That must not look
@@ -218,19 +150,17 @@ static int check_ends(const struct pfs_lazy_recovery *z)
 
 static int prepare(struct pfs_lazy_recovery *z)
 {
-    int err = check_worthwhile(z);
+    int err = pfs_redo_index_build(&z->cluster, &z->index);
 
-    if (!err)
-        err = pfs_redo_index_build(&z->cluster, &z->index);
-    if (!err)
-        err = pfs_lazy_files_open(&z->index, &z->files);
-    if (!err)
-        err = pfs_skeleton_build(&z->index, &z->skeleton);
-    if (err || (err = check_ends(z)))
+    if (err || (err = pfs_lazy_files_open(&z->index, &z->files)))
         return err;
     z->pages = pfs_lazy_files_count(&z->files);
-    z->redo = pfs_page_redo_create(&z->index, z->fd);
-    return z->redo ? PFS_FAILPOINT("redo-indexed") : pfs_fail(PFS_ENOMEM, "out of memory");
+    err = check_worthwhile(z);
+    if (!err)
+        err = pfs_skeleton_build(&z->index, &z->skeleton);
+    if (!err)
+        err = check_ends(z);
+    return err ? err : PFS_FAILPOINT("redo-indexed");
 }
 
 static void offer(struct pfs_lazy_recovery *z)
@@ -259,19 +189,20 @@ static void offer(struct pfs_lazy_recovery *z)
 /* The worker answers once its redo process has replayed a first record. */
 static int introduce(struct pfs_lazy_recovery *z, pid_t server)
 {
-    struct pfs_buf answer;
+    uint64_t program;
     int err;
 
     z->server = server;
     z->server_pidfd = (int)syscall(SYS_pidfd_open, server, 0);
     if (z->server_pidfd < 0)
         return pfs_fail_errno(errno, "watching process %d", (int)server);
-    pfs_buf_init(&answer, PFS_REDO_MESSAGE_MAX);
-    err = pfs_redo_send(z->fd, PFS_REDO_SERVER, &server, sizeof(server));
-    if (!err)
-        err = pfs_redo_receive(z->fd, &answer);
-    pfs_buf_release(&answer);
-    return err < 0 ? err : 0;
+    pfs_cancel_at(pfs_mono_ns() + START_NS);
+    err = pfs_redo_introduce(z->fd, server, &program);
+    pfs_cancel_at(0);
+    if (err)
+        return pfs_context(err, "waiting for the redo worker");
+    z->redo = pfs_page_redo_create(&z->index, z->fd, program);
+    return z->redo ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
 }
 
 /* Like Postgres, note that a standby's pages are ahead of its checkpoint before they are. */
@@ -312,7 +243,7 @@ int pfs_lazy_recovery_claim(struct pfs_lazy_recovery *z, pid_t server)
 
     pthread_mutex_lock(&z->turn);
     if (z->state == PFS_LAZY_OFFERED && (err = introduce(z, server)))
-        give_up(z);
+        pfs_lazy_give_up(z);
     if (!err) {
         z->state = PFS_LAZY_REPLAYING;
         has_begun = true;
@@ -332,19 +263,46 @@ int pfs_lazy_recovery_claim(struct pfs_lazy_recovery *z, pid_t server)
 
 /* --- the thread ------------------------------------------------------------------------------- */
 
-/* Watch the worker, and drain once the server has run for a moment. */
-static void watch(struct pfs_lazy_recovery *z)
+/* Take one step, and return when the next one is due. */
+static uint64_t drain_in_background(struct pfs_lazy_recovery *z)
 {
-    struct pollfd worker = {.fd = z->fd, .events = POLLRDHUP};
-    unsigned looks = 0;
+    const uint64_t began_ns = pfs_mono_ns();
+    int result = PFS_FAILPOINT("redo-drain");
 
-    while (poll(&worker, 1, LOOK_MS) <= 0) {
-        const bool may_drain = z->wish.drains && z->state == PFS_LAZY_RUNNING;
+    if (!result)
+        result = pfs_lazy_drain_step(z);
+    if (result > 0)
+        result = pfs_lazy_end(z, true, true);
+    if (result < 0)
+        return began_ns + PFS_NS_PER_S;
+    return pfs_priority_is_pressed() ? began_ns + (1 + REST_FACTOR) * (pfs_mono_ns() - began_ns)
+                                     : 0;
+}
 
-        if (may_drain && ++looks % LOOKS_AT_REST == 0 && !PFS_FAILPOINT("redo-drain"))
-            (void)!pfs_lazy_drain(z, true);
+/* Serve the parked requests, and drain when there are none, until the connection ends. */
+static void work(struct pfs_lazy_recovery *z)
+{
+    struct pollfd fds[] = {{.fd = z->fd, .events = POLLRDHUP},
+                           {.fd = z->wake_fd, .events = POLLIN}};
+    uint64_t drain_ns = UINT64_MAX;
+
+    while (!fds[0].revents) {
+        const bool drains = z->wish.drain_after_s && z->state == PFS_LAZY_RUNNING;
+        const uint64_t now_ns = pfs_mono_ns();
+        uint64_t wait_ms = 0;
+
+        if (drains && drain_ns == UINT64_MAX)
+            drain_ns = now_ns + z->wish.drain_after_s * PFS_NS_PER_S;
+        if (pfs_lazy_serve_next(z))
+            wait_ms = 0;
+        else if (now_ns >= drain_ns)
+            drain_ns = drain_in_background(z);
+        else
+            wait_ms = pfs_min64((drain_ns - now_ns) / (PFS_NS_PER_S / 1000) + 1, LOOK_MS);
+        if (poll(fds, 2, (int)wait_ms) > 0 && fds[1].revents)
+            (void)!eventfd_read(z->wake_fd, &(eventfd_t){0});
     }
-    pfs_fail(PFS_EIO, "the redo worker has ended");
+    pfs_fail(PFS_EIO, z->is_interrupted ? "the mount is ending" : "the redo worker has ended");
     give_up_in_turn(z);
 }
 
@@ -352,6 +310,8 @@ static void release_parts(struct pfs_lazy_recovery *z)
 {
     pfs_page_redo_destroy(z->redo);
     z->redo = NULL;
+    pfs_row_hints_destroy(z->hints);
+    z->hints = NULL;
     pfs_skeleton_release(&z->skeleton);
     pfs_lazy_files_close(&z->files);
     pfs_redo_index_release(&z->index);
@@ -364,7 +324,10 @@ static void *run(void *recovery)
 
     pfs_cancel_by(&z->is_abandoned);
     offer(z);
-    watch(z);
+    work(z);
+    pfs_cancel_by(NULL);
+    while (pfs_lazy_serve_next(z))
+        continue;
     if (z->state == PFS_LAZY_OVER) {
         z->host.leave(z->host.ctx);
         release_parts(z);
@@ -387,7 +350,10 @@ int pfs_lazy_recovery_create(struct pfs_volume *volume, struct pfs_tree *tree, u
     z->fd = fd;
     z->server_pidfd = -1;
     pthread_mutex_init(&z->turn, NULL);
-    if ((err = pfs_crashed_open(volume, tree, data, &z->cluster))) {
+    pthread_mutex_init(&z->mu, NULL);
+    z->wake_fd = eventfd(0, EFD_CLOEXEC);
+    err = z->wake_fd < 0 ? pfs_fail_errno(errno, "creating an eventfd") : 0;
+    if (err || (err = pfs_crashed_open(volume, tree, data, &z->cluster))) {
         (void)!pfs_redo_send_error(fd, err);
         pfs_lazy_recovery_destroy(z);
         return err;
@@ -408,6 +374,12 @@ int pfs_lazy_recovery_start(struct pfs_lazy_recovery *z, const struct pfs_lazy_h
     return err;
 }
 
+void pfs_lazy_recovery_interrupt(struct pfs_lazy_recovery *z)
+{
+    z->is_interrupted = true;
+    (void)shutdown(z->fd, SHUT_RDWR);
+}
+
 void pfs_lazy_recovery_abandon(struct pfs_lazy_recovery *z)
 {
     z->is_abandoned = true;
@@ -421,6 +393,9 @@ void pfs_lazy_recovery_destroy(struct pfs_lazy_recovery *z)
     release_parts(z);
     pfs_close_quietly(z->server_pidfd);
     close(z->fd);
+    pfs_close_quietly(z->wake_fd);
     pthread_mutex_destroy(&z->turn);
+    pthread_mutex_destroy(&z->mu);
+    free(z->parked);
     free(z);
 }

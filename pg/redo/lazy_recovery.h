@@ -9,15 +9,14 @@
  *   OVER       the stored files are all that anybody needs
  *   LOST       the server lacks pages, and must not go on
  *
- * Threads: any. Each function that takes an inode is called before a request accesses that, may
- * block, and fails with PFS_EIO once the recovery is lost. */
+ * Threads: any. Each function that takes an inode is called before a request accesses that, and
+ * fails with PFS_EIO once the recovery is lost. If the request needs a pending page, it is parked,
+ * and the result is PFS_EAGAIN. The recovery's thread then repeats it, and redoes the page. */
 #ifndef PFS_PG_REDO_LAZY_RECOVERY_H
 #define PFS_PG_REDO_LAZY_RECOVERY_H
 
 #include "fs/tree/tree.h"
 #include "pg/redo/redo_channel.h"
-
-#define PFS_LAZY_WAITING_MAX 48 /* requests of a process that may wait for stalled workers */
 
 struct pfs_lazy_recovery;
 struct pfs_volume;
@@ -27,6 +26,9 @@ struct pfs_lazy_host {
     /* Make the kernel forget a file's size and content; wait until it has forgotten all. */
     void (*forget)(void *ctx, uint64_t ino);
     int (*await_forgotten)(void *ctx);
+    /* Keep the calling thread's request for later, or return NULL; handle it from its start. */
+    void *(*park)(void *ctx);
+    void (*repeat)(void *ctx, void *request);
     /* Called by its thread when it is over. Return when no call with an inode is under way,
      * and make no more of them. */
     void (*leave)(void *ctx);
@@ -41,7 +43,9 @@ int pfs_lazy_recovery_create(struct pfs_volume *volume, struct pfs_tree *tree, u
 /* Start its thread, once all requests for the tree come here. */
 int pfs_lazy_recovery_start(struct pfs_lazy_recovery *z,
                             const struct pfs_lazy_host *host) PFS_MUST_USE;
-/* The token is closed, so the server is gone: stop the thread, and let waiting calls go on. */
+/* Have its thread give up, as if the worker had died. Doesn't wait. */
+void pfs_lazy_recovery_interrupt(struct pfs_lazy_recovery *z);
+/* The token is closed, so the server is gone: stop the thread, and let parked requests go on. */
 void pfs_lazy_recovery_abandon(struct pfs_lazy_recovery *z);
 /* Free an abandoned one, when no call is under way. */
 void pfs_lazy_recovery_destroy(struct pfs_lazy_recovery *z);
@@ -69,9 +73,10 @@ int pfs_lazy_recovery_open(struct pfs_lazy_recovery *z, uint64_t ino, int flags,
 /* Fill buf from a file that shows the skeleton. */
 int pfs_lazy_recovery_read_skeleton(struct pfs_lazy_recovery *z, uint64_t ino, void *buf,
                                     size_t len, uint64_t off) PFS_MUST_USE;
-/* Bring a range of a file up to date. */
-int pfs_lazy_recovery_settle(struct pfs_lazy_recovery *z, uint64_t ino, uint64_t off,
-                             uint64_t len) PFS_MUST_USE;
+/* Bring a range of a file up to date. Returns 1 if it has also read it into `out`, which may be
+ * NULL. */
+int pfs_lazy_recovery_settle(struct pfs_lazy_recovery *z, uint64_t ino, uint64_t off, uint64_t len,
+                             void *out) PFS_MUST_USE;
 /* The same before a write. Returns 1 if it has made the write itself. */
 int pfs_lazy_recovery_write(struct pfs_lazy_recovery *z, uint64_t ino, const void *bytes,
                             size_t len, uint64_t off, pid_t caller) PFS_MUST_USE;

@@ -1,19 +1,33 @@
-/* Brings pending pages up to date, as a recovery would, and stores them. Threads: one at a time. */
+/* Brings pending pages up to date, as a recovery would, and stores them. It uses shared versions
+ * (page_versions.h), and adds to them. Threads: one at a time. */
 #ifndef PFS_PG_REDO_PAGE_REDO_H
 #define PFS_PG_REDO_PAGE_REDO_H
 
 #include "pg/redo/lazy_files.h"
+#include "pg/redo/row_hints.h"
 
 struct pfs_page_redo;
 
-/* Borrows the index, and the connection to a worker. NULL: out of memory. */
-struct pfs_page_redo *pfs_page_redo_create(struct pfs_redo_index *x, int worker_fd);
+/* Borrows the index, and the connection to a worker. program: as that names it; with 0, no versions
+ * are shared. NULL: out of memory. */
+struct pfs_page_redo *pfs_page_redo_create(struct pfs_redo_index *x, int worker_fd,
+                                           uint64_t program);
 /* Accepts NULL. */
 void pfs_page_redo_destroy(struct pfs_page_redo *p);
 
 /* Redo the pages of pfs_lazy_file_pending(f, from, to). A page stays pending until it is stored.
- * Errors: PFS_EIO the worker has failed; PFS_ECORRUPT; those of reading and writing. */
+ * hints may be NULL. Errors: PFS_EIO the worker has failed; PFS_ECORRUPT; PFS_ECANCELED; those of
+ * reading and writing. */
 int pfs_page_redo_run(struct pfs_page_redo *p, const struct pfs_lazy_file *f, uint64_t from,
-                      uint64_t to) PFS_MUST_USE;
+                      uint64_t to, struct pfs_row_hints *hints) PFS_MUST_USE;
+/* After a run, the stored content of a block that it has brought up to date. Others follow it. */
+const unsigned char *pfs_page_redo_result(const struct pfs_page_redo *p, uint64_t block);
+/* Only make the shared version of a pending page of a table, an index or a visibility map. If that
+ * is canceled, a part of the work is kept. Errors: the same. */
+int pfs_page_redo_share(struct pfs_page_redo *p, const struct pfs_lazy_file *f,
+                        uint32_t block) PFS_MUST_USE;
+
+/* How many records all workers of this process have replayed. Threads: any. */
+uint64_t pfs_page_redo_replayed(void);
 
 #endif

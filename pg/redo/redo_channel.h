@@ -5,12 +5,13 @@
  * to a worker, which from then on answers the mount's messages. The server inherits the token.
  *
  * A message is a 4-byte type, a 4-byte length, and that many bytes. A negative type is an error,
- * with its text. Any change to a message needs new numbers for the ioctls: programs of different
- * versions then use plain recovery. */
+ * with its text. A change that an older program would misread needs new numbers for the ioctls:
+ * programs of different versions then use plain recovery. */
 #ifndef PFS_PG_REDO_REDO_CHANNEL_H
 #define PFS_PG_REDO_REDO_CHANNEL_H
 
 #include <sys/ioctl.h>
+#include <sys/types.h>
 #include <sys/un.h>
 
 #include "base/buf.h"
@@ -18,10 +19,10 @@
 
 struct pfs_redo_wish {
     uint64_t data_st_ino;   /* of the data directory */
-    uint64_t wal_min_bytes; /* with less WAL, recovery is plain */
+    uint64_t wal_min_bytes; /* with less WAL, or its equal in pages, recovery is plain */
     uint64_t secret;        /* returned in the offer: anybody can connect to the socket */
     int32_t thread;         /* the caller: the mount must know it by the same number */
-    uint32_t drains;        /* whether pages are redone before anybody needs them */
+    uint32_t drain_after_s; /* then pages are redone before anybody needs them; 0: never */
     uint32_t address_bytes;
     struct sockaddr_un address; /* abstract */
 };
@@ -39,7 +40,7 @@ struct pfs_redo_wish {
 enum pfs_redo_message {
     PFS_REDO_ANSWER,
     PFS_REDO_OFFER,  /* a struct pfs_redo_offer */
-    PFS_REDO_SERVER, /* its pid. If the connection ends without a goodbye, the worker stops it */
+    PFS_REDO_SERVER, /* see pfs_redo_introduce() */
     PFS_REDO_PAGES,  /* see below; the answer has the redone pages, without their checksums */
     PFS_REDO_GOODBYE,
 };
@@ -61,11 +62,18 @@ struct pfs_redo_job {
 #define PFS_REDO_JOBS_MAX    64
 #define PFS_REDO_MESSAGE_MAX (16 << 20)
 
-/* Errors: PFS_EIO the connection has ended, or the socket's time limit has passed. */
+/* Let the calls below look at base/cancel.h while they wait. False, with errno, if that fails. */
+bool pfs_redo_make_cancelable(int fd);
+
+/* Errors: PFS_EIO the connection has ended; PFS_ECANCELED, after which it is unusable. */
 int pfs_redo_send(int fd, int type, const void *bytes, size_t len) PFS_MUST_USE;
 /* Send an error with this thread's message. */
 int pfs_redo_send_error(int fd, int err) PFS_MUST_USE;
 /* Replace the contents of `out`, and return the type. Errors also: the one that was sent. */
 int pfs_redo_receive(int fd, struct pfs_buf *out) PFS_MUST_USE;
+
+/* Wait until the worker is ready. It stops the server, if that isn't 0, should the connection end
+ * without a goodbye. Workers that name the same *program give the same results; older ones say 0. */
+int pfs_redo_introduce(int fd, pid_t server, uint64_t *program) PFS_MUST_USE;
 
 #endif

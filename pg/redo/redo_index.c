@@ -114,6 +114,11 @@ static struct pfs_redo_page *page_of(const struct pfs_redo_fork *fork, uint32_t 
     return &fork->groups[block / PFS_GROUP_BLOCKS]->pages[block % PFS_GROUP_BLOCKS];
 }
 
+const struct pfs_redo_page *pfs_redo_index_page(const struct pfs_redo_fork *fork, uint32_t block)
+{
+    return pfs_redo_index_group(fork, block) ? page_of(fork, block) : NULL;
+}
+
 /* --- the effects of the newest summary -------------------------------------------------------- */
 
 static int note_page(struct pfs_redo_index *x, struct pfs_redo_relation *r,
@@ -128,7 +133,11 @@ static int note_page(struct pfs_redo_index *x, struct pfs_redo_relation *r,
         return err;
     page = page_of(fork, block);
     if (e->replaces || !page->summaries)
-        *page = (struct pfs_redo_page){.first = summary};
+        *page = (struct pfs_redo_page){.first = summary, .is_replaced = e->replaces};
+    page->last = e->lsn;
+    page->digest += e->hash;
+    page->n_records = (uint16_t)pfs_min64((uint64_t)page->n_records + e->len_bytes, UINT16_MAX);
+    r->is_heap |= e->is_of_heap;
     page->summaries |= pfs_summary_bit(summary);
     page->changes_rows = e->changes_rows;
     if (e->extends)
@@ -265,15 +274,19 @@ void pfs_redo_index_release(struct pfs_redo_index *x)
 }
 
 int pfs_redo_index_read(struct pfs_redo_index *x, const struct pfs_redo_relation *r, unsigned fork,
-                        uint32_t block, pfs_redo_entry_cb *cb, void *ctx)
+                        uint32_t block, pfs_lsn since, pfs_redo_entry_cb *cb, void *ctx)
 {
     const struct pfs_redo_page *page = page_of(&r->forks[fork], block);
     const struct pfs_redo_page_id id = {r->file, fork, block};
     int err = 0;
 
-    for (size_t i = page->first; i < x->n_summaries && !err; i++)
-        if (page->summaries & pfs_summary_bit(i))
-            err =
-                pfs_wal_summary_read(x->summaries[i], &x->reader, PFS_SUMMARY_PAGES, &id, cb, ctx);
+    for (size_t i = page->first; i < x->n_summaries && !err; i++) {
+        struct pfs_wal_summary *s = x->summaries[i];
+
+        if (!(page->summaries & pfs_summary_bit(i)) || s->last.lsn < since)
+            continue;
+        x->reader.place = i % PFS_READER_FRAMES;
+        err = pfs_wal_summary_read(s, &x->reader, PFS_SUMMARY_PAGES, &id, cb, ctx);
+    }
     return err;
 }

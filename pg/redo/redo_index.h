@@ -21,10 +21,21 @@ struct pfs_redo_group {
     _Atomic uint64_t pending; /* a bit for each page that isn't known to be up to date */
     struct pfs_redo_page {
         uint64_t summaries;
-        uint32_t first;    /* earlier summaries don't count */
-        bool changes_rows; /* its last record does */
+        /* Its records since it was last replaced. */
+        pfs_lsn last;       /* where the last one begins */
+        uint64_t digest;    /* the sum of their hashes */
+        uint32_t first;     /* earlier summaries don't count */
+        uint16_t n_records; /* or more, if that is the largest number */
+        bool is_replaced;   /* by the first one, so its stored content doesn't matter */
+        bool changes_rows;  /* the last one does */
     } pages[PFS_GROUP_BLOCKS];
 };
+
+/* Whether it takes milliseconds to redo. */
+static inline bool pfs_redo_page_is_hot(const struct pfs_redo_page *page)
+{
+    return page->n_records >= 1000;
+}
 
 struct pfs_redo_fork {
     struct pfs_redo_group **groups; /* each may be NULL */
@@ -37,6 +48,7 @@ struct pfs_redo_relation {
     struct pfs_pg_file_id file;
     bool is_eager;      /* the server replays all its records */
     bool is_dropped;    /* otherwise: nobody needs to */
+    bool is_heap;       /* it is known to be a table */
     uint64_t summaries; /* whose WAL refers to its pages */
     struct pfs_redo_fork forks[PFS_FORKS];
     struct pfs_redo_relation *next;
@@ -68,9 +80,13 @@ int pfs_redo_index_charge(struct pfs_redo_index *x, uint64_t bytes) PFS_MUST_USE
 
 /* The group that has a block, or NULL. */
 struct pfs_redo_group *pfs_redo_index_group(const struct pfs_redo_fork *fork, uint32_t block);
+/* A page of such a group, or NULL. */
+const struct pfs_redo_page *pfs_redo_index_page(const struct pfs_redo_fork *fork, uint32_t block);
 
-/* Call cb for the entries of a pending page, oldest first. Only the first may replace the page. */
+/* Call cb for the entries of a pending page, oldest first. Only the first may replace the page.
+ * Those that begin before `since` may be left out. */
 int pfs_redo_index_read(struct pfs_redo_index *x, const struct pfs_redo_relation *r, unsigned fork,
-                        uint32_t block, pfs_redo_entry_cb *cb, void *ctx) PFS_MUST_USE;
+                        uint32_t block, pfs_lsn since, pfs_redo_entry_cb *cb,
+                        void *ctx) PFS_MUST_USE;
 
 #endif

@@ -22,7 +22,6 @@
 #define PREFIX        "pagefs-redo-"
 #define ROOM_BYTES    ((uint64_t)512 << 20) /* servers need the shared memory more */
 #define SEGMENT_BYTES (1 << 20)
-#define PATIENCE_MS   20000
 #define WAKE_MS       10
 
 /* --- its directory ---------------------------------------------------------------------------- */
@@ -259,18 +258,20 @@ static int fail_with_log(const struct pfs_redo_process *p, const char *what)
 /* The signal asks for a promotion. Without a file named `promote`, it only wakes the process. */
 static int await_pages(struct pfs_redo_process *p)
 {
-    struct pollfd watch = {.fd = p->watch_fd, .events = POLLIN};
+    struct pollfd fds[] = {{.fd = p->watch_fd, .events = POLLIN},
+                           {.fd = PFS_REDO_WORKER_FD, .events = POLLRDHUP}};
     char event[256];
 
-    for (unsigned waited_ms = 0; waited_ms < PATIENCE_MS; waited_ms += WAKE_MS) {
+    while (!fds[1].revents) {
         if (pfs_child_has_ended(p->server))
             return fail_with_log(p, "has ended");
         if (p->startup)
             kill(p->startup, SIGUSR2);
-        if (poll(&watch, 1, WAKE_MS) > 0 && read(p->watch_fd, event, sizeof(event)) > 0)
+        if (poll(fds, 2, WAKE_MS) > 0 && fds[0].revents &&
+            read(p->watch_fd, event, sizeof(event)) > 0)
             return 0;
     }
-    return fail_with_log(p, "doesn't answer");
+    return fail_with_log(p, "is no longer needed");
 }
 
 int pfs_redo_process_replay(struct pfs_redo_process *p)

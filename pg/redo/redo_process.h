@@ -10,6 +10,7 @@
 #include "pg/redo/wal_writer.h"
 
 #define PFS_REDO_FIRST_LSN (UINT64_C(1) << 60) /* of its WAL: beyond all real ones */
+#define PFS_REDO_WORKER_FD 3                   /* the connection to the mount, in a worker */
 
 struct pfs_redo_setup {
     const char *bindir, *version;
@@ -32,7 +33,8 @@ int pfs_redo_process_start(const struct pfs_redo_setup *setup,
 /* Stop it, and remove its directory. May be repeated. */
 void pfs_redo_process_stop(struct pfs_redo_process *p);
 
-/* Wait until it has replayed all records, and written all pages. Errors: the same. */
+/* Wait until it has replayed all records, and written all pages, however long that takes.
+ * Errors: the same, also when the mount hangs up. */
 int pfs_redo_process_replay(struct pfs_redo_process *p) PFS_MUST_USE;
 
 #endif

@@ -5,16 +5,18 @@
 #include <signal.h>
 #include <stdlib.h>
 #include <sys/prctl.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/array.h"
 #include "base/bytes.h"
+#include "base/checksum.h"
 #include "pg/redo/page_record.h"
 
-#define MOUNT_FD 3
-#define TRIES    2
+#define NICE  5
+#define TRIES 2
 /* The redo process notes each dropped page that it meets, so it is replaced now and then. */
 #define WAL_MAX_BYTES (UINT64_C(1) << 30)
 
@@ -213,27 +215,47 @@ static int answer_pages(struct redo_worker *w)
     return err;
 }
 
-static int note_server(struct redo_worker *w)
+/* The file that runs, which may differ from the one that was started, and our one setting. */
+static uint64_t name_program(const struct redo_worker *w)
 {
+    struct stat st;
+
+    if (stat(pfs_path("/proc/%d/exe", (int)w->process.server).s, &st) != 0)
+        return 0;
+    return pfs_checksum(
+        (uint64_t[]){st.st_dev, st.st_ino, (uint64_t)st.st_ctim.tv_sec, w->setup->logs_hints},
+        4 * sizeof(uint64_t));
+}
+
+static int answer_introduction(struct redo_worker *w)
+{
+    const pid_t server = (pid_t)pfs_get32(w->request.data);
+    const uint64_t program = name_program(w);
+
     w->answer.len = 0;
-    w->server_pidfd = (int)syscall(SYS_pidfd_open, (pid_t)pfs_get32(w->request.data), 0);
-    return w->server_pidfd < 0 ? pfs_fail_errno(errno, "watching the server") : 0;
+    if (server && (w->server_pidfd = (int)syscall(SYS_pidfd_open, server, 0)) < 0)
+        return pfs_fail_errno(errno, "watching the server");
+    return pfs_buf_add(&w->answer, &program, sizeof(program));
 }
 
 /* After an error the mount gives up, so that is the answer to everything. */
-static void serve(const struct pfs_redo_setup *setup)
+void pfs_redo_worker_serve(const struct pfs_redo_setup *setup)
 {
     struct redo_worker w = {.setup = setup, .server_pidfd = -1};
-    int type, err = pfs_redo_process_start(setup, &w.process);
+    int type, err;
 
+    (void)prctl(PR_SET_NAME, PFS_REDO_WORKER_NAME);
+    (void)!nice(NICE);
+    err = pfs_redo_process_start(setup, &w.process);
     pfs_buf_init(&w.request, PFS_REDO_MESSAGE_MAX);
     pfs_buf_init(&w.answer, PFS_REDO_MESSAGE_MAX);
     pfs_buf_init(&w.image, PFS_REDO_MESSAGE_MAX);
-    while ((type = pfs_redo_receive(MOUNT_FD, &w.request)) >= 0 && type != PFS_REDO_GOODBYE) {
+    while ((type = pfs_redo_receive(PFS_REDO_WORKER_FD, &w.request)) >= 0 &&
+           type != PFS_REDO_GOODBYE) {
         if (!err)
-            err = type == PFS_REDO_SERVER ? note_server(&w) : answer_pages(&w);
-        if (err ? pfs_redo_send_error(MOUNT_FD, err)
-                : pfs_redo_send(MOUNT_FD, PFS_REDO_ANSWER, w.answer.data, w.answer.len))
+            err = type == PFS_REDO_SERVER ? answer_introduction(&w) : answer_pages(&w);
+        if (err ? pfs_redo_send_error(PFS_REDO_WORKER_FD, err)
+                : pfs_redo_send(PFS_REDO_WORKER_FD, PFS_REDO_ANSWER, w.answer.data, w.answer.len))
             break;
     }
     if (type != PFS_REDO_GOODBYE && w.server_pidfd >= 0)
@@ -248,15 +270,14 @@ static bool detach(int mount_fd)
     sigset_t none;
 
     (void)setsid();
-    (void)prctl(PR_SET_NAME, "pagefs-redo");
     for (int number = 1; number < NSIG; number++)
         signal(number, number == SIGTERM ? SIG_IGN : SIG_DFL);
     sigemptyset(&none);
     sigprocmask(SIG_SETMASK, &none, NULL);
-    if (dup2(mount_fd, MOUNT_FD) < 0 || chdir("/") != 0)
+    if (dup2(mount_fd, PFS_REDO_WORKER_FD) < 0 || chdir("/") != 0)
         return false;
-    closefrom(MOUNT_FD + 1);
-    for (int fd = 0; fd < MOUNT_FD; fd++) {
+    closefrom(PFS_REDO_WORKER_FD + 1);
+    for (int fd = 0; fd < PFS_REDO_WORKER_FD; fd++) {
         close(fd);
         if (open("/dev/null", O_RDWR) != fd)
             return false;
@@ -272,7 +293,7 @@ int pfs_redo_worker_fork(const struct pfs_redo_setup *setup, int mount_fd)
         return pfs_fail_errno(errno, "starting the redo worker");
     if (child == 0) {
         if (detach(mount_fd) && fork() == 0)
-            serve(setup);
+            pfs_redo_worker_serve(setup);
         _exit(0);
     }
     while (waitpid(child, NULL, 0) < 0 && errno == EINTR)

@@ -8,12 +8,29 @@
 #include "pg/redo/wal_writer.h"
 
 #define HEAD_BYTES 64 /* all that a page within a filler has, and more */
+#define FOLD_MAX   4096
+
+/* The main data of a commit: its time, and with XLOG_XACT_HAS_INFO, flags for what follows. */
+enum { COMMIT_TIME_BYTES = 8, XINFO_HAS_DBINFO = 1, XINFO_HAS_SUBXACTS = 2 };
+
+/* A commit with subtransactions, as a whole record. */
+struct folded_commit {
+    unsigned char head[PFS_RECORD_HEAD];
+    uint8_t tag;
+    uint32_t main_bytes;
+    unsigned char time[COMMIT_TIME_BYTES];
+    uint32_t flags, n_subxids, subxids[FOLD_MAX];
+} __attribute__((packed));
 
 struct skeleton_builder {
     struct pfs_redo_index *x;
     struct pfs_skeleton *s;
     struct pfs_wal_writer writer;
     pfs_lsn reached, until; /* of a walk through the WAL of one summary */
+
+    bool folds;
+    uint32_t n_commits, commits[FOLD_MAX]; /* that wait to be folded */
+    unsigned char last_commit[64], time[COMMIT_TIME_BYTES];
 };
 
 static struct pfs_skeleton_page *page_at(const struct pfs_skeleton *s, pfs_lsn lsn)
@@ -62,6 +79,55 @@ static int add_truncation(struct pfs_wal_writer *w, const unsigned char *record,
     return pfs_wal_writer_add(w, copy);
 }
 
+/* Whether its only effect is on the bits of its transaction in pg_xact. */
+static bool is_plain_commit(unsigned type, const struct pfs_pg_record_parts *parts)
+{
+    if (type == XLOG_XACT_COMMIT)
+        return parts->main_bytes == COMMIT_TIME_BYTES;
+    return type == (XLOG_XACT_COMMIT | XLOG_XACT_HAS_INFO) &&
+           parts->main_bytes == COMMIT_TIME_BYTES + 3 * sizeof(uint32_t) &&
+           pfs_get32(parts->main + COMMIT_TIME_BYTES) == XINFO_HAS_DBINFO;
+}
+
+static int compare_xids(const void *a, const void *b)
+{
+    return (int32_t)(pfs_get32(a) - pfs_get32(b));
+}
+
+/* Consecutive plain commits become one, with the later ones as its subtransactions. */
+static int add_commits(struct skeleton_builder *b)
+{
+    const uint32_t n = b->n_commits;
+    struct folded_commit c;
+    uint32_t len_bytes;
+
+    b->n_commits = 0;
+    if (n < 2) /* one would take more room than it had */
+        return n ? pfs_wal_writer_add(&b->writer, b->last_commit) : 0;
+    qsort(b->commits, n, sizeof(*b->commits), compare_xids);
+    memset(&c, 0, offsetof(struct folded_commit, subxids));
+    len_bytes = (uint32_t)(offsetof(struct folded_commit, subxids) + (n - 1) * sizeof(uint32_t));
+    pfs_put32(c.head, len_bytes);
+    pfs_put32(c.head + PFS_RECORD_XID_AT, b->commits[0]);
+    pfs_put16(c.head + PFS_RECORD_TYPE_AT, XLOG_XACT_COMMIT | XLOG_XACT_HAS_INFO);
+    c.tag = PFS_TAG_LONG_DATA;
+    c.main_bytes = len_bytes - (uint32_t)offsetof(struct folded_commit, time);
+    memcpy(c.time, b->time, sizeof(c.time));
+    c.flags = XINFO_HAS_SUBXACTS;
+    c.n_subxids = n - 1;
+    memcpy(c.subxids, b->commits + 1, (n - 1) * sizeof(uint32_t));
+    return pfs_wal_writer_add(&b->writer, (const unsigned char *)&c);
+}
+
+static int fold_commit(struct skeleton_builder *b, const struct pfs_pg_record *record,
+                       const struct pfs_pg_record_parts *parts)
+{
+    memcpy(b->last_commit, record->bytes, record->len_bytes);
+    memcpy(b->time, parts->main, sizeof(b->time));
+    b->commits[b->n_commits++] = pfs_get32(record->bytes + PFS_RECORD_XID_AT);
+    return b->n_commits < FOLD_MAX ? 0 : add_commits(b);
+}
+
 /* Fillers carry the newest transaction, since the omitted records may be its only ones. */
 static int add_record(struct skeleton_builder *b, const struct pfs_pg_record *record)
 {
@@ -76,7 +142,11 @@ static int add_record(struct skeleton_builder *b, const struct pfs_pg_record *re
     is_pinned = is_last || pfs_record_treatment(record, &parts) != PFS_RECORD_MOVABLE;
     if ((is_lazy && parts.n_blocks > 0) || (record->type == XLOG_SWITCH && !is_last))
         return 0;
-    if ((err = pfs_map_repair_note(&b->s->repair, record->type, &parts)))
+    b->folds &= record->type != XLOG_PARAMETER_CHANGE; /* it may turn the tracking of times on */
+    if (b->folds && !is_pinned && record->len_bytes <= sizeof(b->last_commit) &&
+        is_plain_commit(record->type, &parts))
+        return fold_commit(b, record, &parts);
+    if ((err = add_commits(b)) || (err = pfs_map_repair_note(&b->s->repair, record->type, &parts)))
         return err;
     if (is_pinned && (err = pfs_wal_writer_skip_to(&b->writer, record->lsn, b->x->newest_xid)))
         return err;
@@ -88,14 +158,16 @@ static int add_record(struct skeleton_builder *b, const struct pfs_pg_record *re
 
 static int add_entry(void *builder, const struct pfs_redo_entry *e, const unsigned char *kept)
 {
+    struct skeleton_builder *b = builder;
     const struct pfs_pg_record record = {.lsn = e->lsn,
                                          .len_bytes = e->len_bytes,
                                          .type = pfs_get16(kept + PFS_RECORD_TYPE_AT) &
                                                  ~PFS_RECORD_FLAGS,
+                                         .magic = b->x->cluster->first.page.magic,
                                          .bytes = kept,
                                          .kept_bytes = e->kept_bytes};
 
-    return add_record(builder, &record);
+    return add_record(b, &record);
 }
 
 static int add_walked(void *builder, const struct pfs_pg_record *record)
@@ -136,7 +208,7 @@ static int add_all(struct skeleton_builder *b)
         else
             err = pfs_wal_summary_read(s, &x->reader, PFS_SUMMARY_PAGELESS, NULL, add_entry, b);
     }
-    if (err || b->writer.previous == x->last.lsn)
+    if (err || (err = add_commits(b)) || b->writer.previous == x->last.lsn)
         return err;
     err = pfs_wal_writer_skip_to(&b->writer, x->last.lsn, x->newest_xid);
     return err ? err : pfs_wal_writer_add_filler(&b->writer, x->last.len_bytes, x->newest_xid);
@@ -149,6 +221,7 @@ int pfs_skeleton_build(struct pfs_redo_index *x, struct pfs_skeleton *out)
     struct skeleton_builder b = {
         .x = x,
         .s = out,
+        .folds = !pfs_control_image_tracks_commits(&c->image),
         .writer = {
             .model = c->first, .at = first, .previous = before, .emit = keep_page, .ctx = &b}};
     int err;

@@ -1,27 +1,37 @@
 #include "pg/redo/summary_task.h"
 
 #include <string.h>
+#include <sys/resource.h>
+#include <sys/sysinfo.h>
 
 #include "base/blocking.h"
 #include "base/bytes.h"
 #include "base/cancel.h"
 #include "base/clock.h"
+#include "base/log.h"
 #include "fs/volume/mirror.h"
 #include "pg/files/pgfiles.h"
+#include "pg/redo/page_versions.h"
+#include "pg/redo/redo_ahead.h"
 #include "pg/redo/summary_cache.h"
 
 #define BRANCHES_MAX 64 /* that may wait; others are noticed at their next segment */
 #define SPANS_MIN    4  /* less WAL is quickly read when it is needed */
 #define REST_FACTOR  9
+#define AHEAD_PART   50                   /* of all CPUs' time, for hot pages */
 #define WORK_NS      (PFS_NS_PER_S / 10)  /* before a rest */
 #define LOOK_NS      (10 * PFS_NS_PER_S)  /* at most: a deletion of the branch waits for it */
 #define TRIM_NS      (5 * PFS_NS_PER_S)   /* between two looks at the disk's room */
-#define UNUSED_NS    (900 * PFS_NS_PER_S) /* after which a summary is dropped */
+#define UNUSED_NS    (900 * PFS_NS_PER_S) /* after which a summary or a version is dropped */
 
 static struct pfs_task task;
 static struct pfs_volume *volume;
-static bool only_trims;
-static uint64_t rests_until_ns; /* belongs to the task */
+static bool is_served, redoes_ahead;
+
+/* These belong to the task. */
+static uint64_t rests_until_ns, ahead_from_ns;
+static uint64_t ahead_ns;  /* of this run's time */
+static uint32_t postponed; /* a branch whose hot pages are due at ahead_from_ns */
 
 static pthread_mutex_t mu = PTHREAD_MUTEX_INITIALIZER;
 static uint32_t waiting[BRANCHES_MAX]; /* guarded by mu, like their number */
@@ -77,6 +87,38 @@ static int summarize_until(const struct pfs_crashed_cluster *c, pfs_lsn end)
     return err;
 }
 
+/* The CPU time of this thread, and of the workers that have ended. */
+static uint64_t cpu_ns(void)
+{
+    struct rusage usage[2];
+    uint64_t us = 0;
+
+    (void)getrusage(RUSAGE_THREAD, &usage[0]);
+    (void)getrusage(RUSAGE_CHILDREN, &usage[1]);
+    for (const struct rusage *u = usage; u < usage + 2; u++)
+        us += (uint64_t)((u->ru_utime.tv_sec + u->ru_stime.tv_sec) * 1000000 + u->ru_utime.tv_usec +
+                         u->ru_stime.tv_usec);
+    return us * 1000;
+}
+
+static void redo_ahead(const struct pfs_crashed_cluster *c)
+{
+    const uint64_t began_ns = pfs_mono_ns(), began_cpu_ns = cpu_ns();
+    const uint64_t part = pfs_max64(AHEAD_PART / (unsigned)get_nprocs(), 2);
+    int err;
+
+    if (began_ns < ahead_from_ns) {
+        postponed = pfs_tree_id(c->tree);
+        return;
+    }
+    if ((err = pfs_redo_ahead(c)))
+        pfs_log_debug("redo", "hot pages weren't redone ahead: %s", pfs_err_message());
+    if (err == PFS_ECANCELED)
+        postponed = pfs_tree_id(c->tree);
+    ahead_from_ns = began_ns + part * (cpu_ns() - began_cpu_ns);
+    ahead_ns += pfs_mono_ns() - began_ns;
+}
+
 static int summarize_cluster(void *tree, uint64_t data)
 {
     struct pfs_crashed_cluster c;
@@ -85,8 +127,11 @@ static int summarize_cluster(void *tree, uint64_t data)
 
     if (!err)
         err = pfs_crashed_wal_end(&c, &end);
-    if (!err && end >= c.control.redo + SPANS_MIN * pfs_crashed_span_bytes(&c))
+    if (!err && end >= c.control.redo + SPANS_MIN * pfs_crashed_span_bytes(&c)) {
         err = summarize_until(&c, end - end % c.first.segment_bytes);
+        if (!err && redoes_ahead)
+            redo_ahead(&c);
+    }
     pfs_crashed_close(&c);
     if (err > 0)
         pfs_summary_task_nudge(pfs_tree_id(tree));
@@ -120,12 +165,13 @@ static bool may_be_copied(uint32_t branch)
     return may;
 }
 
-/* A wait for object storage can't be canceled, so there this reads only what is at hand. */
+/* A wait for object storage can't be canceled, so there this reads only what is at hand. One for a
+ * pageserver can. */
 static void summarize_branch(uint32_t branch)
 {
     struct pfs_store *store;
 
-    pfs_impatient(pfs_volume_remote_branches(volume) != NULL);
+    pfs_impatient(!is_served && pfs_volume_remote_branches(volume) != NULL);
     pfs_cancel_by(&task.stopping);
     pfs_cancel_at(pfs_mono_ns() + LOOK_NS);
     if (pfs_mirror_look(volume, branch, NULL, &store) == 0 && store) {
@@ -141,29 +187,36 @@ static void summarize_branch(uint32_t branch)
 static uint64_t run(void *unused)
 {
     const bool has_summaries = pfs_summary_cache_trim(volume, UNUSED_NS);
+    const bool has_versions = pfs_page_versions_trim(UNUSED_NS);
     const uint64_t began_ns = pfs_mono_ns();
     uint32_t branch;
 
     (void)unused;
     if (began_ns < rests_until_ns)
         return pfs_min64(rests_until_ns, began_ns + TRIM_NS);
+    if (postponed && began_ns >= ahead_from_ns) {
+        pfs_summary_task_nudge(postponed);
+        postponed = 0;
+    }
     if (!(branch = take_branch()))
-        return has_summaries ? began_ns + TRIM_NS : PFS_NEVER;
-    if (!only_trims && may_be_copied(branch) && pfs_summary_cache_has_room(volume))
+        return has_summaries || has_versions ? began_ns + TRIM_NS : PFS_NEVER;
+    ahead_ns = 0;
+    if (may_be_copied(branch) && pfs_summary_cache_has_room(volume))
         summarize_branch(branch);
-    rests_until_ns = pfs_mono_ns() + REST_FACTOR * (pfs_mono_ns() - began_ns);
+    rests_until_ns = pfs_mono_ns() + REST_FACTOR * (pfs_mono_ns() - began_ns - ahead_ns);
     return 0;
 }
 
-int pfs_summary_task_start(struct pfs_volume *of, bool is_served)
+int pfs_summary_task_start(const struct pfs_summary_task_config *of)
 {
-    const struct pfs_task_config config = {.workers = pfs_volume_workers(of),
+    const struct pfs_task_config config = {.workers = pfs_volume_workers(of->volume),
                                            .lane = PFS_LANE_VOLUME,
                                            .run = run,
                                            .period_ns = PFS_NS_PER_S};
 
-    volume = of;
-    only_trims = is_served;
+    volume = of->volume;
+    is_served = of->is_served;
+    redoes_ahead = of->redoes_ahead;
     return pfs_task_start(&task, &config, PFS_NEVER);
 }
 
@@ -172,5 +225,6 @@ void pfs_summary_task_stop(void)
     pfs_task_stop(&task);
     if (volume)
         (void)pfs_summary_cache_trim(volume, 0);
+    (void)pfs_page_versions_trim(0);
     volume = NULL;
 }

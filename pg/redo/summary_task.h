@@ -1,15 +1,21 @@
-/* Summarizes WAL segments soon after a server has finished them, so that a copy needn't, and trims
- * the cache. It works for at most a tenth of the time. Nothing but speed depends on it.
+/* Works ahead for copies: summarizes WAL segments soon after a server has finished them, redoes hot
+ * pages (redo_ahead.h), and trims the caches. Summaries get at most a tenth of its time, and pages a
+ * fiftieth of the CPUs'. Nothing but speed depends on it.
  * Threads: any. There is one in a process. */
 #ifndef PFS_PG_REDO_SUMMARY_TASK_H
 #define PFS_PG_REDO_SUMMARY_TASK_H
 
 #include "fs/volume/volume.h"
 
-/* On a served volume it only trims, since an unmount must not wait for it while the pageserver is
- * away. Errors: those of pfs_task_start(). */
-int pfs_summary_task_start(struct pfs_volume *volume, bool is_served) PFS_MUST_USE;
-/* Call this when all recoveries have ended, also without a start. It empties the cache. */
+struct pfs_summary_task_config {
+    struct pfs_volume *volume;
+    bool is_served;
+    bool redoes_ahead;
+};
+
+/* Errors: those of pfs_task_start(). */
+int pfs_summary_task_start(const struct pfs_summary_task_config *config) PFS_MUST_USE;
+/* Call this when all recoveries have ended, also without a start. It empties the caches. */
 void pfs_summary_task_stop(void);
 
 /* A WAL segment of this branch was closed; with 0, a recovery has used the cache. */

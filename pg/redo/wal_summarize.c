@@ -3,6 +3,7 @@
 
 #include "base/array.h"
 #include "base/bytes.h"
+#include "base/checksum.h"
 #include "pg/files/oid_map.h"
 #include "pg/files/pg_xact_record.h"
 #include "pg/redo/page_record.h"
@@ -124,6 +125,10 @@ static int update_effect(struct summarizer *b, struct page_entries *p,
         p->effect_end = b->n_effects;
     }
     effect = &b->effects[p->effect_end - 1];
+    effect->lsn = e->lsn;
+    effect->hash = e->hash + (e->replaces ? 0 : effect->hash);
+    effect->len_bytes = 1 + (e->replaces ? 0 : effect->len_bytes);
+    effect->is_of_heap |= e->is_of_heap;
     effect->changes_rows = e->changes_rows;
     effect->extends |= e->extends;
     effect->replaces |= e->replaces;
@@ -164,19 +169,33 @@ static int link_entry(struct summarizer *b, struct page_entries *p, struct pfs_r
     return 0;
 }
 
+/* Some other indexes go on to change a page after they have restored its image. */
+static bool is_only_restored(unsigned type, const struct pfs_pg_block_ref *ref)
+{
+    const unsigned manager = type & PFS_RM_MASK;
+
+    if (type == XLOG_FPI || type == XLOG_FPI_FOR_HINT)
+        return true;
+    return ref && ref->image && !ref->is_new && ref->fork == PFS_FORK_MAIN &&
+           (manager == RM_HEAP || manager == RM_HEAP2 || manager == RM_BTREE);
+}
+
 /* ref: how the record refers to the page; NULL if it doesn't. */
 static int add_to_page(struct summarizer *b, struct relation_entries *r, struct pfs_redo_page_id id,
                        const struct pfs_pg_block_ref *ref)
 {
-    const unsigned type = b->record->type;
+    const unsigned type = b->record->type, manager = type & PFS_RM_MASK;
     struct pfs_redo_entry e = {.lsn = b->record->lsn,
+                               .hash =
+                                   pfs_hash(b->record->bytes, b->record->len_bytes, b->record->lsn),
                                .len_bytes = b->record->len_bytes,
                                .page = id,
                                .changes_rows = pfs_record_changes_rows(type),
                                .extends = type != XLOG_SMGR_TRUNCATE,
                                .replaces = ref && (ref->is_new || ref->image),
                                .ignores_lsn = !ref,
-                               .is_image = type == XLOG_FPI || type == XLOG_FPI_FOR_HINT};
+                               .is_image = is_only_restored(type, ref),
+                               .is_of_heap = manager == RM_HEAP || manager == RM_HEAP2};
     struct page_entries *p;
     int err = pfs_oid_map_put(&r->pages, (uint64_t)id.fork << 32 | id.block, sizeof(*p), &p);
 

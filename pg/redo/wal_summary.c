@@ -64,19 +64,21 @@ void pfs_summary_reader_release(struct pfs_summary_reader *r)
 {
     ZSTD_freeDCtx(r->zstd);
     pfs_buf_release(&r->stored);
-    pfs_buf_release(&r->raw);
+    for (unsigned i = 0; i < PFS_READER_FRAMES; i++)
+        pfs_buf_release(&r->loaded[i].raw);
 }
 
 static int make_room(struct pfs_summary_reader *r, const struct pfs_summary_frame *f)
 {
     if (!r->zstd) {
         pfs_buf_init(&r->stored, UINT32_MAX);
-        pfs_buf_init(&r->raw, UINT32_MAX);
+        for (unsigned i = 0; i < PFS_READER_FRAMES; i++)
+            pfs_buf_init(&r->loaded[i].raw, UINT32_MAX);
         r->zstd = ZSTD_createDCtx();
     }
     if (!r->zstd || pfs_buf_reserve(&r->stored, f->len_bytes))
         return pfs_fail(PFS_ENOMEM, "out of memory");
-    return pfs_buf_reserve(&r->raw, f->raw_bytes);
+    return pfs_buf_reserve(&r->loaded[r->place].raw, f->raw_bytes);
 }
 
 static bool decompress(const struct pfs_wal_summary *s, struct pfs_summary_reader *r,
@@ -84,21 +86,23 @@ static bool decompress(const struct pfs_wal_summary *s, struct pfs_summary_reade
 {
     const size_t len = f->len_bytes;
     unsigned char *stored = s->bytes.data ? s->bytes.data + f->at : r->stored.data;
+    unsigned char *raw = r->loaded[r->place].raw.data;
 
     if (!s->bytes.data && pread(s->fd, stored, len, (off_t)(s->offset + f->at)) != (ssize_t)len)
         return false;
-    return ZSTD_decompressDCtx(r->zstd, r->raw.data, f->raw_bytes, stored, len) == f->raw_bytes;
+    return ZSTD_decompressDCtx(r->zstd, raw, f->raw_bytes, stored, len) == f->raw_bytes;
 }
 
 static int load_frame(struct pfs_wal_summary *s, struct pfs_summary_reader *r,
                       const struct pfs_summary_frame *f)
 {
+    struct pfs_loaded_frame *loaded = &r->loaded[r->place];
     const int err = make_room(r, f);
 
-    if (err || r->frame == f)
+    if (err || loaded->frame == f)
         return err;
-    r->frame = decompress(s, r, f) ? f : NULL;
-    if (r->frame)
+    loaded->frame = decompress(s, r, f) ? f : NULL;
+    if (loaded->frame)
         return 0;
     s->is_damaged = true;
     return pfs_fail(PFS_ECORRUPT, "the cached summary of the WAL at %s is damaged",
@@ -127,6 +131,7 @@ int pfs_wal_summary_read(struct pfs_wal_summary *s, struct pfs_summary_reader *r
                          pfs_redo_entry_cb *cb, void *ctx)
 {
     const struct pfs_summary_frame *frames = s->frames[list];
+    const struct pfs_buf *raw = &r->loaded[r->place].raw;
     const size_t n = s->n_frames[list];
     int err = 0;
 
@@ -135,10 +140,10 @@ int pfs_wal_summary_read(struct pfs_wal_summary *s, struct pfs_summary_reader *r
             break;
         err = load_frame(s, r, &frames[i]);
         for (size_t at = 0; at < frames[i].raw_bytes && !err;) {
-            const struct pfs_redo_entry *e = entry_at(&r->raw, at);
+            const struct pfs_redo_entry *e = entry_at(raw, at);
 
             if (!page || memcmp(&e->page, page, sizeof(*page)) == 0)
-                err = cb(ctx, e, r->raw.data + at + sizeof(*e));
+                err = cb(ctx, e, raw->data + at + sizeof(*e));
             at += pfs_redo_entry_bytes(e);
         }
     }

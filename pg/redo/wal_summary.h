@@ -37,9 +37,12 @@ struct pfs_redo_page_id {
     uint32_t fork, block;
 };
 
-/* In a list, the kept bytes follow it, and then padding to a multiple of 8. */
+/* In a list, the kept bytes follow it, and then padding to a multiple of 8. A page's effect stands
+ * for its records since it was last replaced: it has the LSN of the last one, the sum of their
+ * hashes, and their number as its length. */
 struct pfs_redo_entry {
     pfs_lsn lsn;
+    uint64_t hash; /* of the record and its LSN; only for a page */
     uint32_t len_bytes;
     uint32_t kept_bytes; /* the record, without its link and checksum; 0: it is only in the WAL */
     struct pfs_redo_page_id page;
@@ -49,7 +52,8 @@ struct pfs_redo_entry {
     unsigned replaces : 1;     /* the page's earlier content doesn't matter */
     unsigned ignores_lsn : 1;  /* it is applied even to a page with a later LSN */
     unsigned is_isolated : 1;  /* the kept bytes are those of pfs_page_record_isolate() */
-    unsigned is_image : 1;     /* the record has nothing but images of pages */
+    unsigned is_image : 1;     /* redo only restores the record's image of the page */
+    unsigned is_of_heap : 1;   /* the page is a table's */
 };
 
 struct pfs_summary_frame {
@@ -86,11 +90,18 @@ size_t pfs_redo_entry_bytes(const struct pfs_redo_entry *e);
 int pfs_wal_summary_add_frame(struct pfs_wal_summary *s, enum pfs_summary_list list,
                               const struct pfs_buf *entries, ZSTD_CCtx *zstd) PFS_MUST_USE;
 
-/* Zeros at first. */
+#define PFS_READER_FRAMES 256u
+
+/* Zeros at first. A page has its records in many summaries, and its neighbour in the same frames of
+ * those. So a reader keeps a frame of each. */
 struct pfs_summary_reader {
     ZSTD_DCtx *zstd;
-    struct pfs_buf stored, raw;
-    const struct pfs_summary_frame *frame; /* that is in `raw` */
+    struct pfs_buf stored;
+    unsigned place; /* in `loaded`, for the next read; the caller sets it */
+    struct pfs_loaded_frame {
+        const struct pfs_summary_frame *frame;
+        struct pfs_buf raw;
+    } loaded[PFS_READER_FRAMES];
 };
 void pfs_summary_reader_release(struct pfs_summary_reader *r);
 

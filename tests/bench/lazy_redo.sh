@@ -1,14 +1,18 @@
 #!/bin/bash
-# What lazy redo gains and costs, beside plain recovery, as root: lazy_redo.sh [TRANSACTIONS…]
+# How soon a copy of a busy primary has full speed, as root: lazy_redo.sh [TRANSACTIONS] >FILE
 #
-# A primary on pagefs runs so many TPC-B transactions after a checkpoint, without page images. With
-# FOLLOWER=1 it is outside the volume, has images, and its standby is copied. The state is then
-# copied in turns, while four clients keep the primary busy. OLD names an older pagefs to compare.
+# A primary on pagefs runs so many TPC-B transactions after a checkpoint, without page images, and
+# then rests. With FOLLOWER=1 it is outside the volume, has images, and its standby is copied.
+# BENCH_OTHER names the programs of the previous release, which do the same on a mount of their own.
+# `report.py FILE` shows the results.
+if test -n "${BENCH_OTHER-}"; then
+    PAGEFS_BIN=$BENCH_OTHER SYSTEM=previous BENCH_OTHER='' "$0" "$@" || exit
+fi
 export PAGEFS_BIN=${PAGEFS_BIN:-$PWD/build/gcc-release/bin}
 # shellcheck source=tests/sh/lib.sh
 . "$(dirname "$0")/../sh/lib.sh"
 need_postgres
-m=$T/m port=$(free_port) copy_port=$(free_port) standby_port=$(free_port)
+m=$T/m port=$(free_port) copy_port=$(free_port) standby_port=$(free_port) system=${SYSTEM:-pagefs}
 main=$m/branches/main/data primary=${FOLLOWER:+$T/primary}
 export PAGEFS_VOLUME=$m
 mkvol "$T/v" && mount_vol "$T/v" "$m" && pg_init "${primary:=$main}" -N || bail 'no cluster'
@@ -24,48 +28,44 @@ else
     sql "$port" checkpoint
 fi
 
-# timed NAME COMMAND…: its seconds, and the primary's transactions a second meanwhile.
-timed() {
-    local xid start
-    xid=$(sql "$port" 'select txid_current()') start=$EPOCHREALTIME
+result() { printf 'lazy-%s\t%s\t%s\t%s\n' "$1" "$system" "$2" "$PGMAJOR"; }
+timed() { # ROW COMMAND…
+    local start=$EPOCHREALTIME
     quietly "${@:2}" || bail "$1 has failed"
-    sql "$port" "select format('$1 %s s (%s tps); ',
-        round(s, 2), round((txid_current() - $xid) / s))
-        from (select $EPOCHREALTIME - $start as s) t" | tr -d '\n'
+    result "$1" "$(awk "BEGIN { print $EPOCHREALTIME - $start }")"
 }
-first_commit() {
-    "$1" branch create copy --from "$2" && "$1" pg start copy --port "$copy_port" &&
-        sql "$copy_port" 'update pgbench_accounts set abalance = 0 where aid = 1'
-}
-is_drained() { pagefs status -j | jq -e '.lazy_redo == null'; }
+start() { pagefs branch create copy --from busy && pagefs pg start copy --port "$copy_port"; }
+stop() { quietly pagefs pg stop copy --mode immediate && wait_for 60 pagefs branch delete copy; }
+scan() { sql "$copy_port" 'select sum(abalance) from pgbench_accounts'; }
 has_replayed() { test "$(sql "$standby_port" "select pg_last_wal_replay_lsn() >= '$1'")" = t; }
-try() { # PROGRAM MODE STATE
-    local -x PAGEFS_LAZY_REDO=$2
-    printf '  %s: ' "$2"
-    timed psql "$1" psql "$3" -Xc 'select * from pgbench_accounts where aid = 1'
-    timed 'first commit' first_commit "$1" "$3"
-    timed 'then a scan' sql "$copy_port" 'select sum(abalance) from pgbench_accounts'
-    timed 'then the drain' wait_for 600 is_drained
-    echo
-    quietly pagefs pg stop copy --mode immediate && wait_for 60 pagefs branch delete copy
+
+# The threads named `volume` make the summaries; the mount's children redo hot pages.
+load() {
+    perf record -q -a -F 99 -o "$T/perf" -- "$PGBIN/pgbench" -p "$port" -n -M prepared -c 4 \
+        -t $(($1 / 4)) >/dev/null 2>&1 &
+    perf record -q -p "$(pagefs status -j | jq .pid)" -F 99 -o "$T/perf.mount" -- \
+        tail --pid $! -f /dev/null
+    wait $! || bail 'no load, or no perf'
+    result background "$(awk -v all="$(perf script -i "$T/perf" -F comm | grep -vc swapper)" \
+        '$1 ~ /^(volume|pagefs-redo|postgres)$/ { n++ } END { print 100 * n / all }' \
+        <(perf script -i "$T/perf.mount" -F comm))"
 }
 
-test $# -gt 0 || set -- 100000
-done_so_far=0
-for n; do
-    bench "$port" -n -M prepared -c 4 -t $(((n - done_so_far) / 4)) && done_so_far=$n
-    test -z "${FOLLOWER-}" ||
-        wait_for 600 has_replayed "$(sql "$port" 'select pg_current_wal_lsn()')"
-    quietly pagefs snapshot create "after-$n"
-    sql "$port" "select '$n transactions: ' || pg_size_pretty(pg_current_wal_lsn() - redo_lsn)
-        from pg_control_checkpoint()"
-done
-spawn "$PGBIN/pgbench" -p "$port" -n -c 4 -T 86400
-for n; do
-    echo "after $n:"
-    try pagefs require "after-$n"
-    try pagefs off "after-$n"
-    test -z "${OLD-}" || try "$OLD" old "after-$n"
-done
-end_process TERM "$!"
-for n; do pagefs pg check-redo "after-$n"; done
+copy_three_times() {
+    timed start start
+    timed first bench "$copy_port" -n -t 1
+    timed next bench "$copy_port" -n -t 2000
+    stop
+    quietly start && timed scan scan && stop
+    quietly start && timed scan-again scan && stop
+    timed psql pagefs psql busy -Xc 'select * from pgbench_accounts where aid = 1'
+}
+
+load "${1:-400000}"
+test -z "${FOLLOWER-}" || wait_for 600 has_replayed "$(sql "$port" 'select pg_current_wal_lsn()')"
+quietly pagefs snapshot create busy
+result wal "$(sql "$port" 'select (pg_current_wal_lsn() - redo_lsn)::int8 >> 20
+    from pg_control_checkpoint()')"
+PAGEFS_LAZY_REDO=require copy_three_times
+test "$system" = previous || system=plain PAGEFS_LAZY_REDO=off copy_three_times
+quietly pagefs pg check-redo busy || bail 'the recoveries differ'

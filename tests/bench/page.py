@@ -42,7 +42,7 @@ HEADLINE = {
     "throttled-scan": "a cold scan on a slow disk (125 MB/s)",
 }
 HEADLINE_TIMES = {
-    "lazy-long-commit": "a copy of a busy server with {lazy-long-wal} MB of WAL to recover, to its first commit",
+    "lazy-start": "the start of a copy of a busy server, with {lazy-wal} MB of WAL to recover",
     "sustained-copy": "a copy during sustained TPC-B, to its first commit",
 }
 COLOURS = {"pagefs": "#1f6fb5", "ext4": "black", "btrfs": "#c46a00"}
@@ -72,6 +72,7 @@ TOPICS = {
 HEADINGS = {
     "plain": "pagefs, plain recovery",
     "other-pagefs": "pagefs 0.4",
+    "previous": "pagefs 0.5",
     "pagefs-defaults": "pagefs, untuned",
     "served": "pagefs, served",
     "ext4-defaults": "ext4, untuned",

@@ -54,19 +54,6 @@ def aged_rows(name, text):
     ]
 
 
-def lazy_rows(name, text):
-    """What lazy_redo.sh prints for each number of transactions."""
-    return [
-        (f"{name}-wal", f"{text}: size since the checkpoint", "MB", None),
-        (f"{name}-psql", f"{text}: pagefs psql with one query", "s", None),
-        (f"{name}-commit", f"{text}: branch create and pg start, to the first commit", "s", None),
-        (f"{name}-scan", f"{text}: the copy's first scan of all accounts", "s", None),
-        (f"{name}-drain", f"{text}: from the first scan's end until no page is pending", "s", None),
-        (f"{name}-commit-parent", f"{text}: the primary while its copy starts", "tps", None),
-        (f"{name}-scan-parent", f"{text}: the primary while its copy scans", "tps", None),
-    ]
-
-
 # A row's text must make sense without its neighbours.
 # name, text, unit, goal: ("ratio", at least, against ext4) or ("max", at most) or None
 ROWS = [
@@ -113,8 +100,14 @@ ROWS = [
     ("first-write-parent", "TPC-B, 4 clients, without keep-warm", "tps", None),
     ("first-write-warm", "To the first write on a copy of a busy server, with keep-warm", "s", None),
     ("first-write-warm-parent", "TPC-B, 4 clients, with keep-warm", "tps", None),
-    *lazy_rows("lazy-short", "Short WAL"),
-    *lazy_rows("lazy-long", "Long WAL"),
+    ("lazy-wal", "WAL since the checkpoint", "MB", None),
+    ("lazy-background", "Work ahead for copies, of all CPU time under that load", "%", None),
+    ("lazy-start", "branch create and pg start", "s", None),
+    ("lazy-first", "The first copy's first TPC-B transaction", "s", None),
+    ("lazy-next", "Its next 2,000 transactions", "s", None),
+    ("lazy-scan", "Another copy's first scan of all accounts", "s", None),
+    ("lazy-scan-again", "The same scan on the next copy", "s", None),
+    ("lazy-psql", "pagefs psql with one query", "s", None),
     ("randread", "8 KiB reads, random", "1/s", None),
     ("seqread", "8 KiB reads, sequential", "1/s", ("ratio", 0.9)),
     ("randwrite", "8 KiB writes, random", "1/s", None),
@@ -300,8 +293,8 @@ ROWS = [
     for cpus, option in (("awake", ""), ("noawake", ", noawake"))
     for way, transport in (("dev", "/dev/fuse"), ("uring", "io_uring"))
 ]
-SYSTEMS = ["pagefs", "plain", "other-pagefs", "nouring", "pagefs-defaults", "served", "ext4", "awake", "ext4-defaults"]
-SYSTEMS += ["standbys", "xfs", "btrfs"]
+SYSTEMS = ["pagefs", "previous", "plain", "other-pagefs", "nouring", "pagefs-defaults", "served", "ext4"]
+SYSTEMS += ["awake", "ext4-defaults", "standbys", "xfs", "btrfs"]
 
 # Text, what is divided by what (each a row and a system), and the goal for that ratio.
 COMPARISONS = [

@@ -275,8 +275,8 @@ static void begin_wal(struct redo_fixture *x)
 
 void redo_begin(struct redo_fixture *x)
 {
-    static const char *const dirs[] = {"base",        "base/5", "global",
-                                       "pg_twophase", "pg_wal", "pg_wal/archive_status"};
+    static const char *const dirs[] = {
+        "base", "base/5", "global", "pg_twophase", "pg_wal", "pg_wal/archive_status", "pg_xact"};
     const struct pfs_path name = pfs_path("data%u", x->n_clusters++);
 
     close_cluster(x);
@@ -347,6 +347,8 @@ static int answer(struct redo_worker_stub *w, int type, const struct pfs_buf *re
     static unsigned char pages[PFS_REDO_JOBS_MAX][PFS_REDO_PAGE];
     size_t n = 0;
 
+    while (w->behavior == WORKER_STALLS)
+        usleep(1000);
     if (w->behavior == WORKER_FAILS)
         return pfs_redo_send_error(w->fd, pfs_fail(PFS_EIO, "the worker has failed"));
     if (type == PFS_REDO_PAGES) {

@@ -29,6 +29,7 @@ enum redo_field {
     CONTROL_MINIMUM = 136,
     CONTROL_MINIMUM_TIMELINE = 144,
     CONTROL_BACKUP_START = 152,
+    CONTROL_TRACKS_COMMITS = 200,
     CONTROL_ALIGN = 204,
     CONTROL_BLOCK = 216,
     CONTROL_FILE_BLOCKS = 220,
@@ -98,7 +99,7 @@ void redo_expect(const char *row, int result, const char *words);
 
 struct redo_worker_stub {
     int mount_fd; /* the other end, which the test closes */
-    _Atomic enum { WORKER_ANSWERS, WORKER_FAILS, WORKER_ANSWERS_SHORT } behavior;
+    _Atomic enum { WORKER_ANSWERS, WORKER_FAILS, WORKER_ANSWERS_SHORT, WORKER_STALLS } behavior;
     atomic_uint n_rounds; /* messages with pages */
     atomic_bool has_offer, has_goodbye, has_ended;
     struct pfs_redo_offer offer;

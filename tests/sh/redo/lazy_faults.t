@@ -160,16 +160,6 @@ for fault in redo-{{indexed,claimed,store,drained}:1,skeleton:3,control:{1,2,3,4
 done
 
 mount_with redo-drain:1:fail
-copy stalled
-table=$m/branches/stalled/data/$(sql "$port" "select pg_relation_filepath('b')")
-kill -STOP "$worker" && wait_for 60 stands_still "$worker"
-for block in {1..80}; do
-    spawn dd if="$table" of=/dev/null bs=8k skip="$block" count=1 iflag=direct
-done
-ok "a stalled worker doesn't keep the mount's threads" wait_for 40 gone "$server"
-kill -CONT "$worker"
-comes_back stalled
-
 if test "$VOLUME" = local; then
     # A fast shutdown that meets Postgres' restart after a crash may never end.
     copy full main --set restart_after_crash=off

@@ -2,10 +2,11 @@
 # tier: full
 # Lazy redo gives the same bytes as Postgres' own recovery, at the end of a workload and at POINTS
 # random records in it, for each kind of cluster. SEED=n chooses the same records again, and
-# ONLY=bare one kind of cluster.
+# ONLY=bare one kind of cluster. All copies share versions, which earlier and later points have made.
 . "$(dirname "$0")/../lib.sh"
 need_postgres
 need python3
+need jq
 has_lazy_redo || skip_all 'lazy redo is for Postgres 14 to 19'
 m=$T/m redo=$top/tests/sh/redo port=$(free_port) points=${POINTS:-3}
 choose_seed
@@ -44,16 +45,23 @@ run_workload() {
         pg_stop "$standby" immediate && pg_stop "$data" immediate &&
         "$PGBIN/pg_waldump" -p "$data/pg_wal" -s "$from" -e "$to" >"$T/$1.wal"
 }
+versions_used() { pagefs status -j | jq .redo.versions_used; }
+same_at_points() {
+    local lsn
+    for lsn in $(records sample "$seed$1" "$points" <"$T/${1%-standby}.wal"); do
+        same "$1, at $lsn" "$1@pg:$lsn"
+    done
+}
 try_cluster() {
-    local lsn branch
+    local used
     test "${ONLY:-$1}" = "$1" || return 0
     run_workload "$@" || bail "no workload on $1"
-    for branch in "$1" "$1-standby"; do
-        same "$branch, at its end" "$branch"
-        for lsn in $(records sample "$seed$branch" "$points" <"$T/$1.wal"); do
-            same "... at $lsn" "$branch@pg:$lsn"
-        done
-    done
+    used=$(versions_used)
+    same_at_points "$1"
+    same "$1, at its end" "$1"
+    ok '... where versions of those points were used' test "$(versions_used)" -gt "$used"
+    same "$1-standby, at its end" "$1-standby"
+    same_at_points "$1-standby"
 }
 
 try_cluster images on full_page_writes=on wal_compression=on wal_level=logical \
@@ -76,4 +84,9 @@ remount redo-skip-page
 prints 4 'base/[0-9/]+ differs in block' 'a planted fault is found' pagefs pg check-redo bare
 remount redo-skip-map
 prints 4 '_vm differs in block 0' '... also in the visibility map' pagefs pg check-redo bare
+remount redo-wrong-hint
+prints 4 'base/[0-9/]+ differs in block' '... and in a hint' pagefs pg check-redo sums
+remount redo-wrong-version
+same 'the first copy makes the versions' bare
+prints 4 'differs in block' '... and a fault in one is found at the second' pagefs pg check-redo bare
 done_testing

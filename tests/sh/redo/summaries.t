@@ -40,7 +40,7 @@ cache_is() { pagefs status -j | jq -e ".redo.cache_bytes $1" >/dev/null; }
 ok 'summaries take disk space' cache_is '> 0'
 # The volume frees other space, too, so the disk has to keep shrinking to stay nearly full.
 is_given_back() {
-    mount -o "remount,size=$(($(df -k --output=used "$T/v" | tail -n1) + 4096))k" "$T/v" &&
+    mount -o "remount,size=$(($(df -k --output=used "$T/v" | tail -n1) + 256))k" "$T/v" &&
         cache_is '== 0'
 }
 ok '... and give it back when the disk is nearly full' wait_for 120 is_given_back

@@ -113,6 +113,12 @@ insert into plain values (-4);
 select pg_drop_replication_slot('passing');
 \endif
 
+-- rows of aborted transactions, which nothing has read since
+begin;
+delete from plain where id between 100 and 400;
+insert into twins values (-1);
+rollback;
+
 -- since Postgres 19, COPY FREEZE and a scan set the visibility map in their own records. This comes
 -- last, so that those maps haven't been written yet.
 begin; create table frozen (id int);

@@ -62,6 +62,52 @@ static void leave(void *unused)
         (void)poll(NULL, 0, 1);
 }
 
+/* A request of the server. */
+struct request {
+    uint64_t ino, off, len;
+    const void *bytes; /* NULL: it reads */
+    pid_t caller;
+    void *out;
+    atomic_uint n_parked;
+    atomic_uint answered_as; /* its place among all answers; 0: it waits */
+    int result;
+};
+static _Thread_local struct request *current;
+
+static void *park(void *unused)
+{
+    (void)unused;
+    current->n_parked++;
+    return current;
+}
+
+static void handle(void *unused, void *request)
+{
+    static atomic_uint n_answered;
+    struct request *r = current = request;
+    const int result = r->bytes
+                           ? pfs_lazy_recovery_write(z, r->ino, r->bytes, r->len, r->off, r->caller)
+                           : pfs_lazy_recovery_settle(z, r->ino, r->off, r->len, r->out);
+
+    (void)unused;
+    if (result == PFS_EAGAIN)
+        return;
+    r->result = result;
+    r->answered_as = ++n_answered;
+}
+
+static int answer_to(struct request *r)
+{
+    handle(NULL, r);
+    await(r->answered_as);
+    return r->result;
+}
+
+static int settle(uint64_t ino, uint64_t off, uint64_t len)
+{
+    return answer_to(&(struct request){ino, off, len});
+}
+
 static void note_stop(int number)
 {
     (void)number;
@@ -131,7 +177,7 @@ static void begin(void)
 /* Returns whether there is an offer. */
 static bool ask(struct pfs_redo_wish wish)
 {
-    const struct pfs_lazy_host host = {forget, await_forgotten, leave, NULL};
+    const struct pfs_lazy_host host = {forget, await_forgotten, park, handle, leave, NULL};
 
     is_stopped = has_left = may_leave = false;
     forgotten = 0;
@@ -179,7 +225,7 @@ static int write_control(enum pfs_pg_state state, pfs_lsn checkpoint, pid_t call
     pg_sample_set(image.bytes, CONTROL_STATE, state, CONTROL_CRC);
     pg_sample_set(image.bytes, CONTROL_CHECKPOINT, (uint32_t)checkpoint, CONTROL_CRC);
     pg_sample_set(image.bytes, CONTROL_REDO, (uint32_t)checkpoint, CONTROL_CRC);
-    return pfs_lazy_recovery_write(z, control_file(), &image, sizeof(image), 0, caller);
+    return answer_to(&(struct request){control_file(), 0, sizeof(image), &image, caller});
 }
 
 static struct pfs_pg_control stored_control(void)
@@ -207,7 +253,7 @@ static void expect_lost(void)
     await(is_stopped && worker.has_ended);
     assert_true(pfs_lazy_recovery_progress(z).is_lost);
     assert_false(worker.has_goodbye);
-    assert_int_equal(pfs_lazy_recovery_settle(z, x->data, 0, 1), PFS_EIO);
+    assert_int_equal(settle(x->data, 0, 1), PFS_EIO);
     assert_int_equal(pfs_lazy_recovery_rename(z, x->data), PFS_EIO);
     assert_int_equal(write_control(PFS_PG_SHUT_DOWN, x->wal.at, checkpointer), PFS_EIO);
     assert_int_equal(stored_control().redo, x->lsn[0]);
@@ -222,15 +268,18 @@ static void expect_over(void)
 
 /* --- before the claim ------------------------------------------------------------------------- */
 
-static void test_lazy_recovery__an_offer_needs_enough_wal(void **state)
+static void test_lazy_recovery__an_offer_needs_enough_work(void **state)
 {
+    uint64_t work_bytes;
+
     (void)state;
     begin();
-    assert_false(ask((struct pfs_redo_wish){.wal_min_bytes = x->wal.at - x->lsn[0] + 1}));
+    work_bytes = x->wal.at - x->lsn[0] + 4 * (UINT64_C(64) << 10); /* four pages are pending */
+    assert_false(ask((struct pfs_redo_wish){.wal_min_bytes = work_bytes + 1}));
     assert_non_null(strstr(worker.last_error.s, "little WAL"));
     assert_int_equal(pfs_lazy_recovery_claim(z, getpid()), PFS_ENOTSUP);
     begin();
-    assert_true(ask((struct pfs_redo_wish){.wal_min_bytes = x->wal.at - x->lsn[0], .secret = 7}));
+    assert_true(ask((struct pfs_redo_wish){.wal_min_bytes = work_bytes, .secret = 7}));
     assert_int_equal(worker.offer.secret, 7);
     assert_int_equal(worker.offer.blocks_max, 65);
 
@@ -270,7 +319,7 @@ static void test_lazy_recovery__nothing_changes_before_a_claim(void **state)
     (void)state;
     begin();
     assert_true(ask((struct pfs_redo_wish){0}));
-    assert_int_equal(pfs_lazy_recovery_settle(z, table(), 0, PAGE), 0);
+    assert_int_equal(settle(table(), 0, PAGE), 0);
     assert_int_equal(pfs_lazy_recovery_rename(z, segment(1)), 0);
     assert_int_equal(content_of(control_file(), O_RDONLY, startup), PFS_LAZY_STORED);
     worker.behavior = WORKER_FAILS;
@@ -325,12 +374,40 @@ static void test_lazy_recovery__an_access_redoes_the_pages_that_it_touches(void 
     EACH_ROW(i, rows) {
         begin();
         claim();
-        assert_int_equal(pfs_lazy_recovery_settle(z, table(), rows[i].off, rows[i].len), 0);
+        assert_int_equal(settle(table(), rows[i].off, rows[i].len), 0);
         assert_int_equal(pending_pages(), rows[i].left);
         assert_int_equal(pfs_lazy_recovery_has_redone(z), rows[i].left < 4);
     }
-    assert_int_equal(pfs_lazy_recovery_write(z, table(), "", 1, 0, checkpointer), 0);
+    assert_int_equal(answer_to(&(struct request){table(), 0, 1, "", checkpointer}), 0);
     assert_string_equal(redo_page_text(x, MAIN, 0).s, "Sa");
+}
+
+static void test_lazy_recovery__a_read_of_pending_pages_gets_them_at_once(void **state)
+{
+    static const struct {
+        uint64_t off, len;
+        int is_read;
+    } rows[] = {{PAGE, 2 * PAGE, 1},
+                {63 * PAGE, 2 * PAGE, 1},
+                {62 * PAGE, 3 * PAGE, 0},
+                {64 * PAGE, 2 * PAGE, 0},
+                {PAGE, PAGE / 2, 0},
+                {PAGE / 2, PAGE, 0},
+                {0, 0, 0}};
+    static unsigned char got[3 * PAGE], stored[3 * PAGE];
+
+    (void)state;
+    EACH_ROW(i, rows) {
+        begin();
+        redo_add(x, (struct redo_record)INIT(63));
+        claim();
+        assert_int_equal(
+            answer_to(&(struct request){table(), rows[i].off, rows[i].len, .out = got}),
+            rows[i].is_read);
+        redo_read(x, redo_path(MAIN, 0).s, stored, rows[i].len, rows[i].off);
+        if (rows[i].is_read)
+            assert_memory_equal(got, stored, rows[i].len);
+    }
 }
 
 static void test_lazy_recovery__only_a_lack_of_space_may_pass(void **state)
@@ -343,7 +420,7 @@ static void test_lazy_recovery__only_a_lack_of_space_may_pass(void **state)
     EACH_ROW(i, errors) {
         assert_int_equal(pending_pages(), 4);
         pfs_failpoint_set("redo-store", 1, errors[i]);
-        assert_int_equal(pfs_lazy_recovery_settle(z, table(), 0, 1), errors[i]);
+        assert_int_equal(settle(table(), 0, 1), errors[i]);
     }
     expect_lost();
 }
@@ -365,6 +442,78 @@ static void test_lazy_recovery__without_its_worker_it_is_lost(void **state)
     pfs_lazy_recovery_destroy(z);
     redo_worker_stop(&worker);
     z = NULL;
+}
+
+static void test_lazy_recovery__requests_wait_for_a_slow_worker(void **state)
+{
+    (void)state;
+    for (int ends = 0; ends < 3; ends++) {
+        struct request first = {0}, second = {0};
+
+        begin();
+        claim();
+        first = (struct request){table(), 0, 1};
+        second = (struct request){table(), PAGE, 1};
+        worker.behavior = WORKER_STALLS;
+        handle(NULL, &first);
+        handle(NULL, &second);
+        assert_int_equal(settle(table(), 3 * PAGE, 1), 0); /* which isn't pending */
+        assert_true(first.n_parked == 1 && !first.answered_as && !second.answered_as);
+        may_leave = true;
+        if (ends == 1)
+            pfs_lazy_recovery_interrupt(z);
+        else if (ends == 2)
+            (void)shutdown(worker.fd, SHUT_RDWR);
+        worker.behavior = WORKER_ANSWERS;
+        await(first.answered_as && second.answered_as);
+        assert_int_equal(second.result, ends ? PFS_EIO : 0);
+        assert_string_equal(redo_page_text(x, MAIN, 1).s, ends ? "S" : "Sb");
+    }
+}
+
+static void test_lazy_recovery__a_long_request_lets_others_pass(void **state)
+{
+    (void)state;
+    for (int is_checkpoint = 0; is_checkpoint <= 1; is_checkpoint++) {
+        struct request all = {0}, one = {0};
+
+        begin();
+        for (uint32_t group = 2; group < 9; group++)
+            redo_add(x, (struct redo_record)INIT(64 * group));
+        claim();
+        reach_production();
+        all = (struct request){table(), 0, 1000 * PAGE};
+        if (is_checkpoint)
+            all = (struct request){control_file(), 0, sizeof(x->control), &x->control};
+        one = (struct request){table(), 8 * PAGE * 64, 1};
+        worker.behavior = WORKER_STALLS;
+        handle(NULL, &all);
+        handle(NULL, &one);
+        worker.behavior = WORKER_ANSWERS;
+        await(all.answered_as && one.answered_as);
+        assert_true(one.answered_as < all.answered_as);
+        assert_int_equal(all.result, 0);
+        assert_string_equal(redo_page_text(x, MAIN, 7 * 64).s, "-k");
+    }
+}
+
+/* Before that, pg_xact isn't complete. */
+static void test_lazy_recovery__hints_are_set_once_the_server_runs(void **state)
+{
+    enum { PRUNE_AT = 20 };
+    unsigned char page[PAGE];
+
+    (void)state;
+    for (int runs = 0; runs <= 1; runs++) {
+        begin();
+        redo_write(x, redo_path(MAIN, 0).s, "!", 1, PRUNE_AT);
+        claim();
+        if (runs)
+            reach_production();
+        assert_int_equal(settle(table(), 0, 64 * PAGE), 0);
+        redo_read_page(x, MAIN, 0, page);
+        assert_int_equal(page[PRUNE_AT], runs ? 0 : '!');
+    }
 }
 
 /* --- the WAL ---------------------------------------------------------------------------------- */
@@ -486,7 +635,7 @@ static void test_lazy_recovery__drains_by_itself(void **state)
 {
     (void)state;
     begin();
-    assert_true(ask((struct pfs_redo_wish){.drains = true}));
+    assert_true(ask((struct pfs_redo_wish){.drain_after_s = 1}));
     redo_expect("the claim", pfs_lazy_recovery_claim(z, getpid()), NULL);
     reach_production();
     expect_over();
@@ -496,14 +645,18 @@ static void test_lazy_recovery__drains_by_itself(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_lazy_recovery__an_offer_needs_enough_wal),
+        cmocka_unit_test(test_lazy_recovery__an_offer_needs_enough_work),
         cmocka_unit_test(test_lazy_recovery__a_standbys_minimum_is_checked_and_raised),
         cmocka_unit_test(test_lazy_recovery__nothing_changes_before_a_claim),
         cmocka_unit_test(test_lazy_recovery__a_claim_resizes_files_and_drops_caches),
         cmocka_unit_test(test_lazy_recovery__a_claim_repairs_the_maps_of_eager_tables),
         cmocka_unit_test(test_lazy_recovery__an_access_redoes_the_pages_that_it_touches),
+        cmocka_unit_test(test_lazy_recovery__a_read_of_pending_pages_gets_them_at_once),
         cmocka_unit_test(test_lazy_recovery__only_a_lack_of_space_may_pass),
         cmocka_unit_test(test_lazy_recovery__without_its_worker_it_is_lost),
+        cmocka_unit_test(test_lazy_recovery__requests_wait_for_a_slow_worker),
+        cmocka_unit_test(test_lazy_recovery__a_long_request_lets_others_pass),
+        cmocka_unit_test(test_lazy_recovery__hints_are_set_once_the_server_runs),
         cmocka_unit_test(test_lazy_recovery__only_the_startup_process_sees_the_skeleton_once),
         cmocka_unit_test(test_lazy_recovery__the_old_wal_stays),
         cmocka_unit_test(test_lazy_recovery__the_checkpoint_waits_for_all_pages),

@@ -8,14 +8,19 @@
 
 #include <cmocka.h>
 
+#include "base/bytes.h"
+#include "base/cancel.h"
 #include "base/failpoint.h"
 #include "pg/redo/page_redo.h"
+#include "pg/redo/page_versions.h"
 #include "tests/lib/redo_fixture.h"
 
 #define MAIN PFS_FORK_MAIN
 #define MAP  PFS_FORK_VISIBLE
 
 static struct redo_worker_stub worker;
+static uint64_t program;
+static bool sets_hints, only_shares;
 
 static const struct pfs_lazy_file *file_of(struct redo_fixture *x, unsigned fork, uint32_t block)
 {
@@ -29,6 +34,8 @@ static const struct pfs_lazy_file *file_of(struct redo_fixture *x, unsigned fork
 /* Redo n blocks, as a claimed recovery would. */
 static int run(struct redo_fixture *x, unsigned fork, uint32_t block, unsigned n, int behavior)
 {
+    struct pfs_row_hints *hints = sets_hints ? pfs_row_hints_create(&x->cluster) : NULL;
+    const uint32_t from = block % PFS_FILE_BLOCKS;
     struct pfs_page_redo *redo;
     int err;
 
@@ -36,10 +43,13 @@ static int run(struct redo_fixture *x, unsigned fork, uint32_t block, unsigned n
     redo_expect("resizing", pfs_lazy_files_resize(&x->files), NULL);
     redo_worker_start(&worker);
     worker.behavior = behavior;
-    redo = pfs_page_redo_create(&x->index, worker.mount_fd);
-    err = pfs_page_redo_run(redo, file_of(x, fork, block), block % PFS_FILE_BLOCKS,
-                            block % PFS_FILE_BLOCKS + n);
+    redo = pfs_page_redo_create(&x->index, worker.mount_fd, program);
+    if (only_shares)
+        err = pfs_page_redo_share(redo, file_of(x, fork, block), from);
+    else
+        err = pfs_page_redo_run(redo, file_of(x, fork, block), from, from + n, hints);
     pfs_page_redo_destroy(redo);
+    pfs_row_hints_destroy(hints);
     redo_worker_stop(&worker);
     close(worker.mount_fd);
     return err;
@@ -62,9 +72,15 @@ static const struct {
     {"records of other pages", MAIN, 1, 0,
      {CHANGE(0), CHANGE(1), CHANGE(2), {XLOG_HEAP_DELETE, {{OTHER_TABLE, 1}}}}, "Sb", 2},
     {"a record's second page", MAIN, 1, 0, {{XLOG_HEAP_UPDATE, {{TABLE}, {TABLE, 1}}}}, "Sa", 1},
-    {"a page that is initialized", MAIN, 0, 3, {CHANGE(0), INIT(0), CHANGE(0)}, "-bc", 3},
-    {"a record with an image", MAIN, 0, 3,
-     {CHANGE(0), {XLOG_HEAP_DELETE, {{TABLE, .has_image = true}}}, CHANGE(0)}, "-bc", 3},
+    {"a page that is initialized", MAIN, 0, 2, {CHANGE(0), INIT(0), CHANGE(0)}, "-bc", 3},
+    {"a record with an image", MAIN, 0, 2,
+     {CHANGE(0), {XLOG_HEAP_DELETE, {{TABLE, .has_image = true}}}, CHANGE(0)}, "Ic", 3},
+    {"... of a B-tree", MAIN, 0, 0, {{XLOG_BTREE_VACUUM, {{TABLE, .has_image = true}}}}, "I", 1},
+    {"... of another index", MAIN, 0, 0, {{XLOG_GIST_DELETE, {{TABLE, .has_image = true}}}}, "-a", 1},
+    {"... which is initialized", MAIN, 0, 0,
+     {{XLOG_BTREE_NEWROOT, {{TABLE, .is_new = true, .has_image = true}}}}, "-a", 1},
+    {"... of the map", MAP, 0, 1,
+     {{XLOG_HEAP2_VISIBLE, {{TABLE, 0, MAP, .has_image = true}, {TABLE}}}}, "-a", 1},
     {"an image alone", MAIN, 0, 0, {CHANGE(0), IMAGE(0)}, "I", 2},
     {"an image and the next record", MAIN, 0, 0, {IMAGE(0), CHANGE(0)}, "Ib", 2},
     {"an image for hints", MAIN, 0, 0, {{XLOG_FPI_FOR_HINT, {{TABLE, .has_image = true}}}}, "I", 1},
@@ -121,6 +137,34 @@ static void test_page_redo__a_page_gets_the_records_that_it_lacks(void **state)
         assert_int_equal(pfs_lazy_file_pending(file_of(x, fork, block), block % PFS_FILE_BLOCKS,
                                                block % PFS_FILE_BLOCKS + 1),
                          0);
+    }
+}
+
+static void test_page_redo__only_a_checksum_lets_a_stored_page_stand_for_an_image(void **state)
+{
+    static const struct {
+        bool has_checksums, is_torn, is_new;
+        int lsn_beyond_end;
+        const char *text;
+    } pages[] = {{true, .text = "S"},
+                 {false, .text = "Ib"},
+                 {true, .is_torn = true, .text = "Ib"},
+                 {true, .is_new = true, .text = "Ib"},
+                 {true, .lsn_beyond_end = 8, .text = "Ib"}};
+    static const struct redo_record wal[] = {IMAGE(0), CHANGE(0), {0}};
+    struct redo_fixture *x = *state;
+
+    EACH_ROW(i, pages) {
+        redo_begin(x);
+        redo_set(x, CONTROL_CHECKSUMS, pages[i].has_checksums);
+        redo_add_all(x, wal);
+        redo_store_page(x, MAIN, 0, x->end[2] + (unsigned)pages[i].lsn_beyond_end);
+        if (pages[i].is_torn)
+            redo_write(x, redo_path(MAIN, 0).s, "!", 1, 5000);
+        if (pages[i].is_new)
+            redo_write(x, redo_path(MAIN, 0).s, "\0", 2, 14);
+        redo_expect("a stored page", run(x, MAIN, 0, 1, WORKER_ANSWERS), NULL);
+        assert_string_equal(redo_page_text(x, MAIN, 0).s, pages[i].text);
     }
 }
 
@@ -273,10 +317,152 @@ static void test_page_redo__pages_with_changed_rows_count_as_full(void **state)
     }
 }
 
+/* --- hints ------------------------------------------------------------------------------------ */
+
+static void test_page_redo__only_intact_pages_of_tables_get_hints(void **state)
+{
+    enum { PRUNE_AT = 20 };
+    static const struct {
+        struct redo_record record;
+        unsigned n_read;
+        bool is_current, is_damaged, is_hinted;
+    } pages[] = {{CHANGE(0), 16, .is_hinted = true},
+                 {CHANGE(0), 16, .is_current = true, .is_hinted = true},
+                 {CHANGE(0), 15},
+                 {CHANGE(0), 16, .is_current = true, .is_damaged = true},
+                 {{XLOG_BTREE_VACUUM, {{TABLE}}}, 16}};
+    struct redo_fixture *x = *state;
+    unsigned char page[PFS_REDO_PAGE];
+
+    sets_hints = true;
+    EACH_ROW(i, pages) {
+        redo_begin(x);
+        redo_set(x, CONTROL_CHECKSUMS, 1);
+        redo_add(x, pages[i].record);
+        pfs_data_page_init(page);
+        pfs_data_page_set_lsn(page, x->end[pages[i].is_current]);
+        pfs_put32(page + PRUNE_AT, 7);
+        pfs_data_page_seal(page, pages[i].is_damaged);
+        redo_write(x, redo_path(MAIN, 0).s, page, sizeof(page), 0);
+        redo_expect("hints", run(x, MAIN, 0, pages[i].n_read, WORKER_ANSWERS), NULL);
+        redo_read_page(x, MAIN, 0, page);
+        assert_int_equal(pfs_get32(page + PRUNE_AT), pages[i].is_hinted ? 0 : 7);
+        assert_int_equal(pfs_data_page_is_sealed(page, 0), !pages[i].is_damaged);
+    }
+    sets_hints = false;
+}
+
+/* --- shared versions -------------------------------------------------------------------------- */
+
+static int share_from_now_on(void **state)
+{
+    (void)state;
+    pfs_page_versions_set_budget(0);
+    program = 1;
+    return 0;
+}
+
+static int share_no_more(void **state)
+{
+    (void)state;
+    program = 0;
+    only_shares = false;
+    return pfs_page_versions_trim(0);
+}
+
+/* Returns how many records the worker has got. */
+static uint64_t replayed_for(struct redo_fixture *x, unsigned fork, uint32_t block)
+{
+    const uint64_t before = pfs_page_redo_replayed();
+
+    redo_expect("a copy", run(x, fork, block, 1, WORKER_ANSWERS), NULL);
+    return pfs_page_redo_replayed() - before;
+}
+
+/* clang-format off */
+#define OTHER_CHANGE {XLOG_HEAP_DELETE, {{TABLE}}, .xid = 'x'}
+#define TWO_CHANGES  {CHANGE(0), CHANGE(0)}
+
+static const struct {
+    const char *name;
+    struct redo_record first[6], second[6];
+    const char *text;
+    unsigned n_replayed, fork;
+    enum { SAME, OTHER_PAGE, OTHER_PROGRAM, NO_PROGRAM } second_has;
+} pairs[] = {
+    {"the same point", TWO_CHANGES, TWO_CHANGES, "Sab", 0},
+    {"a later one", TWO_CHANGES, {CHANGE(0), CHANGE(0), CHANGE(0)}, "Sabc", 1},
+    {"... in another summary", TWO_CHANGES, {CHANGE(0), CHANGE(0), NEXT_SEGMENT, CHANGE(0)}, "Sabd", 1},
+    {"... without records for the page", TWO_CHANGES, {CHANGE(0), CHANGE(0), CHANGE(1)}, "Sab", 0},
+    {"... which replaces the page", {INIT(0)}, {INIT(0), INIT(0), CHANGE(0)}, "-bc", 2},
+    {"an earlier one", TWO_CHANGES, {CHANGE(0)}, "Sa", 1},
+    {"another last record", TWO_CHANGES, {CHANGE(0), OTHER_CHANGE}, "Sax", 2},
+    {"another first record", TWO_CHANGES, {OTHER_CHANGE, CHANGE(0), CHANGE(0)}, "Sxbc", 3},
+    {"another stored page", TWO_CHANGES, TWO_CHANGES, "Tab", 2, .second_has = OTHER_PAGE},
+    {"... that is replaced", {CHANGE(0), INIT(0)}, {CHANGE(0), INIT(0), CHANGE(0)}, "-bc", 1,
+     .second_has = OTHER_PAGE},
+    {"another program", TWO_CHANGES, TWO_CHANGES, "Sab", 2, .second_has = OTHER_PROGRAM},
+    {"an older worker", TWO_CHANGES, TWO_CHANGES, "Sab", 2, .second_has = NO_PROGRAM},
+    {"the map", {CLEAR(0)}, {CLEAR(0), CLEAR_BY_REF(1)}, "Sab", 1, MAP},
+};
+/* clang-format on */
+
+static void test_page_redo__a_shared_version_saves_work_and_changes_nothing(void **state)
+{
+    struct redo_fixture *x = *state;
+
+    EACH_ROW(i, pairs) {
+        const unsigned fork = pairs[i].fork;
+        uint64_t n;
+
+        (void)pfs_page_versions_trim(0);
+        program = pairs[i].second_has != NO_PROGRAM;
+        redo_begin(x);
+        redo_add_all(x, pairs[i].first);
+        (void)replayed_for(x, fork, 0);
+
+        redo_begin(x);
+        redo_add_all(x, pairs[i].second);
+        program += pairs[i].second_has == OTHER_PROGRAM;
+        if (pairs[i].second_has == OTHER_PAGE)
+            redo_write(x, redo_path(fork, 0).s, "T", 1, REDO_TEXT_AT);
+        n = replayed_for(x, fork, 0);
+        if (strcmp(redo_page_text(x, fork, 0).s, pairs[i].text) != 0 || n != pairs[i].n_replayed)
+            fail_msg("%s: %s, by %u records", pairs[i].name, redo_page_text(x, fork, 0).s,
+                     (unsigned)n);
+    }
+}
+
+static bool has_had_a_round(void *unused)
+{
+    (void)unused;
+    return worker.n_rounds > 0;
+}
+
+static void test_page_redo__work_ahead_stores_nothing_and_survives_a_cancel(void **state)
+{
+    struct redo_fixture *x = *state;
+
+    redo_begin(x);
+    for (unsigned i = 0; i < 120; i++)
+        redo_add(x, (struct redo_record)LONG_CHANGE(0));
+    only_shares = true;
+    worker.n_rounds = 0;
+    pfs_cancel_if(has_had_a_round, NULL);
+    assert_int_equal(run(x, MAIN, 0, 1, WORKER_ANSWERS), PFS_ECANCELED);
+    pfs_cancel_if(NULL, NULL);
+    assert_in_range(replayed_for(x, MAIN, 0), 1, 20);
+    assert_string_equal(redo_page_text(x, MAIN, 0).s, "S");
+    only_shares = false;
+    assert_int_equal(replayed_for(x, MAIN, 0), 0);
+    assert_int_equal(strlen(redo_page_text(x, MAIN, 0).s), 1 + 120);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_page_redo__a_page_gets_the_records_that_it_lacks),
+        cmocka_unit_test(test_page_redo__only_a_checksum_lets_a_stored_page_stand_for_an_image),
         cmocka_unit_test(test_page_redo__an_image_of_zeros_gets_no_lsn),
         cmocka_unit_test(test_page_redo__only_the_wanted_pages_are_stored),
         cmocka_unit_test(test_page_redo__pages_of_a_map_go_alone_and_may_be_empty),
@@ -285,6 +471,13 @@ int main(void)
         cmocka_unit_test(test_page_redo__after_a_failure_the_page_stays_pending),
         cmocka_unit_test(test_page_redo__without_checksums_none_is_checked),
         cmocka_unit_test(test_page_redo__pages_with_changed_rows_count_as_full),
+        cmocka_unit_test(test_page_redo__only_intact_pages_of_tables_get_hints),
+        cmocka_unit_test_setup_teardown(
+            test_page_redo__a_shared_version_saves_work_and_changes_nothing, share_from_now_on,
+            share_no_more),
+        cmocka_unit_test_setup_teardown(
+            test_page_redo__work_ahead_stores_nothing_and_survives_a_cancel, share_from_now_on,
+            share_no_more),
     };
 
     return cmocka_run_group_tests(tests, redo_setup, redo_teardown);

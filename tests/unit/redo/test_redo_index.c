@@ -242,8 +242,8 @@ static void test_redo_index__a_replaced_page_forgets_earlier_summaries(void **st
     redo_add(x, (struct redo_record){XLOG_FPI, {{TABLE, .has_image = true}}, .xid = 'z'});
     redo_expect("65 summaries", redo_index(x), NULL);
     assert_int_equal(x->index.n_summaries, 65);
-    assert_int_equal(pfs_redo_index_read(&x->index, x->index.relations, MAIN, 0, note_record, text),
-                     0);
+    assert_int_equal(
+        pfs_redo_index_read(&x->index, x->index.relations, MAIN, 0, 0, note_record, text), 0);
     assert_string_equal(text, "z");
 }
 

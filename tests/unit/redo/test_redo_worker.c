@@ -43,6 +43,7 @@ static struct {
 } * stub;
 
 static int mount_fd;
+static bool logs_hints;
 static struct pfs_buf answer;
 
 /* --- the stand-in ----------------------------------------------------------------------------- */
@@ -60,7 +61,7 @@ int pfs_redo_process_start(const struct pfs_redo_setup *setup, struct pfs_redo_p
     (void)setup;
     *out = (struct pfs_redo_process){
         .wal = {.model.segment_bytes = 1 << 20, .at = PFS_REDO_FIRST_LSN + 40, .emit = drop_page},
-        .server = 1};
+        .server = getpid()};
     image_end = pfs_wal_record_end(out->wal.at, PFS_RECORD_HEAD + 25 + PAGE, 1 << 20);
     stub->n_starts++;
     return chdir(stub->dir);
@@ -128,7 +129,7 @@ static int teardown(void **state)
 
 static void start(enum replay replay, unsigned n_failures)
 {
-    const struct pfs_redo_setup setup = {.offer.magic = REDO_MAGIC};
+    const struct pfs_redo_setup setup = {.logs_hints = logs_hints, .offer.magic = REDO_MAGIC};
     int ends[2];
 
     stub->replay = replay;
@@ -246,6 +247,21 @@ static void test_redo_worker__stops_the_server_unless_the_mount_says_goodbye(voi
     }
 }
 
+static void test_redo_worker__names_its_program_with_its_setting(void **state)
+{
+    uint64_t programs[3];
+
+    (void)state;
+    EACH_ROW(i, programs) {
+        logs_hints = i == 1;
+        start(SETS_LSN, 0);
+        assert_int_equal(pfs_redo_introduce(mount_fd, 0, &programs[i]), 0);
+        stop(false);
+    }
+    assert_true(programs[0] && programs[1] && programs[0] != programs[1]);
+    assert_int_equal(programs[0], programs[2]);
+}
+
 static void test_redo_worker__only_a_refusal_keeps_its_code_on_the_way(void **state)
 {
     static const int rows[][2] = {{PFS_ENOTSUP, PFS_ENOTSUP}, {PFS_ENOSPC, PFS_EIO}};
@@ -267,6 +283,7 @@ int main(void)
         cmocka_unit_test(test_redo_worker__pages_get_their_real_lsns_back),
         cmocka_unit_test(test_redo_worker__a_process_that_fails_is_replaced_once),
         cmocka_unit_test(test_redo_worker__stops_the_server_unless_the_mount_says_goodbye),
+        cmocka_unit_test(test_redo_worker__names_its_program_with_its_setting),
         cmocka_unit_test(test_redo_worker__only_a_refusal_keeps_its_code_on_the_way),
     };
 

@@ -167,7 +167,7 @@ static void test_summary_cache__finished_segments_are_summarized_in_advance(void
     }
     for (unsigned i = 2; i <= 6; i++)
         expected += x->end[i] - (i == 2 ? x->lsn[0] : x->end[i] / REDO_SEGMENT * REDO_SEGMENT);
-    assert_int_equal(pfs_summary_task_start(x->volume, false), 0);
+    assert_int_equal(pfs_summary_task_start(&(struct pfs_summary_task_config){x->volume}), 0);
     pfs_summary_task_nudge(1);
     for (unsigned i = 0; i < 20000 && summarized_bytes() - before < expected; i++)
         (void)poll(NULL, 0, 1);

@@ -1,0 +1,26 @@
+/* Checks the hints that lazy redo has set. It is a part of the oracle, and so shares no code with
+ * pg/redo/row_hints.c. Threads: one at a time. */
+#ifndef PFS_PG_HISTORY_REDO_HINTS_H
+#define PFS_PG_HISTORY_REDO_HINTS_H
+
+#include <stddef.h>
+
+#include "base/err.h"
+#include "pg/files/data_page.h"
+
+struct pfs_hint_check {
+    const char *data; /* borrowed: the cluster that Postgres alone has recovered */
+    bool has_checksums;
+    uint32_t loaded; /* which file of pg_xact is in `statuses` */
+    unsigned char statuses[32 * PFS_REDO_PAGE];
+};
+
+/* Errors: those of reading pg_control. */
+int pfs_hint_check_init(struct pfs_hint_check *c, const char *data) PFS_MUST_USE;
+
+/* Whether `hinted` is `original`, but for hint bits that pg_xact bears out, a withdrawn request to
+ * be pruned, and a checksum that is valid. file, block: of a relation's main fork. */
+bool pfs_hint_check_page(struct pfs_hint_check *c, const char *file, uint64_t block,
+                         const unsigned char *hinted, const unsigned char *original);
+
+#endif
