@@ -47,17 +47,25 @@ db_once() {
     quietly pagefs db delete once || die 'it is not deleted'
 }
 
-# db_under_load ROW [OPTION…]: to the first write, and then until a scan of all accounts has ended
-# and no page is pending. Also notes the throughput of the server at $port during each.
+# db_under_load ROW [OPTION…]: to the first write; then a TPC-B transaction, a scan of all accounts
+# and 1,000 more transactions; then until no page is pending. Also notes the throughput of the
+# server at $port.
 db_under_load() {
-    local url took start xid
+    local url took start xid began
     xid=$(query 'SELECT txid_current()')
     db_first loaded 'INSERT INTO pgbench_history (tid) VALUES (0)' "${@:2}"
     result "$1" "$took"
     result "$1-parent" "$(query "SELECT (txid_current() - $xid) / $took")"
     xid=$(query 'SELECT txid_current()') start=$EPOCHREALTIME
+    quietly "$PGBIN/pgbench" -n -t 1 "$url" || die 'no transaction'
+    result "$1-first" "$(calc "$EPOCHREALTIME - $start")"
+    began=$EPOCHREALTIME
     db_query "$url" 'SELECT sum(abalance) FROM pgbench_accounts' >/dev/null
-    result "$1-scan" "$(calc "$EPOCHREALTIME - $start")"
+    result "$1-scan" "$(calc "$EPOCHREALTIME - $began")"
+    result "$1-scan-parent" "$(query "SELECT (txid_current() - $xid) / ($EPOCHREALTIME - $start)")"
+    began=$EPOCHREALTIME
+    quietly "$PGBIN/pgbench" -n -t 1000 "$url" || die 'no transactions'
+    result "$1-next" "$(calc "$EPOCHREALTIME - $began")"
     until pagefs status -j | jq -e '.lazy_redo == null' >/dev/null; do sleep 0.5; done
     took=$(calc "$EPOCHREALTIME - $start")
     result "$1-settled" "$took"

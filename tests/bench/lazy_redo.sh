@@ -7,11 +7,13 @@
 # `report.py FILE` shows the results.
 if test -n "${BENCH_OTHER-}"; then
     PAGEFS_BIN=$BENCH_OTHER SYSTEM=previous BENCH_OTHER='' "$0" "$@" || exit
+    unset BENCH_OTHER
 fi
 export PAGEFS_BIN=${PAGEFS_BIN:-$PWD/build/gcc-release/bin}
 # shellcheck source=tests/sh/lib.sh
 . "$(dirname "$0")/../sh/lib.sh"
 need_postgres
+need jq perf
 m=$T/m port=$(free_port) copy_port=$(free_port) standby_port=$(free_port) system=${SYSTEM:-pagefs}
 main=$m/branches/main/data primary=${FOLLOWER:+$T/primary}
 export PAGEFS_VOLUME=$m
@@ -69,3 +71,5 @@ result wal "$(sql "$port" 'select (pg_current_wal_lsn() - redo_lsn)::int8 >> 20
 PAGEFS_LAZY_REDO=require copy_three_times
 test "$system" = previous || system=plain PAGEFS_LAZY_REDO=off copy_three_times
 quietly pagefs pg check-redo busy || bail 'the recoveries differ'
+# shellcheck disable=SC2034 # for lib.sh: this is no test, so it prints no plan
+tap_done=yes

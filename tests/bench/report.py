@@ -38,10 +38,13 @@ def copy_rows(name, text):
     """What db_under_load measures."""
     return [
         (name, f"{text}: to the first write", "s", None),
+        (f"{name}-first", f"{text}: then its first TPC-B transaction", "s", None),
         (f"{name}-scan", f"{text}: the copy's first scan of all accounts", "s", None),
-        (f"{name}-settled", f"{text}: from the first write to full speed, with that scan", "s", None),
+        (f"{name}-next", f"{text}: 1,000 transactions after that scan", "s", None),
+        (f"{name}-settled", f"{text}: from the first write until no page is pending", "s", None),
         (f"{name}-parent", f"{text}: production until the first write", "tps", None),
-        (f"{name}-settled-parent", f"{text}: production from then until the copy has full speed", "tps", None),
+        (f"{name}-scan-parent", f"{text}: production from then until the scan has ended", "tps", None),
+        (f"{name}-settled-parent", f"{text}: production until no page is pending", "tps", None),
     ]
 
 
@@ -59,6 +62,7 @@ def aged_rows(name, text):
 ROWS = [
     *sustained_rows("sustained", "Sustained TPC-B"),
     ("sustained-history", "History of sustained TPC-B, without a manual gc", "B/transaction", ("max", 400)),
+    ("sustained-copy-alone", "Production before any copy", "tps", None),
     *copy_rows("sustained-copy", "db create during sustained TPC-B"),
     ("sustained-copy-ten", "Ten db create at once, to their first writes", "s", None),
     ("sustained-copy-template", "The first db create --max-age, which makes the template", "s", None),

@@ -282,7 +282,7 @@ copy_ten() {
 # Checkpoints are spread over 54 s of each minute, so a copy replays 54 to 114 s of WAL. Half of the
 # default run is in the middle of that. The gateway and its servers have memory of their own.
 case_sustained-copies() {
-    local clients
+    local clients xid
     test "$system" = pagefs || return 0
     place_large "$T"
     start_large
@@ -290,8 +290,10 @@ case_sustained-copies() {
     clients=$!
     enter "$roomy"
     local -x PAGEFS_VOLUME=$large
+    xid=$(query 'SELECT txid_current()')
     sleep $((sustained_seconds / 2))
-    db_beside_other sustained-copy
+    result sustained-copy-alone "$(query "SELECT (txid_current() - $xid) / $((sustained_seconds / 2))")"
+    with_gateway db_under_load sustained-copy
     with_gateway copy_ten
     kill -ALRM "$clients"
     wait "$clients" || die "$(<"$T/spawn.$clients.log")"
