@@ -18,10 +18,11 @@
 #include "base/priority.h"
 #include "base/thread.h"
 #include "fs/mount/fuse_wire.h"
+#include "fs/mount/redo_tokens.h"
 #include "fs/mount/request_slot.h"
 #include "fs/mount/uring.h"
 
-#define PARKED_MAX  16 /* idle threads kept for the next burst */
+#define IDLE_MAX    16 /* idle threads kept for the next burst */
 #define BUSY_STREAK 32 /* after so many requests without waiting, another reader is woken */
 #define SPIN_PAYS   32 /* keep spinning if this share of spins, of 256, finds a request */
 #define SPIN_RETRY  32 /* sleeps after which spinning is tried again */
@@ -30,7 +31,7 @@ struct loop {
     struct fuse_session *se;
     int fd;
     int stop_fd; /* readable when it is time to stop */
-    int park_fd; /* an epoll set of both, in which threads without a turn wait */
+    int idle_fd; /* an epoll set of both, in which threads without a turn wait */
     unsigned max_threads, max_readers;
     uint64_t spin_ns;
     struct pfs_cpu_latency latency;
@@ -38,10 +39,10 @@ struct loop {
     pthread_mutex_t mu;
     pthread_cond_t gone; /* a thread has ended */
     unsigned threads;    /* guarded by mu, like all fields below */
-    unsigned parked;
+    unsigned idle;
     unsigned readers; /* threads that hold a turn */
     unsigned turns;   /* how many threads may hold one */
-    bool armed;       /* the next request wakes a parked thread */
+    bool armed;       /* the next request wakes an idle thread */
     bool stop;
     int error;
 };
@@ -75,16 +76,16 @@ static void arm(struct loop *l, bool on)
     struct epoll_event event = {.events = EPOLLONESHOT | (on ? EPOLLIN : 0)};
 
     if (on || l->armed)
-        epoll_ctl(l->park_fd, EPOLL_CTL_MOD, l->fd, &event);
+        epoll_ctl(l->idle_fd, EPOLL_CTL_MOD, l->fd, &event);
     l->armed = on;
 }
 
-/* Let a parked thread take the free turn when a request comes, or a new one now. Until then, the
+/* Let an idle thread take the free turn when a request comes, or a new one now. Until then, the
  * next thread that finishes its request can: so one client's fsync wakes no other thread. Called
  * with mu. */
 static void want_reader(struct loop *l)
 {
-    if (l->parked > 0)
+    if (l->idle > 0)
         arm(l, true);
     else if (l->threads < l->max_threads && !l->stop && !start_thread(l) && l->threads == 0)
         l->error = pfs_fail(PFS_ENOMEM, "cannot start a thread");
@@ -111,20 +112,20 @@ static bool take_turn(struct worker *w)
     if (w->has_turn)
         return !fuse_session_exited(l->se);
     pthread_mutex_lock(&l->mu);
-    if (l->readers >= l->turns && l->parked >= PARKED_MAX) {
+    if (l->readers >= l->turns && l->idle >= IDLE_MAX) {
         pthread_mutex_unlock(&l->mu);
         return false;
     }
-    l->parked++;
+    l->idle++;
     while (l->readers >= l->turns && !l->stop) {
         struct epoll_event event;
 
         pthread_mutex_unlock(&l->mu);
-        (void)epoll_wait(l->park_fd, &event, 1, -1);
+        (void)epoll_wait(l->idle_fd, &event, 1, -1);
         pthread_mutex_lock(&l->mu);
         l->armed = false;
     }
-    l->parked--;
+    l->idle--;
     if (!l->stop) {
         l->readers++;
         w->has_turn = true;
@@ -294,16 +295,16 @@ static int open_waits(struct loop *l)
     int err;
 
     l->stop_fd = eventfd(0, EFD_CLOEXEC);
-    l->park_fd = epoll_create1(EPOLL_CLOEXEC);
-    if (l->stop_fd >= 0 && l->park_fd >= 0 && fcntl(l->fd, F_SETFL, flags | O_NONBLOCK) == 0 &&
-        epoll_ctl(l->park_fd, EPOLL_CTL_ADD, l->stop_fd,
+    l->idle_fd = epoll_create1(EPOLL_CLOEXEC);
+    if (l->stop_fd >= 0 && l->idle_fd >= 0 && fcntl(l->fd, F_SETFL, flags | O_NONBLOCK) == 0 &&
+        epoll_ctl(l->idle_fd, EPOLL_CTL_ADD, l->stop_fd,
                   &(struct epoll_event){.events = EPOLLIN}) == 0 &&
-        epoll_ctl(l->park_fd, EPOLL_CTL_ADD, l->fd,
+        epoll_ctl(l->idle_fd, EPOLL_CTL_ADD, l->fd,
                   &(struct epoll_event){.events = EPOLLONESHOT}) == 0)
         return 0;
     err = pfs_fail_errno(errno, "preparing to wait for requests");
     close(l->stop_fd);
-    close(l->park_fd);
+    close(l->idle_fd);
     return err;
 }
 
@@ -335,9 +336,10 @@ int pfs_loop_run(struct fuse_session *se, unsigned max_threads, unsigned spin_us
     while (!fuse_session_exited(se) && !l.error)
         pfs_cpu_latency_watch(&l.latency, l.stop_fd);
     stop_all(&l);
+    pfs_redo_stop(); /* the threads of a ring wait for their parked requests */
     pfs_uring_stop(uring);
     pfs_cpu_latency_release(&l.latency);
-    close(l.park_fd);
+    close(l.idle_fd);
     close(l.stop_fd);
     return l.error;
 }

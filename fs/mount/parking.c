@@ -34,7 +34,7 @@ static uint32_t n_notes, n_free_notes, *free_notes;
 static unsigned exempted; /* from the kernel's limit */
 static int limit_fd = -1, threshold_fd = -1;
 
-static _Thread_local struct pfs_parked_request *repeated;
+static _Thread_local struct pfs_parked_request *resumed;
 static _Thread_local uint64_t parked_unique;
 
 /* --- the kernel's limit ----------------------------------------------------------------------- */
@@ -172,7 +172,7 @@ static void free_request(struct pfs_parked_request *r)
 
 struct pfs_parked_request *pfs_request_park(void)
 {
-    struct pfs_parked_request *r = repeated ? repeated : copy_request(pfs_wire_request());
+    struct pfs_parked_request *r = resumed ? resumed : copy_request(pfs_wire_request());
 
     parked_unique = r ? pfs_wire_request()->unique : 0;
     return r;
@@ -183,11 +183,11 @@ bool pfs_request_is_parked(void)
     return parked_unique && parked_unique == pfs_wire_request()->unique;
 }
 
-void pfs_request_repeat(struct pfs_parked_request *r, char *buffer)
+void pfs_request_resume(struct pfs_parked_request *r, char *buffer)
 {
     const struct fuse_buf request = {.mem = memcpy(buffer, r->bytes, r->len), .size = r->len};
 
-    repeated = r;
+    resumed = r;
     parked_unique = 0;
     pfs_uring_answer_for(r->entry);
     pfs_wire_take_again(buffer, r->len, PFS_REQUEST_BYTES, r->began_ns);
@@ -195,7 +195,7 @@ void pfs_request_repeat(struct pfs_parked_request *r, char *buffer)
     fuse_session_process_buf(mount->se, &request);
     pfs_epoch_end();
     pfs_uring_answer_for(NULL);
-    repeated = NULL;
+    resumed = NULL;
     if (!pfs_request_is_parked())
         free_request(r);
 }

@@ -1,10 +1,10 @@
 /* Requests that wait without a thread.
  *
  * An operation that has changed nothing yet can *park* its request: that is copied, and gets no
- * answer. Later another thread *repeats* it from the start. Meanwhile it takes nothing that other
+ * answer. Later another thread *resumes* it, from its start. Meanwhile it takes nothing that other
  * requests need:
  *
- * 1. Its thread and its buffer are free. With io_uring they aren't, and the queue gets others.
+ * 1. Its thread and its buffer are free. With io_uring it keeps both, and spare ones are added.
  * 2. It doesn't count towards the kernel's limit on reading ahead, where fusectl can be reached.
  *
  * If the process of a supervised mount dies, the next one fails the parked requests with EIO.
@@ -34,7 +34,7 @@ struct pfs_parked_request *pfs_request_park(void);
 bool pfs_request_is_parked(void);
 
 /* Handle a request again, in a buffer of PFS_REQUEST_BYTES. It is freed unless it is parked anew. */
-void pfs_request_repeat(struct pfs_parked_request *r, char *buffer);
+void pfs_request_resume(struct pfs_parked_request *r, char *buffer);
 
 /* How many requests are parked. */
 unsigned pfs_parking_count(void);

@@ -27,14 +27,15 @@
 #include "pg/redo/summary_cache.h"
 #include "pg/redo/summary_task.h"
 
-#define PATIENCE_S 60 /* for the kernel and a starting server */
+#define THREADS_MIN 16 /* fewer are needed for production, and have few notes (parking.c) */
+#define PATIENCE_S  60 /* for the kernel and a starting server */
 
 struct pfs_redo_token {
     struct pfs_mount *mount;
     uint32_t branch;
     struct pfs_lazy_recovery *recovery; /* NULL: it was lost with an earlier process */
     uint64_t fh;                        /* 0: its mark stays as it is; guarded by mu */
-    char *buffer;                       /* in which parked requests are repeated */
+    char *buffer;                       /* in which parked requests are resumed */
     atomic_bool was_claimed;
     struct pfs_redo_token *next; /* guarded by mu */
     unsigned n_users;            /* guarded by mu */
@@ -138,9 +139,9 @@ static void *park(void *token)
     return pfs_request_park();
 }
 
-static void repeat(void *token, void *request)
+static void resume(void *token, void *request)
 {
-    pfs_request_repeat(request, ((struct pfs_redo_token *)token)->buffer);
+    pfs_request_resume(request, ((struct pfs_redo_token *)token)->buffer);
 }
 
 static int connect_to(const struct pfs_redo_wish *wish, uid_t caller, int *out)
@@ -176,7 +177,7 @@ static int check_wish(fuse_req_t req, uint32_t branch, const struct pfs_redo_wis
         return PFS_EPERM;
     if (pfs_st_ino_branch(wish->data_st_ino) != branch || pfs_id_is_view(branch))
         return PFS_EINVAL;
-    if (is_default || caller->pid != wish->thread)
+    if (is_default || caller->pid != wish->thread || m->node->opt->threads < THREADS_MIN)
         return PFS_ENOTSUP;
     return 0;
 }
@@ -213,13 +214,15 @@ static int ask(fuse_req_t req, struct pfs_open_handle *open, uint64_t fh,
         return PFS_EBUSY;
     }
     return pfs_lazy_recovery_start(
-        t->recovery, &(struct pfs_lazy_host){forget, await_forgotten, park, repeat, leave, t});
+        t->recovery, &(struct pfs_lazy_host){forget, await_forgotten, park, resume, leave, t});
 }
 
+/* A claim keeps its thread until the worker has started, so they get at most half of the threads. */
 static int claim(const struct pfs_open_handle *open, pid_t server)
 {
+    static atomic_uint n_claims;
     struct pfs_redo_token *t = open->token ? get(open->token->branch) : NULL;
-    int err;
+    int err = PFS_EBUSY;
 
     if (!t)
         return PFS_ENOTSUP;
@@ -230,7 +233,9 @@ static int claim(const struct pfs_open_handle *open, pid_t server)
         pfs_handles_mark(&t->mount->handles, t->fh, true);
     pthread_mutex_unlock(&mu);
     pfs_epoch_pause();
-    err = pfs_lazy_recovery_claim(t->recovery, server);
+    if (++n_claims <= t->mount->node->opt->threads / 2)
+        err = pfs_lazy_recovery_claim(t->recovery, server);
+    n_claims--;
     pfs_epoch_resume();
     t->was_claimed = !err;
     return put(t, err);

@@ -40,7 +40,7 @@ int pfs_hint_check_init(struct pfs_hint_check *c, const char *data)
     return 0;
 }
 
-/* What can't be read counts as in progress, which bears no hint out. */
+/* What can't be read counts as in progress, so no hint is accepted for it. */
 static unsigned status_of(struct pfs_hint_check *c, uint32_t xid)
 {
     int fd;

@@ -18,7 +18,7 @@ struct pfs_hint_check {
 /* Errors: those of reading pg_control. */
 int pfs_hint_check_init(struct pfs_hint_check *c, const char *data) PFS_MUST_USE;
 
-/* Whether `hinted` is `original`, but for hint bits that pg_xact bears out, a withdrawn request to
+/* Whether `hinted` is `original`, but for hint bits that pg_xact confirms, a withdrawn request to
  * be pruned, and a checksum that is valid. file, block: of a relation's main fork. */
 bool pfs_hint_check_page(struct pfs_hint_check *c, const char *file, uint64_t block,
                          const unsigned char *hinted, const unsigned char *original);

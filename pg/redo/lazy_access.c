@@ -157,8 +157,10 @@ int pfs_lazy_recovery_settle(struct pfs_lazy_recovery *z, uint64_t ino, uint64_t
 
     if (!f)
         return pfs_lazy_check(z);
-    return pfs_lazy_redo(z, f, off / PFS_REDO_PAGE, (off + len + PFS_REDO_PAGE - 1) / PFS_REDO_PAGE,
-                         (off | len) % PFS_REDO_PAGE ? NULL : out);
+    if (out)
+        return pfs_lazy_read(z, f, out, len, off);
+    return pfs_lazy_redo(z, f, off / PFS_REDO_PAGE,
+                         (off + len + PFS_REDO_PAGE - 1) / PFS_REDO_PAGE);
 }
 
 int pfs_lazy_recovery_write(struct pfs_lazy_recovery *z, uint64_t ino, const void *bytes,

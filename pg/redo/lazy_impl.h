@@ -44,7 +44,7 @@ struct pfs_lazy_recovery {
     uint32_t drained_blocks;          /* of the file after those */
 
     pthread_mutex_t mu;
-    void **parked; /* requests, oldest first; guarded by mu, like their number */
+    struct pfs_lazy_parked *parked; /* requests, oldest first; guarded by mu, like their number */
     size_t n_parked;
     int wake_fd; /* readable when one has been added */
 
@@ -65,15 +65,17 @@ int pfs_lazy_check(const struct pfs_lazy_recovery *z) PFS_MUST_USE;
 /* End it, with this thread's error message as the reason. The caller has the turn. */
 void pfs_lazy_give_up(struct pfs_lazy_recovery *z);
 
-/* Redo the pending pages among these blocks of a file, or park the request. If all were pending,
- * and `out` isn't NULL, that gets them, and the result is 1. */
+/* Redo the pending pages among these blocks of a file, or park the request. */
 int pfs_lazy_redo(struct pfs_lazy_recovery *z, const struct pfs_lazy_file *f, uint64_t from,
-                  uint64_t to, unsigned char *out) PFS_MUST_USE;
+                  uint64_t to) PFS_MUST_USE;
+/* The same for a read of at most PFS_IO_MAX bytes. Returns 1 if it has filled buf. */
+int pfs_lazy_read(struct pfs_lazy_recovery *z, const struct pfs_lazy_file *f, void *buf, size_t len,
+                  uint64_t off) PFS_MUST_USE;
 /* Redo all pages, or park the request. */
 int pfs_lazy_redo_all(struct pfs_lazy_recovery *z) PFS_MUST_USE;
 /* Redo the next group that has pending pages, in any thread. Returns 1 if there is none. */
 int pfs_lazy_drain_step(struct pfs_lazy_recovery *z) PFS_MUST_USE;
-/* In the recovery's thread: repeat the oldest parked request. Returns false if there is none. */
+/* In the recovery's thread: resume the oldest parked request. Returns false if there is none. */
 bool pfs_lazy_serve_next(struct pfs_lazy_recovery *z);
 
 /* End the recovery. is_drained: the server ran, and then all pages were redone.

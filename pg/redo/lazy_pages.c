@@ -1,71 +1,100 @@
-/* Who redoes which pages, and when: requests are parked, and the recovery's thread serves them. */
+/* Parks the requests that need pending pages, and redoes those pages in the recovery's thread. */
+#include <stdlib.h>
 #include <sys/eventfd.h>
 
 #include "base/array.h"
 #include "base/bytes.h"
 #include "pg/redo/lazy_impl.h"
 
-#define READ_GROUPS 3 /* that one read can touch */
+#define READ_GROUPS 3  /* that one read can touch */
+#define EARLY_MAX   64 /* parked requests; later ones don't read early, which bounds the memory */
 
-static _Thread_local bool is_serving; /* a parked request */
+_Static_assert(PFS_IO_MAX <= (READ_GROUPS - 1) * PFS_GROUP_BLOCKS * PFS_REDO_PAGE, "see above");
+
+/* What a read has found before it was parked. To read stored pages is the largest part of a scan's
+ * work, and may take a round trip each, so it isn't left to the recovery's one thread. */
+struct early_read {
+    uint64_t pending[READ_GROUPS]; /* in each of its groups, before it began */
+    unsigned char pages[];
+};
+
+struct pfs_lazy_parked {
+    void *request;
+    struct early_read *early; /* may be NULL */
+};
+
+static _Thread_local const struct pfs_lazy_parked *served;
+
+static uint64_t next_group(uint64_t block)
+{
+    return pfs_round_up(block + 1, PFS_GROUP_BLOCKS);
+}
 
 /* --- parked requests -------------------------------------------------------------------------- */
 
-/* The thread looks at the queue after the recovery has ended, so no request is left in it. */
-static int park(struct pfs_lazy_recovery *z)
+/* The thread looks at the queue after the recovery has ended, so no request is left in it.
+ * Ownership: takes `early`. */
+static int park(struct pfs_lazy_recovery *z, struct early_read *early)
 {
+    void *request;
     int err = PFS_EAGAIN;
 
     pthread_mutex_lock(&z->mu);
     if (!pfs_lazy_is_active(z->state))
         err = pfs_lazy_check(z);
     else if (pfs_array_grow(&z->parked, z->n_parked, 1, sizeof(*z->parked)) ||
-             !(z->parked[z->n_parked] = z->host.park(z->host.ctx)))
+             !(request = z->host.park(z->host.ctx)))
         err = pfs_fail(PFS_ENOMEM, "too many requests wait for a lazy recovery");
     else
-        z->n_parked++;
+        z->parked[z->n_parked++] = (struct pfs_lazy_parked){request, early};
     pthread_mutex_unlock(&z->mu);
     (void)!eventfd_write(z->wake_fd, 1);
+    if (err != PFS_EAGAIN)
+        free(early);
     return err;
+}
+
+static size_t count_parked(struct pfs_lazy_recovery *z)
+{
+    size_t n;
+
+    pthread_mutex_lock(&z->mu);
+    n = z->n_parked;
+    pthread_mutex_unlock(&z->mu);
+    return n;
 }
 
 /* A long request goes to the end of the queue after each step. */
 static bool must_park(struct pfs_lazy_recovery *z, bool is_long)
 {
-    bool others_wait;
-
-    if (!is_serving)
-        return true;
-    pthread_mutex_lock(&z->mu);
-    others_wait = z->n_parked > 0;
-    pthread_mutex_unlock(&z->mu);
-    return is_long && others_wait;
+    return !served || (is_long && count_parked(z) > 0);
 }
 
 bool pfs_lazy_serve_next(struct pfs_lazy_recovery *z)
 {
-    void *request = NULL;
+    struct pfs_lazy_parked next = {0};
 
     pthread_mutex_lock(&z->mu);
     if (z->n_parked > 0) {
-        request = z->parked[0];
+        next = z->parked[0];
         memmove(z->parked, z->parked + 1, --z->n_parked * sizeof(*z->parked));
     }
     pthread_mutex_unlock(&z->mu);
-    if (!request)
+    if (!next.request)
         return false;
-    is_serving = true;
-    z->host.repeat(z->host.ctx, request);
-    is_serving = false;
+    served = &next;
+    z->host.resume(z->host.ctx, next.request);
+    served = NULL;
+    free(next.early);
     return true;
 }
 
 /* --- pages ------------------------------------------------------------------------------------ */
 
-/* A lack of space may pass. After any other error the page can never be had. The caller has the
+/* A lack of space may pass. Any other error loses the recovery. The caller has the
  * turn. */
 static int redo_group(struct pfs_lazy_recovery *z, const struct pfs_lazy_file *f, uint64_t from,
-                      uint64_t to)
+                      uint64_t to, unsigned char *copy)
 {
     int err = 0;
 
@@ -73,7 +102,7 @@ static int redo_group(struct pfs_lazy_recovery *z, const struct pfs_lazy_file *f
         z->hints = pfs_row_hints_create(&z->cluster);
     if (pfs_lazy_is_active(z->state)) {
         z->has_redone = true;
-        err = pfs_page_redo_run(z->redo, f, from, to, z->hints);
+        err = pfs_page_redo_run(z->redo, f, from, to, z->hints, copy);
     }
     if (err == PFS_ENOSPC || err == PFS_EDQUOT)
         return err;
@@ -82,46 +111,86 @@ static int redo_group(struct pfs_lazy_recovery *z, const struct pfs_lazy_file *f
     return pfs_lazy_check(z);
 }
 
-/* Returns how many of a group's blocks it has copied to `out`: all or none. Reading them again from
- * the store would take a third of a scan's time. */
-static int redo_and_copy(struct pfs_lazy_recovery *z, const struct pfs_lazy_file *f, uint64_t from,
-                         uint64_t to, unsigned char *out)
-{
-    const int n = (int)(pfs_min64(to, pfs_round_up(from + 1, PFS_GROUP_BLOCKS)) - from);
-    bool copies;
-    int err;
-
-    pthread_mutex_lock(&z->turn);
-    copies = out && __builtin_popcountll(pfs_lazy_file_pending(f, from, to)) == n;
-    err = redo_group(z, f, from, to);
-    copies &= !err && pfs_lazy_is_active(z->state);
-    if (copies)
-        memcpy(out, pfs_page_redo_result(z->redo, from), (size_t)n * PFS_REDO_PAGE);
-    pthread_mutex_unlock(&z->turn);
-    return copies ? n : err;
-}
-
 int pfs_lazy_redo(struct pfs_lazy_recovery *z, const struct pfs_lazy_file *f, uint64_t from,
-                  uint64_t to, unsigned char *out)
+                  uint64_t to)
 {
     const uint64_t end = pfs_min64(to, f->blocks);
-    uint64_t n_copied = 0;
     unsigned n_groups = 0;
+    int err = 0;
 
-    for (uint64_t at = from; at < end; at = pfs_round_up(at + 1, PFS_GROUP_BLOCKS)) {
-        int result;
-
+    for (uint64_t at = from; at < end && !err; at = next_group(at)) {
         if (!pfs_lazy_file_pending(f, at, to))
             continue;
         if (must_park(z, n_groups++ >= READ_GROUPS))
-            return park(z);
-        result = redo_and_copy(z, f, at, to, out ? out + (at - from) * PFS_REDO_PAGE : NULL);
-        if (result < 0)
-            return result;
-        n_copied += (unsigned)result;
+            return park(z, NULL);
+        pthread_mutex_lock(&z->turn);
+        err = redo_group(z, f, at, to, NULL);
+        pthread_mutex_unlock(&z->turn);
     }
-    return n_copied > 0 && n_copied == to - from;
+    return err;
 }
+
+/* --- reads ------------------------------------------------------------------------------------ */
+
+/* NULL: nothing is pending, or the read has to do without. */
+static struct early_read *read_early(struct pfs_lazy_recovery *z, const struct pfs_lazy_file *f,
+                                     uint64_t from, uint64_t to)
+{
+    const size_t len = (to - from) * PFS_REDO_PAGE;
+    struct early_read head = {0}, *early;
+    unsigned n = 0;
+
+    if (z->state != PFS_LAZY_RUNNING) /* before that, the claim may be truncating the file */
+        return NULL;
+    for (uint64_t at = from; at < to; at = next_group(at))
+        head.pending[n++] = at < f->blocks ? pfs_lazy_file_pending(f, at, to) : 0;
+    if (pfs_all_zero(head.pending, sizeof(head.pending)) || count_parked(z) >= EARLY_MAX)
+        return NULL;
+    if (!(early = malloc(sizeof(*early) + len)))
+        return NULL;
+    *early = head;
+    if (pfs_crashed_read(&z->cluster, &f->stored, early->pages, len, from * PFS_REDO_PAGE) == 0)
+        return early;
+    free(early);
+    return NULL;
+}
+
+/* Returns 1 if the early read now has the right pages. It can't if another request has had some of
+ * them redone meanwhile. */
+static int finish_early_read(struct pfs_lazy_recovery *z, const struct pfs_lazy_file *f,
+                             uint64_t from, uint64_t to, struct early_read *early)
+{
+    const uint64_t *was_pending = early->pending;
+    bool is_right = true;
+    int err = 0;
+
+    pthread_mutex_lock(&z->turn);
+    for (uint64_t at = from; at < pfs_min64(to, f->blocks) && !err; at = next_group(at)) {
+        is_right &= pfs_lazy_file_pending(f, at, to) == *was_pending++;
+        err = redo_group(z, f, at, to, early->pages + (at - from) * PFS_REDO_PAGE);
+    }
+    is_right &= pfs_lazy_is_active(z->state);
+    pthread_mutex_unlock(&z->turn);
+    return err ? err : is_right;
+}
+
+int pfs_lazy_read(struct pfs_lazy_recovery *z, const struct pfs_lazy_file *f, void *buf, size_t len,
+                  uint64_t off)
+{
+    const uint64_t from = off / PFS_REDO_PAGE, to = (off + len + PFS_REDO_PAGE - 1) / PFS_REDO_PAGE;
+    struct early_read *early = served ? served->early : read_early(z, f, from, to);
+    int result;
+
+    if (!early)
+        return pfs_lazy_redo(z, f, from, to);
+    if (!served)
+        return park(z, early);
+    if ((result = finish_early_read(z, f, from, to, early)) > 0)
+        memcpy(buf, early->pages + off % PFS_REDO_PAGE, len);
+    return result;
+}
+
+/* --- the drain -------------------------------------------------------------------------------- */
 
 /* Move the drain's position to the next pending group, and return its file, or NULL. */
 static const struct pfs_lazy_file *find_pending(struct pfs_lazy_recovery *z)
@@ -143,7 +212,7 @@ int pfs_lazy_drain_step(struct pfs_lazy_recovery *z)
 
     pthread_mutex_lock(&z->turn);
     f = pfs_lazy_is_active(z->state) ? find_pending(z) : NULL;
-    result = f ? redo_group(z, f, z->drained_blocks, f->blocks) : 1;
+    result = f ? redo_group(z, f, z->drained_blocks, f->blocks, NULL) : 1;
     pthread_mutex_unlock(&z->turn);
     return result;
 }
@@ -154,7 +223,7 @@ int pfs_lazy_redo_all(struct pfs_lazy_recovery *z)
 
     for (bool is_long = false; result == 0; is_long = true) {
         if (must_park(z, is_long))
-            return park(z);
+            return park(z, NULL);
         result = pfs_lazy_drain_step(z);
     }
     return result < 0 ? result : 0;

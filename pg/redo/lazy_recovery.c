@@ -97,13 +97,20 @@ int pfs_lazy_end(struct pfs_lazy_recovery *z, bool is_drained, bool server_may_l
     return err ? err : pfs_lazy_check(z);
 }
 
+/* To cancel a step would lose the recovery, so the caller can only be canceled between two. */
 int pfs_lazy_recovery_finish(struct pfs_lazy_recovery *z)
 {
+    const atomic_bool *cancel_flag = pfs_cancel_flag();
     const bool is_running = z->state == PFS_LAZY_RUNNING;
     int result = 0;
 
-    while (is_running && result == 0)
+    while (is_running && result == 0) {
+        pfs_cancel_by(NULL);
         result = pfs_lazy_drain_step(z);
+        pfs_cancel_by(cancel_flag);
+        if (result == 0)
+            result = pfs_canceled();
+    }
     return result < 0 ? result : pfs_lazy_end(z, is_running, true);
 }
 
@@ -263,6 +270,12 @@ int pfs_lazy_recovery_claim(struct pfs_lazy_recovery *z, pid_t server)
 
 /* --- the thread ------------------------------------------------------------------------------- */
 
+/* Where priorities are off, nobody measures that. */
+static bool cpus_may_be_busy(void)
+{
+    return pfs_priority_is_pressed() || strcmp(pfs_priority_stats().level, "off") == 0;
+}
+
 /* Take one step, and return when the next one is due. */
 static uint64_t drain_in_background(struct pfs_lazy_recovery *z)
 {
@@ -275,8 +288,7 @@ static uint64_t drain_in_background(struct pfs_lazy_recovery *z)
         result = pfs_lazy_end(z, true, true);
     if (result < 0)
         return began_ns + PFS_NS_PER_S;
-    return pfs_priority_is_pressed() ? began_ns + (1 + REST_FACTOR) * (pfs_mono_ns() - began_ns)
-                                     : 0;
+    return cpus_may_be_busy() ? began_ns + (1 + REST_FACTOR) * (pfs_mono_ns() - began_ns) : 0;
 }
 
 /* Serve the parked requests, and drain when there are none, until the connection ends. */

@@ -11,7 +11,7 @@
  *
  * Threads: any. Each function that takes an inode is called before a request accesses that, and
  * fails with PFS_EIO once the recovery is lost. If the request needs a pending page, it is parked,
- * and the result is PFS_EAGAIN. The recovery's thread then repeats it, and redoes the page. */
+ * and the result is PFS_EAGAIN. The recovery's thread then resumes it, and redoes the page. */
 #ifndef PFS_PG_REDO_LAZY_RECOVERY_H
 #define PFS_PG_REDO_LAZY_RECOVERY_H
 
@@ -28,7 +28,7 @@ struct pfs_lazy_host {
     int (*await_forgotten)(void *ctx);
     /* Keep the calling thread's request for later, or return NULL; handle it from its start. */
     void *(*park)(void *ctx);
-    void (*repeat)(void *ctx, void *request);
+    void (*resume)(void *ctx, void *request);
     /* Called by its thread when it is over. Return when no call with an inode is under way,
      * and make no more of them. */
     void (*leave)(void *ctx);
@@ -52,7 +52,8 @@ void pfs_lazy_recovery_destroy(struct pfs_lazy_recovery *z);
 
 /* Make this process the server. Errors: it has to recover plainly. */
 int pfs_lazy_recovery_claim(struct pfs_lazy_recovery *z, pid_t server) PFS_MUST_USE;
-/* Redo all pages now. Errors: PFS_EBUSY the server is still starting; those of redo. */
+/* Redo all pages now. Errors: PFS_EBUSY the server is still starting; PFS_ECANCELED; those of
+ * redo. */
 int pfs_lazy_recovery_finish(struct pfs_lazy_recovery *z) PFS_MUST_USE;
 
 struct pfs_lazy_progress {

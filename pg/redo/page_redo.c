@@ -60,8 +60,8 @@ static int transfer(struct pfs_page_redo *p, uint64_t slots, bool writes)
     return err;
 }
 
-/* Whether the stored page can be taken as it is. Postgres replaces a page because that may be torn,
- * as after a base backup. Only a checksum tells that it isn't. */
+/* Whether the stored page can be taken as it is. One that the WAL replaces is only looked at if the
+ * cluster has whole pages. */
 static bool is_current(const struct pfs_page_redo *p, unsigned slot)
 {
     const pfs_lsn lsn = pfs_data_page_lsn(p->pages[slot]);
@@ -74,21 +74,34 @@ static bool is_current(const struct pfs_page_redo *p, unsigned slot)
            pfs_slot_is_intact(p, slot);
 }
 
-/* Read the stored pages that may be of use, and find those that lack records. */
-static int load(struct pfs_page_redo *p, uint64_t slots, bool reads_replaced, uint64_t *behind)
+/* Copy these slots from the caller's pages, the first of which belongs to the slot `first`; or back. */
+static void copy_slots(struct pfs_page_redo *p, uint64_t slots, unsigned char *theirs,
+                       unsigned first, bool back)
 {
-    uint64_t useful = slots;
-    int err;
+    for (unsigned slot = first; slot < PFS_GROUP_BLOCKS; slot++) {
+        if (slots >> slot & 1) {
+            unsigned char *page = theirs + (slot - first) * PFS_REDO_PAGE;
 
-    for (unsigned slot = 0; slot < PFS_GROUP_BLOCKS && !reads_replaced; slot++)
+            memcpy(back ? page : p->pages[slot], back ? p->pages[slot] : page, PFS_REDO_PAGE);
+        }
+    }
+}
+
+/* The slots whose stored pages may be of use. */
+static uint64_t find_useful(const struct pfs_page_redo *p, uint64_t slots, bool trusts_stored)
+{
+    for (unsigned slot = 0; slot < PFS_GROUP_BLOCKS && !trusts_stored; slot++)
         if (pfs_slot_page(p, slot)->is_replaced)
-            useful &= ~pfs_slot_bit(slot);
-    err = transfer(p, useful, false);
-    *behind = slots;
-    for (unsigned slot = 0; slot < PFS_GROUP_BLOCKS && !err; slot++)
-        if (useful >> slot & 1 && is_current(p, slot))
-            *behind &= ~pfs_slot_bit(slot);
-    return err;
+            slots &= ~pfs_slot_bit(slot);
+    return slots;
+}
+
+static uint64_t find_current(const struct pfs_page_redo *p, uint64_t slots)
+{
+    for (unsigned slot = 0; slot < PFS_GROUP_BLOCKS; slot++)
+        if (slots >> slot & 1 && !is_current(p, slot))
+            slots &= ~pfs_slot_bit(slot);
+    return slots;
 }
 
 static int store_changed(struct pfs_page_redo *p, uint64_t slots)
@@ -150,24 +163,28 @@ static void begin_group(struct pfs_page_redo *p, const struct pfs_lazy_file *f, 
 
 static int update_space_map(struct pfs_page_redo *p, uint64_t slots)
 {
-    const int err = transfer(p, slots, false);
-
-    for (unsigned slot = 0; slot < PFS_GROUP_BLOCKS && !err; slot++)
+    for (unsigned slot = 0; slot < PFS_GROUP_BLOCKS; slot++)
         if (slots >> slot & 1)
             note_full_pages(p, slot);
-    return err ? err : store_changed(p, slots);
+    return store_changed(p, slots);
+}
+
+/* These can be read without their hints, so that must work on a full disk. */
+static int hint_current(struct pfs_page_redo *p, uint64_t slots, struct hinting how)
+{
+    const int err = hint_and_store(p, slots, how);
+
+    return err == PFS_ENOSPC || err == PFS_EDQUOT ? transfer(p, slots, false) : err;
 }
 
 /* The current pages are stored while the worker redoes the others. */
-static int update(struct pfs_page_redo *p, uint64_t slots, struct hinting how)
+static int update(struct pfs_page_redo *p, uint64_t current, uint64_t behind, struct hinting how)
 {
-    uint64_t behind;
-    int replay_err,
-        err = load(p, slots, p->file->fork == PFS_FORK_MAIN && p->has_checksums, &behind);
+    int replay_err, err = behind ? pfs_page_replay_begin(p, behind) : 0;
 
-    if (err || (behind && (err = pfs_page_replay_begin(p, behind))))
+    if (err)
         return err;
-    err = hint_and_store(p, slots & ~behind, how);
+    err = hint_current(p, current, how);
     if (behind && (replay_err = pfs_page_replay_end(p)))
         return replay_err;
     return err ? err : hint_and_store(p, behind, how);
@@ -182,36 +199,44 @@ static int name_group(const struct pfs_page_redo *p, int err)
 }
 
 int pfs_page_redo_run(struct pfs_page_redo *p, const struct pfs_lazy_file *f, uint64_t from,
-                      uint64_t to, struct pfs_row_hints *hints)
+                      uint64_t to, struct pfs_row_hints *hints, unsigned char *copy)
 {
     const uint64_t slots = pfs_lazy_file_pending(f, from, to);
     const bool has_rows = f->fork == PFS_FORK_MAIN && f->relation->is_heap;
-    const struct hinting how = {has_rows ? hints : NULL, to - from >= SCAN_BLOCKS};
-    int err;
+    const bool trusts_stored = f->fork == PFS_FORK_MAIN && p->x->cluster->has_whole_pages;
+    const struct hinting how = {has_rows && p->program ? hints : NULL, to - from >= SCAN_BLOCKS};
+    uint64_t useful, current;
+    int err = 0;
 
     if (!slots)
         return 0;
     begin_group(p, f, from);
-    err = f->fork == PFS_FORK_SPACE ? update_space_map(p, slots) : update(p, slots, how);
+    useful = find_useful(p, slots, trusts_stored && p->program);
+    if (copy)
+        copy_slots(p, useful, copy, from % PFS_GROUP_BLOCKS, false);
+    else if ((err = transfer(p, useful, false)))
+        return name_group(p, err);
+    current = find_current(p, useful);
+    err = f->fork == PFS_FORK_SPACE ? update_space_map(p, slots)
+                                    : update(p, current, slots & ~current, how);
     if (err)
         return name_group(p, err);
+    if (copy)
+        copy_slots(p, slots, copy, from % PFS_GROUP_BLOCKS, true);
     pfs_redo_index_group(&f->relation->forks[f->fork], p->first)->pending &= ~slots;
     return 0;
 }
 
-const unsigned char *pfs_page_redo_result(const struct pfs_page_redo *p, uint64_t block)
-{
-    return p->pages[block % PFS_GROUP_BLOCKS];
-}
-
 int pfs_page_redo_share(struct pfs_page_redo *p, const struct pfs_lazy_file *f, uint32_t block)
 {
-    uint64_t behind;
+    const uint64_t slot = pfs_slot_bit(block % PFS_GROUP_BLOCKS);
+    uint64_t useful;
     int err;
 
     begin_group(p, f, block);
-    err = load(p, pfs_slot_bit(block % PFS_GROUP_BLOCKS), false, &behind);
-    if (!err && behind && !(err = pfs_page_replay_begin(p, behind)))
+    useful = find_useful(p, slot, false);
+    err = transfer(p, useful, false);
+    if (!err && !find_current(p, useful) && !(err = pfs_page_replay_begin(p, slot)))
         err = pfs_page_replay_end(p);
     return err ? name_group(p, err) : 0;
 }

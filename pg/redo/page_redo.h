@@ -8,20 +8,20 @@
 
 struct pfs_page_redo;
 
-/* Borrows the index, and the connection to a worker. program: as that names it; with 0, no versions
- * are shared. NULL: out of memory. */
+/* Borrows the index, and the connection to a worker. program: as that names it. An older worker
+ * names none, and its command's oracle wants exactly Postgres' bytes: then no version is shared, no
+ * hint is set, and no stored page stands in for an image. NULL: out of memory. */
 struct pfs_page_redo *pfs_page_redo_create(struct pfs_redo_index *x, int worker_fd,
                                            uint64_t program);
 /* Accepts NULL. */
 void pfs_page_redo_destroy(struct pfs_page_redo *p);
 
 /* Redo the pages of pfs_lazy_file_pending(f, from, to). A page stays pending until it is stored.
- * hints may be NULL. Errors: PFS_EIO the worker has failed; PFS_ECORRUPT; PFS_ECANCELED; those of
- * reading and writing. */
+ * hints may be NULL. So may `copy`; otherwise it has the stored blocks from `from` on, and gets the
+ * new content of those pages. Errors: PFS_EIO the worker has failed; PFS_ECORRUPT; PFS_ECANCELED;
+ * those of reading and writing. */
 int pfs_page_redo_run(struct pfs_page_redo *p, const struct pfs_lazy_file *f, uint64_t from,
-                      uint64_t to, struct pfs_row_hints *hints) PFS_MUST_USE;
-/* After a run, the stored content of a block that it has brought up to date. Others follow it. */
-const unsigned char *pfs_page_redo_result(const struct pfs_page_redo *p, uint64_t block);
+                      uint64_t to, struct pfs_row_hints *hints, unsigned char *copy) PFS_MUST_USE;
 /* Only make the shared version of a pending page of a table, an index or a visibility map. If that
  * is canceled, a part of the work is kept. Errors: the same. */
 int pfs_page_redo_share(struct pfs_page_redo *p, const struct pfs_lazy_file *f,

@@ -4,6 +4,7 @@
 #include "base/bytes.h"
 #include "base/cancel.h"
 #include "base/checksum.h"
+#include "base/clock.h"
 #include "base/failpoint.h"
 #include "pg/files/pg_page_image.h"
 #include "pg/redo/page_group.h"
@@ -19,8 +20,9 @@ _Static_assert(PFS_GROUP_BLOCKS <= PFS_REDO_JOBS_MAX, "a group fits into a messa
 struct page_visit {
     struct pfs_page_redo *p;
     unsigned slot;
-    bool is_stored, is_behind; /* it began as the stored page; that has lacked a record */
-    pfs_lsn lsn;               /* of the stored page */
+    bool is_stored; /* the records are applied to the stored page */
+    bool is_behind; /* one of them had to be */
+    pfs_lsn lsn;    /* of the stored page */
     struct pfs_version_name done;
     struct pfs_redo_job job;
     size_t job_at; /* in the message */
@@ -64,7 +66,7 @@ static int receive_pages(struct pfs_page_redo *p)
         p->in_message &= p->in_message - 1;
     }
     p->message.len = 0;
-    p->turn.n_steps++;
+    p->turn.advanced_ns = pfs_mono_ns();
     return 0;
 }
 
@@ -218,7 +220,7 @@ static int check_base(const struct page_visit *v)
     return 0;
 }
 
-/* A page that takes long is the reason to cancel, so that must not lose all the work. */
+/* Keep what has been done before a cancel: otherwise a very hot page would never be finished. */
 static int end_round(const struct page_visit *v)
 {
     int err = exchange(v->p);
@@ -240,8 +242,8 @@ static int apply_entry(void *visit, const struct pfs_redo_entry *e, const unsign
     (void)advance(&v->done, e, kept);
     if (e->replaces)
         memset(v->p->pages[v->slot], 0, PFS_REDO_PAGE);
-    if (e->is_image)
-        return restore_image(v->p, v->slot, e, kept);
+    if (e->is_image) /* without full_page_writes, a record for hints has none, and does nothing */
+        return e->replaces ? restore_image(v->p, v->slot, e, kept) : 0;
     if (e->lsn < v->lsn && !e->ignores_lsn)
         return 0;
     if (!v->is_behind && !e->replaces && (err = check_base(v)))

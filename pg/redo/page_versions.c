@@ -1,8 +1,9 @@
 #include "pg/redo/page_versions.h"
 
-#include <malloc.h>
-#include <stdlib.h>
+#include <assert.h>
+#include <sys/mman.h>
 #include <sys/queue.h>
+#include <unistd.h>
 
 #include "base/bytes.h"
 #include "base/cancel.h"
@@ -25,10 +26,12 @@ struct page_version {
     uint64_t used_ns;
     LIST_ENTRY(page_version) in_bucket;
     TAILQ_ENTRY(page_version) by_use;
-    unsigned char page[PFS_REDO_PAGE];
 };
 
-static pthread_mutex_t mu = PTHREAD_MUTEX_INITIALIZER; /* guards all; no request takes it */
+#define VERSION_BYTES (sizeof(struct page_version) + PFS_REDO_PAGE)
+
+static pthread_mutex_t mu =
+    PTHREAD_MUTEX_INITIALIZER; /* guards all; of requests, only parked ones take it */
 static pthread_cond_t turn_ended = PTHREAD_COND_INITIALIZER;
 static LIST_HEAD(bucket, page_version) buckets[BUCKETS];
 /* The ordinary versions, and the hot ones. Each list begins with the least recently used. */
@@ -36,7 +39,54 @@ static TAILQ_HEAD(use_list, page_version) lists[2] = {TAILQ_HEAD_INITIALIZER(lis
                                                       TAILQ_HEAD_INITIALIZER(lists[1])};
 static struct pfs_version_turn *turns;
 static struct pfs_page_versions_stats stats;
-static uint64_t budget_bytes;
+
+/* One mapping has all pages, and then their versions. To give so much back, malloc() would hold
+ * locks that requests need. */
+static unsigned char *pages;
+static struct page_version *versions;
+static size_t n_places, n_touched;
+static struct bucket unused; /* among the touched ones */
+
+/* --- memory ----------------------------------------------------------------------------------- */
+
+static unsigned char *page_of(const struct page_version *v)
+{
+    return pages + (size_t)(v - versions) * PFS_REDO_PAGE;
+}
+
+/* NULL: there is no room. */
+static struct page_version *take_place(void)
+{
+    struct page_version *v = LIST_FIRST(&unused);
+
+    if (v) {
+        LIST_REMOVE(v, in_bucket);
+        return v;
+    }
+    if (!pages) {
+        void *at = mmap(NULL, n_places * VERSION_BYTES, PROT_READ | PROT_WRITE,
+                        MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
+
+        if (at == MAP_FAILED)
+            return NULL;
+        pages = at;
+        versions = (void *)(pages + n_places * PFS_REDO_PAGE);
+    }
+    return n_touched < n_places ? &versions[n_touched++] : NULL;
+}
+
+static void free_place(struct page_version *v)
+{
+    if ((size_t)getpagesize() <= PFS_REDO_PAGE) /* or its neighbours would be zeroed, too */
+        (void)madvise(page_of(v), PFS_REDO_PAGE, MADV_DONTNEED);
+    LIST_INSERT_HEAD(&unused, v, in_bucket);
+    if (stats.bytes > 0)
+        return;
+    munmap(pages, n_places * VERSION_BYTES);
+    pages = NULL;
+    n_touched = 0;
+    LIST_INIT(&unused);
+}
 
 /* --- versions --------------------------------------------------------------------------------- */
 
@@ -60,14 +110,14 @@ static void enlist(struct page_version *v)
     v->used_ns = pfs_mono_ns();
     LIST_INSERT_HEAD(bucket_of(&v->key), v, in_bucket);
     TAILQ_INSERT_TAIL(&lists[v->is_hot], v, by_use);
-    stats.bytes += sizeof(*v);
+    stats.bytes += VERSION_BYTES;
 }
 
 static struct page_version *unlist(struct page_version *v)
 {
     LIST_REMOVE(v, in_bucket);
     TAILQ_REMOVE(&lists[v->is_hot], v, by_use);
-    stats.bytes -= sizeof(*v);
+    stats.bytes -= VERSION_BYTES;
     return v;
 }
 
@@ -76,27 +126,22 @@ void pfs_page_versions_set_budget(uint64_t bytes)
     const uint64_t usual = pfs_min64(pfs_memory_limit_bytes("") / MEMORY_PART, DEFAULT_MAX);
 
     pthread_mutex_lock(&mu);
-    budget_bytes = bytes ? bytes : usual;
+    assert(!pages);
+    n_places = (bytes ? bytes : usual) / VERSION_BYTES;
     pthread_mutex_unlock(&mu);
 }
 
 bool pfs_page_versions_trim(uint64_t unused_ns)
 {
-    bool has_freed = false, has_any;
-    struct page_version *v, *next;
+    struct page_version *v;
+    bool has_any;
 
     pthread_mutex_lock(&mu);
-    for (struct use_list *list = lists; list < lists + 2; list++) {
-        for (v = TAILQ_FIRST(list); v && pfs_mono_ns() - v->used_ns >= unused_ns; v = next) {
-            next = TAILQ_NEXT(v, by_use);
-            free(unlist(v));
-            has_freed = true;
-        }
-    }
+    for (struct use_list *list = lists; list < lists + 2; list++)
+        while ((v = TAILQ_FIRST(list)) && pfs_mono_ns() - v->used_ns >= unused_ns)
+            free_place(unlist(v));
     has_any = stats.bytes > 0;
     pthread_mutex_unlock(&mu);
-    if (has_freed)
-        malloc_trim(0);
     return has_any;
 }
 
@@ -124,7 +169,7 @@ struct pfs_version_name pfs_page_versions_get(const struct pfs_version_key *key,
 
     pthread_mutex_lock(&mu);
     if ((v = find_best(key, wanted))) {
-        memcpy(page, v->page, PFS_REDO_PAGE);
+        memcpy(page, page_of(v), PFS_REDO_PAGE);
         found = v->name;
         enlist(unlist(v));
         stats.used++;
@@ -142,7 +187,7 @@ static struct page_version *find_victim(const struct pfs_version_key *key,
     for (struct page_version *v = LIST_FIRST(bucket_of(key)); v; v = LIST_NEXT(v, in_bucket))
         if (has_key(v, key) && (has_name(v, name) || ++n == VERSIONS_MAX))
             return v;
-    if (stats.bytes + sizeof(struct page_version) <= budget_bytes)
+    if (stats.bytes < n_places * VERSION_BYTES)
         return NULL;
     return TAILQ_FIRST(&lists[is_hot && TAILQ_EMPTY(&lists[0])]);
 }
@@ -155,13 +200,13 @@ void pfs_page_versions_put(const struct pfs_version_key *key, struct pfs_version
     pthread_mutex_lock(&mu);
     if ((v = find_victim(key, name, is_hot)))
         unlist(v);
-    else if (stats.bytes + sizeof(*v) <= budget_bytes)
-        v = malloc(sizeof(*v));
+    else
+        v = take_place();
     if (v) {
         v->key = *key;
         v->name = name;
         v->is_hot = is_hot;
-        memcpy(v->page, page, PFS_REDO_PAGE);
+        memcpy(page_of(v), page, PFS_REDO_PAGE);
         enlist(v);
     }
     pthread_mutex_unlock(&mu);
@@ -179,33 +224,24 @@ struct pfs_page_versions_stats pfs_page_versions_stats(void)
 
 /* --- turns ------------------------------------------------------------------------------------ */
 
-static const struct pfs_version_turn *find_holder(const struct pfs_redo_page_id *first)
+static bool is_held(const struct pfs_redo_page_id *first)
 {
-    const struct pfs_version_turn *t = turns;
-
-    while (t && pfs_redo_page_id_compare(&t->first, first) != 0)
-        t = t->next;
-    return t;
+    for (const struct pfs_version_turn *t = turns; t; t = t->next)
+        if (pfs_redo_page_id_compare(&t->first, first) == 0 &&
+            pfs_mono_ns() < t->advanced_ns + PATIENCE_NS)
+            return true;
+    return false;
 }
 
 void pfs_version_turn_begin(struct pfs_version_turn *t)
 {
-    const struct pfs_version_turn *holder, *seen = NULL;
-    unsigned seen_steps = 0;
-    uint64_t until_ns = 0;
-
     pthread_mutex_lock(&mu);
-    while ((holder = find_holder(&t->first)) && !pfs_canceled()) {
+    while (is_held(&t->first) && !pfs_canceled()) {
         const struct timespec look = pfs_timespec_of_ns(pfs_wall_ns() + PATIENCE_NS / 10);
 
-        if (holder != seen || holder->n_steps != seen_steps)
-            until_ns = pfs_mono_ns() + PATIENCE_NS;
-        else if (pfs_mono_ns() > until_ns)
-            break;
-        seen = holder;
-        seen_steps = holder->n_steps;
         (void)pthread_cond_timedwait(&turn_ended, &mu, &look);
     }
+    t->advanced_ns = pfs_mono_ns();
     t->next = turns;
     turns = t;
     pthread_mutex_unlock(&mu);

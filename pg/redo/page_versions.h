@@ -27,7 +27,7 @@ struct pfs_version_name {
 };
 
 /* Limit the memory; 0 stands for a sixteenth of what the process may use, up to 1 GiB. Nothing is
- * kept before this is called. */
+ * kept before this is called. Call it while none is kept. */
 void pfs_page_versions_set_budget(uint64_t bytes);
 /* Drop what has been unused for so long. Returns whether anything is left. */
 bool pfs_page_versions_trim(uint64_t unused_ns);
@@ -43,7 +43,7 @@ void pfs_page_versions_put(const struct pfs_version_key *key, struct pfs_version
 /* Copies that need the same pages take turns, so that only the first one redoes them. */
 struct pfs_version_turn {
     struct pfs_redo_page_id first;
-    atomic_uint n_steps; /* its holder counts up: nobody waits for one that stands still */
+    _Atomic uint64_t advanced_ns; /* the holder renews it; others don't wait for a stalled one */
     struct pfs_version_turn *next;
 };
 /* Wait for others with the same `first`, while they advance and this thread isn't canceled. */

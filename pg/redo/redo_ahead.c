@@ -81,6 +81,18 @@ static bool leads_to(int process, const char *link, const char *path, struct sta
            theirs.st_dev == out->st_dev && theirs.st_ino == out->st_ino;
 }
 
+/* Whether the worker would see more of the machine than this process does. */
+static bool is_confined(int process)
+{
+    static const char *const links[] = {"ns/mnt", "ns/net", "ns/pid", "ns/user", "root"};
+    struct stat st;
+
+    for (size_t i = 0; i < sizeof(links) / sizeof(*links); i++)
+        if (!leads_to(process, links[i], pfs_path("/proc/self/%s", links[i]).s, &st))
+            return true;
+    return false;
+}
+
 /* `process` is the server's directory in /proc. */
 static bool take_program(const struct pfs_crashed_cluster *c, int process, struct ahead_order *o)
 {
@@ -93,7 +105,7 @@ static bool take_program(const struct pfs_crashed_cluster *c, int process, struc
     o->gid = st.st_gid;
     if (!pfs_postgres_works_in(process, pfs_tree_id(c->tree)))
         return false;
-    if (!leads_to(process, "ns/pid", "/proc/self/ns/pid", &st))
+    if (is_confined(process))
         return false;
     if (readlinkat(process, "exe", o->bindir, sizeof(o->bindir) - 1) <= 0)
         return false;

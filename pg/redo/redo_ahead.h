@@ -3,7 +3,7 @@
  *
  * The worker is a child of the mount, and lives for one call. It runs the server's own `postgres`
  * as the cluster's owner. Nobody has asked for that, so it gives that user nothing new: the server
- * must be in the mount's pid namespace, and the program must belong to root or to the mount's user.
+ * must be in the mount's namespaces, and the program must belong to root or to the mount's user.
  * Threads: any. */
 #ifndef PFS_PG_REDO_REDO_AHEAD_H
 #define PFS_PG_REDO_REDO_AHEAD_H

@@ -8,6 +8,7 @@
 #include "base/bytes.h"
 #include "base/cancel.h"
 #include "base/clock.h"
+#include "base/cpu_limit.h"
 #include "base/log.h"
 #include "fs/volume/mirror.h"
 #include "pg/files/pgfiles.h"
@@ -104,7 +105,8 @@ static uint64_t cpu_ns(void)
 static void redo_ahead(const struct pfs_crashed_cluster *c)
 {
     const uint64_t began_ns = pfs_mono_ns(), began_cpu_ns = cpu_ns();
-    const uint64_t part = pfs_max64(AHEAD_PART / (unsigned)get_nprocs(), 2);
+    const unsigned cpus = pfs_cpu_is_unlimited("") ? (unsigned)get_nprocs() : 1;
+    const uint64_t part = pfs_max64(AHEAD_PART / cpus, 2);
     int err;
 
     if (began_ns < ahead_from_ns) {

@@ -351,6 +351,8 @@ static int answer(struct redo_worker_stub *w, int type, const struct pfs_buf *re
         usleep(1000);
     if (w->behavior == WORKER_FAILS)
         return pfs_redo_send_error(w->fd, pfs_fail(PFS_EIO, "the worker has failed"));
+    if (type == PFS_REDO_SERVER)
+        return pfs_redo_send(w->fd, PFS_REDO_ANSWER, &(uint64_t){1}, sizeof(uint64_t));
     if (type == PFS_REDO_PAGES) {
         w->n_rounds++;
         for (const unsigned char *at = request->data; at < request->data + request->len; n++)

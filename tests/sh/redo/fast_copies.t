@@ -98,10 +98,10 @@ stop hot
 says 'the same' "... and the same bytes as by Postgres' recovery" pagefs pg check-redo main
 test "$VOLUME" = local || done_testing
 
-# stays_behind NAME [OPTION]: the task has passed the hot page if it has gone on to the next cluster.
+# stays_behind NAME [OPTION [COMMAND]]: the task has passed the hot page if it has gone on to the next cluster.
 stays_behind() {
     umount_vol "$m" && mount_vol "$T/v" "$m" -o "redo_cache=1M${2:+,$2}" &&
-        pg_start "$data" "$port" && count_up || bail 'no server'
+        "${3-pg_start}" "$data" "$port" && count_up || bail 'no server'
     wait_for 120 has_summarized 5
     cat "$m"/branches/unused/data/pg_wal/0* >/dev/null
     wait_for 120 has_summarized 10
@@ -116,6 +116,9 @@ n=$(figure .redo.version_bytes)
 few '... and the budget holds' $((1 << 20))
 stop small
 pg_stop "$data"
+start_as_copy() { quietly pagefs pg start main --copy --port "$port"; }
+stays_behind "a server's sandbox isn't left for that" '' start_as_copy
+quietly pagefs pg stop main
 install -o postgres "$PGBIN/postgres" "$T/postgres" && mount --bind "$T/postgres" "$PGBIN/postgres"
 stays_behind "the mount doesn't run a program that belongs to a user"
 pg_stop "$data" immediate

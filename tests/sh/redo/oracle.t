@@ -25,12 +25,13 @@ flushed() {
 }
 
 # run_workload BRANCH on|off SETTING…: with or without checksums. BRANCH-standby follows it. Few
-# buffers let the stored pages be of all ages.
+# buffers let the stored pages be of all ages. With checksums, the standby writes none.
 run_workload() {
     local data=$m/branches/$1/data standby=$m/branches/$1-standby/data options=(-N --wal-segsize=1)
-    local standby_port from to
+    local standby_port standby_settings=() from to
     standby_port=$(free_port)
     test "$2" = off || options+=(--data-checksums)
+    test "$2" = off || standby_settings=(shared_buffers=128MB bgwriter_lru_maxpages=0)
     test "$2" = on || ! pg_since 18 || options+=(--no-data-checksums)
     quietly pagefs branch create "$1" && pg_init "$data" "${options[@]}" || return
     printf '%s\n' >>"$data/postgresql.conf" shared_buffers=2MB autovacuum=off fsync=off \
@@ -39,7 +40,7 @@ run_workload() {
         quietly pagefs branch create "$1-standby" --from "$1" &&
         as_postgres touch "$standby/standby.signal" && pg_start "$data" "$port" &&
         echo "primary_conninfo = 'host=$PGHOST port=$port'" >>"$standby/postgresql.conf" &&
-        pg_start "$standby" "$standby_port" || return
+        pg_start "$standby" "$standby_port" "${standby_settings[@]}" || return
     from=$(flushed) && script workload && to=$(flushed) &&
         wait_for 120 has_replayed "$standby_port" "$to" &&
         pg_stop "$standby" immediate && pg_stop "$data" immediate &&

@@ -10,7 +10,7 @@ has_lazy_redo || skip_all 'lazy redo is for Postgres 14 to 19'
 m=$T/m port=$(free_port) copy_port=$(free_port) readers=200
 data=$m/branches/main/data
 export PAGEFS_VOLUME=$m PAGEFS_FAILPOINT=redo-drain:1:fail
-mkvol "$T/v" && mount_vol "$T/v" "$m" -o threads=8 && pg_init "$data" -N --wal-segsize=1 &&
+mkvol "$T/v" && mount_vol "$T/v" "$m" -o threads=16 && pg_init "$data" -N --wal-segsize=1 &&
     pg_start "$data" "$port" autovacuum=off || bail 'no cluster'
 sql "$port" "create table t as select i, 0 n, repeat('x', 1500) from generate_series(1, 2500) i"
 sql "$port" checkpoint && sql "$port" 'update t set n = 1'
@@ -58,7 +58,7 @@ ok '... and none waits any more' wait_for 60 has '.redo.waiting_requests == 0'
 quietly pagefs pg stop slow --mode immediate
 pg_stop "$data" immediate
 
-umount_vol "$m" && mount_vol "$T/v" "$m" -o threads=8 || bail 'no mount' # without shared versions
+umount_vol "$m" && mount_vol "$T/v" "$m" -o threads=16 || bail 'no mount' # without shared versions
 stall ended
 mount_pid=$(pagefs status -j | jq .pid)
 kill "$mount_pid"
@@ -67,7 +67,7 @@ outputs '... and get no old page' "{'failed': $readers}" readers_got
 kill -CONT "$worker"
 wait_for 60 gone "$server"
 
-mount_vol "$T/v" "$m" -o threads=8,supervise || bail 'no mount'
+mount_vol "$T/v" "$m" -o threads=16,supervise || bail 'no mount'
 stall crashed
 end_process KILL "$(pagefs status -j | jq .pid)"
 outputs "... and fail when the mount's process is replaced" "{'failed': $readers}" readers_got

@@ -31,3 +31,4 @@ create function noise(n int) returns int language sql as 'select abs(hashint4(n)
 vacuum freeze;
 -- Not later: without page images, an 18.6 standby can't replay that again after the truncation.
 delete from emptied;
+create table unhinted as select * from plain limit 100;

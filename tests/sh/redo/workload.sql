@@ -113,6 +113,9 @@ insert into plain values (-4);
 select pg_drop_replication_slot('passing');
 \endif
 
+-- with checksums, hints are logged; without page images, by a record that has no content
+update unhinted set n = 1 where id = 1;
+
 -- rows of aborted transactions, which nothing has read since
 begin;
 delete from plain where id between 100 and 400;

@@ -13,6 +13,7 @@
 
 #include <cmocka.h>
 
+#include "base/cancel.h"
 #include "base/failpoint.h"
 #include "pg/redo/lazy_recovery.h"
 #include "tests/lib/pg_sample.h"
@@ -382,32 +383,51 @@ static void test_lazy_recovery__an_access_redoes_the_pages_that_it_touches(void 
     assert_string_equal(redo_page_text(x, MAIN, 0).s, "Sa");
 }
 
-static void test_lazy_recovery__a_read_of_pending_pages_gets_them_at_once(void **state)
+static void test_lazy_recovery__a_read_gets_its_pages_at_once(void **state)
 {
     static const struct {
         uint64_t off, len;
         int is_read;
-    } rows[] = {{PAGE, 2 * PAGE, 1},
-                {63 * PAGE, 2 * PAGE, 1},
-                {62 * PAGE, 3 * PAGE, 0},
-                {64 * PAGE, 2 * PAGE, 0},
-                {PAGE, PAGE / 2, 0},
-                {PAGE / 2, PAGE, 0},
-                {0, 0, 0}};
+    } rows[] = {{PAGE, 3 * PAGE, 1},      {62 * PAGE, 3 * PAGE, 1}, {PAGE + 4096, PAGE, 1},
+                {64 * PAGE, 2 * PAGE, 0}, {3 * PAGE, PAGE, 0},      {0, 0, 0}};
     static unsigned char got[3 * PAGE], stored[3 * PAGE];
 
     (void)state;
     EACH_ROW(i, rows) {
+        struct request r = {0, rows[i].off, rows[i].len, .out = got};
+
         begin();
         redo_add(x, (struct redo_record)INIT(63));
         claim();
-        assert_int_equal(
-            answer_to(&(struct request){table(), rows[i].off, rows[i].len, .out = got}),
-            rows[i].is_read);
+        assert_int_equal(answer_to(&(struct request){table(), 0, PAGE, .out = got}), 0);
+        reach_production();
+        r.ino = table();
+        assert_int_equal(answer_to(&r), rows[i].is_read);
+        assert_int_equal(pending_pages() < 4, r.n_parked);
         redo_read(x, redo_path(MAIN, 0).s, stored, rows[i].len, rows[i].off);
         if (rows[i].is_read)
             assert_memory_equal(got, stored, rows[i].len);
     }
+}
+
+static void test_lazy_recovery__a_read_that_was_overtaken_is_made_again(void **state)
+{
+    static unsigned char pages[2 * PAGE];
+    struct request first = {0}, second = {0};
+
+    (void)state;
+    begin();
+    claim();
+    reach_production();
+    first = (struct request){table(), 0, PAGE, .out = pages};
+    second = (struct request){table(), 0, 2 * PAGE, .out = pages};
+    worker.behavior = WORKER_STALLS;
+    handle(NULL, &first);
+    handle(NULL, &second);
+    worker.behavior = WORKER_ANSWERS;
+    await(second.answered_as);
+    assert_true(first.result == 1 && second.result == 0);
+    assert_string_equal(redo_page_text(x, MAIN, 1).s, "Sb");
 }
 
 static void test_lazy_recovery__only_a_lack_of_space_may_pass(void **state)
@@ -615,6 +635,23 @@ static void test_lazy_recovery__the_checkpoint_waits_for_all_pages(void **state)
     assert_int_equal(pfs_lazy_recovery_rename(z, segment(1)), 0);
 }
 
+static void test_lazy_recovery__a_canceled_finish_loses_nothing(void **state)
+{
+    static const atomic_bool is_canceled = true;
+
+    (void)state;
+    begin();
+    for (unsigned i = 0; i < 120; i++) /* more than the worker gets at once */
+        redo_add(x, (struct redo_record){XLOG_HEAP_DELETE, {{TABLE}}, .main_bytes = 20000});
+    claim();
+    reach_production();
+    pfs_cancel_by(&is_canceled);
+    assert_int_equal(pfs_lazy_recovery_finish(z), PFS_ECANCELED);
+    pfs_cancel_by(NULL);
+    assert_int_equal(pfs_lazy_recovery_finish(z), 0);
+    expect_over();
+}
+
 static void test_lazy_recovery__another_server_ends_it(void **state)
 {
     (void)state;
@@ -651,7 +688,8 @@ int main(void)
         cmocka_unit_test(test_lazy_recovery__a_claim_resizes_files_and_drops_caches),
         cmocka_unit_test(test_lazy_recovery__a_claim_repairs_the_maps_of_eager_tables),
         cmocka_unit_test(test_lazy_recovery__an_access_redoes_the_pages_that_it_touches),
-        cmocka_unit_test(test_lazy_recovery__a_read_of_pending_pages_gets_them_at_once),
+        cmocka_unit_test(test_lazy_recovery__a_read_gets_its_pages_at_once),
+        cmocka_unit_test(test_lazy_recovery__a_read_that_was_overtaken_is_made_again),
         cmocka_unit_test(test_lazy_recovery__only_a_lack_of_space_may_pass),
         cmocka_unit_test(test_lazy_recovery__without_its_worker_it_is_lost),
         cmocka_unit_test(test_lazy_recovery__requests_wait_for_a_slow_worker),
@@ -660,6 +698,7 @@ int main(void)
         cmocka_unit_test(test_lazy_recovery__only_the_startup_process_sees_the_skeleton_once),
         cmocka_unit_test(test_lazy_recovery__the_old_wal_stays),
         cmocka_unit_test(test_lazy_recovery__the_checkpoint_waits_for_all_pages),
+        cmocka_unit_test(test_lazy_recovery__a_canceled_finish_loses_nothing),
         cmocka_unit_test(test_lazy_recovery__another_server_ends_it),
         cmocka_unit_test(test_lazy_recovery__drains_by_itself),
     };

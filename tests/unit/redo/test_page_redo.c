@@ -19,7 +19,8 @@
 #define MAP  PFS_FORK_VISIBLE
 
 static struct redo_worker_stub worker;
-static uint64_t program;
+static uint64_t program = 1;
+static unsigned char shown[PFS_REDO_PAGE]; /* with hints: the only pending block */
 static bool sets_hints, only_shares;
 
 static const struct pfs_lazy_file *file_of(struct redo_fixture *x, unsigned fork, uint32_t block)
@@ -47,7 +48,8 @@ static int run(struct redo_fixture *x, unsigned fork, uint32_t block, unsigned n
     if (only_shares)
         err = pfs_page_redo_share(redo, file_of(x, fork, block), from);
     else
-        err = pfs_page_redo_run(redo, file_of(x, fork, block), from, from + n, hints);
+        err = pfs_page_redo_run(redo, file_of(x, fork, block), from, from + n, hints,
+                                sets_hints ? shown : NULL);
     pfs_page_redo_destroy(redo);
     pfs_row_hints_destroy(hints);
     redo_worker_stop(&worker);
@@ -84,6 +86,7 @@ static const struct {
     {"an image alone", MAIN, 0, 0, {CHANGE(0), IMAGE(0)}, "I", 2},
     {"an image and the next record", MAIN, 0, 0, {IMAGE(0), CHANGE(0)}, "Ib", 2},
     {"an image for hints", MAIN, 0, 0, {{XLOG_FPI_FOR_HINT, {{TABLE, .has_image = true}}}}, "I", 1},
+    {"... which lacks the image", MAIN, 0, 0, {{XLOG_FPI_FOR_HINT, {{TABLE}}}, CHANGE(0)}, "Sb", 2},
     {"one of several images", MAIN, 1, 0,
      {{XLOG_FPI, {{TABLE, 1, .has_image = true}, {TABLE, 2, .has_image = true},
                   {TABLE, 1, PFS_FORK_SPACE, .has_image = true}}, .main_bytes = 600}}, "J", 1},
@@ -143,13 +146,17 @@ static void test_page_redo__a_page_gets_the_records_that_it_lacks(void **state)
 static void test_page_redo__only_a_checksum_lets_a_stored_page_stand_for_an_image(void **state)
 {
     static const struct {
-        bool has_checksums, is_torn, is_new;
+        bool has_checksums, is_torn, is_new, is_for_older;
+        const char *copied;
         int lsn_beyond_end;
         const char *text;
     } pages[] = {{true, .text = "S"},
                  {false, .text = "Ib"},
                  {true, .is_torn = true, .text = "Ib"},
                  {true, .is_new = true, .text = "Ib"},
+                 {true, .is_for_older = true, .text = "Ib"},
+                 {true, .copied = "PG_VERSION", .text = "Ib"},
+                 {true, .copied = "backup_label.old", .text = "Ib"},
                  {true, .lsn_beyond_end = 8, .text = "Ib"}};
     static const struct redo_record wal[] = {IMAGE(0), CHANGE(0), {0}};
     struct redo_fixture *x = *state;
@@ -163,7 +170,11 @@ static void test_page_redo__only_a_checksum_lets_a_stored_page_stand_for_an_imag
             redo_write(x, redo_path(MAIN, 0).s, "!", 1, 5000);
         if (pages[i].is_new)
             redo_write(x, redo_path(MAIN, 0).s, "\0", 2, 14);
+        if (pages[i].copied)
+            redo_resize(x, pages[i].copied, 1);
+        program = !pages[i].is_for_older;
         redo_expect("a stored page", run(x, MAIN, 0, 1, WORKER_ANSWERS), NULL);
+        program = 1;
         assert_string_equal(redo_page_text(x, MAIN, 0).s, pages[i].text);
     }
 }
@@ -325,10 +336,12 @@ static void test_page_redo__only_intact_pages_of_tables_get_hints(void **state)
     static const struct {
         struct redo_record record;
         unsigned n_read;
-        bool is_current, is_damaged, is_hinted;
+        bool is_current, is_damaged, is_hinted, is_for_older, is_full;
     } pages[] = {{CHANGE(0), 16, .is_hinted = true},
                  {CHANGE(0), 16, .is_current = true, .is_hinted = true},
                  {CHANGE(0), 15},
+                 {CHANGE(0), 16, .is_for_older = true},
+                 {CHANGE(0), 16, .is_current = true, .is_full = true},
                  {CHANGE(0), 16, .is_current = true, .is_damaged = true},
                  {{XLOG_BTREE_VACUUM, {{TABLE}}}, 16}};
     struct redo_fixture *x = *state;
@@ -344,8 +357,13 @@ static void test_page_redo__only_intact_pages_of_tables_get_hints(void **state)
         pfs_put32(page + PRUNE_AT, 7);
         pfs_data_page_seal(page, pages[i].is_damaged);
         redo_write(x, redo_path(MAIN, 0).s, page, sizeof(page), 0);
+        memcpy(shown, page, sizeof(page));
+        program = !pages[i].is_for_older;
+        pfs_failpoint_set(pages[i].is_full ? "redo-store" : NULL, 1, PFS_EDQUOT);
         redo_expect("hints", run(x, MAIN, 0, pages[i].n_read, WORKER_ANSWERS), NULL);
+        program = 1;
         redo_read_page(x, MAIN, 0, page);
+        assert_memory_equal(page, shown, sizeof(page));
         assert_int_equal(pfs_get32(page + PRUNE_AT), pages[i].is_hinted ? 0 : 7);
         assert_int_equal(pfs_data_page_is_sealed(page, 0), !pages[i].is_damaged);
     }
@@ -358,14 +376,13 @@ static int share_from_now_on(void **state)
 {
     (void)state;
     pfs_page_versions_set_budget(0);
-    program = 1;
     return 0;
 }
 
 static int share_no_more(void **state)
 {
     (void)state;
-    program = 0;
+    program = 1;
     only_shares = false;
     return pfs_page_versions_trim(0);
 }

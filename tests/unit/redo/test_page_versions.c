@@ -112,7 +112,8 @@ static bool is_passed(uint32_t block, bool advances, unsigned within_ms)
     pfs_version_turn_begin(&turn);
     assert_int_equal(pthread_create(&other, NULL, take_turn, NULL), 0);
     while (!has_had_turn && pfs_mono_ms() < until_ms) {
-        turn.n_steps += advances;
+        if (advances)
+            turn.advanced_ns = pfs_mono_ns();
         (void)poll(NULL, 0, 1);
     }
     was = has_had_turn;
