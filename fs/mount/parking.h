@@ -33,7 +33,7 @@ struct pfs_parked_request *pfs_request_park(void);
 /* Whether this thread's request has been parked. */
 bool pfs_request_is_parked(void);
 
-/* Handle a request again, in a buffer of PFS_REQUEST_BYTES. It is freed unless it is parked anew. */
+/* Handle a request again, in a buffer of PFS_REQUEST_BYTES. It is freed unless parked anew. */
 void pfs_request_resume(struct pfs_parked_request *r, char *buffer);
 
 /* How many requests are parked. */

@@ -217,7 +217,7 @@ static int ask(fuse_req_t req, struct pfs_open_handle *open, uint64_t fh,
         t->recovery, &(struct pfs_lazy_host){forget, await_forgotten, park, resume, leave, t});
 }
 
-/* A claim keeps its thread until the worker has started, so they get at most half of the threads. */
+/* A claim keeps its thread until the worker has started, so claims get at most half of them. */
 static int claim(const struct pfs_open_handle *open, pid_t server)
 {
     static atomic_uint n_claims;

@@ -39,7 +39,7 @@ int pfs_redo_before_rename(struct pfs_tree *tree, uint64_t ino, const char *name
 
 /* Bring all recoveries to their end. Errors: those of pfs_lazy_recovery_finish(). */
 int pfs_redo_finish_all(void) PFS_MUST_USE;
-/* The mount is ending: lose all recoveries, which fails their parked requests, and begin no more. */
+/* The mount is ending: lose all recoveries, which fails parked requests, and begin no more. */
 void pfs_redo_stop(void);
 /* Add "redo" to a status, and "lazy_redo" if any is under way. */
 void pfs_redo_status(const struct pfs_mount *m, json_t *status);

@@ -41,8 +41,8 @@ static inline bool pfs_slot_is_intact(const struct pfs_page_redo *p, unsigned sl
 }
 
 /* Begin to give these slots the records that they lack. Each has its stored page, unless the WAL
- * replaces that. After a success the worker is busy, and the caller may use the other slots until it
- * calls the second function. Errors: those of pfs_page_redo_run(). */
+ * replaces that. After a success the worker is busy, and the caller may use the other slots until
+ * it calls the second function. Errors: those of pfs_page_redo_run(). */
 int pfs_page_replay_begin(struct pfs_page_redo *p, uint64_t slots) PFS_MUST_USE;
 int pfs_page_replay_end(struct pfs_page_redo *p) PFS_MUST_USE;
 

@@ -74,7 +74,7 @@ static bool is_current(const struct pfs_page_redo *p, unsigned slot)
            pfs_slot_is_intact(p, slot);
 }
 
-/* Copy these slots from the caller's pages, the first of which belongs to the slot `first`; or back. */
+/* Copy these slots from the caller's pages, which begin with the slot `first`; or back. */
 static void copy_slots(struct pfs_page_redo *p, uint64_t slots, unsigned char *theirs,
                        unsigned first, bool back)
 {

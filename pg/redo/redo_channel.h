@@ -73,7 +73,7 @@ int pfs_redo_send_error(int fd, int err) PFS_MUST_USE;
 int pfs_redo_receive(int fd, struct pfs_buf *out) PFS_MUST_USE;
 
 /* Wait until the worker is ready. It stops the server, if that isn't 0, should the connection end
- * without a goodbye. Workers that name the same *program give the same results; older ones say 0. */
+ * without a goodbye. Workers with the same *program give the same results; older ones say 0. */
 int pfs_redo_introduce(int fd, pid_t server, uint64_t *program) PFS_MUST_USE;
 
 #endif

@@ -1,6 +1,6 @@
 /* Works ahead for copies: summarizes WAL segments soon after a server has finished them, redoes hot
- * pages (redo_ahead.h), and trims the caches. Summaries get at most a tenth of its time, and pages a
- * fiftieth of the CPUs'. Nothing but speed depends on it.
+ * pages (redo_ahead.h), and trims the caches. Summaries get at most a tenth of its time, and pages
+ * a fiftieth of the CPUs'. Nothing but speed depends on it.
  * Threads: any. There is one in a process. */
 #ifndef PFS_PG_REDO_SUMMARY_TASK_H
 #define PFS_PG_REDO_SUMMARY_TASK_H

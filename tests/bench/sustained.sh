@@ -292,7 +292,8 @@ case_sustained-copies() {
     local -x PAGEFS_VOLUME=$large
     xid=$(query 'SELECT txid_current()')
     sleep $((sustained_seconds / 2))
-    result sustained-copy-alone "$(query "SELECT (txid_current() - $xid) / $((sustained_seconds / 2))")"
+    result sustained-copy-alone \
+        "$(query "SELECT (txid_current() - $xid) / $((sustained_seconds / 2))")"
     with_gateway db_under_load sustained-copy
     with_gateway copy_ten
     kill -ALRM "$clients"

@@ -55,9 +55,10 @@ done | fault 'no newline at the end of the file'
 printf '%s\n' "${c[@]}" | grep -vE '^(tests/|objstore/auth_process\.c$)' |
     xargs grep -nE '\b(popen|system|wordexp)\(|"([a-z/]*/)?(ba|da|z)?sh"' |
     fault 'the product runs a shell'
-printf '%s\n' "${c[@]}" | grep -vE '^(tests/|pg/cluster/owner\.c$|fs/mount/passthrough\.c$)' |
+printf '%s\n' "${c[@]}" |
+    grep -vE '^(tests/|(pg/cluster/owner|fs/mount/passthrough|pg/redo/redo_ahead)\.c$)' |
     xargs grep -nE '\b(SYS_)?set(e|re|res|fs)?[ug]id\b[(,]' |
-    fault 'only owner.c acts as another user, and passthrough.c for one ioctl'
+    fault "only owner.c acts as another user; also passthrough.c, and the mount's redo worker"
 printf '%s\n' "${c[@]}" | grep -vE '^(tests/|base/thread\.c$)' | xargs grep -nw pthread_create |
     fault 'only thread.c starts threads, so that all have names'
 

@@ -57,7 +57,8 @@ outputs '... since its rows have hints, as Postgres confirms' 't|t|0' sql "$copy
     with hints as (
         select pg_xact_status(xid::text::xid8) as status, hint
         from generate_series(0, $pages - 1) block, heap_page_items(get_raw_page('t', block)),
-            lateral (values (t_xmin, t_infomask >> 8 & 3), (t_xmax, t_infomask >> 10 & 3)) v(xid, hint)
+            lateral (values (t_xmin, t_infomask >> 8 & 3), (t_xmax, t_infomask >> 10 & 3))
+                v(xid, hint)
         where xid::text::int > 2 and hint in (1, 2))
     select bool_or(status = 'committed'), bool_or(status = 'aborted'),
         count(*) filter (where (status = 'committed') <> (hint = 1))
@@ -72,7 +73,8 @@ stop second
 start later main || bail 'no copy'
 counted .redo.replayed_records scan 'and a later one' $((5 * pages / 2))
 few '... which replays only the later records' $((replayed_for_first * 2 / 3))
-outputs '... and which amcheck finds sound' 0 sql "$copy_port" "select count(*) from verify_heapam('t')"
+outputs '... and which amcheck finds sound' 0 \
+    sql "$copy_port" "select count(*) from verify_heapam('t')"
 stop later
 
 # Each round has at least 20 records for the page of the counters, and 5,000 rounds take 8 MiB.
@@ -98,7 +100,8 @@ stop hot
 says 'the same' "... and the same bytes as by Postgres' recovery" pagefs pg check-redo main
 test "$VOLUME" = local || done_testing
 
-# stays_behind NAME [OPTION [COMMAND]]: the task has passed the hot page if it has gone on to the next cluster.
+# stays_behind NAME [OPTION [COMMAND]]: the task has passed the hot page if it has gone on to the
+# next cluster.
 stays_behind() {
     umount_vol "$m" && mount_vol "$T/v" "$m" -o "redo_cache=1M${2:+,$2}" &&
         "${3-pg_start}" "$data" "$port" && count_up || bail 'no server'

@@ -2,7 +2,7 @@
 # tier: full
 # Lazy redo gives the same bytes as Postgres' own recovery, at the end of a workload and at POINTS
 # random records in it, for each kind of cluster. SEED=n chooses the same records again, and
-# ONLY=bare one kind of cluster. All copies share versions, which earlier and later points have made.
+# ONLY=bare one kind of cluster. All copies share versions, from earlier and later points.
 . "$(dirname "$0")/../lib.sh"
 need_postgres
 need python3
@@ -89,5 +89,5 @@ remount redo-wrong-hint
 prints 4 'base/[0-9/]+ differs in block' '... and in a hint' pagefs pg check-redo sums
 remount redo-wrong-version
 same 'the first copy makes the versions' bare
-prints 4 'differs in block' '... and a fault in one is found at the second' pagefs pg check-redo bare
+prints 4 'differs in block' '... and the second finds a fault in one' pagefs pg check-redo bare
 done_testing

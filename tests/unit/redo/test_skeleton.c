@@ -85,7 +85,8 @@ static struct replay replay(struct redo_fixture *x, const char *name)
 /* clang-format off */
 #define PLAIN          {XLOG_XACT_COMMIT, .main_bytes = 8}
 #define PLAIN_OF(xid_) {XLOG_XACT_COMMIT, .main_bytes = 8, .xid = xid_}
-#define WITH_FLAG(flag) {XLOG_XACT_COMMIT | XLOG_XACT_HAS_INFO, .main = {0, 0, flag}, .main_bytes = 20}
+#define WITH_FLAG(flag) \
+    {XLOG_XACT_COMMIT | XLOG_XACT_HAS_INFO, .main = {0, 0, flag}, .main_bytes = 20}
 
 static const struct {
     const char *name;
@@ -99,12 +100,12 @@ static const struct {
     {"... nor past a pinned one",
      {CHANGE(0), {XLOG_PARAMETER_CHANGE}, CHANGE(0), COMMIT, CHANGE(0)}, "Bd"},
     {"plain commits are folded", {PLAIN, CHANGE(0), PLAIN, WITH_FLAG(1), CHANGE(0)}, "A+c+d"},
-    {"... in the order of their numbers", {PLAIN_OF('c'), PLAIN, PLAIN_OF('a'), CHANGE(0)}, "A+b+c"},
+    {"... in the order of numbers", {PLAIN_OF('c'), PLAIN, PLAIN_OF('a'), CHANGE(0)}, "A+b+c"},
     {"... but not the last record", {PLAIN, PLAIN, PLAIN}, "A+bC"},
     {"... nor one alone", {PLAIN, {XLOG_CHECKPOINT_ONLINE}, CHANGE(0)}, "AB"},
     {"... nor across another record", {PLAIN, PLAIN, {CLOG_ZEROPAGE}, PLAIN, CHANGE(0)}, "A+bcd"},
     {"... nor others", {PLAIN, WITH_FLAG(8), {XLOG_XACT_ABORT, .main_bytes = 8}, CHANGE(0)}, "ABC"},
-    {"... nor after a change of settings", {{XLOG_PARAMETER_CHANGE}, PLAIN, PLAIN, CHANGE(0)}, "ABC"},
+    {"... nor after new settings", {{XLOG_PARAMETER_CHANGE}, PLAIN, PLAIN, CHANGE(0)}, "ABC"},
     {"a prepared transaction",
      {CHANGE(0), PREPARE('b'), CHANGE(0), COMMIT_PREPARED('b'), CHANGE(0)}, "Bd"},
     {"an eager relation",
