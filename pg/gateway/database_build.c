@@ -208,7 +208,7 @@ static int prepare(struct pfs_db *db, const struct pfs_db_plan *plan,
     if (!err)
         err = pfs_db_save_floor(db, &r, view->id, floor);
     free(mask.columns);
-    if (!err && !plan->script && !db->origin && pfs_db_server_admit(db))
+    if (!err && !plan->script && (db->origin || pfs_db_server_admit(db)))
         pfs_db_server_stop(db, SIGINT); /* the first client starts another */
     return err;
 }

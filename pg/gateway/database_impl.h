@@ -104,8 +104,8 @@ void pfs_db_put(struct pfs_db *db);
 /* Hold a new temporary database. origin, which the caller holds, may be NULL. */
 int pfs_db_take_temp(struct pfs_databases *d, const char *uuid, struct pfs_db *origin,
                      struct pfs_db **out) PFS_MUST_USE;
-/* Lend that origin, and hold it again. If its holder may be waiting for a place, the temporary
- * one's server is stopped to make room. */
+/* Lend that origin, and hold it again. The temporary one must have no server by then: the origin's
+ * holder may be waiting for its place. */
 void pfs_db_lend(struct pfs_db *db);
 void pfs_db_reclaim(struct pfs_db *db);
 /* Check that the gateway isn't stopping. Errors: PFS_ECANCELED. */
@@ -196,10 +196,6 @@ enum pfs_db_patience {
 int pfs_db_server_reserve(struct pfs_db *db, enum pfs_db_patience patience) PFS_MUST_USE;
 /* Stop one's server, and reserve its place for the other. Both are held, and may be the same. */
 void pfs_db_server_pass(struct pfs_db *from, struct pfs_db *to);
-/* Give the running server of a temporary database, with its place, to the origin, whose name its
- * branch has got. The origin has none, and must then be admitted or stopped. After an error the
- * caller stops the temporary one's server. */
-int pfs_db_server_take_over(struct pfs_db *origin, struct pfs_db *temp) PFS_MUST_USE;
 /* Start it there, and wait until it is ready.
  * Errors: PFS_EBUSY another runs there; PFS_EPERM; PFS_EIO. */
 int pfs_db_server_start(struct pfs_db *db, const struct pfs_db_view *view,
@@ -274,7 +270,7 @@ int pfs_db_check_branch(const struct pfs_db *db, const struct pfs_db_plan *plan,
 struct pfs_db_record pfs_db_planned(const struct pfs_db *db, const struct pfs_db_caller *caller,
                                     const struct pfs_db_plan *plan);
 /* Give a new database, whose server's place is reserved, a branch, and make it ready. The view is
- * kept up to date. The server of a temporary one isn't admitted; with a mask there is none. */
+ * kept up to date. A temporary one has no server afterwards. */
 int pfs_db_build(struct pfs_db *db, const struct pfs_db_caller *caller,
                  const struct pfs_db_plan *plan, struct pfs_db_view *view) PFS_MUST_USE;
 /* Give a database that is ready a new password. Its server is started anew for that. After a

@@ -1,6 +1,5 @@
 /* A reset builds a temporary database, while the real one goes on serving. One change of the
- * volume's catalog then gives the new branch the name of the old one, and the real database takes
- * over the server that runs there. */
+ * volume's catalog then gives the new branch the name of the old one. */
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
@@ -161,17 +160,6 @@ static int replace(struct pfs_db *db, const struct pfs_db *temp, bool keeps,
     return err;
 }
 
-/* If this doesn't work out, the database gets a new server later. */
-static void keep_server(struct pfs_db *db, struct pfs_db *temp, const struct pfs_db_view *view)
-{
-    const bool is_adopted = view->id == temp->record.branch_id;
-
-    if (is_adopted && !pfs_db_server_has_ended(temp) && pfs_db_server_take_over(db, temp) == 0 &&
-        (PFS_FAILPOINT("db-taken-over") || pfs_db_server_admit(db)))
-        pfs_db_server_stop(db, SIGINT);
-    pfs_db_server_stop(temp, SIGINT);
-}
-
 static int swap(struct pfs_db *db, struct pfs_db *temp, bool keeps, struct pfs_db_view *view)
 {
     const struct pfs_db_record *next = &temp->record;
@@ -194,7 +182,6 @@ static int swap(struct pfs_db *db, struct pfs_db *temp, bool keeps, struct pfs_d
         (stage != PFS_DB_READY && (err = pfs_db_apply_expiry(db, view))) ||
         (err = note_end(db, next, floor, view->id)) || (err = announce(db)))
         return err;
-    keep_server(db, temp, view);
     return pfs_db_erase(temp);
 }
 
@@ -250,7 +237,7 @@ int pfs_db_rebuild(struct pfs_db *db, const struct pfs_db_caller *caller,
         (err = build_and_swap(db, temp, caller, *plan, view)))
         err = note_failure(db, err);
     err = pfs_db_end_temp(temp, view->volume, err);
-    if (!err && !plan->script) /* it usually runs; after a mask, its first client does this */
+    if (!err && !plan->script) /* otherwise its first client does this */
         (void)!pfs_db_server_wake(db, view, PFS_DB_AT_ONCE);
     return err;
 }

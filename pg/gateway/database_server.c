@@ -158,28 +158,6 @@ void pfs_db_server_pass(struct pfs_db *from, struct pfs_db *to)
     pthread_mutex_unlock(&from->all->mu);
 }
 
-/* The sandbox has both files as mounts, so the server doesn't notice their new names. If the
- * gateway is killed meanwhile, the next one finds the socket under either name, and ends the server
- * because it wasn't admitted. */
-int pfs_db_server_take_over(struct pfs_db *origin, struct pfs_db *temp)
-{
-    remove_files(origin);
-    if (rename(pfs_db_socket_dir(temp).s, pfs_db_socket_dir(origin).s) != 0 ||
-        rename(hba_of(temp).s, hba_of(origin).s) != 0)
-        return pfs_fail_errno(errno, "%s", pfs_db_socket_dir(origin).s);
-    pthread_mutex_lock(&origin->all->mu);
-    origin->server = temp->server;
-    origin->pid = temp->pid;
-    origin->pidfd = temp->pidfd;
-    origin->buffer_bytes = temp->buffer_bytes;
-    temp->server = PFS_DB_SLEEPING;
-    temp->pid = 0;
-    temp->pidfd = -1;
-    temp->buffer_bytes = 0;
-    pthread_mutex_unlock(&origin->all->mu);
-    return 0;
-}
-
 /* --- who gets in ------------------------------------------------------------------------------ */
 
 /* The roles come first, so they need their passwords at all times. One of them may be a superuser
@@ -315,8 +293,6 @@ static void list_ancestors(const struct pfs_db *db, const json_t *answer,
     size_t n = 0;
 
     names[n++] = db->branch;
-    if (db->origin) /* its name after the reset */
-        names[n++] = db->origin->branch;
     for (size_t i = 0; i <= 2 * json_array_size(lineage) && n < NAMES_MAX - 1; i++) {
         const char *name =
             i ? pfs_json_string(json_array_get(lineage, (i - 1) / 2), i % 2 ? "name" : "upstream")
@@ -328,17 +304,15 @@ static void list_ancestors(const struct pfs_db *db, const json_t *answer,
     names[n] = NULL;
 }
 
-/* One of ours is left if a gateway was killed just after it had started it. After a reset, it knows
- * its socket by the temporary database's name. */
+/* One of ours is left if a gateway was killed just after it had started it. */
 static int end_other_server(const struct pfs_db *db, const struct pfs_pg_cluster *c)
 {
-    const struct pfs_path ours = pfs_path("%s/" PFS_DB_ROLE_PREFIX, db->all->config.run_dir);
     struct pfs_pg_server server;
 
     pfs_pg_server_look(c->data, &server);
     if (!server.pid)
         return 0;
-    if (strncmp(server.sockets, ours.s, strlen(ours.s)) == 0)
+    if (strcmp(server.sockets, pfs_db_socket_dir(db).s) == 0)
         return pfs_pg_server_stop(server.pid, SIGQUIT, STOP_MS / 1000);
     return pfs_fail(PFS_EBUSY,
                     "a server that the gateway didn't start is running on the database's branch: "

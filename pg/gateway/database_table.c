@@ -156,20 +156,12 @@ void pfs_db_lend(struct pfs_db *db)
 
 void pfs_db_reclaim(struct pfs_db *db)
 {
-    struct pfs_databases *d = db->all;
-
-    pthread_mutex_lock(&d->mu);
-    while (db->held) {
-        if (d->waiting > 0 && db->temp->server != PFS_DB_SLEEPING) {
-            pthread_mutex_unlock(&d->mu);
-            pfs_db_server_stop(db->temp, SIGINT);
-            pthread_mutex_lock(&d->mu);
-        } else {
-            pfs_cond_wait_until(&d->changed, &d->mu, pfs_mono_ns() + AGAIN_NS);
-        }
-    }
+    pthread_mutex_lock(&db->all->mu);
+    assert(db->temp->server == PFS_DB_SLEEPING);
+    while (db->held)
+        pthread_cond_wait(&db->all->changed, &db->all->mu);
     db->held = true;
-    pthread_mutex_unlock(&d->mu);
+    pthread_mutex_unlock(&db->all->mu);
 }
 
 int pfs_db_check_running(struct pfs_databases *d)

@@ -1,7 +1,7 @@
 #!/bin/bash
 # tier: full
-# Work that the gateway does only once: asking Postgres for its version, setting up the role of a
-# template's copies, and starting the server of a reset. None of it gives a database more rights.
+# Work that the gateway does only once: asking Postgres for its version, and setting up the role of
+# a template's copies. Neither gives a database more rights.
 # sanitizers: yes
 . "$(dirname "$0")/../lib.sh"
 . "$(dirname "$0")/../gateway_lib.sh"
@@ -66,49 +66,9 @@ cp "$T/wrapper" "$T/bin/postgres"
 
 # ---- resets --------------------------------------------------------------------------------------
 
-role=$(field second user) starts=$(calls -D)
+# The server that has prepared the new branch knows it only by a temporary name.
 quietly pagefs db reset second
-is "$(at "$second" 'table notes') $(($(calls -D) - starts))" 'private 1' 'a reset starts one server'
-is "$(stat -c '%U %a' "$T/run/$role") $(<"$T/run/$role.hba")" \
-    "root 700 local all $role scram-sha-256" '... whose socket is private'
-fails 2 'pg_hba.conf' '... and which no longer trusts superusers' \
-    "$PGBIN/psql" -Xw -h "$T/run/$role" -p 5432 -U postgres -d shop -c ''
-is "$(at "$(pagefs db url second --role app)" 'select user')" app '... but admits a further role'
-is "$(pagefs db list -j | jq .servers) $(find "$T/run" -mindepth 1 -maxdepth 1 | wc -l)" '4 8' \
-    '... and nothing is left of the temporary database'
-server=$(server_of second)
-gateway_stop KILL 2>/dev/null
-start_gateway
-is "$(at "$second" 'table notes') $(server_of second)" "private $server" 'it outlives the gateway'
-gateway_stop KILL 2>/dev/null
-adopt "$server" && rm -r "${T:?}/run/$role"
-PAGEFS_FAILPOINT=db-taken-over start_gateway
-is "$(at "$second" 'table notes')" private '... and is replaced if it has lost its socket'
-
-at "$second" 'delete from notes'
-{ gateway_call db.reset '{"name": "second"}' && wait "$gateway_pid"; } >/dev/null 2>&1
-server=$(server_of second)
-start_gateway
-ok 'a server that was taken over, but not admitted, is ended' ended "$server"
-is "$(at "$second" 'table notes')" private '... and the reset holds'
-
-# The client that waits for the only place holds the database, which the reset needs back.
-gateway_stop
-metrics=127.0.0.1:$(free_port)
-start_gateway --max-servers 1 --wait 10min --metrics "$metrics"
-# shellcheck disable=SC2016 # for the script
-printf '#!/bin/sh\ntest "$1" != -D || flock %s true\nexec %s "$@"\n' "$T/calls" "$PGBIN/postgres" \
-    >"$T/bin/postgres"
-exec {gate}<"$T/calls" && flock "$gate"
-spawn pagefs db reset second
-reset=$!
-is_lent() { [[ $(branches) = *pagefs-temp*second* ]] && pgrep -f "^flock $T/calls" >/dev/null; }
-wait_for 60 is_lent
-spawn "$PGBIN/psql" -XAtqw -c 'table notes' "$second"
-waits() { [[ $(curl -sS --noproxy '*' "http://$metrics/metrics") = *'_waiting 1'* ]]; }
-wait_for 60 waits
-flock -u "$gate"
-ok 'at the limit, a reset makes room for a client that waits' wait_for 30 ended "$reset"
-ok '... and succeeds' wait "$reset"
+outputs "after a reset, the server has its database's paths" "$m/branches/second/data" \
+    sed -n 2p "$m/branches/second/data/postmaster.pid"
 gateway_stop
 done_testing

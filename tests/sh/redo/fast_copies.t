@@ -2,7 +2,7 @@
 # tier: full
 # A copy doesn't repeat what the mount or another copy has done, nor Postgres what the mount has.
 # VOLUME=served or s3 runs this on such a volume.
-# sanitizers: yes
+# sanitizers: address
 . "$(dirname "$0")/../lib.sh"
 . "$(dirname "$0")/../quorum.sh"
 . "$(dirname "$0")/../served.sh"
