@@ -23,8 +23,7 @@ mkdir "$T/bin" && install -m666 /dev/null "$T/calls"
 printf '#!/bin/sh\necho "$1" >>%s\nexec %s "$@"\n' "$T/calls" "$PGBIN/postgres" >"$T/bin/postgres"
 chmod 755 "$T/bin/postgres"
 calls() { grep -cx -- "$1" "$T/calls"; }
-start_gateway() { gateway_start --volume "shop=$m" --bindir "$T/bin" "$@" || bail 'no gateway'; }
-start_gateway
+gateway_start --volume "shop=$m" --bindir "$T/bin" || bail 'no gateway'
 
 # ---- templates -----------------------------------------------------------------------------------
 
