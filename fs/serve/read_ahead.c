@@ -271,11 +271,8 @@ static void go_on(struct pfs_read_ahead *ra, const struct pfs_page_query *q,
 static bool await_batch(struct pfs_read_ahead *ra, const struct pfs_page_batch *b)
 {
     pfs_blocking();
-    while (b->progress < ARRIVED && !pfs_canceled()) {
-        const struct timespec look = pfs_timespec_of_ns(pfs_wall_ns() + PFS_NS_PER_S);
-
-        (void)pthread_cond_timedwait(&ra->changed, &ra->mu, &look);
-    }
+    while (b->progress < ARRIVED && !pfs_canceled())
+        (void)pfs_cond_wait_until(&ra->changed, &ra->mu, pfs_mono_ns() + PFS_NS_PER_S);
     return b->progress >= ARRIVED;
 }
 

@@ -236,11 +236,8 @@ static bool is_held(const struct pfs_redo_page_id *first)
 void pfs_version_turn_begin(struct pfs_version_turn *t)
 {
     pthread_mutex_lock(&mu);
-    while (is_held(&t->first) && !pfs_canceled()) {
-        const struct timespec look = pfs_timespec_of_ns(pfs_wall_ns() + PATIENCE_NS / 10);
-
-        (void)pthread_cond_timedwait(&turn_ended, &mu, &look);
-    }
+    while (is_held(&t->first) && !pfs_canceled())
+        (void)pfs_cond_wait_until(&turn_ended, &mu, pfs_mono_ns() + PATIENCE_NS / 10);
     t->advanced_ns = pfs_mono_ns();
     t->next = turns;
     turns = t;
