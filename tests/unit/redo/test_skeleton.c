@@ -84,7 +84,7 @@ static struct replay replay(struct redo_fixture *x, const char *name)
 
 /* clang-format off */
 #define PLAIN          {XLOG_XACT_COMMIT, .main_bytes = 8}
-#define PLAIN_OF(xid_) {XLOG_XACT_COMMIT, .main_bytes = 8, .xid = xid_}
+#define PLAIN_OF(xid_) {XLOG_XACT_COMMIT, .main_bytes = 8, .xid = (xid_)}
 #define WITH_FLAG(flag) \
     {XLOG_XACT_COMMIT | XLOG_XACT_HAS_INFO, .main = {0, 0, flag}, .main_bytes = 20}
 
