@@ -70,6 +70,7 @@ static void put_table(FILE *out, const json_t *table, bool with_rows)
 static void put_changes(FILE *out, const json_t *t, bool script)
 {
     const json_t *ddl = json_object_get(t, "ddl"), *tables = json_object_get(t, "tables");
+    const json_t *skipped = json_object_get(t, "skipped");
     const size_t n_ddl = json_array_size(ddl), n_tables = json_array_size(tables);
     size_t n = 0, left_out = 0;
 
@@ -90,6 +91,11 @@ static void put_changes(FILE *out, const json_t *t, bool script)
         fputs(pfs_json_bool(t, "catalogs") ? "(only catalogs)" : "-", out);
     if (pfs_json_bool(t, "unreadable"))
         fputs(" (and DDL that isn't known: the catalogs can't be read)", out);
+    if (json_array_size(skipped)) {
+        fputs(" (the follower has skipped ", out);
+        put_table(out, json_array_get(skipped, 0), true);
+        fputs(json_array_size(skipped) > 1 ? " and others)" : ")", out);
+    }
     if (pfs_json_bool(t, "partial"))
         fputs(" (or more: it began before the kept history)", out);
 }

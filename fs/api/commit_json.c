@@ -116,6 +116,13 @@ static bool rows_pass(const struct pfs_commit_filter *f, const struct pfs_pg_com
     return !f->table || !r->oid || is_within_table(f->table, c, r);
 }
 
+static uint64_t count_rows(const struct pfs_commit_filter *f, const struct pfs_pg_row_counts *rows)
+{
+    return (f->kinds & 1u << INSERT ? rows->inserted : 0) +
+           (f->kinds & 1u << UPDATE ? rows->updated : 0) +
+           (f->kinds & 1u << DELETE ? rows->deleted : 0);
+}
+
 bool pfs_commit_filter_passes(const struct pfs_commit_filter *f, const struct pfs_pg_commit *c)
 {
     uint64_t n = 0;
@@ -127,9 +134,16 @@ bool pfs_commit_filter_passes(const struct pfs_commit_filter *f, const struct pf
         return false;
     for (const struct pfs_pg_table_rows *t = c->tables; t && t < c->tables + c->n_tables; t++)
         if (rows_pass(f, c, &t->relation))
-            n += (f->kinds & 1u << INSERT ? t->rows.inserted : 0) +
-                 (f->kinds & 1u << UPDATE ? t->rows.updated : 0) +
-                 (f->kinds & 1u << DELETE ? t->rows.deleted : 0);
+            n += count_rows(f, &t->rows);
+    for (size_t i = 0; i < c->skipped.n; i++) {
+        const struct pfs_pg_skipped_table *t = &c->skipped.tables[i];
+
+        if (f->table && !is_within_table(f->table, c, &t->relation))
+            continue;
+        if (t->is_truncated && f->kinds & 1u << TRUNCATE)
+            return true;
+        n += count_rows(f, &t->rows);
+    }
     if (c->is_partial || c->is_unreadable || (n > 0 && n >= f->min_rows))
         return true;
     return c->changes_catalogs && c->n_ddl == 0 && f->kinds & 1u << OTHER && !f->table &&
@@ -148,6 +162,21 @@ void pfs_json_set_rows(json_t *j, const struct pfs_pg_row_counts *rows)
 static void set_name(json_t *j, const char *key, const char *name)
 {
     pfs_json_set_text(j, key, *name ? name : NULL);
+}
+
+json_t *pfs_json_skipped(const struct pfs_pg_skipped *skipped)
+{
+    json_t *list = json_array();
+
+    for (size_t i = 0; i < skipped->n; i++) {
+        json_t *one = json_object();
+
+        set_name(one, "schema", skipped->tables[i].relation.schema);
+        set_name(one, "table", skipped->tables[i].relation.table);
+        pfs_json_set_rows(one, &skipped->tables[i].rows);
+        json_array_append_new(list, one);
+    }
+    return list;
 }
 
 static const char *object_of(char kind)
@@ -224,6 +253,7 @@ void pfs_json_set_commit(json_t *j, const struct pfs_pg_commit *c)
     pfs_json_set_rows(j, &all);
     pfs_json_set_bool(j, "partial", c->is_partial);
     pfs_json_set_bool(j, "unreadable", c->is_unreadable);
+    json_object_set_new(j, "skipped", pfs_json_skipped(&c->skipped));
     pfs_json_set_bool(j, "catalogs", c->changes_catalogs);
     json_object_set_new(j, "tables", tables);
     json_object_set_new(j, "ddl", ddl);

@@ -243,6 +243,13 @@ static void set_files(json_t *answer, const struct pfs_pg_touched *t)
     pfs_json_set_bool(answer, "exact", t->gap_blocks == 0);
 }
 
+static void set_skipped(json_t *answer, const struct pfs_pg_touched *t)
+{
+    json_object_set_new(answer, "skipped",
+                        t->is_replicated || t->skipped.n ? pfs_json_skipped(&t->skipped)
+                                                         : json_null());
+}
+
 static void set_subxids(json_t *answer, const struct pfs_pg_touched *t)
 {
     json_t *list = json_array();
@@ -271,6 +278,7 @@ static int pg_transaction(struct pfs_node *node, const json_t *request, json_t *
         pfs_json_set_uint(answer, "database_oid", t.database);
         pfs_json_set_lsn(answer, "alone_pg_lsn", t.alone ? t.alone : t.commit);
         set_subxids(answer, &t);
+        set_skipped(answer, &t);
         set_files(answer, &t);
     }
     pfs_pg_touched_release(&t);
@@ -314,6 +322,7 @@ static int pg_transactions(struct pfs_node *node, const json_t *request, json_t 
         set_point(answer, "after", &s, "xid", w.last_xid);
         json_object_set_new(answer, "subxids", pfs_xid_set_json(&w.chosen.xids));
         set_files(answer, &w.chosen);
+        set_skipped(answer, &w.chosen);
         w.others.n_runs = 0;
         set_files(others, &w.others);
         json_object_set_new(answer, "others", others);

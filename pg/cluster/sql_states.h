@@ -12,7 +12,6 @@
 #define PFS_SQL_DIVISION_BY_ZERO        "22012"
 #define PFS_SQL_INVALID_PARAMETER_VALUE "22023"
 #define PFS_SQL_INVALID_BINARY          "22P03" /* _representation */
-#define PFS_SQL_CHECK_VIOLATION         "23514"
 #define PFS_SQL_INSUFFICIENT_PRIVILEGE  "42501"
 #define PFS_SQL_UNDEFINED_TABLE         "42P01"
 #define PFS_SQL_OBJECT_IN_USE           "55006"

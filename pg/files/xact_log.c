@@ -9,6 +9,7 @@
 
 #include "base/array.h"
 #include "base/bytes.h"
+#include "pg/files/pg_record_types.h"
 #include "pg/files/pg_xact_record.h"
 #include "pg/files/xact_tally.h"
 
@@ -24,8 +25,10 @@ struct log {
     struct pfs_pg_names *names;
     struct pfs_pg_tally tally;
     struct pfs_pg_commit commit;
-    uint64_t newest_xid;  /* so far; for the epoch */
-    uint64_t too_old_xid; /* the walk must begin before this transaction; or 0 */
+    uint64_t newest_xid;           /* so far; for the epoch */
+    uint64_t too_old_xid;          /* the walk must begin before this transaction; or 0 */
+    struct pfs_pg_skipped skipped; /* a follower applies one transaction at a time: this one */
+    uint32_t skipping_xid;
     bool needs_older_names;
     pfs_pg_commit_cb *cb;
     void *ctx;
@@ -143,6 +146,8 @@ static int see_commit(struct log *l, const struct pfs_pg_record *record,
                                 .tables = c->tables,
                                 .ddl = c->ddl,
                                 .names = l->names};
+    if (xact->xid == l->skipping_xid)
+        c->skipped = l->skipped;
     l->span.since = record->lsn;
     l->span.since_ns = 0;
     if (xact->time_ns > l->span.until_ns)
@@ -163,6 +168,14 @@ static int see_commit(struct log *l, const struct pfs_pg_record *record,
     return l->result ? ENDED : err;
 }
 
+static int see_skipped(struct log *l, const struct pfs_pg_record *record)
+{
+    if (record->xid != l->skipping_xid)
+        l->skipped.n = 0;
+    l->skipping_xid = record->xid;
+    return pfs_pg_skipped_decode(record, &l->skipped);
+}
+
 static int see_record(void *ctx, const struct pfs_pg_record *record)
 {
     struct log *l = ctx;
@@ -173,6 +186,9 @@ static int see_record(void *ctx, const struct pfs_pg_record *record)
     if (!pfs_pg_xact_is_end(record)) {
         if (l->span.only_commits)
             return 0;
+        if (l->range->mark.is_logical && record->type == XLOG_LOGICAL_MESSAGE &&
+            (err = see_skipped(l, record)))
+            return err;
         if (!record->xid || !pfs_pg_heap_is_change(record))
             return pfs_pg_names_apply(l->names, record);
         err = pfs_pg_heap_decode(record, &change);
@@ -241,6 +257,7 @@ int pfs_pg_xact_log(struct pfs_pg_wal_range *range, const struct pfs_pg_log_span
     for (unsigned n = 0; !err; n++) {
         l.newest_xid = l.start.next_xid;
         l.too_old_xid = 0;
+        l.skipping_xid = 0;
         l.needs_older_names = false;
         err = pfs_pg_wal_range_walk(range, l.start.redo, span->until, see_record, &l);
         pfs_pg_tally_release(&l.tally);
@@ -257,5 +274,6 @@ int pfs_pg_xact_log(struct pfs_pg_wal_range *range, const struct pfs_pg_log_span
     pfs_pg_names_destroy(l.names);
     free(l.commit.tables);
     free(l.commit.ddl);
+    free(l.skipped.tables);
     return l.result ? l.result : err == ENDED ? 0 : err;
 }

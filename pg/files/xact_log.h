@@ -4,6 +4,7 @@
 
 #include "pg/files/pg_heap_record.h"
 #include "pg/files/pg_names.h"
+#include "pg/files/skipped_changes.h"
 #include "pg/files/wal_range.h"
 
 /* Which commits. They are consecutive in the WAL: as for points, the first commit that reaches a
@@ -33,6 +34,7 @@ struct pfs_pg_commit {
     size_t n_tables, n_ddl;
     struct pfs_pg_table_rows *tables; /* users' tables in which it changed rows, by oid */
     struct pfs_pg_ddl *ddl;
+    struct pfs_pg_skipped skipped;    /* by a logical follower */
     const struct pfs_pg_names *names; /* as it has left them; or NULL */
 };
 

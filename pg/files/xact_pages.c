@@ -6,6 +6,7 @@
 
 #include "base/array.h"
 #include "base/bytes.h"
+#include "pg/files/pg_record_types.h"
 #include "pg/files/pg_xact_record.h"
 #include "pg/files/wal_places.h"
 
@@ -21,6 +22,7 @@ void pfs_pg_touched_release(struct pfs_pg_touched *t)
     pfs_xid_set_release(&t->xids);
     free(t->files);
     free(t->runs);
+    free(t->skipped.tables);
     *t = (struct pfs_pg_touched){0};
 }
 
@@ -118,6 +120,8 @@ static int see_change(void *ctx, const struct pfs_pg_record *record)
 
     if (pfs_pg_xact_is_end(record))
         t->alone = 0;
+    if (record->type == XLOG_LOGICAL_MESSAGE && pfs_xid_set_has(&t->xids, record->xid))
+        return pfs_pg_skipped_decode(record, &t->skipped);
     if (!record->xid || !pfs_pg_heap_is_change(record) || !pfs_xid_set_has(&t->xids, record->xid))
         return 0;
     if (!t->alone)
@@ -194,6 +198,7 @@ static int see_commit(void *ctx, const struct pfs_pg_record *record)
     int err = pfs_pg_xact_decode(record, r->range->wal.last.control.layout, &xact);
 
     t->time_ns = r->range->mark.is_logical && xact.origin_ns ? xact.origin_ns : xact.time_ns;
+    t->is_replicated |= r->range->mark.is_logical && xact.origin_ns;
     t->database = xact.database;
     for (size_t i = 0; !err && i <= xact.n_subxids; i++) {
         const uint64_t xid = pfs_pg_xid_with_epoch(i ? pfs_pg_xact_subxid(&xact, i - 1) : xact.xid,

@@ -3,6 +3,7 @@
 #define PFS_PG_FILES_XACT_PAGES_H
 
 #include "pg/files/pg_heap_record.h"
+#include "pg/files/skipped_changes.h"
 #include "pg/files/wal_range.h"
 #include "pg/files/xid_set.h"
 
@@ -23,12 +24,14 @@ struct pfs_pg_touched {
         uint32_t first, last;
     } * runs; /* sorted by id and block; about PFS_PG_RUNS_MAX at most, or one for each file */
     uint32_t gap_blocks; /* not 0: runs include up to so many untouched pages in a row */
+    struct pfs_pg_skipped skipped;
 
     /* Of pfs_pg_touched_by_commit(). The first of `xids` is the transaction itself. */
     uint64_t time_ns;
     pfs_lsn commit;
     pfs_lsn alone; /* its first change after which no other transaction ended before it; or 0 */
     uint32_t database;
+    bool is_replicated; /* a logical follower has applied it */
 };
 
 /* Leaves it empty. */

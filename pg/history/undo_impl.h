@@ -161,6 +161,8 @@ int pfs_undo_compare_spared(struct pfs_undo_job *job, struct pfs_pg_side sides[2
 int pfs_undo_source_begin(struct pfs_undo_job *job) PFS_MUST_USE;
 /* For a logical follower. Errors: PFS_ENOTSUP the transactions have changed its schema. */
 int pfs_undo_source_refuse_ddl(const struct pfs_undo_job *job) PFS_MUST_USE;
+/* Errors: PFS_ENOTSUP a logical follower may lack changes that would have to be taken back. */
+int pfs_undo_source_check_whole(struct pfs_undo_job *job) PFS_MUST_USE;
 /* After the rehearsal: check the session that will run the script. */
 int pfs_undo_source_prepare(struct pfs_undo_job *job, struct pfs_pg_session *sql) PFS_MUST_USE;
 

@@ -13,6 +13,7 @@
 #define PG_DESCRIPTION_OID 2609
 
 PFS_EMBED(undo_gaps_sql, "pg/history/undo_gaps.sql");
+PFS_EMBED(undo_skipped_sql, "pg/history/undo_skipped.sql");
 PFS_EMBED(undo_limits_sql, "pg/history/undo_limits.sql");
 
 /* What every undo needs. The script asks for more only where it has to; see undo_rights.sql. */
@@ -75,6 +76,22 @@ int pfs_undo_source_refuse_ddl(const struct pfs_undo_job *job)
                             "recover %s --table NAME --on URL` brings a table back",
                             pfs_json_string(job->transaction, "before"));
     return 0;
+}
+
+int pfs_undo_source_check_whole(struct pfs_undo_job *job)
+{
+    const json_t *skipped = json_object_get(job->transaction, "skipped");
+    struct pfs_pg_session *after = job->sides[PFS_UNDO_AFTER].sql;
+
+    if (!json_is_array(skipped))
+        return 0;
+    char *names = json_dumps(skipped, JSON_COMPACT);
+    const int err =
+        names ? pfs_pg_sql_run(after, undo_skipped_sql, 2, PFS_ARGS(names, job->tables_hex))
+              : pfs_fail(PFS_ENOMEM, "out of memory");
+
+    free(names);
+    return err ? err : pfs_undo_take_steps(job, after);
 }
 
 static int check_gaps(struct pfs_undo_job *job, const struct pfs_pg_side *side, const char *tables)

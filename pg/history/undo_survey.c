@@ -156,6 +156,8 @@ static int find_steps(struct pfs_undo_job *job)
     int err = files && !others ? pfs_fail(PFS_ENOMEM, "out of memory") : encode_options(job);
 
     if (!err)
+        err = pfs_undo_source_check_whole(job);
+    if (!err)
         err = pfs_pg_sql_run(after, "select jsonb_agg(r) from pg_temp.undo_catalog_rows($1) r", 1,
                              PFS_ARGS(job->files));
     if (!err)

@@ -1,5 +1,6 @@
 #include "pg/logical/change.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -65,7 +66,9 @@ static const char *take_word(struct cursor *in, char quote, const char *delimite
     char *const word = in->at, *to = word;
     bool is_quoted = false;
 
-    for (; *in->at && (is_quoted || !strchr(delimiters, *in->at)); in->at++) {
+    assert(strlen(delimiters) <= 2);
+    for (; *in->at && (is_quoted || (*in->at != delimiters[0] && *in->at != delimiters[1]));
+         in->at++) {
         if (*in->at != quote)
             *to++ = *in->at;
         else if (is_quoted && in->at[1] == quote)
@@ -139,6 +142,18 @@ static void take_text_rows(struct cursor *in, struct pfs_pg_change *c)
     }
 }
 
+static void take_text_time(struct cursor *in, struct pfs_pg_change *c)
+{
+    const size_t xid_bytes = strspn(in->at, "0123456789");
+
+    in->at += xid_bytes;
+    const size_t len_bytes = skip(in, " (at ") ? strspn(in->at, "-+0123456789:. ") : 0;
+
+    in->is_bad = xid_bytes == 0 || len_bytes == 0 || len_bytes >= sizeof(c->time);
+    if (!in->is_bad)
+        *(char *)mempcpy(c->time, in->at, len_bytes) = '\0';
+}
+
 int pfs_pg_change_from_text(char *message, struct pfs_pg_change *c)
 {
     struct cursor in = {.at = message};
@@ -154,7 +169,7 @@ int pfs_pg_change_from_text(char *message, struct pfs_pg_change *c)
         in.is_bad = c->xid == 0;
     } else if (skip(&in, "COMMIT ")) {
         c->kind = PFS_PG_CHANGE_COMMIT;
-        in.is_bad = sscanf(in.at, "%*[0-9] (at %63[-+0-9:. ]", c->time) != 1;
+        take_text_time(&in, c);
     } else if (skip(&in, "message: transactional: 1 prefix: ")) {
         const char *content = strstr(in.at, " content:");
 
@@ -265,7 +280,12 @@ static void take_relation(struct cursor *in, struct pfs_pg_change *c)
         take_name(in, names);
         take_bytes(in, OID_BYTES + MODIFIER_BYTES);
     }
-    c->relations = c->relations ? c->relations : json_object();
+    if (!c->relations || c->relations->refcount > 1) {
+        json_t *own = c->relations ? json_copy(c->relations) : json_object();
+
+        json_decref(c->relations);
+        c->relations = own;
+    }
     json_object_set_new(c->relations, oid.s, names);
 }
 

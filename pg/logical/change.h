@@ -45,7 +45,9 @@ struct pfs_pg_change {
     struct pfs_pg_tuple old, new;
     const char *prefix, *content; /* of a message */
 
-    json_t *relations; /* private: what pgoutput has said about tables */
+    /* What pgoutput has said about tables; or NULL. It isn't changed while it has a second
+     * reference, so a caller can keep it to decode the next messages again. */
+    json_t *relations;
 };
 
 /* Decode a message of test_decoding, or of pgoutput in its first version. Both overwrite the

@@ -1,6 +1,8 @@
 /* Applies the stream, in batches of prepared statements. If a statement fails, its table becomes
- * stale, and the stream is read again from the last commit. So no change is ever dropped without
- * an entry in the ledger or in pagefs.gaps. */
+ * stale, and the spool is read again from the last commit.
+ *
+ * Invariant: if a change isn't applied, its table is in the ledger's gaps or in pagefs.gaps, and
+ * its transaction's WAL names that table (pg/files/skipped_changes.h). */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
@@ -8,50 +10,55 @@
 #include "base/clock.h"
 #include "base/json_fields.h"
 #include "pg/cluster/sql_states.h"
+#include "pg/files/skipped_changes.h"
 #include "pg/logical/change_sql.h"
+#include "pg/logical/statement_batch.h"
 #include "pg/logical/subscriber_impl.h"
 
-#define BATCH_STATEMENTS 500
-#define BATCH_BYTES      (1 << 20)
-#define PREPARED_MAX     10000
-#define CONFIRM_MS       1000
-#define QUIET_MS         500   /* after which a plain round leaves the rest to the next one */
-#define SNAPSHOT_MS      60000 /* for which a backlog may keep the source from vacuuming */
+#define PREPARED_MAX 10000
+#define CONFIRM_MS   1000
+#define QUIET_MS     500   /* after which a plain round leaves the rest to the next one */
+#define SNAPSHOT_MS  60000 /* for which a backlog may keep the source from vacuuming */
+#define COPY_AFTER   32    /* inserts into one table in a row; a COPY takes a while to begin */
 
 #define SCANS_MS 30000 /* in one transaction, after which copying a table is taken to be quicker */
 
-#define COMMIT_STATEMENTS 3  /* the most that one change adds to a batch */
-#define XID_ERA_BITS      24 /* the caches last for that many bits' worth of XIDs */
+#define XID_ERA_BITS 24 /* the caches last for that many bits' worth of XIDs */
 
 #define MET_STALE 2 /* a result, like PFS_APPLY_MET_DDL */
 
-struct text {
-    FILE *f;
-    char *s;
-    size_t len;
+struct table {
+    const json_t *layout;
+    const char *name, *treatment;
+    uint32_t oid;
+    bool has_change; /* it was copied after the current transaction */
 };
 
 struct applier {
     struct pfs_subscriber *s;
     enum pfs_apply_mode mode;
-    struct text batch, statement, arguments;
-    uint32_t tables[BATCH_STATEMENTS + COMMIT_STATEMENTS]; /* each statement's, or 0 */
-    size_t n_statements;
+    struct pfs_statement_batch batch;
+    struct pfs_draft statement, arguments;
     uint32_t stale; /* with MET_STALE: the table, and the reason */
     char why[256];
-    bool scanned;          /* the batch finds rows without a key */
-    uint64_t scans_ms;     /* for such batches, in this transaction */
-    bool resets_sequences; /* this transaction may have created or restarted some */
+    bool scanned;        /* the batch finds rows without a key */
+    json_t *unpublished; /* at most one row: a table's OID, schema and name */
+
+    /* The last row, whose statement and arguments are still in the drafts. If its transaction ends
+     * with it, that statement also stamps the commit. */
+    struct waiting_row {
+        uint32_t table; /* 0: there is none */
+        unsigned n_arguments;
+        bool scans;
+    } waiting;
+
+    /* Of the current transaction. */
+    uint64_t scans_ms;     /* for such batches */
+    bool resets_sequences; /* it may have created or restarted some */
+    struct pfs_pg_skipped skipped;
+    uint32_t run_table; /* its last run_length changes were inserts into this table */
+    uint64_t run_length;
 };
-
-/* The text so far, or NULL without memory. The next write begins another. */
-static const char *take_text(struct text *t)
-{
-    const bool is_whole = fputc('\0', t->f) != EOF && fflush(t->f) == 0 && !ferror(t->f);
-
-    rewind(t->f);
-    return is_whole ? t->s : NULL;
-}
 
 static int give_up(struct applier *a, uint32_t table, const char *why)
 {
@@ -61,43 +68,21 @@ static int give_up(struct applier *a, uint32_t table, const char *why)
     return MET_STALE;
 }
 
-bool pfs_subscriber_was_refused(const struct pfs_subscriber *s, int err)
-{
-    return err == PFS_EIO && *pfs_pg_sql_state(s->local.sql) &&
-           !PFS_PG_FAILED_WITH(s->local.sql, err, PFS_SQL_CONNECTION_EXCEPTION,
-                               PFS_SQL_INSUFFICIENT_RESOURCES, PFS_SQL_OPERATOR_INTERVENTION,
-                               PFS_SQL_SYSTEM_ERROR);
-}
-
 /* --- batches ---------------------------------------------------------------------------------- */
-
-/* The caller writes one statement to the result. */
-static FILE *add_statement(struct applier *a, uint32_t table)
-{
-    assert(a->n_statements < sizeof(a->tables) / sizeof(*a->tables));
-    a->tables[a->n_statements++] = table;
-    fputc(';', a->batch.f);
-    return a->batch.f;
-}
 
 static int run_batch(struct applier *a)
 {
     struct pfs_pg_session *sql = a->s->local.sql;
-    const char *text = take_text(&a->batch);
-    const size_t n = a->n_statements;
     const uint64_t began_ms = pfs_mono_ms();
-    const int err = !text ? pfs_fail(PFS_ENOMEM, "out of memory")
-                    : n   ? pfs_pg_sql_run(sql, text, 0, NULL)
-                          : 0;
-    const size_t failed = pfs_pg_sql_succeeded(sql);
+    uint32_t refused;
+    const int err = pfs_batch_run(&a->batch, &refused);
 
-    a->n_statements = 0;
     a->scans_ms += a->scanned ? pfs_mono_ms() - began_ms : 0;
     a->scanned = false;
-    if (!pfs_subscriber_was_refused(a->s, err) || failed >= n || !a->tables[failed])
+    if (!refused)
         return err;
     /* The message may quote a value, which the users of masked copies must not see. */
-    return give_up(a, a->tables[failed],
+    return give_up(a, refused,
                    PFS_PG_FAILED_WITH(sql, err, PFS_SQL_DIVISION_BY_ZERO)
                        ? "a changed row wasn't found"
                        : pfs_path("a change has failed with SQLSTATE %s", pfs_pg_sql_state(sql)).s);
@@ -107,68 +92,157 @@ static void forget_tables(struct applier *a)
 {
     json_object_clear(a->s->layouts);
     json_object_clear(a->s->statements);
-    fputs("deallocate all", add_statement(a, 0));
+    fputs("deallocate all", pfs_batch_add(&a->batch, 0));
+}
+
+/* A new statement is prepared in a batch of its own: Postgres keeps that batch's text, and copies
+ * it for each use. */
+static int prepare(struct applier *a, uint32_t table, const char *statement)
+{
+    json_t *statements = a->s->statements;
+    const struct pfs_path name = pfs_path("s%zu", json_object_size(statements) + 1);
+    int err = run_batch(a);
+
+    if (err)
+        return err;
+    fprintf(pfs_batch_add(&a->batch, table), "prepare %s as %s", name.s, statement);
+    if (!(err = run_batch(a)) &&
+        json_object_set_new_nocheck(statements, statement, json_string_nocheck(name.s)) != 0)
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    return err;
+}
+
+/* Add the statement in the drafts to the batch. */
+static int execute(struct applier *a, uint32_t table)
+{
+    const char *statement = pfs_draft_take(&a->statement);
+    const char *arguments = pfs_draft_take(&a->arguments);
+    int err;
+
+    if (!statement || !arguments)
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    const json_t *name = json_object_get(a->s->statements, statement);
+
+    if (!name) {
+        if ((err = prepare(a, table, statement)))
+            return err;
+        name = json_object_get(a->s->statements, statement);
+    }
+    FILE *f = pfs_batch_add(&a->batch, table);
+
+    fputs("execute ", f);
+    fputs(json_string_value(name), f);
+    if (*arguments) {
+        fputc('(', f);
+        fputs(arguments, f);
+        fputc(')', f);
+    }
+    return 0;
+}
+
+static int add_waiting_row(struct applier *a)
+{
+    const struct waiting_row row = a->waiting;
+    const int err = row.table ? execute(a, row.table) : 0;
+
+    a->waiting = (struct waiting_row){0};
+    a->scanned |= row.scans;
+    return err;
+}
+
+/* Between two changes, when each commit that was read is in the batch or applied. */
+static int flush(struct applier *a)
+{
+    const int err = run_batch(a);
+
+    if (!err)
+        pfs_change_stream_trim(&a->s->stream);
+    return err;
 }
 
 static int confirm(struct applier *a)
 {
-    struct pfs_change_stream *stream = &a->s->stream;
-    int err = run_batch(a);
+    int err = flush(a);
 
     if (!err)
         err =
             pfs_pg_sql_runf(a->s->local.sql, "select pg_replication_origin_session_progress(true)");
-    if (err)
-        return err;
-    stream->confirmed = stream->position;
-    return pfs_change_stream_keep_alive(stream);
+    return err ? err : pfs_change_stream_confirm(a->s);
 }
 
 /* --- rows ------------------------------------------------------------------------------------- */
 
-struct table {
-    const json_t *layout;
-    const char *name, *treatment;
-    uint32_t oid;
-    bool has_change; /* it was copied after the current transaction */
-};
+/* In a window, a name may have been another table's for a while. */
+static int check_namesakes(struct applier *a, const struct pfs_pg_changed_table *named)
+{
+    struct pfs_pg_session *sql = a->s->local.sql;
+    const int err = pfs_pg_sql_run(sql, "select pg_temp.namesakes($1, $2) limit 1", 2,
+                                   PFS_ARGS(named->schema, named->name));
+
+    if (err || pfs_pg_sql_rows(sql) == 0)
+        return err;
+    return give_up(a, (uint32_t)pfs_pg_sql_number(sql, 0), "its schema may have been renamed");
+}
+
+static int load_layout(struct applier *a, const struct pfs_pg_changed_table *named, const char *key)
+{
+    struct pfs_subscriber *s = a->s;
+    int err = a->mode == PFS_APPLY_WINDOW ? check_namesakes(a, named) : 0;
+
+    if (!err)
+        err =
+            pfs_pg_sql_run(s->local.sql, "select * from pg_temp.layout($1, $2, $3::pg_lsn - '0/0')",
+                           3, PFS_ARGS(named->schema, named->name, pfs_lsn_print(s->applied).s));
+    if (!err && json_object_set_new_nocheck(s->layouts, key, pfs_pg_sql_keep(s->local.sql)) != 0)
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    return err;
+}
 
 static int find_table(struct applier *a, const struct pfs_pg_changed_table *named, struct table *t)
 {
     struct pfs_subscriber *s = a->s;
-    const struct pfs_path key =
-        pfs_path("%zu %s%s", strlen(named->schema), named->schema, named->name);
-    const bool is_new = !json_object_get(s->layouts, key.s);
+    char key[PATH_MAX];
+    int err;
 
-    if (is_new) {
-        const int err =
-            pfs_pg_sql_run(s->local.sql, "select * from pg_temp.layout($1, $2, $3::pg_lsn - '0/0')",
-                           3, PFS_ARGS(named->schema, named->name, pfs_lsn_print(s->applied).s));
-
-        if (err)
+    snprintf(key, sizeof(key), "%zu %s%s", strlen(named->schema), named->schema, named->name);
+    t->layout = json_object_get(s->layouts, key);
+    if (!t->layout) {
+        if ((err = load_layout(a, named, key)))
             return err;
-        if (json_object_set_new_nocheck(s->layouts, key.s, pfs_pg_sql_keep(s->local.sql)) != 0)
-            return pfs_fail(PFS_ENOMEM, "out of memory");
+        t->layout = json_object_get(s->layouts, key);
     }
-    t->layout = json_object_get(s->layouts, key.s);
     t->name = pfs_pg_kept(t->layout, 0, PFS_LAYOUT_TABLE);
     t->treatment = pfs_pg_kept(t->layout, 0, PFS_LAYOUT_TREATMENT);
     t->oid = (uint32_t)strtoul(pfs_pg_kept(t->layout, 0, PFS_LAYOUT_OID), NULL, 10);
     t->has_change =
         pfs_pg_snapshot_sees(pfs_pg_kept(t->layout, 0, PFS_LAYOUT_SNAPSHOT), s->stream.change.xid);
-    if (!is_new || a->mode != PFS_APPLY_WINDOW || strcmp(t->treatment, "unknown") != 0)
-        return 0;
-    return pfs_pg_sql_run(s->local.sql, "select pg_temp.mark_namesakes($1, $2)", 2,
-                          PFS_ARGS(named->schema, named->name));
+    return 0;
+}
+
+static int note_skipped(struct applier *a, uint32_t oid, const char *schema, const char *name)
+{
+    const enum pfs_pg_change_kind kind = a->s->stream.change.kind;
+    struct pfs_pg_skipped_table *t = pfs_pg_skipped_find(&a->skipped, oid, schema, name);
+
+    if (!t)
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    t->rows.inserted += kind == PFS_PG_CHANGE_INSERT;
+    t->rows.updated += kind == PFS_PG_CHANGE_UPDATE;
+    t->rows.deleted += kind == PFS_PG_CHANGE_DELETE;
+    t->is_truncated |= kind == PFS_PG_CHANGE_TRUNCATE;
+    return 0;
 }
 
 /* Find a table, and decide whether the current change is applied to it. */
 static int admit(struct applier *a, size_t index, struct table *t, bool *applies)
 {
-    const int err = find_table(a, &a->s->stream.change.tables[index], t);
+    const struct pfs_pg_changed_table *named = &a->s->stream.change.tables[index];
+    int err = find_table(a, named, t);
 
-    *applies = false;
-    if (err)
+    *applies = !err && !t->has_change && strcmp(t->treatment, "apply") == 0;
+    if (err || *applies || strcmp(t->treatment, "parent") == 0)
+        return err;
+    if ((err = note_skipped(a, t->oid, named->schema, named->name)))
         return err;
     if (strcmp(t->treatment, "unknown") == 0)
         return pfs_subscriber_add_gap(a->s, t->name, "it isn't copied yet");
@@ -176,40 +250,50 @@ static int admit(struct applier *a, size_t index, struct table *t, bool *applies
         return pfs_subscriber_add_gap(a->s, t->name, "it was just copied");
     if (strcmp(t->treatment, "fires") == 0)
         return give_up(a, t->oid, "it has a trigger or rule that fires on replicas");
-    *applies = strcmp(t->treatment, "apply") == 0;
     return 0;
+}
+
+static int end_copy(struct applier *a)
+{
+    return a->batch.ends_with_copy ? run_batch(a) : 0;
+}
+
+/* Returns whether the change is an insert that has gone into a COPY. */
+static bool copy_row(struct applier *a, const struct table *t)
+{
+    const struct pfs_pg_change *c = &a->s->stream.change;
+    const bool goes_on = c->kind == PFS_PG_CHANGE_INSERT && t->oid == a->run_table;
+
+    a->run_length = goes_on ? a->run_length + 1 : 1;
+    a->run_table = c->kind == PFS_PG_CHANGE_INSERT ? t->oid : 0;
+    if (a->run_length <= COPY_AFTER || !pfs_pg_change_can_be_copied(c, t->layout))
+        return false;
+    if (!a->batch.ends_with_copy)
+        pfs_pg_change_copy_sql(t->layout, pfs_batch_add_copy(&a->batch, t->oid));
+    pfs_pg_change_copy_row(c, t->layout, a->batch.rows.f);
+    return true;
 }
 
 static int apply_row(struct applier *a)
 {
-    struct pfs_subscriber *s = a->s;
+    const struct pfs_pg_change *c = &a->s->stream.change;
+    struct waiting_row row = {0};
     struct table t = {0};
     bool applies;
-    const int err = admit(a, 0, &t, &applies);
+    int err = admit(a, 0, &t, &applies);
 
-    if (!applies)
+    if (!applies || copy_row(a, &t) || (err = end_copy(a)))
         return err;
-    const char *obstacle = pfs_pg_change_sql(
-        &s->stream.change, t.layout, a->mode == PFS_APPLY_WINDOW, a->statement.f, a->arguments.f);
-    const char *statement = take_text(&a->statement), *arguments = take_text(&a->arguments);
+    const char *obstacle = pfs_pg_change_sql(c, t.layout, a->mode == PFS_APPLY_WINDOW,
+                                             a->statement.f, a->arguments.f, &row.n_arguments);
 
+    row.table = t.oid;
+    row.scans = pfs_draft_has(&a->statement, PFS_CHANGE_SCAN);
+    if (!obstacle && row.scans && a->scans_ms > SCANS_MS)
+        obstacle = "it has no key, and many rows were changed";
     if (obstacle)
         return give_up(a, t.oid, obstacle);
-    if (!statement || !arguments)
-        return pfs_fail(PFS_ENOMEM, "out of memory");
-    if (strstr(statement, PFS_CHANGE_SCAN)) {
-        if (a->scans_ms > SCANS_MS)
-            return give_up(a, t.oid, "it has no key, and many rows were changed");
-        a->scanned = true;
-    }
-    json_int_t number = json_integer_value(json_object_get(s->statements, statement));
-
-    if (!number) {
-        number = (json_int_t)json_object_size(s->statements) + 1;
-        json_object_set_new_nocheck(s->statements, statement, json_integer(number));
-        fprintf(add_statement(a, t.oid), "prepare s%lld as %s", number, statement);
-    }
-    fprintf(add_statement(a, t.oid), "execute s%lld%s%s", number, arguments, *arguments ? ")" : "");
+    a->waiting = row;
     return 0;
 }
 
@@ -237,12 +321,12 @@ static int apply_truncate(struct applier *a)
                 fprintf(a->statement.f, ",%s %s", parents ? "" : "only", t.name);
         }
     }
-    const char *list = take_text(&a->statement);
+    const char *list = pfs_draft_take(&a->statement);
 
     if (!list)
         return pfs_fail(PFS_ENOMEM, "out of memory");
     if (!err && first)
-        fprintf(add_statement(a, first), "truncate %s%s", list + 1,
+        fprintf(pfs_batch_add(&a->batch, first), "truncate %s%s", list + 1,
                 restarts ? " restart identity" : "");
     a->resets_sequences |= restarts;
     return err;
@@ -264,7 +348,7 @@ static int replay(struct applier *a, const char *ddl)
     if (!err)
         err = pfs_pg_sql_run(sql, "select * from pg_temp.end_replay($1)", 1, &ddl);
     if (err)
-        return pfs_subscriber_was_refused(a->s, err) ? PFS_APPLY_MET_DDL : err;
+        return pfs_batch_was_refused(sql, err) ? PFS_APPLY_MET_DDL : err;
     for (int i = 0; !err && i < pfs_pg_sql_rows(sql); i++)
         err =
             pfs_subscriber_add_gap(a->s, pfs_pg_sql_value(sql, i, 0), pfs_pg_sql_value(sql, i, 1));
@@ -301,26 +385,78 @@ static int apply_message(struct applier *a)
 
 /* --- transactions ----------------------------------------------------------------------------- */
 
+/* pgoutput sends nothing of a table that isn't published, so each transaction may have changed it.
+ * Naming one such table is enough to keep an undo from claiming to be whole. */
+static int find_unpublished(struct applier *a)
+{
+    struct pfs_pg_session *sql = a->s->local.sql;
+    const int err = pfs_pg_sql_runf(sql, "table pg_temp.unpublished limit 1");
+
+    a->unpublished = err ? NULL : pfs_pg_sql_keep(sql);
+    return err;
+}
+
+static int begin(struct applier *a)
+{
+    a->scans_ms = 0;
+    a->resets_sequences = false;
+    a->run_table = 0;
+    a->skipped.n = 0;
+    pfs_batch_begin(&a->batch);
+    if (json_array_size(a->unpublished) == 0)
+        return 0;
+    return note_skipped(a, (uint32_t)strtoul(pfs_pg_kept(a->unpublished, 0, 0), NULL, 10),
+                        pfs_pg_kept(a->unpublished, 0, 1), pfs_pg_kept(a->unpublished, 0, 2));
+}
+
+static int name_skipped(struct applier *a)
+{
+    fputs("select pg_logical_emit_message(true, '" PFS_PG_SKIPPED_PREFIX "', unnest($1::text[]))",
+          a->statement.f);
+    for (size_t i = 0; i < a->skipped.n; i++) {
+        fputs(i ? "," : "array[", a->arguments.f);
+        pfs_pg_put_value(a->arguments.f, pfs_pg_skipped_encode(&a->skipped.tables[i]).s);
+    }
+    fputc(']', a->arguments.f);
+    return execute(a, 0);
+}
+
+/* The stamp's witness is for pg_temp.settle_origin(). */
+static int stamp(struct applier *a)
+{
+    struct pfs_subscriber *s = a->s;
+    const unsigned n = a->waiting.n_arguments;
+    const uint32_t witnessed = (uint32_t)s->applied;
+
+    assert(s->stream.position >= s->applied);
+    s->applied = s->stream.position;
+    PFS_SET_TEXT(s->time, s->stream.change.time);
+    fprintf(a->statement.f,
+            "%s concat(pg_replication_origin_advance('%s_witness', "
+            "(to_hex(txid_current() & 4294967295) || $%u::text)::pg_lsn), "
+            "pg_replication_origin_xact_setup($%u, $%u)) = ''",
+            a->waiting.table ? " and" : "select where", s->scope->name, n + 1, n + 2, n + 3);
+    fprintf(a->arguments.f, "%s'/%X','%X/%X','%s'", n ? "," : "", witnessed,
+            (uint32_t)(s->applied >> 32), (uint32_t)s->applied, s->time);
+    return a->waiting.table ? add_waiting_row(a) : execute(a, 0);
+}
+
 static int commit(struct applier *a)
 {
     struct pfs_subscriber *s = a->s;
     const uint32_t xid_era = s->stream.change.xid >> XID_ERA_BITS;
-    int err = 0;
+    /* The witness can't take back a step of this size, so no row may fail after the stamp. */
+    int err = s->stream.position - s->applied > UINT32_MAX ? add_waiting_row(a) : 0;
 
-    /* Before the stamp: a rollback after it might count as progress. */
-    if (a->resets_sequences && !(err = run_batch(a))) {
+    if (!err && a->skipped.n && !(err = add_waiting_row(a)))
+        err = name_skipped(a);
+    if (!err && a->resets_sequences && !(err = add_waiting_row(a)) && !(err = run_batch(a))) {
         s->sequences_have_moved = true;
         err = pfs_subscriber_sync_sequences(s);
     }
-    if (err)
+    if (err || (err = stamp(a)))
         return err;
-    assert(s->stream.position >= s->applied);
-    s->applied = s->stream.position;
-    PFS_SET_TEXT(s->time, s->stream.change.time);
-    fprintf(add_statement(a, 0),
-            "select pg_replication_origin_xact_setup('%s', '%s'), txid_current()",
-            pfs_lsn_print(s->applied).s, s->time);
-    fputs("commit", add_statement(a, 0));
+    pfs_batch_commit(&a->batch);
     /* A cached snapshot must be gone long before XIDs wrap around. */
     if (json_object_size(s->statements) > PREPARED_MAX || xid_era != s->xid_era)
         forget_tables(a);
@@ -330,16 +466,19 @@ static int commit(struct applier *a)
 
 static int apply_change(struct applier *a)
 {
-    switch (a->s->stream.change.kind) {
-    case PFS_PG_CHANGE_NONE:
+    const enum pfs_pg_change_kind kind = a->s->stream.change.kind;
+    const bool is_row = kind == PFS_PG_CHANGE_INSERT || kind == PFS_PG_CHANGE_UPDATE ||
+                        kind == PFS_PG_CHANGE_DELETE;
+    int err;
+
+    if (kind == PFS_PG_CHANGE_NONE)
         return 0;
+    if ((kind != PFS_PG_CHANGE_COMMIT && (err = add_waiting_row(a))) ||
+        (!is_row && (err = end_copy(a))))
+        return err;
+    switch (kind) {
     case PFS_PG_CHANGE_BEGIN:
-        a->resets_sequences = false;
-        a->scans_ms = 0;
-        fputs("begin", add_statement(a, 0));
-        /* A plan that is made while a table is small must still use its key later. */
-        fputs("set local enable_seqscan = off", add_statement(a, 0));
-        return 0;
+        return begin(a);
     case PFS_PG_CHANGE_COMMIT:
         return commit(a);
     case PFS_PG_CHANGE_TRUNCATE:
@@ -360,16 +499,16 @@ static int apply_stream(struct applier *a, pfs_lsn until)
 
     while (!err && (got = pfs_change_stream_next(s, until)) != PFS_STREAM_AT_END) {
         const uint64_t now_ms = pfs_mono_ms();
+        const bool may_stop_early = a->mode == PFS_APPLY_PLAIN && !s->reader.db.sql;
 
         if (got < 0)
             return got;
         if (got == PFS_STREAM_HAS_CHANGE)
             err = apply_change(a);
-        else if (a->mode == PFS_APPLY_PLAIN && !s->stream.in_transaction &&
-                 now_ms > began_ms + QUIET_MS)
+        else if (may_stop_early && !s->stream.in_transaction && now_ms > began_ms + QUIET_MS)
             break;
-        if (!err && (a->n_statements >= BATCH_STATEMENTS || ftell(a->batch.f) > BATCH_BYTES))
-            err = run_batch(a);
+        if (!err && pfs_batch_is_full(&a->batch))
+            err = flush(a);
         if (!err && now_ms > confirmed_ms + CONFIRM_MS) {
             confirmed_ms = now_ms;
             err = confirm(a);
@@ -380,35 +519,66 @@ static int apply_stream(struct applier *a, pfs_lsn until)
     return err ? err : confirm(a);
 }
 
-/* Keep the complete transactions, and go back to the beginning of the current one. */
+/* Keep the complete transactions, and undo the current one. */
 static int roll_back(struct applier *a, int result)
 {
-    struct pfs_subscriber *s = a->s;
     int err = run_batch(a);
 
+    a->waiting = (struct waiting_row){0};
+    (void)pfs_draft_take(&a->statement);
+    (void)pfs_draft_take(&a->arguments);
     if (err < 0)
         return err;
     result = err ? err : result;
-    pfs_change_stream_close(&s->stream);
-    fputs("rollback", add_statement(a, 0));
+    fputs("rollback", pfs_batch_add(&a->batch, 0));
     forget_tables(a);
-    if ((err = run_batch(a)) || (err = pfs_change_stream_locate(s)))
-        return err;
-    return result;
+    err = run_batch(a);
+    return err ? err : result;
+}
+
+/* A plan that is made while a table is small must still use its key later. */
+static int begin_attempt(struct pfs_subscriber *s)
+{
+    int err = pfs_change_stream_resume(s);
+
+    if (!err)
+        err = pfs_subscriber_stamp(s, true);
+    return err ? err
+               : pfs_pg_sql_runf(s->local.sql,
+                                 "set enable_seqscan = off; select set_config('search_path', "
+                                 "pg_temp.applications_path(), false)");
+}
+
+static int end_attempt(struct pfs_subscriber *s, bool was_rolled_back)
+{
+    int err = pfs_pg_sql_runf(s->local.sql, "reset enable_seqscan; set search_path = ''");
+
+    pfs_change_stream_pause(&s->stream);
+    if (!err)
+        err = pfs_subscriber_stamp(s, false);
+    if (!err && was_rolled_back && !(err = pfs_subscriber_settle_origin(s)))
+        err = pfs_change_stream_rewind(s);
+    return err;
+}
+
+static bool is_fatal(int result)
+{
+    return result < 0 && result != PFS_EAGAIN;
 }
 
 /* One attempt, between whose commits nothing else is stamped. */
 static int apply_stamped(struct applier *a, pfs_lsn until)
 {
-    int result = pfs_subscriber_stamp(a->s, true);
+    int result = begin_attempt(a->s);
 
-    if (!result)
-        result = apply_stream(a, until);
-    if (result > 0 || result == PFS_EAGAIN)
-        result = roll_back(a, result);
-    if (result < 0 && result != PFS_EAGAIN)
+    if (result)
         return result;
-    const int err = pfs_subscriber_stamp(a->s, false);
+    result = apply_stream(a, until);
+    if (result && !is_fatal(result))
+        result = roll_back(a, result);
+    if (is_fatal(result))
+        return result;
+    const int err = end_attempt(a->s, result != 0);
 
     return err ? err : result;
 }
@@ -428,20 +598,20 @@ static int mark_stale(struct applier *a)
 int pfs_subscriber_apply(struct pfs_subscriber *s, enum pfs_apply_mode mode, pfs_lsn until)
 {
     struct applier a = {.s = s, .mode = mode};
-    struct text *const texts[] = {&a.batch, &a.statement, &a.arguments};
-    int err = 0;
+    int err = pfs_batch_open(&a.batch, s->local.sql);
 
-    for (unsigned i = 0; i < 3; i++)
-        if (!(texts[i]->f = open_memstream(&texts[i]->s, &texts[i]->len)))
-            err = pfs_fail(PFS_ENOMEM, "out of memory");
+    if (!err && !(err = pfs_draft_open(&a.statement)))
+        err = pfs_draft_open(&a.arguments);
+    if (!err && s->has_publication)
+        err = find_unpublished(&a);
     if (!err && mode != PFS_APPLY_PLAIN)
         forget_tables(&a);
     while (!err && (err = apply_stamped(&a, until)) == MET_STALE)
         err = mark_stale(&a);
-    for (unsigned i = 0; i < 3; i++) {
-        if (texts[i]->f)
-            fclose(texts[i]->f);
-        free(texts[i]->s);
-    }
+    pfs_batch_close(&a.batch);
+    pfs_draft_close(&a.statement);
+    pfs_draft_close(&a.arguments);
+    free(a.skipped.tables);
+    json_decref(a.unpublished);
     return err;
 }

@@ -39,7 +39,8 @@ static const struct pfs_pg_datum *find(const struct writer *w, const struct pfs_
 
 static void put_argument(struct writer *w, size_t column, const char *text)
 {
-    fputc(w->n_arguments++ ? ',' : '(', w->arguments);
+    if (w->n_arguments++)
+        fputc(',', w->arguments);
     pfs_pg_put_value(w->arguments, text);
     fprintf(w->sql, "$%u::%s", w->n_arguments, field(w, column, PFS_LAYOUT_TYPE));
 }
@@ -65,21 +66,39 @@ static bool fits(const struct writer *w, const struct pfs_pg_tuple *row, bool ma
     return row->exists && n_found == row->n;
 }
 
+static const struct pfs_pg_datum *find_stored(const struct writer *w,
+                                              const struct pfs_pg_tuple *row, size_t column)
+{
+    return is(w, column, PFS_LAYOUT_IS_GENERATED) ? NULL : find(w, row, column);
+}
+
+/* The columns that the row lacks get their defaults. */
 static const char *write_insert(struct writer *w, const struct pfs_pg_tuple *row)
 {
-    fprintf(w->sql, "insert into %s %s", field(w, 0, PFS_LAYOUT_TABLE),
-            w->n_columns ? "overriding system value values (" : "default values");
-    for (size_t i = 0; i < w->n_columns; i++) {
-        const struct pfs_pg_datum *value = find(w, row, i);
+    bool has_columns = false;
 
-        if (!value || is(w, i, PFS_LAYOUT_IS_GENERATED))
-            fputs("default", w->sql);
-        else if (value->is_unchanged)
-            return "a value is missing in the stream";
-        else
-            put_argument(w, i, value->text);
-        fputc(i + 1 < w->n_columns ? ',' : ')', w->sql);
+    fputs("insert into ", w->sql);
+    fputs(field(w, 0, PFS_LAYOUT_TABLE), w->sql);
+    for (size_t i = 0; i < w->n_columns; i++) {
+        if (!find_stored(w, row, i))
+            continue;
+        fputs(has_columns ? "," : " (", w->sql);
+        fputs(field(w, i, PFS_LAYOUT_QUOTED), w->sql);
+        has_columns = true;
     }
+    fputs(has_columns ? ") overriding system value select " : " select", w->sql);
+    for (size_t i = 0; i < w->n_columns; i++) {
+        const struct pfs_pg_datum *value = find_stored(w, row, i);
+
+        if (!value)
+            continue;
+        if (value->is_unchanged)
+            return "a value is missing in the stream";
+        if (w->n_arguments)
+            fputc(',', w->sql);
+        put_argument(w, i, value->text);
+    }
+    fputs(" where true", w->sql);
     return NULL;
 }
 
@@ -155,24 +174,96 @@ static bool write_condition(struct writer *w, const struct pfs_pg_change *c)
     return c->old.exists && is(w, 0, PFS_LAYOUT_IS_FULL);
 }
 
+static const char *write_update_or_delete(struct writer *w, const struct pfs_pg_change *c)
+{
+    const bool deletes = c->kind == PFS_PG_CHANGE_DELETE;
+
+    fputs(deletes ? "with changed as (delete from only " : "with changed as (update only ", w->sql);
+    fputs(field(w, 0, PFS_LAYOUT_TABLE), w->sql);
+    if (!deletes && !write_assignments(w, &c->new))
+        return "an identity column was updated";
+    if (!write_condition(w, c))
+        return deletes && !c->old.exists
+                   ? "rows were deleted, and it has no primary key or REPLICA IDENTITY"
+                   : "it has no key, and rows were updated or deleted";
+    fputs(" returning 1) select where 1 / ((select count(*) from changed) = 1)::int = 1", w->sql);
+    return NULL;
+}
+
 const char *pfs_pg_change_sql(const struct pfs_pg_change *c, const json_t *layout,
-                              bool may_lack_columns, FILE *statement, FILE *arguments)
+                              bool may_lack_columns, FILE *statement, FILE *arguments,
+                              unsigned *n_arguments)
 {
     const bool has_columns = *pfs_pg_kept(layout, 0, PFS_LAYOUT_COLUMN);
-    const bool deletes = c->kind == PFS_PG_CHANGE_DELETE;
     struct writer w = {layout, has_columns ? json_array_size(layout) : 0, statement, arguments, 0};
 
     assert(c->kind >= PFS_PG_CHANGE_INSERT && c->kind <= PFS_PG_CHANGE_DELETE);
-    if (!deletes && !fits(&w, &c->new, may_lack_columns))
+    if (c->kind != PFS_PG_CHANGE_DELETE && !fits(&w, &c->new, may_lack_columns))
         return "a row has other columns";
-    if (c->kind == PFS_PG_CHANGE_INSERT)
-        return write_insert(&w, &c->new);
-    fprintf(statement, "with changed as (%s only %s", deletes ? "delete from" : "update",
-            field(&w, 0, PFS_LAYOUT_TABLE));
-    if (!deletes && !write_assignments(&w, &c->new))
-        return "an identity column was updated";
-    if (!write_condition(&w, c))
-        return "it has no key, and rows were updated or deleted";
-    fputs(" returning 1) select 1 / count(*) from changed", statement);
-    return NULL;
+    const char *obstacle =
+        c->kind == PFS_PG_CHANGE_INSERT ? write_insert(&w, &c->new) : write_update_or_delete(&w, c);
+
+    *n_arguments = w.n_arguments;
+    return obstacle;
+}
+
+/* --- COPY ------------------------------------------------------------------------------------- */
+
+bool pfs_pg_change_can_be_copied(const struct pfs_pg_change *c, const json_t *layout)
+{
+    const struct writer w = {.layout = layout, .n_columns = json_array_size(layout)};
+    bool has_value = false;
+
+    assert(c->kind == PFS_PG_CHANGE_INSERT);
+    if (!fits(&w, &c->new, false))
+        return false;
+    for (unsigned i = 0; i < c->new.n; i++)
+        if (c->new.values[i].is_unchanged)
+            return false;
+    for (size_t i = 0; i < w.n_columns && !has_value; i++)
+        has_value = !is(&w, i, PFS_LAYOUT_IS_GENERATED);
+    return has_value;
+}
+
+/* Without a list of columns, COPY takes all that aren't generated. */
+void pfs_pg_change_copy_sql(const json_t *layout, FILE *statement)
+{
+    fprintf(statement, "copy %s from stdin", pfs_pg_kept(layout, 0, PFS_LAYOUT_TABLE));
+}
+
+static void put_copied(FILE *rows, const char *text)
+{
+    static const char special[] = "\\\t\n\r", letters[] = "\\tnr";
+
+    while (*text) {
+        const size_t n = strcspn(text, special);
+
+        fwrite(text, 1, n, rows);
+        text += n;
+        if (*text) {
+            fputc('\\', rows);
+            fputc(letters[strchr(special, *text++) - special], rows);
+        }
+    }
+}
+
+void pfs_pg_change_copy_row(const struct pfs_pg_change *c, const json_t *layout, FILE *rows)
+{
+    const struct writer w = {.layout = layout, .n_columns = json_array_size(layout)};
+    bool is_first = true;
+
+    for (size_t i = 0; i < w.n_columns; i++) {
+        const struct pfs_pg_datum *value = find_stored(&w, &c->new, i);
+
+        if (!value)
+            continue;
+        if (!is_first)
+            fputc('\t', rows);
+        is_first = false;
+        if (value->text)
+            put_copied(rows, value->text);
+        else
+            fputs("\\N", rows);
+    }
+    fputc('\n', rows);
 }

@@ -26,11 +26,19 @@ enum pfs_layout_field {
     PFS_LAYOUT_IS_ADDED,
 };
 
-/* Write the statement for an INSERT, UPDATE or DELETE, and its arguments as "('a', null" without
- * the closing parenthesis. The statement divides by zero if it finds no row. layout: from
- * pfs_pg_sql_keep(). may_lack_columns: the row may have fewer columns than the table.
+/* Write the statement for an INSERT, UPDATE or DELETE, and its *n_arguments arguments as
+ * "'a',NULL". It divides by zero unless it finds one row. It ends with a WHERE clause that is
+ * evaluated once, to which the caller may add a condition that is true.
+ * layout: from pfs_pg_sql_keep(). may_lack_columns: the row may have fewer columns than the table.
  * Returns NULL, or why the change can't be applied. */
 const char *pfs_pg_change_sql(const struct pfs_pg_change *c, const json_t *layout,
-                              bool may_lack_columns, FILE *statement, FILE *arguments);
+                              bool may_lack_columns, FILE *statement, FILE *arguments,
+                              unsigned *n_arguments);
+
+/* Whether an INSERT has all columns of its table, so that it can be a row of a COPY. Write that
+ * statement; and the row, in COPY's text format. */
+bool pfs_pg_change_can_be_copied(const struct pfs_pg_change *c, const json_t *layout);
+void pfs_pg_change_copy_sql(const json_t *layout, FILE *statement);
+void pfs_pg_change_copy_row(const struct pfs_pg_change *c, const json_t *layout, FILE *rows);
 
 #endif

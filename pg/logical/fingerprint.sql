@@ -1,5 +1,6 @@
 -- A snapshot, and what tells whether the schema has changed by then: a hash of all definitions, one
--- of the tables' files, and the version of the event triggers named $1. It takes no table's lock.
+-- of the tables' files, and the version of the event triggers named $1. Unless $2 is the
+-- files' hash, it also lists them. It takes no table's lock.
 -- Changing a catalog's row changes its xmin, even if a later statement changes it back.
 with temp_schemas as (select oid from pg_namespace where nspname ~ '^pg_(toast_)?temp_'),
 relations as (select * from pg_class where oid >= 16384 and relpersistence <> 't'),
@@ -45,12 +46,17 @@ facts (fact) as (
                       relrowsecurity, relforcerowsecurity, relreplident, relispopulated)::text
               from relations
     union all select r::text from pg_roles r
-    union all (select 'large objects' from pg_largeobject_metadata limit 1))
+    union all (select 'large objects' from pg_largeobject_metadata limit 1)),
+files (hash) as (
+    select coalesce(sum(hashoidextended(relfilenode, 0)), 0) from relations where relkind = 'r')
 select txid_current_snapshot(),
        pg_current_wal_flush_lsn() - '0/0',
        (select sum(hashtextextended(fact, 0)) from facts),
-       (select sum(hashoidextended(relfilenode, 0)) from relations where relkind = 'r'),
+       hash,
        (select string_agg(xmin::text, ' ' order by oid) from pg_event_trigger
         where starts_with(evtname, $1) and evtenabled = 'A' having count(*) = 2),
        pg_current_wal_insert_lsn() - '0/0',
-       (extract(epoch from clock_timestamp()) * 1e6)::int8
+       (extract(epoch from clock_timestamp()) * 1e6)::int8,
+       case when hash::text <> $2 then (select coalesce(jsonb_object_agg(oid, relfilenode), '{}')
+                                        from relations where relkind = 'r') end
+from files

@@ -2,7 +2,8 @@
 -- of its own, with the columns of pg_temp.objects (schema_compare.sql).
 , tables as (
     select *, 'alter table ' || name as alter_table from relations
-    where not is_of_extension and (is_readable or relkind not in ('r', 'p'))),
+    where not is_of_extension and (is_readable or relkind not in ('r', 'p'))
+        and not (select current_setting('pagefs.left_out')::jsonb) ? name),
 columns as (
     select a.*, t.name as rel, format('%s.%I', t.name, attname) as name, relkind,
            format('%s alter %I', alter_table, attname) as alter_all,

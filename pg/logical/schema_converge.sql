@@ -117,7 +117,7 @@ create procedure pg_temp.take_stock(needs_publication bool) language sql as $$
                   from pg_temp.columns(ours));
 
     select pg_temp.note(o.oid, jsonb_build_object(
-        'shape', t.shape, 'added', null,
+        'shape', t.shape, 'added', null, 'uniques', t.shape->'uniques',
         'misshapen', nullif(o.oid in (select rel from pg_temp.misshapen), false),
         'stale', case when t.shape->>'kind' = 'p' then null
                       when entry#>'{shape, oid}' = t.shape->'oid' then entry->>'stale'
@@ -138,12 +138,16 @@ create procedure pg_temp.note_gaps() language sql as $$
         from pg_temp.failures join pg_temp.missing on creation = statement group by 1, 2),
     gaps (kind, name, why) as (
         select 'r', a.name, case when shape->'is_readable' = 'false' then 'the role may not read it'
+                                 when a.name in (select name from pg_temp.uncompared)
+                                     then 'the source keeps locking it'
                                  else coalesce(message, 'it is new') end
         from absent a left join reasons r on (r.kind, r.name) = ('TABLE', a.name)
         union all
         select 'd', label, coalesce(message, why)
         from pg_temp.differences d left join reasons using (kind, name)
         where not exists (select from absent where name = d.label)
+        union all
+        select 'd', name, why from pg_temp.uncompared where name not in (select name from absent)
         union all
         select 'r', name, 'it isn''t copied yet' from pg_temp.our_tables
         where not pg_temp.entry(oid) ? 'shape'
@@ -154,15 +158,14 @@ create procedure pg_temp.note_gaps() language sql as $$
                         jsonb_build_object('all', jsonb_agg(array[kind, name, why]))) from gaps;
 $$;
 
-create procedure pg_temp.close_window(definitions text, files text, triggers text, snapshot text,
-                                      until numeric) language sql as $$
+create procedure pg_temp.close_window(definitions text, triggers text, snapshot text, until numeric)
+language sql as $$
+    call pg_temp.note_compared();
+    -- A difference may go away when a package is installed here.
     select pg_temp.note(pg_temp.page('state'), jsonb_build_object(
-        'phase', null, 'in_window', null, 'definitions', definitions, 'files', files,
-        'triggers', triggers, 'snapshot', snapshot, 'until', until));
-    -- A difference may go away with the next copy of a table, or when a package is installed.
-    select pg_temp.note(pg_temp.page('state'), jsonb_build_object('retry_at', case
-        when not exists (select from pg_temp.differences) then null
-        when exists (select from pg_temp.to_copy) then now()
-        else now() + interval '15 min' end))
-    where exists (select from pg_temp.their_objects);
+        'phase', null, 'in_window', null, 'definitions', definitions, 'triggers', triggers,
+        'snapshot', snapshot, 'until', until, 'retry_at', now() + case
+            when exists (select from pg_temp.uncompared where not is_contended) then interval '0'
+            when exists (select from pg_temp.uncompared) then '1 min'
+            when exists (select from pg_temp.differences) then '15 min' end));
 $$;

@@ -124,14 +124,22 @@ create procedure pg_temp.mark_ambiguous() language sql as $$
     where why is not null;
 $$;
 
--- A window has a change of a table that neither side has. If a schema was renamed and has got its
--- name back, that was one of the tables with the same name, whose shape doesn't show it.
-create function pg_temp.mark_namesakes(schema_name text, table_name text) returns void
+-- A window has a change of a table with this name. If schemas were renamed and have got their names
+-- back, that was another table of the same name, and no shape shows it. Returns the tables that may
+-- have got or missed such a change, and aren't stale yet.
+create function pg_temp.namesakes(schema_name text, table_name text) returns setof oid
 language sql as $$
-    select count(pg_temp.mark_stale(rel, 'its schema may have been renamed'))
-    from pg_temp.followed join pg_class c on c.oid = rel
-    where relname = table_name and not exists (
-        select from pg_temp.their_tables where name = format('%I.%I', schema_name, table_name))
+    with candidates as (
+        select c.oid, entry, nspname = schema_name as is_named,
+               schema_xmin in (table pg_temp.changed_schemas) as schema_has_changed
+        from pg_class c join pg_namespace n on n.oid = relnamespace
+        cross join pg_temp.entry(c.oid) entry
+        join pg_temp.their_versions v on v.oid = (entry#>>'{shape, oid}')::oid
+        where relname = table_name::name)
+    select oid from candidates
+    where schema_has_changed and not entry ? 'stale'
+        and exists (select from candidates where schema_has_changed and not is_named)
+        and not exists (select from candidates where is_named and not schema_has_changed)
 $$;
 
 -- Add and widen columns. Until the window ends, a new column's default is the value that the

@@ -1,7 +1,18 @@
--- Queries for the values of the sequences. Each reads only a few, since each needs a lock.
+-- First the names of the sequences that are left out because of a lock, and then queries for the
+-- values of the others. Each query reads only a few, since each needs a lock.
+, sequences as (
+    select oid, name, current_setting('pagefs.skips_locked')::bool and oid in (
+               select relation from pg_locks
+               where mode = 'AccessExclusiveLock' and relation is not null
+                   and database = (select oid from pg_database where datname = current_database()))
+               as is_locked
+    from relations where relkind = 'S' and is_readable)
+select null as query, name as locked from sequences where is_locked
+union all
 select format('select jsonb_object_agg(name, value) from (%s) s (name, value)', string_agg(
            format('select %L::text, array[last_value, is_called::int] from %s', name, name),
-           ' union all '))
-from (select name, row_number() over (order by oid) / 50 as batch from relations
-      where relkind = 'S' and is_readable) numbered
+           ' union all ')), null
+from (select name, row_number() over (order by oid) / 50 as batch from sequences
+      where not is_locked) numbered
 group by batch
+order by locked

@@ -1,5 +1,6 @@
 -- The shape of each table: all that decides whether its changes can be applied to an older copy.
--- Renaming a table changes the xmin of its row type. `keys` is in the order of pg_temp.layout().
+-- Renaming a table changes the xmin of its row type. `keys` is in the order of pg_temp.layout(),
+-- and a table without them has `uniques`.
 select c.oid, c.name, jsonb_strip_nulls(jsonb_build_object(
     'oid', c.oid, 'name', c.name, 'kind', relkind, 'file', relfilenode, 'owner', relowner,
     'is_unlogged', relpersistence = 'u', 'is_of_extension', is_of_extension,
@@ -17,6 +18,10 @@ select c.oid, c.name, jsonb_strip_nulls(jsonb_build_object(
              left join pg_constraint k on conrelid = c.oid and conindid = indexrelid
                  and contype in ('p', 'u')
              where indrelid = c.oid and (indisreplident or indisprimary) and indimmediate),
+    'uniques', (select jsonb_object_agg(indexrelid::regclass, indexrelid) from pg_index
+                where indrelid = c.oid and indisunique and indisvalid and indimmediate
+                    and indexprs is null and indpred is null
+                having not bool_or(indisreplident or indisprimary)),
     'columns', (select jsonb_agg(jsonb_build_object(
                     'number', attnum, 'name', attname, 'version', a.xmin, 'type_oid', atttypid,
                     'type', format_type(atttypid, atttypmod),

@@ -14,7 +14,8 @@
 #include "pg/cluster/dump_archive.h"
 #include "pg/cluster/owner.h"
 
-#define LOOK_MS 10
+#define LOOK_MS  10
+#define GUARD_MS 2000 /* for its end, after that of the reader */
 
 PFS_EMBED(scope_sql, "pg/logical/scope.sql");
 PFS_EMBED(shapes_sql, "pg/logical/shapes.sql");
@@ -50,8 +51,10 @@ static int start_guard(const struct pfs_logical_scope *scope, const char *reader
     int err = pfs_pg_sql_open(scope->cluster, scope->source, guard);
 
     if (!err)
-        err = pfs_pg_sql_runf(*guard, "set jit = off; set pagefs.reader = '%s'; do 'begin end'",
-                              reader);
+        err = pfs_pg_sql_runf(*guard,
+                              "set jit = off; set pagefs.reader = '%s'; set pagefs.wanted = ''; "
+                              "set pagefs.patience = '%s'; do 'begin end'",
+                              reader, scope->is_impatient ? "1 s" : "1 year");
     if (!err)
         pfs_pg_sql_send(*guard, pfs_give_way_sql);
     return err;
@@ -95,6 +98,14 @@ int pfs_source_reader_open(const struct pfs_logical_scope *scope, const char *sn
                             sizeof(db->snapshot));
 }
 
+static void ask_guard(struct pfs_source_reader *r)
+{
+    for (unsigned ms = 0; ms < GUARD_MS && pfs_pg_sql_is_busy(r->guard); ms += LOOK_MS)
+        (void)poll(NULL, 0, LOOK_MS);
+    if (!pfs_pg_sql_is_busy(r->guard))
+        (void)!pfs_pg_sql(r->guard, "show pagefs.wanted", NULL, r->wanted, sizeof(r->wanted));
+}
+
 int pfs_source_reader_close(struct pfs_source_reader *r, int err)
 {
     const struct pfs_error why = pfs_err_save();
@@ -102,6 +113,9 @@ int pfs_source_reader_close(struct pfs_source_reader *r, int err)
         err == PFS_EIO && r->guard && pfs_pg_sql(r->db.sql, "rollback", NULL, NULL, 0);
 
     pfs_pg_sql_close(&r->db.sql);
+    r->wanted[0] = '\0';
+    if (was_ended)
+        ask_guard(r);
     pfs_pg_sql_close(&r->guard); /* its statement ends with the reader */
     return was_ended ? pfs_fail(PFS_EAGAIN,
                                 "it yielded to a statement on the source, or was disconnected")
@@ -121,14 +135,20 @@ static int transfer(struct pfs_pg_session *from, const char *query, struct pfs_p
     return err ? err : pfs_pg_sql_copy(from, to, pfs_path("copy %s from stdin", table).s);
 }
 
+int pfs_logical_read_rows(const struct pfs_logical_database *from, const char *query,
+                          struct pfs_pg_session *to, const char *table)
+{
+    const int err = pfs_pg_sql_runf(to, "truncate %s", table);
+
+    return err ? err : transfer(from->sql, query, to, table);
+}
+
 int pfs_logical_read_tables(const struct pfs_logical_database *from, const char *whose,
                             struct pfs_pg_session *to)
 {
     const struct pfs_path table = pfs_path("pg_temp.%s_tables", whose);
-    int err = pfs_pg_sql_runf(to, "truncate %s", table.s);
+    int err = pfs_logical_read_rows(from, pfs_shapes_sql, to, table.s);
 
-    if (!err)
-        err = transfer(from->sql, pfs_shapes_sql, to, table.s);
     if (!err && from->sql != to)
         err = transfer(from->sql,
                        "select oid, enumtypid::regtype, enumlabel, enumsortorder from pg_enum", to,
@@ -163,6 +183,21 @@ static int run_dump(const struct pfs_logical_scope *scope, const char *const *ar
     return err;
 }
 
+/* parts.sql and dump() find these settings in the session that they read. */
+static int pass_on_left_out(struct pfs_pg_session *from, struct pfs_pg_session *to)
+{
+    int err = pfs_pg_sql_runf(to, "table pg_temp.left_out_settings");
+    json_t *settings = pfs_pg_sql_keep(to);
+
+    if (!err)
+        err = pfs_pg_sql_run(from,
+                             "select from set_config('pagefs.left_out', $1, false) names, "
+                             "set_config('pagefs.left_out_patterns', $2, false) patterns",
+                             2, PFS_ARGS(pfs_pg_kept(settings, 0, 0), pfs_pg_kept(settings, 0, 1)));
+    json_decref(settings);
+    return err;
+}
+
 static int dump(const struct pfs_logical_scope *scope, const struct pfs_logical_database *from,
                 FILE *out)
 {
@@ -178,6 +213,7 @@ static int dump(const struct pfs_logical_scope *scope, const struct pfs_logical_
         "in (select oid from schemas) "
         "union all select '-T' || name from relations where not is_readable and relkind in ('r', "
         "'p') "
+        "union all select '-T' || unnest(current_setting('pagefs.left_out_patterns')::text[]) "
         "union all select '--snapshot=' || s from nullif('%s', '') s where s is not null",
         pfs_scope_sql, from->snapshot);
 
@@ -239,7 +275,9 @@ int pfs_logical_read_objects(const struct pfs_logical_scope *scope,
 
     if (!archive)
         return pfs_fail_errno(errno, "a temporary file");
-    err = dump(scope, from, archive);
+    err = pass_on_left_out(from->sql, to);
+    if (!err)
+        err = dump(scope, from, archive);
     if (!err)
         err = pfs_pg_schema_decode(archive, &schema);
     fclose(archive);

@@ -13,6 +13,7 @@ struct pfs_logical_scope {
     const char *excluded_schemas, *excluded_extensions; /* with commas */
     void (*tick)(void *ctx);                            /* called during long work; may be NULL */
     void *ctx;
+    bool is_impatient; /* a reader also ends when it has waited a second for a table's lock */
 };
 
 /* The files NAME.sql of this directory. */
@@ -35,6 +36,7 @@ struct pfs_source_reader {
     struct pfs_logical_database db; /* in a read-only transaction */
     struct pfs_pg_session *guard;   /* runs give_way.sql */
     const struct pfs_logical_scope *scope;
+    char wanted[256]; /* after it has given way: for which relations, as OIDs with blanks */
 };
 
 /* Connect, and take a snapshot, or import this one unless it is NULL. Close it in any case. */
@@ -44,8 +46,12 @@ int pfs_source_reader_open(const struct pfs_logical_scope *scope, const char *sn
  * May be repeated. */
 int pfs_source_reader_close(struct pfs_source_reader *r, int err);
 
+/* Replace the rows of a table in the session `to` with those of a query that follows scope.sql. */
+int pfs_logical_read_rows(const struct pfs_logical_database *from, const char *query,
+                          struct pfs_pg_session *to, const char *table) PFS_MUST_USE;
 /* Fill the tables of schema_compare.sql in the session `to`. whose: "our" or "their". The first
- * function reads the tables' shapes; the second all objects, with pg_dump. */
+ * function reads the tables' shapes; the second all objects, with pg_dump, apart from the tables in
+ * pg_temp.left_out. */
 int pfs_logical_read_tables(const struct pfs_logical_database *from, const char *whose,
                             struct pfs_pg_session *to) PFS_MUST_USE;
 int pfs_logical_read_objects(const struct pfs_logical_scope *scope,

@@ -6,7 +6,6 @@
 #include <poll.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/socket.h>
 
 #include "base/bytes.h"
 #include "base/clock.h"
@@ -15,18 +14,20 @@
 #include "base/notice.h"
 #include "base/timetext.h"
 #include "pg/cluster/owner.h"
-#include "pg/cluster/sql_states.h"
 #include "pg/logical/subscriber_impl.h"
 #include "pg/policy/follower_gaps.h"
 
 /* A busy source is left alone for this many times as long as a look at it has taken. */
-#define REST_FACTOR 30
-#define REST_MAX_MS 5000
-#define IDLE_MS     60000 /* between two looks at sequences, which can move without a commit */
-#define RETRY_MS    1000
+#define REST_FACTOR       30
+#define REST_MAX_MS       5000
+#define IDLE_MS           60000 /* between two looks at sequences, which can move without a commit */
+#define RETRY_MS          1000
+#define QUICK_TRIES       5 /* rounds in a row that give way, before the source gets a longer rest */
+#define YIELD_REST_MAX_MS 15000
+#define SPOOL_BYTES       (256 << 20)
 
 PFS_EMBED(pfs_fingerprint_sql, "pg/logical/fingerprint.sql");
-PFS_EMBED(pfs_sequences_sql, "pg/logical/sequences.sql");
+PFS_EMBED(pfs_table_merge_sql, "pg/logical/table_merge.sql");
 
 static void replace(json_t **j, json_t *with)
 {
@@ -39,21 +40,17 @@ int pfs_subscriber_reset(struct pfs_subscriber *s)
     replace(&s->layouts, json_object());
     replace(&s->statements, json_object());
     replace(&s->sequence_queries, NULL);
-    return pfs_pg_sql_runf(s->local.sql, "rollback; discard temp; deallocate all; %s",
-                           pfs_ledger_sql);
+    return pfs_pg_sql_runf(s->local.sql, "rollback; discard temp; deallocate all; %s %s",
+                           pfs_ledger_sql, pfs_table_merge_sql);
 }
 
-/* During a long statement here, the sender must neither time out nor delay the source's shutdown.
- * That begins by ending our other session, which is idle now. */
-static void tend_stream(void *subscriber)
+static void tick(void *subscriber)
 {
     struct pfs_subscriber *s = subscriber;
-    struct pollfd other = {.fd = pfs_pg_sql_socket(s->source), .events = POLLRDHUP};
 
-    if (s->stream.sql && (poll(&other, 1, 0) > 0 || pfs_change_stream_keep_alive(&s->stream)))
-        (void)shutdown(pfs_pg_sql_socket(s->stream.sql), SHUT_RDWR);
-    if (s->scope->tick)
-        s->scope->tick(s->scope->ctx);
+    pfs_change_stream_tend(s);
+    if (s->given->tick)
+        s->given->tick(s->given->ctx);
 }
 
 int pfs_subscriber_open(const struct pfs_logical_scope *scope, struct pfs_pg_session *source,
@@ -65,29 +62,34 @@ int pfs_subscriber_open(const struct pfs_logical_scope *scope, struct pfs_pg_ses
 
     if (!s)
         return pfs_fail(PFS_ENOMEM, "out of memory");
-    s->scope = scope;
+    s->given = scope;
+    s->own_scope = *scope;
+    s->own_scope.tick = tick;
+    s->own_scope.ctx = s;
+    s->own_scope.is_impatient = true;
+    s->scope = &s->own_scope;
     s->source = source;
     s->passing_gaps = json_object();
     s->sequences = json_object();
-    err =
-        pfs_pg_sql_open_as(c, dir, port, c->user, NULL, pfs_pg_sql_database(source), &s->local.sql);
+    s->contended = json_object();
+    pfs_change_spool_init(&s->stream.spool, dir, SPOOL_BYTES);
+    err = pfs_slot_position_load(c, &s->stored);
+    if (!err)
+        err = pfs_pg_sql_open_as(c, dir, port, c->user, NULL, pfs_pg_sql_database(source),
+                                 &s->local.sql);
     if (!err)
         err = pfs_pg_conninfo_of(s->local.sql, NULL, &s->local.conninfo);
-    if (!err && !(err = pfs_logical_prepare(scope, source)))
-        err = pfs_logical_prepare(scope, s->local.sql);
+    if (!err && !(err = pfs_logical_prepare(s->scope, source)))
+        err = pfs_logical_prepare(s->scope, s->local.sql);
     if (!err)
         err = pfs_pg_sql_runf(
             s->local.sql,
             "set session_replication_role = replica; set synchronous_commit = off; "
             "set check_function_bodies = off; set work_mem = '64MB'; set default_tablespace = ''; "
-            "set log_min_error_statement = panic; set plan_cache_mode = force_generic_plan; "
-            "select pg_replication_origin_create('%s') where pg_replication_origin_oid('%s') is "
-            "null",
-            scope->name, scope->name);
-    if (err)
-        return err;
-    pfs_pg_sql_on_wait(s->local.sql, tend_stream, s);
-    return pfs_subscriber_reset(s);
+            "set log_min_error_statement = panic; set plan_cache_mode = force_generic_plan");
+    if (!err)
+        err = pfs_subscriber_reset(s);
+    return err ? err : pfs_subscriber_settle_origin(s);
 }
 
 void pfs_subscriber_close(struct pfs_subscriber **subscriber)
@@ -97,9 +99,12 @@ void pfs_subscriber_close(struct pfs_subscriber **subscriber)
     if (!s)
         return;
     assert(!s->reader.db.sql);
+    pfs_pg_sql_on_wait(s->source, s->given->tick, s->given->ctx);
     pfs_change_stream_close(&s->stream);
+    pfs_change_spool_release(&s->stream.spool);
     pfs_pg_sql_close(&s->local.sql);
     json_decref(s->view);
+    json_decref(s->contended);
     json_decref(s->layouts);
     json_decref(s->statements);
     json_decref(s->sequence_queries);
@@ -116,6 +121,12 @@ void pfs_subscriber_set_time(struct pfs_subscriber *s, uint64_t time_ns)
     PFS_SET_TEXT(s->time, pfs_time_print(time_ns).s);
 }
 
+void pfs_subscriber_take_view_time(struct pfs_subscriber *s)
+{
+    pfs_subscriber_set_time(s, strtoull(pfs_subscriber_view(s, PFS_VIEW_TIME_US), NULL, 10) *
+                                   PFS_NS_PER_US);
+}
+
 int pfs_subscriber_stamp(struct pfs_subscriber *s, bool on)
 {
     assert(*s->time);
@@ -125,6 +136,11 @@ int pfs_subscriber_stamp(struct pfs_subscriber *s, bool on)
                            "select pg_replication_origin_session_setup('%s'), "
                            "pg_replication_origin_xact_setup('%s', '%s')",
                            s->scope->name, pfs_lsn_print(s->applied).s, s->time);
+}
+
+int pfs_subscriber_settle_origin(struct pfs_subscriber *s)
+{
+    return pfs_pg_sql_run(s->local.sql, "call pg_temp.settle_origin($1)", 1, &s->scope->name);
 }
 
 int pfs_subscriber_mark(struct pfs_subscriber *s)
@@ -147,6 +163,8 @@ int pfs_subscriber_publish_gaps(struct pfs_subscriber *s)
     if (!err)
         err = pfs_pg_replace_as_owner(s->scope->cluster, PFS_PG_GAPS_FILE,
                                       pfs_pg_sql_value(s->local.sql, 0, 0));
+    if (!err)
+        err = pfs_subscriber_add_sequence_gaps(s);
     return err ? err : pfs_subscriber_mark(s);
 }
 
@@ -160,53 +178,12 @@ int pfs_subscriber_add_gap(struct pfs_subscriber *s, const char *table, const ch
     return pfs_pg_append_as_owner(s->scope->cluster, PFS_PG_GAPS_FILE, line.s);
 }
 
-/* --- sequences -------------------------------------------------------------------------------- */
-
-static int sync_some_sequences(struct pfs_subscriber *s, const char *query, bool always)
-{
-    const char *earlier = json_string_value(json_object_get(s->sequences, query)), *latest;
-    int err = pfs_pg_sql_runf(s->source, "set local lock_timeout = '100ms'; %s", query);
-
-    /* A migration has locked or dropped one of them. */
-    if (PFS_PG_FAILED_WITH(s->source, err, PFS_SQL_LOCK_NOT_AVAILABLE, PFS_SQL_UNDEFINED_TABLE))
-        return PFS_EAGAIN;
-    latest = pfs_pg_sql_value(s->source, 0, 0);
-    const bool has_moved = !earlier || strcmp(earlier, latest) != 0;
-
-    if (err || !(has_moved || always))
-        return err;
-    s->sequences_have_moved |= has_moved;
-    err = pfs_pg_sql_run(s->local.sql, "select pg_temp.set_sequences($1, $2)", 2,
-                         PFS_ARGS(latest, earlier));
-    json_object_set_new_nocheck(s->sequences, query, json_string_nocheck(latest));
-    return err;
-}
-
-/* They are read after the view was taken, so they are beyond all that its commits have used. */
-int pfs_subscriber_sync_sequences(struct pfs_subscriber *s)
-{
-    const bool always = s->sequences_have_moved;
-    int err = 0;
-
-    if (!s->sequence_queries) {
-        if ((err = pfs_pg_sql_runf(s->source, "%s %s", pfs_scope_sql, pfs_sequences_sql)))
-            return err;
-        s->sequence_queries = pfs_pg_sql_keep(s->source);
-        json_object_clear(s->sequences);
-    }
-    s->sequences_have_moved = false;
-    for (size_t i = 0; !err && i < json_array_size(s->sequence_queries); i++)
-        err = sync_some_sequences(s, pfs_pg_kept(s->sequence_queries, i, 0), always);
-    if (err) /* the next attempt has to set them all, too */
-        s->sequences_have_moved |= always;
-    return err;
-}
-
-/* --- rounds ----------------------------------------------------------------------------------- */
+/* --- views ------------------------------------------------------------------------------------ */
 
 int pfs_subscriber_look(struct pfs_subscriber *s, struct pfs_pg_session *source)
 {
-    const int err = pfs_pg_sql_run(source, pfs_fingerprint_sql, 1, &s->scope->name);
+    const int err =
+        pfs_pg_sql_run(source, pfs_fingerprint_sql, 2, PFS_ARGS(s->scope->name, s->files));
 
     replace(&s->view, err ? NULL : pfs_pg_sql_keep(source));
     return err;
@@ -218,18 +195,64 @@ const char *pfs_subscriber_view(const struct pfs_subscriber *s, enum pfs_view_fi
     return pfs_pg_kept(s->view, 0, field);
 }
 
+int pfs_subscriber_open_reader(struct pfs_subscriber *s, pfs_lsn *until)
+{
+    int err = pfs_source_reader_open(s->scope, NULL, &s->reader);
+
+    if (err || (err = pfs_subscriber_look(s, s->reader.db.sql)))
+        return err;
+    *until = strtoull(pfs_subscriber_view(s, PFS_VIEW_INSERTED), NULL, 10);
+    /* An empty commit has the source flush its WAL up to there. */
+    err = pfs_pg_sql_runf(s->source, "set local synchronous_commit = off; select txid_current()");
+    /* Rolling back to the savepoint releases the locks. */
+    return err ? err : pfs_pg_sql_runf(s->reader.db.sql, "savepoint unlocked");
+}
+
+/* --- rounds ----------------------------------------------------------------------------------- */
+
+struct round {
+    struct pfs_subscriber *s;
+    pfs_lsn until;
+    uint64_t began_ms; /* its look at the source */
+    bool is_first, is_idle;
+};
+
+/* If a table is to be copied, the view is the reader's. While no transaction ends on the source,
+ * its snapshot stays the same, and so does its schema. */
+static int take_view(struct round *r)
+{
+    struct pfs_subscriber *s = r->s;
+    int err = 0;
+
+    if (pfs_mono_ms() >= s->copy_ms) {
+        err = pfs_pg_sql_runf(s->local.sql,
+                              "select from pg_temp.to_copy where retry_at <= now() limit 1");
+        if (!err && pfs_pg_sql_rows(s->local.sql) > 0) {
+            err = pfs_subscriber_open_reader(s, &r->until);
+            r->began_ms = pfs_mono_ms();
+            return err;
+        }
+    }
+    if (!err)
+        err = pfs_pg_sql_runf(s->source,
+                              "select txid_current_snapshot(), pg_current_wal_flush_lsn() - '0/0'");
+    if (err)
+        return err;
+    r->until = pfs_pg_sql_number(s->source, 1);
+    r->began_ms = pfs_mono_ms();
+    r->is_idle = s->view && strcmp(pfs_pg_sql_value(s->source, 0, 0),
+                                   pfs_subscriber_view(s, PFS_VIEW_SNAPSHOT)) == 0;
+    return r->is_idle ? 0 : pfs_subscriber_look(s, s->source);
+}
+
 static int needs_sync(const struct pfs_subscriber *s, bool *needs)
 {
-    const int err = pfs_pg_sql_run(
-        s->local.sql,
-        "select state->>'phase' = 'lost', state ?| '{phase, in_window}' "
-        "or (state->>'definitions', state->>'files') is distinct from ($1, $2) "
-        "or (state->>'retry_at')::timestamptz + interval '15 min' <= now() "
-        "or $3 and exists (select from pg_temp.to_copy where retry_at <= now()) "
-        "from pg_temp.entry(" PFS_LEDGER_STATE ") state",
-        3,
-        PFS_ARGS(pfs_subscriber_view(s, PFS_VIEW_DEFINITIONS),
-                 pfs_subscriber_view(s, PFS_VIEW_FILES), pfs_mono_ms() >= s->copy_ms ? "t" : "f"));
+    const int err = pfs_pg_sql_run(s->local.sql,
+                                   "select state->>'phase' = 'lost', state ?| '{phase, in_window}' "
+                                   "or state->>'definitions' is distinct from $1 "
+                                   "or (state->>'retry_at')::timestamptz <= now() "
+                                   "from pg_temp.entry(" PFS_LEDGER_STATE ") state",
+                                   1, PFS_ARGS(pfs_subscriber_view(s, PFS_VIEW_DEFINITIONS)));
 
     *needs = pfs_pg_sql_is_true(s->local.sql, 1);
     if (!err && pfs_pg_sql_is_true(s->local.sql, 0))
@@ -237,59 +260,96 @@ static int needs_sync(const struct pfs_subscriber *s, bool *needs)
     return err;
 }
 
-/* While no transaction ends on the source, its snapshot stays the same, and so does its schema. */
-static int run_round(struct pfs_subscriber *s)
+/* A table with a new file becomes a gap, from the round's first commit on. */
+static int note_files(const struct round *r)
 {
-    const bool is_first = !s->view;
-    bool is_idle, must_sync = false;
-    int err = pfs_pg_sql_runf(s->source,
-                              "select txid_current_snapshot(), pg_current_wal_flush_lsn() - '0/0'");
-    const pfs_lsn flushed = pfs_pg_sql_number(s->source, PFS_VIEW_FLUSHED);
-    const uint64_t began_ms = pfs_mono_ms();
+    struct pfs_subscriber *s = r->s;
+    const char *files = pfs_subscriber_view(s, PFS_VIEW_FILES);
+    int err;
 
-    is_idle = s->view && strcmp(pfs_pg_sql_value(s->source, 0, PFS_VIEW_SNAPSHOT),
-                                pfs_subscriber_view(s, PFS_VIEW_SNAPSHOT)) == 0;
-    if (!err && !s->stream.sql)
-        err = pfs_change_stream_locate(s);
-    if (!err && !is_idle)
-        err = pfs_subscriber_look(s, s->source);
-    if (!err)
-        err = needs_sync(s, &must_sync);
-    if (err || must_sync)
-        return err ? err : pfs_subscriber_sync(s);
-    /* A crash may have come between a change of the ledger and that of the list. */
-    if (is_first && (err = pfs_subscriber_publish_gaps(s)))
+    if (strcmp(files, s->files) == 0)
+        return 0;
+    if ((err = pfs_pg_sql_run(s->local.sql, "select pg_temp.note_files($1)", 1,
+                              PFS_ARGS(pfs_subscriber_view(s, PFS_VIEW_FILE_LIST)))))
         return err;
-    if (!is_idle || s->sequences_have_moved || began_ms > s->look_ms + IDLE_MS) {
+    PFS_SET_TEXT(s->files, files);
+    if (!pfs_pg_sql_is_true(s->local.sql, 0))
+        return 0;
+    err = pfs_change_stream_peek_time(s, r->until);
+    return err ? err : pfs_subscriber_publish_gaps(s);
+}
+
+static int apply_round(const struct round *r)
+{
+    struct pfs_subscriber *s = r->s;
+    /* A crash may have come between a change of the ledger and that of the list. */
+    int err = r->is_first ? pfs_subscriber_publish_gaps(s) : 0;
+
+    if (!err && (!r->is_idle || s->sequences_have_moved || r->began_ms > s->look_ms + IDLE_MS)) {
         err = pfs_subscriber_sync_sequences(s);
-        s->look_ms = began_ms + pfs_min64(REST_FACTOR * (pfs_mono_ms() - began_ms), REST_MAX_MS);
+        s->look_ms =
+            r->began_ms + pfs_min64(REST_FACTOR * (pfs_mono_ms() - r->began_ms), REST_MAX_MS);
         if (!err)
             err = pfs_subscriber_mark(s);
     }
     if (!err)
-        err = pfs_subscriber_apply(s, PFS_APPLY_PLAIN, flushed);
-    s->has_met_ddl = err == PFS_APPLY_MET_DDL;
-    if (s->has_met_ddl)
-        return pfs_subscriber_sync(s);
+        err = note_files(r);
+    return err ? err : pfs_subscriber_apply(s, PFS_APPLY_PLAIN, r->until);
+}
+
+/* The other tables are as in the reader's snapshot now. A copy that gives way takes nothing from
+ * what this round has applied. */
+static int repair_tables(struct pfs_subscriber *s)
+{
+    if (s->has_publication)
+        pfs_subscriber_take_view_time(s);
+    int err = pfs_subscriber_mark(s);
+
+    if (!err)
+        err = pfs_source_reader_close(&s->reader, pfs_subscriber_copy_tables(s, false));
+    s->copy_ms = pfs_mono_ms() + PFS_COPY_REST_MS;
+    json_object_clear(s->layouts);
+    return err && err != PFS_EAGAIN ? err : pfs_subscriber_publish_gaps(s);
+}
+
+static int compare_schemas(struct pfs_subscriber *s)
+{
+    pfs_source_reader_close(&s->reader, 0);
+    return pfs_subscriber_sync(s);
+}
+
+static int run_round(struct pfs_subscriber *s)
+{
+    struct round r = {.s = s, .is_first = !s->view};
+    bool must_sync = false;
+    int err = s->stream.sql ? 0 : pfs_change_stream_locate(s);
+
+    if (err || (err = take_view(&r)) || (err = needs_sync(s, &must_sync)))
+        return err;
+    if (must_sync || (err = apply_round(&r)) == PFS_APPLY_MET_DDL)
+        return compare_schemas(s);
+    if (!err && s->reader.db.sql)
+        return repair_tables(s);
     return err || !json_object_size(s->passing_gaps) ? err : pfs_subscriber_publish_gaps(s);
 }
 
 int pfs_subscriber_advance(struct pfs_subscriber *s, uint64_t as_of_ns, pfs_lsn *position)
 {
-    int err;
-
     *position = 0;
+    pfs_change_stream_tend(s);
     if (pfs_mono_ms() < s->look_ms)
         return 0;
     pfs_subscriber_set_time(s, as_of_ns + PFS_NS_PER_US);
-    if ((err = run_round(s))) {
+    const int err = pfs_source_reader_close(&s->reader, run_round(s));
+
+    s->n_yields = err == PFS_EAGAIN ? s->n_yields + 1 : 0;
+    if (s->n_yields > QUICK_TRIES)
+        s->look_ms = pfs_mono_ms() + pfs_min64((uint64_t)s->n_yields * RETRY_MS, YIELD_REST_MAX_MS);
+    if (err)
         replace(&s->view, NULL);
-        pfs_change_stream_close(
-            &s->stream); /* an unread stream would delay the source's shutdown */
-        return err;
-    }
-    *position = s->stream.confirmed;
-    return 0;
+    else
+        *position = s->stream.confirmed;
+    return err;
 }
 
 int pfs_subscriber_fill(struct pfs_subscriber *s)
@@ -299,7 +359,7 @@ int pfs_subscriber_fill(struct pfs_subscriber *s)
         int err = pfs_subscriber_sync(s);
 
         if (!err)
-            err = pfs_pg_sql_runf(s->local.sql, "select from pg_temp.to_copy");
+            err = pfs_pg_sql_runf(s->local.sql, "select from pg_temp.to_copy where is_hopeful");
         if (err == PFS_EAGAIN)
             pfs_notice("%s; the copy continues", pfs_err_message());
         else if (err || pfs_pg_sql_rows(s->local.sql) == 0)

@@ -10,7 +10,7 @@
 struct pfs_subscriber;
 
 /* Connect to the follower's server, whose socket is in `dir`. source: an ordinary session, which is
- * borrowed, like `scope`. After any error but PFS_EAGAIN, the subscriber can only be closed. */
+ * borrowed, like `scope`, and must outlive it. After any error but PFS_EAGAIN, the subscriber can only be closed. */
 int pfs_subscriber_open(const struct pfs_logical_scope *scope, struct pfs_pg_session *source,
                         const char *dir, const char *port,
                         struct pfs_subscriber **out) PFS_MUST_USE;
@@ -24,7 +24,7 @@ void pfs_subscriber_close(struct pfs_subscriber **s);
  *         PFS_ECHANGED the source has gone back in time; PFS_EIO; PFS_ECANCELED. */
 int pfs_subscriber_advance(struct pfs_subscriber *s, uint64_t as_of_ns,
                            pfs_lsn *position) PFS_MUST_USE;
-/* Advance until every table has been copied. */
+/* Advance until every table has been copied, or has failed so often that it stays a gap. */
 int pfs_subscriber_fill(struct pfs_subscriber *s) PFS_MUST_USE;
 
 /* --- subscriber_slot.c: what it creates on the source ----------------------------------------- */

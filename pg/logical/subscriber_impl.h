@@ -7,10 +7,13 @@
 #define PFS_PG_LOGICAL_SUBSCRIBER_IMPL_H
 
 #include "pg/logical/change.h"
+#include "pg/logical/change_spool.h"
+#include "pg/logical/slot_position.h"
 #include "pg/logical/subscriber.h"
 
 #define PFS_LEDGER_STATE "pg_temp.page('state')"
 #define PFS_NS_PER_US    1000 /* the step of Postgres' clock */
+#define PFS_COPY_REST_MS 3000 /* between two readers that only copy tables */
 
 /* The columns of fingerprint.sql. */
 enum pfs_view_field {
@@ -21,6 +24,7 @@ enum pfs_view_field {
     PFS_VIEW_TRIGGERS,
     PFS_VIEW_INSERTED,
     PFS_VIEW_TIME_US,
+    PFS_VIEW_FILE_LIST,
 };
 
 /* What becomes of changes to the schema among the commits that are applied. */
@@ -30,37 +34,55 @@ enum pfs_apply_mode {
     PFS_APPLY_WINDOW, /* the tables were prepared for them (schema_window.sql) */
 };
 
+/* A place in the stream between two transactions. */
+struct pfs_stream_place {
+    uint64_t offset; /* in the spool */
+    pfs_lsn position;
+    json_t *relations; /* as in struct pfs_pg_change */
+};
+
 struct pfs_change_stream {
     struct pfs_pg_session *sql; /* NULL: it is closed */
+    struct pfs_change_spool spool;
     struct pfs_pg_change change;
+    bool has_started, is_being_read;
     bool is_held; /* `change` is the BEGIN of a transaction that has to wait */
     bool in_transaction;
-    pfs_lsn position;  /* all commits before this have been read */
-    pfs_lsn confirmed; /* and before this, made durable */
-    pfs_lsn sent;      /* to the source, at sent_ms */
-    uint64_t sent_ms;
+    struct pfs_stream_place boundary; /* the last one that was read */
+    struct pfs_stream_place kept;     /* all commits before this one are applied */
+    pfs_lsn position;                 /* all commits before this have been read */
+    pfs_lsn confirmed;                /* and before this, made durable */
+    pfs_lsn sent;                     /* to the source, at sent_ms */
+    uint64_t sent_ms, paused_ms;
     pfs_lsn repeats; /* it sends commits up to this one, which were applied earlier; or 0 */
+    pfs_lsn commit;  /* the last one that was read, and its time */
+    char commit_time[64];
 };
 
 struct pfs_subscriber {
-    const struct pfs_logical_scope *scope;
+    const struct pfs_logical_scope *given;
+    const struct pfs_logical_scope *scope; /* the same, but its tick also tends the stream */
+    struct pfs_logical_scope own_scope;
     struct pfs_pg_session *source;
     struct pfs_logical_database local;
-    struct pfs_source_reader reader; /* during a comparison */
+    struct pfs_source_reader reader; /* while tables or the schema are read */
     struct pfs_change_stream stream;
+    struct pfs_slot_position stored;
     bool has_publication; /* the slot's plugin is pgoutput */
-    bool has_met_ddl;     /* in the stream, although the fingerprint is the same */
     bool is_filling;      /* a user waits for all tables */
 
     json_t *view;    /* the last result of fingerprint.sql: its snapshot says what may be applied */
+    char files[64];  /* the hash of the tables' files that the ledger is known to have; or "" */
     pfs_lsn applied; /* the end of the last commit that was applied */
     char time[64];   /* for the next stamp */
     uint64_t look_ms, copy_ms; /* when the source may next be asked for a view, and for rows */
+    unsigned n_yields;         /* rounds in a row that have given way */
+    json_t *contended; /* by a table's OID on the source: how often a comparison has given way */
 
-    json_t *layouts, *statements; /* caches: of tables by name, and the numbers of prepared ones */
+    json_t *layouts, *statements; /* caches: of tables by name, and the names of prepared ones */
     uint32_t xid_era;             /* the high bits of the XIDs for which these were made */
-    json_t *sequence_queries, *sequences; /* a query for each few sequences, and its last result */
-    bool sequences_have_moved;
+    json_t *sequence_queries, *sequences; /* the result of sequences.sql, and each query's */
+    bool sequences_have_moved, has_locked_sequence;
     json_t *passing_gaps; /* its keys: lines of pagefs.gaps that hold until this round ends */
 };
 
@@ -69,12 +91,18 @@ struct pfs_subscriber {
 /* Replace the view with that of a session with the source; and one of its values. */
 int pfs_subscriber_look(struct pfs_subscriber *s, struct pfs_pg_session *source) PFS_MUST_USE;
 const char *pfs_subscriber_view(const struct pfs_subscriber *s, enum pfs_view_field field);
+/* Open the reader, with the savepoint "unlocked", and take its view. Close it in any case.
+ * All commits of its snapshot are before *until. */
+int pfs_subscriber_open_reader(struct pfs_subscriber *s, pfs_lsn *until) PFS_MUST_USE;
 /* Drop the local session's temporary objects and what is cached about the schema. */
 int pfs_subscriber_reset(struct pfs_subscriber *s) PFS_MUST_USE;
-/* Set the time for the next stamp. */
+/* Set the time for the next stamp; or set it to the view's. */
 void pfs_subscriber_set_time(struct pfs_subscriber *s, uint64_t time_ns);
+void pfs_subscriber_take_view_time(struct pfs_subscriber *s);
 /* Begin or end stamping the local session's commits. */
 int pfs_subscriber_stamp(struct pfs_subscriber *s, bool on) PFS_MUST_USE;
+/* After a stamped transaction may have failed: take back its progress. Not while stamping. */
+int pfs_subscriber_settle_origin(struct pfs_subscriber *s) PFS_MUST_USE;
 /* Commit a marker, and make all that is before it durable. */
 int pfs_subscriber_mark(struct pfs_subscriber *s) PFS_MUST_USE;
 /* Write pagefs.gaps as the ledger says, between two markers. */
@@ -82,31 +110,52 @@ int pfs_subscriber_publish_gaps(struct pfs_subscriber *s) PFS_MUST_USE;
 /* Add a table to pagefs.gaps until then. */
 int pfs_subscriber_add_gap(struct pfs_subscriber *s, const char *table,
                            const char *why) PFS_MUST_USE;
-/* Give the sequences the values that the source's have now. Errors: also PFS_EAGAIN. */
+
+/* --- sequence_sync.c -------------------------------------------------------------------------- */
+
+/* Give the sequences the values that the source's have now. One that is locked there becomes a gap.
+ * Errors: also PFS_EAGAIN. */
 int pfs_subscriber_sync_sequences(struct pfs_subscriber *s) PFS_MUST_USE;
+/* Add those gaps again. */
+int pfs_subscriber_add_sequence_gaps(struct pfs_subscriber *s) PFS_MUST_USE;
 
 /* --- change_stream.c -------------------------------------------------------------------------- */
+
+/* Check the slot against the stored position, and set has_publication, applied and
+ * stream.confirmed. Errors: also those of pfs_slot_position_check(). */
+int pfs_change_stream_locate(struct pfs_subscriber *s) PFS_MUST_USE;
+/* Read only between these two. The first opens the stream if it is closed or has ended. */
+int pfs_change_stream_resume(struct pfs_subscriber *s) PFS_MUST_USE;
+void pfs_change_stream_pause(struct pfs_change_stream *stream);
+void pfs_change_stream_close(struct pfs_change_stream *stream);
 
 enum { PFS_STREAM_AT_END, PFS_STREAM_HAS_CHANGE, PFS_STREAM_IS_QUIET };
 
 /* Read s->stream.change, of a transaction that is visible in the view and wasn't applied yet.
  * Returns one of the above. The end is before the first other transaction, or at `until`. */
 int pfs_change_stream_next(struct pfs_subscriber *s, pfs_lsn until) PFS_MUST_USE;
+/* All commits that were read are applied, and needn't be read again. */
+void pfs_change_stream_trim(struct pfs_change_stream *stream);
+/* They are also durable: store the position, and then tell the sender. */
+int pfs_change_stream_confirm(struct pfs_subscriber *s) PFS_MUST_USE;
+/* The next read begins again after the last commit that was applied. If the spool has lost that
+ * place, this closes the stream. */
+int pfs_change_stream_rewind(struct pfs_subscriber *s) PFS_MUST_USE;
+/* Take the time of the next commit for the next marker, so that earlier times stay exact. pgoutput
+ * doesn't send a transaction that has only DDL, so there that time isn't known. */
+int pfs_change_stream_peek_time(struct pfs_subscriber *s, pfs_lsn until) PFS_MUST_USE;
+
 /* Send the confirmed position if it is new, or if the sender hasn't heard from us for a second. */
 int pfs_change_stream_keep_alive(struct pfs_change_stream *stream) PFS_MUST_USE;
-/* The next read begins again after the last commit that was applied. */
-void pfs_change_stream_close(struct pfs_change_stream *stream);
-/* Check the slot, and set has_publication, applied and stream.confirmed. */
-int pfs_change_stream_locate(struct pfs_subscriber *s) PFS_MUST_USE;
+/* During other work: keep the sender from timing out, and from delaying the source's shutdown. */
+void pfs_change_stream_tend(struct pfs_subscriber *s);
 
 /* --- change_apply.c --------------------------------------------------------------------------- */
 
-/* Whether our server has refused a statement for what it says, and not for lack of resources. */
-bool pfs_subscriber_was_refused(const struct pfs_subscriber *s, int err);
-
 #define PFS_APPLY_MET_DDL 1
 
-/* Apply the stream up to its end. A table to which a change can't be applied becomes stale.
+/* Apply the stream up to its end; a plain round without a reader also stops when it is quiet. A
+ * table to which a change can't be applied becomes stale.
  * Returns PFS_APPLY_MET_DDL if it has stopped before a transaction that needs a later mode. */
 int pfs_subscriber_apply(struct pfs_subscriber *s, enum pfs_apply_mode mode,
                          pfs_lsn until) PFS_MUST_USE;
@@ -115,8 +164,9 @@ int pfs_subscriber_apply(struct pfs_subscriber *s, enum pfs_apply_mode mode,
 
 /* Compare the schemas at a new view, and bring schema and rows up to it. */
 int pfs_subscriber_sync(struct pfs_subscriber *s) PFS_MUST_USE;
-/* Copy the tables that are due from the reader. */
-int pfs_subscriber_copy_tables(struct pfs_subscriber *s) PFS_MUST_USE;
+/* Copy the tables that are due from the reader. with_schema: a comparison waits for it, so tables
+ * that keep failing are left to the rounds. */
+int pfs_subscriber_copy_tables(struct pfs_subscriber *s, bool with_schema) PFS_MUST_USE;
 /* Have exactly those tables in the publication whose rows Postgres can identify. */
 int pfs_subscriber_update_publication(struct pfs_subscriber *s) PFS_MUST_USE;
 

@@ -144,6 +144,7 @@ static int await_older_transactions(struct pfs_pg_session *source)
 static int set_position(struct pfs_subscriber *s, pfs_lsn lsn)
 {
     s->applied = lsn;
+    s->stream.commit = 0;
     return pfs_pg_sql_run(s->local.sql, "select pg_replication_origin_advance($1, $2)", 2,
                           PFS_ARGS(s->scope->name, pfs_lsn_print(lsn).s));
 }
@@ -153,6 +154,7 @@ int pfs_subscriber_start_over(struct pfs_subscriber *s, uint64_t as_of_ns)
     int err = pfs_pg_sql_runf(s->local.sql, "call pg_temp.forget_source()");
 
     pfs_change_stream_close(&s->stream);
+    s->stored = (struct pfs_slot_position){0};
     pfs_subscriber_set_time(s, as_of_ns + PFS_NS_PER_US);
     if (!err && !(err = set_position(s, 0)))
         err = pfs_subscriber_publish_gaps(s);

@@ -6,6 +6,7 @@
 #include "base/human_text.h"
 #include "base/progress.h"
 #include "pg/cluster/sql_states.h"
+#include "pg/logical/statement_batch.h"
 #include "pg/logical/subscriber_impl.h"
 
 #define TURN_MS 120000 /* then the slot is read, and the next table gets a new snapshot */
@@ -33,23 +34,19 @@ static int transfer_rows(const struct pfs_subscriber *s, const char *oid, const 
         pfs_subscriber_view(s, PFS_VIEW_SNAPSHOT), pfs_subscriber_view(s, PFS_VIEW_INSERTED));
 }
 
-/* A table whose rows the follower refuses stays a gap, and doesn't hold up the others. */
+/* A table that has changed, or whose rows the follower refuses, stays a gap, and doesn't hold up
+ * the others. */
 static int handle_failure(const struct pfs_subscriber *s, const char *oid, uint64_t spent_ms,
                           int failure)
 {
     struct pfs_pg_session *ours = s->local.sql;
     const struct pfs_error why = pfs_err_save();
-    const struct pfs_path state = pfs_path("%s", pfs_pg_sql_state(ours));
-    const bool was_refused = pfs_subscriber_was_refused(s, failure);
-    int err = pfs_pg_sql_runf(ours, "rollback; call pg_temp.postpone_copy(%s, '%llu ms', '%s')",
-                              oid, (unsigned long long)spent_ms, was_refused ? state.s : "");
+    const bool was_refused = pfs_batch_was_refused(ours, failure);
+    const int err =
+        pfs_pg_sql_runf(ours, "rollback; call pg_temp.postpone_copy(%s, '%llu ms', '%s')", oid,
+                        (unsigned long long)spent_ms, was_refused ? pfs_pg_sql_state(ours) : "");
 
-    /* The source's rows may violate a check that is NOT VALID. It is added again after them. */
-    if (!err && strcmp(state.s, PFS_SQL_CHECK_VIOLATION) == 0 &&
-        !(err = pfs_pg_sql_runf(ours, "select pg_temp.drop_unchecked(%s)", oid)) &&
-        pfs_pg_sql_is_true(ours, 0))
-        return pfs_fail(PFS_EAGAIN, "a check has to wait for the rows");
-    if (!err && (failure == PFS_ECHANGED || (was_refused && !s->is_filling)))
+    if (!err && (failure == PFS_ECHANGED || was_refused))
         return pfs_pg_sql_runf(s->reader.db.sql, "rollback to unlocked");
     return pfs_err_restore(failure, &why);
 }
@@ -67,14 +64,15 @@ static int copy_table(const struct pfs_subscriber *s, const char *oid)
                                        : err;
 }
 
-int pfs_subscriber_copy_tables(struct pfs_subscriber *s)
+int pfs_subscriber_copy_tables(struct pfs_subscriber *s, bool with_schema)
 {
     const uint64_t until_ms = pfs_mono_ms() + TURN_MS;
     struct pfs_progress progress;
     int err = pfs_pg_sql_runf(s->local.sql,
-                              "select rel, name, entry ? 'retry_at' from pg_temp.to_copy where "
-                              "retry_at <= now() or '%d' order by 3, retry_at, rel",
-                              s->is_filling);
+                              "select rel, name, entry ? 'retry_at' from pg_temp.to_copy "
+                              "where (retry_at <= now() or '%d') and (is_hopeful or not '%d') "
+                              "order by 3, retry_at, rel",
+                              s->is_filling, with_schema);
     json_t *tables = pfs_pg_sql_keep(s->local.sql);
 
     pfs_progress_start(&progress, s->is_filling);

@@ -6,6 +6,37 @@ create function pg_temp.stored_columns(rel oid) returns text language sql stable
     where attrelid = rel and attnum > 0 and not attisdropped and attgenerated = ''
 $$;
 
+-- Turn off what would do a row's work twice, or refuse a row that the source has: a check may be
+-- NOT VALID, or depend on the time. Returns the statements that turn it on again.
+create function pg_temp.suspend_rules(rel regclass) returns text language plpgsql as $$
+declare
+    r record;
+    resuming text := '';
+begin
+    for r in select format('alter table %s disable %s', rel, name) as off,
+                    format('alter table %s enable %s %s', rel,
+                           case mode when 'A' then 'always' else 'replica' end, name) as on_again
+             from (select format('trigger %I', tgname), tgenabled from pg_trigger where tgrelid = rel
+                   union all
+                   select format('rule %I', rulename), ev_enabled from pg_rewrite
+                   where ev_class = rel) active (name, mode)
+             where mode in ('A', 'R')
+             union all
+             select format('alter domain %s drop constraint %I', contypid::regtype, conname),
+                    format('alter domain %s add constraint %I %s', contypid::regtype, conname,
+                           pg_get_constraintdef(oid))
+             from pg_constraint where contypid <> 0 and not convalidated
+             union all
+             -- A check that is dropped can't be added again as valid.
+             select format('update pg_class set relchecks = 0 where oid = %s', oid),
+                    format('update pg_class set relchecks = %s where oid = %s', relchecks, oid)
+             from pg_class where oid = rel and relchecks > 0 loop
+        execute r.off;
+        resuming := format('%s; %s', r.on_again, resuming);
+    end loop;
+    return resuming;
+end $$;
+
 -- Returns the statements that lock the source's table and check that it is still the one in the
 -- snapshot, that read it, that write it here, and that complete the copy.
 create function pg_temp.begin_copy(rel regclass, out locking text, out reading text,
@@ -14,7 +45,6 @@ declare
     columns text := pg_temp.stored_columns(rel);
     shape jsonb := pg_temp.entry(rel)->'shape';
     has_rows bool;
-    active record;
 begin
     -- Only these functions see the DDL that has committed since the snapshot.
     locking := format($sql$
@@ -34,16 +64,9 @@ begin
     else
         writing := format('copy %s %s from stdin', rel, '(' || columns || ')');
     end if;
-    for active in select format('trigger %I', tgname) as name, tgenabled as mode from pg_trigger
-                  where tgrelid = rel and tgenabled in ('A', 'R')
-                  union all
-                  select format('rule %I', rulename), ev_enabled from pg_rewrite
-                  where ev_class = rel and ev_enabled in ('A', 'R') loop
-        execute format('alter table %s disable %s', rel, active.name);
-        ending := format('%s alter table %s enable %s %s;', ending, rel,
-                         case active.mode when 'A' then 'always' else 'replica' end, active.name);
-    end loop;
-    ending := format('%s analyze %s', ending, rel);
+    ending := format('%s set local search_path = %L; %s analyze %s', ending, '',
+                     pg_temp.suspend_rules(rel), rel);
+    perform set_config('search_path', pg_temp.applications_path(), true);
 end $$;
 
 -- Equal rows are numbered, so that a table without a key keeps as many as the source has.
@@ -69,35 +92,21 @@ end $$;
 
 -- A table that keeps going stale is copied for at most a twentieth of the time.
 create procedure pg_temp.end_copy(rel oid, snapshot text, until numeric) language sql as $$
+    select pg_temp.note(pg_temp.page('state'), jsonb_build_object('retry_at', now()))
+    where pg_temp.entry(rel) ? 'holds_up';
     select pg_temp.note(rel, jsonb_build_object(
-        'stale', null, 'recheck', null, 'snapshot', snapshot, 'until', until,
-        'retry_at', now() + 20 * (clock_timestamp() - now())))
+        'stale', null, 'recheck', null, 'failures', null, 'holds_up', null, 'snapshot', snapshot,
+        'until', until, 'retry_at', now() + 20 * (clock_timestamp() - now())));
 $$;
 
 -- After a copy that has failed or given way, the stream and the other tables get their turn.
+-- state: the SQLSTATE with which the follower has refused the rows; or ''.
 create procedure pg_temp.postpone_copy(rel oid, spent interval, state text) language sql as $$
-    select pg_temp.note(rel, jsonb_build_object('retry_at', now() + interval '3 s' + 4 * spent));
-    select pg_temp.note(rel,
-                        jsonb_build_object('stale', 'copying it has failed with SQLSTATE ' || state,
-                                                'retry_at', now() + interval '1 min' + 20 * spent))
+    select pg_temp.note(rel, jsonb_build_object(
+        'failures', failures, 'retry_at', now() + failures * interval '3 s' + 4 * spent))
+    from least(coalesce((pg_temp.entry(rel)->>'failures')::int, 0) + 1, 10) failures;
+    select pg_temp.note(rel, jsonb_build_object(
+        'stale', 'copying it has failed with SQLSTATE ' || state, 'failures', 10,
+        'retry_at', now() + interval '1 min' + 20 * spent))
     where state <> '';
 $$;
-
--- Drop the checks that a table's rows may violate: its own, inherited ones, and those of domains.
-create function pg_temp.drop_unchecked(rel oid) returns bool language plpgsql as $$
-begin
-    perform from (
-        select format('alter table %s drop constraint %I', conrelid::regclass, conname)
-        from pg_constraint
-        where contype = 'c' and not convalidated
-            and conname in (select conname from pg_constraint where conrelid = rel)
-        union all
-        select format('alter domain %s drop constraint %I', contypid::regtype, conname)
-        from pg_constraint
-        where contypid <> 0 and not convalidated offset 0) checks (removal)
-    where pg_temp.attempt(removal);
-    if found then
-        perform pg_temp.note(rel, '{"retry_at": null}');
-    end if;
-    return found;
-end $$;

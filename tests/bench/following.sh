@@ -106,3 +106,64 @@ case_follow-copies() {
     pg_stop "$source" immediate
     rm -rf "$source" "$dir.pagefs"
 }
+
+# --- what applying a row costs a logical follower, and Postgres' own subscription ------------------
+
+# cpu_us PID…: the CPU time of these processes, of their children, and of those that have ended
+cpu_us() {
+    local pid
+    for pid in "$@" $(pgrep -P "$(IFS=, && echo "$*")"); do cat "/proc/$pid/stat"; done 2>/dev/null |
+        awk -v tick="$(getconf CLK_TCK)" '{ sub(/.*\) /, ""); sum += $12 + $13 + $14 + $15 }
+                                          END { printf "%d\n", sum * 1e6 / tick }'
+}
+has_applied() { # SLOT POSITION
+    test "$(query "SELECT confirmed_flush_lsn >= '$2' FROM pg_replication_slots
+                   WHERE slot_name ~ '^$1'")" = t
+}
+
+# apply_cost ROW ROWS SQL: both wait while production runs that, and then catch up in turn.
+apply_cost() {
+    local end before pids
+    kill -STOP "$agent" && sql $((port + 1)) 'ALTER SUBSCRIPTION own DISABLE' || die 'no pause'
+    query "$3"
+    end=$(query 'SELECT pg_current_wal_insert_lsn()') && quietly query 'SELECT txid_current()'
+
+    pids=("$agent" "$(head -n1 "$dir/data/postmaster.pid")")
+    before=$(cpu_us "${pids[@]}")
+    kill -CONT "$agent" && wait_for 600 has_applied pagefs "$end" || die 'it does not catch up'
+    result "$1" "$(calc "($(cpu_us "${pids[@]}") - $before) / $2")"
+
+    pids=("$(head -n1 "$subscriber/postmaster.pid")")
+    before=$(cpu_us "${pids[@]}")
+    sql $((port + 1)) 'ALTER SUBSCRIPTION own ENABLE' && wait_for 600 has_applied own "$end" ||
+        die 'the subscription does not catch up'
+    system=ext4 result "$1" "$(calc "($(cpu_us "${pids[@]}") - $before) / $2")"
+}
+
+each_by_itself() { echo "DO \$\$ BEGIN FOR i IN 1..$1 LOOP $2; COMMIT; END LOOP; END \$\$"; }
+
+case_follow-logical() {
+    local dir=$T/follower source=$T/source subscriber=$T/subscriber agent
+    local bulk=500000 small=100000
+    local table='CREATE TABLE orders (id bigserial PRIMARY KEY, total int, note text, at timestamptz)'
+    local insert='INSERT INTO orders (total, note, at) SELECT i, md5(i::text), now()'
+    pg_init "$source" -N && pg_init "$subscriber" -N &&
+        pg_start "$source" $port wal_level=logical max_slot_wal_keep_size=20GB fsync=off &&
+        pg_start "$subscriber" $((port + 1)) shared_buffers=256MB wal_retrieve_retry_interval=100 ||
+        die 'no servers'
+    query "$table; CREATE PUBLICATION own FOR ALL TABLES"
+    sql $((port + 1)) "$table" && quietly sql $((port + 1)) \
+        "CREATE SUBSCRIPTION own CONNECTION 'host=$PGHOST port=$port' PUBLICATION own" &&
+        quietly pagefs follow --logical --pg-bindir "$PGBIN" --set shared_buffers=256MB \
+            "host=$PGHOST port=$port user=postgres dbname=postgres" "$dir" || die 'no follower'
+    agent=$(jq .pid "$dir.pagefs/follower")
+    adopt "$agent"
+
+    apply_cost follow-logical-bulk $bulk "$insert FROM generate_series(1, $bulk) i"
+    apply_cost follow-logical-small $small "$(each_by_itself $small "$insert")"
+    apply_cost follow-logical-updates $small "UPDATE orders SET total = 0 WHERE id <= $small"
+
+    quietly pagefs unfollow "$dir" && quietly pagefs umount "$dir"
+    pg_stop "$subscriber" immediate && pg_stop "$source" immediate
+    rm -rf "$source" "$subscriber" "$dir.pagefs"
+}

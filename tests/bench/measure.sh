@@ -79,7 +79,7 @@ together=("${postgres_together[@]}" "${workloads_together[@]}" "${cold_together[
 alone+=("${history_alone[@]}" "${remote_alone[@]}" "${pageserver_alone[@]}" mistakes undo)
 together+=("${sustained_together[@]}")
 on_any_system+='sustained-served '
-alone+=("${volumes_alone[@]}" follow follow-copies long-history merge-cores)
+alone+=("${volumes_alone[@]}" follow follow-copies follow-logical long-history merge-cores)
 alone+=(branches-many branches-small aged)
 alone+=(gateway-selects "${databases_alone[@]}" alternating)
 # In one round: they take long, and say quantiles or sizes themselves.

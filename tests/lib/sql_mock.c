@@ -175,6 +175,8 @@ static int run(struct session *s, const char *text)
 
     for (s->n_succeeded = 0; rest && !(err = run_one(s, strsep(&rest, ";")));)
         s->n_succeeded++;
+    if (!err && strstr(text, "from stdin")) /* it has only begun */
+        s->n_succeeded--;
     free(copy);
     sql_mock.n_batches++;
     if (s->n_succeeded > sql_mock.largest_batch)
@@ -244,6 +246,13 @@ WRAP(int, pfs_pg_sql_copy, struct pfs_pg_session *from, struct pfs_pg_session *t
 {
     assert(from != to);
     return run_one(mock_of(to), sql);
+}
+
+WRAP(int, pfs_pg_sql_put_rows, struct pfs_pg_session *s, const void *rows, size_t len_bytes,
+     bool are_last)
+{
+    assert(are_last);
+    return __wrap_pfs_pg_sql_runf(s, "rows %.*s", (int)len_bytes, (const char *)rows);
 }
 
 WRAP(void, pfs_pg_sql_send, struct pfs_pg_session *s, const char *sql)

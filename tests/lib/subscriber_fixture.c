@@ -1,6 +1,7 @@
 #include "tests/lib/subscriber_fixture.h"
 
 #include <assert.h>
+#include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdlib.h>
@@ -11,6 +12,7 @@
 #include "base/json_fields.h"
 #include "pg/cluster/dump_archive.h"
 #include "pg/cluster/owner.h"
+#include "pg/files/markers.h"
 
 #define MARKER "begin; select txid_current(); commit"
 
@@ -27,7 +29,7 @@ static const struct table {
 
 static struct servers {
     char answer[128]; /* to the statement at hand */
-    pfs_lsn stamp, durable;
+    pfs_lsn stamp, durable, written;
     char time[64], last_time[64];
     bool is_stale[sizeof(tables) / sizeof(*tables)];
     unsigned migration;
@@ -38,7 +40,7 @@ static const struct sql_rule rules[] = {
     /* These texts are long, and would also match later rules. */
     {"discard temp", "reset", ""},
     {"create temp table our_objects", NULL, ""},
-    {SQL_VIEW, "look", "100:200:150|4096|definitions|files|triggers|4096|7000000"},
+    {SQL_VIEW, "look", "100:200:150|4096|definitions|files|triggers|4096|7000000|{}"},
     /* The stream. */
     {"START_REPLICATION", "start", ""},
     {"confirm 0/", SQL_AS_IS, ""},
@@ -46,8 +48,10 @@ static const struct sql_rule rules[] = {
     {"origin_progress($1", NULL, servers.answer},
     {"pg_temp.layout(", NULL, servers.answer},
     {"pg_temp.mark_stale(", NULL, servers.answer},
-    {"pg_temp.mark_namesakes(", "namesakes", ""},
+    {"pg_temp.namesakes(", NULL, ""},
     {"execute s", SQL_AS_IS, ""},
+    {"=copy t from stdin", SQL_AS_IS, ""},
+    {"rows 3", SQL_AS_IS, ""},
     {"=rollback", SQL_AS_IS, ""},
     {"=deallocate all", "forget", ""},
     {"table f.secret", NULL, "SECRET"},
@@ -59,11 +63,11 @@ static const struct sql_rule rules[] = {
     {SQL_IS_DUE, NULL, "f|f"},
     {MARKER, "marker", ""},
     {"write pagefs.gaps", "gaps", ""},
-    {"-- Queries for the values", NULL, "READ SEQUENCES"},
+    {SQL_LIST_SEQUENCES, NULL, "READ SEQUENCES"},
     {SQL_SEQUENCES, NULL, "first"},
     {"set_sequences", "sequences", ""},
     /* Comparisons. */
-    {SQL_PLAN, NULL, "t|f|f"},
+    {SQL_PLAN, NULL, "f|f"},
     {"pg_export_snapshot", NULL, "exported"},
     {"select format('-N", NULL, "-Nhidden;-Tsecret"},
     {"=truncate pg_temp.their_objects", "their objects", ""},
@@ -118,6 +122,7 @@ static void start_stream(void)
 static void confirm(pfs_lsn lsn)
 {
     assert(lsn >= fx.confirmed);
+    assert(lsn <= fx.stored);
     for (const struct sql_message *m = fx.slot; is_message(m); m++)
         assert(!is_commit(m) || m->lsn > lsn || m->lsn <= servers.durable);
     fx.confirmed = lsn;
@@ -132,7 +137,7 @@ static void play_source(const char *sql)
     if (sscanf(sql, "confirm 0/%x", &lsn) == 1)
         confirm(lsn);
     if (strstr(sql, SQL_SLOT))
-        sprintf(servers.answer, "%d|t|%u|%s", SOURCE_END, (unsigned)fx.confirmed,
+        sprintf(servers.answer, "%d|t|%u|%s|1", SOURCE_END, (unsigned)fx.confirmed,
                 fx.has_pgoutput ? "t" : "f");
 }
 
@@ -149,8 +154,9 @@ static void commit(void)
 
 static void play_origin(const char *sql)
 {
-    const char *stamp = strstr(sql, "xact_setup(");
-    unsigned lsn;
+    const char *stamp = strstr(sql, "xact_setup("), *witness = strstr(sql, "'/");
+    const bool commits = strcmp(sql, "commit") == 0 || strcmp(sql, "commit and chain") == 0;
+    unsigned lsn, before;
 
     if (strstr(sql, "origin_session_setup") || strstr(sql, "origin_session_reset")) {
         assert(fx.is_stamped == (strstr(sql, "_reset") != NULL));
@@ -158,9 +164,13 @@ static void play_origin(const char *sql)
     }
     if (stamp && sscanf(stamp, "xact_setup('0/%x', '%63[^']", &lsn, servers.time) == 2)
         servers.stamp = lsn;
-    if (strcmp(sql, "commit") == 0 || strstr(sql, MARKER))
+    if (witness && sscanf(witness, "'/%x','0/%x','%63[^']", &before, &lsn, servers.time) == 3) {
+        assert(before == fx.origin);
+        servers.stamp = lsn;
+    }
+    if (commits || strstr(sql, MARKER))
         commit();
-    if (strcmp(sql, "commit") == 0)
+    if (commits)
         sql_mock_note("commit %x", (unsigned)fx.origin);
     if (sscanf(sql, "select pg_replication_origin_advance($1, $2) [f,0/%x", &lsn) == 1) {
         fx.origin = lsn;
@@ -217,8 +227,29 @@ static void play(const char *sql)
 WRAP(int, pfs_pg_replace_as_owner, const struct pfs_pg_cluster *c, const char *name,
      const char *text)
 {
+    unsigned lsn;
+
     assert(c && text);
+    if (strcmp(name, PFS_PG_POSITION_FILE) == 0 && sscanf(text, "%*u %x", &lsn) == 1)
+        servers.written = lsn;
     return sql_mock_act("write %s", name);
+}
+
+WRAP(int, pfs_sync_file, const char *dir, const char *name)
+{
+    assert(dir);
+    if (sql_mock_act("sync %s", name)) {
+        errno = EIO;
+        return -1;
+    }
+    fx.stored = servers.written;
+    return 0;
+}
+
+WRAP(int, pfs_pg_read_as_owner, const char *dir, const char *name, FILE **out)
+{
+    assert(dir && name && out);
+    return PFS_ENOENT;
 }
 
 WRAP(int, pfs_pg_append_as_owner, const struct pfs_pg_cluster *c, const char *name,
@@ -296,7 +327,7 @@ int subscriber_begin(const struct sql_message *slot, size_t fails_at)
     int err = subscriber_teardown(NULL);
 
     assert(!err);
-    fx = (struct subscriber_fixture){.scope = {&cluster, "source", "f", "", "", tick, &fx},
+    fx = (struct subscriber_fixture){.scope = {&cluster, "source", "f", "", "", tick, &fx, false},
                                      .slot = slot,
                                      .confirmed = 0x100,
                                      .origin = 0x100};
@@ -318,13 +349,49 @@ static void shorten(char *trace, const char *part, const char *word)
     }
 }
 
+/* Leave only the tables' names in their quotes. */
+static struct pfs_path name_skipped(const char *messages)
+{
+    struct pfs_path out = {"skipped "};
+
+    for (const char *at = messages; (at = strstr(at, " 6 public.")); at++) {
+        const char *name = at + strlen(" 6 public.");
+
+        out =
+            pfs_path("%s'%.*s", out.s, (int)strcspn(name, ",") + (strchr(name, ',') != NULL), name);
+    }
+    return out;
+}
+
+/* Stamps are left out, since the commits show them. */
+static struct pfs_path name_statements(const char *trace)
+{
+    struct pfs_path out = {""};
+
+    for (const char *item = trace; *item; item += strspn(item, ", ")) {
+        const int len =
+            (int)(strstr(item, ", ") ? (size_t)(strstr(item, ", ") - item) : strlen(item));
+        struct pfs_path shown = pfs_path("%.*s", len, item);
+        char value[128];
+
+        if (sscanf(item, "execute s%*u('%63[0-9]'", value) == 1)
+            shown = pfs_path("row %s", value);
+        else if (sscanf(item, "execute s%*u(array[%127[^]]", value) == 1)
+            shown = name_skipped(value);
+        else if (strncmp(item, "execute s", strlen("execute s")) == 0)
+            shown.s[0] = '\0';
+        out = pfs_path("%s%s%s", out.s, *out.s && *shown.s ? ", " : "", shown.s);
+        item += len;
+    }
+    return out;
+}
+
 struct pfs_path subscriber_trace(void)
 {
-    struct pfs_path trace = sql_mock_trace();
+    struct pfs_path trace = name_statements(sql_mock_trace().s);
 
     shorten(trace.s, "marker, gaps, marker", "publish");
     shorten(trace.s, "call pg_temp.", "");
-    shorten(trace.s, "execute ", "");
     shorten(trace.s, "confirm 0/", "confirm ");
     return trace;
 }
@@ -339,9 +406,7 @@ void subscriber_begin_round(const struct sql_message *slot)
 
 int subscriber_apply(enum pfs_apply_mode mode)
 {
-    const int err = pfs_change_stream_locate(fx.s);
-
-    return err ? err : pfs_subscriber_apply(fx.s, mode, SOURCE_END);
+    return pfs_subscriber_apply(fx.s, mode, SOURCE_END);
 }
 
 void subscriber_expect_all(const struct apply_case *cases, size_t n)

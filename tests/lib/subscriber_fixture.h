@@ -1,6 +1,7 @@
 /* A subscriber between two mock servers (sql_mock.h). The source has a slot with a test's
  * messages, and the follower a replication origin and some tables. Whatever a test does, the
- * fixture checks that each commit is stamped, and is durable before its position is confirmed. */
+ * fixture checks that each commit is stamped, and is durable and stored before its position is
+ * confirmed. */
 #ifndef PFS_TESTS_LIB_SUBSCRIBER_FIXTURE_H
 #define PFS_TESTS_LIB_SUBSCRIBER_FIXTURE_H
 
@@ -28,11 +29,14 @@
 /* Parts of statements, for sql_mock_answer(). */
 #define SQL_VIEW      "with temp_schemas"                    /* enum pfs_view_field */
 #define SQL_POLL      "snapshot(), pg_current_wal_flush_lsn" /* its first two */
-#define SQL_SLOT      "left join pg_replication_slots"       /* WAL|usable|confirmed|pgoutput */
-#define SQL_IS_DUE    "select state->>'phase' = 'lost'"      /* lost|a comparison is due */
-#define SQL_PLAN      "nullif($2, ''), state"                /* objects|replays|a new copy */
-#define SQL_TO_COPY   "order by 3, retry_at"                 /* OID|name|was tried */
+#define SQL_SLOT      "left join pg_replication_slots"  /* WAL|usable|confirmed|pgoutput|timeline */
+#define SQL_IS_DUE    "select state->>'phase' = 'lost'" /* lost|a comparison is due */
+#define SQL_PLAN      "nullif($1, ''), state"           /* replays|a new copy */
+#define SQL_HAS_COPY  "where retry_at <= now() limit 1" /* a row if a copy is due */
+#define SQL_TO_COPY   "order by 3, retry_at"            /* OID|name|was tried */
 #define SQL_SEQUENCES "; READ SEQUENCES"
+
+#define SQL_LIST_SEQUENCES "set local pagefs.skips_locked" /* query|a locked one */
 
 extern struct subscriber_fixture {
     struct pfs_subscriber *s;
@@ -41,6 +45,7 @@ extern struct subscriber_fixture {
 
     const struct sql_message *slot;
     pfs_lsn confirmed, origin; /* both are 0x100 at first */
+    pfs_lsn stored;            /* in pagefs.position */
     bool has_pgoutput;
     unsigned n_migrations; /* that many calls of converge() will change the schema */
     unsigned dump_ms;      /* that pg_dump takes */
@@ -58,7 +63,8 @@ int subscriber_begin(const struct sql_message *slot, size_t fails_at) PFS_MUST_U
 /* For cmocka. Fails if a session is left open. */
 int subscriber_teardown(void **state);
 
-/* Take the trace. "publish" stands for writing pagefs.gaps between two markers. */
+/* Take the trace. "publish" stands for writing pagefs.gaps between two markers, and "row 1" for the
+ * statement that applies a row with that value. */
 struct pfs_path subscriber_trace(void);
 
 /* Begin, with a view of the source; and apply the stream up to the source's end. */

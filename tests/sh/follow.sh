@@ -147,6 +147,11 @@ has_turned() { test "$(jq ".turn_ns > $1" "$m.pagefs/follower")" = true; }
 # use NAME: turn to another follower.
 use() { m=$T/$1 PAGEFS_VOLUME=$T/$1; }
 has_no_gaps() { ! grep -s '^[^o]' "$m/data/pagefs.gaps"; }
+# move_slots [NAME]: to the end of the WAL, as an administrator who needs the disk would.
+move_slots() {
+    quietly sql "$port" "select pg_replication_slot_advance(slot_name, pg_current_wal_lsn())
+        from pg_replication_slots where slot_name ~ '${1-}'"
+}
 # What following has created on the source.
 traces() {
     sql "$port" "select slot_name from pg_replication_slots union all

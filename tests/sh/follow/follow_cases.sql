@@ -10,17 +10,21 @@ set pagefs.excluded_extensions = '';
 set pagefs.unfollowed = '[]';
 \i ledger.sql
 \i schema_compare.sql
+\i table_choice.sql
 \i schema_window.sql
 \i schema_converge.sql
 \i table_merge.sql
 \set scope `cat scope.sql`
 \set shapes `cat shapes.sql`
 \set fingerprint `cat fingerprint.sql`
+\set versions `cat table_versions.sql`
 \set triggers `cat ddl_trigger.sql`
 create temp view shapes as :scope :shapes;
-create function pg_temp.fingerprint(text, out snapshot txid_snapshot, out flushed numeric,
-                                    out definitions numeric, out files numeric, out triggers text,
-                                    out inserted numeric, out time_us int8)
+create temp view versions as :scope :versions;
+create function pg_temp.fingerprint(text, text default '', out snapshot txid_snapshot,
+                                    out flushed numeric, out definitions numeric, out files numeric,
+                                    out triggers text, out inserted numeric, out time_us int8,
+                                    out file_list jsonb)
 language sql as :'fingerprint';
 
 create temp table results (place serial, name text, got text, wanted text);
@@ -78,6 +82,122 @@ begin
         from pg_temp.fingerprint('f');
     end loop;
 end $$;
+
+call pg_temp.begin_anew();
+select pg_temp.expect('the files are listed only if they have changed', later.file_list, 'null'),
+       pg_temp.expect('... and the same ones are no gap', pg_temp.note_files(first.file_list),
+                      'false')
+from pg_temp.fingerprint('f') first, pg_temp.fingerprint('f', first.files::text) later;
+truncate public.t;
+select pg_temp.expect('... but a new one is', pg_temp.note_files(file_list), 'true')
+from pg_temp.fingerprint('f');
+select pg_temp.expect('... until it is copied', entry#>>'{shape, file}',
+                      pg_relation_filenode(rel)::text) from pg_temp.to_copy;
+
+-- --- which tables a comparison reads ---
+
+create procedure pg_temp.read_versions() language sql as $$
+    truncate pg_temp.our_versions, pg_temp.their_versions, pg_temp.their_tables, pg_temp.left_out,
+        pg_temp.changed_schemas;
+    insert into pg_temp.our_versions table pg_temp.versions;
+    insert into pg_temp.their_versions table pg_temp.versions;
+    insert into pg_temp.their_tables table pg_temp.shapes;
+$$;
+create function pg_temp.chosen(contended jsonb default '{}') returns text language plpgsql as $$
+begin
+    call pg_temp.read_versions();
+    call pg_temp.choose_tables(contended, 3, txid_current_snapshot());
+    return (select coalesce(string_agg(substr(name, 8), ' ' order by name), 'none')
+            from pg_temp.their_tables where name not in (select name from pg_temp.left_out));
+end $$;
+
+create table public.u (id int references public.t) partition by list (id);
+create table public.u1 partition of public.u default;
+do $$
+declare
+    c record;
+begin
+    for c in select * from (values
+        ('truncate public.t, public.u', 'none'),
+        ('create function public.g() returns int return 1', 'none'),
+        ('alter table public.t alter n set default public.g()', 't'),
+        ('alter function public.g rename to h', 't'),
+        ('create index i on public.t (n)', 't'),
+        ('alter index public.i set (fillfactor = 50)', 't'),
+        ('comment on index public.i is ''c''', 't'),
+        ('alter table public.t alter id add generated always as identity', 't'),
+        ('alter table public.t alter id set increment 2', 't'),
+        ('create trigger g after insert on public.t execute function public.f()', 't'),
+        ('alter table public.t disable trigger g', 't'),
+        ('create statistics public.st on id, n from public.t', 't'),
+        ('create role guest; create policy p on public.t to guest using (true)', 't'),
+        ('alter role guest rename to visitor', 't'),
+        ('grant select (n) on public.t to reader', 't'),
+        ('alter table public.u1 add check (id > 0)', 'u1'),
+        ('alter table public.u owner to reader', 'u u1'),
+        ('alter table public.t rename id to number', 't u u1')) cases (ddl, wanted)
+    loop
+        call pg_temp.read_versions();
+        call pg_temp.note_compared();
+        commit;
+        execute c.ddl;
+        commit;
+        perform pg_temp.expect('compared after: ' || c.ddl, pg_temp.chosen(), c.wanted);
+    end loop;
+end $$;
+select pg_temp.expect('a contended table is left out, with its parent',
+                      pg_temp.chosen(jsonb_build_object('public.u1'::regclass::oid, 3)), 't');
+select pg_temp.expect('... and they are named', string_agg(name, ' ' order by name),
+                      'public.u public.u1') from pg_temp.uncompared;
+call pg_temp.read_versions();
+insert into pg_temp.their_objects (kind, name, creation) values ('INDEX', 'j', 'on public.t (v)');
+select pg_temp.mark_stale(oid, 'why') from pg_temp.their_tables;
+select pg_temp.note(oid, jsonb_build_object('shape', shape)) from pg_temp.their_tables;
+call pg_temp.note_compared();
+select pg_temp.expect('only a table that a difference names holds it up', string_agg(name, ' '),
+                      'public.t') from pg_temp.followed where entry ? 'holds_up';
+truncate pg_temp.their_objects;
+select pg_temp.expect('a table that differs is compared again', pg_temp.chosen(), 't');
+drop table public.t cascade;
+truncate pg_temp.our_versions;
+insert into pg_temp.our_versions table pg_temp.versions;
+select pg_temp.expect('... and so is one that CASCADE has affected', count(*), '2')
+from pg_temp.uncompared;
+drop function public.h;
+
+-- --- schemas that have exchanged their names ---
+
+create schema a create table x (id int);
+create schema b create table x (id int);
+create schema c create table x (id int);
+do $$
+declare
+    c record;
+begin
+    for c in select * from (values
+        ('select', 'a', 'none'),
+        ('grant usage on schema a to reader', 'a', 'none'),
+        ('alter schema a rename to z; alter schema z rename to a', 'z', 'a.x'),
+        ('alter schema a rename to z; alter schema z rename to a', 'excluded', 'a.x'),
+        ('alter schema a rename to z; alter schema z rename to a', 'c', 'none'),
+        ('alter schema a rename to z; alter schema b rename to a; alter schema a rename to b; '
+         'alter schema z rename to a', 'a', 'a.x b.x')) cases (ddl, written, wanted)
+    loop
+        call pg_temp.begin_anew();
+        commit;
+        perform pg_temp.note(pg_temp.page('state'),
+                             jsonb_build_object('snapshot', txid_current_snapshot()));
+        commit;
+        execute c.ddl;
+        commit;
+        perform pg_temp.chosen();
+        perform pg_temp.expect(format('a change of %s.x after: %s', c.written, c.ddl),
+                               coalesce(string_agg(rel::regclass::text, ' ' order by rel), 'none'),
+                               c.wanted)
+        from pg_temp.namesakes(c.written, 'x') rel;
+    end loop;
+end $$;
+drop schema a, b, c cascade;
 
 -- --- what a window makes of a migration ---
 
@@ -219,6 +339,19 @@ alter table public.t replica identity using index t_n_key;
 select pg_temp.expect('... or the replica identity', pg_temp.key(), 'n');
 alter table public.t drop n, drop constraint t_pkey, add primary key (id) deferrable;
 select pg_temp.expect('... but no deferrable key', pg_temp.key(), 'null');
+alter table public.t drop constraint t_pkey;
+create unique index partial on public.t (id) where id > 0;
+create unique index nullable on public.t (v);
+call pg_temp.read_versions();
+call pg_temp.take_stock_anew();
+select pg_temp.expect('without one, by a unique index on all rows', pg_temp.key(), 'v');
+create unique index whole on public.t (id);
+call pg_temp.read_versions();
+call pg_temp.take_stock_anew();
+select pg_temp.expect('... preferably one without NULLs', pg_temp.key(), 'id');
+call pg_temp.migrate_source('drop index public.whole');
+call pg_temp.choose_tables('{}', 3, txid_current_snapshot());
+select pg_temp.expect('... but only while the source has it', pg_temp.key(), 'null');
 
 call pg_temp.begin_anew();
 begin;
@@ -234,6 +367,32 @@ call pg_temp.forget_source();
 select pg_temp.expect('a new slot makes all stale', concat(treatment, snapshot, ' ',
                       left((table pg_temp.gaps), 1)), 'skip *')
 from pg_temp.layout('public', 't', 0) limit 1;
+
+-- --- the last commit ---
+
+call pg_temp.settle_origin('o');
+do $$
+declare
+    c record;
+begin
+    for c in select * from (values
+        ('1/FFFFFFF0', '2/10', true), ('1/FFFFFFF0', '2/10', false), ('0/10', '0/20', false))
+        cases (before, stamped, commits)
+    loop
+        -- Since Postgres 16, a transaction's stamp does this whether it commits or not.
+        perform pg_replication_origin_advance('o', c.stamped::pg_lsn),
+                pg_replication_origin_advance('o_witness', (
+                    to_hex(txid_current()) || substring(c.before, '/.*'))::pg_lsn);
+        if c.commits then commit; else rollback; end if;
+        call pg_temp.settle_origin('o');
+        perform pg_temp.expect('the origin after ' || c, pg_replication_origin_progress('o', false),
+                               case when c.commits then c.stamped else c.before end);
+        commit;
+    end loop;
+end $$;
+select pg_replication_origin_advance('o', '5/0');
+call pg_temp.settle_origin('o');
+select pg_temp.expect('... is taken back once', pg_replication_origin_progress('o', false), '5/0');
 
 -- --- sequences ---
 
@@ -271,6 +430,21 @@ select pg_temp.expect('a copy keeps as many equal rows', array_agg(v order by v)
        pg_temp.expect('... and rewrites none', count(*) filter (where ctid <= '(0,6)'), '4')
 from public.u;
 commit;
+
+-- Rows that the source has, although they fail its checks.
+create domain public.small as int;
+create table public.w (n int check (n > 0), d public.small);
+alter domain public.small add check (value < 10) not valid;
+begin;
+select pg_temp.suspend_rules('public.w') as resuming \gset
+insert into public.w values (0, 10);
+:resuming
+commit;
+select pg_temp.expect('a copy keeps the checks that its rows fail',
+                      (count(*), bool_or(convalidated), max(relchecks)), '(2,t,1)')
+from pg_constraint left join pg_class c on c.oid = conrelid
+where conrelid = 'public.w'::regclass or contypid = 'public.small'::regtype;
+drop table public.w;
 
 -- Another session changes the table after this one's snapshot.
 create function pg_temp.holds(query text) returns bool language plpgsql as $$

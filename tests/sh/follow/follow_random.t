@@ -1,8 +1,10 @@
 #!/bin/bash
 # tier: integration
 # Each kind of follower beside one production, under Django's migrations and random DDL, writes,
-# kills, reboots and a failover. A server that nobody follows gets the same statements, and must
-# answer alike. A follower that claims to be complete must have production's pg_dump.
+# a job that truncates, kills, reboots, a slot that is moved, and a failover. A server that nobody
+# follows gets the same statements, and must answer alike. A follower that claims to be complete must
+# have production's pg_dump. Each step ends with a mistake on production, which is taken back whole
+# or not at all.
 # SEED=n repeats the choices; STEPS=n makes more.
 . "$(dirname "$0")/../lib.sh"
 . "$(dirname "$0")/../follow.sh"
@@ -16,7 +18,13 @@ second=$(free_port) twin=$(free_port)
 cp -a "$T/plain/base" "$T/plain/twin" && pg_start "$T/plain/twin" "$twin" archive_mode=off
 for server in "$port" "$twin"; do
     sql "$server" "grant create on schema public to app;
-        create role admin login superuser password '$secret'"
+        create role admin login superuser password '$secret'; set role app;
+        create table post (id int primary key, score int, seen int check (seen <= score + 1e6));
+        create table post_tags (post int not null references post on delete cascade,
+                                tag int not null, weight int, unique (post, tag));
+        insert into post select i, i, 0 from generate_series(1, 1000) i;
+        insert into post_tags select id, id % 3, 1 from post where id % 2 = 0;
+        create table staging (id serial)"
 done
 cat >"$T/settings.py" <<END
 INSTALLED_APPS = ['django.contrib.' + app for app in
@@ -73,6 +81,18 @@ work() {
 
 reboot() { kill_agent && kill_mount && work && quietly follow; }
 crash_source() { kill_source && pg_start "$prod" "$port"; }
+truncating_job() {
+    local job
+    echo 'truncate staging restart identity' >"$T/job"
+    spawn "$PGBIN/pgbench" -n -p "$port" -U app -R 50 -T 600 -f "$T/job" postgres
+    job=$!
+    work && catches_up
+    end_process TERM "$job"
+}
+move_slot() {
+    use logical && quietly pagefs follow --pause "$m" && work &&
+        wait_for 60 move_slots "$(jq -r .name "$m.follow/settings")" && quietly follow
+}
 # The logical followers lose their slots.
 fail_over() {
     as_postgres "$PGBIN/pg_basebackup" -p "$port" -D "$T/plain/second" -c fast -NR &&
@@ -87,10 +107,37 @@ is_current() {
 }
 catches_up() { wait_for 300 is_current; }
 
+posts() { sql "$1" 'table post order by id; table post_tags order by 1, 2' | md5sum; }
+# The twin gets the later work, and the mistake only if production keeps it.
+undo_like_twin() {
+    local n=$((($1 * 2 + RANDOM % 2) % 500)) since xid
+    local mistakes=("update post set score = -1 where id % 500 = $n"
+        "update post set score = 0 where id % 500 = $n;
+         update post_tags set weight = 0 where post % 10 = $((n % 5 * 2))"
+        "delete from post where id % 500 = $((n | 1))"
+        "delete from post where id % 500 = $((n & ~1))")
+    local mistake=${mistakes[$1 % 4]}
+    local later="update post set seen = seen + 1 where id % 500 / 2 <> $((n / 2))"
+    use "${kinds[RANDOM % 2]}"
+    since=$(now) && as_app "$mistake" && catches_up || return
+    xid=$(pagefs pg log -H --since "$since" | cut -f2)
+    as_app "$later" && sql "$twin" "$later"
+    run pagefs pg undo "$xid" --apply --on "postgresql://admin:$secret@127.0.0.1:$port/postgres"
+    if test "$code" != 0; then
+        # Only a cascade to the table without a key may be refused.
+        [[ $mistake == "${mistakes[3]}" && $err == *'lacks its changes in public.post_tags'* ]] ||
+            { echo "$mistake: $err" && return 1; }
+        sql "$twin" "$mistake"
+    fi
+    test "$(posts "$port")" = "$(posts "$twin")"
+}
+
 faults=(reboot reboot kill_server kill_mount crash_source)
 targets=('auth 0001' '' 'auth 0004' '' 'contenttypes 0001' '' 'sites zero' '')
 for ((step = 1; step <= steps; step++)); do
     fault=${faults[RANDOM % ${#faults[@]}]}
+    ((step != 1)) || fault=move_slot
+    ((step != 2)) || fault=truncating_job
     ((step != steps / 2 + 1)) || fault=fail_over
     use "${kinds[RANDOM % 4]}"
     # shellcheck disable=SC2086 # an application and its migration, or all
@@ -100,6 +147,7 @@ for ((step = 1; step <= steps; step++)); do
         use "$kind"
         ok "... and after $fault, the $kind follower equals it" equals_source || bail "SEED=$seed"
     done
+    ok '... and a mistake is taken back whole, or refused' undo_like_twin $((seed + step))
 done
 for kind in "${kinds[@]}"; do
     use "$kind" && quietly pagefs unfollow "$m" && quietly pagefs umount "$m"

@@ -47,7 +47,7 @@ static void test_subscriber_rounds__an_idle_source_is_left_alone(void **state)
 {
     (void)state;
     begin(one_commit);
-    expect_round("look, publish, sequences, marker, start, s1('1'), commit 110, confirm 1000");
+    expect_round("look, publish, sequences, marker, start, row 1, commit 110, confirm 1000");
     assert_int_equal(position, SOURCE_END);
     assert_string_equal(fx.times.s, JUST_THEN " 110");
     /* Sequences that have moved are set once more, since they may have to go back. */
@@ -55,7 +55,7 @@ static void test_subscriber_rounds__an_idle_source_is_left_alone(void **state)
     assert_int_equal(sql_mock_count("set_sequences($1, $2) [first,first]"), 1);
     expect_round("");
     assert_int_equal(position, SOURCE_END);
-    assert_int_equal(sql_mock_count(SQL_SLOT), 2);
+    assert_int_equal(sql_mock_count(SQL_SLOT), 3);
 
     sql_mock.now_ms += 60000;
     expect_round("confirm 1000");
@@ -68,7 +68,7 @@ static void test_subscriber_rounds__an_idle_source_is_left_alone(void **state)
     sql_mock_answer(SQL_SEQUENCES, "second");
     expect_round("look, sequences, marker");
     assert_int_equal(sql_mock_count("set_sequences($1, $2) [second,first]"), 1);
-    assert_int_equal(sql_mock_count("-- Queries for the values"), 1);
+    assert_int_equal(sql_mock_count(SQL_LIST_SEQUENCES), 1);
 }
 
 static void test_subscriber_rounds__a_busy_source_gets_a_rest(void **state)
@@ -100,7 +100,7 @@ static void test_subscriber_rounds__a_passing_gap_ends_with_its_round(void **sta
     (void)state;
     begin(slot);
     expect_round("look, publish, sequences, marker, start, gap unknown (it isn't copied yet), "
-                 "commit 110, confirm 1000, publish");
+                 "skipped 'unknown', commit 110, confirm 1000, publish");
     expect_round("sequences, marker");
 }
 
@@ -122,8 +122,67 @@ static void test_subscriber_rounds__one_that_fails_begins_anew(void **state)
         assert_int_equal(advance(), cases[i].result);
         assert_int_equal(position, 0);
         subscriber_trace();
-        expect_round("look, publish, sequences, marker, start");
+        expect_round("look, publish, sequences, marker");
     }
+}
+
+static void test_subscriber_rounds__a_locked_sequence_is_a_gap(void **state)
+{
+#define LOCKED "gap s (the sequence is locked on the source)"
+    (void)state;
+    begin(one_commit);
+    sql_mock_answer_once(SQL_SEQUENCES, "!55P03");
+    sql_mock_answer_once("skips_locked = '1'", "|s;READ SEQUENCES|");
+    assert_int_equal(advance(), PFS_EAGAIN);
+    subscriber_trace();
+    expect_round("look, publish, " LOCKED ", sequences, marker, start, row 1, commit 110, "
+                 "confirm 1000, marker, gaps, " LOCKED ", marker");
+    expect_round("sequences, marker, publish");
+    expect_round("sequences, marker");
+    assert_int_equal(sql_mock_count(SQL_LIST_SEQUENCES), 3);
+}
+
+static void test_subscriber_rounds__a_new_file_is_a_gap_from_the_next_commit_on(void **state)
+{
+    (void)state;
+    begin(one_commit);
+    sql_mock_answer("pg_temp.note_files($1)", "t");
+    expect_round(
+        "look, publish, sequences, marker, start, confirm 100, publish, row 1, commit 110, "
+        "confirm 1000");
+    assert_string_equal(fx.times.s, JUST_THEN " 110");
+    expect_round("sequences, marker");
+    assert_int_equal(sql_mock_count("pg_temp.note_files($1)"), 1);
+}
+
+static void test_subscriber_rounds__a_stale_table_needs_no_comparison(void **state)
+{
+    static const struct sql_message slow[] = {QUIET(501),  BEGIN(101), INSERT(t, 1),
+                                              COMMIT(110), END,        {0}};
+
+    (void)state;
+    for (int gives_way = 0; gives_way <= 1; gives_way++) {
+        begin(slow);
+        sql_mock_answer(SQL_HAS_COPY, "one");
+        sql_mock_answer(SQL_TO_COPY, "2|u|f");
+        if (gives_way) {
+            sql_mock_answer("=READ", "!");
+            sql_mock_answer("=rollback", "!");
+        }
+        expect_round(pfs_path("guard, look, publish, sequences, marker, start, row 1, commit 110, "
+                              "confirm 1000, marker, %s, publish",
+                              gives_way ? "postpone, rollback" : "copied")
+                         .s);
+        assert_int_equal(position, SOURCE_END);
+        assert_int_equal(json_object_size(fx.s->layouts), 0);
+    }
+    /* Copies rest for three seconds. */
+    sql_mock.now_ms += 2999;
+    assert_int_equal(advance(), 0);
+    assert_int_equal(sql_mock_count(SQL_HAS_COPY), 1);
+    sql_mock.now_ms++;
+    assert_int_equal(advance(), 0);
+    assert_int_equal(sql_mock_count(SQL_HAS_COPY), 2);
 }
 
 static bool is_cut(struct pfs_pg_session *s)
@@ -133,26 +192,32 @@ static bool is_cut(struct pfs_pg_session *s)
 
 static void test_subscriber_rounds__the_stream_never_holds_up_the_source(void **state)
 {
+    enum reason { SHUTS_DOWN, HAS_ENDED, IS_NOT_READ };
+
     (void)state;
-    for (int shuts_down = 0; shuts_down <= 1; shuts_down++) {
+    for (enum reason why = SHUTS_DOWN; why <= IS_NOT_READ; why++) {
         begin(one_commit);
         sql_mock_tick(fx.s->local.sql);
         assert_int_equal(advance(), 0);
         subscriber_trace();
-        sql_mock.now_ms += 1000;
+        sql_mock.now_ms += 300000;
         sql_mock_tick(fx.s->local.sql);
         assert_string_equal(subscriber_trace().s, "confirm 1000");
         assert_false(is_cut(fx.s->stream.sql));
         assert_int_equal(fx.n_ticks, 2);
 
-        sql_mock.now_ms += 1000;
-        if (shuts_down)
+        sql_mock.now_ms += why == IS_NOT_READ;
+        if (why == SHUTS_DOWN)
             shutdown(sql_mock_peer(fx.source), SHUT_RDWR);
-        else
-            sql_mock_answer("confirm", "!");
+        if (why == HAS_ENDED) {
+            fx.s->stream.sent = 0;
+            sql_mock_answer_once("confirm", "!");
+        }
         fx.scope.tick = NULL;
         sql_mock_tick(fx.s->local.sql);
         assert_true(is_cut(fx.s->stream.sql));
+        assert_int_equal(advance(), 0);
+        assert_int_equal(sql_mock_count("START_REPLICATION"), 2);
     }
 }
 
@@ -161,7 +226,7 @@ static void test_subscriber_rounds__the_stream_never_holds_up_the_source(void **
 #define READS   "reset, guard, look, their objects, sequences, "
 #define PEEKS   "start, confirm 100, "
 #define OPENS   "our objects, compare, publish, open, publish, "
-#define APPLIES "start, forget, s1('1'), commit 110, commit 120, confirm 1000, marker, "
+#define APPLIES "forget, row 1, commit 110, commit 120, confirm 1000, marker, "
 #define CLOSES                                                                                     \
     "converge(1, '1'), compare, publish, converge(6, '1'), sequences, compare, close, publish, "   \
     "reset"
@@ -171,20 +236,15 @@ static void test_subscriber_rounds__a_new_schema_is_reached_through_a_window(voi
     static const struct {
         const char *plan, *trace, *times;
     } cases[] = {
-        {"t|f|f", "look, " READS PEEKS OPENS APPLIES "names, " CLOSES, " 110 120"},
+        {"f|f", "look, " READS PEEKS OPENS APPLIES "names, " CLOSES, " 110 120"},
         /* With the event trigger, the window is empty. */
-        {"t|t|f",
-         "look, " READS PEEKS "marker, start, forget, s1('1'), commit 110, DDL, own role, forget, "
-         "sequences, commit 120, confirm 1000, " OPENS "start, forget, marker, names, " CLOSES,
+        {"t|f",
+         "look, " READS PEEKS "marker, forget, row 1, commit 110, DDL, own role, forget, "
+         "sequences, commit 120, confirm 1000, " OPENS "forget, marker, names, " CLOSES,
          " 110 120"},
         /* A new copy is exact from the view's time on, and its DDL isn't the source's. */
-        {"t|f|t", "look, " READS PEEKS OPENS APPLIES "names, unstamped, " CLOSES,
+        {"f|t", "look, " READS PEEKS OPENS APPLIES "names, unstamped, " CLOSES,
          " 110 120" VIEW_TIME},
-        /* Only a table has to be copied. */
-        {"f|t|f",
-         "look, reset, guard, look, sequences, " PEEKS "publish, open, publish, " APPLIES
-         "names, publish, sequences, close, publish, reset",
-         " 110 120"},
     };
 
     (void)state;
@@ -195,29 +255,51 @@ static void test_subscriber_rounds__a_new_schema_is_reached_through_a_window(voi
         expect_round(cases[i].trace);
         assert_int_equal(position, SOURCE_END);
         assert_string_equal(fx.times.s, cases[i].times);
-        assert_int_equal(sql_mock_count("[definitions,files,triggers,100:200:150,4096]"), 1);
+        assert_int_equal(sql_mock_count("[definitions,triggers,100:200:150,4096]"), 1);
         assert_int_equal(sql_mock_count("\"in_window\": true"), 1);
     }
-    /* Copies rest for three seconds. */
-    sql_mock_answer(SQL_IS_DUE, "f|f");
-    sql_mock.now_ms += 2999;
-    assert_int_equal(advance(), 0);
-    assert_int_equal(sql_mock_count("[definitions,files,f]"), 1);
-    sql_mock.now_ms++;
-    assert_int_equal(advance(), 0);
-    assert_int_equal(sql_mock_count("[definitions,files,f]"), 1);
 }
 
 static void test_subscriber_rounds__ddl_in_the_stream_forces_a_comparison(void **state)
 {
     (void)state;
     begin(migration);
-    sql_mock_answer(SQL_PLAN, "f|f|f");
     expect_round(
-        "look, publish, sequences, marker, start, s1('1'), commit 110, rollback, forget, " READS
-            PEEKS OPENS "start, forget, commit 120, confirm 1000, marker, names, " CLOSES);
-    assert_int_equal(pfs_subscriber_sync(fx.s), 0);
-    assert_int_equal(sql_mock_count("=truncate pg_temp.their_objects"), 1);
+        "look, publish, sequences, marker, start, row 1, commit 110, rollback, forget, " READS
+        "confirm 100, " OPENS "forget, commit 120, confirm 1000, marker, names, " CLOSES);
+}
+
+static void test_subscriber_rounds__a_contended_table_is_left_out(void **state)
+{
+    (void)state;
+    begin(one_commit);
+    sql_mock_answer(SQL_IS_DUE, "f|t");
+    sql_mock_answer("show pagefs.wanted", " 7 ");
+    sql_mock.is_idle = true; /* the guard */
+    fx.dump_fails = true;
+    for (int i = 0; i < 4; i++) {
+        sql_mock_answer_once("=rollback", "!");
+        assert_int_equal(advance(), PFS_EAGAIN);
+    }
+    fx.dump_fails = false;
+    for (int i = 0; i < 3; i++)
+        assert_int_equal(advance(), 0);
+    assert_int_equal(sql_mock_count("choose_tables($1, $2, $3) [{\"7\":3},3,"), 2);
+    assert_int_equal(sql_mock_count("[{\"7\":2},"), 2);
+    assert_int_equal(sql_mock_count("[{},"), 2);
+}
+
+static void test_subscriber_rounds__giving_way_again_and_again_slows_it_down(void **state)
+{
+    (void)state;
+    begin(one_commit);
+    sql_mock_answer(SQL_SEQUENCES, "!55P03");
+    for (int i = 0; i < 6; i++)
+        assert_int_equal(advance(), PFS_EAGAIN);
+    sql_mock.now_ms += 5999;
+    assert_int_equal(advance(), 0);
+    sql_mock.now_ms++;
+    assert_int_equal(advance(), PFS_EAGAIN);
 }
 
 static void test_subscriber_rounds__a_statement_that_fails_goes_into_the_window(void **state)
@@ -225,11 +307,10 @@ static void test_subscriber_rounds__a_statement_that_fails_goes_into_the_window(
     (void)state;
     begin(migration);
     sql_mock_answer(SQL_IS_DUE, "f|t");
-    sql_mock_answer(SQL_PLAN, "t|t|f");
+    sql_mock_answer(SQL_PLAN, "t|f");
     sql_mock_answer("=DDL", "!42601");
-    expect_round("look, " READS PEEKS "marker, start, forget, s1('1'), commit 110, DDL, rollback, "
-                 "forget, start, " OPENS
-                 "start, forget, commit 120, confirm 1000, marker, names, " CLOSES);
+    expect_round("look, " READS PEEKS "marker, forget, row 1, commit 110, DDL, rollback, "
+                 "forget, " OPENS "forget, commit 120, confirm 1000, marker, names, " CLOSES);
 }
 
 static void test_subscriber_rounds__pgoutput_has_neither_ddl_nor_its_time(void **state)
@@ -240,7 +321,7 @@ static void test_subscriber_rounds__pgoutput_has_neither_ddl_nor_its_time(void *
     begin(slot);
     fx.has_pgoutput = true;
     sql_mock_answer(SQL_IS_DUE, "f|t");
-    sql_mock_answer(SQL_PLAN, "t|t|f");
+    sql_mock_answer(SQL_PLAN, "t|f");
     expect_round("look, publication, " READS OPENS
                  "start, forget, confirm 1000, marker, names, " CLOSES);
     assert_string_equal(fx.times.s, JUST_THEN VIEW_TIME);
@@ -291,7 +372,7 @@ static int copy_tables(const char *tables)
     assert_int_equal(pfs_source_reader_open(&fx.scope, NULL, &fx.s->reader), 0);
     assert_int_equal(pfs_subscriber_look(fx.s, fx.source), 0);
     subscriber_trace();
-    const int err = pfs_subscriber_copy_tables(fx.s);
+    const int err = pfs_subscriber_copy_tables(fx.s, false);
 
     pfs_source_reader_close(&fx.s->reader, 0);
     return err;
@@ -300,27 +381,21 @@ static int copy_tables(const char *tables)
 static void test_subscriber_rounds__one_table_does_not_hold_up_the_others(void **state)
 {
     static const struct {
-        const char *match, *answer, *has_unchecked;
-        bool is_filling;
+        const char *match, *answer;
         int result;
         const char *trace, *reason;
     } cases[] = {
-        {"=LOCK", "f", "", true, 0, "postpone, copied", "''"},
-        {"=LOCK", "!42P01", "", true, 0, "postpone, copied", "''"},
-        {"=LOCK", "!42501", "", false, PFS_EIO, "postpone", "''"},
-        {"=WRITE", "!23505", "t", false, 0, "postpone, copied", "'23505'"},
-        {"=WRITE", "!23505", "", true, PFS_EIO, "postpone", "'23505'"},
-        {"=WRITE", "!53100", "", false, PFS_EIO, "postpone", "''"},
-        {"=WRITE", "!23514", "t", true, PFS_EAGAIN, "postpone", "'23514'"},
-        {"=WRITE", "!23514", "f", false, 0, "postpone, copied", "'23514'"},
+        {"=LOCK", "f", 0, "postpone, copied", "''"},
+        {"=LOCK", "!42P01", 0, "postpone, copied", "''"},
+        {"=LOCK", "!42501", PFS_EIO, "postpone", "''"},
+        {"=WRITE", "!23505", 0, "postpone, copied", "'23505'"},
+        {"=WRITE", "!53100", PFS_EIO, "postpone", "''"},
     };
 
     (void)state;
     for (size_t i = 0; i < COUNT(cases); i++) {
         begin(NULL);
-        fx.s->is_filling = cases[i].is_filling;
         sql_mock_answer_once(cases[i].match, cases[i].answer);
-        sql_mock_answer("drop_unchecked", cases[i].has_unchecked);
         assert_int_equal(copy_tables("1|t|f;2|u|f"), cases[i].result);
         assert_string_equal(subscriber_trace().s, cases[i].trace);
         assert_int_equal(sql_mock_count(pfs_path("copy(1, '0 ms', %s)", cases[i].reason).s), 1);
@@ -358,7 +433,7 @@ static void test_subscriber_rounds__a_copy_needs_the_views_snapshot(void **state
     for (int is_new = 0; is_new <= 1; is_new++) {
         begin(backlog);
         sql_mock_answer(SQL_IS_DUE, "f|t");
-        sql_mock_answer(SQL_PLAN, is_new ? "t|f|t" : "t|f|f");
+        sql_mock_answer(SQL_PLAN, is_new ? "f|t" : "f|f");
         assert_int_equal(advance(), is_new ? PFS_EAGAIN : 0);
         assert_int_equal(sql_mock_count(SQL_TO_COPY), 0);
     }
@@ -370,10 +445,10 @@ static void test_subscriber_rounds__filling_goes_on_until_all_is_copied(void **s
     begin(one_commit);
     assert_int_equal(pfs_change_stream_locate(fx.s), 0);
     sql_mock_answer_once(SQL_SEQUENCES, "!55P03");
-    sql_mock_answer_once("=select from pg_temp.to_copy", "one");
+    sql_mock_answer_once("=select from pg_temp.to_copy where is_hopeful", "one");
     assert_int_equal(pfs_subscriber_fill(fx.s), 0);
     assert_int_equal(sql_mock_count(SQL_PLAN), 3);
-    assert_int_equal(sql_mock_count("retry_at <= now() or '1'"), 2);
+    assert_int_equal(sql_mock_count("now() or '1') and (is_hopeful or not '1')"), 2);
 }
 
 int main(void)
@@ -383,9 +458,14 @@ int main(void)
         cmocka_unit_test(test_subscriber_rounds__a_busy_source_gets_a_rest),
         cmocka_unit_test(test_subscriber_rounds__a_passing_gap_ends_with_its_round),
         cmocka_unit_test(test_subscriber_rounds__one_that_fails_begins_anew),
+        cmocka_unit_test(test_subscriber_rounds__a_locked_sequence_is_a_gap),
+        cmocka_unit_test(test_subscriber_rounds__a_new_file_is_a_gap_from_the_next_commit_on),
+        cmocka_unit_test(test_subscriber_rounds__a_stale_table_needs_no_comparison),
+        cmocka_unit_test(test_subscriber_rounds__a_contended_table_is_left_out),
         cmocka_unit_test(test_subscriber_rounds__the_stream_never_holds_up_the_source),
         cmocka_unit_test(test_subscriber_rounds__a_new_schema_is_reached_through_a_window),
         cmocka_unit_test(test_subscriber_rounds__ddl_in_the_stream_forces_a_comparison),
+        cmocka_unit_test(test_subscriber_rounds__giving_way_again_and_again_slows_it_down),
         cmocka_unit_test(test_subscriber_rounds__a_statement_that_fails_goes_into_the_window),
         cmocka_unit_test(test_subscriber_rounds__pgoutput_has_neither_ddl_nor_its_time),
         cmocka_unit_test(test_subscriber_rounds__the_schema_converges_in_few_passes),

@@ -211,10 +211,10 @@ static int live(size_t fails_at)
 
     sql_mock_answer(SQL_OLD_POSITION, "256");
     sql_mock_answer(SQL_OLD_HASH, "hash");
-    sql_mock_answer(SQL_PLAN, "t|t|f");
+    sql_mock_answer(SQL_PLAN, "t|f");
     sql_mock_answer("end_replay($1)", "t|rewritten;u|unlogged");
     sql_mock_answer(SQL_TO_COPY, "1|t|f;2|u|f");
-    sql_mock_answer("-- Queries for the values", "READ SEQUENCES;READ SEQUENCES TOO");
+    sql_mock_answer(SQL_LIST_SEQUENCES, "READ SEQUENCES;READ SEQUENCES TOO");
     sql_mock_answer_once("[f,test_decoding]", "!58P01");
     fx.n_migrations = 1;
     if (!err)
@@ -227,7 +227,7 @@ static int live(size_t fails_at)
         err = pfs_subscriber_advance(fx.s, 0, &position);
     if (!err)
         err = pfs_subscriber_update_publication(fx.s);
-    sql_mock_answer(SQL_PLAN, "f|f|f");
+    sql_mock_answer(SQL_PLAN, "f|f");
     if (!err)
         err = pfs_subscriber_fill(fx.s);
     return err ? err : pfs_subscriber_clean_source(fx.source, "f");

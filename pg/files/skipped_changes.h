@@ -1,0 +1,36 @@
+/* A logical follower skips the changes of a table that it has to copy again, or doesn't follow. It
+ * says so in the transaction's WAL, by a message of pg_logical_emit_message() for each such table:
+ *
+ *     INSERTED UPDATED DELETED IS_TRUNCATED OID LENGTH_OF_SCHEMA SCHEMA.TABLE
+ *
+ * The names have no quotes. The OID is 0 if the follower lacks the table, and the counts are if it
+ * can't know them. Threads: any. */
+#ifndef PFS_PG_FILES_SKIPPED_CHANGES_H
+#define PFS_PG_FILES_SKIPPED_CHANGES_H
+
+#include "pg/files/pg_heap_record.h"
+#include "pg/files/pg_names.h"
+
+#define PFS_PG_SKIPPED_PREFIX "pagefs.skipped"
+
+/* Zeros are an empty one. The caller frees `tables`. */
+struct pfs_pg_skipped {
+    size_t n;
+    struct pfs_pg_skipped_table {
+        struct pfs_pg_relation relation; /* only its OIDs, schema and table */
+        struct pfs_pg_row_counts rows;
+        bool is_truncated;
+    } * tables;
+};
+
+/* Find a table, or add it without changes. NULL: out of memory. */
+struct pfs_pg_skipped_table *pfs_pg_skipped_find(struct pfs_pg_skipped *s, uint32_t oid,
+                                                 const char *schema, const char *table);
+
+/* The content of a table's message. */
+struct pfs_path pfs_pg_skipped_encode(const struct pfs_pg_skipped_table *t);
+/* If a record is such a message, add what it says. Errors: PFS_ENOMEM. */
+int pfs_pg_skipped_decode(const struct pfs_pg_record *record,
+                          struct pfs_pg_skipped *s) PFS_MUST_USE;
+
+#endif

@@ -1,0 +1,87 @@
+#include "pg/logical/slot_position.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/bytes.h"
+#include "base/durable.h"
+#include "pg/cluster/owner.h"
+#include "pg/files/markers.h"
+
+int pfs_slot_position_load(const struct pfs_pg_cluster *c, struct pfs_slot_position *out)
+{
+    FILE *f;
+    const int err = pfs_pg_read_as_owner(c->data, PFS_PG_POSITION_FILE, &f);
+
+    *out = (struct pfs_slot_position){0};
+    if (err)
+        return err == PFS_ENOENT ? 0 : err;
+    if (fscanf(f, "%" SCNu32 " %" SCNx64 " %" SCNx64 " %63[^\n]", &out->timeline, &out->confirmed,
+               &out->commit, out->commit_time) < 3)
+        *out = (struct pfs_slot_position){.confirmed = 1, .commit = PFS_LSN_MAX};
+    fclose(f);
+    return 0;
+}
+
+int pfs_slot_position_store(const struct pfs_pg_cluster *c, const struct pfs_slot_position *p)
+{
+    const struct pfs_path text = pfs_path("%" PRIu32 " %" PRIX64 " %" PRIX64 " %s\n", p->timeline,
+                                          p->confirmed, p->commit, p->commit_time);
+    int err = pfs_pg_replace_as_owner(c, PFS_PG_POSITION_FILE, text.s);
+
+    pfs_pg_owner_begin(c);
+    if (!err && pfs_sync_file(c->data, PFS_PG_POSITION_FILE) != 0)
+        err = pfs_fail_errno(errno, "syncing %s/" PFS_PG_POSITION_FILE, c->data);
+    pfs_pg_owner_end();
+    return err;
+}
+
+int pfs_slot_refuse_rewound(pfs_lsn commit)
+{
+    return pfs_fail(PFS_ECHANGED,
+                    "the source has gone back in time: it no longer has the commit at %s, which "
+                    "the follower has",
+                    pfs_lsn_print(commit).s);
+}
+
+/* A slot may be behind, since the source saves it only now and then. The stream then has to repeat
+ * the follower's last commit (change_stream.c). */
+int pfs_slot_position_check(const struct pfs_slot_position *p, pfs_lsn applied,
+                            const struct pfs_slot_facts *slot)
+{
+    const pfs_lsn accounted = pfs_max64(p->confirmed, applied);
+
+    if (slot->inserted < applied)
+        return pfs_slot_refuse_rewound(applied);
+    if (!slot->is_usable)
+        return pfs_fail(PFS_ESTALE, "its replication slot on the source is lost");
+    if (!p->confirmed)
+        return 0;
+    if (applied < p->commit)
+        return pfs_fail(PFS_ESTALE, "its tables don't match the position that it has stored");
+    if (slot->timeline != p->timeline && pfs_max64(slot->confirmed, applied) > slot->fork)
+        return pfs_fail(PFS_ESTALE, "the source has a new timeline, and its replication slot "
+                                    "doesn't continue where the follower is");
+    if (slot->confirmed > accounted)
+        return pfs_fail(PFS_ESTALE,
+                        "its replication slot on the source was moved from %s to %s, and has "
+                        "skipped the changes between them",
+                        pfs_lsn_print(accounted).s, pfs_lsn_print(slot->confirmed).s);
+    return 0;
+}
+
+/* Each line has a timeline, the position at which it ends, and a reason. */
+pfs_lsn pfs_slot_find_fork(const char *history, uint32_t timeline)
+{
+    for (const char *line = history; *line; line += strspn(line, "\n")) {
+        uint32_t number, high, low;
+
+        if (sscanf(line, "%" SCNu32 " %" SCNx32 "/%" SCNx32, &number, &high, &low) == 3 &&
+            number == timeline)
+            return (pfs_lsn)high << 32 | low;
+        line += strcspn(line, "\n");
+    }
+    return 0;
+}
