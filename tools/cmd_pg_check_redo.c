@@ -51,8 +51,9 @@ const struct cmd cmd_pg_check_redo = {
     .summary = "compare a lazy recovery with Postgres' own",
     .usage = "POINT [OPTION...]",
     .help = "Recover the cluster at POINT twice, on temporary branches: lazily, as copies\n"
-            "are, and by Postgres alone. Then compare every byte of its tables, indexes and\n"
-            "transaction state. The original database isn't changed.\n",
+            "are, and by Postgres alone. Then compare its tables, indexes and transaction\n"
+            "state. They may differ only in hints, which are checked. Free space maps and\n"
+            "tablespaces aren't compared. The original database isn't changed.\n",
     .exit_codes = "0 they are the same; 1 failed; 2 wrong usage; 3 this state isn't recovered "
                   "lazily; 4 they differ",
     .shared_options = "volume pgdata pg-bindir set",

@@ -25,7 +25,6 @@ enum { LAZY, PLAIN, WAYS };
 
 struct redo_pair {
     const char *data[WAYS];
-    const char *crashed; /* the cluster before either recovery */
     struct pfs_hint_check *hints;
     struct pfs_redo_comparison *result;
 };
@@ -38,31 +37,13 @@ static void differ(const struct redo_pair *p, const char *name, const char *how)
         p->result->first = pfs_path("%s %s", name, how);
 }
 
-/* With checksums, lazy redo keeps a stored page that has all its records, while Postgres builds it
- * anew from an image. Those two differ in what the WAL doesn't have, such as command numbers. */
-static bool has_kept_stored(const struct redo_pair *p, const char *name, uint64_t block,
-                            unsigned char pages[WAYS][PFS_REDO_PAGE])
-{
-    unsigned char stored[PFS_REDO_PAGE];
-    bool is_read;
-    int fd;
-
-    if (!p->hints->has_checksums || pfs_pg_open_as_owner(p->crashed, name, O_RDONLY, &fd))
-        return false;
-    is_read = pread(fd, stored, sizeof(stored), (off_t)(block * PFS_REDO_PAGE)) == sizeof(stored);
-    close(fd);
-    return is_read && pfs_data_page_lsn(stored) == pfs_data_page_lsn(pages[PLAIN]) &&
-           pfs_hint_check_page(p->hints, name, block, pages[LAZY], stored);
-}
-
 static bool may_differ(const struct redo_pair *p, const char *name, uint64_t block,
                        unsigned char pages[WAYS][PFS_REDO_PAGE])
 {
     const char *file = strrchr(name, '/') + 1;
     const bool is_main_fork = strncmp(name, "pg_", 3) != 0 && !file[strspn(file, "0123456789.")];
 
-    return is_main_fork && (pfs_hint_check_page(p->hints, name, block, pages[LAZY], pages[PLAIN]) ||
-                            has_kept_stored(p, name, block, pages));
+    return is_main_fork && pfs_hint_check_page(p->hints, name, block, pages[LAZY], pages[PLAIN]);
 }
 
 static void compare_page(const struct redo_pair *p, const char *name, uint64_t block,
@@ -176,14 +157,11 @@ static int compare_parts(const struct redo_pair *p)
     return err;
 }
 
-static int compare_clusters(const struct pfs_pg_side *base, const struct pfs_pg_side *sides,
-                            struct pfs_redo_comparison *out)
+static int compare_clusters(const struct pfs_pg_side *sides, struct pfs_redo_comparison *out)
 {
-    const char *below_root = sides[PLAIN].cluster.data + strlen(sides[PLAIN].branch.root);
-    const struct pfs_path crashed = pfs_path("%s%s", base->branch.root, below_root);
     struct pfs_hint_check hints;
     const struct redo_pair pair = {
-        {sides[LAZY].cluster.data, sides[PLAIN].cluster.data}, crashed.s, &hints, out};
+        {sides[LAZY].cluster.data, sides[PLAIN].cluster.data}, &hints, out};
     const int err = pfs_hint_check_init(&hints, sides[PLAIN].cluster.data);
 
     return err ? err : compare_parts(&pair);
@@ -241,7 +219,7 @@ static int check_branch(const struct pfs_pg_side *base, const struct pfs_pg_opti
     for (unsigned way = 0; way < WAYS && !err; way++)
         err = recover(&sides[way], way, o);
     if (!err)
-        err = compare_clusters(base, sides, out);
+        err = compare_clusters(sides, out);
     return pfs_pg_sides_end(sides, WAYS, err);
 }
 

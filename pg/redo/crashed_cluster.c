@@ -8,7 +8,6 @@
 #include "base/bytes.h"
 #include "base/cancel.h"
 #include "base/checksum.h"
-#include "base/clock.h"
 #include "base/parallel.h"
 #include "fs/volume/volume.h"
 #include "pg/files/cluster_state.h"
@@ -154,23 +153,6 @@ static int read_first_header(struct pfs_crashed_cluster *c)
     return 0;
 }
 
-/* Files that were copied here, as by a base backup, may have torn pages, and a checksum misses one
- * in 65,535 of those. A checkpoint that has begun after the copy was made has replaced them all. */
-static int look_for_whole_pages(struct pfs_crashed_cluster *c)
-{
-    static const char *const marks_of_copying[] = {"PG_VERSION", "backup_label.old"};
-    struct pfs_crashed_file f;
-    int err = 0;
-
-    c->has_whole_pages = pfs_control_image_has_checksums(&c->image);
-    for (size_t i = 0; i < sizeof(marks_of_copying) / sizeof(*marks_of_copying) && !err; i++) {
-        err = pfs_crashed_open_file(c, marks_of_copying[i], &f);
-        c->has_whole_pages &= !f.handle || f.ctime_ns / PFS_NS_PER_S < c->control.checkpoint_s;
-        pfs_crashed_close_file(c, &f);
-    }
-    return err;
-}
-
 int pfs_crashed_open(struct pfs_volume *volume, struct pfs_tree *tree, uint64_t data,
                      struct pfs_crashed_cluster *out)
 {
@@ -187,8 +169,6 @@ int pfs_crashed_open(struct pfs_volume *volume, struct pfs_tree *tree, uint64_t 
         err = check_absent(out, pfs_path("pg_wal/%08X.history", out->control.timeline + 1).s);
     if (!err)
         err = check_none_prepared(out);
-    if (!err)
-        err = look_for_whole_pages(out);
     if (!err)
         err = open_segments(out);
     return err ? err : read_first_header(out);

@@ -27,7 +27,6 @@ struct pfs_crashed_cluster {
     struct pfs_pg_segment_header first; /* of the segment in which recovery begins */
     struct pfs_crashed_file *segments;  /* from that one on */
     size_t n_segments;
-    bool has_whole_pages; /* a stored page with a valid checksum isn't torn */
 };
 
 /* Call pfs_crashed_close() in any case. Errors: PFS_ENOTSUP it can't be recovered lazily, and the

@@ -60,18 +60,12 @@ static int transfer(struct pfs_page_redo *p, uint64_t slots, bool writes)
     return err;
 }
 
-/* Whether the stored page can be taken as it is. One that the WAL replaces is only looked at if the
- * cluster has whole pages. */
+/* Whether a stored page that the WAL doesn't replace has all its records. */
 static bool is_current(const struct pfs_page_redo *p, unsigned slot)
 {
     const pfs_lsn lsn = pfs_data_page_lsn(p->pages[slot]);
 
-    if (p->file->fork != PFS_FORK_MAIN || lsn <= pfs_slot_page(p, slot)->last)
-        return false;
-    if (!pfs_slot_page(p, slot)->is_replaced)
-        return true;
-    return lsn <= p->x->last.end && !pfs_data_page_is_new(p->pages[slot]) &&
-           pfs_slot_is_intact(p, slot);
+    return p->file->fork == PFS_FORK_MAIN && lsn > pfs_slot_page(p, slot)->last;
 }
 
 /* Copy these slots from the caller's pages, which begin with the slot `first`; or back. */
@@ -87,10 +81,11 @@ static void copy_slots(struct pfs_page_redo *p, uint64_t slots, unsigned char *t
     }
 }
 
-/* The slots whose stored pages may be of use. */
-static uint64_t find_useful(const struct pfs_page_redo *p, uint64_t slots, bool trusts_stored)
+/* The slots whose stored pages may be of use. One that the WAL replaces may be torn, as after a
+ * base backup, and neither its LSN nor a checksum of 16 bits proves that it isn't. */
+static uint64_t find_useful(const struct pfs_page_redo *p, uint64_t slots)
 {
-    for (unsigned slot = 0; slot < PFS_GROUP_BLOCKS && !trusts_stored; slot++)
+    for (unsigned slot = 0; slot < PFS_GROUP_BLOCKS; slot++)
         if (pfs_slot_page(p, slot)->is_replaced)
             slots &= ~pfs_slot_bit(slot);
     return slots;
@@ -203,7 +198,6 @@ int pfs_page_redo_run(struct pfs_page_redo *p, const struct pfs_lazy_file *f, ui
 {
     const uint64_t slots = pfs_lazy_file_pending(f, from, to);
     const bool has_rows = f->fork == PFS_FORK_MAIN && f->relation->is_heap;
-    const bool trusts_stored = f->fork == PFS_FORK_MAIN && p->x->cluster->has_whole_pages;
     const struct hinting how = {has_rows && p->program ? hints : NULL, to - from >= SCAN_BLOCKS};
     uint64_t useful, current;
     int err = 0;
@@ -211,7 +205,7 @@ int pfs_page_redo_run(struct pfs_page_redo *p, const struct pfs_lazy_file *f, ui
     if (!slots)
         return 0;
     begin_group(p, f, from);
-    useful = find_useful(p, slots, trusts_stored && p->program);
+    useful = find_useful(p, slots);
     if (copy)
         copy_slots(p, useful, copy, from % PFS_GROUP_BLOCKS, false);
     else if ((err = transfer(p, useful, false)))
@@ -234,7 +228,7 @@ int pfs_page_redo_share(struct pfs_page_redo *p, const struct pfs_lazy_file *f, 
     int err;
 
     begin_group(p, f, block);
-    useful = find_useful(p, slot, false);
+    useful = find_useful(p, slot);
     err = transfer(p, useful, false);
     if (!err && !find_current(p, useful) && !(err = pfs_page_replay_begin(p, slot)))
         err = pfs_page_replay_end(p);

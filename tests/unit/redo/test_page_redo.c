@@ -77,6 +77,7 @@ static const struct {
     {"a page that is initialized", MAIN, 0, 2, {CHANGE(0), INIT(0), CHANGE(0)}, "-bc", 3},
     {"a record with an image", MAIN, 0, 2,
      {CHANGE(0), {XLOG_HEAP_DELETE, {{TABLE, .has_image = true}}}, CHANGE(0)}, "Ic", 3},
+    {"... though the stored page seems current", MAIN, 0, 2, {IMAGE(0), CHANGE(0)}, "Ib", 2},
     {"... of a B-tree", MAIN, 0, 0, {{XLOG_BTREE_VACUUM, {{TABLE, .has_image = true}}}}, "I", 1},
     {"... of another index", MAIN, 0, 0,
      {{XLOG_GIST_DELETE, {{TABLE, .has_image = true}}}}, "-a", 1},
@@ -141,42 +142,6 @@ static void test_page_redo__a_page_gets_the_records_that_it_lacks(void **state)
         assert_int_equal(pfs_lazy_file_pending(file_of(x, fork, block), block % PFS_FILE_BLOCKS,
                                                block % PFS_FILE_BLOCKS + 1),
                          0);
-    }
-}
-
-static void test_page_redo__only_a_checksum_lets_a_stored_page_stand_for_an_image(void **state)
-{
-    static const struct {
-        bool has_checksums, is_torn, is_new, is_for_older;
-        const char *copied;
-        int lsn_beyond_end;
-        const char *text;
-    } pages[] = {{true, .text = "S"},
-                 {false, .text = "Ib"},
-                 {true, .is_torn = true, .text = "Ib"},
-                 {true, .is_new = true, .text = "Ib"},
-                 {true, .is_for_older = true, .text = "Ib"},
-                 {true, .copied = "PG_VERSION", .text = "Ib"},
-                 {true, .copied = "backup_label.old", .text = "Ib"},
-                 {true, .lsn_beyond_end = 8, .text = "Ib"}};
-    static const struct redo_record wal[] = {IMAGE(0), CHANGE(0), {0}};
-    struct redo_fixture *x = *state;
-
-    EACH_ROW(i, pages) {
-        redo_begin(x);
-        redo_set(x, CONTROL_CHECKSUMS, pages[i].has_checksums);
-        redo_add_all(x, wal);
-        redo_store_page(x, MAIN, 0, x->end[2] + (unsigned)pages[i].lsn_beyond_end);
-        if (pages[i].is_torn)
-            redo_write(x, redo_path(MAIN, 0).s, "!", 1, 5000);
-        if (pages[i].is_new)
-            redo_write(x, redo_path(MAIN, 0).s, "\0", 2, 14);
-        if (pages[i].copied)
-            redo_resize(x, pages[i].copied, 1);
-        program = !pages[i].is_for_older;
-        redo_expect("a stored page", run(x, MAIN, 0, 1, WORKER_ANSWERS), NULL);
-        program = 1;
-        assert_string_equal(redo_page_text(x, MAIN, 0).s, pages[i].text);
     }
 }
 
@@ -481,7 +446,6 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_page_redo__a_page_gets_the_records_that_it_lacks),
-        cmocka_unit_test(test_page_redo__only_a_checksum_lets_a_stored_page_stand_for_an_image),
         cmocka_unit_test(test_page_redo__an_image_of_zeros_gets_no_lsn),
         cmocka_unit_test(test_page_redo__only_the_wanted_pages_are_stored),
         cmocka_unit_test(test_page_redo__pages_of_a_map_go_alone_and_may_be_empty),
