@@ -157,7 +157,7 @@ static int check_ends(const struct pfs_lazy_recovery *z)
 
 static int prepare(struct pfs_lazy_recovery *z)
 {
-    int err = pfs_redo_index_build(&z->cluster, &z->index);
+    int err = pfs_redo_index_build(&z->cluster, false, &z->index);
 
     if (err || (err = pfs_lazy_files_open(&z->index, &z->files)))
         return err;

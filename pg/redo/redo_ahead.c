@@ -14,6 +14,7 @@
 #include "base/cancel.h"
 #include "base/child.h"
 #include "base/clock.h"
+#include "base/failpoint.h"
 #include "pg/files/fenced_servers.h"
 #include "pg/redo/page_redo.h"
 #include "pg/redo/redo_worker.h"
@@ -160,9 +161,9 @@ static int spawn_worker(struct ahead_worker *w)
 static int start_worker(struct ahead_worker *w, struct pfs_redo_index *x)
 {
     uint64_t program;
-    int err = spawn_worker(w);
+    int err = PFS_FAILPOINT("redo-ahead");
 
-    if (err)
+    if (err || (err = spawn_worker(w)))
         return err;
     w->order.offer = (struct pfs_redo_offer){.blocks_max = x->blocks_max,
                                              .magic = x->cluster->first.page.magic,
@@ -216,7 +217,7 @@ int pfs_redo_ahead(const struct pfs_crashed_cluster *c)
     int err = find_program(c, &w.order);
 
     if (!err)
-        err = pfs_redo_index_build(c, &x);
+        err = pfs_redo_index_build(c, true, &x);
     if (!err)
         err = pfs_lazy_files_open(&x, &files);
     pfs_cancel_at(pfs_mono_ns() + WORK_NS);

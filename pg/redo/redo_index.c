@@ -24,8 +24,9 @@ static _Atomic uint64_t budget_bytes, all_used_bytes;
 int pfs_redo_index_charge(struct pfs_redo_index *x, uint64_t bytes)
 {
     x->used_bytes += bytes;
-    all_used_bytes += bytes;
-    if (all_used_bytes > budget_bytes)
+    if (!x->is_ahead)
+        all_used_bytes += bytes;
+    if (all_used_bytes + (x->is_ahead ? x->used_bytes : 0) > budget_bytes)
         return pfs_fail(PFS_ENOMEM, "an index of so much WAL doesn't fit into memory");
     return pfs_canceled();
 }
@@ -234,13 +235,14 @@ static int finish(struct index_builder *b)
     return b->prepared.n ? pfs_fail(PFS_ENOTSUP, "a prepared transaction is open") : 0;
 }
 
-int pfs_redo_index_build(const struct pfs_crashed_cluster *c, struct pfs_redo_index *out)
+int pfs_redo_index_build(const struct pfs_crashed_cluster *c, bool is_ahead,
+                         struct pfs_redo_index *out)
 {
     struct index_builder b = {.x = out};
     int err = 0;
 
     budget_bytes = pfs_memory_limit_bytes("") / 4;
-    *out = (struct pfs_redo_index){.cluster = c};
+    *out = (struct pfs_redo_index){.cluster = c, .is_ahead = is_ahead};
     while (!err)
         err = add_summary(&b);
     if (err > 0)
@@ -269,7 +271,8 @@ void pfs_redo_index_release(struct pfs_redo_index *x)
         pfs_summary_cache_put(x->summaries[--x->n_summaries]);
     free(x->summaries);
     pfs_summary_reader_release(&x->reader);
-    all_used_bytes -= x->used_bytes;
+    if (!x->is_ahead)
+        all_used_bytes -= x->used_bytes;
     *x = (struct pfs_redo_index){0};
 }
 

@@ -66,15 +66,17 @@ struct pfs_redo_index {
     uint32_t newest_xid;       /* 0: no record has one */
     uint32_t blocks_max;       /* beyond any block that a record refers to */
     uint64_t used_bytes;
+    bool is_ahead; /* it serves redo_ahead.h, and no recovery */
 };
 
 /* Call pfs_redo_index_release() in any case; it also accepts zeros.
  * Errors: those of pfs_wal_summarize(). */
-int pfs_redo_index_build(const struct pfs_crashed_cluster *c,
+int pfs_redo_index_build(const struct pfs_crashed_cluster *c, bool is_ahead,
                          struct pfs_redo_index *out) PFS_MUST_USE;
 void pfs_redo_index_release(struct pfs_redo_index *x);
 
-/* Count memory until the release. All indexes of a process share a quarter of what it may use.
+/* Count memory until the release. All recoveries of a process share a quarter of what it may use.
+ * An index for work ahead must fit beside them while it grows, but takes nothing from them.
  * Errors: PFS_ENOMEM, PFS_ECANCELED. */
 int pfs_redo_index_charge(struct pfs_redo_index *x, uint64_t bytes) PFS_MUST_USE;
 

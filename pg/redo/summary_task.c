@@ -19,18 +19,19 @@
 #define BRANCHES_MAX 64 /* that may wait; others are noticed at their next segment */
 #define SPANS_MIN    4  /* less WAL is quickly read when it is needed */
 #define REST_FACTOR  9
-#define AHEAD_PART   50                   /* of all CPUs' time, for hot pages */
-#define WORK_NS      (PFS_NS_PER_S / 10)  /* before a rest */
-#define LOOK_NS      (10 * PFS_NS_PER_S)  /* at most: a deletion of the branch waits for it */
-#define TRIM_NS      (5 * PFS_NS_PER_S)   /* between two looks at the disk's room */
-#define UNUSED_NS    (900 * PFS_NS_PER_S) /* after which a summary or a version is dropped */
+#define AHEAD_PART   50                    /* of all CPUs' time, for hot pages */
+#define WORK_NS      (PFS_NS_PER_S / 10)   /* before a rest */
+#define LOOK_NS      (10 * PFS_NS_PER_S)   /* at most: a deletion of the branch waits for it */
+#define TRIM_NS      (5 * PFS_NS_PER_S)    /* between two looks at the disk's room */
+#define UNUSED_NS    (900 * PFS_NS_PER_S)  /* after which a summary or a version is dropped */
+#define QUIET_NS     (3600 * PFS_NS_PER_S) /* after a warning */
 
 static struct pfs_task task;
 static struct pfs_volume *volume;
 static bool is_served, redoes_ahead;
 
 /* These belong to the task. */
-static uint64_t rests_until_ns, ahead_from_ns;
+static uint64_t rests_until_ns, ahead_from_ns, quiet_until_ns;
 static uint64_t ahead_ns;  /* of this run's time */
 static uint32_t postponed; /* a branch whose hot pages are due at ahead_from_ns */
 
@@ -102,6 +103,22 @@ static uint64_t cpu_ns(void)
     return us * 1000;
 }
 
+/* It is normal that the time is up, that a cluster doesn't suit, or that a page isn't at hand. */
+static void log_failure(int err)
+{
+    const bool is_normal = err == PFS_ECANCELED || err == PFS_ENOTSUP || err == PFS_EAGAIN;
+
+    if (is_normal || pfs_mono_ns() < quiet_until_ns) {
+        pfs_log_debug("redo", "hot pages weren't redone ahead: %s", pfs_err_message());
+        return;
+    }
+    pfs_log_warn("redo",
+                 "hot pages weren't redone ahead, so a first copy may be slower (the mount option "
+                 "noredo_ahead turns this work off): %s",
+                 pfs_err_message());
+    quiet_until_ns = pfs_mono_ns() + QUIET_NS;
+}
+
 static void redo_ahead(const struct pfs_crashed_cluster *c)
 {
     const uint64_t began_ns = pfs_mono_ns(), began_cpu_ns = cpu_ns();
@@ -114,7 +131,7 @@ static void redo_ahead(const struct pfs_crashed_cluster *c)
         return;
     }
     if ((err = pfs_redo_ahead(c)))
-        pfs_log_debug("redo", "hot pages weren't redone ahead: %s", pfs_err_message());
+        log_failure(err);
     if (err == PFS_ECANCELED)
         postponed = pfs_tree_id(c->tree);
     ahead_from_ns = began_ns + part * (cpu_ns() - began_cpu_ns);

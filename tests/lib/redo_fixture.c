@@ -311,7 +311,7 @@ int redo_index(struct redo_fixture *x)
     int err = redo_open(x);
 
     if (!err)
-        err = pfs_redo_index_build(&x->cluster, &x->index);
+        err = pfs_redo_index_build(&x->cluster, false, &x->index);
     return err ? err : pfs_lazy_files_open(&x->index, &x->files);
 }
 

@@ -119,6 +119,9 @@ n=$(figure .redo.version_bytes)
 few '... and the budget holds' $((1 << 20))
 stop small
 pg_stop "$data"
+PAGEFS_FAILPOINT=redo-ahead:1:fail stays_behind 'a worker fails to start' "log=$T/failed.log"
+outputs '... which is one warning in the log' 1 grep -c 'level=warn.*redone ahead' "$T/failed.log"
+pg_stop "$data"
 start_as_copy() { quietly pagefs pg start main --copy --port "$port"; }
 stays_behind "a server's sandbox isn't left for that" '' start_as_copy
 quietly pagefs pg stop main

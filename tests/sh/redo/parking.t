@@ -26,7 +26,7 @@ stall() {
         quietly pagefs pg start "$1" --port "$copy_port" --set pagefs.lazy_redo=require ||
         bail "no $1"
     server=$(head -n1 "$m/branches/$1/data/postmaster.pid") && adopt "$server"
-    worker=$(pgrep -n --ns "$server" --nslist mnt -x pagefs-redo)
+    worker=$(pgrep -n --ns "$server" --nslist mnt -x pagefs-redo) && adopt "$worker"
     sql "$copy_port" 'select from t where false'
     kill -STOP "$worker" && wait_for 60 stands_still "$worker"
     spawn python3 -c '

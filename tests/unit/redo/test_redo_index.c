@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 
+#include "base/cpu_limit.h"
 #include "tests/lib/redo_fixture.h"
 
 #define MAIN PFS_FORK_MAIN
@@ -257,6 +258,23 @@ static void test_redo_index__memory_is_bounded(void **state)
     redo_expect("after its release", redo_index(x), NULL);
 }
 
+static void test_redo_index__work_ahead_takes_no_memory_from_recoveries(void **state)
+{
+    const uint64_t most_bytes = pfs_memory_limit_bytes("") / 4 / 3 * 2;
+    struct redo_fixture *x = *state;
+    struct pfs_redo_index ahead;
+
+    redo_begin(x);
+    redo_expect("a recovery", redo_index(x), NULL);
+    redo_expect("work ahead", pfs_redo_index_build(&x->cluster, true, &ahead), NULL);
+    redo_expect("its memory", pfs_redo_index_charge(&ahead, most_bytes), NULL);
+    redo_expect("the recovery's", pfs_redo_index_charge(&x->index, most_bytes), NULL);
+    redo_expect("more work ahead", pfs_redo_index_charge(&ahead, 1), "doesn't fit");
+    pfs_redo_index_release(&ahead);
+    redo_expect("too much", pfs_redo_index_charge(&x->index, most_bytes), "doesn't fit");
+    redo_expect("after its release", redo_index(x), NULL);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -268,6 +286,7 @@ int main(void)
         cmocka_unit_test(test_redo_index__ranges_end_with_their_group_and_file),
         cmocka_unit_test(test_redo_index__a_replaced_page_forgets_earlier_summaries),
         cmocka_unit_test(test_redo_index__memory_is_bounded),
+        cmocka_unit_test(test_redo_index__work_ahead_takes_no_memory_from_recoveries),
     };
 
     return cmocka_run_group_tests(tests, redo_setup, redo_teardown);
