@@ -7,6 +7,7 @@
 #include "base/failpoint.h"
 #include "pg/gateway/database_impl.h"
 #include "pg/gateway/mask.h"
+#include "pg/instance/branch_servers.h"
 
 #define CLAIM_NS (86400 * PFS_NS_PER_S)
 
@@ -255,6 +256,46 @@ int pfs_db_add_role(struct pfs_db *db, const struct pfs_db_view *view, const cha
         err = save_roles(db, l.roles.s);
     if (pfs_db_server_admit(db))
         pfs_db_server_stop(db, SIGINT);
+    return err;
+}
+
+/* --- checkpoints ------------------------------------------------------------------------------ */
+
+/* Open a superuser's session, unless its server has stopped in the meantime. */
+static int open_if_running(struct pfs_db *db, const char *volume, struct pfs_pg_session **out)
+{
+    struct pfs_db_login l;
+    int err;
+
+    if (db->server != PFS_DB_RUNNING || pfs_db_server_has_ended(db))
+        return 0;
+    if ((err = describe_login(db, &l)))
+        return err;
+    err = pfs_db_server_enter(db, &(struct pfs_db_view){.volume = volume}, &l.cluster);
+    if (!err)
+        err = pfs_db_open_as_admin(&l, db->record.database, out);
+    if (pfs_db_server_admit(db))
+        pfs_db_server_stop(db, SIGINT);
+    return err;
+}
+
+/* This holds a second database. Two calls can't wait for each other, since only a running database
+ * is waited for, and a new one doesn't run. The checkpoint itself may take long, and holds none. */
+int pfs_db_checkpoint(const struct pfs_db *db, const char *volume, const char *source)
+{
+    struct pfs_pg_session *s = NULL;
+    struct pfs_db *other;
+    int err;
+
+    if (!pfs_db_is_running(db->all, db->uuid, source))
+        return pfs_pg_servers_checkpoint(volume, source);
+    if ((err = pfs_db_take(db->all, db->uuid, source, PFS_DB_TO_USE, NULL, &other)))
+        return err;
+    err = open_if_running(other, volume, &s);
+    pfs_db_put(other);
+    if (!err && s)
+        err = pfs_pg_sql(s, "checkpoint", NULL, NULL, 0);
+    pfs_pg_sql_close(&s);
     return err;
 }
 

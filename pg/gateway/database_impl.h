@@ -110,6 +110,8 @@ void pfs_db_lend(struct pfs_db *db);
 void pfs_db_reclaim(struct pfs_db *db);
 /* Check that the gateway isn't stopping. Errors: PFS_ECANCELED. */
 int pfs_db_check_running(struct pfs_databases *d) PFS_MUST_USE;
+/* Whether this branch is a database whose server admits clients. */
+bool pfs_db_is_running(struct pfs_databases *d, const char *uuid, const char *branch);
 /* Whether connections keep its server from being stopped. The caller holds mu. */
 bool pfs_db_is_wanted(const struct pfs_db *db);
 /* Free a database that has no record, no holder and no routes. The caller holds mu. */
@@ -279,6 +281,8 @@ int pfs_db_rotate(struct pfs_db *db, const struct pfs_db_view *view) PFS_MUST_US
 /* Give a role of its source a password, and let it in. Errors: PFS_EINVAL it can't have a URL. */
 int pfs_db_add_role(struct pfs_db *db, const struct pfs_db_view *view,
                     const char *role) PFS_MUST_USE;
+/* Have the server on the source branch of a new database make a checkpoint, if one runs there. */
+int pfs_db_checkpoint(const struct pfs_db *db, const char *volume, const char *source) PFS_MUST_USE;
 /* Delete it with its branch. */
 int pfs_db_remove(struct pfs_db *db, const struct pfs_db_caller *caller,
                   struct pfs_db_view *view) PFS_MUST_USE;

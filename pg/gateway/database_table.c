@@ -66,6 +66,18 @@ static struct pfs_db *find(const struct pfs_databases *d, const char *uuid, cons
     return NULL;
 }
 
+bool pfs_db_is_running(struct pfs_databases *d, const char *uuid, const char *branch)
+{
+    const struct pfs_db *db;
+    bool is_running;
+
+    pthread_mutex_lock(&d->mu);
+    db = find(d, uuid, branch);
+    is_running = db && db->server == PFS_DB_RUNNING;
+    pthread_mutex_unlock(&d->mu);
+    return is_running;
+}
+
 static bool is_taken(const struct pfs_db *db, enum pfs_db_intent intent)
 {
     return db->held || (db->temp && (intent != PFS_DB_TO_USE || db->record.stage != PFS_DB_READY));

@@ -9,7 +9,6 @@
 #include "fs/client/locate.h"
 #include "pg/gateway/database_impl.h"
 #include "pg/gateway/mask.h"
-#include "pg/instance/branch_servers.h"
 #include "pg/policy/follower_gaps.h"
 
 #define NAME_MAX_BYTES 200 /* leaves room for the name of an earlier branch */
@@ -260,7 +259,7 @@ static int checkpoint_source(const struct call *c, const char *source)
     if (c->caller->subtree)
         return pfs_fail(PFS_EACCES,
                         "--checkpoint needs a token for the whole volume; try --max-age");
-    err = pfs_pg_servers_checkpoint(c->view.volume, source);
+    err = pfs_db_checkpoint(c->db, c->view.volume, source);
     return err ? pfs_context(err, "--checkpoint") : 0;
 }
 

@@ -144,12 +144,19 @@ static int checkpoint_one(void *ctx, const char *relative)
 {
     struct pfs_pg_server server;
     struct pfs_pg_cluster c;
+    struct pfs_pg_spec spec;
     int err = pfs_pg_cluster_find(ctx, relative, &c);
 
     if (err)
         return err;
     pfs_pg_server_look(c.data, &server);
-    return server.pid ? pfs_pg_sql_once(&c, &server, "checkpoint", NULL, 0) : 0;
+    if (!server.pid || (err = pfs_pg_last_spec(c.data, &spec)))
+        return err;
+    if (spec.manager == PFS_PG_BY_GATEWAY)
+        return pfs_fail(PFS_EACCES,
+                        "only its gateway can have this server make a checkpoint: "
+                        "leave it out, or copy it with `pagefs db create --checkpoint`");
+    return pfs_pg_sql_once(&c, &server, "checkpoint", NULL, 0);
 }
 
 int pfs_pg_servers_checkpoint(const char *volume, const char *branch)

@@ -1,6 +1,7 @@
 #include "pg/instance/instance.h"
 
 #include <fcntl.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -270,14 +271,24 @@ static int await_lazy_server(const struct pfs_pg_instance *i, struct pfs_pg_chil
     return err;
 }
 
+/* A command that starts many servers, as bisect does, tells of the first failure only. */
+static void tell_of_failure(const struct pfs_pg_instance *i)
+{
+    static atomic_bool has_told;
+
+    if (i->spec.manager == PFS_PG_BY_COMMAND && atomic_exchange(&has_told, true))
+        return;
+    pfs_notice("The lazy start has failed, so Postgres recovers by itself, which takes longer and "
+               "loses nothing. The reason: %s",
+               pfs_err_message());
+}
+
 /* What the mount has found out about the WAL still holds, so only the recovery is planned anew. */
 static int fall_back(struct pfs_pg_instance *i)
 {
     int err;
 
-    pfs_notice("The lazy start has failed, so Postgres recovers by itself, which takes longer and "
-               "loses nothing. The reason: %s",
-               pfs_err_message());
+    tell_of_failure(i);
     if ((err = pfs_pg_lazy_withdraw(&i->lazy, i->cluster)))
         return err;
     pfs_pg_visibility_maps_fill(i->cluster, i->interrupted);

@@ -55,6 +55,17 @@ quietly pagefs -V "$m" branch create guarded
 quietly pagefs db create third --from guarded --max-age 1h --role app
 is "$(bypasses third)" f "no role bypasses the row security of a superuser's table"
 
+# ---- checkpoints ---------------------------------------------------------------------------------
+
+checkpoint() { "$PGBIN/pg_controldata" "$m/branches/second/data" | grep 'checkpoint location'; }
+before=$(checkpoint)
+ok 'a running database is copied with --checkpoint' pagefs db create 4th --from second --checkpoint
+ok '... and has made one' test "$(checkpoint)" != "$before"
+fails 2 'pg_hba.conf' '... and lets no superuser in afterwards' \
+    "$PGBIN/psql" -Xw -h "$T/run/$(field second user)" -p 5432 -U postgres -d shop -c ''
+fails 1 'only its gateway' "... which other commands can't ask for" \
+    pagefs -V "$m" branch create 5th --from second --checkpoint
+
 # ---- the version ---------------------------------------------------------------------------------
 
 is "$(calls --version)" 1 'Postgres was asked for its version once'

@@ -9,6 +9,7 @@ port=$(free_port) said='lazy start has failed.*loses nothing'
 export PAGEFS_VOLUME=$T/v PAGEFS_LAZY_REDO=always
 mkvol "$T/v" && mount_vol "$T/v" "$m" && pg_init "$data" -N && pg_start "$data" "$port" &&
     sql "$port" 'create table t as select generate_series(1, 1000) n' &&
+    quietly pagefs snapshot create filled && sql "$port" 'insert into t values (0)' &&
     pg_stop "$data" immediate || bail 'no cluster'
 sum='select sum(n) from t'
 remount() { umount_vol "$m" && PAGEFS_FAILPOINT=$1 mount_vol "$T/v" "$m" || bail 'no mount'; }
@@ -17,6 +18,8 @@ remount redo-skeleton:1:fail # the server ends during its replay
 tells 0 "^500500.*$said" 'psql falls back' pagefs psql main -XAtc "$sum"
 fails 125 'did not start' '... unless lazy redo is required' \
     pagefs psql --set pagefs.lazy_redo=require main -XAtc "$sum"
+is "$(pagefs bisect --since filled 'select count(*) from t' 2>&1 | grep -c "$said")" 1 \
+    'bisect says so once for all its servers'
 
 quietly pagefs branch create copy
 PAGEFS_PID_FILE=$T/pid tells 0 "$said" 'pg start falls back' pagefs pg start copy --port "$port"
