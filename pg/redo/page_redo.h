@@ -9,8 +9,8 @@
 struct pfs_page_redo;
 
 /* Borrows the index, and the connection to a worker. program: as that names it. An older worker
- * names none, and its command's oracle wants exactly Postgres' bytes: then no version is shared, and
- * no hint is set. NULL: out of memory. */
+ * names none, and its command's oracle wants exactly Postgres' bytes: then no version is shared,
+ * and no hint is set. NULL: out of memory. */
 struct pfs_page_redo *pfs_page_redo_create(struct pfs_redo_index *x, int worker_fd,
                                            uint64_t program);
 /* Accepts NULL. */
