@@ -45,6 +45,8 @@ facts (fact) as (
                       relrowsecurity, relforcerowsecurity, relreplident, relispopulated)::text
               from relations
     union all select r::text from pg_roles r
+    union all select (datdba, datacl, datconnlimit)::text from pg_database
+              where datname = current_database()
     union all (select 'large objects' from pg_largeobject_metadata limit 1))
 select txid_current_snapshot(),
        pg_current_wal_flush_lsn() - '0/0',
