@@ -17,23 +17,8 @@
 
 /* --- opening ---------------------------------------------------------------------------------- */
 
-/* What a session needs, whatever the server, the database and the role have set for applications.
- * These are sent with the request to connect, since a timeout could end even the first SET, and
- * since programs and standbys can be given them in the same way. The database's users may have made
- * functions with the names that we call. A version of 0 gets none. */
-static struct pfs_path options_for(int version)
-{
-    static const char all[] =
-        "-c statement_timeout=0 -c lock_timeout=0 -c idle_in_transaction_session_timeout=0 "
-        "-c search_path= -c role=none -c exit_on_error=off -c standard_conforming_strings=on "
-        "-c default_transaction_read_only=off -c default_transaction_isolation=read\\ committed "
-        "-c DateStyle=ISO -c IntervalStyle=postgres";
-
-    return pfs_path("%s%s%s%s", version ? all : "",
-                    version >= 12 ? " -c wal_sender_timeout=2min" : "",
-                    version >= 14 ? " -c idle_session_timeout=0" : "",
-                    version >= 17 ? " -c transaction_timeout=0" : "");
-}
+/* What may be between us and the server. */
+enum route { LOCAL, OWN_SESSION, ANY_SESSION };
 
 struct login {
     const struct pfs_pg_cluster *cluster;
@@ -41,7 +26,7 @@ struct login {
     const char *role;     /* for a connection string that names none; "" leaves that to libpq */
     const char *database; /* instead of that of the connection string, unless it is "" */
     const char *options;  /* the same */
-    bool is_pooled;       /* the server refuses our options */
+    bool omits_options;   /* a proxy may refuse ours */
 };
 
 /* libpq looks for .pgpass, .pg_service.conf and certificates in $HOME, which is root's. Without
@@ -74,7 +59,8 @@ static PGconn *connect_once(const struct login *l)
     static const char *const keys[] = {"connect_timeout", "keepalives_idle", "user",
                                        "options",         "dbname",          "dbname",
                                        "options",         "client_encoding", NULL};
-    const struct pfs_path options = options_for(l->is_pooled ? 0 : atoi(l->cluster->version));
+    const struct pfs_path options =
+        pfs_pg_sql_options(l->omits_options ? 0 : atoi(l->cluster->version));
     const char *const values[] = {"30",        "10",       l->role,     options.s, l->conninfo,
                                   l->database, l->options, "SQL_ASCII", NULL};
     PGconn *conn;
@@ -100,12 +86,17 @@ static void try_instead(PGconn **conn, struct login *l, struct login other)
     }
 }
 
-/* In any language, a server's message follows a colon and two spaces. */
+/* What the other side has said, if it has refused the login; or NULL. libpq gives no SQLSTATE for
+ * that, but in any language it puts a colon and two spaces before a message that isn't its own. */
+static const char *refusal(const PGconn *conn)
+{
+    return PQstatus(conn) == CONNECTION_OK ? NULL : strstr(PQerrorMessage(conn), ":  ");
+}
+
+/* Trying other databases after each refusal would repeat a wrong password several times. */
 static bool refuses_database(const PGconn *conn)
 {
-    const char *said = PQstatus(conn) == CONNECTION_OK ? NULL : strstr(PQerrorMessage(conn), ":  ");
-
-    return said && PQdb(conn) && strstr(said, PQdb(conn));
+    return refusal(conn) && PQdb(conn) && strstr(refusal(conn), PQdb(conn));
 }
 
 /* A session in template1 would make CREATE DATABASE fail. */
@@ -152,18 +143,23 @@ static bool may_name_database(const char *conninfo)
     return named;
 }
 
-/* If the server's version wasn't known, or the user has given options, ours are still missing. */
-static PGconn *add_options(PGconn *conn, struct login *l)
+/* Ours are still missing if the server's version wasn't known, if the user has given options, or
+ * after a refusal, which may have had another reason. If they are refused now, go on without. */
+static PGconn *add_options(PGconn *conn, const struct login *l)
 {
-    const struct pfs_path ours = options_for(PQserverVersion(conn) / 10000);
+    const struct pfs_path ours = pfs_pg_sql_options(PQserverVersion(conn) / 10000);
     const struct pfs_path all = pfs_path("%s %s", PQoptions(conn), ours.s);
     struct login again = *l;
 
-    if (l->is_pooled || strstr(PQoptions(conn), ours.s))
+    if (strstr(PQoptions(conn), ours.s))
         return conn;
     PQfinish(conn);
     again.options = all.s;
-    return connect_once(&again);
+    conn = connect_once(&again);
+    if (!refusal(conn))
+        return conn;
+    PQfinish(conn);
+    return connect_once(l);
 }
 
 /* A login trigger may refuse us, and one that writes refuses everybody on a standby. Only a
@@ -173,14 +169,70 @@ static void try_without_triggers(PGconn **conn, struct login *l, struct pfs_path
     const int version = atoi(l->cluster->version);
     struct login other = *l;
 
-    if (version < 17 || !strstr(PQerrorMessage(*conn), ":  "))
+    if (version < 17 || !refusal(*conn))
         return;
-    *options = pfs_path("%s -c event_triggers=off", options_for(version).s);
+    *options = pfs_path("%s -c event_triggers=off", pfs_pg_sql_options(version).s);
     other.options = options->s;
     try_instead(conn, l, other);
 }
 
-static int open_session(const struct pfs_pg_cluster *c, const char *conninfo, bool allows_pooler,
+/* Such a connection takes no SQL, so nothing can be asked or set in it. */
+static bool is_physical_replication(PGconn *conn)
+{
+    PQconninfoOption *all = PQconninfo(conn);
+    bool is = false;
+
+    for (const PQconninfoOption *o = all; o && o->keyword; o++)
+        is |= o->val && !strcmp(o->keyword, "replication") && !strcmp(o->val, "true");
+    PQconninfoFree(all);
+    return is;
+}
+
+static int try_sharing(PGconn *conn, const struct login *l, bool *is_shared)
+{
+    PGconn *other = connect_once(l);
+    const int err = PQstatus(other) == CONNECTION_OK ? pfs_pg_sql_is_shared(conn, other, is_shared)
+                                                     : fail(other);
+
+    PQfinish(other);
+    return err ? pfs_context(err, "a second connection, to find out whether this is a pooler") : 0;
+}
+
+/* Make sure that the session is ours alone and has our settings, or note that it isn't so. */
+static int claim(struct pfs_pg_session *s, const struct login *l, enum route route)
+{
+    bool has_options, is_direct, is_shared = false;
+    int err;
+
+    if (route == LOCAL || is_physical_replication(s->conn))
+        return 0;
+    if ((err = pfs_pg_sql_meet(s->conn, &has_options, &is_direct)) || is_direct)
+        return err;
+    if (has_options || route == OWN_SESSION)
+        err = try_sharing(s->conn, l, &is_shared);
+    if (err || route == ANY_SESSION) {
+        s->is_pooled = is_shared || !has_options;
+        return err;
+    }
+    if (is_shared)
+        return pfs_fail(PFS_EIO,
+                        "%s, port %s, is a pooler that passes its sessions from client to client, "
+                        "so our settings would reach the application: give the server's own "
+                        "address, or that of a pool in session mode",
+                        PQhost(s->conn), PQport(s->conn));
+    return has_options ? 0 : pfs_pg_sql_set_options(s->conn);
+}
+
+static int fail_login(const PGconn *conn)
+{
+    const int err = fail(conn);
+
+    if (PQlibVersion() < 140000 && conn) /* its message names the server only in later lines */
+        return pfs_context(err, "%s, port %s", PQhost(conn), PQport(conn));
+    return err;
+}
+
+static int open_session(const struct pfs_pg_cluster *c, const char *conninfo, enum route route,
                         struct pfs_pg_session **out)
 {
     const struct pfs_pg_role role = pfs_pg_role_choose(c, true);
@@ -196,9 +248,9 @@ static int open_session(const struct pfs_pg_cluster *c, const char *conninfo, bo
         return pfs_fail(PFS_ENOMEM, "out of memory");
     l.role = is_other ? role.name : "";
     s->conn = connect_anywhere(&l, &database);
-    if (allows_pooler && strstr(PQerrorMessage(s->conn), "unsupported startup parameter")) {
+    if (route != LOCAL && refusal(s->conn) && atoi(c->version)) {
         PQfinish(s->conn);
-        l.is_pooled = true;
+        l.omits_options = true;
         s->conn = connect_anywhere(&l, &database);
     }
     if (PQstatus(s->conn) != CONNECTION_OK)
@@ -207,34 +259,36 @@ static int open_session(const struct pfs_pg_cluster *c, const char *conninfo, bo
         try_instead(&s->conn, &l, as_owner);
     if (PQstatus(s->conn) == CONNECTION_OK)
         s->conn = add_options(s->conn, &l);
-    if (PQstatus(s->conn) == CONNECTION_OK)
-        return 0;
-    err = fail(s->conn);
-    if (PQlibVersion() < 140000 && s->conn) /* its message names the server only in later lines */
-        err = pfs_context(err, "%s, port %s", PQhost(s->conn), PQport(s->conn));
-    pfs_pg_sql_close(out);
+    err = PQstatus(s->conn) == CONNECTION_OK ? claim(s, &l, route) : fail_login(s->conn);
+    if (err)
+        pfs_pg_sql_close(out);
     return err;
 }
 
 int pfs_pg_sql_open(const struct pfs_pg_cluster *c, const char *conninfo,
                     struct pfs_pg_session **out)
 {
-    return open_session(c, conninfo, false, out);
+    return open_session(c, conninfo, OWN_SESSION, out);
 }
 
 int pfs_pg_sql_open_pooled(const struct pfs_pg_cluster *c, const char *conninfo,
                            struct pfs_pg_session **out)
 {
-    return open_session(c, conninfo, true, out);
+    return open_session(c, conninfo, ANY_SESSION, out);
+}
+
+bool pfs_pg_sql_is_pooled(const struct pfs_pg_session *s)
+{
+    return s->is_pooled;
 }
 
 /* The environment must neither lead to another server, nor ask for one of another kind. */
 int pfs_pg_sql_open_local(const struct pfs_pg_cluster *c, const struct pfs_pg_server *server,
                           struct pfs_pg_session **out)
 {
-    return pfs_pg_sql_open(
+    return open_session(
         c, pfs_path("%s hostaddr='' target_session_attrs=any", pfs_pg_conninfo_local(server).s).s,
-        out);
+        LOCAL, out);
 }
 
 static void drop_notice(void *ctx, const char *message)
@@ -256,7 +310,8 @@ int pfs_pg_sql_open_as(const struct pfs_pg_cluster *c, const char *dir, const ch
                             version >= 17 ? " -c transaction_timeout=0" : "")
                  : pfs_path("%s -c jit=off -c local_preload_libraries= "
                             "-c max_parallel_workers_per_gather=0%s",
-                            options_for(version).s, version >= 17 ? " -c event_triggers=off" : "");
+                            pfs_pg_sql_options(version).s,
+                            version >= 17 ? " -c event_triggers=off" : "");
     const char *const values[] = {
         "hostaddr=''", dir,      port,      role,
         password,      database, options.s, password ? "UTF8" : "SQL_ASCII",

@@ -16,14 +16,16 @@ struct pfs_pg_session;
 
 /* Open a session by a connection string, or with a server on this machine.
  * Ownership: the caller closes it; *out is NULL after an error.
- * Errors:    PFS_EIO, with libpq's message. */
+ * Errors:    PFS_EIO, with libpq's message; also if a pooler shares the session with others. */
 int pfs_pg_sql_open(const struct pfs_pg_cluster *c, const char *conninfo,
                     struct pfs_pg_session **out) PFS_MUST_USE;
 int pfs_pg_sql_open_local(const struct pfs_pg_cluster *c, const struct pfs_pg_server *server,
                           struct pfs_pg_session **out) PFS_MUST_USE;
-/* As pfs_pg_sql_open(), but a pooler may be in between. The session then lacks our settings. */
+/* As pfs_pg_sql_open(), but any pooler may be in between. If the second function says so, the
+ * session may lack our settings, and nothing that is set in it may outlast a transaction. */
 int pfs_pg_sql_open_pooled(const struct pfs_pg_cluster *c, const char *conninfo,
                            struct pfs_pg_session **out) PFS_MUST_USE;
+bool pfs_pg_sql_is_pooled(const struct pfs_pg_session *s);
 /* Open a session by the socket in `dir`, with nothing guessed and no notices printed. Without a
  * password it is one for a superuser, in which no login trigger runs. With one it is as an
  * application's, in UTF-8, but without time limits. */

@@ -1,4 +1,4 @@
-/* What sql.c and sql_bulk.c share. */
+/* What sql.c, sql_bulk.c and sql_pooler.c share. */
 #ifndef PFS_PG_CLUSTER_SQL_IMPL_H
 #define PFS_PG_CLUSTER_SQL_IMPL_H
 
@@ -9,6 +9,7 @@
 
 struct pfs_pg_session {
     PGconn *conn;
+    bool is_pooled;
     PGresult *result; /* of the last statement; or NULL */
     size_t n_succeeded;
     char *message; /* the last one of a COPY or a stream; or NULL */
@@ -23,5 +24,18 @@ static inline int fail(const PGconn *conn)
 
     return pfs_fail(PFS_EIO, "%.*s", (int)strcspn(text, "\n"), text);
 }
+
+/* --- sql_pooler.c ----------------------------------------------------------------------------- */
+
+/* Our settings, for libpq's `options`. They are sent with the request to connect, since a timeout
+ * could end even the first SET, and since programs and standbys can be given them in the same way.
+ * A version of 0 gets none. */
+struct pfs_path pfs_pg_sql_options(int version);
+/* Ask whether the session has begun with those, and whether the server itself has greeted us. */
+int pfs_pg_sql_meet(PGconn *conn, bool *has_options, bool *is_direct) PFS_MUST_USE;
+/* Try whether two connections to the same address take turns in the server's processes. */
+int pfs_pg_sql_is_shared(PGconn *one, PGconn *other, bool *is_shared) PFS_MUST_USE;
+/* Give our settings to a session that isn't shared. */
+int pfs_pg_sql_set_options(PGconn *conn) PFS_MUST_USE;
 
 #endif

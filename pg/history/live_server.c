@@ -49,18 +49,13 @@ int pfs_live_server_release(struct pfs_live_server *live)
     return pfs_pg_sql_run(live->sql, "rollback", 0, NULL);
 }
 
-/* A session that lacks the options with which we have connected wasn't started for us. */
 static int inspect(struct pfs_live_server *live)
 {
-    const int err =
-        pfs_pg_sql_run(live->sql,
-                       "set local search_path = ''; select pg_is_in_recovery(), "
-                       "source <> 'client' from pg_settings where name = 'exit_on_error'",
-                       0, NULL);
+    const int err = pfs_pg_sql_run(live->sql, "select pg_catalog.pg_is_in_recovery()", 0, NULL);
 
     if (err)
         return err;
-    live->is_pooled = *pfs_pg_sql_value(live->sql, 0, 1) == 't';
+    live->is_pooled = pfs_pg_sql_is_pooled(live->sql);
     if (*pfs_pg_sql_value(live->sql, 0, 0) == 't')
         return pfs_fail(PFS_EROFS, "the server on %s is a standby",
                         live->url ? pfs_pg_sql_host(live->sql) : live->branch.s);
