@@ -13,8 +13,28 @@ roles as (
     select *, quote_ident(rolname) as name,
            concat(case when rolcanlogin then ' login' end,
                   case when not rolinherit then ' noinherit' end,
-                  case when rolbypassrls then ' bypassrls' end) as attributes
+                  case when rolbypassrls then ' bypassrls' end,
+                  case when rolsuper then ' superuser' end,
+                  case when rolcreatedb then ' createdb' end,
+                  case when rolcreaterole then ' createrole' end,
+                  case when rolreplication then ' replication' end,
+                  ' connection limit ' || nullif(rolconnlimit, -1),
+                  ' valid until ' || quote_literal(nullif(rolvaliduntil, 'infinity'))) as attributes
     from pg_roles where rolname !~ '^pg_' and rolname <> current_setting('pagefs.superuser')),
+-- Since Postgres 16, a membership has three options, and may have been granted several times.
+memberships as (
+    select m.name as member, roleid::regrole as role,
+           case when bool_or(to_jsonb(a) ? 'set_option')
+                    then format(' with admin %s, inherit %s, set %s', bool_or(admin_option)::text,
+                                bool_or((to_jsonb(a)->'inherit_option')::bool)::text,
+                                bool_or((to_jsonb(a)->'set_option')::bool)::text)
+                when bool_or(admin_option) then ' with admin option' else '' end as options
+    from pg_auth_members a join roles m on m.oid = member
+    where pg_get_userbyid(roleid) <> current_setting('pagefs.superuser')
+    group by 1, 2),
+this_database as (
+    select *, format('database %I', datname) as name from pg_database
+    where datname = current_database()),
 settings as (
     select case when setrole = 0 then format('database %I', datname)
                 else concat('role ', r.name, ' in database ' || quote_ident(datname)) end as holder,
@@ -33,6 +53,8 @@ acls (prefix, target, acl) as (
     from tables
     union all
     select '', format('(%I) on %s', attname, rel), attacl from columns
+    union all
+    select '', 'on ' || name, coalesce(datacl, acldefault('d', datdba)) from this_database
     union all
     select '', format('on schema %I', nspname), coalesce(nspacl, acldefault('n', nspowner))
     from schemas where ('pg_namespace'::regclass, oid) not in (table of_extensions)
@@ -61,14 +83,23 @@ parts (stage, kind, name, rel, definition, creation, removal) as (
     select 0, 'ROLE', name, null, '', 'create role ' || name, 'drop role ' || name from roles
     union all
     select 4, 'ROLE ATTRIBUTES', name, null, attributes, 'alter role ' || name || attributes,
-           format('alter role %s nologin inherit nobypassrls', name)
+           format('alter role %s nologin inherit nobypassrls nosuperuser nocreatedb nocreaterole '
+                  'noreplication connection limit -1 valid until ''infinity''', name)
     from roles where attributes <> ''
     union all
-    select distinct 4, 'MEMBERSHIP', format('of %s in %s', m.name, roleid::regrole), null, '',
-           format('grant %s to %s', roleid::regrole, m.name),
-           format('revoke %s from %s', roleid::regrole, m.name)
-    from pg_auth_members join roles m on m.oid = member
-    where pg_get_userbyid(roleid) <> current_setting('pagefs.superuser')
+    select 4, 'MEMBERSHIP', format('of %s in %s', member, role), null, options,
+           format('grant %s to %s%s', role, member, options),
+           format('revoke %s from %s', role, member)
+    from memberships
+    union all
+    select 1, 'OWNER OF DATABASE', quote_ident(datname), null, datdba::regrole::text,
+           format('alter %s owner to %s', name, datdba::regrole), null
+    from this_database
+    union all
+    select 4, 'CONNECTION LIMIT', 'of ' || name, null, datconnlimit::text,
+           format('alter %s connection limit %s', name, datconnlimit),
+           format('alter %s connection limit -1', name)
+    from this_database where datconnlimit >= 0
     union all
     select 4, 'SETTING', format('%s of %s', key, holder), null, value,
            format('alter %s set %I = %s', holder, key, value),
@@ -100,9 +131,19 @@ parts (stage, kind, name, rel, definition, creation, removal) as (
     union all
     select 2, 'CHECK', format('%I on %s', conname, name), name, condition,
            format('%s add constraint %I %s', alter_table, conname, condition),
-           format('%s drop constraint %I', alter_table, conname)
+           format('select pg_temp.drop_check(%L, %L)', name, conname)
     from tables t join pg_constraint k on conrelid = t.oid and contype = 'c',
         pg_get_constraintdef(k.oid) condition
+    -- A child gets the others from its parent, but a partition needs them before it is attached.
+    where conislocal or relispartition
+    union all
+    select 3, 'VALIDATION', format('of %I on %s', conname, name), name, '',
+           format('%s validate constraint %I', alter_table, conname),
+           format('select pg_temp.drop_check(%L, %L)', name, conname)
+    from tables t join pg_constraint k on conrelid = t.oid and contype = 'c'
+    where not conislocal and not relispartition and convalidated
+        and exists (select from pg_inherits join pg_constraint p on p.conrelid = inhparent
+                    where inhrelid = t.oid and p.conname = k.conname and not p.convalidated)
     union all
     select 2, 'OPTION', format('%s of %s', option_name, name), name, option_value,
            format('%s set (%I = %L)', alter_table, option_name, option_value),

@@ -26,7 +26,7 @@ declare
 begin
     if kind in ('DEFAULT', 'TABLE ATTACH') or kind = 'DEFAULT ACL' and schema <> ''
         or kind = 'CHECK CONSTRAINT' and creation !~ '^ALTER DOMAIN'
-        or kind = 'ACL' and tag ~ '^(TABLE|SEQUENCE|COLUMN|FUNCTION|PROCEDURE|SCHEMA) '
+        or kind = 'ACL' and tag ~ '^(TABLE|SEQUENCE|COLUMN|FUNCTION|PROCEDURE|SCHEMA|DATABASE) '
         or tag = 'SCHEMA public' or tag ~ '^pagefs_follow_'
         or extension = any (string_to_array(current_setting('pagefs.excluded_extensions'),
                                             ',')) then
@@ -75,9 +75,8 @@ returns table (number int, name text, version text, type_oid oid, type text, col
             generated text, missing text)
 $$;
 
--- What must be equal in two tables, apart from their parts. Like pg_dump, this ignores the order of
--- inherited columns. Postgres may print an expression otherwise after it has read it back, so
--- expressions are compared without casts and parentheses.
+-- What must be equal in two tables, apart from their parts. Postgres may print an expression
+-- otherwise after it has read it back, so expressions are compared without casts and parentheses.
 create function pg_temp.skeleton(shape jsonb, is_ordered bool) returns text
 language sql immutable as $$
     select (shape->'kind', shape->'is_unlogged', shape->'partition_key',
@@ -88,11 +87,21 @@ language sql immutable as $$
     from pg_temp.columns(shape)
 $$;
 
+-- pg_dump can't give the order of columns to a table that inherits some, or is an extension's.
 create temp view misshapen as
 select o.oid as rel, name, o.shape as ours, t.shape as theirs
 from pg_temp.our_tables o join pg_temp.their_tables t using (name),
-    lateral (select not t.shape ? 'parents' and t.shape->'is_of_extension' = 'false') c (is_ordered)
+    lateral (select (not t.shape ? 'parents' or t.shape->'is_partition' = 'true')
+                    and t.shape->'is_of_extension' = 'false') c (is_ordered)
 where pg_temp.skeleton(o.shape, is_ordered) <> pg_temp.skeleton(t.shape, is_ordered);
+
+-- Those of them that differ only in that.
+create temp view reordered as
+select name from pg_temp.our_tables o join pg_temp.their_tables t using (name)
+where case when t.shape ? 'parents' and t.shape->'is_partition' = 'false'
+                or t.shape->'is_of_extension' = 'true'
+           then pg_temp.skeleton(o.shape, true) <> pg_temp.skeleton(t.shape, true)
+                and pg_temp.skeleton(o.shape, false) = pg_temp.skeleton(t.shape, false) end;
 
 -- For people. The parts of a table that is missing or surplus aren't listed.
 create temp view differences as

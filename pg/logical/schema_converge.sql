@@ -62,6 +62,16 @@ begin
              where conrelid = rel and contype = 'n' and attname = column_name);
 end $$;
 
+-- An inherited check can be dropped only after those of the parents. The next pass adds them again.
+create function pg_temp.drop_check(rel regclass, name text) returns void language plpgsql as $$
+begin
+    perform pg_temp.drop_check(inhparent, name) from pg_inherits
+    where inhrelid = rel and exists (select from pg_constraint
+                                     where conrelid = rel and conname = name and coninhcount > 0)
+        and exists (select from pg_constraint where conrelid = inhparent and conname = name);
+    execute format('alter table %s drop constraint if exists %I', rel, name);
+end $$;
+
 -- Drop what the source doesn't have, and create what is missing, up to a stage.
 create procedure pg_temp.match_objects(last_stage int) language plpgsql as $$
 declare
@@ -144,6 +154,9 @@ create procedure pg_temp.note_gaps() language sql as $$
         select 'd', label, coalesce(message, why)
         from pg_temp.differences d left join reasons using (kind, name)
         where not exists (select from absent where name = d.label)
+        union all
+        select 'o', 'the order of columns in ' || name, 'pg_dump can''t give it'
+        from pg_temp.reordered
         union all
         select 'r', name, 'it isn''t copied yet' from pg_temp.our_tables
         where not pg_temp.entry(oid) ? 'shape'

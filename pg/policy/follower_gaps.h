@@ -5,7 +5,7 @@
  *     *   everything: this state is of no time that the source had
  *     r   the rows of a table
  *     d   the definition of an object
- *     o   something that was only copied once */
+ *     o   something that was only copied once, or that can't be followed */
 #ifndef PFS_PG_POLICY_FOLLOWER_GAPS_H
 #define PFS_PG_POLICY_FOLLOWER_GAPS_H
 
