@@ -117,7 +117,8 @@ static int run_follow(const struct cmd *cmd, int argc, char **argv)
         {"timeline", 0, "N", "the timeline in the archive that production is on",
          .number = &o.timeline, .min = 1, .max = UINT32_MAX},
         {"event-trigger", 0, NULL,
-         "with --logical: create event triggers that send the source's DDL",
+         "with --logical: create event triggers that send the source's DDL; its dumps get them, "
+         "too",
          .flag = &o.event_trigger},
         {"exclude-schema", 0, "NAME,...", "with --logical: leave these schemas out",
          .take = add_names, .ctx = &schemas},

@@ -95,7 +95,8 @@ json_t *pfs_follow_status(struct pfs_node *node)
     const struct pfs_path problem =
         !r.exists || pfs_follow_report_is_live(&r)
             ? pfs_path("%s", r.problem)
-            : pfs_path("its agent doesn't report; start it with: pagefs follow %s", r.dir);
+            : pfs_path("its agent doesn't report; start it with: pagefs follow %s",
+                       pfs_shell_word(r.dir).s);
     json_t *j;
 
     if (*problem.s)

@@ -151,7 +151,9 @@ int pfs_follow_open(const char *dir, bool creates, struct pfs_follow *f)
         return pfs_fail(PFS_EPERM, "only root can do this: use sudo");
     if ((err = find_paths(dir, f)) || (err = open_state(f, creates)))
         return err;
-    return pfs_exists(f->state.s, "settings") ? load_settings(f) : 0;
+    err = pfs_exists(f->state.s, "settings") ? load_settings(f) : 0;
+    pfs_follow_seek_primary(f);
+    return err;
 }
 
 void pfs_follow_close(struct pfs_follow *f)
@@ -372,7 +374,9 @@ int pfs_follow_resume(struct pfs_follow *f)
             err = pfs_fail(PFS_EAGAIN, "the agent is running, but can't follow: %s", problem);
         else if (pfs_mono_ms() > until_ms && !agent_of(f))
             err = pfs_fail(PFS_EIO, "the agent has exited: see %s/log", f->state.s);
-        pfs_progress_waiting(&progress, "the follower to replicate");
+        pfs_progress_waiting(&progress, is_new && report.is_copying
+                                            ? "a new copy (see `pagefs status`)"
+                                            : "the follower to replicate");
         pfs_pg_pause();
     }
     pfs_progress_clear(&progress);

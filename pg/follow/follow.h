@@ -123,6 +123,8 @@ int pfs_follow_remove(const struct pfs_follow *f) PFS_MUST_USE;
 
 /* Connect, and check that it is the server that was followed before. */
 int pfs_follow_connect(const struct pfs_follow *f, struct pfs_pg_session **out) PFS_MUST_USE;
+/* If a logical follower has several hosts, have its connections go to the one that is primary. */
+void pfs_follow_seek_primary(struct pfs_follow *f);
 /* Check that following can work and does no harm, and say what it will create. Notes "system". */
 int pfs_follow_check(struct pfs_follow *f, const struct pfs_pg_import *im) PFS_MUST_USE;
 
@@ -136,6 +138,12 @@ int pfs_follow_keep_slot(const struct pfs_follow *f, struct pfs_pg_session *s,
                          struct pfs_follow_slot *out) PFS_MUST_USE;
 /* Note how the source sorts. Returns 1 if that has changed the settings. */
 int pfs_follow_note_collations(struct pfs_follow *f, struct pfs_pg_session *s) PFS_MUST_USE;
+/* Let standbys synchronize the logical slot, if the source can and nobody reads the slot now. */
+int pfs_follow_allow_failover(const struct pfs_follow *f, const struct pfs_pg_cluster *c,
+                              struct pfs_pg_session *s) PFS_MUST_USE;
+/* The source sends such a slot's changes only after the standbys in synchronized_standby_slots have
+ * them. Returns the slots of those that aren't connected; "" also if it can't be asked. */
+struct pfs_path pfs_follow_missing_standbys(const struct pfs_follow *f);
 
 /* --- follow_copy.c ---------------------------------------------------------------------------- */
 

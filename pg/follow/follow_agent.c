@@ -26,6 +26,7 @@
 #include "pg/policy/keep_warm.h"
 
 #define TURN_MS     1000
+#define HELD_S      5      /* without news, after which it asks whether a standby is missing */
 #define UNREAD_MS   60000  /* after which a slot that nothing limits is given up */
 #define HINDERED_MS 300000 /* after which giving way to the source is a problem */
 
@@ -50,7 +51,8 @@ struct agent {
     struct pfs_follow_progress progress;
     uint64_t turn_ns; /* when this turn began */
     uint64_t read_ms; /* when the subscriber last completed a round */
-    uint64_t watched_ms;
+    uint64_t watched_ms, asked_ms;
+    struct pfs_path missing_standbys; /* for which the source holds back its changes */
 
     bool has_begun, is_streaming, is_copying, needs_user;
     bool has_ended;                 /* its server, which hasn't been ready since */
@@ -108,6 +110,19 @@ static void watch_slot(struct agent *a)
     give_up_slot(a, false);
 }
 
+/* This, too, is called in the middle of a round, which then waits for the stream. */
+static void watch_standbys(struct agent *a)
+{
+    const bool is_late = pfs_wall_ns() > a->progress.fresh_ns + HELD_S * PFS_NS_PER_S;
+
+    if (!is_late || !a->subscriber || pfs_pg_sql_version(a->source) < 17) {
+        a->missing_standbys.s[0] = '\0';
+    } else if (pfs_mono_ms() > a->asked_ms + HELD_S * 1000) {
+        a->missing_standbys = pfs_follow_missing_standbys(a->f);
+        a->asked_ms = pfs_mono_ms();
+    }
+}
+
 /* --- reports ---------------------------------------------------------------------------------- */
 
 static void report(const struct agent *a)
@@ -122,6 +137,13 @@ static void report(const struct agent *a)
                      ? pfs_path("%s:%s", pfs_pg_sql_host(a->source), pfs_pg_sql_port(a->source)).s
                      : f->settings.shown);
     PFS_SET_TEXT(r.problem, a->problem.message);
+    if (!*r.problem && *a->missing_standbys.s)
+        PFS_SET_TEXT(
+            r.problem,
+            pfs_path("the source holds back its changes for a standby that isn't connected: "
+                     "start that, or remove %s from synchronized_standby_slots there",
+                     a->missing_standbys.s)
+                .s);
     PFS_SET_TEXT(r.kind, pfs_follow_kinds[f->kind]);
     r.pid = (uint64_t)getpid();
     r.turn_ns = a->turn_ns;
@@ -149,6 +171,7 @@ static void read_gaps(struct agent *a)
 static void report_at_work(void *agent)
 {
     watch_slot(agent);
+    watch_standbys(agent);
     read_gaps(agent);
     report(agent);
 }
@@ -261,7 +284,8 @@ static int handle_end(struct agent *a)
         return report_end(a);
     if (a->f->kind != PFS_FOLLOW_STREAMING)
         return pfs_fail(PFS_ECHANGED,
-                        "the source has a new tablespace, which needs a newer backup");
+                        "the source has a new tablespace, which needs a newer backup in %s",
+                        a->f->settings.shown);
     return pfs_fail(PFS_ESTALE, "the source has a new tablespace");
 }
 
@@ -311,6 +335,8 @@ static int advance_subscriber(struct agent *a, struct pfs_follow_position *out)
     if (!a->source)
         return 0;
     if (!a->subscriber) {
+        if (pfs_follow_allow_failover(a->f, &a->server.cluster, a->source))
+            pfs_log_warn("follow", "the slot won't survive a failover: %s", pfs_err_message());
         a->scope = pfs_follow_scope(a->f, &a->server.cluster);
         a->scope.tick = report_at_work;
         a->scope.ctx = a;
@@ -462,6 +488,7 @@ int pfs_follow_agent(struct pfs_follow *f)
             (a.mark.is_logical || f->settings.unbounded))
             give_up_slot(&a, true);
         watch_slot(&a);
+        watch_standbys(&a);
         report_result(&a, err);
         if (a.stall.verdict && a.stall.is_starved) /* another of its hosts may be the right one */
             leave_source(&a);

@@ -4,16 +4,19 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/statvfs.h>
+#include <unistd.h>
 
 #include "base/clock.h"
 #include "base/human_text.h"
 #include "base/interrupt.h"
 #include "base/notice.h"
+#include "fs/api/follower_report.h"
 #include "fs/volume/catalog.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/run_tool.h"
 #include "pg/copy/temp_life.h"
 #include "pg/follow/follow_server.h"
+#include "pg/follow/slot_wait.h"
 #include "pg/logical/subscriber.h"
 #include "pg/policy/follower_gaps.h"
 #include "pg/policy/import_source.h"
@@ -48,23 +51,71 @@ static int source_time(struct pfs_pg_session *s, uint64_t *ns)
 
 /* --- logical ---------------------------------------------------------------------------------- */
 
+struct start {
+    const struct pfs_follow *f;
+    struct pfs_slot_wait wait;
+    bool is_waiting;
+    struct pfs_follow_report report; /* from before the copy */
+};
+
+/* If the agent makes this copy, nobody reads its notices. */
+static void report_wait(const struct start *start)
+{
+    struct pfs_follow_report report = start->report;
+
+    if (!report.is_copying || report.pid != (uint64_t)getpid())
+        return;
+    if (*start->wait.text.s)
+        PFS_SET_TEXT(report.problem,
+                     pfs_path("%s, but %s", start->report.problem, start->wait.text.s).s);
+    report.checked_ns = pfs_wall_ns();
+    pfs_follow_report_write(start->f->place.volume, &report);
+}
+
+static void watch_start(void *ctx)
+{
+    struct start *start = ctx;
+
+    if (!start->is_waiting)
+        return;
+    pfs_slot_wait_look(&start->wait);
+    report_wait(start);
+}
+
+static int start_over(struct start *start, struct pfs_subscriber *s, uint64_t as_of_ns)
+{
+    start->report = pfs_follow_report_read(start->f->place.volume);
+    start->is_waiting = true;
+    const int err = pfs_subscriber_start_over(s, as_of_ns);
+
+    start->is_waiting = false;
+    pfs_slot_wait_end(&start->wait);
+    report_wait(start);
+    return err;
+}
+
 /* Fill the database of a running server from a new slot. */
 static int subscribe(const struct pfs_follow *f, const struct pfs_pg_cluster *c,
                      struct pfs_pg_session *source, uint64_t as_of_ns)
 {
-    const struct pfs_logical_scope scope = pfs_follow_scope(f, c);
+    struct pfs_logical_scope scope = pfs_follow_scope(f, c);
+    struct start start = {.f = f, .wait = {.scope = &scope}};
     struct pfs_subscriber *s;
-    int err = pfs_subscriber_open(&scope, source, f->server_dir.s, PFS_FOLLOWER_PORT, &s);
+    int err;
 
+    scope.tick = watch_start;
+    scope.ctx = &start;
+    err = pfs_subscriber_open(&scope, source, f->server_dir.s, PFS_FOLLOWER_PORT, &s);
     if (!err)
         err = pfs_subscriber_adopt(s, "");
     if (!err && f->settings.event_trigger)
         err = pfs_subscriber_add_triggers(source, scope.name);
     if (!err)
-        err = pfs_subscriber_start_over(s, as_of_ns);
+        err = start_over(&start, s, as_of_ns);
     if (!err)
         err = pfs_subscriber_fill(s);
     pfs_subscriber_close(&s);
+    pfs_pg_sql_on_wait(source, NULL, NULL);
     if (!err && pfs_pg_gaps_read(c->data, PFS_PG_GAPS_ALL).n)
         pfs_notice("warning: the follower may differ from the source in %s",
                    pfs_pg_gaps_read(c->data, PFS_PG_GAPS_ALL).text);

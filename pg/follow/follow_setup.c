@@ -74,7 +74,7 @@ static int take_options(struct pfs_follow *f, const struct pfs_follow_order *o)
     set_if_given(f->settings.backup_config, o->source ? getenv("PGBACKREST_CONFIG") : NULL);
     if (o->unbounded)
         f->settings.unbounded = true;
-    if (o->resync && o->source) /* it may have been upgraded */
+    if (o->resync && !o->is_automatic) /* it may have been upgraded */
         f->settings.system[0] = '\0';
     if (o->pg.settings.n)
         pfs_pg_settings_release(&f->settings.set);
@@ -144,8 +144,23 @@ static void set_address(struct pfs_follow *f, const struct pfs_pg_session *s)
     PFS_SET_TEXT(f->settings.shown, now.s);
 }
 
+/* After an upgrade of the source, the programs that were chosen for it earlier no longer fit. */
+static int connect_import(struct pfs_follow *f, const struct pfs_follow_order *o,
+                          const char *conninfo, struct pfs_pg_import *im)
+{
+    const int err = pfs_pg_import_connect(im, conninfo, pfs_follow_bindir(f));
+    const bool has_connected = *im->from.version;
+
+    if (!err || !has_connected || !o->resync || o->is_automatic || o->pg.bindir)
+        return err;
+    f->settings.bindir[0] = '\0';
+    pfs_pg_sql_close(&im->conn);
+    return pfs_pg_import_connect(im, conninfo, NULL);
+}
+
 /* The password moves into its file only after the checks: an agent may be using that file. */
-static int find_server(struct pfs_follow *f, const char *source, struct pfs_pg_import *im)
+static int find_server(struct pfs_follow *f, const struct pfs_follow_order *o, const char *source,
+                       struct pfs_pg_import *im)
 {
     struct pfs_path conninfo = {"connect_timeout=10 tcp_user_timeout=30000"};
     int err;
@@ -155,11 +170,11 @@ static int find_server(struct pfs_follow *f, const char *source, struct pfs_pg_i
     pfs_pg_conninfo_add(&conninfo, "application_name", f->settings.name);
     im->restore = f->kind == PFS_FOLLOW_LOGICAL ? pfs_pg_import_dump : NULL;
     PFS_SET_TEXT(f->settings.source, conninfo.s);
-    if ((err = pfs_pg_import_connect(im, conninfo.s, pfs_follow_bindir(f))) ||
-        (err = pfs_follow_check(f, im)) ||
+    if ((err = connect_import(f, o, conninfo.s, im)) || (err = pfs_follow_check(f, im)) ||
         (err = pfs_pg_conninfo_of(im->conn, f->server_dir.s, &conninfo)))
         return err;
     PFS_SET_TEXT(f->settings.source, conninfo.s);
+    pfs_follow_seek_primary(f);
     set_address(f, im->conn);
     return 0;
 }
@@ -185,6 +200,8 @@ static int set_up(struct pfs_follow *f, const struct pfs_follow_order *o, struct
                   bool *has_begun)
 {
     const struct pfs_path source = pfs_path("%s", o->source ? o->source : f->settings.source);
+    const struct pfs_path system = pfs_path("%s", f->settings.system);
+    struct pfs_follow_order order = *o;
     const bool copies = o->resync || !f->settings.copied;
     struct pfs_pg_cluster c;
     uint64_t warm_bytes = 0;
@@ -192,7 +209,12 @@ static int set_up(struct pfs_follow *f, const struct pfs_follow_order *o, struct
 
     if (!err && (copies || o->source || o->event_trigger))
         err = f->kind == PFS_FOLLOW_ARCHIVE ? find_backup(f, source.s, im)
-                                            : find_server(f, source.s, im);
+                                            : find_server(f, o, source.s, im);
+    /* Nothing of the old cluster can be used, so this is as if the user had named a source. */
+    if (!err && *system.s && strcmp(system.s, f->settings.system) != 0) {
+        pfs_notice("the source is another cluster now, so all of it is copied");
+        order.source = source.s;
+    }
     if (!err && o->event_trigger && !copies)
         err = pfs_subscriber_add_triggers(im->conn, f->settings.name);
     if (err || (err = pfs_follow_mount(f)) || (err = pfs_follow_pause(f)) ||
@@ -202,7 +224,7 @@ static int set_up(struct pfs_follow *f, const struct pfs_follow_order *o, struct
     im->replaces = f->settings.copied || pfs_exists(f->data.s, PFS_PG_FOLLOWER_MARK);
     if (im->replaces && !pfs_pg_cluster_find(f->root.s, "data", &c))
         warm_bytes = pfs_pg_warm_limit(&c, f->branch.s);
-    if ((err = pfs_follow_copy(f, o, im)))
+    if ((err = pfs_follow_copy(f, &order, im)))
         return err;
     if (warm_bytes && (pfs_follow_cluster(f, &c) || pfs_pg_warm_save(&c, f->branch.s, &warm_bytes)))
         pfs_notice("warning: it is no longer kept warm: %s", pfs_err_message());
@@ -268,6 +290,10 @@ int pfs_follow_end(struct pfs_follow *f, bool force)
         if (!force)
             return pfs_context(err, "it is paused; try again, or give --force");
         pfs_notice("warning: %s", pfs_err_message());
+        /* An upgrade makes another cluster, and takes along what has our name. */
+        f->settings.system[0] = '\0';
+        if (err == PFS_ECHANGED && clean_source(f) == 0)
+            pfs_notice("the cluster that is now at %s has none of that", f->settings.shown);
         err = 0;
     }
     if (!err && !(err = pfs_follow_mount(f)))

@@ -14,8 +14,9 @@
 #define LIMIT_ADVICE "set max_slot_wal_keep_size on the source, or give --unbounded-slot"
 
 PFS_EMBED(pfs_source_facts_sql, "pg/follow/source_facts.sql");
+PFS_EMBED(pfs_missing_standbys_sql, "pg/follow/missing_standbys.sql");
 
-enum fact { WAL_LEVEL, SLOT_LIMIT, STANDBY_NAMES, IN_RECOVERY, SYSTEM };
+enum fact { WAL_LEVEL, SLOT_LIMIT, STANDBY_NAMES, IN_RECOVERY, SYSTEM, EFFECTIVE_WAL_LEVEL };
 
 static const char *fact(const struct pfs_pg_session *s, enum fact which)
 {
@@ -33,8 +34,10 @@ static int ask_facts(const struct pfs_follow *f, struct pfs_pg_session *s)
     const int err = pfs_pg_sql_run(s, pfs_source_facts_sql, 0, NULL);
 
     if (!err && *system && strcmp(system, fact(s, SYSTEM)) != 0)
-        return pfs_fail(PFS_ECHANGED,
-                        "that is a different cluster from the one that %s has followed", f->dir.s);
+        return pfs_fail(
+            PFS_ECHANGED,
+            "that is a different cluster, of Postgres %d, from the one that %s has followed",
+            pfs_pg_sql_version(s), f->dir.s);
     return err;
 }
 
@@ -55,6 +58,20 @@ int pfs_follow_connect(const struct pfs_follow *f, struct pfs_pg_session **out)
     return err;
 }
 
+/* libpq takes the first host that answers, and after a failover that may be a standby. This is left
+ * out of a first connection, which lacks our setting of default_transaction_read_only. */
+void pfs_follow_seek_primary(struct pfs_follow *f)
+{
+    struct pfs_path source = pfs_path("%s", f->settings.source);
+    const bool may_list_hosts = strchr(source.s, ',') != NULL;
+
+    if (f->kind != PFS_FOLLOW_LOGICAL || !may_list_hosts ||
+        strstr(source.s, "target_session_attrs="))
+        return;
+    pfs_pg_conninfo_add(&source, "target_session_attrs", "read-write");
+    PFS_SET_TEXT(f->settings.source, source.s);
+}
+
 /* --- checks ----------------------------------------------------------------------------------- */
 
 static int check_not_synchronous(const struct pfs_follow *f, const struct pfs_pg_session *s)
@@ -68,16 +85,24 @@ static int check_not_synchronous(const struct pfs_follow *f, const struct pfs_pg
         fact(s, STANDBY_NAMES));
 }
 
+static bool slot_raises_wal_level(const struct pfs_pg_session *s)
+{
+    return strcmp(fact(s, WAL_LEVEL), "replica") == 0 && *fact(s, EFFECTIVE_WAL_LEVEL);
+}
+
 static int check_facts(const struct pfs_follow *f, const struct pfs_pg_session *s)
 {
     const bool is_logical = f->kind == PFS_FOLLOW_LOGICAL,
                is_standby = *fact(s, IN_RECOVERY) == 't';
+    const bool can_decode = strcmp(fact(s, WAL_LEVEL), "logical") == 0 || slot_raises_wal_level(s);
 
     if (pfs_pg_sql_version(s) < 13)
         return pfs_fail(PFS_ENOTSUP, "following needs Postgres 13 or later on the source");
-    if (is_logical && (is_standby || strcmp(fact(s, WAL_LEVEL), "logical") != 0))
-        return pfs_fail(PFS_ENOTSUP, "--logical needs a primary with wal_level = logical; `pagefs "
-                                     "import --logical` copies a database without that");
+    if (is_logical && (is_standby || !can_decode))
+        return pfs_fail(
+            PFS_ENOTSUP,
+            "--logical needs a primary with wal_level = logical (since Postgres 19, "
+            "replica is enough); `pagefs import --logical` copies a database without that");
     return is_standby ? 0 : check_not_synchronous(f, s);
 }
 
@@ -99,7 +124,15 @@ static int open_replication(const struct pfs_follow *f, const struct pfs_pg_clus
 static void announce(const struct pfs_follow *f, const struct pfs_pg_session *s)
 {
     if (f->settings.event_trigger)
-        pfs_notice("on the source: the schema %s, with two event triggers", name_of(f));
+        pfs_notice(
+            "on the source: the schema %s, with two event triggers. Its dumps will contain "
+            "them, even with --exclude-schema, and a role that may not create event triggers "
+            "gets errors when it restores those. Leave out the lines with %s from the list "
+            "for `pg_restore --use-list`",
+            name_of(f), name_of(f));
+    if (f->kind == PFS_FOLLOW_LOGICAL && slot_raises_wal_level(s))
+        pfs_notice(
+            "on the source: while the slot exists, WAL is written as with wal_level = logical");
     if (!may_keep_slot(f, s))
         pfs_notice(
             "on the source: only a temporary replication slot, since nothing there limits "
@@ -211,4 +244,40 @@ int pfs_follow_keep_slot(const struct pfs_follow *f, struct pfs_pg_session *s,
         err = pfs_pg_sql(s, "select pg_create_physical_replication_slot($1, true)", name_of(f),
                          NULL, 0);
     return err;
+}
+
+/* --- a logical slot and the source's standbys ------------------------------------------------- */
+
+/* Only a replication connection can alter a slot, and it would wait for one that is in use. */
+int pfs_follow_allow_failover(const struct pfs_follow *f, const struct pfs_pg_cluster *c,
+                              struct pfs_pg_session *s)
+{
+    struct pfs_pg_session *replication = NULL;
+    int err;
+
+    if (pfs_pg_sql_version(s) < 17)
+        return 0;
+    err = pfs_pg_sql(s,
+                     "select from pg_replication_slots where slot_name = $1 and not failover "
+                     "and not active and wal_status <> 'lost'",
+                     name_of(f), NULL, 0);
+    if (err || pfs_pg_sql_rows(s) == 0 || (err = open_replication(f, c, &replication)))
+        return err;
+    err = pfs_pg_sql_runf(replication, "ALTER_REPLICATION_SLOT %s (FAILOVER true)", name_of(f));
+    pfs_pg_sql_close(&replication);
+    return err;
+}
+
+struct pfs_path pfs_follow_missing_standbys(const struct pfs_follow *f)
+{
+    const struct pfs_error why = pfs_err_save();
+    struct pfs_path names = {""};
+    struct pfs_pg_session *s;
+
+    if (pfs_follow_connect(f, &s) ||
+        pfs_pg_sql(s, pfs_missing_standbys_sql, name_of(f), names.s, sizeof(names.s)))
+        names.s[0] = '\0';
+    pfs_pg_sql_close(&s);
+    pfs_err_restore(0, &why);
+    return names;
 }

@@ -2,6 +2,7 @@
 
 #include <inttypes.h>
 #include <poll.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/backoff.h"
@@ -10,9 +11,11 @@
 #include "base/human_text.h"
 #include "base/interrupt.h"
 #include "base/json.h"
+#include "base/notice.h"
 #include "base/progress.h"
 #include "fs/api/follower_report.h"
 #include "fs/client/client.h"
+#include "pg/follow/slot_wait.h"
 #include "pg/history/side.h"
 #include "pg/logical/change.h"
 
@@ -21,8 +24,10 @@
 #define EARLIER_NS     (5 * PFS_NS_PER_S) /* a commit may become visible well after it was logged */
 
 PFS_EMBED(verify_follower_sql, "pg/history/verify_follower.sql");
+PFS_EMBED(verify_sequences_sql, "pg/history/verify_sequences.sql");
+PFS_EMBED(sequence_queries_sql, "pg/logical/sequences.sql");
 
-enum { NAME, OBSTACLE, FILE_NUMBER, QUERY }; /* its columns */
+enum { NAME, OBSTACLE, FILE_NUMBER, QUERY }; /* the columns of verify_follower.sql */
 
 /* Of one database. */
 struct comparison {
@@ -35,14 +40,22 @@ struct comparison {
     const char *database;
     uint64_t bytes_per_s;
     pfs_lsn slot_lsn; /* for a logical follower: the snapshot has exactly the commits up to here */
+    char *sequences;  /* the source's, from before the snapshot; or NULL */
     struct pfs_follower_verdict *verdict;
 };
 
 /* --- the position ----------------------------------------------------------------------------- */
 
+static void watch_slot(void *wait)
+{
+    pfs_slot_wait_look(wait);
+    pfs_pg_sides_renew(NULL);
+}
+
 /* A logical follower lacks the source's XIDs. Only a new slot gives a snapshot with a position. */
 static int take_snapshot(struct comparison *c)
 {
+    struct pfs_slot_wait wait = {.scope = &c->scope};
     struct pfs_pg_session *sender;
     int err;
 
@@ -50,11 +63,14 @@ static int take_snapshot(struct comparison *c)
         return pfs_source_reader_open(&c->scope, NULL, &c->reader);
     err = pfs_pg_sql_open(c->scope.cluster,
                           pfs_path("%s replication=database", c->f->settings.source).s, &sender);
-    if (!err)
-        err = pfs_pg_sql_runf(
-            sender,
-            "CREATE_REPLICATION_SLOT pagefs_verify_%08x TEMPORARY LOGICAL pgoutput EXPORT_SNAPSHOT",
-            (unsigned)pfs_random_id());
+    if (err)
+        return err;
+    pfs_pg_sql_on_wait(sender, watch_slot, &wait);
+    err = pfs_pg_sql_runf(
+        sender,
+        "CREATE_REPLICATION_SLOT pagefs_verify_%08x TEMPORARY LOGICAL pgoutput EXPORT_SNAPSHOT",
+        (unsigned)pfs_random_id());
+    pfs_slot_wait_end(&wait);
     if (!err && !(err = pfs_lsn_parse(pfs_pg_sql_value(sender, 0, 1), &c->slot_lsn)))
         err = pfs_source_reader_open(&c->scope, pfs_pg_sql_value(sender, 0, 2), &c->reader);
     pfs_pg_sql_close(&sender);
@@ -194,6 +210,68 @@ static int compare_schemas(struct comparison *c)
     return err;
 }
 
+/* Read the values of all sequences, as a JSON array. Ownership: the caller frees *out. */
+static int read_sequences(struct pfs_pg_session *s, char **out)
+{
+    size_t len;
+    FILE *f = open_memstream(out, &len);
+    int err;
+
+    if (!f)
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    err = pfs_pg_sql_runf(s, "%s %s", pfs_scope_sql, sequence_queries_sql);
+    json_t *queries = pfs_pg_sql_keep(s);
+
+    fputs("[{}", f);
+    /* While it waits for one sequence, it has locked others. */
+    for (size_t i = 0; !err && i < json_array_size(queries); i++) {
+        err =
+            pfs_pg_sql_runf(s, "set local lock_timeout = '500ms'; %s", pfs_pg_kept(queries, i, 0));
+        fprintf(f, ",%s", pfs_pg_sql_value(s, 0, 0));
+    }
+    fputs("]", f);
+    json_decref(queries);
+    if (fclose(f) != 0 && !err)
+        err = pfs_fail(PFS_ENOMEM, "out of memory");
+    return err ? pfs_context(err, "reading the sequences") : 0;
+}
+
+/* A role that may read all tables has always been enough for exit status 0. */
+static int warn_of_hidden_sequences(const struct comparison *c)
+{
+    const int err = pfs_pg_sql_runf(
+        c->source,
+        "%s select count(*), min(name) from relations where relkind = 'S' and not is_readable",
+        pfs_scope_sql);
+
+    if (!err && pfs_pg_sql_number(c->source, 0) > 0)
+        pfs_notice("warning: sequences in database %s that the role may not read aren't compared: "
+                   "%s, such as %s",
+                   pfs_shown(c->database), pfs_pg_sql_value(c->source, 0, 0),
+                   pfs_shown(pfs_pg_sql_value(c->source, 0, 1)));
+    return err;
+}
+
+static int compare_sequences(struct comparison *c)
+{
+    struct pfs_pg_session *side = c->side.sql;
+    const char *is_physical = c->f->kind == PFS_FOLLOW_LOGICAL ? "f" : "t";
+    char *ours = NULL, *late = NULL;
+    int err = read_sequences(c->source, &late);
+
+    if (!err)
+        err = read_sequences(side, &ours);
+    if (!err)
+        err = pfs_pg_sql_run(side, verify_sequences_sql, 4,
+                             PFS_ARGS(c->sequences, ours, late, is_physical));
+    for (int i = 0; !err && i < pfs_pg_sql_rows(side); i++)
+        tell(c, &c->verdict->n_differences, pfs_path("sequence %s", pfs_pg_sql_value(side, i, 0)).s,
+             pfs_pg_sql_value(side, i, 1));
+    free(ours);
+    free(late);
+    return err ? err : warn_of_hidden_sequences(c);
+}
+
 static int compare_table(struct comparison *c, const json_t *tables, size_t i)
 {
     struct pfs_pg_session *theirs = c->reader.db.sql, *ours = c->side.sql;
@@ -224,8 +302,16 @@ static int compare_database(struct comparison *c)
     int err;
 
     pfs_progress_start(&c->progress, true);
-    if (!(err = start_side(c)) && !(err = compare_schemas(c)) &&
-        !(err = pfs_pg_sql_run(c->side.sql, verify_follower_sql, 0, NULL)))
+    err = pfs_logical_prepare(&c->scope, c->source);
+    if (!err)
+        err = read_sequences(c->source, &c->sequences);
+    if (!err)
+        err = start_side(c);
+    if (!err)
+        err = compare_schemas(c);
+    if (!err)
+        err = compare_sequences(c);
+    if (!err && !(err = pfs_pg_sql_run(c->side.sql, verify_follower_sql, 0, NULL)))
         tables = pfs_pg_sql_keep(c->side.sql);
     for (size_t i = 0; !err && i < json_array_size(tables); i++) {
         pfs_progress_count(&c->progress, i, json_array_size(tables), "tables");
@@ -236,6 +322,7 @@ static int compare_database(struct comparison *c)
             err = compare_table(c, tables, i);
     }
     json_decref(tables);
+    free(c->sequences);
     pfs_progress_clear(&c->progress);
     return pfs_pg_sides_end(&c->side, 1, pfs_source_reader_close(&c->reader, err));
 }

@@ -1,6 +1,6 @@
-/* Compares a follower with its source: the schema, and a checksum of each table's rows. It takes a
- * snapshot of the source, and starts a side at the point that has exactly the same commits, so both
- * keep running meanwhile. Threads: as for side.h. */
+/* Compares a follower with its source: the schema, the sequences, and a checksum of each table's
+ * rows. It takes a snapshot of the source, and starts a side at the point that has exactly the same
+ * commits, so both keep running meanwhile. Threads: as for side.h. */
 #ifndef PFS_PG_HISTORY_VERIFY_FOLLOWER_H
 #define PFS_PG_HISTORY_VERIFY_FOLLOWER_H
 

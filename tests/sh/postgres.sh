@@ -37,6 +37,20 @@ need_postgres() {
     export PGHOST=$PGSOCKETS PGUSER=postgres PGDATABASE=postgres
 }
 
+# unpacked_postgres VERSION: where tests/fetch-postgres.sh puts the programs of Debian's release.
+unpacked_postgres() {
+    echo "${POSTGRES_DIR:-/var/cache/pagefs-tests}/postgres-$1/usr/lib/postgresql/$1/bin"
+}
+
+# choose_postgres_since VERSION, before need_postgres: that one, if PGBIN is older.
+choose_postgres_since() {
+    local major
+    major=$("${PGBIN:-$(newest_debians)}/postgres" --version | sed -E 's/[^0-9]*([0-9]+).*/\1/')
+    test "${major:-0}" -lt "$1" || return 0
+    PGBIN=$(unpacked_postgres "$1")
+    test -x "$PGBIN/postgres" || skip_all "needs tests/fetch-postgres.sh $1"
+}
+
 # pg_since VERSION: the server is of that version, or a later one.
 pg_since() { test "$PGMAJOR" -ge "$1"; }
 

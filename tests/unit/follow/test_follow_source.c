@@ -72,6 +72,8 @@ static void test_follow_source__a_slot_is_permanent_only_with_a_limit(void **sta
         /* A new logical slot would skip changes. */
         {"logical|1GB||f|7", "t", true, false, 0, ""},
         {"replica|1GB||f|7", "f", true, false, PFS_ENOTSUP, ""},
+        {"replica|1GB||f|7|replica", "f", true, false, 0, ""}, /* Postgres 19 */
+        {"minimal|1GB||f|7|minimal", "f", true, false, PFS_ENOTSUP, ""},
         {"logical|1GB||t|7", "f", true, false, PFS_ENOTSUP, ""},
     };
     static struct pfs_follow f = {.settings = {.name = "f", .system = "7"}};
