@@ -1,5 +1,5 @@
 /* A new logical slot waits until all transactions that are open on the source have ended, in any
- * database. This watches from a second session, and names the one that holds it up. Threads: one. */
+ * database. This names the one that holds it up, from a second session. Threads: one. */
 #ifndef PFS_PG_FOLLOW_SLOT_WAIT_H
 #define PFS_PG_FOLLOW_SLOT_WAIT_H
 

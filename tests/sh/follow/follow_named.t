@@ -7,7 +7,7 @@
 
 production 'wal_level = logical' 'max_slot_wal_keep_size = 200MB' 'autovacuum = off' \
     'max_prepared_transactions = 1'
-url=postgresql://postgres@/postgres?host=$PGSOCKETS\&port=$port
+url="postgresql://postgres@/postgres?host=$PGSOCKETS&port=$port"
 sql "$port" "create role boss superuser createdb createrole connection limit 3
         valid until '2040-01-01 UTC';
     grant boss to app with admin option;
@@ -59,11 +59,13 @@ adopt "$(agent)"
 
 ok 'it has warned that dumps get the event triggers' has_said "$first" 'dumps will contain'
 "$PGBIN/pg_dump" -p "$port" -Fc -s -N 'pagefs_follow_*' -f "$T/dump" postgres
-says 'EVENT TRIGGER - pagefs_follow' '... even without their schema' "$PGBIN/pg_restore" -l "$T/dump"
+says 'EVENT TRIGGER - pagefs_follow' '... even without their schema' \
+    "$PGBIN/pg_restore" -l "$T/dump"
 "$PGBIN/pg_dump" -p "$port" -Fc -s -f "$T/dump" postgres
 sql "$port" 'create database restored owner app'
 restore() { "$PGBIN/pg_restore" -p "$port" -U app -d restored -1 -O -x "$@" "$T/dump"; }
-fails 1 'permission denied to create event trigger' "... which an ordinary role can't restore" restore
+fails 1 'permission denied to create event trigger' "... which an ordinary role can't restore" \
+    restore
 "$PGBIN/pg_restore" -l "$T/dump" | grep -v pagefs_follow_ >"$T/list"
 ok '... unless it does as the warning says' restore --use-list "$T/list"
 sql "$port" 'drop database restored'
@@ -92,7 +94,8 @@ ok '... and changes of attributes' has_same_globals
 
 # The event triggers can't replay these.
 migrate() { sql "$port" "do \$\$ begin $1; end \$\$"; }
-checks="select string_agg((conrelid::regclass, conname, conislocal, coninhcount, convalidated)::text,
+checks="select string_agg(
+    (conrelid::regclass, conname, conislocal, coninhcount, convalidated)::text,
     ' ' order by conrelid::regclass::text, conname) from pg_constraint
     where contype = 'c' and conrelid >= 16384"
 has_same_checks() {
@@ -123,7 +126,7 @@ ok "... and so are the superuser's settings" grep 'role postgres' "$m/data/pagef
 
 # ---- sequences -----------------------------------------------------------------------------------
 
-sql "$port" 'create sequence down increment -2; create sequence unused;
+quietly sql "$port" "create sequence down increment -2; create sequence unused;
     select nextval($$down$$)' >/dev/null
 says 'equal: the schema' 'equal sequences are no difference' follow --verify
 # The follower sets a sequence only when one of them has moved on the source.

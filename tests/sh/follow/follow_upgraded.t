@@ -24,7 +24,8 @@ checksums=()
 ! pg_since 18 || checksums=(--no-data-checksums)
 pg_init "$T/plain/new" -N --wal-segsize=1 "${checksums[@]}"
 upgrade() { as_postgres env -C "$T/plain" "$newer/pg_upgrade" -N -b "$older" -B "$newer" "$@"; }
-quietly upgrade -d "$prod" -D "$T/plain/new" -p "$(free_port)" -P "$(free_port)" || bail 'no upgrade'
+quietly upgrade -d "$prod" -D "$T/plain/new" -p "$(free_port)" -P "$(free_port)" ||
+    bail 'no upgrade'
 cp "$prod/pg_hba.conf" "$T/plain/new" && prod=$T/plain/new
 printf '%s\n' >>"$prod/postgresql.conf" "listen_addresses = '127.0.0.1'" 'fsync = off' \
     "${settings[@]}"
