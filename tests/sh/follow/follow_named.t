@@ -127,7 +127,7 @@ ok "... and so are the superuser's settings" grep 'role postgres' "$m/data/pagef
 # ---- sequences -----------------------------------------------------------------------------------
 
 quietly sql "$port" "create sequence down increment -2; create sequence unused;
-    select nextval($$down$$)' >/dev/null
+    select nextval('down')"
 says 'equal: the schema' 'equal sequences are no difference' follow --verify
 # The follower sets a sequence only when one of them has moved on the source.
 quietly in_follower "select setval('item_id_seq', 3), setval('down', -9), nextval('unused')"
