@@ -1,7 +1,7 @@
--- First the names of the sequences that are left out because of a lock, and then queries for the
+-- With pagefs.skips_locked, first the names of the sequences that are locked. Then queries for the
 -- values of the others. Each query reads only a few, since each needs a lock.
 , sequences as (
-    select oid, name, current_setting('pagefs.skips_locked')::bool and oid in (
+    select oid, name, concat(current_setting('pagefs.skips_locked', true)) = '1' and oid in (
                select relation from pg_locks
                where mode = 'AccessExclusiveLock' and relation is not null
                    and database = (select oid from pg_database where datname = current_database()))
