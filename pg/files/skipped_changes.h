@@ -11,7 +11,7 @@
 #include "pg/files/pg_heap_record.h"
 #include "pg/files/pg_names.h"
 
-#define PFS_PG_SKIPPED_PREFIX "pagefs.skipped"
+#define PFS_PG_SKIPPED_PREFIX "pagefs_skipped"
 
 /* Zeros are an empty one. The caller frees `tables`. */
 struct pfs_pg_skipped {

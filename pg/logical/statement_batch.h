@@ -17,6 +17,7 @@ struct pfs_draft {
     size_t len;
 };
 
+/* Zeros at first. Close it in any case. */
 int pfs_draft_open(struct pfs_draft *d) PFS_MUST_USE;
 void pfs_draft_close(struct pfs_draft *d);
 /* The text so far, or NULL without memory. The next write begins another. */

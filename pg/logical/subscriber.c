@@ -18,13 +18,15 @@
 #include "pg/policy/follower_gaps.h"
 
 /* A busy source is left alone for this many times as long as a look at it has taken. */
-#define REST_FACTOR       30
-#define REST_MAX_MS       5000
-#define IDLE_MS           60000 /* between two looks at sequences, which can move without a commit */
-#define RETRY_MS          1000
-#define QUICK_TRIES       5 /* rounds in a row that give way, before the source gets a longer rest */
+#define REST_FACTOR 30
+#define REST_MAX_MS 5000
+#define IDLE_MS     60000 /* between two looks at sequences, which can move without a commit */
+#define RETRY_MS    1000
+#define SPOOL_BYTES (256 << 20)
+
+/* After so many rounds in a row have given way, each adds RETRY_MS to the source's rest. */
+#define QUICK_TRIES       5
 #define YIELD_REST_MAX_MS 15000
-#define SPOOL_BYTES       (256 << 20)
 
 PFS_EMBED(pfs_fingerprint_sql, "pg/logical/fingerprint.sql");
 PFS_EMBED(pfs_table_merge_sql, "pg/logical/table_merge.sql");

@@ -10,7 +10,8 @@
 struct pfs_subscriber;
 
 /* Connect to the follower's server, whose socket is in `dir`. source: an ordinary session, which is
- * borrowed, like `scope`, and must outlive it. After any error but PFS_EAGAIN, the subscriber can only be closed. */
+ * borrowed, like `scope`, and must outlive it. After any error but PFS_EAGAIN, the subscriber can
+ * only be closed. */
 int pfs_subscriber_open(const struct pfs_logical_scope *scope, struct pfs_pg_session *source,
                         const char *dir, const char *port,
                         struct pfs_subscriber **out) PFS_MUST_USE;

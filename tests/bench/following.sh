@@ -107,12 +107,13 @@ case_follow-copies() {
     rm -rf "$source" "$dir.pagefs"
 }
 
-# --- what applying a row costs a logical follower, and Postgres' own subscription ------------------
+# --- what a row costs a logical follower, and Postgres' own subscription -------------------------
 
 # cpu_us PID…: the CPU time of these processes, of their children, and of those that have ended
 cpu_us() {
-    local pid
-    for pid in "$@" $(pgrep -P "$(IFS=, && echo "$*")"); do cat "/proc/$pid/stat"; done 2>/dev/null |
+    local pid children
+    children=$(pgrep -P "$(IFS=, && echo "$*")")
+    for pid in "$@" $children; do cat "/proc/$pid/stat"; done 2>/dev/null |
         awk -v tick="$(getconf CLK_TCK)" '{ sub(/.*\) /, ""); sum += $12 + $13 + $14 + $15 }
                                           END { printf "%d\n", sum * 1e6 / tick }'
 }
@@ -145,7 +146,8 @@ each_by_itself() { echo "DO \$\$ BEGIN FOR i IN 1..$1 LOOP $2; COMMIT; END LOOP;
 case_follow-logical() {
     local dir=$T/follower source=$T/source subscriber=$T/subscriber agent
     local bulk=500000 small=100000
-    local table='CREATE TABLE orders (id bigserial PRIMARY KEY, total int, note text, at timestamptz)'
+    local table='CREATE TABLE orders (id bigserial PRIMARY KEY, total int, note text,
+                                      at timestamptz)'
     local insert='INSERT INTO orders (total, note, at) SELECT i, md5(i::text), now()'
     pg_init "$source" -N && pg_init "$subscriber" -N &&
         pg_start "$source" $port wal_level=logical max_slot_wal_keep_size=20GB fsync=off &&

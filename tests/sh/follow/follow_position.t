@@ -20,7 +20,7 @@ if old=$("$(dirname "$0")/../../released/build.sh" 4582538); then
     ok 'a follower of pagefs 0.5 goes on' follow
     ok '... and gets what it had missed' equals_source
     outputs '... without a new copy' 0 eval 'copies || true'
-    fails 1 'lacks its changes in public.visit' '... and takes back no half of what it had applied' \
+    fails 1 'lacks its changes in public.visit' '... and takes back no half of what it has' \
         pagefs pg undo "$xid" --dry-run
     set_source "log_statement = 'none'"
 else

@@ -2,9 +2,9 @@
 # tier: integration
 # Each kind of follower beside one production, under Django's migrations and random DDL, writes,
 # a job that truncates, kills, reboots, a slot that is moved, and a failover. A server that nobody
-# follows gets the same statements, and must answer alike. A follower that claims to be complete must
-# have production's pg_dump. Each step ends with a mistake on production, which is taken back whole
-# or not at all.
+# follows gets the same statements, and must answer alike. A follower that claims to be complete
+# must have production's pg_dump. Each step ends with a mistake on production, which is taken back
+# whole or not at all.
 # SEED=n repeats the choices; STEPS=n makes more.
 . "$(dirname "$0")/../lib.sh"
 . "$(dirname "$0")/../follow.sh"

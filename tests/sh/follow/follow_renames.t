@@ -6,7 +6,8 @@
 
 production 'wal_level = logical' 'max_slot_wal_keep_size = 200MB' 'autovacuum = off'
 sql "$port" "create role admin login superuser password '$secret';
-    create schema s; create table s.t (id int primary key)"
+    create schema s; create table s.t (id int primary key);
+    create schema other; create table other.t (id int primary key)"
 follow --logical "postgresql://admin:$secret@127.0.0.1:$port/postgres" >"$T/follow.log" 2>&1 ||
     bail "$(<"$T/follow.log")"
 
@@ -24,4 +25,8 @@ in_one_window 'a schema is renamed, and back' 1 \
 in_one_window 'a table is renamed, and back, and gets another owner' 2 \
     'alter table s.t rename to u; insert into s.u values (2); alter table s.u rename to t;
      alter table s.t owner to app'
+in_one_window 'two schemas exchange their names, and back' 3 \
+    'alter schema s rename to z; alter schema other rename to s; alter schema z rename to other;
+     insert into other.t values (3);
+     alter schema s rename to z; alter schema other rename to s; alter schema z rename to other'
 done_testing

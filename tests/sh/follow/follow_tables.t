@@ -30,7 +30,7 @@ has_gap() { grep -q "$1" "$m/data/pagefs.gaps"; }
 ok 'rows that fail their checks are copied' follow --logical "$url" || bail 'no follower'
 ok '... and so are the checks' equals_source
 forget_log
-as_app "insert into coupon values ('new', 'infinity'); update item_tags set weight = 2" && catches_up
+as_app "insert into coupon values ('new', 'infinity'); update item_tags set weight = 2"
 ok "a check's function finds another by the search path" equals_source
 is "$(copies coupon)" 0 '... without a copy'
 is "$(copies item_tags)" 0 'a table is followed by its unique index'
