@@ -12,19 +12,22 @@ import() { pagefs import --pg-bindir "$PGBIN" --logical "$1" "$T/imported"; }
 
 # ---- a proxy that refuses our options, but doesn't share sessions --------------------------------
 
-# Without our settings, the follower's empty commits would be refused.
-sql "$port" 'alter role app set default_transaction_read_only = on;
+# Without our settings, the session that holds a copy's snapshot would be ended.
+sql "$port" 'alter role app set idle_in_transaction_session_timeout = 1;
     grant execute on function pg_replication_origin_create, pg_replication_origin_drop,
         pg_replication_origin_oid to app'
 proxy_port=$(free_port)
 spawn "$(dirname "$0")/../../tools/pgproxy.py" "$proxy_port" "$PGSOCKETS/.s.PGSQL.$port"
 proxied=$(url_at "$direct" "127.0.0.1:$proxy_port" sslmode=disable)
 wait_for 60 "$PGBIN/psql" -X "$proxied" -c select || bail 'no proxy'
-ok 'a proxy that refuses options is followed' follow --logical "$proxied" || bail 'no follower'
-sql "$port" 'update item set price = 0' && xid=$(last_xid update)
+spawn follow --logical "$proxied"
+first=$!
+wait_for 120 ended "$first" && ok 'a proxy that refuses options is followed' wait "$first" ||
+    bail "$(<"$T/spawn.$first.log")"
+adopt "$(agent)"
+sql "$port" 'alter role app reset all; update item set price = 0' && xid=$(last_xid update)
 says 'Took transaction' '... and takes an undo' pagefs pg undo "$xid" --apply --on "$proxied"
 says 'equal: the schema' '... and a comparison' follow --verify
-sql "$port" 'alter role app reset all'
 
 # ---- PgBouncer -----------------------------------------------------------------------------------
 
