@@ -5,7 +5,8 @@
 . "$(dirname "$0")/../follow.sh"
 
 production 'wal_level = logical' 'max_slot_wal_keep_size = 1GB' 'autovacuum = off' \
-    'max_prepared_transactions = 1' 'log_replication_commands = on' "log_statement = 'all'"
+    'max_prepared_transactions = 1' 'log_replication_commands = on' "log_statement = 'all'" \
+    "log_line_prefix = '%u '"
 url=postgresql://app:$secret@127.0.0.1:$port/postgres
 sql "$port" "grant create on schema public to app;
     create role admin login superuser password '$secret'"
@@ -21,9 +22,9 @@ as_app "create table item_tags (item int not null references item on delete casc
     insert into coupon values ('old', clock_timestamp() + '0.5 s')"
 wait_for 10 answers "$port" 'select expires < now() from coupon' t
 
-# logged REGEX: how many of production's statements have matched since the last `forget_log`.
+# logged REGEX: how many of the follower's statements have matched since the last `forget_log`.
 forget_log() { log_lines=$(wc -l <"$PGLOGS/$port.log"); }
-logged() { tail -n "+$((log_lines + 1))" "$PGLOGS/$port.log" | grep -cE "$1" || true; }
+logged() { tail -n "+$((log_lines + 1))" "$PGLOGS/$port.log" | grep -cE "^app .*$1" || true; }
 copies() { logged "copy \(select .* from only public.$1\)"; }
 has_gap() { grep -q "$1" "$m/data/pagefs.gaps"; }
 
@@ -84,7 +85,7 @@ as_app "commit prepared 'load'" && as_app 'comment on table item is $$unlocked$$
 ok '... until the lock is gone' equals_source
 
 log_lines=0
-is "$(logged 'received replication command: START_REPLICATION')" 2 \
+is "$(logged 'starting logical decoding')" 2 \
     'all that took one stream, after that of the first copy'
 
 quietly pagefs unfollow "$m" && quietly pagefs umount "$m"
