@@ -91,7 +91,9 @@ static void put_changes(FILE *out, const json_t *t, bool script)
         fputs(pfs_json_bool(t, "catalogs") ? "(only catalogs)" : "-", out);
     if (pfs_json_bool(t, "unreadable"))
         fputs(" (and DDL that isn't known: the catalogs can't be read)", out);
-    if (json_array_size(skipped)) {
+    if (json_array_size(skipped) && !*pfs_json_string(json_array_get(skipped, 0), "table")) {
+        fputs(" (the follower has missed production's transactions here)", out);
+    } else if (json_array_size(skipped)) {
         fputs(" (the follower has skipped ", out);
         put_table(out, json_array_get(skipped, 0), true);
         fputs(json_array_size(skipped) > 1 ? " and others)" : ")", out);

@@ -138,6 +138,8 @@ bool pfs_commit_filter_passes(const struct pfs_commit_filter *f, const struct pf
     for (size_t i = 0; i < c->skipped.n; i++) {
         const struct pfs_pg_skipped_table *t = &c->skipped.tables[i];
 
+        if (!*t->relation.table) /* the follower has missed a time, in which anything may be */
+            return true;
         if (f->table && !is_within_table(f->table, c, &t->relation))
             continue;
         if (t->is_truncated && f->kinds & 1u << TRUNCATE)

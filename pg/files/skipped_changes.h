@@ -4,7 +4,8 @@
  *     INSERTED UPDATED DELETED IS_TRUNCATED OID LENGTH_OF_SCHEMA SCHEMA.TABLE
  *
  * The names have no quotes. The OID is 0 if the follower lacks the table, and the counts are if it
- * can't know them. Threads: any. */
+ * can't know them. Without names, it stands at each end of a time that the follower has missed.
+ * Threads: any. */
 #ifndef PFS_PG_FILES_SKIPPED_CHANGES_H
 #define PFS_PG_FILES_SKIPPED_CHANGES_H
 

@@ -2,7 +2,8 @@
 -- follower may lack some of their changes. $1 has the tables that their WAL names for that, and $2
 -- those that the user has chosen. pagefs 0.5 named none, so there each gap in rows counts.
 with skipped (name) as (
-    select format('%I.%I', t->>'schema', t->>'table') from jsonb_array_elements($1) t
+    select format('%I.%I', t->>'schema', t->>'table') from jsonb_array_elements($1::jsonb) t
+    where t->>'table' is not null
     union
     select split_part(line, E'\t', 2)
     from regexp_split_to_table(pg_read_file('pagefs.gaps', 0, 1 << 28, true), E'\n') line
@@ -13,6 +14,9 @@ judged as (
     select name, not exists (table wanted) or exists (
         select from wanted, pg_temp.undo_is_named(rel, hex)) as is_needed
     from skipped, to_regclass(case when name ~ '[.]' then name end) rel)
+select 'refusal', 'the follower has missed a part of that time, which `pagefs pg log` shows'
+where $1 @> '[{"table": null}]'
+union all
 select case when is_needed then 'refusal' else 'note' end,
        format(case when not is_needed then 'the follower lacks its changes in %s, which stay'
                    when exists (table wanted) then 'the follower lacks its changes in %s'

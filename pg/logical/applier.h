@@ -21,6 +21,9 @@ struct pfs_applier {
     bool scanned;        /* the batch finds rows without a key */
     json_t *unpublished; /* at most one row: a table's OID, schema and name */
 
+    json_t *truncations; /* by table: how many there were in this second of the source's time */
+    char second[20];
+
     /* The last row, whose statement and arguments are still in the drafts. If its transaction ends
      * with it, that statement also stamps the commit. */
     struct pfs_waiting_row {

@@ -229,6 +229,7 @@ static int roll_back(struct pfs_applier *a, int result)
     int err = pfs_applier_run_batch(a);
 
     a->waiting = (struct pfs_waiting_row){0};
+    json_object_clear(a->truncations);
     (void)pfs_draft_take(&a->statement);
     (void)pfs_draft_take(&a->arguments);
     if (err < 0)
@@ -301,7 +302,7 @@ static int mark_stale(struct pfs_applier *a)
 
 int pfs_subscriber_apply(struct pfs_subscriber *s, enum pfs_apply_mode mode, pfs_lsn until)
 {
-    struct pfs_applier a = {.s = s, .mode = mode};
+    struct pfs_applier a = {.s = s, .mode = mode, .truncations = json_object()};
     int err = pfs_batch_open(&a.batch, s->local.sql);
 
     if (!err && !(err = pfs_draft_open(&a.statement)))
@@ -317,5 +318,6 @@ int pfs_subscriber_apply(struct pfs_subscriber *s, enum pfs_apply_mode mode, pfs
     pfs_draft_close(&a.arguments);
     free(a.skipped.tables);
     json_decref(a.unpublished);
+    json_decref(a.truncations);
     return err;
 }

@@ -130,6 +130,24 @@ parts (stage, kind, name, rel, definition, creation, removal) as (
            alter_only || ' set statistics ' || attstattarget, alter_only || ' set statistics -1'
     from columns where attstattarget >= 0 and relkind in ('r', 'p')
     union all
+    select 2, 'COLUMN OPTION', format('%s of %s', option_name, name), rel, option_value,
+           format('%s set (%I = %L)', alter_only, option_name, option_value),
+           format('%s reset (%I)', alter_only, option_name)
+    from columns, pg_options_to_table(attoptions) where relkind in ('r', 'p')
+    union all
+    select 2, 'STORAGE', c.name, rel, attstorage::text,
+           format('%s set storage %s', alter_only, words->>attstorage::text),
+           format('%s set storage %s', alter_only, words->>typstorage::text)
+    from columns c join pg_type t on t.oid = atttypid,
+        jsonb_build_object('p', 'plain', 'e', 'external', 'm', 'main', 'x', 'extended') words
+    where attstorage <> typstorage and relkind in ('r', 'p')
+    union all
+    select 2, 'COMPRESSION', name, rel, method, -- since Postgres 14
+           alter_only || ' set compression ' || case method when 'p' then 'pglz' else 'lz4' end,
+           alter_only || ' set compression default'
+    from columns c, lateral (select to_jsonb(c)->>'attcompression') m (method)
+    where attlen = -1 and method in ('p', 'l') and relkind in ('r', 'p')
+    union all
     select 2, 'CHECK', format('%I on %s', conname, name), name, condition,
            format('%s add constraint %I %s', alter_table, conname, condition),
            format('select pg_temp.drop_check(%L, %L)', name, conname)
@@ -150,6 +168,13 @@ parts (stage, kind, name, rel, definition, creation, removal) as (
            format('%s set (%I = %L)', alter_table, option_name, option_value),
            format('%s reset (%I)', alter_table, option_name)
     from tables, pg_options_to_table(reloptions) where relkind = 'r'
+    union all
+    select 2, 'OPTION', format('toast.%s of %s', option_name, name), name, option_value,
+           format('%s set (toast.%I = %L)', alter_table, option_name, option_value),
+           format('%s reset (toast.%I)', alter_table, option_name)
+    from tables t join pg_class toast on toast.oid = t.reltoastrelid,
+        pg_options_to_table(toast.reloptions)
+    where t.relkind = 'r'
     union all
     select 2, 'REPLICA IDENTITY', name, name, relreplident::text,
            alter_table || ' replica identity ' || case relreplident when 'f'

@@ -8,6 +8,8 @@
 #include "pg/logical/applier.h"
 #include "pg/logical/change_sql.h"
 
+#define TRUNCATIONS_MAX 10 /* of one table in a second */
+
 #define COPY_AFTER 32    /* inserts into one table in a row; a COPY takes a while to begin */
 #define SCANS_MS   30000 /* in one transaction, after which a copy is taken to be quicker */
 
@@ -142,6 +144,20 @@ int pfs_applier_apply_row(struct pfs_applier *a)
     return 0;
 }
 
+/* Each TRUNCATE makes and removes files, so a job could keep the follower from ever catching up.
+ * With its new file, the table has to be copied anyway. */
+static int count_truncation(struct pfs_applier *a, const struct target *t)
+{
+    if (strncmp(a->second, a->s->time, sizeof(a->second) - 1) != 0)
+        json_object_clear(a->truncations);
+    memcpy(a->second, a->s->time, sizeof(a->second) - 1);
+    const json_int_t count = json_integer_value(json_object_get(a->truncations, t->name)) + 1;
+
+    json_object_set_new_nocheck(a->truncations, t->name, json_integer(count));
+    return count > TRUNCATIONS_MAX ? pfs_applier_give_up(a, t->oid, "it is truncated very often")
+                                   : 0;
+}
+
 /* Foreign keys need their tables in one statement, partitioned ones included. But in a window, such
  * a table may have other partitions here. */
 int pfs_applier_apply_truncate(struct pfs_applier *a)
@@ -157,6 +173,8 @@ int pfs_applier_apply_truncate(struct pfs_applier *a)
             bool applies;
 
             err = admit(a, i, &t, &applies);
+            if (applies && !parents)
+                err = count_truncation(a, &t);
             is_ahead |= t.has_change;
             first = !first && applies ? t.oid : first;
             if (parents)
@@ -173,6 +191,6 @@ int pfs_applier_apply_truncate(struct pfs_applier *a)
     if (!err && first)
         fprintf(pfs_batch_add(&a->batch, first), "truncate %s%s", list + 1,
                 restarts ? " restart identity" : "");
-    a->resets_sequences |= restarts;
+    a->resets_sequences |= restarts && first;
     return err;
 }

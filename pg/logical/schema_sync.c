@@ -187,6 +187,8 @@ static int pass_window(struct sync *y)
     assert(err <= 0);
     if (s->has_publication || y->is_new_copy)
         pfs_subscriber_take_view_time(s);
+    if (!err && y->is_new_copy)
+        err = pfs_subscriber_mark_missed(s);
     return err ? err : pfs_subscriber_mark(s);
 }
 

@@ -14,6 +14,7 @@
 #include "base/notice.h"
 #include "base/timetext.h"
 #include "pg/cluster/owner.h"
+#include "pg/files/skipped_changes.h"
 #include "pg/logical/subscriber_impl.h"
 #include "pg/policy/follower_gaps.h"
 
@@ -145,14 +146,32 @@ int pfs_subscriber_settle_origin(struct pfs_subscriber *s)
     return pfs_pg_sql_run(s->local.sql, "call pg_temp.settle_origin($1)", 1, &s->scope->name);
 }
 
-int pfs_subscriber_mark(struct pfs_subscriber *s)
+static int mark_with(struct pfs_subscriber *s, const char *statement)
 {
     int err = pfs_subscriber_stamp(s, true);
 
     if (!err)
-        err = pfs_pg_sql_runf(s->local.sql, "begin; select txid_current(); commit; select "
-                                            "pg_replication_origin_session_progress(true)");
+        err = pfs_pg_sql_runf(s->local.sql,
+                              "begin; %s; commit; "
+                              "select pg_replication_origin_session_progress(true)",
+                              statement);
     return err ? err : pfs_subscriber_stamp(s, false);
+}
+
+int pfs_subscriber_mark(struct pfs_subscriber *s)
+{
+    return mark_with(s, "select txid_current()");
+}
+
+/* Before the first copy, nothing was missed. */
+int pfs_subscriber_mark_missed(struct pfs_subscriber *s)
+{
+    const struct pfs_path statement =
+        pfs_path("select pg_logical_emit_message(true, '" PFS_PG_SKIPPED_PREFIX "', '%s') "
+                 "where pg_temp.entry(" PFS_LEDGER_STATE ") ? 'snapshot'",
+                 pfs_pg_skipped_encode(&(struct pfs_pg_skipped_table){0}).s);
+
+    return mark_with(s, statement.s);
 }
 
 int pfs_subscriber_publish_gaps(struct pfs_subscriber *s)

@@ -105,6 +105,8 @@ int pfs_subscriber_stamp(struct pfs_subscriber *s, bool on) PFS_MUST_USE;
 int pfs_subscriber_settle_origin(struct pfs_subscriber *s) PFS_MUST_USE;
 /* Commit a marker, and make all that is before it durable. */
 int pfs_subscriber_mark(struct pfs_subscriber *s) PFS_MUST_USE;
+/* Commit one that tells `pg log` and `pg undo` that a time which was missed begins or ends here. */
+int pfs_subscriber_mark_missed(struct pfs_subscriber *s) PFS_MUST_USE;
 /* Write pagefs.gaps as the ledger says, between two markers. */
 int pfs_subscriber_publish_gaps(struct pfs_subscriber *s) PFS_MUST_USE;
 /* Add a table to pagefs.gaps until then. */

@@ -158,6 +158,8 @@ int pfs_subscriber_start_over(struct pfs_subscriber *s, uint64_t as_of_ns)
     pfs_subscriber_set_time(s, as_of_ns + PFS_NS_PER_US);
     if (!err && !(err = set_position(s, 0)))
         err = pfs_subscriber_publish_gaps(s);
+    if (!err)
+        err = pfs_subscriber_mark_missed(s);
     if (!err && !(err = pfs_subscriber_drop_slot(s->source, s->scope->name)))
         err = drop_publication(s->source, s->scope->name);
     if (!err && !(err = create_slot(s)))

@@ -6,8 +6,8 @@ parts (rel, class, object, version) as (
     select oid, 'pg_class'::regclass, oid,
            (name, relowner::regrole, relacl, reloptions, relpersistence, relrowsecurity,
             relforcerowsecurity, relreplident, relam, relispopulated, is_readable,
-            is_of_extension)::text
-    from tables
+            is_of_extension, (select reloptions from pg_class where oid = t.reltoastrelid))::text
+    from tables t
     union all
     select attrelid, null, null, (xmin, attacl)::text from pg_attribute
     where attrelid >= 16384 and attnum > 0
@@ -41,7 +41,7 @@ facts (rel, fact) as (
     from own_parts join pg_description d on (classoid, objoid) = (class, object)
     union all
     -- A definition has the names of what it uses.
-    select rel, (pg_identify_object(refclassid, refobjid, refobjsubid)).identity
+    select rel, refobjid::text || (pg_identify_object(refclassid, refobjid, refobjsubid)).identity
     from own_parts join pg_depend on (classid, objid) = (class, object)
     where refobjid >= 16384 and refobjid <> rel and deptype in ('n', 'P'))
 select t.oid, name, version, n.xmin::text::int8 as schema_xmin,

@@ -122,6 +122,10 @@ begin
         ('create function public.g() returns int return 1', 'none'),
         ('alter table public.t alter n set default public.g()', 't'),
         ('alter function public.g rename to h', 't'),
+        ('create function public.g() returns int return 2; '
+         'alter table public.t alter n set default public.g() - public.h()', 't'),
+        ('alter function public.g rename to z; alter function public.h rename to g; '
+         'alter function public.z rename to h', 't'),
         ('create index i on public.t (n)', 't'),
         ('alter index public.i set (fillfactor = 50)', 't'),
         ('comment on index public.i is ''c''', 't'),
@@ -163,7 +167,7 @@ truncate pg_temp.our_versions;
 insert into pg_temp.our_versions table pg_temp.versions;
 select pg_temp.expect('... and so is one that CASCADE has affected', count(*), '2')
 from pg_temp.uncompared;
-drop function public.h;
+drop function public.g, public.h;
 
 -- --- schemas that have exchanged their names ---
 

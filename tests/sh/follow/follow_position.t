@@ -30,7 +30,8 @@ fi
 
 # ---- a slot that is moved ------------------------------------------------------------------------
 
-quietly follow --no-auto-resync && catches_up && quietly pagefs follow --pause "$m"
+quietly follow --no-auto-resync && catches_up && began=$(now)
+as_app 'update item set stock = 3' && catches_up && quietly pagefs follow --pause "$m"
 as_app 'update item set price = price * 2' && skipped=$(now)
 wait_for 60 move_slots
 fails 1 'was moved from.*--resync' 'a slot that was moved forward is noticed' follow
@@ -39,6 +40,12 @@ ok '... until the tables are copied again' follow --auto-resync
 catches_up
 is "$(in_follower "$prices")" 110 '... with the skipped change'
 fails 1 'missed that time' '... and the time in between is refused' has_arrived "$skipped"
+as_app 'update item set stock = 4' && catches_up
+says 'has missed.*has missed' '... and shown by pg log' pagefs pg log --since "$began" -t item
+for since in "$began" "$skipped"; do
+    fails 1 'missed' "... and no undo reaches into it" \
+        pagefs pg undo --since "$since" -t item --dry-run
+done
 
 # ---- a stamped transaction that aborts -----------------------------------------------------------
 

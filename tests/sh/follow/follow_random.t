@@ -82,11 +82,14 @@ work() {
 reboot() { kill_agent && kill_mount && work && quietly follow; }
 crash_source() { kill_source && pg_start "$prod" "$port"; }
 truncating_job() {
-    local job
+    local job kind
     echo 'truncate staging restart identity' >"$T/job"
     spawn "$PGBIN/pgbench" -n -p "$port" -U app -R 50 -T 600 -f "$T/job" postgres
     job=$!
-    work && catches_up
+    work
+    for kind in logical trigger; do
+        use "$kind" && ok "... and the $kind follower goes on meanwhile" catches_up
+    done
     end_process TERM "$job"
 }
 move_slot() {

@@ -116,3 +116,12 @@ insert into audit values ('anew')
 create table brief (id int primary key); insert into brief values (1); drop table brief
 drop schema other cascade
 truncate whole, fires restart identity
+
+-- a column's options, storage and compression, and those of its TOAST table
+create table tuned (id int primary key, t text)
+insert into tuned values (1, 'a')
+
+-- ... are followed
+alter table tuned alter id set (n_distinct = 4), alter t set storage external
+alter table tuned set (toast.autovacuum_enabled = off)
+alter table tuned alter t set compression pglz

@@ -161,6 +161,25 @@ static void test_subscriber_apply__truncates_in_one_statement(void **state)
     subscriber_expect_all(cases, COUNT(cases));
 }
 
+/* A commit's position is also its time, and each transaction begins at the previous one's. */
+static void test_subscriber_apply__a_job_that_truncates_is_skipped(void **state)
+{
+    static const struct sql_message truncation = SAYS("table public.t: TRUNCATE: restart_seqs");
+
+    (void)state;
+    for (int n = 10; n <= 11; n++) {
+        struct sql_message slot[20] = {BEGIN(101), truncation, COMMIT(110), BEGIN(102)};
+
+        for (int i = 0; i < n; i++)
+            slot[4 + i] = truncation;
+        slot[4 + n] = (struct sql_message)COMMIT(1000);
+        subscriber_begin_round(slot);
+        assert_int_equal(subscriber_apply(PFS_APPLY_PLAIN), 0);
+        assert_int_equal(sql_mock_count("[1,it is truncated very often]"), n == 11);
+        assert_int_equal(sql_mock_count(SQL_SEQUENCES), n == 11 ? 1 : 2);
+    }
+}
+
 static void test_subscriber_apply__slow_scans_give_way_to_a_copy(void **state)
 {
     static const struct {
@@ -361,6 +380,7 @@ int main(void)
         cmocka_unit_test(test_subscriber_apply__a_change_is_applied_or_leaves_a_gap),
         cmocka_unit_test(test_subscriber_apply__no_table_is_blamed_for_the_server),
         cmocka_unit_test(test_subscriber_apply__truncates_in_one_statement),
+        cmocka_unit_test(test_subscriber_apply__a_job_that_truncates_is_skipped),
         cmocka_unit_test(test_subscriber_apply__slow_scans_give_way_to_a_copy),
         cmocka_unit_test(test_subscriber_apply__batches_are_bounded),
         cmocka_unit_test(test_subscriber_apply__many_inserts_are_copied),
