@@ -133,7 +133,8 @@ parts (stage, kind, name, rel, definition, creation, removal) as (
     select 2, 'COLUMN OPTION', format('%s of %s', option_name, name), rel, option_value,
            format('%s set (%I = %L)', alter_only, option_name, option_value),
            format('%s reset (%I)', alter_only, option_name)
-    from columns, pg_options_to_table(attoptions) where relkind in ('r', 'p')
+    from columns, pg_options_to_table(attoptions)
+    where relkind in ('r', 'p') and option_name !~ '^pg_' -- such as pg_attver, which Postgres sets
     union all
     select 2, 'STORAGE', c.name, rel, attstorage::text,
            format('%s set storage %s', alter_only, words->>attstorage::text),
