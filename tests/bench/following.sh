@@ -161,9 +161,11 @@ case_follow-logical() {
     agent=$(jq .pid "$dir.pagefs/follower")
     adopt "$agent"
 
-    apply_cost follow-logical-bulk $bulk "$insert FROM generate_series(1, $bulk) i"
-    apply_cost follow-logical-small $small "$(each_by_itself $small "$insert")"
-    apply_cost follow-logical-updates $small "UPDATE orders SET total = 0 WHERE id <= $small"
+    for _ in 1 2 3; do
+        apply_cost follow-logical-bulk $bulk "$insert FROM generate_series(1, $bulk) i"
+        apply_cost follow-logical-small $small "$(each_by_itself $small "$insert")"
+        apply_cost follow-logical-updates $small "UPDATE orders SET total = 0 WHERE id <= $small"
+    done
 
     quietly pagefs unfollow "$dir" && quietly pagefs umount "$dir"
     pg_stop "$subscriber" immediate && pg_stop "$source" immediate
