@@ -158,10 +158,13 @@ language sql stable set search_path = '' as $$
 $$;
 
 -- Null if the sequence hasn't been called.
-create function pg_temp.last_number(sequence oid) returns int8 language sql as $$
-    select last_value from pg_class c join pg_namespace n on n.oid = relnamespace
-    join pg_sequences on (schemaname, sequencename) = (nspname, relname) where c.oid = sequence
-$$;
+create function pg_temp.last_number(sequence regclass) returns int8 language plpgsql as $$
+declare
+    number int8;
+begin
+    execute format('select last_value from %s where is_called', sequence) into number;
+    return number;
+end $$;
 
 -- Both arguments map names to [last_value, is_called]. A sequence gets the one that is further on,
 -- so it goes back only after the rows that have used the earlier value are gone. Without `earlier`,

@@ -17,16 +17,10 @@ create temp table their_labels (oid oid, type text, label text, place real);
 create temp table left_out (name text primary key, sequences text[], is_contended bool,
                             our_version text);
 
--- Their names, for parts.sql; and patterns for pg_dump, which makes a query for each. It would read
--- a table for the sake of its sequence.
-create temp view left_out_settings as
-select (select coalesce(jsonb_object_agg(name, true), '{}') from pg_temp.left_out) as names,
-       array(select format('%s.(%s)', quoted[1], string_agg(quoted[2], '|'))
-             from (select row_number() over (order by relation) / 200 as batch,
-                          array(select format('"%s"', replace(part, '"', '""'))
-                                from unnest(parse_ident(relation)) part) as quoted
-                   from pg_temp.left_out, unnest(name || sequences) relation) numbered
-             group by quoted[1], batch) as patterns;
+-- With their sequences, since pg_dump would read a table for the sake of those.
+create temp view left_out_names as
+select coalesce(jsonb_object_agg(relation, true), '{}')
+from pg_temp.left_out, unnest(name || sequences) relation;
 
 -- The objects for an entry of pg_dump. Those that parts.sql has are left out.
 create function pg_temp.dumped(kind text, schema text, tag text, creation text, removal text,

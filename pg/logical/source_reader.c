@@ -22,6 +22,7 @@ PFS_EMBED(shapes_sql, "pg/logical/shapes.sql");
 PFS_EMBED(ledger_sql, "pg/logical/ledger.sql");
 PFS_EMBED(schema_compare_sql, "pg/logical/schema_compare.sql");
 PFS_EMBED(pfs_parts_sql, "pg/logical/parts.sql");
+PFS_EMBED(pfs_dump_exclusions_sql, "pg/logical/dump_exclusions.sql");
 PFS_EMBED(pfs_give_way_sql, "pg/logical/give_way.sql");
 
 const char *const pfs_scope_sql = scope_sql;
@@ -183,19 +184,14 @@ static int run_dump(const struct pfs_logical_scope *scope, const char *const *ar
     return err;
 }
 
-/* parts.sql and dump() find these settings in the session that they read. */
+/* parts.sql and dump_exclusions.sql find this setting in the session that they read. */
 static int pass_on_left_out(struct pfs_pg_session *from, struct pfs_pg_session *to)
 {
-    int err = pfs_pg_sql_runf(to, "table pg_temp.left_out_settings");
-    json_t *settings = pfs_pg_sql_keep(to);
+    const int err = pfs_pg_sql_runf(to, "table pg_temp.left_out_names");
 
-    if (!err)
-        err = pfs_pg_sql_run(from,
-                             "select from set_config('pagefs.left_out', $1, false) names, "
-                             "set_config('pagefs.left_out_patterns', $2, false) patterns",
-                             2, PFS_ARGS(pfs_pg_kept(settings, 0, 0), pfs_pg_kept(settings, 0, 1)));
-    json_decref(settings);
-    return err;
+    return err ? err
+               : pfs_pg_sql_run(from, "select from set_config('pagefs.left_out', $1, false)", 1,
+                                PFS_ARGS(pfs_pg_sql_value(to, 0, 0)));
 }
 
 static int dump(const struct pfs_logical_scope *scope, const struct pfs_logical_database *from,
@@ -208,14 +204,8 @@ static int dump(const struct pfs_logical_scope *scope, const struct pfs_logical_
     size_t n = sizeof(fixed) / sizeof(*fixed);
     const char **args;
     int err = pfs_pg_sql_runf(
-        from->sql,
-        "%s select format('-N%%I', nspname) from pg_namespace where nspname !~ '^pg_' and oid not "
-        "in (select oid from schemas) "
-        "union all select '-T' || name from relations where not is_readable and relkind in ('r', "
-        "'p') "
-        "union all select '-T' || unnest(current_setting('pagefs.left_out_patterns')::text[]) "
-        "union all select '--snapshot=' || s from nullif('%s', '') s where s is not null",
-        pfs_scope_sql, from->snapshot);
+        from->sql, "%s %s union all select '--snapshot=' || s from nullif('%s', '') s where s > ''",
+        pfs_scope_sql, pfs_dump_exclusions_sql, from->snapshot);
 
     if (err)
         return err;

@@ -29,11 +29,7 @@ language sql as $$
                name in (table wanted) as is_wanted
         from pg_temp.their_versions t left join pg_temp.our_versions o using (name))
     insert into pg_temp.left_out
-    select name, sequences, has_changed, version
-    from (select *, sum(octet_length(concat(name, sequences)))
-                        over (order by is_wanted desc, name) as bytes
-          from judged where is_wanted or not has_changed) counted
-    where bytes < 1000000; -- the names have to fit on a command line
+    select name, sequences, has_changed, version from judged where is_wanted or not has_changed;
 
     -- XIDs are compared on a circle. Without an earlier snapshot, each schema may have changed.
     insert into pg_temp.changed_schemas

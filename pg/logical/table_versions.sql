@@ -30,7 +30,7 @@ parts (rel, class, object, version) as (
                select attstattarget from pg_attribute where attrelid = c.oid order by attnum))::text
     from pg_index i join pg_class c on c.oid = indexrelid where indrelid >= 16384
     union all
-    select refobjid, c.tableoid, c.oid, (d.xmin, s.xmin, relname, relpersistence)::text
+    select refobjid, c.tableoid, c.oid, (d.xmin, s.xmin, relname, relpersistence, relacl)::text
     from pg_sequence s join pg_class c on c.oid = seqrelid
     join pg_depend d on (classid, objid, refclassid) = (c.tableoid, c.oid, c.tableoid)),
 own_parts as (select * from parts where rel in (select oid from tables)),

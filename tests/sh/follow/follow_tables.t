@@ -14,6 +14,7 @@ as_app "create table item_tags (item int not null references item on delete casc
                                 tag int not null, weight int, unique (item, tag));
     insert into item_tags select id, 1, 1 from item;
     create table staging (id serial, n int default 0); create table \"Odd (.*\"\"\" (n int);
+    create table ite (n int); create table items (n int);
     create function is_short(text) returns bool immutable language plpgsql as
         'begin return length(trimmed(\$1)) < 5; end';
     create function trimmed(text) returns text immutable return btrim(\$1);
@@ -69,7 +70,7 @@ is "$(sql "$port" "$rows")" '10|4|4' '... in both tables'
 equals_source && forget_log
 as_app 'create index on item (price)'
 ok 'a migration arrives' equals_source
-is "$(logged 'LOCK TABLE public.item '), $(logged 'LOCK TABLE .*(account|Odd)')" '1, 0' \
+is "$(logged 'LOCK TABLE public.item '), $(logged 'LOCK TABLE .*(account|Odd|ite |items)')" '1, 0' \
     '... with a lock on its table only'
 
 kill -STOP "$(agent)"
@@ -81,7 +82,7 @@ ok "a table that stays locked doesn't hold up the others" catches_up
 is "$(in_follower 'select count(note) from item')" 10 '... nor their migrations'
 ok '... and is named' wait_for 60 has_gap 'public.staging.*keeps locking'
 ok '... and so is its sequence' wait_for 60 has_gap 'public.staging_id_seq.*locked'
-as_app "commit prepared 'load'" && as_app 'comment on table item is $$unlocked$$'
+as_app "commit prepared 'load'" && as_app "comment on table item is 'unlocked'"
 ok '... until the lock is gone' equals_source
 
 log_lines=0
