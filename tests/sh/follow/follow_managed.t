@@ -102,7 +102,7 @@ as_app "create table late (id int primary key, t text); insert into late values 
 as_app "update late set id = 2, t = 'x'; delete from item where id = 1; truncate big"
 says 'equal: the schema' '... through migrations' follow --verify
 as_app 'create table unpublished (n int)' && as_app 'update late set id = 3' && catches_up
-fails 1 'lacks its changes in public.unpublished' "... but can't know what else a transaction did" \
+fails 1 'lacks its changes in .*--table' "... but can't know what else a transaction did" \
     pagefs pg undo "$(pagefs pg log -H -t late | tail -n1 | cut -f2)"
 ok 'unfollow' pagefs unfollow "$m"
 outputs '... leaves nothing on the source' '' traces
