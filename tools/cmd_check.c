@@ -13,6 +13,7 @@
 #include "base/progress.h"
 #include "fs/client/client.h"
 #include "fs/client/locate.h"
+#include "fs/node/tls_files.h"
 #include "fs/remote/dir_repair.h"
 #include "fs/remote/registry.h"
 #include "fs/tree/tree.h"
@@ -182,6 +183,13 @@ static void on_repaired(void *ctx, const char *file)
         printf("%s: repaired\n", file);
 }
 
+static void on_unrepaired(void *ctx, const char *text)
+{
+    (void)ctx;
+    fflush(stdout);
+    fprintf(stderr, "%s\n", pfs_shown(text));
+}
+
 static void on_tree_progress(void *ctx, const struct pfs_tree_check_stats *s)
 {
     struct checking *k = ctx;
@@ -324,16 +332,35 @@ static void check(struct checking *k)
         add_error(k, err);
 }
 
+/* Without a certificate, it is up to the safekeepers to refuse. */
+static struct pfs_tls *load_tls(const char *dir)
+{
+    struct pfs_tls_files files;
+    struct pfs_tls *tls = NULL;
+
+    if (pfs_tls_files_find(NULL, dir, &files) ||
+        pfs_tls_files_load(&files, &(struct pfs_members){0}, &tls))
+        fprintf(stderr, "the safekeepers may refuse: %s\n", pfs_err_message());
+    pfs_tls_files_release(&files);
+    return tls;
+}
+
 static void repair(struct checking *k, const struct check_order *o)
 {
-    struct pfs_objstore *backup = NULL;
-    int err = o->from ? pfs_objstore_open(o->from, o->from_options, &backup) : 0;
+    struct pfs_dir_repair how = {.sources = {.backup_options = o->from_options,
+                                             .asks_safekeepers = true,
+                                             .tls = load_tls(k->path)},
+                                 .repaired = on_repaired,
+                                 .failed = on_unrepaired,
+                                 .ctx = k};
+    int err = o->from ? pfs_objstore_open(o->from, o->from_options, &how.sources.backup) : 0;
 
     if (!err)
-        err = pfs_dir_repair(k->path, backup, on_repaired, k);
+        err = pfs_dir_repair(k->path, &how);
     if (err)
         add_error(k, err);
-    pfs_objstore_close(backup);
+    pfs_objstore_close(how.sources.backup);
+    pfs_tls_free(how.sources.tls);
 }
 
 static int check_files_of(const struct check_order *o, const char *path, const char *shown,
@@ -408,8 +435,8 @@ static int run(const struct cmd *cmd, int argc, char **argv)
          "objects with layers that are on this machine",
          .flag = &o.repair},
         {"from", 0, "BACKUP",
-         "with --repair, for a volume in a directory: take damaged blocks and missing layers from "
-         "this clone",
+         "with --repair, for a volume in a directory: take what is damaged, missing or lost from "
+         "this backup and its generations",
          .text = &o.from},
         {"from-options", 0, "OPTIONS", "options of that store", .text = &o.from_options},
         as_fsck ? (struct pfs_option){NULL, 'V', .version = true}

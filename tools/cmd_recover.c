@@ -233,6 +233,7 @@ static int recover_volume(char **argv, const struct order *o, const char *url, j
     if (!err)
         err = pfs_objstore_open(url, options, &store);
     how.store_options = options;
+    how.backup_options = o->from_options;
     how.ctx = &report;
     if (!err) {
         code = recover_store(o, store, path, &home, &how, &out)

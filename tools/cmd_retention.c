@@ -156,10 +156,16 @@ static void print_gc(const struct cmd_output *o)
         {0}};
     const json_t *branches = json_object_get(o->reply, "branches"), *name;
     const bool dry = pfs_json_bool(o->request, "dry_run");
+    const char *lost_in = pfs_json_string(o->reply, "lost_in");
     uint64_t reclaimed = 0;
     size_t i;
 
     cmd_table_list(branches, columns, o->script);
+    if (*lost_in)
+        fprintf(stderr,
+                "Files of branch %s have lost pages to damage. `pagefs check` names them, and a "
+                "backup may repair them: see DAMAGE in pagefs(7).\n",
+                pfs_shown(lost_in));
     if (o->script)
         return;
     for (i = 0; i < json_array_size(branches); i++)

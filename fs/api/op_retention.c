@@ -4,6 +4,7 @@
 #include "fs/api/operation.h"
 #include "fs/store/marks.h"
 #include "fs/volume/volume_settings.h"
+#include "fs/volume/lost_data.h"
 
 /* Get the current settings. */
 static int read_keep(struct pfs_volume *vol, const char *name, struct pfs_branch_ref *out)
@@ -182,6 +183,16 @@ static void add_name(void *ctx, const char *name)
     json_array_append_new(ctx, json_string(name));
 }
 
+static int add_lost(struct pfs_volume *vol, json_t *answer)
+{
+    char name[PFS_REF_NAME_MAX + 1];
+    const int err = pfs_volume_find_lost(vol, name);
+
+    if (!err && *name)
+        pfs_json_set_text(answer, "lost_in", name);
+    return err;
+}
+
 static int gc(struct pfs_node *node, const json_t *request, json_t *answer)
 {
     struct pfs_volume *vol = node->volume;
@@ -195,6 +206,8 @@ static int gc(struct pfs_node *node, const json_t *request, json_t *answer)
     json_object_set_new(answer, "expired", expired);
     pfs_volume_expire(vol, dry_run, add_name, expired);
     err = pfs_volume_gc(vol, dry_run, add_gc_branch, branches);
+    if (!err && !dry_run)
+        err = add_lost(vol, answer);
     if (err || dry_run || !remote_branches)
         return err;
     err = remote_branches->collect(remote_branches, pfs_json_bool(request, "now"), &removed);

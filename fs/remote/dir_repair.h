@@ -2,13 +2,19 @@
 #ifndef PFS_REMOTE_DIR_REPAIR_H
 #define PFS_REMOTE_DIR_REPAIR_H
 
-#include "objstore/objstore.h"
+#include "fs/remote/repair.h"
 
-/* Rebuild damaged indexes, filters and footers, and take damaged blocks and missing layers from a
- * clone, or NULL. A layer is replaced only by one that is intact; the others stay as they are.
- * `repaired` receives the name of each. Errors: PFS_EBUSY the volume is in use; PFS_EINVAL the
- * clone is of another volume; those of both sides. */
-int pfs_dir_repair(const char *path, struct pfs_objstore *backup,
-                   void (*repaired)(void *ctx, const char *file), void *ctx) PFS_MUST_USE;
+struct pfs_dir_repair {
+    struct pfs_repair_sources sources;
+    void (*repaired)(void *ctx, const char *file);
+    void (*failed)(void *ctx, const char *text); /* receives why a layer stays as it is */
+    void *ctx;
+};
+
+/* Rebuild damaged indexes, filters and footers, and take damaged blocks, missing layers and lost
+ * versions from other copies. A layer is replaced only by one that has no damaged block. Errors:
+ * PFS_EBUSY the volume is in use; PFS_EINVAL the backup is of another volume; those of both
+ * sides. */
+int pfs_dir_repair(const char *path, const struct pfs_dir_repair *how) PFS_MUST_USE;
 
 #endif

@@ -7,6 +7,7 @@
 #include "base/bytes.h"
 #include "base/checksum.h"
 #include "base/parallel.h"
+#include "base/path.h"
 #include "wal/journal.h"
 #include "wal/rawlog.h"
 #include "wal/record.h"
@@ -103,6 +104,46 @@ int pfs_piece_decode(const char *name, const struct pfs_segment_id *whose,
     return 0;
 }
 
+int pfs_piece_fetch(struct pfs_objstore *store, const struct pfs_obj_call *call,
+                    const struct pfs_segment_id *whose, const struct pfs_piece_ref *piece,
+                    struct pfs_buf *out)
+{
+    char name[PFS_OBJ_NAME_ROOM];
+    struct pfs_buf data;
+    int err;
+
+    pfs_object_piece(name, whose->branch, piece);
+    pfs_buf_init(&data, PFS_PIECE_MAX);
+    err = pfs_obj_get(store, call, name, 0, UINT64_MAX, &data, NULL);
+    if (err == PFS_ENOENT)
+        err = pfs_fail(PFS_ENOENT, "%s: %s is missing, though the volume refers to it", store->url,
+                       name);
+    if (!err)
+        err = pfs_piece_decode(name, whose, piece, data.data, data.len, out);
+    pfs_buf_release(&data);
+    return err;
+}
+
+int pfs_piece_read(struct pfs_io *disk, const struct pfs_segment_id *whose,
+                   const struct pfs_piece_ref *piece, struct pfs_buf *out)
+{
+    const struct pfs_path dir = pfs_path("branches/%u/journal", (unsigned)whose->branch);
+    const size_t len = (size_t)(piece->to - piece->from);
+    void *bytes = pfs_buf_extend(out, len);
+    struct pfs_file *file;
+    int err;
+
+    if (!bytes)
+        return PFS_ENOMEM;
+    err = pfs_segment_open(disk, dir.s, whose, pfs_segment_start(whose, piece->from), 0, &file);
+    if (err)
+        return err;
+    err = file->ops->pread(file, bytes, len,
+                           PFS_SEGMENT_HEADER + pfs_segment_offset(whose, piece->from));
+    file->ops->close(file);
+    return err;
+}
+
 /* --- a journal made of pieces ----------------------------------------------------------------- */
 
 struct fetch {
@@ -117,21 +158,9 @@ struct fetch {
 static int fetch_one(void *ctx, unsigned i)
 {
     struct fetch *f = ctx;
-    char name[PFS_OBJ_NAME_ROOM];
-    struct pfs_buf data;
-    int err;
 
-    pfs_object_piece(name, f->branch->id, &f->pieces[i]);
-    pfs_buf_init(&data, PFS_PIECE_MAX);
-    err = pfs_obj_get(f->store, f->call, name, 0, UINT64_MAX, &data, NULL);
-    if (err == PFS_ENOENT)
-        err = pfs_fail(PFS_ENOENT, "%s: %s is missing, though the volume refers to it",
-                       f->store->url, name);
     f->raw[i].len = 0;
-    if (!err)
-        err = pfs_piece_decode(name, f->whose, &f->pieces[i], data.data, data.len, &f->raw[i]);
-    pfs_buf_release(&data);
-    return err;
+    return pfs_piece_fetch(f->store, f->call, f->whose, &f->pieces[i], &f->raw[i]);
 }
 
 static int write_one(const struct fetch *f, unsigned i, struct pfs_rawlog *log)

@@ -11,7 +11,6 @@
 #include "base/failpoint.h"
 #include "base/timetext.h"
 #include "fs/remote/fetch.h"
-#include "fs/remote/object_check.h"
 #include "fs/remote/recover_impl.h"
 #include "fs/remote/writer.h"
 #include "fs/store/block_cache.h"
@@ -101,27 +100,46 @@ static int check_backup(const struct recovery *r)
     return err;
 }
 
-/* Set r->intact. A manifest that is put back may name further lost objects, so there are two rounds
- * of repairs. What counts is a check that has repaired nothing. */
+static int check_objects(struct recovery *r, bool repairs, struct pfs_object_check_result *out)
+{
+    const struct pfs_object_check how = {.root = r->copied || r->has_new_layers ? &r->old : NULL,
+                                         .read_all = r->how->read_all,
+                                         .repairs = repairs,
+                                         .repair_from = repairs ? r->how->local : NULL,
+                                         .backup = repairs ? r->how->backup : NULL};
+
+    return pfs_check_objects(r->store, &how, out);
+}
+
+/* A manifest that is put back may name further lost objects, so there are two rounds of repairs.
+ * What counts is a check that has repaired nothing. */
+static int put_back(struct recovery *r, struct pfs_object_check_result *found)
+{
+    unsigned rounds = r->writes ? 2 : 0;
+    int err;
+
+    for (; !(err = check_objects(r, rounds > 0, found)) && found->repaired > 0; rounds--) {
+        assert(rounds > 0);
+        r->out->put_back += found->repaired;
+    }
+    return err;
+}
+
+/* Set r->intact. */
 static int check_and_put_back(struct recovery *r)
 {
-    struct pfs_object_check_result x;
-    unsigned rounds = r->writes ? 2 : 0;
+    struct pfs_object_check_result found;
+    uint64_t by_name;
     int err = r->how->backup ? check_backup(r) : 0;
 
-    for (; !err; rounds--) {
-        const struct pfs_object_check how = {.root = r->copied ? &r->old : NULL,
-                                             .read_all = r->how->read_all,
-                                             .repairs = rounds > 0,
-                                             .repair_from = rounds ? r->how->local : NULL,
-                                             .backup = rounds ? r->how->backup : NULL};
-
-        if ((err = pfs_check_objects(r->store, &how, &x)) || x.repaired == 0)
-            break;
-        assert(rounds > 0);
-        r->out->put_back += x.repaired;
-    }
-    r->intact = !err && !r->copied && x.missing + x.damaged == 0;
+    if (!err)
+        err = put_back(r, &found);
+    by_name = r->out->put_back;
+    if (!err && r->writes && r->how->as != PFS_RECOVER_UNUSED)
+        err = pfs_rec_repair(r, &found);
+    if (!err && r->out->put_back > by_name)
+        err = check_objects(r, false, &found);
+    r->intact = !err && !r->copied && found.missing + found.damaged == 0;
     return err;
 }
 
@@ -135,13 +153,13 @@ static int examine(struct recovery *r)
         return err;
     err = pfs_rec_decide(r, &catalog);
     pfs_catalog_release(&catalog);
-    r->out->whole = !err && !r->out->detached;
+    r->out->whole = !err && !r->out->detached && !r->has_new_layers;
     return err;
 }
 
-/* Read the volume file, which identifies the volume and contains the seed for hashing names: it
- * can't be replaced. */
-static int read_volume(struct recovery *r)
+/* The volume file identifies the volume and contains the seed for hashing names: it can't be
+ * replaced. */
+int pfs_rec_read_volume(struct recovery *r)
 {
     struct pfs_buf text;
     int err;
@@ -255,14 +273,17 @@ static int check_free(const struct recovery *r)
 {
     const struct pfs_writer self = {.writer_id = r->how->writer_id,
                                     .takeover = r->how->takeover || r->how->dry_run};
+    const int err = r->foreign ? 0 : pfs_root_check_free(r->store, &r->old, &self);
 
-    return r->foreign ? 0 : pfs_root_check_free(r->store, &r->old, &self);
+    return err && r->has_new_layers
+               ? pfs_context(err, "this repair needs a new root, so close the volume and repeat it")
+               : err;
 }
 
 /* Find out what the new root would have. */
 static int plan(struct recovery *r)
 {
-    int err = read_volume(r);
+    int err = pfs_rec_read_volume(r);
 
     if (err)
         return err;
@@ -366,8 +387,7 @@ int pfs_recover_store(struct pfs_objstore *store, const struct pfs_recover *how,
     if (!err)
         err = recover(&r);
     pfs_salvage_close(r.salvage);
-    while (r.n_disks > 0)
-        pfs_volume_dir_close(r.disks[--r.n_disks]);
+    pfs_rec_close_disks(&r);
     pfs_rec_release_list(&r);
     pfs_catalog_release(&r.catalog);
     pfs_root_release(&r.old);

@@ -1,7 +1,8 @@
 /* Recovers a volume in object storage after objects were lost or damaged, by creating a new root
  * from what still exists.
  *
- *     objects     first, those that a backup or a local directory still has are put back
+ *     objects     first, those that a backup or a local directory still has are put back; then
+ *                 layers are repaired with the versions that any copy has (repair.h)
  *     catalog     the newest intact one; if there is none, a new one with only the branch main
  *     branches    for each, its newest manifest whose layers all exist, and the journal after it up
  *                 to the first gap; or the journal alone, if it was kept from the branch's start
@@ -60,9 +61,10 @@ struct pfs_recover {
     bool objects_only;              /* with dry_run: don't ask the safekeepers */
     /* Where to find lost objects (object_check.h); borrowed, or NULL. A dry run uses neither. */
     struct pfs_objstore *backup;
+    const char *backup_options;
     struct pfs_io *local;
-    /* Where else a volume that leaves its safekeepers may find layers and journal: the local
-     * directories of its pageservers and mounts, up to a NULL. Borrowed, or NULL. */
+    /* Where else a repair, or a volume that leaves its safekeepers, may find layers and journal: the
+     * local directories of its pageservers and mounts, up to a NULL. Borrowed, or NULL. */
     const char *const *disks;
 
     bool read_all; /* read and verify layers, instead of only checking their sizes */

@@ -179,6 +179,23 @@ static int reread_manifest(const struct rec_origin *origin, uint32_t branch, str
     return pfs_fail(PFS_ECHANGED, "%s is still being changed", pfs_volume_dir_path(origin->disk));
 }
 
+int pfs_rec_put_manifest(struct recovery *r, const struct pfs_manifest *m, uint64_t sequence,
+                         struct pfs_root_branch *b)
+{
+    char name[PFS_OBJ_NAME_ROOM], *text;
+    size_t len;
+    int err = pfs_tag_make(b->manifest, sequence);
+
+    if (!err)
+        err = pfs_manifest_text(m, &text, &len);
+    if (err)
+        return err;
+    pfs_object_manifest(name, b->id, b->manifest);
+    err = pfs_obj_put(r->store, NULL, name, text, len, PFS_OBJ_IF_ABSENT, NULL, NULL);
+    free(text);
+    return err;
+}
+
 static int put_manifest(struct recovery *r, struct pfs_root_branch *b)
 {
     const struct pfs_branch_ref *ref = pfs_catalog_branch(&r->catalog, b->id);
@@ -190,26 +207,19 @@ static int put_manifest(struct recovery *r, struct pfs_root_branch *b)
                              .horizon = b->flushed,
                              .next_ino = ref->first_ino,
                              .next_layer = 1};
-    char name[PFS_OBJ_NAME_ROOM], *text;
-    size_t len;
-    int err = pfs_tag_make(b->manifest, r->next.sequence);
+    int err = 0;
 
     memcpy(m.uuid, r->volume.uuid, sizeof(m.uuid));
-    if (!err && s.b->origin.disk)
+    if (s.b->origin.disk)
         err = reread_manifest(&s.b->origin, b->id, &m);
-    else if (!err && *s.b->origin.tag)
+    else if (*s.b->origin.tag)
         err = read_manifest(&s, s.b->origin.tag, &m);
     if (err)
         return err;
     if (m.n_runs > 0)
         cut_manifest(&m, b->flushed);
-    err = pfs_manifest_text(&m, &text, &len);
+    err = pfs_rec_put_manifest(r, &m, r->next.sequence, b);
     pfs_manifest_release(&m);
-    if (err)
-        return err;
-    pfs_object_manifest(name, b->id, b->manifest);
-    err = pfs_obj_put(r->store, NULL, name, text, len, PFS_OBJ_IF_ABSENT, NULL, NULL);
-    free(text);
     return err;
 }
 

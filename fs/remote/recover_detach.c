@@ -348,7 +348,7 @@ static int extend(struct recovery *r, struct pfs_volume_dir *disk, struct rec_wa
         piece.from = piece.to;
         bytes.len = 0;
         piece.to = pfs_min64(end, segment_end);
-        err = disk ? pfs_rec_disk_read(disk, &id, &piece, &bytes)
+        err = disk ? pfs_piece_read(pfs_volume_dir_io(disk), &id, &piece, &bytes)
                    : pfs_salvage_read(r->salvage, piece.from, piece.to, &bytes, &piece.to);
         if (err || piece.to == piece.from || !continues(way, &id, &piece, bytes.data))
             break;

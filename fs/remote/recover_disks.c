@@ -48,7 +48,7 @@ static int open_disk(struct recovery *r, const char *path, bool *found)
             err = PFS_ENOENT;
         else if (r->n_disks == PFS_RECOVER_DISKS_MAX)
             err = pfs_fail(PFS_EINVAL, "%s: too many local directories are given", path);
-        else
+        else if (r->salvage)
             err = take_catalog(r, disk);
         if (err)
             pfs_volume_dir_close(disk);
@@ -74,7 +74,7 @@ static int open_all_at(struct recovery *r, const char *path)
     for (size_t i = 0; i < others.gl_pathc && !err; i++)
         err = open_disk(r, others.gl_pathv[i], &found);
     globfree(&others);
-    if (!found)
+    if (!found && r->salvage)
         pfs_rec_copy(r, pfs_path("%s has nothing of this volume", path).s);
     return err;
 }
@@ -86,6 +86,12 @@ int pfs_rec_open_disks(struct recovery *r)
     for (const char *const *path = r->how->disks; path && *path && !err; path++)
         err = open_all_at(r, pfs_home_real_name(*path).s);
     return err;
+}
+
+void pfs_rec_close_disks(struct recovery *r)
+{
+    while (r->n_disks > 0)
+        pfs_volume_dir_close(r->disks[--r->n_disks]);
 }
 
 int pfs_rec_disk_manifest(struct pfs_volume_dir *disk, uint32_t branch, struct pfs_manifest *out)
@@ -129,26 +135,6 @@ struct pfs_volume_dir *pfs_rec_disk_after(const struct recovery *r, const struct
         }
     }
     return best;
-}
-
-int pfs_rec_disk_read(struct pfs_volume_dir *disk, const struct pfs_segment_id *id,
-                      const struct pfs_piece_ref *piece, struct pfs_buf *out)
-{
-    const size_t len = (size_t)(piece->to - piece->from);
-    void *bytes = pfs_buf_extend(out, len);
-    struct pfs_file *file;
-    int err;
-
-    if (!bytes)
-        return PFS_ENOMEM;
-    err = pfs_segment_open(pfs_volume_dir_io(disk), journal_dir(id->branch).s, id,
-                           pfs_segment_start(id, piece->from), 0, &file);
-    if (err)
-        return err;
-    err = file->ops->pread(file, bytes, len,
-                           PFS_SEGMENT_HEADER + pfs_segment_offset(id, piece->from));
-    file->ops->close(file);
-    return err;
 }
 
 static struct pfs_path describe_layers(struct pfs_volume_dir *disk, uint32_t branch)

@@ -1,6 +1,7 @@
 /* Internals of recovery. Private to fs/remote/recover*.c.
  *
  *     recover.c          the whole process: from the old root to the new one
+ *     recover_repair.c   repairs layers with the versions of other copies
  *     recover_list.c     lists the existing objects
  *     recover_branch.c   recovers a branch from a manifest, or from its journal alone
  *     recover_journal.c  finds out how far the pieces of a journal lead
@@ -12,6 +13,7 @@
 #define PFS_REMOTE_RECOVER_IMPL_H
 
 #include "consensus/client/salvage.h"
+#include "fs/remote/object_check.h"
 #include "fs/remote/recover.h"
 #include "fs/remote/root.h"
 #include "fs/store/manifest.h"
@@ -84,6 +86,7 @@ struct recovery {
     struct pfs_catalog catalog;
     bool other_catalog; /* it must be stored, because it differs from the one in the store */
     bool other_layers;  /* a branch has other layers than in the old root */
+    bool has_new_layers; /* `old` names repaired ones, which the root in the store doesn't */
 
     struct rec_tagged *refs, *copies; /* heap, newest first */
     unsigned n_refs, n_copies;
@@ -121,6 +124,15 @@ void pfs_rec_lost(struct recovery *r, const char *fmt, ...) __attribute__((forma
 /* Report what a copy has. */
 void pfs_rec_copy(const struct recovery *r, const char *text);
 
+/* Set r->volume. Errors: PFS_ENOENT, PFS_ECORRUPT; those of the store. */
+int pfs_rec_read_volume(struct recovery *r) PFS_MUST_USE;
+
+/* --- recover_repair.c --- */
+
+/* Repair the layers of r->old, after a check with this result. Branches that get new layers get
+ * another manifest in r->old. */
+int pfs_rec_repair(struct recovery *r, const struct pfs_object_check_result *found) PFS_MUST_USE;
+
 /* --- recover_list.c --- */
 
 /* List all objects, referenced or not. */
@@ -145,6 +157,9 @@ int pfs_rec_follow(struct recovery *r, struct rec_branch *b, const struct rec_li
 
 /* Recover a branch of the catalog for the new root. *found is false if nothing can be recovered. */
 int pfs_rec_branch(struct recovery *r, const struct pfs_branch_ref *ref, bool *found) PFS_MUST_USE;
+/* Store a manifest under a new tag, which the branch gets. */
+int pfs_rec_put_manifest(struct recovery *r, const struct pfs_manifest *m, uint64_t sequence,
+                         struct pfs_root_branch *b) PFS_MUST_USE;
 /* Store manifests for branches that have lost layers. */
 int pfs_rec_put_manifests(struct recovery *r) PFS_MUST_USE;
 
@@ -174,9 +189,10 @@ int pfs_rec_layer(struct recovery *r, const struct rec_branch *b,
 
 /* --- recover_disks.c --- */
 
-/* Open the disks that belong to the journals of r->catalog, and replace that by a newer one of
- * theirs. The others are reported. */
+/* Open the volume's disks. With r->salvage, only those that belong to the journals of r->catalog,
+ * which is replaced by a newer one of theirs; the others are reported. */
 int pfs_rec_open_disks(struct recovery *r) PFS_MUST_USE;
+void pfs_rec_close_disks(struct recovery *r);
 /* Errors: those of pfs_manifest_read(). */
 int pfs_rec_disk_manifest(struct pfs_volume_dir *disk, uint32_t branch,
                           struct pfs_manifest *out) PFS_MUST_USE;
@@ -184,9 +200,6 @@ int pfs_rec_disk_manifest(struct pfs_volume_dir *disk, uint32_t branch,
  * ends. NULL: none does. */
 struct pfs_volume_dir *pfs_rec_disk_after(const struct recovery *r, const struct pfs_segment_id *id,
                                           const struct rec_way *way, pfs_lsn limit, pfs_lsn *end);
-/* Append the bytes of a piece of its journal to out. */
-int pfs_rec_disk_read(struct pfs_volume_dir *disk, const struct pfs_segment_id *id,
-                      const struct pfs_piece_ref *piece, struct pfs_buf *out) PFS_MUST_USE;
 /* Report what each disk has of a branch. */
 void pfs_rec_report_disks(const struct recovery *r, const struct pfs_segment_id *id,
                           const struct pfs_branch_ref *ref);

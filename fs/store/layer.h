@@ -25,6 +25,11 @@ struct pfs_layer_info {
     uint64_t checksum; /* of the footer, which contains those of index and filter */
 };
 
+/* The first and the last page of a layer that have a lost version (version.h). Zeros: none has. */
+struct pfs_lost_range {
+    struct pfs_key first, last;
+};
+
 /* --- writing ------------------------------------------------------------------------------ */
 
 struct pfs_layer_writer;
@@ -45,9 +50,10 @@ int pfs_layer_writer_add(struct pfs_layer_writer *w, const struct pfs_version *v
 int pfs_layer_writer_finish(struct pfs_layer_writer *w,
                             struct pfs_layer_info *info_out) PFS_MUST_USE;
 
-/* The keys of the first and the last version; at least one must have been added. */
+/* The keys of the first and the last version, and of lost pages; at least one version must have
+ * been added. */
 void pfs_layer_writer_keys(const struct pfs_layer_writer *w, struct pfs_key *first,
-                           struct pfs_key *last);
+                           struct pfs_key *last, struct pfs_lost_range *lost);
 
 /* Size of the keys and values added so far, before compression. */
 uint64_t pfs_layer_writer_raw_bytes(const struct pfs_layer_writer *w);

@@ -5,6 +5,7 @@
  *
  * A merge replaces it by *lost versions* (version.h) of each key that it may have held, according
  * to the index and the filter. These are overwritten, hidden and collected like other versions.
+ * Deltas that are based on one stay, so a repair (layer_repair.h) brings them back, too.
  *
  * Neither is done while a copy only fails to answer. A block of the root directory is never given
  * up. No merge replaces one of inodes, names or attributes, whose keys can't be listed. Its run is

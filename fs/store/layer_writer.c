@@ -33,6 +33,7 @@ struct pfs_layer_writer {
     struct pfs_key last_key; /* of the previous version, if there is one */
     pfs_lsn last_lsn;
     uint64_t last_hash;
+    struct pfs_lost_range lost;
 
     struct pfs_buf index;        /* in the file's format */
     struct pfs_buf dictionaries; /* their frames, for the end of the index */
@@ -342,6 +343,11 @@ int pfs_layer_writer_add(struct pfs_layer_writer *w, const struct pfs_version *v
         return pfs_fail(w->failed, "%s: an earlier write to it failed", w->name);
     if (v->len > PFS_LAYER_VALUE_MAX)
         return pfs_fail(PFS_EINVAL, "%s: a value of %u bytes is too long", w->name, v->len);
+    if (v->kind == PFS_KIND_LOST && v->key.type == PFS_KEY_PAGE) {
+        if (!w->lost.first.type)
+            w->lost.first = v->key;
+        w->lost.last = v->key;
+    }
     w->failed = add(w, v);
     return w->failed;
 }
@@ -360,11 +366,12 @@ int pfs_layer_writer_finish(struct pfs_layer_writer *w, struct pfs_layer_info *i
 }
 
 void pfs_layer_writer_keys(const struct pfs_layer_writer *w, struct pfs_key *first,
-                           struct pfs_key *last)
+                           struct pfs_key *last, struct pfs_lost_range *lost)
 {
     assert(w->footer.info.entries > 0);
     *first = w->first_key;
     *last = w->last_key;
+    *lost = w->lost;
 }
 
 uint64_t pfs_layer_writer_raw_bytes(const struct pfs_layer_writer *w)

@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/array.h"
 #include "base/bytes.h"
@@ -116,6 +117,22 @@ void pfs_manifest_release(struct pfs_manifest *m)
         pfs_manifest_run_release(m->merge);
     free(m->merge);
     m->merge = NULL;
+}
+
+bool pfs_manifest_has_given_up(const struct pfs_manifest *m, uint64_t checksum)
+{
+    for (unsigned i = 0; i < PFS_GIVEN_UP_MAX && m->given_up[i]; i++)
+        if (m->given_up[i] == checksum)
+            return true;
+    return false;
+}
+
+void pfs_manifest_note_given_up(struct pfs_manifest *m, uint64_t checksum)
+{
+    if (pfs_manifest_has_given_up(m, checksum))
+        return;
+    memmove(m->given_up + 1, m->given_up, (PFS_GIVEN_UP_MAX - 1) * sizeof(*m->given_up));
+    m->given_up[0] = checksum;
 }
 
 static bool run_names(const struct pfs_manifest_run *run, uint64_t number)

@@ -13,15 +13,19 @@
  *     durable_prev          hex     checksum of the record that ends there; missing: not known
  *     horizon               hex     below this, only pinned LSNs can be read
  *     next_ino, next_layer  number
+ *     given_up              array of hex: the checksums of the last layers whose damaged blocks a
+ *                           merge has given up; omitted if there are none
  *     runs                  array, oldest first, covering (start, flushed] without a gap, or from
  *                           an earlier LSN on if there are copies (store_inherit.c):
  *         from, to          hex     LSNs
  *         retain            hex     what was to be kept when it was collected, 0: it never was
+ *         horizon           hex     the horizon of its merge; missing: not known
  *         layers            array, ascending, with disjoint key ranges:
  *             number        hex     the file is layers/NUMBER.delta; never used again
  *             first, last   key
  *             entries, raw_bytes, size_bytes  number
  *             checksum      hex     of the footer
+ *             lost_first, lost_last  key: the range of its lost pages; omitted if it has none
  *     merge                 object, if a merge is running: like a run, of the layers made so far;
  *                           its LSNs are those of all runs that it merges
  *
@@ -40,17 +44,20 @@
 #include "wal/lsn.h"
 
 #define PFS_MANIFEST_VERSION 3
+#define PFS_GIVEN_UP_MAX 32
 
 struct pfs_manifest_layer {
     uint64_t number;
     /* The first and last key in the layer; version 1: the full range of keys. */
     struct pfs_key first, last;
+    struct pfs_lost_range lost;
     struct pfs_layer_info info;
 };
 
 struct pfs_manifest_run {
     pfs_lsn from, to;
     uint64_t retain;
+    pfs_lsn horizon;
     unsigned n_layers;
     struct pfs_manifest_layer *layers; /* heap */
 };
@@ -66,6 +73,7 @@ struct pfs_manifest {
     pfs_lsn horizon;
     uint64_t next_ino;
     uint64_t next_layer;
+    uint64_t given_up[PFS_GIVEN_UP_MAX]; /* newest first, up to a zero */
     unsigned n_runs;
     struct pfs_manifest_run *runs;  /* heap */
     struct pfs_manifest_run *merge; /* heap, or NULL: no merge is running */
@@ -103,6 +111,10 @@ void pfs_manifest_adopt(struct pfs_manifest *m, const struct pfs_manifest *next)
 /* A number that changes whenever the manifest lists other layers; never 0. A running merge doesn't
  * count. */
 uint64_t pfs_manifest_version(const struct pfs_manifest *m);
+
+/* Remember a layer that had a damaged block, so that a repair recognizes a copy of it. */
+void pfs_manifest_note_given_up(struct pfs_manifest *m, uint64_t checksum);
+bool pfs_manifest_has_given_up(const struct pfs_manifest *m, uint64_t checksum);
 
 /* Whether the manifest lists a layer with this number. */
 bool pfs_manifest_names(const struct pfs_manifest *m, uint64_t number);

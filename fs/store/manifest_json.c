@@ -22,27 +22,54 @@ static json_t *key_to_json(const struct pfs_key *key)
     return json_string(text);
 }
 
+/* Add a field that may be omitted. Takes both values; NULL: out of memory. */
+static json_t *with(json_t *doc, const char *name, json_t *value)
+{
+    if (json_object_set_new(doc, name, value) == 0)
+        return doc;
+    json_decref(doc);
+    return NULL;
+}
+
 static json_t *layer_to_json(const struct pfs_manifest_layer *l)
 {
-    return json_pack("{s:o, s:o, s:o, s:I, s:I, s:I, s:o}", "number", pfs_json_hex64(l->number),
+    json_t *doc = json_pack("{s:o, s:o, s:o, s:I, s:I, s:I, s:o}", "number", pfs_json_hex64(l->number),
                      "first", key_to_json(&l->first), "last", key_to_json(&l->last), "entries",
                      (json_int_t)l->info.entries, "raw_bytes", (json_int_t)l->info.raw_bytes,
                      "size_bytes", (json_int_t)l->info.size_bytes, "checksum",
                      pfs_json_hex64(l->info.checksum));
+
+    if (!l->lost.first.type)
+        return doc;
+    doc = with(doc, "lost_first", key_to_json(&l->lost.first));
+    return with(doc, "lost_last", key_to_json(&l->lost.last));
 }
 
 static json_t *run_to_json(const struct pfs_manifest_run *run)
 {
-    json_t *layers = json_array();
+    json_t *layers = json_array(), *doc;
 
     for (unsigned i = 0; i < run->n_layers; i++)
         if (json_array_append_new(layers, layer_to_json(&run->layers[i]))) {
             json_decref(layers);
             return NULL;
         }
-    return json_pack("{s:o, s:o, s:o, s:o}", "from", pfs_json_hex64(run->from), "to",
+    doc = json_pack("{s:o, s:o, s:o, s:o}", "from", pfs_json_hex64(run->from), "to",
                      pfs_json_hex64(run->to), "retain", pfs_json_hex64(run->retain), "layers",
                      layers);
+    return run->horizon ? with(doc, "horizon", pfs_json_hex64(run->horizon)) : doc;
+}
+
+static json_t *given_up_to_json(const struct pfs_manifest *m)
+{
+    json_t *all = json_array();
+
+    for (unsigned i = 0; i < PFS_GIVEN_UP_MAX && m->given_up[i]; i++)
+        if (json_array_append_new(all, pfs_json_hex64(m->given_up[i]))) {
+            json_decref(all);
+            return NULL;
+        }
+    return all;
 }
 
 static json_t *to_json(const struct pfs_manifest *m)
@@ -61,12 +88,12 @@ static json_t *to_json(const struct pfs_manifest *m)
                     "flushed_prev", pfs_json_hex64(m->flushed_prev), "durable",
                     pfs_json_hex64(m->durable), "horizon", pfs_json_hex64(m->horizon), "next_ino",
                     (json_int_t)m->next_ino, "next_layer", (json_int_t)m->next_layer, "runs", runs);
-    if (doc && ((m->durable_prev &&
-                 json_object_set_new(doc, "durable_prev", pfs_json_hex64(m->durable_prev))) ||
-                (m->merge && json_object_set_new(doc, "merge", run_to_json(m->merge))))) {
-        json_decref(doc);
-        return NULL;
-    }
+    if (m->durable_prev)
+        doc = with(doc, "durable_prev", pfs_json_hex64(m->durable_prev));
+    if (m->merge)
+        doc = with(doc, "merge", run_to_json(m->merge));
+    if (m->given_up[0])
+        doc = with(doc, "given_up", given_up_to_json(m));
     return doc;
 }
 
@@ -133,7 +160,10 @@ static int layer_from_json(const struct pfs_manifest *m, const json_t *doc,
         (err = pfs_json_get_uint(doc, "size_bytes", &l->info.size_bytes)) ||
         (err = pfs_json_get_hex64(doc, "checksum", &l->info.checksum)))
         return err;
-    return 0;
+    if (!json_object_get(doc, "lost_first"))
+        return 0;
+    err = key_from_json(doc, "lost_first", &l->lost.first);
+    return err ? err : key_from_json(doc, "lost_last", &l->lost.last);
 }
 
 static int run_from_json(const struct pfs_manifest *m, const json_t *doc,
@@ -146,6 +176,8 @@ static int run_from_json(const struct pfs_manifest *m, const json_t *doc,
     if ((err = pfs_json_get_hex64(doc, "from", &run->from)) ||
         (err = pfs_json_get_hex64(doc, "to", &run->to)) ||
         (err = pfs_json_get_hex64(doc, "retain", &run->retain)))
+        return err;
+    if (json_object_get(doc, "horizon") && (err = pfs_json_get_hex64(doc, "horizon", &run->horizon)))
         return err;
     if (!json_is_array(layers))
         return pfs_fail(PFS_ECORRUPT, "'layers' is missing");
@@ -244,6 +276,15 @@ static int header_from_json(struct pfs_manifest *m, const json_t *doc)
     return 0;
 }
 
+static void given_up_from_json(struct pfs_manifest *m, const json_t *all)
+{
+    for (size_t i = 0; i < json_array_size(all) && i < PFS_GIVEN_UP_MAX; i++) {
+        const char *hex = json_string_value(json_array_get(all, i));
+
+        m->given_up[i] = hex ? strtoull(hex, NULL, 16) : 0;
+    }
+}
+
 static int from_json(struct pfs_manifest *m, const json_t *doc)
 {
     const json_t *runs = json_object_get(doc, "runs"), *merge = json_object_get(doc, "merge");
@@ -264,6 +305,7 @@ static int from_json(struct pfs_manifest *m, const json_t *doc)
         return err;
     if (!json_is_array(runs))
         return pfs_fail(PFS_ECORRUPT, "'runs' is missing");
+    given_up_from_json(m, json_object_get(doc, "given_up"));
     err = runs_from_json(m, runs);
     if (!err && merge)
         err = merge_from_json(m, merge);

@@ -19,7 +19,7 @@ struct merge {
     pfs_lsn newer;       /* LSN of that version; PFS_LSN_MAX: the key has had none yet */
     bool collects;       /* only the last run is written again */
     bool based;          /* a delta that stays is based on the key's next version to be emitted */
-    const char *damaged; /* the layer in which the key has met damage, or NULL */
+    const struct pfs_layer *damaged; /* the layer in which the key has met damage, or NULL */
     struct pfs_version tombs[TOMBS_MAX];
     unsigned n_tombs;
 };
@@ -34,8 +34,10 @@ static int sink(struct merge *m, const struct pfs_version *v)
                 PFS_ECORRUPT,
                 "%s: a damaged block has versions that are still needed. Repair it from a "
                 "backup (see DAMAGE in pagefs(7)), or give them up with `pagefs gc`",
-                m->damaged);
+                pfs_layer_name(m->damaged));
         m->stats->has_lost = true;
+        if (m->config->sink && m->config->gives_up)
+            m->config->gives_up(m->config->ctx, m->damaged);
     }
     m->stats->bytes_out += PFS_LAYER_ENTRY_BYTES + v->len;
     return m->config->sink ? m->config->sink(m->config->ctx, v) : 0;
@@ -92,8 +94,8 @@ static int end_key(struct merge *m)
 }
 
 /* Only the last run is collected. For a key in it, find the next newer version in the other runs:
- * the oldest one in the nearest run that has any. If it is a delta, it is based on the last
- * run's newest version. */
+ * the oldest one in the nearest run that has any. If it is a delta, or a lost version that may have
+ * been one, it is based on the last run's newest version. */
 static int look_above(struct merge *m, const struct pfs_key *key)
 {
     int err = 0;
@@ -107,7 +109,7 @@ static int look_above(struct merge *m, const struct pfs_key *key)
         err = pfs_run_cursor_seek(cur, key, PFS_LSN_MAX);
         while (!err && pfs_run_cursor_valid(cur) && pfs_key_cmp(&cur->in.at.key, key) == 0) {
             m->newer = cur->in.at.lsn;
-            m->based = cur->in.at.kind == PFS_KIND_DELTA;
+            m->based = cur->in.at.kind == PFS_KIND_DELTA || cur->in.at.kind == PFS_KIND_LOST;
             err = pfs_run_cursor_next(cur);
         }
     }
@@ -164,7 +166,7 @@ static int take(struct merge *m, const struct pfs_layer_cursor *cur)
         err = is_kept(m, v, &keep);
     m->newer = v->lsn;
     if (cur->in_damage)
-        m->damaged = pfs_layer_name(cur->layer);
+        m->damaged = cur->layer;
     if (err)
         return err;
     if (v->key.type == PFS_KEY_PAGE)
@@ -232,11 +234,12 @@ static int note_stuck(struct merge *m, const struct pfs_run_cursor *cur, int err
 static int open_cursors(struct merge *m)
 {
     const struct pfs_merge_config *c = m->config;
+    struct pfs_key first = c->first ? *c->first : (struct pfs_key){0};
     int err = 0;
 
+    if (c->resume)
+        first = c->after;
     for (unsigned i = 0; i < c->n_runs && !err; i++) {
-        struct pfs_key first = c->resume ? c->after : (struct pfs_key){0};
-
         pfs_run_cursor_init(&m->cursors[i], c->runs[i], true);
         m->cursors[i].extents = &c->extents;
         err = pfs_run_cursor_seek(&m->cursors[i], &first, c->resume ? 0 : PFS_LSN_MAX);
@@ -271,6 +274,8 @@ int pfs_merge(const struct pfs_merge_config *config, struct pfs_merge_stats *sta
         return err;
     err = open_cursors(m);
     while (!err && (cur = smallest(m)) != NULL) {
+        if (config->end && pfs_key_cmp(&cur->in.at.key, config->end) >= 0)
+            break;
         err = take(m, &cur->in);
         if (!err)
             err = note_stuck(m, cur, pfs_run_cursor_next(cur));

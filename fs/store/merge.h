@@ -24,12 +24,14 @@ struct pfs_merge_config {
     bool bottom; /* there are no versions older than those of the runs */
     bool resume; /* process only keys after `after` */
     struct pfs_key after;
+    const struct pfs_key *first, *end; /* process only the keys in [first, end); or both NULL */
     const atomic_bool *stop; /* if this becomes true, stop with PFS_EBUSY; may be NULL */
 
     /* Damaged blocks become lost versions (layer_damage.h). If one has to be kept, that is an error
      * unless accepts_loss is set. */
     struct pfs_extents extents;
     bool accepts_loss;
+    void (*gives_up)(void *ctx, const struct pfs_layer *layer); /* for each such one; or NULL */
 
     /* Whether a page version, whose next newer one is at `to`, is hidden wherever it must be kept.
      * newest: it is the newest one in the runs. NULL: nothing is hidden. */

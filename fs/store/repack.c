@@ -261,21 +261,23 @@ static int shrink(struct pfs_repack *r)
     return err;
 }
 
-/* The deltas of the group are based on a lost version, so they are lost, too. */
-static int lose_group(struct pfs_repack *r, const struct pfs_version *base, bool keep)
+/* The deltas of the group are based on a lost version. None can be applied, so a delta that is kept
+ * needs all older ones, and the lost version, which a repair may replace. */
+static int keep_for_repair(struct pfs_repack *r, const struct pfs_version *base, bool keep)
 {
+    bool is_needed = false;
     int err = emit_kept(r);
 
-    r->first_done |= keep || any_kept(r);
     for (unsigned i = 0; i < r->n_given && !err; i++) {
-        const struct pfs_version v = {
-            .key = r->key, .lsn = r->given[i].v.lsn, .kind = PFS_KIND_LOST};
-
-        if (r->given[i].keep)
-            err = r->config.emit(r->config.ctx, &v);
+        is_needed |= r->given[i].keep;
+        if (is_needed)
+            err = r->config.emit(r->config.ctx, &r->given[i].v);
     }
     r->n_given = 0;
-    return err || !keep ? err : r->config.emit(r->config.ctx, base);
+    if (err || (!is_needed && !keep))
+        return err;
+    r->first_done = true;
+    return r->config.emit(r->config.ctx, base);
 }
 
 int pfs_repack_add(struct pfs_repack *r, const struct pfs_version *v, bool keep)
@@ -285,7 +287,7 @@ int pfs_repack_add(struct pfs_repack *r, const struct pfs_version *v, bool keep)
 
     r->key = v->key;
     if (v->kind == PFS_KIND_LOST)
-        return lose_group(r, v, keep);
+        return keep_for_repair(r, v, keep);
     if (v->len > r->config.page_size)
         return pfs_fail(PFS_ECORRUPT, "a page version is longer than a page");
     if (whole && v->depth == 0 && r->n_given == 0 && r->n_kept == 0 && !r->first_done) {

@@ -6,7 +6,7 @@
  * version's depth, which stays the same, because deltas in a newer run, or yet to be written, may
  * be based on it (delta.h). And it fits into one block of a layer, so that the head is read with
  * one request. Deltas based on a version in an older run stay deltas, so that a merge of small runs
- * has a small result. Private to fs/store. */
+ * has a small result. So do deltas based on a lost version. Private to fs/store. */
 #ifndef PFS_STORE_REPACK_H
 #define PFS_STORE_REPACK_H
 

@@ -69,3 +69,13 @@ bool pfs_retain_needs(const struct pfs_retain *retain, pfs_lsn from, pfs_lsn to)
     at = find(retain, from);
     return at < retain->n_pins && retain->pins[at] < to;
 }
+
+bool pfs_retain_includes(const struct pfs_retain *retain, const struct pfs_retain *other)
+{
+    if (retain->ceiling && (!other->ceiling || other->ceiling > retain->ceiling))
+        return false;
+    for (size_t i = 0; i < other->n_pins; i++)
+        if (!pfs_retain_needs(retain, other->pins[i], other->pins[i] + 1))
+            return false;
+    return retain->horizon <= other->horizon;
+}

@@ -34,6 +34,9 @@ int pfs_retain_pin(struct pfs_retain *retain, pfs_lsn lsn) PFS_MUST_USE;
 /* Whether a later rule keeps fewer of the states below the earlier one's horizon. */
 bool pfs_retain_frees(const struct pfs_retain *old, const struct pfs_retain *now);
 
+/* Whether a rule keeps every state that another one keeps. */
+bool pfs_retain_includes(const struct pfs_retain *retain, const struct pfs_retain *other);
+
 /* Whether a version that is the newest at each LSN in [from, to) must be kept. */
 bool pfs_retain_needs(const struct pfs_retain *retain, pfs_lsn from, pfs_lsn to);
 

@@ -11,6 +11,7 @@
 struct pfs_run_layer {
     uint64_t number; /* determines the file's name */
     struct pfs_key first, last;
+    struct pfs_lost_range lost;
     struct pfs_layer *layer;
 };
 
@@ -19,6 +20,7 @@ struct pfs_run {
     _Atomic uint64_t read_debt;     /* see read_debt.h */
     _Atomic uint64_t versions_seen; /* in memtables, when that was last updated */
     pfs_lsn from, to;
+    bool has_lost; /* one of its layers has lost pages */
     unsigned n; /* 0: everything in it was collected */
     struct pfs_run_layer layers[];
 };

@@ -55,7 +55,7 @@ static int write_layer(struct collection *x, const struct pfs_manifest_layer *ol
     if (!err)
         err = pfs_layer_writer_finish(x->writer, &new->info);
     if (!err)
-        pfs_layer_writer_keys(x->writer, &new->first, &new->last);
+        pfs_layer_writer_keys(x->writer, &new->first, &new->last, &new->lost);
     pfs_layer_writer_destroy(x->writer);
     if (!err)
         err = s->io->ops->sync_dir(s->io, s->layers_dir);
@@ -198,7 +198,7 @@ static int collect_part(struct pfs_store *s, pfs_lsn to, struct pfs_collection *
     old = *run_of(&s->manifest, to); /* only the holder of compact_mu changes its layers */
     x.fresh = s->manifest.next_layer;
     pfs_merge_unlock_manifest(s);
-    x.next = (struct pfs_manifest_run){.from = old.from, .to = old.to, .retain = old.retain};
+    x.next = (struct pfs_manifest_run){.from = old.from, .to = old.to, .retain = old.retain, .horizon = old.horizon};
     if (!err)
         err = collect_layers(&x, &old, p);
     if (!err && x.changed)

@@ -1,12 +1,14 @@
-/* How background merges go on beside a damaged block whose versions are still needed.
+/* How merges go on beside a damaged block whose versions are still needed, and where they leave lost
+ * pages.
  *
- * A backup can repair the block only as long as its layer exists. So for a day they report the
- * problem and merge only newer runs, trying again every six hours. Then they replace the block by
- * lost versions (layer_damage.h), as a collection by hand does at once. */
+ * More copies can repair the block while its layer exists (layer_repair.h). So for a day background
+ * merges report the problem and merge only newer runs, trying again every six hours. Then they
+ * replace the block by lost versions (layer_damage.h), as a collection by hand does at once. */
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/problems.h"
+#include "fs/store/store_lost.h"
 #include "fs/store/store_merge.h"
 
 #define RETRY_NS    (6 * 3600 * PFS_NS_PER_S)
@@ -42,6 +44,15 @@ void pfs_store_note_merged(struct pfs_store *s, const struct pfs_merge_job *j)
     pfs_problem_clear(s->io->problems, PFS_PROBLEM_MERGE, &s->damage);
 }
 
+void pfs_merge_job_gives_up(void *ctx, const struct pfs_layer *layer)
+{
+    struct pfs_store *s = ((struct pfs_merge_job *)ctx)->s;
+
+    pfs_merge_lock_manifest(s);
+    pfs_manifest_note_given_up(&s->manifest, pfs_layer_info(layer)->checksum);
+    pfs_merge_unlock_manifest(s);
+}
+
 bool pfs_store_damage_retry_due(struct pfs_store *s, const struct pfs_source_set *sources,
                                 unsigned *first, unsigned *count)
 {
@@ -67,4 +78,62 @@ bool pfs_store_accepts_loss(const struct pfs_store *s, const struct pfs_merge_jo
     const bool has_failed = s->damage.to && j->from >= s->damage.from && j->to <= s->damage.to;
 
     return has_failed && pfs_mono_ns() - s->damage.found_ns >= PATIENCE_NS;
+}
+
+/* --- lost pages ------------------------------------------------------------------------------- */
+
+bool pfs_store_has_lost(struct pfs_store *s)
+{
+    struct pfs_walk walk;
+    bool any = false;
+
+    pfs_walk_begin(&walk, s, PFS_LSN_MAX);
+    do {
+        for (unsigned i = 0; walk.sources && i < walk.sources->n_runs; i++)
+            any |= walk.sources->runs[i]->has_lost;
+    } while (!any && pfs_walk_up(&walk));
+    pfs_walk_end(&walk);
+    return any;
+}
+
+static int each_in_layer(const struct pfs_run_layer *l, pfs_lost_page_cb *cb, void *ctx)
+{
+    struct pfs_layer_cursor cur;
+    int err;
+
+    pfs_layer_cursor_init(&cur, l->layer);
+    cur.uncached = true;
+    err = pfs_layer_cursor_seek(&cur, &l->lost.first, PFS_LSN_MAX);
+    while (!err && cur.valid && pfs_key_cmp(&cur.at.key, &l->lost.last) <= 0) {
+        if (cur.at.kind == PFS_KIND_LOST)
+            err = cb(ctx, &cur.at.key);
+        if (!err)
+            err = pfs_layer_cursor_next(&cur);
+    }
+    pfs_layer_cursor_release(&cur);
+    return err;
+}
+
+static int each_in_run(const struct pfs_run *run, pfs_lost_page_cb *cb, void *ctx)
+{
+    int err = 0;
+
+    for (unsigned i = 0; i < run->n && !err; i++)
+        if (run->layers[i].lost.first.type)
+            err = each_in_layer(&run->layers[i], cb, ctx);
+    return err;
+}
+
+int pfs_store_each_lost(struct pfs_store *s, pfs_lost_page_cb *cb, void *ctx)
+{
+    struct pfs_walk walk;
+    int err = 0;
+
+    pfs_walk_begin(&walk, s, PFS_LSN_MAX);
+    do {
+        for (unsigned i = 0; walk.sources && i < walk.sources->n_runs && !err; i++)
+            err = each_in_run(walk.sources->runs[i], cb, ctx);
+    } while (!err && pfs_walk_up(&walk));
+    pfs_walk_end(&walk);
+    return err;
 }

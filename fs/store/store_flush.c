@@ -6,42 +6,32 @@
 #include "base/bytes.h"
 #include "base/failpoint.h"
 #include "base/log.h"
-#include "fs/store/record_ends.h"
+#include "fs/store/memtable_write.h"
 #include "fs/store/store_impl.h"
 
-/* Add a version to the layer. Its payload is read from the journal into buf. */
-static int write_version(struct pfs_store *s, const struct pfs_mem_version *v, struct pfs_buf *buf,
-                         struct pfs_layer_writer *w)
-{
-    struct pfs_version out = {
-        .key = v->key, .lsn = v->lsn, .kind = v->kind, .depth = v->depth, .len = v->len};
-    int err;
+struct payloads {
+    struct pfs_store *s;
+    struct pfs_buf buf;
+};
 
-    buf->len = 0;
-    err = pfs_buf_reserve(buf, v->len);
-    if (!err)
-        err = pfs_store_payload(s, v, buf->data);
-    out.data = buf->data;
-    return err ? err : pfs_layer_writer_add(w, &out);
+static int read_payload(void *ctx, const struct pfs_mem_version *v, const void **out)
+{
+    struct payloads *p = ctx;
+    const int err = pfs_buf_reserve(&p->buf, v->len);
+
+    *out = p->buf.data;
+    return err ? err : pfs_store_payload(p->s, v, p->buf.data);
 }
 
-/* Add all versions of the memtable, and the ends of its records, in the order of their keys. */
 static int write_versions(struct pfs_store *s, const struct pfs_memtable *mt,
                           struct pfs_layer_writer *w)
 {
-    const struct pfs_key first = {0}, ends = pfs_record_ends_key();
-    const struct pfs_mem_version *v = pfs_memtable_seek(mt, &first, PFS_LSN_MAX);
-    struct pfs_buf buf;
-    int err = 0;
+    struct payloads p = {.s = s};
+    int err;
 
-    pfs_buf_init(&buf, PFS_RECORD_MAX);
-    for (; v && !err && pfs_key_cmp(&v->key, &ends) < 0; v = pfs_memtable_next(v))
-        err = write_version(s, v, &buf, w);
-    if (!err)
-        err = pfs_record_ends_write(mt, w);
-    for (; v && !err; v = pfs_memtable_next(v))
-        err = write_version(s, v, &buf, w);
-    pfs_buf_release(&buf);
+    pfs_buf_init(&p.buf, PFS_RECORD_MAX);
+    err = pfs_memtable_write(mt, read_payload, &p, w);
+    pfs_buf_release(&p.buf);
     return err;
 }
 
@@ -66,7 +56,7 @@ static int write_layer(struct pfs_store *s, const struct pfs_memtable *mt, pfs_l
     if (!err)
         err = pfs_layer_writer_finish(w, info);
     if (!err)
-        pfs_layer_writer_keys(w, &l->first, &l->last);
+        pfs_layer_writer_keys(w, &l->first, &l->last, &l->lost);
     pfs_layer_writer_destroy(w);
     if (!err)
         err = s->io->ops->sync_dir(s->io, s->layers_dir);

@@ -82,7 +82,7 @@ static int end_layer(struct pfs_merge_job *j, bool last)
 
     err = pfs_layer_writer_finish(j->writer, &j->layer.info);
     if (!err)
-        pfs_layer_writer_keys(j->writer, &j->layer.first, &j->layer.last);
+        pfs_layer_writer_keys(j->writer, &j->layer.first, &j->layer.last, &j->layer.lost);
     if (!err)
         err = s->io->ops->sync_dir(s->io, s->layers_dir);
     if (!err)
@@ -339,7 +339,7 @@ static int begin(struct pfs_merge_job *j, struct pfs_merge_config *config)
     merge = calloc(1, sizeof(*merge));
     if (!merge)
         return pfs_fail(PFS_ENOMEM, "out of memory");
-    *merge = (struct pfs_manifest_run){.from = j->from, .to = j->to, .retain = hash};
+    *merge = (struct pfs_manifest_run){.from = j->from, .to = j->to, .retain = hash, .horizon = j->retain.horizon};
     j->made = merge;
     if (j->is_nested)
         return 0;
@@ -370,6 +370,7 @@ struct pfs_merge_config pfs_merge_job_config(struct pfs_merge_job *j)
                                      .stop = &j->s->compact_stop,
                                      .extents = {pfs_merge_job_extent, j},
                                      .accepts_loss = j->gives_up || pfs_store_accepts_loss(j->s, j),
+                                     .gives_up = pfs_merge_job_gives_up,
                                      .hidden = j->live ? pfs_merge_job_hidden : NULL,
                                      .below = pfs_merge_job_below,
                                      .tick = tick,

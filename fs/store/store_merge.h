@@ -96,6 +96,8 @@ int pfs_store_sample_garbage(struct pfs_store *s, unsigned *percent_out) PFS_MUS
  * a job's runs from being merged; or that they were merged. */
 void pfs_store_note_damage(struct pfs_store *s, const struct pfs_merge_job *j);
 void pfs_store_note_merged(struct pfs_store *s, const struct pfs_merge_job *j);
+/* A callback of merge.h; ctx is the job. */
+void pfs_merge_job_gives_up(void *ctx, const struct pfs_layer *layer);
 /* Whether it is time to try those runs again, and which of the source set they are. Threads:
  * any. */
 bool pfs_store_damage_retry_due(struct pfs_store *s, const struct pfs_source_set *sources,

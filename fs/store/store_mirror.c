@@ -10,8 +10,10 @@ static int copy_run(const struct pfs_manifest_run *from, struct pfs_manifest *to
 
     for (unsigned i = 0; i < from->n_layers && !err; i++)
         err = pfs_manifest_run_add(&to->runs[to->n_runs - 1], &from->layers[i]);
-    if (!err)
+    if (!err) {
         to->runs[to->n_runs - 1].retain = from->retain;
+        to->runs[to->n_runs - 1].horizon = from->horizon;
+    }
     return err;
 }
 

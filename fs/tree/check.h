@@ -62,9 +62,6 @@ void check_step(struct check *c);
 /* NULL: no such inode. */
 struct check_node *check_find(struct check *c, uint64_t ino);
 
-/* Whether a file shows nothing of the stored version of a page. */
-bool check_is_hidden(struct check *c, uint64_t ino, const struct pfs_ivalue *v, uint64_t block);
-
 /* The passes. Return 0 after reporting any faults, or an error that ends the check. */
 int check_dentries(struct check *c) PFS_MUST_USE;
 int check_xattrs(struct check *c) PFS_MUST_USE;

@@ -5,6 +5,7 @@
 
 #include "base/buf.h"
 #include "fs/tree/check.h"
+#include "fs/tree/lost_pages.h"
 #include "fs/tree/name.h"
 
 #define PATH_BYTES 4096 /* deeper directories are left out */
@@ -38,7 +39,7 @@ static int read_file(struct walk *w, uint64_t ino)
 
     for (; !err && block * page_size < v.size; block++) {
         err = pfs_store_read_page(w->c->store, ino, block, w->c->lsn, w->page, &version);
-        if (err != PFS_ECORRUPT || check_is_hidden(w->c, ino, &v, block)) {
+        if (err != PFS_ECORRUPT || pfs_page_is_hidden(w->c->store, w->c->lsn, ino, &v, block)) {
             any_lost |= report_lost(w, first_lost, block);
             first_lost = block + 1;
         }

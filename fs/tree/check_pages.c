@@ -7,6 +7,7 @@
 
 #include "base/bytes.h"
 #include "fs/tree/check.h"
+#include "fs/tree/lost_pages.h"
 
 /* The file whose pages are being read. */
 struct owner {
@@ -58,17 +59,6 @@ static void check_end(struct pages *p, uint64_t block, uint64_t start, uint64_t 
             p->owner.ino, block, p->owner.v.size);
 }
 
-bool check_is_hidden(struct check *c, uint64_t ino, const struct pfs_ivalue *v, uint64_t block)
-{
-    const uint64_t start = block * pfs_store_page_size(c->store);
-    struct pfs_page_version version;
-
-    if (start >= v->size)
-        return true;
-    return pfs_store_read_page(c->store, ino, block, c->lsn, NULL, &version) == 0 &&
-           pfs_truncations_cut(v->truncations, v->n_truncations, version.lsn) <= start;
-}
-
 static int check_page(struct pages *p, uint64_t block)
 {
     uint32_t page_size = pfs_store_page_size(p->c->store);
@@ -87,7 +77,7 @@ static int check_page(struct pages *p, uint64_t block)
         return 0;
     }
     err = pfs_store_read_page(p->c->store, p->owner.ino, block, p->c->lsn, p->page, &version);
-    if (err == PFS_ECORRUPT && check_is_hidden(p->c, p->owner.ino, v, block))
+    if (err == PFS_ECORRUPT && pfs_page_is_hidden(p->c->store, p->c->lsn, p->owner.ino, v, block))
         return 0;
     if (err) {
         suspect(p->c, p->owner.ino);

@@ -69,7 +69,7 @@ struct writing {
     unsigned caps;      /* number of attributes that the write removes: 1 or 0 */
 };
 
-/* Count a page if it is new. */
+/* Count a page if it is new. One in a damaged block is taken to have had data. */
 static int count_page(struct writing *w, uint64_t block)
 {
     struct pfs_page_version version;
@@ -85,7 +85,7 @@ static int count_page(struct writing *w, uint64_t block)
     err = pfs_pageio_read(w->tree, &w->s->state, block, NULL, &version, &cut);
     if (!err && !pfs_pageio_present(&version, cut))
         w->new_pages++;
-    return err;
+    return err == PFS_ECORRUPT ? 0 : err;
 }
 
 /* Where the next delta goes, and how long it may be. */
@@ -181,6 +181,12 @@ static void add_page(struct writing *w, uint64_t block, const void *page, bool k
         pfs_recent_put(recent, w->inode->epoch, block, page, entry->depth);
 }
 
+/* Whether a write has all that the file has of a page, which then needn't be readable. */
+static bool replaces_last_page(const struct writing *w, uint64_t block, size_t in_page, size_t len)
+{
+    return in_page == 0 && block * w->tree->page_size + len >= w->s->state.size;
+}
+
 /* Add a page of which only [in_page, in_page + len) is written. */
 static int add_part(struct writing *w, uint64_t block, size_t in_page, const void *buf, size_t len)
 {
@@ -198,11 +204,13 @@ static int add_part(struct writing *w, uint64_t block, size_t in_page, const voi
             memset(page, 0, tree->page_size); /* the page is a hole */
         } else {
             err = pfs_pageio_read(tree, &w->s->state, block, page, &version, &cut);
-            if (err)
+            if (err == PFS_ECORRUPT && replaces_last_page(w, block, in_page, len))
+                memset(page, 0, tree->page_size);
+            else if (err)
                 return err;
             /* A page as it is in the store can be the base of a delta. A hole, or a page cut off by
              * a truncation, is written whole. */
-            if (pfs_pageio_present(&version, cut) && cut == tree->page_size)
+            if (!err && pfs_pageio_present(&version, cut) && cut == tree->page_size)
                 pfs_recent_put(tree->recent, w->inode->epoch, block, page, version.depth);
         }
     }

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/bytes.h"
+#include "fs/store/retain.h"
 #include "fs/volume/catalog_impl.h"
 #include "wal/segment.h"
 
@@ -188,6 +189,16 @@ bool pfs_catalog_next_state(const struct pfs_catalog *c, uint32_t id, unsigned *
             return true;
     }
     return false;
+}
+
+int pfs_catalog_pin_states(const struct pfs_catalog *c, uint32_t id, struct pfs_retain *rule)
+{
+    pfs_lsn lsn;
+    int err = 0;
+
+    for (unsigned at = 0; !err && pfs_catalog_next_state(c, id, &at, &lsn);)
+        err = pfs_retain_pin(rule, lsn);
+    return err;
 }
 
 pfs_lsn pfs_catalog_reach(const struct pfs_catalog *c, uint32_t id)

@@ -190,6 +190,10 @@ pfs_lsn pfs_catalog_common(const struct pfs_catalog *c, uint32_t a, pfs_lsn a_ls
 /* The last LSN of a branch to which a snapshot or a fork refers, and which therefore was durable;
  * 0: there is none. */
 pfs_lsn pfs_catalog_reach(const struct pfs_catalog *c, uint32_t id);
+/* Pin the states of a branch to which snapshots and forks refer. Errors: PFS_ENOMEM. */
+struct pfs_retain;
+int pfs_catalog_pin_states(const struct pfs_catalog *c, uint32_t id,
+                           struct pfs_retain *rule) PFS_MUST_USE;
 bool pfs_catalog_has_child(const struct pfs_catalog *c, uint32_t id);
 
 /* What refers to a branch. */

@@ -1,5 +1,5 @@
 /* The background task of a volume: deletes what has expired, advances horizons, archives branches,
- * shortens long chains of them, watches quotas, and makes scheduled snapshots. It runs once a
+ * shortens long chains of them, watches quotas and lost pages, and makes scheduled snapshots. It runs once a
  * second while the volume changes, and otherwise when one of these is due. */
 #include <sys/mman.h>
 
@@ -254,6 +254,7 @@ static uint64_t run(void *arg)
     if (shorten_chains(vol) || vol->schedule_err || vol->quota_err || vol->is_freeing)
         next_ns = 0;
     next_ns = pfs_min64(next_ns, archive(vol));
+    next_ns = pfs_min64(next_ns, pfs_volume_watch_lost(vol));
     return pfs_max64(next_ns, pfs_mono_ns() + TICK_NS);
 }
 

@@ -138,6 +138,8 @@ struct pfs_volume {
     /* Only for that task. Monotonic: when it last moved horizons, when they can next move, and when
      * it last looked for old branches. */
     uint64_t moved_ns, movable_ns, looked_ns;
+    uint64_t lost_due_ns;         /* monotonic: it looks for lost pages no earlier */
+    _Atomic uint32_t lost_branch; /* in which they were last found, by any thread; or 0 */
     int quota_err, schedule_err;
     bool has_quotas; /* when it last looked */
     bool is_freeing; /* writers were waiting at a quota then */
@@ -242,6 +244,10 @@ uint64_t pfs_limits_capacity(void *volume, uint32_t id);
 
 /* Make the snapshots that are due (schedule.c). */
 int pfs_schedule_snapshots(struct pfs_volume *vol) PFS_MUST_USE;
+
+/* Keep the problem of lost pages up to date (lost_data.c). Returns when to call it again, if
+ * nothing changes. */
+uint64_t pfs_volume_watch_lost(struct pfs_volume *vol);
 
 /* The background task (volume_chores.c). */
 int pfs_volume_chores_start(struct pfs_volume *vol) PFS_MUST_USE;

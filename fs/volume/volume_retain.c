@@ -13,12 +13,8 @@
 /* Add the states of a branch that the catalog and the pins name. The caller holds mu. */
 static int collect(struct pfs_volume *vol, uint32_t id, struct pfs_retain *rule)
 {
-    const struct pfs_catalog *c = &vol->shown->catalog;
-    pfs_lsn lsn;
-    int err = 0;
+    int err = pfs_catalog_pin_states(&vol->shown->catalog, id, rule);
 
-    for (unsigned at = 0; !err && pfs_catalog_next_state(c, id, &at, &lsn);)
-        err = pfs_retain_pin(rule, lsn);
     for (const struct pfs_pin *pin = vol->pins; pin && !err; pin = pin->next)
         if (pin->entry->id == id)
             err = pfs_retain_pin(rule, pin->lsn);

@@ -1,0 +1,59 @@
+/* One copy of a branch's versions, opened for a repair: the volume's own, a generation of its
+ * backup, or what a machine has on its disk. It is only a list of runs, any part of which may be
+ * missing or damaged. Journal that continues it becomes further runs. Threads: one at a time. */
+#ifndef PFS_STORE_BRANCH_COPY_H
+#define PFS_STORE_BRANCH_COPY_H
+
+#include "fs/store/manifest.h"
+#include "fs/store/retain.h"
+#include "fs/store/run.h"
+#include "wal/segment.h"
+
+/* Where the layers of a copy are. All is borrowed. */
+struct pfs_layer_places {
+    struct pfs_io *files;   /* a volume's directory; or NULL */
+    struct pfs_io *objects; /* or NULL */
+    struct pfs_io *scratch; /* a directory for the layers that a repair makes */
+    struct pfs_block_cache *cache;
+};
+
+/* Zeros may be released. */
+struct pfs_branch_copy {
+    const struct pfs_manifest *manifest; /* borrowed */
+    struct pfs_layer_places places;
+    struct pfs_retain kept; /* the states that it is sure to have; set by the caller */
+    struct pfs_run **runs;  /* newest first */
+    unsigned n_runs;
+    pfs_lsn end;
+    uint64_t prev; /* checksum of the record that ends there; 0: not known */
+};
+
+/* The caller releases *out, also after an error. Errors: PFS_ENOMEM, PFS_EIO, PFS_EVERSION. */
+int pfs_branch_copy_open(const struct pfs_manifest *manifest, const struct pfs_layer_places *places,
+                         struct pfs_branch_copy *out) PFS_MUST_USE;
+/* Also removes its files in the scratch directory. */
+void pfs_branch_copy_release(struct pfs_branch_copy *copy);
+
+/* Add a run of the records that continue the copy, up to `limit` or the first that isn't valid.
+ * bytes: len bytes of journal from copy->end on, within one segment. If none continues it, the copy
+ * stays as it is. Errors: those of writing a layer. */
+int pfs_branch_copy_append(struct pfs_branch_copy *copy, const struct pfs_segment_id *id,
+                           const void *bytes, size_t len, pfs_lsn limit) PFS_MUST_USE;
+
+/* Identifies a version without keeping its data. */
+struct pfs_version_digest {
+    pfs_lsn lsn; /* 0: there is none */
+    uint8_t kind;
+    uint64_t checksum;
+};
+/* Find the newest version of a key at or below lsn. Errors: PFS_ECORRUPT, PFS_EIO, PFS_ENOMEM. */
+int pfs_branch_copy_find(const struct pfs_branch_copy *copy, const struct pfs_key *key, pfs_lsn lsn,
+                         struct pfs_version_digest *out) PFS_MUST_USE;
+
+/* Find an LSN up to which another copy is known to have the same history; 0: there is none. Copies
+ * that have diverged use the same LSNs for different records, so this takes the same record, or the
+ * same time mark: each writer puts one into its first record. Errors: PFS_EIO, PFS_ENOMEM. */
+int pfs_branch_copy_common(const struct pfs_branch_copy *copy, const struct pfs_branch_copy *other,
+                           pfs_lsn *out) PFS_MUST_USE;
+
+#endif
