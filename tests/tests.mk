@@ -36,6 +36,7 @@ $(addprefix $(OUT)/tests/unit/follow/,test_follow_source test_follow_stall): pri
     $(call wraps_in,tests/lib/sql_mock.c tests/unit/follow/$(@F).c)
 $(OUT)/tests/unit/follow/test_subscriber_%: private WRAPS = \
     $(call wraps_in,tests/lib/sql_mock.c tests/lib/subscriber_fixture.c)
+$(OUT)/tests/unit/remote/test_repair: private WRAPS = -Wl,--wrap=clock_gettime
 $(OUT)/tests/unit/store/test_reserve: private WRAPS = -Wl,--wrap=pfs_reserve_merge_ends
 $(filter $(addprefix %/test_,catalog_crash store_collect disk_acceptor),$(UNIT_BIN)): \
     $(call obj,$(filter tests/sim/simdisk%,$(SIMLIB_SRC)))

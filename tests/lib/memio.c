@@ -429,6 +429,19 @@ void memio_put(struct pfs_io *io, const char *name, const void *data, size_t len
         memcpy(node->data, data, len);
 }
 
+struct pfs_io *memio_copy(struct pfs_io *io)
+{
+    struct pfs_io *copy = memio_create();
+
+    for (const struct node *node = mem_of(io)->nodes; node; node = node->next) {
+        if (node->name && node->dir)
+            make(mem_of(copy), node->name, true);
+        else if (node->name)
+            memio_put(copy, node->name, node->data, node->len);
+    }
+    return copy;
+}
+
 unsigned char *memio_bytes(struct pfs_io *io, const char *name, size_t *len_out)
 {
     struct node *node = find(mem_of(io), name);

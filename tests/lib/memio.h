@@ -9,6 +9,9 @@
 /* An empty disk; destroyed by its ops->destroy, which asserts that every file was closed. */
 struct pfs_io *memio_create(void);
 
+/* A second disk with the same files. */
+struct pfs_io *memio_copy(struct pfs_io *io);
+
 /* Make or replace a file. */
 void memio_put(struct pfs_io *io, const char *name, const void *data, size_t len);
 

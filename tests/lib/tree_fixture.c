@@ -39,6 +39,13 @@ static struct pfs_store_config config(struct fixture *x)
     return c;
 }
 
+void fixture_open_store(struct fixture *x)
+{
+    const struct pfs_store_config c = config(x);
+
+    assert_int_equal(pfs_store_open(&c, &x->store), 0);
+}
+
 struct pfs_tree *fixture_open_tree(struct fixture *x)
 {
     struct pfs_tree_config c = {

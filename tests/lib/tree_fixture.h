@@ -25,6 +25,9 @@ int fixture_setup(void **state);
 int fixture_setup_built(void **state);
 int fixture_teardown(void **state);
 
+/* Open the store again, after it was closed. */
+void fixture_open_store(struct fixture *x);
+
 /* The tree, to do more to it; close it with pfs_tree_close(). */
 struct pfs_tree *fixture_open_tree(struct fixture *x);
 
