@@ -108,9 +108,8 @@ says ': clean' '... and is consistent' pagefs check "$store"
 certificates && sk_make 1 "127.0.0.1:$(free_port)" && sk_start 1 --reserve 64M || bail 'no keeper'
 export PAGEFS_CA=$certs/ca.pem PAGEFS_CERT=$certs/writer.pem PAGEFS_KEY=$certs/writer.key
 new_store && on ",$(sk_option)" && fill && gc && update monday && gc && umount_vol "$m" &&
-    rm -rf "$T/store/branches/1/journal" "$state" && flip "$(layer_of "$T/store")" 1000000 &&
-    on ",$(sk_option)" && gc && umount_vol "$m" && rm -rf "$T/store/branches/1/journal" "$state" ||
-    bail 'no lost pages'
+    flip "$(layer_of "$T/store")" 1000000 && on ",$(sk_option)" && touch "$m/other" && gc &&
+    wait_for 30 says_lost main && umount_vol "$m" || bail 'no lost pages'
 json '[.put_back, .recovered, .detached]' '[1,true,false]' 'a safekeeper has the lost pages' \
     pagefs recover -j "$store"
 on ",$(sk_option)" || bail 'no mount'

@@ -289,7 +289,7 @@ static unsigned choose_run(struct world *w)
     struct pfs_store *s = w->p->store;
     unsigned run = (unsigned)rng_below(&w->p->rng, s->n_runs);
 
-    while (pfs_run_raw_bytes(s->runs[run]) < 10 * PAGE)
+    while (pfs_run_raw_bytes(s->runs[run]) < 20 * PAGE)
         run = (run + 1) % s->n_runs;
     return run;
 }
@@ -317,7 +317,8 @@ static bool run_seed(uint64_t seed)
 
         update_all(w);
         note_state(w);
-        past_damage(p, run, rng_next(&p->rng));
+        /* Without the time marks at its end, lost versions can't be shown to be the backup's. */
+        past_damage(p, run, seed % 3 == 1 ? rng_below(&p->rng, 2) : rng_next(&p->rng));
         if (seed % 3 == 1)
             past_merge_all(p);
     }
