@@ -1,7 +1,7 @@
 #!/bin/bash
 # tier: full
 # sanitizers: address
-# The backups and restores of docs/guides/disasters.md, on an installation with a past.
+# The backups and restores of backups.md and disasters.md, on an installation with a past.
 . "$(dirname "$0")/../lib.sh"
 . "$(dirname "$0")/../quorum.sh"
 . "$(dirname "$0")/../served.sh"
@@ -24,8 +24,8 @@ serve() { # PREFIX [SECONDS BETWEEN UPLOADS]: always on the same disk
     server=$!
     wait_for 60 pagefs volume list
 }
-guide() {
-    examples docs/guides/disasters.md "$1" |
+guide() { # PAGE BLOCK
+    examples "docs/guides/$1.md" "$2" |
         sed "s,s3://bucket,file://$bucket,g; s,--local [^ ]*,--local $T/ps," | bash -e
 }
 attach() { ps_address=$at/$1 elsewhere m branch=main,nodiskcache; }
@@ -34,7 +34,7 @@ note_of() { pagefs cat -V "$PAGEFS_VOLUME/$1" main:note; }
 put() { attach "$1" && commit "$2" && umount_vol "$T/m" && quietly note_of "$1"; }
 stored() { pagefs cat -V "file://$bucket/$1" main:note; }
 # A pageserver that ends uploads everything.
-back_up() { end_process TERM "$server" && quietly guide 1 && serve volumes; }
+back_up() { end_process TERM "$server" && quietly guide backups 1 && serve volumes; }
 volume() { quietly pagefs volume "$@"; }
 states() { sed 1d "$bucket/$1/.registry/volumes" | jq -r '.volumes[] | .name, .state' | xargs; }
 
@@ -49,10 +49,10 @@ says ': clean' 'a served volume that was restored is checked' pagefs check "$PAG
 json '[.volumes[].clean]' '[true,true,true]' 'a prefix, too' pagefs check -j "file://$bucket/backup"
 json '[.volumes[].damaged]' '[0,0,0]' '... and its objects' \
     pagefs clone --verify -j "file://$bucket/backup"
-says '1 .*blog, idle, shop.*3 .*current.*  idle, shop' 'generations are listed' guide 2
+says '1 .*blog, idle, shop.*3 .*current.*  idle, shop' 'generations are listed' guide backups 2
 ok '... and outlast a backup of one volume' \
     pagefs clone --keep 0 "file://$bucket/volumes/idle" "file://$bucket/backup/idle"
-says 'blog is cloned' 'an earlier one is restored' guide 3
+says 'blog is cloned' 'an earlier one is restored' guide backups 3
 outputs '... with its list' 'blog live idle live shop deleted shop live' states earlier
 outputs '... a volume that was purged since' post stored earlier/blog
 outputs '... and the data of its time' real stored "earlier/$shop"
@@ -69,7 +69,7 @@ end_process TERM "$server"
     bail 'no older root'
 ok 'a pageserver records the place of a closed volume' wait_for 60 grep -q '"place"' "$root"
 mkdir "$bucket/drill" && cp -a "$bucket/volumes/idle/." "$bucket/drill"
-says 'new root' '... so that a drill is known to be one' guide 4
+says 'new root' '... so that a drill is known to be one' guide disasters 1
 
 # ---- the bucket is lost, and the safekeeper has trimmed ------------------------------------------
 
@@ -79,11 +79,12 @@ head -c 40M /dev/urandom >"$T/big"
 attach shop && first=$(firsts) && cp "$T/big" "$T/m" && commit tuesday &&
     wait_for 120 is_trimmed || bail 'nothing is trimmed'
 umount_vol "$T/m" && end_process KILL "$server" && rm -r "$bucket/volumes"
-says 'idle is cloned' 'the backup is restored' guide 8
+says 'idle is cloned' 'the backup is restored' guide disasters 5
 outputs '... with its list' 'idle live shop deleted shop live' states restored
 tells 4 'LOST.*has all up to.*safekeepers have journal.*--local' 'recover says what each copy has' \
     pagefs recover --move "file://$bucket/restored/$shop"
-tells 0 "new root.*$T/ps/.* has a list of layers" "... and uses the pageserver's disk" guide 9
+tells 0 "new root.*$T/ps/.* has a list of layers" "... and uses the pageserver's disk" \
+    guide disasters 6
 serve restored && attach shop || bail 'no pageserver'
 outputs '... which then serves all commits' tuesday note_of shop
 ok '... with their data' cmp "$T/big" "$T/m/big"

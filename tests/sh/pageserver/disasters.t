@@ -29,8 +29,8 @@ serve() {
     pid[$1]=$!
     wait_for 60 pagefs volume list "pagefs://${address[$1]}"
 }
-guide() {
-    examples docs/guides/disasters.md "$1" |
+guide() { # PAGE BLOCK
+    examples "docs/guides/$1.md" "$2" |
         sed "s,s3://bucket,file://$bucket,g; s,db2:5454,${sk_address[2]}," | bash -e
 }
 lose_disk() { sk_kill "$1" && rm -r "${sk_dir[$1]}/data" && sk_start "$1" --reserve 64M; }
@@ -51,7 +51,7 @@ write_to() { # VOLUME TEXT
         umount_vol "$T/p"
 }
 write_to v2 trial && write_to v3 good && quietly pagefs snapshot create s -V "$PAGEFS_VOLUME/v3" &&
-    write_to v3 mistake && quietly guide 1 || bail 'no earlier backup'
+    write_to v3 mistake && quietly guide backups 1 || bail 'no earlier backup'
 quietly pagefs volume delete v2 && quietly pagefs volume create v2 && write_to v2 real &&
     quietly pagefs branch restore main --to s -V "$PAGEFS_VOLUME/v3" || bail 'no past'
 notes() { for name in v2 v3; do pagefs cat -V "$PAGEFS_VOLUME/$name" main:note; done | xargs; }
@@ -65,15 +65,15 @@ quietly note_at main && end_process TERM "${pid[main]}" && serve main volumes &&
 
 # ---- a backup and a drill ------------------------------------------------------------------------
 
-says 'v29 is cloned' 'a backup of the prefix' guide 1
+says 'v29 is cloned' 'a backup of the prefix' guide backups 1
 fails 1 'operands swapped' '... replaces no volume' \
     pagefs clone "file://$bucket/backup" "file://$bucket/volumes"
 rm "$bucket/volumes/v5/volume"
-says 'v5: it is whole again' '... and has an object that is lost' guide 11
+says 'v5: it is whole again' '... and has an object that is lost' guide disasters 8
 hang "${pid[main]}" "$bucket/volumes/bank"
 cp -a "$bucket/volumes" "$bucket/drill"
 kill -CONT "${pid[main]}"
-says 'drill/bank: it has a new root' 'a drill on a copy of the live prefix' guide 4
+says 'drill/bank: it has a new root' 'a drill on a copy of the live prefix' guide disasters 1
 serve drill drill && attach d drill || bail 'no drill'
 ok '... is written to, on the same safekeepers' put d drill
 umount_vol "$T/d"
@@ -86,7 +86,7 @@ ok '... and goes on' wait_for 120 more_acked "$(acked)"
 # ---- one safekeeper's disk -----------------------------------------------------------------------
 
 lose_disk 2 || bail 'no safekeeper'
-says 'bank: done.*v9: done' 'a safekeeper is put back into all volumes' guide 5
+says 'bank: done.*v9: done' 'a safekeeper is put back into all volumes' guide disasters 2
 test "$code" = 0 || diag "$(cat "$T/spawn.${pid[main]}.log" "$T"/sk?.log)"
 json '[.safekeepers[].state] | unique' '["there"]' '... and counts' \
     pagefs safekeeper list -j -V "$PAGEFS_VOLUME/v17"
@@ -106,9 +106,9 @@ fails 1 "don't answer.*--safekeepers-lost" 'safekeepers that are silent may not 
 lose_disk 2 && lose_disk 3 || bail 'no safekeepers'
 cp "$bucket/volumes/bank/root" "$T/root"
 prints 4 'volume bank.LOST: later commits.*lost its disk.*branch main: up to LSN' \
-    'two safekeepers are lost: it says what may be' guide 6
+    'two safekeepers are lost: it says what may be' guide disasters 3
 ok '... and changes nothing' cmp "$bucket/volumes/bank/root" "$T/root"
-prints 4 'v29 \(deleted\).*v29: it has a new root' '... and recovers all volumes' guide 7
+prints 4 'v29 \(deleted\).*v29: it has a new root' '... and recovers all volumes' guide disasters 4
 json '[.volumes[].whole] | [length, all]' '[30,true]' '... once' \
     pagefs recover -j "file://$bucket/volumes"
 serve main volumes && attach b main && pg_start "$T/b/data" "$port" "${settings[@]}" ||
@@ -133,7 +133,7 @@ pg_stop "$T/b/data" && umount_vol "$T/b"
 
 attach c main && put c wednesday && end_process KILL "${pid[main]}" || bail 'no commit'
 mv "$bucket/volumes" "$bucket/moved"
-says 'moved/bank: it has a new root' 'a prefix that is in use is moved' guide 10
+says 'moved/bank: it has a new root' 'a prefix that is in use is moved' guide disasters 7
 fails 1 'Input/output error|Stale file handle|Read-only' '... its old mount commits no more' \
     put c lost
 serve main moved || bail 'no pageserver'
@@ -142,7 +142,7 @@ outputs '... in any volume' 'later better' notes
 end_process KILL "$(served_pid c)" "${pid[main]}" && umount_vol "$T/c"
 
 rm -r "$bucket/moved"
-says 'bank is cloned' 'the backup is restored' guide 8
+says 'bank is cloned' 'the backup is restored' guide disasters 5
 serve main restored && attach e main || bail 'no mount'
 not_ok "... without the lock file of production's server" test -e "$T/e/data/postmaster.pid"
 pg_start "$T/e/data" "$port" "${settings[@]}" || bail 'no server'
