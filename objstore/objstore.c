@@ -219,6 +219,11 @@ int pfs_obj_remove(struct pfs_objstore *store, const struct pfs_obj_call *call,
     return err ? pfs_context(err, "%s", store->url) : 0;
 }
 
+bool pfs_obj_is_denied(int err)
+{
+    return err == PFS_EACCES || err == PFS_EPERM;
+}
+
 void pfs_obj_stats(struct pfs_objstore *store, struct pfs_obj_stats *out)
 {
     store->ops->stats(store, out);

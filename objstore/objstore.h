@@ -157,6 +157,8 @@ int pfs_obj_list(struct pfs_objstore *store, const struct pfs_obj_call *call, co
 /* Remove objects; missing ones are no error. After an error some of them may have been removed. */
 int pfs_obj_remove(struct pfs_objstore *store, const struct pfs_obj_call *call,
                    const char *const *names, unsigned n) PFS_MUST_USE;
+/* Whether a removal has failed with this error because the keys may not delete. */
+bool pfs_obj_is_denied(int err);
 void pfs_obj_stats(struct pfs_objstore *store, struct pfs_obj_stats *out);
 
 #endif

@@ -328,9 +328,13 @@ static int publish(struct pfs_publisher *p, const struct pfs_clone_source *sourc
     if (!err && has_earlier)
         err = check_earlier(source, to, lost_blocks);
     rule.is_suspended = *lost_blocks > 0;
-    if (!err && is_backup)
+    if (err)
+        return err;
+    if (is_backup)
         err = expire(source->volume, to, rule, root->generation);
-    return err ? err : pfs_publish_sweep(p);
+    if (!err)
+        err = pfs_publish_sweep(p);
+    return pfs_obj_is_denied(err) ? 0 : err; /* the clone is valid, and its garbage stays */
 }
 
 int pfs_clone_out(struct pfs_volume *vol, struct pfs_objstore *to, unsigned flags,

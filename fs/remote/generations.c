@@ -169,8 +169,9 @@ int pfs_generations_get_note(struct pfs_objstore *store, const char *name, json_
 int pfs_generations_mark_incomplete(struct pfs_objstore *store, const char *layer, bool incomplete)
 {
     const struct pfs_path name = pfs_path(INCOMPLETE_DIR "%s.note", layer);
+    const int err = incomplete ? put_object(store, name.s, "\n", 1) : remove_object(store, name.s);
 
-    return incomplete ? put_object(store, name.s, "\n", 1) : remove_object(store, name.s);
+    return !incomplete && pfs_obj_is_denied(err) ? put_object(store, name.s, "", 0) : err;
 }
 
 struct pfs_path pfs_generations_marked_layer(const char *name)

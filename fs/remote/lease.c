@@ -163,8 +163,11 @@ static int note(void *ctx, const char *name, const struct pfs_obj_info *info)
 
     if (sscanf(name, PREFIX "%16" SCNx64 "-%16" SCNx64, &id, &sequence) != 2)
         return 0;
-    if (info->modified_ns + DEAD_NS < o->now_ns)
-        return pfs_obj_remove(o->store, o->call, &name, 1);
+    if (info->modified_ns + DEAD_NS < o->now_ns) {
+        const int err = pfs_obj_remove(o->store, o->call, &name, 1);
+
+        return pfs_obj_is_denied(err) ? 0 : err;
+    }
     o->sequence = sequence < o->sequence ? sequence : o->sequence;
     return 0;
 }

@@ -234,7 +234,7 @@ static int note(void *ctx, const char *name, const struct pfs_obj_info *info)
     struct pfs_object_id id;
 
     if (*marked.s)
-        return note_mark(x, marked.s, info);
+        return info->size_bytes ? note_mark(x, marked.s, info) : 0;
     snprintf(one.name, sizeof(one.name), "%s", name);
     found = bsearch(&one, x->named, x->n, sizeof(one), cmp_name);
     if (found) {

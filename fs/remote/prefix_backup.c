@@ -151,7 +151,7 @@ static int expire(const struct prefix_run *x)
     keep.is_suspended = x->lacks_blocks;
     err = pfs_generations_expire(x->how->to->store, &keep, PFS_RETENTION_NS_DEFAULT);
     json_decref(last_two);
-    return err;
+    return pfs_obj_is_denied(err) ? 0 : err;
 }
 
 /* --- volumes that are gone -------------------------------------------------------------------- */
@@ -324,15 +324,17 @@ static int edit_list(void *ctx, struct pfs_volume_list *draft)
 static int update_mark(struct pfs_registry *r, struct pfs_registry_entry e, bool is_deleted)
 {
     uint64_t marked_ns;
-    const int err = pfs_deletion_find(r, e.uuid, &marked_ns);
+    int err = pfs_deletion_find(r, e.uuid, &marked_ns);
 
     if (err || is_deleted == (marked_ns != 0))
         return err;
-    if (!is_deleted)
-        e.deleted_ns = marked_ns;
-    else if (!e.deleted_ns)
-        e.deleted_ns = pfs_wall_ns();
-    return is_deleted ? pfs_deletion_mark(r, &e) : pfs_deletion_unmark(r, &e);
+    if (is_deleted) {
+        e.deleted_ns = e.deleted_ns ? e.deleted_ns : pfs_wall_ns();
+        return pfs_deletion_mark(r, &e);
+    }
+    e.deleted_ns = marked_ns;
+    err = pfs_deletion_unmark(r, &e);
+    return pfs_obj_is_denied(err) ? 0 : err; /* it matters only if the list is lost */
 }
 
 static int update_list(struct prefix_run *x)
