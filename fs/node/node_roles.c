@@ -15,6 +15,7 @@
 #include "fs/node/safekeepers.h"
 #include "fs/node/standby.h"
 #include "fs/node/unsettled_branches.h"
+#include "fs/remote/clone_receipt.h"
 #include "fs/serve/calls.h"
 #include "fs/serve/ingest.h"
 #include "fs/tree/tree_liveness.h"
@@ -270,6 +271,14 @@ static int confirm_catalog(void *ctx)
     return pfs_served_volume_confirm(node->served, node->volume);
 }
 
+static pfs_lsn backed_up(void *ctx, uint32_t branch)
+{
+    struct pfs_node *node = ctx;
+
+    return pfs_clone_receipts_reach(pfs_volume_dir_io(node->volume_dir), node->remote, branch,
+                                    pfs_wall_ns());
+}
+
 /* Without this cache, pages are fetched again after a restart, but everything works. */
 static void open_disk_pages(struct pfs_node *node)
 {
@@ -303,6 +312,7 @@ static int open_volume(struct pfs_node *node)
         .server = pfs_served_volume_server(node->served),
         .prepared = note_prepared,
         .confirm_catalog = confirm_catalog,
+        .backed_up = backed_up,
         .ctx = node,
     };
     int err;

@@ -112,7 +112,7 @@ int pfs_clone_state_note(struct pfs_objstore *store, const struct pfs_root *root
         pfs_mirror_look_end(source->volume, branch);
     }
     if (!err && !source->is_backup &&
-        pfs_clone_receipt_leave(source, store->place, hash_state(root)) == 0)
+        pfs_clone_receipt_leave(source, store->place, hash_state(root), root) == 0)
         json_object_set_new(note, "receipt", pfs_json_hex64(store->place));
     if (!err)
         err = pfs_generations_put_note(store, LAST, note);

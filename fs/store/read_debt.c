@@ -74,3 +74,12 @@ unsigned pfs_read_debt_pick(const struct pfs_source_set *sources, uint64_t max_b
     }
     return count;
 }
+
+unsigned pfs_read_debt_forgive(const struct pfs_source_set *sources, pfs_lsn lsn)
+{
+    unsigned n = sources->n_runs;
+
+    while (n > 0 && sources->runs[n - 1]->to <= lsn)
+        sources->runs[--n]->read_debt = 0;
+    return n;
+}

@@ -7,6 +7,7 @@
  * So each run has a debt. It rises while more than a quarter of the cold reads that end in the run
  * have come through another layer, and falls otherwise. Writes lower it, since they would soon undo
  * a merge. Once the debt is in proportion to the work, the run is merged with all newer ones.
+ * But a backup would send and keep the result again, so the debts of runs that it has are forgiven.
  * Debts are only in memory. Source: the seek compaction of LevelDB. Threads: any. Private to
  * fs/store. */
 #ifndef PFS_STORE_READ_DEBT_H
@@ -21,5 +22,8 @@ bool pfs_read_debt_note_read(const struct pfs_source_set *sources, pfs_lsn base_
 
 /* How many of the newest runs to merge, within max_bytes; or 0. */
 unsigned pfs_read_debt_pick(const struct pfs_source_set *sources, uint64_t max_bytes);
+
+/* Forgive the debts of the runs that end at or below lsn. Returns the number of the others. */
+unsigned pfs_read_debt_forgive(const struct pfs_source_set *sources, pfs_lsn lsn);
 
 #endif

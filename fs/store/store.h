@@ -96,6 +96,9 @@ struct pfs_store_config {
     int (*may_grow)(void *ctx, uint32_t branch_id);
     /* The bytes of the disk's room that the branch leaves to others (reserve.h). May be NULL. */
     uint64_t (*headroom)(void *ctx, uint32_t branch_id);
+    /* Up to which LSN a backup has the branch's layers, which reads are then no reason to merge.
+     * It may wait for object storage, and can be canceled. NULL: there are no backups. */
+    pfs_lsn (*backed_up)(void *ctx, uint32_t branch_id);
     /* Called after each commit, and when the layers have changed, perhaps under the store's locks.
      * It must be as cheap as pfs_task_nudge(). May be NULL. */
     void (*changed)(void *ctx);

@@ -1,5 +1,6 @@
 /* Chooses which layers to merge, merges them on request, and estimates what that would bring. */
 #include "base/bytes.h"
+#include "base/cancel.h"
 #include "base/log.h"
 #include "base/path.h"
 #include "fs/store/compact.h"
@@ -117,6 +118,27 @@ static unsigned choose_for_reads(struct pfs_store *s, const struct pfs_source_se
     return pfs_read_debt_pick(sources, pfs_store_merge_room(s));
 }
 
+/* The same without the runs that a backup has. Asking for them may take requests, so that is done
+ * only when a merge is due, and again only when the debts have grown back. */
+static unsigned choose_beside_backups(struct pfs_store *s, const struct pfs_source_set *sources)
+{
+    const atomic_bool *callers_flag = pfs_cancel_flag();
+    unsigned count = choose_for_reads(s, sources), unsent;
+
+    if (count == 0 || !s->config.backed_up)
+        return count;
+    if (!callers_flag)
+        pfs_cancel_by(&s->compact_stop);
+    unsent =
+        pfs_read_debt_forgive(sources, s->config.backed_up(s->config.ctx, s->config.branch_id));
+    pfs_cancel_by(callers_flag);
+    if (count > unsent && !s->told_of_backup)
+        pfs_log_info("store", "%s: layers that a backup has aren't merged for reads", s->dir);
+    s->told_of_backup |= count > unsent;
+    count = choose_for_reads(s, sources);
+    return count <= unsent ? count : 0; /* readers go on adding to the debts */
+}
+
 /* Returns whether runs were merged. A failure is left to a later merge of them to report. */
 static bool merge_nested(struct pfs_merge_job *outer)
 {
@@ -215,7 +237,7 @@ int pfs_store_compact_one(struct pfs_store *s, bool *more_out)
     if (!pfs_inherit_begun(s) && pick(s, sources, &first, &count)) {
         err = merge_runs(s, sources, first, count, &(struct merge_order){0});
         *more_out = !err;
-    } else if (!pfs_inherit_begun(s) && (count = choose_for_reads(s, sources)) > 0) {
+    } else if (!pfs_inherit_begun(s) && (count = choose_beside_backups(s, sources)) > 0) {
         err = merge_runs(s, sources, 0, count, &(struct merge_order){.is_for_reads = true});
         *more_out = !err;
     } else {

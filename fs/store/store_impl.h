@@ -121,6 +121,7 @@ struct pfs_store {
     /* Guarded by compact_mu: replaced by merges, but maybe still being read. */
     struct pfs_run **replaced;
     unsigned n_replaced; /* guarded by compact_mu */
+    bool told_of_backup; /* guarded by compact_mu: that one holds merges back was logged */
     struct pfs_task compactor;
     atomic_bool compact_stop; /* the store is being closed */
     atomic_int compact_error; /* of the last background merge */

@@ -63,7 +63,8 @@ struct pfs_volume_config {
     /* For a compute: fetch the catalog from an owner that has checked that it still is the owner.
      * Called without locks. NULL: the catalog here is always current. */
     int (*confirm_catalog)(void *ctx);
-    void *ctx; /* for these functions */
+    pfs_lsn (*backed_up)(void *ctx, uint32_t branch); /* as in struct pfs_store_config */
+    void *ctx;                                        /* for these functions */
 };
 
 /* Opens no stores yet, except branch 0 of a replicated volume, which waits for the quorum. Errors:

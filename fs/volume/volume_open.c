@@ -135,6 +135,13 @@ int pfs_entry_open_local(struct pfs_volume *vol, const struct pfs_catalog *c,
     return open_own(vol, ref, config, out);
 }
 
+static pfs_lsn backed_up(void *volume, uint32_t id)
+{
+    const struct pfs_volume *vol = volume;
+
+    return vol->config.backed_up ? vol->config.backed_up(vol->config.ctx, id) : 0;
+}
+
 static void configure(struct pfs_volume *vol, const struct pfs_catalog *c,
                       const struct pfs_branch_ref *ref, struct pfs_store_config *config,
                       char dir[64])
@@ -156,6 +163,7 @@ static void configure(struct pfs_volume *vol, const struct pfs_catalog *c,
     config->index = vol->config.index ? vol->config.index : &vol->index;
     config->may_grow = pfs_limits_check_quota;
     config->headroom = pfs_limits_headroom;
+    config->backed_up = backed_up;
     config->changed = pfs_volume_nudge;
     config->ctx = vol;
     config->workers = vol->config.workers;

@@ -15,6 +15,7 @@
 #include "base/problems.h"
 #include "fs/remote/clone.h"
 #include "fs/remote/clone_lineage.h"
+#include "fs/remote/clone_receipt.h"
 #include "fs/remote/object_check.h"
 #include "fs/remote/remote_impl.h"
 #include "fs/remote/root.h"
@@ -272,9 +273,41 @@ static void test_remote_clone__known_damage_is_not_read_again(void **state)
     pfs_problems_destroy(scrub.problems);
 }
 
+static void test_remote_clone__receipts_tell_what_a_backup_has(void **state)
+{
+    struct fixture *f = *state;
+    const struct pfs_clone_source in_store = {.store = f->below};
+    struct pfs_remote remote = {.store = f->store};
+    const uint64_t now_ns = pfs_wall_ns(), long_ns = PFS_RECEIPT_LAPSE_NS + 600 * PFS_NS_PER_S;
+    char etag[PFS_OBJ_ETAG_MAX];
+    struct pfs_root root;
+    pfs_lsn end;
+
+    replace_layers(f, 2);
+    assert_int_equal(pfs_clone_receipts_reach(f->x.io, NULL, 1, now_ns), 0);
+    assert_int_equal(clone_to(f, f->below), 0);
+    assert_int_equal(pfs_root_get(f->below, NULL, &root, etag), 0);
+    end = root.branches[0].flushed;
+    assert_true(end > 0);
+    assert_int_equal(pfs_clone_receipts_reach(f->x.io, NULL, 1, now_ns), end);
+    assert_int_equal(pfs_clone_receipts_reach(f->x.io, NULL, 2, now_ns), 0);
+    assert_int_equal(pfs_clone_receipts_reach(f->x.io, NULL, 1, now_ns + long_ns), 0);
+    assert_int_equal(pfs_clone_receipts_reach(f->x.io, NULL, 1, now_ns - long_ns), 0);
+
+    /* A volume in a store has them there. Of two backups, the one that is further counts. */
+    assert_int_equal(pfs_clone_receipts_reach(f->x.io, &remote, 1, now_ns), 0);
+    assert_int_equal(pfs_clone_receipt_leave(&in_store, 1, 0, &root), 0);
+    root.branches[0].flushed--;
+    assert_int_equal(pfs_clone_receipt_leave(&in_store, 2, 0, &root), 0);
+    assert_int_equal(pfs_clone_receipts_reach(f->x.io, &remote, 1, now_ns), end);
+    pfs_root_release(&root);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_remote_clone__receipts_tell_what_a_backup_has, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(test_remote_clone__known_damage_is_not_read_again, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_remote_clone__generations_outlast_faults, setup,

@@ -183,6 +183,29 @@ static void test_costs__reads_of_an_aged_table_bring_a_merge(void **state)
     assert_in_range(stats().layer_bytes, 0, bytes + bytes / 10);
 }
 
+static pfs_lsn backup_end;
+
+static pfs_lsn backed_up(void *ctx, uint32_t branch)
+{
+    (void)ctx, (void)branch;
+    return backup_end;
+}
+
+static void test_costs__but_not_of_runs_that_a_backup_has(void **state)
+{
+    (void)state;
+    f.store->config.backed_up = backed_up;
+    backup_end = stats().flushed;
+    age();
+    read_all(f.store, 1);
+    assert_int_equal(runs_after_merges(), 3);
+    assert_false(pfs_store_compact_due(f.store)); /* or the compactor would ask without end */
+    costs("blocks read by lookups beside a backup", read_all(f.store, 1).blocks, 1065);
+
+    backup_end--; /* as if the oldest run had been merged since */
+    assert_int_equal(runs_after_merges(), 1);
+}
+
 static void test_costs__reads_among_as_many_writes_bring_none(void **state)
 {
     (void)state;
@@ -255,6 +278,7 @@ int main(void)
         TEST(of_a_fresh_table),
         TEST(of_a_transaction),
         TEST(reads_of_an_aged_table_bring_a_merge),
+        TEST(but_not_of_runs_that_a_backup_has),
         TEST(reads_among_as_many_writes_bring_none),
         TEST(nor_do_those_of_a_view),
         TEST(nor_do_those_of_a_standby),
