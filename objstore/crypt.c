@@ -276,6 +276,7 @@ int pfs_obj_crypt_open(struct pfs_objstore *inner, const struct pfs_volume_key *
     s->store.ops = &crypt_ops;
     s->store.url = url;
     s->store.place = pfs_hash("encrypted", 9, inner->place);
+    s->store.is_past = inner->is_past;
     s->store.endpoint = inner->endpoint;
     s->store.born_us = inner->born_us;
     s->inner = inner;

@@ -17,6 +17,8 @@ static int open_by_kind(const char *url, struct pfs_obj_options *o, struct pfs_o
 {
     if (strncmp(url, "s3://", 5) == 0)
         return pfs_obj_s3_open(url, o, out);
+    if (o->as_of_ns)
+        return pfs_fail(PFS_EINVAL, "%s: as_of= needs a bucket with versioning", url);
     if (strncmp(url, "file://", 7) == 0)
         return pfs_obj_dir_open(url + 7, o, out);
     if (strstr(url, "://"))

@@ -97,6 +97,7 @@ struct pfs_objstore {
     uint64_t place;
     const char *endpoint; /* of a bucket, in the form of that option; NULL: it is a directory */
     uint64_t born_us;     /* when the directory was made, which no copy inherits; 0: not known */
+    bool is_past;         /* it was opened with as_of= */
     struct pfs_problems *problems; /* lists calls that get no answer; borrowed, or NULL */
 };
 
@@ -114,10 +115,12 @@ struct pfs_objstore {
  *   ca=FILE                 certificates that sign the endpoint's, else the system's
  *   timeout=30s             how long a call retries
  *   max_send=, max_receive= MiB per second, for each request
+ *   as_of=TIME              a bucket with versioning as it was then, read-only (s3_as_of.c)
  *   key_file=FILE           encrypt objects (crypt.h); this file opens the store's key ring
  *   passphrase_file=FILE    the same with the passphrase in this file's first line (key_secret.h)
  *
- * A directory must exist. No request is sent to a bucket yet, unless the key ring must be read.
+ * A directory must exist. No request is sent to a bucket yet, unless the key ring must be read
+ * or the versions must be listed (with the errors in s3_versions.h).
  * Errors: PFS_EINVAL (the message lists what is understood); PFS_ENOENT, also if the store has no
  * key ring; PFS_ENOTDIR; PFS_EACCES, also if the secret doesn't open the key ring, or others may
  * read its file; PFS_ENOMEM; for the key ring also those of a get, PFS_ECORRUPT, PFS_EVERSION,

@@ -6,6 +6,7 @@
 
 #include "base/checksum.h"
 #include "base/clock.h"
+#include "base/timetext.h"
 #include "objstore/aws_host.h"
 #include "objstore/s3_impl.h"
 
@@ -128,8 +129,9 @@ static int check_range(void *ctx, const struct pfs_http_answer *a)
     return 0;
 }
 
-static int s3_get(struct pfs_objstore *store, const struct pfs_obj_call *call, const char *name,
-                  uint64_t off, uint64_t len, struct pfs_buf *out, struct pfs_obj_info *info)
+int pfs_s3_get_version(struct pfs_objstore *store, const struct pfs_obj_call *call,
+                       const char *name, const char *query, uint64_t off, uint64_t len,
+                       struct pfs_buf *out, struct pfs_obj_info *info)
 {
     struct pfs_s3 *s3 = of(store);
     struct range range = {.into = out,
@@ -139,7 +141,7 @@ static int s3_get(struct pfs_objstore *store, const struct pfs_obj_call *call, c
                           .whole = off == 0 && len == UINT64_MAX};
     struct pfs_s3_request r = {.method = "GET",
                                .name = name,
-                               .query = "",
+                               .query = query,
                                .into = out,
                                .counter = &s3->gets,
                                .check = check_range,
@@ -166,6 +168,12 @@ static int s3_get(struct pfs_objstore *store, const struct pfs_obj_call *call, c
         return pfs_s3_fail(s3, &reply);
     info_of(s3, &reply.http, range.size, info);
     return 0;
+}
+
+static int s3_get(struct pfs_objstore *store, const struct pfs_obj_call *call, const char *name,
+                  uint64_t off, uint64_t len, struct pfs_buf *out, struct pfs_obj_info *info)
+{
+    return pfs_s3_get_version(store, call, name, "", off, len, out, info);
 }
 
 /* --- put -------------------------------------------------------------------------------------- */
@@ -445,11 +453,13 @@ int pfs_obj_s3_open(const char *url, struct pfs_obj_options *options, struct pfs
                               s3->options.max_receive, &s3->http);
     if (!err)
         err = pfs_auth_create(&s3->options, s3->http, &s3->auth);
+    s3->store.place = hash_place(s3);
+    if (!err && s3->options.as_of_ns && (err = pfs_s3_go_back(s3, s3->options.as_of_ns)))
+        err = pfs_context(err, "%s as of %s", url, pfs_time_print(s3->options.as_of_ns).s);
     if (err) {
-        s3_destroy(&s3->store);
+        s3->store.ops->destroy(&s3->store);
         return err;
     }
-    s3->store.place = hash_place(s3);
     *out = &s3->store;
     return 0;
 }

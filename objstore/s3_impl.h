@@ -23,6 +23,7 @@ struct pfs_s3 {
     _Atomic int64_t skew_ns;   /* the server's clock minus ours */
     _Atomic bool quoted_etags; /* a condition on an etag last worked with quotes around it */
     _Atomic uint64_t puts, gets, heads, lists, deletes, retries, sent, received;
+    struct pfs_s3_past *past; /* with as_of=; else NULL */
 };
 
 /* One call, with as many attempts as it takes. */
@@ -63,6 +64,17 @@ int pfs_s3_unsure(const struct pfs_s3_reply *reply, int err) PFS_MUST_USE;
 
 /* Convert a time of the server's clock to ours. 0 stays 0. */
 uint64_t pfs_s3_our_time(const struct pfs_s3 *s3, uint64_t theirs_ns);
+
+/* Set what an element of a list's entry says, such as "Size". Others are ignored. */
+void pfs_s3_set_listed(struct pfs_obj_info *info, const char *field, const char *text);
+
+/* Turn the store into a view of an earlier time (s3_as_of.c). After an error it can only be
+ * destroyed. Errors: PFS_ENOENT it had no objects; PFS_EINVAL; those of pfs_s3_list_versions(). */
+int pfs_s3_go_back(struct pfs_s3 *s3, uint64_t time_ns) PFS_MUST_USE;
+/* A get with a query: "", or one for a version, of which the range must then have some bytes. */
+int pfs_s3_get_version(struct pfs_objstore *store, const struct pfs_obj_call *call,
+                       const char *name, const char *query, uint64_t off, uint64_t len,
+                       struct pfs_buf *out, struct pfs_obj_info *info) PFS_MUST_USE;
 
 /* Members of struct pfs_objstore_ops, with the errors that objstore.h names. */
 int pfs_s3_list(struct pfs_objstore *store, const struct pfs_obj_call *call, const char *prefix,

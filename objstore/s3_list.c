@@ -32,6 +32,18 @@ struct page {
     char prefix[PFS_S3_PATH_MAX], after[PFS_S3_PATH_MAX]; /* the request's parameters */
 };
 
+void pfs_s3_set_listed(struct pfs_obj_info *info, const char *field, const char *text)
+{
+    if (strcmp(field, "Size") == 0) {
+        info->size_bytes = strtoull(text, NULL, 10);
+    } else if (strcmp(field, "ETag") == 0) {
+        snprintf(info->etag, sizeof(info->etag), "%s", *text == '"' ? text + 1 : text);
+        info->etag[strcspn(info->etag, "\"")] = '\0';
+    } else if (strcmp(field, "LastModified") == 0) {
+        (void)!pfs_time_parse(text, &info->modified_ns);
+    }
+}
+
 static int on_list(void *ctx, const char *path, const char *text)
 {
     static const char contents[] = "ListBucketResult/Contents";
@@ -64,14 +76,8 @@ static int on_list(void *ctx, const char *path, const char *text)
         if (strlen(text) >= sizeof(f->key))
             return pfs_fail(PFS_EIO, "the list has a name that is too long");
         strcpy(f->key, text);
-    } else if (strcmp(field, "Size") == 0) {
-        f->info.size_bytes = strtoull(text, NULL, 10);
-    } else if (strcmp(field, "ETag") == 0) {
-        snprintf(f->info.etag, sizeof(f->info.etag), "%s", *text == '"' ? text + 1 : text);
-        f->info.etag[strcspn(f->info.etag, "\"")] = '\0';
-    } else if (strcmp(field, "LastModified") == 0) {
-        (void)!pfs_time_parse(text, &f->info.modified_ns);
     }
+    pfs_s3_set_listed(&f->info, field, text);
     return 0;
 }
 

@@ -47,10 +47,10 @@ static int unknown(const char *key)
         return pfs_fail(PFS_EINVAL, "'%s=': store options must not have blanks around them", key);
     for (size_t i = 0; i < N_KEYS; i++)
         len += (size_t)snprintf(all + len, sizeof(all) - len, "%s=, ", keys[i].key);
-    return pfs_fail(
-        PFS_EINVAL,
-        "'%s' is not an option of an object store; options are %stimeout=, max_send=, max_receive=",
-        key, all);
+    return pfs_fail(PFS_EINVAL,
+                    "'%s' is not an option of an object store; options are %sas_of=, timeout=, "
+                    "max_send=, max_receive=",
+                    key, all);
 }
 
 static int set_speed(const char *key, const char *value, uint64_t *out)
@@ -66,6 +66,15 @@ static int set_speed(const char *key, const char *value, uint64_t *out)
     return 0;
 }
 
+static int set_time(const char *value, uint64_t *out)
+{
+    int err = pfs_time_parse(value, out);
+
+    if (!err && *out == 0)
+        err = pfs_fail(PFS_EINVAL, "no store is that old");
+    return err ? pfs_context(err, "as_of=%s", value) : 0;
+}
+
 static int set(struct pfs_obj_options *o, const char *key, const char *value)
 {
     size_t i = 0;
@@ -75,6 +84,8 @@ static int set(struct pfs_obj_options *o, const char *key, const char *value)
         return set_speed(key, value, &o->max_send);
     if (strcmp(key, "max_receive") == 0)
         return set_speed(key, value, &o->max_receive);
+    if (strcmp(key, "as_of") == 0)
+        return set_time(value, &o->as_of_ns);
 
     if (strcmp(key, "timeout") == 0) {
         int err = pfs_duration_parse(value, 0, &o->timeout_ns);

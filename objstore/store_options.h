@@ -16,6 +16,7 @@ struct pfs_obj_options {
     char *key_file, *passphrase_file; /* not both */
     char *style;                      /* "path", "virtual" or NULL */
     uint64_t timeout_ns;              /* 0: default */
+    uint64_t as_of_ns;                /* 0: now */
     uint64_t max_send, max_receive;   /* per request, in bytes per second; 0: no limit */
 };
 

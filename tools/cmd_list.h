@@ -60,6 +60,7 @@
     ONE(warm)                                                                                      \
     ONE(recover)                                                                                   \
     GROUP(objstore)                                                                                \
+    ONE(objstore_history)                                                                          \
     GROUP(objstore_key)                                                                            \
     SECTION("Safekeepers and pageservers", "cluster")                                              \
     ONE(cluster_init)                                                                              \

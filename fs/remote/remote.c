@@ -76,6 +76,12 @@ static int open_store(struct pfs_remote *r)
     err = r->store ? 0 : pfs_objstore_open_watched(r->home.url, all, r->config.problems, &r->store);
     explicit_bzero(all, strlen(all));
     free(all);
+    /* A writer's directory would remember the option, and could lose newer data to that root. */
+    if (!err && r->store->is_past && !r->config.readonly)
+        return pfs_fail(PFS_EROFS,
+                        "%s: with as_of= it is read-only: mount it with ro, or clone it "
+                        "to another location",
+                        r->home.url);
     return err ? err : ask_for_root(r);
 }
 

@@ -68,7 +68,8 @@ static int make_own_dir(struct pfs_remote *r)
     char *dir;
     int err;
 
-    if (!r->home.settled && is_volume(r->dir) && pfs_remote_wrote_last(&r->home, &r->root))
+    if (!r->store->is_past && !r->home.settled && is_volume(r->dir) &&
+        pfs_remote_wrote_last(&r->home, &r->root))
         return 0; /* the local data is newer than the store */
     err = pfs_scratch_dir_make(r->config.dir, &dir);
     if (err)

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "objstore/aws_config.h"
+#include "objstore/s3_versions.h"
 #include "objstore/xml.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -22,7 +23,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     char *text = malloc(size + 1);
     struct pfs_aws_section section;
+    struct pfs_s3_version last;
     unsigned n = 0;
+    bool more;
     int err;
 
     if (!text)
@@ -30,6 +33,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     err = pfs_xml_parse(data, size, look, &n);
     assert(err == 0 || err == PFS_EIO);
     assert(err || n > 0);
+    err = pfs_s3_versions_parse(data, size, NULL, NULL, &more, &last);
+    assert(err == PFS_EIO || (err == 0 && (!more || *last.name)));
     memcpy(text, data, size);
     text[size] = '\0';
     if (pfs_aws_section_parse("text", text, "profile", "two", &section) == 0)

@@ -157,6 +157,7 @@ wait_for 60 pagefs ha status "$m" && kill -STOP $!
 documented 'ha status' ha status "$m"
 
 # The rest answers as safekeeper.list does, or as the gateway's OpenAPI file says.
+tried['objstore history']=1 # by stolen_keys.t, since it needs a bucket
 for command in "${commands[@]}"; do
     [[ -n ${tried[$command]-} || $command == @(safekeeper|db|token)' '* ]] || echo "$command"
 done >"$T/untried"

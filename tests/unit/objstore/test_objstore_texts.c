@@ -14,6 +14,7 @@
 #include "objstore/auth_remote.h"
 #include "objstore/aws_config.h"
 #include "objstore/aws_host.h"
+#include "objstore/s3_versions.h"
 #include "objstore/store_options.h"
 #include "objstore/xml.h"
 
@@ -280,6 +281,59 @@ static void test_objstore_texts__a_long_text_is_cut(void **state)
     free(xml);
 }
 
+static int tell_version(void *ctx, const struct pfs_s3_version *v)
+{
+    char *text = ctx;
+
+    sprintf(text + strlen(text), "%s|%s|%u|%u|%s;", v->name, v->id, (unsigned)v->info.size_bytes,
+            (unsigned)(v->info.modified_ns / 1000000), v->is_deletion ? "gone" : v->info.etag);
+    return 0;
+}
+
+#define AT(s)   "<LastModified>1970-01-01T00:00:0" s "Z</LastModified>"
+#define MORE    "<IsTruncated>true</IsTruncated>"
+#define NO_MORE "<IsTruncated>false</IsTruncated>"
+#define NEXT    "<NextKeyMarker>n%2B</NextKeyMarker><NextVersionIdMarker>7</NextVersionIdMarker>"
+
+static void test_objstore_texts__versions(void **state)
+{
+    static const struct {
+        const char *xml, *told, *next; /* told NULL: it is refused */
+    } cases[] = {
+        {NO_MORE, "", NULL},
+        {NO_MORE "<DeleteMarker><Key>a%2Fb</Key><VersionId>2</VersionId>" AT(
+             "2.5") "</DeleteMarker>"
+                    "<Version><Size>9</Size><ETag>\"e\"</ETag><Key>a+%01%</Key>" AT(
+                        "1") "<VersionId>null</VersionId></Version>",
+         "a/b|2|0|2500|gone;a \1%|null|9|1000|e;", NULL},
+        {MORE NEXT, "", "n+"},
+        {MORE NEXT "<Version><Key>n%252B</Key><VersionId>7</VersionId>" AT("1") "</Version>",
+         "n%2B|7|0|1000|;", "n%2B"},
+        {MORE, NULL, NULL},
+        {"", NULL, NULL},
+        {NO_MORE "<Version><Key>a</Key><VersionId>1</VersionId></Version>", NULL, NULL},
+        {NO_MORE "<Version><Key>a</Key>" AT("1") "</Version>", NULL, NULL},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++) {
+        char xml[1024], told[256] = "";
+        struct pfs_s3_version last;
+        bool more;
+        int err;
+
+        snprintf(xml, sizeof(xml), "<ListVersionsResult>%s</ListVersionsResult>", cases[i].xml);
+        err = pfs_s3_versions_parse(xml, strlen(xml), tell_version, told, &more, &last);
+        assert_int_equal(err, cases[i].told ? 0 : PFS_EIO);
+        if (err)
+            continue;
+        assert_string_equal(told, cases[i].told);
+        assert_int_equal(more, cases[i].next != NULL);
+        if (more)
+            assert_string_equal(last.name, cases[i].next);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -291,6 +345,7 @@ int main(void)
         cmocka_unit_test(test_objstore_texts__hosts),
         cmocka_unit_test(test_objstore_texts__addresses_of_containers_services),
         cmocka_unit_test(test_objstore_texts__elements),
+        cmocka_unit_test(test_objstore_texts__versions),
         cmocka_unit_test(test_objstore_texts__what_is_no_xml),
         cmocka_unit_test(test_objstore_texts__a_long_text_is_cut),
     };
