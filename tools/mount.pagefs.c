@@ -90,7 +90,7 @@ static const char help[] =
     "  nowarm                don't prefetch its most-read data\n"
     "  journal_upload_interval=S   how often to upload what was written (default 5)\n"
     "  archive_after=SPAN    archive branches unused for this long (default 7d; never)\n"
-    "  verify_every=SPAN     how often to verify all objects (default 7d; never)\n"
+    "  verify_every=SPAN     how often to verify all stored data (default 7d; never)\n"
     "  verify_rate=SIZE      how much that may read in a second (default 4M)\n"
     "  cache=kernel|direct   let the kernel cache files (default), or not\n"
     "  noatime, relatime, strictatime   when a read updates the access time\n"

@@ -51,7 +51,7 @@ static const struct group groups[] = {
     {PREFIX "home_", pfs_home_metrics, .path = {"home"}},
     {PREFIX "verified_",
      TABLE(ROW("age_seconds", PFS_GAUGE,
-               "time since all objects were found intact; of many volumes, the longest")),
+               "time since all stored data was found intact; of many volumes, the longest")),
      .path = {"verified"}},
     {PREFIX "replication_",
      TABLE(ROW("quorum", PFS_GAUGE, "true: enough safekeepers answer"),

@@ -123,7 +123,7 @@ struct pfs_node {
     struct pfs_ingest *ingest;               /* follows the journals that others write */
     struct pfs_pageserver *pageserver;       /* serves the volume to other machines */
     struct pfs_standby *standby;             /* answers reads until this node has the volume */
-    struct pfs_scrubber scrubber;            /* verifies the objects of `remote` */
+    struct pfs_scrubber scrubber;            /* verifies `remote`, or else `volume_dir` */
     struct pfs_name_lock *name_locks;        /* of the requests that are under way (fs/api) */
     uint32_t page_size;
     bool writes_lost; /* it was taken over from another machine, whose last writes are missing */

@@ -46,9 +46,9 @@ struct pfs_node_table {
     struct pfs_task keeper;   /* opens and closes volumes; it never waits */
     struct pfs_task surveyor; /* reads the store, and asks the safekeepers */
     atomic_bool survey_now;
-    uint64_t survey_ns;       /* for the surveyor: when the next is due, */
-    uint64_t surveyed_ns;     /* and when the last has ended */
-    struct pfs_task scrubber; /* verifies the objects of its volumes, without opening them */
+    uint64_t survey_ns;               /* for the surveyor: when the next is due, */
+    uint64_t surveyed_ns;             /* and when the last has ended */
+    struct pfs_task scrubber;         /* verifies its volumes, without opening them */
     bool has_tried_binding, is_bound; /* only for the scrubber */
 
     struct pfs_task checker;        /* finds out whether this pageserver is fit */

@@ -1,5 +1,5 @@
 /* Looks after volumes without opening them, one at a time: records the places that older programs
- * have left out, and verifies the objects of those that this pageserver should have. */
+ * have left out, and verifies those that this pageserver should have. */
 #include "fs/node/node_table_impl.h"
 
 #include <stdlib.h>
@@ -31,6 +31,7 @@ static bool bind_volumes(struct pfs_node_table *t, const struct pfs_registry_ent
 static void scrub_volume(struct pfs_node_table *t, const struct pfs_registry_entry *volume)
 {
     struct pfs_table_entry *e;
+    int err;
 
     if (!pfs_table_is_live(t, volume->uuid) || pfs_peers_other(t->peers, volume->uuid))
         return;
@@ -41,8 +42,10 @@ static void scrub_volume(struct pfs_node_table *t, const struct pfs_registry_ent
     pthread_mutex_unlock(&t->mu);
     if (!e)
         return;
-    if (pfs_scrub_registered(&e->scrub, t->registry, volume) && !pfs_canceled())
-        pfs_log_warn("pageserver", "the objects of volume %s can't be verified: %s", volume->name,
+    err = t->config.local ? pfs_scrub_registered(&e->scrub, t->registry, volume)
+                          : pfs_scrub_path(&e->scrub, pfs_registry_place(t->registry, volume).s);
+    if (err && !pfs_canceled())
+        pfs_log_warn("pageserver", "volume %s can't be verified: %s", volume->name,
                      pfs_err_message());
     pthread_mutex_lock(&t->mu);
     e->waiters--;
@@ -59,7 +62,7 @@ uint64_t pfs_table_scrub(void *table)
 
     pfs_cancel_by(&t->scrubber.stopping);
     if (pfs_registry_list(t->registry, &all, &n) == 0) {
-        t->is_bound = t->is_bound || bind_volumes(t, all, n);
+        t->is_bound = t->is_bound || !t->config.local || bind_volumes(t, all, n);
         for (unsigned i = 0; verifies && i < n && !pfs_canceled(); i++)
             scrub_volume(t, &all[i]);
         free(all);

@@ -387,7 +387,7 @@ int pfs_table_upkeep_start(struct pfs_node_table *t)
         .lane = PFS_LANE_VOLUME, .run = pfs_table_scrub, .arg = t};
     int err = pfs_task_start(&t->keeper, &keeper, PFS_NEVER);
 
-    if (!err && t->config.local)
+    if (!err)
         err = pfs_task_start(&t->scrubber, &scrubber, 0);
     if (!err)
         err = pfs_task_start(&t->checker, &checker, 0);

@@ -7,6 +7,7 @@
 #include "fs/node/node.h"
 
 #define LOOK_NS     (600 * PFS_NS_PER_S)
+#define FIRST_NS    (60 * PFS_NS_PER_S) /* in a directory, where short mounts add up to a pass */
 #define BYTES_PER_S (UINT64_C(4) << 20)
 
 void pfs_scrubber_configure(struct pfs_scrub *scrub, const struct pfs_mount_options *opt,
@@ -34,22 +35,27 @@ void pfs_scrubber_status(uint64_t verified_ns, json_t *status)
 static uint64_t run(void *arg)
 {
     struct pfs_node *node = arg;
+    struct pfs_scrub *scrub = &node->scrubber.scrub;
+    int err;
 
     pfs_cancel_by(&node->scrubber.task.stopping);
-    if (pfs_scrub_remote(&node->scrubber.scrub, node->remote) && !pfs_canceled())
-        pfs_log_warn("remote", "the objects can't be verified: %s", pfs_err_message());
+    err = node->remote ? pfs_scrub_remote(scrub, node->remote)
+                       : pfs_scrub_directory(scrub, node->volume_dir);
+    if (err && !pfs_canceled())
+        pfs_log_warn("remote", "the volume can't be verified: %s", pfs_err_message());
     return pfs_scrubber_next_ns(node->opt);
 }
 
 int pfs_scrubber_start(struct pfs_node *node)
 {
     const struct pfs_task_config config = {node->config.workers, PFS_LANE_VOLUME, run, node, 0};
+    const uint64_t first_ns = pfs_min64(pfs_scrubber_next_ns(node->opt), pfs_mono_ns() + FIRST_NS);
 
-    if (!node->remote || !node->opt->verify_ns || node->config.use != PFS_NODE_SERVICE ||
-        node->config.prefix_store)
+    if (!node->opt->verify_ns || node->config.use != PFS_NODE_SERVICE || node->config.prefix_store)
         return 0;
     pfs_scrubber_configure(&node->scrubber.scrub, node->opt, node->problems);
-    return pfs_task_start(&node->scrubber.task, &config, pfs_scrubber_next_ns(node->opt));
+    return pfs_task_start(&node->scrubber.task, &config,
+                          node->remote ? pfs_scrubber_next_ns(node->opt) : first_ns);
 }
 
 void pfs_scrubber_stop(struct pfs_scrubber *scrubber)

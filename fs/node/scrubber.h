@@ -1,4 +1,4 @@
-/* The task that has a node's objects verified in the background (fs/remote/scrub.h). A table of
+/* The task that has a node's volume verified in the background (fs/remote/scrub.h). A table of
  * nodes has one task for all its volumes instead, which uses the last three functions. */
 #ifndef PFS_NODE_SCRUBBER_H
 #define PFS_NODE_SCRUBBER_H
@@ -17,7 +17,7 @@ struct pfs_scrubber {
     struct pfs_task task;
 };
 
-/* Does nothing unless the node has object storage, and its options ask for it. Errors: no thread
+/* Does nothing unless the node is a service, and its options ask for it. Errors: no thread
  * can be started. */
 int pfs_scrubber_start(struct pfs_node *node) PFS_MUST_USE;
 void pfs_scrubber_stop(struct pfs_scrubber *scrubber);

@@ -9,6 +9,7 @@
 #include "base/cancel.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/problems.h"
 #include "fs/remote/publish_impl.h"
 
 #define INTERVAL_NS (5 * PFS_NS_PER_S)
@@ -73,6 +74,8 @@ int pfs_pub_excuse(struct pfs_publisher *p, struct pub_branch *b, int err)
     known = b->damage[0];
     snprintf(b->damage, sizeof(b->damage), "branch number %u: %s", (unsigned)b->id,
              pfs_err_message());
+    pfs_problem_set(pfs_volume_problems(p->config.volume), PFS_PROBLEM_DAMAGE, b, 0, "%s",
+                    b->damage);
     if (!known)
         pfs_log_error("remote",
                       "%s: one branch is damaged here, so only the others are uploaded: %s",
@@ -113,6 +116,7 @@ void pfs_pub_forget_damage(struct pfs_publisher *p, struct pub_branch *b)
 {
     pthread_mutex_lock(&p->mu);
     b->damage[0] = '\0';
+    pfs_problem_clear(pfs_volume_problems(p->config.volume), PFS_PROBLEM_DAMAGE, b);
     pthread_mutex_unlock(&p->mu);
 }
 
@@ -267,6 +271,8 @@ void pfs_publisher_destroy(struct pfs_publisher *p)
         struct pub_branch *b = p->branches;
 
         p->branches = b->next;
+        if (b->damage[0]) /* its problem must not outlive its address */
+            pfs_pub_forget_damage(p, b);
         pthread_mutex_destroy(&b->layers_mu);
         free(b->sent.layers.at);
         free(b->others.at);

@@ -16,7 +16,7 @@
 
 #define TEXT_MAX 32
 
-static bool is_due(const struct pfs_scrub *scrub)
+bool pfs_scrub_is_due(const struct pfs_scrub *scrub)
 {
     return pfs_wall_ns() >= scrub->verified_ns + scrub->every_ns ||
            pfs_problem_exists(scrub->problems, PFS_PROBLEM_DAMAGE, scrub->problems);
@@ -123,7 +123,7 @@ static int scrub_store(struct pfs_scrub *scrub, struct pfs_objstore *store)
     bool remains;
     int err = read_time(scrub, store); /* another machine may have made a pass meanwhile */
 
-    if (err || !is_due(scrub))
+    if (err || !pfs_scrub_is_due(scrub))
         return err;
     err = fault_remains(scrub, store, &remains);
     if (err || remains)
@@ -146,7 +146,7 @@ static int scrub_store(struct pfs_scrub *scrub, struct pfs_objstore *store)
 
 int pfs_scrub_remote(struct pfs_scrub *scrub, struct pfs_remote *remote)
 {
-    return is_due(scrub) ? scrub_store(scrub, remote->store) : 0;
+    return pfs_scrub_is_due(scrub) ? scrub_store(scrub, remote->store) : 0;
 }
 
 int pfs_scrub_registered(struct pfs_scrub *scrub, struct pfs_registry *registry,
@@ -155,7 +155,7 @@ int pfs_scrub_registered(struct pfs_scrub *scrub, struct pfs_registry *registry,
     struct pfs_objstore *store;
     int err;
 
-    if (!is_due(scrub))
+    if (!pfs_scrub_is_due(scrub))
         return 0;
     err = pfs_place_open(registry, pfs_registry_place(registry, entry).s, false, &store);
     if (err)

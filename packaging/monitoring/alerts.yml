@@ -60,7 +60,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.instance }} has objects that were not verified for two weeks: look at its log, or raise verify_rate'
+          summary: '{{ $labels.instance }} has data that was not verified for two weeks: look at its log, or raise verify_rate'
       - alert: PagefsSafekeeperLags
         expr: pagefs_replication_lag_bytes > 2^26
         for: 5m

@@ -12,8 +12,6 @@
 
 #include "base/bytes.h"
 
-#define SEGMENT (64 << 10)
-
 void hist_said(const char *words)
 {
     if (!strstr(pfs_err_message(), words))
@@ -24,7 +22,7 @@ int hist_try_open(struct hist *x)
 {
     struct pfs_volume_config config = {.role = x->readonly ? PFS_AS_READER : PFS_AS_EMBEDDED,
                                        .background = x->background,
-                                       .segment_bytes = SEGMENT,
+                                       .segment_bytes = HIST_SEGMENT,
                                        .liveness = x->liveness,
                                        .replication = x->replication,
                                        .safekeepers = x->safekeepers};
@@ -74,7 +72,7 @@ int hist_format(struct pfs_io *io)
                                       .uuid = {1, 2, 3, 4},
                                       .branch_id = 1,
                                       .page_size = 8192,
-                                      .segment_bytes = SEGMENT};
+                                      .segment_bytes = HIST_SEGMENT};
     int err = pfs_volume_dir_format(io, 8192, config.uuid, 1, 1);
 
     if (!err)

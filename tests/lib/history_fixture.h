@@ -6,6 +6,8 @@
 #include "tests/lib/memio.h"
 #include "wal/segment.h"
 
+#define HIST_SEGMENT (64 << 10)
+
 struct hist {
     struct pfs_io *io;
     struct pfs_volume_dir *volume_dir;
