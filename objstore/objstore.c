@@ -17,6 +17,8 @@ static int open_by_kind(const char *url, struct pfs_obj_options *o, struct pfs_o
 {
     if (strncmp(url, "s3://", 5) == 0)
         return pfs_obj_s3_open(url, o, out);
+    if (o->as_of_ns)
+        return pfs_fail(PFS_EINVAL, "%s: as_of= needs a bucket with versioning", url);
     if (strncmp(url, "file://", 7) == 0)
         return pfs_obj_dir_open(url + 7, o, out);
     if (strstr(url, "://"))
@@ -217,6 +219,11 @@ int pfs_obj_remove(struct pfs_objstore *store, const struct pfs_obj_call *call,
     if (!err && n > 0)
         err = store->ops->remove(store, call ? call : &no_call, names, n);
     return err ? pfs_context(err, "%s", store->url) : 0;
+}
+
+bool pfs_obj_is_denied(int err)
+{
+    return err == PFS_EACCES || err == PFS_EPERM;
 }
 
 void pfs_obj_stats(struct pfs_objstore *store, struct pfs_obj_stats *out)
