@@ -3,8 +3,8 @@
 #include "base/epoch.h"
 #include "fs/api/operation.h"
 #include "fs/store/marks.h"
-#include "fs/volume/volume_settings.h"
 #include "fs/volume/lost_data.h"
+#include "fs/volume/volume_settings.h"
 
 /* Get the current settings. */
 static int read_keep(struct pfs_volume *vol, const char *name, struct pfs_branch_ref *out)

@@ -12,7 +12,7 @@
 #include "objstore/objio.h"
 
 #define CACHE_BYTES ((size_t)1 << 20)
-#define SCRATCH "repair"
+#define SCRATCH     "repair"
 
 struct dir_repair {
     struct pfs_io *io, *backup; /* backup may be NULL */
@@ -41,7 +41,8 @@ static int put_layer(void *ctx, const struct pfs_manifest_layer *l, const void *
     int err;
 
     pfs_manifest_layer_name(file, dir.s, l->number);
-    err = pfs_io_replace_file(r->io, pfs_path("%s/layers", dir.s).s, file, bytes, l->info.size_bytes);
+    err =
+        pfs_io_replace_file(r->io, pfs_path("%s/layers", dir.s).s, file, bytes, l->info.size_bytes);
     if (err)
         return err;
     r->n_repaired++;

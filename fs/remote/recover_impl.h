@@ -84,8 +84,8 @@ struct recovery {
     char etag[PFS_OBJ_ETAG_MAX]; /* of the root, even if it is damaged; "": there is none */
     struct pfs_root next;
     struct pfs_catalog catalog;
-    bool other_catalog; /* it must be stored, because it differs from the one in the store */
-    bool other_layers;  /* a branch has other layers than in the old root */
+    bool other_catalog;  /* it must be stored, because it differs from the one in the store */
+    bool other_layers;   /* a branch has other layers than in the old root */
     bool has_new_layers; /* `old` names repaired ones, which the root in the store doesn't */
 
     struct rec_tagged *refs, *copies; /* heap, newest first */

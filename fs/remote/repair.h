@@ -18,7 +18,7 @@
 /* Where copies may be. All is borrowed, and may be NULL. */
 struct pfs_repair_sources {
     struct pfs_objstore *backup;
-    const char *backup_options; /* for its generations */
+    const char *backup_options;  /* for its generations */
     struct pfs_io *const *disks; /* up to a NULL */
     bool asks_safekeepers;       /* those of the catalog, */
     const struct pfs_members *more_safekeepers;

@@ -20,7 +20,7 @@
 
 struct pfs_layer_repair {
     const struct pfs_branch_copy *own, *donor;
-    pfs_lsn common;     /* see pfs_branch_copy_common() */
+    pfs_lsn common;      /* see pfs_branch_copy_common() */
     unsigned run, layer; /* indexes in own->manifest */
     const struct pfs_gaps *gaps;
     uint32_t page_size;
@@ -31,6 +31,7 @@ struct pfs_layer_repair {
 /* Make a layer that has no damaged block, and fewer gaps. *out describes it, with the old one's
  * number; it is the old one if its checksum is the same. Errors: PFS_ENOENT the donor is of no use,
  * and the message says why; those of reading and writing. */
-int pfs_layer_repair(const struct pfs_layer_repair *how, struct pfs_manifest_layer *out) PFS_MUST_USE;
+int pfs_layer_repair(const struct pfs_layer_repair *how,
+                     struct pfs_manifest_layer *out) PFS_MUST_USE;
 
 #endif

@@ -44,7 +44,7 @@
 #include "wal/lsn.h"
 
 #define PFS_MANIFEST_VERSION 3
-#define PFS_GIVEN_UP_MAX 32
+#define PFS_GIVEN_UP_MAX     32
 
 struct pfs_manifest_layer {
     uint64_t number;

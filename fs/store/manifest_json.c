@@ -33,11 +33,11 @@ static json_t *with(json_t *doc, const char *name, json_t *value)
 
 static json_t *layer_to_json(const struct pfs_manifest_layer *l)
 {
-    json_t *doc = json_pack("{s:o, s:o, s:o, s:I, s:I, s:I, s:o}", "number", pfs_json_hex64(l->number),
-                     "first", key_to_json(&l->first), "last", key_to_json(&l->last), "entries",
-                     (json_int_t)l->info.entries, "raw_bytes", (json_int_t)l->info.raw_bytes,
-                     "size_bytes", (json_int_t)l->info.size_bytes, "checksum",
-                     pfs_json_hex64(l->info.checksum));
+    json_t *doc = json_pack(
+        "{s:o, s:o, s:o, s:I, s:I, s:I, s:o}", "number", pfs_json_hex64(l->number), "first",
+        key_to_json(&l->first), "last", key_to_json(&l->last), "entries",
+        (json_int_t)l->info.entries, "raw_bytes", (json_int_t)l->info.raw_bytes, "size_bytes",
+        (json_int_t)l->info.size_bytes, "checksum", pfs_json_hex64(l->info.checksum));
 
     if (!l->lost.first.type)
         return doc;
@@ -54,9 +54,9 @@ static json_t *run_to_json(const struct pfs_manifest_run *run)
             json_decref(layers);
             return NULL;
         }
-    doc = json_pack("{s:o, s:o, s:o, s:o}", "from", pfs_json_hex64(run->from), "to",
-                     pfs_json_hex64(run->to), "retain", pfs_json_hex64(run->retain), "layers",
-                     layers);
+    doc =
+        json_pack("{s:o, s:o, s:o, s:o}", "from", pfs_json_hex64(run->from), "to",
+                  pfs_json_hex64(run->to), "retain", pfs_json_hex64(run->retain), "layers", layers);
     return run->horizon ? with(doc, "horizon", pfs_json_hex64(run->horizon)) : doc;
 }
 
@@ -177,7 +177,8 @@ static int run_from_json(const struct pfs_manifest *m, const json_t *doc,
         (err = pfs_json_get_hex64(doc, "to", &run->to)) ||
         (err = pfs_json_get_hex64(doc, "retain", &run->retain)))
         return err;
-    if (json_object_get(doc, "horizon") && (err = pfs_json_get_hex64(doc, "horizon", &run->horizon)))
+    if (json_object_get(doc, "horizon") &&
+        (err = pfs_json_get_hex64(doc, "horizon", &run->horizon)))
         return err;
     if (!json_is_array(layers))
         return pfs_fail(PFS_ECORRUPT, "'layers' is missing");

@@ -16,9 +16,9 @@ struct merge {
     struct pfs_repack *repack;
     struct pfs_key key; /* the last version's */
     bool started;
-    pfs_lsn newer;       /* LSN of that version; PFS_LSN_MAX: the key has had none yet */
-    bool collects;       /* only the last run is written again */
-    bool based;          /* a delta that stays is based on the key's next version to be emitted */
+    pfs_lsn newer; /* LSN of that version; PFS_LSN_MAX: the key has had none yet */
+    bool collects; /* only the last run is written again */
+    bool based;    /* a delta that stays is based on the key's next version to be emitted */
     const struct pfs_layer *damaged; /* the layer in which the key has met damage, or NULL */
     struct pfs_version tombs[TOMBS_MAX];
     unsigned n_tombs;

@@ -21,7 +21,7 @@ struct pfs_run {
     _Atomic uint64_t versions_seen; /* in memtables, when that was last updated */
     pfs_lsn from, to;
     bool has_lost; /* one of its layers has lost pages */
-    unsigned n; /* 0: everything in it was collected */
+    unsigned n;    /* 0: everything in it was collected */
     struct pfs_run_layer layers[];
 };
 

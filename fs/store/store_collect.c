@@ -198,7 +198,8 @@ static int collect_part(struct pfs_store *s, pfs_lsn to, struct pfs_collection *
     old = *run_of(&s->manifest, to); /* only the holder of compact_mu changes its layers */
     x.fresh = s->manifest.next_layer;
     pfs_merge_unlock_manifest(s);
-    x.next = (struct pfs_manifest_run){.from = old.from, .to = old.to, .retain = old.retain, .horizon = old.horizon};
+    x.next = (struct pfs_manifest_run){
+        .from = old.from, .to = old.to, .retain = old.retain, .horizon = old.horizon};
     if (!err)
         err = collect_layers(&x, &old, p);
     if (!err && x.changed)

@@ -339,7 +339,8 @@ static int begin(struct pfs_merge_job *j, struct pfs_merge_config *config)
     merge = calloc(1, sizeof(*merge));
     if (!merge)
         return pfs_fail(PFS_ENOMEM, "out of memory");
-    *merge = (struct pfs_manifest_run){.from = j->from, .to = j->to, .retain = hash, .horizon = j->retain.horizon};
+    *merge = (struct pfs_manifest_run){
+        .from = j->from, .to = j->to, .retain = hash, .horizon = j->retain.horizon};
     j->made = merge;
     if (j->is_nested)
         return 0;

@@ -60,7 +60,8 @@ int pfs_store_reopen_run(struct pfs_store *s, const struct pfs_manifest_run *fro
         char name[256], object[256];
         const struct pfs_layer_object remote = {.io = s->config.remote_io, .name = object};
 
-        *to = (struct pfs_run_layer){.number = l->number, .first = l->first, .last = l->last, .lost = l->lost};
+        *to = (struct pfs_run_layer){
+            .number = l->number, .first = l->first, .last = l->last, .lost = l->lost};
         run->has_lost |= l->lost.first.type != 0;
         while (old && at < old->n && pfs_key_cmp(&old->layers[at].first, &l->first) < 0)
             at++;

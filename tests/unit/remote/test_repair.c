@@ -470,6 +470,8 @@ static void test_repair__a_copy_with_another_history_is_refused(void **state)
     back_up(w);
     *then = *w;
     *contents = w->p->now;
+    close_volume(w);
+    open_volume(w);
     past_overwrite_all(w->p);
     back_up_trimmed(w);
     roll_back(w, then, contents);
