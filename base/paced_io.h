@@ -1,7 +1,7 @@
 /* Reads the files of another io slowly, for work in the background. No file stays open between two
  * reads, so one that is deleted gives its space back at once, and the next read fails with
- * PFS_ENOENT. Reads can be canceled (base/cancel.h). Only open, close, pread and size may be called.
- * Threads: one. */
+ * PFS_ENOENT. Reads can be canceled (base/cancel.h). Only open, close, pread and size may be
+ * called. Threads: one. */
 #ifndef PFS_BASE_PACED_IO_H
 #define PFS_BASE_PACED_IO_H
 

@@ -1,5 +1,5 @@
-/* Scrubbing: reads and verifies all objects or files of a volume now and then, slowly, so that damage is
- * found while a backup still has the data. The volume may be open, here or elsewhere.
+/* Scrubbing: reads and verifies all objects or files of a volume now and then, slowly, so that
+ * damage is found while a backup still has the data. The volume may be open, here or elsewhere.
  *
  * A pass that finds nothing stores its time in the object `verified`, as a line with the seconds
  * since 1970. So restarts and takeovers neither repeat a pass nor put it off. Until the first one,

@@ -9,8 +9,8 @@
  *     failed_ns      when the current pass found a fault; 0: it hasn't
  *     branch, below  it goes on with this branch's layers below that number; branch 0: it is over
  *
- * The position stays at the first fault, so each later look reads that file again, and the pass goes
- * on once it is repaired. The file isn't synced: losing it only costs a pass. */
+ * The position stays at the first fault, so each later look reads that file again, and the pass
+ * goes on once it is repaired. The file isn't synced: losing it only costs a pass. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -84,7 +84,7 @@ static int overwrite(struct pfs_io *io, int flags, void *text, size_t len)
     return err;
 }
 
-/* Only the start of a pass creates the file: later, the directory may be in the midst of a purge. */
+/* Only the start of a pass creates the file: later, a purge may be removing the directory. */
 static void save_progress(const struct scrub_pass *p, int flags)
 {
     json_t *doc =
@@ -234,7 +234,7 @@ static int verify_branch(struct scrub_pass *p, const struct pfs_branch_ref *ref,
     result = pfs_paced_io_pause(&p->paced, MANIFEST_BYTES);
     if (!result)
         result = pfs_manifest_read(p->paced.inner, branch_dir(ref->id).s, &m);
-    /* Safekeepers have a replicated journal, and a branch is fetched from them when it is needed. */
+    /* Safekeepers have a replicated journal, and a branch is fetched from them on demand. */
     if (result == PFS_ENOENT && ref->replicated)
         return 0;
     if (result)

@@ -71,7 +71,8 @@ for night in 1 2 3; do
     after[night]=$(now)
 done
 umount_vol "$m"
-pagefs dev-cluster start "$T/cluster" -n 1 --volumes shop,blog >"$T/cluster.log" || bail 'no cluster'
+pagefs dev-cluster start "$T/cluster" -n 1 --volumes shop,blog >"$T/cluster.log" ||
+    bail 'no cluster'
 quietly pagefs dev-cluster stop "$T/cluster"
 ok 'a prefix is backed up' \
     writing backup pagefs clone "file://$T/cluster/volumes" s3://vault/backup
@@ -91,7 +92,7 @@ version=$(s3 GET 'vault?prefix=single%2Froot&versions=' | elements VersionId | h
 tells 22 AccessDenied "the backup's keys can't delete" as backup s3 DELETE vault/single/root
 tells 22 AccessDenied "those for expiry can't remove a version" \
     as expiry s3 DELETE "vault/single/root?versionId=$version"
-tells 22 'AccessDenied' "nor can the bucket's owner" s3 DELETE "vault/single/root?versionId=$version"
+tells 22 AccessDenied "nor can the bucket's owner" s3 DELETE "vault/single/root?versionId=$version"
 ok 'everything is overwritten' as backup all_objects PUT 'pay up'
 overwritten=$(now)
 ok '... and deleted' as expiry all_objects DELETE
@@ -110,13 +111,16 @@ has_night() {
     local same=$?
     pagefs umount "$m" && return "$same"
 }
-says 'DELETED.*Z  .*Z( +[1-9][0-9]*){3}' 'history shows the changes' pagefs objstore history "$vault"
-json '[.periods[].replaced] | add > 1000' true '... of all pages' pagefs objstore history -j "$vault"
+says 'DELETED.*Z  .*Z( +[1-9][0-9]*){3}' 'history shows the changes' \
+    pagefs objstore history "$vault"
+json '[.periods[].replaced] | add > 1000' true '... of all pages' \
+    pagefs objstore history -j "$vault"
 says '0 missing, 0 damaged' 'the earlier backup is intact' \
     pagefs clone --verify -o "$key,as_of=$good" "$vault"
 ok '... and restored' pagefs clone -o "$key,as_of=$good" "$vault" "$T/restored"
 ok '... with all files' has_night 3 "$T/restored"
-ok '... as is a generation of it' pagefs clone --generation 1 -o "$key,as_of=$good" "$vault" "$T/first"
+ok '... as is a generation of it' \
+    pagefs clone --generation 1 -o "$key,as_of=$good" "$vault" "$T/first"
 ok '... with those of its night' has_night 1 "$T/first"
 ok 'the copy is restored' pagefs clone -o "as_of=$good" s3://vault/copy "$T/copied"
 ok '... with all files' has_night 3 "$T/copied"
@@ -134,7 +138,8 @@ done
 ok 'in the middle of a backup, the one before counts' has_night 2 "$vault" "$in_place=$middle"
 
 restore() { # the guide's commands
-    grep '^pagefs' <<<"$section" | sed "s/as_of=[^ ]*/as_of=$good/; s,s3://bucket,file://$T/to," | bash -e
+    grep '^pagefs' <<<"$section" |
+        sed "s/as_of=[^ ]*/as_of=$good/; s,s3://bucket,file://$T/to," | bash -e
 }
 mkdir -p "$T/to/restored"
 ok 'the prefix is restored as in the guide' restore

@@ -1,7 +1,7 @@
 #!/bin/bash
 # tier: full
-# Damage that nobody reads is reported until it is repaired: in a mounted directory, in a pageserver's
-# directory of volumes, and in a layer that isn't uploaded yet. pageserver_problems.t has objects.
+# Damage that nobody reads is reported until it is repaired: in a mounted directory, in a layer
+# that isn't uploaded yet, and in a pageserver's directory. pageserver_problems.t has objects.
 . "$(dirname "$0")/../lib.sh"
 . "$(dirname "$0")/../quorum.sh"
 . "$(dirname "$0")/../served.sh"
@@ -43,7 +43,8 @@ umount_vol "$m"
 
 mkdir "$T/store"
 mkvol "file://$T/store" && quietly mount.pagefs "file://$T/store" "$m" -o "branch=main,$watched" \
-    -o "local=$T/local,cache_dir=$T/cache,flush_journal=1,journal_upload_interval=1" || bail 'no mount'
+    -o "local=$T/local,cache_dir=$T/cache,flush_journal=1,journal_upload_interval=1" ||
+    bail 'no mount'
 daemon_of[$m]=$(daemon_pid "$T/local")
 adopt "${daemon_of[$m]}"
 mkdir -p "$T/store/branches/1" && touch "$T/store/branches/1/layers" || bail 'uploads still work'
@@ -67,10 +68,14 @@ spawn pagefs-pageserver --volumes "$T/volumes" --listen "$at" --close-after 500m
     -o "$(sk_option),cert=$certs/ps.pem,key=$certs/ps.key,flush_journal=1,$watched"
 wait_for 60 health_is 200 && quietly pagefs volume create "pagefs://$at/shop" &&
     ps_address=$at/shop elsewhere s branch=main,nodiskcache && fill "$T/s/file" &&
-    wait_for 60 layer_in "$T/volumes/shop/branches/1" && umount_vol "$T/s" || bail 'no served volume'
-is_closed() { slowly test "$(get metrics | grep -Ec '^pagefs_volumes_(open|opening|closing) 0')" = 3; }
+    wait_for 60 layer_in "$T/volumes/shop/branches/1" && umount_vol "$T/s" ||
+    bail 'no served volume'
+is_closed() {
+    slowly test "$(get metrics | grep -Ec '^pagefs_volumes_(open|opening|closing) 0')" = 3
+}
 wait_for 60 is_closed || bail 'the volume stays open'
-ok "a pageserver's closed volume is verified" wait_for 60 exports '^pagefs_verified_age_seconds [01]$'
+ok "a pageserver's closed volume is verified" \
+    wait_for 60 exports '^pagefs_verified_age_seconds [01]$'
 layer=$(layer_in "$T/volumes/shop/branches/1") && mv "$layer" "$T/aside"
 ok 'a missing layer is found' wait_for 60 is_damaged
 says "shop .*${layer##*/}" '... and named' pagefs cluster status -V "pagefs://$at"
