@@ -170,7 +170,7 @@ static void test_scrub_directory__watches_only_the_first_fault(void **state)
 
     (void)state;
     flip(layer(3).s);
-    flip(layer(1).s);
+    flip(layer(2).s);
     assert_true(finds_damage());
     whole = f.checks;
     restart(DAY_NS);
@@ -178,7 +178,7 @@ static void test_scrub_directory__watches_only_the_first_fault(void **state)
     assert_in_range(f.checks, 1, whole / 2);
     flip(layer(3).s);
     assert_true(finds_damage());
-    flip(layer(1).s);
+    flip(layer(2).s);
     assert_false(finds_damage());
 }
 
