@@ -52,6 +52,9 @@ uint64_t pfs_bundle_parse_url(const char *url, struct pfs_path *store_url);
 /* Open a view, which takes over the store, also after an error. */
 int pfs_bundle_view_open(struct pfs_objstore *store, uint64_t number,
                          struct pfs_objstore **out) PFS_MUST_USE;
+/* The number of the bundle that a view shows, and the store below it, which may be written to. Of
+ * any other store: 0, and itself. */
+uint64_t pfs_bundle_view_number(struct pfs_objstore *store, struct pfs_objstore **below);
 /* The store below a view; any other store itself. */
 const struct pfs_objstore *pfs_bundle_view_base(const struct pfs_objstore *store);
 

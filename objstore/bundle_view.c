@@ -8,6 +8,7 @@
 struct bundle_view {
     struct pfs_objstore base;
     struct pfs_objstore *inner;
+    uint64_t number;
     struct pfs_bundle bundle;
 };
 
@@ -135,6 +136,7 @@ int pfs_bundle_view_open(struct pfs_objstore *store, uint64_t number, struct pfs
         return pfs_fail(PFS_ENOMEM, "out of memory");
     }
     v->inner = store;
+    v->number = number;
     v->base = *store;
     v->base.ops = &view_ops;
     v->base.url = strdup(pfs_path("%s/%s", store->url, pfs_bundle_name(number).s).s);
@@ -147,6 +149,14 @@ int pfs_bundle_view_open(struct pfs_objstore *store, uint64_t number, struct pfs
     else
         *out = &v->base;
     return err;
+}
+
+uint64_t pfs_bundle_view_number(struct pfs_objstore *store, struct pfs_objstore **below)
+{
+    const bool is_view = store->ops == &view_ops;
+
+    *below = is_view ? view_of(store)->inner : store;
+    return is_view ? view_of(store)->number : 0;
 }
 
 const struct pfs_objstore *pfs_bundle_view_base(const struct pfs_objstore *store)

@@ -256,6 +256,8 @@ static int name_it(struct dir_store *d, const struct pfs_obj_call *call, const c
 
     if (!err) {
         err = check_condition(d, name, cond, etag, new_etag, &done);
+        if (!err) /* with the lock, since a removal takes empty directories along */
+            err = make_parents(d, name);
         if (!err && !done && pfs_beneath_rename(d->fd, tmp, name))
             err = pfs_beneath_fail(errno, "cannot rename its temporary file");
         if (!err && sync_parent(d, name))
@@ -276,8 +278,6 @@ static int dir_put(struct pfs_objstore *store, const struct pfs_obj_call *call, 
 
     if (!err)
         err = pfs_obj_canceled(call);
-    if (!err)
-        err = make_parents(d, name);
     if (!err)
         err = write_tmp(d, data, len, tmp, sizeof(tmp));
     if (err)
@@ -355,6 +355,20 @@ static int dir_head(struct pfs_objstore *store, const struct pfs_obj_call *call,
     return err;
 }
 
+/* Otherwise each deleted branch would leave directories for good. Those at the top are few, and
+ * are soon needed again. */
+static void remove_empty_parents(struct dir_store *d, const char *name)
+{
+    char path[PFS_OBJ_NAME_MAX + 1], *slash;
+
+    snprintf(path, sizeof(path), "%s", name);
+    while ((slash = strrchr(path, '/')) != NULL) {
+        *slash = '\0';
+        if (!strchr(path, '/') || pfs_beneath_unlink(d->fd, path, AT_REMOVEDIR))
+            return;
+    }
+}
+
 static int dir_remove(struct pfs_objstore *store, const struct pfs_obj_call *call,
                       const char *const *names, unsigned n)
 {
@@ -374,6 +388,8 @@ static int dir_remove(struct pfs_objstore *store, const struct pfs_obj_call *cal
             err = sync_parent(d, names[i]);
         else if (errno != ENOENT && errno != ENOTDIR)
             err = pfs_beneath_fail(errno, "%s: cannot remove it", names[i]);
+        if (!err)
+            remove_empty_parents(d, names[i]);
     }
     close(fd);
     return err;

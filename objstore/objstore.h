@@ -46,6 +46,8 @@ struct pfs_obj_info {
     /* Changes with each put, unless the bytes are the same. "": the store doesn't tell it in this
      * call. */
     char etag[PFS_OBJ_ETAG_MAX];
+    /* Only in a list: its storage class can't be read until somebody restores it, as Glacier's. */
+    bool is_cold;
 };
 
 /* Limits for a call. NULL means {0}. */

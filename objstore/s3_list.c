@@ -69,6 +69,8 @@ static int on_list(void *ctx, const char *path, const char *text)
     } else if (strcmp(field, "ETag") == 0) {
         snprintf(f->info.etag, sizeof(f->info.etag), "%s", *text == '"' ? text + 1 : text);
         f->info.etag[strcspn(f->info.etag, "\"")] = '\0';
+    } else if (strcmp(field, "StorageClass") == 0) {
+        f->info.is_cold = strcmp(text, "GLACIER") == 0 || strcmp(text, "DEEP_ARCHIVE") == 0;
     } else if (strcmp(field, "LastModified") == 0) {
         (void)!pfs_time_parse(text, &f->info.modified_ns);
     }

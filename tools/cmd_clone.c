@@ -1,6 +1,5 @@
 /* pagefs clone: copies a volume to object storage, and back. */
 #include <inttypes.h>
-#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -19,8 +18,10 @@
 #include "fs/remote/prefix_backup.h"
 #include "fs/remote/registry.h"
 #include "tools/cli/check_objects.h"
+#include "tools/cli/clone_expire.h"
 #include "tools/cli/clone_generations.h"
 #include "tools/cli/clone_list.h"
+#include "tools/cli/clone_options.h"
 #include "tools/cli/cmd.h"
 
 #define OPTIONS_MAX 8192
@@ -40,97 +41,16 @@ struct clone_order {
 
 /* --- cloning a volume ------------------------------------------------------------------------- */
 
-/* Add the settings of the object store from this command's environment, because a mount has a
- * different one. */
-static int add_environment(char *options, size_t size)
-{
-    static const struct {
-        const char *variable, *option;
-        bool key; /* one of several that must come from the same source */
-    } from[] = {
-        {"AWS_ENDPOINT_URL_S3", "endpoint", false},
-        {"AWS_ENDPOINT_URL", "endpoint", false},
-        {"AWS_REGION", "region", false},
-        {"AWS_DEFAULT_REGION", "region", false},
-        {"AWS_PROFILE", "profile", true},
-        {"AWS_ACCESS_KEY_ID", "access_key_id", true},
-        {"AWS_SESSION_TOKEN", "session_token", true},
-        {"AWS_SECRET_ACCESS_KEY", "secret_access_key", true},
-    };
-    /* Don't combine a part of one user's keys with another's. */
-    const bool keys_named = strstr(options, "profile=") || strstr(options, "access_key_id=") ||
-                            strstr(options, "secret_access_key=") ||
-                            strstr(options, "session_token=");
-    size_t len = strlen(options);
-
-    for (unsigned i = 0; i < sizeof(from) / sizeof(from[0]); i++) {
-        const char *value = getenv(from[i].variable);
-        char key[40];
-
-        snprintf(key, sizeof(key), "%s=", from[i].option);
-        if (keys_named && from[i].key)
-            continue;
-        if (!value || !*value || strstr(options, key))
-            continue;
-        if (strchr(value, ','))
-            return pfs_fail(PFS_EINVAL, "$%s contains a comma", from[i].variable);
-        len += (size_t)snprintf(options + len, size - len, "%s%s%s", len ? "," : "", key, value);
-        if (len >= size)
-            return pfs_fail(PFS_EINVAL, "the options are too long");
-    }
-    return 0;
-}
-
-/* Make a directory's path absolute, because the mount has another working directory. */
-static struct pfs_path full_path(const char *to)
-{
-    char here[PATH_MAX];
-
-    if (strncmp(to, "file://", 7) != 0 || to[7] == '/')
-        return pfs_path("%s", to);
-    return getcwd(here, sizeof(here)) ? pfs_path("file://%s/%s", here, to + 7)
-                                      : (struct pfs_path){""};
-}
-
-/* The same for files in the options. */
-static int full_options(const char *options, char *out, size_t size)
-{
-    static const char *const files[] = {"ca=", "key_file=", "passphrase_file="};
-    char here[PATH_MAX];
-    size_t len = 0;
-
-    if (!getcwd(here, sizeof(here)))
-        return pfs_fail(PFS_EINVAL, "the current directory was deleted");
-    for (out[0] = '\0'; *options && len < size; options += *options == ',') {
-        const size_t n = strcspn(options, ",");
-        const char *base = "";
-        size_t key = 0;
-
-        for (unsigned i = 0; i < sizeof(files) / sizeof(files[0]); i++)
-            if (strncmp(options, files[i], strlen(files[i])) == 0)
-                key = strlen(files[i]);
-        if (key && key < n && options[key] != '/')
-            base = here;
-        if (*base && strchr(here, ','))
-            return pfs_fail(PFS_EINVAL,
-                            "the current directory's name has a comma: use absolute paths");
-        len += (size_t)snprintf(out + len, size - len, "%s%.*s%s%s%.*s", len ? "," : "", (int)key,
-                                options, base, *base ? "/" : "", (int)(n - key), options + key);
-        options += n;
-    }
-    return len < size ? 0 : pfs_fail(PFS_EINVAL, "the options are too long");
-}
-
 static int ask_mount(const struct clone_order *o, const char *volume, const char *to,
                      json_t **reply)
 {
-    const struct pfs_path path = full_path(to);
+    const struct pfs_path path = cmd_clone_full_path(to);
     char all[OPTIONS_MAX];
     json_t *request;
-    int err = full_options(o->options ? o->options : "", all, sizeof(all));
+    int err = cmd_clone_full_options(o->options ? o->options : "", all, sizeof(all));
 
     if (!err && strncmp(to, "s3://", 5) == 0)
-        err = add_environment(all, sizeof(all));
+        err = cmd_clone_add_environment(all, sizeof(all));
     if (err)
         return err;
     if (!*path.s || pfs_path_check(path.s))
@@ -205,9 +125,13 @@ static int written_here(const char *url, const char *options, char **out)
 
 static int clone_unmounted(struct clone_order *o, const char *from, const char *to, json_t *reply)
 {
+    struct pfs_keep_rule keep = o->keep;
     struct pfs_clone_stats stats;
-    const int err = clone_here(o, from, to, &o->keep, &stats);
+    int err;
 
+    keep.report = json_object();
+    err = clone_here(o, from, to, &keep, &stats);
+    json_object_set_new(reply, "expiry", keep.report);
     if (!err)
         pfs_json_set_clone(reply, &stats);
     return err;
@@ -279,6 +203,8 @@ static void print_result(const char *from, const json_t *reply, bool in)
 static void tell_result(struct clone_order *o, const char *from, const json_t *reply, bool in)
 {
     const uint64_t lost = pfs_json_uint(reply, "lost_blocks");
+    const uint64_t resent = pfs_json_uint(reply, "resent");
+    const uint64_t lost_earlier = pfs_json_uint(reply, "lost_earlier");
 
     if (!o->json && !o->quiet)
         print_result(from, reply, in);
@@ -287,7 +213,25 @@ static void tell_result(struct clone_order *o, const char *from, const json_t *r
                 "%s has damaged blocks (%" PRIu64
                 "), which its clone lacks, too; `pagefs check` names their files\n",
                 pfs_shown(from), lost);
-    o->has_lost |= lost > 0;
+    else if (pfs_json_bool(reply, "incomplete"))
+        fprintf(stderr,
+                "%s has lost data, which its clone lacks, too; `pagefs check` names the files. The "
+                "last complete generation is kept\n",
+                pfs_shown(from));
+    if (resent && !o->json && !o->quiet)
+        fprintf(stderr,
+                "objects that were lost, damaged or cold, and were sent again: %" PRIu64 "\n",
+                resent);
+    if (lost_earlier && !o->json && !o->quiet)
+        fputs("earlier generations lack data that the source no longer has; `pagefs clone "
+              "--generations` shows them as incomplete\n",
+              stderr);
+    o->has_lost |= lost > 0 || pfs_json_bool(reply, "incomplete");
+}
+
+static void tell_expiry(const struct clone_order *o, const char *what, const json_t *report)
+{
+    cmd_clone_tell_expiry(pfs_path("%s", pfs_shown(what)).s, report, o->json || o->quiet);
 }
 
 static int find_generation(const struct clone_order *o, const char *from, const char *options,
@@ -307,11 +251,20 @@ static int clone_volume(struct clone_order *o, const char *from, const char *to)
     if (!err)
         err = in ? clone_in(o, source.s, to, reply) : clone_out(o, source.s, to, &reply);
     if (err) {
+        const int code = cmd_fail(o->argv, err == PFS_EINVAL ? CMD_USAGE : CMD_FAILED);
+
+        if (err == PFS_ENOSPC && !in)
+            fprintf(
+                stderr,
+                "If the backup is full, free space with: pagefs clone --expire --keep SPAN %s\n",
+                pfs_shell_word(to).s);
         json_decref(reply);
-        return cmd_fail(o->argv, err == PFS_EINVAL ? CMD_USAGE : CMD_FAILED);
+        return code;
     }
     tell_result(o, from, reply, in);
+    tell_expiry(o, to, json_object_get(reply, "expiry"));
     cmd_generations_tell_held(to, pfs_json_uint(reply, "held"));
+    cmd_generations_tell_held(to, pfs_json_uint(reply, "held_complete"));
     if (o->json)
         return cmd_print_json(o->argv, reply, false);
     if (!o->quiet && in)
@@ -321,7 +274,7 @@ static int clone_volume(struct clone_order *o, const char *from, const char *to)
 }
 
 static void on_volume(void *order, const char *name, const char *from,
-                      const struct pfs_clone_stats *stats)
+                      const struct pfs_clone_stats *stats, json_t *report)
 {
     struct clone_order *o = order;
     json_t *reply = json_object();
@@ -335,6 +288,8 @@ static void on_volume(void *order, const char *name, const char *from,
     if (stats && stats->held)
         fprintf(stderr, "volume %s may not descend from its clone %" PRIu64 ", which is held\n",
                 name, stats->held);
+    tell_expiry(o, pfs_path("volume %s", name).s, report);
+    json_object_set(reply, "expiry", report);
     pfs_json_set_text(reply, "name", name);
     pfs_json_set_bool(reply, "failed", !stats);
     json_array_append_new(o->results, reply);
@@ -358,15 +313,17 @@ static int clone_prefix(struct clone_order *o, const char *from, const char *to)
                                     .retired = on_retired,
                                     .ctx = o};
     struct pfs_prefix_backed_up done = {0};
-    json_t *doc = json_pack("{s:[]}", "volumes");
+    json_t *doc = json_pack("{s:[], s:{}}", "volumes", "expiry");
     int code, err = pfs_registry_open(from, o->from_options, NULL, &how.from);
 
     o->results = json_object_get(doc, "volumes");
+    how.keep.report = json_object_get(doc, "expiry");
     if (!err)
         err = pfs_registry_open(to, o->options, NULL, &how.to);
     if (!err)
         err = pfs_prefix_back_up(&how, &done);
     code = err ? cmd_fail(o->argv, CMD_FAILED) : done.failed ? CMD_FAILED : CMD_OK;
+    tell_expiry(o, to, how.keep.report);
     cmd_generations_tell_held(to, done.held);
     pfs_json_set_uint(doc, "generation", done.generation);
     pfs_json_set_uint(doc, "held", done.held);
@@ -404,7 +361,7 @@ static int verify_volume(void *order, const char *url, json_t **doc)
 {
     const struct clone_order *o = order;
 
-    return cmd_check_objects(o->argv, url, o->options, false, doc);
+    return cmd_verify_backup(o->argv, url, o->options, doc);
 }
 
 static int verify(const struct cmd *cmd, struct clone_order *o, const char *url)
@@ -418,10 +375,23 @@ static int verify(const struct cmd *cmd, struct clone_order *o, const char *url)
     if (find_generation(o, url, o->options, &source))
         return cmd_fail(o->argv, CMD_FAILED);
     code = cmd_check_each(o->argv, source.s, o->options, o->json, verify_volume, o);
-    if (code == CMD_OBJECTS_DAMAGED)
-        fputs("Remove the damaged objects and clone again, or clone to an empty location.\n",
-              stderr);
     return code ? CMD_FAILED : CMD_OK;
+}
+
+static int expire(const struct clone_order *o, const char *url, bool dry_run, uint64_t only)
+{
+    const struct cmd_expire_order order = {
+        .argv = o->argv,
+        .url = url,
+        .options = o->options,
+        .how = {.keep = only ? (struct pfs_keep_rule){0} : o->keep,
+                .dry_run = dry_run,
+                .force = o->flags & PFS_CLONE_FORCE,
+                .only = only},
+        .json = o->json,
+        .quiet = o->quiet};
+
+    return cmd_clone_expire(&order);
 }
 
 static int list(const struct cmd *cmd, int argc, char **argv, bool json)
@@ -439,6 +409,7 @@ static int run(const struct cmd *cmd, int argc, char **argv)
 {
     struct clone_order o = {.argv = argv, .keep.keep_ns = UINT64_MAX};
     bool lists = false, verifies = false, force = false, move = false, generations = false;
+    bool expires = false, dry_run = false;
     uint64_t removed = 0;
     const struct pfs_option table[] = {
         {"options", 'o', "OPTIONS",
@@ -450,16 +421,22 @@ static int run(const struct cmd *cmd, int argc, char **argv)
         {"quiet", 'q', NULL, "print only errors, no progress", .flag = &o.quiet},
         {"list", 'l', NULL, "only show where VOLUME was cloned to from here, and how long ago",
          .flag = &lists},
-        {"force", 0, NULL, "replace any copy of this volume in STORE, or the volume itself",
+        {"force", 0, NULL,
+         "replace any copy of this volume in STORE, or the volume itself; with --expire, also "
+         "remove what an unfinished clone has sent",
          .flag = &force},
         {"move", 0, NULL,
          "the source won't be written to again: Postgres on the clone keeps its timeline and its "
          "logical slots",
          .flag = &move},
-        {"verify", 0, NULL, "only read all of the clone in STORE, and check that it is intact",
+        {"verify", 0, NULL, "only read all generations in STORE, and check that they are intact",
          .flag = &verifies},
         {"keep", 0, "SPAN", "from now on, keep the generations in STORE this long, such as 30d",
          .span = &o.keep.keep_ns},
+        {"expire", 0, NULL, "only remove the expired generations from STORE, and free their space",
+         .flag = &expires},
+        {"dry-run", 'n', NULL,
+         "with --expire or --remove-generation: only show what would be removed", .flag = &dry_run},
         {"generations", 0, NULL, "only list the generations in STORE", .flag = &generations},
         {"generation", 0, "N", "clone or verify this generation of the first store",
          .number = &o.generation, .min = 1, .max = INT64_MAX},
@@ -471,26 +448,29 @@ static int run(const struct cmd *cmd, int argc, char **argv)
 
     if (code >= 0)
         return code;
+    o.flags = (force ? PFS_CLONE_FORCE : 0) | (move ? PFS_CLONE_MOVE : 0);
+    o.keep.is_given = o.keep.keep_ns != UINT64_MAX;
+    if (dry_run && !expires && !removed)
+        return cmd_usage_error(cmd, argv, "--dry-run is for --expire and --remove-generation");
     if (lists)
         return list(cmd, argc, argv, o.json);
-    if ((verifies || generations || removed) &&
+    if ((verifies || generations || removed || expires) &&
         (argc - optind != 1 || !pfs_objstore_is_url(argv[optind])))
         return cmd_usage_error(cmd, argv, "%s takes one store; --list shows them",
                                verifies      ? "--verify"
                                : generations ? "--generations"
-                                             : "--remove-generation");
+                               : removed     ? "--remove-generation"
+                                             : "--expire");
     if (verifies)
         return verify(cmd, &o, argv[optind]);
     if (generations)
         return cmd_generations_list(argv, argv[optind], o.options, o.json);
-    if (removed)
-        return cmd_generations_remove(argv, argv[optind], o.options, removed);
+    if (removed || expires)
+        return expire(&o, argv[optind], dry_run, removed);
     if (argc - optind == 1 && (!strcmp(argv[optind], "list") || !strcmp(argv[optind], "ls")))
         return cmd_usage_error(cmd, argv, "did you mean: pagefs clone --list");
     if (argc - optind != 2)
         return cmd_usage_error(cmd, argv, "two operands are needed: what to clone, and where to");
-    o.flags = (force ? PFS_CLONE_FORCE : 0) | (move ? PFS_CLONE_MOVE : 0);
-    o.keep.is_given = o.keep.keep_ns != UINT64_MAX;
     return clone_any(cmd, &o, argv[optind], argv[optind + 1]);
 }
 
@@ -507,7 +487,8 @@ const struct cmd cmd_clone = {
             "\n"
             "The replaced clone stays as a generation, by default for the volume's retention\n"
             "time. One that the new clone doesn't descend from stays until you remove it. A\n"
-            "clone that was mounted for writing isn't replaced.\n"
+            "clone that was mounted for writing isn't replaced. Each clone ends by removing\n"
+            "the expired generations, if its keys may delete; --expire does only that.\n"
             "\n"
             "In the other direction, a clone becomes a volume in an empty or new directory\n"
             "VOLUME. It is the same volume (without its safekeepers, if it had any): mount\n"
@@ -515,7 +496,7 @@ const struct cmd cmd_clone = {
             "If the first store is the prefix of pageservers, all its volumes and their list\n"
             "are cloned. For pagefs://..., the pageserver makes the clone, and file:// is on\n"
             "its machine.\n",
-    .exit_codes = "0 done; 1 it failed; 2 wrong usage; 4 done, but without damaged blocks",
+    .exit_codes = "0 done; 1 it failed; 2 wrong usage; 4 done, but it lacks damaged or lost data",
     .asks_store = true,
     .takes_url = true,
     .run = run,

@@ -8,14 +8,18 @@ static int clone_to(struct pfs_node *node, const json_t *request, json_t *answer
     const unsigned flags = (pfs_json_bool(request, "force") ? PFS_CLONE_FORCE : 0) |
                            (pfs_json_bool(request, "move") ? PFS_CLONE_MOVE : 0);
     const struct pfs_keep_rule keep = {.is_given = pfs_arg_given(request, "keep_ns"),
-                                       .keep_ns = pfs_json_uint(request, "keep_ns")};
+                                       .keep_ns = pfs_json_uint(request, "keep_ns"),
+                                       .report = json_object()};
     struct pfs_clone_stats stats;
     struct pfs_objstore *store;
     int err = pfs_objstore_open(to, pfs_arg_text(request, "options"), &store);
 
-    if (err)
+    if (err) {
+        json_decref(keep.report);
         return err;
+    }
     err = pfs_clone_out(node->volume, store, flags, &keep, NULL, NULL, &stats);
+    json_object_set_new(answer, "expiry", keep.report);
     pfs_objstore_close(store);
     pfs_json_set_text(answer, "store", to);
     pfs_json_set_clone(answer, &stats);
@@ -33,6 +37,10 @@ void pfs_json_set_clone(json_t *j, const struct pfs_clone_stats *stats)
     pfs_json_set_uint(j, "journal_copied", stats->journal_copied);
     pfs_json_set_uint(j, "lost_blocks", stats->lost_blocks);
     pfs_json_set_uint(j, "held", stats->held);
+    pfs_json_set_uint(j, "held_complete", stats->held_complete);
+    pfs_json_set_bool(j, "incomplete", stats->is_incomplete);
+    pfs_json_set_uint(j, "resent", stats->resent);
+    pfs_json_set_uint(j, "lost_earlier", stats->lost_earlier);
 }
 
 /* clang-format off */

@@ -11,7 +11,7 @@
 #include <stdint.h>
 
 #include "base/err.h"
-#include "fs/remote/generations.h"
+#include "fs/remote/expiry.h"
 #include "fs/volume/volume.h"
 #include "objstore/objstore.h"
 
@@ -19,11 +19,15 @@ struct pfs_clone_stats {
     uint64_t sequence; /* number of this clone at this place, from 1 on */
     uint64_t
         held; /* the generation that was held, since this clone doesn't descend from it; or 0 */
+    uint64_t held_complete; /* if that is incomplete, the last one that is: it was held, too */
     unsigned branches;
     uint64_t layers, layers_copied; /* all, and those that had to be copied */
     uint64_t bytes, bytes_copied;   /* of layers */
     uint64_t journal_copied;        /* compressed bytes */
     uint64_t lost_blocks;           /* damaged ones, which its layers lack */
+    bool is_incomplete;             /* it lacks those, or the source has lost data */
+    uint64_t resent;                /* objects that were lost, damaged or in cold storage */
+    uint64_t lost_earlier;          /* marked objects of generations, which the source lacks, too */
 };
 
 enum pfs_clone_flags {
@@ -39,7 +43,8 @@ enum pfs_clone_flags {
  * threads, one at a time. */
 typedef void pfs_clone_progress(void *ctx, uint64_t done_bytes, uint64_t total_bytes);
 
-/* Clone the volume to the store. The volume may be read-only. Errors: PFS_EEXIST the store holds
+/* Clone the volume to the store, make sure that the result can be restored, and then let
+ * generations expire. The volume may be read-only. Errors: PFS_EAGAIN see rule 4 in expiry.h; PFS_EEXIST the store holds
  * another volume, or this one but no earlier clone; PFS_ENOTEMPTY it holds something else;
  * PFS_ESTALE the volume has gone back behind its clone;
  * PFS_EBUSY the clone is mounted; PFS_EFENCED another clone was started meanwhile; PFS_ECORRUPT a

@@ -10,12 +10,14 @@
 #include "fs/remote/clone_receipt.h"
 #include "fs/remote/fetch.h"
 #include "fs/remote/generations.h"
+#include "fs/remote/manifest_cache.h"
 #include "fs/remote/writer.h"
 #include "fs/store/marks.h"
 #include "fs/store/sealed.h"
 #include "fs/volume/mirror.h"
 
-#define LAST "last"
+#define LAST          "last"
+#define ANCESTORS_MAX 1000
 
 /* What a backup has lost must not prevent the next one. */
 static int unless_lost(int err)
@@ -69,6 +71,51 @@ void pfs_clone_state_release(struct pfs_clone_state *state)
     pfs_catalog_release(&state->catalog);
 }
 
+bool pfs_clone_state_equals(const struct pfs_clone_state *state, const struct pfs_root *root)
+{
+    return hash_state(state->root) == hash_state(root);
+}
+
+/* --- ancestors -------------------------------------------------------------------------------- */
+
+static json_t *last_in(const json_t *array)
+{
+    return json_array_size(array) ? json_array_get(array, json_array_size(array) - 1) : NULL;
+}
+
+/* The ancestors of a state, followed by the state itself. */
+static json_t *line_of(const struct pfs_clone_state *state)
+{
+    json_t *line = json_array(), *own = pfs_json_hex64(hash_state(state->root));
+
+    json_array_extend(line, json_object_get(state->note, "ancestors"));
+    if (!json_equal(last_in(line), own))
+        json_array_append(line, own);
+    while (json_array_size(line) > ANCESTORS_MAX)
+        json_array_remove(line, 0);
+    json_decref(own);
+    return line;
+}
+
+static bool is_in_line(const json_t *line, const json_t *state)
+{
+    for (size_t i = 0; i < json_array_size(line); i++)
+        if (json_equal(json_array_get(line, i), state))
+            return true;
+    return false;
+}
+
+int pfs_clone_source_read_note(struct pfs_clone_source *source, const struct pfs_root *root)
+{
+    struct pfs_clone_state state;
+    const int err = pfs_clone_state_read(source->store, root, &state);
+
+    source->line = line_of(&state);
+    source->lacks_data |= pfs_json_bool(state.note, "incomplete");
+    pfs_clone_state_release(&state);
+    return err;
+}
+
 /* --- marks ------------------------------------------------------------------------------------ */
 
 /* *out is NULL if the branch has just been deleted. */
@@ -91,7 +138,8 @@ static json_t *mark_at(struct pfs_store *store, pfs_lsn lsn)
 }
 
 int pfs_clone_state_note(struct pfs_objstore *store, const struct pfs_root *root,
-                         const struct pfs_clone_source *source)
+                         const struct pfs_clone_source *source,
+                         const struct pfs_clone_state *parent)
 {
     json_t *note = json_pack("{s:o, s:{}}", "state", pfs_json_hex64(hash_state(root)), "marks");
     int err = 0;
@@ -100,6 +148,11 @@ int pfs_clone_state_note(struct pfs_objstore *store, const struct pfs_root *root
     pfs_json_set_uint(note, "time_ns", root->written_ns);
     pfs_json_set_text(note, "source", source->name.s);
     pfs_json_set_uint(note, "incarnation", source->incarnation);
+    pfs_json_set_bool(note, "incomplete", source->lacks_data);
+    if (parent)
+        json_object_set_new(note, "ancestors", line_of(parent));
+    if (last_in(source->line))
+        json_object_set(note, "origin", last_in(source->line));
     for (unsigned i = 0; i < root->n_branches && !err; i++) {
         const struct pfs_root_branch *b = &root->branches[i];
         struct pfs_store *branch;
@@ -186,6 +239,8 @@ static bool is_trusted(const struct pfs_clone_state *state, const struct pfs_clo
         return false;
     if (!state->note)
         return true;
+    if (source->is_backup)
+        return is_in_line(source->line, json_object_get(state->note, "origin"));
     return pfs_json_uint(state->note, "incarnation") == source->incarnation &&
            pfs_json_get_hex64(state->note, "receipt", &place) == 0 &&
            pfs_clone_receipt_is_for(source, place, hash_state(state->root));
@@ -223,8 +278,9 @@ static json_t *about_state(const struct pfs_clone_state *state)
     for (unsigned i = 0; i < state->catalog.n_branches; i++)
         if (*state->catalog.branches[i].name)
             json_array_append_new(names, pfs_json_text(state->catalog.branches[i].name));
-    return json_pack("{s:I, s:I, s:s, s:o}", "number", (json_int_t)state->number, "time_ns",
-                     (json_int_t)state->time_ns, "source", state->source.s, "names", names);
+    return json_pack("{s:I, s:I, s:s, s:o, s:b}", "number", (json_int_t)state->number, "time_ns",
+                     (json_int_t)state->time_ns, "source", state->source.s, "names", names,
+                     "incomplete", pfs_json_bool(state->note, "incomplete"));
 }
 
 static int add_root(struct pfs_bundle *bundle, const struct pfs_clone_state *state)
@@ -254,7 +310,8 @@ static int add_part(struct pfs_bundle *bundle, struct pfs_objstore *store, const
     return unless_lost(err);
 }
 
-int pfs_clone_state_keep(struct pfs_objstore *store, const struct pfs_clone_state *state)
+int pfs_clone_state_keep(struct pfs_objstore *store, const struct pfs_clone_state *state,
+                         const struct pfs_object_list *objects)
 {
     const struct pfs_root *root = state->root;
     const char *const tags[] = {root->refs, root->base};
@@ -273,6 +330,8 @@ int pfs_clone_state_keep(struct pfs_objstore *store, const struct pfs_clone_stat
         pfs_object_manifest(name, root->branches[i].id, root->branches[i].manifest);
         err = add_part(&bundle, store, name, &is_whole);
     }
+    if (!err)
+        err = pfs_manifest_cache_add_etags(&bundle, objects);
     if (!err)
         err = is_whole ? PFS_ENOENT
                        : pfs_obj_head(store, NULL, pfs_bundle_name(state->number).s, &info);

@@ -11,9 +11,13 @@
  *     receipt        hex   the place under which the source has one (clone_receipt.h); omitted if
  *                          the source is a backup, or couldn't be written
  *     marks                by a branch's id: [LSN, time_ns]
+ *     incomplete           the source had lost data
+ *     ancestors      hex   an array: the hashes of the last states that it descends from
+ *     origin         hex   if the source is a backup: the hash of its state
  *
  * Where history has expired, or a branch was deleted, only the same source in the same incarnation
- * is trusted, and only if it got a receipt and still has it.
+ * is trusted, and only if it got a receipt and still has it. A backup gets no receipts; it is trusted
+ * if the origin is its state, or one of its ancestors.
  * Errors: those of the store and the volume. Threads: any. */
 #ifndef PFS_REMOTE_CLONE_LINEAGE_H
 #define PFS_REMOTE_CLONE_LINEAGE_H
@@ -21,6 +25,7 @@
 #include <jansson.h>
 
 #include "base/path.h"
+#include "fs/remote/object_list.h"
 #include "fs/remote/root.h"
 #include "fs/volume/volume.h"
 
@@ -31,6 +36,8 @@ struct pfs_clone_source {
     struct pfs_path name;       /* its store, or its directory */
     bool is_backup;             /* a clone that nobody has opened for writing */
     uint32_t incarnation;       /* 0 for a backup */
+    json_t *line;               /* of a backup: its ancestors, and last its own state; or NULL */
+    bool lacks_data;            /* its files have lost pages */
 };
 
 /* What a store has now. Zeros may be released. */
@@ -56,12 +63,20 @@ void pfs_clone_state_release(struct pfs_clone_state *state);
 int pfs_clone_state_compare(const struct pfs_clone_state *state,
                             const struct pfs_clone_source *source,
                             enum pfs_lineage *out) PFS_MUST_USE;
-/* Store it as a generation. */
-int pfs_clone_state_keep(struct pfs_objstore *store,
-                         const struct pfs_clone_state *state) PFS_MUST_USE;
-/* Write the note on a root that was just made from this source. */
+/* Whether a root has the same contents. */
+bool pfs_clone_state_equals(const struct pfs_clone_state *state, const struct pfs_root *root);
+/* Store it as a generation. `objects` was listed before the state was read. */
+int pfs_clone_state_keep(struct pfs_objstore *store, const struct pfs_clone_state *state,
+                         const struct pfs_object_list *objects) PFS_MUST_USE;
+/* Write the note on a root that was just made from this source. parent: NULL, or the state before
+ * it, if it descends from that. */
 int pfs_clone_state_note(struct pfs_objstore *store, const struct pfs_root *root,
-                         const struct pfs_clone_source *source) PFS_MUST_USE;
+                         const struct pfs_clone_source *source,
+                         const struct pfs_clone_state *parent) PFS_MUST_USE;
+/* Set `line` and `lacks_data` of a source that is a backup with this root. The caller releases
+ * source->line. */
+int pfs_clone_source_read_note(struct pfs_clone_source *source,
+                               const struct pfs_root *root) PFS_MUST_USE;
 /* Describe the current state as a generation's `about` does: number, time_ns, source, and the names
  * of its branches; and whether it was `written` to. The caller releases *out. Errors: PFS_ENOENT
  * there is no volume. */

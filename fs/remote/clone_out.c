@@ -3,34 +3,45 @@
 #include <string.h>
 
 #include "base/cancel.h"
+#include "base/clock.h"
 #include "base/human_text.h"
 #include "base/json.h"
-#include "base/log.h"
 #include "fs/remote/clone.h"
-#include "fs/remote/clone_lineage.h"
+#include "fs/remote/clone_heal.h"
 #include "fs/remote/home.h"
-#include "fs/remote/object_check.h"
+#include "fs/remote/manifest_cache.h"
 #include "fs/remote/publish.h"
 #include "fs/remote/remote_impl.h"
 #include "fs/remote/writer.h"
 #include "fs/volume/volume_follow.h"
 #include "objstore/conditions.h"
 
-#define NEEDED "needed"
+struct clone_run {
+    struct pfs_clone_source source;
+    struct pfs_objstore *to; /* with manifest_cache.h before it */
+    unsigned flags;
+    struct pfs_clone_stats *stats;
+    struct pfs_object_list objects; /* as they were before anything was changed */
+    struct pfs_root root;           /* the one that is replaced; the claim changes its writer */
+    char etag[PFS_OBJ_ETAG_MAX];    /* "": there is none */
+    struct pfs_clone_state earlier; /* of that root; zeros: there is none */
+    bool descends;                  /* from that state */
+    bool resumes;                   /* an interrupted clone */
+};
 
 /* --- existing objects ------------------------------------------------------------------------- */
 
-static int note_foreign(void *ctx, const char *name, const struct pfs_obj_info *info)
+static int check_no_foreign(const struct clone_run *x)
 {
-    const struct pfs_objstore *store = ctx;
     struct pfs_object_id id;
 
-    (void)info;
-    pfs_object_parse(name, &id);
-    return id.kind == PFS_OBJECT_OTHER
-               ? pfs_fail(PFS_ENOTEMPTY, "%s holds something else ('%s'): choose another prefix",
-                          store->url, name)
-               : 0;
+    for (size_t i = 0; i < x->objects.n; i++) {
+        pfs_object_parse(x->objects.at[i].name, &id);
+        if (id.kind == PFS_OBJECT_OTHER)
+            return pfs_fail(PFS_ENOTEMPTY, "%s holds something else ('%s'): choose another prefix",
+                            x->to->url, x->objects.at[i].name);
+    }
+    return 0;
 }
 
 /* Store the volume file, which tells to which volume the objects belong even before the clone is
@@ -60,37 +71,58 @@ static int put_volume(struct pfs_volume *vol, struct pfs_objstore *to,
 
 /* A backup that has lost its root may still have generations. The lost state had the next
  * number. */
-static int skip_used_numbers(struct pfs_objstore *to, struct pfs_root *root)
+static int skip_used_numbers(struct clone_run *x)
 {
     struct pfs_generations all;
-    const int err = pfs_generations_list(to, &all);
+    const int err = pfs_generations_in(&x->objects, &all);
 
     if (!err && all.n > 0)
-        root->generation = all.at[all.n - 1].number + 1;
+        x->root.generation = all.at[all.n - 1].number + 1;
     free(all.at);
     return err;
 }
 
 /* Read the existing root, or prepare the first one. */
-static int find_root(struct pfs_volume *vol, struct pfs_objstore *to,
-                     const struct pfs_obj_call *call, struct pfs_root *root,
-                     char etag[PFS_OBJ_ETAG_MAX])
+static int find_root(struct clone_run *x, struct pfs_volume *vol, struct pfs_objstore *store)
 {
-    int err = pfs_objstore_check_plain(to, call);
+    const struct pfs_obj_call call = {.cancel = pfs_cancel_flag()};
+    int err = pfs_objstore_check_plain(store, &call);
 
     if (!err)
-        err = pfs_obj_check_conditions(to, call);
+        err = pfs_obj_check_conditions(store, &call);
     if (err)
         return err;
-    err = pfs_root_get(to, call, root, etag);
-    if (err != PFS_ENOENT)
-        return err;
-    memset(root, 0, sizeof(*root));
-    etag[0] = '\0';
-    err = pfs_obj_list(to, call, "", "", note_foreign, to);
+    err = pfs_root_get(store, &call, &x->root, x->etag);
+    if (!err || err == PFS_ENOENT)
+        err = pfs_object_list_load(store, &x->objects);
     if (!err)
-        err = skip_used_numbers(to, root);
-    return err ? err : put_volume(vol, to, call);
+        err = pfs_manifest_cache_open(store, &x->objects, &x->to);
+    x->resumes = x->root.writer_id != 0;
+    if (err || *x->etag)
+        return err;
+    err = check_no_foreign(x);
+    if (!err)
+        err = skip_used_numbers(x);
+    return err ? err : put_volume(vol, x->to, &call);
+}
+
+static int find_source_store(struct pfs_remote *remote, struct pfs_clone_source *out)
+{
+    struct pfs_root root;
+    int err;
+
+    pthread_mutex_lock(&remote->mu);
+    err = pfs_root_copy(&remote->root, &root);
+    pthread_mutex_unlock(&remote->mu);
+    if (err)
+        return err;
+    out->store = remote->store;
+    out->is_backup = pfs_writer_is_clone(&root);
+    out->incarnation = out->is_backup ? 0 : root.binding.incarnation;
+    if (out->is_backup)
+        err = pfs_clone_source_read_note(out, &root);
+    pfs_root_release(&root);
+    return err;
 }
 
 static int find_source(struct pfs_volume *vol, struct pfs_clone_source *out)
@@ -112,14 +144,7 @@ static int find_source(struct pfs_volume *vol, struct pfs_clone_source *out)
                                      .io = pfs_volume_dir_io(dir),
                                      .name = pfs_path("%s", json_string_value(text))};
     json_decref(text);
-    if (remote) {
-        out->store = remote->store;
-        pthread_mutex_lock(&remote->mu);
-        out->is_backup = pfs_writer_is_clone(&remote->root);
-        out->incarnation = out->is_backup ? 0 : remote->root.binding.incarnation;
-        pthread_mutex_unlock(&remote->mu);
-    }
-    return 0;
+    return remote ? find_source_store(remote, out) : 0;
 }
 
 /* All copies of a volume have its uuid, so only the root's last writer tells an earlier clone from
@@ -148,26 +173,35 @@ static int check_replaceable(const struct pfs_objstore *to, const struct pfs_clo
     return 0;
 }
 
+/* If the earlier state lacks data, or its clone has failed, the last complete one has the rest. */
+static int hold_earlier(struct clone_run *x)
+{
+    uint64_t complete;
+    int err = pfs_expiry_last_complete(x->to, &complete);
+
+    x->stats->held = x->earlier.number;
+    if (!err && complete != x->earlier.number &&
+        pfs_object_list_find(&x->objects, pfs_bundle_name(complete).s)) {
+        x->stats->held_complete = complete;
+        err = pfs_generation_hold(x->to, complete, true);
+    }
+    return err ? err : pfs_generation_hold(x->to, x->earlier.number, true);
+}
+
 /* Store the state that is about to be replaced as a generation. */
-static int keep_earlier(const struct pfs_clone_source *source, struct pfs_objstore *to,
-                        const struct pfs_root *root, unsigned flags, uint64_t *held)
+static int keep_earlier(struct clone_run *x)
 {
     enum pfs_lineage lineage = PFS_LINEAGE_UNKNOWN;
-    struct pfs_clone_state state;
-    int err = pfs_clone_state_read(to, root, &state);
+    int err = pfs_clone_state_read(x->to, &x->root, &x->earlier);
 
     if (!err)
-        err = pfs_clone_state_compare(&state, source, &lineage);
-    if (!err && !(flags & PFS_CLONE_FORCE))
-        err = check_replaceable(to, &state, source, lineage);
+        err = pfs_clone_state_compare(&x->earlier, &x->source, &lineage);
+    if (!err && !(x->flags & PFS_CLONE_FORCE))
+        err = check_replaceable(x->to, &x->earlier, &x->source, lineage);
     if (!err)
-        err = pfs_clone_state_keep(to, &state);
-    if (!err && lineage != PFS_LINEAGE_DESCENDS) {
-        err = pfs_generation_hold(to, state.number, true);
-        *held = state.number;
-    }
-    pfs_clone_state_release(&state);
-    return err;
+        err = pfs_clone_state_keep(x->to, &x->earlier, &x->objects);
+    x->descends = lineage == PFS_LINEAGE_DESCENDS;
+    return err || x->descends ? err : hold_earlier(x);
 }
 
 /* A clone records where its source's journals are, for `recover --move`. The clone of a clone
@@ -191,26 +225,26 @@ static int describe_clone(struct pfs_volume *vol, const char *source, char **out
     return err;
 }
 
-static int claim(const struct pfs_clone_source *source, struct pfs_objstore *to,
-                 const struct pfs_obj_call *call, unsigned flags, struct pfs_root *root,
-                 char etag[PFS_OBJ_ETAG_MAX], uint64_t *held)
+static int claim(struct clone_run *x)
 {
-    struct pfs_volume *vol = source->volume;
+    const struct pfs_obj_call call = {.cancel = pfs_cancel_flag()};
+    struct pfs_volume *vol = x->source.volume;
     struct pfs_writer who = {.uuid = pfs_volume_dir_info(pfs_volume_get_dir(vol))->uuid_text};
     char *writer;
     int err = pfs_writer_id_make(&who.writer_id);
 
     /* Another volume and a mounted one are refused by the claim, also with force. */
-    if (!err && *etag && strcmp(root->uuid, who.uuid) == 0 &&
-        pfs_root_check_free(to, root, &who) == 0)
-        err = keep_earlier(source, to, root, flags, held);
+    if (!err && *x->etag && strcmp(x->root.uuid, who.uuid) == 0 &&
+        pfs_root_check_free(x->to, &x->root, &who) == 0)
+        err = keep_earlier(x);
     if (!err)
-        err = describe_clone(vol, source->name.s, &writer);
+        err = describe_clone(vol, x->source.name.s, &writer);
     if (err)
         return err;
     who.writer = writer;
-    root->binding = pfs_binding_make(to, flags & PFS_CLONE_NEW ? 0 : pfs_incarnation_make());
-    err = pfs_root_claim(to, call, &who, root, etag);
+    x->root.binding =
+        pfs_binding_make(x->to, x->flags & PFS_CLONE_NEW ? 0 : pfs_incarnation_make());
+    err = pfs_root_claim(x->to, &call, &who, &x->root, x->etag);
     free(writer);
     return err;
 }
@@ -232,27 +266,6 @@ static bool is_put_out(struct pfs_volume *vol)
     return pfs_mirror_is_fenced(vol);
 }
 
-/* What an earlier clone has sent isn't sent again, so make sure that it is still there. Its
- * incomplete layers get the blocks that the source has again. */
-static int check_earlier(const struct pfs_clone_source *source, struct pfs_objstore *to,
-                         uint64_t *lost_blocks)
-{
-    const struct pfs_object_check how = {.repairs = true,
-                                         .repair_from = source->io,
-                                         .backup = source->store,
-                                         .only_completes = true};
-    struct pfs_object_check_result found = {0};
-    const int err = pfs_check_objects(to, &how, &found);
-
-    *lost_blocks = found.given_up;
-    if (err || found.missing + found.damaged == found.repaired)
-        return err;
-    return pfs_fail(PFS_ECORRUPT,
-                    "%s has lost objects of an earlier clone, which can't be sent again: clone to "
-                    "an empty location",
-                    to->url);
-}
-
 /* A clone has all that was acknowledged before it began, also on other machines. */
 static int pass_barriers(struct pfs_volume *vol)
 {
@@ -269,130 +282,133 @@ static int pass_barriers(struct pfs_volume *vol)
     return err;
 }
 
-/* A backup of the prefix notes which generations it needs, so that a clone of this volume alone
- * keeps them, too. The caller releases *note, which is NULL if there is none. */
-static int find_needed(struct pfs_objstore *to, const json_t *earlier, uint64_t current,
-                       json_t **note)
+/* Record when the earlier state was replaced, and make up for stamps that are missing. */
+static int stamp_generations(struct clone_run *x, const struct pfs_root *root,
+                             struct pfs_generations *all)
 {
-    int err;
+    const struct pfs_generation current = {.number = root->generation,
+                                           .state_ns = root->written_ns};
+    struct pfs_generation *replaced = pfs_generations_find(all, x->earlier.number);
+    int err = 0;
 
-    if (!earlier) {
-        err = pfs_generations_get_note(to, NEEDED, note);
-        return err == PFS_ENOENT ? 0 : err;
+    if (replaced) {
+        replaced->state_ns = x->earlier.time_ns;
+        replaced->replaced_ns = pfs_wall_ns();
+        err = pfs_generation_stamp(x->to, replaced);
     }
-    *note = json_pack("{s:o}", "numbers", json_deep_copy(earlier));
-    if (json_array_append_new(json_object_get(*note, "numbers"), json_integer((json_int_t)current)))
-        return pfs_fail(PFS_ENOMEM, "out of memory");
-    return pfs_generations_put_note(to, NEEDED, *note);
+    return err ? err : pfs_generations_date(x->to, all, &current, true);
 }
 
-/* By default, generations are kept as long as the volume keeps its history. */
-static int expire(struct pfs_volume *vol, struct pfs_objstore *to, struct pfs_keep_rule keep,
-                  uint64_t current)
+/* Make sure that the new state can be restored, and record all that expiry must know of it. */
+static int confirm(struct clone_run *x, const struct pfs_root *root, const json_t *also)
 {
-    const struct pfs_catalog *c = pfs_volume_catalog(vol);
-    const bool by_size = !c->retention_ns && c->retention_bytes;
-    const uint64_t default_ns = by_size ? PFS_RETENTION_NS_DEFAULT : c->retention_ns;
-    json_t *note;
-    int err;
+    struct pfs_generations all = {0};
+    int err = pfs_clone_state_note(x->to, root, &x->source, x->descends ? &x->earlier : NULL);
 
-    pfs_volume_catalog_put(vol, c);
-    err = find_needed(to, keep.also, current, &note);
-    if (err == PFS_ECORRUPT && !note) {
-        pfs_log_warn("remote", "%s: %s; nothing expires until its prefix is backed up again",
-                     to->url, pfs_err_message());
-        return 0;
-    }
-    keep.also = json_object_get(note, "numbers");
     if (!err)
-        err = pfs_generations_expire(to, &keep, default_ns);
-    json_decref(note);
+        err = pfs_generations_list(x->to, &all);
+    if (!err)
+        err = stamp_generations(x, root, &all);
+    if (!err && all.is_being_removed)
+        err = pfs_clone_check_expiry(x->to, root, &x->earlier, &x->objects);
+    free(all.at);
+    if (!err && x->objects.n > 0)
+        err = pfs_clone_heal(&x->source, x->to, x->stats);
+    if (!err && also)
+        err = pfs_expiry_note_needed(x->to, also, root->generation);
+    x->stats->is_incomplete = x->source.lacks_data || x->stats->lost_blocks > 0;
+    return err ? err : pfs_expiry_note_state(x->to, root->generation, !x->stats->is_incomplete);
+}
+
+static int expire(struct clone_run *x, const struct pfs_root *root,
+                  const struct pfs_keep_rule *keep)
+{
+    const struct pfs_expiry how = {.keep = *keep,
+                                   .ends_clone = true,
+                                   .is_unchanged = x->descends && !x->resumes &&
+                                                   pfs_clone_state_equals(&x->earlier, root),
+                                   .now_ns = pfs_volume_now(x->source.volume)};
+    const int err = pfs_expire(x->to, &how);
+
+    return err ? pfs_context(err, "the clone is valid, but its expiry has failed") : 0;
+}
+
+static void take_stats(struct pfs_publisher *p, struct pfs_clone_stats *stats)
+{
+    struct pfs_publisher_stats published;
+
+    pfs_publisher_stats(p, &published);
+    stats->sequence = published.generation;
+    stats->branches = published.branches;
+    stats->layers = published.layers;
+    stats->layers_copied = published.layers_sent;
+    stats->bytes = published.bytes;
+    stats->bytes_copied = published.bytes_sent;
+    stats->journal_copied = published.journal_sent;
+    stats->lost_blocks = published.lost_blocks;
+}
+
+static int publish(struct clone_run *x, const struct pfs_keep_rule *keep,
+                   pfs_clone_progress *progress, void *ctx)
+{
+    const struct pfs_publisher_config config = {.volume = x->source.volume,
+                                                .store = x->to,
+                                                .root = &x->root,
+                                                .etag = x->etag,
+                                                .hold = PFS_HOLD_CLONE,
+                                                .alone = true,
+                                                .rewinds =
+                                                    !(x->flags & (PFS_CLONE_MOVE | PFS_CLONE_NEW)),
+                                                .descends = x->descends,
+                                                .progress = progress,
+                                                .ctx = ctx};
+    const struct pfs_root *root;
+    struct pfs_publisher *p;
+    int err = pfs_publisher_create(&config, &p);
+
+    if (err)
+        return err;
+    err = pfs_publish_once(p, &root);
+    take_stats(p, x->stats);
+    if (!err && !(x->flags & PFS_CLONE_NEW))
+        err = confirm(x, root, keep->also);
+    if (!err)
+        err = expire(x, root, keep);
+    pfs_publisher_destroy(p);
     return err;
 }
 
-/* Nothing expires before the new state is known to be whole. */
-static int publish(struct pfs_publisher *p, const struct pfs_clone_source *source,
-                   struct pfs_objstore *to, unsigned flags, const struct pfs_keep_rule *keep,
-                   bool has_earlier, uint64_t *lost_blocks)
+static void release_run(struct clone_run *x)
 {
-    const bool is_backup = !(flags & PFS_CLONE_NEW);
-    struct pfs_keep_rule rule = keep ? *keep : (struct pfs_keep_rule){0};
-    struct pfs_publisher_stats published;
-    const struct pfs_root *root;
-    int err = pfs_publish_once(p, &root);
-
-    if (!err && is_backup)
-        err = pfs_clone_state_note(to, root, source);
-    pfs_publisher_stats(p, &published);
-    *lost_blocks = published.lost_blocks;
-    if (!err && has_earlier)
-        err = check_earlier(source, to, lost_blocks);
-    rule.is_suspended = *lost_blocks > 0;
-    if (err)
-        return err;
-    if (is_backup)
-        err = expire(source->volume, to, rule, root->generation);
-    if (!err)
-        err = pfs_publish_sweep(p);
-    return pfs_obj_is_denied(err) ? 0 : err; /* the clone is valid, and its garbage stays */
+    pfs_clone_state_release(&x->earlier);
+    pfs_root_release(&x->root);
+    pfs_object_list_release(&x->objects);
+    pfs_objstore_close(x->to);
+    json_decref(x->source.line);
 }
 
 int pfs_clone_out(struct pfs_volume *vol, struct pfs_objstore *to, unsigned flags,
                   const struct pfs_keep_rule *keep, pfs_clone_progress *progress, void *ctx,
                   struct pfs_clone_stats *stats)
 {
-    const struct pfs_obj_call call = {.cancel = pfs_cancel_flag()};
-    char etag[PFS_OBJ_ETAG_MAX] = "";
-    struct pfs_publisher_stats published;
-    struct pfs_publisher *p;
-    struct pfs_root root = {0};
-    struct pfs_clone_source source;
-    uint64_t held = 0, lost_blocks;
-    bool earlier;
+    struct clone_run x = {.flags = flags, .stats = stats};
     int err;
 
     memset(stats, 0, sizeof(*stats));
     err = pass_barriers(vol);
     if (!err)
-        err = find_root(vol, to, &call, &root, etag);
-    earlier = *etag != '\0';
-    if (!err && earlier && is_put_out(vol))
+        err = find_root(&x, vol, to);
+    if (!err && *x.etag && is_put_out(vol))
         err = pfs_fail(PFS_EFENCED,
                        "%s already holds a clone, which may be newer: another mount writes to the "
                        "volume now. Clone from that mount, or clone to another location",
                        to->url);
     if (!err)
-        err = find_source(vol, &source);
+        err = find_source(vol, &x.source);
     if (!err)
-        err = claim(&source, to, &call, flags, &root, etag, &held);
-    if (!err) {
-        const struct pfs_publisher_config config = {.volume = vol,
-                                                    .store = to,
-                                                    .root = &root,
-                                                    .etag = etag,
-                                                    .hold = PFS_HOLD_CLONE,
-                                                    .alone = true,
-                                                    .rewinds =
-                                                        !(flags & (PFS_CLONE_MOVE | PFS_CLONE_NEW)),
-                                                    .progress = progress,
-                                                    .ctx = ctx};
-
-        err = pfs_publisher_create(&config, &p);
-    }
-    if (!err) {
-        err = publish(p, &source, to, flags, keep, earlier, &lost_blocks);
-        pfs_publisher_stats(p, &published);
-        pfs_publisher_destroy(p);
-        *stats = (struct pfs_clone_stats){.sequence = published.generation,
-                                          .held = held,
-                                          .branches = published.branches,
-                                          .layers = published.layers,
-                                          .layers_copied = published.layers_sent,
-                                          .bytes = published.bytes,
-                                          .bytes_copied = published.bytes_sent,
-                                          .journal_copied = published.journal_sent,
-                                          .lost_blocks = lost_blocks};
-    }
-    pfs_root_release(&root);
+        err = claim(&x);
+    if (!err)
+        err = publish(&x, keep ? keep : &(struct pfs_keep_rule){0}, progress, ctx);
+    release_run(&x);
     return err;
 }

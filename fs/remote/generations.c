@@ -1,27 +1,41 @@
 #include "fs/remote/generations.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/array.h"
-#include "base/bytes.h"
 #include "base/cancel.h"
-#include "base/clock.h"
 #include "base/json.h"
-#include "base/log.h"
 #include "fs/store/sealed.h"
 
-#define MAGIC  "pagefs-generations"
-#define ABOUT  "about"
-#define RULE   "rule"
-#define DAY_NS (86400 * PFS_NS_PER_S)
+#define MAGIC "pagefs-generations"
+#define ABOUT "about"
 
 #define INCOMPLETE_DIR PFS_BUNDLE_DIR "incomplete/"
 
 static struct pfs_path hold_name(uint64_t number)
 {
     return pfs_path("%s.held", pfs_bundle_name(number).s);
+}
+
+struct pfs_path pfs_generation_stamp_name(const struct pfs_generation *g)
+{
+    return pfs_path("%s.time-%" PRIu64 "-%" PRIu64, pfs_bundle_name(g->number).s, g->state_ns,
+                    g->replaced_ns);
+}
+
+/* The number is 0 if it is no stamp. */
+static struct pfs_generation parse_stamp(const char *name)
+{
+    struct pfs_generation g = {0};
+    const int n = sscanf(name, PFS_BUNDLE_DIR "%19" SCNu64 ".time-%19" SCNu64 "-%19" SCNu64,
+                         &g.number, &g.state_ns, &g.replaced_ns);
+
+    return n == 3 && strcmp(name, pfs_generation_stamp_name(&g).s) == 0
+               ? g
+               : (struct pfs_generation){0};
 }
 
 static int remove_object(struct pfs_objstore *store, const char *name)
@@ -38,19 +52,39 @@ static int put_object(struct pfs_objstore *store, const char *name, const char *
 
 /* --- listing ---------------------------------------------------------------------------------- */
 
-/* A hold is listed right after its generation. */
+/* Of several stamps, the latest counts. */
+static void note_stamp(struct pfs_generations *all, struct pfs_generation *last, const char *name)
+{
+    const struct pfs_generation stamp = parse_stamp(name);
+
+    if (!stamp.number)
+        return;
+    if (!last || last->number != stamp.number) {
+        all->is_being_removed = true;
+    } else if (stamp.replaced_ns > last->replaced_ns) {
+        last->state_ns = stamp.state_ns;
+        last->replaced_ns = stamp.replaced_ns;
+    }
+}
+
+/* Hold and stamp are listed right after their generation. */
 static int note_generation(void *ctx, const char *name, const struct pfs_obj_info *info)
 {
-    const uint64_t number = strtoull(name + strlen(PFS_BUNDLE_DIR), NULL, 10);
     struct pfs_generations *all = ctx;
+    struct pfs_generation *last = all->n ? &all->at[all->n - 1] : NULL;
+    uint64_t number;
 
-    if (all->n > 0 && strcmp(name, hold_name(all->at[all->n - 1].number).s) == 0)
-        all->at[all->n - 1].held = true;
+    if (strncmp(name, PFS_BUNDLE_DIR, strlen(PFS_BUNDLE_DIR)) != 0)
+        return 0;
+    if (last && strcmp(name, hold_name(last->number).s) == 0)
+        last->held = true;
+    note_stamp(all, last, name);
+    number = strtoull(name + strlen(PFS_BUNDLE_DIR), NULL, 10);
     if (strcmp(name, pfs_bundle_name(number).s) != 0)
         return 0;
     if (pfs_array_grow(&all->at, all->n, 1, sizeof(*all->at)))
         return PFS_ENOMEM;
-    all->at[all->n++] = (struct pfs_generation){.number = number, .stored_ns = info->modified_ns};
+    all->at[all->n++] = (struct pfs_generation){.number = number, .is_cold = info->is_cold};
     return 0;
 }
 
@@ -73,6 +107,37 @@ int pfs_generations_list(struct pfs_objstore *store, struct pfs_generations *out
     return err;
 }
 
+int pfs_generations_in(const struct pfs_object_list *objects, struct pfs_generations *out)
+{
+    int err = 0;
+
+    *out = (struct pfs_generations){0};
+    for (size_t i = 0; i < objects->n && !err; i++)
+        err = note_generation(out, objects->at[i].name, &objects->at[i].info);
+    if (out->n > 1)
+        qsort(out->at, out->n, sizeof(*out->at), by_number);
+    return err;
+}
+
+struct pfs_generation *pfs_generations_find(const struct pfs_generations *all, uint64_t number)
+{
+    const struct pfs_generation key = {.number = number};
+
+    return all->n ? bsearch(&key, all->at, all->n, sizeof(key), by_number) : NULL;
+}
+
+/* A cold object can be read for as long as somebody has restored it. */
+int pfs_generation_get(struct pfs_objstore *store, const struct pfs_generation *g,
+                       struct pfs_bundle *out)
+{
+    const int err = pfs_bundle_get(store, g->number, out);
+
+    if (err != PFS_EACCES || !g->is_cold)
+        return err;
+    return pfs_fail(PFS_ECORRUPT, "%s/%s is in cold storage", store->url,
+                    pfs_bundle_name(g->number).s);
+}
+
 json_t *pfs_generation_about(const struct pfs_bundle *bundle)
 {
     const struct pfs_bundle_member *m = pfs_bundle_find(bundle, ABOUT);
@@ -83,7 +148,7 @@ json_t *pfs_generation_about(const struct pfs_bundle *bundle)
 static int describe(struct pfs_objstore *store, const struct pfs_generation *g, json_t *list)
 {
     struct pfs_bundle bundle;
-    const int err = pfs_bundle_get(store, g->number, &bundle);
+    const int err = pfs_generation_get(store, g, &bundle);
     json_t *about;
 
     if (err && err != PFS_ECORRUPT)
@@ -92,7 +157,8 @@ static int describe(struct pfs_objstore *store, const struct pfs_generation *g, 
     pfs_bundle_release(&bundle);
     pfs_json_set_uint(about, "number", g->number);
     pfs_json_set_bool(about, "held", g->held);
-    pfs_json_set_bool(about, "damaged", err != 0);
+    pfs_json_set_bool(about, "damaged", err && !g->is_cold);
+    pfs_json_set_bool(about, "cold", g->is_cold);
     return json_array_append_new(list, about) ? pfs_fail(PFS_ENOMEM, "out of memory") : 0;
 }
 
@@ -127,16 +193,55 @@ int pfs_generation_hold(struct pfs_objstore *store, uint64_t number, bool held)
     return held ? put_object(store, name.s, "\n", 1) : remove_object(store, name.s);
 }
 
-int pfs_generation_remove(struct pfs_objstore *store, uint64_t number)
-{
-    struct pfs_bundle bundle;
-    int err = pfs_bundle_get(store, number, &bundle);
+/* --- stamps ----------------------------------------------------------------------------------- */
 
-    pfs_bundle_release(&bundle);
-    if (!err || err == PFS_ECORRUPT)
-        err = pfs_generation_hold(store, number, false);
-    return err ? err : remove_object(store, pfs_bundle_name(number).s);
+int pfs_generation_stamp(struct pfs_objstore *store, const struct pfs_generation *g)
+{
+    return put_object(store, pfs_generation_stamp_name(g).s, "\n", 1);
 }
+
+uint64_t pfs_generation_of_stamp(const char *name)
+{
+    return parse_stamp(name).number;
+}
+
+/* Find a time at which a generation's state was there already; *ns stays if there is none. */
+static int find_state_time(struct pfs_objstore *store, const struct pfs_generation *g, uint64_t *ns)
+{
+    struct pfs_bundle bundle = {0};
+    const int err = g->state_ns ? 0 : pfs_generation_get(store, g, &bundle);
+    json_t *about = pfs_generation_about(&bundle);
+
+    if (g->state_ns || pfs_json_uint(about, "time_ns"))
+        *ns = g->state_ns ? g->state_ns : pfs_json_uint(about, "time_ns");
+    json_decref(about);
+    pfs_bundle_release(&bundle);
+    return err == PFS_ENOENT || err == PFS_ECORRUPT || err == PFS_EVERSION ? 0 : err;
+}
+
+/* Their state_ns stays unknown, so they are never thinned out: older programs did that by other
+ * days, and two that they have kept may be of the same day here. */
+int pfs_generations_date(struct pfs_objstore *store, struct pfs_generations *all,
+                         const struct pfs_generation *current, bool stamps)
+{
+    uint64_t next_ns = current->state_ns;
+    int err = 0;
+
+    for (size_t i = all->n; i-- > 0 && !err;) {
+        struct pfs_generation *g = &all->at[i];
+
+        if (g->replaced_ns || g->number >= current->number)
+            continue;
+        if (i + 1 < all->n)
+            err = find_state_time(store, g + 1, &next_ns);
+        g->replaced_ns = next_ns;
+        if (!err && stamps && g->replaced_ns)
+            err = pfs_generation_stamp(store, g);
+    }
+    return err;
+}
+
+/* --- notes and marks -------------------------------------------------------------------------- */
 
 int pfs_generations_put_note(struct pfs_objstore *store, const char *name, const json_t *doc)
 {
@@ -166,101 +271,31 @@ int pfs_generations_get_note(struct pfs_objstore *store, const char *name, json_
     return err;
 }
 
-int pfs_generations_mark_incomplete(struct pfs_objstore *store, const char *layer, bool incomplete)
+static struct pfs_path mark_name(const char *object)
 {
-    const struct pfs_path name = pfs_path(INCOMPLETE_DIR "%s.note", layer);
+    return pfs_path(INCOMPLETE_DIR "%s.note", object);
+}
+
+int pfs_generations_mark_incomplete(struct pfs_objstore *store, const char *object, bool incomplete)
+{
+    const struct pfs_path name = mark_name(object);
     const int err = incomplete ? put_object(store, name.s, "\n", 1) : remove_object(store, name.s);
 
     return !incomplete && pfs_obj_is_denied(err) ? put_object(store, name.s, "", 0) : err;
 }
 
-struct pfs_path pfs_generations_marked_layer(const char *name)
+bool pfs_generations_is_marked(const struct pfs_object_list *objects, const char *object)
+{
+    const struct pfs_obj_info *mark = pfs_object_list_find(objects, mark_name(object).s);
+
+    return mark && mark->size_bytes > 0;
+}
+
+struct pfs_path pfs_generations_marked_object(const char *name)
 {
     const int len = (int)strlen(name) - (int)strlen(INCOMPLETE_DIR ".note");
 
     if (len <= 0 || strncmp(name, INCOMPLETE_DIR, strlen(INCOMPLETE_DIR)) != 0)
         return (struct pfs_path){""};
     return pfs_path("%.*s", len, name + strlen(INCOMPLETE_DIR));
-}
-
-/* --- expiry ----------------------------------------------------------------------------------- */
-
-/* A clock that has jumped ahead looks like a pause between two clones. So the longest pause since
- * the i-th counts only as much as the second longest. */
-static uint64_t age_ns(const struct pfs_generations *all, size_t i, uint64_t now_ns)
-{
-    uint64_t age = 0, longest = 0, second = 0, later_ns = now_ns;
-
-    for (size_t k = all->n; k-- > i;) {
-        const uint64_t stored_ns = pfs_max64(all->at[k].stored_ns, all->at[i].stored_ns);
-        const uint64_t pause_ns = later_ns - pfs_min64(stored_ns, later_ns);
-
-        second = pfs_max64(second, pfs_min64(longest, pause_ns));
-        longest = pfs_max64(longest, pause_ns);
-        age += pause_ns;
-        later_ns -= pause_ns;
-    }
-    return age - longest + second;
-}
-
-bool pfs_generation_has_expired(const struct pfs_generations *all, size_t i, uint64_t keep_ns,
-                                uint64_t now_ns)
-{
-    const struct pfs_generation *g = &all->at[i];
-
-    if (g->held || !g->stored_ns)
-        return false;
-    if (age_ns(all, i, now_ns) >= keep_ns)
-        return true;
-    /* The first of a day stays, so that a burst of clones can't push out what came before it. */
-    return i > 0 && i + PFS_GENERATIONS_DENSE < all->n &&
-           g[-1].stored_ns / DAY_NS == g->stored_ns / DAY_NS;
-}
-
-static int find_rule(struct pfs_objstore *store, const struct pfs_keep_rule *rule,
-                     uint64_t *keep_ns)
-{
-    json_t *doc;
-    int err;
-
-    if (rule->is_given) {
-        doc = json_pack("{s:I}", "keep_ns", (json_int_t)pfs_min64(rule->keep_ns, INT64_MAX));
-        err = pfs_generations_put_note(store, RULE, doc);
-    } else {
-        err = pfs_generations_get_note(store, RULE, &doc);
-    }
-    if (!err)
-        err = pfs_json_get_uint(doc, "keep_ns", keep_ns);
-    json_decref(doc);
-    if (err == PFS_ECORRUPT) {
-        pfs_log_warn("remote", "%s: %s; nothing expires until --keep is given again", store->url,
-                     pfs_err_message());
-        *keep_ns = UINT64_MAX;
-    }
-    return err == PFS_ENOENT || err == PFS_ECORRUPT ? 0 : err;
-}
-
-static bool has_number(const json_t *numbers, uint64_t number)
-{
-    for (size_t i = 0; i < json_array_size(numbers); i++)
-        if ((uint64_t)json_integer_value(json_array_get(numbers, i)) == number)
-            return true;
-    return false;
-}
-
-int pfs_generations_expire(struct pfs_objstore *store, const struct pfs_keep_rule *rule,
-                           uint64_t default_ns)
-{
-    struct pfs_generations all = {0};
-    uint64_t keep_ns = default_ns;
-    int err = find_rule(store, rule, &keep_ns);
-
-    if (!err && !rule->is_suspended)
-        err = pfs_generations_list(store, &all);
-    for (size_t i = 0; i < all.n && !err; i++)
-        if (pfs_generation_has_expired(&all, i, keep_ns, pfs_wall_ns()) &&
-            !has_number(rule->also, all.at[i].number))
-            err = remove_object(store, pfs_bundle_name(all.at[i].number).s);
-    free(all.at);
-    return err;
 }

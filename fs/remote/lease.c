@@ -10,18 +10,21 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "fs/remote/writer.h"
+#include "objstore/bundle.h"
 
 #define PREFIX    "readers/"
-#define NAME_ROOM 64
+#define NAME_ROOM 80
 #define FIRST_NS  (5 * PFS_NS_PER_S) /* limit for the first attempt; pause after a failure */
 #define RENEW_NS  (120 * PFS_NS_PER_S)
 /* The lease has expired; allows for small differences of clocks. */
-#define DEAD_NS (900 * PFS_NS_PER_S)
-#define END_NS  (2 * PFS_NS_PER_S) /* time limit for removing the lease */
+#define DEAD_NS            (900 * PFS_NS_PER_S)
+#define GENERATION_DEAD_NS (7 * 86400 * PFS_NS_PER_S)
+#define END_NS             (2 * PFS_NS_PER_S) /* time limit for removing the lease */
 
 struct pfs_lease {
     struct pfs_objstore *store;
     uint64_t id;
+    uint64_t generation; /* that is read; 0: the current state */
     struct pfs_task renewal;
     _Atomic uint64_t wanted; /* the sequence of the root that is read */
     /* Used by the task until it is stopped: whether an object exists, and its sequence. */
@@ -32,7 +35,10 @@ struct pfs_lease {
 
 static void name_of(const struct pfs_lease *l, uint64_t sequence, char name[NAME_ROOM])
 {
-    snprintf(name, NAME_ROOM, PREFIX "%016" PRIx64 "-%" PRIx64, l->id, sequence);
+    const int len = snprintf(name, NAME_ROOM, PREFIX "%016" PRIx64 "-%" PRIx64, l->id, sequence);
+
+    if (l->generation)
+        snprintf(name + len, NAME_ROOM - (size_t)len, "-g%" PRIu64, l->generation);
 }
 
 /* This isn't canceled when the reader ends: a lease that is left holds garbage until it expires. */
@@ -43,7 +49,8 @@ static void give_back(const struct pfs_lease *l, uint64_t sequence)
     const char *names[] = {name};
 
     name_of(l, sequence, name);
-    (void)!pfs_obj_remove(l->store, &call, names, 1);
+    if (pfs_obj_is_denied(pfs_obj_remove(l->store, &call, names, 1)))
+        (void)!pfs_obj_put(l->store, &call, name, "ended\n", 6, PFS_OBJ_ALWAYS, NULL, NULL);
 }
 
 /* Store the lease for this root, and only then remove the one for an earlier root. */
@@ -97,6 +104,19 @@ static int read_root_again(struct pfs_lease *l, struct pfs_root *root, char etag
     return 0;
 }
 
+/* The same for a generation: expiry lists the leases after it has removed the bundle. */
+static int check_generation(const struct pfs_lease *l)
+{
+    const struct pfs_obj_call call = {.cancel = pfs_cancel_flag()};
+    struct pfs_obj_info info;
+    const int err = pfs_obj_head(l->store, &call, pfs_bundle_name(l->generation).s, &info);
+
+    if (err != PFS_ENOENT)
+        return err;
+    return pfs_fail(err, "%s: generation %" PRIu64 " has just expired", l->store->url,
+                    l->generation);
+}
+
 static int begin(struct pfs_lease *l, struct pfs_root *root, char etag[PFS_OBJ_ETAG_MAX])
 {
     const struct pfs_obj_call call = {.deadline_ns = pfs_mono_ns() + FIRST_NS,
@@ -106,13 +126,14 @@ static int begin(struct pfs_lease *l, struct pfs_root *root, char etag[PFS_OBJ_E
     if (err)
         return err;
     l->failures = put(l, &call, root->sequence) != 0;
-    err = l->made ? read_root_again(l, root, etag) : 0;
+    if (l->made)
+        err = l->generation ? check_generation(l) : read_root_again(l, root, etag);
     l->wanted = root->sequence;
     return err;
 }
 
-int pfs_lease_take(struct pfs_objstore *store, struct pfs_root *root, char etag[PFS_OBJ_ETAG_MAX],
-                   struct pfs_workers *workers, struct pfs_lease **out)
+static int take(struct pfs_objstore *store, uint64_t generation, struct pfs_root *root,
+                char etag[PFS_OBJ_ETAG_MAX], struct pfs_workers *workers, struct pfs_lease **out)
 {
     struct pfs_lease *l = calloc(1, sizeof(*l));
     const struct pfs_task_config config = {workers, PFS_LANE_VOLUME, renew, l, 0};
@@ -122,6 +143,7 @@ int pfs_lease_take(struct pfs_objstore *store, struct pfs_root *root, char etag[
     if (!l)
         return pfs_fail(PFS_ENOMEM, "out of memory");
     l->store = store;
+    l->generation = generation;
     err = begin(l, root, etag);
     if (!err)
         err = pfs_task_start(&l->renewal, &config, pfs_mono_ns() + (l->made ? RENEW_NS : FIRST_NS));
@@ -132,6 +154,22 @@ int pfs_lease_take(struct pfs_objstore *store, struct pfs_root *root, char etag[
     snprintf(why, sizeof(why), "%s", pfs_err_message());
     pfs_lease_end(l);
     return pfs_fail(err, "%s", why);
+}
+
+int pfs_lease_take(struct pfs_objstore *store, struct pfs_root *root, char etag[PFS_OBJ_ETAG_MAX],
+                   struct pfs_workers *workers, struct pfs_lease **out)
+{
+    struct pfs_objstore *below;
+    const uint64_t generation = pfs_bundle_view_number(store, &below);
+
+    return take(below, generation, root, etag, workers, out);
+}
+
+int pfs_lease_take_generation(struct pfs_objstore *store, uint64_t number, struct pfs_lease **out)
+{
+    char etag[PFS_OBJ_ETAG_MAX];
+
+    return take(store, number, &(struct pfs_root){0}, etag, NULL, out);
 }
 
 void pfs_lease_advance(struct pfs_lease *l, uint64_t sequence)
@@ -150,6 +188,20 @@ void pfs_lease_end(struct pfs_lease *l)
     free(l);
 }
 
+struct pfs_lease_info pfs_lease_parse(const char *name, const struct pfs_obj_info *info,
+                                      uint64_t now_ns)
+{
+    struct pfs_lease_info lease = {.is_lease = true};
+    uint64_t id, dead_ns;
+
+    if (sscanf(name, PREFIX "%16" SCNx64 "-%16" SCNx64 "-g%19" SCNu64, &id, &lease.sequence,
+               &lease.generation) < 2)
+        return (struct pfs_lease_info){0};
+    dead_ns = lease.generation ? GENERATION_DEAD_NS : DEAD_NS;
+    lease.is_live = info->size_bytes == 0 && info->modified_ns + dead_ns >= now_ns;
+    return lease;
+}
+
 struct oldest {
     struct pfs_objstore *store;
     const struct pfs_obj_call *call;
@@ -159,16 +211,15 @@ struct oldest {
 static int note(void *ctx, const char *name, const struct pfs_obj_info *info)
 {
     struct oldest *o = ctx;
-    uint64_t id, sequence;
+    const struct pfs_lease_info lease = pfs_lease_parse(name, info, o->now_ns);
 
-    if (sscanf(name, PREFIX "%16" SCNx64 "-%16" SCNx64, &id, &sequence) != 2)
-        return 0;
-    if (info->modified_ns + DEAD_NS < o->now_ns) {
+    if (lease.is_lease && !lease.is_live) {
         const int err = pfs_obj_remove(o->store, o->call, &name, 1);
 
         return pfs_obj_is_denied(err) ? 0 : err;
     }
-    o->sequence = sequence < o->sequence ? sequence : o->sequence;
+    if (lease.is_lease && !lease.generation && lease.sequence < o->sequence)
+        o->sequence = lease.sequence;
     return 0;
 }
 

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/array.h"
+#include "base/bytes.h"
 #include "base/cancel.h"
 #include "base/clock.h"
 #include "base/parallel.h"
@@ -14,7 +15,8 @@
 #include "base/uuid.h"
 #include "fs/remote/fetch.h"
 #include "fs/remote/generations.h"
-#include "fs/remote/journal_piece.h"
+#include "fs/remote/object_check_impl.h"
+#include "fs/remote/writer.h"
 #include "fs/store/block_cache.h"
 #include "fs/store/layer.h"
 #include "fs/store/layer_damage.h"
@@ -23,39 +25,8 @@
 
 #define THREADS     4
 #define CACHE_BYTES ((size_t)1 << 20)
-#define OBJECT_MAX  ((size_t)1 << 30)
 #define TRIES       3
-#define MARK_NS     (86400 * PFS_NS_PER_S)
 #define YOUNG_NS    (600 * PFS_NS_PER_S) /* objects younger than this may be referenced soon */
-
-/* A referenced object. */
-struct named {
-    char name[PFS_OBJ_NAME_ROOM];
-    uint64_t size_bytes; /* 0: not known */
-    bool there, wrong;
-    bool is_marked;    /* as incomplete, by a clone */
-    unsigned given_up; /* blocks of a layer */
-    uint32_t branch;
-    struct pfs_manifest_layer layer; /* number 0: not a layer */
-    struct pfs_piece_ref piece;      /* `to` 0: not a piece */
-};
-
-struct examine {
-    struct pfs_objstore *store;
-    struct pfs_obj_call call;
-    const struct pfs_object_check *how;
-    struct pfs_object_check_result *out;
-    struct pfs_root root;
-    char etag[PFS_OBJ_ETAG_MAX]; /* of the root */
-    bool keeps_journal;
-    uint8_t uuid[16];
-    struct named *named; /* the first n are referenced, sorted by name; the others follow */
-    size_t n, n_all;
-    struct pfs_io *objects; /* for layers */
-    struct pfs_block_cache *cache;
-    pthread_mutex_t mu;
-    uint64_t done; /* guarded by mu, like all of *out while threads are running */
-};
 
 static void report(struct examine *x, enum pfs_object_fault fault, const char *name,
                    const char *text)
@@ -64,29 +35,41 @@ static void report(struct examine *x, enum pfs_object_fault fault, const char *n
         x->how->fault(x->how->ctx, fault, name, text);
 }
 
-/* Copy an object from the backup. Names are never reused, so it has the same contents. */
-static int put_back(struct examine *x, const char *name)
+/* Have the next clone mend an object. The marks of a generation's view belong to its backup. */
+static void set_mark(struct examine *x, const char *name, bool is_faulty)
 {
-    struct pfs_buf data;
-    int err;
+    struct pfs_objstore *backup;
+    bool is_done;
 
-    if (!x->how->backup || x->how->only_completes)
-        return PFS_ENOENT;
-    pfs_buf_init(&data, OBJECT_MAX);
-    err = pfs_obj_get(x->how->backup, &x->call, name, 0, UINT64_MAX, &data, NULL);
-    if (!err)
-        err =
-            pfs_obj_put(x->store, &x->call, name, data.data, data.len, PFS_OBJ_ALWAYS, NULL, NULL);
-    pfs_buf_release(&data);
-    return err;
+    if (x->how->purpose != PFS_CHECK_TO_VERIFY)
+        return;
+    (void)pfs_bundle_view_number(x->store, &backup);
+    is_done =
+        pfs_writer_is_clone(&x->root) && !pfs_generations_mark_incomplete(backup, name, is_faulty);
+    if (is_faulty && !is_done)
+        x->out->is_unmarked = true;
+}
+
+static void note_unusable(struct examine *x, const char *name, const char *text)
+{
+    x->out->unusable++;
+    if (x->how->unusable)
+        x->how->unusable(x->how->ctx, name, text);
 }
 
 /* A catalog or a manifest can't be parsed. */
 static void note_unreadable(struct examine *x, const char *name)
 {
+    const struct pfs_path why = pfs_path("%s", pfs_err_message());
+
     x->out->damaged++;
-    report(x, PFS_OBJECT_DAMAGED, name, pfs_err_message());
-    x->out->repaired += put_back(x, name) == 0;
+    report(x, PFS_OBJECT_DAMAGED, name, why.s);
+    if (pfs_object_put_back(x, name) == 0) {
+        x->out->repaired++;
+        return;
+    }
+    note_unusable(x, name, why.s);
+    set_mark(x, name, true);
 }
 
 /* --- referenced objects ----------------------------------------------------------------------- */
@@ -200,6 +183,112 @@ static int list_named(struct examine *x)
     return err;
 }
 
+/* --- the objects of generations --------------------------------------------------------------- */
+
+struct earlier_objects {
+    struct examine *x;
+    uint64_t number; /* of the generation that is being added */
+    json_t *indexes; /* in x->named, by name */
+};
+
+static struct named *find_named(const struct examine *x, const char *name)
+{
+    struct named key;
+
+    snprintf(key.name, sizeof(key.name), "%s", name);
+    return bsearch(&key, x->named, x->n, sizeof(key), cmp_name);
+}
+
+static int add_earlier(void *ctx, const struct pfs_needed_object *object)
+{
+    struct earlier_objects *e = ctx;
+    struct examine *x = e->x;
+    const json_t *index = json_object_get(e->indexes, object->name);
+    struct named one = {.branch = object->branch, .first = e->number, .last = e->number};
+
+    if (index)
+        x->named[json_integer_value(index)].last = e->number;
+    if (index || find_named(x, object->name))
+        return 0;
+    if (x->how->purpose == PFS_CHECK_TO_HEAL &&
+        !pfs_generations_is_marked(&x->listed, object->name))
+        return 0;
+    memcpy(one.name, object->name, sizeof(one.name));
+    if (object->layer) {
+        one.layer = *object->layer;
+        one.size_bytes = one.layer.info.size_bytes;
+    } else {
+        one.piece = *object->piece;
+    }
+    if (json_object_set_new(e->indexes, one.name, json_integer((json_int_t)x->n_all)))
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    return add(x, &one);
+}
+
+static void note_cold(struct examine *x, uint64_t first, uint64_t last)
+{
+    x->out->cold++;
+    if (!last)
+        return;
+    x->out->cold_from = x->out->cold_from ? pfs_min64(x->out->cold_from, first) : first;
+    x->out->cold_to = pfs_max64(x->out->cold_to, last);
+}
+
+/* Its bundle is read after the listing and is removed before its objects, so none of those is
+ * missing just because it has expired. */
+static int add_generation(struct earlier_objects *e, const struct pfs_generation *g)
+{
+    const struct pfs_path name = pfs_bundle_name(g->number);
+    struct pfs_needs_walk walk = {.use = add_earlier, .ctx = e};
+    struct examine *x = e->x;
+    int err;
+
+    e->number = g->number;
+    err = pfs_generation_walk(x->store, g, &walk);
+    if (!err && walk.is_partial)
+        err = pfs_fail(PFS_ECORRUPT, "it lacks a manifest or its catalog");
+    x->out->generations += !err;
+    if (err != PFS_ECORRUPT || x->how->purpose != PFS_CHECK_TO_VERIFY)
+        return err == PFS_ENOENT || err == PFS_ECORRUPT ? 0 : err;
+    if (g->is_cold) {
+        note_cold(x, g->number, g->number);
+    } else {
+        x->out->damaged++;
+        x->out->unusable_earlier++;
+    }
+    report(x, g->is_cold ? PFS_OBJECT_COLD : PFS_OBJECT_DAMAGED, name.s, pfs_err_message());
+    return 0;
+}
+
+/* In the view of one generation, the others don't count. */
+static bool needs_generations(const struct examine *x)
+{
+    if (x->how->purpose == PFS_CHECK_STATE || pfs_bundle_view_base(x->store) != x->store)
+        return false;
+    for (size_t i = 0; i < x->listed.n && x->how->purpose == PFS_CHECK_TO_HEAL; i++) {
+        const struct pfs_path marked = pfs_generations_marked_object(x->listed.at[i].name);
+
+        if (*marked.s && x->listed.at[i].info.size_bytes && !find_named(x, marked.s))
+            return true;
+    }
+    return x->how->purpose == PFS_CHECK_TO_VERIFY;
+}
+
+static int add_generations(struct examine *x)
+{
+    struct earlier_objects e = {.x = x, .indexes = json_object()};
+    struct pfs_generations all;
+    int err = pfs_generations_in(&x->listed, &all);
+
+    for (size_t i = 0; i < all.n && !err; i++)
+        err = add_generation(&e, &all.at[i]);
+    free(all.at);
+    json_decref(e.indexes);
+    x->n = x->n_all;
+    qsort(x->named, x->n, sizeof(*x->named), cmp_name);
+    return err;
+}
+
 /* --- existing objects ------------------------------------------------------------------------- */
 
 /* Whether a piece of journal is kept although layers cover it. */
@@ -210,42 +299,24 @@ static bool is_kept(const struct examine *x, const struct pfs_object_id *id)
     return x->keeps_journal && b && id->kind == PFS_OBJECT_PIECE && id->piece.to <= b->flushed;
 }
 
-/* A mark is stored before its layer, and stays as long as that does. */
-static int note_mark(struct examine *x, const char *layer, const struct pfs_obj_info *info)
+static int note(struct examine *x, const char *name, const struct pfs_obj_info *info)
 {
-    struct named one, *found;
-    struct pfs_obj_info unused;
-
-    snprintf(one.name, sizeof(one.name), "%.*s", (int)sizeof(one.name) - 1, layer);
-    found = bsearch(&one, x->named, x->n, sizeof(one), cmp_name);
-    if (found)
-        found->is_marked = true;
-    else if (x->how->repairs && info->modified_ns + MARK_NS < pfs_wall_ns() &&
-             pfs_obj_head(x->store, &x->call, layer, &unused) == PFS_ENOENT)
-        return pfs_generations_mark_incomplete(x->store, layer, false);
-    return 0;
-}
-
-static int note(void *ctx, const char *name, const struct pfs_obj_info *info)
-{
-    struct examine *x = ctx;
-    struct named one = {.size_bytes = info->size_bytes}, *found;
-    const struct pfs_path marked = pfs_generations_marked_layer(name);
+    const bool is_cold = info->is_cold && x->how->purpose != PFS_CHECK_STATE;
+    struct named one = {.size_bytes = info->size_bytes}, *found = find_named(x, name);
     struct pfs_object_id id;
 
-    if (*marked.s)
-        return info->size_bytes ? note_mark(x, marked.s, info) : 0;
     snprintf(one.name, sizeof(one.name), "%s", name);
-    found = bsearch(&one, x->named, x->n, sizeof(one), cmp_name);
     if (found) {
         found->there = true;
+        found->is_cold = is_cold;
         found->wrong = found->size_bytes && found->size_bytes != info->size_bytes;
         x->out->bytes += info->size_bytes;
         return 0;
     }
     pfs_object_parse(name, &id);
     if (is_kept(x, &id)) {
-        one.there = true;
+        one.there = one.is_spare = true;
+        one.is_cold = is_cold;
         one.branch = id.branch;
         one.piece = id.piece;
         x->out->bytes += info->size_bytes;
@@ -291,7 +362,7 @@ static int report_leaked(struct examine *x)
     struct pfs_generation_needs needs = {0};
     int err = 0;
 
-    if (pfs_bundle_view_base(x->store) != x->store)
+    if (pfs_bundle_view_base(x->store) != x->store || x->how->purpose == PFS_CHECK_TO_HEAL)
         return 0;
     for (size_t i = x->n; i < x->n_all && !err; i++) {
         err = pfs_generation_needs_load(x->store, &needs);
@@ -307,104 +378,68 @@ static int report_leaked(struct examine *x)
 
 /* --- verification ----------------------------------------------------------------------------- */
 
-static int verify_piece(struct examine *x, struct pfs_objstore *store, const struct named *n)
+static struct pfs_path needed_by(const struct named *n)
 {
-    struct pfs_segment_id whose = {.branch = n->branch};
-    struct pfs_buf data, raw;
-    int err;
-
-    memcpy(whose.uuid, x->uuid, sizeof(whose.uuid));
-    pfs_buf_init(&data, PFS_PIECE_MAX);
-    pfs_buf_init(&raw, PFS_SEGMENT_SIZE);
-    err = pfs_obj_get(store, &x->call, n->name, 0, UINT64_MAX, &data, NULL);
-    if (!err)
-        err = pfs_piece_decode(n->name, &whose, &n->piece, data.data, data.len, &raw);
-    pfs_buf_release(&data);
-    pfs_buf_release(&raw);
-    return err;
+    if (!n->last)
+        return (struct pfs_path){""};
+    if (n->first == n->last)
+        return pfs_path("; generation %" PRIu64 " needs it", n->last);
+    return pfs_path("; generations %" PRIu64 " to %" PRIu64 " need it", n->first, n->last);
 }
 
-/* Replace a layer by the intact parts of itself and of another copy, or NULL, if that leaves no new
- * damage. Of one that is only incomplete, it must bring blocks back. */
-static bool mend_layer(struct examine *x, struct named *n, bool is_faulty,
-                       const struct pfs_layer_object *other)
+/* The caller holds mu. */
+static void count_fault(struct examine *x, const struct named *n, const char *why, bool mended)
 {
-    const struct pfs_layer_object own = {x->objects, n->name};
-    struct pfs_layer_loss loss;
-    void *bytes;
-    bool mended;
+    const enum pfs_object_fault fault = !n->there    ? PFS_OBJECT_MISSING
+                                        : n->is_cold ? PFS_OBJECT_COLD
+                                                     : PFS_OBJECT_DAMAGED;
+    const char *const repaired = n->there ? "was damaged; repaired" : "was missing; repaired";
 
-    if (pfs_layer_mend(&own, other, &n->layer.info, x->cache, &bytes, &loss))
-        return false;
-    mended = loss.fresh == 0 && loss.known < n->given_up + is_faulty &&
-             pfs_obj_put(x->store, &x->call, n->name, bytes, n->size_bytes, PFS_OBJ_ALWAYS, NULL,
-                         NULL) == 0;
-    if (mended)
-        n->given_up = loss.known;
-    free(bytes);
-    return mended;
-}
-
-static bool repair_layer(struct examine *x, struct named *n, bool is_faulty)
-{
-    char file[256];
-    const struct pfs_layer_object local = {x->how->repair_from, file};
-    struct pfs_layer_object backup = {.name = n->name};
-    bool mended;
-
-    pfs_manifest_layer_name(file, pfs_path("branches/%" PRIu32, n->branch).s, n->layer.number);
-    mended = mend_layer(x, n, is_faulty, local.io ? &local : NULL);
-    if (mended || (is_faulty && x->how->only_completes))
-        return mended;
-    if (!x->how->backup || pfs_obj_io_create(x->how->backup, NULL, &backup.io))
-        return false;
-    mended = mend_layer(x, n, is_faulty, &backup);
-    backup.io->ops->destroy(backup.io);
-    return mended;
-}
-
-static bool repair(struct examine *x, struct named *n, bool is_faulty)
-{
-    if (!x->how->repairs || (!is_faulty && !n->given_up))
-        return false;
-    if (n->layer.number)
-        return repair_layer(x, n, is_faulty);
-    if (!x->how->backup || (n->piece.to && verify_piece(x, x->how->backup, n)))
-        return false;
-    return put_back(x, n->name) == 0;
-}
-
-static void report_or_repair(struct examine *x, struct named *n, int err)
-{
-    char why[512];
-    bool mended;
-
-    snprintf(why, sizeof(why), "%s", err ? pfs_err_message() : "");
-    mended = repair(x, n, err || !n->there);
-    pthread_mutex_lock(&x->mu);
+    x->out->missing += fault == PFS_OBJECT_MISSING;
+    x->out->damaged += fault == PFS_OBJECT_DAMAGED;
     x->out->repaired += mended;
+    if (n->is_cold)
+        note_cold(x, n->first, n->last);
+    report(x, fault, n->name, mended ? repaired : pfs_path("%s%s", why, needed_by(n).s).s);
+    if (mended)
+        return;
+    if (!n->last && !n->is_spare)
+        note_unusable(x, n->name, why);
+    else if (!n->is_cold)
+        x->out->unusable_earlier++;
+    if (!n->is_cold && !n->is_spare)
+        set_mark(x, n->name, true);
+}
+
+/* err: the fault, with its message, or 0. Returns whether the object is whole afterwards. */
+static bool report_or_repair(struct examine *x, struct named *n, int err)
+{
+    const struct pfs_path why = pfs_path("%s", err ? pfs_err_message() : "isn't there");
+    const bool is_faulty = err || !n->there;
+    const bool mended = pfs_object_repair(x, n, is_faulty);
+
+    pthread_mutex_lock(&x->mu);
     x->out->given_up += n->given_up;
-    if (!n->there) {
-        x->out->missing++;
-        report(x, PFS_OBJECT_MISSING, n->name, mended ? "was missing; repaired" : "isn't there");
-    } else if (err || mended) {
-        x->out->damaged++;
-        report(x, PFS_OBJECT_DAMAGED, n->name, mended ? "was damaged; repaired" : why);
-    } else if (n->given_up) {
-        report(x, PFS_OBJECT_INCOMPLETE, n->name, "it lacks damaged blocks that were given up");
-    }
+    if (is_faulty || mended)
+        count_fault(x, n, why.s, mended);
+    else if (n->given_up)
+        report(x, PFS_OBJECT_INCOMPLETE, n->name,
+               pfs_path("it lacks damaged blocks that were given up%s", needed_by(n).s).s);
     x->done++;
     if (x->how->progress)
         x->how->progress(x->how->ctx, x->done, x->n);
     pthread_mutex_unlock(&x->mu);
+    return (mended || !is_faulty) && !n->given_up;
 }
 
 /* The object existed a moment ago. If the root was replaced since, the new one doesn't refer to
- * it. */
-static bool has_gone(struct examine *x)
+ * it; or its generation has expired. */
+static bool has_gone(struct examine *x, const struct named *n)
 {
     struct pfs_obj_info info;
 
+    if (n->last)
+        return pfs_obj_head(x->store, &x->call, pfs_bundle_name(n->last).s, &info) == PFS_ENOENT;
     return pfs_obj_head(x->store, &x->call, PFS_OBJECT_ROOT, &info) == 0 &&
            strcmp(info.etag, x->etag) != 0;
 }
@@ -419,24 +454,63 @@ static int pace(const struct examine *x, const struct named *n)
     return pfs_cancel_sleep(bytes * 1000000 / x->how->bytes_per_s * 1000);
 }
 
+/* A cold object can be read for as long as somebody has restored it. That is enough to verify it,
+ * but not for tonight's backup. Errors: PFS_ECORRUPT it counts as cold. */
+static int check_cold(struct examine *x, struct named *n)
+{
+    struct pfs_buf byte;
+    int err = PFS_EACCES;
+
+    pfs_buf_init(&byte, 1);
+    if (x->how->purpose == PFS_CHECK_TO_VERIFY)
+        err = pfs_obj_get(x->store, &x->call, n->name, 0, 1, &byte, NULL);
+    pfs_buf_release(&byte);
+    n->is_cold = err == PFS_EACCES;
+    return n->is_cold ? pfs_fail(PFS_ECORRUPT, "its storage class is cold, such as Glacier") : err;
+}
+
+/* Errors: PFS_ECORRUPT, PFS_ENOENT it is faulty. */
+static int examine_object(struct examine *x, struct named *n)
+{
+    const bool heals = x->how->purpose == PFS_CHECK_TO_HEAL;
+    const bool has_data = n->layer.number || n->piece.to;
+    int err;
+
+    if (n->wrong) {
+        n->is_cold = false;
+        return pfs_fail(PFS_ECORRUPT, "its size is wrong");
+    }
+    if (heals && n->is_spare)
+        return 0;
+    err = n->is_cold ? check_cold(x, n) : 0;
+    if (err || !(x->how->read_all || n->is_marked))
+        return err;
+    if (heals && (n->last || !has_data))
+        return pfs_fail(PFS_ECORRUPT, "it is marked as damaged");
+    if (n->layer.number)
+        return pfs_layer_examine(&(struct pfs_layer_object){x->objects, n->name}, &n->layer.info,
+                                 x->cache, &n->given_up);
+    return has_data ? pfs_object_verify_piece(x, x->store, n) : 0;
+}
+
 static int check_object(void *ctx, unsigned i)
 {
     struct examine *x = ctx;
     struct named *n = &x->named[i];
-    int err = n->wrong ? pfs_fail(PFS_ECORRUPT, "its size is wrong") : 0;
+    bool is_whole;
+    int err;
 
-    if (n->there && !n->wrong && (x->how->read_all || n->is_marked) && n->layer.number)
-        err = pfs_layer_examine(&(struct pfs_layer_object){x->objects, n->name}, &n->layer.info,
-                                x->cache, &n->given_up);
-    else if (n->there && x->how->read_all && n->piece.to)
-        err = verify_piece(x, x->store, n);
-    if (err == PFS_ENOENT && has_gone(x))
+    n->is_marked = pfs_generations_is_marked(&x->listed, n->name);
+    err = n->there ? examine_object(x, n) : 0;
+    if (err == PFS_ENOENT && has_gone(x, n))
         err = 0;
     if (err && err != PFS_ECORRUPT && err != PFS_ENOENT)
         return err;
-    report_or_repair(x, n, err);
-    if (!err && n->there && n->is_marked && !n->given_up && x->how->repairs)
+    is_whole = report_or_repair(x, n, err);
+    if (is_whole && n->is_marked && x->how->repairs)
         return pfs_generations_mark_incomplete(x->store, n->name, false);
+    if (is_whole && n->is_marked && (n->layer.number || n->piece.to))
+        set_mark(x, n->name, false);
     return pace(x, n);
 }
 
@@ -456,7 +530,11 @@ static int once(struct examine *x)
     if (!err)
         err = list_named(x);
     if (!err)
-        err = pfs_obj_list(x->store, &x->call, "", "", note, x);
+        err = pfs_object_list_load(x->store, &x->listed);
+    if (!err && needs_generations(x))
+        err = add_generations(x);
+    for (size_t i = 0; i < x->listed.n && !err; i++)
+        err = note(x, x->listed.at[i].name, &x->listed.at[i].info);
     if (!err && !x->how->root)
         err = check_root(x);
     if (err)
@@ -488,6 +566,7 @@ int pfs_check_objects(struct pfs_objstore *store, const struct pfs_object_check 
     x.objects->ops->destroy(x.objects);
     pthread_mutex_destroy(&x.mu);
     pfs_root_release(&x.root);
+    pfs_object_list_release(&x.listed);
     free(x.named);
     return err == PFS_ENOENT ? pfs_root_none(store, "") : err;
 }

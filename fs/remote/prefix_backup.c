@@ -8,6 +8,7 @@
 #include "base/uuid.h"
 #include "fs/remote/clone_lineage.h"
 #include "fs/remote/home.h"
+#include "fs/remote/lease.h"
 #include "fs/remote/records.h"
 #include "fs/remote/registry_impl.h"
 
@@ -24,15 +25,15 @@ struct prefix_run {
     const struct pfs_prefix_backup *how;
     struct pfs_prefix_backed_up *out;
     struct prefix_state source;
+    struct pfs_lease *lease;        /* for that, if it is a generation */
     json_t *earlier;                /* the `about` of each generation at the destination */
     const json_t *previous;         /* the last of them, or NULL */
     struct pfs_volume_list next;    /* the source's volumes that the destination has */
     json_t *numbers;                /* their generations, by uuid */
     struct pfs_volume_list retired; /* entries at the destination that the source no longer has */
     unsigned cloned;
-    bool refused;      /* a volume there is newer, or is no backup */
-    bool lacks_blocks; /* of a damaged volume: earlier generations may have them */
-    bool holds;        /* the new state doesn't descend from the previous one */
+    bool refused; /* a volume there is newer, or is no backup */
+    bool holds;   /* the new state doesn't descend from the previous one */
 };
 
 static struct pfs_path uuid_of(const struct pfs_registry_entry *e)
@@ -47,6 +48,26 @@ static struct pfs_path uuid_of(const struct pfs_registry_entry *e)
 static uint64_t number_in(const json_t *about, const struct pfs_registry_entry *e)
 {
     return pfs_json_uint(json_object_get(about, "volumes"), uuid_of(e).s);
+}
+
+/* The generations of a volume that those of the prefix need, as `also` in expiry.h. A damaged one
+ * can't be restored, but a cold one may be. NULL: out of memory. */
+static json_t *needed_of(const json_t *abouts, const struct pfs_registry_entry *e)
+{
+    json_t *needed = json_array(), *about;
+
+    for (size_t i = 0; (about = json_array_get(abouts, i)) != NULL; i++) {
+        const uint64_t number = number_in(about, e);
+        const bool is_unknown = pfs_json_bool(about, "cold") && !json_object_get(about, "volumes");
+
+        if (!number && !is_unknown)
+            continue;
+        if (json_array_append_new(needed, json_integer((json_int_t)number))) {
+            json_decref(needed);
+            return NULL;
+        }
+    }
+    return needed;
 }
 
 static bool has_data(const struct pfs_registry_entry *e)
@@ -137,21 +158,21 @@ static int store_generation(struct prefix_run *x)
     return err;
 }
 
-/* The one that was just replaced stays, however rare backups are. */
-static int expire(const struct prefix_run *x)
+/* A generation of a prefix is stored with its state, so its age counts from then. */
+static int stamp_generations(const struct prefix_run *x)
 {
-    const json_int_t newest = (json_int_t)x->out->generation;
-    json_t *last_two = json_pack("[I, I]", newest - 1, newest);
-    struct pfs_keep_rule keep = x->how->keep;
-    int err;
+    const uint64_t now_ns = pfs_wall_ns();
+    const struct pfs_generation newest = {x->out->generation, now_ns, .replaced_ns = now_ns};
+    struct pfs_objstore *store = x->how->to->store;
+    struct pfs_generations all = {0};
+    int err = pfs_generation_stamp(store, &newest);
 
-    if (!last_two)
-        return pfs_fail(PFS_ENOMEM, "out of memory");
-    keep.also = last_two;
-    keep.is_suspended = x->lacks_blocks;
-    err = pfs_generations_expire(x->how->to->store, &keep, PFS_RETENTION_NS_DEFAULT);
-    json_decref(last_two);
-    return pfs_obj_is_denied(err) ? 0 : err;
+    if (!err)
+        err = pfs_generations_list(store, &all);
+    if (!err)
+        err = pfs_generations_date(store, &all, &newest, true);
+    free(all.at);
+    return err;
 }
 
 /* --- volumes that are gone -------------------------------------------------------------------- */
@@ -163,6 +184,16 @@ static bool continues_previous(const struct prefix_run *x)
         if (number_in(x->previous, &x->source.list.entries[i]))
             return true;
     return false;
+}
+
+/* A source that is a backup keeps the objects of a purged volume, but has marked it as deleted. */
+static bool was_purged(const struct prefix_run *x, const char *place, const uint8_t uuid[16])
+{
+    uint64_t deleted_ns;
+
+    if (pfs_registry_was_purged(x->how->from, place, uuid))
+        return true;
+    return pfs_deletion_find(x->how->from, uuid, &deleted_ns) == 0 && deleted_ns != 0;
 }
 
 /* Whether an entry that the source lacks is a backup of one of its former volumes. A live one that
@@ -178,7 +209,7 @@ static int is_retired(struct prefix_run *x, const struct pfs_registry_entry *e, 
 
     *yes = was_ours && !pfs_json_bool(about, "written");
     if (*yes && e->state == PFS_REGISTRY_LIVE)
-        x->holds |= !pfs_registry_was_purged(x->how->from, source, e->uuid);
+        x->holds |= !was_purged(x, source, e->uuid);
     json_decref(about);
     return err == PFS_ENOENT || err == PFS_ECORRUPT ? 0 : err;
 }
@@ -223,21 +254,16 @@ static int choose_place(const struct prefix_run *x, struct pfs_registry_entry *e
 }
 
 static int clone_volume(const struct prefix_run *x, const char *from, struct pfs_registry_entry *e,
-                        struct pfs_clone_stats *stats)
+                        struct pfs_clone_stats *stats, json_t *report)
 {
     const struct pfs_prefix_backup *how = x->how;
     struct pfs_keep_rule keep = how->keep;
     struct pfs_path source = pfs_path("%s", from);
-    json_t *needed = json_array();
-    int err = choose_place(x, e);
+    json_t *needed = needed_of(x->earlier, e);
+    int err = needed ? choose_place(x, e) : pfs_fail(PFS_ENOMEM, "out of memory");
 
-    for (size_t i = 0; i < json_array_size(x->earlier) && !err; i++) {
-        const uint64_t number = number_in(json_array_get(x->earlier, i), e);
-
-        if (json_array_append_new(needed, json_integer((json_int_t)number)))
-            err = pfs_fail(PFS_ENOMEM, "out of memory");
-    }
     keep.also = needed;
+    keep.report = report;
     if (!err && x->source.about)
         err = pfs_clone_generation_url(from, how->from->options, number_in(x->source.about, e),
                                        &source);
@@ -263,19 +289,22 @@ static void back_up_volume(struct prefix_run *x, struct pfs_registry_entry e)
 {
     const struct pfs_path from = pfs_registry_place(x->how->from, &e);
     struct pfs_clone_stats stats = {0};
-    const int err = clone_volume(x, from.s, &e, &stats);
+    json_t *report = json_object();
+    const int err = clone_volume(x, from.s, &e, &stats, report);
     const struct pfs_path why = pfs_path("%s", pfs_err_message());
     const uint64_t number = err ? number_in(x->previous, &e) : stats.sequence;
 
-    if (err && was_purged_meanwhile(x, &e))
+    if (err && was_purged_meanwhile(x, &e)) {
+        json_decref(report);
         return;
+    }
     (void)pfs_fail(err, "%s", why.s);
-    x->how->done(x->how->ctx, e.name, from.s, err ? NULL : &stats);
+    x->how->done(x->how->ctx, e.name, from.s, err ? NULL : &stats, report);
+    json_decref(report);
     x->cloned += !err;
     x->out->failed += err != 0;
     x->refused |= err == PFS_EEXIST || err == PFS_EBUSY || err == PFS_ESTALE;
     x->holds |= stats.held != 0;
-    x->lacks_blocks |= stats.lost_blocks > 0;
     if (number) {
         pfs_volume_list_insert(&x->next, &e);
         pfs_json_set_uint(x->numbers, uuid_of(&e).s, number);
@@ -359,6 +388,8 @@ static int begin_run(struct prefix_run *x)
 {
     int err = read_state(x->how->from, x->how->generation, &x->source);
 
+    if (!err && x->how->generation)
+        err = pfs_lease_take_generation(x->how->from->store, x->how->generation, &x->lease);
     x->next.entries = calloc(x->source.list.n + 1, sizeof(*x->next.entries));
     if (!err && (!x->next.entries || !x->earlier || !x->numbers))
         err = pfs_fail(PFS_ENOMEM, "out of memory");
@@ -370,9 +401,11 @@ static int begin_run(struct prefix_run *x)
 }
 
 /* Only clones that have succeeded show that the destination is a backup of this source. Otherwise
- * its list only gains the volumes that have arrived. */
+ * its list only gains the volumes that have arrived. A volume that has failed or lacks data doesn't
+ * keep the prefix's generations from expiring: it keeps its own last complete one. */
 static int finish_run(struct prefix_run *x)
 {
+    const struct pfs_expiry expiry = {.keep = x->how->keep, .is_prefix = true, .ends_clone = true};
     struct pfs_registry *to = x->how->to;
     int err = 0;
 
@@ -389,7 +422,11 @@ static int finish_run(struct prefix_run *x)
         err = pfs_records_restore(&x->source.bundle, to->store);
     if (!err)
         err = store_generation(x);
-    return err || x->out->failed ? err : expire(x);
+    if (!err)
+        err = stamp_generations(x);
+    if (!err)
+        err = pfs_expiry_note_rule(to->store, &expiry);
+    return err ? err : pfs_expire(to->store, &expiry);
 }
 
 int pfs_prefix_back_up(const struct pfs_prefix_backup *how, struct pfs_prefix_backed_up *out)
@@ -405,12 +442,76 @@ int pfs_prefix_back_up(const struct pfs_prefix_backup *how, struct pfs_prefix_ba
             back_up_volume(&x, x.source.list.entries[i]);
     if (!err)
         err = finish_run(&x);
+    pfs_lease_end(x.lease);
     release_state(&x.source);
     json_decref(x.earlier);
     json_decref(x.numbers);
     free(x.next.entries);
     free(x.retired.entries);
     return err;
+}
+
+/* --- expiry alone ----------------------------------------------------------------------------- */
+
+/* In a dry run, the generations that have expired are still there. */
+static int describe_remaining(struct pfs_registry *r, const json_t *report, json_t *abouts)
+{
+    const json_t *expired = json_object_get(report, "expired");
+    const int err = pfs_generations_describe(r->store, abouts);
+
+    for (size_t i = json_array_size(abouts); i-- > 0;) {
+        const uint64_t number = pfs_json_uint(json_array_get(abouts, i), "number");
+
+        for (size_t k = 0; k < json_array_size(expired); k++)
+            if (pfs_json_uint(json_array_get(expired, k), "number") == number)
+                json_array_remove(abouts, i);
+    }
+    return err;
+}
+
+static int expire_volume(struct pfs_registry *r, const struct pfs_registry_entry *e,
+                         struct pfs_expiry how, const json_t *abouts)
+{
+    json_t *needed = needed_of(abouts, e);
+    struct pfs_objstore *store = NULL;
+    int err = needed ? pfs_place_open(r, pfs_registry_place(r, e).s, false, &store)
+                     : pfs_fail(PFS_ENOMEM, "out of memory");
+
+    how.keep.also = needed;
+    if (!err)
+        err = pfs_objstore_check_plain(store, NULL);
+    if (!err)
+        err = pfs_expire(store, &how);
+    pfs_objstore_close(store);
+    json_decref(needed);
+    return err;
+}
+
+int pfs_prefix_expire(struct pfs_registry *r, const struct pfs_expiry *how,
+                      pfs_prefix_expired_fn *done, void *ctx)
+{
+    struct pfs_expiry own = *how, each = *how;
+    struct pfs_volume_list list = {0};
+    json_t *abouts = json_array();
+    int err;
+
+    own.is_prefix = true;
+    err = pfs_expire(r->store, &own);
+    if (!err)
+        err = describe_remaining(r, how->keep.report, abouts);
+    if (!err)
+        err = pfs_registry_list(r, &list.entries, &list.n);
+    for (unsigned i = 0; i < list.n && !err; i++) {
+        if (!has_data(&list.entries[i]))
+            continue;
+        each.keep.report = json_object();
+        done(ctx, list.entries[i].name, expire_volume(r, &list.entries[i], each, abouts),
+             each.keep.report);
+        json_decref(each.keep.report);
+    }
+    free(list.entries);
+    json_decref(abouts);
+    return err ? err : pfs_expiry_note_rule(r->store, how); /* a full disk has room only now */
 }
 
 static int release_hold(const struct pfs_registry *r, const struct pfs_registry_entry *e,
@@ -426,20 +527,22 @@ static int release_hold(const struct pfs_registry *r, const struct pfs_registry_
     return err;
 }
 
-int pfs_prefix_remove_generation(struct pfs_registry *r, uint64_t number)
+int pfs_prefix_remove_generation(struct pfs_registry *r, const struct pfs_expiry *how)
 {
+    struct pfs_expiry own = *how;
     struct prefix_state state = {0};
     struct pfs_generations all;
     int err = pfs_generations_list(r->store, &all);
 
-    if (!err && all.n > 0 && all.at[all.n - 1].number == number)
+    if (!err && all.n > 0 && all.at[all.n - 1].number == how->only)
         err = pfs_fail(PFS_EBUSY, "%s: that is its current generation", r->prefix);
     free(all.at);
     if (!err)
-        err = read_state(r, number, &state);
-    for (unsigned i = 0; i < state.list.n && !err; i++)
+        err = read_state(r, how->only, &state);
+    for (unsigned i = 0; i < state.list.n && !err && !how->dry_run; i++)
         err =
             release_hold(r, &state.list.entries[i], number_in(state.about, &state.list.entries[i]));
     release_state(&state);
-    return err && err != PFS_ECORRUPT ? err : pfs_generation_remove(r->store, number);
+    own.is_prefix = true;
+    return err && err != PFS_ECORRUPT ? err : pfs_expire(r->store, &own);
 }

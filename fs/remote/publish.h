@@ -32,10 +32,13 @@ struct pfs_publisher_config {
     enum pfs_hold hold;          /* holds journal until it is uploaded */
     bool alone;                  /* the copy is a volume without safekeepers */
     bool rewinds;                /* with alone: its branches are marked as rewound */
-    bool vouches;                /* for its roots (root.h) */
-    bool settled;                /* branches that aren't opened are uploaded already */
-    uint64_t interval_ns;        /* between two roots; 0: 5 s */
-    uint64_t garbage_ns;         /* how long unreferenced objects are kept */
+    /* For a clone: the volume descends from the root's state, so the manifests there that haven't
+     * changed are kept. Otherwise new ones tell the two states apart (clone_lineage.c). */
+    bool descends;
+    bool vouches;         /* for its roots (root.h) */
+    bool settled;         /* branches that aren't opened are uploaded already */
+    uint64_t interval_ns; /* between two roots; 0: 5 s */
+    uint64_t garbage_ns;  /* how long unreferenced objects are kept */
     /* Maximum of uploaded layers to keep on this machine; 0: no limit. */
     uint64_t local_bytes;
     unsigned threads;               /* number of layers to upload in parallel, up to 8; 0: 2 */
@@ -55,8 +58,6 @@ void pfs_publisher_destroy(struct pfs_publisher *p);
 /* Publish everything written before this call, including layers. *root is the result, and lives as
  * long as p. Errors: PFS_EFENCED; those of both sides. */
 int pfs_publish_once(struct pfs_publisher *p, const struct pfs_root **root) PFS_MUST_USE;
-/* After that, remove garbage at once. */
-int pfs_publish_sweep(struct pfs_publisher *p) PFS_MUST_USE;
 
 /* Start publishing in the background. */
 int pfs_publisher_start(struct pfs_publisher *p) PFS_MUST_USE;

@@ -114,16 +114,6 @@ int pfs_publish_once(struct pfs_publisher *p, const struct pfs_root **root)
     return err;
 }
 
-int pfs_publish_sweep(struct pfs_publisher *p)
-{
-    int err;
-
-    pthread_mutex_lock(&p->round_mu);
-    err = pfs_pub_sweep(p, 0, true, NULL);
-    pthread_mutex_unlock(&p->round_mu);
-    return err == PFS_ECHANGED ? 0 : err; /* it was stored, and the next writer has begun */
-}
-
 /* --- on request ------------------------------------------------------------------------------- */
 
 int pfs_publish_all(struct pfs_publisher *p)

@@ -39,6 +39,7 @@ struct pub_manifest {
     pfs_lsn flushed;
     uint64_t version; /* 0: uploaded by an earlier publisher; its layers aren't known yet */
     struct pub_layers layers;
+    uint64_t text_sum; /* the checksum of an earlier clone's text, if that may be kept; or 0 */
 };
 
 struct pub_branch {
@@ -48,7 +49,7 @@ struct pub_branch {
     struct pub_manifest sent;  /* guarded by mu; changed only while also holding layers_mu */
     struct pub_layers others;  /* guarded by layers_mu: in the store, but not in `sent` */
     bool listed;               /* guarded by layers_mu: `others` was determined */
-    bool ours;                 /* guarded by layers_mu: this publisher has uploaded the manifest */
+    bool ours; /* guarded by layers_mu: this publisher has uploaded or compared it */
 
     /* Guarded by round_mu: */
     char tag[PFS_TAG_MAX];        /* of the manifest for the next root; "": there is none yet */

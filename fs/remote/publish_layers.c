@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/array.h"
+#include "base/checksum.h"
 #include "base/failpoint.h"
 #include "base/parallel.h"
 #include "fs/remote/fetch.h"
@@ -89,6 +90,20 @@ static int layers_of(const struct pfs_manifest *m, struct pub_layers *out)
     return err;
 }
 
+/* 0: it can't be encoded. */
+static uint64_t text_sum_of(const struct pfs_manifest *m)
+{
+    uint64_t sum;
+    char *text;
+    size_t len;
+
+    if (pfs_manifest_text(m, &text, &len))
+        return 0;
+    sum = pfs_checksum(text, len);
+    free(text);
+    return sum;
+}
+
 int pfs_pub_learn(struct pfs_publisher *p, struct pub_branch *b)
 {
     const struct pfs_obj_call call = pfs_pub_call(p, 0);
@@ -101,7 +116,7 @@ int pfs_pub_learn(struct pfs_publisher *p, struct pub_branch *b)
         return 0;
     strcpy(ref.manifest, b->sent.tag);
     err = pfs_fetch_manifest(p->config.store, &call, &ref, &m);
-    /* A clone sends a new manifest anyway, and finds the layers by listing. */
+    /* A clone sends a new manifest then, and finds the layers by listing. */
     if ((err == PFS_ENOENT || err == PFS_ECORRUPT) && p->config.hold == PFS_HOLD_CLONE)
         return 0;
     if (err)
@@ -113,6 +128,7 @@ int pfs_pub_learn(struct pfs_publisher *p, struct pub_branch *b)
     } else {
         b->sent.layers = layers;
         b->sent.version = pfs_manifest_version(&m);
+        b->sent.text_sum = p->config.descends ? text_sum_of(&m) : 0;
     }
     pthread_mutex_unlock(&p->mu);
     pfs_manifest_release(&m);
@@ -159,6 +175,15 @@ static bool is_there(const struct pub_branch *b, const struct pfs_manifest_layer
 
 /* --- layers to upload ------------------------------------------------------------------------- */
 
+static void unpin(struct part *part)
+{
+    if (!part->pins)
+        return;
+    pfs_store_unpin_layers(part->pins);
+    pfs_manifest_release(&part->manifest);
+    part->pins = NULL;
+}
+
 /* Look at a branch, and pin its layers if they differ from the uploaded ones. */
 static int pin_if_changed(struct pfs_publisher *p, struct part *part)
 {
@@ -185,15 +210,17 @@ static int pin_if_changed(struct pfs_publisher *p, struct part *part)
         err = pfs_store_pin_layers(store, &part->manifest, &part->pins);
     }
     pfs_mirror_look_end(p->config.volume, store);
+    if (!err && part->pins && part->b->sent.text_sum &&
+        part->b->sent.text_sum == text_sum_of(&part->manifest)) {
+        part->b->ours = true;
+        unpin(part);
+    }
     return err || !part->pins ? err : list_layers(p, part->b);
 }
 
 static void end_part(struct part *part)
 {
-    if (part->pins) {
-        pfs_store_unpin_layers(part->pins);
-        pfs_manifest_release(&part->manifest);
-    }
+    unpin(part);
     pthread_mutex_unlock(&part->b->layers_mu);
 }
 

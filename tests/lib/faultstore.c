@@ -19,6 +19,7 @@ struct faultstore {
     struct pfs_objstore *below;
     faultstore_hook *hook;
     void *hook_ctx;
+    struct faultstore_policy policy;
     pthread_mutex_t mu; /* guards all below */
     uint64_t random;
     unsigned often;
@@ -140,6 +141,12 @@ static int failed(enum faultstore_fault how, const char *what, const char *name)
                     what, name);
 }
 
+static bool is_cold(const struct faultstore *f, const char *name, const struct pfs_obj_info *info)
+{
+    return info->modified_ns < f->policy.cold_before_ns &&
+           (strstr(name, "/layers/") || strstr(name, "/journal/")) && name[0] != '.';
+}
+
 static int fault_put(struct pfs_objstore *store, const struct pfs_obj_call *call, const char *name,
                      const void *data, size_t len, enum pfs_obj_if cond, const char *etag,
                      struct pfs_obj_info *info_out)
@@ -147,6 +154,8 @@ static int fault_put(struct pfs_objstore *store, const struct pfs_obj_call *call
     struct faultstore *f = of(store);
     enum faultstore_fault how;
 
+    if (f->policy.is_full)
+        return pfs_fail(PFS_ENOSPC, "the store is full");
     if (!fails(f, "put", name, true, &how))
         return pfs_obj_put(f->below, call, name, data, len, cond, etag, info_out);
     if (how == FAULTSTORE_LATE)
@@ -163,8 +172,13 @@ static int fault_put(struct pfs_objstore *store, const struct pfs_obj_call *call
 static int fault_get(struct pfs_objstore *store, const struct pfs_obj_call *call, const char *name,
                      uint64_t off, uint64_t len, struct pfs_buf *out, struct pfs_obj_info *info_out)
 {
+    struct faultstore *f = of(store);
     enum faultstore_fault how;
+    struct pfs_obj_info info;
 
+    if (f->policy.cold_before_ns && !pfs_obj_head(f->below, call, name, &info) &&
+        is_cold(f, name, &info))
+        return pfs_fail(PFS_EACCES, "it is in cold storage");
     return fails(of(store), "get", name, false, &how)
                ? failed(how, "get", name)
                : pfs_obj_get(of(store)->below, call, name, off, len, out, info_out);
@@ -180,14 +194,30 @@ static int fault_head(struct pfs_objstore *store, const struct pfs_obj_call *cal
                : pfs_obj_head(of(store)->below, call, name, info_out);
 }
 
+struct classed_list {
+    const struct faultstore *f;
+    pfs_obj_list_cb *cb;
+    void *ctx;
+};
+
+static int list_with_class(void *ctx, const char *name, const struct pfs_obj_info *info)
+{
+    const struct classed_list *l = ctx;
+    struct pfs_obj_info classed = *info;
+
+    classed.is_cold |= is_cold(l->f, name, info);
+    return l->cb(l->ctx, name, &classed);
+}
+
 static int fault_list(struct pfs_objstore *store, const struct pfs_obj_call *call,
                       const char *prefix, const char *after, pfs_obj_list_cb *cb, void *ctx)
 {
+    struct classed_list l = {of(store), cb, ctx};
     enum faultstore_fault how;
 
     return fails(of(store), "list", prefix, false, &how)
                ? failed(how, "list", prefix)
-               : pfs_obj_list(of(store)->below, call, prefix, after, cb, ctx);
+               : pfs_obj_list(of(store)->below, call, prefix, after, list_with_class, &l);
 }
 
 /* Each by itself, so that some may be gone after an error. */
@@ -196,7 +226,7 @@ static int fault_remove(struct pfs_objstore *store, const struct pfs_obj_call *c
 {
     struct faultstore *f = of(store);
     enum faultstore_fault how;
-    int err = 0;
+    int err = f->policy.denies_removal ? pfs_fail(PFS_EACCES, "the keys may not delete") : 0;
 
     for (unsigned i = 0; i < n && !err; i++) {
         const bool fault = fails(f, "remove", names[i], true, &how);
@@ -246,6 +276,11 @@ struct pfs_objstore *faultstore_create(struct pfs_objstore *store, uint64_t seed
     f->random = seed * UINT64_C(0x9E3779B97F4A7C15) + 1;
     pthread_mutex_init(&f->mu, NULL);
     return &f->base;
+}
+
+void faultstore_set_policy(struct pfs_objstore *store, struct faultstore_policy policy)
+{
+    of(store)->policy = policy;
 }
 
 void faultstore_often(struct pfs_objstore *store, unsigned n)

@@ -29,6 +29,15 @@ void faultstore_cut(struct pfs_objstore *store, bool cut);
 /* What was given up and will take effect does so now. */
 void faultstore_settle(struct pfs_objstore *store);
 
+/* What the owner of a bucket may set up. Zeros: nothing. */
+struct faultstore_policy {
+    bool denies_removal;
+    bool is_full;            /* every put is refused */
+    uint64_t cold_before_ns; /* layers and journal that were put earlier are in cold storage */
+};
+/* No request may be running. */
+void faultstore_set_policy(struct pfs_objstore *store, struct faultstore_policy policy);
+
 /* Before each request that gets through to the store; NULL: nobody is told. It may make requests of
  * its own. */
 typedef void faultstore_hook(void *ctx, const char *what, const char *name);

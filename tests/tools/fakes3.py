@@ -14,6 +14,8 @@
     moved          the same, said by a redirection
     locked         what is put must have a Content-MD5
     ahead          its clock is years ahead, and it doesn't mind others
+    undeleting     the keys may not delete
+    tiered         layers are in Glacier, unless they were put through this bucket
 
 All of them hold the same objects. Requests must be signed by KEY ("good"), whose token is "" or
 "good"; the signature itself isn't looked at. It prints each request and its status.
@@ -29,6 +31,7 @@ import urllib.parse
 from xml.sax.saxutils import escape
 
 OBJECTS = {}  # name: (bytes, etag, x-amz-meta-xxh3)
+WARM = set()  # the names that were put through "tiered"
 LOCK = threading.Lock()
 DATE = "Tue, 01 Jan 2030 00:00:00 GMT"
 REGION = "eu-central-1"
@@ -70,6 +73,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
             with LOCK:
                 if name:
                     getattr(self, "object_" + self.command.lower())(name, body)
+                elif self.command == "POST" and self.bucket == "undeleting":
+                    raise Refusal(403, "AccessDenied")
                 elif self.command == "POST":
                     for gone in re.findall("<Key>(.*?)</Key>", body.decode()):
                         OBJECTS.pop(gone, None)
@@ -117,11 +122,19 @@ class Handler(http.server.BaseHTTPRequestHandler):
             raise Refusal(400, "BadDigest")
         self.check_conditions(name)
         OBJECTS[name] = (body, md5.hexdigest(), self.headers["x-amz-meta-xxh3"])
+        if self.bucket == "tiered":
+            WARM.add(name)
         self.answer(200, ETag=f'"{md5.hexdigest()}"')
+
+    def storage_class(self, name):
+        is_cold = self.bucket == "tiered" and name.endswith(".delta") and name not in WARM
+        return "GLACIER" if is_cold else "STANDARD"
 
     def object_get(self, name, _):
         if name not in OBJECTS:
             raise Refusal(404, "NoSuchKey")
+        if self.command == "GET" and self.storage_class(name) == "GLACIER":
+            raise Refusal(403, "InvalidObjectState")
         data, etag, xxh3 = OBJECTS[name]
         headers = {"ETag": f'"{etag}"', "Last_Modified": DATE, "x-amz-meta-xxh3": xxh3}
         part = re.match(r"bytes=(\d+)-(\d*)", self.headers["Range"] or "")
@@ -148,6 +161,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
                 + (f"<NextContinuationToken>{escape(page[-1])}</NextContinuationToken>" if more else "")
                 + "".join(
                     f"<Contents><Key>{escape(n)}</Key><Size>{len(OBJECTS[n][0])}</Size>"
+                    f"<StorageClass>{self.storage_class(n)}</StorageClass>"
                     f'<ETag>"{OBJECTS[n][1]}"</ETag></Contents>'
                     for n in page
                 )

@@ -20,10 +20,9 @@ struct report {
 };
 
 static const char *const kinds[] = {
-    [PFS_OBJECT_MISSING] = "missing",
-    [PFS_OBJECT_DAMAGED] = "damaged",
-    [PFS_OBJECT_LEAKED] = "leaked",
-    [PFS_OBJECT_INCOMPLETE] = "incomplete",
+    [PFS_OBJECT_MISSING] = "missing", [PFS_OBJECT_DAMAGED] = "damaged",
+    [PFS_OBJECT_LEAKED] = "leaked",   [PFS_OBJECT_INCOMPLETE] = "incomplete",
+    [PFS_OBJECT_COLD] = "cold",
 };
 
 static void on_fault(void *ctx, enum pfs_object_fault fault, const char *name, const char *text)
@@ -87,17 +86,18 @@ static json_t *summarize(const char *url, const struct pfs_object_check_result *
     return doc;
 }
 
-int cmd_check_objects(char **argv, const char *volume, const char *options, bool repair,
-                      json_t **doc)
+static int check_for(char **argv, const char *volume, const char *options,
+                     enum pfs_check_purpose purpose, bool repair, struct pfs_object_check_result *x,
+                     json_t **doc)
 {
     struct report report = {.faults = doc ? json_array() : NULL};
-    struct pfs_object_check how = {.read_all = true,
+    struct pfs_object_check how = {.purpose = purpose,
+                                   .read_all = true,
                                    .repairs = repair,
                                    .fault = on_fault,
                                    .progress = on_progress,
                                    .ctx = &report};
     struct pfs_objstore *store;
-    struct pfs_object_check_result x;
     json_t *summary;
     int code, err;
 
@@ -108,7 +108,7 @@ int cmd_check_objects(char **argv, const char *volume, const char *options, bool
     }
     err = repair ? pfs_io_posix_create(volume, &how.repair_from) : 0;
     if (!err)
-        err = pfs_check_objects(store, &how, &x);
+        err = pfs_check_objects(store, &how, x);
     if (how.repair_from)
         how.repair_from->ops->destroy(how.repair_from);
     pfs_progress_clear(&report.progress);
@@ -116,12 +116,54 @@ int cmd_check_objects(char **argv, const char *volume, const char *options, bool
         json_decref(report.faults);
         code = cmd_fail(argv, FAILED);
     } else {
-        code = x.missing + x.damaged > x.repaired ? CMD_OBJECTS_DAMAGED : 0;
-        summary = summarize(store->url, &x, report.faults, code);
+        code = x->missing + x->damaged > x->repaired || x->unusable ? CMD_OBJECTS_DAMAGED : 0;
+        summary = summarize(store->url, x, report.faults, code);
         if (doc)
             *doc = summary;
     }
     pfs_objstore_close(store);
+    return code;
+}
+
+int cmd_check_objects(char **argv, const char *volume, const char *options, bool repair,
+                      json_t **doc)
+{
+    struct pfs_object_check_result found;
+
+    return check_for(argv, volume, options, PFS_CHECK_STATE, repair, &found, doc);
+}
+
+static void advise_on_backup(const char *url, const struct pfs_object_check_result *x)
+{
+    if (x->cold_to)
+        fprintf(stderr,
+                "%s: generations %" PRIu64 " to %" PRIu64 " weren't verified in full, since they "
+                "have objects in cold storage.\n",
+                pfs_shown(url), x->cold_from, x->cold_to);
+    if (x->unusable_earlier)
+        fputs("An earlier generation stays damaged if the source no longer has those objects. Let "
+              "it expire, or remove it with --remove-generation.\n",
+              stderr);
+    if (x->is_unmarked)
+        fputs("The damage couldn't be recorded there. Remove the damaged objects and clone again, "
+              "or clone to an empty location.\n",
+              stderr);
+    else if (x->unusable || x->unusable_earlier)
+        fputs("Clone again: that sends these objects anew.\n", stderr);
+}
+
+int cmd_verify_backup(char **argv, const char *url, const char *options, json_t **doc)
+{
+    struct pfs_object_check_result found = {0};
+    const int code = check_for(argv, url, options, PFS_CHECK_TO_VERIFY, false, &found, doc);
+
+    if (code == FAILED)
+        return code;
+    advise_on_backup(url, &found);
+    if (doc) {
+        pfs_json_set_uint(*doc, "generations", found.generations);
+        pfs_json_set_uint(*doc, "cold", found.cold);
+    }
     return code;
 }
 

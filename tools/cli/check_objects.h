@@ -12,6 +12,9 @@
 int cmd_check_objects(char **argv, const char *volume, const char *options, bool repair,
                       json_t **doc);
 
+/* The same for `clone --verify`: with all generations, and with advice on standard error. */
+int cmd_verify_backup(char **argv, const char *url, const char *options, json_t **doc);
+
 /* Call such a function for a volume, or for each one if it is a prefix, and print the JSON. */
 typedef int cmd_check_fn(void *ctx, const char *volume, json_t **doc);
 int cmd_check_each(char **argv, const char *volume, const char *options, bool json,

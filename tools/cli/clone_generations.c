@@ -58,20 +58,23 @@ static int describe_volume(const char *url, const char *options, json_t *list)
     err = pfs_generations_describe(store, list);
     if (!err)
         err = add_current(store, list);
+    if (!err)
+        err = pfs_generations_assess(store, list);
     pfs_objstore_close(store);
     return err;
 }
 
-static const char *const flags[] = {"damaged", "current", "held", NULL};
+static const char *const flags[] = {"damaged", "current", "held", "incomplete", "cold", NULL};
 
 static void note_cell(struct cmd_table *t, const json_t *generation, const char *field)
 {
-    const char *const *flag = flags;
+    struct pfs_path text = {""};
 
     (void)field;
-    while (*flag && !pfs_json_bool(generation, *flag))
-        flag++;
-    cmd_table_text(t, *flag);
+    for (const char *const *flag = flags; *flag; flag++)
+        if (pfs_json_bool(generation, *flag))
+            text = pfs_path("%s%s%s", text.s, *text.s ? ", " : "", *flag);
+    cmd_table_text(t, *text.s ? text.s : NULL);
 }
 
 static void names_cell(struct cmd_table *t, const json_t *generation, const char *field)
@@ -113,28 +116,6 @@ int cmd_generations_list(char **argv, const char *url, const char *options, bool
         cmd_table_list(list, columns, false);
     json_decref(list);
     return code;
-}
-
-int cmd_generations_remove(char **argv, const char *url, const char *options, uint64_t number)
-{
-    struct pfs_registry *registry = NULL;
-    struct pfs_objstore *store = NULL;
-    int err;
-
-    if (pfs_registry_is_at(url, options)) {
-        err = pfs_registry_open(url, options, NULL, &registry);
-        if (!err)
-            err = pfs_prefix_remove_generation(registry, number);
-    } else {
-        err = pfs_objstore_open(url, options, &store);
-        if (!err)
-            err = pfs_objstore_check_plain(store, NULL);
-        if (!err)
-            err = pfs_generation_remove(store, number);
-    }
-    pfs_registry_close(registry);
-    pfs_objstore_close(store);
-    return err ? cmd_fail(argv, CMD_FAILED) : CMD_OK;
 }
 
 void cmd_generations_tell_held(const char *url, uint64_t number)

@@ -5,9 +5,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* `pagefs clone --generations` and `--remove-generation`. Both return the exit code. */
+/* `pagefs clone --generations`. Returns the exit code. */
 int cmd_generations_list(char **argv, const char *url, const char *options, bool json);
-int cmd_generations_remove(char **argv, const char *url, const char *options, uint64_t number);
 
 /* Tell on standard error that a generation was held, unless its number is 0. */
 void cmd_generations_tell_held(const char *url, uint64_t number);

@@ -18,6 +18,10 @@ day_of() { # GENERATION [STORE OPTION…]
         quietly pagefs check "$T/r" && pagefs cat -V "$T/r" main:day
 }
 listed() { json "[.generations[] | $1]" "$2" "$3" pagefs clone --generations -j "$backup"; }
+replaced() { # GENERATION WHEN
+    local stamp=$T/backup/.generations/$1.time
+    mv "$stamp"-* "$stamp-0-$(date -d "$2" +%s%N)"
+}
 roll_back() { rm -r "$v" && cp -a "$T/monday" "$v"; }
 layers() { find "$T/backup" -name '*.delta*' | wc -l; }
 
@@ -56,10 +60,11 @@ json .held 5 'force keeps the newer state' pagefs clone -j --force --keep 2d "$v
 rm -r "$v" && pagefs clone -q "$backup" "$T/restored" && v=$T/restored && put thursday ||
     bail 'no restore'
 json .held 0 'a restored volume continues its backup' pagefs clone -j "$v" "$backup"
-touch -d '1 year ago' "$T"/backup/.generations/[56]
+replaced 5 '1 year ago' && replaced 6 '1 year ago'
 put friday && pagefs clone -q "$v" "$backup" || bail 'no clone'
 listed .number '[5,6,7,8]' 'a jump of the clock expires nothing'
-touch -d '30 hours ago' "$T/backup/.generations/7" && pagefs clone -q "$v" "$backup"
+touch -d '1 week ago' "$T"/backup/.generations/* && replaced 7 '30 hours ago' &&
+    pagefs clone -q "$v" "$backup"
 listed .number '[5,7,8,9]' 'generations expire by age'
 json '[.owner, .writer.clone]' '["ffffffffffffffff",null]' 'to older programs it looks mounted' \
     sed 1d "$T/backup/root"
@@ -88,10 +93,13 @@ ok '... which go to other stores' \
     pagefs clone -f "key_file=$T/key" --generation 1 "$secret" "file://$T/other"
 
 put saturday && pagefs clone -q "$v" "$backup" && pagefs clone -q "$backup" "file://$T/other" &&
-    rm "$(find "$T/other" -name '*.delta' | sort | tail -n1)" || bail 'no second backup'
+    layer=$(cd "$T/other" && find . -name '*.delta' | sort | tail -n1) && rm "$T/other/$layer" &&
+    flip "$T/backup/$layer" 5000 || bail 'no second backup'
 fails 1 'has lost objects' 'a clone that is not whole' \
     pagefs clone --keep 0 "$backup" "file://$T/other"
 outputs '... lets no generation expire' friday day_of 1 "file://$T/other"
+flip "$T/backup/$layer" 5000
+json .resent 1 '... until its source has the layer' pagefs clone -j "$backup" "file://$T/other"
 
 # ---- a bucket is rolled back, and the history that would show it has expired ---------------------
 

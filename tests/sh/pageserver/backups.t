@@ -143,4 +143,24 @@ json '[.generations[].number]' '[6]' '... and the others have expired' \
 quietly pagefs clone "file://$bucket/restored" "file://$bucket/backup"
 json '[.generations[].number]' '[6,7]' 'the one that was just replaced stays' \
     pagefs clone --generations -j "file://$bucket/backup"
+
+# ---- expiry, for each volume by itself -----------------------------------------------------------
+
+backup=file://$bucket/backup && mkdir "$bucket/second"
+for _ in 1 2 3; do pagefs clone -q --keep 30d "file://$bucket/restored" "$backup"; done
+pagefs clone -q --keep 0 "$backup" "file://$bucket/second" || bail 'no second backup'
+json '[.expired[].number, (.volumes[].expired | length > 0)] | unique' '[true,6,7,8]' \
+    'a dry run knows what the prefix will no longer need' \
+    pagefs clone --expire --dry-run -j --keep 0 "$backup"
+ok 'an expiry by the rule' guide backups 4
+flip "$bucket/backup/idle/root" 60
+json '[.expiry.expired[].number, (.volumes[] | select(.failed).name)]' '[6,7,8,9,"idle"]' \
+    'a volume that fails holds up no other' \
+    pagefs clone -j --keep 0 "file://$bucket/restored" "$backup"
+says 'volume blog: generation [0-9]+ is removed' '... nor in an expiry' guide backups 5
+flip "$bucket/backup/idle/root" 60
+serve restored && volume delete --purge blog && end_process TERM "$server" &&
+    pagefs clone -q "file://$bucket/restored" "$backup" || bail 'no purge'
+json .held 0 'the backup of a backup follows a purge' \
+    pagefs clone -j "$backup" "file://$bucket/second"
 done_testing
