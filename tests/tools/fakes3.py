@@ -136,7 +136,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if self.command == "GET" and self.storage_class(name) == "GLACIER":
             raise Refusal(403, "InvalidObjectState")
         data, etag, xxh3 = OBJECTS[name]
-        headers = {"ETag": f'"{etag}"', "Last_Modified": DATE, "x-amz-meta-xxh3": xxh3}
+        headers = {"ETag": f'"{etag}"', "Last_Modified": DATE}
+        if xxh3:
+            headers["x-amz-meta-xxh3"] = xxh3
         part = re.match(r"bytes=(\d+)-(\d*)", self.headers["Range"] or "")
         if not part:
             self.answer(200, data, Content_Length=len(data), **headers)

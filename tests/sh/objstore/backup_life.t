@@ -25,19 +25,19 @@ for day in monday tuesday wednesday thursday; do
     test $day != monday || pagefs clone -q "$backup" "file://$T/second" || bail 'no second backup'
     test $day != monday || quietly pagefs branch delete dev -V "$v"
 done
-put friday && mv "$v" "$T/away" || bail 'no commit'
-fails 1 'No space.*clone --expire' 'a full disk' pagefs clone "$T/away" "$backup"
+put friday || bail 'no commit'
+fails 1 'No space.*clone --expire' 'a full disk' pagefs clone "$v" "$backup"
+mount.pagefs "$backup/.generations/2" "$m" -o "ro,branch=main,local=$T/ro,cache_dir=$T/cache" &&
+    daemon_of[$m]=$(daemon_pid "$T"/ro.*) && adopt "${daemon_of[$m]}" || bail 'no reader'
 cat /dev/zero >"$T/backup/filler" 2>"$T/.said"
-mount.pagefs "$backup/.generations/2" "$m" -o "ro,branch=main,local=$T/blind" 2>"$T/.said" &&
-    daemon_of[$m]=$(daemon_pid "$T"/blind*) && adopt "${daemon_of[$m]}" || bail 'no reader'
-says 'generation 1 would be removed \(1.0 MiB\).*generation 2 stays: it is being read' 'a dry run' \
+says 'generation 1 would be removed \(1 MiB\).*generation 2 stays: it is being read' 'a dry run' \
     pagefs clone --expire --dry-run --keep 0 "$backup"
 outputs '... changes nothing' '[1,2,3,4]' numbers "$backup"
-fails 2 'is for --expire' '... and is no clone' pagefs clone --dry-run "$T/away" "$backup"
+fails 2 'is for --expire' '... and is no clone' pagefs clone --dry-run "$v" "$backup"
 json '[.expired[].number]' '[1,3]' 'expiry needs no room' pagefs clone --expire -j --keep 0 "$backup"
 fails 1 'being read.*--force' 'nor is a reader removed' pagefs clone --remove-generation 2 "$backup"
 outputs '... which reads on' tuesday cat "$m/day"
-umount_vol "$m" && rm "$T/backup/filler" && mv "$T/away" "$v"
+umount_vol "$m" && rm "$T/backup/filler"
 tells 0 'generation 2 is removed.*generation 4 is removed' 'a clone says what it removes' \
     pagefs clone "$v" "$backup"
 outputs 'nothing stays of a deleted branch' 1 ls "$T/backup/branches"
@@ -48,7 +48,7 @@ cp -a "$T/backup" "$T/before" && put saturday && pagefs clone -q "$v" "$backup" 
 json '[.held, .expiry.expired[].number]' '[0,1]' 'a backup of a backup expires' \
     pagefs clone -j "$backup" "file://$T/second"
 find "$T/backup" -mindepth 1 -delete && cp -a "$T/before/." "$T/backup" && put sunday &&
-    pagefs clone -q "$v" "$backup" || bail 'no rollback'
+    quietly pagefs clone "$v" "$backup" || bail 'no rollback'
 json .held 2 '... unless its source may have gone back' pagefs clone -j "$backup" "file://$T/second"
 umount "$T/backup"
 
@@ -61,12 +61,12 @@ mkdir "$T/old" && tar -xzmf "$top/tests/unit/golden/backup_without_stamps.tar.gz
 old=file://$T/old/backup && all=$(numbers "$old")
 json '[.expired[].number]' '[1]' 'an old generation is as old as the state after it' \
     pagefs clone --expire --dry-run -j --keep 6d "$old"
-json '[.generations, .damaged + .missing]' '[52,0]' 'all are verified' pagefs clone --verify -j "$old"
+json '[.generations, .damaged + .missing]' '[53,0]' 'all are verified' pagefs clone --verify -j "$old"
 pagefs clone -q "$old" "$T/restored" || bail 'no restore'
 for _ in 1 2; do pagefs clone -q "$T/restored" "$old" || bail 'no clone'; done
 outputs 'new clones keep them all' "${all%]},67,68]" numbers "$old"
 outputs '... with their data' 1 pagefs cat -V "$old/.generations/1" main:orders
-outputs '... and stamp them' 54 sh -c "ls '$T'/old/backup/.generations/*.time-* | wc -l"
+outputs '... and stamp them' 55 sh -c "ls '$T'/old/backup/.generations/*.time-* | wc -l"
 
 # ---- buckets -------------------------------------------------------------------------------------
 
@@ -100,7 +100,7 @@ few=$(requests) && mount_vol "$v" "$m" || bail 'no backup'
 for n in 1 2 3; do mkdir "$m/branches/b$n" && echo "$n" >"$m/branches/b$n/day"; done
 umount_vol "$m"
 outputs 'more branches and generations cost no more requests' "$few" requests
-by_hand() { curl -s -H 'Authorization: AWS4-HMAC-SHA256 Credential=good/' "$@"; }
+by_hand() { curl -fs -H 'Authorization: AWS4-HMAC-SHA256 Credential=good/0/us-east-1/s3/' "$@"; }
 manifest=$(by_hand "$AWS_ENDPOINT_URL/plain?prefix=b/branches/1/man" | grep -o 'b/branches/1/[^<]*')
 by_hand "$AWS_ENDPOINT_URL/plain/$manifest" | tr a b >"$T/manifest" &&
     by_hand -X PUT --data-binary "@$T/manifest" "$AWS_ENDPOINT_URL/plain/$manifest" &&

@@ -149,7 +149,7 @@ json '[.generations[].number]' '[6,7]' 'the one that was just replaced stays' \
 backup=file://$bucket/backup && mkdir "$bucket/second"
 for _ in 1 2 3; do pagefs clone -q --keep 30d "file://$bucket/restored" "$backup"; done
 pagefs clone -q --keep 0 "$backup" "file://$bucket/second" || bail 'no second backup'
-json '[.expired[].number, (.volumes[].expired | length > 0)] | unique' '[true,6,7,8]' \
+json '[.expired[].number, (.volumes[-1].expired | length)]' '[6,7,8,3]' \
     'a dry run knows what the prefix will no longer need' \
     pagefs clone --expire --dry-run -j --keep 0 "$backup"
 ok 'an expiry by the rule' guide backups 4
