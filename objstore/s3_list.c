@@ -39,6 +39,8 @@ void pfs_s3_set_listed(struct pfs_obj_info *info, const char *field, const char 
     } else if (strcmp(field, "ETag") == 0) {
         snprintf(info->etag, sizeof(info->etag), "%s", *text == '"' ? text + 1 : text);
         info->etag[strcspn(info->etag, "\"")] = '\0';
+    } else if (strcmp(field, "StorageClass") == 0) {
+        info->is_cold = strcmp(text, "GLACIER") == 0 || strcmp(text, "DEEP_ARCHIVE") == 0;
     } else if (strcmp(field, "LastModified") == 0) {
         (void)!pfs_time_parse(text, &info->modified_ns);
     }

@@ -71,6 +71,12 @@ for night in 1 2 3; do
     after[night]=$(now)
 done
 umount_vol "$m"
+expire() { writing "$1" pagefs clone --expire --keep 0 -o "$key" "$vault"; }
+generations() { as backup pagefs clone --generations -j -o "$key" "$vault"; }
+fails 1 AccessDenied "the backup's keys can't expire anything" expire backup
+json '[.generations[].number]' '[1,2,3]' '... so all generations are there' generations
+ok 'those for expiry can' expire expiry
+json '[.generations[].number]' '[3]' '... which leaves the last' generations
 pagefs dev-cluster start "$T/cluster" -n 1 --volumes shop,blog >"$T/cluster.log" ||
     bail 'no cluster'
 quietly pagefs dev-cluster stop "$T/cluster"
@@ -119,8 +125,8 @@ says '0 missing, 0 damaged' 'the earlier backup is intact' \
     pagefs clone --verify -o "$key,as_of=$good" "$vault"
 ok '... and restored' pagefs clone -o "$key,as_of=$good" "$vault" "$T/restored"
 ok '... with all files' has_night 3 "$T/restored"
-ok '... as is a generation of it' \
-    pagefs clone --generation 1 -o "$key,as_of=$good" "$vault" "$T/first"
+ok '... as is a generation that has expired since' \
+    pagefs clone --generation 1 -o "$key,as_of=${after[3]}" "$vault" "$T/first"
 ok '... with those of its night' has_night 1 "$T/first"
 ok 'the copy is restored' pagefs clone -o "as_of=$good" s3://vault/copy "$T/copied"
 ok '... with all files' has_night 3 "$T/copied"
