@@ -213,11 +213,16 @@ static void tell_result(struct clone_order *o, const char *from, const json_t *r
                 "%s has damaged blocks (%" PRIu64
                 "), which its clone lacks, too; `pagefs check` names their files\n",
                 pfs_shown(from), lost);
+    else if (pfs_json_bool(reply, "incomplete") && in)
+        fprintf(stderr,
+                "%s was made when its source had lost pages. An earlier generation may have them: "
+                "see DAMAGE in pagefs(7)\n",
+                pfs_shown(from));
     else if (pfs_json_bool(reply, "incomplete"))
         fprintf(stderr,
-                "%s has lost data, which its clone lacks, too; `pagefs check` names the files. The "
-                "last complete generation is kept\n",
-                pfs_shown(from));
+                "%s: files of branch %s have lost pages, which its clone lacks, too. The last "
+                "complete generation is kept; to repair them from it, see DAMAGE in pagefs(7)\n",
+                pfs_shown(from), pfs_json_string(reply, "lost_branch"));
     if (resent && !o->json && !o->quiet)
         fprintf(stderr,
                 "objects that were lost, damaged or cold, and were sent again: %" PRIu64 "\n",

@@ -26,6 +26,7 @@ struct pfs_clone_stats {
     uint64_t journal_copied;        /* compressed bytes */
     uint64_t lost_blocks;           /* damaged ones, which its layers lack */
     bool is_incomplete;             /* it lacks those, or the source has lost data */
+    char lost_branch[PFS_REF_NAME_MAX + 1]; /* one whose files have lost pages, if that is known */
     uint64_t resent;                /* objects that were lost, damaged or in cold storage */
     uint64_t lost_earlier;          /* marked objects of generations, which the source lacks, too */
 };

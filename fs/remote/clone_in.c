@@ -12,6 +12,7 @@
 #include "base/parallel.h"
 #include "base/path.h"
 #include "fs/remote/clone.h"
+#include "fs/remote/clone_lineage.h"
 #include "fs/remote/fetch.h"
 #include "fs/remote/lease.h"
 #include "fs/store/block_cache.h"
@@ -258,6 +259,8 @@ int pfs_clone_in(struct pfs_objstore *from, const char *path, unsigned flags,
     err = pfs_volume_dir_begin(path, &in.io, &lock_fd);
     if (!err) {
         err = pfs_lease_take(from, &in.root, etag, NULL, &lease);
+        if (!err)
+            err = pfs_clone_lacks_data(from, &in.root, &stats->is_incomplete);
         if (!err)
             err = fill(&in);
         if (err == PFS_ENOENT)

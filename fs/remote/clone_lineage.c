@@ -111,7 +111,24 @@ int pfs_clone_source_read_note(struct pfs_clone_source *source, const struct pfs
     const int err = pfs_clone_state_read(source->store, root, &state);
 
     source->line = line_of(&state);
-    source->lacks_data |= pfs_json_bool(state.note, "incomplete");
+    pfs_clone_state_release(&state);
+    return err;
+}
+
+/* A generation has that in its bundle. */
+int pfs_clone_lacks_data(struct pfs_objstore *store, const struct pfs_root *root, bool *out)
+{
+    struct pfs_clone_state state = {0};
+    struct pfs_bundle bundle = {0};
+    struct pfs_objstore *backup;
+    const uint64_t number = pfs_bundle_view_number(store, &backup);
+    const int err = number ? pfs_bundle_get(backup, number, &bundle)
+                           : pfs_clone_state_read(store, root, &state);
+    json_t *about = pfs_generation_about(&bundle);
+
+    *out = pfs_json_bool(number ? about : state.note, "incomplete");
+    json_decref(about);
+    pfs_bundle_release(&bundle);
     pfs_clone_state_release(&state);
     return err;
 }

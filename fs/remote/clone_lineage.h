@@ -73,10 +73,12 @@ int pfs_clone_state_keep(struct pfs_objstore *store, const struct pfs_clone_stat
 int pfs_clone_state_note(struct pfs_objstore *store, const struct pfs_root *root,
                          const struct pfs_clone_source *source,
                          const struct pfs_clone_state *parent) PFS_MUST_USE;
-/* Set `line` and `lacks_data` of a source that is a backup with this root. The caller releases
- * source->line. */
+/* Set `line` of a source that is a backup with this root. The caller releases source->line. */
 int pfs_clone_source_read_note(struct pfs_clone_source *source,
                                const struct pfs_root *root) PFS_MUST_USE;
+/* Whether the source of the state with this root had lost pages. */
+int pfs_clone_lacks_data(struct pfs_objstore *store, const struct pfs_root *root,
+                         bool *out) PFS_MUST_USE;
 /* Describe the current state as a generation's `about` does: number, time_ns, source, and the names
  * of its branches; and whether it was `written` to. The caller releases *out. Errors: PFS_ENOENT
  * there is no volume. */

@@ -13,6 +13,7 @@
 #include "fs/remote/publish.h"
 #include "fs/remote/remote_impl.h"
 #include "fs/remote/writer.h"
+#include "fs/volume/lost_data.h"
 #include "fs/volume/volume_follow.h"
 #include "objstore/conditions.h"
 
@@ -299,12 +300,28 @@ static int stamp_generations(struct clone_run *x, const struct pfs_root *root,
     return err ? err : pfs_generations_date(x->to, all, &current, true);
 }
 
+/* This runs before and after the upload: meanwhile, a merge may give pages up, and writes may
+ * replace lost ones. */
+static int look_for_lost_pages(struct clone_run *x)
+{
+    char name[PFS_REF_NAME_MAX + 1];
+    const int err = pfs_volume_find_lost(x->source.volume, name);
+
+    if (!err && *name) {
+        x->source.lacks_data = true;
+        strcpy(x->stats->lost_branch, name);
+    }
+    return err;
+}
+
 /* Make sure that the new state can be restored, and record all that expiry must know of it. */
 static int confirm(struct clone_run *x, const struct pfs_root *root, const json_t *also)
 {
     struct pfs_generations all = {0};
-    int err = pfs_clone_state_note(x->to, root, &x->source, x->descends ? &x->earlier : NULL);
+    int err = look_for_lost_pages(x);
 
+    if (!err)
+        err = pfs_clone_state_note(x->to, root, &x->source, x->descends ? &x->earlier : NULL);
     if (!err)
         err = pfs_generations_list(x->to, &all);
     if (!err)
@@ -405,6 +422,8 @@ int pfs_clone_out(struct pfs_volume *vol, struct pfs_objstore *to, unsigned flag
                        to->url);
     if (!err)
         err = find_source(vol, &x.source);
+    if (!err)
+        err = look_for_lost_pages(&x);
     if (!err)
         err = claim(&x);
     if (!err)

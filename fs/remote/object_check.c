@@ -13,6 +13,7 @@
 #include "base/parallel.h"
 #include "base/path.h"
 #include "base/uuid.h"
+#include "fs/remote/clone_lineage.h"
 #include "fs/remote/fetch.h"
 #include "fs/remote/generations.h"
 #include "fs/remote/object_check_impl.h"
@@ -537,6 +538,8 @@ static int once(struct examine *x)
         err = note(x, x->listed.at[i].name, &x->listed.at[i].info);
     if (!err && !x->how->root)
         err = check_root(x);
+    if (!err && x->how->purpose == PFS_CHECK_TO_VERIFY)
+        err = pfs_clone_lacks_data(x->store, &x->root, &x->out->lacks_data);
     if (err)
         return err;
     take_kept(x);

@@ -67,6 +67,7 @@ struct pfs_object_check_result {
     /* Objects that are still faulty: those of the root's state, and those that only generations
      * need, unless they are cold. */
     uint64_t unusable, unusable_earlier;
+    bool lacks_data;  /* the source of a backup that is verified had lost pages */
     bool is_unmarked; /* a faulty object couldn't be marked */
 };
 

@@ -116,7 +116,9 @@ static int check_for(char **argv, const char *volume, const char *options,
         json_decref(report.faults);
         code = cmd_fail(argv, FAILED);
     } else {
-        code = x->missing + x->damaged > x->repaired || x->unusable ? CMD_OBJECTS_DAMAGED : 0;
+        const bool is_faulty = x->missing + x->damaged > x->repaired || x->unusable;
+
+        code = is_faulty || x->lacks_data ? CMD_OBJECTS_DAMAGED : 0;
         summary = summarize(store->url, x, report.faults, code);
         if (doc)
             *doc = summary;
@@ -135,6 +137,11 @@ int cmd_check_objects(char **argv, const char *volume, const char *options, bool
 
 static void advise_on_backup(const char *url, const struct pfs_object_check_result *x)
 {
+    if (x->lacks_data)
+        fprintf(stderr,
+                "%s: this state was made when its source had lost pages. An earlier generation may "
+                "have them: see DAMAGE in pagefs(7).\n",
+                pfs_shown(url));
     if (x->cold_to)
         fprintf(stderr,
                 "%s: generations %" PRIu64 " to %" PRIu64 " weren't verified in full, since they "
@@ -163,6 +170,7 @@ int cmd_verify_backup(char **argv, const char *url, const char *options, json_t 
     if (doc) {
         pfs_json_set_uint(*doc, "generations", found.generations);
         pfs_json_set_uint(*doc, "cold", found.cold);
+        pfs_json_set_bool(*doc, "incomplete", found.lacks_data);
     }
     return code;
 }

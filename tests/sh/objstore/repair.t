@@ -61,6 +61,12 @@ for day in 1 2 3; do
     echo "$day" >"$m/other" && gc
     tells 4 'branch main have lost pages' "... and backup $day" pagefs clone --keep 0 "$v" "$backup"
 done
+tells 1 'had lost pages' '... and verifying it' pagefs clone --verify "$backup"
+tells 1 'had lost pages' '... or its generation' pagefs clone --verify --generation 3 "$backup"
+ok '... but not the one from before' pagefs clone --verify --generation 1 "$backup"
+tells 4 'had lost pages' '... and restoring it' pagefs clone "$backup" "$T/restored"
+mkdir "$T/second"
+tells 4 'have lost pages' '... and a backup of the backup' pagefs clone "$backup" "file://$T/second"
 mkdir "$m/.pagefs/branches/kid" && cp -a "$T/table" "$T/monday" && update tuesday
 ok 'a branch keeps the problem when its parent is overwritten' wait_for 30 says_lost kid
 umount_vol "$m" && cp -a "$v" "$T/lost"
