@@ -44,11 +44,11 @@ enum pfs_clone_flags {
 typedef void pfs_clone_progress(void *ctx, uint64_t done_bytes, uint64_t total_bytes);
 
 /* Clone the volume to the store, make sure that the result can be restored, and then let
- * generations expire. The volume may be read-only. Errors: PFS_EAGAIN see rule 4 in expiry.h; PFS_EEXIST the store holds
- * another volume, or this one but no earlier clone; PFS_ENOTEMPTY it holds something else;
- * PFS_ESTALE the volume has gone back behind its clone;
- * PFS_EBUSY the clone is mounted; PFS_EFENCED another clone was started meanwhile; PFS_ECORRUPT a
- * layer is damaged, or the store has lost objects that can't be sent again; those of both sides.
+ * generations expire. The volume may be read-only. Errors: PFS_EAGAIN see rule 4 in expiry.h;
+ * PFS_EEXIST the store holds another volume, or this one but no earlier clone; PFS_ENOTEMPTY it
+ * holds something else; PFS_ESTALE the volume has gone back behind its clone; PFS_EBUSY the clone
+ * is mounted; PFS_EFENCED another clone was started meanwhile; PFS_ECORRUPT a layer is damaged, or
+ * the store has lost objects that can't be sent again; those of both sides.
  * Threads: any; starts some. keep and progress may be NULL. */
 int pfs_clone_out(struct pfs_volume *vol, struct pfs_objstore *to, unsigned flags,
                   const struct pfs_keep_rule *keep, pfs_clone_progress *progress, void *ctx,

@@ -137,16 +137,18 @@ static int note_revived(void *ctx, const struct pfs_needed_object *object)
     return 0;
 }
 
-/* The objects of the replaced state are safe only if its own clone has passed this check. */
+/* The objects of the replaced state are safe only if its own clone has passed this check; or if
+ * that was an older program, whose expiry leaves stamps behind. */
 int pfs_clone_check_expiry(struct pfs_objstore *to, const struct pfs_root *root,
                            const struct pfs_clone_state *replaced,
                            const struct pfs_object_list *objects)
 {
+    const bool is_of_older = replaced->note && !json_object_get(replaced->note, "incomplete");
     struct revival r = {.objects = objects, .replaced = json_object()};
     uint64_t complete;
     int err = pfs_expiry_last_complete(to, &complete);
 
-    if (!err && replaced->root && complete == replaced->number)
+    if (!err && replaced->root && (complete == replaced->number || is_of_older))
         err = pfs_root_walk(to, replaced->root, &(struct pfs_needs_walk){.names = r.replaced});
     if (!err)
         err = pfs_root_walk(to, root, &(struct pfs_needs_walk){.use = note_revived, .ctx = &r});

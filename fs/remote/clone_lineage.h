@@ -16,8 +16,8 @@
  *     origin         hex   if the source is a backup: the hash of its state
  *
  * Where history has expired, or a branch was deleted, only the same source in the same incarnation
- * is trusted, and only if it got a receipt and still has it. A backup gets no receipts; it is trusted
- * if the origin is its state, or one of its ancestors.
+ * is trusted, and only if it got a receipt and still has it. A backup gets no receipts; it is
+ * trusted if the origin is its state, or one of its ancestors.
  * Errors: those of the store and the volume. Threads: any. */
 #ifndef PFS_REMOTE_CLONE_LINEAGE_H
 #define PFS_REMOTE_CLONE_LINEAGE_H

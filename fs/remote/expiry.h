@@ -15,8 +15,9 @@
  *    objects that the removed generations named. Others may belong to that clone or that reader.
  * 4. A source that has gone back may need such an object again, and its clone finds it in the
  *    store. So after it has stored its root, a clone looks for stamps without bundles, and fails if
- *    there are any and it relies on an object that it has found. If there are none, each expiry that
- *    didn't see the new root has ended, and the clone sends again what is missing (clone_heal.h).
+ *    there are any and it relies on an object that it has found. If there are none, each expiry
+ *    that didn't see the new root has ended, and the clone sends again what is missing
+ *    (clone_heal.h).
  *
  * No store can remove an object on a condition, which leaves two gaps in rule 4: an expiry that
  * stalls while another one completes its work, and one that stalls after it has had no room for a

@@ -72,6 +72,7 @@ int pfs_generation_hold(struct pfs_objstore *store, uint64_t number, bool held) 
 
 /* --- stamps ----------------------------------------------------------------------------------- */
 
+/* Store the stamp with its number and times; the name of that object. */
 int pfs_generation_stamp(struct pfs_objstore *store, const struct pfs_generation *g) PFS_MUST_USE;
 struct pfs_path pfs_generation_stamp_name(const struct pfs_generation *g);
 /* If an object is a stamp, the number of its generation; otherwise 0. */

@@ -4,8 +4,9 @@
  * volume in use stays for ten minutes, but that of a clone is removed at once.
  *
  * The reader of an earlier generation N has `readers/ID-SEQUENCE-gN`, which keeps only that from
- * expiring. It outlasts a week without renewal, since a generation that has expired may have had the
- * last copy of something. A lease is empty; keys that can't delete end it by writing into it. */
+ * expiring. It outlasts a week without renewal, since a generation that has expired may have had
+ * the last copy of something. A lease is empty; keys that can't delete end it by writing into it.
+ * */
 #ifndef PFS_REMOTE_LEASE_H
 #define PFS_REMOTE_LEASE_H
 

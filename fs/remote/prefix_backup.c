@@ -415,8 +415,10 @@ static int finish_run(struct prefix_run *x)
     }
     if (err || x->cloned == 0)
         return err;
-    if (x->refused)
-        return pfs_registry_scan(to);
+    if (x->refused) {
+        err = pfs_registry_scan(to);
+        return err ? err : pfs_expire(to->store, &expiry);
+    }
     err = update_list(x);
     if (!err && !x->out->failed)
         err = pfs_records_restore(&x->source.bundle, to->store);
@@ -539,10 +541,12 @@ int pfs_prefix_remove_generation(struct pfs_registry *r, const struct pfs_expiry
     free(all.at);
     if (!err)
         err = read_state(r, how->only, &state);
+    own.is_prefix = true;
+    if (!err || err == PFS_ECORRUPT)
+        err = pfs_expire(r->store, &own);
     for (unsigned i = 0; i < state.list.n && !err && !how->dry_run; i++)
         err =
             release_hold(r, &state.list.entries[i], number_in(state.about, &state.list.entries[i]));
     release_state(&state);
-    own.is_prefix = true;
-    return err && err != PFS_ECORRUPT ? err : pfs_expire(r->store, &own);
+    return err;
 }

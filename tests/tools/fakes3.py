@@ -47,6 +47,7 @@ class Refusal(Exception):
 
 class Handler(http.server.BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
 
     def date_time_string(self, timestamp=None):
         return DATE if self.bucket == "ahead" else super().date_time_string(timestamp)

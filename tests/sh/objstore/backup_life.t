@@ -34,7 +34,8 @@ says 'generation 1 would be removed \(1 MiB\).*generation 2 stays: it is being r
     pagefs clone --expire --dry-run --keep 0 "$backup"
 outputs '... changes nothing' '[1,2,3,4]' numbers "$backup"
 fails 2 'is for --expire' '... and is no clone' pagefs clone --dry-run "$v" "$backup"
-json '[.expired[].number]' '[1,3]' 'expiry needs no room' pagefs clone --expire -j --keep 0 "$backup"
+json '[.expired[].number]' '[1,3]' 'expiry needs no room' \
+    pagefs clone --expire -j --keep 0 "$backup"
 fails 1 'being read.*--force' 'nor is a reader removed' pagefs clone --remove-generation 2 "$backup"
 outputs '... which reads on' tuesday cat "$m/day"
 umount_vol "$m" && rm "$T/backup/filler"
@@ -54,14 +55,15 @@ umount "$T/backup"
 
 # ---- a backup whose generations have no stamps ---------------------------------------------------
 
-# Version 0.4 wrote it with a retention of 90 days: four clones a day apart, then 62 an hour apart.
+# Version 0.5 wrote it with a retention of 90 days: four clones a day apart, then 62 an hour apart.
 # Unpacking gives all objects the same date.
 mkdir "$T/old" && tar -xzmf "$top/tests/unit/golden/backup_without_stamps.tar.gz" -C "$T/old" ||
     bail 'no archive'
 old=file://$T/old/backup && all=$(numbers "$old")
 json '[.expired[].number]' '[1]' 'an old generation is as old as the state after it' \
     pagefs clone --expire --dry-run -j --keep 6d "$old"
-json '[.generations, .damaged + .missing]' '[53,0]' 'all are verified' pagefs clone --verify -j "$old"
+json '[.generations, .damaged + .missing]' '[53,0]' 'all are verified' \
+    pagefs clone --verify -j "$old"
 pagefs clone -q "$old" "$T/restored" || bail 'no restore'
 for _ in 1 2; do pagefs clone -q "$T/restored" "$old" || bail 'no clone'; done
 outputs 'new clones keep them all' "${all%]},67,68]" numbers "$old"
