@@ -380,16 +380,16 @@ static int verify(const struct cmd *cmd, struct clone_order *o, const char *url)
 
 static int expire(const struct clone_order *o, const char *url, bool dry_run, uint64_t only)
 {
-    const struct cmd_expire_order order = {
-        .argv = o->argv,
-        .url = url,
-        .options = o->options,
-        .how = {.keep = only ? (struct pfs_keep_rule){0} : o->keep,
-                .dry_run = dry_run,
-                .force = o->flags & PFS_CLONE_FORCE,
-                .only = only},
-        .json = o->json,
-        .quiet = o->quiet};
+    const struct pfs_keep_rule keep = {o->keep.is_given && !only, .keep_ns = o->keep.keep_ns};
+    const struct cmd_expire_order order = {.argv = o->argv,
+                                           .url = url,
+                                           .options = o->options,
+                                           .how = {.keep = keep,
+                                                   .dry_run = dry_run,
+                                                   .force = o->flags & PFS_CLONE_FORCE,
+                                                   .only = only},
+                                           .json = o->json,
+                                           .quiet = o->quiet};
 
     return cmd_clone_expire(&order);
 }

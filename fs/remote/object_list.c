@@ -9,14 +9,12 @@
 static int add_listed(void *ctx, const char *name, const struct pfs_obj_info *info)
 {
     struct pfs_object_list *list = ctx;
-    char *copy = strdup(name);
 
-    if (!copy || pfs_array_grow(&list->at, list->n, 1, sizeof(*list->at))) {
-        free(copy);
-        return pfs_fail(PFS_ENOMEM, "out of memory");
-    }
-    list->at[list->n++] = (struct pfs_listed_object){copy, *info};
-    return 0;
+    if (pfs_array_grow(&list->at, list->n, 1, sizeof(*list->at)))
+        return PFS_ENOMEM;
+    list->at[list->n].name = strdup(name);
+    list->at[list->n].info = *info;
+    return list->at[list->n++].name ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
 }
 
 int pfs_object_list_load(struct pfs_objstore *store, struct pfs_object_list *list)
