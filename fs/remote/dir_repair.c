@@ -71,8 +71,8 @@ static int mend_layer(struct dir_repair *r, const struct pfs_manifest_layer *l)
     if (pfs_layer_examine(&own, &l->info, r->cache, &given_up) == 0 && given_up == 0)
         return 0;
     err = pfs_layer_mend(&own, backup.io ? &backup : NULL, &l->info, r->cache, &bytes, NULL);
-    if (err)
-        return unless_damage(err);
+    if (err) /* if the backup's layer is in cold storage, the repair by key may find others */
+        return err == PFS_EACCES && r->by_key.catalog ? 0 : unless_damage(err);
     err = put_layer(r, l, bytes);
     free(bytes);
     return err;
@@ -103,8 +103,11 @@ static int repair_branch(void *ctx, const char *id)
             err = mend_layer(r, &m.runs[k].layers[i]);
     if (!err && r->by_key.catalog)
         err = pfs_repair_branch(&r->by_key, &m);
-    if (!err && r->n_repaired > before)
-        err = put_manifest(r, m);
+    if (r->n_repaired > before) { /* also what was repaired before an error */
+        const int put_err = put_manifest(r, m);
+
+        err = put_err ? put_err : err;
+    }
     pfs_manifest_release(&m);
     return err;
 }

@@ -72,15 +72,19 @@ int pfs_expiry_note_rule(struct pfs_objstore *store, const struct pfs_expiry *ho
     return put_number(store, RULE, "keep_ns", how->keep.keep_ns);
 }
 
-/* Older programs have only noted their last state. If that is incomplete, it has marks. */
+/* Older programs have only noted their last state. If that lacks blocks, it has marks. */
 int pfs_expiry_last_complete(struct pfs_objstore *store, uint64_t *number)
 {
+    json_t *last = NULL;
     int err;
 
     *number = 0;
     err = get_number(store, WHOLE, "number", number);
     if (err == PFS_ENOENT)
-        err = get_number(store, "last", "number", number);
+        err = pfs_generations_get_note(store, "last", &last);
+    if (last && !pfs_json_bool(last, "incomplete"))
+        *number = pfs_json_uint(last, "number");
+    json_decref(last);
     return unless_unreadable(err);
 }
 

@@ -28,14 +28,30 @@ static void tell(void *ctx, const char *text)
     pfs_rec_copy(ctx, text);
 }
 
+/* /var/tmp has more room, but a container may have only /tmp. */
+static bool make_scratch(struct pfs_path *dir)
+{
+    const char *const places[] = {secure_getenv("TMPDIR"), "/var/tmp", "/tmp"};
+
+    for (size_t i = 0; i < sizeof(places) / sizeof(*places); i++) {
+        if (!places[i] || !*places[i])
+            continue;
+        *dir = pfs_path("%s/pagefs-repair.XXXXXX", places[i]);
+        if (mkdtemp(dir->s))
+            return true;
+    }
+    return false;
+}
+
 static int repair_in_scratch(struct pfs_repair how, struct pfs_manifest *m)
 {
-    const char *given = secure_getenv("TMPDIR");
-    struct pfs_path dir = pfs_path("%s/pagefs-repair.XXXXXX", given && *given ? given : "/var/tmp");
+    struct pfs_path dir;
     int err;
 
-    if (!mkdtemp(dir.s))
-        return pfs_fail_errno(errno, "%s, a directory for the repair; set TMPDIR", dir.s);
+    if (!make_scratch(&dir)) {
+        tell(how.ctx, "no layers can be rebuilt without a temporary directory; set TMPDIR");
+        return 0;
+    }
     err = pfs_io_posix_create(dir.s, &how.scratch);
     if (!err) {
         err = pfs_repair_branch(&how, m);

@@ -32,6 +32,7 @@ struct branch_repair {
     size_t n_faulty;
     struct pfs_repair_journal *journal;
     unsigned n_files; /* made in the scratch directory */
+    bool has_failed;  /* to store a layer */
 };
 
 /* Another copy of the branch. */
@@ -166,6 +167,12 @@ static int adopt(struct branch_repair *r, struct faulty_layer *f, const char *na
     return err;
 }
 
+static void note_why(struct faulty_layer *f, const char *donor_name)
+{
+    if (!*f->why && donor_name)
+        snprintf(f->why, sizeof(f->why), "%s: %s", donor_name, pfs_err_message());
+}
+
 static int repair_layer(struct branch_repair *r, struct faulty_layer *f, const char *donor_name,
                         struct pfs_layer_repair how)
 {
@@ -180,12 +187,15 @@ static int repair_layer(struct branch_repair *r, struct faulty_layer *f, const c
 
         how.name = name.s;
         err = pfs_layer_repair(&how, &made);
-        if (!err)
-            err = adopt(r, f, name.s, &made);
+        if (err)
+            break;
+        err = adopt(r, f, name.s, &made);
+        r->has_failed = err != 0;
     }
-    if (err == PFS_ENOENT && !*f->why && donor_name)
-        snprintf(f->why, sizeof(f->why), "%s: %s", donor_name, pfs_err_message());
-    return err == PFS_ENOENT ? 0 : err;
+    if (err != PFS_ENOENT || r->has_failed)
+        return err;
+    note_why(f, donor_name);
+    return 0;
 }
 
 /* --- one donor -------------------------------------------------------------------------------- */
@@ -292,6 +302,17 @@ static int use_state(struct branch_repair *r, struct pfs_objstore *store)
     return err;
 }
 
+/* A state in cold storage, or of a newer format, is left to the next donor, too. Other errors may
+ * pass, so nothing is given up because of them. */
+static int unless_closed(struct branch_repair *r, const char *donor_name, int err)
+{
+    if (r->has_failed || (err != PFS_EACCES && err != PFS_EVERSION))
+        return err;
+    for (size_t i = 0; i < r->n_faulty; i++)
+        note_why(&r->faulty[i], donor_name);
+    return 0;
+}
+
 static int use_generation(struct branch_repair *r, uint64_t number)
 {
     const struct pfs_repair_sources *sources = &r->how->sources;
@@ -300,8 +321,8 @@ static int use_generation(struct branch_repair *r, uint64_t number)
     int err = pfs_objstore_open(url.s, sources->backup_options, &view);
 
     if (err)
-        return unless_lacking(err);
-    err = use_state(r, view);
+        return unless_closed(r, url.s, unless_lacking(err));
+    err = unless_closed(r, url.s, use_state(r, view));
     pfs_objstore_close(view);
     return err;
 }
@@ -309,7 +330,7 @@ static int use_generation(struct branch_repair *r, uint64_t number)
 static int use_backup(struct branch_repair *r, struct pfs_objstore *backup)
 {
     struct pfs_generations all = {0};
-    int err = use_state(r, backup);
+    int err = unless_closed(r, backup->url, use_state(r, backup));
 
     if (!err && last_gap(r) && pfs_bundle_view_base(backup) == backup)
         err = pfs_generations_list(backup, &all);

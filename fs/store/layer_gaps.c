@@ -22,6 +22,7 @@ static int add(struct pfs_gaps *gaps, struct pfs_gap gap)
     if (last && pfs_key_cmp(&gap.first, &last->end) < 0) {
         last->end = gap.end;
         last->upto = pfs_max64(last->upto, gap.upto);
+        last->top = pfs_max64(last->top, gap.top);
         last->is_damaged |= gap.is_damaged;
         return 0;
     }
@@ -31,11 +32,23 @@ static int add(struct pfs_gaps *gaps, struct pfs_gap gap)
     return 0;
 }
 
-static int add_lost(struct pfs_gaps *gaps, const struct pfs_version *v)
+/* whole: the last whole version that was read before it. */
+static int add_lost(struct pfs_gaps *gaps, const struct pfs_version *v,
+                    const struct pfs_version *whole)
 {
-    return add(gaps, (struct pfs_gap){.first = v->key,
-                                      .end = pfs_key_after(v->key),
-                                      .upto = pfs_lost_version_lsn(v, PFS_LSN_MAX)});
+    struct pfs_gap gap = {.first = v->key, .end = pfs_key_after(v->key)};
+
+    gap.top = gap.upto = pfs_lost_version_lsn(v, PFS_LSN_MAX);
+    if (pfs_key_cmp(&whole->key, &v->key) == 0)
+        gap.top = pfs_min64(gap.upto, whole->lsn - 1);
+    return add(gaps, gap);
+}
+
+static struct pfs_gap damaged_from(const struct pfs_run_layer *l, struct pfs_key first)
+{
+    const pfs_lsn upto = l->layer->info.lsn_to;
+
+    return (struct pfs_gap){first, pfs_key_after(l->last), upto, upto, .is_damaged = true};
 }
 
 /* The gap has all versions of the block's first and last key, also those in its neighbours: a delta
@@ -43,8 +56,7 @@ static int add_lost(struct pfs_gaps *gaps, const struct pfs_version *v)
 static int add_block(struct pfs_gaps *gaps, const struct pfs_run_layer *l, uint32_t block_no)
 {
     const struct pfs_layer_index *e = &l->layer->index[block_no];
-    struct pfs_gap gap = {pfs_layer_index_key(e), pfs_key_after(l->last), l->layer->info.lsn_to,
-                          true};
+    struct pfs_gap gap = damaged_from(l, pfs_layer_index_key(e));
 
     if (block_no + 1 < l->layer->footer.blocks) {
         gap.end = pfs_layer_index_key(e + 1);
@@ -65,10 +77,14 @@ static int seek_block(struct pfs_layer_cursor *cur, uint32_t block_no)
 /* Read from a block on, until the layer ends or a block fails. */
 static int read_from(struct pfs_layer_cursor *cur, uint32_t block_no, struct pfs_gaps *gaps)
 {
+    const struct pfs_version *v = &cur->at;
+    struct pfs_version whole = {0};
     int err = seek_block(cur, block_no);
 
     while (!err && cur->valid) {
-        err = cur->at.kind == PFS_KIND_LOST ? add_lost(gaps, &cur->at) : pfs_canceled();
+        if (v->kind != PFS_KIND_LOST && v->kind != PFS_KIND_DELTA)
+            whole = *v;
+        err = v->kind == PFS_KIND_LOST ? add_lost(gaps, v, &whole) : pfs_canceled();
         if (!err)
             err = pfs_layer_cursor_next(cur);
     }
@@ -82,8 +98,7 @@ int pfs_layer_find_gaps(const struct pfs_run_layer *l, struct pfs_gaps *out)
 
     *out = (struct pfs_gaps){0};
     if (err == PFS_ENOENT || err == PFS_ECORRUPT)
-        return add(out,
-                   (struct pfs_gap){l->first, pfs_key_after(l->last), l->layer->info.lsn_to, true});
+        return add(out, damaged_from(l, l->first));
     if (err)
         return err;
     pfs_layer_cursor_init(&cur, l->layer);

@@ -8,6 +8,9 @@
 struct pfs_gap {
     struct pfs_key first, end;
     pfs_lsn upto;
+    /* Versions after this LSN stay. It is less than `upto` if the layer has an intact whole version
+     * above the lost one, on which merges may have rebased later ones. */
+    pfs_lsn top;
     /* Blocks can't be read, and `upto` is the end of the run. Otherwise it is one key with a lost
      * version, and `upto` is the end of the layer that a merge gave up. */
     bool is_damaged;

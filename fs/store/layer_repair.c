@@ -69,9 +69,23 @@ static int choose_runs(const struct rewrite *w, const struct pfs_gap *gap,
     return 0;
 }
 
-static int merge_gap(const struct rewrite *w, const struct pfs_gap *gap,
-                     int (*sink)(void *ctx, const struct pfs_version *v), void *ctx)
+struct gap_sink {
+    const struct pfs_gap *gap;
+    int (*take)(void *ctx, const struct pfs_version *v);
+    void *ctx;
+};
+
+static int take_up_to_top(void *ctx, const struct pfs_version *v)
 {
+    const struct gap_sink *sink = ctx;
+
+    return v->lsn <= sink->gap->top ? sink->take(sink->ctx, v) : 0;
+}
+
+static int merge_gap(const struct rewrite *w, const struct pfs_gap *gap,
+                     int (*take)(void *ctx, const struct pfs_version *v), void *ctx)
+{
+    struct gap_sink sink = {gap, take, ctx};
     struct pfs_merge_config config = {.page_size = w->how->page_size,
                                       .moves = w->how->moves,
                                       .retain = &w->retain,
@@ -81,8 +95,8 @@ static int merge_gap(const struct rewrite *w, const struct pfs_gap *gap,
                                       .end = &gap->end,
                                       .extents.next = no_extents,
                                       .below = no_base,
-                                      .sink = sink,
-                                      .ctx = ctx};
+                                      .sink = take_up_to_top,
+                                      .ctx = &sink};
     int err = choose_runs(w, gap, &config);
 
     if (!err)
@@ -103,7 +117,7 @@ static int put(void *ctx, const struct pfs_version *v)
 
 static bool is_before(const struct pfs_version *v, const struct pfs_gap *gap)
 {
-    return !gap || pfs_version_cmp(&v->key, v->lsn, &gap->first, gap->upto) < 0;
+    return !gap || pfs_version_cmp(&v->key, v->lsn, &gap->first, gap->top) < 0;
 }
 
 /* Whether a cursor has failed at a block that has nothing from before the gap. */
@@ -239,7 +253,7 @@ static int check_older_versions(const struct rewrite *w, const struct pfs_gap *g
     struct pfs_version_digest ours, theirs;
     unsigned n_lost = 0;
 
-    for (pfs_lsn at = gap->upto;; at = ours.lsn - 1) {
+    for (pfs_lsn at = gap->top;; at = ours.lsn - 1) {
         int err = pfs_branch_copy_find(w->how->own, &gap->first, at, &ours);
 
         if (!err && ours.lsn <= w->run->from)

@@ -1,6 +1,7 @@
 #include "fs/tree/pageio.h"
 
 #include <assert.h>
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -155,6 +156,16 @@ int pfs_pageio_rewrite(struct pfs_tree *tree, struct pfs_inode *inode, uint64_t 
     return commit_pages(tree, inode, PFS_OP_WRITE, &entry, 1);
 }
 
+int pfs_pageio_check_dated(const struct pfs_version *v)
+{
+    if (v->kind != PFS_KIND_LOST)
+        return 0;
+    return pfs_fail(PFS_ECORRUPT,
+                    "inode %" PRIu64 " can't be truncated again until its lost page %" PRIu64
+                    " is repaired or overwritten",
+                    v->key.a, v->key.b);
+}
+
 /* State of pfs_pageio_zero(). */
 struct zeroing {
     struct pfs_tree *tree;
@@ -181,7 +192,7 @@ static int add_page(struct zeroing *z, const struct pfs_version *v)
     int err;
 
     if (v->lsn >= z->older)
-        return 0;
+        return pfs_pageio_check_dated(v);
     if (z->older == PFS_LSN_MAX &&
         pfs_truncations_cut(z->state.truncations, z->state.n_truncations, v->lsn) <= from)
         return 0; /* already zeroed by a truncation */

@@ -50,6 +50,10 @@ struct pfs_entry pfs_pageio_entry(const struct pfs_tree *tree, uint64_t ino, uin
 int pfs_pageio_rewrite(struct pfs_tree *tree, struct pfs_inode *inode, uint64_t block,
                        void *page) PFS_MUST_USE;
 
+/* Fail with PFS_ECORRUPT if a version from a scan is a lost one. It has the latest LSN that it may
+ * have, and a repair may bring back an earlier one, which a truncation has to hide. */
+int pfs_pageio_check_dated(const struct pfs_version *v) PFS_MUST_USE;
+
 /* Zero the range [from, to) of a file: whole pages become holes, pages at the edges are rewritten.
  * Affects only versions older than `older` (PFS_LSN_MAX: all). Writes one record for up to
  * PFS_ZERO_BATCH pages, else several. `last` (may be NULL) is added to the last record and applied.

@@ -55,7 +55,9 @@ static int rewrite_between(struct pfs_tree *tree, struct pfs_inode *inode,
     err = scan_between(tree, inode, t, &scan);
     if (!err) {
         while (!err && (err = pfs_scan_next(scan, &v)) == 0)
-            if (v.lsn >= t[0].lsn && v.lsn < t[1].lsn)
+            if (v.lsn >= t[1].lsn)
+                err = pfs_pageio_check_dated(&v);
+            else if (v.lsn >= t[0].lsn)
                 err = pfs_pageio_rewrite(tree, inode, v.key.b, page);
         pfs_scan_end(scan);
     }

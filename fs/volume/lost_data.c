@@ -14,6 +14,9 @@
 /* Identifies the problem. A pageserver keeps it while the volume is closed. */
 static const char lost_pages;
 
+/* Which closed branches a search opens. */
+enum opening { OPEN_NONE, OPEN_UNLESS_KNOWN_LOST, OPEN_ALL };
+
 /* A branch that was never opened shows a state of an ancestor. *lost stays as it is if the store is
  * closed, unless `opens` is set. */
 static int examine(struct pfs_volume *vol, const struct pfs_catalog *c,
@@ -32,18 +35,18 @@ static int examine(struct pfs_volume *vol, const struct pfs_catalog *c,
 }
 
 /* *out is NULL if no branch has lost pages. */
-static int search(struct pfs_volume *vol, const struct pfs_catalog *c, bool opens,
+static int search(struct pfs_volume *vol, const struct pfs_catalog *c, enum opening opens,
                   const struct pfs_branch_ref **out)
 {
     const struct pfs_branch_ref *last = pfs_catalog_branch(c, vol->lost_branch);
     bool lost = last && *last->name;
-    int err = lost ? examine(vol, c, last, false, &lost) : 0;
+    int err = lost ? examine(vol, c, last, opens == OPEN_ALL, &lost) : 0;
 
     *out = last;
     for (unsigned i = 0; i < c->n_branches && !lost && !err; i++) {
         *out = &c->branches[i];
         if (*(*out)->name)
-            err = examine(vol, c, *out, opens, &lost);
+            err = examine(vol, c, *out, opens != OPEN_NONE, &lost);
     }
     if (!lost)
         *out = NULL;
@@ -62,7 +65,7 @@ static void report(struct pfs_volume *vol, const struct pfs_branch_ref *ref)
         pfs_problem_clear(vol->io->problems, PFS_PROBLEM_DAMAGE, &lost_pages);
 }
 
-static int find_lost(struct pfs_volume *vol, bool opens, char name[PFS_REF_NAME_MAX + 1])
+static int find_lost(struct pfs_volume *vol, enum opening opens, char name[PFS_REF_NAME_MAX + 1])
 {
     const struct pfs_catalog *c = pfs_volume_catalog(vol);
     const struct pfs_branch_ref *ref;
@@ -78,7 +81,7 @@ static int find_lost(struct pfs_volume *vol, bool opens, char name[PFS_REF_NAME_
 
 int pfs_volume_find_lost(struct pfs_volume *vol, char name[PFS_REF_NAME_MAX + 1])
 {
-    return find_lost(vol, true, name);
+    return find_lost(vol, OPEN_ALL, name);
 }
 
 static bool any_open_has_lost(struct pfs_volume *vol)
@@ -106,7 +109,7 @@ uint64_t pfs_volume_watch_lost(struct pfs_volume *vol)
         return PFS_NEVER;
     if (began_ns < vol->lost_due_ns)
         return vol->lost_due_ns;
-    err = find_lost(vol, is_known, name);
+    err = find_lost(vol, is_known ? OPEN_UNLESS_KNOWN_LOST : OPEN_NONE, name);
     if (err)
         pfs_log_debug("volume", "can't look for lost pages: %s", pfs_err_message());
     vol->lost_due_ns = began_ns + PAUSE_FACTOR * (pfs_mono_ns() - began_ns);

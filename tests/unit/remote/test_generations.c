@@ -207,6 +207,21 @@ static void test_generations__stay_while_a_clone_lacks_blocks(void **state)
     expect_left("2");
 }
 
+/* An older program has left no note on the last complete state, and a clone was interrupted. */
+static void test_generations__stay_if_the_only_note_is_of_an_incomplete_state(void **state)
+{
+    json_t *note;
+
+    make_states(*state, 3);
+    must(pfs_generations_get_note(store, "last", &note));
+    json_object_set_new(note, "incomplete", json_true());
+    must(pfs_generations_put_note(store, "last", note));
+    json_decref(note);
+    assert_true(holds("rm .generations/whole"));
+    expire_all();
+    expect_left("1 2");
+}
+
 static void test_generations__stay_while_the_current_state_lacks_an_object(void **state)
 {
     make_states(*state, 2);
@@ -425,6 +440,7 @@ int main(void)
         TEST(test_generations__are_kept_as_long_as_the_history),
         TEST(test_generations__of_a_prefix_outlast_a_clone_of_one_volume),
         TEST(test_generations__stay_while_a_clone_lacks_blocks),
+        TEST(test_generations__stay_if_the_only_note_is_of_an_incomplete_state),
         TEST(test_generations__stay_while_the_current_state_lacks_an_object),
         TEST(test_generations__the_last_complete_one_is_held_with_a_failed_one),
         TEST(test_generations__stay_while_they_are_read),

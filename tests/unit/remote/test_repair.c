@@ -13,6 +13,7 @@
 #include "base/clock.h"
 #include "fs/remote/repair.h"
 #include "fs/store/store_merge.h"
+#include "fs/tree/ivalue.h"
 #include "fs/tree/lost_pages.h"
 #include "tests/lib/memio.h"
 #include "tests/lib/page_history.h"
@@ -26,7 +27,7 @@ struct world {
     struct pfs_io *copies[COPIES_MAX + 1]; /* newest first */
     struct contents states[STATES_MAX];    /* the first has a snapshot, if there is one */
     unsigned n_states;
-    pfs_lsn pin, horizon;
+    pfs_lsn pin, second_pin, horizon;
     unsigned n_put, n_new; /* layers that a repair has stored; those that were new */
     char why[1024];
 };
@@ -52,7 +53,9 @@ static void close_volume(struct world *w)
 
 static void keep(struct world *w, pfs_lsn horizon)
 {
-    const struct pfs_retain rule = {.horizon = horizon, .pins = &w->pin, .n_pins = w->pin != 0};
+    pfs_lsn pins[] = {w->pin, w->second_pin};
+    const struct pfs_retain rule = {
+        .horizon = horizon, .pins = pins, .n_pins = (w->pin != 0) + (w->second_pin != 0)};
 
     w->horizon = horizon;
     assert_int_equal(pfs_store_set_retain(w->p->store, &rule), 0);
@@ -71,6 +74,7 @@ static void open_volume(struct world *w)
 static void set_snapshot(struct world *w, pfs_lsn lsn)
 {
     const struct pfs_snapshot_ref snapshot = {.name = "s", .branch = 1, .lsn = lsn};
+    const struct pfs_snapshot_ref second = {.name = "t", .branch = 1, .lsn = w->second_pin};
     struct pfs_catalog c;
 
     w->pin = lsn;
@@ -78,6 +82,8 @@ static void set_snapshot(struct world *w, pfs_lsn lsn)
     c.sliced_layers = true;
     if (lsn)
         assert_int_equal(pfs_catalog_add_snapshot(&c, &snapshot), 0);
+    if (second.lsn)
+        assert_int_equal(pfs_catalog_add_snapshot(&c, &second), 0);
     assert_int_equal(pfs_catalog_write(w->p->c->x->io, &c), 0);
     pfs_catalog_release(&c);
 }
@@ -159,7 +165,7 @@ static uint64_t unreadable(struct world *w)
     uint64_t lost = past_unreadable(w->p, &w->p->now);
 
     for (const struct contents *s = w->states; s < w->states + w->n_states; s++)
-        if (s->lsn >= w->horizon || s->lsn == w->pin)
+        if (s->lsn >= w->horizon || s->lsn == w->pin || s->lsn == w->second_pin)
             lost |= past_unreadable(w->p, s);
     return lost;
 }
@@ -536,6 +542,77 @@ static void test_repair__the_layer_that_was_given_up_serves_for_ever(void **stat
     end(w);
 }
 
+/* One page fills several blocks. A merge rebases its last update on an intact version, and drops the
+ * one in between, which the copy has. */
+static void test_repair__intact_versions_of_a_lost_page_stay(void **state)
+{
+    struct world *w = begin(2);
+    struct past *p = w->p;
+
+    (void)state;
+    note_state(w);
+    for (unsigned i = 0; i < 8; i++)
+        past_write(p, 0, 0, PAGE);
+    note_state(w);
+    w->second_pin = w->states[1].lsn;
+    set_snapshot(w, w->states[0].lsn);
+    keep(w, 0);
+    p->now.bytes[0][100] ^= 1;
+    update(w, 0, 0);
+    past_merge_all(p);
+    back_up_trimmed(w);
+    p->now.bytes[0][100] ^= 1;
+    update(w, 0, 0);
+    update(w, 0, 0);
+    past_damage(p, 0, 1);
+    keep(w, pfs_store_head(p->store));
+    past_merge_all(p);
+    assert_true(past_unreadable(p, &w->states[0]) & 1);
+    assert_false(past_unreadable(p, &w->states[1]) & 1);
+    repair(w);
+    assert_int_equal(unreadable(w), 0);
+    end(w);
+}
+
+static int grow_and_cut(struct past *p, uint64_t pages)
+{
+    struct pfs_attr attr = {.size = pages * PAGE};
+
+    calls_truncate(p->c, p->ino[0], 100 * PAGE);
+    return pfs_tree_setattr(p->c->tree, p->ino[0], PFS_SET_SIZE, &attr, &attr);
+}
+
+/* Pages were cut off within the layer that is given up. Too many truncations follow to keep that. */
+static void test_repair__brings_back_nothing_that_was_truncated(void **state)
+{
+    struct world *w = begin(2);
+    struct past *p = w->p;
+    int err;
+
+    (void)state;
+    note_state(w);
+    set_snapshot(w, w->states[0].lsn);
+    keep(w, 0);
+    calls_truncate(p->c, p->ino[0], 0);
+    update(w, 1, 0);
+    past_merge_all(p);
+    back_up_trimmed(w);
+    update(w, 1, 0);
+    past_damage(p, 0, 0);
+    past_merge_all(p);
+    for (uint64_t i = 0; i + 1 < PFS_TRUNCATIONS_MAX; i++)
+        assert_int_equal(grow_and_cut(p, PAGES + i), 0);
+    err = grow_and_cut(p, 99);
+    repair(w);
+    memset(p->now.bytes[0], 0, sizeof(p->now.bytes[0]));
+    assert_int_equal(unreadable(w), 0);
+    assert_int_equal(err, PFS_ECORRUPT);
+    assert_int_equal(grow_and_cut(p, 99), 0);
+    calls_truncate(p->c, p->ino[0], PAGES * PAGE);
+    assert_int_equal(unreadable(w), 0);
+    end(w);
+}
+
 static void test_repair__pages_are_no_longer_lost_once_they_are_replaced(void **state)
 {
     (void)state;
@@ -585,6 +662,8 @@ int main(void)
         cmocka_unit_test(test_repair__a_copy_with_another_history_is_refused),
         cmocka_unit_test(test_repair__a_copy_that_keeps_less_is_refused),
         cmocka_unit_test(test_repair__the_layer_that_was_given_up_serves_for_ever),
+        cmocka_unit_test(test_repair__intact_versions_of_a_lost_page_stay),
+        cmocka_unit_test(test_repair__brings_back_nothing_that_was_truncated),
         cmocka_unit_test(test_repair__pages_are_no_longer_lost_once_they_are_replaced),
         cmocka_unit_test(test_repair__each_damaged_page_can_be_overwritten),
     };
