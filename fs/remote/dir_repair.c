@@ -78,8 +78,8 @@ static int mend_layer(struct dir_repair *r, const struct pfs_manifest_layer *l)
     return err;
 }
 
-/* An unfinished merge may have given up what is repaired now. The next mount removes its layers, and
- * those that were replaced. */
+/* An unfinished merge may have given up what is repaired now. The next mount removes its layers,
+ * and those that were replaced. */
 static int put_manifest(const struct dir_repair *r, struct pfs_manifest m)
 {
     const int err = PFS_FAILPOINT("repair-layers-put");

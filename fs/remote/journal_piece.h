@@ -39,8 +39,8 @@ int pfs_piece_decode(const char *name, const struct pfs_segment_id *whose,
                      const struct pfs_piece_ref *piece, const void *data, size_t len,
                      struct pfs_buf *out) PFS_MUST_USE;
 
-/* Append the journal's bytes of a piece to out: from its object, verified; or from the segments in a
- * volume's directory, unverified. Errors: PFS_ENOENT, PFS_ECORRUPT; those of reading. */
+/* Append the journal's bytes of a piece to out: from its object, verified; or from the segments in
+ * a volume's directory, unverified. Errors: PFS_ENOENT, PFS_ECORRUPT; those of reading. */
 int pfs_piece_fetch(struct pfs_objstore *store, const struct pfs_obj_call *call,
                     const struct pfs_segment_id *whose, const struct pfs_piece_ref *piece,
                     struct pfs_buf *out) PFS_MUST_USE;

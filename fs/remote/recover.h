@@ -63,8 +63,8 @@ struct pfs_recover {
     struct pfs_objstore *backup;
     const char *backup_options;
     struct pfs_io *local;
-    /* Where else a repair, or a volume that leaves its safekeepers, may find layers and journal: the
-     * local directories of its pageservers and mounts, up to a NULL. Borrowed, or NULL. */
+    /* Where else a repair, or a volume that leaves its safekeepers, may find layers and journal:
+     * the local directories of its pageservers and mounts, up to a NULL. Borrowed, or NULL. */
     const char *const *disks;
 
     bool read_all; /* read and verify layers, instead of only checking their sizes */

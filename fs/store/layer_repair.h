@@ -1,15 +1,15 @@
 /* Fills the gaps of a layer (layer_gaps.h) with versions from another copy of its branch, the
- * donor, whose layers may have been merged differently. A wrong page would be worse than a lost one,
- * so there are two ways, and each has its proof.
+ * donor, whose layers may have been merged differently. A wrong page would be worse than a lost
+ * one, so there are two ways, and each has its proof.
  *
- * 1. The layer is made again from its intact versions and whatever the donor has, as its merge would
- *    have made it. If that has the checksum in the manifest, it is the layer. This also works with a
- *    backup that is older than the layer's end, if the damaged keys haven't changed since.
+ * 1. The layer is made again from its intact versions and whatever the donor has, as its merge
+ *    would have made it. If that has the checksum in the manifest, it is the layer. This also works
+ *    with a backup that is older than the layer's end, if the damaged keys haven't changed since.
  * 2. A new layer replaces it. For each gap, the donor's runs must begin where the layer's run does,
  *    and end at the gap's LSN: only between runs does a delta depend on nothing but the newest
- *    version below it. And the donor must be known to have all that is needed: either its history is
- *    the same and it keeps every state that the branch does, or it has the very layer that a merge
- *    gave up.
+ *    version below it. And the donor must be known to have all that is needed: either its history
+ *    is the same and it keeps every state that the branch does, or it has the very layer that a
+ *    merge gave up.
  *
  * Threads: one at a time. */
 #ifndef PFS_STORE_LAYER_REPAIR_H

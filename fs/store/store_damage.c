@@ -1,5 +1,5 @@
-/* How merges go on beside a damaged block whose versions are still needed, and where they leave lost
- * pages.
+/* How merges go on beside a damaged block whose versions are still needed, and where they leave
+ * lost pages.
  *
  * More copies can repair the block while its layer exists (layer_repair.h). So for a day background
  * merges report the problem and merge only newer runs, trying again every six hours. Then they

@@ -1,8 +1,8 @@
 #!/bin/bash
 # tier: full
 # sanitizers: address
-# Damage is repaired by key and LSN, from copies whose layers have other names. While pages are lost,
-# everything says so, and the backup keeps them. test_repair has the rules.
+# Damage is repaired by key and LSN, from copies whose layers have other names. While pages are
+# lost, everything says so, and the backup keeps them. test_repair has the rules.
 . "$(dirname "$0")/../lib.sh"
 . "$(dirname "$0")/../quorum.sh"
 need_mounts
@@ -29,7 +29,9 @@ attach() { mount_vol "$v" "$m" -o "branch=main,cache=direct,metrics=$metrics${1-
 says_lost() { pagefs status "$m" | grep -E "PROBLEM.*branch $1 have lost pages"; }
 health() { curl -s -o /dev/null -w '%{http_code}' "http://$metrics/health"; }
 is_healthy() { test "$(health)" = 200; }
-drop_journal() { head -c 40M /dev/zero | tr '\0' x >"$m/filler" && sync "$m/filler" && rm "$m/filler"; }
+drop_journal() {
+    head -c 40M /dev/zero | tr '\0' x >"$m/filler" && sync "$m/filler" && rm "$m/filler"
+}
 
 # ---- in a directory, after a merge ---------------------------------------------------------------
 
