@@ -1,6 +1,6 @@
 /* The background task of a volume: deletes what has expired, advances horizons, archives branches,
- * shortens long chains of them, watches quotas and lost pages, and makes scheduled snapshots. It runs
- * once a second while the volume changes, and otherwise when one of these is due. */
+ * shortens long chains of them, watches quotas and lost pages, and makes scheduled snapshots. It
+ * runs once a second while the volume changes, and otherwise when one of these is due. */
 #include <sys/mman.h>
 
 #include "base/bytes.h"
