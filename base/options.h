@@ -16,7 +16,7 @@
 
 #include "base/err.h"
 
-#define PFS_OPTIONS_MAX 32 /* rows in a table */
+#define PFS_OPTIONS_MAX 40 /* rows in a table */
 
 struct pfs_option {
     const char *name;  /* "from" for --from; or NULL */

@@ -14,8 +14,8 @@
 #include "fs/client/client.h"
 #include "fs/client/locate.h"
 #include "pg/history/undo.h"
-#include "tools/cli/table.h"
 #include "tools/cli/undo_advice.h"
+#include "tools/cli/undo_print.h"
 #include "tools/cmd_pg.h"
 #include "tools/cmd_pg_log.h"
 
@@ -41,81 +41,12 @@ static int read_on_conflict(struct pfs_pg_undo *u, const char *value)
     return 0;
 }
 
-static void print_texts(const json_t *list, const char *title)
-{
-    char safe[4096];
-
-    for (size_t i = 0; i < json_array_size(list); i++) {
-        pfs_quote(json_string_value(json_array_get(list, i)), false, safe, sizeof(safe));
-        fprintf(stderr, "%s: %s\n", title, safe);
-    }
-}
-
-static void print_columns(const json_t *list)
-{
-    const json_t *c;
-    char safe[4096];
-
-    fflush(stdout);
-    for (size_t i = 0; (c = json_array_get(list, i)); i++) {
-        const char *example = pfs_json_string(c, "example");
-        const uint64_t rows = pfs_json_uint(c, "rows");
-        const struct pfs_path line =
-            pfs_path("%s.%s, in %" PRIu64 " %s%s%s", pfs_json_string(c, "table"),
-                     pfs_json_string(c, "column"), rows, rows == 1 ? "row" : "rows",
-                     *example ? "; for example: " : "", example);
-
-        pfs_quote(line.s, false, safe, sizeof(safe));
-        fprintf(stderr, "Written again: %s\n", safe);
-    }
-}
-
-static void print_result(const json_t *result, bool rehearsed)
-{
-    static const struct cmd_column conflicts[] = {{"TABLE", cmd_table_text_of, "table"},
-                                                  {"CONFLICT", cmd_table_text_of, "reason"},
-                                                  {"ROW", cmd_table_text_of, "row"},
-                                                  {"COLUMNS", cmd_table_text_of, "columns"},
-                                                  {0}};
-    static const struct cmd_column tables[] = {{"TABLE", cmd_table_text_of, "table"},
-                                               {">INSERTED", cmd_table_number_of, "inserted"},
-                                               {">UPDATED", cmd_table_number_of, "updated"},
-                                               {">DELETED", cmd_table_number_of, "deleted"},
-                                               {">SKIPPED", cmd_table_number_of, "skipped"},
-                                               {0}};
-    const json_t *refusals = json_object_get(result, "refusals");
-
-    print_texts(json_object_get(result, "notes"), "Note");
-    if (json_array_size(refusals) > 1)
-        print_texts(refusals, "Refused");
-    cmd_table_list(json_object_get(result, "conflicts"), conflicts, false);
-    print_columns(json_object_get(result, "columns"));
-    if (pfs_json_bool(result, "applied")) {
-        const json_t *list = json_object_get(result, "tables");
-        unsigned long long skipped = 0;
-
-        for (size_t i = 0; i < json_array_size(list); i++)
-            skipped += pfs_json_uint(json_array_get(list, i), "skipped");
-        cmd_table_list(list, tables, false);
-        printf("Took transaction %llu back", (unsigned long long)pfs_json_uint(result, "xid"));
-        if (pfs_json_uint(result, "transactions") > 1)
-            printf(", and %" PRIu64 " more", pfs_json_uint(result, "transactions") - 1);
-        if (skipped)
-            printf(", except for %llu skipped %s", skipped, skipped == 1 ? "row" : "rows");
-        printf(". The snapshot %s has the state before that.\n",
-               pfs_json_string(result, "snapshot"));
-    } else if (rehearsed) {
-        cmd_table_list(json_object_get(result, "tables"), tables, false);
-        puts("The rehearsal has succeeded. Nothing was changed; --apply does that.");
-    }
-    fflush(stdout);
-}
-
 /* --- choosing transactions -------------------------------------------------------------------- */
 
 struct undo_choice {
     struct cmd_log_filter filter;
     const char *touching[PFS_PG_UNDO_TABLES_MAX + 1];
+    const char *making; /* a condition for the rows of touching[0]; or NULL */
     struct cmd_undo_line line;
     struct pfs_xid_set *xids;
     pfs_lsn first, last;          /* of their commits */
@@ -199,6 +130,31 @@ static int choose(const struct pfs_pg_undo *u, struct undo_choice *c)
                           "no such transaction was committed then; see `pagefs pg log --summary`");
 }
 
+/* Keep only the transactions that have made the condition true. */
+static int narrow(struct pfs_pg_undo *u, struct undo_choice *c)
+{
+    struct pfs_xid_set chosen = {0};
+    struct pfs_progress progress;
+    size_t n_turns = 0;
+    int err;
+
+    pfs_xid_set_sort(&u->xids);
+    pfs_catch_interrupts();
+    pfs_progress_start(u->progress = &progress, true);
+    err = pfs_pg_undo_choose(u, c->touching[0], c->making, &chosen);
+    u->progress = NULL;
+    if (!err && chosen.n == 0)
+        err = pfs_fail(PFS_ENOENT, "none of %" PRIu64 " transactions has made that true for a row",
+                       pfs_xid_set_count(&u->xids));
+    pfs_xid_set_release(&u->xids);
+    u->xids = chosen;
+    for (size_t i = 0; i < c->n_turns; i++)
+        if (pfs_xid_set_has(&chosen, (uint32_t)c->turns[i].xid))
+            c->turns[n_turns++] = c->turns[i];
+    c->n_turns = n_turns;
+    return err && err != PFS_ECANCELED ? pfs_context(err, "--making") : err;
+}
+
 static int read_operands(char **words, struct undo_choice *c)
 {
     const struct cmd_log_filter *f = &c->filter;
@@ -213,6 +169,8 @@ static int read_operands(char **words, struct undo_choice *c)
         (f->since || f->until || f->database || f->kinds || f->min_rows || c->touching[0]))
         return pfs_fail(PFS_EINVAL,
                         "choose transactions by XID or by --since and filters, not both");
+    if (c->making && (!c->touching[0] || c->touching[1]))
+        return pfs_fail(PFS_EINVAL, "--making needs --since, and its table as the only --touching");
     for (; *words && !err; words++)
         err = pfs_option_set(&option, *words)
                   ? pfs_fail(PFS_EINVAL, "XID is the number that `pagefs pg log` shows")
@@ -261,13 +219,17 @@ static int undo(char **argv, struct pfs_pg_undo *u, const struct undo_choice *c,
     pfs_progress_start(u->progress = &progress, true);
     code = pfs_pg_undo(u, result) ? CMD_FAILED : CMD_OK;
     u->progress = NULL;
-    if (!json)
-        print_result(result, u->dry_run && !code);
     if (code) {
         cmd_fail(argv, code);
+        cmd_undo_print_reasons(result);
         cmd_undo_advise(&c->line, u, result);
-        print_way_out(result, c);
     }
+    if (!json && u->only_model && !code)
+        cmd_undo_print_model(result);
+    else if (!json)
+        cmd_undo_print_result(result, code != CMD_OK, u->dry_run);
+    if (code)
+        print_way_out(result, c);
     if (json && u->script)
         fclose(u->script);
     if (json)
@@ -336,6 +298,12 @@ static int run(const struct cmd *cmd, int argc, char **argv)
          .texts = u.absolute, .max = PFS_PG_UNDO_TABLES_MAX},
         {"unrelated", 0, "COLUMN", "TABLE.COLUMN or TABLE.* is no reference; repeatable",
          .texts = u.unrelated, .max = PFS_PG_UNDO_TABLES_MAX},
+        {"reference", 0, "COLUMN=TABLE", "this TABLE.COLUMN has that table's keys; repeatable",
+         .texts = u.references, .max = PFS_PG_UNDO_TABLES_MAX},
+        {"unique", 0, "COLUMNS", "TABLE.COLUMN[,COLUMN...] identifies a row; repeatable",
+         .texts = u.unique, .max = PFS_PG_UNDO_TABLES_MAX},
+        {"model", 0, NULL, "only print what the rows show beyond the schema",
+         .flag = &u.only_model},
         {"fill", 0, "COLUMN=VALUE", "for a restored TABLE.COLUMN in newer rows; repeatable",
          .texts = u.fills, .max = PFS_PG_UNDO_TABLES_MAX},
         {"side-table", 0, "NAME", "save values that can't stay in this new table",
@@ -357,6 +325,7 @@ static int run(const struct cmd *cmd, int argc, char **argv)
         {"until", 'u', "WHEN", "their end; default: now", .text = &c.filter.until},
         {"touching", 0, "TABLE", "a table that they changed; repeatable", .texts = c.touching,
          .max = PFS_PG_UNDO_TABLES_MAX},
+        {"making", 0, "SQL", "what they made true for a row of that table", .text = &c.making},
         {"database", 'd', "NAME", "their database", .text = &c.filter.database},
         {"kind", 'k', "KIND,...", "insert, update, delete, truncate, drop, alter and so on",
          .text = &c.filter.kinds},
@@ -373,6 +342,7 @@ static int run(const struct cmd *cmd, int argc, char **argv)
 
     if (code >= 0)
         return code;
+    u.dry_run |= u.only_model;
     if ((u.on = cmd_hide_argument(c.line.on, &url)) && !apply && !u.dry_run)
         return cmd_usage_error(cmd, argv, "--on needs --apply");
     if (c.one_by_one && (!apply || u.dry_run))
@@ -391,7 +361,7 @@ static int run(const struct cmd *cmd, int argc, char **argv)
         code = cmd_no_volume(cmd, argv, err);
     } else {
         u.volume = volume;
-        if (c.filter.since && choose(&u, &c))
+        if ((c.filter.since && choose(&u, &c)) || (c.making && narrow(&u, &c)))
             code = cmd_fail(argv, CMD_FAILED);
         else
             code = c.one_by_one ? undo_one_by_one(argv, &u, &c, json)
@@ -410,7 +380,8 @@ const struct cmd cmd_pg_undo = {
     .help = "Print the SQL that takes transactions back: their rows, column by column, and\n"
             "their DDL. The SQL looks for conflicts with later work, and fires no triggers.\n"
             "\n"
-            "  pagefs pg undo --since 12:03 --until 12:20 --touching orders --kind delete\n",
+            "  pagefs pg undo --since 12:03 --until 12:20 --touching orders --kind delete\n"
+            "  pagefs pg undo --since 12:03 --touching issues --making \"status = 'closed'\"\n",
     .exit_codes = "0 done, 1 conflicts, refused or failed, 2 wrong usage",
     .takes_url = true,
     .run = run,

@@ -257,6 +257,33 @@ static uint64_t changed_columns(const struct pfs_row_versions *v, const struct p
     return changed || v->ignores_saves ? changed : outside_key;
 }
 
+static bool is_step(struct pfs_datum old, struct pfs_datum new)
+{
+    uint64_t a = 0, b = 0;
+
+    if (!old.bytes || !new.bytes || old.len != new.len || old.len > sizeof(a))
+        return false;
+    memcpy(&a, old.bytes, old.len);
+    memcpy(&b, new.bytes, new.len);
+    const uint64_t mask = UINT64_MAX >> 8 * (sizeof(a) - old.len);
+
+    return ((a - b) & mask) == 1 || ((b - a) & mask) == 1;
+}
+
+static int tally_update(const struct pfs_row_files *f, struct pfs_row_heap *h)
+{
+    if (!h->tallies && !(h->tallies = calloc(h->layout.n + 1, sizeof(*h->tallies))))
+        return no_memory();
+    h->updates++;
+    for (unsigned i = 0; i < h->layout.n; i++) {
+        if (pfs_datum_may_be_equal(&h->layout.columns[i], f->old_values[i], f->new_values[i]))
+            continue;
+        h->tallies[i].changes++;
+        h->tallies[i].steps += is_step(f->old_values[i], f->new_values[i]);
+    }
+    return 0;
+}
+
 /* A row that leaves its partition lives on. A last version with all columns changed says so. */
 static int note_departure(struct pfs_row_versions *v, struct pfs_row_version last, uint32_t xid)
 {
@@ -314,9 +341,11 @@ static int follow(struct pfs_row_versions *v, size_t heap, const struct pfs_pg_r
     version.is_first = false;
     version.base_xmin = old->base_xmin;
     version.changed = old->changed;
-    if (!pfs_xid_set_has(&v->neutral, w->xid))
+    if (!pfs_xid_set_has(&v->neutral, w->xid)) {
         version.changed |= changed_columns(v, &h->layout);
-    return add_version(v, version, f->new_row.data, f->new_row.len);
+        err = tally_update(f, h);
+    }
+    return err ? err : add_version(v, version, f->new_row.data, f->new_row.len);
 }
 
 static int report(struct pfs_row_versions *v, size_t heap, const struct pfs_pg_row_write *w)
@@ -501,6 +530,7 @@ void pfs_row_versions_release(struct pfs_row_versions *v)
         for (size_t i = 0; i < h->n_blocks; i++)
             free(h->blocks[i]);
         free(h->blocks);
+        free(h->tallies);
         pfs_table_storage_release(h->file, &h->layout);
     }
     if (v->files) {

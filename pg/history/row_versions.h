@@ -31,6 +31,10 @@ struct pfs_row_heap {
     json_t *file; /* from table_storage.sql */
     struct pfs_row_layout layout;
     const struct pfs_xid_set *only; /* follow only the base's rows with these xmins; NULL: all */
+    uint64_t updates;               /* of the rows that are followed, unless they are neutral */
+    struct pfs_column_tally {
+        uint64_t changes, steps; /* by these; those that add 1 to an integer, or subtract it */
+    } * tallies;                 /* by attnum - 1; NULL before the first update */
     size_t n_blocks;
     uint32_t **blocks; /* for each: its number of items, and then the version at each */
 };

@@ -149,7 +149,7 @@ static int rehearse(struct pfs_undo_job *job)
 {
     int err = pfs_undo_play(job, job->sides[PFS_UNDO_NOW].sql);
 
-    if (!err && job->migration)
+    if (!err && job->migration && !job->u->only_model)
         err = pfs_undo_migration_check(job);
     return err ? explain(err, "nothing was changed") : 0;
 }
@@ -312,10 +312,15 @@ static void release(struct pfs_undo_job *job)
     free(job->counters_hex);
     free(job->absolute_hex);
     free(job->unrelated_hex);
+    free(job->references_hex);
+    free(job->unique_hex);
     free(job->fills_hex);
     free(job->side_table_hex);
     json_decref(job->truncations);
     json_decref(job->restored);
+    json_decref(job->changes);
+    json_decref(job->later_pages);
+    free(job->model);
     pfs_undo_parents_destroy(job->parents);
     pfs_undo_migration_destroy(job->migration);
     pfs_row_versions_release(&job->later);
@@ -331,15 +336,16 @@ static void release(struct pfs_undo_job *job)
 
 int pfs_pg_undo(const struct pfs_pg_undo *u, json_t *result)
 {
-    struct pfs_undo_job job = {.u = u, .result = result, .restored = json_object()};
+    struct pfs_undo_job job = {
+        .u = u, .result = result, .restored = json_object(), .changes = json_object()};
     int err = 0;
 
     json_object_update_new(result,
-                           json_pack("{s:I,s:I,s:n,s:b,s:i,s:n,s:[],s:[],s:[],s:[],s:n,s:[],s:[]}",
+                           json_pack("{s:I,s:I,s:n,s:b,s:i,s:n,s:[],s:[],s:[],s:[],s:n,s:[],s:[],s:[]}",
                                      "xid", (json_int_t)u->xids.runs[0].first, "transactions",
                                      (json_int_t)pfs_xid_set_count(&u->xids), "database", "applied",
                                      false, "batches", 0, "snapshot", "tables", "conflicts",
-                                     "refusals", "notes", "recover", "columns", "remedies"));
+                                     "refusals", "notes", "recover", "columns", "remedies", "model"));
     pfs_progress_show(u->progress, "reading the WAL");
     if (!u->script && !u->dry_run &&
         !(err = pfs_live_server_find(u->volume, u->branch, u->on, &u->pg, &job.live)))
@@ -360,5 +366,85 @@ int pfs_pg_undo(const struct pfs_pg_undo *u, json_t *result)
         pfs_undo_note(&job, pfs_err_message());
     pfs_progress_clear(u->progress);
     json_decref(job.transaction);
+    return err;
+}
+
+/* --- choosing transactions by what they did --------------------------------------------------- */
+
+static int find_writers(struct pfs_undo_job *job, const char *table, const char *condition,
+                        struct pfs_xid_set *out)
+{
+    static const char leaves_query[] =
+        "select string_agg(oid::text, ' ') from pg_class where relkind = 'r' and oid >= 16384 and "
+        "exists (select from pg_temp.undo_is_named(oid, encode(convert_to($1, 'UTF8'), 'hex')))";
+    struct pfs_pg_side *before = &job->sides[PFS_UNDO_BEFORE];
+    const char *point = pfs_json_string(job->transaction, "before");
+    char *oids, *rest;
+    int err = pfs_pg_sides_start(job->u->volume, &point, 1, &job->u->pg, before);
+
+    if (!err)
+        err = pfs_undo_equip(job, before);
+    if (!err)
+        err = pfs_pg_sql_run(before->sql, "set client_encoding = 'UTF8'", 0, NULL);
+    if (!err)
+        err = pfs_pg_sql_run(before->sql, leaves_query, 1, &table);
+    if (err)
+        return err;
+    if (!pfs_pg_sql_nullable(before->sql, 0, 0))
+        return pfs_fail(PFS_ENOENT, "there was no table %s before these transactions", table);
+    if (!(rest = oids = strdup(pfs_pg_sql_value(before->sql, 0, 0))))
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    for (const char *oid; !err && (oid = strsep(&rest, " "));)
+        err = pfs_undo_replay_writers(job, (uint32_t)strtoul(oid, NULL, 10), condition, out);
+    free(oids);
+    pfs_xid_set_sort(out);
+    return err;
+}
+
+/* Add the transaction of which this is a part. `seen` gets all its parts. */
+static int add_whole(struct pfs_undo_job *job, uint64_t xid, struct pfs_xid_set *seen,
+                     struct pfs_xid_set *out)
+{
+    json_t *request, *reply = NULL;
+    int err;
+
+    if (pfs_xid_set_has(&job->xids, (uint32_t)xid))
+        return pfs_xid_set_add(out, xid, xid);
+    if (pfs_xid_set_has(seen, (uint32_t)xid))
+        return 0;
+    request = pfs_undo_request(job, "pg.transaction", "branch");
+    pfs_json_set_uint(request, "xid", xid);
+    err = pfs_client_ask_new(job->u->volume, request, &reply);
+    if (!err)
+        err = pfs_undo_add_xid(job, out, pfs_json_uint(reply, "xid"));
+    if (!err)
+        err = pfs_xid_set_add_json(seen, json_object_get(reply, "subxids"), xid);
+    pfs_xid_set_sort(seen);
+    json_decref(reply);
+    return err ? err : pfs_pg_sides_tick();
+}
+
+int pfs_pg_undo_choose(const struct pfs_pg_undo *u, const char *table, const char *condition,
+                       struct pfs_xid_set *out)
+{
+    struct pfs_undo_job job = {.u = u, .result = json_object()};
+    struct pfs_xid_set writers = {0}, seen = {0};
+    int err;
+
+    pfs_progress_show(u->progress, "finding the transactions");
+    err = find_transactions(&job);
+    if (!err)
+        err = find_writers(&job, table, condition, &writers);
+    for (size_t i = 0; i < writers.n; i++)
+        for (uint64_t xid = writers.runs[i].first; xid <= writers.runs[i].last && !err; xid++)
+            err = add_whole(&job, xid, &seen, out);
+    pfs_xid_set_sort(out);
+    pfs_xid_set_release(&writers);
+    pfs_xid_set_release(&seen);
+    release(&job);
+    err = pfs_pg_sides_end(job.sides, PFS_UNDO_SIDES, err);
+    pfs_progress_clear(u->progress);
+    json_decref(job.transaction);
+    json_decref(job.result);
     return err;
 }

@@ -15,6 +15,7 @@
 #include "pg/files/xid_set.h"
 
 #define PFS_PG_UNDO_TABLES_MAX 256
+#define PFS_PG_UNDO_CONFLICTS_MAX 1000 /* in a result */
 
 struct pfs_pg_undo {
     const char *volume;                                /* from pfs_find_volume() */
@@ -24,11 +25,14 @@ struct pfs_pg_undo {
     const char *where;                                 /* a condition for the rows; or NULL */
     uint64_t batch_rows;                               /* commit after so many; 0: at the end */
     bool dry_run;                                      /* only rehearse */
+    bool only_model;                                   /* and only until the model is known */
     const char *tables[PFS_PG_UNDO_TABLES_MAX + 1];    /* up to NULL; none: all */
     bool overwrite, merge, skip, keep, renumber;       /* how conflicts are settled */
     const char *counters[PFS_PG_UNDO_TABLES_MAX + 1];  /* up to NULL: TABLE.COLUMN */
     const char *absolute[PFS_PG_UNDO_TABLES_MAX + 1];  /* likewise: no counters */
     const char *unrelated[PFS_PG_UNDO_TABLES_MAX + 1]; /* likewise: no references */
+    const char *unique[PFS_PG_UNDO_TABLES_MAX + 1];    /* up to NULL: TABLE.COLUMN[,COLUMN...] */
+    const char *references[PFS_PG_UNDO_TABLES_MAX + 1]; /* up to NULL: TABLE.COLUMN=TABLE */
     const char *fills[PFS_PG_UNDO_TABLES_MAX + 1];     /* up to NULL: TABLE.COLUMN=VALUE */
     const char *side_table;                            /* for values that can't stay; or NULL */
     struct pfs_pg_options pg;
@@ -40,6 +44,12 @@ struct pfs_pg_undo {
  * an error. Errors: PFS_ENOTSUP it can't be taken back, and the message names why; PFS_ECHANGED
  * there are conflicts; PFS_EUNKNOWN the server didn't answer the commit; PFS_ECANCELED; PFS_EIO. */
 int pfs_pg_undo(const struct pfs_pg_undo *u, json_t *result) PFS_MUST_USE;
+
+/* Add to an empty set those of u->xids that have made a condition true for a row of a table: it
+ * holds for the row that a write has left, in which `old` is the row before, and didn't hold for
+ * that. Errors: PFS_ENOENT there is no such table; those of pfs_pg_undo(). */
+int pfs_pg_undo_choose(const struct pfs_pg_undo *u, const char *table, const char *condition,
+                       struct pfs_xid_set *out) PFS_MUST_USE;
 
 /* Find out whether an undo would work on a follower's source, without changing anything there.
  * volume, branch and on are as above. To the array `limits` it adds {"repair", "grant"} for each

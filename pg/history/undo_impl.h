@@ -26,6 +26,7 @@ enum {
 enum pfs_undo_piece {
     PFS_UNDO_PLAIN = 'p',
     PFS_UNDO_TOOLS = 't',  /* it defines the functions */
+    PFS_UNDO_MODEL = 'm',  /* job->model follows it */
     PFS_UNDO_ROWS = 'r',   /* a batch may end after it */
     PFS_UNDO_PROOFS = 'w', /* what is known of later writes follows it */
     PFS_UNDO_SETTLE = 's', /* the rows are written after it */
@@ -38,6 +39,7 @@ struct pfs_undo_job {
     char *files;                  /* that field of it, as text */
     char *tables_hex, *where_hex; /* as typed, they needn't be valid in the database's encoding */
     char *counters_hex, *absolute_hex, *unrelated_hex, *fills_hex, *side_table_hex;
+    char *references_hex, *unique_hex;
     json_t *truncations; /* the reply to pg.log for those among the mistakes; read on demand */
     uint32_t database;
     struct pfs_xid_set xids, own; /* the mistakes; and with their subtransactions */
@@ -57,6 +59,9 @@ struct pfs_undo_job {
     struct pfs_row_versions later; /* of the changed rows, after the last commit */
     json_t *later_request;         /* NULL: they aren't followed */
     json_t *restored;              /* {oid: {number: true}}: the columns that get old values */
+    json_t *changes;               /* {oid: its entry in the result's `tables`} */
+    json_t *later_pages;           /* the reply to pg.pages for all other work; read on demand */
+    char *model;                   /* the statement that gives the script its facts */
     struct pfs_undo_parents *parents;
 
     FILE *script;
@@ -113,6 +118,11 @@ void pfs_undo_migration_destroy(struct pfs_undo_migration *m);
 int pfs_undo_later_begin(struct pfs_undo_job *job) PFS_MUST_USE;
 /* Follow them to the end of the WAL. If that fails there is a note, and more conflicts. */
 int pfs_undo_later_read(struct pfs_undo_job *job) PFS_MUST_USE;
+/* Fill an empty set with the transactions that were open at a side's point, and have committed. */
+int pfs_undo_find_overlapping(const struct pfs_undo_job *job, const struct pfs_pg_side *side,
+                              struct pfs_xid_set *out) PFS_MUST_USE;
+/* Get the `files` of pg.pages for all other work since the first mistake; NULL if there is none. */
+int pfs_undo_later_files(struct pfs_undo_job *job, const json_t **out) PFS_MUST_USE;
 /* Write a statement with some of the versions from *next on, and advance that. */
 void pfs_undo_later_put(const struct pfs_undo_job *job, size_t *next, FILE *to);
 
@@ -131,6 +141,11 @@ int pfs_undo_identify(struct pfs_undo_job *job, const struct pfs_pg_table *const
 /* Read the writes of the mistakes, and of the transactions between them, up to a point or NULL. */
 int pfs_undo_read_window(const struct pfs_undo_job *job, const char *point,
                          struct pfs_row_versions *v) PFS_MUST_USE;
+
+/* --- undo_model.c ----------------------------------------------------------------------------- */
+
+/* Once job->changes is known: set job->model, and add the steps for it. */
+int pfs_undo_model(struct pfs_undo_job *job) PFS_MUST_USE;
 
 /* --- undo_parents.c --------------------------------------------------------------------------- */
 
@@ -179,6 +194,10 @@ int pfs_undo_replay(struct pfs_undo_job *job, const struct pfs_pg_table *t, pfs_
  * function needs. Returns 1 if the mistakes have written rows there, too. */
 int pfs_undo_replay_others(struct pfs_undo_job *job, const struct pfs_pg_table *t,
                            json_t *drops) PFS_MUST_USE;
+/* Add the transactions and subtransactions of the mistakes whose writes in a table have made a
+ * condition true; see pfs_pg_undo_choose(). */
+int pfs_undo_replay_writers(struct pfs_undo_job *job, uint32_t oid, const char *condition,
+                            struct pfs_xid_set *out) PFS_MUST_USE;
 /* Give today's side the functions of undo_marks.sql, and set job->run and job->resumed_rows. */
 int pfs_undo_find_progress(struct pfs_undo_job *job) PFS_MUST_USE;
 /* Write job->script. */

@@ -8,13 +8,20 @@
 CREATE TEMP TABLE undo_returning_keys (oid oid, conparentid oid, conname name, conrelid oid,
     conkey int2[], confrelid oid, confkey int2[], confmatchtype "char", conpfeqop oid[],
     conppeqop oid[], allows_orphans bool);
-CREATE TEMP VIEW undo_foreign_keys AS
-    SELECT *, true is_returning, false has_period, true is_enforced FROM pg_temp.undo_returning_keys
+-- Those that only the model has; see undo_model.sql. One that the user has given counts as declared.
+CREATE TEMP TABLE undo_model_keys (LIKE undo_returning_keys, grade text);
+CREATE TEMP VIEW undo_references AS
+    SELECT *, NULL grade, true is_returning, false has_period, true is_enforced
+    FROM pg_temp.undo_returning_keys
+    UNION ALL
+    SELECT *, false, false, true FROM pg_temp.undo_model_keys
     UNION ALL
     SELECT oid, conparentid, conname, conrelid, conkey, confrelid, confkey, confmatchtype,
-        conpfeqop, conppeqop, false, false, (to_jsonb(c)->>'conperiod')::bool,
+        conpfeqop, conppeqop, false, NULL, false, (to_jsonb(c)->>'conperiod')::bool,
         (to_jsonb(c)->>'conenforced')::bool IS NOT FALSE
     FROM pg_constraint c WHERE contype = 'f';
+CREATE TEMP VIEW undo_foreign_keys AS
+    SELECT * FROM pg_temp.undo_references WHERE grade IS NULL OR grade = 'given';
 
 -- The numbers of these columns; NULL if one is missing.
 CREATE FUNCTION pg_temp.undo_attnums(rel oid, names name[]) RETURNS int2[] LANGUAGE sql AS $$
@@ -42,18 +49,19 @@ END $$;
 
 CREATE TYPE pg_temp.undo_key AS (name name, child regclass, parent regclass, match "char",
     refers bool, is_referred bool, -- the table in question is the child; the parent
-    has_period bool, is_returning bool, allows_orphans bool,
+    has_period bool, is_returning bool, allows_orphans bool, grade text,
     columns name[], key name[],    -- of the child; of the parent
     to_parent text,                -- s.wanted refers to p
     to_child text,                 -- c refers to d.present
     to_successor text);            -- s.wanted has the key of d.present
-CREATE FUNCTION pg_temp.undo_keys(rel regclass) RETURNS SETOF pg_temp.undo_key LANGUAGE sql AS $$
+CREATE FUNCTION pg_temp.undo_all_keys(rel regclass) RETURNS SETOF pg_temp.undo_key
+LANGUAGE sql AS $$
     SELECT c.conname, c.conrelid::regclass, c.confrelid::regclass, c.confmatchtype,
         c.conrelid = rel AND up.conrelid IS DISTINCT FROM c.conrelid,
         c.confrelid = rel AND up.confrelid IS DISTINCT FROM c.confrelid,
-        c.has_period, c.is_returning, c.allows_orphans, m.*
-    FROM pg_temp.undo_foreign_keys c
-    LEFT JOIN pg_temp.undo_foreign_keys up ON up.oid = c.conparentid, LATERAL (
+        c.has_period, c.is_returning, c.allows_orphans, c.grade, m.*
+    FROM pg_temp.undo_references c
+    LEFT JOIN pg_temp.undo_references up ON up.oid = c.conparentid, LATERAL (
         SELECT array_agg(f.attname ORDER BY i), array_agg(p.attname ORDER BY i),
             string_agg(pg_temp.undo_equal(format('p.%I', p.attname), pf,
                 format('(s.wanted).%I', f.attname), p.attcollation), ' AND '),
@@ -67,6 +75,8 @@ CREATE FUNCTION pg_temp.undo_keys(rel regclass) RETURNS SETOF pg_temp.undo_key L
         JOIN pg_attribute p ON (p.attrelid, p.attnum) = (c.confrelid, pk)) m
     WHERE rel IN (c.conrelid, c.confrelid) AND c.is_enforced
 $$;
+CREATE FUNCTION pg_temp.undo_keys(rel regclass) RETURNS SETOF pg_temp.undo_key LANGUAGE sql AS
+    $$ SELECT * FROM pg_temp.undo_all_keys(rel) WHERE grade IS NULL OR grade = 'given' $$;
 
 -- A table as a foreign key sees it: with its partitions, but without its inheritance children.
 CREATE FUNCTION pg_temp.undo_only(rel regclass) RETURNS text LANGUAGE sql AS
@@ -108,27 +118,26 @@ CREATE FUNCTION pg_temp.undo_refers_anew(k pg_temp.undo_key) RETURNS text LANGUA
 $$;
 
 -- If a parent can't come back, the row that has its key now is another one.
+CREATE FUNCTION pg_temp.undo_check_lost_parents(t pg_temp.undo_tables, k pg_temp.undo_key, name text)
+RETURNS SETOF void LANGUAGE sql AS $$
+    SELECT pg_temp.undo_blame(t.n, '{insert,update,replace}', 's', p.rel,
+        format('its parent in %s has a conflict (%s)', k.parent, name), pg_temp.undo_refers_anew(k),
+        format('EXISTS (SELECT FROM (SELECT (wanted).* FROM pg_temp.undo_work_%1$s
+                    JOIN pg_temp.undo_conflicts USING (id) WHERE n = %1$s AND NOT stays) p
+                WHERE %2$s)', p.n, k.to_parent))
+    FROM pg_temp.undo_tables p WHERE p.n IN (SELECT n FROM pg_temp.undo_conflicts) AND
+        (p.rel = k.parent OR k.parent IN (SELECT pg_partition_ancestors(p.rel)))
+$$;
+
 CREATE FUNCTION pg_temp.undo_check_parents(t pg_temp.undo_tables, k pg_temp.undo_key) RETURNS void
 LANGUAGE plpgsql AS $$
-DECLARE
-    parent pg_temp.undo_tables;
-    refers_anew text := pg_temp.undo_refers_anew(k);
 BEGIN
     PERFORM pg_temp.undo_blame(t.n, '{insert,update,replace}', 's', k.parent,
-        format('its parent in %s is gone (%I)', k.parent, k.name), refers_anew,
+        format('its parent in %s is gone (%I)', k.parent, k.name), pg_temp.undo_refers_anew(k),
         format('NOT EXISTS (SELECT FROM %s p WHERE %s %s)', pg_temp.undo_only(k.parent),
                k.to_parent, CASE WHEN NOT k.is_returning THEN 'FOR KEY SHARE OF p' END))
     WHERE NOT k.allows_orphans;
-    FOR parent IN SELECT * FROM pg_temp.undo_tables
-        WHERE n IN (SELECT n FROM pg_temp.undo_conflicts) AND
-            (rel = k.parent OR k.parent IN (SELECT pg_partition_ancestors(rel)))
-    LOOP
-        PERFORM pg_temp.undo_blame(t.n, '{insert,update,replace}', 's', parent.rel,
-            format('its parent in %s has a conflict (%I)', k.parent, k.name), refers_anew,
-            format('EXISTS (SELECT FROM (SELECT (wanted).* FROM pg_temp.undo_work_%1$s
-                        JOIN pg_temp.undo_conflicts USING (id) WHERE n = %1$s AND NOT stays) p
-                    WHERE %2$s)', parent.n, k.to_parent));
-    END LOOP;
+    PERFORM pg_temp.undo_check_lost_parents(t, k, quote_ident(k.name));
     IF (pg_temp.undo_chosen()).merge THEN RETURN; END IF;
     PERFORM pg_temp.undo_check_logged(k) WHERE t.inserted > 0 OR t.changed && k.columns;
     PERFORM pg_temp.undo_check_reused(t, k);

@@ -299,6 +299,45 @@ int pfs_undo_later_read(struct pfs_undo_job *job)
     return 0;
 }
 
+int pfs_undo_find_overlapping(const struct pfs_undo_job *job, const struct pfs_pg_side *side,
+                            struct pfs_xid_set *out)
+{
+    const struct pfs_path has_committed =
+        pfs_path("case when x < %" PRIu64 " then txid_status(x) = 'committed' end", job->now_xid);
+    const bool is_known = side == &job->sides[PFS_UNDO_AFTER];
+    struct pfs_xid_set open = {0};
+    int err = is_known ? 0 : pfs_pg_open_xacts(side, &open);
+
+    if (!err)
+        err = pfs_pg_xacts_where(&job->sides[PFS_UNDO_NOW], is_known ? &job->open : &open,
+                                 has_committed.s, out);
+    pfs_xid_set_release(&open);
+    return err;
+}
+
+int pfs_undo_later_files(struct pfs_undo_job *job, const json_t **out)
+{
+    const uint64_t first = job->window.runs[0].first;
+    const uint64_t other = first + pfs_xid_set_has(&job->own, (uint32_t)first);
+    struct pfs_xid_set xids = {0};
+    int err = 0;
+
+    if (!job->later_pages)
+        err = pfs_undo_find_overlapping(job, &job->sides[PFS_UNDO_AFTER], &xids);
+    if (!err && !job->later_pages && other < job->now_xid)
+        err = pfs_xid_set_add(&xids, other, job->now_xid - 1);
+    pfs_xid_set_sort(&xids);
+    if (!err && xids.n) {
+        json_t *request = pfs_undo_request(job, "pg.pages", "branch");
+
+        json_object_set_new(request, "xids", pfs_xid_set_text(&xids));
+        err = pfs_client_ask_new(job->sides[0].branch.volume, request, &job->later_pages);
+    }
+    pfs_xid_set_release(&xids);
+    *out = err ? NULL : json_object_get(job->later_pages, "files");
+    return err;
+}
+
 void pfs_undo_later_put(const struct pfs_undo_job *job, size_t *next, FILE *to)
 {
     unsigned n = 0;

@@ -47,6 +47,14 @@ RETURNS TABLE (attrelid oid, attnum int2, attname name, value text) LANGUAGE sql
         attrelid = ANY (c.oid || ARRAY(SELECT relid::oid FROM pg_partition_tree(c.oid)))
 $$;
 
+-- The tables that [SCHEMA.]TABLE means.
+CREATE FUNCTION pg_temp.undo_named_tables(word text) RETURNS SETOF oid LANGUAGE sql AS $$
+    SELECT c.oid FROM parse_ident(word, false) parts, cardinality(parts) n,
+        pg_class c JOIN pg_namespace s ON s.oid = relnamespace
+    WHERE (n = 1 OR nspname = parts[n - 1]) AND relname = parts[n] AND relkind IN ('r', 'p') AND
+        relpersistence <> 't'
+$$;
+
 -- Changes when objects are created, dropped or replaced, or columns are altered.
 CREATE FUNCTION pg_temp.undo_schema_version() RETURNS text LANGUAGE sql AS $$
     WITH lasting AS (SELECT oid FROM pg_namespace WHERE nspname !~ '^pg_(toast|temp)'),

@@ -26,7 +26,8 @@ static const char declared_query[] =
 static const char undeclared_query[] =
     "select conrelid, to_jsonb(conkey) from pg_constraint join pg_class c on c.oid = conrelid "
     "where contype = 'p' and cardinality(conkey) = 1 and c.oid >= 16384 and "
-    "$1::jsonb ?| array['file ' || relfilenode, 'table ' || c.oid]";
+    "($1::jsonb ?| array['file ' || relfilenode, 'table ' || c.oid] or "
+    " $1::jsonb ?& array['shrunk ' || relfilenode, 'parent ' || c.oid])";
 
 struct pfs_undo_parents {
     struct pfs_undo_job *job;
@@ -75,23 +76,6 @@ static struct pfs_path refiled(const struct pfs_undo_parents *p, const json_t *d
     return pfs_path("%" PRIu64, pfs_json_uint(ddl, "oid"));
 }
 
-/* Fill an empty set with the transactions that were open at a side's point, and have committed. */
-static int find_overlapping(const struct pfs_undo_job *job, const struct pfs_pg_side *side,
-                            struct pfs_xid_set *out)
-{
-    const struct pfs_path has_committed =
-        pfs_path("case when x < %" PRIu64 " then txid_status(x) = 'committed' end", job->now_xid);
-    const bool is_known = side == &job->sides[PFS_UNDO_AFTER];
-    struct pfs_xid_set open = {0};
-    int err = is_known ? 0 : pfs_pg_open_xacts(side, &open);
-
-    if (!err)
-        err = pfs_pg_xacts_where(&job->sides[PFS_UNDO_NOW], is_known ? &job->open : &open,
-                                 has_committed.s, out);
-    pfs_xid_set_release(&open);
-    return err;
-}
-
 /* --- choosing the keys ------------------------------------------------------------------------ */
 
 static int add_keys(struct pfs_undo_parents *p, unsigned side, const char *query, const json_t *arg)
@@ -119,41 +103,32 @@ static int add_declared(struct pfs_undo_parents *p)
     return err;
 }
 
-/* Ask what all other work has touched. *reply stays NULL if there was none. */
-static int read_touched(const struct pfs_undo_parents *p, json_t **reply)
+/* Add the files in which the counts of writes allow that a key was used again, or was lost. */
+static void list_files(const json_t *files, bool any_table, json_t *names)
 {
-    const struct pfs_undo_job *job = p->job;
-    const uint64_t first = job->window.runs[0].first;
-    const uint64_t other = first + pfs_xid_set_has(&job->own, (uint32_t)first);
-    struct pfs_xid_set xids = {0};
-    int err = find_overlapping(job, &job->sides[PFS_UNDO_AFTER], &xids);
+    const json_t *file;
 
-    if (!err && other < job->now_xid)
-        err = pfs_xid_set_add(&xids, other, job->now_xid - 1);
-    pfs_xid_set_sort(&xids);
-    if (!err && xids.n) {
-        json_t *request = pfs_undo_request(job, "pg.pages", "branch");
+    for (size_t i = 0; (file = json_array_get(files, i)); i++) {
+        const uint64_t number = pfs_json_uint(file, "number");
+        const bool deletes = pfs_json_uint(file, "deleted"), moves = pfs_json_uint(file, "moved");
 
-        json_object_set_new(request, "xids", pfs_xid_set_text(&xids));
-        err = ask(p, request, reply);
+        if (any_table && (moves || (deletes && pfs_json_uint(file, "inserted"))))
+            pfs_json_set_bool(names, pfs_path("file %" PRIu64, number).s, true);
+        if (moves || deletes)
+            pfs_json_set_bool(names, pfs_path("shrunk %" PRIu64, number).s, true);
     }
-    pfs_xid_set_release(&xids);
-    return err;
 }
 
-/* Add the files in which the counts of writes allow that a key was used again. */
 static int list_churned(struct pfs_undo_parents *p, json_t *names)
 {
-    json_t *reply = NULL;
-    const json_t *file;
-    const int err = read_touched(p, &reply);
+    const json_t *files;
+    const int err = pfs_undo_later_files(p->job, &files);
 
-    for (size_t i = 0; (file = item(reply, "files", i)); i++)
-        if (pfs_json_uint(file, "moved") ||
-            (pfs_json_uint(file, "deleted") && pfs_json_uint(file, "inserted")))
-            pfs_json_set_bool(names, pfs_path("file %" PRIu64, pfs_json_uint(file, "number")).s,
-                              true);
-    json_decref(reply);
+    list_files(files, true, names);
+    if (takes_back_part(p->job))
+        list_files(json_object_get(p->job->transaction, "files"), false, names);
+    for (const struct pfs_undo_step *s = NULL; (s = pfs_undo_step(p->job, "parent", s));)
+        pfs_json_set_bool(names, pfs_path("parent %u", s->oid).s, true);
     return err;
 }
 
@@ -214,7 +189,7 @@ static int read_writes(struct pfs_undo_parents *p, const char *point,
 static int read_open_transactions(struct pfs_undo_parents *p, const char *point)
 {
     struct pfs_xid_set open = {0};
-    int err = find_overlapping(p->job, p->lost.versions.base, &open);
+    int err = pfs_undo_find_overlapping(p->job, p->lost.versions.base, &open);
 
     if (!err && open.n)
         err = read_writes(p, point, &open);

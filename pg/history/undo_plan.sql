@@ -73,7 +73,10 @@ BEGIN
     IF t.key_match IS NULL OR t.added + t.removed + t.untraced > 0 OR cols = '{}' OR
         cols && pg_temp.undo_fixed_columns(t.rel) OR t.changed && ARRAY(
             SELECT attname FROM pg_temp.undo_foreign_keys JOIN pg_attribute
-            ON attrelid = conrelid AND attnum = ANY (conkey) WHERE conrelid = t.rel) THEN
+            ON attrelid = conrelid AND attnum = ANY (conkey) WHERE conrelid = t.rel) OR EXISTS (
+            SELECT FROM pg_temp.undo_all_keys(t.rel) k WHERE k.refers AND t.changed && k.columns AND
+                (pg_temp.undo_may_be_orphan(k) OR
+                 k.parent IN (SELECT family FROM pg_temp.undo_tables WHERE removed > 0))) THEN
         RETURN;
     END IF;
     -- A rehearsal needn't write what no constraint can reject.

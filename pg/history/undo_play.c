@@ -11,7 +11,7 @@
 #include "base/json.h"
 #include "pg/history/undo_impl.h"
 
-#define CONFLICTS_MAX 1000
+#define MODEL_IS_ENOUGH 1
 
 struct undo_player {
     struct pfs_undo_job *job;
@@ -186,13 +186,13 @@ static int fetch_conflicts(struct undo_player *p)
 {
     json_t *result = p->job->result, *columns = json_object_get(result, "columns");
     int err = fetch(p, "SELECT * FROM pg_temp.undo_list_conflicts() LIMIT 1000;\n",
-                    PFS_ARGS("table", "reason", "row", "columns"), CONFLICTS_MAX,
+                    PFS_ARGS("table", "reason", "row", "columns"), PFS_PG_UNDO_CONFLICTS_MAX,
                     json_object_get(result, "conflicts"));
 
     json_array_clear(columns);
     if (!err)
         err = fetch(p, "SELECT * FROM pg_temp.undo_columns_result;\n",
-                    PFS_ARGS("table", "column", "#rows", "example"), SIZE_MAX, columns);
+                    PFS_ARGS("table", "column", "#rows", "example", "restored", "kept", "counted", "advice", "why"), SIZE_MAX, columns);
     if (!err && p->sql)
         err = fetch(p, "SELECT * FROM pg_temp.undo_remedies()", PFS_ARGS("option", "value"),
                     SIZE_MAX, json_object_get(result, "remedies"));
@@ -289,6 +289,20 @@ static int describe_run(struct undo_player *p)
     return send_sql(p, pfs_path("SELECT pg_temp.undo_patience(%u)", p->tries).s);
 }
 
+/* Returns MODEL_IS_ENOUGH if nothing else was asked for. */
+static int send_model(struct undo_player *p)
+{
+    json_t *model = json_object_get(p->job->result, "model");
+    int err = send_sql(p, p->job->model);
+
+    if (err || !p->sql || p->is_live)
+        return err;
+    json_array_clear(model);
+    err = fetch(p, "TABLE pg_temp.undo_model_result",
+                PFS_ARGS("table", "columns", "kind", "parent", "grade", "evidence"), SIZE_MAX, model);
+    return !err && p->job->u->only_model ? MODEL_IS_ENOUGH : err;
+}
+
 static int play_piece(struct undo_player *p, enum pfs_undo_piece kind, const char *text)
 {
     int err = kind == PFS_UNDO_PROOFS ? send_proofs(p, false) : 0;
@@ -296,6 +310,8 @@ static int play_piece(struct undo_player *p, enum pfs_undo_piece kind, const cha
     if (err || (err = send_sql(p, text)))
         return err;
     switch (kind) {
+    case PFS_UNDO_MODEL:
+        return send_model(p);
     case PFS_UNDO_ROWS:
         return p->job->u->batch_rows ? end_batch(p) : 0;
     case PFS_UNDO_PROOFS:
@@ -368,5 +384,5 @@ int pfs_undo_play(struct pfs_undo_job *job, struct pfs_pg_session *sql)
         err = send_sql(&p, "ROLLBACK; SELECT pg_sleep(random() / 2)");
     }
     json_decref(p.tables);
-    return err;
+    return err == MODEL_IS_ENOUGH ? 0 : err;
 }

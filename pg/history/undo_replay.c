@@ -329,6 +329,29 @@ static int carry_row(struct row_replay *r, size_t first)
     return add_change(r, all[first].in_base ? 0 : first + 1, values, NULL, false);
 }
 
+/* Each write that a mistake has made to a row, with the writer as its id. */
+static int list_writes(struct row_replay *r, size_t first)
+{
+    const struct pfs_row_version *all = r->versions.all, *v = &all[first];
+    int err = 0;
+
+    if (!v->in_base && is_mistake(r, v->xmin)) {
+        err = pfs_row_versions_get(&r->versions, v, &r->rows[0], r->values[0]);
+        if (!err)
+            err = add_change(r, v->xmin, NULL, r->values[0], false);
+    }
+    for (; !err && v; v = v->next ? &all[v->next] : NULL) {
+        if (!is_mistake(r, v->xmax))
+            continue;
+        err = pfs_row_versions_get(&r->versions, v, &r->rows[0], r->values[0]);
+        if (!err && v->next)
+            err = pfs_row_versions_get(&r->versions, &all[v->next], &r->rows[1], r->values[1]);
+        if (!err)
+            err = add_change(r, v->xmax, r->values[0], v->next ? r->values[1] : NULL, false);
+    }
+    return err;
+}
+
 /* --- the table -------------------------------------------------------------------------------- */
 
 /* point: where to stop; NULL: after the last mistake. */
@@ -507,5 +530,24 @@ int pfs_undo_replay_others(struct pfs_undo_job *job, const struct pfs_pg_table *
     if (!err)
         err = replay_all(r, t->oid, carry_row);
     destroy_replay(r);
+    return err;
+}
+
+int pfs_undo_replay_writers(struct pfs_undo_job *job, uint32_t oid, const char *condition,
+                            struct pfs_xid_set *out)
+{
+    struct pfs_pg_session *sql = job->sides[PFS_UNDO_BEFORE].sql;
+    struct row_replay *r = create_replay(job);
+    int err;
+
+    if (!r)
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    err = replay_all(r, oid, list_writes);
+    destroy_replay(r);
+    if (!err)
+        err = pfs_pg_sql_run(sql, "select pg_temp.undo_replayed_writers($1, $2)", 2,
+                             PFS_ARGS(pfs_path("%u", oid).s, condition));
+    for (int i = 0; !err && i < pfs_pg_sql_rows(sql); i++)
+        err = pfs_undo_add_xid(job, out, strtoull(pfs_pg_sql_value(sql, i, 0), NULL, 10));
     return err;
 }

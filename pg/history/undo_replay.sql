@@ -50,6 +50,22 @@ BEGIN
         ORDER BY p.contested, p.id, p.before IS NOT NULL $query$, coalesce(key, 'r.*'));
 END $$;
 
+-- The ids of the writes that have made a condition true. A column that it names is that of the row
+-- after a write, and old.COLUMN that of the row before. If there is no such row, all are NULL.
+CREATE OR REPLACE FUNCTION pg_temp.undo_replayed_writers(rel regclass, condition text)
+RETURNS SETOF int8 LANGUAGE plpgsql SET search_path = public AS $$
+DECLARE
+    test text := format(E'EXISTS (SELECT FROM (SELECT undo_a.*) old WHERE
+        EXISTS (SELECT FROM (SELECT undo_new.*) %I WHERE (%s\n)))',
+        (SELECT relname FROM pg_class WHERE oid = coalesce(pg_partition_root(rel), rel)), condition);
+BEGIN
+    RETURN QUERY EXECUTE format('SELECT DISTINCT undo_id FROM pg_temp.undo_replayed
+        LEFT JOIN pg_temp.undo_decoded undo_a ON undo_a.ctid = undo_before
+        LEFT JOIN pg_temp.undo_decoded undo_b ON undo_b.ctid = undo_after
+        WHERE (SELECT %1$s FROM (SELECT undo_b.*) undo_new) AND
+            (undo_before IS NULL OR NOT (SELECT %1$s FROM (SELECT undo_a.*) undo_new))', test);
+END $$;
+
 -- Make the view of undo_spared.c. An entry of undo_replayed is either a row, or only the place of
 -- one that was written. drops: {a column's number: rows with higher ids were inserted without it}.
 -- Returns statements that ask for --fill; or NULL if such rows need a default that isn't constant.

@@ -11,7 +11,14 @@ FROM pg_temp.undo_totals s JOIN pg_temp.undo_tables USING (n) GROUP BY n, rel OR
 CREATE TEMP TABLE undo_clashes (n int, id int8, key jsonb, col name, versions text[]);
 CREATE INDEX ON undo_clashes (n, id);
 GRANT INSERT ON undo_clashes TO PUBLIC;
-CREATE TEMP TABLE undo_clash_groups (n int, col name, size int8, versions text[]);
+CREATE TEMP TABLE undo_clash_groups (n int, col name, size int8, versions text[],
+    drifted int8);           -- in so many, a number is now nearer to the wrong one than to the old
+
+-- The old, the wrong and the present value as numbers; NULL unless all are.
+CREATE FUNCTION pg_temp.undo_as_numbers(versions text[]) RETURNS numeric[] LANGUAGE sql AS $$
+    SELECT CASE WHEN array_to_string(versions, ' ', '?') ~ '^(-?\d{1,30}(\.\d{1,30})?( |$)){3}$'
+                THEN versions::numeric[] END
+$$;
 
 CREATE FUNCTION pg_temp.undo_find_clashes(t pg_temp.undo_tables) RETURNS void
 LANGUAGE plpgsql AS $$
@@ -33,8 +40,9 @@ BEGIN
         t.n, pg_temp.undo_traced(t), pg_temp.undo_as_json('(present).', t.key), tests));
     INSERT INTO pg_temp.undo_clash_groups
     SELECT n, col, count(*),
-        coalesce(min(versions) FILTER (WHERE versions[2] <> versions[3]), min(versions))
-    FROM pg_temp.undo_clashes WHERE n = t.n GROUP BY n, col;
+        coalesce(min(versions) FILTER (WHERE versions[2] <> versions[3]), min(versions)),
+        count(*) FILTER (WHERE abs(x[3] - x[2]) < abs(x[3] - x[1]))
+    FROM pg_temp.undo_clashes, pg_temp.undo_as_numbers(versions) x WHERE n = t.n GROUP BY n, col;
 END $$;
 
 -- In the table that was declared last, a field had so many clashes between the mistakes.
@@ -51,11 +59,51 @@ CREATE FUNCTION pg_temp.undo_show_clash(versions text[]) RETURNS text STRICT LAN
     SELECT format('old %s, wrong %s, now %s', pg_temp.undo_shown(versions[1]),
                   pg_temp.undo_shown(versions[2]), pg_temp.undo_shown(versions[3]))
 $$;
+
+-- Whether later work has added to a number or has set it. Only the user knows, so this is advice.
+CREATE FUNCTION pg_temp.undo_guess(family regclass, col name, has_drifted bool)
+RETURNS TABLE (advice text, why text) LANGUAGE plpgsql AS $$
+BEGIN
+    RETURN QUERY SELECT CASE kind WHEN 'counter' THEN 'counter' ELSE 'absolute' END,
+        CASE kind WHEN 'counter' THEN 'later work has changed it only by 1'
+                  ELSE format('its values are keys of %s', parent) END
+    FROM pg_temp.undo_facts f
+    WHERE coalesce(pg_partition_root(rel), rel) = family AND columns = ARRAY[col] AND
+        (kind = 'counter' OR kind = 'reference' AND grade <> 'weak')
+    ORDER BY grade NOT IN ('given', 'strong'), grade = 'weak', kind LIMIT 1;
+    IF FOUND THEN RETURN; END IF;
+    advice := CASE WHEN has_drifted IS FALSE THEN 'absolute' ELSE 'counter' END;
+    why := CASE has_drifted WHEN true THEN 'a guess: later values are near the wrong ones'
+                            WHEN false THEN 'a guess: later values are near the old ones'
+                            ELSE 'a guess' END;
+    RETURN NEXT;
+END $$;
+
+-- Whether it is open that a column is a counter.
+CREATE FUNCTION pg_temp.undo_may_count(t pg_temp.undo_tables, col name) RETURNS bool
+LANGUAGE sql AS $$
+    SELECT col <> ALL (t.counters) AND col !~ '(_id|Id)$' AND pg_temp.undo_can_count(t.rel, col) AND
+        (t.rel::oid, col) NOT IN (SELECT attrelid, attname
+                                  FROM pg_temp.undo_named_columns((pg_temp.undo_chosen()).absolute))
+$$;
+
+-- For each column with clashes: what the options would write in one row, and which is advised. A
+-- reference has no `counted` value.
 CREATE TEMP VIEW undo_columns_result AS
-SELECT family::text "table", quote_ident(col) "column", sum(size) "rows",
-    pg_temp.undo_show_clash(min(versions)) example
-FROM pg_temp.undo_clash_groups JOIN pg_temp.undo_tables USING (n) WHERE col IS NOT NULL
-GROUP BY 1, 2 ORDER BY 1, 2;
+SELECT family::text "table", quote_ident(col) "column", size "rows",
+    pg_temp.undo_show_clash(versions) example,
+    CASE WHEN versions IS NOT NULL THEN pg_temp.undo_shown(versions[1]) END restored,
+    CASE WHEN versions IS NOT NULL THEN pg_temp.undo_shown(versions[3]) END kept,
+    CASE WHEN is_open AND why !~ '^its values are keys' THEN quote_literal(x[3] - x[2] + x[1])
+        END counted, advice, why
+FROM (SELECT family, col, sum(size) size, min(versions) versions,
+          CASE WHEN pg_temp.undo_as_numbers(min(versions)) IS NOT NULL
+               THEN 2 * sum(drifted) > sum(size) END has_drifted,
+          bool_or(pg_temp.undo_may_count(t, col)) is_open
+      FROM pg_temp.undo_clash_groups JOIN pg_temp.undo_tables t USING (n) WHERE col IS NOT NULL
+      GROUP BY 1, 2) g
+CROSS JOIN pg_temp.undo_as_numbers(versions) x
+LEFT JOIN pg_temp.undo_guess(family, col, has_drifted) ON is_open ORDER BY 1, 2;
 
 -- The first conflicts of each table.
 CREATE FUNCTION pg_temp.undo_list_conflicts()
@@ -102,26 +150,12 @@ BEGIN
     END LOOP;
 END $$;
 
--- Only the user knows which of these are counters. One that has no clash yet may get one before the
--- next command, unless it is a column that a migration has taken away.
-CREATE FUNCTION pg_temp.undo_possible_counters() RETURNS SETOF text LANGUAGE sql AS $$
-    WITH candidates(n, col) AS (
-        SELECT n, col FROM pg_temp.undo_clash_groups UNION
-        SELECT n, unnest(changed) FROM pg_temp.undo_tables
-        WHERE rel NOT IN (TABLE pg_temp.undo_reshaped))
-    SELECT format('%s.%I', family, col) FROM candidates JOIN pg_temp.undo_tables USING (n)
-    WHERE col <> ALL (counters) AND col !~ '(_id|Id)$' AND pg_temp.undo_can_count(rel, col) AND
-        (rel::oid, col) NOT IN (SELECT attrelid, attname
-                                FROM pg_temp.undo_named_columns((pg_temp.undo_chosen()).absolute))
-$$;
-
 -- `keep` would leave the mistake in a number that later work has added to.
 CREATE PROCEDURE pg_temp.undo_check_kept_numbers() LANGUAGE sql AS $$
     INSERT INTO pg_temp.undo_obstacles
-    SELECT format('later work has changed the number %s; say whether it has added to it '
-                  '(--counter) or set it (--absolute)', name), 'on-conflict', 'keep'
-    FROM pg_temp.undo_columns_result, concat("table", '.', "column") name
-    WHERE name IN (SELECT pg_temp.undo_possible_counters())
+    SELECT format('later work has changed the number %s.%s; say whether it has added to it '
+                  '(--counter) or set it (--absolute)', "table", "column"), 'on-conflict', 'keep'
+    FROM pg_temp.undo_columns_result WHERE advice IS NOT NULL
 $$;
 
 -- The options to add. A constraint often objects only because of a row that `renumber` or
@@ -147,7 +181,8 @@ BEGIN
             WHERE ways && '{renumber}' AND shared AND n IN (SELECT n FROM pg_temp.undo_conflicts)
         UNION SELECT 'one-by-one', NULL FROM pg_temp.undo_conflicts
             WHERE has_conflicts AND reason ~ 'was replaced between the'
-        UNION SELECT 'counter', pg_temp.undo_possible_counters() WHERE ways && '{keep}'
+        UNION SELECT advice, concat("table", '.', "column") FROM pg_temp.undo_columns_result
+            WHERE ways && '{keep}' AND advice IS NOT NULL
         ORDER BY 1, 2;
 END $$;
 

@@ -243,6 +243,7 @@ BEGIN
         WHERE EXISTS (SELECT FROM pg_temp.undo_keys(rel)) AND
             reason !~ '^its parent .* was (replaced|just written)';
     END IF;
+    IF NOT EXISTS (TABLE pg_temp.undo_faults) THEN CALL pg_temp.undo_check_model(); END IF;
 END $$;
 
 -- If an attempt shows more conflicts, go back and try without these.

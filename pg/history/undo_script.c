@@ -25,6 +25,7 @@ PFS_EMBED(undo_rules_sql, "pg/history/undo_rules.sql");
 PFS_EMBED(undo_keys_sql, "pg/history/undo_keys.sql");
 PFS_EMBED(undo_identity_sql, "pg/history/undo_identity.sql");
 PFS_EMBED(undo_undeclared_sql, "pg/history/undo_undeclared.sql");
+PFS_EMBED(undo_model_sql, "pg/history/undo_model.sql");
 PFS_EMBED(undo_sequences_sql, "pg/history/undo_sequences.sql");
 PFS_EMBED(undo_report_sql, "pg/history/undo_report.sql");
 PFS_EMBED(undo_reshape_sql, "pg/history/undo_reshape.sql");
@@ -310,6 +311,9 @@ static int read_pages(const char *text, struct pfs_pg_pages *pages)
 static void report_table(struct script *s, const struct pfs_pg_table *t)
 {
     json_t *restored = json_object();
+    json_t *counts = json_pack("{s:o,s:I,s:I,s:I,s:I}", "table", pfs_json_text(t->name), "inserted",
+                               (json_int_t)s->inserted, "updated", (json_int_t)s->updated,
+                               "deleted", (json_int_t)s->deleted, "skipped", (json_int_t)0);
 
     for (unsigned i = 0; i < t->n_columns; i++)
         if (s->inserted || s->job->u->overwrite || s->is_restored[i] ||
@@ -317,11 +321,8 @@ static void report_table(struct script *s, const struct pfs_pg_table *t)
             pfs_json_set_bool(restored, pfs_path("%d", t->columns[i].number).s, true);
     json_object_set_new(s->job->restored, pfs_path("%u", t->oid).s, restored);
     memset(s->is_restored, 0, sizeof(s->is_restored));
-    json_array_append_new(json_object_get(s->job->result, "tables"),
-                          json_pack("{s:o,s:I,s:I,s:I,s:I}", "table", pfs_json_text(t->name),
-                                    "inserted", (json_int_t)s->inserted, "updated",
-                                    (json_int_t)s->updated, "deleted", (json_int_t)s->deleted,
-                                    "skipped", (json_int_t)0));
+    json_array_append(json_object_get(s->job->result, "tables"), counts);
+    json_object_set_new(s->job->changes, pfs_path("%u", t->oid).s, counts);
 }
 
 /* Whether each earlier column has a namesake of its type on the trial, and there are no others. */
@@ -474,7 +475,7 @@ static int put_tools(struct script *s)
     static const char *const tools[] = {undo_tools_sql, undo_rights_sql,   undo_marks_sql,
                                         undo_load_sql,  undo_rules_sql,    undo_plan_sql,
                                         undo_keys_sql,  undo_identity_sql, undo_sequences_sql,
-                                        undo_run_sql,   undo_report_sql,   undo_undeclared_sql};
+                                        undo_run_sql,   undo_report_sql,   undo_undeclared_sql, undo_model_sql};
     const struct pfs_undo_job *job = s->job;
     const struct pfs_pg_undo *u = job->u;
     json_t *xids = pfs_xid_set_json(&job->xids);
@@ -520,7 +521,9 @@ static int put_schema(struct script *s)
         err = pfs_undo_migration_put(job, s->f);
     put_steps(s, "second");
     put_steps(s, "returning");
-    return err;
+    if (!err)
+        err = next_piece(s, PFS_UNDO_MODEL);
+    return err ? err : next_piece(s, PFS_UNDO_PLAIN);
 }
 
 /* A batch knows nothing of the rows in others. */
@@ -551,7 +554,7 @@ static int put_end(struct script *s)
         return pfs_fail(PFS_ENOTSUP, "%s",
                         job->u->where ? "no changed row matches --where"
                                       : "the transaction has left all rows as they were");
-    if ((err = check_batches(s)) || (err = pfs_undo_parents_begin(job)))
+    if ((err = pfs_undo_model(job)) || (err = check_batches(s)) || (err = pfs_undo_parents_begin(job)))
         return err;
     if ((err = next_piece(s, PFS_UNDO_SETTLE)) || (err = next_piece(s, PFS_UNDO_PLAIN)) ||
         (job->migration && ((err = pfs_undo_migration_finish(job, s->total > 0)) ||

@@ -103,6 +103,7 @@ $$;
 --     second           one to run after that
 --     returning        and then one for each foreign key that comes back, with its parent and key
 --     table            the arguments of undo_table() but the first, with the table's OID and pages
+--     parent           the OID of a table that restored values may refer to without a foreign key
 --     last             a statement to run after the rows are back
 CREATE TEMP TABLE steps (kind text, words text, id oid, pages jsonb, later_id oid);
 

@@ -224,8 +224,12 @@ BEGIN
     CALL pg_temp.undo_note_unlogged();
     CALL pg_temp.undo_excuse_own_keys();
     INSERT INTO pg_temp.undo_obstacles
-    SELECT 'a key that was used again later is in columns without a foreign key; declare those '
-        'that are references, and name the others with --unrelated', 'unrelated',
-        coalesce(pg_partition_root(child), child) || '.*'
-    FROM pg_temp.undo_suspects;
+    SELECT 'a key that was used again later is in columns without a foreign key; name those that '
+        'are references with --reference, and the others with --unrelated',
+        CASE WHEN f.parent IS NULL THEN 'unrelated' ELSE 'reference' END,
+        coalesce(pg_partition_root(child), child) ||
+            CASE WHEN f.parent IS NULL THEN '.*' ELSE format('.%I=%s', col, f.parent) END
+    FROM pg_temp.undo_suspects s LEFT JOIN pg_temp.undo_facts f
+    ON (f.rel, f.columns, f.parent, f.grade) =
+       (child, ARRAY[col], coalesce(pg_partition_root(s.parent), s.parent), 'strong');
 END $$;

@@ -101,7 +101,7 @@ static struct pfs_path all_ways(const char *typed, const json_t *remedies)
 }
 
 static void put_command(const struct cmd_undo_line *line, const struct pfs_pg_undo *u,
-                        const json_t *remedies, bool with_counters)
+                        const json_t *remedies)
 {
     const json_t *r;
 
@@ -113,8 +113,7 @@ static void put_command(const struct cmd_undo_line *line, const struct pfs_pg_un
     for (size_t i = 0; (r = json_array_get(remedies, i)); i++) {
         if (is_for(r, "on-conflict"))
             continue;
-        fprintf(stderr, " --%s",
-                is_for(r, "counter") && !with_counters ? "absolute" : pfs_json_string(r, "option"));
+        fprintf(stderr, " --%s", pfs_json_string(r, "option"));
         if (json_is_string(json_object_get(r, "value")))
             put_word(pfs_json_string(r, "value"));
     }
@@ -140,7 +139,6 @@ void cmd_undo_advise(const struct cmd_undo_line *line, const struct pfs_pg_undo 
                      const json_t *result)
 {
     const json_t *remedies = json_object_get(result, "remedies");
-    const bool has_numbers = has_remedy(remedies, "counter");
 
     if (json_array_size(remedies) == 0)
         return;
@@ -148,18 +146,11 @@ void cmd_undo_advise(const struct cmd_undo_line *line, const struct pfs_pg_undo 
         fputs("--apply --one-by-one takes them back one after another.\n", stderr);
         return;
     }
+    fputs("Recommended:\n", stderr);
+    put_command(line, u, remedies);
     explain_ways(all_ways(NULL, remedies).s);
     if (has_remedy(remedies, "unrelated"))
         fputs("With --unrelated, a column stays as it is. Check each: a reference would then lead "
               "to the wrong row.\n",
               stderr);
-    if (has_numbers) {
-        fputs("If later work has added to these numbers, as to a count or a balance (change "
-              "--counter "
-              "to --absolute for the others):\n",
-              stderr);
-        put_command(line, u, remedies, true);
-    }
-    fputs(has_numbers ? "If it has set them, as it would a price:\n" : "To go ahead:\n", stderr);
-    put_command(line, u, remedies, false);
 }

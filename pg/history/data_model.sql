@@ -1,0 +1,291 @@
+-- Learns from a database's rows what its schema doesn't declare. It reads a sample of the tables
+-- that it is given, and looks values up by primary keys, so its cost doesn't grow with the database.
+--
+-- A fact is of one of these kinds:
+--     reference    the values of a column are keys of a parent
+--     identifier   no two rows have the same values in these columns
+--     counter      each update has added or subtracted 1
+--     stamp        each update of a row has changed it
+-- and has one of these grades:
+--     strong       chance hardly explains it, so a row that breaks it is a conflict
+--     likely       it is the best guess
+--     weak         there are too few values to tell
+SET client_min_messages = error;
+SET check_function_bodies = off;
+
+CREATE TEMP TABLE model_facts (kind text, grade text, evidence text,
+    rel oid, rel_name text, numbers int2[], columns name[],
+    size int8,               -- so many values or writes were seen
+    parent oid, parent_name text,
+    parent_high int8,        -- its largest key, if new keys may confirm the reference
+    naming int);             -- see model_naming()
+
+-- The type as which a column's values are compared; NULL for types that aren't used as keys.
+CREATE FUNCTION pg_temp.model_class(type oid) RETURNS regtype LANGUAGE sql AS $$
+    SELECT CASE WHEN base = ANY ('{int2,int4,int8}'::regtype[]) THEN 'int8'::regtype
+                WHEN base = ANY ('{text,varchar}'::regtype[]) THEN 'text'::regtype
+                WHEN base = ANY ('{uuid,bpchar}'::regtype[]) THEN base END
+    FROM (SELECT coalesce(nullif(typbasetype, 0), oid)::regtype FROM pg_type WHERE oid = $1) t(base)
+$$;
+
+-- --- samples -------------------------------------------------------------------------------------
+
+CREATE TEMP TABLE model_sample (rel oid, fields text[] COLLATE "C"); -- by attnum
+CREATE TEMP TABLE model_columns (rel oid, number int2, col name, class regtype,
+    size int8, different int8,
+    collision float8,        -- the chance that two rows have the same value
+    high int8,
+    probes text[]);          -- some of the values
+
+-- A column as a field of the sample. Long texts are no keys, and 0, -1 and '' mean "none".
+CREATE FUNCTION pg_temp.model_field(a pg_attribute) RETURNS text LANGUAGE sql AS $$
+    SELECT format(CASE WHEN a.attisdropped OR a.attgenerated <> '' OR class IS NULL THEN 'NULL'
+        WHEN class = 'int8'::regtype THEN 'CASE WHEN %1$I::int8 > 0 THEN concat(%1$I) END'
+        ELSE 'CASE WHEN pg_column_size(%1$I) < 300 THEN nullif(concat(%1$I), '''') END' END,
+        a.attname)
+    FROM pg_temp.model_class(a.atttypid) class
+$$;
+
+CREATE FUNCTION pg_temp.model_take_sample(t regclass) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    wanted_pages CONSTANT float8 := 32;
+    pages int8 := pg_relation_size(t) / current_setting('block_size')::int;
+BEGIN
+    IF t IN (SELECT rel FROM pg_temp.model_columns) THEN RETURN; END IF;
+    EXECUTE format('INSERT INTO pg_temp.model_sample SELECT $1, ARRAY[%s]::text[]
+                    FROM ONLY %s TABLESAMPLE SYSTEM ($2) REPEATABLE (0)',
+        (SELECT string_agg(pg_temp.model_field(a) || ' COLLATE "C"', ', ' ORDER BY attnum)
+         FROM pg_attribute a WHERE attrelid = t AND attnum > 0), t)
+    USING t, 100 * wanted_pages / greatest(pages, wanted_pages);
+    INSERT INTO pg_temp.model_columns
+    SELECT t, attnum, attname, class, coalesce(sum(n), 0), count(n), sum(n * n) / sum(n) ^ 2,
+        max(CASE WHEN class = 'int8'::regtype THEN value::int8 END),
+        (array_agg(value ORDER BY hashtextextended(value, 0)) FILTER (WHERE n > 0))[:64]
+    FROM pg_attribute CROSS JOIN pg_temp.model_class(atttypid) class
+    LEFT JOIN (SELECT i, value, count(*) n
+               FROM pg_temp.model_sample s, unnest(fields) WITH ORDINALITY u(value, i)
+               WHERE s.rel = t AND value IS NOT NULL GROUP BY 1, 2) v ON i = attnum
+    WHERE attrelid = t AND attnum > 0 AND attgenerated = '' AND class IS NOT NULL
+    GROUP BY attnum, attname, class;
+END $$;
+
+CREATE FUNCTION pg_temp.model_is_in(kind "char", c pg_temp.model_columns, alone bool) RETURNS bool
+LANGUAGE sql AS $$
+    SELECT EXISTS (SELECT FROM pg_constraint WHERE (conrelid, contype) = (c.rel, kind) AND
+                   c.number = ANY (conkey) AND (cardinality(conkey) = 1 OR NOT alone))
+$$;
+
+-- --- names, which only say where to look, and decide between equal matches ------------------------
+
+-- In snake_case, and without the ending of a plural: "OrderStatuses" and "order_status" are equal.
+CREATE FUNCTION pg_temp.model_stem(name text) RETURNS text IMMUTABLE LANGUAGE sql AS $$
+    SELECT regexp_replace(lower(regexp_replace(name COLLATE "C", '([a-z0-9])([A-Z])', '\1_\2', 'g')),
+                          '(?<=...)(ies|y|s*e?s|s*e)$', '')
+$$;
+-- What a column such as author_id or hostid is the ID of; NULL for other names.
+CREATE FUNCTION pg_temp.model_id_of(col text) RETURNS text IMMUTABLE LANGUAGE sql AS
+    $$ SELECT pg_temp.model_stem(substring(col COLLATE "C" FROM '^(.+?)_?(?:id|Id|ID)$')) $$;
+
+-- The tables that have a primary key of one column. Names are stems.
+CREATE TEMP TABLE model_parents (rel oid, key name, class regtype, stem text, is_given bool,
+                                 high int8);
+
+-- How well a column's name fits a parent: 3 exactly, 2 with more words, 1 without "id", 0 not.
+CREATE FUNCTION pg_temp.model_naming(c pg_temp.model_columns, id_of text, p pg_temp.model_parents)
+RETURNS int LANGUAGE sql AS $$
+    SELECT CASE
+        WHEN id_of = p.stem OR id_of = 'parent' AND c.rel = p.rel THEN 3
+        WHEN id_of IS NOT NULL AND c.col = p.key OR
+            right(id_of, length(p.stem) + 1) = '_' || p.stem OR
+            right(p.stem, length(id_of) + 1) = '_' || id_of THEN 2
+        WHEN id_of IS NULL AND p.is_given AND
+            substring(c.col::text FROM '[^_]*$') IN (p.stem, p.stem || 'e') THEN 1
+        ELSE 0 END
+$$;
+
+-- --- references ----------------------------------------------------------------------------------
+
+CREATE FUNCTION pg_temp.model_count_keys(parent regclass, probes text[], OUT hits int)
+LANGUAGE plpgsql AS $$
+BEGIN
+    EXECUTE (SELECT format('SELECT count(*) FROM unnest($1::%s[]) v
+                            WHERE (SELECT true FROM %s p WHERE p.%I = v LIMIT 1)', class, parent, key)
+             FROM pg_temp.model_parents WHERE rel = parent) INTO hits USING probes;
+END $$;
+
+CREATE PROCEDURE pg_temp.model_list_parents(given oid[]) LANGUAGE plpgsql AS $$
+DECLARE
+    p pg_temp.model_parents;
+BEGIN
+    INSERT INTO pg_temp.model_parents
+    SELECT c.oid, attname, class, pg_temp.model_stem(relname),
+        c.oid IN (SELECT coalesce(pg_partition_root(t), t) FROM unnest(given) t)
+    FROM pg_constraint JOIN pg_class c ON c.oid = conrelid
+    JOIN pg_attribute ON attrelid = conrelid AND conkey = ARRAY[attnum],
+        pg_temp.model_class(atttypid) class
+    WHERE contype = 'p' AND c.oid >= 16384 AND relpersistence = 'p' AND NOT relispartition AND
+        class IS NOT NULL;
+    FOR p IN SELECT * FROM pg_temp.model_parents WHERE is_given AND class = 'int8'::regtype LOOP
+        EXECUTE format('UPDATE pg_temp.model_parents SET high = (SELECT max(%I) FROM %s)
+                        WHERE rel = $1', p.key, p.rel::regclass) USING p.rel;
+    END LOOP;
+END $$;
+
+-- Any small number is a key of a table that numbers its rows. So without a name, numbers count only
+-- if they reach the parent's newer keys, and are strong only if they also avoid its gaps.
+CREATE FUNCTION pg_temp.model_try_parent(c pg_temp.model_columns, p pg_temp.model_parents,
+                                         naming int) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    tried int := coalesce(cardinality(c.probes), 0);
+    hits int := pg_temp.model_count_keys(p.rel, c.probes);
+    is_number bool := c.class = 'int8'::regtype;
+    avoids_gaps bool := is_number AND tried >= 10 AND hits = tried AND
+        pg_temp.model_count_keys(p.rel, ARRAY(SELECT concat(v::int8 - 1) FROM unnest(c.probes) v))
+        <= tried - 10;
+    -- As owner_id has owner_type, which says for each row in which table the owner is.
+    is_polymorphic bool := EXISTS (SELECT FROM pg_temp.model_columns
+        WHERE rel = c.rel AND different > 1 AND col <> c.col AND
+            col = regexp_replace(c.col, '_id$', '_type'));
+    -- Positions and ranks look like the keys of their own table.
+    is_position bool := is_number AND naming < 2 AND pg_temp.model_id_of(c.col) IS NULL AND
+        p.rel = coalesce(pg_partition_root(c.rel), c.rel);
+    grade text := CASE
+        WHEN tried = 0 OR is_position THEN 'weak'
+        WHEN hits < tried * (CASE naming WHEN 3 THEN 0.7 ELSE 0.9 END) THEN 'weak' -- old orphans
+        WHEN is_polymorphic THEN 'likely'
+        WHEN naming = 3 OR avoids_gaps OR tried >= 3 AND (naming = 2 OR NOT is_number) THEN 'strong'
+        WHEN naming > 0 OR tried >= 20 THEN 'likely'
+        ELSE 'weak' END;
+BEGIN
+    INSERT INTO pg_temp.model_facts
+    SELECT 'reference', grade,
+        CASE WHEN tried = 0 THEN 'its name fits, but it had no values' ELSE
+            concat(hits, ' of ', tried, ' values were keys',
+                   CASE WHEN naming > 0 THEN ', and its name fits' END,
+                   CASE WHEN avoids_gaps THEN ', and they avoid the gaps' END) END,
+        c.rel, c.rel::regclass, ARRAY[c.number], ARRAY[c.col], hits, p.rel, p.rel::regclass,
+        CASE WHEN hits = tried AND NOT (is_position OR is_polymorphic) THEN p.high END, naming
+    WHERE hits >= 0.5 * tried AND naming > 1 OR hits >= 0.9 * tried AND tried > 0;
+END $$;
+
+-- Try the four best parents of a column.
+CREATE FUNCTION pg_temp.model_find_parents(c pg_temp.model_columns) RETURNS SETOF void
+LANGUAGE sql AS $$
+    SELECT pg_temp.model_try_parent(c, p, naming) FROM (
+        SELECT p, naming FROM pg_temp.model_id_of(c.col) id_of, pg_temp.model_parents p,
+            pg_temp.model_naming(c, id_of, p) naming
+        WHERE p.class = c.class AND
+            (p.rel, p.key) <> (coalesce(pg_partition_root(c.rel), c.rel)::oid, c.col) AND
+            (naming = 3 OR NOT pg_temp.model_is_in('p', c, alone => true)) AND
+            (naming > 0 OR p.is_given AND
+                (c.class <> 'int8'::regtype OR c.high BETWEEN p.high / 2 AND p.high))
+        ORDER BY naming DESC, p.high, p.rel LIMIT 4) best
+$$;
+
+-- --- identifiers ---------------------------------------------------------------------------------
+
+CREATE FUNCTION pg_temp.model_add_identifier(t oid, numbers int2[], size int8, is_strong bool)
+RETURNS void LANGUAGE sql AS $$
+    INSERT INTO pg_temp.model_facts
+    SELECT 'identifier', CASE WHEN is_strong AND size >= 20 THEN 'strong' ELSE 'weak' END,
+        format('all %s rows that were read differed', size), t, t::regclass, numbers,
+        ARRAY(SELECT attname FROM pg_attribute WHERE attrelid = t AND attnum = ANY (numbers)
+              ORDER BY attnum), size
+    WHERE size > 1 AND NOT EXISTS (
+        SELECT FROM pg_index WHERE indrelid = t AND indisunique AND indpred IS NULL AND
+            indkey::int2[] <@ numbers)
+$$;
+
+-- Amounts and counts differ by chance, so only texts and references identify a row. References and
+-- pairs are strong only if chance would have made several rows equal.
+CREATE FUNCTION pg_temp.model_find_identifiers(t oid) RETURNS void LANGUAGE sql AS $$
+    WITH parts AS (
+        SELECT c.*, is_reference FROM pg_temp.model_columns c, LATERAL (
+            SELECT pg_temp.model_is_in('f', c, alone => false) OR
+                pg_temp.model_id_of(col) IS NOT NULL OR EXISTS (SELECT FROM pg_temp.model_facts f
+                    WHERE (f.rel, f.numbers) = (t, ARRAY[number]) AND grade <> 'weak')) r(is_reference)
+        WHERE rel = t AND different > 1 AND (is_reference OR class <> 'int8'::regtype)),
+    repeating AS (
+        SELECT * FROM parts WHERE different < size ORDER BY NOT is_reference, collision LIMIT 5),
+    pairs AS (
+        SELECT ARRAY[a.number, b.number] numbers, a.collision * b.collision collision, s.*
+        FROM repeating a JOIN repeating b ON a.number < b.number, LATERAL (
+            SELECT count(*) size, count(DISTINCT ARRAY[fields[a.number], fields[b.number]]) different
+            FROM pg_temp.model_sample
+            WHERE rel = t AND num_nulls(fields[a.number], fields[b.number]) = 0) s
+        WHERE a.is_reference OR b.is_reference)
+    SELECT count(pg_temp.model_add_identifier(t, numbers, size, is_strong)) FROM (
+        SELECT ARRAY[number], size, class <> 'int8'::regtype OR size ^ 2 / 2 >= 3::float8 * high
+        FROM parts WHERE different = size
+        UNION ALL
+        SELECT numbers, size, size ^ 2 / 2 * collision >= 3 FROM pairs WHERE different = size
+    ) found(numbers, size, is_strong)
+$$;
+
+-- --- the two steps -------------------------------------------------------------------------------
+
+-- Find the references in `tables`, to `parents` and to the tables that their names suggest, and the
+-- identifiers of `identified`. A column may still have several parents.
+CREATE FUNCTION pg_temp.model_learn(tables oid[], parents oid[], identified oid[]) RETURNS jsonb
+LANGUAGE plpgsql SET jit = off AS $$
+BEGIN
+    CALL pg_temp.model_list_parents(parents);
+    PERFORM pg_temp.model_take_sample(oid) FROM pg_class
+    WHERE oid = ANY (tables) AND oid >= 16384 AND relkind = 'r' AND relnatts > 0;
+    PERFORM pg_temp.model_find_parents(c) FROM pg_temp.model_columns c
+    WHERE NOT pg_temp.model_is_in('f', c, alone => false);
+    PERFORM pg_temp.model_find_identifiers(t) FROM unnest(identified) t;
+    RETURN (SELECT coalesce(jsonb_agg(f), '[]') FROM pg_temp.model_facts f);
+END $$;
+
+-- A reference follows its parent's new keys, which no count or amount does.
+CREATE FUNCTION pg_temp.model_follows_new_keys(f pg_temp.model_facts) RETURNS bool
+LANGUAGE plpgsql AS $$
+DECLARE
+    newer text[];
+BEGIN
+    PERFORM pg_temp.model_take_sample(f.rel) FROM pg_attribute, pg_temp.model_parents p
+    WHERE (attrelid, attnum) = (f.rel, f.numbers[1]) AND p.rel = f.parent AND
+        p.class = 'int8'::regtype AND pg_temp.model_class(atttypid) = p.class;
+    IF NOT FOUND THEN RETURN false; END IF;
+    newer := ARRAY(SELECT DISTINCT value FROM pg_temp.model_sample, concat(fields[f.numbers[1]]) value
+        WHERE CASE WHEN rel = f.rel THEN nullif(value, '')::int8 > f.parent_high END LIMIT 64);
+    RETURN cardinality(newer) >= 2 AND
+        pg_temp.model_count_keys(f.parent, newer) = cardinality(newer);
+END $$;
+
+-- Complete those facts on a later state of the database. tallies: what its updates did, as
+-- [{"file", "number" of a column, "writes" of rows, "changes" of the column, "steps" by 1}, ...].
+CREATE FUNCTION pg_temp.model_conclude(facts jsonb, tallies jsonb) RETURNS jsonb
+LANGUAGE plpgsql SET jit = off AS $$
+BEGIN
+    INSERT INTO pg_temp.model_facts
+    SELECT * FROM jsonb_populate_recordset(NULL::pg_temp.model_facts, facts);
+    CALL pg_temp.model_list_parents('{}');
+    UPDATE pg_temp.model_facts f
+    SET grade = 'strong', evidence = evidence || ', and later values are its new keys'
+    WHERE CASE WHEN parent_high IS NOT NULL AND grade <> 'strong' AND size > 0
+               THEN pg_temp.model_follows_new_keys(f) END;
+    -- A column keeps its best parent, which is in doubt if another is as good.
+    WITH ranked AS (
+        SELECT ctid place, row_number() OVER (w ORDER BY grade <> 'strong', grade <> 'likely',
+                naming DESC, size DESC, parent_high, parent) rank,
+            count(*) OVER (PARTITION BY rel, numbers, grade, naming, size) equals
+        FROM pg_temp.model_facts WHERE kind = 'reference' WINDOW w AS (PARTITION BY rel, numbers)),
+    losers AS (
+        DELETE FROM pg_temp.model_facts WHERE ctid IN (SELECT place FROM ranked WHERE rank > 1))
+    UPDATE pg_temp.model_facts SET grade = 'likely', evidence = evidence || '; another table fits too'
+    WHERE grade = 'strong' AND ctid IN (SELECT place FROM ranked WHERE rank = 1 AND equals > 1);
+    INSERT INTO pg_temp.model_facts
+    SELECT kind, CASE WHEN size >= 3 THEN 'likely' ELSE 'weak' END, format(evidence, size),
+        attrelid, attrelid::regclass, ARRAY[attnum], ARRAY[attname], size
+    FROM jsonb_to_recordset(tallies) t(file oid, number int2, writes int8, changes int8, steps int8)
+    JOIN pg_class c ON relfilenode = file JOIN pg_attribute ON (attrelid, attnum) = (c.oid, number),
+        LATERAL (VALUES
+            ('counter', 'later changes by 1: %s of %1$s', changes,
+             steps = changes AND pg_temp.model_class(atttypid) = 'int8'::regtype),
+            ('stamp', 'later writes that changed it: %s of %1$s', writes,
+             changes = writes AND writes >= 3)) k(kind, evidence, size, holds)
+    WHERE holds;
+    RETURN (SELECT coalesce(jsonb_agg(f), '[]') FROM pg_temp.model_facts f);
+END $$;

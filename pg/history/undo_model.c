@@ -1,0 +1,163 @@
+/* Has the sides learn the model of the tables that the mistakes and later work have touched. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/embed.h"
+#include "base/json.h"
+#include "pg/history/undo_impl.h"
+
+PFS_EMBED(data_model_sql, "pg/history/data_model.sql");
+
+/* From pg.pages' files to {OID: the number of rows that were inserted}. */
+static const char later_query[] =
+    "select coalesce(jsonb_object_agg(c.oid, inserted), '{}') "
+    "from jsonb_to_recordset($1) f(database oid, number oid, inserted int8) "
+    "join pg_class c on relfilenode = number and relkind = 'r' and c.oid >= 16384 "
+    "where database = (select oid from pg_database where datname = current_database())";
+
+/* Later work matters as a child only if rows are deleted, and as a twin only if rows come back. */
+static const char learn_query[] =
+    "with mistakes as (select key::oid rel, (value->>'inserted')::int8 inserted, "
+    "    (value->>'deleted')::int8 deleted from jsonb_each($1)), "
+    "later as (select jsonb_object_keys($2)::oid rel) "
+    "select pg_temp.model_learn("
+    "    array(select rel from mistakes union "
+    "          select later.rel from later, mistakes where deleted > 0), "
+    "    array(select rel from mistakes union table later), "
+    "    array(select rel from mistakes where inserted > 0))";
+
+/* The result is steps; see undo_survey.sql. */
+static const char steps_query[] =
+    "with facts as (select * from jsonb_to_recordset($1) f(rel oid, parent oid, grade text) "
+    "    where $2::jsonb ? rel::text and parent is not null), "
+    "parents as (select distinct parent, grade from facts union "
+    "    select p, 'strong' from pg_temp.undo_named_columns(pg_temp.undo_words($3)), "
+    "    pg_temp.undo_named_tables(value) p), "
+    "leaves as (select leaf, grade from parents, "
+    "    unnest(parent || array(select relid::oid from pg_partition_tree(parent))) leaf) "
+    "select 'parent', '', leaf, '', 0 from leaves union "
+    "select 'related', '', 0, '', 0 from leaves where grade = 'strong' and $2::jsonb ? leaf::text";
+
+static int no_memory(void)
+{
+    return pfs_fail(PFS_ENOMEM, "out of memory");
+}
+
+/* Run a query that has one value, and keep a copy of that. */
+static int ask_side(struct pfs_pg_session *sql, const char *query, const char *first,
+                    const char *second, char **out)
+{
+    int err;
+
+    if (!first)
+        return no_memory();
+    err = pfs_pg_sql_run(sql, query, second ? 2 : 1, PFS_ARGS(first, second));
+    if (err)
+        return err;
+    *out = strdup(pfs_pg_sql_value(sql, 0, 0));
+    return *out ? 0 : no_memory();
+}
+
+/* If the later WAL can't be read, only the tables of the mistakes are known. */
+static int list_later(struct pfs_undo_job *job, char **out)
+{
+    json_t *counts = json_array();
+    const json_t *files, *file;
+    char *text;
+    int err = pfs_undo_later_files(job, &files);
+
+    if (err && err != PFS_ECANCELED) {
+        pfs_undo_note(job, pfs_path("later rows aren't checked for references without a foreign "
+                                    "key: %s",
+                                    pfs_err_message())
+                               .s);
+        err = 0;
+    }
+    for (size_t i = 0; (file = json_array_get(files, i)); i++) {
+        json_t *count = json_copy((json_t *)file);
+
+        json_object_del(count, "blocks");
+        json_array_append_new(counts, count);
+    }
+    text = json_dumps(counts, JSON_COMPACT);
+    if (!err)
+        err = ask_side(job->sides[PFS_UNDO_NOW].sql, later_query, text, NULL, out);
+    free(text);
+    json_decref(counts);
+    return err;
+}
+
+static char *dump_tallies(const struct pfs_row_versions *v)
+{
+    json_t *all = json_array();
+    char *text;
+
+    for (const struct pfs_row_heap *h = v->heaps; h < v->heaps + v->n_heaps; h++) {
+        for (unsigned i = 0; h->tallies && i < h->layout.n; i++) {
+            if (!h->tallies[i].changes)
+                continue;
+            json_array_append_new(
+                all, json_pack("{s:O, s:i, s:I, s:I, s:I}", "file",
+                               json_object_get(h->file, "number"), "number", i + 1, "writes",
+                               (json_int_t)h->updates, "changes", (json_int_t)h->tallies[i].changes,
+                               "steps", (json_int_t)h->tallies[i].steps));
+        }
+    }
+    text = json_dumps(all, JSON_COMPACT);
+    json_decref(all);
+    return text;
+}
+
+static int learn(struct pfs_undo_job *job, const char *changes, const char *later, char **facts)
+{
+    struct pfs_pg_session *before = job->sides[PFS_UNDO_BEFORE].sql;
+    struct pfs_pg_session *now = job->sides[PFS_UNDO_NOW].sql;
+    char *tallies = dump_tallies(&job->later), *candidates = NULL;
+    int err = tallies ? pfs_pg_sql_run(before, data_model_sql, 0, NULL) : no_memory();
+
+    if (!err)
+        err = ask_side(before, learn_query, changes, later, &candidates);
+    if (!err)
+        err = pfs_pg_sql_run(now, data_model_sql, 0, NULL);
+    if (!err)
+        err = ask_side(now, "select pg_temp.model_conclude($1, $2)", candidates, tallies, facts);
+    free(candidates);
+    free(tallies);
+    return err;
+}
+
+static int write_call(struct pfs_undo_job *job, const char *facts, const char *later)
+{
+    size_t len;
+    FILE *f = open_memstream(&job->model, &len);
+
+    if (!f)
+        return no_memory();
+    fputs("CALL pg_temp.undo_model(", f);
+    pfs_pg_put_value(f, facts);
+    fputs(",\n    later_rows => ", f);
+    pfs_pg_put_value(f, later);
+    fprintf(f, ", given => '%s', identifiers => '%s');\n", job->references_hex, job->unique_hex);
+    return fclose(f) ? no_memory() : 0;
+}
+
+int pfs_undo_model(struct pfs_undo_job *job)
+{
+    struct pfs_pg_session *now = job->sides[PFS_UNDO_NOW].sql;
+    char *changes = json_dumps(job->changes, JSON_COMPACT), *later = NULL, *facts = NULL;
+    int err = list_later(job, &later);
+
+    pfs_progress_show(job->u->progress, "learning the tables");
+    if (!err)
+        err = learn(job, changes, later, &facts);
+    if (!err)
+        err = write_call(job, facts, later);
+    if (!err)
+        err = pfs_pg_sql_run(now, steps_query, 3, PFS_ARGS(facts, changes, job->references_hex));
+    if (!err)
+        err = pfs_undo_take_steps(job, now);
+    free(changes);
+    free(later);
+    free(facts);
+    return err;
+}

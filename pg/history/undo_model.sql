@@ -1,0 +1,213 @@
+
+-- Checks the written rows against what the schema doesn't declare. data_model.sql explains the
+-- facts. Those from the user's options have the grade "given".
+
+CREATE TEMP TABLE undo_facts (kind text, grade text, evidence text, rel regclass, columns name[],
+    size int8, parent regclass,
+    later_rows int8);        -- other work has inserted so many
+CREATE TEMP VIEW undo_model_result AS
+SELECT rel::text "table", pg_temp.undo_list('', columns) columns, kind, parent::text, grade, evidence
+FROM pg_temp.undo_facts ORDER BY 1, 2, 3;
+
+-- Today's table for an earlier one; or NULL.
+CREATE FUNCTION pg_temp.undo_table_now(id oid, name text) RETURNS regclass LANGUAGE sql AS $$
+    SELECT coalesce((SELECT oid FROM pg_class WHERE oid = id AND pg_temp.undo_horizon() IS NULL),
+        (SELECT c.oid FROM pg_class c JOIN pg_namespace s ON s.oid = relnamespace
+         WHERE ARRAY[nspname, relname]::text[] = parse_ident(name) AND relname = (parse_ident(name))[2]))
+$$;
+
+-- The operator "=" for two types, if they are of the same kind; or NULL.
+CREATE FUNCTION pg_temp.undo_equality(a oid, b oid) RETURNS oid LANGUAGE sql AS $$
+    WITH bases AS (
+        SELECT oid, coalesce(nullif(typbasetype, 0), oid)::regtype base FROM pg_type
+        WHERE oid IN (a, b)),
+    inputs AS (SELECT oid, CASE base WHEN 'varchar'::regtype THEN 'text' ELSE base END FROM bases)
+    SELECT o.oid FROM pg_operator o, inputs l, inputs r
+    WHERE (l.oid, r.oid, oprname, oprleft, oprright) = (a, b, '=', l.base::oid, r.base::oid) AND
+        oprnamespace = 'pg_catalog'::regnamespace
+$$;
+
+CREATE PROCEDURE pg_temp.undo_give_reference(word text) LANGUAGE plpgsql AS $$
+DECLARE
+    c record;
+BEGIN
+    FOR c IN SELECT x.*, (SELECT array_agg(p) FROM pg_temp.undo_named_tables(value) p) parents
+        FROM pg_temp.undo_named_columns(ARRAY[word]) x
+    LOOP
+        IF cardinality(c.parents) IS DISTINCT FROM 1 THEN
+            RAISE '--reference %: no table has that name after the "=", or several do', word;
+        END IF;
+        DELETE FROM pg_temp.undo_facts
+        WHERE (kind, rel::oid, columns) = ('reference', c.attrelid, ARRAY[c.attname]);
+        INSERT INTO pg_temp.undo_facts
+        VALUES ('reference', 'given', '--reference', c.attrelid, ARRAY[c.attname], 0, c.parents[1]);
+    END LOOP;
+    IF NOT FOUND THEN RAISE '--reference %: that is not TABLE.COLUMN=TABLE', word; END IF;
+END $$;
+
+CREATE PROCEDURE pg_temp.undo_give_identifier(word text) LANGUAGE plpgsql AS $$
+DECLARE
+    table_part text := substring(word FROM '^((?:(?:"[^"]*"|[^".,])+\.)+)');
+    words text[] := ARRAY(SELECT table_part || m[1] FROM regexp_matches(
+        substr(word, length(table_part) + 1), '((?:"[^"]*"|[^",])+)', 'g') m);
+BEGIN
+    INSERT INTO pg_temp.undo_facts
+    SELECT 'identifier', 'given', '--unique', attrelid, array_agg(attname ORDER BY attnum)
+    FROM pg_temp.undo_named_columns(words) GROUP BY attrelid HAVING count(*) = cardinality(words);
+    IF NOT FOUND THEN RAISE '--unique %: that is not TABLE.COLUMN or TABLE.COLUMN,COLUMN', word; END IF;
+END $$;
+
+-- Make a foreign key of a reference. As in pg_constraint, each partition of the parent has its own.
+CREATE FUNCTION pg_temp.undo_add_key(f pg_temp.undo_facts, id oid) RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    INSERT INTO pg_temp.undo_model_keys
+    SELECT CASE WHEN t = f.parent THEN id END, CASE WHEN t = f.parent THEN 0 ELSE id END,
+        c.attname, f.rel, ARRAY[c.attnum], t, pg_temp.undo_attnums(t, ARRAY[p.attname]), 's',
+        ARRAY[to_child], ARRAY[pg_temp.undo_equality(p.atttypid, p.atttypid)], true, f.grade
+    FROM pg_constraint JOIN pg_attribute p ON p.attrelid = conrelid AND conkey = ARRAY[p.attnum],
+        pg_attribute c, pg_temp.undo_equality(p.atttypid, c.atttypid) to_child,
+        (SELECT f.parent UNION SELECT relid FROM pg_partition_tree(f.parent)) parts(t)
+    WHERE (conrelid, contype) = (f.parent, 'p') AND (c.attrelid, c.attname) = (f.rel, f.columns[1])
+        AND to_child IS NOT NULL;
+    IF NOT FOUND AND f.grade = 'given' THEN
+        RAISE '--reference: % has no primary key of one column with the type of %.%', f.parent,
+            f.rel, quote_ident(f.columns[1]);
+    END IF;
+END $$;
+
+-- Take the facts in, and let the options overrule them. TABLE.* is the answer to a question about
+-- all its columns, so it doesn't overrule a strong fact. later_rows: {OID: number}.
+CREATE PROCEDURE pg_temp.undo_model(facts jsonb, later_rows jsonb, given text, identifiers text)
+LANGUAGE plpgsql AS $$
+DECLARE
+    o pg_temp.undo_options := pg_temp.undo_chosen(); word text;
+BEGIN
+    INSERT INTO pg_temp.undo_facts
+    SELECT kind, grade, evidence, t, c.names, size, p, (later_rows->>rel::text)::int8
+    FROM jsonb_to_recordset(facts) f(kind text, grade text, evidence text, rel oid, rel_name text,
+            numbers int2[], columns name[], size int8, parent oid, parent_name text),
+        pg_temp.undo_table_now(rel, rel_name) t, pg_temp.undo_table_now(parent, parent_name) p,
+        LATERAL (SELECT array_agg(attname ORDER BY attnum) names
+            FROM unnest(numbers, columns) u(number, name) JOIN pg_attribute ON attrelid = t AND CASE
+                WHEN t = rel AND pg_temp.undo_horizon() IS NULL
+                THEN attnum = pg_temp.undo_column_now(t, number, name) ELSE attname = name END) c
+    WHERE cardinality(c.names) = cardinality(numbers) AND (kind <> 'reference' OR p IS NOT NULL);
+    DELETE FROM pg_temp.undo_facts f USING pg_temp.undo_named_columns(o.unrelated || o.counters ||
+        ARRAY(SELECT regexp_replace(w, '\.\*$', '.ctid') FROM unnest(o.unrelated) w))
+    WHERE attrelid = rel AND kind IN ('reference', 'identifier') AND
+        (attname = ANY (columns) OR attnum < 0 AND grade <> 'strong');
+    DELETE FROM pg_temp.undo_facts USING pg_temp.undo_foreign_keys
+    WHERE kind = 'reference' AND conrelid = rel AND conkey @> pg_temp.undo_attnums(rel, columns);
+    FOREACH word IN ARRAY pg_temp.undo_words(given) LOOP
+        CALL pg_temp.undo_give_reference(word);
+    END LOOP;
+    FOREACH word IN ARRAY pg_temp.undo_words(identifiers) LOOP
+        CALL pg_temp.undo_give_identifier(word);
+    END LOOP;
+    PERFORM pg_temp.undo_add_key(f, (4294967295 - row_number() OVER ())::oid)
+    FROM pg_temp.undo_facts f JOIN pg_class c ON c.oid = rel WHERE kind = 'reference' AND relkind = 'r';
+END $$;
+
+-- --- the checks ----------------------------------------------------------------------------------
+
+-- Where the keys that rows have lost aren't known, any missing parent may be one of these rows.
+CREATE FUNCTION pg_temp.undo_lacks_lost_keys() RETURNS bool LANGUAGE sql AS
+    'SELECT merge OR portable FROM pg_temp.undo_options';
+
+-- Whether a value that comes back may have lost its parent.
+CREATE FUNCTION pg_temp.undo_may_be_orphan(k pg_temp.undo_key) RETURNS bool LANGUAGE sql AS $$
+    SELECT pg_temp.undo_key_sources(k.parent, k.key) IS NOT NULL OR
+        pg_temp.undo_lacks_lost_keys() AND k.grade IN ('given', 'strong')
+$$;
+
+-- The checks run as the owner of the table that they read.
+CREATE FUNCTION pg_temp.undo_can_check(rel regclass, what text) RETURNS bool LANGUAGE plpgsql AS $$
+BEGIN
+    IF (SELECT pg_has_role(relowner, 'USAGE') AND has_schema_privilege(relnamespace, 'USAGE')
+        FROM pg_class WHERE oid = rel) THEN
+        RETURN true;
+    END IF;
+    INSERT INTO pg_temp.undo_notes
+    VALUES (format('this role doesn''t own %s, so it can''t check %s', rel, what));
+    RETURN false;
+END $$;
+
+-- A row that was an orphan before the mistake comes back as one.
+CREATE FUNCTION pg_temp.undo_check_orphans(t pg_temp.undo_tables, k pg_temp.undo_key, what text)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    value text := pg_temp.undo_key_texts('(s.wanted).', k.columns);
+BEGIN
+    PERFORM pg_temp.undo_check_lost_parents(t, k, what);
+    IF NOT pg_temp.undo_may_be_orphan(k) THEN RETURN; END IF;
+    IF NOT pg_temp.undo_can_check(k.parent, what) THEN RETURN; END IF;
+    EXECUTE format('GRANT SELECT ON pg_temp.undo_lost_keys TO %s',
+                   (SELECT relowner::regrole FROM pg_class WHERE oid = k.parent));
+    PERFORM pg_temp.undo_blame(t.n, '{insert,update,replace}', 's', k.parent,
+        format('its parent in %s is gone (%s)', k.parent, what), pg_temp.undo_refers_anew(k),
+        CASE WHEN pg_temp.undo_lacks_lost_keys() THEN format('(%s)[1] !~ ''^(0|-\d+|)$''', value)
+             ELSE format('%s IN (SELECT key FROM pg_temp.undo_lost_keys WHERE source = ANY (%L))',
+                         value, pg_temp.undo_key_sources(k.parent, k.key)) END,
+        format('NOT EXISTS (SELECT FROM %s p WHERE %s)', pg_temp.undo_only(k.parent), k.to_parent));
+END $$;
+
+-- Whether the row c is later work, and no part of the mistakes that another batch will take back.
+CREATE FUNCTION pg_temp.undo_is_others() RETURNS text LANGUAGE sql AS $$
+    SELECT pg_temp.undo_is_later() || CASE WHEN pg_temp.undo_horizon() IS NULL
+        THEN ' AND c.xmin::text::int8 NOT IN (TABLE pg_temp.undo_writers)' ELSE '' END
+$$;
+
+CREATE FUNCTION pg_temp.undo_check_reference(t pg_temp.undo_tables, k pg_temp.undo_key) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+    what text := format('%s.%I, without a foreign key', k.child, k.columns[1]);
+BEGIN
+    IF k.refers AND t.inserted + t.updated > 0 THEN
+        PERFORM pg_temp.undo_check_orphans(t, k, what);
+    END IF;
+    IF NOT k.is_referred OR t.deleted = 0 OR k.grade = 'given' THEN RETURN; END IF;
+    PERFORM pg_temp.undo_blame(t.n, '{delete}', 'd', k.child,
+        format('a later row depends on it (%s)', what),
+        format('NOT EXISTS (SELECT FROM %s WHERE %s)', pg_temp.undo_due(t.n, '{insert,replace}'),
+               k.to_successor), pg_temp.undo_has_child(k, pg_temp.undo_is_others()))
+    WHERE pg_temp.undo_can_check(k.child, what);
+END $$;
+
+-- Somebody may have made a deleted row again, under another key.
+CREATE FUNCTION pg_temp.undo_check_made_again(t pg_temp.undo_tables, columns name[]) RETURNS void
+LANGUAGE sql AS $$
+    SELECT pg_temp.undo_blame(t.n, '{insert}', 's', t.rel,
+        format('a later row has the same %s', pg_temp.undo_list('', columns)),
+        format('num_nulls(%s) = 0', pg_temp.undo_list('(s.wanted).', columns)),
+        format('%1$s IN (SELECT %2$s FROM ONLY %3$s c WHERE %4$s AND %2$s !~ %5$L)',
+               pg_temp.undo_image('(s.wanted).', columns), pg_temp.undo_image('c.', columns), t.rel,
+               pg_temp.undo_is_others(), '[(,](""|0|-\d+)[,)]'))
+$$;
+
+-- Check either the facts that make conflicts, or the others. Among many deleted and many later rows,
+-- two may be equal by chance, though none of a small sample were.
+CREATE PROCEDURE pg_temp.undo_check_facts(firm bool) LANGUAGE plpgsql AS $$
+BEGIN
+    PERFORM pg_temp.undo_check_reference(t, k)
+    FROM pg_temp.undo_tables t, pg_temp.undo_all_keys(t.rel) k
+    WHERE t.changes > 0 AND (k.grade IN ('given', 'strong')) = firm;
+    PERFORM pg_temp.undo_check_made_again(t, f.columns)
+    FROM pg_temp.undo_tables t JOIN pg_temp.undo_facts f USING (rel)
+    WHERE kind = 'identifier' AND t.changes > 0 AND t.inserted > 0 AND f.columns <@ t.known AND
+        (grade = 'given' OR later_rows > 0) AND firm = (grade = 'given' OR
+            grade = 'strong' AND later_rows::float8 * t.removed <= size ^ 2 / 2);
+END $$;
+
+-- After the rows are written, and all declared constraints hold.
+CREATE PROCEDURE pg_temp.undo_check_model() LANGUAGE plpgsql AS $$
+BEGIN
+    CALL pg_temp.undo_check_facts(firm => true);
+    IF EXISTS (TABLE pg_temp.undo_faults) THEN RETURN; END IF;
+    CALL pg_temp.undo_check_facts(firm => false);
+    WITH doubts AS (DELETE FROM pg_temp.undo_faults RETURNING *)
+    INSERT INTO pg_temp.undo_notes
+    SELECT format('check %s of %s, though this may be chance: %s',
+        CASE count(*) WHEN 1 THEN 'a row' ELSE count(*) || ' rows' END, rel, reason)
+    FROM doubts JOIN pg_temp.undo_tables USING (n) GROUP BY rel, reason;
+END $$;
