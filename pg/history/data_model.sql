@@ -108,8 +108,8 @@ $$;
 CREATE FUNCTION pg_temp.model_count_keys(parent regclass, probes text[], OUT hits int)
 LANGUAGE plpgsql AS $$
 BEGIN
-    EXECUTE (SELECT format('SELECT count(*) FROM unnest($1::%s[]) v
-                            WHERE (SELECT true FROM %s p WHERE p.%I = v LIMIT 1)', class, parent, key)
+    EXECUTE (SELECT format('SELECT count(*) FROM unnest($1::%s[]) u(v)
+                            WHERE (SELECT true FROM %s p WHERE p.%I = u.v LIMIT 1)', class, parent, key)
              FROM pg_temp.model_parents WHERE rel = parent) INTO hits USING probes;
 END $$;
 

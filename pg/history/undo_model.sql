@@ -93,7 +93,7 @@ BEGIN
                 WHEN t = rel AND pg_temp.undo_horizon() IS NULL
                 THEN attnum = pg_temp.undo_column_now(t, number, name) ELSE attname = name END) c
     WHERE cardinality(c.names) = cardinality(numbers) AND (kind <> 'reference' OR p IS NOT NULL);
-    DELETE FROM pg_temp.undo_facts f USING pg_temp.undo_named_columns(o.unrelated || o.counters ||
+    DELETE FROM pg_temp.undo_facts f USING pg_temp.undo_named_columns(o.counters ||
         ARRAY(SELECT regexp_replace(w, '\.\*$', '.ctid') FROM unnest(o.unrelated) w))
     WHERE attrelid = rel AND kind IN ('reference', 'identifier') AND
         (attname = ANY (columns) OR attnum < 0 AND grade <> 'strong');

@@ -149,6 +149,10 @@ void cmd_undo_advise(const struct cmd_undo_line *line, const struct pfs_pg_undo 
     fputs("Recommended:\n", stderr);
     put_command(line, u, remedies);
     explain_ways(all_ways(NULL, remedies).s);
+    if (has_remedy(remedies, "counter") || has_remedy(remedies, "absolute"))
+        fputs("Check the choices with a *: --counter if later work has added to a number, else "
+              "--absolute.\n",
+              stderr);
     if (has_remedy(remedies, "unrelated"))
         fputs("With --unrelated, a column stays as it is. Check each: a reference would then lead "
               "to the wrong row.\n",

@@ -39,7 +39,7 @@ both "update users set visits = visits + 1 where id = 1;
     update users set plan = 'wrong' where id = 3;
     update users set plan = plan where id = 4; delete from users where id in (5, 6);
     insert into users values (6, 'm6', 'wrong', 1)"
-fails 1 'users.plan, in 3 rows.*--counter public.users.visits' 'equal conflicts are grouped' undo
+fails 1 '--counter public.users.visits.*users.plan, in 3 rows' 'equal conflicts are grouped' undo
 like "$out" "to its old value.*plan: old 'p', wrong 'wrong', now 'chosen'" '... and shown by column'
 ok '... and the advice works' as_advised
 as_if_spared '... a counter adds up, and saves, corrections and deletes are told apart' "$users"

@@ -22,14 +22,15 @@ ok '... and the advice works' as_advised
 is "$(buyers)" "$everyone" '... each row keeps its own children'
 
 shop && mistake 'update users set visits = 5' && q 'update users set visits = visits + 1'
-fails 1 'counter public.users.visits.*--absolute public.users.visits' 'keep asks about a number' \
+fails 1 'counter public.users.visits.*--absolute writes' 'keep asks about a number' \
     undo --on-conflict keep
 ok '... and the advice works' as_advised
 is "$(q 'select sum(visits) from users')" 4 '... for a counter'
 
 shop && mistake 'update users set visits = 5' && q 'update users set visits = 9 where id = 1'
 run undo
-ok '... and so does the second command' eval "$(grep '^    pagefs.*--absolute' <<<"$err")"
+err=${err/--counter/--absolute}
+ok '... and so does the other choice' as_advised
 is "$(q 'select sum(visits) from users')" 9 '... for a number that was set'
 
 shop && mistake "$replace; alter table users drop plan" && q "$later"

@@ -10,7 +10,7 @@ both() { q "$1" && q "$1" -d spared || bail "$1"; }
 mistake() { q checkpoint && xid=$(q "begin; select txid_current(); $1; commit") || bail "$1"; }
 undo() { pagefs pg undo "$xid" --apply "$@"; }
 as_if_spared() { is "$(q "$2")" "$(q "$2" -d spared)" "$1"; }
-# Run the command that the last refusal has spelled out; of two, that with --counter.
+# Run the command that the last refusal has recommended.
 as_advised() { eval "$(grep -m1 '^    pagefs pg undo' <<<"$err" || echo false)"; }
 reasons='[.conflicts[] | .table[7:] + .row[:2] + ": " + .reason] | join("\n")'
 
