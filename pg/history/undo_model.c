@@ -58,21 +58,24 @@ static int ask_side(struct pfs_pg_session *sql, const char *query, const char *f
     return *out ? 0 : no_memory();
 }
 
-/* If the later WAL can't be read, only the tables of the mistakes are known. */
+/* Without a model, an undo still keeps all that the schema declares. */
+static int do_without(struct pfs_undo_job *job, int err, const char *what)
+{
+    if (!err || err == PFS_ECANCELED || err == PFS_ENOMEM)
+        return err;
+    pfs_undo_note(job, pfs_path("%s aren't checked for undeclared references and unique values: %s",
+                                what, pfs_err_message())
+                           .s);
+    return 0;
+}
+
 static int list_later(struct pfs_undo_job *job, char **out)
 {
     json_t *counts = json_array();
     const json_t *files, *file;
     char *text;
-    int err = pfs_undo_later_files(job, &files);
+    int err = do_without(job, pfs_undo_later_files(job, &files), "later rows");
 
-    if (err && err != PFS_ECANCELED) {
-        pfs_undo_note(job, pfs_path("later rows aren't checked for references without a foreign "
-                                    "key: %s",
-                                    pfs_err_message())
-                               .s);
-        err = 0;
-    }
     for (size_t i = 0; (file = json_array_get(files, i)); i++) {
         json_t *count = json_copy((json_t *)file);
 
@@ -149,7 +152,9 @@ int pfs_undo_model(struct pfs_undo_job *job)
 
     pfs_progress_show(job->u->progress, "learning the tables");
     if (!err)
-        err = learn(job, changes, later, &facts);
+        err = do_without(job, learn(job, changes, later, &facts), "the rows");
+    if (!err && !facts && !(facts = strdup("[]")))
+        err = no_memory();
     if (!err)
         err = write_call(job, facts, later);
     if (!err)

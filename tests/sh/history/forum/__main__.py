@@ -58,8 +58,8 @@ def advice(said):
     """The command that a refusal spells out, as someone takes it who knows the counters."""
     line = re.search(r"^    (pagefs pg undo .*)", said, re.M)
     return line and re.sub(
-        r"--counter (\S+)",
-        lambda m: m[0] if m[1] in requests.COUNTERS else f"--absolute {m[1]}",
+        r"--(?:counter|absolute) (\S+)",
+        lambda m: f"--counter {m[1]}" if m[1] in requests.COUNTERS else f"--absolute {m[1]}",
         line[1],
     )
 
