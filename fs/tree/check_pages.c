@@ -77,8 +77,13 @@ static int check_page(struct pages *p, uint64_t block)
         return 0;
     }
     err = pfs_store_read_page(p->c->store, p->owner.ino, block, p->c->lsn, p->page, &version);
-    if (err == PFS_ECORRUPT && pfs_page_is_hidden(p->c->store, p->c->lsn, p->owner.ino, v, block))
-        return 0;
+    if (err == PFS_ECORRUPT) {
+        const struct pfs_error why = pfs_err_save(); /* the next read may replace the message */
+
+        if (pfs_page_is_hidden(p->c->store, p->c->lsn, p->owner.ino, v, block))
+            return 0;
+        err = pfs_err_restore(err, &why);
+    }
     if (err) {
         suspect(p->c, p->owner.ino);
         return check_judge(p->c, err, "a page can't be read");
