@@ -88,7 +88,8 @@ sk_stop 1
 prints 1 'nothing was changed' 'nothing is given up while the safekeeper is only silent' \
     recover safe --accept-loss
 sk_start 1 --reserve 64M || bail 'no safekeeper'
-json '[.recovered, .lost]' '[true,[]]' "the safekeeper's journal replaces a layer" recover safe -j
+json '[.put_back, .whole, .lost]' '[1,true,[]]' "the safekeeper's journal replaces a layer" \
+    recover safe -j
 on safe ",$(sk_option)" || bail 'no mount'
 ok '... and all files are there' has 1 2 3
 
