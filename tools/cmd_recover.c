@@ -7,12 +7,15 @@
 
 #include "base/human_text.h"
 #include "base/json.h"
+#include "base/path.h"
 #include "base/timetext.h"
+#include "fs/node/node.h"
 #include "fs/node/tls_files.h"
 #include "fs/remote/binding.h"
 #include "fs/remote/home.h"
 #include "fs/remote/recover.h"
 #include "fs/remote/registry.h"
+#include "fs/volume/lost_data.h"
 #include "fs/volume/volume_dir.h"
 #include "tools/cli/cmd.h"
 
@@ -75,6 +78,11 @@ static void on_copy(void *ctx, const char *text)
 
 static const char *outcome(const struct pfs_recovered *out, const struct pfs_recover *how)
 {
+    if (out->whole && out->lost)
+        return "its objects are intact, but pages stay lost";
+    if (out->whole && out->repair_failed)
+        return "its objects are intact, but some versions stay lost; `pagefs check` says whether "
+               "files need them";
     if (out->put_back && !out->done)
         return *out->no_quorum ? "it may be unable to take a commit"
                : out->whole    ? "it is whole again"
@@ -105,9 +113,9 @@ static int answer(char **argv, const char *url, const struct pfs_recover *how,
         printf("objects put back: %" PRIu64 "\n", out->put_back);
     if (r->branches)
         *doc = json_pack("{s:s, s:b, s:b, s:b, s:I, s:O, s:O, s:O}", "store", url, "whole",
-                         out->whole && !*out->no_quorum, "recovered", out->done, "detached",
-                         out->detached, "put_back", (json_int_t)out->put_back, "branches",
-                         r->branches, "lost", r->lost, "copies", r->copies);
+                         out->whole && !out->lost && !*out->no_quorum, "recovered", out->done,
+                         "detached", out->detached, "put_back", (json_int_t)out->put_back,
+                         "branches", r->branches, "lost", r->lost, "copies", r->copies);
     else
         printf("%s: %s\n", pfs_shown(url), outcome(out, how));
     if (!*out->no_quorum)
@@ -201,10 +209,10 @@ static int recover_store(const struct order *o, struct pfs_objstore *store, cons
                 pfs_shown(store->url));
     if (out->lost_layers && !out->done)
         fprintf(stderr,
-                "Layers are lost or damaged. If a backup may have them, add --from BACKUP. `pagefs "
-                "check %s` "
-                "names the files that can't be read: copy the others from a read-only mount before "
-                "you accept the loss.\n",
+                "Layers are lost or damaged. %s `pagefs check %s` names the files that can't be "
+                "read: copy the others from a read-only mount before you accept the loss.\n",
+                o->from ? "The backup can't repair them, but `pagefs clone` may restore its state."
+                        : "If a backup may have them, add --from BACKUP.",
                 pfs_shown(store->url));
     if (how->backup)
         pfs_objstore_close(how->backup);
@@ -214,6 +222,28 @@ static int recover_store(const struct order *o, struct pfs_objstore *store, cons
         pfs_volume_dir_close(held);
     pfs_tls_free(how->tls);
     return err;
+}
+
+/* Lost versions that only history has are no loss, so this has to look at the files. */
+static int report_lost_pages(const char *url, const char *dir, const struct pfs_recover *how,
+                             struct pfs_recovered *out)
+{
+    char branch[PFS_REF_NAME_MAX + 1];
+    struct pfs_node *node;
+    int err = pfs_node_open_dir(dir, url, how->store_options, false, &node), close_err;
+
+    if (err)
+        return err;
+    err = pfs_volume_find_lost(node->volume, branch);
+    close_err = pfs_node_close(node);
+    if (!err && *branch) {
+        out->lost++;
+        on_lost(how->ctx, pfs_path("pages of files in branch %s, which `pagefs check` names. See "
+                                   "DAMAGE in pagefs(7)",
+                                   branch)
+                              .s);
+    }
+    return err ? err : close_err;
 }
 
 /* Returns the exit code. *doc is set if there is JSON to print. */
@@ -236,9 +266,13 @@ static int recover_volume(char **argv, const struct order *o, const char *url, j
     how.backup_options = o->from_options;
     how.ctx = &report;
     if (!err) {
-        code = recover_store(o, store, path, &home, &how, &out)
-                   ? cmd_fail(argv, CMD_FAILED)
-                   : answer(argv, store->url, &how, &out, &report, doc);
+        err = recover_store(o, store, path, &home, &how, &out);
+        if (!err && out.has_lost_versions && (out.whole || out.done) &&
+            report_lost_pages(url, path, &how, &out) != 0)
+            fprintf(stderr, "Files may still have lost pages, which `pagefs status` shows: %s\n",
+                    pfs_shown(pfs_err_message()));
+        code =
+            err ? cmd_fail(argv, CMD_FAILED) : answer(argv, store->url, &how, &out, &report, doc);
         pfs_objstore_close(store);
     } else {
         code = cmd_fail(argv, err == PFS_EINVAL ? CMD_USAGE : CMD_FAILED);

@@ -94,7 +94,9 @@ struct pfs_recovered {
     unsigned branches, lost;
     uint64_t put_back; /* number of objects */
     bool lost_layers; /* a branch goes back, or is lost, although some of its files may be intact */
-    uint64_t generation; /* of the new root */
+    bool repair_failed;     /* no copy had what a layer lacks */
+    bool has_lost_versions; /* that a repair has left; files needn't show them (lost_data.h) */
+    uint64_t generation;    /* of the new root */
 };
 
 /* Errors: PFS_ENOENT there is no volume, or nothing from which to recover it; PFS_EBUSY another

@@ -25,7 +25,10 @@ static int put_layer(void *ctx, const struct pfs_manifest_layer *l, const void *
 
 static void tell(void *ctx, const char *text)
 {
-    pfs_rec_copy(ctx, text);
+    const struct recovery *r = ctx;
+
+    r->out->repair_failed = true;
+    pfs_rec_copy(r, text);
 }
 
 static int repair_in_scratch(struct pfs_repair how, struct pfs_manifest *m)
@@ -70,6 +73,7 @@ static int repair_branch(struct recovery *r, const struct pfs_repair *how,
         r->has_new_layers = r->other_layers = true;
         err = pfs_rec_put_manifest(r, &m, r->old.sequence + 1, b);
     }
+    r->out->has_lost_versions |= has_lost_pages(&m);
     pfs_manifest_release(&m);
     return err;
 }

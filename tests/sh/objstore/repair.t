@@ -103,11 +103,22 @@ ok '... with all updates' cmp "$T/table" "$m/table"
 
 back_up "$m" && update tuesday && umount_vol "$m" && flip "$(layer_of "$T/store")" 1000000 && on &&
     gc && wait_for 30 says_lost main || bail 'no lost pages'
+tells 4 'LOST: pages of files in branch main' 'a recovery that leaves pages lost says so' \
+    pagefs recover "$store"
 fails 1 'close the volume and repeat' 'lost pages need a new root' recover
 umount_vol "$m"
 says 'new root' '... which a closed volume gets' recover
 ok '... with all updates' is_right "$store"
 says ': clean' '... and is consistent' pagefs check "$store"
+
+flip "$(layer_of "$T/store")" 1000000 && on && touch "$m/other" && gc &&
+    wait_for 30 says_lost main || bail 'no lost pages'
+dd if="$T/first" of="$m/table" bs=8k conv=notrunc,fsync status=none && umount_vol "$m"
+says 'nothing is wrong' 'pages that only history lacks are no loss' pagefs recover "$store"
+anew "$T/none" && back_up "$store" || bail 'no backup'
+says 'some versions stay lost' '... but a repair of them that fails is no success' recover
+on && gc && umount_vol "$m" && rm "$T"/store/branches/1/layers/* "$T"/backup/branches/1/layers/*
+tells 1 "backup can't repair them" 'a backup that was tried is not suggested' recover
 
 # ---- from the safekeepers ------------------------------------------------------------------------
 
