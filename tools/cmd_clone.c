@@ -220,8 +220,8 @@ static void tell_result(struct clone_order *o, const char *from, const json_t *r
                 pfs_shown(from));
     else if (pfs_json_bool(reply, "incomplete"))
         fprintf(stderr,
-                "%s: files of branch %s have lost pages, which its clone lacks, too. The last "
-                "complete generation is kept; to repair them from it, see DAMAGE in pagefs(7)\n",
+                "%s: files of branch %s have lost pages, which its clone lacks, too. If there "
+                "is a complete generation, the last one is kept: see DAMAGE in pagefs(7)\n",
                 pfs_shown(from), pfs_json_string(reply, "lost_branch"));
     if (resent && !o->json && !o->quiet)
         fprintf(stderr,
