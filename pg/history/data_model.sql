@@ -1,5 +1,5 @@
 -- Learns from a database's rows what its schema doesn't declare. It reads a sample of the tables
--- that it is given, and looks values up by primary keys, so its cost doesn't grow with the database.
+-- that it is given, and looks values up by primary keys. So it scans no other table.
 --
 -- A fact is of one of these kinds:
 --     reference    the values of a column are keys of a parent
@@ -75,12 +75,12 @@ LANGUAGE sql AS $$
                    c.number = ANY (conkey) AND (cardinality(conkey) = 1 OR NOT alone))
 $$;
 
--- --- names, which only say where to look, and decide between equal matches ------------------------
+-- --- names, which only say where to look, and decide between equal matches -----------------------
 
 -- In snake_case, and without the ending of a plural: "OrderStatuses" and "order_status" are equal.
 CREATE FUNCTION pg_temp.model_stem(name text) RETURNS text IMMUTABLE LANGUAGE sql AS $$
-    SELECT regexp_replace(lower(regexp_replace(name COLLATE "C", '([a-z0-9])([A-Z])', '\1_\2', 'g')),
-                          '(?<=...)(ies|y|s*e?s|s*e)$', '')
+    SELECT regexp_replace(lower(words), '(?<=...)(ies|y|s*e?s|s*e)$', '')
+    FROM regexp_replace(name COLLATE "C", '([a-z0-9])([A-Z])', '\1_\2', 'g') words
 $$;
 -- What a column such as author_id or hostid is the ID of; NULL for other names.
 CREATE FUNCTION pg_temp.model_id_of(col text) RETURNS text IMMUTABLE LANGUAGE sql AS
@@ -109,7 +109,8 @@ CREATE FUNCTION pg_temp.model_count_keys(parent regclass, probes text[], OUT hit
 LANGUAGE plpgsql AS $$
 BEGIN
     EXECUTE (SELECT format('SELECT count(*) FROM unnest($1::%s[]) u(v)
-                            WHERE (SELECT true FROM %s p WHERE p.%I = u.v LIMIT 1)', class, parent, key)
+                            WHERE (SELECT true FROM %s p WHERE p.%I = u.v LIMIT 1)',
+                           class, parent, key)
              FROM pg_temp.model_parents WHERE rel = parent) INTO hits USING probes;
 END $$;
 
@@ -203,14 +204,16 @@ CREATE FUNCTION pg_temp.model_find_identifiers(t oid) RETURNS void LANGUAGE sql 
         SELECT c.*, is_reference FROM pg_temp.model_columns c, LATERAL (
             SELECT pg_temp.model_is_in('f', c, alone => false) OR
                 pg_temp.model_id_of(col) IS NOT NULL OR EXISTS (SELECT FROM pg_temp.model_facts f
-                    WHERE (f.rel, f.numbers) = (t, ARRAY[number]) AND grade <> 'weak')) r(is_reference)
+                    WHERE (f.rel, f.numbers) = (t, ARRAY[number]) AND grade <> 'weak')
+        ) r(is_reference)
         WHERE rel = t AND different > 1 AND (is_reference OR class <> 'int8'::regtype)),
     repeating AS (
         SELECT * FROM parts WHERE different < size ORDER BY NOT is_reference, collision LIMIT 5),
     pairs AS (
         SELECT ARRAY[a.number, b.number] numbers, a.collision * b.collision collision, s.*
         FROM repeating a JOIN repeating b ON a.number < b.number, LATERAL (
-            SELECT count(*) size, count(DISTINCT ARRAY[fields[a.number], fields[b.number]]) different
+            SELECT count(*) size,
+                count(DISTINCT ARRAY[fields[a.number], fields[b.number]]) different
             FROM pg_temp.model_sample
             WHERE rel = t AND num_nulls(fields[a.number], fields[b.number]) = 0) s
         WHERE a.is_reference OR b.is_reference)
@@ -248,7 +251,8 @@ BEGIN
     WHERE (attrelid, attnum) = (f.rel, f.numbers[1]) AND p.rel = f.parent AND
         p.class = 'int8'::regtype AND pg_temp.model_class(atttypid) = p.class;
     IF NOT FOUND THEN RETURN false; END IF;
-    newer := ARRAY(SELECT DISTINCT value FROM pg_temp.model_sample, concat(fields[f.numbers[1]]) value
+    newer := ARRAY(
+        SELECT DISTINCT value FROM pg_temp.model_sample, concat(fields[f.numbers[1]]) value
         WHERE CASE WHEN rel = f.rel THEN nullif(value, '')::int8 > f.parent_high END LIMIT 64);
     RETURN cardinality(newer) >= 2 AND
         pg_temp.model_count_keys(f.parent, newer) = cardinality(newer);
@@ -274,7 +278,8 @@ BEGIN
         FROM pg_temp.model_facts WHERE kind = 'reference' WINDOW w AS (PARTITION BY rel, numbers)),
     losers AS (
         DELETE FROM pg_temp.model_facts WHERE ctid IN (SELECT place FROM ranked WHERE rank > 1))
-    UPDATE pg_temp.model_facts SET grade = 'likely', evidence = evidence || '; another table fits too'
+    UPDATE pg_temp.model_facts
+    SET grade = 'likely', evidence = evidence || '; another table fits too'
     WHERE grade = 'strong' AND ctid IN (SELECT place FROM ranked WHERE rank = 1 AND equals > 1);
     INSERT INTO pg_temp.model_facts
     SELECT kind, CASE WHEN size >= 3 THEN 'likely' ELSE 'weak' END, format(evidence, size),

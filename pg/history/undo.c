@@ -340,12 +340,12 @@ int pfs_pg_undo(const struct pfs_pg_undo *u, json_t *result)
         .u = u, .result = result, .restored = json_object(), .changes = json_object()};
     int err = 0;
 
-    json_object_update_new(result,
-                           json_pack("{s:I,s:I,s:n,s:b,s:i,s:n,s:[],s:[],s:[],s:[],s:n,s:[],s:[],s:[]}",
-                                     "xid", (json_int_t)u->xids.runs[0].first, "transactions",
-                                     (json_int_t)pfs_xid_set_count(&u->xids), "database", "applied",
-                                     false, "batches", 0, "snapshot", "tables", "conflicts",
-                                     "refusals", "notes", "recover", "columns", "remedies", "model"));
+    json_object_update_new(
+        result, json_pack("{s:I,s:I,s:n,s:b,s:i,s:n,s:[],s:[],s:[],s:[],s:n,s:[],s:[],s:[]}", "xid",
+                          (json_int_t)u->xids.runs[0].first, "transactions",
+                          (json_int_t)pfs_xid_set_count(&u->xids), "database", "applied", false,
+                          "batches", 0, "snapshot", "tables", "conflicts", "refusals", "notes",
+                          "recover", "columns", "remedies", "model"));
     pfs_progress_show(u->progress, "reading the WAL");
     if (!u->script && !u->dry_run &&
         !(err = pfs_live_server_find(u->volume, u->branch, u->on, &u->pg, &job.live)))

@@ -14,7 +14,7 @@
 #include "pg/cluster/server.h"
 #include "pg/files/xid_set.h"
 
-#define PFS_PG_UNDO_TABLES_MAX 256
+#define PFS_PG_UNDO_TABLES_MAX    256
 #define PFS_PG_UNDO_CONFLICTS_MAX 1000 /* in a result */
 
 struct pfs_pg_undo {
@@ -33,8 +33,8 @@ struct pfs_pg_undo {
     const char *unrelated[PFS_PG_UNDO_TABLES_MAX + 1]; /* likewise: no references */
     const char *unique[PFS_PG_UNDO_TABLES_MAX + 1];    /* up to NULL: TABLE.COLUMN[,COLUMN...] */
     const char *references[PFS_PG_UNDO_TABLES_MAX + 1]; /* up to NULL: TABLE.COLUMN=TABLE */
-    const char *fills[PFS_PG_UNDO_TABLES_MAX + 1];     /* up to NULL: TABLE.COLUMN=VALUE */
-    const char *side_table;                            /* for values that can't stay; or NULL */
+    const char *fills[PFS_PG_UNDO_TABLES_MAX + 1];      /* up to NULL: TABLE.COLUMN=VALUE */
+    const char *side_table;                             /* for values that can't stay; or NULL */
     struct pfs_pg_options pg;
     FILE *script; /* where to print it; NULL: run it */
     struct pfs_progress *progress;

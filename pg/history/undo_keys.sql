@@ -8,7 +8,7 @@
 CREATE TEMP TABLE undo_returning_keys (oid oid, conparentid oid, conname name, conrelid oid,
     conkey int2[], confrelid oid, confkey int2[], confmatchtype "char", conpfeqop oid[],
     conppeqop oid[], allows_orphans bool);
--- Those that only the model has; see undo_model.sql. One that the user has given counts as declared.
+-- Those that only the model has; see undo_model.sql. A given one counts as declared.
 CREATE TEMP TABLE undo_model_keys (LIKE undo_returning_keys, grade text);
 CREATE TEMP VIEW undo_references AS
     SELECT *, NULL grade, true is_returning, false has_period, true is_enforced
@@ -118,8 +118,8 @@ CREATE FUNCTION pg_temp.undo_refers_anew(k pg_temp.undo_key) RETURNS text LANGUA
 $$;
 
 -- If a parent can't come back, the row that has its key now is another one.
-CREATE FUNCTION pg_temp.undo_check_lost_parents(t pg_temp.undo_tables, k pg_temp.undo_key, name text)
-RETURNS SETOF void LANGUAGE sql AS $$
+CREATE FUNCTION pg_temp.undo_check_lost_parents(t pg_temp.undo_tables, k pg_temp.undo_key,
+                                                name text) RETURNS SETOF void LANGUAGE sql AS $$
     SELECT pg_temp.undo_blame(t.n, '{insert,update,replace}', 's', p.rel,
         format('its parent in %s has a conflict (%s)', k.parent, name), pg_temp.undo_refers_anew(k),
         format('EXISTS (SELECT FROM (SELECT (wanted).* FROM pg_temp.undo_work_%1$s

@@ -300,7 +300,7 @@ int pfs_undo_later_read(struct pfs_undo_job *job)
 }
 
 int pfs_undo_find_overlapping(const struct pfs_undo_job *job, const struct pfs_pg_side *side,
-                            struct pfs_xid_set *out)
+                              struct pfs_xid_set *out)
 {
     const struct pfs_path has_committed =
         pfs_path("case when x < %" PRIu64 " then txid_status(x) = 'committed' end", job->now_xid);

@@ -99,11 +99,11 @@ static char *dump_tallies(const struct pfs_row_versions *v)
         for (unsigned i = 0; h->tallies && i < h->layout.n; i++) {
             if (!h->tallies[i].changes)
                 continue;
-            json_array_append_new(
-                all, json_pack("{s:O, s:i, s:I, s:I, s:I}", "file",
-                               json_object_get(h->file, "number"), "number", i + 1, "writes",
-                               (json_int_t)h->updates, "changes", (json_int_t)h->tallies[i].changes,
-                               "steps", (json_int_t)h->tallies[i].steps));
+            json_array_append_new(all, json_pack("{s:O, s:i, s:I, s:I, s:I}", "file",
+                                                 json_object_get(h->file, "number"), "number",
+                                                 i + 1, "writes", (json_int_t)h->updates, "changes",
+                                                 (json_int_t)h->tallies[i].changes, "steps",
+                                                 (json_int_t)h->tallies[i].steps));
         }
     }
     text = json_dumps(all, JSON_COMPACT);

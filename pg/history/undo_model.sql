@@ -6,14 +6,15 @@ CREATE TEMP TABLE undo_facts (kind text, grade text, evidence text, rel regclass
     size int8, parent regclass,
     later_rows int8);        -- other work has inserted so many
 CREATE TEMP VIEW undo_model_result AS
-SELECT rel::text "table", pg_temp.undo_list('', columns) columns, kind, parent::text, grade, evidence
+SELECT rel::text "table", pg_temp.undo_list('', columns) columns, kind, parent::text, grade,
+    evidence
 FROM pg_temp.undo_facts ORDER BY 1, 2, 3;
 
 -- Today's table for an earlier one; or NULL.
 CREATE FUNCTION pg_temp.undo_table_now(id oid, name text) RETURNS regclass LANGUAGE sql AS $$
     SELECT coalesce((SELECT oid FROM pg_class WHERE oid = id AND pg_temp.undo_horizon() IS NULL),
         (SELECT c.oid FROM pg_class c JOIN pg_namespace s ON s.oid = relnamespace
-         WHERE ARRAY[nspname, relname]::text[] = parse_ident(name) AND relname = (parse_ident(name))[2]))
+         WHERE nspname = (parse_ident(name))[1] AND relname = (parse_ident(name))[2]))
 $$;
 
 -- The operator "=" for two types, if they are of the same kind; or NULL.
@@ -54,7 +55,7 @@ BEGIN
     INSERT INTO pg_temp.undo_facts
     SELECT 'identifier', 'given', '--unique', attrelid, array_agg(attname ORDER BY attnum)
     FROM pg_temp.undo_named_columns(words) GROUP BY attrelid HAVING count(*) = cardinality(words);
-    IF NOT FOUND THEN RAISE '--unique %: that is not TABLE.COLUMN or TABLE.COLUMN,COLUMN', word; END IF;
+    IF NOT FOUND THEN RAISE '--unique %: that is not TABLE.COLUMN[,COLUMN...]', word; END IF;
 END $$;
 
 -- Make a foreign key of a reference. As in pg_constraint, each partition of the parent has its own.
@@ -106,7 +107,8 @@ BEGIN
         CALL pg_temp.undo_give_identifier(word);
     END LOOP;
     PERFORM pg_temp.undo_add_key(f, (4294967295 - row_number() OVER ())::oid)
-    FROM pg_temp.undo_facts f JOIN pg_class c ON c.oid = rel WHERE kind = 'reference' AND relkind = 'r';
+    FROM pg_temp.undo_facts f JOIN pg_class c ON c.oid = rel
+    WHERE kind = 'reference' AND relkind = 'r';
 END $$;
 
 -- --- the checks ----------------------------------------------------------------------------------
@@ -185,8 +187,8 @@ LANGUAGE sql AS $$
                pg_temp.undo_is_others(), '[(,](""|0|-\d+)[,)]'))
 $$;
 
--- Check either the facts that make conflicts, or the others. Among many deleted and many later rows,
--- two may be equal by chance, though none of a small sample were.
+-- Check either the facts that make conflicts, or the others. Among many deleted and many later
+-- rows, two may be equal by chance, though none of a small sample were.
 CREATE PROCEDURE pg_temp.undo_check_facts(firm bool) LANGUAGE plpgsql AS $$
 BEGIN
     PERFORM pg_temp.undo_check_reference(t, k)

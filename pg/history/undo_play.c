@@ -192,7 +192,9 @@ static int fetch_conflicts(struct undo_player *p)
     json_array_clear(columns);
     if (!err)
         err = fetch(p, "SELECT * FROM pg_temp.undo_columns_result;\n",
-                    PFS_ARGS("table", "column", "#rows", "example", "restored", "kept", "counted", "advice", "why"), SIZE_MAX, columns);
+                    PFS_ARGS("table", "column", "#rows", "example", "restored", "kept", "counted",
+                             "advice", "why"),
+                    SIZE_MAX, columns);
     if (!err && p->sql)
         err = fetch(p, "SELECT * FROM pg_temp.undo_remedies()", PFS_ARGS("option", "value"),
                     SIZE_MAX, json_object_get(result, "remedies"));
@@ -298,8 +300,9 @@ static int send_model(struct undo_player *p)
     if (err || !p->sql || p->is_live)
         return err;
     json_array_clear(model);
-    err = fetch(p, "TABLE pg_temp.undo_model_result",
-                PFS_ARGS("table", "columns", "kind", "parent", "grade", "evidence"), SIZE_MAX, model);
+    err =
+        fetch(p, "TABLE pg_temp.undo_model_result",
+              PFS_ARGS("table", "columns", "kind", "parent", "grade", "evidence"), SIZE_MAX, model);
     return !err && p->job->u->only_model ? MODEL_IS_ENOUGH : err;
 }
 

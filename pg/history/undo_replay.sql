@@ -57,7 +57,8 @@ RETURNS SETOF int8 LANGUAGE plpgsql SET search_path = public AS $$
 DECLARE
     test text := format(E'EXISTS (SELECT FROM (SELECT undo_a.*) old WHERE
         EXISTS (SELECT FROM (SELECT undo_new.*) %I WHERE (%s\n)))',
-        (SELECT relname FROM pg_class WHERE oid = coalesce(pg_partition_root(rel), rel)), condition);
+        (SELECT relname FROM pg_class WHERE oid = coalesce(pg_partition_root(rel), rel)),
+        condition);
 BEGIN
     RETURN QUERY EXECUTE format('SELECT DISTINCT undo_id FROM pg_temp.undo_replayed
         LEFT JOIN pg_temp.undo_decoded undo_a ON undo_a.ctid = undo_before

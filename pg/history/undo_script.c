@@ -472,10 +472,10 @@ static void put_overlapping(const struct pfs_xid_set *xids, uint64_t first_mista
 
 static int put_tools(struct script *s)
 {
-    static const char *const tools[] = {undo_tools_sql, undo_rights_sql,   undo_marks_sql,
-                                        undo_load_sql,  undo_rules_sql,    undo_plan_sql,
-                                        undo_keys_sql,  undo_identity_sql, undo_sequences_sql,
-                                        undo_run_sql,   undo_report_sql,   undo_undeclared_sql, undo_model_sql};
+    static const char *const tools[] = {
+        undo_tools_sql,  undo_rights_sql,     undo_marks_sql,    undo_load_sql,      undo_rules_sql,
+        undo_plan_sql,   undo_keys_sql,       undo_identity_sql, undo_sequences_sql, undo_run_sql,
+        undo_report_sql, undo_undeclared_sql, undo_model_sql};
     const struct pfs_undo_job *job = s->job;
     const struct pfs_pg_undo *u = job->u;
     json_t *xids = pfs_xid_set_json(&job->xids);
@@ -554,7 +554,8 @@ static int put_end(struct script *s)
         return pfs_fail(PFS_ENOTSUP, "%s",
                         job->u->where ? "no changed row matches --where"
                                       : "the transaction has left all rows as they were");
-    if ((err = pfs_undo_model(job)) || (err = check_batches(s)) || (err = pfs_undo_parents_begin(job)))
+    if ((err = pfs_undo_model(job)) || (err = check_batches(s)) ||
+        (err = pfs_undo_parents_begin(job)))
         return err;
     if ((err = next_piece(s, PFS_UNDO_SETTLE)) || (err = next_piece(s, PFS_UNDO_PLAIN)) ||
         (job->migration && ((err = pfs_undo_migration_finish(job, s->total > 0)) ||

@@ -94,7 +94,8 @@ static int encode_options(struct pfs_undo_job *job)
     job->side_table_hex = in_hex(PFS_ARGS(u->side_table));
     job->where_hex = u->where ? in_hex(PFS_ARGS(u->where)) : NULL;
     if (!job->tables_hex || !job->counters_hex || !job->absolute_hex || !job->unrelated_hex ||
-        !job->references_hex || !job->unique_hex || !job->fills_hex || !job->side_table_hex || (u->where && !job->where_hex))
+        !job->references_hex || !job->unique_hex || !job->fills_hex || !job->side_table_hex ||
+        (u->where && !job->where_hex))
         return pfs_fail(PFS_ENOMEM, "out of memory");
     return 0;
 }

@@ -51,7 +51,8 @@ void cmd_undo_print_reasons(const json_t *result)
     for (void *i = json_object_iter(counts); i && shown < REASONS_SHOWN;
          i = json_object_iter_next(counts, i), shown++) {
         const uint64_t n = pfs_json_uint(counts, json_object_iter_key(i));
-        const char *at_least = json_array_size(conflicts) >= PFS_PG_UNDO_CONFLICTS_MAX ? "at least " : "";
+        const char *at_least =
+            json_array_size(conflicts) >= PFS_PG_UNDO_CONFLICTS_MAX ? "at least " : "";
 
         say("  ", pfs_path("%s%s of %s", at_least, rows_text(n).s, json_object_iter_key(i)).s);
     }
@@ -86,10 +87,9 @@ static void print_first_conflicts(const json_t *conflicts, unsigned width)
     const json_t *c;
 
     for (size_t i = 0; i < CONFLICTS_SHOWN && (c = json_array_get(conflicts, i)); i++)
-        print_clipped(pfs_path("Conflict: %s %s", pfs_json_string(c, "table"),
-                               pfs_json_string(c, "row"))
-                          .s,
-                      width);
+        print_clipped(
+            pfs_path("Conflict: %s %s", pfs_json_string(c, "table"), pfs_json_string(c, "row")).s,
+            width);
     if (json_array_size(conflicts) > 0)
         puts("With `| less`, the command lists the conflicts in full.");
 }
@@ -208,11 +208,13 @@ void cmd_undo_print_result(const json_t *result, bool is_refused, bool is_dry_ru
 
 void cmd_undo_print_model(const json_t *result)
 {
-    static const struct cmd_column columns[] = {
-        {"TABLE", cmd_table_text_of, "table"},   {"COLUMNS", cmd_table_text_of, "columns"},
-        {"KIND", cmd_table_text_of, "kind"},     {"PARENT", cmd_table_text_of, "parent"},
-        {"GRADE", cmd_table_text_of, "grade"},   {"EVIDENCE", cmd_table_text_of, "evidence"},
-        {0}};
+    static const struct cmd_column columns[] = {{"TABLE", cmd_table_text_of, "table"},
+                                                {"COLUMNS", cmd_table_text_of, "columns"},
+                                                {"KIND", cmd_table_text_of, "kind"},
+                                                {"PARENT", cmd_table_text_of, "parent"},
+                                                {"GRADE", cmd_table_text_of, "grade"},
+                                                {"EVIDENCE", cmd_table_text_of, "evidence"},
+                                                {0}};
     const json_t *model = json_object_get(result, "model");
 
     print_texts(json_object_get(result, "notes"), "Note: ");

@@ -1,5 +1,5 @@
-/* Prints the result of pfs_pg_undo() for people: tables to standard output, and the rest to standard
- * error. */
+/* Prints the result of pfs_pg_undo() for people: tables to standard output, and the rest to
+ * standard error. */
 #ifndef PFS_TOOLS_CLI_UNDO_PRINT_H
 #define PFS_TOOLS_CLI_UNDO_PRINT_H
 

@@ -15,17 +15,19 @@ q "create table users (id int primary key); insert into users select generate_se
     insert into hosts select generate_series(1000, 4000, 3);
     create table tokens (token uuid primary key);
     insert into tokens select md5(i::text)::uuid from generate_series(1, 50) i;
-    create table order_statuses (id int primary key); insert into order_statuses values (1), (2), (3);
+    create table order_statuses (id int primary key);
+    insert into order_statuses values (1), (2), (3);
     create table \"Companies\" (id int primary key); insert into \"Companies\" values (1), (2)"
 touched="'{t,users,hosts,tokens}'::regclass[]::oid[]"
 
-# learns KIND FACTS NAME COLUMNS VALUES [LATER]: t has 60 rows, in which VALUES can use i. LATER runs
-# between the two steps.
+# learns KIND FACTS NAME COLUMNS VALUES [LATER]: t has 60 rows, in which VALUES can use i. LATER
+# runs between the two steps.
 learns() {
     local facts
     q "drop table if exists t; create table t (id serial primary key, $4);
         insert into t select i, $5 from generate_series(1, 60) i"
-    facts=$(q "$model; select pg_temp.model_learn(array['t'::regclass], $touched, array['t'::regclass])")
+    facts=$(q "$model;
+        select pg_temp.model_learn(array['t'::regclass], $touched, array['t'::regclass])")
     is "$(q "$model; begin; ${6-}; select coalesce(string_agg(concat_ws(' ', f->>'columns',
             f->>'parent_name', f->>'grade'), '; ' order by f->>'columns'), 'none')
         from jsonb_array_elements(pg_temp.model_conclude(\$j\$$facts\$j\$, '[]')) f
@@ -43,7 +45,7 @@ refers 'hostid hosts strong' '... or without an underscore' 'hostid int' 1000
 refers 'parent_id t strong' '... or in its own' 'parent_id int' 'i / 2'
 refers 'user_id users weak' 'a name without values' 'user_id int' null
 refers none 'a name against the values' 'user_id int' 'i + 500'
-refers 'user_id users likely' 'a name with a type beside it' 'user_id int, user_type text' 'i, i % 2'
+refers 'user_id users likely' 'a type is beside it' 'user_id int, user_type text' 'i, i % 2'
 refers none 'a declared key is not learned' 'user_id int references users' i
 refers 'a tokens strong' 'UUIDs need no name' 'a uuid' 'md5((i % 9 + 1)::text)::uuid'
 refers 'a hosts strong' '... nor do numbers that avoid gaps' 'a int' '4000 - 3 * i'
