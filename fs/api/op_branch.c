@@ -517,7 +517,7 @@ const struct pfs_operation pfs_branch_operations[] = {
                 {"warm_bytes", PFS_FIELD_BYTES}, {"port", PFS_FIELD_COUNT}},
      .role = PFS_MAY_MANAGE,
      .compute = {{"name rewound warm_pgdata warm_bytes port"},
-                 {"name expires_ns standby", PFS_ALTERS}},
+                 {"name expires_ns standby purpose", PFS_ALTERS}},
      .grant = {PFS_GRANT_DELETE, "name expires_ns"},
      .token = {PFS_TOKEN_DELETE, "set when a branch expires", "name expires_ns", .branch = "name",
                .repeats = true}},

@@ -47,6 +47,7 @@ int pfs_op_lineage(struct pfs_node *node, const json_t *request, json_t *answer)
     if (ref) {
         pfs_json_set_uint(answer, "expires_ns", ref->expires_ns);
         pfs_json_set_bool(answer, "protect", ref->protect);
+        pfs_json_set_text(answer, "purpose", pfs_purpose_rules(ref->purpose)->name);
         pfs_json_set_uint(answer, "quota_bytes", ref->quota_bytes);
         pfs_json_set_bool(answer, "over_quota", ref->over_quota && !ref->quota_waits);
         pfs_json_set_uint(answer, "capacity_bytes", ref->capacity_bytes);

@@ -167,6 +167,8 @@ static int check_promote(const struct pfs_catalog *c, const char *child, const c
         return pfs_fail(PFS_EBUSY, "branch '%s' is protected", (*parent)->name);
     if ((err = pfs_purpose_check_unpinned(*parent)))
         return err;
+    if ((err = pfs_purpose_check_not_masked(found))) /* the parent could be kept under its name */
+        return err;
     if ((*parent)->capacity_bytes && found->capacity_bytes > (*parent)->capacity_bytes)
         return pfs_fail(PFS_EINVAL,
                         "branch '%s' would get its parent's smaller capacity, and might be full; "
@@ -218,7 +220,7 @@ static void pass_name(struct pfs_catalog *draft, struct pfs_branch_ref *ref,
     ref->quota_bytes = from->quota_bytes;
     ref->quota_trims = from->quota_trims;
     ref->capacity_bytes = from->capacity_bytes;
-    ref->purpose = PFS_FOR_USER;
+    ref->purpose = from->purpose == PFS_FOR_MASKED ? PFS_FOR_MASKED : PFS_FOR_USER;
     from->purpose = PFS_FOR_KEPT;
     ref->line = from->line ? from->line : from->id;
     ref->port = from->port;
@@ -333,8 +335,17 @@ static void take_place(struct pfs_catalog *draft, struct pfs_branch_ref *ref,
     pass_name(draft, ref, old, retired_name, timeline);
 }
 
+/* A gateway builds a database's next state on a staging branch, and checks that it is masked. */
+static bool is_by_gateway(const struct pfs_catalog *c, const struct pfs_branch_ref *old,
+                          const struct pfs_point *to)
+{
+    const struct pfs_branch_ref *next = to->adopt ? pfs_catalog_branch(c, to->branch) : NULL;
+
+    return old->purpose == PFS_FOR_MASKED && next && next->purpose == PFS_FOR_STAGING;
+}
+
 static int check_reset(const struct pfs_catalog *c, const char *name, const char *retired_name,
-                       bool adopts, uint32_t *id)
+                       const struct pfs_point *to, uint32_t *id)
 {
     const struct pfs_branch_ref *old;
     int err = pfs_catalog_get_branch(c, name, &old);
@@ -344,9 +355,9 @@ static int check_reset(const struct pfs_catalog *c, const char *name, const char
     *id = old->id;
     if (old->protect)
         return pfs_fail(PFS_EBUSY, "branch '%s' is protected", name);
-    if ((err = pfs_purpose_check_unpinned(old)))
+    if (!is_by_gateway(c, old, to) && (err = pfs_purpose_check_unpinned(old)))
         return err;
-    if (adopts && !retired_name) /* the adopted branch may be its child; discarding checks that */
+    if (to->adopt && !retired_name) /* that branch may be its child; discarding checks that */
         return 0;
     return retired_name ? pfs_catalog_new_name(c, retired_name)
                         : pfs_branch_check_needed(c, *id, name);
@@ -368,7 +379,7 @@ static int reset_in(struct pfs_volume *vol, struct pfs_branch_change *change,
     uint32_t id = r->to->adopt ? r->to->branch : 0;
     const struct pfs_branch_ref *given = pfs_catalog_branch(draft, id);
     struct pfs_branch_ref *ref;
-    int err = check_reset(draft, r->name, r->retired_name, r->to->adopt, old);
+    int err = check_reset(draft, r->name, r->retired_name, r->to, old);
 
     if (!err && r->to->adopt &&
         (!given || id <= *old || given->succeeds || given->replaced || r->to->lsn != PFS_LSN_MAX))
@@ -397,8 +408,7 @@ static int reset(struct pfs_volume *vol, struct pfs_branch_change *change, const
     const struct pfs_catalog *c = pfs_volume_catalog(vol);
     struct pfs_catalog draft;
     uint32_t old = 0;
-    int err =
-        check_reset(c, r->name, r->retired_name, r->to->adopt, &old); /* before anybody waits */
+    int err = check_reset(c, r->name, r->retired_name, r->to, &old); /* before anybody waits */
 
     if (!err)
         err = r->retired_name ? pfs_branch_change_take(change, old, r->name)
@@ -452,7 +462,7 @@ int pfs_branch_check_reset(struct pfs_volume *vol, const char *name, struct pfs_
     to->lsn = pin->lsn;
     pfs_pin_drop(vol, pin);
     c = pfs_volume_catalog(vol);
-    err = check_reset(c, name, retired_name, false, &id);
+    err = check_reset(c, name, retired_name, to, &id);
     pfs_volume_catalog_put(vol, c);
     return err;
 }
@@ -477,6 +487,8 @@ static int check_succession(const struct pfs_catalog *c, uint32_t old_id, uint32
     /* A seal is a file, which the owner of a branch could have written. */
     if (heir_id == c->default_branch || (*old->owner && heir->parent != old_id))
         return pfs_fail(PFS_EPERM, "branch '%s' isn't a replica of '%s'", heir->name, old->name);
+    if (pfs_purpose_check_not_masked(old) || pfs_purpose_check_not_masked(heir))
+        return PFS_EBUSY;
     return 0;
 }
 

@@ -10,6 +10,7 @@
     "follows another server, and this would only end that. To repair that server, use "            \
     "`pagefs pg undo --on`; to stop following, `pagefs unfollow`"
 #define TEMPORARY "is temporary, and pagefs finds it by its name: create a branch of it instead"
+#define MASKED    "is a masked database, and this could put unmasked data under its name"
 
 /* clang-format off */
 static const struct pfs_purpose_rules table[PFS_PURPOSES] = {
@@ -21,6 +22,7 @@ static const struct pfs_purpose_rules table[PFS_PURPOSES] = {
     [PFS_FOR_SCRATCH]  = {"scratch",  PFS_CLASS_REPAIR,  false, false, false, true,  TEMPORARY},
     [PFS_FOR_STAGING]  = {"staging",  PFS_CLASS_COPY,    true,  false, true,  false, TEMPORARY},
     [PFS_FOR_CACHE]    = {"cache",    PFS_CLASS_COPY,    true,  false, false, false, TEMPORARY},
+    [PFS_FOR_MASKED]   = {"masked",   PFS_CLASS_COPY,    true,  true,  true,  false, MASKED},
 };
 /* clang-format on */
 
@@ -43,12 +45,23 @@ enum pfs_purpose pfs_purpose_named(const char *name)
     return PFS_FOR_USER;
 }
 
+int pfs_purpose_check_not_masked(const struct pfs_branch_ref *ref)
+{
+    if (ref->purpose != PFS_FOR_MASKED)
+        return 0;
+    return pfs_fail(PFS_EBUSY,
+                    "branch '%s' " MASKED ". To refresh it: pagefs db reset %s (add --to POINT for "
+                    "another state)",
+                    ref->name, pfs_shell_word(ref->name).s);
+}
+
 int pfs_purpose_check_unpinned(const struct pfs_branch_ref *ref)
 {
     const char *why = pfs_purpose_of(ref)->pinned;
+    const int err = pfs_purpose_check_not_masked(ref);
 
-    if (!why)
-        return 0;
+    if (err || !why)
+        return err;
     return pfs_fail(PFS_EBUSY,
                     "branch '%s' %s. To override this: pagefs branch set %s --purpose user",
                     ref->name, why, pfs_shell_word(ref->name).s);

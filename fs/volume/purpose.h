@@ -17,6 +17,7 @@ enum pfs_purpose {
     PFS_FOR_SCRATCH,  /* a command of the volume's owner works on it: psql, diff, undo */
     PFS_FOR_STAGING,  /* a gateway works on it for a caller */
     PFS_FOR_CACHE,    /* a recovered state, from which copies start faster */
+    PFS_FOR_MASKED,   /* a gateway's database that has a mask, or descends from a masked state */
     PFS_PURPOSES,
 };
 
@@ -48,5 +49,8 @@ const struct pfs_purpose_rules *pfs_purpose_of(const struct pfs_branch_ref *ref)
 enum pfs_purpose pfs_purpose_named(const char *name);
 /* Check that a branch may be renamed, restored, reset or replaced. Errors: PFS_EBUSY. */
 int pfs_purpose_check_unpinned(const struct pfs_branch_ref *ref) PFS_MUST_USE;
+/* Check that a branch isn't a masked database, whose name only its gateway may give to another
+ * state or take away. Errors: PFS_EBUSY. */
+int pfs_purpose_check_not_masked(const struct pfs_branch_ref *ref) PFS_MUST_USE;
 
 #endif

@@ -125,6 +125,31 @@ static bool is_its_branch(const struct pfs_db *db, const json_t *answer)
     return id == pfs_db_id_in(answer) || db->record.stage == PFS_DB_REPLACING;
 }
 
+bool pfs_db_is_masked(const struct pfs_db *db)
+{
+    return pfs_db_exists(db) && !*db->record.login && (db->record.masked || *db->record.script);
+}
+
+void pfs_db_guard(struct pfs_db *db, struct pfs_db_view *view)
+{
+    const char *masked = pfs_purpose_rules(PFS_FOR_MASKED)->name;
+    const char *purpose = pfs_json_string(view->answer, "purpose");
+
+    db->is_guarded = strcmp(purpose, masked) == 0;
+    /* An older version doesn't tell the purpose, and can't record this one. */
+    if (db->is_guarded || !*purpose || !view->id || !pfs_db_is_masked(db))
+        return;
+    db->is_guarded = pfs_client_ask_new(view->volume,
+                                        json_pack("{s:s, s:s, s:s}", "op", "branch.set", "name",
+                                                  db->branch, "purpose", masked),
+                                        NULL) == 0;
+    if (db->is_guarded)
+        pfs_json_set_text(view->answer, "purpose", masked);
+    else
+        pfs_log_warn("db", "the volume hasn't recorded that database '%s' is masked: %s",
+                     pfs_db_decode(db->branch).s, pfs_err_message());
+}
+
 int pfs_db_look(struct pfs_db *db, struct pfs_db_view *view)
 {
     json_t *answer;
@@ -137,6 +162,7 @@ int pfs_db_look(struct pfs_db *db, struct pfs_db_view *view)
     json_decref(view->answer);
     view->answer = answer;
     view->id = is_its_branch(db, answer) ? pfs_db_id_in(answer) : 0;
+    pfs_db_guard(db, view);
     if (view->id || !pfs_db_exists(db))
         return 0;
     if (db->record.stage == PFS_DB_READY && !*db->record.login)

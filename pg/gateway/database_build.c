@@ -311,8 +311,10 @@ int pfs_db_build(struct pfs_db *db, const struct pfs_db_caller *caller,
     int err = create_branch(db, caller, plan, db->origin ? db->origin->role : "", view);
 
     if (!err && !(err = pfs_db_check_branch(db, plan, view, &heritage)) &&
-        !(err = prepare(db, plan, view, &heritage, &masks)))
+        !(err = prepare(db, plan, view, &heritage, &masks))) {
+        pfs_db_guard(db, view);
         return 0;
+    }
     why = why_now();
     pfs_db_server_stop(db, SIGQUIT);
     if (!masks && pfs_db_look(db, view) == 0 && view->id)

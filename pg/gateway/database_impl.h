@@ -11,7 +11,8 @@
  * 5. A *temporary* database serves one call, which holds it throughout. It has no clients and isn't
  *    listed. The watcher removes one that is left over.
  * 6. While a call works on a temporary database, it *lends* the real one: others may wake and use
- *    that, but wait if they want to change its data, its passwords or its branch. */
+ *    that, but wait if they want to change its data, its passwords or its branch.
+ * 7. The volume knows which databases are masked, and lets only a gateway replace them. */
 #ifndef PFS_PG_GATEWAY_DATABASE_IMPL_H
 #define PFS_PG_GATEWAY_DATABASE_IMPL_H
 
@@ -59,6 +60,7 @@ struct pfs_db {
     unsigned routes, clients;
     uint64_t turned_away_ns;      /* monotonic: when a route last ended without a login; or 0 */
     uint64_t used_ns, checked_ns; /* monotonic: its last use, and check; 0: check it at once */
+    bool is_guarded;              /* at the last look, its volume knew that it is masked */
 };
 
 struct pfs_databases {
@@ -160,6 +162,12 @@ int pfs_db_lineage(const char *volume, const char *branch, bool head, json_t **o
 uint32_t pfs_db_id_in(const json_t *answer);
 /* That of its parent. */
 uint32_t pfs_db_parent_in(const json_t *answer);
+/* Whether it is a real database that has a mask, or descends from a masked state. For the holder,
+ * or under mu. */
+bool pfs_db_is_masked(const struct pfs_db *db);
+/* If it is masked, have the volume record that (rule 7). Each look does this, so a failure is only
+ * logged. */
+void pfs_db_guard(struct pfs_db *db, struct pfs_db_view *view);
 /* Look up its branch. If it has none any more, its server is ended and it is forgotten. */
 int pfs_db_look(struct pfs_db *db, struct pfs_db_view *view) PFS_MUST_USE;
 /* The same for one that has had a branch. Errors: also PFS_ESTALE it has none. */

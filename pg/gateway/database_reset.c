@@ -30,7 +30,7 @@ static int announce(struct pfs_db *db)
 /* Note what a later gateway needs to complete the reset. A database that gets its first mask has no
  * state that could go on serving, so it is closed now. */
 static int note_begin(struct pfs_db *db, const struct pfs_db_caller *caller,
-                      const struct pfs_db_plan *plan, const struct pfs_db_view *view)
+                      const struct pfs_db_plan *plan, struct pfs_db_view *view)
 {
     const bool serves = db->record.stage == PFS_DB_READY && (!plan->script || *db->record.script);
     const bool is_closed = plan->script && (!*db->record.script || !db->record.branch_id);
@@ -50,8 +50,10 @@ static int note_begin(struct pfs_db *db, const struct pfs_db_caller *caller,
     r.pending_script = plan->script && !plan->columns ? plan->script : "";
     r.pending_scope = scope ? scope : "";
     err = is_closed ? pfs_db_save_floor(db, &r, view->id, PFS_SCOPE_CLOSED) : pfs_db_save(db, &r);
-    if (!err && !serves)
+    if (!err && !serves) {
+        pfs_db_guard(db, view);
         pfs_db_server_stop(db, SIGINT);
+    }
     free(scope);
     return err;
 }
@@ -182,6 +184,7 @@ static int swap(struct pfs_db *db, struct pfs_db *temp, bool keeps, struct pfs_d
         (stage != PFS_DB_READY && (err = pfs_db_apply_expiry(db, view))) ||
         (err = note_end(db, next, floor, view->id)) || (err = announce(db)))
         return err;
+    pfs_db_guard(db, view);
     return pfs_db_erase(temp);
 }
 

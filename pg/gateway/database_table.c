@@ -238,7 +238,7 @@ static int add_loaded(struct pfs_databases *d, const char *role, struct pfs_db_r
     db->record = *record;
     pfs_db_server_adopt(db);
     if (db->record.stage != PFS_DB_READY || *record->login || *record->pending_point ||
-        record->previous_id)
+        record->previous_id || pfs_db_is_masked(db))
         db->checked_ns = 0;
     return 0;
 }

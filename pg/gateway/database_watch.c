@@ -15,6 +15,7 @@
 #define TICK_NS    (PFS_NS_PER_S / 2)
 #define RUNNING_NS (5 * PFS_NS_PER_S) /* between two looks at the branch of a server */
 #define EXPIRED_NS (60 * PFS_NS_PER_S)
+#define GUARD_NS   (60 * PFS_NS_PER_S)
 #define GONE_NS    (3600 * PFS_NS_PER_S)
 #define SPARE_JOBS 16
 
@@ -101,6 +102,9 @@ static bool is_due(const struct pfs_db *db, uint64_t wall_ns)
     if (!pfs_db_exists(db))
         return ago_ns >= GONE_NS;
     if (is_unfinished(db) && ago_ns >= RUNNING_NS)
+        return true;
+    /* An older version may have made it. Its volume may not be mounted or upgraded yet. */
+    if (pfs_db_is_masked(db) && !db->is_guarded && ago_ns >= GUARD_NS)
         return true;
     if (expired && (wall_ns - expires_ns < EXPIRED_NS ? ago_ns >= TICK_NS : ago_ns >= EXPIRED_NS))
         return true;

@@ -178,7 +178,8 @@ static bool may_be_copied(uint32_t branch)
 {
     const struct pfs_catalog *c = pfs_volume_catalog(volume);
     const struct pfs_branch_ref *ref = pfs_catalog_branch(c, branch);
-    const bool may = ref && (ref->purpose == PFS_FOR_USER || ref->purpose == PFS_FOR_FOLLOWER);
+    const bool may = ref && (ref->purpose == PFS_FOR_USER || ref->purpose == PFS_FOR_FOLLOWER ||
+                             ref->purpose == PFS_FOR_MASKED);
 
     pfs_volume_catalog_put(volume, c);
     return may;

@@ -48,6 +48,7 @@ static const struct {
     {"'branch.create', 'name': 'x', 'purpose': 'cache'", COMPUTE},
     {"'branch.create', 'name': 'x', 'purpose': 'scratch'", WRITER},
     {"'branch.set', 'name': 'dev', 'purpose': 'scratch'", WRITER},
+    {"'branch.set', 'name': 'dev', 'purpose': 'masked'", COMPUTE},
     {"'branch.succeed', 'id': 1, 'heir': 2", COMPUTE},
     {"'branch.promote', 'name': 'dev'", WRITER},
     {"'branch.delete', 'name': 'main'", WRITER},
