@@ -232,8 +232,10 @@ check-san-run: sh-programs $(filter-out %.t,$(call chosen,$(SANITIZED)))
 # ---- for .ci/run, which chooses among all of them (tests/ci/plan.py) ---------------------------
 .PHONY: list-tests build-listed run-listed
 
-# installation.t is only a longer busy_installation.t, and Redmine is never installed automatically.
-SOAK_TESTS := $(filter-out %/installation.t %/mask_redmine.t,$(wildcard tests/soak/*.t))
+# installation.t is only a longer busy_installation.t, and the applications for masks are never
+# installed automatically.
+SOAK_TESTS := $(filter-out %/installation.t %/mask_redmine.t %/mask_apps.t, \
+    $(wildcard tests/soak/*.t))
 list-tests:
 	@printf 'plain %s\n' $(patsubst $(OUT)/%,%,$(full_tests) $(integration_tests) $(MODEL_TESTS))
 	@printf 'plain %s\n' $(SOAK_TESTS)
@@ -286,8 +288,8 @@ soak: all tests $(SIM_BIN) ## simulations and crash tests with new seeds for SOA
 plateau: all ## no disk keeps growing under steady writing, nor in a busy installation
 	$(call soak,plateau installation)
 
-soak-masks: all ## drafted masks for Redmine, if SOAK_PACKAGES are installed, and for 10,000 tables
-	$(call soak,mask_redmine mask_tenants)
+soak-masks: all ## drafted masks for Redmine (SOAK_PACKAGES), MediaWiki and Zabbix (APPS), and 10,000 tables
+	$(call soak,mask_redmine mask_apps mask_tenants)
 
 soak-served: all $(TOOL_BIN) ## of `make soak` only this: random faults against a served volume
 	$(call soak,served_faults)

@@ -15,6 +15,8 @@
 PFS_EMBED(mask_clean, "pg/gateway/mask_clean.sql");
 PFS_EMBED(mask_extensions, "pg/gateway/mask_extensions.sql");
 PFS_EMBED(mask_tools, "pg/gateway/mask_tools.sql");
+PFS_EMBED(mask_vocabulary, "pg/gateway/mask_vocabulary.sql");
+PFS_EMBED(mask_redact, "pg/gateway/mask_redact.sql");
 PFS_EMBED(mask_values, "pg/gateway/mask_values.sql");
 PFS_EMBED(mask_rules, "pg/gateway/mask_rules.sql");
 PFS_EMBED(mask_constraints, "pg/gateway/mask_constraints.sql");
@@ -124,7 +126,8 @@ static int apply_rules(const struct pfs_db_login *l, const char *database, const
     if ((err = alter_role(l, database, "set session_replication_role = replica")) ||
         (err = open_tools(l, database, s)) ||
         (err = alter_role(l, database, "reset session_replication_role")) ||
-        (err = run_each(*s, PFS_ARGS(mask_values, mask_rules, mask_constraints, mask_rewrite))))
+        (err = run_each(*s, PFS_ARGS(mask_vocabulary, mask_values, mask_redact, mask_rules,
+                                     mask_constraints, mask_rewrite))))
         return err;
     err = pfs_pg_sql_run(*s, "call pg_temp.apply_rules($1, $2)", 2, args);
     return err ? blame_mask(*s, err, "the mask's rules have failed")
@@ -208,8 +211,8 @@ int pfs_mask_draft(const struct pfs_db_login *l, const char *database, char **te
     int err = open_tools(l, database, &s);
 
     if (!err)
-        err = run_each(s, PFS_ARGS(mask_values, mask_guess, mask_draft, "call pg_temp.guess_all()",
-                                   "table mask_draft"));
+        err = run_each(s, PFS_ARGS(mask_vocabulary, mask_values, mask_redact, mask_guess,
+                                   mask_draft, "call pg_temp.guess_all()", "table mask_draft"));
     if (!err)
         err = copy_value(s, text);
     pfs_pg_sql_close(&s);

@@ -2,39 +2,55 @@
 -- constraints. It runs in a temporary copy.
 create temp table mask_guesses (id oid, attnum int2, rule text, why text);
 
--- The distinct values in some of a table's rows, by column number.
+-- The distinct values in some of a table's rows, by column number. An array gives its first
+-- elements.
 create function pg_temp.sample_columns(t mask_tables) returns jsonb language plpgsql as $$
 declare
-  cells constant text := (select string_agg(
-    format('(%s, left(t.%I::text collate "C", 8000))', attnum, attname), ', ')
-    from mask_columns where id = t.id and category in ('S', 'N', 'D'));
+  cells constant text := (select string_agg(format(case category
+      when 'A' then '(%s, (t.%I::text[])[:20] collate "C")'
+      else '(%s, array[t.%I::text] collate "C")' end, attnum, attname), ', ')
+    from mask_columns where id = t.id and category in ('S', 'N', 'D', 'A'));
   samples jsonb;
 begin
   if t.bytes > 0 and cells is not null then
     execute format($sql$
       select jsonb_object_agg(number, sample) from (
-        select c.number, array_agg(distinct c.value)::text as sample
-        from %s t, lateral (values %s) c (number, value) where c.value <> '' group by 1) s
+        select c.number, array_agg(distinct left(v.value, 8000))::text as sample
+        from %s t, lateral (values %s) c (number, elements), unnest(c.elements) v (value)
+        where v.value <> '' group by 1) s
       $sql$, pg_temp.some_rows(t, 1000), cells) into samples;
   end if;
   return samples;
 exception when insufficient_privilege then return null;
 end $$;
 
--- Try a rule on some rows: do the column's type, domain and check constraints accept the result?
-create function pg_temp.fits(t mask_tables, c mask_columns, rule text) returns bool
+-- What a row must satisfy if a column changes: its check constraints, and that generated columns
+-- and the expressions of indexes can be computed and stored. Null if there is nothing.
+create function pg_temp.conditions_on(c mask_columns) returns text language sql stable as $$
+  select string_agg(condition, ' and ') from (
+    select pg_get_expr(conbin, conrelid) from pg_constraint
+      where conrelid = c.id and contype = 'c' and c.attnum = any (conkey)
+    union all select format('length(row(%s)::text) > 0', pg_get_expr(indexprs, indrelid))
+      from pg_index where indrelid = c.id and indexprs is not null
+    union all select format('(%1$s)::%2$s::text is not distinct from (%1$s)::%3$s::text',
+      pg_get_expr(adbin, adrelid), format_type(atttypid, atttypmod),
+      format_type(atttypid, case atttypid when 'varchar'::regtype then -1 else atttypmod end))
+      from pg_attrdef join pg_attribute on (attrelid, attnum) = (adrelid, adnum)
+      where adrelid = c.id and attgenerated <> '') conditions (condition)
+$$;
+
+-- Try a rule on some rows: do the column's type, domain and conditions accept the result?
+create function pg_temp.is_accepted(t mask_tables, c mask_columns, expression text) returns bool
   language plpgsql as $$
 declare
-  expression constant text := pg_temp.expression_for(c, rule);
-  checks constant text := (select string_agg(pg_get_expr(conbin, conrelid), ' and ')
-    from pg_constraint where conrelid = t.id and contype = 'c' and c.attnum = any (conkey));
+  checks constant text := pg_temp.conditions_on(c);
   declared constant regtype := (select atttypid from pg_attribute
     where attrelid = t.id and attnum = c.attnum);
   columns text;
   holds bool;
 begin
-  if expression is null or checks is null and declared = c.type then
-    return expression is not null;
+  if checks is null and declared = c.type and c.category <> 'A' then
+    return true;
   end if;
   select string_agg(case attnum when c.attnum then format('(%s)::%s as ', expression,
     format_type(atttypid, atttypmod)) else '' end || quote_ident(attname), ', ') into columns
@@ -46,6 +62,35 @@ begin
 exception when others then return false;
 end $$;
 
+-- Whether different values get different results. Only short results need to be tried.
+create function pg_temp.stays_unique(t mask_tables, c mask_columns, rule text) returns bool
+  language plpgsql as $$
+declare
+  holds bool;
+begin
+  if rule = 'empty' then
+    return not c.required;
+  elsif rule not in ('scramble', 'phone') and coalesce(c.width, 16) >= 16 then
+    return true;
+  end if;
+  execute format('select count(distinct %I) = count(distinct %s) from %s t', c.attname,
+    pg_temp.expression_for(c, rule), pg_temp.some_rows(t, 1000)) into holds;
+  return holds;
+exception when insufficient_privilege then return true;
+end $$;
+
+create function pg_temp.fits(t mask_tables, c mask_columns, rule text) returns bool
+  language plpgsql as $$
+declare
+  expression constant text := pg_temp.expression_for(c, rule);
+begin
+  if expression is null or not pg_temp.is_accepted(t, c, expression) then
+    return false;
+  end if;
+  return not pg_temp.is_unique(c) or pg_temp.stays_unique(t, c, rule);
+end $$;
+
+-- The guess, or another rule that fits. If there is none, the rule is null.
 create function pg_temp.fitted(t mask_tables, c mask_columns, guess text[]) returns text[]
   language plpgsql as $$
 declare
@@ -59,7 +104,7 @@ begin
       return array[other, guess[2] || '; this rule satisfies the constraints'];
     end if;
   end loop;
-  return array[guess[1], guess[2] || '; NO RULE FITS the type or constraints: use = EXPRESSION'];
+  return array[null, guess[2]];
 end $$;
 
 create procedure pg_temp.guess_all() language plpgsql as $$
@@ -69,6 +114,8 @@ declare
 begin
   perform set_config('pagefs.mask_key', 'draft', false), set_config('DateStyle', 'ISO', false);
   call pg_temp.lift_policies();
+  call pg_temp.learn_schema();
+  call pg_temp.learn_data();
   for t in select * from mask_tables where kind <> 'm' loop
     samples := pg_temp.sample_columns(t);
     insert into mask_guesses select id, attnum, guess[1], guess[2] from mask_columns c,
@@ -79,29 +126,57 @@ begin
   analyze mask_guesses;
 end $$;
 
--- A foreign key gets the rule of the column that it refers to in the end.
-create temp view mask_lines as
+-- A foreign key gets the rule of the column that it refers to in the end. Where their widths differ
+-- and a replacement would be cut or too long, only a rule that keeps the length suits all of them.
+create temp view mask_choices as
   with recursive inherited as (
-    select *, 0 as steps from mask_guesses
+    select *, 0 as steps, (id, attnum)::text as root from mask_guesses
     union select conrelid, conkey[array_position(confkey, attnum)], rule,
-      'like the column that it refers to', steps + 1
+      'like the column that it refers to', steps + 1, root
       from inherited join pg_constraint on confrelid = id and attnum = any (confkey)
-      where steps < 8)
+      where steps < 8),
+  nearest as (
+    select distinct on (id, attnum) * from inherited order by id, attnum, steps desc, rule)
+  select id, attnum, attname, why, case when rule not in ('keep', 'empty')
+      and min(width) over key < least(30, max(coalesce(width, 30)) over key) then 'scramble'
+    else rule end as rule
+  from nearest join mask_columns using (id, attnum) window key as (partition by root);
+
+create temp view mask_lines as
   select id, min(attnum) as place, format('%s: %s  %s %s',
-    string_agg(quote_ident(attname), ', ' order by attnum), rule,
-    case when rule like '=%' then '--' else '#' end, why) as line
-  from (select distinct on (id, attnum) * from inherited order by id, attnum, steps desc, rule) r
-  join mask_columns using (id, attnum) group by id, rule, why;
+    string_agg(pg_temp.written(attname), ', ' order by attnum), coalesce(rule, '= EXPRESSION'),
+    case when rule not like '=%' then '#' else '--' end, why) as line
+  from mask_choices group by id, rule, why;
+
+-- A draft must apply, and must not leave what it can't mask. So such a table loses its rows, and
+-- so do those that refer to it.
+create temp view mask_emptied as
+  with recursive emptied (id, why) as (
+    select id, format('NO RULE FITS %s: to keep the rows, complete the rules below',
+      string_agg(pg_temp.written(attname), ', ' order by attnum))
+      from mask_choices where rule is null group by id
+    union select conrelid, 'it refers to a table for which NO RULE FITS'
+      from emptied join pg_constraint on confrelid = id)
+  select id, min(why collate "C") as why from emptied group by id;
 
 -- No one rule suits all the values in a table of settings.
 create temp view mask_sections as
-  select name, relname, case
+  select pg_temp.written(nspname) || '.' || pg_temp.written(relname) as name, relname, case
+    when e.why is not null then format(E'*: empty  # %s\n%s', e.why,
+      regexp_replace(body, '^', '# ', 'gn'))
     when relname = 'settings' and not is_referenced and (select count(*) = 2 from mask_columns c
       where c.id = t.id and attname in ('name', 'key', 'var', 'value'))
       then '*: empty  # settings may hold secrets; without them, defaults apply'
     else body end as body
   from mask_tables t join (select id, string_agg(line, E'\n' order by place) as body
-    from mask_lines group by id) b using (id);
+    from mask_lines group by id) b using (id) left join mask_emptied e using (id);
+
+-- Each word is listed once, with a column that has it.
+create temp view mask_kept_words as
+  select string_agg(line, E'\n' order by source) as body from (
+    select source, format('%s  # shared in %s', string_agg(word, ', ' order by word),
+      replace(source, E'\n', ' ')) as line
+    from (select word, min(source) as source from mask_shared group by word) w group by source) l;
 
 -- Where three or more schemas have the same rules for a table, they share a section.
 create temp view mask_draft as
@@ -112,10 +187,12 @@ create temp view mask_draft as
   sections as (
     select name, body from each_table e
       where not exists (select from shared s where (s.relname, s.body) = (e.relname, e.body))
-    union all select format('*.%I', relname), body from shared
+    union all select '*.' || pg_temp.written(relname), body from shared
     union all select 'large objects', '*: empty  # may hold anything'
-      where exists (select from pg_largeobject_metadata))
+      where exists (select from pg_largeobject_metadata)
+    union all select 'kept words', body from mask_kept_words where body is not null)
   select E'# Rules for a mask, guessed from names and values: review each line. See pagefs-db(8).\n'
-    '# COLUMN, ...: keep | empty | hash | scramble | email | name | phone | = SQL expression\n'
-    '# "*: empty" deletes all rows of a table.\n' ||
+    '# COLUMN, ...: keep | empty | redact | hash | scramble | email | name | phone | = SQL\n'
+    '# "*: empty" deletes all rows of a table.\n'
+    '# "redact" keeps defaults, the names of tables and columns, and the [kept words].\n' ||
     coalesce(string_agg(format(E'\n[%s]\n%s\n', name, body), '' order by name), '') from sections;

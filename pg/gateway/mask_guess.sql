@@ -1,12 +1,6 @@
 -- Guesses a column's rule from its name, its type and a sample of its distinct values. A guess is
--- {rule, reason}, and never quotes a value. Text is kept only if its name and its values agree that
--- it is harmless.
-
--- Whether a name in snake_case or camelCase has one of these words.
-create function pg_temp.has_word(name text, words text) returns bool language sql immutable as $$
-  select lower(regexp_replace(name, '([a-z])([A-Z])', '\1_\2', 'g'))
-    ~ ('(^|[^a-z])(' || words || ')s?($|[^a-z])')
-$$;
+-- {rule, reason}, and never quotes a value. A column of text is kept only if its name and its
+-- values agree that it is harmless; other text keeps only its vocabulary (mask_vocabulary.sql).
 
 -- Null if there are no values.
 create function pg_temp.all_match(sample text[], pattern text) returns bool
@@ -15,15 +9,6 @@ begin
   return (select bool_and(value collate "C" ~ ('^(?:' || pattern || ')$'))
     from unnest(sample) value);
 end $$;
-
-create function pg_temp.is_personal(name text) returns bool language sql immutable as $$
-  select name ~* 'birth|salary|income|phone|mobile|passport|itude|postcode|zipcode|password'
-    or pg_temp.has_word(name,
-      'born|dob|bday|died|death|ssn|sin|tin|nin|nhs|cpf|pin|otp|cvv|cvc|zip|'
-      'postal|lat|lon|lng|fax|tel|cell|msisdn|imei|iban|card|creditcard|wage|national|social|blood|'
-      'marital|religion|ethnic|diagnosis|health|(tax|vat|account|routing|licen[cs]e|insurance|card)'
-      '_?(number|num|no|nr)|(tax|vat|personal|citizen)_?id')
-$$;
 
 create function pg_temp.is_framework_table(name text) returns bool language sql immutable as $$
   select name ~* ('^(_*((diesel_)?schema|django|knex|prisma|sqlx|drizzle|mikro_orm|kysely|gorp|pg)?'
@@ -40,7 +25,7 @@ declare
 begin
   return case
     when exists (select from pg_constraint k where conrelid = c.id and conkey = array[c.attnum]
-      and contype = 'c' and pg_get_constraintdef(k.oid) like '%= ANY (%')
+      and contype = 'c' and pg_get_constraintdef(k.oid) ~ '= ANY \(+(ARRAY|'')')
       or exists (select from pg_partitioned_table where partrelid = c.id and partstrat = 'l'
       and c.attnum = any (partattrs)) then 'one of a list of values'
     when pg_temp.is_personal(c.attname) then null
@@ -60,41 +45,73 @@ begin
       'tier|unit|encoding|compression|notification|property|prop_key|field_name|provider)(_code)?$')
       and pg_temp.all_match(sample, '[A-Za-z]+([_:-][A-Za-z]+)*\d{0,3}|\d{1,4}|'
         '(application|audio|image|text|video)/[\w.+-]+') is not false then 'codes'
-    when c.attname ~* '^(name|key|code|codename)$' and pg_temp.has_word(table_name,
-      '(module|permission|feature|flag|role|setting|type|statuse|currencie|countrie|language)s?$')
+    when is_few and pg_temp.has_word(c.attname, '(model|flag|cmd|collation|group|propname)s?$')
+      and pg_temp.all_match(sample, '[a-z]+([A-Z][a-z]+)*([_,-][a-z0-9]{1,12})*') then 'codes'
+    when c.attname ~* '^(name|key|code|codename|(model|role|type)_name)$' and pg_temp.has_word(
+      table_name, '(module|permission|feature|flag|role|rule|model|setting|type|statuse|currencie|'
+        'countrie|language)s?$')
       and pg_temp.all_match(sample, '[a-z]+([_.:-][a-z]+)*|[A-Z_]+') then 'codes'
+    when c.attname ~* 'colou?r' and pg_temp.all_match(sample, '(#?[\dA-Fa-f]{6},?)+') then 'colors'
+    when pg_temp.all_match(sample, '[a-z]{2}:\d{1,9}') and not pg_temp.names_people(c.attname, '')
+      then 'references with a prefix'
     when pg_temp.all_match(sample, '--- ?(\[\])?\n(- :\w+\n)*') and sample::text like '%- :%'
       then 'lists of symbols' end;
 end $$;
 
-create function pg_temp.guess_text(c mask_columns, sample text[], is_unique bool) returns text[]
+-- A name as a file of rules has it, on one line.
+create function pg_temp.written(name text) returns text language sql immutable as $$
+  select case when strpos(name, E'\n') = 0 then quote_ident(name)
+    else 'U&' || replace(replace(quote_ident(name), '\', '\005C'), E'\n', '\000A') end
+$$;
+
+-- An empty document takes the place of one that no rule can reach into.
+create function pg_temp.guess_serialized(c mask_columns, sample text[]) returns text[]
   language plpgsql stable as $$
 begin
   return case
     when pg_temp.all_match(sample, '---\s.*') then array[format(
-      $r$= case when %1$I ~ '^---\s+[-[]' then '--- []' when %1$I notnull then '--- {}' end$r$,
-      c.attname), 'YAML']
-    when not is_unique and (c.attname ~* '(^|_)value$' and coalesce(c.width, 10) >= 10
-      or pg_temp.all_match(sample, '\d{4}-\d\d-\d\d')) then array[format(
-      $r$= case when %1$I ~ '^\d{4}-\d\d-\d\d$' then '1970-01-01' when %1$I ~ '^[\d.]{1,7}$' $r$
-      || 'then pg_temp.mask_scramble(%1$I) else %2$s end', c.attname,
-      pg_temp.expression_for(c, 'hash')), 'text that may stand for dates or numbers']
+      $r$= case when %1$s ~ '^---\s+[-[]' then '--- []' when %1$s notnull then '--- {}' end$r$,
+      pg_temp.written(c.attname)), 'YAML']
+    when pg_temp.all_match(sample, 'a:\d+:\{.*') then array[format(
+      $r$= case when %1$s <> '' then 'a:0:{}' else left(%1$s, 0) end$r$,
+      pg_temp.written(c.attname)), 'serialized PHP']
     when sample is null and not c.required and c.attname ~* '(settings|options|config|store|info)$'
-      then '{empty, may be serialized data}'
-    when not is_unique and pg_temp.all_match(sample, '\{\s*["}].*') then array['= ''{}''', 'JSON']
-    when not is_unique and pg_temp.all_match(sample, '\[\s*[]"{].*') then array['= ''[]''', 'JSON']
+      then '{empty, may be serialized data}' end;
+end $$;
+
+create function pg_temp.guess_text(c mask_columns, table_name text, sample text[], is_unique bool)
+  returns text[] language plpgsql stable as $$
+declare
+  is_sensitive constant bool := pg_temp.is_sensitive(c.attname);
+  is_short_key constant bool := is_unique and c.width < 16;
+  serialized constant text[] := case when not is_unique and coalesce(c.width, 6) >= 6
+    then pg_temp.guess_serialized(c, sample) end;
+  is_all_vocabulary bool;
+  has_vocabulary bool;
+begin
+  select bool_and(exists (select from mask_vocabulary where word = value collate "C")),
+    bool_or(pg_temp.is_vocabulary(value)) into is_all_vocabulary, has_vocabulary
+    from unnest(sample) value;
+  return case
+    when serialized is not null then serialized
+    when is_all_vocabulary and not is_sensitive
+      and not pg_temp.names_people(c.attname, table_name) then '{redact, vocabulary so far}'
+    when pg_temp.all_match(sample, '\s*(\{\s*["}]|\[\s*[]"{]).*') and not is_sensitive
+      and not is_unique then '{redact, JSON}'
     when c.attname ~* 'mail' or pg_temp.all_match(sample, '[^@\s]+@[^@\s]+\.\w+')
       then array[case when c.width < 30 then 'scramble' else 'email' end, 'email addresses']
     when c.attname ~* 'phone|mobile|fax' or pg_temp.all_match(sample, '[+(][\d ()./-]{7,}')
       then '{phone, phone numbers}'
-    when c.attname ~* 'name$|login' and sample && '{Anonymous, AnonymousUser}' then array[
-      format('= case when %1$I in (''Anonymous'', ''AnonymousUser'') then %1$I else %2$s end',
-        c.attname, pg_temp.expression_for(c, 'hash')),
-      'names, except the one by which applications find their anonymous user']
-    when is_unique and c.width < 16 then '{scramble, too short for a unique hash}'
+    when is_short_key then '{scramble, too short for a unique hash}'
+    when is_sensitive and pg_temp.all_match(sample, '\d{4}-\d\d-\d\d')
+      then '{redact, personal dates}'
+    when is_sensitive then '{hash, "personal or secret, by the name"}'
     when c.attname ~* '^((first|last|middle|full|given|family|display|sur)_?)?name$'
-      and not (is_unique and coalesce(c.width, 30) < 24) then '{name, names}'
-    else '{hash, text that may be personal}' end;
+      and not (is_unique and coalesce(c.width, 30) < 24)
+      and not coalesce(sample && '{Anonymous, AnonymousUser}', false)
+      and (pg_temp.names_people(c.attname, table_name) or has_vocabulary is not true)
+      then '{name, names}'
+    else '{redact, text that may be personal}' end;
 end $$;
 
 -- A name such as card_id may be a reference without a foreign key; then its numbers are small.
@@ -121,11 +138,16 @@ begin
       'amount|total|count|cent|flag|mask') then 'as long as phone or account numbers' end;
 end $$;
 
+create function pg_temp.is_unique(c mask_columns) returns bool language sql stable as $$
+  select exists (select from pg_index where indrelid = c.id and indisunique
+    and (c.attnum = any (indkey) or indexprs::text like format('%%:varattno %s %%', c.attnum)))
+$$;
+
 create function pg_temp.guess(c mask_columns, table_name text, sample text[]) returns text[]
   language plpgsql stable as $$
 declare
-  is_unique constant bool := exists (select from pg_index where indrelid = c.id and indisunique
-    and (c.attnum = any (indkey) or indexprs::text like format('%%:varattno %s %%', c.attnum)));
+  is_unique constant bool := pg_temp.is_unique(c);
+  element constant mask_columns := pg_temp.element_of(c);
   why text;
 begin
   if pg_temp.is_framework_table(table_name) and c.attname !~* 'mail' then
@@ -134,8 +156,13 @@ begin
     return '{keep, one of a list of values}';
   elsif c.category = 'S' then
     why := pg_temp.why_harmless(c, table_name, sample);
-    return case when why is null then pg_temp.guess_text(c, sample, is_unique)
+    return case when why is null then pg_temp.guess_text(c, table_name, sample, is_unique)
       else array['keep', why] end;
+  elsif c.typname in ('json', 'jsonb') then
+    return array[case when pg_temp.is_sensitive(c.attname) then 'hash' else 'redact' end, 'JSON'];
+  elsif element.category in ('S', 'B', 'E')
+    or element.typname in ('int2', 'int4', 'int8', 'uuid', 'json', 'jsonb') then
+    return pg_temp.guess(element, table_name, sample);
   elsif c.typname = 'bytea' or c.typname = 'uuid' and c.attname ~* 'token|secret|key' then
     return '{hash, may be secret}';
   elsif c.category not in ('N', 'D', 'T', 'R') and c.typname <> 'uuid' then
@@ -144,6 +171,7 @@ begin
   why := case when c.typname <> 'uuid' then pg_temp.why_identifying(c, sample) end;
   return case
     when why is null then array['keep', 'ordinary ids, numbers or times']
+    when is_unique and c.category = 'D' then array['hash', why]
     when (c.required or is_unique) and pg_temp.expression_for(c, 'scramble') is not null
       then array['scramble', why]
     else array['empty', why] end;

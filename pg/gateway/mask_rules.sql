@@ -4,6 +4,10 @@
 --     [public.people]
 --     id, created_at: keep
 --     born: = date_trunc('year', born)
+--     profile: redact
+--     profile.contact.mail: email
+--     [kept words]
+--     wikitext, utf-8
 
 -- target: a table or a column, named as in mask_tables and mask_columns; or "large objects".
 create temp table mask_rules (target text collate "C" primary key, rule text, line int);
@@ -11,16 +15,36 @@ create temp table mask_rules (target text collate "C" primary key, rule text, li
 -- The rules of sections such as [tenant_*.people]. attname is null for a whole table.
 create temp table mask_patterns (schemas text, relname name, attname name, rule text, line int);
 
+-- The rules for parts of JSON documents. section: as section_name() gives it.
+create temp table mask_paths (section text, attname name, path text[], rule text, line int);
+
 -- A section's schemas, for LIKE; null if it names only one.
 create function pg_temp.schema_pattern(section text) returns text language sql immutable as $$
   select translate(replace(substring(section from '^([\w*-]*\*[\w*-]*)\.'), '_', '\_'), '*', '%')
 $$;
 
+create function pg_temp.table_pattern(section text) returns text language sql immutable as $$
+  select array_to_string(parse_ident(substring(section from '\.(.*)')), '.')
+$$;
+
+-- A name with a line break is written as in SQL: U&"one\000Atwo".
+create function pg_temp.with_line_breaks(content text) returns text language plpgsql as $$
+declare
+  quoted text;
+begin
+  for quoted in select m[1] from regexp_matches(content, 'U&((?:"[^"]*")+)', 'g') m loop
+    continue when strpos(quoted, '\000A') = 0;
+    content := replace(content, 'U&' || quoted,
+      replace(replace(quoted, '\000A', E'\n'), '\005C', '\'));
+  end loop;
+  return content;
+end $$;
+
 create function pg_temp.section_name(given text) returns text language plpgsql as $$
 declare
   parts text[];
 begin
-  if given = 'large objects' or pg_temp.schema_pattern(given) is not null then
+  if given in ('large objects', 'kept words') or pg_temp.schema_pattern(given) is not null then
     return given;
   end if;
   parts := parse_ident(given);
@@ -31,32 +55,53 @@ begin
     variadic case cardinality(parts) when 1 then 'public'::text || parts else parts end);
 end $$;
 
+create procedure pg_temp.read_words(content text) language plpgsql as $$
+declare
+  words constant text[] := regexp_split_to_array(rtrim(split_part(content, '#', 1)), '\s*,\s*');
+begin
+  insert into mask_vocabulary select unnest(words) on conflict do nothing;
+end $$;
+
+-- name: a column and the keys of a path in it; null for the whole table.
+create procedure pg_temp.add_rule(section text, name text[], rule text, number int)
+  language plpgsql as $$
+declare
+  schemas constant text := pg_temp.schema_pattern(section);
+begin
+  if cardinality(name) > 1 and rule like '%=%' then
+    raise 'an expression is for a whole column, not for a part of a document';
+  elsif cardinality(name) > 1 then
+    insert into mask_paths values (section, name[1], name[2:], rule, number);
+  elsif schemas is null then
+    insert into mask_rules values (concat_ws('.', section, quote_ident(name[1])), rule, number);
+  else
+    insert into mask_patterns
+      values (schemas, pg_temp.table_pattern(section), name[1], rule, number);
+  end if;
+end $$;
+
 create procedure pg_temp.read_rule(section text, content text, number int) language plpgsql as $$
 declare
-  parts constant text[] := regexp_match(content, '^((?:"[^"]*"|[^":.])+):\s*(.*)$');
+  parts constant text[] := regexp_match(content, '^((?:"[^"]*"|[^":])+):\s*(.*)$');
   rule constant text := case when parts[2] ~ '^(?:keep\s*)?=\s*\S' then parts[2]
     else rtrim(split_part(parts[2], '#', 1), E' \t') end;
-  schemas constant text := pg_temp.schema_pattern(section);
-  columns text[] := '{null}';
+  name text[];
 begin
   if section is null then
     raise 'expected [SCHEMA.TABLE]';
-  elsif concat(rule) !~ '^(?:keep|empty|hash|scramble|email|name|phone)$|^(?:keep\s*)?=\s*\S' then
-    raise 'expected COLUMN, ...: and then keep, empty, hash, scramble, email, name, phone or '
-      '= EXPRESSION';
+  elsif concat(rule) !~ '^(?:keep|empty|redact|hash|scramble|email|name|phone)$'
+    and concat(rule) !~ '^(?:keep\s*)?=\s*\S' then
+    raise 'expected COLUMN, ...: and then keep, empty, redact, hash, scramble, email, name, phone '
+      'or = EXPRESSION';
   elsif trim(parts[1]) <> '*' then
-    columns := array(select (parse_ident(m[1]))[1]
-      from regexp_matches(parts[1], '(?:"[^"]*"|[^",])+', 'g') m);
+    for name in select parse_ident(m[1]) from regexp_matches(parts[1], '(?:"[^"]*"|[^",])+', 'g') m
+    loop
+      call pg_temp.add_rule(section, name, rule, number);
+    end loop;
   elsif rule <> 'empty' and (rule, section) <> ('keep', 'large objects') then
     raise 'a whole table can only be emptied: name its columns, so that new ones are noticed';
-  end if;
-  if schemas is null then
-    insert into mask_rules
-      select concat_ws('.', section, quote_ident(one)), rule, number from unnest(columns) one;
   else
-    insert into mask_patterns
-      select schemas, array_to_string(parse_ident(substring(section from '\.(.*)')), '.'), one,
-        rule, number from unnest(columns) one;
+    call pg_temp.add_rule(section, null, rule, number);
   end if;
 end $$;
 
@@ -69,9 +114,15 @@ begin
   foreach content in array string_to_array(file, E'\n') loop
     number := number + 1;
     content := trim(content, E' \t\r');
+    continue when content ~ '^(#|$)';
+    if content like '%U&"%' then
+      content := pg_temp.with_line_breaks(content);
+    end if;
     if content like '[%]' then
       section := pg_temp.section_name(substr(content, 2, length(content) - 2));
-    elsif content !~ '^(#|$)' then
+    elsif section = 'kept words' then
+      call pg_temp.read_words(content);
+    else
       call pg_temp.read_rule(section, content, number);
     end if;
   end loop;
@@ -116,6 +167,38 @@ begin
     where not exists (select from mask_tables t join mask_rules on target = t.name
       where t.id = c.id);
   analyze mask_plan;
+end $$;
+
+-- The paths of each column, as mask_json() takes them. A table's own section wins over a pattern.
+create temp view mask_documents as
+  with matches as (
+    select c.name, p.*, section = t.name as is_own
+    from mask_paths p join mask_tables t on section = t.name or t.relname = case
+      when nspname ilike pg_temp.schema_pattern(section) then pg_temp.table_pattern(section) end
+    join mask_columns c on (c.id, c.attname) = (t.id, p.attname))
+  select name, min(line) as line, array_agg(distinct attname || ' ' || line) as used,
+    jsonb_object_agg(path[:depth]::text, case when depth = cardinality(path) then rule end
+      order by depth = cardinality(path), is_own, line) as paths
+  from matches, generate_series(1, cardinality(path)) depth group by name;
+
+-- A column that is kept in part counts as masked, and is searched like one that is kept.
+create procedure pg_temp.plan_paths() language plpgsql as $$
+declare
+  wrong record;
+begin
+  for wrong in select d.line, name from mask_documents d join mask_plan using (name)
+    where typname not in ('json', 'jsonb') or rule = 'empty' or rule like '%=%' order by d.line
+  loop
+    raise 'line %: a path needs a column of type json or jsonb whose own rule isn''t empty or an '
+      'expression, which % isn''t', wrong.line, wrong.name;
+  end loop;
+  update mask_plan p
+    set expression = format('pg_temp.mask_document(%I::text, %L, %L)', attname, rule, paths),
+      rule = case rule when 'keep' then 'keep in part' else rule end
+    from mask_documents d where d.name = p.name and rule is not null;
+  insert into mask_warnings
+    select 'rules that match no table or stored column', format('%I (line %s)', attname, line)
+    from mask_paths where attname || ' ' || line not in (select unnest(used) from mask_documents);
 end $$;
 
 create temp view mask_unused as

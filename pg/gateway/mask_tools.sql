@@ -32,7 +32,8 @@ create temp table mask_columns as
     union all select id, attnum, attname, name, typbasetype, typtypmod, required or typnotnull
       from typed join pg_type t on t.oid = type and typtype = 'd')
   select id, attnum, attname, name, required, type, typname, typcategory as category,
-    case when typname in ('varchar', 'bpchar') and modifier > 4 then modifier - 4 end as width
+    case when typname in ('varchar', 'bpchar') and modifier > 4 then modifier - 4 end as width,
+    modifier
   from typed join pg_type t on t.oid = type and typtype <> 'd';
 create index on mask_columns (id);
 analyze mask_tables, mask_columns;

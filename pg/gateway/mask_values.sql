@@ -101,8 +101,34 @@ begin
   return digits;
 end $$;
 
--- The expression for a column's rule; null if the rule doesn't fit the type.
-create function pg_temp.expression_for(c mask_columns, rule text) returns text
+-- The days from a date to another one. That is a permutation, so unique dates stay unique.
+create function pg_temp.mask_days(day date) returns int language sql stable as $$
+  select case when isfinite(day)
+    then pg_temp.mask_number(day - date '1900-01-01')::int - (day - date '1900-01-01') else 0 end
+$$;
+
+-- A column like this array's, that has one of its elements; null if it isn't an array.
+create function pg_temp.element_of(c mask_columns) returns mask_columns
+  language plpgsql stable as $$
+declare
+  t pg_type;
+begin
+  if c.category <> 'A' then
+    return null;
+  end if;
+  select e.* into t from pg_type a join pg_type e on e.oid = a.typelem where a.oid = c.type;
+  while t.typtype = 'd' loop
+    c.modifier := t.typtypmod;
+    select * into t from pg_type where oid = t.typbasetype;
+  end loop;
+  select t.oid, t.typname, t.typcategory into c.type, c.typname, c.category;
+  c.width := case when t.typname in ('varchar', 'bpchar') and c.modifier > 4
+    then c.modifier - 4 end;
+  return c;
+end $$;
+
+-- The expression for a rule on a single value; null if the rule doesn't fit the type.
+create function pg_temp.value_expression(c mask_columns, rule text) returns text
   language sql stable as $$
   select case
     when rule = 'keep' then quote_ident(c.attname)
@@ -114,6 +140,16 @@ create function pg_temp.expression_for(c mask_columns, rule text) returns text
       when c.category = 'A' or c.typname in ('json', 'jsonb') then '''{}'''
       when c.category = 'D' then '''1970-01-01 00:00Z'''
       when c.category = 'I' then '''0.0.0.0''' end
+    when c.typname in ('json', 'jsonb') then format('pg_temp.mask_document(%s, %L)', value, rule)
+    when rule = 'redact' and c.category = 'S' then
+      format('pg_temp.mask_redact(%s, %L)', value, c.width)
+    when rule = 'hash' and c.typname in ('inet', 'cidr') then format(
+      $r$regexp_replace('fd' || left(pg_temp.keyed(%s), 30), '(....)(?=.)', '\1:', 'g')::%s$r$,
+        value, c.typname)
+    when rule = 'hash' and c.typname = 'macaddr' then
+      format('left(pg_temp.keyed(%s), 12)::macaddr', value)
+    when rule = 'hash' and c.typname in ('date', 'timestamp', 'timestamptz') then
+      format('%1$I + make_interval(hours => 24 * pg_temp.mask_days(%1$I::date))', c.attname)
     when rule = 'hash' and c.typname = 'uuid' then
       format('left(pg_temp.keyed(%s), 32)::uuid', value)
     when rule = 'hash' and c.typname = 'bytea' then
@@ -129,3 +165,19 @@ create function pg_temp.expression_for(c mask_columns, rule text) returns text
   from format(case c.typname when 'citext' then 'lower(%I::text)' else '%I::text' end,
     c.attname) value
 $$;
+
+-- The expression for a column's rule; null if the rule doesn't fit the type. Inside an array, each
+-- element goes by the column's name.
+create function pg_temp.expression_for(c mask_columns, rule text) returns text
+  language plpgsql stable as $$
+declare
+  element text;
+begin
+  if c.category <> 'A' or rule ~ '^(keep|empty|=)' then
+    return pg_temp.value_expression(c, rule);
+  end if;
+  element := pg_temp.value_expression(pg_temp.element_of(c), rule);
+  return case when element is not null then format(
+    'case when %1$I is not null then array(select %2$s from unnest(%1$I) element (%1$I))::%3$s end',
+    c.attname, element, format_type(c.type, -1)) end;
+end $$;

@@ -47,8 +47,9 @@ url=$out
 not_ok 'no personal value is left' \
     grep -iE 'planted|\<4790000...\>|1977-07-07|1960-|2091-03-01' "$T/dump"
 outputs 'class names, codes, zones and references stay' \
-    'Shop::Customer|on_hold|Europe/Oslo|20240101120000|t|{}' at "$url" 'select distinct type,
-    status, zone, version, card_id = id, content from people, schema_migrations'
+    'Shop::Customer|on_hold|Europe/Oslo|20240101120000|t|1' at "$url" 'select distinct type,
+    status, zone, version, card_id = id, (select count(*) from json_each(content::json))
+    from people, schema_migrations'
 outputs 'numbers and patterns are scrambled' 't|900' at "$url" "select count(*) filter
     (where national_id - id = 2147480000 or badge = id::text) < 50, count(place) from people"
 ok "a constraint that production violates stays" grep -q 'later CHECK.*NOT VALID' "$T/dump"
