@@ -33,7 +33,8 @@ def plant():
         user.user_permissions.add(Permission.objects.get(codename="change_topic"))
         topic = Topic.objects.create(title=word, author=user, summary=word, body=user.email)
         Post.objects.create(topic=topic, author=user, text=f"Ask {word}")
-        LogEntry.objects.log_action(user.pk, None, topic.pk, word, 1, [{"added": {"name": word}}])
+        change = [{"added": {"name": "topic", "object": word}}]
+        LogEntry.objects.log_action(user.pk, None, topic.pk, word, 1, change)
 
 
 def use():
