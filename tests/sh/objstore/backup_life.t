@@ -88,7 +88,7 @@ says 'generation 1 is removed' '... which others can run' pagefs clone --expire 
 put tuesday && pagefs clone -q --keep 30d "$v" s3://plain/b || bail 'no backup'
 outputs 'generations in cold storage are listed' '[2,3]' numbers s3://tiered/b 'select(.cold)'
 tells 1 'cold: .*Glacier' '... and fail a verification' pagefs clone --verify s3://tiered/b
-cp -a "$v" "$T/damaged" && flip "$(ls -S "$T"/damaged/branches/1/layers/* | head -n1)" 500000
+cp -a "$v" "$T/damaged" && flip "$(find "$T/damaged/branches/1/layers" -size +900k)" 500000
 says 'repaired.*clean' '... but no repair that the journal can make' \
     pagefs check --repair --from s3://tiered/b "$T/damaged"
 json .resent 1 'a clone sends a cold layer again' pagefs clone -j "$v" s3://tiered/b

@@ -10,7 +10,9 @@ need jq curl
 
 m=$T/m backup=file://$T/backup metrics=127.0.0.1:$(free_port)
 head -c 2M /dev/urandom >"$T/first"
-layer_of() { ls -S "$1"/branches/1/layers/* | head -n1; }
+layer_of() { # the largest
+    find "$1/branches/1/layers" -type f -printf '%s %p\n' | sort -n | tail -n1 | cut -d' ' -f2-
+}
 gc() { quietly pagefs gc --now -V "$m"; }
 # Sixteen bytes of each page, which are stored as deltas. $T/table is what the file should hold.
 update() {
