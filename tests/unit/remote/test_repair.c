@@ -2,6 +2,7 @@
  * of the volume's disk. SEEDS says how many histories. */
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdatomic.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -24,7 +25,7 @@ int __wrap_clock_gettime(clockid_t id, struct timespec *out);
 int __wrap_clock_gettime(clockid_t id, struct timespec *out)
 {
     (void)id;
-    *out = pfs_timespec_of_ns(clock_ns += 10);
+    *out = pfs_timespec_of_ns(atomic_fetch_add(&clock_ns, 10) + 10);
     return 0;
 }
 
