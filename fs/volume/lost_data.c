@@ -24,8 +24,9 @@ static int examine(struct pfs_volume *vol, const struct pfs_catalog *c,
 {
     pfs_lsn lsn = ref->made || !ref->parent ? PFS_LSN_MAX : ref->fork;
     const uint32_t id = pfs_catalog_origin(c, ref->id, &lsn);
+    struct pfs_mirrored unused = {0};
     struct pfs_store *store;
-    int err = pfs_mirror_look(vol, id, opens ? &(struct pfs_mirrored){0} : NULL, &store);
+    int err = pfs_mirror_look(vol, id, opens ? &unused : NULL, &store);
 
     if (!store)
         return pfs_volume_unless_deleted(vol, id, err);
