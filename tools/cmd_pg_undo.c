@@ -224,6 +224,8 @@ static int undo(char **argv, struct pfs_pg_undo *u, const struct undo_choice *c,
         cmd_undo_print_reasons(result);
         cmd_undo_advise(&c->line, u, result);
     }
+    if (code && u->where && c->touching[0] && !c->making)
+        fputs("--where chooses rows in all tables; --making chooses whole transactions.\n", stderr);
     if (!json && u->only_model && !code)
         cmd_undo_print_model(result);
     else if (!json)

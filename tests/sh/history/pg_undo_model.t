@@ -100,6 +100,8 @@ making() { pagefs pg undo --since "before-xid:$first" -d postgres --touching iss
 json .transactions 1 'a condition sees the old row' making 'done > old.done + 9' -j
 fails 1 'none of 4 transactions' '... and may hold for none' making "status = 'lost'"
 fails 1 '--making.*"state" does not exist' '... or be wrong' making 'state = 1'
+fails 1 '--making chooses' '--where points to it' \
+    pagefs pg undo --since "before-xid:$first" --touching issues --where "status = 'closed'"
 says 'and 1 more' 'the transactions that closed an issue' making "status = 'closed'" --apply
 as_if_spared '... are taken back' 'select * from issues order by id'
 as_if_spared '... whole' 'table notes'
