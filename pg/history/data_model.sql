@@ -94,7 +94,7 @@ CREATE TEMP TABLE model_parents (rel oid, key name, class regtype, stem text, is
 CREATE FUNCTION pg_temp.model_naming(c pg_temp.model_columns, id_of text, p pg_temp.model_parents)
 RETURNS int LANGUAGE sql AS $$
     SELECT CASE
-        WHEN id_of = p.stem OR id_of = 'parent' AND c.rel = p.rel THEN 3
+        WHEN id_of = p.stem OR id_of ~ '(^|_)parent$' AND c.rel = p.rel THEN 3
         WHEN id_of IS NOT NULL AND c.col = p.key OR
             right(id_of, length(p.stem) + 1) = '_' || p.stem OR
             right(p.stem, length(id_of) + 1) = '_' || id_of THEN 2

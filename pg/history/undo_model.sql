@@ -6,7 +6,7 @@ CREATE TEMP TABLE undo_facts (kind text, grade text, evidence text, rel regclass
     size int8, parent regclass,
     later_rows int8);        -- other work has inserted so many
 CREATE TEMP VIEW undo_model_result AS
-SELECT rel::text "table", pg_temp.undo_list('', columns) columns, kind, parent::text, grade,
+SELECT rel::text "table", pg_temp.undo_list('', columns) AS columns, kind, parent::text, grade,
     evidence
 FROM pg_temp.undo_facts ORDER BY 1, 2, 3;
 
@@ -89,7 +89,7 @@ BEGIN
     FROM jsonb_to_recordset(facts) f(kind text, grade text, evidence text, rel oid, rel_name text,
             numbers int2[], columns name[], size int8, parent oid, parent_name text),
         pg_temp.undo_table_now(rel, rel_name) t, pg_temp.undo_table_now(parent, parent_name) p,
-        LATERAL (SELECT array_agg(attname ORDER BY attnum) names
+        LATERAL (SELECT array_agg(attname ORDER BY attnum) AS names
             FROM unnest(numbers, columns) u(number, name) JOIN pg_attribute ON attrelid = t AND CASE
                 WHEN t = rel AND pg_temp.undo_horizon() IS NULL
                 THEN attnum = pg_temp.undo_column_now(t, number, name) ELSE attname = name END) c

@@ -12,7 +12,8 @@ CREATE TEMP TABLE undo_clashes (n int, id int8, key jsonb, col name, versions te
 CREATE INDEX ON undo_clashes (n, id);
 GRANT INSERT ON undo_clashes TO PUBLIC;
 CREATE TEMP TABLE undo_clash_groups (n int, col name, size int8, versions text[],
-    drifted int8);           -- in so many, a number is now nearer to the wrong one than to the old
+    drifted int8,            -- in so many, a number is now nearer to the wrong one than to the old
+    is_flag bool);           -- all values are 0 or 1
 
 -- The old, the wrong and the present value as numbers; NULL unless all are.
 CREATE FUNCTION pg_temp.undo_as_numbers(versions text[]) RETURNS numeric[] LANGUAGE sql AS $$
@@ -41,7 +42,7 @@ BEGIN
     INSERT INTO pg_temp.undo_clash_groups
     SELECT n, col, count(*),
         coalesce(min(versions) FILTER (WHERE versions[2] <> versions[3]), min(versions)),
-        count(*) FILTER (WHERE abs(x[3] - x[2]) < abs(x[3] - x[1]))
+        count(*) FILTER (WHERE abs(x[3] - x[2]) < abs(x[3] - x[1])), bool_and(x <@ '{0,1}')
     FROM pg_temp.undo_clashes, pg_temp.undo_as_numbers(versions) x WHERE n = t.n GROUP BY n, col;
 END $$;
 
@@ -61,7 +62,7 @@ CREATE FUNCTION pg_temp.undo_show_clash(versions text[]) RETURNS text STRICT LAN
 $$;
 
 -- Whether later work has added to a number or has set it. Only the user knows, so this is advice.
-CREATE FUNCTION pg_temp.undo_guess(family regclass, col name, has_drifted bool)
+CREATE FUNCTION pg_temp.undo_guess(family regclass, col name, has_drifted bool, is_flag bool)
 RETURNS TABLE (advice text, why text) LANGUAGE plpgsql AS $$
 BEGIN
     RETURN QUERY SELECT CASE kind WHEN 'counter' THEN 'counter' ELSE 'absolute' END,
@@ -69,13 +70,14 @@ BEGIN
                   ELSE format('its values are keys of %s', parent) END
     FROM pg_temp.undo_facts f
     WHERE coalesce(pg_partition_root(rel), rel) = family AND columns = ARRAY[col] AND
-        (kind = 'counter' OR kind = 'reference' AND grade <> 'weak')
+        (kind = 'counter' AND is_flag IS NOT TRUE OR kind = 'reference' AND grade <> 'weak')
     ORDER BY grade NOT IN ('given', 'strong'), grade = 'weak', kind LIMIT 1;
     IF FOUND THEN RETURN; END IF;
-    advice := CASE WHEN has_drifted IS FALSE THEN 'absolute' ELSE 'counter' END;
-    why := CASE has_drifted WHEN true THEN 'a guess: later values are near the wrong ones'
-                            WHEN false THEN 'a guess: later values are near the old ones'
-                            ELSE 'a guess' END;
+    advice := CASE WHEN is_flag OR NOT has_drifted THEN 'absolute' ELSE 'counter' END;
+    why := CASE WHEN is_flag THEN 'a guess: it is always 0 or 1'
+                WHEN has_drifted THEN 'a guess: later values are near the wrong ones'
+                WHEN NOT has_drifted THEN 'a guess: later values are near the old ones'
+                ELSE 'a guess' END;
     RETURN NEXT;
 END $$;
 
@@ -98,12 +100,12 @@ SELECT family::text "table", quote_ident(col) "column", size "rows",
         END counted, advice, why
 FROM (SELECT family, col, sum(size) size, min(versions) versions,
           CASE WHEN pg_temp.undo_as_numbers(min(versions)) IS NOT NULL
-               THEN 2 * sum(drifted) > sum(size) END has_drifted,
+               THEN 2 * sum(drifted) > sum(size) END has_drifted, bool_and(is_flag) is_flag,
           bool_or(pg_temp.undo_may_count(t, col)) is_open
       FROM pg_temp.undo_clash_groups JOIN pg_temp.undo_tables t USING (n) WHERE col IS NOT NULL
       GROUP BY 1, 2) g
 CROSS JOIN pg_temp.undo_as_numbers(versions) x
-LEFT JOIN pg_temp.undo_guess(family, col, has_drifted) ON is_open ORDER BY 1, 2;
+LEFT JOIN pg_temp.undo_guess(family, col, has_drifted, is_flag) ON is_open ORDER BY 1, 2;
 
 -- The first conflicts of each table.
 CREATE FUNCTION pg_temp.undo_list_conflicts()

@@ -135,6 +135,16 @@ static void explain_ways(const char *ways)
             fprintf(stderr, "With %s, %s.\n", meanings[i][0], meanings[i][1]);
 }
 
+static bool has_strong_fact(const json_t *result)
+{
+    const json_t *fact;
+
+    for (size_t i = 0; (fact = json_array_get(json_object_get(result, "model"), i)); i++)
+        if (strcmp(pfs_json_string(fact, "grade"), "strong") == 0)
+            return true;
+    return false;
+}
+
 void cmd_undo_advise(const struct cmd_undo_line *line, const struct pfs_pg_undo *u,
                      const json_t *result)
 {
@@ -153,6 +163,11 @@ void cmd_undo_advise(const struct cmd_undo_line *line, const struct pfs_pg_undo 
         fputs("Check the choices with a *: --counter if later work has added to a number, else "
               "--absolute.\n",
               stderr);
+    if (strstr(all_ways(NULL, remedies).s, "skip") && has_strong_fact(result))
+        fputs(
+            "Some conflicts may come from --model. If one is chance, add --unrelated TABLE.COLUMN "
+            "instead.\n",
+            stderr);
     if (has_remedy(remedies, "unrelated"))
         fputs("With --unrelated, a column stays as it is. Check each: a reference would then lead "
               "to the wrong row.\n",

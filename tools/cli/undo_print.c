@@ -12,7 +12,7 @@
 #include "pg/history/undo.h"
 #include "tools/cli/table.h"
 
-#define REASONS_SHOWN   4
+#define REASONS_SHOWN   6
 #define CONFLICTS_SHOWN 3 /* on a terminal */
 
 static void say(const char *prefix, const char *text)
@@ -131,22 +131,38 @@ static void print_choices(const json_t *c)
     }
 }
 
-static void print_columns(const json_t *list, bool with_choices)
+static void print_column(const json_t *c)
+{
+    const char *example = pfs_json_string(c, "example");
+
+    say("Written again: ",
+        pfs_path("%s.%s, in %s%s%s", pfs_json_string(c, "table"), pfs_json_string(c, "column"),
+                 rows_text(pfs_json_uint(c, "rows")).s, *example ? "; for example: " : "", example)
+            .s);
+}
+
+static void print_columns(const json_t *list)
+{
+    fflush(stdout);
+    for (size_t i = 0; i < json_array_size(list); i++)
+        print_column(json_array_get(list, i));
+}
+
+/* On a terminal, of the columns about which nothing is asked, only the first is shown. */
+static void print_questions(const json_t *list, bool is_terminal)
 {
     const json_t *c;
+    size_t others = 0;
 
-    fflush(stdout);
     for (size_t i = 0; (c = json_array_get(list, i)); i++) {
-        const char *example = pfs_json_string(c, "example");
-
-        say("Written again: ",
-            pfs_path("%s.%s, in %s%s%s", pfs_json_string(c, "table"), pfs_json_string(c, "column"),
-                     rows_text(pfs_json_uint(c, "rows")).s, *example ? "; for example: " : "",
-                     example)
-                .s);
-        if (with_choices)
-            print_choices(c);
+        if (is_terminal && !*pfs_json_string(c, "advice") && others++ > 0)
+            continue;
+        print_column(c);
+        print_choices(c);
     }
+    if (others > 1)
+        fprintf(stderr, "Written again: %zu more; with keep, their later values stay\n",
+                others - 1);
 }
 
 /* --- the whole -------------------------------------------------------------------------------- */
@@ -187,7 +203,7 @@ void cmd_undo_print_result(const json_t *result, bool is_refused, bool is_dry_ru
     const unsigned width = is_refused ? terminal_width() : 0;
 
     if (is_refused)
-        print_columns(columns, true);
+        print_questions(columns, width > 0);
     print_texts(json_object_get(result, "notes"), "Note: ");
     if (json_array_size(refusals) > 1)
         print_texts(refusals, "Refused: ");
@@ -196,7 +212,7 @@ void cmd_undo_print_result(const json_t *result, bool is_refused, bool is_dry_ru
     else
         print_conflicts(conflicts);
     if (!is_refused)
-        print_columns(columns, false);
+        print_columns(columns);
     if (pfs_json_bool(result, "applied")) {
         print_applied(result);
     } else if (is_dry_run && !is_refused) {

@@ -46,7 +46,7 @@ tells 0 'Note: check a row of public.issues.*notes.issue_id' 'weak evidence' und
 
 mistake 'delete from entries where id = 1; delete from users where id in (1, 5)'
 q "insert into users (login) values ('u1'), ('new')"
-fails 1 'a later row has the same login.*parent in public.users has a conflict' \
+fails 1 'same login.*users has a conflict.*add --unrelated' \
     'a row was made again' undo
 ok '... the advice works' as_advised
 is "$(q "select array_agg(id order by id) from users where login in ('u1', 'u5')")" '{5,31}' \
@@ -60,16 +60,21 @@ fails 1 'a later row has the same who, user_id' 'the user names an identifier' \
 # ---- numbers -------------------------------------------------------------------------------------
 
 both 'create table revisions (id serial primary key); insert into revisions values (1), (2), (3);
-    create table pages (id int primary key, latest int, views int, price int, title text);
+    create table pages (id int primary key, latest int, views int, price int, title text,
+        hidden int default 0);
     insert into pages select id, id, 50, 100, id from revisions'
 mistake "insert into revisions values (4), (5), (6);
-    update pages set latest = id + 3, views = views - 10, price = 0, title = 'wrong'"
+    update pages set latest = id + 3, views = views - 10, price = 0, title = 'wrong',
+        hidden = 1"
 both "insert into revisions values (7);
-    update pages set latest = 7, views = views + 1, price = 110, title = 'new' where id = 2"
+    update pages set latest = 7, views = views + 1, price = 110, title = 'new', hidden = 0
+    where id = 2"
 fails 1 '^pagefs pg undo: nothing was changed[^*]*Recommended:' 'a refusal begins with advice' undo
 is "$(grep -c '^    pagefs pg undo' <<<"$err")" 1 '... which is one command'
 is "$(grep -E '^ +(\* )?(--|keep)' <<<"$err")" \
-    "  * --absolute writes '7' (its values are keys of public.revisions)
+    "  * --absolute writes '0' (a guess: it is always 0 or 1)
+    --counter writes '-1'
+  * --absolute writes '7' (its values are keys of public.revisions)
   * --absolute writes '110' (a guess: later values are near the old ones)
     --counter writes '210'
     keep writes 'new', and overwrite '2'
