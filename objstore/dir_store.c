@@ -251,13 +251,14 @@ static int check_condition(struct dir_store *d, const char *name, enum pfs_obj_i
 static int name_it(struct dir_store *d, const struct pfs_obj_call *call, const char *tmp,
                    const char *name, enum pfs_obj_if cond, const char *etag, const char *new_etag)
 {
-    bool done;
+    bool done = false;
     int fd, err = lock(d, call, &fd);
 
     if (!err) {
-        err = check_condition(d, name, cond, etag, new_etag, &done);
-        if (!err) /* with the lock, since a removal takes empty directories along */
-            err = make_parents(d, name);
+        /* With the lock, since a removal takes empty directories along. */
+        err = make_parents(d, name);
+        if (!err)
+            err = check_condition(d, name, cond, etag, new_etag, &done);
         if (!err && !done && pfs_beneath_rename(d->fd, tmp, name))
             err = pfs_beneath_fail(errno, "cannot rename its temporary file");
         if (!err && sync_parent(d, name))
