@@ -221,13 +221,13 @@ static int find_owner(struct pfs_pageservers *ps, uint64_t until_ms,
     char owner[PFS_SERVER_ADDRESS] = "";
     struct pfs_question q = {
         .call = &call, .reply = &reply, .patience_ms = SILENT_MS, .owner = owner};
-    const uint64_t began_ns = pfs_mono_ns();
+    const uint64_t began_ns = pfs_mono_ns(), opened_ms = pfs_mono_ms() + OPENING_MS;
     bool over = false;
     int err;
 
     pfs_buf_init(&reply.bytes, PFS_MESSAGE_DATA_MAX);
     if (ps->has_many)
-        until_ms = pfs_max64(until_ms, pfs_mono_ms() + OPENING_MS);
+        until_ms = pfs_max64(until_ms, opened_ms);
     for (unsigned round = 0;; round++) {
         q.is_hasty = round == 0 && ps->n > 1;
         err = pfs_pageservers_call_each(ps, &q, &over);
@@ -235,10 +235,14 @@ static int find_owner(struct pfs_pageservers *ps, uint64_t until_ms,
             err = ask_named(ps, &q, err, &over);
         if (round == 1 && ps->n > 1)
             until_ms = pfs_max64(until_ms, pfs_mono_ms()) + 2 * config->wait_ms;
-        if (!over && ps->has_many)
-            pfs_waiting_for(began_ns, until_ms * 1000000, "a pageserver to open the volume: %s",
+        /* If the URL has a UUID, only this answer shows that the volume is one of many. */
+        const bool is_opening = err == PFS_EAGAIN && pfs_err_reason(err) == PFS_REASON_NONE;
+        const uint64_t limit_ms = pfs_max64(until_ms, is_opening ? opened_ms : 0);
+
+        if (!over && (ps->has_many || is_opening))
+            pfs_waiting_for(began_ns, limit_ms * 1000000, "a pageserver to open the volume: %s",
                             pfs_err_message());
-        if (over || (!q.is_hasty && pfs_mono_ms() >= until_ms) ||
+        if (over || (!q.is_hasty && pfs_mono_ms() >= limit_ms) ||
             pfs_wait_for(&ps->end, NULL, PAUSE_MS))
             break;
     }

@@ -86,6 +86,7 @@ ok '... and goes on' wait_for 120 more_acked "$(acked)"
 # ---- one safekeeper's disk -----------------------------------------------------------------------
 
 lose_disk 2 || bail 'no safekeeper'
+spawn flock "$bucket/volumes/v10/.lock" sleep 6 # so this volume takes a while to open
 says 'bank: done.*v9: done' 'a safekeeper is put back into all volumes' guide disasters 2
 test "$code" = 0 || diag "$(cat "$T/spawn.${pid[main]}.log" "$T"/sk?.log)"
 json '[.safekeepers[].state] | unique' '["there"]' '... and counts' \
