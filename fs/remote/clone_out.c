@@ -143,8 +143,7 @@ static int find_source(struct pfs_volume *vol, struct pfs_clone_source *out)
         return pfs_fail(PFS_ENOMEM, "out of memory");
     *out = (struct pfs_clone_source){.volume = vol,
                                      .io = pfs_volume_dir_io(dir),
-                                     .name = pfs_path("%s", json_string_value(text)),
-                                     .lacks_data = false};
+                                     .name = pfs_path("%s", json_string_value(text))};
     json_decref(text);
     return remote ? find_source_store(remote, out) : 0;
 }

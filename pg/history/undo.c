@@ -371,15 +371,44 @@ int pfs_pg_undo(const struct pfs_pg_undo *u, json_t *result)
 
 /* --- choosing transactions by what they did --------------------------------------------------- */
 
+static bool drops_file(const struct pfs_undo_job *job, const json_t *commits, uint64_t number)
+{
+    const json_t *file;
+
+    for (size_t i = 0; (file = json_array_get(json_object_get(commits, "files"), i)); i++)
+        if (pfs_json_uint(file, "database") == job->database &&
+            pfs_json_uint(file, "number") == number && pfs_json_bool(file, "dropped"))
+            return true;
+    return false;
+}
+
+/* leaf: OID:RELFILENODE. Only the writes in that file can be read. */
+static int search_leaf(struct pfs_undo_job *job, const char *leaf, const char *table,
+                       const char *condition, struct pfs_xid_set *out)
+{
+    char *colon;
+    const uint32_t oid = (uint32_t)strtoul(leaf, &colon, 10);
+    const uint64_t file = strtoull(colon + 1, NULL, 10);
+
+    if (drops_file(job, job->transaction, file) ||
+        drops_file(job, json_object_get(job->transaction, "others"), file))
+        return pfs_fail(PFS_ENOTSUP,
+                        "%s was rewritten, truncated or dropped in that time; choose the times "
+                        "after and before that separately, with --since and --until",
+                        table);
+    return pfs_undo_replay_writers(job, oid, condition, out);
+}
+
 static int find_writers(struct pfs_undo_job *job, const char *table, const char *condition,
                         struct pfs_xid_set *out)
 {
     static const char leaves_query[] =
-        "select string_agg(oid::text, ' ') from pg_class where relkind = 'r' and oid >= 16384 and "
+        "select string_agg(oid || ':' || relfilenode, ' ') from pg_class "
+        "where relkind = 'r' and oid >= 16384 and "
         "exists (select from pg_temp.undo_is_named(oid, encode(convert_to($1, 'UTF8'), 'hex')))";
     struct pfs_pg_side *before = &job->sides[PFS_UNDO_BEFORE];
     const char *point = pfs_json_string(job->transaction, "before");
-    char *oids, *rest;
+    char *leaves, *rest;
     int err = pfs_pg_sides_start(job->u->volume, &point, 1, &job->u->pg, before);
 
     if (!err)
@@ -392,11 +421,11 @@ static int find_writers(struct pfs_undo_job *job, const char *table, const char 
         return err;
     if (!pfs_pg_sql_nullable(before->sql, 0, 0))
         return pfs_fail(PFS_ENOENT, "there was no table %s before these transactions", table);
-    if (!(rest = oids = strdup(pfs_pg_sql_value(before->sql, 0, 0))))
+    if (!(rest = leaves = strdup(pfs_pg_sql_value(before->sql, 0, 0))))
         return pfs_fail(PFS_ENOMEM, "out of memory");
-    for (const char *oid; !err && (oid = strsep(&rest, " "));)
-        err = pfs_undo_replay_writers(job, (uint32_t)strtoul(oid, NULL, 10), condition, out);
-    free(oids);
+    for (const char *leaf; !err && (leaf = strsep(&rest, " "));)
+        err = search_leaf(job, leaf, table, condition, out);
+    free(leaves);
     pfs_xid_set_sort(out);
     return err;
 }

@@ -110,4 +110,7 @@ fails 1 '--making chooses' '--where points to it' \
 says 'and 1 more' 'the transactions that closed an issue' making "status = 'closed'" --apply
 as_if_spared '... are taken back' 'select * from issues order by id'
 as_if_spared '... whole' 'table notes'
+
+close 1 && first=$xid && q 'vacuum full issues' && close 2
+fails 1 'issues was rewritten' 'a rewrite would hide the later ones' making "status = 'closed'" -n
 done_testing
