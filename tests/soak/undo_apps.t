@@ -1,0 +1,139 @@
+#!/bin/bash
+# pg undo on ten incidents in Debian's Mailman 3 and Roundcube, see undo_incidents.sh. None may end
+# wrong, and nine must be right after two commands. The oracle is a twin database, which gets all
+# work but the mistake. After a refusal, the user types the recommended command as it is printed.
+#
+#     APPS=DIR, into which these are unpacked by `apt-get download` and `dpkg -x`, with the
+#     libraries that the machine lacks: mailman3 and the python3-* that it depends on,
+#     python3-psycopg2, roundcube-core, php-pear, php8.2-{cli,common,intl,mbstring,pgsql,xml}
+#     ONLY='NAME…' runs only these incidents; OUTPUT=DIR keeps all that each has printed.
+. "$(dirname "$0")/../sh/lib.sh"
+need ip unshare
+test -d "${APPS-}/usr/share/roundcube" || skip_all 'needs APPS: see the top of this file'
+# In a network of our own, no mail can leave.
+if test -z "${APPS_NETWORK-}"; then
+    tap_done=yes
+    rm -rf "$T"
+    trap - EXIT
+    APPS_NETWORK=yes exec unshare --net bash "$0"
+fi
+ip link set lo up
+need_postgres
+need jq
+. "$(dirname "$0")/undo_incidents.sh"
+export PAGEFS_VOLUME=$T/m PGPORT=5432 APPS ROUNDCUBE_CONFIG_DIR=$T/roundcube
+output=${OUTPUT:-$T/output}
+mkdir -p "$output" "$ROUNDCUBE_CONFIG_DIR"
+
+q() { sql "$PGPORT" "$2" -d "$1"; }
+mkvol "$T/v" && mount_vol "$T/v" "$T/m" -o branch=main && pg_init "$T/m/pg" -N --wal-segsize=1 &&
+    pg_start "$T/m/pg" "$PGPORT" fsync=off autovacuum=off || bail 'no server'
+
+# ---- the applications: APP_install, and APP DATABASE STEPS ---------------------------------------
+
+mailman_install() {
+    coproc MAILMAN { exec python3 -B "$top/tests/soak/mailman_steps.py" "$T/mailman"; }
+    adopt "$!"
+    disown
+    exec {to_mailman}>&"${MAILMAN[1]}" {from_mailman}<&"${MAILMAN[0]}" # for subshells, too
+}
+mailman() {
+    local line
+    echo "$1 ${2//$'\n'/ }" >&"$to_mailman"
+    while read -r line <&"$from_mailman" && [[ $line != @(done|failed) ]]; do
+        echo "$line"
+    done
+    test "$line" = 'done'
+}
+
+php=(env "LD_LIBRARY_PATH=$APPS/usr/lib/$(uname -m)-linux-gnu" "$APPS/usr/bin/php8.2" -n
+    -d "extension_dir=$(echo "$APPS"/usr/lib/php/2*)" -d "include_path=$APPS/usr/share/php"
+    -d display_errors=0 -dextension={ctype,dom,iconv,intl,mbstring,pdo,pdo_pgsql,xml})
+roundcube_install() {
+    cp "$APPS/etc/roundcube/defaults.inc.php" "$ROUNDCUBE_CONFIG_DIR"
+    cat >"$ROUNDCUBE_CONFIG_DIR/config.inc.php" <<'PHP'
+<?php $config = ['log_driver' => 'stdout', 'plugins' => [], 'db_dsnw' =>
+    'pgsql://postgres@unix(' . getenv('PGHOST') . ')/' . getenv('PGDATABASE')];
+PHP
+    q roundcube "$(<"$APPS/usr/share/roundcube/SQL/postgres.initial.sql")"
+}
+roundcube() { PGDATABASE=$1 "${php[@]}" "$top/tests/soak/roundcube.php" "$2"; }
+
+# ---- what incidents are made of ------------------------------------------------------------------
+
+clock() { date -u +%FT%T.%6NZ; }
+harness() { "$@" || { echo "failed: $*" && outcome='not run'; }; }
+twin() { harness "$app" "${name}_twin" "$1"; }
+both() { harness "$app" "$name" "$1" && twin "$1"; }
+wrongly() { harness "$app" "$name" "$1"; }
+wrong_sql() { harness q "$name" "$1"; }
+
+# later STEPS: the mistake is over, and work goes on. Sets $period and $xids, as pg log shows them.
+later() {
+    local usual=${app}_later
+    period=(-d "$name" --since "$began" --until "$(clock)")
+    pagefs pg log "${period[@]}"
+    mapfile -t xids < <(pagefs pg log "${period[@]}" -j | jq -r '.. | .xid? // empty')
+    both "${!usual}; $1"
+}
+
+differences() {
+    twin show >"$T/twin"
+    "$app" "$name" show >"$T/undone"
+    diff <(sort "$T/twin") <(sort "$T/undone")
+}
+
+# undo ARGUMENT…: sets $outcome and $commands.
+undo() {
+    local line said status afterwards=${app}_afterwards
+    ! differences >/dev/null || outcome='not run' # the mistake must show
+    test -z "$outcome" || return
+    line="pagefs pg undo ${*@Q} --apply"
+    while test -n "$line" && ((commands < 4)); do
+        commands=$((commands + 1))
+        said=$(eval "$line" 2>&1 </dev/null)
+        status=$?
+        printf '$ %s\n%s\n[exit status %s]\n' "$line" "$said" "$status"
+        test "$status" != 0 || break
+        line=$(awk '/^ *pagefs pg undo/ { found = 1 } found { print; if (!/\\$/) exit }' <<<"$said")
+    done
+    test "$status" = 0 || { outcome=refused && return; }
+    both "${!afterwards}"
+    echo 'Differences (< twin, > undone):'
+    differences | grep '^[<>]' | tee "$T/differences"
+    if test -n "$outcome"; then
+        outcome=wrong # the application fails
+    elif test ! -s "$T/differences"; then
+        outcome=right
+    elif grep -qi skipped <<<"$said" && ! cut -c3- "$T/differences" | grep -qvE "$may_skip"; then
+        outcome=partial
+    else
+        outcome=wrong
+    fi
+}
+
+# ---- the run -------------------------------------------------------------------------------------
+
+good=0
+for app in mailman roundcube; do
+    declare -n incidents=${app}_incidents
+    installed=
+    for name in "${incidents[@]}"; do
+        [[ " ${ONLY:-$name} " = *" $name "* ]] || continue
+        if test -z "$installed"; then
+            q postgres "create database $app" && "${app}_install" &&
+                quietly "$app" "$app" "$("${app}_fill")" || bail "no $app"
+            installed=yes
+        fi
+        q postgres "create database $name template $app"
+        q postgres "create database ${name}_twin template $app"
+        q postgres checkpoint
+        began=$(clock) outcome='' commands=0 may_skip='^$'
+        "$name" >"$output/$name" 2>&1
+        ok "$app, $name: $outcome, commands: $commands" \
+            test "$outcome" != wrong -a "$outcome" != 'not run'
+        [[ $outcome != right ]] || ((commands > 2)) || good=$((good + 1))
+    done
+done
+test -n "${ONLY-}" || ok "$good of 10 are right after one or two commands" test "$good" -ge 9
+done_testing
