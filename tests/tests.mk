@@ -232,9 +232,9 @@ check-san-run: sh-programs $(filter-out %.t,$(call chosen,$(SANITIZED)))
 # ---- for .ci/run, which chooses among all of them (tests/ci/plan.py) ---------------------------
 .PHONY: list-tests build-listed run-listed
 
-# installation.t is only a longer busy_installation.t, and the applications for masks are never
-# installed automatically.
-SOAK_TESTS := $(filter-out %/installation.t %/mask_redmine.t %/mask_apps.t, \
+# installation.t is only a longer busy_installation.t, and the applications for masks and undo
+# are never installed automatically.
+SOAK_TESTS := $(filter-out %/installation.t %/mask_redmine.t %/mask_apps.t %/undo_apps.t, \
     $(wildcard tests/soak/*.t))
 list-tests:
 	@printf 'plain %s\n' $(patsubst $(OUT)/%,%,$(full_tests) $(integration_tests) $(MODEL_TESTS))
@@ -248,7 +248,7 @@ run-listed: build-listed
 	$(call run_tests,$(LISTED_FILES))
 
 # ---- lint, fuzzing and long runs ---------------------------------------------------------------
-.PHONY: lint lint-style format fuzz fuzz-run soak plateau soak-masks soak-served
+.PHONY: lint lint-style format fuzz fuzz-run soak plateau soak-masks soak-undo soak-served
 
 lint-style: ## include order, style, manual pages, links, the tables of planted faults
 	tests/lint/includes.sh
@@ -290,6 +290,9 @@ plateau: all ## no disk keeps growing under steady writing, nor in a busy instal
 
 soak-masks: all ## drafted masks for Redmine (SOAK_PACKAGES), MediaWiki and Zabbix (APPS), and 10,000 tables
 	$(call soak,mask_redmine mask_apps mask_tenants)
+
+soak-undo: all ## pg undo on ten incidents in Mailman and Roundcube (APPS)
+	$(call soak,undo_apps)
 
 soak-served: all $(TOOL_BIN) ## of `make soak` only this: random faults against a served volume
 	$(call soak,served_faults)

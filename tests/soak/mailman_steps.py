@@ -1,6 +1,6 @@
 """Mailman 3 for undo_apps.t. It is slow to start, so one process serves all databases.
 
-Each line of input is "DATABASE step; step…", and each step is one transaction. The answer ends with
+Each line of input is "DATABASE step; step…", and each step is committed. The answer ends with
 "done" or "failed". No runner is started, so no mail leaves the queue.
 """
 import datetime

@@ -1,6 +1,6 @@
 <?php
 // Roundcube for undo_apps.t: roundcube.php 'step; step…', in the database PGDATABASE. A step is a
-// function below, a user's name and more words. It calls what the web pages call after IMAP's login.
+// function below, a user's name and more words. It calls what the web pages call.
 define('INSTALL_PATH', getenv('APPS') . '/usr/share/roundcube/');
 require_once INSTALL_PATH . 'program/include/clisetup.php';
 $db = $rcmail->get_dbh();
@@ -64,7 +64,8 @@ function step_show() {
         $say('preferences', $preferences);
         foreach ($user->list_identities() as $row) {
             ksort($row);
-            $say('identity', array_diff_key($row, array_flip(['identity_id', 'user_id', 'changed'])));
+            unset($row['identity_id'], $row['user_id'], $row['changed']);
+            $say('identity', $row);
         }
         foreach (contacts($book) as $row) {
             $say('contact', $row['name'], $book->get_col_values('email', $row, true));
@@ -78,7 +79,8 @@ function step_show() {
     foreach ([
         "select 'constraint', conname, convalidated from pg_constraint where contype = 'f'",
         "select 'column', table_name, column_name, data_type, character_maximum_length
-            from information_schema.columns where table_schema = 'public'",
+            from information_schema.columns
+            where table_schema = 'public' and table_name !~ '^undo_'",
         "select username, 'stored', name, email, del from contacts join users using (user_id)",
         "select 'BROKEN duplicate', email from contacts where del = 0
             group by user_id, email having count(*) > 1",

@@ -32,7 +32,8 @@ mkvol "$T/v" && mount_vol "$T/v" "$T/m" -o branch=main && pg_init "$T/m/pg" -N -
 # ---- the applications: APP_install, and APP DATABASE STEPS ---------------------------------------
 
 mailman_install() {
-    coproc MAILMAN { exec python3 -B "$top/tests/soak/mailman_steps.py" "$T/mailman"; }
+    local errors=$output/mailman.stderr
+    coproc MAILMAN { exec python3 -B "$top/tests/soak/mailman_steps.py" "$T/mailman" 2>"$errors"; }
     adopt "$!"
     disown
     exec {to_mailman}>&"${MAILMAN[1]}" {from_mailman}<&"${MAILMAN[0]}" # for subshells, too
@@ -83,6 +84,9 @@ differences() {
     diff <(sort "$T/twin") <(sort "$T/undone")
 }
 
+recommended() { awk '/^ +pagefs pg undo/ { found = 1 } found { print; if (!/\\$/) exit }'; }
+reports_skipped() { awk '/^public\./ && $5 ~ /^[1-9][0-9]*$/ { n++ } END { exit !n }'; }
+
 # undo ARGUMENT…: sets $outcome and $commands.
 undo() {
     local line said status afterwards=${app}_afterwards
@@ -95,7 +99,7 @@ undo() {
         status=$?
         printf '$ %s\n%s\n[exit status %s]\n' "$line" "$said" "$status"
         test "$status" != 0 || break
-        line=$(awk '/^ *pagefs pg undo/ { found = 1 } found { print; if (!/\\$/) exit }' <<<"$said")
+        line=$(recommended <<<"$said")
     done
     test "$status" = 0 || { outcome=refused && return; }
     both "${!afterwards}"
@@ -105,7 +109,7 @@ undo() {
         outcome=wrong # the application fails
     elif test ! -s "$T/differences"; then
         outcome=right
-    elif grep -qi skipped <<<"$said" && ! cut -c3- "$T/differences" | grep -qvE "$may_skip"; then
+    elif reports_skipped <<<"$said" && ! cut -c3- "$T/differences" | grep -qvE "$may_skip"; then
         outcome=partial
     else
         outcome=wrong
@@ -130,8 +134,9 @@ for app in mailman roundcube; do
         q postgres checkpoint
         began=$(clock) outcome='' commands=0 may_skip='^$'
         "$name" >"$output/$name" 2>&1
-        ok "$app, $name: $outcome, commands: $commands" \
-            test "$outcome" != wrong -a "$outcome" != 'not run'
+        verdict=pass
+        [[ $outcome = @(right|partial|refused) ]] || verdict=fail
+        "$verdict" "$app, $name: $outcome, commands: $commands"
         [[ $outcome != right ]] || ((commands > 2)) || good=$((good + 1))
     done
 done
