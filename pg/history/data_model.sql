@@ -4,6 +4,7 @@
 -- A fact is of one of these kinds:
 --     reference    the values of a column are keys of a parent
 --     identifier   no two rows have the same values in these columns
+--     copy         a number equals one in the row that its row refers to
 --     counter      each update has added or subtracted 1
 --     stamp        each update of a row has changed it
 -- and has one of these grades:
@@ -21,12 +22,14 @@ CREATE TEMP TABLE model_facts (kind text, grade text, evidence text,
     naming int);             -- see model_naming()
 
 -- The type as which a column's values are compared; NULL for types that aren't used as keys.
-CREATE FUNCTION pg_temp.model_class(type oid) RETURNS regtype LANGUAGE sql AS $$
-    SELECT CASE WHEN base = ANY ('{int2,int4,int8}'::regtype[]) THEN 'int8'::regtype
-                WHEN base = ANY ('{text,varchar}'::regtype[]) THEN 'text'::regtype
-                WHEN base = ANY ('{uuid,bpchar}'::regtype[]) THEN base END
-    FROM (SELECT coalesce(nullif(typbasetype, 0), oid)::regtype FROM pg_type WHERE oid = $1) t(base)
-$$;
+CREATE FUNCTION pg_temp.model_class(type oid) RETURNS regtype LANGUAGE plpgsql AS $$
+BEGIN
+    RETURN CASE WHEN type = ANY ('{int2,int4,int8}'::regtype[]) THEN 'int8'::regtype
+                WHEN type = ANY ('{text,varchar}'::regtype[]) THEN 'text'::regtype
+                WHEN type = ANY ('{uuid,bpchar}'::regtype[]) THEN type::regtype
+                ELSE (SELECT pg_temp.model_class(typbasetype) FROM pg_type
+                      WHERE oid = type AND typtype = 'd') END;
+END $$;
 
 -- --- samples -------------------------------------------------------------------------------------
 
@@ -35,15 +38,17 @@ CREATE TEMP TABLE model_columns (rel oid, number int2, col name, class regtype,
     size int8, different int8,
     collision float8,        -- the chance that two rows have the same value
     high int8,
+    is_digest bool,          -- its values look like hashes
     probes text[]);          -- some of the values
 
--- A column as a field of the sample. Long texts are no keys, and 0, -1 and '' mean "none".
-CREATE FUNCTION pg_temp.model_field(a pg_attribute) RETURNS text LANGUAGE sql AS $$
-    SELECT format(CASE WHEN a.attisdropped OR a.attgenerated <> '' OR class IS NULL THEN 'NULL'
+-- A table's row as the fields of a sample. Long texts are no keys, and 0, -1 and '' mean "none".
+CREATE FUNCTION pg_temp.model_fields(t oid) RETURNS text LANGUAGE sql AS $$
+    SELECT format('ARRAY[%s]::text[]', string_agg(format(CASE
+        WHEN attgenerated <> '' OR class IS NULL THEN 'NULL'
         WHEN class = 'int8'::regtype THEN 'CASE WHEN %1$I::int8 > 0 THEN concat(%1$I) END'
         ELSE 'CASE WHEN pg_column_size(%1$I) < 300 THEN nullif(concat(%1$I), '''') END' END,
-        a.attname)
-    FROM pg_temp.model_class(a.atttypid) class
+        attname) || ' COLLATE "C"', ', ' ORDER BY attnum))
+    FROM pg_attribute, pg_temp.model_class(atttypid) class WHERE attrelid = t AND attnum > 0
 $$;
 
 CREATE FUNCTION pg_temp.model_take_sample(t regclass) RETURNS void LANGUAGE plpgsql AS $$
@@ -52,14 +57,14 @@ DECLARE
     pages int8 := pg_relation_size(t) / current_setting('block_size')::int;
 BEGIN
     IF t IN (SELECT rel FROM pg_temp.model_columns) THEN RETURN; END IF;
-    EXECUTE format('INSERT INTO pg_temp.model_sample SELECT $1, ARRAY[%s]::text[]
-                    FROM ONLY %s TABLESAMPLE SYSTEM ($2) REPEATABLE (0)',
-        (SELECT string_agg(pg_temp.model_field(a) || ' COLLATE "C"', ', ' ORDER BY attnum)
-         FROM pg_attribute a WHERE attrelid = t AND attnum > 0), t)
+    EXECUTE format('INSERT INTO pg_temp.model_sample SELECT $1, %s
+        FROM ONLY %s TABLESAMPLE SYSTEM ($2) REPEATABLE (0)', pg_temp.model_fields(t), t)
     USING t, 100 * wanted_pages / greatest(pages, wanted_pages);
     INSERT INTO pg_temp.model_columns
     SELECT t, attnum, attname, class, coalesce(sum(n), 0), count(n), sum(n * n) / sum(n) ^ 2,
         max(CASE WHEN class = 'int8'::regtype THEN value::int8 END),
+        CASE WHEN min(length(value)) = max(length(value)) AND class <> 'uuid'::regtype
+             THEN min(value) || max(value) ~ '^[[:alnum:]+/=]{48,}$' ELSE false END,
         (array_agg(value ORDER BY hashtextextended(value, 0)) FILTER (WHERE n > 0))[:64]
     FROM pg_attribute CROSS JOIN pg_temp.model_class(atttypid) class
     LEFT JOIN (SELECT i, value, count(*) n
@@ -86,9 +91,9 @@ $$;
 CREATE FUNCTION pg_temp.model_id_of(col text) RETURNS text IMMUTABLE LANGUAGE sql AS
     $$ SELECT pg_temp.model_stem(substring(col COLLATE "C" FROM '^(.+?)_?(?:id|Id|ID)$')) $$;
 
--- The tables that have a primary key of one column. Names are stems.
-CREATE TEMP TABLE model_parents (rel oid, key name, class regtype, stem text, is_given bool,
-                                 high int8);
+-- The tables that have a primary key of one column.
+CREATE TEMP TABLE model_parents (rel oid, schema oid, name name, key name, class regtype,
+                                 stem text, is_given bool, high int8);
 
 -- How well a column's name fits a parent: 3 exactly, 2 with more words, 1 without "id", 0 not.
 CREATE FUNCTION pg_temp.model_naming(c pg_temp.model_columns, id_of text, p pg_temp.model_parents)
@@ -119,7 +124,7 @@ DECLARE
     p pg_temp.model_parents;
 BEGIN
     INSERT INTO pg_temp.model_parents
-    SELECT c.oid, attname, class, pg_temp.model_stem(relname),
+    SELECT c.oid, relnamespace, relname, attname, class, pg_temp.model_stem(relname),
         c.oid IN (SELECT coalesce(pg_partition_root(t), t) FROM unnest(given) t)
     FROM pg_constraint JOIN pg_class c ON c.oid = conrelid
     JOIN pg_attribute ON attrelid = conrelid AND conkey = ARRAY[attnum],
@@ -169,19 +174,51 @@ BEGIN
     WHERE hits >= 0.5 * tried AND naming > 1 OR hits >= 0.9 * tried AND tried > 0;
 END $$;
 
--- Try the four best parents of a column.
+-- Try the four best parents of a column. Of a table that each tenant's schema has, only one counts.
 CREATE FUNCTION pg_temp.model_find_parents(c pg_temp.model_columns) RETURNS SETOF void
 LANGUAGE sql AS $$
+    WITH nearest AS (
+        SELECT DISTINCT ON (name) p FROM pg_temp.model_parents p WHERE class = c.class
+        ORDER BY name, schema <> (SELECT relnamespace FROM pg_class WHERE oid = c.rel),
+            NOT is_given, rel)
     SELECT pg_temp.model_try_parent(c, p, naming) FROM (
-        SELECT p, naming FROM pg_temp.model_id_of(c.col) id_of, pg_temp.model_parents p,
+        SELECT p, naming FROM pg_temp.model_id_of(c.col) id_of, nearest,
             pg_temp.model_naming(c, id_of, p) naming
-        WHERE p.class = c.class AND
-            (p.rel, p.key) <> (coalesce(pg_partition_root(c.rel), c.rel)::oid, c.col) AND
+        WHERE ((p).rel, (p).key) <> (coalesce(pg_partition_root(c.rel), c.rel)::oid, c.col) AND
             (naming = 3 OR NOT pg_temp.model_is_in('p', c, alone => true)) AND
-            (naming > 0 OR p.is_given AND
-                (c.class <> 'int8'::regtype OR c.high BETWEEN p.high / 2 AND p.high))
-        ORDER BY naming DESC, p.high, p.rel LIMIT 4) best
+            (naming > 0 OR (p).is_given AND
+                (c.class <> 'int8'::regtype OR c.high BETWEEN (p).high / 2 AND (p).high))
+        ORDER BY naming DESC, (p).high, (p).rel LIMIT 4) best
 $$;
+
+CREATE PROCEDURE pg_temp.model_find_references(tables oid[]) LANGUAGE sql AS $$
+    SELECT pg_temp.model_take_sample(oid) FROM pg_class
+    WHERE oid = ANY (tables) AND oid >= 16384 AND relkind = 'r' AND relnatts > 0;
+    SELECT pg_temp.model_find_parents(c) FROM pg_temp.model_columns c
+    WHERE NOT pg_temp.model_is_in('f', c, alone => false)
+$$;
+
+-- --- copies --------------------------------------------------------------------------------------
+
+-- A page has the length of the revision that it refers to. Such a number is set, and not added to.
+CREATE FUNCTION pg_temp.model_find_copies(t oid, link int2, p pg_temp.model_parents) RETURNS void
+LANGUAGE plpgsql AS $$
+BEGIN
+    EXECUTE format($query$
+        WITH pairs AS MATERIALIZED (
+            SELECT fields own, (SELECT %s FROM %s p WHERE %I = s.fields[$2]::%s LIMIT 1) other
+            FROM pg_temp.model_sample s WHERE rel = $1 AND fields[$2] IS NOT NULL LIMIT 64)
+        INSERT INTO pg_temp.model_facts
+        SELECT 'copy', 'likely', format('it repeats %%s.%%I', $3::regclass, attname), $1,
+            $1::regclass, ARRAY[number], ARRAY[col], count(*)
+        FROM pairs, pg_temp.model_columns c, pg_attribute
+        WHERE (c.rel, class, attrelid) = ($1, 'int8'::regtype, $3) AND attnum > 0 AND number <> $2
+            AND other IS NOT NULL AND NOT pg_temp.model_is_in('p', c, alone => false)
+        GROUP BY number, col, attname
+        HAVING bool_and(own[number] IS NOT DISTINCT FROM other[attnum]) AND count(*) >= 10 AND
+            count(DISTINCT own[number]) >= 3 $query$,
+        pg_temp.model_fields(p.rel), p.rel::regclass, p.key, p.class) USING t, link, p.rel;
+END $$;
 
 -- --- identifiers ---------------------------------------------------------------------------------
 
@@ -197,8 +234,9 @@ RETURNS void LANGUAGE sql AS $$
             indkey::int2[] <@ numbers)
 $$;
 
--- Amounts and counts differ by chance, so only texts and references identify a row. References and
--- pairs are strong only if chance would have made several rows equal.
+-- Amounts and counts differ by chance, and so do the hashes of contents. So only other texts and
+-- references identify a row. References and pairs are strong only if chance would have made several
+-- rows equal.
 CREATE FUNCTION pg_temp.model_find_identifiers(t oid) RETURNS void LANGUAGE sql AS $$
     WITH parts AS (
         SELECT c.*, is_reference FROM pg_temp.model_columns c, LATERAL (
@@ -206,7 +244,8 @@ CREATE FUNCTION pg_temp.model_find_identifiers(t oid) RETURNS void LANGUAGE sql 
                 pg_temp.model_id_of(col) IS NOT NULL OR EXISTS (SELECT FROM pg_temp.model_facts f
                     WHERE (f.rel, f.numbers) = (t, ARRAY[number]) AND grade <> 'weak')
         ) r(is_reference)
-        WHERE rel = t AND different > 1 AND (is_reference OR class <> 'int8'::regtype)),
+        WHERE rel = t AND different > 1 AND
+            (is_reference OR class <> 'int8'::regtype AND NOT is_digest)),
     repeating AS (
         SELECT * FROM parts WHERE different < size ORDER BY NOT is_reference, collision LIMIT 5),
     pairs AS (
@@ -228,16 +267,19 @@ $$;
 -- --- the two steps -------------------------------------------------------------------------------
 
 -- Find the references in `tables`, to `parents` and to the tables that their names suggest, and the
--- identifiers of `identified`. A column may still have several parents.
-CREATE FUNCTION pg_temp.model_learn(tables oid[], parents oid[], identified oid[]) RETURNS jsonb
+-- identifiers and copies in `restored`. A column may still have several parents.
+CREATE FUNCTION pg_temp.model_learn(tables oid[], parents oid[], restored oid[]) RETURNS jsonb
 LANGUAGE plpgsql SET jit = off AS $$
 BEGIN
     CALL pg_temp.model_list_parents(parents);
-    PERFORM pg_temp.model_take_sample(oid) FROM pg_class
-    WHERE oid = ANY (tables) AND oid >= 16384 AND relkind = 'r' AND relnatts > 0;
-    PERFORM pg_temp.model_find_parents(c) FROM pg_temp.model_columns c
-    WHERE NOT pg_temp.model_is_in('f', c, alone => false);
-    PERFORM pg_temp.model_find_identifiers(t) FROM unnest(identified) t;
+    CALL pg_temp.model_find_references(tables);
+    PERFORM pg_temp.model_find_identifiers(t) FROM unnest(restored) t;
+    PERFORM pg_temp.model_find_copies(l.rel, numbers[1], p) FROM (
+        SELECT rel, numbers, parent FROM pg_temp.model_facts WHERE grade <> 'weak' UNION
+        SELECT conrelid, conkey, confrelid FROM pg_constraint WHERE cardinality(confkey) = 1) l
+    JOIN pg_temp.model_parents p ON p.rel = parent
+    JOIN pg_temp.model_columns c ON (c.rel, c.number, c.class) = (l.rel, numbers[1], p.class)
+    WHERE l.rel = ANY (restored) AND l.rel <> parent AND size >= 10;
     RETURN (SELECT coalesce(jsonb_agg(f), '[]') FROM pg_temp.model_facts f);
 END $$;
 
@@ -274,8 +316,8 @@ BEGIN
     WITH ranked AS (
         SELECT ctid place, row_number() OVER (w ORDER BY grade <> 'strong', grade <> 'likely',
                 naming DESC, size DESC, parent_high, parent) rank,
-            count(*) OVER (PARTITION BY rel, numbers, grade, naming, size) equals
-        FROM pg_temp.model_facts WHERE kind = 'reference' WINDOW w AS (PARTITION BY rel, numbers)),
+            count(*) OVER (PARTITION BY kind, rel, numbers, grade, naming, size) equals
+        FROM pg_temp.model_facts WINDOW w AS (PARTITION BY kind, rel, numbers)),
     losers AS (
         DELETE FROM pg_temp.model_facts WHERE ctid IN (SELECT place FROM ranked WHERE rank > 1))
     UPDATE pg_temp.model_facts

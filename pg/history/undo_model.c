@@ -15,16 +15,16 @@ static const char later_query[] =
     "join pg_class c on relfilenode = number and relkind = 'r' and c.oid >= 16384 "
     "where database = (select oid from pg_database where datname = current_database())";
 
-/* Later work matters as a child only if rows are deleted, and as a twin only if rows come back. */
+/* Later work matters as a child only if rows are deleted, and as a twin only if values come back. */
 static const char learn_query[] =
-    "with mistakes as (select key::oid rel, (value->>'inserted')::int8 inserted, "
-    "    (value->>'deleted')::int8 deleted from jsonb_each($1)), "
+    "with mistakes as (select key::oid rel, (value->>'deleted')::int8 deleted, "
+    "    (value->>'inserted')::int8 + (value->>'updated')::int8 restored from jsonb_each($1)), "
     "later as (select jsonb_object_keys($2)::oid rel) "
     "select pg_temp.model_learn("
     "    array(select rel from mistakes union "
     "          select later.rel from later, mistakes where deleted > 0), "
     "    array(select rel from mistakes union table later), "
-    "    array(select rel from mistakes where inserted > 0))";
+    "    array(select rel from mistakes where restored > 0))";
 
 /* The result is steps; see undo_survey.sql. */
 static const char steps_query[] =

@@ -176,29 +176,39 @@ BEGIN
     WHERE pg_temp.undo_can_check(k.child, what);
 END $$;
 
--- Somebody may have made a deleted row again, under another key.
-CREATE FUNCTION pg_temp.undo_check_made_again(t pg_temp.undo_tables, columns name[]) RETURNS void
-LANGUAGE sql AS $$
-    SELECT pg_temp.undo_blame(t.n, '{insert}', 's', t.rel,
-        format('a later row has the same %s', pg_temp.undo_list('', columns)),
-        format('num_nulls(%s) = 0', pg_temp.undo_list('(s.wanted).', columns)),
-        format('%1$s IN (SELECT %2$s FROM ONLY %3$s c WHERE %4$s AND %2$s !~ %5$L)',
-               pg_temp.undo_image('(s.wanted).', columns), pg_temp.undo_image('c.', columns), t.rel,
-               pg_temp.undo_is_others(), '[(,](""|0|-\d+)[,)]'))
+-- The identifiers whose old values come back, if other work may have used these meanwhile. Among
+-- many restored and many later rows, two may be equal by chance, though none of a small sample were.
+CREATE FUNCTION pg_temp.undo_identifiers(t pg_temp.undo_tables)
+RETURNS TABLE (columns name[], is_firm bool) LANGUAGE sql AS $$
+    SELECT columns, grade = 'given' OR
+        grade = 'strong' AND later_rows::float8 * (t.changes - t.added) <= size ^ 2 / 2
+    FROM pg_temp.undo_facts
+    WHERE (kind, rel) = ('identifier', t.rel) AND columns <@ t.known AND
+        (t.removed > 0 OR columns && t.changed) AND (grade = 'given' OR later_rows > 0)
 $$;
 
--- Check either the facts that make conflicts, or the others. Among many deleted and many later
--- rows, two may be equal by chance, though none of a small sample were.
+-- Somebody may have made a row again, under another key.
+CREATE FUNCTION pg_temp.undo_check_made_again(t pg_temp.undo_tables, columns name[]) RETURNS void
+LANGUAGE sql AS $$
+    SELECT pg_temp.undo_blame(t.n, '{insert,update,replace}', 's', t.rel,
+        format('a later row has the same %s', pg_temp.undo_list('', columns)),
+        format('num_nulls(%s) = 0', pg_temp.undo_list('(s.wanted).', columns)),
+        format('%s <> %s', wanted, pg_temp.undo_image('(s.present).', columns)),
+        format('%1$s IN (SELECT %2$s FROM ONLY %3$s c WHERE %4$s AND %2$s !~ %5$L)', wanted,
+               pg_temp.undo_image('c.', columns), t.rel, pg_temp.undo_is_others(),
+               '[(,](""|0|-\d+)[,)]'))
+    FROM pg_temp.undo_image('(s.wanted).', columns) wanted
+$$;
+
+-- Check either the facts that make conflicts, or the others.
 CREATE PROCEDURE pg_temp.undo_check_facts(firm bool) LANGUAGE plpgsql AS $$
 BEGIN
     PERFORM pg_temp.undo_check_reference(t, k)
     FROM pg_temp.undo_tables t, pg_temp.undo_all_keys(t.rel) k
     WHERE t.changes > 0 AND (k.grade IN ('given', 'strong')) = firm;
-    PERFORM pg_temp.undo_check_made_again(t, f.columns)
-    FROM pg_temp.undo_tables t JOIN pg_temp.undo_facts f USING (rel)
-    WHERE kind = 'identifier' AND t.changes > 0 AND t.inserted > 0 AND f.columns <@ t.known AND
-        (grade = 'given' OR later_rows > 0) AND firm = (grade = 'given' OR
-            grade = 'strong' AND later_rows::float8 * t.removed <= size ^ 2 / 2);
+    PERFORM pg_temp.undo_check_made_again(t, columns)
+    FROM pg_temp.undo_tables t, pg_temp.undo_identifiers(t)
+    WHERE t.inserted + t.updated > 0 AND is_firm = firm;
 END $$;
 
 -- After the rows are written, and all declared constraints hold.

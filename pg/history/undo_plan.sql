@@ -76,7 +76,8 @@ BEGIN
             ON attrelid = conrelid AND attnum = ANY (conkey) WHERE conrelid = t.rel) OR EXISTS (
             SELECT FROM pg_temp.undo_all_keys(t.rel) k WHERE k.refers AND t.changed && k.columns AND
                 (pg_temp.undo_may_be_orphan(k) OR
-                 k.parent IN (SELECT family FROM pg_temp.undo_tables WHERE removed > 0))) THEN
+                 k.parent IN (SELECT family FROM pg_temp.undo_tables WHERE removed > 0))) OR
+        EXISTS (SELECT FROM pg_temp.undo_identifiers(t) WHERE is_firm) THEN
         RETURN;
     END IF;
     -- A rehearsal needn't write what no constraint can reject.

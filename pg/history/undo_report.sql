@@ -63,14 +63,16 @@ $$;
 
 -- Whether later work has added to a number or has set it. Only the user knows, so this is advice.
 CREATE FUNCTION pg_temp.undo_guess(family regclass, col name, has_drifted bool, is_flag bool)
-RETURNS TABLE (advice text, why text) LANGUAGE plpgsql AS $$
+RETURNS TABLE (advice text, why text, is_reference bool) LANGUAGE plpgsql AS $$
 BEGIN
     RETURN QUERY SELECT CASE kind WHEN 'counter' THEN 'counter' ELSE 'absolute' END,
         CASE kind WHEN 'counter' THEN 'later work has changed it only by 1'
-                  ELSE format('its values are keys of %s', parent) END
+                  WHEN 'copy' THEN evidence
+                  ELSE format('its values are keys of %s', parent) END, kind = 'reference'
     FROM pg_temp.undo_facts f
     WHERE coalesce(pg_partition_root(rel), rel) = family AND columns = ARRAY[col] AND
-        (kind = 'counter' AND is_flag IS NOT TRUE OR kind = 'reference' AND grade <> 'weak')
+        CASE kind WHEN 'counter' THEN is_flag IS NOT TRUE
+                  ELSE kind IN ('reference', 'copy') AND grade <> 'weak' END
     ORDER BY grade NOT IN ('given', 'strong'), grade = 'weak', kind LIMIT 1;
     IF FOUND THEN RETURN; END IF;
     advice := CASE WHEN is_flag OR NOT has_drifted THEN 'absolute' ELSE 'counter' END;
@@ -96,7 +98,7 @@ SELECT family::text "table", quote_ident(col) "column", size "rows",
     pg_temp.undo_show_clash(versions) example,
     CASE WHEN versions IS NOT NULL THEN pg_temp.undo_shown(versions[1]) END restored,
     CASE WHEN versions IS NOT NULL THEN pg_temp.undo_shown(versions[3]) END kept,
-    CASE WHEN is_open AND why !~ '^its values are keys' THEN quote_literal(x[3] - x[2] + x[1])
+    CASE WHEN is_open AND is_reference IS NOT TRUE THEN quote_literal(x[3] - x[2] + x[1])
         END counted, advice, why
 FROM (SELECT family, col, sum(size) size, min(versions) versions,
           CASE WHEN pg_temp.undo_as_numbers(min(versions)) IS NOT NULL

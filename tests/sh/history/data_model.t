@@ -57,6 +57,10 @@ refers 'a users likely' '... more than once' 'a int' 'i + 40' \
     "$new_users; update t set a = 101 where id = 1"
 refers 'a users likely' '... and never passes them' 'a int' 'i + 40' \
     "$new_users; update t set a = 100 + id where id <= 3"
+q 'create domain id as int; create domain user_key as id; create schema other;
+    create table other.users (id int primary key); insert into other.users table users'
+refers 'user_id users strong' 'a domain of a domain, and a namesake of the parent in another schema' \
+    'user_id user_key' i
 refers none 'small counts are no references' 'hours int' 'i % 8 + 1'
 
 identifies 'login strong' 'texts that all differ' 'login text' "'u' || i"
@@ -64,8 +68,14 @@ identifies none '... but for one' 'login text' "'u' || i % 59"
 identifies none '... or are declared to' 'login text unique' "'u' || i"
 identifies 'login weak' '... in few rows' 'login text' "case when i < 9 then 'u' || i end"
 identifies none 'amounts differ by chance' 'cents int' 'i * 7001'
+identifies none '... and so do hashes' 'sum text' 'md5(i::text)'
 identifies 'user_id strong' 'one row for each parent' 'user_id int' i
 identifies 'hostid weak' '... of many' 'hostid int' '1000 + 3 * i'
 identifies 'user_id, role strong' 'a pair' 'user_id int, role text' 'i % 10 + 1, i / 10'
 identifies none '... that repeats' 'user_id int, role text' 'i % 10 + 1, i % 4'
+
+q 'alter table users add size int; update users set size = id % 7'
+learns copy 'size likely' "a parent's number" 'user_id int, size int' 'i, i % 7'
+learns copy 'size likely' '... by a foreign key' 'a int references users, size int' 'i, i % 7'
+learns copy none '... but for one row' 'user_id int, size int' 'i, i % 7 + i / 60'
 done_testing
