@@ -8,7 +8,7 @@
 #include "base/json.h"
 #include "base/notice.h"
 #include "pg/follow/follow.h"
-#include "pg/history/undo.h"
+#include "pg/undo/undo.h"
 #include "pg/history/verify_follower.h"
 #include "tools/cmd_pg.h"
 

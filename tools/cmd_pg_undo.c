@@ -13,7 +13,7 @@
 #include "fs/api/api.h"
 #include "fs/client/client.h"
 #include "fs/client/locate.h"
-#include "pg/history/undo.h"
+#include "pg/undo/undo.h"
 #include "tools/cli/undo_advice.h"
 #include "tools/cli/undo_print.h"
 #include "tools/cmd_pg.h"

@@ -64,7 +64,7 @@ struct pfs_pg_row_change {
     const char *const *new_row; /* NULL: it was deleted */
     const char *key;            /* ROW(the key's columns, or all)::text, in the table's order */
     bool by_key;                /* both tables have the same primary key */
-    bool contested;             /* only of undo_replay.c */
+    bool contested;             /* only of changes_replay.c */
     bool is_other_row;          /* likewise: the new row is no version of the old one */
     const char *ctid, *xmin;    /* of the new row, if with_places */
 };

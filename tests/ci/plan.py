@@ -63,6 +63,7 @@ TESTED_BY = {
     "pg/files": "pg history",
     "pg/redo": "redo",
     "pg/history": "history",
+    "pg/undo": "history",
     "pg/logical": "follow",
     "pg/follow": "follow",
     "pg/replica": "failover",

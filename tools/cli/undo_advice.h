@@ -2,7 +2,7 @@
 #ifndef PFS_TOOLS_CLI_UNDO_ADVICE_H
 #define PFS_TOOLS_CLI_UNDO_ADVICE_H
 
-#include "pg/history/undo.h"
+#include "pg/undo/undo.h"
 
 /* The command line, after its options were parsed. */
 struct cmd_undo_line {

@@ -9,7 +9,7 @@
 #include "base/json.h"
 #include "base/path.h"
 #include "base/quote.h"
-#include "pg/history/undo.h"
+#include "pg/undo/undo.h"
 #include "tools/cli/table.h"
 
 #define REASONS_SHOWN   6

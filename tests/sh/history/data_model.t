@@ -1,12 +1,12 @@
 #!/bin/bash
 # tier: full
-# What pg/history/data_model.sql learns from rows, on a plain server.
+# What pg/undo/data_model.sql learns from rows, on a plain server.
 . "$(dirname "$0")/../lib.sh"
 need_postgres
 port=$(free_port)
 pg_init "$T/pg" -N && pg_start "$T/pg" "$port" fsync=off client_min_messages=warning ||
     bail 'no server'
-model=$(cat "$(dirname "$0")/../../../pg/history/data_model.sql")
+model=$(cat "$(dirname "$0")/../../../pg/undo/data_model.sql")
 q() { sql "$port" "$1"; }
 
 # users is dense, and hosts has gaps. Both were touched; statuses and tags weren't.

@@ -156,7 +156,7 @@ scenario_live() {
 
 scenario_sequence() {
     local move
-    move=$(sed '/^END/q' "$top/pg/history/undo_sequences.sql")
+    move=$(sed '/^END/q' "$top/pg/undo/plan_sequences.sql")
     q "create sequence numbers; select setval('numbers', 9); grant update on numbers to app" >"$T/q"
     fails 1 'permission denied for sequence' "a sequence that can't be read isn't set back" \
         q "create function pg_temp.undo_horizon() returns int8 language sql as 'select 1'; $move

@@ -4,8 +4,8 @@
  * The first two give one SQL script: the tools in undo_*.sql, followed by the data. It is printed,
  * or rehearsed on the third and then sent to the branch's server.
  * Call pfs_catch_interrupts() first. Threads: only the main one. */
-#ifndef PFS_PG_HISTORY_UNDO_H
-#define PFS_PG_HISTORY_UNDO_H
+#ifndef PFS_PG_UNDO_UNDO_H
+#define PFS_PG_UNDO_UNDO_H
 
 #include <jansson.h>
 #include <stdio.h>

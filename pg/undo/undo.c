@@ -1,4 +1,4 @@
-#include "pg/history/undo.h"
+#include "pg/undo/undo.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -7,7 +7,7 @@
 #include "fs/api/control_socket.h"
 #include "fs/client/client.h"
 #include "pg/files/pg_xact_record.h"
-#include "pg/history/undo_impl.h"
+#include "pg/undo/undo_stages.h"
 
 #define FIRST_USER_OID  16384
 #define EARLY_MIN_BYTES (1 << 20)
@@ -241,7 +241,7 @@ static bool only_changes_rows(const json_t *transaction)
 }
 
 /* All points since the previous commit have the same rows, and the earliest has the least WAL to
- * replay. It won't do for DDL, which needs the latest values of sequences, or for undo_replay.c.
+ * replay. It won't do for DDL, which needs the latest values of sequences, or for changes_replay.c.
  * Returns "" if there is none that is worth it. */
 static struct pfs_path early_point(const struct pfs_undo_job *job)
 {

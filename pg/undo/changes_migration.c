@@ -11,9 +11,9 @@
 #include "base/json.h"
 #include "pg/history/definition_text.h"
 #include "pg/history/sql_script.h"
-#include "pg/history/undo_impl.h"
+#include "pg/undo/undo_stages.h"
 
-PFS_EMBED(undo_migration_sql, "pg/history/undo_migration.sql");
+PFS_EMBED(changes_migration_sql, "pg/undo/changes_migration.sql");
 
 enum { TRIAL, EARLIER, MIGRATED, TODAY, REHEARSED, SCHEMAS };
 
@@ -111,7 +111,7 @@ static int start_trial(struct pfs_undo_job *job, struct pfs_undo_migration *m)
     m->sides[TRIAL] = *trial;
     m->sides[EARLIER] = job->sides[PFS_UNDO_BEFORE];
     for (unsigned i = 0; i < 2 && !err; i++)
-        err = pfs_pg_sql_run(m->sides[i].sql, undo_migration_sql, 0, NULL);
+        err = pfs_pg_sql_run(m->sides[i].sql, changes_migration_sql, 0, NULL);
     if (err || (err = pfs_pg_script_init(&m->engine, m->sides)))
         return err;
     m->engine.existing = m->existing = json_object();

@@ -1,13 +1,13 @@
 /* What the files of undo.h share. */
-#ifndef PFS_PG_HISTORY_UNDO_IMPL_H
-#define PFS_PG_HISTORY_UNDO_IMPL_H
+#ifndef PFS_PG_UNDO_UNDO_STAGES_H
+#define PFS_PG_UNDO_UNDO_STAGES_H
 
 #include "pg/history/changed_rows.h"
 #include "pg/history/live_server.h"
 #include "pg/history/row_versions.h"
-#include "pg/history/undo.h"
+#include "pg/undo/undo.h"
 
-/* A result of undo_survey.sql, which explains the kinds. Texts are in the database's encoding. */
+/* A result of changes_survey.sql, which explains the kinds. Texts are in the database's encoding. */
 struct pfs_undo_step {
     char *kind, *words, *pages;
     uint32_t oid, later_oid; /* of a table, before the transactions and after them */
@@ -18,7 +18,7 @@ enum {
     PFS_UNDO_AFTER,
     PFS_UNDO_NOW,
     PFS_UNDO_TRIAL, /* a second copy of the side after them, on which a migration is reversed */
-    PFS_UNDO_BASES, /* two, which undo_parents.c uses in turns */
+    PFS_UNDO_BASES, /* two, which changes_parents.c uses in turns */
     PFS_UNDO_SIDES = PFS_UNDO_BASES + 2
 };
 
@@ -84,7 +84,7 @@ void pfs_undo_advise_separately(struct pfs_undo_job *job);
 /* Connect a side to the mistakes' database, whatever it is called there. */
 int pfs_undo_connect(const struct pfs_undo_job *job, struct pfs_pg_side *side) PFS_MUST_USE;
 
-/* --- undo_survey.c ---------------------------------------------------------------------------- */
+/* --- changes_survey.c ---------------------------------------------------------------------------- */
 
 /* Connect to the sides, and fill in the encoding, the steps, and the definitions or the migration.
  * Errors: PFS_ENOTSUP, with all reasons. */
@@ -99,7 +99,7 @@ const struct pfs_undo_step *pfs_undo_step(const struct pfs_undo_job *job, const 
 /* Whether there is one for this table. */
 bool pfs_undo_has_step(const struct pfs_undo_job *job, const char *kind, uint32_t oid);
 
-/* --- undo_migration.c ------------------------------------------------------------------------- */
+/* --- changes_migration.c ------------------------------------------------------------------------- */
 
 /* Start the trial, give it the earlier tables and columns, and add the steps for them. */
 int pfs_undo_migration_begin(struct pfs_undo_job *job) PFS_MUST_USE;
@@ -112,7 +112,7 @@ int pfs_undo_migration_check(struct pfs_undo_job *job) PFS_MUST_USE;
 /* m may be NULL. */
 void pfs_undo_migration_destroy(struct pfs_undo_migration *m);
 
-/* --- undo_later.c ----------------------------------------------------------------------------- */
+/* --- changes_later.c ----------------------------------------------------------------------------- */
 
 /* Judge the DDL since the mistakes, and begin to follow their rows. Errors: PFS_ENOTSUP. */
 int pfs_undo_later_begin(struct pfs_undo_job *job) PFS_MUST_USE;
@@ -126,7 +126,7 @@ int pfs_undo_later_files(struct pfs_undo_job *job, const json_t **out) PFS_MUST_
 /* Write a statement with some of the versions from *next on, and advance that. */
 void pfs_undo_later_put(const struct pfs_undo_job *job, size_t *next, FILE *to);
 
-/* --- undo_identity.c -------------------------------------------------------------------------- */
+/* --- changes_table.c -------------------------------------------------------------------------- */
 
 /* What it means if a table has rows with the same key before the mistakes and after them. */
 enum pfs_undo_identity {
@@ -147,7 +147,7 @@ int pfs_undo_read_window(const struct pfs_undo_job *job, const char *point,
 /* Once job->changes is known: set job->model, and add the steps for it. */
 int pfs_undo_model(struct pfs_undo_job *job) PFS_MUST_USE;
 
-/* --- undo_parents.c --------------------------------------------------------------------------- */
+/* --- changes_parents.c --------------------------------------------------------------------------- */
 
 /* List the keys that rows have lost in the tables that job->restored may refer to. */
 int pfs_undo_parents_begin(struct pfs_undo_job *job) PFS_MUST_USE;
@@ -158,7 +158,7 @@ int pfs_undo_parents_next(struct pfs_undo_job *job, off_t *offset, char **out) P
 /* p may be NULL. */
 void pfs_undo_parents_destroy(struct pfs_undo_parents *p);
 
-/* --- undo_spared.c ---------------------------------------------------------------------------- */
+/* --- changes_spared.c ---------------------------------------------------------------------------- */
 
 /* Refuse because of other work in a table between the migrations. Returns PFS_ENOTSUP. */
 int pfs_undo_refuse_shared(struct pfs_undo_job *job, const char *table) PFS_MUST_USE;
@@ -181,9 +181,9 @@ int pfs_undo_source_check_whole(struct pfs_undo_job *job) PFS_MUST_USE;
 /* After the rehearsal: check the session that will run the script. */
 int pfs_undo_source_prepare(struct pfs_undo_job *job, struct pfs_pg_session *sql) PFS_MUST_USE;
 
-/* --- undo_replay.c, undo_script.c, undo_play.c ------------------------------------------------ */
+/* --- changes_replay.c, script_write.c, script_play.c ------------------------------------------------ */
 
-/* The texts of undo_settings.sql and undo_rights.sql. */
+/* The texts of script_settings.sql and plan_rights.sql. */
 extern const char *const pfs_undo_settings_sql, *const pfs_undo_rights_sql;
 
 /* As pfs_pg_changed_rows(), but only what the mistakes did, and only the rows for --where. */
@@ -198,7 +198,7 @@ int pfs_undo_replay_others(struct pfs_undo_job *job, const struct pfs_pg_table *
  * condition true; see pfs_pg_undo_choose(). */
 int pfs_undo_replay_writers(struct pfs_undo_job *job, uint32_t oid, const char *condition,
                             struct pfs_xid_set *out) PFS_MUST_USE;
-/* Give today's side the functions of undo_marks.sql, and set job->run and job->resumed_rows. */
+/* Give today's side the functions of plan_marks.sql, and set job->run and job->resumed_rows. */
 int pfs_undo_find_progress(struct pfs_undo_job *job) PFS_MUST_USE;
 /* Write job->script. */
 int pfs_undo_script(struct pfs_undo_job *job) PFS_MUST_USE;

@@ -1,4 +1,4 @@
--- Finds the steps that take a migration back (undo_survey.sql), on the trial: after it has got the
+-- Finds the steps that take a migration back (changes_survey.sql), on the trial: after it has got the
 -- earlier tables and columns, its relations are compared with those before and after the migration.
 
 CREATE FUNCTION pg_temp.undo_sequence_state(seq regclass, OUT state text) LANGUAGE plpgsql AS $$

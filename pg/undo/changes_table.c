@@ -6,7 +6,7 @@
 
 #include "base/json.h"
 #include "fs/client/client.h"
-#include "pg/history/undo_impl.h"
+#include "pg/undo/undo_stages.h"
 
 int pfs_undo_read_window(const struct pfs_undo_job *job, const char *point,
                          struct pfs_row_versions *v)

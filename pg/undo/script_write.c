@@ -12,27 +12,27 @@
 #include "base/json.h"
 #include "pg/history/changed_rows.h"
 #include "pg/history/table_pairs.h"
-#include "pg/history/undo_impl.h"
-#include "pg/history/update_chunks.h"
+#include "pg/undo/undo_stages.h"
+#include "pg/undo/update_chunks.h"
 
-PFS_EMBED(undo_tools_sql, "pg/history/undo_tools.sql");
-PFS_EMBED(undo_settings_sql, "pg/history/undo_settings.sql");
-PFS_EMBED(undo_rights_sql, "pg/history/undo_rights.sql");
-PFS_EMBED(undo_marks_sql, "pg/history/undo_marks.sql");
-PFS_EMBED(undo_plan_sql, "pg/history/undo_plan.sql");
-PFS_EMBED(undo_load_sql, "pg/history/undo_load.sql");
-PFS_EMBED(undo_rules_sql, "pg/history/undo_rules.sql");
-PFS_EMBED(undo_keys_sql, "pg/history/undo_keys.sql");
-PFS_EMBED(undo_identity_sql, "pg/history/undo_identity.sql");
-PFS_EMBED(undo_undeclared_sql, "pg/history/undo_undeclared.sql");
-PFS_EMBED(undo_model_sql, "pg/history/undo_model.sql");
-PFS_EMBED(undo_sequences_sql, "pg/history/undo_sequences.sql");
-PFS_EMBED(undo_report_sql, "pg/history/undo_report.sql");
-PFS_EMBED(undo_reshape_sql, "pg/history/undo_reshape.sql");
-PFS_EMBED(undo_run_sql, "pg/history/undo_run.sql");
+PFS_EMBED(plan_tools_sql, "pg/undo/plan_tools.sql");
+PFS_EMBED(script_settings_sql, "pg/undo/script_settings.sql");
+PFS_EMBED(plan_rights_sql, "pg/undo/plan_rights.sql");
+PFS_EMBED(plan_marks_sql, "pg/undo/plan_marks.sql");
+PFS_EMBED(plan_rows_sql, "pg/undo/plan_rows.sql");
+PFS_EMBED(plan_input_sql, "pg/undo/plan_input.sql");
+PFS_EMBED(plan_rules_sql, "pg/undo/plan_rules.sql");
+PFS_EMBED(plan_keys_sql, "pg/undo/plan_keys.sql");
+PFS_EMBED(plan_identity_sql, "pg/undo/plan_identity.sql");
+PFS_EMBED(plan_undeclared_sql, "pg/undo/plan_undeclared.sql");
+PFS_EMBED(plan_model_sql, "pg/undo/plan_model.sql");
+PFS_EMBED(plan_sequences_sql, "pg/undo/plan_sequences.sql");
+PFS_EMBED(plan_report_sql, "pg/undo/plan_report.sql");
+PFS_EMBED(plan_reshape_sql, "pg/undo/plan_reshape.sql");
+PFS_EMBED(plan_write_sql, "pg/undo/plan_write.sql");
 
-const char *const pfs_undo_settings_sql = undo_settings_sql;
-const char *const pfs_undo_rights_sql = undo_rights_sql;
+const char *const pfs_undo_settings_sql = script_settings_sql;
+const char *const pfs_undo_rights_sql = plan_rights_sql;
 
 #define RUNS_MAX      20000 /* of transactions, in a statement */
 #define BATCH_BYTES   (1 << 20)
@@ -418,8 +418,8 @@ int pfs_undo_find_progress(struct pfs_undo_job *job)
     int err = pfs_pg_sql_run(now, "set session_replication_role = replica", 0, NULL);
 
     if (!err && job->migration) /* for undo_make_spared() */
-        err = pfs_pg_sql_run(job->sides[PFS_UNDO_BEFORE].sql, undo_marks_sql, 0, NULL);
-    if (!err && !(err = pfs_pg_sql_run(now, undo_marks_sql, 0, NULL)))
+        err = pfs_pg_sql_run(job->sides[PFS_UNDO_BEFORE].sql, plan_marks_sql, 0, NULL);
+    if (!err && !(err = pfs_pg_sql_run(now, plan_marks_sql, 0, NULL)))
         err = pfs_pg_sql_run(now,
                              "select run, (select pg_temp.undo_numbers('at_' || run)) "
                              "from pg_temp.undo_hash(row($1::text, $2::text, $3::text)::text) run",
@@ -473,9 +473,9 @@ static void put_overlapping(const struct pfs_xid_set *xids, uint64_t first_mista
 static int put_tools(struct script *s)
 {
     static const char *const tools[] = {
-        undo_tools_sql,  undo_rights_sql,     undo_marks_sql,    undo_load_sql,      undo_rules_sql,
-        undo_plan_sql,   undo_keys_sql,       undo_identity_sql, undo_sequences_sql, undo_run_sql,
-        undo_report_sql, undo_undeclared_sql, undo_model_sql};
+        plan_tools_sql,  plan_rights_sql,     plan_marks_sql,    plan_input_sql,      plan_rules_sql,
+        plan_rows_sql,   plan_keys_sql,       plan_identity_sql, plan_sequences_sql, plan_write_sql,
+        plan_report_sql, plan_undeclared_sql, plan_model_sql};
     const struct pfs_undo_job *job = s->job;
     const struct pfs_pg_undo *u = job->u;
     json_t *xids = pfs_xid_set_json(&job->xids);
@@ -484,7 +484,7 @@ static int put_tools(struct script *s)
     for (size_t i = 0; i < sizeof(tools) / sizeof(*tools); i++)
         fputs(tools[i], s->f);
     fprintf(s->f, "%s\n-- What is taken back\n\nCALL pg_temp.undo_begin(%s, '",
-            job->migration ? undo_reshape_sql : "", pfs_undo_step(job, "begin", NULL)->words);
+            job->migration ? plan_reshape_sql : "", pfs_undo_step(job, "begin", NULL)->words);
     json_dumpf(xids, s->f, JSON_COMPACT);
     json_decref(xids);
     fputs("', ", s->f);

@@ -8,7 +8,7 @@
 
 #include "base/json.h"
 #include "fs/client/client.h"
-#include "pg/history/undo_impl.h"
+#include "pg/undo/undo_stages.h"
 
 /* Returns 1 if a row has a value of its own in a column. */
 static int has_values(struct pfs_pg_session *sql, const struct pfs_pg_table *t,

@@ -4,9 +4,9 @@
 
 #include "base/embed.h"
 #include "base/json.h"
-#include "pg/history/undo_impl.h"
+#include "pg/undo/undo_stages.h"
 
-PFS_EMBED(data_model_sql, "pg/history/data_model.sql");
+PFS_EMBED(data_model_sql, "pg/undo/data_model.sql");
 
 /* From pg.pages' files to {OID: the number of rows that were inserted}. */
 static const char later_query[] =
@@ -26,7 +26,7 @@ static const char learn_query[] =
     "    array(select rel from mistakes union table later), "
     "    array(select rel from mistakes where restored > 0))";
 
-/* The result is steps; see undo_survey.sql. */
+/* The result is steps; see changes_survey.sql. */
 static const char steps_query[] =
     "with facts as (select * from jsonb_to_recordset($1) f(rel oid, parent oid, grade text) "
     "    where $2::jsonb ? rel::text and parent is not null), "

@@ -1,4 +1,4 @@
-#include "pg/history/lost_keys.h"
+#include "pg/undo/lost_keys.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -10,7 +10,7 @@
 #include "pg/files/pg_xact_record.h"
 #include "pg/history/changed_rows.h"
 
-PFS_EMBED(lost_keys_sql, "pg/history/lost_keys.sql");
+PFS_EMBED(lost_keys_sql, "pg/undo/lost_keys.sql");
 
 #define ROWS_MAX  10000     /* in a statement of the list */
 #define RAW_BYTES (1 << 20) /* in one for the base */

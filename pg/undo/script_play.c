@@ -9,7 +9,7 @@
 #include <string.h>
 
 #include "base/json.h"
-#include "pg/history/undo_impl.h"
+#include "pg/undo/undo_stages.h"
 
 #define MODEL_IS_ENOUGH 1
 

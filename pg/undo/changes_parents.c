@@ -9,9 +9,9 @@
 
 #include "base/json.h"
 #include "fs/client/client.h"
-#include "pg/history/lost_keys.h"
+#include "pg/undo/lost_keys.h"
 #include "pg/history/open_xacts.h"
-#include "pg/history/undo_impl.h"
+#include "pg/undo/undo_stages.h"
 
 /* The keys, in each partition, that the columns in job->restored refer to. */
 static const char declared_query[] =
@@ -42,7 +42,7 @@ static bool takes_back_part(const struct pfs_undo_job *job)
     return job->u->tables[0] || job->u->where;
 }
 
-/* undo_identity.sql explains the kinds. The script itself judges the rows that it writes. */
+/* plan_identity.sql explains the kinds. The script itself judges the rows that it writes. */
 static const char *classify(void *ctx, uint32_t xid, bool gives)
 {
     const struct pfs_undo_job *job = ctx;

@@ -1,4 +1,4 @@
-#include "pg/history/update_chunks.h"
+#include "pg/undo/update_chunks.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -1,7 +1,7 @@
 
 -- An equal key doesn't make two rows the same. These are the checks that foreign keys can't make.
 
--- What has become of the keys of parents; see undo_parents.c. The kinds are:
+-- What has become of the keys of parents; see changes_parents.c. The kinds are:
 --     later, between   a row has lost its key to other work after the mistakes, or between them
 --     mistake          it has lost it to a mistake or an undo
 --     back             a row has got the key from one of these

@@ -1,7 +1,7 @@
-/* Collects updated rows, and writes them column by column for undo_updates() in undo_tools.sql.
+/* Collects updated rows, and writes them column by column for undo_updates() in plan_tools.sql.
  * Postgres then parses only the columns that it needs, and unchanged values are sent once. */
-#ifndef PFS_PG_HISTORY_UPDATE_CHUNKS_H
-#define PFS_PG_HISTORY_UPDATE_CHUNKS_H
+#ifndef PFS_PG_UNDO_UPDATE_CHUNKS_H
+#define PFS_PG_UNDO_UPDATE_CHUNKS_H
 
 #include "base/buf.h"
 #include "pg/history/changed_rows.h"

@@ -13,9 +13,9 @@
 #include "pg/cluster/sql_states.h"
 #include "pg/files/pg_heap_page.h"
 #include "pg/history/scratch_table.h"
-#include "pg/history/undo_impl.h"
+#include "pg/undo/undo_stages.h"
 
-PFS_EMBED(undo_replay_sql, "pg/history/undo_replay.sql");
+PFS_EMBED(changes_replay_sql, "pg/undo/changes_replay.sql");
 
 #define STATEMENT_BYTES (1 << 20)
 #define ROW_MAX_BYTES   ((size_t)256 << 20)
@@ -378,7 +378,7 @@ static int replay_all(struct row_replay *r, uint32_t oid,
     int err = read_versions(r, oid, NULL);
 
     if (!err && !(err = list_chunks(r)))
-        err = pfs_pg_sql_run(r->versions.base->sql, undo_replay_sql, 0, NULL);
+        err = pfs_pg_sql_run(r->versions.base->sql, changes_replay_sql, 0, NULL);
     if (!err)
         err =
             pfs_scratch_table_create(r->versions.base, "undo_decoded", oid, r->layout, &r->decoded);

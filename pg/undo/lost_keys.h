@@ -1,8 +1,8 @@
 /* Lists the keys that rows have lost, by a delete or an update. A foreign key can't tell such a
  * row from the next one with its key. The list is SQL that fills undo_key_events; see
- * undo_identity.sql. Threads: only the main one. */
-#ifndef PFS_PG_HISTORY_LOST_KEYS_H
-#define PFS_PG_HISTORY_LOST_KEYS_H
+ * plan_identity.sql. Threads: only the main one. */
+#ifndef PFS_PG_UNDO_LOST_KEYS_H
+#define PFS_PG_UNDO_LOST_KEYS_H
 
 #include <stdio.h>
 

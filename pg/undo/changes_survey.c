@@ -8,9 +8,9 @@
 #include "base/interrupt.h"
 #include "base/json.h"
 #include "pg/cluster/owner.h"
-#include "pg/history/undo_impl.h"
+#include "pg/undo/undo_stages.h"
 
-PFS_EMBED(undo_survey_sql, "pg/history/undo_survey.sql");
+PFS_EMBED(changes_survey_sql, "pg/undo/changes_survey.sql");
 
 #define DEFINITIONS_MAX ((size_t)64 << 20)
 
@@ -36,7 +36,7 @@ int pfs_undo_equip(const struct pfs_undo_job *job, struct pfs_pg_side *side)
 {
     const int err = pfs_undo_connect(job, side);
 
-    return err ? err : pfs_pg_sql_run(side->sql, undo_survey_sql, 0, NULL);
+    return err ? err : pfs_pg_sql_run(side->sql, changes_survey_sql, 0, NULL);
 }
 
 static int connect_sides(struct pfs_undo_job *job)

@@ -1,4 +1,4 @@
--- Has the earlier side decode the rows that undo_replay.c has put together. They are in
+-- Has the earlier side decode the rows that changes_replay.c has put together. They are in
 -- undo_decoded, a scratch table with the real one's columns; undo_replayed has their places.
 CREATE TEMP TABLE IF NOT EXISTS undo_replayed
     (undo_id int8, undo_before tid, undo_after tid, undo_contested bool);
@@ -67,7 +67,7 @@ BEGIN
             (undo_before IS NULL OR NOT (SELECT %1$s FROM (SELECT undo_a.*) undo_new))', test);
 END $$;
 
--- Make the view of undo_spared.c. An entry of undo_replayed is either a row, or only the place of
+-- Make the view of changes_spared.c. An entry of undo_replayed is either a row, or only the place of
 -- one that was written. drops: {a column's number: rows with higher ids were inserted without it}.
 -- Returns statements that ask for --fill; or NULL if such rows need a default that isn't constant.
 CREATE OR REPLACE FUNCTION pg_temp.undo_make_spared(rel regclass, drops jsonb, fills text)

@@ -8,7 +8,7 @@
 CREATE TEMP TABLE undo_returning_keys (oid oid, conparentid oid, conname name, conrelid oid,
     conkey int2[], confrelid oid, confkey int2[], confmatchtype "char", conpfeqop oid[],
     conppeqop oid[], allows_orphans bool);
--- Those that only the model has; see undo_model.sql. A given one counts as declared.
+-- Those that only the model has; see plan_model.sql. A given one counts as declared.
 CREATE TEMP TABLE undo_model_keys (LIKE undo_returning_keys, grade text);
 CREATE TEMP VIEW undo_references AS
     SELECT *, NULL grade, true is_returning, false has_period, true is_enforced

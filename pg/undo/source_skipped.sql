@@ -1,4 +1,4 @@
--- Runs after the transactions of a logical follower, and gives a step of undo_survey.sql if the
+-- Runs after the transactions of a logical follower, and gives a step of changes_survey.sql if the
 -- follower may lack some of their changes. $1 has the tables that their WAL names for that, and $2
 -- those that the user has chosen. pagefs 0.5 named none, so there each gap in rows counts.
 with skipped (name) as (

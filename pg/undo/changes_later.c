@@ -8,7 +8,7 @@
 #include "fs/client/client.h"
 #include "pg/history/catalog_sql.h"
 #include "pg/history/open_xacts.h"
-#include "pg/history/undo_impl.h"
+#include "pg/undo/undo_stages.h"
 
 #define PROOFS_MAX 20000 /* in a statement */
 

@@ -8,15 +8,15 @@
 
 #include "base/embed.h"
 #include "base/json.h"
-#include "pg/history/undo_impl.h"
+#include "pg/undo/undo_stages.h"
 
 #define PG_DESCRIPTION_OID 2609
 
-PFS_EMBED(undo_gaps_sql, "pg/history/undo_gaps.sql");
-PFS_EMBED(undo_skipped_sql, "pg/history/undo_skipped.sql");
-PFS_EMBED(undo_limits_sql, "pg/history/undo_limits.sql");
+PFS_EMBED(source_gaps_sql, "pg/undo/source_gaps.sql");
+PFS_EMBED(source_skipped_sql, "pg/undo/source_skipped.sql");
+PFS_EMBED(source_limits_sql, "pg/undo/source_limits.sql");
 
-/* What every undo needs. The script asks for more only where it has to; see undo_rights.sql. */
+/* What every undo needs. The script asks for more only where it has to; see plan_rights.sql. */
 static int check_rights(const struct pfs_live_server *live)
 {
     char grants[1024];
@@ -87,7 +87,7 @@ int pfs_undo_source_check_whole(struct pfs_undo_job *job)
         return 0;
     char *names = json_dumps(skipped, JSON_COMPACT);
     const int err =
-        names ? pfs_pg_sql_run(after, undo_skipped_sql, 2, PFS_ARGS(names, job->tables_hex))
+        names ? pfs_pg_sql_run(after, source_skipped_sql, 2, PFS_ARGS(names, job->tables_hex))
               : pfs_fail(PFS_ENOMEM, "out of memory");
 
     free(names);
@@ -96,7 +96,7 @@ int pfs_undo_source_check_whole(struct pfs_undo_job *job)
 
 static int check_gaps(struct pfs_undo_job *job, const struct pfs_pg_side *side, const char *tables)
 {
-    const int err = pfs_pg_sql_run(side->sql, undo_gaps_sql, 1, &tables);
+    const int err = pfs_pg_sql_run(side->sql, source_gaps_sql, 1, &tables);
     const char *needed = pfs_pg_sql_value(side->sql, 0, 0),
                *all = pfs_pg_sql_value(side->sql, 0, 1);
 
@@ -164,7 +164,7 @@ int pfs_undo_source_prepare(struct pfs_undo_job *job, struct pfs_pg_session *sql
 
 static int list_limits(struct pfs_live_server *live, json_t *limits)
 {
-    const char *const steps[] = {pfs_undo_settings_sql, pfs_undo_rights_sql, undo_limits_sql};
+    const char *const steps[] = {pfs_undo_settings_sql, pfs_undo_rights_sql, source_limits_sql};
     int err = pfs_live_server_hold(live);
 
     for (size_t i = 0; i < sizeof(steps) / sizeof(*steps) && !err; i++)
