@@ -8,8 +8,8 @@
 #include "base/json.h"
 #include "base/notice.h"
 #include "pg/follow/follow.h"
-#include "pg/undo/undo.h"
 #include "pg/history/verify_follower.h"
+#include "pg/undo/undo.h"
 #include "tools/cmd_pg.h"
 
 static int follow(struct pfs_follow *f, const struct pfs_follow_order *order, bool foreground)

@@ -226,6 +226,10 @@ static int undo(char **argv, struct pfs_pg_undo *u, const struct undo_choice *c,
     }
     if (code && u->where && c->touching[0] && !c->making)
         fputs("--where chooses rows in all tables; --making chooses whole transactions.\n", stderr);
+    if (!code && c->making)
+        fputs("Note: what the application has derived from them in further transactions, such as "
+              "jobs, stays\n",
+              stderr);
     if (!json && u->only_model && !code)
         cmd_undo_print_model(result);
     else if (!json)

@@ -23,6 +23,7 @@ PFS_EMBED(mask_constraints, "pg/gateway/mask_constraints.sql");
 PFS_EMBED(mask_rewrite, "pg/gateway/mask_rewrite.sql");
 PFS_EMBED(mask_check, "pg/gateway/mask_check.sql");
 PFS_EMBED(mask_guess, "pg/gateway/mask_guess.sql");
+PFS_EMBED(mask_model, "pg/undo/data_model.sql");
 PFS_EMBED(mask_draft, "pg/gateway/mask_draft.sql");
 
 /* --- as a superuser --------------------------------------------------------------------------- */
@@ -211,8 +212,9 @@ int pfs_mask_draft(const struct pfs_db_login *l, const char *database, char **te
     int err = open_tools(l, database, &s);
 
     if (!err)
-        err = run_each(s, PFS_ARGS(mask_vocabulary, mask_values, mask_redact, mask_guess,
-                                   mask_draft, "call pg_temp.guess_all()", "table mask_draft"));
+        err =
+            run_each(s, PFS_ARGS(mask_vocabulary, mask_values, mask_redact, mask_guess, mask_model,
+                                 mask_draft, "call pg_temp.guess_all()", "table mask_draft"));
     if (!err)
         err = copy_value(s, text);
     pfs_pg_sql_close(&s);
@@ -229,7 +231,7 @@ static int remove_below(const char *path, const struct stat *st, int type, struc
 }
 
 /* Links aren't followed: they may lead to the original's logs. */
-static int remove_files(const struct pfs_pg_cluster *c)
+static int finish_files(const struct pfs_pg_cluster *c)
 {
     static const char *const dirs[] = {"pg_stat", "pg_stat_tmp", "log", "pg_log", NULL};
     int err = pfs_pg_remove_as_owner(c, PFS_PG_SERVER_LOG);
@@ -238,7 +240,7 @@ static int remove_files(const struct pfs_pg_cluster *c)
         if (nftw(pfs_path("%s/%s", c->data, *dir).s, remove_below, 8, FTW_DEPTH | FTW_PHYS) != 0 &&
             errno != ENOENT)
             err = pfs_fail_errno(errno, "emptying %s/%s", c->data, *dir);
-    return err;
+    return err ? err : pfs_pg_append_in(c->data, PFS_PG_MASKED_MARK, "");
 }
 
 /* After anything but a clean shutdown, the last commits might be lost. */
@@ -250,6 +252,6 @@ int pfs_mask_finish(const struct pfs_pg_cluster *c)
     if (!err && control.state != PFS_PG_SHUT_DOWN)
         return pfs_fail(PFS_EIO, "the masked server wasn't shut down cleanly");
     if (!err)
-        err = pfs_pg_owner_run(c, remove_files);
+        err = pfs_pg_owner_run(c, finish_files);
     return err ? err : pfs_pg_cluster_sync(c);
 }

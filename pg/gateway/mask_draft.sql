@@ -107,6 +107,31 @@ begin
   return array[null, guess[2]];
 end $$;
 
+create temp table mask_references as
+  select conrelid, conkey, confrelid, confkey from pg_constraint where contype = 'f';
+
+-- Add those without a foreign key (data_model.sql). They matter only if the key is masked.
+create procedure pg_temp.find_references() language plpgsql as $$
+declare
+  masked constant oid[] := array(select id from mask_guesses join pg_constraint
+    on (conrelid, contype, conkey) = (id, 'p', array[attnum]) where rule <> 'keep');
+begin
+  if masked = '{}' then
+    return;
+  end if;
+  call pg_temp.model_list_parents(masked);
+  delete from model_parents where not is_given;
+  call pg_temp.model_find_references(array(select id from mask_tables
+    where bytes > 0 and has_table_privilege(id, 'select')));
+  insert into mask_references select distinct on (f.rel, numbers) f.rel, numbers, parent, conkey
+    from model_facts f join pg_constraint on (conrelid, contype) = (parent, 'p')
+    join mask_guesses g on (g.id, g.attnum) = (parent, conkey[1])
+    join mask_columns c on (c.id, c.attnum) = (f.rel, numbers[1]) join mask_tables t on t.id = c.id
+    where case when grade = 'strong' then pg_temp.fits(t, c, rule) end
+    order by f.rel, numbers, naming desc, size desc, parent;
+exception when insufficient_privilege then null;
+end $$;
+
 create procedure pg_temp.guess_all() language plpgsql as $$
 declare
   t mask_tables;
@@ -124,16 +149,17 @@ begin
     commit;
   end loop;
   analyze mask_guesses;
+  call pg_temp.find_references();
 end $$;
 
--- A foreign key gets the rule of the column that it refers to in the end. Where their widths differ
+-- A reference gets the rule of the column that it refers to in the end. Where their widths differ
 -- and a replacement would be cut or too long, only a rule that keeps the length suits all of them.
 create temp view mask_choices as
   with recursive inherited as (
     select *, 0 as steps, (id, attnum)::text as root from mask_guesses
     union select conrelid, conkey[array_position(confkey, attnum)], rule,
       'like the column that it refers to', steps + 1, root
-      from inherited join pg_constraint on confrelid = id and attnum = any (confkey)
+      from inherited join mask_references on confrelid = id and attnum = any (confkey)
       where steps < 8),
   nearest as (
     select distinct on (id, attnum) * from inherited order by id, attnum, steps desc, rule)

@@ -8,25 +8,25 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/embed.h"
 #include "base/json.h"
 #include "pg/history/sql_script.h"
+#include "pg/logical/source_reader.h"
 
 enum { KEY, DEFINITION, ADD, DROP, CHANGE };
 
-/* Both queries about tables begin with this. */
-#define COLUMNS                                                                                    \
-    "with c as (select a.*, format('ALTER TABLE %s ', attrelid::regclass) alter_all, "             \
-    "format('ALTER TABLE ONLY %s ALTER %I ', attrelid::regclass, attname) alter_one, "             \
-    "format_type(atttypid, atttypmod) as type, case when attcollation <> typcollation then "       \
-    "' COLLATE ' || attcollation::regcollation end collated, typstorage, "                         \
-    "pg_get_expr(adbin, adrelid) as expression from pg_attribute a join pg_type t on t.oid = "     \
-    "atttypid left join pg_attrdef on adrelid = attrelid and adnum = attnum "                      \
-    "where attrelid = $1 and attnum > 0 and not attisdropped) "
+PFS_EMBED(alter_parts_sql, "pg/history/alter_parts.sql");
 
 /* A new column gets the value that B's older rows have, so that these needn't be updated. Values
  * that a cast gets wrong are mended with the rows. Views stand in the way of a new type; they are
  * created again. */
-static const char columns[] = COLUMNS
+static const char columns[] =
+    "with c as (select a.*, format('ALTER TABLE %s ', attrelid::regclass) alter_all, "
+    "format_type(atttypid, atttypmod) as type, case when attcollation <> typcollation then "
+    "' COLLATE ' || attcollation::regcollation end collated, "
+    "pg_get_expr(adbin, adrelid) as expression from pg_attribute a join pg_type t on t.oid = "
+    "atttypid left join pg_attrdef on adrelid = attrelid and adnum = attnum "
+    "where attrelid = $1 and attnum > 0 and not attisdropped) "
     "select attname, concat(type, collated), concat(alter_all, format('ADD COLUMN %I ', attname), "
     "type, collated, case when attgenerated <> '' then format(' GENERATED ALWAYS AS (%s) %s', "
     "expression, case attgenerated when 's' then 'STORED' else 'VIRTUAL' end) when atthasmissing "
@@ -43,42 +43,6 @@ static const char views_in_the_way[] =
     "pg_attribute where refclassid = 'pg_class'::regclass and refobjid = $1 and attrelid = $1 and "
     "attname = $2 and refobjsubid = attnum and classid = 'pg_rewrite'::regclass and "
     "r.oid = objid and c.oid = ev_class and relkind in ('v', 'm')";
-
-/* Since Postgres 18, NOT NULL is a constraint with a name. An unlogged table is empty on our copy
- * of A, so it must be emptied before B's rows are inserted. */
-static const char table_parts[] = COLUMNS
-    "select 'identity ' || attname, attidentity::text, null, alter_one || 'DROP IDENTITY' "
-    " from c where attidentity <> '' union all "
-    "select 'generated ' || attname, '', null, format('%sALTER %I DROP EXPRESSION', alter_all, "
-    " attname) from c where attgenerated <> '' union all "
-    "select 'default ' || attname, expression, alter_one || 'SET DEFAULT ' || expression, "
-    " alter_one || 'DROP DEFAULT' from c where expression is not null and attgenerated = '' "
-    "union all "
-    "select 'not null ' || attname, '', format('%sALTER %I SET NOT NULL', alter_all, attname), "
-    " format('%sALTER %I DROP NOT NULL', alter_all, attname) from c where attnotnull and "
-    " current_setting('server_version_num')::int < 180000 union all "
-    "select 'statistics ' || attname, attstattarget::text, alter_one || 'SET STATISTICS ' || "
-    " attstattarget, alter_one || 'SET STATISTICS -1' from c where attstattarget >= 0 union all "
-    "select 'storage ' || attname, attstorage::text, alter_one || 'SET STORAGE ' || case "
-    "attstorage "
-    " when 'p' then 'PLAIN' when 'e' then 'EXTERNAL' when 'm' then 'MAIN' else 'EXTENDED' end, "
-    "null "
-    " from c where attstorage <> typstorage union all "
-    "select 'constraint ' || conname, d, format('ALTER TABLE %s ADD CONSTRAINT %I %s', "
-    " conrelid::regclass, conname, d), format('ALTER TABLE %s DROP CONSTRAINT %I', "
-    " conrelid::regclass, conname) from pg_constraint, pg_get_constraintdef(oid) d "
-    " where conrelid = $1 and contype in ('c', 'n') and conislocal union all "
-    "select 'option ' || option_name, option_value, format('ALTER TABLE %s SET (%I = %L)', "
-    " oid::regclass, option_name, option_value), format('ALTER TABLE %s RESET (%I)', "
-    "oid::regclass, "
-    " option_name) from pg_class, pg_options_to_table(reloptions) where oid = $1 union all "
-    "select k, '', format('ALTER TABLE %s %s', oid::regclass, k), format('ALTER TABLE %s %s', "
-    " oid::regclass, undo) from pg_class, lateral (values "
-    " (relreplident = 'f', 'REPLICA IDENTITY FULL', 'REPLICA IDENTITY DEFAULT'), "
-    " (relreplident = 'n', 'REPLICA IDENTITY NOTHING', 'REPLICA IDENTITY DEFAULT'), "
-    " (relpersistence = 'u', 'SET UNLOGGED', 'SET LOGGED; DELETE FROM ONLY ' || oid::regclass), "
-    " (relforcerowsecurity, 'FORCE ROW LEVEL SECURITY', 'NO FORCE ROW LEVEL SECURITY')) "
-    " v(holds, k, undo) where oid = $1 and holds";
 
 /* RESTART keeps the value within the new bounds; the right one is set with the rows. */
 #define SEQUENCE_PARTS(restart)                                                                    \
@@ -180,12 +144,26 @@ static int alter_parts(struct pfs_pg_script *s, const char *query, const char *c
     return err < 0 ? err : 0;
 }
 
+/* Parts are dropped before the columns change, and added after the rows have. */
+static int alter_table(struct pfs_pg_script *s, const char *const oids[2], bool is_after_rows)
+{
+    static const char chosen[] =
+        "with chosen as (select *, oid::regclass::text as name from pg_class where oid = $1)";
+    char *query;
+
+    if (asprintf(&query, "%s\n%s%s", chosen, pfs_table_parts_sql, alter_parts_sql) < 0)
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    const int err = alter_parts(s, query, oids, !is_after_rows, is_after_rows);
+
+    free(query);
+    return err || is_after_rows ? err : alter_parts(s, columns, oids, true, true);
+}
+
 int pfs_pg_script_alter(struct pfs_pg_script *s, const struct pfs_pg_object *a,
                         const struct pfs_pg_object *b, enum pfs_pg_step step)
 {
     const char *const oids[2] = {a->oid, b->oid};
     const char *sequence_parts = s->existing ? SEQUENCE_PARTS("") : SEQUENCE_PARTS(" RESTART");
-    int err;
 
     if (strcmp(b->kind, "TYPE") == 0)
         return step == PFS_PG_LABELS ? alter_parts(s, labels, oids, false, true) : 0;
@@ -193,10 +171,7 @@ int pfs_pg_script_alter(struct pfs_pg_script *s, const struct pfs_pg_object *a,
         return step == PFS_PG_BEFORE_ROWS ? alter_parts(s, sequence_parts, oids, false, true) : 0;
     if (strcmp(b->kind, "TABLE") != 0 || step == PFS_PG_LABELS)
         return 0;
-    if (step == PFS_PG_AFTER_ROWS)
-        return alter_parts(s, table_parts, oids, false, true);
-    err = alter_parts(s, table_parts, oids, true, false);
-    return err ? err : alter_parts(s, columns, oids, true, true);
+    return alter_table(s, oids, step == PFS_PG_AFTER_ROWS);
 }
 
 /* --- renames ---------------------------------------------------------------------------------- */

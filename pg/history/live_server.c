@@ -3,6 +3,7 @@
 #include <poll.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/clock.h"
 #include "base/daemon.h"
@@ -103,6 +104,12 @@ static int read_branch(const char *volume, const char *branch, const struct pfs_
         out->branch = pfs_path("%s", branch ? branch : pfs_pg_place_default(&place));
         err = pfs_pg_place_cluster(&place, out->branch.s, o, &root, &out->cluster);
     }
+    if (!err) {
+        const char *purpose =
+            pfs_json_string(pfs_pg_place_branch(&place, out->branch.s), "purpose");
+
+        out->is_masked = pfs_purpose_named(purpose) == PFS_FOR_MASKED;
+    }
     pfs_pg_place_close(&place);
     if (err || (err = pfs_pg_source_mark(out->cluster.data, PFS_PG_FOLLOWER_MARK, &mark)))
         return err;
@@ -158,6 +165,17 @@ int pfs_live_server_find(const char *volume, const char *branch, const char *url
     if (!err && url && !out->follows) /* this proves that it is the branch's server */
         err = pfs_live_server_flush(out);
     return err;
+}
+
+int pfs_live_server_check_side(const struct pfs_live_server *live,
+                               const struct pfs_pg_cluster *side)
+{
+    if (!live->is_masked || access(pfs_path("%s/" PFS_PG_MASKED_MARK, side->data).s, F_OK) == 0)
+        return 0;
+    return pfs_fail(PFS_EACCES,
+                    "%s is a masked database, and that state isn't known to be masked. To go back "
+                    "to it: pagefs db reset %s --to POINT",
+                    live->branch.s, pfs_shell_word(live->branch.s).s);
 }
 
 int pfs_live_server_enter(const struct pfs_live_server *live, const char *database,

@@ -17,7 +17,7 @@ struct pfs_live_server {
 
     const char *url; /* NULL: it runs on this machine, and the role must be a superuser */
     bool follows, is_logical, is_archive;
-    bool is_pooled;
+    bool is_pooled, is_masked;
     bool is_held;             /* sql is in a transaction */
     uint64_t probe_xid;       /* the source's empty transaction of the last flush */
     pfs_lsn probe_between[2]; /* the ends of the WAL before and after its commit */
@@ -29,6 +29,10 @@ struct pfs_live_server {
  * pfs_live_server_check_probe(). */
 int pfs_live_server_find(const char *volume, const char *branch, const char *url,
                          const struct pfs_pg_options *o, struct pfs_live_server *out) PFS_MUST_USE;
+
+/* Check that the server may get the rows of a side. Errors: PFS_EACCES they would unmask it. */
+int pfs_live_server_check_side(const struct pfs_live_server *live,
+                               const struct pfs_pg_cluster *side) PFS_MUST_USE;
 
 /* Open another session, with this database. Close it in any case. */
 int pfs_live_server_enter(const struct pfs_live_server *live, const char *database,

@@ -270,8 +270,13 @@ int pfs_recover_object(const struct pfs_object_recovery *r, json_t *result)
 
     pfs_json_set_text(result, "kind", r->table ? "table" : r->schema ? "schema" : "database");
     json_object_set_new(result, "notes", json_array());
-    if (!err && !(err = pfs_pg_sides_start(r->volume, &r->point, 1, &r->pg, &j.side)) &&
-        !(err = r->table || r->schema ? prepare_part(&j) : prepare_database(&j)))
+    if (!err)
+        err = pfs_pg_sides_start(r->volume, &r->point, 1, &r->pg, &j.side);
+    if (!err)
+        err = pfs_live_server_check_side(&j.live, &j.side.cluster);
+    if (!err)
+        err = r->table || r->schema ? prepare_part(&j) : prepare_database(&j);
+    if (!err)
         err = copy(&j);
     pfs_json_set_text(result, "database", j.database.s);
     pfs_json_set_text(result, "branch", j.live.branch.s);

@@ -1,16 +1,6 @@
 -- What pg_dump leaves out, or prints only as a part of a larger statement. Each row is an object
--- of its own, with the columns of pg_temp.objects (schema_compare.sql).
-, tables as (
-    select *, 'alter table ' || name as alter_table from relations
-    where not is_of_extension and (is_readable or relkind not in ('r', 'p'))
-        and not (select current_setting('pagefs.left_out')::jsonb) ? name),
-columns as (
-    select a.*, t.name as rel, format('%s.%I', t.name, attname) as name, relkind,
-           format('%s alter %I', alter_table, attname) as alter_all,
-           format('alter table only %s alter %I', t.name, attname) as alter_only
-    from tables t join pg_attribute a on attrelid = t.oid
-    where attnum > 0 and not attisdropped and relkind <> 'S'),
-roles as (
+-- of its own, with the columns of our_objects (schema_compare.sql). It follows table_parts.sql.
+, roles as (
     select *, quote_ident(rolname) as name,
            concat(case when rolcanlogin then ' login' end,
                   case when not rolinherit then ' noinherit' end,
@@ -112,42 +102,12 @@ parts (stage, kind, name, rel, definition, creation, removal) as (
            format('%srevoke all %s from %s', prefix, target, whom)
     from grants
     union all
-    select 2, 'NOT NULL', name, rel, '', alter_all || ' set not null', alter_all || ' drop not null'
-    from columns where attnotnull
+    select 2, * from table_parts
     union all
     select 3, 'NOT NULL NAME', name, rel, conname::text, -- since Postgres 18
            format('select pg_temp.name_not_null(%L, %L, %L)', rel, attname, conname), null
     from columns join pg_constraint on (conrelid, conkey[1]) = (attrelid, attnum)
     where contype = 'n' and coninhcount = 0
-    union all
-    select 2, 'DEFAULT', name, rel, value, alter_only || ' set default ' || value,
-           alter_only || ' drop default'
-    from columns join pg_attrdef on (adrelid, adnum) = (attrelid, attnum),
-        pg_get_expr(adbin, adrelid) value
-    where attgenerated = ''
-    union all
-    select 2, 'STATISTICS TARGET', name, rel, attstattarget::text,
-           alter_only || ' set statistics ' || attstattarget, alter_only || ' set statistics -1'
-    from columns where attstattarget >= 0 and relkind in ('r', 'p')
-    union all
-    select 2, 'COLUMN OPTION', format('%s of %s', option_name, name), rel, option_value,
-           format('%s set (%I = %L)', alter_only, option_name, option_value),
-           format('%s reset (%I)', alter_only, option_name)
-    from columns, pg_options_to_table(attoptions)
-    where relkind in ('r', 'p') and option_name !~ '^pg_' -- such as pg_attver, which Postgres sets
-    union all
-    select 2, 'STORAGE', c.name, rel, attstorage::text,
-           format('%s set storage %s', alter_only, words->>attstorage::text),
-           format('%s set storage %s', alter_only, words->>typstorage::text)
-    from columns c join pg_type t on t.oid = atttypid,
-        jsonb_build_object('p', 'plain', 'e', 'external', 'm', 'main', 'x', 'extended') words
-    where attstorage <> typstorage and relkind in ('r', 'p')
-    union all
-    select 2, 'COMPRESSION', name, rel, method, -- since Postgres 14
-           alter_only || ' set compression ' || case method when 'p' then 'pglz' else 'lz4' end,
-           alter_only || ' set compression default'
-    from columns c, lateral (select to_jsonb(c)->>'attcompression') m (method)
-    where attlen = -1 and method in ('p', 'l') and relkind in ('r', 'p')
     union all
     select 2, 'CHECK', format('%I on %s', conname, name), name, condition,
            format('%s add constraint %I %s', alter_table, conname, condition),
@@ -164,28 +124,6 @@ parts (stage, kind, name, rel, definition, creation, removal) as (
     where not conislocal and not relispartition and convalidated
         and exists (select from pg_inherits join pg_constraint p on p.conrelid = inhparent
                     where inhrelid = t.oid and p.conname = k.conname and not p.convalidated)
-    union all
-    select 2, 'OPTION', format('%s of %s', option_name, name), name, option_value,
-           format('%s set (%I = %L)', alter_table, option_name, option_value),
-           format('%s reset (%I)', alter_table, option_name)
-    from tables, pg_options_to_table(reloptions) where relkind = 'r'
-    union all
-    select 2, 'OPTION', format('toast.%s of %s', option_name, name), name, option_value,
-           format('%s set (toast.%I = %L)', alter_table, option_name, option_value),
-           format('%s reset (toast.%I)', alter_table, option_name)
-    from tables t join pg_class toast on toast.oid = t.reltoastrelid,
-        pg_options_to_table(toast.reloptions)
-    where t.relkind = 'r'
-    union all
-    select 2, 'REPLICA IDENTITY', name, name, relreplident::text,
-           alter_table || ' replica identity ' || case relreplident when 'f'
-               then 'full' else 'nothing' end,
-           alter_table || ' replica identity default'
-    from tables where relreplident in ('f', 'n') and relkind in ('r', 'p')
-    union all
-    select 2, 'FORCED ROW SECURITY', name, name, '', alter_table || ' force row level security',
-           alter_table || ' no force row level security'
-    from tables where relforcerowsecurity
     union all
     select 4, 'PARTITION', name, name, inhparent::regclass || bound,
            format('alter table %s attach partition %s %s', inhparent::regclass, name, bound),

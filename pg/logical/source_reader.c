@@ -21,11 +21,13 @@ PFS_EMBED(scope_sql, "pg/logical/scope.sql");
 PFS_EMBED(shapes_sql, "pg/logical/shapes.sql");
 PFS_EMBED(ledger_sql, "pg/logical/ledger.sql");
 PFS_EMBED(schema_compare_sql, "pg/logical/schema_compare.sql");
+PFS_EMBED(table_parts_sql, "pg/logical/table_parts.sql");
 PFS_EMBED(pfs_parts_sql, "pg/logical/parts.sql");
 PFS_EMBED(pfs_dump_exclusions_sql, "pg/logical/dump_exclusions.sql");
 PFS_EMBED(pfs_give_way_sql, "pg/logical/give_way.sql");
 
 const char *const pfs_scope_sql = scope_sql;
+const char *const pfs_table_parts_sql = table_parts_sql;
 const char *const pfs_shapes_sql = shapes_sql;
 const char *const pfs_ledger_sql = ledger_sql;
 const char *const pfs_schema_compare_sql = schema_compare_sql;
@@ -184,7 +186,7 @@ static int run_dump(const struct pfs_logical_scope *scope, const char *const *ar
     return err;
 }
 
-/* parts.sql and dump_exclusions.sql find this setting in the session that they read. */
+/* transfer_parts() and dump_exclusions.sql find this setting in the session that they read. */
 static int pass_on_left_out(struct pfs_pg_session *from, struct pfs_pg_session *to)
 {
     const int err = pfs_pg_sql_runf(to, "table pg_temp.left_out_names");
@@ -252,6 +254,22 @@ static int insert_dumped(const struct pfs_pg_schema *schema, struct pfs_pg_sessi
     return err;
 }
 
+static int transfer_parts(struct pfs_pg_session *from, struct pfs_pg_session *to, const char *table)
+{
+    static const char chosen[] =
+        ", chosen as not materialized (select * from relations "
+        "where not is_of_extension and (is_readable or relkind not in ('r', 'p')) "
+        "and not (select current_setting('pagefs.left_out')::jsonb) ? name)";
+    char *query;
+
+    if (asprintf(&query, "%s\n%s%s", chosen, table_parts_sql, pfs_parts_sql) < 0)
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    const int err = transfer(from, query, to, table);
+
+    free(query);
+    return err;
+}
+
 int pfs_logical_read_objects(const struct pfs_logical_scope *scope,
                              const struct pfs_logical_database *from, const char *whose,
                              struct pfs_pg_session *to)
@@ -277,6 +295,6 @@ int pfs_logical_read_objects(const struct pfs_logical_scope *scope,
         err = insert_dumped(&schema, to, columns.s);
     pfs_pg_schema_release(&schema);
     if (!err)
-        err = transfer(from->sql, pfs_parts_sql, to, columns.s);
+        err = transfer_parts(from->sql, to, columns.s);
     return err ? err : pfs_pg_sql_runf(to, "analyze %s (stage, kind, name, place)", table.s);
 }

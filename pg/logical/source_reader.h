@@ -17,8 +17,8 @@ struct pfs_logical_scope {
 };
 
 /* The files NAME.sql of this directory. */
-extern const char *const pfs_scope_sql, *const pfs_shapes_sql, *const pfs_ledger_sql,
-                                                                   *const pfs_schema_compare_sql;
+extern const char *const pfs_scope_sql, *const pfs_shapes_sql, *const pfs_ledger_sql;
+extern const char *const pfs_schema_compare_sql, *const pfs_table_parts_sql;
 
 /* Give a session with either server the settings that those files need. */
 int pfs_logical_prepare(const struct pfs_logical_scope *scope,

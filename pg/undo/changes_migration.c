@@ -140,23 +140,22 @@ int pfs_undo_migration_begin(struct pfs_undo_job *job)
     return err ? err : pfs_undo_check_new_columns(job);
 }
 
-int pfs_undo_migration_finish(struct pfs_undo_job *job, bool has_rows)
+int pfs_undo_migration_finish(struct pfs_undo_job *job)
 {
     struct pfs_undo_migration *m = job->migration;
     int err = pfs_pg_sql_run(m->sides[TRIAL].sql, "call pg_temp.undo_empty_tables()", 0, NULL);
 
     if (err || (err = pfs_pg_script_schema(&m->engine, m->schemas, PFS_PG_AFTER_ROWS)))
         return err;
-    return has_rows || m->engine.n_changes
-               ? 0
-               : pfs_fail(PFS_ENOTSUP,
-                          "the transaction has left all rows and definitions as they were");
+    if (job->n_changes || m->engine.n_changes)
+        return pfs_undo_migration_put(job);
+    return pfs_fail(PFS_ENOTSUP, "the transaction has left all rows and definitions as they were");
 }
 
-int pfs_undo_migration_put(struct pfs_undo_job *job, FILE *to)
+int pfs_undo_migration_put(struct pfs_undo_job *job)
 {
     struct pfs_undo_migration *m = job->migration;
-    FILE *f = m->engine.f;
+    FILE *f = m->engine.f, *to = job->script;
     char *statement = NULL;
     size_t room = 0;
 

@@ -9,8 +9,8 @@
 
 #include "base/json.h"
 #include "fs/client/client.h"
-#include "pg/undo/lost_keys.h"
 #include "pg/history/open_xacts.h"
+#include "pg/undo/lost_keys.h"
 #include "pg/undo/undo_stages.h"
 
 /* The keys, in each partition, that the columns in job->restored refer to. */

@@ -397,7 +397,7 @@ static int find_counters(struct row_replay *r, const struct pfs_pg_table *t)
         now,
         "select attnum, attname from pg_temp.undo_named_columns(pg_temp.undo_words($1)) "
         "where attrelid in ($2::oid, to_regclass($3))",
-        3, PFS_ARGS(r->job->counters_hex, pfs_path("%u", t->oid).s, t->name));
+        3, PFS_ARGS(pfs_undo_typed(r->job, "counters"), pfs_path("%u", t->oid).s, t->name));
 
     for (int i = 0; !err && i < pfs_pg_sql_rows(now); i++) {
         for (const struct pfs_pg_column *c = t->columns; c < t->columns + t->n_columns; c++) {
@@ -430,7 +430,7 @@ static int decode(struct pfs_undo_job *job, const struct pfs_pg_table *t, pfs_pg
     const char *values[2 * PFS_ROW_COLUMNS_MAX];
     char *query;
     int err = pfs_pg_sql_run(sql, "select pg_temp.undo_replayed_query($1, pg_temp.undo_typed($2))",
-                             2, PFS_ARGS(t->name, job->where_hex));
+                             2, PFS_ARGS(t->name, pfs_undo_typed(job, "where")));
 
     if (err)
         return job->u->where ? pfs_context(err, "--where") : err;

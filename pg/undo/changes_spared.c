@@ -112,7 +112,7 @@ static int make_view(struct pfs_undo_job *job, const struct pfs_pg_table *t, con
     struct pfs_pg_session *sql = job->sides[PFS_UNDO_BEFORE].sql;
     char *text = json_dumps(drops, JSON_COMPACT);
     int err = text ? pfs_pg_sql_run(sql, "select pg_temp.undo_make_spared($1, $2, $3)", 3,
-                                    PFS_ARGS(t->name, text, job->fills_hex))
+                                    PFS_ARGS(t->name, text, pfs_undo_typed(job, "fills")))
                    : pfs_fail(PFS_ENOMEM, "out of memory");
 
     free(text);

@@ -60,46 +60,6 @@ static int connect_sides(struct pfs_undo_job *job)
                       sizeof(job->encoding));
 }
 
-/* Texts up to NULL in hexadecimal, each followed by a space. */
-static char *in_hex(const char *const *texts)
-{
-    char *hex = NULL;
-    size_t len;
-    FILE *f = open_memstream(&hex, &len);
-
-    if (!f)
-        return NULL;
-    for (; *texts; texts++) {
-        for (const char *p = *texts; *p; p++)
-            fprintf(f, "%02x", (unsigned char)*p);
-        fputc(' ', f);
-    }
-    if (fclose(f) == 0)
-        return hex;
-    free(hex);
-    return NULL;
-}
-
-static int encode_options(struct pfs_undo_job *job)
-{
-    const struct pfs_pg_undo *u = job->u;
-
-    job->tables_hex = in_hex(u->tables);
-    job->counters_hex = in_hex(u->counters);
-    job->absolute_hex = in_hex(u->absolute);
-    job->unrelated_hex = in_hex(u->unrelated);
-    job->references_hex = in_hex(u->references);
-    job->unique_hex = in_hex(u->unique);
-    job->fills_hex = in_hex(u->fills);
-    job->side_table_hex = in_hex(PFS_ARGS(u->side_table));
-    job->where_hex = u->where ? in_hex(PFS_ARGS(u->where)) : NULL;
-    if (!job->tables_hex || !job->counters_hex || !job->absolute_hex || !job->unrelated_hex ||
-        !job->references_hex || !job->unique_hex || !job->fills_hex || !job->side_table_hex ||
-        (u->where && !job->where_hex))
-        return pfs_fail(PFS_ENOMEM, "out of memory");
-    return 0;
-}
-
 static int keep_steps(struct pfs_undo_job *job, const struct pfs_pg_session *s)
 {
     for (int i = 0; i < pfs_pg_sql_rows(s); i++) {
@@ -156,7 +116,7 @@ static int find_steps(struct pfs_undo_job *job)
                           *now = job->sides[PFS_UNDO_NOW].sql;
     const json_t *files = json_object_get(json_object_get(job->transaction, "others"), "files");
     char *others = files ? json_dumps(files, JSON_COMPACT) : NULL;
-    int err = files && !others ? pfs_fail(PFS_ENOMEM, "out of memory") : encode_options(job);
+    int err = files && !others ? pfs_fail(PFS_ENOMEM, "out of memory") : 0;
 
     if (!err)
         err = pfs_undo_source_check_whole(job);
@@ -170,8 +130,9 @@ static int find_steps(struct pfs_undo_job *job)
                              0, NULL);
     if (!err)
         err = pfs_pg_sql_run(before, "select * from pg_temp.undo_survey($1, $2, $3, $4, $5)", 5,
-                             PFS_ARGS(job->files, pfs_pg_sql_nullable(after, 0, 0), job->tables_hex,
-                                      others, pfs_pg_sql_nullable(now, 0, 0)));
+                             PFS_ARGS(job->files, pfs_pg_sql_nullable(after, 0, 0),
+                                      pfs_undo_typed(job, "tables"), others,
+                                      pfs_pg_sql_nullable(now, 0, 0)));
     free(others);
     return err ? err : pfs_undo_take_steps(job, before);
 }

@@ -1,4 +1,6 @@
-/* A comparison of two sides pairs rows by their keys. But a mistake may have removed a row and put
+/* Finds the rows that the mistakes have changed in a table.
+ *
+ * A comparison of two sides pairs rows by their keys. But a mistake may have removed a row and put
  * another in its place, as fixtures do. Later work on that one doesn't concern the first. */
 #include <inttypes.h>
 #include <stdlib.h>
@@ -6,7 +8,21 @@
 
 #include "base/json.h"
 #include "fs/client/client.h"
+#include "pg/history/table_pairs.h"
 #include "pg/undo/undo_stages.h"
+
+struct table_changes {
+    struct pfs_undo_job *job;
+    struct pfs_pg_side sides[2];
+    const struct pfs_pg_table *tables[2]; /* the second is NULL if it was dropped */
+    /* What it means if both have a row with the same key. Marked rows are others if new. */
+    enum { SAME_ROWS, OTHER_ROWS, MARKED_ROWS } identity;
+    struct pfs_row_versions marks;
+    pfs_pg_row_cb *cb;
+    void *ctx;
+};
+
+/* --- which rows are the same ------------------------------------------------------------------ */
 
 int pfs_undo_read_window(const struct pfs_undo_job *job, const char *point,
                          struct pfs_row_versions *v)
@@ -22,6 +38,11 @@ int pfs_undo_read_window(const struct pfs_undo_job *job, const char *point,
     err = pfs_row_versions_read(v, request);
     json_decref(request);
     return err;
+}
+
+static bool goes_by_keys(const struct pfs_undo_job *job)
+{
+    return job->u->merge && !job->u->renumber;
 }
 
 /* What the mistakes did to a table's file; or NULL. */
@@ -79,35 +100,140 @@ static int put_untraced(struct pfs_undo_job *job, const struct pfs_pg_table *bef
     return err;
 }
 
-static int mark_inserts(struct pfs_undo_job *job, uint32_t oid, struct pfs_row_versions *marks)
+static int identify(struct table_changes *c)
 {
+    const struct pfs_pg_table *before = c->tables[0], *after = c->tables[1];
+    const json_t *file = find_file(c->job, before);
     int err;
 
-    marks->base = &job->sides[PFS_UNDO_BEFORE];
-    marks->only_marks_new = true;
-    err = pfs_row_versions_watch(marks, marks->base->sql, oid, NULL);
-    return err ? err : pfs_undo_read_window(job, NULL, marks);
-}
-
-int pfs_undo_identify(struct pfs_undo_job *job, const struct pfs_pg_table *const tables[2],
-                      struct pfs_row_versions *marks, enum pfs_undo_identity *out)
-{
-    const json_t *file = find_file(job, tables[0]);
-
-    *out = PFS_UNDO_SAME_ROWS;
-    if (!tables[1] || !tables[0]->has_key || (job->u->merge && !job->u->renumber))
+    if (!after || !before->has_key || goes_by_keys(c->job))
         return 0;
-    if (tables[0]->oid != tables[1]->oid || strcmp(tables[0]->file, tables[1]->file) != 0) {
-        const int emptied =
-            tables[0]->oid != tables[1]->oid ? 1 : was_truncated(job, tables[0]->oid);
+    if (before->oid != after->oid || strcmp(before->file, after->file) != 0) {
+        const int emptied = before->oid != after->oid ? 1 : was_truncated(c->job, before->oid);
 
         if (emptied <= 0)
-            return emptied ? emptied : put_untraced(job, tables[0]);
-        *out = PFS_UNDO_OTHER_ROWS;
+            return emptied ? emptied : put_untraced(c->job, before);
+        c->identity = OTHER_ROWS;
     } else if (pfs_json_uint(file, "inserted") && pfs_json_uint(file, "deleted")) {
-        const bool changes_rows = pfs_json_uint(file, "updated") || job->migration;
+        const bool changes_rows = pfs_json_uint(file, "updated") || c->job->migration;
 
-        *out = changes_rows ? PFS_UNDO_MARKED_ROWS : PFS_UNDO_OTHER_ROWS;
+        c->identity = changes_rows ? MARKED_ROWS : OTHER_ROWS;
     }
-    return *out == PFS_UNDO_MARKED_ROWS ? mark_inserts(job, tables[0]->oid, marks) : 0;
+    if (c->identity != MARKED_ROWS)
+        return 0;
+    c->marks.base = &c->job->sides[PFS_UNDO_BEFORE];
+    c->marks.only_marks_new = true;
+    err = pfs_row_versions_watch(&c->marks, c->marks.base->sql, before->oid, NULL);
+    return err ? err : pfs_undo_read_window(c->job, NULL, &c->marks);
+}
+
+static bool is_two_rows(const struct table_changes *c, const struct pfs_pg_row_change *change)
+{
+    if (!change->old_row || !change->new_row || goes_by_keys(c->job))
+        return false;
+    if (c->identity == MARKED_ROWS)
+        return pfs_row_versions_is_new(c->marks.heaps, change->ctid, change->xmin);
+    return change->is_other_row || c->identity == OTHER_ROWS;
+}
+
+static int on_change(void *ctx, const struct pfs_pg_row_change *change)
+{
+    struct table_changes *c = ctx;
+    struct pfs_pg_row_change judged = *change;
+
+    judged.is_other_row = is_two_rows(c, change);
+    return c->cb(c->ctx, &judged);
+}
+
+/* --- finding the rows ------------------------------------------------------------------------- */
+
+static bool have_same_columns(const struct pfs_pg_table *a, const struct pfs_pg_table *b)
+{
+    if (a->n_columns != b->n_columns)
+        return false;
+    for (unsigned i = 0; i < a->n_columns; i++) {
+        const struct pfs_pg_column *x = &a->columns[i], *y = &b->columns[i];
+
+        if (x->number != y->number || x->key != y->key || strcmp(x->name, y->name) != 0 ||
+            strcmp(x->type, y->type) != 0)
+            return false;
+    }
+    return true;
+}
+
+static int read_pages(const char *text, struct pfs_pg_pages *pages)
+{
+    json_t *runs = json_loads(*text ? text : "[]", 0, NULL);
+    int err = runs ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
+
+    for (size_t i = 0; i < json_array_size(runs) && !err; i++) {
+        const json_t *run = json_array_get(runs, i);
+
+        err = pfs_pg_pages_add(pages, (uint32_t)json_integer_value(json_array_get(run, 0)),
+                               (uint32_t)json_integer_value(json_array_get(run, 1)));
+    }
+    json_decref(runs);
+    return err;
+}
+
+/* For a table that other work has written between the mistakes, and for --where. */
+static int replay(struct table_changes *c)
+{
+    const struct pfs_pg_table *before = c->tables[0], *after = c->tables[1];
+    const bool is_kept = after && before->oid == after->oid;
+    int err = 1; /* only one by one */
+
+    if (is_kept && have_same_columns(before, after) && strcmp(before->file, after->file) == 0)
+        return pfs_undo_replay(c->job, before, on_change, c);
+    if (is_kept && c->job->migration)
+        err = pfs_undo_compare_spared(c->job, c->sides, c->tables, on_change, c);
+    return err <= 0 ? err : pfs_undo_refuse_shared(c->job, before->name);
+}
+
+static int compare(struct table_changes *c, const char *touched_pages)
+{
+    struct pfs_pg_pages pages = {0};
+    int err = identify(c);
+
+    pages.with_places = c->identity == MARKED_ROWS;
+    if (!err)
+        err = read_pages(touched_pages, &pages);
+    if (!err)
+        err = pfs_pg_changed_rows(c->sides, c->tables, &pages, on_change, c);
+    pfs_pg_pages_release(&pages);
+    pfs_row_versions_release(&c->marks);
+    return err;
+}
+
+/* The reversal of a migration may give the columns another order. */
+static bool has_earlier_columns(const struct table_changes *c)
+{
+    const struct pfs_pg_loaded_pair pair = {.at = {c->tables[0], c->tables[1]}};
+
+    if (c->job->migration)
+        return pfs_pg_pair_has_same_columns(&pair);
+    return !c->tables[1] || have_same_columns(c->tables[0], c->tables[1]);
+}
+
+int pfs_undo_table_changes(struct pfs_undo_job *job, const struct pfs_undo_step *step,
+                           const struct pfs_pg_table *before, pfs_pg_row_cb *cb, void *ctx)
+{
+    const unsigned later = job->migration ? PFS_UNDO_TRIAL : PFS_UNDO_AFTER;
+    const bool needs_replay = job->u->where || pfs_undo_has_step(job, "shared", step->oid);
+    struct pfs_pg_table after = {0};
+    struct table_changes c = {.job = job,
+                              .sides = {job->sides[PFS_UNDO_BEFORE], job->sides[later]},
+                              .tables = {before, step->later_oid ? &after : NULL},
+                              .cb = cb,
+                              .ctx = ctx};
+    int err = step->later_oid ? pfs_pg_table_load(c.sides[1].sql, step->later_oid, &after) : 0;
+
+    if (!err && !has_earlier_columns(&c))
+        err = pfs_fail(PFS_ENOTSUP, "the columns or the key of %s were altered, %s", before->name,
+                       job->u->tables[0] ? "which --table doesn't take back"
+                                         : "and can't be changed back");
+    if (!err)
+        err = needs_replay ? replay(&c) : compare(&c, step->pages);
+    pfs_pg_table_release(&after);
+    return err;
 }

@@ -61,9 +61,9 @@ CREATE FUNCTION pg_temp.undo_is_intruder(sources text[], key name[], columns nam
 $$;
 
 -- Note a fault for the changes that have none yet, and whose new parent p fulfils a condition.
-CREATE FUNCTION pg_temp.undo_blame_parent(t pg_temp.undo_tables, k pg_temp.undo_key, what text,
-                                          condition text) RETURNS void LANGUAGE sql AS $$
-    SELECT pg_temp.undo_blame(t.n, '{insert,update,replace}', 's', k.parent,
+CREATE FUNCTION pg_temp.undo_blame_parent(t pg_temp.undo_tables, k pg_temp.undo_key, kind text,
+    what text, condition text) RETURNS void LANGUAGE sql AS $$
+    SELECT pg_temp.undo_blame(t.n, '{insert,update,replace}', 's', k.parent, kind,
         format('its parent in %s %s (%I)', k.parent, what, k.name), pg_temp.undo_refers_anew(k),
         format('NOT EXISTS (SELECT FROM pg_temp.undo_faults f WHERE (f.n, f.id) = (%s, s.id))',
                t.n),
@@ -80,10 +80,11 @@ BEGIN
     IF sources IS NULL THEN RETURN; END IF;
     EXECUTE format('GRANT SELECT ON pg_temp.undo_lost_keys TO %s',
                    (SELECT relowner::regrole FROM pg_class WHERE oid = k.parent));
-    PERFORM pg_temp.undo_blame_parent(t, k, 'was replaced between the transactions',
+    PERFORM pg_temp.undo_blame_parent(t, k, 'between', 'was replaced between the transactions',
         pg_temp.undo_is_intruder(sources, k.key, k.columns, '{between}'))
     WHERE EXISTS (SELECT FROM pg_temp.undo_key_events WHERE kind = 'between');
-    PERFORM pg_temp.undo_blame_parent(t, k, 'was replaced by a new row; merge accepts that one',
+    PERFORM pg_temp.undo_blame_parent(t, k, 'intruder',
+        'was replaced by a new row; merge accepts that one',
         pg_temp.undo_is_intruder(sources, k.key, k.columns));
 END $$;
 
@@ -99,7 +100,7 @@ DECLARE
             AND (rel = k.parent OR rel IN (SELECT relid FROM pg_partition_tree(k.parent))));
 BEGIN
     IF is_followed OR o.stage = 'rehearsal' THEN RETURN; END IF;
-    PERFORM pg_temp.undo_blame_parent(t, k,
+    PERFORM pg_temp.undo_blame_parent(t, k, 'unfollowed',
         'was just written, and may be another row; run pagefs pg undo again, or add merge',
         format('pg_temp.undo_has_committed(%1$s + ((p.xmin::text::int8 - %1$s) & 4294967295)) AND
                 p.xmin::text::int8 NOT IN (TABLE pg_temp.undo_committed)', first_unknown));

@@ -14,7 +14,8 @@ END $$;
 -- were, [[number, name, type, modifier, is in the primary key, the type's name], ...].
 -- file: its relfilenode then. checked: a later one, up to which no rewrite has changed values.
 CREATE PROCEDURE pg_temp.undo_table(n int, name text, id oid, columns jsonb, moved bool,
-                                    pages int8[], file oid, checked oid) LANGUAGE plpgsql AS $$
+                                    pages int8[], file oid, checked oid, shared bool)
+LANGUAGE plpgsql AS $$
 DECLARE
     rel regclass := coalesce(id, to_regclass(name)); c jsonb; a pg_attribute; bad text;
     fields text[] := '{}'; known name[] := '{}'; key int2[] := '{}'; key_match text;
@@ -85,10 +86,10 @@ BEGIN
         PERFORM pg_temp.undo_refuse_repeat(earlier, 'table ' || rel);
     END IF;
     -- Postgres remembers what a new column has in old rows, but only until the table is rewritten.
-    INSERT INTO pg_temp.undo_tables
-        (n, rel, family, moved, pages, known, fields, plain, key, counters, key_match, doubtful)
-    VALUES (n, rel, coalesce(pg_partition_root(rel), rel), moved, pages, known, names, plain,
-        ARRAY(SELECT attname FROM pg_attribute WHERE attrelid = rel AND attnum = ANY (key)),
+    INSERT INTO pg_temp.undo_tables (n, rel, family, moved, shared, pages, known, fields, plain,
+                                     key, counters, key_match, doubtful)
+    VALUES (n, rel, coalesce(pg_partition_root(rel), rel), moved, shared, pages, known, names,
+        plain, ARRAY(SELECT attname FROM pg_attribute WHERE attrelid = rel AND attnum = ANY (key)),
         counters, key_match, ARRAY(SELECT attname FROM pg_attribute WHERE attrelid = rel AND CASE
             WHEN attrelid <> rel OR attnum < 0 OR attisdropped OR attgenerated <> '' OR
                 attname = ANY (known) THEN false
@@ -103,7 +104,8 @@ BEGIN
         ALTER TABLE pg_temp.undo_chunks_%1$s ALTER columns SET STORAGE EXTERNAL;
         ALTER TABLE pg_temp.undo_batches_%1$s ALTER pairs SET STORAGE EXTERNAL;
         CREATE TABLE pg_temp.undo_text_%1$s (id int8, before text, after text, contested bool);
-        CREATE TABLE pg_temp.undo_work_%1$s (id int8, action text, conflict text,
+        CREATE TABLE pg_temp.undo_work_%1$s (id int8, action text,
+            conflict text[],      -- its kind, and the reason
             was bool, stays bool, -- the row existed before the mistake, and after it
             place tid, wanted %3$s, present %3$s, writer int8, needs int8, same bool);
         CREATE INDEX ON pg_temp.undo_work_%1$s USING brin (id) WITH (pages_per_range = 4);
@@ -120,6 +122,7 @@ END $$;
 CREATE PROCEDURE pg_temp.undo_rows(table_n int, pairs text[], contested bool, columns int[])
 LANGUAGE plpgsql AS $$
 BEGIN
+    ASSERT cardinality(pairs) % 2 = 0, 'a change has two versions';
     EXECUTE format('INSERT INTO pg_temp.undo_batches_%1$s
         SELECT changes, $1, $2 FROM pg_temp.undo_tables WHERE n = %1$s', table_n)
     USING pairs, contested;
@@ -137,6 +140,7 @@ END $$;
 CREATE PROCEDURE pg_temp.undo_updates(table_n int, total int, chunks text[], columns int[])
 LANGUAGE plpgsql AS $$
 BEGIN
+    ASSERT array_length(chunks, 1) = (total + 63) / 64, 'only the last chunk is short';
     EXECUTE format('INSERT INTO pg_temp.undo_chunks_%1$s
         SELECT changes + (i - 1) * 64, least(64, $1 - (i - 1) * 64), chunk
         FROM pg_temp.undo_tables, pg_temp.undo_slices($2) WITH ORDINALITY u(chunk, i)

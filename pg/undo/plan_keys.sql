@@ -102,11 +102,11 @@ $$;
 
 -- Note a fault for the changes that have one of these actions, and fulfil all conditions. These
 -- call a change `alias`, and run as the owner of `reads`.
-CREATE FUNCTION pg_temp.undo_blame(n int, actions text[], alias text, reads regclass, reason text,
-                                   VARIADIC conditions text[]) RETURNS void LANGUAGE sql AS $$
+CREATE FUNCTION pg_temp.undo_blame(n int, actions text[], alias text, reads regclass, kind text,
+    reason text, VARIADIC conditions text[]) RETURNS void LANGUAGE sql AS $$
     SELECT pg_temp.undo_as_owner(reads, n, format(
-        'INSERT INTO pg_temp.undo_faults SELECT %s, id, %L FROM (SELECT * FROM %s) %s WHERE %s',
-        n, reason, pg_temp.undo_due(n, actions), alias, array_to_string(conditions, ' AND ')))
+        'INSERT INTO pg_temp.undo_faults SELECT %s, id, %L, %L FROM (SELECT * FROM %s) %s WHERE %s',
+        n, kind, reason, pg_temp.undo_due(n, actions), alias, array_to_string(conditions, ' AND ')))
 $$;
 
 -- Whether the change s gives its row a reference that it doesn't have now.
@@ -120,7 +120,7 @@ $$;
 -- If a parent can't come back, the row that has its key now is another one.
 CREATE FUNCTION pg_temp.undo_check_lost_parents(t pg_temp.undo_tables, k pg_temp.undo_key,
                                                 name text) RETURNS SETOF void LANGUAGE sql AS $$
-    SELECT pg_temp.undo_blame(t.n, '{insert,update,replace}', 's', p.rel,
+    SELECT pg_temp.undo_blame(t.n, '{insert,update,replace}', 's', p.rel, 'reference',
         format('its parent in %s has a conflict (%s)', k.parent, name), pg_temp.undo_refers_anew(k),
         format('EXISTS (SELECT FROM (SELECT (wanted).* FROM pg_temp.undo_work_%1$s
                     JOIN pg_temp.undo_conflicts USING (id) WHERE n = %1$s AND NOT stays) p
@@ -132,7 +132,7 @@ $$;
 CREATE FUNCTION pg_temp.undo_check_parents(t pg_temp.undo_tables, k pg_temp.undo_key) RETURNS void
 LANGUAGE plpgsql AS $$
 BEGIN
-    PERFORM pg_temp.undo_blame(t.n, '{insert,update,replace}', 's', k.parent,
+    PERFORM pg_temp.undo_blame(t.n, '{insert,update,replace}', 's', k.parent, 'reference',
         format('its parent in %s is gone (%I)', k.parent, k.name), pg_temp.undo_refers_anew(k),
         format('NOT EXISTS (SELECT FROM %s p WHERE %s %s)', pg_temp.undo_only(k.parent),
                k.to_parent, CASE WHEN NOT k.is_returning THEN 'FOR KEY SHARE OF p' END))
@@ -152,11 +152,11 @@ DECLARE
     has_successor text := format('EXISTS (SELECT FROM %s WHERE %s)',
                                  pg_temp.undo_due(t.n, '{insert,replace}'), k.to_successor);
 BEGIN
-    PERFORM pg_temp.undo_blame(t.n, '{delete,replace}', 'd', k.child, reason,
+    PERFORM pg_temp.undo_blame(t.n, '{delete,replace}', 'd', k.child, 'reference', reason,
                                'NOT ' || has_successor, pg_temp.undo_has_child(k));
     IF t.deleted > 0 AND t.inserted > 0 AND NOT (pg_temp.undo_chosen()).merge THEN
-        PERFORM pg_temp.undo_blame(t.n, '{delete}', 'd', k.child, reason, has_successor,
-                                   pg_temp.undo_has_child(k, pg_temp.undo_is_later()));
+        PERFORM pg_temp.undo_blame(t.n, '{delete}', 'd', k.child, 'reference', reason,
+            has_successor, pg_temp.undo_has_child(k, pg_temp.undo_is_later()));
     END IF;
 END $$;
 
@@ -179,7 +179,7 @@ END $$;
 -- Before they are written: `overwrite` mustn't replace a newer row that has children.
 CREATE FUNCTION pg_temp.undo_check_overwritten(t pg_temp.undo_tables) RETURNS SETOF void
 LANGUAGE sql AS $$
-    SELECT pg_temp.undo_blame(t.n, '{update,replace}', 'd', k.child,
+    SELECT pg_temp.undo_blame(t.n, '{update,replace}', 'd', k.child, 'key',
         format('its key is in use again, by a row with children in %s (%I)', k.child, k.name),
         'NOT stays', pg_temp.undo_has_child(k))
     FROM pg_temp.undo_keys(t.rel) k WHERE k.is_referred

@@ -28,7 +28,7 @@ CREATE FUNCTION pg_temp.undo_equality(a oid, b oid) RETURNS oid LANGUAGE sql AS 
         oprnamespace = 'pg_catalog'::regnamespace
 $$;
 
-CREATE PROCEDURE pg_temp.undo_give_reference(word text) LANGUAGE plpgsql AS $$
+CREATE FUNCTION pg_temp.undo_give_reference(word text) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
     c record;
 BEGIN
@@ -46,7 +46,7 @@ BEGIN
     IF NOT FOUND THEN RAISE '--reference %: that is not TABLE.COLUMN=TABLE', word; END IF;
 END $$;
 
-CREATE PROCEDURE pg_temp.undo_give_identifier(word text) LANGUAGE plpgsql AS $$
+CREATE FUNCTION pg_temp.undo_give_identifier(word text) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
     table_part text := substring(word FROM '^((?:(?:"[^"]*"|[^".,])+\.)+)');
     words text[] := ARRAY(SELECT table_part || m[1] FROM regexp_matches(
@@ -79,10 +79,9 @@ END $$;
 
 -- Take the facts in, and let the options overrule them. TABLE.* is the answer to a question about
 -- all its columns, so it doesn't overrule a strong fact. later_rows: {OID: number}.
-CREATE PROCEDURE pg_temp.undo_model(facts jsonb, later_rows jsonb, given text, identifiers text)
-LANGUAGE plpgsql AS $$
+CREATE PROCEDURE pg_temp.undo_model(facts jsonb, later_rows jsonb) LANGUAGE plpgsql AS $$
 DECLARE
-    o pg_temp.undo_options := pg_temp.undo_chosen(); word text;
+    o pg_temp.undo_options := pg_temp.undo_chosen();
 BEGIN
     INSERT INTO pg_temp.undo_facts
     SELECT kind, grade, evidence, t, c.names, size, p, (later_rows->>rel::text)::int8
@@ -100,12 +99,8 @@ BEGIN
         (attname = ANY (columns) OR attnum < 0 AND grade <> 'strong');
     DELETE FROM pg_temp.undo_facts USING pg_temp.undo_foreign_keys
     WHERE kind = 'reference' AND conrelid = rel AND conkey @> pg_temp.undo_attnums(rel, columns);
-    FOREACH word IN ARRAY pg_temp.undo_words(given) LOOP
-        CALL pg_temp.undo_give_reference(word);
-    END LOOP;
-    FOREACH word IN ARRAY pg_temp.undo_words(identifiers) LOOP
-        CALL pg_temp.undo_give_identifier(word);
-    END LOOP;
+    PERFORM pg_temp.undo_give_reference(word) FROM unnest(o.given_references) word;
+    PERFORM pg_temp.undo_give_identifier(word) FROM unnest(o.given_identifiers) word;
     PERFORM pg_temp.undo_add_key(f, (4294967295 - row_number() OVER ())::oid)
     FROM pg_temp.undo_facts f JOIN pg_class c ON c.oid = rel
     WHERE kind = 'reference' AND relkind = 'r';
@@ -146,7 +141,7 @@ BEGIN
     IF NOT pg_temp.undo_can_check(k.parent, what) THEN RETURN; END IF;
     EXECUTE format('GRANT SELECT ON pg_temp.undo_lost_keys TO %s',
                    (SELECT relowner::regrole FROM pg_class WHERE oid = k.parent));
-    PERFORM pg_temp.undo_blame(t.n, '{insert,update,replace}', 's', k.parent,
+    PERFORM pg_temp.undo_blame(t.n, '{insert,update,replace}', 's', k.parent, 'reference',
         format('its parent in %s is gone (%s)', k.parent, what), pg_temp.undo_refers_anew(k),
         CASE WHEN pg_temp.undo_lacks_lost_keys() THEN format('(%s)[1] !~ ''^(0|-\d+|)$''', value)
              ELSE format('%s IN (SELECT key FROM pg_temp.undo_lost_keys WHERE source = ANY (%L))',
@@ -169,7 +164,7 @@ BEGIN
         PERFORM pg_temp.undo_check_orphans(t, k, what);
     END IF;
     IF NOT k.is_referred OR t.deleted = 0 OR k.grade = 'given' THEN RETURN; END IF;
-    PERFORM pg_temp.undo_blame(t.n, '{delete}', 'd', k.child,
+    PERFORM pg_temp.undo_blame(t.n, '{delete}', 'd', k.child, 'reference',
         format('a later row depends on it (%s)', what),
         format('NOT EXISTS (SELECT FROM %s WHERE %s)', pg_temp.undo_due(t.n, '{insert,replace}'),
                k.to_successor), pg_temp.undo_has_child(k, pg_temp.undo_is_others()))
@@ -190,7 +185,7 @@ $$;
 -- Somebody may have made a row again, under another key.
 CREATE FUNCTION pg_temp.undo_check_made_again(t pg_temp.undo_tables, columns name[]) RETURNS void
 LANGUAGE sql AS $$
-    SELECT pg_temp.undo_blame(t.n, '{insert,update,replace}', 's', t.rel,
+    SELECT pg_temp.undo_blame(t.n, '{insert,update,replace}', 's', t.rel, 'constraint',
         format('a later row has the same %s', pg_temp.undo_list('', columns)),
         format('num_nulls(%s) = 0', pg_temp.undo_list('(s.wanted).', columns)),
         format('%s <> %s', wanted, pg_temp.undo_image('(s.present).', columns)),

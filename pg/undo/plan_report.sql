@@ -123,7 +123,7 @@ BEGIN
                                    ORDER BY col)
                  FROM pg_temp.undo_clashes x WHERE (x.n, x.id) = (c.n, c.id))
             FROM pg_temp.undo_conflicts c JOIN pg_temp.undo_text_%2$s USING (id) WHERE n = %2$s
-            ORDER BY reason LIKE 'it may be%%', id LIMIT 1000 $query$, t.rel, t.n);
+            ORDER BY kind = 'twin', id LIMIT 1000 $query$, t.rel, t.n);
     END LOOP;
 END $$;
 
@@ -136,16 +136,16 @@ DECLARE
     c record; is_followed bool := t.rel IN (SELECT rel FROM pg_temp.undo_followed);
     key_name text := (SELECT conname FROM pg_constraint WHERE conrelid = t.rel AND contype = 'p');
 BEGIN
-    FOR c IN EXECUTE format('SELECT DISTINCT reason, violated, was, stays,
+    FOR c IN EXECUTE format('SELECT DISTINCT kind, violated, was, stays,
             place IS NULL is_missing
         FROM pg_temp.undo_conflicts JOIN pg_temp.undo_work_%1$s USING (id) WHERE n = %1$s', t.n)
     LOOP
-        CONTINUE WHEN c.reason ~ '^its parent .* was (replaced between the|just written)';
+        CONTINUE WHEN c.kind IN ('between', 'unfollowed');
         RETURN NEXT CASE
-            WHEN c.reason ~ '^its value in the new' THEN 'overwrite'
-            WHEN c.reason ~ '^its key is in use' OR c.violated = key_name THEN
+            WHEN c.kind = 'column' THEN 'overwrite'
+            WHEN c.kind = 'key' OR c.violated = key_name THEN
                 CASE WHEN pg_temp.undo_key_sequence(t) IS NOT NULL THEN 'renumber' END
-            WHEN t.key_match IS NULL OR c.reason !~ '^(it|other work) ' THEN NULL -- a constraint
+            WHEN t.key_match IS NULL OR c.kind NOT IN ('write', 'twin') THEN NULL
             WHEN c.stays AND c.is_missing AND is_followed THEN
                 CASE WHEN pg_temp.undo_gone_is_deleted(t, c.was) THEN 'keep' END
             WHEN NOT c.was THEN 'overwrite'
@@ -184,7 +184,7 @@ BEGIN
         UNION SELECT 'one-by-one', NULL FROM pg_temp.undo_tables
             WHERE ways && '{renumber}' AND shared AND n IN (SELECT n FROM pg_temp.undo_conflicts)
         UNION SELECT 'one-by-one', NULL FROM pg_temp.undo_conflicts
-            WHERE has_conflicts AND reason ~ 'was replaced between the'
+            WHERE has_conflicts AND kind = 'between'
         UNION SELECT advice, concat("table", '.', "column") FROM pg_temp.undo_columns_result
             WHERE ways && '{keep}' AND advice IS NOT NULL
         ORDER BY 1, 2;
@@ -252,6 +252,11 @@ BEGIN
     ELSIF obstacles IS NOT NULL THEN
         RAISE '%', obstacles;
     END IF;
+    ASSERT NOT EXISTS (TABLE pg_temp.undo_faults), 'what was written has no fault';
+    ASSERT NOT EXISTS (SELECT FROM pg_temp.undo_tables t WHERE changes > 0 AND
+            (inserted + updated + deleted + quick +
+             (SELECT count(*) FROM pg_temp.undo_conflicts c WHERE c.n = t.n) <= changes) IS NOT TRUE),
+        'no change is written twice, or both written and skipped';
     IF o.side_table IS NOT NULL THEN
         PERFORM pg_temp.undo_set_aside(t, o) FROM pg_temp.undo_tables t WHERE unpacked;
         IF EXISTS (TABLE pg_temp.undo_aside) THEN CALL pg_temp.undo_write_side_table(o); END IF;

@@ -199,7 +199,7 @@ CREATE FUNCTION pg_temp.undo_plan(t pg_temp.undo_tables) RETURNS void
 LANGUAGE plpgsql AS $$
 DECLARE
     near bool := t.key_match IS NULL AND t.pages IS NOT NULL; missing bool; replaces bool;
-    whole bool := t.moved AND t.removed > 0 AND t.added > 0;
+    whole bool := t.moved AND t.removed > 0 AND t.added > 0; is_complete bool;
 BEGIN
     PERFORM pg_temp.undo_unpack(t);
     LOOP
@@ -212,8 +212,10 @@ BEGIN
                  generate_series((%1$L::int8[])[i][1], (%1$L::int8[])[i][2]) page,
                  generate_series(1, %2$s) item))',
                 t.pages, current_setting('block_size')::int / 28) END);
-            EXECUTE format('SELECT bool_or(conflict IS NOT NULL), bool_or(action = ''replace'')
-                            FROM pg_temp.undo_work_%s', t.n) INTO missing, replaces;
+            EXECUTE format('SELECT bool_or(conflict IS NOT NULL), bool_or(action = ''replace''),
+                    count(*) = (SELECT count(*) FROM pg_temp.undo_text_%1$s)
+                FROM pg_temp.undo_work_%1$s', t.n) INTO missing, replaces, is_complete;
+            ASSERT is_complete, 'each change has one plan';
             EXIT WHEN (near AND missing OR replaces AND NOT whole) IS NOT TRUE;
             RAISE SQLSTATE 'UNDO1';
         EXCEPTION WHEN SQLSTATE 'UNDO1' THEN
@@ -222,5 +224,6 @@ BEGIN
         END;
     END LOOP;
     EXECUTE format('ANALYZE pg_temp.undo_work_%1$s (id, action); INSERT INTO pg_temp.undo_conflicts
-        SELECT %1$s, id, conflict FROM pg_temp.undo_work_%1$s WHERE conflict IS NOT NULL', t.n);
+        SELECT %1$s, id, conflict[1], conflict[2] FROM pg_temp.undo_work_%1$s
+        WHERE conflict IS NOT NULL', t.n);
 END $$;

@@ -56,8 +56,9 @@ DECLARE
                                 WHEN o.keep THEN 'was <> stays' ELSE 'true' END;
     gone text := CASE WHEN t.key_match IS NULL THEN 'it was changed or deleted since'
                       ELSE 'it is gone' END;
-    incomplete text := CASE WHEN NOT o.overwrite THEN 'its value in the new column ' ||
-        quote_ident(t.doubtful[1]) || ' isn''t known; overwrite gives it the default' END;
+    incomplete text[] := CASE WHEN NOT o.overwrite AND t.doubtful <> '{}' THEN ARRAY['column',
+        format('its value in the new column %s isn''t known; overwrite gives it the default',
+               quote_ident(t.doubtful[1]))] END;
     all_old text; any_third text; any_old text;
 BEGIN
     SELECT string_agg(' AND ' || is_old, ''),
@@ -68,13 +69,14 @@ BEGIN
     FROM pg_temp.undo_column_tests(t),
         format('%s AND %s AND NOT %s', is_wrong, is_written, is_settled) clashes;
     RETURN format($case$CASE WHEN %s THEN NULL
-            WHEN contested THEN 'other work has written it between the transactions'
-            WHEN place IS NULL THEN CASE WHEN stays THEN %L ELSE %L END
-            WHEN NOT stays THEN CASE WHEN NOT (true %s) THEN 'its key is in use again' END
+            WHEN contested THEN '{write, other work has written it between the transactions}'
+            WHEN place IS NULL THEN CASE WHEN stays THEN ARRAY['write', %L] ELSE %L END
+            WHEN NOT stays THEN
+                CASE WHEN NOT (true %s) THEN ARRAY['key', 'its key is in use again'] END
             WHEN same THEN NULL
-            WHEN NOT was %s THEN 'it was changed again'
+            WHEN NOT was %s THEN '{write, it was changed again}'
             WHEN (false %s) AND writer NOT IN (SELECT pg_temp.undo_numbers('by'))
-                THEN 'it was changed again, to its old value' END$case$,
+                THEN '{write, "it was changed again, to its old value"}' END$case$,
         is_overwritten, gone, incomplete, all_old, any_third, any_old);
 END $$;
 
@@ -194,7 +196,7 @@ BEGIN
     IF t.key_match IS NULL THEN RETURN; END IF;
     IF o.keep THEN PERFORM pg_temp.undo_keep_deletes(t); END IF;
     IF o.keep AND NOT o.portable THEN PERFORM pg_temp.undo_keep_choices(t); END IF;
-    INSERT INTO pg_temp.undo_conflicts SELECT t.n, id, reason FROM pg_temp.undo_doubts(t);
+    INSERT INTO pg_temp.undo_conflicts SELECT t.n, id, 'write', reason FROM pg_temp.undo_doubts(t);
     IF o.keep OR t.counters <> '{}' OR t.n IN (SELECT n FROM pg_temp.undo_conflicts) THEN
         PERFORM pg_temp.undo_find_clashes(t);
     END IF;

@@ -1,4 +1,10 @@
--- The tools, which exist only in this transaction.
+-- The plan of an undo, in temporary tables and functions. Its input is these calls:
+--     undo_begin              the mistakes and the options
+--     undo_model              what the schema doesn't declare
+--     undo_table, undo_rows   each changed row, before the mistakes and after them
+-- and what later work did, in undo_writers, undo_proofs and undo_key_events. Then undo_run() locks
+-- today's rows, and writes those that have no conflict. undo_conclude() fails if any has one.
+-- Its output is undo_result, undo_list_conflicts(), undo_remedies() and undo_notes.
 CREATE TEMP TABLE undo_tables (
     n int PRIMARY KEY,       -- its changes arrive in undo_batches_N and undo_chunks_N, and go
                              -- by undo_text_N to undo_work_N
@@ -13,7 +19,7 @@ CREATE TEMP TABLE undo_tables (
     counters name[],         -- those that --counter names
     key_match text,          -- compares the keys of t and s.known_row; NULL if there is no key
     doubtful name[],         -- columns that were added since, whose value in old rows isn't known
-    shared bool DEFAULT false, -- other work has written it between the mistakes
+    shared bool,             -- other work has written it between the mistakes
     disputed bool DEFAULT false, -- some rows are contested
     unpacked bool DEFAULT false, -- undo_text_N is filled
     direct bool DEFAULT false, -- all rows are inserted straight from undo_batches_N
@@ -22,15 +28,19 @@ CREATE TEMP TABLE undo_tables (
     untraced int8 DEFAULT 0, -- see undo_untraced_deletes()
     quick int8 DEFAULT 0,    -- so many rows were updated without a plan; see undo_done_N
     inserted int8, updated int8, deleted int8);
-CREATE TEMP TABLE undo_options (overwrite bool, merge bool, skip bool, xid xid, run text,
-    done int8,               -- rows in earlier batches
-    keep bool, renumber bool, counters text[], fills text[], side_table text,
-    absolute text[], unrelated text[],
+CREATE TEMP TABLE undo_options (
+    overwrite bool, merge bool, skip bool, keep bool, renumber bool, side_table text,
+    counters text[], absolute text[], unrelated text[], fills text[],
+    given_references text[], given_identifiers text[],
+    xid xid,                 -- the first mistake
     now_xid int8,            -- the first transaction that began after this SQL was made
-    stage text DEFAULT 'printed', -- or rehearsal, or live
+    run text, done int8,     -- a hash of what is taken back, and its rows in earlier batches
+    stage text,              -- printed, rehearsal or live
     has_ddl bool,
-    portable bool DEFAULT false, -- it has to act alike on a logical follower and on its source
+    portable bool,           -- it has to act alike on a logical follower and on its source
     back text);              -- see undo_silence()
+CREATE FUNCTION pg_temp.undo_chosen() RETURNS pg_temp.undo_options LANGUAGE sql AS
+    'TABLE pg_temp.undo_options';
 CREATE TEMP TABLE undo_totals (n int, inserted int8, updated int8, deleted int8, skipped int8);
 -- Later versions of rows, from the WAL: where each is, its xmin, that of the version from which it
 -- stems (0: the row is new), and a mask of the columns that were changed since; see undo_bit().
@@ -41,7 +51,17 @@ CREATE TEMP TABLE undo_writers (xid int8 PRIMARY KEY); -- rows with these xmins 
 CREATE TEMP TABLE undo_mistakes (xid int8);
 CREATE TEMP TABLE undo_overlapping (xid int8); -- began before the first mistake, and ended after it
 CREATE TEMP TABLE undo_followed (rel oid, file oid); -- the tables for which there are proofs
-CREATE TEMP TABLE undo_conflicts (n int, id int8, reason text,
+-- The changes that can't be taken back. Advice goes by these kinds, and never by the reason's words:
+--     write        later work has written or deleted the row
+--     twin         it may be another version of a row that has a conflict
+--     column       its value in a newer column isn't known
+--     key          another row has its key
+--     constraint   Postgres has rejected it, or an identifier of the model would
+--     reference    it would lack its parent, or leave a child behind
+--     intruder     another row has taken its parent's key
+--     between      the same, between two mistakes
+--     unfollowed   it can't be known yet whether that has happened
+CREATE TEMP TABLE undo_conflicts (n int, id int8, kind text NOT NULL, reason text NOT NULL,
     violated name);          -- the constraint, if Postgres has rejected the row
 CREATE TEMP TABLE undo_faults (LIKE undo_conflicts); -- of one attempt
 CREATE TEMP TABLE undo_written (); -- a row from each subtransaction that has written
@@ -131,11 +151,15 @@ BEGIN
 END $$;
 
 -- Check that this is the right database, and record that the transactions are taken back in these
--- tables; 0 stands for the schema.
-CREATE PROCEDURE pg_temp.undo_begin(system int8, db oid, tables oid[], xids jsonb, condition text,
-    run text, done int8, overwrite bool, merge bool, skip bool) LANGUAGE plpgsql AS $$
+-- tables; 0 stands for the schema. options: fields of undo_options; those that the user has `typed`,
+-- in hexadecimal; and the files that are `followed`, whose later writes were read from the WAL.
+CREATE PROCEDURE pg_temp.undo_begin(system int8, db oid, tables oid[], xids jsonb, options jsonb)
+LANGUAGE plpgsql AS $$
 DECLARE
-    suffix text := '_' || pg_temp.undo_hash(condition);
+    suffix text := '_' || pg_temp.undo_hash(options->'typed'->>'where');
+    words jsonb := (SELECT jsonb_object_agg(key, pg_temp.undo_words(value))
+                    FROM jsonb_each_text((options->'typed') - 'tables' - 'where'));
+    o pg_temp.undo_options := jsonb_populate_record(NULL::pg_temp.undo_options, options || words);
     is_logical bool := pg_temp.undo_horizon() IS NOT NULL; prefix text := 'pagefs_undo_';
 BEGIN
     IF is_logical THEN
@@ -145,15 +169,19 @@ BEGIN
        db <> (SELECT oid FROM pg_database WHERE datname = current_database()) THEN
         RAISE 'transaction % didn''t run in this database', xids->0->0;
     END IF;
-    INSERT INTO pg_temp.undo_options
-    VALUES (overwrite, merge, skip AND NOT is_logical,
-            ((xids->0->>0)::int8 % 4294967296)::text::xid, run, done);
+    o.stage := 'printed';
+    o.side_table := words->'side_table'->>0;
+    o.skip := o.skip AND NOT is_logical;
+    o.xid := ((xids->0->>0)::int8 % 4294967296)::text::xid;
+    INSERT INTO pg_temp.undo_options SELECT o.*;
+    INSERT INTO pg_temp.undo_followed SELECT oid, relfilenode FROM pg_class
+    WHERE options->'followed' @> to_jsonb(relfilenode::int8);
     INSERT INTO pg_temp.undo_mistakes
     SELECT x % 4294967296 FROM pg_temp.undo_xids(xids) x WHERE NOT is_logical;
-    IF done <> coalesce((SELECT pg_temp.undo_numbers('at_' || run)), 0) THEN
+    IF o.done <> coalesce((SELECT pg_temp.undo_numbers('at_' || o.run)), 0) THEN
         RAISE 'batches were committed since this SQL was made; run pagefs pg undo again';
     END IF;
-    IF done > 0 THEN RETURN; END IF;
+    IF o.done > 0 OR (options->'only_model')::bool THEN RETURN; END IF;
     INSERT INTO pg_temp.undo_earlier SELECT xid, rel, mark, (part = suffix) IS NOT FALSE
     FROM pg_temp.undo_marks(prefix)
     WHERE rel = ANY (tables) AND xid IN (SELECT pg_temp.undo_xids(xids));
@@ -167,18 +195,6 @@ BEGIN
         FROM (SELECT x, x - lag(x) OVER w step, row_number() OVER w - 1 i
               FROM pg_temp.undo_xids(xids) x WINDOW w AS (ORDER BY x)) s GROUP BY i / 64) l;
 END $$;
-
--- The further options, and the files whose later writes were read from the WAL.
-CREATE PROCEDURE pg_temp.undo_choose(keep bool, renumber bool, counters text, fills text,
-    side_table text, followed oid[], absolute text, unrelated text, now_xid int8) LANGUAGE sql AS $$
-    UPDATE pg_temp.undo_options SET keep = $1, renumber = $2, counters = pg_temp.undo_words($3),
-        fills = pg_temp.undo_words($4), side_table = (pg_temp.undo_words($5))[1],
-        absolute = pg_temp.undo_words($7), unrelated = pg_temp.undo_words($8), now_xid = $9;
-    INSERT INTO pg_temp.undo_followed
-    SELECT oid, relfilenode FROM pg_class WHERE relfilenode = ANY (followed)
-$$;
-CREATE FUNCTION pg_temp.undo_chosen() RETURNS pg_temp.undo_options LANGUAGE sql AS
-    'TABLE pg_temp.undo_options';
 
 -- If two runs continue at the same place, only one can drop its mark.
 CREATE PROCEDURE pg_temp.undo_note_progress(finished bool) LANGUAGE plpgsql AS $$

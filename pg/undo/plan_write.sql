@@ -44,7 +44,7 @@ EXCEPTION WHEN undefined_function OR undefined_table OR undefined_object THEN
 WHEN integrity_constraint_violation THEN
     IF lo = hi THEN
         GET STACKED DIAGNOSTICS violated = CONSTRAINT_NAME;
-        INSERT INTO pg_temp.undo_faults VALUES (n, lo, SQLERRM, violated);
+        INSERT INTO pg_temp.undo_faults VALUES (n, lo, 'constraint', SQLERRM, violated);
     ELSE
         PERFORM pg_temp.undo_try(n, job, lo, (lo + hi) / 2, path),
             pg_temp.undo_try(n, job, (lo + hi) / 2 + 1, hi, path);
@@ -156,9 +156,9 @@ BEGIN
             FROM unnest(members) m) INTO hit;
         CONTINUE WHEN NOT hit;
         FOREACH n IN ARRAY members LOOP
-            EXECUTE format(
-                'INSERT INTO pg_temp.undo_conflicts SELECT %s, id, %L FROM %s WHERE was <> stays',
-                n, 'it may be another version of a row that has a conflict',
+            EXECUTE format('INSERT INTO pg_temp.undo_conflicts SELECT %s, id, ''twin'', %L FROM %s
+                WHERE was <> stays', n,
+                'it may be another version of a row that has a conflict',
                 pg_temp.undo_due(n, '{insert,update,replace,delete}'));
         END LOOP;
     END LOOP;
@@ -227,6 +227,7 @@ CREATE PROCEDURE pg_temp.undo_attempt(o pg_temp.undo_options) LANGUAGE plpgsql A
 DECLARE
     keys_are_on bool := NOT pg_temp.undo_may('replica');
 BEGIN
+    ASSERT NOT EXISTS (TABLE pg_temp.undo_faults), 'a failed attempt was rolled back';
     PERFORM pg_temp.undo_check_overwritten(t) FROM pg_temp.undo_tables t
     WHERE o.overwrite AND removed > 0 AND NOT direct ORDER BY n;
     IF keys_are_on THEN CALL pg_temp.undo_delete_childless(); END IF;
@@ -241,7 +242,7 @@ BEGIN
             format('foreign keys must be off to settle a row of %s (%s)', rel, reason))
         FROM pg_temp.undo_faults JOIN pg_temp.undo_tables USING (n)
         WHERE EXISTS (SELECT FROM pg_temp.undo_keys(rel)) AND
-            reason !~ '^its parent .* was (replaced|just written)';
+            kind NOT IN ('intruder', 'between', 'unfollowed');
     END IF;
     IF NOT EXISTS (TABLE pg_temp.undo_faults) THEN CALL pg_temp.undo_check_model(); END IF;
 END $$;

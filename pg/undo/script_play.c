@@ -281,10 +281,8 @@ static int end_batch(struct undo_player *p)
 
 static int describe_run(struct undo_player *p)
 {
-    const int err = send_sql(
-        p, pfs_path("UPDATE pg_temp.undo_options SET stage = '%s', has_ddl = '%d', portable = '%d'",
-                    p->is_live ? "live" : "rehearsal", p->has_ddl, p->job->live.is_logical)
-               .s);
+    const char *stage = p->is_live ? "live" : "rehearsal";
+    const int err = send_sql(p, pfs_path("UPDATE pg_temp.undo_options SET stage = '%s'", stage).s);
 
     if (err || !p->has_ddl)
         return err;

@@ -29,6 +29,43 @@ int pfs_undo_add_xid(const struct pfs_undo_job *job, struct pfs_xid_set *set, ui
     return pfs_xid_set_add(set, xid, xid);
 }
 
+const char *pfs_undo_typed(const struct pfs_undo_job *job, const char *option)
+{
+    return json_string_value(json_object_get(job->typed, option));
+}
+
+/* words: up to NULL. Returns NULL if there is no memory. */
+static json_t *in_hex(const char *const *words)
+{
+    char *hex = NULL;
+    size_t len;
+    FILE *f = open_memstream(&hex, &len);
+
+    for (; f && *words; words++) {
+        for (const char *p = *words; *p; p++)
+            fprintf(f, "%02x", (unsigned char)*p);
+        fputc(' ', f);
+    }
+    json_t *text = f && fclose(f) == 0 ? json_string(hex) : NULL;
+
+    free(hex);
+    return text;
+}
+
+/* The keys are columns of undo_options, in plan_tools.sql. */
+static int encode_options(struct pfs_undo_job *job)
+{
+    const struct pfs_pg_undo *u = job->u;
+
+    job->typed = json_pack(
+        "{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "tables", in_hex(u->tables), "counters",
+        in_hex(u->counters), "absolute", in_hex(u->absolute), "unrelated", in_hex(u->unrelated),
+        "given_references", in_hex(u->references), "given_identifiers", in_hex(u->unique), "fills",
+        in_hex(u->fills), "side_table", in_hex(PFS_ARGS(u->side_table)), "where",
+        u->where ? in_hex(PFS_ARGS(u->where)) : json_null());
+    return job->typed ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
+}
+
 void pfs_undo_note(struct pfs_undo_job *job, const char *text)
 {
     json_array_append_new(json_object_get(job->result, "notes"), pfs_json_text(text));
@@ -273,18 +310,42 @@ static int start_sides(struct pfs_undo_job *job)
     return pfs_pg_sides_start(u->volume, points, 3, &u->pg, job->sides);
 }
 
+static int find_changes(struct pfs_undo_job *job)
+{
+    int err = encode_options(job);
+
+    pfs_progress_show(job->u->progress, "starting temporary servers");
+    if (!err)
+        err = start_sides(job);
+    if (!err)
+        err = pfs_live_server_check_side(&job->live, &job->sides[PFS_UNDO_BEFORE].cluster);
+    if (!err)
+        err = pfs_undo_survey(job);
+    if (!err)
+        err = pfs_undo_later_begin(job);
+    if (!err) /* the rows may be too many for memory, so they go straight to the script */
+        err = pfs_undo_script_begin(job);
+    return err ? err : pfs_undo_script_rows(job);
+}
+
 /* A migration's script is rehearsed even if it is printed: nothing else shows what it loses. */
 static int work(struct pfs_undo_job *job)
 {
     const struct pfs_pg_undo *u = job->u;
     const struct pfs_undo_step *fed;
-    int err;
+    int err = find_changes(job);
 
-    pfs_progress_show(u->progress, "starting temporary servers");
-    if ((err = start_sides(job)) || (err = pfs_undo_survey(job)) ||
-        (err = pfs_undo_later_begin(job)) || (err = pfs_undo_script(job)) ||
-        (err = pfs_undo_later_read(job)) ||
-        ((!u->script || job->migration) && (err = rehearse(job))))
+    if (!err)
+        err = pfs_undo_model(job);
+    if (!err) /* the model names some of them */
+        err = pfs_undo_parents_begin(job);
+    if (!err)
+        err = pfs_undo_script_end(job);
+    if (!err)
+        err = pfs_undo_later_read(job);
+    if (!err && (!u->script || job->migration))
+        err = rehearse(job);
+    if (err)
         return err;
     if (!job->live.follows && (fed = pfs_undo_step(job, "subscribed", NULL)))
         pfs_undo_note(job, fed->words);
@@ -307,15 +368,7 @@ static void release(struct pfs_undo_job *job)
     free(job->steps);
     free(job->definitions);
     free(job->files);
-    free(job->tables_hex);
-    free(job->where_hex);
-    free(job->counters_hex);
-    free(job->absolute_hex);
-    free(job->unrelated_hex);
-    free(job->references_hex);
-    free(job->unique_hex);
-    free(job->fills_hex);
-    free(job->side_table_hex);
+    json_decref(job->typed);
     json_decref(job->truncations);
     json_decref(job->restored);
     json_decref(job->changes);
@@ -403,7 +456,8 @@ static int find_writers(struct pfs_undo_job *job, const char *table, const char 
                         struct pfs_xid_set *out)
 {
     static const char leaves_query[] =
-        "select string_agg(oid || ':' || relfilenode, ' ') from pg_class "
+        "select string_agg(oid || ':' || relfilenode, ' '), bool_or(relispartition) and "
+        "exists (select from pg_temp.undo_files($2) where rel is null) from pg_class "
         "where relkind = 'r' and oid >= 16384 and "
         "exists (select from pg_temp.undo_is_named(oid, encode(convert_to($1, 'UTF8'), 'hex')))";
     struct pfs_pg_side *before = &job->sides[PFS_UNDO_BEFORE];
@@ -416,9 +470,14 @@ static int find_writers(struct pfs_undo_job *job, const char *table, const char 
     if (!err)
         err = pfs_pg_sql_run(before->sql, "set client_encoding = 'UTF8'", 0, NULL);
     if (!err)
-        err = pfs_pg_sql_run(before->sql, leaves_query, 1, &table);
+        err = pfs_pg_sql_run(before->sql, leaves_query, 2, PFS_ARGS(table, job->files));
     if (err)
         return err;
+    if (*pfs_pg_sql_value(before->sql, 0, 1) == 't')
+        return pfs_fail(PFS_ENOTSUP,
+                        "a partition of %s may have been created or rewritten in that time; choose "
+                        "the times after and before that separately, with --since and --until",
+                        table);
     if (!pfs_pg_sql_nullable(before->sql, 0, 0))
         return pfs_fail(PFS_ENOENT, "there was no table %s before these transactions", table);
     if (!(rest = leaves = strdup(pfs_pg_sql_value(before->sql, 0, 0))))

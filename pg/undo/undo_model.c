@@ -15,7 +15,7 @@ static const char later_query[] =
     "join pg_class c on relfilenode = number and relkind = 'r' and c.oid >= 16384 "
     "where database = (select oid from pg_database where datname = current_database())";
 
-/* Later work matters as a child only if rows are deleted, and as a twin only if values come back. */
+/* Later work matters as a child only if rows are deleted, and as a twin if values come back. */
 static const char learn_query[] =
     "with mistakes as (select key::oid rel, (value->>'deleted')::int8 deleted, "
     "    (value->>'inserted')::int8 + (value->>'updated')::int8 restored from jsonb_each($1)), "
@@ -140,7 +140,7 @@ static int write_call(struct pfs_undo_job *job, const char *facts, const char *l
     pfs_pg_put_value(f, facts);
     fputs(",\n    later_rows => ", f);
     pfs_pg_put_value(f, later);
-    fprintf(f, ", given => '%s', identifiers => '%s');\n", job->references_hex, job->unique_hex);
+    fputs(");\n", f);
     return fclose(f) ? no_memory() : 0;
 }
 
@@ -158,7 +158,8 @@ int pfs_undo_model(struct pfs_undo_job *job)
     if (!err)
         err = write_call(job, facts, later);
     if (!err)
-        err = pfs_pg_sql_run(now, steps_query, 3, PFS_ARGS(facts, changes, job->references_hex));
+        err = pfs_pg_sql_run(now, steps_query, 3,
+                             PFS_ARGS(facts, changes, pfs_undo_typed(job, "given_references")));
     if (!err)
         err = pfs_undo_take_steps(job, now);
     free(changes);

@@ -86,9 +86,9 @@ int pfs_undo_source_check_whole(struct pfs_undo_job *job)
     if (!json_is_array(skipped))
         return 0;
     char *names = json_dumps(skipped, JSON_COMPACT);
-    const int err =
-        names ? pfs_pg_sql_run(after, source_skipped_sql, 2, PFS_ARGS(names, job->tables_hex))
-              : pfs_fail(PFS_ENOMEM, "out of memory");
+    const int err = names ? pfs_pg_sql_run(after, source_skipped_sql, 2,
+                                           PFS_ARGS(names, pfs_undo_typed(job, "tables")))
+                          : pfs_fail(PFS_ENOMEM, "out of memory");
 
     free(names);
     return err ? err : pfs_undo_take_steps(job, after);

@@ -1,4 +1,13 @@
-/* What the files of undo.h share. */
+/* The stages of an undo, and the job that they fill in.
+ *
+ *     stage    input                               output
+ *     changes  the WAL, and the sides              steps; each row before and after the mistakes;
+ *                                                  what later work did to these rows and to parents
+ *     model    samples of the touched tables       facts that the schema doesn't declare
+ *     plan     all that, options, today's rows     for each row a write or a conflict; advice
+ *     script   the plan's SQL, and its input       one text, printed or run on a server
+ *
+ * The plan is all SQL, since it must decide under the locks of the transaction that writes. */
 #ifndef PFS_PG_UNDO_UNDO_STAGES_H
 #define PFS_PG_UNDO_UNDO_STAGES_H
 
@@ -7,7 +16,7 @@
 #include "pg/history/row_versions.h"
 #include "pg/undo/undo.h"
 
-/* A result of changes_survey.sql, which explains the kinds. Texts are in the database's encoding. */
+/* A result of changes_survey.sql, which explains the kinds. Texts have the database's encoding. */
 struct pfs_undo_step {
     char *kind, *words, *pages;
     uint32_t oid, later_oid; /* of a table, before the transactions and after them */
@@ -35,11 +44,9 @@ enum pfs_undo_piece {
 struct pfs_undo_job {
     const struct pfs_pg_undo *u;
     json_t *result;
-    json_t *transaction;          /* the reply to pg.transaction or pg.transactions */
-    char *files;                  /* that field of it, as text */
-    char *tables_hex, *where_hex; /* as typed, they needn't be valid in the database's encoding */
-    char *counters_hex, *absolute_hex, *unrelated_hex, *fills_hex, *side_table_hex;
-    char *references_hex, *unique_hex;
+    json_t *transaction; /* the reply to pg.transaction or pg.transactions */
+    char *files;         /* that field of it, as text */
+    json_t *typed;       /* see pfs_undo_typed() */
     json_t *truncations; /* the reply to pg.log for those among the mistakes; read on demand */
     uint32_t database;
     struct pfs_xid_set xids, own; /* the mistakes; and with their subtransactions */
@@ -60,6 +67,7 @@ struct pfs_undo_job {
     json_t *later_request;         /* NULL: they aren't followed */
     json_t *restored;              /* {oid: {number: true}}: the columns that get old values */
     json_t *changes;               /* {oid: its entry in the result's `tables`} */
+    uint64_t n_changes;            /* with those of earlier batches */
     json_t *later_pages;           /* the reply to pg.pages for all other work; read on demand */
     char *model;                   /* the statement that gives the script its facts */
     struct pfs_undo_parents *parents;
@@ -77,6 +85,9 @@ json_t *pfs_undo_request(const struct pfs_undo_job *job, const char *op, const c
 /* Add a transaction to a set, with the epoch of the mistakes. */
 int pfs_undo_add_xid(const struct pfs_undo_job *job, struct pfs_xid_set *set,
                      uint64_t xid) PFS_MUST_USE;
+/* The words of an option in hexadecimal, since they needn't be valid in the database's encoding.
+ * Each is followed by a space. NULL only for "where". */
+const char *pfs_undo_typed(const struct pfs_undo_job *job, const char *option);
 /* Add a note to the result. */
 void pfs_undo_note(struct pfs_undo_job *job, const char *text);
 /* Add to the result that the transactions can be taken back one by one. */
@@ -84,7 +95,7 @@ void pfs_undo_advise_separately(struct pfs_undo_job *job);
 /* Connect a side to the mistakes' database, whatever it is called there. */
 int pfs_undo_connect(const struct pfs_undo_job *job, struct pfs_pg_side *side) PFS_MUST_USE;
 
-/* --- changes_survey.c ---------------------------------------------------------------------------- */
+/* --- changes_survey.c ------------------------------------------------------------------------- */
 
 /* Connect to the sides, and fill in the encoding, the steps, and the definitions or the migration.
  * Errors: PFS_ENOTSUP, with all reasons. */
@@ -99,20 +110,20 @@ const struct pfs_undo_step *pfs_undo_step(const struct pfs_undo_job *job, const 
 /* Whether there is one for this table. */
 bool pfs_undo_has_step(const struct pfs_undo_job *job, const char *kind, uint32_t oid);
 
-/* --- changes_migration.c ------------------------------------------------------------------------- */
+/* --- changes_migration.c ---------------------------------------------------------------------- */
 
 /* Start the trial, give it the earlier tables and columns, and add the steps for them. */
 int pfs_undo_migration_begin(struct pfs_undo_job *job) PFS_MUST_USE;
-/* Give it the rest of the earlier schema. Its rows are lost. has_rows: the script has some. */
-int pfs_undo_migration_finish(struct pfs_undo_job *job, bool has_rows) PFS_MUST_USE;
-/* Write the statements that the trial has had since the last call. */
-int pfs_undo_migration_put(struct pfs_undo_job *job, FILE *to) PFS_MUST_USE;
+/* Write to the script the statements that the trial has had since the last call. */
+int pfs_undo_migration_put(struct pfs_undo_job *job) PFS_MUST_USE;
+/* Give the trial the rest of the earlier schema, and write that, too. Its rows are lost. */
+int pfs_undo_migration_finish(struct pfs_undo_job *job) PFS_MUST_USE;
 /* Check the schema after the rehearsal. Errors: PFS_ENOTSUP later work would be lost. */
 int pfs_undo_migration_check(struct pfs_undo_job *job) PFS_MUST_USE;
 /* m may be NULL. */
 void pfs_undo_migration_destroy(struct pfs_undo_migration *m);
 
-/* --- changes_later.c ----------------------------------------------------------------------------- */
+/* --- changes_later.c -------------------------------------------------------------------------- */
 
 /* Judge the DDL since the mistakes, and begin to follow their rows. Errors: PFS_ENOTSUP. */
 int pfs_undo_later_begin(struct pfs_undo_job *job) PFS_MUST_USE;
@@ -128,26 +139,17 @@ void pfs_undo_later_put(const struct pfs_undo_job *job, size_t *next, FILE *to);
 
 /* --- changes_table.c -------------------------------------------------------------------------- */
 
-/* What it means if a table has rows with the same key before the mistakes and after them. */
-enum pfs_undo_identity {
-    PFS_UNDO_SAME_ROWS,
-    PFS_UNDO_OTHER_ROWS,
-    PFS_UNDO_MARKED_ROWS, /* they are other rows if pfs_row_versions_is_new() */
-};
-/* Find that out for the table that the script has declared last, or tell the script that it can't
- * be known. tables[1] may be NULL. marks: zeros; release it in any case. */
-int pfs_undo_identify(struct pfs_undo_job *job, const struct pfs_pg_table *const tables[2],
-                      struct pfs_row_versions *marks, enum pfs_undo_identity *out) PFS_MUST_USE;
+/* Report each row that the mistakes have changed in the table of a step; `before` describes it.
+ * is_other_row: the two versions merely share their key. What else the plan must know about the
+ * table is written to job->script. Errors: PFS_ENOTSUP. */
+int pfs_undo_table_changes(struct pfs_undo_job *job, const struct pfs_undo_step *step,
+                           const struct pfs_pg_table *before, pfs_pg_row_cb *cb,
+                           void *ctx) PFS_MUST_USE;
 /* Read the writes of the mistakes, and of the transactions between them, up to a point or NULL. */
 int pfs_undo_read_window(const struct pfs_undo_job *job, const char *point,
                          struct pfs_row_versions *v) PFS_MUST_USE;
 
-/* --- undo_model.c ----------------------------------------------------------------------------- */
-
-/* Once job->changes is known: set job->model, and add the steps for it. */
-int pfs_undo_model(struct pfs_undo_job *job) PFS_MUST_USE;
-
-/* --- changes_parents.c --------------------------------------------------------------------------- */
+/* --- changes_parents.c ------------------------------------------------------------------------ */
 
 /* List the keys that rows have lost in the tables that job->restored may refer to. */
 int pfs_undo_parents_begin(struct pfs_undo_job *job) PFS_MUST_USE;
@@ -158,7 +160,7 @@ int pfs_undo_parents_next(struct pfs_undo_job *job, off_t *offset, char **out) P
 /* p may be NULL. */
 void pfs_undo_parents_destroy(struct pfs_undo_parents *p);
 
-/* --- changes_spared.c ---------------------------------------------------------------------------- */
+/* --- changes_spared.c ------------------------------------------------------------------------- */
 
 /* Refuse because of other work in a table between the migrations. Returns PFS_ENOTSUP. */
 int pfs_undo_refuse_shared(struct pfs_undo_job *job, const char *table) PFS_MUST_USE;
@@ -170,21 +172,7 @@ int pfs_undo_compare_spared(struct pfs_undo_job *job, struct pfs_pg_side sides[2
                             const struct pfs_pg_table *const tables[2], pfs_pg_row_cb *cb,
                             void *ctx) PFS_MUST_USE;
 
-/* --- undo_source.c ---------------------------------------------------------------------------- */
-
-/* Check the role and the server, and wait until the follower has all its commits. */
-int pfs_undo_source_begin(struct pfs_undo_job *job) PFS_MUST_USE;
-/* For a logical follower. Errors: PFS_ENOTSUP the transactions have changed its schema. */
-int pfs_undo_source_refuse_ddl(const struct pfs_undo_job *job) PFS_MUST_USE;
-/* Errors: PFS_ENOTSUP a logical follower may lack changes that would have to be taken back. */
-int pfs_undo_source_check_whole(struct pfs_undo_job *job) PFS_MUST_USE;
-/* After the rehearsal: check the session that will run the script. */
-int pfs_undo_source_prepare(struct pfs_undo_job *job, struct pfs_pg_session *sql) PFS_MUST_USE;
-
-/* --- changes_replay.c, script_write.c, script_play.c ------------------------------------------------ */
-
-/* The texts of script_settings.sql and plan_rights.sql. */
-extern const char *const pfs_undo_settings_sql, *const pfs_undo_rights_sql;
+/* --- changes_replay.c ------------------------------------------------------------------------- */
 
 /* As pfs_pg_changed_rows(), but only what the mistakes did, and only the rows for --where. */
 int pfs_undo_replay(struct pfs_undo_job *job, const struct pfs_pg_table *t, pfs_pg_row_cb *cb,
@@ -198,10 +186,39 @@ int pfs_undo_replay_others(struct pfs_undo_job *job, const struct pfs_pg_table *
  * condition true; see pfs_pg_undo_choose(). */
 int pfs_undo_replay_writers(struct pfs_undo_job *job, uint32_t oid, const char *condition,
                             struct pfs_xid_set *out) PFS_MUST_USE;
+/* --- undo_model.c ----------------------------------------------------------------------------- */
+
+/* Once job->changes is known: set job->model, and add the steps for it. */
+int pfs_undo_model(struct pfs_undo_job *job) PFS_MUST_USE;
+
+/* --- undo_source.c ---------------------------------------------------------------------------- */
+
+/* Check the role and the server, and wait until the follower has all its commits. */
+int pfs_undo_source_begin(struct pfs_undo_job *job) PFS_MUST_USE;
+/* For a logical follower. Errors: PFS_ENOTSUP the transactions have changed its schema. */
+int pfs_undo_source_refuse_ddl(const struct pfs_undo_job *job) PFS_MUST_USE;
+/* Errors: PFS_ENOTSUP a logical follower may lack changes that would have to be taken back. */
+int pfs_undo_source_check_whole(struct pfs_undo_job *job) PFS_MUST_USE;
+/* After the rehearsal: check the session that will run the script. */
+int pfs_undo_source_prepare(struct pfs_undo_job *job, struct pfs_pg_session *sql) PFS_MUST_USE;
+
+/* --- script_write.c, script_rows.c, script_play.c --------------------------------------------- */
+
+/* The texts of script_settings.sql and plan_rights.sql. */
+extern const char *const pfs_undo_settings_sql, *const pfs_undo_rights_sql;
+
 /* Give today's side the functions of plan_marks.sql, and set job->run and job->resumed_rows. */
 int pfs_undo_find_progress(struct pfs_undo_job *job) PFS_MUST_USE;
-/* Write job->script. */
-int pfs_undo_script(struct pfs_undo_job *job) PFS_MUST_USE;
+/* Begin job->script with the plan's SQL, the options, and the earlier schema. */
+int pfs_undo_script_begin(struct pfs_undo_job *job) PFS_MUST_USE;
+/* Add the changes of each table, and fill in job->changes and job->restored. */
+int pfs_undo_script_rows(struct pfs_undo_job *job) PFS_MUST_USE;
+/* Add what follows the rows. Errors: PFS_ENOTSUP. */
+int pfs_undo_script_end(struct pfs_undo_job *job) PFS_MUST_USE;
+/* End a piece, and begin the next. */
+int pfs_undo_next_piece(struct pfs_undo_job *job, enum pfs_undo_piece kind) PFS_MUST_USE;
+/* Move job->writers to the script. */
+int pfs_undo_put_writers(struct pfs_undo_job *job) PFS_MUST_USE;
 /* Run it in a session, or print it if that is NULL. Errors: PFS_ECHANGED conflicts; PFS_EUNKNOWN a
  * commit of the branch's server wasn't confirmed. */
 int pfs_undo_play(struct pfs_undo_job *job, struct pfs_pg_session *sql) PFS_MUST_USE;

@@ -38,6 +38,9 @@ insert into parents select 'planted' || n, 'planted@' || n || '.io', inet '10.9.
 create table children (other varchar(9) references parents, host inet references parents (host),
     address varchar(16) references parents (email));
 insert into children select value, host, email from parents;
+create table accounts (email text primary key);
+insert into accounts select 'planted' || n || '@mail.example' from generate_series(1, 30) n;
+create table posts as select email as made_by from accounts union all select 'system';
 create table places (id int primary key, spot point not null);
 create table visits (place int references places);
 insert into places values (1, '(1,1)');
@@ -66,6 +69,8 @@ gives 'titles begin with no small letter' 0 "select count(*) from pages where ti
 
 gives 'keys stay unique, and referred to' '100|100' 'select count(*), count(distinct (born, mobile))
     from parents p join children c on (other, address, c.host) = (value, email, p.host)'
+gives '... also without a foreign key' 30 \
+    'select count(*) from posts join accounts on email = made_by'
 outputs 'only what no rule fits is emptied, and the draft says so' 2 \
     grep -c '^\*: empty.*NO RULE FITS' "$T/draft"
 

@@ -41,6 +41,10 @@ ok 'other branches are reset as ever' branch reset child --discard
 ok 'db reset works' pagefs db reset masked
 outputs '... under the same URL' hidden at "$url" 'table people'
 refused masked branch reset masked
+recover() { pagefs -V "$m" pg recover "$1" -b masked --on "$url" --table people --as earlier; }
+fails 1 'masked database' "original rows aren't recovered into it" recover main
+quietly pagefs -V "$m" snapshot create after-mask --of masked
+ok '... unlike masked ones' recover after-mask
 quietly pagefs db create job --from masked
 refused job branch reset job --to main
 quietly pagefs db create plain

@@ -59,7 +59,7 @@ refers 'a users likely' '... and never passes them' 'a int' 'i + 40' \
     "$new_users; update t set a = 100 + id where id <= 3"
 q 'create domain id as int; create domain user_key as id; create schema other;
     create table other.users (id int primary key); insert into other.users table users'
-refers 'user_id users strong' 'a domain of a domain, and a namesake of the parent in another schema' \
+refers 'user_id users strong' 'a nested domain, and a namesake of the parent in another schema' \
     'user_id user_key' i
 refers none 'small counts are no references' 'hours int' 'i % 8 + 1'
 

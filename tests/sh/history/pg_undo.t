@@ -152,7 +152,7 @@ settled() {
     sed "$1; s/^COMMIT;/select string_agg(concat(id, v, new), ' ' order by id) from public.a \
         where id not in (7, 8, 9); ROLLBACK;/" "$T/undo.sql" | feed | tail -n1
 }
-is "$(settled 's/overwrite => true/overwrite => false/')" \
+is "$(settled 's/"overwrite":true/"overwrite":false/')" \
     '1later7 2then8 3later7 6then7 10wrong7 40later7' \
     'skip leaves the rows with conflicts, and takes back the others'
 is "$(settled '')" '1then7 2then8 3then7 6then7 10wrong7 40later7' \

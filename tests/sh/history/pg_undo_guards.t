@@ -58,7 +58,7 @@ scenario_printed() {
     fails 3 "didn't run in this database" 'the SQL knows its database' edited '' -d spared
     fails 3 'functions of app from getting our rights' "... and doesn't trust an open gate" \
         edited "s/EXECUTE 'ANALYZE ' || gate;/SET ROLE app; PERFORM pg_temp.undo_do_job();/"
-    fails 3 'rows with conflicts' 'a conflict stops it' edited 's/skip => true/skip => false/'
+    fails 3 'rows with conflicts' 'a conflict stops it' edited 's/"skip":true/"skip":false/'
 
     # Just before the commit, another session lists the rows that it could still change.
     echo "select 'free', array(select id from users where id = 2 for update skip locked),

@@ -31,6 +31,7 @@ fails 1 '1 row of public.entries: its parent in public.issues is gone' \
 ok '... the advice works' as_advised
 is "$(q 'select array_agg(issue_id order by id) from entries where id <= 4')" '{1,1,3,99}' \
     '... and an old orphan comes back'
+says 'entries +issue_id' 'the model is printed after an undo, too' pagefs pg undo "$xid" --model
 
 mistake 'delete from entries where id = 3'
 q 'delete from users where id = 7'
@@ -113,4 +114,12 @@ as_if_spared '... whole' 'table notes'
 
 close 1 && first=$xid && q 'vacuum full issues' && close 2
 fails 1 'issues was rewritten' 'a rewrite would hide the later ones' making "status = 'closed'" -n
+
+q 'create table parts (id int, v int) partition by list (id);
+    create table one partition of parts for values in (1)'
+mistake 'insert into parts values (1, 0)' && first=$xid
+q 'create table two partition of parts for values in (2)'
+mistake 'insert into parts values (2, 0)'
+fails 1 'a partition of parts may have been created' '... and so would a new partition' \
+    pagefs pg undo --since "before-xid:$first" -d postgres --touching parts --making 'v = 0' -n
 done_testing
