@@ -110,22 +110,25 @@ end $$;
 create temp table mask_references as
   select conrelid, conkey, confrelid, confkey from pg_constraint where contype = 'f';
 
--- Add those without a foreign key (data_model.sql). They matter only if the key is masked.
+-- Add those without a foreign key (data_model.sql). They matter only if the key has its own rule,
+-- and that masks it.
 create procedure pg_temp.find_references() language plpgsql as $$
 declare
-  masked constant oid[] := array(select id from mask_guesses join pg_constraint
-    on (conrelid, contype, conkey) = (id, 'p', array[attnum]) where rule <> 'keep');
+  readable constant oid[] := array(select id from mask_tables
+    where bytes > 0 and has_table_privilege(id, 'select'));
 begin
-  if masked = '{}' then
+  call pg_temp.model_list_parents(readable);
+  delete from model_parents p where not is_given or not exists (select from mask_guesses
+    join mask_columns using (id, attnum) where (id, attname) = (p.rel, p.key) and rule <> 'keep'
+    and not exists (select from mask_references where conrelid = id and attnum = any (conkey)));
+  if not exists (table model_parents) then
     return;
   end if;
-  call pg_temp.model_list_parents(masked);
-  delete from model_parents where not is_given;
-  call pg_temp.model_find_references(array(select id from mask_tables
-    where bytes > 0 and has_table_privilege(id, 'select')));
-  insert into mask_references select distinct on (f.rel, numbers) f.rel, numbers, parent, conkey
-    from model_facts f join pg_constraint on (conrelid, contype) = (parent, 'p')
-    join mask_guesses g on (g.id, g.attnum) = (parent, conkey[1])
+  call pg_temp.model_find_references(readable);
+  insert into mask_references
+    select distinct on (f.rel, numbers) f.rel, numbers, parent, array[k.attnum]
+    from model_facts f join mask_columns k on (k.id, k.attname) = (parent, parent_key)
+    join mask_guesses g on (g.id, g.attnum) = (k.id, k.attnum)
     join mask_columns c on (c.id, c.attnum) = (f.rel, numbers[1]) join mask_tables t on t.id = c.id
     where case when grade = 'strong' then pg_temp.fits(t, c, rule) end
     order by f.rel, numbers, naming desc, size desc, parent;

@@ -24,9 +24,11 @@ static const char declared_query[] =
 
 /* The keys that a column may refer to without a foreign key, in the given files and tables. */
 static const char undeclared_query[] =
-    "select conrelid, to_jsonb(conkey) from pg_constraint join pg_class c on c.oid = conrelid "
-    "where contype = 'p' and cardinality(conkey) = 1 and c.oid >= 16384 and "
-    "($1::jsonb ?| array['file ' || relfilenode, 'table ' || c.oid] or "
+    "select c.oid, jsonb_build_array(indkey[0]) from pg_index join pg_class c on c.oid = indrelid "
+    "where indisunique and indnkeyatts = 1 and indkey[0] > 0 and indpred is null and c.oid >= "
+    "16384 "
+    "and ((indisprimary or $1::jsonb ? ('parent ' || c.oid)) and "
+    " $1::jsonb ?| array['file ' || relfilenode, 'table ' || c.oid] or "
     " $1::jsonb ?& array['shrunk ' || relfilenode, 'parent ' || c.oid])";
 
 struct pfs_undo_parents {

@@ -1,5 +1,5 @@
 -- Learns from a database's rows what its schema doesn't declare. It reads a sample of the tables
--- that it is given, and looks values up by primary keys. So it scans no other table.
+-- that it is given, and looks values up by unique keys. So it scans no other table.
 --
 -- A fact is of one of these kinds:
 --     reference    the values of a column are keys of a parent
@@ -17,7 +17,7 @@ SET check_function_bodies = off;
 CREATE TEMP TABLE model_facts (kind text, grade text, evidence text,
     rel oid, rel_name text, numbers int2[], columns name[],
     size int8,               -- so many values or writes were seen
-    parent oid, parent_name text,
+    parent oid, parent_name text, parent_key name,
     parent_high int8,        -- its largest key, if new keys may confirm the reference
     naming int);             -- see model_naming()
 
@@ -74,11 +74,15 @@ BEGIN
     GROUP BY attnum, attname, class;
 END $$;
 
-CREATE FUNCTION pg_temp.model_is_in(kind "char", c pg_temp.model_columns, alone bool) RETURNS bool
+CREATE FUNCTION pg_temp.model_is_in(kind "char", c pg_temp.model_columns) RETURNS bool
 LANGUAGE sql AS $$
-    SELECT EXISTS (SELECT FROM pg_constraint WHERE (conrelid, contype) = (c.rel, kind) AND
-                   c.number = ANY (conkey) AND (cardinality(conkey) = 1 OR NOT alone))
+    SELECT EXISTS (SELECT FROM pg_constraint
+                   WHERE (conrelid, contype) = (c.rel, kind) AND c.number = ANY (conkey))
 $$;
+
+-- The columns that are declared to be unique by themselves.
+CREATE TEMP VIEW model_keys AS SELECT DISTINCT indrelid rel, indkey[0] number FROM pg_index
+WHERE indisunique AND indisvalid AND indnkeyatts = 1 AND indpred IS NULL;
 
 -- --- names, which only say where to look, and decide between equal matches -----------------------
 
@@ -91,7 +95,7 @@ $$;
 CREATE FUNCTION pg_temp.model_id_of(col text) RETURNS text IMMUTABLE LANGUAGE sql AS
     $$ SELECT pg_temp.model_stem(substring(col COLLATE "C" FROM '^(.+?)_?(?:id|Id|ID)$')) $$;
 
--- The tables that have a primary key of one column.
+-- A row for each of those keys.
 CREATE TEMP TABLE model_parents (rel oid, schema oid, name name, key name, class regtype,
                                  stem text, is_given bool, high int8);
 
@@ -110,13 +114,12 @@ $$;
 
 -- --- references ----------------------------------------------------------------------------------
 
-CREATE FUNCTION pg_temp.model_count_keys(parent regclass, probes text[], OUT hits int)
+CREATE FUNCTION pg_temp.model_count_keys(p pg_temp.model_parents, probes text[], OUT hits int)
 LANGUAGE plpgsql AS $$
 BEGIN
-    EXECUTE (SELECT format('SELECT count(*) FROM unnest($1::%s[]) u(v)
-                            WHERE (SELECT true FROM %s p WHERE p.%I = u.v LIMIT 1)',
-                           class, parent, key)
-             FROM pg_temp.model_parents WHERE rel = parent) INTO hits USING probes;
+    EXECUTE format('SELECT count(*) FROM unnest($1::%s[]) u(v)
+                    WHERE (SELECT true FROM %s p WHERE p.%I = u.v LIMIT 1)',
+                   p.class, p.rel::regclass, p.key) INTO hits USING probes;
 END $$;
 
 CREATE PROCEDURE pg_temp.model_list_parents(given oid[]) LANGUAGE plpgsql AS $$
@@ -126,14 +129,13 @@ BEGIN
     INSERT INTO pg_temp.model_parents
     SELECT c.oid, relnamespace, relname, attname, class, pg_temp.model_stem(relname),
         c.oid IN (SELECT coalesce(pg_partition_root(t), t) FROM unnest(given) t)
-    FROM pg_constraint JOIN pg_class c ON c.oid = conrelid
-    JOIN pg_attribute ON attrelid = conrelid AND conkey = ARRAY[attnum],
-        pg_temp.model_class(atttypid) class
-    WHERE contype = 'p' AND c.oid >= 16384 AND relpersistence = 'p' AND NOT relispartition AND
-        class IS NOT NULL;
+    FROM pg_temp.model_keys JOIN pg_class c ON c.oid = rel
+    JOIN pg_attribute ON (attrelid, attnum) = (rel, number), pg_temp.model_class(atttypid) class
+    WHERE c.oid >= 16384 AND relkind IN ('r', 'p') AND relpersistence = 'p' AND
+        NOT relispartition AND class IS NOT NULL;
     FOR p IN SELECT * FROM pg_temp.model_parents WHERE is_given AND class = 'int8'::regtype LOOP
         EXECUTE format('UPDATE pg_temp.model_parents SET high = (SELECT max(%I) FROM %s)
-                        WHERE rel = $1', p.key, p.rel::regclass) USING p.rel;
+                        WHERE (rel, key) = ($1, $2)', p.key, p.rel::regclass) USING p.rel, p.key;
     END LOOP;
 END $$;
 
@@ -143,10 +145,10 @@ CREATE FUNCTION pg_temp.model_try_parent(c pg_temp.model_columns, p pg_temp.mode
                                          naming int) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
     tried int := coalesce(cardinality(c.probes), 0);
-    hits int := pg_temp.model_count_keys(p.rel, c.probes);
+    hits int := pg_temp.model_count_keys(p, c.probes);
     is_number bool := c.class = 'int8'::regtype;
     avoids_gaps bool := is_number AND tried >= 10 AND hits = tried AND
-        pg_temp.model_count_keys(p.rel, ARRAY(SELECT concat(v::int8 - 1) FROM unnest(c.probes) v))
+        pg_temp.model_count_keys(p, ARRAY(SELECT concat(v::int8 - 1) FROM unnest(c.probes) v))
         <= tried - 10;
     -- As owner_id has owner_type, which says for each row in which table the owner is.
     is_polymorphic bool := EXISTS (SELECT FROM pg_temp.model_columns
@@ -169,7 +171,7 @@ BEGIN
             concat(hits, ' of ', tried, ' values were keys',
                    CASE WHEN naming > 0 THEN ', and its name fits' END,
                    CASE WHEN avoids_gaps THEN ', and they avoid the gaps' END) END,
-        c.rel, c.rel::regclass, ARRAY[c.number], ARRAY[c.col], hits, p.rel, p.rel::regclass,
+        c.rel, c.rel::regclass, ARRAY[c.number], ARRAY[c.col], hits, p.rel, p.rel::regclass, p.key,
         CASE WHEN hits = tried AND NOT (is_position OR is_polymorphic) THEN p.high END, naming
     WHERE hits >= 0.5 * tried AND naming > 1 OR hits >= 0.9 * tried AND tried > 0;
 END $$;
@@ -178,24 +180,23 @@ END $$;
 CREATE FUNCTION pg_temp.model_find_parents(c pg_temp.model_columns) RETURNS SETOF void
 LANGUAGE sql AS $$
     WITH nearest AS (
-        SELECT DISTINCT ON (name) p FROM pg_temp.model_parents p WHERE class = c.class
-        ORDER BY name, schema <> (SELECT relnamespace FROM pg_class WHERE oid = c.rel),
+        SELECT DISTINCT ON (name, key) p FROM pg_temp.model_parents p WHERE class = c.class
+        ORDER BY name, key, schema <> (SELECT relnamespace FROM pg_class WHERE oid = c.rel),
             NOT is_given, rel)
     SELECT pg_temp.model_try_parent(c, p, naming) FROM (
         SELECT p, naming FROM pg_temp.model_id_of(c.col) id_of, nearest,
             pg_temp.model_naming(c, id_of, p) naming
         WHERE ((p).rel, (p).key) <> (coalesce(pg_partition_root(c.rel), c.rel)::oid, c.col) AND
-            (naming = 3 OR NOT pg_temp.model_is_in('p', c, alone => true)) AND
+            (naming = 3 OR (c.rel, c.number) NOT IN (TABLE pg_temp.model_keys)) AND
             (naming > 0 OR (p).is_given AND
                 (c.class <> 'int8'::regtype OR c.high BETWEEN (p).high / 2 AND (p).high))
-        ORDER BY naming DESC, (p).high, (p).rel LIMIT 4) best
+        ORDER BY naming DESC, (p).high, (p).rel, (p).key LIMIT 4) best
 $$;
 
 CREATE PROCEDURE pg_temp.model_find_references(tables oid[]) LANGUAGE sql AS $$
     SELECT pg_temp.model_take_sample(oid) FROM pg_class
     WHERE oid = ANY (tables) AND oid >= 16384 AND relkind = 'r' AND relnatts > 0;
-    SELECT pg_temp.model_find_parents(c) FROM pg_temp.model_columns c
-    WHERE NOT pg_temp.model_is_in('f', c, alone => false)
+    SELECT pg_temp.model_find_parents(c) FROM pg_temp.model_columns c WHERE NOT pg_temp.model_is_in('f', c)
 $$;
 
 -- --- copies --------------------------------------------------------------------------------------
@@ -213,7 +214,7 @@ BEGIN
             $1::regclass, ARRAY[number], ARRAY[col], count(*)
         FROM pairs, pg_temp.model_columns c, pg_attribute
         WHERE (c.rel, class, attrelid) = ($1, 'int8'::regtype, $3) AND attnum > 0 AND number <> $2
-            AND other IS NOT NULL AND NOT pg_temp.model_is_in('p', c, alone => false)
+            AND other IS NOT NULL AND NOT pg_temp.model_is_in('p', c)
         GROUP BY number, col, attname
         HAVING bool_and(own[number] IS NOT DISTINCT FROM other[attnum]) AND count(*) >= 10 AND
             count(DISTINCT own[number]) >= 3 $query$,
@@ -234,33 +235,50 @@ RETURNS void LANGUAGE sql AS $$
             indkey::int2[] <@ numbers)
 $$;
 
+-- How many sampled rows have values in all these columns, and how many of those are different.
+CREATE FUNCTION pg_temp.model_spread(t oid, numbers int2[], OUT size int8, OUT different int8)
+LANGUAGE plpgsql AS $$
+BEGIN
+    EXECUTE (SELECT format('SELECT count(*), count(DISTINCT ARRAY[%1$s]) FROM pg_temp.model_sample
+                            WHERE rel = $1 AND num_nulls(%1$s) = 0', string_agg(field, ', '))
+             FROM unnest(numbers) n, format('fields[%s]', n) field) INTO size, different USING t;
+END $$;
+
 -- Amounts and counts differ by chance, and so do the hashes of contents. So only other texts and
--- references identify a row. References and pairs are strong only if chance would have made several
--- rows equal.
+-- references identify a row: alone, in pairs, or with a third column, which may be a code such as a
+-- role. Numbers and combinations are strong only if chance would have made several rows equal.
 CREATE FUNCTION pg_temp.model_find_identifiers(t oid) RETURNS void LANGUAGE sql AS $$
     WITH parts AS (
-        SELECT c.*, is_reference FROM pg_temp.model_columns c, LATERAL (
-            SELECT pg_temp.model_is_in('f', c, alone => false) OR
-                pg_temp.model_id_of(col) IS NOT NULL OR EXISTS (SELECT FROM pg_temp.model_facts f
-                    WHERE (f.rel, f.numbers) = (t, ARRAY[number]) AND grade <> 'weak')
+        SELECT c.*, is_reference, is_reference OR class <> 'int8'::regtype AND NOT is_digest is_name
+        FROM pg_temp.model_columns c, LATERAL (
+            SELECT pg_temp.model_is_in('f', c) OR pg_temp.model_id_of(col) IS NOT NULL OR EXISTS (
+                SELECT FROM pg_temp.model_facts f
+                WHERE (f.rel, f.numbers) = (t, ARRAY[number]) AND grade <> 'weak')
         ) r(is_reference)
-        WHERE rel = t AND different > 1 AND
-            (is_reference OR class <> 'int8'::regtype AND NOT is_digest)),
+        WHERE rel = t AND different > 1),
     repeating AS (
-        SELECT * FROM parts WHERE different < size ORDER BY NOT is_reference, collision LIMIT 5),
+        SELECT * FROM parts WHERE different < size AND is_name
+        ORDER BY NOT is_reference, collision LIMIT 5),
     pairs AS (
-        SELECT ARRAY[a.number, b.number] numbers, a.collision * b.collision collision, s.*
-        FROM repeating a JOIN repeating b ON a.number < b.number, LATERAL (
-            SELECT count(*) size,
-                count(DISTINCT ARRAY[fields[a.number], fields[b.number]]) different
-            FROM pg_temp.model_sample
-            WHERE rel = t AND num_nulls(fields[a.number], fields[b.number]) = 0) s
-        WHERE a.is_reference OR b.is_reference)
+        SELECT numbers, a.collision * b.collision collision, s.*
+        FROM repeating a JOIN repeating b ON a.number < b.number,
+            LATERAL (SELECT ARRAY[a.number, b.number]) n(numbers),
+            pg_temp.model_spread(t, numbers) s
+        WHERE a.is_reference OR b.is_reference),
+    triples AS (
+        SELECT n.numbers, p.collision * c.collision collision, s.*
+        FROM (SELECT * FROM pairs WHERE different BETWEEN size / 2 AND size - 1
+              ORDER BY different DESC LIMIT 2) p,
+            (SELECT * FROM parts WHERE different <= 10 ORDER BY number LIMIT 5) c,
+            LATERAL (SELECT ARRAY(SELECT unnest(p.numbers || c.number) ORDER BY 1)) n(numbers),
+            pg_temp.model_spread(t, n.numbers) s
+        WHERE c.number <> ALL (p.numbers) AND s.size = p.size)
     SELECT count(pg_temp.model_add_identifier(t, numbers, size, is_strong)) FROM (
         SELECT ARRAY[number], size, class <> 'int8'::regtype OR size ^ 2 / 2 >= 3::float8 * high
-        FROM parts WHERE different = size
-        UNION ALL
-        SELECT numbers, size, size ^ 2 / 2 * collision >= 3 FROM pairs WHERE different = size
+        FROM parts WHERE different = size AND is_name
+        UNION
+        SELECT numbers, size, size ^ 2 / 2 * collision >= 3
+        FROM (TABLE pairs UNION ALL TABLE triples) c WHERE different = size
     ) found(numbers, size, is_strong)
 $$;
 
@@ -275,9 +293,10 @@ BEGIN
     CALL pg_temp.model_find_references(tables);
     PERFORM pg_temp.model_find_identifiers(t) FROM unnest(restored) t;
     PERFORM pg_temp.model_find_copies(l.rel, numbers[1], p) FROM (
-        SELECT rel, numbers, parent FROM pg_temp.model_facts WHERE grade <> 'weak' UNION
-        SELECT conrelid, conkey, confrelid FROM pg_constraint WHERE cardinality(confkey) = 1) l
-    JOIN pg_temp.model_parents p ON p.rel = parent
+        SELECT rel, numbers, parent, parent_key FROM pg_temp.model_facts WHERE grade <> 'weak' UNION
+        SELECT conrelid, conkey, confrelid, attname FROM pg_constraint
+        JOIN pg_attribute ON attrelid = confrelid AND confkey = ARRAY[attnum]) l
+    JOIN pg_temp.model_parents p ON (p.rel, p.key) = (parent, parent_key)
     JOIN pg_temp.model_columns c ON (c.rel, c.number, c.class) = (l.rel, numbers[1], p.class)
     WHERE l.rel = ANY (restored) AND l.rel <> parent AND size >= 10;
     RETURN (SELECT coalesce(jsonb_agg(f), '[]') FROM pg_temp.model_facts f);
@@ -287,17 +306,19 @@ END $$;
 CREATE FUNCTION pg_temp.model_follows_new_keys(f pg_temp.model_facts) RETURNS bool
 LANGUAGE plpgsql AS $$
 DECLARE
+    p pg_temp.model_parents := (SELECT x FROM pg_temp.model_parents x
+                                WHERE (rel, key) = (f.parent, f.parent_key));
     newer text[];
 BEGIN
-    PERFORM pg_temp.model_take_sample(f.rel) FROM pg_attribute, pg_temp.model_parents p
-    WHERE (attrelid, attnum) = (f.rel, f.numbers[1]) AND p.rel = f.parent AND
+    PERFORM pg_temp.model_take_sample(f.rel) FROM pg_attribute
+    WHERE (attrelid, attnum) = (f.rel, f.numbers[1]) AND
         p.class = 'int8'::regtype AND pg_temp.model_class(atttypid) = p.class;
     IF NOT FOUND THEN RETURN false; END IF;
     newer := ARRAY(
         SELECT DISTINCT value FROM pg_temp.model_sample, concat(fields[f.numbers[1]]) value
         WHERE CASE WHEN rel = f.rel THEN nullif(value, '')::int8 > f.parent_high END LIMIT 64);
     RETURN cardinality(newer) >= 2 AND
-        pg_temp.model_count_keys(f.parent, newer) = cardinality(newer);
+        pg_temp.model_count_keys(p, newer) = cardinality(newer);
 END $$;
 
 -- Complete those facts on a later state of the database. tallies: what its updates did, as

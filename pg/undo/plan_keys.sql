@@ -120,7 +120,8 @@ $$;
 -- If a parent can't come back, the row that has its key now is another one.
 CREATE FUNCTION pg_temp.undo_check_lost_parents(t pg_temp.undo_tables, k pg_temp.undo_key,
                                                 name text) RETURNS SETOF void LANGUAGE sql AS $$
-    SELECT pg_temp.undo_blame(t.n, '{insert,update,replace}', 's', p.rel, 'reference',
+    SELECT pg_temp.undo_blame(t.n, '{insert,update,replace}', 's', p.rel,
+        CASE WHEN k.grade IS NULL THEN 'reference' ELSE 'model' END,
         format('its parent in %s has a conflict (%s)', k.parent, name), pg_temp.undo_refers_anew(k),
         format('EXISTS (SELECT FROM (SELECT (wanted).* FROM pg_temp.undo_work_%1$s
                     JOIN pg_temp.undo_conflicts USING (id) WHERE n = %1$s AND NOT stays) p
@@ -132,12 +133,12 @@ $$;
 CREATE FUNCTION pg_temp.undo_check_parents(t pg_temp.undo_tables, k pg_temp.undo_key) RETURNS void
 LANGUAGE plpgsql AS $$
 BEGIN
+    PERFORM pg_temp.undo_check_lost_parents(t, k, quote_ident(k.name));
     PERFORM pg_temp.undo_blame(t.n, '{insert,update,replace}', 's', k.parent, 'reference',
         format('its parent in %s is gone (%I)', k.parent, k.name), pg_temp.undo_refers_anew(k),
         format('NOT EXISTS (SELECT FROM %s p WHERE %s %s)', pg_temp.undo_only(k.parent),
                k.to_parent, CASE WHEN NOT k.is_returning THEN 'FOR KEY SHARE OF p' END))
     WHERE NOT k.allows_orphans;
-    PERFORM pg_temp.undo_check_lost_parents(t, k, quote_ident(k.name));
     IF (pg_temp.undo_chosen()).merge THEN RETURN; END IF;
     PERFORM pg_temp.undo_check_logged(k) WHERE t.inserted > 0 OR t.changed && k.columns;
     PERFORM pg_temp.undo_check_reused(t, k);

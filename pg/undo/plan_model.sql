@@ -4,6 +4,7 @@
 
 CREATE TEMP TABLE undo_facts (kind text, grade text, evidence text, rel regclass, columns name[],
     size int8, parent regclass,
+    key name,                -- of the parent; NULL: whichever fits best
     later_rows int8);        -- other work has inserted so many
 CREATE TEMP VIEW undo_model_result AS
 SELECT rel::text "table", pg_temp.undo_list('', columns) AS columns, kind, parent::text, grade,
@@ -64,15 +65,18 @@ LANGUAGE plpgsql AS $$
 BEGIN
     INSERT INTO pg_temp.undo_model_keys
     SELECT CASE WHEN t = f.parent THEN id END, CASE WHEN t = f.parent THEN 0 ELSE id END,
-        c.attname, f.rel, ARRAY[c.attnum], t, pg_temp.undo_attnums(t, ARRAY[p.attname]), 's',
-        ARRAY[to_child], ARRAY[pg_temp.undo_equality(p.atttypid, p.atttypid)], true, f.grade
-    FROM pg_constraint JOIN pg_attribute p ON p.attrelid = conrelid AND conkey = ARRAY[p.attnum],
-        pg_attribute c, pg_temp.undo_equality(p.atttypid, c.atttypid) to_child,
-        (SELECT f.parent UNION SELECT relid FROM pg_partition_tree(f.parent)) parts(t)
-    WHERE (conrelid, contype) = (f.parent, 'p') AND (c.attrelid, c.attname) = (f.rel, f.columns[1])
-        AND to_child IS NOT NULL;
+        c.attname, f.rel, ARRAY[c.attnum], t, pg_temp.undo_attnums(t, ARRAY[key]), 's',
+        ARRAY[to_child], ARRAY[pg_temp.undo_equality(atttypid, atttypid)], true, f.grade
+    FROM (SELECT c.attname, c.attnum, p.attname AS key, p.atttypid, to_child
+          FROM pg_index JOIN pg_attribute p ON (p.attrelid, p.attnum) = (indrelid, indkey[0]),
+              pg_attribute c, pg_temp.undo_equality(p.atttypid, c.atttypid) to_child
+          WHERE indrelid = f.parent AND indisunique AND indnkeyatts = 1 AND indpred IS NULL AND
+              (c.attrelid, c.attname) = (f.rel, f.columns[1]) AND to_child IS NOT NULL AND
+              (p.attname = f.key) IS NOT FALSE
+          ORDER BY p.attname <> c.attname, NOT indisprimary, p.attnum LIMIT 1) c,
+        (SELECT f.parent UNION SELECT relid FROM pg_partition_tree(f.parent)) parts(t);
     IF NOT FOUND AND f.grade = 'given' THEN
-        RAISE '--reference: % has no primary key of one column with the type of %.%', f.parent,
+        RAISE '--reference: % has no unique key of one column with the type of %.%', f.parent,
             f.rel, quote_ident(f.columns[1]);
     END IF;
 END $$;
@@ -84,9 +88,11 @@ DECLARE
     o pg_temp.undo_options := pg_temp.undo_chosen();
 BEGIN
     INSERT INTO pg_temp.undo_facts
-    SELECT kind, grade, evidence, t, c.names, size, p, (later_rows->>rel::text)::int8
+    SELECT kind, grade, evidence, t, c.names, size, p, parent_key,
+        (later_rows->>rel::text)::int8
     FROM jsonb_to_recordset(facts) f(kind text, grade text, evidence text, rel oid, rel_name text,
-            numbers int2[], columns name[], size int8, parent oid, parent_name text),
+            numbers int2[], columns name[], size int8, parent oid, parent_name text,
+            parent_key name),
         pg_temp.undo_table_now(rel, rel_name) t, pg_temp.undo_table_now(parent, parent_name) p,
         LATERAL (SELECT array_agg(attname ORDER BY attnum) AS names
             FROM unnest(numbers, columns) u(number, name) JOIN pg_attribute ON attrelid = t AND CASE
@@ -141,7 +147,7 @@ BEGIN
     IF NOT pg_temp.undo_can_check(k.parent, what) THEN RETURN; END IF;
     EXECUTE format('GRANT SELECT ON pg_temp.undo_lost_keys TO %s',
                    (SELECT relowner::regrole FROM pg_class WHERE oid = k.parent));
-    PERFORM pg_temp.undo_blame(t.n, '{insert,update,replace}', 's', k.parent, 'reference',
+    PERFORM pg_temp.undo_blame(t.n, '{insert,update,replace}', 's', k.parent, 'model',
         format('its parent in %s is gone (%s)', k.parent, what), pg_temp.undo_refers_anew(k),
         CASE WHEN pg_temp.undo_lacks_lost_keys() THEN format('(%s)[1] !~ ''^(0|-\d+|)$''', value)
              ELSE format('%s IN (SELECT key FROM pg_temp.undo_lost_keys WHERE source = ANY (%L))',
@@ -164,7 +170,7 @@ BEGIN
         PERFORM pg_temp.undo_check_orphans(t, k, what);
     END IF;
     IF NOT k.is_referred OR t.deleted = 0 OR k.grade = 'given' THEN RETURN; END IF;
-    PERFORM pg_temp.undo_blame(t.n, '{delete}', 'd', k.child, 'reference',
+    PERFORM pg_temp.undo_blame(t.n, '{delete}', 'd', k.child, 'model',
         format('a later row depends on it (%s)', what),
         format('NOT EXISTS (SELECT FROM %s WHERE %s)', pg_temp.undo_due(t.n, '{insert,replace}'),
                k.to_successor), pg_temp.undo_has_child(k, pg_temp.undo_is_others()))
@@ -185,7 +191,7 @@ $$;
 -- Somebody may have made a row again, under another key.
 CREATE FUNCTION pg_temp.undo_check_made_again(t pg_temp.undo_tables, columns name[]) RETURNS void
 LANGUAGE sql AS $$
-    SELECT pg_temp.undo_blame(t.n, '{insert,update,replace}', 's', t.rel, 'constraint',
+    SELECT pg_temp.undo_blame(t.n, '{insert,update,replace}', 's', t.rel, 'model',
         format('a later row has the same %s', pg_temp.undo_list('', columns)),
         format('num_nulls(%s) = 0', pg_temp.undo_list('(s.wanted).', columns)),
         format('%s <> %s', wanted, pg_temp.undo_image('(s.present).', columns)),

@@ -111,7 +111,8 @@ LEFT JOIN pg_temp.undo_guess(family, col, has_drifted, is_flag) ON is_open ORDER
 
 -- The first conflicts of each table.
 CREATE FUNCTION pg_temp.undo_list_conflicts()
-RETURNS TABLE ("table" text, reason text, "row" text, columns text) LANGUAGE plpgsql AS $$
+RETURNS TABLE ("table" text, reason text, "row" text, columns text, kind text)
+LANGUAGE plpgsql AS $$
 DECLARE
     t pg_temp.undo_tables;
 BEGIN
@@ -121,7 +122,7 @@ BEGIN
             SELECT %L::text, reason, left(coalesce(before, after), 200),
                 (SELECT string_agg(col || ': ' || pg_temp.undo_show_clash(versions), '; '
                                    ORDER BY col)
-                 FROM pg_temp.undo_clashes x WHERE (x.n, x.id) = (c.n, c.id))
+                 FROM pg_temp.undo_clashes x WHERE (x.n, x.id) = (c.n, c.id)), kind
             FROM pg_temp.undo_conflicts c JOIN pg_temp.undo_text_%2$s USING (id) WHERE n = %2$s
             ORDER BY kind = 'twin', id LIMIT 1000 $query$, t.rel, t.n);
     END LOOP;

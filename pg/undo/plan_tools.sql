@@ -56,8 +56,9 @@ CREATE TEMP TABLE undo_followed (rel oid, file oid); -- the tables for which the
 --     twin         it may be another version of a row that has a conflict
 --     column       its value in a newer column isn't known
 --     key          another row has its key
---     constraint   Postgres has rejected it, or an identifier of the model would
+--     constraint   Postgres has rejected it
 --     reference    it would lack its parent, or leave a child behind
+--     model        it would break a fact of the model
 --     intruder     another row has taken its parent's key
 --     between      the same, between two mistakes
 --     unfollowed   it can't be known yet whether that has happened

@@ -263,7 +263,8 @@ BEGIN
         ANALYZE pg_temp.undo_conflicts (n, id);
         BEGIN
             CALL pg_temp.undo_attempt(o);
-            faults := ARRAY(SELECT DISTINCT ON (n, id) f FROM pg_temp.undo_faults f);
+            faults := ARRAY(SELECT DISTINCT ON (n, id) f FROM pg_temp.undo_faults f
+                            ORDER BY n, id, ctid);
             EXIT WHEN cardinality(faults) = 0;
             RAISE SQLSTATE 'UNDO1';
         EXCEPTION WHEN SQLSTATE 'UNDO1' THEN

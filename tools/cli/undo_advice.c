@@ -135,12 +135,12 @@ static void explain_ways(const char *ways)
             fprintf(stderr, "With %s, %s.\n", meanings[i][0], meanings[i][1]);
 }
 
-static bool has_strong_fact(const json_t *result)
+static bool has_conflict(const json_t *result, const char *kind)
 {
-    const json_t *fact;
+    const json_t *c;
 
-    for (size_t i = 0; (fact = json_array_get(json_object_get(result, "model"), i)); i++)
-        if (strcmp(pfs_json_string(fact, "grade"), "strong") == 0)
+    for (size_t i = 0; (c = json_array_get(json_object_get(result, "conflicts"), i)); i++)
+        if (strcmp(pfs_json_string(c, "kind"), kind) == 0)
             return true;
     return false;
 }
@@ -163,11 +163,12 @@ void cmd_undo_advise(const struct cmd_undo_line *line, const struct pfs_pg_undo 
         fputs("Check the choices with a *: --counter if later work has added to a number, else "
               "--absolute.\n",
               stderr);
-    if (strstr(all_ways(NULL, remedies).s, "skip") && has_strong_fact(result))
-        fputs(
-            "Some conflicts may come from --model. If one is chance, add --unrelated TABLE.COLUMN "
-            "instead.\n",
-            stderr);
+    if (has_conflict(result, "constraint") && strstr(all_ways(NULL, remedies).s, "skip"))
+        fputs("To repair them instead, first delete or change the later rows in their way.\n",
+              stderr);
+    if (has_conflict(result, "model"))
+        fputs("If a conflict from --model is chance, add --unrelated TABLE.COLUMN instead.\n",
+              stderr);
     if (has_remedy(remedies, "unrelated"))
         fputs("With --unrelated, a column stays as it is. Check each: a reference would then lead "
               "to the wrong row.\n",

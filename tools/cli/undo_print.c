@@ -12,7 +12,7 @@
 #include "pg/undo/undo.h"
 #include "tools/cli/table.h"
 
-#define REASONS_SHOWN   6
+#define REASONS_SHOWN   4
 #define CONFLICTS_SHOWN 3 /* on a terminal */
 
 static void say(const char *prefix, const char *text)

@@ -61,6 +61,8 @@ q 'create domain id as int; create domain user_key as id; create schema other;
     create table other.users (id int primary key); insert into other.users table users'
 refers 'user_id users strong' 'a nested domain, and a namesake of the parent in another schema' \
     'user_id user_key' i
+q "alter table hosts add label text unique; update hosts set label = 'h' || hostid"
+refers 'a hosts strong' 'a unique column is a key, too' 'a text' "'h' || 1000 + i % 9 * 3"
 refers none 'small counts are no references' 'hours int' 'i % 8 + 1'
 
 identifies 'login strong' 'texts that all differ' 'login text' "'u' || i"
@@ -73,6 +75,8 @@ identifies 'user_id strong' 'one row for each parent' 'user_id int' i
 identifies 'hostid weak' '... of many' 'hostid int' '1000 + 3 * i'
 identifies 'user_id, role strong' 'a pair' 'user_id int, role text' 'i % 10 + 1, i / 10'
 identifies none '... that repeats' 'user_id int, role text' 'i % 10 + 1, i % 4'
+identifies 'user_id, tag, role strong' 'a pair that needs a code' \
+    'user_id int, tag text, role int' "i % 59 % 10 + 1, i % 59 / 10, i / 60 + 1"
 
 q 'alter table users add size int; update users set size = id % 7'
 learns copy 'size likely' "a parent's number" 'user_id int, size int' 'i, i % 7'

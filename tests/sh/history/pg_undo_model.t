@@ -39,6 +39,13 @@ fails 1 'its parent in public.users is gone .*entries.who' 'the user names a ref
     undo --reference entries.who=users
 fails 1 'no table has that name' '... wrongly' undo --reference entries.who=nobody
 
+q "create table lists (id serial primary key, list_id text unique);
+    insert into lists (list_id) select 'list' || i from generate_series(1, 9) i;
+    create table members as select list_id from lists, generate_series(1, 2)"
+mistake "delete from members where list_id = 'list1'" && q 'delete from lists where id = 1'
+fails 1 '2 rows of public.members: its parent in public.lists is gone' 'another unique key' undo
+fails 1 'conflicts: 2' '... can be named, too' undo --reference members.list_id=lists
+
 mistake 'insert into issues (id) values (7)'
 q "insert into notes values (7, 'later')"
 tells 0 'Note: check a row of public.issues.*notes.issue_id' 'weak evidence' undo
