@@ -10,7 +10,7 @@
 /* True of every copy of the data. */
 #define PFS_PG_SOURCE_FILE   "pagefs.source"   /* the server that it was imported from */
 #define PFS_PG_DUMP_MARK     "pagefs.dump"     /* it was loaded from a dump */
-#define PFS_PG_MASKED_MARK   "pagefs.masked"   /* a gateway has masked it */
+#define PFS_PG_MASKED_MARK   "pagefs.masked"   /* a random id of the last masking */
 #define PFS_PG_FOLLOWED_MARK "pagefs.followed" /* it was a follower until the time in this file */
 #define PFS_PG_GAPS_FILE     "pagefs.gaps"     /* what may differ from the source */
 #define PFS_PG_POSITION_FILE "pagefs.position" /* how much of the source's WAL it has */

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/backoff.h"
 #include "base/beneath.h"
 #include "base/buf.h"
 #include "base/embed.h"
@@ -231,7 +232,7 @@ static int remove_below(const char *path, const struct stat *st, int type, struc
 }
 
 /* Links aren't followed: they may lead to the original's logs. */
-static int finish_files(const struct pfs_pg_cluster *c)
+static int remove_files(const struct pfs_pg_cluster *c)
 {
     static const char *const dirs[] = {"pg_stat", "pg_stat_tmp", "log", "pg_log", NULL};
     int err = pfs_pg_remove_as_owner(c, PFS_PG_SERVER_LOG);
@@ -240,7 +241,7 @@ static int finish_files(const struct pfs_pg_cluster *c)
         if (nftw(pfs_path("%s/%s", c->data, *dir).s, remove_below, 8, FTW_DEPTH | FTW_PHYS) != 0 &&
             errno != ENOENT)
             err = pfs_fail_errno(errno, "emptying %s/%s", c->data, *dir);
-    return err ? err : pfs_pg_append_in(c->data, PFS_PG_MASKED_MARK, "");
+    return err;
 }
 
 /* After anything but a clean shutdown, the last commits might be lost. */
@@ -252,6 +253,9 @@ int pfs_mask_finish(const struct pfs_pg_cluster *c)
     if (!err && control.state != PFS_PG_SHUT_DOWN)
         return pfs_fail(PFS_EIO, "the masked server wasn't shut down cleanly");
     if (!err)
-        err = pfs_pg_owner_run(c, finish_files);
+        err = pfs_pg_owner_run(c, remove_files);
+    if (!err)
+        err = pfs_pg_replace_as_owner(c, PFS_PG_MASKED_MARK,
+                                      pfs_path("%016llx\n", (unsigned long long)pfs_random_id()).s);
     return err ? err : pfs_pg_cluster_sync(c);
 }

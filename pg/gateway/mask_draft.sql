@@ -110,29 +110,35 @@ end $$;
 create temp table mask_references as
   select conrelid, conkey, confrelid, confkey from pg_constraint where contype = 'f';
 
--- Add those without a foreign key (data_model.sql). They matter only if the key has its own rule,
--- and that masks it.
-create procedure pg_temp.find_references() language plpgsql as $$
-declare
-  readable constant oid[] := array(select id from mask_tables
-    where bytes > 0 and has_table_privilege(id, 'select'));
+-- Add a table's references without a foreign key (data_model.sql), if the key's rule suits them.
+create procedure pg_temp.find_references(t mask_tables) language plpgsql as $$
 begin
-  call pg_temp.model_list_parents(readable);
-  delete from model_parents p where not is_given or not exists (select from mask_guesses
+  truncate model_sample, model_columns, model_facts;
+  call pg_temp.model_find_references(array[t.id]);
+  insert into mask_references select distinct on (numbers) t.id, numbers, parent, array[k.attnum]
+    from model_facts join mask_columns c on (c.id, c.attnum) = (t.id, numbers[1])
+    join mask_columns k on (k.id, k.attname) = (parent, parent_key)
+    join mask_guesses g on (g.id, g.attnum) = (k.id, k.attnum)
+    where case when grade = 'strong' and least(c.width, 30) = least(k.width, 30)
+      then pg_temp.fits(t, c, rule) end
+    order by numbers, naming desc, size desc, parent;
+exception when insufficient_privilege then null;
+end $$;
+
+-- They matter only if the key has a rule of its own, and that masks it.
+create procedure pg_temp.find_all_references() language plpgsql as $$
+declare
+  t mask_tables;
+begin
+  call pg_temp.model_list_parents('{}');
+  delete from model_parents p where not exists (select from mask_guesses
     join mask_columns using (id, attnum) where (id, attname) = (p.rel, p.key) and rule <> 'keep'
     and not exists (select from mask_references where conrelid = id and attnum = any (conkey)));
-  if not exists (table model_parents) then
-    return;
-  end if;
-  call pg_temp.model_find_references(readable);
-  insert into mask_references
-    select distinct on (f.rel, numbers) f.rel, numbers, parent, array[k.attnum]
-    from model_facts f join mask_columns k on (k.id, k.attname) = (parent, parent_key)
-    join mask_guesses g on (g.id, g.attnum) = (k.id, k.attnum)
-    join mask_columns c on (c.id, c.attnum) = (f.rel, numbers[1]) join mask_tables t on t.id = c.id
-    where case when grade = 'strong' then pg_temp.fits(t, c, rule) end
-    order by f.rel, numbers, naming desc, size desc, parent;
-exception when insufficient_privilege then null;
+  update model_parents set is_given = true;
+  for t in select * from mask_tables where bytes > 0 and exists (table model_parents) loop
+    call pg_temp.find_references(t);
+    commit;
+  end loop;
 end $$;
 
 create procedure pg_temp.guess_all() language plpgsql as $$
@@ -152,7 +158,7 @@ begin
     commit;
   end loop;
   analyze mask_guesses;
-  call pg_temp.find_references();
+  call pg_temp.find_all_references();
 end $$;
 
 -- A reference gets the rule of the column that it refers to in the end. Where their widths differ

@@ -3,7 +3,6 @@
 #include <poll.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "base/clock.h"
 #include "base/daemon.h"
@@ -14,6 +13,7 @@
 #include "fs/client/client.h"
 #include "fs/client/compute_mount.h"
 #include "fs/serve/served_volume.h"
+#include "pg/cluster/owner.h"
 #include "pg/cluster/pg_place.h"
 #include "pg/history/side.h"
 #include "pg/policy/import_source.h"
@@ -91,6 +91,19 @@ static int open_source(struct pfs_live_server *live, const char *volume)
     return pfs_live_server_enter(live, NULL, &live->sql);
 }
 
+static uint64_t read_masking(const char *data)
+{
+    char line[32] = "";
+    FILE *f;
+
+    if (pfs_pg_read_as_owner(data, PFS_PG_MASKED_MARK, &f))
+        return 0;
+    const bool is_read = fgets(line, sizeof(line), f) != NULL;
+
+    fclose(f);
+    return is_read ? strtoull(line, NULL, 16) : 0;
+}
+
 /* Learn from the branch's files who owns the cluster, and whether it is a follower. */
 static int read_branch(const char *volume, const char *branch, const struct pfs_pg_options *o,
                        struct pfs_live_server *out)
@@ -109,6 +122,7 @@ static int read_branch(const char *volume, const char *branch, const struct pfs_
             pfs_json_string(pfs_pg_place_branch(&place, out->branch.s), "purpose");
 
         out->is_masked = pfs_purpose_named(purpose) == PFS_FOR_MASKED;
+        out->masking = out->is_masked ? read_masking(out->cluster.data) : 0;
     }
     pfs_pg_place_close(&place);
     if (err || (err = pfs_pg_source_mark(out->cluster.data, PFS_PG_FOLLOWER_MARK, &mark)))
@@ -170,12 +184,13 @@ int pfs_live_server_find(const char *volume, const char *branch, const char *url
 int pfs_live_server_check_side(const struct pfs_live_server *live,
                                const struct pfs_pg_cluster *side)
 {
-    if (!live->is_masked || access(pfs_path("%s/" PFS_PG_MASKED_MARK, side->data).s, F_OK) == 0)
+    if (!live->is_masked || (live->masking && live->masking == read_masking(side->data)))
         return 0;
-    return pfs_fail(PFS_EACCES,
-                    "%s is a masked database, and that state isn't known to be masked. To go back "
-                    "to it: pagefs db reset %s --to POINT",
-                    live->branch.s, pfs_shell_word(live->branch.s).s);
+    return pfs_fail(
+        PFS_EACCES,
+        "%s is a masked database, and that state isn't known to have its mask. To go back "
+        "to it: pagefs db reset %s --to POINT",
+        live->branch.s, pfs_shell_word(live->branch.s).s);
 }
 
 int pfs_live_server_enter(const struct pfs_live_server *live, const char *database,

@@ -17,7 +17,9 @@ struct pfs_live_server {
 
     const char *url; /* NULL: it runs on this machine, and the role must be a superuser */
     bool follows, is_logical, is_archive;
-    bool is_pooled, is_masked;
+    bool is_pooled;
+    bool is_masked;           /* by the branch's purpose */
+    uint64_t masking;         /* see PFS_PG_MASKED_MARK; 0: it has none */
     bool is_held;             /* sql is in a transaction */
     uint64_t probe_xid;       /* the source's empty transaction of the last flush */
     pfs_lsn probe_between[2]; /* the ends of the WAL before and after its commit */

@@ -81,8 +81,10 @@ LANGUAGE sql AS $$
 $$;
 
 -- The columns that are declared to be unique by themselves.
-CREATE TEMP VIEW model_keys AS SELECT DISTINCT indrelid rel, indkey[0] number FROM pg_index
-WHERE indisunique AND indisvalid AND indnkeyatts = 1 AND indpred IS NULL;
+CREATE TEMP VIEW model_keys AS
+SELECT indrelid rel, indkey[0] number, bool_or(indisprimary) is_primary
+FROM pg_index WHERE indisunique AND indisvalid AND indnkeyatts = 1 AND indpred IS NULL
+GROUP BY 1, 2;
 
 -- --- names, which only say where to look, and decide between equal matches -----------------------
 
@@ -97,13 +99,14 @@ CREATE FUNCTION pg_temp.model_id_of(col text) RETURNS text IMMUTABLE LANGUAGE sq
 
 -- A row for each of those keys.
 CREATE TEMP TABLE model_parents (rel oid, schema oid, name name, key name, class regtype,
-                                 stem text, is_given bool, high int8);
+                                 stem text, is_given bool, is_primary bool, high int8);
 
 -- How well a column's name fits a parent: 3 exactly, 2 with more words, 1 without "id", 0 not.
 CREATE FUNCTION pg_temp.model_naming(c pg_temp.model_columns, id_of text, p pg_temp.model_parents)
 RETURNS int LANGUAGE sql AS $$
     SELECT CASE
-        WHEN id_of = p.stem OR id_of ~ '(^|_)parent$' AND c.rel = p.rel THEN 3
+        WHEN id_of = p.stem OR id_of ~ '(^|_)parent$' AND c.rel = p.rel THEN
+            CASE WHEN p.is_primary THEN 3 ELSE 2 END
         WHEN id_of IS NOT NULL AND c.col = p.key OR
             right(id_of, length(p.stem) + 1) = '_' || p.stem OR
             right(p.stem, length(id_of) + 1) = '_' || id_of THEN 2
@@ -128,7 +131,7 @@ DECLARE
 BEGIN
     INSERT INTO pg_temp.model_parents
     SELECT c.oid, relnamespace, relname, attname, class, pg_temp.model_stem(relname),
-        c.oid IN (SELECT coalesce(pg_partition_root(t), t) FROM unnest(given) t)
+        c.oid IN (SELECT coalesce(pg_partition_root(t), t) FROM unnest(given) t), is_primary
     FROM pg_temp.model_keys JOIN pg_class c ON c.oid = rel
     JOIN pg_attribute ON (attrelid, attnum) = (rel, number), pg_temp.model_class(atttypid) class
     WHERE c.oid >= 16384 AND relkind IN ('r', 'p') AND relpersistence = 'p' AND
@@ -176,19 +179,20 @@ BEGIN
     WHERE hits >= 0.5 * tried AND naming > 1 OR hits >= 0.9 * tried AND tried > 0;
 END $$;
 
--- Try the four best parents of a column. Of a table that each tenant's schema has, only one counts.
+-- Try the four best parents of a column. If many schemas have a table, the nearest counts.
 CREATE FUNCTION pg_temp.model_find_parents(c pg_temp.model_columns) RETURNS SETOF void
 LANGUAGE sql AS $$
     WITH nearest AS (
-        SELECT DISTINCT ON (name, key) p FROM pg_temp.model_parents p WHERE class = c.class
-        ORDER BY name, key, schema <> (SELECT relnamespace FROM pg_class WHERE oid = c.rel),
-            NOT is_given, rel)
+        SELECT DISTINCT ON (name, key, is_given) p FROM pg_temp.model_parents p
+        WHERE class = c.class
+        ORDER BY name, key, is_given,
+            schema <> (SELECT relnamespace FROM pg_class WHERE oid = c.rel), rel)
     SELECT pg_temp.model_try_parent(c, p, naming) FROM (
         SELECT p, naming FROM pg_temp.model_id_of(c.col) id_of, nearest,
             pg_temp.model_naming(c, id_of, p) naming
         WHERE ((p).rel, (p).key) <> (coalesce(pg_partition_root(c.rel), c.rel)::oid, c.col) AND
-            (naming = 3 OR (c.rel, c.number) NOT IN (TABLE pg_temp.model_keys)) AND
-            (naming > 0 OR (p).is_given AND
+            (naming = 3 OR (c.rel, c.number) NOT IN (SELECT rel, number FROM pg_temp.model_keys))
+            AND (naming > 0 OR (p).is_given AND
                 (c.class <> 'int8'::regtype OR c.high BETWEEN (p).high / 2 AND (p).high))
         ORDER BY naming DESC, (p).high, (p).rel, (p).key LIMIT 4) best
 $$;
@@ -207,7 +211,8 @@ LANGUAGE plpgsql AS $$
 BEGIN
     EXECUTE format($query$
         WITH pairs AS MATERIALIZED (
-            SELECT fields own, (SELECT %s FROM %s p WHERE %I = s.fields[$2]::%s LIMIT 1) other
+            SELECT fields own, -- textout() drops the collation, so that the key's index is used
+                (SELECT %s FROM %s p WHERE %I = textout(s.fields[$2])::text::%s LIMIT 1) other
             FROM pg_temp.model_sample s WHERE rel = $1 AND fields[$2] IS NOT NULL LIMIT 64)
         INSERT INTO pg_temp.model_facts
         SELECT 'copy', 'likely', format('it repeats %%s.%%I', $3::regclass, attname), $1,

@@ -4,7 +4,7 @@
 
 CREATE TEMP TABLE undo_facts (kind text, grade text, evidence text, rel regclass, columns name[],
     size int8, parent regclass,
-    key name,                -- of the parent; NULL: whichever fits best
+    key name,                -- of the parent; if it has no such column, whichever fits best
     later_rows int8);        -- other work has inserted so many
 CREATE TEMP VIEW undo_model_result AS
 SELECT rel::text "table", pg_temp.undo_list('', columns) AS columns, kind, parent::text, grade,
@@ -72,8 +72,9 @@ BEGIN
               pg_attribute c, pg_temp.undo_equality(p.atttypid, c.atttypid) to_child
           WHERE indrelid = f.parent AND indisunique AND indnkeyatts = 1 AND indpred IS NULL AND
               (c.attrelid, c.attname) = (f.rel, f.columns[1]) AND to_child IS NOT NULL AND
-              (p.attname = f.key) IS NOT FALSE
-          ORDER BY p.attname <> c.attname, NOT indisprimary, p.attnum LIMIT 1) c,
+              (p.attrelid, p.attnum) <> (c.attrelid, c.attnum)
+          ORDER BY p.attname <> f.key, p.attname <> c.attname, NOT indisprimary, p.attnum
+          LIMIT 1) c,
         (SELECT f.parent UNION SELECT relid FROM pg_partition_tree(f.parent)) parts(t);
     IF NOT FOUND AND f.grade = 'given' THEN
         RAISE '--reference: % has no unique key of one column with the type of %.%', f.parent,

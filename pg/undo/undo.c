@@ -457,25 +457,29 @@ static int find_writers(struct pfs_undo_job *job, const char *table, const char 
 {
     static const char leaves_query[] =
         "select string_agg(oid || ':' || relfilenode, ' '), bool_or(relispartition) and "
-        "exists (select from pg_temp.undo_files($2) where rel is null) from pg_class "
+        "exists (select from jsonb_path_query($2, 'strict $.** ? (@.inserted > 0)') f "
+        "  where f->>'number' = pg_relation_filenode('pg_inherits')::text and f->>'database' = "
+        "  (select oid::text from pg_database where datname = current_database())) from pg_class "
         "where relkind = 'r' and oid >= 16384 and "
         "exists (select from pg_temp.undo_is_named(oid, encode(convert_to($1, 'UTF8'), 'hex')))";
     struct pfs_pg_side *before = &job->sides[PFS_UNDO_BEFORE];
     const char *point = pfs_json_string(job->transaction, "before");
-    char *leaves, *rest;
-    int err = pfs_pg_sides_start(job->u->volume, &point, 1, &job->u->pg, before);
+    char *writes = json_dumps(job->transaction, JSON_COMPACT), *leaves, *rest;
+    int err = writes ? pfs_pg_sides_start(job->u->volume, &point, 1, &job->u->pg, before)
+                     : pfs_fail(PFS_ENOMEM, "out of memory");
 
     if (!err)
         err = pfs_undo_equip(job, before);
     if (!err)
         err = pfs_pg_sql_run(before->sql, "set client_encoding = 'UTF8'", 0, NULL);
     if (!err)
-        err = pfs_pg_sql_run(before->sql, leaves_query, 2, PFS_ARGS(table, job->files));
+        err = pfs_pg_sql_run(before->sql, leaves_query, 2, PFS_ARGS(table, writes));
+    free(writes);
     if (err)
         return err;
     if (*pfs_pg_sql_value(before->sql, 0, 1) == 't')
         return pfs_fail(PFS_ENOTSUP,
-                        "a partition of %s may have been created or rewritten in that time; choose "
+                        "a partition of %s may have been created or attached in that time; choose "
                         "the times after and before that separately, with --since and --until",
                         table);
     if (!pfs_pg_sql_nullable(before->sql, 0, 0))

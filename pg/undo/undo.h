@@ -1,7 +1,7 @@
 /* Takes transactions back, and keeps all other work. docs/design/mistakes.md explains the steps.
  *
  * Temporary servers run before the first commit, after the last, and on the branch as it is now.
- * The first two give one SQL script: the tools in undo_*.sql, followed by the data. It is printed,
+ * The first two give one SQL script: the plan in plan_*.sql, followed by the data. It is printed,
  * or rehearsed on the third and then sent to the branch's server.
  * Call pfs_catch_interrupts() first. Threads: only the main one. */
 #ifndef PFS_PG_UNDO_UNDO_H

@@ -1,4 +1,4 @@
-/* Collects updated rows, and writes them column by column for undo_updates() in plan_tools.sql.
+/* Collects updated rows, and writes them column by column for undo_updates() in plan_input.sql.
  * Postgres then parses only the columns that it needs, and unchanged values are sent once. */
 #ifndef PFS_PG_UNDO_UPDATE_CHUNKS_H
 #define PFS_PG_UNDO_UPDATE_CHUNKS_H

@@ -45,6 +45,8 @@ recover() { pagefs -V "$m" pg recover "$1" -b masked --on "$url" --table people 
 fails 1 'masked database' "original rows aren't recovered into it" recover main
 quietly pagefs -V "$m" snapshot create after-mask --of masked
 ok '... unlike masked ones' recover after-mask
+quietly pagefs db create lax --mask <(echo "update people set mail = left(mail, 3)")
+fails 1 'masked database' "... but not another mask's" recover lax
 quietly pagefs db create job --from masked
 refused job branch reset job --to main
 quietly pagefs db create plain

@@ -63,6 +63,9 @@ refers 'user_id users strong' 'a nested domain, and a namesake of the parent in 
     'user_id user_key' i
 q "alter table hosts add label text unique; update hosts set label = 'h' || hostid"
 refers 'a hosts strong' 'a unique column is a key, too' 'a text' "'h' || 1000 + i % 9 * 3"
+q 'alter table users add number serial unique'
+refers 'user_id users strong' '... but a name means the primary key' 'user_id int' i
+q 'alter table users drop number'
 refers none 'small counts are no references' 'hours int' 'i % 8 + 1'
 
 identifies 'login strong' 'texts that all differ' 'login text' "'u' || i"
@@ -82,4 +85,8 @@ q 'alter table users add size int; update users set size = id % 7'
 learns copy 'size likely' "a parent's number" 'user_id int, size int' 'i, i % 7'
 learns copy 'size likely' '... by a foreign key' 'a int references users, size int' 'i, i % 7'
 learns copy none '... but for one row' 'user_id int, size int' 'i, i % 7 + i / 60'
+q 'alter table hosts alter label type text collate "POSIX", add size int;
+    update hosts set size = hostid % 7'
+learns copy 'size likely' '... by a key with a collation' \
+    'a text references hosts (label), size int' "'h' || 1000 + i * 3, (1000 + i * 3) % 7"
 done_testing

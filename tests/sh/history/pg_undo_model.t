@@ -123,9 +123,9 @@ close 1 && first=$xid && q 'vacuum full issues' && close 2
 fails 1 'issues was rewritten' 'a rewrite would hide the later ones' making "status = 'closed'" -n
 
 q 'create table parts (id int, v int) partition by list (id);
-    create table one partition of parts for values in (1)'
+    create table one partition of parts for values in (1); create table two (like parts)'
 mistake 'insert into parts values (1, 0)' && first=$xid
-q 'create table two partition of parts for values in (2)'
+q 'alter table parts attach partition two for values in (2)'
 mistake 'insert into parts values (2, 0)'
 fails 1 'a partition of parts may have been created' '... and so would a new partition' \
     pagefs pg undo --since "before-xid:$first" -d postgres --touching parts --making 'v = 0' -n
