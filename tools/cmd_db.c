@@ -9,6 +9,7 @@
 #include "base/quote.h"
 #include "base/textfile.h"
 #include "base/timetext.h"
+#include "tools/cli/db_command.h"
 #include "tools/cli/gateway_client.h"
 #include "tools/cli/moment.h"
 #include "tools/cli/table.h"
@@ -162,16 +163,10 @@ static int print_state(const char *name, const json_t *reply, bool script)
     return 0;
 }
 
-/* A schema may have control characters. */
 static int print_text(const char *name, const json_t *reply, bool script)
 {
     (void)name, (void)script;
-    for (const char *at = pfs_json_string(reply, "text"); *at;) {
-        const unsigned len = pfs_utf8_len(at) ? pfs_utf8_len(at) : 1;
-
-        printf("%.*s", (int)len, pfs_control_len(at) && !strchr("\n\t", *at) ? "?" : at);
-        at += len;
-    }
+    cmd_print_schema_text(pfs_json_string(reply, "text"));
     return 0;
 }
 
