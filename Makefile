@@ -29,8 +29,8 @@ DEB_PACKAGES := build-essential debhelper
 # Of the tiers of tests. In a name, @PG@ stands for the distribution's version of Postgres.
 QUICK_PACKAGES := $(QUICKSTART_PACKAGES) libcmocka-dev perl python3 jq zstd attr curl openssl \
     iproute2 locales tzdata mandoc sqlite3 faketime bsdextrautils e2fsprogs strace \
-    protobuf-compiler python3-grpcio python3-protobuf
-FULL_PACKAGES := $(QUICK_PACKAGES) git patchelf acl sudo lz4 \
+    protobuf-compiler python3-grpcio python3-protobuf git
+FULL_PACKAGES := $(QUICK_PACKAGES) patchelf acl sudo lz4 \
     tmux zsh fish gnuplot-nox python3-psycopg python3-psycopg-pool python3-yaml python3-jsonschema \
     openapi-specification \
     postgresql-@PG@-cron postgresql-@PG@-pglogical
@@ -70,7 +70,7 @@ ROOMS    := base wal net consensus consensus/link consensus/client consensus/saf
     fs/store fs/tree fs/volume pg/files pg/redo fs/remote fs/serve \
     fs/node fs/api fs/mount fs/client \
     pg/cluster pg/policy pg/replica pg/instance pg/copy pg/import pg/logical pg/follow \
-    pg/wake pg/ha pg/history pg/gateway
+    pg/wake pg/ha pg/history pg/gateway pg/dev
 LIB_SRC  := $(sort $(wildcard $(ROOMS:%=%/*.c)))
 PROGRAMS := $(patsubst tools/%.c,%,$(wildcard tools/pagefs.c tools/mount.pagefs.c tools/pagefs-*.c))
 CSI_SRC  := $(sort $(wildcard tools/csi/*.c))

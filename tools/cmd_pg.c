@@ -73,6 +73,8 @@ int cmd_pg_read_options(const struct cmd *cmd, int argc, char **argv, unsigned o
          .flag = &o->replace},
         CMD_URL_DATABASE(&o->database),
         CMD_URL_ROLE(&o->role),
+        {"superuser", 'S', NULL, "make that role a superuser", .flag = &o->superuser},
+        {"forget", 'F', NULL, "don't use the options of earlier imports", .flag = &o->forget},
         {"force", 0, NULL, "with --replace: even if that import was changed since",
          .flag = &o->force},
         {"exclude-schema", 0, "NAME,...", "leave these schemas of a dump out", .take = take_names,
@@ -84,7 +86,7 @@ int cmd_pg_read_options(const struct cmd *cmd, int argc, char **argv, unsigned o
         {0},
     };
     const int code = cmd_options_and_operands(
-        cmd, argc, argv, options, (int)operands, (int)operands,
+        cmd, argc, argv, options, (int)operands - o->operand_is_optional, (int)operands,
         operands == 1 && !o->logical ? "which branch?" : pfs_path("it needs %s", cmd->usage).s);
 
     o->pg.port = (unsigned)port;

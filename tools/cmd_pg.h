@@ -5,11 +5,19 @@
 #include "pg/cluster/server.h"
 #include "tools/cli/cmd.h"
 
+struct pfs_pg_import;
+
 struct cmd_pg_options {
     struct pfs_pg_options pg; /* the caller releases its settings */
     const char *volume, *mode, *name, *listen, *idle, *locale, *database, *role;
     struct pfs_path excluded_schemas, excluded_extensions; /* with commas */
     bool json, script, switch_over, logical, replace, force;
+
+    /* For `dev init`. */
+    bool superuser, forget;
+    bool operand_is_optional;
+    int (*adjust)(const struct pfs_pg_import *im, bool is_loaded); /* see import.h */
+    void *adjust_ctx;
 };
 
 /* Parse the options. Returns an exit code, or -1 to continue. */

@@ -75,7 +75,7 @@ static void print_line(FILE *out, const struct cmd *cmd)
 
 static void print_help(void)
 {
-    static const char *first[] = {"dev init", "dev url",       "init",        "import",
+    static const char *first[] = {"dev init", "dev up",        "init",        "import",
                                   "status",   "branch create", "branch list", "branch restore",
                                   "pg start", "psql"};
 

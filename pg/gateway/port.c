@@ -344,7 +344,7 @@ static unsigned links_allowed(void)
 int pfs_port_start(const struct pfs_port_config *config, struct pfs_port **out)
 {
     static const struct pfs_pg_relay_owner owner = {sizeof(struct client), accepted, look, overhear,
-                                                    closed};
+                                                    .closed = closed};
     const unsigned links = links_allowed();
     const unsigned guests = (unsigned)pfs_min64(links / 4, PFS_GUESTS_MAX);
     struct pfs_port *p = calloc(1, sizeof(*p));

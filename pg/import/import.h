@@ -31,6 +31,9 @@ struct pfs_pg_import {
     /* Fills a new cluster's database instead of pg_dump, while its server runs; or NULL. */
     int (*fill)(const struct pfs_pg_import *im);
     const void *fill_ctx;
+    /* Is called before and after a dump is loaded, while that server runs; or NULL. */
+    int (*adjust)(const struct pfs_pg_import *im, bool is_loaded);
+    void *adjust_ctx;
     const struct pfs_pg_settings *settings; /* for that server; or NULL */
     const char *excluded_extensions;        /* likewise, with commas */
     const char *excluded_schemas;           /* likewise */

@@ -148,6 +148,8 @@ static int fill(struct pfs_dump *d)
     const struct pfs_pg_import *im = d->im;
     int err = create_roles(d);
 
+    if (!err && im->adjust)
+        err = im->adjust(im, false);
     if (err)
         return err;
     if (im->backup)
@@ -157,6 +159,8 @@ static int fill(struct pfs_dump *d)
     err = d->needs_psql ? load_with_psql(d) : pfs_dump_load(d);
     if (!err && im->fill)
         err = im->fill(im);
+    if (!err && im->adjust)
+        err = im->adjust(im, true);
     return err ? err : pfs_dump_vacuum(d);
 }
 

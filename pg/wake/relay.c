@@ -112,9 +112,11 @@ static bool receive(struct pfs_pg_relay *r, struct pfs_pg_end *e)
     if (e == &link->client)
         return link->tls.ssl ? decrypt(r, link, r->received, (size_t)n)
                              : pfs_conn_buf_put(&link->server.queue, r->received, (size_t)n);
-    return (link->settled || !r->owner->overhear ||
-            r->owner->overhear(r->ctx, link, r->received, (size_t)n)) &&
-           pfs_pg_link_say(link, r->received, (size_t)n);
+    const bool is_overheard = !link->settled && r->owner->overhear;
+
+    if (is_overheard && !r->owner->overhear(r->ctx, link, r->received, (size_t)n))
+        return false;
+    return (is_overheard && r->owner->passes_on) || pfs_pg_link_say(link, r->received, (size_t)n);
 }
 
 /* What a closed end can't take is dropped: its last words may still have to be passed on. */
@@ -136,8 +138,9 @@ static void flush(struct pfs_pg_end *to, struct pfs_pg_end *from)
 static uint32_t events_of(const struct pfs_pg_end *e, const struct pfs_pg_end *other)
 {
     const bool reads = !e->at_eof && queued(other) <= (other->fd < 0 ? GREETING_MAX : 0);
+    const bool writes = queued(e) && !(e->of->held && e == &e->of->server);
 
-    return (reads ? EPOLLIN : 0U) | (queued(e) ? EPOLLOUT : 0U);
+    return (reads ? EPOLLIN : 0U) | (writes ? EPOLLOUT : 0U);
 }
 
 /* Do what can be done after an event. False: the connection is over. */
@@ -147,7 +150,8 @@ static bool advance(struct pfs_pg_relay *r, struct pfs_pg_link *link)
 
     if (!link->settled && !r->owner->look(r->ctx, link))
         return false;
-    flush(server, client);
+    if (!link->held)
+        flush(server, client);
     flush(client, server);
     if (client->at_eof && server->fd < 0)
         return false;

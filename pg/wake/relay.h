@@ -31,6 +31,7 @@ struct pfs_pg_link {
     struct pfs_pg_end client, server;
     struct pfs_tls_stream tls; /* with the client */
     bool settled;              /* set by the owner: look() and overhear() are no longer needed */
+    bool held;                 /* set by look(): what the client has sent isn't passed on yet */
     bool closed;               /* events may still point to it */
 };
 
@@ -43,6 +44,7 @@ struct pfs_pg_relay_owner {
     /* These bytes of the server are about to be passed on. May be NULL. */
     bool (*overhear)(void *ctx, struct pfs_pg_link *link, const unsigned char *bytes, size_t len);
     void (*closed)(void *ctx, struct pfs_pg_link *link);
+    bool passes_on; /* overhear() does that itself, by pfs_pg_link_say() */
 };
 
 struct pfs_pg_relay {

@@ -157,9 +157,10 @@ wait_for 60 pagefs ha status "$m" && kill -STOP $!
 documented 'ha status' ha status "$m"
 
 # The rest answers as safekeeper.list does, or as the gateway's OpenAPI file says.
+# dev_project.t tries the commands of dev.
 tried['objstore history']=1 # by stolen_keys.t, since it needs a bucket
 for command in "${commands[@]}"; do
-    [[ -n ${tried[$command]-} || $command == @(safekeeper|db|token)' '* ]] || echo "$command"
+    [[ -n ${tried[$command]-} || $command == @(safekeeper|db|token|dev)' '* ]] || echo "$command"
 done >"$T/untried"
 outputs 'all commands that print JSON have been tried' '' cat "$T/untried"
 done_testing

@@ -1,6 +1,6 @@
 #!/bin/bash
 # tier: full
-# pagefs dev makes the secret durable that its URLs are made from.
+# pagefs dev makes the secrets durable that its URLs are made from.
 . "$(dirname "$0")/../lib.sh"
 need_postgres
 . "$(dirname "$0")/trace.sh"
@@ -11,6 +11,9 @@ mkdir "$T/home" "$T/data" "$T/shop" && cd "$T/shop" || bail 'no project'
 at_end+=("(cd '$T/shop' && pagefs dev stop) >/dev/null 2>&1")
 echo 'CREATE TABLE public.orders (id int);' >shop.dump
 quietly "${traced_alone[@]}" pagefs dev init shop.dump || bail 'no database'
-durable 'its choices' '.*/dev.json' --journal '.*/dev.json.*'
+durable 'its choices' '.*/dev.json'
+forget_trace
+quietly "${traced_alone[@]}" pagefs dev up || bail 'no address'
+durable 'its address' '.*/project.json'
 quietly pagefs dev stop
 done_testing

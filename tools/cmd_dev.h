@@ -1,0 +1,42 @@
+/* What the commands of `pagefs dev` share. */
+#ifndef PFS_TOOLS_CMD_DEV_H
+#define PFS_TOOLS_CMD_DEV_H
+
+#include "tools/cli/cmd.h"
+#include "tools/dev/dev_database.h"
+#include "tools/dev/dev_git.h"
+
+struct dev_call {
+    struct dev_project project;
+    struct dev_target target;
+    struct dev_database db;
+
+    /* From the command line. */
+    const char *name, *from, *database, *role, *listen, *bindir, *old_bindir;
+    uint64_t idle_ns;
+    bool script, json, history, dry_run;
+
+    json_t *answer; /* for --json */
+};
+
+/* A command that works on the open project. For cmd->data, with cmd_dev_verb() as cmd->run. */
+struct dev_verb {
+    int (*work)(struct dev_call *c);
+    int min_operands, max_operands;
+    bool ignores_git;
+};
+int cmd_dev_verb(const struct cmd *cmd, int argc, char **argv);
+/* Close the project, and print the error or the JSON. Returns the exit code. */
+int dev_call_end(struct dev_call *c, char **argv, int err);
+
+/* Find c->name's database, create it if it is missing, and start it. */
+int dev_call_start(struct dev_call *c) PFS_MUST_USE;
+/* The same, and print its URL: the worktree's address if that leads to it, and else its own. */
+int dev_call_print_url(struct dev_call *c) PFS_MUST_USE;
+/* Have newer imports keep the names in c->db's URL. */
+int dev_call_keep_names(const struct dev_call *c) PFS_MUST_USE;
+
+extern const struct cmd cmd_dev_init, cmd_dev_up, cmd_dev_list, cmd_dev_prune, cmd_dev_delete;
+extern const struct cmd cmd_dev_run, cmd_dev_diff, cmd_dev_psql, cmd_dev_log, cmd_dev_undo;
+
+#endif

@@ -1,0 +1,296 @@
+/* pagefs dev run, diff, psql, log and undo: other programs, on a developer's database. */
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/wait.h>
+
+#include "base/backoff.h"
+#include "base/beneath.h"
+#include "base/human_text.h"
+#include "base/interrupt.h"
+#include "base/notice.h"
+#include "pg/history/schema_diff.h"
+#include "pg/history/schema_dump.h"
+#include "tools/cli/db_command.h"
+#include "tools/cmd_dev.h"
+#include "tools/cmd_pg.h"
+
+#define ARGS_MAX 256
+
+/* --- run -------------------------------------------------------------------------------------- */
+
+static int find_source(struct dev_call *c, struct pfs_path *point)
+{
+    const int err = dev_target_find(&c->project, NULL, &c->target);
+
+    if (err || c->from)
+        return err ? err : dev_point_named(&c->project, &c->target, c->from, point);
+    *point = c->target.exists ? c->target.branch : dev_target_origin(&c->project, &c->target);
+    return 0;
+}
+
+/* It lasts as long as the lock: after that, the next command that looks removes it. */
+static int make_copy(struct dev_call *c, int *lock_fd)
+{
+    struct dev_project *p = &c->project;
+    struct pfs_path source;
+    int err = dev_project_enter(p, false);
+
+    if (!err)
+        err = find_source(c, &source);
+    if (!err)
+        err = dev_branch_create(p, dev_branch_of(c->name).s, source.s);
+    if (err)
+        return err;
+    const json_t *branch = pfs_pg_place_branch(&p->place, dev_branch_of(c->name).s);
+
+    pfs_json_set_bool(dev_record(p, branch), "run", true);
+    err = dev_lock_take(p->dir.s, dev_run_lock(branch).s, lock_fd);
+    if (!err)
+        err = dev_project_save(p);
+    return err ? err : dev_call_start(c);
+}
+
+/* Until here, interrupts were blocked. */
+static int run_on_copy(struct dev_call *c, char **argv, int *lock_fd)
+{
+    const char *given = getenv("PGOPTIONS");
+    const struct pfs_path options = pfs_path("%s", given ? given : "");
+    sigset_t interrupts;
+
+    pfs_catch_interrupts();
+    if (dev_project_close(&c->project, make_copy(c, lock_fd)) || pfs_check_interrupt() ||
+        cmd_run_set_variables(c->name, c->db.url.s))
+        return cmd_fail(argv, CMD_RUN_FAILED);
+    if (given)
+        setenv("PGOPTIONS", options.s, 1);
+    cmd_run_catch_signals();
+    pfs_interrupt_signals(&interrupts);
+    sigprocmask(SIG_UNBLOCK, &interrupts, NULL);
+    return cmd_run_command(argv, NULL, NULL);
+}
+
+static int run(const struct cmd *cmd, int argc, char **argv)
+{
+    const struct pfs_path name = pfs_path("run/%012" PRIx64, pfs_random_id() >> 16);
+    struct dev_call c = {.name = name.s, .db.pins = true};
+    const struct pfs_option options[] = {
+        {"from", 'f', "NAME[@TIME]", "the database to copy (default: the one that is checked out)",
+         .text = &c.from},
+        CMD_URL_DATABASE(&c.database),
+        CMD_URL_ROLE(&c.role),
+        {0}};
+    int code =
+        cmd_options_and_operands(cmd, argc, argv, options, 1, argc, "the command is missing");
+    int lock_fd = -1;
+
+    if (code >= 0)
+        return code;
+    code = run_on_copy(&c, argv, &lock_fd);
+    if (lock_fd >= 0) {
+        close(lock_fd);
+        pfs_forget_interrupt();
+        if (dev_project_close(&c.project, dev_project_enter(&c.project, false)))
+            pfs_notice("%s stays until the next command: %s", name.s, pfs_err_message());
+    }
+    return cmd_run_exit_code(code);
+}
+
+/* --- diff ------------------------------------------------------------------------------------- */
+
+/* Both schemas are dumped from temporary copies, where no client holds a lock. */
+static int compare(const char *volume, const char *const points[2], const struct dev_database *db,
+                   char **text)
+{
+    const struct pfs_pg_options o = {.pgdata = "data", .bindir = db->at.cluster.bindir};
+    struct pfs_pg_schema schemas[2] = {0};
+    struct pfs_pg_side sides[2];
+    int err = pfs_pg_sides_start(volume, points, 2, &o, sides);
+
+    for (unsigned i = 0; !err && i < 2; i++)
+        err = pfs_pg_side_connect(&sides[i], db->database.s, true);
+    if (!err)
+        err = pfs_pg_schema_dump(sides, 2, schemas);
+    if (!err)
+        err = pfs_pg_schema_diff(&schemas[0], &schemas[1], text);
+    pfs_pg_schema_release(&schemas[0]);
+    pfs_pg_schema_release(&schemas[1]);
+    return pfs_pg_sides_end(sides, 2, err);
+}
+
+/* The branch's own history may have been dropped, but its parent keeps the state at the fork. */
+static int diff(struct dev_call *c)
+{
+    struct dev_project *p = &c->project;
+    char *text = NULL;
+    int err = dev_target_find(p, c->name, &c->target);
+
+    if (!err && c->name)
+        err = dev_target_check(&c->target);
+    if (!err)
+        err = dev_call_start(c);
+    if (err)
+        return err;
+    const json_t *branch = pfs_pg_place_branch(&p->place, c->db.branch.s);
+    const char *parent = pfs_json_string(branch, "parent");
+    const struct pfs_path begin =
+        pfs_path("%s@%s", *parent ? parent : c->db.branch.s, pfs_json_string(branch, "fork"));
+
+    (void)dev_project_close(p, 0); /* clients needn't wait */
+    pfs_catch_interrupts();
+    err = compare(p->volume.s, PFS_ARGS(begin.s, c->db.branch.s), &c->db, &text);
+    pfs_json_set_text(c->answer, "name", c->target.name.s);
+    pfs_json_set_text(c->answer, "text", text);
+    if (!err && !c->json)
+        cmd_print_schema_text(text);
+    free(text);
+    return err;
+}
+
+/* --- other commands --------------------------------------------------------------------------- */
+
+/* Run a program with the user's arguments after ours. A Ctrl-C is for that program. */
+static int forward(char **argv, const char *const *ours, char *const *theirs)
+{
+    const char *args[ARGS_MAX + 1] = {0};
+    struct pfs_child child = {.args = args, .keeps_files = true, .death_signal = SIGTERM};
+    unsigned n = 0;
+
+    while (*ours)
+        args[n++] = *ours++;
+    while (*theirs && n < ARGS_MAX)
+        args[n++] = *theirs++;
+    pfs_catch_interrupts();
+    if (*theirs ? pfs_fail(PFS_EINVAL, "too many arguments") : pfs_child_run(&child))
+        return cmd_fail(argv, CMD_FAILED);
+    return WIFEXITED(child.status) ? WEXITSTATUS(child.status) : CMD_FAILED;
+}
+
+/* Everybody can read a command line, so the password isn't on it. */
+static int psql(const struct dev_database *db, char **argv)
+{
+    setenv("PGHOST", DEV_HOST, 1);
+    setenv("PGPORT", pfs_path("%u", db->at.server.port).s, 1);
+    setenv("PGUSER", db->role.s, 1);
+    setenv("PGPASSWORD", db->password.s, 1);
+    return forward(argv, PFS_ARGS(pfs_path("%s/psql", db->at.cluster.bindir).s), argv + 1);
+}
+
+/* Also sets c->db's database and programs to those of that time. */
+static int find_past(struct dev_call *c, const char *when, struct pfs_path *point)
+{
+    struct dev_project *p = &c->project;
+    struct pfs_pg_cluster then;
+    int err = dev_past_point(p, c->db.branch.s, when, point);
+    const struct pfs_path branch = pfs_path("%.*s", (int)strcspn(point->s, "@"), point->s);
+    json_t *choices = dev_choices_load(p, branch.s);
+
+    if (!err && *pfs_json_string(choices, "database"))
+        c->db.database = pfs_path("%s", pfs_json_string(choices, "database"));
+    if (!err && !(err = dev_cluster_find(p, branch.s, pfs_json_string(choices, "bindir"), &then)))
+        c->db.at.cluster = then;
+    json_decref(choices);
+    return err;
+}
+
+/* One log has the transactions since the last reset. */
+static void tell_of_reset(const struct dev_call *c)
+{
+    const json_t *branch = pfs_pg_place_branch(&c->project.place, c->db.branch.s);
+
+    if (pfs_json_uint(branch, "line_id") != pfs_json_uint(branch, "id"))
+        pfs_notice("it was reset at %s; `pagefs dev log @TIME` lists what came before",
+                   pfs_time(pfs_json_uint(branch, "created_ns")).s);
+}
+
+static int run_forwarded(const struct cmd *cmd, int argc, char **argv)
+{
+    const bool is_past = cmd != &cmd_dev_undo && argc > 1 && *argv[1] == '@';
+    struct dev_call c = {0};
+    const struct dev_database *db = &c.db;
+    struct pfs_path point;
+    int err;
+
+    if (argc == 2 &&
+        (!strcmp(argv[1], "--help") || !strcmp(argv[1], "-h") || !strcmp(argv[1], "--version")))
+        return cmd_options(cmd, argc, argv, (const struct pfs_option[]){{0}});
+    err = dev_project_enter(&c.project, false);
+    if (!err)
+        err = dev_call_start(&c);
+    point = db->branch;
+    if (!err && is_past)
+        err = find_past(&c, argv[1] + 1, &point);
+    else if (!err && cmd == &cmd_dev_log)
+        tell_of_reset(&c);
+    if (dev_project_close(&c.project, err))
+        return cmd_fail(argv, CMD_FAILED);
+    setenv("PAGEFS_VOLUME", c.project.volume.s, 1);
+    if (cmd == &cmd_dev_log)
+        return forward(argv, PFS_ARGS(PFS_SELF, "pg", "log", point.s), argv + 1 + is_past);
+    if (cmd == &cmd_dev_undo)
+        return forward(argv,
+                       PFS_ARGS(PFS_SELF, "pg", "undo", "-V", c.project.volume.s, "--branch",
+                                db->branch.s, "--pg-bindir", db->at.cluster.bindir),
+                       argv + 1);
+    setenv("PGDATABASE", db->database.s, 1);
+    if (!is_past)
+        return psql(db, argv);
+    return forward(argv,
+                   PFS_ARGS(PFS_SELF, "psql", "--pg-bindir", db->at.cluster.bindir, point.s, "-d",
+                            db->database.s),
+                   argv + 2);
+}
+
+/* --- the commands ----------------------------------------------------------------------------- */
+
+const struct cmd cmd_dev_run = {
+    .name = "dev run",
+    .summary = "run a command with a copy of the git branch's database",
+    .usage = "[OPTION...] -- COMMAND [ARGUMENT...]",
+    .help = "Copy a database, run the command, and delete the copy. The command gets\n"
+            "DATABASE_URL, PGHOST, PGPORT, PGUSER, PGPASSWORD and PGDATABASE, and the copy's\n"
+            "name in PAGEFS_DB. Signals are passed on.\n",
+    .exit_codes = CMD_RUN_EXIT_CODES,
+    .usage_code = CMD_RUN_FAILED,
+    .options_first = true,
+    .run = run,
+};
+
+const struct cmd cmd_dev_diff = {
+    .name = "dev diff",
+    .summary = "show how a database's schema has changed",
+    .usage = "[NAME] [--database NAME]",
+    .help = "Show how the schema of a database, by default that of the current git branch,\n"
+            "has changed since it was made, reset or upgraded, in the style of diff -u.\n",
+    .shared_options = "database json",
+    .run = cmd_dev_verb,
+    .data = &(const struct dev_verb){.work = diff, .max_operands = 1},
+};
+
+const struct cmd cmd_dev_psql = {
+    .name = "dev psql",
+    .summary = "run psql on the git branch's database, or on its past",
+    .usage = "[@TIME] [ARGUMENT OF PSQL...]",
+    .help = "Run psql on the current git branch's database. With a time, such as @-10min,\n"
+            "run it on a temporary copy of that state.\n",
+    .exit_codes = "those of psql",
+    .run = run_forwarded,
+};
+
+const struct cmd cmd_dev_log = {
+    .name = "dev log",
+    .summary = "list the transactions of the git branch's database",
+    .usage = "[@TIME] [OPTION OF PG LOG...]",
+    .help = "Run `pagefs pg log` on the current git branch's database. With a time, list what\n"
+            "led to that state, also if the database was reset since.\n",
+    .run = run_forwarded,
+};
+
+const struct cmd cmd_dev_undo = {
+    .name = "dev undo",
+    .summary = "undo transactions in the git branch's database",
+    .usage = "XID... [OPTION OF PG UNDO...]",
+    .help = "Run `pagefs pg undo` on the current git branch's database.\n",
+    .exit_codes = "those of `pagefs pg undo`",
+    .run = run_forwarded,
+};

@@ -1,0 +1,84 @@
+/* pagefs dev up: gives the worktree an address that follows git. */
+#include "base/notice.h"
+#include "net/address.h"
+#include "tools/cmd_dev.h"
+#include "tools/cmd_pg.h"
+#include "tools/dev/dev_address.h"
+
+static void tell_reach(const json_t *address)
+{
+    if (pfs_address_is_loopback(dev_address_text(address).s))
+        return;
+    pfs_notice("it listens on %s, without TLS: whoever reaches that and has the password gets in",
+               dev_address_text(address).s);
+    if (dev_address_is_wildcard(address))
+        pfs_notice("in a container, replace " DEV_HOST " by host.docker.internal or "
+                   "host.containers.internal");
+}
+
+static int up(struct dev_call *c)
+{
+    struct dev_project *p = &c->project;
+    int err = dev_project_enter(p, false);
+
+    if (!err)
+        err = dev_check_origin(p, DEV_IMPORTED);
+    if (!err)
+        err = dev_address_set(p, c->listen, c->idle_ns);
+    if (!err)
+        err = dev_call_print_url(c);
+    if (!err)
+        tell_reach(dev_address(p));
+    return err || c->database || c->role ? err : dev_call_keep_names(c);
+}
+
+static int run(const struct cmd *cmd, int argc, char **argv)
+{
+    struct dev_call c = {.idle_ns = UINT64_MAX};
+    bool all = false, serves = false, resolves = false, wakes = false;
+    const struct pfs_option options[] = {
+        {"listen", 'l', "[HOST][:PORT]",
+         "for a container: the bridge's address, such as 172.17.0.1, or 0.0.0.0 for all (default: "
+         "127.0.0.1, and a free port)",
+         .text = &c.listen},
+        {"idle", 'i', "SPAN", "stop a server after this long without a client (default: 15min)",
+         .span = &c.idle_ns},
+        CMD_URL_DATABASE(&c.database),
+        CMD_URL_ROLE(&c.role),
+        {"all", 'a', NULL, "after a reboot: only serve the addresses of all your projects again",
+         .flag = &all},
+        CMD_JSON(&c.json),
+        /* The process behind an address, and its children. */
+        {"serve", .flag = &serves},
+        {"resolve", .flag = &resolves},
+        {"wake", .flag = &wakes},
+        {0},
+    };
+    const int code = cmd_options_and_operands(cmd, argc, argv, options, 0, 0, NULL);
+
+    if (code >= 0)
+        return code;
+    if (all && argc > 2)
+        return cmd_usage_error(cmd, argv, "--all takes no other option");
+    if (c.idle_ns == 0)
+        return cmd_usage_error(cmd, argv, "--idle must be more than 0");
+    if (resolves || wakes)
+        return dev_resolve(wakes) ? CMD_FAILED : CMD_OK;
+    if (all || serves)
+        return (all ? dev_address_start_all() : dev_serve()) ? cmd_fail(argv, CMD_FAILED) : CMD_OK;
+    c.idle_ns = c.idle_ns == UINT64_MAX ? 0 : c.idle_ns;
+    c.answer = json_object();
+    return dev_call_end(&c, argv, up(&c));
+}
+
+const struct cmd cmd_dev_up = {
+    .name = "dev up",
+    .summary = "print a URL for .env that follows the git branch",
+    .usage = "[--listen HOST] [OPTION...]",
+    .help = "Give this worktree an address that always leads to the database of what is\n"
+            "checked out, and print its URL. A new git branch begins with the data of the\n"
+            "branch that it came from. Servers start for their first client, and sleep when\n"
+            "idle. A switch disconnects clients. The URL, --listen and --idle are kept; after\n"
+            "a reboot, run this again.\n",
+    .run = run,
+};

@@ -1,0 +1,41 @@
+/* A worktree's address: one port, with one password for each role, that leads to the database of
+ * what is checked out. A process of its own serves it (dev_serve.c). */
+#ifndef PFS_TOOLS_DEV_DEV_ADDRESS_H
+#define PFS_TOOLS_DEV_DEV_ADDRESS_H
+
+#include "tools/dev/dev_database.h"
+
+#define DEV_LISTENER_FD 3 /* of that process */
+
+/* This worktree's record in the state; NULL if it has no address. */
+json_t *dev_address(const struct dev_project *p);
+/* Where it listens, as HOST:PORT. */
+struct pfs_path dev_address_text(const json_t *address);
+/* Whether it listens on all addresses of this machine. */
+bool dev_address_is_wildcard(const json_t *address);
+/* The name of the lock that its process holds. */
+struct pfs_path dev_address_lock(const char *worktree);
+
+/* Give this worktree an address, unless it has one, and change what is given. listen: HOST, PORT or
+ * HOST:PORT; or NULL. idle_ns may be 0. After an error it is as before. */
+int dev_address_set(struct dev_project *p, const char *listen, uint64_t idle_ns) PFS_MUST_USE;
+/* Start its process unless that runs, let db's role in, and replace db->url by the address. */
+int dev_address_url(struct dev_project *p, struct dev_database *db) PFS_MUST_USE;
+
+/* Start the process of any project's address, unless it runs. */
+int dev_address_start(const char *project_dir, const char *worktree,
+                      const json_t *address) PFS_MUST_USE;
+/* Start those of all projects, without mounting them. */
+int dev_address_start_all(void) PFS_MUST_USE;
+/* End the processes of all worktrees of this project. */
+int dev_address_stop_all(const struct dev_project *p) PFS_MUST_USE;
+
+/* --- dev_serve.c ------------------------------------------------------------------------------ */
+
+/* Be that process, for the working directory. */
+int dev_serve(void) PFS_MUST_USE;
+/* Be its child, which finds the server of what is checked out, and prints the answer for it.
+ * wakes: create and start it if necessary. */
+int dev_resolve(bool wakes) PFS_MUST_USE;
+
+#endif

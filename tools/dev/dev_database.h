@@ -1,0 +1,57 @@
+/* One database of a developer: its server, and a role that can log in. */
+#ifndef PFS_TOOLS_DEV_DEV_DATABASE_H
+#define PFS_TOOLS_DEV_DEV_DATABASE_H
+
+#include "pg/cluster/passwords.h"
+#include "pg/instance/branch_start.h"
+#include "tools/dev/dev_branch.h"
+
+/* A branch's dev.json, which the caller releases; or NULL. And the reverse. */
+json_t *dev_choices_load(const struct dev_project *p, const char *branch);
+int dev_choices_save(const struct dev_project *p, const char *branch,
+                     const json_t *choices) PFS_MUST_USE;
+
+/* A directory for sockets, with a short path. */
+const char *dev_socket_dir(void);
+/* Remove the variables by which a developer's shell names a role, or another server. */
+void dev_forget_environment(void);
+
+/* Find a branch's cluster, with its programs: in bindir if they are there, and else anywhere. */
+int dev_cluster_find(const struct dev_project *p, const char *branch, const char *bindir,
+                     struct pfs_pg_cluster *c) PFS_MUST_USE;
+/* Look for its server. */
+void dev_server_look(const struct dev_project *p, const char *branch, struct pfs_pg_server *out);
+/* Start it, unless it runs. */
+int dev_server_start(const struct dev_project *p, const char *branch, const char *bindir,
+                     struct pfs_pg_started *out) PFS_MUST_USE;
+/* Stop it, if it has one. */
+int dev_server_stop(const struct dev_project *p, const char *branch) PFS_MUST_USE;
+/* Whether it has one that runs until the user stops it. */
+bool dev_server_is_pinned(struct dev_project *p, const char *branch);
+
+struct dev_database {
+    struct pfs_path branch;
+    struct pfs_path database, role; /* "": the recorded ones, or else guessed */
+    bool pins; /* its own URL is given out, so no address may put its server to sleep */
+
+    /* Results. */
+    struct pfs_pg_started at; /* also if only the login has failed */
+    struct pfs_path url;
+    struct pfs_pg_password password;
+};
+
+/* Start its server unless it runs, and see that the role can log in. */
+int dev_database_start(struct dev_project *p, struct dev_database *db) PFS_MUST_USE;
+
+/* --- dev_login.c ------------------------------------------------------------------------------ */
+
+/* Find the database and the role, give that its password, and make the URL. What is guessed is
+ * added to the choices. */
+int dev_login(const struct pfs_pg_started *at, json_t *choices,
+              struct dev_database *db) PFS_MUST_USE;
+/* Let this user log in as a role by the server's socket, without a password. */
+int dev_login_by_socket(const struct pfs_pg_started *at, const char *role) PFS_MUST_USE;
+/* The URL for its database and role at HOST:PORT. */
+struct pfs_path dev_url(const struct dev_database *db, const char *password, const char *address);
+
+#endif

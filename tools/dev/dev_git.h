@@ -1,0 +1,40 @@
+/* Which database belongs to what in git. */
+#ifndef PFS_TOOLS_DEV_DEV_GIT_H
+#define PFS_TOOLS_DEV_DEV_GIT_H
+
+#include "tools/dev/dev_branch.h"
+
+/* --- dev_follow_git.c ------------------------------------------------------------------------- */
+
+/* Catch up with what has happened since the last command: branches that were renamed or deleted,
+ * worktrees that are gone, and a `dev run` that was killed. */
+int dev_follow_git(struct dev_project *p) PFS_MUST_USE;
+/* dev_project_open(), and then that. */
+int dev_project_enter(struct dev_project *p, bool creates) PFS_MUST_USE;
+/* The name of the lock that a `dev run` holds on its branch. */
+struct pfs_path dev_run_lock(const json_t *branch);
+
+/* --- dev_git.c -------------------------------------------------------------------------------- */
+
+/* A database that a command is about. */
+struct dev_target {
+    struct pfs_path name, branch;
+    struct pfs_path visit; /* of a detached HEAD; or "" */
+    struct pfs_git_checkout checkout;
+    bool exists; /* not if it is still that of an earlier visit */
+};
+
+/* Find it by its name, or if that is NULL, by what is checked out. */
+int dev_target_find(struct dev_project *p, const char *name, struct dev_target *t) PFS_MUST_USE;
+/* Errors: PFS_ENOENT it doesn't exist. */
+int dev_target_check(const struct dev_target *t) PFS_MUST_USE;
+
+/* The point that a user's NAME, NAME@TIME or @TIME stands for. */
+int dev_point_named(struct dev_project *p, const struct dev_target *t, const char *text,
+                    struct pfs_path *point) PFS_MUST_USE;
+/* The point that it would begin with: the database of where it came from, or the import. */
+struct pfs_path dev_target_origin(struct dev_project *p, const struct dev_target *t);
+/* Create it, unless it exists. from: what the user has named; or NULL. */
+int dev_target_provide(struct dev_project *p, struct dev_target *t, const char *from) PFS_MUST_USE;
+
+#endif

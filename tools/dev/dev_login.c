@@ -1,0 +1,169 @@
+/* The role with which a developer's application logs in. */
+#include <ctype.h>
+#include <pwd.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/textfile.h"
+#include "pg/cluster/owner.h"
+#include "pg/cluster/sql_bulk.h"
+#include "pg/dev/dev_setup.h"
+#include "tools/dev/dev_database.h"
+
+#define RULES_MAX (1 << 20) /* bytes of pg_hba.conf */
+
+/* --- with a password -------------------------------------------------------------------------- */
+
+static int open_as_owner(const struct pfs_pg_started *at, const char *database,
+                         struct pfs_pg_session **s)
+{
+    return pfs_pg_sql_open_as(&at->cluster, at->server.sockets, pfs_path("%u", at->server.port).s,
+                              at->cluster.user, NULL, database, s);
+}
+
+static const char largest_database[] =
+    "select datname from pg_database where not datistemplate and datallowconn "
+    "order by pg_database_size(oid) desc, oid desc";
+
+/* Fill in what the user hasn't said. A guess is recorded, so that the URL stays the same. */
+static int choose(const struct pfs_pg_started *at, const char *database, const char *guess,
+                  json_t *choices, const char *key, struct pfs_path *value)
+{
+    struct pfs_pg_session *s;
+    int err;
+
+    if (!*value->s)
+        *value = pfs_path("%s", pfs_json_string(choices, key));
+    if (*value->s)
+        return 0;
+    err = open_as_owner(at, database, &s);
+    if (!err)
+        err = pfs_pg_sql(s, guess, NULL, value->s, sizeof(value->s));
+    pfs_json_set_text(choices, key, value->s);
+    pfs_pg_sql_close(&s);
+    return err;
+}
+
+static int try_login(const struct pfs_pg_started *at, const struct dev_database *db)
+{
+    struct pfs_pg_session *s;
+    const int err = pfs_pg_sql_open_as(&at->cluster, DEV_HOST, pfs_path("%u", at->server.port).s,
+                                       db->role.s, db->password.s, db->database.s, &s);
+
+    pfs_pg_sql_close(&s);
+    return err;
+}
+
+/* Frameworks create a database for their tests. A plain dump doesn't say who owns its database, so
+ * the owner of the tables gets it, and can then run migrations. */
+static const char login_statements[] =
+    "select format('alter role %1$I login createdb valid until ''infinity'' password %2$L; "
+    "grant connect on database %3$I to %1$I;' || case when pg_get_userbyid(datdba) = current_user "
+    "and exists "
+    "(select from pg_tables where tableowner = $1::text) then 'alter database %3$I owner to %1$I' "
+    "else '' end, "
+    "$1::text, $2::text, datname) from pg_database where datname = current_database()";
+
+static int allow_login(const struct pfs_pg_started *at, const struct dev_database *db)
+{
+    struct pfs_pg_verifier verifier;
+    struct pfs_pg_session *s = NULL;
+    int err = pfs_pg_password_verifier(db->password.s, &verifier);
+
+    if (!err)
+        err = open_as_owner(at, db->database.s, &s);
+    if (!err)
+        err = pfs_pg_sql_run(s, login_statements, 2, PFS_ARGS(db->role.s, verifier.s));
+    if (!err)
+        err = pfs_pg_sql_runf(s, "%s", pfs_pg_sql_value(s, 0, 0));
+    pfs_pg_sql_close(&s);
+    return err ? err : try_login(at, db);
+}
+
+static struct pfs_path url_part(const char *text)
+{
+    struct pfs_path part = {""};
+
+    for (const unsigned char *at = (const unsigned char *)text; *at; at++)
+        part = pfs_path(isalnum(*at) || strchr("-._", *at) ? "%s%c" : "%s%%%02X", part.s, *at);
+    return part;
+}
+
+struct pfs_path dev_url(const struct dev_database *db, const char *password, const char *address)
+{
+    return pfs_path("postgresql://%s:%s@%s/%s", url_part(db->role.s).s, password, address,
+                    url_part(db->database.s).s);
+}
+
+/* Each branch has its own password, so an outdated URL never reaches another database. */
+int dev_login(const struct pfs_pg_started *at, json_t *choices, struct dev_database *db)
+{
+    int err = choose(at, "postgres", largest_database, choices, "database", &db->database);
+
+    snprintf(db->password.s, sizeof(db->password.s), "%s", pfs_json_string(choices, "secret"));
+    if (!err)
+        err = choose(at, db->database.s, pfs_dev_main_role_sql, choices, "role", &db->role);
+    if (!err)
+        err = pfs_pg_password_mix(&db->password, pfs_path("%s/%s", db->branch.s, db->role.s).s);
+    if (!err && try_login(at, db))
+        err = allow_login(at, db);
+    db->url = dev_url(db, db->password.s, pfs_path(DEV_HOST ":%u", at->server.port).s);
+    return err ? pfs_context(err, "logging in (see --database and --role of `pagefs dev url`)") : 0;
+}
+
+/* --- through the worktree's address ----------------------------------------------------------- */
+
+/* As in pg_hba.conf, where a quote is doubled. */
+static struct pfs_path quoted(const char *name)
+{
+    struct pfs_path text = {""};
+
+    for (; *name; name++)
+        text = pfs_path("%s%s%c", text.s, *name == '"' ? "\"" : "", *name);
+    return pfs_path("\"%s\"", text.s);
+}
+
+/* Put lines at the top of a file of rules, unless it has them. */
+static int put_first(const struct pfs_pg_cluster *c, const char *file, const char *lines,
+                     bool *is_changed)
+{
+    struct pfs_buf text;
+    int err;
+
+    pfs_buf_init(&text, RULES_MAX);
+    err = pfs_buf_add(&text, lines, strlen(lines));
+    if (!err)
+        err = pfs_textfile_read_in(c->data, file, &text);
+    if (!err && !strstr((char *)text.data + strlen(lines), lines)) {
+        err = pfs_pg_replace_as_owner(c, file, (char *)text.data);
+        *is_changed = true;
+    }
+    pfs_buf_release(&text);
+    return err;
+}
+
+/* These users gain nothing: they are a superuser of the server already, or root. */
+int dev_login_by_socket(const struct pfs_pg_started *at, const char *role)
+{
+    const struct pfs_pg_cluster *c = &at->cluster;
+    const struct passwd *me = getpwuid(geteuid());
+    const struct pfs_path name = quoted(role);
+    const struct pfs_path users =
+        pfs_path("pagefs_dev %s %s\npagefs_dev %s %s\n", quoted(c->user).s, name.s,
+                 quoted(me ? me->pw_name : c->user).s, name.s);
+    struct pfs_pg_session *s = NULL;
+    bool is_changed = false;
+    int err = put_first(c, "pg_ident.conf", users.s, &is_changed);
+
+    if (!err)
+        err = put_first(c, "pg_hba.conf", pfs_path("local all %s peer map=pagefs_dev\n", name.s).s,
+                        &is_changed);
+    if (err || !is_changed)
+        return err;
+    /* The postmaster has the signal on return, and takes it before the next connection. */
+    err = open_as_owner(at, "template1", &s);
+    if (!err)
+        err = pfs_pg_sql(s, "select pg_reload_conf()", NULL, NULL, 0);
+    pfs_pg_sql_close(&s);
+    return err;
+}

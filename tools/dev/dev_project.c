@@ -1,0 +1,262 @@
+#include "tools/dev/dev_project.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <sys/vfs.h>
+#include <unistd.h>
+
+#include "base/beneath.h"
+#include "base/checksum.h"
+#include "base/clock.h"
+#include "base/durable.h"
+#include "base/notice.h"
+#include "base/user_dir.h"
+#include "fs/client/client.h"
+#include "fs/client/mount_launch.h"
+#include "pg/cluster/run_tool.h"
+
+#define STATE      "project.json"
+#define ROOM_BYTES (48 << 20) /* a start may need two segments of WAL, and their journal */
+
+/* --- its directory ---------------------------------------------------------------------------- */
+
+struct pfs_path dev_projects_dir(void)
+{
+    const char *data = getenv("XDG_DATA_HOME");
+
+    return data && *data == '/' ? pfs_path("%s/pagefs/dev", data)
+                                : pfs_user_place("/var/lib/pagefs-dev", ".local/share/pagefs/dev");
+}
+
+static unsigned hash_of(const char *text)
+{
+    return (unsigned)pfs_checksum(text, strlen(text));
+}
+
+/* All worktrees of a repository share one project. */
+int dev_project_find(struct dev_project *p)
+{
+    *p = (struct dev_project){.lock_fd = -1, .worktree = "first"};
+    const int err = pfs_git_find(&p->git);
+    struct pfs_path top = p->git.common;
+
+    if (err)
+        return err;
+    if (strcmp(basename(top.s), ".git") == 0)
+        top.s[strlen(top.s) - strlen("/.git")] = '\0';
+    if (strcmp(p->git.dir.s, p->git.common.s) != 0)
+        snprintf(p->worktree, sizeof(p->worktree), "%08x", hash_of(basename(p->git.dir.s)));
+    p->dir = pfs_path("%s/%.100s-%08x", dev_projects_dir().s, basename(top.s), hash_of(top.s));
+    p->volume = pfs_path("%s/volume", p->dir.s);
+    p->mount = pfs_path("%s/mount", p->dir.s);
+    return 0;
+}
+
+static int lock(struct dev_project *p)
+{
+    p->lock_fd = open(p->dir.s, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (p->lock_fd < 0 && errno == ENOENT)
+        return pfs_fail(PFS_ENOENT,
+                        "this %s has no databases yet (in %s): run `pagefs dev init DUMP`",
+                        p->git.found ? "repository" : "directory", p->dir.s);
+    if (p->lock_fd < 0)
+        return pfs_fail_errno(errno, "%s", p->dir.s);
+    /* An address takes it for moments, which are not worth a notice. */
+    for (const uint64_t end_ms = pfs_mono_ms() + 1000; pfs_mono_ms() < end_ms; pfs_pg_pause())
+        if (flock(p->lock_fd, LOCK_EX | LOCK_NB) == 0)
+            return 0;
+    pfs_notice("waiting for another `pagefs dev` command");
+    return flock(p->lock_fd, LOCK_EX) == 0 ? 0 : pfs_fail_errno(errno, "locking %s", p->dir.s);
+}
+
+int dev_lock_take(const char *dir, const char *name, int *fd)
+{
+    const struct pfs_path path = pfs_path("%s/%s.lock", dir, name);
+    struct flock all = {.l_type = F_WRLCK};
+
+    *fd = open(path.s, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+    if (*fd < 0)
+        return pfs_fail_errno(errno, "%s", path.s);
+    if (fcntl(*fd, F_SETLK, &all) == 0)
+        return 0;
+    pfs_close_quietly(*fd);
+    *fd = -1;
+    return pfs_fail_errno(errno == EAGAIN || errno == EACCES ? EBUSY : errno, "%s", path.s);
+}
+
+pid_t dev_lock_holder(const char *dir, const char *name)
+{
+    const int fd = open(pfs_path("%s/%s.lock", dir, name).s, O_RDONLY | O_CLOEXEC);
+    struct flock all = {.l_type = F_WRLCK};
+
+    if (fd < 0)
+        return errno == ENOENT ? 0 : -1;
+    const bool is_known = fcntl(fd, F_GETLK, &all) == 0;
+
+    close(fd);
+    if (is_known && all.l_type == F_UNLCK)
+        return 0;
+    return is_known && all.l_pid > 0 ? all.l_pid : -1;
+}
+
+/* --- its state -------------------------------------------------------------------------------- */
+
+int dev_state_read(const char *dir, json_t **out)
+{
+    const struct pfs_path path = pfs_path("%s/" STATE, dir);
+    json_error_t why;
+    bool exists;
+    const int err = pfs_look_for(dir, STATE, &exists);
+
+    *out = err ? NULL : exists ? json_load_file(path.s, 0, &why) : json_object();
+    if (err || *out)
+        return err;
+    return pfs_fail(PFS_ECORRUPT,
+                    "%s can't be read (%s): remove it. The data stays, but `pagefs dev up` then "
+                    "prints a new URL",
+                    path.s, why.text);
+}
+
+int dev_json_write(const char *dir, const char *name, const json_t *json)
+{
+    const struct pfs_path path = pfs_path("%s/%s", dir, name), draft = pfs_path("%s.new", path.s);
+    const int fd = open(draft.s, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    bool is_done = fd >= 0 && json_dumpfd(json, fd, JSON_INDENT(2)) == 0 && fsync(fd) == 0;
+
+    is_done = is_done && rename(draft.s, path.s) == 0 && pfs_sync_dir(dir) == 0;
+    pfs_close_quietly(fd);
+    return is_done ? 0 : pfs_fail_errno(errno, "%s", path.s);
+}
+
+json_t *dev_section(json_t *object, const char *field)
+{
+    if (!json_is_object(json_object_get(object, field)))
+        json_object_set_new(object, field, json_object());
+    return json_object_get(object, field);
+}
+
+int dev_project_save(struct dev_project *p)
+{
+    if (!p->state || json_equal(p->state, p->saved))
+        return 0;
+    const int err = dev_json_write(p->dir.s, STATE, p->state);
+
+    if (!err) {
+        json_decref(p->saved);
+        p->saved = json_deep_copy(p->state);
+    }
+    return err;
+}
+
+bool dev_goes_by_identity(const struct dev_project *p)
+{
+    return json_object_get(p->state, "addresses") != NULL;
+}
+
+/* --- its volume ------------------------------------------------------------------------------- */
+
+/* The mount must not keep our output open: a shell waits for the end of $(pagefs dev url). */
+static int launch_mount(const struct dev_project *p)
+{
+    const struct pfs_path path = pfs_path("%s/log", p->dir.s);
+    const int log = open(path.s, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    struct pfs_child child = {.out = log, .err = log};
+    char said[1024] = "";
+    int err;
+
+    if (log < 0)
+        return pfs_fail_errno(errno, "%s", path.s);
+    err = pfs_mount_launch(PFS_ARGS("-o", "nosuid,nodev"), p->volume.s, p->mount.s, &child);
+    if (!err)
+        err = pfs_child_wait(&child);
+    if (!err && child.status != 0) {
+        (void)!pread(log, said, sizeof(said) - 1, 0);
+        err = pfs_fail_lines(PFS_EIO, "the volume can't be mounted:", said);
+    }
+    close(log);
+    return err;
+}
+
+static int mount_volume(const struct dev_project *p)
+{
+    struct statfs st;
+    int err = 0;
+
+    if (statfs(p->mount.s, &st) != 0 && errno == ENOTCONN) /* its process was killed */
+        err = pfs_pg_run_tool(NULL, PFS_ARGS("fusermount3", "-uz", p->mount.s));
+    if (err || pfs_exists(p->mount.s, "branches"))
+        return err;
+    if (mkdir(p->mount.s, 0700) != 0 && errno != EEXIST)
+        return pfs_fail_errno(errno, "%s", p->mount.s);
+    if (!pfs_exists(p->dir.s, "volume"))
+        err = pfs_pg_run_tool(NULL, PFS_ARGS(PFS_SELF, "init", "--quiet", p->volume.s));
+    return err ? err : launch_mount(p);
+}
+
+/* The name main is for git's branch. */
+static int name_default(struct dev_project *p)
+{
+    const char *name = pfs_pg_place_default(&p->place);
+
+    if (strcmp(name, DEV_IMPORTED) == 0)
+        return 0;
+    const int err = pfs_client_ask_new(
+        p->place.volume,
+        json_pack("{s:s, s:s, s:s}", "op", "branch.rename", "name", name, "to", DEV_IMPORTED),
+        NULL);
+
+    return err ? err : pfs_pg_place_refresh(&p->place);
+}
+
+int dev_project_open(struct dev_project *p, bool creates)
+{
+    int err = dev_project_find(p);
+
+    if (!err && access("/dev/fuse", R_OK | W_OK) != 0)
+        err = pfs_fail_errno(errno, "you need access to FUSE: have root install fuse3, or start "
+                                    "the container with --device /dev/fuse. /dev/fuse");
+    if (!err && creates)
+        err = pfs_pg_run_tool(NULL, PFS_ARGS("mkdir", "-p", p->dir.s));
+    if (!err)
+        err = lock(p);
+    if (!err)
+        err = dev_state_read(p->dir.s, &p->state);
+    p->saved = json_deep_copy(p->state);
+    if (!err)
+        err = mount_volume(p);
+    if (!err)
+        err = pfs_pg_place_open(p->volume.s, &p->place);
+    return err ? err : name_default(p);
+}
+
+/* The mount tells what the volume's reserve leaves. */
+bool dev_disk_is_full(const struct dev_project *p)
+{
+    struct statfs st;
+
+    return statfs(p->mount.s, &st) == 0 && st.f_blocks > 0 &&
+           (uint64_t)st.f_bavail * (uint64_t)st.f_frsize < ROOM_BYTES;
+}
+
+int dev_project_close(struct dev_project *p, int err)
+{
+    const struct pfs_error why = pfs_err_save();
+    const bool is_full = err && p->lock_fd >= 0 && (err == PFS_ENOSPC || dev_disk_is_full(p));
+
+    if (dev_project_save(p))
+        pfs_notice("warning: %s", pfs_err_message());
+    pfs_pg_place_close(&p->place);
+    pfs_git_branches_release(&p->branches);
+    json_decref(p->state);
+    json_decref(p->saved);
+    pfs_close_quietly(p->lock_fd);
+    p->place = (struct pfs_pg_place){0};
+    p->state = p->saved = NULL;
+    p->lock_fd = -1;
+    err = pfs_err_restore(err, &why);
+    return is_full ? pfs_context(err, DEV_FULL_DISK ". It has failed like this") : err;
+}

@@ -1,0 +1,323 @@
+/* The process behind a worktree's address. It knows little of git and of the volume: when git's
+ * files have changed, or a client needs a server, a child finds the route as any command would.
+ * Meanwhile the switchboard holds back what clients send. The answer counts only if those files are
+ * still as they were before the child began.
+ *
+ * The child prints "PID BRANCH", with 0 if no server runs; or it fails, and prints why. */
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+#include "base/beneath.h"
+#include "base/clock.h"
+#include "base/interrupt.h"
+#include "base/notice.h"
+#include "base/process.h"
+#include "pg/dev/git_stamp.h"
+#include "pg/dev/switchboard.h"
+#include "pg/wake/activity.h"
+#include "tools/dev/dev_address.h"
+#include "tools/dev/dev_git.h"
+
+#define TICK_MS      500
+#define SLEEPERS_MAX 64
+
+/* --- the child -------------------------------------------------------------------------------- */
+
+/* A login that fails is for Postgres to report: the client may have come to create the database. */
+static int wake(struct dev_project *p, struct dev_target *t, struct pfs_pg_server *server)
+{
+    const json_t *unused;
+    const char *role;
+    int err = dev_target_provide(p, t, NULL);
+
+    json_object_foreach(json_object_get(dev_address(p), "roles"), role, unused)
+    {
+        struct dev_database db = {.branch = t->branch, .role = pfs_path("%s", role)};
+
+        if (err)
+            break;
+        err = dev_database_start(p, &db);
+        if (err && db.at.server.pid && !dev_disk_is_full(p)) {
+            pfs_notice("%s", pfs_err_message());
+            err = 0;
+        }
+        if (!err)
+            err = dev_login_by_socket(&db.at, role);
+        *server = db.at.server;
+    }
+    return err;
+}
+
+int dev_resolve(bool wakes)
+{
+    struct pfs_pg_server server = {0};
+    struct dev_project p;
+    struct dev_target t;
+    int err = dev_project_enter(&p, false);
+
+    /* Outside git, the database would be main's. */
+    if (!err && (!dev_address(&p) || (!p.git.found && access(p.git.dir.s, F_OK) == 0)))
+        err = pfs_fail(PFS_EIO, "git doesn't tell what is checked out: try `git status`");
+    if (!err)
+        err = dev_target_find(&p, NULL, &t);
+    if (!err && wakes)
+        err = wake(&p, &t, &server);
+    else if (!err && t.exists)
+        dev_server_look(&p, t.branch.s, &server);
+    err = dev_project_close(&p, err);
+    if (err)
+        printf("pagefs dev: %s", pfs_err_message());
+    else
+        printf("%d %s", (int)server.pid, t.branch.s);
+    return err;
+}
+
+/* --- finding the route ------------------------------------------------------------------------ */
+
+struct sleeper {
+    pid_t pid;
+    struct pfs_pg_use use;
+};
+
+struct serving {
+    struct dev_project project; /* never open */
+    struct pfs_switchboard *board;
+    struct pfs_git_stamp stamp;
+    struct pfs_child child; /* pid 0: none runs */
+    bool child_wakes;
+    pid_t routed;     /* the server that clients go to */
+    uint64_t used_ns; /* when that last had one */
+    uint64_t idle_ns;
+    struct sleeper sleepers[SLEEPERS_MAX];
+    unsigned n_sleepers;
+};
+
+static bool is_current(void *ctx)
+{
+    const struct serving *s = ctx;
+
+    return pfs_git_stamp_holds(&s->stamp);
+}
+
+static void fail(struct serving *s, const char *why)
+{
+    pfs_notice("%s", why);
+    pfs_switchboard_fail(s->board, why);
+    s->routed = 0;
+}
+
+static void ask(struct serving *s, bool wakes)
+{
+    pfs_switchboard_doubt(s->board);
+    pfs_git_stamp_take(&s->stamp, &s->project.git);
+    s->child_wakes = wakes;
+    s->child =
+        (struct pfs_child){.args = PFS_ARGS("pagefs", "dev", "up", wakes ? "--wake" : "--resolve"),
+                           .program = PFS_SELF,
+                           .out = memfd_create("route", MFD_CLOEXEC),
+                           .death_signal = SIGTERM};
+    if (s->child.out < 0 ? pfs_fail_errno(errno, "memfd_create") : pfs_child_start(&s->child)) {
+        pfs_close_quietly(s->child.out);
+        s->child.pid = 0;
+        fail(s, pfs_err_message());
+    }
+    s->child.args = NULL; /* they end here */
+}
+
+static void take_answer(struct serving *s)
+{
+    const bool has_failed = pfs_child_wait(&s->child) || s->child.status != 0;
+    struct pfs_switchboard_route route = {.takes_logins = s->child_wakes};
+    struct pfs_path said = {""};
+    char *branch;
+
+    (void)!pread(s->child.out, said.s, sizeof(said.s) - 1, 0);
+    close(s->child.out);
+    s->child.pid = 0;
+    if (!is_current(s))
+        return;
+    route.pid = (pid_t)strtol(said.s, &branch, 10);
+    if (has_failed || *branch != ' ') {
+        fail(s, *said.s ? said.s : "pagefs dev: the search for the database was killed");
+        return;
+    }
+    route.data = pfs_path("%s/data", dev_root(&s->project, branch + 1).s);
+    s->routed = route.pid;
+    s->used_ns = pfs_mono_ns();
+    pfs_switchboard_route(s->board, &route);
+}
+
+/* Also without clients, so that the servers of deleted branches stop. If the volume isn't mounted,
+ * there are none. */
+static void ask_if_needed(struct serving *s, bool is_tick)
+{
+    const struct pfs_switchboard_state now = pfs_switchboard_state(s->board);
+    const bool in_doubt = now.in_doubt || (is_tick && !is_current(s));
+
+    if (now.waiting && !now.sessions)
+        ask(s, true);
+    else if (in_doubt && (now.sessions || (is_tick && pfs_exists(s->project.mount.s, "branches"))))
+        ask(s, false); /* which ends old sessions before anything is started */
+    else if (now.waiting)
+        ask(s, true);
+}
+
+/* --- sleep ------------------------------------------------------------------------------------ */
+
+/* A pool's idle connection counts as use: its application wouldn't expect to lose it. */
+static bool is_idle(struct serving *s, struct sleeper *sleeper)
+{
+    if (sleeper->pid == s->routed && s->used_ns > sleeper->use.used_ns)
+        sleeper->use.used_ns = s->used_ns;
+    if (pfs_pg_activity_look(sleeper->pid, 0).n[PFS_PG_PROCESS_IDLE])
+        sleeper->use.used_ns = pfs_mono_ns();
+    return pfs_pg_is_idle(&sleeper->use, sleeper->pid, s->idle_ns);
+}
+
+static struct sleeper find_sleeper(const struct serving *s, pid_t pid)
+{
+    for (unsigned i = 0; i < s->n_sleepers; i++)
+        if (s->sleepers[i].pid == pid)
+            return s->sleepers[i];
+    return (struct sleeper){pid, {.used_ns = pfs_mono_ns()}};
+}
+
+/* The next command, or client, must find that it is no longer ready. */
+static void put_to_sleep(const struct serving *s, const char *branch, pid_t pid)
+{
+    const uint64_t deadline_ns = pfs_mono_ns() + PFS_NS_PER_S;
+    struct pfs_pg_server server;
+
+    dev_server_look(&s->project, branch, &server);
+    if (server.pid != pid || !server.ready || pfs_pg_server_shut_down(pid, SIGINT))
+        return;
+    while (server.ready && pfs_mono_ns() < deadline_ns) {
+        pfs_pg_pause();
+        dev_server_look(&s->project, branch, &server);
+    }
+}
+
+static void watch_sleepers(struct serving *s, json_t *databases, bool stops_all)
+{
+    struct sleeper now[SLEEPERS_MAX];
+    const json_t *record;
+    const char *line;
+    unsigned n = 0;
+
+    json_object_foreach(databases, line, record)
+    {
+        const json_t *noted = json_object_get(record, "sleeper");
+        const pid_t pid = (pid_t)pfs_json_uint(noted, "pid");
+
+        if (strcmp(pfs_json_string(noted, "worktree"), s->project.worktree) != 0 ||
+            n == SLEEPERS_MAX || kill(pid, 0) != 0)
+            continue;
+        now[n] = find_sleeper(s, pid);
+        if (is_idle(s, &now[n++]) || stops_all)
+            put_to_sleep(s, pfs_json_string(noted, "branch"), pid);
+    }
+    memcpy(s->sleepers, now, n * sizeof(*now));
+    s->n_sleepers = n;
+}
+
+static bool worktree_is_gone(const struct serving *s)
+{
+    struct stat here;
+
+    return (stat(".", &here) == 0 && here.st_nlink == 0) ||
+           (s->project.git.found && access(s->project.git.dir.s, F_OK) != 0 && errno == ENOENT);
+}
+
+/* Returns false when there is nothing left to serve. While a command is at work, this waits. */
+static bool tend(struct serving *s)
+{
+    const int fd = open(s->project.dir.s, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    bool is_over = fd < 0 && errno == ENOENT;
+    json_t *state = NULL;
+
+    if (fd >= 0 && flock(fd, LOCK_EX | LOCK_NB) == 0 && !dev_state_read(s->project.dir.s, &state)) {
+        is_over = worktree_is_gone(s) ||
+                  !json_object_get(json_object_get(state, "addresses"), s->project.worktree);
+        watch_sleepers(s, json_object_get(state, "databases"), is_over);
+    }
+    json_decref(state);
+    pfs_close_quietly(fd);
+    return !is_over;
+}
+
+/* --- the process ------------------------------------------------------------------------------ */
+
+static void serve(struct serving *s)
+{
+    uint64_t tick_ms = 0;
+
+    while (!pfs_interrupted()) {
+        pfs_switchboard_step(s->board, s->child.pid ? PFS_CHILD_POLL_MS : TICK_MS);
+        if (pfs_switchboard_state(s->board).sessions)
+            s->used_ns = pfs_mono_ns();
+        if (s->child.pid && pfs_child_has_ended(s->child.pid))
+            take_answer(s);
+        if (s->child.pid)
+            continue;
+        const bool is_tick = pfs_mono_ms() >= tick_ms;
+
+        if (is_tick)
+            tick_ms = pfs_mono_ms() + TICK_MS;
+        if (is_tick && !tend(s))
+            return;
+        ask_if_needed(s, is_tick);
+    }
+}
+
+static int read_address(struct serving *s, struct pfs_pg_password *secret)
+{
+    struct dev_project *p = &s->project;
+    int err = dev_project_find(p);
+
+    if (!err)
+        err = dev_state_read(p->dir.s, &p->state);
+    if (!err && !*pfs_json_string(dev_address(p), "secret"))
+        err = pfs_fail(PFS_ENOENT, "this worktree has no address: run `pagefs dev up`");
+    snprintf(secret->s, sizeof(secret->s), "%s", pfs_json_string(dev_address(p), "secret"));
+    s->idle_ns = pfs_json_uint(dev_address(p), "idle_ns");
+    json_decref(p->state);
+    p->state = NULL;
+    return err;
+}
+
+int dev_serve(void)
+{
+    static struct serving s;
+    struct pfs_switchboard_config config = {.listener = DEV_LISTENER_FD,
+                                            .full_disk_hint = DEV_FULL_DISK,
+                                            .is_current = is_current,
+                                            .ctx = &s};
+    int lock_fd = -1, err;
+
+    /* A hook of git may have started us, with variables that are only right for the moment. */
+    for (const char *const *name =
+             PFS_ARGS("GIT_DIR", "GIT_COMMON_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE");
+         *name; name++)
+        unsetenv(*name);
+    pfs_process_raise_file_limit();
+    pfs_catch_interrupts();
+    err = read_address(&s, &config.secret);
+    if (!err)
+        err = pfs_switchboard_create(&config, &s.board);
+    if (!err)
+        err = dev_lock_take(s.project.dir.s, dev_address_lock(s.project.worktree).s, &lock_fd);
+    if (!err)
+        serve(&s);
+    if (s.child.pid)
+        (void)!pfs_child_stop(s.child.pid, SIGTERM, 10);
+    pfs_switchboard_destroy(s.board);
+    pfs_git_stamp_release(&s.stamp);
+    close(DEV_LISTENER_FD); /* before the lock, which tells that the port is free */
+    pfs_close_quietly(lock_fd);
+    return err;
+}

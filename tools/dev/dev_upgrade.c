@@ -1,0 +1,244 @@
+/* pg_upgrade runs on a branch of each database, which is then reset to the result. With --link it
+ * moves no rows, so databases go on sharing their pages; and it can't harm the original. */
+#include "tools/dev/dev_upgrade.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "base/interrupt.h"
+#include "base/notice.h"
+#include "pg/cluster/run_tool.h"
+#include "pg/import/import.h"
+#include "tools/dev/dev_database.h"
+
+#define WORK    "~upgrade" /* that branch */
+#define WORK_NS (7 * 86400 * PFS_NS_PER_S)
+
+struct upgrade {
+    struct dev_project *project;
+    struct pfs_pg_cluster programs; /* the new ones */
+    const char *old_bindir;
+};
+
+static int find_programs(struct pfs_pg_cluster *c, const char *bindir)
+{
+    char version[256];
+    int err = pfs_pg_import_owner(c);
+
+    if (!err)
+        err = pfs_pg_cluster_programs(c, bindir);
+    if (!err)
+        err = pfs_pg_cluster_ask(c, version, sizeof(version), "postgres", "--version", NULL);
+    if (!err)
+        snprintf(c->version, sizeof(c->version), "%d",
+                 atoi(version + strcspn(version, "0123456789")));
+    return err;
+}
+
+/* --- one cluster ------------------------------------------------------------------------------ */
+
+/* As the import has made it. Since Postgres 18, initdb turns checksums on. */
+static int make_cluster(const struct pfs_pg_cluster *old, const struct pfs_pg_cluster *new)
+{
+    char checksums[8];
+    int err = pfs_pg_cluster_setting(old, "data_checksums", checksums, sizeof(checksums));
+    const char *option = !err && strcmp(checksums, "on") == 0 ? "--data-checksums"
+                         : atoi(new->version) >= 18           ? "--no-data-checksums"
+                                                              : NULL;
+
+    if (!err)
+        err = pfs_pg_run_pipe(new, PFS_CHILD_NULL,
+                              PFS_ARGS("initdb", "-N", "-EUTF8", "--locale=C.UTF-8", "--auth=peer",
+                                       "-D", new->data, option),
+                              PFS_ARGS("cat"), NULL);
+    for (const char *const *name = PFS_ARGS("postgresql.conf", "postgresql.auto.conf",
+                                            "pg_hba.conf", "pg_ident.conf", PFS_PG_DUMP_MARK);
+         !err && *name; name++)
+        if (pfs_exists(old->data, *name))
+            err = pfs_pg_run_tool(new,
+                                  PFS_ARGS("cp", pfs_path("%s/%s", old->data, *name).s, new->data));
+    return err;
+}
+
+/* It wants to write in its working directory, and says on standard output what it objects to. */
+static int run_pg_upgrade(const struct pfs_pg_cluster *old, const struct pfs_pg_transfer *t,
+                          const char *sockets)
+{
+    const struct pfs_path program = pfs_path("%s/pg_upgrade", t->to.bindir);
+    struct pfs_child child = {.args = PFS_ARGS("env", "-C", t->work.s, program.s, "--link",
+                                               "--no-sync", "-b", old->bindir, "-B", t->to.bindir,
+                                               "-d", old->data, "-D", t->to.data, "-s", sockets),
+                              .in = PFS_CHILD_NULL,
+                              .out = PFS_CHILD_CAPTURE};
+    int err = pfs_pg_tool_start(old, &child);
+
+    if (err)
+        return err;
+    err = pfs_pg_tool_wait(&child);
+    if (err && child.out_text)
+        fputs(child.out_text, stderr);
+    pfs_child_release(&child);
+    return err;
+}
+
+/* The branch is removed after a failure, but pg_upgrade's message refers to files in it. */
+static int keep_reports(const struct upgrade *u, const struct pfs_pg_transfer *t, int err)
+{
+    const struct pfs_path to = pfs_path("%s/upgrade-reports", u->project->dir.s);
+    const struct pfs_path reports = pfs_path("%s/pg_upgrade_output.d", t->to.data);
+
+    if (pfs_pg_run_tool(NULL, PFS_ARGS("rm", "-rf", to.s)) ||
+        pfs_pg_run_tool(NULL, PFS_ARGS("cp", "-R", reports.s, to.s)))
+        return pfs_fail(err, "pg_upgrade has failed; its message is above");
+    return pfs_fail(err, "pg_upgrade has failed; the files that it names above are now in %s",
+                    to.s);
+}
+
+/* pg_upgrade has reset the WAL, and `pg log` can't read across that. It takes another directory for
+ * another cluster, whose history begins here. */
+static int renew_directory(const struct pfs_pg_transfer *t)
+{
+    const struct pfs_path used = pfs_path("%s/used", t->work.s);
+    int err = pfs_pg_run_tool(&t->to, PFS_ARGS("mv", t->to.data, used.s));
+
+    if (!err)
+        err = pfs_pg_run_tool(&t->to, PFS_ARGS("mkdir", "-m700", t->to.data));
+    return err ? err
+               : pfs_pg_run_tool(&t->to, PFS_ARGS("find", used.s, "-mindepth", "1", "-maxdepth",
+                                                  "1", "-exec", "mv", "-t", t->to.data, "{}", "+"));
+}
+
+static int convert(const struct upgrade *u, const struct pfs_pg_cluster *old)
+{
+    struct pfs_path sockets = pfs_path("%s/pagefs-XXXXXX", dev_socket_dir());
+    struct pfs_pg_transfer t;
+    int err = pfs_pg_transfer_begin(old, dev_root(u->project, WORK).s, true, &t);
+
+    strcpy(t.to.bindir, u->programs.bindir);
+    strcpy(t.to.version, u->programs.version);
+    if (!err)
+        err = pfs_pg_transfer_clear(&t);
+    if (!err)
+        err = make_cluster(old, &t.to);
+    if (!err && (!mkdtemp(sockets.s) || chown(sockets.s, old->uid, (gid_t)-1) != 0))
+        err = pfs_fail_errno(errno, "%s", sockets.s);
+    if (!err && (err = run_pg_upgrade(old, &t, sockets.s)) == PFS_EIO)
+        err = keep_reports(u, &t, err);
+    (void)rmdir(sockets.s);
+    if (!err)
+        err = renew_directory(&t);
+    if (!err)
+        err = pfs_pg_transfer_finish(&t);
+    pfs_pg_transfer_release(&t);
+    return err;
+}
+
+/* pg_upgrade wants a cluster that was shut down, and leaves one without statistics. */
+static int upgrade_work(const struct upgrade *u, json_t *choices)
+{
+    const struct dev_project *p = u->project;
+    const char *old_bindir = u->old_bindir ? u->old_bindir : pfs_json_string(choices, "bindir");
+    struct pfs_pg_started at = {0};
+    int err = dev_server_start(p, WORK, old_bindir, &at);
+
+    if (!err)
+        err = dev_server_stop(p, WORK);
+    if (!err)
+        err = convert(u, &at.cluster);
+    if (!err)
+        err = dev_server_start(p, WORK, u->programs.bindir, &at);
+    if (!err)
+        err = pfs_pg_run_tool(&at.cluster, PFS_ARGS("vacuumdb", "-aZq", "-h", at.server.sockets,
+                                                    "-p", pfs_path("%u", at.server.port).s));
+    if (!err)
+        err = dev_server_stop(p, WORK);
+    pfs_json_set_text(choices, "bindir", u->programs.bindir);
+    if (json_object_get(json_object_get(choices, "options"), "bindir"))
+        pfs_json_set_text(json_object_get(choices, "options"), "bindir", u->programs.bindir);
+    return err ? err : dev_choices_save(p, WORK, choices);
+}
+
+/* --- one database ----------------------------------------------------------------------------- */
+
+static int remove_work(struct dev_project *p)
+{
+    return pfs_pg_place_branch(&p->place, WORK) ? dev_branch_remove(p, WORK) : 0;
+}
+
+static int replace_by_upgrade(const struct upgrade *u, const char *branch, bool is_import)
+{
+    struct dev_project *p = u->project;
+    json_t *choices = dev_choices_load(p, branch);
+    struct pfs_path kept;
+    int err = remove_work(p);
+
+    if (!err)
+        err = dev_server_stop(p, branch);
+    if (!err)
+        err = dev_change(p, json_pack("{s:s, s:s, s:s, s:I}", "op", "branch.create", "name", WORK,
+                                      "from", is_import ? dev_import_point(p) : branch,
+                                      "expires_ns", (json_int_t)(pfs_wall_ns() + WORK_NS)));
+    if (!err)
+        err = upgrade_work(u, choices);
+    if (!err)
+        err = dev_branch_replace(p, branch, WORK, &kept);
+    if (!err && is_import)
+        err = dev_branch_remove(p, kept.s);
+    json_decref(choices);
+    const struct pfs_error why = pfs_err_save();
+
+    pfs_forget_interrupt();
+    if (remove_work(p))
+        pfs_notice("warning: %s", pfs_err_message());
+    return pfs_err_restore(err, &why);
+}
+
+static int upgrade_one(const struct upgrade *u, const char *branch, bool is_import, json_t *done)
+{
+    const struct pfs_path name = is_import ? pfs_path("the import") : dev_name_of(branch);
+    struct dev_database db = {.branch = pfs_path("%s", branch),
+                              .pins = dev_server_is_pinned(u->project, branch)};
+    struct pfs_pg_cluster old;
+    int err = pfs_pg_cluster_find(dev_root(u->project, branch).s, "data", &old);
+
+    if (!err && atoi(old.version) >= atoi(u->programs.version))
+        return 0;
+    if (!err) {
+        pfs_notice("upgrading %s from Postgres %s to %s", name.s, old.version, u->programs.version);
+        err = replace_by_upgrade(u, branch, is_import);
+    }
+    if (!err && db.pins)
+        err = dev_database_start(u->project, &db);
+    if (!err)
+        json_array_append_new(done, pfs_json_text(dev_name_of(branch).s));
+    return err ? pfs_context(err, "upgrading %s", name.s) : 0;
+}
+
+int dev_upgrade(struct dev_project *p, const char *bindir, const char *old_bindir, json_t *done)
+{
+    struct upgrade u = {.project = p, .old_bindir = old_bindir};
+    json_t *all = dev_branches(p);
+    int err = dev_check_origin(p, DEV_IMPORTED);
+
+    dev_forget_environment();
+    if (!err && dev_lock_holder(p->dir.s, "load"))
+        err = pfs_fail(PFS_EBUSY, "`pagefs dev init` is loading a dump: wait for that");
+    if (!err)
+        err = find_programs(&u.programs, bindir);
+    if (!err)
+        err = upgrade_one(&u, DEV_IMPORTED, true, done);
+    for (size_t i = 0; !err && i < json_array_size(all); i++) {
+        const json_t *branch = json_array_get(all, i);
+
+        if (dev_is_database(branch) && !pfs_json_bool(dev_record(p, branch), "run"))
+            err = upgrade_one(&u, pfs_json_string(branch, "name"), false, done);
+    }
+    if (!err && json_array_size(done) == 0)
+        pfs_notice("nothing is older than Postgres %s, in %s; --pg-bindir names another one",
+                   u.programs.version, u.programs.bindir);
+    json_decref(all);
+    return err;
+}
