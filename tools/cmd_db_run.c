@@ -1,5 +1,5 @@
-/* pagefs db run: a database for one command. The database has an expiry, which is renewed while
- * the command runs, so that it also goes if this process is killed or its machine is lost. */
+/* pagefs db run and db rehearse: a database for one command. It has an expiry, which is renewed
+ * while the command runs, so that it also goes if this process is killed or its machine is lost. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -12,9 +12,10 @@
 #include "base/path.h"
 #include "base/textfile.h"
 #include "base/timetext.h"
-#include "tools/cli/db_command.h"
 #include "tools/cli/gateway_client.h"
+#include "tools/cli/rehearsal_command.h"
 #include "tools/cmd_db.h"
+#include "tools/cmd_list.h"
 
 #define LEASE_NS (15 * 60 * PFS_NS_PER_S)
 #define RENEWALS 5 /* within one lease */
@@ -124,7 +125,44 @@ static void delete_database(const char *name, bool surely_made, char **argv)
     json_decref(reply);
 }
 
-static int with_database(const json_t *create, uint64_t lease_ns, char **argv)
+/* Takes the request. */
+static int ask(json_t *request, json_t **reply)
+{
+    const int err = cmd_gateway_ask(request, &cmd_run_cancel, reply);
+
+    json_decref(request);
+    return err;
+}
+
+/* A new database's first server may still be recovering pages. The next one has them all. */
+static int rehearse(struct cmd_rehearsal *r, const json_t *database, struct lease *lease,
+                    char **argv)
+{
+    const struct pfs_path machine =
+        pfs_path("the gateway's machine (%s), with the network to it", getenv("PGHOST"));
+    struct cmd_rehearsal_copy copy = {.name = pfs_json_string(lease->create, "name"),
+                                      .conninfo = pfs_json_string(database, "url"),
+                                      .machine = machine.s,
+                                      .tick = renew,
+                                      .ctx = lease};
+    json_t *reply;
+    int code;
+
+    if (ask(json_pack("{s:s, s:s}", "op", "db.stop", "name", copy.name), &reply))
+        return cmd_run_caught ? -cmd_run_caught : cmd_fail(argv, CMD_RUN_FAILED);
+    json_decref(reply);
+    if (ask(json_pack("{s:s}", "op", "pg.traffic"), &reply))
+        reply = cmd_traffic_unknown(pfs_err_message());
+    copy.traffic = reply;
+    r->hides_values |= pfs_json_bool(database, "masked");
+    code = cmd_rehearse_on(r, &copy, argv);
+    json_decref(reply);
+    return code;
+}
+
+/* r: NULL unless it is a rehearsal. */
+static int with_database(const json_t *create, uint64_t lease_ns, struct cmd_rehearsal *r,
+                         char **argv)
 {
     const char *name = pfs_json_string(create, "name"), *url;
     json_t *reply;
@@ -139,7 +177,7 @@ static int with_database(const json_t *create, uint64_t lease_ns, char **argv)
              set_authority(&files))
         code = cmd_fail(argv, CMD_RUN_FAILED);
     else
-        code = cmd_run_command(argv, renew, &lease);
+        code = r ? rehearse(r, reply, &lease, argv) : cmd_run_command(argv, renew, &lease);
     json_decref(reply);
     for (unsigned i = 0; i < files.n; i++)
         (void)unlink(files.paths[i].s);
@@ -152,13 +190,14 @@ static int run(const struct cmd *cmd, int argc, char **argv)
 {
     const struct pfs_path name = pfs_path("run/%012" PRIx64, pfs_random_id() >> 16);
     struct cmd_db_fields f = {.name = name.s};
+    struct cmd_rehearsal r = CMD_REHEARSAL_DEFAULTS;
     uint64_t lease_ns = LEASE_NS;
     const struct pfs_option options[] = {CMD_DB_OPTIONS(&f),
                                          {"expires", 'e', "SPAN",
                                           "the gateway deletes it after hearing nothing from this "
                                           "process for this long; default: 15min",
                                           .span = &lease_ns},
-
+                                         CMD_REHEARSAL_OPTIONS(&r),
                                          {0}};
     int code =
         cmd_options_and_operands(cmd, argc, argv, options, 1, argc, "the command is missing");
@@ -172,8 +211,9 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     lease = pfs_duration_print(lease_ns);
     f.expires = lease.s;
     cmd_run_catch_signals();
-    code = cmd_db_request("db.create", &f, &create) ? cmd_fail(argv, CMD_RUN_FAILED)
-                                                    : with_database(create, lease_ns, argv);
+    code = cmd_db_request("db.create", &f, &create)
+               ? cmd_fail(argv, CMD_RUN_FAILED)
+               : with_database(create, lease_ns, cmd == &cmd_db_run ? NULL : &r, argv);
     json_decref(create);
     return cmd_run_exit_code(code);
 }
@@ -188,7 +228,20 @@ const struct cmd cmd_db_run = {
             "NODE_EXTRA_CA_CERTS. Signals are passed on, too.\n"
             "\n" CMD_GATEWAY_HELP,
     .exit_codes = CMD_RUN_EXIT_CODES,
+    .shared_options = "from database role max-age checkpoint superuser expires",
     .usage_code = CMD_RUN_FAILED,
+    .options_first = true,
+    .run = run,
+};
+
+const struct cmd cmd_db_rehearse = {
+    .name = "db rehearse",
+    .summary = "try a migration on a database from a gateway",
+    .usage = "[OPTION...] -- COMMAND [ARGUMENT...]",
+    .help = CMD_REHEARSAL_HELP "Below a mask, --hide-values is always on.\n\n" CMD_GATEWAY_HELP,
+    .exit_codes = CMD_REHEARSAL_EXIT_CODES,
+    .usage_code = CMD_RUN_FAILED,
+    .failed_code = CMD_RUN_FAILED,
     .options_first = true,
     .run = run,
 };

@@ -1,4 +1,4 @@
-/* pagefs dev run, diff, psql, log and undo: other programs, on a developer's database. */
+/* pagefs dev run, rehearse, diff, psql, log and undo: other programs, on a developer's database. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -11,7 +11,8 @@
 #include "base/notice.h"
 #include "pg/history/schema_diff.h"
 #include "pg/history/schema_dump.h"
-#include "tools/cli/db_command.h"
+#include "pg/policy/lazy_start.h"
+#include "tools/cli/rehearsal_command.h"
 #include "tools/cmd_dev.h"
 #include "tools/cmd_pg.h"
 
@@ -51,13 +52,25 @@ static int make_copy(struct dev_call *c, int *lock_fd)
     return err ? err : dev_call_start(c);
 }
 
-/* Until here, interrupts were blocked. */
-static int run_on_copy(struct dev_call *c, char **argv, int *lock_fd)
+static int rehearse(const struct dev_call *c, const struct cmd_rehearsal *r, char **argv)
+{
+    json_t *traffic = cmd_traffic_unknown("`pagefs dev` has none of its history");
+    const struct cmd_rehearsal_copy copy = {
+        .name = c->name, .conninfo = c->db.url.s, .traffic = traffic};
+    const int code = cmd_rehearse_on(r, &copy, argv);
+
+    json_decref(traffic);
+    return code;
+}
+
+/* r: NULL unless it is a rehearsal, whose times must not include a recovery. */
+static int run_on_copy(struct dev_call *c, const struct cmd_rehearsal *r, char **argv, int *lock_fd)
 {
     const char *given = getenv("PGOPTIONS");
     const struct pfs_path options = pfs_path("%s", given ? given : "");
-    sigset_t interrupts;
 
+    if (r)
+        setenv(PFS_PG_LAZY_REDO_VARIABLE, "off", 1);
     pfs_catch_interrupts();
     if (dev_project_close(&c->project, make_copy(c, lock_fd)) || pfs_check_interrupt() ||
         cmd_run_set_variables(c->name, c->db.url.s))
@@ -65,20 +78,20 @@ static int run_on_copy(struct dev_call *c, char **argv, int *lock_fd)
     if (given)
         setenv("PGOPTIONS", options.s, 1);
     cmd_run_catch_signals();
-    pfs_interrupt_signals(&interrupts);
-    sigprocmask(SIG_UNBLOCK, &interrupts, NULL);
-    return cmd_run_command(argv, NULL, NULL);
+    return r ? rehearse(c, r, argv) : cmd_run_command(argv, NULL, NULL);
 }
 
 static int run(const struct cmd *cmd, int argc, char **argv)
 {
     const struct pfs_path name = pfs_path("run/%012" PRIx64, pfs_random_id() >> 16);
     struct dev_call c = {.name = name.s, .db.pins = true};
+    struct cmd_rehearsal r = CMD_REHEARSAL_DEFAULTS;
     const struct pfs_option options[] = {
         {"from", 'f', "NAME[@TIME]", "the database to copy (default: the one that is checked out)",
          .text = &c.from},
         CMD_URL_DATABASE(&c.database),
         CMD_URL_ROLE(&c.role),
+        CMD_REHEARSAL_OPTIONS(&r),
         {0}};
     int code =
         cmd_options_and_operands(cmd, argc, argv, options, 1, argc, "the command is missing");
@@ -86,7 +99,7 @@ static int run(const struct cmd *cmd, int argc, char **argv)
 
     if (code >= 0)
         return code;
-    code = run_on_copy(&c, argv, &lock_fd);
+    code = run_on_copy(&c, cmd == &cmd_dev_run ? NULL : &r, argv, &lock_fd);
     if (lock_fd >= 0) {
         close(lock_fd);
         pfs_forget_interrupt();
@@ -251,7 +264,20 @@ const struct cmd cmd_dev_run = {
             "DATABASE_URL, PGHOST, PGPORT, PGUSER, PGPASSWORD and PGDATABASE, and the copy's\n"
             "name in PAGEFS_DB. Signals are passed on.\n",
     .exit_codes = CMD_RUN_EXIT_CODES,
+    .shared_options = "from database role",
     .usage_code = CMD_RUN_FAILED,
+    .options_first = true,
+    .run = run,
+};
+
+const struct cmd cmd_dev_rehearse = {
+    .name = "dev rehearse",
+    .summary = "try a migration on a copy of the git branch's database",
+    .usage = "[OPTION...] -- COMMAND [ARGUMENT...]",
+    .help = CMD_REHEARSAL_HELP,
+    .exit_codes = CMD_REHEARSAL_EXIT_CODES,
+    .usage_code = CMD_RUN_FAILED,
+    .failed_code = CMD_RUN_FAILED,
     .options_first = true,
     .run = run,
 };

@@ -32,6 +32,10 @@
     ONE(export)                                                                                    \
     SECTION("A database for each git branch", "dev")                                               \
     GROUP(dev)                                                                                     \
+    SECTION("Rehearsing migrations", "rehearse")                                                   \
+    ONE(rehearse)                                                                                  \
+    ONE(dev_rehearse)                                                                              \
+    ONE(db_rehearse)                                                                               \
     SECTION("Beside production", "follow")                                                         \
     GROUP(follow)                                                                                  \
     SECTION("Finding and undoing mistakes", "mistakes")                                            \

@@ -291,12 +291,6 @@ int pfs_pg_sql_open_local(const struct pfs_pg_cluster *c, const struct pfs_pg_se
         LOCAL, out);
 }
 
-static void drop_notice(void *ctx, const char *message)
-{
-    (void)ctx;
-    (void)message;
-}
-
 int pfs_pg_sql_open_as(const struct pfs_pg_cluster *c, const char *dir, const char *port,
                        const char *role, const char *password, const char *database,
                        struct pfs_pg_session **out)

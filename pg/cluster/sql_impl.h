@@ -1,4 +1,4 @@
-/* What sql.c, sql_bulk.c and sql_pooler.c share. */
+/* What the files sql*.c share. */
 #ifndef PFS_PG_CLUSTER_SQL_IMPL_H
 #define PFS_PG_CLUSTER_SQL_IMPL_H
 
@@ -23,6 +23,12 @@ static inline int fail(const PGconn *conn)
     const char *text = PQerrorMessage(conn);
 
     return pfs_fail(PFS_EIO, "%.*s", (int)strcspn(text, "\n"), text);
+}
+
+static inline void drop_notice(void *ctx, const char *message)
+{
+    (void)ctx;
+    (void)message;
 }
 
 /* --- sql_pooler.c ----------------------------------------------------------------------------- */

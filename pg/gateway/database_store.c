@@ -1,5 +1,4 @@
 /* The records of databases on disk, and the names, passwords and URLs that follow from them. */
-#include <ctype.h>
 #include <dirent.h>
 #include <errno.h>
 #include <fnmatch.h>
@@ -9,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/bytes.h"
+#include "pg/cluster/url_part.h"
 #include "pg/gateway/database_impl.h"
 #include "pg/gateway/token.h"
 
@@ -257,30 +257,17 @@ struct pfs_path pfs_db_mask_key(const struct pfs_db *db)
 }
 
 /* Postgres' names have fewer than 64 bytes. */
-static struct pfs_path percent_encoded(const char *name)
-{
-    struct pfs_path out = {""};
-
-    for (size_t i = 0, len = 0; i < 64 && name[i]; i++) {
-        const unsigned char c = (unsigned char)name[i];
-
-        len += (size_t)snprintf(out.s + len, 4,
-                                (c < 128 && isalnum(c)) || strchr("-._", c) ? "%c" : "%%%02X", c);
-    }
-    return out;
-}
-
 struct pfs_path pfs_db_url(const struct pfs_db *db, const char *host, const char *role,
                            const char *password, const char *database)
 {
     const char *query = db->all->config.url_query;
     const bool brackets = strchr(host, ':') && *host != '[';
     const struct pfs_path user =
-        role ? pfs_path("%s.%s", db->role, percent_encoded(role).s) : pfs_path("%s", db->role);
+        role ? pfs_path("%s.%s", db->role, pfs_pg_url_part(role).s) : pfs_path("%s", db->role);
 
     return pfs_path("postgresql://%s%s%s@%s%s%s:%u/%s%s%s", user.s, *password ? ":" : "", password,
                     brackets ? "[" : "", host, brackets ? "]" : "", db->all->config.port,
-                    percent_encoded(database).s, query ? "?" : "", query ? query : "");
+                    pfs_pg_url_part(database).s, query ? "?" : "", query ? query : "");
 }
 
 /* Replace `from` in the first len bytes. A result that is too long is empty. */

@@ -71,6 +71,7 @@ TESTED_BY = {
     "pg/gateway": "gateway",
     "pg/wake": "gateway dev",
     "pg/dev": "dev",
+    "pg/rehearse": "rehearse",
     "pg": "pg postgres",
     "tools/csi": "csi",
     "tools/dev": "dev",

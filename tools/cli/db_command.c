@@ -9,6 +9,7 @@
 #include <sys/wait.h>
 
 #include "base/child.h"
+#include "base/interrupt.h"
 #include "base/quote.h"
 
 #define LOOK_MS 200
@@ -42,11 +43,14 @@ void cmd_run_catch_signals(void)
     const struct sigaction action = {.sa_sigaction = on_signal,
                                      .sa_flags = SA_SIGINFO | SA_NOCLDSTOP | SA_RESTART};
     struct sigaction old;
+    sigset_t interrupts;
 
     for (size_t i = 0; i < sizeof(passed_on) / sizeof(passed_on[0]); i++)
         if (sigaction(passed_on[i], NULL, &old) == 0 && old.sa_handler != SIG_IGN)
             (void)sigaction(passed_on[i], &action, NULL);
     (void)sigaction(SIGCHLD, &action, NULL);
+    pfs_interrupt_signals(&interrupts);
+    sigprocmask(SIG_UNBLOCK, &interrupts, NULL);
 }
 
 /* --- the environment -------------------------------------------------------------------------- */

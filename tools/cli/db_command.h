@@ -15,7 +15,8 @@ enum { CMD_RUN_FAILED = 125, CMD_RUN_CANT = 126, CMD_RUN_NOT_FOUND = 127 };
 extern atomic_int cmd_run_caught;  /* a signal that came while no command ran */
 extern atomic_bool cmd_run_cancel; /* set by that, and by the command's end; it ends a request */
 
-/* From now on, signals go to the command. Those that are ignored, as under nohup, stay so. */
+/* From now on, signals go to the command, also after pfs_catch_interrupts(). Those that are
+ * ignored, as under nohup, stay so. */
 void cmd_run_catch_signals(void);
 
 /* Put a database into the environment. url: postgresql://USER:PASSWORD@HOST:PORT/NAME[?QUERY]. */

@@ -1,5 +1,4 @@
 /* The role with which a developer's application logs in. */
-#include <ctype.h>
 #include <pwd.h>
 #include <string.h>
 #include <unistd.h>
@@ -7,6 +6,7 @@
 #include "base/textfile.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/sql_bulk.h"
+#include "pg/cluster/url_part.h"
 #include "pg/dev/dev_setup.h"
 #include "tools/dev/dev_database.h"
 
@@ -80,19 +80,10 @@ static int allow_login(const struct pfs_pg_started *at, const struct dev_databas
     return err ? err : try_login(at, db);
 }
 
-static struct pfs_path url_part(const char *text)
-{
-    struct pfs_path part = {""};
-
-    for (const unsigned char *at = (const unsigned char *)text; *at; at++)
-        part = pfs_path(isalnum(*at) || strchr("-._", *at) ? "%s%c" : "%s%%%02X", part.s, *at);
-    return part;
-}
-
 struct pfs_path dev_url(const struct dev_database *db, const char *password, const char *address)
 {
-    return pfs_path("postgresql://%s:%s@%s/%s", url_part(db->role.s).s, password, address,
-                    url_part(db->database.s).s);
+    return pfs_path("postgresql://%s:%s@%s/%s", pfs_pg_url_part(db->role.s).s, password, address,
+                    pfs_pg_url_part(db->database.s).s);
 }
 
 /* Each branch has its own password, so an outdated URL never reaches another database. */

@@ -1,0 +1,107 @@
+/* pg.traffic: how often production has lately written to each table, from its WAL.
+ *
+ * Tokens that are confined to a subtree may ask for this, though production is out of their reach.
+ * So the answer has only oids and sums over a fixed time, and no name, not even in a message. */
+#include <inttypes.h>
+
+#include "base/bytes.h"
+#include "base/clock.h"
+#include "fs/api/operation.h"
+#include "fs/store/marks.h"
+#include "pg/files/xact_log.h"
+
+#define SPAN_NS (15 * 60 * PFS_NS_PER_S)
+
+static int count_commit(void *tables, const struct pfs_pg_commit *c)
+{
+    for (size_t i = 0; i < c->n_tables; i++) {
+        const struct pfs_pg_relation *r = &c->tables[i].relation;
+        char key[32];
+        json_t *entry;
+
+        snprintf(key, sizeof(key), "%" PRIu32 "/%" PRIu32, r->database_oid, r->oid);
+        if (!(entry = json_object_get(tables, key))) {
+            entry = json_pack("{s:I, s:I}", "database_oid", (json_int_t)r->database_oid, "oid",
+                              (json_int_t)r->oid);
+            if (json_object_set_new(tables, key, entry))
+                return pfs_fail(PFS_ENOMEM, "out of memory");
+        }
+        pfs_json_set_uint(entry, "transactions", pfs_json_uint(entry, "transactions") + 1);
+    }
+    return 0;
+}
+
+/* The time from which on the range has all commits; 0 if that isn't known. */
+static uint64_t beginning_of(struct pfs_volume *vol, uint32_t branch,
+                             const struct pfs_pg_wal_range *range)
+{
+    struct pfs_time_mark mark = {0};
+    struct pfs_store *view;
+
+    if (pfs_volume_at(vol, branch, range->wal.life.history.last, &view))
+        return 0;
+    if (pfs_marks_right_at_lsn(view, range->first_state, &mark))
+        mark.time_ns = 0;
+    pfs_volume_put(vol, view);
+    return pfs_max64(mark.time_ns, range->mark.since_ns);
+}
+
+/* Returns why it isn't known, or NULL. */
+static const char *count(struct pfs_volume *vol, uint32_t branch, struct pfs_pg_wal_range *range,
+                         json_t *answer)
+{
+    const enum pfs_pg_state state = range->wal.last.control.state;
+    const bool follows = range->mark.branch != 0;
+    const uint64_t until_ns = follows ? range->mark.as_of_ns : pfs_wall_ns();
+    const uint64_t since_ns =
+        pfs_max64(beginning_of(vol, branch, range), until_ns - pfs_min64(until_ns, SPAN_NS));
+    const struct pfs_pg_log_span span = {0, PFS_LSN_MAX, since_ns, until_ns, false};
+    json_t *tables, *list, *entry;
+    const char *key;
+
+    if (!follows && (state == PFS_PG_SHUT_DOWN || state == PFS_PG_SHUT_DOWN_IN_RECOVERY))
+        return "no server runs on the default branch, as after importing a dump";
+    if (since_ns >= until_ns)
+        return "the default branch has no recent history";
+    tables = json_object();
+    const int err = pfs_pg_xact_log(range, &span, count_commit, tables);
+
+    list = json_array();
+    json_object_foreach(tables, key, entry) json_array_append(list, entry);
+    json_decref(tables);
+    if (err || json_array_size(list) == 0) {
+        json_decref(list);
+        return err ? "its WAL can't be read; `pagefs pg log` says why"
+                   : "the default branch has had no writes at all in the last 15 minutes";
+    }
+    json_object_set_new(answer, "tables", list);
+    json_object_set_new(answer, "system_id",
+                        json_sprintf("%" PRId64, (int64_t)range->wal.last.control.system_id));
+    pfs_json_set_uint(answer, "until_ns", until_ns);
+    pfs_json_set_uint(answer, "span_ns", until_ns - since_ns);
+    return NULL;
+}
+
+static int pg_traffic(struct pfs_node *node, const json_t *request, json_t *answer)
+{
+    const struct pfs_catalog *c = pfs_volume_catalog(node->volume);
+    const struct pfs_point head = {.branch = c->default_branch, .lsn = PFS_LSN_MAX, .exact = true};
+    const char *unknown = "the default branch has no cluster, or several";
+    struct pfs_pg_wal_range range;
+
+    pfs_volume_catalog_put(node->volume, c);
+    if (pfs_pg_wal_range_open(node->volume, &head, pfs_arg_text(request, "cluster"), &range) == 0)
+        unknown = count(node->volume, head.branch, &range, answer);
+    pfs_pg_wal_range_close(&range);
+    pfs_json_set_text(answer, "unknown", unknown);
+    return 0;
+}
+
+/* clang-format off */
+const struct pfs_operation pfs_pg_traffic_operations[] = {
+    {"pg.traffic", pg_traffic, .reads = true, .place = PFS_AT_READER,
+     .fields = {{"cluster", PFS_FIELD_TEXT}},
+     .role = PFS_MAY_READ,
+     .token = {PFS_TOKEN_CONNECT, "count production's recent writes to each table", .fields = ""}},
+    {0},
+};

@@ -1,0 +1,23 @@
+/* Sessions as an application has them, and their bytes, for a caller that speaks the protocol itself
+ * once libpq has seen to TLS and the login. Threads: one for each session. */
+#ifndef PFS_PG_CLUSTER_SQL_RAW_H
+#define PFS_PG_CLUSTER_SQL_RAW_H
+
+#include "pg/cluster/sql.h"
+
+/* Open a session by a connection string or URI, with nothing guessed or added, and no notices
+ * printed. Ownership: the caller closes it; *out is NULL after an error. Errors: PFS_EIO. */
+int pfs_pg_sql_open_plain(const char *conninfo, struct pfs_pg_session **out) PFS_MUST_USE;
+/* A string that reaches the same server in the same way, whatever the environment says later. It
+ * has the password. */
+struct pfs_path pfs_pg_sql_full_conninfo(const struct pfs_pg_session *s);
+
+/* A setting that the server has reported, or NULL; the id of its process. */
+const char *pfs_pg_sql_reported(const struct pfs_pg_session *s, const char *name);
+int pfs_pg_sql_pid(const struct pfs_pg_session *s);
+
+/* Like recv() and send() on its nonblocking socket. Afterwards it can only be canceled or closed. */
+ssize_t pfs_pg_raw_receive(struct pfs_pg_session *s, void *buf, size_t size);
+ssize_t pfs_pg_raw_send(struct pfs_pg_session *s, const void *bytes, size_t len);
+
+#endif

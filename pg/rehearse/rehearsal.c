@@ -1,0 +1,361 @@
+/* Accepts the migration's connections, and logs each in at the copy. Other users of this machine can
+ * reach the port, so it has a password of its own. */
+#include <openssl/crypto.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/thread.h"
+#include "net/address.h"
+#include "pg/cluster/sql_raw.h"
+#include "pg/cluster/url_part.h"
+#include "pg/gateway/startup.h"
+#include "pg/rehearse/rehearsal_impl.h"
+
+#define CLIENTS_MAX   256 /* at a time */
+#define WAIT_MS       20
+#define STARTUP_HEAD  8
+#define PROTOCOL_3_0  0x30000
+#define ASK_CLEARTEXT 3
+
+struct pfs_migration_client {
+    LIST_ENTRY(pfs_migration_client) entry;
+    struct pfs_rehearsal *r;
+    pthread_t thread;
+    atomic_bool is_done;
+    uint64_t number;
+    struct pfs_pg_peer peer;
+    struct pfs_pg_session *server; /* changed under mu */
+};
+
+/* What "Asynchronous Operations" in Postgres' manual lists. */
+static const char *const reported[] = {"application_name",
+                                       "client_encoding",
+                                       "DateStyle",
+                                       "default_transaction_read_only",
+                                       "in_hot_standby",
+                                       "integer_datetimes",
+                                       "IntervalStyle",
+                                       "is_superuser",
+                                       "scram_iterations",
+                                       "search_path",
+                                       "server_encoding",
+                                       "server_version",
+                                       "session_authorization",
+                                       "standard_conforming_strings",
+                                       "TimeZone",
+                                       NULL};
+
+void pfs_rehearsal_give_up(struct pfs_rehearsal *r, const char *why)
+{
+    pthread_mutex_lock(&r->mu);
+    pfs_json_set_text(r->facts, "incomplete", why);
+    pthread_mutex_unlock(&r->mu);
+}
+
+/* For our own sessions, which the limits that are meant for applications must not end. */
+static struct pfs_path own_conninfo(const struct pfs_rehearsal *r)
+{
+    return pfs_path("%s application_name=pagefs client_encoding=SQL_ASCII options='-c jit=off "
+                    "-c search_path= -c row_security=off -c statement_timeout=0 -c lock_timeout=0 "
+                    "-c idle_in_transaction_session_timeout=0 "
+                    "-c default_transaction_isolation=read\\\\ committed%s%s'",
+                    r->conninfo.s, r->version >= 14 ? " -c idle_session_timeout=0" : "",
+                    r->version >= 17 ? " -c transaction_timeout=0" : "");
+}
+
+/* --- logging in ------------------------------------------------------------------------------- */
+
+/* Wait for more from a client that hasn't logged in. False: it won't. */
+static bool hear(struct pfs_migration_client *c)
+{
+    while (pfs_pg_peer_send(&c->peer) && c->peer.in.len <= PFS_STARTUP_MAX) {
+        if (pfs_pg_peer_receive(&c->peer))
+            return true;
+        if (c->peer.has_ended || atomic_load(&c->r->is_ending))
+            break;
+        (void)poll(&(struct pollfd){c->peer.fd, POLLIN, 0}, 1, WAIT_MS);
+    }
+    return false;
+}
+
+static bool refuse(struct pfs_migration_client *c, const char *sqlstate, const char *why)
+{
+    pfs_pg_peer_say(&c->peer, 'E', "cscscscsc", 'S', "FATAL", 'V', "FATAL", 'C', sqlstate, 'M', why,
+                    0);
+    return false;
+}
+
+/* Any part of the password will do as a key: all clients know it. */
+static uint32_t cancel_key(const struct pfs_rehearsal *r)
+{
+    return (uint32_t)strtoul(pfs_path("%.8s", r->password.s).s, NULL, 16);
+}
+
+static void pass_cancel(struct pfs_migration_client *c, int pid)
+{
+    const size_t key_at = 12;
+    struct pfs_migration_client *other;
+
+    if (c->peer.in.len < key_at + 4 ||
+        pfs_pg_number_at(c->peer.in.data + key_at) != cancel_key(c->r))
+        return;
+    pthread_mutex_lock(&c->r->mu);
+    LIST_FOREACH(other, &c->r->clients, entry)
+    {
+        if (other->server && pfs_pg_sql_pid(other->server) == pid)
+            pfs_pg_sql_cancel(other->server);
+    }
+    pthread_mutex_unlock(&c->r->mu);
+}
+
+/* True: the client's queue has a packet to log in. */
+static bool hear_startup(struct pfs_migration_client *c)
+{
+    while (hear(c)) {
+        const struct pfs_startup s = pfs_startup_decode(c->peer.in.data, c->peer.in.len);
+
+        if (s.kind == PFS_STARTUP_LOGIN)
+            return true;
+        if (s.kind == PFS_STARTUP_CANCEL)
+            pass_cancel(c, s.pid);
+        if (s.kind == PFS_STARTUP_PARTIAL)
+            continue;
+        if ((s.kind != PFS_STARTUP_TLS && s.kind != PFS_STARTUP_GSSAPI) ||
+            pfs_buf_add(&c->peer.out, "N", 1))
+            return false;
+        c->peer.in.len = 0;
+    }
+    return false;
+}
+
+/* The connection string for what a startup packet asks for. */
+static struct pfs_path read_startup(struct pfs_migration_client *c, bool *is_observed)
+{
+    const struct pfs_pg_message m = {0, (char *)c->peer.in.data + STARTUP_HEAD,
+                                     c->peer.in.len - STARTUP_HEAD};
+    struct pfs_path conninfo = c->r->conninfo, options = {""};
+    const char *name;
+
+    *is_observed = true;
+    for (unsigned i = 0; *(name = pfs_pg_message_string(&m, i)); i += 2) {
+        const char *value = pfs_pg_message_string(&m, i + 1);
+
+        if (strcmp(name, "database") == 0) {
+            pfs_pg_conninfo_add(&conninfo, "dbname", value);
+            *is_observed = strcmp(value, c->r->database.s) == 0;
+        } else if (!strcmp(name, "user") || !strcmp(name, "application_name") ||
+                   !strcmp(name, "client_encoding")) {
+            pfs_pg_conninfo_add(&conninfo, name, value);
+        } else if (strcmp(name, "options") == 0) {
+            options = pfs_path("%s %s", value, options.s);
+        } else if (strncmp(name, "_pq_.", 5) != 0) {
+            options = pfs_path("%s -c %s=%s", options.s, name, pfs_escaped(value, ' ').s);
+        }
+    }
+    pfs_pg_conninfo_add(&conninfo, "options", options.s);
+    if (pfs_pg_number_at(c->peer.in.data + 4) != PROTOCOL_3_0)
+        pfs_pg_peer_say(&c->peer, 'v', "ii", PROTOCOL_3_0, 0);
+    c->peer.in.len = 0;
+    return conninfo;
+}
+
+static bool check_password(struct pfs_migration_client *c)
+{
+    const struct pfs_pg_password *password = &c->r->password;
+    struct pfs_pg_message m;
+
+    pfs_pg_peer_say(&c->peer, 'R', "i", ASK_CLEARTEXT);
+    while (!pfs_pg_peer_take(&c->peer, &m))
+        if (!hear(c))
+            return false;
+    if (m.type == 'p' && m.len == sizeof(password->s) && !CRYPTO_memcmp(m.body, password->s, m.len))
+        return true;
+    return refuse(c, "28P01", "a rehearsal's password is in DATABASE_URL and PGPASSWORD");
+}
+
+static bool log_in(struct pfs_migration_client *c, const char *conninfo, bool is_observed)
+{
+    struct pfs_pg_session *server;
+
+    if (pfs_pg_sql_open_plain(conninfo, &server))
+        return refuse(c, "08004", pfs_err_message());
+    pfs_pg_peer_say(&c->peer, 'R', "i", 0);
+    for (const char *const *name = reported; *name; name++)
+        if (pfs_pg_sql_reported(server, *name))
+            pfs_pg_peer_say(&c->peer, 'S', "ss", *name, pfs_pg_sql_reported(server, *name));
+    pfs_pg_peer_say(&c->peer, 'K', "ii", pfs_pg_sql_pid(server), cancel_key(c->r));
+    pthread_mutex_lock(&c->r->mu);
+    c->server = server;
+    pfs_rehearsal_add(c->r->facts, is_observed ? "connections" : "other_connections", 1);
+    c->number = pfs_json_uint(c->r->facts, "connections");
+    pthread_mutex_unlock(&c->r->mu);
+    return true;
+}
+
+/* --- clients ---------------------------------------------------------------------------------- */
+
+static void *serve(void *client)
+{
+    struct pfs_migration_client *c = client;
+    bool is_observed;
+
+    if (hear_startup(c)) {
+        const struct pfs_path conninfo = read_startup(c, &is_observed);
+
+        if (check_password(c) && log_in(c, conninfo.s, is_observed))
+            pfs_migration_link_run(c->r, &c->peer, c->server, c->number,
+                                   is_observed ? own_conninfo(c->r).s : NULL);
+    }
+    pthread_mutex_lock(&c->r->mu);
+    pfs_pg_sql_close(&c->server);
+    pthread_mutex_unlock(&c->r->mu);
+    (void)pfs_pg_peer_send(&c->peer);
+    close(c->peer.fd);
+    pfs_pg_peer_release(&c->peer);
+    atomic_store(&c->is_done, true);
+    return NULL;
+}
+
+static void take_client(struct pfs_rehearsal *r)
+{
+    const int fd = accept4(r->listener, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
+    struct pfs_migration_client *c = fd >= 0 ? calloc(1, sizeof(*c)) : NULL;
+
+    if (c) {
+        c->r = r;
+        pfs_address_tune(fd);
+        pfs_pg_peer_init(&c->peer, fd, NULL);
+    }
+    pthread_mutex_lock(&r->mu);
+    if (c && pfs_thread_start(&c->thread, "rehearse-link", serve, c) == 0) {
+        LIST_INSERT_HEAD(&r->clients, c, entry);
+    } else if (fd >= 0) {
+        close(fd);
+        free(c);
+    }
+    pthread_mutex_unlock(&r->mu);
+}
+
+/* Free the clients that are done, or wait for all. Returns how many are left. */
+static unsigned collect_clients(struct pfs_rehearsal *r, bool waits)
+{
+    unsigned left = 0;
+
+    for (struct pfs_migration_client *c = LIST_FIRST(&r->clients), *next; c; c = next) {
+        next = LIST_NEXT(c, entry);
+        if (!waits && !atomic_load(&c->is_done)) {
+            left++;
+            continue;
+        }
+        pthread_join(c->thread, NULL);
+        pthread_mutex_lock(&r->mu);
+        LIST_REMOVE(c, entry);
+        pthread_mutex_unlock(&r->mu);
+        free(c);
+    }
+    return left;
+}
+
+static void *accept_clients(void *rehearsal)
+{
+    struct pfs_rehearsal *r = rehearsal;
+
+    while (!atomic_load(&r->is_ending)) {
+        const bool has_room = collect_clients(r, false) < CLIENTS_MAX;
+
+        if (poll(&(struct pollfd){r->listener, POLLIN, 0}, has_room, WAIT_MS) > 0)
+            take_client(r);
+    }
+    (void)collect_clients(r, true);
+    return NULL;
+}
+
+/* --- the rehearsal ---------------------------------------------------------------------------- */
+
+static int survey(struct pfs_rehearsal *r)
+{
+    struct pfs_pg_session *s;
+    int err = pfs_pg_sql_open_plain(r->config->conninfo, &s);
+
+    if (err)
+        return err;
+    r->conninfo = pfs_pg_sql_full_conninfo(s);
+    r->user = pfs_path("%s", pfs_pg_sql_user(s));
+    r->database = pfs_path("%s", pfs_pg_sql_database(s));
+    r->version = pfs_pg_sql_version(s);
+    pfs_json_set_text(r->facts, "database", r->database.s);
+    pfs_pg_sql_close(&s);
+    if (!(err = pfs_pg_sql_open_plain(own_conninfo(r).s, &s)))
+        err = pfs_existing_survey(r, s);
+    pfs_pg_sql_close(&s);
+    return err;
+}
+
+int pfs_rehearsal_create(const struct pfs_rehearsal_config *config, struct pfs_rehearsal **out)
+{
+    struct pfs_rehearsal *r = *out = calloc(1, sizeof(*r));
+    int err;
+
+    if (!r)
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    r->config = config;
+    r->listener = -1;
+    r->sizes = json_object();
+    r->facts = json_pack("{s:b, s:i, s:i, s:{}, s:[]}", "values_hidden", config->hides_values,
+                         "connections", 0, "other_connections", 0, "tables", "transactions");
+    pthread_mutex_init(&r->mu, NULL);
+    if (!(err = pfs_pg_password_make(&r->password)) && !(err = survey(r)))
+        err = pfs_address_listen("127.0.0.1:0", &r->listener);
+    if (err) {
+        json_decref(pfs_rehearsal_finish(r));
+        *out = NULL;
+    }
+    return err;
+}
+
+struct pfs_path pfs_rehearsal_url(const struct pfs_rehearsal *r)
+{
+    char address[64];
+
+    pfs_address_print(r->listener, false, address, sizeof(address));
+    return pfs_path("postgresql://%s:%s@%s/%s?sslmode=disable", pfs_pg_url_part(r->user.s).s,
+                    r->password.s, address, pfs_pg_url_part(r->database.s).s);
+}
+
+/* Signals are for the caller's thread. */
+int pfs_rehearsal_start(struct pfs_rehearsal *r)
+{
+    sigset_t all, old;
+    int err;
+
+    sigfillset(&all);
+    pthread_sigmask(SIG_BLOCK, &all, &old);
+    err = pfs_thread_start(&r->acceptor, "rehearse-accept", accept_clients, r);
+    pthread_sigmask(SIG_SETMASK, &old, NULL);
+    r->is_started = !err;
+    return err;
+}
+
+json_t *pfs_rehearsal_finish(struct pfs_rehearsal *r)
+{
+    json_t *facts = r->facts;
+
+    atomic_store(&r->is_ending, true);
+    if (r->is_started)
+        pthread_join(r->acceptor, NULL);
+    if (r->listener >= 0)
+        close(r->listener);
+    for (size_t i = 0; i < r->n_tables; i++) {
+        json_decref(r->tables[i].facts);
+        json_decref(r->tables[i].columns);
+    }
+    json_decref(r->sizes);
+    pthread_mutex_destroy(&r->mu);
+    free(r->tables);
+    free(r->indexes);
+    free(r);
+    return facts;
+}

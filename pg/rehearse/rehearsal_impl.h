@@ -1,0 +1,147 @@
+/* What the parts of rehearsal.h share. Each connection of the migration has a thread, a link, and an
+ * observer. */
+#ifndef PFS_PG_REHEARSE_REHEARSAL_IMPL_H
+#define PFS_PG_REHEARSE_REHEARSAL_IMPL_H
+
+#include <pthread.h>
+#include <stdatomic.h>
+#include <sys/queue.h>
+
+#include "pg/cluster/passwords.h"
+#include "pg/rehearse/lock_spans.h"
+#include "pg/rehearse/pg_messages.h"
+#include "pg/rehearse/rehearsal.h"
+#include "pg/rehearse/statement_text.h"
+
+#define PFS_REHEARSAL_LOOK_MS 10 /* between two looks at a statement that is running */
+
+/* A table or view that the copy had at the start. */
+struct pfs_existing_table {
+    uint32_t oid;    /* first, for bsearch() */
+    bool is_view;    /* also a materialized one: it has no data of its own */
+    json_t *facts;   /* its element of "tables" */
+    json_t *columns; /* each with number, name and values */
+
+    /* As it was last seen; guarded by mu. */
+    uint64_t file, committed_file;
+    bool is_gone;
+    uint64_t changed_by; /* the connection whose open transaction has changed these; or 0 */
+};
+
+struct pfs_existing_index {
+    uint32_t oid, table;
+};
+
+struct pfs_rehearsal {
+    const struct pfs_rehearsal_config *config;
+    struct pfs_path conninfo, user, database;
+    struct pfs_pg_password password;
+    int version;
+    struct pfs_existing_table *tables; /* by oid, as are the indexes */
+    struct pfs_existing_index *indexes;
+    size_t n_tables, n_indexes;
+
+    int listener;
+    pthread_t acceptor;
+    bool is_started;
+    atomic_bool is_ending;
+
+    /* A leaf. It guards what follows, and all that is part of the facts. */
+    pthread_mutex_t mu;
+    LIST_HEAD(, pfs_migration_client) clients;
+    json_t *facts;
+    json_t *sizes;    /* by oid: each table's bytes, as last seen */
+    uint64_t wal_lsn; /* up to here, WAL is accounted for */
+    uint64_t n_statements;
+};
+
+/* Add to a number in an object. */
+static inline void pfs_rehearsal_add(json_t *object, const char *field, int64_t amount)
+{
+    const json_int_t old = json_integer_value(json_object_get(object, field));
+
+    json_object_set_new(object, field, json_integer(old + amount));
+}
+
+/* Note that something couldn't be observed. Such a rehearsal doesn't pass. */
+void pfs_rehearsal_give_up(struct pfs_rehearsal *r, const char *why);
+
+/* --- existing_tables.c ------------------------------------------------------------------------ */
+
+/* List and read the tables, and note what is known of the server and of production. */
+int pfs_existing_survey(struct pfs_rehearsal *r, struct pfs_pg_session *s) PFS_MUST_USE;
+/* The table with this oid, or the one that has this index; or NULL. */
+struct pfs_existing_table *pfs_existing_table(const struct pfs_rehearsal *r, uint64_t oid);
+struct pfs_existing_table *pfs_existing_indexed(const struct pfs_rehearsal *r, uint64_t oid);
+/* Its name, for the report, which then describes it. The caller holds mu. */
+const char *pfs_existing_mention(struct pfs_rehearsal *r, const struct pfs_existing_table *t);
+
+/* --- migration_link.c ------------------------------------------------------------------------- */
+
+struct pfs_migration_link;
+
+/* Pass messages between a client that has logged in and its server, until either ends, or the
+ * rehearsal. watcher_conninfo: NULL if the client isn't to be observed. */
+void pfs_migration_link_run(struct pfs_rehearsal *r, struct pfs_pg_peer *client,
+                            struct pfs_pg_session *server, uint64_t connection,
+                            const char *watcher_conninfo);
+/* Run a query that gives one JSON value in the client's own session, unnoticed by it. With `syncs`,
+ * no transaction is open, and none will be afterwards. NULL: it has failed. */
+json_t *pfs_migration_link_ask(struct pfs_migration_link *l, const char *sql, bool syncs);
+
+/* --- table_changes.c -------------------------------------------------------------------------- */
+
+/* What one connection has done to tables. The caller sets the first three. */
+struct pfs_table_changes {
+    struct pfs_rehearsal *r;
+    struct pfs_migration_link *link;
+    uint64_t connection;
+
+    json_t *counters;  /* by oid: the last look at each table that it has touched */
+    json_t *losses;    /* that may yet be rolled back */
+    uint64_t xact;     /* the local id of the transaction of the last query */
+    bool is_impatient; /* its lock_timeout is short */
+};
+
+/* A statement that has just succeeded. */
+struct pfs_table_step {
+    json_t *statement;
+    const json_t *locked; /* the oids of the tables, as keys; true: just locked. NULL: any table */
+    bool truncates;
+    bool has_committed;
+};
+
+/* Add the changes since the last look to a statement. */
+void pfs_table_changes_collect(struct pfs_table_changes *c, const struct pfs_table_step *step);
+/* Look again at what may have been rolled back. is_over: no transaction is open. is_undone:
+ * something was, so sizes have changed back. */
+void pfs_table_changes_settle(struct pfs_table_changes *c, bool is_over, bool is_undone);
+/* The connection has ended. is_undone: with a transaction that wasn't committed. */
+void pfs_table_changes_release(struct pfs_table_changes *c, bool is_undone);
+/* A statement's element of "tables" for a table; t is NULL for all new ones. The caller holds mu. */
+json_t *pfs_table_changes_entry(struct pfs_rehearsal *r, json_t *statement,
+                                const struct pfs_existing_table *t);
+
+/* --- link_observer.c: the link reports each step; all accept NULL ----------------------------- */
+
+struct pfs_link_observer;
+
+/* NULL if that fails, which the facts then say. */
+struct pfs_link_observer *pfs_link_observer_create(struct pfs_table_changes changes,
+                                                   const char *conninfo, int pid);
+/* The connection has ended. */
+void pfs_link_observer_destroy(struct pfs_link_observer *o);
+
+/* A statement is about to be sent. */
+void pfs_link_observer_begin(struct pfs_link_observer *o, const char *shown,
+                             enum pfs_statement_kind kind);
+/* The server is still at work. */
+void pfs_link_observer_tick(struct pfs_link_observer *o);
+/* It has succeeded, with this command tag. Unless it has committed, its locks are still held. */
+void pfs_link_observer_end(struct pfs_link_observer *o, const char *tag);
+/* The server has sent an error: for the last statement, or for committing it. */
+void pfs_link_observer_fail(struct pfs_link_observer *o, const struct pfs_pg_message *error);
+/* The server has sent ReadyForQuery. */
+void pfs_link_observer_ready(struct pfs_link_observer *o, char status);
+
+#endif

@@ -1,0 +1,35 @@
+/* What a rehearsal needs to know of SQL's text: where statements end, of which kind they are, and
+ * how to show them. Locks are never guessed from it. */
+#ifndef PFS_PG_REHEARSE_STATEMENT_TEXT_H
+#define PFS_PG_REHEARSE_STATEMENT_TEXT_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+#include "base/path.h"
+
+enum pfs_statement_kind {
+    PFS_STATEMENT_EMPTY,
+    PFS_STATEMENT_PLAIN,
+    PFS_STATEMENT_ROUTINE,    /* DO, CALL, VACUUM and others that may commit */
+    PFS_STATEMENT_CONCURRENT, /* with CONCURRENTLY */
+    PFS_STATEMENT_QUIET,      /* from here on: they take no snapshot, so no query may follow them */
+    PFS_STATEMENT_BEGIN,
+    PFS_STATEMENT_SAVEPOINT, /* also RELEASE and ROLLBACK TO */
+    PFS_STATEMENT_END,       /* COMMIT, ROLLBACK and PREPARE TRANSACTION */
+    PFS_STATEMENT_CHAIN,     /* those with AND CHAIN */
+};
+
+/* `escapes`: standard_conforming_strings is off. */
+
+/* The length of the first statement that isn't empty, with its semicolon; 0 if there is none. */
+size_t pfs_statement_len(const char *sql, bool escapes);
+/* The kind of a single statement. */
+enum pfs_statement_kind pfs_statement_kind(const char *sql, bool escapes);
+/* A statement on one line, without comments and passwords, and cut if it is long. With
+ * hides_values, each string, number and body of a function is a question mark. */
+struct pfs_path pfs_statement_shown(const char *sql, bool escapes, bool hides_values);
+/* Whether it begins with the first of these words, and has the others later, in this order. */
+bool pfs_statement_has(const char *sql, const char *words);
+
+#endif

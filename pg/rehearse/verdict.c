@@ -1,0 +1,468 @@
+#include "pg/rehearse/verdict.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/bytes.h"
+#include "base/clock.h"
+#include "base/path.h"
+#include "pg/rehearse/safer_forms.h"
+
+#define NS_PER_MS 1000000
+#define MANY_ROWS 10000 /* in one transaction: worth a warning */
+
+enum severity { ERROR, WARNING, NOTE };
+
+/* Within a severity, findings are in this order, and then by their amounts. */
+static const char *const kinds[] = {"incomplete", "failed", "destroyed", "lock", "rows",
+                                    "time",       "wal",    "error",     NULL};
+static const char *const severities[] = {"error", "warning", "note", NULL};
+
+struct judge {
+    json_t *report, *findings;
+    const struct pfs_rehearsal_limits *limits;
+    const json_t *transaction;
+};
+
+struct finding {
+    const char *kind;
+    enum severity severity;
+    uint64_t amount;
+    const char *table; /* or NULL, as the next two */
+    const json_t *statement;
+    const char *advice;
+};
+
+struct pfs_text pfs_rehearsal_span(uint64_t ns)
+{
+    const bool is_long = ns >= PFS_NS_PER_S - NS_PER_MS / 2;
+    const double amount = (double)ns / (double)(is_long ? PFS_NS_PER_S : NS_PER_MS);
+    struct pfs_text text;
+
+    snprintf(text.s, sizeof(text.s), "%.*f %s", amount < 9.95, amount, is_long ? "s" : "ms");
+    return text;
+}
+
+/* --- findings --------------------------------------------------------------------------------- */
+
+static int place_in(const char *const *names, const char *name)
+{
+    int place = 0;
+
+    while (names[place] && strcmp(names[place], name) != 0)
+        place++;
+    return place;
+}
+
+static bool is_worse(const json_t *a, const json_t *b)
+{
+    int order = place_in(severities, pfs_json_string(a, "severity")) -
+                place_in(severities, pfs_json_string(b, "severity"));
+
+    if (order == 0)
+        order = place_in(kinds, pfs_json_string(a, "kind")) -
+                place_in(kinds, pfs_json_string(b, "kind"));
+    return order ? order < 0 : pfs_json_uint(a, "amount") > pfs_json_uint(b, "amount");
+}
+
+static void add(struct judge *j, struct finding f, struct pfs_path text)
+{
+    json_t *new = json_pack("{s:s, s:s, s:o, s:s?, s:O?, s:O?, s:I, s:s?}", "severity",
+                            severities[f.severity], "kind", f.kind, "text", pfs_json_text(text.s),
+                            "table", f.table, "statement", json_object_get(f.statement, "number"),
+                            "sql", json_object_get(f.statement, "sql"), "amount",
+                            (json_int_t)f.amount, "advice", f.advice);
+    size_t at = json_array_size(j->findings);
+
+    while (at > 0 && is_worse(new, json_array_get(j->findings, at - 1)))
+        at--;
+    json_array_insert_new(j->findings, at, new);
+}
+
+/* --- facts ------------------------------------------------------------------------------------ */
+
+static const json_t *statements_of(const json_t *transaction)
+{
+    return json_object_get(transaction, "statements");
+}
+
+/* What a statement did to a table; or NULL. */
+static const json_t *effect_on(const json_t *statement, const char *table)
+{
+    const json_t *tables = json_object_get(statement, "tables");
+
+    for (size_t i = 0; i < json_array_size(tables); i++)
+        if (strcmp(pfs_json_string(json_array_get(tables, i), "table"), table) == 0)
+            return json_array_get(tables, i);
+    return NULL;
+}
+
+static const json_t *facts_of(const struct judge *j, const char *table)
+{
+    return json_object_get(json_object_get(j->report, "tables"), table);
+}
+
+/* A sentence on production's writes to a table, and on those that come within blocked_ns. */
+static struct pfs_path traffic_of(const struct judge *j, const char *table, uint64_t blocked_ns)
+{
+    const json_t *writes = json_object_get(facts_of(j, table), "production_writes");
+    const uint64_t span_ns = pfs_json_uint(json_object_get(j->report, "production"), "span_ns");
+
+    if (!writes || !span_ns)
+        return pfs_path("How often production writes to it isn't known.");
+    if (json_integer_value(writes) == 0)
+        return pfs_path("Production hasn't written to it in the last %s.",
+                        pfs_rough_span(span_ns).s);
+    const double rate = (double)json_integer_value(writes) * PFS_NS_PER_S / (double)span_ns;
+    const double waiting = rate * (double)blocked_ns / PFS_NS_PER_S;
+    const double shown = rate >= 1 ? rate : rate * 60;
+
+    return pfs_path("In production it gets %.*f writes a %s%s.", shown < 9.95, shown,
+                    rate >= 1 ? "second" : "minute",
+                    waiting >= 1.5 ? pfs_path(", so about %.0f would have waited", waiting).s : "");
+}
+
+/* --- locks ------------------------------------------------------------------------------------ */
+
+static bool works_on_rows(const struct judge *j, const json_t *effect)
+{
+    const json_t *table = facts_of(j, pfs_json_string(effect, "table"));
+
+    if (json_object_get(table, "rows") && pfs_json_uint(table, "rows") == 0)
+        return false;
+    return pfs_json_bool(effect, "rewritten") || pfs_json_uint(effect, "scans") > 0;
+}
+
+/* The statement that a lock lasts so long for: the slowest from the one that took it on. Unless the
+ * limit is exceeded, one that scans the table comes first, since it gets slower as that grows. */
+static const json_t *find_cause(const struct judge *j, const json_t *lock, bool is_exceeded)
+{
+    const json_t *statements = statements_of(j->transaction), *cause = NULL;
+    const char *table = pfs_json_string(lock, "table");
+    bool cause_scans = false;
+
+    for (size_t i = 0; i < json_array_size(statements); i++) {
+        const json_t *s = json_array_get(statements, i);
+        const bool scans = !is_exceeded && works_on_rows(j, effect_on(s, table));
+        const bool is_slower = pfs_json_uint(s, "time_ns") > pfs_json_uint(cause, "time_ns");
+
+        if (pfs_json_uint(s, "number") < pfs_json_uint(lock, "statement"))
+            continue;
+        if (!cause || scans > cause_scans ||
+            (scans == cause_scans && is_slower && (scans || is_exceeded))) {
+            cause = s;
+            cause_scans = scans;
+        }
+    }
+    return cause;
+}
+
+static uint64_t time_in_statements(const struct judge *j, uint64_t first)
+{
+    const json_t *statements = statements_of(j->transaction);
+    uint64_t ns = 0;
+
+    for (size_t i = 0; i < json_array_size(statements); i++)
+        if (pfs_json_uint(json_array_get(statements, i), "number") >= first)
+            ns += pfs_json_uint(json_array_get(statements, i), "time_ns");
+    return ns;
+}
+
+static struct pfs_path advise_on_lock(const struct judge *j, const json_t *lock,
+                                      const struct finding *f)
+{
+    const uint64_t locker = pfs_json_uint(lock, "statement");
+    const json_t *effect = effect_on(f->statement, f->table);
+    const char *form =
+        pfs_safer_form(pfs_json_string(f->statement, "sql"), pfs_json_uint(effect, "scans") > 0,
+                       pfs_json_bool(effect, "rewritten"));
+
+    if (f->severity == ERROR && time_in_statements(j, locker) < f->amount / 2)
+        return pfs_path("For most of that time no statement ran: commit before the tool does "
+                        "other work.");
+    if (form)
+        return pfs_path("%s", form);
+    if (pfs_json_uint(f->statement, "number") == locker)
+        return (struct pfs_path){""};
+    return pfs_path("Statement %" PRIu64 " took the lock: commit that before this one begins.",
+                    locker);
+}
+
+static void judge_lock(struct judge *j, const json_t *lock)
+{
+    const uint64_t writes_ns = pfs_json_uint(lock, "blocks_writes_ns");
+    const uint64_t reads_ns = pfs_json_uint(lock, "blocks_reads_ns");
+    struct finding f = {"lock", NOTE, writes_ns, pfs_json_string(lock, "table"), NULL, NULL};
+    struct pfs_path blocked = pfs_path("writes for %s", pfs_rehearsal_span(writes_ns).s);
+
+    if (writes_ns == 0)
+        return;
+    f.statement = find_cause(j, lock, writes_ns > j->limits->lock_ns);
+    const json_t *effect = effect_on(f.statement, f.table);
+    const char *work = !works_on_rows(j, effect)            ? ""
+                       : pfs_json_bool(effect, "rewritten") ? ", and is rewritten"
+                                                            : ", and is scanned";
+
+    f.severity = writes_ns > j->limits->lock_ns ? ERROR : *work ? WARNING : NOTE;
+    if (reads_ns == writes_ns)
+        blocked = pfs_path("reads and %s", blocked.s);
+    else if (reads_ns > 0)
+        blocked =
+            pfs_path("%s, and against reads for %s", blocked.s, pfs_rehearsal_span(reads_ns).s);
+    const struct pfs_path advice = advise_on_lock(j, lock, &f);
+
+    f.advice = *advice.s ? advice.s : NULL;
+    add(j, f,
+        pfs_path("%s is locked against %s%s%s. %s", f.table, blocked.s,
+                 f.severity == ERROR
+                     ? pfs_path(" (limit: %s)", pfs_rehearsal_span(j->limits->lock_ns).s).s
+                     : "",
+                 work, traffic_of(j, f.table, writes_ns).s));
+}
+
+/* --- data ------------------------------------------------------------------------------------- */
+
+/* What isn't counted exceeds any limit. */
+static void judge_loss(struct judge *j, const json_t *statement, const json_t *loss)
+{
+    const char *kind = pfs_json_string(loss, "kind"), *table = pfs_json_string(loss, "table");
+    const bool is_known = json_is_integer(json_object_get(loss, "count"));
+    const uint64_t count = is_known ? pfs_json_uint(loss, "count") : INT64_MAX;
+    const struct pfs_path number =
+        is_known ? pfs_path("%" PRIu64, count) : pfs_path("an unknown number of");
+    const char *plural = count == 1 ? "" : "s";
+    const struct finding f = {
+        "destroyed", count > j->limits->destroyed ? ERROR : WARNING, count, table, statement, NULL};
+
+    if (count == 0 || pfs_json_bool(loss, "undone"))
+        return;
+    if (strcmp(kind, "column") == 0)
+        add(j, f,
+            pfs_path("Column %s of %s is dropped, with %s value%s.",
+                     pfs_json_string(loss, "column"), table, number.s, plural));
+    else if (strcmp(kind, "delete") == 0)
+        add(j, f, pfs_path("%s loses %s row%s by deletion.", table, number.s, plural));
+    else
+        add(j, f,
+            pfs_path("%s is %s, with %s row%s.", table,
+                     strcmp(kind, "table") == 0 ? "dropped" : "truncated", number.s, plural));
+}
+
+/* Rows stay locked until their transaction ends. */
+static void judge_rows(struct judge *j, const char *table)
+{
+    const json_t *statements = statements_of(j->transaction);
+    const bool is_committed = !strcmp(pfs_json_string(j->transaction, "outcome"), "committed");
+    struct finding f = {"rows", WARNING, 0,
+                        table,  NULL,    "Change them in batches, and commit each."};
+    uint64_t most = 0, deleted = 0;
+    const json_t *deleter = NULL;
+
+    for (size_t i = 0; i < json_array_size(statements); i++) {
+        const json_t *s = json_array_get(statements, i), *effect = effect_on(s, table);
+        const uint64_t rows = pfs_json_uint(effect, "updated") + pfs_json_uint(effect, "deleted");
+
+        deleted += pfs_json_uint(effect, "deleted");
+        deleter = deleter || !pfs_json_uint(effect, "deleted") ? deleter : s;
+        if (!pfs_json_bool(s, "exact")) /* it may have committed them in batches */
+            continue;
+        f.amount += rows;
+        f.statement = rows > most ? s : f.statement;
+        most = pfs_max64(most, rows);
+    }
+    if (is_committed) {
+        json_t *loss = json_pack("{s:s, s:s, s:I}", "kind", "delete", "table", table, "count",
+                                 (json_int_t)deleted);
+
+        judge_loss(j, deleter, loss);
+        json_decref(loss);
+    }
+    f.severity = f.amount > j->limits->rows ? ERROR : WARNING;
+    if (f.severity == ERROR || f.amount >= MANY_ROWS)
+        add(j, f,
+            pfs_path("One transaction changes %" PRIu64 " rows of %s, and keeps them locked for up "
+                     "to %s. %s",
+                     f.amount, table,
+                     pfs_rehearsal_span(pfs_json_uint(j->transaction, "time_ns")).s,
+                     traffic_of(j, table, 0).s));
+}
+
+/* --- the whole -------------------------------------------------------------------------------- */
+
+static struct pfs_path error_of(const json_t *statement)
+{
+    const json_t *error = json_object_get(statement, "error");
+    const char *message = pfs_json_string(error, "message");
+
+    return pfs_path("%.1000s%s(SQLSTATE %s)", message, *message ? " " : "",
+                    pfs_json_string(error, "sqlstate"));
+}
+
+struct totals {
+    uint64_t time_ns, wal_bytes, statements, sampled;
+    int64_t growth_bytes;
+    const json_t *stopper; /* the last statement that failed by itself, or was cut off */
+};
+
+static void judge_statement(struct judge *j, const json_t *s, struct totals *t)
+{
+    const char *const in_failed_transaction = "25P02";
+    const json_t *losses = json_object_get(s, "destroyed"), *error = json_object_get(s, "error");
+
+    t->statements++;
+    t->sampled += !pfs_json_bool(s, "exact");
+    for (size_t i = 0; i < json_array_size(losses); i++)
+        judge_loss(j, s, json_array_get(losses, i));
+    if (!error || strcmp(pfs_json_string(error, "sqlstate"), in_failed_transaction) == 0)
+        return;
+    if (t->stopper && json_object_get(t->stopper, "error"))
+        add(j, (struct finding){"error", WARNING, .statement = t->stopper},
+            pfs_path("A statement failed, and the command went on: %s", error_of(t->stopper).s));
+    t->stopper = s;
+}
+
+static void judge_transaction(struct judge *j, struct totals *t)
+{
+    const json_t *locks = json_object_get(j->transaction, "locks");
+    const json_t *statements = statements_of(j->transaction);
+    const json_t *last = json_array_get(statements, json_array_size(statements) - 1);
+
+    for (size_t i = 0; i < json_array_size(locks); i++) {
+        judge_lock(j, json_array_get(locks, i));
+        judge_rows(j, pfs_json_string(json_array_get(locks, i), "table"));
+    }
+    for (size_t i = 0; i < json_array_size(statements); i++)
+        judge_statement(j, json_array_get(statements, i), t);
+    if (!t->stopper && !strcmp(pfs_json_string(j->transaction, "outcome"), "unfinished"))
+        t->stopper = last;
+    t->time_ns += pfs_json_uint(j->transaction, "time_ns");
+    t->wal_bytes += pfs_json_uint(j->transaction, "wal_bytes");
+    t->growth_bytes += json_integer_value(json_object_get(j->transaction, "growth_bytes"));
+}
+
+static void judge_ending(struct judge *j, const struct totals *t)
+{
+    const uint64_t status = pfs_json_uint(j->report, "exit_status");
+    const uint64_t signal = pfs_json_uint(j->report, "signal");
+    const bool has_error = json_object_get(t->stopper, "error") != NULL;
+    const struct pfs_path why =
+        has_error ? pfs_path(": %s", error_of(t->stopper).s) : pfs_path(".");
+    const struct finding failed = {"failed", ERROR, .statement = t->stopper};
+    const struct finding error = {"error", WARNING, .statement = t->stopper};
+
+    if (signal)
+        add(j, failed, pfs_path("The command was killed by signal %" PRIu64 "%s", signal, why.s));
+    else if (status)
+        add(j, failed,
+            pfs_path("The command failed with exit status %" PRIu64 "%s", status, why.s));
+    else if (t->statements == 0)
+        add(j, failed,
+            pfs_path("The command sent no statement to the copy. Check that it takes its database "
+                     "from DATABASE_URL or PGHOST, and hasn't migrated another."));
+    else if (has_error)
+        add(j, error, pfs_path("A statement failed, and the command went on%s", why.s));
+    else if (t->stopper)
+        add(j, error, pfs_path("The command left a transaction open, so that was rolled back."));
+}
+
+static void judge_totals(struct judge *j, const struct totals *t)
+{
+    const char *incomplete = pfs_json_string(j->report, "incomplete");
+
+    if (*incomplete)
+        add(j, (struct finding){.kind = "incomplete"},
+            pfs_path("Not everything could be observed: %s", incomplete));
+    if (t->time_ns > j->limits->time_ns)
+        add(j, (struct finding){.kind = "time", .amount = t->time_ns},
+            pfs_path("The transactions take %s (limit: %s).", pfs_rehearsal_span(t->time_ns).s,
+                     pfs_rehearsal_span(j->limits->time_ns).s));
+    if (t->wal_bytes > j->limits->wal_bytes)
+        add(j, (struct finding){.kind = "wal", .amount = t->wal_bytes},
+            pfs_path("The migration writes %s of WAL (limit: %s).", pfs_bytes(t->wal_bytes).s,
+                     pfs_bytes(j->limits->wal_bytes).s));
+    pfs_json_set_uint(j->report, "statements", t->statements);
+    pfs_json_set_uint(j->report, "time_ns", t->time_ns);
+    pfs_json_set_uint(j->report, "wal_bytes", t->wal_bytes);
+    json_object_set_new(j->report, "growth_bytes", json_integer(t->growth_bytes));
+}
+
+/* --- what isn't known ------------------------------------------------------------------------- */
+
+static void add_caveat(json_t *caveats, struct pfs_path text)
+{
+    json_array_append_new(caveats, pfs_json_text(text.s));
+}
+
+static json_t *list_caveats(const json_t *report, const struct totals *t)
+{
+    const json_t *production = json_object_get(report, "production"), *table;
+    json_t *caveats = json_array();
+    const char *name;
+
+    add_caveat(caveats,
+               pfs_path("Times are from %s, with Postgres %s and %s of shared buffers, and without "
+                        "other load. In production a lock may first have to wait for running "
+                        "queries, and blocks others meanwhile: set lock_timeout.",
+                        pfs_json_string(report, "machine"), pfs_json_string(report, "postgres"),
+                        pfs_json_string(report, "shared_buffers")));
+    if (pfs_json_uint(production, "span_ns"))
+        add_caveat(caveats,
+                   pfs_path("Production's writes are its transactions in the %s before %.19sZ. "
+                            "Its reads aren't known, since they leave no history.",
+                            pfs_rough_span(pfs_json_uint(production, "span_ns")).s,
+                            pfs_time(pfs_json_uint(production, "until_ns")).s));
+    else
+        add_caveat(caveats, pfs_path("Production's reads and writes aren't known: %s.",
+                                     pfs_json_string(production, "unknown")));
+    if (t->sampled)
+        add_caveat(caveats,
+                   pfs_path("Statements marked as sampled (%" PRIu64 ") committed by themselves, "
+                            "failed or were cut off. Their locks were seen only while they ran, so "
+                            "a brief one may be missing.",
+                            t->sampled));
+    json_object_foreach(json_object_get(report, "tables"), name, table)
+    {
+        if (pfs_json_bool(table, "cold"))
+            add_caveat(caveats,
+                       pfs_path("%s wasn't read first, so its times may be too long.", name));
+    }
+    if (!pfs_json_bool(report, "exact_counts"))
+        add_caveat(caveats, pfs_path("Counts of rows and scans are exact only from Postgres 15 on, "
+                                     "and with track_counts."));
+    if (pfs_json_uint(report, "other_connections"))
+        add_caveat(caveats, pfs_path("Connections to other databases than %s weren't observed.",
+                                     pfs_json_string(report, "database")));
+    if (pfs_json_bool(report, "values_hidden"))
+        add_caveat(caveats,
+                   pfs_path("Values in statements, and the messages of errors, are hidden."));
+    return caveats;
+}
+
+enum pfs_verdict pfs_rehearsal_judge(json_t *report, const struct pfs_rehearsal_limits *limits)
+{
+    const json_t *transactions = json_object_get(report, "transactions");
+    struct judge j = {report, json_array(), limits, NULL};
+    enum pfs_verdict verdict = PFS_VERDICT_EXCEEDED;
+    const char *name = "exceeded";
+    struct totals t = {0};
+
+    for (size_t i = 0; (j.transaction = json_array_get(transactions, i)); i++)
+        judge_transaction(&j, &t);
+    judge_ending(&j, &t);
+    judge_totals(&j, &t);
+    const json_t *worst = json_array_get(j.findings, 0);
+    const char *kind = pfs_json_string(worst, "kind");
+
+    if (strcmp(pfs_json_string(worst, "severity"), "error") != 0) {
+        verdict = PFS_VERDICT_PASSED;
+        name = "passed";
+    } else if (strcmp(kind, "failed") == 0 || strcmp(kind, "incomplete") == 0) {
+        verdict = strcmp(kind, "failed") == 0 ? PFS_VERDICT_FAILED : PFS_VERDICT_INCOMPLETE;
+        name = kind;
+    }
+    pfs_json_set_text(report, "verdict", name);
+    json_object_set_new(report, "findings", j.findings);
+    json_object_set_new(report, "caveats", list_caveats(report, &t));
+    return verdict;
+}

@@ -1,0 +1,64 @@
+/* What `pagefs rehearse`, `db rehearse` and `dev rehearse` share: all but making the copy. */
+#ifndef PFS_TOOLS_CLI_REHEARSAL_COMMAND_H
+#define PFS_TOOLS_CLI_REHEARSAL_COMMAND_H
+
+#include "pg/rehearse/verdict.h"
+#include "tools/cli/db_command.h"
+
+struct cmd_rehearsal {
+    struct pfs_rehearsal_limits limits;
+    const char *warm;
+    bool json, markdown, hides_values;
+};
+
+#define CMD_REHEARSAL_DEFAULTS                                                                     \
+    {                                                                                              \
+        .limits = { UINT64_C(1000000000), PFS_NO_LIMIT, PFS_NO_LIMIT, PFS_NO_LIMIT, PFS_NO_LIMIT } \
+    }
+
+#define CMD_REHEARSAL_OPTIONS(r)                                                                   \
+    CMD_ROW("max-lock", 0, "SPAN", "limit: a table's writers or readers are blocked; default: 1s", \
+            .span = &(r)->limits.lock_ns),                                                         \
+        CMD_ROW("max-time", 0, "SPAN", "limit: the time of all transactions",                      \
+                .span = &(r)->limits.time_ns),                                                     \
+        CMD_ROW("max-wal", 0, "SIZE", "limit: the WAL that they write",                            \
+                .size = &(r)->limits.wal_bytes),                                                   \
+        CMD_ROW("max-rows", 0, "N", "limit: rows of a table that one of them updates or deletes",  \
+                .number = &(r)->limits.rows, .max = INT64_MAX - 1),                                \
+        CMD_ROW("max-destroyed", 0, "N",                                                           \
+                "limit: rows or values that one drop, truncation or deletion destroys",            \
+                .number = &(r)->limits.destroyed, .max = INT64_MAX - 1),                           \
+        CMD_ROW("warm", 0, "REGEX", "first read only the tables whose SCHEMA.NAME matches",        \
+                .text = &(r)->warm),                                                               \
+        CMD_ROW("hide-values", 0, NULL, "report no literals and no error messages",                \
+                .flag = &(r)->hides_values),                                                       \
+        CMD_ROW("markdown", 0, NULL, "print Markdown", .flag = &(r)->markdown),                    \
+        CMD_JSON(&(r)->json)
+
+#define CMD_REHEARSAL_HELP                                                                         \
+    "Run a migration on a fresh copy, and report its locks, times, rewrites and losses.\n"         \
+    "The command must connect by DATABASE_URL, or by PGHOST, PGPORT, PGUSER,\n"                    \
+    "PGPASSWORD and PGDATABASE. Its output goes to standard error. The copy is deleted.\n"
+
+#define CMD_REHEARSAL_EXIT_CODES                                                                   \
+    "0 within the limits; 1 a limit is exceeded; 2 the command has failed, or sent nothing; 125 "  \
+    "there is no copy or no full report, or wrong usage; 126 the command can't be run; 127 it "    \
+    "isn't found"
+
+/* A copy whose server is ready, and has recovered completely. */
+struct cmd_rehearsal_copy {
+    const char *name, *conninfo;
+    const char *machine;     /* on which it runs; NULL: this one */
+    const json_t *traffic;   /* see struct pfs_rehearsal_config */
+    void (*tick)(void *ctx); /* called now and then; may be NULL */
+    void *ctx;
+};
+
+/* What to pass as traffic if there is only a reason. The caller releases it. */
+json_t *cmd_traffic_unknown(const char *why);
+
+/* Like cmd_run_command(), after cmd_run_catch_signals(), and print the report. */
+int cmd_rehearse_on(const struct cmd_rehearsal *r, const struct cmd_rehearsal_copy *copy,
+                    char **argv);
+
+#endif
