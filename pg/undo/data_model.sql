@@ -179,14 +179,18 @@ BEGIN
     WHERE hits >= 0.5 * tried AND naming > 1 OR hits >= 0.9 * tried AND tried > 0;
 END $$;
 
--- Try the four best parents of a column. If many schemas have a table, the nearest counts.
+-- Try the four best parents of a column. If many schemas have a table, only the nearest counts, and
+-- the nearest that is given.
 CREATE FUNCTION pg_temp.model_find_parents(c pg_temp.model_columns) RETURNS SETOF void
 LANGUAGE sql AS $$
-    WITH nearest AS (
-        SELECT DISTINCT ON (name, key, is_given) p FROM pg_temp.model_parents p
-        WHERE class = c.class
-        ORDER BY name, key, is_given,
-            schema <> (SELECT relnamespace FROM pg_class WHERE oid = c.rel), rel)
+    WITH ranked AS (
+        SELECT * FROM pg_temp.model_parents p, LATERAL (
+            SELECT p AS whole, schema <> relnamespace is_far FROM pg_class WHERE oid = c.rel) r
+        WHERE class = c.class),
+    nearest (p) AS (
+        (SELECT DISTINCT ON (name, key) whole FROM ranked ORDER BY name, key, is_far, rel) UNION
+        (SELECT DISTINCT ON (name, key) whole FROM ranked WHERE is_given
+         ORDER BY name, key, is_far, rel))
     SELECT pg_temp.model_try_parent(c, p, naming) FROM (
         SELECT p, naming FROM pg_temp.model_id_of(c.col) id_of, nearest,
             pg_temp.model_naming(c, id_of, p) naming
