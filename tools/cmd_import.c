@@ -13,6 +13,8 @@
 #include "tools/cli/moment.h"
 #include "tools/cmd_pg.h"
 
+#define IMPORT_INCOMPLETE 4 /* as an exit code */
+
 /* Call `work` with a temporary branch at a point, which may be NULL. Returns the exit code. */
 static int on_temp_branch(char **argv, const char *volume, const char *point,
                           int (*work)(void *ctx, const struct pfs_temp_branch *branch,
@@ -65,6 +67,7 @@ static struct pfs_pg_import import_for(const struct cmd_pg_options *o)
         .switches = o->switch_over,
         .replaces = o->replace,
         .forces = o->force,
+        .keeps_going = o->keep_going,
         .excluded_schemas = *o->excluded_schemas.s ? o->excluded_schemas.s : NULL,
         .excluded_extensions = *o->excluded_extensions.s ? o->excluded_extensions.s : NULL,
         .locale = o->locale,
@@ -109,6 +112,8 @@ static int run_import(const struct cmd *cmd, int argc, char **argv)
                                   &o.pg, &volume)
                    ? cmd_fail(argv, CMD_FAILED)
                    : on_temp_branch(argv, volume, NULL, import_to, &im);
+    if (code == CMD_OK && im.has_failures)
+        code = IMPORT_INCOMPLETE;
     pfs_pg_import_release(&im);
     pfs_pg_settings_release(&o.pg.settings);
     free(volume);
@@ -123,10 +128,12 @@ const struct cmd cmd_import = {
             "configuration into the default branch of VOLUME, which is created if it doesn't\n"
             "exist. CONNINFO, such as 'host=db1 user=postgres', must name a role with\n"
             "REPLICATION. After an interruption, run the same command again to resume.\n"
-            "A DUMP is what pg_dump or pg_dumpall has written, in any format, compressed or\n"
-            "not; - is standard input.\n",
-    .shared_options =
-        "switch-over logical replace force exclude-schema exclude-extension locale pg-bindir set",
+            "A DUMP is what pg_dump or pg_dumpall has written, in any format, or a script for\n"
+            "psql. It may be compressed, or in a zip or tar file; - is standard input.\n",
+    .exit_codes = "0 imported, 1 it failed, 2 wrong usage, 4 imported with --keep-going, but some "
+                  "statements failed",
+    .shared_options = "switch-over logical replace force exclude-schema exclude-extension locale "
+                      "keep-going pg-bindir set",
     .takes_url = true,
     .run = run_import,
 };

@@ -81,6 +81,8 @@ int cmd_pg_read_options(const struct cmd *cmd, int argc, char **argv, unsigned o
          .take = take_names, .ctx = &o->excluded_extensions},
         {"locale", 0, "NAME", "replaces the locales of a dump that this machine lacks",
          .text = &o->locale},
+        {"keep-going", 0, NULL, "list the statements of a dump that fail, and load the rest",
+         .flag = &o->keep_going},
         {0},
     };
     const int code = cmd_options_and_operands(

@@ -9,7 +9,7 @@ struct cmd_pg_options {
     struct pfs_pg_options pg; /* the caller releases its settings */
     const char *volume, *mode, *name, *listen, *idle, *locale, *database, *role;
     struct pfs_path excluded_schemas, excluded_extensions; /* with commas */
-    bool json, script, switch_over, logical, replace, force;
+    bool json, script, switch_over, logical, replace, force, keep_going;
 };
 
 /* Parse the options. Returns an exit code, or -1 to continue. */

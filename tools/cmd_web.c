@@ -17,6 +17,7 @@
 #include "base/timetext.h"
 #include "fs/client/client.h"
 #include "net/http_server.h"
+#include "pg/cluster/pg_place.h"
 #include "tools/cli/op_command.h"
 #include "tools/cmd_files.h"
 #include "tools/cmd_list.h"
@@ -68,15 +69,10 @@ static int print_files(const char *volume, const char *const *values, FILE *out)
     return err;
 }
 
-/* A reset looks at Postgres clusters as their owners, and may start their recovery. That takes a
- * process without other threads, so it is left to the command. */
-static int print_reset(const char *volume, const char *const *values, FILE *out)
+static int print_command(const char *const *args, const char *failure, FILE *out)
 {
-    struct pfs_child child = {.args = PFS_ARGS("pagefs", "-V", volume, "branch", "reset", "--to",
-                                               values[1], "--", values[0]),
-                              .program = PFS_SELF,
-                              .out = PFS_CHILD_CAPTURE,
-                              .err = PFS_CHILD_CAPTURE};
+    struct pfs_child child = {
+        .args = args, .program = PFS_SELF, .out = PFS_CHILD_CAPTURE, .err = PFS_CHILD_CAPTURE};
     int err;
 
     pthread_mutex_lock(&time_zone_mu);
@@ -85,9 +81,34 @@ static int print_reset(const char *volume, const char *const *values, FILE *out)
     if (err)
         return err;
     fprintf(out, "%s%s", child.err_text, child.out_text);
-    err = child.status ? pfs_fail(PFS_EBUSY, "the reset failed") : 0;
+    err = child.status ? pfs_fail(PFS_EBUSY, "%s", failure) : 0;
     pfs_child_release(&child);
     return err;
+}
+
+/* A reset looks at Postgres clusters as their owners, and may start their recovery. That takes a
+ * process without other threads, so it is left to the command. */
+static int print_reset(const char *volume, const char *const *values, FILE *out)
+{
+    return print_command(
+        PFS_ARGS("pagefs", "-V", volume, "branch", "reset", "--to", values[1], "--", values[0]),
+        "the reset failed", out);
+}
+
+/* The command knows how to ask the mount of another user. Without a mount, no server runs. */
+static int print_servers(const char *volume, const char *const *values, FILE *out)
+{
+    struct pfs_pg_place place = {0};
+    const bool is_unmounted =
+        pfs_pg_place_open(volume, &place) == PFS_ENOENT && !pfs_pg_place_is_elsewhere(&place);
+
+    (void)values;
+    pfs_pg_place_close(&place);
+    if (!is_unmounted)
+        return print_command(PFS_ARGS("pagefs", "-V", volume, "pg", "list", "--json"),
+                             "the servers can't be listed", out);
+    fputs("{\"servers\": []}\n", out);
+    return 0;
 }
 
 /* Ownership: the caller frees *text, which is NULL only if there is no memory. */
@@ -124,6 +145,12 @@ static int answer_text(print_fn *print, const struct pfs_gateway_call *call,
 static int list_files(struct pfs_gateway_call *call, const json_t *request, json_t *answer)
 {
     return answer_text(print_files, call, PFS_ARGS(pfs_json_string(request, "path")), answer);
+}
+
+static int list_servers(struct pfs_gateway_call *call, const json_t *request, json_t *answer)
+{
+    (void)request;
+    return answer_text(print_servers, call, NULL, answer);
 }
 
 static int reset(struct pfs_gateway_call *call, const json_t *request, json_t *answer)
@@ -208,6 +235,8 @@ static const struct pfs_operation operations[] = {
     {"ls", .serve = list_files, .reads = true,
      .fields = {{"path", PFS_FIELD_TEXT, "POINT:PATH", .required = true}},
      .token = {PFS_TOKEN_HISTORY, "as `pagefs ls -H`", .answer = text_answer}},
+    {"pg.list", .serve = list_servers, .reads = true,
+     .token = {PFS_TOKEN_LIST, "as `pagefs pg list --json`", .answer = text_answer}},
     {"pg.diff", .serve = list_rows, .reads = true,
      .fields = {{"a", PFS_FIELD_POINT, "the earlier point", .required = true},
                 {"b", PFS_FIELD_POINT, "the later point", .required = true},
@@ -425,9 +454,9 @@ const struct cmd cmd_web = {
     .summary = "show and change branches in a browser",
     .usage = "[VOLUME] [--listen HOST:PORT]",
     .help = "Serve a page with the branches, large transactions and DDL on a time axis,\n"
-            "sizes, lags and latencies, until interrupted. The address that is printed has a\n"
-            "token; whoever knows it can create, reset and delete branches, and list files\n"
-            "and tables, with your permissions. The token is new each time, or\n"
+            "servers, sizes, lags and latencies, until interrupted. The address that is\n"
+            "printed has a token; whoever knows it can create, reset and delete branches, and\n"
+            "list files and tables, with your permissions. The token is new each time, or\n"
             "$PAGEFS_WEB_TOKEN. There is no TLS: from other machines, use ssh -L or a proxy.\n",
     .exit_codes = "0 stopped by a signal, 1 it can't listen, 2 wrong usage",
     .takes_url = true,

@@ -12,7 +12,7 @@ BuildRequires:  pkgconfig(fuse3) pkgconfig(libcurl) pkgconfig(libssl) pkgconfig(
 BuildRequires:  pkgconfig(libxxhash) pkgconfig(jansson) pkgconfig(libzstd) pkgconfig(liblz4)
 BuildRequires:  pkgconfig(libmicrohttpd) pkgconfig(expat) pkgconfig(libpq) pkgconfig(ncursesw)
 BuildRequires:  pkgconfig(libnghttp2) pkgconfig(libprotobuf-c)
-Requires:       fuse3 rsync util-linux
+Requires:       bsdtar fuse3 rsync util-linux
 Requires(pre):  shadow-utils
 Recommends:     ca-certificates tzdata
 

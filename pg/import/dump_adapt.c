@@ -1,5 +1,7 @@
 /* Fits a dump's statements to a new cluster, which may be older than the dump, and must reach
  * neither the source's publishers nor its directories. The user is told what the copy lacks. */
+#include <langinfo.h>
+#include <locale.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -30,6 +32,12 @@ struct pfs_path pfs_dump_connects_to(const struct pfs_dump_script *s)
         name.s[n++] = last.s[at];
     }
     return name;
+}
+
+bool pfs_dump_is_utf8(const char *encoding)
+{
+    return !*encoding || !strcasecmp(encoding, "UTF8") || !strcasecmp(encoding, "UTF-8") ||
+           !strcasecmp(encoding, "UNICODE");
 }
 
 /* --- what is left out ------------------------------------------------------------------------- */
@@ -157,6 +165,21 @@ static bool is_missing_collation(const struct pfs_dump_script *s, size_t i)
            !pfs_pg_has_locale(pfs_path("%s.utf8", name.s).s);
 }
 
+/* A locale for UTF-8 doesn't fit a database in another encoding. C fits all, and sorts as C.UTF-8
+ * does. */
+static const char *fitting_locale(const struct pfs_dump_script *s, const char *locale)
+{
+    const size_t stated = pfs_dump_after(s, "ENCODING =");
+    const struct pfs_path encoding =
+        stated ? pfs_dump_value(s, stated) : pfs_path("%s", s->encoding);
+    const locale_t loaded = newlocale(LC_CTYPE_MASK, locale, (locale_t)0);
+    const bool is_for_utf8 = loaded && strcmp(nl_langinfo_l(CODESET, loaded), "UTF-8") == 0;
+
+    if (loaded)
+        freelocale(loaded);
+    return is_for_utf8 && !pfs_dump_is_utf8(encoding.s) ? "C" : locale;
+}
+
 int pfs_dump_adapt_locales(const struct pfs_dump *d, struct pfs_dump_script *s)
 {
     const char *other = d->im->locale;
@@ -174,7 +197,8 @@ int pfs_dump_adapt_locales(const struct pfs_dump *d, struct pfs_dump_script *s)
                             pfs_dump_value(s, i).s,
                             d->im->fill ? ""
                                         : ", or give --locale C.UTF-8, which sorts differently");
-        err = pfs_dump_replace(s, i, is_option ? pfs_path("'%s'", other).s : "\"default\"");
+        err = pfs_dump_replace(
+            s, i, is_option ? pfs_path("'%s'", fitting_locale(s, other)).s : "\"default\"");
     }
     return err;
 }

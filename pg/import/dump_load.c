@@ -17,8 +17,17 @@
 #define JOBS_MAX     32
 #define SESSIONS_MAX 8
 
-#define STATES_MISSING "3F000 42P01 42883 42704 42703" /* schema, table, function, type, column */
-#define STATES_UNKNOWN "42601 42704 22023" /* syntax, a role or setting, a setting's value */
+#define STATES_MISSING       "3F000 42P01 42883 42704 42703" /* schema, table, function, type, column */
+#define STATES_UNKNOWN       "42601 42704 22023" /* syntax, a role or setting, a setting's value */
+#define STATE_NO_CONVERSION  "0A000 42883"
+#define STATE_UNTRANSLATABLE "22P05"
+#define STATE_INVALID_BYTES  "22021"
+#define STATE_ABORTED        "25P02" /* an earlier statement of the transaction has failed */
+#define CLASSES_OF_SERVER    "08 53 57 58 XX" /* the connection, the disk, a shutdown, a bug */
+
+/* As psql's default, it converts nothing. Unlike SQL_ASCII, it has COPY check its rows' bytes. */
+#define OWN_ENCODING                                                                               \
+    "select pg_catalog.set_config('client_encoding', pg_catalog.getdatabaseencoding(), false)"
 
 struct job {
     char *sql;
@@ -30,6 +39,7 @@ struct load {
     struct pfs_dump *dump;
     struct pfs_pg_session *session;
     struct pfs_buf settings; /* the statements that make another session like that one */
+    bool lacks_conversion;   /* from the dump's encoding to that of the session's database */
     struct job jobs[JOBS_MAX];
     unsigned n_jobs;
     atomic_uint next_job;
@@ -49,15 +59,23 @@ static int open_session(const struct load *l, const char *database, struct pfs_p
     const int err = pfs_dump_connect(l->dump, database, out);
 
     return err ? err
-               : pfs_pg_sql_runf(*out, "set search_path = \"$user\", public; %.*s",
-                                 (int)l->settings.len,
+               : pfs_pg_sql_runf(*out, "%s; set search_path = \"$user\", public; %.*s",
+                                 OWN_ENCODING, (int)l->settings.len,
                                  l->settings.len ? (const char *)l->settings.data : "");
 }
 
 static int switch_to(struct load *l, const char *database)
 {
     pfs_pg_sql_close(&l->session);
+    l->lacks_conversion = false;
     return open_session(l, database, &l->session);
+}
+
+static int remember(struct load *l, const char *sql)
+{
+    const int err = pfs_buf_add(&l->settings, sql, strlen(sql));
+
+    return err ? err : pfs_buf_add(&l->settings, "\n;", 2);
 }
 
 static int note_setting(struct load *l, const struct pfs_dump_script *s)
@@ -65,10 +83,10 @@ static int note_setting(struct load *l, const struct pfs_dump_script *s)
     if (!pfs_dump_has(s, 0, "SET") && !pfs_dump_has(s, 0, "RESET") &&
         !pfs_dump_has(s, 0, "SELECT pg_catalog . set_config"))
         return 0;
-    const int err = pfs_buf_add(&l->settings, pfs_dump_sql(s), s->text.len - 1);
-
-    return err ? err : pfs_buf_add(&l->settings, ";", 1);
+    return remember(l, pfs_dump_sql(s));
 }
+
+/* --- failures --------------------------------------------------------------------------------- */
 
 static bool has_state(const struct pfs_pg_session *session, const char *states)
 {
@@ -102,6 +120,49 @@ static const char *excuse_for(const struct pfs_pg_import *im, const struct pfs_p
     return NULL;
 }
 
+static void clear_progress(const struct load *l, const struct pfs_pg_session *session)
+{
+    if (session == l->session) /* only one thread has that */
+        pfs_progress_clear(&l->dump->progress);
+}
+
+/* Some bytes have no counterpart in UTF8, such as 0x81 in WIN1252. */
+static bool needs_own_encoding(struct pfs_dump *d, const struct pfs_pg_session *session)
+{
+    const char *database = pfs_pg_sql_database(session);
+
+    return *d->encoding && has_state(session, STATE_UNTRANSLATABLE) &&
+           (!strcmp(database, "postgres") || !strcmp(database, "template1")) &&
+           !atomic_exchange(&d->keeps_encoding, true);
+}
+
+/* Decide what follows from a statement's failure. Returns 1 if the load goes on without it. */
+static int failed(const struct load *l, const struct pfs_pg_session *session, int err,
+                  const char *title)
+{
+    struct pfs_dump *d = l->dump;
+    const char *state = pfs_pg_sql_state(session);
+
+    pfs_context(err, "%s", title);
+    if (err != PFS_EIO || d->im->fill || strstr(CLASSES_OF_SERVER, pfs_path("%.2s", state).s))
+        return err;
+    clear_progress(l, session);
+    if (needs_own_encoding(d, session)) {
+        pfs_notice("starting over with the encoding %s, since not all of its text exists in UTF8",
+                   d->encoding);
+        d->starts_over = true;
+        return err;
+    }
+    if (!d->im->keeps_going)
+        return pfs_fail(err, "%s%s", pfs_err_save().message,
+                        has_state(session, STATE_INVALID_BYTES)
+                            ? "; state the file's encoding, as in SET client_encoding = 'LATIN1'"
+                            : PFS_DUMP_KEEP_GOING);
+    pfs_notice("failed: %s", pfs_err_message());
+    d->im->has_failures = true;
+    return 1;
+}
+
 /* Returns 1 if the statement was left out. */
 static int run(const struct load *l, struct pfs_pg_session *session, const char *sql,
                const char *title)
@@ -115,12 +176,19 @@ static int run(const struct load *l, struct pfs_pg_session *session, const char 
 
     /* In a transaction, the failure has undone other statements, too. */
     if (!excuse || pfs_pg_sql_run(session, "select", 0, NULL))
-        return pfs_context(pfs_err_restore(err, &why), "%s", title);
-    if (session == l->session) /* only one thread has that */
-        pfs_progress_clear(&l->dump->progress);
+        return failed(l, session, pfs_err_restore(err, &why), title);
+    clear_progress(l, session);
     if (*excuse)
         pfs_notice("left out, since %s: %s (%s)", excuse, title, why.message);
     return 1;
+}
+
+/* The line helps only in a file that the user can open. */
+static struct pfs_path title_of(const struct load *l, const struct pfs_dump_script *s)
+{
+    if (!l->dump->decoder)
+        return pfs_dump_title(s);
+    return pfs_path("line %llu: %s", (unsigned long long)s->first_line, pfs_dump_title(s).s);
 }
 
 /* --- batches ---------------------------------------------------------------------------------- */
@@ -132,7 +200,7 @@ static int run_job(const struct load *l, struct pfs_pg_session *session, const s
     if (err || !job->rows.max)
         return err < 0 ? err : 0;
     err = pfs_pg_sql_put_rows(session, job->rows.data, job->rows.len, true);
-    return err ? pfs_context(err, "%s", job->title.s) : 0;
+    return err ? failed(l, session, err, job->title.s) : 0;
 }
 
 static int work(void *load, unsigned worker)
@@ -176,7 +244,7 @@ static int add_job(struct load *l, struct pfs_dump_script *s)
     struct job *job = &l->jobs[l->n_jobs++];
     int err = 0;
 
-    *job = (struct job){.sql = strdup(pfs_dump_sql(s)), .title = pfs_dump_title(s)};
+    *job = (struct job){.sql = strdup(pfs_dump_sql(s)), .title = title_of(l, s)};
     if (!job->sql)
         return pfs_fail(PFS_ENOMEM, "out of memory");
     if (s->has_rows) {
@@ -198,7 +266,7 @@ static int may_share(struct load *l, bool has_rows, bool *may)
                  : "");
 
     *may = !err && pfs_pg_sql_is_true(l->session, 0);
-    return err;
+    return err == PFS_EIO && has_state(l->session, STATE_ABORTED) ? 0 : err;
 }
 
 /* --- statements ------------------------------------------------------------------------------- */
@@ -234,17 +302,19 @@ static int send_rows(struct load *l, struct pfs_dump_script *s, uint64_t bytes)
         show_progress(l, s);
     }
     pfs_buf_release(&rows);
-    return err ? pfs_context(err, "%s", pfs_dump_title(s).s) : 0;
+    return err ? failed(l, l->session, err, title_of(l, s).s) : 0;
 }
 
-/* Only in the default format is each line a row. */
+/* Only in the default format is each line a row. If the load goes on past a bad row, the table
+ * must get none of its rows, as with psql, and so they go in one piece. */
 static int copy_table(struct load *l, struct pfs_dump_script *s)
 {
     bool shares = false;
-    int err = pfs_dump_has(s, s->n_tokens - 1, "stdin") ? may_share(l, true, &shares) : 0;
+    const bool may_split = pfs_dump_has(s, s->n_tokens - 1, "stdin") && !l->dump->im->keeps_going;
+    int err = may_split ? may_share(l, true, &shares) : 0;
 
     if (!err)
-        err = run(l, l->session, pfs_dump_sql(s), pfs_dump_title(s).s);
+        err = run(l, l->session, pfs_dump_sql(s), title_of(l, s).s);
     if (!err)
         err = send_rows(l, s, shares ? LARGE_BYTES : UINT64_MAX);
     while (!err && s->has_rows) {
@@ -284,7 +354,22 @@ static int provide_late_role(const struct load *l, const struct pfs_dump_script 
 
     if (!i || json_object_get(l->dump->roles, pfs_dump_value(s, i).s))
         return 0;
-    return pfs_dump_provide_role(l->session, pfs_dump_value(s, i).s, false);
+    const int err = pfs_dump_provide_role(l->session, pfs_dump_value(s, i).s, false);
+
+    return err == PFS_EIO && has_state(l->session, STATE_ABORTED) ? 0 : err;
+}
+
+/* A dump states a database's encoding before it creates that database, and so while the session is
+ * in another one, to which there may be no conversion. That matters only if rows follow. */
+static int set_encoding(struct load *l, const struct pfs_dump_script *s)
+{
+    const char *sql = strcmp(s->encoding, "SQL_ASCII") == 0 ? OWN_ENCODING : pfs_dump_sql(s);
+    int err = pfs_pg_sql_run(l->session, sql, 0, NULL);
+
+    l->lacks_conversion = err == PFS_EIO && has_state(l->session, STATE_NO_CONVERSION);
+    if (l->lacks_conversion)
+        err = pfs_pg_sql_run(l->session, sql = OWN_ENCODING, 0, NULL);
+    return err ? failed(l, l->session, err, title_of(l, s).s) : remember(l, sql);
 }
 
 static int run_in_order(struct load *l, struct pfs_dump_script *s)
@@ -297,15 +382,21 @@ static int run_in_order(struct load *l, struct pfs_dump_script *s)
         if (!*database.s)
             return 0;
         l->settings.len = 0;
-        return switch_to(l, database.s);
+        err = switch_to(l, database.s);
+        return err ? pfs_context(err, "%s", title_of(l, s).s) : 0;
     }
+    if (pfs_dump_has(s, 0, "SET client_encoding"))
+        return set_encoding(l, s);
+    if (l->lacks_conversion && (s->has_rows || pfs_dump_has(s, 0, "INSERT")))
+        return pfs_fail(PFS_EINVAL, "%s: Postgres can't convert %s to the encoding of database %s",
+                        title_of(l, s).s, s->encoding, pfs_pg_sql_database(l->session));
     if (s->has_rows)
         return copy_table(l, s);
     err = make_room_for(l, pfs_dump_created(s, "DATABASE").s);
     if (!err)
         err = provide_late_role(l, s);
     if (!err)
-        err = run(l, l->session, pfs_dump_sql(s), pfs_dump_title(s).s);
+        err = run(l, l->session, pfs_dump_sql(s), title_of(l, s).s);
     return err ? err : note_setting(l, s);
 }
 
@@ -325,9 +416,20 @@ static int load_statement(void *load, struct pfs_dump_script *s)
     if ((err = run_batch(l)))
         return err;
     err = run_in_order(l, s);
-    if (err < 0 && l->dump->decoder)
-        pfs_context(err, "line %llu", (unsigned long long)s->first_line);
     return err < 0 ? err : 0;
+}
+
+/* A transaction that is still open is rolled back, as psql's would be. */
+static int check_committed(const struct load *l)
+{
+    const int err = pfs_pg_sql_script(l->session, "select");
+
+    if (!err || !l->dump->im->keeps_going ||
+        (err != PFS_EINVAL && !has_state(l->session, STATE_ABORTED)))
+        return err;
+    pfs_notice("failed: the last transaction has no COMMIT");
+    l->dump->im->has_failures = true;
+    return 0;
 }
 
 int pfs_dump_load(struct pfs_dump *d)
@@ -342,8 +444,8 @@ int pfs_dump_load(struct pfs_dump *d)
         err = pfs_dump_read(d, false, load_statement, &l);
     if (!err)
         err = run_batch(&l);
-    if (!err) /* fails if a transaction is still open */
-        err = pfs_pg_sql_script(l.session, "select");
+    if (!err)
+        err = check_committed(&l);
     pfs_progress_clear(&d->progress);
     drop_jobs(&l);
     pfs_pg_sql_close(&l.session);

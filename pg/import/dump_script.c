@@ -10,47 +10,101 @@
 #include "base/interrupt.h"
 
 #define STATEMENT_BYTES_MAX (1u << 30) /* as in Postgres */
+#define JUNK_BYTES_MAX      (1u << 20) /* a dump may have a few stray messages */
+#define TOKENS_MAX          (1u << 18)
+#define PIECE_BYTES         (64 << 10)
 #define TITLE_BYTES_MAX     120
+
+#define NO_DUMP                                                                                    \
+    "it isn't a dump of Postgres: give a file that pg_dump has written, or an SQL script"
 
 void pfs_dump_script_init(struct pfs_dump_script *s, FILE *in)
 {
     *s = (struct pfs_dump_script){.in = in};
     pfs_buf_init(&s->text, STATEMENT_BYTES_MAX);
+    pfs_buf_init(&s->line, STATEMENT_BYTES_MAX + PIECE_BYTES);
 }
 
 void pfs_dump_script_release(struct pfs_dump_script *s)
 {
     pfs_buf_release(&s->text);
     free(s->tokens);
-    free(s->line);
+    pfs_buf_release(&s->line);
 }
 
 /* --- lines ------------------------------------------------------------------------------------ */
 
-static bool read_line(struct pfs_dump_script *s)
+static char *line_of(const struct pfs_dump_script *s)
 {
-    const ssize_t len = s->err ? -1 : getline(&s->line, &s->line_size, s->in);
+    return (char *)s->line.data;
+}
 
-    s->at = s->line_len = 0;
-    if (len < 0) {
-        if (!s->err && !feof(s->in))
-            s->err = pfs_fail_errno(errno, "reading the dump");
+/* Whether a text begins as a statement or a command of psql does. */
+static bool begins_as_sql(const char *p)
+{
+    static const char verbs[] =
+        " abort alter analyze begin call checkpoint cluster comment commit copy create declare "
+        "delete discard do drop end execute explain grant import insert load lock merge prepare "
+        "reassign refresh reindex release reset revoke rollback savepoint security select set show "
+        "start truncate update vacuum values with ";
+    char word[16] = " ";
+    size_t n = 0;
+
+    for (p += strspn(p, " \t\xef\xbb\xbf"); isalpha((unsigned char)p[n]) && n < 12; n++)
+        word[n + 1] = (char)tolower((unsigned char)p[n]);
+    word[n + 1] = ' ';
+    if (n == 0)
+        return *p == '\\' && islower((unsigned char)p[1]);
+    return strchr(" \t\r\n;", p[n]) && strstr(verbs, word);
+}
+
+/* Append to the line; false if it is complete, and after an error. A wrong file may have no line
+ * ends, so each piece is checked before the next is read. */
+static bool read_piece(struct pfs_dump_script *s)
+{
+    if (pfs_buf_reserve(&s->line, PIECE_BYTES)) {
+        s->err =
+            pfs_context(PFS_ENOMEM, "line %llu is too long", (unsigned long long)s->n_lines + 1);
         return false;
     }
-    const bool has_crlf = len >= 2 && strcmp(s->line + len - 2, "\r\n") == 0;
+    char *piece = line_of(s) + s->line.len;
 
-    s->line_len = (size_t)len;
-    s->read_bytes += s->line_len;
+    if (!fgets_unlocked(piece, PIECE_BYTES, s->in)) {
+        s->err = feof(s->in) ? 0 : pfs_fail_errno(errno, "reading the dump");
+        return false;
+    }
+    const size_t len = strlen(piece);
+    const bool goes_on = len == 0 || (piece[len - 1] != '\n' && !feof(s->in));
+
+    s->line.len += len;
+    s->junk_bytes += s->is_sql || !strncmp(line_of(s), "--", 2) ? 0 : len;
+    if (goes_on && len < PIECE_BYTES - 1) /* a '\0' has ended it */
+        s->err = pfs_fail(PFS_EINVAL, "it is damaged, or isn't a dump: line %llu isn't text",
+                          (unsigned long long)s->n_lines + 1);
+    else if (s->junk_bytes > JUNK_BYTES_MAX && !begins_as_sql(line_of(s)))
+        s->err = pfs_fail(PFS_EINVAL, NO_DUMP " (line %llu isn't SQL)",
+                          (unsigned long long)s->first_line + !s->first_line);
+    return goes_on && !s->err;
+}
+
+static bool read_line(struct pfs_dump_script *s)
+{
+    s->at = s->line.len = 0;
+    while (!s->err && read_piece(s))
+        continue;
+    if (s->err || s->line.len == 0)
+        return false;
+    char *line = line_of(s);
+    const bool has_crlf = s->line.len >= 2 && strcmp(line + s->line.len - 2, "\r\n") == 0;
+
+    s->read_bytes += s->line.len;
     if (s->n_lines++ == 0) {
         s->has_crlf = has_crlf;
-        s->at = strncmp(s->line, "\xef\xbb\xbf", 3) == 0 ? 3 : 0;
+        s->at = strncmp(line, "\xef\xbb\xbf", 3) == 0 ? 3 : 0;
     }
     if (s->has_crlf && has_crlf)
-        memcpy(s->line + --s->line_len - 1, "\n", 2);
-    if (strlen(s->line) != s->line_len)
-        s->err = pfs_fail(PFS_EINVAL, "it is damaged, or isn't a dump: line %llu isn't text",
-                          (unsigned long long)s->n_lines);
-    else if (s->n_lines % 4096 == 0)
+        memcpy(line + --s->line.len - 1, "\n", 2);
+    if (s->n_lines % 4096 == 0)
         s->err = pfs_check_interrupt();
     return !s->err;
 }
@@ -58,12 +112,18 @@ static bool read_line(struct pfs_dump_script *s)
 /* The rest of the line, or else the next one; "" at the end, and after an error. */
 static const char *ahead(struct pfs_dump_script *s)
 {
-    return !s->err && (s->at < s->line_len || read_line(s)) ? s->line + s->at : "";
+    if (s->err || (s->at == s->line.len && (s->is_command || !read_line(s))))
+        return "";
+    return line_of(s) + s->at;
 }
 
 static int cut_short(struct pfs_dump_script *s)
 {
-    if (!s->err)
+    if (s->err || s->is_command)
+        return s->err;
+    if (!s->has_sql && !s->n_begun)
+        s->err = pfs_fail(PFS_EINVAL, NO_DUMP);
+    else
         s->err = pfs_fail(PFS_EINVAL,
                           "it is cut short at line %llu, or isn't a dump: copy or dump it again",
                           (unsigned long long)s->n_lines);
@@ -75,11 +135,11 @@ int pfs_dump_rows(struct pfs_dump_script *s, struct pfs_buf *out, size_t bytes)
     while (s->has_rows && !s->err && (!out || out->len < bytes)) {
         if (!read_line(s))
             return cut_short(s);
-        s->at = s->line_len;
-        if (strncmp(s->line, "\\.", 2) == 0 && strspn(s->line + 2, "\r\n") == s->line_len - 2)
+        s->at = s->line.len;
+        if (strncmp(line_of(s), "\\.", 2) == 0 && strspn(line_of(s) + 2, "\r\n") == s->line.len - 2)
             s->has_rows = false;
         else if (out)
-            s->err = pfs_buf_add(out, s->line, s->line_len);
+            s->err = pfs_buf_add(out, line_of(s), s->line.len);
     }
     return s->err;
 }
@@ -89,9 +149,9 @@ int pfs_dump_rows(struct pfs_dump_script *s, struct pfs_buf *out, size_t bytes)
 /* Move bytes from the line into the statement. */
 static void take(struct pfs_dump_script *s, size_t len)
 {
-    assert(s->at + len <= s->line_len);
+    assert(s->at + len <= s->line.len);
     if (!s->err)
-        s->err = pfs_buf_add(&s->text, s->line + s->at, len);
+        s->err = pfs_buf_add(&s->text, line_of(s) + s->at, len);
     s->at += len;
 }
 
@@ -126,7 +186,7 @@ static void take_dollar_quoted(struct pfs_dump_script *s, size_t tag_len)
 
     take(s, tag_len);
     for (const char *p; *(p = ahead(s));) {
-        const size_t len = s->line_len - s->at;
+        const size_t len = s->line.len - s->at;
         const char *end = memmem(p, len, s->text.data + tag_at, tag_len);
 
         take(s, end ? (size_t)(end - p) + tag_len : len);
@@ -149,6 +209,10 @@ static void take_token(struct pfs_dump_script *s, const char *p)
         take_dollar_quoted(s, word_len(p + 1, false) + 2);
     } else {
         take(s, word_len(p, true) ? word_len(p, true) : 1);
+    }
+    if (s->n_tokens == TOKENS_MAX) {
+        s->n_tokens--;
+        s->tokens[s->n_tokens - 1] = s->tokens[s->n_tokens];
     }
     if (!s->err)
         s->err = pfs_array_grow(&s->tokens, s->n_tokens, 1, sizeof(*s->tokens));
@@ -182,6 +246,8 @@ static void take_line_comment(struct pfs_dump_script *s, const char *p)
         s->n_begun += !strncmp(rest, "dump", 4) && !rest[4 + strspn(rest + 4, " \t\r\n")];
         s->n_ended += !strncmp(rest, "dump complete", 13);
     }
+    if (!s->has_sql && (!strncmp(p, "-- MySQL dump", 13) || !strncmp(p, "-- MariaDB dump", 15)))
+        s->err = pfs_fail(PFS_EINVAL, "it is a dump of MySQL or MariaDB, not of Postgres");
     take(s, strlen(p));
 }
 
@@ -201,15 +267,36 @@ static int nesting_step(const struct pfs_dump_script *s, bool *is_atomic)
     return pfs_dump_has(s, last, ")") || (*is_atomic && pfs_dump_has(s, last, "END")) ? -1 : 0;
 }
 
+static void note_encoding(struct pfs_dump_script *s, const char *name)
+{
+    memset(s->encoding, 0, sizeof(s->encoding));
+    for (size_t i = 0; name[i] && i + 1 < sizeof(s->encoding); i++)
+        s->encoding[i] = (char)toupper((unsigned char)name[i]);
+}
+
+static void begin_statement(struct pfs_dump_script *s, const char *p)
+{
+    s->text.len = 0;
+    s->first_line = s->n_lines;
+    s->is_command = *p == '\\';
+    s->is_sql = begins_as_sql(p);
+    s->has_sql |= s->is_sql;
+    if (s->is_sql)
+        s->junk_bytes = 0;
+}
+
 static int end_statement(struct pfs_dump_script *s)
 {
     const int err = pfs_buf_add(&s->text, "", 1);
 
-    s->has_rows = pfs_dump_has(s, 0, "COPY") && pfs_dump_after(s, "FROM stdin");
+    s->has_rows = pfs_dump_has(s, s->is_command, "COPY") && pfs_dump_after(s, "FROM stdin");
+    s->is_command = false;
     s->n_begun += pfs_dump_has(s, 0, "\\ restrict");
     s->n_ended += pfs_dump_has(s, 0, "\\ unrestrict");
     if (pfs_dump_has(s, 0, "SET standard_conforming_strings"))
         s->has_escapes = strcmp(pfs_dump_value(s, 3).s, "off") == 0;
+    if (pfs_dump_has(s, 0, "SET client_encoding"))
+        note_encoding(s, pfs_dump_value(s, 3).s);
     return err ? err : 1;
 }
 
@@ -221,26 +308,28 @@ int pfs_dump_next(struct pfs_dump_script *s)
     s->err = pfs_dump_rows(s, NULL, 0);
     s->n_tokens = 0;
     for (const char *p; *(p = ahead(s));) {
-        if (s->n_tokens == 0) {
+        if (s->n_tokens == 0)
             s->text.len = 0;
-            s->first_line = s->n_lines;
-        }
-        if ((*p == ';' && depth <= 0) || (*p == '\n' && pfs_dump_has(s, 0, "\\"))) {
+        if (*p == ';' && depth <= 0 && !s->is_command) {
             s->at++;
             if (s->n_tokens)
                 return end_statement(s);
-        } else if (isspace((unsigned char)*p)) {
+        } else if (*p == '\\' && s->n_tokens && !s->is_command && s->is_sql) {
+            return end_statement(s); /* as \gset and \gexec do */
+        } else if (isspace((unsigned char)*p) || (*p == ';' && s->is_command)) {
             take(s, 1);
         } else if (strncmp(p, "--", 2) == 0) {
             take_line_comment(s, p);
         } else if (strncmp(p, "/*", 2) == 0) {
             take_block_comment(s);
         } else {
+            if (s->n_tokens == 0)
+                begin_statement(s, p);
             take_token(s, p);
             depth += s->err ? 0 : nesting_step(s, &is_atomic);
         }
     }
-    if (!s->err && pfs_dump_has(s, 0, "\\"))
+    if (!s->err && (s->is_command || (s->n_tokens && s->may_lack_semicolon && !s->n_begun)))
         return end_statement(s);
     return s->n_tokens || s->n_ended < s->n_begun ? cut_short(s) : s->err;
 }

@@ -11,7 +11,8 @@
 #include "pg/cluster/run_tool.h"
 #include "pg/import/dump.h"
 
-#define HEAD_BYTES   8
+#define HEAD_BYTES   PFS_DUMP_HEAD_BYTES
+#define TAR_MAGIC_AT 257
 #define WRAPPERS_MAX 4
 #define ARGS_MAX     128
 
@@ -37,9 +38,34 @@ static const char *const *decoder_for(const char *head)
     return NULL;
 }
 
-static const char *format_of(const char *head)
+/* pg_dump's tar begins with toc.dat. So may a directory dump that GNU tar has packed, but there a
+ * blank follows the magic. */
+const char *pfs_dump_format_of(const char *head)
 {
-    return strncmp(head, "PGDMP", 5) == 0 ? "-Fc" : strcmp(head, "toc.dat") == 0 ? "-Ft" : NULL;
+    if (strncmp(head, "PGDMP", 5) == 0)
+        return "-Fc";
+    return strcmp(head, "toc.dat") == 0 && head[TAR_MAGIC_AT + 5] != ' ' ? "-Ft" : NULL;
+}
+
+static bool is_package(const char *head)
+{
+    const bool is_tar = memcmp(head + TAR_MAGIC_AT, "ustar", 5) == 0 && strlen(head) < TAR_MAGIC_AT;
+
+    if (pfs_dump_format_of(head))
+        return false;
+    return is_tar || memcmp(head, "PK\3\4", 4) == 0 || memcmp(head, "7z\xbc\xaf", 4) == 0;
+}
+
+const char *pfs_dump_temp_dir(void)
+{
+    const char *given = secure_getenv("TMPDIR");
+
+    return given && *given ? given : "/var/tmp";
+}
+
+struct pfs_path pfs_dump_parent(const char *path)
+{
+    return pfs_path("%.*s.", (int)(basename(path) - path), path);
 }
 
 /* --- programs --------------------------------------------------------------------------------- */
@@ -80,12 +106,42 @@ static int close_output(struct pfs_child *child, FILE *output)
     return err;
 }
 
+static int run_with_input(const struct pfs_dump *d, struct pfs_child *program, FILE *input)
+{
+    char rest[4096];
+    int err;
+
+    program->in = fileno(input);
+    if ((err = pfs_pg_tool_start(&d->reader, program)) || (err = pfs_pg_tool_wait(program)))
+        return err;
+    while (fread(rest, 1, sizeof(rest), input) > 0) /* the decoder's checksum comes last */
+        continue;
+    return 0;
+}
+
+int pfs_dump_feed(const struct pfs_dump *d, struct pfs_child *program)
+{
+    struct pfs_child decoder = {.args = d->decoder};
+    FILE *decoded = NULL;
+    int err, failed;
+
+    if (d->decoder == as_it_is) { /* zip's list of files is at its end, so bsdtar seeks */
+        err = start(d, program);
+        return err ? err : pfs_pg_tool_wait(program);
+    }
+    if ((err = open_output(d, &decoder, &decoded)))
+        return err;
+    err = run_with_input(d, program, decoded);
+    failed = close_output(&decoder, decoded);
+    return err ? err : failed;
+}
+
 /* --- opening ---------------------------------------------------------------------------------- */
 
 /* Go on with what a program makes of the input, in a file without a name. */
 static int spool(struct pfs_dump *d, const char *const *program)
 {
-    const char *given = secure_getenv("TMPDIR"), *dir = given && *given ? given : "/var/tmp";
+    const char *dir = pfs_dump_temp_dir();
     struct pfs_path path = pfs_path("%s/pagefs-dump-XXXXXX", dir);
     struct pfs_child child = {.args = program, .out = mkostemp(path.s, O_CLOEXEC)};
     int err;
@@ -110,25 +166,29 @@ static int read_head(const struct pfs_dump *d, const char *const *program, char 
 
     if (err)
         return err;
-    head[fread(head, 1, HEAD_BYTES, output)] = '\0';
+    const size_t len = fread(head, 1, HEAD_BYTES, output);
+
+    memset(head + len, 0, HEAD_BYTES - len);
     return close_output(&child, output);
 }
 
-/* Compressed SQL is decoded in each pass. An archive is unpacked once, since pg_restore seeks. */
+/* Compressed SQL is decoded in each pass. An archive is unpacked once, since pg_restore seeks.
+ * Returns 1 if it is a package. */
 static int recognize(struct pfs_dump *d)
 {
     char head[HEAD_BYTES + 1] = "";
     int err = pread(d->fd, head, HEAD_BYTES, 0) < 0 ? pfs_fail_errno(errno, "reading it") : 0;
 
     for (unsigned n = 0; !err && n < WRAPPERS_MAX && (d->decoder = decoder_for(head)); n++) {
-        err = read_head(d, d->decoder, head);
-        if (err || (!format_of(head) && !decoder_for(head)))
+        if ((err = read_head(d, d->decoder, head)))
             return err;
+        if (!pfs_dump_format_of(head) && !decoder_for(head))
+            return is_package(head);
         err = spool(d, d->decoder);
     }
-    d->format = format_of(head);
+    d->format = pfs_dump_format_of(head);
     d->decoder = d->format ? NULL : as_it_is;
-    return err;
+    return err ? err : is_package(head);
 }
 
 /* pg_dump makes it with mode 700. In that case, pg_restore runs as the directory's owner. */
@@ -143,19 +203,39 @@ static int open_directory(struct pfs_dump *d, const struct stat *st)
     return toc < 0 ? pfs_pg_owner_look_up(st, &d->reader) : 0;
 }
 
-int pfs_dump_open(struct pfs_dump *d)
+static void close_files(struct pfs_dump *d)
 {
-    const char *path = d->im->backup;
+    pfs_close_quietly(d->fd);
+    pfs_close_quietly(d->cwd_fd);
+    pfs_close_quietly(d->dir_fd);
+    d->fd = d->cwd_fd = d->dir_fd = -1;
+    d->size_bytes = 0;
+    d->decoder = NULL;
+}
+
+/* Open the file with this path from a directory; "" is standard input. */
+static int open_files(struct pfs_dump *d, const char *cwd, const char *path)
+{
+    struct stat st;
+
+    close_files(d);
+    d->cwd_fd = open(cwd, O_PATH | O_CLOEXEC);
+    d->fd = *path ? openat(d->cwd_fd, path, O_RDONLY | O_CLOEXEC)
+                  : fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 3);
+    if (d->fd < 0 || fstat(d->fd, &st) != 0)
+        return pfs_fail_errno(errno, "opening it");
+    d->file = pfs_path("%s", S_ISREG(st.st_mode) ? path : "");
+    d->dir_fd = openat(d->cwd_fd, pfs_dump_parent(d->file.s).s, O_PATH | O_CLOEXEC);
+    return 0;
+}
+
+/* Returns 1 if it is a package. */
+static int examine(struct pfs_dump *d)
+{
     struct stat st;
     int err = 0;
 
-    d->reader = d->im->from;
-    d->fd = -1;
-    if (!path)
-        return 0;
-    d->fd = strcmp(path, "-") == 0 ? fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 3)
-                                   : open(path, O_RDONLY | O_CLOEXEC);
-    if (d->fd < 0 || fstat(d->fd, &st) != 0)
+    if (fstat(d->fd, &st) != 0)
         return pfs_fail_errno(errno, "opening it");
     if (isatty(d->fd))
         return pfs_fail(PFS_EINVAL, "it is a terminal: pipe a dump into this command");
@@ -166,6 +246,46 @@ int pfs_dump_open(struct pfs_dump *d)
     else
         err = spool(d, as_it_is);
     return err ? err : recognize(d);
+}
+
+/* Go on with the dump in a package. A script in TOP/sql/ is meant to be run in TOP. */
+static int open_package(struct pfs_dump *d)
+{
+    struct pfs_path dir, file;
+    int err = pfs_dump_unpack(d, &dir, &file);
+
+    if (err)
+        return err;
+    const char *slash = strchr(file.s, '/');
+    const int top_len = slash == strrchr(file.s, '/') ? 0 : (int)(slash + 1 - file.s);
+
+    pfs_pg_owner_begin(&d->im->from);
+    err = open_files(d, pfs_path("%s/%.*s", dir.s, top_len, file.s).s, file.s + top_len);
+    pfs_pg_owner_end();
+    return err ? err : examine(d);
+}
+
+int pfs_dump_open(struct pfs_dump *d)
+{
+    const char *path = d->im->backup;
+
+    d->reader = d->im->from;
+    d->fd = d->cwd_fd = d->dir_fd = -1;
+    if (!path)
+        return 0;
+    int err = open_files(d, ".", strcmp(path, "-") == 0 ? "" : path);
+
+    if (!err)
+        err = examine(d);
+    for (unsigned n = 0; err == 1 && n < WRAPPERS_MAX; n++)
+        err = open_package(d);
+    return err == 1 ? pfs_fail(PFS_EINVAL, "it is packed too many times: unpack it") : err;
+}
+
+void pfs_dump_close(struct pfs_dump *d)
+{
+    close_files(d);
+    pfs_dump_remove_unpacked(d);
 }
 
 /* --- reading ---------------------------------------------------------------------------------- */

@@ -1,17 +1,27 @@
 /* Reads a dump before anything is loaded, to find what the new cluster must have. */
 #include <string.h>
+#include <unistd.h>
 
+#include "base/beneath.h"
 #include "base/notice.h"
 #include "base/progress.h"
 #include "pg/cluster/prerequisites.h"
 #include "pg/cluster/sql_bulk.h"
 #include "pg/import/dump.h"
 
+#define INCLUDES_DEEP 32
+
+#define ONLY_FOR_CLIENTS " BIG5 GB18030 GBK JOHAB SHIFT_JIS_2004 SJIS UHC "
+#define NOT_CONVERTIBLE  " MULE_INTERNAL SQL_ASCII " /* to UTF8 */
+
 struct survey {
     struct pfs_dump *dump;
     struct pfs_path database;
     json_t *own_roles; /* those that the dump creates */
     json_t *excluded;  /* the excluded extensions that it has */
+    json_t *included;  /* the scripts that were read, by device and inode */
+    int script_dir_fd; /* of the one that is being read */
+    unsigned depth;
     bool has_marks, creates;
     struct pfs_progress progress;
 };
@@ -69,9 +79,104 @@ static int note_roles(struct survey *v, const struct pfs_dump_script *s)
     return err;
 }
 
+/* --- encodings -------------------------------------------------------------------------------- */
+
+static bool is_among(const char *list, const char *name)
+{
+    return strstr(list, pfs_path(" %s ", name).s) != NULL;
+}
+
+static bool is_ascii(const char *text)
+{
+    while (*text && !(*text & 0x80))
+        text++;
+    return !*text;
+}
+
+/* A database that the dump creates has its encoding stated. What it puts into those that initdb
+ * has made is converted to UTF8, if that is possible. */
+static void note_encoding(struct survey *v, const struct pfs_dump_script *s)
+{
+    struct pfs_dump *d = v->dump;
+    const bool is_database = pfs_dump_has(s, 1, "DATABASE");
+
+    if (!is_among(" postgres template1 ", v->database.s) || pfs_dump_is_utf8(s->encoding) ||
+        is_among(ONLY_FOR_CLIENTS, s->encoding) || d->keeps_encoding)
+        return;
+    memcpy(d->encoding, s->encoding, sizeof(d->encoding));
+    d->keeps_encoding = !is_database && is_among(NOT_CONVERTIBLE, s->encoding);
+    /* All databases share these names, and each reads their bytes in its own encoding. */
+    if (is_database || pfs_dump_has(s, 1, "ROLE"))
+        d->keeps_encoding |= !is_ascii(pfs_dump_value(s, 2).s);
+}
+
+/* The same holds for the roles that we create. */
+static void note_names_of_roles(struct pfs_dump *d)
+{
+    for (void *at = json_object_iter(d->roles); at; at = json_object_iter_next(d->roles, at))
+        d->keeps_encoding |= *d->encoding && !is_ascii(json_object_iter_key(at));
+}
+
 /* --- statements ------------------------------------------------------------------------------- */
 
-static void note_command(struct survey *v, const struct pfs_dump_script *s)
+static int note_statement(void *survey, struct pfs_dump_script *s);
+
+/* Only in what pg_dump has written is a strange end our business; psql judges the rest. */
+static int note_script(struct survey *v, FILE *f, const struct pfs_dump_script *parent)
+{
+    struct pfs_dump_script script;
+    int err = 0, next = 0;
+
+    pfs_dump_script_init(&script, f);
+    script.may_lack_semicolon = true;
+    memcpy(script.encoding, parent->encoding, sizeof(script.encoding));
+    while (!err && (next = pfs_dump_next(&script)) == 1)
+        err = note_statement(v, &script);
+    if (!err && (next != PFS_EINVAL || script.n_begun))
+        err = next;
+    pfs_dump_script_release(&script);
+    return err;
+}
+
+static bool is_first_visit(struct survey *v, int fd)
+{
+    struct stat st;
+
+    if (fstat(fd, &st) != 0)
+        return false;
+    const struct pfs_path key = pfs_path("%jx:%jx", (uintmax_t)st.st_dev, (uintmax_t)st.st_ino);
+
+    return !json_object_get(v->included, key.s) && put(v->included, key.s, json_true()) == 0;
+}
+
+static int note_named(struct survey *v, const struct pfs_dump_script *s)
+{
+    const struct pfs_dump_named named = pfs_dump_named_by(s);
+    const int outer_dir_fd = v->script_dir_fd;
+    FILE *f = NULL;
+    int fd, err;
+
+    if (!*named.path.s)
+        return 0;
+    err = pfs_dump_open_named(v->dump, outer_dir_fd, &named, &fd, &v->script_dir_fd);
+    if (named.is_script && fd >= 0 && v->depth < INCLUDES_DEEP && is_first_visit(v, fd))
+        f = fdopen(fd, "r");
+    v->creates |= named.is_script; /* perhaps in a file whose name is in a variable */
+    if (f) {
+        v->depth++;
+        if ((err = note_script(v, f, s)))
+            pfs_context(err, "%s", named.path.s);
+        v->depth--;
+        fclose(f);
+    } else {
+        pfs_close_quietly(fd);
+    }
+    pfs_close_quietly(v->script_dir_fd);
+    v->script_dir_fd = outer_dir_fd;
+    return err;
+}
+
+static int note_command(struct survey *v, const struct pfs_dump_script *s)
 {
     const struct pfs_path database = pfs_dump_connects_to(s);
 
@@ -80,6 +185,7 @@ static void note_command(struct survey *v, const struct pfs_dump_script *s)
     else if (!pfs_dump_has(s, 1, "restrict") && !pfs_dump_has(s, 1, "unrestrict") &&
              !pfs_dump_has(s, 1, "encoding SQL_ASCII"))
         v->dump->needs_psql = true;
+    return v->dump->decoder ? note_named(v, s) : 0;
 }
 
 static int note_created(struct survey *v, const struct pfs_dump_script *s)
@@ -88,6 +194,7 @@ static int note_created(struct survey *v, const struct pfs_dump_script *s)
     const struct pfs_path extension = pfs_dump_created(s, "EXTENSION");
     const struct pfs_path schema = pfs_dump_created(s, "SCHEMA");
 
+    note_encoding(v, s);
     d->n_relations += pfs_dump_has(s, 1, "TABLE") || pfs_dump_has(s, 1, "SEQUENCE");
     if (*extension.s)
         return put(pfs_dump_is_excluded(d, s) ? v->excluded : d->extensions, extension.s,
@@ -104,7 +211,7 @@ static int note_statement(void *survey, struct pfs_dump_script *s)
     v->has_marks |= s->n_begun > 0;
     v->creates |= pfs_dump_has(s, 0, "CREATE");
     if (pfs_dump_has(s, 0, "\\"))
-        note_command(v, s);
+        return note_command(v, s);
     if (pfs_dump_has(s, 0, "CREATE"))
         err = note_created(v, s);
     if (err || pfs_dump_is_excluded(v->dump, s))
@@ -163,13 +270,18 @@ static int warn_of_unknown_on_server(const struct pfs_pg_import *im)
 static int survey_script(struct pfs_dump *d)
 {
     const struct pfs_pg_import *im = d->im;
-    struct survey v = {
-        .dump = d, .database = {"postgres"}, .own_roles = json_object(), .excluded = json_object()};
+    struct survey v = {.dump = d,
+                       .database = {"postgres"},
+                       .own_roles = json_object(),
+                       .excluded = json_object(),
+                       .included = json_object(),
+                       .script_dir_fd = d->dir_fd};
     int err;
 
     pfs_progress_start(&v.progress, true);
     err = pfs_dump_read(d, true, note_statement, &v);
     pfs_progress_clear(&v.progress);
+    note_names_of_roles(d);
     if (!err && !v.has_marks && !v.creates)
         err = pfs_fail(PFS_EINVAL, "it is cut short, or isn't a dump: it creates nothing");
     if (!err && d->needs_psql &&
@@ -187,12 +299,32 @@ static int survey_script(struct pfs_dump *d)
         err = warn_of_unknown_on_server(im);
     json_decref(v.own_roles);
     json_decref(v.excluded);
+    json_decref(v.included);
     return err;
+}
+
+/* Their statements will fail and be listed. The server wouldn't start if it had to preload one. */
+static void forget_missing_extensions(struct pfs_dump *d)
+{
+    const char *name;
+    json_t *database;
+    void *next;
+
+    json_object_foreach_safe(d->extensions, next, name, database)
+    {
+        json_t *one = json_pack("{s:O}", name, database);
+
+        if (pfs_pg_check_extension_names(&d->im->from, one, false))
+            json_object_del(d->extensions, name);
+        json_decref(one);
+    }
 }
 
 int pfs_dump_survey(struct pfs_dump *d)
 {
     const int err = d->im->fill ? ask_server(d) : survey_script(d);
 
+    if (!err && d->im->keeps_going)
+        forget_missing_extensions(d);
     return err ? err : pfs_pg_check_extension_names(&d->im->from, d->extensions, true);
 }

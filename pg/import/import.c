@@ -171,6 +171,8 @@ int pfs_pg_import_find(struct pfs_pg_import *im, const char *original, const cha
         err = pfs_fail(
             PFS_EINVAL,
             "--exclude-schema, --exclude-extension and --locale need a dump, or --logical");
+    if (!err && !im->restore && im->keeps_going)
+        err = pfs_fail(PFS_EINVAL, "--keep-going needs a dump, or --logical");
     if (!err && im->locale && !pfs_pg_has_locale(im->locale))
         err = pfs_fail(PFS_ENOENT, "there is no locale %s: `locale -a` lists them", im->locale);
     if (!err && !is_dir && im->switches)

@@ -3,6 +3,7 @@
 #ifndef PFS_PG_IMPORT_IMPORT_H
 #define PFS_PG_IMPORT_IMPORT_H
 
+#include <stdatomic.h>
 #include <stdio.h>
 
 #include "pg/cluster/sql.h"
@@ -24,6 +25,9 @@ struct pfs_pg_import {
     bool switches;
     bool replaces; /* it takes the place of an earlier import */
     bool forces;   /* even if that was changed since */
+    /* A dump's statements that fail are listed and left out; whether there were any. */
+    bool keeps_going;
+    atomic_bool has_failures;
     /* Fills transfer.to instead of a copy of the original's files; or NULL. */
     int (*restore)(struct pfs_pg_import *im);
     const char *backup;        /* for that: a dump's file, or a stanza of pgBackRest */

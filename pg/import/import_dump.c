@@ -3,7 +3,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/beneath.h"
 #include "base/clock.h"
 #include "base/embed.h"
 #include "base/interrupt.h"
@@ -13,8 +12,6 @@
 #include "pg/cluster/sql_bulk.h"
 #include "pg/import/dump.h"
 #include "pg/instance/instance.h"
-
-#define LOCAL_POSTGRES "dbname=postgres hostaddr=''" /* whatever PGHOSTADDR says */
 
 #define EPOCH_MIN          3000 /* of XIDs; these have 14 digits */
 #define EPOCHS             20000
@@ -78,12 +75,14 @@ static int make_cluster(const struct pfs_dump *d)
     const struct pfs_pg_cluster *c = &im->transfer.to;
     const struct pfs_path epoch =
         pfs_path("%u", EPOCH_MIN + (unsigned)(pfs_wall_ns() / PFS_NS_PER_S % EPOCHS));
+    const char *encoding = d->keeps_encoding ? d->encoding : "UTF8";
+    const char *locale = d->keeps_encoding ? "C" : "C.UTF-8";
     char said[256];
     int err = pfs_pg_transfer_clear(&im->transfer);
 
     if (!err)
         err = pfs_pg_run_pipe(c, PFS_CHILD_NULL,
-                              PFS_ARGS("initdb", "-N", "-EUTF8", "--locale=C.UTF-8",
+                              PFS_ARGS("initdb", "-N", "-E", encoding, "--locale", locale,
                                        "--auth-local=peer", "--auth-host=scram-sha-256", "-D",
                                        c->data),
                               PFS_ARGS("cat"), NULL);
@@ -126,18 +125,6 @@ static int create_roles(const struct pfs_dump *d)
     return err;
 }
 
-/* A script with variables, conditions or includes is run as it is. */
-static int load_with_psql(const struct pfs_dump *d)
-{
-    const struct pfs_pg_import *im = d->im;
-
-    (void)lseek(d->fd, 0, SEEK_SET);
-    return pfs_pg_run_pipe(&im->from, d->fd, d->decoder,
-                           PFS_ARGS("psql", "-Xq", "-vON_ERROR_STOP=1", "-h", im->private_dir, "-p",
-                                    PFS_DUMP_PORT, "-U", im->from.user, "-d", LOCAL_POSTGRES),
-                           NULL);
-}
-
 static const char *file_name(const struct pfs_pg_import *im)
 {
     return strcmp(im->backup, "-") == 0 ? "standard input" : im->backup;
@@ -154,7 +141,7 @@ static int fill(struct pfs_dump *d)
         pfs_notice("restoring %s", file_name(im));
     else
         pfs_notice("copying database %s", pfs_pg_sql_database(im->conn));
-    err = d->needs_psql ? load_with_psql(d) : pfs_dump_load(d);
+    err = d->needs_psql ? pfs_dump_load_with_psql(d) : pfs_dump_load(d);
     if (!err && im->fill)
         err = im->fill(im);
     return err ? err : pfs_dump_vacuum(d);
@@ -187,6 +174,18 @@ static int start_and_fill(struct pfs_dump *d)
     return err ? err : pfs_pg_remove_as_owner(c, "postmaster.opts");
 }
 
+static int load(struct pfs_dump *d)
+{
+    int err;
+
+    do {
+        d->starts_over = d->has_created = false;
+        if (!(err = make_cluster(d)))
+            err = start_and_fill(d);
+    } while (err == PFS_EIO && d->starts_over);
+    return err;
+}
+
 int pfs_pg_import_dump(struct pfs_pg_import *im)
 {
     struct pfs_dump d = {
@@ -196,10 +195,10 @@ int pfs_pg_import_dump(struct pfs_pg_import *im)
     if (!err)
         err = pfs_dump_survey(&d);
     if (!err)
-        err = make_cluster(&d);
-    if (!err)
-        err = start_and_fill(&d);
-    pfs_close_quietly(d.fd);
+        err = load(&d);
+    if (!err && im->has_failures)
+        pfs_notice("warning: the import is incomplete, since the statements above have failed");
+    pfs_dump_close(&d);
     json_decref(d.roles);
     json_decref(d.extensions);
     json_decref(d.schemas);

@@ -4,7 +4,7 @@
 Reads a step from each line, its words separated by tabs, and answers "ok" or what is wrong:
 
     open URL | click ROW BUTTON | type SELECTOR TEXT | press SELECTOR | see SELECTOR REGEX
-    holds SELECTOR VALUE | count SELECTOR N | shot FILE | quiet
+    holds SELECTOR VALUE | count SELECTOR N | shot FILE | width PIXELS | fits | quiet
 """
 
 import re
@@ -24,6 +24,14 @@ const top = document.elementFromPoint(box.x + box.width / 2, box.y + box.height 
 if (button.disabled || !button.contains(top)) return false;
 button.click();
 return true;
+"""
+
+# What reaches beyond the window, or has to be scrolled sideways. Preformatted text may.
+TOO_WIDE = """
+return [...document.querySelectorAll("html, .scroll:not(pre), dialog, td, button, input, select")]
+  .filter((e) => e.getBoundingClientRect().right > innerWidth ||
+                 (!e.matches("input") && e.scrollWidth > e.clientWidth + 1))
+  .map((e) => e.outerHTML.slice(0, 80));
 """
 
 
@@ -52,6 +60,12 @@ def step(verb, a="", b=""):
     elif verb == "count":
         n = len(browser.find_elements("css selector", a))
         assert n == int(b), n
+    elif verb == "width":
+        size = {"width": int(a), "height": 1000, "deviceScaleFactor": 1, "mobile": False}
+        browser.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", size)
+    elif verb == "fits":
+        too_wide = browser.execute_script(TOO_WIDE)
+        assert not too_wide, too_wide
     elif verb == "shot":
         assert browser.save_screenshot(a)
     else:

@@ -12,11 +12,15 @@ export const html = (tag, attributes, ...children) => fill(document.createElemen
 export const svg = (tag, attributes, ...children) =>
   fill(document.createElementNS('http://www.w3.org/2000/svg', tag), attributes, children);
 export const cell = (kind, ...children) => html('td', {class: kind}, ...children);
+// In a narrow window, tables have no head, so a cell that doesn't speak for itself has a label.
+export const labeled = (label, td) => fill(td, {'data-label': label}, []);
 export const button = (text, onclick, disabled = false) =>
   Object.assign(html('button', {}, text), {onclick, disabled});
 
-// A database's branch has %2F for each slash in its name.
-export const readable = (branch) => me.gateway ? branch.replaceAll('%2F', '/') : branch;
+// A branch's name can't have a slash, so a gateway writes %2F for one. `pagefs dev` also encodes
+// the characters of points, and the first letter of its default branch's name.
+export const readable = (branch) =>
+  branch.replace(me.gateway ? /%2F/g : /%(2F|40|3A|25)|^%69(?=mported$)/g, decodeURIComponent);
 
 export const date = (ns) => ns ? new Date(ns / 1e6).toLocaleString([], {timeZoneName: 'short'}) : '';
 

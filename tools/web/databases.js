@@ -1,6 +1,6 @@
 // A gateway's databases: their servers, URLs and expiry.
 
-import {$, askFor, button, call, cell, date, html, may, readable, report, send} from './common.js';
+import {$, askFor, button, call, cell, date, html, labeled, may, readable, report, send} from './common.js';
 
 let list = {databases: []};
 export const isDatabase = (branch) => list.databases.some((d) => d.branch === branch);
@@ -69,8 +69,8 @@ function row(d) {
   const notes = [d.masked && 'masked', d.superuser && 'superuser', `by ${d.created_by}`];
   return html('tr', {}, html('td', {title: d.name}, d.name),
     html('td', {class: d.error ? 'bad' : runs ? 's2' : 'notes', title: d.error ?? ''}, d.state),
-    cell('number', runs ? `${d.clients}` : ''), cell('', d.from ?? ''),
-    html('td', {title: date(d.expires_ns)}, timeLeft(d.expires_ns)),
+    labeled('clients', cell('number', runs ? `${d.clients}` : '')), labeled('from', cell('', d.from ?? '')),
+    labeled('expires', html('td', {title: date(d.expires_ns)}, timeLeft(d.expires_ns))),
     cell('notes', notes.filter(Boolean).join(', ')),
     html('td', {class: problem ? 'what bad' : 'what', title: problem ?? d.address}, problem ?? d.address),
     cell('actions', button('URL', atOnce('db.url', d.name, showUrl), !ready || !may('connect')),

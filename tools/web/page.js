@@ -1,7 +1,7 @@
 // The page of `pagefs web` and of pagefs-gateway: branches, snapshots, transactions and plots.
 
-import {$, askFor, button, call, cell, date, html, may, me, problems, readable, repeat, report, send, svg}
-  from './common.js';
+import {$, askFor, button, call, cell, date, html, labeled, may, me, problems, readable, repeat, report, send,
+  svg} from './common.js';
 import {createDatabase, drawDatabases, isDatabase, loadDatabases} from './databases.js';
 import {openTransaction} from './transaction.js';
 
@@ -20,17 +20,25 @@ const mayReadLog = () => may('history') && !me.subtree;
 
 const CHANGES = {
   create: ['', ({name, point, expires}) => call('branch.create', {name, from: point, expires_ns: expires})
-    .then((made) => `Created branch ${name} from ${made.parent ?? point} at ${made.fork}.`)],
+    .then((made) => `Created branch ${readable(name)} from ${readable(made.parent ?? point)} at ${made.fork}.`)],
   reset: ['Its present state is kept under another name.', ({name, point}) => call('branch.reset', {name, to: point})
-    .then((answer) => answer.text ?? `Reset branch ${name}.`)],
+    .then((answer) => answer.text ?? `Reset branch ${readable(name)}.`)],
   delete: ['Its data and its history are gone for good.', ({name}) => call('branch.delete', {name})
-    .then(() => `Deleted branch ${name}.`)],
+    .then(() => `Deleted branch ${readable(name)}.`)],
 };
+
+// The point that a typed one stands for. Two names may read the same, so the offered one comes first.
+function storedPoint(typed, offered) {
+  const name = [offered, ...tree.branches.map((b) => b.name)]
+    .find((one) => one && `${typed}@`.startsWith(`${readable(one)}@`));
+  return name ? name + typed.slice(readable(name).length) : typed;
+}
 
 function change(verb, name, point) {
   const [effect, perform] = CHANGES[verb];
-  askFor(verb, {title: name || 'a branch', effect, name, point}, async (given) => {
-    const said = await perform(given);
+  askFor(verb, {title: readable(name) || 'a branch', effect, name, point: readable(point)}, async (given) => {
+    const said = await perform({...given, point: storedPoint(given.point, point),
+      name: me.gateway ? given.name : given.name.replaceAll('/', '%2F')});
     await loadTree();
     return said;
   });
@@ -54,7 +62,7 @@ async function look(point, names = []) {
   } catch (error) {
     rows.push([html('td', {colspan: 5}, html('p', {class: 'bad'}, error.message))]);
   }
-  $('#look h2').textContent = path;
+  $('#look h2').textContent = readable(point) + path.slice(point.length);
   $('#files').replaceChildren(...rows.map((cells) => html('tr', {}, ...cells)));
   if (!$('#look').open) $('#look').showModal();
 }
@@ -114,6 +122,7 @@ async function loadLog(branch) {
 // ---- the tree ----
 
 let tree = {branches: [], snapshots: [], sizes: []};
+let servers = {list: []};
 const begin = (branch) => branch.fork_ns ?? branch.created_ns;
 
 // A reset keeps the old branch while that has children, and builds the new one under another name.
@@ -175,6 +184,15 @@ function lifeline(branch, rowsToParent, x) {
     ...branch.name === log.branch ? marks(x) : []);
 }
 
+// A gateway has one port for all servers, and shows them with its databases.
+function serverCell(branch) {
+  const own = servers.list.filter((s) => s.branch === branch.name);
+  const state = (s) => s.lost ? ', mount gone' : s.ready ? '' : ', not ready';
+  if (servers.error) return html('td', {class: 'server notes', title: servers.error}, 'unknown');
+  return html('td', {class: `server ${own.every((s) => !state(s)) ? 's2' : 'bad'}`},
+    own.map((s) => `port ${s.port}${state(s)}`).join('; '));
+}
+
 function branchRow(b, line, size, largest) {
   const name = b.name ?? '(deleted)', fixed = !b.name || b.protect || isDatabase(b.name) ||
     (b.default && !may('protected'));
@@ -183,9 +201,9 @@ function branchRow(b, line, size, largest) {
     b.expires_ns && `expires ${new Date(b.expires_ns / 1e6).toLocaleDateString()}`];
   const own = cell('number size', bytes(size?.unique_bytes ?? 0));
   own.style.setProperty('--part', `${100 * (size?.unique_bytes ?? 0) / largest}%`);
-  return html('tr', {}, html('td', {title: name}, readable(name)),
+  return html('tr', {}, html('td', {title: name}, readable(name)), serverCell(b),
     cell(b.over_quota ? 'bad' : 'notes', notes.filter(Boolean).join(', ')), cell('time', line),
-    cell('number', bytes(size?.logical_bytes ?? 0)), own,
+    labeled('files', cell('number', bytes(size?.logical_bytes ?? 0))), labeled('own', own),
     cell('actions', uses(b.name),
       button('Log', () => loadLog(name), !b.name || !mayReadLog()),
       button('Branch', () => change('create', '', name), !b.name || !may('create')),
@@ -205,14 +223,19 @@ function drawTree() {
   $('#branches').replaceChildren(...shown.map((b, i) =>
     branchRow(b, lifeline(b, i - (row.get(b.parent_id) ?? i), x), sizes.get(b.id), largest)));
   $('#snapshots').replaceChildren(...tree.snapshots.filter(wanted).map((s) => html('tr', {},
-    cell('s1', s.name), cell('', readable(s.branch ?? '')), cell('', date(s.time_ns)),
-    cell('', date(s.expires_ns) || 'never'),
+    cell('s1', s.name), labeled('of', cell('', readable(s.branch ?? ''))), cell('', date(s.time_ns)),
+    labeled('expires', cell('', date(s.expires_ns) || 'never')),
     cell('actions', uses(s.name), button('Branch', () => change('create', '', s.name), !may('create'))))));
 }
 
 async function loadTree() {
   try {
-    tree = await call('tree');
+    const fresh = await call('tree');
+    if (!me.gateway) {
+      servers = await call('pg.list').then((answer) => ({list: JSON.parse(answer.text).servers}))
+        .catch((error) => ({list: [], error: error.message}));
+    }
+    tree = fresh;
     report('tree', '');
     // A button that is replaced while it is held down loses the click.
     if (!$('tbody :active')) drawTree();
@@ -301,6 +324,7 @@ async function start() {
     }
   }
   $('main').hidden = false;
+  $('main').classList.toggle('gateway', !!me.gateway);
   if (me.gateway) {
     await loadDatabases();
     repeat(() => $('tbody :focus-visible') || loadDatabases(), 2000);

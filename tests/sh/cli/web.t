@@ -61,6 +61,9 @@ page() {
     is "${said-}" ok "$(sed 's/#//g; s/pagefs_.*\|postgresql:.*/…/' <<<"$*")" ||
         { end_browser; bail 'the page does something else'; }
 }
+narrow() { # NAME
+    page width 360 && page fits && page shot "$shots/web-narrow-$1.png" && page width 1280
+}
 spawn bash -c "while sleep 0.2; do dd if=/dev/urandom of='$B/main/log' bs=8k conv=fsync \
     count=\$((RANDOM % 9)); done"
 writer=$!
@@ -100,12 +103,24 @@ page press '#go'
 page count '#branches tr' 2
 not_ok '... and deleted' test -e "$B/dev & test"
 
+page click main Branch
+page type '[name=name]' 'pr/<i>12'
+page press '#go'
+page click 'pr/<i>12' Branch
+page holds '[name=point]' 'pr/<i>12'
+page type '[name=name]' child
+page press '#go'
+page see '#done' 'Created branch child from pr/<i>12 '
+ok 'a slash is stored as %2F' rmdir "$B/child" "$B/pr%2F<i>12"
+
 page see '#log' 'DDL in main'
 pg_init "$B/main/pg" -N && pg_start "$B/main/pg" 5432 autovacuum=off || bail 'no server'
 sql 5432 'create table "<b>orders" as select generate_series(1, 2000) id'
 sql 5432 'insert into "<b>orders" values (0)'
 xid=$(sql 5432 'delete from "<b>orders"; select txid_current()')
+page see '#branches' '^main port 5432 default'
 pg_stop "$B/main/pg"
+page see '#branches' '^main default'
 like "$(said 'transactions?branch=main&hours=1')" \
     '^200 \{"transactions":.*orders.*"more":false\}$' 'the earlier path lists transactions'
 page click main Log
@@ -115,12 +130,15 @@ page shot "$shots/web-log.png"
 page press '#transactions button'
 page see '#transaction' "pg undo --branch main $xid --apply.*<b>orders.*1999"
 page shot "$shots/web-transaction.png"
+narrow transaction
 page press '#transaction .bar button'
 page press '#branches .mark.bad'
 page press '#go'
 page see '#done' "Created branch before-$xid from main"
 pg_start "$B/before-$xid/pg" 5432 || bail 'no server'
 is "$(sql 5432 'select count(*) from "<b>orders"')" 2001 'a click branches from before a DELETE'
+page see '#branches' "before-$xid port 5432"
+narrow branches
 pg_stop "$B/before-$xid/pg" immediate
 page click "before-$xid" Delete
 page press '#go'
@@ -152,6 +170,7 @@ if test "$(id -u)" = 0; then
     page see '#count' '^4 of 5'
     page see '#branches' 'feature/<b>.*a/child'
     page shot "$shots/web-databases.png"
+    narrow databases
     page press '#retired input'
     page count '#branches tr' 5
     quietly pagefs db delete a/child
