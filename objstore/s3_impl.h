@@ -67,6 +67,9 @@ uint64_t pfs_s3_our_time(const struct pfs_s3 *s3, uint64_t theirs_ns);
 
 /* Set what an element of a list's entry says, such as "Size". Others are ignored. */
 void pfs_s3_set_listed(struct pfs_obj_info *info, const char *field, const char *text);
+/* Decode a key of a list; `out` may be `text`. Keys are requested in URL encoding, or anybody who
+ * can put an object could spoil the list with a character that XML doesn't allow. */
+int pfs_s3_decode_key(const char *text, char *out, size_t size) PFS_MUST_USE;
 
 /* Turn the store into a view of an earlier time (s3_as_of.c). After an error it can only be
  * destroyed. Errors: PFS_ENOENT it had no objects; PFS_EINVAL; those of pfs_s3_list_versions(). */

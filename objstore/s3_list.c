@@ -1,4 +1,5 @@
 /* An S3 bucket as an object store: calls for many objects. */
+#include <ctype.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -17,7 +18,7 @@
 /* --- list ------------------------------------------------------------------------------------- */
 
 struct found {
-    char key[PFS_S3_PATH_MAX];
+    char key[NAME_QUERY];
     struct pfs_obj_info info;
 };
 
@@ -27,6 +28,7 @@ struct page {
     unsigned n;
     unsigned long count; /* the number of objects, as stated by the response */
     bool more, is_list, is_last;
+    bool is_encoded; /* its keys are: not every store does that on request */
     bool stuck;       /* the page had no name from which to continue */
     char token[1024]; /* S3's continuation token, used if a page has no names */
     char prefix[PFS_S3_PATH_MAX], after[PFS_S3_PATH_MAX]; /* the request's parameters */
@@ -46,6 +48,24 @@ void pfs_s3_set_listed(struct pfs_obj_info *info, const char *field, const char 
     }
 }
 
+int pfs_s3_decode_key(const char *text, char *out, size_t size)
+{
+    size_t n = 0;
+
+    for (; *text && n + 1 < size; text++) {
+        if (*text == '%' && isxdigit((unsigned char)text[1]) && isxdigit((unsigned char)text[2])) {
+            out[n++] = (char)strtoul((const char[]){text[1], text[2], '\0'}, NULL, 16);
+            text += 2;
+        } else {
+            out[n++] = (char)(*text == '+' ? ' ' : *text);
+        }
+    }
+    if (*text)
+        return pfs_fail(PFS_EIO, "the list has a name that is too long");
+    out[n] = '\0';
+    return 0;
+}
+
 static int on_list(void *ctx, const char *path, const char *text)
 {
     static const char contents[] = "ListBucketResult/Contents";
@@ -58,6 +78,8 @@ static int on_list(void *ctx, const char *path, const char *text)
     if (strcmp(path, "ListBucketResult/IsTruncated") == 0) {
         p->more = strcmp(text, "true") == 0;
         p->is_last = strcmp(text, "false") == 0;
+    } else if (strcmp(path, "ListBucketResult/EncodingType") == 0) {
+        p->is_encoded = strcmp(text, "url") == 0;
     } else if (strcmp(path, "ListBucketResult/KeyCount") == 0) {
         p->count = strtoul(text, NULL, 10);
     } else if (strcmp(path, "ListBucketResult/NextContinuationToken") == 0) {
@@ -93,16 +115,20 @@ static int check_page(void *ctx, const struct pfs_http_answer *answer)
     (void)answer;
     p->n = 0;
     p->count = ULONG_MAX;
-    p->more = p->is_list = p->is_last = false;
+    p->more = p->is_list = p->is_last = p->is_encoded = false;
     p->token[0] = '\0';
     err = pfs_xml_parse(p->body.data, p->body.len, on_list, p);
     if (!err && (!p->is_list || p->more == p->is_last || (p->more && !p->token[0]) ||
                  (p->count != ULONG_MAX && p->count != p->n)))
         err = pfs_fail(PFS_EIO, "the answer isn't a list of objects");
     for (unsigned i = 0; i < p->n && !err; i++) {
-        const char *key = p->found[i].key;
+        char *key = p->found[i].key;
 
-        if (strcmp(before, key) >= 0)
+        if (p->is_encoded && (err = pfs_s3_decode_key(key, key, NAME_QUERY)))
+            break;
+        if (strlen(key) >= PFS_S3_PATH_MAX)
+            err = pfs_fail(PFS_EIO, "the list has a name that is too long");
+        else if (strcmp(before, key) >= 0)
             err = pfs_fail(PFS_EIO, "the list is out of order at '%s'", key);
         else if (strncmp(key, p->prefix, strlen(p->prefix)) != 0)
             err = pfs_fail(PFS_EIO, "the list has '%s', which wasn't requested", key);
@@ -115,7 +141,7 @@ static int read_page(struct pfs_s3 *s3, const struct pfs_obj_call *call, const c
                      const char *after, struct page *p)
 {
     char prefix_text[NAME_QUERY], after_text[NAME_QUERY];
-    char query[3 * NAME_QUERY + 80], token_text[NAME_QUERY] = "";
+    char query[3 * NAME_QUERY + 100], token_text[NAME_QUERY] = "";
     const struct pfs_s3_request r = {.method = "GET",
                                      .query = query,
                                      .into = &p->body,
@@ -134,7 +160,7 @@ static int read_page(struct pfs_s3 *s3, const struct pfs_obj_call *call, const c
         err = pfs_sign_encode(p->token, 0, token_text, sizeof(token_text));
     if (err)
         return err;
-    snprintf(query, sizeof(query), "%s%s%slist-type=2&max-keys=%d&prefix=%s%s%s",
+    snprintf(query, sizeof(query), "%s%s%sencoding-type=url&list-type=2&max-keys=%d&prefix=%s%s%s",
              *token_text ? "continuation-token=" : "", token_text, *token_text ? "&" : "", PAGE,
              prefix_text, *after ? "&start-after=" : "", after_text);
     p->body.len = 0;

@@ -1,6 +1,5 @@
 #include "objstore/s3_versions.h"
 
-#include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -31,24 +30,6 @@ static int copy_id(const char *text, char out[PFS_S3_KEY_ROOM])
     return 0;
 }
 
-/* Keys are requested in URL encoding. Otherwise anybody who can put an object could spoil the list,
- * by a character that XML doesn't allow. */
-static int decode_key(const char *text, char out[PFS_S3_KEY_ROOM])
-{
-    size_t n = 0;
-
-    for (; *text && n + 1 < PFS_S3_KEY_ROOM; text++) {
-        if (*text == '%' && isxdigit((unsigned char)text[1]) && isxdigit((unsigned char)text[2])) {
-            out[n++] = (char)strtoul((const char[]){text[1], text[2], '\0'}, NULL, 16);
-            text += 2;
-        } else {
-            out[n++] = (char)(*text == '+' ? ' ' : *text);
-        }
-    }
-    out[n] = '\0';
-    return *text ? pfs_fail(PFS_EIO, "the list has a name that is too long") : 0;
-}
-
 static int end_entry(struct page *p, bool is_deletion)
 {
     if (!*p->entry.name || !*p->entry.id || !p->entry.info.modified_ns)
@@ -62,7 +43,7 @@ static int end_entry(struct page *p, bool is_deletion)
 static int set_field(struct pfs_s3_version *v, const char *field, const char *text)
 {
     if (strcmp(field, "Key") == 0)
-        return decode_key(text, v->name);
+        return pfs_s3_decode_key(text, v->name, sizeof(v->name));
     if (strcmp(field, "VersionId") == 0)
         return copy_id(text, v->id);
     pfs_s3_set_listed(&v->info, field, text);
@@ -87,7 +68,7 @@ static int on_element(void *ctx, const char *path, const char *text)
     if (strcmp(path, ROOT "/DeleteMarker") == 0)
         return end_entry(p, true);
     if (strcmp(path, ROOT "/NextKeyMarker") == 0)
-        return decode_key(text, p->marker.name);
+        return pfs_s3_decode_key(text, p->marker.name, sizeof(p->marker.name));
     if (strcmp(path, ROOT "/NextVersionIdMarker") == 0)
         return copy_id(text, p->marker.id);
     if (strcmp(path, ROOT "/IsTruncated") == 0) {

@@ -1,10 +1,12 @@
-/* A logical follower skips the changes of a table that it has to copy again, or doesn't follow. It
- * says so in the transaction's WAL, by a message of pg_logical_emit_message() for each such table:
+/* A logical follower doesn't apply changes to a table that it must copy again, or doesn't follow.
+ * So that the transaction's WAL still shows them, it writes one message for each such table, with
+ * pg_logical_emit_message():
  *
  *     INSERTED UPDATED DELETED IS_TRUNCATED OID LENGTH_OF_SCHEMA SCHEMA.TABLE
  *
- * The names have no quotes. The OID is 0 if the follower lacks the table, and the counts are if it
- * can't know them. Without names, it stands at each end of a time that the follower has missed.
+ * The names aren't quoted. OID is 0 if the follower doesn't have the table. The three row counts
+ * are 0 if they are unknown. A message with empty names marks the start or the end of a period in
+ * which the follower missed changes.
  * Threads: any. */
 #ifndef PFS_PG_FILES_SKIPPED_CHANGES_H
 #define PFS_PG_FILES_SKIPPED_CHANGES_H
@@ -14,7 +16,7 @@
 
 #define PFS_PG_SKIPPED_PREFIX "pagefs_skipped"
 
-/* Zeros are an empty one. The caller frees `tables`. */
+/* Starts out zeroed. The caller frees `tables`. */
 struct pfs_pg_skipped {
     size_t n;
     struct pfs_pg_skipped_table {

@@ -17,7 +17,10 @@
 
 #define PASSES       8 /* a statement may have to wait for another, or drop more by CASCADE */
 #define ALTER_PASSES 3 /* after these, a table that still differs is created anew */
-#define CONTENDED    3 /* after giving way so often for a table, it compares the others */
+
+/* A comparison is abandoned when a session on the source waits for a table that it has locked.
+ * Once one table has caused that this many times, the comparison leaves that table out. */
+#define CONTENDED 3
 
 enum { BEFORE_ROWS = 1, ALL_STAGES = 6 }; /* see schema_compare.sql */
 

@@ -34,6 +34,15 @@ follow() {
     test ! -e "$m.pagefs/follower" || adopt "$(agent)"
     return "$code"
 }
+# A test that fails may not have adopted an agent yet, if `follow` ran in the background. The
+# command that waits for that agent ends with it.
+end_agents() {
+    local id
+    for id in $(jq .pid "$T"/*.pagefs/follower 2>/dev/null); do
+        ! grep -qsF "$T/" "/proc/$id/cmdline" || kill -KILL "$id"
+    done
+}
+at_end+=(end_agents)
 at() { pagefs psql "$1" -XAtq -c "$2"; }
 has_arrived() { pagefs ls "main@$1"; }
 catches_up() { wait_for 120 has_arrived "$(now)"; }

@@ -9,7 +9,7 @@
     ignoring       conditions have no effect
     half-ignoring  ... on objects that are there; a new one is never put over another
     refusing       conditions aren't implemented
-    nameless       answers have no request id, and a condition that fails no explanation
+    nameless       answers have no request id, a condition that fails no explanation, and lists no encoding
     elsewhere      it is in eu-central-1
     moved          the same, said by a redirection
     locked         what is put must have a Content-MD5
@@ -156,6 +156,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
         found = sorted(n for n in OBJECTS if n.startswith(query.get("prefix", "")) and n > after)
         page = found[: int(query.get("max-keys", 1000))]
         more = len(found) > len(page)
+        encodes = query.get("encoding-type") == "url" and self.bucket != "nameless"
+        key = urllib.parse.quote_plus if encodes else escape
         self.answer(
             200,
             (
@@ -163,11 +165,12 @@ class Handler(http.server.BaseHTTPRequestHandler):
                 f"<KeyCount>{len(page)}</KeyCount>"
                 + (f"<NextContinuationToken>{escape(page[-1])}</NextContinuationToken>" if more else "")
                 + "".join(
-                    f"<Contents><Key>{escape(n)}</Key><Size>{len(OBJECTS[n][0])}</Size>"
+                    f"<Contents><Key>{key(n)}</Key><Size>{len(OBJECTS[n][0])}</Size>"
                     f"<StorageClass>{self.storage_class(n)}</StorageClass>"
                     f'<ETag>"{OBJECTS[n][1]}"</ETag></Contents>'
                     for n in page
                 )
+                + ("<EncodingType>url</EncodingType>" if encodes else "")
                 + "</ListBucketResult>"
             ).encode(),
         )

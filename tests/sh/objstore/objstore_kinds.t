@@ -37,6 +37,11 @@ for kind in plain quoted unquoted nameless locked; do
     ok '... pagefs objstore check' pagefs objstore check -q "s3://$kind/x"
 done
 
+curl -sf -XPUT -d x -H 'Authorization: Credential=good/0/us-east-1' \
+    "$AWS_ENDPOINT_URL/plain/shared/bell%07" || bail 'no object'
+ok "a control character in another program's object spoils no list" \
+    mkfs.pagefs -q s3://plain/shared
+
 tries() { grep -c 'PUT .*pagefs-check' "$T/requests"; }
 before=$(tries)
 on plain s3://plain/plain && umount_vol "$T/mnt"

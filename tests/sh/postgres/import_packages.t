@@ -49,6 +49,8 @@ chmod 700 backup
 
 echo 'create table outside ();' >"$T/outside.sql" && ln -s "$T/outside.sql" dump.sql
 fails 1 'has no dump' 'a link is not followed' import <(tar -c dump.sql)
+echo '\ir dump.sql' >top.sql
+fails 1 'dump.sql: No such file' '... also by a script' import <(tar -c top.sql dump.sql)
 ln -s "$T/tmp" link && echo 'create table t ();' | tee a.sql >b.sql
 fails 1 "can't be unpacked" '... nor written through' \
     import <(tar -c link a.sql --transform 's,^a,link/a,')
@@ -57,8 +59,7 @@ fails 1 "can't be unpacked" 'no entry leads upwards' \
 fails 1 'several dumps \((a|b).sql, (a|b).sql\)' 'two dumps' import <(tar -cz a.sql b.sql)
 fails 1 "can't be unpacked" 'half a zip file' import <(head -c 300 shop.zip)
 fails 1 'gzip|unpacked' 'a wrong checksum' import <(tar -cz a.sql | head -c -8 && printf %08d 0)
-ok 'nothing is left behind' rmdir "$T/tmp"
-mkdir -m 1777 "$T/tmp"
+is "$(find "$T/tmp")" "$T/tmp" 'nothing is left behind'
 
 # ---- --keep-going --------------------------------------------------------------------------------
 
