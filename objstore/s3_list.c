@@ -28,7 +28,7 @@ struct page {
     unsigned n;
     unsigned long count; /* the number of objects, as stated by the response */
     bool more, is_list, is_last;
-    bool is_encoded; /* its keys are: not every store does that on request */
+    bool is_encoded;  /* its keys are: not every store does that on request */
     bool stuck;       /* the page had no name from which to continue */
     char token[1024]; /* S3's continuation token, used if a page has no names */
     char prefix[PFS_S3_PATH_MAX], after[PFS_S3_PATH_MAX]; /* the request's parameters */

@@ -17,8 +17,9 @@
 #define JOBS_MAX     32
 #define SESSIONS_MAX 8
 
-#define STATES_MISSING       "3F000 42P01 42883 42704 42703" /* schema, table, function, type, column */
-#define STATES_UNKNOWN       "42601 42704 22023" /* syntax, a role or setting, a setting's value */
+#define STATES_MISSING "3F000 42P01 42883 42704 42703" /* schema, table, function, type, column */
+#define STATES_UNKNOWN "42601 42704 22023" /* syntax, a role or setting, a setting's value */
+
 #define STATE_NO_CONVERSION  "0A000 42883"
 #define STATE_UNTRANSLATABLE "22P05"
 #define STATE_INVALID_BYTES  "22021"

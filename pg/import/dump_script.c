@@ -50,7 +50,7 @@ static bool begins_as_sql(const char *p)
     char word[16] = " ";
     size_t n = 0;
 
-    for (p += strspn(p, " \t\xef\xbb\xbf"); isalpha((unsigned char)p[n]) && n < 12; n++)
+    for (p += strspn(p, " \t\xef\xbb\xbf"); n < 12 && isalpha((unsigned char)p[n]); n++)
         word[n + 1] = (char)tolower((unsigned char)p[n]);
     word[n + 1] = ' ';
     if (n == 0)
@@ -123,6 +123,11 @@ static int cut_short(struct pfs_dump_script *s)
         return s->err;
     if (!s->has_sql && !s->n_begun)
         s->err = pfs_fail(PFS_EINVAL, NO_DUMP);
+    else if (s->has_rows)
+        s->err = pfs_fail(PFS_EINVAL,
+                          "it is cut short: the rows of the COPY at line %llu don't end with a "
+                          "line that has only \\.; copy or dump it again",
+                          (unsigned long long)s->first_line);
     else
         s->err = pfs_fail(PFS_EINVAL,
                           "it is cut short at line %llu, or isn't a dump: copy or dump it again",

@@ -70,7 +70,7 @@ CREATE TABLE good (n int);
 CREATE TABLE bad (n int, pad text);
 COPY bad FROM stdin;
 $(seq 9000 | sed "s/\$/\t$(printf %0999d 0)/")
-x	x
+wrong
 \\.
 COPY missing FROM stdin;
 1
