@@ -34,8 +34,9 @@ follow() {
     test ! -e "$m.pagefs/follower" || adopt "$(agent)"
     return "$code"
 }
-# A test that fails may not have adopted an agent yet, if `follow` ran in the background. The
-# command that waits for that agent ends with it.
+# The same in the background. `spawn follow` would adopt only a subshell, and not the command.
+spawn_follow() { spawn pagefs follow --pg-bindir "$PGBIN" "$@" "$m"; }
+# A test that fails may not have adopted the agent of that command yet.
 end_agents() {
     local id
     for id in $(jq .pid "$T"/*.pagefs/follower 2>/dev/null); do

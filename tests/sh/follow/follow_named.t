@@ -21,7 +21,7 @@ sql "$port" "create role boss superuser createdb createrole connection limit 3
 
 has_said() { grep -E "$2" "$T/spawn.$1.log"; }
 sql "$port" "begin; create table t (); prepare transaction 'for''gotten'" -d template1
-spawn follow --logical --event-trigger "$url"
+spawn_follow --logical --event-trigger "$url"
 first=$!
 ok 'a first copy names the prepared transaction that it waits for' \
     wait_for 120 has_said "$first" "'for''gotten' of role postgres in database template1"
@@ -37,7 +37,7 @@ hold_transaction() {
 end_as_said() { quietly sql "$port" "$(grep -om1 'SELECT pg_terminate_backend([0-9]*)')"; }
 
 hold_transaction
-spawn follow --verify
+spawn_follow --verify
 second=$!
 ok '--verify names an open transaction' \
     wait_for 120 has_said "$second" 'process [0-9]+ of role app in database postgres, open for'
@@ -47,7 +47,7 @@ ok '... and goes on' wait "$second"
 hold_transaction
 quietly pagefs follow --pause "$m"
 quietly sql "$port" 'select pg_drop_replication_slot(slot_name) from pg_replication_slots'
-spawn follow
+spawn_follow
 third=$!
 ok "status names what the agent's own copy waits for" \
     wait_for 120 has_problem 'new copy, but.*process [0-9]+ of role app'

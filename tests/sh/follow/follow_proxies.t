@@ -20,7 +20,7 @@ proxy_port=$(free_port)
 spawn "$(dirname "$0")/../../tools/pgproxy.py" "$proxy_port" "$PGSOCKETS/.s.PGSQL.$port"
 proxied=$(url_at "$direct" "127.0.0.1:$proxy_port" sslmode=disable)
 wait_for 60 "$PGBIN/psql" -X "$proxied" -c select || bail 'no proxy'
-spawn follow --logical "$proxied"
+spawn_follow --logical "$proxied"
 first=$!
 wait_for 120 ended "$first" && ok 'a proxy that refuses options is followed' wait "$first" ||
     bail "$(<"$T/spawn.$first.log")"
