@@ -14,10 +14,13 @@ BEGIN
     RETURN NULL;
 END $$;
 
-CREATE TABLE users (id serial PRIMARY KEY, a text, b text, n int);
-CREATE TABLE orders (id int PRIMARY KEY, buyer int REFERENCES users ON DELETE CASCADE,
-                     code text UNIQUE);
-CREATE TABLE notes (id int PRIMARY KEY, about int);
+-- As in the real script, the plan finds these only by their full names.
+CREATE SCHEMA app;
+SET search_path = public, app;
+CREATE TABLE app.users (id serial PRIMARY KEY, a text, b text, n int);
+CREATE TABLE app.orders (id int PRIMARY KEY, buyer int REFERENCES users ON DELETE CASCADE,
+                         code text UNIQUE);
+CREATE TABLE app.notes (id int PRIMARY KEY, about int);
 CREATE VIEW tables AS
     SELECT * FROM unnest('{users,orders,notes}'::regclass[]) WITH ORDINALITY u(rel, n);
 SELECT format('CREATE TRIGGER note AFTER INSERT OR UPDATE OR DELETE ON %s FOR EACH ROW
@@ -94,7 +97,7 @@ $$;
 
 -- Run the plan, and roll it back. outcome: the rows that it leaves, or NULL if it refuses.
 CREATE FUNCTION try_plan(mistake int8, files jsonb, facts jsonb, line text, OUT advice text,
-                         OUT outcome text) LANGUAGE plpgsql AS $$
+                         OUT outcome text) LANGUAGE plpgsql SET search_path = public AS $$
 DECLARE
     xids jsonb := format('[[%s, %1$s]]', mistake);
     options jsonb := as_options(line) || jsonb_build_object('followed', files);
@@ -124,8 +127,8 @@ END $$;
 CREATE FUNCTION fact(kind text, rel regclass, col name, parent regclass DEFAULT NULL)
 RETURNS jsonb LANGUAGE sql AS $$
     SELECT jsonb_build_array(jsonb_build_object('kind', kind, 'grade', 'strong', 'size', 100,
-        'rel', rel::oid, 'rel_name', 'public.' || rel, 'parent', parent::oid,
-        'parent_name', 'public.' || coalesce(parent, rel), 'columns', ARRAY[col],
+        'rel', rel::oid, 'rel_name', 'app.' || rel, 'parent', parent::oid,
+        'parent_name', 'app.' || coalesce(parent, rel), 'columns', ARRAY[col],
         'numbers', pg_temp.undo_attnums(rel, ARRAY[col])))
 $$;
 
@@ -151,6 +154,6 @@ BEGIN
     first := try_plan(xid, files, model, options);
     options := options || ' ' || first.advice;
     got := coalesce(first.outcome, (try_plan(xid, files, model, options)).outcome, 'refused');
-    INSERT INTO results VALUES (name, concat(replace(first.advice, 'public.', '') || ': ', got),
+    INSERT INTO results VALUES (name, concat(replace(first.advice, 'app.', '') || ': ', got),
                                 concat(advice || ': ', outcome));
 END $$;
