@@ -23,7 +23,7 @@ endif
 BUILD_PACKAGES := gcc libc6-dev make pkg-config libfuse3-dev libzstd-dev libjansson-dev \
     libxxhash-dev libssl-dev libmicrohttpd-dev libcurl4-openssl-dev libexpat1-dev fuse3 \
     libpq-dev libncurses-dev liburing-dev liblz4-dev libgnutls28-dev mount util-linux rsync \
-    libnghttp2-dev libprotobuf-c-dev protobuf-c-compiler
+    libarchive-tools libnghttp2-dev libprotobuf-c-dev protobuf-c-compiler
 QUICKSTART_PACKAGES := $(BUILD_PACKAGES) postgresql procps
 DEB_PACKAGES := build-essential debhelper
 # Of the tiers of tests. In a name, @PG@ stands for the distribution's version of Postgres.
@@ -70,7 +70,7 @@ ROOMS    := base wal net consensus consensus/link consensus/client consensus/saf
     fs/store fs/tree fs/volume pg/files pg/redo fs/remote fs/serve \
     fs/node fs/api fs/mount fs/client \
     pg/cluster pg/policy pg/replica pg/instance pg/copy pg/import pg/logical pg/follow \
-    pg/wake pg/ha pg/history pg/gateway pg/dev
+    pg/wake pg/ha pg/history pg/undo pg/gateway pg/dev
 LIB_SRC  := $(sort $(wildcard $(ROOMS:%=%/*.c)))
 PROGRAMS := $(patsubst tools/%.c,%,$(wildcard tools/pagefs.c tools/mount.pagefs.c tools/pagefs-*.c))
 CSI_SRC  := $(sort $(wildcard tools/csi/*.c))

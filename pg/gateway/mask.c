@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/backoff.h"
 #include "base/beneath.h"
 #include "base/buf.h"
 #include "base/embed.h"
@@ -23,6 +24,7 @@ PFS_EMBED(mask_constraints, "pg/gateway/mask_constraints.sql");
 PFS_EMBED(mask_rewrite, "pg/gateway/mask_rewrite.sql");
 PFS_EMBED(mask_check, "pg/gateway/mask_check.sql");
 PFS_EMBED(mask_guess, "pg/gateway/mask_guess.sql");
+PFS_EMBED(mask_model, "pg/undo/data_model.sql");
 PFS_EMBED(mask_draft, "pg/gateway/mask_draft.sql");
 
 /* --- as a superuser --------------------------------------------------------------------------- */
@@ -211,8 +213,9 @@ int pfs_mask_draft(const struct pfs_db_login *l, const char *database, char **te
     int err = open_tools(l, database, &s);
 
     if (!err)
-        err = run_each(s, PFS_ARGS(mask_vocabulary, mask_values, mask_redact, mask_guess,
-                                   mask_draft, "call pg_temp.guess_all()", "table mask_draft"));
+        err =
+            run_each(s, PFS_ARGS(mask_vocabulary, mask_values, mask_redact, mask_guess, mask_model,
+                                 mask_draft, "call pg_temp.guess_all()", "table mask_draft"));
     if (!err)
         err = copy_value(s, text);
     pfs_pg_sql_close(&s);
@@ -251,5 +254,8 @@ int pfs_mask_finish(const struct pfs_pg_cluster *c)
         return pfs_fail(PFS_EIO, "the masked server wasn't shut down cleanly");
     if (!err)
         err = pfs_pg_owner_run(c, remove_files);
+    if (!err)
+        err = pfs_pg_replace_as_owner(c, PFS_PG_MASKED_MARK,
+                                      pfs_path("%016llx\n", (unsigned long long)pfs_random_id()).s);
     return err ? err : pfs_pg_cluster_sync(c);
 }

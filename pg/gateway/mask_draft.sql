@@ -107,6 +107,40 @@ begin
   return array[null, guess[2]];
 end $$;
 
+create temp table mask_references as
+  select conrelid, conkey, confrelid, confkey from pg_constraint where contype = 'f';
+
+-- Add a table's references without a foreign key (data_model.sql), if the key's rule suits them.
+create procedure pg_temp.find_references(t mask_tables) language plpgsql as $$
+begin
+  truncate model_sample, model_columns, model_facts;
+  call pg_temp.model_find_references(array[t.id]);
+  insert into mask_references select distinct on (numbers) t.id, numbers, parent, array[k.attnum]
+    from model_facts join mask_columns c on (c.id, c.attnum) = (t.id, numbers[1])
+    join mask_columns k on (k.id, k.attname) = (parent, parent_key)
+    join mask_guesses g on (g.id, g.attnum) = (k.id, k.attnum)
+    where case when grade = 'strong' and least(c.width, 30) = least(k.width, 30)
+      then pg_temp.fits(t, c, rule) end
+    order by numbers, naming desc, size desc, parent;
+exception when insufficient_privilege then null;
+end $$;
+
+-- They matter only if the key has a rule of its own, and that masks it.
+create procedure pg_temp.find_all_references() language plpgsql as $$
+declare
+  t mask_tables;
+begin
+  call pg_temp.model_list_parents('{}');
+  delete from model_parents p where not exists (select from mask_guesses
+    join mask_columns using (id, attnum) where (id, attname) = (p.rel, p.key) and rule <> 'keep'
+    and not exists (select from mask_references where conrelid = id and attnum = any (conkey)));
+  update model_parents set is_given = true;
+  for t in select * from mask_tables where bytes > 0 and exists (table model_parents) loop
+    call pg_temp.find_references(t);
+    commit;
+  end loop;
+end $$;
+
 create procedure pg_temp.guess_all() language plpgsql as $$
 declare
   t mask_tables;
@@ -124,16 +158,17 @@ begin
     commit;
   end loop;
   analyze mask_guesses;
+  call pg_temp.find_all_references();
 end $$;
 
--- A foreign key gets the rule of the column that it refers to in the end. Where their widths differ
+-- A reference gets the rule of the column that it refers to in the end. Where their widths differ
 -- and a replacement would be cut or too long, only a rule that keeps the length suits all of them.
 create temp view mask_choices as
   with recursive inherited as (
     select *, 0 as steps, (id, attnum)::text as root from mask_guesses
     union select conrelid, conkey[array_position(confkey, attnum)], rule,
       'like the column that it refers to', steps + 1, root
-      from inherited join pg_constraint on confrelid = id and attnum = any (confkey)
+      from inherited join mask_references on confrelid = id and attnum = any (confkey)
       where steps < 8),
   nearest as (
     select distinct on (id, attnum) * from inherited order by id, attnum, steps desc, rule)

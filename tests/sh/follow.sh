@@ -34,6 +34,16 @@ follow() {
     test ! -e "$m.pagefs/follower" || adopt "$(agent)"
     return "$code"
 }
+# The same in the background. `spawn follow` would adopt only a subshell, and not the command.
+spawn_follow() { spawn pagefs follow --pg-bindir "$PGBIN" "$@" "$m"; }
+# A test that fails may not have adopted the agent of that command yet.
+end_agents() {
+    local id
+    for id in $(jq .pid "$T"/*.pagefs/follower 2>/dev/null); do
+        ! grep -qsF "$T/" "/proc/$id/cmdline" || kill -KILL "$id"
+    done
+}
+at_end+=(end_agents)
 at() { pagefs psql "$1" -XAtq -c "$2"; }
 has_arrived() { pagefs ls "main@$1"; }
 catches_up() { wait_for 120 has_arrived "$(now)"; }

@@ -1,12 +1,12 @@
 #!/bin/bash
 # tier: full
-# What pg/history/data_model.sql learns from rows, on a plain server.
+# What pg/undo/data_model.sql learns from rows, on a plain server.
 . "$(dirname "$0")/../lib.sh"
 need_postgres
 port=$(free_port)
 pg_init "$T/pg" -N && pg_start "$T/pg" "$port" fsync=off client_min_messages=warning ||
     bail 'no server'
-model=$(cat "$(dirname "$0")/../../../pg/history/data_model.sql")
+model=$(cat "$(dirname "$0")/../../../pg/undo/data_model.sql")
 q() { sql "$port" "$1"; }
 
 # users is dense, and hosts has gaps. Both were touched; statuses and tags weren't.
@@ -57,6 +57,15 @@ refers 'a users likely' '... more than once' 'a int' 'i + 40' \
     "$new_users; update t set a = 101 where id = 1"
 refers 'a users likely' '... and never passes them' 'a int' 'i + 40' \
     "$new_users; update t set a = 100 + id where id <= 3"
+q 'create domain id as int; create domain user_key as id; create schema other;
+    create table other.users (id int primary key); insert into other.users table users'
+refers 'user_id users strong' 'a nested domain, and a namesake of the parent in another schema' \
+    'user_id user_key' i
+q "alter table hosts add label text unique; update hosts set label = 'h' || hostid"
+refers 'a hosts strong' 'a unique column is a key, too' 'a text' "'h' || 1000 + i % 9 * 3"
+q 'alter table users add number serial unique'
+refers 'user_id users strong' '... but a name means the primary key' 'user_id int' i
+q 'alter table users drop number'
 refers none 'small counts are no references' 'hours int' 'i % 8 + 1'
 
 identifies 'login strong' 'texts that all differ' 'login text' "'u' || i"
@@ -64,8 +73,20 @@ identifies none '... but for one' 'login text' "'u' || i % 59"
 identifies none '... or are declared to' 'login text unique' "'u' || i"
 identifies 'login weak' '... in few rows' 'login text' "case when i < 9 then 'u' || i end"
 identifies none 'amounts differ by chance' 'cents int' 'i * 7001'
+identifies none '... and so do hashes' 'sum text' 'md5(i::text)'
 identifies 'user_id strong' 'one row for each parent' 'user_id int' i
 identifies 'hostid weak' '... of many' 'hostid int' '1000 + 3 * i'
 identifies 'user_id, role strong' 'a pair' 'user_id int, role text' 'i % 10 + 1, i / 10'
 identifies none '... that repeats' 'user_id int, role text' 'i % 10 + 1, i % 4'
+identifies 'user_id, tag, role strong' 'a pair that needs a code' \
+    'user_id int, tag text, role int' "i % 59 % 10 + 1, i % 59 / 10, i / 60 + 1"
+
+q 'alter table users add size int; update users set size = id % 7'
+learns copy 'size likely' "a parent's number" 'user_id int, size int' 'i, i % 7'
+learns copy 'size likely' '... by a foreign key' 'a int references users, size int' 'i, i % 7'
+learns copy none '... but for one row' 'user_id int, size int' 'i, i % 7 + i / 60'
+q 'alter table hosts alter label type text collate "POSIX", add size int;
+    update hosts set size = hostid % 7'
+learns copy 'size likely' '... by a key with a collation' \
+    'a text references hosts (label), size int' "'h' || 1000 + i * 3, (1000 + i * 3) % 7"
 done_testing

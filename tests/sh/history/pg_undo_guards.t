@@ -58,7 +58,7 @@ scenario_printed() {
     fails 3 "didn't run in this database" 'the SQL knows its database' edited '' -d spared
     fails 3 'functions of app from getting our rights' "... and doesn't trust an open gate" \
         edited "s/EXECUTE 'ANALYZE ' || gate;/SET ROLE app; PERFORM pg_temp.undo_do_job();/"
-    fails 3 'rows with conflicts' 'a conflict stops it' edited 's/skip => true/skip => false/'
+    fails 3 'rows with conflicts' 'a conflict stops it' edited 's/"skip":true/"skip":false/'
 
     # Just before the commit, another session lists the rows that it could still change.
     echo "select 'free', array(select id from users where id = 2 for update skip locked),
@@ -156,7 +156,7 @@ scenario_live() {
 
 scenario_sequence() {
     local move
-    move=$(sed '/^END/q' "$top/pg/history/undo_sequences.sql")
+    move=$(sed '/^END/q' "$top/pg/undo/plan_sequences.sql")
     q "create sequence numbers; select setval('numbers', 9); grant update on numbers to app" >"$T/q"
     fails 1 'permission denied for sequence' "a sequence that can't be read isn't set back" \
         q "create function pg_temp.undo_horizon() returns int8 language sql as 'select 1'; $move

@@ -31,12 +31,20 @@ fails 1 '1 row of public.entries: its parent in public.issues is gone' \
 ok '... the advice works' as_advised
 is "$(q 'select array_agg(issue_id order by id) from entries where id <= 4')" '{1,1,3,99}' \
     '... and an old orphan comes back'
+says 'entries +issue_id' 'the model is printed after an undo, too' pagefs pg undo "$xid" --model
 
 mistake 'delete from entries where id = 3'
 q 'delete from users where id = 7'
 fails 1 'its parent in public.users is gone .*entries.who' 'the user names a reference' \
     undo --reference entries.who=users
 fails 1 'no table has that name' '... wrongly' undo --reference entries.who=nobody
+
+q "create table lists (id serial primary key, list_id text unique);
+    insert into lists (list_id) select 'list' || i from generate_series(1, 9) i;
+    create table members as select list_id from lists, generate_series(1, 2)"
+mistake "delete from members where list_id = 'list1'" && q 'delete from lists where id = 1'
+fails 1 '2 rows of public.members: its parent in public.lists is gone' 'another unique key' undo
+fails 1 'conflicts: 2' '... can be named, too' undo --reference members.list_id=lists
 
 mistake 'insert into issues (id) values (7)'
 q "insert into notes values (7, 'later')"
@@ -113,4 +121,12 @@ as_if_spared '... whole' 'table notes'
 
 close 1 && first=$xid && q 'vacuum full issues' && close 2
 fails 1 'issues was rewritten' 'a rewrite would hide the later ones' making "status = 'closed'" -n
+
+q 'create table parts (id int, v int) partition by list (id);
+    create table one partition of parts for values in (1); create table two (like parts)'
+mistake 'insert into parts values (1, 0)' && first=$xid
+q 'alter table parts attach partition two for values in (2)'
+mistake 'insert into parts values (2, 0)'
+fails 1 'a partition of parts may have been created' '... and so would a new partition' \
+    pagefs pg undo --since "before-xid:$first" -d postgres --touching parts --making 'v = 0' -n
 done_testing

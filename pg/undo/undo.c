@@ -1,0 +1,542 @@
+#include "pg/undo/undo.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/json.h"
+#include "fs/api/control_socket.h"
+#include "fs/client/client.h"
+#include "pg/files/pg_xact_record.h"
+#include "pg/undo/undo_stages.h"
+
+#define FIRST_USER_OID  16384
+#define EARLY_MIN_BYTES (1 << 20)
+
+json_t *pfs_undo_request(const struct pfs_undo_job *job, const char *op, const char *key)
+{
+    json_t *request = json_pack("{s:s}", "op", op);
+
+    if (job->u->branch)
+        pfs_json_set_text(request, key, job->u->branch);
+    if (job->u->pg.pgdata)
+        pfs_json_set_text(request, "cluster", pfs_path("/%s", job->u->pg.pgdata).s);
+    return request;
+}
+
+int pfs_undo_add_xid(const struct pfs_undo_job *job, struct pfs_xid_set *set, uint64_t xid)
+{
+    xid = pfs_pg_xid_with_epoch(xid, pfs_json_uint(job->transaction, "xid"));
+    return pfs_xid_set_add(set, xid, xid);
+}
+
+const char *pfs_undo_typed(const struct pfs_undo_job *job, const char *option)
+{
+    return json_string_value(json_object_get(job->typed, option));
+}
+
+/* words: up to NULL. Returns NULL if there is no memory. */
+static json_t *in_hex(const char *const *words)
+{
+    char *hex = NULL;
+    size_t len;
+    FILE *f = open_memstream(&hex, &len);
+
+    for (; f && *words; words++) {
+        for (const char *p = *words; *p; p++)
+            fprintf(f, "%02x", (unsigned char)*p);
+        fputc(' ', f);
+    }
+    json_t *text = f && fclose(f) == 0 ? json_string(hex) : NULL;
+
+    free(hex);
+    return text;
+}
+
+/* The keys are columns of undo_options, in plan_tools.sql. */
+static int encode_options(struct pfs_undo_job *job)
+{
+    const struct pfs_pg_undo *u = job->u;
+
+    job->typed = json_pack(
+        "{s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "tables", in_hex(u->tables), "counters",
+        in_hex(u->counters), "absolute", in_hex(u->absolute), "unrelated", in_hex(u->unrelated),
+        "given_references", in_hex(u->references), "given_identifiers", in_hex(u->unique), "fills",
+        in_hex(u->fills), "side_table", in_hex(PFS_ARGS(u->side_table)), "where",
+        u->where ? in_hex(PFS_ARGS(u->where)) : json_null());
+    return job->typed ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
+}
+
+void pfs_undo_note(struct pfs_undo_job *job, const char *text)
+{
+    json_array_append_new(json_object_get(job->result, "notes"), pfs_json_text(text));
+}
+
+void pfs_undo_advise_separately(struct pfs_undo_job *job)
+{
+    json_array_append_new(json_object_get(job->result, "remedies"),
+                          json_pack("{s:s,s:n}", "option", "one-by-one", "value"));
+}
+
+static int name_database(const struct pfs_undo_job *job, struct pfs_pg_session *sql, char name[64])
+{
+    const int err = pfs_pg_sql(sql,
+                               "select datname from pg_database where oid = $1 or "
+                               "$1 = 0 and datname = current_database()",
+                               pfs_path("%u", job->database).s, name, 64);
+
+    return err || *name ? err : pfs_fail(PFS_ENOTSUP, "its database has been dropped since");
+}
+
+int pfs_undo_connect(const struct pfs_undo_job *job, struct pfs_pg_side *side)
+{
+    char name[64];
+    int err;
+
+    if ((err = pfs_pg_side_connect(side, NULL, true)) ||
+        (err = name_database(job, side->sql, name)))
+        return err;
+    return strcmp(name, side->database) == 0 ? 0 : pfs_pg_side_connect(side, name, true);
+}
+
+/* --- the transactions ------------------------------------------------------------------------- */
+
+static int find_database(struct pfs_undo_job *job)
+{
+    const json_t *files = json_object_get(job->transaction, "files");
+
+    job->database = (uint32_t)pfs_json_uint(job->transaction, "database_oid");
+    for (size_t i = 0; i < json_array_size(files); i++) {
+        const json_t *file = json_array_get(files, i);
+        const uint32_t database = (uint32_t)pfs_json_uint(file, "database");
+
+        if (!database || json_array_size(json_object_get(file, "blocks")) == 0)
+            continue;
+        if (job->database && job->database != database)
+            return pfs_fail(PFS_EINVAL, "the transactions ran in several databases; take them back "
+                                        "separately, or choose one with --database");
+        job->database = database;
+    }
+    job->files = json_dumps(files, JSON_COMPACT);
+    return job->files ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
+}
+
+static int read_xids(struct pfs_undo_job *job, const json_t *asked)
+{
+    const json_t *others = json_object_get(job->transaction, "others");
+    const uint64_t xid = pfs_json_uint(job->transaction, "xid");
+    struct pfs_xid_set *const sets[] = {&job->own, &job->window, &job->writers};
+    int err = others ? pfs_xid_set_add_json(&job->xids, asked, xid)
+                     : pfs_xid_set_add(&job->xids, xid, xid);
+
+    for (unsigned i = 0; i < 3 && !err; i++)
+        if (!(err = pfs_xid_set_add(sets[i], xid, xid)))
+            err = pfs_xid_set_add_json(sets[i], json_object_get(job->transaction, "subxids"), xid);
+    if (!err && others)
+        err = pfs_xid_set_add_json(&job->window, json_object_get(others, "subxids"), xid);
+    pfs_json_set_uint(job->result, "xid", xid);
+    return err;
+}
+
+static int find_transactions(struct pfs_undo_job *job)
+{
+    const struct pfs_pg_undo *u = job->u;
+    const bool several = pfs_xid_set_count(&u->xids) > 1;
+    json_t *asked =
+        several ? pfs_xid_set_text(&u->xids) : json_integer((json_int_t)u->xids.runs[0].first);
+    json_t *request =
+        pfs_undo_request(job, several ? "pg.transactions" : "pg.transaction", "branch");
+    int err = 0;
+
+    json_object_set_new(request, several ? "xids" : "xid", asked);
+    if (json_string_length(asked) > PFS_CONTROL_LINE_MAX - 2 * PATH_MAX)
+        err = pfs_fail(PFS_EINVAL, "there are too many transactions for one run; split them with "
+                                   "--since and --until, and begin with the newest");
+    if (!err && !(err = pfs_client_ask_new(u->volume, json_incref(request), &job->transaction)))
+        err = read_xids(job, asked);
+    json_decref(request);
+    return err ? err : find_database(job);
+}
+
+/* --- applying --------------------------------------------------------------------------------- */
+
+static int take_snapshot(struct pfs_undo_job *job, const char *branch, struct pfs_path *name)
+{
+    const unsigned long long xid = pfs_json_uint(job->transaction, "xid");
+    int err = PFS_EEXIST;
+
+    for (unsigned n = 1; n < 1000 && err == PFS_EEXIST; n++) {
+        *name =
+            n == 1 ? pfs_path("before-undo-%llu", xid) : pfs_path("before-undo-%llu-%u", xid, n);
+        err = pfs_client_ask_new(
+            job->u->volume,
+            json_pack("{s:s,s:s,s:s}", "op", "snapshot.create", "name", name->s, "of", branch),
+            NULL);
+    }
+    return err ? pfs_context(err, "can't take a snapshot first") : 0;
+}
+
+static int explain(int err, const char *outcome)
+{
+    const struct pfs_path why = pfs_path("%s", pfs_err_message());
+
+    return pfs_fail(err, "%s: %s", outcome, strncmp(why.s, "ERROR:  ", 8) == 0 ? why.s + 8 : why.s);
+}
+
+static int rehearse(struct pfs_undo_job *job)
+{
+    int err = pfs_undo_play(job, job->sides[PFS_UNDO_NOW].sql);
+
+    if (!err && job->migration && !job->u->only_model)
+        err = pfs_undo_migration_check(job);
+    return err ? explain(err, "nothing was changed") : 0;
+}
+
+static int apply(struct pfs_undo_job *job)
+{
+    struct pfs_pg_session *sql = NULL;
+    struct pfs_path snapshot, why;
+    char database[64];
+    int err;
+
+    if ((err = name_database(job, job->u->on ? job->sides[PFS_UNDO_NOW].sql : job->live.sql,
+                             database)) ||
+        (err = take_snapshot(job, job->live.branch.s, &snapshot)))
+        return err;
+    pfs_json_set_text(job->result, "snapshot", snapshot.s);
+    if (!(err = pfs_live_server_enter(&job->live, database, &sql)) && job->u->on)
+        err = pfs_undo_source_prepare(job, sql);
+    if (!err)
+        err = pfs_undo_play(job, sql);
+    if (err == PFS_EIO && job->u->on && sql && strcmp(pfs_pg_sql_state(sql), "42501") == 0)
+        err = pfs_fail(err, "%s; name a role in --on that may do this, such as a superuser",
+                       pfs_path("%s", pfs_err_message()).s);
+    pfs_pg_sql_close(&sql);
+    if (!err && job->live.is_held && pfs_live_server_release(&job->live))
+        pfs_undo_note(job, pfs_err_message());
+    pfs_json_set_uint(job->result, "batches", job->committed_batches);
+    json_object_set_new(job->result, "applied",
+                        err == PFS_EUNKNOWN ? json_null() : json_boolean(!err));
+    if (!err)
+        return 0;
+    if (err == PFS_EUNKNOWN)
+        return explain(err, "it may or may not have been taken back; repeating this command is "
+                            "safe. The commit wasn't confirmed");
+    if (job->committed_batches)
+        return explain(err, "only some batches were committed");
+    why = pfs_path("%s", pfs_err_message());
+    if (!pfs_client_ask_new(job->u->volume,
+                            json_pack("{s:s,s:s}", "op", "snapshot.delete", "name", snapshot.s),
+                            NULL))
+        pfs_json_set_text(job->result, "snapshot", NULL);
+    return explain(pfs_fail(err, "%s", why.s), "nothing was changed");
+}
+
+/* --- the whole -------------------------------------------------------------------------------- */
+
+static void add_option(struct pfs_path *command, const char *option, const char *value)
+{
+    if (value)
+        *command = pfs_path("%s %s %s", command->s, option, pfs_shell_word(value).s);
+}
+
+/* The command that brings the earlier rows back beside today's: one table, or else the database. */
+static void suggest_recovery(struct pfs_undo_job *job)
+{
+    const struct pfs_undo_step *table = pfs_undo_step(job, "recover", NULL);
+    const struct pfs_undo_step *dropped = pfs_undo_step(job, "database", NULL);
+    const char *database = dropped ? dropped->words : job->sides[PFS_UNDO_BEFORE].database;
+    const unsigned long long xid = pfs_json_uint(job->transaction, "xid");
+    struct pfs_path command = {"pagefs pg"};
+
+    add_option(&command, "recover", pfs_json_string(job->transaction, "before"));
+    add_option(&command, "--database", database);
+    if (table && strcmp(database, job->sides[PFS_UNDO_NOW].database) == 0)
+        add_option(&command, "--table", table->words);
+    add_option(&command, "--as", pfs_path("before_%llu", xid).s);
+    add_option(&command, "--branch", job->u->branch);
+    if (job->u->on && job->live.sql) /* without its password */
+        add_option(&command, "--on",
+                   pfs_path("host=%s port=%s user=%s", pfs_pg_sql_host(job->live.sql),
+                            pfs_pg_sql_port(job->live.sql), pfs_pg_sql_user(job->live.sql))
+                       .s);
+    add_option(&command, "--pgdata", job->u->pg.pgdata);
+    add_option(&command, "--pg-bindir", job->u->pg.bindir);
+    add_option(&command, "-V", job->u->volume);
+    pfs_json_set_text(job->result, "recover", *database ? command.s : NULL);
+}
+
+/* Whether the transaction has left all files and the catalogs as they were. */
+static bool only_changes_rows(const json_t *transaction)
+{
+    const json_t *file;
+
+    for (size_t i = 0; (file = json_array_get(json_object_get(transaction, "files"), i)); i++)
+        if (pfs_json_bool(file, "created") || pfs_json_bool(file, "dropped") ||
+            pfs_json_uint(file, "number") < FIRST_USER_OID)
+            return false;
+    return true;
+}
+
+/* All points since the previous commit have the same rows, and the earliest has the least WAL to
+ * replay. It won't do for DDL, which needs the latest values of sequences, or for changes_replay.c.
+ * Returns "" if there is none that is worth it. */
+static struct pfs_path early_point(const struct pfs_undo_job *job)
+{
+    const json_t *t = job->transaction;
+    const char *text = pfs_json_string(t, "alone_pg_lsn");
+    pfs_lsn alone, commit;
+
+    if (!*text || job->u->where || !only_changes_rows(t) || pfs_lsn_parse(text, &alone) ||
+        pfs_lsn_parse(pfs_json_string(t, "pg_lsn"), &commit) || commit - alone < EARLY_MIN_BYTES)
+        return (struct pfs_path){""};
+    return pfs_path("%s@%s:pg:%s", pfs_json_string(t, "branch"), pfs_json_string(t, "cluster"),
+                    text);
+}
+
+static int start_sides(struct pfs_undo_job *job)
+{
+    const struct pfs_pg_undo *u = job->u;
+    const struct pfs_path early = early_point(job);
+    const char *points[] = {early.s, pfs_json_string(job->transaction, "after"),
+                            u->branch ? u->branch : pfs_json_string(job->transaction, "branch")};
+
+    if (*early.s) {
+        const int err = pfs_pg_sides_start(u->volume, points, 3, &u->pg, job->sides);
+
+        if (err == PFS_ECANCELED || job->sides[PFS_UNDO_BEFORE].has_branch)
+            return err; /* otherwise the history doesn't have that point */
+    }
+    points[PFS_UNDO_BEFORE] = pfs_json_string(job->transaction, "before");
+    return pfs_pg_sides_start(u->volume, points, 3, &u->pg, job->sides);
+}
+
+static int find_changes(struct pfs_undo_job *job)
+{
+    int err = encode_options(job);
+
+    pfs_progress_show(job->u->progress, "starting temporary servers");
+    if (!err)
+        err = start_sides(job);
+    if (!err)
+        err = pfs_live_server_check_side(&job->live, &job->sides[PFS_UNDO_BEFORE].cluster);
+    if (!err)
+        err = pfs_undo_survey(job);
+    if (!err)
+        err = pfs_undo_later_begin(job);
+    if (!err) /* the rows may be too many for memory, so they go straight to the script */
+        err = pfs_undo_script_begin(job);
+    return err ? err : pfs_undo_script_rows(job);
+}
+
+/* A migration's script is rehearsed even if it is printed: nothing else shows what it loses. */
+static int work(struct pfs_undo_job *job)
+{
+    const struct pfs_pg_undo *u = job->u;
+    const struct pfs_undo_step *fed;
+    int err = find_changes(job);
+
+    if (!err)
+        err = pfs_undo_model(job);
+    if (!err) /* the model names some of them */
+        err = pfs_undo_parents_begin(job);
+    if (!err)
+        err = pfs_undo_script_end(job);
+    if (!err)
+        err = pfs_undo_later_read(job);
+    if (!err && (!u->script || job->migration))
+        err = rehearse(job);
+    if (err)
+        return err;
+    if (!job->live.follows && (fed = pfs_undo_step(job, "subscribed", NULL)))
+        pfs_undo_note(job, fed->words);
+    if (!u->script)
+        return u->dry_run ? 0 : apply(job);
+    if (!job->migration)
+        pfs_undo_note(job, "conflicts with later work aren't known yet: --dry-run lists them, and "
+                           "so does the SQL when it runs");
+    return pfs_undo_play(job, NULL);
+}
+
+static void release(struct pfs_undo_job *job)
+{
+    pfs_pg_sql_close(&job->live.sql);
+    for (size_t i = 0; i < job->n_steps; i++) {
+        free(job->steps[i].kind);
+        free(job->steps[i].words);
+        free(job->steps[i].pages);
+    }
+    free(job->steps);
+    free(job->definitions);
+    free(job->files);
+    json_decref(job->typed);
+    json_decref(job->truncations);
+    json_decref(job->restored);
+    json_decref(job->changes);
+    json_decref(job->later_pages);
+    free(job->model);
+    pfs_undo_parents_destroy(job->parents);
+    pfs_undo_migration_destroy(job->migration);
+    pfs_row_versions_release(&job->later);
+    pfs_xid_set_release(&job->xids);
+    pfs_xid_set_release(&job->own);
+    pfs_xid_set_release(&job->window);
+    pfs_xid_set_release(&job->open);
+    pfs_xid_set_release(&job->writers);
+    json_decref(job->later_request);
+    if (job->script)
+        fclose(job->script);
+}
+
+int pfs_pg_undo(const struct pfs_pg_undo *u, json_t *result)
+{
+    struct pfs_undo_job job = {
+        .u = u, .result = result, .restored = json_object(), .changes = json_object()};
+    int err = 0;
+
+    json_object_update_new(
+        result, json_pack("{s:I,s:I,s:n,s:b,s:i,s:n,s:[],s:[],s:[],s:[],s:n,s:[],s:[],s:[]}", "xid",
+                          (json_int_t)u->xids.runs[0].first, "transactions",
+                          (json_int_t)pfs_xid_set_count(&u->xids), "database", "applied", false,
+                          "batches", 0, "snapshot", "tables", "conflicts", "refusals", "notes",
+                          "recover", "columns", "remedies", "model"));
+    pfs_progress_show(u->progress, "reading the WAL");
+    if (!u->script && !u->dry_run &&
+        !(err = pfs_live_server_find(u->volume, u->branch, u->on, &u->pg, &job.live)))
+        err = u->on ? pfs_undo_source_begin(&job) : pfs_live_server_flush(&job.live);
+    if (!err && !(err = find_transactions(&job)) && job.live.is_logical)
+        err = pfs_undo_source_refuse_ddl(&job);
+    if (!err)
+        err = work(&job);
+    if (err && err != PFS_EUNKNOWN && !job.committed_batches) {
+        json_array_clear(json_object_get(result, "tables"));
+        if (err != PFS_ECANCELED)
+            suggest_recovery(&job);
+    }
+    release(&job);
+    if (!pfs_json_bool(result, "applied"))
+        err = pfs_pg_sides_end(job.sides, PFS_UNDO_SIDES, err);
+    else if (pfs_pg_sides_end(job.sides, PFS_UNDO_SIDES, 0))
+        pfs_undo_note(&job, pfs_err_message());
+    pfs_progress_clear(u->progress);
+    json_decref(job.transaction);
+    return err;
+}
+
+/* --- choosing transactions by what they did --------------------------------------------------- */
+
+static bool drops_file(const struct pfs_undo_job *job, const json_t *commits, uint64_t number)
+{
+    const json_t *file;
+
+    for (size_t i = 0; (file = json_array_get(json_object_get(commits, "files"), i)); i++)
+        if (pfs_json_uint(file, "database") == job->database &&
+            pfs_json_uint(file, "number") == number && pfs_json_bool(file, "dropped"))
+            return true;
+    return false;
+}
+
+/* leaf: OID:RELFILENODE. Only the writes in that file can be read. */
+static int search_leaf(struct pfs_undo_job *job, const char *leaf, const char *table,
+                       const char *condition, struct pfs_xid_set *out)
+{
+    char *colon;
+    const uint32_t oid = (uint32_t)strtoul(leaf, &colon, 10);
+    const uint64_t file = strtoull(colon + 1, NULL, 10);
+
+    if (drops_file(job, job->transaction, file) ||
+        drops_file(job, json_object_get(job->transaction, "others"), file))
+        return pfs_fail(PFS_ENOTSUP,
+                        "%s was rewritten, truncated or dropped in that time; choose the times "
+                        "after and before that separately, with --since and --until",
+                        table);
+    return pfs_undo_replay_writers(job, oid, condition, out);
+}
+
+static int find_writers(struct pfs_undo_job *job, const char *table, const char *condition,
+                        struct pfs_xid_set *out)
+{
+    static const char leaves_query[] =
+        "select string_agg(oid || ':' || relfilenode, ' '), bool_or(relispartition) and "
+        "exists (select from jsonb_path_query($2, 'strict $.** ? (@.inserted > 0)') f "
+        "  where f->>'number' = pg_relation_filenode('pg_inherits')::text and f->>'database' = "
+        "  (select oid::text from pg_database where datname = current_database())) from pg_class "
+        "where relkind = 'r' and oid >= 16384 and "
+        "exists (select from pg_temp.undo_is_named(oid, encode(convert_to($1, 'UTF8'), 'hex')))";
+    struct pfs_pg_side *before = &job->sides[PFS_UNDO_BEFORE];
+    const char *point = pfs_json_string(job->transaction, "before");
+    char *writes = json_dumps(job->transaction, JSON_COMPACT), *leaves, *rest;
+    int err = writes ? pfs_pg_sides_start(job->u->volume, &point, 1, &job->u->pg, before)
+                     : pfs_fail(PFS_ENOMEM, "out of memory");
+
+    if (!err)
+        err = pfs_undo_equip(job, before);
+    if (!err)
+        err = pfs_pg_sql_run(before->sql, "set client_encoding = 'UTF8'", 0, NULL);
+    if (!err)
+        err = pfs_pg_sql_run(before->sql, leaves_query, 2, PFS_ARGS(table, writes));
+    free(writes);
+    if (err)
+        return err;
+    if (*pfs_pg_sql_value(before->sql, 0, 1) == 't')
+        return pfs_fail(PFS_ENOTSUP,
+                        "a partition of %s may have been created or attached in that time; choose "
+                        "the times after and before that separately, with --since and --until",
+                        table);
+    if (!pfs_pg_sql_nullable(before->sql, 0, 0))
+        return pfs_fail(PFS_ENOENT, "there was no table %s before these transactions", table);
+    if (!(rest = leaves = strdup(pfs_pg_sql_value(before->sql, 0, 0))))
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    for (const char *leaf; !err && (leaf = strsep(&rest, " "));)
+        err = search_leaf(job, leaf, table, condition, out);
+    free(leaves);
+    pfs_xid_set_sort(out);
+    return err;
+}
+
+/* Add the transaction of which this is a part. `seen` gets all its parts. */
+static int add_whole(struct pfs_undo_job *job, uint64_t xid, struct pfs_xid_set *seen,
+                     struct pfs_xid_set *out)
+{
+    json_t *request, *reply = NULL;
+    int err;
+
+    if (pfs_xid_set_has(&job->xids, (uint32_t)xid))
+        return pfs_xid_set_add(out, xid, xid);
+    if (pfs_xid_set_has(seen, (uint32_t)xid))
+        return 0;
+    request = pfs_undo_request(job, "pg.transaction", "branch");
+    pfs_json_set_uint(request, "xid", xid);
+    err = pfs_client_ask_new(job->u->volume, request, &reply);
+    if (!err)
+        err = pfs_undo_add_xid(job, out, pfs_json_uint(reply, "xid"));
+    if (!err)
+        err = pfs_xid_set_add_json(seen, json_object_get(reply, "subxids"), xid);
+    pfs_xid_set_sort(seen);
+    json_decref(reply);
+    return err ? err : pfs_pg_sides_tick();
+}
+
+int pfs_pg_undo_choose(const struct pfs_pg_undo *u, const char *table, const char *condition,
+                       struct pfs_xid_set *out)
+{
+    struct pfs_undo_job job = {.u = u, .result = json_object()};
+    struct pfs_xid_set writers = {0}, seen = {0};
+    int err;
+
+    pfs_progress_show(u->progress, "finding the transactions");
+    err = find_transactions(&job);
+    if (!err)
+        err = find_writers(&job, table, condition, &writers);
+    for (size_t i = 0; i < writers.n; i++)
+        for (uint64_t xid = writers.runs[i].first; xid <= writers.runs[i].last && !err; xid++)
+            err = add_whole(&job, xid, &seen, out);
+    pfs_xid_set_sort(out);
+    pfs_xid_set_release(&writers);
+    pfs_xid_set_release(&seen);
+    release(&job);
+    err = pfs_pg_sides_end(job.sides, PFS_UNDO_SIDES, err);
+    pfs_progress_clear(u->progress);
+    json_decref(job.transaction);
+    json_decref(job.result);
+    return err;
+}
