@@ -1,5 +1,6 @@
 /* pg_upgrade runs on a branch of each database, which is then reset to the result. With --link it
- * moves no rows, so databases go on sharing their pages; and it can't harm the original. */
+ * moves no rows, so databases go on sharing their pages; and it can't harm the original.
+ * Where it fails, the cluster is dumped and loaded instead. */
 #include "tools/dev/dev_upgrade.h"
 
 #include <errno.h>
@@ -63,7 +64,7 @@ static int make_cluster(const struct pfs_pg_cluster *old, const struct pfs_pg_cl
     return err;
 }
 
-/* It wants to write in its working directory, and says on standard output what it objects to. */
+/* It wants to write in its working directory. */
 static int run_pg_upgrade(const struct pfs_pg_cluster *old, const struct pfs_pg_transfer *t,
                           const char *sockets)
 {
@@ -78,23 +79,69 @@ static int run_pg_upgrade(const struct pfs_pg_cluster *old, const struct pfs_pg_
     if (err)
         return err;
     err = pfs_pg_tool_wait(&child);
-    if (err && child.out_text)
-        fputs(child.out_text, stderr);
     pfs_child_release(&child);
     return err;
 }
 
-/* The branch is removed after a failure, but pg_upgrade's message refers to files in it. */
-static int keep_reports(const struct upgrade *u, const struct pfs_pg_transfer *t, int err)
+static int start_privately(const struct pfs_pg_cluster *c, const char *sockets, const char *port)
 {
-    const struct pfs_path to = pfs_path("%s/upgrade-reports", u->project->dir.s);
-    const struct pfs_path reports = pfs_path("%s/pg_upgrade_output.d", t->to.data);
+    const struct pfs_path options =
+        pfs_path("-c listen_addresses= -c fsync=off -k %s -p %s", pfs_shell_word(sockets).s, port);
 
-    if (pfs_pg_run_tool(NULL, PFS_ARGS("rm", "-rf", to.s)) ||
-        pfs_pg_run_tool(NULL, PFS_ARGS("cp", "-R", reports.s, to.s)))
-        return pfs_fail(err, "pg_upgrade has failed; its message is above");
-    return pfs_fail(err, "pg_upgrade has failed; the files that it names above are now in %s",
-                    to.s);
+    return pfs_pg_run_tool(c, PFS_ARGS("pg_ctl", "start", "-sw", "-D", c->data, "-o", options.s,
+                                       "-l", pfs_path("%s/" PFS_PG_SERVER_LOG, c->data).s));
+}
+
+/* Returns `err` if that is an error. */
+static int stop_privately(const struct pfs_pg_cluster *c, int err)
+{
+    const struct pfs_error why = pfs_err_save();
+    int stop_err = 0;
+
+    pfs_forget_interrupt();
+    if (pfs_exists(c->data, "postmaster.pid"))
+        stop_err = pfs_pg_run_tool(c, PFS_ARGS("pg_ctl", "stop", "-sw", "-t3600", "-D", c->data));
+    return err ? pfs_err_restore(err, &why) : stop_err;
+}
+
+/* The old pg_dumpall knows what its minor release has added, which the new one may not. The dump
+ * would drop and create the role that loads it. */
+static int dump_and_load(const struct pfs_pg_cluster *old, const struct pfs_pg_cluster *new,
+                         const char *sockets)
+{
+    static const char load[] =
+        "sed -E \"1,/^.connect/{/^(DROP ROLE IF EXISTS|CREATE ROLE) \\\"?$1\\\"?;$/d}\" | "
+        "\"$2/psql\" -Xq -v ON_ERROR_STOP=1 -h \"$3\" -p 2 -U \"$1\" postgres >/dev/null";
+    int err = start_privately(old, sockets, "1");
+
+    if (!err)
+        err = start_privately(new, sockets, "2");
+    if (!err)
+        err = pfs_pg_run_pipe(
+            old, PFS_CHILD_NULL,
+            PFS_ARGS("pg_dumpall", "--clean", "--if-exists", "-h", sockets, "-p1"),
+            PFS_ARGS("sh", "-c", load, "sh", old->user, new->bindir, sockets), NULL);
+    return stop_privately(old, stop_privately(new, err));
+}
+
+static int begin_anew(const struct pfs_pg_cluster *old, const struct pfs_pg_transfer *t)
+{
+    const int err = pfs_pg_transfer_clear(t);
+
+    return err ? err : make_cluster(old, &t->to);
+}
+
+static int carry_over(const struct pfs_pg_cluster *old, const struct pfs_pg_transfer *t,
+                      const char *sockets)
+{
+    int err = begin_anew(old, t);
+
+    if (err || (err = run_pg_upgrade(old, t, sockets)) != PFS_EIO)
+        return err;
+    pfs_notice(
+        "pg_upgrade can't convert it, so it is dumped and loaded, which takes its full size");
+    err = begin_anew(old, t);
+    return err ? err : dump_and_load(old, &t->to, sockets);
 }
 
 /* pg_upgrade has reset the WAL, and `pg log` can't read across that. It takes another directory for
@@ -119,14 +166,10 @@ static int convert(const struct upgrade *u, const struct pfs_pg_cluster *old)
 
     strcpy(t.to.bindir, u->programs.bindir);
     strcpy(t.to.version, u->programs.version);
-    if (!err)
-        err = pfs_pg_transfer_clear(&t);
-    if (!err)
-        err = make_cluster(old, &t.to);
     if (!err && (!mkdtemp(sockets.s) || chown(sockets.s, old->uid, (gid_t)-1) != 0))
         err = pfs_fail_errno(errno, "%s", sockets.s);
-    if (!err && (err = run_pg_upgrade(old, &t, sockets.s)) == PFS_EIO)
-        err = keep_reports(u, &t, err);
+    if (!err)
+        err = carry_over(old, &t, sockets.s);
     (void)rmdir(sockets.s);
     if (!err)
         err = renew_directory(&t);

@@ -1,0 +1,18 @@
+#!/bin/bash
+# tier: integration
+# dev upgrade where pg_upgrade fails, as that of 18.6 does for any table of 15.20.
+. "$(dirname "$0")/../dev_lib.sh"
+choose_postgres_since 18
+older=$(unpacked_postgres 15)
+test -x "$older/postgres" || skip_all 'needs tests/fetch-postgres.sh 15'
+developer
+
+quietly dev init shop.dump --pg-bindir "$older" && url=$(dev up) || bail 'no project'
+at "$url" 'insert into orders values (4)'
+ok 'it is upgraded' dev upgrade --pg-bindir "$PGBIN"
+says "^$PGMAJOR" '... under the same URL' at "$url" 'show server_version'
+outputs '... with its rows, and their owner' 'the app|4' \
+    at "$url" "select (select tableowner from pg_tables where tablename = 'orders'), ($count)"
+quietly dev reset
+outputs '... and so is the import' 3 at "$url" "$count"
+done_testing
