@@ -262,6 +262,6 @@ const struct cmd cmd_dev_init = {
             "data: the options are remembered, and existing databases keep their data.\n"
             "--database renames the dump's database, and --role creates a role that it lacks.\n",
     .shared_options = "database role superuser forget exclude-schema exclude-extension locale "
-                      "pg-bindir set json",
+                      "keep-going pg-bindir set json",
     .run = run,
 };

@@ -11,7 +11,7 @@ struct cmd_pg_options {
     struct pfs_pg_options pg; /* the caller releases its settings */
     const char *volume, *mode, *name, *listen, *idle, *locale, *database, *role;
     struct pfs_path excluded_schemas, excluded_extensions; /* with commas */
-    bool json, script, switch_over, logical, replace, force;
+    bool json, script, switch_over, logical, replace, force, keep_going;
 
     /* For `dev init`. */
     bool superuser, forget;
