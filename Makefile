@@ -23,7 +23,7 @@ endif
 BUILD_PACKAGES := gcc libc6-dev make pkg-config libfuse3-dev libzstd-dev libjansson-dev \
     libxxhash-dev libssl-dev libmicrohttpd-dev libcurl4-openssl-dev libexpat1-dev fuse3 \
     libpq-dev libncurses-dev liburing-dev liblz4-dev libgnutls28-dev mount util-linux rsync \
-    libnghttp2-dev libprotobuf-c-dev protobuf-c-compiler
+    libarchive-tools libnghttp2-dev libprotobuf-c-dev protobuf-c-compiler
 QUICKSTART_PACKAGES := $(BUILD_PACKAGES) postgresql procps
 DEB_PACKAGES := build-essential debhelper
 # Of the tiers of tests. In a name, @PG@ stands for the distribution's version of Postgres.

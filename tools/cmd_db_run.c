@@ -139,7 +139,7 @@ static int rehearse(struct cmd_rehearsal *r, const json_t *database, struct leas
                     char **argv)
 {
     const struct pfs_path machine =
-        pfs_path("the gateway's machine (%s), with the network to it", getenv("PGHOST"));
+        pfs_path("the gateway's machine (%s, plus the network to it)", getenv("PGHOST"));
     struct cmd_rehearsal_copy copy = {.name = pfs_json_string(lease->create, "name"),
                                       .conninfo = pfs_json_string(database, "url"),
                                       .machine = machine.s,

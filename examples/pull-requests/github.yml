@@ -69,3 +69,25 @@ jobs:
           PAGEFS_TOKEN: ${{ secrets.PAGEFS_TOKEN }}
         run: |
           sh "$RUNNER_TEMP/pagefs-db.sh" delete "$DB"
+
+  # What the migrations would do to production: docs/guides/rehearse.md. PAGEFS_TARBALL is a URL of
+  # pagefs' portable tarball.
+  rehearse:
+    if: vars.PAGEFS_TARBALL && github.event.action != 'closed' && github.event.pull_request.head.repo.full_name == github.repository
+    runs-on: ubuntu-latest
+    steps:
+      - name: Get pagefs
+        env:
+          TARBALL: ${{ vars.PAGEFS_TARBALL }}
+        run: curl -fsSL --retry 4 "$TARBALL" | tar -xz -C "$RUNNER_TEMP" --strip-components=1
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - name: Rehearse the migrations
+        env:
+          PAGEFS_TOKEN: ${{ secrets.PAGEFS_TOKEN }}
+        run: |
+          "$RUNNER_TEMP/bin/pagefs" db rehearse --role app --max-lock 1s --markdown -- \
+            env -u PAGEFS_TOKEN make migrate >"$RUNNER_TEMP/report" || status=$?
+          tee -a "$GITHUB_STEP_SUMMARY" <"$RUNNER_TEMP/report"
+          exit "${status:-0}"

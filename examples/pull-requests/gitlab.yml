@@ -42,3 +42,23 @@ delete:
     action: stop
   script:
     - sh "$tmp/pagefs-db.sh" delete "$DB"
+
+# What the migrations would do to production: docs/guides/rehearse.md. PAGEFS_TARBALL is a URL of
+# pagefs' portable tarball.
+rehearse:
+  stage: test
+  rules:
+    - if: $CI_PIPELINE_SOURCE == "merge_request_event" && $PAGEFS_TARBALL
+  before_script:
+    - tmp=$(mktemp -d)
+    - curl -fsSL --retry 4 "$PAGEFS_TARBALL" | tar -xz -C "$tmp" --strip-components=1
+  script:
+    - |
+      "$tmp/bin/pagefs" db rehearse --role app --max-lock 1s --markdown -- \
+        env -u PAGEFS_TOKEN make migrate >rehearsal.md || status=$?
+      cat rehearsal.md
+      exit "${status:-0}"
+  artifacts:
+    when: always
+    expose_as: Rehearsal
+    paths: [rehearsal.md]

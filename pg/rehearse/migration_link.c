@@ -67,6 +67,7 @@ static struct pfs_pg_peer *next(struct pfs_migration_link *l, bool hears_client,
             (reads_client && pfs_pg_peer_receive(l->client))) {
             if (is_watched)
                 pfs_link_observer_tick(l->observer);
+            l->is_over = is_watched && atomic_load(&l->r->is_ending);
             continue;
         }
         l->is_over = l->server.has_ended || (hears_client && l->client->has_ended) ||
@@ -163,6 +164,13 @@ static bool tell_ready(struct pfs_migration_link *l)
     if (!l->is_over)
         pfs_link_observer_ready(l->observer, l->status);
     return succeeded;
+}
+
+/* A client must not take a lost server for a success. */
+static void pass_ready(struct pfs_migration_link *l)
+{
+    if (!l->is_over)
+        pfs_pg_peer_say(l->client, 'Z', "c", l->status);
 }
 
 /* --- our own queries -------------------------------------------------------------------------- */
@@ -346,7 +354,7 @@ static void handle(struct pfs_migration_link *l, const struct pfs_pg_message *m)
 
     if (m->type == 'Q' && !is_skipped) {
         run_query(l, m);
-        pfs_pg_peer_say(l->client, 'Z', "c", l->status);
+        pass_ready(l);
         return;
     }
     pass(&l->server, m);
@@ -359,7 +367,7 @@ static void handle(struct pfs_migration_link *l, const struct pfs_pg_message *m)
     } else if (m->type == 'S' || m->type == 'F') {
         await(l, "Z", CLIENT, true);
         (void)tell_ready(l);
-        pfs_pg_peer_say(l->client, 'Z', "c", l->status);
+        pass_ready(l);
     } else {
         remember(l, m);
     }
@@ -386,7 +394,7 @@ void pfs_migration_link_run(struct pfs_rehearsal *r, struct pfs_pg_peer *client,
             (struct pfs_table_changes){.r = r, .link = &l, .connection = connection},
             watcher_conninfo, pfs_pg_sql_pid(server));
     (void)tell_ready(&l);
-    pfs_pg_peer_say(client, 'Z', "c", l.status);
+    pass_ready(&l);
     while ((from = next(&l, true, false, &m)))
         if (from == client)
             handle(&l, &m);

@@ -25,7 +25,7 @@ int pfs_rehearsal_create(const struct pfs_rehearsal_config *config,
 struct pfs_path pfs_rehearsal_url(const struct pfs_rehearsal *r);
 /* Begin to accept connections. The environment must not change from now on. */
 int pfs_rehearsal_start(struct pfs_rehearsal *r) PFS_MUST_USE;
-/* End all connections, and free r. Returns the facts, which the caller releases. pagefs-rehearse(8)
+/* End all connections, and free r. Returns the facts, which the caller releases. pagefs(5)
  * describes them. */
 json_t *pfs_rehearsal_finish(struct pfs_rehearsal *r);
 

@@ -33,7 +33,7 @@ pg_init "$T/production" -N && pg_start "$T/production" "$port" listen_addresses=
     insert into identities (user_id, name, email) select user_id, username, username from users" ||
     bail 'no Roundcube'
 mkvol "$T/v" && mount_vol "$T/v" "$T/m" &&
-    quietly pagefs follow start "host=127.0.0.1 port=$port user=postgres" || bail 'no follower'
+    quietly pagefs follow "postgresql://postgres@127.0.0.1:$port" "$T/m" || bail 'no follower'
 
 sql "$port" "update identities set name = 'last' where user_id = 1"
 has_write() { pagefs pg log --table identities | grep -q identities; }
@@ -42,7 +42,8 @@ has_traffic() {
     run pagefs rehearse --json --max-lock 1h -- "${upgrade[@]}"
     test "$(jq '.tables["public.identities"].production_writes' <<<"$out")" = 1
 }
-ok "the report has production's write" wait_for 120 has_traffic
+wait_for 60 has_traffic
+is "$?" 0 "the report has production's write"
 is "$code $(jq -r '.findings[0] | .table, .sql' <<<"$out" | paste -sd ' ')" \
     '0 public.identities ALTER TABLE identities ALTER html_signature TYPE smallint' \
     'the worst finding is the rewrite of the identities' || diag "$out$err"
@@ -53,5 +54,5 @@ DATABASE_URL=postgresql://postgres@127.0.0.1:$port/postgres quietly "${upgrade[@
 is "$(jq -r '.transactions[].statements[].tables[] | select(.rewritten).table' <<<"$out")" \
     "$(sql "$port" "$files" | grep -vxFf - "$T/before" | cut -d '|' -f1)" \
     'production rewrites the same tables'
-ok 'the follower stops' pagefs follow stop
+ok 'the follower stops' pagefs unfollow "$T/m"
 done_testing

@@ -126,11 +126,15 @@ static void print_effect(const struct page *p, const json_t *effect)
         item(p, 2, "", pfs_path("%s: %s", *table ? table : "new tables", did.s).s, SIZE_MAX);
 }
 
-/* Tools send many statements that only ask the catalogs. */
+/* Tools send many statements that only read. */
 static bool is_notable(const json_t *statement)
 {
-    return json_array_size(json_object_get(statement, "tables")) > 0 ||
-           json_object_get(statement, "error") || !pfs_json_bool(statement, "exact") ||
+    const json_t *effects = json_object_get(statement, "tables");
+
+    for (size_t i = 0; i < json_array_size(effects); i++)
+        if (strcmp(pfs_json_string(json_array_get(effects, i), "lock"), "ACCESS SHARE") != 0)
+            return true;
+    return json_object_get(statement, "error") || !pfs_json_bool(statement, "exact") ||
            pfs_json_uint(statement, "growth_bytes") ||
            pfs_json_uint(statement, "time_ns") >= SLOW_NS;
 }

@@ -158,6 +158,7 @@ documented 'ha status' ha status "$m"
 
 # The rest answers as safekeeper.list does, or as the gateway's OpenAPI file says.
 # dev_project.t tries the commands of dev.
+tried[rehearse]=1 # by rehearse.t
 tried['objstore history']=1 # by stolen_keys.t, since it needs a bucket
 for command in "${commands[@]}"; do
     [[ -n ${tried[$command]-} || $command == @(safekeeper|db|token|dev)' '* ]] || echo "$command"

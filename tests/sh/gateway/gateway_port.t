@@ -156,6 +156,8 @@ printf '%s\n' >Makefile 'migrate:; psql "$$DATABASE_URL" -c "alter table items a
     'test:; test -z "$$PAGEFS_TOKEN" && psql "$$DATABASE_URL" -c "select note from items"'
 # shellcheck disable=SC2016 # the point is that nothing expands it
 export NUMBER=7 BRANCH='fix/@a$(id>run)`id>run`";id>run;"'
+mkdir "$T/portable" && ln -s "$PAGEFS_BIN" "$T/portable/bin" && tar -czf "$T/tar" -C "$T" portable
+export PAGEFS_TARBALL=file://$T/tar
 job() {
     PAGEFS_CA=$(<"$PAGEFS_CA") /usr/bin/python3 -B "$clients/pipeline.py" \
         "$top/examples/pull-requests/$1.yml" "$2"
@@ -168,6 +170,7 @@ for system in github gitlab; do
     says '\(2 rows\).*\+    note text' '... a push migrates fresh data' job $system test
     says $'r/7/fix/_a__id_run[^\t]*\tmasked\t' '... in its own database' pagefs db list -H
     says '^Deleted' '... which goes when it is closed' job $system delete
+    says '^### The migration is within.*items is locked' '... and a rehearsal' job $system rehearse
 done
 ok "the branch's name was never run" test ! -e run
 done_testing

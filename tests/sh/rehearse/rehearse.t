@@ -38,6 +38,9 @@ is "$(report '[.transactions[].statements[] | select(.tables[].rewritten).number
     'one statement rewrites a table'
 is "$(report '[.transactions[].statements[].tables[].updated // empty]')" '[3,8]' \
     'each statement has its own rows'
+fields=$(sed -n '/^\.Ss Rehearsals/,/^\.Sh/p' "$top/man/pagefs.5" | tr -d '?' | tr ' ' '\n' | sort -u)
+outputs 'pagefs(5) has all fields' '' comm -13 <(echo "$fields") \
+    <(report '.tables |= [.[]] | [paths | .[-1] | strings] | unique[]' | sort)
 outputs 'the original is as it was' 700 sql "$port" 'select count(note) from orders' -d shop
 
 prints 2 '^### The migration failed.*SQLSTATE 22012.*1:\*\* alter table "\\<b\\>\\\|x" add' \
@@ -62,6 +65,8 @@ outputs 'no copy is left' main branches
 # ---- through a gateway ---------------------------------------------------------------------------
 
 gateway_start --volume "$T/shop" || bail 'no gateway'
+fails 0 '^t$' "the tool's server has nothing left to recover" \
+    pagefs db rehearse -- psql -XAtc 'select pg_last_wal_replay_lsn() is null'
 echo "update orders set mail = 'masked' || id" >"$T/mask.sql"
 quietly pagefs db create masked --mask "$T/mask.sql" &&
     PAGEFS_TOKEN=$(pagefs token create ci --subtree masked) || bail 'no masked database'

@@ -5,7 +5,9 @@
 . "$(dirname "$0")/../gateway_lib.sh"
 . "$(dirname "$0")/../gateway_db_lib.sh"
 need /usr/bin/python3 /usr/bin/ruby django-admin rake
-tools=$top/tests/sh/rehearse/tools knex=$PAGEFS_BIN/../../node/node_modules/.bin/knex
+tools=$top/tests/sh/rehearse/tools
+export NODE_PATH=$PAGEFS_BIN/../../node/node_modules
+knex=$NODE_PATH/.bin/knex
 migrate=(env "PYTHONPATH=$tools" /usr/bin/python3 -B -m django migrate --settings django_settings)
 
 mkvol "$T/shop" && mount_vol "$T/shop" "$m" || bail 'no mount'
@@ -13,14 +15,14 @@ make_shop <<'SQL'
 create table orders (id int primary key, total int, note text);
 insert into orders select n, n, nullif(n % 2, 0) from generate_series(1, 100) n;
 SQL
-# Django's next migration drops a column of the content types, which this one has filled.
+# Django's next migration drops a column of the content types, which has their own row and ours.
 PGPORT=$port PGDATABASE=shop quietly "${migrate[@]}" contenttypes 0001 &&
     sql "$port" "insert into django_content_type values (99, 'a', 'b', 'c')" -d shop ||
     bail 'no Django'
 gateway_start --volume "$T/shop" && PAGEFS_TOKEN=$(pagefs token create ci) || bail 'no gateway'
 rehearse() { pagefs db rehearse --max-lock 1h -- "$@"; }
 
-says 'Column name of public.django_content_type is dropped, with 1 value' Django \
+says 'Column name of public.django_content_type is dropped, with 2 values' Django \
     rehearse "${migrate[@]}"
 says 'is scanned.*SET NOT NULL.*NOT VALID.*Held SHARE UPDATE EXCLUSIVE on public.orders' Rails \
     rehearse rake -C "$tools/rails" db:migrate

@@ -34,8 +34,8 @@ def github(workflow, job):
 
 
 def gitlab(jobs, name):
-    job = jobs[jobs[name]["extends"]] | jobs[name]
-    env = base | {name: given[name] for name in ("PAGEFS_URL", "PAGEFS_TOKEN", "PAGEFS_CA")}
+    job = jobs.get(jobs[name].get("extends"), {}) | jobs[name]
+    env = base | {f"PAGEFS_{n}": given[f"PAGEFS_{n}"] for n in ("URL", "TOKEN", "CA", "TARBALL")}
     env["CI_MERGE_REQUEST_IID"] = given["NUMBER"]
     env["CI_MERGE_REQUEST_SOURCE_BRANCH_NAME"] = given["BRANCH"]
     script = "\n".join(job["before_script"] + job["script"])
