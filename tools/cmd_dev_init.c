@@ -56,6 +56,8 @@ static int remember(json_t *options, const struct cmd_pg_options *o)
     remember_text(options, "excluded_extensions", o->excluded_extensions.s);
     if (o->superuser)
         pfs_json_set_bool(options, "superuser", true);
+    if (o->keep_going)
+        pfs_json_set_bool(options, "keep_going", true);
     for (unsigned i = 0; i < o->pg.settings.n; i++) {
         const char *setting = o->pg.settings.all[i], *equals = strchr(setting, '=');
 
@@ -79,6 +81,7 @@ static int recall(const json_t *options, struct cmd_pg_options *o)
     o->excluded_schemas = pfs_path("%s", pfs_json_string(options, "excluded_schemas"));
     o->excluded_extensions = pfs_path("%s", pfs_json_string(options, "excluded_extensions"));
     o->superuser = pfs_json_bool(options, "superuser");
+    o->keep_going = pfs_json_bool(options, "keep_going");
     pfs_pg_settings_release(&o->pg.settings);
     o->pg.settings.n = 0;
     json_object_foreach(json_object_get(options, "settings"), name, value)
@@ -230,14 +233,14 @@ static int init(struct dev_call *c, struct cmd_pg_options *o, const char *source
     if (!err)
         err = c->target.exists ? print_existing(c) : dev_call_print_url(c);
     if (!err && !dev_goes_by_identity(p) && isatty(STDOUT_FILENO))
-        pfs_notice("that URL stays with this branch; `pagefs dev up` prints one that follows git");
+        pfs_notice("that URL leads only to this branch; `pagefs dev up` replaces it by one that "
+                   "follows git");
     return err;
 }
 
 static int run(const struct cmd *cmd, int argc, char **argv)
 {
-    struct cmd_pg_options o = {
-        .logical = true, .replace = true, .force = true, .operand_is_optional = true};
+    struct cmd_pg_options o = {.logical = true, .replace = true, .operand_is_optional = true};
     int code = cmd_pg_read_options(cmd, argc, argv, 1, &o);
     struct dev_call c = {.database = o.database, .role = o.role, .json = o.json};
     struct pfs_path source;
@@ -247,6 +250,8 @@ static int run(const struct cmd *cmd, int argc, char **argv)
 
         c.answer = json_object();
         code = dev_call_end(&c, argv, init(&c, &o, given));
+        if (code == CMD_OK && o.has_failures)
+            code = CMD_IMPORT_INCOMPLETE;
     }
     pfs_pg_settings_release(&o.pg.settings);
     return code;
@@ -262,6 +267,6 @@ const struct cmd cmd_dev_init = {
             "data: the options are remembered, and existing databases keep their data.\n"
             "--database renames the dump's database, and --role creates a role that it lacks.\n",
     .shared_options = "database role superuser forget exclude-schema exclude-extension locale "
-                      "keep-going pg-bindir set json",
+                      "keep-going force pg-bindir set json",
     .run = run,
 };

@@ -200,7 +200,8 @@ static bool is_unneeded(struct dev_call *c, const json_t *all, const json_t *bra
     enum kind kind = kind_of(c, branch);
 
     dev_server_look(&c->project, pfs_json_string(branch, "name"), &server);
-    if (kind == KEPT && server.pid)
+    if ((kind == KEPT && server.pid) || is_current(c, branch) ||
+        dev_server_is_pinned(&c->project, pfs_json_string(branch, "name")))
         return false;
     if (dev_is_retired(branch) || (kind == KEPT && c->history))
         return true;
@@ -228,33 +229,30 @@ static int prune_one(struct dev_call *c, const json_t *branch, json_t *deleted)
     return 0;
 }
 
-static int set_retention(const char *volume, uint64_t ns, uint64_t bytes)
-{
-    return pfs_client_ask_new(volume,
-                              json_pack("{s:s, s:I, s:I}", "op", "keep", "keep_ns", (json_int_t)ns,
-                                        "keep_bytes", (json_int_t)bytes),
-                              NULL);
-}
-
-/* Collect with no retention, and then keep history again. A Ctrl-C waits for that. */
-static int drop_history(const char *volume)
+/* Collect with no retention, and then keep history again. After a kill, the next command does. */
+static int drop_history(struct dev_project *p)
 {
     json_t *before = NULL;
-    int err = pfs_client_ask_new(volume, json_pack("{s:s}", "op", "keep"), &before);
+    int err = pfs_client_ask_new(p->place.volume, json_pack("{s:s}", "op", "keep"), &before);
 
-    pfs_catch_interrupts();
-    if (!err)
-        err = set_retention(volume, 0, 0);
     if (!err) {
-        const int failed = pfs_client_ask_new(volume, json_pack("{s:s}", "op", "gc"), NULL);
-        const struct pfs_error why = pfs_err_save();
-
-        err = set_retention(volume, pfs_json_uint(before, "keep_ns"),
-                            pfs_json_uint(before, "keep_bytes"));
-        err = failed ? pfs_err_restore(failed, &why) : err;
+        json_object_set_new(p->state, "retention",
+                            json_pack("{s:I, s:I}", "keep_ns",
+                                      (json_int_t)pfs_json_uint(before, "keep_ns"), "keep_bytes",
+                                      (json_int_t)pfs_json_uint(before, "keep_bytes")));
+        if (dev_project_save(p)) /* the disk may be too full for that */
+            pfs_notice("warning: if this is killed, history stays off: %s", pfs_err_message());
+        pfs_catch_interrupts();
+        err = dev_change(p,
+                         json_pack("{s:s, s:i, s:i}", "op", "keep", "keep_ns", 0, "keep_bytes", 0));
     }
+    if (!err)
+        err = dev_change(p, json_pack("{s:s}", "op", "gc"));
+    const struct pfs_error why = pfs_err_save();
+    const int restore_err = dev_restore_retention(p);
+
     json_decref(before);
-    return err;
+    return err ? pfs_err_restore(err, &why) : restore_err;
 }
 
 /* A load that has filled the disk has left its files in the import's branch. */
@@ -287,7 +285,7 @@ static int prune(struct dev_call *c)
     if (err || !drops_history)
         return err;
     err = drop_failed_load(&c->project);
-    return err ? err : drop_history(c->project.place.volume);
+    return err ? err : drop_history(&c->project);
 }
 
 /* --- the commands ----------------------------------------------------------------------------- */

@@ -9,7 +9,8 @@ static void tell_reach(const json_t *address)
 {
     if (pfs_address_is_loopback(dev_address_text(address).s))
         return;
-    pfs_notice("it listens on %s, without TLS: whoever reaches that and has the password gets in",
+    pfs_notice("it listens on %s, without TLS: whoever reaches that and has the password gets in. "
+               "If the role is a superuser, or a member of one, it can run programs as you",
                dev_address_text(address).s);
     if (dev_address_is_wildcard(address))
         pfs_notice("in a container, replace " DEV_HOST " by host.docker.internal or "

@@ -13,8 +13,6 @@
 #include "tools/cli/moment.h"
 #include "tools/cmd_pg.h"
 
-#define IMPORT_INCOMPLETE 4 /* as an exit code */
-
 /* Call `work` with a temporary branch at a point, which may be NULL. Returns the exit code. */
 static int on_temp_branch(char **argv, const char *volume, const char *point,
                           int (*work)(void *ctx, const struct pfs_temp_branch *branch,
@@ -78,7 +76,7 @@ static struct pfs_pg_import import_for(const struct cmd_pg_options *o)
         .advice = stdout};
 }
 
-int cmd_import_quietly(const struct cmd_pg_options *o, const char *source, const char *volume)
+int cmd_import_quietly(struct cmd_pg_options *o, const char *source, const char *volume)
 {
     struct pfs_pg_import im = import_for(o);
     struct pfs_temp_branch place;
@@ -96,6 +94,7 @@ int cmd_import_quietly(const struct cmd_pg_options *o, const char *source, const
         err = pfs_temp_branch_end(&place, pfs_interrupted);
         err = failed ? pfs_err_restore(failed, &why) : err;
     }
+    o->has_failures = im.has_failures;
     pfs_pg_import_release(&im);
     free(found);
     return err > 0 ? pfs_check_interrupt() : err;
@@ -115,7 +114,7 @@ static int run_import(const struct cmd *cmd, int argc, char **argv)
                    ? cmd_fail(argv, CMD_FAILED)
                    : on_temp_branch(argv, volume, NULL, import_to, &im);
     if (code == CMD_OK && im.has_failures)
-        code = IMPORT_INCOMPLETE;
+        code = CMD_IMPORT_INCOMPLETE;
     pfs_pg_import_release(&im);
     pfs_pg_settings_release(&o.pg.settings);
     free(volume);

@@ -16,6 +16,7 @@ struct cmd_pg_options {
     /* For `dev init`. */
     bool superuser, forget;
     bool operand_is_optional;
+    bool has_failures; /* set by an import with keep_going */
     int (*adjust)(const struct pfs_pg_import *im, bool is_loaded); /* see import.h */
     void *adjust_ctx;
 };
@@ -34,8 +35,10 @@ int cmd_pg_take_setting(void *settings, const char *text);
     CMD_ROW("role", 'U', "NAME", "the role in the URL (default: the owner of most tables)",        \
             .text = (to))
 
+#define CMD_IMPORT_INCOMPLETE 4 /* an exit code */
+
 /* Do what `pagefs import` does, without its advice on standard output. */
-int cmd_import_quietly(const struct cmd_pg_options *o, const char *source,
+int cmd_import_quietly(struct cmd_pg_options *o, const char *source,
                        const char *volume) PFS_MUST_USE;
 
 /* If the volume is another user's, ask its mount to do `op` on the branch argv[optind]. Returns an

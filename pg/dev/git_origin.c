@@ -86,7 +86,9 @@ static struct pfs_path visit_at(const json_t *log, size_t i)
         if (is_checkout(&e, &from, &to))
             return pfs_path("%llu %.12s %s", e.time_s, from.s, e.commit);
     }
-    return pfs_path("first");
+    const struct entry first = entry_at(log, json_array_size(log) - 1); /* a new worktree's */
+
+    return pfs_path("%llu %s", first.time_s, first.commit);
 }
 
 struct pfs_path pfs_git_visit(void)

@@ -150,6 +150,17 @@ static int read_worktrees(struct pfs_git_branches *b)
     return err;
 }
 
+static void add_record(struct pfs_git_branches *b, const char *name, json_int_t database)
+{
+    json_t *earlier = json_object_get(b->records, name);
+
+    if (earlier && !json_object_get(b->rivals, name))
+        json_object_set_new_nocheck(b->rivals, name, json_pack("[O]", earlier));
+    if (earlier)
+        json_array_append_new(json_object_get(b->rivals, name), json_integer(database));
+    json_object_set_new_nocheck(b->records, name, json_integer(database));
+}
+
 /* Lines such as "branch.fix/v1.2.pagefs-TOKEN 17", and "pagefs.project-TOKEN true". */
 static int read_records(const char *token, struct pfs_git_branches *b)
 {
@@ -163,8 +174,8 @@ static int read_records(const char *token, struct pfs_git_branches *b)
 
         b->has_token |= !name;
         if (end)
-            json_object_set_new_nocheck(b->records, pfs_path("%.*s", (int)(end - name), name).s,
-                                        json_integer(strtoll(strchr(end, ' '), NULL, 10)));
+            add_record(b, pfs_path("%.*s", (int)(end - name), name).s,
+                       strtoll(strchr(end, ' '), NULL, 10));
     }
     json_decref(lines);
     return err == PFS_ENOENT ? 0 : err;
@@ -174,7 +185,8 @@ int pfs_git_branches_read(const char *token, struct pfs_git_branches *out)
 {
     int err;
 
-    *out = (struct pfs_git_branches){json_object(), json_object(), json_object(), false};
+    *out = (struct pfs_git_branches){json_object(), json_object(), json_object(), json_object(),
+                                     false};
     err = read_refs(out);
     if (!err)
         err = read_worktrees(out);
@@ -185,6 +197,7 @@ void pfs_git_branches_release(struct pfs_git_branches *b)
 {
     json_decref(b->present);
     json_decref(b->records);
+    json_decref(b->rivals);
     json_decref(b->checked_out);
     *b = (struct pfs_git_branches){0};
 }

@@ -37,6 +37,7 @@ int pfs_git_checkout(const struct pfs_git *git, struct pfs_git_checkout *out) PF
 struct pfs_git_branches {
     json_t *present;     /* name: true. With those that are checked out and have no commit yet */
     json_t *records;     /* name: number. While git renames a branch, the old name has it */
+    json_t *rivals;      /* name: all its numbers, if `git branch -M` or `-C` has left several */
     json_t *checked_out; /* name: its commit */
     bool has_token;      /* this repository has had records; a new clone hasn't */
 };

@@ -138,10 +138,13 @@ int dev_database_start(struct dev_project *p, struct dev_database *db)
 {
     const char *branch = db->branch.s;
     const bool is_pinned = db->pins || dev_server_is_pinned(p, branch);
+    const char *first_name =
+        pfs_json_string(dev_record(p, pfs_pg_place_branch(&p->place, branch)), "first_name");
     json_t *choices = dev_choices_load(p, branch);
     const size_t n_recorded = json_object_size(choices);
     int err = 0;
 
+    db->first_name = pfs_path("%s", *first_name ? first_name : branch);
     dev_forget_environment();
     if (!*pfs_json_string(choices, "secret"))
         err = pfs_fail(PFS_EINVAL, "%s/dev.json can't be read: run `pagefs dev reset`",

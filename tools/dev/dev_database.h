@@ -35,7 +35,8 @@ struct dev_database {
     bool pins; /* its own URL is given out, so no address may put its server to sleep */
 
     /* Results. */
-    struct pfs_pg_started at; /* also if only the login has failed */
+    struct pfs_path first_name; /* of its branch; the password depends on it */
+    struct pfs_pg_started at;   /* also if only the login has failed */
     struct pfs_path url;
     struct pfs_pg_password password;
 };

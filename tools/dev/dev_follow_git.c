@@ -54,12 +54,19 @@ static void tie(struct dev_project *p, json_t *record, const char *name, uint64_
 
 static int rename_for(struct dev_project *p, const char *branch, const char *name)
 {
-    const int err = dev_branch_rename(p, branch, dev_branch_of(name).s);
+    struct dev_database db = {.branch = dev_branch_of(name),
+                              .pins = dev_server_is_pinned(p, branch)};
+    json_t *record = dev_record(p, pfs_pg_place_branch(&p->place, branch));
+    int err;
 
-    if (!err)
-        pfs_notice("the database of %s goes with its git branch, to %s", dev_name_of(branch).s,
-                   name);
-    return err;
+    if (!json_object_get(record, "first_name"))
+        pfs_json_set_text(record, "first_name", branch);
+    if ((err = dev_project_save(p)) || (err = dev_branch_rename(p, branch, db.branch.s)))
+        return err;
+    pfs_notice("the database of %s goes with its git branch, to %s", dev_name_of(branch).s, name);
+    if (db.pins && dev_database_start(p, &db)) /* its own URL stays valid */
+        pfs_notice("warning: %s", pfs_err_message());
+    return 0;
 }
 
 static int carry_out(struct dev_project *p, const json_t *database, const struct found *f)
@@ -152,9 +159,31 @@ static void untie_all(struct dev_project *p)
     }
 }
 
+/* git keeps the record of a branch that it overwrites. The right one is that of another name. */
+static void settle_rivals(struct dev_project *p, const char *name, const json_t *lines)
+{
+    const json_t *namesake = pfs_pg_place_branch(&p->place, dev_branch_of(name).s);
+    uint64_t chosen = pfs_json_uint(namesake, "line_id");
+
+    for (size_t i = 0; i < json_array_size(lines); i++) {
+        const uint64_t line = (uint64_t)json_integer_value(json_array_get(lines, i));
+        const json_t *record = json_object_get(json_object_get(p->state, "databases"),
+                                               pfs_path("%llu", (unsigned long long)line).s);
+
+        if (line != pfs_json_uint(namesake, "line_id") &&
+            pfs_json_uint(record, "tie") == PFS_DEV_TIED)
+            chosen = line;
+    }
+    json_object_set_new_nocheck(p->branches.records, name, json_integer((json_int_t)chosen));
+    if (pfs_git_record(&p->git, pfs_json_string(p->state, "token"), name, chosen))
+        pfs_notice("warning: %s", pfs_err_message());
+}
+
 static int read_git(struct dev_project *p)
 {
     struct pfs_pg_password random;
+    const json_t *lines;
+    const char *name;
     int err = 0;
 
     if (!json_object_get(p->state, "token") && !(err = pfs_pg_password_make(&random)))
@@ -164,6 +193,11 @@ static int read_git(struct dev_project *p)
         err = pfs_git_branches_read(pfs_json_string(p->state, "token"), &p->branches);
     if (!err && !p->branches.has_token)
         untie_all(p);
+    json_object_foreach(p->branches.rivals, name, lines)
+    {
+        if (!err)
+            settle_rivals(p, name, lines);
+    }
     return err;
 }
 
@@ -248,11 +282,26 @@ static void drop_stale_records(struct dev_project *p)
     }
 }
 
+int dev_restore_retention(struct dev_project *p)
+{
+    json_t *request = json_copy(json_object_get(p->state, "retention"));
+    int err;
+
+    if (!request)
+        return 0;
+    pfs_json_set_text(request, "op", "keep");
+    if (!(err = dev_change(p, request)))
+        json_object_del(p->state, "retention");
+    return err;
+}
+
 int dev_follow_git(struct dev_project *p)
 {
     /* A project without an import has no databases, and is left as it is. */
     if (!pfs_exists(dev_root(p, DEV_IMPORTED).s, "dev.json"))
         return 0;
+    if (dev_restore_retention(p))
+        pfs_notice("warning: the volume keeps no history: %s", pfs_err_message());
     if (remove_ended_runs(p))
         pfs_notice("warning: the database of a `pagefs dev run` stays: %s", pfs_err_message());
     drop_stale_records(p);

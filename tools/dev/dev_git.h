@@ -11,6 +11,8 @@
 int dev_follow_git(struct dev_project *p) PFS_MUST_USE;
 /* dev_project_open(), and then that. */
 int dev_project_enter(struct dev_project *p, bool creates) PFS_MUST_USE;
+/* Turn history on again, if `dev prune --history` has turned it off. */
+int dev_restore_retention(struct dev_project *p) PFS_MUST_USE;
 /* The name of the lock that a `dev run` holds on its branch. */
 struct pfs_path dev_run_lock(const json_t *branch);
 

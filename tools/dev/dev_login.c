@@ -104,7 +104,7 @@ int dev_login(const struct pfs_pg_started *at, json_t *choices, struct dev_datab
     if (!err)
         err = choose(at, db->database.s, pfs_dev_main_role_sql, choices, "role", &db->role);
     if (!err)
-        err = pfs_pg_password_mix(&db->password, pfs_path("%s/%s", db->branch.s, db->role.s).s);
+        err = pfs_pg_password_mix(&db->password, pfs_path("%s/%s", db->first_name.s, db->role.s).s);
     if (!err && try_login(at, db))
         err = allow_login(at, db);
     db->url = dev_url(db, db->password.s, pfs_path(DEV_HOST ":%u", at->server.port).s);

@@ -14,9 +14,11 @@
  * The state has what a reset must not change. A project may have none yet.
  *
  *     token                of the records in git (pg/dev/git_repo.h)
+ *     retention            keep_ns and keep_bytes, while `dev prune --history` has turned them off
  *     databases.LINE_ID    tie      an enum pfs_dev_tie
  *                          ended    for each branch that a reset has replaced, by its id: when
  *                          sleeper  worktree, branch and pid of a server that may be stopped
+ *                          first_name   of its branch, if that was renamed
  *                          visit, git_dir   of a detached HEAD
  *                          run      it is that of a `dev run`
  *     addresses.WORKTREE   dir, git_dir, host, port, secret, idle_ns, roles */

@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "base/interrupt.h"
 #include "base/notice.h"
+#include "pg/cluster/owner.h"
 #include "pg/cluster/run_tool.h"
 #include "pg/import/import.h"
 #include "tools/dev/dev_database.h"
@@ -198,6 +199,8 @@ static int upgrade_work(const struct upgrade *u, json_t *choices)
                                                     "-p", pfs_path("%u", at.server.port).s));
     if (!err)
         err = dev_server_stop(p, WORK);
+    if (!err) /* so that a newer dump may replace an import */
+        err = pfs_pg_remove_as_owner(&at.cluster, "postmaster.opts");
     pfs_json_set_text(choices, "bindir", u->programs.bindir);
     if (json_object_get(json_object_get(choices, "options"), "bindir"))
         pfs_json_set_text(json_object_get(choices, "options"), "bindir", u->programs.bindir);

@@ -48,6 +48,13 @@ is "$(listed 'fix/50%@2~1' kind)" orphaned '... as those are set aside'
 at "$url" 'insert into orders values (5)' && git branch -c copy && git switch -q copy
 outputs 'a copied branch begins with its original' 4 at "$url" "$count"
 
+git switch -qc older && at "$url" 'insert into orders values (9)' && own=$(dev url)
+git switch -qc newer main && at "$url" '' && git switch -q older && git branch -M newer
+outputs 'a branch that overwrites another keeps its rows' 5 at "$url" "$count"
+outputs '... and its own URL' 5 at "$own" "$count"
+git switch -q main && git branch -qD newer && quietly dev url newer && quietly dev prune
+is "$(listed newer state)/$(listed 'newer~1' state)" running/ 'prune spares what dev url serves'
+
 git switch -qc "$(printf 'long/%.0s' {1..50})"$'\xe4'
 ok 'a name that is too long for a volume, and not UTF-8' at "$url" 'delete from orders'
 git switch -q main

@@ -80,6 +80,12 @@ SQL
 outputs '... leaves the last import' 2 at "$(dev url scratch)" "$count"
 documented url
 documented upgrade --pg-bindir "$PGBIN"
+state_file=$(project_dir)/project.json
+quietly me pagefs retention -V "$(project_dir)/volume" --time 1h
+jq '.retention = {keep_ns: 172800000000000, keep_bytes: 0}' "$state_file" >"$T/state"
+cat "$T/state" >"$state_file"
+says '2d of history' 'after a killed prune, the next command turns history on' \
+    me pagefs retention -V "$(project_dir)/volume"
 documented prune
 documented stop
 done_testing

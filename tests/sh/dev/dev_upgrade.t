@@ -15,4 +15,6 @@ outputs '... with its rows, and their owner' 'the app|4' \
     at "$url" "select (select tableowner from pg_tables where tablename = 'orders'), ($count)"
 quietly dev reset
 outputs '... and so is the import' 3 at "$url" "$count"
+echo 'SELECT 1 / 0;' >>shop.dump
+tells 4 'division by zero' 'a newer dump loads, even past an error' dev init shop.dump --keep-going
 done_testing
