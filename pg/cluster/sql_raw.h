@@ -1,5 +1,5 @@
-/* Sessions as an application has them, and their bytes, for a caller that speaks the protocol itself
- * once libpq has seen to TLS and the login. Threads: one for each session. */
+/* Sessions as an application has them, and their bytes, for a caller that speaks the protocol
+ * itself once libpq has seen to TLS and the login. Threads: one for each session. */
 #ifndef PFS_PG_CLUSTER_SQL_RAW_H
 #define PFS_PG_CLUSTER_SQL_RAW_H
 
@@ -16,7 +16,7 @@ struct pfs_path pfs_pg_sql_full_conninfo(const struct pfs_pg_session *s);
 const char *pfs_pg_sql_reported(const struct pfs_pg_session *s, const char *name);
 int pfs_pg_sql_pid(const struct pfs_pg_session *s);
 
-/* Like recv() and send() on its nonblocking socket. Afterwards it can only be canceled or closed. */
+/* Like recv() and send() on its nonblocking socket. Then it can only be canceled or closed. */
 ssize_t pfs_pg_raw_receive(struct pfs_pg_session *s, void *buf, size_t size);
 ssize_t pfs_pg_raw_send(struct pfs_pg_session *s, const void *bytes, size_t len);
 

@@ -4,7 +4,8 @@ select indexrelid, indrelid,
   case when name ~ $1 and amname = 'btree' and i.relkind = 'i' and indisvalid
     and pg_relation_size(indexrelid) > 16384 then
     format('select count(*) from only %s where (%s) is not null and %s', name,
-           pg_get_indexdef(indexrelid, 1, false), coalesce(pg_get_expr(indpred, indrelid), 'true')) end
+           pg_get_indexdef(indexrelid, 1, false),
+           coalesce(pg_get_expr(indpred, indrelid), 'true')) end
 from pg_index join pg_class i on i.oid = indexrelid join pg_am m on m.oid = i.relam
   join pg_class t on t.oid = indrelid join pg_namespace n on n.oid = t.relnamespace,
   format('%I.%I', nspname, t.relname) name

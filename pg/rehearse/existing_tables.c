@@ -222,7 +222,8 @@ static int describe(struct survey *s)
     pfs_json_set_bool(facts, "exact_counts",
                       s->r->version >= 15 && strcmp(pfs_pg_sql_value(s->sql, 0, 2), "on") == 0);
     s->r->wal_lsn = number(s, 0, 3);
-    if (!*unknown && strcmp(pfs_json_string(traffic, "system_id"), pfs_pg_sql_value(s->sql, 0, 5)))
+    if (!*unknown &&
+        strcmp(pfs_json_string(traffic, "system_id"), pfs_pg_sql_value(s->sql, 0, 5)) != 0)
         unknown = "the default branch has another cluster";
     if (*unknown) {
         json_object_set_new(facts, "production", json_pack("{s:s}", "unknown", unknown));

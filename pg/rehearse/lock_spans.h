@@ -1,5 +1,5 @@
-/* Turns looks at a session's locks into how long it held them. A lock counts from the last moment at
- * which it is known to be absent, so no time is too short. */
+/* Turns looks at a session's locks into how long it held them. A lock counts from the last moment
+ * at which it is known to be absent, so no time is too short. */
 #ifndef PFS_PG_REHEARSE_LOCK_SPANS_H
 #define PFS_PG_REHEARSE_LOCK_SPANS_H
 

@@ -1,5 +1,5 @@
-/* One end of a connection in Postgres' protocol, after the startup packet. Each message is a letter,
- * a u32 in network byte order with the length of that number and of the body, and the body.
+/* One end of a connection in Postgres' protocol, after the startup packet. Each message is a
+ * letter, a u32 in network byte order with the length of that number and of the body, and the body.
  * Threads: one for each. */
 #ifndef PFS_PG_REHEARSE_PG_MESSAGES_H
 #define PFS_PG_REHEARSE_PG_MESSAGES_H
@@ -23,6 +23,7 @@ struct pfs_pg_peer {
     bool has_ended;     /* nothing more will be received */
 };
 
+/* Begin with empty queues; free them. session may be NULL. */
 void pfs_pg_peer_init(struct pfs_pg_peer *p, int fd, struct pfs_pg_session *session);
 void pfs_pg_peer_release(struct pfs_pg_peer *p);
 

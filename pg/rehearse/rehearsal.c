@@ -1,5 +1,5 @@
-/* Accepts the migration's connections, and logs each in at the copy. Other users of this machine can
- * reach the port, so it has a password of its own. */
+/* Accepts the migration's connections, and logs each in at the copy. Other users of this machine
+ * can reach the port, so it has a password of its own. */
 #include <openssl/crypto.h>
 #include <poll.h>
 #include <signal.h>

@@ -1,5 +1,5 @@
-/* Observes what a migration does to a copy of a database (docs/design/rehearsal.md). It needs only a
- * connection string, and no privilege. Threads: one calls these; it starts others. */
+/* Observes what a migration does to a copy of a database (docs/design/rehearsal.md). It needs only
+ * a connection string, and no privilege. Threads: one calls these; it starts others. */
 #ifndef PFS_PG_REHEARSE_REHEARSAL_H
 #define PFS_PG_REHEARSE_REHEARSAL_H
 

@@ -1,5 +1,5 @@
-/* What the parts of rehearsal.h share. Each connection of the migration has a thread, a link, and an
- * observer. */
+/* What the parts of rehearsal.h share. Each connection of the migration has a thread, a link, and
+ * an observer. */
 #ifndef PFS_PG_REHEARSE_REHEARSAL_IMPL_H
 #define PFS_PG_REHEARSE_REHEARSAL_IMPL_H
 
@@ -118,7 +118,7 @@ void pfs_table_changes_collect(struct pfs_table_changes *c, const struct pfs_tab
 void pfs_table_changes_settle(struct pfs_table_changes *c, bool is_over, bool is_undone);
 /* The connection has ended. is_undone: with a transaction that wasn't committed. */
 void pfs_table_changes_release(struct pfs_table_changes *c, bool is_undone);
-/* A statement's element of "tables" for a table; t is NULL for all new ones. The caller holds mu. */
+/* A statement's element of "tables" for a table; t is NULL for all new ones. Under mu. */
 json_t *pfs_table_changes_entry(struct pfs_rehearsal *r, json_t *statement,
                                 const struct pfs_existing_table *t);
 

@@ -1,8 +1,9 @@
-/* Finds what each statement has done to tables, by comparing what its session sees before and after.
+/* Finds what each statement has done to tables, by comparing what its session sees before and
+ * after.
  *
- * A session's counters of rows and scans begin again at zero whenever it reports them, which it does
- * only between transactions. From Postgres 15 on it is made to do so each time. Before that, it may
- * do so just after we have read them. */
+ * A session's counters of rows and scans begin again at zero whenever it reports them, which it
+ * does only between transactions. From Postgres 15 on it is made to do so each time. Before that,
+ * it may do so just after we have read them. */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -61,7 +62,7 @@ static bool is_dropped(const json_t *seen, const json_t *column)
     return false;
 }
 
-/* --- after a statement; static functions hold mu ----------------------------------------------- */
+/* --- after a statement; static functions hold mu ---------------------------------------------- */
 
 json_t *pfs_table_changes_entry(struct pfs_rehearsal *r, json_t *statement,
                                 const struct pfs_existing_table *t)
@@ -251,7 +252,7 @@ void pfs_table_changes_collect(struct pfs_table_changes *c, const struct pfs_tab
     json_decref(answer);
 }
 
-/* --- after a rollback, or what may have been one; static functions hold mu --------------------- */
+/* --- after a rollback, or what may have been one; static functions hold mu -------------------- */
 
 static void find_undone(struct pfs_table_changes *c, const json_t *tables)
 {

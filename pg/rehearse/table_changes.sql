@@ -1,6 +1,6 @@
--- Runs in the migration's own session, and so sees what that hasn't committed yet. It is preceded by
--- a table `wanted`, with the oids of tables (null: all), and whether their sizes are needed. Finding
--- a size takes a lock for a moment, so it is left out if another session could make us wait.
+-- Runs in the migration's own session, and so sees what that hasn't committed yet. A table `wanted`
+-- precedes it, with the oids of tables (null: all), and whether their sizes are needed. Finding a
+-- size takes a lock for a moment, so it is left out if another session could make us wait.
 select pg_catalog.json_build_object(
   'xact', (select pg_catalog.split_part(virtualxid, '/', 2)::pg_catalog.int8
     from pg_catalog.pg_locks
@@ -18,7 +18,8 @@ select pg_catalog.json_build_object(
       'bytes', case when may_measure then pg_catalog.pg_total_relation_size(c.oid) end,
       'is_empty', case when may_measure then pg_catalog.pg_relation_size(c.oid) = 0 end))
     from pg_catalog.pg_class c
-    where c.oid = any (coalesce(oids, array(select oid from pg_catalog.pg_class where oid >= 16384)))
+    where c.oid = any (coalesce(oids,
+        array(select oid from pg_catalog.pg_class where oid >= 16384)))
       and relkind in ('r', 'p', 'v', 'm', 'f') and relpersistence <> 't'))
 from (select oids, sizes and not exists (select from pg_catalog.pg_locks
     where mode = 'AccessExclusiveLock' and locktype = 'relation'

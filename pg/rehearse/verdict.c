@@ -439,11 +439,12 @@ static json_t *list_caveats(const json_t *report, const struct totals *t)
     return caveats;
 }
 
-enum pfs_verdict pfs_rehearsal_judge(json_t *report, const struct pfs_rehearsal_limits *limits)
+enum pfs_rehearsal_verdict pfs_rehearsal_judge(json_t *report,
+                                               const struct pfs_rehearsal_limits *limits)
 {
     const json_t *transactions = json_object_get(report, "transactions");
     struct judge j = {report, json_array(), limits, NULL};
-    enum pfs_verdict verdict = PFS_VERDICT_EXCEEDED;
+    enum pfs_rehearsal_verdict verdict = PFS_REHEARSAL_EXCEEDED;
     const char *name = "exceeded";
     struct totals t = {0};
 
@@ -455,10 +456,10 @@ enum pfs_verdict pfs_rehearsal_judge(json_t *report, const struct pfs_rehearsal_
     const char *kind = pfs_json_string(worst, "kind");
 
     if (strcmp(pfs_json_string(worst, "severity"), "error") != 0) {
-        verdict = PFS_VERDICT_PASSED;
+        verdict = PFS_REHEARSAL_PASSED;
         name = "passed";
     } else if (strcmp(kind, "failed") == 0 || strcmp(kind, "incomplete") == 0) {
-        verdict = strcmp(kind, "failed") == 0 ? PFS_VERDICT_FAILED : PFS_VERDICT_INCOMPLETE;
+        verdict = strcmp(kind, "failed") == 0 ? PFS_REHEARSAL_FAILED : PFS_REHEARSAL_INCOMPLETE;
         name = kind;
     }
     pfs_json_set_text(report, "verdict", name);

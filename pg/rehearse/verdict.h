@@ -16,16 +16,17 @@ struct pfs_rehearsal_limits {
 };
 
 /* These are the command's exit codes. */
-enum pfs_verdict {
-    PFS_VERDICT_PASSED,
-    PFS_VERDICT_EXCEEDED,
-    PFS_VERDICT_FAILED,
-    PFS_VERDICT_INCOMPLETE = 125,
+enum pfs_rehearsal_verdict {
+    PFS_REHEARSAL_PASSED,
+    PFS_REHEARSAL_EXCEEDED,
+    PFS_REHEARSAL_FAILED,
+    PFS_REHEARSAL_INCOMPLETE = 125,
 };
 
 /* Add "verdict", "findings", "caveats" and the totals to a report, which has the facts of
  * pfs_rehearsal_finish(), and the command's "exit_status" or "signal". */
-enum pfs_verdict pfs_rehearsal_judge(json_t *report, const struct pfs_rehearsal_limits *limits);
+enum pfs_rehearsal_verdict pfs_rehearsal_judge(json_t *report,
+                                               const struct pfs_rehearsal_limits *limits);
 
 /* A duration with three digits at most: "0.4 ms", "12 ms", "8.2 s", "140 s". */
 struct pfs_text pfs_rehearsal_span(uint64_t ns);

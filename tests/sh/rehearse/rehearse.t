@@ -9,7 +9,8 @@ export PATH=$PGBIN:$PATH PAGEFS_VOLUME=$m
 mkvol "$T/shop" && mount_vol "$T/shop" "$m" || bail 'no mount'
 make_shop autovacuum=off <<'SQL'
 create table orders (id int primary key, note text, mail text);
-insert into orders select n, case when n <= 700 then 'n' end, 'secret' from generate_series(1, 1000) n;
+insert into orders select n, case when n <= 700 then 'n' end, 'secret'
+    from generate_series(1, 1000) n;
 create table "<b>|x" as select generate_series(1, 5) n;
 create table logs as select generate_series(1, 30) n;
 select 'update orders set note = note where id = 1' from generate_series(1, 40) \gexec
@@ -38,13 +39,15 @@ is "$(report '[.transactions[].statements[] | select(.tables[].rewritten).number
     'one statement rewrites a table'
 is "$(report '[.transactions[].statements[].tables[].updated // empty]')" '[3,8]' \
     'each statement has its own rows'
-fields=$(sed -n '/^\.Ss Rehearsals/,/^\.Sh/p' "$top/man/pagefs.5" | tr -d '?' | tr ' ' '\n' | sort -u)
+fields=$(sed -n '/^\.Ss Rehearsals/,/^\.Sh/p' "$top/man/pagefs.5" | tr -d '?' |
+    tr ' ' '\n' | sort -u)
 outputs 'pagefs(5) has all fields' '' comm -13 <(echo "$fields") \
     <(report '.tables |= [.[]] | [paths | .[-1] | strings] | unique[]' | sort)
 outputs 'the original is as it was' 700 sql "$port" 'select count(note) from orders' -d shop
 
 prints 2 '^### The migration failed.*SQLSTATE 22012.*1:\*\* alter table "\\<b\\>\\\|x" add' \
-    'a failure is reported as far as it got, in Markdown' pagefs rehearse --markdown --warm logs -- \
+    'a failure is reported as far as it got, in Markdown' \
+    pagefs rehearse --markdown --warm logs -- \
     "${psql[@]}" -c 'alter table "<b>|x" add a int' -c 'select 1 / 0' -c 'drop table logs'
 like "$out" "x\" wasn't read first" '... and a table that is cold'
 
@@ -52,6 +55,7 @@ sleeps="select from pg_stat_activity where wait_event = 'PgSleep'"
 prints 2 'killed by signal 9.*unfinished.*Held ACCESS EXCLUSIVE on public.logs' 'a killed one' \
     pagefs rehearse -- bash -c "psql -Xc 'begin; lock logs; select pg_sleep(600)' &
         until psql -XAtc \"select exists ($sleeps)\" | grep -q t; do :; done; kill -9 \$! \$\$"
+# shellcheck disable=SC2016 # for sh
 prints 2 'sent no statement' "the copy isn't open to others, and silence doesn't pass" \
     pagefs rehearse -- sh -c '! PGPASSWORD=${PGPASSWORD%?}x psql -Xwc select'
 mkfifo "$T/running"
@@ -77,7 +81,8 @@ prints 2 '"sqlstate": "22P02"' 'below a mask, with a token for that alone' \
     -c "copy (select repeat('x', 1000) from orders) to stdout" -o /dev/null \
     -c 'alter table orders alter mail type int using mail::int'
 unlike "$out" 'private|<> 4711|masked1|secret' '... the report has no value'
-is "$(report '[.tables["public.orders"].production_writes, .transactions[0].statements[0].tables[0].updated,
+is "$(report '[.tables["public.orders"].production_writes,
+    .transactions[0].statements[0].tables[0].updated,
     .transactions[2].locks[0].lock]')" '[41,1000,"SHARE UPDATE EXCLUSIVE"]' '... but all else'
 like "$(report .machine)" "^the gateway's machine" '... and says whose times these are'
 unlike "$(gateway_call pg.traffic '{}')" 'orders|main|shop' "production's names stay hidden"

@@ -24,6 +24,6 @@ pagefs rehearse -V "$m" --json --max-lock 1h --set fsync=off -- "${talks[@]}" "$
 is "$?" 0 'conversations in the protocol' || diag "$(<"$T/errors")"
 quietly "${talks[@]}" "$T/direct"
 ok '... get the answers of the server itself' diff -u "$T/direct" "$T/relayed"
-is "$(jq -c '[.transactions[].statements[] | select(.sql | test("^(do|call)")).exact]' "$T/report")" \
-    '[true,false,false,true]' 'a routine that commits is marked as sampled'
+is "$(jq -c '[.transactions[].statements[] | select(.sql | test("^(do|call)")).exact]' \
+    "$T/report")" '[true,false,false,true]' 'a routine that commits is marked as sampled'
 done_testing

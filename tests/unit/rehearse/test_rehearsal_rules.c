@@ -130,47 +130,47 @@ static void test_rehearsal_rules__knows_safer_forms(void **state)
 static const struct {
     const char *facts;
     struct pfs_rehearsal_limits limits;
-    enum pfs_verdict verdict;
+    enum pfs_rehearsal_verdict verdict;
     const char *first; /* a part of "SEVERITY TEXT ADVICE" of the first finding */
 } verdicts[] = {
-    {SELECT, USUAL, PFS_VERDICT_PASSED, ""},
-    {TRANSACTION(LOCK("u", 2000) AND LOCK("t", 8000), INDEX), USUAL, PFS_VERDICT_EXCEEDED,
+    {SELECT, USUAL, PFS_REHEARSAL_PASSED, ""},
+    {TRANSACTION(LOCK("u", 2000) AND LOCK("t", 8000), INDEX), USUAL, PFS_REHEARSAL_EXCEEDED,
      "error t is locked against writes for 8.0 s (limit: 1.0 s), and is scanned. In production it "
      "gets 240 writes a second, so about 1920 would have waited. Use CREATE INDEX CONCURRENTLY"},
-    {TRANSACTION(LOCK("t", 1000), INDEX), USUAL, PFS_VERDICT_PASSED, "warning t is locked"},
-    {TRANSACTION(LOCK("u", 1), ADD), USUAL, PFS_VERDICT_PASSED,
+    {TRANSACTION(LOCK("t", 1000), INDEX), USUAL, PFS_REHEARSAL_PASSED, "warning t is locked"},
+    {TRANSACTION(LOCK("u", 1), ADD), USUAL, PFS_REHEARSAL_PASSED,
      "note u is locked against writes for 1.0 ms. How often production writes to it isn't known"},
     {TRANSACTION(LOCK("t", 8000), ADD AND STATEMENT(2, "update t", 7000, "")), USUAL,
-     PFS_VERDICT_EXCEEDED, "Statement 1 took the lock"},
-    {TRANSACTION(LOCK("t", 8000), ADD), USUAL, PFS_VERDICT_EXCEEDED, "no statement ran"},
+     PFS_REHEARSAL_EXCEEDED, "Statement 1 took the lock"},
+    {TRANSACTION(LOCK("t", 8000), ADD), USUAL, PFS_REHEARSAL_EXCEEDED, "no statement ran"},
     {TRANSACTION(WEAK, STATEMENT(1, "update t", 1, ON_T("'updated': 10000"))), USUAL,
-     PFS_VERDICT_PASSED, "in batches"},
+     PFS_REHEARSAL_PASSED, "in batches"},
     {TRANSACTION(WEAK, STATEMENT(1, "update t", 1, ON_T("'updated': 6"))),
      {NONE, NONE, NONE, 5, NONE},
-     PFS_VERDICT_EXCEEDED,
+     PFS_REHEARSAL_EXCEEDED,
      "error One transaction changes 6 rows"},
     {TRANSACTION(WEAK, STATEMENT(1, "delete from t", 1, ON_T("'deleted': 1"))),
      {NONE, NONE, NONE, NONE, 0},
-     PFS_VERDICT_EXCEEDED,
+     PFS_REHEARSAL_EXCEEDED,
      "error t loses 1 row by"},
     {TRANSACTION(LOCK("t", 1),
                  STATEMENT(1, "a", 1, LOSS("'kind': 'column', 'column': 'c', 'count': 7"))),
-     USUAL, PFS_VERDICT_PASSED, "warning Column c of t is dropped, with 7 values"},
+     USUAL, PFS_REHEARSAL_PASSED, "warning Column c of t is dropped, with 7 values"},
     {TRANSACTION("", STATEMENT(1, "a", 1, LOSS("'kind': 'table', 'count': null"))),
      {NONE, NONE, NONE, NONE, 99},
-     PFS_VERDICT_EXCEEDED,
+     PFS_REHEARSAL_EXCEEDED,
      "with an unknown number of rows"},
     {TRANSACTION("", STATEMENT(1, "a", 1, LOSS("'kind': 'table', 'count': 7, 'undone': true"))),
      {NONE, NONE, NONE, NONE, 0},
-     PFS_VERDICT_PASSED,
+     PFS_REHEARSAL_PASSED,
      ""},
-    {SELECT, {NONE, 1, NONE, NONE, NONE}, PFS_VERDICT_EXCEEDED, "take 9.0 s"},
-    {SELECT, {NONE, NONE, 2047, NONE, NONE}, PFS_VERDICT_EXCEEDED, "2 KiB of WAL"},
-    {FAILS, USUAL, PFS_VERDICT_PASSED, "warning A statement failed, and the command went on"},
-    {FAILS ", 'exit_status': 3", USUAL, PFS_VERDICT_FAILED, "exit status 3: (SQLSTATE 22012)"},
-    {TRANSACTION(LOCK("t", 8000), INDEX) ", 'signal': 9", USUAL, PFS_VERDICT_FAILED, "signal 9"},
-    {"'transactions': []", USUAL, PFS_VERDICT_FAILED, "sent no statement"},
-    {SELECT ", 'incomplete': 'why'", USUAL, PFS_VERDICT_INCOMPLETE, "observed: why"},
+    {SELECT, {NONE, 1, NONE, NONE, NONE}, PFS_REHEARSAL_EXCEEDED, "take 9.0 s"},
+    {SELECT, {NONE, NONE, 2047, NONE, NONE}, PFS_REHEARSAL_EXCEEDED, "2 KiB of WAL"},
+    {FAILS, USUAL, PFS_REHEARSAL_PASSED, "warning A statement failed, and the command went on"},
+    {FAILS ", 'exit_status': 3", USUAL, PFS_REHEARSAL_FAILED, "exit status 3: (SQLSTATE 22012)"},
+    {TRANSACTION(LOCK("t", 8000), INDEX) ", 'signal': 9", USUAL, PFS_REHEARSAL_FAILED, "signal 9"},
+    {"'transactions': []", USUAL, PFS_REHEARSAL_FAILED, "sent no statement"},
+    {SELECT ", 'incomplete': 'why'", USUAL, PFS_REHEARSAL_INCOMPLETE, "observed: why"},
 };
 
 static void test_rehearsal_rules__judges(void **state)
@@ -187,7 +187,7 @@ static void test_rehearsal_rules__judges(void **state)
         json_t *report = json_loads(text.s, 0, NULL);
 
         assert_non_null(report);
-        const enum pfs_verdict verdict = pfs_rehearsal_judge(report, &verdicts[i].limits);
+        const enum pfs_rehearsal_verdict verdict = pfs_rehearsal_judge(report, &verdicts[i].limits);
         const json_t *first = json_array_get(json_object_get(report, "findings"), 0);
 
         text = pfs_path("%s %s %s", pfs_json_string(first, "severity"),
