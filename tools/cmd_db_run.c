@@ -125,16 +125,6 @@ static void delete_database(const char *name, bool surely_made, char **argv)
     json_decref(reply);
 }
 
-/* Takes the request. */
-static int ask(json_t *request, json_t **reply)
-{
-    const int err = cmd_gateway_ask(request, &cmd_run_cancel, reply);
-
-    json_decref(request);
-    return err;
-}
-
-/* A new database's first server may still be recovering pages. The next one has them all. */
 static int rehearse(struct cmd_rehearsal *r, const json_t *database, struct lease *lease,
                     char **argv)
 {
@@ -145,14 +135,12 @@ static int rehearse(struct cmd_rehearsal *r, const json_t *database, struct leas
                                       .machine = machine.s,
                                       .tick = renew,
                                       .ctx = lease};
-    json_t *reply;
+    json_t *request = json_pack("{s:s}", "op", "pg.traffic"), *reply;
     int code;
 
-    if (ask(json_pack("{s:s, s:s}", "op", "db.stop", "name", copy.name), &reply))
-        return cmd_run_caught ? -cmd_run_caught : cmd_fail(argv, CMD_RUN_FAILED);
-    json_decref(reply);
-    if (ask(json_pack("{s:s}", "op", "pg.traffic"), &reply))
+    if (cmd_gateway_ask(request, &cmd_run_cancel, &reply))
         reply = cmd_traffic_unknown(pfs_err_message());
+    json_decref(request);
     copy.traffic = reply;
     r->hides_values |= pfs_json_bool(database, "masked");
     code = cmd_rehearse_on(r, &copy, argv);
@@ -211,9 +199,14 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     lease = pfs_duration_print(lease_ns);
     f.expires = lease.s;
     cmd_run_catch_signals();
-    code = cmd_db_request("db.create", &f, &create)
-               ? cmd_fail(argv, CMD_RUN_FAILED)
-               : with_database(create, lease_ns, cmd == &cmd_db_run ? NULL : &r, argv);
+    if (cmd_db_request("db.create", &f, &create)) {
+        code = cmd_fail(argv, CMD_RUN_FAILED);
+    } else if (cmd == &cmd_db_run) {
+        code = with_database(create, lease_ns, NULL, argv);
+    } else {
+        pfs_json_set_bool(create, "recovered", true);
+        code = with_database(create, lease_ns, &r, argv);
+    }
     json_decref(create);
     return cmd_run_exit_code(code);
 }

@@ -146,7 +146,9 @@ static int start_and_set_up(struct pfs_db *db, const struct pfs_db_plan *plan,
                             const struct pfs_db_view *view, const char *inherited,
                             struct pfs_db_login *l, struct pfs_path *database)
 {
-    const enum pfs_db_purpose purpose = plan->script ? PFS_DB_TO_MASK : PFS_DB_TO_PREPARE;
+    const enum pfs_db_purpose purpose = plan->script     ? PFS_DB_TO_MASK
+                                        : plan->recovers ? PFS_DB_TO_RECOVER
+                                                         : PFS_DB_TO_PREPARE;
     int err;
 
     if ((err = describe_login(db, l)) ||

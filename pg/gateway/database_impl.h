@@ -190,7 +190,8 @@ bool pfs_db_has_expired(const struct pfs_db_view *view);
 enum pfs_db_purpose {
     PFS_DB_TO_SERVE,
     PFS_DB_TO_PREPARE, /* until it is admitted, superusers get in without a password */
-    PFS_DB_TO_MASK,    /* the same, and autovacuum is off */
+    PFS_DB_TO_RECOVER, /* the same, without lazy redo */
+    PFS_DB_TO_MASK,    /* as that, and autovacuum is off */
 };
 
 /* How long to wait for a place. */
@@ -251,6 +252,7 @@ struct pfs_db_plan {
     uint64_t rotations;  /* the same */
     const struct pfs_db_template *shared; /* the template that the point must be on; or NULL */
     bool is_template;
+    bool recovers; /* all of it, before it admits clients */
 };
 
 /* A recovered state of a branch, with a role; see database_template.c. */

@@ -298,7 +298,8 @@ static int create_held(struct call *c, json_t *answer)
                                .point = from.s,
                                .script = pfs_arg_text(c->request, "mask"),
                                .database = pfs_arg_text(c->request, "database"),
-                               .superuser = pfs_json_bool(c->request, "superuser")};
+                               .superuser = pfs_json_bool(c->request, "superuser"),
+                               .recovers = pfs_json_bool(c->request, "recovered")};
     const bool expires = read_expiry(c->request, &plan.expires_ns);
     const bool is_ready = c->db->record.stage == PFS_DB_READY;
     int err;
@@ -553,6 +554,7 @@ const struct pfs_db_operation pfs_db_operations[] = {
                  {"superuser", PFS_FIELD_BOOL, "make its role a superuser"},
                  {"max_age_ns", PFS_FIELD_SPAN, "accept data this old, and share one recovery"},
                  {"checkpoint", PFS_FIELD_BOOL, "have the source's server run a checkpoint first"},
+                 {"recovered", PFS_FIELD_BOOL, "finish crash recovery first, to measure times"},
                  {"mask", PFS_FIELD_TEXT, "rules or SQL that mask its data; needs `mask`"}}},
      create, PFS_DB_CREATE, one_database},
     {{"db.reset", .summary = "give a database the state of its source again, and keep its URL",

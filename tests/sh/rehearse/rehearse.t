@@ -68,9 +68,11 @@ outputs 'no copy is left' main branches
 
 # ---- through a gateway ---------------------------------------------------------------------------
 
-gateway_start --volume "$T/shop" || bail 'no gateway'
-fails 0 '^t$' "the tool's server has nothing left to recover" \
-    pagefs db rehearse -- psql -XAtc 'select pg_last_wal_replay_lsn() is null'
+PAGEFS_LAZY_REDO=always gateway_start --volume "$T/shop" || bail 'no gateway'
+was_lazy() { pagefs status -j | jq -e '.redo.summarized_bytes > 0'; }
+quietly pagefs db rehearse -- psql -Xc select || bail 'no rehearsal'
+not_ok 'no rehearsal is recovered lazily' was_lazy
+! has_lazy_redo || { pagefs db run true && ok '... as other databases are' was_lazy; }
 echo "update orders set mail = 'masked' || id" >"$T/mask.sql"
 quietly pagefs db create masked --mask "$T/mask.sql" &&
     PAGEFS_TOKEN=$(pagefs token create ci --subtree masked) || bail 'no masked database'
