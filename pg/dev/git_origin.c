@@ -154,22 +154,42 @@ static const char *checked_out_at(const struct pfs_git_branches *all, const json
 
 /* --- branches --------------------------------------------------------------------------------- */
 
-/* The local branch that a start point such as main or origin/main stands for; or "". */
-static const char *branch_meant(const struct pfs_git_branches *all, const char *start)
+/* Today's name of a branch that a log mentions; or "". A deleted one may still have a database. */
+static const char *name_now(const struct pfs_git_branches *all, const json_t *candidates,
+                            const char *name)
 {
-    const char *rest = start;
+    if (json_object_get(all->present, name) || is_among(candidates, name))
+        return name;
+    for (size_t i = 0; i < json_array_size(candidates); i++) {
+        const char *candidate = json_string_value(json_array_get(candidates, i));
+        json_t *former = pfs_git_former_names(candidate);
+        const bool was_it = is_among(former, name);
 
-    for (unsigned parts = 0; rest && parts <= 3; parts++) { /* up to refs/remotes/origin/ */
-        if (json_object_get(all->present, rest))
-            return rest;
-        rest = strchr(rest, '/') ? strchr(rest, '/') + 1 : NULL;
+        json_decref(former);
+        if (was_it)
+            return candidate;
     }
     return "";
 }
 
+/* The local branch that a start point such as main or origin/main stands for; or "". */
+static struct pfs_path branch_meant(const struct pfs_git_branches *all, const json_t *candidates,
+                                    const char *start)
+{
+    const struct pfs_path ref =
+        pfs_git_line(PFS_ARGS("rev-parse", "--verify", "-q", "--symbolic-full-name", start));
+    struct pfs_path name;
+
+    if (sscanf(ref.s, "refs/remotes/%*[^/]/" NAME, name.s) == 1)
+        return pfs_path("%s", json_object_get(all->present, name.s) ? name.s : "");
+    if (sscanf(ref.s, "refs/heads/" NAME, name.s) == 1)
+        return name;
+    return pfs_path("%s", name_now(all, candidates, start));
+}
+
 /* For `git switch -c`: find the branch that HEAD has left for the new one, or else its visit. */
-static void find_switch(const struct pfs_git_branches *all, const struct entry *birth,
-                        const char *name, struct pfs_git_origin *out)
+static void find_switch(const struct pfs_git_branches *all, const json_t *candidates,
+                        const struct entry *birth, const char *name, struct pfs_git_origin *out)
 {
     json_t *log = read_log("HEAD", HEAD_ENTRIES);
     struct pfs_path from, to;
@@ -182,8 +202,8 @@ static void find_switch(const struct pfs_git_branches *all, const struct entry *
             continue;
         if (strcmp(from.s, birth->commit) == 0)
             out->visit = visit_at(log, i + 1);
-        else if (json_object_get(all->present, from.s))
-            out->branch = from;
+        else
+            out->branch = pfs_path("%s", name_now(all, candidates, from.s));
         break;
     }
     json_decref(log);
@@ -191,8 +211,8 @@ static void find_switch(const struct pfs_git_branches *all, const struct entry *
 
 /* Where the log says that the branch was made. False: it wasn't made from anything here, as the
  * first branch of a repository or of a clone. */
-static bool find_parent(const struct pfs_git_branches *all, const json_t *log, const char *branch,
-                        struct pfs_git_origin *out)
+static bool find_parent(const struct pfs_git_branches *all, const json_t *candidates,
+                        const json_t *log, const char *branch, struct pfs_git_origin *out)
 {
     const struct entry birth = entry_at(log, json_array_size(log) - 1);
     struct pfs_path start;
@@ -200,13 +220,13 @@ static bool find_parent(const struct pfs_git_branches *all, const json_t *log, c
     if (sscanf(birth.message, "branch: Created from " NAME, start.s) != 1)
         return false;
     if (strcmp(start.s, "HEAD") != 0) {
-        out->branch = pfs_path("%s", branch_meant(all, start.s));
+        out->branch = branch_meant(all, candidates, start.s);
         return true;
     }
     json_t *names = former_names_in(log);
     const char *first = json_string_value(json_array_get(names, json_array_size(names) - 1));
 
-    find_switch(all, &birth, first ? first : branch, out);
+    find_switch(all, candidates, &birth, first ? first : branch, out);
     json_decref(names);
     return true;
 }
@@ -221,7 +241,7 @@ static struct pfs_git_origin step_back(const struct pfs_git_branches *all, const
     *commit = (struct pfs_path){""};
     if (json_array_size(log) == 0)
         origin.branch = nearest(candidates, pfs_path("refs/heads/%s", branch).s, "", true);
-    else if (find_parent(all, log, branch, &origin))
+    else if (find_parent(all, candidates, log, branch, &origin))
         *commit = pfs_path("%s", entry_at(log, json_array_size(log) - 1).commit);
     json_decref(log);
     return origin;

@@ -10,7 +10,8 @@ struct pfs_git_origin {
     struct pfs_path visit;  /* if it was made on a detached HEAD: which one; or "" */
 };
 
-/* candidates: an array with the names of the branches that have a database, the oldest first. */
+/* candidates: an array with the names of the branches that have a database, the oldest first. Some
+ * may have been deleted. */
 struct pfs_git_origin pfs_git_origin_of_branch(const struct pfs_git_branches *all,
                                                const json_t *candidates, const char *branch);
 /* The same for this worktree's detached HEAD. */

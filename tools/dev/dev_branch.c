@@ -269,8 +269,8 @@ static uint64_t kept_span(const struct dev_project *p)
     return pfs_min64(pfs_max64(ns, DAY_NS), 365 * DAY_NS);
 }
 
-int dev_branch_replace(struct dev_project *p, const char *branch, const char *from,
-                       struct pfs_path *kept)
+static int replace(struct dev_project *p, const char *branch, const char *from, bool adopts,
+                   struct pfs_path *kept)
 {
     const struct pfs_path old_id = key_of(pfs_pg_place_branch(&p->place, branch), "id");
     json_t *reply = NULL;
@@ -280,8 +280,8 @@ int dev_branch_replace(struct dev_project *p, const char *branch, const char *fr
         err = dev_server_stop(p, branch);
     if (!err)
         err = pfs_client_ask_new(p->place.volume,
-                                 json_pack("{s:s, s:s, s:o}", "op", "branch.reset", "name", branch,
-                                           "to", pfs_json_text(from)),
+                                 json_pack("{s:s, s:s, s:o, s:b}", "op", "branch.reset", "name",
+                                           branch, "to", pfs_json_text(from), "adopt", adopts),
                                  &reply);
     *kept = pfs_path("%s", pfs_json_string(reply, "kept_as"));
     json_decref(reply);
@@ -295,6 +295,18 @@ int dev_branch_replace(struct dev_project *p, const char *branch, const char *fr
         pfs_json_set_uint(dev_section(dev_record(p, now), "ended"), old_id.s,
                           pfs_json_uint(now, "created_ns"));
     return 0;
+}
+
+int dev_branch_replace(struct dev_project *p, const char *branch, const char *from,
+                       struct pfs_path *kept)
+{
+    return replace(p, branch, from, false, kept);
+}
+
+int dev_branch_adopt(struct dev_project *p, const char *branch, const char *newer,
+                     struct pfs_path *kept)
+{
+    return replace(p, branch, newer, true, kept);
 }
 
 /* --- renaming and removing -------------------------------------------------------------------- */

@@ -40,6 +40,10 @@ int dev_branch_create(struct dev_project *p, const char *branch, const char *fro
 /* These stop the branch's server. Give it another state, and keep the old one under *kept: */
 int dev_branch_replace(struct dev_project *p, const char *branch, const char *from,
                        struct pfs_path *kept) PFS_MUST_USE;
+/* The same, but a newer branch takes its place. That needs no recovery, which empties unlogged
+ * tables. */
+int dev_branch_adopt(struct dev_project *p, const char *branch, const char *newer,
+                     struct pfs_path *kept) PFS_MUST_USE;
 /* Give it another name. A branch that has this name is set aside. */
 int dev_branch_rename(struct dev_project *p, const char *branch, const char *to) PFS_MUST_USE;
 /* Free its name, by appending ~ and a number. */

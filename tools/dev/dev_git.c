@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/notice.h"
+#include "pg/dev/dev_rules.h"
 #include "pg/dev/git_origin.h"
 
 /* --- finding it ------------------------------------------------------------------------------- */
@@ -77,14 +78,21 @@ static uint64_t line_of(const struct dev_project *p, const char *name)
     return dev_is_database(branch) ? pfs_json_uint(branch, "line_id") : 0;
 }
 
-/* The git branches that have a database, the oldest database first. */
-static json_t *list_candidates(const struct dev_project *p)
+/* The git branches that have a database, also deleted ones; the oldest database first. */
+static json_t *list_candidates(struct dev_project *p)
 {
-    json_t *names = json_array();
+    json_t *names = json_array(), *all = dev_branches(p), *known = json_copy(p->branches.present);
     const json_t *unused;
     const char *name;
 
-    json_object_foreach(p->branches.present, name, unused)
+    for (size_t i = 0; i < json_array_size(all); i++) {
+        const json_t *branch = json_array_get(all, i);
+
+        if (pfs_json_uint(dev_record(p, branch), "tie") == PFS_DEV_ORPHANED)
+            json_object_set_new_nocheck(known, dev_name_of(pfs_json_string(branch, "name")).s,
+                                        json_true());
+    }
+    json_object_foreach(known, name, unused)
     {
         const uint64_t line = line_of(p, name);
         size_t i = 0;
@@ -95,6 +103,8 @@ static json_t *list_candidates(const struct dev_project *p)
         if (line)
             json_array_insert_new(names, i, json_string_nocheck(name));
     }
+    json_decref(known);
+    json_decref(all);
     return names;
 }
 

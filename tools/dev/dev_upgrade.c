@@ -1,4 +1,4 @@
-/* pg_upgrade runs on a branch of each database, which is then reset to the result. With --link it
+/* pg_upgrade runs on a branch of each database, which then takes its place. With --link it
  * moves no rows, so databases go on sharing their pages; and it can't harm the original.
  * Where it fails, the cluster is dumped and loaded instead. */
 #include "tools/dev/dev_upgrade.h"
@@ -112,6 +112,7 @@ static int dump_and_load(const struct pfs_pg_cluster *old, const struct pfs_pg_c
 {
     static const char load[] =
         "sed -E \"1,/^.connect/{/^(DROP ROLE IF EXISTS|CREATE ROLE) \\\"?$1\\\"?;$/d}\" | "
+        "PGOPTIONS=--client_min_messages=warning "
         "\"$2/psql\" -Xq -v ON_ERROR_STOP=1 -h \"$3\" -p 2 -U \"$1\" postgres >/dev/null";
     int err = start_privately(old, sockets, "1");
 
@@ -230,7 +231,7 @@ static int replace_by_upgrade(const struct upgrade *u, const char *branch, bool 
     if (!err)
         err = upgrade_work(u, choices);
     if (!err)
-        err = dev_branch_replace(p, branch, WORK, &kept);
+        err = dev_branch_adopt(p, branch, WORK, &kept);
     if (!err && is_import)
         err = dev_branch_remove(p, kept.s);
     json_decref(choices);

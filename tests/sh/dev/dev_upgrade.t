@@ -8,11 +8,12 @@ test -x "$older/postgres" || skip_all 'needs tests/fetch-postgres.sh 15'
 developer
 
 quietly dev init shop.dump --pg-bindir "$older" && url=$(dev up) || bail 'no project'
-at "$url" 'insert into orders values (4)'
+at "$url" 'insert into orders values (4); create unlogged table cache as select 7'
 ok 'it is upgraded' dev upgrade --pg-bindir "$PGBIN"
 says "^$PGMAJOR" '... under the same URL' at "$url" 'show server_version'
 outputs '... with its rows, and their owner' 'the app|4' \
     at "$url" "select (select tableowner from pg_tables where tablename = 'orders'), ($count)"
+outputs '... also in an unlogged table' 7 at "$url" 'table cache'
 quietly dev reset
 outputs '... and so is the import' 3 at "$url" "$count"
 echo 'SELECT 1 / 0;' >>shop.dump

@@ -64,6 +64,13 @@ static void test_git_origin__is_the_branch_that_it_came_from(void **state)
         {"git switch --detach main; c x; git update-ref refs/remotes/origin/x HEAD; "
          "git switch feature; git switch -c x origin/x",
          "main"},
+        /* A colleague's name ends in one of ours. */
+        {"git update-ref refs/remotes/origin/bob/feature main; git switch -c x origin/bob/feature",
+         "main"},
+        /* The parent is renamed or deleted before the first use. */
+        {"git reset --hard main; git branch -m y; git switch -c x; git branch -m y feature",
+         "feature"},
+        {"git switch -c x; git branch -D feature", "feature"},
         {"git switch --orphan x", ""},
         {"git switch --orphan x; c x", ""},
         {"git -c core.logAllRefUpdates=false branch x main", "main"},
@@ -112,6 +119,12 @@ static void test_git_origin__a_visit_lasts_until_the_next_checkout(void **state)
     shell("git switch -c x");
     assert_int_equal(pfs_git_branches_read("t", &all), 0);
     assert_string_equal(pfs_git_origin_of_branch(&all, none, "x").visit.s, second.s);
+    shell("git worktree add --detach w main; git worktree add --detach v feature");
+    assert_int_equal(chdir("w"), 0);
+    const struct pfs_path in_worktree = pfs_git_visit();
+
+    assert_int_equal(chdir("../v"), 0);
+    assert_string_not_equal(pfs_git_visit().s, in_worktree.s);
     pfs_git_branches_release(&all);
     json_decref(none);
 }
