@@ -105,25 +105,38 @@ static int stop_privately(const struct pfs_pg_cluster *c, int err)
     return err ? pfs_err_restore(err, &why) : stop_err;
 }
 
-/* The old pg_dumpall knows what its minor release has added, which the new one may not. The dump
- * would drop and create the role that loads it. */
-static int dump_and_load(const struct pfs_pg_cluster *old, const struct pfs_pg_cluster *new,
+/* The dump would drop and create the role that loads it. */
+static int load(const struct pfs_pg_cluster *new, const char *dump, const char *sockets)
+{
+    const struct pfs_path psql = pfs_path("%s/psql", new->bindir);
+    const struct pfs_path filter =
+        pfs_path("1,/^.connect/{/^(DROP ROLE IF EXISTS|CREATE ROLE) \"?%s\"?;$/d}", new->user);
+
+    return pfs_pg_run_pipe(new, PFS_CHILD_NULL, PFS_ARGS("sed", "-E", filter.s, dump),
+                           PFS_ARGS(psql.s, "-Xq", "-o/dev/null", "-vON_ERROR_STOP=1", "-h",
+                                    sockets, "-p2",
+                                    "dbname=postgres options=--client_min_messages=warning"),
+                           NULL);
+}
+
+/* The old pg_dumpall knows what its minor release has added, which the new one may not. */
+static int dump_and_load(const struct pfs_pg_cluster *old, const struct pfs_pg_transfer *t,
                          const char *sockets)
 {
-    static const char load[] =
-        "sed -E \"1,/^.connect/{/^(DROP ROLE IF EXISTS|CREATE ROLE) \\\"?$1\\\"?;$/d}\" | "
-        "PGOPTIONS=--client_min_messages=warning "
-        "\"$2/psql\" -Xq -v ON_ERROR_STOP=1 -h \"$3\" -p 2 -U \"$1\" postgres >/dev/null";
+    const struct pfs_path dump = pfs_path("%s/dump.sql", t->work.s);
     int err = start_privately(old, sockets, "1");
 
     if (!err)
-        err = start_privately(new, sockets, "2");
+        err = pfs_pg_run_tool(old, PFS_ARGS("pg_dumpall", "--clean", "--if-exists", "--no-sync",
+                                            "-h", sockets, "-p1", "-f", dump.s));
+    if ((err = stop_privately(old, err)))
+        return err;
+    err = start_privately(&t->to, sockets, "2");
     if (!err)
-        err = pfs_pg_run_pipe(
-            old, PFS_CHILD_NULL,
-            PFS_ARGS("pg_dumpall", "--clean", "--if-exists", "-h", sockets, "-p1"),
-            PFS_ARGS("sh", "-c", load, "sh", old->user, new->bindir, sockets), NULL);
-    return stop_privately(old, stop_privately(new, err));
+        err = load(&t->to, dump.s, sockets);
+    if (!err)
+        err = pfs_pg_run_tool(old, PFS_ARGS("rm", dump.s));
+    return stop_privately(&t->to, err);
 }
 
 static int begin_anew(const struct pfs_pg_cluster *old, const struct pfs_pg_transfer *t)
@@ -143,7 +156,7 @@ static int carry_over(const struct pfs_pg_cluster *old, const struct pfs_pg_tran
     pfs_notice(
         "pg_upgrade can't convert it, so it is dumped and loaded, which takes its full size");
     err = begin_anew(old, t);
-    return err ? err : dump_and_load(old, &t->to, sockets);
+    return err ? err : dump_and_load(old, t, sockets);
 }
 
 /* pg_upgrade has reset the WAL, and `pg log` can't read across that. It takes another directory for
