@@ -69,10 +69,10 @@ outputs 'no copy is left' main branches
 # ---- through a gateway ---------------------------------------------------------------------------
 
 PAGEFS_LAZY_REDO=always gateway_start --volume "$T/shop" || bail 'no gateway'
-was_lazy() { pagefs status -j | jq -e '.redo.summarized_bytes > 0'; }
+was_lazy() { pagefs status -j | jq '.redo.summarized_bytes > 0'; }
 quietly pagefs db rehearse -- psql -Xc select || bail 'no rehearsal'
-not_ok 'no rehearsal is recovered lazily' was_lazy
-! has_lazy_redo || { pagefs db run true && ok '... as other databases are' was_lazy; }
+outputs 'no rehearsal is recovered lazily' false was_lazy
+! has_lazy_redo || { pagefs db run true && outputs '... as other databases are' true was_lazy; }
 echo "update orders set mail = 'masked' || id" >"$T/mask.sql"
 quietly pagefs db create masked --mask "$T/mask.sql" &&
     PAGEFS_TOKEN=$(pagefs token create ci --subtree masked) || bail 'no masked database'
