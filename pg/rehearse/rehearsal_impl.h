@@ -48,7 +48,7 @@ struct pfs_rehearsal {
 
     /* A leaf. It guards what follows, and all that is part of the facts. */
     pthread_mutex_t mu;
-    LIST_HEAD(, pfs_migration_client) clients;
+    LIST_HEAD(pfs_migration_clients, pfs_migration_client) clients;
     json_t *facts;
     json_t *sizes;    /* by oid: each table's bytes, as last seen */
     uint64_t wal_lsn; /* up to here, WAL is accounted for */

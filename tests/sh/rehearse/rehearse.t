@@ -82,7 +82,7 @@ prints 2 '"sqlstate": "22P02"' 'below a mask, with a token for that alone' \
     -c "do \$\$ begin perform 'private'; end \$\$" -c 'create index concurrently on orders (mail)' \
     -c "copy (select repeat('x', 1000) from orders) to stdout" -o /dev/null \
     -c 'alter table orders alter mail type int using mail::int'
-unlike "$out" 'private|<> 4711|masked1|secret' '... the report has no value'
+unlike "$out" 'private|<> 4711|masked[0-9]|secret' '... the report has no value'
 is "$(report '[.tables["public.orders"].production_writes,
     .transactions[0].statements[0].tables[0].updated,
     .transactions[2].locks[0].lock]')" '[41,1000,"SHARE UPDATE EXCLUSIVE"]' '... but all else'
