@@ -57,7 +57,7 @@ static int remember(json_t *options, const struct cmd_pg_options *o)
     if (o->superuser)
         pfs_json_set_bool(options, "superuser", true);
     if (o->keep_going)
-        pfs_json_set_bool(options, "keep_going", true);
+        pfs_json_set_bool(options, "keep-going", true);
     for (unsigned i = 0; i < o->pg.settings.n; i++) {
         const char *setting = o->pg.settings.all[i], *equals = strchr(setting, '=');
 
@@ -81,7 +81,7 @@ static int recall(const json_t *options, struct cmd_pg_options *o)
     o->excluded_schemas = pfs_path("%s", pfs_json_string(options, "excluded_schemas"));
     o->excluded_extensions = pfs_path("%s", pfs_json_string(options, "excluded_extensions"));
     o->superuser = pfs_json_bool(options, "superuser");
-    o->keep_going = pfs_json_bool(options, "keep_going");
+    o->keep_going = pfs_json_bool(options, "keep-going");
     pfs_pg_settings_release(&o->pg.settings);
     o->pg.settings.n = 0;
     json_object_foreach(json_object_get(options, "settings"), name, value)
