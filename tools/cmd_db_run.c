@@ -180,18 +180,20 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     struct cmd_db_fields f = {.name = name.s};
     struct cmd_rehearsal r = CMD_REHEARSAL_DEFAULTS;
     uint64_t lease_ns = LEASE_NS;
-    const struct pfs_option options[] = {CMD_DB_OPTIONS(&f),
-                                         {"expires", 'e', "SPAN",
-                                          "the gateway deletes it after hearing nothing from this "
-                                          "process for this long; default: 15min",
-                                          .span = &lease_ns},
-                                         CMD_REHEARSAL_OPTIONS(&r),
-                                         {0}};
-    int code =
-        cmd_options_and_operands(cmd, argc, argv, options, 1, argc, "the command is missing");
+    struct pfs_option options[] = {CMD_DB_OPTIONS(&f),
+                                   {"expires", 'e', "SPAN",
+                                    "the gateway deletes it after hearing nothing from this "
+                                    "process for this long; default: 15min",
+                                    .span = &lease_ns},
+                                   CMD_REHEARSAL_OPTIONS(&r),
+                                   {0}};
     struct pfs_time_str lease;
     json_t *create;
+    int code;
 
+    if (cmd == &cmd_db_run)
+        cmd_rehearsal_drop_options(options);
+    code = cmd_options_and_operands(cmd, argc, argv, options, 1, argc, "the command is missing");
     if (code >= 0)
         return code;
     if (lease_ns < PFS_NS_PER_S)
@@ -221,7 +223,6 @@ const struct cmd cmd_db_run = {
             "NODE_EXTRA_CA_CERTS. Signals are passed on, too.\n"
             "\n" CMD_GATEWAY_HELP,
     .exit_codes = CMD_RUN_EXIT_CODES,
-    .shared_options = "from database role max-age checkpoint superuser expires",
     .usage_code = CMD_RUN_FAILED,
     .options_first = true,
     .run = run,

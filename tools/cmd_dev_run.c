@@ -86,17 +86,19 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     const struct pfs_path name = pfs_path("run/%012" PRIx64, pfs_random_id() >> 16);
     struct dev_call c = {.name = name.s, .db.pins = true};
     struct cmd_rehearsal r = CMD_REHEARSAL_DEFAULTS;
-    const struct pfs_option options[] = {
-        {"from", 'f', "NAME[@TIME]", "the database to copy (default: the one that is checked out)",
-         .text = &c.from},
-        CMD_URL_DATABASE(&c.database),
-        CMD_URL_ROLE(&c.role),
-        CMD_REHEARSAL_OPTIONS(&r),
-        {0}};
-    int code =
-        cmd_options_and_operands(cmd, argc, argv, options, 1, argc, "the command is missing");
+    struct pfs_option options[] = {{"from", 'f', "NAME[@TIME]",
+                                    "the database to copy (default: the one that is checked out)",
+                                    .text = &c.from},
+                                   CMD_URL_DATABASE(&c.database),
+                                   CMD_URL_ROLE(&c.role),
+                                   CMD_REHEARSAL_OPTIONS(&r),
+                                   {0}};
     int lock_fd = -1;
+    int code;
 
+    if (cmd == &cmd_dev_run)
+        cmd_rehearsal_drop_options(options);
+    code = cmd_options_and_operands(cmd, argc, argv, options, 1, argc, "the command is missing");
     if (code >= 0)
         return code;
     code = run_on_copy(&c, cmd == &cmd_dev_run ? NULL : &r, argv, &lock_fd);
@@ -264,7 +266,6 @@ const struct cmd cmd_dev_run = {
             "DATABASE_URL, PGHOST, PGPORT, PGUSER, PGPASSWORD and PGDATABASE, and the copy's\n"
             "name in PAGEFS_DB. Signals are passed on.\n",
     .exit_codes = CMD_RUN_EXIT_CODES,
-    .shared_options = "from database role",
     .usage_code = CMD_RUN_FAILED,
     .options_first = true,
     .run = run,

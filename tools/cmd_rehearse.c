@@ -72,6 +72,7 @@ static int rehearse(struct call *c, char **argv)
                                             pfs_pg_sides_renew,    NULL};
     int code;
 
+    c->rehearsal.hides_values |= pfs_exists(c->side.cluster.data, PFS_PG_MASKED_MARK);
     pfs_pg_conninfo_add(&conninfo, "options", "");
     if (c->role)
         pfs_pg_conninfo_add(&conninfo, "user", c->role);

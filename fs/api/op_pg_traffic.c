@@ -3,6 +3,8 @@
  * Tokens that are confined to a subtree may ask for this, though production is out of their reach.
  * So the answer has only oids and sums over a fixed time, and no name, not even in a message. */
 #include <inttypes.h>
+#include <pthread.h>
+#include <string.h>
 
 #include "base/bytes.h"
 #include "base/clock.h"
@@ -10,7 +12,8 @@
 #include "fs/store/marks.h"
 #include "pg/files/xact_log.h"
 
-#define SPAN_NS (15 * 60 * PFS_NS_PER_S)
+#define SPAN_NS   (15 * 60 * PFS_NS_PER_S)
+#define REPEAT_NS (60 * PFS_NS_PER_S)
 
 static int count_commit(void *tables, const struct pfs_pg_commit *c)
 {
@@ -82,18 +85,44 @@ static const char *count(struct pfs_volume *vol, uint32_t branch, struct pfs_pg_
     return NULL;
 }
 
-static int pg_traffic(struct pfs_node *node, const json_t *request, json_t *answer)
+static void answer_anew(struct pfs_volume *vol, uint32_t branch, const char *cluster,
+                        json_t *answer)
 {
-    const struct pfs_catalog *c = pfs_volume_catalog(node->volume);
-    const struct pfs_point head = {.branch = c->default_branch, .lsn = PFS_LSN_MAX, .exact = true};
+    const struct pfs_point head = {.branch = branch, .lsn = PFS_LSN_MAX, .exact = true};
     const char *unknown = "the default branch has no cluster, or several";
     struct pfs_pg_wal_range range;
 
-    pfs_volume_catalog_put(node->volume, c);
-    if (pfs_pg_wal_range_open(node->volume, &head, pfs_arg_text(request, "cluster"), &range) == 0)
-        unknown = count(node->volume, head.branch, &range, answer);
+    if (pfs_pg_wal_range_open(vol, &head, cluster, &range) == 0)
+        unknown = count(vol, branch, &range, answer);
     pfs_pg_wal_range_close(&range);
     pfs_json_set_text(answer, "unknown", unknown);
+}
+
+/* Reading the WAL is costly, and any token may ask. So a process counts for one request at a time,
+ * and repeats its last answer for a minute. */
+static int pg_traffic(struct pfs_node *node, const json_t *request, json_t *answer)
+{
+    static pthread_mutex_t mu = PTHREAD_MUTEX_INITIALIZER;
+    static struct pfs_path last_key; /* guarded by mu, as the next two */
+    static uint64_t valid_until_ns;
+    static json_t *last;
+    const char *cluster = pfs_arg_text(request, "cluster");
+    const struct pfs_catalog *c = pfs_volume_catalog(node->volume);
+    const uint32_t branch = c->default_branch;
+    const struct pfs_path key =
+        pfs_path("%p %" PRIu64 " %s", (void *)node->volume,
+                 pfs_catalog_branch(c, branch)->created_ns, cluster ? cluster : "");
+
+    pfs_volume_catalog_put(node->volume, c);
+    pthread_mutex_lock(&mu);
+    if (strcmp(key.s, last_key.s) != 0 || pfs_mono_ns() > valid_until_ns) {
+        json_decref(last);
+        answer_anew(node->volume, branch, cluster, last = json_object());
+        last_key = key;
+        valid_until_ns = json_object_get(last, "tables") ? pfs_mono_ns() + REPEAT_NS : 0;
+    }
+    json_object_update_new(answer, json_deep_copy(last));
+    pthread_mutex_unlock(&mu);
     return 0;
 }
 

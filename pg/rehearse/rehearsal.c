@@ -7,6 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "base/thread.h"
 #include "net/address.h"
 #include "pg/cluster/sql_raw.h"
@@ -71,10 +72,12 @@ static struct pfs_path own_conninfo(const struct pfs_rehearsal *r)
 /* Wait for more from a client that hasn't logged in. False: it won't. */
 static bool hear(struct pfs_migration_client *c)
 {
+    const uint64_t until_ns = pfs_mono_ns() + 30 * PFS_NS_PER_S;
+
     while (pfs_pg_peer_send(&c->peer) && c->peer.in.len <= PFS_STARTUP_MAX) {
         if (pfs_pg_peer_receive(&c->peer))
             return true;
-        if (c->peer.has_ended || atomic_load(&c->r->is_ending))
+        if (c->peer.has_ended || atomic_load(&c->r->is_ending) || pfs_mono_ns() > until_ns)
             break;
         (void)poll(&(struct pollfd){c->peer.fd, POLLIN, 0}, 1, WAIT_MS);
     }

@@ -25,6 +25,7 @@ struct pfs_existing_table {
     /* As it was last seen; guarded by mu. */
     uint64_t file, committed_file;
     bool is_gone;
+    bool may_be_empty;   /* rows were deleted, or it was truncated */
     uint64_t changed_by; /* the connection whose open transaction has changed these; or 0 */
 };
 

@@ -212,6 +212,10 @@ struct pfs_path pfs_statement_shown(const char *sql, bool escapes, bool hides_va
             out.s[len++] = ' ';
         if (hides)
             out.s[len++] = '?';
+        if (hides && *t.begin == '\'' && memmem(t.begin, (size_t)(t.end - t.begin), "\\'", 2)) {
+            strcpy(out.s + len, " ..."); /* a setting decides where that string ends */
+            return out;
+        }
         for (const char *p = t.begin; !hides && p < t.end && len < SHOWN_MAX; p++)
             if (!strchr(BLANKS, *p))
                 out.s[len++] = *p;

@@ -109,6 +109,8 @@ static bool add_counts(struct pfs_table_changes *c, json_t *statement, const cha
         if (now <= old)
             continue;
         has_moved = true;
+        if (strcmp(*name, "deleted") == 0 && existing(c, oid))
+            existing(c, oid)->may_be_empty = true;
         pfs_rehearsal_add(pfs_table_changes_entry(c->r, statement, existing(c, oid)), *name,
                           (int64_t)(now - old));
     }
@@ -131,19 +133,23 @@ static void add_dropped_columns(struct pfs_table_changes *c, json_t *statement,
     }
 }
 
-/* A table also gets a new file when it is truncated, which a routine may have done. */
+/* A table also gets a new file when it is truncated, which a routine may have done. That scans the
+ * empty table for each index. */
 static void add_new_file(struct pfs_table_changes *c, const struct pfs_table_step *step,
                          struct pfs_existing_table *t, const json_t *seen)
 {
     json_t *entry = pfs_table_changes_entry(c->r, step->statement, t);
-    const bool is_refilled = pfs_json_uint(entry, "inserted") && !pfs_json_uint(entry, "scans");
+    const bool is_refilled =
+        pfs_json_uint(entry, "inserted") && !pfs_json_uint(entry, "rows_scanned");
     const bool had_rows = pfs_json_uint(t->facts, "rows") > 0 || pfs_json_bool(t->facts, "cold");
-    const bool is_emptied = pfs_json_bool(seen, "is_empty") && !pfs_json_uint(entry, "scans");
+    const bool is_emptied =
+        pfs_json_bool(seen, "is_empty") && (!t->may_be_empty || !pfs_json_uint(entry, "scans"));
     const bool is_truncated =
         !t->is_view && (step->truncates || (had_rows && (is_emptied || is_refilled)));
 
     if (is_truncated)
         add_loss(c, step->statement, t, "truncate", NULL);
+    t->may_be_empty |= is_truncated;
     pfs_json_set_bool(entry, is_truncated ? "truncated" : "rewritten", true);
     t->file = pfs_json_uint(seen, "file");
     t->changed_by = c->connection;

@@ -322,16 +322,60 @@ static void judge_statement(struct judge *j, const json_t *s, struct totals *t)
     t->stopper = s;
 }
 
+/* Not only the locked ones: a statement that commits by itself may have had its locks unseen. */
+static void judge_changed_tables(struct judge *j)
+{
+    const json_t *statements = statements_of(j->transaction), *s, *effect;
+    json_t *judged = json_object();
+
+    for (size_t i = 0; (s = json_array_get(statements, i)); i++) {
+        for (size_t k = 0; (effect = json_array_get(json_object_get(s, "tables"), k)); k++) {
+            const char *table = pfs_json_string(effect, "table");
+
+            if (!json_object_get(judged, table))
+                judge_rows(j, table);
+            pfs_json_set_bool(judged, table, true);
+        }
+    }
+    json_decref(judged);
+}
+
+/* Tools try statements to see whether something exists. Any other error that ends a transaction
+ * loses a part of the migration, and so does a missing COMMIT. psql exits with 0 all the same. */
+static void judge_lost_work(struct judge *j)
+{
+    const json_t *locks = json_object_get(j->transaction, "locks"), *s, *failed = NULL;
+    const char *outcome = pfs_json_string(j->transaction, "outcome");
+    bool has_blocked = false;
+
+    if (strcmp(outcome, "committed") == 0 || pfs_json_uint(j->report, "exit_status") ||
+        pfs_json_uint(j->report, "signal"))
+        return;
+    for (size_t i = 0; i < json_array_size(locks); i++)
+        has_blocked |= pfs_json_uint(json_array_get(locks, i), "blocks_writes_ns") > 0;
+    for (size_t i = 0; !failed && (s = json_array_get(statements_of(j->transaction), i)); i++)
+        failed = json_object_get(s, "error") ? s : NULL;
+    const char *state = pfs_json_string(json_object_get(failed, "error"), "sqlstate");
+    const bool is_about_data = strncmp(state, "22", 2) == 0 || strncmp(state, "23", 2) == 0;
+
+    if (failed && (has_blocked || is_about_data))
+        add(j, (struct finding){"failed", ERROR, .statement = failed},
+            pfs_path("A transaction failed, though the command didn't: %s", error_of(failed).s));
+    else if (has_blocked && strcmp(outcome, "unfinished") == 0)
+        add(j, (struct finding){.kind = "failed"},
+            pfs_path("The command didn't commit a transaction that has locked a table."));
+}
+
 static void judge_transaction(struct judge *j, struct totals *t)
 {
     const json_t *locks = json_object_get(j->transaction, "locks");
     const json_t *statements = statements_of(j->transaction);
     const json_t *last = json_array_get(statements, json_array_size(statements) - 1);
 
-    for (size_t i = 0; i < json_array_size(locks); i++) {
+    for (size_t i = 0; i < json_array_size(locks); i++)
         judge_lock(j, json_array_get(locks, i));
-        judge_rows(j, pfs_json_string(json_array_get(locks, i), "table"));
-    }
+    judge_changed_tables(j);
+    judge_lost_work(j);
     for (size_t i = 0; i < json_array_size(statements); i++)
         judge_statement(j, json_array_get(statements, i), t);
     if (!t->stopper && !strcmp(pfs_json_string(j->transaction, "outcome"), "unfinished"))

@@ -4,9 +4,17 @@
 #include <fcntl.h>
 #include <signal.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "pg/rehearse/rehearsal.h"
 #include "tools/cli/rehearsal_print.h"
+
+void cmd_rehearsal_drop_options(struct pfs_option *options)
+{
+    while (strcmp(options->name, "max-lock") != 0)
+        options++;
+    *options = (struct pfs_option){0};
+}
 
 json_t *cmd_traffic_unknown(const char *why)
 {

@@ -35,6 +35,9 @@ struct cmd_rehearsal {
         CMD_ROW("markdown", 0, NULL, "print Markdown", .flag = &(r)->markdown),                    \
         CMD_JSON(&(r)->json)
 
+/* End a table of options before those rows, for a command that doesn't rehearse. */
+void cmd_rehearsal_drop_options(struct pfs_option *options);
+
 #define CMD_REHEARSAL_HELP                                                                         \
     "Run a migration on a fresh copy, and report its locks, times, rewrites and losses.\n"         \
     "The command must connect by DATABASE_URL, or by PGHOST, PGPORT, PGUSER,\n"                    \

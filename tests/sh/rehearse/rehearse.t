@@ -19,13 +19,13 @@ psql=(psql -Xq -v ON_ERROR_STOP=1)
 report() { jq -cr "$1" <<<"$out"; }
 
 prints 1 '"verdict": "exceeded"' 'a long lock exceeds the limit' \
-    pagefs rehearse --json --max-lock 200ms -- "${psql[@]}" \
-    -c 'begin; alter table orders drop note; select pg_sleep(0.3); commit' \
+    pagefs rehearse --json --max-lock 2s -- "${psql[@]}" \
+    -c 'begin; alter table orders drop note; select pg_sleep(3); commit' \
     -c 'begin; drop table logs; rollback' -c 'create index on orders (mail)' \
     -c 'begin; savepoint s; truncate logs; rollback to s; delete from logs where n > 23; commit' \
     -c 'alter table orders alter id type bigint' -c 'truncate "<b>|x"' \
     -c 'update orders set mail = 1 where id < 4' -c 'update orders set mail = 2 where id < 9'
-is "$(report '.findings[0] | [.severity, .table, .statement, .amount > 3e8]')" \
+is "$(report '.findings[0] | [.severity, .table, .statement, .amount > 3e9]')" \
     '["error","public.orders",3,true]' '... comes first, and names the slow statement'
 like "$(report '.findings[0].text')" 'against reads and writes .* it gets [0-9.]+ writes a ' \
     "... with production's writes"
@@ -50,6 +50,15 @@ prints 2 '^### The migration failed.*SQLSTATE 22012.*1:\*\* alter table "\\<b\\>
     pagefs rehearse --markdown --warm logs -- \
     "${psql[@]}" -c 'alter table "<b>|x" add a int' -c 'select 1 / 0' -c 'drop table logs'
 like "$out" "x\" wasn't read first" '... and a table that is cold'
+
+prints 1 'orders is truncated, with 1000 rows.*logs loses 30 rows' 'routines destroy data, too' \
+    pagefs rehearse --max-destroyed 0 -- "${psql[@]}" -c "do 'begin truncate orders; end'" \
+    -c "do 'begin delete from logs; commit; end'"
+prints 2 "A transaction failed, though the command didn't" 'psql hides a failure' \
+    pagefs rehearse -- psql -Xqc 'alter table orders alter note set not null' -c select
+prints 0 'select [?] [.]{3}' 'a string whose end is in doubt hides the rest' \
+    pagefs rehearse --json --hide-values -- "${psql[@]}" -c "select 'a\\', 'b'"
+fails 125 'max-lock' 'db run has no limits' pagefs db run --max-lock 1s true
 
 sleeps="select from pg_stat_activity where wait_event = 'PgSleep'"
 prints 2 'killed by signal 9.*unfinished.*Held ACCESS EXCLUSIVE on public.logs' 'a killed one' \

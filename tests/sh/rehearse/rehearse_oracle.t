@@ -21,7 +21,8 @@ says '^[5-9][0-9] forms agree$' '... and a second session is blocked where the r
 
 pagefs rehearse -V "$m" --json --max-lock 1h --set fsync=off -- "${talks[@]}" "$T/relayed" \
     >"$T/report" 2>"$T/errors"
-is "$?" 0 'conversations in the protocol' || diag "$(<"$T/errors")"
+is "$? $(jq .exit_status "$T/report")" '2 0' 'conversations, some of whose transactions fail' ||
+    diag "$(<"$T/errors")"
 quietly "${talks[@]}" "$T/direct"
 ok '... get the answers of the server itself' diff -u "$T/direct" "$T/relayed"
 is "$(jq -c '[.transactions[].statements[] | select(.sql | test("^(do|call)")).exact]' \
