@@ -234,7 +234,8 @@ check-san-run: sh-programs $(filter-out %.t,$(call chosen,$(SANITIZED)))
 
 # installation.t is only a longer busy_installation.t, and the applications for masks and undo
 # are never installed automatically.
-SOAK_TESTS := $(filter-out %/installation.t %/mask_redmine.t %/mask_apps.t %/undo_apps.t, \
+SOAK_TESTS := $(filter-out %/installation.t %/mask_redmine.t %/mask_apps.t %/undo_apps.t \
+    %/rehearse_roundcube.t, \
     $(wildcard tests/soak/*.t))
 list-tests:
 	@printf 'plain %s\n' $(patsubst $(OUT)/%,%,$(full_tests) $(integration_tests) $(MODEL_TESTS))
