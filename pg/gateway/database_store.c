@@ -256,7 +256,6 @@ struct pfs_path pfs_db_mask_key(const struct pfs_db *db)
                          pfs_path("%s mask", pfs_db_login_role(db)).s);
 }
 
-/* Postgres' names have fewer than 64 bytes. */
 struct pfs_path pfs_db_url(const struct pfs_db *db, const char *host, const char *role,
                            const char *password, const char *database)
 {
