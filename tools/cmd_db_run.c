@@ -134,7 +134,8 @@ static int rehearse(struct cmd_rehearsal *r, const json_t *database, struct leas
                                       .conninfo = pfs_json_string(database, "url"),
                                       .machine = machine.s,
                                       .tick = renew,
-                                      .ctx = lease};
+                                      .ctx = lease,
+                                      .is_isolated = true};
     json_t *request = json_pack("{s:s}", "op", "pg.traffic"), *reply;
     int code;
 
@@ -192,7 +193,7 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     int code;
 
     if (cmd == &cmd_db_run)
-        cmd_rehearsal_drop_options(options);
+        cmd_rehearsal_drop_options(options, &r);
     code = cmd_options_and_operands(cmd, argc, argv, options, 1, argc, "the command is missing");
     if (code >= 0)
         return code;

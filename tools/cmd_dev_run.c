@@ -97,7 +97,7 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     int code;
 
     if (cmd == &cmd_dev_run)
-        cmd_rehearsal_drop_options(options);
+        cmd_rehearsal_drop_options(options, &r);
     code = cmd_options_and_operands(cmd, argc, argv, options, 1, argc, "the command is missing");
     if (code >= 0)
         return code;

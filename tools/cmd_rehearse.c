@@ -68,8 +68,11 @@ static int rehearse(struct call *c, char **argv)
 {
     struct pfs_path conninfo = pfs_pg_side_conninfo(&c->side, c->side.database);
     json_t *traffic = ask_for_traffic(c);
-    const struct cmd_rehearsal_copy copy = {c->side.branch.branch, conninfo.s, NULL, traffic,
-                                            pfs_pg_sides_renew,    NULL};
+    const struct cmd_rehearsal_copy copy = {.name = c->side.branch.branch,
+                                            .conninfo = conninfo.s,
+                                            .traffic = traffic,
+                                            .tick = pfs_pg_sides_renew,
+                                            .is_isolated = c->side.cluster.sandbox.network > 0};
     int code;
 
     c->rehearsal.hides_values |= pfs_exists(c->side.cluster.data, PFS_PG_MASKED_MARK);

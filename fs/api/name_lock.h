@@ -1,4 +1,4 @@
-/* Locks on branch names, which a request holds from its checks to its end. Threads: any. */
+/* Locks on branch names and on other things of a node, which a request holds from its checks to its end. Threads: any. */
 #ifndef PFS_API_NAME_LOCK_H
 #define PFS_API_NAME_LOCK_H
 
@@ -6,7 +6,7 @@
 
 /* Lives on the stack of the thread that holds it. */
 struct pfs_name_lock {
-    enum { PFS_LOCK_NAME, PFS_LOCK_ALL_NAMES } kind;
+    enum { PFS_LOCK_NAME, PFS_LOCK_ALL_NAMES, PFS_LOCK_TRAFFIC } kind;
     const char *name; /* of a branch; "" for the other kinds */
     struct pfs_name_lock *next;
 };

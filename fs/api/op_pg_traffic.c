@@ -3,11 +3,11 @@
  * Tokens that are confined to a subtree may ask for this, though production is out of their reach.
  * So the answer has only oids and sums over a fixed time, and no name, not even in a message. */
 #include <inttypes.h>
-#include <pthread.h>
 #include <string.h>
 
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "fs/api/name_lock.h"
 #include "fs/api/operation.h"
 #include "fs/store/marks.h"
 #include "pg/files/xact_log.h"
@@ -98,31 +98,34 @@ static void answer_anew(struct pfs_volume *vol, uint32_t branch, const char *clu
     pfs_json_set_text(answer, "unknown", unknown);
 }
 
-/* Reading the WAL is costly, and any token may ask. So a process counts for one request at a time,
+/* Reading the WAL is costly, and any token may ask. So a volume counts for one request at a time,
  * and repeats its last answer for a minute. */
 static int pg_traffic(struct pfs_node *node, const json_t *request, json_t *answer)
 {
-    static pthread_mutex_t mu = PTHREAD_MUTEX_INITIALIZER;
-    static struct pfs_path last_key; /* guarded by mu, as the next two */
-    static uint64_t valid_until_ns;
-    static json_t *last;
+    struct pfs_name_lock lock = {.kind = PFS_LOCK_TRAFFIC, .name = ""};
     const char *cluster = pfs_arg_text(request, "cluster");
     const struct pfs_catalog *c = pfs_volume_catalog(node->volume);
     const uint32_t branch = c->default_branch;
-    const struct pfs_path key =
-        pfs_path("%p %" PRIu64 " %s", (void *)node->volume,
-                 pfs_catalog_branch(c, branch)->created_ns, cluster ? cluster : "");
+    const struct pfs_path key = pfs_path(
+        "%" PRIu64 " %s", pfs_catalog_branch(c, branch)->created_ns, cluster ? cluster : "");
 
     pfs_volume_catalog_put(node->volume, c);
-    pthread_mutex_lock(&mu);
-    if (strcmp(key.s, last_key.s) != 0 || pfs_mono_ns() > valid_until_ns) {
-        json_decref(last);
-        answer_anew(node->volume, branch, cluster, last = json_object());
-        last_key = key;
-        valid_until_ns = json_object_get(last, "tables") ? pfs_mono_ns() + REPEAT_NS : 0;
+    const int err = pfs_name_lock_acquire(node, &lock);
+
+    if (err)
+        return err;
+    if (strcmp(key.s, pfs_json_string(node->traffic, "key")) != 0 ||
+        pfs_mono_ns() > pfs_json_uint(node->traffic, "valid_until_ns")) {
+        json_t *counted = json_object();
+
+        answer_anew(node->volume, branch, cluster, counted);
+        json_decref(node->traffic);
+        node->traffic = json_pack("{s:o, s:o}", "key", pfs_json_text(key.s), "answer", counted);
+        if (json_object_get(counted, "tables"))
+            pfs_json_set_uint(node->traffic, "valid_until_ns", pfs_mono_ns() + REPEAT_NS);
     }
-    json_object_update_new(answer, json_deep_copy(last));
-    pthread_mutex_unlock(&mu);
+    json_object_update_new(answer, json_deep_copy(json_object_get(node->traffic, "answer")));
+    pfs_name_lock_release(node, &lock);
     return 0;
 }
 

@@ -125,6 +125,7 @@ struct pfs_node {
     struct pfs_standby *standby;             /* answers reads until this node has the volume */
     struct pfs_scrubber scrubber;            /* verifies `remote`, or else `volume_dir` */
     struct pfs_name_lock *name_locks;        /* of the requests that are under way (fs/api) */
+    json_t *traffic; /* what pg.traffic has last counted; guarded by one of those locks */
     uint32_t page_size;
     bool writes_lost; /* it was taken over from another machine, whose last writes are missing */
 

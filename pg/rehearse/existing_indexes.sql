@@ -1,13 +1,9 @@
--- The indexes of the database, by oid, each with a query that reads it if it is a B-tree, and $1
--- chooses its table.
-select indexrelid, indrelid,
-  case when name ~ $1 and amname = 'btree' and i.relkind = 'i' and indisvalid
-    and pg_relation_size(indexrelid) > 16384 then
-    format('select count(*) from only %s where (%s) is not null and %s', name,
-           pg_get_indexdef(indexrelid, 1, false),
-           coalesce(pg_get_expr(indpred, indrelid), 'true')) end
+-- Queries that read the B-trees of the tables that $1 chooses.
+select format('select count(*) from only %s where (%s) is not null and %s', name,
+              pg_get_indexdef(indexrelid, 1, false), coalesce(pg_get_expr(indpred, indrelid), 'true'))
 from pg_index join pg_class i on i.oid = indexrelid join pg_am m on m.oid = i.relam
   join pg_class t on t.oid = indrelid join pg_namespace n on n.oid = t.relnamespace,
   format('%I.%I', nspname, t.relname) name
-where indexrelid >= 16384 and t.relkind in ('r', 'p', 'm') and t.relpersistence <> 't'
+where indexrelid >= 16384 and t.relkind in ('r', 'm') and t.relpersistence <> 't'
+  and name ~ $1 and amname = 'btree' and indisvalid and pg_relation_size(indexrelid) > 16384
 order by indexrelid

@@ -1,16 +1,25 @@
--- The tables and views of the database, by oid. $1 chooses those that are read. The query that is
--- made for each counts its rows and values, and fetches those that are stored out of line.
-select c.oid, name, relkind in ('v', 'm'), relfilenode, pg_total_relation_size(c.oid),
-  (select min(inhparent::int8) from pg_inherits where inhrelid = c.oid),
-  case when name ~ $1 and relkind in ('r', 'm') and relispopulated then
-    format('select to_json(array[count(*)%s]) from only %s', counts, name) end,
-  relkind in ('r', 'm') and relispopulated
-from pg_class c join pg_namespace n on n.oid = relnamespace,
-  format('%I.%I', nspname, relname) name,
-  lateral (select string_agg(format(
-      case when attlen = -1 and pg_relation_size(nullif(reltoastrelid, 0)) > 0
-        then ', count(right(%I::text, 1))' else ', count(%I)' end, attname), '' order by attnum)
-    from pg_attribute where attrelid = c.oid and attnum > 0 and not attisdropped) a(counts)
+-- The tables and views that production's queries can meet, apart from those with the oids in $2. At
+-- first $2 is null, and these are all. Later they are the new ones that have taken a name whose key
+-- is in $3, or have become a partition of a known one.
+--
+-- $1 chooses those that are read. The query that is made for each counts its rows and values, and
+-- fetches those that are stored out of line.
+select c.oid, name, key, relkind in ('v', 'm'), pg_total_relation_size(c.oid), parent,
+  case when relkind in ('r', 'm') and relispopulated and (name ~ $1 or pg_relation_size(c.oid) = 0)
+    then (select format('select to_json(array[count(*)%s]) from only %s', string_agg(format(
+        case when attlen = -1 and pg_relation_size(nullif(reltoastrelid, 0)) > 0
+          then ', count(right(%I::text, 1))' else ', count(%I)' end, attname), '' order by attnum),
+        name)
+      from pg_attribute where attrelid = c.oid and attnum > 0 and not attisdropped) end,
+  relkind in ('r', 'm') and relispopulated,
+  json_build_object('file', relfilenode::int8, 'deleted', pg_stat_get_tuples_deleted(c.oid),
+    'dropped', array(select attnum from pg_attribute where attrelid = c.oid and attisdropped))
+from pg_class c join pg_namespace n on n.oid = relnamespace
+  left join (select inhrelid, inhparent from pg_inherits where inhseqno = 1) i(child, parent)
+    on child = c.oid,
+  format('%I.%I', nspname, relname) name, encode(textsend(name), 'hex') key
 where c.oid >= 16384 and relkind in ('r', 'p', 'v', 'm', 'f') and relpersistence <> 't'
   and nspname <> 'information_schema'
+  and c.oid not in (select unnest($2::oid[]))
+  and ($2 is null or parent in (select unnest($2)) or key in (select unnest($3::text[])))
 order by c.oid

@@ -10,20 +10,29 @@
 #include "pg/cluster/sql_raw.h"
 #include "pg/rehearse/rehearsal_impl.h"
 
+/* A lock that isn't granted yet already keeps others waiting, who queue behind it. */
 static const char list_locks[] =
     "with l as (select * from pg_locks where pid = $1::int) select json_build_object("
     "'wal', pg_current_wal_insert_lsn() - '0/0', "
     "'xact', (select split_part(virtualxid, '/', 2)::int8 from l "
     "         where locktype = 'virtualxid' and mode = 'ExclusiveLock' limit 1), "
     "'waits', exists (select from l where not granted), "
-    "'locks', (select json_agg(json_build_object('oid', relation::int8, 'mode', mode)) from l "
-    "          where locktype = 'relation' and granted and relation >= 16384))";
+    "'locks', (select json_agg(json_build_object('oid', relation::int8, 'mode', mode, "
+    "            'indexed', (select indrelid::int8 from pg_index where indexrelid = relation))) "
+    "          from l where locktype = 'relation' and relation >= 16384))";
+
+/* One existing table's locks in one transaction. */
+struct table_locks {
+    struct pfs_lock_spans spans;
+    enum pfs_lock_level seen; /* by the look that is being noted */
+};
 
 struct pfs_link_observer {
     struct pfs_rehearsal *r;
     struct pfs_table_changes changes;
     struct pfs_pg_session *watcher; /* NULL: it has failed */
     char pid[16];
+    bool is_elsewhere; /* in another database, whose tables we don't know */
     uint64_t paused_ns;
 
     /* The last look. */
@@ -35,9 +44,10 @@ struct pfs_link_observer {
     /* The transaction; NULL between two. */
     json_t *transaction;
     uint64_t begin_ns;
-    struct pfs_lock_spans *spans; /* one for each existing table */
-    enum pfs_lock_level *levels;  /* the same, as scratch */
+    struct table_locks *tables; /* in the order of the rehearsal's list, which may be longer */
+    size_t n_tables;
     bool has_failed, is_undone;
+    bool may_rename; /* a new table may have taken the place of another */
 
     /* Its last statement. */
     json_t *statement;
@@ -59,44 +69,71 @@ static void resume(struct pfs_link_observer *o, uint64_t at_ns)
     o->paused_ns = pfs_mono_ns() - at_ns;
 }
 
+static void lose_watcher(struct pfs_link_observer *o)
+{
+    pfs_rehearsal_give_up(o->r, pfs_err_message());
+    pfs_pg_sql_close(&o->watcher);
+}
+
 static bool watch(struct pfs_link_observer *o, const char *sql, const char *arg)
 {
-    if (o->watcher && pfs_pg_sql(o->watcher, sql, arg, NULL, 0)) {
-        pfs_rehearsal_give_up(o->r, pfs_err_message());
-        pfs_pg_sql_close(&o->watcher);
-    }
+    if (o->watcher && pfs_pg_sql(o->watcher, sql, arg, NULL, 0))
+        lose_watcher(o);
     return o->watcher != NULL;
 }
 
 /* --- locks ------------------------------------------------------------------------------------ */
 
+/* Follow the rehearsal's list. This and the next three need mu. */
+static void add_tables(struct pfs_link_observer *o)
+{
+    const size_t n = o->r->n_tables;
+
+    if (n == o->n_tables)
+        return;
+    struct table_locks *tables = reallocarray(o->tables, n, sizeof(*tables));
+
+    if (!tables) {
+        pfs_json_set_text(o->r->facts, "incomplete", "out of memory");
+        return;
+    }
+    memset(tables + o->n_tables, 0, (n - o->n_tables) * sizeof(*tables));
+    o->tables = tables;
+    o->n_tables = n;
+}
+
 static void note_level(struct pfs_link_observer *o, size_t table, enum pfs_lock_level level,
                        uint64_t absent_ns, uint64_t now_ns)
 {
-    if (level > o->spans[table].held) {
-        json_t *entry = pfs_table_changes_entry(o->r, o->statement, &o->r->tables[table]);
+    struct pfs_lock_spans *spans = &o->tables[table].spans;
 
-        if (level > o->spans[table].strongest || !json_object_get(entry, "lock")) {
+    if (level > spans->held) {
+        json_t *entry = pfs_table_changes_entry(o->r, o->statement, o->r->tables[table]);
+
+        if (level > spans->strongest || !json_object_get(entry, "lock")) {
             pfs_json_set_text(entry, "lock", pfs_lock_level_name(level));
             pfs_json_set_text(entry, "blocks", pfs_lock_level_blocks(level));
         }
     }
-    pfs_lock_spans_see(&o->spans[table], level, absent_ns, now_ns,
-                       pfs_json_uint(o->statement, "number"));
+    pfs_lock_spans_see(spans, level, absent_ns, now_ns, pfs_json_uint(o->statement, "number"));
 }
 
 /* CONCURRENTLY locks an old index only when no query uses it any more. */
-static void note_lock(struct pfs_link_observer *o, uint64_t oid, const char *mode)
+static void note_lock(struct pfs_link_observer *o, const json_t *lock)
 {
-    const struct pfs_existing_table *t = pfs_existing_table(o->r, oid);
-    enum pfs_lock_level level = pfs_lock_level_of(mode);
+    struct pfs_existing_table *t = pfs_existing_table(o->r, pfs_json_uint(lock, "oid"));
+    enum pfs_lock_level level = pfs_lock_level_of(pfs_json_string(lock, "mode"));
 
+    o->may_rename |= level == PFS_LEVEL_ACCESS_EXCLUSIVE;
     if (!t && level == PFS_LEVEL_ACCESS_EXCLUSIVE && o->kind != PFS_STATEMENT_CONCURRENT) {
-        t = pfs_existing_indexed(o->r, oid);
+        t = pfs_existing_table(o->r, pfs_json_uint(lock, "indexed"));
         level = PFS_LEVEL_INDEX_EXCLUSIVE;
     }
-    if (t && level > o->levels[t - o->r->tables])
-        o->levels[t - o->r->tables] = level;
+    if (!t || t->place >= o->n_tables)
+        return;
+    t->was_written |= level == PFS_LEVEL_ROW_EXCLUSIVE;
+    if (level > o->tables[t->place].seen)
+        o->tables[t->place].seen = level;
 }
 
 static void note_locks(struct pfs_link_observer *o, const json_t *locks, uint64_t now_ns)
@@ -105,7 +142,7 @@ static void note_locks(struct pfs_link_observer *o, const json_t *locks, uint64_
     const json_t *lock;
     size_t i;
 
-    memset(o->levels, 0, o->r->n_tables * sizeof(*o->levels));
+    add_tables(o);
     json_array_foreach(locks, i, lock)
     {
         char oid[24], key[64];
@@ -116,22 +153,42 @@ static void note_locks(struct pfs_link_observer *o, const json_t *locks, uint64_
         pfs_json_set_bool(locked, oid,
                           !json_object_get(o->modes, key) || pfs_json_bool(o->locked, oid) ||
                               pfs_json_bool(locked, oid));
-        note_lock(o, pfs_json_uint(lock, "oid"), pfs_json_string(lock, "mode"));
+        note_lock(o, lock);
     }
-    for (i = 0; i < o->r->n_tables; i++)
-        note_level(o, i, o->levels[i], o->look_ns, now_ns);
+    for (i = 0; i < o->n_tables; i++) {
+        note_level(o, i, o->tables[i].seen, o->look_ns, now_ns);
+        o->tables[i].seen = PFS_LEVEL_NONE;
+    }
     json_decref(o->locked);
     json_decref(o->modes);
     o->locked = locked;
     o->modes = modes;
 }
 
+/* A tool may read any database, and use one that it has created, as for a trial of its own. */
+static void check_locks_elsewhere(struct pfs_link_observer *o, const json_t *locks)
+{
+    const char *database = o->watcher ? pfs_pg_sql_database(o->watcher) : "";
+
+    for (size_t i = 0; json_object_get(o->r->databases, database) && i < json_array_size(locks);
+         i++)
+        if (pfs_lock_level_of(pfs_json_string(json_array_get(locks, i), "mode")) >=
+            PFS_LEVEL_ROW_EXCLUSIVE)
+            pfs_rehearsal_give_up(o->r, pfs_path("the command also changes tables in database %s; "
+                                                 "rehearse that part with --database",
+                                                 database)
+                                            .s);
+}
+
 static void note_look(struct pfs_link_observer *o, const json_t *seen, uint64_t now_ns)
 {
+    const json_t *locks = json_object_get(seen, "locks");
     const uint64_t lsn = pfs_json_uint(seen, "wal");
 
+    if (o->is_elsewhere)
+        check_locks_elsewhere(o, locks);
     pthread_mutex_lock(&o->r->mu);
-    note_locks(o, json_object_get(seen, "locks"), now_ns);
+    note_locks(o, o->is_elsewhere ? NULL : locks, now_ns);
     if (lsn > o->r->wal_lsn) {
         pfs_rehearsal_add(o->statement, "wal_bytes", (int64_t)(lsn - o->r->wal_lsn));
         o->r->wal_lsn = lsn;
@@ -174,12 +231,11 @@ static void drop_snapshot(struct pfs_link_observer *o)
  * that, it was held between two. The caller holds mu. */
 static void add_unseen_locks(struct pfs_link_observer *o)
 {
-    for (size_t i = 0; i < o->r->n_tables; i++) {
-        const struct pfs_existing_table *t = &o->r->tables[i];
-        const enum pfs_lock_level held = o->spans[i].held;
+    for (size_t i = 0; i < o->n_tables; i++) {
+        const enum pfs_lock_level held = o->tables[i].spans.held;
 
-        if (t->changed_by != o->changes.connection ||
-            o->spans[i].strongest == PFS_LEVEL_ACCESS_EXCLUSIVE)
+        if (o->r->tables[i]->changed_by != o->changes.connection ||
+            o->tables[i].spans.strongest == PFS_LEVEL_ACCESS_EXCLUSIVE)
             continue;
         note_level(o, i, PFS_LEVEL_ACCESS_EXCLUSIVE, o->look_ns - o->gap_ns, o->look_ns);
         note_level(o, i, held, o->look_ns, o->look_ns);
@@ -190,12 +246,12 @@ static void add_unseen_locks(struct pfs_link_observer *o)
 
 static json_t *describe_lock(struct pfs_link_observer *o, size_t table)
 {
-    const struct pfs_lock_spans *s = &o->spans[table];
+    const struct pfs_lock_spans *s = &o->tables[table].spans;
     const enum pfs_lock_level first =
         s->strongest >= PFS_LEVEL_SHARE ? PFS_LEVEL_SHARE : s->strongest;
     json_t *lock = json_object();
 
-    pfs_json_set_text(lock, "table", pfs_existing_mention(o->r, &o->r->tables[table]));
+    pfs_json_set_text(lock, "table", pfs_existing_mention(o->r, o->r->tables[table]));
     pfs_json_set_text(lock, "lock", pfs_lock_level_name(s->strongest));
     pfs_json_set_text(lock, "blocks", pfs_lock_level_blocks(s->strongest));
     pfs_json_set_uint(lock, "statement", s->of[first].statement);
@@ -213,9 +269,11 @@ static void close_transaction(struct pfs_link_observer *o, const char *outcome, 
 
     pthread_mutex_lock(&o->r->mu);
     note_locks(o, NULL, now_ns);
-    for (i = 0; i < o->r->n_tables; i++)
-        if (o->spans[i].strongest)
+    for (i = 0; i < o->n_tables; i++) {
+        if (o->tables[i].spans.strongest)
             json_array_append_new(json_object_get(o->transaction, "locks"), describe_lock(o, i));
+        o->tables[i] = (struct table_locks){0};
+    }
     json_array_foreach(json_object_get(o->transaction, "statements"), i,
                        statement) for (const char *const *sum = sums; *sum; sum++)
         pfs_rehearsal_add(o->transaction, *sum,
@@ -223,18 +281,27 @@ static void close_transaction(struct pfs_link_observer *o, const char *outcome, 
     pfs_json_set_text(o->transaction, "outcome", outcome);
     pfs_json_set_uint(o->transaction, "time_ns", now_ns - o->begin_ns);
     pthread_mutex_unlock(&o->r->mu);
-    memset(o->spans, 0, o->r->n_tables * sizeof(*o->spans));
     o->transaction = o->statement = NULL;
     o->is_undone |= strcmp(outcome, "committed") != 0;
     o->has_failed = false;
+}
+
+/* After a transaction. Another may have begun already, as with AND CHAIN. */
+static void adopt_tables(struct pfs_link_observer *o)
+{
+    if (o->may_rename && !o->is_elsewhere && o->watcher && pfs_existing_adopt(o->r, o->watcher))
+        lose_watcher(o);
+    o->may_rename = false;
 }
 
 static void settle(struct pfs_link_observer *o, bool is_over)
 {
     pfs_table_changes_settle(&o->changes, is_over, o->is_undone);
     o->is_undone = false;
-    if (is_over)
-        o->expected_xact = o->changes.xact + 1;
+    if (!is_over)
+        return;
+    o->expected_xact = o->changes.xact + 1;
+    adopt_tables(o);
 }
 
 /* --- statements ------------------------------------------------------------------------------- */
@@ -255,10 +322,10 @@ void pfs_link_observer_begin(struct pfs_link_observer *o, const char *shown,
         json_array_append_new(json_object_get(o->r->facts, "transactions"), o->transaction);
         o->begin_ns = now_ns;
     }
-    o->statement =
-        json_pack("{s:I, s:o, s:i, s:i, s:i, s:b, s:[], s:[]}", "number",
-                  (json_int_t)++o->r->n_statements, "sql", pfs_json_text(shown), "time_ns", 0,
-                  "wal_bytes", 0, "growth_bytes", 0, "exact", true, "tables", "destroyed");
+    o->statement = json_pack("{s:I, s:o, s:I, s:i, s:i, s:i, s:b, s:[]}", "number",
+                             (json_int_t)++o->r->n_statements, "sql", pfs_json_text(shown),
+                             "start_ns", (json_int_t)(now_ns - o->begin_ns), "time_ns", 0,
+                             "wal_bytes", 0, "growth_bytes", 0, "exact", true, "tables");
     json_array_append_new(json_object_get(o->transaction, "statements"), o->statement);
     pthread_mutex_unlock(&o->r->mu);
     json_object_clear(o->locked);
@@ -299,7 +366,9 @@ static void end_work(struct pfs_link_observer *o, const char *tag, uint64_t now_
                                         strcmp(tag, "TRUNCATE TABLE") == 0, has_committed};
 
     stop_statement(o, now_ns, is_exact);
-    if (!is_exact || json_object_size(o->locked) > 0)
+    /* A schema is renamed without a lock on its tables. */
+    o->may_rename |= !is_exact || o->kind == PFS_STATEMENT_ROUTINE || strncmp(tag, "ALTER", 5) == 0;
+    if (!o->is_elsewhere && (!is_exact || json_object_size(o->locked) > 0))
         pfs_table_changes_collect(&o->changes, &step);
     if (!is_exact) {
         pthread_mutex_lock(&o->r->mu);
@@ -325,11 +394,23 @@ static void end_control(struct pfs_link_observer *o, const char *tag, uint64_t n
                           : rolls_back ? "rolled back"
                                        : "committed",
                           now_ns);
+        adopt_tables(o);
     } else if (rolls_back) {
         o->has_failed = false;
         o->is_undone = true;
         settle(o, false);
     }
+}
+
+/* A command tag without its numbers. */
+static void note_command(struct pfs_link_observer *o, const char *tag)
+{
+    int len = (int)strcspn(tag, "0123456789");
+
+    len -= len > 0 && tag[len - 1] == ' ';
+    pthread_mutex_lock(&o->r->mu);
+    pfs_json_set_text(o->statement, "command", pfs_path("%.*s", len, tag).s);
+    pthread_mutex_unlock(&o->r->mu);
 }
 
 void pfs_link_observer_end(struct pfs_link_observer *o, const char *tag)
@@ -338,6 +419,7 @@ void pfs_link_observer_end(struct pfs_link_observer *o, const char *tag)
         return;
     const uint64_t now_ns = now(o);
 
+    note_command(o, tag);
     (void)look(o, now_ns);
     if (o->kind < PFS_STATEMENT_QUIET)
         end_work(o, tag, now_ns);
@@ -394,22 +476,19 @@ struct pfs_link_observer *pfs_link_observer_create(struct pfs_table_changes chan
     struct pfs_link_observer *o = calloc(1, sizeof(*o));
     struct pfs_rehearsal *r = changes.r;
 
-    if (o) {
-        *o = (struct pfs_link_observer){.r = r,
-                                        .changes = changes,
-                                        .locked = json_object(),
-                                        .spans = calloc(r->n_tables + 1, sizeof(*o->spans)),
-                                        .levels = calloc(r->n_tables + 1, sizeof(*o->levels))};
-        o->changes.counters = json_object();
-        o->changes.losses = json_array();
-        snprintf(o->pid, sizeof(o->pid), "%d", pid);
+    if (!o) {
+        pfs_rehearsal_give_up(r, "out of memory");
+        return NULL;
     }
-    if (!o || !o->spans || !o->levels ? pfs_fail(PFS_ENOMEM, "out of memory")
-                                      : pfs_pg_sql_open_plain(conninfo, &o->watcher)) {
+    *o = (struct pfs_link_observer){.r = r, .changes = changes, .locked = json_object()};
+    o->changes.counters = json_object();
+    snprintf(o->pid, sizeof(o->pid), "%d", pid);
+    if (pfs_pg_sql_open_plain(conninfo, &o->watcher)) {
         pfs_rehearsal_give_up(r, pfs_err_message());
         pfs_link_observer_destroy(o);
         return NULL;
     }
+    o->is_elsewhere = strcmp(pfs_pg_sql_database(o->watcher), r->database.s) != 0;
     return o;
 }
 
@@ -430,7 +509,6 @@ void pfs_link_observer_destroy(struct pfs_link_observer *o)
     pfs_pg_sql_close(&o->watcher);
     json_decref(o->locked);
     json_decref(o->modes);
-    free(o->spans);
-    free(o->levels);
+    free(o->tables);
     free(o);
 }

@@ -34,6 +34,8 @@ const char *pfs_lock_level_blocks(enum pfs_lock_level level)
 {
     if (level >= PFS_LEVEL_INDEX_EXCLUSIVE)
         return "reads and writes";
+    if (level == PFS_LEVEL_ROW_SHARE || level == PFS_LEVEL_ROW_EXCLUSIVE)
+        return "only writes to the same rows";
     return level >= PFS_LEVEL_SHARE ? "writes" : "no reads or writes";
 }
 

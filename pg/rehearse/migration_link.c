@@ -284,6 +284,9 @@ static bool run_pieces(struct pfs_migration_link *l, char *sql)
 
         pass_tag(l);
         sql[len] = '\0';
+        if (l->escapes != escapes && strchr(sql, '\\')) /* the server would have read it earlier */
+            pfs_rehearsal_give_up(l->r, "a query changes standard_conforming_strings, and then has "
+                                        "a backslash; send the SET by itself");
         succeeded = run_piece(l, sql, &is_ours);
         sql[len] = following;
     }
@@ -389,10 +392,9 @@ void pfs_migration_link_run(struct pfs_rehearsal *r, struct pfs_pg_peer *client,
     struct pfs_pg_message m;
 
     pfs_pg_peer_init(&l.server, pfs_pg_sql_socket(server), server);
-    if (watcher_conninfo)
-        l.observer = pfs_link_observer_create(
-            (struct pfs_table_changes){.r = r, .link = &l, .connection = connection},
-            watcher_conninfo, pfs_pg_sql_pid(server));
+    l.observer = pfs_link_observer_create(
+        (struct pfs_table_changes){.r = r, .link = &l, .connection = connection}, watcher_conninfo,
+        pfs_pg_sql_pid(server));
     (void)tell_ready(&l);
     pass_ready(&l);
     while ((from = next(&l, true, false, &m)))

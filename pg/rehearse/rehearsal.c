@@ -56,15 +56,20 @@ void pfs_rehearsal_give_up(struct pfs_rehearsal *r, const char *why)
     pthread_mutex_unlock(&r->mu);
 }
 
-/* For our own sessions, which the limits that are meant for applications must not end. */
-static struct pfs_path own_conninfo(const struct pfs_rehearsal *r)
+/* For our own sessions, which the limits that are meant for applications must not end. They must
+ * not wait for ever for a session of the tool, which may be waiting for us. */
+static struct pfs_path own_conninfo(const struct pfs_rehearsal *r, const char *database)
 {
-    return pfs_path("%s application_name=pagefs client_encoding=SQL_ASCII options='-c jit=off "
-                    "-c search_path= -c row_security=off -c statement_timeout=0 -c lock_timeout=0 "
-                    "-c idle_in_transaction_session_timeout=0 "
-                    "-c default_transaction_isolation=read\\\\ committed%s%s'",
-                    r->conninfo.s, r->version >= 14 ? " -c idle_session_timeout=0" : "",
-                    r->version >= 17 ? " -c transaction_timeout=0" : "");
+    struct pfs_path conninfo = r->conninfo;
+
+    pfs_pg_conninfo_add(&conninfo, "dbname", database);
+    return pfs_path(
+        "%s application_name=pagefs client_encoding=SQL_ASCII options='-c jit=off "
+        "-c search_path= -c row_security=off -c statement_timeout=0 -c lock_timeout=30s "
+        "-c idle_in_transaction_session_timeout=0 "
+        "-c default_transaction_isolation=read\\\\ committed%s%s'",
+        conninfo.s, r->version >= 14 ? " -c idle_session_timeout=0" : "",
+        r->version >= 17 ? " -c transaction_timeout=0" : "");
 }
 
 /* --- logging in ------------------------------------------------------------------------------- */
@@ -135,20 +140,18 @@ static bool hear_startup(struct pfs_migration_client *c)
 }
 
 /* The connection string for what a startup packet asks for. */
-static struct pfs_path read_startup(struct pfs_migration_client *c, bool *is_observed)
+static struct pfs_path read_startup(struct pfs_migration_client *c)
 {
     const struct pfs_pg_message m = {0, (char *)c->peer.in.data + STARTUP_HEAD,
                                      c->peer.in.len - STARTUP_HEAD};
     struct pfs_path conninfo = c->r->conninfo, options = {""};
     const char *name;
 
-    *is_observed = true;
     for (unsigned i = 0; *(name = pfs_pg_message_string(&m, i)); i += 2) {
         const char *value = pfs_pg_message_string(&m, i + 1);
 
         if (strcmp(name, "database") == 0) {
             pfs_pg_conninfo_add(&conninfo, "dbname", value);
-            *is_observed = strcmp(value, c->r->database.s) == 0;
         } else if (!strcmp(name, "user") || !strcmp(name, "application_name") ||
                    !strcmp(name, "client_encoding")) {
             pfs_pg_conninfo_add(&conninfo, name, value);
@@ -179,7 +182,7 @@ static bool check_password(struct pfs_migration_client *c)
     return refuse(c, "28P01", "a rehearsal's password is in DATABASE_URL and PGPASSWORD");
 }
 
-static bool log_in(struct pfs_migration_client *c, const char *conninfo, bool is_observed)
+static bool log_in(struct pfs_migration_client *c, const char *conninfo)
 {
     struct pfs_pg_session *server;
 
@@ -190,10 +193,12 @@ static bool log_in(struct pfs_migration_client *c, const char *conninfo, bool is
         if (pfs_pg_sql_reported(server, *name))
             pfs_pg_peer_say(&c->peer, 'S', "ss", *name, pfs_pg_sql_reported(server, *name));
     pfs_pg_peer_say(&c->peer, 'K', "ii", pfs_pg_sql_pid(server), cancel_key(c->r));
+    const bool is_elsewhere = strcmp(pfs_pg_sql_database(server), c->r->database.s) != 0;
+
     pthread_mutex_lock(&c->r->mu);
     c->server = server;
-    pfs_rehearsal_add(c->r->facts, is_observed ? "connections" : "other_connections", 1);
-    c->number = pfs_json_uint(c->r->facts, "connections");
+    pfs_rehearsal_add(c->r->facts, is_elsewhere ? "other_connections" : "connections", 1);
+    c->number = ++c->r->n_clients;
     pthread_mutex_unlock(&c->r->mu);
     return true;
 }
@@ -203,14 +208,13 @@ static bool log_in(struct pfs_migration_client *c, const char *conninfo, bool is
 static void *serve(void *client)
 {
     struct pfs_migration_client *c = client;
-    bool is_observed;
 
     if (hear_startup(c)) {
-        const struct pfs_path conninfo = read_startup(c, &is_observed);
+        const struct pfs_path conninfo = read_startup(c);
 
-        if (check_password(c) && log_in(c, conninfo.s, is_observed))
+        if (check_password(c) && log_in(c, conninfo.s))
             pfs_migration_link_run(c->r, &c->peer, c->server, c->number,
-                                   is_observed ? own_conninfo(c->r).s : NULL);
+                                   own_conninfo(c->r, pfs_pg_sql_database(c->server)).s);
     }
     pthread_mutex_lock(&c->r->mu);
     pfs_pg_sql_close(&c->server);
@@ -278,6 +282,15 @@ static void *accept_clients(void *rehearsal)
 
 /* --- the rehearsal ---------------------------------------------------------------------------- */
 
+static int list_databases(struct pfs_pg_session *s, json_t *names)
+{
+    const int err = pfs_pg_sql_run(s, "select datname from pg_database", 0, NULL);
+
+    for (int row = 0; !err && row < pfs_pg_sql_rows(s); row++)
+        json_object_set_new_nocheck(names, pfs_pg_sql_value(s, row, 0), json_true());
+    return err;
+}
+
 static int survey(struct pfs_rehearsal *r)
 {
     struct pfs_pg_session *s;
@@ -291,10 +304,31 @@ static int survey(struct pfs_rehearsal *r)
     r->version = pfs_pg_sql_version(s);
     pfs_json_set_text(r->facts, "database", r->database.s);
     pfs_pg_sql_close(&s);
-    if (!(err = pfs_pg_sql_open_plain(own_conninfo(r).s, &s)))
+    if (!(err = pfs_pg_sql_open_plain(own_conninfo(r, r->database.s).s, &s)) &&
+        !(err = list_databases(s, r->databases)))
         err = pfs_existing_survey(r, s);
     pfs_pg_sql_close(&s);
     return err;
+}
+
+static void survey_again(struct pfs_rehearsal *r)
+{
+    json_t *databases = json_object(), *value;
+    struct pfs_pg_session *s;
+    const char *name;
+
+    if (pfs_pg_sql_open_plain(own_conninfo(r, r->database.s).s, &s) ||
+        list_databases(s, databases) || pfs_remaining_survey(r, s)) {
+        pfs_rehearsal_give_up(r, pfs_path("looking at what is left: %s", pfs_err_message()).s);
+    } else {
+        json_object_foreach(r->databases, name, value)
+        {
+            if (!json_object_get(databases, name))
+                pfs_rehearsal_give_up(r, pfs_path("database %s is gone", name).s);
+        }
+    }
+    pfs_pg_sql_close(&s);
+    json_decref(databases);
 }
 
 int pfs_rehearsal_create(const struct pfs_rehearsal_config *config, struct pfs_rehearsal **out)
@@ -306,6 +340,9 @@ int pfs_rehearsal_create(const struct pfs_rehearsal_config *config, struct pfs_r
         return pfs_fail(PFS_ENOMEM, "out of memory");
     r->config = config;
     r->listener = -1;
+    r->databases = json_object();
+    r->places_by_oid = json_object();
+    r->places_by_name = json_object();
     r->sizes = json_object();
     r->facts = json_pack("{s:b, s:i, s:i, s:{}, s:[]}", "values_hidden", config->hides_values,
                          "connections", 0, "other_connections", 0, "tables", "transactions");
@@ -347,18 +384,18 @@ json_t *pfs_rehearsal_finish(struct pfs_rehearsal *r)
     json_t *facts = r->facts;
 
     atomic_store(&r->is_ending, true);
-    if (r->is_started)
+    if (r->is_started) {
         pthread_join(r->acceptor, NULL);
+        survey_again(r);
+    }
     if (r->listener >= 0)
         close(r->listener);
-    for (size_t i = 0; i < r->n_tables; i++) {
-        json_decref(r->tables[i].facts);
-        json_decref(r->tables[i].columns);
-    }
+    pfs_existing_release(r);
+    json_decref(r->databases);
+    json_decref(r->places_by_oid);
+    json_decref(r->places_by_name);
     json_decref(r->sizes);
     pthread_mutex_destroy(&r->mu);
-    free(r->tables);
-    free(r->indexes);
     free(r);
     return facts;
 }

@@ -9,24 +9,25 @@
 struct pfs_rehearsal;
 
 struct pfs_rehearsal_config {
-    const char *conninfo;     /* of the copy */
-    const char *warm;         /* a regular expression: the tables to read first; NULL: all */
-    bool hides_values;        /* keep no literal and no error message */
-    const json_t *traffic;    /* the answer of pg.traffic, or an object with only "unknown" */
-    bool (*go_on)(void *ctx); /* called now and then while the tables are read */
+    const char *conninfo;         /* of the copy */
+    const char *warm;             /* a regular expression: the tables to read first; NULL: all */
+    bool hides_values;            /* keep no literal and no error message */
+    bool refuses_foreign_servers; /* the copy could reach them, and the user hasn't allowed that */
+    const json_t *traffic;        /* the answer of pg.traffic, or an object with only "unknown" */
+    bool (*go_on)(void *ctx);     /* called now and then while the tables are read */
     void *ctx;
 };
 
 /* Read the copy's tables, and listen on loopback. The config is borrowed until the end.
- * Errors: PFS_EIO; PFS_ECANCELED. *out is NULL then. */
+ * Errors: PFS_EIO; PFS_ECANCELED; PFS_EPERM it has a foreign server. *out is NULL then. */
 int pfs_rehearsal_create(const struct pfs_rehearsal_config *config,
                          struct pfs_rehearsal **out) PFS_MUST_USE;
 /* Where the migration is to connect. */
 struct pfs_path pfs_rehearsal_url(const struct pfs_rehearsal *r);
 /* Begin to accept connections. The environment must not change from now on. */
 int pfs_rehearsal_start(struct pfs_rehearsal *r) PFS_MUST_USE;
-/* End all connections, and free r. Returns the facts, which the caller releases. pagefs(5)
- * describes them. */
+/* End all connections, look at what is left of the tables, and free r. Returns the facts, which the
+ * caller releases. pagefs(5) describes them. */
 json_t *pfs_rehearsal_finish(struct pfs_rehearsal *r);
 
 #endif

@@ -15,22 +15,22 @@
 
 #define PFS_REHEARSAL_LOOK_MS 10 /* between two looks at a statement that is running */
 
-/* A table or view that the copy had at the start. */
+/* A table or view that production's queries can meet: the copy had it at the start, or it has since
+ * taken the name of such a one, or become its partition. Guarded by mu. */
 struct pfs_existing_table {
-    uint32_t oid;    /* first, for bsearch() */
+    uint32_t oid, parent;
+    size_t place;    /* in the rehearsal's list */
     bool is_view;    /* also a materialized one: it has no data of its own */
     json_t *facts;   /* its element of "tables" */
     json_t *columns; /* each with number, name and values */
 
-    /* As it was last seen; guarded by mu. */
-    uint64_t file, committed_file;
-    bool is_gone;
-    bool may_be_empty;   /* rows were deleted, or it was truncated */
-    uint64_t changed_by; /* the connection whose open transaction has changed these; or 0 */
-};
+    /* Its "file" and its "dropped" columns, as first, last and last committed; NULL: it is gone. */
+    json_t *first_state, *state, *committed_state;
+    uint64_t changed_by; /* the connection whose open transaction has changed its state; or 0 */
 
-struct pfs_existing_index {
-    uint32_t oid, table;
+    /* Also by transactions that were rolled back. */
+    bool was_written;
+    uint64_t inserted;
 };
 
 struct pfs_rehearsal {
@@ -38,9 +38,7 @@ struct pfs_rehearsal {
     struct pfs_path conninfo, user, database;
     struct pfs_pg_password password;
     int version;
-    struct pfs_existing_table *tables; /* by oid, as are the indexes */
-    struct pfs_existing_index *indexes;
-    size_t n_tables, n_indexes;
+    json_t *databases; /* the names of those that the cluster had at the start, as keys */
 
     int listener;
     pthread_t acceptor;
@@ -50,6 +48,10 @@ struct pfs_rehearsal {
     /* A leaf. It guards what follows, and all that is part of the facts. */
     pthread_mutex_t mu;
     LIST_HEAD(pfs_migration_clients, pfs_migration_client) clients;
+    uint64_t n_clients;
+    struct pfs_existing_table **tables;
+    size_t n_tables;
+    json_t *places_by_oid, *places_by_name; /* of the tables; a name is in hex */
     json_t *facts;
     json_t *sizes;    /* by oid: each table's bytes, as last seen */
     uint64_t wal_lsn; /* up to here, WAL is accounted for */
@@ -71,18 +73,29 @@ void pfs_rehearsal_give_up(struct pfs_rehearsal *r, const char *why);
 
 /* List and read the tables, and note what is known of the server and of production. */
 int pfs_existing_survey(struct pfs_rehearsal *r, struct pfs_pg_session *s) PFS_MUST_USE;
-/* The table with this oid, or the one that has this index; or NULL. */
+/* After a commit: do the same for new tables that have taken the place of others. */
+int pfs_existing_adopt(struct pfs_rehearsal *r, struct pfs_pg_session *s) PFS_MUST_USE;
+void pfs_existing_release(struct pfs_rehearsal *r);
+
+/* The table with this oid, or NULL; its name, for the report, which then describes it. Under mu. */
 struct pfs_existing_table *pfs_existing_table(const struct pfs_rehearsal *r, uint64_t oid);
-struct pfs_existing_table *pfs_existing_indexed(const struct pfs_rehearsal *r, uint64_t oid);
-/* Its name, for the report, which then describes it. The caller holds mu. */
 const char *pfs_existing_mention(struct pfs_rehearsal *r, const struct pfs_existing_table *t);
+/* Whether one of a table's columns is dropped in this state. */
+bool pfs_existing_lacks(const json_t *state, const json_t *column);
+/* An object's keys, which need no quotes, as an array for Postgres. The caller frees it. */
+char *pfs_rehearsal_key_list(const json_t *object);
+
+/* --- remaining_tables.c ----------------------------------------------------------------------- */
+
+/* Add to the tables' facts what is left of them. */
+int pfs_remaining_survey(struct pfs_rehearsal *r, struct pfs_pg_session *s) PFS_MUST_USE;
 
 /* --- migration_link.c ------------------------------------------------------------------------- */
 
 struct pfs_migration_link;
 
 /* Pass messages between a client that has logged in and its server, until either ends, or the
- * rehearsal. watcher_conninfo: NULL if the client isn't to be observed. */
+ * rehearsal. watcher_conninfo: for the same database. */
 void pfs_migration_link_run(struct pfs_rehearsal *r, struct pfs_pg_peer *client,
                             struct pfs_pg_session *server, uint64_t connection,
                             const char *watcher_conninfo);
@@ -99,7 +112,6 @@ struct pfs_table_changes {
     uint64_t connection;
 
     json_t *counters;  /* by oid: the last look at each table that it has touched */
-    json_t *losses;    /* that may yet be rolled back */
     uint64_t xact;     /* the local id of the transaction of the last query */
     bool is_impatient; /* its lock_timeout is short */
 };

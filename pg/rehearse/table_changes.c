@@ -21,25 +21,23 @@ enum { WITH_SIZES = 1, AND_REPORT = 2, AND_SYNC = 4 };
 /* oids: as keys; NULL: all tables. The caller releases the answer. */
 static json_t *look(struct pfs_table_changes *c, const json_t *oids, unsigned how)
 {
-    const char *oid, *comma = "";
-    json_t *value, *answer;
-    char *sql = NULL;
-    size_t len;
-    FILE *f = open_memstream(&sql, &len);
+    char *list = pfs_rehearsal_key_list(oids), *sql;
+    json_t *answer;
+    const int len =
+        !list ? -1
+              : asprintf(&sql,
+                         "with wanted(oids, sizes) as (select case when %s then "
+                         "'%s'::pg_catalog.oid[] end, %s)\n%s%s",
+                         oids ? "true" : "false", list, how & WITH_SIZES ? "true" : "false",
+                         look_at_tables,
+                         how & AND_REPORT ? ", pg_catalog.pg_stat_force_next_flush()" : "");
 
-    if (!f)
+    free(list);
+    if (len < 0) {
+        pfs_rehearsal_give_up(c->r, "out of memory");
         return NULL;
-    fputs(oids ? "with wanted(oids, sizes) as (select '{" : "with wanted(oids, sizes) as (select ",
-          f);
-    json_object_foreach((json_t *)oids, oid, value)
-    {
-        fprintf(f, "%s%s", comma, oid);
-        comma = ",";
     }
-    fprintf(f, "%s::pg_catalog.oid[], %s)\n%s%s", oids ? "}'" : "null",
-            how & WITH_SIZES ? "true" : "false", look_at_tables,
-            how & AND_REPORT ? ", pg_catalog.pg_stat_force_next_flush()" : "");
-    answer = fclose(f) == 0 ? pfs_migration_link_ask(c->link, sql, how & AND_SYNC) : NULL;
+    answer = pfs_migration_link_ask(c->link, sql, how & AND_SYNC);
     free(sql);
     c->xact = pfs_json_uint(answer, "xact");
     c->is_impatient = pfs_json_bool(answer, "impatient");
@@ -51,15 +49,11 @@ static struct pfs_existing_table *existing(const struct pfs_table_changes *c, co
     return pfs_existing_table(c->r, strtoull(oid, NULL, 10));
 }
 
-static bool is_dropped(const json_t *seen, const json_t *column)
+static void replace(json_t **state, json_t *new)
 {
-    const json_t *number;
-    size_t i;
-
-    json_array_foreach(
-        json_object_get(seen, "dropped"), i,
-        number) if (json_equal(number, json_object_get(column, "number"))) return true;
-    return false;
+    json_incref(new);
+    json_decref(*state);
+    *state = new;
 }
 
 /* --- after a statement; static functions hold mu ---------------------------------------------- */
@@ -78,24 +72,6 @@ json_t *pfs_table_changes_entry(struct pfs_rehearsal *r, json_t *statement,
     return entry;
 }
 
-/* kind: table, column or truncate. A partitioned table has no count, and loses nothing itself. */
-static void add_loss(struct pfs_table_changes *c, json_t *statement, struct pfs_existing_table *t,
-                     const char *kind, json_t *column)
-{
-    json_t *count = column ? json_object_get(column, "values") : json_object_get(t->facts, "rows");
-    json_t *loss = json_pack("{s:s, s:s, s:O?, s:O?, s:b}", "kind", kind, "table",
-                             pfs_existing_mention(c->r, t), "column",
-                             json_object_get(column, "name"), "count", count, "undone", false);
-
-    if (!t->is_view && (count || pfs_json_bool(t->facts, "cold"))) {
-        json_array_append(json_object_get(statement, "destroyed"), loss);
-        json_array_append_new(c->losses, json_pack("{s:O, s:I, s:I, s:O?}", "loss", loss, "oid",
-                                                   (json_int_t)t->oid, "file", (json_int_t)t->file,
-                                                   "column", column));
-    }
-    json_decref(loss);
-}
-
 /* Returns whether any has moved. A truncation sets them back. */
 static bool add_counts(struct pfs_table_changes *c, json_t *statement, const char *oid,
                        const json_t *seen)
@@ -109,50 +85,45 @@ static bool add_counts(struct pfs_table_changes *c, json_t *statement, const cha
         if (now <= old)
             continue;
         has_moved = true;
-        if (strcmp(*name, "deleted") == 0 && existing(c, oid))
-            existing(c, oid)->may_be_empty = true;
+        if (strcmp(*name, "inserted") == 0 && existing(c, oid))
+            existing(c, oid)->inserted += now - old;
         pfs_rehearsal_add(pfs_table_changes_entry(c->r, statement, existing(c, oid)), *name,
                           (int64_t)(now - old));
     }
     return has_moved;
 }
 
-static void add_dropped_columns(struct pfs_table_changes *c, json_t *statement,
-                                struct pfs_existing_table *t, const json_t *seen)
+static void add_dropped_column(json_t *entry, const json_t *column)
 {
-    json_t *column;
-    size_t i;
-
-    json_array_foreach(t->columns, i, column)
-    {
-        if (!is_dropped(seen, column) || pfs_json_bool(column, "gone"))
-            continue;
-        add_loss(c, statement, t, "column", column);
-        pfs_json_set_bool(column, "gone", true);
-        t->changed_by = c->connection;
-    }
+    if (!json_object_get(entry, "dropped_columns"))
+        json_object_set_new(entry, "dropped_columns", json_array());
+    json_array_append(json_object_get(entry, "dropped_columns"), json_object_get(column, "name"));
 }
 
-/* A table also gets a new file when it is truncated, which a routine may have done. That scans the
- * empty table for each index. */
-static void add_new_file(struct pfs_table_changes *c, const struct pfs_table_step *step,
-                         struct pfs_existing_table *t, const json_t *seen)
+/* Returns whether the table has a new file, or has lost a column. seen: NULL if it is gone. */
+static bool add_new_state(struct pfs_table_changes *c, const struct pfs_table_step *step,
+                          struct pfs_existing_table *t, json_t *seen)
 {
-    json_t *entry = pfs_table_changes_entry(c->r, step->statement, t);
-    const bool is_refilled =
-        pfs_json_uint(entry, "inserted") && !pfs_json_uint(entry, "rows_scanned");
-    const bool had_rows = pfs_json_uint(t->facts, "rows") > 0 || pfs_json_bool(t->facts, "cold");
-    const bool is_emptied =
-        pfs_json_bool(seen, "is_empty") && (!t->may_be_empty || !pfs_json_uint(entry, "scans"));
-    const bool is_truncated =
-        !t->is_view && (step->truncates || (had_rows && (is_emptied || is_refilled)));
+    const bool has_new_file = pfs_json_uint(seen, "file") != pfs_json_uint(t->state, "file");
 
-    if (is_truncated)
-        add_loss(c, step->statement, t, "truncate", NULL);
-    t->may_be_empty |= is_truncated;
-    pfs_json_set_bool(entry, is_truncated ? "truncated" : "rewritten", true);
-    t->file = pfs_json_uint(seen, "file");
+    if (!t->state || (!has_new_file && json_equal(json_object_get(seen, "dropped"),
+                                                  json_object_get(t->state, "dropped"))))
+        return false;
+    json_t *entry = pfs_table_changes_entry(c->r, step->statement, t);
+
+    if (!seen)
+        pfs_json_set_bool(entry, "dropped", true);
+    else if (has_new_file)
+        pfs_json_set_bool(entry, step->truncates ? "truncated" : "rewritten", true);
+    for (size_t i = 0; i < json_array_size(t->columns); i++) {
+        const json_t *column = json_array_get(t->columns, i);
+
+        if (pfs_existing_lacks(seen, column) && !pfs_existing_lacks(t->state, column))
+            add_dropped_column(entry, column);
+    }
+    replace(&t->state, seen);
     t->changed_by = c->connection;
+    return true;
 }
 
 static void add_growth(struct pfs_table_changes *c, json_t *statement, const char *oid,
@@ -183,13 +154,8 @@ static void add_dropped_tables(struct pfs_table_changes *c, const struct pfs_tab
             continue;
         if (json_object_get(c->r->sizes, oid))
             add_growth(c, step->statement, oid, 0);
-        if (!t || t->is_gone)
-            continue;
-        add_loss(c, step->statement, t, "table", NULL);
-        pfs_json_set_bool(pfs_table_changes_entry(c->r, step->statement, t), "dropped", true);
-        json_object_set_new(c->counters, oid, json_object());
-        t->is_gone = true;
-        t->changed_by = c->connection;
+        if (t && add_new_state(c, step, t, NULL))
+            json_object_set_new(c->counters, oid, json_object());
     }
 }
 
@@ -207,11 +173,9 @@ static json_t *compare(struct pfs_table_changes *c, const struct pfs_table_step 
         if (is_foreign(c, t))
             continue;
         const bool has_counted = add_counts(c, step->statement, oid, seen);
-        const bool has_new_file = t && t->file != pfs_json_uint(seen, "file");
+        const bool has_new_state = t && add_new_state(c, step, t, seen);
 
-        if (t)
-            add_dropped_columns(c, step->statement, t, seen);
-        if (has_counted || has_new_file || pfs_json_bool(step->locked, oid))
+        if (has_counted || has_new_state || pfs_json_bool(step->locked, oid))
             json_object_set(changed, oid, seen);
         json_object_set(c->counters, oid, seen);
     }
@@ -227,12 +191,8 @@ static void compare_sizes(struct pfs_table_changes *c, const struct pfs_table_st
 
     json_object_foreach(tables, oid, seen)
     {
-        struct pfs_existing_table *t = existing(c, oid);
-
         if (json_is_integer(json_object_get(seen, "bytes")))
             add_growth(c, step->statement, oid, pfs_json_uint(seen, "bytes"));
-        if (t && t->file != pfs_json_uint(seen, "file"))
-            add_new_file(c, step, t, seen);
     }
 }
 
@@ -260,29 +220,6 @@ void pfs_table_changes_collect(struct pfs_table_changes *c, const struct pfs_tab
 
 /* --- after a rollback, or what may have been one; static functions hold mu -------------------- */
 
-static void find_undone(struct pfs_table_changes *c, const json_t *tables)
-{
-    json_t *pending;
-    size_t i;
-
-    json_array_foreach(c->losses, i, pending)
-    {
-        json_t *loss = json_object_get(pending, "loss"),
-               *column = json_object_get(pending, "column");
-        const json_t *seen =
-            json_object_get(tables, pfs_path("%" PRIu64, pfs_json_uint(pending, "oid")).s);
-        const char *kind = pfs_json_string(loss, "kind");
-
-        if (!seen || (strcmp(kind, "column") == 0 && is_dropped(seen, column)))
-            continue;
-        if (strcmp(kind, "truncate") == 0 &&
-            pfs_json_uint(seen, "file") != pfs_json_uint(pending, "file"))
-            continue;
-        pfs_json_set_bool(loss, "undone", true);
-        json_object_del(column, "gone");
-    }
-}
-
 static bool has_counts(const json_t *seen)
 {
     for (const char *const *name = counters; *name; name++)
@@ -303,9 +240,9 @@ static void take_as_is(struct pfs_table_changes *c, const json_t *tables, bool i
         json_t *seen = json_object_get(tables, oid);
 
         if (t && t->changed_by == c->connection) {
-            t->is_gone = !seen;
-            t->file = pfs_json_uint(seen, "file");
-            t->committed_file = is_over ? t->file : t->committed_file;
+            replace(&t->state, seen);
+            if (is_over)
+                replace(&t->committed_state, seen);
             t->changed_by = is_over ? 0 : c->connection;
         }
         if (json_is_integer(json_object_get(seen, "bytes")))
@@ -330,10 +267,7 @@ void pfs_table_changes_settle(struct pfs_table_changes *c, bool is_over, bool is
     if (!answer)
         return;
     pthread_mutex_lock(&c->r->mu);
-    find_undone(c, json_object_get(answer, "tables"));
     take_as_is(c, json_object_get(answer, "tables"), is_over);
-    if (is_over)
-        json_array_clear(c->losses);
     pthread_mutex_unlock(&c->r->mu);
     json_decref(answer);
 }
@@ -341,20 +275,15 @@ void pfs_table_changes_settle(struct pfs_table_changes *c, bool is_over, bool is
 void pfs_table_changes_release(struct pfs_table_changes *c, bool is_undone)
 {
     pthread_mutex_lock(&c->r->mu);
-    for (size_t i = json_array_size(c->losses); is_undone && i-- > 0;) {
-        const json_t *pending = json_array_get(c->losses, i);
+    for (size_t i = 0; i < c->r->n_tables; i++) {
+        struct pfs_existing_table *t = c->r->tables[i];
 
-        pfs_json_set_bool(json_object_get(pending, "loss"), "undone", true);
-        json_object_del(json_object_get(pending, "column"), "gone");
-    }
-    for (struct pfs_existing_table *t = c->r->tables; t < c->r->tables + c->r->n_tables; t++) {
         if (t->changed_by != c->connection)
             continue;
         t->changed_by = 0;
-        t->is_gone &= !is_undone;
-        t->file = is_undone ? t->committed_file : t->file;
+        replace(&t->state, is_undone ? t->committed_state : t->state);
+        replace(&t->committed_state, t->state);
     }
-    json_decref(c->losses);
     json_decref(c->counters);
     pthread_mutex_unlock(&c->r->mu);
 }

@@ -15,8 +15,7 @@ select pg_catalog.json_build_object(
       'deleted', pg_catalog.pg_stat_get_xact_tuples_deleted(c.oid),
       'dropped', array(select attnum from pg_catalog.pg_attribute
                        where attrelid = c.oid and attisdropped),
-      'bytes', case when may_measure then pg_catalog.pg_total_relation_size(c.oid) end,
-      'is_empty', case when may_measure then pg_catalog.pg_relation_size(c.oid) = 0 end))
+      'bytes', case when may_measure then pg_catalog.pg_total_relation_size(c.oid) end))
     from pg_catalog.pg_class c
     where c.oid = any (coalesce(oids,
         array(select oid from pg_catalog.pg_class where oid >= 16384)))

@@ -7,6 +7,8 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/path.h"
+#include "pg/rehearse/caveats.h"
+#include "pg/rehearse/losses.h"
 #include "pg/rehearse/safer_forms.h"
 
 #define NS_PER_MS 1000000
@@ -223,69 +225,94 @@ static void judge_lock(struct judge *j, const json_t *lock)
 
 /* --- data ------------------------------------------------------------------------------------- */
 
-/* What isn't counted exceeds any limit. */
-static void judge_loss(struct judge *j, const json_t *statement, const json_t *loss)
+static struct pfs_path describe_loss(const struct judge *j, const json_t *loss, const char *number,
+                                     const char *plural)
 {
     const char *kind = pfs_json_string(loss, "kind"), *table = pfs_json_string(loss, "table");
-    const bool is_known = json_is_integer(json_object_get(loss, "count"));
-    const uint64_t count = is_known ? pfs_json_uint(loss, "count") : INT64_MAX;
-    const struct pfs_path number =
-        is_known ? pfs_path("%" PRIu64, count) : pfs_path("an unknown number of");
-    const char *plural = count == 1 ? "" : "s";
-    const struct finding f = {
-        "destroyed", count > j->limits->destroyed ? ERROR : WARNING, count, table, statement, NULL};
+    const char *verb = strcmp(kind, "drop") == 0 ? "dropped" : "truncated";
+    const uint64_t tables = pfs_json_uint(loss, "tables");
 
-    if (count == 0 || pfs_json_bool(loss, "undone"))
-        return;
     if (strcmp(kind, "column") == 0)
-        add(j, f,
-            pfs_path("Column %s of %s is dropped, with %s value%s.",
-                     pfs_json_string(loss, "column"), table, number.s, plural));
-    else if (strcmp(kind, "delete") == 0)
-        add(j, f, pfs_path("%s loses %s row%s by deletion.", table, number.s, plural));
-    else
-        add(j, f,
-            pfs_path("%s is %s, with %s row%s.", table,
-                     strcmp(kind, "table") == 0 ? "dropped" : "truncated", number.s, plural));
+        return pfs_path("Column %s of %s is dropped, with %s value%s.",
+                        pfs_json_string(loss, "column"), table, number, plural);
+    if (strcmp(kind, "delete") == 0)
+        return pfs_path("%s loses %s row%s by deletion.", table, number, plural);
+    if (tables > 1 && !pfs_json_bool(facts_of(j, table), "dropped"))
+        return pfs_path("%" PRIu64 " partitions of %s are %s, with %s rows.", tables, table, verb,
+                        number);
+    return pfs_path("%s is %s, with %s row%s.", table, verb, number, plural);
 }
 
-/* Rows stay locked until their transaction ends. */
+/* What isn't counted exceeds any limit. */
+static void judge_losses(struct judge *j)
+{
+    json_t *losses = pfs_rehearsal_losses(j->report), *loss;
+    const char *key;
+
+    json_object_foreach(losses, key, loss)
+    {
+        const bool is_known = json_is_integer(json_object_get(loss, "count"));
+        const uint64_t count = is_known ? pfs_json_uint(loss, "count") : INT64_MAX;
+        const struct pfs_path number =
+            is_known ? pfs_path("%" PRIu64, count) : pfs_path("an unknown number of");
+        const struct finding f = {"destroyed",
+                                  count > j->limits->destroyed ? ERROR : WARNING,
+                                  count,
+                                  pfs_json_string(loss, "table"),
+                                  json_object_get(loss, "statement"),
+                                  NULL};
+
+        add(j, f, describe_loss(j, loss, number.s, count == 1 ? "" : "s"));
+    }
+    json_decref(losses);
+}
+
+/* The rows of a table and its partitions that a statement has updated or deleted. */
+static uint64_t changed_rows(const struct judge *j, const json_t *statement, const char *table)
+{
+    const json_t *effect;
+    uint64_t rows = 0;
+
+    for (size_t i = 0; (effect = json_array_get(json_object_get(statement, "tables"), i)); i++)
+        if (!strcmp(pfs_rehearsal_whole_table(j->report, pfs_json_string(effect, "table")), table))
+            rows += pfs_json_uint(effect, "updated") + pfs_json_uint(effect, "deleted");
+    return rows;
+}
+
+/* Rows stay locked until their transaction ends. So many that writers are bound to meet one count
+ * as a lock on the table. */
 static void judge_rows(struct judge *j, const char *table)
 {
-    const json_t *statements = statements_of(j->transaction);
-    const bool is_committed = !strcmp(pfs_json_string(j->transaction, "outcome"), "committed");
     struct finding f = {"rows", WARNING, 0,
                         table,  NULL,    "Change them in batches, and commit each."};
-    uint64_t most = 0, deleted = 0;
-    const json_t *deleter = NULL;
+    uint64_t most = 0, locked_ns = 0;
+    struct pfs_path limit = {""};
+    const json_t *s;
 
-    for (size_t i = 0; i < json_array_size(statements); i++) {
-        const json_t *s = json_array_get(statements, i), *effect = effect_on(s, table);
-        const uint64_t rows = pfs_json_uint(effect, "updated") + pfs_json_uint(effect, "deleted");
+    for (size_t i = 0; (s = json_array_get(statements_of(j->transaction), i)); i++) {
+        /* One that isn't exact may have committed them in batches. */
+        const uint64_t rows = pfs_json_bool(s, "exact") ? changed_rows(j, s, table) : 0;
 
-        deleted += pfs_json_uint(effect, "deleted");
-        deleter = deleter || !pfs_json_uint(effect, "deleted") ? deleter : s;
-        if (!pfs_json_bool(s, "exact")) /* it may have committed them in batches */
-            continue;
         f.amount += rows;
         f.statement = rows > most ? s : f.statement;
         most = pfs_max64(most, rows);
+        if (!locked_ns && f.amount >= MANY_ROWS)
+            locked_ns = pfs_json_uint(j->transaction, "time_ns") - pfs_json_uint(s, "start_ns");
     }
-    if (is_committed) {
-        json_t *loss = json_pack("{s:s, s:s, s:I}", "kind", "delete", "table", table, "count",
-                                 (json_int_t)deleted);
-
-        judge_loss(j, deleter, loss);
-        json_decref(loss);
-    }
-    f.severity = f.amount > j->limits->rows ? ERROR : WARNING;
-    if (f.severity == ERROR || f.amount >= MANY_ROWS)
-        add(j, f,
-            pfs_path("One transaction changes %" PRIu64 " rows of %s, and keeps them locked for up "
-                     "to %s. %s",
-                     f.amount, table,
-                     pfs_rehearsal_span(pfs_json_uint(j->transaction, "time_ns")).s,
-                     traffic_of(j, table, 0).s));
+    if (f.amount > j->limits->rows)
+        limit = pfs_path(" (limit: %" PRIu64 " rows)", j->limits->rows);
+    else if (locked_ns > j->limits->lock_ns)
+        limit = pfs_path(" (limit: %s)", pfs_rehearsal_span(j->limits->lock_ns).s);
+    else if (f.amount < MANY_ROWS)
+        return;
+    f.severity = *limit.s ? ERROR : WARNING;
+    if (!locked_ns)
+        locked_ns = pfs_json_uint(j->transaction, "time_ns");
+    add(j, f,
+        pfs_path("One transaction changes %" PRIu64 " rows of %s, and keeps them locked for up "
+                 "to %s%s. %s",
+                 f.amount, table, pfs_rehearsal_span(locked_ns).s, limit.s,
+                 traffic_of(j, table, 0).s));
 }
 
 /* --- the whole -------------------------------------------------------------------------------- */
@@ -300,7 +327,7 @@ static struct pfs_path error_of(const json_t *statement)
 }
 
 struct totals {
-    uint64_t time_ns, wal_bytes, statements, sampled;
+    uint64_t time_ns, wal_bytes, statements;
     int64_t growth_bytes;
     const json_t *stopper; /* the last statement that failed by itself, or was cut off */
 };
@@ -308,12 +335,9 @@ struct totals {
 static void judge_statement(struct judge *j, const json_t *s, struct totals *t)
 {
     const char *const in_failed_transaction = "25P02";
-    const json_t *losses = json_object_get(s, "destroyed"), *error = json_object_get(s, "error");
+    const json_t *error = json_object_get(s, "error");
 
     t->statements++;
-    t->sampled += !pfs_json_bool(s, "exact");
-    for (size_t i = 0; i < json_array_size(losses); i++)
-        judge_loss(j, s, json_array_get(losses, i));
     if (!error || strcmp(pfs_json_string(error, "sqlstate"), in_failed_transaction) == 0)
         return;
     if (t->stopper && json_object_get(t->stopper, "error"))
@@ -330,9 +354,10 @@ static void judge_changed_tables(struct judge *j)
 
     for (size_t i = 0; (s = json_array_get(statements, i)); i++) {
         for (size_t k = 0; (effect = json_array_get(json_object_get(s, "tables"), k)); k++) {
-            const char *table = pfs_json_string(effect, "table");
+            const char *table =
+                pfs_rehearsal_whole_table(j->report, pfs_json_string(effect, "table"));
 
-            if (!json_object_get(judged, table))
+            if (*table && !json_object_get(judged, table))
                 judge_rows(j, table);
             pfs_json_set_bool(judged, table, true);
         }
@@ -358,7 +383,10 @@ static void judge_lost_work(struct judge *j)
     const char *state = pfs_json_string(json_object_get(failed, "error"), "sqlstate");
     const bool is_about_data = strncmp(state, "22", 2) == 0 || strncmp(state, "23", 2) == 0;
 
-    if (failed && (has_blocked || is_about_data))
+    if (has_blocked && strcmp(outcome, "prepared") == 0)
+        pfs_json_set_text(j->report, "incomplete",
+                          "a prepared transaction keeps its locks, and isn't followed");
+    else if (failed && (has_blocked || is_about_data))
         add(j, (struct finding){"failed", ERROR, .statement = failed},
             pfs_path("A transaction failed, though the command didn't: %s", error_of(failed).s));
     else if (has_blocked && strcmp(outcome, "unfinished") == 0)
@@ -400,7 +428,7 @@ static void judge_ending(struct judge *j, const struct totals *t)
     else if (status)
         add(j, failed,
             pfs_path("The command failed with exit status %" PRIu64 "%s", status, why.s));
-    else if (t->statements == 0)
+    else if (t->statements == 0 || !pfs_json_uint(j->report, "connections"))
         add(j, failed,
             pfs_path("The command sent no statement to the copy. Check that it takes its database "
                      "from DATABASE_URL or PGHOST, and hasn't migrated another."));
@@ -431,58 +459,6 @@ static void judge_totals(struct judge *j, const struct totals *t)
     json_object_set_new(j->report, "growth_bytes", json_integer(t->growth_bytes));
 }
 
-/* --- what isn't known ------------------------------------------------------------------------- */
-
-static void add_caveat(json_t *caveats, struct pfs_path text)
-{
-    json_array_append_new(caveats, pfs_json_text(text.s));
-}
-
-static json_t *list_caveats(const json_t *report, const struct totals *t)
-{
-    const json_t *production = json_object_get(report, "production"), *table;
-    json_t *caveats = json_array();
-    const char *name;
-
-    add_caveat(caveats,
-               pfs_path("Times are from %s, with Postgres %s and %s of shared buffers, and without "
-                        "other load. In production a lock may first have to wait for running "
-                        "queries, and blocks others meanwhile: set lock_timeout.",
-                        pfs_json_string(report, "machine"), pfs_json_string(report, "postgres"),
-                        pfs_json_string(report, "shared_buffers")));
-    if (pfs_json_uint(production, "span_ns"))
-        add_caveat(caveats,
-                   pfs_path("Production's writes are its transactions in the %s before %.19sZ. "
-                            "Its reads aren't known, since they leave no history.",
-                            pfs_rough_span(pfs_json_uint(production, "span_ns")).s,
-                            pfs_time(pfs_json_uint(production, "until_ns")).s));
-    else
-        add_caveat(caveats, pfs_path("Production's reads and writes aren't known: %s.",
-                                     pfs_json_string(production, "unknown")));
-    if (t->sampled)
-        add_caveat(caveats,
-                   pfs_path("Statements marked as sampled (%" PRIu64 ") committed by themselves, "
-                            "failed or were cut off. Their locks were seen only while they ran, so "
-                            "a brief one may be missing.",
-                            t->sampled));
-    json_object_foreach(json_object_get(report, "tables"), name, table)
-    {
-        if (pfs_json_bool(table, "cold"))
-            add_caveat(caveats,
-                       pfs_path("%s wasn't read first, so its times may be too long.", name));
-    }
-    if (!pfs_json_bool(report, "exact_counts"))
-        add_caveat(caveats, pfs_path("Counts of rows and scans are exact only from Postgres 15 on, "
-                                     "and with track_counts."));
-    if (pfs_json_uint(report, "other_connections"))
-        add_caveat(caveats, pfs_path("Connections to other databases than %s weren't observed.",
-                                     pfs_json_string(report, "database")));
-    if (pfs_json_bool(report, "values_hidden"))
-        add_caveat(caveats,
-                   pfs_path("Values in statements, and the messages of errors, are hidden."));
-    return caveats;
-}
-
 enum pfs_rehearsal_verdict pfs_rehearsal_judge(json_t *report,
                                                const struct pfs_rehearsal_limits *limits)
 {
@@ -492,6 +468,7 @@ enum pfs_rehearsal_verdict pfs_rehearsal_judge(json_t *report,
     const char *name = "exceeded";
     struct totals t = {0};
 
+    judge_losses(&j);
     for (size_t i = 0; (j.transaction = json_array_get(transactions, i)); i++)
         judge_transaction(&j, &t);
     judge_ending(&j, &t);
@@ -508,6 +485,6 @@ enum pfs_rehearsal_verdict pfs_rehearsal_judge(json_t *report,
     }
     pfs_json_set_text(report, "verdict", name);
     json_object_set_new(report, "findings", j.findings);
-    json_object_set_new(report, "caveats", list_caveats(report, &t));
+    json_object_set_new(report, "caveats", pfs_rehearsal_caveats(report));
     return verdict;
 }

@@ -9,9 +9,9 @@
 #include "pg/rehearse/rehearsal.h"
 #include "tools/cli/rehearsal_print.h"
 
-void cmd_rehearsal_drop_options(struct pfs_option *options)
+void cmd_rehearsal_drop_options(struct pfs_option *options, const struct cmd_rehearsal *r)
 {
-    while (strcmp(options->name, "max-lock") != 0)
+    while (options->name && options->span != &r->limits.lock_ns)
         options++;
     *options = (struct pfs_option){0};
 }
@@ -91,12 +91,14 @@ static int report(const struct cmd_rehearsal *options, json_t *facts, int code, 
 int cmd_rehearse_on(const struct cmd_rehearsal *options, const struct cmd_rehearsal_copy *copy,
                     char **argv)
 {
-    const struct pfs_rehearsal_config config = {.conninfo = copy->conninfo,
-                                                .warm = options->warm,
-                                                .hides_values = options->hides_values,
-                                                .traffic = copy->traffic,
-                                                .go_on = goes_on,
-                                                .ctx = (void *)copy};
+    const struct pfs_rehearsal_config config = {
+        .conninfo = copy->conninfo,
+        .warm = options->warm,
+        .hides_values = options->hides_values,
+        .refuses_foreign_servers = !copy->is_isolated && !options->allows_foreign_servers,
+        .traffic = copy->traffic,
+        .go_on = goes_on,
+        .ctx = (void *)copy};
     struct pfs_rehearsal *r;
     json_t *facts;
     int err, code = 0;

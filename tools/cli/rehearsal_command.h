@@ -8,7 +8,7 @@
 struct cmd_rehearsal {
     struct pfs_rehearsal_limits limits;
     const char *warm;
-    bool json, markdown, hides_values;
+    bool json, markdown, hides_values, allows_foreign_servers;
 };
 
 #define CMD_REHEARSAL_DEFAULTS                                                                     \
@@ -26,17 +26,19 @@ struct cmd_rehearsal {
         CMD_ROW("max-rows", 0, "N", "limit: rows of a table that one of them updates or deletes",  \
                 .number = &(r)->limits.rows, .max = INT64_MAX - 1),                                \
         CMD_ROW("max-destroyed", 0, "N",                                                           \
-                "limit: rows or values that one drop, truncation or deletion destroys",            \
+                "limit: rows that a table loses, or values of a dropped column",                   \
                 .number = &(r)->limits.destroyed, .max = INT64_MAX - 1),                           \
         CMD_ROW("warm", 0, "REGEX", "first read only the tables whose SCHEMA.NAME matches",        \
                 .text = &(r)->warm),                                                               \
         CMD_ROW("hide-values", 0, NULL, "report no literals and no error messages",                \
                 .flag = &(r)->hides_values),                                                       \
+        CMD_ROW("foreign-servers", 0, NULL, "go on even if the copy could reach them",             \
+                .flag = &(r)->allows_foreign_servers),                                             \
         CMD_ROW("markdown", 0, NULL, "print Markdown", .flag = &(r)->markdown),                    \
         CMD_JSON(&(r)->json)
 
 /* End a table of options before those rows, for a command that doesn't rehearse. */
-void cmd_rehearsal_drop_options(struct pfs_option *options);
+void cmd_rehearsal_drop_options(struct pfs_option *options, const struct cmd_rehearsal *r);
 
 #define CMD_REHEARSAL_HELP                                                                         \
     "Run a migration on a fresh copy, and report its locks, times, rewrites and losses.\n"         \
@@ -55,6 +57,7 @@ struct cmd_rehearsal_copy {
     const json_t *traffic;   /* see struct pfs_rehearsal_config */
     void (*tick)(void *ctx); /* called now and then; may be NULL */
     void *ctx;
+    bool is_isolated; /* its server can't connect to anything */
 };
 
 /* What to pass as traffic if there is only a reason. The caller releases it. */

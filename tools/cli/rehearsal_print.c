@@ -109,6 +109,7 @@ static void print_effect(const struct page *p, const json_t *effect)
 {
     static const char *const counts[] = {"inserted", "updated", "deleted", NULL};
     const char *table = pfs_json_string(effect, "table");
+    const json_t *columns = json_object_get(effect, "dropped_columns");
     struct pfs_path did = pfs_path("%s", pfs_json_string(effect, "lock"));
 
     if (pfs_json_bool(effect, "dropped"))
@@ -119,6 +120,8 @@ static void print_effect(const struct page *p, const json_t *effect)
         join(&did, "rewritten");
     else if (pfs_json_uint(effect, "rows_scanned"))
         join(&did, "scanned");
+    for (size_t i = 0; i < json_array_size(columns); i++)
+        join(&did, pfs_path("column %s dropped", json_string_value(json_array_get(columns, i))).s);
     for (const char *const *count = counts; *count; count++)
         if (pfs_json_uint(effect, *count))
             join(&did, pfs_path("%" PRIu64 " %s", pfs_json_uint(effect, *count), *count).s);

@@ -60,6 +60,13 @@ prints 0 'select [?] [.]{3}' 'a string whose end is in doubt hides the rest' \
     pagefs rehearse --json --hide-values -- "${psql[@]}" -c "select 'a\\', 'b'"
 fails 125 'max-lock' 'db run has no limits' pagefs db run --max-lock 1s true
 
+warm() {
+    pagefs rehearse --set shared_buffers=32MB "$@" -- \
+        psql -XAtc 'explain (analyze, buffers) select count(mail) from orders' 2>&1 | grep -m1 Buffers
+}
+unlike "$(warm)" 'read=|^$' 'a table is in memory before the migration begins'
+like "$(warm --warm logs)" 'read=' '... unless --warm leaves it out'
+
 sleeps="select from pg_stat_activity where wait_event = 'PgSleep'"
 prints 2 'killed by signal 9.*unfinished.*Held ACCESS EXCLUSIVE on public.logs' 'a killed one' \
     pagefs rehearse -- bash -c "psql -Xc 'begin; lock logs; select pg_sleep(600)' &
@@ -97,6 +104,8 @@ is "$(report '[.tables["public.orders"].production_writes,
     .transactions[2].locks[0].lock]')" '[41,1000,"SHARE UPDATE EXCLUSIVE"]' '... but all else'
 like "$(report .machine)" "^the gateway's machine" '... and says whose times these are'
 unlike "$(gateway_call pg.traffic '{}')" 'orders|main|shop' "production's names stay hidden"
+first=$(gateway_call pg.traffic '{}' | jq -e .until_ns)
+is "$(gateway_call pg.traffic '{}' | jq .until_ns)" "${first:-a time}" "a token can't have the WAL read again and again"
 outputs 'no database is left' masked names
 ok 'the gateway ends' gateway_stop
 done_testing

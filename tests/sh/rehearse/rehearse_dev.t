@@ -11,4 +11,11 @@ prints 1 "orders is truncated, with 3 rows.*reads and writes aren't known" \
     dev rehearse --max-destroyed 2 --max-lock 1h -- "$PGBIN/psql" -Xc 'truncate orders'
 is "$(dev list --json | jq -c '[.databases[].name]')" "$before" 'the copy is gone'
 outputs '... and the database has its rows' 3 dev psql -XAtc "$count"
+
+quietly "$PGBIN/psql" -X "$(dev url --role postgres)" \
+    -c 'create extension postgres_fdw; create server billing foreign data wrapper postgres_fdw' ||
+    bail 'no foreign server'
+fails 125 'real foreign server billing.*add --foreign-servers' 'a copy that can reach another server is refused' \
+    dev rehearse -- "$PGBIN/psql" -Xc select
+ok '... unless that is allowed' quietly dev rehearse --foreign-servers -- "$PGBIN/psql" -Xc select
 done_testing

@@ -109,7 +109,7 @@ static void test_rehearsal_rules__knows_safer_forms(void **state)
 #define STATEMENT(number, sql, ms, more)                                                           \
     "{'exact': true, 'number': " #number ", 'sql': '" sql "', 'time_ns': " MS(ms) more "}"
 #define ON_T(effect)    ", 'tables': [{'table': 't', " effect "}]"
-#define LOSS(more)      ", 'destroyed': [{'table': 't', " more "}]"
+#define T_ENDS(facts)   ", 'tables': {'t': {" facts "}}"
 #define LOCK(table, ms) "{'table': '" table "', 'statement': 1, 'blocks_writes_ns': " MS(ms) "}"
 #define TRANSACTION(locks, statements)                                                             \
     "'transactions': [{'outcome': 'committed', 'time_ns': " MS(                                    \
@@ -144,26 +144,36 @@ static const struct {
      PFS_REHEARSAL_EXCEEDED, "Statement 1 took the lock"},
     {TRANSACTION(LOCK("t", 8000), ADD), USUAL, PFS_REHEARSAL_EXCEEDED, "no statement ran"},
     {TRANSACTION(WEAK, STATEMENT(1, "update t", 1, ON_T("'updated': 10000"))), USUAL,
-     PFS_REHEARSAL_PASSED, "in batches"},
+     PFS_REHEARSAL_EXCEEDED, "keeps them locked for up to 9.0 s (limit: 1.0 s)"},
+    {TRANSACTION(WEAK,
+                 STATEMENT(1, "update t", 1, ON_T("'updated': 10000") ", 'start_ns': " MS(8500))),
+     USUAL, PFS_REHEARSAL_PASSED, "in batches"},
+    {TRANSACTION(WEAK, STATEMENT(1, "update t", 1, ON_T("'updated': 9999"))), USUAL,
+     PFS_REHEARSAL_PASSED, ""},
     {TRANSACTION(WEAK, STATEMENT(1, "update t", 1, ON_T("'updated': 6"))),
      {NONE, NONE, NONE, 5, NONE},
      PFS_REHEARSAL_EXCEEDED,
      "error One transaction changes 6 rows"},
-    {TRANSACTION(WEAK, STATEMENT(1, "delete from t", 1, ON_T("'deleted': 1"))),
+    {TRANSACTION(WEAK, STATEMENT(1, "delete from t", 1, ON_T("'deleted': 1"))) T_ENDS("'rows': 5"),
      {NONE, NONE, NONE, NONE, 0},
      PFS_REHEARSAL_EXCEEDED,
      "error t loses 1 row by"},
-    {TRANSACTION(LOCK("t", 1),
-                 STATEMENT(1, "a", 1, LOSS("'kind': 'column', 'column': 'c', 'count': 7"))),
-     USUAL, PFS_REHEARSAL_PASSED, "warning Column c of t is dropped, with 7 values"},
-    {TRANSACTION("", STATEMENT(1, "a", 1, LOSS("'kind': 'table', 'count': null"))),
+    {SELECT T_ENDS("'rows': 9, 'dropped_columns': [{'name': 'c', 'values': 7}]"), USUAL,
+     PFS_REHEARSAL_PASSED, "warning Column c of t is dropped, with 7 values"},
+    {SELECT T_ENDS("'cold': true, 'dropped': true"),
      {NONE, NONE, NONE, NONE, 99},
      PFS_REHEARSAL_EXCEEDED,
      "with an unknown number of rows"},
-    {TRANSACTION("", STATEMENT(1, "a", 1, LOSS("'kind': 'table', 'count': 7, 'undone': true"))),
+    {TRANSACTION("", STATEMENT(1, "a", 1, ON_T("'truncated': true")))
+         T_ENDS("'cold': true, 'has_new_file': true"),
+     {NONE, NONE, NONE, NONE, 99},
+     PFS_REHEARSAL_EXCEEDED,
+     "t is truncated, with an unknown number of rows"},
+    {TRANSACTION("", STATEMENT(1, "a", 1, ON_T("'dropped': true"))) T_ENDS("'rows': 7"),
      {NONE, NONE, NONE, NONE, 0},
      PFS_REHEARSAL_PASSED,
      ""},
+    {SELECT ", 'connections': 0", USUAL, PFS_REHEARSAL_FAILED, "sent no statement"},
     {SELECT, {NONE, 1, NONE, NONE, NONE}, PFS_REHEARSAL_EXCEEDED, "take 9.0 s"},
     {SELECT, {NONE, NONE, 2047, NONE, NONE}, PFS_REHEARSAL_EXCEEDED, "2 KiB of WAL"},
     {FAILS, USUAL, PFS_REHEARSAL_PASSED, "warning A statement failed, and the command went on"},
@@ -177,10 +187,10 @@ static void test_rehearsal_rules__judges(void **state)
 {
     (void)state;
     for (size_t i = 0; i < COUNT(verdicts); i++) {
-        struct pfs_path text = pfs_path(
-            "{'production': {'span_ns': " MS(10000) "}, 'tables': "
-                                                    "{'t': {'production_writes': 2400}}, %s}",
-            verdicts[i].facts);
+        struct pfs_path text = pfs_path("{'connections': 1, 'production': {'span_ns': " MS(
+                                            10000) "}, 'tables': "
+                                                   "{'t': {'production_writes': 2400}}, %s}",
+                                        verdicts[i].facts);
 
         for (char *quote = text.s; (quote = strchr(quote, '\''));)
             *quote = '"';
