@@ -3,7 +3,7 @@
 # pagefs dev rehearse, as an ordinary user.
 . "$(dirname "$0")/../dev_lib.sh"
 developer
-quietly dev init shop.dump || bail 'no project'
+quietly dev init --superuser shop.dump || bail 'no project'
 before=$(dev list --json | jq -c '[.databases[].name]')
 
 prints 1 "orders is truncated, with 3 rows.*reads and writes aren't known" \
@@ -12,8 +12,7 @@ prints 1 "orders is truncated, with 3 rows.*reads and writes aren't known" \
 is "$(dev list --json | jq -c '[.databases[].name]')" "$before" 'the copy is gone'
 outputs '... and the database has its rows' 3 dev psql -XAtc "$count"
 
-quietly "$PGBIN/psql" -X "$(dev url --role postgres)" \
-    -c 'create extension postgres_fdw; create server billing foreign data wrapper postgres_fdw' ||
+quietly dev psql -Xc 'create extension postgres_fdw; create server billing foreign data wrapper postgres_fdw' ||
     bail 'no foreign server'
 fails 125 'real foreign server billing.*add --foreign-servers' 'a copy that can reach another server is refused' \
     dev rehearse -- "$PGBIN/psql" -Xc select
