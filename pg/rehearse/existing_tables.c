@@ -13,12 +13,18 @@
 PFS_EMBED(list_tables, "pg/rehearse/existing_tables.sql");
 PFS_EMBED(list_indexes, "pg/rehearse/existing_indexes.sql");
 
-enum { OID, NAME, NAME_KEY, IS_VIEW, BYTES, PARENT, COUNT_QUERY, HAS_STORAGE, STATE };
+enum { OID, NAME, NAME_KEY, KIND, BYTES, COUNT_QUERY, HAS_STORAGE, STATE };
 
 static const char list_columns[] =
     "select attrelid, attnum, quote_ident(attname) from pg_attribute "
     "where attrelid in (select unnest($1::oid[])) and attnum > 0 and not attisdropped "
     "order by attrelid, attnum";
+
+static const char list_places[] =
+    "select c.oid, inhparent, encode(textsend(format('%I.%I', nspname, relname)), 'hex') "
+    "from pg_class c join pg_namespace n on n.oid = relnamespace "
+    "left join pg_inherits on inhrelid = c.oid and inhseqno = 1 "
+    "where c.oid >= 16384 and relkind in ('r', 'p', 'v', 'm', 'f')";
 
 static const char describe_server[] =
     "select current_setting('server_version'), current_setting('shared_buffers'), "
@@ -106,22 +112,23 @@ static uint64_t number(const struct survey *s, int row, int column)
 }
 
 /* Production would write to it as it does to the table that had its name. */
-static void succeed(struct pfs_existing_table *t, const struct pfs_existing_table *predecessor)
+static void succeed(struct pfs_existing_table *t, struct pfs_existing_table *predecessor)
 {
     json_t *writes = json_object_get(predecessor->facts, "production_writes");
 
     pfs_json_set_text(t->facts, "name",
                       pfs_path("%s (new)", pfs_json_string(predecessor->facts, "name")).s);
+    predecessor->has_successor = true;
     if (writes)
         json_object_set(t->facts, "production_writes", writes);
 }
 
-/* Under mu, as the next two. Another connection's survey may have been faster. */
+/* Under mu. Another connection's survey may have been faster. */
 static int add_table(struct survey *s, int row)
 {
     struct pfs_rehearsal *r = s->r;
     const char *oid = text(s, row, OID), *query = text(s, row, COUNT_QUERY);
-    const struct pfs_existing_table *predecessor =
+    struct pfs_existing_table *predecessor =
         table_at(r, json_object_get(r->places_by_name, text(s, row, NAME_KEY)));
     struct pfs_existing_table **tables, *t;
 
@@ -132,9 +139,8 @@ static int add_table(struct survey *s, int row)
     if (!tables || !(t = malloc(sizeof(*t))))
         return pfs_fail(PFS_ENOMEM, "out of memory");
     *t = (struct pfs_existing_table){.oid = (uint32_t)number(s, row, OID),
-                                     .parent = (uint32_t)number(s, row, PARENT),
                                      .place = r->n_tables,
-                                     .is_view = *text(s, row, IS_VIEW) == 't',
+                                     .is_view = strchr("vm", *text(s, row, KIND)) != NULL,
                                      .facts = json_object(),
                                      .columns = json_array(),
                                      .first_state = json_loads(text(s, row, STATE), 0, NULL)};
@@ -145,6 +151,8 @@ static int add_table(struct survey *s, int row)
     pfs_json_set_text(t->facts, "name", text(s, row, NAME));
     pfs_json_set_uint(t->facts, "bytes", number(s, row, BYTES));
     pfs_json_set_bool(t->facts, "cold", *text(s, row, HAS_STORAGE) == 't');
+    if (*text(s, row, KIND) == 'm')
+        pfs_json_set_bool(t->facts, "materialized", true);
     if (predecessor)
         succeed(t, predecessor);
     pfs_json_set_uint(r->places_by_oid, oid, t->place);
@@ -155,24 +163,6 @@ static int add_table(struct survey *s, int row)
     return 0;
 }
 
-static void note_root(const struct pfs_rehearsal *r, struct pfs_existing_table *t)
-{
-    for (const struct pfs_existing_table *up = t; (up = pfs_existing_table(r, up->parent));)
-        json_object_set(t->facts, "partition_of", json_object_get(up->facts, "name"));
-}
-
-static int add_tables(struct survey *s)
-{
-    const size_t first = s->r->n_tables;
-    int err = 0;
-
-    for (int row = 0; !err && row < pfs_pg_sql_rows(s->sql); row++)
-        err = add_table(s, row);
-    for (size_t i = first; i < s->r->n_tables; i++)
-        note_root(s->r, s->r->tables[i]);
-    return err;
-}
-
 static int find_tables(struct survey *s)
 {
     struct pfs_rehearsal *r = s->r;
@@ -181,19 +171,54 @@ static int find_tables(struct survey *s)
     pthread_mutex_lock(&r->mu);
     char *oids = pfs_rehearsal_key_list(r->places_by_oid);
     char *names = pfs_rehearsal_key_list(r->places_by_name);
-    const char *const args[] = {s->pattern, s->is_first ? NULL : oids, names};
+    const char *const args[] = {s->pattern, s->is_first ? NULL : oids, names, r->config->ignore};
 
     pthread_mutex_unlock(&r->mu);
-    err = oids && names ? pfs_pg_sql_run(s->sql, list_tables, 3, args)
+    err = oids && names ? pfs_pg_sql_run(s->sql, list_tables, 4, args)
                         : pfs_fail(PFS_ENOMEM, "out of memory");
     free(oids);
     free(names);
     if (err)
         return err;
     pthread_mutex_lock(&r->mu);
-    err = add_tables(s);
+    for (int row = 0; !err && row < pfs_pg_sql_rows(s->sql); row++)
+        err = add_table(s, row);
     pthread_mutex_unlock(&r->mu);
     return err;
+}
+
+static void note_place(struct survey *s, int row)
+{
+    struct pfs_existing_table *t = pfs_existing_table(s->r, number(s, row, 0));
+
+    if (!t)
+        return;
+    t->parent = (uint32_t)number(s, row, 1);
+    t->is_retired =
+        t->has_successor && !t->parent && !json_object_get(s->r->places_by_name, text(s, row, 2));
+}
+
+/* Note under which name and parent each table is now. A partition that is detached still counts for
+ * the limits of the table that it was part of. */
+static int find_places(struct survey *s)
+{
+    struct pfs_rehearsal *r = s->r;
+    const int err = pfs_pg_sql_run(s->sql, list_places, 0, NULL);
+
+    if (err)
+        return err;
+    pthread_mutex_lock(&r->mu);
+    for (size_t i = 0; i < r->n_tables; i++) /* one snapshot has no cycle, but two may */
+        r->tables[i]->parent = 0;
+    for (int row = 0; row < pfs_pg_sql_rows(s->sql); row++)
+        note_place(s, row);
+    for (size_t i = 0; i < r->n_tables; i++)
+        for (const struct pfs_existing_table *up = r->tables[i];
+             (up = pfs_existing_table(r, up->parent));)
+            json_object_set(r->tables[i]->facts, "partition_of",
+                            json_object_get(up->facts, "name"));
+    pthread_mutex_unlock(&r->mu);
+    return 0;
 }
 
 static int find_columns(struct survey *s)
@@ -349,7 +374,7 @@ int pfs_existing_survey(struct pfs_rehearsal *r, struct pfs_pg_session *sql)
     int err;
 
     pfs_pg_sql_on_wait(sql, while_waiting, &s);
-    if (!(err = find_tables(&s)) && !(err = read_tables(&s)))
+    if (!(err = find_tables(&s)) && !(err = find_places(&s)) && !(err = read_tables(&s)))
         err = read_indexes(&s);
     pfs_pg_sql_on_wait(sql, NULL, NULL);
     err = err ? pfs_context(err, "reading the copy's tables") : describe(&s);
@@ -366,6 +391,8 @@ int pfs_existing_adopt(struct pfs_rehearsal *r, struct pfs_pg_session *sql)
     do
         err = find_tables(&s);
     while (!err && pfs_pg_sql_rows(sql) > 0);
+    if (!err)
+        err = find_places(&s);
     if (!err && json_object_size(s.counts) > 0)
         err = read_tables(&s);
     json_decref(s.counts);

@@ -1,10 +1,10 @@
 -- The tables and views that production's queries can meet, apart from those with the oids in $2. At
 -- first $2 is null, and these are all. Later they are the new ones that have taken a name whose key
--- is in $3, or have become a partition of a known one.
+-- is in $3, or have become a partition of a known one. $4 chooses those that are ignored.
 --
 -- $1 chooses those that are read. The query that is made for each counts its rows and values, and
 -- fetches those that are stored out of line.
-select c.oid, name, key, relkind in ('v', 'm'), pg_total_relation_size(c.oid), parent,
+select c.oid, name, key, relkind, pg_total_relation_size(c.oid),
   case when relkind in ('r', 'm') and relispopulated and (name ~ $1 or pg_relation_size(c.oid) = 0)
     then (select format('select to_json(array[count(*)%s]) from only %s', string_agg(format(
         case when attlen = -1 and pg_relation_size(nullif(reltoastrelid, 0)) > 0
@@ -20,6 +20,6 @@ from pg_class c join pg_namespace n on n.oid = relnamespace
   format('%I.%I', nspname, relname) name, encode(textsend(name), 'hex') key
 where c.oid >= 16384 and relkind in ('r', 'p', 'v', 'm', 'f') and relpersistence <> 't'
   and nspname <> 'information_schema'
-  and c.oid not in (select unnest($2::oid[]))
+  and (name ~ $4) is not true and c.oid not in (select unnest($2::oid[]))
   and ($2 is null or parent in (select unnest($2)) or key in (select unnest($3::text[])))
 order by c.oid

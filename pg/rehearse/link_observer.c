@@ -37,9 +37,10 @@ struct pfs_link_observer {
 
     /* The last look. */
     uint64_t look_ns;
-    uint64_t xact;  /* the local id of the open transaction; 0: there is none */
-    json_t *locked; /* oids of relations; true: the current statement has got a lock on it */
-    json_t *modes;  /* each lock that was seen, as a key */
+    uint64_t tick_ns; /* when the last one during a statement ended: with many locks it is slow */
+    uint64_t xact;    /* the local id of the open transaction; 0: there is none */
+    json_t *locked;   /* oids of relations; true: the current statement has got a lock on it */
+    json_t *modes;    /* each lock that was seen, as a key */
 
     /* The transaction; NULL between two. */
     json_t *transaction;
@@ -84,6 +85,19 @@ static bool watch(struct pfs_link_observer *o, const char *sql, const char *arg)
 
 /* --- locks ------------------------------------------------------------------------------------ */
 
+/* The weakest lock that keeps anybody waiting. Nobody writes to a materialized view. */
+static enum pfs_lock_level first_blocking(const struct pfs_existing_table *t)
+{
+    return pfs_json_bool(t->facts, "materialized") ? PFS_LEVEL_INDEX_EXCLUSIVE : PFS_LEVEL_SHARE;
+}
+
+static const char *blocks_of(const struct pfs_existing_table *t, enum pfs_lock_level level)
+{
+    const bool is_harmless = first_blocking(t) > PFS_LEVEL_SHARE && level < first_blocking(t);
+
+    return pfs_lock_level_blocks(is_harmless ? PFS_LEVEL_NONE : level);
+}
+
 /* Follow the rehearsal's list. This and the next three need mu. */
 static void add_tables(struct pfs_link_observer *o)
 {
@@ -112,7 +126,7 @@ static void note_level(struct pfs_link_observer *o, size_t table, enum pfs_lock_
 
         if (level > spans->strongest || !json_object_get(entry, "lock")) {
             pfs_json_set_text(entry, "lock", pfs_lock_level_name(level));
-            pfs_json_set_text(entry, "blocks", pfs_lock_level_blocks(level));
+            pfs_json_set_text(entry, "blocks", blocks_of(o->r->tables[table], level));
         }
     }
     pfs_lock_spans_see(spans, level, absent_ns, now_ns, pfs_json_uint(o->statement, "number"));
@@ -132,7 +146,7 @@ static void note_lock(struct pfs_link_observer *o, const json_t *lock)
     if (!t || t->place >= o->n_tables)
         return;
     t->was_written |= level == PFS_LEVEL_ROW_EXCLUSIVE;
-    if (level > o->tables[t->place].seen)
+    if (!t->is_retired && level > o->tables[t->place].seen)
         o->tables[t->place].seen = level;
 }
 
@@ -234,7 +248,7 @@ static void add_unseen_locks(struct pfs_link_observer *o)
     for (size_t i = 0; i < o->n_tables; i++) {
         const enum pfs_lock_level held = o->tables[i].spans.held;
 
-        if (o->r->tables[i]->changed_by != o->changes.connection ||
+        if (o->r->tables[i]->changed_by != o->changes.connection || o->r->tables[i]->is_retired ||
             o->tables[i].spans.strongest == PFS_LEVEL_ACCESS_EXCLUSIVE)
             continue;
         note_level(o, i, PFS_LEVEL_ACCESS_EXCLUSIVE, o->look_ns - o->gap_ns, o->look_ns);
@@ -247,16 +261,17 @@ static void add_unseen_locks(struct pfs_link_observer *o)
 static json_t *describe_lock(struct pfs_link_observer *o, size_t table)
 {
     const struct pfs_lock_spans *s = &o->tables[table].spans;
+    const struct pfs_existing_table *t = o->r->tables[table];
     const enum pfs_lock_level first =
-        s->strongest >= PFS_LEVEL_SHARE ? PFS_LEVEL_SHARE : s->strongest;
+        s->strongest >= first_blocking(t) ? first_blocking(t) : s->strongest;
     json_t *lock = json_object();
 
-    pfs_json_set_text(lock, "table", pfs_existing_mention(o->r, o->r->tables[table]));
+    pfs_json_set_text(lock, "table", pfs_existing_mention(o->r, t));
     pfs_json_set_text(lock, "lock", pfs_lock_level_name(s->strongest));
-    pfs_json_set_text(lock, "blocks", pfs_lock_level_blocks(s->strongest));
+    pfs_json_set_text(lock, "blocks", blocks_of(t, s->strongest));
     pfs_json_set_uint(lock, "statement", s->of[first].statement);
     pfs_json_set_uint(lock, "held_ns", s->of[s->strongest].longest_ns);
-    pfs_json_set_uint(lock, "blocks_writes_ns", s->of[PFS_LEVEL_SHARE].longest_ns);
+    pfs_json_set_uint(lock, "blocks_writes_ns", s->of[first_blocking(t)].longest_ns);
     pfs_json_set_uint(lock, "blocks_reads_ns", s->of[PFS_LEVEL_INDEX_EXCLUSIVE].longest_ns);
     return lock;
 }
@@ -338,10 +353,12 @@ void pfs_link_observer_begin(struct pfs_link_observer *o, const char *shown,
 
 void pfs_link_observer_tick(struct pfs_link_observer *o)
 {
-    if (!o || !o->statement || now(o) - o->look_ns < PFS_REHEARSAL_LOOK_MS * PFS_NS_PER_S / 1000)
+    if (!o || !o->statement ||
+        now(o) - pfs_max64(o->look_ns, o->tick_ns) < PFS_REHEARSAL_LOOK_MS * PFS_NS_PER_S / 1000)
         return;
     if (look(o, now(o)) || json_object_size(o->locked) > 0)
         drop_snapshot(o);
+    o->tick_ns = now(o);
 }
 
 /* is_exact: it has released no lock before we could look. */

@@ -31,28 +31,51 @@ static bool is_command(const json_t *statement, const char *const *commands)
     return *commands != NULL;
 }
 
-/* Postgres counts a row that moves to another partition as deleted and inserted. That one may be
- * too new to have a name. */
-static uint64_t moved_away(const struct accountant *a, const json_t *statement,
-                           const json_t *effect)
+/* By partitioned table, and under "" for new tables: the rows that a statement has inserted and
+ * deleted. NULL if it isn't one that moves rows. */
+static json_t *sum_up(const struct accountant *a, const json_t *statement)
 {
-    const json_t *effects = json_object_get(statement, "tables");
+    const json_t *effect;
+    json_t *sums;
+
+    if (!is_command(statement, PFS_ARGS("UPDATE", "INSERT")))
+        return NULL;
+    sums = json_object();
+    for (size_t i = 0; (effect = json_array_get(json_object_get(statement, "tables"), i)); i++) {
+        const char *whole = pfs_rehearsal_whole_table(a->report, pfs_json_string(effect, "table"));
+
+        if (!json_object_get(sums, whole))
+            json_object_set_new(sums, whole, json_object());
+        for (const char *const *count = PFS_ARGS("inserted", "deleted"); *count; count++)
+            pfs_rehearsal_add(json_object_get(sums, whole), *count,
+                              (int64_t)pfs_json_uint(effect, *count));
+    }
+    return sums;
+}
+
+struct moves {
+    uint64_t away, here;
+};
+
+/* Postgres counts a row that moves to another partition as deleted and inserted. An UPDATE may move
+ * it to one that is too new to have a name. */
+static struct moves moves_of(const struct accountant *a, const json_t *statement,
+                             const json_t *effect, const json_t *sums)
+{
     const char *table = pfs_json_string(effect, "table");
     const char *whole = pfs_rehearsal_whole_table(a->report, table);
-    uint64_t arrived = 0;
+    const uint64_t inserted = pfs_json_uint(effect, "inserted");
+    const uint64_t deleted = pfs_json_uint(effect, "deleted");
 
-    if (strcmp(whole, table) == 0 || !pfs_json_uint(effect, "deleted") ||
-        !is_command(statement, PFS_ARGS("UPDATE", "INSERT")))
-        return 0;
-    for (size_t i = 0; i < json_array_size(effects); i++) {
-        const json_t *other = json_array_get(effects, i);
-        const char *name = pfs_json_string(other, "table");
+    if (!sums || strcmp(whole, table) == 0)
+        return (struct moves){0};
+    const uint64_t deleted_beside =
+        pfs_json_uint(json_object_get(sums, whole), "deleted") - deleted;
+    uint64_t inserted_beside = pfs_json_uint(json_object_get(sums, whole), "inserted") - inserted;
 
-        if (other != effect &&
-            (!*name || strcmp(pfs_rehearsal_whole_table(a->report, name), whole) == 0))
-            arrived += pfs_json_uint(other, "inserted");
-    }
-    return pfs_min64(arrived, pfs_json_uint(effect, "deleted"));
+    if (is_command(statement, PFS_ARGS("UPDATE")))
+        inserted_beside += pfs_json_uint(json_object_get(sums, ""), "inserted");
+    return (struct moves){pfs_min64(deleted, inserted_beside), pfs_min64(inserted, deleted_beside)};
 }
 
 /* A new file that a routine or a trigger has made may be that of a truncation. */
@@ -68,20 +91,22 @@ static void enter_new_file(json_t *ledger, json_t *statement, json_t *effect)
     }
 }
 
-static void enter(struct accountant *a, json_t *statement, json_t *effect)
+static void enter(struct accountant *a, json_t *statement, json_t *effect, const json_t *sums)
 {
     const char *table = pfs_json_string(effect, "table");
     const json_t *columns = json_object_get(effect, "dropped_columns");
-    const uint64_t moved = moved_away(a, statement, effect);
-    const uint64_t deleted = pfs_json_uint(effect, "deleted") - moved;
+    const struct moves moves = moves_of(a, statement, effect, sums);
+    const uint64_t inserted = pfs_json_uint(effect, "inserted") - moves.here;
+    const uint64_t deleted = pfs_json_uint(effect, "deleted") - moves.away;
 
     if (!json_object_get(a->ledgers, table))
         json_object_set_new(a->ledgers, table, json_pack("{s:{}}", "columns"));
     json_t *ledger = json_object_get(a->ledgers, table);
 
-    pfs_rehearsal_add(ledger, "inserted", (int64_t)pfs_json_uint(effect, "inserted"));
+    pfs_rehearsal_add(ledger, "inserted", (int64_t)inserted);
     pfs_rehearsal_add(ledger, "deleted", (int64_t)deleted);
-    pfs_rehearsal_add(ledger, "moved", (int64_t)moved);
+    pfs_rehearsal_add(ledger, "moved_here", (int64_t)moves.here);
+    pfs_rehearsal_add(ledger, "moved_away", (int64_t)moves.away);
     if (deleted > 0)
         json_object_set(ledger, "delete", statement);
     if (pfs_json_bool(effect, "dropped"))
@@ -101,9 +126,13 @@ static void enter_transaction(struct accountant *a, const json_t *transaction)
 
     if (strcmp(outcome, "committed") != 0 && strcmp(outcome, "prepared") != 0)
         return;
-    for (size_t i = 0; (statement = json_array_get(statements, i)); i++)
+    for (size_t i = 0; (statement = json_array_get(statements, i)); i++) {
+        json_t *sums = sum_up(a, statement);
+
         for (size_t k = 0; (effect = json_array_get(json_object_get(statement, "tables"), k)); k++)
-            enter(a, statement, effect);
+            enter(a, statement, effect, sums);
+        json_decref(sums);
+    }
 }
 
 /* --- what is missing -------------------------------------------------------------------------- */
@@ -137,7 +166,17 @@ static void add(struct accountant *a, const char *kind, const char *table, const
         json_object_set(loss, "statement", statement);
 }
 
-/* A truncation leaves only rows that were inserted later, and none was counted as deleted. */
+/* The rows that it has to lose: those of the start, wherever they have moved. */
+static uint64_t own_rows(const json_t *facts, const json_t *ledger)
+{
+    if (count_of(facts, "rows") == UNKNOWN)
+        return UNKNOWN;
+    const uint64_t rows = pfs_json_uint(facts, "rows") + pfs_json_uint(ledger, "moved_here");
+
+    return rows - pfs_min64(pfs_json_uint(ledger, "moved_away"), rows);
+}
+
+/* A truncation leaves only rows that came later, and none was counted as deleted. */
 static bool is_truncated(const struct accountant *a, const json_t *facts, const json_t *ledger)
 {
     const uint64_t left = count_of(facts, "rows_left");
@@ -148,23 +187,27 @@ static bool is_truncated(const struct accountant *a, const json_t *facts, const 
     if (pfs_json_bool(effect, "truncated") &&
         (left == UNKNOWN || !pfs_json_bool(a->report, "exact_counts")))
         return true;
+    if (pfs_json_bool(facts, "is_unreadable"))
+        pfs_json_set_text(a->report, "incomplete",
+                          pfs_path("%s may have been truncated, and its rows can't be counted",
+                                   pfs_json_string(facts, "name"))
+                              .s);
     return left <= pfs_json_uint(ledger, "inserted") &&
-           count_of(facts, "rows") > pfs_json_uint(ledger, "deleted");
+           own_rows(facts, ledger) > pfs_json_uint(ledger, "deleted");
 }
 
 /* The counters include what a savepoint has undone, and lack what a deferred trigger or a failed
  * routine has done. The rows that are left correct both. */
 static uint64_t deleted_rows(const json_t *facts, const json_t *ledger)
 {
-    const uint64_t rows = count_of(facts, "rows"), left = count_of(facts, "rows_left");
+    const uint64_t rows = own_rows(facts, ledger), left = count_of(facts, "rows_left");
     const uint64_t counted = pfs_json_uint(ledger, "deleted");
 
     if (rows == UNKNOWN || left == UNKNOWN)
         return pfs_min64(counted, rows);
-    const uint64_t kept = left + pfs_json_uint(ledger, "moved");
     const uint64_t all = rows + pfs_json_uint(ledger, "inserted");
-    const uint64_t at_least = rows - pfs_min64(kept, rows);
-    const uint64_t at_most = pfs_min64(all - pfs_min64(kept, all), rows);
+    const uint64_t at_least = rows - pfs_min64(left, rows);
+    const uint64_t at_most = pfs_min64(all - pfs_min64(left, all), rows);
 
     return pfs_max64(at_least, pfs_min64(counted, at_most));
 }
@@ -173,17 +216,17 @@ static void account_for(struct accountant *a, const char *table, const json_t *f
 {
     const json_t *ledger = json_object_get(a->ledgers, table);
     const json_t *columns = json_object_get(facts, "dropped_columns");
-    const uint64_t rows = count_of(facts, "rows"), moved = pfs_json_uint(ledger, "moved");
-    const uint64_t stayed = rows == UNKNOWN ? rows : rows - pfs_min64(moved, rows);
+    const uint64_t rows = own_rows(facts, ledger);
+    const bool has_storage = rows != UNKNOWN || pfs_json_bool(facts, "cold");
 
-    if (rows == UNKNOWN && !pfs_json_bool(facts, "cold")) /* it has no rows of its own */
+    if (!has_storage || pfs_json_bool(facts, "materialized"))
         return;
     if (pfs_json_bool(facts, "dropped")) {
-        add(a, "drop", table, "", stayed, json_object_get(ledger, "drop"));
+        add(a, "drop", table, "", rows, json_object_get(ledger, "drop"));
         return;
     }
     if (is_truncated(a, facts, ledger)) {
-        add(a, "truncate", table, "", stayed, json_object_get(ledger, "truncate"));
+        add(a, "truncate", table, "", rows, json_object_get(ledger, "truncate"));
         json_object_del(json_object_get(ledger, "effect"), "rewritten");
         pfs_json_set_bool(json_object_get(ledger, "effect"), "truncated", true);
     } else {

@@ -11,6 +11,7 @@ struct pfs_rehearsal;
 struct pfs_rehearsal_config {
     const char *conninfo;         /* of the copy */
     const char *warm;             /* a regular expression: the tables to read first; NULL: all */
+    const char *ignore;           /* the same: those that aren't observed; NULL: none */
     bool hides_values;            /* keep no literal and no error message */
     bool refuses_foreign_servers; /* the copy could reach them, and the user hasn't allowed that */
     const json_t *traffic;        /* the answer of pg.traffic, or an object with only "unknown" */

@@ -28,6 +28,8 @@ struct pfs_existing_table {
     json_t *first_state, *state, *committed_state;
     uint64_t changed_by; /* the connection whose open transaction has changed its state; or 0 */
 
+    bool has_successor, is_retired; /* another has taken its name; and no query finds it any more */
+
     /* Also by transactions that were rolled back. */
     bool was_written;
     uint64_t inserted;

@@ -29,8 +29,9 @@ static void count_rows(struct recount *c, struct pfs_existing_table *t, const ch
     const uint64_t limit = pfs_json_bool(t->facts, "cold") ? t->inserted + 1 : INT64_MAX;
     char count[24];
 
-    if (pfs_pg_sql(c->sql, query, pfs_path("%" PRIu64, limit).s, count, sizeof(count)) == 0 &&
-        strtoull(count, NULL, 10) < limit)
+    if (pfs_pg_sql(c->sql, query, pfs_path("%" PRIu64, limit).s, count, sizeof(count)))
+        pfs_json_set_bool(t->facts, "is_unreadable", true);
+    else if (strtoull(count, NULL, 10) < limit)
         pfs_json_set_uint(t->facts, "rows_left", strtoull(count, NULL, 10));
 }
 
@@ -64,7 +65,7 @@ static bool compare(struct recount *c, struct pfs_existing_table *t, const json_
     note_dropped_columns(t, state);
     if (has_new_file)
         pfs_json_set_bool(t->facts, "has_new_file", true);
-    if (has_new_file || (may_lack_rows && pfs_json_uint(t->facts, "rows") > 0))
+    if (has_new_file || (may_lack_rows && json_object_get(t->facts, "rows")))
         count_rows(c, t, pfs_json_string(state, "query"));
     return has_new_file || may_lack_rows || json_object_get(t->facts, "dropped_columns");
 }

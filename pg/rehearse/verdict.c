@@ -225,9 +225,19 @@ static void judge_lock(struct judge *j, const json_t *lock)
 
 /* --- data ------------------------------------------------------------------------------------- */
 
-static struct pfs_path describe_loss(const struct judge *j, const json_t *loss, const char *number,
-                                     const char *plural)
+/* What isn't counted exceeds any limit. */
+static uint64_t count_of(const json_t *loss)
 {
+    const json_t *count = json_object_get(loss, "count");
+
+    return json_is_integer(count) ? (uint64_t)json_integer_value(count) : INT64_MAX;
+}
+
+static struct pfs_path describe_loss(const struct judge *j, const json_t *loss)
+{
+    const struct pfs_path count = pfs_path("%" PRIu64, count_of(loss));
+    const char *number = count_of(loss) == INT64_MAX ? "an unknown number of" : count.s;
+    const char *plural = count_of(loss) == 1 ? "" : "s";
     const char *kind = pfs_json_string(loss, "kind"), *table = pfs_json_string(loss, "table");
     const char *verb = strcmp(kind, "drop") == 0 ? "dropped" : "truncated";
     const uint64_t tables = pfs_json_uint(loss, "tables");
@@ -243,27 +253,38 @@ static struct pfs_path describe_loss(const struct judge *j, const json_t *loss, 
     return pfs_path("%s is %s, with %s row%s.", table, verb, number, plural);
 }
 
-/* What isn't counted exceeds any limit. */
+/* What one limit applies to: a column, or the rows of a whole table, however it loses them. */
+static struct pfs_path loser_of(const struct judge *j, const json_t *loss)
+{
+    return pfs_path("%s %s", pfs_rehearsal_whole_table(j->report, pfs_json_string(loss, "table")),
+                    pfs_json_string(loss, "column"));
+}
+
 static void judge_losses(struct judge *j)
 {
-    json_t *losses = pfs_rehearsal_losses(j->report), *loss;
+    json_t *losses = pfs_rehearsal_losses(j->report), *totals = json_object(), *loss;
     const char *key;
 
     json_object_foreach(losses, key, loss)
     {
-        const bool is_known = json_is_integer(json_object_get(loss, "count"));
-        const uint64_t count = is_known ? pfs_json_uint(loss, "count") : INT64_MAX;
-        const struct pfs_path number =
-            is_known ? pfs_path("%" PRIu64, count) : pfs_path("an unknown number of");
+        const struct pfs_path loser = loser_of(j, loss);
+
+        pfs_json_set_uint(totals, loser.s,
+                          pfs_min64(pfs_json_uint(totals, loser.s) + count_of(loss), INT64_MAX));
+    }
+    json_object_foreach(losses, key, loss)
+    {
+        const bool is_exceeded = pfs_json_uint(totals, loser_of(j, loss).s) > j->limits->destroyed;
         const struct finding f = {"destroyed",
-                                  count > j->limits->destroyed ? ERROR : WARNING,
-                                  count,
+                                  is_exceeded ? ERROR : WARNING,
+                                  count_of(loss),
                                   pfs_json_string(loss, "table"),
                                   json_object_get(loss, "statement"),
                                   NULL};
 
-        add(j, f, describe_loss(j, loss, number.s, count == 1 ? "" : "s"));
+        add(j, f, describe_loss(j, loss));
     }
+    json_decref(totals);
     json_decref(losses);
 }
 
@@ -357,7 +378,8 @@ static void judge_changed_tables(struct judge *j)
             const char *table =
                 pfs_rehearsal_whole_table(j->report, pfs_json_string(effect, "table"));
 
-            if (*table && !json_object_get(judged, table))
+            if (*table && !json_object_get(judged, table) &&
+                !pfs_json_bool(facts_of(j, table), "materialized"))
                 judge_rows(j, table);
             pfs_json_set_bool(judged, table, true);
         }

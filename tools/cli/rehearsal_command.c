@@ -94,6 +94,7 @@ int cmd_rehearse_on(const struct cmd_rehearsal *options, const struct cmd_rehear
     const struct pfs_rehearsal_config config = {
         .conninfo = copy->conninfo,
         .warm = options->warm,
+        .ignore = options->ignore,
         .hides_values = options->hides_values,
         .refuses_foreign_servers = !copy->is_isolated && !options->allows_foreign_servers,
         .traffic = copy->traffic,

@@ -7,7 +7,7 @@
 
 struct cmd_rehearsal {
     struct pfs_rehearsal_limits limits;
-    const char *warm;
+    const char *warm, *ignore;
     bool json, markdown, hides_values, allows_foreign_servers;
 };
 
@@ -30,6 +30,8 @@ struct cmd_rehearsal {
                 .number = &(r)->limits.destroyed, .max = INT64_MAX - 1),                           \
         CMD_ROW("warm", 0, "REGEX", "first read only the tables whose SCHEMA.NAME matches",        \
                 .text = &(r)->warm),                                                               \
+        CMD_ROW("ignore", 0, "REGEX", "leave out the tables that match, such as the tool's own",   \
+                .text = &(r)->ignore),                                                             \
         CMD_ROW("hide-values", 0, NULL, "report no literals and no error messages",                \
                 .flag = &(r)->hides_values),                                                       \
         CMD_ROW("foreign-servers", 0, NULL, "go on even if the copy could reach them",             \

@@ -126,7 +126,8 @@ static void print_effect(const struct page *p, const json_t *effect)
         if (pfs_json_uint(effect, *count))
             join(&did, pfs_path("%" PRIu64 " %s", pfs_json_uint(effect, *count), *count).s);
     if (*did.s)
-        item(p, 2, "", pfs_path("%s: %s", *table ? table : "new tables", did.s).s, SIZE_MAX);
+        item(p, 2, "", pfs_path("%s: %s", *table ? table : "new or ignored tables", did.s).s,
+             SIZE_MAX);
 }
 
 /* Tools send many statements that only read. */

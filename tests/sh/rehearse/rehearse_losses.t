@@ -41,6 +41,11 @@ cases=(
     'truncate t1, t2'
     'drop table t1'
     'drop table t1; drop table t2'
+    'create table t3 partition of t default; update t set k = 99; drop table t3; select from t1'
+    'create table gone (id int); with d as (delete from t1 returning id) insert into gone table d'
+    'alter table t rename to old; create table t (like old) partition by range (k);
+     alter table t attach partition old for values from (1) to (31);
+     create table new partition of t default; update t set k = 99 where id <= 5'
 )
 for i in "${!cases[@]}"; do
     echo "create schema s$i; set search_path = s$i;"
@@ -57,6 +62,10 @@ done >"$T/schema.sql" 3>"$T/migration.sql"
 
 mkvol "$T/shop" && mount_vol "$T/shop" "$m" || bail 'no mount'
 make_shop autovacuum=off fsync=off max_prepared_transactions=1 <"$T/schema.sql"
+sql "$port" 'create materialized view m as select n, now() from generate_series(1, 10000) n;
+    create unique index on m (n); create table tool (n int); insert into tool values (1);
+    create role app login; create table private as select 1 n; alter table private owner to app;
+    alter table private enable row level security, force row level security' -d shop
 sql "$port" 'create table other (a int)' && sql "$port" 'create database third template template0'
 rehearse() { pagefs rehearse -d shop --set fsync=off "$@"; }
 
@@ -74,10 +83,19 @@ prints 1 's0.t \(new\) is dropped, with 20 values' 'a table that takes the name 
     -c 'alter table s0.n rename to t' -c 'create schema n; create table n.t (a int)' \
     -c 'alter schema s1 rename to old' -c 'alter schema n rename to s1' \
     -c 'create table s17.t3 partition of s17.t default' \
-    -c "begin; alter table s0.t drop k; lock s1.t, s17.t3; select pg_sleep(1.1); commit"
+    -c "begin; alter table s0.t drop k; lock s1.t, s17.t3, s0.old; select pg_sleep(1.1); commit"
 like "$out" 'error: s0.t \(new\) is locked[^:]*: 1.0 s\). In production it gets' '... with its locks and writes'
 like "$out" 'error: s1.t \(new\) is locked' '... also by the name of its schema'
+unlike "$out" 'error: s0.t is locked' '... while the old one no longer counts'
 like "$out" 'error: s17.t3 is locked' '... and so is a new partition'
+
+prints 1 'error: s17.t2 loses 10 rows' "a table's losses add up" \
+    rehearse --max-destroyed 19 -- "${psql[@]}" -c 'drop table s17.t1' -c 'delete from s17.t where id > 20'
+prints 0 'Held EXCLUSIVE on public.m for [0-9. s]+, which blocks no reads' 'nobody writes to a materialized view, or to an ignored table' \
+    rehearse --max-destroyed 0 --ignore 'tool$' -- "${psql[@]}" \
+    -c 'begin; truncate tool; refresh materialized view concurrently m; select pg_sleep(1.1); commit'
+prints 125 'private may have been truncated' "a table that can't be counted" \
+    rehearse --role app -- "${psql[@]}" -c "do 'begin truncate private; end'"
 
 cat >"$T/queue.sh" <<'EOF'
 await() { until psql -XAtc "select 1 from pg_locks where $1" | grep -q 1; do :; done; }
