@@ -191,6 +191,23 @@ static struct pfs_path advise_on_lock(const struct judge *j, const json_t *lock,
                     locker);
 }
 
+/* A partition needs no finding of its own if its whole table is blocked for as long. */
+static bool is_covered(const struct judge *j, const json_t *lock)
+{
+    const char *whole =
+        pfs_json_string(facts_of(j, pfs_json_string(lock, "table")), "partition_of");
+    const json_t *other;
+
+    for (size_t i = 0;
+         *whole && (other = json_array_get(json_object_get(j->transaction, "locks"), i)); i++)
+        if (strcmp(pfs_json_string(other, "table"), whole) == 0)
+            return pfs_json_uint(other, "blocks_writes_ns") >=
+                       pfs_json_uint(lock, "blocks_writes_ns") &&
+                   pfs_json_uint(other, "blocks_reads_ns") >=
+                       pfs_json_uint(lock, "blocks_reads_ns");
+    return false;
+}
+
 static void judge_lock(struct judge *j, const json_t *lock)
 {
     const uint64_t writes_ns = pfs_json_uint(lock, "blocks_writes_ns");
@@ -206,6 +223,8 @@ static void judge_lock(struct judge *j, const json_t *lock)
                        : pfs_json_bool(effect, "rewritten") ? ", and is rewritten"
                                                             : ", and is scanned";
 
+    if (!*work && is_covered(j, lock))
+        return;
     f.severity = writes_ns > j->limits->lock_ns ? ERROR : *work ? WARNING : NOTE;
     if (reads_ns == writes_ns)
         blocked = pfs_path("reads and %s", blocked.s);

@@ -90,7 +90,8 @@ unlike "$out" 'error: s0.t is locked' '... while the old one no longer counts'
 like "$out" 'error: s17.t3 is locked' '... and so is a new partition'
 
 prints 1 'error: s17.t2 loses 10 rows' "a table's losses add up" \
-    rehearse --max-destroyed 19 -- "${psql[@]}" -c 'drop table s17.t1' -c 'delete from s17.t where id > 20'
+    rehearse --max-destroyed 19 -- "${psql[@]}" -c 'drop table s17.t1' -c 'delete from s17.t where id > 20' -c 'begin; lock s17.t; commit'
+unlike "$out" 's17.t2 is locked' '... and its lock stands for those of its partitions'
 prints 0 'Held EXCLUSIVE on public.m for [0-9. s]+, which blocks no reads' 'nobody writes to a materialized view, or to an ignored table' \
     rehearse --max-destroyed 0 --ignore 'tool$' -- "${psql[@]}" \
     -c 'begin; truncate tool; refresh materialized view concurrently m; select pg_sleep(1.1); commit'
