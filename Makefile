@@ -32,7 +32,7 @@ QUICK_PACKAGES := $(QUICKSTART_PACKAGES) libcmocka-dev perl python3 jq zstd attr
     protobuf-compiler python3-grpcio python3-protobuf git
 FULL_PACKAGES := $(QUICK_PACKAGES) patchelf acl sudo lz4 \
     tmux zsh fish gnuplot-nox python3-psycopg python3-psycopg-pool python3-yaml python3-jsonschema \
-    openapi-specification \
+    openapi-specification python3-jwt python3-cryptography \
     postgresql-@PG@-cron postgresql-@PG@-pglogical
 INTEGRATION_PACKAGES := $(FULL_PACKAGES) $(DEB_PACKAGES) lintian mmdebstrap systemd-container \
     prometheus chromium-driver python3-selenium fonts-dejavu-core haproxy patroni etcd-server \

@@ -242,27 +242,41 @@ static size_t on_header(char *line, size_t size, size_t n, void *arg)
 {
     struct exchange *x = arg;
     struct pfs_http_answer *a = x->answer;
+    const struct {
+        const char *name;
+        char *value;
+        size_t size;
+    } kept[] = {
+        {"content-type", a->content_type, sizeof(a->content_type)},
+        {"content-range", a->content_range, sizeof(a->content_range)},
+        {"last-modified", a->last_modified, sizeof(a->last_modified)},
+        {"date", a->date, sizeof(a->date)},
+        {"x-amz-request-id", a->request_id, sizeof(a->request_id)},
+        {"x-ms-request-id", a->request_id, sizeof(a->request_id)},
+        {"x-guploader-uploadid", a->request_id, sizeof(a->request_id)},
+        {"x-amz-bucket-region", a->bucket_region, sizeof(a->bucket_region)},
+        {"x-goog-generation", a->generation, sizeof(a->generation)},
+        {"x-amz-meta-xxh3", a->xxh3, sizeof(a->xxh3)},
+        {"x-ms-meta-xxh3", a->xxh3, sizeof(a->xxh3)},
+        {"x-goog-meta-xxh3", a->xxh3, sizeof(a->xxh3)},
+    };
+    const bool is_first = n * size > 5 && memcmp(line, "HTTP/", 5) == 0;
     char number[32];
 
     n *= size;
-    if (n > 5 && memcmp(line, "HTTP/", 5) == 0) { /* a 100 response may have come before */
-        a->etag[0] = a->content_type[0] = a->content_range[0] = '\0';
-        a->last_modified[0] = a->date[0] = a->request_id[0] = a->xxh3[0] = '\0';
-        a->bucket_region[0] = '\0';
+    if (is_first) { /* a 100 response may have come before */
+        a->etag[0] = '\0';
         a->length = UINT64_MAX;
     }
     if (header_is(line, n, "etag", a->etag, sizeof(a->etag)))
         unquote(a->etag);
-    else if (header_is(line, n, "content-length", number, sizeof(number)))
+    if (header_is(line, n, "content-length", number, sizeof(number)))
         a->length = strtoull(number, NULL, 10);
-    else if (!header_is(line, n, "content-type", a->content_type, sizeof(a->content_type)) &&
-             !header_is(line, n, "content-range", a->content_range, sizeof(a->content_range)) &&
-             !header_is(line, n, "last-modified", a->last_modified, sizeof(a->last_modified)) &&
-             !header_is(line, n, "x-amz-request-id", a->request_id, sizeof(a->request_id)) &&
-             !header_is(line, n, "x-amz-bucket-region", a->bucket_region,
-                        sizeof(a->bucket_region)) &&
-             !header_is(line, n, "x-amz-meta-xxh3", a->xxh3, sizeof(a->xxh3)))
-        (void)header_is(line, n, "date", a->date, sizeof(a->date));
+    for (size_t i = 0; i < sizeof(kept) / sizeof(*kept); i++) {
+        if (is_first)
+            kept[i].value[0] = '\0';
+        (void)header_is(line, n, kept[i].name, kept[i].value, kept[i].size);
+    }
     return n;
 }
 

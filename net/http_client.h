@@ -38,9 +38,10 @@ struct pfs_http_answer {
     char content_range[64];
     char last_modified[40];
     char date[40];
-    char request_id[80];    /* x-amz-request-id */
+    char request_id[80];    /* of S3, Azure or Google */
     char bucket_region[64]; /* x-amz-bucket-region */
-    char xxh3[32];          /* x-amz-meta-xxh3 */
+    char generation[32];    /* x-goog-generation */
+    char xxh3[32];          /* the object's metadata of that name */
     char error[4096];       /* beginning of the body of a response other than 2xx */
     bool sent;              /* at least a part of the request may have reached the server */
     bool untrusted;         /* the server's certificate couldn't be verified */

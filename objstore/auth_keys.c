@@ -43,6 +43,18 @@ int pfs_auth_keys_set(const char *where, const char *id, const char *secret, con
                          : copy(where, keys->session_token, sizeof(keys->session_token), token);
 }
 
+int pfs_auth_keys_set_token(const char *where, enum pfs_auth_kind kind, const char *token,
+                            struct pfs_auth_keys *keys)
+{
+    memset(keys, 0, sizeof(*keys));
+    if (!token)
+        return PFS_ENOENT;
+    if (!*token)
+        return pfs_fail(PFS_EACCES, "%s: the token is empty", where);
+    keys->kind = kind;
+    return copy(where, keys->token, sizeof(keys->token), token);
+}
+
 int pfs_auth_keys_parse(const char *where, const char *text, const char *token_key,
                         struct pfs_auth_keys *keys)
 {

@@ -9,6 +9,10 @@
  * key. */
 int pfs_auth_keys_set(const char *where, const char *id, const char *secret, const char *token,
                       struct pfs_auth_keys *keys) PFS_MUST_USE;
+/* The same for a token of this kind. Errors: PFS_ENOENT, without a message, it is NULL;
+ * PFS_EACCES. */
+int pfs_auth_keys_set_token(const char *where, enum pfs_auth_kind kind, const char *token,
+                            struct pfs_auth_keys *keys) PFS_MUST_USE;
 /* Read the keys from a JSON object with AccessKeyId, SecretAccessKey and Expiration; token_key is
  * the name of the session token's field. Errors: PFS_EACCES. */
 int pfs_auth_keys_parse(const char *where, const char *text, const char *token_key,

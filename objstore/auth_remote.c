@@ -50,7 +50,7 @@ static int on_sts(void *ctx, const char *path, const char *text)
     return 0;
 }
 
-static int read_token(const char *path, char *out, size_t size)
+int pfs_auth_read_token(const char *path, char *out, size_t size)
 {
     struct pfs_buf text;
     const char *token = "";
@@ -108,7 +108,7 @@ int pfs_auth_web_identity(struct pfs_http *http, const struct pfs_web_identity *
         snprintf(url, sizeof(url), "https://sts.%s.%s/", region, pfs_aws_domain(region));
     else
         snprintf(url, sizeof(url), "https://sts.amazonaws.com/");
-    err = read_token(identity->token_file, token, sizeof(token));
+    err = pfs_auth_read_token(identity->token_file, token, sizeof(token));
     if (!err)
         err = sts_form(identity, token, form, sizeof(form));
     if (err)
@@ -182,7 +182,7 @@ static int container_header(char *header, size_t size)
     const char *file = pfs_aws_variable("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE");
     const char *given = pfs_aws_variable("AWS_CONTAINER_AUTHORIZATION_TOKEN");
     char token[PFS_AUTH_TOKEN_MAX * 4];
-    int err = file ? read_token(file, token, sizeof(token)) : 0;
+    int err = file ? pfs_auth_read_token(file, token, sizeof(token)) : 0;
 
     header[0] = '\0';
     if (err || (!file && !given))

@@ -11,6 +11,9 @@ struct pfs_web_identity {
     const char *session; /* a name for the session, or NULL */
 };
 
+/* Read a token from a file, without the blanks around it. */
+int pfs_auth_read_token(const char *path, char *out, size_t size) PFS_MUST_USE;
+
 /* Exchange the token for keys. region: NULL if not set. */
 int pfs_auth_web_identity(struct pfs_http *http, const struct pfs_web_identity *identity,
                           const char *region, uint64_t deadline_ns,

@@ -4,26 +4,29 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "objstore/bucket_url.h"
 #include "objstore/bundle.h"
 #include "objstore/keyring_store.h"
 #include "objstore/objstore_impl.h"
 
 bool pfs_objstore_is_url(const char *text)
 {
-    return strncmp(text, "s3://", 5) == 0 || strncmp(text, "file://", 7) == 0;
+    return pfs_cloud_of(text) != PFS_CLOUD_NONE || strncmp(text, "file://", 7) == 0;
 }
 
 static int open_by_kind(const char *url, struct pfs_obj_options *o, struct pfs_objstore **out)
 {
-    if (strncmp(url, "s3://", 5) == 0)
-        return pfs_obj_s3_open(url, o, out);
+    if (pfs_cloud_of(url) != PFS_CLOUD_NONE)
+        return pfs_obj_bucket_open(url, o, out);
     if (o->as_of_ns)
         return pfs_fail(PFS_EINVAL, "%s: as_of= needs a bucket with versioning", url);
     if (strncmp(url, "file://", 7) == 0)
         return pfs_obj_dir_open(url + 7, o, out);
     if (strstr(url, "://"))
         return pfs_fail(PFS_EINVAL,
-                        "%s: an object store must be s3://BUCKET/PREFIX, or a directory", url);
+                        "%s: an object store must be s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, "
+                        "az://CONTAINER/PREFIX or a directory",
+                        url);
     return pfs_obj_dir_open(url, o, out);
 }
 

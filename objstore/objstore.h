@@ -1,4 +1,4 @@
-/* Object storage: one interface to a directory or an S3 bucket.
+/* Object storage: one interface to a directory, or a bucket of S3, Azure or Google.
  *
  * pagefs relies on these properties, and `pagefs objstore check` tests them: an object appears as a
  * whole or not at all; after a put has returned, every get, head and list sees its effect; of
@@ -43,8 +43,8 @@ struct pfs_obj_info {
     uint64_t size_bytes;
     /* Converted to this machine's clock, even if that is wrong; 0: not known. */
     uint64_t modified_ns;
-    /* Changes with each put, unless the bytes are the same. "": the store doesn't tell it in this
-     * call. */
+    /* Changes with each put of other bytes, and may with the same. "": the store doesn't tell it in
+     * this call. */
     char etag[PFS_OBJ_ETAG_MAX];
     /* Only in a list: its storage class can't be read until somebody restores it, as Glacier's. */
     bool is_cold;
@@ -100,24 +100,18 @@ struct pfs_objstore {
     const char *endpoint; /* of a bucket, in the form of that option; NULL: it is a directory */
     uint64_t born_us;     /* when the directory was made, which no copy inherits; 0: not known */
     bool is_past;         /* it was opened with as_of= */
+    bool seeks_slowly;    /* a list also pays for the names up to `after` */
     struct pfs_problems *problems; /* lists calls that get no answer; borrowed, or NULL */
 };
 
-/* Open "s3://BUCKET/PREFIX" or a directory (a path, or file://PATH). options is NULL or
- * "key=value,…":
+/* Open a bucket (bucket_url.h) or a directory (a path, or file://PATH). options is NULL or
+ * "key=value,…". pagefs-objstore(8) has those for a bucket's address and keys. Others are:
  *
- *   endpoint=URL            else $AWS_ENDPOINT_URL_S3, $AWS_ENDPOINT_URL, the profile's
- *                           endpoint_url, Amazon's
- *   region=NAME             else $AWS_REGION, $AWS_DEFAULT_REGION, the profile's, us-east-1
- *   profile=NAME            else $AWS_PROFILE, "default"
- *   style=path|virtual      bucket in the path or in the host name; default: path with an endpoint,
- *                           virtual without
- *   access_key_id=, secret_access_key=, session_token=
- *   sse=AES256|aws:kms, sse_kms_key_id=, storage_class=
+ *   storage_class=, sse=, sse_kms_key_id=   of new objects
  *   ca=FILE                 certificates that sign the endpoint's, else the system's
  *   timeout=30s             how long a call retries
  *   max_send=, max_receive= MiB per second, for each request
- *   as_of=TIME              a bucket with versioning as it was then, read-only (s3_as_of.c)
+ *   as_of=TIME              an S3 bucket with versioning as it was then, read-only (s3_as_of.c)
  *   key_file=FILE           encrypt objects (crypt.h); this file opens the store's key ring
  *   passphrase_file=FILE    the same with the passphrase in this file's first line (key_secret.h)
  *
@@ -154,8 +148,8 @@ int pfs_obj_get(struct pfs_objstore *store, const struct pfs_obj_call *call, con
 int pfs_obj_head(struct pfs_objstore *store, const struct pfs_obj_call *call, const char *name,
                  struct pfs_obj_info *info_out) PFS_MUST_USE;
 /* List the objects whose names begin with prefix (which may end within a part) and come after
- * `after` ("": all), sorted by bytes. A nonzero result of cb ends the list and is returned. S3 has
- * no checksums for lists: without TLS, a name may be damaged or missing, and callers must tolerate
+ * `after` ("": all), sorted by bytes. A nonzero result of cb ends the list and is returned. Lists
+ * have no checksums: without TLS, a name may be damaged or missing, and callers must tolerate
  * that. */
 int pfs_obj_list(struct pfs_objstore *store, const struct pfs_obj_call *call, const char *prefix,
                  const char *after, pfs_obj_list_cb *cb, void *ctx) PFS_MUST_USE;

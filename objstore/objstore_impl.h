@@ -5,12 +5,12 @@
 #include "objstore/objstore.h"
 #include "objstore/store_options.h"
 
-/* *out has ops set; the caller sets its url. The caller releases the options in any case, but S3
- * may take their contents and leave zeros. */
+/* *out has ops set; the caller sets its url. The caller releases the options in any case, but a
+ * bucket may take their contents and leave zeros. */
 int pfs_obj_dir_open(const char *path, const struct pfs_obj_options *options,
                      struct pfs_objstore **out) PFS_MUST_USE;
-int pfs_obj_s3_open(const char *url, struct pfs_obj_options *options,
-                    struct pfs_objstore **out) PFS_MUST_USE;
+int pfs_obj_bucket_open(const char *url, struct pfs_obj_options *options,
+                        struct pfs_objstore **out) PFS_MUST_USE;
 
 /* Check a name against the rules in objstore.h. Errors: PFS_EINVAL. */
 int pfs_obj_name_check(const char *name) PFS_MUST_USE;

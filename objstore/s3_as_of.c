@@ -14,7 +14,7 @@
 #include "base/checksum.h"
 #include "base/clock.h"
 #include "base/timetext.h"
-#include "objstore/s3_impl.h"
+#include "objstore/bucket_impl.h"
 #include "objstore/s3_versions.h"
 #include "objstore/sign.h"
 
@@ -32,11 +32,6 @@ struct pfs_s3_past {
     size_t n;
     uint64_t time_ns, oldest_ns; /* by the store's clock */
 };
-
-static struct pfs_s3 *s3_of(struct pfs_objstore *store)
-{
-    return (struct pfs_s3 *)(void *)store;
-}
 
 /* --- choosing versions ------------------------------------------------------------------------ */
 
@@ -118,31 +113,31 @@ static size_t seek(const struct pfs_s3_past *past, const char *name)
     return low;
 }
 
-static struct pfs_obj_info info_of(const struct pfs_s3 *s3, const struct past_object *o)
+static struct pfs_obj_info info_of(const struct pfs_bucket *s3, const struct past_object *o)
 {
     struct pfs_obj_info info = o->info;
 
-    info.modified_ns = pfs_s3_our_time(s3, info.modified_ns);
+    info.modified_ns = pfs_bucket_our_time(s3, info.modified_ns);
     return info;
 }
 
 static int past_get(struct pfs_objstore *store, const struct pfs_obj_call *call, const char *name,
                     uint64_t off, uint64_t len, struct pfs_buf *out, struct pfs_obj_info *info)
 {
-    const struct pfs_s3_past *past = s3_of(store)->past;
+    const struct pfs_s3_past *past = pfs_bucket_of(store)->past;
     const size_t i = seek(past, name);
     char query[16 + 3 * PFS_S3_KEY_ROOM] = "versionId=";
     int err;
 
     if (i == past->n || strcmp(past->objects[i].name, name) != 0)
         return pfs_fail(PFS_ENOENT, "no such object as of %s", pfs_time_print(past->time_ns).s);
-    *info = info_of(s3_of(store), &past->objects[i]);
+    *info = info_of(pfs_bucket_of(store), &past->objects[i]);
     if (len == 0 || off >= info->size_bytes)
         return 0;
     err = pfs_sign_encode(past->objects[i].id, 0, query + strlen(query),
                           sizeof(query) - strlen(query));
     if (!err)
-        err = pfs_s3_get_version(store, call, name, query, off, len, out, info);
+        err = pfs_bucket_get_version(store, call, name, query, off, len, out, info);
     return err == PFS_EACCES ? pfs_context(err, "reading versions needs s3:GetObjectVersion") : err;
 }
 
@@ -155,12 +150,12 @@ static int past_head(struct pfs_objstore *store, const struct pfs_obj_call *call
 static int past_list(struct pfs_objstore *store, const struct pfs_obj_call *call,
                      const char *prefix, const char *after, pfs_obj_list_cb *cb, void *ctx)
 {
-    const struct pfs_s3_past *past = s3_of(store)->past;
+    const struct pfs_s3_past *past = pfs_bucket_of(store)->past;
     int result = pfs_obj_canceled(call);
 
     for (size_t i = seek(past, prefix); !result && i < past->n; i++) {
         const struct past_object *o = &past->objects[i];
-        const struct pfs_obj_info info = info_of(s3_of(store), o);
+        const struct pfs_obj_info info = info_of(pfs_bucket_of(store), o);
 
         if (strncmp(o->name, prefix, strlen(prefix)) != 0)
             break;
@@ -192,7 +187,7 @@ static int past_remove(struct pfs_objstore *store, const struct pfs_obj_call *ca
 
 static void past_destroy(struct pfs_objstore *store)
 {
-    struct pfs_s3_past *past = s3_of(store)->past;
+    struct pfs_s3_past *past = pfs_bucket_of(store)->past;
 
     past->destroy_store(store);
     for (size_t i = 0; i < past->n; i++)
@@ -203,12 +198,12 @@ static void past_destroy(struct pfs_objstore *store)
 
 /* --- opening ---------------------------------------------------------------------------------- */
 
-static int check_time(const struct pfs_s3 *s3)
+static int check_time(const struct pfs_bucket *s3)
 {
     const struct pfs_s3_past *past = s3->past;
 
     /* Such a view would still change, and caches rely on its place. */
-    if (pfs_s3_our_time(s3, past->time_ns) > pfs_wall_ns())
+    if (pfs_bucket_our_time(s3, past->time_ns) > pfs_wall_ns())
         return pfs_fail(PFS_EINVAL, "that is in the future; a time without a zone is UTC");
     if (past->n > 0)
         return 0;
@@ -220,7 +215,7 @@ static int check_time(const struct pfs_s3 *s3)
                     pfs_time_print(past->oldest_ns).s);
 }
 
-int pfs_s3_go_back(struct pfs_s3 *s3, uint64_t time_ns)
+int pfs_s3_go_back(struct pfs_bucket *s3, uint64_t time_ns)
 {
     const struct pfs_obj_call call = {.cancel = pfs_cancel_flag()};
     struct pfs_objstore *store = &s3->store;

@@ -1,4 +1,4 @@
-/* An S3 bucket as an object store: calls for many objects. */
+/* S3's calls for many objects. Google lists in the same way. */
 #include <ctype.h>
 #include <limits.h>
 #include <stdio.h>
@@ -7,13 +7,13 @@
 
 #include "base/text_builder.h"
 #include "base/timetext.h"
-#include "objstore/s3_impl.h"
+#include "objstore/bucket_impl.h"
 #include "objstore/sign.h"
 #include "objstore/xml.h"
 
 #define PAGE       1000 /* objects per request, the maximum of S3 */
 #define LIST_MAX   ((size_t)8 << 20)
-#define NAME_QUERY (PFS_S3_PATH_MAX * 3)
+#define NAME_QUERY (PFS_BUCKET_PATH_MAX * 3)
 
 /* --- list ------------------------------------------------------------------------------------- */
 
@@ -28,10 +28,11 @@ struct page {
     unsigned n;
     unsigned long count; /* the number of objects, as stated by the response */
     bool more, is_list, is_last;
+    bool has_generations;
     bool is_encoded;  /* its keys are: not every store does that on request */
     bool stuck;       /* the page had no name from which to continue */
     char token[1024]; /* S3's continuation token, used if a page has no names */
-    char prefix[PFS_S3_PATH_MAX], after[PFS_S3_PATH_MAX]; /* the request's parameters */
+    char prefix[PFS_BUCKET_PATH_MAX], after[PFS_BUCKET_PATH_MAX]; /* the request's parameters */
 };
 
 void pfs_s3_set_listed(struct pfs_obj_info *info, const char *field, const char *text)
@@ -101,7 +102,10 @@ static int on_list(void *ctx, const char *path, const char *text)
             return pfs_fail(PFS_EIO, "the list has a name that is too long");
         strcpy(f->key, text);
     }
-    pfs_s3_set_listed(&f->info, field, text);
+    if (p->has_generations && strcmp(field, "Generation") == 0)
+        pfs_s3_set_listed(&f->info, "ETag", text);
+    else if (!p->has_generations || strcmp(field, "ETag") != 0)
+        pfs_s3_set_listed(&f->info, field, text);
     return 0;
 }
 
@@ -126,7 +130,7 @@ static int check_page(void *ctx, const struct pfs_http_answer *answer)
 
         if (p->is_encoded && (err = pfs_s3_decode_key(key, key, NAME_QUERY)))
             break;
-        if (strlen(key) >= PFS_S3_PATH_MAX)
+        if (strlen(key) >= PFS_BUCKET_PATH_MAX)
             err = pfs_fail(PFS_EIO, "the list has a name that is too long");
         else if (strcmp(before, key) >= 0)
             err = pfs_fail(PFS_EIO, "the list is out of order at '%s'", key);
@@ -137,22 +141,22 @@ static int check_page(void *ctx, const struct pfs_http_answer *answer)
     return err;
 }
 
-static int read_page(struct pfs_s3 *s3, const struct pfs_obj_call *call, const char *prefix,
+static int read_page(struct pfs_bucket *s3, const struct pfs_obj_call *call, const char *prefix,
                      const char *after, struct page *p)
 {
     char prefix_text[NAME_QUERY], after_text[NAME_QUERY];
     char query[3 * NAME_QUERY + 100], token_text[NAME_QUERY] = "";
-    const struct pfs_s3_request r = {.method = "GET",
-                                     .query = query,
-                                     .into = &p->body,
-                                     .counter = &s3->lists,
-                                     .check = check_page,
-                                     .ctx = p};
-    struct pfs_s3_reply reply;
+    const struct pfs_bucket_request r = {.method = "GET",
+                                         .query = query,
+                                         .into = &p->body,
+                                         .counter = &s3->lists,
+                                         .check = check_page,
+                                         .ctx = p};
+    struct pfs_bucket_reply reply;
     int err;
 
-    snprintf(p->prefix, sizeof(p->prefix), "%s%s", s3->prefix, prefix);
-    snprintf(p->after, sizeof(p->after), "%s%s", *after ? s3->prefix : "", after);
+    snprintf(p->prefix, sizeof(p->prefix), "%s%s", s3->url.prefix, prefix);
+    snprintf(p->after, sizeof(p->after), "%s%s", *after ? s3->url.prefix : "", after);
     err = pfs_sign_encode(p->prefix, 0, prefix_text, sizeof(prefix_text));
     if (!err)
         err = pfs_sign_encode(p->after, 0, after_text, sizeof(after_text));
@@ -164,19 +168,20 @@ static int read_page(struct pfs_s3 *s3, const struct pfs_obj_call *call, const c
              *token_text ? "continuation-token=" : "", token_text, *token_text ? "&" : "", PAGE,
              prefix_text, *after ? "&start-after=" : "", after_text);
     p->body.len = 0;
-    err = pfs_s3_call(s3, call, &r, &reply);
+    err = pfs_bucket_call(s3, call, &r, &reply);
     if (!err && reply.http.status != 200)
-        err = pfs_s3_fail(s3, &reply);
+        err = pfs_bucket_fail(s3, &reply);
     return err;
 }
 
 int pfs_s3_list(struct pfs_objstore *store, const struct pfs_obj_call *call, const char *prefix,
                 const char *after, pfs_obj_list_cb *cb, void *ctx)
 {
-    struct pfs_s3 *s3 = (struct pfs_s3 *)(void *)store;
-    const size_t root = strlen(s3->prefix);
-    struct page p = {.found = calloc(PAGE, sizeof(struct found)), .is_last = false};
-    char last[PFS_S3_PATH_MAX];
+    struct pfs_bucket *s3 = pfs_bucket_of(store);
+    const size_t root = strlen(s3->url.prefix);
+    struct page p = {.found = calloc(PAGE, sizeof(struct found)),
+                     .has_generations = s3->dialect->has_generations};
+    char last[PFS_BUCKET_PATH_MAX];
     int err = p.found ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
 
     if (strlen(prefix) > PFS_OBJ_NAME_MAX || strlen(after) > PFS_OBJ_NAME_MAX)
@@ -192,7 +197,7 @@ int pfs_s3_list(struct pfs_objstore *store, const struct pfs_obj_call *call, con
 
             if (!*name)
                 continue; /* a marker that some programs create for a "directory" */
-            info->modified_ns = pfs_s3_our_time(s3, info->modified_ns);
+            info->modified_ns = pfs_bucket_our_time(s3, info->modified_ns);
             if (pfs_obj_name_check(name) == 0) /* others aren't ours */
                 err = cb(ctx, name, info);
             snprintf(last, sizeof(last), "%s", name);
@@ -208,7 +213,7 @@ int pfs_s3_list(struct pfs_objstore *store, const struct pfs_obj_call *call, con
 
 struct removal {
     struct pfs_buf answer;
-    char key[PFS_S3_PATH_MAX], code[80], message[256]; /* of the current error */
+    char key[PFS_BUCKET_PATH_MAX], code[80], message[256]; /* of the current error */
     bool failed, is_result;
 };
 
@@ -248,7 +253,7 @@ static int check_removal(void *ctx, const struct pfs_http_answer *answer)
     return err;
 }
 
-static int make_body(const struct pfs_s3 *s3, const char *const *names, unsigned n,
+static int make_body(const struct pfs_bucket *s3, const char *const *names, unsigned n,
                      struct pfs_buf *body)
 {
     struct pfs_text_builder text = {.buf = body};
@@ -256,7 +261,7 @@ static int make_body(const struct pfs_s3 *s3, const char *const *names, unsigned
     pfs_text_builder_add(&text, "<Delete><Quiet>true</Quiet>");
     for (unsigned i = 0; i < n; i++) {
         pfs_text_builder_add(&text, "<Object><Key>");
-        pfs_text_builder_add(&text, s3->prefix);
+        pfs_text_builder_add(&text, s3->url.prefix);
         pfs_text_builder_add(&text, names[i]);
         pfs_text_builder_add(&text, "</Key></Object>");
     }
@@ -264,33 +269,33 @@ static int make_body(const struct pfs_s3 *s3, const char *const *names, unsigned
     return text.err;
 }
 
-static int remove_page(struct pfs_s3 *s3, const struct pfs_obj_call *call, const char *const *names,
-                       unsigned n)
+static int remove_page(struct pfs_bucket *s3, const struct pfs_obj_call *call,
+                       const char *const *names, unsigned n)
 {
     struct removal d = {.failed = false};
-    struct pfs_s3_reply reply;
+    struct pfs_bucket_reply reply;
     struct pfs_buf body;
     int err;
 
-    pfs_buf_init(&body, PAGE * (PFS_S3_PATH_MAX + 64));
-    pfs_buf_init(&d.answer, PAGE * (PFS_S3_PATH_MAX + 512));
+    pfs_buf_init(&body, PAGE * (PFS_BUCKET_PATH_MAX + 64));
+    pfs_buf_init(&d.answer, PAGE * (PFS_BUCKET_PATH_MAX + 512));
     err = make_body(s3, names, n, &body);
     if (!err) {
-        const struct pfs_s3_request r = {.method = "POST",
-                                         .query = "delete=",
-                                         .body = body.data,
-                                         .body_len = body.len,
-                                         .into = &d.answer,
-                                         .counter = &s3->deletes,
-                                         .check = check_removal,
-                                         .ctx = &d};
+        const struct pfs_bucket_request r = {.method = "POST",
+                                             .query = "delete=",
+                                             .body = body.data,
+                                             .body_len = body.len,
+                                             .into = &d.answer,
+                                             .counter = &s3->deletes,
+                                             .check = check_removal,
+                                             .ctx = &d};
 
-        err = pfs_s3_call(s3, call, &r, &reply);
+        err = pfs_bucket_call(s3, call, &r, &reply);
         if (!err && reply.http.status != 200)
-            err = pfs_s3_fail(s3, &reply);
+            err = pfs_bucket_fail(s3, &reply);
         else if (!err && d.failed)
             err = pfs_fail(PFS_EACCES, "'%s' can't be removed: %s %s", d.key, d.code, d.message);
-        err = pfs_s3_unsure(&reply, err);
+        err = pfs_bucket_unsure(&reply, err);
     }
     pfs_buf_release(&body);
     pfs_buf_release(&d.answer);
@@ -300,7 +305,7 @@ static int remove_page(struct pfs_s3 *s3, const struct pfs_obj_call *call, const
 int pfs_s3_remove(struct pfs_objstore *store, const struct pfs_obj_call *call,
                   const char *const *names, unsigned n)
 {
-    struct pfs_s3 *s3 = (struct pfs_s3 *)(void *)store;
+    struct pfs_bucket *s3 = pfs_bucket_of(store);
     int err = 0;
 
     for (unsigned i = 0; i < n && !err; i += PAGE)

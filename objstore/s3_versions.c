@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/timetext.h"
-#include "objstore/s3_impl.h"
+#include "objstore/bucket_impl.h"
 #include "objstore/sign.h"
 #include "objstore/xml.h"
 
@@ -97,7 +97,7 @@ int pfs_s3_versions_parse(const void *xml, size_t len, pfs_s3_version_cb *cb, vo
 /* --- all pages -------------------------------------------------------------------------------- */
 
 struct listing {
-    struct pfs_s3 *s3;
+    struct pfs_bucket *s3;
     pfs_s3_version_cb *cb;
     void *ctx;
     struct pfs_buf body;
@@ -121,14 +121,14 @@ static int check_page(void *ctx, const struct pfs_http_answer *answer)
 static int read_page(struct listing *l, const struct pfs_obj_call *call)
 {
     char prefix[ENCODED_ROOM], key[ENCODED_ROOM], id[ENCODED_ROOM], query[4 * ENCODED_ROOM];
-    const struct pfs_s3_request r = {.method = "GET",
-                                     .query = query,
-                                     .into = &l->body,
-                                     .counter = &l->s3->lists,
-                                     .check = check_page,
-                                     .ctx = l};
-    struct pfs_s3_reply reply;
-    int err = pfs_sign_encode(l->s3->prefix, 0, prefix, sizeof(prefix));
+    const struct pfs_bucket_request r = {.method = "GET",
+                                         .query = query,
+                                         .into = &l->body,
+                                         .counter = &l->s3->lists,
+                                         .check = check_page,
+                                         .ctx = l};
+    struct pfs_bucket_reply reply;
+    int err = pfs_sign_encode(l->s3->url.prefix, 0, prefix, sizeof(prefix));
 
     if (!err)
         err = pfs_sign_encode(l->after.name, 0, key, sizeof(key));
@@ -140,10 +140,10 @@ static int read_page(struct listing *l, const struct pfs_obj_call *call)
              "encoding-type=url%s%s&prefix=%s%s%s&versions=", *key ? "&key-marker=" : "", key,
              prefix, *id ? "&version-id-marker=" : "", id);
     l->body.len = 0;
-    err = pfs_s3_call(l->s3, call, &r, &reply);
+    err = pfs_bucket_call(l->s3, call, &r, &reply);
     if (err || reply.http.status == 200)
         return err;
-    err = pfs_s3_fail(l->s3, &reply);
+    err = pfs_bucket_fail(l->s3, &reply);
     return err == PFS_EACCES ? pfs_context(err, "listing versions needs s3:ListBucketVersions")
                              : err;
 }
@@ -151,7 +151,7 @@ static int read_page(struct listing *l, const struct pfs_obj_call *call)
 static int pass_on(void *ctx, const struct pfs_s3_version *version)
 {
     struct listing *l = ctx;
-    const char *name = below(version->name, l->s3->prefix);
+    const char *name = below(version->name, l->s3->url.prefix);
     struct pfs_s3_version ours = *version;
 
     if (!name || pfs_obj_name_check(name) != 0)
@@ -165,12 +165,18 @@ static int pass_on(void *ctx, const struct pfs_s3_version *version)
 int pfs_s3_list_versions(struct pfs_objstore *store, const struct pfs_obj_call *call,
                          pfs_s3_version_cb *cb, void *ctx)
 {
-    struct listing l = {.s3 = (struct pfs_s3 *)(void *)store, .cb = cb, .ctx = ctx};
+    struct listing l = {.s3 = pfs_bucket_of(store), .cb = cb, .ctx = ctx};
     bool more = true;
     int err = 0;
 
     if (!store->endpoint)
         return pfs_fail(PFS_ENOTSUP, "a directory keeps no versions of its objects");
+    if (l.s3->dialect != &pfs_s3_dialect)
+        return pfs_fail(
+            PFS_ENOTSUP,
+            "pagefs reads earlier versions only from S3. Restore them with the tools of "
+            "%s, or see: pagefs clone --generations",
+            l.s3->dialect->store);
     pfs_buf_init(&l.body, PAGE_MAX);
     while (!err && more) {
         err = read_page(&l, call);
@@ -183,6 +189,6 @@ int pfs_s3_list_versions(struct pfs_objstore *store, const struct pfs_obj_call *
                         "bucket '%s' has no earlier versions of these objects: versioning was off "
                         "when they were written. For earlier backups, see: pagefs clone "
                         "--generations",
-                        l.s3->bucket);
+                        l.s3->url.bucket);
     return err;
 }

@@ -79,7 +79,7 @@ __attribute__((format(printf, 2, 3))) static void add(struct text *t, const char
         t->len = sizeof(t->s); /* too long; the caller checks that */
 }
 
-static int hmac(const void *key, size_t key_len, const char *text, unsigned char out[32])
+int pfs_sign_hmac(const void *key, size_t key_len, const char *text, unsigned char out[32])
 {
     unsigned n = 0;
 
@@ -89,21 +89,31 @@ static int hmac(const void *key, size_t key_len, const char *text, unsigned char
     return pfs_fail(PFS_EINTERNAL, "OpenSSL has no HMAC-SHA-256");
 }
 
+static const char *version_of(const struct pfs_sign_key *k)
+{
+    return k->is_googles ? "GOOG4" : "AWS4";
+}
+
+static const char *scope_end(const struct pfs_sign_key *k)
+{
+    return k->is_googles ? "goog4_request" : "aws4_request";
+}
+
 static int signing_key(const struct pfs_sign_key *k, const char *day, unsigned char out[32])
 {
-    const char *steps[] = {day, k->region, k->service, "aws4_request"};
+    const char *steps[] = {day, k->region, k->service, scope_end(k)};
     char first[512];
-    int err, n = snprintf(first, sizeof(first), "AWS4%s", k->secret_access_key);
+    int err, n = snprintf(first, sizeof(first), "%s%s", version_of(k), k->secret_access_key);
 
     if (n < 0 || (size_t)n >= sizeof(first))
         return pfs_fail(PFS_ERANGE, "the secret key is too long");
-    err = hmac(first, (size_t)n, steps[0], out);
+    err = pfs_sign_hmac(first, (size_t)n, steps[0], out);
     OPENSSL_cleanse(first, sizeof(first));
     for (unsigned i = 1; i < 4 && !err; i++) {
         unsigned char before[32];
 
         memcpy(before, out, sizeof(before));
-        err = hmac(before, sizeof(before), steps[i], out);
+        err = pfs_sign_hmac(before, sizeof(before), steps[i], out);
         OPENSSL_cleanse(before, sizeof(before));
     }
     return err;
@@ -135,21 +145,20 @@ int pfs_sign(const struct pfs_sign_key *k, const struct pfs_sign_request *r, cha
     pfs_sign_date(r->time_ns, date);
     snprintf(day, sizeof(day), "%.8s", date);
     pfs_sign_sha256(canonical.s, canonical.len, hex);
-    n = snprintf(to_sign, sizeof(to_sign), "AWS4-HMAC-SHA256\n%s\n%s/%s/%s/aws4_request\n%s", date,
-                 day, k->region, k->service, hex);
+    n = snprintf(to_sign, sizeof(to_sign), "%s-HMAC-SHA256\n%s\n%s/%s/%s/%s\n%s", version_of(k),
+                 date, day, k->region, k->service, scope_end(k), hex);
     if (n < 0 || (size_t)n >= sizeof(to_sign))
         return pfs_fail(PFS_ERANGE, "the region's name is too long");
     err = signing_key(k, day, key);
     if (!err)
-        err = hmac(key, sizeof(key), to_sign, mac);
+        err = pfs_sign_hmac(key, sizeof(key), to_sign, mac);
     OPENSSL_cleanse(key, sizeof(key));
     if (err)
         return err;
     hex_of(mac, sizeof(mac), hex);
-    n = snprintf(out, size,
-                 "AWS4-HMAC-SHA256 Credential=%s/%s/%s/%s/aws4_request, SignedHeaders=%s, "
-                 "Signature=%s",
-                 k->access_key_id, day, k->region, k->service, names, hex);
+    n = snprintf(
+        out, size, "%s-HMAC-SHA256 Credential=%s/%s/%s/%s/%s, SignedHeaders=%s, Signature=%s",
+        version_of(k), k->access_key_id, day, k->region, k->service, scope_end(k), names, hex);
     if (n < 0 || (size_t)n >= size)
         return pfs_fail(PFS_ERANGE, "the signature is too long");
     return 0;

@@ -1,8 +1,9 @@
-/* Signs S3 requests with AWS Signature Version 4.
+/* Signs requests with AWS Signature Version 4, which Google also uses, under other names.
  * Source: "Authenticating Requests (AWS Signature Version 4)", Amazon S3 API Reference. */
 #ifndef PFS_OBJSTORE_SIGN_H
 #define PFS_OBJSTORE_SIGN_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -12,6 +13,7 @@
 struct pfs_sign_key {
     const char *access_key_id, *secret_access_key;
     const char *region, *service; /* "s3" */
+    bool is_googles;
 };
 
 #define PFS_SIGN_HEADERS_MAX 12
@@ -34,6 +36,9 @@ struct pfs_sign_request {
 void pfs_sign_date(uint64_t time_ns, char text[17]);
 /* The SHA-256 of data in hexadecimal. */
 void pfs_sign_sha256(const void *data, size_t len, char hex[65]);
+/* The HMAC-SHA-256 of a text. Errors: PFS_EINTERNAL. */
+int pfs_sign_hmac(const void *key, size_t key_len, const char *text,
+                  unsigned char out[32]) PFS_MUST_USE;
 /* Compute the value of the Authorization header. Errors: PFS_ERANGE it doesn't fit; PFS_EINTERNAL
  * (OpenSSL). */
 int pfs_sign(const struct pfs_sign_key *key, const struct pfs_sign_request *request, char *out,

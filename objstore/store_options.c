@@ -8,23 +8,38 @@
 #include "base/amount.h"
 #include "base/timetext.h"
 
+#define S3     (1u << PFS_CLOUD_S3)
+#define AZURE  (1u << PFS_CLOUD_AZURE)
+#define GOOGLE (1u << PFS_CLOUD_GOOGLE)
+#define ALL    (S3 | AZURE | GOOGLE)
+
 static const struct {
     const char *key;
     size_t at;
+    unsigned clouds;
+    bool is_secret;
 } keys[] = {
-    {"endpoint", offsetof(struct pfs_obj_options, endpoint)},
-    {"region", offsetof(struct pfs_obj_options, region)},
-    {"profile", offsetof(struct pfs_obj_options, profile)},
-    {"access_key_id", offsetof(struct pfs_obj_options, access_key_id)},
-    {"secret_access_key", offsetof(struct pfs_obj_options, secret_access_key)},
-    {"session_token", offsetof(struct pfs_obj_options, session_token)},
-    {"sse", offsetof(struct pfs_obj_options, sse)},
-    {"sse_kms_key_id", offsetof(struct pfs_obj_options, sse_kms_key_id)},
-    {"storage_class", offsetof(struct pfs_obj_options, storage_class)},
-    {"ca", offsetof(struct pfs_obj_options, ca)},
-    {"style", offsetof(struct pfs_obj_options, style)},
-    {"key_file", offsetof(struct pfs_obj_options, key_file)},
-    {"passphrase_file", offsetof(struct pfs_obj_options, passphrase_file)},
+    {"endpoint", offsetof(struct pfs_obj_options, endpoint), ALL, false},
+    {"region", offsetof(struct pfs_obj_options, region), S3, false},
+    {"profile", offsetof(struct pfs_obj_options, profile), S3, false},
+    {"access_key_id", offsetof(struct pfs_obj_options, access_key_id), S3 | GOOGLE, true},
+    {"secret_access_key", offsetof(struct pfs_obj_options, secret_access_key), S3 | GOOGLE, true},
+    {"session_token", offsetof(struct pfs_obj_options, session_token), S3, true},
+    {"account", offsetof(struct pfs_obj_options, account), AZURE, false},
+    {"account_key", offsetof(struct pfs_obj_options, account_key), AZURE, true},
+    {"sas_token", offsetof(struct pfs_obj_options, sas_token), AZURE, true},
+    {"tenant_id", offsetof(struct pfs_obj_options, tenant_id), AZURE, false},
+    {"client_id", offsetof(struct pfs_obj_options, client_id), AZURE, false},
+    {"client_secret", offsetof(struct pfs_obj_options, client_secret), AZURE, true},
+    {"access_token", offsetof(struct pfs_obj_options, access_token), GOOGLE, true},
+    {"credentials_file", offsetof(struct pfs_obj_options, credentials_file), GOOGLE, false},
+    {"sse", offsetof(struct pfs_obj_options, sse), S3, false},
+    {"sse_kms_key_id", offsetof(struct pfs_obj_options, sse_kms_key_id), ALL, false},
+    {"storage_class", offsetof(struct pfs_obj_options, storage_class), ALL, false},
+    {"ca", offsetof(struct pfs_obj_options, ca), ALL, false},
+    {"style", offsetof(struct pfs_obj_options, style), S3, false},
+    {"key_file", offsetof(struct pfs_obj_options, key_file), ALL, false},
+    {"passphrase_file", offsetof(struct pfs_obj_options, passphrase_file), ALL, false},
 };
 
 #define N_KEYS (sizeof(keys) / sizeof(keys[0]))
@@ -34,9 +49,14 @@ static char **place(struct pfs_obj_options *o, size_t i)
     return (char **)(void *)((char *)o + keys[i].at);
 }
 
+static const char *value_of(const struct pfs_obj_options *o, size_t i)
+{
+    return *(char *const *)(const void *)((const char *)o + keys[i].at);
+}
+
 static int unknown(const char *key)
 {
-    char all[256] = "";
+    char all[512] = "";
     size_t len = 0;
 
     if (strncmp(key, "store_", 6) == 0)
@@ -45,6 +65,8 @@ static int unknown(const char *key)
      * of logs and output. */
     if (strpbrk(key, " \t\r\n"))
         return pfs_fail(PFS_EINVAL, "'%s=': store options must not have blanks around them", key);
+    if (strchr(key, '&'))
+        return pfs_fail(PFS_EINVAL, "a comma ends an option: in a SAS token, write it as %%2C");
     for (size_t i = 0; i < N_KEYS; i++)
         len += (size_t)snprintf(all + len, sizeof(all) - len, "%s=, ", keys[i].key);
     return pfs_fail(PFS_EINVAL,
@@ -140,9 +162,42 @@ int pfs_obj_options_parse(const char *text, struct pfs_obj_options *out)
 
 void pfs_obj_options_release(struct pfs_obj_options *o)
 {
-    if (o->secret_access_key)
-        explicit_bzero(o->secret_access_key, strlen(o->secret_access_key));
-    for (size_t i = 0; i < N_KEYS; i++)
-        free(*place(o, i));
+    for (size_t i = 0; i < N_KEYS; i++) {
+        char *value = *place(o, i);
+
+        if (value && keys[i].is_secret)
+            explicit_bzero(value, strlen(value));
+        free(value);
+    }
     memset(o, 0, sizeof(*o));
+}
+
+int pfs_obj_options_check(const struct pfs_obj_options *o, enum pfs_cloud cloud)
+{
+    static const char *const urls[] = {
+        [PFS_CLOUD_S3] = "s3://", [PFS_CLOUD_AZURE] = "az://", [PFS_CLOUD_GOOGLE] = "gs://"};
+
+    for (size_t i = 0; i < N_KEYS; i++)
+        if (value_of(o, i) && !(keys[i].clouds & (1u << cloud)))
+            return pfs_fail(PFS_EINVAL, "%s= is not an option of %s; see pagefs-objstore(8)",
+                            keys[i].key, urls[cloud]);
+    return 0;
+}
+
+bool pfs_obj_options_have_secret(const struct pfs_obj_options *o)
+{
+    for (size_t i = 0; i < N_KEYS; i++)
+        if (keys[i].is_secret && value_of(o, i))
+            return true;
+    return false;
+}
+
+bool pfs_obj_option_is_secret(const char *text)
+{
+    const size_t len = strcspn(text, "=");
+
+    for (size_t i = 0; i < N_KEYS; i++)
+        if (text[len] && strlen(keys[i].key) == len && strncmp(text, keys[i].key, len) == 0)
+            return keys[i].is_secret;
+    return false;
 }

@@ -1,4 +1,4 @@
-/* Parses a store's options, "key=value,key=value". Private to objstore. */
+/* Parses a store's options, "key=value,key=value". */
 #ifndef PFS_OBJSTORE_STORE_OPTIONS_H
 #define PFS_OBJSTORE_STORE_OPTIONS_H
 
@@ -6,11 +6,14 @@
 #include <stdint.h>
 
 #include "base/err.h"
+#include "objstore/bucket_url.h"
 
 /* Strings are owned, and NULL if not given. */
 struct pfs_obj_options {
     char *endpoint, *region, *profile;
     char *access_key_id, *secret_access_key, *session_token;
+    char *account, *account_key, *sas_token, *tenant_id, *client_id, *client_secret; /* Azure's */
+    char *access_token, *credentials_file;                                           /* Google's */
     char *sse, *sse_kms_key_id, *storage_class;
     char *ca;
     char *key_file, *passphrase_file; /* not both */
@@ -24,5 +27,12 @@ struct pfs_obj_options {
  * needn't be released then. */
 int pfs_obj_options_parse(const char *text, struct pfs_obj_options *out) PFS_MUST_USE;
 void pfs_obj_options_release(struct pfs_obj_options *o);
+/* Refuse an option of another cloud. Errors: PFS_EINVAL. */
+int pfs_obj_options_check(const struct pfs_obj_options *o, enum pfs_cloud cloud) PFS_MUST_USE;
+
+/* Whether an option is given that must be neither stored nor shown. */
+bool pfs_obj_options_have_secret(const struct pfs_obj_options *o);
+/* Whether the text begins with such an option. */
+bool pfs_obj_option_is_secret(const char *text);
 
 #endif

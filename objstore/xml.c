@@ -82,7 +82,7 @@ static void on_doctype(void *arg, const char *name, const char *system, const ch
                        int internal)
 {
     (void)name, (void)system, (void)public_id, (void)internal;
-    stop(arg, pfs_fail(PFS_EIO, "the answer isn't XML from S3: it has a DOCTYPE"));
+    stop(arg, pfs_fail(PFS_EIO, "the answer isn't a store's XML: it has a DOCTYPE"));
 }
 
 int pfs_xml_parse(const void *data, size_t len, pfs_xml_cb *cb, void *ctx)

@@ -1,4 +1,4 @@
-/* Parses S3's XML responses with libexpat, as far as pagefs needs that. */
+/* Parses the stores' XML responses with libexpat, as far as pagefs needs that. */
 #ifndef PFS_OBJSTORE_XML_H
 #define PFS_OBJSTORE_XML_H
 

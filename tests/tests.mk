@@ -29,6 +29,8 @@ $(UNIT_BIN) $(SIM_BIN) $(TOOL_BIN): $(OUT)/%: $(OUT)/obj/%.o $(TESTLIB) $(LIB)
 $(filter-out %/sim_cluster,$(SIM_BIN)): $(call obj,$(SIMLIB_SRC))
 $(OUT)/tests/unit/base/test_blocking: private WRAPS = \
     -Wl,--wrap=clock_gettime,--wrap=nanosleep,--wrap=preadv2
+$(OUT)/tests/unit/objstore/test_bucket_dialects: private WRAPS = \
+    -Wl,--wrap=clock_gettime,--wrap=pfs_http_exchange
 $(OUT)/tests/unit/serve/test_pageserver_client: private WRAPS = -Wl,--wrap=connect
 $(OUT)/tests/unit/pg/test_pg_sandbox: private WRAPS = -Wl,--wrap=pfs_pg_open_cwd
 wraps_in = $(shell sed -n 's/^WRAP.[^,]*, \(\w*\),.*/-Wl,--wrap=\1/p' $(1))
@@ -125,7 +127,8 @@ check: ## unit tests, simulations, and one real run of each part of the product
 check-full: ## all tests that need no foreign server (TIERS=full leaves out those of `make check`)
 	$(call tier,$(FULL_PACKAGES),$(or $(TIERS),quick full))
 
-check-integration: ## with Ceph, Patroni, Prometheus, a browser, JDBC, and hosts with systemd
+check-integration: ## with Ceph, Azurite, Patroni, Prometheus, a browser, JDBC, and hosts with systemd
+	@test "$$(id -u)" != 0 || tests/fetch-azurite.sh >/dev/null
 	$(call tier,$(INTEGRATION_PACKAGES),integration)
 
 TIER_TESTS := $(filter $(foreach tier,$(TIERS),$($(tier)_tests)),$(SH_TESTS) $(TEST_PROGRAMS))

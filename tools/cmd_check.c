@@ -473,7 +473,7 @@ static int run(const struct cmd *cmd, int argc, char **argv)
                                "--repair needs --objects, unless the volume is in a directory");
     if (o.objects && pfs_served_is_url(path))
         return cmd_usage_error(cmd, argv,
-                               "--objects needs the volume's store, s3://BUCKET/PREFIX: "
+                               "--objects needs the volume's store, like s3://BUCKET/PREFIX: "
                                "`pagefs status` shows it as home");
     return cmd_check_each(argv, path, NULL, json, check_volume, &o);
 }

@@ -45,12 +45,17 @@ static int ask_mount(const struct clone_order *o, const char *volume, const char
                      json_t **reply)
 {
     const struct pfs_path path = cmd_clone_full_path(to);
-    char all[OPTIONS_MAX];
+    char given[OPTIONS_MAX], all[OPTIONS_MAX];
     json_t *request;
-    int err = cmd_clone_full_options(o->options ? o->options : "", all, sizeof(all));
+    int err = 0;
 
-    if (!err && strncmp(to, "s3://", 5) == 0)
-        err = cmd_clone_add_environment(all, sizeof(all));
+    if (snprintf(given, sizeof(given), "%s", o->options ? o->options : "") >= OPTIONS_MAX)
+        err = pfs_fail(PFS_EINVAL, "the options are too long");
+    if (!err)
+        err = cmd_clone_add_environment(to, given, sizeof(given));
+    if (!err)
+        err = cmd_clone_full_options(given, all, sizeof(all));
+    explicit_bzero(given, sizeof(given));
     if (err)
         return err;
     if (!*path.s || pfs_path_check(path.s))
@@ -346,8 +351,9 @@ static int clone_any(const struct cmd *cmd, struct clone_order *o, const char *f
     int code;
 
     if (!from_store && !to_store)
-        return cmd_usage_error(
-            cmd, o->argv, "one of the two must be a store: s3://BUCKET/PREFIX or file://DIRECTORY");
+        return cmd_usage_error(cmd, o->argv,
+                               "one of the two must be a store: s3://BUCKET/PREFIX (or az://, "
+                               "gs://), or file://DIRECTORY");
     if (o->from_options && !(from_store && to_store))
         return cmd_usage_error(cmd, o->argv, "--from-options is for clones from store to store");
     if (o->generation && !from_store)
@@ -500,7 +506,8 @@ const struct cmd cmd_clone = {
             "only one of the two. Cloning from store to store serves as a backup or a move.\n"
             "If the first store is the prefix of pageservers, all its volumes and their list\n"
             "are cloned. For pagefs://..., the pageserver makes the clone, and file:// is on\n"
-            "its machine.\n",
+            "its machine.\n"
+            "Buckets of Azure and Google begin with az:// and gs://.\n",
     .exit_codes = "0 done; 1 it failed; 2 wrong usage; 4 done, but it lacks damaged or lost data",
     .asks_store = true,
     .takes_url = true,

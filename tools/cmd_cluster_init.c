@@ -3,9 +3,38 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "objstore/bucket_url.h"
 #include "tools/cli/cmd.h"
 #include "tools/cli/table.h"
 #include "tools/cluster_init/cluster_dir.h"
+
+static void warn_of_no_keys(const struct cmd_cluster *c, const char *dir)
+{
+    static const struct {
+        const char *identity, *variables;
+        const char *signs[4]; /* of keys in the variables */
+    } clouds[] = {
+        [PFS_CLOUD_S3] = {"role",
+                          "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
+                          {"AWS_ACCESS_KEY_ID"}},
+        [PFS_CLOUD_AZURE] = {"managed identity",
+                             "AZURE_STORAGE_ACCOUNT and AZURE_STORAGE_KEY",
+                             {"_KEY=", "_SECRET=", "_SAS_TOKEN=", "_CONNECTION_STRING="}},
+        [PFS_CLOUD_GOOGLE] = {"service account",
+                              "GOOGLE_APPLICATION_CREDENTIALS, naming a file that they have,",
+                              {"GS_ACCESS_KEY_ID", "GOOGLE_APPLICATION_CREDENTIALS"}},
+    };
+    const enum pfs_cloud cloud = pfs_cloud_of(c->plan.store.s);
+
+    if (cloud == PFS_CLOUD_NONE)
+        return;
+    for (unsigned i = 0; i < 4 && clouds[cloud].signs[i]; i++)
+        if (strstr(c->store_variables.s, clouds[cloud].signs[i]))
+            return;
+    printf("The pageservers get no keys for the store. Unless their machines have a %s, put\n"
+           "%s into %s/store.env, and run this again.\n",
+           clouds[cloud].identity, clouds[cloud].variables, dir);
+}
 
 static void print_hosts(const struct cmd_plan *plan)
 {
@@ -49,11 +78,7 @@ static void print_next_steps(const struct cmd_cluster *c)
             printf(
                 "The spare safekeeper gets a volume by `pagefs safekeeper add %s`, or replace.\n",
                 cmd_host_address(h, CMD_PORT_SAFEKEEPER).s);
-    if (strncmp(plan->store.s, "s3:", 3) == 0 && !strstr(c->store_variables.s, "AWS_ACCESS_KEY_ID"))
-        printf(
-            "The pageservers get no keys for the store. Unless their machines have a role, put\n"
-            "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY into %s/store.env, and run this again.\n",
-            dir.s);
+    warn_of_no_keys(c, dir.s);
     printf("Keep %s secret, and back it up: it has the key that signs certificates.\n", dir.s);
 }
 
@@ -63,8 +88,8 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     struct cmd_plan_wishes w = {0};
     const struct pfs_option options[] = {
         {"store", 's', "URL",
-         "s3://BUCKET/PREFIX, for all volumes. The first run takes its keys, region and endpoint "
-         "from the variables AWS_...",
+         "s3://BUCKET/PREFIX, or az:// or gs://, for all volumes. The first run takes its keys and "
+         "endpoint from the variables AWS_..., AZURE_... or GS_...",
          .text = &w.store},
         {"postgres", 'p', "VOLUME", "run Postgres on this volume, with failover; repeatable",
          .texts = w.postgres, .max = CMD_PLAN_POSTGRES},

@@ -10,6 +10,7 @@
 #include "fs/client/create_in_store.h"
 #include "fs/remote/home.h"
 #include "fs/volume/volume_dir.h"
+#include "objstore/bucket_url.h"
 #include "tools/cli/cmd.h"
 
 /* Parse a page size, such as "8192", "8k" or "8KiB". */
@@ -68,7 +69,8 @@ static void say_there(const char *url, const char *options)
 
     printf("%s is a pagefs volume now\n"
            "Mount it%s with: mount -t pagefs %s DIRECTORY -o branch=main",
-           pfs_shown(url), strncmp(url, "s3:", 3) == 0 ? " on any machine" : "", pfs_shown(url));
+           pfs_shown(url), pfs_cloud_of(url) != PFS_CLOUD_NONE ? " on any machine" : "",
+           pfs_shown(url));
     while ((one = strsep(&rest, ",")) != NULL)
         if (*one)
             printf(",store_%s", one);
@@ -141,7 +143,8 @@ const struct cmd cmd_init = {
     .usage = "VOLUME [--page-size N] [-o OPTIONS] [--keep-journal] [--quiet]",
     .help = "Create a pagefs volume in the directory VOLUME, which is created if necessary\n"
             "and must be empty; or in object storage, if VOLUME is s3://BUCKET/PREFIX. It\n"
-            "begins with one branch, main.\n",
+            "begins with one branch, main.\n"
+            "Buckets of Azure and Google begin with az:// and gs://.\n",
     .asks_store = true,
     .run = run,
 };

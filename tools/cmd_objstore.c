@@ -66,8 +66,9 @@ static int run(const struct cmd *cmd, int argc, char **argv)
          "honoured",
          .flag = &quick},
         {"options", 'o', "OPTIONS",
-         "endpoint=URL, region=, profile=, style=path|virtual, ca=FILE, timeout=30s, sse=, "
-         "storage_class=, ... separated by commas: see pagefs-objstore(8), also for credentials "
+         "endpoint=URL, region=, account=, profile=, style=path|virtual, ca=FILE, timeout=30s, "
+         "sse=, storage_class=, ... separated by commas: see pagefs-objstore(8), also for "
+         "credentials "
          "key_file=FILE or passphrase_file=FILE if it is encrypted",
          .text = &options},
         CMD_JSON(&json),
@@ -79,7 +80,8 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     if (code >= 0)
         return code;
     if (argc - optind != 1)
-        return cmd_usage_error(cmd, argv, "one store is needed: s3://BUCKET/PREFIX or a directory");
+        return cmd_usage_error(
+            cmd, argv, "one store is needed: s3://BUCKET/PREFIX (or az://, gs://), or a directory");
     err = pfs_objstore_open(argv[optind], options, &store);
     if (err)
         return cmd_fail(argv, err == PFS_EINVAL ? CMD_USAGE : CMD_FAILED);
@@ -105,7 +107,8 @@ static const struct cmd cmd_objstore_check = {
             "also with eight threads that compete for one object. Check that each put appears\n"
             "as a whole and at once, that one of several conditional puts wins, and that\n"
             "lists are complete and sorted. Then measure the speed. The test objects are\n"
-            "below .pagefs-check/ and are removed again.\n",
+            "below .pagefs-check/ and are removed again.\n"
+            "Buckets of Azure and Google begin with az:// and gs://.\n",
     .exit_codes = "0 pagefs can use the store, 1 it can't, or it can't be reached, 2 wrong usage",
     .asks_store = true,
     .run = run,

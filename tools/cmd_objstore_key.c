@@ -54,8 +54,9 @@ static int read_line(const struct cmd *cmd, int argc, char **argv, const struct 
     memset(out, 0, sizeof(*out));
     if (own)
         memcpy(options + 1, own, 2 * sizeof(*own));
-    code = cmd_options_and_operands(cmd, argc, argv, options, 1, second ? 2 : 1,
-                                    "one store is needed: s3://BUCKET/PREFIX or a directory");
+    code = cmd_options_and_operands(
+        cmd, argc, argv, options, 1, second ? 2 : 1,
+        "one store is needed: s3://BUCKET/PREFIX (or az://, gs://), or a directory");
     if (code >= 0)
         return code;
     if (second && optind + 1 == argc)
@@ -101,7 +102,8 @@ static const struct cmd key_create = {
     .help = "Create a random key for STORE, s3://BUCKET/PREFIX or a directory, which must be\n"
             "empty. The key is stored there in the object `" PFS_KEYRING_NAME "`, wrapped by the\n"
             "secret that OPTIONS names. All other objects are encrypted with it before they\n"
-            "leave this machine.\n",
+            "leave this machine.\n"
+            "Buckets of Azure and Google begin with az:// and gs://.\n",
     .run = run_create,
 };
 

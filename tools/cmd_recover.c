@@ -411,8 +411,9 @@ static int run(const struct cmd *cmd, int argc, char **argv)
         return code;
     url = argv[optind];
     if (argc - optind != 1 || !pfs_objstore_is_url(url))
-        return cmd_usage_error(cmd, argv,
-                               "one store is needed: s3://BUCKET/PREFIX or file://DIRECTORY");
+        return cmd_usage_error(
+            cmd, argv,
+            "one store is needed: s3://BUCKET/PREFIX (or az://, gs://), or file://DIRECTORY");
     if (copy + move + o.same_place > 1)
         return cmd_usage_error(cmd, argv, "--copy, --move and --same-place exclude each other");
     if (o.same_place && o.how.dry_run)
@@ -451,7 +452,8 @@ const struct cmd cmd_recover = {
             "doesn't refer are, some time after a mount for writing. A volume that has lost\n"
             "most of its safekeepers keeps what the others have, and begins new journals when\n"
             "it is next opened. Stop its pageservers first if you can. STORE may be the\n"
-            "prefix of pageservers: then all its volumes are recovered.\n",
+            "prefix of pageservers: then all its volumes are recovered.\n"
+            "Buckets of Azure and Google begin with az:// and gs://.\n",
     .exit_codes =
         "0 recovered, or nothing was wrong; 1 it failed; 2 wrong usage; 4 something is lost",
     .asks_store = true,

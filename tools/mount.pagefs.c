@@ -38,6 +38,7 @@
 #include "fs/remote/home.h"
 #include "fs/serve/served_volume.h"
 #include "fs/volume/scratch_dir.h"
+#include "objstore/bucket_url.h"
 #include "objstore/objstore.h"
 #include "pg/instance/timeline_recovery.h"
 #include "pg/redo/redo_ahead.h"
@@ -65,6 +66,7 @@ struct command {
 static const char help[] =
     "Mount VOLUME on the directory DIR: a directory or s3://BUCKET/PREFIX created by\n"
     "mkfs.pagefs, or pagefs://HOST:PORT[/NAME], which a pagefs-pageserver serves.\n"
+    "Buckets of Azure and Google begin with az:// and gs://.\n"
     "Also called as: mount -t pagefs VOLUME DIR [-o OPTION,...]\n"
     "\n"
     "Mount options:\n"
@@ -443,6 +445,10 @@ int main(int argc, char **argv)
         pfs_redo_ahead_work();
     pfs_process_begin();
     pfs_notices_to(stderr);
+    if (pfs_bucket_url_check_words(argc, argv)) {
+        fprintf(stderr, "mount.pagefs: %s\n", pfs_err_message());
+        return EXIT_USAGE;
+    }
     /* Many threads answer requests and allocate little, so an arena for each would only fragment
      * the memory. Blocks as large as the segments that are read when opening a branch are returned
      * to the system at once; by default glibc would keep them after the first time. */

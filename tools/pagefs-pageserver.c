@@ -23,6 +23,7 @@
 #include "fs/node/node_table.h"
 #include "fs/node/stop_signals.h"
 #include "fs/remote/home.h"
+#include "objstore/bucket_url.h"
 #include "objstore/objstore.h"
 
 #define EXIT_USAGE         2
@@ -37,7 +38,8 @@ static const struct pfs_usage usage = {
     .title = "pagefs-pageserver",
     .synopsis = "VOLUME|--volumes PREFIX --listen HOST:PORT [-o OPTION,...]",
     .help = "Serve the pagefs volume VOLUME, a directory or s3://BUCKET/PREFIX, to other\n"
-            "machines. They mount it as pagefs://HOST:PORT. See pagefs-pageserver(8).\n",
+            "machines. They mount it as pagefs://HOST:PORT. See pagefs-pageserver(8).\n"
+            "Buckets of Azure and Google begin with az:// and gs://.\n",
     .exit_codes = "0 ended by SIGTERM or SIGINT, 1 failed, 2 wrong usage",
     .code = EXIT_USAGE,
 };
@@ -326,6 +328,10 @@ int main(int argc, char **argv)
     int code, err;
 
     pfs_process_begin();
+    if (pfs_bucket_url_check_words(argc, argv)) {
+        fprintf(stderr, "pagefs-pageserver: %s\n", pfs_err_message());
+        return EXIT_FAILURE;
+    }
     pfs_mount_options_init(&opt);
     code = parse(&opt, &volume, &many, argc, argv);
     if (code < 0) {

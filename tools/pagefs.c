@@ -19,6 +19,7 @@
 #include "base/program_version.h"
 #include "base/timetext.h"
 #include "fs/node/wait_notice.h"
+#include "objstore/bucket_url.h"
 #include "tools/cli/cmd.h"
 #include "tools/cli/op_command.h"
 #include "tools/cmd_list.h"
@@ -350,6 +351,10 @@ int main(int argc, char **argv)
     pfs_process_begin();
     pfs_notices_to(stderr);
     pfs_log_set_level(PFS_LOG_WARN);
+    if (pfs_bucket_url_check_words(argc, argv)) {
+        fprintf(stderr, "%s: %s\n", name, pfs_err_message());
+        return CMD_USAGE;
+    }
     if (strcmp(name, mkfs) == 0)
         return call(&cmd_init, mkfs, argc, argv);
     if (strcmp(name, fsck) == 0)

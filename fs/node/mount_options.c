@@ -426,9 +426,11 @@ static int apply(struct pfs_mount_options *opt, const char *name, const char *va
     if (sloppy || is_ignored(name))
         return 0;
     if (strcmp(name, "endpoint") == 0 || strcmp(name, "region") == 0 ||
-        strcmp(name, "profile") == 0)
+        strcmp(name, "profile") == 0 || strcmp(name, "account") == 0)
         return pfs_fail(PFS_EINVAL, "unknown option %s; for an object store, use store_%s=", name,
                         name);
+    if (strchr(name, '&')) /* the value is the rest of a secret */
+        return pfs_fail(PFS_EINVAL, "a comma ends an option: in a SAS token, write it as %%2C");
     if (opt->safekeepers && !value && strchr(name, ':'))
         return pfs_fail(PFS_EINVAL, "unknown option %s; separate safekeepers with '+'", name);
     return pfs_fail(PFS_EINVAL, "unknown option %s%s%s", name, value ? "=" : "",

@@ -17,6 +17,7 @@
 #include "base/user_dir.h"
 #include "fs/store/sealed.h"
 #include "objstore/conditions.h"
+#include "objstore/store_options.h"
 
 #define NAME    "home"
 #define MAGIC   "pagefs-home"
@@ -139,15 +140,12 @@ int pfs_home_all_options(const struct pfs_home *home, const char *given, char **
 
 char *pfs_home_plain_options(const char *options)
 {
-    static const char *const secret[] = {"access_key_id=", "secret_access_key=", "session_token="};
     char *plain = options ? calloc(1, strlen(options) + 1) : NULL;
 
     for (; plain && *options; options += *options == ',') {
         const size_t len = strcspn(options, ",");
-        bool keep = true;
+        const bool keep = !pfs_obj_option_is_secret(options);
 
-        for (unsigned i = 0; i < sizeof(secret) / sizeof(secret[0]); i++)
-            keep &= strncmp(options, secret[i], strlen(secret[i])) != 0;
         if (keep && *plain)
             strcat(plain, ",");
         if (keep)

@@ -242,6 +242,7 @@ struct walk {
     void *ctx;
     char place[PFS_OBJ_NAME_MAX + 3];
     unsigned n; /* objects that were listed in that place */
+    bool may_skip;
 };
 
 /* Returns 1 if it is cheaper to go on behind this place. */
@@ -254,7 +255,7 @@ static int note_place(void *ctx, const char *name, const struct pfs_obj_info *in
     if (!name[len])
         return 0;
     if (strlen(w->place) == len && strncmp(w->place, name, len) == 0)
-        return ++w->n == BATCH / 2;
+        return ++w->n == BATCH / 2 && w->may_skip;
     snprintf(w->place, sizeof(w->place), "%.*s", (int)len, name);
     w->n = 0;
     return w->cb(w->ctx, w->place);
@@ -276,6 +277,7 @@ int pfs_place_each(const struct pfs_registry *r, pfs_io_list_cb *cb, void *ctx)
         io->ops->destroy(io);
         return err;
     }
+    w.may_skip = !plain->seeks_slowly;
     while ((err = pfs_obj_list(plain, &call, "", after.s, note_place, &w)) > 0)
         after = pfs_path("%s/~", w.place);
     pfs_objstore_close(plain);

@@ -72,6 +72,8 @@ fi
 
 # shellcheck source=tests/sh/checks.sh
 . "$top/tests/sh/checks.sh"
+# shellcheck source=tests/no-clouds.sh
+. "$top/tests/no-clouds.sh"
 
 # ---- odds and ends -------------------------------------------------------------------------------
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A proxy between a client and an S3 store that does harm to some of the requests.
+"""A proxy between a client and an object store that does harm to some of the requests.
 
     faultproxy.py LISTEN_PORT TARGET_HOST:PORT CONTROL_FILE
 
@@ -20,12 +20,14 @@ it, or no file: none. One request of EVERY is hit, at random; METHOD is GET, PUT
     flip-request   a bit of the request's body is another
     duplicate      the store gets the request twice
     html           a web page that greets the client, with status 200
+    unconditional  the store doesn't get the request's conditions
 
 It prints "ready" when it listens, and on SIGTERM how often it did harm.
 """
 
 import asyncio
 import random
+import re
 import signal
 import sys
 
@@ -125,6 +127,8 @@ async def harm(kind, target, head, body, writer):
     if kind == "hang":
         await asyncio.sleep(3600)
         return False
+    if kind == "unconditional":
+        head = re.sub(rb"(?im)^(x-goog-)?if-.*\n", b"", head)
     if kind == "flip-request":
         body = flipped(body)
     reply, reply_body = await ask(target, head, body)

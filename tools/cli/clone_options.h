@@ -13,6 +13,6 @@ struct pfs_path cmd_clone_full_path(const char *to);
 /* The same for files in the options. Errors: PFS_EINVAL. */
 int cmd_clone_full_options(const char *options, char *out, size_t size) PFS_MUST_USE;
 /* Add the settings of the object store from the environment. Errors: PFS_EINVAL. */
-int cmd_clone_add_environment(char *options, size_t size) PFS_MUST_USE;
+int cmd_clone_add_environment(const char *url, char *options, size_t size) PFS_MUST_USE;
 
 #endif

@@ -120,7 +120,9 @@ static int set_store(struct cmd_plan *plan, const char *url)
     for (size_t len = strlen(store.s); len > 0 && store.s[len - 1] == '/'; len--)
         store.s[len - 1] = '\0';
     if (!pfs_objstore_is_url(store.s))
-        return pfs_fail(PFS_EINVAL, "the store must be like s3://BUCKET/PREFIX, not '%s'", url);
+        return pfs_fail(PFS_EINVAL,
+                        "the store must be like s3://BUCKET/PREFIX (or az://, gs://), not '%s'",
+                        url);
     if (*plan->store.s && strcmp(plan->store.s, store.s) != 0)
         return pfs_fail(PFS_EINVAL,
                         "this cluster has its volumes in %s; for another cluster, give another "

@@ -9,15 +9,20 @@ image:
 
 # Where the volumes are. Only the pageservers reach it.
 store:
-  bucket: ""
+  scheme: s3  # or az for Azure, gs for Google
+  account: ""  # Azure's storage account
+  bucket: ""  # or Azure's container
   prefix: pagefs
   endpoint: ""  # of a store other than Amazon's, such as https://s3.example:9000
   region: ""
   # Give the keys here, or in an existing Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+  # For az and gs, use a Secret with the variables that pagefs-objstore(8) names.
   # With neither, the pageservers use their role: see pageserver.serviceAccountAnnotations.
   accessKey: ""
   secretKey: ""
   existingSecret: ""
+  # A Secret whose file `credentials.json` is Google's, such as a service account's key.
+  credentialsSecret: ""
   # A Secret whose file `ca.crt` has the authority of the store's own certificate.
   caSecret: ""
   # A Secret whose file `key` encrypts all new volumes. Without it they can't be read: keep a copy.

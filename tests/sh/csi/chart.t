@@ -47,6 +47,19 @@ refuses safekeeper.storage.size safekeeper.storage.size=
 release=1.db fails 1 'begin with a letter' "it refuses a name that Services can't have" \
     template --set store.bucket=b
 
+refuses 'store.account=NAME' store.scheme=az
+refuses 'is for S3' store.scheme=gs,store.accessKey=a,store.secretKey=s
+
+store_of='pod("pageserver").containers[0] | [.args[0], (.env[].name | select(test("AZ|GOO")))]'
+render --set store.scheme=az,store.account=me \
+    --set 'pageserver.serviceAccountAnnotations.azure\.workload\.identity/client-id=app'
+renders "$store_of" '["--volumes=az://b/pagefs","AZURE_STORAGE_ACCOUNT"]' 'a container of Azure'
+renders '.[] | select(.spec.template.metadata.labels["azure.workload.identity/use"]) |
+    .metadata.name' pagefs-pageserver '... with a workload identity'
+render --set store.scheme=gs,store.credentialsSecret=google
+renders "$store_of" '["--volumes=gs://b/pagefs","GOOGLE_APPLICATION_CREDENTIALS"]' \
+    'a bucket of Google'
+
 ok 'a bucket and its keys are enough' render --set store.accessKey=a,store.secretKey=s3cr3t
 ok '... and give the same each time' cmp all.yaml \
     <(template --set store.bucket=b,store.accessKey=a,store.secretKey=s3cr3t)

@@ -9,6 +9,12 @@
 {{- if ne (empty $store.accessKey) (empty $store.secretKey) }}
 {{- fail "give both store.accessKey and store.secretKey" }}
 {{- end }}
+{{- if and $store.accessKey (ne (default "s3" $store.scheme) "s3") }}
+{{- fail "store.accessKey is for S3: give store.existingSecret or store.credentialsSecret" }}
+{{- end }}
+{{- if and (eq (default "s3" $store.scheme) "az") (not (or $store.account $store.existingSecret)) }}
+{{- fail "which storage account has the container? Add --set store.account=NAME" }}
+{{- end }}
 {{- if and $store.accessKey $store.existingSecret }}
 {{- fail "give either store.accessKey and store.secretKey, or store.existingSecret" }}
 {{- end }}

@@ -2,6 +2,7 @@
 {{- $name := include "pagefs.name" $it -}}
 {{- $values := .Values.pageserver -}}
 {{- $store := .Values.store -}}
+{{- $scheme := default "s3" $store.scheme -}}
 {{- $keys := ternary (include "pagefs.name" (list . "store")) $store.existingSecret (not (empty $store.accessKey)) -}}
 apiVersion: v1
 kind: ServiceAccount
@@ -31,7 +32,11 @@ spec:
   selector:
     matchLabels: {{- include "pagefs.selector" $it | nindent 6 }}
   template:
-    metadata: {{- include "pagefs.podMetadata" (append $it $annotations) | nindent 6 }}
+    {{- $metadata := include "pagefs.podMetadata" (append $it $annotations) | fromYaml }}
+    {{- if hasKey (default dict $values.serviceAccountAnnotations) "azure.workload.identity/client-id" }}
+    {{- $_ := set $metadata.labels "azure.workload.identity/use" "true" }}
+    {{- end }}
+    metadata: {{- toYaml $metadata | nindent 6 }}
     spec:
       {{- include "pagefs.pod" $it | nindent 6 }}
       {{- include "pagefs.spread" $it | nindent 6 }}
@@ -43,7 +48,7 @@ spec:
           securityContext: {{- include "pagefs.noPrivileges" . | nindent 12 }}
           command: [pagefs-pageserver]
           args:
-            - {{ printf "--volumes=s3://%s/%s" (include "pagefs.text" $store.bucket) (default "" $store.prefix) | trimSuffix "/" | quote }}
+            - {{ printf "--volumes=%s://%s/%s" $scheme (include "pagefs.text" $store.bucket) (default "" $store.prefix) | trimSuffix "/" | quote }}
             - --listen=*:5455
             - --advertise=$(POD_ADDRESS)
             - -osafekeepers={{ include "pagefs.safekeepers" . }}
@@ -69,7 +74,14 @@ spec:
             - {name: POD_ADDRESS, value: "$(POD_NAME).{{ .Release.Namespace }}.svc:5455"}
             - {name: PAGEFS_CACHE_KEEP_FREE, value: "20"}
             {{- with $store.endpoint }}
-            - {name: AWS_ENDPOINT_URL_S3, value: {{ quote . }}}
+            {{- $variables := dict "s3" "AWS_ENDPOINT_URL_S3" "az" "AZURE_STORAGE_SERVICE_ENDPOINT" "gs" "STORAGE_EMULATOR_HOST" }}
+            - {name: {{ get $variables $scheme }}, value: {{ quote . }}}
+            {{- end }}
+            {{- with $store.account }}
+            - {name: AZURE_STORAGE_ACCOUNT, value: {{ quote . }}}
+            {{- end }}
+            {{- if $store.credentialsSecret }}
+            - {name: GOOGLE_APPLICATION_CREDENTIALS, value: /etc/pagefs/google/credentials.json}
             {{- end }}
             {{- with $store.region }}
             - {name: AWS_REGION, value: {{ quote . }}}
@@ -112,6 +124,9 @@ spec:
             - {name: data, mountPath: /var/lib/pagefs}
             - {name: tmp, mountPath: /tmp}
             - {{ include "pagefs.tlsMount" . }}
+            {{- if $store.credentialsSecret }}
+            - {name: google, mountPath: /etc/pagefs/google, readOnly: true}
+            {{- end }}
             {{- if $store.caSecret }}
             - {name: store-ca, mountPath: /etc/pagefs/store-ca, readOnly: true}
             {{- end }}
@@ -129,6 +144,12 @@ spec:
           {{- end }}
         - {name: tmp, emptyDir: {}}
         - {{- include "pagefs.tlsVolume" $it | nindent 10 }}
+        {{- with $store.credentialsSecret }}
+        - name: google
+          secret:
+            secretName: {{ quote . }}
+            items: [{key: credentials.json, path: credentials.json}]
+        {{- end }}
         {{- with $store.caSecret }}
         - name: store-ca
           secret:

@@ -1,0 +1,111 @@
+# shellcheck shell=bash
+# Stand-ins for Azure and Google, and what the tests of both check. Sourced instead of lib.sh. The
+# test gets a network of its own, so that no mistake can reach a real cloud. Secrets have "s3cret"
+# in them, by which a test can tell that none is shown.
+if test -z "${PAGEFS_NETWORK-}" && unshare -n ip link set lo up 2>/dev/null; then
+    # shellcheck disable=SC2016 # for the inner shell
+    PAGEFS_NETWORK=yes exec unshare -n sh -c 'ip link set lo up && exec bash "$0"' "$0"
+fi
+# shellcheck source=tests/sh/lib.sh
+. "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
+test -n "${PAGEFS_NETWORK-}" || skip_all 'needs network namespaces'
+need python3 curl jq openssl
+python3 -c 'import jwt.algorithms as a; a.RSAAlgorithm' || skip_all 'needs python3-jwt'
+unset {http,https,all}_proxy {HTTP,HTTPS,ALL}_PROXY
+objload=${PAGEFS_TEST_TOOLS:?is set by the Makefile}/objload
+
+listens() { (: <"/dev/tcp/127.0.0.1/$1"); }
+
+# serve NAME PORT COMMAND…: its output is in $T/NAME.log
+serve() {
+    "${@:3}" >"$T/$1.log" 2>&1 &
+    adopt "$!"
+    wait_for 120 listens "$2" || bail "$1 doesn't start: $(<"$T/$1.log")"
+}
+
+# ---- Azure ---------------------------------------------------------------------------------------
+
+account_key=s3cretKeyOfTheAccount0123456789+/w==
+
+# account_sas PERMISSIONS: a shared access signature for the whole account.
+account_sas() {
+    local key signature end=2099-01-01T00:00:00Z
+    key=$(base64 -d <<<"$account_key" | od -An -v -tx1 | tr -d ' \n')
+    signature=$(printf '%s\n' account "$1" b sco '' "$end" '' https,http 2019-12-12 |
+        openssl dgst -sha256 -mac HMAC -macopt "hexkey:$key" -binary | base64)
+    echo "sv=2019-12-12&ss=b&srt=sco&sp=$1&se=$end&spr=https,http&sig=$(jq -rn --arg s \
+        "$signature" '$s | @uri')"
+}
+
+# azure_put PATH QUERY [OPTION of curl…]: a request of somebody else.
+azure_put() {
+    curl -sSf -X PUT "${@:3}" "$AZURE_STORAGE_SERVICE_ENDPOINT/$1?$2&$(account_sas rcwdl)"
+}
+
+# need_azure [https]: Azurite, with the container "plain". It takes tokens only by HTTPS, and then
+# has the certificate $T/azurite.pem.
+need_azure() {
+    local port options=() trust=()
+    local main=${POSTGRES_DIR:-/var/cache/pagefs-tests}/azurite/node_modules/azurite/dist/src/blob
+    test -e "$main/main.js" || skip_all 'needs tests/fetch-azurite.sh'
+    port=$(free_port)
+    if test "${1-}" = https; then
+        quietly openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=a \
+            -addext subjectAltName=IP:127.0.0.1 -keyout "$T/azurite.key" -out "$T/azurite.pem"
+        options=(--oauth basic --cert "$T/azurite.pem" --key "$T/azurite.key")
+        trust=(--cacert "$T/azurite.pem")
+    fi
+    AZURITE_ACCOUNTS=account:$account_key serve "azurite-$port" "$port" "${NODE-node}" \
+        "$main/main.js" --blobHost 127.0.0.1 --blobPort "$port" --disableTelemetry --silent \
+        --inMemoryPersistence "${options[@]}"
+    export AZURE_STORAGE_SERVICE_ENDPOINT=${1-http}://127.0.0.1:$port/account
+    export AZURE_STORAGE_KEY=$account_key
+    azure_put plain restype=container "${trust[@]}" || bail 'no container'
+}
+
+# ---- Google --------------------------------------------------------------------------------------
+
+# need_google: sets $google to its address. The environment has the key of a service account.
+need_google() {
+    local port
+    port=$(free_port)
+    google=http://127.0.0.1:$port
+    openssl genrsa -out "$T/google.key" 2048 && openssl pkey -in "$T/google.key" -pubout \
+        -out "$T/google.pub" || bail 'no key'
+    serve google "$port" python3 "$top/tests/tools/fakegoogle.py" "$port" "$T/google.pub"
+    jq -n --rawfile key "$T/google.key" --arg url "$google/token" '{type: "service_account",
+        client_email: "pagefs@project.example", private_key_id: "1", private_key: $key,
+        token_uri: $url}' >"$T/account.json"
+    export STORAGE_EMULATOR_HOST=$google GOOGLE_APPLICATION_CREDENTIALS=$T/account.json
+}
+
+# ---- what holds for both -------------------------------------------------------------------------
+
+# refuses REGEX NAME COMMAND…: it fails with this message, and shows no secret.
+refuses() {
+    run "${@:3}"
+    [[ $code != 0 && $out$err =~ $1 && ! $out$err =~ s3cret|t0ken|sig=|PRIVATE ]] && pass "$2" ||
+        { fail "$2" || diag "exit code $code: $out$err"; }
+}
+
+# conforms URL VARIABLE: the store keeps its promises, also if requests come to harm. That variable
+# has its endpoint.
+conforms() {
+    local url=$1 endpoint=${!2#http://} port kind
+    json '[.usable, .checks[].ok]' '[true,true,true,true,true,true,true]' 'pagefs objstore check' \
+        pagefs objstore check --json "$url/check"
+    port=$(free_port)
+    serve proxy "$port" "$top/tests/tools/faultproxy.py" "$port" "${endpoint%%/*}" "$T/harm"
+    local -x "$2=http://127.0.0.1:$port${endpoint#"${endpoint%%/*}"}"
+    for kind in 'lose-reply 3' 'late-500 5' 'cut-reply 10' 'html 10' 'flip-request 5'; do
+        echo "$kind" >"$T/harm"
+        says 'done=[1-9]' "${kind% *}: everything is right" \
+            "$objload" "$url/${kind% *}" timeout=30s 1 4
+    done
+    echo 'unconditional 1' >"$T/harm"
+    fails 1 'ignores the conditions' 'a store that ignores conditions is refused' \
+        mkfs.pagefs "$url/ignoring"
+    fails 1 'only from S3' "the bucket's versions aren't read" pagefs objstore history "$url"
+    fails 1 'only from S3' '... nor is its present taken for its past' \
+        pagefs clone "$url/check" "$T/past" -o as_of=2020-01-01
+}
