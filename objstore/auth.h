@@ -1,5 +1,5 @@
-/* Keeps the keys for a bucket, and renews them. Private to objstore. Each cloud has its own order of
- * sources: auth_aws.h, auth_azure.c, auth_google.c.
+/* Keeps the keys for a bucket, and renews them. Private to objstore. Each cloud has its own order
+ * of sources: auth_aws.h, auth_azure.c, auth_google.c.
  *
  * If a source is configured but fails, that is an error: the next source's keys may belong to
  * somebody else.

@@ -110,7 +110,7 @@ static int check_range(void *ctx, const struct pfs_http_answer *a)
 
     if (err)
         return err;
-    /* Google may answer so if the range covers the object. Its checksum proves that it is whole. */
+    /* A range that covers the object may be answered with 200. The checksum proves it whole. */
     if (r->whole || (a->status == 200 && r->off == 0 && got <= r->len && a->xxh3[0])) {
         r->size = got;
         if (a->status != 200 || (a->length != UINT64_MAX && a->length != got))

@@ -28,7 +28,7 @@ struct page {
     unsigned n;
     unsigned long count; /* the number of objects, as stated by the response */
     bool more, is_list, is_last;
-    bool has_generations;
+    bool is_googles;  /* its generations stand in for etags */
     bool is_encoded;  /* its keys are: not every store does that on request */
     bool stuck;       /* the page had no name from which to continue */
     char token[1024]; /* S3's continuation token, used if a page has no names */
@@ -102,9 +102,9 @@ static int on_list(void *ctx, const char *path, const char *text)
             return pfs_fail(PFS_EIO, "the list has a name that is too long");
         strcpy(f->key, text);
     }
-    if (p->has_generations && strcmp(field, "Generation") == 0)
+    if (p->is_googles && strcmp(field, "Generation") == 0)
         pfs_s3_set_listed(&f->info, "ETag", text);
-    else if (!p->has_generations || strcmp(field, "ETag") != 0)
+    else if (!p->is_googles || strcmp(field, "ETag") != 0)
         pfs_s3_set_listed(&f->info, field, text);
     return 0;
 }
@@ -119,7 +119,8 @@ static int check_page(void *ctx, const struct pfs_http_answer *answer)
     (void)answer;
     p->n = 0;
     p->count = ULONG_MAX;
-    p->more = p->is_list = p->is_last = p->is_encoded = false;
+    p->more = p->is_list = p->is_last = false;
+    p->is_encoded = p->is_googles; /* Google encodes on request, and needn't say so */
     p->token[0] = '\0';
     err = pfs_xml_parse(p->body.data, p->body.len, on_list, p);
     if (!err && (!p->is_list || p->more == p->is_last || (p->more && !p->token[0]) ||
@@ -180,7 +181,7 @@ int pfs_s3_list(struct pfs_objstore *store, const struct pfs_obj_call *call, con
     struct pfs_bucket *s3 = pfs_bucket_of(store);
     const size_t root = strlen(s3->url.prefix);
     struct page p = {.found = calloc(PAGE, sizeof(struct found)),
-                     .has_generations = s3->dialect->has_generations};
+                     .is_googles = s3->dialect == &pfs_google_dialect};
     char last[PFS_BUCKET_PATH_MAX];
     int err = p.found ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
 

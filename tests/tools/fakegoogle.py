@@ -228,6 +228,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
             return
         first, last = int(part[1]), min(int(part[2] or size), size - 1)
         require(first < size, 416, "InvalidRange")
+        if last - first + 1 == size:  # HTTP allows that
+            self.answer(200, o.data, headers)
+            return
         headers["Content-Range"] = f"bytes {first}-{last}/{size}"
         self.answer(206, o.data[first : last + 1], headers)
 
@@ -250,7 +253,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
                 f"<LastModified>{date.strftime('%Y-%m-%dT%H:%M:%S.%f')[:-3]}Z</LastModified>"
                 f'<ETag>"{o.md5}"</ETag><Size>{len(o.data)}</Size></Contents>'
             )
-        self.answer(200, f"{xml}<EncodingType>url</EncodingType></ListBucketResult>".encode())
+        self.answer(200, f"{xml}</ListBucketResult>".encode())
 
     def log_message(self, *args):
         pass

@@ -17,7 +17,8 @@ refuses '403.*key or token is wrong' 'a wrong key' check -o account_key=s3cretAA
 refuses Base64 '... or half of one' check -o account_key=s3cret
 unset AZURE_STORAGE_KEY
 refuses 'no keys for Azure.*AZURE_STORAGE_KEY' 'no keys' check
-connection="AccountName=account;AccountKey=$account_key;BlobEndpoint=$AZURE_STORAGE_SERVICE_ENDPOINT"
+connection="AccountName=account;AccountKey=$account_key"
+connection+=";BlobEndpoint=$AZURE_STORAGE_SERVICE_ENDPOINT"
 AZURE_STORAGE_SERVICE_ENDPOINT=http://127.0.0.1:1 AZURE_STORAGE_CONNECTION_STRING=$connection \
     ok 'a connection string' check
 
