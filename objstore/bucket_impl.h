@@ -1,5 +1,5 @@
-/* Internals of a store that is reached by HTTP. Private to objstore. Retries, ranges, conditions and
- * the renewal of keys are the same for all clouds; a dialect has what differs. */
+/* Internals of a store that is reached by HTTP. Private to objstore. Retries, ranges, conditions
+ * and the renewal of keys are the same for all clouds; a dialect has what differs. */
 #ifndef PFS_OBJSTORE_BUCKET_IMPL_H
 #define PFS_OBJSTORE_BUCKET_IMPL_H
 

@@ -34,8 +34,8 @@ done
 says 'branch=main$' "mkfs.pagefs doesn't show a SAS" \
     mkfs.pagefs az://plain/v -o "sas_token=${sas/,/%2C}"
 mkdir remote
-mount.pagefs az://plain/v remote -o "local=$T/a,cache_dir=$T/cache,store_account_key=$account_key" &&
-    adopt "$(daemon_pid "$T/a")" || bail 'no mount'
+mount.pagefs az://plain/v remote -o "local=$T/a,cache_dir=$T/cache" \
+    -o "store_account_key=$account_key" && adopt "$(daemon_pid "$T/a")" || bail 'no mount'
 not_ok "... nor does a mount store a key" grep -l s3cret a/{home,lock} /proc/self/mountinfo
 pagefs umount remote
 
