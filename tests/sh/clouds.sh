@@ -20,6 +20,7 @@ listens() { (: <"/dev/tcp/127.0.0.1/$1"); }
 serve() {
     "${@:3}" >"$T/$1.log" 2>&1 &
     adopt "$!"
+    at_end+=("wait $! 2>/dev/null") # so that its processor time counts as the test's
     wait_for 120 listens "$2" || bail "$1 doesn't start: $(<"$T/$1.log")"
 }
 
@@ -42,14 +43,14 @@ azure_put() {
     curl -sSf -X PUT "${@:3}" "$AZURE_STORAGE_SERVICE_ENDPOINT/$1?$2&$(account_sas rcwdl)"
 }
 
-# need_azure [https]: Azurite, with the container "plain". It takes tokens only by HTTPS, and then
+# need_azure http|https: Azurite, with the container "plain". It takes tokens only by HTTPS, and then
 # has the certificate $T/azurite.pem.
 need_azure() {
     local port options=() trust=()
     local main=${POSTGRES_DIR:-/var/cache/pagefs-tests}/azurite/node_modules/azurite/dist/src/blob
     test -e "$main/main.js" || skip_all 'needs tests/fetch-azurite.sh'
     port=$(free_port)
-    if test "${1-}" = https; then
+    if test "$1" = https; then
         quietly openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=a \
             -addext subjectAltName=IP:127.0.0.1 -keyout "$T/azurite.key" -out "$T/azurite.pem"
         options=(--oauth basic --cert "$T/azurite.pem" --key "$T/azurite.key")
@@ -58,7 +59,7 @@ need_azure() {
     AZURITE_ACCOUNTS=account:$account_key serve "azurite-$port" "$port" "${NODE-node}" \
         "$main/main.js" --blobHost 127.0.0.1 --blobPort "$port" --disableTelemetry --silent \
         --inMemoryPersistence "${options[@]}"
-    export AZURE_STORAGE_SERVICE_ENDPOINT=${1-http}://127.0.0.1:$port/account
+    export AZURE_STORAGE_SERVICE_ENDPOINT=$1://127.0.0.1:$port/account
     export AZURE_STORAGE_KEY=$account_key
     azure_put plain restype=container "${trust[@]}" || bail 'no container'
 }

@@ -5,7 +5,7 @@
 # all sources of keys.
 . "$(dirname "$0")/../clouds.sh"
 need_mounts
-need_azure
+need_azure http
 cd "$T" || exit
 check() { pagefs objstore check -q az://plain/keys "$@"; }
 
@@ -40,7 +40,7 @@ not_ok "... nor does a mount store a key" grep -l s3cret a/{home,lock} /proc/sel
 pagefs umount remote
 
 mkvol "$T/v" && mount_vol "$T/v" "$T/m" -o branch=main || bail 'no mount'
-export AZURE_STORAGE_SAS_TOKEN=?$sas
+export AZURE_STORAGE_SAS_TOKEN="?$sas"
 says 'Keep' 'cluster init' \
     pagefs cluster init a b c --store abfss://plain@account.dfs.core.windows.net/c
 ok '... passes the keys on' grep -qF "AZURE_STORAGE_SAS_TOKEN='?$sas'" pagefs-cluster/store.env

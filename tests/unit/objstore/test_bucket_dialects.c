@@ -195,9 +195,9 @@ static void test_bucket_dialects__azures_lists(void **state)
 {
     /* A page may be empty. One without its end, or out of order, is asked for again. */
     SCRIPT(
+        {"/data?comp=list&max", 200, PAGE(BLOB("a", ""), ""), NULL},
         {"/data?comp=list&max", 200, PAGE(BLOB("a", "") BLOB("b", ""), MARKER("2!x=")), NULL},
         {"marker=2%21x%3D", 200, PAGE("", MARKER("y")), NULL},
-        {"marker=y", 200, PAGE(BLOB("c", ""), ""), NULL},
         {"marker=y", 200, PAGE(BLOB("a", ""), MARKER("")), NULL},
         {"marker=y", 200, PAGE(BLOB("%01", "") BLOB("c", "<Etag>0x1</Etag>"), MARKER("")), NULL});
     list_gives(state, "a", " b c=0x1");
