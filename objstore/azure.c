@@ -169,6 +169,7 @@ static const struct pfs_error_code codes[] = {
     {"BlobNotFound", PFS_CODE_NO_OBJECT, NULL},
     {"ContainerNotFound", PFS_CODE_NO_BUCKET, NULL},
     {"Md5Mismatch", PFS_CODE_SPOILED, NULL},
+    {"InvalidOperation", PFS_CODE_SPOILED, NULL}, /* Azurite's name for that */
     {"AuthenticationFailed", PFS_CODE_SKEWED | PFS_CODE_EXPIRED | PFS_CODE_DAMAGED,
      "the key or token is wrong, or has expired"},
     {"AuthorizationFailure", 0, "the key or token is wrong, or a firewall keeps this machine out"},

@@ -43,8 +43,8 @@ azure_put() {
     curl -sSf -X PUT "${@:3}" "$AZURE_STORAGE_SERVICE_ENDPOINT/$1?$2&$(account_sas rcwdl)"
 }
 
-# need_azure http|https: Azurite, with the container "plain". It takes tokens only by HTTPS, and then
-# has the certificate $T/azurite.pem.
+# need_azure http|https: Azurite, with the container "plain". It takes tokens only by HTTPS, and
+# then has the certificate $T/azurite.pem.
 need_azure() {
     local port options=() trust=()
     local main=${POSTGRES_DIR:-/var/cache/pagefs-tests}/azurite/node_modules/azurite/dist/src/blob
