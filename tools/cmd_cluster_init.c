@@ -19,10 +19,31 @@ static void print_hosts(const struct cmd_plan *plan)
         for (enum cmd_role role = 0; role < CMD_ROLES; role++)
             if (h->is[role])
                 roles = pfs_path("%s%s%s", roles.s, *roles.s ? ", " : "", cmd_role_names[role]);
+        if (*h->zone)
+            roles = pfs_path("%s; in zone %s", roles.s, h->zone);
         cmd_table_text(&t, h->name);
         cmd_table_text(&t, roles.s);
     }
     cmd_table_print(&t);
+}
+
+static void print_verdict(struct pfs_zone_verdict v)
+{
+    if (v.outcome == PFS_ZONE_SURVIVES)
+        printf("With these zones, %s.\n", pfs_zone_verdict_text(&v).s);
+    else
+        fprintf(stderr, "pagefs cluster init: warning: %s\n", pfs_zone_verdict_text(&v).s);
+}
+
+static void print_zone_loss(const struct cmd_plan *plan)
+{
+    const struct pfs_zoned_servers safekeepers = cmd_plan_servers(plan, CMD_SAFEKEEPER);
+    const struct pfs_zoned_servers pageservers = cmd_plan_servers(plan, CMD_PAGESERVER);
+
+    if (!pfs_zones_are_used(&safekeepers) && !pfs_zones_are_used(&pageservers))
+        return;
+    print_verdict(pfs_zones_judge_commits(&safekeepers));
+    print_verdict(pfs_zones_judge_reads(&safekeepers, &pageservers));
 }
 
 static void print_next_steps(const struct cmd_cluster *c)
@@ -78,6 +99,8 @@ static int run(const struct cmd *cmd, int argc, char **argv)
          .text = &w.roles[CMD_PAGESERVER]},
         {"computes", 0, "HOST,...", "the hosts that may run Postgres",
          .text = &w.roles[CMD_COMPUTE]},
+        {"zone", 'z', "NAME=HOST,...", "these hosts are in that zone; repeatable", .texts = w.zones,
+         .max = CMD_PLAN_ZONES},
         {"gateway", 0, "HOST", "run pagefs-gateway there", .text = &w.roles[CMD_GATEWAY]},
         {0},
     };
@@ -92,6 +115,7 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     if (cmd_cluster_dir_write(&cluster, &w))
         return cmd_fail(argv, CMD_FAILED);
     print_hosts(&cluster.plan);
+    print_zone_loss(&cluster.plan);
     print_next_steps(&cluster);
     return CMD_OK;
 }
@@ -102,8 +126,8 @@ const struct cmd cmd_cluster_init = {
     .usage = "HOST... --store URL [--postgres VOLUME] [OPTION...]",
     .help = "Write a script for each HOST, which installs its certificates and configuration,\n"
             "and starts its services. The first three hosts get a safekeeper, the first two a\n"
-            "pageserver, and all may run Postgres. No host is contacted. Run it again to\n"
-            "renew the certificates, or to add hosts and roles; what was given before is\n"
-            "remembered.\n",
+            "pageserver, from different zones if there are any. All may run Postgres. No\n"
+            "host is contacted. Run it again to renew the certificates, or to add hosts and\n"
+            "roles; what was given before is remembered.\n",
     .run = run,
 };

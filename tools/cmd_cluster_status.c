@@ -38,6 +38,16 @@ void cmd_status_print_stages(const json_t *cluster, bool script)
     cmd_table_print(&t);
 }
 
+/* Begin a server's line. */
+static void print_server(const char *kind, const json_t *server)
+{
+    const char *zone = pfs_json_string(server, "zone");
+
+    printf("%s %-22s ", kind, pfs_shown(pfs_json_string(server, "address")));
+    if (*zone)
+        printf("in zone %s, ", pfs_shown(zone));
+}
+
 void cmd_status_print_pageservers(const json_t *j)
 {
     const json_t *ps;
@@ -45,15 +55,37 @@ void cmd_status_print_pageservers(const json_t *j)
 
     json_array_foreach(json_object_get(j, "pageservers"), i, ps)
     {
-        printf("pageserver %-22s %s\n", pfs_shown(pfs_json_string(ps, "address")),
-               pfs_json_bool(ps, "away")         ? "AWAY"
-               : pfs_json_bool(ps, "has_volume") ? "has the volume"
-                                                 : "stands by");
+        print_server("pageserver", ps);
+        puts(pfs_json_bool(ps, "away")         ? "AWAY"
+             : pfs_json_bool(ps, "has_volume") ? "has the volume"
+             : pfs_json_bool(ps, "reader")     ? "stands by, and answers reads"
+                                               : "stands by");
+    }
+}
+
+/* A volume may have other safekeepers than its pageservers give to new ones. */
+static void print_zone_loss(const json_t *j, const char *what)
+{
+    const json_t *usual = json_object_get(json_object_get(j, "zone_loss"), what), *volume;
+    size_t i;
+
+    if (usual)
+        printf("zones      %s\n", pfs_shown(pfs_json_string(usual, "text")));
+    json_array_foreach(json_object_get(j, "volumes"), i, volume)
+    {
+        const json_t *own = json_object_get(json_object_get(volume, "zone_loss"), what);
+
+        if (own && (pfs_json_bool(own, "survive") != pfs_json_bool(usual, "survive") ||
+                    pfs_json_bool(own, "known") != pfs_json_bool(usual, "known")))
+            printf("  but in %s, %s\n", pfs_shown(pfs_json_string(volume, "name")),
+                   pfs_shown(pfs_json_string(own, "text")));
     }
 }
 
 void cmd_status_print_notes(const json_t *j)
 {
+    print_zone_loss(j, "commits");
+    print_zone_loss(j, "reads");
     if (pfs_json_bool(j, "trim_off"))
         printf("trimming   off, so the journal only grows: %s\n",
                pfs_shown(pfs_json_string(j, "trim_why")));
@@ -112,8 +144,9 @@ static void print_owners(const json_t *pageservers)
     {
         const unsigned n = (unsigned)pfs_json_uint(ps, "n_volumes");
 
-        printf("pageserver %-22s %s", pfs_shown(pfs_json_string(ps, "address")),
-               pfs_json_bool(ps, "drained") ? "drained, " : "");
+        print_server("pageserver", ps);
+        if (pfs_json_bool(ps, "drained"))
+            printf("drained, ");
         if (pfs_json_bool(ps, "away"))
             printf("AWAY: %s\n", pfs_shown(pfs_json_string(ps, "why")));
         else
@@ -147,8 +180,8 @@ static void print(const struct cmd_output *o)
     {
         const char *why = pfs_json_string(sk, "why");
 
-        printf("safekeeper %-22s %s%s%s\n", pfs_shown(pfs_json_string(sk, "address")),
-               cmd_safekeeper_state(sk), *why ? ": " : "", pfs_shown(why));
+        print_server("safekeeper", sk);
+        printf("%s%s%s\n", cmd_safekeeper_state(sk), *why ? ": " : "", pfs_shown(why));
     }
     cmd_status_print_notes(o->reply);
 }
@@ -165,6 +198,8 @@ const struct cmd cmd_cluster_status = {
             "\n"
             "With -V pagefs://HOSTS of pageservers that serve many volumes, show each volume\n"
             "in a line instead: whether it is open, its pageserver, writers, lags and\n"
-            "problems.\n",
+            "problems.\n"
+            "\n"
+            "With zones, say whether commits and reads survive the loss of any one.\n",
     CMD_OP("cluster.status", .table = true, .print = print),
 };

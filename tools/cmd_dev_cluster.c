@@ -15,7 +15,7 @@
 #define DEFAULT_N 3
 
 struct order {
-    uint64_t n, port, pageservers; /* 0: not given */
+    uint64_t n, port, pageservers, zones; /* 0: not given */
     bool json, script;
     const char *dir;
     const char *volumes; /* their names, with commas; NULL: not given */
@@ -40,6 +40,14 @@ static void print_quoted(const char *text)
     putchar('\'');
 }
 
+static bool has_zones(const struct cmd_dev *dev, unsigned zones)
+{
+    for (unsigned i = 0; i < dev->n; i++)
+        if (dev->nodes[i].zone[0] != (char)('a' + i % zones))
+            return false;
+    return true;
+}
+
 static int open_or_make(const struct order *o, struct cmd_dev *dev)
 {
     int err = cmd_dev_open(o->dir, dev);
@@ -47,7 +55,7 @@ static int open_or_make(const struct order *o, struct cmd_dev *dev)
     if (err == PFS_ENOENT) {
         const unsigned n = o->n ? (unsigned)o->n : DEFAULT_N;
 
-        err = cmd_dev_make(o->dir, n, (unsigned)o->port, dev);
+        err = cmd_dev_make(o->dir, n, (unsigned)o->port, (unsigned)o->zones, dev);
         dev->next_port = o->port ? (unsigned)o->port + 2 * n : 0;
         return err;
     }
@@ -56,6 +64,11 @@ static int open_or_make(const struct order *o, struct cmd_dev *dev)
                        "%s: there is already a cluster of %u with fixed ports; without "
                        "--safekeepers and --port it is started as it is",
                        o->dir, dev->n);
+    if (!err && o->zones && !has_zones(dev, (unsigned)o->zones))
+        err = pfs_fail(PFS_EEXIST,
+                       "%s: there is already a cluster with other zones, or none; without --zones "
+                       "it is started as it is",
+                       o->dir);
     if (!err && o->pageservers)
         err = cmd_dev_check_pageservers(dev, (unsigned)o->pageservers);
     return err;
@@ -379,6 +392,8 @@ static int run_with(const struct cmd *cmd, int argc, char **argv,
          "instead, the pageservers (default: 1) share many volumes, as pagefs://HOSTS/NAME; create "
          "these, which may be none: ''",
          .text = &o.volumes},
+        {"zones", 'z', "N", "the servers take turns in N zones: a, b and so on (default: none)",
+         .number = &o.zones, .min = 1, .max = CMD_DEV_MAX},
         CMD_JSON(&o.json),
         CMD_SCRIPT(&o.script),
         {0},
@@ -410,13 +425,13 @@ static int status(const struct cmd *cmd, int argc, char **argv)
 static const struct cmd dev_start = {
     .name = "dev-cluster start",
     .summary = "start safekeepers with certificates on this machine",
-    .usage = "DIR [--safekeepers N] [--port P] [--pageservers M] [--volumes NAME,...]",
+    .usage = "DIR [--safekeepers N] [--pageservers M] [--volumes NAME,...] [OPTION...]",
     .help = "Create in DIR a cluster of N safekeepers with certificates, start them, wait\n"
             "until they answer, and print how to mount a volume on them. If DIR has a\n"
             "cluster, those of its safekeepers that aren't running are started. Only for\n"
             "trying things out: it is lost with this machine.\n",
     .exit_codes = "0 all are running, 1 not, 2 wrong usage",
-    .shared_options = "safekeepers port pageservers volumes",
+    .shared_options = "safekeepers port pageservers volumes zones",
     .run = start,
 };
 

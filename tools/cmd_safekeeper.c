@@ -130,6 +130,7 @@ static void print_list(const struct cmd_output *o)
 
 /* --- progress of a change --------------------------------------------------------------------- */
 
+#define PLAN        "safekeeper.plan"
 #define PROGRESS_NS (2 * PFS_NS_PER_S)
 
 /* While the command waits for its answer, a task asks how far the change is. */
@@ -158,11 +159,34 @@ static uint64_t show_progress(void *unused)
     return pfs_mono_ns() + PROGRESS_NS;
 }
 
-static int start_progress(const char *volume, const json_t *request)
+/* An older owner can't tell, and the change itself reports any other error. */
+static void warn_of_zones(const char *volume, const json_t *request)
+{
+    json_t *ask = json_pack("{s:s, s:O*, s:O*}", "op", PLAN, "id", json_object_get(request, "id"),
+                            "address", json_object_get(request, "address"));
+    const json_t *commits;
+    json_t *reply = NULL;
+
+    (void)!pfs_client_ask_new(volume, ask, &reply);
+    commits = json_object_get(json_object_get(reply, "zone_loss"), "commits");
+    if (commits && !pfs_json_bool(commits, "survive"))
+        fprintf(stderr, "pagefs safekeeper: warning: after this change, %s\n",
+                pfs_shown(pfs_json_string(commits, "text")));
+    json_decref(reply);
+}
+
+static int choose_op(json_t *request)
+{
+    if (pfs_json_bool(request, ".dry_run"))
+        pfs_json_set_text(request, "op", PLAN);
+    return 0;
+}
+
+static int prepare_change(const char *volume, const json_t *request)
 {
     const struct pfs_task_config config = {.lane = PFS_LANE_VOLUME, .run = show_progress};
 
-    (void)request;
+    warn_of_zones(volume, request);
     progress.volume = pfs_path("%s", volume);
     return pfs_task_start(&progress.task, &config, pfs_mono_ns() + PROGRESS_NS);
 }
@@ -215,7 +239,9 @@ static int change_all(const struct cmd_op *op, char **argv, const char *cluster,
         failed += !done;
         if (!json)
             printf("%s: %s\n", pfs_shown(pfs_json_string(volume, "name")),
-                   done ? "done" : "FAILED");
+                   !done                                ? "FAILED"
+                   : pfs_json_bool(request, ".dry_run") ? "checked"
+                                                        : "done");
         fflush(stdout);
     }
     if (json)
@@ -228,10 +254,14 @@ static int change_all(const struct cmd_op *op, char **argv, const char *cluster,
 #define CHANGE_OP(name, ...)                                                                       \
     .takes_url = true, .run = run_change, .op = &(const struct cmd_op)                             \
     {                                                                                              \
-        .op = (name), .operands = {__VA_ARGS__}, .table = true, .check = start_progress,           \
+        .op = (name), .operands = {__VA_ARGS__}, .table = true, .check = prepare_change,           \
+        .complete = choose_op,                                                                     \
         .options = {{"all", 'a', NULL,                                                             \
                      "do it for all volumes of the pageservers, except deleted ones",              \
-                     .field = ".all"}},                                                            \
+                     .field = ".all"},                                                             \
+                    {"dry-run", 'n', NULL,                                                         \
+                     "change nothing; list the safekeepers as they would be",                      \
+                     .field = ".dry_run"}},                                                        \
         .for_all = change_all, .print = print_list                                                 \
     }
 
@@ -255,7 +285,7 @@ static const struct cmd list_command = {
 static const struct cmd add_command = {
     .name = "safekeeper add",
     .summary = "add a safekeeper",
-    .usage = "[--all] HOST:PORT",
+    .usage = "[--all] [--dry-run] HOST:PORT",
     .help = "Add the safekeeper at HOST:PORT to the volume. It receives all existing journal.\n"
             "Commits continue meanwhile. Keep the old safekeepers running until the command\n"
             "succeeds. If it is interrupted, the change continues, and repeating the command\n"
@@ -266,7 +296,7 @@ static const struct cmd add_command = {
 static const struct cmd remove_command = {
     .name = "safekeeper remove",
     .summary = "remove a safekeeper",
-    .usage = "[--all] ID",
+    .usage = "[--all] [--dry-run] ID",
     .help = "Remove a safekeeper from the volume. Its data stays on its disk. Commits\n"
             "continue meanwhile. Keep the old safekeepers running until the command succeeds.\n"
             "If it is interrupted, the change continues, and repeating the command waits for\n"
@@ -277,7 +307,7 @@ static const struct cmd remove_command = {
 static const struct cmd replace_command = {
     .name = "safekeeper replace",
     .summary = "replace a safekeeper, for example one that lost its disk",
-    .usage = "[--all] ID HOST:PORT",
+    .usage = "[--all] [--dry-run] ID HOST:PORT",
     .help = "Replace the safekeeper with this id with the one at HOST:PORT, in one step. One\n"
             "that has lost its disk has forgotten its votes, and doesn't count until it is\n"
             "replaced, perhaps by itself at the same address. Commits continue meanwhile.\n"

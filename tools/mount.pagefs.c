@@ -159,6 +159,8 @@ static int parse(struct command *c, int argc, char **argv)
                                        "-o supervise, but no -N; --continue needs --handover");
     c->volume = argv[optind];
     c->mountpoint = argv[optind + 1];
+    if (!c->opt.zone && pfs_served_is_url(c->volume))
+        c->opt.zone = pfs_client_conf_zone();
     return -1;
 }
 

@@ -17,6 +17,7 @@
 #include "base/settings.h"
 #include "consensus/safekeeper/safekeeper.h"
 #include "net/metrics_http.h"
+#include "net/zones.h"
 
 #define EXIT_USAGE 2
 #define RESERVE    (UINT64_C(1) << 30)
@@ -51,6 +52,8 @@ static const struct pfs_option options[] = {
      .text = &settings.sk.data_dir},
     {"listen", 0, "HOST:PORT", "address for writers and peers (127.0.0.1:5454; *:PORT: everywhere)",
      .text = &settings.sk.listen},
+    {"zone", 0, "NAME", "the zone that this machine is in (default: $" PFS_ZONE_VARIABLE ")",
+     .text = &settings.sk.zone},
     {"ca", 0, "FILE", "the CA's certificate, created with `pagefs cert`",
      .text = &settings.sk.ca_file},
     {"cert", 0, "FILE", "this safekeeper's certificate; renewed files are noticed",
@@ -188,6 +191,10 @@ static int read_settings(int argc, char **argv)
         return pfs_usage_error(&usage, "'%s': it takes no operands", argv[optind]);
     if (!settings.sk.data_dir)
         return pfs_usage_error(&usage, "the data directory is missing: --data-dir DIR");
+    if (!settings.sk.zone)
+        settings.sk.zone = pfs_zone_from_environment();
+    if (settings.sk.zone && pfs_zone_check(settings.sk.zone))
+        return fail(EXIT_USAGE);
     find_data();
     settings.sk.keep_all = !settings.trim;
     return -1;

@@ -358,8 +358,8 @@ static void copy(json_t *to, const json_t *from, const char *key)
         json_object_set(to, key, value);
 }
 
-static json_t *list_one(const struct pfs_member *member, const struct pfs_report *report,
-                        const uint8_t uuid[16])
+json_t *pfs_report_describe(const struct pfs_member *member, const struct pfs_report *report,
+                            const uint8_t uuid[16])
 {
     const bool known = member->node.id != 0;
     char incarnation[20], why[256] = "";
@@ -388,6 +388,7 @@ static json_t *list_one(const struct pfs_member *member, const struct pfs_report
         json_object_set_new(j, "why", pfs_json_text(why));
     copy(j, report->doc, "version");
     copy(j, report->doc, "disk");
+    copy(j, report->doc, "zone");
     if (pfs_report_volume(report, uuid))
         json_object_set(j, "volume", (json_t *)(uintptr_t)pfs_report_volume(report, uuid));
     return j;
@@ -404,7 +405,7 @@ json_t *pfs_reports_list(const struct pfs_members *members, struct pfs_tls *tls,
         return NULL;
     }
     for (unsigned i = 0; i < members->n; i++)
-        json_array_append_new(list, list_one(&members->at[i], &reports.at[i], uuid));
+        json_array_append_new(list, pfs_report_describe(&members->at[i], &reports.at[i], uuid));
     pfs_reports_release(&reports);
     return list;
 }

@@ -88,8 +88,11 @@ void pfs_reports_locate(const struct pfs_reports *reports, struct pfs_members *m
 
 /* All members, as a list of objects: { "id", "incarnation", "address", "state": "there", "stranger"
  * (the member has lost its disk: another incarnation answers) or "missing", "why", "version",
- * "disk", "volume": the member's report about this volume }. NULL: out of memory. */
+ * "disk", "zone", "volume": the member's report about this volume }. NULL: out of memory. */
 json_t *pfs_reports_list(const struct pfs_members *members, struct pfs_tls *tls,
                          struct pfs_trunks *trunks, const uint8_t uuid[16]);
+/* One element of that list. */
+json_t *pfs_report_describe(const struct pfs_member *member, const struct pfs_report *report,
+                            const uint8_t uuid[16]);
 
 #endif

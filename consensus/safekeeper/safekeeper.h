@@ -30,6 +30,7 @@ struct pfs_safekeeper_config { /* strings are borrowed for its lifetime */
     /* Maximum journal per volume, further appends are refused; 0: no limit. */
     uint64_t quota_bytes;
     uint64_t reserve_bytes; /* appends are refused while less disk space is free */
+    const char *zone;       /* for reports (net/zones.h); NULL: none */
     const char *version;    /* of the program, for reports; NULL: none */
 };
 

@@ -90,6 +90,8 @@ char *sk_report_make(struct pfs_safekeeper *sk, const struct pfs_rights *rights,
         sk->config.version ? sk->config.version : "", "address", sk->address, "disk", "free_bytes",
         (json_int_t)sk->disk_free, "total_bytes", (json_int_t)sk->disk_total, "reserve_bytes",
         (json_int_t)sk->config.reserve_bytes, "full", (int)sk->disk_full, "volumes", volumes);
+    if (doc && sk->config.zone)
+        json_object_set_new(doc, "zone", json_string(sk->config.zone));
     if (doc && *sk->missed_by && pfs_rights_allow(rights, PFS_MAY_READ, any, PFS_ANY_BRANCH))
         json_object_set_new(doc, "missed_by", json_string(sk->missed_by));
     text = doc ? json_dumps(doc, JSON_COMPACT) : NULL;

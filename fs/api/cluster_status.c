@@ -6,6 +6,7 @@
 #include "base/uuid.h"
 #include "consensus/client/safekeeper_reports.h"
 #include "fs/api/forward.h"
+#include "fs/api/zone_loss.h"
 #include "fs/node/member_change.h"
 #include "fs/node/safekeepers.h"
 #include "fs/volume/volume_follow.h"
@@ -199,6 +200,9 @@ int pfs_cluster_status_ask(struct pfs_served_volume *served, struct pfs_volume *
         return err;
     pfs_served_volume_probe(served);
     json_object_set_new(answer, "pageservers", pfs_served_volume_status(served));
+    if (!pfs_served_volume_is_one_of_many(served)) /* its owner doesn't know who stands by */
+        pfs_zone_loss_set(answer, json_object_get(answer, "safekeepers"),
+                          json_object_get(answer, "pageservers"));
     return 0;
 }
 
@@ -209,8 +213,10 @@ static int cluster_status(struct pfs_node *node, const json_t *request, json_t *
         return pfs_cluster_status_ask(node->served, node->volume, request, answer);
     pfs_safekeepers_trim_status(node->safekeepers, answer);
     pfs_member_change_status(node->member_change, answer);
-    return json_object_update_new(answer, describe(node)) ? pfs_fail(PFS_ENOMEM, "out of memory")
-                                                          : 0;
+    if (json_object_update_new(answer, describe(node)))
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    pfs_zone_loss_set_for(answer, json_object_get(answer, "safekeepers"), node);
+    return 0;
 }
 
 static int unmounted(const char *dir, const json_t *request, json_t *answer)

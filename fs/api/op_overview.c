@@ -9,6 +9,7 @@
 #include "fs/api/prefix.h"
 #include "fs/api/prefix_journals.h"
 #include "fs/api/status.h"
+#include "fs/api/zone_loss.h"
 
 #define ASK_S 5
 
@@ -20,6 +21,7 @@ static int own_view(struct pfs_node_table *t, const struct pfs_rights *rights,
 {
     const json_t *only = json_object_get(request, "only");
     json_t *status = pfs_node_table_status(t), *volumes = json_object(), *volume;
+    json_t *asked = json_object();
     struct pfs_reports reports = {0};
     struct pfs_members members;
     struct pfs_node *node;
@@ -45,11 +47,13 @@ static int own_view(struct pfs_node_table *t, const struct pfs_rights *rights,
                                   json_object_size(only) == 1 ? uuid : all, 2000, &reports);
         if (!err && pfs_node_table_peek(t, uuid, &node)) {
             pfs_cluster_status_sum(node, &reports, volume);
+            pfs_zone_loss_ask(volume, node, asked);
             json_object_set_new(volume, "problems", pfs_problems_json(node->problems));
             pfs_node_table_put(t, node);
         }
     }
     pfs_reports_release(&reports);
+    json_decref(asked);
     json_decref(status);
     json_object_set_new(answer, "volumes", volumes);
     json_object_set_new(answer, "problems",
@@ -75,10 +79,11 @@ static json_t *visible_volumes(struct pfs_node_table *t, const struct pfs_rights
             !pfs_rights_allow(rights, PFS_MAY_READ, uuid, PFS_ANY_BRANCH))
             continue;
         pfs_json_set_bool(only, text, true);
-        json_array_append_new(volumes, json_pack("{s:O, s:s, s:s, s:O}", "name",
+        json_array_append_new(volumes, json_pack("{s:O, s:s, s:s, s:O, s:O*}", "name",
                                                  json_object_get(volume, "name"), "uuid", text,
                                                  "state", "closed", "pageserver",
-                                                 json_object_get(volume, "pageserver")));
+                                                 json_object_get(volume, "pageserver"), "readers",
+                                                 json_object_get(volume, "readers")));
     }
     json_decref(status);
     return volumes;
@@ -160,6 +165,7 @@ static int overview(struct pfs_node_table *t, const struct pfs_rights *rights,
         json_object_set_new(answer, "pageservers", views) |
         json_object_set_new(answer, "safekeepers", list_safekeepers(t)))
         return pfs_fail(PFS_ENOMEM, "out of memory");
+    pfs_zone_loss_set(answer, json_object_get(answer, "safekeepers"), views);
     return 0;
 }
 

@@ -1,7 +1,10 @@
 /* Requests about the safekeepers of a volume. fs/node/member_change.h carries out the changes. */
+#include <string.h>
+
 #include "base/uuid.h"
 #include "consensus/client/safekeeper_reports.h"
 #include "fs/api/operation.h"
+#include "fs/api/zone_loss.h"
 #include "fs/node/member_change.h"
 #include "fs/node/safekeepers.h"
 #include "fs/node/tls_files.h"
@@ -19,19 +22,40 @@ static void members_of(struct pfs_node *node, struct pfs_members *out)
     pfs_safekeepers_locate(node->safekeepers, out);
 }
 
+static int describe(struct pfs_node *node, const struct pfs_members *members, json_t *answer)
+{
+    json_t *all = pfs_safekeepers_list(node->safekeepers, members);
+
+    if (json_object_set_new(answer, "safekeepers", all))
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    pfs_zone_loss_set(answer, all, NULL);
+    return 0;
+}
+
 static int list(struct pfs_node *node, const json_t *request, json_t *answer)
 {
     struct pfs_members members;
-    json_t *all;
 
     (void)request;
     if (!node->safekeepers)
         return pfs_fail(PFS_EINVAL, NO_SAFEKEEPERS);
     members_of(node, &members);
     pfs_member_change_status(node->member_change, answer);
-    all = pfs_safekeepers_list(node->safekeepers, &members);
-    return json_object_set_new(answer, "safekeepers", all) ? pfs_fail(PFS_ENOMEM, "out of memory")
-                                                           : 0;
+    return describe(node, &members, answer);
+}
+
+/* List the safekeepers as they would be after a change. */
+static int plan(struct pfs_node *node, const json_t *request, json_t *answer)
+{
+    struct pfs_members members;
+    uint64_t id;
+    int err;
+
+    if (!node->safekeepers)
+        return pfs_fail(PFS_EINVAL, NO_SAFEKEEPERS);
+    err = pfs_member_change_plan(node->member_change, pfs_arg_uint(request, "id", &id) ? &id : NULL,
+                                 pfs_arg_text(request, "address"), &members);
+    return err ? err : describe(node, &members, answer);
 }
 
 /* Remove the safekeeper "id", add the one at "address", or both. */
@@ -87,7 +111,7 @@ static int unmounted(const char *path, const json_t *request, json_t *answer)
                            "%s has no safekeepers; it gets them when it is mounted with -o "
                            "safekeepers=HOST:PORT+HOST:PORT+HOST:PORT",
                            path);
-        else if (pfs_request_changes(request))
+        else if (strcmp(pfs_json_string(request, "op"), "safekeeper.list") != 0)
             err = pfs_fail(PFS_EBUSY,
                            "only a mount of %s can change its safekeepers: mount it first", path);
         else
@@ -104,6 +128,8 @@ static int unmounted(const char *path, const json_t *request, json_t *answer)
 
 const struct pfs_operation pfs_safekeeper_operations[] = {
     {"safekeeper.list", list, .unmounted = unmounted, .reads = true, .role = PFS_ANY_ROLE},
+    {"safekeeper.plan", plan, .unmounted = unmounted, .reads = true, .role = PFS_MAY_OWN,
+     .fields = {{"id", PFS_FIELD_COUNT}, {"address", PFS_FIELD_TEXT}}},
     {"safekeeper.add", change, .unmounted = unmounted, .fields = {ADDRESS}, .role = PFS_MAY_OWN},
     {"safekeeper.remove", change, .unmounted = unmounted, .fields = {ID}, .role = PFS_MAY_OWN},
     {"safekeeper.replace", change, .unmounted = unmounted, .fields = {ID, ADDRESS},

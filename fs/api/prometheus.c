@@ -8,6 +8,7 @@
 #include "base/problems.h"
 #include "fs/api/follower_report.h"
 #include "fs/api/status.h"
+#include "fs/api/zone_loss.h"
 #include "fs/node/latency.h"
 #include "fs/serve/disk_pages.h"
 #include "fs/serve/ingest.h"
@@ -27,6 +28,12 @@ struct group {
         .name = (n), .kind = (k), .help = (text)                                                   \
     }
 #define TABLE(...) ((const struct pfs_metric[]){__VA_ARGS__, {0}})
+
+static const struct pfs_metric zone_loss[] = {
+    ROW("survive", PFS_GAUGE, "true: they are known to survive the loss of any one zone"),
+    ROW("known", PFS_GAUGE, "false: that depends on a server that is unavailable, or has no zone"),
+    {0},
+};
 
 static const struct group groups[] = {
     {PREFIX "memory_", TABLE(ROW("rss_bytes", PFS_GAUGE, "memory of the process")),
@@ -77,6 +84,8 @@ static const struct group groups[] = {
      "pageserver",
      "address",
      NULL},
+    {PREFIX "zone_loss_commits_", zone_loss, .path = {"zone_loss", "commits"}},
+    {PREFIX "zone_loss_reads_", zone_loss, .path = {"zone_loss", "reads"}},
 };
 
 struct label {
@@ -304,7 +313,11 @@ void pfs_prometheus_put_mounts(FILE *f, const json_t *mounts)
 
 static char *text_of_node(void *node)
 {
-    return make_text(json_pack("{s:o}", "", pfs_status_json(node)));
+    json_t *status = pfs_status_json(node), *asked = json_object();
+
+    pfs_zone_loss_ask(status, node, asked);
+    json_decref(asked);
+    return make_text(json_pack("{s:o}", "", status));
 }
 
 static const char *why_node_is_unhealthy(void *ctx)
@@ -331,7 +344,7 @@ int pfs_prometheus_start(struct pfs_node *node, struct pfs_metrics_http **out)
 /* --- a table of nodes ------------------------------------------------------------------------- */
 
 /* The status of a volume in pfs_node_table_status(); NULL: it is closed, and has no problem. */
-static json_t *status_of_volume(struct pfs_node_table *t, const json_t *volume)
+static json_t *status_of_volume(struct pfs_node_table *t, const json_t *volume, json_t *asked)
 {
     const char *text = pfs_json_string(volume, "uuid");
     json_t *problems = json_object_get(volume, "problems");
@@ -342,6 +355,7 @@ static json_t *status_of_volume(struct pfs_node_table *t, const json_t *volume)
     if (pfs_uuid_parse(text, uuid) || !pfs_node_table_peek(t, uuid, &node))
         return problems ? json_pack("{s:s, s:O}", "uuid", text, "problems", problems) : NULL;
     status = pfs_status_json(node);
+    pfs_zone_loss_ask(status, node, asked);
     pfs_node_table_put(t, node);
     json_object_del(status, "memory");
     json_object_del(status, "priority");
@@ -353,15 +367,17 @@ static json_t *status_of_volume(struct pfs_node_table *t, const json_t *volume)
 static char *text_of_table(void *t)
 {
     json_t *own = pfs_status_of_process(pfs_node_table_problems(t)), *all = json_object();
-    json_t *table = pfs_node_table_status(t), *volume, *status;
+    json_t *table = pfs_node_table_status(t), *asked = json_object(), *volume, *status;
     size_t i;
 
+    pfs_zone_loss_ask_table(own, t, asked);
     json_array_foreach(json_object_get(table, "volumes"), i, volume)
     {
-        if ((status = status_of_volume(t, volume)) != NULL)
+        if ((status = status_of_volume(t, volume, asked)) != NULL)
             json_object_set_new(all, pfs_path("volume=\"%s\"", escaped(volume, "name").s).s,
                                 status);
     }
+    json_decref(asked);
     if (json_object_get(table, "verified"))
         json_object_set(own, "verified", json_object_get(table, "verified"));
     json_object_set_new(own, "table", table);

@@ -1,5 +1,6 @@
 /* The metrics of a mount or pageserver, for Prometheus (option metrics). They are its status
- * (status.h) in another form, so the two always agree. docs/metrics.md lists them. */
+ * (status.h) in another form, so the two always agree; with a zone, zone_loss.h is added.
+ * docs/metrics.md lists them. */
 #ifndef PFS_API_PROMETHEUS_H
 #define PFS_API_PROMETHEUS_H
 

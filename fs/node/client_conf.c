@@ -6,6 +6,7 @@
 
 #include "base/settings.h"
 #include "fs/serve/served_url.h"
+#include "net/zones.h"
 
 static int take_line(void *ctx, const char *name, char *value)
 {
@@ -15,11 +16,13 @@ static int take_line(void *ctx, const char *name, char *value)
                             : pfs_settings_is_named(name, "cert")   ? &conf->cert
                             : pfs_settings_is_named(name, "key")    ? &conf->key
                             : pfs_settings_is_named(name, "secret") ? &conf->secret
+                            : pfs_settings_is_named(name, "zone")   ? &conf->zone
                                                                     : NULL;
     int err;
 
     if (!slot || !value)
-        return pfs_fail(PFS_EINVAL, "a line must be cluster, ca, cert, key or secret = VALUE");
+        return pfs_fail(PFS_EINVAL,
+                        "a line must be cluster, ca, cert, key, secret or zone = VALUE");
     if (!(err = pfs_settings_value(value, &value)))
         *slot = pfs_path("%s", value);
     return err;
@@ -40,6 +43,8 @@ int pfs_client_conf_read(struct pfs_client_conf *out)
         return pfs_fail(PFS_EINVAL, "%s: the cluster must be pagefs://HOST:PORT[+...]", file);
     if (!*out->ca.s != !*out->cert.s || !*out->ca.s != !*out->key.s)
         return pfs_fail(PFS_EINVAL, "%s: ca, cert and key go together", file);
+    if (*out->zone.s && pfs_zone_check(out->zone.s))
+        return pfs_context(PFS_EINVAL, "%s", file);
     return 0;
 }
 
@@ -64,4 +69,11 @@ int pfs_client_conf_complete(const char *url, char **ca, char **cert, char **key
     *cert = strdup(conf.cert.s);
     *key = strdup(conf.key.s);
     return *ca && *cert && *key ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
+}
+
+char *pfs_client_conf_zone(void)
+{
+    struct pfs_client_conf conf;
+
+    return pfs_client_conf_read(&conf) == 0 && *conf.zone.s ? strdup(conf.zone.s) : NULL;
 }

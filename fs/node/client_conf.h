@@ -6,6 +6,7 @@
  *     cert = /etc/pagefs/cluster/compute.pem
  *     key = /etc/pagefs/cluster/compute.key
  *     secret = /etc/pagefs/cluster/replication.secret      see pg/replica/replication_access.h
+ *     zone = a                                             see net/zones.h
  *
  * It only says what options and the environment leave open. */
 #ifndef PFS_NODE_CLIENT_CONF_H
@@ -16,7 +17,7 @@
 #define PFS_CLIENT_CONF "/etc/pagefs/client.conf"
 
 struct pfs_client_conf {
-    struct pfs_path cluster, ca, cert, key, secret; /* all "" if there is no such file */
+    struct pfs_path cluster, ca, cert, key, secret, zone; /* all "" if there is no such file */
 };
 
 /* The default file counts only if this user can see that it exists.
@@ -26,5 +27,7 @@ int pfs_client_conf_read(struct pfs_client_conf *out) PFS_MUST_USE;
 /* Set the three files, unless one is set, if this pagefs:// URL names a pageserver of that cluster.
  * Ownership: the caller frees them, also after an error. Errors: the same; PFS_ENOMEM. */
 int pfs_client_conf_complete(const char *url, char **ca, char **cert, char **key) PFS_MUST_USE;
+/* The zone that the file names; NULL: none, or it can't be read. The caller frees it. */
+char *pfs_client_conf_zone(void);
 
 #endif

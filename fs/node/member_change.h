@@ -30,6 +30,9 @@ void pfs_member_change_close(struct pfs_member_change *mc);
  * changed, or what holds the change up; PFS_ECANCELED, PFS_EFENCED the change continues. */
 int pfs_member_change_run(struct pfs_member_change *mc, const uint64_t *id,
                           const char *address) PFS_MUST_USE;
+/* Find the set that such a change would lead to, and change nothing. Errors: the same. */
+int pfs_member_change_plan(struct pfs_member_change *mc, const uint64_t *id, const char *address,
+                           struct pfs_members *out) PFS_MUST_USE;
 
 /* While this node completes a change, set the field "change" of j to how far it is. */
 void pfs_member_change_status(struct pfs_member_change *mc, json_t *j);

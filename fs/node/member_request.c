@@ -72,6 +72,21 @@ static int plan(const struct pfs_member_sets *sets, const uint64_t *id,
         "interrupted; `pagefs cluster status` shows its progress. Try again when it is done");
 }
 
+int pfs_member_change_plan(struct pfs_member_change *mc, const uint64_t *id, const char *address,
+                           struct pfs_members *out)
+{
+    struct pfs_safekeepers *sk = mc->node->safekeepers;
+    struct pfs_member_sets sets;
+    struct pfs_member joins;
+    const int err = address ? pfs_safekeepers_who(sk, address, &joins) : 0;
+
+    if (err)
+        return err;
+    pfs_member_change_sets(mc, &sets);
+    pfs_safekeepers_locate(sk, &sets.now);
+    return plan(&sets, id, address ? &joins : NULL, out);
+}
+
 static int begin(struct pfs_member_change *mc, const uint64_t *id, const struct pfs_member *joins,
                  struct pfs_members *to)
 {

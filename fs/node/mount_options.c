@@ -11,6 +11,7 @@
 #include "consensus/members.h"
 #include "fs/node/options_list.h"
 #include "fs/serve/pageserver_pool.h"
+#include "fs/serve/read_order.h"
 
 #define SPIN_MAX_US  10000
 #define IDLE_MAX_S   86400
@@ -83,16 +84,26 @@ static int replace(char **slot, const char *value)
     return 0;
 }
 
-static int parse_threads(struct pfs_mount_options *opt, const char *value)
+static int parse_count(const char *name, const char *value, unsigned max, unsigned *out)
 {
     char *end;
     const unsigned long n = strtoul(value, &end, 10);
 
-    if (value[0] < '0' || value[0] > '9' || *end || n < 1 || n > PFS_MOUNT_THREADS_MAX)
-        return pfs_fail(PFS_EINVAL, "option threads=%s: a whole number from 1 to %d is needed",
-                        value, PFS_MOUNT_THREADS_MAX);
-    opt->threads = (unsigned)n;
+    if (value[0] < '0' || value[0] > '9' || *end || n < 1 || n > max)
+        return pfs_fail(PFS_EINVAL, "option %s=%s: a whole number from 1 to %u is needed", name,
+                        value, max);
+    *out = (unsigned)n;
     return 0;
+}
+
+static int parse_threads(struct pfs_mount_options *opt, const char *value)
+{
+    return parse_count("threads", value, PFS_MOUNT_THREADS_MAX, &opt->threads);
+}
+
+static int parse_readers(struct pfs_mount_options *opt, const char *value)
+{
+    return parse_count("readers", value, PFS_PAGESERVERS_MAX, &opt->readers);
 }
 
 static int parse_size(const char *name, const char *value, size_t *out)
@@ -183,6 +194,12 @@ static void print_pool(const struct pfs_mount_options *opt, struct pfs_text_buil
                                 opt->pool_idle_s);
 }
 
+static void print_readers(const struct pfs_mount_options *opt, struct pfs_text_builder *text)
+{
+    if (opt->readers)
+        pfs_text_builder_printf(text, ",readers=%u", opt->readers);
+}
+
 static void print_archive(const struct pfs_mount_options *opt, struct pfs_text_builder *text)
 {
     if (opt->archive_ns != defaults.archive_ns)
@@ -233,6 +250,8 @@ static const struct row rows[] = {
     {"time", TEXT, AT(time)},
     {"safekeepers", TEXT, AT(safekeepers)},
     {"pageservers", TEXT, AT(pageservers)},
+    {"readers", OWN, .parse = parse_readers, .print = print_readers},
+    {"zone", TEXT, AT(zone)},
     {"ca", TEXT, AT(ca)},
     {"cert", TEXT, AT(cert)},
     {"key", TEXT, AT(key)},

@@ -37,6 +37,8 @@ struct pfs_mount_options {
     /* In the form read by pfs_mount_options_address(); NULL: those the volume has. */
     char *safekeepers;
     char *pageservers;     /* in the same form: all that serve a prefix (node_table.h) */
+    unsigned readers;      /* how many of these answer a volume's reads; 0: one in each zone */
+    char *zone;            /* of this machine (net/zones.h); NULL: none */
     char *ca, *cert, *key; /* PEM files for TLS: all or none */
     char *volume_uuid;     /* selects one of the safekeepers' volumes; NULL: their only one */
     bool insecure;         /* no TLS, even to other machines */
@@ -105,7 +107,7 @@ int pfs_mount_options_add(struct pfs_mount_options *opt, const char *list,
                           bool sloppy) PFS_MUST_USE;
 
 /* Check, after all options were added, that they can be combined. A mount of a point of history is
- * always read-only. Errors: PFS_EINVAL. */
+ * always read-only. The environment may name the zone. Errors: PFS_EINVAL; PFS_ENOMEM. */
 int pfs_mount_options_check(struct pfs_mount_options *opt) PFS_MUST_USE;
 /* The same for the options of a pageserver. */
 int pfs_mount_options_check_pageserver(struct pfs_mount_options *opt) PFS_MUST_USE;

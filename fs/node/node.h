@@ -75,6 +75,7 @@ struct pfs_frontend {
 
 struct pfs_commons;
 struct pfs_node;
+struct pfs_peers;
 struct pfs_trunks;
 
 /* Everything is borrowed until the node is closed. Only opt is needed. */
@@ -90,10 +91,11 @@ struct pfs_node_config {
     /* For the role compute: have the owner make a change. Takes the request, which may be NULL. */
     int (*change)(struct pfs_node *node, json_t *request);
     /* With the option listen: a port that nodes share, instead of an own one. Such a node keeps no
-     * copy of the volume while it stands by. */
+     * copy of the volume while it stands by; its table does. */
     struct pfs_listener *listener;
     /* With `listener`: the store of the registry, for known_safekeepers.h. */
     struct pfs_objstore *prefix_store;
+    struct pfs_peers *peers;     /* with `listener`: all pageservers of the prefix */
     pfs_tell_fn *tell;           /* for the person who waits for the node to open */
     struct pfs_workers *workers; /* for background work; NULL: the default pool */
     struct pfs_trunks *trunks;   /* to the safekeepers; NULL: it has its own connections */

@@ -12,6 +12,7 @@
 #include "fs/node/member_change.h"
 #include "fs/node/mountpoint.h"
 #include "fs/node/node_impl.h"
+#include "fs/node/peers.h"
 #include "fs/node/safekeepers.h"
 #include "fs/node/standby.h"
 #include "fs/node/unsettled_branches.h"
@@ -99,6 +100,7 @@ static int open_served(struct pfs_node *node)
         .ca_file = opt->ca,
         .cert_file = opt->cert,
         .key_file = opt->key,
+        .zone = opt->zone,
         .workers = node->config.workers,
         .pool = {opt->pool_min, opt->pool_max, opt->pool_idle_s}};
     struct pfs_served_volume *served;
@@ -337,12 +339,20 @@ static int open_volume(struct pfs_node *node)
 
 /* --- what runs -------------------------------------------------------------------------------- */
 
+static json_t *list_readers(void *ctx)
+{
+    const struct pfs_node *node = ctx;
+
+    return pfs_peers_for_mounts(node->config.peers, pfs_volume_dir_info(node->volume_dir)->uuid);
+}
+
 /* Until now, the node may have stood by, and answered reads at the same address. */
 static int start_pageserver(struct pfs_node *node)
 {
     struct pfs_pageserver_config config = pfs_node_listener(node);
 
     config.request = node->config.request;
+    config.readers = node->config.peers ? list_readers : NULL;
     config.ctx = node;
     config.encrypted = pfs_remote_is_encrypted(node->remote);
     pfs_standby_hand_over(node->standby, node->volume);
@@ -359,6 +369,7 @@ struct pfs_pageserver_config pfs_node_listener(const struct pfs_node *node)
                                           .cert_file = node->opt->cert,
                                           .key_file = node->opt->key,
                                           .insecure = node->opt->insecure,
+                                          .zone = node->opt->zone,
                                           .volume = node->volume};
 }
 

@@ -14,8 +14,6 @@
 #include "fs/serve/calls.h"
 #include "fs/serve/listener.h"
 
-/* How long a call waits for its volume. After a second, a mount takes the pageserver for silent. */
-#define CALL_WAIT_NS (PFS_NS_PER_S * 8 / 10)
 #define RETRY_NS     (PFS_NS_PER_S / 4) /* before a call opens a volume that has failed, at first */
 #define RETRY_MAX_NS (10 * PFS_NS_PER_S)
 #define LOOK_NS      (PFS_NS_PER_S / 10) /* how soon a waiting thread sees that it is canceled */
@@ -188,14 +186,16 @@ static void check_for_recovery(struct pfs_node_table *t, const uint8_t uuid[16])
 }
 
 /* Mounting and commands fail if a volume can't be opened. Reads and writes wait for it. */
-static int find_for_call(void *ctx, const uint8_t uuid[16], const struct pfs_call *call,
-                         struct pfs_pageserver **out)
+static int find_for_call(void *ctx, const uint8_t uuid[16], uint32_t branch,
+                         const struct pfs_call *call, struct pfs_pageserver **out)
 {
     const bool waits = call->kind != PFS_CALL_VOLUME && call->kind != PFS_CALL_REQUEST;
     struct pfs_registry_entry volume;
     struct pfs_node *node = NULL;
     int err;
 
+    if (pfs_table_enter_copy(ctx, uuid, branch, call, out))
+        return 0;
     if (!waits) /* only a connection's first call gets here, and a mount's is a request */
         check_for_recovery(ctx, uuid);
     err = pfs_node_table_open(ctx, uuid, &node);
@@ -214,9 +214,10 @@ int pfs_node_table_evict(struct pfs_node_table *t, const uint8_t uuid[16])
     int err = 0;
 
     pthread_mutex_lock(&t->mu);
-    while (!err && (e = pfs_table_find(t, uuid)) && e->state != PFS_VOLUME_CLOSED &&
+    while (!err && (e = pfs_table_find(t, uuid)) && (e->state != PFS_VOLUME_CLOSED || e->reader) &&
            !pfs_table_is_live(t, uuid)) {
         pfs_table_end(e);
+        pfs_task_wake(&t->copy_closer);
         (void)pfs_cond_wait_until(&t->event, &t->mu, pfs_mono_ns() + LOOK_NS);
         err = pfs_canceled();
     }
@@ -265,6 +266,7 @@ static void placement_changed(void *ctx)
 
     t->survey_now = true; /* for the work of volumes that come here */
     pfs_task_wake(&t->surveyor);
+    pfs_task_wake(&t->copy_closer);
     pfs_task_wake(&t->keeper);
 }
 
@@ -294,6 +296,8 @@ static int open_parts(struct pfs_node_table *t)
     return pfs_peers_create(&(struct pfs_peers_config){.list = opt->pageservers,
                                                        .listen = pfs_listener_address(t->listener),
                                                        .advertise = t->config.advertise,
+                                                       .zone = opt->zone,
+                                                       .readers = opt->readers,
                                                        .tls = t->tls,
                                                        .store = pfs_registry_store(t->registry),
                                                        .changed = placement_changed,
@@ -360,6 +364,8 @@ static void wind_up(struct pfs_node_table *t)
     pfs_task_stop(&t->checker);
     pfs_task_stop(&t->scrubber);
     pfs_task_stop(&t->keeper);
+    pfs_task_stop(&t->copy_closer);
+    (void)pfs_table_close_copies(t);
     pthread_mutex_lock(&t->mu);
     while (t->n_active > 0)
         pthread_cond_wait(&t->event, &t->mu);

@@ -5,7 +5,8 @@
  *
  * A volume opens when it is called or has work due (due_work.h), if this pageserver is the one that
  * should have it (placement.h). It closes when it was unused for a while, belongs to another
- * pageserver, or is deleted.
+ * pageserver, or is deleted. While it isn't open, a pageserver that is one of its readers answers
+ * reads from a copy (node_table_reader.c).
  *
  * Invariants
  * 1. A volume is opened and closed by a thread of its own, which holds no lock meanwhile. An open
@@ -96,7 +97,7 @@ enum pfs_volume_state {
 
 struct pfs_node_table_stats {
     uint64_t known, assigned;
-    uint64_t opening, open, closing, failed;
+    uint64_t opening, open, closing, failed, copies;
     uint64_t opens, failures; /* since the start */
 };
 extern const struct pfs_metric pfs_node_table_metrics[]; /* the last row has no name */
@@ -104,8 +105,9 @@ extern const struct pfs_metric pfs_node_table_metrics[]; /* the last row has no 
 /* The answer to pageserver.status: "address", "drained", the fields above, "pageservers"
  * (pfs_peers_status()), and "volumes", a list of { "name", "uuid", "pageserver": the one that
  * should have it, "state": "closed", "opening", "open", "closing" or "failed", and then "error";
- * "problems", if it has any }. "verified" is about the volume whose objects were verified longest
- * ago. "safekeepers" is pfs_trunks_status(). It opens nothing. NULL: out of memory. */
+ * "problems", if it has any; "readers" (pfs_peers_readers()) }. "verified" is about the volume
+ * whose objects were verified longest ago. "safekeepers" is pfs_trunks_status(). It opens nothing.
+ * NULL: out of memory. */
 json_t *pfs_node_table_status(struct pfs_node_table *t);
 
 #endif

@@ -1,5 +1,5 @@
-/* Private to the table of nodes. Lock order: the table's mu, then the locks of a node, of its
- * pageserver, of the registry's copy, and of the peers. */
+/* Private to the table of nodes. Lock order: the table's mu, then the locks of a standby, of a
+ * node, of its pageserver, of the registry's copy, and of the peers. */
 #ifndef PFS_NODE_NODE_TABLE_IMPL_H
 #define PFS_NODE_NODE_TABLE_IMPL_H
 
@@ -7,6 +7,9 @@
 #include "consensus/link/trunks.h"
 #include "fs/node/node_table.h"
 #include "fs/node/peers.h"
+
+/* How long a call waits for its volume. After a second, a mount takes the pageserver for silent. */
+#define CALL_WAIT_NS (PFS_NS_PER_S * 8 / 10)
 
 /* A volume that was called, or has a reminder. Guarded by the table's mu. Times are monotonic,
  * except for due_ns. */
@@ -19,7 +22,8 @@ struct pfs_table_entry {
     struct pfs_node *node; /* or NULL */
     atomic_bool stop;      /* it is to be closed; written under mu */
     unsigned waiters;      /* threads that wait for another state, and keep the entry */
-    struct pfs_task watcher; /* while it is open */
+    struct pfs_task watcher;         /* while it is open */
+    struct pfs_table_reader *reader; /* its copy, which may exist in any state; or NULL */
 
     uint64_t due_ns;        /* wall clock: when it has work; UINT64_MAX: never */
     uint64_t journal_found; /* the digest of its journal in the last survey, */
@@ -45,6 +49,7 @@ struct pfs_node_table {
     struct pfs_peers *peers;
     struct pfs_task keeper;   /* opens and closes volumes; it never waits */
     struct pfs_task surveyor; /* reads the store, and asks the safekeepers */
+    struct pfs_task copy_closer;
     atomic_bool survey_now;
     uint64_t survey_ns;               /* for the surveyor: when the next is due, */
     uint64_t surveyed_ns;             /* and when the last has ended */
@@ -59,7 +64,7 @@ struct pfs_node_table {
     pthread_cond_t event;             /* an entry's state has changed, or `stopped` */
     struct pfs_table_entry **entries; /* guarded by mu, like the rest; sorted by uuid */
     size_t n_entries;
-    unsigned n_active; /* volumes that aren't closed */
+    unsigned n_active; /* volumes that aren't closed, and copies */
     bool stopped;
     int close_err; /* the first since it was stopped */
     char close_why[600];
@@ -86,9 +91,18 @@ void pfs_table_note_use(struct pfs_table_entry *e);
 /* Have a volume closed, unless it is closed or was asked before. */
 void pfs_table_end(struct pfs_table_entry *e);
 
+/* --- node_table_reader.c --- */
+
+/* If the call is a read that a copy here should answer, and that is ready, enter its pageserver.
+ * Begins the copy if necessary. Takes mu. */
+bool pfs_table_enter_copy(struct pfs_node_table *t, const uint8_t uuid[16], uint32_t branch,
+                          const struct pfs_call *call, struct pfs_pageserver **out);
+/* The copy closer's task: closes the copies that are unused, or shouldn't be here. */
+uint64_t pfs_table_close_copies(void *table);
+
 /* --- node_table_upkeep.c --- */
 
-/* Start the keeper, the surveyor, the checker and the scrubber. Errors: no thread starts. */
+/* Start the table's tasks. Errors: no thread starts. */
 int pfs_table_upkeep_start(struct pfs_node_table *t) PFS_MUST_USE;
 /* A volume is being opened: look in time whether it is deleted or recovered. */
 void pfs_table_watch_registry(struct pfs_node_table *t);
@@ -97,7 +111,7 @@ void pfs_table_watch_registry(struct pfs_node_table *t);
 void pfs_table_close_if_recovered(struct pfs_table_entry *e);
 /* Whether a volume is to be closed since another pageserver should have it. The caller holds mu. */
 bool pfs_table_must_leave(const struct pfs_table_entry *e);
-/* Whether any volume isn't closed. Takes mu. */
+/* Whether any volume isn't closed, or has a copy. Takes mu. */
 bool pfs_table_is_active(struct pfs_node_table *t);
 
 /* --- node_table_scrub.c --- */

@@ -18,6 +18,8 @@ const struct pfs_metric pfs_node_table_metrics[] = {
     {"closing", PFS_GAUGE, PFS_UNIT_NONE, "volumes that are being closed", STAT(closing)},
     {"failed", PFS_GAUGE, PFS_UNIT_NONE, "volumes that could not be opened, or have failed since",
      STAT(failed)},
+    {"copies", PFS_GAUGE, PFS_UNIT_NONE, "volumes whose reads are answered from a copy here",
+     STAT(copies)},
     {"opens", PFS_COUNTER, PFS_UNIT_NONE, "times that a volume was opened", STAT(opens)},
     {"failures", PFS_COUNTER, PFS_UNIT_NONE, "times that a volume couldn't be opened, or was lost",
      STAT(failures)},
@@ -61,7 +63,7 @@ static json_t *describe(struct pfs_node_table *t, const struct pfs_registry_entr
 {
     const char *other = pfs_peers_other(t->peers, volume->uuid);
     const struct pfs_table_entry *e;
-    json_t *j = json_object();
+    json_t *j = json_object(), *readers = pfs_peers_readers(t->peers, volume->uuid);
     char uuid[PFS_UUID_TEXT];
 
     stats->known++;
@@ -70,8 +72,11 @@ static json_t *describe(struct pfs_node_table *t, const struct pfs_registry_entr
     pfs_json_set_text(j, "name", volume->name);
     pfs_json_set_text(j, "uuid", uuid);
     pfs_json_set_text(j, "pageserver", other ? other : pfs_peers_self(t->peers));
+    if (readers)
+        json_object_set_new(j, "readers", readers);
     pthread_mutex_lock(&t->mu);
     e = pfs_table_find(t, volume->uuid);
+    stats->copies += e && e->reader;
     pfs_json_set_text(j, "state", count(e, stats));
     if (e && e->err)
         pfs_json_set_text(j, "error", e->why);

@@ -233,7 +233,7 @@ static void drop_purged(struct pfs_node_table *t)
     for (size_t i = 0; i < t->n_entries; i++) {
         struct pfs_table_entry *e = t->entries[i];
 
-        if (e->state != PFS_VOLUME_CLOSED || e->waiters ||
+        if (e->state != PFS_VOLUME_CLOSED || e->waiters || e->reader ||
             pfs_registry_by_uuid(t->registry, e->uuid, &known))
             t->entries[kept++] = e;
         else
@@ -385,8 +385,12 @@ int pfs_table_upkeep_start(struct pfs_node_table *t)
         .lane = PFS_LANE_VOLUME, .run = pfs_table_check_fitness, .arg = t};
     const struct pfs_task_config scrubber = {
         .lane = PFS_LANE_VOLUME, .run = pfs_table_scrub, .arg = t};
+    const struct pfs_task_config copy_closer = {
+        .lane = PFS_LANE_VOLUME, .run = pfs_table_close_copies, .arg = t};
     int err = pfs_task_start(&t->keeper, &keeper, PFS_NEVER);
 
+    if (!err)
+        err = pfs_task_start(&t->copy_closer, &copy_closer, PFS_NEVER);
     if (!err)
         err = pfs_task_start(&t->scrubber, &scrubber, 0);
     if (!err)

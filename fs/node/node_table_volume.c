@@ -110,6 +110,7 @@ static int make_node(struct session *s)
     config.opt = &s->opt;
     config.listener = t->listener;
     config.prefix_store = pfs_registry_store(t->registry);
+    config.peers = t->peers;
     config.problems = s->entry->problems;
     config.on_loss = &s->entry->watcher;
     err = pfs_node_open(&config, PFS_NODE_CLOSED, &s->node);
@@ -270,6 +271,8 @@ static int announce(struct session *s)
     if (s->entry->used_ns) /* its callers may have to come again */
         s->entry->used_ns = pfs_mono_ns();
     set_state(s->entry, PFS_VOLUME_OPEN);
+    if (s->entry->reader)
+        pfs_task_wake(&t->copy_closer);
     pthread_mutex_unlock(&t->mu);
     pfs_log_info("pageserver", "volume %s is open", s->volume.name);
     return 0;

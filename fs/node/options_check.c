@@ -3,6 +3,7 @@
 
 #include "fs/node/mount_options.h"
 #include "net/address.h"
+#include "net/zones.h"
 
 /* Each must be a host and a port. The details are checked when connecting. */
 static int check_safekeepers(const struct pfs_mount_options *opt)
@@ -34,10 +35,21 @@ static int check_listen(const char *address)
     return err ? pfs_context(err, "listen") : 0;
 }
 
+static int check_zone(struct pfs_mount_options *opt)
+{
+    const char *usual = pfs_zone_from_environment();
+
+    if (!opt->zone && usual && !(opt->zone = strdup(usual)))
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    return opt->zone ? pfs_zone_check(opt->zone) : 0;
+}
+
 static int check(struct pfs_mount_options *opt, bool mounts)
 {
     int err = check_listen(opt->listen);
 
+    if (!err)
+        err = check_zone(opt);
     if (err)
         return err;
     if (!!opt->snapshot + !!opt->lsn + !!opt->time > 1)
@@ -67,6 +79,9 @@ static int check(struct pfs_mount_options *opt, bool mounts)
     if (opt->pageservers && mounts)
         return pfs_fail(PFS_EINVAL, "option pageservers: only for pagefs-pageserver --volumes; a "
                                     "mount names them in its URL, pagefs://HOST+HOST/NAME");
+    if (opt->readers && !opt->pageservers)
+        return pfs_fail(PFS_EINVAL, "option readers: only for pagefs-pageserver --volumes with the "
+                                    "option pageservers");
     if (opt->supervise && ((opt->readonly && !opt->isolate) || !mounts))
         return pfs_fail(PFS_EINVAL, "option supervise: only for writable mounts, or with isolate");
     opt->takeover |= opt->standby;

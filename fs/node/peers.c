@@ -15,6 +15,7 @@
 #include "base/thread.h"
 #include "fs/node/drained_list.h"
 #include "net/address.h"
+#include "net/zones.h"
 
 #define PING_MS   500
 #define SILENT_MS 3000
@@ -27,6 +28,7 @@ struct peer {
     pthread_t thread;
     uint64_t sequence, leaving; /* guarded by mu: of its last answer, */
     char why[256];              /* or why there was none */
+    char zone[PFS_ZONE_MAX];    /* guarded by mu: as it has told last */
 };
 
 struct pfs_peers {
@@ -41,6 +43,7 @@ struct pfs_peers {
     pthread_mutex_t mu;
     atomic_uint live, drained; /* a bit for each; written under mu */
     atomic_uint unfit;         /* the same; each bit has one writer */
+    atomic_uint keep_copies;   /* the same: those that are willing to be readers */
     uint64_t sequence;         /* guarded by mu: of the drained list */
 };
 
@@ -104,6 +107,11 @@ bool pfs_peers_have_settled(struct pfs_peers *p)
 
 /* --- who lives -------------------------------------------------------------------------------- */
 
+static bool keeps_copies(const struct pfs_peers *p)
+{
+    return p->keep_copies >> p->self & 1;
+}
+
 void pfs_peers_pong(struct pfs_peers *p, json_t *answer)
 {
     uint64_t sequence;
@@ -114,6 +122,10 @@ void pfs_peers_pong(struct pfs_peers *p, json_t *answer)
     pfs_json_set_text(answer, "address", pfs_peers_self(p));
     pfs_json_set_uint(answer, "sequence", sequence);
     pfs_json_set_bool(answer, "unfit", !pfs_peers_is_fit(p));
+    if (*p->peers[p->self].zone)
+        pfs_json_set_text(answer, "zone", p->peers[p->self].zone);
+    if (keeps_copies(p))
+        pfs_json_set_bool(answer, "copies", true);
 }
 
 static void set_unfit(struct pfs_peers *p, unsigned index, bool unfit)
@@ -206,6 +218,11 @@ static bool note(struct peer *peer, const json_t *pong)
     pthread_mutex_lock(&p->mu);
     changed = !pong != !(p->live & bit);
     p->live = pong ? p->live | bit : p->live & ~bit;
+    if (pong) {
+        snprintf(peer->zone, sizeof(peer->zone), "%s", pfs_json_string(pong, "zone"));
+        p->keep_copies =
+            pfs_json_bool(pong, "copies") ? p->keep_copies | bit : p->keep_copies & ~bit;
+    }
     peer->sequence = pfs_json_uint(pong, "sequence");
     peer->leaving = pfs_json_uint(pong, "leaving");
     snprintf(peer->why, sizeof(peer->why), "%s", pong ? "" : pfs_err_message());
@@ -300,6 +317,9 @@ int pfs_peers_create(const struct pfs_peers_config *config, struct pfs_peers **o
     p->end.fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     err = p->end.fd < 0 ? pfs_fail_errno(errno, "eventfd") : find_self(p, config);
     p->live = (unsigned)pfs_low_bits(p->placement.n);
+    snprintf(p->peers[p->self].zone, PFS_ZONE_MAX, "%s", config->zone ? config->zone : "");
+    if (p->placement.n > 1 && (config->zone || config->readers))
+        p->keep_copies = 1u << p->self;
     if (!err)
         err = pfs_peers_refresh(p);
     if (err)
@@ -376,13 +396,88 @@ bool pfs_peers_are_several(const struct pfs_peers *p)
     return p->placement.n > 1;
 }
 
-const char *pfs_peers_other(const struct pfs_peers *p, const uint8_t uuid[16])
+/* --- placement -------------------------------------------------------------------------------- */
+
+static unsigned choose_owner(const struct pfs_peers *p, const uint8_t uuid[16])
 {
     const unsigned live = p->live, drained = p->drained, fit = live & ~p->unfit;
-    const unsigned chosen =
-        pfs_placement_choose(&p->placement, fit & ~drained ? fit : live, drained, uuid);
+
+    return pfs_placement_choose(&p->placement, fit & ~drained ? fit : live, drained, uuid);
+}
+
+const char *pfs_peers_other(const struct pfs_peers *p, const uint8_t uuid[16])
+{
+    const unsigned chosen = choose_owner(p, uuid);
 
     return chosen == p->self ? NULL : p->placement.addresses[chosen];
+}
+
+static unsigned choose_readers(struct pfs_peers *p, const uint8_t uuid[16], unsigned *out)
+{
+    struct pfs_reader_choice choice = {.wanted = p->config.readers};
+    unsigned n;
+
+    pthread_mutex_lock(&p->mu);
+    choice.owner = choose_owner(p, uuid);
+    choice.candidates = p->live & p->keep_copies & ~p->drained & ~p->unfit;
+    for (unsigned i = 0; i < p->placement.n; i++)
+        choice.zones[i] = p->peers[i].zone;
+    n = pfs_placement_readers(&p->placement, &choice, uuid, out);
+    pthread_mutex_unlock(&p->mu);
+    return n;
+}
+
+/* A bit for each. */
+static unsigned set_of_readers(struct pfs_peers *p, const uint8_t uuid[16])
+{
+    unsigned readers[PFS_PAGESERVERS_MAX], set = 0;
+
+    for (unsigned n = choose_readers(p, uuid, readers); n > 0; n--)
+        set |= 1u << readers[n - 1];
+    return set;
+}
+
+bool pfs_peers_is_reader(struct pfs_peers *p, const uint8_t uuid[16])
+{
+    return keeps_copies(p) && set_of_readers(p, uuid) >> p->self & 1;
+}
+
+json_t *pfs_peers_readers(struct pfs_peers *p, const uint8_t uuid[16])
+{
+    json_t *list = keeps_copies(p) ? json_array() : NULL;
+    unsigned readers[PFS_PAGESERVERS_MAX];
+    const unsigned n = list ? choose_readers(p, uuid, readers) : 0;
+
+    for (unsigned i = 0; i < n; i++)
+        json_array_append_new(list, pfs_json_text(p->placement.addresses[readers[i]]));
+    return list;
+}
+
+/* The caller holds mu. */
+static json_t *describe(const struct pfs_peers *p, unsigned index)
+{
+    json_t *j = json_object();
+
+    pfs_json_set_text(j, "address", p->placement.addresses[index]);
+    if (*p->peers[index].zone)
+        pfs_json_set_text(j, "zone", p->peers[index].zone);
+    return j;
+}
+
+json_t *pfs_peers_for_mounts(struct pfs_peers *p, const uint8_t uuid[16])
+{
+    json_t *list = keeps_copies(p) ? json_array() : NULL;
+    const unsigned readers = list ? set_of_readers(p, uuid) : 0;
+
+    pthread_mutex_lock(&p->mu);
+    for (unsigned i = 0; list && i < p->placement.n; i++) {
+        json_t *j = describe(p, i);
+
+        pfs_json_set_bool(j, "reader", readers >> i & 1);
+        json_array_append_new(list, j);
+    }
+    pthread_mutex_unlock(&p->mu);
+    return list;
 }
 
 json_t *pfs_peers_status(struct pfs_peers *p)
@@ -391,9 +486,8 @@ json_t *pfs_peers_status(struct pfs_peers *p)
 
     pthread_mutex_lock(&p->mu);
     for (unsigned i = 0; i < p->placement.n; i++) {
-        json_t *j = json_object();
+        json_t *j = describe(p, i);
 
-        pfs_json_set_text(j, "address", p->placement.addresses[i]);
         pfs_json_set_bool(j, "live", p->live >> i & 1);
         pfs_json_set_bool(j, "drained", p->drained >> i & 1);
         pfs_json_set_bool(j, "unfit", p->unfit >> i & 1);

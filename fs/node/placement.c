@@ -6,6 +6,7 @@
 #include "base/checksum.h"
 #include "fs/node/mount_options.h"
 #include "net/address.h"
+#include "net/zones.h"
 
 static int add(struct pfs_placement *p, const char *address)
 {
@@ -74,4 +75,17 @@ unsigned pfs_placement_choose(const struct pfs_placement *p, unsigned live, unsi
         }
     }
     return chosen;
+}
+
+unsigned pfs_placement_readers(const struct pfs_placement *p, const struct pfs_reader_choice *c,
+                               const uint8_t uuid[16], unsigned out[PFS_PAGESERVERS_MAX])
+{
+    unsigned n = 1, n_zones, wanted;
+
+    out[0] = c->owner;
+    for (unsigned left = c->candidates & ~(1u << c->owner); left; left &= ~(1u << out[n++]))
+        out[n] = pfs_placement_choose(p, left, 0, uuid);
+    n_zones = pfs_zones_alternate(c->zones, out, n);
+    wanted = c->wanted ? c->wanted : n_zones;
+    return wanted == 0 ? 1 : wanted < n ? wanted : n;
 }

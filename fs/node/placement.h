@@ -30,4 +30,18 @@ int pfs_placement_find(const struct pfs_placement *p, const char *host, unsigned
 unsigned pfs_placement_choose(const struct pfs_placement *p, unsigned live, unsigned drained,
                               const uint8_t uuid[16]);
 
+/* Who may answer a volume's reads besides its owner, and how many should. */
+struct pfs_reader_choice {
+    unsigned owner;
+    unsigned candidates; /* a bit for each index */
+    unsigned wanted;     /* with the owner; 0: as many as these have zones */
+    const char *zones[PFS_PAGESERVERS_MAX];
+};
+
+/* Fill in the indexes of the volume's readers, and return their number. The owner is the first.
+ * The others follow by their scores, but zones take turns. So the second, the volume's standby, is
+ * in another zone if there is one, and is the one that gets the volume if the owner's is lost. */
+unsigned pfs_placement_readers(const struct pfs_placement *p, const struct pfs_reader_choice *c,
+                               const uint8_t uuid[16], unsigned out[PFS_PAGESERVERS_MAX]);
+
 #endif

@@ -165,3 +165,8 @@ json_t *pfs_safekeepers_list(struct pfs_safekeepers *sk, const struct pfs_member
 {
     return pfs_reports_list(members, sk->tls, sk->trunks, sk->uuid);
 }
+
+struct pfs_tls *pfs_safekeepers_tls(struct pfs_safekeepers *sk)
+{
+    return sk->tls;
+}

@@ -102,6 +102,7 @@ void pfs_safekeepers_locate(struct pfs_safekeepers *sk, struct pfs_members *memb
 /* The members' reports about themselves (safekeeper_reports.h); each member is asked at its
  * address. */
 json_t *pfs_safekeepers_list(struct pfs_safekeepers *sk, const struct pfs_members *members);
+struct pfs_tls *pfs_safekeepers_tls(struct pfs_safekeepers *sk); /* borrowed; NULL: plain */
 /* Which safekeeper answers at an address? Errors: PFS_ENOENT none. */
 int pfs_safekeepers_who(struct pfs_safekeepers *sk, const char *address,
                         struct pfs_member *out) PFS_MUST_USE;

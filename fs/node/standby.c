@@ -38,7 +38,8 @@ struct pfs_standby {
     uint64_t term;                /* and the term of that */
 
     pthread_mutex_t mu;
-    atomic_bool stop;   /* written under mu */
+    atomic_bool stop;              /* written under mu */
+    struct pfs_pageserver *server; /* guarded by mu: the copy's, while it may be entered */
     struct list wanted; /* guarded by mu: branches that were asked for, and aren't open, */
     struct list used;   /* and those that were opened */
 };
@@ -150,6 +151,37 @@ static void set_copy(struct pfs_standby *s, struct pfs_node *copy)
     pthread_mutex_unlock(&s->mu);
 }
 
+static void set_server(struct pfs_standby *s, struct pfs_pageserver *server)
+{
+    pthread_mutex_lock(&s->mu);
+    s->server = server;
+    pthread_mutex_unlock(&s->mu);
+}
+
+bool pfs_standby_enter(struct pfs_standby *s, uint32_t branch, struct pfs_pageserver **out)
+{
+    bool entered;
+
+    pthread_mutex_lock(&s->mu);
+    entered = s->server && pfs_pageserver_enter(s->server) == 0;
+    if (entered)
+        *out = s->server;
+    pthread_mutex_unlock(&s->mu);
+    if (!entered)
+        want(s, branch);
+    return entered;
+}
+
+bool pfs_standby_is_used(struct pfs_standby *s)
+{
+    bool is_used;
+
+    pthread_mutex_lock(&s->mu);
+    is_used = s->server && pfs_pageserver_connections(s->server) > 0;
+    pthread_mutex_unlock(&s->mu);
+    return is_used;
+}
+
 int pfs_standby_set_members(struct pfs_standby *s, const struct pfs_members *members)
 {
     int err = 0;
@@ -184,7 +216,10 @@ static int open_copy(struct pfs_standby *s)
     config.has = has;
     config.owner = owner_address;
     config.ctx = s;
-    return pfs_pageserver_start(&config, &copy->pageserver);
+    err = pfs_pageserver_start(&config, &copy->pageserver);
+    if (!err)
+        set_server(s, copy->pageserver);
+    return err;
 }
 
 static void close_copy(struct pfs_standby *s)
@@ -193,6 +228,7 @@ static void close_copy(struct pfs_standby *s)
 
     if (!copy)
         return;
+    set_server(s, NULL);
     pfs_node_hurry(copy); /* calls may be waiting for the safekeepers, or the store */
     (void)!pfs_node_become(copy, PFS_NODE_CLOSED);
     set_copy(s, NULL);
@@ -217,8 +253,10 @@ static void refresh(struct pfs_standby *s)
 {
     if (pfs_remote_refresh(s->copy->remote, s->copy->volume, want, s) && !s->stop)
         pfs_log_debug("pageserver", "%s", pfs_err_message());
-    /* What the safekeepers have dropped is in the store, where a new copy finds it. */
-    if (pfs_remote_is_old(s->copy->remote) || pfs_ingest_is_cut_off(s->copy->ingest))
+    /* What the safekeepers have dropped is in the store, where a new copy finds it. A copy is
+     * fenced by the catalog of a recovery, which has begun other journals. */
+    if (pfs_remote_is_old(s->copy->remote) || pfs_ingest_is_cut_off(s->copy->ingest) ||
+        pfs_mirror_is_fenced(s->copy->volume))
         close_copy(s);
 }
 
@@ -227,8 +265,6 @@ static uint64_t run(void *arg)
     struct pfs_standby *s = arg;
 
     pfs_cancel_by(&s->stop);
-    if (s->copy)
-        open_wanted(s);
     if (pfs_mono_ns() >= s->due_ns) {
         if (s->copy)
             refresh(s);
@@ -236,26 +272,33 @@ static uint64_t run(void *arg)
             try_to_open(s);
         s->due_ns = pfs_mono_ns() + (s->failed ? RETRY_NS : REFRESH_NS);
     }
+    if (s->copy)
+        open_wanted(s);
     return s->due_ns;
 }
 
-static int start(struct pfs_node *node)
+static int start(const struct pfs_node_config *node, bool has_copy, struct pfs_standby **out)
 {
     struct pfs_standby *s = calloc(1, sizeof(*s));
-    const struct pfs_task_config config = {node->config.workers, PFS_LANE_VOLUME, run, s, LOOK_NS};
+    const struct pfs_task_config config = {node->workers, PFS_LANE_VOLUME, run, s, LOOK_NS};
     int err;
 
     if (!s)
         return pfs_fail(PFS_ENOMEM, "out of memory");
-    s->config = node->config;
+    s->config = *node;
     s->config.tell = NULL;
     pthread_mutex_init(&s->mu, NULL);
-    err = node->config.listener ? 0 : pfs_task_start(&s->task, &config, 0);
+    err = has_copy ? pfs_task_start(&s->task, &config, 0) : 0;
     if (err)
         free(s);
     else
-        node->standby = s;
+        *out = s;
     return err;
+}
+
+int pfs_standby_start_copy(const struct pfs_node_config *config, struct pfs_standby **out)
+{
+    return start(config, true, out);
 }
 
 void pfs_standby_stop(struct pfs_standby *s)
@@ -299,7 +342,8 @@ static int look(struct pfs_node *node, struct owner *out)
     if (!err && out->members.n == 0)
         err = pfs_fail(PFS_EINVAL, "%s has no safekeepers, so a standby can't tell when %s is gone",
                        node->opt->home, out->who);
-    return err || node->standby ? err : start(node);
+    return err || node->standby ? err
+                                : start(&node->config, !node->config.listener, &node->standby);
 }
 
 int pfs_standby_begin(struct pfs_node *node)

@@ -2,8 +2,8 @@
  * time, in a temporary directory: layers come from object storage, and the branches' journals from
  * the safekeepers, as they are written. Nothing is changed in either. A branch is opened when
  * somebody writes to it or asks for it. Until it is here, clients ask the pageserver that has the
- * volume. A node that shares its port with others has no copy: it only waits for its turn.
- * Threads: one at a time. */
+ * volume. A node that shares its port with others only waits for its turn; the table of nodes
+ * has the copy. Threads: one at a time. */
 #ifndef PFS_NODE_STANDBY_H
 #define PFS_NODE_STANDBY_H
 
@@ -27,5 +27,15 @@ void pfs_standby_stop(struct pfs_standby *s);                              /* s 
 /* Tell its copy of the volume who the safekeepers are now. NULL is fine. Threads: any. Errors:
  * those of pfs_quorum_set_members(). */
 int pfs_standby_set_members(struct pfs_standby *s, const struct pfs_members *members) PFS_MUST_USE;
+
+/* Keep only the copy, behind config->listener, until pfs_standby_stop(). What the configuration
+ * points to is borrowed until then. This doesn't wait. Errors: PFS_ENOMEM; no thread starts. */
+int pfs_standby_start_copy(const struct pfs_node_config *config,
+                           struct pfs_standby **out) PFS_MUST_USE;
+/* Enter the copy's pageserver (pfs_pageserver_enter()) to read a branch. False: it isn't ready, and
+ * will open the branch when it is. Threads: any. */
+bool pfs_standby_enter(struct pfs_standby *s, uint32_t branch, struct pfs_pageserver **out);
+/* Whether a mount is connected to that pageserver. Threads: any. */
+bool pfs_standby_is_used(struct pfs_standby *s);
 
 #endif

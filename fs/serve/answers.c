@@ -217,6 +217,39 @@ static int add_volume(struct pfs_answerer *a)
     return err ? err : add_catalog(a, 0, false);
 }
 
+static uint64_t own_journals(const struct pfs_answerer *a)
+{
+    const struct pfs_catalog *c = pfs_volume_catalog(a->config->volume);
+    const uint64_t journals = pfs_call_journals(c->incarnation);
+
+    pfs_volume_catalog_put(a->config->volume, c);
+    return journals;
+}
+
+/* The text for PFS_REQUEST_READERS. The caller frees it. */
+static int describe_readers(const struct pfs_answerer *a, char **text)
+{
+    const struct pfs_pageserver_config *config = a->config;
+    json_t *doc = json_pack("{s:s*, s:I, s:o*}", "zone", config->zone, "journals",
+                            (json_int_t)own_journals(a), "pageservers",
+                            config->readers ? config->readers(config->ctx) : NULL);
+
+    *text = doc ? json_dumps(doc, JSON_COMPACT) : NULL;
+    json_decref(doc);
+    return *text ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
+}
+
+static int tell_zone(struct pfs_answerer *a)
+{
+    char *text;
+    int err = describe_readers(a, &text);
+
+    if (!err)
+        err = pfs_answerer_text(a, text);
+    free(text);
+    return err;
+}
+
 /* Carry out a request. The answer contains its result, and the catalog after it. */
 static int carry_out(struct pfs_answerer *a, const struct pfs_call *call)
 {
@@ -230,6 +263,8 @@ static int carry_out(struct pfs_answerer *a, const struct pfs_call *call)
         err = pfs_volume_confirm_owner(config->volume);
     if (!err && call->text_len)
         err = config->request(config->ctx, a->rights, call->text, call->text_len, &text);
+    if (!err && pfs_call_asks_readers(call))
+        err = describe_readers(a, &text);
     if (!err)
         err = pfs_answerer_text(a, text);
     free(text);
@@ -262,6 +297,8 @@ static int answer_standing_by(struct pfs_answerer *a, uint32_t branch, const str
 {
     const struct pfs_pageserver_config *config = a->config;
 
+    if (pfs_call_asks_readers(call) && call->count & PFS_REQUEST_ANY)
+        return tell_zone(a);
     if (!pfs_call_reads(call->kind)) {
         const struct pfs_path owner =
             config->owner ? config->owner(config->ctx) : pfs_path("%s", "");
@@ -306,6 +343,8 @@ static int answer(struct pfs_answerer *a, uint32_t branch, const void *data, siz
         pfs_answerer_unpin(a);
     if (a->ending)
         return pfs_fail(PFS_EAGAIN, "it is ending");
+    if (call.journals && call.journals != own_journals(a))
+        return pfs_fail(PFS_EAGAIN, "the volume was recovered, and it follows other journals");
     if (a->config->has)
         return answer_standing_by(a, branch, &call);
     if (call.kind == PFS_CALL_VOLUME)

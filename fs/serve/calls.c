@@ -20,6 +20,7 @@ void pfs_call_encode(const struct pfs_call *c, unsigned char buf[PFS_CALL_BYTES]
     pfs_put64(buf + 32, c->from.b);
     pfs_put64(buf + 40, c->to.a);
     pfs_put64(buf + 48, c->to.b);
+    pfs_put64(buf + 56, c->journals);
 }
 
 int pfs_call_decode(const void *data, size_t len, struct pfs_call *out)
@@ -37,6 +38,7 @@ int pfs_call_decode(const void *data, size_t len, struct pfs_call *out)
         .lsn = pfs_get64(buf + 16),
         .from = {.type = buf[1], .a = pfs_get64(buf + 24), .b = pfs_get64(buf + 32)},
         .to = {.type = buf[2], .a = pfs_get64(buf + 40), .b = pfs_get64(buf + 48)},
+        .journals = pfs_get64(buf + 56),
         .text = (const char *)buf + PFS_CALL_BYTES,
         .text_len = len - PFS_CALL_BYTES};
     return 0;

@@ -25,7 +25,7 @@
  *   ROOM     room on its disk: see room_calls.h          how far the branch may be written
  *
  * A call has 64 bytes: kind u8, from.type u8, to.type u8, 0 u8, count u32, lsn_from u64, lsn u64,
- * from.a, from.b, to.a, to.b u64 each, and zeros. Then the text follows, if any.
+ * from.a, from.b, to.a, to.b and journals u64 each. Then the text follows, if any.
  * An answer begins with 8 bytes: error i32 (enum pfs_err), number of versions u32, whose highest
  * bit means that there are more. An error is followed by its text. A version has 32 bytes: lsn, a
  * and b u64, len u32, type, kind and depth u8, 0 u8; then its data.
@@ -43,9 +43,16 @@
  * A pageserver that stands by answers GET, PAGES, SCAN and ROUND if it can, and everything else
  * with PFS_EAGAIN: ask another one. It names that one if it can (pfs_fail_not_owner()).
  *
+ * A REQUEST without text and with PFS_REQUEST_READERS is answered with a JSON object instead of an
+ * empty text: the pageserver's "zone", the volume's "journals", and among many volumes
+ * "pageservers", each with "address", "zone", and whether it is a "reader" of this one. Reads then
+ * name these journals, and a pageserver that follows others refuses them: after a recovery, the
+ * same LSN means other data.
+ *
  * A pageserver with many volumes answers a greeting without a volume by one without. On such a
  * connection it takes only REQUESTs with text, which are about its prefix. For a volume that
- * belongs to another pageserver, it answers all calls as one that stands by.
+ * belongs to another pageserver, it answers all calls as one that stands by; reads only if it is a
+ * reader of the volume, and they name their journals.
  *
  * A state is kept for as long as a mount's lease has it, and for PFS_SERVED_KEEP_S after a STATE
  * call, unless that has a lease and asks for the newest with PFS_STATE_HERE, as writers do.
@@ -89,6 +96,8 @@
 #define PFS_REQUEST_WATCH     2 /* wait for news; only without text and PFS_REQUEST_CONFIRMED */
 #define PFS_REQUEST_CHANGES   4 /* instead of the catalog, its changes will do (catalog_change.h) */
 #define PFS_REQUEST_REPEATS   8 /* its text may be carried out any number of times */
+#define PFS_REQUEST_READERS   16 /* tell the zone and the readers; only without text */
+#define PFS_REQUEST_ANY       32 /* a standby tells its zone, too, without the bit "more" */
 
 enum pfs_call_kind {
     PFS_CALL_VOLUME = 1,
@@ -109,7 +118,8 @@ struct pfs_call {
     uint32_t count;
     pfs_lsn lsn_from, lsn;
     struct pfs_key from, to;
-    const char *text; /* for REQUEST and KEEP: borrowed, not NUL-terminated */
+    uint64_t journals; /* pfs_call_journals(), or 0; older pageservers ignore it */
+    const char *text;  /* for REQUEST and KEEP: borrowed, not NUL-terminated */
     size_t text_len;
 };
 
@@ -133,6 +143,19 @@ static inline uint64_t pfs_low_bits(unsigned n)
 static inline bool pfs_call_reads(enum pfs_call_kind kind)
 {
     return kind >= PFS_CALL_GET && kind <= PFS_CALL_ROUND;
+}
+
+/* How calls name an incarnation of a volume's journals (base/uuid.h); never 0. */
+static inline uint64_t pfs_call_journals(uint32_t incarnation)
+{
+    return UINT64_C(1) << 32 | incarnation;
+}
+
+/* Whether it is a REQUEST that asks for the zone and the readers. */
+static inline bool pfs_call_asks_readers(const struct pfs_call *call)
+{
+    return call->kind == PFS_CALL_REQUEST && call->text_len == 0 &&
+           call->count & PFS_REQUEST_READERS;
 }
 
 /* Whether it is a REQUEST that only waits for news. */

@@ -89,7 +89,7 @@ static int answer_for_prefix(struct client *c, const struct pfs_call *call)
 }
 
 /* Enter the pageserver of the connection's volume, or else answer the call. */
-static int find_server(struct client *c, const struct pfs_message *m)
+static int find_server(struct client *c, uint32_t branch, const struct pfs_message *m)
 {
     const struct pfs_listener *l = c->listener;
     const uint8_t *uuid = pfs_conn_greeting(c->conn)->uuid;
@@ -103,13 +103,31 @@ static int find_server(struct client *c, const struct pfs_message *m)
         return pfs_fail(PFS_EAGAIN, "it is ending");
     if (l->has_many && !names_volume(uuid))
         return answer_for_prefix(c, &call);
-    err = l->config.find(l->config.ctx, uuid, &call, &s);
+    err = l->config.find(l->config.ctx, uuid, branch, &call, &s);
     if (err)
         return err;
     pfs_buf_release(&c->answerer.answer);
     pfs_answerer_init(&c->answerer, &s->config, s->kept, s->grants, pfs_conn_rights(c->conn));
     c->server = s;
     return 0;
+}
+
+static void leave_server(struct client *c)
+{
+    pfs_answerer_release(&c->answerer);
+    pfs_answerer_init(&c->answerer, NULL, NULL, NULL, NULL);
+    if (c->server)
+        pfs_pageserver_leave(c->server);
+    c->server = NULL;
+}
+
+static bool needs_other_server(const struct client *c, const struct pfs_message *m)
+{
+    struct pfs_call call;
+
+    if (!c->server || !c->listener->has_many || !c->server->config.has)
+        return false;
+    return pfs_call_decode(m->data, m->data_len, &call) == 0 && !pfs_call_reads(call.kind);
 }
 
 static void renew_stray(struct client *c)
@@ -123,8 +141,11 @@ static void serve_call(struct client *c, const struct pfs_segment_id *whose,
     struct pfs_message reply = {
         .type = PFS_MSG_ANSWER, .from = {.id = 1}, .to = {.id = 1}, .term = m->term};
     struct pfs_buf *answer = &c->answerer.answer;
-    const int err = c->server ? 0 : find_server(c, m);
+    int err;
 
+    if (needs_other_server(c, m))
+        leave_server(c);
+    err = c->server ? 0 : find_server(c, whose->branch, m);
     if (c->server) {
         pfs_priority_urgent();
         c->answerer.ending = c->drain_until_ms != 0;
@@ -228,9 +249,7 @@ static void *serve_client(void *arg)
     pfs_cancel_if(has_hung_up, c->conn);
     serve_calls(c);
     pfs_cancel_if(NULL, NULL);
-    pfs_answerer_release(&c->answerer);
-    if (c->server)
-        pfs_pageserver_leave(c->server);
+    leave_server(c);
     free_client(c);
     leave(l);
     return NULL;

@@ -4,7 +4,8 @@
  * Each connection has a thread, which answers one call after the other; only those that wait for
  * changes are passed on (catalog_push.h). A greeting is judged by the certificate alone, so it
  * tells nothing about which volumes there are. The volume is looked for at each call, until it is
- * found; then the connection stays with that pageserver, and ends with it.
+ * found; then the connection stays with that pageserver, and ends with it. Among many volumes, it
+ * stays with a standby only for reads: other calls may have to open the volume.
  *
  * Threads: any, except start and stop. */
 #ifndef PFS_SERVE_LISTENER_H
@@ -29,7 +30,7 @@ struct pfs_listener_config { /* strings are borrowed for the call */
 
     /* Find the pageserver for this call, and enter it (pfs_pageserver_enter()). An error is the
      * call's answer. Threads: any. */
-    int (*find)(void *ctx, const uint8_t uuid[16], const struct pfs_call *call,
+    int (*find)(void *ctx, const uint8_t uuid[16], uint32_t branch, const struct pfs_call *call,
                 struct pfs_pageserver **out);
     /* With many volumes: carries out a request (JSON) on a connection that names none. The caller
      * frees *answer. Threads: any. */

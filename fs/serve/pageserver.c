@@ -54,10 +54,10 @@ bool pfs_pageserver_upkeep(struct pfs_pageserver *s)
 
 /* --- a listener of its own -------------------------------------------------------------------- */
 
-static int find_only(void *ctx, const uint8_t uuid[16], const struct pfs_call *call,
-                     struct pfs_pageserver **out)
+static int find_only(void *ctx, const uint8_t uuid[16], uint32_t branch,
+                     const struct pfs_call *call, struct pfs_pageserver **out)
 {
-    (void)uuid, (void)call;
+    (void)uuid, (void)branch, (void)call;
     *out = ctx;
     return pfs_pageserver_enter(ctx);
 }

@@ -29,7 +29,8 @@ struct pfs_pageserver_config { /* strings are borrowed for the call */
     /* All NULL: no TLS; then `listen` must be a loopback address, or insecure must be set. */
     const char *ca_file, *cert_file, *key_file;
     bool insecure;
-    bool encrypted; /* the volume is, so mounts should leave none of its pages on their disks */
+    const char *zone; /* borrowed until it is stopped; NULL: none */
+    bool encrypted;   /* the volume is, so mounts should leave none of its pages on their disks */
     struct pfs_volume *volume; /* borrowed; must outlive the pageserver */
     /* Carries out a request of the control socket (JSON), if these rights allow it. The caller
      * frees *answer. Threads: any. */
@@ -40,6 +41,8 @@ struct pfs_pageserver_config { /* strings are borrowed for the call */
     bool (*has)(void *ctx, uint32_t branch, pfs_lsn lsn);
     /* With has, or NULL: where the one that has the volume listens; "": unknown. Threads: any. */
     struct pfs_path (*owner)(void *ctx);
+    /* NULL, or the "pageservers" of calls.h; it may return NULL. Threads: any. */
+    json_t *(*readers)(void *ctx);
     void *ctx; /* for all of them */
 };
 

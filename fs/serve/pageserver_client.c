@@ -13,13 +13,10 @@
 #include "base/log.h"
 #include "base/problems.h"
 #include "base/waiting.h"
-#include "fs/store/stats_json.h"
 
-#define SLOW_MS    1000  /* the same as SILENT_MS for reads at first, if there are others to ask */
 #define AVOID_MS   10000 /* a silent server isn't asked for so long, if there are others */
 #define BEHIND_MS  250   /* nor is one that can't answer reads at the moment */
 #define REFUSED_MS 1000  /* a server that refuses us does so within this time */
-#define PROBE_MS   200   /* for a server that was away to show that it is back */
 #define SPARE      2     /* requests fill a pool only up to so many connections */
 
 /* --- one server ------------------------------------------------------------------------------- */
@@ -36,7 +33,7 @@ static int take_answer(const struct pfs_message *m, struct pfs_reply *reply)
 static int send_call(const struct pfs_pageservers *ps, struct pfs_pooled *pooled,
                      const struct pfs_question *q, uint64_t number)
 {
-    const struct pfs_call *call = q->call;
+    struct pfs_call named = *q->call, *call = &named;
     unsigned char small[PFS_CALL_BYTES];
     unsigned char *bytes = call->text_len ? malloc(PFS_CALL_BYTES + call->text_len) : small;
     struct pfs_message m = {.type = PFS_MSG_CALL,
@@ -49,6 +46,7 @@ static int send_call(const struct pfs_pageservers *ps, struct pfs_pooled *pooled
     if (!bytes)
         return pfs_fail(PFS_ENOMEM, "out of memory");
     memcpy(whose.uuid, ps->own.uuid, 16);
+    named.journals = q->reads ? ps->journals : 0;
     pfs_call_encode(call, bytes);
     if (bytes != small)
         memcpy(bytes + PFS_CALL_BYTES, call->text, call->text_len);
@@ -159,6 +157,8 @@ int pfs_pageservers_call_one(struct pfs_pageservers *ps, struct pfs_known_server
             pfs_pool_put(s->pool, pooled, !once || pfs_pool_count(s->pool) <= SPARE);
             *over = err != PFS_EAGAIN;
             s->calls += *over;
+            if (!err && pfs_call_asks_readers(q->call))
+                pfs_pageservers_learn(ps, s, q->reply->answer);
             return err;
         }
         /* Maybe only this connection was closed: try the next one. */
@@ -209,28 +209,55 @@ static void report_wait(struct pfs_pageservers *ps, const struct pfs_question *q
  * volume's pageservers, it may instead be another address of one that is away. */
 static bool turn_to(struct pfs_pageservers *ps, const char *address)
 {
+    const bool has_many = pfs_pageservers_have_many(ps);
     const unsigned n = ps->n;
     unsigned at;
 
-    for (unsigned i = 0; i < n && !ps->has_many; i++)
+    for (unsigned i = 0; i < n && !has_many; i++)
         if (ps->servers[i].away)
             return false;
     if (!*address || ps->only_these || pfs_pageservers_add(ps, address, &at))
         return false;
-    if (ps->has_many) /* it answers their pings, even if it was silent to us a moment ago */
+    if (has_many) /* it answers their pings, even if it was silent to us a moment ago */
         ps->servers[at].not_before_ms = 0;
     return at >= n;
 }
 
+/* A reader may be a former owner that doesn't know yet, and lacks newer branches. So only the
+ * owner can say that something doesn't exist. */
+static bool may_refuse_reads(const struct pfs_pageservers *ps, unsigned at)
+{
+    return at == ps->owner || (!ps->listed && !ps->nearby);
+}
+
+static int read_from(struct pfs_pageservers *ps, unsigned at, const struct pfs_question *q,
+                     bool *over)
+{
+    struct pfs_known_server *s = &ps->servers[at];
+    const uint64_t began_ms = pfs_mono_ms();
+    int err;
+
+    s->reading++;
+    err = pfs_pageservers_call_one(ps, s, q, over);
+    s->reading--;
+    if (!err)
+        pfs_pageservers_note_read(s, began_ms);
+    if (!err || !*over || err == PFS_ECANCELED || may_refuse_reads(ps, at))
+        return err;
+    *over = false;
+    return pfs_context(PFS_EAGAIN, "%s", s->address);
+}
+
 int pfs_pageservers_call_each(struct pfs_pageservers *ps, const struct pfs_question *q, bool *over)
 {
-    const unsigned first = q->reads ? ps->near : ps->owner, n = ps->n;
+    unsigned order[PFS_PAGESERVERS_MAX];
+    const unsigned n = pfs_pageservers_order(ps, q, order);
     int err = pfs_fail(PFS_EIO, "none has answered recently"), damage = 0;
     uint64_t began_ms = UINT64_MAX;
     char why[512];
 
     for (unsigned i = 0; i < n && !*over; i++) {
-        const unsigned at = (first + i) % n;
+        const unsigned at = order[i];
         struct pfs_known_server *s = &ps->servers[at];
         const uint64_t now_ms = pfs_mono_ms();
 
@@ -241,7 +268,7 @@ int pfs_pageservers_call_each(struct pfs_pageservers *ps, const struct pfs_quest
         if (q->waits && now_ms - began_ms >= SILENT_MS) /* the next one may take as long */
             report_wait(ps, q);
         q->reply->bytes.len = 0;
-        err = pfs_pageservers_call_one(ps, s, q, over);
+        err = q->reads ? read_from(ps, at, q, over) : pfs_pageservers_call_one(ps, s, q, over);
         if (err == PFS_EAGAIN && pfs_err_reason(err) == PFS_REASON_NOT_OWNER &&
             *pfs_err_subject()) {
             snprintf(q->owner, PFS_SERVER_ADDRESS, "%s", pfs_err_subject());
@@ -381,6 +408,8 @@ int pfs_pageservers_watch(struct pfs_pageservers *ps, uint32_t branch, const str
     }
     if (!err)
         err = await_news(ps, &q);
+    if (!err && pfs_call_asks_readers(call))
+        pfs_pageservers_learn(ps, &ps->servers[ps->line_to], reply->answer);
     if (err) {
         pfs_pool_hang_up(ps->line);
         ps->line = NULL;
@@ -395,52 +424,4 @@ void pfs_pageservers_interrupt(struct pfs_pageservers *ps)
     const uint64_t one = 1;
 
     (void)!write(ps->interrupt_fd, &one, sizeof(one));
-}
-
-/* --- status ----------------------------------------------------------------------------------- */
-
-#define USE(field) PFS_METRIC_AT(struct pfs_pageserver_use, field)
-
-const struct pfs_metric pfs_pageserver_metrics[] = {
-    {"calls", PFS_COUNTER, PFS_UNIT_NONE, "calls of this mount that it has answered", USE(calls)},
-    {"connections", PFS_GAUGE, PFS_UNIT_NONE, "connections of this mount to it", USE(connections)},
-    {"has_volume", PFS_GAUGE, PFS_UNIT_SWITCH, "true: it has the volume; false: it stands by",
-     USE(has_volume)},
-    {"reads_first", PFS_GAUGE, PFS_UNIT_SWITCH, "true: this mount sends its reads there first",
-     USE(reads_first)},
-    {"away", PFS_GAUGE, PFS_UNIT_SWITCH, "true: it didn't answer when it was asked last",
-     USE(away)},
-    {0},
-};
-
-void pfs_pageservers_probe(struct pfs_pageservers *ps)
-{
-    for (struct pfs_known_server *s = ps->servers; s < ps->servers + ps->n; s++) {
-        struct pfs_pooled *pooled;
-
-        if (s->away && pfs_pool_take(s->pool, true, PROBE_MS, &pooled) == 0) {
-            pfs_pool_put(s->pool, pooled, false);
-            s->away = false;
-        }
-    }
-}
-
-json_t *pfs_pageservers_status(struct pfs_pageservers *ps)
-{
-    json_t *list = json_array();
-
-    for (unsigned i = 0; i < ps->n; i++) {
-        struct pfs_known_server *s = &ps->servers[i];
-        const struct pfs_pageserver_use use = {.calls = s->calls,
-                                               .connections = pfs_pool_count(s->pool),
-                                               .has_volume = i == ps->owner,
-                                               .reads_first = i == ps->near,
-                                               .away = s->away};
-        json_t *j = json_object();
-
-        json_object_set_new(j, "address", json_string(s->address));
-        pfs_json_set_metrics(j, pfs_pageserver_metrics, &use);
-        json_array_append_new(list, j);
-    }
-    return list;
 }

@@ -7,8 +7,9 @@
  * or KEEP also when its thread is canceled (base/cancel.h). Only a REQUEST that may change
  * something is sent once; PFS_EIO then means that its answer was lost.
  *
- * Pageservers of many volumes keep no copies for each other. All calls go to the volume's owner,
- * which the others name, and which needn't be among those that were given. Threads: any. */
+ * Pageservers of many volumes name the volume's owner, which needn't be among those that were
+ * given. The owner names its readers, if it has several. A mount spreads its reads over these, and
+ * prefers its own zone (read_order.h). Threads: any. */
 #ifndef PFS_SERVE_PAGESERVER_CLIENT_H
 #define PFS_SERVE_PAGESERVER_CLIENT_H
 
@@ -18,11 +19,10 @@
 #include "base/metrics.h"
 #include "fs/serve/calls.h"
 #include "fs/serve/pageserver_pool.h"
+#include "fs/serve/read_order.h"
 
 struct pfs_tls;
 struct pfs_pageservers;
-
-#define PFS_PAGESERVERS_MAX 32
 
 struct pfs_pageservers_config {
     const char *addresses;         /* "host:port+host:port" */
@@ -33,6 +33,7 @@ struct pfs_pageservers_config {
     unsigned wait_ms;              /* timeout of the first call; later ones wait indefinitely */
     struct pfs_pool_size pool;     /* for each of them; max 0: the default */
     unsigned near;                 /* the one to ask first for reads, from 1; 0: any */
+    const char *zone;              /* of this machine; NULL: none */
     bool only_these;               /* ask no other, even if a standby names it */
     bool were_reached;             /* they have accepted us before: one that hangs up is away */
     struct pfs_problems *problems; /* borrowed, or NULL */
@@ -76,9 +77,15 @@ struct pfs_pageserver_use {
 };
 extern const struct pfs_metric pfs_pageserver_metrics[]; /* the last row has no name */
 
-/* Find out whether those that were away are back. Takes a moment for each that is silent. */
+/* Find out whether those that were away are back, and the zones that the owner doesn't tell. Takes
+ * a moment for each that is silent. */
 void pfs_pageservers_probe(struct pfs_pageservers *ps);
-/* A list with an object for each: "address", and the fields above. */
+/* Ask those for their zones that haven't told them, if that matters for reads. The same holds. */
+void pfs_pageservers_find_nearby(struct pfs_pageservers *ps);
+/* Whether they are known to serve many volumes. */
+bool pfs_pageservers_have_many(const struct pfs_pageservers *ps);
+/* A list with an object for each: "address", and the fields above; "zone" if it has one; "reader"
+ * if the owner has named the readers. */
 json_t *pfs_pageservers_status(struct pfs_pageservers *ps);
 
 #endif

@@ -2,10 +2,14 @@
 #ifndef PFS_SERVE_PAGESERVER_CLIENT_IMPL_H
 #define PFS_SERVE_PAGESERVER_CLIENT_IMPL_H
 
+#include <pthread.h>
+
 #include "base/path.h"
 #include "fs/serve/pageserver_client.h"
+#include "net/zones.h"
 
 #define SILENT_MS 10000 /* after this long without an answer, ask again */
+#define SLOW_MS   1000  /* the same for reads at first, if there are others to ask */
 #define GREET_MS  500   /* the same for a greeting, while the volume is first looked for */
 #define PAUSE_MS  100   /* before trying all servers again */
 
@@ -18,6 +22,12 @@ struct pfs_known_server {
     _Atomic uint64_t reads_not_before_ms; /* or not for reads */
     _Atomic uint64_t calls;               /* that it has answered */
     atomic_bool away;                     /* it didn't answer the last one */
+    uint64_t id;                          /* a hash of the address */
+    atomic_uint reading;                  /* reads that are under way */
+    _Atomic uint32_t read_us;             /* how long its reads have taken, */
+    _Atomic uint64_t read_ms;             /* and when the last one ended; monotonic */
+    _Atomic uint64_t ask_zone_ms;         /* not earlier; UINT64_MAX: it has told */
+    char zone[PFS_ZONE_MAX];              /* guarded by mu */
 };
 
 struct pfs_pageservers {
@@ -37,6 +47,12 @@ struct pfs_pageservers {
     atomic_uint waiting; /* calls that have asked all in vain, and go on asking */
     _Atomic uint64_t tidied_ms;
     struct pfs_problems *problems;
+
+    char zone[PFS_ZONE_MAX];   /* of this machine */
+    pthread_mutex_t mu;        /* a leaf; the next three are written under it */
+    atomic_uint listed;        /* a bit for each server: the owner names it as a reader, */
+    atomic_uint nearby;        /* or it is in this machine's zone */
+    _Atomic uint64_t journals; /* as the owner has named them; 0: it hasn't */
 
     /* For pfs_pageservers_watch(). */
     struct pfs_pooled *line; /* NULL: none */
@@ -72,5 +88,16 @@ int pfs_pageservers_call_each(struct pfs_pageservers *ps, const struct pfs_quest
 /* The call of struct pfs_caller: ask until one of them answers. */
 int pfs_pageservers_call(struct pfs_caller *caller, uint32_t branch, const struct pfs_call *call,
                          struct pfs_reply *reply);
+
+/* --- pageserver_readers.c --- */
+
+/* Take a server's answer to PFS_REQUEST_READERS. This may add servers. */
+void pfs_pageservers_learn(struct pfs_pageservers *ps, struct pfs_known_server *s,
+                           struct pfs_answer answer);
+/* A server has just answered a read. */
+void pfs_pageservers_note_read(struct pfs_known_server *s, uint64_t began_ms);
+/* Fill in the indexes of all servers, in the order in which to ask them. Returns their number. */
+unsigned pfs_pageservers_order(const struct pfs_pageservers *ps, const struct pfs_question *q,
+                               unsigned *order);
 
 #endif

@@ -9,6 +9,7 @@
 
 #include "base/backoff.h"
 #include "base/bytes.h"
+#include "base/checksum.h"
 #include "base/clock.h"
 #include "base/json.h"
 #include "base/log.h"
@@ -34,7 +35,7 @@ int pfs_pageservers_add(struct pfs_pageservers *ps, const char *address, unsigne
     if (*index == PFS_PAGESERVERS_MAX) {
         err = pfs_fail(PFS_EINVAL, "more than %d pageservers", PFS_PAGESERVERS_MAX);
     } else if (*index == ps->n) {
-        *s = (struct pfs_known_server){0};
+        *s = (struct pfs_known_server){.id = pfs_checksum(address, strlen(address))};
         snprintf(s->address, sizeof(s->address), "%s", address);
         ps->pool.address = s->address;
         err = pfs_pool_create(&ps->pool, &s->pool);
@@ -201,9 +202,9 @@ static int ask_named(struct pfs_pageservers *ps, const struct pfs_question *q, i
     if (!*q->owner || n == PFS_PAGESERVERS_MAX || pfs_pageservers_add(ps, q->owner, &at) || at < n)
         return err;
     q->reply->bytes.len = 0;
-    err = pfs_pageservers_call_one(ps, &ps->servers[ps->n - 1], q, over);
+    err = pfs_pageservers_call_one(ps, &ps->servers[at], q, over);
     if (*over) {
-        ps->owner = ps->n - 1;
+        ps->owner = at;
         return err;
     }
     pfs_pool_destroy(ps->servers[--ps->n].pool);
@@ -216,7 +217,8 @@ static int ask_named(struct pfs_pageservers *ps, const struct pfs_question *q, i
 static int find_owner(struct pfs_pageservers *ps, uint64_t until_ms,
                       const struct pfs_pageservers_config *config)
 {
-    const struct pfs_call call = {.kind = PFS_CALL_REQUEST, .lsn = PFS_LSN_MAX};
+    const struct pfs_call call = {
+        .kind = PFS_CALL_REQUEST, .count = PFS_REQUEST_READERS, .lsn = PFS_LSN_MAX};
     struct pfs_reply reply;
     char owner[PFS_SERVER_ADDRESS] = "";
     struct pfs_question q = {
@@ -261,6 +263,8 @@ int pfs_pageservers_open(const struct pfs_pageservers_config *config, struct pfs
 
     if (!ps)
         return pfs_fail(PFS_ENOMEM, "out of memory");
+    pthread_mutex_init(&ps->mu, NULL);
+    snprintf(ps->zone, sizeof(ps->zone), "%s", config->zone ? config->zone : "");
     ps->base.call = pfs_pageservers_call;
     ps->problems = config->problems;
     ps->own = (struct pfs_greeting){.role = PFS_ROLE_WRITER, .want = PFS_WANT_CALLS};
@@ -316,6 +320,7 @@ void pfs_pageservers_close(struct pfs_pageservers *ps)
     if (ps->interrupt_fd >= 0)
         close(ps->interrupt_fd);
     pfs_pool_hang_up(ps->line);
+    pthread_mutex_destroy(&ps->mu);
     free(ps);
 }
 
@@ -327,4 +332,9 @@ struct pfs_caller *pfs_pageservers_caller(struct pfs_pageservers *ps)
 const uint8_t *pfs_pageservers_uuid(const struct pfs_pageservers *ps)
 {
     return ps->own.uuid;
+}
+
+bool pfs_pageservers_have_many(const struct pfs_pageservers *ps)
+{
+    return ps->has_many || ps->listed; /* a URL with a UUID doesn't show it */
 }

@@ -123,6 +123,7 @@ static int connect_to(struct pfs_served_volume *v, const struct pfs_served_volum
                                             .or_all = served->or_all,
                                             .wait_ms = served->wait_ms ? served->wait_ms : FIRST_MS,
                                             .pool = served->pool,
+                                            .zone = served->zone,
                                             .were_reached = dir != NULL,
                                             .problems = served->problems};
     struct pfs_volume_dir *fetched;
@@ -347,6 +348,11 @@ bool pfs_served_volume_is_all(const struct pfs_served_volume *v)
     return memcmp(pfs_pageservers_uuid(v->ps), none, 16) == 0;
 }
 
+bool pfs_served_volume_is_one_of_many(const struct pfs_served_volume *v)
+{
+    return pfs_pageservers_have_many(v->ps);
+}
+
 /* --- in the background ------------------------------------------------------------------------ */
 
 /* Wait until the catalog has changed, the branch that is looked at has grown, or it is time to
@@ -354,7 +360,7 @@ bool pfs_served_volume_is_all(const struct pfs_served_volume *v)
 static int await_news(struct pfs_served_volume *v)
 {
     struct pfs_call call = {.kind = PFS_CALL_REQUEST,
-                            .count = PFS_REQUEST_WATCH | PFS_REQUEST_CHANGES,
+                            .count = PFS_REQUEST_WATCH | PFS_REQUEST_CHANGES | PFS_REQUEST_READERS,
                             .lsn = pfs_volume_generation(v->volume),
                             .from.a = WATCH_MS};
     const uint64_t now_ns = pfs_mono_ns();
@@ -408,6 +414,12 @@ static void note_deleted(struct pfs_served_volume *v, bool is_deleted)
     }
 }
 
+static int poll_owner(struct pfs_served_volume *v)
+{
+    return request(v, pfs_volume_generation(v->volume), PFS_REQUEST_READERS, NULL, NULL,
+                   give_to_volume, v->volume);
+}
+
 /* An ordinary call finds the owner, whoever that is by now. From then on the owner is watched. */
 static uint64_t follow(void *arg)
 {
@@ -416,7 +428,7 @@ static uint64_t follow(void *arg)
     int err;
 
     pfs_cancel_by(&v->unfollowed);
-    err = polls ? pfs_served_volume_refresh(v, v->volume) : await_news(v);
+    err = polls ? poll_owner(v) : await_news(v);
     v->has_owner = !err;
     if (!err || (polls && err == PFS_ENOENT))
         note_deleted(v, err);
@@ -427,6 +439,7 @@ static uint64_t follow(void *arg)
     if (err && !polls)
         return pfs_mono_ns() + AGAIN_NS;
     look_if_due(v, polls);
+    pfs_pageservers_find_nearby(v->ps);
     return !err && v->owner_pushes ? 0 : pfs_mono_ns() + POLL_NS;
 }
 

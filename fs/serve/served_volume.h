@@ -17,6 +17,7 @@ struct pfs_served_volume_config {
     bool or_all; /* it may stand for all volumes below a prefix; then only requests can be sent */
     const char *ca_file, *cert_file, *key_file; /* all NULL: plain */
     struct pfs_pool_size pool;                  /* for each pageserver; max 0: the default */
+    const char *zone;                           /* of this machine; NULL: none */
     unsigned wait_ms;              /* for a pageserver that is just starting; 0: the default */
     struct pfs_problems *problems; /* borrowed, or NULL */
     struct pfs_workers *workers;   /* borrowed: for background work; NULL: the default pool */
@@ -89,6 +90,7 @@ int pfs_served_volume_ask(struct pfs_served_volume *v, struct pfs_catalog *catal
                           const char *text, char **answer) PFS_MUST_USE;
 const uint8_t *pfs_served_volume_uuid(const struct pfs_served_volume *v);
 bool pfs_served_volume_is_all(const struct pfs_served_volume *v); /* see or_all */
+bool pfs_served_volume_is_one_of_many(const struct pfs_served_volume *v);
 
 /* pfs_pageservers_status(). */
 json_t *pfs_served_volume_status(struct pfs_served_volume *v);

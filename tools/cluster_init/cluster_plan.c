@@ -33,6 +33,17 @@ struct pfs_path cmd_plan_addresses(const struct cmd_plan *plan, enum cmd_role ro
     return all;
 }
 
+struct pfs_zoned_servers cmd_plan_servers(const struct cmd_plan *plan, enum cmd_role role)
+{
+    struct pfs_zoned_servers servers = {0};
+
+    for (const struct cmd_host *h = plan->hosts; h < plan->hosts + plan->n_hosts; h++)
+        if (h->is[role] && servers.n < PFS_ZONED_MAX)
+            servers.at[servers.n++] =
+                (struct pfs_zoned_server){.address = h->name, .zone = h->zone};
+    return servers;
+}
+
 /* --- its parts -------------------------------------------------------------------------------- */
 
 static struct cmd_host *find_host(struct cmd_plan *plan, const char *name)
@@ -58,6 +69,23 @@ static int add_host(struct cmd_plan *plan, const char *name, unsigned id)
     snprintf(plan->hosts[plan->n_hosts++].name, PFS_HOST_MAX, "%s", name);
     if (id > plan->last_id)
         plan->last_id = id;
+    return 0;
+}
+
+/* hosts: separated by commas or blanks; it is overwritten. */
+static int set_zone(struct cmd_plan *plan, const char *zone, char *hosts)
+{
+    const int err = pfs_zone_check(zone);
+
+    if (err)
+        return err;
+    for (const char *name; (name = strtok_r(NULL, ", \t", &hosts));) {
+        struct cmd_host *host = find_host(plan, name);
+
+        if (!host)
+            return pfs_fail(PFS_EINVAL, "zone %s: the cluster has no host %s", zone, name);
+        strcpy(host->zone, zone);
+    }
     return 0;
 }
 
@@ -180,6 +208,8 @@ static int take_line(void *ctx, const char *name, char *value)
         return set_store(plan, first);
     if (pfs_settings_is_named(name, "pageserver-options"))
         return set_options(plan, first);
+    if (pfs_settings_is_named(name, "zone"))
+        return set_zone(plan, first, rest);
     if (pfs_settings_is_named(name, "postgres"))
         return (err = take_number(&rest, &number)) ? err : add_postgres(plan, first, number);
     if (!pfs_settings_is_named(name, "host"))
@@ -208,6 +238,8 @@ void cmd_plan_print(FILE *f, const struct cmd_plan *plan)
             if (h->is[role])
                 fprintf(f, " %s", cmd_role_names[role]);
         fputc('\n', f);
+        if (*h->zone)
+            fprintf(f, "zone = %s %s\n", h->zone, h->name);
     }
     fprintf(f, "last-host = %u\n", plan->last_id);
     for (unsigned i = 0; i < plan->n_postgres; i++)
@@ -239,6 +271,17 @@ static int give_role(struct cmd_plan *plan, const char *list, enum cmd_role role
     return err;
 }
 
+static int give_zone(struct cmd_plan *plan, const char *wish)
+{
+    struct pfs_path text = pfs_path("%s", wish);
+    char *hosts = strchr(text.s, '=');
+
+    if (!hosts || !hosts[1])
+        return pfs_fail(PFS_EINVAL, "--zone %s: name its hosts, as in --zone a=db1,db4", wish);
+    *hosts++ = '\0';
+    return set_zone(plan, text.s, hosts);
+}
+
 static unsigned count_role(const struct cmd_plan *plan, enum cmd_role role)
 {
     unsigned n = 0;
@@ -256,14 +299,22 @@ static bool has_role(const struct cmd_host *host)
     return false;
 }
 
-/* The first n hosts were operands. */
+/* The first n hosts were operands. Zones take turns in giving servers. */
 static int give_first_roles(struct cmd_plan *plan, const struct cmd_plan_wishes *w, unsigned n)
 {
+    const char *zones[CMD_PLAN_HOSTS] = {0};
+    unsigned order[CMD_PLAN_HOSTS];
+
     if (!w->roles[CMD_SAFEKEEPER] && n < DEFAULT_SAFEKEEPERS)
         return pfs_fail(PFS_EINVAL, "a cluster needs three hosts to survive the loss of one; to "
                                     "have fewer safekeepers, name them with --safekeepers");
     for (unsigned i = 0; i < n; i++) {
-        bool *is = plan->hosts[i].is;
+        zones[i] = plan->hosts[i].zone;
+        order[i] = i;
+    }
+    (void)pfs_zones_alternate(zones, order, n);
+    for (unsigned i = 0; i < n; i++) {
+        bool *is = plan->hosts[order[i]].is;
 
         is[CMD_SAFEKEEPER] |= !w->roles[CMD_SAFEKEEPER] && i < DEFAULT_SAFEKEEPERS;
         is[CMD_PAGESERVER] |= !w->roles[CMD_PAGESERVER] && i < DEFAULT_PAGESERVERS;
@@ -305,6 +356,8 @@ int cmd_plan_extend(struct cmd_plan *plan, const struct cmd_plan_wishes *w)
     for (enum cmd_role role = 0; role < CMD_ROLES && !err; role++)
         if (w->roles[role])
             err = give_role(plan, w->roles[role], role, n_old == 0);
+    for (unsigned i = 0; !err && w->zones[i]; i++)
+        err = give_zone(plan, w->zones[i]);
     if (!err && n_old == 0)
         err = give_first_roles(plan, w, n_named);
     for (unsigned i = n_old; i < plan->n_hosts; i++)

@@ -3,6 +3,7 @@
  *     store = s3://bucket/prefix
  *     pageserver-options = …                    more for their -o; optional
  *     host = db1 1 safekeeper pageserver        its name, its number, and its roles
+ *     zone = a db1                              the zone of a host above; optional
  *     last-host = 3                             numbers are the ids of safekeepers: none is reused
  *     postgres = shop 5440                      a volume that runs with fail-over, and its port
  *
@@ -15,9 +16,11 @@
 
 #include "base/path.h"
 #include "net/address.h"
+#include "net/zones.h"
 
 #define CMD_PLAN_FILE     "cluster.conf"
 #define CMD_PLAN_HOSTS    256
+#define CMD_PLAN_ZONES    32
 #define CMD_PLAN_POSTGRES 14 /* their ports end before that of the safekeeper */
 #define CMD_PLAN_NAME_MAX 48
 #define CMD_PLAN_PG_PORT  5440 /* Debian's own cluster has 5432 */
@@ -34,6 +37,7 @@ extern const char *const cmd_role_names[CMD_ROLES];
 
 struct cmd_host {
     char name[PFS_HOST_MAX];
+    char zone[PFS_ZONE_MAX];
     unsigned id;
     bool is[CMD_ROLES];
 };
@@ -55,7 +59,8 @@ struct cmd_plan {
 struct cmd_plan_wishes {
     const char *store, *pageserver_options;
     const char *const *hosts;
-    const char *roles[CMD_ROLES]; /* hosts, separated by commas */
+    const char *roles[CMD_ROLES];          /* hosts, separated by commas */
+    const char *zones[CMD_PLAN_ZONES + 1]; /* NAME=HOST,... */
     const char *postgres[CMD_PLAN_POSTGRES + 1];
 };
 
@@ -63,6 +68,8 @@ struct cmd_plan_wishes {
 int cmd_plan_read(const char *file, struct cmd_plan *plan) PFS_MUST_USE;
 /* Add to a plan, which may be zeroed, and check that it can work. Errors: PFS_EINVAL. */
 int cmd_plan_extend(struct cmd_plan *plan, const struct cmd_plan_wishes *wishes) PFS_MUST_USE;
+/* The hosts that have a role, which borrow from the plan. They are taken to work. */
+struct pfs_zoned_servers cmd_plan_servers(const struct cmd_plan *plan, enum cmd_role role);
 /* Print it as that file. */
 void cmd_plan_print(FILE *f, const struct cmd_plan *plan);
 

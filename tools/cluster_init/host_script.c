@@ -67,6 +67,12 @@ static int put_certificate(const struct script *s, const char *name, const char 
     return 0;
 }
 
+/* The host's zone between two texts; "" if it has none. */
+static struct pfs_path zone_between(const struct script *s, const char *before, const char *after)
+{
+    return *s->host->zone ? pfs_path("%s%s%s", before, s->host->zone, after) : pfs_path("%s", "");
+}
+
 static struct pfs_path tls_options(const char *name)
 {
     return pfs_path("ca=" CERTS "/ca.pem,cert=" CERTS "/%s.pem,key=" CERTS "/%s.key", name, name);
@@ -103,8 +109,9 @@ static int put_safekeeper(const struct script *s)
     put(s, ETC "/safekeeper-cluster.conf", "root", 0644, unit);
     fprintf(s->f,
             "id = %u\nlisten = *:%d\nmetrics = *:%d\ntrim = yes\nca = " CERTS "/ca.pem\n"
-            "cert = " CERTS "/safekeeper.pem\nkey = " CERTS "/safekeeper.key\n" END "server %s\n",
-            s->host->id, CMD_PORT_SAFEKEEPER, CMD_PORT_SAFEKEEPER_METRICS, unit);
+            "cert = " CERTS "/safekeeper.pem\nkey = " CERTS "/safekeeper.key\n%s" END "server %s\n",
+            s->host->id, CMD_PORT_SAFEKEEPER, CMD_PORT_SAFEKEEPER_METRICS,
+            zone_between(s, "zone = ", "\n").s, unit);
     put_drop_in(s, unit, "network-online.target");
     return err;
 }
@@ -120,10 +127,10 @@ static int put_pageserver(const struct script *s)
     put(s, ETC "/pageserver-cluster.conf", "root", 0600, unit);
     fprintf(s->f, "VOLUME=--volumes=%s\nLISTEN=*:%d\nARGUMENTS=--advertise %s\n", s->plan->store.s,
             CMD_PORT_PAGESERVER, cmd_host_address(s->host, CMD_PORT_PAGESERVER).s);
-    fprintf(s->f, "OPTIONS=safekeepers=%s,pageservers=%s,metrics=*:%d,%s%s%s\n",
+    fprintf(s->f, "OPTIONS=safekeepers=%s,pageservers=%s,metrics=*:%d,%s%s%s%s\n",
             cmd_plan_addresses(s->plan, CMD_SAFEKEEPER, CMD_PORT_SAFEKEEPER, "+").s,
             pageservers(s->plan).s, CMD_PORT_PAGESERVER_METRICS, tls_options("pageserver").s,
-            *more ? "," : "", more);
+            zone_between(s, ",zone=", "").s, *more ? "," : "", more);
     fprintf(s->f, "%s" END, s->cluster->store_variables.s);
     put_drop_in(s, unit, SAFEKEEPER ".service");
     fprintf(s->f, "server %s\n", unit);
@@ -195,7 +202,7 @@ static int put_client(const struct script *s)
     cmd_client_conf_print(s->f, s->plan, CERTS, identity(s->host));
     if (s->host->is[CMD_COMPUTE])
         fputs("secret = " CERTS "/" CMD_SECRET_FILE "\n", s->f);
-    fputs(END, s->f);
+    fprintf(s->f, "%s" END, zone_between(s, "zone = ", "\n").s);
     return s->host->is[CMD_PAGESERVER] ? 0 : put_certificate(s, identity(s->host), "root", order);
 }
 

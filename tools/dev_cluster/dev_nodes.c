@@ -80,16 +80,18 @@ static int begin(const char *dir, struct cmd_dev *out)
 static int take_line(void *ctx, const char *name, char *value)
 {
     struct cmd_dev_node *node = ctx;
-    char *address = pfs_settings_is_named(name, "listen")    ? node->address
-                    : pfs_settings_is_named(name, "metrics") ? node->metrics
-                                                             : NULL;
+    char *field = pfs_settings_is_named(name, "listen")    ? node->address
+                  : pfs_settings_is_named(name, "metrics") ? node->metrics
+                  : pfs_settings_is_named(name, "zone")    ? node->zone
+                                                           : NULL;
     int err;
 
-    if (!address || !value) /* the rest is for the safekeeper to judge */
+    if (!field || !value) /* the rest is for the safekeeper to judge */
         return 0;
     err = pfs_settings_value(value, &value);
+    _Static_assert(sizeof(node->zone) == sizeof(node->address), "all three have this size");
     if (!err)
-        snprintf(address, sizeof(node->address), "%s", value);
+        snprintf(field, sizeof(node->address), "%s", value);
     return err;
 }
 
@@ -215,9 +217,10 @@ static int write_config(const struct cmd_dev *dev, const struct cmd_dev_node *no
                                 "# pagefs-safekeeper --config of a cluster for development\n"
                                 "id = %u\ndata-dir = %s%s/%u/data%s\nlisten = %s\nmetrics = %s\n"
                                 "ca = %s%s/certs/ca.pem%s\ncert = %s%s/certs/safekeeper-%u.pem%s\n"
-                                "key = %s%s/certs/safekeeper-%u.key%s\nreserve = 256M\n",
+                                "key = %s%s/certs/safekeeper-%u.key%s\nreserve = 256M\n%s",
                                 node->id, q, dev->dir, node->id, q, node->address, node->metrics, q,
-                                dev->dir, q, q, dev->dir, node->id, q, q, dev->dir, node->id, q);
+                                dev->dir, q, q, dev->dir, node->id, q, q, dev->dir, node->id, q,
+                                *node->zone ? pfs_path("zone = %s\n", node->zone).s : "");
 }
 
 static int check_empty(const char *dir)
@@ -235,7 +238,7 @@ static int check_empty(const char *dir)
                  : pfs_fail(PFS_ENOTEMPTY, "%s is not empty, and doesn't contain a cluster", dir);
 }
 
-int cmd_dev_make(const char *dir, unsigned n, unsigned port, struct cmd_dev *out)
+int cmd_dev_make(const char *dir, unsigned n, unsigned port, unsigned zones, struct cmd_dev *out)
 {
     const bool made = mkdir(dir, 0700) == 0;
     int err;
@@ -248,8 +251,10 @@ int cmd_dev_make(const char *dir, unsigned n, unsigned port, struct cmd_dev *out
         return err;
     }
     out->n = n;
-    for (unsigned i = 0; i < n; i++)
+    for (unsigned i = 0; i < n; i++) {
         out->nodes[i].id = i + 1;
+        out->nodes[i].zone[0] = zones ? (char)('a' + i % zones) : '\0';
+    }
     err = choose_ports(out, port);
     if (!err)
         err = make_certs(out);

@@ -27,6 +27,7 @@
 #include "base/path.h"
 #include "consensus/config.h"
 #include "net/tls.h"
+#include "net/zones.h"
 
 #define CMD_DEV_MAX        PFS_MEMBERS_MAX
 #define CMD_DEV_MOUNTS     "volumes" /* the certificate for mounts, as of `pagefs cert cluster` */
@@ -40,7 +41,8 @@ struct cmd_dev_node {
     bool pageserver;
     unsigned id; /* 1 and so on, among those of its kind */
     char address[64], metrics[64];
-    pid_t pid; /* 0: it isn't running */
+    char zone[PFS_ZONE_MAX]; /* of a safekeeper, and of the pageserver with the same id */
+    pid_t pid;               /* 0: it isn't running */
 };
 
 struct cmd_dev {
@@ -64,8 +66,10 @@ static inline bool cmd_dev_has_store(const struct cmd_dev *dev)
 int cmd_dev_open(const char *dir, struct cmd_dev *out) PFS_MUST_USE;
 
 /* Create n safekeepers with certificates, on ports from `port` on (0: free ones), without starting
- * them. Errors: PFS_ENOTEMPTY DIR contains something else; PFS_EBUSY a port is taken. */
-int cmd_dev_make(const char *dir, unsigned n, unsigned port, struct cmd_dev *out) PFS_MUST_USE;
+ * them. They take turns in so many zones, a, b and so on. Errors: PFS_ENOTEMPTY DIR contains
+ * something else; PFS_EBUSY a port is taken. */
+int cmd_dev_make(const char *dir, unsigned n, unsigned port, unsigned zones,
+                 struct cmd_dev *out) PFS_MUST_USE;
 
 /* Check whether cmd_dev_add_pageservers() can make them n. Errors: PFS_EEXIST. */
 int cmd_dev_check_pageservers(const struct cmd_dev *dev, unsigned n) PFS_MUST_USE;

@@ -30,6 +30,7 @@ char *cmd_dev_options(const struct cmd_dev *dev, const struct cmd_dev_node *page
                       bool safekeepers)
 {
     const char *name = pageserver ? CMD_DEV_PAGESERVER : CMD_DEV_MOUNTS;
+    const char *zone = pageserver ? dev->nodes[(pageserver->id - 1) % dev->n].zone : "";
     char *text = NULL;
     size_t len;
     FILE *f = open_memstream(&text, &len);
@@ -41,6 +42,8 @@ char *cmd_dev_options(const struct cmd_dev *dev, const struct cmd_dev_node *page
     put_value(f, safekeepers ? ",ca" : "ca", cmd_dev_cert(dev, PFS_CERT_NAME, ".pem").s);
     put_value(f, ",cert", cmd_dev_cert(dev, name, ".pem").s);
     put_value(f, ",key", cmd_dev_cert(dev, name, ".key").s);
+    if (*zone)
+        put_value(f, ",zone", zone);
     if (pageserver && dev->has_many)
         put_value(f, ",pageservers", cmd_dev_addresses(dev).s);
     if (pageserver && cmd_dev_has_store(dev))

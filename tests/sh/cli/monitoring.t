@@ -10,6 +10,7 @@
 need_mounts
 need prometheus promtool curl jq tmux openssl
 
+export PAGEFS_ZONE=a
 declare -A at
 for who in m ps sk prometheus; do at[$who]=127.0.0.1:$(free_port); done
 ps_extra=(-o "metrics=${at[ps]},verify_every=5s")

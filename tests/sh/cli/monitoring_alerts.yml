@@ -23,6 +23,10 @@ tests:
       - {series: 'pagefs_safekeeper_disk_free_bytes{instance="a"}', values: 50x9 5x30}
       - {series: 'pagefs_safekeeper_disk_total_bytes{instance="a"}', values: 100x40}
       - {series: 'pagefs_safekeeper_branches_out_of_service{instance="a"}', values: 0x9 1x30}
+      - {series: 'pagefs_zone_loss_commits_survive{instance="a"}', values: 1x9 0x30}
+      - {series: 'pagefs_zone_loss_commits_known{instance="a"}', values: 1x40}
+      - {series: 'pagefs_zone_loss_reads_survive{instance="b"}', values: 1x9 0x30}
+      - {series: 'pagefs_zone_loss_reads_known{instance="b"}', values: 1x9 0x30}
       # These have 30 days, and 3 days, left after ten minutes.
       - {series: 'pagefs_certificate_expiry_timestamp_seconds{instance="a",kind="authority"}', values: 2592600x40}
       - {series: 'pagefs_certificate_expiry_timestamp_seconds{instance="a",kind="own"}', values: 1e9x9 259800x30}
@@ -44,6 +48,8 @@ tests:
           - {labels: '{alertname="PagefsSafekeeperLags"}', value: 1}
           - {labels: '{alertname="PagefsTrimmingOff"}', value: 1}
           - {labels: '{alertname="PagefsIngestLags"}', value: 1}
+          - {labels: '{alertname="PagefsZoneLossWouldStop"}', value: 1}
+          - {labels: '{alertname="PagefsZoneLossUnknown"}', value: 1}
           - {labels: '{alertname="PagefsSafekeeperNearlyFull"}', value: 1}
           - {labels: '{alertname="PagefsSafekeeperDamaged"}', value: 1}
           - {labels: '{alertname="PagefsCertificateExpiring"}', value: 2}

@@ -92,6 +92,18 @@ mv "$dir/ca.key" .
 fails 1 'from a backup.*ca.key' "without the authority's key" init
 ok '... no other is made' test ! -e "$dir/ca.key"
 
+# ---- zones ---------------------------------------------------------------------------------------
+
+dir=$T/zoned
+zoned() { init -d "$dir" -s s3://b/p "$@"; }
+fails 1 'has no host z' 'a zone with a stranger' zoned p q r --zone a=p,z
+says $'q +compute; in zone a\nr +safekeeper, pageserver.*commits survive.*reads survive' \
+    'zones take turns in giving servers' zoned p q r s --zone a=p,q --zone b=r --zone c=s
+unpack r
+is "$(grep -rlE 'zone ?= ?b' r | sort | xargs -n1 basename | xargs)" \
+    'client.conf pageserver-cluster.conf safekeeper-cluster.conf' '... and a host knows its own'
+fails 0 'warning: commits would STOP with the loss of zone a' 'a host moves' zoned --zone a=s
+
 # ---- an authority that ends soon -----------------------------------------------------------------
 
 dir=$T/short

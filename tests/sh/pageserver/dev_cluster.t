@@ -152,7 +152,8 @@ ok 'stop' pagefs dev-cluster stop c
 
 serving() { status d | jq -c '[.pageservers[] | [.running, .serves]]'; }
 serving_are() { test "$(serving)" = "$1"; }
-ok 'a cluster without pageservers' pagefs dev-cluster start d
+ok 'a cluster without pageservers' pagefs dev-cluster start d --zones 3
+fails 1 'other zones' '... keeps its zones' pagefs dev-cluster start d --zones 2
 is "$(serving)" '[]' '... has none'
 run pagefs dev-cluster start d --pageservers 2
 is "$code" 0 '... gets two' || diag "$err"
@@ -167,9 +168,14 @@ is "$(grep -o 'pagefs://[^ ]*' <<<"$line")" \
 if test "$(id -u)" = 0 && test -c /dev/fuse; then
     mkdir m2
     ok '... by the line that start prints' \
-        eval "${line/MOUNTPOINT/m2} -o local=$T/m2.state,log=$T/m2.log"
+        eval "${line/MOUNTPOINT/m2} -o local=$T/m2.state,log=$T/m2.log,zone=b"
     echo before >m2/file
     ok '... it is written' sync m2/file
+    first_zone() { json_of '.pageservers[] | select(.reads_first).zone' pagefs status m2; }
+    is_near() { test "$(first_zone)" = '"b"'; }
+    ok "... and read in the mount's zone" wait_for 60 is_near
+    says 'in zone b, stands by.*commits survive.*reads survive' '... which may be lost' \
+        pagefs cluster status -V m2
 fi
 end_process KILL "$(status d | jq .pageserver.pid)"
 if test -d m2; then

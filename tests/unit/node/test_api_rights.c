@@ -66,6 +66,7 @@ static const struct {
     {"'allow', 'who': 'x'", WRITER},
     {"'gc'", WRITER},
     {"'clone', 'to': 'x'", OWNER},
+    {"'safekeeper.plan', 'address': 'x'", OWNER},
     {"'safekeeper.add', 'address': 'x'", OWNER},
     {"'safekeeper.remove', 'id': 1", OWNER},
     {"'safekeeper.replace', 'id': 1, 'address': 'x'", OWNER},

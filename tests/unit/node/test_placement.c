@@ -97,6 +97,43 @@ static void test_placement__finds_a_host_and_refuses_bad_lists(void **state)
     assert_int_equal(pfs_placement_parse(many.s, &p), PFS_EINVAL);
 }
 
+static void test_placement__readers_are_in_other_zones_first(void **state)
+{
+    static const struct {
+        const char *zones[4];
+        unsigned candidates, wanted, n, n_zones;
+    } rows[] = {
+        {{"", "", "", ""}, 15, 0, 1, 1},     {{"", "", "", ""}, 15, 3, 3, 1},
+        {{"a", "a", "a", "a"}, 15, 0, 1, 1}, {{"a", "a", "a", "b"}, 15, 0, 2, 2},
+        {{"a", "a", "b", "c"}, 15, 0, 3, 3}, {{"a", "a", "b", "c"}, 15, 1, 1, 1},
+        {{"a", "a", "b", "b"}, 15, 2, 2, 2}, {{"a", "a", "b", "b"}, 15, 9, 4, 2},
+        {{"a", "a", "b", "c"}, 7, 0, 2, 2},  {{"a", "a", "b", "c"}, 3, 3, 2, 1},
+    };
+    const struct pfs_placement p = parsed(THREE "+db4:5455");
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(rows) / sizeof(*rows); i++)
+        for (unsigned volume = 0; volume < 50; volume++) {
+            struct pfs_reader_choice c = {.owner = choose(&p, rows[i].candidates, 0, volume),
+                                          .candidates = rows[i].candidates,
+                                          .wanted = rows[i].wanted};
+            unsigned readers[PFS_PAGESERVERS_MAX], elsewhere = 0;
+            uint8_t uuid[16] = {0};
+
+            pfs_put32(uuid, volume);
+            memcpy(c.zones, rows[i].zones, sizeof(rows[i].zones));
+            assert_int_equal(pfs_placement_readers(&p, &c, uuid, readers), rows[i].n);
+            assert_int_equal(readers[0], c.owner);
+            for (unsigned k = 1; k < rows[i].n_zones; k++)
+                for (unsigned before = 0; before < k; before++)
+                    assert_string_not_equal(c.zones[readers[k]], c.zones[readers[before]]);
+            for (unsigned k = 0; k < p.n; k++)
+                elsewhere |= (unsigned)(strcmp(c.zones[k], c.zones[c.owner]) != 0) << k;
+            if (rows[i].n_zones > 1) /* the standby gets the volume if the owner's zone is lost */
+                assert_int_equal(readers[1], choose(&p, c.candidates & elsewhere, 0, volume));
+        }
+}
+
 /* --- with a store ----------------------------------------------------------------------------- */
 
 static int setup(void **state)
@@ -156,6 +193,7 @@ int main(void)
         cmocka_unit_test(test_placement__spreads_evenly_and_moves_only_what_it_must),
         cmocka_unit_test(test_placement__is_the_same_in_any_order_and_version),
         cmocka_unit_test(test_placement__a_drained_one_is_better_than_none),
+        cmocka_unit_test(test_placement__readers_are_in_other_zones_first),
         cmocka_unit_test(test_placement__finds_a_host_and_refuses_bad_lists),
         cmocka_unit_test_setup_teardown(test_placement__the_last_one_cannot_be_drained, setup,
                                         teardown),

@@ -469,6 +469,28 @@ static void test_kept_states__a_new_mount_leaves_nothing_behind(void **state)
     mount_end(&m);
 }
 
+/* After a recovery, the same LSN means other data. */
+static void test_kept_states__a_read_of_other_journals_is_refused(void **state)
+{
+    static const struct pfs_rights all = {.n = 1, .grants = {{PFS_MAY_OWN, .all_volumes = true}}};
+    struct hist *x = *state;
+    const struct pfs_pageserver_config config = {.volume = x->volume};
+    struct pfs_call call = {.kind = PFS_CALL_ROUND};
+    unsigned char bytes[PFS_CALL_BYTES];
+    struct pfs_answerer a;
+
+    hist_write(x, 1, 5, 1);
+    call.lsn = hist_head(x, 1);
+    pfs_answerer_init(&a, &config, kept, NULL, &all);
+    for (uint32_t incarnation = 0; incarnation < 2; incarnation++) {
+        call.journals = pfs_call_journals(incarnation);
+        pfs_call_encode(&call, bytes);
+        assert_int_equal(pfs_answerer_call(&a, 1, bytes, sizeof(bytes)),
+                         incarnation ? PFS_EAGAIN : 0);
+    }
+    pfs_answerer_release(&a);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -493,6 +515,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(
             test_kept_states__a_store_that_moves_on_leaves_nothing_behind, setup, teardown),
         cmocka_unit_test_setup_teardown(test_kept_states__asking_for_a_state_ends_the_last_read,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(test_kept_states__a_read_of_other_journals_is_refused,
                                         setup, teardown),
     };
 

@@ -64,6 +64,8 @@ enum how {
     IGNORES_CALLS, /* connections are accepted */
     HANGS,         /* only the kernel accepts connections */
     HANGS_BRIEFLY, /* the same, but each connection lets only 0.6 s pass */
+    IS_SLOW,       /* each answer takes 0.2 s */
+    LACKS_BRANCH,  /* it says that the branch doesn't exist */
     REFUSES,       /* one connection, and then it answers */
     HANGS_UP,      /* in the handshake: in turns, it resets and ends the connection */
     STALLS,        /* in the handshake, for longer than a connection waits for its greeting */
@@ -73,7 +75,9 @@ struct server {
     struct conn_pair p; /* only its listening socket */
     _Atomic enum how how;
     atomic_uint connections, calls;
-    unsigned failures; /* so many connections get HANGS_UP or STALLS; then it answers */
+    char readers[512];         /* its answer to PFS_REQUEST_READERS */
+    _Atomic uint64_t journals; /* in the last call */
+    unsigned failures;         /* so many connections get HANGS_UP or STALLS; then it answers */
     struct pfs_conn *conns[CONNS_MAX];
     int fds[CONNS_MAX]; /* of connections that it doesn't know of */
     unsigned n_conns, n_fds;
@@ -130,6 +134,24 @@ static void accept_one(struct server *s)
     s->connections++;
 }
 
+static int make_answer(struct server *s, const struct pfs_message *m, struct pfs_buf *bytes)
+{
+    const struct pfs_version readers = {.len = (uint32_t)strlen(s->readers), .data = s->readers};
+    struct pfs_call call;
+
+    if (pfs_call_decode(m->data, m->data_len, &call) || pfs_answer_begin(bytes))
+        return PFS_EINVAL;
+    s->journals = call.journals;
+    if (s->how == IS_SLOW)
+        now_ns += PFS_NS_PER_S / 5;
+    if (s->how == LACKS_BRANCH)
+        return pfs_answer_fail(bytes, pfs_fail(PFS_ENOENT, "no such branch"));
+    if (!pfs_call_asks_readers(&call))
+        return 0;
+    pfs_answer_more(bytes);
+    return pfs_answer_add(bytes, &readers);
+}
+
 static void answer(struct server *s, struct pfs_conn *conn)
 {
     struct pfs_segment_id whose;
@@ -147,7 +169,7 @@ static void answer(struct server *s, struct pfs_conn *conn)
         }
         s->calls++;
         bytes.len = 0;
-        if (pfs_answer_begin(&bytes))
+        if (make_answer(s, &m, &bytes))
             abort();
         reply.data = bytes.data;
         reply.data_len = (uint32_t)bytes.len;
@@ -292,6 +314,59 @@ static void test_pageserver_client__requests_dont_fill_the_pool(void **state)
     finish(&x);
 }
 
+/* The first is the owner, and the second is a reader in the mount's zone. */
+static void begin_with_readers(struct fixture *x, enum how b)
+{
+    const struct pfs_pageservers_config config = {
+        .addresses = x->a.p.address, .wait_ms = 1000, .zone = "here"};
+
+    memset(x, 0, sizeof(*x));
+    pair_listen(&x->a.p, "127.0.0.1");
+    pair_listen(&x->b.p, "127.0.0.1");
+    snprintf(x->a.readers, sizeof(x->a.readers),
+             "{\"journals\": 7, \"pageservers\": [{\"address\": \"%s\", \"reader\": true}, "
+             "{\"address\": \"%s\", \"reader\": true, \"zone\": \"here\"}]}",
+             x->a.p.address, x->b.p.address);
+    x->b.how = b;
+    assert_int_equal(pthread_create(&x->thread, NULL, serve, x), 0);
+    assert_int_equal(pfs_pageservers_open(&config, &x->client), 0);
+    x->a.calls = 0;
+}
+
+static void test_pageserver_client__a_slow_reader_is_left_for_a_while(void **state)
+{
+    struct fixture x;
+
+    (void)state;
+    begin_with_readers(&x, IS_SLOW);
+    for (unsigned i = 0; i < 4; i++)
+        call(&x, NULL);
+    assert_int_equal(x.b.calls, 1);
+    assert_int_equal(x.b.journals, 7);
+    x.b.how = ANSWERS;
+    time_passes();
+    for (unsigned i = 0; i < 4; i++)
+        call(&x, NULL);
+    assert_int_equal(x.b.calls, 5);
+    finish(&x);
+}
+
+static void test_pageserver_client__only_the_owner_can_refuse_a_read(void **state)
+{
+    const struct pfs_call read = {.kind = PFS_CALL_ROUND};
+    struct pfs_reply reply;
+    struct fixture x;
+
+    (void)state;
+    begin_with_readers(&x, LACKS_BRANCH);
+    call(&x, NULL);
+    assert_int_equal(x.b.calls, 1);
+    assert_int_equal(x.a.calls, 1);
+    x.a.how = LACKS_BRANCH;
+    assert_int_equal(pfs_call_read(pfs_pageservers_caller(x.client), 1, &read, &reply), PFS_ESTALE);
+    finish(&x);
+}
+
 /* The result of opening one server, which fails so many handshakes. */
 static int open_after(enum how how, unsigned failures, bool were_reached)
 {
@@ -349,6 +424,8 @@ int main(void)
         cmocka_unit_test(test_pageserver_client__one_that_hangs_is_left_alone_for_a_while),
         cmocka_unit_test(test_pageserver_client__one_that_hangs_doesnt_hold_up_a_command),
         cmocka_unit_test(test_pageserver_client__requests_dont_fill_the_pool),
+        cmocka_unit_test(test_pageserver_client__a_slow_reader_is_left_for_a_while),
+        cmocka_unit_test(test_pageserver_client__only_the_owner_can_refuse_a_read),
         cmocka_unit_test(test_pageserver_client__one_that_dies_in_the_handshake_is_only_away),
         cmocka_unit_test(test_pageserver_client__one_that_stalls_in_the_handshake_is_only_away),
         cmocka_unit_test(test_pageserver_client__a_lost_attempt_to_connect_is_made_anew),

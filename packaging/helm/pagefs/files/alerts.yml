@@ -80,6 +80,20 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: '{{ $labels.instance }} is a pageserver that slows its writers down: pagefs cluster status'
+      - alert: PagefsZoneLossWouldStop
+        expr: >-
+          (pagefs_zone_loss_commits_survive == 0 and pagefs_zone_loss_commits_known == 1)
+          or (pagefs_zone_loss_reads_survive == 0 and pagefs_zone_loss_reads_known == 1)
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} depends on one zone for commits or reads: pagefs cluster status says which'
+      - alert: PagefsZoneLossUnknown
+        expr: pagefs_zone_loss_commits_known == 0 or pagefs_zone_loss_reads_known == 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} may depend on one zone, since a server is unavailable or has none: pagefs cluster status'
       - alert: PagefsSafekeeperNearlyFull
         expr: pagefs_safekeeper_disk_free_bytes / pagefs_safekeeper_disk_total_bytes < 0.1
         for: 5m

@@ -1,0 +1,29 @@
+/* Whether commits and reads would survive the loss of any one zone (net/zones.h), as the field
+ * "zone_loss" of an answer. It has "commits", and "reads" where the pageservers are known:
+ *
+ *     survive   true only if they are known to
+ *     known     false: a server is unavailable or has no zone, and the outcome depends on that
+ *     zones     those whose loss is known to stop them
+ *     text      the same in words
+ *
+ * The field is missing if no server has a zone. Threads: any. */
+#ifndef PFS_API_ZONE_LOSS_H
+#define PFS_API_ZONE_LOSS_H
+
+#include "fs/node/node.h"
+
+/* Set the field of j. safekeepers: from pfs_reports_list(). pageservers: from pfs_peers_status() or
+ * pfs_pageservers_status(); NULL: they aren't known. */
+void pfs_zone_loss_set(json_t *j, const json_t *safekeepers, const json_t *pageservers);
+/* The same with the pageservers that a node knows of. */
+void pfs_zone_loss_set_for(json_t *j, const json_t *safekeepers, struct pfs_node *node);
+
+/* The same, but ask the node's safekeepers, which takes a second if one hangs. Does nothing for a
+ * node without a zone. `asked` is an object that keeps their answers, so that many volumes share
+ * them. */
+void pfs_zone_loss_ask(json_t *j, struct pfs_node *node, json_t *asked);
+/* The same for the safekeepers that a table gives to new volumes. */
+struct pfs_node_table;
+void pfs_zone_loss_ask_table(json_t *j, struct pfs_node_table *t, json_t *asked);
+
+#endif

@@ -1,0 +1,34 @@
+/* In which order a mount asks its pageservers for a read:
+ *
+ *   1. the volume's readers in the mount's zone
+ *   2. its other readers
+ *   3. readers that are slow
+ *   4. all other pageservers
+ *
+ * Within each of the first three groups, the order depends on which part of which file is read, by
+ * rendezvous hashing. All mounts come to the same result, so each reader's caches hold only its
+ * parts, and only those move when it goes. But a reader at which calls queue up comes after its
+ * equals, so that uneven parts leave none of them idle.
+ *
+ * The order never decides what is read: every call names its LSN. Threads: any. */
+#ifndef PFS_SERVE_READ_ORDER_H
+#define PFS_SERVE_READ_ORDER_H
+
+#include "fs/serve/calls.h"
+
+#define PFS_PAGESERVERS_MAX 32
+#define PFS_READ_PART_PAGES 512 /* several times what a mount reads ahead */
+
+/* What a mount knows of a pageserver. */
+struct pfs_read_candidate {
+    uint64_t id; /* a hash of its address */
+    bool is_reader, is_nearby;
+    uint32_t read_us; /* how long its recent reads took; 0: there were none */
+    unsigned calls;   /* that are under way there */
+};
+
+/* Fill `order` with the n indexes into `all`. The last group begins at index `first`. */
+void pfs_read_order(const struct pfs_read_candidate *all, unsigned n, unsigned first,
+                    const struct pfs_key *key, unsigned *order);
+
+#endif
