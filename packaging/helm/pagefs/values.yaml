@@ -23,6 +23,10 @@ store:
   # A Secret whose file `key` encrypts all new volumes. Without it they can't be read: keep a copy.
   encryptionSecret: ""
 
+# The label from which servers and mounts learn their zone: topology.kubernetes.io/zone. It must be
+# on the pods, where Kubernetes copies it from the node since 1.35. "": pagefs knows no zones.
+zoneLabel: ""
+
 safekeeper:
   # A commit waits for a majority of them. See the guide before you change this for existing volumes.
   replicas: 3

@@ -83,6 +83,7 @@ gateway: {hosts: [db.example], tlsSecret: public, storage: {className: fast}}
 sidecars: {registry: mirror.example}
 node: {nodeSelector: {disk: "yes"}}
 kubeletDir: /k/
+zoneLabel: example/zone
 certificates: {create: false}
 storageClass: {default: true, parameters: {historyPercent: 50}, mountOptions: [noatime]}
 podLabels: {team: a, app.kubernetes.io/component: wrong}
@@ -103,6 +104,9 @@ renders '[pod("controller").containers[].image | split("/")[0]]' \
     '["r.example","mirror.example","mirror.example","mirror.example"]' '... and all sidecars'
 renders 'pod("safekeeper").topologySpreadConstraints[0].whenUnsatisfiable' DoNotSchedule \
     '... zones can be required'
+renders '[pod("safekeeper", "pageserver", "mounts", "gateway").containers[0].env[] |
+    select(.name == "PAGEFS_ZONE").valueFrom.fieldRef.fieldPath] | [length, unique[]]' \
+    "[4,\"metadata.labels['example/zone']\"]" '... and servers and mounts learn theirs'
 renders '[pod("node"), pod("mounts") | .nodeSelector.disk, (.volumes[] | select(.name == "pods") |
     .hostPath.path)]' '["yes","/k/pods","yes","/k/pods"]' '... mounts are where the driver is'
 renders '[.[] | .spec.template.spec? | objects |

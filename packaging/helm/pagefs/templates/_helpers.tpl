@@ -134,6 +134,13 @@ readOnlyRootFilesystem: true
 capabilities: {drop: [ALL]}
 {{- end }}
 
+{{/* The variable is empty if the pod lacks the label, and then it has no zone. */}}
+{{- define "pagefs.zoneEnv" -}}
+- name: PAGEFS_ZONE
+  valueFrom:
+    fieldRef: {fieldPath: {{ printf "metadata.labels['%s']" .Values.zoneLabel | quote }}}
+{{- end }}
+
 {{/* A third element is safekeeper.spread. */}}
 {{- define "pagefs.spread" -}}
 {{- $how := ternary (last .) "preferred" (eq (len .) 3) -}}

@@ -50,6 +50,9 @@ spec:
             {{- range $values.extraArgs }}
             - {{ quote . }}
             {{- end }}
+          {{- if .Values.zoneLabel }}
+          env: {{- include "pagefs.zoneEnv" . | nindent 12 }}
+          {{- end }}
           ports:
             - {name: https, containerPort: 8433}
             - {name: postgres, containerPort: 6543}

@@ -32,6 +32,9 @@ spec:
           env: {{- include "pagefs.tlsEnv" . | nindent 12 }}
             # The kubelet evicts pods when less than 10 or 15 % of a disk is free.
             - {name: PAGEFS_CACHE_KEEP_FREE, value: "20"}
+            {{- if .Values.zoneLabel }}
+            {{- include "pagefs.zoneEnv" . | nindent 12 }}
+            {{- end }}
           ports:
             - {name: metrics, containerPort: 9809}
           # No probe may kill it: the node's mounts are in it.

@@ -68,6 +68,9 @@ spec:
                 fieldRef: {fieldPath: metadata.name}
             - {name: POD_ADDRESS, value: "$(POD_NAME).{{ .Release.Namespace }}.svc:5455"}
             - {name: PAGEFS_CACHE_KEEP_FREE, value: "20"}
+            {{- if .Values.zoneLabel }}
+            {{- include "pagefs.zoneEnv" . | nindent 12 }}
+            {{- end }}
             {{- with $store.endpoint }}
             - {name: AWS_ENDPOINT_URL_S3, value: {{ quote . }}}
             {{- end }}

@@ -41,6 +41,9 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
+            {{- if .Values.zoneLabel }}
+            {{- include "pagefs.zoneEnv" . | nindent 12 }}
+            {{- end }}
           ports:
             - {name: pagefs, containerPort: 5454}
             - {name: metrics, containerPort: 9454}
