@@ -60,6 +60,8 @@ rounds=${BENCH_ROUNDS:-3}
 . "$here/pageserver.sh"
 # shellcheck source=volumes.sh
 . "$here/volumes.sh"
+# shellcheck source=readers.sh
+. "$here/readers.sh"
 # shellcheck source=mistakes.sh
 . "$here/mistakes.sh"
 # shellcheck source=gateway_selects.sh

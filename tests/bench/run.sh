@@ -59,6 +59,7 @@
 #                                 They last a minute (an hour).
 #     BENCH_VOLUMES=1000          idle ones on one pageserver, which are watched for
 #     BENCH_VOLUMES_SECONDS=40    so long when closed, and a quarter of that while open
+#     BENCH_READERS_PERCENT=10    of one CPU, for each pageserver of the case volumes-readers
 #
 # A round goes through all cases. Systems take turns within a case, so that a disk that gets slower
 # does so for all of them, and each round begins with another one. If a case fails on a system, the

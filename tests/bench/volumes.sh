@@ -2,7 +2,7 @@
 # One pageserver for many volumes, in a store: what idle ones cost, and what a busy one does to
 # another. The network is that of pageserver.sh.
 
-volumes_alone=(volumes-idle volumes-neighbour)
+volumes_alone=(volumes-idle volumes-neighbour volumes-readers)
 
 volumes_count=${BENCH_VOLUMES:-1000}
 volumes_seconds=${BENCH_VOLUMES_SECONDS:-40} # for which closed volumes are watched

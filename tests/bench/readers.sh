@@ -1,0 +1,140 @@
+# shellcheck shell=bash
+# Three pageservers of many volumes, each with a CPU limit: the cold reads that a volume gets from
+# one of them, and from all three. The limit makes them the bottleneck on a small machine.
+
+readers_percent=${BENCH_READERS_PERCENT:-10} # of one CPU, for each
+readers_mib=256
+readers_groups=() readers_pids=()
+
+# ---- CPU limits ----------------------------------------------------------------------------------
+
+readers_make_groups() {
+    local top i
+    if top=$(findmnt -nfo TARGET -t cgroup -O cpu); then
+        top+=$(sed -En 's/^[0-9]+:(.*,)?cpu(,.*)?://p' /proc/self/cgroup)
+    else
+        top=$(findmnt -nfo TARGET -t cgroup2) || return
+    fi
+    at_end+=(readers_remove_groups)
+    for i in 0 1 2; do
+        mkdir "$top/pagefs-bench-$$-reader$i" || return
+        readers_groups+=("$top/pagefs-bench-$$-reader$i")
+    done
+    test -e "${readers_groups[0]}/cpu.max" || test -e "${readers_groups[0]}/cpu.cfs_quota_us"
+}
+
+readers_remove_groups() {
+    local group
+    for group in "${readers_groups[@]}"; do succeeds_within 10 rmdir "$group"; done
+    readers_groups=()
+}
+
+# readers_limit [PERCENT]: of the default period of 100 ms; without one, there is no limit.
+readers_limit() {
+    local group us=${1:+$(($1 * 1000))}
+    for group in "${readers_groups[@]}"; do
+        if test -e "$group/cpu.max"; then
+            echo "${us:-max}" >"$group/cpu.max"
+        else
+            echo "${us:--1}" >"$group/cpu.cfs_quota_us"
+        fi || die "$group takes no limit"
+    done
+}
+
+readers_in_group() { enter "$1" && exec "${@:2}"; }
+
+# ---- the pageservers -----------------------------------------------------------------------------
+
+# readers_start N: so many of the three are readers. Their caches are far smaller than the file,
+# so most reads are cold there, too, and no row depends on how far a disk cache has filled.
+readers_start() {
+    local i at=() given
+    for i in 0 1 2; do at+=("127.0.0.1:$((volumes_port + 5 + i))"); done
+    readers_hosts=$(IFS=+ && echo "${at[*]}")
+    readers_pids=()
+    for i in 0 1 2; do
+        given=safekeepers=$volumes_keepers,pageservers=$readers_hosts,readers=$1,insecure
+        given+=,local=$T/volumes/local$i,cache_dir=$T/volumes/cache$i,cache_size=4,block_cache=2
+        given+=,flush_journal=128 # two layers, which nothing merges while reads are measured
+        spawn readers_in_group "${readers_groups[i]}" pagefs-pageserver --listen "${at[i]}" \
+            --volumes "file://$T/volumes/store" -o "$given"
+        readers_pids+=("$!")
+    done
+    wait_for 60 readers_are_placed "$1" || die "no readers: $(tail -n2 "$T/spawn.$!.log")"
+}
+
+readers_are_placed() {
+    pagefs volume create "pagefs://$readers_hosts/wide" &&
+        pagefs cluster status -jV "pagefs://$readers_hosts" |
+        jq -e --argjson n "$1" '(.volumes[0].readers | length) == $n and
+            all(.pageservers[]; .away | not)'
+}
+
+readers_ticks() {
+    local id
+    for id in "${readers_pids[@]}"; do cat "/proc/$id/stat"; done |
+        awk '{ ticks += $14 + $15 } END { print ticks }'
+}
+
+# Whether N pageservers answer the mount's reads. A reader opens its copy at the first one.
+readers_answer() {
+    dd if="$T/volumes/wide/random" of=/dev/null bs=1M iflag=direct status=none &&
+        pagefs status -j "$T/volumes/wide" |
+        jq -e --argjson n "$1" '[.pageservers[] | select(.calls > 100)] | length == $n'
+}
+
+readers_rest() {
+    local before
+    before=$(readers_ticks)
+    sleep 1
+    (($(readers_ticks) - before <= 3))
+}
+
+# ---- what is measured ----------------------------------------------------------------------------
+
+# readers_load SECONDS
+readers_load() {
+    fio --name=cold --filename="$T/volumes/wide/random" --size="${readers_mib}M" --bs=8k \
+        --rw=randread --direct=1 --readonly --numjobs=30 --thread --randrepeat=0 --group_reporting \
+        --runtime="$1" --time_based --output-format=json --output="$T/fio.json" \
+        >"$T/fio.log" 2>&1 || die "$(tail -n2 "$T/fio.log")"
+}
+
+# readers_read ROW
+readers_read() {
+    local ticks reads
+    ticks=$(readers_ticks)
+    readers_load "$seconds"
+    ticks=$(($(readers_ticks) - ticks))
+    reads=$(jq '.jobs[0].read.total_ios' "$T/fio.json")
+    result "$1" "$(jq '.jobs[0].read.iops' "$T/fio.json")"
+    result "$1-cpu" "$(calc "1e6 * $ticks / $(getconf CLK_TCK) / $reads")"
+}
+
+# The pageservers begin anew for each row, so all read the layers from the store.
+case_volumes-readers() {
+    local n round
+    readers_make_groups || die 'that takes a cgroup with the controller cpu'
+    remark "volumes-readers: each pageserver may use $readers_percent % of one CPU. 30 threads \
+read $readers_mib MiB at random through one mount, without TLS or a network's delay."
+    volumes_start_safekeepers
+    readers_start 1
+    volumes_mount wide "pagefs://$readers_hosts" || die 'no mount'
+    pageserver_mib=$readers_mib fill_with_random "$T/volumes/wide/random"
+    volumes_umount wide
+    end_process TERM "${readers_pids[@]}"
+    for n in 1 3; do
+        readers_start "$n"
+        volumes_mount wide "pagefs://$readers_hosts" || die 'no mount'
+        wait_for 60 readers_answer "$n" && wait_for 60 readers_rest || die "$n don't answer"
+        readers_load 1 # so that all connections are made
+        readers_limit "$readers_percent"
+        for ((round = 1; round <= rounds; round++)); do readers_read "volumes-readers-$n"; done
+        readers_limit
+        volumes_umount wide
+        end_process TERM "${readers_pids[@]}"
+    done
+    end_process KILL "${volumes_keeper_pids[@]}"
+    rm -rf "$T/volumes"
+    readers_remove_groups
+}
