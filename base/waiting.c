@@ -12,6 +12,11 @@ void pfs_waiting_listen(struct pfs_waiting *w)
     listener = w;
 }
 
+bool pfs_waiting_has_listener(void)
+{
+    return listener != NULL;
+}
+
 void pfs_waiting_for(uint64_t since_ns, uint64_t until_ns, const char *fmt, ...)
 {
     va_list ap;
@@ -36,16 +41,45 @@ void pfs_waiting_over(void)
     pthread_mutex_unlock(&listener->mu);
 }
 
+void pfs_waiting_set_work(uint64_t since_ns, const char *text)
+{
+    if (!listener)
+        return;
+    pthread_mutex_lock(&listener->mu);
+    snprintf(listener->work, sizeof(listener->work), "%s", text);
+    listener->work_since_ns = since_ns;
+    pthread_mutex_unlock(&listener->mu);
+}
+
+void pfs_waiting_ask_by(pfs_waiting_ask_fn *ask, void *ctx)
+{
+    if (!listener)
+        return;
+    pthread_mutex_lock(&listener->ask_mu);
+    listener->ask = ask;
+    listener->ask_ctx = ctx;
+    pthread_mutex_unlock(&listener->ask_mu);
+}
+
+void pfs_waiting_ask(struct pfs_waiting *w, char *what, size_t size)
+{
+    pthread_mutex_lock(&w->ask_mu);
+    if (w->ask)
+        w->ask(w->ask_ctx, what, size);
+    pthread_mutex_unlock(&w->ask_mu);
+}
+
 bool pfs_waiting_look(struct pfs_waiting *w, uint64_t least_ns, char *what, size_t size,
                       uint64_t *until_ns)
 {
-    bool waits;
+    bool waits, works;
 
     pthread_mutex_lock(&w->mu);
     waits = w->what[0] && pfs_mono_ns() - w->since_ns >= least_ns;
-    if (waits)
-        snprintf(what, size, "%s", w->what);
-    *until_ns = w->until_ns;
+    works = w->work[0] && pfs_mono_ns() - w->work_since_ns >= least_ns;
+    if (waits || works)
+        snprintf(what, size, "%s", waits ? w->what : w->work);
+    *until_ns = waits ? w->until_ns : 0;
     pthread_mutex_unlock(&w->mu);
-    return waits;
+    return waits || works;
 }

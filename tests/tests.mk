@@ -233,9 +233,9 @@ check-san-run: sh-programs $(filter-out %.t,$(call chosen,$(SANITIZED)))
 .PHONY: list-tests build-listed run-listed
 
 # installation.t is only a longer busy_installation.t, and the applications for masks and undo
-# are never installed automatically.
+# are never installed automatically. scale.t is for measuring.
 SOAK_TESTS := $(filter-out %/installation.t %/mask_redmine.t %/mask_apps.t %/undo_apps.t \
-    %/rehearse_roundcube.t, \
+    %/rehearse_roundcube.t %/scale.t, \
     $(wildcard tests/soak/*.t))
 list-tests:
 	@printf 'plain %s\n' $(patsubst $(OUT)/%,%,$(full_tests) $(integration_tests) $(MODEL_TESTS))
@@ -249,7 +249,7 @@ run-listed: build-listed
 	$(call run_tests,$(LISTED_FILES))
 
 # ---- lint, fuzzing and long runs ---------------------------------------------------------------
-.PHONY: lint lint-style format fuzz fuzz-run soak plateau soak-masks soak-undo soak-served
+.PHONY: lint lint-style format fuzz fuzz-run soak plateau soak-masks soak-undo soak-served soak-scale
 
 lint-style: ## include order, style, manual pages, links, the tables of planted faults
 	tests/lint/includes.sh
@@ -297,3 +297,6 @@ soak-undo: all ## pg undo on ten incidents in Mailman and Roundcube (APPS); a re
 
 soak-served: all $(TOOL_BIN) ## of `make soak` only this: random faults against a served volume
 	$(call soak,served_faults)
+
+soak-scale: all $(TOOL_BIN) ## what each phase of a volume's life costs with SCALE_GIB of pages
+	$(call soak,scale)

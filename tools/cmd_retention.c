@@ -187,7 +187,7 @@ static const struct cmd gc = {
             "this command does it at once, and prints for each branch since when its history\n"
             "can be read before and after, and what holds it back.\n",
     CMD_OP("gc",
-           .options = {{"dry-run", 'n', NULL, "only print what would be done", .field = "dry_run"},
+           .options = {{"dry-run", 'n', NULL, "only estimate the result", .field = "dry_run"},
                        {"now", 'N', NULL,
                         "for a volume in object storage: also remove objects at once that other "
                         "readers of the volume may still need (default: after 10 minutes)",

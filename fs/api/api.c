@@ -6,6 +6,7 @@
 #include "fs/api/forward.h"
 #include "fs/api/principal.h"
 #include "fs/api/scope.h"
+#include "fs/api/under_way.h"
 
 /* --- calls ------------------------------------------------------------------------------------ */
 
@@ -105,8 +106,10 @@ int pfs_api_stream(struct pfs_node *node, const struct pfs_principal *principal,
     const struct pfs_operation *op = pfs_operation_find(pfs_json_string(request, "op"));
     json_t *admitted = json_deep_copy(request);
     struct pfs_name_lock lock = {.name = ""};
+    struct pfs_under_way under_way;
     int err;
 
+    pfs_under_way_begin(&under_way, node, pfs_json_string(request, "op"));
     *answer = json_object();
     err = *answer && admitted ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
     if (!err && principal)
@@ -116,6 +119,7 @@ int pfs_api_stream(struct pfs_node *node, const struct pfs_principal *principal,
     if (!err)
         err = carry_out(node, op, admitted, list, *answer);
     pfs_name_lock_release(node, &lock);
+    pfs_under_way_end(&under_way);
     json_decref(admitted);
     if (err) {
         json_decref(*answer);

@@ -3,8 +3,11 @@
 
 #include "base/child.h"
 #include "base/path.h"
+#include "base/problems.h"
+#include "fs/api/forward.h"
 #include "fs/api/operation.h"
 #include "fs/api/status.h"
+#include "fs/api/under_way.h"
 
 static int status(struct pfs_node *node, const json_t *request, json_t *answer)
 {
@@ -12,6 +15,28 @@ static int status(struct pfs_node *node, const json_t *request, json_t *answer)
 
     (void)request;
     return json_object_update_new(answer, all) ? pfs_fail(PFS_ENOMEM, "out of memory") : 0;
+}
+
+/* Of the kinds that hold requests up, the last is the nearest cause. */
+static void add_problem(void *answer, enum pfs_problem_kind kind, unsigned count, uint64_t lasts_ns,
+                        const char *text)
+{
+    (void)count, (void)lasts_ns;
+    if (kind == PFS_PROBLEM_STORE || kind == PFS_PROBLEM_QUORUM || kind == PFS_PROBLEM_PAGESERVER ||
+        kind == PFS_PROBLEM_INGEST)
+        pfs_json_set_text(answer, "problem", text);
+}
+
+static int progress(struct pfs_node *node, const json_t *request, json_t *answer)
+{
+    char what[sizeof(((struct pfs_waiting *)0)->what)];
+
+    if (node->served && !pfs_problem_exists(node->problems, PFS_PROBLEM_PAGESERVER, NULL))
+        (void)!pfs_forward_ask(node->served, NULL, request, answer); /* an older one refuses it */
+    else if (pfs_under_way_look(node, pfs_json_string(request, "of"), what, sizeof(what)))
+        pfs_json_set_text(answer, "doing", what);
+    pfs_problems_each(node->problems, add_problem, answer);
+    return 0;
 }
 
 /* Returns only if it can't be done. */
@@ -77,6 +102,8 @@ static int pg_stop(struct pfs_node *node, const json_t *request, json_t *answer)
 const struct pfs_operation pfs_daemon_operations[] = {
     {"status", status, .reads = true, .place = PFS_AT_DAEMON, .role = PFS_MAY_READ,
      .token = {PFS_TOKEN_LIST, "show the state of the volume's mount", .whole = true}},
+    {"progress", progress, .reads = true, .place = PFS_AT_DAEMON, .role = PFS_MAY_READ,
+     .fields = {{"of", .required = true}}},
     {"restart", restart, .reads = true, .place = PFS_AT_LOCAL},
     {"pg.list", pg_list, .reads = true, .place = PFS_AT_LOCAL, .grant = {PFS_GRANT_LIST}},
     {"pg.start", pg_start, .place = PFS_AT_LOCAL,

@@ -1,5 +1,6 @@
 #include "fs/client/client_impl.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -9,6 +10,8 @@
 #include "fs/api/control_socket.h"
 #include "fs/client/locate.h"
 #include "fs/node/mountpoint.h"
+
+#define PROGRESS_TIMEOUT_S 2
 
 /* --- a process on this machine ---------------------------------------------------------------- */
 
@@ -70,10 +73,7 @@ int pfs_client_ask_holder(struct pfs_client *c, const json_t *request, unsigned 
                         holder);
     else if (*held && !timeout_s && !c->list &&
              !pfs_control_is_word(pfs_json_string(request, "op")))
-        pfs_waiting_for(
-            pfs_mono_ns(), 0,
-            "the mount (%s); `pagefs status` shows whether safekeepers or the store are missing",
-            holder);
+        pfs_waiting_for(pfs_mono_ns(), 0, "the mount (%s) to answer", holder);
     if (*held)
         err = ask_socket(c, pfs_volume_dir_fd(volume_dir), request, timeout_s, reply);
     pfs_waiting_over();
@@ -214,17 +214,50 @@ const char *pfs_client_volume(const struct pfs_client *c)
     return c->volume;
 }
 
+/* A request that takes long. */
+struct awaited {
+    const char *volume, *op;
+    struct pfs_client *asker; /* another client, since the first is busy */
+};
+
+/* A pfs_waiting_ask_fn. Older mounts and pageservers refuse the question. */
+static void ask_progress(void *ctx, char *what, size_t size)
+{
+    struct awaited *a = ctx;
+    json_t *request = json_pack("{s:s, s:s}", "op", "progress", "of", a->op), *reply = NULL;
+    const char *whom = pfs_served_is_url(a->volume) ? "the pageserver" : "the mount";
+    int err = a->asker ? 0 : pfs_client_open_found(strdup(a->volume), &a->asker);
+
+    if (!err)
+        err = pfs_client_call(a->asker, request, PROGRESS_TIMEOUT_S, &reply);
+    if (!err && pfs_arg_given(reply, "doing"))
+        snprintf(what, size, "%s: %s", whom, pfs_json_string(reply, "doing"));
+    else if (!err && pfs_arg_given(reply, "problem"))
+        snprintf(what, size, "%s, which reports: %s", whom, pfs_json_string(reply, "problem"));
+    else if (!err && a->asker->served)
+        snprintf(what, size, "%s to answer", whom);
+    json_decref(request);
+    json_decref(reply);
+}
+
 int pfs_client_call(struct pfs_client *c, const json_t *request, unsigned timeout_s, json_t **reply)
 {
-    bool held;
+    struct awaited awaited = {.volume = c->volume, .op = pfs_json_string(request, "op")};
+    bool held = true;
     int err;
 
     *reply = NULL;
+    if (!timeout_s && !c->node && !c->list)
+        pfs_waiting_ask_by(ask_progress, &awaited);
     if (c->served)
         err = pfs_client_ask_served(c, request, timeout_s, reply);
     else if (c->node)
         err = pfs_api_stream(c->node, NULL, request, c->list, reply);
-    else if (!(err = pfs_client_ask_holder(c, request, timeout_s, &held, reply)) && !held)
+    else
+        err = pfs_client_ask_holder(c, request, timeout_s, &held, reply);
+    pfs_waiting_ask_by(NULL, NULL);
+    pfs_client_close(awaited.asker);
+    if (!err && !held)
         err = ask_unmounted(c, request, reply);
     if (err) {
         json_decref(*reply);

@@ -31,8 +31,7 @@ int pfs_commons_create(const struct pfs_mount_options *opt, const char *dir,
     pfs_remote_shared_init(&c->remote);
     c->index.max = pfs_max64(INDEX_BYTES, 4 * opt->memtable_bytes);
     pfs_volume_dir_raise_file_limit(); /* the cache goes by that limit */
-    err = pfs_block_cache_create(opt->block_cache_bytes ? opt->block_cache_bytes : CACHE_BYTES,
-                                 &c->cache);
+    err = pfs_block_cache_create_fitting(opt->block_cache_bytes, CACHE_BYTES, &c->cache);
     if (!err)
         err = pfs_io_posix_create(dir, &c->reserve.parent);
     if (!err)

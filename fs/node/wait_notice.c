@@ -7,6 +7,7 @@
 #include "base/clock.h"
 
 #define LOOK_NS  (PFS_NS_PER_S / 10)
+#define SAME_NS  PFS_NS_PER_S /* pause before asking again */
 #define TELL_NS  (2 * PFS_NS_PER_S)
 #define AGAIN_NS (5 * PFS_NS_PER_S) /* pause before another message */
 
@@ -20,9 +21,11 @@ static uint64_t run(void *arg)
     char what[sizeof(p->last)], most[48] = "";
     uint64_t until_ns;
 
-    if (!pfs_waiting_look(&p->waiting, TELL_NS, what, sizeof(what), &until_ns) ||
-        strcmp(what, p->last) == 0)
+    if (!pfs_waiting_look(&p->waiting, TELL_NS, what, sizeof(what), &until_ns))
         return ns + LOOK_NS;
+    pfs_waiting_ask(&p->waiting, what, sizeof(what));
+    if (strcmp(what, p->last) == 0)
+        return pfs_mono_ns() + SAME_NS;
     if (until_ns)
         snprintf(most, sizeof(most), " (%u s more at most)",
                  (unsigned)(until_ns > ns ? (until_ns - ns) / PFS_NS_PER_S + 1 : 0));
@@ -35,7 +38,7 @@ void pfs_wait_notice_start(struct pfs_wait_notice *p, pfs_tell_fn *tell)
 {
     const struct pfs_task_config config = {.lane = PFS_LANE_VOLUME, .run = run, .arg = p};
 
-    *p = (struct pfs_wait_notice){.tell = tell, .waiting.mu = PTHREAD_MUTEX_INITIALIZER};
+    *p = (struct pfs_wait_notice){.tell = tell, .waiting = PFS_WAITING_INIT};
     /* A forked child can't use its parent's workers, which may have held their locks. */
     if (started_in && started_in != getpid()) {
         pfs_waiting_listen(NULL);
@@ -52,4 +55,5 @@ void pfs_wait_notice_stop(struct pfs_wait_notice *p)
     started_in = 0;
     pfs_task_stop(&p->task);
     pthread_mutex_destroy(&p->waiting.mu);
+    pthread_mutex_destroy(&p->waiting.ask_mu);
 }

@@ -38,24 +38,27 @@ static int add_local(struct look *look, const struct local *one)
     return 0;
 }
 
+static int cmp_number(const void *number, const void *layer)
+{
+    const uint64_t x = *(const uint64_t *)number, y = ((const struct pub_layer *)layer)->number;
+
+    return (x > y) - (x < y);
+}
+
 /* The caller holds p->mu. */
 static void note_layer(void *ctx, const struct pfs_store_layer *layer)
 {
     struct look *look = ctx;
     struct pub_layers *sent = &look->b->sent.layers;
+    struct pub_layer *l =
+        sent->n ? bsearch(&layer->number, sent->at, sent->n, sizeof(*l), cmp_number) : NULL;
 
     look->bytes += layer->here ? layer->size_bytes : 0;
-    for (unsigned i = 0; i < sent->n; i++) {
-        struct pub_layer *l = &sent->at[i];
-
-        if (l->number != layer->number)
-            continue;
-        l->heat += layer->reads - l->heat / COOLING;
-        if (look->safe && layer->here)
-            (void)add_local(look,
-                            &(struct local){look->b, layer->number, layer->size_bytes, l->heat});
+    if (!l)
         return;
-    }
+    l->heat += layer->reads - l->heat / COOLING;
+    if (look->safe && layer->here)
+        (void)add_local(look, &(struct local){look->b, layer->number, layer->size_bytes, l->heat});
 }
 
 static int cmp_heat(const void *a, const void *b)

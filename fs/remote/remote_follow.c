@@ -54,11 +54,14 @@ static void report_written(const struct pfs_root *old, const struct pfs_root *ne
 
 static bool has_layers_of(const struct pfs_manifest *m, const struct pfs_manifest *old)
 {
+    struct pfs_layer_numbers named;
+    bool has_all = pfs_layer_numbers_of(m, &named) == 0;
+
     for (unsigned i = 0; i < old->n_runs; i++)
-        for (unsigned k = 0; k < old->runs[i].n_layers; k++)
-            if (!pfs_manifest_names(m, old->runs[i].layers[k].number))
-                return false;
-    return true;
+        for (unsigned k = 0; k < old->runs[i].n_layers && has_all; k++)
+            has_all = pfs_layer_numbers_have(&named, old->runs[i].layers[k].number);
+    free(named.at);
+    return has_all;
 }
 
 /* Whether the branch still has all the layers that it had. False also if that can't be found

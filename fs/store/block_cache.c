@@ -19,6 +19,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/bytes.h"
+#include "base/cpu_limit.h"
 #include "fs/store/file_pool.h"
 #include "fs/store/layer_indexes.h"
 
@@ -28,6 +30,11 @@
 #define BLOCK_CHARGE (sizeof(struct pfs_block) + 2 * sizeof(void *)) /* with malloc's overhead */
 #define FRESH_PART   4  /* fresh blocks may keep a quarter of the memory from hot ones */
 #define LATER        64 /* uses of the shard after which a block's use counts as another one */
+
+#define USUAL_MEMORY_MIB 8192
+#define GROWTH_MAX       16 /* a large machine has many mounts, and its memory is for Postgres */
+#define BLOCKS_PART      16 /* of the memory, at most */
+#define INDEXES_PART     8
 
 /* What a share has in one shard. Guarded by the shard's mu. */
 struct holding {
@@ -255,7 +262,7 @@ static void destroy_whole(struct whole *w)
     free(w);
 }
 
-static struct whole *create_whole(size_t max_bytes)
+static struct whole *create_whole(struct pfs_cache_sizes sizes)
 {
     struct whole *w = aligned_alloc(64, sizeof(*w));
     size_t buckets = 64;
@@ -266,8 +273,8 @@ static struct whole *create_whole(size_t max_bytes)
     memset(w, 0, sizeof(*w));
     complete = pfs_file_pool_create(0, &w->files) == 0;
     pthread_mutex_init(&w->indexes.mu, NULL);
-    w->indexes.max_bytes = max_bytes * INDEX_FACTOR;
-    w->shard_max = max_bytes / SHARDS;
+    w->indexes.max_bytes = sizes.index_bytes;
+    w->shard_max = sizes.block_bytes / SHARDS;
     while (buckets < w->shard_max / BLOCK_USUAL)
         buckets *= 2;
     w->mask = buckets - 1;
@@ -299,9 +306,9 @@ static int create_share(struct whole *whole, struct pfs_block_cache **out)
     return 0;
 }
 
-int pfs_block_cache_create(size_t max_bytes, struct pfs_block_cache **out)
+static int create(struct pfs_cache_sizes sizes, struct pfs_block_cache **out)
 {
-    struct whole *whole = create_whole(max_bytes);
+    struct whole *whole = create_whole(sizes);
     const int err = create_share(whole, out);
 
     if (!err)
@@ -309,6 +316,30 @@ int pfs_block_cache_create(size_t max_bytes, struct pfs_block_cache **out)
     else if (whole)
         destroy_whole(whole);
     return err;
+}
+
+int pfs_block_cache_create(size_t max_bytes, struct pfs_block_cache **out)
+{
+    return create((struct pfs_cache_sizes){max_bytes, max_bytes * INDEX_FACTOR}, out);
+}
+
+struct pfs_cache_sizes pfs_block_cache_sizes(size_t usual_bytes, uint64_t memory_bytes)
+{
+    const uint64_t in_proportion = usual_bytes / USUAL_MEMORY_MIB * (memory_bytes >> 20);
+    const uint64_t bytes =
+        pfs_min64(pfs_max64(in_proportion, usual_bytes), (uint64_t)GROWTH_MAX * usual_bytes);
+
+    return (struct pfs_cache_sizes){
+        .block_bytes = pfs_min64(bytes, memory_bytes / BLOCKS_PART),
+        .index_bytes = pfs_min64(bytes * INDEX_FACTOR, memory_bytes / INDEXES_PART)};
+}
+
+int pfs_block_cache_create_fitting(size_t asked_bytes, size_t usual_bytes,
+                                   struct pfs_block_cache **out)
+{
+    if (asked_bytes)
+        return pfs_block_cache_create(asked_bytes, out);
+    return create(pfs_block_cache_sizes(usual_bytes, pfs_memory_limit_bytes("")), out);
 }
 
 int pfs_block_cache_share(struct pfs_block_cache *cache, struct pfs_block_cache **out)
@@ -464,21 +495,22 @@ void pfs_block_cache_add_part(struct pfs_block_cache *cache, struct pfs_block *b
     free(data);
 }
 
-void pfs_block_cache_drop(struct pfs_block_cache *cache, uint64_t owner)
+void pfs_block_cache_drop(struct pfs_block_cache *cache, uint64_t owner, uint32_t n_blocks)
 {
-    for (int i = 0; i < SHARDS; i++) {
-        struct shard *shard = &cache->whole->shards[i];
+    for (struct shard *shard = cache->whole->shards; shard < cache->whole->shards + SHARDS;
+         shard++) {
         struct pfs_block *old = NULL;
 
         pthread_mutex_lock(&shard->mu);
-        for (size_t b = 0; b <= cache->whole->mask && cache->holdings[i].bytes > 0; b++) {
-            struct pfs_block **at = &shard->table[b];
+        for (uint32_t block_no = 0; block_no < n_blocks; block_no++) {
+            const uint64_t hash = block_hash(owner, block_no);
+            struct pfs_block **at;
 
-            while (*at)
-                if ((*at)->owner == owner)
-                    old = take_out(shard, &cache->holdings[i], at, old);
-                else
-                    at = &(*at)->hash_next;
+            if (shard_of(cache, hash) != shard)
+                continue;
+            at = table_find(cache, shard, hash, owner, block_no);
+            if (*at)
+                old = take_out(shard, holding_of(cache, hash), at, old);
         }
         pthread_mutex_unlock(&shard->mu);
         free_chain(old);

@@ -39,8 +39,19 @@ struct pfs_block_cache_stats {
 typedef int pfs_block_load(void *ctx, uint32_t block_no, unsigned char **data_out,
                            uint32_t *len_out);
 
-/* Create a cache of at most max_bytes. Pinned blocks may exceed this temporarily. */
+/* Create a cache of at most max_bytes. Pinned blocks may exceed this temporarily. The indexes of
+ * their layers may take eight times as much. */
 int pfs_block_cache_create(size_t max_bytes, struct pfs_block_cache **out) PFS_MUST_USE;
+
+struct pfs_cache_sizes {
+    size_t block_bytes, index_bytes;
+};
+/* The sizes for a process that may use memory_bytes, if blocks get usual_bytes of 8 GiB. */
+struct pfs_cache_sizes pfs_block_cache_sizes(size_t usual_bytes, uint64_t memory_bytes);
+/* Create a cache of asked_bytes, or if that is 0, of the sizes for this process's memory. */
+int pfs_block_cache_create_fitting(size_t asked_bytes, size_t usual_bytes,
+                                   struct pfs_block_cache **out) PFS_MUST_USE;
+
 /* Create a share of a cache, which must outlive it. Destroy it like a cache. */
 int pfs_block_cache_share(struct pfs_block_cache *cache, struct pfs_block_cache **out) PFS_MUST_USE;
 void pfs_block_cache_destroy(struct pfs_block_cache *cache); /* asserts that nothing is pinned */
@@ -48,7 +59,7 @@ void pfs_block_cache_destroy(struct pfs_block_cache *cache); /* asserts that not
 /* The open files of the cached blocks. */
 struct pfs_file_pool *pfs_block_cache_files(struct pfs_block_cache *cache);
 
-/* The indexes of those files, which may take eight times the cache's size. */
+/* The indexes of those files. */
 struct pfs_layer_indexes *pfs_block_cache_indexes(struct pfs_block_cache *cache);
 
 /* A new, unique owner number. */
@@ -68,8 +79,8 @@ void pfs_block_cache_put_spent(struct pfs_block_cache *cache, struct pfs_block *
 void pfs_block_cache_add_part(struct pfs_block_cache *cache, struct pfs_block *block, unsigned i,
                               unsigned char *data, uint32_t len);
 
-/* Remove all blocks of an owner; none may be pinned. */
-void pfs_block_cache_drop(struct pfs_block_cache *cache, uint64_t owner);
+/* Remove all blocks of an owner, whose numbers are below n_blocks; none may be pinned. */
+void pfs_block_cache_drop(struct pfs_block_cache *cache, uint64_t owner, uint32_t n_blocks);
 
 /* Totals of this share in all shards. The values of each shard are consistent. */
 void pfs_block_cache_stats(struct pfs_block_cache *cache, struct pfs_block_cache_stats *out);

@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "base/bytes.h"
-#include "fs/store/bloom.h"
 #include "fs/store/layer_impl.h"
 
 /* --- opening ---------------------------------------------------------------------------------- */
@@ -107,12 +106,12 @@ void pfs_layer_close(struct pfs_layer *layer)
 {
     if (!layer || atomic_fetch_sub(&layer->shares, 1) > 0)
         return;
-    if (layer->owner)
-        pfs_block_cache_drop(layer->cache, layer->owner);
+    if (layer->owner && layer->outline)
+        pfs_block_cache_drop(layer->cache, layer->owner, layer->footer.blocks);
     pfs_file_pool_forget(pfs_block_cache_files(layer->cache), &layer->here);
     pfs_file_pool_forget(pfs_block_cache_files(layer->cache), &layer->object_file);
     assert(layer->pins == 0);
-    pfs_layer_indexes_remove(pfs_block_cache_indexes(layer->cache), layer);
+    pfs_layer_indexes_remove(layer);
     pthread_mutex_destroy(&layer->load_mu);
     free(layer->rebuilt);
     free(layer->name);
@@ -128,23 +127,6 @@ const struct pfs_layer_info *pfs_layer_info(const struct pfs_layer *layer)
 const char *pfs_layer_name(const struct pfs_layer *layer)
 {
     return layer->name;
-}
-
-bool pfs_layer_may_have(struct pfs_layer *layer, const struct pfs_key *key)
-{
-    bool may;
-
-    if (pfs_layer_pin(layer))
-        return true;
-    may = pfs_bloom_may_have(layer->filter, layer->footer.filter_len, pfs_bloom_hash(key));
-    pfs_layer_unpin(layer);
-    return may;
-}
-
-size_t pfs_layer_memory(const struct pfs_layer *layer)
-{
-    return sizeof(*layer) + layer->footer.blocks * sizeof(*layer->index) +
-           layer->footer.filter_len + layer->dictionaries.end[layer->dictionaries.n];
 }
 
 /* --- the file --------------------------------------------------------------------------------- */

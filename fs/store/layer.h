@@ -122,9 +122,10 @@ const char *pfs_layer_name(const struct pfs_layer *layer);
  * dentries and xattrs, the low two bits of b are ignored, because names are looked up in groups of
  * four slots. */
 bool pfs_layer_may_have(struct pfs_layer *layer, const struct pfs_key *key);
-
-/* Memory used by index, dictionaries and filter, in bytes. */
-size_t pfs_layer_memory(const struct pfs_layer *layer);
+/* The same for a lookup, which doesn't load a filter that wouldn't save reads: without it, the
+ * answer is true. The caller says if the seek then finds nothing. */
+bool pfs_layer_is_worth_a_seek(struct pfs_layer *layer, const struct pfs_key *key);
+void pfs_layer_note_miss(struct pfs_layer *layer);
 
 /* Read-ahead from an object. Zeros: empty. */
 struct pfs_layer_ahead {

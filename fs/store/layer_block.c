@@ -56,7 +56,7 @@ static struct scratch *scratch_get(void)
 static int damaged(const struct pfs_layer *layer, uint32_t block_no, const char *what)
 {
     return pfs_fail(PFS_ECORRUPT, "%s: block at offset %llu: %s", layer->name,
-                    (unsigned long long)layer->index[block_no].offset, what);
+                    (unsigned long long)pfs_layer_entry(layer, block_no)->offset, what);
 }
 
 /* Check one entry against the previous one. *at is its offset and becomes its end. Returns what is
@@ -111,7 +111,7 @@ static const char *entries_fault(const struct pfs_layer *layer, const unsigned c
 static const char *range_fault(const struct pfs_layer *layer, uint32_t block_no,
                                const unsigned char *raw, uint32_t len, bool begins)
 {
-    const struct pfs_layer_index *e = &layer->index[block_no];
+    const struct pfs_layer_index *e = pfs_layer_entry(layer, block_no);
     struct pfs_key key = pfs_layer_index_key(e);
     struct pfs_version v;
 
@@ -183,16 +183,20 @@ static int unpack_slices(struct pfs_layer *layer, uint32_t block_no, const unsig
                          const struct pfs_slices *slices, unsigned from, unsigned to, uint32_t len,
                          unsigned char **data_out)
 {
+    const struct pfs_dictionaries none = {0}, *dictionaries = &none;
     struct scratch *s = scratch_get();
-    unsigned char *raw = s ? malloc(len) : NULL;
-    int err;
+    unsigned char *raw;
+    int err = slices->dictionary ? pfs_layer_need_dictionaries(layer, &dictionaries) : 0;
 
+    if (err)
+        return err;
+    raw = s ? malloc(len) : NULL;
     if (!raw)
         return no_memory(layer);
     atomic_fetch_add_explicit(&layer->unpacked_bytes, len, memory_order_relaxed);
-    if (!pfs_slices_unpack(slices, from, to, s->dctx, &layer->dictionaries, stored, raw))
+    if (!pfs_slices_unpack(slices, from, to, s->dctx, dictionaries, stored, raw))
         err = damaged(layer, block_no, "cannot be unpacked");
-    else if (!slices_agree(&layer->index[block_no], slices, from, to, raw, len))
+    else if (!slices_agree(pfs_layer_entry(layer, block_no), slices, from, to, raw, len))
         err = damaged(layer, block_no, "a slice isn't what its directory says");
     else
         err = check_entries(layer, block_no, raw, len, from == 0);
@@ -202,7 +206,7 @@ static int unpack_slices(struct pfs_layer *layer, uint32_t block_no, const unsig
 static int unpack_frame(struct pfs_layer *layer, uint32_t block_no, struct scratch *s,
                         unsigned char **data_out)
 {
-    const struct pfs_layer_index *e = &layer->index[block_no];
+    const struct pfs_layer_index *e = pfs_layer_entry(layer, block_no);
     const uint32_t len = e->raw_len;
     unsigned char *raw = malloc(len);
     int err;
@@ -220,7 +224,7 @@ static int unpack_frame(struct pfs_layer *layer, uint32_t block_no, struct scrat
 static int read_raw(struct pfs_layer *layer, struct pfs_layer_ahead *ahead, uint32_t block_no,
                     unsigned char **data_out)
 {
-    const struct pfs_layer_index *e = &layer->index[block_no];
+    const struct pfs_layer_index *e = pfs_layer_entry(layer, block_no);
     unsigned char *raw = malloc(e->raw_len);
     int err;
 
@@ -236,7 +240,7 @@ static int read_raw(struct pfs_layer *layer, struct pfs_layer_ahead *ahead, uint
 static int read_block(struct pfs_layer *layer, struct pfs_layer_ahead *ahead, uint32_t block_no,
                       bool lazily, unsigned char **data_out, uint32_t *len_out)
 {
-    const struct pfs_layer_index *e = &layer->index[block_no];
+    const struct pfs_layer_index *e = pfs_layer_entry(layer, block_no);
     struct pfs_slices slices;
     struct scratch *s;
     uint32_t stored_len;

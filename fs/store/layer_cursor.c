@@ -11,11 +11,16 @@ void pfs_layer_cursor_init(struct pfs_layer_cursor *cur, struct pfs_layer *layer
     cur->layer = layer;
 }
 
+static const struct pfs_layer_index *entry_of(const struct pfs_layer_cursor *cur)
+{
+    return pfs_layer_entry(cur->layer, cur->block_no);
+}
+
 /* Whether the cursor's sweep has passed all of its block. One from an object is kept all the same,
  * since it costs much more to get again. */
 static bool is_spent(const struct pfs_layer_cursor *cur)
 {
-    const struct pfs_key first = pfs_layer_index_key(&cur->layer->index[cur->block_no]);
+    const struct pfs_key first = pfs_layer_index_key(entry_of(cur));
     struct pfs_version last;
 
     if (!cur->sweep || cur->layer->away || !cur->raw || cur->next_slice)
@@ -82,6 +87,8 @@ static int load_for_cache(void *ctx, uint32_t block_no, unsigned char **data_out
 /* Pin a block, unless the cursor has it pinned already. Past the last block, pin none. */
 static int enter_block(struct pfs_layer_cursor *cur, uint32_t block_no)
 {
+    int err;
+
     if (cur->block && cur->block_no == block_no)
         return 0;
     leave_block(cur);
@@ -90,6 +97,9 @@ static int enter_block(struct pfs_layer_cursor *cur, uint32_t block_no)
         return 0;
     if (cur->uncached)
         return load_uncached(cur, block_no);
+    err = pfs_layer_need_entry(cur->layer, block_no);
+    if (err)
+        return err;
     return pfs_block_cache_get(cur->layer->cache, cur->layer->owner, block_no, load_for_cache, cur,
                                &cur->block);
 }
@@ -98,7 +108,7 @@ static int enter_block(struct pfs_layer_cursor *cur, uint32_t block_no)
 static unsigned find_slice(const struct pfs_layer_cursor *cur, const struct pfs_slices *slices,
                            const struct pfs_key *key)
 {
-    const struct pfs_layer_index *e = &cur->layer->index[cur->block_no];
+    const struct pfs_layer_index *e = entry_of(cur);
     unsigned i = 0;
 
     for (; i + 1 < slices->n; i++) {
@@ -116,7 +126,7 @@ static int enter_slice(struct pfs_layer_cursor *cur, const struct pfs_key *key)
 {
     struct pfs_layer *layer = cur->layer;
     struct pfs_block *block = cur->block;
-    const bool is_raw = cur->uncached || block->len == layer->index[cur->block_no].raw_len;
+    const bool is_raw = cur->uncached || block->len == entry_of(cur)->raw_len;
     struct pfs_slices slices;
     unsigned i;
 
@@ -162,30 +172,6 @@ static int to_next_slice(struct pfs_layer_cursor *cur)
     return err;
 }
 
-/* The block that has the first version at or after (key, lsn), or the block before that one. */
-static uint32_t find_block(const struct pfs_layer *layer, const struct pfs_key *key, pfs_lsn lsn)
-{
-    /* The first block that begins after (key, lsn) is in [low, high]. */
-    uint32_t low = 0, high = layer->footer.blocks;
-
-    while (low < high) {
-        uint32_t mid = low + (high - low) / 2;
-        struct pfs_key first = pfs_layer_index_key(&layer->index[mid]);
-
-        if (pfs_version_cmp(&first, layer->index[mid].lsn, key, lsn) <= 0)
-            low = mid + 1;
-        else
-            high = mid;
-    }
-    if (low < layer->footer.blocks && layer->index[low].begins_key) {
-        const struct pfs_key first = pfs_layer_index_key(&layer->index[low]);
-
-        if (pfs_key_cmp(&first, key) == 0)
-            return low;
-    }
-    return low > 0 ? low - 1 : 0;
-}
-
 /* A missing layer must not look like a missing key. */
 static int missing(int err)
 {
@@ -194,20 +180,23 @@ static int missing(int err)
 
 int pfs_layer_cursor_seek(struct pfs_layer_cursor *cur, const struct pfs_key *key, pfs_lsn lsn)
 {
-    uint32_t low = 0, high, count, table;
+    uint32_t low = 0, high, count, table, block_no;
     const unsigned char *raw;
-    int err;
+    int err = 0;
 
     cur->valid = false;
-    err = cur->pinned ? 0 : pfs_layer_pin(cur->layer);
+    if (!cur->pinned)
+        err = cur->uncached ? pfs_layer_pin(cur->layer) : pfs_layer_hold(cur->layer);
     cur->pinned = !err;
     if (!err)
-        err = enter_block(cur, find_block(cur->layer, key, lsn));
+        err = pfs_layer_find_block(cur->layer, key, lsn, &block_no);
+    if (!err)
+        err = enter_block(cur, block_no);
     if (err || !cur->block)
         return missing(err);
     err = enter_slice(cur, key);
     if (err)
-        return err;
+        return missing(err);
     raw = cur->raw;
     count = high = pfs_layer_block_count(raw, cur->raw_len);
     table = pfs_layer_block_table(raw, cur->raw_len);
@@ -246,5 +235,5 @@ bool pfs_layer_cursor_may_have_older(const struct pfs_layer_cursor *cur)
         return true;
     if (cur->next_slice || next == cur->layer->footer.blocks)
         return false;
-    return !cur->layer->index[next].begins_key;
+    return !entry_of(cur)[1].begins_key;
 }

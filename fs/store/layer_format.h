@@ -113,7 +113,7 @@
  * binary search the last block whose first entry isn't after it, or the next block if that begins
  * with the key's newest version. It reads that block, verifies it, decompresses it or one slice,
  * checks the entries once, and caches it. Then it finds the entry by binary search in the offset
- * table. So a lookup reads at most one block.
+ * table. So a lookup reads at most one block, and perhaps a piece of the index (layer_outline.c).
  *
  * Why blocks of 33 KiB: they hold four 8 KiB pages with their headers. Larger ones compress hardly
  * better, but each page read would fetch more; smaller ones need a larger index and more

@@ -15,8 +15,9 @@
 #include "fs/store/layer_format.h"
 #include "fs/store/layer_indexes.h"
 
-#define PFS_LAYER_RAW_BITS    18
-#define PFS_LAYER_OFFSET_BITS 37
+#define PFS_LAYER_RAW_BITS     18
+#define PFS_LAYER_OFFSET_BITS  37
+#define PFS_LAYER_PIECE_BLOCKS 128 /* entries of the index that are read together */
 _Static_assert(PFS_LAYER_RAW_MAX < 1 << PFS_LAYER_RAW_BITS, "lengths of blocks fit");
 
 struct pfs_layer_index {
@@ -50,16 +51,45 @@ struct pfs_layer {
     size_t rebuilt_len;
     bool beyond_rebuilding; /* guarded by load_mu */
 
-    atomic_uint pins;              /* users of the index */
-    atomic_bool used;              /* since the clock's hand passed it (layer_indexes.h) */
-    struct pfs_layer *prev, *next; /* guarded by the clock's mu */
-    pthread_mutex_t load_mu;       /* held while loading or unloading */
-    atomic_bool loaded; /* written under load_mu: the fields below are set, and stay while pinned */
+    atomic_uint pins;        /* while there are any, no part is dropped */
+    atomic_uint misses;      /* seeks for missing keys, made for want of the filter */
+    pthread_mutex_t load_mu; /* held while everything is loaded, or a part is dropped */
+    atomic_bool loaded; /* written under load_mu: there is an outline, and nobody drops a part */
+
+    /* Set by the first load (layer_outline.c). */
     struct pfs_layer_footer footer;
-    struct pfs_layer_index *index; /* footer.blocks of them, and one whose offset ends the last */
-    unsigned char *filter;         /* footer.filter_len bytes, aligned to a cache line */
-    struct pfs_dictionaries dictionaries;
+    struct pfs_layer_index *outline; /* an entry for each piece, and one that ends the last */
+    uint64_t frames_checksum;
+
+    /* The parts (layer_indexes.h); NULL: not in memory. An array of entries has one more, whose
+     * offset ends the last. */
+    struct pfs_layer_index *_Atomic index;   /* footer.blocks of them */
+    struct pfs_layer_index *_Atomic *pieces; /* of the index, for use without the whole */
+    unsigned char *_Atomic filter;           /* footer.filter_len bytes */
+    unsigned char *_Atomic frames;           /* the dictionaries as they are stored */
+    struct pfs_dictionaries *_Atomic dictionaries;
 };
+
+static inline uint32_t pfs_layer_pieces(const struct pfs_layer *layer)
+{
+    return (layer->footer.blocks + PFS_LAYER_PIECE_BLOCKS - 1) / PFS_LAYER_PIECE_BLOCKS;
+}
+
+static inline uint64_t pfs_layer_frames_len(const struct pfs_layer *layer)
+{
+    return layer->footer.index_len - (uint64_t)layer->footer.blocks * PFS_LAYER_INDEX_ENTRY_BYTES;
+}
+
+/* A block's entry, after pfs_layer_pin() or pfs_layer_need_entry(). The next one follows it. */
+static inline const struct pfs_layer_index *pfs_layer_entry(const struct pfs_layer *layer,
+                                                            uint32_t block_no)
+{
+    const struct pfs_layer_index *index = layer->index;
+
+    if (index)
+        return index + block_no;
+    return layer->pieces[block_no / PFS_LAYER_PIECE_BLOCKS] + block_no % PFS_LAYER_PIECE_BLOCKS;
+}
 
 /* The length of a block in the file. */
 static inline uint32_t pfs_layer_stored_len(const struct pfs_layer_index *e)
@@ -82,10 +112,36 @@ static inline struct pfs_key pfs_layer_slice_key(const struct pfs_layer_index *e
 /* Load footer, index and filter if necessary, and keep them until pfs_layer_unpin(). Takes no lock
  * if they are loaded. Errors: those of pfs_layer_load(). */
 int pfs_layer_pin(struct pfs_layer *layer) PFS_MUST_USE;
+/* The same for a lookup: only footer and outline are sure to be there. Parts that are in memory, or
+ * are loaded meanwhile, stay as well. */
+int pfs_layer_hold(struct pfs_layer *layer) PFS_MUST_USE;
 void pfs_layer_unpin(struct pfs_layer *layer);
-void pfs_layer_free_index(struct pfs_layer *layer);
 
-/* A pfs_block_load whose ctx is the layer, which must be pinned. A sliced block is verified, but
+/* Decode n entries of the index, whose first block is at `offset`, and end them with one more.
+ * Errors: PFS_ECORRUPT. */
+int pfs_layer_decode_entries(const struct pfs_layer *layer, const unsigned char *stored, uint32_t n,
+                             uint64_t offset, struct pfs_layer_index *out) PFS_MUST_USE;
+
+/* --- layer_outline.c: the layer is held, and errors are those of pfs_layer_load() ------------- */
+
+/* Make the outline from the whole index, decoded and as it is stored. */
+int pfs_layer_make_outline(struct pfs_layer *layer, const struct pfs_layer_index *index,
+                           const unsigned char *stored) PFS_MUST_USE;
+/* Load a block's entry, unless it is in memory. */
+int pfs_layer_need_entry(struct pfs_layer *layer, uint32_t block_no) PFS_MUST_USE;
+/* Find the block that has the first version at or after (key, lsn), or the block before that. */
+int pfs_layer_find_block(struct pfs_layer *layer, const struct pfs_key *key, pfs_lsn lsn,
+                         uint32_t *out) PFS_MUST_USE;
+/* Make a part from the frames of the dictionaries; after an error it is NULL. */
+int pfs_layer_unpack_dictionaries(const struct pfs_layer *layer, const unsigned char *frames,
+                                  struct pfs_dictionaries **out) PFS_MUST_USE;
+/* Get the dictionaries. *out stays as it is if there are none. */
+int pfs_layer_need_dictionaries(struct pfs_layer *layer,
+                                const struct pfs_dictionaries **out) PFS_MUST_USE;
+
+/* --- layer_block.c: the block's entry is in memory -------------------------------------------- */
+
+/* A pfs_block_load whose ctx is the layer. A sliced block is verified, but
  * stays as it is stored, and so is shorter than its raw length. */
 int pfs_layer_load_block(void *ctx, uint32_t block_no, unsigned char **data_out,
                          uint32_t *len_out) PFS_MUST_USE;

@@ -1,57 +1,214 @@
 #include "fs/store/layer_indexes.h"
 
+#include <stdlib.h>
+
 #include "fs/store/layer_impl.h"
 #include "fs/store/low_priority.h"
 
-static void unload(struct pfs_layer_indexes *all, struct pfs_layer *layer)
+#define LINE_BYTES 64
+#define PLAIN_PART 8 /* of the room, which valued parts can't take from the others */
+#define ROOM_PART  4 /* of the budget, which outlines can't take from the parts */
+
+/* It lies in the cache line before the data. */
+struct pfs_index_part {
+    struct pfs_layer *layer;
+    void *_Atomic *slot;
+    size_t bytes;
+    atomic_bool used; /* since the clock's hand passed it */
+    atomic_bool is_valued;
+    struct pfs_index_ring *ring; /* guarded by mu, like the links */
+    struct pfs_index_part *prev, *next;
+};
+_Static_assert(sizeof(struct pfs_index_part) <= LINE_BYTES, "it fits before the data");
+
+static struct pfs_index_part *part_of(void *data)
 {
-    if (all->hand == layer)
-        all->hand = all->n > 1 ? layer->next : NULL;
-    layer->prev->next = layer->next;
-    layer->next->prev = layer->prev;
-    all->n--;
-    all->bytes -= pfs_layer_memory(layer);
-    pfs_layer_free_index(layer);
+    return (void *)((unsigned char *)data - LINE_BYTES);
+}
+
+void *pfs_index_part_create(size_t bytes)
+{
+    const size_t all_bytes = LINE_BYTES + pfs_round_up(bytes + 1, LINE_BYTES);
+    struct pfs_index_part *part = aligned_alloc(LINE_BYTES, all_bytes);
+
+    if (!part)
+        return NULL;
+    *part = (struct pfs_index_part){.bytes = all_bytes, .used = true};
+    return (unsigned char *)part + LINE_BYTES;
+}
+
+void pfs_index_part_destroy(void *data)
+{
+    if (data)
+        free(part_of(data));
+}
+
+/* Readers on other cores share the line, so it is written only if it changes. */
+static void set_flag(atomic_bool *flag)
+{
+    if (!atomic_load_explicit(flag, memory_order_relaxed))
+        atomic_store_explicit(flag, true, memory_order_relaxed);
+}
+
+void pfs_index_part_use(void *data)
+{
+    set_flag(&part_of(data)->used);
+}
+
+void pfs_index_part_value(void *data)
+{
+    set_flag(&part_of(data)->used);
+    set_flag(&part_of(data)->is_valued);
+}
+
+/* --- the clocks ------------------------------------------------------------------------------- */
+
+static void enter(struct pfs_index_ring *ring, struct pfs_index_part *part)
+{
+    if (!ring->hand)
+        ring->hand = part->prev = part;
+    part->ring = ring;
+    part->next = ring->hand;
+    part->prev = ring->hand->prev;
+    part->prev->next = part->next->prev = part;
+    ring->n++;
+    ring->bytes += part->bytes;
+}
+
+static void leave(struct pfs_index_part *part)
+{
+    struct pfs_index_ring *ring = part->ring;
+
+    if (ring->hand == part)
+        ring->hand = ring->n > 1 ? part->next : NULL;
+    part->prev->next = part->next;
+    part->next->prev = part->prev;
+    ring->n--;
+    ring->bytes -= part->bytes;
+}
+
+static void drop(struct pfs_layer_indexes *all, struct pfs_index_part *part)
+{
+    leave(part);
+    all->bytes -= part->bytes;
+    *part->slot = NULL;
+    free(part);
 }
 
 /* A reader raises `pins` and then reads `loaded`. This does the opposite, so one sees the other. */
-static void unload_if_idle(struct pfs_layer_indexes *all, struct pfs_layer *layer)
+static void drop_if_idle(struct pfs_layer_indexes *all, struct pfs_index_part *part)
 {
-    if (layer->pins > 0 || atomic_exchange(&layer->used, false) ||
+    struct pfs_layer *layer = part->layer;
+
+    if (layer->pins > 0 || atomic_exchange(&part->used, false) ||
         pthread_mutex_trylock(&layer->load_mu) != 0)
         return;
     layer->loaded = false;
-    if (layer->pins > 0)
-        layer->loaded = true;
-    else
-        unload(all, layer);
+    if (layer->pins == 0)
+        drop(all, part);
+    layer->loaded = true;
     pthread_mutex_unlock(&layer->load_mu);
 }
 
-void pfs_layer_indexes_add(struct pfs_layer_indexes *all, struct pfs_layer *layer)
+static bool is_too_full(const struct pfs_layer_indexes *all, const struct pfs_index_ring *ring)
 {
-    pthread_mutex_lock(&all->mu);
-    if (!all->hand)
-        all->hand = layer->prev = layer;
-    layer->next = all->hand;
-    layer->prev = all->hand->prev;
-    layer->prev->next = layer->next->prev = layer;
-    all->n++;
-    all->bytes += pfs_layer_memory(layer);
-    for (unsigned steps = 2 * all->n; steps > 0 && all->hand && all->bytes > all->max_bytes;
-         steps--) {
-        all->hand = all->hand->next;
-        unload_if_idle(all, all->hand->prev);
-    }
-    pthread_mutex_unlock(&all->mu);
+    const size_t left = all->max_bytes - pfs_min64(all->outline_bytes, all->max_bytes);
+    const size_t room = pfs_max64(left, all->max_bytes / ROOM_PART);
+    const size_t share = ring == &all->plain ? room / PLAIN_PART : room - room / PLAIN_PART;
+
+    return all->plain.bytes + all->valued.bytes > room && ring->bytes > share;
 }
 
-void pfs_layer_indexes_remove(struct pfs_layer_indexes *all, struct pfs_layer *layer)
+static void trim(struct pfs_layer_indexes *all, struct pfs_index_ring *ring)
 {
+    for (size_t steps = 2 * ring->n; steps > 0 && ring->hand && is_too_full(all, ring); steps--) {
+        struct pfs_index_part *part = ring->hand;
+
+        ring->hand = part->next;
+        if (part->is_valued && ring == &all->plain) {
+            leave(part);
+            enter(&all->valued, part);
+        } else {
+            drop_if_idle(all, part);
+        }
+    }
+}
+
+static struct pfs_layer_indexes *lock(const struct pfs_layer *layer)
+{
+    struct pfs_layer_indexes *all = pfs_block_cache_indexes(layer->cache);
+
     pfs_low_priority_pause();
     pthread_mutex_lock(&all->mu);
-    if (layer->loaded)
-        unload(all, layer);
+    return all;
+}
+
+static void unlock(struct pfs_layer_indexes *all)
+{
     pthread_mutex_unlock(&all->mu);
     pfs_low_priority_resume();
+}
+
+void pfs_index_part_add(struct pfs_layer *layer, void *slot, void *data)
+{
+    struct pfs_layer_indexes *all;
+    struct pfs_index_part *part;
+
+    if (!data)
+        return;
+    part = part_of(data);
+    part->layer = layer;
+    part->slot = slot;
+    all = lock(layer);
+    if (*part->slot) {
+        free(part);
+    } else {
+        *part->slot = data;
+        all->bytes += part->bytes;
+        enter(&all->plain, part);
+        trim(all, &all->plain);
+        trim(all, &all->valued);
+    }
+    unlock(all);
+}
+
+/* --- layers ----------------------------------------------------------------------------------- */
+
+static size_t outline_bytes(const struct pfs_layer *layer)
+{
+    return (pfs_layer_pieces(layer) + (size_t)1) * (sizeof(*layer->outline) + sizeof(void *));
+}
+
+void pfs_layer_indexes_add(struct pfs_layer *layer)
+{
+    struct pfs_layer_indexes *all = pfs_block_cache_indexes(layer->cache);
+
+    all->outline_bytes += outline_bytes(layer);
+    all->bytes += outline_bytes(layer);
+}
+
+static void drop_any(struct pfs_layer_indexes *all, void *data)
+{
+    if (data)
+        drop(all, part_of(data));
+}
+
+void pfs_layer_indexes_remove(struct pfs_layer *layer)
+{
+    struct pfs_layer_indexes *all;
+
+    if (!layer->outline)
+        return;
+    all = lock(layer);
+    for (uint32_t i = 0; i < pfs_layer_pieces(layer); i++)
+        drop_any(all, layer->pieces[i]);
+    drop_any(all, layer->index);
+    drop_any(all, layer->filter);
+    drop_any(all, layer->frames);
+    drop_any(all, layer->dictionaries);
+    all->outline_bytes -= outline_bytes(layer);
+    all->bytes -= outline_bytes(layer);
+    unlock(all);
+    free(layer->outline);
+    free((void *)layer->pieces);
 }

@@ -119,15 +119,14 @@ static const char *index_entry(const struct pfs_layer *layer, const unsigned cha
     return NULL;
 }
 
-static int decode_index(struct pfs_layer *layer, const unsigned char *bytes)
+int pfs_layer_decode_entries(const struct pfs_layer *layer, const unsigned char *stored, uint32_t n,
+                             uint64_t offset, struct pfs_layer_index *out)
 {
-    const struct pfs_layer_footer *f = &layer->footer;
-    uint64_t offset = PFS_LAYER_HEADER_BYTES;
-
-    for (uint32_t i = 0; i < f->blocks; i++) {
-        const unsigned char *p = bytes + (size_t)i * PFS_LAYER_INDEX_ENTRY_BYTES;
-        struct pfs_layer_index *e = &layer->index[i];
-        const char *fault = index_entry(layer, p, e, offset);
+    out[n] = (struct pfs_layer_index){.offset = offset};
+    for (uint32_t i = 0; i < n; i++) {
+        const size_t at = (size_t)i * PFS_LAYER_INDEX_ENTRY_BYTES;
+        struct pfs_layer_index *e = &out[i];
+        const char *fault = index_entry(layer, stored + at, e, offset);
 
         if (!fault && i > 0) {
             struct pfs_key key = pfs_layer_index_key(e), before = pfs_layer_index_key(e - 1);
@@ -137,104 +136,145 @@ static int decode_index(struct pfs_layer *layer, const unsigned char *bytes)
         }
         if (fault)
             return pfs_fail(PFS_ECORRUPT, "%s: index at offset %llu: %s", layer->name,
-                            (unsigned long long)(f->index_offset + (uint64_t)(p - bytes)), fault);
+                            (unsigned long long)(layer->footer.index_offset + at), fault);
         offset = e[1].offset;
     }
-    if (offset != f->index_offset)
-        return pfs_fail(PFS_ECORRUPT, "%s: bytes at offset %llu belong to no block", layer->name,
-                        (unsigned long long)offset);
     return 0;
 }
 
-static int decode_dictionaries(struct pfs_layer *layer, const unsigned char *index)
+/* The parts of a layer, before they are added to it. */
+struct tail {
+    unsigned char *stored; /* the index, with the frames of the dictionaries */
+    struct pfs_layer_index *index;
+    unsigned char *filter, *frames;
+    struct pfs_dictionaries *dictionaries;
+};
+
+static int decode_tail(struct pfs_layer *layer, struct tail *t)
 {
     const struct pfs_layer_footer *f = &layer->footer;
-    const uint64_t at = (uint64_t)f->blocks * PFS_LAYER_INDEX_ENTRY_BYTES;
-    const int err = pfs_dictionaries_add(&layer->dictionaries, index + at, f->index_len - at);
+    const uint64_t frames_len = pfs_layer_frames_len(layer);
+    int err =
+        pfs_layer_decode_entries(layer, t->stored, f->blocks, PFS_LAYER_HEADER_BYTES, t->index);
 
-    if (!err)
-        return 0;
-    return pfs_fail(err, "%s: dictionaries at offset %llu: %s", layer->name,
-                    (unsigned long long)(f->index_offset + at),
-                    err == PFS_ENOMEM ? "out of memory" : "cannot be unpacked");
+    if (!err && t->index[f->blocks].offset != f->index_offset)
+        err = pfs_fail(PFS_ECORRUPT, "%s: bytes at offset %llu belong to no block", layer->name,
+                       (unsigned long long)t->index[f->blocks].offset);
+    if (!err && t->frames) {
+        memcpy(t->frames, t->stored + f->index_len - frames_len, frames_len);
+        pfs_index_part_value(t->frames);
+        err = pfs_layer_unpack_dictionaries(layer, t->frames, &t->dictionaries);
+    }
+    if (!err && !layer->outline)
+        err = pfs_layer_make_outline(layer, t->index, t->stored);
+    return err;
 }
 
 static int read_index_and_filter(struct pfs_layer *layer, struct pfs_layer_ahead *ahead)
 {
     const struct pfs_layer_footer *f = &layer->footer;
-    unsigned char *bytes = malloc(f->index_len + 1);
-    int err;
+    const uint64_t frames_len = pfs_layer_frames_len(layer);
+    struct tail t = {.stored = malloc(f->index_len + 1),
+                     .index = pfs_index_part_create((f->blocks + (size_t)1) * sizeof(*t.index)),
+                     .filter = pfs_index_part_create(f->filter_len),
+                     .frames = frames_len ? pfs_index_part_create(frames_len) : NULL};
+    int err = PFS_ENOMEM;
 
-    layer->index = malloc(((size_t)f->blocks + 1) * sizeof(*layer->index));
-    layer->filter = aligned_alloc(64, pfs_round_up(f->filter_len + 1, 64));
-    if (!bytes || !layer->index || !layer->filter) {
-        err = pfs_fail(PFS_ENOMEM, "%s: out of memory for its index", layer->name);
-        goto out;
+    if (t.stored && t.index && t.filter && (t.frames || !frames_len))
+        err = pfs_layer_read_tail(layer, ahead, t.stored, t.filter);
+    else
+        (void)pfs_fail(err, "%s: out of memory for its index", layer->name);
+    if (!err)
+        err = decode_tail(layer, &t);
+    free(t.stored);
+    if (err) {
+        pfs_index_part_destroy(t.index);
+        pfs_index_part_destroy(t.filter);
+        pfs_index_part_destroy(t.frames);
+        pfs_index_part_destroy(t.dictionaries);
+        return err;
     }
-    err = pfs_layer_read_tail(layer, ahead, bytes, layer->filter);
-    if (!err)
-        err = decode_index(layer, bytes);
-    if (!err)
-        err = decode_dictionaries(layer, bytes);
-out:
-    free(bytes);
-    return err;
+    pfs_index_part_add(layer, (void *)&layer->filter, t.filter);
+    pfs_index_part_add(layer, (void *)&layer->frames, t.frames);
+    pfs_index_part_add(layer, (void *)&layer->dictionaries, t.dictionaries);
+    pfs_index_part_add(layer, (void *)&layer->index, t.index);
+    return 0;
 }
 
 /* --- all of it -------------------------------------------------------------------------------- */
 
+/* Once there is an outline, readers use the footer, so it isn't written again. */
 static int load_rebuilt(struct pfs_layer *layer)
 {
     int err = pfs_layer_rebuild(layer);
 
-    if (!err)
+    if (!err && !layer->outline)
         err = pfs_layer_footer_decode(layer->rebuilt + layer->rebuilt_len - PFS_LAYER_FOOTER_BYTES,
                                       layer->name, layer->info.size_bytes, &layer->footer);
-    pfs_layer_free_index(layer);
     return err ? err : read_index_and_filter(layer, NULL);
 }
 
 static int load(struct pfs_layer *layer)
 {
     struct pfs_layer_ahead ahead = {0};
-    int err = pfs_layer_take_any(layer, take_footer, &ahead);
+    int err = layer->outline ? 0 : pfs_layer_take_any(layer, take_footer, &ahead);
 
     if (!err)
         err = read_index_and_filter(layer, &ahead);
     if (err == PFS_ECORRUPT)
         err = load_rebuilt(layer);
     pfs_layer_ahead_release(&ahead);
-    if (err)
-        pfs_layer_free_index(layer);
-    else
-        pfs_layer_indexes_add(pfs_block_cache_indexes(layer->cache), layer);
-    layer->loaded = !err;
+    layer->loaded = layer->outline != NULL;
     return err;
 }
 
-static int load_once(struct pfs_layer *layer)
+/* whole: an outline isn't enough. */
+static bool is_loaded(const struct pfs_layer *layer, bool whole)
+{
+    if (!layer->loaded)
+        return false;
+    return !whole ||
+           (layer->index && layer->filter && (layer->frames || !pfs_layer_frames_len(layer)));
+}
+
+static int load_once(struct pfs_layer *layer, bool whole)
 {
     int err;
 
     pfs_low_priority_pause();
     pfs_mutex_lock(&layer->load_mu);
-    err = layer->loaded ? 0 : load(layer);
+    err = is_loaded(layer, whole) ? 0 : load(layer);
     pthread_mutex_unlock(&layer->load_mu);
     pfs_low_priority_resume();
     return err;
 }
 
-int pfs_layer_pin(struct pfs_layer *layer)
+static int pin(struct pfs_layer *layer, bool whole)
 {
     int err = 0;
 
     layer->pins++;
-    atomic_store_explicit(&layer->used, true, memory_order_relaxed);
-    if (!layer->loaded)
-        err = pfs_is_impatient() ? PFS_EAGAIN : load_once(layer);
+    if (!is_loaded(layer, whole))
+        err = pfs_is_impatient() ? PFS_EAGAIN : load_once(layer, whole);
     if (err)
         pfs_layer_unpin(layer);
     return err;
+}
+
+int pfs_layer_pin(struct pfs_layer *layer)
+{
+    const int err = pin(layer, true);
+
+    if (!err) {
+        pfs_index_part_use(layer->index);
+        pfs_index_part_use(layer->filter);
+    }
+    return err;
+}
+
+int pfs_layer_hold(struct pfs_layer *layer)
+{
+    return pin(layer, false);
 }
 
 void pfs_layer_unpin(struct pfs_layer *layer)
@@ -251,13 +291,4 @@ int pfs_layer_load(struct pfs_layer *layer)
     if (!err)
         pfs_layer_unpin(layer);
     return err;
-}
-
-void pfs_layer_free_index(struct pfs_layer *layer)
-{
-    free(layer->index);
-    free(layer->filter);
-    pfs_dictionaries_release(&layer->dictionaries);
-    layer->index = NULL;
-    layer->filter = NULL;
 }

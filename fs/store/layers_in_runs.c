@@ -32,14 +32,18 @@ static int find(const struct pfs_layers *layers, const struct pfs_key *key, pfs_
         struct pfs_layer *layer = run->from < lsn ? pfs_run_find(run, key) : NULL;
         int err;
 
-        if (!layer || !pfs_layer_may_have(layer, key))
+        if (!layer || !pfs_layer_is_worth_a_seek(layer, key))
             continue;
         ++*touched;
         pfs_layer_cursor_init(&f->cursor, layer);
         f->cursor.sweep = f->sweep;
         err = settle(f, key, pfs_layer_cursor_seek(&f->cursor, key, lsn));
+        /* Whether damage is met must not depend on what is in memory. */
+        if (err == PFS_ECORRUPT && !pfs_layer_may_have(layer, key))
+            continue;
         if (err != PFS_ENOENT)
             return err;
+        pfs_layer_note_miss(layer);
     }
     return PFS_ENOENT;
 }

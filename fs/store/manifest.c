@@ -151,6 +151,48 @@ bool pfs_manifest_names(const struct pfs_manifest *m, uint64_t number)
     return m->merge && run_names(m->merge, number);
 }
 
+size_t pfs_manifest_layers(const struct pfs_manifest *m)
+{
+    size_t n = 0;
+
+    for (unsigned i = 0; i < m->n_runs; i++)
+        n += m->runs[i].n_layers;
+    return n;
+}
+
+static int compare_numbers(const void *a, const void *b)
+{
+    const uint64_t *x = a, *y = b;
+
+    return (*x > *y) - (*x < *y);
+}
+
+static void add_numbers(struct pfs_layer_numbers *numbers, const struct pfs_manifest_run *run)
+{
+    for (unsigned i = 0; i < run->n_layers; i++)
+        numbers->at[numbers->n++] = run->layers[i].number;
+}
+
+int pfs_layer_numbers_of(const struct pfs_manifest *m, struct pfs_layer_numbers *out)
+{
+    const size_t n = pfs_manifest_layers(m) + (m->merge ? m->merge->n_layers : 0);
+
+    *out = (struct pfs_layer_numbers){.at = calloc(n + 1, sizeof(*out->at))};
+    if (!out->at)
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    for (unsigned i = 0; i < m->n_runs; i++)
+        add_numbers(out, &m->runs[i]);
+    if (m->merge)
+        add_numbers(out, m->merge);
+    qsort(out->at, out->n, sizeof(*out->at), compare_numbers);
+    return 0;
+}
+
+bool pfs_layer_numbers_have(const struct pfs_layer_numbers *numbers, uint64_t number)
+{
+    return bsearch(&number, numbers->at, numbers->n, sizeof(number), compare_numbers) != NULL;
+}
+
 /* --- checks ----------------------------------------------------------------------------------- */
 
 static int check_run(const struct pfs_manifest *m, const struct pfs_manifest_run *run)

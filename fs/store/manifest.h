@@ -119,6 +119,18 @@ bool pfs_manifest_has_given_up(const struct pfs_manifest *m, uint64_t checksum);
 /* Whether the manifest lists a layer with this number. */
 bool pfs_manifest_names(const struct pfs_manifest *m, uint64_t number);
 
+/* The same for many numbers, without a search through all layers for each. The caller frees `at`.
+ * Errors: PFS_ENOMEM. */
+struct pfs_layer_numbers {
+    uint64_t *at;
+    size_t n;
+};
+int pfs_layer_numbers_of(const struct pfs_manifest *m, struct pfs_layer_numbers *out) PFS_MUST_USE;
+bool pfs_layer_numbers_have(const struct pfs_layer_numbers *numbers, uint64_t number);
+
+/* The number of layers in the complete runs. */
+size_t pfs_manifest_layers(const struct pfs_manifest *m);
+
 /* "DIR/layers/000000000000000a.delta" */
 void pfs_manifest_layer_name(char name[256], const char *dir, uint64_t number);
 /* The name of the same layer as an object: "branches/1/layers/000000000000000a-CHECKSUM.delta" */

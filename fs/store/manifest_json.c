@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/bytes.h"
+#include "base/text_builder.h"
 #include "fs/store/manifest.h"
 #include "fs/store/sealed.h"
 #include "wal/segment.h"
@@ -14,87 +15,128 @@
 
 /* --- writing ---------------------------------------------------------------------------------- */
 
-static json_t *key_to_json(const struct pfs_key *key)
-{
-    char text[KEY_LEN + 1];
+/* The text is made directly, in jansson's layout and with sorted names. A large branch writes tens
+ * of thousands of layers at each flush, and a tree of them takes many times the time and memory. */
+struct writer {
+    struct pfs_text_builder text;
+    int depth;
+    bool is_first; /* in its object or array */
+};
 
-    snprintf(text, sizeof(text), "%02x:%016" PRIx64 ":%016" PRIx64, key->type, key->a, key->b);
-    return json_string(text);
+/* Begin a field, or without a name, an element of an array. */
+static void begin_value(struct writer *w, const char *name)
+{
+    static const char spaces[] = "        ";
+
+    pfs_text_builder_add(&w->text, w->is_first ? "\n" : ",\n");
+    pfs_text_builder_add(&w->text, spaces + sizeof(spaces) - 1 - w->depth);
+    w->is_first = false;
+    if (!name)
+        return;
+    pfs_text_builder_add(&w->text, "\"");
+    pfs_text_builder_add(&w->text, name);
+    pfs_text_builder_add(&w->text, "\": ");
 }
 
-/* Add a field that may be omitted. Takes both values; NULL: out of memory. */
-static json_t *with(json_t *doc, const char *name, json_t *value)
+static void begin_nested(struct writer *w, const char *name, const char *bracket)
 {
-    if (json_object_set_new(doc, name, value) == 0)
-        return doc;
-    json_decref(doc);
-    return NULL;
+    if (w->depth > 0)
+        begin_value(w, name);
+    pfs_text_builder_add(&w->text, bracket);
+    w->depth++;
+    w->is_first = true;
 }
 
-static json_t *layer_to_json(const struct pfs_manifest_layer *l)
+static void end_nested(struct writer *w, const char *bracket)
 {
-    json_t *doc = json_pack(
-        "{s:o, s:o, s:o, s:I, s:I, s:I, s:o}", "number", pfs_json_hex64(l->number), "first",
-        key_to_json(&l->first), "last", key_to_json(&l->last), "entries",
-        (json_int_t)l->info.entries, "raw_bytes", (json_int_t)l->info.raw_bytes, "size_bytes",
-        (json_int_t)l->info.size_bytes, "checksum", pfs_json_hex64(l->info.checksum));
+    const bool is_empty = w->is_first;
 
-    if (!l->lost.first.type)
-        return doc;
-    doc = with(doc, "lost_first", key_to_json(&l->lost.first));
-    return with(doc, "lost_last", key_to_json(&l->lost.last));
+    w->depth--;
+    w->is_first = !is_empty; /* no comma comes before the bracket */
+    if (!is_empty)
+        begin_value(w, NULL);
+    pfs_text_builder_add(&w->text, bracket);
 }
 
-static json_t *run_to_json(const struct pfs_manifest_run *run)
+static void put_number(struct writer *w, const char *name, uint64_t value)
 {
-    json_t *layers = json_array(), *doc;
+    begin_value(w, name);
+    pfs_text_builder_printf(&w->text, "%" PRId64, (int64_t)value);
+}
 
+static void put_hex(struct writer *w, const char *name, uint64_t value)
+{
+    begin_value(w, name);
+    pfs_text_builder_printf(&w->text, "\"%016" PRIx64 "\"", value);
+}
+
+static void put_key(struct writer *w, const char *name, const struct pfs_key *key)
+{
+    begin_value(w, name);
+    pfs_text_builder_printf(&w->text, "\"%02x:%016" PRIx64 ":%016" PRIx64 "\"", key->type, key->a,
+                            key->b);
+}
+
+static void put_layer(struct writer *w, const struct pfs_manifest_layer *l)
+{
+    begin_nested(w, NULL, "{");
+    put_hex(w, "checksum", l->info.checksum);
+    put_number(w, "entries", l->info.entries);
+    put_key(w, "first", &l->first);
+    put_key(w, "last", &l->last);
+    if (l->lost.first.type) {
+        put_key(w, "lost_first", &l->lost.first);
+        put_key(w, "lost_last", &l->lost.last);
+    }
+    put_hex(w, "number", l->number);
+    put_number(w, "raw_bytes", l->info.raw_bytes);
+    put_number(w, "size_bytes", l->info.size_bytes);
+    end_nested(w, "}");
+}
+
+static void put_run(struct writer *w, const char *name, const struct pfs_manifest_run *run)
+{
+    begin_nested(w, name, "{");
+    put_hex(w, "from", run->from);
+    if (run->horizon)
+        put_hex(w, "horizon", run->horizon);
+    begin_nested(w, "layers", "[");
     for (unsigned i = 0; i < run->n_layers; i++)
-        if (json_array_append_new(layers, layer_to_json(&run->layers[i]))) {
-            json_decref(layers);
-            return NULL;
-        }
-    doc =
-        json_pack("{s:o, s:o, s:o, s:o}", "from", pfs_json_hex64(run->from), "to",
-                  pfs_json_hex64(run->to), "retain", pfs_json_hex64(run->retain), "layers", layers);
-    return run->horizon ? with(doc, "horizon", pfs_json_hex64(run->horizon)) : doc;
+        put_layer(w, &run->layers[i]);
+    end_nested(w, "]");
+    put_hex(w, "retain", run->retain);
+    put_hex(w, "to", run->to);
+    end_nested(w, "}");
 }
 
-static json_t *given_up_to_json(const struct pfs_manifest *m)
+static void put_manifest(struct writer *w, const struct pfs_manifest *m)
 {
-    json_t *all = json_array();
-
-    for (unsigned i = 0; i < PFS_GIVEN_UP_MAX && m->given_up[i]; i++)
-        if (json_array_append_new(all, pfs_json_hex64(m->given_up[i]))) {
-            json_decref(all);
-            return NULL;
-        }
-    return all;
-}
-
-static json_t *to_json(const struct pfs_manifest *m)
-{
-    json_t *runs = json_array(), *doc;
-
-    for (unsigned i = 0; i < m->n_runs; i++)
-        if (json_array_append_new(runs, run_to_json(&m->runs[i]))) {
-            json_decref(runs);
-            return NULL;
-        }
-    doc = json_pack("{s:o, s:o, s:I, s:o, s:o, s:o, s:o, s:o, s:I, s:I, s:o}", "uuid_high",
-                    pfs_json_hex64(pfs_get64(m->uuid)), "uuid_low",
-                    pfs_json_hex64(pfs_get64(m->uuid + 8)), "branch", (json_int_t)m->branch_id,
-                    "start", pfs_json_hex64(m->start), "flushed", pfs_json_hex64(m->flushed),
-                    "flushed_prev", pfs_json_hex64(m->flushed_prev), "durable",
-                    pfs_json_hex64(m->durable), "horizon", pfs_json_hex64(m->horizon), "next_ino",
-                    (json_int_t)m->next_ino, "next_layer", (json_int_t)m->next_layer, "runs", runs);
+    begin_nested(w, NULL, "{");
+    put_number(w, "branch", m->branch_id);
+    put_hex(w, "durable", m->durable);
     if (m->durable_prev)
-        doc = with(doc, "durable_prev", pfs_json_hex64(m->durable_prev));
+        put_hex(w, "durable_prev", m->durable_prev);
+    put_hex(w, "flushed", m->flushed);
+    put_hex(w, "flushed_prev", m->flushed_prev);
+    if (m->given_up[0]) {
+        begin_nested(w, "given_up", "[");
+        for (unsigned i = 0; i < PFS_GIVEN_UP_MAX && m->given_up[i]; i++)
+            put_hex(w, NULL, m->given_up[i]);
+        end_nested(w, "]");
+    }
+    put_hex(w, "horizon", m->horizon);
     if (m->merge)
-        doc = with(doc, "merge", run_to_json(m->merge));
-    if (m->given_up[0])
-        doc = with(doc, "given_up", given_up_to_json(m));
-    return doc;
+        put_run(w, "merge", m->merge);
+    put_number(w, "next_ino", m->next_ino);
+    put_number(w, "next_layer", m->next_layer);
+    begin_nested(w, "runs", "[");
+    for (unsigned i = 0; i < m->n_runs; i++)
+        put_run(w, NULL, &m->runs[i]);
+    end_nested(w, "]");
+    put_hex(w, "start", m->start);
+    put_hex(w, "uuid_high", pfs_get64(m->uuid));
+    put_hex(w, "uuid_low", pfs_get64(m->uuid + 8));
+    end_nested(w, "}");
 }
 
 /* Older programs can read a manifest without copies. */
@@ -103,28 +145,39 @@ static unsigned version(const struct pfs_manifest *m)
     return pfs_manifest_begin(m) < m->start || pfs_manifest_copies(m) ? PFS_MANIFEST_VERSION : 2;
 }
 
-int pfs_manifest_write(struct pfs_io *io, const char *dir, const struct pfs_manifest *m)
+static int to_text(const char *name, const struct pfs_manifest *m, char **text_out, size_t *len_out)
 {
-    json_t *doc = to_json(m);
-    char name[256];
+    struct pfs_buf body;
+    struct writer w = {.text.buf = &body};
     int err;
 
-    if (!doc)
-        return pfs_fail(PFS_ENOMEM, "%s/manifest: out of memory", dir);
+    pfs_buf_init(&body, 2 * PFS_SEALED_MAX); /* sealing says if it is too long */
+    put_manifest(&w, m);
+    err = w.text.err ? w.text.err : pfs_buf_add(&body, "", 1);
+    if (!err)
+        err = pfs_sealed_wrap(name, MAGIC, version(m), (const char *)body.data, text_out, len_out);
+    pfs_buf_release(&body);
+    return err;
+}
+
+int pfs_manifest_write(struct pfs_io *io, const char *dir, const struct pfs_manifest *m)
+{
+    char name[256], *text;
+    size_t len;
+    int err;
+
     snprintf(name, sizeof(name), "%s/manifest", dir);
-    err = pfs_sealed_write(io, dir, name, MAGIC, version(m), doc);
-    json_decref(doc);
+    err = to_text(name, m, &text, &len);
+    if (err)
+        return err;
+    err = pfs_io_replace_file(io, dir, name, text, len);
+    free(text);
     return err;
 }
 
 int pfs_manifest_text(const struct pfs_manifest *m, char **text_out, size_t *len_out)
 {
-    json_t *doc = to_json(m);
-    int err = doc ? pfs_sealed_text("manifest", MAGIC, version(m), doc, text_out, len_out)
-                  : pfs_fail(PFS_ENOMEM, "out of memory");
-
-    json_decref(doc);
-    return err;
+    return to_text("manifest", m, text_out, len_out);
 }
 
 /* --- reading ---------------------------------------------------------------------------------- */

@@ -240,7 +240,7 @@ static int open_cursors(struct merge *m)
     if (c->resume)
         first = c->after;
     for (unsigned i = 0; i < c->n_runs && !err; i++) {
-        pfs_run_cursor_init(&m->cursors[i], c->runs[i], true);
+        pfs_run_cursor_init(&m->cursors[i], c->runs[i], !c->is_lookup);
         m->cursors[i].extents = &c->extents;
         err = pfs_run_cursor_seek(&m->cursors[i], &first, c->resume ? 0 : PFS_LSN_MAX);
         err = note_stuck(m, &m->cursors[i], err);

@@ -25,7 +25,8 @@ struct pfs_merge_config {
     bool resume; /* process only keys after `after` */
     struct pfs_key after;
     const struct pfs_key *first, *end; /* process only the keys in [first, end); or both NULL */
-    const atomic_bool *stop;           /* if this becomes true, stop with PFS_EBUSY; may be NULL */
+    bool is_lookup;          /* those are few: read through the cache, and fail at any damage */
+    const atomic_bool *stop; /* if this becomes true, stop with PFS_EBUSY; may be NULL */
 
     /* Damaged blocks become lost versions (layer_damage.h). If one has to be kept, that is an error
      * unless accepts_loss is set. */

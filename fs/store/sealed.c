@@ -27,14 +27,21 @@ int pfs_sealed_text(const char *name, const char *magic, unsigned version, const
                     char **text_out, size_t *len_out)
 {
     char *body = dump(doc);
+    const int err = body ? pfs_sealed_wrap(name, magic, version, body, text_out, len_out)
+                         : pfs_fail(PFS_ENOMEM, "%s: cannot encode", name);
+
+    free(body);
+    return err;
+}
+
+int pfs_sealed_wrap(const char *name, const char *magic, unsigned version, const char *body,
+                    char **text_out, size_t *len_out)
+{
     char *text = NULL, *start, digits[17];
     int len;
 
-    if (!body)
-        return pfs_fail(PFS_ENOMEM, "%s: cannot encode", name);
     len = asprintf(&text, "%s %u %zu %016" PRIx64 "\n%s\n", magic, version, strlen(body) + 1,
                    UINT64_C(0), body);
-    free(body);
     if (len < 0)
         return pfs_fail(PFS_ENOMEM, "%s: out of memory", name);
     if ((size_t)len > PFS_SEALED_MAX) {

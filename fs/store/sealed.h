@@ -18,6 +18,9 @@
  * longer than can be read; PFS_ENOMEM. */
 int pfs_sealed_text(const char *name, const char *magic, unsigned version, const json_t *doc,
                     char **text_out, size_t *len_out) PFS_MUST_USE;
+/* The same for a body that is JSON already, without its last newline. */
+int pfs_sealed_wrap(const char *name, const char *magic, unsigned version, const char *body,
+                    char **text_out, size_t *len_out) PFS_MUST_USE;
 /* Decode such a text; `name` is for messages. Errors and ownership: as for pfs_sealed_read(). */
 int pfs_sealed_parse(const char *name, const void *text, size_t len, const char *magic,
                      unsigned version, json_t **doc_out) PFS_MUST_USE;

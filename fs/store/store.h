@@ -328,10 +328,11 @@ unsigned pfs_store_chain(struct pfs_store *store);
  * store. Threads: any. */
 void pfs_store_shorten_chain(struct pfs_store *store, unsigned max);
 
-/* Estimate how many bytes of layers a full compaction would free with this rule. Reads all
- * layers. */
+/* Estimate how many bytes of layers a full compaction would free with this rule. It reads samples,
+ * unless the store is small or damaged (store_estimate.c). cb: may be NULL. Errors: PFS_ECORRUPT
+ * also if versions would be given up. */
 int pfs_store_gc_estimate(struct pfs_store *store, const struct pfs_retain *retain,
-                          uint64_t *bytes_out) PFS_MUST_USE;
+                          pfs_compact_progress *cb, void *ctx, uint64_t *bytes_out) PFS_MUST_USE;
 
 #define PFS_TOUCHED_MAX 5
 

@@ -1,7 +1,7 @@
 /* Collects history without a merge. One layer after the other is written again
- * without the versions that needn't be kept, and the old layer is removed. So this never takes more
+ * without the versions that needn't be kept, and the old layer is removed. So this never needs more
  * room than one layer, which the reserve has (reserve.h), however much history there is and however
- * much of it stays.
+ * much of it stays. A large branch with room to spare replaces several layers at a time.
  *
  * The runs stay the same. A version that a delta is based on stays, unless both are in one run and
  * the delta takes less room as a whole page. A later merge, when there is room, does the rest. Runs
@@ -13,7 +13,8 @@
 #include "base/log.h"
 #include "fs/store/store_merge.h"
 
-#define WORTH 16 /* write a layer again if at least 1/16 of it goes */
+#define WORTH            16 /* write a layer again if at least 1/16 of it goes */
+#define PIECE_LAYERS_MAX 16 /* merges wait for the end of a piece */
 
 /* The collection of one run. */
 struct collection {
@@ -23,6 +24,7 @@ struct collection {
     struct pfs_layer_writer *writer;
     struct pfs_manifest_run next; /* the run that replaces the old one */
     uint64_t fresh;               /* layers from this number on are new */
+    uint64_t piece_bytes;         /* raw size of the layers that are replaced together */
     bool changed;
 };
 
@@ -146,7 +148,7 @@ static int install(struct collection *x)
     return err;
 }
 
-/* Process the next layers, about as much as one of full size. If there is no room to write one
+/* Process the next layers, a piece of them. If there is no room to write one
  * again, stop if earlier ones have changed, so that their space is freed first; else skip it. */
 static int collect_layers(struct collection *x, const struct pfs_manifest_run *old,
                           struct pfs_collection *p)
@@ -158,7 +160,7 @@ static int collect_layers(struct collection *x, const struct pfs_manifest_run *o
     for (unsigned i = 0; i < old->n_layers && !err; i++) {
         const struct pfs_manifest_layer *l = &old->layers[i];
 
-        p->more |= done_bytes >= x->job.layer_bytes;
+        p->more |= done_bytes >= x->piece_bytes;
         if (p->more || (p->any && pfs_key_cmp(&l->last, &p->after) <= 0)) {
             err = pfs_manifest_run_add(&x->next, l);
             continue;
@@ -197,7 +199,10 @@ static int collect_part(struct pfs_store *s, pfs_lsn to, struct pfs_collection *
     pfs_merge_lock_manifest(s);
     old = *run_of(&s->manifest, to); /* only the holder of compact_mu changes its layers */
     x.fresh = s->manifest.next_layer;
+    x.piece_bytes = pfs_min64(pfs_merge_stride(s), PIECE_LAYERS_MAX) * x.job.layer_bytes;
     pfs_merge_unlock_manifest(s);
+    if (x.piece_bytes > x.job.layer_bytes && x.piece_bytes > pfs_store_merge_room(s))
+        x.piece_bytes = x.job.layer_bytes;
     x.next = (struct pfs_manifest_run){
         .from = old.from, .to = old.to, .retain = old.retain, .horizon = old.horizon};
     if (!err)

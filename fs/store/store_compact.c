@@ -1,4 +1,4 @@
-/* Chooses which layers to merge, merges them on request, and estimates what that would bring. */
+/* Chooses which layers to merge, and merges them on request. */
 #include "base/bytes.h"
 #include "base/cancel.h"
 #include "base/log.h"
@@ -393,36 +393,5 @@ int pfs_store_compact(struct pfs_store *s, enum pfs_compact_mode mode, pfs_compa
     }
     while (more && !err)
         err = pfs_store_compact_one(s, &more);
-    return err;
-}
-
-int pfs_store_gc_estimate(struct pfs_store *s, const struct pfs_retain *retain, uint64_t *bytes_out)
-{
-    uint64_t size = 0, stays = 0;
-    struct pfs_source_set *sources;
-    struct pfs_merge_job j;
-    int err;
-
-    *bytes_out = 0;
-    if (s->is_view)
-        return 0;
-    sources = pfs_store_sources(s);
-    if (sources->n_runs == 0) {
-        pfs_source_set_put(sources);
-        return 0;
-    }
-    err = pfs_merge_job_init(&j, s, sources, 0, sources->n_runs);
-    pfs_retain_release(&j.retain);
-    if (!err)
-        err = pfs_retain_copy(retain, &j.retain);
-    if (!err) {
-        j.retain.horizon = pfs_max64(retain->horizon, s->horizon);
-        err = pfs_merge_job_expect(&j, &stays);
-    }
-    for (unsigned i = 0; i < j.n_runs; i++)
-        size += pfs_run_size_bytes(j.runs[i]);
-    if (!err)
-        *bytes_out = size - stays;
-    pfs_merge_job_release(&j);
     return err;
 }

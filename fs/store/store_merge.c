@@ -3,7 +3,8 @@
  *   1. The caller chooses the runs and what to keep; manifest.merge describes the merge.
  *   2. merge.c returns the versions to keep, in order. Every layer_bytes of them become a layer:
  *      its file is written and synced, then its name, and then it is added to manifest.merge. So
- *      after a crash, a failure or a stop, the merge continues behind its last layer.
+ *      after a crash, a failure or a stop, the merge continues behind its last layer. A large
+ *      branch writes its manifest only for every few layers, and may have to repeat those.
  *   3. The new layers are opened, which reads and verifies their footers, indexes and filters.
  *   4. A manifest with the merged run in place of the old ones is written. Then readers get it.
  *   5. When no source set contains an old run any more, its layers are unlinked.
@@ -28,7 +29,13 @@
 #include "fs/store/reserve.h"
 
 #define LAYER_BYTES ((uint64_t)128 << 20)
-#define EXPECT_PART 64 /* estimate the result only if 1/64 of the runs' size is free */
+#define EXPECT_PART 64  /* estimate the result only if 1/64 of the runs' size is free */
+#define STRIDE_PART 128 /* of a branch's layers */
+
+unsigned pfs_merge_stride(const struct pfs_store *s)
+{
+    return 1 + (unsigned)(pfs_manifest_layers(&s->manifest) / STRIDE_PART);
+}
 
 void pfs_merge_lock_manifest(struct pfs_store *s)
 {
@@ -69,7 +76,8 @@ static int enter_layer(struct pfs_merge_job *j, bool last)
 
     pfs_merge_lock_manifest(s);
     err = pfs_manifest_run_add(j->made, &j->layer);
-    if (!err && !last && !j->is_nested) /* install() writes the last one, with the complete run */
+    /* install() writes the last one, with the complete run. */
+    if (!err && !last && !j->is_nested && j->made->n_layers % pfs_merge_stride(s) == 0)
         err = pfs_manifest_write(s->io, s->dir, &s->manifest);
     pfs_merge_unlock_manifest(s);
     return err;

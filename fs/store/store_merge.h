@@ -81,6 +81,9 @@ int pfs_merge_discard(struct pfs_store *s) PFS_MUST_USE;
 /* Lock manifest_mu so that others don't wait for a thread of low priority. */
 void pfs_merge_lock_manifest(struct pfs_store *s);
 void pfs_merge_unlock_manifest(struct pfs_store *s);
+/* For how many new layers the manifest is written once. It lists all layers, so writing it for each
+ * would cost the square of their number. The caller holds manifest_mu. */
+unsigned pfs_merge_stride(const struct pfs_store *s);
 /* Write a manifest that removes layers. If the disk is full, this uses the reserve. The caller
  * holds manifest_mu. */
 int pfs_merge_write_manifest(struct pfs_store *s) PFS_MUST_USE;

@@ -11,15 +11,21 @@
 
 #define LONG_SEGMENTS 128 /* 2 GiB */
 
+struct cleaning {
+    struct pfs_store *s;
+    struct pfs_layer_numbers named;
+};
+
 /* Remove a file from layers/ unless it is a layer that the manifest names. */
-static int remove_garbage(void *ctx, const char *file)
+static int remove_unnamed(void *ctx, const char *file)
 {
-    struct pfs_store *s = ctx;
+    const struct cleaning *c = ctx;
+    struct pfs_store *s = c->s;
     char name[512], canonical[256];
     uint64_t number;
 
     if (sscanf(file, "%16" SCNx64 ".delta", &number) == 1 &&
-        pfs_manifest_names(&s->manifest, number)) {
+        pfs_layer_numbers_have(&c->named, number)) {
         pfs_manifest_layer_name(canonical, s->dir, number);
         if (strcmp(strrchr(canonical, '/') + 1, file) == 0)
             return 0;
@@ -27,6 +33,17 @@ static int remove_garbage(void *ctx, const char *file)
     snprintf(name, sizeof(name), "%s/%s", s->layers_dir, file);
     pfs_log_info("store", "removing %s, which no manifest names", name);
     return s->io->ops->unlink(s->io, name);
+}
+
+static int remove_garbage(struct pfs_store *s)
+{
+    struct cleaning c = {.s = s};
+    int err = pfs_layer_numbers_of(&s->manifest, &c.named);
+
+    if (!err)
+        err = s->io->ops->list(s->io, s->layers_dir, remove_unnamed, &c);
+    free(c.named.at);
+    return err;
 }
 
 uint64_t pfs_store_layer_number(struct pfs_store *s)
@@ -351,7 +368,7 @@ int pfs_store_recover(struct pfs_store *s)
     /* Do this before the replay of a long journal writes layers: after an interrupted replay, they
      * get the numbers of the layers that it left behind. */
     if (!err && !reads)
-        err = s->io->ops->list(s->io, s->layers_dir, remove_garbage, s);
+        err = remove_garbage(s);
     if (!err)
         err = set_memtable(s, s->manifest.flushed);
     if (!err && s->config.server && s->role == PFS_STORE_READER)

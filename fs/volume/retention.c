@@ -11,8 +11,10 @@
 #include "base/clock.h"
 #include "base/epoch.h"
 #include "base/log.h"
+#include "base/path.h"
 #include "base/problems.h"
 #include "base/timetext.h"
+#include "base/waiting.h"
 #include "fs/store/marks.h"
 #include "fs/store/reserve.h"
 #include "fs/volume/volume_impl.h"
@@ -222,8 +224,26 @@ static uint64_t layer_bytes(struct pfs_store *store)
     return stats.layer_bytes;
 }
 
+/* Where a collection of the whole volume has got to. */
+struct gc_progress {
+    uint64_t began_ns;
+    const char *name;
+    unsigned number, count; /* of the branches */
+};
+
+/* A pfs_compact_progress. */
+static void report(void *ctx, uint64_t done, uint64_t total)
+{
+    const struct gc_progress *p = ctx;
+    const unsigned percent = (unsigned)pfs_min64(done * 100 / pfs_max64(total, 1), 100);
+
+    pfs_waiting_set_work(p->began_ns, pfs_path("gc of branch %s (%u of %u), %u %% done", p->name,
+                                               p->number, p->count, percent)
+                                          .s);
+}
+
 static int collect(struct pfs_volume *vol, struct pfs_branch_entry *entry, struct want *want,
-                   struct pfs_gc_branch *out)
+                   struct gc_progress *progress, struct pfs_gc_branch *out)
 {
     int err = pfs_rule_apply(vol, entry, want->horizon);
     uint64_t after;
@@ -236,7 +256,7 @@ static int collect(struct pfs_volume *vol, struct pfs_branch_entry *entry, struc
     if (err && err != PFS_ENOSPC)
         return err;
     out->layer_bytes = layer_bytes(entry->store);
-    err = pfs_store_compact(entry->store, PFS_COMPACT_FULL, NULL, NULL);
+    err = pfs_store_compact(entry->store, PFS_COMPACT_FULL, report, progress);
     (void)pfs_store_drop_spares(entry->store);
     after = layer_bytes(entry->store);
     out->reclaimed_bytes = out->layer_bytes > after ? out->layer_bytes - after : 0;
@@ -244,7 +264,8 @@ static int collect(struct pfs_volume *vol, struct pfs_branch_entry *entry, struc
 }
 
 static int gc_branch(struct pfs_volume *vol, const struct pfs_catalog *c,
-                     const struct pfs_branch_ref *ref, bool dry_run, struct pfs_gc_branch *out)
+                     const struct pfs_branch_ref *ref, bool dry_run, struct gc_progress *progress,
+                     struct pfs_gc_branch *out)
 {
     struct pfs_branch_entry *entry;
     struct pfs_retain rule;
@@ -266,8 +287,9 @@ static int gc_branch(struct pfs_volume *vol, const struct pfs_catalog *c,
         want.horizon = rule.horizon;
         say_pins(vol, c, ref->id, &want);
         out->n_pins = pins_below(&rule);
-        err = dry_run ? pfs_store_gc_estimate(entry->store, &rule, &out->reclaimed_bytes)
-                      : collect(vol, entry, &want, out);
+        err = dry_run ? pfs_store_gc_estimate(entry->store, &rule, report, progress,
+                                              &out->reclaimed_bytes)
+                      : collect(vol, entry, &want, progress, out);
         out->horizon_after = rule.horizon;
         snprintf(out->why, sizeof(out->why), "%s", want.why);
         pfs_retain_release(&rule);
@@ -279,6 +301,7 @@ static int gc_branch(struct pfs_volume *vol, const struct pfs_catalog *c,
 int pfs_volume_gc(struct pfs_volume *vol, bool dry_run, pfs_gc_cb *cb, void *ctx)
 {
     const struct pfs_catalog *c;
+    struct gc_progress progress = {.began_ns = pfs_mono_ns()};
     struct pfs_gc_branch of;
     char why[512] = "";
     int err = 0;
@@ -292,7 +315,11 @@ int pfs_volume_gc(struct pfs_volume *vol, bool dry_run, pfs_gc_cb *cb, void *ctx
     for (unsigned i = 0; i < c->n_branches && !err; i++) {
         if (!c->branches[i].made)
             continue;
-        err = gc_branch(vol, c, &c->branches[i], dry_run, &of);
+        progress.name = *c->branches[i].name ? c->branches[i].name : "(nameless)";
+        progress.number = i + 1;
+        progress.count = c->n_branches;
+        report(&progress, 0, 1);
+        err = gc_branch(vol, c, &c->branches[i], dry_run, &progress, &of);
         if (!err && cb)
             cb(ctx, &of);
         if (err == PFS_ECORRUPT && !*why) /* reported after the other branches were collected */
@@ -300,6 +327,7 @@ int pfs_volume_gc(struct pfs_volume *vol, bool dry_run, pfs_gc_cb *cb, void *ctx
         if (err == PFS_ECORRUPT || err == PFS_ENOENT) /* the latter: it was deleted meanwhile */
             err = 0;
     }
+    pfs_waiting_set_work(0, "");
     if (!err && *why)
         err = pfs_fail(PFS_ECORRUPT, "%s", why);
     pfs_volume_catalog_put(vol, c);

@@ -225,9 +225,9 @@ int pfs_volume_open(const struct pfs_volume_config *config, struct pfs_volume **
     if (!vol)
         return pfs_fail(PFS_ENOMEM, "out of memory");
     init(vol, config);
-    err = config->cache ? pfs_block_cache_share(config->cache, &vol->cache)
-                        : pfs_block_cache_create(
-                              config->cache_bytes ? config->cache_bytes : CACHE_BYTES, &vol->cache);
+    err = config->cache
+              ? pfs_block_cache_share(config->cache, &vol->cache)
+              : pfs_block_cache_create_fitting(config->cache_bytes, CACHE_BYTES, &vol->cache);
     if (!err)
         err = pfs_volume_dir_catalog(config->volume_dir, &catalog);
     if (!err) {

@@ -29,6 +29,7 @@ struct memio {
     bool lasting, failed;
     uint64_t total; /* bytes of all files, at most */
     uint64_t written;
+    struct memio_reads reads;
 };
 
 struct mem_file {
@@ -204,6 +205,8 @@ static int mem_pread(struct pfs_file *base, void *buf, size_t len, uint64_t off)
     struct node *node = file->node;
     int err = begin_file(file, "pread");
 
+    file->mem->reads.calls++;
+    file->mem->reads.bytes += len;
     if (!err && file->mem->cold && pfs_is_impatient())
         err = PFS_EAGAIN;
     if (!err && (off > node->len || len > node->len - off))
@@ -492,4 +495,12 @@ void memio_cold(struct pfs_io *io, bool cold)
 uint64_t memio_written(struct pfs_io *io)
 {
     return mem_of(io)->written;
+}
+
+struct memio_reads memio_take_reads(struct pfs_io *io)
+{
+    const struct memio_reads reads = mem_of(io)->reads;
+
+    mem_of(io)->reads = (struct memio_reads){0};
+    return reads;
 }

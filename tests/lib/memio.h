@@ -38,6 +38,12 @@ void memio_cold(struct pfs_io *io, bool cold);
 /* Bytes that were to be written so far. */
 uint64_t memio_written(struct pfs_io *io);
 
+/* The reads since the last call. */
+struct memio_reads {
+    uint64_t calls, bytes;
+};
+struct memio_reads memio_take_reads(struct pfs_io *io);
+
 /* Has that failure been met? */
 bool memio_failed(struct pfs_io *io);
 

@@ -88,7 +88,7 @@ unsigned char *past_damage(struct past *p, unsigned run, uint64_t which)
     at = memio_bytes(p->c->x->io, layer->name, &len) +
          layer->index[which == INODES ? 0 : 1 + which % (layer->footer.blocks - 1)].offset + 9;
     *at ^= 1;
-    pfs_block_cache_drop(layer->cache, layer->owner);
+    pfs_block_cache_drop(layer->cache, layer->owner, layer->footer.blocks);
     return at;
 }
 

@@ -69,6 +69,7 @@ static const struct {
     {"'safekeeper.add', 'address': 'x'", OWNER},
     {"'safekeeper.remove', 'id': 1", OWNER},
     {"'safekeeper.replace', 'id': 1, 'address': 'x'", OWNER},
+    {"'progress', 'of': 'gc'", READER},
     {"'restart'", NONE},
     {"'pg.list'", NONE, PFS_GRANT_LIST},
     {"'pg.start', 'name': 'dev'", NONE, PFS_GRANT_START},

@@ -9,7 +9,9 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
+#include "base/cpu_limit.h"
 #include "fs/store/block_cache.h"
+#include "fs/store/layer_indexes.h"
 
 /* Makes blocks whose bytes say who they are. */
 struct source {
@@ -189,6 +191,39 @@ static void test_block_cache__pinned_blocks_stay(void **state)
     pfs_block_cache_destroy(cache);
 }
 
+static void test_block_cache__is_sized_by_the_memory(void **state)
+{
+    static const struct {
+        uint64_t usual, memory, blocks, indexes; /* in MiB */
+    } cases[] = {{32, 128, 8, 16},     {32, 512, 32, 64},      {32, 2048, 32, 256},
+                 {32, 8192, 32, 256},  {32, 65536, 256, 2048}, {32, 1 << 22, 512, 4096},
+                 {128, 1024, 64, 128}, {128, 8192, 128, 1024}, {128, 1 << 22, 2048, 16384}};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        const struct pfs_cache_sizes sizes =
+            pfs_block_cache_sizes(cases[i].usual << 20, cases[i].memory << 20);
+
+        assert_int_equal(sizes.block_bytes, cases[i].blocks << 20);
+        assert_int_equal(sizes.index_bytes, cases[i].indexes << 20);
+    }
+}
+
+static void test_block_cache__unless_a_size_is_asked_for(void **state)
+{
+    const struct pfs_cache_sizes sizes = pfs_block_cache_sizes(1 << 20, pfs_memory_limit_bytes(""));
+
+    (void)state;
+    for (size_t asked = 0; asked <= 1 << 19; asked += 1 << 19) {
+        struct pfs_block_cache *cache;
+
+        assert_int_equal(pfs_block_cache_create_fitting(asked, 1 << 20, &cache), 0);
+        assert_int_equal(pfs_block_cache_indexes(cache)->max_bytes,
+                         asked ? 8 * asked : sizes.index_bytes);
+        pfs_block_cache_destroy(cache);
+    }
+}
+
 static void test_block_cache__drops_one_owner(void **state)
 {
     struct source s, other;
@@ -201,7 +236,7 @@ static void test_block_cache__drops_one_owner(void **state)
         touch(cache, &s, i);
         touch(cache, &other, i);
     }
-    pfs_block_cache_drop(cache, s.owner);
+    pfs_block_cache_drop(cache, s.owner, 100);
     for (uint32_t i = 0; i < 100; i++)
         touch(cache, &other, i);
     assert_int_equal(other.loads, 100);
@@ -259,7 +294,7 @@ static void *work(void *arg)
                 pfs_block_cache_put(w->cache, held[h]);
             held[h] = NULL;
         }
-        pfs_block_cache_drop(w->cache, w->sources[1].owner);
+        pfs_block_cache_drop(w->cache, w->sources[1].owner, 60);
     }
     for (int h = 0; h < 4; h++)
         if (held[h])
@@ -334,6 +369,8 @@ int main(void)
         cmocka_unit_test(test_block_cache__hot_blocks_are_replaced),
         cmocka_unit_test(test_block_cache__a_share_keeps_its_part),
         cmocka_unit_test(test_block_cache__pinned_blocks_stay),
+        cmocka_unit_test(test_block_cache__is_sized_by_the_memory),
+        cmocka_unit_test(test_block_cache__unless_a_size_is_asked_for),
         cmocka_unit_test(test_block_cache__drops_one_owner),
         cmocka_unit_test(test_block_cache__failed_load_is_not_kept),
         cmocka_unit_test(test_block_cache__threads_see_right_blocks),

@@ -117,7 +117,7 @@ static void cool(struct reading *sum)
     for (unsigned i = 0; i < f.store->n_runs; i++) {
         struct pfs_layer *layer = f.store->runs[i]->layers[0].layer;
 
-        pfs_block_cache_drop(layer->cache, layer->owner);
+        pfs_block_cache_drop(layer->cache, layer->owner, layer->footer.blocks);
         sum->blocks += pfs_layer_take_reads(layer);
         sum->unpacked_bytes += atomic_exchange(&layer->unpacked_bytes, 0);
     }

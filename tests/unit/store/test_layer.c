@@ -167,7 +167,7 @@ static void test_layer__indexes_are_loaded_on_demand_within_a_budget(void **stat
     assert_int_equal(pfs_parallel(4, 50 * MANY, read_many, NULL), 0);
     for (unsigned i = 0; i < MANY; i++)
         assert_int_equal(read_many(NULL, 2 * i), 0);
-    assert_int_equal(indexes->bytes, indexes->max_bytes);
+    assert_in_range(indexes->bytes - indexes->outline_bytes, 1, indexes->max_bytes);
     seek_and_compare(&held, &many.m, &many.m.v[39].key, PFS_LSN_MAX);
     pfs_layer_cursor_release(&held);
     for (unsigned i = 0; i < MANY; i++)
@@ -214,7 +214,7 @@ static void test_layer__packs_what_can_be_packed(void **state)
             assert_true(packs ? pfs_layer_stored_len(e) < e->raw_len / 4
                               : pfs_layer_stored_len(e) == e->raw_len);
         }
-        assert_true(pfs_layer_memory(layer) < 4096);
+        assert_true(pfs_block_cache_indexes(f->cache)->bytes < 4096);
         close_and_unlink(f, layer);
         model_release(&m);
     }
@@ -234,7 +234,7 @@ static void test_layer__a_lookup_is_one_read_of_a_block(void **state)
         const struct pfs_key key = pfs_key(PFS_KEY_PAGE, 1, b);
         struct pfs_layer_cursor cur;
 
-        pfs_block_cache_drop(f->cache, layer->owner);
+        pfs_block_cache_drop(f->cache, layer->owner, layer->footer.blocks);
         (void)pfs_layer_take_reads(layer);
         pfs_layer_cursor_init(&cur, layer);
         assert_int_equal(pfs_layer_cursor_seek(&cur, &key, PFS_LSN_MAX), 0);

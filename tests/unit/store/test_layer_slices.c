@@ -68,7 +68,7 @@ static void write_two_files(void)
     add_file(2, 68, 200, 10);
     add_file(3, 16, 0, 1000);
     write_layer(true);
-    assert_int_equal(f.layer->dictionaries.n, 1);
+    assert_int_equal(f.layer->dictionaries->n, 1);
 }
 
 static int setup(void **state)
@@ -139,10 +139,10 @@ static void test_layer_slices__space_and_memory_stay_about_the_same(void **state
     write_layer(false);
     assert_int_equal(f.layer->footer.version, 2);
     len = f.len;
-    memory = pfs_layer_memory(f.layer);
+    memory = pfs_block_cache_indexes(f.cache)->bytes;
     write_layer(true);
     assert_in_range(f.len, 0, len);
-    assert_in_range(pfs_layer_memory(f.layer) - memory, 4 * PAGE, 6 * PAGE);
+    assert_in_range(pfs_block_cache_indexes(f.cache)->bytes - memory, 4 * PAGE, 6 * PAGE);
     assert_all_is_read();
 }
 
@@ -186,7 +186,7 @@ static void test_layer_slices__threads_find_what_the_model_has(void **state)
             add_random_file(ino, &random);
         model_add(&f.m, pfs_key(PFS_KEY_MARK, 0, 0), 1500, PFS_KIND_VALUE, 5000, true);
         write_layer(true);
-        dictionaries += f.layer->dictionaries.n;
+        dictionaries += f.layer->dictionaries != NULL;
         assert_int_equal(pfs_parallel(3, 3, look_up_all, NULL), 0);
         assert_int_equal(pfs_layer_verify(f.layer, NULL, NULL), 0);
         assert_all_is_read();

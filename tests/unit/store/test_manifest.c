@@ -482,6 +482,30 @@ static void test_manifest__newer(void **state)
     refused(io, PFS_EVERSION);
 }
 
+/* The text is made by hand, and must be what jansson makes of it. */
+static void test_manifest__has_the_layout_of_other_documents(void **state)
+{
+    struct pfs_manifest m = make(4);
+    char *ours, *theirs;
+    size_t len;
+    json_t *doc;
+
+    (void)state;
+    add_merge(&m, 2);
+    m.durable_prev = m.runs[1].horizon = 9;
+    m.runs[1].layers[0].lost.first = m.runs[1].layers[0].lost.last = m.runs[1].layers[0].first;
+    pfs_manifest_note_given_up(&m, 7);
+    pfs_manifest_note_given_up(&m, 8);
+    assert_int_equal(pfs_manifest_text(&m, &ours, &len), 0);
+    assert_int_equal(pfs_sealed_parse("manifest", ours, len, MAGIC, 2, &doc), 0);
+    assert_int_equal(pfs_sealed_text("manifest", MAGIC, 2, doc, &theirs, &len), 0);
+    assert_string_equal(ours, theirs);
+    json_decref(doc);
+    free(ours);
+    free(theirs);
+    pfs_manifest_release(&m);
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 
 int main(void)
@@ -495,6 +519,7 @@ int main(void)
         TEST(test_manifest__must_make_sense),
         TEST(test_manifest__every_key_is_needed),
         TEST(test_manifest__newer),
+        TEST(test_manifest__has_the_layout_of_other_documents),
         TEST(test_manifest__keys_of_layers_have_one_form),
         TEST(test_manifest__golden_version_1),
         TEST(test_manifest__golden_version_2),

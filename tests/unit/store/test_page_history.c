@@ -128,7 +128,8 @@ static void flush_cold(void)
     uncache();
     memio_cold(f.c->x->io, true);
     for (unsigned i = 0; i < f.store->n_runs; i++)
-        pfs_block_cache_drop(f.store->cache, f.store->runs[i]->layers[0].layer->owner);
+        pfs_block_cache_drop(f.store->cache, f.store->runs[i]->layers[0].layer->owner,
+                             f.store->runs[i]->layers[0].layer->footer.blocks);
 }
 
 static void merge(void)
