@@ -60,11 +60,11 @@ unsigned pfs_read_debt_pick(const struct pfs_source_set *sources, uint64_t max_b
     for (unsigned i = 0; i < sources->n_runs; i++) {
         const struct pfs_run *run = sources->runs[i];
         const uint64_t newer_bytes = bytes, own_debt = run->read_debt;
-        const uint64_t own_blocks = pfs_run_raw_bytes(run) / PFS_LAYER_BLOCK_TARGET;
+        const uint64_t own_blocks = run->raw_bytes / PFS_LAYER_BLOCK_TARGET;
 
         debt += own_debt;
         blocks += own_blocks;
-        bytes += pfs_run_size_bytes(run);
+        bytes += run->size_bytes;
         if (bytes > max_bytes)
             break;
         if (own_debt <= own_blocks / 2 || newer_bytes <= bytes / NEWER_PART)

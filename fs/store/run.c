@@ -55,31 +55,15 @@ struct pfs_layer *pfs_run_find(const struct pfs_run *run, const struct pfs_key *
     return run->layers[i].layer;
 }
 
-uint64_t pfs_run_raw_bytes(const struct pfs_run *run)
+void pfs_run_add_up(struct pfs_run *run)
 {
-    uint64_t sum = 0;
+    for (unsigned i = 0; i < run->n; i++) {
+        const struct pfs_layer_info *info = pfs_layer_info(run->layers[i].layer);
 
-    for (unsigned i = 0; i < run->n; i++)
-        sum += pfs_layer_info(run->layers[i].layer)->raw_bytes;
-    return sum;
-}
-
-uint64_t pfs_run_versions(const struct pfs_run *run)
-{
-    uint64_t sum = 0;
-
-    for (unsigned i = 0; i < run->n; i++)
-        sum += pfs_layer_info(run->layers[i].layer)->entries;
-    return sum;
-}
-
-uint64_t pfs_run_size_bytes(const struct pfs_run *run)
-{
-    uint64_t sum = 0;
-
-    for (unsigned i = 0; i < run->n; i++)
-        sum += pfs_layer_info(run->layers[i].layer)->size_bytes;
-    return sum;
+        run->raw_bytes += info->raw_bytes;
+        run->versions += info->entries;
+        run->size_bytes += info->size_bytes;
+    }
 }
 
 void pfs_run_cursor_init(struct pfs_run_cursor *cur, const struct pfs_run *run, bool uncached)

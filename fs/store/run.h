@@ -20,8 +20,9 @@ struct pfs_run {
     _Atomic uint64_t read_debt;     /* see read_debt.h */
     _Atomic uint64_t versions_seen; /* in memtables, when that was last updated */
     pfs_lsn from, to;
-    bool has_lost; /* one of its layers has lost pages */
-    unsigned n;    /* 0: everything in it was collected */
+    uint64_t raw_bytes, versions, size_bytes; /* totals of its layers, in a store's run */
+    bool has_lost;                            /* one of its layers has lost pages */
+    unsigned n;                               /* 0: everything in it was collected */
     struct pfs_run_layer layers[];
 };
 
@@ -34,10 +35,8 @@ void pfs_run_put(struct pfs_run *run);
 /* The only layer that may have the key, or NULL. */
 struct pfs_layer *pfs_run_find(const struct pfs_run *run, const struct pfs_key *key);
 
-/* Totals of its layers. */
-uint64_t pfs_run_raw_bytes(const struct pfs_run *run);
-uint64_t pfs_run_versions(const struct pfs_run *run);
-uint64_t pfs_run_size_bytes(const struct pfs_run *run);
+/* Set the totals, once all layers are there. Reads and writes ask for them often. */
+void pfs_run_add_up(struct pfs_run *run);
 
 /* A position in a run, like a pfs_layer_cursor in a layer. */
 struct pfs_run_cursor {

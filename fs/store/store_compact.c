@@ -74,11 +74,11 @@ static bool last_merge_due(struct pfs_store *s, const struct pfs_source_set *sou
         return false;
     oldest = sources->runs[sources->n_runs - 1];
     for (unsigned i = 0; i < sources->n_runs; i++)
-        all += pfs_run_size_bytes(sources->runs[i]);
+        all += sources->runs[i]->size_bytes;
     pthread_mutex_lock(&s->manifest_mu);
     due = s->retain.ceiling && s->retain.horizon >= s->retain.ceiling &&
           (sources->n_runs > 1 || s->manifest.runs[0].retain != pfs_retain_hash(&s->retain)) &&
-          (oldest->to > s->retain.ceiling || pfs_run_size_bytes(oldest) < all - all / 4);
+          (oldest->to > s->retain.ceiling || oldest->size_bytes < all - all / 4);
     pthread_mutex_unlock(&s->manifest_mu);
     return due && all <= pfs_store_merge_room(s);
 }
@@ -91,7 +91,7 @@ static bool choose_above(const struct pfs_source_set *sources, pfs_lsn lsn, uint
     unsigned n = 0;
 
     for (; n < sources->n_runs && n < 256 && sources->runs[n]->from >= lsn; n++)
-        bytes[n] = pfs_run_size_bytes(sources->runs[n]);
+        bytes[n] = sources->runs[n]->size_bytes;
     return pfs_compact_pick(bytes, n, max_bytes, first, count);
 }
 

@@ -67,7 +67,7 @@ bool pfs_store_damage_retry_due(struct pfs_store *s, const struct pfs_source_set
             ++*first;
         } else {
             ++*count;
-            bytes += pfs_run_size_bytes(sources->runs[i]);
+            bytes += sources->runs[i]->size_bytes;
         }
     }
     return *count > 0 && bytes <= pfs_store_merge_room(s);

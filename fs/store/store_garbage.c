@@ -28,7 +28,7 @@ static uint64_t layer_bytes(struct pfs_store *s)
     uint64_t bytes = 0;
 
     for (unsigned i = 0; i < sources->n_runs; i++)
-        bytes += pfs_run_size_bytes(sources->runs[i]);
+        bytes += sources->runs[i]->size_bytes;
     pfs_source_set_put(sources);
     return bytes;
 }

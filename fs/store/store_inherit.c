@@ -33,7 +33,7 @@ static struct link look(const struct pfs_walk *walk)
 
     for (unsigned i = 0; i < sources->n_runs; i++)
         if (sources->runs[i]->from < walk->lsn)
-            link.bytes += pfs_run_raw_bytes(sources->runs[i]);
+            link.bytes += sources->runs[i]->raw_bytes;
     if (walk->lsn > flushed)
         link.bytes += walk->lsn - flushed;
     return link;

@@ -515,8 +515,8 @@ int pfs_merge_job_init(struct pfs_merge_job *j, struct pfs_store *s, struct pfs_
     j->runs = j->sources->runs;
     j->n_runs = count;
     for (unsigned i = 0; i < count; i++) {
-        j->bytes += pfs_run_size_bytes(j->runs[i]);
-        j->raw_bytes += pfs_run_raw_bytes(j->runs[i]);
+        j->bytes += j->runs[i]->size_bytes;
+        j->raw_bytes += j->runs[i]->raw_bytes;
     }
     return err;
 }

@@ -97,11 +97,13 @@ int pfs_store_reopen_run(struct pfs_store *s, const struct pfs_manifest_run *fro
         if (err == PFS_ENOENT)
             err = pfs_fail(PFS_ECORRUPT, "%s: missing, but the manifest names it", name);
     }
-    if (err)
+    if (err) {
         pfs_run_put(run);
-    else
-        *out = run;
-    return err;
+        return err;
+    }
+    pfs_run_add_up(run);
+    *out = run;
+    return 0;
 }
 
 static int open_runs(struct pfs_store *s)

@@ -70,9 +70,9 @@ static void layer_stats(struct pfs_source_set *sources, struct pfs_store_stats *
     }
     for (unsigned i = 0; i < sources->n_runs; i++) {
         out->layers += sources->runs[i]->n;
-        out->layer_bytes += pfs_run_size_bytes(sources->runs[i]);
-        out->layer_raw_bytes += pfs_run_raw_bytes(sources->runs[i]);
-        out->layer_versions += pfs_run_versions(sources->runs[i]);
+        out->layer_bytes += sources->runs[i]->size_bytes;
+        out->layer_raw_bytes += sources->runs[i]->raw_bytes;
+        out->layer_versions += sources->runs[i]->versions;
     }
     out->memtables = sources->n_memtables;
     out->runs = sources->n_runs;

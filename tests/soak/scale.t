@@ -29,6 +29,8 @@ counts() {
         END { print ticks, io["syscr:"], io["rchar:"], io["wchar:"] }' "/proc/$1/stat" "/proc/$1/io"
 }
 
+peak_of() { awk '$1 == "VmHWM:" { print $2 }' "/proc/${process[$1]}/status"; }
+
 # report PHASE PROCESS BEFORE AFTER PEAK_KIB
 report() {
     diag "$(awk -v name="$kind $1" -v process="$2" -v hz="$(getconf CLK_TCK)" '{
@@ -66,8 +68,7 @@ phase() {
         sleep 1 # a merge may take an hour, so look seldom
     done
     for p in "${!process[@]}"; do
-        report "$name" "$p" "${before[$p]}" "$(counts "${process[$p]}")" \
-            "$(awk '$1 == "VmHWM:" { print $2 }' "/proc/${process[$p]}/status")"
+        report "$name" "$p" "${before[$p]}" "$(counts "${process[$p]}")" "$(peak_of "$p")"
     done
 }
 
@@ -110,6 +111,16 @@ mount_it() {
     adopt "${process[mount]}"
 }
 
+mount_again() {
+    umount_vol "$D/m" && mount_it || bail 'it is not mounted again'
+    report mount mount '0 0 0 0' "$(counts "${process[mount]}")" "$(peak_of mount)"
+}
+
+has_garbage() {
+    pagefs gc -V "$D/m" --dry-run --json |
+        jq -e '.branches[0] | .reclaimed_bytes > .layer_bytes / 8' >/dev/null
+}
+
 end_it() {
     local dir
     umount_vol "$D/m" || return
@@ -129,11 +140,7 @@ for kind in ${SCALE_MOUNTS:-local served}; do
     test "$kind" = local && original=$D/m || original=file://$D/store
 
     phase load "$pages" fill "$main" $mib
-    if test "$kind" = local; then
-        umount_vol "$D/m" && mount_it || bail 'no second mount'
-        report mount mount '0 0 0 0' "$(counts "${process[mount]}")" \
-            "$(awk '$1 == "VmHWM:" { print $2 }' "/proc/${process[mount]}/status")"
-    fi
+    mount_again
     phase 'first reads' "$pages" sample "$main" $mib 0 $((samples + 1))
     phase 'cold reads' "$pages" sample "$main" $mib 0 $samples
     phase 'updates 1' "$pages" update "$main" $mib 1
@@ -150,6 +157,11 @@ for kind in ${SCALE_MOUNTS:-local served}; do
     left=$(((gib - gib / 4) * 1024))
     for ((file = left / 1024; file < gib; file++)); do rm "$main/table.$file"; done
     sync "$main" && quietly pagefs retention -V "$D/m" --time 0 || bail 'no retention'
+    mount_again # a served mount keeps the state below its memtables, and a minute longer
+    for ((tries = 0; tries < 20 && gib >= 4; tries++)); do
+        ! has_garbage || break
+        sleep 10 # each look takes samples
+    done
     phase 'gc --dry-run' pagefs gc -V "$D/m" --dry-run
     diag "$(tail -n4 "$T/out")"
     phase gc pagefs gc -V "$D/m" --now

@@ -79,7 +79,7 @@ static unsigned choose_run(struct world *w)
     struct pfs_store *s = w->p->store;
     unsigned run = (unsigned)rng_below(&w->p->rng, s->n_runs);
 
-    while (pfs_run_raw_bytes(s->runs[run]) < 20 * PAGE)
+    while (s->runs[run]->raw_bytes < 20 * PAGE)
         run = (run + 1) % s->n_runs;
     return run;
 }

@@ -154,7 +154,7 @@ static void test_lost_pages__merges_near_a_quota_wait_for_a_repair(void **state)
     (void)state;
     past_keep_only(p, 0);
     assert_int_equal(pfs_store_reclaim_layers(p->store), PFS_ECORRUPT);
-    assert_true(pfs_run_size_bytes(p->store->runs[3]) < PAGE); /* the rest is freed anyway */
+    assert_true(p->store->runs[3]->size_bytes < PAGE); /* the rest is freed anyway */
     found_ns = p->store->damage.found_ns;
     past_write(p, 0, 0, PAGE);
     assert_int_equal(pfs_store_flush(p->store), 0);
