@@ -240,6 +240,13 @@ static void ask_progress(void *ctx, char *what, size_t size)
     json_decref(reply);
 }
 
+static bool is_for_another_process(const struct pfs_client *c, const char *name)
+{
+    const struct pfs_operation *op = pfs_operation_find(name);
+
+    return c->served ? !op || op->place != PFS_AT_READER : !c->node;
+}
+
 int pfs_client_call(struct pfs_client *c, const json_t *request, unsigned timeout_s, json_t **reply)
 {
     struct awaited awaited = {.volume = c->volume, .op = pfs_json_string(request, "op")};
@@ -247,7 +254,7 @@ int pfs_client_call(struct pfs_client *c, const json_t *request, unsigned timeou
     int err;
 
     *reply = NULL;
-    if (!timeout_s && !c->node && !c->list)
+    if (!timeout_s && !c->list && is_for_another_process(c, awaited.op))
         pfs_waiting_ask_by(ask_progress, &awaited);
     if (c->served)
         err = pfs_client_ask_served(c, request, timeout_s, reply);

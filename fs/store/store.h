@@ -329,10 +329,11 @@ unsigned pfs_store_chain(struct pfs_store *store);
 void pfs_store_shorten_chain(struct pfs_store *store, unsigned max);
 
 /* Estimate how many bytes of layers a full compaction would free with this rule. It reads samples,
- * unless the store is small or damaged (store_estimate.c). cb: may be NULL. Errors: PFS_ECORRUPT
- * also if versions would be given up. */
+ * unless the store is small, or damage is met or suspected (store_estimate.c). cb: may be NULL.
+ * Errors: PFS_ECORRUPT also if versions would be given up. */
 int pfs_store_gc_estimate(struct pfs_store *store, const struct pfs_retain *retain,
-                          pfs_compact_progress *cb, void *ctx, uint64_t *bytes_out) PFS_MUST_USE;
+                          bool suspects_damage, pfs_compact_progress *cb, void *ctx,
+                          uint64_t *bytes_out) PFS_MUST_USE;
 
 #define PFS_TOUCHED_MAX 5
 

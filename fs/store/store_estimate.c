@@ -118,9 +118,9 @@ static int sample(struct estimate *e, uint64_t *stays_out)
 }
 
 /* Only reading everything shows whether damage would cost versions that are still needed. */
-static int expect(struct estimate *e, uint64_t *stays_out)
+static int expect(struct estimate *e, bool suspects_damage, uint64_t *stays_out)
 {
-    if (e->job.raw_bytes > EXACT_BYTES && !e->job.s->damage.to) {
+    if (e->job.raw_bytes > EXACT_BYTES && !suspects_damage) {
         const int err = sample(e, stays_out);
 
         if (err != PFS_ECORRUPT)
@@ -130,7 +130,8 @@ static int expect(struct estimate *e, uint64_t *stays_out)
 }
 
 int pfs_store_gc_estimate(struct pfs_store *s, const struct pfs_retain *retain,
-                          pfs_compact_progress *cb, void *ctx, uint64_t *bytes_out)
+                          bool suspects_damage, pfs_compact_progress *cb, void *ctx,
+                          uint64_t *bytes_out)
 {
     struct estimate e = {.progress = cb, .ctx = ctx};
     struct pfs_source_set *sources;
@@ -151,7 +152,7 @@ int pfs_store_gc_estimate(struct pfs_store *s, const struct pfs_retain *retain,
         err = pfs_retain_copy(retain, &e.job.retain);
     if (!err) {
         e.job.retain.horizon = pfs_max64(retain->horizon, s->horizon);
-        err = expect(&e, &stays);
+        err = expect(&e, suspects_damage || s->damage.to, &stays);
     }
     if (!err)
         *bytes_out = e.job.bytes - stays;

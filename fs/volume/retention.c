@@ -267,6 +267,7 @@ static int gc_branch(struct pfs_volume *vol, const struct pfs_catalog *c,
                      const struct pfs_branch_ref *ref, bool dry_run, struct gc_progress *progress,
                      struct pfs_gc_branch *out)
 {
+    const bool is_damaged = pfs_problem_exists(vol->io->problems, PFS_PROBLEM_DAMAGE, NULL);
     struct pfs_branch_entry *entry;
     struct pfs_retain rule;
     struct want want;
@@ -287,7 +288,7 @@ static int gc_branch(struct pfs_volume *vol, const struct pfs_catalog *c,
         want.horizon = rule.horizon;
         say_pins(vol, c, ref->id, &want);
         out->n_pins = pins_below(&rule);
-        err = dry_run ? pfs_store_gc_estimate(entry->store, &rule, report, progress,
+        err = dry_run ? pfs_store_gc_estimate(entry->store, &rule, is_damaged, report, progress,
                                               &out->reclaimed_bytes)
                       : collect(vol, entry, &want, progress, out);
         out->horizon_after = rule.horizon;

@@ -27,6 +27,7 @@ port=$(free_ports 2)
 keeper=127.0.0.1:$((port + 1))
 mkdir "$T/store" "$T/served" && mkvol "file://$T/store" || bail 'no store'
 spawn pagefs-safekeeper --id 1 --data-dir "$T/keeper" --listen "$keeper" --reserve 64M
+keeper_id=$!
 wait_for 60 bash -c ": </dev/tcp/${keeper/://}" || bail 'no safekeeper'
 PAGEFS_FAILPOINT=$hold spawn pagefs-pageserver "file://$T/store" --listen "127.0.0.1:$port" \
     -o "local=$T/owner,cache_dir=$T/cache,cache_size=16,safekeepers=$keeper"
@@ -44,6 +45,12 @@ for name in "${!command[@]}"; do
     unlike "$(<"$T/spawn.${command[$name]}.log")" 'safekeepers|missing' "$name: nothing is blamed"
 done
 
-umount_vol "$T/served"
+# Now the safekeeper is the reason.
+end_process KILL "$keeper_id"
+echo 2 >"$T/served/file"
+spawn pagefs branch create copy -V "$T/served"
+ok 'a missing quorum is named' wait_for 60 grep -q 'which reports: .*safekeeper' "$T/spawn.$!.log"
+
+end_process KILL "$(daemon_pid "$T"/compute*)"
 kill9_daemon "$T/mounted"
 done_testing

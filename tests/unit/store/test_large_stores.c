@@ -56,11 +56,15 @@ static void test_large_stores__are_sampled_for_an_estimate(void **state)
     write_pages(c, ino, 10000, 1);
     write_pages(c, ino, 4000, 2);
     before = stats_of(store).layer_bytes;
-    assert_int_equal(pfs_store_gc_estimate(store, &rule, NULL, NULL, &estimate), 0);
+    assert_int_equal(pfs_store_gc_estimate(store, &rule, false, NULL, NULL, &estimate), 0);
     assert_int_equal(estimate, 0);
+    (void)memio_take_reads(c->x->io);
+    assert_int_equal(pfs_store_gc_estimate(store, &rule, true, NULL, NULL, &estimate), 0);
+    assert_true(memio_take_reads(c->x->io).bytes >= before * 99 / 100);
     rule.horizon = pfs_store_head(store);
     (void)memio_take_reads(c->x->io);
-    assert_int_equal(pfs_store_gc_estimate(store, &rule, note_progress, &percent, &estimate), 0);
+    assert_int_equal(pfs_store_gc_estimate(store, &rule, false, note_progress, &percent, &estimate),
+                     0);
     assert_in_range(memio_take_reads(c->x->io).calls, 1, 2500); /* of 3,500 blocks */
     assert_in_range(percent, 99, 100);
     assert_int_equal(pfs_store_set_retain(store, &rule), 0);

@@ -385,7 +385,7 @@ static void test_store_compact__estimate_is_about_what_is_freed(void **state)
     compact(h, PFS_COMPACT_FULL);
     pfs_store_stats(h->store, &before);
     r.horizon = h->v[h->n * 3 / 4].lsn;
-    assert_int_equal(pfs_store_gc_estimate(h->store, &r, NULL, NULL, &estimate), 0);
+    assert_int_equal(pfs_store_gc_estimate(h->store, &r, false, NULL, NULL, &estimate), 0);
     assert_int_equal(pfs_store_horizon(h->store), h->store->config.start);
     assert_int_equal(pfs_store_set_retain(h->store, &r), 0);
     compact(h, PFS_COMPACT_FULL);
@@ -393,7 +393,7 @@ static void test_store_compact__estimate_is_about_what_is_freed(void **state)
     assert_in_range(after.layer_bytes, 1, before.layer_bytes * 3 / 4);
     assert_in_range(estimate, (before.layer_bytes - after.layer_bytes) / 2,
                     (before.layer_bytes - after.layer_bytes) * 2);
-    assert_int_equal(pfs_store_gc_estimate(h->store, &r, NULL, NULL, &estimate), 0);
+    assert_int_equal(pfs_store_gc_estimate(h->store, &r, false, NULL, NULL, &estimate), 0);
     assert_in_range(estimate, 0, after.layer_bytes / 20);
 }
 

@@ -265,10 +265,11 @@ static void test_lost_pages__an_estimate_fails_if_a_collection_would_lose_them(v
     uint64_t bytes;
 
     (void)state;
-    assert_int_equal(pfs_store_gc_estimate(p->store, &rule, NULL, NULL, &bytes), PFS_ECORRUPT);
+    assert_int_equal(pfs_store_gc_estimate(p->store, &rule, false, NULL, NULL, &bytes),
+                     PFS_ECORRUPT);
     past_overwrite_all(p);
     rule.horizon = pfs_store_head(p->store);
-    assert_int_equal(pfs_store_gc_estimate(p->store, &rule, NULL, NULL, &bytes), 0);
+    assert_int_equal(pfs_store_gc_estimate(p->store, &rule, false, NULL, NULL, &bytes), 0);
     *flipped ^= 1;
     past_end(p);
 }
