@@ -5,11 +5,10 @@
 #include "fs/store/layer_impl.h"
 #include "fs/store/low_priority.h"
 
-#define LINE_BYTES 64
 #define PLAIN_PART 8 /* of the room, which valued parts can't take from the others */
 #define ROOM_PART  4 /* of the budget, which outlines can't take from the parts */
 
-/* It lies in the cache line before the data. */
+/* The data follow it. */
 struct pfs_index_part {
     struct pfs_layer *layer;
     void *_Atomic *slot;
@@ -19,22 +18,22 @@ struct pfs_index_part {
     struct pfs_index_ring *ring; /* guarded by mu, like the links */
     struct pfs_index_part *prev, *next;
 };
-_Static_assert(sizeof(struct pfs_index_part) <= LINE_BYTES, "it fits before the data");
 
 static struct pfs_index_part *part_of(void *data)
 {
-    return (void *)((unsigned char *)data - LINE_BYTES);
+    return (struct pfs_index_part *)data - 1;
 }
 
+/* Not aligned to a cache line: glibc's aligned_alloc() can't reuse the hole of a part of the same
+ * size, so the heap would grow with each index that is dropped. */
 void *pfs_index_part_create(size_t bytes)
 {
-    const size_t all_bytes = LINE_BYTES + pfs_round_up(bytes + 1, LINE_BYTES);
-    struct pfs_index_part *part = aligned_alloc(LINE_BYTES, all_bytes);
+    struct pfs_index_part *part = malloc(sizeof(*part) + bytes);
 
     if (!part)
         return NULL;
-    *part = (struct pfs_index_part){.bytes = all_bytes, .used = true};
-    return (unsigned char *)part + LINE_BYTES;
+    *part = (struct pfs_index_part){.bytes = sizeof(*part) + bytes, .used = true};
+    return part + 1;
 }
 
 void pfs_index_part_destroy(void *data)

@@ -29,7 +29,7 @@ struct pfs_layer_indexes {
     struct pfs_index_ring plain, valued; /* guarded by mu */
 };
 
-/* Allocate a part, aligned to a cache line. NULL: out of memory. */
+/* Allocate a part. NULL: out of memory. */
 void *pfs_index_part_create(size_t bytes);
 /* Free a part that wasn't added, or NULL. */
 void pfs_index_part_destroy(void *data);

@@ -7,6 +7,7 @@
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include <cmocka.h>
 
@@ -188,6 +189,16 @@ static void test_cold_pages__take_two_small_reads_of_a_file(void **state)
     assert_two_small_reads();
 }
 
+/* The indexes that were loaded and dropped take 50 MiB, which must not stay with the heap. */
+static void test_cold_pages__leave_no_holes_in_the_heap(void **state)
+{
+    const uintptr_t before = (uintptr_t)sbrk(0);
+
+    (void)state;
+    open_all(SHARE_BYTES, false, false);
+    assert_in_range((uintptr_t)sbrk(0), 0, before + (8 << 20));
+}
+
 static void test_cold_pages__or_of_an_object(void **state)
 {
     (void)state;
@@ -321,6 +332,7 @@ static void test_cold_pages__pieces_find_what_the_model_has(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        TEST(leave_no_holes_in_the_heap),
         TEST(take_two_small_reads_of_a_file),
         TEST(or_of_an_object),
         TEST(and_a_third_if_not_even_dictionaries_fit),
