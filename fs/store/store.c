@@ -414,7 +414,7 @@ int pfs_store_commit(struct pfs_store *s, enum pfs_op op, const struct pfs_entry
     pfs_record_seal_payloads(entries, n_entries);
     pfs_mark_recover(s);
     pfs_store_slow_down(s, entries, n_entries);
-    pfs_store_compact_slow_down(s);
+    pfs_store_compact_slow_down(s, entries, n_entries);
     err = pfs_store_check_room(s, op);
     if (!err && s->config.may_grow && !pfs_op_frees_space(op))
         err = s->config.may_grow(s->config.ctx, s->config.branch_id);

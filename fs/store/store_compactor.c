@@ -14,9 +14,11 @@
 #define COLLECT_EVERY_NS (5 * PFS_NS_PER_S)
 #define COLLECT_PART     5 /* pause for this many times as long as it took: it reads all layers */
 
-#define SLOW_FROM 24 /* runs at which delays begin; 1 TiB of history has about 20 */
-#define SLOW_TO   72 /* runs at which delays are longest */
-#define SLOW_NS   2000000
+#define SLOW_FROM   24      /* runs at which delays begin; 1 TiB of history has about 20 */
+#define SLOW_TO     72      /* runs at which delays are longest */
+#define SLOW_NS     2000000 /* there, for a commit of up to SLOW_BYTES */
+#define SLOW_BYTES  32768
+#define SLOW_MAX_NS 50000000
 
 static void report(struct pfs_store *s, int err, int last)
 {
@@ -170,19 +172,29 @@ bool pfs_store_compact_is_urgent(const struct pfs_store *s)
            s->garbage.is_urgent || (s->config.reserve && s->config.reserve->claimed);
 }
 
+/* With the same delay for commits of any size, a bulk load would outrun the merges for good. */
+uint64_t pfs_store_merge_delay_ns(unsigned n_runs, uint64_t bytes)
+{
+    const uint64_t steps = n_runs < SLOW_FROM ? 0 : pfs_min64(n_runs, SLOW_TO) - SLOW_FROM + 1;
+    const uint64_t ns = SLOW_NS * steps / (SLOW_TO - SLOW_FROM + 1);
+
+    return pfs_min64(ns * pfs_max64(bytes, SLOW_BYTES) / SLOW_BYTES, SLOW_MAX_NS);
+}
+
 /* Delay writers while there are too many runs. If nobody merges, or merging fails, that wouldn't
  * help. */
-void pfs_store_compact_slow_down(struct pfs_store *s)
+void pfs_store_compact_slow_down(struct pfs_store *s, const struct pfs_entry *entries,
+                                 unsigned n_entries)
 {
-    unsigned n = s->n_runs;
-    struct timespec ts = {0};
+    const unsigned n_runs = s->n_runs;
+    uint64_t bytes = 0;
 
-    if (n < SLOW_FROM || s->compact_error || !s->compactor.started)
+    if (n_runs < SLOW_FROM || s->compact_error || !s->compactor.started)
         return;
+    for (unsigned i = 0; i < n_entries; i++)
+        bytes += entries[i].len;
     pfs_task_hurry(&s->compactor);
-    n = n < SLOW_TO ? n : SLOW_TO;
-    ts.tv_nsec = (long)(SLOW_NS * (n - SLOW_FROM + 1) / (SLOW_TO - SLOW_FROM + 1));
     s->merge_stalls++;
     pfs_blocking();
-    nanosleep(&ts, NULL);
+    nanosleep(&(struct timespec){.tv_nsec = (long)pfs_store_merge_delay_ns(n_runs, bytes)}, NULL);
 }

@@ -413,7 +413,10 @@ void pfs_store_slow_down(struct pfs_store *store, const struct pfs_entry *entrie
 /* How long a commit of so many bytes is delayed because flushing is behind. */
 uint64_t pfs_store_delay_ns(struct pfs_store *store, uint64_t bytes);
 /* Slow down a writer while reads suffer from too many runs. The caller holds no lock. */
-void pfs_store_compact_slow_down(struct pfs_store *store);
+void pfs_store_compact_slow_down(struct pfs_store *store, const struct pfs_entry *entries,
+                                 unsigned n_entries);
+/* How long that delays a commit of so many bytes. */
+uint64_t pfs_store_merge_delay_ns(unsigned n_runs, uint64_t bytes);
 /* Whether merges need normal priority: there are that many runs, or their space is needed.
  * Threads: any. */
 bool pfs_store_compact_is_urgent(const struct pfs_store *store);

@@ -114,6 +114,20 @@ static void test_large_stores__and_in_a_collection(void **state)
     assert_in_range(memio_written(c->x->io) - before, 1, 128 / 3 * 150000);
 }
 
+static void test_large_stores__slow_a_bulk_load_by_its_bytes(void **state)
+{
+    static const struct {
+        unsigned runs;
+        uint64_t bytes, us;
+    } cases[] = {{23, 1 << 20, 0},     {24, 0, 40},      {24, PAGE, 40},    {24, 1 << 20, 1306},
+                 {48, 1 << 20, 32653}, {72, PAGE, 2000}, {500, PAGE, 2000}, {500, 1 << 20, 50000}};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++)
+        assert_int_equal(pfs_store_merge_delay_ns(cases[i].runs, cases[i].bytes) / 1000,
+                         cases[i].us);
+}
+
 #define TEST(name)                                                                                 \
     cmocka_unit_test_setup_teardown(test_large_stores__##name, calls_setup, calls_teardown)
 
@@ -123,6 +137,7 @@ int main(void)
         TEST(are_sampled_for_an_estimate),
         TEST(write_few_manifests_in_a_merge),
         TEST(and_in_a_collection),
+        TEST(slow_a_bulk_load_by_its_bytes),
     };
 
     pfs_log_set_level((enum pfs_log_level)(-1));
