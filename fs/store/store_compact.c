@@ -1,4 +1,4 @@
-/* Chooses which layers to merge, merges them on request, and estimates what that would bring. */
+/* Chooses which layers to merge, and merges them on request. */
 #include "base/bytes.h"
 #include "base/cancel.h"
 #include "base/log.h"
@@ -74,11 +74,11 @@ static bool last_merge_due(struct pfs_store *s, const struct pfs_source_set *sou
         return false;
     oldest = sources->runs[sources->n_runs - 1];
     for (unsigned i = 0; i < sources->n_runs; i++)
-        all += pfs_run_size_bytes(sources->runs[i]);
+        all += sources->runs[i]->size_bytes;
     pthread_mutex_lock(&s->manifest_mu);
     due = s->retain.ceiling && s->retain.horizon >= s->retain.ceiling &&
           (sources->n_runs > 1 || s->manifest.runs[0].retain != pfs_retain_hash(&s->retain)) &&
-          (oldest->to > s->retain.ceiling || pfs_run_size_bytes(oldest) < all - all / 4);
+          (oldest->to > s->retain.ceiling || oldest->size_bytes < all - all / 4);
     pthread_mutex_unlock(&s->manifest_mu);
     return due && all <= pfs_store_merge_room(s);
 }
@@ -91,7 +91,7 @@ static bool choose_above(const struct pfs_source_set *sources, pfs_lsn lsn, uint
     unsigned n = 0;
 
     for (; n < sources->n_runs && n < 256 && sources->runs[n]->from >= lsn; n++)
-        bytes[n] = pfs_run_size_bytes(sources->runs[n]);
+        bytes[n] = sources->runs[n]->size_bytes;
     return pfs_compact_pick(bytes, n, max_bytes, first, count);
 }
 
@@ -393,36 +393,5 @@ int pfs_store_compact(struct pfs_store *s, enum pfs_compact_mode mode, pfs_compa
     }
     while (more && !err)
         err = pfs_store_compact_one(s, &more);
-    return err;
-}
-
-int pfs_store_gc_estimate(struct pfs_store *s, const struct pfs_retain *retain, uint64_t *bytes_out)
-{
-    uint64_t size = 0, stays = 0;
-    struct pfs_source_set *sources;
-    struct pfs_merge_job j;
-    int err;
-
-    *bytes_out = 0;
-    if (s->is_view)
-        return 0;
-    sources = pfs_store_sources(s);
-    if (sources->n_runs == 0) {
-        pfs_source_set_put(sources);
-        return 0;
-    }
-    err = pfs_merge_job_init(&j, s, sources, 0, sources->n_runs);
-    pfs_retain_release(&j.retain);
-    if (!err)
-        err = pfs_retain_copy(retain, &j.retain);
-    if (!err) {
-        j.retain.horizon = pfs_max64(retain->horizon, s->horizon);
-        err = pfs_merge_job_expect(&j, &stays);
-    }
-    for (unsigned i = 0; i < j.n_runs; i++)
-        size += pfs_run_size_bytes(j.runs[i]);
-    if (!err)
-        *bytes_out = size - stays;
-    pfs_merge_job_release(&j);
     return err;
 }

@@ -154,7 +154,7 @@ static void test_lost_pages__merges_near_a_quota_wait_for_a_repair(void **state)
     (void)state;
     past_keep_only(p, 0);
     assert_int_equal(pfs_store_reclaim_layers(p->store), PFS_ECORRUPT);
-    assert_true(pfs_run_size_bytes(p->store->runs[3]) < PAGE); /* the rest is freed anyway */
+    assert_true(p->store->runs[3]->size_bytes < PAGE); /* the rest is freed anyway */
     found_ns = p->store->damage.found_ns;
     past_write(p, 0, 0, PAGE);
     assert_int_equal(pfs_store_flush(p->store), 0);
@@ -265,10 +265,11 @@ static void test_lost_pages__an_estimate_fails_if_a_collection_would_lose_them(v
     uint64_t bytes;
 
     (void)state;
-    assert_int_equal(pfs_store_gc_estimate(p->store, &rule, &bytes), PFS_ECORRUPT);
+    assert_int_equal(pfs_store_gc_estimate(p->store, &rule, false, NULL, NULL, &bytes),
+                     PFS_ECORRUPT);
     past_overwrite_all(p);
     rule.horizon = pfs_store_head(p->store);
-    assert_int_equal(pfs_store_gc_estimate(p->store, &rule, &bytes), 0);
+    assert_int_equal(pfs_store_gc_estimate(p->store, &rule, false, NULL, NULL, &bytes), 0);
     *flipped ^= 1;
     past_end(p);
 }
