@@ -3,6 +3,7 @@
  * Source: "Cloud Storage XML API", and the pages "Request preconditions" and "Signatures". */
 #include <string.h>
 
+#include "base/clock.h"
 #include "objstore/bucket_impl.h"
 
 #define ENDPOINT "https://storage.googleapis.com"
@@ -13,6 +14,7 @@ static int locate(struct pfs_bucket *b)
     const char *usual = *named.s ? named.s : ENDPOINT;
     const char *endpoint = b->options.endpoint ? b->options.endpoint : usual;
 
+    b->store.pace_ns = PFS_NS_PER_S;
     b->takes_tokens =
         pfs_endpoint_is_in(endpoint, ".googleapis.com") || strcmp(endpoint, usual) == 0;
     return pfs_bucket_set_endpoint(b, endpoint);

@@ -101,6 +101,7 @@ struct pfs_objstore {
     uint64_t born_us;     /* when the directory was made, which no copy inherits; 0: not known */
     bool is_past;         /* it was opened with as_of= */
     bool seeks_slowly;    /* a list also pays for the names up to `after` */
+    uint64_t pace_ns;     /* how long after a put that name may refuse the next one */
     struct pfs_problems *problems; /* lists calls that get no answer; borrowed, or NULL */
 };
 

@@ -237,6 +237,8 @@ int pfs_publisher_create(const struct pfs_publisher_config *config, struct pfs_p
     p->settled = config->settled;
     if (!p->config.interval_ns)
         p->config.interval_ns = INTERVAL_NS;
+    /* A writer that used each turn to replace the root could never be taken over from. */
+    p->config.interval_ns = pfs_max64(p->config.interval_ns, 2 * config->store->pace_ns);
     strcpy(p->etag, config->etag);
     pthread_mutex_init(&p->round_mu, NULL);
     pthread_mutex_init(&p->mu, NULL);

@@ -51,12 +51,17 @@ is_backed_up_to() {
     pg_stop "$T/restored.m" immediate && umount_vol "$T/restored.m"
 }
 
-is_fenced() { ! echo old >"$1/writer"; }
+is_fenced() { ! { echo old >"$1/writer" && sync "$1/writer"; }; }
 
+# The first writer is busy, and keeps replacing the root that the second must claim.
 fences_a_writer() {
-    ok 'a second writer takes over' on c "$T/c.m" -o branch=main,takeover
+    local writer
+    wait_for 120 is_fenced "$T/b.m" &
+    writer=$!
+    adopt "$writer"
+    ok 'a second writer takes over' on c "$T/c.m" -o branch=main,takeover || bail 'it is kept out'
     echo new >"$T/c.m/writer" && sync "$T/c.m/writer"
-    ok '... and the first is fenced' wait_for 60 is_fenced "$T/b.m"
+    ok '... and the first is fenced' wait "$writer"
     umount_vol "$T/b.m"
     umount_vol "$T/c.m"
     outputs "... whose writes don't count" new pagefs cat -V "$s" main:writer
