@@ -355,8 +355,12 @@ int pfs_bucket_set_endpoint(struct pfs_bucket *b, const char *endpoint)
     const char *host, *path;
     int host_len, path_len;
 
-    if (strpbrk(endpoint, "?#")) /* it may have a token, so it isn't shown */
+    /* These may have a token or a key, so they aren't shown. */
+    if (strpbrk(endpoint, "?#"))
         return pfs_fail(PFS_EINVAL, "an endpoint must not have a '?' or '#'");
+    if (strchr(endpoint, ';'))
+        return pfs_fail(PFS_EINVAL, "an endpoint must not have a ';'. A connection string of Azure "
+                                    "belongs in $AZURE_STORAGE_CONNECTION_STRING");
     if (strncmp(endpoint, scheme, strlen(scheme)) != 0)
         return pfs_fail(PFS_EINVAL, "endpoint=%s: must begin with http:// or https://", endpoint);
     host = endpoint + strlen(scheme);

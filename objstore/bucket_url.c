@@ -43,7 +43,7 @@ enum pfs_cloud pfs_cloud_of(const char *url)
     return PFS_CLOUD_NONE;
 }
 
-static int check_no_token(const char *url)
+int pfs_bucket_url_check_token(const char *url)
 {
     if (pfs_cloud_of(url) != PFS_CLOUD_AZURE || !strchr(url, '?'))
         return 0;
@@ -60,7 +60,7 @@ int pfs_bucket_url_check_words(int argc, char *const *argv)
     for (int i = 1; i < argc && !err; i++) {
         const char *value = begins_with(argv[i], "--") ? strchr(argv[i], '=') : NULL;
 
-        err = check_no_token(value ? value + 1 : argv[i]);
+        err = pfs_bucket_url_check_token(value ? value + 1 : argv[i]);
     }
     return err;
 }
@@ -123,7 +123,7 @@ int pfs_bucket_url_parse(const char *url, struct pfs_bucket_url *out)
     const enum pfs_cloud cloud = pfs_cloud_of(url);
     const char *bucket, *path;
     size_t len;
-    int err = check_no_token(url);
+    int err = pfs_bucket_url_check_token(url);
 
     *out = (struct pfs_bucket_url){.host = ""};
     if (err || cloud == PFS_CLOUD_NONE)
@@ -144,6 +144,9 @@ int pfs_bucket_url_parse(const char *url, struct pfs_bucket_url *out)
         err = set_bucket(cloud, bucket, len, out);
     if (!err)
         err = set_prefix(path, out);
+    if (!err && cloud == PFS_CLOUD_AZURE && strstr(out->prefix, "./"))
+        err = pfs_fail(PFS_EINVAL, "Azure drops a dot at the end of a name, so this would be the "
+                                   "place of another volume: choose a name without that dot");
     return err ? pfs_context(err, "%s", url) : 0;
 }
 

@@ -23,8 +23,10 @@ struct pfs_bucket_url {
 enum pfs_cloud pfs_cloud_of(const char *url);
 /* Split the URL of a bucket. Errors: PFS_EINVAL. */
 int pfs_bucket_url_parse(const char *url, struct pfs_bucket_url *out) PFS_MUST_USE;
-/* Refuse a command line that has a URL of Azure with a SAS token, before it gets into a message,
- * a file's name or the table of mounts. Errors: PFS_EINVAL. */
+/* Refuse a URL of Azure with a SAS token, before it gets into a message, a file's name or the table
+ * of mounts. Errors: PFS_EINVAL. */
+int pfs_bucket_url_check_token(const char *url) PFS_MUST_USE;
+/* The same for each word of a command line. */
 int pfs_bucket_url_check_words(int argc, char *const *argv) PFS_MUST_USE;
 
 /* Whether an endpoint is https://HOST, with a host that ends with `domain`, such as ".example". */

@@ -197,7 +197,7 @@ bool pfs_obj_option_is_secret(const char *text)
     const size_t len = strcspn(text, "=");
 
     for (size_t i = 0; i < N_KEYS; i++)
-        if (text[len] && strlen(keys[i].key) == len && strncmp(text, keys[i].key, len) == 0)
+        if (strlen(keys[i].key) == len && strncmp(text, keys[i].key, len) == 0)
             return keys[i].is_secret;
     return false;
 }

@@ -32,7 +32,7 @@ int pfs_obj_options_check(const struct pfs_obj_options *o, enum pfs_cloud cloud)
 
 /* Whether an option is given that must be neither stored nor shown. */
 bool pfs_obj_options_have_secret(const struct pfs_obj_options *o);
-/* Whether the text begins with such an option. */
+/* Whether the text is the name of such an option, or begins with that name and '='. */
 bool pfs_obj_option_is_secret(const char *text);
 
 #endif

@@ -251,6 +251,15 @@ static void guard_times(const struct cmd *cmd, int argc, char **argv)
     }
 }
 
+/* Another program's arguments may have any URL. */
+static int check_no_token(const struct cmd *cmd, int argc, char **argv)
+{
+    const char *volume = getenv("PAGEFS_VOLUME");
+    const int err = volume ? pfs_bucket_url_check_token(volume) : 0;
+
+    return err || cmd->options_first ? err : pfs_bucket_url_check_words(argc, argv);
+}
+
 /* Run a command; getopt and all messages call it `title`. */
 static int call(const struct cmd *cmd, char *title, int argc, char **argv)
 {
@@ -258,6 +267,8 @@ static int call(const struct cmd *cmd, char *title, int argc, char **argv)
     int code;
 
     argv[0] = title;
+    if (check_no_token(cmd, argc, argv))
+        return cmd_fail(argv, cmd_usage_code(cmd));
     if (!cmd->asks_store && !cmd->op)
         return finish(title, cmd->run(cmd, argc, argv), cmd_failed_code(cmd));
     pfs_wait_notice_start(&notice, pfs_daemon_tell);
@@ -351,10 +362,6 @@ int main(int argc, char **argv)
     pfs_process_begin();
     pfs_notices_to(stderr);
     pfs_log_set_level(PFS_LOG_WARN);
-    if (pfs_bucket_url_check_words(argc, argv)) {
-        fprintf(stderr, "%s: %s\n", name, pfs_err_message());
-        return CMD_USAGE;
-    }
     if (strcmp(name, mkfs) == 0)
         return call(&cmd_init, mkfs, argc, argv);
     if (strcmp(name, fsck) == 0)

@@ -11,6 +11,7 @@
 #include "consensus/members.h"
 #include "fs/node/options_list.h"
 #include "fs/serve/pageserver_pool.h"
+#include "objstore/store_options.h"
 
 #define SPIN_MAX_US  10000
 #define IDLE_MAX_S   86400
@@ -426,7 +427,8 @@ static int apply(struct pfs_mount_options *opt, const char *name, const char *va
     if (sloppy || is_ignored(name))
         return 0;
     if (strcmp(name, "endpoint") == 0 || strcmp(name, "region") == 0 ||
-        strcmp(name, "profile") == 0 || strcmp(name, "account") == 0)
+        strcmp(name, "profile") == 0 || strcmp(name, "account") == 0 ||
+        pfs_obj_option_is_secret(name))
         return pfs_fail(PFS_EINVAL, "unknown option %s; for an object store, use store_%s=", name,
                         name);
     if (strchr(name, '&')) /* the value is the rest of a secret */

@@ -31,6 +31,14 @@ for command in mkfs.pagefs 'pagefs status' "mount.pagefs $T" 'pagefs-pageserver 
     refuses AZURE_STORAGE_SAS_TOKEN "${command%% /*} refuses a URL with a SAS" \
         $command "https://account.blob.core.windows.net/plain/v?$sas"
 done
+refuses AZURE_STORAGE_SAS_TOKEN '... also before the command' \
+    pagefs -V "az://plain/v?$sas" status
+refuses gateway "... but not among another program's arguments" \
+    pagefs db run -- azcopy list "https://account.blob.core.windows.net/plain?$sas"
+refuses 'use store_account_key=' "a key as a mount's own option" \
+    mount.pagefs az://plain/v "$T" -o "account_key=$account_key"
+refuses 'AZURE_STORAGE_CONNECTION_STRING' 'a connection string as the endpoint' \
+    check -o "endpoint=$connection"
 says 'branch=main$' "mkfs.pagefs doesn't show a SAS" \
     mkfs.pagefs az://plain/v -o "sas_token=${sas/,/%2C}"
 mkdir remote

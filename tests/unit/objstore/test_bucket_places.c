@@ -33,6 +33,9 @@ static void test_bucket_places__urls(void **state)
         {"https://host.example/data", NULL},
         {"az://data@me/a", NULL},
         {"az://Data/a", NULL},
+        {"az://data/shop.", NULL},
+        {"az://data/a./b", NULL},
+        {"gs://data/a./b.", " data a./b./"},
         {"gs://data/../a", NULL},
         {"gs://", NULL},
     };
