@@ -12,6 +12,8 @@
 
 #include "base/clock.h"
 #include "base/path.h"
+#include "base/text_builder.h"
+#include "fs/remote/registry_impl.h"
 #include "net/http_client.h"
 #include "objstore/objstore.h"
 
@@ -219,6 +221,37 @@ static void test_bucket_dialects__googles_lists_have_generations(void **state)
     list_gives(state, "a", " b=7");
 }
 
+static int note_place(void *ctx, const char *name)
+{
+    return note(ctx, name, &(struct pfs_obj_info){0});
+}
+
+/* Azure would send all earlier names again for each large volume that is skipped. */
+static void test_bucket_dialects__a_scan_lists_azure_once(void **state)
+{
+    char prefix[] = "az://data/p", options[] = "sas_token=sig=1";
+    const struct pfs_registry registry = {.prefix = prefix, .options = options};
+    struct pfs_path all = {""};
+    struct pfs_buf page;
+    struct pfs_text_builder text = {.buf = &page};
+
+    (void)state;
+    pfs_buf_init(&page, 1 << 20);
+    pfs_text_builder_add(&text, "<EnumerationResults><Blobs>");
+    for (unsigned i = 0; i < 1000; i++)
+        pfs_text_builder_printf(&text, BLOB("large/%04u", ""), i);
+    pfs_text_builder_add(&text, "</Blobs>" MARKER("x") "</EnumerationResults>");
+    assert_int_equal(text.err, 0);
+    assert_int_equal(pfs_buf_add(&page, "", 1), 0);
+
+    SCRIPT({"comp=list&max", 200, (const char *)page.data, NULL},
+           {"marker=x", 200, PAGE(BLOB("small/root", ""), MARKER("")), NULL});
+    assert_int_equal(pfs_place_each(&registry, note_place, &all), 0);
+    assert_null(next->request);
+    assert_string_equal(all.s, " large small");
+    pfs_buf_release(&page);
+}
+
 #define ON(cloud, test) cmocka_unit_test_setup_teardown(test, open_##cloud, close_store)
 
 int main(void)
@@ -229,6 +262,7 @@ int main(void)
         ON(google, test_bucket_dialects__tokens_are_renewed),
         ON(azure, test_bucket_dialects__azures_lists),
         ON(google, test_bucket_dialects__googles_lists_have_generations),
+        cmocka_unit_test(test_bucket_dialects__a_scan_lists_azure_once),
     };
 
     /* Also if it is run by hand. */
