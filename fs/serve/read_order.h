@@ -6,9 +6,9 @@
  *   4. all other pageservers
  *
  * Within each of the first three groups, the order depends on which part of which file is read, by
- * rendezvous hashing. All mounts come to the same result, so each reader's caches hold only its
- * parts, and only those move when it goes. But a reader at which calls queue up comes after its
- * equals, so that uneven parts leave none of them idle.
+ * rendezvous hashing. All mounts come to the same result, so each reader gets its own parts,
+ * and only those move when it goes. But a reader at which calls queue up comes after its equals, so
+ * that uneven parts leave none of them idle. Under such load, they also cache each other's parts.
  *
  * The order never decides what is read: every call names its LSN. Threads: any. */
 #ifndef PFS_SERVE_READ_ORDER_H

@@ -45,8 +45,7 @@ readers_in_group() { enter "$1" && exec "${@:2}"; }
 
 # ---- the pageservers -----------------------------------------------------------------------------
 
-# readers_start N: so many of the three are readers. Their caches are far smaller than the file,
-# so most reads are cold there, too, and no row depends on how far a disk cache has filled.
+# readers_start N: so many of the three are readers. All sizes have their defaults.
 readers_start() {
     local i at=() given
     for i in 0 1 2; do at+=("127.0.0.1:$((volumes_port + 5 + i))"); done
@@ -54,8 +53,7 @@ readers_start() {
     readers_pids=()
     for i in 0 1 2; do
         given=safekeepers=$volumes_keepers,pageservers=$readers_hosts,readers=$1,insecure
-        given+=,local=$T/volumes/local$i,cache_dir=$T/volumes/cache$i,cache_size=4,block_cache=2
-        given+=,flush_journal=128 # two layers, which nothing merges while reads are measured
+        given+=,local=$T/volumes/local$i,cache_dir=$T/volumes/cache$i
         spawn readers_in_group "${readers_groups[i]}" pagefs-pageserver --listen "${at[i]}" \
             --volumes "file://$T/volumes/store" -o "$given"
         readers_pids+=("$!")
@@ -100,6 +98,18 @@ readers_load() {
         >"$T/fio.log" 2>&1 || die "$(tail -n2 "$T/fio.log")"
 }
 
+readers_cached_kib() { du -skc "$T"/volumes/cache? | awk 'END { print $1 }'; }
+
+# Whether at most one read in a hundred still adds a chunk of 64 KiB to a disk cache. Such a read
+# costs several times the CPU, so an earlier figure would only tell how far the caches have filled.
+readers_are_steady() {
+    local before chunks
+    before=$(readers_cached_kib)
+    readers_load 2
+    chunks=$((($(readers_cached_kib) - before) / 64))
+    ((100 * chunks <= $(jq '.jobs[0].read.total_ios' "$T/fio.json")))
+}
+
 # readers_read ROW
 readers_read() {
     local ticks reads
@@ -111,24 +121,30 @@ readers_read() {
     result "$1-cpu" "$(calc "1e6 * $ticks / $(getconf CLK_TCK) / $reads")"
 }
 
-# The pageservers begin anew for each row, so all read the layers from the store.
+# Both rows read the same layers, and their pageservers begin with empty disks.
 case_volumes-readers() {
     local n round
     readers_make_groups || die 'that takes a cgroup with the controller cpu'
     remark "volumes-readers: each pageserver may use $readers_percent % of one CPU. 30 threads \
-read $readers_mib MiB at random through one mount, without TLS or a network's delay."
+read $readers_mib MiB at random through one mount, without TLS or a network's delay. The mount \
+caches nothing; the pageservers have filled their disk caches."
     volumes_start_safekeepers
     readers_start 1
     volumes_mount wide "pagefs://$readers_hosts" || die 'no mount'
     pageserver_mib=$readers_mib fill_with_random "$T/volumes/wide/random"
     volumes_umount wide
+    # This leaves no journal to flush and nothing to merge, which might happen between the rows.
+    pagefs retention -t 0 -V "pagefs://$readers_hosts/wide" >/dev/null &&
+        pagefs gc --now -V "pagefs://$readers_hosts/wide" >/dev/null || die 'no collection'
     end_process TERM "${readers_pids[@]}"
     for n in 1 3; do
+        rm -rf "$T"/volumes/{cache,local}?
         readers_start "$n"
         volumes_mount wide "pagefs://$readers_hosts" || die 'no mount'
         wait_for 60 readers_answer "$n" && wait_for 60 readers_rest || die "$n don't answer"
-        readers_load 1 # so that all connections are made
-        readers_limit "$readers_percent"
+        wait_for 120 readers_are_steady || die "the caches of $n keep growing"
+        readers_limit "$readers_percent" # now busy readers pass more reads on to the others
+        wait_for 120 readers_are_steady || die "the caches of $n keep growing with the limit"
         for ((round = 1; round <= rounds; round++)); do readers_read "volumes-readers-$n"; done
         readers_limit
         volumes_umount wide
