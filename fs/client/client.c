@@ -253,12 +253,25 @@ int pfs_client_call_op(struct pfs_client *c, const char *op, unsigned timeout_s,
     return err;
 }
 
-int pfs_client_ask(const char *volume, const json_t *request, json_t **reply)
+static int open_for(const char *volume, const json_t *request, struct pfs_client **out)
 {
     const struct pfs_operation *op = pfs_operation_find(pfs_json_string(request, "op"));
+    char *found;
+    int err;
+
+    if (op && op->place == PFS_AT_PREFIX)
+        return pfs_client_open_prefix(volume, out);
+    if (!pfs_request_changes(request))
+        return pfs_client_open(volume, out);
+    *out = NULL;
+    err = pfs_find_volume_to_change(volume, &found);
+    return err ? err : pfs_client_open_found(found, out);
+}
+
+int pfs_client_ask(const char *volume, const json_t *request, json_t **reply)
+{
     struct pfs_client *c;
-    int err = op && op->place == PFS_AT_PREFIX ? pfs_client_open_prefix(volume, &c)
-                                               : pfs_client_open(volume, &c);
+    int err = open_for(volume, request, &c);
 
     *reply = NULL;
     if (c)

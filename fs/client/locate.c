@@ -188,7 +188,8 @@ static int the_only_one(char **out)
 struct by_home {
     const char *url;
     char *volume;
-    bool hasty;             /* skip mounts of a served volume that are silent */
+    bool changes;           /* skip mounts of a served volume that are read-only, */
+    bool hasty;             /* or silent */
     struct pfs_path silent; /* the last of these; or "" */
 };
 
@@ -199,7 +200,7 @@ static int note_served(struct by_home *b, const struct pfs_mount_entry *entry)
     struct statfs sf;
     int err;
 
-    if (fnmatch(PFS_TEMP_MOUNTS, entry->dir, FNM_PATHNAME) == 0)
+    if (fnmatch(PFS_TEMP_MOUNTS, entry->dir, FNM_PATHNAME) == 0 || (b->changes && entry->readonly))
         return 0;
     if (b->hasty && pfs_mount_is_silent(entry)) {
         b->silent = pfs_path("%s", entry->dir);
@@ -299,9 +300,9 @@ static bool can_ask_directly(const char *url)
 }
 
 /* Wait for a silent mount only if there is no other way to the volume. */
-static int mount_of_served(const char *url, char **out)
+static int mount_of_served(const char *url, bool changes, char **out)
 {
-    struct by_home mounted = {.url = url, .hasty = true};
+    struct by_home mounted = {.url = url, .changes = changes, .hasty = true};
     int err = pfs_mounts_walk(note_home, &mounted);
 
     *out = mounted.volume;
@@ -311,13 +312,15 @@ static int mount_of_served(const char *url, char **out)
                     "the mount on %s, which doesn't answer; with --ca, --cert and --key the "
                     "pageserver is asked instead",
                     mounted.silent.s);
-    err = pfs_mounted_home(url, out);
+    mounted.hasty = false;
+    err = pfs_mounts_walk(note_home, &mounted);
+    *out = mounted.volume;
     pfs_waiting_over();
     return err;
 }
 
 /* A volume on pageservers has a local directory only while it is mounted. */
-static int volume_of_served(const char *given, char **out)
+static int volume_of_served(const char *given, bool changes, char **out)
 {
     struct pfs_path url = pfs_path("%s", given);
     int err = 0;
@@ -326,13 +329,13 @@ static int volume_of_served(const char *given, char **out)
     for (char *comma = url.s; (comma = strchr(comma, ','));)
         *comma = '+';
     if (!getenv(PFS_DIRECT_VARIABLE))
-        err = mount_of_served(url.s, out);
+        err = mount_of_served(url.s, changes, out);
     return err || *out ? err : copy(url.s, out);
 }
 
 /* A word that is no file here may be the name of a volume in this machine's cluster or, if it has
  * none, at the pageservers in PAGEFS_VOLUME. */
-static int volume_named(const char *given, char **out)
+static int volume_named(const char *given, bool changes, char **out)
 {
     const char *cluster = getenv("PAGEFS_VOLUME");
     struct pfs_client_conf conf;
@@ -347,7 +350,8 @@ static int volume_named(const char *given, char **out)
         cluster = conf.cluster.s;
     if (!cluster || !pfs_served_is_url(cluster))
         return volume_at(given, out);
-    return volume_of_served(pfs_path("%s/%s", pfs_served_url_hosts(cluster).s, given).s, out);
+    return volume_of_served(pfs_path("%s/%s", pfs_served_url_hosts(cluster).s, given).s, changes,
+                            out);
 }
 
 int pfs_find_cluster(const char *given, char **out)
@@ -363,7 +367,7 @@ int pfs_find_cluster(const char *given, char **out)
     return *conf.cluster.s ? copy(conf.cluster.s, out) : pfs_find_volume(NULL, out);
 }
 
-int pfs_find_volume(const char *given, char **out)
+static int find_volume(const char *given, bool changes, char **out)
 {
     int err;
 
@@ -372,13 +376,23 @@ int pfs_find_volume(const char *given, char **out)
     if (given && pfs_objstore_is_url(given))
         return volume_of_url(given, out);
     if (given && pfs_served_is_url(given))
-        return volume_of_served(given, out);
+        return volume_of_served(given, changes, out);
     if (given && *given)
-        return volume_named(given, out);
+        return volume_named(given, changes, out);
     err = volume_of_path(".", out);
     if (!err && !*out)
         err = is_volume(".") ? volume_at(".", out) : the_only_one(out);
     return err;
+}
+
+int pfs_find_volume(const char *given, char **out)
+{
+    return find_volume(given, false, out);
+}
+
+int pfs_find_volume_to_change(const char *given, char **out)
+{
+    return find_volume(given, true, out);
 }
 
 /* --- finding a mount -------------------------------------------------------------------------- */

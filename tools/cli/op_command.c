@@ -260,8 +260,12 @@ static int ask(const struct cmd *cmd, const struct call *call, char **argv)
     char *volume;
     int err;
 
-    err = all || is_about_cluster(call->request) ? pfs_find_cluster(call->volume, &volume)
-                                                 : pfs_find_volume(call->volume, &volume);
+    if (all || is_about_cluster(call->request))
+        err = pfs_find_cluster(call->volume, &volume);
+    else if (pfs_request_changes(call->request))
+        err = pfs_find_volume_to_change(call->volume, &volume);
+    else
+        err = pfs_find_volume(call->volume, &volume);
     if (err)
         return cmd_no_volume(cmd, argv, err);
     if (all) {
