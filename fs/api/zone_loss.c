@@ -22,6 +22,8 @@ static enum pfs_zoned_state state_of(const json_t *server)
     if (strcmp(state, "missing") == 0 || json_is_false(json_object_get(server, "live")) ||
         pfs_json_bool(server, "away") || pfs_json_bool(server, "unfit"))
         return PFS_ZONED_SILENT;
+    if (pfs_json_bool(json_object_get(server, "disk"), "full")) /* it refuses appends */
+        return PFS_ZONED_SILENT;
     return PFS_ZONED_THERE;
 }
 

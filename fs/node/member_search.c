@@ -3,7 +3,6 @@
 #include "base/cancel.h"
 #include "base/clock.h"
 #include "base/log.h"
-#include "fs/node/standby.h"
 
 #define LOOK_NS (3 * PFS_NS_PER_S)
 
@@ -20,8 +19,6 @@ static uint64_t look(void *arg)
         pfs_quorum_locate(search->quorum, &members);
         err = pfs_quorum_set_members(search->quorum, &members);
     }
-    if (!err && members.n)
-        err = pfs_standby_set_members(search->node->standby, &members);
     if (err)
         pfs_log_debug("pageserver", "can't look for new safekeepers: %s", pfs_err_message());
     return pfs_mono_ns() + LOOK_NS;

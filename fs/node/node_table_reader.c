@@ -40,15 +40,14 @@ static bool needs_copy(const struct pfs_table_entry *e)
     return e->state == PFS_VOLUME_OPENING && pfs_mono_ns() >= e->since_ns + CALL_WAIT_NS;
 }
 
-/* The copy's directory isn't the volume's own, which may have data that a killed owner has left. */
+/* The copy's directory isn't the volume's own, which may have data that a killed owner has left.
+ * Those of all copies begin alike, so any new one removes what a killed reader has left. */
 static int start(struct pfs_node_table *t, struct pfs_table_reader *r)
 {
     struct pfs_node_config config = t->config.node;
-    char uuid[PFS_UUID_TEXT];
 
-    pfs_uuid_print(r->volume.uuid, uuid);
     r->place = pfs_registry_place(t->registry, &r->volume);
-    r->dir = pfs_path("%s/%s.reader", t->config.local, uuid);
+    r->dir = pfs_path("%s/reader", t->config.local);
     r->opt = *config.opt;
     r->opt.volume = r->dir.s;
     r->opt.home = r->place.s;

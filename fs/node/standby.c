@@ -9,7 +9,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/workers.h"
-#include "consensus/client/quorum.h"
+#include "fs/node/member_search.h"
 #include "fs/node/node_impl.h"
 #include "fs/node/safekeepers.h"
 #include "fs/serve/ingest.h"
@@ -32,6 +32,7 @@ struct pfs_standby {
     struct pfs_node *copy;
     struct pfs_node_config config; /* of the copy */
     struct pfs_task task;
+    struct pfs_member_search search; /* the task may be waiting for former members */
     uint64_t due_ns; /* for the task: when to refresh the copy, or to try to open it again */
     bool failed;     /* for the task: the last attempt to open it has */
     struct pfs_safekeepers *held; /* for the node's thread: its hold on branch 0, or NULL, */
@@ -182,22 +183,6 @@ bool pfs_standby_is_used(struct pfs_standby *s)
     return is_used;
 }
 
-int pfs_standby_set_members(struct pfs_standby *s, const struct pfs_members *members)
-{
-    int err = 0;
-
-    if (!s)
-        return 0;
-    pthread_mutex_lock(&s->mu);
-    if (s->copy) { /* the task may be waiting for the old ones, and can't refresh it then */
-        pthread_mutex_lock(&s->copy->mu);
-        err = s->copy->quorum ? pfs_quorum_set_members(s->copy->quorum, members) : 0;
-        pthread_mutex_unlock(&s->copy->mu);
-    }
-    pthread_mutex_unlock(&s->mu);
-    return err;
-}
-
 static int open_copy(struct pfs_standby *s)
 {
     struct pfs_pageserver_config config;
@@ -210,6 +195,10 @@ static int open_copy(struct pfs_standby *s)
     err = pfs_canceled();
     if (!err)
         err = pfs_node_open_copy(copy);
+    if (err)
+        return err;
+    s->search = (struct pfs_member_search){.node = copy, .quorum = copy->quorum};
+    err = pfs_member_search_start(&s->search);
     if (err)
         return err;
     config = pfs_node_listener(copy);
@@ -230,6 +219,7 @@ static void close_copy(struct pfs_standby *s)
         return;
     set_server(s, NULL);
     pfs_node_hurry(copy); /* calls may be waiting for the safekeepers, or the store */
+    pfs_member_search_stop(&s->search);
     (void)!pfs_node_become(copy, PFS_NODE_CLOSED);
     set_copy(s, NULL);
     (void)pfs_node_close(copy);

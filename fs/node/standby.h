@@ -24,9 +24,6 @@ uint64_t pfs_standby_term(const struct pfs_standby *s);
  * reads needn't wait when this ends. */
 void pfs_standby_hand_over(struct pfs_standby *s, struct pfs_volume *vol); /* s may be NULL */
 void pfs_standby_stop(struct pfs_standby *s);                              /* s may be NULL */
-/* Tell its copy of the volume who the safekeepers are now. NULL is fine. Threads: any. Errors:
- * those of pfs_quorum_set_members(). */
-int pfs_standby_set_members(struct pfs_standby *s, const struct pfs_members *members) PFS_MUST_USE;
 
 /* Keep only the copy, behind config->listener, until pfs_standby_stop(). What the configuration
  * points to is borrowed until then. This doesn't wait. Errors: PFS_ENOMEM; no thread starts. */

@@ -26,6 +26,7 @@ read -r owner second third < <(readers_of shop)
 json 'has("zone_loss")' false 'without zones, nothing is said of them' \
     pagefs cluster status -jV "$url"
 
+mkdir -p "$T/$second/reader.ro-killed" && touch -d '2 hours ago' "$T/$second/reader.ro-killed"
 mount_cold all shop rw && mount_cold w shop branch=main && write w 60000 &&
     quietly shop snapshot create first && cp -r "$T/data" "$T/first" &&
     mount_cold r shop snapshot=first || bail 'no mount'
@@ -33,7 +34,10 @@ ok 'a mount spreads its reads' wait_for 60 others_answer r
 mount_cold blog blog branch=main && echo blog >"$T/blog/data" && umount_vol "$T/blog" &&
     mount_cold blog blog branch=main,ro || bail 'no second volume'
 outputs 'another volume has its own data' blog cat "$T/blog/data"
+ok 'a change by its URL passes over a read-only mount' pagefs snapshot create one -V "$url/blog"
 umount_vol "$T/blog"
+ok 'what a killed reader has left is removed' \
+    wait_for 60 eval "same r && test ! -e '$T/$second/reader.ro-killed'"
 
 # ---- readers that hang and lag -------------------------------------------------------------------
 
@@ -95,6 +99,6 @@ not_ok '... and the lease has ended' has_lease
 ok 'unused copies are closed' wait_for 60 eval '! has_copy'
 kill "${pid[$second]}" "${pid[$third]}"
 ok 'the pageservers end well' eval "wait ${pid[$second]} && wait ${pid[$third]}"
-not_ok '... and leave no copy behind' compgen -G "$T/$second/*.reader*"
+not_ok '... and leave no copy behind' compgen -G "$T/$second/reader*"
 
 done_testing

@@ -82,9 +82,29 @@ fails 0 'warning: after this change, commits would STOP with the loss of zone a'
     'a second safekeeper in a zone is warned of' change replace 3 "${keeper[d]}" --dry-run
 ok '... and a dry run changes nothing' loss_is /shop true,true,true,true
 fails 0 '^$' 'another in the same zone is not' change replace 1 "${keeper[d]}" --dry-run
+end_process TERM "${keeper_pid[d]}"
+keeper_start d --zone a --reserve 1000T
+fails 0 'warning: after this change, it is UNKNOWN' '... unless its disk is full' \
+    change replace 1 "${keeper[d]}" --dry-run
+end_process TERM "${keeper_pid[d]}"
+keeper_start d --zone a
 fails 0 '^pagefs safekeeper: warning' 'the change itself warns first' change add "${keeper[d]}"
 ok '... and then the status says so' loss_is /shop false,true,false,true
 says 'but in shop, commits would STOP with the loss of zone a' '... also that of all volumes' \
     pagefs cluster status -V "$url"
+
+# Nobody is left whom the reader could ask for the new members.
+wait_for 60 reads_at r ".zone == \"$standby\"" || bail 'no copy'
+umount_vol "$T/after"
+umount_vol "$T/r"
+hang "${pid[$standby]}" "$T/store/shop"
+for id in 1 2 3; do quietly change remove $id || bail 'no change'; done
+end_process KILL "${keeper_pid[a]}" "${keeper_pid[b]}" "${keeper_pid[c]}"
+kill -CONT "${pid[$standby]}"
+quietly pagefs branch create late -V "$url/shop" && mount_cold late shop branch=late &&
+    write late 20000 && umount_vol "$T/late" &&
+    mount_cold late shop "branch=late,ro,zone=$standby" || bail 'no branch'
+ok 'a reader that has missed the change of all members answers again' \
+    wait_for 60 reads_at late ".zone == \"$standby\""
 
 done_testing
