@@ -33,8 +33,6 @@
 
 #define USUAL_MEMORY_MIB 8192
 #define GROWTH_MAX       16 /* a large machine has many mounts, and its memory is for Postgres */
-#define BLOCKS_PART      16 /* of the memory, at most */
-#define INDEXES_PART     8
 
 /* What a share has in one shard. Guarded by the shard's mu. */
 struct holding {
@@ -329,9 +327,7 @@ struct pfs_cache_sizes pfs_block_cache_sizes(size_t usual_bytes, uint64_t memory
     const uint64_t bytes =
         pfs_min64(pfs_max64(in_proportion, usual_bytes), (uint64_t)GROWTH_MAX * usual_bytes);
 
-    return (struct pfs_cache_sizes){
-        .block_bytes = pfs_min64(bytes, memory_bytes / BLOCKS_PART),
-        .index_bytes = pfs_min64(bytes * INDEX_FACTOR, memory_bytes / INDEXES_PART)};
+    return (struct pfs_cache_sizes){.block_bytes = bytes, .index_bytes = bytes * INDEX_FACTOR};
 }
 
 int pfs_block_cache_create_fitting(size_t asked_bytes, size_t usual_bytes,
