@@ -173,6 +173,10 @@ static void print_gc(const struct cmd_output *o)
     json_array_foreach(json_object_get(o->reply, "expired"), i, name)
         printf("%s has expired%s\n", json_string_value(name), dry ? "" : " and was deleted");
     printf("%s %s\n", pfs_bytes(reclaimed).s, dry ? "would be reclaimed" : "reclaimed");
+    if (dry && fflush(stdout) == 0)
+        fputs("The reclaimed sizes are estimates. A large branch is only sampled, so its damage "
+              "may go unseen; `pagefs check` reads everything.\n",
+              stderr);
     if (pfs_json_uint(o->reply, "objects"))
         printf("%d objects that nothing referred to were removed from object storage\n",
                (int)pfs_json_uint(o->reply, "objects"));

@@ -279,6 +279,7 @@ for name in within within-2 at-end; do
 done
 says 'BRANCH +READABLE FROM.*main +0/1000000 .*window of 7d' 'gc: in the window nothing goes' \
     pagefs gc -V "$g" --dry-run
+tells 0 'sizes are estimates' '... which is an estimate' pagefs gc -V "$g" --dry-run
 fails 1 'there was nothing yet' 'no branch of the time before all' \
     pagefs branch create nothing -V "$g" -f main@0/1000000
 says 'keeps only the history that snapshots' 'retention of nothing' pagefs retention -V "$g" -t 0
