@@ -259,6 +259,7 @@ struct sweep {
     bool made;            /* the branch is in the catalog */
     bool waits;           /* wait for running uploads of layers, instead of skipping the branch */
     uint32_t passed;
+    json_t *garbage; /* the names in p->garbage, which only a new root adds to */
 };
 
 static int end_branch(struct sweep *s)
@@ -351,13 +352,22 @@ static bool is_named(const struct sweep *s, const struct pfs_object_id *id)
                : pfs_pub_find_layer(&s->b->sent.layers, id->number, id->checksum) != NULL;
 }
 
-/* Whether the object was just dropped: then it will be removed after the usual time. */
-static bool is_waiting(struct pfs_publisher *p, const char *name)
+/* A merge may drop all layers of a branch, so that the list is too long to search for each. */
+static int index_garbage(struct sweep *s)
 {
-    bool found = false;
+    s->garbage = json_object();
+    for (const struct pub_garbage *g = s->batch.p->garbage; g; g = g->next)
+        if (json_object_set_new_nocheck(s->garbage, g->name, json_true()))
+            return pfs_fail(PFS_ENOMEM, "out of memory");
+    return 0;
+}
 
-    for (const struct pub_garbage *g = p->garbage; g && !found; g = g->next)
-        found = strcmp(g->name, name) == 0;
+/* Whether the object was just dropped: then it will be removed after the usual time. */
+static bool is_waiting(const struct sweep *s, const char *name)
+{
+    struct pfs_publisher *p = s->batch.p;
+    bool found = json_object_get(s->garbage, name) != NULL;
+
     pthread_mutex_lock(&p->mu);
     for (const struct pub_garbage *g = p->dropped; g && !found; g = g->next)
         found = strcmp(g->name, name) == 0;
@@ -376,7 +386,7 @@ static int sweep_object(void *ctx, const char *name, const struct pfs_obj_info *
         err = begin_branch(s, id.branch);
     if (err || (id.branch && id.branch == s->passed) || is_named(s, &id) ||
         (s->batch.before_ns && info->modified_ns >= s->batch.before_ns) ||
-        (s->batch.before_ns && is_waiting(s->batch.p, name)))
+        (s->batch.before_ns && is_waiting(s, name)))
         return err;
     pfs_log_debug("remote", "%s: removing %s, which nothing refers to",
                   s->batch.p->config.store->url, name);
@@ -402,8 +412,10 @@ int pfs_pub_sweep(struct pfs_publisher *p, uint64_t for_ns, bool readers, uint64
     err = new_batch(p, &s.batch);
     if (err)
         return err;
-    if (for_ns > 0)
+    if (for_ns > 0) {
         s.batch.before_ns = now_ns - for_ns;
+        err = index_garbage(&s);
+    }
     for (unsigned i = 0; i < sizeof(prefixes) / sizeof(prefixes[0]) && !err; i++) {
         struct pfs_obj_call call = pfs_pub_call(p, 0);
 
@@ -415,6 +427,7 @@ int pfs_pub_sweep(struct pfs_publisher *p, uint64_t for_ns, bool readers, uint64
     end_err = end_branch(&s);
     if (removed)
         *removed = s.batch.removed;
+    json_decref(s.garbage);
     release_batch(&s.batch);
     return err ? err : end_err;
 }
