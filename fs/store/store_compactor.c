@@ -181,18 +181,29 @@ uint64_t pfs_store_merge_delay_ns(unsigned n_runs, uint64_t bytes)
     return pfs_min64(ns * pfs_max64(bytes, SLOW_BYTES) / SLOW_BYTES, SLOW_MAX_NS);
 }
 
+uint64_t pfs_merge_paced_bytes(const struct pfs_store *s, const struct pfs_entry *entries,
+                               unsigned n_entries)
+{
+    uint64_t bytes = 0;
+
+    if (s->merge_total == 0)
+        return 0;
+    for (unsigned i = 0; i < n_entries; i++)
+        bytes += entries[i].len;
+    return bytes;
+}
+
 /* Delay writers while there are too many runs. If nobody merges, or merging fails, that wouldn't
  * help. */
 void pfs_store_compact_slow_down(struct pfs_store *s, const struct pfs_entry *entries,
                                  unsigned n_entries)
 {
     const unsigned n_runs = s->n_runs;
-    uint64_t bytes = 0;
+    uint64_t bytes;
 
     if (n_runs < SLOW_FROM || s->compact_error || !s->compactor.started)
         return;
-    for (unsigned i = 0; i < n_entries; i++)
-        bytes += entries[i].len;
+    bytes = pfs_merge_paced_bytes(s, entries, n_entries);
     pfs_task_hurry(&s->compactor);
     s->merge_stalls++;
     pfs_blocking();

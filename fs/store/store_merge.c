@@ -4,7 +4,7 @@
  *   2. merge.c returns the versions to keep, in order. Every layer_bytes of them become a layer:
  *      its file is written and synced, then its name, and then it is added to manifest.merge. So
  *      after a crash, a failure or a stop, the merge continues behind its last layer. A large
- *      branch writes its manifest only for every few layers, and may have to repeat those.
+ *      branch writes its manifest only for every few layers; a crash may cost those.
  *   3. The new layers are opened, which reads and verifies their footers, indexes and filters.
  *   4. A manifest with the merged run in place of the old ones is written. Then readers get it.
  *   5. When no source set contains an old run any more, its layers are unlinked.
@@ -269,6 +269,18 @@ static int install(struct pfs_merge_job *j)
     return err;
 }
 
+/* Record the layers that enter_layer() hasn't, or the next mount would make them again. */
+static void save_progress(struct pfs_merge_job *j)
+{
+    struct pfs_store *s = j->s;
+
+    pfs_merge_lock_manifest(s);
+    if (j->made->n_layers % pfs_merge_stride(s) != 0 &&
+        pfs_manifest_write(s->io, s->dir, &s->manifest))
+        pfs_log_debug("store", "%s: %s", s->dir, pfs_err_message());
+    pfs_merge_unlock_manifest(s);
+}
+
 /* Remove the unfinished layer. Remove the finished ones, too, if space ran out, or if the merge
  * can't be continued. */
 static void end_badly(struct pfs_merge_job *j, int err)
@@ -288,6 +300,8 @@ static void end_badly(struct pfs_merge_job *j, int err)
         free(j->made);
     } else if (!j->is_nested && (err == PFS_ENOSPC || err == PFS_ECORRUPT)) {
         (void)!pfs_merge_discard(s);
+    } else if (j->made && err == PFS_EBUSY) { /* the store is being closed */
+        save_progress(j);
     }
 }
 

@@ -84,6 +84,10 @@ void pfs_merge_unlock_manifest(struct pfs_store *s);
 /* For how many new layers the manifest is written once. It lists all layers, so writing it for each
  * would cost the square of their number. The caller holds manifest_mu. */
 unsigned pfs_merge_stride(const struct pfs_store *s);
+/* The bytes for which a commit is delayed if there are many runs. None unless a merge is running:
+ * runs also pile up for lack of room, and then no delay helps. Threads: any. */
+uint64_t pfs_merge_paced_bytes(const struct pfs_store *s, const struct pfs_entry *entries,
+                               unsigned n_entries);
 /* Write a manifest that removes layers. If the disk is full, this uses the reserve. The caller
  * holds manifest_mu. */
 int pfs_merge_write_manifest(struct pfs_store *s) PFS_MUST_USE;

@@ -97,6 +97,31 @@ static void test_large_stores__write_few_manifests_in_a_merge(void **state)
     assert_in_range(memio_written(c->x->io) - before, 512 * PAGE, 512 * PAGE + 128 * 300000);
 }
 
+static void stop_after_seven_layers(void *store, uint64_t done, uint64_t total)
+{
+    struct pfs_store *s = store;
+
+    (void)done, (void)total;
+    s->compact_stop = s->manifest.merge->n_layers >= 7;
+}
+
+static void test_large_stores__but_one_when_it_is_stopped(void **state)
+{
+    struct calls *c = *state;
+    struct pfs_store *store = c->x->store;
+    const uint64_t ino = calls_file(c, PFS_ROOT_INO, "table");
+    struct pfs_manifest on_disk;
+
+    spread(c, ino, 512);
+    write_pages(c, ino, 1, 2);
+    assert_int_equal(pfs_store_compact(store, PFS_COMPACT_FULL, stop_after_seven_layers, store),
+                     PFS_EBUSY);
+    assert_int_not_equal(store->manifest.merge->n_layers % pfs_merge_stride(store), 0);
+    assert_int_equal(pfs_manifest_read(store->io, store->dir, &on_disk), 0);
+    assert_int_equal(on_disk.merge->n_layers, store->manifest.merge->n_layers);
+    pfs_manifest_release(&on_disk);
+}
+
 static void test_large_stores__and_in_a_collection(void **state)
 {
     struct calls *c = *state;
@@ -128,16 +153,34 @@ static void test_large_stores__slow_a_bulk_load_by_its_bytes(void **state)
                          cases[i].us);
 }
 
+static const struct pfs_entry bulk[] = {{.len = PAGE}, {.len = PAGE}};
+
+static void expect_pacing(void *store, uint64_t done, uint64_t total)
+{
+    (void)done, (void)total;
+    assert_int_equal(pfs_merge_paced_bytes(store, bulk, 2), 2 * PAGE);
+}
+
+static void test_large_stores__but_only_while_a_merge_runs(void **state)
+{
+    struct calls *c = *state;
+    struct pfs_store *store = c->x->store;
+
+    write_pages(c, calls_file(c, PFS_ROOT_INO, "table"), 2, 1);
+    assert_int_equal(pfs_store_compact(store, PFS_COMPACT_FULL, expect_pacing, store), 0);
+    assert_int_equal(stats_of(store).merges, 1);
+    assert_int_equal(pfs_merge_paced_bytes(store, bulk, 2), 0);
+}
+
 #define TEST(name)                                                                                 \
     cmocka_unit_test_setup_teardown(test_large_stores__##name, calls_setup, calls_teardown)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(are_sampled_for_an_estimate),
-        TEST(write_few_manifests_in_a_merge),
-        TEST(and_in_a_collection),
-        TEST(slow_a_bulk_load_by_its_bytes),
+        TEST(are_sampled_for_an_estimate),   TEST(write_few_manifests_in_a_merge),
+        TEST(but_one_when_it_is_stopped),    TEST(and_in_a_collection),
+        TEST(slow_a_bulk_load_by_its_bytes), TEST(but_only_while_a_merge_runs),
     };
 
     pfs_log_set_level((enum pfs_log_level)(-1));
