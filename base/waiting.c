@@ -5,6 +5,10 @@
 
 #include "base/clock.h"
 
+/* An older served mount keeps a thread for each question while it has no quorum, and would soon
+ * have none left for `pagefs status`. */
+#define UNANSWERED_MAX 3
+
 static _Thread_local struct pfs_waiting *listener;
 
 void pfs_waiting_listen(struct pfs_waiting *w)
@@ -58,14 +62,15 @@ void pfs_waiting_ask_by(pfs_waiting_ask_fn *ask, void *ctx)
     pthread_mutex_lock(&listener->ask_mu);
     listener->ask = ask;
     listener->ask_ctx = ctx;
+    listener->unanswered = 0;
     pthread_mutex_unlock(&listener->ask_mu);
 }
 
 void pfs_waiting_ask(struct pfs_waiting *w, char *what, size_t size)
 {
     pthread_mutex_lock(&w->ask_mu);
-    if (w->ask)
-        w->ask(w->ask_ctx, what, size);
+    if (w->ask && w->unanswered < UNANSWERED_MAX)
+        w->unanswered = w->ask(w->ask_ctx, what, size) ? 0 : w->unanswered + 1;
     pthread_mutex_unlock(&w->ask_mu);
 }
 

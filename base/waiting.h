@@ -9,14 +9,16 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Finds out what another process is doing for the waiting thread. Leaves `what` if it can't. */
-typedef void pfs_waiting_ask_fn(void *ctx, char *what, size_t size);
+/* Finds out what another process is doing for the waiting thread. Leaves `what` if it can't.
+ * Returns whether that process has answered. */
+typedef bool pfs_waiting_ask_fn(void *ctx, char *what, size_t size);
 
 /* Begin with PFS_WAITING_INIT. */
 struct pfs_waiting {
     pthread_mutex_t ask_mu;  /* held while `ask` runs */
-    pfs_waiting_ask_fn *ask; /* guarded by ask_mu, like ask_ctx; may be NULL */
+    pfs_waiting_ask_fn *ask; /* guarded by ask_mu, like the next two; may be NULL */
     void *ask_ctx;
+    unsigned unanswered; /* questions in a row */
 
     pthread_mutex_t mu;
     /* guarded by mu, like the rest; "" means that the thread isn't waiting */

@@ -221,7 +221,7 @@ struct awaited {
 };
 
 /* A pfs_waiting_ask_fn. Older mounts and pageservers refuse the question. */
-static void ask_progress(void *ctx, char *what, size_t size)
+static bool ask_progress(void *ctx, char *what, size_t size)
 {
     struct awaited *a = ctx;
     json_t *request = json_pack("{s:s, s:s}", "op", "progress", "of", a->op), *reply = NULL;
@@ -238,6 +238,7 @@ static void ask_progress(void *ctx, char *what, size_t size)
         snprintf(what, size, "%s to answer", whom);
     json_decref(request);
     json_decref(reply);
+    return !err;
 }
 
 static bool is_for_another_process(const struct pfs_client *c, const char *name)
