@@ -1,4 +1,5 @@
-/* Locks on branch names and on other things of a node, which a request holds from its checks to its end. Threads: any. */
+/* Locks on branch names and on other things of a node, which a request holds from its checks to its
+ * end. Threads: any. */
 #ifndef PFS_API_NAME_LOCK_H
 #define PFS_API_NAME_LOCK_H
 

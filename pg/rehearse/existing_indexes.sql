@@ -1,6 +1,7 @@
 -- Queries that read the B-trees of the tables that $1 chooses.
 select format('select count(*) from only %s where (%s) is not null and %s', name,
-              pg_get_indexdef(indexrelid, 1, false), coalesce(pg_get_expr(indpred, indrelid), 'true'))
+              pg_get_indexdef(indexrelid, 1, false),
+              coalesce(pg_get_expr(indpred, indrelid), 'true'))
 from pg_index join pg_class i on i.oid = indexrelid join pg_am m on m.oid = i.relam
   join pg_class t on t.oid = indrelid join pg_namespace n on n.oid = t.relnamespace,
   format('%I.%I', nspname, t.relname) name

@@ -62,7 +62,8 @@ fails 125 'max-lock' 'db run has no limits' pagefs db run --max-lock 1s true
 
 warm() {
     pagefs rehearse --set shared_buffers=32MB "$@" -- \
-        psql -XAtc 'explain (analyze, buffers) select count(mail) from orders' 2>&1 | grep -m1 Buffers
+        psql -XAtc 'explain (analyze, buffers) select count(mail) from orders' 2>&1 |
+        grep Buffers | sed -n 1p
 }
 unlike "$(warm)" 'read=|^$' 'a table is in memory before the migration begins'
 like "$(warm --warm logs)" 'read=' '... unless --warm leaves it out'
@@ -105,7 +106,8 @@ is "$(report '[.tables["public.orders"].production_writes,
 like "$(report .machine)" "^the gateway's machine" '... and says whose times these are'
 unlike "$(gateway_call pg.traffic '{}')" 'orders|main|shop' "production's names stay hidden"
 first=$(gateway_call pg.traffic '{}' | jq -e .until_ns)
-is "$(gateway_call pg.traffic '{}' | jq .until_ns)" "${first:-a time}" "a token can't have the WAL read again and again"
+is "$(gateway_call pg.traffic '{}' | jq .until_ns)" "${first:-a time}" \
+    "a token can't have the WAL read again and again"
 outputs 'no database is left' masked names
 ok 'the gateway ends' gateway_stop
 done_testing

@@ -12,9 +12,11 @@ prints 1 "orders is truncated, with 3 rows.*reads and writes aren't known" \
 is "$(dev list --json | jq -c '[.databases[].name]')" "$before" 'the copy is gone'
 outputs '... and the database has its rows' 3 dev psql -XAtc "$count"
 
-quietly dev psql -Xc 'create extension postgres_fdw; create server billing foreign data wrapper postgres_fdw' ||
+quietly dev psql -Xc 'create extension postgres_fdw;
+    create server billing foreign data wrapper postgres_fdw' ||
     bail 'no foreign server'
-fails 125 'real foreign server billing.*add --foreign-servers' 'a copy that can reach another server is refused' \
+fails 125 'real foreign server billing.*add --foreign-servers' 'a foreign server is kept safe' \
     dev rehearse -- "$PGBIN/psql" -Xc select
-ok '... unless that is allowed' quietly dev rehearse --foreign-servers -- "$PGBIN/psql" -Xc select
+ok '... unless the user allows it' \
+    quietly dev rehearse --foreign-servers -- "$PGBIN/psql" -Xc select
 done_testing

@@ -22,7 +22,8 @@ cases=(
     'delete from t where id <= 4; insert into t select generate_series(100, 200); vacuum full t'
     'delete from t where id <= 4; drop table t'
     'begin; truncate t; insert into t select generate_series(101, 130); commit'
-    "do 'begin truncate t; insert into t select generate_series(101, 190); perform count(*) from t; end'"
+    "do 'begin truncate t; insert into t select generate_series(101, 190);
+     perform count(*) from t; end'"
     "do 'begin truncate t; alter table t alter k type bigint; end'"
     "do 'begin alter table t alter k type bigint; insert into t values (100); end'"
     "do 'begin delete from t where id <= 6; commit; perform 1 / 0; end'"
@@ -70,31 +71,36 @@ sql "$port" 'create table other (a int)' && sql "$port" 'create database third t
 rehearse() { pagefs rehearse -d shop --set fsync=off "$@"; }
 
 rehearse --json --max-lock 1h -- psql -Xqf "$T/migration.sql" >"$T/report" 2>"$T/errors"
-is "$(jq -c '[.incomplete, .exit_status]' "$T/report")" '[null,0]' 'a rehearsal' || diag "$(<"$T/errors")"
-says '^[0-9]+ partitions of s22.t are truncated, with 30 rows' 'limits hold for partitions together' \
+is "$(jq -c '[.incomplete, .exit_status]' "$T/report")" '[null,0]' 'a rehearsal' ||
+    diag "$(<"$T/errors")"
+says '^[0-9]+ partitions of s22.t are truncated, with 30 rows' 'partitions count together' \
     jq -r '.findings[] | select(.table == "s22.t" and .kind == "destroyed").text' "$T/report"
 
 # ---- ways around the observer --------------------------------------------------------------------
 
 psql=(psql -Xq -v ON_ERROR_STOP=1)
-prints 1 's0.t \(new\) is dropped, with 20 values' 'a table that takes the name of another is observed' \
+prints 1 's0.t \(new\) is dropped, with 20 values' "a table that takes another's name is seen" \
     rehearse --max-destroyed 0 -- "${psql[@]}" \
     -c 'create table s0.n as select * from s0.t limit 20' -c 'alter table s0.t rename to old' \
     -c 'alter table s0.n rename to t' -c 'create schema n; create table n.t (a int)' \
     -c 'alter schema s1 rename to old' -c 'alter schema n rename to s1' \
     -c 'create table s17.t3 partition of s17.t default' \
     -c "begin; alter table s0.t drop k; lock s1.t, s17.t3, s0.old; select pg_sleep(1.1); commit"
-like "$out" 'error: s0.t \(new\) is locked[^:]*: 1.0 s\). In production it gets' '... with its locks and writes'
+like "$out" 'error: s0.t \(new\) is locked[^:]*: 1.0 s\). In production it gets' \
+    '... with its locks and writes'
 like "$out" 'error: s1.t \(new\) is locked' '... also by the name of its schema'
 unlike "$out" 'error: s0.t is locked' '... while the old one no longer counts'
 like "$out" 'error: s17.t3 is locked' '... and so is a new partition'
 
 prints 1 'error: s17.t2 loses 10 rows' "a table's losses add up" \
-    rehearse --max-destroyed 19 -- "${psql[@]}" -c 'drop table s17.t1' -c 'delete from s17.t where id > 20' -c 'begin; lock s17.t; commit'
+    rehearse --max-destroyed 19 -- "${psql[@]}" -c 'drop table s17.t1' \
+    -c 'delete from s17.t where id > 20' -c 'begin; lock s17.t; commit'
 unlike "$out" 's17.t2 is locked' '... and its lock stands for those of its partitions'
-prints 0 'Held EXCLUSIVE on public.m for [0-9. s]+, which blocks no reads' 'nobody writes to a materialized view, or to an ignored table' \
+prints 0 'Held EXCLUSIVE on public.m for [0-9. s]+, which blocks no reads' \
+    'nobody writes to a materialized view, or to an ignored table' \
     rehearse --max-destroyed 0 --ignore 'tool$' -- "${psql[@]}" \
-    -c 'begin; truncate tool; refresh materialized view concurrently m; select pg_sleep(1.1); commit'
+    -c 'begin; truncate tool; refresh materialized view concurrently m' \
+    -c 'select pg_sleep(1.1); commit'
 prints 125 'private may have been truncated' "a table that can't be counted" \
     rehearse --role app -- "${psql[@]}" -c "do 'begin truncate private; end'"
 
@@ -114,7 +120,8 @@ prints 1 'error: s0.t is locked against reads and writes' 'a lock that waits kee
 
 prints 125 'also changes tables in database postgres' "another database doesn't pass unseen" \
     rehearse -- "${psql[@]}" -c select -c '\c postgres' -c 'drop table other'
-prints 125 'database third is gone' '... nor does its end' rehearse -- "${psql[@]}" -c 'drop database third'
+prints 125 'database third is gone' '... nor does its end' \
+    rehearse -- "${psql[@]}" -c 'drop database third'
 prints 0 'Only the tables of database shop' '... but a tool may read one, and make one of its own' \
     rehearse -- "${psql[@]}" -c select -c '\c postgres' -c 'table other' \
     -c 'create database shadow template template0' -c '\c shadow' -c 'create table t ()'
@@ -126,8 +133,9 @@ prints 125 'changes standard_conforming_strings' "a query that can't be split" \
 # ---- the oracle ----------------------------------------------------------------------------------
 
 quietly psql -Xq -p "$port" -f "$T/migration.sql" shop
-mapfile -t reported < <(jq -r --argjson n "${#cases[@]}" '. as $report | range($n) | "s\(.)." as $schema |
-    [$report.findings[] | select(.kind == "destroyed" and (.table | startswith($schema))).amount] | add // 0' "$T/report")
+mapfile -t reported < <(jq -r --argjson n "${#cases[@]}" '
+    [.findings[] | select(.kind == "destroyed")] as $losses | range($n) | "s\(.)." as $schema |
+    [$losses[] | select(.table | startswith($schema)).amount] | add // 0' "$T/report")
 for i in "${!cases[@]}"; do
     left=$(sql "$port" "select count(*) from s$i.t where id <= 30" -d shop 2>/dev/null)
     is "${reported[i]}" "$((30 - ${left:-0}))" "${cases[i]//$'\n'/}"
