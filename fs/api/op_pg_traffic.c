@@ -114,17 +114,17 @@ static int pg_traffic(struct pfs_node *node, const json_t *request, json_t *answ
 
     if (err)
         return err;
-    if (strcmp(key.s, pfs_json_string(node->traffic, "key")) != 0 ||
-        pfs_mono_ns() > pfs_json_uint(node->traffic, "valid_until_ns")) {
+    if (strcmp(key.s, node->traffic.key.s) != 0 || pfs_mono_ns() > node->traffic.valid_until_ns) {
         json_t *counted = json_object();
 
         answer_anew(node->volume, branch, cluster, counted);
-        json_decref(node->traffic);
-        node->traffic = json_pack("{s:o, s:o}", "key", pfs_json_text(key.s), "answer", counted);
-        if (json_object_get(counted, "tables"))
-            pfs_json_set_uint(node->traffic, "valid_until_ns", pfs_mono_ns() + REPEAT_NS);
+        json_decref(node->traffic.answer);
+        node->traffic.answer = counted;
+        node->traffic.key = key;
+        node->traffic.valid_until_ns =
+            json_object_get(counted, "tables") ? pfs_mono_ns() + REPEAT_NS : 0;
     }
-    json_object_update_new(answer, json_deep_copy(json_object_get(node->traffic, "answer")));
+    json_object_update_new(answer, json_deep_copy(node->traffic.answer));
     pfs_name_lock_release(node, &lock);
     return 0;
 }

@@ -272,7 +272,7 @@ int pfs_node_close(struct pfs_node *node)
         pfs_problems_destroy(node->problems);
     pfs_workers_destroy(node->share);
     free_options(node->own_opt);
-    json_decref(node->traffic);
+    json_decref(node->traffic.answer);
     pthread_cond_destroy(&node->event);
     pthread_mutex_destroy(&node->mu);
     free(node);

@@ -22,6 +22,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "base/path.h"
 #include "base/problems.h"
 #include "fs/node/mount_options.h"
 #include "fs/node/resume_journals.h"
@@ -127,7 +128,11 @@ struct pfs_node {
     struct pfs_standby *standby;             /* answers reads until this node has the volume */
     struct pfs_scrubber scrubber;            /* verifies `remote`, or else `volume_dir` */
     struct pfs_name_lock *name_locks;        /* of the requests that are under way (fs/api) */
-    json_t *traffic; /* what pg.traffic has last counted; guarded by one of those locks */
+    struct { /* what pg.traffic has last counted; guarded by one of those locks */
+        json_t *answer;
+        struct pfs_path key;
+        uint64_t valid_until_ns;
+    } traffic;
     uint32_t page_size;
     bool writes_lost; /* it was taken over from another machine, whose last writes are missing */
 
