@@ -3,20 +3,20 @@
 # served.sh.
 #
 #     many_up                    chooses the addresses
-#     keeper_start NAME [ARG…]   the safekeeper of that name; a fourth may be d
+#     keeper_start NAME [ARG…]   the safekeeper of that name; d and e are spares
 #     server_start NAME [OPTION,…]
 
 declare -A address pid keeper keeper_pid metrics
-declare -A keeper_id=([a]=1 [b]=2 [c]=3 [d]=4)
+declare -A keeper_id=([a]=1 [b]=2 [c]=3 [d]=4 [e]=5)
 
 many_up() {
     local name port
-    port=$(free_ports 10)
+    port=$(free_ports 11)
     for name in a b c; do
         address[$name]=127.0.0.1:$((port++)) metrics[$name]=127.0.0.1:$((port++))
         keeper[$name]=127.0.0.1:$((port++))
     done
-    keeper[d]=127.0.0.1:$port
+    keeper[d]=127.0.0.1:$port keeper[e]=127.0.0.1:$((port + 1))
     hosts=${address[a]}+${address[b]}+${address[c]}
     url=pagefs://$hosts
     mkdir "$T/store"

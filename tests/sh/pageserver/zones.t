@@ -93,13 +93,15 @@ ok '... and then the status says so' loss_is /shop false,true,false,true
 says 'but in shop, commits would STOP with the loss of zone a' '... also that of all volumes' \
     pagefs cluster status -V "$url"
 
-# Nobody is left whom the reader could ask for the new members.
-wait_for 60 reads_at r ".zone == \"$standby\"" || bail 'no copy'
+# Nobody is left whom the reader could ask for the new members. The pageservers' own safekeepers
+# stay up, since a pageserver that can't reach those ceases to be a reader.
+for id in 1 2 3; do quietly change remove $id || bail 'no change'; done
 umount_vol "$T/after"
+wait_for 60 reads_at r ".zone == \"$standby\"" || bail 'no copy'
 umount_vol "$T/r"
 hang "${pid[$standby]}" "$T/store/shop"
-for id in 1 2 3; do quietly change remove $id || bail 'no change'; done
-end_process KILL "${keeper_pid[a]}" "${keeper_pid[b]}" "${keeper_pid[c]}"
+keeper_start e && quietly change replace 4 "${keeper[e]}" || bail 'no change'
+end_process KILL "${keeper_pid[d]}"
 kill -CONT "${pid[$standby]}"
 quietly pagefs branch create late -V "$url/shop" && mount_cold late shop branch=late &&
     write late 20000 && umount_vol "$T/late" &&
