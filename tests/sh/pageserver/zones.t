@@ -103,9 +103,7 @@ hang "${pid[$standby]}" "$T/store/shop"
 keeper_start e && quietly change replace 4 "${keeper[e]}" || bail 'no change'
 end_process KILL "${keeper_pid[d]}"
 kill -CONT "${pid[$standby]}"
-quietly pagefs branch create late -V "$url/shop" && mount_cold late shop branch=late &&
-    write late 20000 && umount_vol "$T/late" &&
-    mount_cold late shop "branch=late,ro,zone=$standby" || bail 'no branch'
+write w 20000 && mount_cold late shop "branch=main,ro,zone=$standby" || bail 'no mount'
 ok 'a reader that has missed the change of all members answers again' \
     wait_for 60 reads_at late ".zone == \"$standby\""
 
