@@ -175,7 +175,7 @@ static const struct pfs_error_code codes[] = {
     {"AuthorizationFailure", 0, "the key or token is wrong, or a firewall keeps this machine out"},
     {"AuthorizationPermissionMismatch", 0,
      "an identity needs the role Storage Blob Data Contributor, a SAS the permissions rcwdl"},
-    {"BlobArchived", PFS_CODE_DENIED | PFS_CODE_COLD, "rehydrate it first"},
+    {"BlobArchived", PFS_CODE_DENIED, "rehydrate it first"},
     {"BlobBeingRehydrated", PFS_CODE_DENIED, NULL},
     {"BlobImmutableDueToLegalHold", PFS_CODE_DENIED, NULL},
     {"BlobImmutableDueToPolicy", PFS_CODE_DENIED, NULL},

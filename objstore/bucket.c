@@ -305,12 +305,6 @@ static int bucket_put(struct pfs_objstore *store, const struct pfs_obj_call *cal
         once.deadline_ns = pfs_mono_ns() + b->timeout_ns;
     *info = (struct pfs_obj_info){0};
     err = put_once(b, &once, name, data, len, cond, etag, quoted, &reply, info);
-    /* Azure doesn't replace an object in its archive, which a clone must send again. */
-    if (err && cond == PFS_OBJ_ALWAYS && (reply.meaning & PFS_CODE_COLD)) {
-        err = b->dialect->remove(store, &once, &name, 1);
-        if (!err)
-            err = put_once(b, &once, name, data, len, cond, etag, quoted, &reply, info);
-    }
     if (err && etag && b->dialect->guesses_quotes &&
         (reply.http.status == 400 || strcmp(info->etag, etag) == 0)) {
         const bool unknown = reply.unknown;

@@ -79,10 +79,9 @@ enum {
     PFS_CODE_DAMAGED = 1 << 3, /* either damage, or something that will never succeed */
     PFS_CODE_UNMET = 1 << 4,   /* a condition doesn't hold, although the status isn't 412 */
     PFS_CODE_DENIED = 1 << 5,  /* it isn't allowed, although the status isn't 403 */
-    PFS_CODE_COLD = 1 << 6,    /* the object can be removed, but not replaced */
-    PFS_CODE_NO_OBJECT = 1 << 7,
-    PFS_CODE_NO_BUCKET = 1 << 8,
-    PFS_CODE_FULL = 1 << 9,
+    PFS_CODE_NO_OBJECT = 1 << 6,
+    PFS_CODE_NO_BUCKET = 1 << 7,
+    PFS_CODE_FULL = 1 << 8,
 };
 
 struct pfs_error_code {

@@ -65,8 +65,10 @@ layer=$(curl -sf "$AZURE_STORAGE_SERVICE_ENDPOINT/plain?restype=container&comp=l
     grep -o 'backup/branches/1/layers/[^<]*' | head -n1)
 azure_put "plain/$layer" comp=tier -H 'x-ms-access-tier: Archive' || bail "can't archive '$layer'"
 tells 1 cold 'a layer in the archive fails a verification' pagefs clone --verify az://plain/backup
-ok '... is sent again' pagefs clone "$T/v" az://plain/backup
-ok '... and can be read' pagefs clone --verify az://plain/backup
+tells 1 "${layer#backup/}" '... and a clone, which names it' pagefs clone "$T/v" az://plain/backup
+azure_put "plain/$layer" comp=tier -H 'x-ms-access-tier: Hot' || bail "'$layer' is gone"
+ok '... is whole once it is rehydrated' pagefs clone --verify az://plain/backup
+ok '... and then a clone works' pagefs clone "$T/v" az://plain/backup
 
 # ---- identities ----------------------------------------------------------------------------------
 
