@@ -183,12 +183,22 @@ struct removals {
     const char *const *names;
 };
 
+/* Azure confirms a removal with 202 and Google with 204. A 200 comes from a proxy. */
+static int check_removed(void *ctx, const struct pfs_http_answer *a)
+{
+    (void)ctx;
+    return a->status != 200 ? 0 : pfs_fail(PFS_EIO, "the answer isn't from an object store");
+}
+
 static int remove_one(void *ctx, unsigned i)
 {
     const struct removals *all = ctx;
     struct pfs_bucket *b = all->b;
-    const struct pfs_bucket_request r = {
-        .method = "DELETE", .name = all->names[i], .query = "", .counter = &b->deletes};
+    const struct pfs_bucket_request r = {.method = "DELETE",
+                                         .name = all->names[i],
+                                         .query = "",
+                                         .counter = &b->deletes,
+                                         .check = check_removed};
     struct pfs_bucket_reply reply;
     int err = pfs_bucket_call(b, all->call, &r, &reply);
 

@@ -252,6 +252,15 @@ static void test_bucket_dialects__a_scan_lists_azure_once(void **state)
     pfs_buf_release(&page);
 }
 
+static void test_bucket_dialects__a_web_page_is_no_removal(void **state)
+{
+    const char *name = "layer";
+
+    SCRIPT({"DELETE", 200, "<html>Welcome</html>", NULL}, {"DELETE", 202, NULL, NULL});
+    assert_int_equal(pfs_obj_remove(*state, NULL, &name, 1), 0);
+    assert_null(next->request);
+}
+
 #define ON(cloud, test) cmocka_unit_test_setup_teardown(test, open_##cloud, close_store)
 
 int main(void)
@@ -262,6 +271,7 @@ int main(void)
         ON(google, test_bucket_dialects__tokens_are_renewed),
         ON(azure, test_bucket_dialects__azures_lists),
         ON(google, test_bucket_dialects__googles_lists_have_generations),
+        ON(azure, test_bucket_dialects__a_web_page_is_no_removal),
         cmocka_unit_test(test_bucket_dialects__a_scan_lists_azure_once),
     };
 
