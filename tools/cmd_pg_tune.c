@@ -57,21 +57,6 @@ static void print_consequence(const json_t *setting)
             "backup that you restore on another filesystem.");
 }
 
-static void print_recommendations(const json_t *list)
-{
-    const json_t *one;
-    size_t i;
-
-    if (json_array_size(list) > 0)
-        puts("\nThese may help a busy server, but have a price, so --apply leaves them to you:");
-    json_array_foreach(list, i, one)
-    {
-        printf("  %s = %s: %s,\n      but %s\n", pfs_json_string(one, "name"),
-               pfs_json_string(one, "advised"), pfs_json_string(one, "reason"),
-               pfs_json_string(one, "price"));
-    }
-}
-
 static void print(const struct pfs_pg_tune *t, bool is_copy)
 {
     static const struct cmd_column columns[] = {{"SETTING", cmd_table_text_of, "name"},
@@ -97,19 +82,18 @@ static void print(const struct pfs_pg_tune *t, bool is_copy)
         puts("This is for a start as the original. A copy is tuned by `pagefs pg start`.");
     else if (open)
         puts("Nothing was changed. --apply follows the advice, and stops no server.");
-    if (!is_copy)
-        print_recommendations(t->recommendations);
 }
 
+/* "recommendations" is always empty. It stays for the scripts that read it. */
 static int report(char **argv, const struct pfs_pg_place *p, const char *branch,
                   const struct pfs_pg_tune *t, bool json)
 {
     if (json)
         return cmd_print_json(argv,
-                              json_pack("{s:s, s:o, s:b, s:O, s:O}", "branch", branch, "data",
+                              json_pack("{s:s, s:o, s:b, s:O, s:[]}", "branch", branch, "data",
                                         pfs_json_text(t->cluster.data), "running",
                                         t->server.pid != 0, "settings", t->settings,
-                                        "recommendations", t->recommendations),
+                                        "recommendations"),
                               false);
     print(t, strcmp(branch, pfs_pg_place_default(p)) != 0);
     return CMD_OK;
@@ -184,7 +168,7 @@ const struct cmd cmd_pg_tune = {
     .help = "Show which settings would make the cluster on a branch (default: the default\n"
             "branch) faster, and are safe for it, its standbys and its archive; and which are\n"
             "no longer safe. Values that you have set stay, unless they are unsafe. Copies\n"
-            "get these settings automatically. Those with a price are only recommended.\n",
+            "get these settings automatically.\n",
     .exit_codes = "0 shown or applied, 1 not available or not all applied, 2 wrong usage",
     .run = run,
 };

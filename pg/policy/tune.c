@@ -4,7 +4,6 @@
 
 #include "base/beneath.h"
 #include "base/clock.h"
-#include "base/cpu_limit.h"
 #include "base/json.h"
 #include "pg/cluster/config_values.h"
 #include "pg/cluster/sql.h"
@@ -56,7 +55,7 @@ int pfs_pg_tune_look(const struct pfs_pg_place *p, const json_t *status, const c
     json_t *values = NULL;
     int err;
 
-    out->settings = out->recommendations = NULL;
+    out->settings = NULL;
     if ((err = pfs_pg_place_root(p, branch, &root)) ||
         (err = pfs_pg_cluster_find(root.s, o->pgdata, &out->cluster)))
         return err;
@@ -71,7 +70,6 @@ int pfs_pg_tune_look(const struct pfs_pg_place *p, const json_t *status, const c
         check_last_start(c, &need);
     pfs_pg_need_of_standbys(c, &out->server, values, p->mount, &need);
     out->settings = pfs_pg_tuning_advise(c, values, &need);
-    out->recommendations = pfs_pg_tuning_recommend(c, values, pfs_memory_limit_bytes(""));
     json_decref(values);
     return 0;
 }
@@ -79,7 +77,6 @@ int pfs_pg_tune_look(const struct pfs_pg_place *p, const json_t *status, const c
 void pfs_pg_tune_release(struct pfs_pg_tune *t)
 {
     json_decref(t->settings);
-    json_decref(t->recommendations);
 }
 
 unsigned pfs_pg_tune_count(const struct pfs_pg_tune *t, const char *state)

@@ -8,7 +8,6 @@ struct pfs_pg_tune {
     struct pfs_pg_cluster cluster;
     struct pfs_pg_server server; /* pid 0: none runs here */
     json_t *settings;            /* as from pfs_pg_tuning_advise() */
-    json_t *recommendations;     /* as from pfs_pg_tuning_recommend() */
 };
 
 /* Look at the cluster on a branch, and change nothing. status: that of the mount. o: pgdata, bindir

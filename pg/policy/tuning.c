@@ -16,42 +16,29 @@ enum kind {
     IMAGES,   /* the same, but only where page_images.h finds no need */
     AT_LEAST, /* a number, of which more is as good */
     AT_MOST,  /* a number or milliseconds, of which fewer are as good */
-    WORD,     /* one of several choices */
     AT_START, /* a word, which a server reads only when it starts */
-    MEMORY,   /* a percentage of the memory; this always has a price */
 };
 
 #define READS_AHEAD "cold bitmap scans read many pages at once"
 
-/* docs/guides/tuning.md and pagefs(7) list these, and tests/sh/postgres/pg_tune.t compares them. */
+/* docs/guides/tuning.md and pagefs(7) list these, and tests/sh/postgres/pg_tune.t compares them.
+ * Each has a row in tests/bench/tuning.sh, which shows what it gains. */
 static const struct row {
     const char *name, *value, *built_in;
     enum kind kind;
     int since, until; /* first and last major version; 0: no limit */
     const char *why;
-    const char *price; /* with one, the setting is only recommended; with NULL, it is applied */
 } rows[] = {
     {"full_page_writes", "off", "on", IMAGES, 0, 0,
-     "no page is torn here, and nothing else replays its WAL", NULL},
-    {"wal_recycle", "off", "on", SWITCH, 12, 0, "a reused WAL file is no faster than a new one",
-     NULL},
-    {"wal_init_zero", "off", "on", SWITCH, 12, 0, "zeros in a new WAL file reserve nothing here",
-     NULL},
-    {"effective_io_concurrency", "32", "1", AT_LEAST, 13, 17, READS_AHEAD, NULL},
-    {"effective_io_concurrency", "32", "16", AT_LEAST, 18, 0, READS_AHEAD, NULL},
+     "no page is torn here, and nothing else replays its WAL"},
+    {"wal_recycle", "off", "on", SWITCH, 12, 0, "a reused WAL file is no faster than a new one"},
+    {"wal_init_zero", "off", "on", SWITCH, 12, 0, "zeros in a new WAL file reserve nothing here"},
+    {"effective_io_concurrency", "32", "1", AT_LEAST, 13, 17, READS_AHEAD},
+    {"effective_io_concurrency", "32", "16", AT_LEAST, 18, 0, READS_AHEAD},
     {"io_method", "sync", "worker", AT_START, 18, 0,
-     "the kernel reads more pages at once than a few I/O workers", NULL},
+     "the kernel reads more pages at once than a few I/O workers"},
     {"wal_writer_delay", "10ms", "200ms", AT_MOST, 0, 0,
-     "the WAL of a load is written in large pieces, not by pages", NULL},
-    {"shared_buffers", "45", "128MB", MEMORY, 0, 0, "each page that is evicted costs requests",
-     "sorts and copies have less memory, and it needs a restart"},
-    {"wal_sync_method", "open_datasync", "fdatasync", WORD, 0, 0,
-     "a commit's write and sync are one system call",
-     "a load that fills wal_buffers waits for a sync at each write"},
-    {"commit_delay", "500", "0", AT_LEAST, 0, 0, "more commits share one sync",
-     "a commit waits 0.5 ms while other transactions are open"},
-    {"commit_siblings", "3", "5", AT_MOST, 0, 0, "commit_delay applies with fewer clients",
-     "more commits wait"},
+     "the WAL of a load is written in large pieces, not by pages"},
 };
 #define ROWS       (sizeof(rows) / sizeof(*rows))
 #define IMAGES_ROW (&rows[0])
@@ -61,12 +48,6 @@ static bool holds_for(const struct row *r, const struct pfs_pg_cluster *c)
     const int version = atoi(c->version);
 
     return version >= r->since && (!r->until || version <= r->until);
-}
-
-static bool is_applied(const struct row *r, const struct pfs_pg_cluster *c)
-{
-    assert(r->price || r->kind != MEMORY);
-    return !r->price && holds_for(r, c);
 }
 
 static bool is_within_ms(const char *value, long most)
@@ -85,7 +66,6 @@ static bool is_good(const struct row *r, const char *value)
         return strtol(value, NULL, 0) >= atol(r->value);
     case AT_MOST:
         return is_within_ms(value, atol(r->value));
-    case WORD:
     case AT_START:
         return strcasecmp(value, r->value) == 0;
     default:
@@ -125,7 +105,7 @@ static bool is_ours_to_set(const struct row *r, const struct pfs_pg_cluster *c,
 {
     const bool is_number = r->kind == AT_LEAST || r->kind == AT_MOST;
 
-    return is_applied(r, c) && !pfs_pg_value(line, r->name, NULL) &&
+    return holds_for(r, c) && !pfs_pg_value(line, r->name, NULL) &&
            !pfs_pg_value_is_altered(values, r->name) &&
            !(is_number && is_good(r, pfs_pg_value(values, r->name, r->built_in)));
 }
@@ -237,7 +217,7 @@ json_t *pfs_pg_tuning_advise(const struct pfs_pg_cluster *c, const json_t *value
         json_t *one;
         bool unsafe;
 
-        if (!is_applied(r, c))
+        if (!holds_for(r, c))
             continue;
         one = judge(r, value, source, need);
         pfs_json_set_text(one, "name", r->name);
@@ -254,56 +234,11 @@ json_t *pfs_pg_tuning_advise(const struct pfs_pg_cluster *c, const json_t *value
     return list;
 }
 
-/* A number without a unit counts pages. */
-static double bytes_of(const char *value)
-{
-    static const char units[] = "BkMGT";
-    char *rest;
-    const double number = strtod(value, &rest);
-    const char *unit = strchr(units, rest[strspn(rest, " ")]);
-
-    return number * (unit && *unit ? (double)(UINT64_C(1) << 10 * (unit - units)) : 8192);
-}
-
-/* The value to recommend, or "". What somebody has set is a choice, except that initdb sets the
- * buffers. These are worth a restart only if they would grow by half. */
-static struct pfs_path recommended(const struct row *r, const json_t *values, uint64_t memory_bytes)
-{
-    uint64_t bytes;
-
-    if (r->kind != MEMORY)
-        return pfs_path("%s", pfs_pg_value(values, r->name, NULL) ? "" : r->value);
-    bytes = memory_bytes / 100 * strtoull(r->value, NULL, 10);
-    if ((double)bytes < 1.5 * bytes_of(pfs_pg_value(values, r->name, r->built_in)))
-        return pfs_path("%s", "");
-    return pfs_path("%lluMB", (unsigned long long)bytes >> 20);
-}
-
-json_t *pfs_pg_tuning_recommend(const struct pfs_pg_cluster *c, const json_t *values,
-                                uint64_t memory_bytes)
-{
-    json_t *list = json_array();
-
-    for (const struct row *r = rows; r < rows + ROWS; r++) {
-        const struct pfs_path advised = recommended(r, values, memory_bytes);
-        json_t *one;
-
-        if (!r->price || !holds_for(r, c) || !*advised.s)
-            continue;
-        one = json_pack("{s:s, s:s, s:s, s:s}", "name", r->name, "advised", advised.s, "reason",
-                        r->why, "price", r->price);
-        pfs_json_set_text(one, "value", pfs_pg_value(values, r->name, r->built_in));
-        json_array_append_new(list, one);
-    }
-    return list;
-}
-
 int pfs_pg_tuning_remove(const struct pfs_pg_cluster *c)
 {
     int err = 0;
 
     for (unsigned i = 0; i < ROWS && !err; i++)
-        if (!rows[i].price)
-            err = pfs_pg_values_change(c, rows[i].name, rows[i].value, NULL);
+        err = pfs_pg_values_change(c, rows[i].name, rows[i].value, NULL);
     return err;
 }

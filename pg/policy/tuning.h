@@ -26,11 +26,6 @@ void pfs_pg_tuning_warn(const struct pfs_pg_cluster *c, const struct pfs_pg_sett
 json_t *pfs_pg_tuning_advise(const struct pfs_pg_cluster *c, const json_t *values,
                              const struct pfs_pg_need *need) PFS_MUST_USE;
 
-/* The settings that have a price, which pagefs never sets, for a server with this much memory.
- * Returns the list `recommendations` of `pg tune` in pagefs(5). Ownership: the caller's. */
-json_t *pfs_pg_tuning_recommend(const struct pfs_pg_cluster *c, const json_t *values,
-                                uint64_t memory_bytes) PFS_MUST_USE;
-
 /* Remove what `pg tune` has applied from a stopped cluster that leaves pagefs. */
 int pfs_pg_tuning_remove(const struct pfs_pg_cluster *c) PFS_MUST_USE;
 

@@ -40,7 +40,7 @@ undocumented() {
     done
 }
 outputs '... is that of the manual' '' undocumented
-says 'leaves them to you.*shared_buffers = [0-9]+MB' '... with what has a price' pagefs pg tune
+is "$(pagefs pg tune --json | jq -c .recommendations)" '[]' '... and nothing else is recommended'
 fails 2 'only config_file' 'other settings are refused' pagefs pg tune --set work_mem=1MB
 ok 'a branch of before' pagefs branch create dev
 touch "$m/branches/dev/used"
@@ -50,8 +50,7 @@ is "$(pagefs branch list --json | jq '.branches[] | select(.name == "dev").open'
     'status opens no branch'
 start main || bail 'no server'
 is "$(has "$port")" "$tuned" 'what was applied outlasts a crash of the mount'
-is "$(sql "$port" 'show shared_buffers')" 8MB '... without what has a price'
-! pg_since 18 || is "$(sql "$port" 'show io_method')" sync '... like what needs a restart'
+! pg_since 18 || is "$(sql "$port" 'show io_method')" sync '... also what needs a restart'
 wait_for 120 status_ends
 unlike "$out" 'pg tune' 'status is content'
 

@@ -127,34 +127,6 @@ static void test_pg_tuning__what_a_user_has_set_stays_unless_it_is_unsafe(void *
         assert_string_equal(advice(c, cases[i][0], cases[i][1]).s, cases[i][2]);
 }
 
-static void test_pg_tuning__recommends_what_has_a_price(void **state)
-{
-    static const char *const cases[][3] = {
-        {NULL, "shared_buffers", "4500MB"},
-        {"shared_buffers=2.5 GB", "shared_buffers", "4500MB"},
-        {"shared_buffers=500000kB", "shared_buffers", "4500MB"},
-        {"shared_buffers=500000", "shared_buffers", ""},
-        {"shared_buffers=4GB", "shared_buffers", ""},
-        {NULL, "commit_delay", "500"},
-        {"commit_delay=0", "commit_delay", ""},
-        {NULL, "wal_recycle", ""},
-    };
-    const struct pfs_pg_cluster *c = &((struct pg_cluster *)*state)->c;
-
-    for (unsigned i = 0; i < sizeof(cases) / sizeof(*cases); i++) {
-        json_t *values = values_of(c, cases[i][0]);
-        json_t *list = pfs_pg_tuning_recommend(c, values, UINT64_C(10000) << 20);
-
-        assert_string_equal(pfs_json_string(pfs_json_named(list, cases[i][1]), "advised"),
-                            cases[i][2]);
-        json_decref(list);
-        json_decref(values);
-    }
-    pg_cluster_put(c, AUTO, "commit_delay = '500'\n");
-    assert_int_equal(pfs_pg_tuning_remove(c), 0);
-    assert_string_equal(pg_cluster_get(c, AUTO).s, "commit_delay = '500'\n");
-}
-
 static void test_pg_tuning__files_tell_of_standbys(void **state)
 {
     static const char *const cases[][3] = {
@@ -278,7 +250,6 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_pg_tuning__reads_values_in_the_order_of_postgres),
         TEST(test_pg_tuning__what_a_user_has_set_stays_unless_it_is_unsafe),
-        TEST(test_pg_tuning__recommends_what_has_a_price),
         TEST(test_pg_tuning__files_tell_of_standbys),
         TEST(test_pg_tuning__storage_that_may_tear),
         TEST(test_pg_tuning__a_copy_gets_what_the_user_leaves_open),
