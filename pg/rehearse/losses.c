@@ -225,6 +225,11 @@ static void account_for(struct accountant *a, const char *table, const json_t *f
         add(a, "drop", table, "", rows, json_object_get(ledger, "drop"));
         return;
     }
+    if (rows != UNKNOWN && pfs_json_bool(facts, "is_unreadable"))
+        pfs_json_set_text(a->report, "incomplete",
+                          pfs_path("%s can't be counted any more, so it may have lost rows",
+                                   pfs_json_string(facts, "name"))
+                              .s);
     if (is_truncated(a, facts, ledger)) {
         add(a, "truncate", table, "", rows, json_object_get(ledger, "truncate"));
         json_object_del(json_object_get(ledger, "effect"), "rewritten");

@@ -14,7 +14,7 @@ struct recount {
     struct pfs_pg_session *sql;
 };
 
-/* After a signal, a long count is given up, and the report makes do with the statements' own. */
+/* After a signal, a long count is given up, and the report is incomplete. */
 static void while_waiting(void *recount)
 {
     const struct recount *c = recount;

@@ -65,7 +65,8 @@ mkvol "$T/shop" && mount_vol "$T/shop" "$m" || bail 'no mount'
 make_shop autovacuum=off fsync=off max_prepared_transactions=1 <"$T/schema.sql"
 sql "$port" 'create materialized view m as select n, now() from generate_series(1, 10000) n;
     create unique index on m (n); create table tool (n int); insert into tool values (1);
-    create role app login; create table private as select 1 n; alter table private owner to app;
+    create role app login; create table own as select 1 n; alter table own owner to app;
+    create table private as select 1 n; alter table private owner to app;
     alter table private enable row level security, force row level security' -d shop
 sql "$port" 'create table other (a int)' && sql "$port" 'create database third template template0'
 rehearse() { pagefs rehearse -d shop --set fsync=off "$@"; }
@@ -103,6 +104,10 @@ prints 0 'Held EXCLUSIVE on public.m for [0-9. s]+, which blocks no reads' \
     -c 'select pg_sleep(1.1); commit'
 prints 125 'private may have been truncated' "a table that can't be counted" \
     rehearse --role app -- "${psql[@]}" -c "do 'begin truncate private; end'"
+prints 125 "own can't be counted any more" '... and one that could be counted only at first' \
+    rehearse --role app -- "${psql[@]}" -c "do 'begin delete from own;
+        alter table own enable row level security, force row level security; commit;
+        raise exception ''late''; end'"
 
 cat >"$T/queue.sh" <<'EOF'
 await() { until psql -XAtc "select 1 from pg_locks where $1" | grep -q 1; do :; done; }
