@@ -48,7 +48,7 @@ KUBERNETES_PACKAGES := podman mmdebstrap iproute2 nftables openssl curl jq postg
 PLATFORM_PACKAGES := qemu-system-x86 qemu-system-arm cpio kmod e2fsprogs openssl perl python3
 BENCH_PACKAGES := $(QUICKSTART_PACKAGES) python3 fio jq curl zstd linux-perf python3-psycopg \
     iproute2 systemd pgbouncer \
-    e2fsprogs xfsprogs btrfs-progs s3backer ceph-common ceph-mon ceph-osd radosgw
+    e2fsprogs xfsprogs btrfs-progs ceph-common ceph-mon ceph-osd radosgw
 
 # ---- where things go: one directory for each compiler and sanitizer ----------------------------
 comma  := ,
@@ -204,10 +204,10 @@ quickstart: ## Postgres on pagefs, killed and brought back, and its past, in two
 quickstart-stop: ## stop what quickstart left running, and remove it
 	@PAGEFS_BIN='$(abspath $(BIN))' tools/quickstart.sh stop
 
-bench: ## ratios against the same disk's ext4, as a table and a plot (as root; BENCH_FULL=1: all)
+bench: ## measure what docs/figures.md shows, in about an hour (as root; BENCH_ONLY=name: one case)
 	@$(MAKE) --no-print-directory install-packages PACKAGES='$(BENCH_PACKAGES)'
 	@$(MAKE) --no-print-directory all $(TOOL_BIN)
-	@$(TEST_ENV) tests/bench/run.sh --out $(BUILD)/bench $(BENCH_ARGS)
+	@$(TEST_ENV) tests/bench/run.sh --out $(BUILD)/bench.tsv $(BENCH_ARGS)
 
 # ---- installation --------------------------------------------------------------------------------
 .PHONY: install uninstall install-deps install-test-deps install-packages clean

@@ -1,12 +1,12 @@
 # A pod with a copy of the database of statefulset.yaml that goes when the pod does, as for a test.
 #
 #   kubectl apply -f inline.yaml
-#   kubectl exec -it scratch -- psql -U postgres
-#   kubectl delete pod scratch
+#   kubectl exec -it trial -- psql -U postgres
+#   kubectl delete pod trial
 apiVersion: v1
 kind: Pod
 metadata:
-  name: scratch
+  name: trial
 spec:
   securityContext: {runAsUser: 999, runAsGroup: 999, fsGroup: 999}
   containers:

@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
 """Run TPC-B on the servers of alternating.sh in turns of a second, and print tables.
 
-    alternate.py CONTENDERS CLIENTS:TURNS,... PGBIN VERSION MEASUREMENTS
+    alternate.py CONTENDERS CLIENTS:TURNS,... PGBIN VERSION
 
 Between its turns all processes of a contender are stopped, its clients too. So it pays for its own
-background work, and its sessions last. Each turn's figures are appended to MEASUREMENTS.
+background work, and its sessions last.
 """
 
 import bisect
@@ -209,16 +209,7 @@ def report(contenders):
     )
 
 
-def record(contenders, row, version, path):
-    """In the format of report.py."""
-    with open(path, "a", encoding="ascii") as out:
-        for c in contenders:
-            for name, values in ((row, c.tps()), (f"{row}-cpu", c.mount_cpu())):
-                if any(values):
-                    out.writelines(f"{name}\t{c.name}\t{v:.1f}\t{version}\n" for v in values)
-
-
-def main(path, phases, pgbin, version, measurements):
+def main(path, phases, pgbin, version):
     """The order changes, so that none always inherits the same one's write-back."""
     contenders = [Contender(line) for line in pathlib.Path(path).read_text("utf-8").splitlines()]
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
@@ -231,7 +222,6 @@ def main(path, phases, pgbin, version, measurements):
                     c.take_turn()
             for c in contenders:
                 c.end()
-            record(contenders, f"alternating-{clients}", version, measurements)
             print(f"\nTPC-B with {clients} client(s), Postgres {version}: medians and quartiles of {turns} turns")
             report(contenders)
     finally:

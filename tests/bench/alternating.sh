@@ -2,18 +2,11 @@
 # The load of sustained.sh on several systems that alternate each second, for differences that are
 # smaller than the machine's drift. This sets them up, and alternate.py measures.
 #
-# A contender is written [other-]SYSTEM[+SETTINGS…], such as pagefs+buffers+delay or other-served.
+# A contender is written [other-]SYSTEM[+SETTING…], such as pagefs+commit_delay=500 or other-served.
 # It has its own files and processes, in two cgroups: one with little memory for Postgres, its
 # clients and its mount, and one for what stands for other machines.
 
-alternating_scale=${BENCH_SUSTAINED_SCALE:-100}
-alternating_mib=${BENCH_SUSTAINED_MIB:-$((alternating_scale * 768 / 100))}
-declare -A alternating_settings=(
-    [buffers]=shared_buffers=$((alternating_mib * 45 / 100))MB
-    [datasync]=wal_sync_method=open_datasync
-    [delay]='commit_delay=500 commit_siblings=3'
-)
-alternating_settings[all]=${alternating_settings[*]}
+alternating_mib=${BENCH_SUSTAINED_MIB:-$((sustained_scale * 768 / 100))}
 
 # ---- what contenders are copied from -------------------------------------------------------------
 
@@ -121,7 +114,7 @@ warm_up() {
 
 # start_contender NAME: adds it to $T/contenders
 start_contender() {
-    local dir=$T/contender.$1 programs=$PAGEFS_BIN parts part more port near remote settings
+    local dir=$T/contender.$1 programs=$PAGEFS_BIN parts more port near remote settings
     IFS=+ read -ra parts <<<"${1#other-}"
     [[ $1 != other-* ]] || programs=${BENCH_OTHER:?must be the bin directory of another build}
     local PATH=$programs:$PATH
@@ -129,9 +122,7 @@ start_contender() {
     settings=("shared_buffers=$((sustained_scale * 192 / 100))MB" autovacuum=on max_wal_size=4GB
         {checkpoint_timeout,autovacuum_naptime}"=${#contenders[@]}min"
         "unix_socket_directories=$PGHOST")
-    more=${BENCH_SETTINGS-}
-    for part in "${parts[@]:1}"; do more+=" ${alternating_settings[$part]-$part}"; done
-    read -ra more <<<"$more"
+    read -ra more <<<"${BENCH_SETTINGS-} ${parts[*]:1}"
     settings+=("${more[@]}")
 
     port=$(free_ports 25)
@@ -162,13 +153,12 @@ stop_contender() {
 }
 
 case_alternating() {
-    local sustained_scale=$alternating_scale contenders name near remote
+    local contenders name near remote
     IFS=, read -ra contenders <<<"${BENCH_CONTENDERS:-pagefs,ext4}"
-    rm -rf "$progress/cluster.large" # it may have another scale
     for name in "${contenders[@]}"; do start_contender "$name"; done
     warm_up
     python3 -B "$here/alternate.py" "$T/contenders" "${BENCH_TURNS:-8:60,1:20}" "$PGBIN" \
-        "$PGMAJOR" "$progress/measurements" >>"$progress/tables" || die 'the turns have failed'
+        "$PGMAJOR" >>"$progress/tables" || die 'the turns have failed'
     note "    [$(elapsed) s] the turns are over"
     while IFS=$'\t' read -r name _ _ near remote _; do
         stop_contender "$name" "$near" "$remote" </dev/null

@@ -7,9 +7,11 @@
 #     empty    nothing
 
 port=54330
-scale=$BENCH_SCALE               # 15 MB each; Postgres' default shared_buffers is 128 MB
+scale=${BENCH_SCALE:-20}         # 15 MB each; Postgres' default shared_buffers is 128 MB
 orders=$((scale * 75000))        # rows, of 137 bytes
 loaded_orders=$((scale * 25000)) # so many of them are copied, indexed and restored
+orders_columns='id int, customer int, placed timestamp, amount numeric, status text, reference text,
+    note text'
 
 query() { sql $port "$1" || die "failed on $system: $1"; }
 
@@ -27,6 +29,13 @@ timed() {
     took=$(awk '/^Time: / { ms += $2 } END { print ms / 1000 }' "$T/timed.log")
 }
 
+# run_pgbench OPTION…: for $seconds; leaves $tps and $transactions
+run_pgbench() {
+    profiled pgbench -n -T "$seconds" -s "$scale" "$@"
+    tps=$(pgbench_tps)
+    transactions=$(awk '/actually processed/ { split($6, n, "/"); print n[1] }' "$T/pgbench.log")
+}
+
 # ---- what is in them -----------------------------------------------------------------------------
 
 fill_empty() { :; }
@@ -34,8 +43,7 @@ fill_tpcb() { pgbench -q -i -s "$scale"; }
 fill_orders() {
     local files=$progress/cluster.files
     install -d -o postgres "$files"
-    query "CREATE TABLE orders (id int, customer int, placed timestamp, amount numeric,
-            status text, reference text, note text);
+    query "CREATE TABLE orders ($orders_columns);
         INSERT INTO orders SELECT i, abs(hashint4(i) % $orders) + 1,
             timestamp '2020-01-01' + i * interval '7 s', abs(hashint4(-i) % 100000) * 0.01,
             (ARRAY['open', 'paid', 'shipped'])[i % 3 + 1], md5(i::text),
@@ -83,21 +91,16 @@ settings_of() {
         echo wal_compression=lz4
 }
 
-# tune DIR: as a user of pagefs would. An older build in PAGEFS_BIN gets what its manual advised.
+# tune DIR: as a user of pagefs would
 tune() {
-    if [[ $(pagefs pg --help) == *'pg tune'* ]]; then
-        quietly pagefs pg tune --apply -V "$1" -D "${1##*/}" --pg-bindir "$PGBIN" ||
-            die "$1 can't be tuned"
-    else
-        printf '%s=off\n' full_page_writes wal_recycle wal_init_zero >>"$1/postgresql.auto.conf"
-    fi
+    quietly pagefs pg tune --apply -V "$1" -D "${1##*/}" --pg-bindir "$PGBIN" ||
+        die "$1 can't be tuned"
 }
 
 # copy_cluster NAME DIR: with the settings of $system
 copy_cluster() {
     local settings=$2/postgresql.auto.conf
     make_cluster "$1"
-    test "$system" != btrfs || btrfs -q subvolume create "$2" || die 'no subvolume'
     cp -aT --sparse=never "$progress/cluster.$1/" "$2" || die "no copy in $2"
     echo "unix_socket_directories = '$PGHOST'" >>"$2/postgresql.conf"
     if [[ $system != *-defaults ]]; then

@@ -1,8 +1,6 @@
 # shellcheck shell=bash
-# Reads by Postgres when nothing is in memory: on the disk as it is, on one as slow as a cloud's
-# cheapest, and on a served mount that has been there before.
-
-cold_together=(cold throttled warm-restart)
+# Reads by Postgres when nothing is in memory: on the disk as it is, and on one as slow as a cloud's
+# cheapest.
 
 # uncache DIR…: only these files leave the kernel's cache, so the programs stay in it.
 uncache() {
@@ -19,15 +17,15 @@ for top in sys.argv[1:]:
 END
 }
 
-# start_cold [keep]: a new server on a new mount. A served one forgets its disk, or keeps it.
+# start_cold [SETTING…]: a new server on a new mount. A served one forgets its disk.
 start_cold() {
     test -e "${root[$system]}/orders" || { start_server orders && stop_server; }
     if is_pagefs "$system"; then
         umount_system "$system" || die "$system is not unmounted"
-        test "$system" != served -o -n "${1-}" || rm -rf "$T"/served.{local,cache}*
+        test "$system" != served || rm -rf "$T"/served.{local,cache}*
         mount_system "$system" || die "$system does not come back"
     fi
-    start_server orders
+    start_server orders "$@"
     orders_mib=$(query "SELECT pg_relation_size('orders') / 1048576.0")
     wait_for 60 at_rest
     sync -f "$cluster" "$T"
@@ -114,22 +112,4 @@ case_throttled() {
         remark 'The disk is not throttled: that takes a cgroup with the controller io or blkio.'
     fi
     test ! -e "${slow-}" || wait_for 10 rmdir "$slow" || die "$slow stays"
-}
-
-# ---- a served mount comes back -------------------------------------------------------------------
-
-# What is sent passes the loopback interface twice, before and behind the slow wire.
-network_bytes() { awk -F'[: ]+' '$2 == "lo" { printf "%.0f\n", $3 / 2 }' /proc/net/dev; }
-
-case_warm-restart() {
-    local bytes
-    test "$system" = served || return 0
-    start_cold
-    timed "$scan_orders"
-    stop_server
-    start_cold keep
-    bytes=$(network_bytes)
-    scan warm-restart
-    result warm-restart-fetched "$(calc "($(network_bytes) - $bytes) / 1048576")"
-    stop_server
 }

@@ -1,32 +1,5 @@
 # shellcheck shell=bash
-# What snapshots, history and copies of a running server cost, on the clusters of clusters.sh.
-
-copies_together=(snapshots history first-write)
-
-# snapshot NAME: of $cluster
-snapshot() {
-    case $system in
-    pagefs) pagefs snapshot create -V "$T/volume" "$1" >/dev/null ;;
-    btrfs) btrfs -q subvolume snapshot "$cluster" "${root[btrfs]}/$1" ;;
-    esac
-}
-
-# TPC-B while a snapshot is made each second, on pagefs too. They stay: deleting is work for later.
-case_snapshots() {
-    local maker i
-    [[ $system = @(pagefs|btrfs) ]] || return 0
-    start_warm tpcb
-    for ((i = 0; i < seconds; i++)); do
-        sleep 0.5 && { snapshot "second-$pass-$i" || exit; } &
-        sleep 1
-        wait "$!" || exit
-    done &
-    maker=$!
-    run_pgbench -c 8 -j 2
-    wait "$maker" || die 'no snapshot'
-    result snapshots "$tps"
-    stop_server
-}
+# What the history and the copies of a running server cost, on the clusters of clusters.sh.
 
 # The cluster tpcb where nothing else is. On pagefs that is a volume of which all is mounted.
 whole=$T/whole
@@ -53,7 +26,7 @@ layer_bytes() {
 # Every state of TPC-B from one checkpoint to the next: what a volume grows by, and what the WAL of
 # ext4 takes when each file is compressed as backup tools do it.
 case_history() {
-    local each=$((${BENCH_HISTORY_TRANSACTIONS:-scale * 1000} / 8)) bytes archive=$T/history.wal
+    local each=$((scale * 1000 / 8)) bytes archive=$T/history.wal
     case $system in
     pagefs)
         start_apart
@@ -80,53 +53,73 @@ case_history() {
     result history $((bytes / (each * 8)))
 }
 
-# ---- the first write on a copy -------------------------------------------------------------------
+# ---- the time to a usable copy -------------------------------------------------------------------
 
-copy_port=$((port + 5))
-
-write_on_copy() { sql $copy_port 'INSERT INTO pgbench_history (tid) VALUES (0)'; }
-
-# first_write ROW: four clients have worked for three times $seconds since a checkpoint, and go on.
-# The time is from the wish for a copy with all their commits until its server commits a row.
-first_write() {
-    local clients start name=$1-$pass before seconds=$((3 * seconds))
-    warm $port
-    settle
-    spawn "$PGBIN/pgbench" -p $port -n -c 4 -j 2 -T 600
-    clients=$!
-    before=$(query 'SELECT txid_current()')
-    sleep "$seconds"
-    result "$1-parent" $((($(query 'SELECT txid_current()') - before) / seconds))
-    start=$(now_ns)
-    if test "$system" = pagefs; then
-        quietly pagefs -V "$whole" branch create "$name" &&
-            quietly pagefs -V "$whole" pg start "$name" -p $copy_port
-    else
-        snapshot "$name" && rm "${root[btrfs]}/$name/postmaster.pid" &&
-            pg_start "${root[btrfs]}/$name" $copy_port
-    fi || die 'no server on the copy'
-    write_on_copy || die 'the copy takes no write'
-    result "$1" "$(seconds_from "$start")"
-    kill -ALRM "$clients"
-    wait "$clients" || die "$(<"$T/spawn.$clients.log")"
-    if test "$system" = pagefs; then
-        quietly pagefs -V "$whole" pg stop "$name" -m immediate
-    else
-        pg_stop "${root[btrfs]}/$name" immediate
-    fi || die 'the copy does not stop'
+wal_mib() {
+    query 'SELECT (pg_current_wal_lsn() - redo_lsn) / 2 ^ 20 FROM pg_control_checkpoint()'
 }
 
-case_first-write() {
-    case $system in
-    pagefs) start_apart ;;
-    btrfs) start_server tpcb ;;
-    *) return ;;
-    esac
-    first_write first-write
-    if [[ $system == pagefs && $(pagefs pg --help) == *'pg keep-warm'* ]]; then
-        quietly pagefs -V "$whole" pg keep-warm main || die 'it is not kept warm'
-        first_write first-write-warm
-        quietly pagefs -V "$whole" pg keep-warm main --off || die 'it stays warm'
-    fi
-    stop_server
+no_page_is_pending() { pagefs status -j | jq -e '.lazy_redo == null' >/dev/null; }
+
+# time_of ROW COMMAND…
+time_of() {
+    local start
+    start=$(now_ns)
+    quietly "${@:2}" || die "$1 has failed"
+    result "$1" "$(seconds_from "$start")"
+}
+
+# use_copy SOURCE: a client asks the gateway for a copy and commits a row. It then runs 1,000 TPC-B
+# transactions and a scan of all accounts, and 1,000 more transactions at full speed, which is when
+# no page is left to recover. Leaves in $parent_tps what the server at $port has done until then.
+use_copy() {
+    local row=copy-$1 url took start xid watcher
+    xid=$(query 'SELECT txid_current()') start=$(now_ns)
+    db_first used 'INSERT INTO pgbench_history (tid) VALUES (0)'
+    result "$row-commit" "$took"
+    {
+        until no_page_is_pending; do sleep 0.5; done
+        result "$row-full" "$(seconds_from "$start")"
+    } &
+    watcher=$!
+    time_of "$row-first" "$PGBIN/pgbench" -n -t 1000 "$url"
+    time_of "$row-scan" db_query "$url" 'SELECT sum(abalance) FROM pgbench_accounts'
+    wait "$watcher" || die 'the recovery is not watched'
+    parent_tps=$(query "SELECT (txid_current() - $xid) / $(seconds_from "$start")")
+    time_of "$row-later" "$PGBIN/pgbench" -n -t 1000 "$url"
+    quietly pagefs db delete used || die 'it is not deleted'
+}
+
+# One process makes them all, since its start isn't what is measured.
+time_branches() {
+    python3 - "$whole/branches" <<'END'
+import os, sys, time
+for i in range(100):
+    start = time.monotonic_ns()
+    os.mkdir(f"{sys.argv[1]}/b{i}")
+    print((time.monotonic_ns() - start) / 1e6)
+    time.sleep(0.02)
+END
+}
+
+# The primary rests after many transactions without a checkpoint.
+case_copies() {
+    local -x PAGEFS_VOLUME=$whole
+    local clients psql=(pagefs psql --pg-bindir "$PGBIN" main -Xc 'TABLE pgbench_branches')
+    start_apart checkpoint_timeout=1d max_wal_size=100GB
+    query CHECKPOINT
+    PGOPTIONS='-c synchronous_commit=off' pgbench -n -M prepared -c 4 -t $((scale * 2500))
+    result copy-wal "$(wal_mib)"
+    with_gateway use_copy rested
+    time_of copy-psql "${psql[@]}"
+    system=plain PAGEFS_LAZY_REDO=off with_gateway use_copy rested
+    system=plain PAGEFS_LAZY_REDO=off time_of copy-psql "${psql[@]}"
+
+    spawn "$PGBIN/pgbench" -p $port -n -c 4 -T 600
+    clients=$!
+    result branch "$(time_branches | quantile 0.5)"
+    kill -ALRM "$clients"
+    wait "$clients" || die "$(<"$T/spawn.$clients.log")"
+    pg_stop "$cluster" immediate && umount_system whole && rm -r "$whole" "$whole.volume" ||
+        die 'the volume stays'
 }

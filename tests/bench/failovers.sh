@@ -34,40 +34,22 @@ has_committed() {
     committed=$(awk "\$2 > $killed && \$3 == \"${net_of[$1]}\" { print \$2; exit }" "$T/acked")
     test -n "$committed"
 }
-logged() { date +%s.%N -d "$(grep "$2" "$1" | tail -n1 | cut -d' ' -f1-3)"; }
 
 # fail_over warm|cold [OPTION of the agent]
 fail_over() {
-    local victim=$primary heir=${standbys[0]} detected log own=0
+    local victim=$primary heir=${standbys[0]} detected
     kill_under_load "$victim"
     first_commit "$heir"
     detected=$(awk "\$1 > $killed { print \$1; exit }" "$T/detected")
-    if test "$1" = cold; then
-        log=$T/$heir/data/pagefs-postgres.log
-        own="$(logged "$log" 'ready to accept') - $(logged "$log" 'was interrupted')"
-        say ha-cold-recovery "$own"
-    fi
     say "ha-$1" "$committed - $killed"
-    say "ha-$1-detected" "$committed - $detected - ($own)"
+    say "ha-$1-detected" "$committed - $detected"
     agent_start "$victim" "${usual[@]}" "${@:2}" && settle
-}
-
-# cold_reads ROW OPTION: a table that never changes, by a mount that has nothing of it.
-cold_reads() {
-    local file began
-    file=$T/reader/data/$(ask any "select pg_relation_filepath('still')")
-    elsewhere reader "$2"
-    began=$EPOCHREALTIME
-    cat "$file" >/dev/null
-    say "$1" "1 / ($EPOCHREALTIME - $began) * $(stat -c %s "$file") / 1048576"
-    umount_vol "$T/reader"
 }
 
 hosts_up a b || bail 'no cluster'
 agent_start a "${usual[@]}" && settle && pgbench -iqs 5
-ask a 'create table still as table pgbench_accounts' && ask a 'vacuum freeze' && ask a checkpoint
+ask a 'vacuum freeze' && ask a checkpoint
 in_net core "$PGBIN/pg_basebackup" -h "${net_of[a]}" -c fast -D "$T/plain"
-pagefs snapshot create -V "$v" before
 began=$EPOCHREALTIME
 agent_start b "${usual[@]}" && wait_for 60 holds b true
 say ha-replica "$EPOCHREALTIME - $began"
@@ -82,13 +64,7 @@ agent_start "${standbys[0]}" "${usual[@]}" --cold && settle
 for ((n = 0; n < others; n++)); do fail_over cold --cold; done
 client_stop
 say ha-failovers "$warm + $others"
-say ha-acknowledged "$(acked)"
 say ha-lost "$(missing any)"
-say ha-stores "$(json_of '.followed[] | select(.name == "main").stores' pagefs status "$v")"
-for ((n = 0; n < others; n++)); do
-    cold_reads ha-reads snapshot=before
-    cold_reads ha-reads-after ro,branch=main
-done
 end_process TERM "${agent[${standbys[0]}]}" "${agent[$primary]}"
 
 # ---- a server that sleeps ------------------------------------------------------------------------

@@ -4,14 +4,7 @@
 has_replayed() { # LSN OPTION of psql…
     test "$("$PGBIN/psql" -XAt "${@:2}" -c "SELECT pg_last_wal_replay_lsn() >= '$1'")" = t
 }
-seconds_since() { awk "BEGIN { print $EPOCHREALTIME - $1 }"; }
-
-# time_copy ROW DIR
-time_copy() {
-    local began=$EPOCHREALTIME
-    quietly pagefs psql --pg-bindir "$PGBIN" -V "$2" main -c 'SELECT 1' || die 'no copy'
-    result "$1" "$(seconds_since "$began")"
-}
+follow_seconds=${BENCH_FOLLOW_SECONDS:-30}
 
 # follow_checkpoint DIR: production makes one, and the follower its restartpoint.
 follow_checkpoint() {
@@ -21,8 +14,8 @@ follow_checkpoint() {
         "$PGBIN/psql" -Xq "${follower[@]}" -c CHECKPOINT || die 'no restartpoint'
 }
 
-# catch_up ROW BUFFERS: the standby and the follower stop at a checkpoint. Then each in turn starts
-# with these shared_buffers, and replays what it has missed. Leaves $agent.
+# The standby and the follower stop at a checkpoint. Then each in turn starts with fewer buffers
+# than data, and replays what it has missed. Leaves $agent.
 catch_up() {
     local from to began mib
     follow_checkpoint "$dir"
@@ -30,20 +23,20 @@ catch_up() {
     from=$(query 'SELECT pg_current_wal_lsn()')
     wait_for 600 has_replayed "$from" -p $((port + 1)) && sql $((port + 1)) CHECKPOINT &&
         pg_stop "$standby" || die 'the standby does not stop'
-    pgbench -n -c 8 -j 2 -T "${BENCH_FOLLOW_SECONDS:-60}"
+    pgbench -n -c 8 -j 2 -T "$follow_seconds"
     to=$(query 'SELECT pg_current_wal_lsn()')
     mib=$(query "SELECT ('$to'::pg_lsn - '$from') / 2 ^ 20")
 
-    began=$EPOCHREALTIME
-    pg_start "$standby" $((port + 1)) "shared_buffers=$2" &&
+    began=$(now_ns)
+    pg_start "$standby" $((port + 1)) shared_buffers=256MB &&
         wait_for 600 has_replayed "$to" -p $((port + 1)) || die 'the standby does not catch up'
-    system=ext4 result "$1" "$(awk "BEGIN { print $mib / $(seconds_since "$began") }")"
+    system=ext4 result follow-replay "$(calc "$mib / $(seconds_from "$began")")"
 
-    began=$EPOCHREALTIME
-    spawn pagefs follow --foreground --set "shared_buffers=$2" "$dir"
+    began=$(now_ns)
+    spawn pagefs follow --foreground --set shared_buffers=256MB "$dir"
     agent=$!
     wait_for 600 has_replayed "$to" -h "$dir.follow/server" -p 5432 || die 'it does not catch up'
-    result "$1" "$(awk "BEGIN { print $mib / $(seconds_since "$began") }")"
+    result follow-replay "$(calc "$mib / $(seconds_from "$began")")"
 }
 
 start_follower() {
@@ -54,57 +47,35 @@ start_follower() {
         die 'no follower'
 }
 
+# Production works at full speed after a checkpoint, and then goes on at a steady rate.
+copy_follower() {
+    local clients
+    local -x PAGEFS_VOLUME=$dir
+    follow_checkpoint "$dir"
+    pgbench -n -c 8 -j 2 -T "$follow_seconds"
+    wait_for 600 has_replayed "$(query 'SELECT pg_current_wal_lsn()')" \
+        -h "$dir.follow/server" -p 5432 || die 'it does not catch up'
+    spawn "$PGBIN/pgbench" -p $port -n -c 4 -R 300 -T 86400
+    clients=$!
+    result copy-follower-wal "$(wal_mib)"
+    with_gateway use_copy follower
+    kill -ALRM "$clients"
+    wait "$clients" || die "$(<"$T/spawn.$clients.log")"
+}
+
 case_follow() {
-    local dir=$T/follower source=$T/source standby=$T/standby agent buffers
+    local dir=$T/follower source=$T/source standby=$T/standby agent round
     start_follower
     install -d -o postgres -m 700 "$standby" &&
         as_postgres "$PGBIN/pg_basebackup" -p $port -D "$standby" -c fast -R &&
         pg_start "$standby" $((port + 1)) || die 'no standby'
-    buffers=$("$PGBIN/psql" -XAt -h "$dir.follow/server" -p 5432 -c 'SHOW shared_buffers')
-    for _ in 1 2 3; do
-        catch_up follow-replay-evicting 256MB
-        catch_up follow-replay "$buffers"
-    done
+    for ((round = 0; round < rounds; round++)); do catch_up; done
     pg_stop "$standby" immediate
+    copy_follower
 
     quietly pagefs unfollow "$dir" && wait "$agent" && quietly pagefs umount "$dir"
     pg_stop "$source" immediate
     rm -rf "$source" "$standby" "$dir.pagefs"
-}
-
-wal_mib() {
-    query 'SELECT (pg_current_wal_lsn() - redo_lsn) / 2 ^ 20 FROM pg_control_checkpoint()'
-}
-
-# Production makes no checkpoint after the first. It works at full speed, rests while `pagefs psql`
-# is timed, and then goes on at a steady rate.
-case_follow-copies() {
-    local dir=$T/follower source=$T/source burst=${BENCH_FOLLOW_SECONDS:-60} clients
-    local -x PAGEFS_VOLUME=$dir
-    start_follower
-    follow_checkpoint "$dir"
-    time_copy follow-copy "$dir"
-    pgbench -n -c 8 -j 2 -T "$burst"
-    wait_for 600 has_replayed "$(query 'SELECT pg_current_wal_lsn()')" \
-        -h "$dir.follow/server" -p 5432 || die 'it does not catch up'
-    result follow-wal "$(wal_mib)"
-    for _ in 1 2; do
-        time_copy follow-copy-late "$dir"
-        system=plain PAGEFS_LAZY_REDO=off time_copy follow-copy-late "$dir"
-        as_other time_copy follow-copy-late "$dir"
-    done
-
-    spawn "$PGBIN/pgbench" -p $port -n -c 4 -R "${BENCH_FOLLOW_TPS:-1000}" -T 86400
-    clients=$!
-    sleep $((${BENCH_FOLLOW_WAIT:-300} - burst))
-    result follow-create-wal "$(wal_mib)"
-    db_beside_other follow-create-late
-    kill -ALRM "$clients"
-    wait "$clients" || die "$(<"$T/spawn.$clients.log")"
-
-    quietly pagefs unfollow "$dir" && quietly pagefs umount "$dir"
-    pg_stop "$source" immediate
-    rm -rf "$source" "$dir.pagefs"
 }
 
 # --- what a row costs a logical follower, and Postgres' own subscription -------------------------
@@ -144,8 +115,8 @@ apply_cost() {
 each_by_itself() { echo "DO \$\$ BEGIN FOR i IN 1..$1 LOOP $2; COMMIT; END LOOP; END \$\$"; }
 
 case_follow-logical() {
-    local dir=$T/follower source=$T/source subscriber=$T/subscriber agent
-    local bulk=500000 small=100000
+    local dir=$T/follower source=$T/source subscriber=$T/subscriber agent round
+    local bulk=$((scale * 12500)) small=$((scale * 2500))
     local table='CREATE TABLE orders (id bigserial PRIMARY KEY, total int, note text,
                                       at timestamptz)'
     local insert='INSERT INTO orders (total, note, at) SELECT i, md5(i::text), now()'
@@ -161,7 +132,7 @@ case_follow-logical() {
     agent=$(jq .pid "$dir.pagefs/follower")
     adopt "$agent"
 
-    for _ in 1 2 3; do
+    for ((round = 0; round < rounds; round++)); do
         apply_cost follow-logical-bulk $bulk "$insert FROM generate_series(1, $bulk) i"
         apply_cost follow-logical-small $small "$(each_by_itself $small "$insert")"
         apply_cost follow-logical-updates $small "UPDATE orders SET total = 0 WHERE id <= $small"

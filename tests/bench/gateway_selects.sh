@@ -15,7 +15,7 @@ cpu_ticks() { awk '{ sub(/.*\) /, ""); print $12 + $13 }' "/proc/$1/stat"; }
 selects_through() {
     local ticks selects
     ticks=$(cpu_ticks "$2")
-    selects_pgbench -n -S -c 8 -j 2 -T $(((seconds + 3) / 4)) "$3"
+    selects_pgbench -n -S -c 8 -j 2 -T "$seconds" "$3"
     ticks=$(($(cpu_ticks "$2") - ticks))
     selects=$(awk '/actually processed/ { print $6 + 0 }' "$T/pgbench.log")
     result "$1" "$(pgbench_tps)"
@@ -29,7 +29,7 @@ case_gateway-selects() {
         pg_init "$work/m/branches/main/pgdata" -N &&
         gateway_start --volume "$work/volume" --set autovacuum=off --set shared_buffers=256MB &&
         url=$(pagefs db create selects) || die 'no database from the gateway'
-    selects_pgbench -q -i -s "${BENCH_GATEWAY_SCALE:-10}" "$url"
+    selects_pgbench -q -i -s $((scale / 2)) "$url"
 
     # The server's own directory is closed to all but the gateway.
     socket=$work/.s.PGSQL.5432
@@ -43,7 +43,7 @@ case_gateway-selects() {
             test $mode = disable || row+=-tls
             selects_through $row "$gateway_pid" \
                 "$(url_at "$url" "127.0.0.1:$PAGEFS_PG_PORT" sslmode=$mode)"
-            selects_through $row-pgbouncer "$bouncer" \
+            system=pgbouncer selects_through $row "$bouncer" \
                 "$(url_at "$url" "127.0.0.1:$bouncer_port" sslmode=$mode)"
         done
     done

@@ -14,8 +14,6 @@ for pid in sys.argv[1:]:
     total += time.clock_gettime(clock.value)
 print(total * 1000)' "$@"
 }
-many_memory_kib() { awk '/^RssAnon/ { print $2 }' "/proc/${many_pid[$1]}/status"; }
-many_disk_kib() { du -sck "$many_dir/$1"* | awk 'END { print $1 }'; }
 many_await_upload() { sleep 7; }
 
 # many_pageserver NAME PORT LOGGED-WHEN-READY
@@ -50,7 +48,7 @@ many_create() {
     seq -f b%g "$2" "$3" | xargs -n1 pagefs -V "$1" branch create >/dev/null || die 'no branches'
 }
 
-# many_time_creations ROW MOUNT PID…
+# many_time_creations SYSTEM MOUNT PID…
 many_time_creations() {
     local count before made=0
     for count in 10 1000 10000; do
@@ -59,36 +57,16 @@ many_time_creations() {
         before=$(many_cpu_ms "${@:3}") made=$((count + 200))
         many_create "$2" $((count + 1)) "$made"
         many_await_upload
-        result "$1-$count" "$(calc "($(many_cpu_ms "${@:3}") - $before) / 200")"
+        system=$1 result "branches-$count" "$(calc "($(many_cpu_ms "${@:3}") - $before) / 200")"
     done
 }
 
 case_branches-many() {
     many_start
-    many_time_creations branches-served "$many_dir/served" "${many_pid[@]}"
+    many_time_creations served "$many_dir/served" "${many_pid[@]}"
     many_stop
     mkvol "$T/many.volume" && mkdir "$T/many" &&
         mount.pagefs "$T/many.volume" "$T/many" </dev/null || die 'no local mount'
-    many_time_creations branches-local "$T/many" "$(daemon_pid "$T/many.volume")"
+    many_time_creations pagefs "$T/many" "$(daemon_pid "$T/many.volume")"
     quietly pagefs umount "$T/many" || die 'it is not unmounted'
-}
-
-case_branches-small() {
-    local -A before
-    local count=100 i name what
-    many_start
-    many_await_upload
-    for name in "${!many_pid[@]}"; do
-        for what in memory disk; do before[$what-$name]=$("many_${what}_kib" "$name"); done
-    done
-    many_create "$many_dir/served" 1 "$count"
-    for ((i = 1; i <= count; i++)); do
-        dd of="$many_dir/served/branches/b$i/file" conv=fsync status=none <<<x || die 'no write'
-    done
-    many_await_upload
-    for name in "${!before[@]}"; do
-        result "branches-$name" \
-            "$(calc "($("many_${name%-*}_kib" "${name#*-}") - ${before[$name]}) / $count")"
-    done
-    many_stop
 }

@@ -1,15 +1,16 @@
 #!/bin/bash
-# Sets the systems up, and makes the measurements of run.sh on one version of Postgres.
+# Sets the systems up, and makes the measurements of run.sh.
 #
 # A turn is one case on one system in one round. A turn that fails ends this script, which takes
 # all its mounts and servers with it. run.sh then starts it again, and it goes on from these files
 # in $progress:
 #
-#     measurements   row, system, value and version of Postgres, with tabs between them
+#     measurements   see report.py
+#     run            the fields that all measurements of this run share
 #     begun          the turns that are not to be made again
 #     turn           the one that is being made; run.sh moves it to
 #     failed         cases that are left out on a system from then on
-#     start          as old as the first attempt on this version
+#     start          as old as the first attempt
 #     cluster.NAME   see clusters.sh
 
 here=$(cd "$(dirname "$0")" && pwd)
@@ -19,85 +20,53 @@ export TMPDIR=${BENCH_DIR:-/var/tmp}
 tap_done=yes # what is printed here isn't TAP
 progress=${PAGEFS_BENCH_PROGRESS:-$T}
 
-if test -n "${BENCH_FULL-}"; then
-    : "${BENCH_SECONDS:=15}" "${BENCH_SCALE:=50}" "${BENCH_LOOP_GIB:=24}"
-    all=pagefs,nouring,pagefs-defaults,served,ext4,awake,ext4-defaults,standbys,xfs,btrfs
-    : "${BENCH_SYSTEMS:=$all}"
-    export BENCH_FAILOVERS=${BENCH_FAILOVERS:-100}
-else
-    : "${BENCH_SECONDS:=3}" "${BENCH_SCALE:=20}" "${BENCH_FILES:=30000}"
-    if test -z "${BENCH_ONLY-}"; then
-        BENCH_ONLY=tpcb-1,tpcb-8,snapshots,busy,latency,spill,temp,copy,index,dump,cold
-        BENCH_ONLY+=,throttled,warm-restart,history,first-write
-        : "${BENCH_MINUTES:=10}" "${BENCH_HANG:=120}"
-    fi
-fi
-seconds=$BENCH_SECONDS
+seconds=${BENCH_SECONDS:-3}
 fio_seconds=$(((seconds + 2) / 3))
 rounds=${BENCH_ROUNDS:-3}
+hang_seconds=${BENCH_HANG:-1800}
 
-# shellcheck source=systems.sh
+# shellcheck source-path=SCRIPTDIR
 . "$here/systems.sh"
-# shellcheck source=clusters.sh
 . "$here/clusters.sh"
-# shellcheck source=profile.sh
 . "$here/profile.sh"
-# shellcheck source=cases.sh
-. "$here/cases.sh"
-# shellcheck source=workloads.sh
 . "$here/workloads.sh"
-# shellcheck source=cold.sh
 . "$here/cold.sh"
-# shellcheck source=copies.sh
-. "$here/copies.sh"
-# shellcheck source=history.sh
-. "$here/history.sh"
-# shellcheck source=quorum.sh
-. "$here/quorum.sh"
-# shellcheck source=remote.sh
-. "$here/remote.sh"
-# shellcheck source=pageserver.sh
-. "$here/pageserver.sh"
-# shellcheck source=volumes.sh
-. "$here/volumes.sh"
-# shellcheck source=readers.sh
-. "$here/readers.sh"
-# shellcheck source=mistakes.sh
-. "$here/mistakes.sh"
-# shellcheck source=gateway_selects.sh
-. "$here/gateway_selects.sh"
-# shellcheck source=databases.sh
-. "$here/databases.sh"
+. "$here/tuning.sh"
 . "$here/sustained.sh"
 . "$here/alternating.sh"
-. "$here/aged.sh"
+. "$here/copies.sh"
+. "$here/databases.sh"
+. "$here/gateway_selects.sh"
 . "$here/following.sh"
-. "$here/long_history.sh"
+. "$here/mistakes.sh"
+. "$here/pageserver.sh"
+. "$here/remote.sh"
+. "$here/volumes.sh"
+. "$here/readers.sh"
 . "$here/many_branches.sh"
 
-on_any_system=" ${postgres_together[*]} ${workloads_together[*]} ${cold_together[*]} "
-together=("${postgres_together[@]}" "${workloads_together[@]}" "${cold_together[@]}"
-    "${copies_together[@]}" "${files_together[@]}" "${history_together[@]}" "${quorum_together[@]}")
-alone+=("${history_alone[@]}" "${remote_alone[@]}" "${pageserver_alone[@]}" mistakes undo)
-together+=("${sustained_together[@]}")
-on_any_system+='sustained-served '
-alone+=("${volumes_alone[@]}" follow follow-copies follow-logical long-history merge-cores)
-alone+=(branches-many branches-small aged)
-alone+=(gateway-selects "${databases_alone[@]}" alternating)
-# In one round: they take long, and say quantiles or sizes themselves.
-once=" ${history_together[*]} failover history ${sustained_together[*]} "
-test -n "${BENCH_FULL-}" || once+='init '
+# case_NAME measures on $system, and reports by `result`. The short cases take turns, round after
+# round. The others run once, in this order: Ceph comes last, since it keeps running.
+short=(tpcb-1 tpcb-8 select latency spill temp copy index dump cold throttled
+    tuning-writes tuning-reads)
+long=(history sustained sustained-copies sustained-slow sustained-served copies db-create
+    gateway-selects follow follow-logical mistakes undo ha pageserver-takeover pageserver-mount
+    pageserver-reads remote)
+on_request=(tuning-io-method db-many branches-many volumes-idle volumes-readers alternating)
 
-# The systems of a case unless BENCH_SYSTEMS is set, where they aren't pagefs and ext4.
+# The systems of a case unless BENCH_SYSTEMS is set. A case that isn't here runs only on pagefs.
 declare -A compared=(
-    [sustained]='pagefs ext4 btrfs' [sustained-copies]=pagefs [sustained-served]='served standbys'
-    [tpcb-8]='pagefs ext4 pagefs-defaults ext4-defaults served standbys nouring awake'
-    [snapshots]='pagefs btrfs' [first-write]='pagefs btrfs'
-    [copy]='pagefs ext4 served' [cold]='pagefs ext4 served' [warm-restart]=served
+    [tpcb-8]='pagefs ext4 served standbys' [copy]='pagefs ext4 served' [cold]='pagefs ext4 served'
+    [sustained]='pagefs ext4 btrfs' [sustained-served]='served standbys'
+    [tuning-reads]='pagefs served'
 )
+for name in tpcb-1 select latency spill temp index dump throttled history sustained-slow; do
+    compared[$name]='pagefs ext4'
+done
 
 if test -n "${BENCH_LIST-}"; then
-    printf '%s\n' "${together[@]}" "${alone[@]}"
+    printf '%s\n' "${short[@]}" "${long[@]}"
+    printf '%s (on request)\n' "${on_request[@]}"
     exit
 fi
 
@@ -117,30 +86,30 @@ die() {
 # result ROW VALUE: as the cases say it, of the $system whose turn it is
 result() {
     [[ $2 =~ ^-?[0-9.]+(e[-+]?[0-9]+)?$ ]] || die "$1 on $system is '$2', not a number"
-    printf '%s\t%s\t%s\t%s\n' "$1" "$system" "$2" "$PGMAJOR" >>"$progress/measurements"
+    printf '%s\t%s\t%s\t%s\n' "$1" "$system" "$2" "$run_fields" >>"$progress/measurements"
     note "    $system: $1 $2"
 }
 
 calc() { awk "BEGIN { print $1 }"; }
-chosen() { test -z "${BENCH_ONLY-}" || [[ ",$BENCH_ONLY," == *",$1,"* ]]; }
+chosen() {
+    if test -n "${BENCH_ONLY-}"; then
+        [[ ",$BENCH_ONLY," == *",$1,"* ]]
+    else
+        [[ " ${on_request[*]} " != *" $1 "* ]]
+    fi
+}
 elapsed() { echo $((EPOCHSECONDS - $(stat -c %Y "$progress/start"))); }
 
 # systems_of CASE
 systems_of() {
-    local system list=${BENCH_SYSTEMS:-${compared[$1]-pagefs ext4}}
-    for system in ${list//,/ }; do
-        case $system in
-        pagefs | ext4 | xfs | btrfs) ;;
-        nouring | awake) [[ "$on_any_system${files_together[*]} " == *" $1 "* ]] || continue ;;
-        *) [[ $on_any_system == *" $1 "* ]] || continue ;;
-        esac
-        echo "$system"
-    done
+    local list=${compared[$1]-pagefs}
+    test -z "${compared[$1]-}" || list=${BENCH_SYSTEMS:-$list}
+    echo "${list//,/ }"
 }
 
 # attempt WHAT COMMAND…: unless it has failed before. If it ends this script, run.sh knows what did.
 attempt() {
-    local what="$1, Postgres $PGMAJOR"
+    local what=$1
     shift
     ! grep -qxF "$what" "$progress/failed" || return 0
     echo "$what" >"$progress/turn"
@@ -150,14 +119,14 @@ attempt() {
 
 measure() {
     wait_for 60 at_rest
-    if test "$system" = awake; then awake "case_$1" awake; else "case_$1" "$system"; fi
+    if test "$system" = awake; then awake "case_$1"; else "case_$1"; fi
 }
 
 # take_turn CASE SYSTEM ROUND
 take_turn() {
     system=$2
-    test -n "${root[$system]-}" && ! grep -qxF "$* $PGMAJOR" "$progress/begun" || return 0
-    echo "$* $PGMAJOR" >>"$progress/begun"
+    test -n "${root[$system]-}" && ! grep -qxF "$*" "$progress/begun" || return 0
+    echo "$*" >>"$progress/begun"
     attempt "$1 on $system" measure "$1"
 }
 
@@ -171,8 +140,8 @@ watch_turns() {
     local begun id
     while sleep 5; do
         begun=$(stat -c %Y "$progress/turn" 2>/dev/null) || continue
-        ((EPOCHSECONDS - begun > BENCH_HANG)) || continue
-        note "bench: no end after $BENCH_HANG s: $(<"$progress/turn")"
+        ((EPOCHSECONDS - begun > hang_seconds)) || continue
+        note "bench: no end after $hang_seconds s: $(<"$progress/turn")"
         kill -TERM $$
         for id in $(descendants $$); do
             test "$id" = "$BASHPID" || kill -KILL "$id" 2>/dev/null
@@ -181,16 +150,26 @@ watch_turns() {
     done
 }
 
-test -e "$progress/start" || touch "$progress/start"
+# measure_case CASE ROUND
+measure_case() {
+    local turns turn
+    chosen "$1" || return 0
+    note "[$(elapsed) s] $1, round $2"
+    read -ra turns < <(systems_of "$1")
+    for ((turn = 0; turn < ${#turns[@]}; turn++)); do
+        take_turn "$1" "${turns[(turn + $2 - 1) % ${#turns[@]}]}" "$2"
+    done
+}
+
 test -z "${PAGEFS_BENCH_NET-}" || ip link set lo up
 need_postgres
-if test -n "${BENCH_HANG-}"; then
-    watch_turns &
-    adopt "$!" && disown
-fi
+version=$(pagefs --version)
+run_fields=$(<"$progress/run")$'\t'${version#pagefs }$'\t'$PGMAJOR
+watch_turns &
+adopt "$!" && disown
 
 wanted=pagefs
-for name in "${together[@]}" "${alone[@]}"; do
+for name in "${short[@]}" "${long[@]}"; do
     ! chosen "$name" || wanted+=" $(systems_of "$name")"
 done
 for name in pagefs nouring pagefs-defaults served ext4 awake ext4-defaults standbys xfs btrfs; do
@@ -201,28 +180,9 @@ note "Postgres $PGMAJOR on ${systems[*]}, $(df --output=source,fstype "$T" | tai
 remark "FUSE over io_uring: $(pagefs status --json "$T/volume" | jq .uring)."
 
 for ((pass = 1; pass <= rounds; pass++)); do
-    for name in "${together[@]}"; do
-        chosen "$name" || continue
-        if test $pass != 1; then
-            [[ $once != *" $name "* ]] || continue
-            # The margin is for this case, and for cleaning up.
-            if test -n "${BENCH_MINUTES-}" && (($(elapsed) > BENCH_MINUTES * 60 - 40)); then
-                remark "Time was up after $BENCH_MINUTES minutes: some cases have fewer rounds."
-                break 2
-            fi
-        fi
-        note "[$(elapsed) s] $name, round $pass of $rounds"
-        mapfile -t turns < <(systems_of "$name")
-        for ((turn = 0; turn < ${#turns[@]}; turn++)); do
-            take_turn "$name" "${turns[(turn + pass - 1) % ${#turns[@]}]}" $pass
-        done
-    done
+    for name in "${short[@]}"; do measure_case "$name" $pass; done
 done
 test -z "${root[served]-}" || pageserver_umount # the cases below mount it themselves
-for name in "${alone[@]}"; do
-    chosen "$name" || continue
-    note "[$(elapsed) s] $name"
-    take_turn "$name" pagefs 1
-done
+for name in "${long[@]}" "${on_request[@]}"; do measure_case "$name" 1; done
 note "[$(elapsed) s] done"
 disown -a # or the shell reports each process that is ended now

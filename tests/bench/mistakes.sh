@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # Finding a mistake and taking it back: pg diff and pg undo of 200 rows in a small and in a large
-# table, a restore from a base backup instead, and pg log against pg_waldump.
+# table, a restore from a base backup instead, and how fast pg log reads.
 #
 # Each table has a cluster and a volume of its own. To be quick, it is made on the local filesystem
 # and copied to the volume; the original then serves as the base backup. It has a primary key, and
@@ -44,10 +44,8 @@ mistakes_rows() {
     mistakes_measure "pg-diff$2" pagefs pg diff -V "$mount" "main@before-xid:$xid" main \
         --table orders
     test "$(grep -c wrong "$T/output")" = 100 || die "pg diff has missed rows"
-    test -z "$2" || result pg-diff-memory "$mib"
     mistakes_measure "pg-undo$2" pagefs pg undo -V "$mount" "$xid" --apply
     test "$(mistakes_sql "$state")" = "$before" || die "pg undo has not brought the rows back"
-    test -z "$2" || result pg-undo-memory "$mib"
 }
 
 # mistakes_wal COMMITS: small transactions that insert, update and delete, and one large one. Both
@@ -74,7 +72,7 @@ mistakes_wal() {
         start=$(now_ns)
         "$PGBIN/pg_waldump" --stats -p "$archive" -s "$from" -e "$to" >"$T/output" ||
             die "pg_waldump has failed"
-        result pg-log-waldump "$(awk "BEGIN { print $size * 1e9 / ($(now_ns) - $start) }")"
+        system=ext4 result pg-log "$(awk "BEGIN { print $size * 1e9 / ($(now_ns) - $start) }")"
     done
 }
 
@@ -95,7 +93,7 @@ mistakes_restore() {
     pg_start "$restored" $mistakes_port &&
         wait_for 600 sql $mistakes_port 'SELECT FROM orders WHERE id = 2' ||
         die "the base backup does not recover"
-    result pg-restore "$(awk "BEGIN { print ($(now_ns) - $start) / 1e9 }")"
+    system=ext4 result pg-undo-large "$(awk "BEGIN { print ($(now_ns) - $start) / 1e9 }")"
     pg_stop "$restored" immediate
 }
 
@@ -121,9 +119,7 @@ mistakes_table() {
 }
 
 case_mistakes() {
-    local both=100,1024
-    test -z "${BENCH_FULL-}" || both=100,10240
-    both=${BENCH_MISTAKES_MIB:-$both}
+    local both=${BENCH_MISTAKES_MIB:-100,1024}
     mistakes_table "${both%,*}" ''
     mistakes_table "${both#*,}" -large
 }
@@ -150,11 +146,10 @@ undo_measure() {
 }
 
 case_undo() {
-    local work=$T/undo both=100000,300 writers peak=0 rows small before start xid
+    local work=$T/undo writers peak=0 rows small before start xid
     local mount=$work/mount state='SELECT count(*), sum(hashtext(id || plan)) FROM users'
     local update="UPDATE users SET plan = 'free'; SELECT txid_current()"
-    test -z "${BENCH_FULL-}" || both=1000000,3000
-    IFS=, read -r rows small <<<"${BENCH_UNDO:-$both}"
+    IFS=, read -r rows small <<<"${BENCH_UNDO:-300000,1000}"
     mkdir -p "$work" && mkvol "$work/volume" &&
         mount_vol "$work/volume" "$mount" -o "branch=main,$mount_options" &&
         pg_init "$mount/data" -N && pg_start "$mount/data" $mistakes_port || die 'no server'

@@ -3,9 +3,6 @@
 # come from a pageserver. Each process is on this machine, but all they tell each other takes a
 # network's time (../tools/slowwire.c).
 
-pageserver_alone=(pageserver-reads pageserver-memory pageserver-tpcb pageserver-lag
-    pageserver-takeover pageserver-mount ha)
-
 pageserver_delay=${BENCH_PAGESERVER_DELAY:-150} # µs in each direction
 pageserver_mib=${BENCH_PAGESERVER_MIB:-512}     # sixteen times the block cache
 pageserver_ports=$(free_ports 40)
@@ -78,11 +75,9 @@ pageserver_umount() {
     rm -rf "$T/served.cache"
 }
 
-# pageserver_lag [VOLUME]: journal that was committed, and that the pageserver doesn't have yet.
-pageserver_lag() {
-    pagefs status --json -V "${1-$T/served.volume}" | jq '[.followed[].lag_bytes] | max'
+pageserver_has_all() {
+    pagefs status --json -V "$T/served.volume" | jq -e 'all(.followed[]; .lag_bytes == 0)' >/dev/null
 }
-pageserver_has_all() { test "$(pageserver_lag)" = 0; }
 
 # ---- reads ---------------------------------------------------------------------------------------
 
@@ -105,23 +100,20 @@ read_cold() {
 }
 
 read_from_store() {
-    local port=$((pageserver_ports + 8)) s3_gib=4
-    need_s3
+    start_store
     connect_far 10000 "${s3_endpoint##*:}"
-    export AWS_ENDPOINT_URL_S3=$s3_endpoint
     remote_url=s3://$s3_bucket/cold
     pagefs init -q "$remote_url" || die 'no volume in S3'
     on_machine filler
     fill_with_random "$T/remote/random"
     off_machine
-    AWS_ENDPOINT_URL_S3=http://127.0.0.1:$(far "${s3_endpoint##*:}")
-    on_machine reader ,nowarm
-    read_cold "$T/remote/random" pageserver-read-store
+    AWS_ENDPOINT_URL_S3=http://127.0.0.1:$(far "${s3_endpoint##*:}") on_machine reader ,nowarm
+    system=store read_cold "$T/remote/random" cold-read
     off_machine
 }
 
 case_pageserver-reads() {
-    local round start took
+    local round
     pageserver_start
     pageserver_mount
     fill_with_random "$T/served/random"
@@ -129,162 +121,33 @@ case_pageserver-reads() {
     wait_for 60 pageserver_has_all || die 'it does not follow'
     for ((round = 1; round <= rounds; round++)); do
         pageserver_mount
-        read_cold "$T/served/random" pageserver-read
+        system=served read_cold "$T/served/random" cold-read
         pageserver_umount
     done
-    pageserver_mount
-    start=$(now_ns)
-    cat "$T/served/random" >/dev/null
-    took=$(seconds_from "$start")
-    result pageserver-read-all "$(awk "BEGIN { print $pageserver_mib / $took }")"
-    pageserver_umount
     read_from_store
 }
 
-# Pages that the pageserver has in memory, without a network, against the same protocol with
-# constants behind it.
-case_pageserver-memory() {
-    local round inode constants=$((pageserver_ports + 9)) batch calls=$PAGEFS_TEST_TOOLS/pagecalls
-    pageserver_start
-    pageserver_mount
-    head -c 8M /dev/urandom >"$T/served/hot"
-    sync "$T/served/hot"
-    inode=$(($(stat -c %i "$T/served/hot") & ((1 << 44) - 1))) # the rest is the branch
-    pageserver_umount
-    wait_for 60 pageserver_has_all || die 'it does not follow'
-    "$calls" serve "$constants" >"$T/constants.log" 2>&1 &
-    adopt "$!"
-    wait_for 20 grep -q ready "$T/constants.log" || die 'no constants'
-    for ((round = 1; round <= rounds; round++)); do
-        for batch in 1 32; do
-            result "pageserver-memory-$batch" "$("$calls" read \
-                "127.0.0.1:$((pageserver_ports + 5))" 1 "$inode" 1024 "$batch" "$fio_seconds")"
-            result "pageserver-constants-$batch" "$("$calls" read \
-                "127.0.0.1:$constants" 1 "$inode" 1024 "$batch" "$fio_seconds")"
-        done
-    done
-}
+# ---- a machine that has nothing ------------------------------------------------------------------
 
-# ---- Postgres ------------------------------------------------------------------------------------
-
-# pageserver_load DATA: a cluster with pgbench's tables
-pageserver_load() {
-    test ! -e "$1/PG_VERSION" || return 0
-    pg_init "$1" && pg_start "$1" "$quorum_port" full_page_writes=off || die 'no server'
-    quorum_load
-    pg_stop "$1" || die 'Postgres does not stop'
-}
-
-# pageserver_tpcb DATA ROW
-pageserver_tpcb() {
-    pg_start "$1" "$quorum_port" full_page_writes=off || die 'Postgres does not start'
-    quorum_pgbench -c 8 -j 2
-    result "$2" "$tps"
-    pg_stop "$1" || die 'Postgres does not stop'
-}
-
-# Two standbys behind the same network, on ext4.
-pageserver_standbys() {
-    local round
-    test -n "${root[ext4]-}" || { note 'no ext4 here: no standbys' && return; }
-    rm -rf "${root[ext4]}/primary"
-    quorum_up[standbys]=
-    "$PAGEFS_TEST_TOOLS/slowwire" "$pageserver_delay" \
-        "$((pageserver_ports + 10)):$PGHOST/.s.PGSQL.$quorum_port" >"$T/slowwire.log" 2>&1 &
-    adopt "$!"
-    # shellcheck disable=SC2034 # quorum.sh
-    quorum_far=$((pageserver_ports + 10))
-    for ((round = 1; round <= rounds; round++)); do
-        with_quorum standbys quorum_pgbench -c 8 -j 2
-        result pageserver-tpcb-standbys "$tps"
-    done
-}
-
-case_pageserver-tpcb() {
-    local round
-    pageserver_start
-    pageserver_mount
-    pageserver_load "$T/served/data"
-    pageserver_load "$T/pagefs/beside"
-    for ((round = 1; round <= rounds; round++)); do
-        pageserver_tpcb "$T/served/data" pageserver-tpcb
-        pageserver_tpcb "$T/pagefs/beside" pageserver-tpcb-embedded
-    done
-    pageserver_umount
-    pageserver_standbys
-}
-
-# pageserver_grow GIB: the cluster "sizes" gets a table of that size
-pageserver_grow() {
-    pageserver_mount
-    test -e "$T/served/sizes" || pg_init "$T/served/sizes" || die 'initdb failed'
-    pg_start "$T/served/sizes" "$quorum_port" full_page_writes=off wal_level=minimal \
-        max_wal_senders=0 || die 'Postgres does not start'
-    sql "$quorum_port" "create table of_$1 as select repeat(md5(i::text), 60) as x
-        from generate_series(1, $1 * 4 * 131072) i" 2>"$T/.err" || die "$(<"$T/.err")"
-    pg_stop "$T/served/sizes" || die 'Postgres does not stop'
-    pageserver_umount
-}
-
-# From `mount` on a machine that has nothing to the first query, for a small and a large database:
-# 1 GiB, and then 4 in all, or 10 with BENCH_FULL.
+# From `mount` to the first query.
 case_pageserver-mount() {
-    local sizes=(1 3) gib suffix='' start round
-    test -z "${BENCH_FULL-}" || sizes=(1 9)
+    local system=served round start
     pageserver_start
-    for gib in "${sizes[@]}"; do
-        pageserver_grow "$gib"
-        for ((round = 1; round <= rounds; round++)); do
-            start=$(now_ns)
-            pageserver_mount
-            result "pageserver-mount$suffix" "$(seconds_from "$start")"
-            pg_start "$T/served/sizes" "$quorum_port" full_page_writes=off || die 'no server'
-            sql "$quorum_port" 'select length(x) from of_1 limit 1' >"$T/.said"
-            result "pageserver-query$suffix" "$(seconds_from "$start")"
-            pg_stop "$T/served/sizes" || die 'Postgres does not stop'
-            pageserver_umount
-        done
-        suffix=-large
-    done
-}
-
-# ---- for long, and when something dies -----------------------------------------------------------
-
-# Writes as fast as they go, for a minute, or an hour with BENCH_FULL: the journal that the
-# pageserver lacks, at most, in the first half of that time and in the second. The volume is in
-# object storage and keeps little history, or the disk would soon be full.
-case_pageserver-lag() {
-    local seconds=60 writer half most lag end server port=$((pageserver_ports + 4))
-    test -z "${BENCH_FULL-}" || seconds=3600
-    pageserver_network
-    mkdir "$T/sustained"
-    pagefs init -q "file://$T/sustained" || die 'no volume'
-    spawn pagefs-pageserver "file://$T/sustained" --listen "127.0.0.1:$port" \
-        -o "local=$T/sustained.local,safekeepers=$pageserver_safekeepers"
-    server=$!
-    wait_for 60 grep -q 'is served at' "$T/spawn.$server.log" || die 'no pageserver'
-    quietly pagefs retention -V "$T/sustained.local" -t 1min || die 'no retention'
-    pageserver_mount "127.0.0.1:$(far "$port")"
-    fio --name=sustained --filename="$T/served/sustained" --size=1G --bs=8k --rw=randwrite \
-        --fsync=64 --rate="${BENCH_PAGESERVER_RATE:-0}m" --time_based --runtime="$seconds" \
-        --output-format=json --output="$T/fio.json" >"$T/fio.log" 2>&1 &
-    writer=$!
-    for half in '' -later; do
-        most=0 end=$((SECONDS + seconds / 2))
-        while ((SECONDS < end)); do
-            lag=$(pageserver_lag "$T/sustained.local")
-            most=$((lag > most ? lag : most))
-            sleep 1
-        done
-        result "pageserver-lag$half" $((most >> 20))
-    done
-    wait "$writer" || die "$(tail -n3 "$T/fio.log")"
-    result pageserver-lag-writes "$(jq '.jobs[0].write.bw_bytes / 1048576' "$T/fio.json")"
-    result pageserver-lag-memory "$(awk '/^VmHWM/ { print $2 / 1024 }' "/proc/$server/status")"
+    pageserver_mount
+    test -e "$T/served/tpcb" || copy_cluster tpcb "$T/served/tpcb"
     pageserver_umount
-    end_process KILL "$server"
-    rm -rf "$T"/sustained*
+    for ((round = 1; round <= rounds; round++)); do
+        start=$(now_ns)
+        pageserver_mount
+        pg_start "$T/served/tpcb" $port || die 'Postgres does not start'
+        query 'SELECT abalance FROM pgbench_accounts WHERE aid = 1' >/dev/null
+        result first-query "$(seconds_from "$start")"
+        pg_stop "$T/served/tpcb" || die 'Postgres does not stop'
+        pageserver_umount
+    done
 }
+
+# ---- when something dies -------------------------------------------------------------------------
 
 # pageserver_one_of NAME PORT: a pageserver of the volume that both share
 pageserver_one_of() {
@@ -332,6 +195,7 @@ case_pageserver-takeover() {
         before=$now now=$next next=$before
     done
     pageserver_umount
+    end_process KILL "${pageserver_pid[@]}"
 }
 
 case_ha() {

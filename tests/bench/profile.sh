@@ -13,7 +13,7 @@ quantile() {
 profiles=$progress/profiles
 
 all_requests() {
-    local volume=${profiled_volume-$T/volume}
+    local volume=$T/volume
     test "$system" = pagefs || ! is_pagefs "$system" || volume=$(volume_of "$system")
     pagefs status --json "$volume" | jq -c .requests
 }

@@ -1,10 +1,8 @@
 # shellcheck shell=bash
 # TPC-B for minutes, on a database twice as large as its memory, with checkpoints and autovacuum.
 
-sustained_together=(sustained sustained-copies sustained-slow sustained-served)
-
-sustained_scale=${BENCH_SUSTAINED_SCALE:-200}
-sustained_seconds=${BENCH_SUSTAINED_SECONDS:-170}
+sustained_scale=${BENCH_SUSTAINED_SCALE:-100}
+sustained_seconds=${BENCH_SUSTAINED_SECONDS:-130}
 
 # pgbench's own filler is blank, and would compress to nothing.
 fill_large() {
@@ -121,8 +119,8 @@ large_mount=$T/large.mount
 
 mount_large() {
     case $system in
-    pagefs) mount_vol "$large" "$large_mount" -o "$mount_options" && large_volume=$large ;;
-    served) mount_system served && large_volume=$(volume_of served) ;;
+    pagefs) mount_vol "$large" "$large_mount" -o "$mount_options" ;;
+    served) mount_system served ;;
     esac || die 'no mount'
 }
 umount_large() {
@@ -174,62 +172,32 @@ start_large() {
 
 # ---- what is measured ----------------------------------------------------------------------------
 
-# of_store EXPRESSION: of the metrics of main's store
-of_store() {
-    pagefs status --json "$large_volume" | jq ".branches[] | select(.name == \"main\").store | $1"
-}
+# written_bytes DIR: what its disk has been told to write, by anyone
+written_bytes() { awk '{ printf "%.0f\n", $7 * 512 }' "/sys/dev/block/$(disk_of "$1")/stat"; }
 
-is_flushed() { (($(of_store '.head_bytes - .flushed_bytes') < 1 << 20)); }
-
-# counters DIR: lines with the end of a row's name and a count; DIR is on the disk
-counters() {
-    awk '{ printf "read %.0f\nbytes %.0f\n", $3 * 512, $7 * 512 }' \
-        "/sys/dev/block/$(disk_of "$1")/stat"
-    if is_pagefs "$system"; then
-        echo "journal $(of_store .head_bytes)"
-        awk -v hz="$(getconf CLK_TCK)" '{ printf "cpu %.0f\n", ($14 + $15) * 1e6 / hz }' \
-            "/proc/$(daemon_pid "$large_volume")/stat"
-    else
-        echo "journal $(query "SELECT pg_current_wal_lsn() - '0/0'")"
-    fi
-}
-
-# sustain ROW DIR: leaves $transactions
+# sustain ROW DIR
 sustain() {
-    local what before after
+    local bytes
     note "    [$(elapsed) s] $system is ready"
-    counters "$2" >"$T/counters.before"
-    pgbench -n -c 8 -j 2 -T "$sustained_seconds" -P 10 \
+    bytes=$(written_bytes "$2")
+    seconds=$sustained_seconds scale=$sustained_scale run_pgbench -c 8 -j 2 \
         -l --sampling-rate 0.25 --log-prefix="$T/latencies"
-    counters "$2" >"$T/counters.after"
-    transactions=$(awk '/actually processed/ { print $NF + 0 }' "$T/pgbench.log")
-    result "$1" "$(pgbench_tps)"
+    result "$1" "$tps"
     result "$1-p99" "$(awk '{ print $3 / 1000 }' "$T"/latencies.* | quantile 0.99)"
+    result "$1-bytes" $((($(written_bytes "$2") - bytes) / transactions))
+    profile "$1" "$transactions"
     rm "$T"/latencies.*
-    while read -r what before _ after; do
-        result "$1-$what" $(((after - before) / transactions))
-    done < <(paste "$T"/counters.{before,after})
 }
 
 # The next case goes on with this volume.
 case_sustained() {
-    local each stored history='.layer_bytes + .head_bytes - .flushed_bytes'
-    [[ $system = @(pagefs|ext4|btrfs) ]] || return 0
+    [[ $system = @(pagefs|ext4|xfs|btrfs) ]] || return 0
     if test "$system" = pagefs; then place_large "$T"; else place_large "${root[$system]}"; fi
     start_large
-    test "$system" != pagefs || stored=$(of_store "$history")
     sustain sustained "$T"
-    while read -r each; do
-        result sustained-course "$each"
-    done < <(awk '/^progress/ { print $4 }' "$T/pgbench.log")
     lift_limit
     if test "$system" = pagefs; then
-        # Postgres writes its last pages, and the mount flushes its journal.
         stop_server
-        umount_large
-        mount_options=$mount_options,flush_journal=1M mount_large
-        touch "$cluster/flush" && wait_for 60 is_flushed || die 'the journal is not flushed'
-        result sustained-history $((($(of_store "$history") - stored) / transactions))
         umount_large
     else
         pg_stop "$cluster" immediate
@@ -253,12 +221,14 @@ case_sustained-slow() {
 case_sustained-served() {
     local each
     [[ $system = @(served|standbys) ]] || return 0
+    test "$system" != served || mount_large
     place_large "${root[$system]}"
     start_large
     sustain sustained-served "$T"
     lift_limit
     for each in "$cluster"*; do pg_stop "$each" immediate; done
     rm -rf "$cluster"*
+    umount_large
 }
 
 # copy_at_once ROW N [OPTION of db create…]
@@ -274,16 +244,15 @@ copy_at_once() {
 }
 
 copy_ten() {
-    copy_at_once sustained-copy-ten 10
-    copy_at_once sustained-copy-template 1 --max-age 1h
-    copy_at_once sustained-copy-ten-shared 10 --max-age 1h
+    copy_at_once sustained-ten 10
+    copy_at_once sustained-template 1 --max-age 1h
+    copy_at_once sustained-ten-shared 10 --max-age 1h
 }
 
-# Checkpoints are spread over 54 s of each minute, so a copy replays 54 to 114 s of WAL. Half of the
-# default run is in the middle of that. The gateway and its servers have memory of their own.
+# Checkpoints are spread over 54 s of each minute, so a copy recovers 54 to 114 s of WAL. Two thirds
+# of the default run are in the middle of that. The gateway and its servers have memory of their own.
 case_sustained-copies() {
-    local clients xid
-    test "$system" = pagefs || return 0
+    local clients xid before=$((sustained_seconds * 2 / 3))
     place_large "$T"
     start_large
     spawn "$PGBIN/pgbench" -p $port -n -c 8 -j 2 -T 3600
@@ -291,10 +260,10 @@ case_sustained-copies() {
     enter "$roomy"
     local -x PAGEFS_VOLUME=$large
     xid=$(query 'SELECT txid_current()')
-    sleep $((sustained_seconds / 2))
-    result sustained-copy-alone \
-        "$(query "SELECT (txid_current() - $xid) / $((sustained_seconds / 2))")"
-    with_gateway db_under_load sustained-copy
+    sleep $before
+    result sustained-before "$(query "SELECT (txid_current() - $xid) / $before")"
+    with_gateway use_copy sustained
+    result sustained-meanwhile "$parent_tps"
     with_gateway copy_ten
     kill -ALRM "$clients"
     wait "$clients" || die "$(<"$T/spawn.$clients.log")"

@@ -8,13 +8,6 @@ declare -A root
 systems=()
 mount_options=${BENCH_OPTIONS:-rw}
 
-# device_sectors: sectors of 512 bytes that the disk below $T has been told to write
-device_sectors() {
-    local number
-    number=$(stat -c %d "$T")
-    awk '{ print $7 }' "/sys/dev/block/$((number >> 8 & 0xfff)):$((number & 0xff))/stat"
-}
-
 is_pagefs() { [[ $1 = @(pagefs|nouring|pagefs-defaults|served) ]]; }
 
 # volume_of SYSTEM: the directory by which commands find its mount

@@ -1,11 +1,8 @@
 # shellcheck shell=bash
-# One pageserver for many volumes, in a store: what idle ones cost, and what a busy one does to
-# another. The network is that of pageserver.sh.
-
-volumes_alone=(volumes-idle volumes-neighbour volumes-readers)
+# One pageserver for many volumes, in a store: what idle ones cost.
 
 volumes_count=${BENCH_VOLUMES:-1000}
-volumes_seconds=${BENCH_VOLUMES_SECONDS:-40} # for which closed volumes are watched
+volumes_seconds=40 # for which closed volumes are watched
 volumes_port=$((pageserver_ports + 11))
 volumes_url=pagefs://127.0.0.1:$volumes_port
 
@@ -23,12 +20,12 @@ volumes_start_safekeepers() {
     volumes_keepers=$(IFS=+ && echo "${at[*]}")
 }
 
-# volumes_start CLOSE-AFTER [COMMAND THAT RUNS IT…]
+# volumes_start CLOSE-AFTER
 # It is insecure, on loopback: to look up each connection's user would take most of the set-up.
 volumes_start() {
     local given=safekeepers=$volumes_keepers,local=$T/volumes/local,cache_dir=$T/volumes/cache
     given+=,insecure,metrics=127.0.0.1:$((volumes_port + 1))
-    spawn "${@:2}" pagefs-pageserver --volumes "file://$T/volumes/store" --close-after "$1" \
+    spawn pagefs-pageserver --volumes "file://$T/volumes/store" --close-after "$1" \
         --listen "127.0.0.1:$volumes_port" -o "$given"
     volumes_pid=$!
     wait_for 60 pagefs volume list -V "$volumes_url" ||
@@ -43,12 +40,12 @@ volumes_stop() {
 
 volumes_create() { pagefs volume create "$volumes_url/$1" >/dev/null; }
 
-# volumes_mount NAME [URL [,OPTIONS]]: on $T/volumes/NAME, with nothing in any cache of its own
+# volumes_mount NAME [URL]: on $T/volumes/NAME, with nothing in any cache of its own
 volumes_mount() {
     local point=$T/volumes/$1
     mkdir -p "$point"
     mount.pagefs "${2-$volumes_url}/$1" "$point" </dev/null \
-        -o "branch=main,$mount_options,nodiskcache,local=$point.local,log=$T/volumes/log${3-}"
+        -o "branch=main,$mount_options,nodiskcache,local=$point.local,log=$T/volumes/log"
 }
 
 volumes_daemon() { sed -n 's/^pid=//p' "$T/volumes/$1".local.ro-*/lock; }
@@ -123,73 +120,4 @@ case_volumes-idle() {
     volumes_watch volumes-closed $((5 * close_after))
     volumes_stop
     remark "volumes-idle: closed ones are surveyed every $((5 * close_after)) s; by default, 300."
-}
-
-# ---- a busy neighbour ----------------------------------------------------------------------------
-
-# Above the real-time threads of the safekeepers.
-volumes_raise() { chrt --all-tasks --fifo -p 9 "$1" || die 'no right to real time'; }
-
-# volumes_read_cold ROW
-volumes_read_cold() {
-    (
-        volumes_raise "$BASHPID"
-        volumes_mount quiet "pagefs://127.0.0.1:$(far "$volumes_port")" || die 'no mount'
-        read_cold "$T/volumes/quiet/random" "$1"
-    ) || exit
-    volumes_umount quiet || die 'it is not unmounted'
-}
-
-volumes_is_loaded() { test "$(stat -c %s "$T/volumes/busy/load")" -gt $((16 << 20)); }
-
-# The CPUs that this script may use, one in a line.
-volumes_cpus() { python3 -c 'import os; print(*sorted(os.sched_getaffinity(0)), sep="\n")'; }
-volumes_list() { local IFS=, && echo "$*"; }
-
-# One machine stands for several here; the remark says how. Both rows are measured in this way.
-# The load goes on until it is ended, and its rate is taken from the size of its file.
-case_volumes-neighbour() {
-    local round writer start cpus half
-    mapfile -t cpus < <(volumes_cpus)
-    half=$((${#cpus[@]} / 2))
-    test "$half" -gt 0 || { note 'only one CPU here: no neighbour' && return; }
-    remark "volumes-neighbour: the pageserver has $half of ${#cpus[@]} CPUs to itself, and sets \
-its own priorities. The writer and the safekeepers share the rest with the reader, its mount and \
-its network. These three stand for another machine, and are real-time with and without the load."
-    taskset -cp "$(volumes_list "${cpus[@]:half}")" $$ >/dev/null
-    volumes_start_safekeepers
-    volumes_start 1h taskset -c "$(volumes_list "${cpus[@]:0:half}")"
-    connect_far "$pageserver_delay" "$volumes_port"
-    volumes_raise "$!"
-    volumes_create quiet && volumes_create busy && volumes_mount quiet &&
-        volumes_mount busy "$volumes_url" ,nopriority || die 'no volumes'
-    fill_with_random "$T/volumes/quiet/random"
-    volumes_umount quiet
-    for ((round = 1; round <= rounds; round++)); do
-        wait_for 120 volumes_rests || die 'the pageserver does not come to rest'
-        volumes_read_cold volumes-read
-        : >"$T/volumes/busy/load"
-        start=$(now_ns)
-        fio --name=load --filename="$T/volumes/busy/load" --size=1T --bs=1M --rw=write --thread \
-            --fallocate=none --create_on_open=1 --refill_buffers --buffer_compress_percentage=50 \
-            --fsync=16 >"$T/load.log" 2>&1 &
-        writer=$!
-        adopt "$writer"
-        wait_for 60 volumes_is_loaded || die "no load: $(tail -n2 "$T/load.log")"
-        volumes_read_cold volumes-read-beside
-        result volumes-load \
-            "$(calc "$(stat -c %s "$T/volumes/busy/load") / 1048576 / $(seconds_from "$start")")"
-        end_process TERM "$writer"
-    done
-    volumes_umount busy
-    volumes_stop
-    taskset -cp "$(volumes_list "${cpus[@]}")" $$ >/dev/null
-}
-
-# Whether the pageserver has finished what the last load has left.
-volumes_rests() {
-    local before
-    before=$(volumes_ticks)
-    sleep 1
-    (($(volumes_ticks) - before <= 2))
 }

@@ -1,8 +1,6 @@
 # shellcheck shell=bash
-# A database's day besides TPC-B on an idle machine: busy CPUs, sorts, temporary tables, and loads.
-# Rows are rates, so that a higher ratio is better. A statement counts until it has committed.
-
-workloads_together=(busy latency spill temp copy index dump)
+# A database's day: transactions, sorts, temporary tables, and loads. Most rows are rates, so that
+# a higher ratio is better. A statement counts until it has committed.
 
 # rate ROW ROWS: of what was timed last
 rate() {
@@ -10,22 +8,32 @@ rate() {
     profile "$1" $(($2 / 1000))
 }
 
-# ---- commits beside other work -------------------------------------------------------------------
+# ---- transactions --------------------------------------------------------------------------------
 
-# Each loop has a session of its own, like any other program: the kernel may schedule by session.
-case_busy() {
-    local loops=() i
+# tpcb CLIENTS
+tpcb() {
     start_warm tpcb
-    for i in 1 2 3 4; do
-        spawn setsid sh -c 'while :; do :; done'
-        loops+=("$!") && disown
-    done
-    run_pgbench -c 8 -j 2
-    end_process KILL "${loops[@]}"
-    result busy "$tps"
-    profile busy "$transactions"
+    run_pgbench -c "$1" -j $(($1 > 1 ? 2 : 1))
+    result "tpcb-$1" "$tps"
+    profile "tpcb-$1" "$transactions"
     stop_server
 }
+
+case_tpcb-1() { tpcb 1; }
+case_tpcb-8() { tpcb 8; }
+
+# VACUUM sets the hint bits that the first readers after a write would otherwise have to write.
+case_select() {
+    start_warm tpcb
+    query VACUUM
+    settle
+    run_pgbench -S -c 8 -j 2
+    result select "$tps"
+    profile select "$transactions"
+    stop_server
+}
+
+# ---- commits beside other work -------------------------------------------------------------------
 
 has_commits() { test "$(sql $port 'SELECT count(*) > 20 FROM commits')" = t; }
 
@@ -47,7 +55,6 @@ commits_during() {
     awk -v from="$from" -v to="$to" '{ end = $5 + $6 / 1e6 }
         end >= from && end - $3 / 1e6 <= to { print $3 / 1000 }' "$T/commits.$clients" >"$T/times"
     result "$1" "$(quantile 0.99 <"$T/times")"
-    result "$1-p50" "$(quantile 0.5 <"$T/times")"
     query 'DROP TABLE commits'
 }
 
@@ -57,9 +64,6 @@ case_latency() {
     query "SET enable_seqscan = off; UPDATE pgbench_accounts SET abalance = abalance + 1
         WHERE aid = ANY (ARRAY(SELECT generate_series(1, 61 * 600 * least($scale, 20), 61)))"
     commits_during latency-checkpoint CHECKPOINT
-    stop_server
-    start_warm orders
-    commits_during latency-sort "$sort_orders"
     stop_server
 }
 
@@ -111,14 +115,8 @@ stop_loading() {
 }
 
 case_copy() {
-    local start
     start_loading
     timed "$copy_orders"
-    start=$(now_ns)
-    if test "$system" = served; then
-        wait_for 60 pageserver_has_all || die 'the pageserver does not catch up'
-        result copy-ingest "$(seconds_from "$start")"
-    fi
     rate copy $loaded_orders
     stop_loading
 }

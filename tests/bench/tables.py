@@ -1,0 +1,181 @@
+"""Which measurements the README and docs/figures.md show, and under which names."""
+
+from typing import NamedTuple
+
+
+class Row(NamedTuple):
+    """`name` is what a case passes to `result`. {another-row} in the text is that row's value."""
+
+    name: str
+    text: str
+    unit: str
+
+
+class Table(NamedTuple):
+    """A page's table is found by its title. `ratios` has pairs of systems: ours, and the other."""
+
+    title: str
+    columns: dict  # system: heading
+    ratios: list
+    rows: list
+
+
+def table(title, columns, ratios, *rows):
+    return Table(title, columns, ratios, [Row(*row) for row in rows])
+
+
+def sustained_rows(name, text):
+    return [
+        (name, text, "tps"),
+        (f"{name}-p99", f"{text}: time of a transaction, p99", "ms"),
+        (f"{name}-bytes", f"{text}: written to disk for a transaction", "bytes"),
+    ]
+
+
+PAGEFS = {"pagefs": "pagefs"}
+WITH_EXT4 = {"pagefs": "pagefs", "ext4": "ext4"}
+TO_EXT4 = [("pagefs", "ext4")]
+
+FIGURES = [
+    table(
+        "sustained load", WITH_EXT4 | {"btrfs": "btrfs"}, TO_EXT4,
+        *sustained_rows("sustained", "TPC-B"),
+        *sustained_rows("sustained-slow", "On a slow disk"),
+    ),
+    table(
+        "short runs", WITH_EXT4, TO_EXT4,
+        ("tpcb-1", "TPC-B, 1 client", "tps"),
+        ("tpcb-8", "TPC-B, 8 clients", "tps"),
+        ("select", "Select only, 8 clients", "tps"),
+        ("latency-checkpoint", "Commits during a checkpoint, p99", "ms"),
+        ("history", "History of a TPC-B transaction", "bytes"),
+        ("spill-sort", "A sort that spills", "rows/s"),
+        ("spill-join", "A hash join that spills", "rows/s"),
+        ("temp", "A large temporary table", "rows/s"),
+        ("temp-small", "Small temporary tables", "1/s"),
+        ("copy", "COPY", "rows/s"),
+        ("index", "CREATE INDEX", "rows/s"),
+        ("vacuum", "VACUUM", "rows/s"),
+        ("dump", "pg_restore -j2", "rows/s"),
+        ("cold-scan", "Cold scan", "MiB/s"),
+        ("cold-lookups", "Cold lookups", "1/s"),
+        ("throttled-scan", "Cold scan on a slow disk", "MiB/s"),
+        ("throttled-lookups", "Cold lookups on a slow disk", "1/s"),
+    ),
+    table(
+        "setting, and its load", {"pagefs": "tuned", "default": "default"}, [("pagefs", "default")],
+        ("tuning-images", "`full_page_writes`: TPC-B", "tps"),
+        ("tuning-recycle", "`wal_recycle`: COPY", "rows/s"),
+        ("tuning-zeros", "`wal_init_zero`: COPY", "rows/s"),
+        ("tuning-delay", "`wal_writer_delay`: COPY", "rows/s"),
+        ("tuning-ahead-pagefs", "`effective_io_concurrency`: a cold bitmap scan", "rows/s"),
+        ("tuning-ahead-served", "`effective_io_concurrency`: that scan, served", "rows/s"),
+        ("tuning-io-method", "`io_method`: that scan", "rows/s"),
+    ),
+    table(
+        "a copy of a resting primary", {"pagefs": "lazy redo", "plain": "plain recovery"}, [],
+        ("copy-rested-commit", "To its first commit, with {copy-wal} MiB of WAL to recover", "s"),
+        ("copy-rested-full", "To its full speed", "s"),
+        ("copy-rested-first", "Its first 1,000 transactions", "s"),
+        ("copy-rested-scan", "Its first scan", "s"),
+        ("copy-rested-later", "1,000 transactions at full speed", "s"),
+        ("copy-psql", "`pagefs psql` with one query", "s"),
+    ),
+    table(
+        "copies of busy servers", PAGEFS, [],
+        ("branch", "Creating a branch under TPC-B", "ms"),
+        ("copy-follower-commit", "A follower, {copy-follower-wal} MiB after a checkpoint: to the first commit", "s"),
+        ("copy-follower-full", "That follower: to full speed", "s"),
+        ("copy-sustained-commit", "A primary under sustained load: to the first commit", "s"),
+        ("copy-sustained-full", "That primary: to full speed", "s"),
+        ("sustained-before", "That primary's own rate, before the copy", "tps"),
+        ("sustained-meanwhile", "Its own rate meanwhile", "tps"),
+        ("sustained-ten", "Ten copies of it at once, to their first commits", "s"),
+        ("sustained-template", "Its first copy with `--max-age`, which makes a template", "s"),
+        ("sustained-ten-shared", "Ten at once from that template", "s"),
+    ),
+    table(
+        "`db create`, to the first query", PAGEFS, [],
+        ("db-create-stopped", "From a stopped parent", "s"),
+        ("db-create-busy", "From a busy parent, soon after its checkpoint", "s"),
+        ("db-create-warm", "From that parent, with `pg keep-warm`", "s"),
+        ("db-create-shared", "From that parent, with `--max-age`", "s"),
+    ),
+    table(
+        "selects through a proxy", {"pagefs": "gateway", "pgbouncer": "PgBouncer"}, [("pagefs", "pgbouncer")],
+        ("gateway-select", "8 clients", "tps"),
+        ("gateway-select-tls", "8 clients, with TLS", "tps"),
+    ),
+    table(
+        "followers", {"pagefs": "pagefs", "ext4": "Postgres on ext4"}, TO_EXT4,
+        ("follow-replay", "Physical: replay", "MiB/s"),
+        ("follow-logical-bulk", "Logical: CPU time for a row of a bulk insert", "µs"),
+        ("follow-logical-updates", "Logical: for a row of a bulk update", "µs"),
+        ("follow-logical-small", "Logical: for a transaction of one row", "µs"),
+    ),
+    table(
+        "mistakes", WITH_EXT4, [],
+        ("pg-log", "Reading WAL: `pg log`, or `pg_waldump --stats`", "MiB/s"),
+        ("pg-diff", "`pg diff` of 200 rows in {pg-table} MiB", "s"),
+        ("pg-diff-large", "`pg diff` of 200 rows in {pg-table-large} MiB", "s"),
+        ("pg-undo", "Undoing 200 rows in {pg-table} MiB", "s"),
+        ("pg-undo-large", "Undoing 200 rows in {pg-table-large} MiB, or restoring a base backup", "s"),
+        ("undo-update", "An UPDATE of {undo-rows} rows in a table that is in use", "s"),
+        ("undo-whole", "Undoing it", "s"),
+        ("undo-batches", "Undoing it with `--batch 10000`", "s"),
+        ("undo-wait", "The longest wait of a writer during those batches", "ms"),
+        ("undo-many", "Undoing {undo-transactions} small DELETEs", "s"),
+        ("undo-memory", "Peak memory of these undos, without Postgres", "MiB"),
+    ),
+    table(
+        "durable on three machines", {"served": "served", "standbys": "ext4 with standbys"}, [("served", "standbys")],
+        *sustained_rows("sustained-served", "Sustained TPC-B"),
+        ("tpcb-8", "Short TPC-B, 8 clients", "tps"),
+    ),
+    table(
+        "where the pages are", {"pagefs": "local", "served": "served", "store": "in S3"}, [],
+        ("copy", "COPY", "rows/s"),
+        ("cold-scan", "Cold scan", "MiB/s"),
+        ("remote-tpcb", "Short TPC-B, with a warm cache", "tps"),
+        ("cold-read-p50", "A cold read of 8 KiB, median", "ms"),
+        ("cold-read-p99", "A cold read of 8 KiB, p99", "ms"),
+        ("first-query", "From mounting on an empty machine to the first query", "s"),
+    ),
+    table(
+        "failover", WITH_EXT4, [],
+        ("ha-warm", "From killing the primary's host to a commit on the standby", "s"),
+        ("ha-warm-detected", "From detecting that failure to the commit", "s"),
+        ("ha-cold", "From killing the host to a commit, without a standby", "s"),
+        ("ha-lost", "Commits lost in {ha-failovers} failovers", ""),
+        ("ha-replica", "A new standby, to its first query", "s"),
+        ("ha-wake", "The first query on a server that starts on request", "s"),
+        ("pageserver-takeover-read", "From killing a pageserver to a read from its standby", "s"),
+    ),
+    table(
+        "scale", PAGEFS | {"served": "served"}, [],
+        ("branches-10000", "CPU time to create a branch beside 10,000 others", "ms"),
+        ("db-last", "Creating the last of {db-siblings} databases, to its first query", "s"),
+        ("db-space", "Disk space of them all", "MiB"),
+        ("volumes-open-memory", "A pageserver with {volumes-count} idle volumes open: memory", "MiB"),
+        ("volumes-open-cpu", "Its share of one CPU", "%"),
+        ("volumes-closed-memory", "Its memory with all of them closed", "MiB"),
+        ("volumes-readers-1", "Cold reads from one pageserver with a tenth of a CPU", "1/s"),
+        ("volumes-readers-3", "Cold reads from three such pageservers", "1/s"),
+    ),
+]
+
+# The README's copies: each has the rows NAME-commit and NAME-full.
+HEADLINE_COPIES = {
+    "copy-rested": "a primary with {copy-wal} MiB of WAL since its checkpoint",
+    "copy-follower": "a follower with {copy-follower-wal} MiB",
+    "copy-sustained": "a primary whose load keeps both CPUs busy",
+}
+# The README's ratios to ext4.
+HEADLINE_RATIOS = {
+    "sustained": "sustained TPC-B, with twice as much data as memory",
+    "sustained-slow": "the same on a slow disk (125 MB/s, 3,000 IOPS)",
+    "tpcb-8": "a short TPC-B run, with all data in memory",
+    "copy": "COPY",
+    "cold-scan": "a cold scan",
+    "throttled-scan": "a cold scan on the slow disk",
+}
