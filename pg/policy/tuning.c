@@ -1,6 +1,5 @@
 #include "pg/policy/tuning.h"
 
-#include <assert.h>
 #include <ctype.h>
 #include <stdlib.h>
 #include <string.h>

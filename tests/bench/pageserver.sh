@@ -76,7 +76,8 @@ pageserver_umount() {
 }
 
 pageserver_has_all() {
-    pagefs status --json -V "$T/served.volume" | jq -e 'all(.followed[]; .lag_bytes == 0)' >/dev/null
+    pagefs status --json -V "$T/served.volume" |
+        jq -e 'all(.followed[]; .lag_bytes == 0)' >/dev/null
 }
 
 # ---- reads ---------------------------------------------------------------------------------------

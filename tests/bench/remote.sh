@@ -39,7 +39,7 @@ remote_tpcb() {
     stop_server
 }
 
-# TPC-B in turns, once all that was loaded has been sent. Then a start on a machine that has nothing.
+# TPC-B in turns, once all that was loaded has been sent. Then a start on an empty machine.
 case_remote() {
     local round start
     start_store

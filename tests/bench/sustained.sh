@@ -250,7 +250,7 @@ copy_ten() {
 }
 
 # Checkpoints are spread over 54 s of each minute, so a copy recovers 54 to 114 s of WAL. Two thirds
-# of the default run are in the middle of that. The gateway and its servers have memory of their own.
+# of the default run are in the middle of that. The gateway and its servers have their own memory.
 case_sustained-copies() {
     local clients xid before=$((sustained_seconds * 2 / 3))
     place_large "$T"
