@@ -161,8 +161,9 @@ int pfs_served_state_add(struct pfs_buf *answer, const struct pfs_served_state *
 {
     unsigned char bytes[STATE_BYTES];
     const struct pfs_version v = {.kind = PFS_KIND_VALUE, .len = sizeof(bytes), .data = bytes};
-    const struct pfs_version published = {
-        .key.a = state->traits, .kind = PFS_KIND_VALUE, .lsn = state->published};
+    const struct pfs_version published = {.key = {.a = state->traits, .b = state->backlog},
+                                          .kind = PFS_KIND_VALUE,
+                                          .lsn = state->published};
     int err = pfs_answer_begin(answer);
 
     pfs_put64(bytes, state->end);
@@ -190,6 +191,7 @@ int pfs_served_state_read(struct pfs_answer *answer, struct pfs_served_state *ou
     err = pfs_answer_next(answer, &v);
     out->published = err ? 0 : v.lsn;
     out->traits = err ? 0 : v.key.a;
+    out->backlog = err ? 0 : (uint32_t)v.key.b;
     return err == PFS_ENOENT ? 0 : err;
 }
 

@@ -131,6 +131,7 @@ struct pfs_served_state {
     uint64_t next_ino;
     pfs_lsn published; /* layers in object storage cover everything below; 0: not known */
     uint64_t traits;   /* PFS_SERVED_… */
+    uint32_t backlog;  /* the branch's number of runs while a merge is running there; otherwise 0 */
 };
 
 /* A set of the first n pages, of at most 64. */
@@ -204,8 +205,8 @@ int pfs_answer_next_of(struct pfs_answer *answer, const struct pfs_key *key, pfs
 int pfs_answer_senseless(void) PFS_MUST_USE;
 
 /* Encode a state as an answer, and decode it: a version with 8 bytes for each of the first four
- * fields, and an empty one whose LSN is `published` and whose key.a is `traits`. Older pageservers
- * send only the first, or no traits. */
+ * fields, and an empty one whose LSN is `published`, and whose key has `traits` in a and `backlog`
+ * in b. Older pageservers send only the first, or zeros in the key. */
 int pfs_served_state_add(struct pfs_buf *answer, const struct pfs_served_state *state) PFS_MUST_USE;
 int pfs_served_state_read(struct pfs_answer *answer, struct pfs_served_state *out) PFS_MUST_USE;
 

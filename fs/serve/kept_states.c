@@ -224,15 +224,19 @@ static int keep(struct pfs_kept_states *ks, const struct kept *wanted)
     return known || k ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
 }
 
-/* How far the branch's own journal is in layers in object storage. */
-static pfs_lsn published(struct pfs_kept_states *ks, uint32_t branch)
+/* What only the branch's own store knows; a kept state is a view of it. */
+static void add_progress(struct pfs_kept_states *ks, uint32_t branch,
+                         struct pfs_served_state *state)
 {
     struct pfs_store *store = pfs_volume_peek(ks->volume, branch);
-    const pfs_lsn lsn = store ? pfs_store_elsewhere(store) : 0;
+    struct pfs_store_stats stats;
 
-    if (store)
-        pfs_volume_put(ks->volume, store);
-    return lsn;
+    if (!store)
+        return;
+    pfs_store_stats(store, &stats);
+    state->published = pfs_store_elsewhere(store);
+    state->backlog = stats.merge_total_bytes ? (uint32_t)stats.runs : 0;
+    pfs_volume_put(ks->volume, store);
 }
 
 int pfs_kept_states_ask(struct pfs_kept_states *ks, uint32_t branch, const struct pfs_call *call,
@@ -261,7 +265,7 @@ int pfs_kept_states_ask(struct pfs_kept_states *ks, uint32_t branch, const struc
                                   .until_ns = until_ns});
     if (!err)
         err = pfs_volume_horizon(ks->volume, branch, &state.horizon);
-    state.published = published(ks, branch);
+    add_progress(ks, branch, &state);
     return err ? err : pfs_served_state_add(answer, &state);
 }
 

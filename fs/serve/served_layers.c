@@ -296,7 +296,8 @@ static int ask_state(struct pfs_served *served, uint32_t branch, const struct pf
                                      .end_prev = served_state.end_prev,
                                      .horizon = served_state.horizon,
                                      .next_ino = served_state.next_ino,
-                                     .published = served_state.published};
+                                     .published = served_state.published,
+                                     .backlog = served_state.backlog};
     return out->layers ? 0 : pfs_fail(PFS_ENOMEM, "out of memory");
 }
 

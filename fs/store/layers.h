@@ -95,6 +95,7 @@ struct pfs_layers_state {
     pfs_lsn horizon;
     uint64_t next_ino;
     pfs_lsn published; /* safekeepers may drop the journal below, see pfs_store_note_elsewhere() */
+    unsigned backlog;  /* its number of runs while it is merging some; otherwise 0 */
 };
 /* Copies of a served volume's pages on this machine's disk (fs/serve/disk_pages.h). Whoever reads
  * one has the pageserver's checksum for it, so any bytes may be put at any time. No call waits for

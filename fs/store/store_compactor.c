@@ -186,25 +186,32 @@ uint64_t pfs_merge_paced_bytes(const struct pfs_store *s, const struct pfs_entry
 {
     uint64_t bytes = 0;
 
-    if (s->merge_total == 0)
+    if (s->merge_total == 0 && s->served_backlog == 0)
         return 0;
     for (unsigned i = 0; i < n_entries; i++)
         bytes += entries[i].len;
     return bytes;
 }
 
-/* Delay writers while there are too many runs. If nobody merges, or merging fails, that wouldn't
- * help. */
+/* The runs that writers are slowed for. If nobody merges, or merging fails, that wouldn't help. */
+static unsigned backlog(const struct pfs_store *s)
+{
+    if (s->config.server)
+        return s->served_backlog;
+    return s->compact_error || !s->compactor.started ? 0 : s->n_runs;
+}
+
 void pfs_store_compact_slow_down(struct pfs_store *s, const struct pfs_entry *entries,
                                  unsigned n_entries)
 {
-    const unsigned n_runs = s->n_runs;
+    const unsigned n_runs = backlog(s);
     uint64_t bytes;
 
-    if (n_runs < SLOW_FROM || s->compact_error || !s->compactor.started)
+    if (n_runs < SLOW_FROM)
         return;
     bytes = pfs_merge_paced_bytes(s, entries, n_entries);
-    pfs_task_hurry(&s->compactor);
+    if (s->compactor.started)
+        pfs_task_hurry(&s->compactor);
     s->merge_stalls++;
     pfs_blocking();
     nanosleep(&(struct timespec){.tv_nsec = (long)pfs_store_merge_delay_ns(n_runs, bytes)}, NULL);

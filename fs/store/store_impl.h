@@ -153,6 +153,7 @@ struct pfs_store {
 
     _Atomic uint64_t touched[PFS_TOUCHED_MAX];
     pfs_lsn holds[PFS_HOLD_LIMIT]; /* guarded by flush_mu: the journal is kept from there on */
+    atomic_uint served_backlog;    /* as the pageserver has last told it */
     _Atomic uint64_t drag_ns;      /* each commit is delayed by this */
     /* Guarded by flush_mu: flushed memtables, oldest first, that may still have readers, who also
      * need their journal. */

@@ -109,6 +109,7 @@ static int take_over(struct pfs_store *s, struct pfs_layers_state *state)
         abort();
     }
     s->horizon = state->horizon;
+    s->served_backlog = state->backlog;
     s->served_end = state->end;
     pthread_mutex_unlock(&s->sources_mu);
     pfs_layers_put(old);

@@ -47,8 +47,17 @@ print(resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss, file=open(sys.argv
 sys.exit(code)' "$T/peak" "$@" >"$T/out" 2>&1 || { diag "$(<"$T/out")" && return 1; }
 }
 
+all_ticks() {
+    local id
+    for id in "${process[@]}"; do counts "$id"; done | awk '{ n += $1 } END { print n }'
+}
+
+# A pageserver's status doesn't show its merges, so this waits until no process works.
 is_settled() {
-    pagefs status -V "$1" --json | jq -e '[.. | .merge_total_bytes? // 0] | add == 0' >/dev/null
+    local before
+    before=$(all_ticks)
+    sleep 1
+    (($(all_ticks) - before <= 3))
 }
 
 # phase NAME COMMAND…: the merges that it has begun count, too.
@@ -63,16 +72,15 @@ phase() {
     command=$(counts $$ 16)
     ok "$kind: $name" with_peak "$@" || bail 'the later phases depend on it'
     report "$name" command "$command" "$(counts $$ 16)" "$(<"$T/peak")"
-    until is_settled "$owner"; do
+    until is_settled; do
         alive "${process[mount]}" || bail 'the mount has ended'
-        sleep 1 # a merge may take an hour, so look seldom
     done
     for p in "${!process[@]}"; do
         report "$name" "$p" "${before[$p]}" "$(counts "${process[$p]}")" "$(peak_of "$p")"
     done
 }
 
-# ---- the kinds of mounts: each sets $source and $owner, and has its files in $D ------------------
+# ---- the kinds of mounts: each sets $source and $options, and has its files in $D ----------------
 
 # in_memory DIR: all such directories share one limit.
 in_memory() {
@@ -81,14 +89,14 @@ in_memory() {
 }
 
 begin_local() {
-    source=$D/volume owner=$D/m options=
+    source=$D/volume options=
     mkvol "$source" && cp -a "$source/branches/1/journal" "$D/memory/journal" &&
         mount --bind "$D/memory/journal" "$source/branches/1/journal"
 }
 
 begin_served() {
     local port=${SCALE_PORT:-$(free_ports 2)}
-    source=pagefs://127.0.0.1:$port owner=$source options=,local=$D/compute/volume
+    source=pagefs://127.0.0.1:$port options=,local=$D/compute/volume
     mkdir "$D/store" && mkvol "file://$D/store" && in_memory "$D/compute" &&
         in_memory "$D/safekeeper" && mkdir "$D/owner" || return
     spawn pagefs-safekeeper --id 1 --data-dir "$D/safekeeper/data" --trim --reserve 64M \
