@@ -11,7 +11,7 @@ tap_done=yes
 exec {results}>&1 >&2
 say() { echo "$1 ${3-pagefs} $(awk "BEGIN { print $2 }")" >&"$results"; } # ROW FORMULA [SYSTEM]
 
-warm=${BENCH_FAILOVERS:-10} others=5 timeout=5s wal_segment_mib=16 client_pause=0.01
+warm=${BENCH_FAILOVERS:-5} others=5 timeout=5s wal_segment_mib=16 client_pause=0.01
 usual=(--set archive_mode=off --set shared_buffers=128MB)
 pgbench() { in_net core "$PGBIN/pgbench" "$@" "$any" >"$T/pgbench.log" 2>&1; }
 

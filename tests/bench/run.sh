@@ -27,13 +27,13 @@
 #
 # Sizes
 #     BENCH_SCALE=20           of pgbench; the table for sorts, loads and cold reads grows with it
-#     BENCH_SUSTAINED_SCALE=100, BENCH_SUSTAINED_SECONDS=130   of the cases sustained*
+#     BENCH_SUSTAINED_SCALE=100, BENCH_SUSTAINED_SECONDS=120   of the cases sustained*
 #     BENCH_SUSTAINED_MIB=768  their memory; by default half of the data
 #     BENCH_KEEP=dir           keep their filled cluster there, and use it again
 #     BENCH_FOLLOW_SECONDS=30  of TPC-B, whose WAL a follower then replays
 #     BENCH_MISTAKES_MIB=100,1024  a small and a large table for pg diff and pg undo
 #     BENCH_UNDO=300000,1000   updated rows and small transactions to undo
-#     BENCH_FAILOVERS=10       by pagefs ha, to a standby
+#     BENCH_FAILOVERS=5        by pagefs ha, to a standby
 #     BENCH_PAGESERVER_MIB=512     of random pages on a served branch
 #     BENCH_PAGESERVER_DELAY=150   µs that the network takes in each direction
 #     BENCH_DB_SIBLINGS=1000   databases of one gateway

@@ -2,7 +2,7 @@
 # TPC-B for minutes, on a database twice as large as its memory, with checkpoints and autovacuum.
 
 sustained_scale=${BENCH_SUSTAINED_SCALE:-100}
-sustained_seconds=${BENCH_SUSTAINED_SECONDS:-130}
+sustained_seconds=${BENCH_SUSTAINED_SECONDS:-120}
 
 # pgbench's own filler is blank, and would compress to nothing.
 fill_large() {
@@ -250,7 +250,7 @@ copy_ten() {
 }
 
 # Checkpoints are spread over 54 s of each minute, so a copy recovers 54 to 114 s of WAL. Two thirds
-# of the default run are in the middle of that. The gateway and its servers have their own memory.
+# of the default run are near the middle of it. The gateway and its servers have their own memory.
 case_sustained-copies() {
     local clients xid before=$((sustained_seconds * 2 / 3))
     place_large "$T"
