@@ -107,6 +107,7 @@ read_from_store() {
     pagefs init -q "$remote_url" || die 'no volume in S3'
     on_machine filler
     fill_with_random "$T/remote/random"
+    wait_for 600 remote_is_sent || die 'the store is too slow'
     off_machine
     AWS_ENDPOINT_URL_S3=http://127.0.0.1:$(far "${s3_endpoint##*:}") on_machine reader ,nowarm
     system=store read_cold "$T/remote/random" cold-read

@@ -71,9 +71,9 @@ class Line:
         return f"{statistics.median(ours) / statistics.median(theirs):.2f}", spread
 
     def label(self, text, main_run):
-        """Call it after the values. A line from another run than most says so."""
+        """Call it after the values. A line of another commit, machine or Postgres says so."""
         text = re.sub(r"{(.*?)}", lambda name: self.median(name[1]), text)
-        if self.run in (None, main_run):
+        if not self.run or self.run._replace(began=main_run.began) == main_run:
             return text
         origin = [f"version {self.run.version}"]
         origin += [f"Postgres {self.run.postgres}"] * (self.run.postgres != main_run.postgres)

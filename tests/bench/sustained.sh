@@ -47,12 +47,13 @@ limit_memory() {
     fi
 }
 enter() { echo "$BASHPID" >"$1/cgroup.procs"; }
-lift_limit() {
+remove_small() {
     local id
-    test -e "$small" || return 0
-    for id in $(<"$small/cgroup.procs"); do echo "$id" 2>/dev/null >"$roomy/cgroup.procs"; done
+    for id in $(<"$small/cgroup.procs"); do echo "$id" >"$roomy/cgroup.procs"; done
     rmdir "$small"
 }
+# A process may fork while the others are moved, or still be ending.
+lift_limit() { test ! -e "$small" || wait_for 60 remove_small; }
 
 # A new ext4 on a loop device, so that its limits slow down nothing else.
 slow_disk=$T/slow-disk
