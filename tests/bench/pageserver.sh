@@ -77,7 +77,7 @@ pageserver_umount() {
 
 pageserver_has_all() {
     pagefs status --json -V "$T/served.volume" |
-        jq -e 'all(.followed[]; .lag_bytes == 0)' >/dev/null
+        jq -e '[.followed[].lag_bytes] | max == 0' >/dev/null
 }
 
 # ---- reads ---------------------------------------------------------------------------------------

@@ -52,12 +52,14 @@ all_ticks() {
     for id in "${process[@]}"; do counts "$id"; done | awk '{ n += $1 } END { print n }'
 }
 
-# A pageserver's status doesn't show its merges, so this waits until no process works.
+# A pageserver's status doesn't show its merges, so this also requires a second without work.
 is_settled() {
     local before
     before=$(all_ticks)
     sleep 1
-    (($(all_ticks) - before <= 3))
+    (($(all_ticks) - before <= 3)) &&
+        pagefs status -V "$D/m" --json |
+        jq -e '[.. | .merge_total_bytes? // 0] | add == 0' >/dev/null
 }
 
 # phase NAME COMMAND…: the merges that it has begun count, too.

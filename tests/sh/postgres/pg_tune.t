@@ -50,6 +50,7 @@ is "$(pagefs branch list --json | jq '.branches[] | select(.name == "dev").open'
     'status opens no branch'
 start main || bail 'no server'
 is "$(has "$port")" "$tuned" 'what was applied outlasts a crash of the mount'
+is "$(sql "$port" 'show shared_buffers')" 8MB '... and the buffers are as they were'
 ! pg_since 18 || is "$(sql "$port" 'show io_method')" sync '... also what needs a restart'
 wait_for 120 status_ends
 unlike "$out" 'pg tune' 'status is content'

@@ -127,6 +127,15 @@ static void test_pg_tuning__what_a_user_has_set_stays_unless_it_is_unsafe(void *
         assert_string_equal(advice(c, cases[i][0], cases[i][1]).s, cases[i][2]);
 }
 
+static void test_pg_tuning__removal_leaves_other_settings(void **state)
+{
+    const struct pfs_pg_cluster *c = &((struct pg_cluster *)*state)->c;
+
+    pg_cluster_put(c, AUTO, "commit_delay = '500'\n");
+    assert_int_equal(pfs_pg_tuning_remove(c), 0);
+    assert_string_equal(pg_cluster_get(c, AUTO).s, "commit_delay = '500'\n");
+}
+
 static void test_pg_tuning__files_tell_of_standbys(void **state)
 {
     static const char *const cases[][3] = {
@@ -250,6 +259,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_pg_tuning__reads_values_in_the_order_of_postgres),
         TEST(test_pg_tuning__what_a_user_has_set_stays_unless_it_is_unsafe),
+        TEST(test_pg_tuning__removal_leaves_other_settings),
         TEST(test_pg_tuning__files_tell_of_standbys),
         TEST(test_pg_tuning__storage_that_may_tear),
         TEST(test_pg_tuning__a_copy_gets_what_the_user_leaves_open),
