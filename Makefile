@@ -258,6 +258,7 @@ install: all ## install below PREFIX (/usr/local); DESTDIR stages
 	$(call fill_in,completion/pagefs.fish,$(FISHDIR)/pagefs.fish)
 	install -m 644 packaging/monitoring/* packaging/failover/* packaging/container/*.yaml $(DATADIR)
 	install -m 755 packaging/container/all-in-one.sh tools/web/pagefs-db.sh $(DATADIR)
+	install -D -m 755 packaging/pagefs-generator $(UNITDIR)-generators/pagefs-generator
 	$(foreach u,$(UNITS),$(call fill_in,$(u),$(UNITDIR)/$(u)) &&) true
 	$(foreach n,$(NAMES),ln -sf ../bin/pagefs $(SBINDIR)/$(n) &&) true
 	$(if $(HELPER),ln -sf $(PREFIX)/sbin/mount.pagefs $(HELPER))
@@ -274,7 +275,7 @@ uninstall: ## remove what install put there
 	    $(NAMES:%=$(SBINDIR)/%) $(HELPER) $(REMOUNT) $(UMOUNT) \
 	    $(foreach m,$(MAN),$(MANDIR)/man$(subst .,,$(suffix $(m)))/$(notdir $(m))) \
 	    $(NAMES:%=$(MANDIR)/man8/%.8) $(MANDIR)/man8/mount.fuse.pagefs.8 \
-	    $(ZSHDIR)/_pagefs $(FISHDIR)/pagefs.fish
+	    $(ZSHDIR)/_pagefs $(FISHDIR)/pagefs.fish $(UNITDIR)-generators/pagefs-generator
 	rm -rf $(DATADIR) $(DOCDIR)
 
 # ---- releases --------------------------------------------------------------------------------------

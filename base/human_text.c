@@ -49,6 +49,16 @@ struct pfs_text pfs_time(uint64_t ns)
     return text;
 }
 
+struct pfs_text pfs_time_for_name(uint64_t ns)
+{
+    const time_t s = (time_t)(ns / 1000000000);
+    struct pfs_text text;
+    struct tm tm;
+
+    strftime(text.s, sizeof(text.s), "%Y%m%dT%H%M%S", gmtime_r(&s, &tm));
+    return text;
+}
+
 struct pfs_text pfs_rough_span(uint64_t ns)
 {
     const uint64_t s = (ns + PFS_NS_PER_S / 2) / PFS_NS_PER_S;

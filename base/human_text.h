@@ -16,6 +16,8 @@ struct pfs_text {
 struct pfs_text pfs_bytes(uint64_t bytes);
 /* UTC to the millisecond: "2026-11-23T10:00:00.000Z". */
 struct pfs_text pfs_time(uint64_t ns);
+/* UTC to the second, for the names of files and branches: "20261123T100000". */
+struct pfs_text pfs_time_for_name(uint64_t ns);
 /* A rough duration, in the largest unit that gives at least 2: "3 d", "4 h", "12 min", "5 s". */
 struct pfs_text pfs_rough_span(uint64_t ns);
 /* An exact duration, as used for retention: "7d", "90min", "for ever". */

@@ -48,6 +48,8 @@ const struct pfs_problem_help pfs_problem_help[PFS_PROBLEM_LIMIT] = {
     [PFS_PROBLEM_HISTORY] =
         {"history",
          "Writes go on. Give it more room or less time: pagefs branch set --bytes, --time"},
+    [PFS_PROBLEM_UPLOAD] =
+        {"upload", "Losing this machine would lose that. Write less, or look at the store's link."},
 };
 
 struct problem {

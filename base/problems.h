@@ -27,6 +27,7 @@ enum pfs_problem_kind {
     PFS_PROBLEM_SPACE,
     PFS_PROBLEM_COPIES,
     PFS_PROBLEM_HISTORY,
+    PFS_PROBLEM_UPLOAD,
     PFS_PROBLEM_LIMIT
 };
 

@@ -302,13 +302,31 @@ static int on_seek(void *arg, curl_off_t offset, int origin)
     return CURL_SEEKFUNC_OK;
 }
 
+/* Move the deadline if the transfer has come further than ever, and check it. */
+static bool is_in_time(const struct pfs_http_request *r, uint64_t sent_bytes)
+{
+    const uint64_t bytes = sent_bytes + (r->into ? r->into->len : 0), now = pfs_mono_ns();
+    struct pfs_http_progress *progress = r->progress;
+
+    if (bytes > progress->furthest_bytes) {
+        progress->furthest_bytes = bytes;
+        progress->deadline_ns = now + progress->patience_ns;
+    }
+    return now < progress->deadline_ns;
+}
+
 static int on_progress(void *arg, curl_off_t down_all, curl_off_t down, curl_off_t up_all,
                        curl_off_t up)
 {
-    const struct exchange *x = arg;
+    struct exchange *x = arg;
 
-    (void)down_all, (void)down, (void)up_all, (void)up;
-    return x->request->cancel && *x->request->cancel;
+    (void)down_all, (void)down, (void)up_all;
+    if (x->request->cancel && *x->request->cancel)
+        return 1;
+    if (!x->request->progress || is_in_time(x->request, (uint64_t)up))
+        return 0;
+    x->err = pfs_fail(PFS_EIO, "%s", curl_easy_strerror(CURLE_OPERATION_TIMEDOUT));
+    return 1;
 }
 
 static bool has_body(const struct pfs_http_request *r)
@@ -420,7 +438,7 @@ static void set_up(const struct pfs_http *http, struct exchange *x, struct curl_
     curl_easy_setopt(curl, CURLOPT_UPLOAD_BUFFERSIZE, 256L * 1024);
     curl_easy_setopt(curl, CURLOPT_CONNECTTIMEOUT_MS,
                      timeout_ms < CONNECT_MS ? timeout_ms : (long)CONNECT_MS);
-    curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, timeout_ms);
+    curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, r->progress ? 0L : timeout_ms);
     curl_easy_setopt(curl, CURLOPT_LOW_SPEED_LIMIT, r->patient ? 0L : (long)SLOW_BYTES_S);
     curl_easy_setopt(curl, CURLOPT_LOW_SPEED_TIME, (long)SLOW_S);
     curl_easy_setopt(curl, CURLOPT_MAX_SEND_SPEED_LARGE, (curl_off_t)http->max_send);

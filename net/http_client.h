@@ -14,6 +14,14 @@ struct pfs_http;
 
 #define PFS_HTTP_HEADERS_MAX 16
 
+/* A deadline that moves while a transfer advances. The attempts of one request share it, so
+ * sending the same bytes again is no progress. */
+struct pfs_http_progress {
+    uint64_t patience_ns;
+    uint64_t deadline_ns;    /* monotonic: patience_ns after the last progress */
+    uint64_t furthest_bytes; /* the most that an attempt has sent and received */
+};
+
 struct pfs_http_request {
     const char *method; /* "GET", "HEAD", "PUT", "POST", "DELETE" */
     const char *url;
@@ -23,10 +31,11 @@ struct pfs_http_request {
     size_t body_len;
     /* The body of a 2xx response is appended here; NULL: it is dropped. */
     struct pfs_buf *into;
-    uint64_t deadline_ns;      /* monotonic */
-    const atomic_bool *cancel; /* or NULL */
-    bool direct;               /* use no proxy, whatever the environment says */
-    bool patient;              /* the server may be silent until the deadline */
+    uint64_t deadline_ns;               /* monotonic */
+    struct pfs_http_progress *progress; /* or NULL; replaces that deadline, to within a second */
+    const atomic_bool *cancel;          /* or NULL */
+    bool direct;                        /* use no proxy, whatever the environment says */
+    bool patient;                       /* the server may be silent until the deadline */
 };
 
 /* Strings are "" if the response didn't have them. */

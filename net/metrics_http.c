@@ -72,7 +72,7 @@ static enum MHD_Result ask_source(struct pfs_metrics_http *http, struct MHD_Conn
         if (!why && asks_ready)
             why = http->source.why_unready(http->source.ctx);
         return answer(connection, why ? MHD_HTTP_SERVICE_UNAVAILABLE : MHD_HTTP_OK,
-                      (char *)(uintptr_t)(why ? why : "ok\n"), MHD_RESPMEM_PERSISTENT);
+                      (char *)(uintptr_t)(why ? why : "ok\n"), MHD_RESPMEM_MUST_COPY);
     }
     if (strcmp(url, "/metrics") != 0)
         return answer(connection, MHD_HTTP_NOT_FOUND, "/metrics and /health\n",

@@ -9,7 +9,7 @@ struct pfs_metrics_http;
 
 struct pfs_metrics_source {
     char *(*text)(void *ctx);                /* to be freed; NULL: out of memory */
-    const char *(*why_unhealthy)(void *ctx); /* a constant line; NULL: all is well */
+    const char *(*why_unhealthy)(void *ctx); /* a line, which is copied; NULL: all is well */
     void *ctx;
     /* The same for /ready, which also needs health; or NULL. */
     const char *(*why_unready)(void *ctx);

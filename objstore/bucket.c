@@ -311,8 +311,8 @@ static int bucket_put(struct pfs_objstore *store, const struct pfs_obj_call *cal
     struct pfs_obj_call once = *call; /* one deadline for all attempts */
     int err;
 
-    if (!once.deadline_ns)
-        once.deadline_ns = pfs_mono_ns() + b->timeout_ns;
+    if (!once.deadline_ns && !once.patience_ns)
+        once.deadline_ns = pfs_mono_ns() + store->timeout_ns;
     *info = (struct pfs_obj_info){0};
     err = put_once(b, &once, name, data, len, cond, etag, quoted, &reply, info);
     if (err && etag && b->dialect->guesses_quotes &&
@@ -414,7 +414,7 @@ int pfs_obj_bucket_open(const char *url, struct pfs_obj_options *options, struct
                                        .stats = bucket_stats,
                                        .destroy = bucket_destroy};
     b->store.ops = &b->ops;
-    b->timeout_ns = options->timeout_ns ? options->timeout_ns : TIMEOUT_NS;
+    b->store.timeout_ns = options->timeout_ns ? options->timeout_ns : TIMEOUT_NS;
     b->options = *options;
     *options = (struct pfs_obj_options){0};
     err = pfs_bucket_url_parse(url, &b->url);

@@ -26,7 +26,6 @@ struct pfs_bucket {
     char region[64];    /* of S3 */
     bool is_virtual;    /* the bucket is in the host's name */
     bool takes_tokens;  /* the endpoint is the cloud's own, or the one that the environment names */
-    uint64_t timeout_ns;
     _Atomic int64_t skew_ns;   /* the server's clock minus ours */
     _Atomic bool quoted_etags; /* a condition on an etag last worked with quotes around it */
     _Atomic uint64_t puts, gets, heads, lists, deletes, retries, sent, received;

@@ -156,7 +156,8 @@ static bool is_object(const struct pfs_bucket_request *r, const struct pfs_http_
 
 static int attempt(struct pfs_bucket *b, const struct pfs_bucket_request *r,
                    const struct pfs_auth_keys *keys, struct pfs_bucket_draft *d,
-                   uint64_t deadline_ns, const atomic_bool *cancel, struct pfs_bucket_reply *reply)
+                   struct pfs_http_progress *limit, const atomic_bool *cancel,
+                   struct pfs_bucket_reply *reply)
 {
     const size_t before = r->into ? r->into->len : 0;
     int err = draw_up(b, r, keys, d);
@@ -168,7 +169,8 @@ static int attempt(struct pfs_bucket *b, const struct pfs_bucket_request *r,
     d->http.body = r->body;
     d->http.body_len = r->body_len;
     d->http.into = r->into;
-    d->http.deadline_ns = deadline_ns;
+    d->http.deadline_ns = limit->deadline_ns;
+    d->http.progress = limit->patience_ns ? limit : NULL;
     d->http.cancel = cancel;
     reply->code[0] = reply->message[0] = '\0';
     reply->meaning = 0;
@@ -319,7 +321,10 @@ int pfs_bucket_call(struct pfs_bucket *b, const struct pfs_obj_call *call,
                     const struct pfs_bucket_request *r, struct pfs_bucket_reply *reply)
 {
     const uint64_t began_ns = pfs_mono_ns();
-    const uint64_t deadline_ns = call->deadline_ns ? call->deadline_ns : began_ns + b->timeout_ns;
+    const uint64_t timeout_ns = call->patience_ns ? call->patience_ns : b->store.timeout_ns;
+    struct pfs_http_progress limit = {.patience_ns = call->patience_ns,
+                                      .deadline_ns = call->deadline_ns ? call->deadline_ns
+                                                                       : began_ns + timeout_ns};
     const bool head = strcmp(r->method, "HEAD") == 0;
     struct pfs_bucket_draft *d = malloc(sizeof(*d));
     struct tries tries = {0, 0, 0};
@@ -336,12 +341,13 @@ int pfs_bucket_call(struct pfs_bucket *b, const struct pfs_obj_call *call,
         md5_of(r->body, r->body_len, d->md5);
     snprintf(d->xxh3, sizeof(d->xxh3), "%016llx",
              (unsigned long long)pfs_checksum(r->body, r->body_len));
-    pfs_waiting_for(began_ns, deadline_ns, "%s: no answer yet", b->base);
+    if (!call->patience_ns) /* otherwise a long transfer is expected */
+        pfs_waiting_for(began_ns, limit.deadline_ns, "%s: no answer yet", b->base);
     pfs_problem_set(b->store.problems, PFS_PROBLEM_STORE, reply, SILENT_NS + r->body_len * BYTE_NS,
                     "%s doesn't answer", b->base);
     while (verdict != FINAL) {
         if (n > 0) {
-            int stop = verdict == LATER ? pause_before(n, deadline_ns, call) : 0;
+            int stop = verdict == LATER ? pause_before(n, limit.deadline_ns, call) : 0;
 
             if (stop == PFS_ERANGE)
                 err = give_up(b, reply, err, n);
@@ -352,9 +358,9 @@ int pfs_bucket_call(struct pfs_bucket *b, const struct pfs_obj_call *call,
             b->retries++;
         }
         reply->http.sent = false;
-        err = pfs_auth_get(b->auth, deadline_ns, &keys);
+        err = pfs_auth_get(b->auth, limit.deadline_ns, &keys);
         if (!err)
-            err = attempt(b, r, &keys, d, deadline_ns, call->cancel, reply);
+            err = attempt(b, r, &keys, d, &limit, call->cancel, reply);
         n++;
         if (err && err != PFS_EIO)
             break;
@@ -362,7 +368,7 @@ int pfs_bucket_call(struct pfs_bucket *b, const struct pfs_obj_call *call,
         if (verdict != FINAL && (err ? reply->http.sent : reply->http.status >= 500))
             reply->unknown = true;
         if (verdict != FINAL)
-            say_again(b, reply, err, began_ns, deadline_ns);
+            say_again(b, reply, err, began_ns, limit.deadline_ns);
     }
     pfs_waiting_over();
     pfs_problem_clear(b->store.problems, PFS_PROBLEM_STORE, reply);

@@ -279,6 +279,7 @@ int pfs_obj_crypt_open(struct pfs_objstore *inner, const struct pfs_volume_key *
     s->store.is_past = inner->is_past;
     s->store.endpoint = inner->endpoint;
     s->store.born_us = inner->born_us;
+    s->store.timeout_ns = inner->timeout_ns;
     s->store.pace_ns = inner->pace_ns;
     s->inner = inner;
     *out = &s->store;

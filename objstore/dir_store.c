@@ -36,7 +36,6 @@
 struct dir_store {
     struct pfs_objstore store;
     int fd;
-    uint64_t timeout_ns;
     _Atomic uint64_t puts, gets, heads, lists, deletes, sent, received;
     _Atomic uint64_t durable_dirs[KNOWN_DIRS]; /* a cache of their paths' checksums */
 };
@@ -189,7 +188,8 @@ static int write_tmp(struct dir_store *d, const void *data, size_t len, char *tm
 /* While the lock is held, no name gets another file. */
 static int lock(struct dir_store *d, const struct pfs_obj_call *call, int *fd)
 {
-    const uint64_t until = call->deadline_ns ? call->deadline_ns : pfs_mono_ns() + d->timeout_ns;
+    const uint64_t until =
+        call->deadline_ns ? call->deadline_ns : pfs_mono_ns() + d->store.timeout_ns;
     int err = 0;
 
     *fd = pfs_create_at(d->fd, LOCK_NAME, O_RDWR);
@@ -570,7 +570,7 @@ int pfs_obj_dir_open(const char *path, const struct pfs_obj_options *options,
     if (!d)
         return pfs_fail(PFS_ENOMEM, "out of memory");
     d->store.ops = &dir_ops;
-    d->timeout_ns = options->timeout_ns ? options->timeout_ns : TIMEOUT_NS;
+    d->store.timeout_ns = options->timeout_ns ? options->timeout_ns : TIMEOUT_NS;
     d->fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (d->fd < 0) {
         int err =

@@ -55,6 +55,9 @@ struct pfs_obj_call {
     /* Monotonic. 0: the store's timeout from now on; for a list, or a removal of many objects, that
      * long for each 1,000. */
     uint64_t deadline_ns;
+    /* Instead of a deadline: a bucket may take any time, but no longer than this without
+     * progress. */
+    uint64_t patience_ns;
     /* NULL, or a flag: the call ends with PFS_ECANCELED soon after it is set. */
     const atomic_bool *cancel;
 };
@@ -101,6 +104,7 @@ struct pfs_objstore {
     uint64_t born_us;     /* when the directory was made, which no copy inherits; 0: not known */
     bool is_past;         /* it was opened with as_of= */
     bool seeks_slowly;    /* a list also pays for the names up to `after` */
+    uint64_t timeout_ns;  /* the option `timeout`, or its default */
     uint64_t pace_ns;     /* how long after a put that name may refuse the next one */
     struct pfs_problems *problems; /* lists calls that get no answer; borrowed, or NULL */
 };

@@ -1,4 +1,5 @@
 /* pagefs branch: list, create, rename, delete, reset, restore, promote, and a branch's settings. */
+#include <errno.h>
 #include <limits.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -427,7 +428,40 @@ static const struct cmd set = {
         .complete = something_to_set, .print = print_set),
 };
 
+/* The mount has another working directory. */
+static int resolve_directory(json_t *request)
+{
+    const char *given = pfs_json_string(request, "directory");
+    char full[PATH_MAX];
+
+    if (!realpath(given, full))
+        return pfs_fail_errno(errno, "%s", given);
+    pfs_json_set_text(request, "directory", full);
+    return 0;
+}
+
+static void print_rescued(const struct cmd_output *o)
+{
+    const json_t *names = json_object_get(o->reply, "branches");
+
+    for (size_t i = 0; i < json_array_size(names); i++)
+        printf("Rescued as branch %s.\n", json_string_value(json_array_get(names, i)));
+    if (json_array_size(names) == 0)
+        printf("Nothing to rescue: the volume has all of those writes.\n");
+}
+
+static const struct cmd rescue = {
+    .name = "branch rescue",
+    .summary = "make branches of what a replaced machine hadn't uploaded",
+    .usage = "DIR",
+    .help = "DIR is a copy of the local directory of a machine from which the volume was taken\n"
+            "over, or a directory that `pagefs status` names. Each branch with writes that the\n"
+            "volume lacks becomes a branch unsent-NAME-TIME. No other branch changes.\n",
+    CMD_OP("branch.rescue", .operands = {"directory"}, .complete = resolve_directory,
+           .print = print_rescued),
+};
+
 const struct cmd *const cmd_branch[] = {
-    &list,      &create,  &rename_command, &delete_command, &reset, &restore,
-    &promote,   &protect, &unprotect,      &expire,         &set,   &archive,
-    &unarchive, NULL};
+    &list,    &create,  &rename_command, &delete_command, &reset,
+    &restore, &promote, &protect,        &unprotect,      &expire,
+    &set,     &archive, &unarchive,      &rescue,         NULL};

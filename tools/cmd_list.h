@@ -15,6 +15,7 @@
     ONE(status)                                                                                    \
     ONE(top)                                                                                       \
     ONE(check)                                                                                     \
+    ONE(sync)                                                                                      \
     ONE(umount)                                                                                    \
     ONE(restart)                                                                                   \
     ONE(watch)                                                                                     \

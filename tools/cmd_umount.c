@@ -1,6 +1,7 @@
 /* pagefs umount: calls umount(8), then waits for the process that served the mount. The kernel
  * doesn't wait for it, but it still has data to save. Called as umount.fuse.pagefs, this is the
  * helper that umount(8) looks for (fs/mount/unmounting.h makes it findable). */
+#include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
 #include <stdio.h>
@@ -8,6 +9,7 @@
 #include <string.h>
 #include <sys/inotify.h>
 #include <sys/socket.h>
+#include <sys/vfs.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
@@ -27,9 +29,10 @@
 #define POLL_NS (PFS_NS_PER_S / 50)
 /* If neither the kernel nor the process says by then that the mount is gone, it is still in use. */
 #define NOTICE_NS (2 * PFS_NS_PER_S)
-#define ASK_S     10 /* for a working mount to promise an answer */
-#define FAILED    32 /* exit code of umount(8) */
-#define UNSAVED   16 /* unmounted, but something written wasn't saved */
+#define LINE_NS   (10 * PFS_NS_PER_S) /* between two lines of progress, without a terminal */
+#define ASK_S     10                  /* for a working mount to promise an answer */
+#define FAILED    32                  /* exit code of umount(8) */
+#define UNSAVED   16                  /* unmounted, but something written wasn't saved */
 
 /* --- the process that serves the mount -------------------------------------------------------- */
 
@@ -37,6 +40,7 @@ struct server {
     char *volume;     /* its directory; NULL: not known */
     char *mounted_on; /* its mount point, if the volume was given */
     char holder[512]; /* "pid=…" of the writing process; "": none */
+    bool has_died;    /* it wrote to object storage, and is gone, while its mount is still there */
 };
 
 static bool find_holder(const char *path, char *out, size_t size)
@@ -52,6 +56,7 @@ struct by_name {
     const char *path;  /* or the directory that it is mounted on */
     char *volume;      /* of the last matching mount, which is on top */
     char *dir;         /* its mount point, if it was found by the volume */
+    bool uploads;      /* it writes to object storage */
 };
 
 static int note_mount(void *ctx, const struct pfs_mount_entry *entry)
@@ -67,6 +72,7 @@ static int note_mount(void *ctx, const struct pfs_mount_entry *entry)
     b->volume = b->dir = NULL;
     if (strcmp(entry->type, PFS_MOUNT_TYPE) != 0)
         return 0;
+    b->uploads = !entry->readonly && pfs_objstore_is_url(entry->source);
     b->dir = is_dir ? NULL : strdup(entry->dir);
     return pfs_mounts_volume(entry, &b->volume);
 }
@@ -75,10 +81,13 @@ static void find_server(const char *given, struct server *s)
 {
     char *full = realpath(given, NULL);
     struct by_name by = {.given = given, .path = full ? full : given};
+    struct statfs sf;
 
     memset(s, 0, sizeof(*s));
     if (pfs_mounts_walk(note_mount, &by) == 0 && by.volume)
         (void)find_holder(by.volume, s->holder, sizeof(s->holder));
+    if (by.volume && by.uploads && !s->holder[0])
+        s->has_died = statfs(by.dir ? by.dir : by.path, &sf) != 0 && errno == ENOTCONN;
     s->volume = by.volume;
     s->mounted_on = by.dir;
     free(full);
@@ -122,6 +131,17 @@ static bool is_unmounted(int watch)
     return poll(&(struct pollfd){.fd = watch, .events = POLLIN}, 1, 0) == 1;
 }
 
+/* holder: what the process says about itself now. */
+static struct pfs_path describe_progress(const char *what, const char *holder, uint64_t ns)
+{
+    const char *field = strstr(holder, PFS_HOLDER_UNSENT);
+    const uint64_t bytes = field ? strtoull(field + strlen(PFS_HOLDER_UNSENT), NULL, 10) : 0;
+
+    return pfs_path("%s: what was written is still being sent, %u s%s", pfs_shown(what),
+                    (unsigned)(ns / PFS_NS_PER_S),
+                    bytes ? pfs_path(", %s left", pfs_bytes(bytes).s).s : "");
+}
+
 /* Wait until the process has ended. If the mount is still used elsewhere (a lazy unmount, another
  * namespace, a bind mount), it won't end, and this returns false. */
 static bool wait_until_left(const struct server *s, int watch, const char *what)
@@ -130,6 +150,7 @@ static bool wait_until_left(const struct server *s, int watch, const char *what)
     struct pfs_progress progress;
     char now[sizeof(s->holder)];
     const size_t len = strlen(s->holder);
+    uint64_t line_ns = LINE_NS;
     bool there;
 
     pfs_progress_start(&progress, true);
@@ -140,16 +161,37 @@ static bool wait_until_left(const struct server *s, int watch, const char *what)
         if (ns > NOTICE_NS && !is_unmounted(watch) && !strstr(now + len, "leaving"))
             break;
         if (ns > PFS_NS_PER_S && now[len])
-            pfs_progress_show(&progress, "%s: what was written is still being sent, %u s", what,
-                              (unsigned)(ns / PFS_NS_PER_S));
+            pfs_progress_show(&progress, "%s", describe_progress(what, now + len, ns).s);
+        if (ns > line_ns && !progress.on) { /* for the log of a job, or of systemd */
+            fprintf(stderr, "%s\n", describe_progress(what, now + len, ns).s);
+            line_ns += LINE_NS;
+        }
         nanosleep(&(struct timespec){.tv_nsec = POLL_NS}, NULL);
     }
     pfs_progress_clear(&progress);
-    return !there;
+    return !there || strncmp(now, s->holder, len) != 0; /* the next process may have it already */
 }
 
-/* The process has ended: report how. Returns the exit code. */
-static int say_outcome(const struct server *s, char **argv, int fd)
+/* Whether the directory records that object storage lacks some of it. Sets the error's message. */
+static bool has_unsent(const struct server *s)
+{
+    struct pfs_home home;
+    bool yes;
+
+    if (pfs_home_find(s->volume, &home))
+        return false;
+    yes = !home.settled;
+    if (yes)
+        pfs_fail(PFS_EIO,
+                 "some writes couldn't be uploaded to %s. They stay in %s, and are uploaded when "
+                 "the volume is mounted on this machine again%s%s",
+                 pfs_shown(home.url), pfs_shown(s->volume), home.unsent ? ": " : "",
+                 home.unsent ? home.unsent : "");
+    pfs_home_release(&home);
+    return yes;
+}
+
+static int read_outcome(int fd)
 {
     json_t *reply = NULL;
     int err = pfs_control_answer(fd, &reply);
@@ -160,33 +202,33 @@ static int say_outcome(const struct server *s, char **argv, int fd)
     else
         err = pfs_api_judge(&reply);
     json_decref(reply);
-    if (!err)
+    return err;
+}
+
+/* The process has ended: report how, and return the exit code. fd: its answer, or -1. The directory
+ * is checked, too, since an older process calls a failed upload a success. */
+static int say_outcome(const struct server *s, char **argv, int fd)
+{
+    char holder[sizeof(s->holder)];
+    const int err = fd >= 0 ? read_outcome(fd) : 0;
+    const struct pfs_path why = pfs_path("%s", pfs_err_message());
+    const bool is_unsent = !find_holder(s->volume, holder, sizeof(holder)) && has_unsent(s);
+
+    if (!err && !is_unsent)
         return CMD_OK;
     fprintf(stderr, "%s: unmounted, but not all that was written is saved: %s\n", argv[0],
-            pfs_err_message());
-    if (err != PFS_EFENCED)
+            err ? why.s : pfs_err_message());
+    if (err == PFS_EFENCED)
+        return UNSAVED;
+    if (is_unsent)
+        fprintf(stderr, "Keep this machine's disk until `pagefs sync %s` succeeds.\n",
+                pfs_shown(pfs_shell_word(s->volume).s));
+    else
         fprintf(stderr,
                 "Whatever programs had synced is safe. The mount's log says what went wrong: fix "
                 "that, run `pagefs check %s`, mount it again and check what was written last.\n",
                 pfs_shown(s->volume));
     return UNSAVED;
-}
-
-/* Report if a volume in object storage wasn't uploaded completely. */
-static void say_unsent(const struct server *s, char **argv)
-{
-    struct pfs_home home;
-
-    if (pfs_home_find(s->volume, &home))
-        return;
-    /* Otherwise it was fenced, which was already reported. */
-    if (!home.settled && home.generation != 0)
-        fprintf(stderr,
-                "%s: unmounted, but some writes couldn't be uploaded to %s. They stay in %s, and "
-                "are uploaded when the volume is mounted on this machine again%s%s\n",
-                argv[0], pfs_shown(home.url), pfs_shown(s->volume), home.unsent ? ": " : "",
-                home.unsent ? home.unsent : "");
-    pfs_home_release(&home);
 }
 
 /* Without this, only the next command would show that the volume is still locked. */
@@ -201,6 +243,25 @@ static void say_still_used(const struct server *s, char **argv)
             "%s: unmounted here, but %s is still in use, probably in another mount namespace, such "
             "as a container's. Unmount it there, too. To find it: grep %s /proc/*/mountinfo\n",
             argv[0], pfs_shown(s->volume), PFS_MOUNT_TYPE);
+}
+
+/* The process goes on, for another mount of it. What was written here must be uploaded all the
+ * same. Returns the exit code. */
+static int sync_used_volume(const struct server *s, char **argv, bool answers)
+{
+    int err;
+
+    if (answers)
+        say_still_used(s, argv);
+    if (!pfs_exists(s->volume, "home") || pfs_volume_is_mounted(s->volume))
+        return CMD_OK;
+    err = answers ? pfs_client_ask_new(s->volume, json_pack("{s:s}", "op", "sync"), NULL)
+                  : pfs_fail(PFS_EIO, "the process that served the mount doesn't answer");
+    if (!err)
+        return CMD_OK;
+    fprintf(stderr, "%s: unmounted, but object storage may lack the last writes: %s\n", argv[0],
+            pfs_err_message());
+    return UNSAVED;
 }
 
 /* --- the command ------------------------------------------------------------------------------ */
@@ -251,12 +312,17 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     if (outcome >= 0) /* otherwise the mount may hang */
         watch = watch_filesystem(args[n]);
     code = call_umount(argv, args);
-    if (code == 0 && !lazy && server.holder[0] && wait_until_left(&server, watch, argv[optind])) {
-        say_unsent(&server, argv);
-        if (outcome >= 0)
+    if (code == 0 && !lazy && server.has_died) {
+        fprintf(stderr,
+                "%s: unmounted, but the mount's process had died, so object storage may lack the "
+                "last writes. To upload them, mount the volume on this machine again\n",
+                argv[0]);
+        code = UNSAVED;
+    } else if (code == 0 && !lazy && server.holder[0]) {
+        if (wait_until_left(&server, watch, argv[optind]))
             code = say_outcome(&server, argv, outcome);
-    } else if (code == 0 && outcome >= 0) {
-        say_still_used(&server, argv);
+        else
+            code = sync_used_volume(&server, argv, outcome >= 0);
     }
     if (watch >= 0)
         close(watch);
@@ -271,9 +337,10 @@ const struct cmd cmd_umount = {
     .usage = "[-flnrv] DIR | VOLUME",
     .help = "Unmount as umount(8) does, and return when the process that served the mount has\n"
             "saved everything: on disk, on safekeepers, in object storage. Then another\n"
-            "machine can mount the volume. If the store can't be reached, that is reported;\n"
-            "unsent data stays on this machine, and is sent when the volume is mounted here\n"
-            "again. `umount DIR` does the same where pagefs is installed.\n",
+            "machine can mount the volume. It waits as long as the upload makes progress. If\n"
+            "that stops, the exit status is 16; unsent data stays on this machine, and is sent\n"
+            "when the volume is mounted here again. `umount DIR` does the same where pagefs is\n"
+            "installed.\n",
     .exit_codes = "0 unmounted, 2 wrong usage, 16 unmounted, but not all that was written is "
                   "saved, else those of umount(8)",
     .run = run,

@@ -15,6 +15,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/cancel.h"
+#include "base/clock.h"
 #include "base/daemon.h"
 #include "base/durable.h"
 #include "base/err.h"
@@ -91,6 +93,8 @@ static const char help[] =
     "  offline               mount it even if the store doesn't answer, if it was last here\n"
     "  nowarm                don't prefetch its most-read data\n"
     "  journal_upload_interval=S   how often to upload what was written (default 5)\n"
+    "  max_upload_lag=SPAN   slow writers down, so that the store never lacks more than this\n"
+    "  _netdev               wait for a store or pageservers that are away, however long\n"
     "  archive_after=SPAN    archive branches unused for this long (default 7d; never)\n"
     "  verify_every=SPAN     how often to verify all stored data (default 7d; never)\n"
     "  verify_rate=SIZE      how much that may read in a second (default 4M)\n"
@@ -212,6 +216,8 @@ static int find_served(struct command *c)
                         : pfs_fail(PFS_ENOMEM, "out of memory");
     pfs_wait_notice_start(&notice, pfs_daemon_tell);
     if (!err)
+        err = pfs_served_volume_fetch(&config, base, &c->local);
+    while (err == PFS_EIO && base && c->opt.netdev && pfs_cancel_sleep(PFS_NS_PER_S) == 0)
         err = pfs_served_volume_fetch(&config, base, &c->local);
     pfs_wait_notice_stop(&notice);
     c->volume = c->local;

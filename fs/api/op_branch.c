@@ -1,11 +1,11 @@
 /* Requests about branches; pagefs(5) describes their fields and answers. */
 #include <stdio.h>
 #include <string.h>
-#include <time.h>
 
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/epoch.h"
+#include "base/human_text.h"
 #include "fs/api/op_branch_set.h"
 #include "fs/api/op_lineage.h"
 #include "fs/api/operation.h"
@@ -204,15 +204,11 @@ static void default_retired_name(struct pfs_volume *vol, const char *name,
                                  char out[PFS_REF_NAME_MAX + 1])
 {
     const struct pfs_catalog *c = pfs_volume_catalog(vol);
-    time_t now = (time_t)(pfs_wall_ns() / PFS_NS_PER_S);
-    char when[32];
-    struct tm tm;
+    const struct pfs_text when = pfs_time_for_name(pfs_wall_ns());
 
-    gmtime_r(&now, &tm);
-    strftime(when, sizeof(when), "%Y%m%dT%H%M%S", &tm);
-    snprintf(out, PFS_REF_NAME_MAX + 1, "%.200s-%s", name, when);
+    snprintf(out, PFS_REF_NAME_MAX + 1, "%.200s-%.15s", name, when.s);
     for (unsigned n = 2; pfs_catalog_find_branch(c, out) || pfs_catalog_find_snapshot(c, out); n++)
-        snprintf(out, PFS_REF_NAME_MAX + 1, "%.200s-%s-%u", name, when, n);
+        snprintf(out, PFS_REF_NAME_MAX + 1, "%.200s-%.15s-%u", name, when.s, n);
     pfs_volume_catalog_put(vol, c);
 }
 

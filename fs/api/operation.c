@@ -9,15 +9,23 @@
 
 /* --- the table -------------------------------------------------------------------------------- */
 
-static const struct pfs_operation *const parts[] = {
-    pfs_branch_operations,     pfs_snapshot_operations,
-    pfs_inspect_operations,    pfs_log_operations,
-    pfs_retention_operations,  pfs_clone_operations,
-    pfs_safekeeper_operations, pfs_cluster_operations,
-    pfs_daemon_operations,     pfs_placement_operations,
-    pfs_volume_operations,     pfs_overview_operations,
-    pfs_pg_log_operations,     pfs_record_operations,
-    pfs_pg_traffic_operations, NULL};
+static const struct pfs_operation *const parts[] = {pfs_branch_operations,
+                                                    pfs_snapshot_operations,
+                                                    pfs_inspect_operations,
+                                                    pfs_log_operations,
+                                                    pfs_retention_operations,
+                                                    pfs_clone_operations,
+                                                    pfs_safekeeper_operations,
+                                                    pfs_cluster_operations,
+                                                    pfs_daemon_operations,
+                                                    pfs_placement_operations,
+                                                    pfs_volume_operations,
+                                                    pfs_overview_operations,
+                                                    pfs_pg_log_operations,
+                                                    pfs_record_operations,
+                                                    pfs_pg_traffic_operations,
+                                                    pfs_upload_operations,
+                                                    NULL};
 
 const struct pfs_operation *pfs_operation_at(unsigned number)
 {

@@ -138,7 +138,7 @@ extern const struct pfs_operation pfs_branch_operations[], pfs_snapshot_operatio
     pfs_clone_operations[], pfs_safekeeper_operations[], pfs_cluster_operations[],
     pfs_placement_operations[], pfs_volume_operations[], pfs_overview_operations[],
     pfs_daemon_operations[], pfs_pg_log_operations[], pfs_record_operations[],
-    pfs_pg_traffic_operations[];
+    pfs_pg_traffic_operations[], pfs_upload_operations[];
 
 /* The row with this number, from 0; NULL behind the last. */
 const struct pfs_operation *pfs_operation_at(unsigned number);

@@ -213,6 +213,9 @@ static void put_general(FILE *f, json_t *all)
         info = ROW("info", PFS_GAUGE, "1, with version, uuid and mountpoint as labels"),
         problems = ROW("problems", PFS_GAUGE,
                        "what fails at the moment, by kind; pagefs status says more"),
+        unsent =
+            ROW("unsent", PFS_GAUGE,
+                "branches and directories with writes that weren't uploaded before a takeover"),
         requests = ROW("requests", PFS_COUNTER, "requests of the kernel, by op"),
         latency = ROW("request_seconds", PFS_HISTOGRAM,
                       "time to answer a request, by op: read, write, fsync, other");
@@ -231,6 +234,14 @@ static void put_general(FILE *f, json_t *all)
     json_object_foreach(all, volume, value)
     {
         put_problems(f, &problems, volume, value);
+    }
+    pfs_metric_head(f, PREFIX, &unsent);
+    json_object_foreach(all, volume, value)
+    {
+        const json_t *list = json_object_get(value, "unsent");
+
+        if (list)
+            pfs_metric_sample(f, PREFIX, &unsent, json_array_size(list), "%s", volume);
     }
     pfs_metric_head(f, PREFIX, &requests);
     json_object_foreach(all, volume, status)
@@ -323,7 +334,10 @@ static char *text_of_node(void *node)
 static const char *why_node_is_unhealthy(void *ctx)
 {
     struct pfs_node *node = ctx;
+    static _Thread_local char lag[96];
     unsigned counts[PFS_PROBLEM_LIMIT] = {0};
+    struct pfs_remote_stats home;
+    const bool has_home = pfs_remote_stats(node->remote, &home); /* it may begin a problem */
 
     node->frontend->check_health(node->frontend_ctx);
     json_decref(pfs_follow_status(node));
@@ -331,6 +345,12 @@ static const char *why_node_is_unhealthy(void *ctx)
     if (counts[PFS_PROBLEM_UNSEEN])
         return "there are problems: the mount can't see the programs that write, so it can't keep "
                "their pages whole. Mount as root in the host's pid namespace (hostPID)\n";
+    if (has_home && counts[PFS_PROBLEM_UPLOAD]) {
+        snprintf(lag, sizeof(lag),
+                 "there are problems: object storage lacks the last %llu s; see pagefs status\n",
+                 (unsigned long long)home.published.lag_s);
+        return lag;
+    }
     return has_problems(node->problems) ? "there are problems: see pagefs status\n" : NULL;
 }
 

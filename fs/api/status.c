@@ -15,6 +15,7 @@
 #include "fs/serve/ingest.h"
 #include "fs/store/stats_json.h"
 #include "fs/tree/scratch.h"
+#include "fs/volume/unsent.h"
 #include "net/cert_expiry.h"
 
 #define HOME(field)    PFS_METRIC_AT(struct pfs_remote_stats, field)
@@ -33,6 +34,9 @@ const struct pfs_metric pfs_home_metrics[] = {
      HOME(published.published_s)},
     {"lag_bytes", PFS_GAUGE, PFS_UNIT_BYTES, "journal that isn't uploaded yet",
      HOME(published.lag_bytes)},
+    {"lag_seconds", PFS_GAUGE, PFS_UNIT_NONE,
+     "age of production's oldest write that isn't uploaded yet; 0: there is none",
+     HOME(published.lag_s)},
     {"layers_sent", PFS_COUNTER, PFS_UNIT_NONE, "layers uploaded since the volume was mounted",
      HOME(published.layers_sent)},
     {"layer_bytes_sent", PFS_COUNTER, PFS_UNIT_BYTES,
@@ -174,13 +178,60 @@ static json_t *priority_json(void)
     return j;
 }
 
-static json_t *home_json(const struct pfs_remote_stats *s)
+json_t *pfs_status_in_store(struct pfs_remote *remote, const struct pfs_branch_ref *ref)
 {
+    json_t *j = json_object();
+
+    pfs_json_set_text(j, "name", ref->name);
+    pfs_json_set_uint(j, "newest_s", pfs_remote_newest_ns(remote, ref->id) / PFS_NS_PER_S);
+    return j;
+}
+
+struct backlogs {
+    struct pfs_remote *remote;
+    json_t *list;
+};
+
+static void add_backlog(void *ctx, const struct pfs_branch_ref *ref, bool is_production,
+                        const struct pfs_backlog *backlog)
+{
+    const struct backlogs *all = ctx;
+    json_t *j = pfs_status_in_store(all->remote, ref);
+
+    pfs_json_set_bool(j, "production", is_production);
+    pfs_json_set_uint(j, "lag_bytes", backlog->to - backlog->from);
+    pfs_json_set_uint(j, "lag_seconds", pfs_backlog_age_ns(backlog) / PFS_NS_PER_S);
+    json_array_append_new(all->list, j);
+}
+
+static void add_unsent_dir(void *list, const char *path)
+{
+    json_array_append_new(list, json_pack("{s:o}", "directory", pfs_json_text(path)));
+}
+
+json_t *pfs_status_unsent(struct pfs_volume *vol, const char *dir)
+{
+    const struct pfs_catalog *c = pfs_volume_catalog(vol);
+    json_t *list = json_array();
+
+    for (const struct pfs_branch_ref *ref = c->branches; ref < c->branches + c->n_branches; ref++)
+        if (ref->purpose == PFS_FOR_UNSENT && *ref->name)
+            json_array_append_new(list, json_pack("{s:o}", "branch", pfs_json_text(ref->name)));
+    pfs_volume_catalog_put(vol, c);
+    (void)pfs_unsent_dirs(dir, add_unsent_dir, list);
+    return list;
+}
+
+static json_t *home_json(struct pfs_remote *remote, const struct pfs_remote_stats *s)
+{
+    struct backlogs backlogs = {remote, json_array()};
     json_t *j = json_object();
 
     pfs_json_set_text(j, "url", s->url);
     pfs_json_set_metrics(j, pfs_home_metrics, s);
     pfs_json_set_text(j, "error", s->published.error);
+    pfs_remote_backlogs(remote, add_backlog, &backlogs);
+    json_object_set_new(j, "branches", backlogs.list);
     return j;
 }
 
@@ -206,6 +257,7 @@ json_t *pfs_status_json(struct pfs_node *node)
     json_t *j = json_object();
     char host[256] = "", options[1024];
     struct pfs_remote_stats home;
+    const bool has_home = pfs_remote_stats(node->remote, &home); /* it may begin a problem */
 
     gethostname(host, sizeof(host) - 1);
     pfs_mount_options_print(node->opt, options, sizeof(options));
@@ -228,8 +280,9 @@ json_t *pfs_status_json(struct pfs_node *node)
     json_object_set_new(j, "problems", pfs_problems_json(node->problems));
     pfs_json_set_text(j, "log", node->opt->log_file ? node->opt->log_file : pfs_log_place());
     add_trees(node, j);
-    if (pfs_remote_stats(node->remote, &home))
-        json_object_set_new(j, "home", home_json(&home));
+    if (has_home)
+        json_object_set_new(j, "home", home_json(node->remote, &home));
+    json_object_set_new(j, "unsent", pfs_status_unsent(node->volume, node->opt->volume));
     pfs_scrubber_status(node->scrubber.scrub.verified_ns, j);
     if (node->pageserver)
         json_object_set_new(j, "pageserver", pageserver_json(node->pageserver));

@@ -27,4 +27,9 @@ json_t *pfs_status_of_process(struct pfs_problems *list);
  * that is cut short is only a warning. */
 const json_t *pfs_status_first_failure(const json_t *status);
 
+/* Parts that the status of an unmounted volume has, too: an element of home.branches, and the list
+ * `unsent` of a volume with this local directory. */
+json_t *pfs_status_in_store(struct pfs_remote *remote, const struct pfs_branch_ref *ref);
+json_t *pfs_status_unsent(struct pfs_volume *vol, const char *dir);
+
 #endif

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/program_version.h"
+#include "fs/api/status.h"
 #include "fs/remote/home.h"
 
 #define STATUS_TIMEOUT_S  10
@@ -69,9 +70,22 @@ static json_t *describe(const char *path, const struct pfs_volume_dir *volume_di
     return j;
 }
 
-/* Add the volume's object store, if it has one. A mount adds how the uploads are doing. */
-static int add_home(const char *path, const struct pfs_remote *remote, json_t *j)
+static json_t *branches_in_store(struct pfs_node *node)
 {
+    const struct pfs_catalog *c = pfs_volume_catalog(node->volume);
+    json_t *list = json_array();
+
+    for (unsigned i = 0; i < c->n_branches; i++)
+        if (*c->branches[i].name && c->branches[i].made)
+            json_array_append_new(list, pfs_status_in_store(node->remote, &c->branches[i]));
+    pfs_volume_catalog_put(node->volume, c);
+    return list;
+}
+
+/* Add the volume's object store, if it has one. A mount adds how the uploads are doing. */
+static int add_home(const char *path, struct pfs_node *node, json_t *j)
+{
+    const struct pfs_remote *remote = node->remote;
     char writer[512];
     struct pfs_home home;
     json_t *to;
@@ -80,8 +94,9 @@ static int add_home(const char *path, const struct pfs_remote *remote, json_t *j
     if (err)
         return err == PFS_ENOENT ? 0 : err;
     to = describe_home(&home, pfs_remote_left_behind(remote));
-    if (pfs_remote_elsewhere(remote, writer, sizeof(writer), NULL))
+    if (pfs_remote_elsewhere(remote, writer, sizeof(writer)))
         json_object_set_new(to, "writer", pfs_json_text(writer));
+    json_object_set_new(to, "branches", branches_in_store(node));
     json_object_set_new(j, "home", to);
     pfs_home_release(&home);
     return 0;
@@ -128,7 +143,8 @@ static int look(const char *path, json_t **out)
     err = add_branches(node->volume, list);
     json_object_set_new(j, "branches", list);
     if (!err)
-        err = add_home(path, node->remote, j);
+        err = add_home(path, node, j);
+    json_object_set_new(j, "unsent", pfs_status_unsent(node->volume, path));
     close_err = pfs_node_close(node);
     err = close_err ? close_err : err;
     if (err)

@@ -276,6 +276,8 @@ static const struct row rows[] = {
     {"cache_dir", TEXT, AT(cache_dir)},
     {"cache_size", SIZE, AT(cache_bytes)},
     {"journal_upload_interval", DURATION, AT(upload_interval_s), SECONDS(UPLOAD_MAX_S)},
+    {"max_upload_lag", DURATION, AT(max_upload_lag_s), SECONDS(UPLOAD_MAX_S)},
+    {"_netdev", FLAG, AT(netdev), .quiet = true},
     {"archive_after", OWN, .parse = parse_archive, .print = print_archive},
     {"verify_every", OWN, .parse = parse_verify, .print = print_verify},
     {"verify_rate", SIZE, AT(verify_bytes)},
@@ -299,18 +301,17 @@ _Static_assert(sizeof(enum pfs_atime) == sizeof(int) && sizeof(enum pfs_allow) =
                "a CHOICE is written as an int");
 
 /* Of mount(8) and fstab. default_permissions is always on; uhelper is for umount(8). */
-static const char *const ignored[] = {"defaults", "default_permissions",
-                                      "auto",     "noauto",
-                                      "nofail",   "_netdev",
-                                      "user",     "nouser",
-                                      "users",    "nousers",
-                                      "owner",    "noowner",
-                                      "group",    "nogroup",
-                                      "silent",   "loud",
-                                      "diratime", "nodiratime",
-                                      "lazytime", "nolazytime",
-                                      "comment",  "uhelper",
-                                      NULL};
+static const char *const ignored[] = {"defaults",   "default_permissions",
+                                      "auto",       "noauto",
+                                      "nofail",     "user",
+                                      "nouser",     "users",
+                                      "nousers",    "owner",
+                                      "noowner",    "group",
+                                      "nogroup",    "silent",
+                                      "loud",       "diratime",
+                                      "nodiratime", "lazytime",
+                                      "nolazytime", "comment",
+                                      "uhelper",    NULL};
 
 void pfs_mount_options_init(struct pfs_mount_options *opt)
 {

@@ -15,6 +15,7 @@
 #include "fs/node/peers.h"
 #include "fs/node/safekeepers.h"
 #include "fs/node/standby.h"
+#include "fs/node/takeover_notice.h"
 #include "fs/node/unsettled_branches.h"
 #include "fs/remote/clone_receipt.h"
 #include "fs/serve/calls.h"
@@ -69,6 +70,7 @@ int pfs_node_open_home(struct pfs_node *node)
         .mount = is_service(node) ? pfs_node_mountpoint(node) : NULL,
         .listen = opt->listen,
         .interval_ns = opt->upload_interval_s * PFS_NS_PER_S,
+        .max_lag_ns = opt->max_upload_lag_s * PFS_NS_PER_S,
         .readonly = opt->readonly || node->role == PFS_NODE_READER,
         .takeover = opt->takeover,
         .resumes = opt->resumes,
@@ -153,27 +155,11 @@ static int look_for_safekeepers(struct pfs_node *node)
                : 0;
 }
 
-/* Say which mount the volume was taken over from, and which of its writes are lost. */
-static void tell_of_takeover(const struct pfs_node *node, const char *who, uint64_t sent_ns)
-{
-    const uint64_t now = pfs_wall_ns();
-    char lost[128] = "";
-
-    if (node->writes_lost)
-        snprintf(lost, sizeof(lost),
-                 ", which last sent data %llu s ago; anything it wrote since then is missing here",
-                 (unsigned long long)(now > sent_ns ? (now - sent_ns) / PFS_NS_PER_S : 0));
-    pfs_log_info("mount", "taken over from %s%s", who, lost);
-    if (node->config.tell)
-        node->config.tell("taken over from %s%s", who, lost);
-}
-
 static int open_to_write(struct pfs_node *node)
 {
     char other[512];
-    uint64_t sent_ns;
     const bool takes_over =
-        node->opt->takeover && pfs_remote_elsewhere(node->remote, other, sizeof(other), &sent_ns);
+        node->opt->takeover && pfs_remote_elsewhere(node->remote, other, sizeof(other));
     int err = takes_over ? look_for_safekeepers(node) : 0;
 
     if (!err)
@@ -184,7 +170,7 @@ static int open_to_write(struct pfs_node *node)
         err = pfs_safekeepers_start(node);
     node->writes_lost = takes_over && !node->safekeepers;
     if (!err && takes_over)
-        tell_of_takeover(node, other, sent_ns);
+        pfs_takeover_tell(node, other);
     return err;
 }
 
@@ -308,6 +294,7 @@ static int open_volume(struct pfs_node *node)
         .flush_journal_bytes = opt->flush_journal_bytes,
         .liveness = &pfs_tree_liveness,
         .remote_branches = pfs_remote_branches(node->remote),
+        .mounted_branch = opt->branch,
         .archive_ns = opt->archive_ns,
         .trees = node->config.trees,
         .find_target = pfs_pg_points_find,
@@ -396,8 +383,11 @@ static int start_managing(struct pfs_node *node)
         err = pfs_remote_start(node->remote, node->volume);
     if (!err)
         err = start_ingest(node);
-    if (!err)
-        err = pfs_scrubber_start(node);
+    if (err)
+        return err;
+    pfs_takeover_rescue(node);
+    pfs_mirror_limit_age(node->volume, node->opt->max_upload_lag_s * PFS_NS_PER_S);
+    err = pfs_scrubber_start(node);
     return err ? err : start_pageserver(node);
 }
 
@@ -427,13 +417,14 @@ static const struct role roles[] = {
 /* The copy of the volume from which a standby answers reads. */
 static const struct role standby_copy = {open_home_to_read, open_to_follow, start_ingest};
 
-/* Programs on a mount that is being resumed wait for pageservers or a store that are away. */
+/* Pageservers or a store that are away are waited for at boot, and by programs on a mount that is
+ * being resumed. */
 static int open_source(struct pfs_node *node, const struct role *role)
 {
     for (;;) {
         int err = role->open_source(node);
 
-        if (err != PFS_EIO || !node->opt->resumes)
+        if (err != PFS_EIO || !(node->opt->resumes || node->opt->netdev))
             return err;
         pfs_log_warn("mount", "can't continue yet: %s", pfs_err_message());
         err = pfs_cancel_sleep(PFS_NS_PER_S);
@@ -451,6 +442,9 @@ static int reach_volume(struct pfs_node *node, const struct role *role)
     if (is_service(node))
         pfs_cancel_by(&node->hurried);
     err = open_source(node, role);
+    if (!err && node->opt->max_upload_lag_s && !node->remote)
+        err = pfs_fail(PFS_EINVAL, "option max_upload_lag: %s isn't uploaded by this mount",
+                       pfs_mount_options_source(node->opt));
     if (!err && role->open_dir)
         err = role->open_dir(node);
     pfs_cancel_by(callers_flag);
@@ -495,18 +489,28 @@ int pfs_node_open_copy(struct pfs_node *node)
     return open_parts(node, &standby_copy);
 }
 
+/* An owner that is told to stop doesn't make its successor wait for its uploads. */
+static bool hands_over(const struct pfs_node *node)
+{
+    return node->role == PFS_NODE_OWNER && node->ready && node->stopped && node->remote &&
+           node->safekeepers;
+}
+
 /* Close each tree, then its store, which syncs. Returns the first error. */
 static int close_volume(struct pfs_node *node)
 {
     char why[1024];
     int err, close_err;
 
+    pfs_mirror_limit_age(node->volume, 0);
     pfs_volume_stop(node->volume);
     pfs_scrubber_stop(&node->scrubber);
     node->frontend->detach(node->frontend_ctx);
     pfs_pageserver_stop(node->pageserver);
     pfs_served_volume_stop_in(node->served, PFS_ENDING_MS);
     pfs_member_change_close(node->member_change);
+    if (hands_over(node))
+        pfs_remote_hand_over(node->remote);
     pfs_served_volume_unfollow(node->served);
     pfs_ingest_stop(node->ingest);
     if (node->role == PFS_NODE_STANDBY) { /* nothing of a copy is worth saving */

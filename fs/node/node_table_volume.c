@@ -16,6 +16,7 @@
 #include "fs/node/due_work.h"
 #include "fs/remote/home.h"
 #include "fs/volume/scratch_dir.h"
+#include "fs/volume/unsent.h"
 
 #define LOOK_MAX_NS (5 * PFS_NS_PER_S)  /* between two looks at whether it is used */
 #define OPENING_NS  (10 * PFS_NS_PER_S) /* an opening that takes longer is a problem */
@@ -319,7 +320,7 @@ static bool tidy_local_dir(const struct session *s)
         return false;
     if (pfs_home_find(s->dir.s, &home) == 0) {
         settled = home.settled;
-        if (settled || home.generation == 0)
+        if ((settled || home.generation == 0) && pfs_unsent_dirs(s->dir.s, NULL, NULL) == 0)
             remove_local_dir(s);
         pfs_home_release(&home);
     }

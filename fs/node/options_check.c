@@ -93,6 +93,9 @@ static int check(struct pfs_mount_options *opt, bool mounts)
         return pfs_fail(PFS_EINVAL, "option offline: not for a volume with safekeepers");
     if (opt->offline && opt->takeover)
         return pfs_fail(PFS_EINVAL, "options offline and takeover: a takeover needs the store");
+    if (opt->max_upload_lag_s && (opt->offline || !mounts))
+        return pfs_fail(PFS_EINVAL, "option max_upload_lag: only for mounts, and not with offline, "
+                                    "which writes without the store");
     return check_safekeepers(opt);
 }
 

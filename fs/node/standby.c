@@ -320,7 +320,7 @@ static int look(struct pfs_node *node, struct owner *out)
 {
     int err;
 
-    if (!pfs_remote_elsewhere(node->remote, out->who, sizeof(out->who), NULL)) {
+    if (!pfs_remote_elsewhere(node->remote, out->who, sizeof(out->who))) {
         out->who[0] = '\0';
         return 0;
     }

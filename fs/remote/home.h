@@ -4,7 +4,7 @@
  *     url, options          the store (objstore.h), without keys that were given
  *     owner           hex   this directory's id as a writer
  *     generation            in which it last wrote to the volume; 0: the directory is out of date,
- *                           and unsent data is lost
+ *                           and unsent data isn't part of the volume
  *     settled               true: everything in the directory is in the store, too
  *     unsent                the reason, if that failed when the volume was unmounted
  *     checked               which store (hex) was found to honour conditions, and when (ns) */

@@ -13,8 +13,8 @@
 #include "fs/remote/publish_impl.h"
 
 #define INTERVAL_NS (5 * PFS_NS_PER_S)
-#define REQUEST_NS  (20 * PFS_NS_PER_S)  /* then a failure is reported */
-#define BYTES_PER_S (UINT64_C(64) << 10) /* on a slower connection, requests fail */
+#define PATIENCE_NS (20 * PFS_NS_PER_S) /* without progress; then a failure is reported */
+#define LAG_ROUNDS  4                   /* at least so many rounds begin within max_lag_ns */
 
 /* --- branches --------------------------------------------------------------------------------- */
 
@@ -61,6 +61,8 @@ static int take_branch(struct pfs_publisher *p, const struct pfs_root_branch *re
         memcpy(b->pieces, ref->pieces, ref->n_pieces * sizeof(*b->pieces));
     b->end = b->journal = pfs_root_branch_end(ref);
     b->generation = ref->generation;
+    b->dated = b->end;
+    b->dated_ns = ref->newest_ns;
     return 0;
 }
 
@@ -211,16 +213,16 @@ int pfs_pub_busy(struct pfs_publisher *p, uint32_t **out, unsigned *n)
 
 /* --- requests --------------------------------------------------------------------------------- */
 
-struct pfs_obj_call pfs_pub_call(struct pfs_publisher *p, uint64_t bytes)
+struct pfs_obj_call pfs_pub_call(struct pfs_publisher *p)
 {
     const atomic_bool *asked = pfs_cancel_flag(); /* of a command, which may be interrupted */
     struct pfs_obj_call call = {.cancel = asked ? asked : &p->canceled};
 
-    call.deadline_ns = pfs_mono_ns() + REQUEST_NS + bytes / BYTES_PER_S * PFS_NS_PER_S;
     pthread_mutex_lock(&p->mu);
-    if (p->until_ns)
-        call.deadline_ns = pfs_min64(call.deadline_ns, p->until_ns);
+    call.deadline_ns = p->until_ns;
     pthread_mutex_unlock(&p->mu);
+    if (!call.deadline_ns)
+        call.patience_ns = p->is_awaited ? p->config.store->timeout_ns : PATIENCE_NS;
     return call;
 }
 
@@ -237,11 +239,15 @@ int pfs_publisher_create(const struct pfs_publisher_config *config, struct pfs_p
     p->settled = config->settled;
     if (!p->config.interval_ns)
         p->config.interval_ns = INTERVAL_NS;
+    if (config->max_lag_ns)
+        p->config.interval_ns = pfs_min64(p->config.interval_ns, config->max_lag_ns / LAG_ROUNDS);
     /* A writer that used each turn to replace the root could never be taken over from. */
     p->config.interval_ns = pfs_max64(p->config.interval_ns, 2 * config->store->pace_ns);
     strcpy(p->etag, config->etag);
     pthread_mutex_init(&p->round_mu, NULL);
+    pthread_mutex_init(&p->first_mu, NULL);
     pthread_mutex_init(&p->mu, NULL);
+    pfs_pub_init_speed(p);
     err = pfs_root_copy(config->root, &p->root);
     for (unsigned i = 0; i < p->root.n_branches && !err; i++)
         err = take_branch(p, &p->root.branches[i]);
@@ -281,86 +287,13 @@ void pfs_publisher_destroy(struct pfs_publisher *p)
         free(b->pieces);
         free(b);
     }
+    if (p->is_overdue)
+        pfs_problem_clear(pfs_volume_problems(p->config.volume), PFS_PROBLEM_UPLOAD, p);
     free_garbage(p->garbage);
     free_garbage(p->dropped);
     pfs_root_release(&p->root);
     pthread_mutex_destroy(&p->round_mu);
+    pthread_mutex_destroy(&p->first_mu);
     pthread_mutex_destroy(&p->mu);
     free(p);
-}
-
-/* --- statistics ------------------------------------------------------------------------------- */
-
-/* The bytes written to a branch that the current root doesn't show. */
-static uint64_t lag_of(struct pfs_publisher *p, const struct pfs_catalog *c, struct pub_branch *b)
-{
-    const struct pfs_branch_ref *ref = pfs_catalog_branch(c, b->id);
-    const pfs_lsn shown = pfs_max64(b->end, ref ? ref->start : 0);
-    struct pfs_store *store;
-    pfs_lsn head;
-
-    if (pfs_mirror_look(p->config.volume, b->id, NULL, &store) || !store)
-        return 0;
-    head = pfs_store_head(store);
-    pfs_mirror_look_end(p->config.volume, store);
-    return head > shown ? head - shown : 0;
-}
-
-/* The same for the catalog. */
-static uint64_t lag_of_catalog(struct pfs_publisher *p, const struct pfs_catalog *c)
-{
-    uint64_t sent;
-    size_t len = 0;
-    char *text;
-
-    pthread_mutex_lock(&p->mu);
-    sent = p->stats.catalog;
-    pthread_mutex_unlock(&p->mu);
-    if (sent != c->generation &&
-        pfs_volume_change_text(p->config.volume, pfs_catalog_is_large(c) ? sent : 0, c, &text,
-                               &len) == 0)
-        free(text);
-    return len;
-}
-
-void pfs_publisher_stats(struct pfs_publisher *p, struct pfs_publisher_stats *out)
-{
-    uint32_t *ids = NULL;
-    uint64_t lag = 0;
-    unsigned n = 0;
-
-    if (p->runs && pfs_pub_busy(p, &ids, &n) == 0) {
-        const struct pfs_catalog *c = pfs_volume_catalog(p->config.volume);
-
-        lag = lag_of_catalog(p, c);
-        for (unsigned i = 0; i < n; i++) {
-            struct pub_branch *b = pfs_pub_branch(p, ids[i]);
-
-            lag += b ? lag_of(p, c, b) : 0;
-        }
-        pfs_volume_catalog_put(p->config.volume, c);
-    }
-    free(ids);
-    pthread_mutex_lock(&p->mu);
-    *out = p->stats;
-    strcpy(out->error, p->errors[*p->errors[PUB_JOURNAL] ? PUB_JOURNAL : PUB_LAYERS]);
-    out->lag_bytes = lag;
-    out->layers = out->bytes = 0;
-    for (const struct pub_branch *b = p->branches; b; b = b->next) {
-        if (!out->error[0])
-            strcpy(out->error, b->damage);
-        out->layers += b->sent.layers.n;
-        for (unsigned i = 0; i < b->sent.layers.n; i++)
-            out->bytes += b->sent.layers.at[i].size_bytes;
-    }
-    pthread_mutex_unlock(&p->mu);
-}
-
-pfs_lsn pfs_publisher_end(struct pfs_publisher *p, uint32_t branch)
-{
-    const struct pub_branch *b = pfs_pub_branches(p);
-
-    while (b && b->id != branch)
-        b = b->next;
-    return b ? b->end : 0;
 }

@@ -7,8 +7,8 @@
  *     garbage    objects to which only earlier roots refer: removed after a while, because others
  *                may still be reading them
  *
- * A root refers to the catalog at one moment, to each branch's journal at a later one, and to
- * layers of an earlier one. So everything in the catalog can be read. A publisher that finds
+ * A root refers to the catalog at one moment, to all the journal that this catalog needs, and to
+ * layers of an earlier moment. So everything in the catalog can be read. A publisher that finds
  * another writer in the root is fenced: the volume then accepts no more changes.
  *
  * Threads: create, once, start, stop and destroy one at a time; the others any. */
@@ -38,6 +38,7 @@ struct pfs_publisher_config {
     bool vouches;         /* for its roots (root.h) */
     bool settled;         /* branches that aren't opened are uploaded already */
     uint64_t interval_ns; /* between two roots; 0: 5 s */
+    uint64_t max_lag_ns;  /* production's writers wait while older data is unsent; 0: never */
     uint64_t garbage_ns;  /* how long unreferenced objects are kept */
     /* Maximum of uploaded layers to keep on this machine; 0: no limit. */
     uint64_t local_bytes;
@@ -61,9 +62,15 @@ int pfs_publish_once(struct pfs_publisher *p, const struct pfs_root **root) PFS_
 
 /* Start publishing in the background. */
 int pfs_publisher_start(struct pfs_publisher *p) PFS_MUST_USE;
-/* Stop publishing in the background, publish the rest, and leave the copy without an owner. Gives
- * up if the store doesn't answer for some seconds. Returns 0 if everything was published. */
-int pfs_publisher_stop(struct pfs_publisher *p) PFS_MUST_USE;
+/* Stop publishing in the background, publish the rest, and leave the copy without an owner. That
+ * may take any time; it gives up only when the store refuses, or has taken nothing for its timeout.
+ * hands_over: safekeepers have everything, and another process is welcome to take the root, which
+ * ends the upload. Returns 0 if everything was published. Errors: PFS_EFENCED; the store's. */
+int pfs_publisher_stop(struct pfs_publisher *p, bool hands_over) PFS_MUST_USE;
+
+/* Return when a root shows all that was written to a branch (0: to any), and the catalog. Waits and
+ * fails in the same way. */
+int pfs_publish_sync(struct pfs_publisher *p, uint32_t branch) PFS_MUST_USE;
 
 /* Publish everything written so far, including layers, but keep owning the copy. Errors: the
  * same. */
@@ -85,6 +92,7 @@ struct pfs_publisher_stats {
     uint64_t catalog;             /* generation of the catalog to which the root refers */
     uint64_t published_s;         /* wall clock time of the last root; 0: none yet */
     uint64_t lag_bytes;           /* written, but not yet visible in the store */
+    uint64_t lag_s;               /* age of the oldest such write of production; 0: there is none */
     uint64_t layers, layers_sent; /* referenced by the root; uploaded by us */
     uint64_t bytes, bytes_sent;   /* of these layers */
     uint64_t journal_sent;        /* compressed bytes of pieces */
@@ -92,9 +100,16 @@ struct pfs_publisher_stats {
     uint64_t garbage;             /* number of objects to be removed */
     unsigned branches;            /* to which the root refers */
     bool fenced;
+    bool recovered;  /* with fenced: the volume has gone on with other journals (binding.h) */
     char error[256]; /* of the last attempt; "": none */
 };
+/* Also begins or ends the problem that production's upload is overdue. */
 void pfs_publisher_stats(struct pfs_publisher *p, struct pfs_publisher_stats *out);
+
+/* Call cb for each branch that this process may have written. */
+typedef void pfs_backlog_cb(void *ctx, const struct pfs_branch_ref *ref, bool is_production,
+                            const struct pfs_backlog *backlog);
+void pfs_publisher_backlogs(struct pfs_publisher *p, pfs_backlog_cb *cb, void *ctx);
 
 /* How far the root in the store shows a branch; 0: not at all. */
 pfs_lsn pfs_publisher_end(struct pfs_publisher *p, uint32_t branch);

@@ -1,8 +1,9 @@
-/* Publishes until everything is uploaded: for a clone, for a branch that leaves this disk, and at
- * the end of a mount. */
+/* Publishes until everything is uploaded: for a clone, for a branch that leaves this disk, for a
+ * sync, and at the end of a mount. */
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/clock.h"
 #include "fs/remote/publish_impl.h"
 
 #define TRIES 10
@@ -42,10 +43,20 @@ static bool is_whole(struct pfs_publisher *p, uint32_t branch)
     if (!branch && p->behind)
         return false;
     for (const struct pub_branch *b = pfs_pub_branches(p); b; b = b->next)
-        if ((branch ? b->id == branch : b->busy) && !pfs_pub_is_whole(&p->root, b) &&
+        if (b->busy && (!branch || b->id == branch) && !pfs_pub_is_whole(&p->root, b) &&
             !pfs_pub_is_damaged(p, b))
             return false;
     return true;
+}
+
+/* Whether another round may succeed. An unknown outcome is also how a store that hangs fails. */
+static bool is_worth_repeating(struct pfs_publisher *p, int err)
+{
+    const uint64_t patience_ns = pfs_pub_call(p).patience_ns;
+
+    if (err == PFS_EUNKNOWN && p->is_awaited && patience_ns)
+        return pfs_mono_ns() - p->stored_ns < patience_ns / 2;
+    return err == PFS_EBUSY || err == PFS_EUNKNOWN;
 }
 
 /* Run rounds until everything written to a branch is uploaded (0: to all). Journal that was dropped
@@ -54,8 +65,9 @@ static int send_all(struct pfs_publisher *p, uint32_t branch, bool leave)
 {
     int err = PFS_EBUSY;
 
-    for (unsigned i = 0; i < TRIES && (err == PFS_EBUSY || err == PFS_EUNKNOWN); i++) {
-        err = pfs_pub_round(p, true, leave);
+    p->stored_ns = pfs_mono_ns();
+    for (unsigned i = 0; i < TRIES && is_worth_repeating(p, err); i++) {
+        err = pfs_pub_round(p, branch, leave);
         if (err)
             continue;
         if (is_whole(p, branch)) {
@@ -121,6 +133,21 @@ int pfs_publish_all(struct pfs_publisher *p)
     return publish_all(p, false);
 }
 
+/* A branch that was never opened has only what it inherits, which the catalog needs anyway. */
+int pfs_publish_sync(struct pfs_publisher *p, uint32_t branch)
+{
+    int err;
+
+    pthread_mutex_lock(&p->round_mu);
+    p->is_awaited = true;
+    err = send_all(p, branch, false);
+    if (!err && p->behind) /* the catalog waits for another branch's layers */
+        err = send_all(p, PUB_ALL, false);
+    p->is_awaited = false;
+    pthread_mutex_unlock(&p->round_mu);
+    return err;
+}
+
 int pfs_publish_branch(struct pfs_publisher *p, uint32_t branch)
 {
     int err = pfs_pub_send_one(p, branch);
@@ -163,7 +190,7 @@ int pfs_publish_catalog(struct pfs_publisher *p)
 
     pthread_mutex_lock(&p->round_mu);
     shown = p->root.catalog >= generation ||
-            (pfs_pub_round(p, true, false) == 0 && p->root.catalog >= generation);
+            (pfs_pub_round(p, PUB_ALL, false) == 0 && p->root.catalog >= generation);
     pthread_mutex_unlock(&p->round_mu);
     return shown ? 0 : pfs_publish_all(p); /* it refers to journal that is only in layers */
 }

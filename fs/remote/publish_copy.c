@@ -24,7 +24,7 @@ static uint64_t hash_root(const struct pfs_root *root)
 
 int pfs_pub_copy_root(struct pfs_publisher *p, const struct pfs_root *next)
 {
-    const struct pfs_obj_call call = pfs_pub_call(p, 0);
+    const struct pfs_obj_call call = pfs_pub_call(p);
     const uint64_t hash = hash_root(next);
     char old[PFS_OBJ_NAME_ROOM], tag[PFS_TAG_MAX];
     int err = 0;

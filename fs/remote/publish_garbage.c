@@ -74,7 +74,7 @@ void pfs_pub_put_dropped(struct pfs_publisher *p, struct pub_garbage *list, bool
 
 int pfs_pub_check_writer(struct pfs_publisher *p)
 {
-    const struct pfs_obj_call call = pfs_pub_call(p, 0);
+    const struct pfs_obj_call call = pfs_pub_call(p);
     struct pfs_obj_info info;
     int err = pfs_obj_head(p->config.store, &call, PFS_OBJECT_ROOT, &info);
 
@@ -96,7 +96,7 @@ struct batch {
 
 static int remove_batch(struct batch *b)
 {
-    const struct pfs_obj_call call = pfs_pub_call(b->p, 0);
+    const struct pfs_obj_call call = pfs_pub_call(b->p);
     const char *names[BATCH];
     int err;
 
@@ -175,6 +175,25 @@ static bool is_sent(struct pfs_publisher *p, const struct pfs_object_id *id)
     return yes && (pfs_root_find(&p->root, id->branch) || is_made(p, id->branch));
 }
 
+static bool lists_piece(const struct pub_branch *b, const struct pfs_piece_ref *piece)
+{
+    for (unsigned i = 0; b && i < b->n_pieces; i++)
+        if (b->pieces[i].from == piece->from && b->pieces[i].to == piece->to &&
+            b->pieces[i].checksum == piece->checksum)
+            return true;
+    return false;
+}
+
+/* Whether a dropped object is needed after all. Journal that is sent again (publish_root.c) may be
+ * cut into the same pieces as before. */
+static bool is_back(struct pfs_publisher *p, const struct pfs_object_id *id)
+{
+    if (id->kind == PFS_OBJECT_PIECE)
+        return pfs_root_find(&p->root, id->branch) &&
+               lists_piece(pfs_pub_branch(p, id->branch), &id->piece);
+    return id->kind == PFS_OBJECT_LAYER && is_sent(p, id);
+}
+
 static int new_batch(struct pfs_publisher *p, struct batch *b)
 {
     *b = (struct batch){.p = p, .names = calloc(BATCH, sizeof(*b->names))};
@@ -199,7 +218,7 @@ static bool is_due(const struct pfs_publisher *p, uint64_t now, uint64_t for_ns)
 
 int pfs_pub_clean(struct pfs_publisher *p, uint64_t for_ns)
 {
-    const struct pfs_obj_call call = pfs_pub_call(p, 0);
+    const struct pfs_obj_call call = pfs_pub_call(p);
     const uint64_t now = pfs_mono_ns();
     struct pub_garbage **at = &p->garbage, *g;
     struct pfs_object_id id;
@@ -221,7 +240,7 @@ int pfs_pub_clean(struct pfs_publisher *p, uint64_t for_ns)
             at = &g->next;
             continue;
         }
-        if (id.kind != PFS_OBJECT_LAYER || !is_sent(p, &id))
+        if (!is_back(p, &id))
             err = add_to_batch(&batch, g->name);
         *at = g->next;
         free(g);
@@ -241,7 +260,7 @@ static int drop_object(void *ctx, const char *name, const struct pfs_obj_info *i
 
 int pfs_pub_drop_all(struct pfs_publisher *p, const char *prefix)
 {
-    const struct pfs_obj_call call = pfs_pub_call(p, 0);
+    const struct pfs_obj_call call = pfs_pub_call(p);
 
     return pfs_obj_list(p->config.store, &call, prefix, "", drop_object, p);
 }
@@ -318,15 +337,7 @@ static int begin_branch(struct sweep *s, uint32_t id)
 static bool has_piece(const struct sweep *s, const struct pfs_root_branch *ref,
                       const struct pfs_piece_ref *piece)
 {
-    const struct pub_branch *b = s->b;
-
-    if (s->batch.p->keeps && piece->to <= ref->flushed)
-        return true;
-    for (unsigned i = 0; i < b->n_pieces; i++)
-        if (b->pieces[i].from == piece->from && b->pieces[i].to == piece->to &&
-            b->pieces[i].checksum == piece->checksum)
-            return true;
-    return false;
+    return (s->batch.p->keeps && piece->to <= ref->flushed) || lists_piece(s->b, piece);
 }
 
 /* Whether the current root refers to the object, or the next one will. */
@@ -396,11 +407,11 @@ static int sweep_object(void *ctx, const char *name, const struct pfs_obj_info *
 int pfs_pub_sweep(struct pfs_publisher *p, uint64_t for_ns, bool readers, uint64_t *removed)
 {
     static const char *const prefixes[] = {"refs-", "root-", "branches/"};
-    const struct pfs_obj_call first = pfs_pub_call(p, 0);
+    const struct pfs_obj_call call = pfs_pub_call(p);
     struct sweep s = {.waits = removed != NULL}; /* the user has requested it */
     const uint64_t now_ns = pfs_volume_now(p->config.volume);
     uint64_t oldest = UINT64_MAX;
-    int err = readers ? pfs_lease_oldest(p->config.store, &first, now_ns, &oldest) : 0, end_err;
+    int err = readers ? pfs_lease_oldest(p->config.store, &call, now_ns, &oldest) : 0, end_err;
 
     if (removed)
         *removed = 0;
@@ -416,12 +427,8 @@ int pfs_pub_sweep(struct pfs_publisher *p, uint64_t for_ns, bool readers, uint64
         s.batch.before_ns = now_ns - for_ns;
         err = index_garbage(&s);
     }
-    for (unsigned i = 0; i < sizeof(prefixes) / sizeof(prefixes[0]) && !err; i++) {
-        struct pfs_obj_call call = pfs_pub_call(p, 0);
-
-        call.deadline_ns = 0; /* the number of requests grows with that of branches */
+    for (unsigned i = 0; i < sizeof(prefixes) / sizeof(prefixes[0]) && !err; i++)
         err = pfs_obj_list(p->config.store, &call, prefixes[i], "", sweep_object, &s);
-    }
     if (err)
         s.batch.n = 0;
     end_err = end_branch(&s);

@@ -139,7 +139,7 @@ void pfs_pub_take_heat(struct pfs_publisher *p)
 
 int pfs_pub_put_heat(struct pfs_publisher *p)
 {
-    const struct pfs_obj_call call = pfs_pub_call(p, 0);
+    const struct pfs_obj_call call = pfs_pub_call(p);
     struct pfs_hot_layers hot = {0};
     unsigned all = 0;
     int err;

@@ -1,11 +1,15 @@
 /* Internals of the publisher. Private to fs/remote/publish*.c.
  *
- *     publish.c          branches, creation and destruction, statistics
+ *     publish.c          branches, creation and destruction
+ *     publish_stats.c    statistics, and the age of what isn't uploaded
  *     publish_thread.c   the two background tasks: one uploads layers, one runs rounds
- *     publish_all.c      publishing until everything is uploaded: once, a branch, the end
+ *     publish_all.c      publishing until everything is uploaded: once, a branch, a sync
+ *     publish_stop.c     the end
  *     publish_layers.c   layers and manifests
+ *     publish_slice.c    whose journal is uploaded first, and how much between two roots
  *     publish_journal.c  pieces of journal
  *     publish_refs.c     the catalog
+ *     publish_draft.c    what the next root says
  *     publish_root.c     rounds, and the root
  *     publish_copy.c     a copy of the root, in case it is lost
  *     publish_heat.c     which layers are read most: to keep locally, and to prefetch elsewhere
@@ -13,7 +17,7 @@
  *
  * Two tasks may work at the same time: one uploads a branch's layers, holding the branch's
  * layers_mu; the other runs rounds (journal, catalog, root), holding round_mu. mu guards what they
- * share. Lock order: round_mu, layers_mu (by id), mu; mu is never held during a request. */
+ * share. Lock order: round_mu, first_mu, layers_mu (by id), mu; mu is never held during a request. */
 #ifndef PFS_REMOTE_PUBLISH_IMPL_H
 #define PFS_REMOTE_PUBLISH_IMPL_H
 
@@ -60,12 +64,17 @@ struct pub_branch {
     pfs_lsn journal;     /* end of the uploaded journal */
     uint64_t generation; /* of the writer that uploaded it last */
     bool checked;        /* the pieces are known to belong to this branch's journal */
-    pfs_lsn reach;       /* end of what was written: a root that ends earlier is incomplete */
+    pfs_lsn reach;       /* a root that ends earlier is incomplete */
+    pfs_lsn needed;      /* this round uploads at least this far; PFS_LSN_MAX: to the head */
+    uint64_t turn;       /* counts up with each piece of any branch: when it last had one */
+    uint64_t name_hash;  /* of its name at the last round that published a catalog; 0: none */
+    pfs_lsn dated;       /* the newest uploaded data ends here, */
+    uint64_t dated_ns;   /* and was written then */
 
     char damage[256];     /* guarded by mu: why it can't be uploaded (pfs_pub_excuse()), or "" */
     atomic_bool unseen;   /* the reason is that it can't be opened */
     _Atomic pfs_lsn end;  /* how far the current root shows the branch */
-    _Atomic uint64_t lag; /* bytes written after that */
+    _Atomic uint64_t lag; /* bytes of journal that weren't uploaded at the last look */
 };
 
 /* An object to be removed. */
@@ -77,6 +86,10 @@ struct pub_garbage {
 };
 
 #define PUB_BUCKETS 256
+
+/* Whose writes a round must publish completely: those of the branch with this id, or one of these. */
+#define PUB_ALL  0
+#define PUB_NONE UINT32_MAX
 
 enum pub_work { PUB_JOURNAL, PUB_LAYERS, PUB_WORKS };
 
@@ -110,6 +123,15 @@ struct pfs_publisher {
     struct pub_garbage *garbage; /* no root refers to it */
     uint64_t first_sequence;     /* of the root with which this process began */
 
+    /* Guarded by round_mu, too (publish_slice.c): */
+    uint64_t bytes_per_s; /* of journal, as the last long pieces went */
+    uint64_t root_ns;     /* how long it took to store the last root */
+    uint64_t stored_ns;   /* monotonic: when the store last took a piece or a root */
+    uint64_t turns;
+    bool has_more; /* the last slice ended before all durable journal was uploaded */
+
+    pthread_mutex_t first_mu; /* held while a new branch gets its first manifest */
+
     pthread_mutex_t mu;
     struct pub_branch *branches; /* the list is guarded by mu; entries stay until the end */
     struct pub_branch *by_id[PUB_BUCKETS]; /* guarded by mu */
@@ -117,7 +139,10 @@ struct pfs_publisher {
     /* Guarded by mu, like `errors`, which has each task's problem. */
     struct pfs_publisher_stats stats;
     char errors[PUB_WORKS][256];
-    uint64_t until_ns; /* guarded by mu: deadline of all requests; 0: none */
+    uint64_t until_ns; /* guarded by mu: deadline of requests that nothing depends on; 0: none */
+    atomic_bool is_awaited; /* a stop or a sync runs the rounds, and needs more patience */
+    atomic_bool hands_over; /* as told to pfs_publisher_stop() */
+    atomic_bool is_overdue; /* that problem has begun, and was logged */
 
     struct pfs_task *tasks[PUB_WORKS]; /* while `runs` is set */
     int last_errors[PUB_WORKS];        /* only for each task */
@@ -130,8 +155,8 @@ struct pfs_publisher {
 
 /* --- publish.c --- */
 
-/* Limits for a request that sends this many bytes. */
-struct pfs_obj_call pfs_pub_call(struct pfs_publisher *p, uint64_t bytes);
+/* Limits for a request. */
+struct pfs_obj_call pfs_pub_call(struct pfs_publisher *p);
 /* Find or create the entry of a branch. NULL: out of memory. */
 struct pub_branch *pfs_pub_branch(struct pfs_publisher *p, uint32_t id);
 /* The newest entry; the others follow by `next`. */
@@ -152,6 +177,11 @@ bool pfs_pub_is_damaged(struct pfs_publisher *p, const struct pub_branch *b);
 /* The branch was uploaded after all, or deleted. */
 void pfs_pub_forget_damage(struct pfs_publisher *p, struct pub_branch *b);
 
+/* --- publish_thread.c --- */
+
+/* Cancel what the background tasks are doing, and stop them. */
+void pfs_pub_stop_tasks(struct pfs_publisher *p);
+
 /* --- publish_all.c --- */
 
 /* Run rounds until everything written to a branch is uploaded (0: to all). `leave`: then leave the
@@ -165,18 +195,40 @@ int pfs_pub_send_rest(struct pfs_publisher *p, uint32_t branch, bool leave) PFS_
 int pfs_pub_send_layers(struct pfs_publisher *p, const uint32_t *ids, unsigned n) PFS_MUST_USE;
 /* The same for a branch that may be damaged: see pfs_pub_excuse(). */
 int pfs_pub_send_one(struct pfs_publisher *p, uint32_t id) PFS_MUST_USE;
+/* Make sure that a branch has a manifest, without waiting for its layers unless this is a clone. */
+int pfs_pub_send_first(struct pfs_publisher *p, struct pub_branch *b) PFS_MUST_USE;
 /* Read which layers an earlier publisher's manifest refers to. The caller holds layers_mu. */
 int pfs_pub_learn(struct pfs_publisher *p, struct pub_branch *b) PFS_MUST_USE;
 const struct pub_layer *pfs_pub_find_layer(const struct pub_layers *layers, uint64_t number,
                                            uint64_t checksum);
 
+/* --- publish_slice.c; the caller holds round_mu --- */
+
+/* Set how far a round that publishes this catalog must upload each branch. */
+int pfs_pub_plan_needs(struct pfs_publisher *p, const struct pfs_catalog *c,
+                       uint32_t whole) PFS_MUST_USE;
+/* Upload journal for one slice of time. *enough: those needs are met. */
+int pfs_pub_send_slice(struct pfs_publisher *p, const struct pfs_catalog *c,
+                       bool *enough) PFS_MUST_USE;
+/* A root has published this catalog. */
+void pfs_pub_note_names(struct pfs_publisher *p, const struct pfs_catalog *c);
+/* The longest piece that fits into a slice. */
+uint64_t pfs_pub_piece_bytes(const struct pfs_publisher *p);
+/* Begin to estimate the link's speed; and add a piece that has taken this long. */
+void pfs_pub_init_speed(struct pfs_publisher *p);
+void pfs_pub_note_speed(struct pfs_publisher *p, uint64_t bytes, uint64_t ns);
+
 /* --- publish_journal.c --- */
 
 /* The functions of this file need round_mu. Upload the durable journal of a branch, except what the
- * planned manifest covers; with `sync`, everything up to its head. */
-int pfs_pub_send_journal(struct pfs_publisher *p, struct pub_branch *b, bool sync) PFS_MUST_USE;
-/* The branch as the next root describes it. Ownership: *out has its own copy of the pieces. */
-int pfs_pub_state(const struct pub_branch *b, struct pfs_root_branch *out) PFS_MUST_USE;
+ * planned manifest covers. After until_ns, no piece but the first is begun; with 0, none at all. Lowers
+ * b->needed to 0 once that is reached. */
+int pfs_pub_send_journal(struct pfs_publisher *p, struct pub_branch *b,
+                         uint64_t until_ns) PFS_MUST_USE;
+/* The branch as a root with this manifest describes it. Ownership: *out has its own copy of the
+ * pieces. */
+int pfs_pub_state(const struct pfs_publisher *p, const struct pub_branch *b, const char *tag,
+                  pfs_lsn flushed, struct pfs_root_branch *out) PFS_MUST_USE;
 /* A root now refers to a manifest that covers everything up to `flushed`: earlier pieces are no
  * longer needed. */
 void pfs_pub_drop_pieces(struct pfs_publisher *p, struct pub_branch *b, pfs_lsn flushed);
@@ -190,6 +242,17 @@ int pfs_pub_send_refs(struct pfs_publisher *p, const struct pfs_catalog *c,
 /* Drop the objects of an old root's catalog that the current root doesn't need. */
 void pfs_pub_drop_refs(struct pfs_publisher *p, const struct pfs_root *old);
 
+/* --- publish_draft.c; the caller holds round_mu, and releases *next even after an error --- */
+
+/* Draft the next root, and upload its catalog. *old_names is set if it keeps the previous one. */
+int pfs_pub_draft_root(struct pfs_publisher *p, const struct pfs_catalog *c, struct pfs_root *next,
+                       bool *old_names) PFS_MUST_USE;
+/* Draft a root with the journal that is uploaded, but without c, if that is a new catalog. */
+int pfs_pub_draft_interim(struct pfs_publisher *p, const struct pfs_catalog *c,
+                          struct pfs_root *next) PFS_MUST_USE;
+/* Whether a draft differs from the current root. */
+bool pfs_pub_has_news(const struct pfs_publisher *p, const struct pfs_root *next);
+
 /* --- publish_root.c --- */
 
 /* Whether a root shows everything written to a branch. Journal that was dropped before it was
@@ -198,7 +261,10 @@ bool pfs_pub_is_whole(const struct pfs_root *root, const struct pub_branch *b);
 /* Publish journal, catalog and root. `leave`: leave the root without an owner if it shows
  * everything written. The caller holds round_mu. Errors: PFS_EFENCED; PFS_EBUSY another round may
  * succeed. */
-int pfs_pub_round(struct pfs_publisher *p, bool sync, bool leave) PFS_MUST_USE;
+int pfs_pub_round(struct pfs_publisher *p, uint32_t whole, bool leave) PFS_MUST_USE;
+/* Record that this root of another writer has replaced ours. Returns PFS_EFENCED. The caller holds
+ * round_mu. */
+int pfs_pub_fenced(struct pfs_publisher *p, const struct pfs_root *now) PFS_MUST_USE;
 
 /* --- publish_copy.c --- */
 

@@ -14,10 +14,12 @@
 #include "base/array.h"
 #include "base/bytes.h"
 #include "base/checksum.h"
+#include "base/clock.h"
 #include "base/failpoint.h"
 #include "base/log.h"
 #include "fs/remote/journal_piece.h"
 #include "fs/remote/publish_impl.h"
+#include "fs/store/marks.h"
 
 #define JOIN_BYTES (UINT64_C(4) << 20) /* longer pieces aren't joined */
 
@@ -65,16 +67,19 @@ static pfs_lsn sent_to(const struct pfs_publisher *p, const struct pub_branch *b
 struct next {
     struct pfs_segment_id whose;
     struct pfs_piece_ref piece;
-    unsigned joins; /* number of earlier pieces that it replaces */
-    bool damaged;   /* it can't be uploaded */
-    pfs_lsn target; /* upload everything up to here; set the first time */
+    unsigned joins;   /* number of earlier pieces that it replaces */
+    bool damaged;     /* it can't be uploaded */
+    pfs_lsn target;   /* upload everything up to here; set the first time */
+    bool is_late;     /* there is no time for a piece */
+    bool has_more;    /* but there is one */
+    uint64_t time_ns; /* of its last record */
     uint64_t lag;
     struct pfs_buf raw;
 };
 
 /* Join earlier pieces with this one: those that aren't longer than what follows them; or, if pieces
  * are kept, all of a full segment. */
-static void join(const struct pub_branch *b, bool full, struct next *next)
+static void join(const struct pub_branch *b, bool full, uint64_t max_bytes, struct next *next)
 {
     struct pfs_piece_ref *piece = &next->piece;
 
@@ -85,7 +90,7 @@ static void join(const struct pub_branch *b, bool full, struct next *next)
                                            pfs_segment_start(&next->whose, piece->from))
             return;
         if (!full && (last->to - last->from > piece->to - piece->from ||
-                      piece->to - last->from > JOIN_BYTES))
+                      piece->to - last->from > pfs_min64(JOIN_BYTES, max_bytes)))
             return;
         piece->from = last->from;
         next->joins++;
@@ -127,22 +132,53 @@ static int pass_over(const struct pub_branch *b, struct pfs_store *store, struct
     return stats.flushed < next->piece.to ? pfs_store_flush(store) : 0;
 }
 
+/* End the piece with the record that reaches `enough`, and find its time. `from` is the start of a
+ * record. Damage is left for the check that follows. */
+static void end_at_record(struct next *next, pfs_lsn from, pfs_lsn enough)
+{
+    struct pfs_piece_ref *piece = &next->piece;
+    struct pfs_record rec;
+
+    for (pfs_lsn at = from; at + PFS_RECORD_HEADER <= piece->to; at += rec.len) {
+        if (pfs_record_decode_header(next->raw.data + (at - piece->from), at, &rec))
+            return;
+        if (rec.op != PFS_OP_PAD)
+            next->time_ns = rec.time_ns;
+        if (at + rec.len >= enough && at + rec.len + PFS_RECORD_HEADER <= piece->to)
+            piece->to = at + rec.len;
+    }
+}
+
+/* Layers have overtaken the journal, so they have the newest data. */
+static void date_by_layers(struct pub_branch *b, struct pfs_store *store)
+{
+    struct pfs_time_mark mark;
+
+    if (b->flushed <= b->dated)
+        return;
+    b->dated = b->flushed;
+    b->dated_ns = pfs_marks_at_lsn(store, b->flushed, &mark) ? 0 : mark.time_ns;
+}
+
 static int read_next(struct pfs_publisher *p, struct pub_branch *b, struct pfs_store *store,
                      pfs_lsn from, struct next *next)
 {
     /* Journal that the root doesn't show yet would have to be uploaded again after a crash. */
     const pfs_lsn first = pfs_store_hold_journal(store, p->config.hold, pfs_min64(from, b->end));
+    const uint64_t max_bytes = pfs_pub_piece_bytes(p);
     pfs_lsn segment_end;
     int err;
 
     from = pfs_max64(from, first);
     next->lag = pfs_store_head(store) - pfs_min64(from, pfs_store_head(store));
-    b->reach = pfs_max64(b->reach, pfs_max64(from, next->target));
-    if (from >= next->target)
+    b->reach = pfs_max64(b->reach, pfs_max64(from, b->needed));
+    next->has_more = from < next->target;
+    if (!next->has_more || next->is_late)
         return 0;
     segment_end = pfs_segment_start(&next->whose, from) + pfs_segment_size(&next->whose);
     next->piece = (struct pfs_piece_ref){.from = from, .to = pfs_min64(next->target, segment_end)};
-    join(b, p->keeps && next->piece.to == segment_end, next);
+    if (next->piece.to - from <= max_bytes)
+        join(b, p->keeps && next->piece.to == segment_end, max_bytes, next);
     next->raw.len = 0;
     err = pfs_buf_reserve(&next->raw, next->piece.to - next->piece.from);
     if (!err)
@@ -150,6 +186,7 @@ static int read_next(struct pfs_publisher *p, struct pub_branch *b, struct pfs_s
     if (err)
         return err;
     leave_out(b, next);
+    end_at_record(next, from, from + max_bytes);
     return pfs_piece_is_right(&next->whose, &next->piece, next->raw.data)
                ? 0
                : pass_over(b, store, next);
@@ -184,8 +221,24 @@ static int check_pieces(struct pfs_publisher *p, struct pub_branch *b, struct pf
     return err;
 }
 
+/* At the first look, fix how far to upload. Waiting writers mustn't wait for a sync, too. */
+static int set_target(struct pfs_publisher *p, struct pub_branch *b, struct pfs_store *store,
+                      struct next *next)
+{
+    const bool syncs = b->needed == PFS_LSN_MAX || p->config.max_lag_ns;
+    const int err = syncs ? pfs_store_sync(store, pfs_store_head(store)) : 0;
+
+    next->target = pfs_store_durable(store);
+    b->needed = pfs_min64(b->needed, next->target);
+    if (p->config.hold == PFS_HOLD_HOME) {
+        pfs_store_note_uploaded(store, b->end); /* it may have been opened offline */
+        date_by_layers(b, store);
+    }
+    return err;
+}
+
 /* Look at the branch again to find the next piece. */
-static int look(struct pfs_publisher *p, struct pub_branch *b, bool sync, struct next *next)
+static int look(struct pfs_publisher *p, struct pub_branch *b, struct next *next)
 {
     pfs_lsn from = sent_to(p, b);
     const struct pfs_mirrored have = {
@@ -195,15 +248,13 @@ static int look(struct pfs_publisher *p, struct pub_branch *b, bool sync, struct
 
     next->piece.to = 0;
     next->joins = 0;
-    next->damaged = false;
+    next->damaged = next->has_more = false;
     next->lag = 0;
     if (err || !store)
         return err;
     next->whose = *pfs_store_segments(store);
-    if (next->target == 0 && sync)
-        err = pfs_store_sync(store, pfs_store_head(store));
     if (next->target == 0)
-        next->target = pfs_store_durable(store);
+        err = set_target(p, b, store, next);
     if (!err && p->config.hold == PFS_HOLD_CLONE && !b->checked) {
         err = check_pieces(p, b, store, next);
         from = sent_to(p, b);
@@ -222,7 +273,7 @@ static int look(struct pfs_publisher *p, struct pub_branch *b, bool sync, struct
 static int put_over(struct pfs_publisher *p, const struct next *next, const char *name,
                     const struct pfs_buf *object)
 {
-    const struct pfs_obj_call call = pfs_pub_call(p, next->raw.cap);
+    const struct pfs_obj_call call = pfs_pub_call(p);
     struct pfs_buf there, raw;
     int err;
 
@@ -241,7 +292,7 @@ static int put_over(struct pfs_publisher *p, const struct next *next, const char
 
 static int send(struct pfs_publisher *p, struct pub_branch *b, struct next *next)
 {
-    const struct pfs_obj_call call = pfs_pub_call(p, next->raw.cap);
+    const struct pfs_obj_call call = pfs_pub_call(p);
     char name[PFS_OBJ_NAME_ROOM];
     struct pfs_buf object;
     int err;
@@ -266,28 +317,56 @@ static int send(struct pfs_publisher *p, struct pub_branch *b, struct next *next
 
 static int send_piece(struct pfs_publisher *p, struct pub_branch *b, struct next *next)
 {
+    const uint64_t began_ns = pfs_mono_ns();
     int err = send(p, b, next);
 
     if (err)
         return err;
+    p->stored_ns = pfs_mono_ns();
+    pfs_pub_note_speed(p, next->piece.to - next->piece.from, p->stored_ns - began_ns);
+    b->turn = ++p->turns;
+    if (next->time_ns) {
+        b->dated = next->piece.to;
+        b->dated_ns = next->time_ns;
+    }
     for (; next->joins > 0; next->joins--)
         drop_piece(p, b->id, &b->pieces[--b->n_pieces]);
     return add_piece(b, &next->piece);
 }
 
-int pfs_pub_send_journal(struct pfs_publisher *p, struct pub_branch *b, bool sync)
+/* Plan with the first manifest of a new branch. */
+static int plan_new(struct pfs_publisher *p, struct pub_branch *b)
 {
-    struct next next = {.target = 0};
-    int err;
+    int err = pfs_pub_send_first(p, b);
 
+    pthread_mutex_lock(&p->mu);
+    strcpy(b->tag, b->sent.tag);
+    b->flushed = b->sent.flushed;
+    pthread_mutex_unlock(&p->mu);
+    return err;
+}
+
+int pfs_pub_send_journal(struct pfs_publisher *p, struct pub_branch *b, uint64_t until_ns)
+{
+    struct next next = {.is_late = until_ns == 0};
+    int err = b->tag[0] ? 0 : plan_new(p, b);
+
+    if (err || !b->tag[0]) { /* it is damaged, or being deleted */
+        b->needed = 0;
+        return err;
+    }
     pfs_buf_init(&next.raw, PFS_SEGMENT_SIZE);
-    while ((err = look(p, b, sync, &next)) == 0 && next.piece.to != 0) {
+    while ((err = look(p, b, &next)) == 0 && next.piece.to != 0) {
         err = next.damaged ? 0 : send_piece(p, b, &next);
         if (err)
             break;
         b->journal = next.piece.to;
         b->generation = p->root.generation;
+        next.is_late = pfs_mono_ns() >= until_ns;
     }
+    if (!next.has_more || pfs_max64(b->flushed, b->journal) >= b->needed)
+        b->needed = 0;
+    p->has_more |= next.has_more;
     b->reach = pfs_max64(b->reach, sent_to(p, b));
     if (!err)
         b->lag = next.lag;
@@ -297,23 +376,32 @@ int pfs_pub_send_journal(struct pfs_publisher *p, struct pub_branch *b, bool syn
 
 /* --- uploaded pieces -------------------------------------------------------------------------- */
 
-int pfs_pub_state(const struct pub_branch *b, struct pfs_root_branch *out)
+int pfs_pub_state(const struct pfs_publisher *p, const struct pub_branch *b, const char *tag,
+                  pfs_lsn flushed, struct pfs_root_branch *out)
 {
+    const struct pfs_root_branch *shown = pfs_root_find(&p->root, b->id);
+
     *out = (struct pfs_root_branch){.id = b->id,
-                                    .flushed = b->flushed,
+                                    .flushed = flushed,
                                     .generation = b->generation,
                                     .pieces = calloc(b->n_pieces + 1, sizeof(*out->pieces))};
     if (!out->pieces)
         return pfs_fail(PFS_ENOMEM, "out of memory");
-    strcpy(out->manifest, b->tag);
+    strcpy(out->manifest, tag);
     for (unsigned i = 0; i < b->n_pieces && out->n_pieces < PFS_ROOT_PIECE_MAX; i++) {
         const struct pfs_piece_ref *piece = &b->pieces[i];
 
-        if (piece->to <= b->flushed)
+        if (piece->to <= flushed)
             continue;
-        if (out->n_pieces ? piece->from != pfs_root_branch_end(out) : piece->from > b->flushed)
+        if (out->n_pieces ? piece->from != pfs_root_branch_end(out) : piece->from > flushed)
             break; /* a gap */
         out->pieces[out->n_pieces++] = *piece;
     }
+    if (p->config.hold == PFS_HOLD_CLONE) /* a backup's generation has a time of its own */
+        return 0;
+    if (b->dated <= pfs_root_branch_end(out))
+        out->newest_ns = b->dated_ns;
+    else if (shown)
+        out->newest_ns = shown->newest_ns;
     return 0;
 }

@@ -106,7 +106,7 @@ static uint64_t text_sum_of(const struct pfs_manifest *m)
 
 int pfs_pub_learn(struct pfs_publisher *p, struct pub_branch *b)
 {
-    const struct pfs_obj_call call = pfs_pub_call(p, 0);
+    const struct pfs_obj_call call = pfs_pub_call(p);
     struct pfs_root_branch ref = {.id = b->id, .flushed = b->sent.flushed};
     struct pub_layers layers = {0};
     struct pfs_manifest m;
@@ -149,7 +149,7 @@ static int note_layer(void *ctx, const char *name, const struct pfs_obj_info *in
 /* Find layers that an interrupted attempt has uploaded, so that they aren't uploaded again. */
 static int list_layers(struct pfs_publisher *p, struct pub_branch *b)
 {
-    const struct pfs_obj_call call = pfs_pub_call(p, 0);
+    const struct pfs_obj_call call = pfs_pub_call(p);
     char prefix[64];
     int err;
 
@@ -266,7 +266,7 @@ static int add_tasks(struct work *w, struct part *part)
 static int send_layer(struct work *w, const struct task *t)
 {
     const struct pfs_manifest_layer *l = t->layer;
-    const struct pfs_obj_call call = pfs_pub_call(w->p, l->info.size_bytes);
+    const struct pfs_obj_call call = pfs_pub_call(w->p);
     const bool large = l->info.size_bytes > LARGE_BYTES;
     char name[256];
     struct pfs_layer_loss loss = {0};
@@ -345,7 +345,7 @@ static int send_all(struct work *w)
 
 static int put_manifest(struct pfs_publisher *p, const struct pfs_manifest *m, const char *tag)
 {
-    const struct pfs_obj_call call = pfs_pub_call(p, 0);
+    const struct pfs_obj_call call = pfs_pub_call(p);
     char name[PFS_OBJ_NAME_ROOM], *text;
     size_t len;
     int err = pfs_manifest_text(m, &text, &len);
@@ -455,10 +455,59 @@ int pfs_pub_send_layers(struct pfs_publisher *p, const uint32_t *ids, unsigned n
     return err;
 }
 
+/* --- a new branch ----------------------------------------------------------------------------- */
+
+/* Upload a manifest without layers, as the branch had when it was created. */
+static int send_empty_manifest(struct pfs_publisher *p, uint32_t id)
+{
+    struct pfs_manifest *m;
+    struct part part;
+    bool is_pinned;
+    int err = begin_part(p, id, &part, &is_pinned);
+
+    if (!is_pinned)
+        return err;
+    m = &part.manifest;
+    while (m->n_runs > 0)
+        pfs_manifest_run_release(&m->runs[--m->n_runs]);
+    m->flushed = m->durable = m->horizon = m->start;
+    m->flushed_prev = m->durable_prev = 0;
+    err = finish_part(p, &part);
+    end_part(&part);
+    return err;
+}
+
+static bool has_manifest(struct pfs_publisher *p, const struct pub_branch *b)
+{
+    bool yes;
+
+    pthread_mutex_lock(&p->mu);
+    yes = b->sent.tag[0];
+    pthread_mutex_unlock(&p->mu);
+    return yes;
+}
+
+/* No upload of layers begins before this has ended, so a round never waits for one here. */
+int pfs_pub_send_first(struct pfs_publisher *p, struct pub_branch *b)
+{
+    int err = 0;
+
+    if (p->config.hold == PFS_HOLD_CLONE)
+        return pfs_pub_send_layers(p, &b->id, 1);
+    pthread_mutex_lock(&p->first_mu);
+    if (!has_manifest(p, b))
+        err = send_empty_manifest(p, b->id);
+    pthread_mutex_unlock(&p->first_mu);
+    return pfs_pub_excuse(p, b, err);
+}
+
 int pfs_pub_send_one(struct pfs_publisher *p, uint32_t id)
 {
     struct pub_branch *b = pfs_pub_branch(p, id);
+    int err;
 
-    return b ? pfs_pub_excuse(p, b, pfs_pub_send_layers(p, &id, 1))
-             : pfs_fail(PFS_ENOMEM, "out of memory");
+    if (!b)
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    err = has_manifest(p, b) ? 0 : pfs_pub_send_first(p, b);
+    return err ? err : pfs_pub_excuse(p, b, pfs_pub_send_layers(p, &id, 1));
 }

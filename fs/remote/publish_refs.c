@@ -11,7 +11,7 @@
 /* The clone may have been mounted, and its catalog may have changed as often as ours. */
 static int compare_refs(struct pfs_publisher *p, const struct pfs_catalog *c, bool *same)
 {
-    const struct pfs_obj_call call = pfs_pub_call(p, 0);
+    const struct pfs_obj_call call = pfs_pub_call(p);
     char name[PFS_OBJ_NAME_ROOM], *text;
     struct pfs_buf there;
     size_t len;
@@ -54,7 +54,7 @@ static int encode(struct pfs_publisher *p, const struct pfs_catalog *c, char **t
 
 static int put(struct pfs_publisher *p, const char *tag, const char *text, size_t len)
 {
-    const struct pfs_obj_call call = pfs_pub_call(p, len);
+    const struct pfs_obj_call call = pfs_pub_call(p);
     char name[PFS_OBJ_NAME_ROOM];
 
     pfs_object_refs(name, tag);
@@ -104,6 +104,7 @@ int pfs_pub_send_refs(struct pfs_publisher *p, const struct pfs_catalog *c, stru
     bool same;
     const int err = compare_refs(p, c, &same);
 
+    next->default_branch = c->default_branch;
     if (*p->root.base && !pfs_catalog_is_large(c)) /* the limit was raised, for older programs */
         same = false;
     return err || same ? err : put_refs(p, c, next);

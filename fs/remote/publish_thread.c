@@ -10,16 +10,10 @@
 #include "fs/remote/publish_impl.h"
 
 #define PAUSE_NS_MAX (10 * PFS_NS_PER_S)
-#define ENDING_NS    (10 * PFS_NS_PER_S) /* at the end, for journal and root */
-#define LAYERS_NS    (30 * PFS_NS_PER_S) /* for layers, which save the next mount a long journal */
 /* Between removals of what failed attempts have left. */
-#define SWEEP_NS   (6 * 3600 * PFS_NS_PER_S)
-#define LONG_BYTES (UINT64_C(8) << 20)
-
-/* Safekeepers keep all journal that isn't in layers, for as long as the volume is closed. */
-#define LONG_REPLICATED_BYTES (UINT64_C(256) << 10)
-#define HEAT_NS               (10 * PFS_NS_PER_S)  /* between updates of the heat of layers */
-#define HOT_NS                (300 * PFS_NS_PER_S) /* between uploads of the list of hot layers */
+#define SWEEP_NS (6 * 3600 * PFS_NS_PER_S)
+#define HEAT_NS  (10 * PFS_NS_PER_S)  /* between updates of the heat of layers */
+#define HOT_NS   (300 * PFS_NS_PER_S) /* between uploads of the list of hot layers */
 /* After this time, an idle writer checks whether it was fenced. */
 #define OWNER_NS (60 * PFS_NS_PER_S)
 
@@ -112,7 +106,9 @@ static uint64_t send_round(void *arg)
 {
     struct pfs_publisher *p = arg;
     const uint64_t began_ns = pfs_mono_ns(), interval_ns = p->config.interval_ns;
+    struct pfs_publisher_stats stats;
     uint64_t sequence, next_ns;
+    bool hurries;
     int err;
 
     if (is_fenced(p))
@@ -121,7 +117,7 @@ static uint64_t send_round(void *arg)
         return p->retry_ns;
     pthread_mutex_lock(&p->round_mu);
     sequence = p->root.sequence;
-    err = pfs_pub_round(p, false, false);
+    err = pfs_pub_round(p, PUB_NONE, false);
     if (!err)
         err = tidy(p);
     next_ns = next_chore(p, began_ns);
@@ -130,12 +126,23 @@ static uint64_t send_round(void *arg)
         next_ns = 0;
         pfs_task_nudge(p->tasks[PUB_LAYERS]);
     }
+    hurries = p->has_more && !p->behind;
     pthread_mutex_unlock(&p->round_mu);
     report(p, err, PUB_JOURNAL);
+    pfs_publisher_stats(p, &stats); /* logs an overdue upload, even if nobody asks */
     p->pause_ns =
         err ? pfs_min64(2 * p->pause_ns, pfs_max64(PAUSE_NS_MAX, interval_ns)) : interval_ns;
-    p->retry_ns = err ? pfs_mono_ns() + p->pause_ns : 0;
-    return err ? p->retry_ns : pfs_max64(next_ns, pfs_mono_ns() + interval_ns);
+    p->retry_ns = err ? pfs_mono_ns() + p->pause_ns : began_ns + 2 * p->config.store->pace_ns;
+    return err || hurries ? p->retry_ns : pfs_max64(next_ns, began_ns + interval_ns);
+}
+
+static bool is_production(struct pfs_publisher *p, uint32_t id)
+{
+    const struct pfs_catalog *c = pfs_volume_catalog(p->config.volume);
+    const bool yes = pfs_mirror_is_production(p->config.volume, c, id);
+
+    pfs_volume_catalog_put(p->config.volume, c);
+    return yes;
 }
 
 static uint64_t send_layers(void *arg)
@@ -149,17 +156,23 @@ static uint64_t send_layers(void *arg)
         return PFS_NEVER;
     err = pfs_pub_busy(p, &ids, &n);
     for (unsigned i = 0; i < n && !err; i++)
-        err = pfs_pub_send_one(p, ids[i]);
+        if (is_production(p, ids[i]))
+            err = pfs_pub_send_one(p, ids[i]);
+    for (unsigned i = 0; i < n && !err; i++)
+        if (!is_production(p, ids[i]))
+            err = pfs_pub_send_one(p, ids[i]);
     free(ids);
     report(p, err, PUB_LAYERS);
     return err ? pfs_mono_ns() + p->config.interval_ns : PFS_NEVER;
 }
 
-static void stop_tasks(struct pfs_publisher *p)
+void pfs_pub_stop_tasks(struct pfs_publisher *p)
 {
+    p->canceled = true; /* running uploads may take long */
     for (unsigned i = 0; i < PUB_WORKS && p->tasks[i]; i++)
         pfs_task_stop(p->tasks[i]);
     p->runs = false;
+    p->canceled = false;
 }
 
 int pfs_publisher_start(struct pfs_publisher *p)
@@ -176,76 +189,9 @@ int pfs_publisher_start(struct pfs_publisher *p)
     if (!err)
         err = pfs_mirror_watch(vol, PFS_WATCH_LAYERS, send_layers, p, ns, &p->tasks[PUB_LAYERS]);
     pthread_mutex_unlock(&p->round_mu);
+    if (!err && !p->settled) /* the last mount has left something, which is old already */
+        pfs_task_wake(p->tasks[PUB_JOURNAL]);
     if (err)
-        stop_tasks(p);
+        pfs_pub_stop_tasks(p);
     return err;
-}
-
-/* Turn long journals into layers, so that the next mount needn't fetch and replay them; a reader of
- * a part of the volume then fetches only that part. Best effort: the journal is uploaded anyway. */
-static void shorten_journals(struct pfs_publisher *p)
-{
-    const struct pfs_catalog *c = pfs_volume_catalog(p->config.volume);
-    const uint64_t long_bytes = c->safekeepers.n > 0 ? LONG_REPLICATED_BYTES : LONG_BYTES;
-    struct pfs_store_stats stats;
-    struct pfs_store *store;
-    uint32_t *ids;
-    unsigned n;
-
-    pfs_volume_catalog_put(p->config.volume, c);
-    if (pfs_pub_busy(p, &ids, &n))
-        return;
-    for (unsigned i = 0; i < n; i++) {
-        if (pfs_mirror_look(p->config.volume, ids[i], NULL, &store) || !store)
-            continue;
-        pfs_store_stats(store, &stats);
-        if (stats.head - stats.flushed > long_bytes && pfs_store_flush(store))
-            pfs_log_info("remote", "branch %u: its long journal can't be turned into layers: %s",
-                         ids[i], pfs_err_message());
-        pfs_mirror_look_end(p->config.volume, store);
-    }
-    for (unsigned i = 0; i < n; i++)
-        if (pfs_pub_send_one(p, ids[i])) {
-            pfs_log_info("remote", "layers will be uploaded by the next mount: %s",
-                         pfs_err_message());
-            break;
-        }
-    free(ids);
-}
-
-/* Set the deadline of all requests. */
-static void end_by(struct pfs_publisher *p, uint64_t ns_from_now)
-{
-    pthread_mutex_lock(&p->mu);
-    p->until_ns = pfs_mono_ns() + ns_from_now;
-    pthread_mutex_unlock(&p->mu);
-}
-
-int pfs_publisher_stop(struct pfs_publisher *p)
-{
-    int err;
-
-    end_by(p, ENDING_NS);
-    p->canceled = true; /* running uploads may take long */
-    stop_tasks(p);
-    p->canceled = false;
-    end_by(p, ENDING_NS);
-    pthread_mutex_lock(&p->round_mu);
-    p->leaving = true;
-    pthread_mutex_unlock(&p->round_mu);
-    err = pfs_pub_send_rest(p, 0, false);
-    if (err)
-        return err;
-    end_by(p, LAYERS_NS);
-    shorten_journals(p);
-    end_by(p, ENDING_NS);
-    err = pfs_pub_send_rest(p, 0, true);
-    if (err)
-        return err;
-    pthread_mutex_lock(&p->round_mu);
-    pfs_pub_take_heat(p);
-    if (pfs_pub_put_heat(p)) /* only a hint */
-        pfs_log_debug("remote", "%s", pfs_err_message());
-    pthread_mutex_unlock(&p->round_mu);
-    return 0;
 }

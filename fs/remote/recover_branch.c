@@ -367,5 +367,6 @@ int pfs_rec_branch(struct recovery *r, const struct pfs_branch_ref *ref, bool *f
     s.b->origin = s.best.origin;
     old = pfs_root_find(&r->old, ref->id);
     r->other_layers |= !old || strcmp(old->manifest, s.best.ref.manifest) != 0;
+    s.best.ref.newest_ns = 0; /* the branch may end elsewhere now */
     return pfs_root_add(&r->next, &s.best.ref);
 }

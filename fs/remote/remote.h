@@ -4,7 +4,8 @@
  *
  *     open     read the root from the store; create the directory if necessary
  *     volume   open the volume in the directory. For writing, this makes us its only writer; if
- *              somebody else has written since we did, the directory is out of date and is emptied
+ *              somebody else has written since we did, the directory is out of date and is emptied,
+ *              but for writes that were never uploaded (fs/volume/unsent.h)
  *     (the volume, with `remote_branches`)
  *     start    the publisher keeps the store up to date
  *     stop     called before the volume is closed: uploads the rest, and gives up the ownership
@@ -50,6 +51,7 @@ struct pfs_remote_config {
     const char *cache_dir;      /* for fetched blocks, shared by mounts; NULL: the default */
     uint64_t cache_bytes;       /* on disk; 0: the default */
     uint64_t interval_ns; /* between uploads of journal; 0: 5 s; UINT64_MAX: only on request */
+    uint64_t max_lag_ns;  /* as for the publisher */
     struct pfs_workers *workers;      /* borrowed: for background work; NULL: the default pool */
     struct pfs_remote_shared *shared; /* borrowed; NULL: nothing is shared */
     bool readonly;
@@ -99,8 +101,16 @@ int pfs_remote_volume(struct pfs_remote *r, unsigned wait_ms, int lock_fd,
                       struct pfs_volume_dir **out) PFS_MUST_USE;
 
 /* Whether a mount on another machine, or with another local directory, writes to the volume. If so,
- * describes it, and sets when it last uploaded something (wall clock; sent_ns may be NULL). */
-bool pfs_remote_elsewhere(const struct pfs_remote *r, char *out, size_t size, uint64_t *sent_ns);
+ * describes it. */
+bool pfs_remote_elsewhere(const struct pfs_remote *r, char *out, size_t size);
+
+/* When the newest data that the store has of a branch was written; 0: not known. Threads: any. */
+uint64_t pfs_remote_newest_ns(struct pfs_remote *r, uint32_t branch);
+/* The same in words, with its age. Only before the start. */
+struct pfs_path pfs_remote_say_newest(const struct pfs_remote *r, uint32_t branch);
+
+/* The directory in which opening the volume has set unsent writes aside; or "". */
+struct pfs_path pfs_remote_set_aside(const struct pfs_remote *r);
 
 /* Whether that writer has `replicates` in its configuration. */
 bool pfs_remote_writer_replicates(const struct pfs_remote *r);
@@ -139,9 +149,12 @@ struct pfs_remote_branches *pfs_remote_branches(struct pfs_remote *r);
 
 /* Errors: PFS_ENOMEM, PFS_EIO (no thread). */
 int pfs_remote_start(struct pfs_remote *r, struct pfs_volume *vol) PFS_MUST_USE;
-/* Upload the rest, and wait for the store for a while. What can't be uploaded stays here, and is
- * uploaded when the volume is next mounted on this machine; the log says so. Errors: PFS_EFENCED
- * another mount writes to the volume now, and unsent data isn't part of it. */
+/* Before the stop, for a volume with safekeepers: let another process take it over at once. If one
+ * does, the stop ends without an error, since that process has all data from the safekeepers. */
+void pfs_remote_hand_over(struct pfs_remote *r);
+/* Upload the rest, for as long as that makes progress. After an error, something is only here. It
+ * is uploaded when the volume is next mounted on this machine. Errors: those of the store;
+ * PFS_EFENCED another mount writes to the volume now, and unsent data isn't part of it. */
 int pfs_remote_stop(struct pfs_remote *r);
 void pfs_remote_close(struct pfs_remote *r);
 
@@ -163,6 +176,13 @@ struct pfs_remote_stats {
     bool offline; /* the store hasn't answered yet; `published` has only the error */
 };
 bool pfs_remote_stats(struct pfs_remote *r, struct pfs_remote_stats *out);
+
+/* pfs_publisher_backlogs(), if there is a publisher. r must not be NULL. Threads: any. */
+void pfs_remote_backlogs(struct pfs_remote *r, pfs_backlog_cb *cb, void *ctx);
+
+/* Return when the store has all that was written to a branch (0: to any). Errors: PFS_EROFS; those
+ * of pfs_publish_sync(). r must not be NULL. Threads: any. */
+int pfs_remote_sync(struct pfs_remote *r, uint32_t branch) PFS_MUST_USE;
 
 /* Return when the store has the current catalog. Errors: PFS_EFENCED, those of the store. Threads:
  * any. */

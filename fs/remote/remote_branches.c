@@ -237,6 +237,18 @@ static int settle(struct pfs_remote_branches *remote_branches, uint32_t branch)
     return err;
 }
 
+int pfs_remote_sync(struct pfs_remote *r, uint32_t branch)
+{
+    int err = pfs_remote_reach(r);
+
+    if (err)
+        return err;
+    pthread_rwlock_rdlock(&r->publisher_lock);
+    err = r->publisher ? pfs_publish_sync(r->publisher, branch) : no_writer(r);
+    pthread_rwlock_unlock(&r->publisher_lock);
+    return err;
+}
+
 int pfs_remote_publish_catalog(struct pfs_remote *r)
 {
     int err;

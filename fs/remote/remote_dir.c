@@ -19,7 +19,7 @@
 #define OWN_TRIES  20
 #define ASK_NS     (PFS_NS_PER_S / 4)
 #define SOON_NS    (5 * PFS_NS_PER_S)  /* a mount that is being unmounted says so by then */
-#define LEAVING_NS (70 * PFS_NS_PER_S) /* uploading the rest takes no longer than this */
+#define LEAVING_NS (70 * PFS_NS_PER_S) /* and then replaces the root at least this often */
 
 /* --- the directory ---------------------------------------------------------------------------- */
 
@@ -101,8 +101,9 @@ int pfs_remote_prepare_dir(struct pfs_remote *r)
 
 /* --- becoming the writer ---------------------------------------------------------------------- */
 
-/* Another mount has written to the volume since we did: remove the outdated local data. */
-static int begin_anew(struct pfs_remote *r)
+/* Another mount has written to the volume since we did: replace the outdated local data.
+ * is_only_copy: it may have commits that neither the store nor safekeepers have. */
+static int begin_anew(struct pfs_remote *r, bool is_only_copy)
 {
     const struct pfs_obj_call call = {.cancel = pfs_cancel_flag()};
     int err;
@@ -112,13 +113,10 @@ static int begin_anew(struct pfs_remote *r)
                      "%s is older than what was uploaded from it, so it is fetched again. Was it "
                      "restored from a copy, or has its disk lost writes?",
                      r->dir);
-    else if (!r->home.settled)
-        pfs_log_warn(
-            "remote",
-            "%s: another mount has taken the volume over; the last writes made here "
-            "weren't uploaded, and are removed. They are lost unless safekeepers have them",
-            r->dir);
-    err = pfs_io_remove_tree(r->io, "branches");
+    if (is_only_copy)
+        err = pfs_unsent_set_aside(r->io, 0, &r->aside);
+    else
+        err = pfs_io_remove_tree(r->io, "branches");
     if (!err || err == PFS_ENOENT)
         err = r->io->ops->mkdir(r->io, "branches");
     return err ? err : pfs_fetch_volume(r->store, &call, &r->root, r->io);
@@ -152,15 +150,24 @@ static bool wait_for_writer(const struct pfs_remote *r, uint64_t began_ns)
     return true;
 }
 
+/* An owner that hands over goes on uploading until its successor has the root. */
+static bool is_same_leaver(const struct pfs_root *root, uint64_t generation)
+{
+    return root->generation == generation && pfs_writer_is_leaving(root);
+}
+
 /* Replace the root. The previous writer may replace it, too, until it is fenced. */
 static int take_root(struct pfs_remote *r, const struct pfs_writer *self, bool *ours)
 {
     const struct pfs_obj_call call = {.cancel = pfs_cancel_flag()};
-    const uint64_t began_ns = pfs_mono_ns();
+    const uint64_t generation = r->root.generation;
+    uint64_t began_ns = pfs_mono_ns();
     unsigned changed = 0;
     int err = pfs_home_check_store(&r->home, r->store, &call);
 
     while (!err) {
+        const uint64_t sequence = r->root.sequence;
+
         r->past |= pfs_remote_is_past(r, &r->root);
         *ours = pfs_remote_wrote_last(&r->home, &r->root) && !r->past;
         if (!*ours)
@@ -170,14 +177,16 @@ static int take_root(struct pfs_remote *r, const struct pfs_writer *self, bool *
             err = pfs_remote_bind(r);
         if (!err)
             err = pfs_root_claim(r->store, &call, self, &r->root, r->etag);
-        if (err == PFS_ECHANGED && r->config.standby)
-            err = pfs_fail(PFS_EFENCED, "another pageserver took the volume over first");
         if (err == PFS_ECHANGED ? ++changed == OWN_TRIES
                                 : err != PFS_EBUSY || !wait_for_writer(r, began_ns))
             break;
         pfs_root_release(&r->root);
         r->fresh = false;
         err = pfs_root_get(r->store, &call, &r->root, r->etag);
+        if (!err && r->config.standby && !is_same_leaver(&r->root, generation))
+            err = pfs_fail(PFS_EFENCED, "another pageserver took the volume over first");
+        if (!err && r->root.sequence != sequence && pfs_writer_is_leaving(&r->root))
+            began_ns = pfs_mono_ns(); /* its upload makes progress */
     }
     r->owned = !err;
     return err ? err : PFS_FAILPOINT("home-owned");
@@ -191,6 +200,7 @@ static int claim(struct pfs_remote *r, struct pfs_volume_dir *volume_dir)
                               .vouches = r->vouches};
     struct pfs_catalog catalog;
     bool ours = true; /* until the store says otherwise */
+    bool is_replicated;
     int err = pfs_volume_dir_catalog(volume_dir, &catalog);
 
     if (err)
@@ -198,6 +208,7 @@ static int claim(struct pfs_remote *r, struct pfs_volume_dir *volume_dir)
     /* With safekeepers, missing data comes from them. */
     r->catalog = catalog.safekeepers.n > 0 ? UINT64_MAX : catalog.generation;
     r->binds |= catalog.safekeepers.n > 0;
+    is_replicated = catalog.safekeepers.n > 0 && catalog.incarnation == r->root.binding.incarnation;
     pfs_catalog_release(&catalog);
     err = pfs_writer_text(r->config.mount ? r->config.mount : "-", r->config.listen,
                           r->config.replicates, &r->writer);
@@ -210,15 +221,21 @@ static int claim(struct pfs_remote *r, struct pfs_volume_dir *volume_dir)
         err = take_root(r, &self, &ours);
     r->new_here |= !ours;
     if (!err && !ours && !r->fresh)
-        err = begin_anew(r);
+        err = begin_anew(r, !r->home.settled && !is_replicated);
     if (err)
         return err;
     if (!r->offline)
         r->home.generation = r->root.generation;
     r->home.settled |= !ours; /* otherwise as the last mount left it */
+    r->remote_branches.had_unsent = !r->home.settled;
     free(r->home.unsent);
     r->home.unsent = NULL;
     return pfs_home_write(r->io, &r->home);
+}
+
+struct pfs_path pfs_remote_set_aside(const struct pfs_remote *r)
+{
+    return r && *r->aside.s ? pfs_path("%s/%s", r->dir, r->aside.s) : (struct pfs_path){""};
 }
 
 int pfs_remote_note_writing(struct pfs_remote *r)

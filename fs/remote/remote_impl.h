@@ -1,6 +1,7 @@
 /* Internals of remote.h. Private to fs/remote/remote*.c.
  *
- *     remote.c           the store, the cache, the publisher; opening and closing
+ *     remote.c           the store, the cache; opening and closing
+ *     remote_publish.c   starting and stopping the publisher
  *     remote_branches.c  requests of the volume
  *     remote_dir.c       the local directory, and the ownership of the volume
  *     remote_follow.c    readers that stay up to date
@@ -18,6 +19,7 @@
 #include "fs/remote/remote.h"
 #include "fs/remote/warm.h"
 #include "fs/volume/remote_branches.h"
+#include "fs/volume/unsent.h"
 #include "objstore/cache.h"
 
 struct pfs_remote {
@@ -53,6 +55,8 @@ struct pfs_remote {
     struct pfs_warmer *warmer; /* guarded by warm_mu; NULL: not running */
     struct pfs_task warm_up;
     atomic_bool ending;
+    bool hands_over;              /* pfs_remote_hand_over() */
+    struct pfs_unsent_name aside; /* what was set aside when the volume was opened; or "" */
     pthread_mutex_t reach_mu; /* outermost lock: held while asking a store that hasn't answered */
     /* The store hasn't answered since the volume was mounted: there is no publisher. */
     atomic_bool offline;

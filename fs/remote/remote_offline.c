@@ -41,7 +41,7 @@ int pfs_remote_go_offline(struct pfs_remote *r, int err)
                    : err;
     pfs_log_warn("remote",
                  "%s: mounted without the store (option offline). If another machine has taken the "
-                 "volume over, writes made here from now on are lost when the store answers",
+                 "volume over, writes made here from now on won't be part of it",
                  why);
     r->offline = true;
     note(r, why);

@@ -9,6 +9,7 @@
 
 #include "base/array.h"
 #include "base/bytes.h"
+#include "base/json.h"
 #include "fs/remote/hot_layers.h"
 #include "fs/store/sealed.h"
 #include "fs/volume/catalog.h"
@@ -114,13 +115,19 @@ static json_t *pieces_to_json(const struct pfs_root_branch *b)
     return NULL;
 }
 
+/* Set a field unless its value is 0. Returns whether that failed. */
+static bool set_if_known(json_t *j, const char *key, uint64_t value)
+{
+    return value && json_object_set_new(j, key, json_integer((json_int_t)value));
+}
+
 static json_t *branch_to_json(const struct pfs_root_branch *b)
 {
     json_t *j = json_pack("{s:I, s:s, s:s, s:o}", "id", (json_int_t)b->id, "manifest", b->manifest,
                           "flushed", pfs_lsn_print(b->flushed).s, "journal", pieces_to_json(b));
 
-    if (!b->generation ||
-        json_object_set_new(j, "generation", json_integer((json_int_t)b->generation)) == 0)
+    if (!set_if_known(j, "generation", b->generation) &&
+        !set_if_known(j, "newest_ns", b->newest_ns))
         return j;
     json_decref(j);
     return NULL;
@@ -158,6 +165,8 @@ int pfs_root_text(const struct pfs_root *root, char **text, size_t *len)
     assert(root->vouched <= root->sequence);
     if (doc && root->vouched != root->sequence)
         err |= json_object_set_new(doc, "vouched", json_integer((json_int_t)root->vouched));
+    if (doc)
+        err |= set_if_known(doc, "default", root->default_branch);
     if (doc && *root->base)
         err |= json_object_set_new(doc, "base", json_string(root->base));
     if (doc && root->binding.n_ids)
@@ -229,6 +238,8 @@ static int get_branch(const json_t *j, struct pfs_root_branch *b)
         err = get_lsn(json_object_get(j, "flushed"), &b->flushed);
     if (!err && json_object_get(j, "generation"))
         err = pfs_json_get_uint(j, "generation", &b->generation);
+    if (!err && json_object_get(j, "newest_ns"))
+        err = pfs_json_get_uint(j, "newest_ns", &b->newest_ns);
     if (err)
         return err;
     b->id = (uint32_t)id;
@@ -296,6 +307,7 @@ static int get_fields(const json_t *doc, struct pfs_root *root)
         err = get_tag(doc, "base", root->base);
     if (!err)
         err = pfs_json_get_uint(doc, "catalog", &root->catalog);
+    root->default_branch = (uint32_t)pfs_json_uint(doc, "default");
     if (!err)
         err = pfs_binding_from_json(json_object_get(doc, "place"), &root->binding);
     if (!err && writer && !(root->writer = json_dumps(writer, JSON_COMPACT | JSON_SORT_KEYS)))

@@ -18,11 +18,13 @@
  *         base                          if that is a change: tag of the whole catalog before it.
  *                                       Only such a root has version 2
  *         catalog                       generation of the catalog
+ *         default                       id of its default branch. Older programs omit it
  *         place                         where its journals belong (binding.h): url, endpoint, ids
  *                                       (hex), born_us, incarnation, sealed. Older programs omit it
  *         branches              array:  id, manifest (a tag), flushed (LSN), journal (array of
  *                                       [from, to, checksum]), generation (of the writer that last
- *                                       uploaded journal; 0 is omitted)
+ *                                       uploaded journal), newest_ns (when the newest data was
+ *                                       written). The last two are omitted if they aren't known
  *     root-TAG                          a copy of the root without journal (publish_copy.c)
  *     refs-TAG                          the whole catalog; or, for a large one, the line
  *                                       "pagefs-refs 3 after BASE" and one change since refs-BASE
@@ -74,6 +76,7 @@ struct pfs_root_branch {
     char manifest[PFS_TAG_MAX];
     pfs_lsn flushed;     /* its layers cover everything below */
     uint64_t generation; /* of the writer that last uploaded journal; 0: not known */
+    uint64_t newest_ns;  /* wall clock: when its newest data was written; 0: not known */
     unsigned n_pieces;
     /* Heap. Ascending and without gaps; the first begins at or below `flushed`. */
     struct pfs_piece_ref *pieces;
@@ -88,6 +91,7 @@ struct pfs_root {
     char refs[PFS_TAG_MAX];
     char base[PFS_TAG_MAX]; /* "": refs is a whole catalog */
     uint64_t catalog;
+    uint32_t default_branch; /* 0: not known */
     struct pfs_binding binding;
     unsigned n_branches;
     struct pfs_root_branch *branches; /* heap: sorted by id */

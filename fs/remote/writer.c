@@ -11,6 +11,7 @@
 
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "base/human_text.h"
 #include "base/json.h"
 #include "base/log.h"
 #include "fs/volume/mirror.h"
@@ -163,26 +164,34 @@ int pfs_writer_put_out(struct pfs_volume *vol, const struct pfs_objstore *store,
     snprintf(why, sizeof(why), "%s: the volume was taken over by %s", store->url, writer);
     if (vol) {
         pfs_log_error("remote",
-                      "%s; it can no longer be written here. The last writes can be copied from "
-                      "the mount until it is unmounted",
+                      "%s; it can no longer be written here. Writes that weren't uploaded stay on "
+                      "this machine",
                       why);
         pfs_mirror_fence(vol, why);
     }
     return pfs_fail(PFS_EFENCED, "%s", why);
 }
 
+struct pfs_path pfs_writer_say_newest(const struct pfs_root *root, uint32_t branch)
+{
+    const struct pfs_root_branch *b = pfs_root_find(root, branch);
+    const uint64_t ns = b && b->newest_ns ? b->newest_ns : root->written_ns, now = pfs_wall_ns();
+
+    return pfs_path("%.19sZ (%llu s ago)%s", pfs_time(ns).s,
+                    (unsigned long long)((now - pfs_min64(now, ns)) / PFS_NS_PER_S),
+                    b && b->newest_ns ? "" : " or earlier");
+}
+
 static int in_use(const struct pfs_objstore *store, const struct pfs_root *root)
 {
-    const uint64_t now = pfs_wall_ns();
-    const uint64_t ago = now > root->written_ns ? (now - root->written_ns) / PFS_NS_PER_S : 0;
     char writer[512];
 
     pfs_writer_say(root, writer, sizeof(writer));
     return pfs_fail(PFS_EBUSY,
-                    "%s is in use by %s, which last sent data %llu s ago. Unmount it there, and "
-                    "wait until that process has ended. If that machine is lost, run `pagefs "
-                    "takeover`; without safekeepers, writes that it hadn't uploaded are lost",
-                    store->url, writer, (unsigned long long)ago);
+                    "%s is in use by %s. Unmount it there, and wait until that process has ended. "
+                    "If that machine is lost, run `pagefs takeover`; without safekeepers, the "
+                    "default branch then lacks what was written after %s",
+                    store->url, writer, pfs_writer_say_newest(root, root->default_branch).s);
 }
 
 /* An interrupted clone blocks nobody. */

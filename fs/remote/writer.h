@@ -50,6 +50,9 @@ struct pfs_path pfs_writer_address(const struct pfs_root *root);
 /* Describe the writer in a root in words. */
 void pfs_writer_say(const struct pfs_root *root, char *out, size_t size);
 
+/* The time and age of the newest data that a root has of a branch, in words. */
+struct pfs_path pfs_writer_say_newest(const struct pfs_root *root, uint32_t branch);
+
 /* Check whether this process may become the writer. Errors: PFS_EBUSY there is another one; the
  * message describes it. */
 int pfs_root_check_free(const struct pfs_objstore *store, const struct pfs_root *root,

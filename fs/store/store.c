@@ -93,6 +93,7 @@ static void destroy(struct pfs_store *s)
     pthread_mutex_destroy(&s->flush_mu);
     pthread_mutex_destroy(&s->manifest_mu);
     pthread_mutex_destroy(&s->compact_mu);
+    pthread_mutex_destroy(&s->upload.mu);
     pthread_mutex_destroy(&s->stall_mu);
     pthread_cond_destroy(&s->stall_over);
     free(s->frozen);
@@ -114,6 +115,7 @@ static void init_locks(struct pfs_store *s)
     pthread_mutex_init(&s->flush_mu, NULL);
     pthread_mutex_init(&s->manifest_mu, NULL);
     pthread_mutex_init(&s->compact_mu, NULL);
+    pthread_mutex_init(&s->upload.mu, NULL);
     pthread_mutex_init(&s->stall_mu, NULL);
     pthread_cond_init(&s->stall_over, NULL);
 }
@@ -125,6 +127,7 @@ static int init(struct pfs_store *s, const struct pfs_store_config *config)
     s->segment_id = segment_id(config);
     s->io = config->io;
     s->config.start = first_lsn(config);
+    s->upload.end = pfs_max64(config->uploaded, s->config.start);
     for (unsigned i = 0; i < PFS_HOLD_LIMIT; i++)
         s->holds[i] = PFS_LSN_MAX;
     if (config->hold)

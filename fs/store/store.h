@@ -77,6 +77,7 @@ struct pfs_store_config {
     bool fresh;       /* the start of its journal wasn't recorded there yet */
     uint64_t mark_ns; /* minimum time between time marks (0: 100 ms; UINT64_MAX: no marks) */
     pfs_lsn hold; /* keep journal from here on until it was uploaded (store_mirror.h); 0: don't */
+    pfs_lsn uploaded; /* how far object storage shows the branch; 0: not at all */
     /* Borrowed: object storage as files, including layers (pfs_manifest_object_name()). Layers
      * without a local file are read from there. NULL: all layers are local. */
     struct pfs_io *remote_io;

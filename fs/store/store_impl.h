@@ -161,6 +161,12 @@ struct pfs_store {
     atomic_uint n_retired;
     _Atomic pfs_lsn flushed;
 
+    struct {                /* pfs_store_upload_backlog() */
+        pthread_mutex_t mu; /* held while one header is read from the journal */
+        pfs_lsn end;        /* guarded by mu, like since_ns: of what is uploaded */
+        uint64_t since_ns;  /* the time of the record after that; 0: not read yet */
+    } upload;
+
     pthread_mutex_t stall_mu;
     pthread_cond_t stall_over; /* a flush has ended, with or without success */
     uint64_t flush_round;      /* guarded by stall_mu */

@@ -1,5 +1,6 @@
 /* Support for copying a store elsewhere (store_mirror.h). */
 #include "base/bytes.h"
+#include "base/clock.h"
 #include "fs/store/store_impl.h"
 
 /* --- layers ----------------------------------------------------------------------------------- */
@@ -146,6 +147,54 @@ void pfs_store_note_elsewhere(struct pfs_store *s, pfs_lsn lsn)
 pfs_lsn pfs_store_elsewhere(const struct pfs_store *s)
 {
     return s->elsewhere;
+}
+
+/* When the record at lsn was written; now, if it can't be read. The journal is held from there. */
+static uint64_t time_of_record(struct pfs_store *s, pfs_lsn lsn)
+{
+    const pfs_lsn next_segment = pfs_round_up(lsn, pfs_segment_size(&s->segment_id));
+    unsigned char header[PFS_RECORD_HEADER];
+    struct pfs_record rec;
+
+    if (next_segment - lsn < sizeof(header))
+        lsn = next_segment;
+    if (lsn >= s->head || lsn < pfs_store_journal_first(s) ||
+        pfs_store_read_journal(s, lsn, lsn + sizeof(header), header) ||
+        pfs_record_decode_header(header, lsn, &rec))
+        return pfs_wall_ns();
+    return rec.time_ns;
+}
+
+struct pfs_backlog pfs_store_upload_backlog(struct pfs_store *s)
+{
+    struct pfs_backlog backlog = {.to = s->head};
+
+    pthread_mutex_lock(&s->upload.mu);
+    backlog.from = pfs_min64(s->upload.end, backlog.to);
+    if (backlog.from < backlog.to && s->config.hold) {
+        if (!s->upload.since_ns)
+            s->upload.since_ns = time_of_record(s, backlog.from);
+        backlog.since_ns = s->upload.since_ns;
+    }
+    pthread_mutex_unlock(&s->upload.mu);
+    return backlog;
+}
+
+uint64_t pfs_backlog_age_ns(const struct pfs_backlog *backlog)
+{
+    const uint64_t now = pfs_wall_ns();
+
+    return backlog->since_ns ? now - pfs_min64(now, backlog->since_ns) : 0;
+}
+
+void pfs_store_note_uploaded(struct pfs_store *s, pfs_lsn lsn)
+{
+    pthread_mutex_lock(&s->upload.mu);
+    if (lsn > s->upload.end) {
+        s->upload.end = lsn;
+        s->upload.since_ns = 0;
+    }
+    pthread_mutex_unlock(&s->upload.mu);
 }
 
 void pfs_store_fence(struct pfs_store *s, const char *why)

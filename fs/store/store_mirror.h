@@ -54,6 +54,18 @@ int pfs_store_read_journal(struct pfs_store *store, pfs_lsn from, pfs_lsn to,
 void pfs_store_note_elsewhere(struct pfs_store *store, pfs_lsn lsn);
 pfs_lsn pfs_store_elsewhere(const struct pfs_store *store); /* 0: not known */
 
+/* What object storage lacks of a branch. */
+struct pfs_backlog {
+    pfs_lsn from, to;
+    uint64_t since_ns; /* wall clock: when its oldest record was written; 0: it is empty */
+};
+/* Threads: any. It reads the journal only once for each upload. */
+struct pfs_backlog pfs_store_upload_backlog(struct pfs_store *store);
+/* The age of its oldest record, or 0. */
+uint64_t pfs_backlog_age_ns(const struct pfs_backlog *backlog);
+/* Object storage now shows the branch up to lsn. Call this before that journal is released. */
+void pfs_store_note_uploaded(struct pfs_store *store, pfs_lsn lsn);
+
 /* Make all further writes fail with PFS_EFENCED. */
 void pfs_store_fence(struct pfs_store *store, const char *why);
 /* Whether another process is known to have become the writer. Threads: any; cheap. */

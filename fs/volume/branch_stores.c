@@ -202,6 +202,7 @@ static int close_store(struct pfs_volume *vol, struct pfs_branch_entry *entry, b
 
     closed.layers = pfs_store_layers_version(entry->store);
     closed.end = pfs_store_head(entry->store);
+    closed.unsent_since_ns = pfs_store_upload_backlog(entry->store).since_ns;
     if (entry->reader)
         pfs_store_abandon(entry->reader);
     entry->reader = NULL;

@@ -1,6 +1,7 @@
 #include "fs/volume/mirror.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/clock.h"
 #include "fs/volume/volume_impl.h"
@@ -23,6 +24,45 @@ void pfs_mirror_look_end(struct pfs_volume *vol, struct pfs_store *store)
     entry = pfs_entry_of(vol, store);
     pthread_mutex_unlock(&vol->mu);
     pfs_entry_look_end(vol, entry);
+}
+
+struct pfs_backlog pfs_mirror_backlog(struct pfs_volume *vol, uint32_t id, pfs_lsn uploaded)
+{
+    struct pfs_backlog backlog = {0};
+    struct pfs_branch_entry *entry;
+
+    if (pfs_entry_look(vol, id, NULL, &entry))
+        return backlog; /* it is being deleted */
+    if (entry) {
+        backlog = pfs_store_upload_backlog(entry->store);
+        pfs_entry_look_end(vol, entry);
+        return backlog;
+    }
+    pthread_mutex_lock(&vol->mu);
+    entry = pfs_entry_find(vol, id);
+    if (entry && entry->closed.end > uploaded)
+        backlog = (struct pfs_backlog){uploaded, entry->closed.end, entry->closed.unsent_since_ns};
+    pthread_mutex_unlock(&vol->mu);
+    return backlog;
+}
+
+bool pfs_mirror_is_production(struct pfs_volume *vol, const struct pfs_catalog *c, uint32_t id)
+{
+    const struct pfs_branch_ref *ref = pfs_catalog_branch(c, id);
+    const char *mounted = vol->config.mounted_branch;
+
+    return ref && (pfs_limits_class(c, ref) == PFS_CLASS_PRODUCTION ||
+                   (mounted && strcmp(ref->name, mounted) == 0));
+}
+
+void pfs_mirror_limit_age(struct pfs_volume *vol, uint64_t ns)
+{
+    vol->backlog_max_ns = ns;
+}
+
+void pfs_mirror_limit_bytes(struct pfs_volume *vol, uint64_t bytes)
+{
+    vol->backlog_max_bytes = bytes;
 }
 
 int pfs_mirror_opened(struct pfs_volume *vol, uint32_t **ids, unsigned *n)

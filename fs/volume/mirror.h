@@ -11,8 +11,9 @@
 
 /* The progress of a branch's copy. */
 struct pfs_mirrored {
-    pfs_lsn end;     /* end of the copied journal */
-    uint64_t layers; /* pfs_store_layers_version(); 0: any */
+    pfs_lsn end;              /* end of the copied journal */
+    uint64_t layers;          /* pfs_store_layers_version(); 0: any */
+    uint64_t unsent_since_ns; /* of a closed branch: that of its backlog when it was closed */
 };
 
 /* Get the store of a branch, and open it if necessary. *out is NULL if the branch was used in this
@@ -22,6 +23,18 @@ struct pfs_mirrored {
 int pfs_mirror_look(struct pfs_volume *vol, uint32_t id, const struct pfs_mirrored *have,
                     struct pfs_store **out) PFS_MUST_USE;
 void pfs_mirror_look_end(struct pfs_volume *vol, struct pfs_store *store);
+
+/* What object storage lacks of a branch, open or closed, if it shows it up to `uploaded`. Empty for
+ * a branch that this process hasn't opened. */
+struct pfs_backlog pfs_mirror_backlog(struct pfs_volume *vol, uint32_t id, pfs_lsn uploaded);
+
+/* Whether a branch is uploaded first: it is the default branch, protected, or the mounted one. */
+bool pfs_mirror_is_production(struct pfs_volume *vol, const struct pfs_catalog *c, uint32_t id);
+
+/* Make the writers of such a branch wait while its backlog is older or larger than this. An age of
+ * 0 lifts both limits. Threads: any. */
+void pfs_mirror_limit_age(struct pfs_volume *vol, uint64_t ns);
+void pfs_mirror_limit_bytes(struct pfs_volume *vol, uint64_t bytes);
 
 /* The ids of branches that were opened in this process; others haven't changed. The caller frees
  * *ids. */

@@ -18,6 +18,7 @@ enum pfs_purpose {
     PFS_FOR_STAGING,  /* a gateway works on it for a caller */
     PFS_FOR_CACHE,    /* a recovered state, from which copies start faster */
     PFS_FOR_MASKED,   /* a gateway's database that has a mask, or descends from a masked state */
+    PFS_FOR_UNSENT,   /* writes that a machine hadn't uploaded when it was replaced (unsent.h) */
     PFS_PURPOSES,
 };
 

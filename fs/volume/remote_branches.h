@@ -15,6 +15,7 @@ struct pfs_warmed {
 
 struct pfs_remote_branches {
     struct pfs_io *io; /* layers by the names of their objects (manifest.h); read-only */
+    bool had_unsent;   /* the last mount here didn't end with everything uploaded */
     /* Create the local directory (config->dir below config->io) of a branch that was opened before:
      * its journal, then its manifest. Durable on return. A directory without a manifest is
      * incomplete, and is replaced. Errors: PFS_ENOENT the store has no such branch, and nothing was

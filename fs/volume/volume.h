@@ -53,6 +53,7 @@ struct pfs_volume_config {
     const struct pfs_liveness *liveness; /* what else merges may drop, see store.h */
     /* Object storage, for branches and layers that aren't local. */
     struct pfs_remote_branches *remote_branches;
+    const char *mounted_branch; /* the name of the branch that is a mount's root; or NULL */
     uint64_t archive_ns; /* branches unused for this long are removed from this disk; 0: never */
     const struct pfs_trees_config *trees; /* for branches.h; NULL: files aren't needed */
     pfs_target_finder *find_target;       /* makes points exact; NULL: they go by time marks */
@@ -75,6 +76,9 @@ int pfs_volume_open(const struct pfs_volume_config *config, struct pfs_volume **
 /* Call this before releasing references at the end: stops all background work, and the hooks aren't
  * called afterwards. */
 void pfs_volume_stop(struct pfs_volume *vol);
+/* After that, for a replicated volume: stop leading its own journal, so that another process can be
+ * elected at once. The catalog can no longer be changed here. */
+void pfs_volume_resign(struct pfs_volume *vol);
 /* Stop, close every store with a sync, and free. All references must have been released. Returns
  * the first error, including those of stores closed earlier; always frees. */
 int pfs_volume_close(struct pfs_volume *vol);

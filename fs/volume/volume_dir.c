@@ -29,6 +29,7 @@
 #define FILES_WANTED   100000
 
 struct pfs_volume_dir {
+    off_t leaving_end; /* in the lock file, after pfs_volume_dir_set_leaving(); or 0 */
     char *path;
     struct pfs_io *io;
     struct pfs_reserve own_reserve, *reserve; /* for the volume's disk */
@@ -480,8 +481,19 @@ void pfs_volume_dir_set_leaving(struct pfs_volume_dir *v)
     static const char text[] = "leaving=yes\n";
     const off_t end = v->mode == PFS_VOLUME_WRITE ? lseek(v->lock_fd, 0, SEEK_END) : 0;
 
-    if (end > 0) /* if this fails, others just wait for less time */
-        (void)!pwrite(v->lock_fd, text, strlen(text), end);
+    /* If this fails, others just wait for less time. */
+    if (end > 0 && pwrite(v->lock_fd, text, strlen(text), end) > 0)
+        v->leaving_end = end + (off_t)strlen(text);
+}
+
+void pfs_volume_dir_set_unsent(struct pfs_volume_dir *v, uint64_t bytes)
+{
+    char text[48];
+    const int len =
+        snprintf(text, sizeof(text), PFS_HOLDER_UNSENT "%llu\n", (unsigned long long)bytes);
+
+    if (v->leaving_end && pwrite(v->lock_fd, text, (size_t)len, v->leaving_end) == len)
+        (void)!ftruncate(v->lock_fd, v->leaving_end + len);
 }
 
 int pfs_volume_dir_holder(struct pfs_volume_dir *v, char *buf, size_t size)

@@ -104,6 +104,9 @@ int pfs_volume_dir_set_holder(struct pfs_volume_dir *volume_dir,
                               const char *mountpoint) PFS_MUST_USE;
 /* Record that the volume was unmounted, and will be released once everything is saved. */
 void pfs_volume_dir_set_leaving(struct pfs_volume_dir *volume_dir);
+/* After that, add how much it still has to upload, for whoever waits for it. */
+#define PFS_HOLDER_UNSENT "unsent_bytes="
+void pfs_volume_dir_set_unsent(struct pfs_volume_dir *volume_dir, uint64_t bytes);
 /* Describe a running holder in buf: "pid=123 host=abc mount=/mnt" (and " leaving=yes"). PFS_ENOENT:
  * there is none. */
 int pfs_volume_dir_holder(struct pfs_volume_dir *volume_dir, char *buf, size_t size) PFS_MUST_USE;

@@ -124,6 +124,8 @@ struct pfs_volume {
     uint64_t seen_wall_ns, seen_boot_ns; /* guarded by clock_mu: at the last check */
     bool leapt;                          /* for the background task */
 
+    _Atomic uint64_t backlog_max_ns, backlog_max_bytes; /* pfs_mirror_limit_age() */
+
     atomic_bool fenced;  /* pfs_mirror_fence() */
     atomic_bool streams; /* volume_follow.h */
     /* Monotonic: by then other machines have asked again for the states that they read; 0: none
@@ -238,7 +240,7 @@ bool pfs_quota_is_near(uint64_t quota, uint64_t size);
  * PFS_EDQUOT, and its headroom(); a tree's capacity(). */
 enum pfs_quota_class pfs_limits_class(const struct pfs_catalog *c,
                                       const struct pfs_branch_ref *ref);
-int pfs_limits_check_quota(void *volume, uint32_t id) PFS_MUST_USE;
+int pfs_limits_may_grow(void *volume, uint32_t id) PFS_MUST_USE;
 uint64_t pfs_limits_headroom(void *volume, uint32_t id);
 uint64_t pfs_limits_capacity(void *volume, uint32_t id);
 

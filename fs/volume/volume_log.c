@@ -338,12 +338,18 @@ int pfs_volume_log_open(const struct pfs_volume_log_config *config, struct pfs_v
     return 0;
 }
 
+void pfs_volume_log_release(struct pfs_volume_log *log)
+{
+    if (log->replica)
+        log->replica->ops->release(log->replica);
+    log->replica = NULL;
+}
+
 void pfs_volume_log_close(struct pfs_volume_log *log)
 {
     if (!log)
         return;
-    if (log->replica)
-        log->replica->ops->release(log->replica);
+    pfs_volume_log_release(log);
     if (log->journal)
         pfs_journal_close(log->journal);
     for (unsigned i = 0; i < N_FILES; i++)
@@ -413,7 +419,7 @@ int pfs_volume_log_append(struct pfs_volume_log *log, const struct pfs_volume_te
 {
     struct packed p = {0};
     pfs_lsn end = 0;
-    int err = encode(texts, &p);
+    int err = log->replica ? encode(texts, &p) : pfs_fail(PFS_EFENCED, "it was handed over");
 
     if (!err) {
         pfs_record_seal_payloads(p.entries, N_FILES);

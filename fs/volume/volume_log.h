@@ -43,6 +43,8 @@ struct pfs_volume_log_config {
 int pfs_volume_log_open(const struct pfs_volume_log_config *config,
                         struct pfs_volume_log **out) PFS_MUST_USE;
 void pfs_volume_log_close(struct pfs_volume_log *log); /* log may be NULL */
+/* Stop being its writer before it is closed. Appending fails with PFS_EFENCED afterwards. */
+void pfs_volume_log_release(struct pfs_volume_log *log);
 
 /* The contents of the last record when the log was opened, borrowed; NULL: there was none.
  * `refs` is the last whole catalog, followed by its changes. */

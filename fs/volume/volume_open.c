@@ -2,6 +2,7 @@
  * first. */
 #include "base/bytes.h"
 #include "base/log.h"
+#include "fs/volume/unsent.h"
 #include "fs/volume/volume_impl.h"
 
 /* Record in the catalog that the branch's directory exists: if it is missing later, that is damage.
@@ -31,6 +32,7 @@ static int catch_up(struct pfs_volume *vol, const struct pfs_store_config *confi
                     struct pfs_store **store)
 {
     struct pfs_remote_branches *remote_branches = vol->config.remote_branches;
+    struct pfs_unsent_name aside;
     int err;
 
     if (!remote_branches || vol->log || !vol->role->writes ||
@@ -42,7 +44,10 @@ static int catch_up(struct pfs_volume *vol, const struct pfs_store_config *confi
                  config->dir, pfs_lsn_print(pfs_store_head(*store)).s,
                  pfs_lsn_print(remote_branches->has(remote_branches, config->branch_id)).s);
     pfs_store_abandon(*store);
-    err = pfs_volume_remove_dir(vol, config->branch_id);
+    if (remote_branches->had_unsent) /* an offline mount may have written to it */
+        err = pfs_unsent_set_aside(vol->io, config->branch_id, &aside);
+    else
+        err = pfs_volume_remove_dir(vol, config->branch_id);
     if (!err)
         err = remote_branches->fetch(remote_branches, config);
     return err ? err : pfs_store_open(config, store);
@@ -161,7 +166,7 @@ static void configure(struct pfs_volume *vol, const struct pfs_catalog *c,
     config->sliced_layers = &vol->sliced_layers;
     config->cache = vol->cache;
     config->index = vol->config.index ? vol->config.index : &vol->index;
-    config->may_grow = pfs_limits_check_quota;
+    config->may_grow = pfs_limits_may_grow;
     config->headroom = pfs_limits_headroom;
     config->backed_up = backed_up;
     config->changed = pfs_volume_nudge;
@@ -170,6 +175,7 @@ static void configure(struct pfs_volume *vol, const struct pfs_catalog *c,
     config->reaches = pfs_catalog_reach(c, ref->id);
     if (vol->config.remote_branches) {
         config->remote_io = vol->config.remote_branches->io;
+        config->uploaded = vol->config.remote_branches->has(vol->config.remote_branches, ref->id);
         if (vol->role->writes) /* others upload the journal */
             config->hold = pfs_max64(
                 1, vol->config.remote_branches->needs(vol->config.remote_branches, ref->id));

@@ -259,3 +259,10 @@ int pfs_volume_open_log(struct pfs_volume *vol, struct pfs_catalog *catalog)
     /* Write the catalog even if it hasn't changed, to record who writes now. */
     return err ? err : pfs_volume_write(vol, catalog, &unknown);
 }
+
+void pfs_volume_resign(struct pfs_volume *vol)
+{
+    pthread_mutex_lock(&vol->edit_mu);
+    pfs_volume_log_release(vol->log);
+    pthread_mutex_unlock(&vol->edit_mu);
+}

@@ -1,4 +1,5 @@
-/* The limits that a writer takes from the catalog, on whichever machine it runs. */
+/* The limits that a writer takes from the catalog, on whichever machine it runs, and the limit on
+ * what isn't uploaded yet. */
 #include <time.h>
 
 #include "base/blocking.h"
@@ -85,10 +86,8 @@ static struct limits limits_of(struct pfs_volume *vol, uint32_t id)
     return limits;
 }
 
-int pfs_limits_check_quota(void *volume, uint32_t id)
+static int check_quota(struct pfs_volume *vol, uint32_t id)
 {
-    struct pfs_volume *vol = volume;
-
     for (unsigned i = 0; i < NAPS && vol->any_over_quota; i++) {
         const struct limits limits = limits_of(vol, id);
 
@@ -100,6 +99,36 @@ int pfs_limits_check_quota(void *volume, uint32_t id)
         (void)nanosleep(&(struct timespec){.tv_nsec = NAP_NS}, NULL);
     }
     return 0;
+}
+
+static bool exceeds_backlog(struct pfs_volume *vol, uint32_t id)
+{
+    const struct pfs_catalog *c = pfs_volume_catalog(vol);
+    const bool is_limited = pfs_mirror_is_production(vol, c, id);
+    struct pfs_backlog backlog;
+
+    pfs_volume_catalog_put(vol, c);
+    if (!is_limited)
+        return false;
+    backlog = pfs_mirror_backlog(vol, id, PFS_LSN_MAX);
+    return backlog.to - backlog.from > vol->backlog_max_bytes ||
+           pfs_backlog_age_ns(&backlog) > vol->backlog_max_ns;
+}
+
+/* Uploads wait for no request, so unlike the wait at a quota, this one can last to the end. */
+static void await_upload(struct pfs_volume *vol, uint32_t id)
+{
+    while (vol->backlog_max_ns && !vol->fenced && exceeds_backlog(vol, id)) {
+        pfs_blocking();
+        pfs_task_wake(&vol->watchers[PFS_WATCH_JOURNAL]);
+        (void)nanosleep(&(struct timespec){.tv_nsec = NAP_NS}, NULL);
+    }
+}
+
+int pfs_limits_may_grow(void *volume, uint32_t id)
+{
+    await_upload(volume, id);
+    return check_quota(volume, id);
 }
 
 /* If the volume is elsewhere, this disk has only what is on its way there. A repair gets half of

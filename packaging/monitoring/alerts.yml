@@ -9,7 +9,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} does not answer: look at its process and its log'
       - alert: PagefsProblem
-        expr: pagefs_problems{kind!="history"} > 0
+        expr: pagefs_problems{kind!~"history|upload"} > 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -49,6 +49,18 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: '{{ $labels.instance }} takes long to sync: look at its disk, or at its safekeepers'
+      - alert: PagefsCommitsNotUploaded
+        expr: pagefs_home_lag_seconds and ignoring (kind) pagefs_problems{kind="upload"} > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.instance }} has not uploaded the last {{ $value | humanizeDuration }} of production: pagefs status'
+      - alert: PagefsUnsentWrites
+        expr: pagefs_unsent > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} keeps writes that a takeover has left out: pagefs status names them'
       - alert: PagefsUploadLags
         expr: pagefs_home_lag_bytes > 2^28
         for: 10m

@@ -10,7 +10,9 @@ static const struct pfs_objstore_ops *dir_ops;
 
 static int travel(const struct pfs_obj_call *call, unsigned from, unsigned to)
 {
-    const uint64_t until_ns = call->deadline_ns ? call->deadline_ns : os->now_ns + TIMEOUT_NS;
+    const uint64_t until_ns =
+        call->deadline_ns ? call->deadline_ns
+                          : os->now_ns + (call->patience_ns ? call->patience_ns : TIMEOUT_NS);
 
     os_step();
     os_sleep(os_span(os->latency_ns, 20 * os->latency_ns) +

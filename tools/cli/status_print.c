@@ -300,10 +300,50 @@ static const char *unmounted(const json_t *h)
 {
     if (pfs_json_bool(h, "lost"))
         return "LOST: another machine has taken the volume over; the last writes made here aren't "
-               "part of it, and the next mount here removes them";
+               "part of it. The next mount here makes branches of them; elsewhere, `pagefs branch "
+               "rescue` does that with a copy of this directory";
     return pfs_json_bool(h, "settled")
                ? "everything written here has been uploaded"
                : "the last writes made here aren't uploaded yet: mount the volume here to do that";
+}
+
+/* How new the store's data is: of production, and of the copies that have more here. */
+static void print_uploaded(const json_t *branches)
+{
+    for (size_t i = 0; i < json_array_size(branches); i++) {
+        const json_t *b = json_array_get(branches, i);
+        const uint64_t newest_ns = pfs_json_uint(b, "newest_s") * PFS_NS_PER_S;
+        const uint64_t lag_bytes = pfs_json_uint(b, "lag_bytes");
+
+        if (!lag_bytes && (!newest_ns || json_is_false(json_object_get(b, "production"))))
+            continue;
+        printf("  of %s, the store", string(b, "name"));
+        if (newest_ns)
+            printf(" has the writes up to %.19sZ (%s)%s", pfs_time(newest_ns).s,
+                   pfs_when(newest_ns, pfs_wall_ns()).s, has(b, "lag_bytes") ? ", and" : "");
+        if (lag_bytes)
+            printf(" lacks the last %" PRIu64 " s (%s)", pfs_json_uint(b, "lag_seconds"),
+                   pfs_bytes(lag_bytes).s);
+        else if (has(b, "lag_bytes"))
+            printf(" lacks nothing");
+        putchar('\n');
+    }
+}
+
+static void print_unsent(const json_t *list)
+{
+    for (size_t i = 0; i < json_array_size(list); i++) {
+        const json_t *u = json_array_get(list, i);
+
+        if (has(u, "branch"))
+            printf("UNSENT     branch %s has writes that weren't uploaded before a takeover\n"
+                   "           Copy what you need, and then: pagefs branch delete %s\n",
+                   string(u, "branch"), pfs_shell_word(pfs_json_string(u, "branch")).s);
+        else
+            printf("UNSENT     %s may have writes that the volume lacks\n"
+                   "           Remove it, or make branches of them: pagefs branch rescue %s\n",
+                   string(u, "directory"), pfs_shell_word(pfs_json_string(u, "directory")).s);
+    }
 }
 
 static void print_home(const json_t *j)
@@ -435,6 +475,8 @@ void cmd_status_print(const json_t *j)
     print_follower(json_object_get(j, "follower"));
     cmd_status_print_problems(stdout, j);
     print_home(j);
+    print_uploaded(json_object_get(json_object_get(j, "home"), "branches"));
+    print_unsent(json_object_get(j, "unsent"));
     print_replication(j);
     cmd_status_print_notes(json_object_get(j, has(j, "cluster") ? "cluster" : "replication"));
     cmd_status_print_pageservers(j);

@@ -14,6 +14,10 @@ tests:
       - {series: 'pagefs_request_seconds_bucket{op="fsync",le="+Inf",instance="a"}', values: 0+9x40}
       - {series: 'pagefs_follower_gaps{instance="a"}', values: 0x9 1x30}
       - {series: 'pagefs_follower_lag_seconds{instance="a"}', values: 2x9 1000x30}
+      - {series: 'pagefs_home_lag_seconds{instance="a"}', values: 3x9 90x30}
+      - {series: 'pagefs_home_lag_seconds{instance="with-safekeepers"}', values: 90x40}
+      - {series: 'pagefs_problems{instance="a",kind="upload"}', values: 0x9 1x30}
+      - {series: 'pagefs_unsent{instance="a"}', values: 0x9 1x30}
       - {series: 'pagefs_home_lag_bytes{instance="a"}', values: 9x9 1e9x30}
       - {series: 'pagefs_verified_age_seconds{instance="a"}', values: 9x9 2e6x30}
       - {series: 'pagefs_replication_lag_bytes{instance="a"}', values: 9x9 1e9x30}
@@ -37,6 +41,8 @@ tests:
         exp_samples:
           - {labels: '{alertname="PagefsDown"}', value: 1}
           - {labels: '{alertname="PagefsProblem"}', value: 1}
+          - {labels: '{alertname="PagefsCommitsNotUploaded"}', value: 1}
+          - {labels: '{alertname="PagefsUnsentWrites"}', value: 1}
           - {labels: '{alertname="PagefsHistoryCutShort"}', value: 1}
           - {labels: '{alertname="PagefsFollowerDiffers"}', value: 1}
           - {labels: '{alertname="PagefsFollowerLags"}', value: 1}

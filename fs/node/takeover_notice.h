@@ -1,0 +1,15 @@
+/* What a mount says about a takeover: which writes it lacks, and on the machine that was replaced,
+ * where those writes are now. Private to fs/node. */
+#ifndef PFS_NODE_TAKEOVER_NOTICE_H
+#define PFS_NODE_TAKEOVER_NOTICE_H
+
+#include "fs/node/node.h"
+
+/* The node's directory is open, and the volume was taken over from this writer. */
+void pfs_takeover_tell(const struct pfs_node *node, const char *who);
+
+/* Rescue the writes that opening the volume has set aside, if any. If that fails, they stay there,
+ * and the node goes on. */
+void pfs_takeover_rescue(struct pfs_node *node);
+
+#endif

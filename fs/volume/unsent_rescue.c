@@ -1,0 +1,318 @@
+/* Makes branches of unsent writes (unsent.h). Parents are rescued before their children.
+ *
+ *   the branch's journal here     the volume                  the new branch begins
+ *   ----------------------------  --------------------------  ------------------------------------
+ *   has nothing that is unsent                                (there is none)
+ *   is partly unsent              has the branch              after the last common record
+ *   is wholly unsent              has it unwritten, or not    at the fork, in the rescued parent if
+ *                                                             that state was unsent, too
+ *   lacks its beginning           doesn't have the branch     (none: it was uploaded, then deleted) */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/bytes.h"
+#include "base/clock.h"
+#include "base/failpoint.h"
+#include "base/human_text.h"
+#include "base/path.h"
+#include "fs/store/marks.h"
+#include "fs/volume/unsent.h"
+#include "fs/volume/unsent_journal.h"
+#include "fs/volume/volume_impl.h"
+
+#define PARTIAL_NS     (86400 * PFS_NS_PER_S) /* an interrupted attempt's branch expires then */
+#define OLD_NAME_BYTES 200                    /* a longer name doesn't fit into the new one */
+
+struct old_branch {
+    const struct pfs_branch_ref *ref; /* in the catalog that was set aside */
+    struct pfs_unsent_journal journal;
+    bool is_in_volume;
+    bool is_compared;
+    uint32_t rescued; /* the id of the branch that this call has made of it; or 0 */
+};
+
+struct rescue {
+    struct pfs_volume *vol;
+    struct pfs_volume_dir *dir;
+    struct pfs_catalog catalog;
+    struct old_branch *branches; /* in that catalog's order */
+    pfs_unsent_cb *cb;
+    void *ctx;
+};
+
+/* --- where a branch begins -------------------------------------------------------------------- */
+
+static bool has_unsent(const struct old_branch *b)
+{
+    return b->journal.changed > b->journal.common;
+}
+
+/* Both machines may have given the same id to different branches. */
+static bool is_in_volume(struct pfs_volume *vol, const struct pfs_branch_ref *old)
+{
+    const struct pfs_catalog *c = pfs_volume_catalog(vol);
+    const struct pfs_branch_ref *ref = pfs_catalog_branch(c, old->id);
+    const bool yes = ref && ref->made && ref->created_ns == old->created_ns;
+
+    pfs_volume_catalog_put(vol, c);
+    return yes;
+}
+
+/* The point in the volume that has the state with which a branch began. */
+static int find_fork(struct rescue *r, struct old_branch *b, struct pfs_point *out)
+{
+    const struct old_branch *parent = b;
+    pfs_lsn lsn;
+
+    do { /* pass over ancestors that have added nothing to that state */
+        const struct pfs_branch_ref *child = parent->ref, *origin;
+
+        if (!out->cut.ino)
+            out->cut = child->cut;
+        lsn = child->fork;
+        origin = pfs_catalog_branch(&r->catalog, child->parent);
+        parent = &r->branches[origin - r->catalog.branches];
+    } while (parent->ref->parent &&
+             (lsn <= parent->ref->start ||
+              (parent->journal.first == parent->ref->start && !parent->journal.changed)));
+    if (parent->rescued && lsn > parent->journal.common) {
+        b->journal.parent = &parent->journal;
+        out->branch = parent->rescued;
+        out->lsn = pfs_unsent_journal_translate(&parent->journal, lsn);
+        return 0;
+    }
+    if (!parent->is_in_volume || !parent->is_compared ||
+        (lsn > parent->journal.common && (has_unsent(parent) || *parent->journal.damage)))
+        return pfs_fail(PFS_ENOENT,
+                        "it was made from a state of '%s' that the volume lacks. If an earlier "
+                        "attempt has rescued that branch, delete its result, and try again",
+                        parent->ref->name);
+    out->branch = parent->ref->id;
+    out->lsn = parent->journal.first ? pfs_min64(lsn, parent->journal.common) : lsn;
+    return 0;
+}
+
+/* The point in the volume that has the last common state of a branch; `store` is its head. */
+static int find_common(struct rescue *r, const struct old_branch *b, struct pfs_store *store,
+                       struct pfs_point *out)
+{
+    const struct pfs_unsent_journal *j = &b->journal;
+    struct pfs_time_mark mark = {0};
+    pfs_lsn horizon;
+    int err = pfs_volume_horizon(r->vol, b->ref->id, &horizon);
+
+    if (err)
+        return err;
+    /* An expired state is still there if nothing was written between it and the horizon. */
+    out->branch = b->ref->id;
+    out->lsn = pfs_max64(j->common, horizon);
+    err = pfs_marks_at_lsn(store, out->lsn, &mark);
+    if (err && err != PFS_ENOENT)
+        return err;
+    if (mark.lsn > j->common)
+        return pfs_fail(PFS_ERANGE, "the state on which its writes build is no longer in the "
+                                    "branch's history; a backup of that time may have it");
+    /* If no record is common, the volume must have continued exactly where this journal begins.
+     * After a recovery from older objects, it may have continued earlier. */
+    if (j->common > pfs_store_head(store) || (j->common == j->first && mark.time_ns > j->oldest_ns))
+        return pfs_fail(PFS_ERANGE, "the volume has gone back to before its journal begins");
+    return 0;
+}
+
+/* Set out->branch to 0 if there is nothing to rescue. */
+static int find_start(struct rescue *r, struct old_branch *b, struct pfs_point *out)
+{
+    struct pfs_store *store = NULL;
+    int err = b->is_in_volume ? pfs_volume_at(r->vol, b->ref->id, PFS_LSN_MAX, &store) : 0;
+
+    if (err)
+        return err;
+    err = pfs_unsent_journal_compare(&b->journal, store);
+    b->is_compared = !err;
+    if (!err && has_unsent(b)) {
+        if (b->ref->parent && b->journal.common == b->ref->start)
+            err = find_fork(r, b, out);
+        else if (store)
+            err = find_common(r, b, store, out);
+    }
+    if (store)
+        pfs_volume_put(r->vol, store);
+    return err;
+}
+
+/* --- making it -------------------------------------------------------------------------------- */
+
+/* The same journal always gives the same name, so a repeated call finds its earlier result. */
+static struct pfs_path new_name(const struct old_branch *b)
+{
+    const size_t len = strlen(b->ref->name);
+    const struct pfs_text time = pfs_time_for_name(b->journal.newest_ns);
+    const unsigned ms = (unsigned)(b->journal.newest_ns / 1000000 % 1000);
+
+    if (len == 0 || len > OLD_NAME_BYTES)
+        return pfs_path("unsent-%u-%s.%03u", b->ref->id, time.s, ms);
+    return pfs_path("unsent-%s-%s.%03u", b->ref->name, time.s, ms);
+}
+
+/* 0: there is no branch with this name and purpose. */
+static uint32_t find_id(struct pfs_volume *vol, const char *name, enum pfs_purpose purpose)
+{
+    const struct pfs_catalog *c = pfs_volume_catalog(vol);
+    const struct pfs_branch_ref *ref = pfs_catalog_find_branch(c, name);
+    const uint32_t id = ref && ref->purpose == purpose ? ref->id : 0;
+
+    pfs_volume_catalog_put(vol, c);
+    return id;
+}
+
+static int replay(struct pfs_volume *vol, uint32_t id, struct old_branch *b)
+{
+    struct pfs_store *store;
+    int err = pfs_volume_branch(vol, id, &store);
+
+    if (err)
+        return err;
+    err = pfs_unsent_journal_replay(&b->journal, store);
+    pfs_volume_put(vol, store);
+    return err ? err : PFS_FAILPOINT("unsent-replayed");
+}
+
+/* It is a throwaway branch until it is complete, and gets its name last. */
+static int make_branch(struct pfs_volume *vol, struct old_branch *b, const struct pfs_point *from,
+                       const char *name)
+{
+    static const struct pfs_branch_ref kept = {.purpose = PFS_FOR_UNSENT};
+    const struct pfs_branch_options options = {.purpose = PFS_FOR_SCRATCH,
+                                               .expires_ns = pfs_wall_ns() + PARTIAL_NS};
+    const struct pfs_path partial = pfs_path("%s.partial", name);
+    uint32_t id;
+    int err;
+
+    if (vol->role->follows)
+        return pfs_fail(PFS_ENOTSUP, "a pageserver writes no branches. Clone the volume into a "
+                                     "directory, and rescue the writes there");
+    err = pfs_branch_delete(vol, partial.s);
+    if (!err || err == PFS_ENOENT)
+        err = pfs_branch_create(vol, partial.s, from, &options);
+    if (err)
+        return err;
+    id = find_id(vol, partial.s, PFS_FOR_SCRATCH);
+    err = replay(vol, id, b);
+    if (!err)
+        err =
+            pfs_branch_set(vol, partial.s, PFS_BRANCH_SET_PURPOSE | PFS_BRANCH_SET_EXPIRES, &kept);
+    if (!err)
+        err = pfs_branch_rename(vol, partial.s, name);
+    if (err) { /* it may have filled the disk */
+        const struct pfs_path why = pfs_path("%s", pfs_err_message());
+
+        (void)!pfs_branch_delete(vol, partial.s);
+        return pfs_fail(err, "%s", why.s);
+    }
+    b->rescued = id;
+    return 0;
+}
+
+/* Whether pagefs would delete the branch by itself. */
+static bool is_throwaway(const struct rescue *r, const struct pfs_branch_ref *ref)
+{
+    if (pfs_catalog_has_child(&r->catalog, ref->id))
+        return false;
+    return ref->purpose == PFS_FOR_SCRATCH || ref->purpose == PFS_FOR_STAGING ||
+           ref->purpose == PFS_FOR_CACHE;
+}
+
+static int rescue_branch(struct rescue *r, struct old_branch *b)
+{
+    const struct pfs_path dir = pfs_path("branches/%u", b->ref->id);
+    struct pfs_point from = {0};
+    int err;
+
+    b->journal.io = pfs_volume_dir_io(r->dir);
+    b->journal.id.branch = b->ref->id;
+    b->journal.id.size = r->vol->config.segment_bytes;
+    memcpy(b->journal.id.uuid, pfs_volume_dir_info(r->dir)->uuid, sizeof(b->journal.id.uuid));
+    b->is_in_volume = is_in_volume(r->vol, b->ref);
+    b->is_compared = !pfs_exists(pfs_volume_dir_path(r->dir), dir.s); /* then all was uploaded */
+    if (b->is_compared || is_throwaway(r, b->ref))
+        return 0;
+    err = find_start(r, b, &from);
+    if (b->is_compared && has_unsent(b) && find_id(r->vol, new_name(b).s, PFS_FOR_UNSENT)) {
+        err = 0;
+        r->cb(r->ctx, new_name(b).s);
+    } else if (!err && from.branch) {
+        err = make_branch(r->vol, b, &from, new_name(b).s);
+        if (!err)
+            r->cb(r->ctx, new_name(b).s);
+    }
+    if (!err && *b->journal.damage)
+        err = pfs_fail(PFS_ECORRUPT, "what follows damage can't be rescued: %s", b->journal.damage);
+    return err;
+}
+
+/* Returns the first error. */
+static int rescue_all(struct rescue *r)
+{
+    struct pfs_path why;
+    int first_err = 0;
+
+    r->branches = calloc(r->catalog.n_branches, sizeof(*r->branches));
+    if (!r->branches)
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    for (unsigned i = 0; i < r->catalog.n_branches; i++) {
+        struct old_branch *b = &r->branches[i];
+        int err;
+
+        b->ref = &r->catalog.branches[i];
+        err = rescue_branch(r, b);
+        if (err && !first_err) {
+            first_err = err;
+            why = pfs_path("branch '%s': %s", b->ref->name, pfs_err_message());
+        }
+    }
+    for (unsigned i = 0; i < r->catalog.n_branches; i++)
+        free(r->branches[i].journal.moved);
+    free(r->branches);
+    return first_err ? pfs_fail(first_err, "%s", why.s) : 0;
+}
+
+/* The volume file goes first, so that half a directory is never rescued. */
+static int remove_if_ours(struct pfs_volume *vol, const char *dir)
+{
+    const char *volume = pfs_volume_dir_path(vol->config.volume_dir);
+    char *all = realpath(pfs_path("%s/" PFS_UNSENT_DIR, volume).s, NULL);
+    char *full = realpath(dir, NULL);
+    int err = 0;
+
+    if (all && full && strcmp(full, pfs_path("%s%s", all, strrchr(full, '/')).s) == 0) {
+        const struct pfs_path name = pfs_path(PFS_UNSENT_DIR "%s", strrchr(full, '/'));
+
+        err = vol->io->ops->unlink(vol->io, pfs_path("%s/volume", name.s).s);
+        if (!err)
+            err = pfs_io_remove_tree(vol->io, name.s);
+    }
+    free(all);
+    free(full);
+    return err;
+}
+
+int pfs_unsent_rescue(struct pfs_volume *vol, const char *dir, pfs_unsent_cb *cb, void *ctx)
+{
+    const char *uuid = pfs_volume_dir_info(vol->config.volume_dir)->uuid_text;
+    struct rescue r = {.vol = vol, .cb = cb, .ctx = ctx};
+    int err = pfs_volume_dir_open(dir, PFS_VOLUME_READ, 0, &r.dir);
+
+    if (err)
+        return err;
+    if (strcmp(pfs_volume_dir_info(r.dir)->uuid_text, uuid) != 0)
+        err = pfs_fail(PFS_EINVAL, "%s belongs to another volume", dir);
+    else
+        err = pfs_volume_dir_catalog(r.dir, &r.catalog);
+    if (!err) {
+        err = rescue_all(&r);
+        pfs_catalog_release(&r.catalog);
+    }
+    pfs_volume_dir_close(r.dir);
+    return err ? err : remove_if_ours(vol, dir);
+}
