@@ -16,6 +16,7 @@
 #include "base/child.h"
 #include "base/path.h"
 #include "fs/api/delegation.h"
+#include "fs/client/client.h"
 #include "fs/client/mount_launch.h"
 #include "fs/node/mountpoint.h"
 #include "fs/tree/tree.h"
@@ -81,6 +82,31 @@ static int wait_until_mounted(struct pfs_compute *m, pid_t pid)
     return 0;
 }
 
+/* pfs_compute_end() removes m->volume, so it must be our own process's temporary directory. While
+ * that process was starting, somebody may have mounted another volume in the same place. */
+static int identify(struct pfs_compute *m)
+{
+    const struct pfs_path link = pfs_path("%s/" PFS_HIDDEN_NAME "/" PFS_LOCAL_NAME, m->dir.s);
+    const struct pfs_path ours = pfs_path("pid=%d ", (int)m->pid);
+    struct pfs_path volume = {""};
+    char holder[512];
+    bool is_held;
+    int err;
+
+    if (readlink(link.s, volume.s, PATH_MAX - 1) < 0)
+        return pfs_fail_errno(errno, "%s", m->dir.s);
+    if ((err = pfs_client_mounted(volume.s, holder, sizeof(holder), &is_held)))
+        return err;
+    if (!is_held || strncmp(holder, ours.s, strlen(ours.s)) != 0) {
+        m->device[0] = '\0';
+        return pfs_fail(PFS_EBUSY, "something else was mounted on %s in the meantime: unmount it",
+                        m->dir.s);
+    }
+    m->volume = volume;
+    m->branch = pfs_client_branch_id(m->dir.s);
+    return m->branch ? 0 : pfs_fail_errno(errno, "%s", m->dir.s);
+}
+
 int pfs_compute_mount(struct pfs_compute *m, const char *url, const char *options,
                       const char *branch, const char *dir)
 {
@@ -96,11 +122,8 @@ int pfs_compute_mount(struct pfs_compute *m, const char *url, const char *option
         return err;
     err = wait_until_mounted(m, pid);
     m->pid = pid;
-    m->branch = err ? 0 : pfs_client_branch_id(dir);
-    if (!err && (readlink(pfs_path("%s/" PFS_HIDDEN_NAME "/" PFS_LOCAL_NAME, dir).s, m->volume.s,
-                          PATH_MAX - 1) < 0 ||
-                 !m->branch))
-        err = pfs_fail_errno(errno, "%s", dir);
+    if (!err)
+        err = identify(m);
     if (err)
         pfs_compute_end(m, SIGKILL);
     return err ? pfs_context(err, "mounting branch %s", branch) : 0;
