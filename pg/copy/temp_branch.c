@@ -18,6 +18,7 @@
 #include "base/clock.h"
 #include "base/json.h"
 #include "base/path.h"
+#include "base/progress.h"
 #include "fs/client/client.h"
 #include "fs/client/locate.h"
 #include "fs/client/mount_launch.h"
@@ -28,6 +29,7 @@
 #define BUSY_SECONDS 30                    /* the kernel may still be closing files */
 /* Before an interrupt ends a request: most are finished by then, and cleaned up. */
 #define ASK_SECONDS 2
+#define END_SECONDS 60 /* for the mount to end, if the command was interrupted before */
 #define WAITS       "mount.pagefs: " PFS_WAIT_NOTICE
 
 /* --- a mount of our own ----------------------------------------------------------------------- */
@@ -47,7 +49,7 @@ static int start_mount(struct pfs_temp_branch *t, int log_fd)
 
 /* Pass on what the mount is waiting for; other messages are only for its log. last: the last line
  * of its output. */
-static void listen_to(const struct pfs_temp_branch *t, FILE *log, char *last, size_t size)
+static void listen_to(pfs_tell_fn *tell, FILE *log, char *last, size_t size)
 {
     char *line = NULL;
     size_t room = 0;
@@ -55,9 +57,9 @@ static void listen_to(const struct pfs_temp_branch *t, FILE *log, char *last, si
     ssize_t n;
 
     while ((n = getline(&line, &room, log)) > 0 && line[n - 1] == '\n') {
-        if (strncmp(line, WAITS, strlen(WAITS)) == 0)
-            t->tell(PFS_WAIT_NOTICE "%.*s", (int)((size_t)n - 1 - strlen(WAITS)),
-                    line + strlen(WAITS));
+        if (tell && strncmp(line, WAITS, strlen(WAITS)) == 0)
+            tell(PFS_WAIT_NOTICE "%.*s", (int)((size_t)n - 1 - strlen(WAITS)),
+                 line + strlen(WAITS));
         snprintf(last, size, "%.*s", (int)n - 1, line);
         at = ftell(log);
     }
@@ -76,7 +78,7 @@ static int wait_for_mount(struct pfs_temp_branch *t, FILE *log, bool (*interrupt
     while (stat(seen, &st) != 0) {
         const bool ended = waitpid(t->mount_pid, &status, WNOHANG) == t->mount_pid;
 
-        listen_to(t, log, last, sizeof(last));
+        listen_to(t->tell, log, last, sizeof(last));
         if (ended) {
             t->mount_pid = 0;
             return pfs_fail(PFS_EIO, "%s is not mounted, and mounting it failed: %s", t->volume,
@@ -112,6 +114,53 @@ static int mount_it(struct pfs_temp_branch *t, bool (*interrupted)(void))
         err = wait_for_mount(t, log, interrupted);
     fclose(log);
     return err;
+}
+
+/* The mount limits its own waits, and an upload may take any time. Sets t->mount_pid to 0 when it
+ * has ended. */
+static int await_end(struct pfs_temp_branch *t, bool (*interrupted)(void), int *status)
+{
+    const uint64_t patient_until_ns =
+        pfs_mono_ns() + (interrupted() ? END_SECONDS : ASK_SECONDS) * PFS_NS_PER_S;
+    struct pfs_progress progress;
+    pid_t ended;
+
+    pfs_progress_start(&progress, true);
+    while ((ended = waitpid(t->mount_pid, status, WNOHANG)) == 0) {
+        if (pfs_mono_ns() > patient_until_ns && interrupted())
+            break;
+        pfs_progress_waiting(&progress, "the mount to save what was written");
+        (void)poll(NULL, 0, PFS_CHILD_POLL_MS);
+    }
+    pfs_progress_clear(&progress);
+    if (!ended)
+        return pfs_fail(
+            PFS_ECANCELED,
+            "interrupted: the mount, process %d, is still saving what was written; see %s",
+            (int)t->mount_pid, t->log);
+    t->mount_pid = 0;
+    return ended < 0 ? pfs_fail(PFS_EIO, "the mount's exit status is unknown") : 0;
+}
+
+/* Only the mount's exit status tells whether everything has reached the disk or the bucket. */
+static int end_mount(struct pfs_temp_branch *t, bool (*interrupted)(void))
+{
+    char last[2048] = "no error message";
+    FILE *log;
+    int status, err;
+
+    kill(t->mount_pid, SIGTERM);
+    err = await_end(t, interrupted, &status);
+    if (err || status == 0)
+        return err;
+    if (WIFSIGNALED(status)) {
+        snprintf(last, sizeof(last), "%s", strsignal(WTERMSIG(status)));
+    } else if ((log = fopen(t->log, "re"))) {
+        listen_to(NULL, log, last, sizeof(last));
+        fclose(log);
+    }
+    return pfs_fail(PFS_EIO, "not all that was written to %s is saved, since its mount failed: %s",
+                    t->volume, last);
 }
 
 /* Look for the pageservers first: that fails sooner than a mount, and says what to do. Afterwards
@@ -286,10 +335,10 @@ int pfs_temp_branch_end(struct pfs_temp_branch *t, bool (*interrupted)(void))
     struct stat st;
 
     if (t->mount_pid)
-        end_err = pfs_child_stop(t->mount_pid, SIGTERM, 60);
-    if (end_err && !err)
-        err = pfs_context(end_err, "the mount on %s is left behind", t->mount);
-    if (!end_err && (stat(t->dir, &st) != 0 || remove_all(AT_FDCWD, t->dir, st.st_dev) != 0) &&
+        end_err = end_mount(t, interrupted);
+    if (end_err)
+        err = end_err;
+    if (!t->mount_pid && (stat(t->dir, &st) != 0 || remove_all(AT_FDCWD, t->dir, st.st_dev) != 0) &&
         !err)
         err = pfs_fail_errno(errno, "removing %s", t->dir);
     free(t->local);

@@ -35,8 +35,9 @@ int pfs_temp_branch_let_in(const struct pfs_temp_branch *t, uid_t uid, gid_t gid
 /* Keep the branch from expiring. Cheap, and never waits; call it every few minutes. */
 void pfs_temp_branch_renew(struct pfs_temp_branch *t);
 /* Delete the branch, end the mount, and remove the directory with its contents. Continues after a
- * failure, or if `interrupted` says so while the mount doesn't answer, and returns the first error;
- * the message says what is left. */
+ * failure, or if `interrupted` says so while the mount doesn't answer; the message says what is
+ * left. Waits for a mount of our own until it has saved everything, or `interrupted` says so.
+ * Errors: PFS_EIO that mount couldn't; PFS_ECANCELED; those of branch.delete. */
 int pfs_temp_branch_end(struct pfs_temp_branch *t, bool (*interrupted)(void)) PFS_MUST_USE;
 
 #endif

@@ -151,6 +151,18 @@ static int fill(struct pfs_dump *d)
     return err ? err : pfs_dump_vacuum(d);
 }
 
+/* After anything but a clean shutdown, the next start would empty the unlogged tables. */
+static int check_shut_down(const struct pfs_pg_cluster *c)
+{
+    struct pfs_pg_control control;
+    const int err = pfs_pg_cluster_control(c, PFS_PG_CONTROL_HEAD, &control);
+
+    if (err || control.state == PFS_PG_SHUT_DOWN)
+        return err;
+    return pfs_fail(PFS_EIO, "the server that loaded the data didn't shut down cleanly, so rows "
+                             "may be missing: check the free space and memory, and try again");
+}
+
 /* Without background workers, no scheduled job runs. Autovacuum would only do a part of what
  * pfs_dump_vacuum() does, and its snapshots could keep that from freezing rows. */
 static int start_and_fill(struct pfs_dump *d)
@@ -175,6 +187,8 @@ static int start_and_fill(struct pfs_dump *d)
             err = PFS_EBUSY;
     }
     pfs_pg_settings_release(&settings);
+    if (!err)
+        err = check_shut_down(c);
     return err ? err : pfs_pg_remove_as_owner(c, "postmaster.opts");
 }
 
