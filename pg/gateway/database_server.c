@@ -32,6 +32,7 @@
 #include "pg/instance/instance.h"
 #include "pg/policy/quick_recovery.h"
 #include "pg/replica/pg_replica.h"
+#include "pg/wake/activity.h"
 
 #define BY_PIDFD  ((idtype_t)3) /* P_PIDFD, which older headers lack */
 #define STOP_MS   60000         /* for each signal */
@@ -116,13 +117,45 @@ static uint64_t borrow_buffers(struct pfs_db *db, uint64_t wanted_bytes)
     return db->buffer_bytes;
 }
 
+/* Whether all sessions and workers have ended, so that a shutdown only waits for storage. */
+static bool is_only_saving(pid_t server)
+{
+    const struct pfs_pg_activity activity = pfs_pg_activity_look(server, 0);
+
+    for (int kind = 0; kind < PFS_PG_PROCESS_KINDS; kind++)
+        if (kind != PFS_PG_PROCESS_SERVICE && activity.n[kind])
+            return false;
+    return true;
+}
+
+/* An immediate shutdown empties unlogged tables, so slow storage is no reason for one. But a
+ * client's session must not be able to keep its server running. */
+static int shut_down(const struct pfs_db *db, int signal)
+{
+    int err;
+
+    if (signal == SIGQUIT)
+        return pfs_pg_server_end(db->pid, SIGQUIT, STOP_MS / 1000);
+    while ((err = pfs_pg_server_stop(db->pid, signal, STOP_MS / 1000)) == PFS_EBUSY &&
+           is_only_saving(db->pid))
+        pfs_log_warn("db", "the server of database '%s' is still saving its data",
+                     pfs_db_decode(db->branch).s);
+    if (err != PFS_EBUSY)
+        return err;
+    pfs_log_warn("db",
+                 "a session of database '%s' won't end: stopping its server in immediate mode, "
+                 "which empties unlogged tables",
+                 pfs_db_decode(db->branch).s);
+    return pfs_pg_server_end(db->pid, SIGQUIT, STOP_MS / 1000);
+}
+
 /* Its place stays taken. */
 static void end_process(struct pfs_db *db, int signal)
 {
     siginfo_t info;
 
     set_state(db, PFS_DB_STOPPING);
-    if (!pfs_db_server_has_ended(db) && pfs_pg_server_end(db->pid, signal, STOP_MS / 1000))
+    if (!pfs_db_server_has_ended(db) && shut_down(db, signal))
         pfs_log_error("db", "process %d won't exit: is its mount hung?", (int)db->pid);
     if (db->pidfd >= 0) /* it is no child if an earlier gateway has started it */
         (void)waitid(BY_PIDFD, (id_t)db->pidfd, &info, WEXITED | WNOHANG);
