@@ -35,9 +35,10 @@ SQL
 
 stop() {
     set +e
+    trap '' TERM INT # another signal must not end the container before its data is saved
     test -z "${gateway-}" || { kill "$gateway" 2>/dev/null && wait "$gateway"; }
     pagefs pg stop main
-    umount "$mount"
+    pagefs umount "$mount" || exit $?
 }
 
 [[ $name =~ ^[a-z][a-z0-9_]*$ ]] || die 'POSTGRES_DB may have only a to z, digits and _'
