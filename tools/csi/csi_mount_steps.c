@@ -90,7 +90,7 @@ static int detach_all(const char *mountpoint)
 }
 
 /* Unmounting ends it, unless some container still has a copy of the mount. */
-static int stop_supervisor(const char *dir)
+static int stop_supervisor(const char *dir, const char *mountpoint)
 {
     int err = wait_for_lock(dir, "supervisor", 1);
 
@@ -99,6 +99,8 @@ static int stop_supervisor(const char *dir)
         err = wait_for_lock(dir, "supervisor", SAVE_S);
     }
     if (err == PFS_EAGAIN) {
+        pfs_log_warn("mounts", "%s: what wasn't synced may be lost: killing its mount after %d s",
+                     mountpoint, SAVE_S);
         pfs_handover_signal(dir, "supervisor", SIGKILL);
         err = wait_for_lock(dir, "supervisor", SAVE_S);
     }
@@ -133,7 +135,7 @@ int csi_step_finish(const char *dir, const json_t *record)
         pfs_log_warn("mounts", "%s: what wasn't synced may be lost: %s", mountpoint,
                      pfs_err_message());
     }
-    if ((err = detach_all(mountpoint)) || (err = stop_supervisor(dir)) ||
+    if ((err = detach_all(mountpoint)) || (err = stop_supervisor(dir, mountpoint)) ||
         ((err = abort_connection(dir)) && err != PFS_EAGAIN) ||
         (err = wait_for_lock(dir, "worker", SAVE_S)))
         return err;

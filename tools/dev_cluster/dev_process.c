@@ -12,6 +12,7 @@
 #include "base/beneath.h"
 #include "base/child.h"
 #include "base/clock.h"
+#include "base/notice.h"
 #include "base/path.h"
 #include "consensus/link/conn.h"
 #include "tools/dev_cluster/dev_nodes.h"
@@ -205,7 +206,12 @@ int cmd_dev_stop(struct cmd_dev *dev, struct cmd_dev_node *node)
         if (signal == SIGKILL && pfs_mono_ns() > end + WAIT_S * PFS_NS_PER_S)
             return pfs_fail(PFS_EBUSY, "%s, process %d, won't exit", name_of(dev, node).s,
                             (int)node->pid);
-        signal = pfs_mono_ns() > end ? SIGKILL : 0;
+        const bool is_late = pfs_mono_ns() > end;
+
+        if (is_late && signal != SIGKILL)
+            pfs_notice("warning: killing %s after %d s; it recovers at its next start",
+                       name_of(dev, node).s, WAIT_S);
+        signal = is_late ? SIGKILL : 0;
         (void)poll(NULL, 0, POLL_MS);
     }
     node->pid = 0;

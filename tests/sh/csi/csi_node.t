@@ -237,6 +237,11 @@ echo unsynced >"$T/pods/q/unsynced"
 ok 'a pod is unpublished' unpublish q
 ok '... again' unpublish q
 not_ok '... and its directory is gone' test -e "$T/pods/q"
+if test -n "${SOAK-}"; then # the driver waits half a minute
+    publish q >"$T/.out" && kill -STOP "$(process_of q)" || bail 'no mount'
+    ok 'a pod whose mount is frozen is unpublished' wait_for 300 unpublish q
+    ok '... with a warning' grep "pods/q: what wasn't synced may be lost" "$T/a.log"
+fi
 ok 'the next needs no takeover' on b publish q2
 outputs '... and has even what was not synced' unsynced cat "$T/pods/q2/unsynced"
 

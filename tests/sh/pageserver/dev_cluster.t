@@ -208,6 +208,10 @@ is "$(status 'c,5' | jq -r '.safekeepers[4].address')" "127.0.0.1:$((port + 4))"
 is "$(status 'c,5' | jq -r .mount_options | grep -o 'ca=.*ca.pem')" "ca=$T/c\\,5/certs/ca.pem" \
     '... and the comma is kept'
 fails 1 "in use" 'the same ports again' pagefs dev-cluster start c6 --port "$port"
+if test -n "${SOAK-}"; then # it waits half a minute
+    kill -STOP "$(status 'c,5' | jq '.safekeepers[0].pid')"
+    tells 0 'killing safekeeper 1' 'stop says what it has to kill' pagefs dev-cluster stop 'c,5'
+fi
 ok 'stop' pagefs dev-cluster stop 'c,5'
 
 done_testing
