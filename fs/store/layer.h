@@ -106,8 +106,12 @@ int pfs_layer_load(struct pfs_layer *layer) PFS_MUST_USE;
 int pfs_layer_evict(struct pfs_layer *layer) PFS_MUST_USE;
 bool pfs_layer_here(const struct pfs_layer *layer); /* whether it has a local file */
 
-/* The number of blocks read for the cache since the last call. */
+/* The number of blocks read for the cache since the last call, in search of pages. Inodes and time
+ * marks don't count, because even an idle mount reads some. */
 uint64_t pfs_layer_take_reads(struct pfs_layer *layer);
+/* Leave this thread's reads out of that number, or stop doing so; calls nest. Housekeeping must not
+ * make a layer look hot, because the next mount downloads hot layers whole. */
+void pfs_layer_ignore_reads(bool ignore);
 
 /* Copy the whole file (info's size_bytes), verifying each part, from whichever copy is intact.
  * Errors: PFS_ENOENT there is no copy any more; PFS_ECORRUPT, PFS_EIO, PFS_ENOMEM. */
@@ -150,6 +154,7 @@ struct pfs_layer_cursor {
     uint32_t offset;     /* of the entry after `at` in raw */
     uint32_t next_slice; /* 0: raw ends the block */
     bool was_cold;       /* it has needed a block that wasn't in the cache */
+    bool seeks_page;     /* the last seek was for a page */
     bool pinned;         /* the index */
     bool valid;          /* `at` is a version; false: past the end */
     /* Set by the owner before the first seek: blocks aren't cached, but are read ahead from an

@@ -280,10 +280,7 @@ int pfs_layer_read_block(struct pfs_layer *layer, struct pfs_layer_ahead *ahead,
 
 int pfs_layer_load_block(void *ctx, uint32_t block_no, unsigned char **data_out, uint32_t *len_out)
 {
-    struct pfs_layer *layer = ctx;
-
-    atomic_fetch_add_explicit(&layer->reads, 1, memory_order_relaxed);
-    return read_block(layer, NULL, block_no, true, data_out, len_out);
+    return read_block(ctx, NULL, block_no, true, data_out, len_out);
 }
 
 int pfs_layer_unpack_slice(struct pfs_layer *layer, const struct pfs_block *block,

@@ -76,11 +76,20 @@ static int load_uncached(struct pfs_layer_cursor *cur, uint32_t block_no)
     return err;
 }
 
+static _Thread_local int ignores_reads;
+
+void pfs_layer_ignore_reads(bool ignore)
+{
+    ignores_reads += ignore ? 1 : -1;
+}
+
 static int load_for_cache(void *ctx, uint32_t block_no, unsigned char **data_out, uint32_t *len_out)
 {
     struct pfs_layer_cursor *cur = ctx;
 
     cur->was_cold = true;
+    if (cur->seeks_page && !ignores_reads)
+        atomic_fetch_add_explicit(&cur->layer->reads, 1, memory_order_relaxed);
     return pfs_layer_load_block(cur->layer, block_no, data_out, len_out);
 }
 
@@ -185,6 +194,7 @@ int pfs_layer_cursor_seek(struct pfs_layer_cursor *cur, const struct pfs_key *ke
     int err = 0;
 
     cur->valid = false;
+    cur->seeks_page = key->type == PFS_KEY_PAGE;
     if (!cur->pinned)
         err = cur->uncached ? pfs_layer_pin(cur->layer) : pfs_layer_hold(cur->layer);
     cur->pinned = !err;

@@ -41,7 +41,7 @@ struct pfs_layer {
     struct pfs_pooled_file object_file; /* the object; io NULL: there is none */
     atomic_bool away;                   /* there is no local file */
     atomic_bool logged;                 /* the log says that the file is damaged */
-    _Atomic uint64_t reads;             /* number of blocks requested by the cache */
+    _Atomic uint64_t reads;             /* see pfs_layer_take_reads() */
     _Atomic uint64_t unpacked_bytes;    /* what was decompressed of its blocks */
     struct pfs_block_cache *cache;      /* borrowed */
     uint64_t owner;                     /* this layer's number in the cache */

@@ -47,6 +47,16 @@ void pfs_manifest_run_release(struct pfs_manifest_run *run)
     run->n_layers = 0;
 }
 
+uint64_t pfs_garbage_sample_hash(const struct pfs_garbage_sample *sample, uint64_t hash)
+{
+    for (const struct pfs_probe *p = sample->probes; p < sample->probes + sample->n; p++) {
+        const uint64_t fields[] = {sample->checked, p->key.a, p->key.b, p->from, p->to, p->bytes};
+
+        hash = pfs_hash(fields, sizeof(fields), hash);
+    }
+    return hash;
+}
+
 uint64_t pfs_manifest_version(const struct pfs_manifest *m)
 {
     uint64_t version = pfs_hash(&m->flushed, sizeof(m->flushed), m->n_runs);
@@ -58,6 +68,7 @@ uint64_t pfs_manifest_version(const struct pfs_manifest *m)
 
             version = pfs_hash(layer, sizeof(layer), version);
         }
+    version = pfs_garbage_sample_hash(&m->sample, version);
     return version ? version : 1;
 }
 

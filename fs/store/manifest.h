@@ -28,6 +28,9 @@
  *             lost_first, lost_last  key: the range of its lost pages; omitted if it has none
  *     merge                 object, if a merge is running: like a run, of the layers made so far;
  *                           its LSNs are those of all runs that it merges
+ *     sample                object, optional: the last sample for garbage (store_sample.c)
+ *         checked           hex     the probes reflect all changes up to this LSN
+ *         probes            array of key, from and to (hex), and bytes (number)
  *
  * A layer's LSN range is that of its run. After a crash, a merge continues after the last key of
  * its last layer; readers ignore it. Version 2, which is still written if there are no copies, had
@@ -45,6 +48,7 @@
 
 #define PFS_MANIFEST_VERSION 3
 #define PFS_GIVEN_UP_MAX     32
+#define PFS_PROBES_MAX       64
 
 struct pfs_manifest_layer {
     uint64_t number;
@@ -62,6 +66,19 @@ struct pfs_manifest_run {
     struct pfs_manifest_layer *layers; /* heap */
 };
 
+/* A sampled version, which stands for so many bytes of layers. */
+struct pfs_probe {
+    struct pfs_key key;
+    pfs_lsn from, to; /* it is visible in [from, to); PFS_LSN_MAX: it still is */
+    uint64_t bytes;
+};
+
+struct pfs_garbage_sample {
+    pfs_lsn checked; /* 0: there is no sample */
+    unsigned n;
+    struct pfs_probe probes[PFS_PROBES_MAX];
+};
+
 struct pfs_manifest {
     uint8_t uuid[16];
     uint32_t branch_id;
@@ -77,6 +94,7 @@ struct pfs_manifest {
     unsigned n_runs;
     struct pfs_manifest_run *runs;  /* heap */
     struct pfs_manifest_run *merge; /* heap, or NULL: no merge is running */
+    struct pfs_garbage_sample sample;
 };
 
 /* Read or write DIR/manifest; a written one is durable on return. Errors: PFS_ENOENT, PFS_ECORRUPT,
@@ -108,9 +126,12 @@ int pfs_manifest_merged(const struct pfs_manifest *m, struct pfs_manifest *next,
                         unsigned *first_out, unsigned *count_out) PFS_MUST_USE;
 void pfs_manifest_adopt(struct pfs_manifest *m, const struct pfs_manifest *next);
 
-/* A number that changes whenever the manifest lists other layers; never 0. A running merge doesn't
- * count. */
+/* A number that changes whenever the manifest lists other layers or has another sample; never 0.
+ * A running merge doesn't count. */
 uint64_t pfs_manifest_version(const struct pfs_manifest *m);
+
+/* Mix a sample into a hash. Without a sample, the hash stays as it is. */
+uint64_t pfs_garbage_sample_hash(const struct pfs_garbage_sample *sample, uint64_t hash);
 
 /* Remember a layer that had a damaged block, so that a repair recognizes a copy of it. */
 void pfs_manifest_note_given_up(struct pfs_manifest *m, uint64_t checksum);

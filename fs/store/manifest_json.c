@@ -109,6 +109,23 @@ static void put_run(struct writer *w, const char *name, const struct pfs_manifes
     end_nested(w, "}");
 }
 
+static void put_sample(struct writer *w, const struct pfs_garbage_sample *sample)
+{
+    begin_nested(w, "sample", "{");
+    put_hex(w, "checked", sample->checked);
+    begin_nested(w, "probes", "[");
+    for (const struct pfs_probe *p = sample->probes; p < sample->probes + sample->n; p++) {
+        begin_nested(w, NULL, "{");
+        put_number(w, "bytes", p->bytes);
+        put_hex(w, "from", p->from);
+        put_key(w, "key", &p->key);
+        put_hex(w, "to", p->to);
+        end_nested(w, "}");
+    }
+    end_nested(w, "]");
+    end_nested(w, "}");
+}
+
 static void put_manifest(struct writer *w, const struct pfs_manifest *m)
 {
     begin_nested(w, NULL, "{");
@@ -133,6 +150,8 @@ static void put_manifest(struct writer *w, const struct pfs_manifest *m)
     for (unsigned i = 0; i < m->n_runs; i++)
         put_run(w, NULL, &m->runs[i]);
     end_nested(w, "]");
+    if (m->sample.n > 0)
+        put_sample(w, &m->sample);
     put_hex(w, "start", m->start);
     put_hex(w, "uuid_high", pfs_get64(m->uuid));
     put_hex(w, "uuid_low", pfs_get64(m->uuid + 8));
@@ -339,6 +358,26 @@ static void given_up_from_json(struct pfs_manifest *m, const json_t *all)
     }
 }
 
+/* A sample can be drawn again, so an invalid one is ignored. So is one from beyond the layers:
+ * recovery has cut the history short, and those LSNs will be reused. */
+static void sample_from_json(struct pfs_manifest *m, const json_t *doc)
+{
+    const json_t *probes = json_object_get(doc, "probes");
+    struct pfs_garbage_sample sample = {0};
+
+    if (!doc || pfs_json_get_hex64(doc, "checked", &sample.checked) || sample.checked > m->flushed)
+        return;
+    for (; sample.n < pfs_min64(json_array_size(probes), PFS_PROBES_MAX); sample.n++) {
+        const json_t *probe = json_array_get(probes, sample.n);
+        struct pfs_probe *p = &sample.probes[sample.n];
+
+        if (key_from_json(probe, "key", &p->key) || pfs_json_get_uint(probe, "bytes", &p->bytes) ||
+            pfs_json_get_hex64(probe, "from", &p->from) || pfs_json_get_hex64(probe, "to", &p->to))
+            return;
+    }
+    m->sample = sample;
+}
+
 static int from_json(struct pfs_manifest *m, const json_t *doc)
 {
     const json_t *runs = json_object_get(doc, "runs"), *merge = json_object_get(doc, "merge");
@@ -360,6 +399,7 @@ static int from_json(struct pfs_manifest *m, const json_t *doc)
     if (!json_is_array(runs))
         return pfs_fail(PFS_ECORRUPT, "'runs' is missing");
     given_up_from_json(m, json_object_get(doc, "given_up"));
+    sample_from_json(m, json_object_get(doc, "sample"));
     err = runs_from_json(m, runs);
     if (!err && merge)
         err = merge_from_json(m, merge);

@@ -16,9 +16,10 @@ struct merge {
     struct pfs_repack *repack;
     struct pfs_key key; /* the last version's */
     bool started;
-    pfs_lsn newer; /* LSN of that version; PFS_LSN_MAX: the key has had none yet */
-    bool collects; /* only the last run is written again */
-    bool based;    /* a delta that stays is based on the key's next version to be emitted */
+    pfs_lsn newer;   /* LSN of that version; PFS_LSN_MAX: the key has had none yet */
+    bool collects;   /* only the last run is written again */
+    bool based;      /* a delta that stays is based on the key's next version to be emitted */
+    bool dead_delta; /* the last version was a dropped delta of a hidden page */
     const struct pfs_layer *damaged; /* the layer in which the key has met damage, or NULL */
     struct pfs_version tombs[TOMBS_MAX];
     unsigned n_tombs;
@@ -88,6 +89,8 @@ static int end_key(struct merge *m)
         err = pfs_repack_end(m->repack);
     m->n_tombs = 0;
     m->based = false;
+    m->stats->dead_chains += m->dead_delta;
+    m->dead_delta = false;
     m->damaged = NULL;
     m->newer = PFS_LSN_MAX;
     return err;
@@ -130,6 +133,17 @@ static int is_kept(struct merge *m, const struct pfs_version *v, bool *keep)
     return err;
 }
 
+/* Whether a deletion or truncation hides a version, and so all deltas that are based on it. */
+static int is_chain_hidden(struct merge *m, const struct pfs_version *v, bool *hidden)
+{
+    const struct pfs_merge_config *c = m->config;
+
+    *hidden = false;
+    if (v->key.type != PFS_KEY_PAGE || !c->hidden)
+        return 0;
+    return c->hidden(c->ctx, v, PFS_LSN_MAX, false, hidden);
+}
+
 static int check_stop(const struct merge *m)
 {
     if (m->config->stop && *m->config->stop)
@@ -147,7 +161,7 @@ static bool admit(struct merge *m, const struct pfs_version *v)
 static int take(struct merge *m, const struct pfs_layer_cursor *cur)
 {
     const struct pfs_version *v = &cur->at;
-    bool keep = false;
+    bool keep = false, hidden = false;
     int err = check_stop(m);
 
     if (err || !admit(m, v))
@@ -160,10 +174,15 @@ static int take(struct merge *m, const struct pfs_layer_cursor *cur)
         m->started = true;
         if (!err && m->collects)
             err = look_above(m, &v->key);
-        keep = m->based; /* whatever the rule says */
+        if (!err && m->based && m->config->is_lookup)
+            err = is_chain_hidden(m, v, &hidden);
+        keep = m->based && !hidden; /* whatever the rule says */
     }
     if (!err && !keep)
         err = is_kept(m, v, &keep);
+    m->dead_delta = false;
+    if (!err && !keep && m->collects && v->kind == PFS_KIND_DELTA)
+        err = is_chain_hidden(m, v, &m->dead_delta);
     m->newer = v->lsn;
     if (cur->in_damage)
         m->damaged = cur->layer;
@@ -295,7 +314,8 @@ int pfs_merge_collect(const struct pfs_merge_config *config, const struct pfs_ke
     if (err)
         return err;
     for (unsigned i = 0; i < config->n_runs; i++)
-        pfs_run_cursor_init(&m->cursors[i], config->runs[i], i + 1 == config->n_runs);
+        pfs_run_cursor_init(&m->cursors[i], config->runs[i],
+                            i + 1 == config->n_runs && !config->is_lookup);
     cur = m->cursors + config->n_runs - 1;
     cur->extents = &config->extents;
     err = pfs_run_cursor_seek(cur, first, PFS_LSN_MAX);

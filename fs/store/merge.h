@@ -52,8 +52,9 @@ struct pfs_run_span {
 
 struct pfs_merge_stats {
     uint64_t bytes_in, bytes_out; /* of keys and values */
-    bool has_lost;                /* versions to keep were in a damaged block */
-    struct pfs_run_span stuck;    /* the run that has stopped it (layer_damage.h); or zeros */
+    uint64_t dead_chains;      /* collected deltas of hidden pages whose bases are in older runs */
+    bool has_lost;             /* versions to keep were in a damaged block */
+    struct pfs_run_span stuck; /* the run that has stopped it (layer_damage.h); or zeros */
 };
 
 /* Errors: those of reading the runs (PFS_ECORRUPT with file and offset), and of the callbacks. */
@@ -62,7 +63,8 @@ int pfs_merge(const struct pfs_merge_config *config, struct pfs_merge_stats *sta
 /* Collect garbage in a single run, the last of `runs`, between two keys, without merging it with
  * others. The sink gets the versions to keep, and no more bytes than they have there (repack.h).
  * The other runs, all newer, only tell which versions are replaced, and which ones their deltas are
- * based on. stats are those of the last run. */
+ * based on. stats are those of the last run. With is_lookup, the result is only an estimate,
+ * which assumes that the newer runs have already dropped their deltas of hidden pages. */
 int pfs_merge_collect(const struct pfs_merge_config *config, const struct pfs_key *first,
                       const struct pfs_key *last, struct pfs_merge_stats *stats) PFS_MUST_USE;
 

@@ -94,7 +94,9 @@ static int collect_layer(struct collection *x, const struct pfs_manifest_layer *
     if (err)
         return err;
     assert(stats.bytes_out <= stats.bytes_in);
-    if (stats.bytes_in - stats.bytes_out <= stats.bytes_in / WORTH)
+    /* A small delta keeps a whole page in an older run, which is collected next. */
+    if (stats.bytes_in - stats.bytes_out + stats.dead_chains * config.page_size <=
+        stats.bytes_in / WORTH)
         return pfs_manifest_run_add(&x->next, old);
     if (stats.bytes_out > 0) {
         err = check_space(x->job.s, old, &stats);
@@ -105,6 +107,18 @@ static int collect_layer(struct collection *x, const struct pfs_manifest_layer *
     }
     x->changed |= !err;
     return err;
+}
+
+/* Whether layer i of the run is only in object storage, and doesn't seem worth downloading. After
+ * an error, collect_layer() meets it again and reports it. */
+static bool stays_cold(struct collection *x, unsigned i)
+{
+    const struct pfs_run_layer *l = &x->job.runs[x->job.n_runs - 1]->layers[i];
+    unsigned percent;
+
+    if (pfs_layer_here(l->layer) || pfs_merge_job_sample_layer(&x->job, l, &percent))
+        return false;
+    return percent <= 100 / WORTH;
 }
 
 static struct pfs_manifest_run *run_of(struct pfs_manifest *m, pfs_lsn to)
@@ -166,7 +180,10 @@ static int collect_layers(struct collection *x, const struct pfs_manifest_run *o
             continue;
         }
         done_bytes += l->info.raw_bytes;
-        err = collect_layer(x, l);
+        if (p->spares_cold && stays_cold(x, i))
+            err = pfs_manifest_run_add(&x->next, l);
+        else
+            err = collect_layer(x, l);
         if (err == PFS_ENOSPC) {
             p->more = x->changed;
             p->lacked |= !x->changed;

@@ -105,6 +105,7 @@ static uint64_t compactor(void *arg)
     int err;
 
     pfs_low_priority_begin();
+    pfs_layer_ignore_reads(true);
     if (atomic_exchange(&s->merge_all_wanted, false)) {
         if (s->reclaim_merges && pfs_store_reclaim_layers(s))
             pfs_log_debug("store", "%s: %s", s->dir, pfs_err_message());
@@ -117,6 +118,7 @@ static uint64_t compactor(void *arg)
     garbage_ns = s->compact_stop ? PFS_NEVER : pfs_store_garbage_step(s);
     if (!more && !s->compact_stop && pfs_mono_ns() >= s->collect_ns && pfs_store_collect_wanted(s))
         collect(s);
+    pfs_layer_ignore_reads(false);
     pfs_low_priority_lift(more && pfs_store_compact_is_urgent(s));
     if (more || s->compact_stop)
         return more ? 0 : PFS_NEVER;

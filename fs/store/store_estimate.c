@@ -152,7 +152,9 @@ int pfs_store_gc_estimate(struct pfs_store *s, const struct pfs_retain *retain,
         err = pfs_retain_copy(retain, &e.job.retain);
     if (!err) {
         e.job.retain.horizon = pfs_max64(retain->horizon, s->horizon);
+        pfs_layer_ignore_reads(true);
         err = expect(&e, suspects_damage || s->damage.to, &stays);
+        pfs_layer_ignore_reads(false);
     }
     if (!err)
         *bytes_out = e.job.bytes - stays;

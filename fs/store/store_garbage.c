@@ -1,7 +1,7 @@
 /* Frees expired history on a disk with room. Merges would do that only when the branch has grown
  * several times over, which one of steady size never does.
  *
- * The compactor reads a few blocks to estimate how much is garbage. From a third on, it collects in
+ * The compactor estimates how much is garbage (store_sample.c). From a third on, it collects in
  * pieces (store_collect.c), and merges between them. So it writes about two bytes for each that it
  * frees, at most, and needs the space of one layer. */
 #include "base/bytes.h"
@@ -10,8 +10,8 @@
 #include "base/log.h"
 #include "fs/store/low_priority.h"
 #include "fs/store/store_merge.h"
+#include "fs/store/store_sample.h"
 
-#define SAMPLES        64
 #define WORTH_PERCENT  33
 #define URGENT_PERCENT 50                   /* from here on, it is collected at normal priority */
 #define LEAST_BYTES    (UINT64_C(16) << 20) /* smaller stores are left to their merges */
@@ -31,62 +31,6 @@ static uint64_t layer_bytes(struct pfs_store *s)
         bytes += sources->runs[i]->size_bytes;
     pfs_source_set_put(sources);
     return bytes;
-}
-
-/* Samples are evenly spread over the bytes of all layers. */
-struct sampling {
-    uint64_t step_bytes, offset; /* of the next sample, from the start of the current layer */
-    uint64_t n, percent_sum;
-};
-
-/* Sample the last run of a job. */
-static int sample_run(struct pfs_merge_job *j, struct sampling *x)
-{
-    const struct pfs_merge_config config = pfs_merge_job_config(j);
-    const struct pfs_run *run = j->runs[j->n_runs - 1];
-
-    for (const struct pfs_run_layer *l = run->layers; l < run->layers + run->n; l++) {
-        const uint64_t size = pfs_layer_info(l->layer)->size_bytes;
-
-        for (; x->offset < size; x->offset += x->step_bytes) {
-            struct pfs_key first = l->first, last = l->last;
-            struct pfs_merge_stats stats = {0};
-            int err;
-
-            err = pfs_layer_keys_at(l->layer, x->offset, &first, &last);
-            if (!err)
-                err = pfs_merge_collect(&config, &first, &last, &stats);
-            if (err == PFS_ECORRUPT)
-                continue;
-            if (err)
-                return err;
-            x->percent_sum +=
-                100 * (stats.bytes_in - stats.bytes_out) / pfs_max64(stats.bytes_in, 1);
-            x->n++;
-        }
-        x->offset -= size;
-    }
-    return 0;
-}
-
-int pfs_store_sample_garbage(struct pfs_store *s, unsigned *percent_out)
-{
-    struct pfs_source_set *sources = pfs_store_sources(s);
-    struct sampling x = {.step_bytes = layer_bytes(s) / SAMPLES + 1};
-    int err = 0;
-
-    x.offset = x.step_bytes / 2;
-    for (unsigned i = 0; i < sources->n_runs && !err; i++) {
-        struct pfs_merge_job j;
-
-        err = pfs_merge_job_init(&j, s, pfs_source_set_get(sources), 0, i + 1);
-        if (!err)
-            err = sample_run(&j, &x);
-        pfs_merge_job_release(&j);
-    }
-    pfs_source_set_put(sources);
-    *percent_out = (unsigned)(x.percent_sum / pfs_max64(x.n, 1));
-    return err;
 }
 
 /* A number that changes whenever there may be more garbage; 0: all history is kept. */
@@ -118,12 +62,19 @@ static int look_for_garbage(struct pfs_store *s)
 
     s->garbage.sampled = garbage_version(s);
     pfs_low_priority_pause(); /* or a busy machine would make the pause much longer */
-    err = bytes < LEAST_BYTES ? 0 : pfs_store_sample_garbage(s, &percent);
+    err = bytes < LEAST_BYTES ? 0 : pfs_store_sample_garbage(s, NULL, WORTH_PERCENT, &percent);
     pfs_low_priority_resume();
     s->garbage.sample_ns = pfs_mono_ns() + PAUSE_NS + PAUSE_PART * (pfs_mono_ns() - began_ns) +
                            PAUSE_NS_PER_BYTE * bytes;
-    if (percent >= WORTH_PERCENT)
-        s->garbage.collection = (struct pfs_collection){.to = PFS_LSN_MAX};
+    if (percent >= WORTH_PERCENT) {
+        /* If the last collection was in vain, its samples of cold layers have missed something. */
+        const bool was_in_vain =
+            s->garbage.began_bytes && bytes >= s->garbage.began_bytes * 15 / 16;
+
+        s->garbage.collection =
+            (struct pfs_collection){.to = PFS_LSN_MAX, .spares_cold = !was_in_vain};
+    }
+    s->garbage.began_bytes = percent >= WORTH_PERCENT ? bytes : 0;
     s->garbage.is_urgent = percent >= URGENT_PERCENT;
     s->garbage.urgent_bytes = bytes + bytes / 4;
     return err;

@@ -43,6 +43,7 @@ struct pfs_collection {
     struct pfs_key after; /* if `any`: the last key of that run's last processed layer */
     bool any, more;       /* more: that run has further layers */
     bool lacked;          /* there was no room for what stays of some layer */
+    bool spares_cold;     /* download a layer only if a sample of it shows garbage */
 };
 
 struct pfs_store {
@@ -142,7 +143,8 @@ struct pfs_store {
     atomic_bool reclaim_merges;           /* the second step is wanted */
     atomic_uint space_waiters;            /* writers that wait for compact_mu, or collect */
     struct {                              /* store_garbage.c */
-        struct pfs_collection collection; /* only for the compactor, like urgent_bytes */
+        struct pfs_collection collection; /* only for the compactor, like the next two */
+        uint64_t began_bytes;             /* of layers at the last look; 0: it began none */
         uint64_t urgent_bytes;            /* of layers: the writers outrun that collection */
         _Atomic uint64_t sampled;   /* stands for the rule and the layers at the last sample */
         _Atomic uint64_t sample_ns; /* monotonic: the next one isn't before this */

@@ -95,9 +95,10 @@ int pfs_merge_write_manifest(struct pfs_store *s) PFS_MUST_USE;
  * s->replaced must have room for them. The caller holds manifest_mu. */
 void pfs_merge_swap_in(struct pfs_store *s, struct pfs_run *run, unsigned first, unsigned count);
 
-/* Estimate which part of the layers a collection would free, in percent (store_garbage.c). The
- * caller holds compact_mu. */
-int pfs_store_sample_garbage(struct pfs_store *s, unsigned *percent_out) PFS_MUST_USE;
+/* Estimate which part of a layer a collection would free, in percent, from a few of its blocks
+ * (store_sample.c). The layer belongs to the job's last run. */
+int pfs_merge_job_sample_layer(struct pfs_merge_job *j, const struct pfs_run_layer *layer,
+                               unsigned *percent_out) PFS_MUST_USE;
 
 /* Damage that a merge has met (store_damage.c). The caller holds compact_mu. Note that it keeps
  * a job's runs from being merged; or that they were merged. */
@@ -114,6 +115,18 @@ bool pfs_store_accepts_loss(const struct pfs_store *s, const struct pfs_merge_jo
 
 /* A hash of a rule, never 0; different rules hardly ever have the same. */
 uint64_t pfs_retain_hash(const struct pfs_retain *r);
+
+/* Pass the versions that a source set has of one key in (from, to] to `take`, newest first, until
+ * it returns an error or PFS_FEED_STOP. Older runs aren't touched. */
+#define PFS_FEED_STOP 1
+struct pfs_version_feed {
+    struct pfs_key key;
+    pfs_lsn from, to;
+    int (*take)(void *ctx, const struct pfs_version *v);
+    void *ctx;
+};
+int pfs_store_feed_versions(struct pfs_store *s, const struct pfs_source_set *sources,
+                            const struct pfs_version_feed *feed) PFS_MUST_USE;
 
 /* Callbacks of merge.h that need other parts of the store (store_merge_context.c); ctx is the
  * job. */

@@ -7,46 +7,60 @@
 
 #define SOURCES_MAX_NS PFS_NS_PER_S
 
-static int feed_memtable(struct pfs_merge_job *j, const struct pfs_memtable *mt,
-                         const struct pfs_key *key)
+static int feed_memtable(struct pfs_store *s, const struct pfs_memtable *mt,
+                         const struct pfs_version_feed *feed)
 {
-    const struct pfs_mem_version *v = pfs_memtable_seek(mt, key, PFS_LSN_MAX);
+    const struct pfs_mem_version *v = pfs_memtable_seek(mt, &feed->key, feed->to);
     struct pfs_buf value;
     int err = 0;
 
     pfs_buf_init(&value, PFS_RECORD_MAX);
-    for (; v && pfs_key_cmp(&v->key, key) == 0 && !err; v = pfs_memtable_next(v)) {
-        struct pfs_version out = {.key = *key, .lsn = v->lsn, .kind = v->kind, .len = v->len};
+    while (!err && v && pfs_key_cmp(&v->key, &feed->key) == 0 && v->lsn > feed->from) {
+        struct pfs_version out = {.key = v->key, .lsn = v->lsn, .kind = v->kind, .len = v->len};
 
         value.len = 0;
         err = pfs_buf_reserve(&value, v->len);
         if (!err)
-            err = pfs_store_payload(j->s, v, value.data);
+            err = pfs_store_payload(s, v, value.data);
         out.data = value.data;
         if (!err)
-            err = j->s->config.liveness->version(j->live, &out);
+            err = feed->take(feed->ctx, &out);
+        v = pfs_memtable_next(v);
     }
     pfs_buf_release(&value);
     return err;
 }
 
-static int feed_run(struct pfs_merge_job *j, const struct pfs_run *run, const struct pfs_key *key)
+static int feed_run(const struct pfs_run *run, const struct pfs_version_feed *feed)
 {
+    const struct pfs_key *key = &feed->key;
     struct pfs_layer *layer = pfs_run_find(run, key);
     struct pfs_layer_cursor cur;
     int err;
 
-    if (!layer || !pfs_layer_may_have(layer, key))
+    if (run->to <= feed->from || !layer || !pfs_layer_may_have(layer, key))
         return 0;
     pfs_layer_cursor_init(&cur, layer);
-    err = pfs_layer_cursor_seek(&cur, key, PFS_LSN_MAX);
-    while (!err && cur.valid && pfs_key_cmp(&cur.at.key, key) == 0) {
-        err = j->s->config.liveness->version(j->live, &cur.at);
+    err = pfs_layer_cursor_seek(&cur, key, feed->to);
+    while (!err && cur.valid && pfs_key_cmp(&cur.at.key, key) == 0 && cur.at.lsn > feed->from) {
+        err = feed->take(feed->ctx, &cur.at);
         if (!err)
             err = pfs_layer_cursor_next(&cur);
     }
     pfs_layer_cursor_release(&cur);
     return err;
+}
+
+int pfs_store_feed_versions(struct pfs_store *s, const struct pfs_source_set *sources,
+                            const struct pfs_version_feed *feed)
+{
+    int err = 0;
+
+    for (unsigned i = 0; i < sources->n_memtables && !err; i++)
+        err = feed_memtable(s, sources->memtables[i]->mt, feed);
+    for (unsigned i = 0; i < sources->n_runs && !err; i++)
+        err = feed_run(sources->runs[i], feed);
+    return err == PFS_FEED_STOP ? 0 : err;
 }
 
 /* Pass on what the branch inherits from its parent: a single version, at whatever LSN it is
@@ -74,17 +88,16 @@ static int feed_parent(struct pfs_merge_job *j, const struct pfs_key *key)
 /* Pass all versions of an inode to the liveness check, newest first. */
 static int feed_inode(struct pfs_merge_job *j, uint64_t ino)
 {
-    struct pfs_key key = pfs_key(PFS_KEY_INODE, ino, 0);
-    const struct pfs_source_set *sources = j->now;
-    int err = 0;
+    const struct pfs_version_feed feed = {.key = pfs_key(PFS_KEY_INODE, ino, 0),
+                                          .to = PFS_LSN_MAX,
+                                          .take = j->s->config.liveness->version,
+                                          .ctx = j->live};
+    int err;
 
     j->s->config.liveness->begin(j->live, &j->retain);
-    for (unsigned i = 0; i < sources->n_memtables && !err; i++)
-        err = feed_memtable(j, sources->memtables[i]->mt, &key);
-    for (unsigned i = 0; i < sources->n_runs && !err; i++)
-        err = feed_run(j, sources->runs[i], &key);
+    err = pfs_store_feed_versions(j->s, j->now, &feed);
     if (!err)
-        err = feed_parent(j, &key);
+        err = feed_parent(j, &feed.key);
     j->live_any = !err;
     j->live_ino = ino;
     return err;

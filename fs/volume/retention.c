@@ -17,6 +17,7 @@
 #include "base/waiting.h"
 #include "fs/store/marks.h"
 #include "fs/store/reserve.h"
+#include "fs/store/store_sample.h"
 #include "fs/volume/volume_impl.h"
 
 #define SLEEP_MAX_NS (3600 * PFS_NS_PER_S) /* the clock may be set, or the machine suspended */
@@ -263,11 +264,31 @@ static int collect(struct pfs_volume *vol, struct pfs_branch_entry *entry, struc
     return err;
 }
 
-static int gc_branch(struct pfs_volume *vol, const struct pfs_catalog *c,
-                     const struct pfs_branch_ref *ref, bool dry_run, struct gc_progress *progress,
-                     struct pfs_gc_branch *out)
+enum gc_mode { GC_COLLECT, GC_DRY_RUN, GC_SURVEY };
+
+#define SURVEY_PERCENT 10                   /* a survey ignores less garbage than this */
+#define SURVEY_BYTES   (UINT64_C(16) << 20) /* in branches from this size on */
+
+static int estimate(struct pfs_volume *vol, struct pfs_store *store, const struct pfs_retain *rule,
+                    enum gc_mode mode, struct gc_progress *progress, struct pfs_gc_branch *out)
 {
     const bool is_damaged = pfs_problem_exists(vol->io->problems, PFS_PROBLEM_DAMAGE, NULL);
+
+    if (mode == GC_SURVEY && vol->config.remote_branches && out->layer_bytes >= SURVEY_BYTES &&
+        !is_damaged) {
+        unsigned percent;
+        const int err = pfs_store_sample_garbage(store, rule, SURVEY_PERCENT, &percent);
+
+        if (err || percent < SURVEY_PERCENT)
+            return err;
+    }
+    return pfs_store_gc_estimate(store, rule, is_damaged, report, progress, &out->reclaimed_bytes);
+}
+
+static int gc_branch(struct pfs_volume *vol, const struct pfs_catalog *c,
+                     const struct pfs_branch_ref *ref, enum gc_mode mode,
+                     struct gc_progress *progress, struct pfs_gc_branch *out)
+{
     struct pfs_branch_entry *entry;
     struct pfs_retain rule;
     struct want want;
@@ -288,9 +309,8 @@ static int gc_branch(struct pfs_volume *vol, const struct pfs_catalog *c,
         want.horizon = rule.horizon;
         say_pins(vol, c, ref->id, &want);
         out->n_pins = pins_below(&rule);
-        err = dry_run ? pfs_store_gc_estimate(entry->store, &rule, is_damaged, report, progress,
-                                              &out->reclaimed_bytes)
-                      : collect(vol, entry, &want, progress, out);
+        err = mode == GC_COLLECT ? collect(vol, entry, &want, progress, out)
+                                 : estimate(vol, entry->store, &rule, mode, progress, out);
         out->horizon_after = rule.horizon;
         snprintf(out->why, sizeof(out->why), "%s", want.why);
         pfs_retain_release(&rule);
@@ -299,15 +319,16 @@ static int gc_branch(struct pfs_volume *vol, const struct pfs_catalog *c,
     return err ? pfs_context(err, "branch %s", *ref->name ? ref->name : "(nameless)") : 0;
 }
 
-int pfs_volume_gc(struct pfs_volume *vol, bool dry_run, pfs_gc_cb *cb, void *ctx)
+static int gc_volume(struct pfs_volume *vol, enum gc_mode mode, pfs_gc_cb *cb, void *ctx)
 {
+    const bool dry_run = mode != GC_COLLECT;
     const struct pfs_catalog *c;
     struct gc_progress progress = {.began_ns = pfs_mono_ns()};
     struct pfs_gc_branch of;
     char why[512] = "";
     int err = 0;
 
-    if (!vol->role->writes && !dry_run)
+    if (!vol->role->writes && mode != GC_DRY_RUN)
         return pfs_fail(PFS_EROFS, "%s is open read-only",
                         pfs_volume_dir_path(vol->config.volume_dir));
     if (!dry_run)
@@ -320,7 +341,7 @@ int pfs_volume_gc(struct pfs_volume *vol, bool dry_run, pfs_gc_cb *cb, void *ctx
         progress.number = i + 1;
         progress.count = c->n_branches;
         report(&progress, 0, 1);
-        err = gc_branch(vol, c, &c->branches[i], dry_run, &progress, &of);
+        err = gc_branch(vol, c, &c->branches[i], mode, &progress, &of);
         if (!err && cb)
             cb(ctx, &of);
         if (err == PFS_ECORRUPT && !*why) /* reported after the other branches were collected */
@@ -336,6 +357,16 @@ int pfs_volume_gc(struct pfs_volume *vol, bool dry_run, pfs_gc_cb *cb, void *ctx
     if (!dry_run) /* it may have been used up, and the disk may soon be full again */
         pfs_reserve_make(pfs_volume_dir_reserve(vol->config.volume_dir), vol->io);
     return err ? pfs_fail(err, "%s", why) : 0;
+}
+
+int pfs_volume_gc(struct pfs_volume *vol, bool dry_run, pfs_gc_cb *cb, void *ctx)
+{
+    return gc_volume(vol, dry_run ? GC_DRY_RUN : GC_COLLECT, cb, ctx);
+}
+
+int pfs_volume_gc_survey(struct pfs_volume *vol, pfs_gc_cb *cb, void *ctx)
+{
+    return gc_volume(vol, GC_SURVEY, cb, ctx);
 }
 
 /* --- in the background ------------------------------------------------------------------------ */

@@ -339,5 +339,9 @@ int pfs_volume_horizon(struct pfs_volume *vol, uint32_t id, pfs_lsn *out) PFS_MU
  * rewrite layers until only what is needed remains. A dry run changes nothing, and reports what
  * would be done. */
 int pfs_volume_gc(struct pfs_volume *vol, bool dry_run, pfs_gc_cb *cb, void *ctx) PFS_MUST_USE;
+/* A dry run for routine use, which leaves cold data in object storage: there, a large branch
+ * reports nothing to reclaim if its saved sample shows less than a tenth of garbage.
+ * Errors: PFS_EROFS. */
+int pfs_volume_gc_survey(struct pfs_volume *vol, pfs_gc_cb *cb, void *ctx) PFS_MUST_USE;
 
 #endif

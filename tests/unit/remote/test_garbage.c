@@ -12,6 +12,7 @@
 
 #include <cmocka.h>
 
+#include "base/checksum.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "fs/remote/generations.h"
@@ -357,6 +358,57 @@ static void test_garbage__of_a_busy_branch_is_left_to_the_next_sweep(void **stat
     assert_false(exists(name));
 }
 
+/* Write the same 20 MiB of pages anew, and move to a machine that has none of the layers. */
+static void write_cold_pages(unsigned round)
+{
+    const struct pfs_path cache = pfs_path("%s/cache", top);
+    const struct pfs_remote_config how = {.url = m.store->url,
+                                          .store = m.store,
+                                          .cache_dir = cache.s,
+                                          .cache_bytes = 1 << 20,
+                                          .interval_ns = UINT64_MAX};
+    uint64_t page[1024];
+    struct pfs_entry entry = {.kind = PFS_KIND_VALUE, .len = sizeof(page), .data = page};
+    struct pfs_store *store;
+    pfs_lsn lsn = round;
+
+    assert_int_equal(pfs_volume_branch(m.volume, MAIN, &store), 0);
+    for (uint64_t block = 0; block < 2560; block++) {
+        for (uint64_t i = 0; i < 1024; i++)
+            page[i] = pfs_hash(&i, sizeof(i), lsn);
+        entry.key = pfs_key(PFS_KEY_PAGE, 1, block);
+        assert_int_equal(pfs_store_commit(store, PFS_OP_WRITE, &entry, 1, &lsn), 0);
+    }
+    assert_int_equal(pfs_store_flush(store), 0);
+    pfs_volume_put(m.volume, store);
+    assert_int_equal(pfs_volume_gc_survey(m.volume, NULL, NULL), 0);
+    machine_leave(&m);
+    snprintf(m.dir, sizeof(m.dir), "%s/machine%u", top, round);
+    assert_int_equal(machine_start(&m, &how), 0);
+}
+
+static void note_reclaimed(void *ctx, const struct pfs_gc_branch *of)
+{
+    *(uint64_t *)ctx = of->reclaimed_bytes;
+}
+
+static void test_garbage__is_surveyed_without_fetching_cold_layers(void **state)
+{
+    struct pfs_remote_stats stats;
+    uint64_t reclaimed;
+
+    (void)state;
+    assert_int_equal(pfs_volume_set_retention(m.volume, 0, 65536), 0);
+    write_cold_pages(1);
+    assert_int_equal(pfs_volume_gc_survey(m.volume, note_reclaimed, &reclaimed), 0);
+    assert_true(pfs_remote_stats(m.remote, &stats));
+    assert_in_range(stats.fetched.fetched_bytes, 0, 1 << 20);
+    assert_int_equal(reclaimed, 0);
+    write_cold_pages(2);
+    assert_int_equal(pfs_volume_gc_survey(m.volume, note_reclaimed, &reclaimed), 0);
+    assert_in_range(reclaimed, 18 << 20, 22 << 20);
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 
 int main(void)
@@ -375,6 +427,7 @@ int main(void)
         TEST(test_garbage__is_no_journal_that_is_to_be_kept),
         TEST(test_garbage__is_swept_only_when_it_is_old),
         TEST(test_garbage__of_a_busy_branch_is_left_to_the_next_sweep),
+        TEST(test_garbage__is_surveyed_without_fetching_cold_layers),
     };
 
     pfs_log_set_level((enum pfs_log_level) - 1);

@@ -485,20 +485,26 @@ static void test_remote_mounts__a_reader_that_lags_prevents_no_sweep(void **stat
 /* The task that makes rounds may look at the layers before the other one has read the manifest. */
 static void test_remote_mounts__reads_before_the_first_round_count(void **state)
 {
+    static unsigned char page[8192];
+    const struct pfs_entry zeros = {.key = pfs_key(PFS_KEY_PAGE, 1, 0), .kind = PFS_KIND_ZERO};
     const struct pfs_obj_call call = {0};
     struct fixture *f = *state;
+    struct pfs_page_version version;
     struct pfs_hot_layers hot;
     struct pfs_store *store;
+    pfs_lsn lsn;
 
     assert_int_equal(start(f, &f->b, false), 0);
-    hist_write(hist_of(&f->b), MAIN, 5, 2);
     assert_int_equal(pfs_volume_branch(f->b.volume, MAIN, &store), 0);
+    assert_int_equal(pfs_store_commit(store, PFS_OP_WRITE, &zeros, 1, &lsn), 0);
     assert_int_equal(pfs_store_flush(store), 0);
     pfs_volume_put(f->b.volume, store);
     machine_leave(&f->b);
 
     assert_int_equal(start(f, &f->b, false), 0);
-    hist_check(hist_of(&f->b), MAIN, 5, 2);
+    assert_int_equal(pfs_volume_branch(f->b.volume, MAIN, &store), 0);
+    assert_int_equal(pfs_store_read_page(store, 1, 0, lsn, page, &version), 0);
+    pfs_volume_put(f->b.volume, store);
     assert_int_equal(pfs_pub_round(f->b.remote->publisher, false, false), 0);
     pfs_pub_take_heat(f->b.remote->publisher);
     machine_leave(&f->b);

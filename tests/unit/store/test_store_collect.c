@@ -8,6 +8,7 @@
 #include <cmocka.h>
 
 #include "fs/store/store_merge.h"
+#include "fs/store/store_sample.h"
 #include "tests/lib/memio.h"
 #include "tests/lib/sparse.h"
 #include "tests/lib/store_model.h"
@@ -173,7 +174,7 @@ static unsigned garbage_percent(struct history *h)
 {
     unsigned percent;
 
-    assert_int_equal(pfs_store_sample_garbage(h->store, &percent), 0);
+    assert_int_equal(pfs_store_sample_garbage(h->store, NULL, 0, &percent), 0);
     return percent;
 }
 
