@@ -241,7 +241,8 @@ static void put_general(FILE *f, json_t *all)
         const json_t *list = json_object_get(value, "unsent");
 
         if (list)
-            pfs_metric_sample(f, PREFIX, &unsent, json_array_size(list), "%s", volume);
+            pfs_metric_sample(f, PREFIX, &unsent, json_array_size(list), *volume ? "%s" : NULL,
+                              volume);
     }
     pfs_metric_head(f, PREFIX, &requests);
     json_object_foreach(all, volume, status)

@@ -192,7 +192,7 @@ static int apply_retention(struct pfs_node *node, bool *changed)
 
     if (pfs_volume_awaits_readers(node->volume))
         return pfs_fail(PFS_EAGAIN, "mounts may still ask for their states");
-    err = pfs_volume_gc(node->volume, true, add_estimate, &sum);
+    err = pfs_volume_gc_survey(node->volume, add_estimate, &sum);
     if (err == PFS_ECORRUPT) { /* a collection would give up what a backup can still repair */
         pfs_log_error("pageserver", "expired history can't be removed yet: %s", pfs_err_message());
         return 0;

@@ -17,7 +17,8 @@
  *
  * Two tasks may work at the same time: one uploads a branch's layers, holding the branch's
  * layers_mu; the other runs rounds (journal, catalog, root), holding round_mu. mu guards what they
- * share. Lock order: round_mu, first_mu, layers_mu (by id), mu; mu is never held during a request. */
+ * share. Lock order: round_mu, first_mu, layers_mu (by id), mu; mu is never held during a
+ * request. */
 #ifndef PFS_REMOTE_PUBLISH_IMPL_H
 #define PFS_REMOTE_PUBLISH_IMPL_H
 
@@ -87,7 +88,7 @@ struct pub_garbage {
 
 #define PUB_BUCKETS 256
 
-/* Whose writes a round must publish completely: those of the branch with this id, or one of these. */
+/* Whose writes a round must publish completely: a branch's id, or one of these. */
 #define PUB_ALL  0
 #define PUB_NONE UINT32_MAX
 
@@ -221,8 +222,8 @@ void pfs_pub_note_speed(struct pfs_publisher *p, uint64_t bytes, uint64_t ns);
 /* --- publish_journal.c --- */
 
 /* The functions of this file need round_mu. Upload the durable journal of a branch, except what the
- * planned manifest covers. After until_ns, no piece but the first is begun; with 0, none at all. Lowers
- * b->needed to 0 once that is reached. */
+ * planned manifest covers. After until_ns, no piece but the first is begun; with 0, none at all.
+ * Lowers b->needed to 0 once that is reached. */
 int pfs_pub_send_journal(struct pfs_publisher *p, struct pub_branch *b,
                          uint64_t until_ns) PFS_MUST_USE;
 /* The branch as a root with this manifest describes it. Ownership: *out has its own copy of the

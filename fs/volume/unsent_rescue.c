@@ -6,7 +6,7 @@
  *   is partly unsent              has the branch              after the last common record
  *   is wholly unsent              has it unwritten, or not    at the fork, in the rescued parent if
  *                                                             that state was unsent, too
- *   lacks its beginning           doesn't have the branch     (none: it was uploaded, then deleted) */
+ *   lacks its beginning           doesn't have the branch     (none: it was deleted there) */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -46,6 +46,7 @@ class Trial:
         if file:
             (self.upper / file).parent.mkdir(parents=True, exist_ok=True)
             (self.upper / file).write_text(source)
+            (self.upper / file).chmod((TOP / file).stat().st_mode)
 
     def __enter__(self):
         return self

@@ -112,6 +112,9 @@ export PAGEFS_VOLUME=$T/local
 ok 'the clone is mounted' mount.pagefs "$store" "$m" -o "local=$PAGEFS_VOLUME,takeover"
 documented Status status
 documented warm warm
+documented sync sync
+cp -a "$T/local" "$T/local.copy"
+documented branch.rescue branch rescue "$T/local.copy"
 documented branch.create branch archive other
 documented branch.create branch unarchive other
 pagefs umount "$m"

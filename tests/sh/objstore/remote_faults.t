@@ -63,7 +63,7 @@ cold() {
 }
 
 ok 'a volume in S3' mkfs.pagefs "$s"
-on a "$m" || bail 'no mount'
+on a "$m" ,store_timeout=12s || bail 'no mount'
 load && wait_for 60 sent a || fail 'something to read'
 for kind in refuse cut-request cut-reply lose-reply 500 503 429 late-500 short short-length html \
     flip flip-request duplicate; do
@@ -127,13 +127,13 @@ like "$(on_terminal pagefs umount "$m")" \
     '... unmounted, and told why that takes long'
 ok "... in $(since "$began") ms" test "$(since "$began")" -lt 20000
 ok '... and all is over then' wait_for 60 ended "${daemon_of[$m]}"
-like "$(tail -n3 "$T/a.log")" "some writes couldn't be uploaded. They stay in $T/a" \
+like "$(tail -n3 "$T/a.log")" "some writes couldn't be uploaded to $s. They stay in $T/a" \
     '... and the log says so'
 like "$(pagefs status "$T/a")" "aren't uploaded yet.*NO ANSWER.*offline" \
     '... the status says what is known'
 prints 1 'option offline' '... not mounted' on a "$m" ,store_timeout=4s
 like "$(tail -n1 "$T/a.log")" 'option offline' '... but told of another way'
-mount.pagefs "$s" "$m" -o "local=$T/a" 2>"$T/.waits" &
+mount.pagefs "$s" "$m" -o "local=$T/a,store_timeout=60s" 2>"$T/.waits" &
 waiting=$!
 # It is told after 2 s of its 60; a mount with less patience may have given up by then.
 ok '... and told why that takes long' wait_for 60 grep -E \
@@ -148,7 +148,7 @@ ok '... all that was written is read' right "$n" "$m/branches/main"
 ok '... written' load
 ok '... which is only here, as the status says' home a '.offline and (.error | test("attempts"))'
 umount_vol "$m"
-like "$(tail -n3 "$T/a.log")" "some writes couldn't be uploaded. They stay in $T/a" \
+like "$(tail -n3 "$T/a.log")" "some writes couldn't be uploaded to $s. They stay in $T/a" \
     '... and the log says so'
 ok '... mounted again, while it is down' on a "$m" ,offline,store_timeout=4s
 ok '... written' load
@@ -184,6 +184,7 @@ like "$(pagefs umount "$m" 2>&1)" "last writes made here .* aren't part of the v
 umount_vol "$T/b.mnt"
 ok 'mounted again with the store' on a "$m"
 is "$(cd "$m/branches/main" && ls ours theirs 2>/dev/null)" theirs '... it has what the other wrote'
+outputs '... and its own as a branch' ours cat "$m"/branches/unsent-main-*/ours
 umount_vol "$m"
 ok 'whole' pagefs check "$T/a"
 kill -TERM "$proxy"

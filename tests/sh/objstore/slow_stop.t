@@ -89,6 +89,22 @@ for option in nosupervise supervise; do
     outputs '... which has everything' "$option" in_bucket main/orders
 done
 
+# ---- an offline mount of an old copy of the directory --------------------------------------------
+
+cp -a "$T/a" "$T/old"
+on a "$m" -o "$options" && echo newer >"$m/orders" && umount_vol "$m"
+on a "$m" -o "$options" && lose a "$m"
+mv "$T/old" "$T/a"
+echo 'refuse 1' >"$T/harm"
+on a "$m" -o "$options,offline" && echo offline >"$m/orders"
+fails 16 "couldn't be uploaded" 'an offline mount ends with an error' pagefs umount "$m"
+rm "$T/harm"
+on a "$m" -o "$options" || bail 'no mount'
+outputs '... the bucket has gone on without it' newer cat "$m/orders"
+quietly pagefs branch rescue -V "$m" "$T"/a/unsent/*
+outputs '... but what it wrote is kept' offline cat "$m"/.pagefs/branches/unsent-main-*/orders
+umount_vol "$m"
+
 # ---- a store that is away at boot ----------------------------------------------------------------
 
 echo 'refuse 1' >"$T/harm"
@@ -99,4 +115,22 @@ ok '... but with _netdev it waits' on a "$m" -o store_timeout=1s,_netdev
 umount_vol "$m"
 s=s3://plain/nothing prints 1 mkfs.pagefs '... though not for a volume to be made' \
     on b "$m" -o _netdev
+
+# ---- systemd allows the time ---------------------------------------------------------------------
+
+need systemd-escape
+cat >"$T/fstab" <<'END'
+s3://bucket/a /srv/my\040db pagefs branch=main,_netdev,nofail 0 0
+s3://bucket/b /srv/limited pagefs _netdev,x-systemd.mount-timeout=5min 0 0
+/srv/volume /srv/local pagefs nofail 0 0
+server:/home /home nfs _netdev 0 0
+END
+generated() {
+    SYSTEMD_FSTAB=$T/fstab sh "$top/packaging/pagefs-generator" "$T/units" &&
+        env -C "$T/units" grep -r Sec=
+}
+outputs 'only units that need it lose their time limit' \
+    'srv-my\x20db.mount.d/10-pagefs.conf:TimeoutSec=infinity' generated
+echo 's3://bucket/c /srv/needed pagefs _netdev 0 0' >"$T/fstab"
+says 'remote-fs.target.d.*JobTimeoutSec' '... and logins never wait for ever' generated
 done_testing

@@ -1,4 +1,5 @@
 #!/bin/bash
+# tier: quick
 # sanitizers: yes
 # What a machine hadn't uploaded before a takeover becomes a branch when it returns, or stays on its
 # disk. Plain directories, which get the same operations, say what those branches must hold.
@@ -34,7 +35,9 @@ unsent() { pagefs status -j "$1" | jq -r '[.unsent[] | .branch // "directory"] |
 names() { unsent "$m" | sed -E 's/-20[0-9T.]+//g'; }
 same() { diff -r "$T/want/$1" "$b/$2"*; }
 all_same() { same main unsent-main && same dev unsent-dev && same theirs main; }
-delete_unsent() { for name in $(unsent "$m"); do pagefs branch delete -V "$m" "$name" || return; done; }
+delete_unsent() {
+    for name in $(unsent "$m"); do pagefs branch delete -V "$m" "$name" || return; done
+}
 # Machine b takes over, and writes.
 take_over() { on b "$m" -o takeover && change "$1" "$b/main" "$T/want/theirs"; }
 

@@ -86,7 +86,8 @@ stopped_at=$(end_lsn)
 says 'its writers wait' 'without the store, status says why writers wait' pagefs status "$m"
 ok '... a copy can be written' timeout 30 dd if=/dev/zero of="$copy/file" count=1 conv=fsync
 says '^[0-5]$' '... no more than 4 s are at risk' \
-    awk 'NR == 1 { first = $1 } END { print $1 - first }' "$m/.pagefs/snapshots/main@${stopped_at/\//-}/orders"
+    awk 'NR == 1 { first = $1 } END { print $1 - first }' \
+    "$m/.pagefs/snapshots/main@${stopped_at/\//-}/orders"
 rm "$T/harm"
 goes_on() { test "$(end_lsn)" != "$stopped_at"; }
 ok '... they go on with the store' wait_for 60 goes_on

@@ -14,12 +14,12 @@ store=s3://plain/served
 quietly mkfs.pagefs "$store"
 
 # The first one would need a minute and a half for the table.
-ps_extra=(-o "store_max_send=512K,cache_dir=$T/cache")
+ps_extra=(-o "store_max_send=1M,cache_dir=$T/cache")
 several_start a && wait_for 60 serves a 0
 ps_extra=(-o "store_timeout=4s,journal_upload_interval=1h,cache_dir=$T/cache")
 several_start b && wait_for 60 stands_by b 0
 elsewhere m branch=main || bail 'no mount'
-noise "$T/m/table" 45
+noise "$T/m/table" 90
 sum=$(cksum <"$T/m/table")
 began=${EPOCHREALTIME/./}
 kill "${pid[a]}"
