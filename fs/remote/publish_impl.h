@@ -68,7 +68,7 @@ struct pub_branch {
     pfs_lsn reach;       /* a root that ends earlier is incomplete */
     pfs_lsn needed;      /* this round uploads at least this far; PFS_LSN_MAX: to the head */
     uint64_t turn;       /* counts up with each piece of any branch: when it last had one */
-    uint64_t name_hash;  /* of its name at the last round that published a catalog; 0: none */
+    uint64_t label;      /* pfs_mirror_label() in the published catalog; 0: not known */
     pfs_lsn dated;       /* the newest uploaded data ends here, */
     uint64_t dated_ns;   /* and was written then */
 

@@ -12,10 +12,8 @@
  * has main's new commits and 10 MiB of the copy. Main is never more than two slices behind, and the
  * copy is complete after 15 of them. */
 #include <stdlib.h>
-#include <string.h>
 
 #include "base/bytes.h"
-#include "base/checksum.h"
 #include "base/clock.h"
 #include "fs/remote/publish_impl.h"
 
@@ -68,19 +66,15 @@ void pfs_pub_note_speed(struct pfs_publisher *p, uint64_t bytes, uint64_t ns)
 
 /* --- what the catalog needs ------------------------------------------------------------------- */
 
-static uint64_t hash_name(const struct pfs_branch_ref *ref)
-{
-    return pfs_hash(ref->name, strlen(ref->name), ref->purpose) | 1;
-}
-
 /* Whether the catalog's entry says something about the branch's contents that no root has said
  * yet. Programs fill a branch and then rename it, or call it masked. After a takeover, an earlier
  * state must not appear under that name. */
-static bool vouches_for_contents(const struct pub_branch *b, const struct pfs_branch_ref *ref)
+static bool vouches_for_contents(struct pfs_publisher *p, const struct pub_branch *b,
+                                 const struct pfs_branch_ref *ref)
 {
-    if (b->name_hash)
-        return b->name_hash != hash_name(ref);
-    return ref->purpose != PFS_FOR_USER;
+    const uint64_t before = b->label ? b->label : pfs_mirror_first_label(p->config.volume, b->id);
+
+    return pfs_mirror_label(ref) != before;
 }
 
 void pfs_pub_note_names(struct pfs_publisher *p, const struct pfs_catalog *c)
@@ -89,7 +83,7 @@ void pfs_pub_note_names(struct pfs_publisher *p, const struct pfs_catalog *c)
         const struct pfs_branch_ref *ref = pfs_catalog_branch(c, b->id);
 
         if (ref)
-            b->name_hash = hash_name(ref);
+            b->label = pfs_mirror_label(ref);
     }
 }
 
@@ -140,7 +134,7 @@ int pfs_pub_plan_needs(struct pfs_publisher *p, const struct pfs_catalog *c, uin
         struct pub_branch *b = turns[i].b;
 
         if (whole == PUB_ALL || whole == b->id ||
-            (is_new && vouches_for_contents(b, pfs_catalog_branch(c, b->id))))
+            (is_new && vouches_for_contents(p, b, pfs_catalog_branch(c, b->id))))
             b->needed = PFS_LSN_MAX;
         else
             b->needed = is_new ? pfs_catalog_reach(c, b->id) : 0;

@@ -13,6 +13,19 @@
 
 #define GRACE_NS (25 * PFS_NS_PER_S) /* a lag of one interval and this much more is a problem */
 
+/* After a crash, only opening a branch tells what it has. With safekeepers that could wait for a
+ * quorum, and nothing is at risk. */
+static void open_if_unknown(struct pfs_publisher *p, const struct pfs_catalog *c, uint32_t id)
+{
+    static const struct pfs_mirrored anything = {.end = PFS_LSN_MAX};
+    struct pfs_store *store;
+
+    if (p->settled || c->safekeepers.n > 0)
+        return;
+    if (pfs_mirror_look(p->config.volume, id, &anything, &store) == 0 && store)
+        pfs_mirror_look_end(p->config.volume, store);
+}
+
 void pfs_publisher_backlogs(struct pfs_publisher *p, pfs_backlog_cb *cb, void *ctx)
 {
     struct pfs_volume *vol = p->config.volume;
@@ -30,6 +43,8 @@ void pfs_publisher_backlogs(struct pfs_publisher *p, pfs_backlog_cb *cb, void *c
 
         if (!b)
             continue;
+        if (ref->made)
+            open_if_unknown(p, c, b->id);
         backlog = pfs_mirror_backlog(vol, b->id, pfs_max64(b->end, ref->start));
         cb(ctx, ref, pfs_mirror_is_production(vol, c, b->id), &backlog);
     }

@@ -42,6 +42,7 @@ struct pfs_branch_entry {
     unsigned looks;                  /* short references (mirror.h), for which nobody has to wait */
     bool alone;                      /* pfs_entry_alone() is running */
     bool catching_up;                /* pfs_entry_catch_up() is running */
+    _Atomic uint64_t first_label;    /* pfs_mirror_first_label() */
     struct pfs_mirrored closed;      /* its contents when it was last closed; 0: it never was */
     /* While open: the rule given to the store (volume_retain.c). */
     struct pfs_retain rule;

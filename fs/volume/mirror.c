@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/checksum.h"
 #include "base/clock.h"
 #include "fs/volume/volume_impl.h"
 
@@ -44,6 +45,23 @@ struct pfs_backlog pfs_mirror_backlog(struct pfs_volume *vol, uint32_t id, pfs_l
         backlog = (struct pfs_backlog){uploaded, entry->closed.end, entry->closed.unsent_since_ns};
     pthread_mutex_unlock(&vol->mu);
     return backlog;
+}
+
+uint64_t pfs_mirror_label(const struct pfs_branch_ref *ref)
+{
+    return pfs_hash(ref->name, strlen(ref->name), ref->purpose) | 1;
+}
+
+uint64_t pfs_mirror_first_label(struct pfs_volume *vol, uint32_t id)
+{
+    const struct pfs_branch_entry *entry;
+    uint64_t label;
+
+    pthread_mutex_lock(&vol->mu);
+    entry = pfs_entry_find(vol, id);
+    label = entry ? entry->first_label : 0;
+    pthread_mutex_unlock(&vol->mu);
+    return label;
 }
 
 bool pfs_mirror_is_production(struct pfs_volume *vol, const struct pfs_catalog *c, uint32_t id)

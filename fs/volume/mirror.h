@@ -28,6 +28,11 @@ void pfs_mirror_look_end(struct pfs_volume *vol, struct pfs_store *store);
  * a branch that this process hasn't opened. */
 struct pfs_backlog pfs_mirror_backlog(struct pfs_volume *vol, uint32_t id, pfs_lsn uploaded);
 
+/* A hash of a branch's name and purpose; never 0. The same as of its first opening, before anything
+ * was written to it; 0 if another process did that. */
+uint64_t pfs_mirror_label(const struct pfs_branch_ref *ref);
+uint64_t pfs_mirror_first_label(struct pfs_volume *vol, uint32_t id);
+
 /* Whether a branch is uploaded first: it is the default branch, protected, or the mounted one. */
 bool pfs_mirror_is_production(struct pfs_volume *vol, const struct pfs_catalog *c, uint32_t id);
 

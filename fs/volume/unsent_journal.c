@@ -11,6 +11,7 @@
 #include "base/bytes.h"
 #include "base/cancel.h"
 #include "base/path.h"
+#include "fs/store/manifest.h"
 #include "fs/store/marks.h"
 #include "fs/tree/ivalue.h"
 #include "wal/reader.h"
@@ -24,19 +25,27 @@ static struct pfs_path journal_dir(const struct pfs_unsent_journal *j)
     return pfs_path("branches/%u/journal", j->id.branch);
 }
 
-struct oldest_segment {
-    const struct pfs_segment_id *id;
-    pfs_lsn start;
-};
-
-static int note_segment(void *ctx, const char *name)
+/* Trimmed segments keep their names until they are reused, in any order, and one may have its new
+ * header already. So go back from where the layers end, as long as there is no gap. */
+static int find_oldest_segment(struct pfs_unsent_journal *j, pfs_lsn *out)
 {
-    struct oldest_segment *oldest = ctx;
-    pfs_lsn start;
+    const uint64_t size = pfs_segment_size(&j->id);
+    struct pfs_manifest m;
+    struct pfs_file *file;
+    int err = pfs_manifest_read(j->io, pfs_path("branches/%u", j->id.branch).s, &m);
 
-    if (pfs_segment_parse_name(oldest->id, name, &start) == 0)
-        oldest->start = pfs_min64(oldest->start, start);
-    return 0;
+    if (err)
+        return err;
+    *out = pfs_segment_start(&j->id, m.flushed);
+    j->durable = m.durable;
+    pfs_manifest_release(&m);
+    for (; *out >= size; *out -= size) {
+        err = pfs_segment_open(j->io, journal_dir(j).s, &j->id, *out - size, PFS_IO_RDONLY, &file);
+        if (err)
+            break;
+        file->ops->close(file);
+    }
+    return err == PFS_ENOENT || err == PFS_ECORRUPT ? 0 : err;
 }
 
 /* Set j->first if this segment has a record. A journal that was fetched begins in the middle of
@@ -60,16 +69,16 @@ static int search_segment(struct pfs_unsent_journal *j, pfs_lsn start, unsigned 
 
 static int find_first_record(struct pfs_unsent_journal *j)
 {
-    struct oldest_segment oldest = {&j->id, PFS_LSN_MAX};
-    int err = j->io->ops->list(j->io, journal_dir(j).s, note_segment, &oldest);
+    pfs_lsn oldest;
+    int err = find_oldest_segment(j, &oldest);
     unsigned char *bytes;
 
-    if (err || oldest.start == PFS_LSN_MAX)
+    if (err) /* without a manifest, it was still being fetched or created */
         return err == PFS_ENOENT ? 0 : err;
     bytes = malloc(pfs_segment_size(&j->id));
     if (!bytes)
         return pfs_fail(PFS_ENOMEM, "out of memory");
-    for (pfs_lsn start = oldest.start; !err && !j->first; start += pfs_segment_size(&j->id))
+    for (pfs_lsn start = oldest; !err && !j->first; start += pfs_segment_size(&j->id))
         err = search_segment(j, start, bytes);
     free(bytes);
     return err == PFS_ENOENT ? 0 : err;
@@ -102,6 +111,9 @@ static int walk_records(struct walk *w, int (*visit)(struct walk *w))
     }
     if (err == PFS_ETORN && pfs_reader_check_tail(reader))
         snprintf(j->damage, sizeof(j->damage), "%.511s", pfs_err_message());
+    else if (err == PFS_ETORN && pfs_reader_position(reader) < j->durable)
+        snprintf(j->damage, sizeof(j->damage), "%.64s ends before LSN %s", journal_dir(j).s,
+                 pfs_lsn_print(j->durable).s);
     pfs_reader_destroy(reader);
     return err == PFS_ETORN || err == STOP ? 0 : err;
 }

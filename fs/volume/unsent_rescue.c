@@ -6,7 +6,7 @@
  *   is partly unsent              has the branch              after the last common record
  *   is wholly unsent              has it unwritten, or not    at the fork, in the rescued parent if
  *                                                             that state was unsent, too
- *   lacks its beginning           doesn't have the branch     (none: it was deleted there) */
+ *   lacks its beginning           doesn't have the branch     nowhere: that is an error */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -135,6 +135,9 @@ static int find_start(struct rescue *r, struct old_branch *b, struct pfs_point *
             err = find_fork(r, b, out);
         else if (store)
             err = find_common(r, b, store, out);
+        else
+            err = pfs_fail(PFS_ERANGE, "it was deleted after the takeover, with the state on which "
+                                       "its last writes build; a backup may have that");
     }
     if (store)
         pfs_volume_put(r->vol, store);

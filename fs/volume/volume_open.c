@@ -214,6 +214,8 @@ int pfs_entry_open(struct pfs_volume *vol, const struct pfs_catalog *c,
 
     if (!ref)
         return pfs_fail(PFS_ENOENT, "the volume has no branch with number %u", entry->id);
+    if (!ref->made)
+        entry->first_label = pfs_mirror_label(ref);
     configure(vol, c, ref, &config, dir);
     err = vol->role->open_store(vol, c, entry, &config, &store);
     entry->store = store;

@@ -10,7 +10,7 @@ scripts+=(tests/sh/*/*.t tests/sh/docs/packages.sh packaging/container/*.sh)
 scripts+=(tests/bench/{run,measure,failovers}.sh examples/*/*.sh tests/lint/*.sh)
 scripts+=(tests/sim/*.sh tests/soak/*.t tools/cluster_init/installer.sh)
 scripts+=(tests/kubernetes/{check.t,cluster.sh,images.sh,postgres/entrypoint.sh})
-scripts+=(tests/platforms/* packaging/{portable,rpm}/*.sh)
+scripts+=(tests/platforms/* packaging/{portable,rpm}/*.sh packaging/pagefs-generator)
 
 # The given files, and those that source one of them, however indirectly.
 with_their_users() {

@@ -7,6 +7,7 @@
 . "$(dirname "$0")/../examples.sh"
 . "$(dirname "$0")/../quorum.sh"
 . "$(dirname "$0")/guide_cluster.sh"
+. "$(dirname "$0")/guide_bucket.sh"
 need_mounts
 need git dh lintian mmdebstrap systemd-nspawn nsenter jq python3
 
@@ -131,6 +132,8 @@ quietly there 'pagefs umount /srv/beside
     systemctl stop srv-main.mount
     sed -i "\, /srv/main ,d" /etc/fstab
     systemctl daemon-reload' || give_up
+
+bucket_under_systemd
 
 guide upgrade
 ok '... the servers run' wait_for 180 both_run || give_up

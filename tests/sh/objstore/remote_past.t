@@ -161,8 +161,8 @@ touch "$main"/more-{1..9}
 mkdir "$T/m/branches/release" && echo release >"$T/m/branches/release/release"
 ok '... that was used is cloned to again' pagefs clone --force "$T/a" "file://$T/copy"
 s=file://$T/copy on d "$T/n" || bail 'no mount'
-is "$(cd "$T/n/branches" && echo * && cat release/release)" 'dev main release
-release' '... and is the original again'
+is "$(ls "$T/n/branches" && cat "$T/n/branches/release/release")" "$(ls "$T/m/branches")
+release" '... and is the original again'
 echo new >"$T/n/branches/release/new"
 is "$(cat "$T/n/branches/release/release")" release '... in which no new file is an old one'
 umount_vol "$T/n"

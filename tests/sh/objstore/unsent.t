@@ -127,8 +127,7 @@ done
 
 leave_unsent 9
 cp -a "$T/a" "$T/damaged"
-segment=$(find "$T/damaged/branches/1/journal" -name '*.seg' | sort | head -n1)
-flip "$segment" 20
+for file in "$T"/damaged/branches/1/journal/*.seg; do flip "$file" 20; done
 fails 1 'header' 'a damaged journal is no success' pagefs branch rescue -V "$m" "$T/damaged"
 quietly pagefs retention -V "$m" --time 0 && quietly pagefs gc -V "$m"
 umount_vol "$m"
