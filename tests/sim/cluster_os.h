@@ -72,6 +72,12 @@ struct os_machine {
     uint64_t refusals;    /* of writes that didn't fit its disk */
     uint64_t got_bytes;   /* sent to it by the network */
     unsigned trap;        /* the process stalls after so many steps; 0: it doesn't */
+
+    /* Its link to the object store: */
+    uint64_t upload_bytes_per_s; /* for all its puts together; 0: no limit */
+    uint64_t link_busy_ns;       /* until when it carries what was sent so far */
+    unsigned loses_reply_in;     /* after so many puts, one has an unknown outcome; 0: none */
+    uint64_t lost_reply_ns;      /* when that last happened */
 };
 
 struct os {
@@ -81,6 +87,7 @@ struct os {
     uint64_t switches, stalls, waits;
     unsigned switch_in, stall_in; /* one in so many steps; 0: none */
     uint64_t stall_max_ns, latency_ns, sync_ns;
+    uint64_t store_timeout_ns; /* the object store's option `timeout` */
     struct os_machine machines[OS_MACHINES];
     bool blocked[OS_MACHINES][OS_MACHINES]; /* from, to; call os_net_changed() */
     uint64_t net_due_ns;

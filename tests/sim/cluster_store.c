@@ -1,18 +1,53 @@
 /* The object store: a directory, at the end of a network. A request takes time on its way there and
- * back, and is carried out in one step. If the way back is cut, the caller doesn't learn that. */
+ * back, and is carried out in one step. If the way back is cut, the caller doesn't learn that.
+ * A machine's puts share the bandwidth of its link. */
+#include "base/bytes.h"
 #include "base/clock.h"
 #include "objstore/objstore_impl.h"
 #include "tests/sim/cluster_os.h"
 
-#define TIMEOUT_NS (60 * SEC)
+#define PACKETS_PER_S 5 /* in which a limited link carries data */
 
 static const struct pfs_objstore_ops *dir_ops;
 
+/* When a call gives up if it makes no progress from now on. */
+static uint64_t limit_of(const struct pfs_obj_call *call)
+{
+    if (call->deadline_ns)
+        return call->deadline_ns;
+    return os->now_ns + (call->patience_ns ? call->patience_ns : os->store_timeout_ns);
+}
+
+/* Send the body of a put. Progress extends the limit only for a call with patience_ns. */
+static int upload(const struct pfs_obj_call *call, uint64_t len)
+{
+    struct os_machine *m = &os->machines[os_self->machine];
+    uint64_t until_ns = limit_of(call);
+
+    while (len > 0 && m->upload_bytes_per_s) {
+        const uint64_t part = pfs_min64(len, m->upload_bytes_per_s / PACKETS_PER_S);
+
+        if (pfs_obj_canceled(call))
+            return pfs_fail(PFS_ECANCELED, "the upload was canceled");
+        if (os->now_ns >= until_ns)
+            return pfs_fail(PFS_EUNKNOWN, "the upload has timed out");
+        if (os->blocked[os_self->machine][OS_CONTROL]) {
+            os_sleep(SEC / PACKETS_PER_S);
+            continue;
+        }
+        m->link_busy_ns =
+            pfs_max64(m->link_busy_ns, os->now_ns) + part * SEC / m->upload_bytes_per_s;
+        os_wait(NULL, m->link_busy_ns);
+        len -= part;
+        if (call->patience_ns)
+            until_ns = limit_of(call);
+    }
+    return 0;
+}
+
 static int travel(const struct pfs_obj_call *call, unsigned from, unsigned to)
 {
-    const uint64_t until_ns =
-        call->deadline_ns ? call->deadline_ns
-                          : os->now_ns + (call->patience_ns ? call->patience_ns : TIMEOUT_NS);
+    const uint64_t until_ns = limit_of(call);
 
     os_step();
     os_sleep(os_span(os->latency_ns, 20 * os->latency_ns) +
@@ -49,11 +84,21 @@ static int put(struct pfs_objstore *store, const struct pfs_obj_call *call, cons
                const void *data, size_t len, enum pfs_obj_if cond, const char *etag,
                struct pfs_obj_info *info)
 {
-    const int err = arrive(call);
+    struct os_machine *m = &os->machines[os_self->machine];
+    int err = upload(call, len);
 
-    return err ? err
-               : come_back(call, dir_ops->put(store, call, name, data, len, cond, etag, info),
-                           PFS_EUNKNOWN);
+    if (!err)
+        err = arrive(call);
+    if (err)
+        return err;
+    err =
+        come_back(call, dir_ops->put(store, call, name, data, len, cond, etag, info), PFS_EUNKNOWN);
+    if (m->loses_reply_in && --m->loses_reply_in == 0) {
+        os_say("FAULT the reply to the put of %s is lost", name);
+        m->lost_reply_ns = os->now_ns;
+        return pfs_fail(PFS_EUNKNOWN, "the store's answer was lost");
+    }
+    return err;
 }
 
 static int get(struct pfs_objstore *store, const struct pfs_obj_call *call, const char *name,
@@ -106,5 +151,6 @@ WRAP(int, pfs_obj_dir_open, const char *path, const struct pfs_obj_options *opti
     ops.list = list;
     ops.remove = remove_some;
     (*out)->ops = &ops;
+    (*out)->timeout_ns = os->store_timeout_ns;
     return 0;
 }

@@ -79,6 +79,7 @@ static void set_up(uint64_t seed, const char *scenario)
     os->switch_in = (unsigned)os_span(4, 256);
     os->latency_ns = os_span(20 * US, 2 * MS);
     os->sync_ns = os_span(50 * US, 2 * MS);
+    os->store_timeout_ns = 60 * SEC;
     world->members = ((1u << (os_one_in(4) ? 4 + os_below(2) : 3)) - 1) << FIRST_KEEPER;
     world->flush_bytes = os_span(32 << 10, 1 << 20);
     world->idle_s = world->trial->name ? PFS_MOUNT_IDLE_DEFAULT : (unsigned)os_span(1, 64);
@@ -242,6 +243,9 @@ static void cause_faults(void)
     os->stall_in = os_one_in(4) ? 0 : (unsigned)os_span(300, 10000);
     os->stall_max_ns = os_one_in(3) ? 16 * SEC : 200 * MS;
     os->stall_in *= os->stall_max_ns > SEC ? 8 : 1;
+    if (os_one_in(2)) /* then an owner that is stopped has something left to upload */
+        for (unsigned i = FIRST_SERVER; i < FIRST_CLIENT; i++)
+            os->machines[i].upload_bytes_per_s = os_span(2 << 10, 64 << 10);
     cause_faults_until(end_ns, gap_ns);
     /* A change of members needs all of the new ones, and may have wiped a disk. */
     if (!world->change.leaves && !world->change.joins && !os_one_in(4)) {
@@ -292,6 +296,11 @@ void world_run(uint64_t seed, const char *scenario)
 {
     json_object_seed(1);
     os_begin(seed);
+    if (scenario ? strcmp(scenario, "bucket") == 0 : seed % 12 == 4) { /* never a trial's seed */
+        world->name = "bucket";
+        bucket_run();
+        return;
+    }
     set_up(seed, scenario);
     make_volume();
     if (world->trial->name)

@@ -93,7 +93,19 @@ struct member_change {
     unsigned by;            /* the machine whose request is under way; 0: none */
 };
 
-enum count { ACKS, READS, ELECTIONS, OWNERS, FENCED, CHANGES, MEMBER_CHANGES, INJECTED, COUNTS };
+enum count {
+    ACKS,
+    READS,
+    ELECTIONS,
+    OWNERS,
+    FENCED,
+    CHANGES,
+    MEMBER_CHANGES,
+    INJECTED,
+    AUDITS,
+    RESCUES,
+    COUNTS
+};
 
 struct world {
     const char *name; /* of the scenario or trial */
@@ -121,6 +133,8 @@ static inline struct host *this_host(void)
 /* Direct a run in the working directory; `os` and `world` are shared and zeroed. scenario: a name,
  * or NULL. Returns if no rule was broken. */
 void world_run(uint64_t seed, const char *scenario);
+/* Direct the scenario "bucket", for world_run() (cluster_bucket.h). */
+void bucket_run(void);
 /* For trials: start a machine's process; let time pass; let it pass until something is done, which
  * is a matter of progress. */
 void world_start(unsigned machine);

@@ -1,12 +1,13 @@
 /* The shipped safekeepers, pageservers and mounts of a served volume under faults: runs seeds as
- * the environment says. cluster_os.h tells how, and cluster_model.h what is checked.
+ * the environment says. cluster_os.h tells how, and cluster_model.h what is checked. The scenario
+ * "bucket" has a volume without servers instead, and its own rules (cluster_bucket.h).
  *
  *   (nothing)                  the short list of fixed runs below
  *   TIER=full                  the long one
  *   SEED=n                     replay this one, and print its trace
  *   DETAIL=ms                  ... with each step in the half second from this time on
  *   SEEDS, SIM_SECONDS         how many to run from SEED_BASE on, or for how much CPU time
- *   SCENARIO=name              one of cluster_world.c or cluster_trials.c, whatever the seed
+ *   SCENARIO=name              "bucket", or one of cluster_world.c or cluster_trials.c
  *   SURVEY=1                   go on after failures, with one line for each
  *   EXCEPT="rule…"             go on within a run if one of these is broken */
 #include <inttypes.h>
@@ -42,12 +43,19 @@ static const struct run once_failed[] = {
     {2035, "owners"}, /* the answer to a promotion described another branch */
     {2152, "names"},  /* each barrier was given up before it turned to an election */
     {70840, "all"},   /* a promotion that had waited for a reset answered for another branch */
+    {12, "bucket"},   /* a rescue took the gap after a spare segment for damage */
+    {54, "bucket"},   /* after a second takeover, rescued writes were in a branch that expires */
+    {6, "bucket"},    /* a new branch had its final name in the bucket before its data */
+    {13, "bucket"},   /* after a crash, the status showed no lag for unopened branches */
 };
 #define ONCE_FAILED (sizeof(once_failed) / sizeof(once_failed[0]))
 
 /* After those come the seeds from 1 on. Every third is a trial, so the long list has each once. */
 #define SHORT_SEEDS 2
 #define FULL_SEEDS  (3 * TRIALS)
+/* Last come these of the scenario "bucket". */
+#define SHORT_BUCKET_SEEDS 1
+#define FULL_BUCKET_SEEDS  16
 
 static struct {
     uint64_t seeds, failures, steps, switches, stalls, simulated_ns, counts[COUNTS];
@@ -194,8 +202,9 @@ static void count(void)
 
 static void print_totals(void)
 {
-    static const char *const names[COUNTS] = {"fsyncs", "reads",    "elections",          "owners",
-                                              "fenced", "requests", "changes of members", "faults"};
+    static const char *const names[COUNTS] = {
+        "fsyncs", "reads",  "elections",      "owners", "fenced", "requests", "changes of members",
+        "faults", "audits", "unsent branches"};
 
     printf("# %" PRIu64 " seeds in %" PRIu64 " ms of CPU: %" PRIu64 " simulated seconds, %" PRIu64
            " steps, %" PRIu64 " switches, %" PRIu64 " stalls of threads\n#",
@@ -235,12 +244,19 @@ static bool choose_run(uint64_t i, struct run *out)
     uint64_t seeds = getenv("SEED") ? 1 : number("SEEDS", 0);
 
     if (!seeds && !ms) {
-        seeds = tier && strcmp(tier, "full") == 0 ? FULL_SEEDS : SHORT_SEEDS;
+        const bool is_full = tier && strcmp(tier, "full") == 0;
+
+        seeds = is_full ? FULL_SEEDS : SHORT_SEEDS;
         if (!scenario && i < ONCE_FAILED) {
             *out = once_failed[i];
             return true;
         }
         i -= scenario ? 0 : ONCE_FAILED;
+        if (!scenario && i >= seeds) {
+            i -= seeds;
+            seeds = is_full ? FULL_BUCKET_SEEDS : SHORT_BUCKET_SEEDS;
+            scenario = "bucket";
+        }
     }
     *out = (struct run){number("SEED", number("SEED_BASE", 1)) + i, scenario};
     return seeds ? i < seeds : cpu_ms() < ms;
@@ -274,7 +290,7 @@ int main(int argc, char **argv)
         }
     }
     print_totals();
-    printf("%sok 1 - no rule of served volumes is broken\n", total.failures ? "not " : "");
+    printf("%sok 1 - no rule is broken\n", total.failures ? "not " : "");
     same = total.failures || replays(first, hash);
     printf("%sok 2 - seed %" PRIu64 " replays exactly%s\n1..2\n", same ? "" : "not ", first.seed,
            total.failures ? " # SKIP" : "");
