@@ -1,6 +1,8 @@
 #include "net/http_client.h"
 
 #include <curl/curl.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -16,6 +18,7 @@
 #define CONNECT_MS   5000
 #define SLOW_BYTES_S 1000 /* less than this, for SLOW_S seconds, counts as a hang */
 #define SLOW_S       10
+#define UNSENT_BYTES (256 << 10) /* in the kernel's buffer */
 #define IDLE_MAX     64
 
 /* The idle connections to one place. Guarded by pools_mu. */
@@ -39,6 +42,7 @@ struct exchange {
     struct pfs_http_answer *answer;
     size_t body_at; /* bytes of the request's body passed to curl */
     size_t error_len;
+    uint64_t moved_bytes, moved_ns; /* how far it has come, and when; 0: nowhere yet */
     bool sent, resend_refused;
     int ca_fd; /* a file in memory with the certificates, or -1 */
     int err;   /* our own error in a callback */
@@ -303,8 +307,9 @@ static int on_seek(void *arg, curl_off_t offset, int origin)
 }
 
 /* Move the deadline if the transfer has come further than ever, and check it. */
-static bool is_in_time(const struct pfs_http_request *r, uint64_t sent_bytes)
+static bool is_in_time(struct exchange *x, uint64_t sent_bytes)
 {
+    const struct pfs_http_request *r = x->request;
     const uint64_t bytes = sent_bytes + (r->into ? r->into->len : 0), now = pfs_mono_ns();
     struct pfs_http_progress *progress = r->progress;
 
@@ -312,7 +317,12 @@ static bool is_in_time(const struct pfs_http_request *r, uint64_t sent_bytes)
         progress->furthest_bytes = bytes;
         progress->deadline_ns = now + progress->patience_ns;
     }
-    return now < progress->deadline_ns;
+    if (bytes > x->moved_bytes) {
+        x->moved_bytes = bytes;
+        x->moved_ns = now;
+    }
+    return now < progress->deadline_ns ||
+           (x->moved_ns && now - x->moved_ns < progress->patience_ns);
 }
 
 static int on_progress(void *arg, curl_off_t down_all, curl_off_t down, curl_off_t up_all,
@@ -323,7 +333,7 @@ static int on_progress(void *arg, curl_off_t down_all, curl_off_t down, curl_off
     (void)down_all, (void)down, (void)up_all;
     if (x->request->cancel && *x->request->cancel)
         return 1;
-    if (!x->request->progress || is_in_time(x->request, (uint64_t)up))
+    if (!x->request->progress || is_in_time(x, (uint64_t)up))
         return 0;
     x->err = pfs_fail(PFS_EIO, "%s", curl_easy_strerror(CURLE_OPERATION_TIMEDOUT));
     return 1;
@@ -343,6 +353,16 @@ static bool may_send(struct exchange *x)
     return !x->resend_refused;
 }
 
+/* Otherwise the kernel takes megabytes at once, and a slow link looks silent while they drain. */
+static int limit_unsent(void *arg, curl_socket_t fd, curlsocktype purpose)
+{
+    const int bytes = UNSENT_BYTES;
+
+    (void)arg, (void)purpose;
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &bytes, sizeof(bytes));
+    return CURL_SOCKOPT_OK;
+}
+
 #if CURL_AT_LEAST_VERSION(7, 80, 0)
 static int on_send(void *arg, char *ip, char *local_ip, int port, int local_port)
 {
@@ -357,6 +377,7 @@ static int on_send(void *arg, char *ip, char *local_ip, int port, int local_port
 
 static CURLcode perform(struct exchange *x)
 {
+    curl_easy_setopt(x->curl, CURLOPT_SOCKOPTFUNCTION, limit_unsent);
     curl_easy_setopt(x->curl, CURLOPT_PREREQFUNCTION, on_send);
     curl_easy_setopt(x->curl, CURLOPT_PREREQDATA, x);
     return curl_easy_perform(x->curl);
@@ -372,9 +393,8 @@ static void note_sent(struct exchange *x)
 
 static int on_socket(void *arg, curl_socket_t fd, curlsocktype purpose)
 {
-    (void)fd, (void)purpose;
     note_sent(arg);
-    return may_send(arg) ? CURL_SOCKOPT_OK : CURL_SOCKOPT_ERROR;
+    return may_send(arg) ? limit_unsent(arg, fd, purpose) : CURL_SOCKOPT_ERROR;
 }
 
 /* An older curl has no callback before a send. But a handle has only one connection that suits a
@@ -418,6 +438,13 @@ static void trust(struct exchange *x, char *ca)
         curl_easy_setopt(x->curl, CURLOPT_CAINFO, ca ? ca : system_ca);
 }
 
+/* A proxy may be passing on a long body that it has buffered, so each attempt waits longer. */
+static long silence_s(const struct pfs_http_request *r)
+{
+    return r->progress && r->body_len > UNSENT_BYTES ? SLOW_S * (1L + 2L * r->progress->timeouts)
+                                                     : SLOW_S;
+}
+
 static void set_up(const struct pfs_http *http, struct exchange *x, struct curl_slist *headers,
                    long timeout_ms)
 {
@@ -440,7 +467,7 @@ static void set_up(const struct pfs_http *http, struct exchange *x, struct curl_
                      timeout_ms < CONNECT_MS ? timeout_ms : (long)CONNECT_MS);
     curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, r->progress ? 0L : timeout_ms);
     curl_easy_setopt(curl, CURLOPT_LOW_SPEED_LIMIT, r->patient ? 0L : (long)SLOW_BYTES_S);
-    curl_easy_setopt(curl, CURLOPT_LOW_SPEED_TIME, (long)SLOW_S);
+    curl_easy_setopt(curl, CURLOPT_LOW_SPEED_TIME, silence_s(r));
     curl_easy_setopt(curl, CURLOPT_MAX_SEND_SPEED_LARGE, (curl_off_t)http->max_send);
     curl_easy_setopt(curl, CURLOPT_MAX_RECV_SPEED_LARGE, (curl_off_t)http->max_receive);
     curl_easy_setopt(curl, CURLOPT_HTTPHEADER, headers);
@@ -528,6 +555,8 @@ int pfs_http_exchange(struct pfs_http *http, const struct pfs_http_request *requ
     answer->status = (int)status;
     answer->sent = x.sent;
     answer->untrusted = code == CURLE_PEER_FAILED_VERIFICATION || code == CURLE_SSL_CACERT_BADFILE;
+    if (code == CURLE_OPERATION_TIMEDOUT && request->progress)
+        request->progress->timeouts++;
     if (code != CURLE_OK)
         err = failure(&x, code);
     curl_slist_free_all(headers);

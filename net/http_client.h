@@ -15,11 +15,13 @@ struct pfs_http;
 #define PFS_HTTP_HEADERS_MAX 16
 
 /* A deadline that moves while a transfer advances. The attempts of one request share it, so
- * sending the same bytes again is no progress. */
+ * sending the same bytes again earns no further attempt. But one that has begun may go on for as
+ * long as it moves. */
 struct pfs_http_progress {
     uint64_t patience_ns;
     uint64_t deadline_ns;    /* monotonic: patience_ns after the last progress */
     uint64_t furthest_bytes; /* the most that an attempt has sent and received */
+    unsigned timeouts;       /* attempts that have ended in silence */
 };
 
 struct pfs_http_request {

@@ -137,6 +137,9 @@ static struct pfs_path describe_progress(const char *what, const char *holder, u
     const char *field = strstr(holder, PFS_HOLDER_UNSENT);
     const uint64_t bytes = field ? strtoull(field + strlen(PFS_HOLDER_UNSENT), NULL, 10) : 0;
 
+    if (field && !bytes)
+        return pfs_path("%s: the writes are uploaded; preparing for the next mount, %u s",
+                        pfs_shown(what), (unsigned)(ns / PFS_NS_PER_S));
     return pfs_path("%s: what was written is still being sent, %u s%s", pfs_shown(what),
                     (unsigned)(ns / PFS_NS_PER_S),
                     bytes ? pfs_path(", %s left", pfs_bytes(bytes).s).s : "");
@@ -253,7 +256,7 @@ static int sync_used_volume(const struct server *s, char **argv, bool answers)
 
     if (answers)
         say_still_used(s, argv);
-    if (!pfs_exists(s->volume, "home") || pfs_volume_is_mounted(s->volume))
+    if (!pfs_exists(s->volume, "home"))
         return CMD_OK;
     err = answers ? pfs_client_ask_new(s->volume, json_pack("{s:s}", "op", "sync"), NULL)
                   : pfs_fail(PFS_EIO, "the process that served the mount doesn't answer");

@@ -52,6 +52,7 @@ static json_t *describe_home(const struct pfs_home *home, bool lost)
     json_object_set_new(j, "url", pfs_json_text(home->url));
     json_object_set_new(j, "settled", json_boolean(home->settled));
     json_object_set_new(j, "lost", json_boolean(lost));
+    pfs_json_set_bool(j, "unused", home->settled && home->generation == 0);
     return j;
 }
 

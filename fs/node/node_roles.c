@@ -427,6 +427,8 @@ static int open_source(struct pfs_node *node, const struct role *role)
         if (err != PFS_EIO || !(node->opt->resumes || node->opt->netdev))
             return err;
         pfs_log_warn("mount", "can't continue yet: %s", pfs_err_message());
+        if (node->config.tell && !node->opt->resumes)
+            node->config.tell("no answer yet; trying again, because of option _netdev");
         err = pfs_cancel_sleep(PFS_NS_PER_S);
         if (err)
             return err;

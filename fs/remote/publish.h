@@ -68,8 +68,8 @@ int pfs_publisher_start(struct pfs_publisher *p) PFS_MUST_USE;
  * ends the upload. Returns 0 if everything was published. Errors: PFS_EFENCED; the store's. */
 int pfs_publisher_stop(struct pfs_publisher *p, bool hands_over) PFS_MUST_USE;
 
-/* Return when a root shows all that was written to a branch (0: to any), and the catalog. Waits and
- * fails in the same way. */
+/* Return when a root shows all that was written to a branch (0: to any, and the catalog). Waits
+ * and fails in the same way. */
 int pfs_publish_sync(struct pfs_publisher *p, uint32_t branch) PFS_MUST_USE;
 
 /* Publish everything written so far, including layers, but keep owning the copy. Errors: the

@@ -3,10 +3,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/cancel.h"
 #include "base/clock.h"
 #include "fs/remote/publish_impl.h"
 
-#define TRIES 10
+#define TRIES   10
+#define LOOK_NS (PFS_NS_PER_S / 20)
 
 /* --- once ------------------------------------------------------------------------------------- */
 
@@ -133,11 +135,55 @@ int pfs_publish_all(struct pfs_publisher *p)
     return publish_all(p, false);
 }
 
+/* Sync an open branch that the store knows by its current name, and return its head; or 0. */
+static pfs_lsn sync_known_branch(struct pfs_publisher *p, const struct pub_branch *b)
+{
+    const struct pfs_catalog *c = pfs_volume_catalog(p->config.volume);
+    const struct pfs_branch_ref *ref = pfs_catalog_branch(c, b->id);
+    const bool is_known = ref && b->label == pfs_mirror_label(ref);
+    struct pfs_store *store;
+    pfs_lsn head;
+
+    pfs_volume_catalog_put(p->config.volume, c);
+    if (!is_known || pfs_mirror_look(p->config.volume, b->id, NULL, &store) || !store)
+        return 0;
+    head = pfs_store_head(store);
+    if (pfs_store_sync(store, head))
+        head = 0;
+    pfs_mirror_look_end(p->config.volume, store);
+    return head;
+}
+
+/* A round may wait long for a copy that its catalog needs, but its interim roots show this branch.
+ * Returns false if the caller must run rounds itself, which also report any error. */
+static bool await_background(struct pfs_publisher *p, uint32_t id)
+{
+    const struct pub_branch *b = pfs_pub_branch(p, id);
+    const pfs_lsn head = b && p->runs ? sync_known_branch(p, b) : 0;
+    const uint64_t began_ns = pfs_mono_ns();
+    struct pfs_publisher_stats stats;
+
+    if (!head)
+        return false;
+    pfs_task_wake(p->tasks[PUB_JOURNAL]);
+    for (pfs_lsn end; (end = b->end) < head;) {
+        pfs_pub_show_progress(began_ns, head - end);
+        pfs_publisher_stats(p, &stats);
+        if (*stats.error || stats.fenced || !stats.lag_bytes || pfs_cancel_sleep(LOOK_NS))
+            return false;
+    }
+    return true;
+}
+
 /* A branch that was never opened has only what it inherits, which the catalog needs anyway. */
 int pfs_publish_sync(struct pfs_publisher *p, uint32_t branch)
 {
     int err;
 
+    if (branch && await_background(p, branch))
+        return 0;
+    if (pfs_canceled())
+        return PFS_ECANCELED;
     pthread_mutex_lock(&p->round_mu);
     p->is_awaited = true;
     err = send_all(p, branch, false);

@@ -62,15 +62,15 @@ struct pub_branch {
     bool busy;                    /* was checked in this round */
     struct pfs_piece_ref *pieces; /* heap; ascending; there may be gaps, which layers will fill */
     unsigned n_pieces;
-    pfs_lsn journal;     /* end of the uploaded journal */
-    uint64_t generation; /* of the writer that uploaded it last */
-    bool checked;        /* the pieces are known to belong to this branch's journal */
-    pfs_lsn reach;       /* a root that ends earlier is incomplete */
-    pfs_lsn needed;      /* this round uploads at least this far; PFS_LSN_MAX: to the head */
-    uint64_t turn;       /* counts up with each piece of any branch: when it last had one */
-    uint64_t label;      /* pfs_mirror_label() in the published catalog; 0: not known */
-    pfs_lsn dated;       /* the newest uploaded data ends here, */
-    uint64_t dated_ns;   /* and was written then */
+    pfs_lsn journal;        /* end of the uploaded journal */
+    uint64_t generation;    /* of the writer that uploaded it last */
+    bool checked;           /* the pieces are known to belong to this branch's journal */
+    pfs_lsn reach;          /* a root that ends earlier is incomplete */
+    pfs_lsn needed;         /* this round uploads at least this far; PFS_LSN_MAX: to the head */
+    uint64_t turn;          /* counts up with each piece of any branch: when it last had one */
+    _Atomic uint64_t label; /* pfs_mirror_label() in the published catalog; 0: not known */
+    pfs_lsn dated;          /* the newest uploaded data ends here, */
+    uint64_t dated_ns;      /* and was written then */
 
     char damage[256];     /* guarded by mu: why it can't be uploaded (pfs_pub_excuse()), or "" */
     atomic_bool unseen;   /* the reason is that it can't be opened */
@@ -177,6 +177,11 @@ int pfs_pub_look(struct pfs_publisher *p, struct pub_branch *b, const struct pfs
 bool pfs_pub_is_damaged(struct pfs_publisher *p, const struct pub_branch *b);
 /* The branch was uploaded after all, or deleted. */
 void pfs_pub_forget_damage(struct pfs_publisher *p, struct pub_branch *b);
+
+/* --- publish_stats.c --- */
+
+/* Tell the command that this thread works for how much is left. */
+void pfs_pub_show_progress(uint64_t began_ns, uint64_t left_bytes);
 
 /* --- publish_thread.c --- */
 

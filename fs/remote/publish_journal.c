@@ -320,8 +320,10 @@ static int send_piece(struct pfs_publisher *p, struct pub_branch *b, struct next
     const uint64_t began_ns = pfs_mono_ns();
     int err = send(p, b, next);
 
-    if (err)
+    if (err) {
+        pfs_pub_init_speed(p); /* a shorter piece may get through */
         return err;
+    }
     p->stored_ns = pfs_mono_ns();
     pfs_pub_note_speed(p, next->piece.to - next->piece.from, p->stored_ns - began_ns);
     b->turn = ++p->turns;

@@ -13,8 +13,6 @@
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/failpoint.h"
-#include "base/human_text.h"
-#include "base/waiting.h"
 #include "fs/remote/publish_impl.h"
 #include "fs/remote/writer.h"
 
@@ -214,7 +212,7 @@ static void show_progress(struct pfs_publisher *p, uint64_t began_ns)
     struct pfs_publisher_stats stats;
 
     pfs_publisher_stats(p, &stats);
-    pfs_waiting_set_work(began_ns, pfs_path("uploading, %s left", pfs_bytes(stats.lag_bytes).s).s);
+    pfs_pub_show_progress(began_ns, stats.lag_bytes);
 }
 
 static int send_journals(struct pfs_publisher *p, const struct pfs_catalog *c, uint32_t whole)

@@ -20,8 +20,8 @@
 #define SLICE_NS        (5 * PFS_NS_PER_S / 2)
 #define ROOT_PART       4 /* a slice is at least so many times as long as storing its root */
 #define PIECE_MIN_BYTES (UINT64_C(1) << 20)
-#define FIRST_SPEED     (UINT64_C(2) << 20) /* bytes a second, until it is measured */
-#define SPEED_GROWTH    4                   /* at most, by one piece: the next may compress less */
+#define FIRST_SPEED     (UINT64_C(256) << 10) /* bytes a second, until it is measured */
+#define SPEED_GROWTH    4 /* at most, by one piece: the next may compress less */
 #define BACKLOG_PART    4 /* of max_lag_ns: the link must take production's backlog in this */
 
 /* --- the link's speed ------------------------------------------------------------------------- */

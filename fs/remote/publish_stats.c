@@ -7,8 +7,11 @@
 
 #include "base/bytes.h"
 #include "base/clock.h"
+#include "base/human_text.h"
 #include "base/log.h"
+#include "base/path.h"
 #include "base/problems.h"
+#include "base/waiting.h"
 #include "fs/remote/publish_impl.h"
 
 #define GRACE_NS (25 * PFS_NS_PER_S) /* a lag of one interval and this much more is a problem */
@@ -150,4 +153,9 @@ pfs_lsn pfs_publisher_end(struct pfs_publisher *p, uint32_t branch)
     while (b && b->id != branch)
         b = b->next;
     return b ? b->end : 0;
+}
+
+void pfs_pub_show_progress(uint64_t began_ns, uint64_t left_bytes)
+{
+    pfs_waiting_set_work(began_ns, pfs_path("uploading, %s left", pfs_bytes(left_bytes).s).s);
 }

@@ -251,20 +251,36 @@ struct pfs_path pfs_remote_writer_address(struct pfs_remote *r)
     return address;
 }
 
-int pfs_remote_members(struct pfs_remote *r, uint8_t uuid[16], struct pfs_members *out)
+/* Taking a volume over asks for these several times, while its clients wait. */
+static int fetch_members(struct pfs_remote *r)
 {
     const struct pfs_obj_call call = {.cancel = pfs_cancel_flag()};
     struct pfs_catalog catalog;
+    int err;
+
+    if (strcmp(r->members.refs, r->root.refs) == 0)
+        return 0;
+    err = pfs_fetch_catalog(r->store, &call, &r->root, &catalog);
+    if (err)
+        return err;
+    strcpy(r->members.refs, r->root.refs);
+    r->members.safekeepers = catalog.safekeepers;
+    r->members.incarnation = catalog.incarnation;
+    pfs_catalog_release(&catalog);
+    return 0;
+}
+
+int pfs_remote_members(struct pfs_remote *r, uint8_t uuid[16], struct pfs_members *out)
+{
     int err = pfs_uuid_parse(r->root.uuid, uuid);
 
     if (!err)
-        err = pfs_fetch_catalog(r->store, &call, &r->root, &catalog);
+        err = fetch_members(r);
     if (err)
         return pfs_context(err, "%s", r->store->url);
-    *out = catalog.safekeepers;
-    pfs_uuid_of_journals(uuid, out->n > 0 ? catalog.incarnation : r->root.binding.incarnation,
+    *out = r->members.safekeepers;
+    pfs_uuid_of_journals(uuid, out->n > 0 ? r->members.incarnation : r->root.binding.incarnation,
                          uuid);
-    pfs_catalog_release(&catalog);
     return 0;
 }
 

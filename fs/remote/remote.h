@@ -29,13 +29,14 @@
 /* NULL: the volume is in a local directory; accepted by all functions except open. */
 struct pfs_remote;
 
-/* What the volumes of a process share; the first that is opened says where the cache is. Their
+/* What the volumes below a prefix share; the first that is opened says where the cache is. Their
  * local layers are bounded together if they share a reserve (publish_heat.c). */
 struct pfs_remote_shared {
     pthread_mutex_t mu;          /* held while the cache is opened */
     struct pfs_obj_cache *cache; /* NULL: not available */
     uint64_t cache_bytes;        /* 0: it hasn't been opened */
     struct pfs_obj_memory memory;
+    _Atomic uint64_t checked_ns; /* when their bucket was found to honour conditions (home.h) */
 };
 /* Initialize it; release it when all its volumes are closed. */
 void pfs_remote_shared_init(struct pfs_remote_shared *shared);

@@ -150,6 +150,22 @@ static bool wait_for_writer(const struct pfs_remote *r, uint64_t began_ns)
     return true;
 }
 
+/* The check takes seven requests, so the volumes of a bucket share its result. */
+static int check_store(struct pfs_remote *r, const struct pfs_obj_call *call)
+{
+    struct pfs_remote_shared *shared = r->config.shared;
+    int err;
+
+    if (shared && shared->checked_ns) {
+        r->home.checked_place = r->store->place;
+        r->home.checked_ns = shared->checked_ns;
+    }
+    err = pfs_home_check_store(&r->home, r->store, call);
+    if (!err && shared)
+        shared->checked_ns = r->home.checked_ns;
+    return err;
+}
+
 /* An owner that hands over goes on uploading until its successor has the root. */
 static bool is_same_leaver(const struct pfs_root *root, uint64_t generation)
 {
@@ -163,7 +179,7 @@ static int take_root(struct pfs_remote *r, const struct pfs_writer *self, bool *
     const uint64_t generation = r->root.generation;
     uint64_t began_ns = pfs_mono_ns();
     unsigned changed = 0;
-    int err = pfs_home_check_store(&r->home, r->store, &call);
+    int err = check_store(r, &call);
 
     while (!err) {
         const uint64_t sequence = r->root.sequence;

@@ -68,6 +68,11 @@ struct pfs_remote {
     bool binds, uuid_taken;
     bool vouches;              /* the safekeepers know of no root that is later than ours */
     struct pfs_members former; /* its safekeepers, if it was detached when it was opened */
+    struct {                   /* what the catalog with this tag says; "": none was read */
+        char refs[PFS_TAG_MAX];
+        struct pfs_members safekeepers;
+        uint32_t incarnation;
+    } members;
 };
 
 /* The remote that has given these to its volume; NULL for NULL. */

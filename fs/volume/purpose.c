@@ -23,7 +23,7 @@ static const struct pfs_purpose_rules table[PFS_PURPOSES] = {
     [PFS_FOR_STAGING]  = {"staging",  PFS_CLASS_COPY,    true,  false, true,  false, TEMPORARY},
     [PFS_FOR_CACHE]    = {"cache",    PFS_CLASS_COPY,    true,  false, false, false, TEMPORARY},
     [PFS_FOR_MASKED]   = {"masked",   PFS_CLASS_COPY,    true,  true,  true,  false, MASKED},
-    [PFS_FOR_UNSENT]   = {"unsent",   PFS_CLASS_COPY,    false, false, false, true,  NULL},
+    [PFS_FOR_UNSENT]   = {"unsent",   PFS_CLASS_REPAIR,  false, false, false, true,  NULL},
 };
 /* clang-format on */
 

@@ -78,8 +78,11 @@ static int find_first_record(struct pfs_unsent_journal *j)
     bytes = malloc(pfs_segment_size(&j->id));
     if (!bytes)
         return pfs_fail(PFS_ENOMEM, "out of memory");
-    for (pfs_lsn start = oldest; !err && !j->first; start += pfs_segment_size(&j->id))
-        err = search_segment(j, start, bytes);
+    err = search_segment(j, oldest, bytes);
+    if (err == PFS_ENOENT)
+        err = pfs_context(PFS_ECORRUPT, "its journal is missing");
+    while (!err && !j->first)
+        err = search_segment(j, oldest += pfs_segment_size(&j->id), bytes);
     free(bytes);
     return err == PFS_ENOENT ? 0 : err;
 }

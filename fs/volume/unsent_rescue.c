@@ -12,7 +12,6 @@
 #include <string.h>
 
 #include "base/bytes.h"
-#include "base/clock.h"
 #include "base/failpoint.h"
 #include "base/human_text.h"
 #include "base/path.h"
@@ -21,8 +20,7 @@
 #include "fs/volume/unsent_journal.h"
 #include "fs/volume/volume_impl.h"
 
-#define PARTIAL_NS     (86400 * PFS_NS_PER_S) /* an interrupted attempt's branch expires then */
-#define OLD_NAME_BYTES 200                    /* a longer name doesn't fit into the new one */
+#define OLD_NAME_BYTES 200 /* a longer name doesn't fit into the new one */
 
 struct old_branch {
     const struct pfs_branch_ref *ref; /* in the catalog that was set aside */
@@ -158,12 +156,12 @@ static struct pfs_path new_name(const struct old_branch *b)
     return pfs_path("unsent-%s-%s.%03u", b->ref->name, time.s, ms);
 }
 
-/* 0: there is no branch with this name and purpose. */
-static uint32_t find_id(struct pfs_volume *vol, const char *name, enum pfs_purpose purpose)
+/* 0: there is no unsent branch with this name. */
+static uint32_t find_id(struct pfs_volume *vol, const char *name)
 {
     const struct pfs_catalog *c = pfs_volume_catalog(vol);
     const struct pfs_branch_ref *ref = pfs_catalog_find_branch(c, name);
-    const uint32_t id = ref && ref->purpose == purpose ? ref->id : 0;
+    const uint32_t id = ref && ref->purpose == PFS_FOR_UNSENT ? ref->id : 0;
 
     pfs_volume_catalog_put(vol, c);
     return id;
@@ -181,13 +179,12 @@ static int replay(struct pfs_volume *vol, uint32_t id, struct old_branch *b)
     return err ? err : PFS_FAILPOINT("unsent-replayed");
 }
 
-/* It is a throwaway branch until it is complete, and gets its name last. */
+/* It gets its name last. Even before that it never expires, since another takeover may lose the
+ * rename after the directory is gone. */
 static int make_branch(struct pfs_volume *vol, struct old_branch *b, const struct pfs_point *from,
                        const char *name)
 {
-    static const struct pfs_branch_ref kept = {.purpose = PFS_FOR_UNSENT};
-    const struct pfs_branch_options options = {.purpose = PFS_FOR_SCRATCH,
-                                               .expires_ns = pfs_wall_ns() + PARTIAL_NS};
+    static const struct pfs_branch_options options = {.purpose = PFS_FOR_UNSENT};
     const struct pfs_path partial = pfs_path("%s.partial", name);
     uint32_t id;
     int err;
@@ -200,11 +197,8 @@ static int make_branch(struct pfs_volume *vol, struct old_branch *b, const struc
         err = pfs_branch_create(vol, partial.s, from, &options);
     if (err)
         return err;
-    id = find_id(vol, partial.s, PFS_FOR_SCRATCH);
+    id = find_id(vol, partial.s);
     err = replay(vol, id, b);
-    if (!err)
-        err =
-            pfs_branch_set(vol, partial.s, PFS_BRANCH_SET_PURPOSE | PFS_BRANCH_SET_EXPIRES, &kept);
     if (!err)
         err = pfs_branch_rename(vol, partial.s, name);
     if (err) { /* it may have filled the disk */
@@ -241,7 +235,7 @@ static int rescue_branch(struct rescue *r, struct old_branch *b)
     if (b->is_compared || is_throwaway(r, b->ref))
         return 0;
     err = find_start(r, b, &from);
-    if (b->is_compared && has_unsent(b) && find_id(r->vol, new_name(b).s, PFS_FOR_UNSENT)) {
+    if (b->is_compared && has_unsent(b) && find_id(r->vol, new_name(b).s)) {
         err = 0;
         r->cb(r->ctx, new_name(b).s);
     } else if (!err && from.branch) {
@@ -280,32 +274,64 @@ static int rescue_all(struct rescue *r)
     return first_err ? pfs_fail(first_err, "%s", why.s) : 0;
 }
 
-/* The volume file goes first, so that half a directory is never rescued. */
-static int remove_if_ours(struct pfs_volume *vol, const char *dir)
+/* The name of dir below the volume's own directory, if it was set aside there; otherwise "". */
+static struct pfs_path own_name(struct pfs_volume *vol, const char *dir)
 {
     const char *volume = pfs_volume_dir_path(vol->config.volume_dir);
     char *all = realpath(pfs_path("%s/" PFS_UNSENT_DIR, volume).s, NULL);
     char *full = realpath(dir, NULL);
-    int err = 0;
+    struct pfs_path name = {""};
 
-    if (all && full && strcmp(full, pfs_path("%s%s", all, strrchr(full, '/')).s) == 0) {
-        const struct pfs_path name = pfs_path(PFS_UNSENT_DIR "%s", strrchr(full, '/'));
-
-        err = vol->io->ops->unlink(vol->io, pfs_path("%s/volume", name.s).s);
-        if (!err)
-            err = pfs_io_remove_tree(vol->io, name.s);
-    }
+    if (all && full && strcmp(full, pfs_path("%s%s", all, strrchr(full, '/')).s) == 0)
+        name = pfs_path(PFS_UNSENT_DIR "%s", strrchr(full, '/'));
     free(all);
     free(full);
-    return err;
+    return name;
+}
+
+/* The volume file goes first, so that half a directory is never rescued. */
+static int remove_own(struct pfs_volume *vol, const char *name)
+{
+    const int err = vol->io->ops->unlink(vol->io, pfs_path("%s/volume", name).s);
+
+    return err ? err : pfs_io_remove_tree(vol->io, name);
+}
+
+/* A directory that a user has brought may be the wrong one, or half a copy. Finding nothing in it
+ * must not pass for an all-clear. */
+static int check_brought(const char *dir, const struct pfs_catalog *c)
+{
+    bool has_branches = false;
+
+    for (const struct pfs_branch_ref *ref = c->branches; ref < c->branches + c->n_branches; ref++) {
+        const struct pfs_path branch = pfs_path("%s/branches/%u", dir, ref->id);
+
+        if (!ref->made || !pfs_exists(branch.s, "."))
+            continue;
+        if (!pfs_exists(branch.s, "manifest"))
+            return pfs_fail(PFS_ECORRUPT, "%s has no manifest: is the copy complete?", branch.s);
+        has_branches = true;
+    }
+    if (has_branches)
+        return 0;
+    return pfs_fail(PFS_EINVAL,
+                    "%s has no data of any branch. If the mount had the option local=, give that "
+                    "directory",
+                    dir);
 }
 
 int pfs_unsent_rescue(struct pfs_volume *vol, const char *dir, pfs_unsent_cb *cb, void *ctx)
 {
     const char *uuid = pfs_volume_dir_info(vol->config.volume_dir)->uuid_text;
     struct rescue r = {.vol = vol, .cb = cb, .ctx = ctx};
+    const struct pfs_path own = own_name(vol, dir);
     int err = pfs_volume_dir_open(dir, PFS_VOLUME_READ, 0, &r.dir);
 
+    if (err == PFS_ENOENT)
+        return pfs_fail(err,
+                        "%s is neither a mount's local directory, nor one that `pagefs "
+                        "status` names",
+                        dir);
     if (err)
         return err;
     if (strcmp(pfs_volume_dir_info(r.dir)->uuid_text, uuid) != 0)
@@ -313,9 +339,11 @@ int pfs_unsent_rescue(struct pfs_volume *vol, const char *dir, pfs_unsent_cb *cb
     else
         err = pfs_volume_dir_catalog(r.dir, &r.catalog);
     if (!err) {
-        err = rescue_all(&r);
+        err = *own.s ? 0 : check_brought(dir, &r.catalog);
+        if (!err)
+            err = rescue_all(&r);
         pfs_catalog_release(&r.catalog);
     }
     pfs_volume_dir_close(r.dir);
-    return err ? err : remove_if_ours(vol, dir);
+    return err || !*own.s ? err : remove_own(vol, own.s);
 }

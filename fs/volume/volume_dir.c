@@ -13,10 +13,12 @@
 
 #include "base/beneath.h"
 #include "base/bytes.h"
+#include "base/cancel.h"
 #include "base/clock.h"
 #include "base/create_at.h"
 #include "base/durable.h"
 #include "base/uuid.h"
+#include "base/waiting.h"
 #include "fs/store/reserve.h"
 #include "fs/store/sealed.h"
 #include "fs/volume/catalog_file.h"
@@ -306,6 +308,18 @@ static bool is_served(const struct pfs_volume_dir *v)
            strstr(holder, "mount=pagefs://") && !strstr(holder, "leaving=");
 }
 
+/* Whether to wait for a holder that was unmounted and still uploads. It gives up by itself. */
+static bool awaits_upload(const struct pfs_volume_dir *v)
+{
+    char holder[512];
+
+    if (read_holder(v->lock_fd, holder, sizeof(holder)) || !strstr(holder, PFS_HOLDER_UNSENT) ||
+        pfs_canceled())
+        return false;
+    pfs_waiting_for(0, 0, "the last mount to finish its upload (%s)", holder);
+    return true;
+}
+
 int pfs_volume_dir_lock_fd(const struct pfs_volume_dir *v)
 {
     return v->lock_fd;
@@ -333,9 +347,12 @@ static int take_lock(struct pfs_volume_dir *v, unsigned wait_ms)
 
         if (errno != EAGAIN && errno != EACCES)
             return pfs_fail_errno(errno, "cannot lock %s/lock", v->path);
+        if (wait_ms && awaits_upload(v))
+            until = pfs_mono_ns() + (uint64_t)wait_ms * 1000000;
         if (pfs_mono_ns() >= until || is_served(v))
             return busy(v);
         nanosleep(&ts, NULL);
+        pfs_waiting_over();
     }
     return 0;
 }

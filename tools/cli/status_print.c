@@ -302,6 +302,9 @@ static const char *unmounted(const json_t *h)
         return "LOST: another machine has taken the volume over; the last writes made here aren't "
                "part of it. The next mount here makes branches of them; elsewhere, `pagefs branch "
                "rescue` does that with a copy of this directory";
+    if (pfs_json_bool(h, "unused"))
+        return "this directory has no writes; for a mount with its own local=DIR: pagefs status "
+               "DIR";
     return pfs_json_bool(h, "settled")
                ? "everything written here has been uploaded"
                : "the last writes made here aren't uploaded yet: mount the volume here to do that";

@@ -4,12 +4,12 @@
 bucket_under_systemd() {
     local s3 store=endpoint=http://127.0.0.1:9000 limit=/etc/systemd/system.conf.d/short.conf
     local options=branch=main,supervise,_netdev,nofail,store_timeout=3s,store_max_send=1M
-    spawn nsenter -nt "$init" python3 "$top/tests/tools/fakes3.py" 9000
+    spawn nsenter -t "$init" -n python3 "$top/tests/tools/fakes3.py" 9000
     s3=$!
     # Units get 5 s instead of 90.
-    quietly there "mkdir -p /root/.aws ${limit%/*} /srv/bucket
-        printf '[default]\naws_access_key_id=good\naws_secret_access_key=x\n' >/root/.aws/credentials
-        HOME=/root mkfs.pagefs -o $store s3://plain/db
+    quietly there "mkdir -p ~root/.aws ${limit%/*} /srv/bucket
+        printf '%s\n' [default] aws_{access_key_id,secret_access_key}=good >~root/.aws/credentials
+        HOME=~root mkfs.pagefs -o $store s3://plain/db
         echo 's3://plain/db /srv/bucket pagefs $options,store_$store 0 0' >>/etc/fstab
         printf '[Manager]\nDefaultTimeoutStartSec=5\nDefaultTimeoutStopSec=5\n' >$limit
         systemctl daemon-reload" || give_up
@@ -31,6 +31,6 @@ bucket_under_systemd() {
     outputs '... and fails if something stays unsent' exit-code there 'echo x >bucket/last
         systemctl stop srv-bucket.mount || :; systemctl show -P Result srv-bucket.mount'
     end_process KILL "$s3"
-    quietly there "sed -i '\, /srv/bucket ,d' /etc/fstab; rm -r table /root/.aws $limit
+    quietly there "sed -i '\, /srv/bucket ,d' /etc/fstab; rm -r table ~root/.aws $limit
         systemctl daemon-reexec; systemctl reset-failed" || give_up
 }

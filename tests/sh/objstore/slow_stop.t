@@ -12,11 +12,11 @@ m=$T/m
 
 # ---- a slow link ---------------------------------------------------------------------------------
 
-# The first piece alone takes longer than the timeout.
+# After data that compresses well, a piece is so long that it takes longer than the timeout.
 new_volume slow
 on a "$m" -o branch=main,store_max_send=1M,store_timeout=3s,journal_upload_interval=1h ||
     bail 'no mount'
-noise "$T/table" 18
+{ yes | head -c 15M; head -c 18M /dev/urandom; } >"$T/table"
 cp "$T/table" "$m/table"
 pagefs umount "$m" 2>"$T/umount" &
 unmounting=$!
@@ -27,6 +27,14 @@ like "$(<"$T/umount")" 'still being sent, 1. s, [0-9.]+ MiB left' '... which sho
 ok '... as does the log' grep -q 'still uploading, .* MiB left' "$T/a.log"
 ok '... nothing is missing' cmp "$T/table" "$T/b.m/table"
 umount_vol "$T/b.m"
+
+options=branch=main,store_max_send=1M,journal_upload_interval=1h
+on a "$m" -o "$options" && noise "$m/more" 16 || bail 'no mount'
+umount -l "$m"
+ok 'the same machine waits for its upload, too' on a "$m" -o "$options"
+umount_vol "$m"
+says 'this directory has no writes' "status doesn't vouch for another local directory" \
+    pagefs status "$s"
 
 # ---- sync ----------------------------------------------------------------------------------------
 
@@ -56,6 +64,10 @@ for harm in 'hang 1 PUT' 'cut-request 1 PUT'; do
     outputs '... and uploads the rest' "$harm" in_bucket main/orders
     on a "$m" -o "$options" || bail 'no mount'
 done
+
+mkdir "$T/bound" && mount --bind "$m" "$T/bound" && echo bound >"$m/orders"
+ok 'one of two bind mounts is unmounted' pagefs umount "$T/bound"
+outputs '... which waits for the upload' bound in_bucket main/orders
 
 echo 'in use' >"$m/orders"
 unshare -m --propagation private sh -c ": >$T/holds; exec sleep 600" &

@@ -115,7 +115,7 @@ for step in unsent-set-aside unsent-replayed; do
     umount_vol "$m"
     PAGEFS_FAILPOINT=$step prints 1 'killed by signal' "killed at $step" on a "$m"
     on a "$m" -o "$unhurried" || bail 'no mount'
-    outputs '... status names the directory' directory names
+    says '^(unsent-mainpartial )?directory$' '... status names the directory' names
     ok '... its advice works' env PAGEFS_VOLUME="$m" \
         sh -c "$(pagefs status "$m" | grep -o 'pagefs branch rescue.*')"
     outputs '... and leaves only the branch' unsent-main names
@@ -129,6 +129,10 @@ leave_unsent 9
 cp -a "$T/a" "$T/damaged"
 for file in "$T"/damaged/branches/1/journal/*.seg; do flip "$file" 20; done
 fails 1 'header' 'a damaged journal is no success' pagefs branch rescue -V "$m" "$T/damaged"
+rm "$T"/damaged/branches/1/journal/*
+fails 1 'journal is missing' '... nor half a copy' pagefs branch rescue -V "$m" "$T/damaged"
+rm -r "$T"/damaged/branches/*
+fails 1 'no data of any' '... nor an unused directory' pagefs branch rescue -V "$m" "$T/damaged"
 quietly pagefs retention -V "$m" --time 0 && quietly pagefs gc -V "$m"
 umount_vol "$m"
 ok 'the common history has expired: the volume is mounted' on a "$m"

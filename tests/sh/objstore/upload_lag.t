@@ -33,7 +33,8 @@ says 'of copy, .*lacks the last [0-9]+ s .*MiB.*of main, the store has the write
 ok 'the loaded copy is renamed' pagefs branch rename -V "$m" copy loaded
 commit "$m/orders" 3 && wait_for 30 has_line 3
 commit "$m/orders" 4
-ok '... production still goes first' wait_for 30 has_line 4
+ok '... production still goes first' timeout 30 pagefs sync "$m" -b main
+ok '... with its last commit' has_line 4
 fails 1 'No such file' '... and half a table never has the new name' in_bucket loaded/table
 lose a "$m"
 
