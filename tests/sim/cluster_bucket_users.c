@@ -288,9 +288,11 @@ static void sync_to_bucket(bool all)
     if (all) {
         err = ask(json_pack("{s:s}", "op", "sync"));
     } else {
-        for (unsigned i = 0; i < bucket->n_branches; i++)
-            if (i != bucket_branch(&ref))
-                covered.branches[i].state = 0;
+        const unsigned i = bucket_branch(&ref);
+
+        /* That covers neither snapshots nor the names of other branches. */
+        covered = (struct contents){0};
+        covered.branches[i] = mount.written.branches[i];
         os_say("syncs branch %u", ref.id);
         err = pfs_remote_sync(mount.node->remote, ref.id); /* its name may change meanwhile */
     }

@@ -28,8 +28,9 @@ bucket_under_systemd() {
         systemctl start srv-bucket.mount; cmp table bucket/table' || give_up
 
     kill -STOP "$s3"
-    outputs '... and fails if something stays unsent' exit-code there 'echo x >bucket/last
-        systemctl stop srv-bucket.mount || :; systemctl show -P Result srv-bucket.mount'
+    there 'echo x >bucket/last; systemctl stop srv-bucket.mount'
+    ok '... and logs the failure if something stays unsent' wait_for 180 there \
+        'journalctl -u srv-bucket.mount | grep status=16'
     end_process KILL "$s3"
     quietly there "sed -i '\, /srv/bucket ,d' /etc/fstab; rm -r table ~root/.aws $limit
         systemctl daemon-reexec; systemctl reset-failed" || give_up
