@@ -86,6 +86,7 @@ end_lsn() { pagefs status -j "$m" | jq -r '.branches[] | select(.name == "main")
 stopped_at=$(end_lsn)
 says 'its writers wait' 'without the store, status says why writers wait' pagefs status "$m"
 ok '... a copy can be written' timeout 30 dd if=/dev/zero of="$copy/file" count=1 conv=fsync
+# shellcheck disable=SC2016 # for awk
 says '^[0-5]$' '... no more than 4 s are at risk' \
     awk 'NR == 1 { first = $1 } END { print $1 - first }' \
     "$m/.pagefs/snapshots/main@${stopped_at/\//-}/orders"
