@@ -54,7 +54,7 @@ static const struct {
     {"'branch.delete', 'name': 'main'", WRITER},
     {"'branch.create', 'name': 'x', 'protect': true", WRITER},
     {"'branch.set', 'name': 'dev', 'quota_bytes': 0", WRITER},
-    {"'sync', 'branch': 'main'", COMPUTE},
+    {"'sync', 'branch': 'main'", COMPUTE, PFS_GRANT_LIST},
     {"'branch.archive', 'name': 'dev'", WRITER},
     {"'branch.unarchive', 'name': 'dev'", WRITER},
     {"'snapshot.create', 'name': 'x'", WRITER},
