@@ -47,7 +47,7 @@ ok 'a new branch is sent, too' wait_for 60 sent "$T/b"
 echo 'not sent, maybe' >"$T/m/last" && sync "$T/m/last"
 lose b "$T/m"
 ok 'taken over' on c "$T/m" -o branch=main,takeover
-like "$(<"$T/c.log")" "taken over from the mount on $T/m of .* [0-9]+ s ago\); anything it" \
+like "$(<"$T/c.log")" "taken over from the mount on $T/m of .* \([0-9]+ s ago\); anything it" \
     '... and said from whom, and what is lost'
 is "$(sha256sum <"$T/m/more")" "$(seq 1 300000 | sha256sum)" '... with all that was sent'
 is "$(cat "$T/m/.pagefs/branches/late/late")" late \
