@@ -39,7 +39,7 @@ static uint64_t run(void *arg)
     int err;
 
     pfs_cancel_by(&node->scrubber.task.stopping);
-    err = node->remote ? pfs_scrub_remote(scrub, node->remote)
+    err = node->remote ? pfs_scrub_objects(scrub, pfs_remote_store(node->remote))
                        : pfs_scrub_directory(scrub, node->volume_dir);
     if (err && !pfs_canceled())
         pfs_log_warn("remote", "the volume can't be verified: %s", pfs_err_message());

@@ -5,7 +5,6 @@
 
 #include "base/bytes.h"
 #include "base/cancel.h"
-#include "base/checksum.h"
 #include "base/json.h"
 #include "fs/remote/clone_receipt.h"
 #include "fs/remote/fetch.h"
@@ -16,65 +15,7 @@
 #include "fs/store/sealed.h"
 #include "fs/volume/mirror.h"
 
-#define LAST          "last"
 #define ANCESTORS_MAX 1000
-
-/* What a backup has lost must not prevent the next one. */
-static int unless_lost(int err)
-{
-    return err == PFS_ENOENT || err == PFS_ECORRUPT ? 0 : err;
-}
-
-/* An interrupted clone has changed the root's numbers and its writer, but none of this. */
-static uint64_t hash_state(const struct pfs_root *root)
-{
-    uint64_t hash = pfs_checksum(root->refs, strlen(root->refs));
-
-    for (unsigned i = 0; i < root->n_branches; i++) {
-        const struct pfs_root_branch *b = &root->branches[i];
-
-        hash = pfs_hash(b->manifest, strlen(b->manifest), hash ^ pfs_root_branch_end(b));
-    }
-    return hash;
-}
-
-int pfs_clone_state_read(struct pfs_objstore *store, const struct pfs_root *root,
-                         struct pfs_clone_state *out)
-{
-    const struct pfs_obj_call call = {.cancel = pfs_cancel_flag()};
-    struct pfs_catalog catalog;
-    uint64_t hash;
-    json_t *note;
-    int err = unless_lost(pfs_generations_get_note(store, LAST, &note));
-
-    *out = (struct pfs_clone_state){.root = root,
-                                    .number = root->generation,
-                                    .time_ns = root->written_ns,
-                                    .source = pfs_writer_source(root)};
-    if (note && pfs_json_get_hex64(note, "state", &hash) == 0 && hash == hash_state(root)) {
-        out->note = json_incref(note);
-        out->number = pfs_json_uint(note, "number");
-        out->time_ns = pfs_json_uint(note, "time_ns");
-        out->source = pfs_path("%s", pfs_json_string(note, "source"));
-    }
-    json_decref(note);
-    if (!err)
-        err = pfs_fetch_catalog(store, &call, root, &catalog);
-    if (!err)
-        out->catalog = catalog;
-    return unless_lost(err);
-}
-
-void pfs_clone_state_release(struct pfs_clone_state *state)
-{
-    json_decref(state->note);
-    pfs_catalog_release(&state->catalog);
-}
-
-bool pfs_clone_state_equals(const struct pfs_clone_state *state, const struct pfs_root *root)
-{
-    return hash_state(state->root) == hash_state(root);
-}
 
 /* --- ancestors -------------------------------------------------------------------------------- */
 
@@ -86,7 +27,7 @@ static json_t *last_in(const json_t *array)
 /* The ancestors of a state, followed by the state itself. */
 static json_t *line_of(const struct pfs_clone_state *state)
 {
-    json_t *line = json_array(), *own = pfs_json_hex64(hash_state(state->root));
+    json_t *line = json_array(), *own = pfs_json_hex64(pfs_clone_state_hash(state->root));
 
     json_array_extend(line, json_object_get(state->note, "ancestors"));
     if (!json_equal(last_in(line), own))
@@ -111,24 +52,6 @@ int pfs_clone_source_read_note(struct pfs_clone_source *source, const struct pfs
     const int err = pfs_clone_state_read(source->store, root, &state);
 
     source->line = line_of(&state);
-    pfs_clone_state_release(&state);
-    return err;
-}
-
-/* A generation has that in its bundle. */
-int pfs_clone_lacks_data(struct pfs_objstore *store, const struct pfs_root *root, bool *out)
-{
-    struct pfs_clone_state state = {0};
-    struct pfs_bundle bundle = {0};
-    struct pfs_objstore *backup;
-    const uint64_t number = pfs_bundle_view_number(store, &backup);
-    const int err = number ? pfs_bundle_get(backup, number, &bundle)
-                           : pfs_clone_state_read(store, root, &state);
-    json_t *about = pfs_generation_about(&bundle);
-
-    *out = pfs_json_bool(number ? about : state.note, "incomplete");
-    json_decref(about);
-    pfs_bundle_release(&bundle);
     pfs_clone_state_release(&state);
     return err;
 }
@@ -158,7 +81,8 @@ int pfs_clone_state_note(struct pfs_objstore *store, const struct pfs_root *root
                          const struct pfs_clone_source *source,
                          const struct pfs_clone_state *parent)
 {
-    json_t *note = json_pack("{s:o, s:{}}", "state", pfs_json_hex64(hash_state(root)), "marks");
+    json_t *note =
+        json_pack("{s:o, s:{}}", "state", pfs_json_hex64(pfs_clone_state_hash(root)), "marks");
     int err = 0;
 
     pfs_json_set_uint(note, "number", root->generation);
@@ -182,10 +106,10 @@ int pfs_clone_state_note(struct pfs_objstore *store, const struct pfs_root *root
         pfs_mirror_look_end(source->volume, branch);
     }
     if (!err && !source->is_backup &&
-        pfs_clone_receipt_leave(source, store->place, hash_state(root), root) == 0)
+        pfs_clone_receipt_leave(source, store->place, pfs_clone_state_hash(root), root) == 0)
         json_object_set_new(note, "receipt", pfs_json_hex64(store->place));
     if (!err)
-        err = pfs_generations_put_note(store, LAST, note);
+        err = pfs_generations_put_note(store, PFS_CLONE_STATE_NOTE, note);
     json_decref(note);
     return err;
 }
@@ -260,7 +184,7 @@ static bool is_trusted(const struct pfs_clone_state *state, const struct pfs_clo
         return is_in_line(source->line, json_object_get(state->note, "origin"));
     return pfs_json_uint(state->note, "incarnation") == source->incarnation &&
            pfs_json_get_hex64(state->note, "receipt", &place) == 0 &&
-           pfs_clone_receipt_is_for(source, place, hash_state(state->root));
+           pfs_clone_receipt_is_for(source, place, pfs_clone_state_hash(state->root));
 }
 
 int pfs_clone_state_compare(const struct pfs_clone_state *state,
@@ -324,7 +248,7 @@ static int add_part(struct pfs_bundle *bundle, struct pfs_objstore *store, const
     const int err = pfs_bundle_add_object(bundle, store, name);
 
     *is_whole &= !err;
-    return unless_lost(err);
+    return pfs_unless_lost(err);
 }
 
 int pfs_clone_state_keep(struct pfs_objstore *store, const struct pfs_clone_state *state,
@@ -391,7 +315,7 @@ int pfs_clone_generation_url(const char *url, const char *options, uint64_t numb
 
     if (err)
         return err;
-    err = unless_lost(pfs_clone_describe(store, &current));
+    err = pfs_unless_lost(pfs_clone_describe(store, &current));
     *out = pfs_json_uint(current, "number") == number
                ? pfs_path("%s", url)
                : pfs_path("%s/%s", url, pfs_bundle_name(number).s);

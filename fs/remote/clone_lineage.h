@@ -25,6 +25,7 @@
 #include <jansson.h>
 
 #include "base/path.h"
+#include "fs/remote/clone_state.h"
 #include "fs/remote/object_list.h"
 #include "fs/remote/root.h"
 #include "fs/volume/volume.h"
@@ -40,15 +41,6 @@ struct pfs_clone_source {
     bool lacks_data;            /* its files have lost pages */
 };
 
-/* What a store has now. Zeros may be released. */
-struct pfs_clone_state {
-    const struct pfs_root *root; /* borrowed */
-    uint64_t number, time_ns;
-    struct pfs_path source;
-    json_t *note;               /* NULL: there is none about it */
-    struct pfs_catalog catalog; /* empty if it can't be read */
-};
-
 enum pfs_lineage {
     PFS_LINEAGE_DESCENDS,
     PFS_LINEAGE_UNKNOWN,
@@ -56,16 +48,10 @@ enum pfs_lineage {
     PFS_LINEAGE_BEHIND, /* it lacks something, and has nothing newer */
 };
 
-/* The caller releases *out, also after an error. */
-int pfs_clone_state_read(struct pfs_objstore *store, const struct pfs_root *root,
-                         struct pfs_clone_state *out) PFS_MUST_USE;
-void pfs_clone_state_release(struct pfs_clone_state *state);
 int pfs_clone_state_compare(const struct pfs_clone_state *state,
                             const struct pfs_clone_source *source,
                             enum pfs_lineage *out) PFS_MUST_USE;
-/* Whether a root has the same contents. */
-bool pfs_clone_state_equals(const struct pfs_clone_state *state, const struct pfs_root *root);
-/* Store it as a generation. `objects` was listed before the state was read. */
+/* Store a state as a generation. `objects` was listed before the state was read. */
 int pfs_clone_state_keep(struct pfs_objstore *store, const struct pfs_clone_state *state,
                          const struct pfs_object_list *objects) PFS_MUST_USE;
 /* Write the note on a root that was just made from this source. parent: NULL, or the state before
@@ -76,9 +62,6 @@ int pfs_clone_state_note(struct pfs_objstore *store, const struct pfs_root *root
 /* Set `line` of a source that is a backup with this root. The caller releases source->line. */
 int pfs_clone_source_read_note(struct pfs_clone_source *source,
                                const struct pfs_root *root) PFS_MUST_USE;
-/* Whether the source of the state with this root had lost pages. */
-int pfs_clone_lacks_data(struct pfs_objstore *store, const struct pfs_root *root,
-                         bool *out) PFS_MUST_USE;
 /* Describe the current state as a generation's `about` does: number, time_ns, source, and the names
  * of its branches; and whether it was `written` to. The caller releases *out. Errors: PFS_ENOENT
  * there is no volume. */

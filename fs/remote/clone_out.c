@@ -11,7 +11,7 @@
 #include "fs/remote/home.h"
 #include "fs/remote/manifest_cache.h"
 #include "fs/remote/publish.h"
-#include "fs/remote/remote_impl.h"
+#include "fs/remote/remote.h"
 #include "fs/remote/writer.h"
 #include "fs/volume/lost_data.h"
 #include "fs/volume/volume_follow.h"
@@ -112,12 +112,10 @@ static int find_source_store(struct pfs_remote *remote, struct pfs_clone_source 
     struct pfs_root root;
     int err;
 
-    pthread_mutex_lock(&remote->mu);
-    err = pfs_root_copy(&remote->root, &root);
-    pthread_mutex_unlock(&remote->mu);
+    err = pfs_remote_copy_root(remote, &root);
     if (err)
         return err;
-    out->store = remote->store;
+    out->store = pfs_remote_store(remote);
     out->is_backup = pfs_writer_is_clone(&root);
     out->incarnation = out->is_backup ? 0 : root.binding.incarnation;
     if (out->is_backup)
@@ -216,9 +214,13 @@ static int describe_clone(struct pfs_volume *vol, const char *source, char **out
     int err = 0;
 
     if (inherits) {
-        pthread_mutex_lock(&remote->mu);
-        err = pfs_writer_source_journals(&remote->root, &inherited);
-        pthread_mutex_unlock(&remote->mu);
+        struct pfs_root root;
+
+        err = pfs_remote_copy_root(remote, &root);
+        if (err)
+            return err;
+        err = pfs_writer_source_journals(&root, &inherited);
+        pfs_root_release(&root);
     }
     if (!err)
         err = pfs_writer_clone_text(source, inherits ? &inherited : c, out);

@@ -8,7 +8,7 @@
 #include "base/clock.h"
 #include "base/json.h"
 #include "fs/remote/generations.h"
-#include "fs/remote/remote_impl.h"
+#include "fs/remote/remote.h"
 #include "fs/store/sealed.h"
 
 #define MAGIC  "pagefs-receipt"
@@ -98,11 +98,11 @@ pfs_lsn pfs_clone_receipts_reach(struct pfs_io *io, struct pfs_remote *remote, u
                                  uint64_t now_ns)
 {
     const struct pfs_obj_call call = {.cancel = pfs_cancel_flag()};
-    struct reach r = {.source = {.io = io, .store = remote ? remote->store : NULL},
+    struct reach r = {.source = {.io = io, .store = remote ? pfs_remote_store(remote) : NULL},
                       .branch = branch,
                       .now_ns = now_ns};
     const int err =
-        remote ? pfs_obj_list(remote->store, &call, PFS_BUNDLE_DIR PREFIX, "", note_object, &r)
+        remote ? pfs_obj_list(r.source.store, &call, PFS_BUNDLE_DIR PREFIX, "", note_object, &r)
                : io->ops->list(io, ".", note_receipt, &r);
 
     return err ? PFS_LSN_MAX : r.lsn;

@@ -13,7 +13,7 @@
 #include "base/parallel.h"
 #include "base/path.h"
 #include "base/uuid.h"
-#include "fs/remote/clone_lineage.h"
+#include "fs/remote/clone_state.h"
 #include "fs/remote/fetch.h"
 #include "fs/remote/generations.h"
 #include "fs/remote/object_check_impl.h"

@@ -1,4 +1,4 @@
-/* Internals of registry.h. Private to fs/remote. */
+/* Internals of registry.h. Backups and repairs of a whole prefix use them, too. */
 #ifndef PFS_REMOTE_REGISTRY_IMPL_H
 #define PFS_REMOTE_REGISTRY_IMPL_H
 

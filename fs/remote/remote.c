@@ -96,6 +96,21 @@ struct pfs_path pfs_remote_cache_place(const char *dir, uint64_t *bytes)
     return chosen;
 }
 
+struct pfs_objstore *pfs_remote_store(const struct pfs_remote *r)
+{
+    return r->store;
+}
+
+int pfs_remote_copy_root(struct pfs_remote *r, struct pfs_root *out)
+{
+    int err;
+
+    pthread_mutex_lock(&r->mu);
+    err = pfs_root_copy(&r->root, out);
+    pthread_mutex_unlock(&r->mu);
+    return err;
+}
+
 bool pfs_remote_is_encrypted(const struct pfs_remote *r)
 {
     return r && r->store && pfs_obj_crypt_is(r->store);

@@ -147,6 +147,8 @@ void pfs_remote_cancel(struct pfs_remote *r);
 
 /* The branches in the store, for the volume. */
 struct pfs_remote_branches *pfs_remote_branches(struct pfs_remote *r);
+/* The remote that has given these to its volume; NULL for NULL. */
+struct pfs_remote *pfs_remote_of(struct pfs_remote_branches *remote_branches);
 
 /* Errors: PFS_ENOMEM, PFS_EIO (no thread). */
 int pfs_remote_start(struct pfs_remote *r, struct pfs_volume *vol) PFS_MUST_USE;
@@ -166,6 +168,10 @@ struct pfs_path pfs_remote_cache_place(const char *dir, uint64_t *bytes);
 uint64_t pfs_remote_garbage_ns(void);
 /* Whether the volume's objects are encrypted. r may be NULL. */
 bool pfs_remote_is_encrypted(const struct pfs_remote *r);
+/* The volume's store; borrowed. */
+struct pfs_objstore *pfs_remote_store(const struct pfs_remote *r);
+/* Copy the current root. The caller releases *out. Errors: PFS_ENOMEM. */
+int pfs_remote_copy_root(struct pfs_remote *r, struct pfs_root *out) PFS_MUST_USE;
 
 /* Statistics of the publisher and of fetched data. Returns false if the volume is in a local
  * directory. */

@@ -75,8 +75,6 @@ struct pfs_remote {
     } members;
 };
 
-/* The remote that has given these to its volume; NULL for NULL. */
-struct pfs_remote *pfs_remote_of(struct pfs_remote_branches *remote_branches);
 /* Set up r->remote_branches, except its io. */
 void pfs_remote_init_branches(struct pfs_remote *r);
 /* A task that prefetches the most-read layers, until they are all here or r->ending is set. arg:

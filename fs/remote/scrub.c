@@ -12,7 +12,6 @@
 #include "base/log.h"
 #include "fs/remote/object_check.h"
 #include "fs/remote/registry_impl.h"
-#include "fs/remote/remote_impl.h"
 
 #define TEXT_MAX 32
 
@@ -144,9 +143,9 @@ static int scrub_store(struct pfs_scrub *scrub, struct pfs_objstore *store)
     return write_time(scrub, store);
 }
 
-int pfs_scrub_remote(struct pfs_scrub *scrub, struct pfs_remote *remote)
+int pfs_scrub_objects(struct pfs_scrub *scrub, struct pfs_objstore *store)
 {
-    return pfs_scrub_is_due(scrub) ? scrub_store(scrub, remote->store) : 0;
+    return pfs_scrub_is_due(scrub) ? scrub_store(scrub, store) : 0;
 }
 
 int pfs_scrub_registered(struct pfs_scrub *scrub, struct pfs_registry *registry,

@@ -18,9 +18,9 @@
 
 #include "base/problems.h"
 
+struct pfs_objstore;
 struct pfs_registry;
 struct pfs_registry_entry;
-struct pfs_remote;
 struct pfs_volume_dir;
 
 struct pfs_scrub {
@@ -39,7 +39,7 @@ bool pfs_scrub_is_due(const struct pfs_scrub *scrub);
 
 /* Find out when the volume was verified, and make a pass if one is due. Otherwise only the first
  * call makes requests. Damage is no error. Errors: PFS_ECANCELED; those of the store. */
-int pfs_scrub_remote(struct pfs_scrub *scrub, struct pfs_remote *remote) PFS_MUST_USE;
+int pfs_scrub_objects(struct pfs_scrub *scrub, struct pfs_objstore *store) PFS_MUST_USE;
 /* The same for a volume below a prefix in object storage. */
 int pfs_scrub_registered(struct pfs_scrub *scrub, struct pfs_registry *registry,
                          const struct pfs_registry_entry *entry) PFS_MUST_USE;

@@ -8,10 +8,10 @@
 
 #include "base/buf.h"
 #include "base/embed.h"
+#include "base/hex.h"
 #include "base/parallel.h"
 #include "pg/cluster/passwords.h"
 #include "pg/cluster/roles.h"
-#include "pg/gateway/token.h"
 
 #define PASSWORD_BYTES 16
 #define SESSIONS       3
@@ -225,7 +225,7 @@ struct pfs_path pfs_db_derive(const void *key, size_t key_len, const char *text)
     struct pfs_path out = {""};
 
     if (HMAC(EVP_sha256(), key, (int)key_len, (const unsigned char *)text, strlen(text), mac, NULL))
-        pfs_token_hex(mac, PASSWORD_BYTES, out.s);
+        pfs_hex_encode(mac, PASSWORD_BYTES, out.s);
     return out;
 }
 

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/bytes.h"
+#include "base/hex.h"
 #include "pg/cluster/url_part.h"
 #include "pg/gateway/database_impl.h"
 #include "pg/gateway/token.h"
@@ -234,7 +235,7 @@ int pfs_db_new_role(char role[PFS_DB_ROLE_BYTES])
     const int err = random_bytes(bytes, sizeof(bytes));
 
     if (!err)
-        pfs_token_hex(bytes, sizeof(bytes), stpcpy(role, PFS_DB_ROLE_PREFIX));
+        pfs_hex_encode(bytes, sizeof(bytes), stpcpy(role, PFS_DB_ROLE_PREFIX));
     return err;
 }
 

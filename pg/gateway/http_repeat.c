@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "base/durable.h"
+#include "base/hex.h"
 #include "base/log.h"
 #include "base/path.h"
 #include "pg/gateway/token.h"
@@ -85,7 +86,7 @@ static int open_file(const char *dir, const unsigned char *name, int *fd)
     char text[NAME_LEN + 1];
     struct pfs_path path;
 
-    pfs_token_hex(name, NAME_LEN / 2, text);
+    pfs_hex_encode(name, NAME_LEN / 2, text);
     path = pfs_path("%s/%s", dir, text);
     if (access(path.s, F_OK) != 0 && sweep(dir, name[0] % SWEEP_ONE_IN == 0) >= PFS_REPEAT_MAX &&
         sweep(dir, true) >= PFS_REPEAT_MAX)

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/hex.h"
 #include "objstore/sign.h"
 
 #define PREFIX "pagefs_"
@@ -23,24 +24,15 @@ static const char *const right_names[] = {"list",      "connect",   "start",   "
 
 /* --- the text --------------------------------------------------------------------------------- */
 
-void pfs_token_hex(const unsigned char *bytes, size_t len, char *text)
-{
-    for (size_t i = 0; i < len; i++) {
-        *text++ = DIGITS[bytes[i] >> 4];
-        *text++ = DIGITS[bytes[i] & 15];
-    }
-    *text = '\0';
-}
-
 int pfs_token_generate(struct pfs_token *token, char text[PFS_TOKEN_TEXT_LEN + 1])
 {
     unsigned char id[PFS_TOKEN_ID_LEN / 2], secret[32];
 
     if (RAND_bytes(id, sizeof(id)) != 1 || RAND_priv_bytes(secret, sizeof(secret)) != 1)
         return pfs_fail(PFS_EIO, "can't get random numbers for a token");
-    pfs_token_hex(id, sizeof(id), token->id);
-    pfs_token_hex(secret, sizeof(secret),
-                  text + snprintf(text, PFS_TOKEN_TEXT_LEN, PREFIX "%s_", token->id));
+    pfs_hex_encode(id, sizeof(id), token->id);
+    pfs_hex_encode(secret, sizeof(secret),
+                   text + snprintf(text, PFS_TOKEN_TEXT_LEN, PREFIX "%s_", token->id));
     OPENSSL_cleanse(secret, sizeof(secret));
     pfs_sign_sha256(text, PFS_TOKEN_TEXT_LEN, token->hash);
     return 0;

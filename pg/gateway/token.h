@@ -70,7 +70,4 @@ json_t *pfs_token_json(const struct pfs_token *token, bool stored);
 /* Read what was stored. Errors: PFS_ECORRUPT, also for a limit that this program doesn't know. */
 int pfs_token_from_json(const json_t *json, struct pfs_token *out) PFS_MUST_USE;
 
-/* Write len bytes as 2 * len hexadecimal digits and a '\0'. */
-void pfs_token_hex(const unsigned char *bytes, size_t len, char *text);
-
 #endif

@@ -231,7 +231,6 @@ static void flip_object(struct fixture *f, const char *name)
 static void test_remote_clone__known_damage_is_not_read_again(void **state)
 {
     struct fixture *f = *state;
-    struct pfs_remote remote = {.store = f->store};
     struct pfs_scrub scrub = {0};
     struct layer_reads reads = {0};
 
@@ -239,17 +238,17 @@ static void test_remote_clone__known_damage_is_not_read_again(void **state)
     replace_layers(f, 2);
     assert_int_equal(clone_to(f, f->below), 0);
     faultstore_on_request(f->store, count_layer_reads, &reads);
-    assert_int_equal(pfs_scrub_remote(&scrub, &remote), 0);
+    assert_int_equal(pfs_scrub_objects(&scrub, f->store), 0);
     flip_object(f, reads.name);
     assert_int_equal(utime(pfs_path("%s/%s", f->dir, reads.name).s, &(struct utimbuf){1, 1}), 0);
-    assert_int_equal(pfs_scrub_remote(&scrub, &remote), 0);
+    assert_int_equal(pfs_scrub_objects(&scrub, f->store), 0);
     scrub.every_ns = 86400 * PFS_NS_PER_S;
     reads.n = 0;
-    assert_int_equal(pfs_scrub_remote(&scrub, &remote), 0);
+    assert_int_equal(pfs_scrub_objects(&scrub, f->store), 0);
     assert_int_equal(reads.n, 0);
     assert_true(pfs_problem_exists(scrub.problems, PFS_PROBLEM_DAMAGE, scrub.problems));
     flip_object(f, reads.name);
-    assert_int_equal(pfs_scrub_remote(&scrub, &remote), 0);
+    assert_int_equal(pfs_scrub_objects(&scrub, f->store), 0);
     assert_false(pfs_problem_exists(scrub.problems, PFS_PROBLEM_DAMAGE, scrub.problems));
     pfs_problems_destroy(scrub.problems);
 }
