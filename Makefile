@@ -67,7 +67,8 @@ GEN    := $(OUT)/gen
 
 # ---- sources -----------------------------------------------------------------------------------
 ROOMS    := base wal net consensus consensus/link consensus/client consensus/safekeeper objstore \
-    fs/store fs/tree fs/volume pg/files pg/redo fs/remote fs/serve \
+    fs/store fs/tree fs/volume pg/files pg/redo \
+    fs/layout fs/publish fs/registry fs/repair fs/remote fs/backup fs/serve \
     fs/node fs/api fs/mount fs/client \
     pg/cluster pg/policy pg/replica pg/instance pg/copy pg/import pg/logical pg/follow \
     pg/wake pg/ha pg/history pg/undo pg/gateway pg/dev pg/rehearse

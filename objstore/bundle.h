@@ -5,7 +5,7 @@
  *         8  pfs_checksum() of all that
  *
  * The URL STORE/.generations/N opens a read-only view of a store, in which the members of the
- * bundle of that name replace the store's objects. fs/remote/generations.h says what
+ * bundle of that name replace the store's objects. fs/layout/generations.h says what
  * this is for. Threads: any. */
 #ifndef PFS_OBJSTORE_BUNDLE_H
 #define PFS_OBJSTORE_BUNDLE_H

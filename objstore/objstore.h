@@ -98,7 +98,7 @@ struct pfs_objstore {
     char *url; /* for messages: the URL it was opened with */
     /* A hash of the store's location and of whether its objects are encrypted. It is the same each
      * time the store is opened, and different for any store in which a name means other bytes.
-     * Roots record it (fs/remote/binding.h), so it must never be computed differently. */
+     * Roots record it (fs/layout/binding.h), so it must never be computed differently. */
     uint64_t place;
     const char *endpoint; /* of a bucket, in the form of that option; NULL: it is a directory */
     uint64_t born_us;     /* when the directory was made, which no copy inherits; 0: not known */

@@ -11,7 +11,7 @@
 #include "base/json.h"
 #include "base/timetext.h"
 #include "fs/client/client.h"
-#include "fs/remote/registry.h"
+#include "fs/registry/registry.h"
 #include "net/address.h"
 #include "net/cert_make.h"
 #include "tools/cli/cmd.h"

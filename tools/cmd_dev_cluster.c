@@ -6,7 +6,7 @@
 
 #include "base/human_text.h"
 #include "consensus/link/conn.h"
-#include "fs/remote/registry.h"
+#include "fs/registry/registry.h"
 #include "net/cert_make.h"
 #include "tools/cli/cmd.h"
 #include "tools/cli/table.h"

@@ -8,7 +8,7 @@
 #include "base/err.h"
 #include "base/human_text.h"
 #include "fs/client/create_in_store.h"
-#include "fs/remote/home.h"
+#include "fs/layout/home.h"
 #include "fs/volume/volume_dir.h"
 #include "objstore/bucket_url.h"
 #include "tools/cli/cmd.h"

@@ -22,8 +22,8 @@
 #include "fs/api/control_client.h"
 #include "fs/api/unmount_result.h"
 #include "fs/client/client.h"
+#include "fs/layout/home.h"
 #include "fs/node/mountpoint.h"
-#include "fs/remote/home.h"
 #include "tools/cli/cmd.h"
 
 #define POLL_NS (PFS_NS_PER_S / 50)

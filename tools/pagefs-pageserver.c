@@ -17,12 +17,12 @@
 #include "fs/api/prefix_upkeep.h"
 #include "fs/api/prometheus.h"
 #include "fs/client/locate.h"
+#include "fs/layout/home.h"
 #include "fs/node/commons.h"
 #include "fs/node/mount_options.h"
 #include "fs/node/mountpoint.h"
 #include "fs/node/node_table.h"
 #include "fs/node/stop_signals.h"
-#include "fs/remote/home.h"
 #include "objstore/bucket_url.h"
 #include "objstore/objstore.h"
 

@@ -1,6 +1,6 @@
 /* The request "clone"; `to` and `options` are as objstore.h has them. */
 #include "fs/api/operation.h"
-#include "fs/remote/clone.h"
+#include "fs/backup/clone.h"
 
 static int clone_to(struct pfs_node *node, const json_t *request, json_t *answer)
 {

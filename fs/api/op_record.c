@@ -1,8 +1,8 @@
-/* Operations on the records below a prefix (fs/remote/records.h); pagefs(5) describes their fields
+/* Operations on the records below a prefix (fs/registry/records.h); pagefs(5) describes their fields
  * and answers. A record may be about any volume, so they need a right to all. */
 #include "fs/api/operation.h"
 #include "fs/node/node_table.h"
-#include "fs/remote/records.h"
+#include "fs/registry/records.h"
 
 static struct pfs_objstore *store_of(struct pfs_node_table *t)
 {

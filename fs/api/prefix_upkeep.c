@@ -9,7 +9,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "fs/api/prefix_journals.h"
-#include "fs/remote/home.h"
+#include "fs/layout/home.h"
 
 #define LOOK_NS     (2 * PFS_NS_PER_S) /* at the registry's copy, which takes no request */
 #define ROUND_NS    (600 * PFS_NS_PER_S)

@@ -6,7 +6,7 @@
 
 #include "base/program_version.h"
 #include "fs/api/status.h"
-#include "fs/remote/home.h"
+#include "fs/layout/home.h"
 
 #define STATUS_TIMEOUT_S  10
 #define CLUSTER_TIMEOUT_S 4

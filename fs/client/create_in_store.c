@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "fs/backup/clone.h"
 #include "fs/node/node.h"
-#include "fs/remote/clone.h"
 #include "fs/volume/volume_dir.h"
 
 /* Copy the new volume in the directory `path` to the store. */

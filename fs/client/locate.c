@@ -14,11 +14,11 @@
 
 #include "base/waiting.h"
 #include "fs/client/mount_probe.h"
+#include "fs/layout/home.h"
 #include "fs/node/client_conf.h"
 #include "fs/node/mountpoint.h"
 #include "fs/node/tls_files.h"
-#include "fs/remote/home.h"
-#include "fs/remote/registry.h"
+#include "fs/registry/registry.h"
 #include "fs/remote/remote.h"
 #include "fs/serve/served_volume.h"
 

@@ -6,7 +6,7 @@
 #define PFS_NODE_LOST_DISKS_H
 
 #include "consensus/client/safekeeper_reports.h"
-#include "fs/remote/registry.h"
+#include "fs/registry/registry.h"
 
 /* What was found in one set of reports; zeroed at first. */
 struct pfs_lost_disks {

@@ -50,7 +50,7 @@ struct pfs_mount_options {
      * writers that it takes over from. */
     char *writer, *takeover_from;
     /* For a volume in object storage: its URL and the options of the object store, NULL: those
-     * recorded in the volume's directory (fs/remote/home.h); and the directory that caches fetched
+     * recorded in the volume's directory (fs/layout/home.h); and the directory that caches fetched
      * data. */
     char *home, *home_options, *cache_dir;
     char *local;                /* this machine's directory for the volume; NULL: the default */

@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #include "base/log.h"
-#include "fs/remote/home.h"
+#include "fs/layout/home.h"
 #include "fs/serve/served_volume.h"
 #include "objstore/objstore.h"
 

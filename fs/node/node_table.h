@@ -1,4 +1,4 @@
-/* The table of nodes: serves all volumes below a prefix (fs/remote/registry.h) at one port.
+/* The table of nodes: serves all volumes below a prefix (fs/registry/registry.h) at one port.
  *
  *     closed ──▶ opening ──▶ open ──▶ closing ──▶ closed
  *                   └──────▶ closed, with an error that its callers get until the next attempt
@@ -23,7 +23,7 @@
 #define PFS_NODE_NODE_TABLE_H
 
 #include "fs/node/node.h"
-#include "fs/remote/registry.h"
+#include "fs/registry/registry.h"
 
 struct pfs_node_table;
 

@@ -13,8 +13,8 @@
 #include "base/log.h"
 #include "base/log_volume.h"
 #include "base/thread.h"
+#include "fs/layout/home.h"
 #include "fs/node/due_work.h"
-#include "fs/remote/home.h"
 #include "fs/volume/scratch_dir.h"
 #include "fs/volume/unsent.h"
 

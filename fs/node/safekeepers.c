@@ -7,8 +7,8 @@
 #include "base/log.h"
 #include "consensus/client/follower.h"
 #include "consensus/client/safekeeper_reports.h"
+#include "fs/layout/dir_place.h"
 #include "fs/node/safekeepers_impl.h"
-#include "fs/remote/dir_place.h"
 
 void pfs_safekeepers_configure(struct pfs_safekeepers *sk, struct pfs_volume_config *config)
 {

@@ -13,11 +13,11 @@
 #include "base/uuid.h"
 #include "consensus/client/safekeeper_reports.h"
 #include "consensus/link/trunks.h"
+#include "fs/layout/dir_place.h"
 #include "fs/node/known_safekeepers.h"
 #include "fs/node/member_search.h"
 #include "fs/node/safekeepers_impl.h"
 #include "fs/node/standby.h"
-#include "fs/remote/dir_place.h"
 #include "fs/store/manifest.h"
 
 #define LEARN_MS             10000

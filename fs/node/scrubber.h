@@ -1,4 +1,4 @@
-/* The task that has a node's volume verified in the background (fs/remote/scrub.h). A table of
+/* The task that has a node's volume verified in the background (fs/repair/scrub.h). A table of
  * nodes has one task for all its volumes instead, which uses the last three functions. */
 #ifndef PFS_NODE_SCRUBBER_H
 #define PFS_NODE_SCRUBBER_H
@@ -7,7 +7,7 @@
 
 #include "base/workers.h"
 #include "fs/node/mount_options.h"
-#include "fs/remote/scrub.h"
+#include "fs/repair/scrub.h"
 
 struct pfs_node;
 

@@ -1,6 +1,6 @@
 #include "base/user_dir.h"
+#include "fs/layout/writer.h"
 #include "fs/remote/remote_impl.h"
-#include "fs/remote/writer.h"
 #include "fs/volume/scratch_dir.h"
 
 #include <limits.h>
@@ -14,7 +14,7 @@
 #include "base/cancel.h"
 #include "base/clock.h"
 #include "base/log.h"
-#include "fs/remote/fetch.h"
+#include "fs/layout/fetch.h"
 #include "objstore/crypt.h"
 #include "objstore/objio.h"
 

@@ -22,7 +22,7 @@
 #include <stdint.h>
 
 #include "base/path.h"
-#include "fs/remote/publish.h"
+#include "fs/publish/publish.h"
 #include "fs/volume/volume.h"
 #include "objstore/objio.h"
 

@@ -11,9 +11,9 @@
 #include "base/log.h"
 #include "base/path.h"
 #include "base/waiting.h"
-#include "fs/remote/fetch.h"
+#include "fs/layout/fetch.h"
+#include "fs/layout/writer.h"
 #include "fs/remote/remote_impl.h"
-#include "fs/remote/writer.h"
 #include "fs/volume/scratch_dir.h"
 
 #define OWN_TRIES  20

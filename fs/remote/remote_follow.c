@@ -6,7 +6,7 @@
 
 #include "base/cancel.h"
 #include "base/clock.h"
-#include "fs/remote/fetch.h"
+#include "fs/layout/fetch.h"
 #include "fs/remote/remote_impl.h"
 
 #define OLD_NS      (3600 * PFS_NS_PER_S)

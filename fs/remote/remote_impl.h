@@ -1,4 +1,4 @@
-/* Internals of remote.h. Private to fs/remote/remote*.c.
+/* Internals of remote.h. Private to fs/remote.
  *
  *     remote.c           the store, the cache; opening and closing
  *     remote_publish.c   starting and stopping the publisher
@@ -14,8 +14,8 @@
 
 #include "base/uuid.h"
 #include "base/workers.h"
-#include "fs/remote/home.h"
-#include "fs/remote/lease.h"
+#include "fs/layout/home.h"
+#include "fs/layout/lease.h"
 #include "fs/remote/remote.h"
 #include "fs/remote/warm.h"
 #include "fs/volume/remote_branches.h"

@@ -9,8 +9,8 @@
 
 #include "base/clock.h"
 #include "base/log.h"
+#include "fs/layout/writer.h"
 #include "fs/remote/remote_impl.h"
-#include "fs/remote/writer.h"
 
 #define ASK_NS  (PFS_NS_PER_S / 4)
 #define LAST_NS (5 * PFS_NS_PER_S) /* for the last attempt, when the mount ends */

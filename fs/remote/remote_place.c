@@ -6,9 +6,9 @@
 #include "base/cancel.h"
 #include "base/log.h"
 #include "consensus/client/safekeeper_reports.h"
-#include "fs/remote/recover.h"
+#include "fs/layout/writer.h"
 #include "fs/remote/remote_impl.h"
-#include "fs/remote/writer.h"
+#include "fs/repair/recover.h"
 
 #define ASK_MS    5000
 #define CAS_TRIES 5

@@ -6,7 +6,7 @@
 #include "base/cancel.h"
 #include "base/clock.h"
 #include "base/log.h"
-#include "fs/remote/fetch.h"
+#include "fs/layout/fetch.h"
 #include "fs/remote/remote_impl.h"
 #include "fs/store/reserve.h"
 

@@ -5,7 +5,7 @@
 #include "base/bytes.h"
 #include "base/cancel.h"
 #include "base/clock.h"
-#include "fs/remote/hot_layers.h"
+#include "fs/layout/hot_layers.h"
 #include "fs/store/manifest.h"
 
 #define STEP_NS    (PFS_NS_PER_S / 4)

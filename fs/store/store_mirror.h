@@ -1,4 +1,4 @@
-/* Support for keeping a copy of a store elsewhere while it is in use (fs/remote): keeps layers and
+/* Support for keeping a copy of a store elsewhere while it is in use (fs/publish): keeps layers and
  * journal while they are being uploaded, and receives the copy's progress. */
 #ifndef PFS_STORE_STORE_MIRROR_H
 #define PFS_STORE_STORE_MIRROR_H

@@ -117,7 +117,7 @@ struct pfs_catalog {
     struct pfs_members safekeepers; /* of a replicated volume; otherwise n is 0 */
     /* While the branches move to other safekeepers: these; otherwise n is 0. */
     struct pfs_members next_safekeepers;
-    /* Of the journals on the safekeepers (fs/remote/binding.h); 0 without safekeepers. */
+    /* Of the journals on the safekeepers (fs/layout/binding.h); 0 without safekeepers. */
     uint32_t incarnation;
     struct pfs_grants grants;
 

@@ -1,4 +1,4 @@
-/* Support for keeping a copy of a volume elsewhere while it is in use (fs/remote): short looks at
+/* Support for keeping a copy of a volume elsewhere while it is in use (fs/publish): short looks at
  * each branch. store_mirror.h has the part for stores. */
 #ifndef PFS_VOLUME_MIRROR_H
 #define PFS_VOLUME_MIRROR_H

@@ -4,7 +4,7 @@
  *   VOLUME/refs                    its branches and snapshots: sealed JSON (catalog.h)
  *   VOLUME/lock                    locked by the mount; "pid=…\nhost=…\nmount=…\n",
  *                                  when it has been unmounted also "leaving=yes\n"
- *   VOLUME/verified                progress of its verification (fs/remote/scrub.h)
+ *   VOLUME/verified                progress of its verification (fs/repair/scrub.h)
  *   VOLUME/control                 socket of the running mount
  *   VOLUME/branches/ID/manifest    what layers and journal the branch consists of
  *   VOLUME/branches/ID/journal/    segments

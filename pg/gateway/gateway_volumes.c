@@ -9,7 +9,7 @@
 #include "fs/client/client.h"
 #include "fs/client/locate.h"
 #include "fs/node/mountpoint.h"
-#include "fs/remote/registry.h"
+#include "fs/registry/registry.h"
 #include "fs/serve/served_volume.h"
 
 int pfs_gateway_no_volume(const char *name)

@@ -2,7 +2,7 @@
  * accepted is written again and reads the same. */
 #include <assert.h>
 
-#include "fs/remote/records.h"
+#include "fs/registry/records.h"
 #include "tests/fuzz/mend_sealed.h"
 #include "tools/csi/csi_claim_impl.h"
 

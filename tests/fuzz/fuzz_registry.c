@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fs/remote/registry_text.h"
+#include "fs/registry/registry_text.h"
 #include "tests/fuzz/mend_sealed.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fs/remote/home.h"
+#include "fs/layout/home.h"
 #include "tests/fuzz/mend_sealed.h"
 #include "tests/lib/memio.h"
 

@@ -7,7 +7,7 @@
 
 #include "base/bytes.h"
 #include "base/checksum.h"
-#include "fs/remote/journal_piece.h"
+#include "fs/layout/journal_piece.h"
 
 #define LEN 1000
 

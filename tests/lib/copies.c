@@ -1,7 +1,7 @@
 #include "tests/lib/copies.h"
 
 #include "base/path.h"
-#include "fs/remote/object_list.h"
+#include "fs/layout/object_list.h"
 #include "tests/lib/memio.h"
 
 struct disk_copy {

@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "fs/remote/clone.h"
+#include "fs/backup/clone.h"
 #include "tests/lib/faultstore.h"
 #include "tests/lib/history_fixture.h"
 

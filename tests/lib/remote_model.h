@@ -3,7 +3,7 @@
 #ifndef PFS_TESTS_LIB_REMOTE_MODEL_H
 #define PFS_TESTS_LIB_REMOTE_MODEL_H
 
-#include "fs/remote/root.h"
+#include "fs/layout/root.h"
 #include "fs/volume/volume.h"
 
 #define REMOTE_MODEL_KEYS     12

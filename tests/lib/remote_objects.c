@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "fs/remote/fetch.h"
+#include "fs/layout/fetch.h"
 
 static void must(int err)
 {

@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-#include "fs/remote/repair.h"
+#include "fs/repair/repair.h"
 #include "fs/store/store_merge.h"
 #include "tests/lib/memio.h"
 

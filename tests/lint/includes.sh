@@ -19,7 +19,12 @@ room fs/tree base wal fs/store
 room fs/volume base wal consensus objstore fs/store fs/tree
 room pg/files base wal fs/store fs/tree fs/volume
 room pg/redo base wal fs/store fs/tree fs/volume pg/files
-room fs/remote base wal net consensus consensus/client objstore fs/store fs/volume
+room fs/layout base wal net consensus consensus/client objstore fs/store fs/volume
+room fs/publish "${sees["fs/layout"]}"
+room fs/registry "${sees["fs/layout"]}"
+room fs/repair "${sees["fs/registry"]}"
+room fs/remote "${sees["fs/repair"]}" fs/publish
+room fs/backup "${sees["fs/remote"]}"
 room fs/serve base wal net consensus consensus/link consensus/client objstore fs/store fs/volume
 # From here on, each sees all before it but the safekeeper's server.
 for name in fs/node fs/api fs/mount fs/client \

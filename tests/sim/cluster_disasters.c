@@ -14,7 +14,7 @@
 
 #include "base/epoch.h"
 #include "base/path.h"
-#include "fs/remote/recover.h"
+#include "fs/repair/recover.h"
 #include "fs/volume/branches.h"
 #include "tests/sim/cluster_world.h"
 

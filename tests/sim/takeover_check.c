@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/bytes.h"
-#include "fs/remote/fetch.h"
+#include "fs/layout/fetch.h"
 #include "tests/sim/takeover_impl.h"
 
 /* --- what was written ------------------------------------------------------------------------- */

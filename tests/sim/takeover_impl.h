@@ -2,7 +2,7 @@
 #ifndef PFS_TESTS_SIM_TAKEOVER_IMPL_H
 #define PFS_TESTS_SIM_TAKEOVER_IMPL_H
 
-#include "fs/remote/root.h"
+#include "fs/layout/root.h"
 #include "fs/serve/kept_states.h"
 #include "fs/serve/served_layers.h"
 #include "tests/lib/memquorum.h"

@@ -9,7 +9,7 @@
 #include "tests/sim/takeover_impl.h"
 
 #define ASK_NS   (15 * PFS_NS_PER_S)  /* fs/serve/served_volume.c */
-#define LEASE_NS (120 * PFS_NS_PER_S) /* fs/remote/lease.c */
+#define LEASE_NS (120 * PFS_NS_PER_S) /* fs/layout/lease.c */
 
 /* --- states ----------------------------------------------------------------------------------- */
 

@@ -7,9 +7,9 @@
 #include "base/human_text.h"
 #include "base/json.h"
 #include "base/progress.h"
-#include "fs/remote/home.h"
-#include "fs/remote/object_check.h"
-#include "fs/remote/registry.h"
+#include "fs/layout/home.h"
+#include "fs/registry/registry.h"
+#include "fs/repair/object_check.h"
 #include "tools/cli/cmd.h"
 
 #define FAILED 8

@@ -5,7 +5,7 @@
 
 #include "base/human_text.h"
 #include "base/json.h"
-#include "fs/remote/prefix_backup.h"
+#include "fs/backup/prefix_backup.h"
 #include "tools/cli/cmd.h"
 
 struct expire_command {

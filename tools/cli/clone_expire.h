@@ -2,7 +2,7 @@
 #ifndef PFS_TOOLS_CLI_CLONE_EXPIRE_H
 #define PFS_TOOLS_CLI_CLONE_EXPIRE_H
 
-#include "fs/remote/expiry.h"
+#include "fs/backup/expiry.h"
 
 struct cmd_expire_order {
     char **argv;

@@ -4,8 +4,8 @@
 #include <stdio.h>
 
 #include "base/json.h"
-#include "fs/remote/clone_lineage.h"
-#include "fs/remote/prefix_backup.h"
+#include "fs/backup/clone_lineage.h"
+#include "fs/backup/prefix_backup.h"
 #include "tools/cli/cmd.h"
 #include "tools/cli/table.h"
 

@@ -8,7 +8,7 @@
 #include "base/backoff.h"
 #include "base/checksum.h"
 #include "fs/client/client.h"
-#include "fs/remote/registry.h"
+#include "fs/registry/registry.h"
 
 #define MAIN          "main"
 #define ALPHANUMERIC  "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"

@@ -13,8 +13,8 @@
 #include "base/cancel.h"
 #include "base/checksum.h"
 #include "base/clock.h"
+#include "fs/layout/home.h"
 #include "fs/node/mountpoint.h"
-#include "fs/remote/home.h"
 #include "fs/volume/scratch_dir.h"
 
 #define TURN_POLL_NS (PFS_NS_PER_S / 100)

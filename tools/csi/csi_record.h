@@ -1,5 +1,5 @@
 /* The driver's requests to pageservers, and the records that they keep for it below the prefix
- * (fs/remote/records.h). A record is a small JSON object, found by its kind and key.
+ * (fs/registry/records.h). A record is a small JSON object, found by its kind and key.
  *
  *     struct csi_session s = {.volumes = driver->volumes};
  *     …

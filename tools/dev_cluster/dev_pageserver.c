@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "fs/client/create_in_store.h"
-#include "fs/remote/registry.h"
+#include "fs/registry/registry.h"
 #include "fs/serve/pageserver_client.h"
 #include "fs/volume/volume_dir.h"
 #include "net/address.h"

@@ -13,7 +13,7 @@
 #include "base/clock.h"
 #include "base/path.h"
 #include "base/text_builder.h"
-#include "fs/remote/registry_impl.h"
+#include "fs/registry/registry_impl.h"
 #include "net/http_client.h"
 #include "objstore/objstore.h"
 

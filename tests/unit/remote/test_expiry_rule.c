@@ -7,7 +7,7 @@
 #include <cmocka.h>
 
 #include "base/clock.h"
-#include "fs/remote/expiry_rule.h"
+#include "fs/backup/expiry_rule.h"
 
 #define HOUR_NS (3600 * PFS_NS_PER_S)
 

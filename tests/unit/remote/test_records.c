@@ -11,7 +11,7 @@
 
 #include "base/io.h"
 #include "base/path.h"
-#include "fs/remote/records.h"
+#include "fs/registry/records.h"
 #include "tests/lib/faultstore.h"
 #include "tests/lib/golden.h"
 

@@ -18,7 +18,7 @@
 #include "base/failpoint.h"
 #include "base/human_text.h"
 #include "fs/node/node.h"
-#include "fs/remote/registry_impl.h"
+#include "fs/registry/registry_impl.h"
 #include "tests/lib/faultstore.h"
 #include "tests/lib/golden.h"
 

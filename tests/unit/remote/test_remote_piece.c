@@ -12,7 +12,7 @@
 
 #include "base/bytes.h"
 #include "base/checksum.h"
-#include "fs/remote/journal_piece.h"
+#include "fs/layout/journal_piece.h"
 #include "tests/lib/golden.h"
 
 #define GOLDEN "remote_piece_v1.bin"

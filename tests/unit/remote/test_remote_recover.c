@@ -12,11 +12,11 @@
 #include <cmocka.h>
 
 #include "base/bytes.h"
-#include "fs/remote/clone.h"
-#include "fs/remote/fetch.h"
-#include "fs/remote/journal_piece.h"
-#include "fs/remote/object_check.h"
-#include "fs/remote/recover.h"
+#include "fs/backup/clone.h"
+#include "fs/layout/fetch.h"
+#include "fs/layout/journal_piece.h"
+#include "fs/repair/object_check.h"
+#include "fs/repair/recover.h"
 #include "fs/volume/catalog_change.h"
 #include "tests/lib/history_fixture.h"
 

@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-#include "fs/remote/root.h"
+#include "fs/layout/root.h"
 #include "fs/store/manifest.h"
 #include "fs/store/sealed.h"
 #include "tests/lib/golden.h"

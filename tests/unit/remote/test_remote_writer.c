@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "fs/remote/writer.h"
+#include "fs/layout/writer.h"
 #include "tests/lib/faultstore.h"
 
 #define UUID "71756f72-756d-2d6f-662d-612d74657374"

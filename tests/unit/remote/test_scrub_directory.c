@@ -10,7 +10,7 @@
 #include "base/cancel.h"
 #include "base/clock.h"
 #include "base/path.h"
-#include "fs/remote/scrub.h"
+#include "fs/repair/scrub.h"
 #include "fs/store/manifest.h"
 #include "tests/lib/history_fixture.h"
 #include "wal/segment.h"

@@ -1,0 +1,66 @@
+/* Clones a volume to object storage while it is in use, copying only what is new if there is an
+ * earlier clone; and turns a clone into a volume in a directory. A clone is a volume in object
+ * storage (root.h) without a writer, so it can also be mounted.
+ *
+ * A clone replaces only an earlier one that nobody has opened for writing, and keeps that as a
+ * generation (generations.h). A volume made from a clone has the uuid of the
+ * original, but not its safekeepers. */
+#ifndef PFS_BACKUP_CLONE_H
+#define PFS_BACKUP_CLONE_H
+
+#include <stdint.h>
+
+#include "base/err.h"
+#include "fs/backup/expiry.h"
+#include "fs/volume/volume.h"
+#include "objstore/objstore.h"
+
+struct pfs_clone_stats {
+    uint64_t sequence; /* number of this clone at this place, from 1 on */
+    uint64_t
+        held; /* the generation that was held, since this clone doesn't descend from it; or 0 */
+    uint64_t held_complete; /* if that is incomplete, the last one that is: it was held, too */
+    unsigned branches;
+    uint64_t layers, layers_copied;         /* all, and those that had to be copied */
+    uint64_t bytes, bytes_copied;           /* of layers */
+    uint64_t journal_copied;                /* compressed bytes */
+    uint64_t lost_blocks;                   /* damaged ones, which its layers lack */
+    bool is_incomplete;                     /* it lacks those, or the source has lost data */
+    char lost_branch[PFS_REF_NAME_MAX + 1]; /* one whose files have lost pages, if that is known */
+    uint64_t resent;                        /* objects that were lost, damaged or in cold storage */
+    uint64_t lost_earlier; /* marked objects of generations, which the source lacks, too */
+};
+
+enum pfs_clone_flags {
+    /* The original may go on, so Postgres on the copy must begin a new timeline. */
+    PFS_CLONE_COPY = 0,
+    PFS_CLONE_FORCE =
+        1, /* replace any copy of the volume that isn't mounted, or the volume itself */
+    PFS_CLONE_MOVE = 2, /* the original won't go on, so the timeline stays */
+    PFS_CLONE_NEW = 4,  /* the source was only made for this: the result is a new volume */
+};
+
+/* Reports how many bytes of layers were copied, and how many there are. Called by any of the
+ * threads, one at a time. */
+typedef void pfs_clone_progress(void *ctx, uint64_t done_bytes, uint64_t total_bytes);
+
+/* Clone the volume to the store, make sure that the result can be restored, and then let
+ * generations expire. The volume may be read-only. Errors: PFS_EAGAIN see rule 4 in expiry.h;
+ * PFS_EEXIST the store holds another volume, or this one but no earlier clone; PFS_ENOTEMPTY it
+ * holds something else; PFS_ESTALE the volume has gone back behind its clone; PFS_EBUSY the clone
+ * is mounted; PFS_EFENCED another clone was started meanwhile; PFS_ECORRUPT a layer is damaged, or
+ * the store has lost objects that can't be sent again; those of both sides.
+ * Threads: any; starts some. keep and progress may be NULL. */
+int pfs_clone_out(struct pfs_volume *vol, struct pfs_objstore *to, unsigned flags,
+                  const struct pfs_keep_rule *keep, pfs_clone_progress *progress, void *ctx,
+                  struct pfs_clone_stats *stats) PFS_MUST_USE;
+
+/* Create a volume in directory `path` from the clone in the store. The directory is created if
+ * necessary. It must be empty, or contain the result of an interrupted attempt, which is continued.
+ * Every layer is verified. Errors: PFS_ENOENT the store has no volume; PFS_EEXIST the directory has
+ * a volume; PFS_ENOTEMPTY, PFS_ECORRUPT, those of both sides. Threads: any; starts some. */
+int pfs_clone_in(struct pfs_objstore *from, const char *path, unsigned flags,
+                 pfs_clone_progress *progress, void *ctx,
+                 struct pfs_clone_stats *stats) PFS_MUST_USE;
+
+#endif

@@ -1,0 +1,37 @@
+/* A clone leaves a receipt in its source, with a hash of the state that it has made. A source that
+ * is rolled back to an earlier time loses it. That still shows when the history has expired which
+ * would prove the divergence. A receipt also tells the source which of its layers a backup has, so
+ * that it doesn't rewrite them only because they are read (fs/store/read_debt.h).
+ *
+ * A receipt is sealed JSON, named after the backup's place: the object .generations/sent-ID of a
+ * volume in a store, and otherwise the file sent-ID.
+ *
+ *     state     hex
+ *     time_ns         when the clone was made; older versions wrote neither this nor the next
+ *     layers          by a branch's id: the LSN (hex) up to which the clone has it in layers
+ *
+ * Threads: any. */
+#ifndef PFS_BACKUP_CLONE_RECEIPT_H
+#define PFS_BACKUP_CLONE_RECEIPT_H
+
+#include "fs/backup/clone_lineage.h"
+
+struct pfs_remote;
+
+/* After this time without a clone, a backup counts as abandoned. Monthly ones don't. */
+#define PFS_RECEIPT_LAPSE_NS (UINT64_C(35) * 86400 * 1000000000)
+
+/* Errors: those of the source, which may be read-only. */
+int pfs_clone_receipt_leave(const struct pfs_clone_source *source, uint64_t place, uint64_t state,
+                            const struct pfs_root *root) PFS_MUST_USE;
+/* False also if it can't be read. */
+bool pfs_clone_receipt_is_for(const struct pfs_clone_source *source, uint64_t place,
+                              uint64_t state);
+
+/* The highest LSN up to which a backup has a branch in layers, by the receipts that haven't lapsed
+ * at now_ns. 0: there is none; PFS_LSN_MAX: they can't be read now. io is the volume's directory;
+ * remote is NULL unless the volume is in a store. It can be canceled. */
+pfs_lsn pfs_clone_receipts_reach(struct pfs_io *io, struct pfs_remote *remote, uint32_t branch,
+                                 uint64_t now_ns);
+
+#endif

@@ -1,0 +1,42 @@
+/* One run of an expiry. Private to expiry.c, which removes generations, and expiry_sweep.c, which
+ * removes the objects that they leave. */
+#ifndef PFS_BACKUP_EXPIRY_IMPL_H
+#define PFS_BACKUP_EXPIRY_IMPL_H
+
+#include "fs/backup/expiry.h"
+
+/* What the store had at one time. Zeros may be released. */
+struct expiry_survey {
+    struct pfs_root root;
+    char etag[PFS_OBJ_ETAG_MAX]; /* "": there is no root that can be read */
+    json_t *current;       /* its keys name the objects of the root; NULL: not all are known */
+    uint64_t retention_ns; /* the volume's, as the default for keep_ns */
+    bool keeps_journal;
+    struct pfs_object_list objects;
+    struct pfs_generations all;
+    uint64_t oldest_read;    /* the sequence of the oldest root that has a reader */
+    bool has_reader_of_gone; /* a generation is being read that has no bundle */
+};
+
+struct expiry_run {
+    struct pfs_objstore *store;
+    const struct pfs_expiry *how;
+    uint64_t now_ns; /* for leases */
+    struct expiry_survey seen;
+    bool resumes;    /* an earlier expiry has left its work undone */
+    json_t *report;  /* borrowed */
+    json_t *expired; /* the array in the report */
+    json_t *named;   /* the objects of removed generations, each with its element of `expired` */
+};
+
+/* Survey the store again. Generations in `expired` don't count. */
+int pfs_expiry_survey(struct expiry_run *x) PFS_MUST_USE;
+/* Remove objects, unless it is a dry run. */
+int pfs_expiry_remove(struct expiry_run *x, const char *const *names, unsigned n) PFS_MUST_USE;
+/* Add a sentence to the report. */
+void pfs_expiry_notice(struct expiry_run *x, const char *text);
+
+/* Remove what nothing needs, according to the survey. Errors: PFS_ECHANGED that is outdated. */
+int pfs_expiry_sweep(struct expiry_run *x) PFS_MUST_USE;
+
+#endif

@@ -1,0 +1,24 @@
+/* Saves a clone a request for each branch. A clone reads the backup's manifests and catalog several
+ * times, and most of them haven't changed since the newest generation, whose bundle has copies. So
+ * this store stands before the backup for the time of one clone, and answers from memory.
+ *
+ * A copy in the bundle is used if the listing shows the etag that the object had when it was
+ * copied; or if the object is lost or marked, which lets the clone send it again.
+ * Threads: any. */
+#ifndef PFS_BACKUP_MANIFEST_CACHE_H
+#define PFS_BACKUP_MANIFEST_CACHE_H
+
+#include "fs/layout/object_list.h"
+#include "objstore/bundle.h"
+
+/* `store` is borrowed, and pfs_objstore_check_plain() has passed it. `objects` is its listing. The
+ * caller closes *out. Errors: those of the store. */
+int pfs_manifest_cache_open(struct pfs_objstore *store, const struct pfs_object_list *objects,
+                            struct pfs_objstore **out) PFS_MUST_USE;
+
+/* Add the member `etags` to a generation's bundle: JSON with the etags of its other members, from a
+ * listing that was made before they were read. Errors: PFS_ENOMEM. */
+int pfs_manifest_cache_add_etags(struct pfs_bundle *bundle,
+                                 const struct pfs_object_list *objects) PFS_MUST_USE;
+
+#endif

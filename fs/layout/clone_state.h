@@ -1,0 +1,40 @@
+/* Reads the current state of a backup, with the note that the last clone has left about it.
+ * fs/backup/clone_lineage.h writes the note, and lists its fields.
+ * Errors: those of the store. Threads: any. */
+#ifndef PFS_LAYOUT_CLONE_STATE_H
+#define PFS_LAYOUT_CLONE_STATE_H
+
+#include <jansson.h>
+
+#include "base/path.h"
+#include "fs/layout/root.h"
+#include "fs/volume/catalog.h"
+
+#define PFS_CLONE_STATE_NOTE "last"
+
+/* What a store has now. Zeros may be released. */
+struct pfs_clone_state {
+    const struct pfs_root *root; /* borrowed */
+    uint64_t number, time_ns;
+    struct pfs_path source;
+    json_t *note;               /* NULL: there is none about it */
+    struct pfs_catalog catalog; /* empty if it can't be read */
+};
+
+/* The caller releases *out, also after an error. */
+int pfs_clone_state_read(struct pfs_objstore *store, const struct pfs_root *root,
+                         struct pfs_clone_state *out) PFS_MUST_USE;
+void pfs_clone_state_release(struct pfs_clone_state *state);
+/* A hash of a root's contents. */
+uint64_t pfs_clone_state_hash(const struct pfs_root *root);
+/* Whether a root has the same contents. */
+bool pfs_clone_state_equals(const struct pfs_clone_state *state, const struct pfs_root *root);
+/* Whether the source of the state with this root had lost pages. */
+int pfs_clone_lacks_data(struct pfs_objstore *store, const struct pfs_root *root,
+                         bool *out) PFS_MUST_USE;
+
+/* Returns err, or 0 for a missing or damaged object: what a backup has lost must not prevent the
+ * next one. */
+int pfs_unless_lost(int err) PFS_MUST_USE;
+
+#endif

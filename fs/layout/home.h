@@ -1,0 +1,69 @@
+/* VOLUME/home: marks a directory as this machine's local part of a volume in object storage. Sealed
+ * JSON:
+ *
+ *     url, options          the store (objstore.h), without keys that were given
+ *     owner           hex   this directory's id as a writer
+ *     generation            in which it last wrote to the volume; 0: the directory is out of date,
+ *                           and unsent data isn't part of the volume
+ *     settled               true: everything in the directory is in the store, too
+ *     unsent                the reason, if that failed when the volume was unmounted
+ *     checked               which store (hex) was found to honour conditions, and when (ns) */
+#ifndef PFS_LAYOUT_HOME_H
+#define PFS_LAYOUT_HOME_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "base/err.h"
+#include "base/io.h"
+#include "base/path.h"
+#include "objstore/objstore.h"
+
+struct pfs_home {
+    char *url, *options; /* heap; options may be NULL */
+    uint64_t writer_id;
+    uint64_t generation;
+    bool settled;
+    char *unsent; /* heap, or NULL */
+    uint64_t checked_place, checked_ns;
+};
+
+/* Errors: PFS_ENOENT the directory is itself the volume; PFS_ECORRUPT, PFS_EVERSION. */
+int pfs_home_read(struct pfs_io *io, struct pfs_home *out) PFS_MUST_USE;
+int pfs_home_write(struct pfs_io *io, const struct pfs_home *home) PFS_MUST_USE;
+void pfs_home_release(struct pfs_home *home);
+
+/* Before writing to the store, check that it can keep two writers apart. The test runs once a day;
+ * the caller saves its result with pfs_home_write(). Errors: those of
+ * pfs_obj_check_conditions(). */
+int pfs_home_check_store(struct pfs_home *home, struct pfs_objstore *store,
+                         const struct pfs_obj_call *call) PFS_MUST_USE;
+
+/* Read the file of the directory `path`, which may not exist. Errors: as above; PFS_ENOENT sets no
+ * message, because it isn't a failure. */
+int pfs_home_find(const char *path, struct pfs_home *out) PFS_MUST_USE;
+
+/* Combine the options stored in the directory with those given now, which take precedence. The
+ * caller frees *out. Errors: PFS_ENOMEM. */
+int pfs_home_all_options(const struct pfs_home *home, const char *given, char **out) PFS_MUST_USE;
+
+/* The options without secret ones. The caller frees the result; NULL if none is left, or out of
+ * memory. */
+char *pfs_home_plain_options(const char *options);
+
+/* The URL of a store independent of the working directory: file:// with an absolute path and
+ * without a trailing '/'. The caller frees *out. Errors: PFS_ENOMEM; PFS_ENOENT the working
+ * directory was deleted. */
+int pfs_home_full_url(const char *given, char **out) PFS_MUST_USE;
+
+/* A path, or the URL of a store, in one spelling: without links, and without a trailing '/'. */
+struct pfs_path pfs_home_real_name(const char *given);
+
+/* The default local directory for a volume in object storage: below /var/lib/pagefs for root, else
+ * ~/.local/state/pagefs. The caller frees *out. Errors: PFS_ENOMEM. */
+int pfs_home_default_dir(const char *url, char **out) PFS_MUST_USE;
+
+/* Create the directory and its parents with access only for this user. They may exist. */
+int pfs_home_make_dir(const char *path) PFS_MUST_USE;
+
+#endif

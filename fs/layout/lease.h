@@ -1,0 +1,53 @@
+/* Leases of processes that read a volume in object storage: objects
+ * `readers/ID-SEQUENCE`, which their owners renew. While a lease exists, the publisher removes
+ * nothing to which a root with that SEQUENCE or a later one refers. Without leases, garbage of a
+ * volume in use stays for ten minutes, but that of a clone is removed at once.
+ *
+ * The reader of an earlier generation N has `readers/ID-SEQUENCE-gN`, which keeps only that from
+ * expiring. It outlasts a week without renewal, since a generation that has expired may have had
+ * the last copy of something. A lease is empty; keys that can't delete end it by writing into it.
+ * */
+#ifndef PFS_LAYOUT_LEASE_H
+#define PFS_LAYOUT_LEASE_H
+
+#include <stdint.h>
+
+#include "base/err.h"
+#include "base/workers.h"
+#include "fs/layout/root.h"
+#include "objstore/objstore.h"
+
+struct pfs_lease;
+
+/* Take a lease for reading *root, and renew it until pfs_lease_end(). The writer may have moved on
+ * before the lease was there, so the root is read again afterwards, and *root and its etag are
+ * replaced. A reader that can't write its lease goes on without: objects may then be missing, but
+ * are never wrong. The store is borrowed, like the workers, which may be NULL. Errors: those of
+ * pfs_root_get(); PFS_ENOMEM, PFS_EIO (no thread). */
+int pfs_lease_take(struct pfs_objstore *store, struct pfs_root *root, char etag[PFS_OBJ_ETAG_MAX],
+                   struct pfs_workers *workers, struct pfs_lease **out) PFS_MUST_USE;
+/* Take a lease for a generation of a prefix, in its registry. Errors: PFS_ENOENT it has just
+ * expired; the others as above. */
+int pfs_lease_take_generation(struct pfs_objstore *store, uint64_t number,
+                              struct pfs_lease **out) PFS_MUST_USE;
+/* The reader needs nothing any more that this root doesn't refer to. Doesn't wait. lease may be
+ * NULL. */
+void pfs_lease_advance(struct pfs_lease *lease, uint64_t sequence);
+void pfs_lease_end(struct pfs_lease *lease); /* lease may be NULL */
+
+struct pfs_lease_info {
+    bool is_lease, is_live;
+    uint64_t sequence;
+    uint64_t generation; /* 0: it isn't for an earlier one */
+};
+/* Tell what a listed object means. Zeros: it is no lease. */
+struct pfs_lease_info pfs_lease_parse(const char *name, const struct pfs_obj_info *info,
+                                      uint64_t now_ns);
+
+/* Find the oldest root that has a reader, apart from generations; UINT64_MAX if none has. Removes
+ * expired leases. now_ns comes from pfs_volume_now(), so that a clock that has leapt ahead expires
+ * no lease. */
+int pfs_lease_oldest(struct pfs_objstore *store, const struct pfs_obj_call *call, uint64_t now_ns,
+                     uint64_t *sequence_out) PFS_MUST_USE;
+
+#endif

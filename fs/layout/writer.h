@@ -1,0 +1,74 @@
+/* Makes this process the only writer of a volume in object storage: it replaces the root by
+ * compare-and-swap with one of a new generation, which fences the previous writer. */
+#ifndef PFS_LAYOUT_WRITER_H
+#define PFS_LAYOUT_WRITER_H
+
+#include "base/path.h"
+#include "fs/layout/root.h"
+#include "fs/volume/volume.h"
+
+struct pfs_writer {
+    const char *uuid;   /* of the expected volume */
+    uint64_t writer_id; /* our id, never 0 */
+    const char *writer; /* describes us, as JSON */
+    bool takeover;      /* fence the current writer */
+    bool vouches;       /* for the root (root.h) */
+};
+
+/* Create a unique id for a writer. Errors: PFS_EINTERNAL. */
+int pfs_writer_id_make(uint64_t *out) PFS_MUST_USE;
+
+/* Describe this process as JSON, with its mount point and the address at which it serves the
+ * volume, or NULL. replicates: it acknowledges nothing before the root names safekeepers.
+ * The caller frees *out. */
+int pfs_writer_text(const char *mount, const char *listen, bool replicates,
+                    char **out) PFS_MUST_USE;
+/* Whether the writer in a root has said that. */
+bool pfs_writer_replicates(const struct pfs_root *root);
+
+/* Describe this process as one that clones the volume at `source`, whose journals are where
+ * that catalog says. The caller frees *out. */
+struct pfs_catalog;
+int pfs_writer_clone_text(const char *source, const struct pfs_catalog *journals,
+                          char **out) PFS_MUST_USE;
+/* Whether the root's last writer was such a process, so that nobody has opened it for writing
+ * since; and its source, which is "" if it didn't say. */
+bool pfs_writer_is_clone(const struct pfs_root *root);
+struct pfs_path pfs_writer_source(const struct pfs_root *root);
+/* Give a catalog without safekeepers those of that source, if it had any, and its incarnation.
+ * Errors: PFS_ECORRUPT. */
+int pfs_writer_source_journals(const struct pfs_root *root, struct pfs_catalog *c) PFS_MUST_USE;
+
+/* The same description, marked as leaving: its mount was unmounted, but it is still uploading. The
+ * caller frees the result; NULL: out of memory. */
+char *pfs_writer_leaving(const char *writer);
+bool pfs_writer_is_leaving(const struct pfs_root *root);
+
+/* The address at which others reach the writer in a root; or "". */
+struct pfs_path pfs_writer_address(const struct pfs_root *root);
+
+/* Describe the writer in a root in words. */
+void pfs_writer_say(const struct pfs_root *root, char *out, size_t size);
+
+/* The time and age of the newest data that a root has of a branch, in words. */
+struct pfs_path pfs_writer_say_newest(const struct pfs_root *root, uint32_t branch);
+
+/* Check whether this process may become the writer. Errors: PFS_EBUSY there is another one; the
+ * message describes it. */
+int pfs_root_check_free(const struct pfs_objstore *store, const struct pfs_root *root,
+                        const struct pfs_writer *self) PFS_MUST_USE;
+
+/* Claim the root for this process. *root and etag are those that were read, and are updated. If
+ * there is no root yet (etag ""), nothing is written; *root becomes the first one, to be stored
+ * later. Errors: PFS_EEXIST it belongs to another volume; PFS_EBUSY there is another writer,
+ * described in the message; PFS_ECHANGED another process was faster; those of a put. */
+int pfs_root_claim(struct pfs_objstore *store, const struct pfs_obj_call *call,
+                   const struct pfs_writer *self, struct pfs_root *root,
+                   char etag[PFS_OBJ_ETAG_MAX]) PFS_MUST_USE;
+
+/* The current root shows that another process has become the writer. Makes the volume (may be
+ * NULL) refuse further changes, and logs that. Returns PFS_EFENCED with the reason. */
+int pfs_writer_put_out(struct pfs_volume *vol, const struct pfs_objstore *store,
+                       const struct pfs_root *root) PFS_MUST_USE;
+
+#endif

@@ -1,0 +1,117 @@
+/* The publisher keeps a volume's copy in object storage (root.h) up to date while the volume is in
+ * use.
+ *
+ *     layers     whenever a branch's layers change: uploads missing ones, then a manifest
+ *     journal    every few seconds: uploads what is durable and new, as pieces
+ *     root       then replaced by compare-and-swap, and refers to all of these
+ *     garbage    objects to which only earlier roots refer: removed after a while, because others
+ *                may still be reading them
+ *
+ * A root refers to the catalog at one moment, to all the journal that this catalog needs, and to
+ * layers of an earlier moment. So everything in the catalog can be read. A publisher that finds
+ * another writer in the root is fenced: the volume then accepts no more changes.
+ *
+ * Threads: create, once, start, stop and destroy one at a time; the others any. */
+#ifndef PFS_PUBLISH_PUBLISH_H
+#define PFS_PUBLISH_PUBLISH_H
+
+#include "fs/layout/root.h"
+#include "fs/volume/mirror.h"
+
+struct pfs_publisher;
+
+/* Reports how many bytes of layers were uploaded, and how many there are. Called by any of its
+ * threads, one at a time. */
+typedef void pfs_publish_progress(void *ctx, uint64_t done_bytes, uint64_t total_bytes);
+
+struct pfs_publisher_config {
+    struct pfs_volume *volume;   /* borrowed; must stay open until after stop */
+    struct pfs_objstore *store;  /* borrowed */
+    const struct pfs_root *root; /* the current one, with us as its owner; borrowed for create */
+    const char *etag;            /* of the root; "": there is none yet */
+    enum pfs_hold hold;          /* holds journal until it is uploaded */
+    bool alone;                  /* the copy is a volume without safekeepers */
+    bool rewinds;                /* with alone: its branches are marked as rewound */
+    /* For a clone: the volume descends from the root's state, so the manifests there that haven't
+     * changed are kept. Otherwise new ones tell the two states apart (clone_lineage.c). */
+    bool descends;
+    bool vouches;         /* for its roots (root.h) */
+    bool settled;         /* branches that aren't opened are uploaded already */
+    uint64_t interval_ns; /* between two roots; 0: 5 s */
+    uint64_t max_lag_ns;  /* production's writers wait while older data is unsent; 0: never */
+    uint64_t garbage_ns;  /* how long unreferenced objects are kept */
+    /* Maximum of uploaded layers to keep on this machine; 0: no limit. */
+    uint64_t local_bytes;
+    unsigned threads;               /* number of layers to upload in parallel, up to 8; 0: 2 */
+    pfs_publish_progress *progress; /* or NULL */
+    void *ctx;
+    /* Receives each new root after it was stored. May be NULL. */
+    void (*replaced)(void *ctx, const struct pfs_root *root);
+    void *replaced_ctx;
+};
+
+/* Ownership: the caller ends *out with destroy, after stop if it was started. Errors:
+ * PFS_ENOMEM. */
+int pfs_publisher_create(const struct pfs_publisher_config *config,
+                         struct pfs_publisher **out) PFS_MUST_USE;
+void pfs_publisher_destroy(struct pfs_publisher *p);
+
+/* Publish everything written before this call, including layers. *root is the result, and lives as
+ * long as p. Errors: PFS_EFENCED; those of both sides. */
+int pfs_publish_once(struct pfs_publisher *p, const struct pfs_root **root) PFS_MUST_USE;
+
+/* Start publishing in the background. */
+int pfs_publisher_start(struct pfs_publisher *p) PFS_MUST_USE;
+/* Stop publishing in the background, publish the rest, and leave the copy without an owner. That
+ * may take any time; it gives up only when the store refuses, or has taken nothing for its timeout.
+ * hands_over: safekeepers have everything, and another process is welcome to take the root, which
+ * ends the upload. Returns 0 if everything was published. Errors: PFS_EFENCED; the store's. */
+int pfs_publisher_stop(struct pfs_publisher *p, bool hands_over) PFS_MUST_USE;
+
+/* Return when a root shows all that was written to a branch (0: to any, and the catalog). Waits
+ * and fails in the same way. */
+int pfs_publish_sync(struct pfs_publisher *p, uint32_t branch) PFS_MUST_USE;
+
+/* Publish everything written so far, including layers, but keep owning the copy. Errors: the
+ * same. */
+int pfs_publish_all(struct pfs_publisher *p) PFS_MUST_USE;
+/* Publish the current catalog, with as little else as possible. Errors: the same. */
+int pfs_publish_catalog(struct pfs_publisher *p) PFS_MUST_USE;
+/* Publish the current state of one branch, including layers. Errors: PFS_EFENCED, those of both
+ * sides. */
+int pfs_publish_branch(struct pfs_publisher *p, uint32_t branch) PFS_MUST_USE;
+/* Whether this manifest, with this version of the layers, was the last one uploaded, and no other
+ * upload is running. */
+bool pfs_publisher_sent(struct pfs_publisher *p, uint32_t branch, const char *manifest,
+                        uint64_t layers);
+/* Remove unreferenced objects older than garbage_ns, or with `now`, of any age. */
+int pfs_publish_collect(struct pfs_publisher *p, bool now, uint64_t *removed) PFS_MUST_USE;
+
+struct pfs_publisher_stats {
+    uint64_t generation, sequence;
+    uint64_t catalog;             /* generation of the catalog to which the root refers */
+    uint64_t published_s;         /* wall clock time of the last root; 0: none yet */
+    uint64_t lag_bytes;           /* written, but not yet visible in the store */
+    uint64_t lag_s;               /* age of the oldest such write of production; 0: there is none */
+    uint64_t layers, layers_sent; /* referenced by the root; uploaded by us */
+    uint64_t bytes, bytes_sent;   /* of these layers */
+    uint64_t journal_sent;        /* compressed bytes of pieces */
+    uint64_t lost_blocks;         /* that the uploaded layers lack (layer_damage.h) */
+    uint64_t garbage;             /* number of objects to be removed */
+    unsigned branches;            /* to which the root refers */
+    bool fenced;
+    bool recovered;  /* with fenced: the volume has gone on with other journals (binding.h) */
+    char error[256]; /* of the last attempt; "": none */
+};
+/* Also begins or ends the problem that production's upload is overdue. */
+void pfs_publisher_stats(struct pfs_publisher *p, struct pfs_publisher_stats *out);
+
+/* Call cb for each branch that this process may have written. */
+typedef void pfs_backlog_cb(void *ctx, const struct pfs_branch_ref *ref, bool is_production,
+                            const struct pfs_backlog *backlog);
+void pfs_publisher_backlogs(struct pfs_publisher *p, pfs_backlog_cb *cb, void *ctx);
+
+/* How far the root in the store shows a branch; 0: not at all. */
+pfs_lsn pfs_publisher_end(struct pfs_publisher *p, uint32_t branch);
+
+#endif

@@ -1,0 +1,46 @@
+/* Keeps a copy of the root under another name, `root-TAG`, because without the root the other
+ * objects can't be interpreted. A copy is stored before each root that says something new, unless
+ * that is only journal, which can be found without it. recover.h creates a new root from it. The
+ * previous copy is removed like other garbage. */
+#include <string.h>
+
+#include "base/checksum.h"
+#include "fs/publish/publish_impl.h"
+
+/* Hash everything that a copy must contain. */
+static uint64_t hash_root(const struct pfs_root *root)
+{
+    uint64_t hash = pfs_hash(root->refs, strlen(root->refs), root->writer_id ^ root->generation);
+
+    hash = pfs_hash(root->binding.ids, root->binding.n_ids * sizeof(*root->binding.ids), hash);
+    for (unsigned i = 0; i < root->n_branches; i++) {
+        const struct pfs_root_branch *b = &root->branches[i];
+
+        hash = pfs_hash(b->manifest, strlen(b->manifest), hash ^ b->id);
+        hash = pfs_hash(&b->generation, sizeof(b->generation), hash);
+    }
+    return hash;
+}
+
+int pfs_pub_copy_root(struct pfs_publisher *p, const struct pfs_root *next)
+{
+    const struct pfs_obj_call call = pfs_pub_call(p);
+    const uint64_t hash = hash_root(next);
+    char old[PFS_OBJ_NAME_ROOM], tag[PFS_TAG_MAX];
+    int err = 0;
+
+    if (hash == p->copied)
+        return 0;
+    if (!p->copy[0]) /* copies of earlier writers */
+        err = pfs_pub_drop_all(p, "root-");
+    if (!err)
+        err = pfs_root_put_copy(p->config.store, &call, next, tag);
+    if (err)
+        return err;
+    pfs_object_copy(old, p->copy);
+    if (p->copy[0])
+        pfs_pub_drop(p, old);
+    strcpy(p->copy, tag);
+    p->copied = hash;
+    return 0;
+}

@@ -1,0 +1,312 @@
+/* Internals of the publisher. Private to fs/publish.
+ *
+ *     publish.c          branches, creation and destruction
+ *     publish_stats.c    statistics, and the age of what isn't uploaded
+ *     publish_thread.c   the two background tasks: one uploads layers, one runs rounds
+ *     publish_all.c      publishing until everything is uploaded: once, a branch, a sync
+ *     publish_stop.c     the end
+ *     publish_layers.c   layers and manifests
+ *     publish_slice.c    whose journal is uploaded first, and how much between two roots
+ *     publish_journal.c  pieces of journal
+ *     publish_refs.c     the catalog
+ *     publish_draft.c    what the next root says
+ *     publish_root.c     rounds, and the root
+ *     publish_copy.c     a copy of the root, in case it is lost
+ *     publish_heat.c     which layers are read most: to keep locally, and to prefetch elsewhere
+ *     publish_garbage.c  unreferenced objects
+ *
+ * Two tasks may work at the same time: one uploads a branch's layers, holding the branch's
+ * layers_mu; the other runs rounds (journal, catalog, root), holding round_mu. mu guards what they
+ * share. Lock order: round_mu, first_mu, layers_mu (by id), mu; mu is never held during a
+ * request. */
+#ifndef PFS_PUBLISH_PUBLISH_IMPL_H
+#define PFS_PUBLISH_PUBLISH_IMPL_H
+
+#include <pthread.h>
+
+#include "fs/publish/publish.h"
+#include "fs/volume/catalog_file.h"
+
+/* A layer in the store. */
+struct pub_layer {
+    uint64_t number, checksum, size_bytes;
+    uint64_t heat; /* how much it was read lately */
+};
+
+struct pub_layers {
+    struct pub_layer *at; /* heap */
+    unsigned n;
+};
+
+/* A manifest in the store, whose layers are all there. */
+struct pub_manifest {
+    char tag[PFS_TAG_MAX]; /* "": there is none yet */
+    pfs_lsn flushed;
+    uint64_t version; /* 0: uploaded by an earlier publisher; its layers aren't known yet */
+    struct pub_layers layers;
+    uint64_t text_sum; /* the checksum of an earlier clone's text, if that may be kept; or 0 */
+};
+
+struct pub_branch {
+    struct pub_branch *next, *next_in_bucket;
+    uint32_t id;
+    pthread_mutex_t layers_mu; /* held while its layers are uploaded */
+    struct pub_manifest sent;  /* guarded by mu; changed only while also holding layers_mu */
+    struct pub_layers others;  /* guarded by layers_mu: in the store, but not in `sent` */
+    bool listed;               /* guarded by layers_mu: `others` was determined */
+    bool ours; /* guarded by layers_mu: this publisher has uploaded or compared it */
+
+    /* Guarded by round_mu: */
+    char tag[PFS_TAG_MAX];        /* of the manifest for the next root; "": there is none yet */
+    pfs_lsn flushed;              /* of that manifest */
+    bool busy;                    /* was checked in this round */
+    struct pfs_piece_ref *pieces; /* heap; ascending; there may be gaps, which layers will fill */
+    unsigned n_pieces;
+    pfs_lsn journal;        /* end of the uploaded journal */
+    uint64_t generation;    /* of the writer that uploaded it last */
+    bool checked;           /* the pieces are known to belong to this branch's journal */
+    pfs_lsn reach;          /* a root that ends earlier is incomplete */
+    pfs_lsn needed;         /* this round uploads at least this far; PFS_LSN_MAX: to the head */
+    uint64_t turn;          /* counts up with each piece of any branch: when it last had one */
+    _Atomic uint64_t label; /* pfs_mirror_label() in the published catalog; 0: not known */
+    pfs_lsn dated;          /* the newest uploaded data ends here, */
+    uint64_t dated_ns;      /* and was written then */
+
+    char damage[256];     /* guarded by mu: why it can't be uploaded (pfs_pub_excuse()), or "" */
+    atomic_bool unseen;   /* the reason is that it can't be opened */
+    _Atomic pfs_lsn end;  /* how far the current root shows the branch */
+    _Atomic uint64_t lag; /* bytes of journal that weren't uploaded at the last look */
+};
+
+/* An object to be removed. */
+struct pub_garbage {
+    struct pub_garbage *next;
+    uint64_t since_ns; /* monotonic */
+    uint64_t sequence; /* of the first root that doesn't refer to it */
+    char name[PFS_OBJ_NAME_ROOM];
+};
+
+#define PUB_BUCKETS 256
+
+/* Whose writes a round must publish completely: a branch's id, or one of these. */
+#define PUB_ALL  0
+#define PUB_NONE UINT32_MAX
+
+enum pub_work { PUB_JOURNAL, PUB_LAYERS, PUB_WORKS };
+
+/* When the less urgent parts of a round were last done; monotonic. */
+struct pub_chores {
+    uint64_t heat_ns, hot_ns, sweep_ns, owner_ns;
+};
+
+struct pfs_publisher {
+    struct pfs_publisher_config config;
+
+    pthread_mutex_t round_mu;
+    struct pfs_root root; /* the current root; guarded by round_mu, like all fields up to garbage */
+    char etag[PFS_OBJ_ETAG_MAX];
+    bool unsure;  /* an attempt to replace the root may have taken effect */
+    bool leaving; /* the next root must say that we are leaving */
+    /* It refers to an older catalog, because the new one isn't covered completely yet. */
+    bool behind;
+    bool compared; /* for a clone: the catalog there is known to come from this volume's */
+    bool needs_nothing_older; /* the store is known to have no generations with objects */
+    bool keeps;               /* keep pieces that are in layers, as the catalog demands */
+    atomic_bool settled;      /* branches that aren't opened are uploaded */
+    /* The last whole catalog that this process has uploaded: its tag, or "", and its generation.
+     * Each later one is uploaded as a change since then, until all these have used up the room. */
+    char base[PFS_TAG_MAX];
+    uint64_t base_generation;
+    struct pfs_catalog_chain chain;
+    /* Tag of the root's copy, and a hash of its contents; "": none was uploaded yet. */
+    char copy[PFS_TAG_MAX];
+    uint64_t copied;
+    struct pub_garbage *garbage; /* no root refers to it */
+    uint64_t first_sequence;     /* of the root with which this process began */
+
+    /* Guarded by round_mu, too (publish_slice.c): */
+    uint64_t bytes_per_s; /* of journal, as the last long pieces went */
+    uint64_t root_ns;     /* how long it took to store the last root */
+    uint64_t stored_ns;   /* monotonic: when the store last took a piece or a root */
+    uint64_t turns;
+    bool has_more; /* the last slice ended before all durable journal was uploaded */
+
+    pthread_mutex_t first_mu; /* held while a new branch gets its first manifest */
+
+    pthread_mutex_t mu;
+    struct pub_branch *branches; /* the list is guarded by mu; entries stay until the end */
+    struct pub_branch *by_id[PUB_BUCKETS]; /* guarded by mu */
+    struct pub_garbage *dropped;           /* guarded by mu: no future root will refer to it */
+    /* Guarded by mu, like `errors`, which has each task's problem. */
+    struct pfs_publisher_stats stats;
+    char errors[PUB_WORKS][256];
+    uint64_t until_ns; /* guarded by mu: deadline of requests that nothing depends on; 0: none */
+    atomic_bool is_awaited; /* a stop or a sync runs the rounds, and needs more patience */
+    atomic_bool hands_over; /* as told to pfs_publisher_stop() */
+    atomic_bool is_overdue; /* that problem has begun, and was logged */
+
+    struct pfs_task *tasks[PUB_WORKS]; /* while `runs` is set */
+    int last_errors[PUB_WORKS];        /* only for each task */
+    /* Only for the task that runs rounds: after a failure, it pauses this long, until retry_ns. */
+    uint64_t pause_ns, retry_ns;
+    struct pub_chores done;
+    atomic_bool runs;
+    atomic_bool canceled; /* cancels running uploads of layers */
+};
+
+/* --- publish.c --- */
+
+/* Limits for a request. */
+struct pfs_obj_call pfs_pub_call(struct pfs_publisher *p);
+/* Find or create the entry of a branch. NULL: out of memory. */
+struct pub_branch *pfs_pub_branch(struct pfs_publisher *p, uint32_t id);
+/* The newest entry; the others follow by `next`. */
+struct pub_branch *pfs_pub_branches(struct pfs_publisher *p);
+/* The ids of branches that may have changed: those opened since the volume was, and until the
+ * publisher is settled, all local ones. The caller frees *ids. */
+int pfs_pub_busy(struct pfs_publisher *p, uint32_t **ids, unsigned *n) PFS_MUST_USE;
+
+/* Handle the error of work on a branch. If the branch is damaged locally, others must not suffer:
+ * the problem is logged, the store keeps what the root has, and the result is 0. For clones, which
+ * must be complete, the error is returned. */
+int pfs_pub_excuse(struct pfs_publisher *p, struct pub_branch *b, int err) PFS_MUST_USE;
+/* pfs_mirror_look() with errors handled by pfs_pub_excuse(). *out is NULL after such an error, and
+ * if the branch was deleted. */
+int pfs_pub_look(struct pfs_publisher *p, struct pub_branch *b, const struct pfs_mirrored *have,
+                 struct pfs_store **out) PFS_MUST_USE;
+bool pfs_pub_is_damaged(struct pfs_publisher *p, const struct pub_branch *b);
+/* The branch was uploaded after all, or deleted. */
+void pfs_pub_forget_damage(struct pfs_publisher *p, struct pub_branch *b);
+
+/* --- publish_stats.c --- */
+
+/* Tell the command that this thread works for how much is left. */
+void pfs_pub_show_progress(uint64_t began_ns, uint64_t left_bytes);
+
+/* --- publish_thread.c --- */
+
+/* Cancel what the background tasks are doing, and stop them. */
+void pfs_pub_stop_tasks(struct pfs_publisher *p);
+
+/* --- publish_all.c --- */
+
+/* Run rounds until everything written to a branch is uploaded (0: to all). `leave`: then leave the
+ * copy without an owner. */
+int pfs_pub_send_rest(struct pfs_publisher *p, uint32_t branch, bool leave) PFS_MUST_USE;
+
+/* --- publish_layers.c --- */
+
+/* Upload the current layers of these branches (ascending ids), each with a manifest. Deleted
+ * branches are skipped. */
+int pfs_pub_send_layers(struct pfs_publisher *p, const uint32_t *ids, unsigned n) PFS_MUST_USE;
+/* The same for a branch that may be damaged: see pfs_pub_excuse(). */
+int pfs_pub_send_one(struct pfs_publisher *p, uint32_t id) PFS_MUST_USE;
+/* Make sure that a branch has a manifest, without waiting for its layers unless this is a clone. */
+int pfs_pub_send_first(struct pfs_publisher *p, struct pub_branch *b) PFS_MUST_USE;
+/* Read which layers an earlier publisher's manifest refers to. The caller holds layers_mu. */
+int pfs_pub_learn(struct pfs_publisher *p, struct pub_branch *b) PFS_MUST_USE;
+const struct pub_layer *pfs_pub_find_layer(const struct pub_layers *layers, uint64_t number,
+                                           uint64_t checksum);
+
+/* --- publish_slice.c; the caller holds round_mu --- */
+
+/* Set how far a round that publishes this catalog must upload each branch. */
+int pfs_pub_plan_needs(struct pfs_publisher *p, const struct pfs_catalog *c,
+                       uint32_t whole) PFS_MUST_USE;
+/* Upload journal for one slice of time. *enough: those needs are met. */
+int pfs_pub_send_slice(struct pfs_publisher *p, const struct pfs_catalog *c,
+                       bool *enough) PFS_MUST_USE;
+/* A root has published this catalog. */
+void pfs_pub_note_names(struct pfs_publisher *p, const struct pfs_catalog *c);
+/* The longest piece that fits into a slice. */
+uint64_t pfs_pub_piece_bytes(const struct pfs_publisher *p);
+/* Begin to estimate the link's speed; and add a piece that has taken this long. */
+void pfs_pub_init_speed(struct pfs_publisher *p);
+void pfs_pub_note_speed(struct pfs_publisher *p, uint64_t bytes, uint64_t ns);
+
+/* --- publish_journal.c --- */
+
+/* The functions of this file need round_mu. Upload the durable journal of a branch, except what the
+ * planned manifest covers. After until_ns, no piece but the first is begun; with 0, none at all.
+ * Lowers b->needed to 0 once that is reached. */
+int pfs_pub_send_journal(struct pfs_publisher *p, struct pub_branch *b,
+                         uint64_t until_ns) PFS_MUST_USE;
+/* The branch as a root with this manifest describes it. Ownership: *out has its own copy of the
+ * pieces. */
+int pfs_pub_state(const struct pfs_publisher *p, const struct pub_branch *b, const char *tag,
+                  pfs_lsn flushed, struct pfs_root_branch *out) PFS_MUST_USE;
+/* A root now refers to a manifest that covers everything up to `flushed`: earlier pieces are no
+ * longer needed. */
+void pfs_pub_drop_pieces(struct pfs_publisher *p, struct pub_branch *b, pfs_lsn flushed);
+
+/* --- publish_refs.c --- */
+
+/* Make the next root refer to this catalog, and upload it if necessary. The caller holds
+ * round_mu. */
+int pfs_pub_send_refs(struct pfs_publisher *p, const struct pfs_catalog *c,
+                      struct pfs_root *next) PFS_MUST_USE;
+/* Drop the objects of an old root's catalog that the current root doesn't need. */
+void pfs_pub_drop_refs(struct pfs_publisher *p, const struct pfs_root *old);
+
+/* --- publish_draft.c; the caller holds round_mu, and releases *next even after an error --- */
+
+/* Draft the next root, and upload its catalog. *old_names is set if it keeps the previous one. */
+int pfs_pub_draft_root(struct pfs_publisher *p, const struct pfs_catalog *c, struct pfs_root *next,
+                       bool *old_names) PFS_MUST_USE;
+/* Draft a root with the journal that is uploaded, but without c, if that is a new catalog. */
+int pfs_pub_draft_interim(struct pfs_publisher *p, const struct pfs_catalog *c,
+                          struct pfs_root *next) PFS_MUST_USE;
+/* Whether a draft differs from the current root. */
+bool pfs_pub_has_news(const struct pfs_publisher *p, const struct pfs_root *next);
+
+/* --- publish_root.c --- */
+
+/* Whether a root shows everything written to a branch. Journal that was dropped before it was
+ * uploaded is in layers, which must be uploaded first. The caller holds round_mu. */
+bool pfs_pub_is_whole(const struct pfs_root *root, const struct pub_branch *b);
+/* Publish journal, catalog and root. `leave`: leave the root without an owner if it shows
+ * everything written. The caller holds round_mu. Errors: PFS_EFENCED; PFS_EBUSY another round may
+ * succeed. */
+int pfs_pub_round(struct pfs_publisher *p, uint32_t whole, bool leave) PFS_MUST_USE;
+/* Record that this root of another writer has replaced ours. Returns PFS_EFENCED. The caller holds
+ * round_mu. */
+int pfs_pub_fenced(struct pfs_publisher *p, const struct pfs_root *now) PFS_MUST_USE;
+
+/* --- publish_copy.c --- */
+
+/* Store a copy of the next root if it says something new. The caller holds round_mu. */
+int pfs_pub_copy_root(struct pfs_publisher *p, const struct pfs_root *next) PFS_MUST_USE;
+
+/* --- publish_heat.c --- */
+
+/* Record which layers were read, and remove local ones above local_bytes. The caller holds
+ * round_mu. */
+void pfs_pub_take_heat(struct pfs_publisher *p);
+/* Whether the disk is so full that this should be done after each round. */
+bool pfs_pub_lacks_room(struct pfs_publisher *p);
+/* Store the list of hot layers. */
+int pfs_pub_put_heat(struct pfs_publisher *p) PFS_MUST_USE;
+
+/* --- publish_garbage.c --- */
+
+/* Check that the root is still the one that we know. The caller holds round_mu. Errors:
+ * PFS_ECHANGED. */
+int pfs_pub_check_writer(struct pfs_publisher *p) PFS_MUST_USE;
+/* Record that no future root will refer to this object. */
+void pfs_pub_drop(struct pfs_publisher *p, const char *name);
+/* Called before and after a new root: if it was stored, what was dropped before is garbage. */
+struct pub_garbage *pfs_pub_take_dropped(struct pfs_publisher *p);
+void pfs_pub_put_dropped(struct pfs_publisher *p, struct pub_garbage *list, bool replaced);
+/* Drop all existing objects whose names begin with prefix. */
+int pfs_pub_drop_all(struct pfs_publisher *p, const char *prefix) PFS_MUST_USE;
+/* Remove what has been garbage for this long, if the root is still ours. The caller holds
+ * round_mu. */
+int pfs_pub_clean(struct pfs_publisher *p, uint64_t for_ns) PFS_MUST_USE;
+/* List all objects, and remove unreferenced ones older than for_ns by the store's clock (0: of any
+ * age), except those that pfs_pub_clean() will remove. Does nothing while somebody reads an older
+ * root, unless `readers` is false: then only what they may need is kept. The caller holds
+ * round_mu. */
+int pfs_pub_sweep(struct pfs_publisher *p, uint64_t for_ns, bool readers,
+                  uint64_t *removed) PFS_MUST_USE;
+
+#endif

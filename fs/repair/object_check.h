@@ -1,0 +1,79 @@
+/* Checks a volume in object storage: whether all objects to which its root refers exist, and which
+ * objects are unreferenced. The volume may be in use. */
+#ifndef PFS_REPAIR_OBJECT_CHECK_H
+#define PFS_REPAIR_OBJECT_CHECK_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "base/err.h"
+#include "base/io.h"
+#include "fs/layout/root.h"
+#include "objstore/objstore.h"
+
+enum pfs_object_fault {
+    PFS_OBJECT_MISSING,
+    PFS_OBJECT_DAMAGED,    /* has a wrong size or wrong contents */
+    PFS_OBJECT_LEAKED,     /* unreferenced: `pagefs gc` removes it once it is old enough */
+    PFS_OBJECT_INCOMPLETE, /* a layer that has given up blocks (layer_damage.h); no new damage */
+    PFS_OBJECT_COLD,       /* a backup's object is in cold storage */
+};
+
+enum pfs_check_purpose {
+    PFS_CHECK_STATE, /* only the state of the root */
+    /* Also all generations. In a backup, faulty objects are marked (generations.h), if the keys
+     * allow that. */
+    PFS_CHECK_TO_VERIFY,
+    /* For a clone: also the marked objects of generations. Cold objects of the root's state are
+     * repaired like missing ones. Unreferenced objects aren't reported. */
+    PFS_CHECK_TO_HEAL,
+};
+
+struct pfs_object_check {
+    enum pfs_check_purpose purpose;
+    const struct pfs_root *root; /* NULL, or what to use instead of a root that is lost */
+    bool read_all; /* read and verify each object, instead of only checking its size */
+    /* Read one object at a time, and at most so much on average; 0: no limit. */
+    uint64_t bytes_per_s;
+    /* Receives each fault: the object's name, and what is wrong. May be NULL. */
+    void (*fault)(void *ctx, enum pfs_object_fault fault, const char *name, const char *text);
+    /* Receives each object of the root's state that can't be used afterwards. May be NULL. */
+    void (*unusable)(void *ctx, const char *name, const char *text);
+    /* Reports how many objects were checked, and how many there are. May be NULL. Threads: any, one
+     * at a time. */
+    void (*progress)(void *ctx, uint64_t done, uint64_t all);
+    void *ctx;
+    /* Rebuild damaged indexes, filters and footers of layers, and use the following two. */
+    bool repairs;
+    /* NULL, or the directory of a volume with which to repair: missing and damaged objects are
+     * mended with the intact parts of its layers. */
+    struct pfs_io *repair_from;
+    /* NULL, or a clone or another copy of the volume: objects that are still missing or damaged are
+     * replaced by those of the same name there. Layers and journal are verified first; a catalog or
+     * a manifest only by the next check. */
+    struct pfs_objstore *backup;
+    /* NULL, or stores an object that is no layer again; the backup is then used only for layers.
+     * Threads: several at a time. */
+    int (*send_again)(void *ctx, const char *name);
+};
+
+struct pfs_object_check_result {
+    uint64_t objects, bytes; /* referenced objects */
+    uint64_t missing, damaged, leaked, leaked_bytes, repaired;
+    uint64_t given_up;    /* blocks that are still lacking, in the layers that were read */
+    uint64_t generations; /* earlier ones that were checked */
+    uint64_t cold;
+    uint64_t cold_from, cold_to; /* the first and last earlier generation with cold objects; or 0 */
+    /* Objects that are still faulty: those of the root's state, and those that only generations
+     * need, unless they are cold. */
+    uint64_t unusable, unusable_earlier;
+    bool lacks_data;  /* the source of a backup that is verified had lost pages */
+    bool is_unmarked; /* a faulty object couldn't be marked */
+};
+
+/* Faults of objects aren't errors. Errors: PFS_ENOENT the store has no volume; PFS_ECHANGED the
+ * volume kept changing; those of the store. */
+int pfs_check_objects(struct pfs_objstore *store, const struct pfs_object_check *how,
+                      struct pfs_object_check_result *out) PFS_MUST_USE;
+
+#endif

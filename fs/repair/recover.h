@@ -1,0 +1,116 @@
+/* Recovers a volume in object storage after objects were lost or damaged, by creating a new root
+ * from what still exists.
+ *
+ *     objects     first, those that a backup or a local directory still has are put back; then
+ *                 layers are repaired with the versions that any copy has (repair.h)
+ *     catalog     the newest intact one; if there is none, a new one with only the branch main
+ *     branches    for each, its newest manifest whose layers all exist, and the journal after it up
+ *                 to the first gap; or the journal alone, if it was kept from the branch's start
+ *                 (catalog.h, keep_journal); or the layers that are older than the first lost one.
+ *                 If there is a copy of the root, what it says counts.
+ *                 Failing that, damaged blocks of layers are given up, which costs only their pages
+ *     dependents  snapshots and branches that need something lost are removed from the catalog
+ *
+ * A volume with safekeepers is *detached* from them if they can't take commits any more, if its
+ * objects alone would lose something, or if it isn't at the place to which its journals belong
+ * (binding.h): its new root has as much of the journals as can be had, no safekeepers, and a new
+ * incarnation for those that it gets next.
+ *
+ * No objects are removed. Those to which the new root doesn't refer are collected after the volume
+ * was written to. The new root has a new generation, which fences the previous writer. */
+#ifndef PFS_REPAIR_RECOVER_H
+#define PFS_REPAIR_RECOVER_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "base/err.h"
+#include "base/io.h"
+#include "consensus/members.h"
+#include "net/tls.h"
+#include "objstore/objstore.h"
+#include "wal/lsn.h"
+
+#define PFS_RECOVER_DISKS_MAX 16
+
+/* A recovered branch. */
+struct pfs_recovered_branch {
+    uint32_t id;
+    const char *name; /* borrowed; "": deleted, but others depend on it */
+    pfs_lsn end;      /* how far it was recovered, */
+    uint64_t end_ns;  /* and when that was written; 0: not known */
+    uint64_t layers;  /* number of its layers, */
+    uint64_t journal; /* and bytes of journal after them */
+};
+
+/* What the objects are, if they aren't at the volume's place. */
+enum pfs_recover_as {
+    PFS_RECOVER_IN_PLACE, /* it isn't known: that is an error */
+    PFS_RECOVER_COPY,     /* a copy; the original's journals aren't even read */
+    PFS_RECOVER_MOVED,    /* the volume itself; its old journals are read, and sealed */
+    PFS_RECOVER_UNUSED,   /* either, and nobody uses it; its old journals are only read */
+};
+
+struct pfs_recover {
+    enum pfs_recover_as as;
+    bool is_elsewhere;              /* the caller has found out that it isn't at its place */
+    const char *store_options;      /* to find that out; may be NULL */
+    struct pfs_tls *tls;            /* for the safekeepers; borrowed, or NULL */
+    struct pfs_members safekeepers; /* addresses to ask besides the catalog's */
+    bool safekeepers_lost;          /* those that don't answer are gone for good */
+    bool objects_only;              /* with dry_run: don't ask the safekeepers */
+    /* Where to find lost objects (object_check.h); borrowed, or NULL. A dry run uses neither. */
+    struct pfs_objstore *backup;
+    const char *backup_options;
+    struct pfs_io *local;
+    /* Where else a repair, or a volume that leaves its safekeepers, may find layers and journal:
+     * the local directories of its pageservers and mounts, up to a NULL. Borrowed, or NULL. */
+    const char *const *disks;
+
+    bool read_all; /* read and verify layers, instead of only checking their sizes */
+    bool takeover; /* recover even if another mount writes to the volume */
+    bool dry_run;  /* only report what would be recovered */
+    /* Writer id of a local directory of this volume that isn't mounted (home.h); 0: there is none.
+     * If it wrote last, it can continue with its unsent data. */
+    uint64_t writer_id;
+    /* Create a root even if something is lost; otherwise nothing is changed then. */
+    bool accept_loss;
+    uint32_t segment_bytes; /* of journals; 0 except in tests */
+    /* Called one at a time; each may be NULL. `lost` describes something that is lost. */
+    void (*branch)(void *ctx, const struct pfs_recovered_branch *branch);
+    void (*lost)(void *ctx, const char *text);
+    /* Describes what one surviving copy has, before anything is said to be lost of it. */
+    void (*copy)(void *ctx, const char *text);
+    void *ctx;
+};
+
+struct pfs_recovered {
+    bool whole;    /* root and all referenced objects are intact: nothing had to be done */
+    bool done;     /* a new root was created */
+    bool goes_on;  /* the local directory's next mount continues with its contents */
+    bool detached; /* from its safekeepers; or would be, if it isn't `done` */
+    /* It keeps its safekeepers, but too few of them answer to take a commit: why. Otherwise "". */
+    char no_quorum[768];
+    unsigned branches, lost;
+    uint64_t put_back; /* number of objects */
+    bool lost_layers; /* a branch goes back, or is lost, although some of its files may be intact */
+    bool repair_failed;     /* no copy had what a layer lacks */
+    bool has_lost_versions; /* that a repair has left; files needn't show them (lost_data.h) */
+    uint64_t generation;    /* of the new root */
+};
+
+/* Errors: PFS_ENOENT there is no volume, or nothing from which to recover it; PFS_EBUSY another
+ * mount writes to it; PFS_ECHANGED the root was replaced meanwhile; PFS_ESTALE it isn't at its
+ * place, and `as` doesn't say what it is; PFS_EINVAL the backup is of another volume; PFS_EAGAIN,
+ * PFS_EIO of safekeepers; those of the store. */
+int pfs_recover_store(struct pfs_objstore *store, const struct pfs_recover *how,
+                      struct pfs_recovered *out) PFS_MUST_USE;
+
+/* Fail with PFS_ESTALE, and a message that says how to tell what the objects in this store are. Its
+ * first words are `why`. */
+int pfs_recover_ask_which(const struct pfs_objstore *store, const char *why) PFS_MUST_USE;
+/* The same for a root with this sequence, if the safekeepers know of a newer one. */
+int pfs_recover_ask_behind(const struct pfs_objstore *store, uint64_t sequence,
+                           uint64_t newest) PFS_MUST_USE;
+
+#endif

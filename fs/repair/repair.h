@@ -1,0 +1,57 @@
+/* Repairs a branch by key and LSN (fs/store/layer_repair.h): damaged blocks, missing layers and the
+ * lost versions that merges have left. The donors are, in this order:
+ *
+ *     the backup and each of its generations, newest first
+ *     the local directories of pageservers and mounts
+ *     the journal alone, if all of it exists
+ *
+ * Each is continued with any journal that follows it: in the backup, in the volume's own store, on
+ * those disks or on the safekeepers. All of them are only read. Threads: any. */
+#ifndef PFS_REPAIR_REPAIR_H
+#define PFS_REPAIR_REPAIR_H
+
+#include "fs/store/manifest.h"
+#include "fs/volume/volume_dir.h"
+#include "net/tls.h"
+#include "objstore/objstore.h"
+
+/* Where copies may be. All is borrowed, and may be NULL. */
+struct pfs_repair_sources {
+    struct pfs_objstore *backup;
+    const char *backup_options;  /* for its generations */
+    struct pfs_io *const *disks; /* up to a NULL */
+    bool asks_safekeepers;       /* those of the catalog, */
+    const struct pfs_members *more_safekeepers;
+    struct pfs_tls *tls;
+};
+
+/* Which layers are read to find gaps; each includes the ones before. */
+enum pfs_repair_scope {
+    PFS_REPAIR_LOST,    /* those with lost pages, according to the manifest */
+    PFS_REPAIR_MISSING, /* those whose index can't be read */
+    PFS_REPAIR_ALL,
+};
+
+struct pfs_repair {
+    const struct pfs_volume_info *volume;
+    const struct pfs_catalog *catalog;
+    struct pfs_io *files;      /* the volume's directory, */
+    struct pfs_objstore *home; /* or its store */
+    struct pfs_repair_sources sources;
+    struct pfs_io *scratch; /* an empty directory */
+    enum pfs_repair_scope scope;
+    uint32_t segment_bytes; /* 0 except in tests */
+
+    /* Store a repaired layer durably. It may be one that the manifest names already. */
+    int (*put)(void *ctx, const struct pfs_manifest_layer *layer, const void *bytes);
+    /* Receives why a layer stays as it is. May be NULL. */
+    void (*failed)(void *ctx, const char *text);
+    void *ctx;
+};
+
+/* If pfs_manifest_version() of the manifest changes, the caller must store it. That is also safe
+ * after an error. A layer that can't be repaired is no error. Errors: those of the volume, the
+ * backup and the scratch directory. */
+int pfs_repair_branch(const struct pfs_repair *how, struct pfs_manifest *manifest) PFS_MUST_USE;
+
+#endif

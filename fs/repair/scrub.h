@@ -1,0 +1,50 @@
+/* Scrubbing: reads and verifies all objects or files of a volume now and then, slowly, so that
+ * damage is found while a backup still has the data. The volume may be open, here or elsewhere.
+ *
+ * A pass that finds nothing stores its time in the object `verified`, as a line with the seconds
+ * since 1970. So restarts and takeovers neither repeat a pass nor put it off. Until the first one,
+ * the volume's creation counts. A fault is a problem of the kind "damage", whose address is the
+ * list itself. A pass that finds nothing ends it. Until the next regular one, only the
+ * first faulty object is watched: a pass is due when that has been replaced or is no longer needed.
+ *
+ * A volume in a directory is treated alike; scrub_directory.c has the differences. Local layers of
+ * a volume in a store are verified when they are uploaded, and are only a cache from then on.
+ *
+ * Threads: any; base/cancel.h ends a pass. */
+#ifndef PFS_REPAIR_SCRUB_H
+#define PFS_REPAIR_SCRUB_H
+
+#include <stdint.h>
+
+#include "base/problems.h"
+
+struct pfs_objstore;
+struct pfs_registry;
+struct pfs_registry_entry;
+struct pfs_volume_dir;
+
+struct pfs_scrub {
+    uint64_t every_ns, bytes_per_s;
+    struct pfs_problems *problems; /* of the volume; borrowed */
+    _Atomic uint64_t verified_ns;  /* by the wall clock; 0: not known yet */
+    /* The last pass that has found a fault: when it ended, by the wall clock; the first faulty
+     * object, and a number that changes with it, or 0 if it was missing. */
+    uint64_t failed_ns, faulty_version;
+    char faulty[128];
+    uint32_t segment_bytes; /* of journals: 0 except in tests */
+};
+
+/* Whether a pass may be due, as far as is known without reading anything. */
+bool pfs_scrub_is_due(const struct pfs_scrub *scrub);
+
+/* Find out when the volume was verified, and make a pass if one is due. Otherwise only the first
+ * call makes requests. Damage is no error. Errors: PFS_ECANCELED; those of the store. */
+int pfs_scrub_objects(struct pfs_scrub *scrub, struct pfs_objstore *store) PFS_MUST_USE;
+/* The same for a volume below a prefix in object storage. */
+int pfs_scrub_registered(struct pfs_scrub *scrub, struct pfs_registry *registry,
+                         const struct pfs_registry_entry *entry) PFS_MUST_USE;
+/* The same for a volume in a directory, which may be open in any mode, or is given by its path. */
+int pfs_scrub_directory(struct pfs_scrub *scrub, struct pfs_volume_dir *dir) PFS_MUST_USE;
+int pfs_scrub_path(struct pfs_scrub *scrub, const char *path) PFS_MUST_USE;
+
+#endif
