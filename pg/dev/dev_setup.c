@@ -6,7 +6,7 @@
 #include "pg/cluster/sql_bulk.h"
 #include "pg/import/dump.h"
 
-PFS_EMBED(dev_extensions_sql, "pg/gateway/mask_extensions.sql");
+PFS_EMBED(dev_extensions_sql, "pg/mask/mask_extensions.sql");
 
 #define OWN_TABLES                                                                                 \
     "from pg_class c where oid >= 16384 and relkind in ('r', 'p') and not exists (select from "    \

@@ -6,8 +6,8 @@
 #include "base/clock.h"
 #include "base/failpoint.h"
 #include "pg/gateway/database_impl.h"
-#include "pg/gateway/mask.h"
 #include "pg/instance/branch_servers.h"
+#include "pg/mask/mask.h"
 
 #define CLAIM_NS (86400 * PFS_NS_PER_S)
 

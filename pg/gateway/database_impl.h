@@ -26,8 +26,8 @@
 #include "pg/cluster/cluster.h"
 #include "pg/copy/temp_life.h"
 #include "pg/gateway/database_record.h"
-#include "pg/gateway/database_role.h"
 #include "pg/gateway/databases.h"
+#include "pg/roles/database_role.h"
 
 #define PFS_DB_ROLE_PREFIX "pagefs_" /* and 20 hexadecimal digits */
 #define PFS_DB_ROLE_BYTES  28

@@ -8,7 +8,7 @@
 #include "fs/api/follower_report.h"
 #include "fs/client/locate.h"
 #include "pg/gateway/database_impl.h"
-#include "pg/gateway/mask.h"
+#include "pg/mask/mask.h"
 #include "pg/policy/follower_gaps.h"
 
 #define NAME_MAX_BYTES 200 /* leaves room for the name of an earlier branch */

@@ -9,7 +9,7 @@
 
 #include "base/uuid.h"
 #include "fs/api/operation.h"
-#include "pg/gateway/role_list.h"
+#include "pg/roles/role_list.h"
 
 #define PFS_TOKEN_ID_LEN      16
 #define PFS_TOKEN_TEXT_LEN    (7 + PFS_TOKEN_ID_LEN + 1 + 64)

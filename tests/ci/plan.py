@@ -73,6 +73,8 @@ TESTED_BY = {
     "pg/follow": "follow",
     "pg/replica": "failover",
     "pg/ha": "failover",
+    "pg/roles": "gateway",
+    "pg/mask": "gateway",
     "pg/gateway": "gateway",
     "pg/wake": "gateway dev",
     "pg/dev": "dev",

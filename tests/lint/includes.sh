@@ -29,7 +29,7 @@ room fs/serve base wal net consensus consensus/link consensus/client objstore fs
 # From here on, each sees all before it but the safekeeper's server.
 for name in fs/node fs/api fs/mount fs/client \
     pg/cluster pg/policy pg/replica pg/instance pg/copy pg/import pg/logical pg/follow \
-    pg/wake pg/ha pg/history pg/undo pg/gateway pg/dev pg/rehearse \
+    pg/wake pg/ha pg/history pg/undo pg/roles pg/mask pg/gateway pg/dev pg/rehearse \
     tools/cli tools/dev tools/cluster_init tools/dev_cluster tools/csi; do
     before=" ${!sees[*]} "
     room "$name" "${before/ consensus\/safekeeper / }"

@@ -4,7 +4,7 @@
 # a command would notice a change.
 . "$(dirname "$0")/../lib.sh"
 need_postgres
-gateway=$(dirname "$0")/../../../pg/gateway
+masks=$(dirname "$0")/../../../pg/mask
 
 port=$(free_port)
 pg_init "$T/data" -N && pg_start "$T/data" "$port" fsync=off || bail 'no server'
@@ -20,8 +20,8 @@ ok "... and the checkpointer's" has_child checkpointer
 
 # whole_rows QUERY [SQL]: whether a mask takes it for one that may read whole rows.
 whole_rows() {
-    "$PGBIN/psql" -p "$port" -XAtq -v ON_ERROR_STOP=1 -f "$gateway/mask_tools.sql" \
-        -f "$gateway/mask_rewrite.sql" -c "create temp view probe as $1; ${2-}" \
+    "$PGBIN/psql" -p "$port" -XAtq -v ON_ERROR_STOP=1 -f "$masks/mask_tools.sql" \
+        -f "$masks/mask_rewrite.sql" -c "create temp view probe as $1; ${2-}" \
         -c "select pg_temp.may_use_whole_rows('probe')" | tail -n1
 }
 is "$(whole_rows 'select to_json(a) from pg_am a')" t 'a mask sees that a rule reads whole rows'

@@ -1,4 +1,4 @@
-#include "pg/gateway/mask.h"
+#include "pg/mask/mask.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -13,19 +13,19 @@
 #include "pg/cluster/owner.h"
 #include "pg/replica/pg_replica.h"
 
-PFS_EMBED(mask_clean, "pg/gateway/mask_clean.sql");
-PFS_EMBED(mask_extensions, "pg/gateway/mask_extensions.sql");
-PFS_EMBED(mask_tools, "pg/gateway/mask_tools.sql");
-PFS_EMBED(mask_vocabulary, "pg/gateway/mask_vocabulary.sql");
-PFS_EMBED(mask_redact, "pg/gateway/mask_redact.sql");
-PFS_EMBED(mask_values, "pg/gateway/mask_values.sql");
-PFS_EMBED(mask_rules, "pg/gateway/mask_rules.sql");
-PFS_EMBED(mask_constraints, "pg/gateway/mask_constraints.sql");
-PFS_EMBED(mask_rewrite, "pg/gateway/mask_rewrite.sql");
-PFS_EMBED(mask_check, "pg/gateway/mask_check.sql");
-PFS_EMBED(mask_guess, "pg/gateway/mask_guess.sql");
+PFS_EMBED(mask_clean, "pg/mask/mask_clean.sql");
+PFS_EMBED(mask_extensions, "pg/mask/mask_extensions.sql");
+PFS_EMBED(mask_tools, "pg/mask/mask_tools.sql");
+PFS_EMBED(mask_vocabulary, "pg/mask/mask_vocabulary.sql");
+PFS_EMBED(mask_redact, "pg/mask/mask_redact.sql");
+PFS_EMBED(mask_values, "pg/mask/mask_values.sql");
+PFS_EMBED(mask_rules, "pg/mask/mask_rules.sql");
+PFS_EMBED(mask_constraints, "pg/mask/mask_constraints.sql");
+PFS_EMBED(mask_rewrite, "pg/mask/mask_rewrite.sql");
+PFS_EMBED(mask_check, "pg/mask/mask_check.sql");
+PFS_EMBED(mask_guess, "pg/mask/mask_guess.sql");
 PFS_EMBED(mask_model, "pg/undo/data_model.sql");
-PFS_EMBED(mask_draft, "pg/gateway/mask_draft.sql");
+PFS_EMBED(mask_draft, "pg/mask/mask_draft.sql");
 
 /* --- as a superuser --------------------------------------------------------------------------- */
 

@@ -18,11 +18,11 @@
  * A copy of such a copy has the role already, which only gets another name and password. Since a
  * stranger may have controlled it, the superuser's sessions run no code of the cluster's, and the
  * rules are applied again. Only a copy of a template is spared that: no client has been there. */
-#ifndef PFS_PG_GATEWAY_DATABASE_ROLE_H
-#define PFS_PG_GATEWAY_DATABASE_ROLE_H
+#ifndef PFS_PG_ROLES_DATABASE_ROLE_H
+#define PFS_PG_ROLES_DATABASE_ROLE_H
 
 #include "pg/cluster/sql.h"
-#include "pg/gateway/role_list.h"
+#include "pg/roles/role_list.h"
 #include <stdatomic.h>
 
 /* A server that lets superusers in without a password, and the role that is to get it. */

@@ -1,6 +1,6 @@
 /* A list of Postgres roles, as tokens and databases keep it: names separated by commas. */
-#ifndef PFS_PG_GATEWAY_ROLE_LIST_H
-#define PFS_PG_GATEWAY_ROLE_LIST_H
+#ifndef PFS_PG_ROLES_ROLE_LIST_H
+#define PFS_PG_ROLES_ROLE_LIST_H
 
 #include "base/path.h"
 

@@ -1,6 +1,6 @@
 /* Each query in role_*.sql returns statements, put together by Postgres' format(), so that names
  * stay data. Objects that initdb has made have oids below 16384. */
-#include "pg/gateway/database_role.h"
+#include "pg/roles/database_role.h"
 
 #include <openssl/hmac.h>
 #include <stdlib.h>
@@ -35,13 +35,13 @@ static const char find_policies[] = "select from pg_class join pg_authid r on r.
 static const char find_role[] = "select quote_ident(rolname), rolsuper or oid < 16384 "
                                 "from pg_authid where rolname = $1";
 
-PFS_EMBED(stand_ins, "pg/gateway/role_stand_ins.sql");
-PFS_EMBED(grant_all_data, "pg/gateway/role_grant_all_data.sql");
-PFS_EMBED(take_role, "pg/gateway/role_take.sql");
-PFS_EMBED(hand_over, "pg/gateway/role_hand_over.sql");
-PFS_EMBED(disarm_objects, "pg/gateway/role_disarm_objects.sql");
-PFS_EMBED(disarm_roles, "pg/gateway/role_disarm_roles.sql");
-PFS_EMBED(disarm_parameters, "pg/gateway/role_disarm_parameters.sql");
+PFS_EMBED(stand_ins, "pg/roles/role_stand_ins.sql");
+PFS_EMBED(grant_all_data, "pg/roles/role_grant_all_data.sql");
+PFS_EMBED(take_role, "pg/roles/role_take.sql");
+PFS_EMBED(hand_over, "pg/roles/role_hand_over.sql");
+PFS_EMBED(disarm_objects, "pg/roles/role_disarm_objects.sql");
+PFS_EMBED(disarm_roles, "pg/roles/role_disarm_roles.sql");
+PFS_EMBED(disarm_parameters, "pg/roles/role_disarm_parameters.sql");
 
 /* --- sessions --------------------------------------------------------------------------------- */
 

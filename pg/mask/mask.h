@@ -8,10 +8,10 @@
  *
  * The files still have old rows, in free space and in the WAL. Only a superuser could read those,
  * so no database at or below a mask has one. */
-#ifndef PFS_PG_GATEWAY_MASK_H
-#define PFS_PG_GATEWAY_MASK_H
+#ifndef PFS_PG_MASK_MASK_H
+#define PFS_PG_MASK_MASK_H
 
-#include "pg/gateway/database_role.h"
+#include "pg/roles/database_role.h"
 
 struct pfs_mask {
     const char *text;    /* rules if it begins with '#' (mask_rules.sql), and else SQL */

@@ -1,4 +1,4 @@
-#include "pg/gateway/role_list.h"
+#include "pg/roles/role_list.h"
 
 #include <string.h>
 
