@@ -141,8 +141,7 @@ static int fetch_subject(const struct pfs_auth_search *s, const json_t *source, 
 
     if (json_object_size(headers) > PFS_TOKEN_HEADERS_MAX)
         return pfs_fail(PFS_EACCES, "its credential_source has too many headers");
-    json_object_foreach(headers, name, value)
-    {
+    json_object_foreach(headers, name, value) {
         lines[n] = pfs_path("%s: %s", name, pfs_json_string(headers, name));
         request.headers[n] = lines[n].s;
         n++;

@@ -31,8 +31,7 @@ static void print_answer(const char *label, const json_t *answer)
     if (!rows)
         printf("  %-*s%s\n", width, label,
                values ? "(no rows)" : pfs_shown(pfs_json_string(answer, "error")));
-    json_array_foreach(values, i, row)
-    {
+    json_array_foreach(values, i, row) {
         printf("  %-*s", width, i ? "" : label);
         json_array_foreach(row, k, value)
             printf("%s%s", k ? " | " : "",

@@ -22,8 +22,7 @@ void cmd_status_print_stages(const json_t *cluster, bool script)
              *address && *address != '*' ? "" : pfs_json_string(server, "host"),
              address + (*address == '*'));
     cmd_table_init(&t, script, titles);
-    json_array_foreach(json_object_get(cluster, "branches"), i, branch)
-    {
+    json_array_foreach(json_object_get(cluster, "branches"), i, branch) {
         cmd_table_text_of(&t, branch, "name");
         cmd_table_text_of(&t, branch, "writer");
         cmd_table_text(&t, by);
@@ -53,8 +52,7 @@ void cmd_status_print_pageservers(const json_t *j)
     const json_t *ps;
     size_t i;
 
-    json_array_foreach(json_object_get(j, "pageservers"), i, ps)
-    {
+    json_array_foreach(json_object_get(j, "pageservers"), i, ps) {
         print_server("pageserver", ps);
         puts(pfs_json_bool(ps, "away")         ? "AWAY"
              : pfs_json_bool(ps, "has_volume") ? "has the volume"
@@ -71,8 +69,7 @@ static void print_zone_loss(const json_t *j, const char *what)
 
     if (usual)
         printf("zones      %s\n", pfs_shown(pfs_json_string(usual, "text")));
-    json_array_foreach(json_object_get(j, "volumes"), i, volume)
-    {
+    json_array_foreach(json_object_get(j, "volumes"), i, volume) {
         const json_t *own = json_object_get(json_object_get(volume, "zone_loss"), what);
 
         if (own && (pfs_json_bool(own, "survive") != pfs_json_bool(usual, "survive") ||
@@ -140,8 +137,7 @@ static void print_owners(const json_t *pageservers)
     const json_t *ps, *problem;
     size_t i, k;
 
-    json_array_foreach(pageservers, i, ps)
-    {
+    json_array_foreach(pageservers, i, ps) {
         const unsigned n = (unsigned)pfs_json_uint(ps, "n_volumes");
 
         print_server("pageserver", ps);
@@ -176,8 +172,7 @@ static void print(const struct cmd_output *o)
         print_owners(json_object_get(o->reply, "pageservers"));
     else
         cmd_status_print_pageservers(o->reply);
-    json_array_foreach(safekeepers, i, sk)
-    {
+    json_array_foreach(safekeepers, i, sk) {
         const char *why = pfs_json_string(sk, "why");
 
         print_server("safekeeper", sk);

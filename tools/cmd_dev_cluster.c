@@ -265,8 +265,8 @@ static json_t *node_status(const struct cmd_dev_node *node, struct pfs_tls *tls)
         json_object_set_new(doc, "why", json_string(why));
     if (!report)
         return doc;
-    json_array_foreach(json_object_get(report, "volumes"), i, volume) bytes +=
-        json_integer_value(json_object_get(volume, "bytes"));
+    json_array_foreach(json_object_get(report, "volumes"), i, volume)
+        bytes += json_integer_value(json_object_get(volume, "bytes"));
     json_object_set_new(doc, "journal_bytes", json_integer(bytes));
     pfs_json_set_uint(doc, "n_volumes", json_array_size(json_object_get(report, "volumes")));
     json_object_set_new(doc, "incarnation", json_incref(json_object_get(report, "incarnation")));
@@ -314,8 +314,7 @@ static void print_pageservers(const json_t *list)
     const json_t *node;
     size_t i;
 
-    json_array_foreach(list, i, node)
-    {
+    json_array_foreach(list, i, node) {
         printf("%spageserver pagefs://%s %s\n", i ? "" : "\n",
                json_string_value(json_object_get(node, "address")),
                json_is_true(json_object_get(node, "serves"))    ? "serves"

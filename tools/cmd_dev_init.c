@@ -84,8 +84,7 @@ static int recall(const json_t *options, struct cmd_pg_options *o)
     o->keep_going = pfs_json_bool(options, "keep-going");
     pfs_pg_settings_release(&o->pg.settings);
     o->pg.settings.n = 0;
-    json_object_foreach(json_object_get(options, "settings"), name, value)
-    {
+    json_object_foreach(json_object_get(options, "settings"), name, value) {
         if (!err)
             err = pfs_pg_settings_add(&o->pg.settings, "%s=%s", name, json_string_value(value));
     }

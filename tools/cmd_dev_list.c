@@ -93,8 +93,7 @@ static json_t *describe_addresses(const struct dev_project *p)
     const json_t *address;
     const char *worktree;
 
-    json_object_foreach(json_object_get(p->state, "addresses"), worktree, address)
-    {
+    json_object_foreach(json_object_get(p->state, "addresses"), worktree, address) {
         const bool runs = dev_lock_holder(p->dir.s, dev_address_lock(worktree).s) != 0;
 
         json_array_append_new(all, json_pack("{s:s, s:s, s:b}", "address",

@@ -46,8 +46,7 @@ static void print_log(const struct cmd_output *o)
     size_t i;
 
     cmd_table_init(&t, o->script, o->script ? script : titles);
-    json_array_foreach(json_object_get(o->reply, "events"), i, event)
-    {
+    json_array_foreach(json_object_get(o->reply, "events"), i, event) {
         const char *kind = pfs_json_string(event, "kind"), *name = pfs_json_string(event, "name");
         uint64_t time_ns = pfs_json_uint(event, "time_ns");
 
@@ -117,8 +116,7 @@ static void add_ranges(struct cmd_table *t, const json_t *file, const char *fiel
     size_t i, len = 0;
 
     text[0] = '\0';
-    json_array_foreach(ranges, i, range)
-    {
+    json_array_foreach(ranges, i, range) {
         json_int_t from = json_integer_value(json_array_get(range, 0));
         json_int_t to = json_integer_value(json_array_get(range, 1));
 
@@ -227,8 +225,7 @@ static const json_t *find_by_id(const json_t *list, const json_t *of)
     const json_t *item;
     size_t i;
 
-    json_array_foreach(list, i, item)
-    {
+    json_array_foreach(list, i, item) {
         if (json_equal(json_object_get(item, "id"), json_object_get(of, "id")))
             return item;
     }
@@ -289,15 +286,14 @@ static void draw_below(struct drawing *d, const json_t *branch, const char *inde
     size_t n = json_array_size(snapshots), i;
     char prefix[INDENT_MAX + 16];
 
-    json_array_foreach(d->branches, i, item) n += is_child(item, branch);
-    json_array_foreach(snapshots, i, item)
-    {
+    json_array_foreach(d->branches, i, item)
+        n += is_child(item, branch);
+    json_array_foreach(snapshots, i, item) {
         n--;
         snprintf(prefix, sizeof(prefix), "%.600s%.15s", indent, joint(d, n == 0));
         add_snapshot_row(d, prefix, json_string_value(item));
     }
-    json_array_foreach(d->branches, i, item)
-    {
+    json_array_foreach(d->branches, i, item) {
         if (!is_child(item, branch))
             continue;
         n--;
@@ -336,11 +332,11 @@ static void print_tree(const struct cmd_output *o)
     setlocale(LC_CTYPE, "");
     d.utf8 = strcmp(nl_langinfo(CODESET), "UTF-8") == 0;
     cmd_table_init(&d.t, o->script, o->script ? script : titles);
-    json_array_foreach(d.branches, i, branch)
-    {
+    json_array_foreach(d.branches, i, branch) {
         bool root = true;
 
-        json_array_foreach(d.branches, k, other) root &= !is_child(branch, other);
+        json_array_foreach(d.branches, k, other)
+            root &= !is_child(branch, other);
         if (root)
             draw(&d, branch, "", "", "");
     }

@@ -266,8 +266,7 @@ static void print_servers(const json_t *servers, bool script)
     size_t i;
 
     cmd_table_init(&t, script, titles);
-    json_array_foreach(servers, i, server)
-    {
+    json_array_foreach(servers, i, server) {
         cmd_table_text_of(&t, server, "branch");
         cmd_table_text_of(&t, server, "version");
         cmd_table_number(&t, pfs_json_uint(server, "pid"));

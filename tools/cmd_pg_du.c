@@ -48,8 +48,7 @@ static bool has_several_clusters(const json_t *rows)
     const json_t *row, *one = NULL;
     size_t i;
 
-    json_array_foreach(rows, i, row)
-    {
+    json_array_foreach(rows, i, row) {
         const json_t *cluster = json_object_get(row, "cluster");
 
         if (one && cluster && !json_equal(one, cluster))

@@ -203,8 +203,7 @@ static int print_rest(struct output *o)
         return pfs_fail_errno(errno, "writing the list to a temporary file");
     if (o->json) {
         puts("{");
-        json_object_foreach(o->fields, key, value)
-        {
+        json_object_foreach(o->fields, key, value) {
             printf("  \"%s\": ", key);
             (void)json_dumpf(value, stdout, JSON_ENCODE_ANY);
             puts(",");

@@ -69,8 +69,7 @@ static void print(const struct pfs_pg_tune *t, bool is_copy)
     size_t i;
 
     cmd_table_list(t->settings, columns, false);
-    json_array_foreach(t->settings, i, one)
-    {
+    json_array_foreach(t->settings, i, one) {
         print_consequence(one);
         applied |= pfs_json_bool(one, "applied");
         open |= *pfs_json_string(one, "advised") && !*pfs_json_string(one, "obstacle");

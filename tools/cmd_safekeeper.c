@@ -45,10 +45,8 @@ static pfs_lsn most_of(const json_t *list, uint64_t id)
     const json_t *sk, *branch;
     size_t i, k;
 
-    json_array_foreach(list, i, sk)
-    {
-        json_array_foreach(branches_of(sk), k, branch)
-        {
+    json_array_foreach(list, i, sk) {
+        json_array_foreach(branches_of(sk), k, branch) {
             if (pfs_json_uint(branch, "branch") == id)
                 most = pfs_max64(most, flush_of(branch));
         }
@@ -62,8 +60,7 @@ static uint64_t lag_of(const json_t *list, const json_t *sk)
     uint64_t lag = 0;
     size_t i;
 
-    json_array_foreach(branches_of(sk), i, branch)
-    {
+    json_array_foreach(branches_of(sk), i, branch) {
         lag += most_of(list, pfs_json_uint(branch, "branch")) - flush_of(branch);
     }
     return lag;
@@ -91,8 +88,7 @@ static void add_branches(struct cmd_table *t, const json_t *list, const json_t *
     const json_t *branch;
     size_t i;
 
-    json_array_foreach(branches_of(sk), i, branch)
-    {
+    json_array_foreach(branches_of(sk), i, branch) {
         const uint64_t id = pfs_json_uint(branch, "branch");
 
         cmd_table_number(t, pfs_json_uint(sk, "id"));
@@ -116,8 +112,7 @@ static void print_list(const struct cmd_output *o)
     size_t i;
 
     cmd_table_init(&t, o->script, verbose ? branch_titles : titles);
-    json_array_foreach(list, i, sk)
-    {
+    json_array_foreach(list, i, sk) {
         if (verbose)
             add_branches(&t, list, sk);
         else
@@ -232,8 +227,7 @@ static int change_all(const struct cmd_op *op, char **argv, const char *cluster,
         json_decref(list);
         return cmd_fail(argv, CMD_FAILED);
     }
-    json_array_foreach(json_object_get(list, "volumes"), i, volume)
-    {
+    json_array_foreach(json_object_get(list, "volumes"), i, volume) {
         const bool done = change_listed(op, argv, hosts.s, request, volume);
 
         failed += !done;

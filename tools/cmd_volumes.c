@@ -132,8 +132,7 @@ static void print_deleted(const struct cmd_output *o)
     if (*pfs_json_string(o->reply, "unfenced"))
         fprintf(stderr, "A mount may still write to it; repeat this command to stop that: %s\n",
                 pfs_shown(pfs_json_string(o->reply, "unfenced")));
-    json_array_foreach(json_object_get(o->reply, "unconfirmed"), i, address)
-    {
+    json_array_foreach(json_object_get(o->reply, "unconfirmed"), i, address) {
         fprintf(stderr, "The pageserver %s didn't answer; it will learn of this from the store.\n",
                 pfs_shown(json_is_string(address) ? json_string_value(address) : "?"));
     }

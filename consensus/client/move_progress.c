@@ -67,8 +67,7 @@ static void each_branch(struct pfs_move_progress *p, const struct pfs_reports *r
         if (!pfs_report_is_from_member(report))
             continue;
         said.node = report->expected;
-        json_array_foreach(list, k, said.branch)
-        {
+        json_array_foreach(list, k, said.branch) {
             const uint64_t id = pfs_json_uint(said.branch, "branch");
 
             if (id < p->limit && id >= p->branches[pfs_branch_slot((uint32_t)id)].id &&

@@ -71,8 +71,7 @@ static void note_volume(struct pfs_salvage *s, const json_t *volume)
     size_t i;
 
     s->state.root = pfs_max64(s->state.root, pfs_json_uint(volume, "root"));
-    json_array_foreach(json_object_get(volume, "branches"), i, branch)
-    {
+    json_array_foreach(json_object_get(volume, "branches"), i, branch) {
         const pfs_term term = pfs_json_uint(branch, "term");
 
         s->state.exists |= pfs_json_uint(branch, "branch") == 0 && term > 0;
@@ -116,8 +115,7 @@ static bool is_damaged(const struct pfs_salvage *s, const struct source *source)
     const json_t *volume = pfs_report_volume(source->report, s->whose.uuid), *branch;
     size_t i;
 
-    json_array_foreach(json_object_get(volume, "damaged"), i, branch)
-    {
+    json_array_foreach(json_object_get(volume, "damaged"), i, branch) {
         if (pfs_json_uint(branch, "branch") == s->whose.branch)
             return true;
     }
@@ -138,8 +136,7 @@ static void note_damage(struct pfs_salvage *s, const struct source *source)
     const json_t *volume = pfs_report_volume(source->report, s->whose.uuid), *branch;
     size_t i;
 
-    json_array_foreach(json_object_get(volume, "damaged"), i, branch)
-    {
+    json_array_foreach(json_object_get(volume, "damaged"), i, branch) {
         turn_to(s, (uint32_t)pfs_json_uint(branch, "branch"));
         s->state.damaged |= !pfs_config_agreed(&s->members, may_exist, s);
     }

@@ -69,10 +69,8 @@ static void add_reports(const json_t *safekeepers, uint32_t id, struct stages *s
     const json_t *sk, *branch;
     size_t i, k;
 
-    json_array_foreach(safekeepers, i, sk)
-    {
-        json_array_foreach(json_object_get(json_object_get(sk, "volume"), "branches"), k, branch)
-        {
+    json_array_foreach(safekeepers, i, sk) {
+        json_array_foreach(json_object_get(json_object_get(sk, "volume"), "branches"), k, branch) {
             if (json_integer_value(json_object_get(branch, "branch")) == id)
                 add_report(branch, s);
         }
@@ -154,8 +152,7 @@ static json_t *describe(struct pfs_node *node)
         if (*c->branches[i].name)
             json_array_append_new(branches, branch_json(node, &c->branches[i], safekeepers, host));
     pfs_volume_catalog_put(node->volume, c);
-    json_array_foreach(safekeepers, at, sk)
-    {
+    json_array_foreach(safekeepers, at, sk) {
         json_object_del(sk, "volume"); /* large, and summed up in `branches` */
     }
     return json_pack("{s:{s:o, s:I, s:s?}, s:o, s:o}", "server", "host", pfs_json_text(host), "pid",

@@ -113,8 +113,7 @@ static int begin_list(void *ctx, json_t *answer, const char *name)
     json_t *value;
 
     put_text(peer, "{");
-    json_object_foreach(answer, key, value)
-    {
+    json_object_foreach(answer, key, value) {
         put_key(peer, key);
         (void)json_dump_callback(value, put, peer, JSON_ENCODE_ANY);
         put_text(peer, ",");
@@ -152,8 +151,7 @@ void pfs_peer_end(struct pfs_control_peer *peer, const json_t *answer)
 
     if (peer->has_list) {
         put_text(peer, "\n  ]");
-        json_object_foreach((json_t *)(uintptr_t)answer, key, value)
-        {
+        json_object_foreach((json_t *)(uintptr_t)answer, key, value) {
             put_text(peer, ",");
             put_key(peer, key);
             (void)json_dump_callback(value, put, peer, JSON_ENCODE_ANY);

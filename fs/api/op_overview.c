@@ -31,8 +31,7 @@ static int own_view(struct pfs_node_table *t, const struct pfs_rights *rights,
 
     (void)rights;
     pfs_prefix_safekeepers(t, &members);
-    json_array_foreach(json_object_get(status, "volumes"), i, volume)
-    {
+    json_array_foreach(json_object_get(status, "volumes"), i, volume) {
         static const uint8_t all[16];
         const char *text = pfs_json_string(volume, "uuid");
 
@@ -71,8 +70,7 @@ static json_t *visible_volumes(struct pfs_node_table *t, const struct pfs_rights
     uint8_t uuid[16];
     size_t i;
 
-    json_array_foreach(json_object_get(status, "volumes"), i, volume)
-    {
+    json_array_foreach(json_object_get(status, "volumes"), i, volume) {
         const char *text = pfs_json_string(volume, "uuid");
 
         if (pfs_uuid_parse(text, uuid) ||
@@ -95,8 +93,7 @@ static void merge_views(json_t *volume, const json_t *views)
     const json_t *view;
     size_t i;
 
-    json_array_foreach(views, i, view)
-    {
+    json_array_foreach(views, i, view) {
         json_t *seen = json_object_get(json_object_get(json_object_get(view, "answer"), "volumes"),
                                        pfs_json_string(volume, "uuid"));
 
@@ -115,8 +112,7 @@ static void describe_pageserver(json_t *view, const json_t *volumes)
     unsigned n = 0, n_open = 0;
     size_t i;
 
-    json_array_foreach(volumes, i, volume)
-    {
+    json_array_foreach(volumes, i, volume) {
         if (json_equal(json_object_get(volume, "pageserver"), json_object_get(view, "address"))) {
             n++;
             n_open += strcmp(pfs_json_string(volume, "state"), "open") == 0;
@@ -159,8 +155,10 @@ static int overview(struct pfs_node_table *t, const struct pfs_rights *rights,
     if (ask && volumes)
         views = pfs_prefix_ask_all(t, ask, ASK_S);
     json_decref(ask);
-    json_array_foreach(volumes, i, j) merge_views(j, views);
-    json_array_foreach(views, i, j) describe_pageserver(j, volumes);
+    json_array_foreach(volumes, i, j)
+        merge_views(j, views);
+    json_array_foreach(views, i, j)
+        describe_pageserver(j, volumes);
     if (json_object_set_new(answer, "volumes", volumes) |
         json_object_set_new(answer, "pageservers", views) |
         json_object_set_new(answer, "safekeepers", list_safekeepers(t)))

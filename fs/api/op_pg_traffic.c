@@ -70,7 +70,8 @@ static const char *count(struct pfs_volume *vol, uint32_t branch, struct pfs_pg_
     const int err = pfs_pg_xact_log(range, &span, count_commit, tables);
 
     list = json_array();
-    json_object_foreach(tables, key, entry) json_array_append(list, entry);
+    json_object_foreach(tables, key, entry)
+        json_array_append(list, entry);
     json_decref(tables);
     if (err || json_array_size(list) == 0) {
         json_decref(list);

@@ -102,8 +102,7 @@ static int resolve(struct pfs_node_table *t, const struct pfs_rights *rights, co
     describe(r, &e, answer);
     peers = pfs_peers_status(pfs_node_table_peers(t));
     addresses = json_array();
-    json_array_foreach(peers, i, peer)
-    {
+    json_array_foreach(peers, i, peer) {
         if (json_array_size(peers) > 1)
             json_array_append(addresses, json_object_get(peer, "address"));
     }
@@ -191,8 +190,7 @@ static int sync_all(struct pfs_node_table *t, const struct pfs_registry_entry *e
     pfs_uuid_print(e->uuid, uuid);
     request = json_pack("{s:s, s:s}", "op", "volume.sync", "uuid", uuid);
     replies = request ? pfs_prefix_ask_all(t, request, SYNC_S) : NULL;
-    json_array_foreach(replies, i, reply)
-    {
+    json_array_foreach(replies, i, reply) {
         if (!json_object_get(reply, "answer"))
             json_array_append(unconfirmed, json_object_get(reply, "address"));
     }

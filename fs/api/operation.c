@@ -116,8 +116,7 @@ int pfs_operation_check(const struct pfs_operation *op, const json_t *request)
         return pfs_because(
             PFS_REASON_UNKNOWN_OPERATION, pfs_arg_text(request, "op"),
             pfs_fail(PFS_EINVAL, PFS_SAYS_UNKNOWN_OPERATION " '%s'", pfs_arg_text(request, "op")));
-    json_object_foreach((json_t *)(uintptr_t)request, key, value)
-    {
+    json_object_foreach((json_t *)(uintptr_t)request, key, value) {
         if (strcmp(key, PFS_SCOPE_FIELD) == 0 && json_is_object(value))
             continue;
         if (strcmp(key, "op") != 0 && !pfs_operation_field(op, key))

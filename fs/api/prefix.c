@@ -83,8 +83,7 @@ json_t *pfs_prefix_ask_all(struct pfs_node_table *t, const json_t *request, unsi
     json_t *peers = pfs_peers_status(pfs_node_table_peers(t)), *peer;
     size_t i;
 
-    json_array_foreach(peers, i, peer)
-    {
+    json_array_foreach(peers, i, peer) {
         json_t *answer = json_object();
         int err;
 

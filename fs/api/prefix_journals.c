@@ -73,8 +73,7 @@ static void add_writers(const json_t *volume, json_t *writers)
     const json_t *branch;
     size_t i;
 
-    json_array_foreach(json_object_get(volume, "branches"), i, branch)
-    {
+    json_array_foreach(json_object_get(volume, "branches"), i, branch) {
         const unsigned id = (unsigned)pfs_json_uint(branch, "branch");
 
         if (id != 0 && pfs_json_bool(branch, "connected"))
@@ -130,8 +129,7 @@ static int fence_each(struct pfs_replication *all, const uint8_t uuid[16], json_
     int err = 0;
 
     memcpy(id.uuid, uuid, 16);
-    json_object_foreach(writers, branch, address)
-    {
+    json_object_foreach(writers, branch, address) {
         id.branch = (uint32_t)strtoul(branch, NULL, 10);
         pfs_cancel_at(pfs_mono_ns() + ELECTION_NS);
         err = all->ops->hold(all, &id, PFS_ACQUIRE_TAKEOVER, &end);

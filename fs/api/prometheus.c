@@ -153,8 +153,7 @@ static void put_group(FILE *f, const struct group *g, json_t *all)
         if (!is_exported(m))
             continue;
         pfs_metric_head(f, g->prefix, m);
-        json_object_foreach(all, volume, status)
-        {
+        json_object_foreach(all, volume, status) {
             const json_t *at = json_object_get(status, g->path[0]);
 
             if (g->path[1])
@@ -224,20 +223,17 @@ static void put_general(FILE *f, json_t *all)
     size_t i;
 
     pfs_metric_head(f, PREFIX, &info);
-    json_object_foreach(all, volume, value)
-    {
+    json_object_foreach(all, volume, value) {
         pfs_metric_sample(f, PREFIX, &info, 1, "%sversion=\"%s\",uuid=\"%s\",mountpoint=\"%s\"",
                           volume_label(volume).s, escaped(status ? status : value, "version").s,
                           escaped(value, "uuid").s, escaped(value, "mountpoint").s);
     }
     pfs_metric_head(f, PREFIX, &problems);
-    json_object_foreach(all, volume, value)
-    {
+    json_object_foreach(all, volume, value) {
         put_problems(f, &problems, volume, value);
     }
     pfs_metric_head(f, PREFIX, &unsent);
-    json_object_foreach(all, volume, value)
-    {
+    json_object_foreach(all, volume, value) {
         const json_t *list = json_object_get(value, "unsent");
 
         if (list)
@@ -245,19 +241,15 @@ static void put_general(FILE *f, json_t *all)
                               volume);
     }
     pfs_metric_head(f, PREFIX, &requests);
-    json_object_foreach(all, volume, status)
-    {
-        json_object_foreach(json_object_get(status, "requests"), op, value)
-        {
+    json_object_foreach(all, volume, status) {
+        json_object_foreach(json_object_get(status, "requests"), op, value) {
             pfs_metric_sample(f, PREFIX, &requests, number(value), "%sop=\"%s\"",
                               volume_label(volume).s, op);
         }
     }
     pfs_metric_head(f, PREFIX, &latency);
-    json_object_foreach(all, volume, status)
-    {
-        json_array_foreach(json_object_get(status, "latency"), i, value)
-        {
+    json_object_foreach(all, volume, status) {
+        json_array_foreach(json_object_get(status, "latency"), i, value) {
             put_latency(f, volume, value);
         }
     }
@@ -309,8 +301,7 @@ void pfs_prometheus_put_mounts(FILE *f, const json_t *mounts)
     char *text;
     size_t i;
 
-    json_array_foreach(mounts, i, mount)
-    {
+    json_array_foreach(mounts, i, mount) {
         const struct pfs_path labels = pfs_path(
             "claim=\"%s\",target=\"%s\"", escaped(mount, "claim").s, escaped(mount, "target").s);
 
@@ -392,8 +383,7 @@ static char *text_of_table(void *t)
     size_t i;
 
     pfs_zone_loss_ask_table(own, t, asked);
-    json_array_foreach(json_object_get(table, "volumes"), i, volume)
-    {
+    json_array_foreach(json_object_get(table, "volumes"), i, volume) {
         if ((status = status_of_volume(t, volume, asked)) != NULL)
             json_object_set_new(all, pfs_path("volume=\"%s\"", escaped(volume, "name").s).s,
                                 status);
@@ -420,8 +410,7 @@ static const char *why_table_is_unhealthy(void *t)
     json_t *table = why ? NULL : pfs_node_table_status(t), *volume;
     size_t i;
 
-    json_array_foreach(json_object_get(table, "volumes"), i, volume)
-    {
+    json_array_foreach(json_object_get(table, "volumes"), i, volume) {
         if (pfs_status_first_failure(volume))
             why = "a volume has problems: see pagefs cluster status\n";
     }

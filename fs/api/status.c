@@ -305,8 +305,7 @@ const json_t *pfs_status_first_failure(const json_t *status)
     const json_t *problem;
     size_t i;
 
-    json_array_foreach(json_object_get(status, "problems"), i, problem)
-    {
+    json_array_foreach(json_object_get(status, "problems"), i, problem) {
         if (strcmp(pfs_json_string(problem, "kind"), pfs_problem_help[PFS_PROBLEM_HISTORY].name) !=
             0)
             return problem;

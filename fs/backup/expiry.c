@@ -293,8 +293,7 @@ static bool is_restorable(const struct expiry_survey *s)
     const char *name;
     json_t *unused;
 
-    json_object_foreach(s->current, name, unused)
-    {
+    json_object_foreach(s->current, name, unused) {
         const struct pfs_obj_info *info = pfs_object_list_find(&s->objects, name);
 
         if (!info || info->is_cold || pfs_generations_is_marked(&s->objects, name))

@@ -80,8 +80,7 @@ int pfs_hot_get(struct pfs_objstore *store, const struct pfs_obj_call *call,
     out->at = calloc(PFS_HOT_MAX, sizeof(*out->at));
     if (!out->at)
         err = pfs_fail(PFS_ENOMEM, "out of memory");
-    json_array_foreach(layers, i, j)
-    {
+    json_array_foreach(layers, i, j) {
         if (!err && out->n < PFS_HOT_MAX)
             take(j, out);
     }

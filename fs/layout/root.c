@@ -267,8 +267,7 @@ static int get_branches(const json_t *list, struct pfs_root *root)
     size_t i;
     int err = json_is_array(list) ? 0 : wrong("branches");
 
-    json_array_foreach(list, i, j)
-    {
+    json_array_foreach(list, i, j) {
         if (!err)
             err = get_branch(j, &b);
         if (!err && i > 0 && b.id <= root->branches[i - 1].id) {

@@ -19,8 +19,7 @@ static void name_missing(struct pfs_quorum *quorum, char *buf, size_t size)
 
     buf[0] = '\0';
     list = json_object_get(status, "safekeepers");
-    json_array_foreach(list, i, sk)
-    {
+    json_array_foreach(list, i, sk) {
         const char *why = pfs_json_string(sk, "why");
 
         if (strcmp(pfs_json_string(sk, "state"), "open") == 0 || len >= size)

@@ -61,8 +61,7 @@ static void write_term(struct pfs_safekeepers *sk)
     size_t i;
     int len, err;
 
-    json_array_foreach(json_object_get(status, "branches"), i, branch)
-    {
+    json_array_foreach(json_object_get(status, "branches"), i, branch) {
         if (pfs_json_uint(branch, "branch") == 0)
             term = pfs_json_uint(branch, "term");
     }

@@ -54,13 +54,11 @@ static bool is_deeper(json_t *value, unsigned levels)
 
     if (levels == 0)
         return true;
-    json_array_foreach(value, i, inner)
-    {
+    json_array_foreach(value, i, inner) {
         if (is_deeper(inner, levels - 1))
             return true;
     }
-    json_object_foreach(value, key, inner)
-    {
+    json_object_foreach(value, key, inner) {
         if (is_deeper(inner, levels - 1))
             return true;
     }
@@ -89,8 +87,7 @@ int pfs_records_parse(const char *name, const void *text, size_t len, json_t **r
     if (err)
         return err;
     is_sound = json_is_object(json_object_get(doc, "records"));
-    json_object_foreach(json_object_get(doc, "records"), key, record)
-    {
+    json_object_foreach(json_object_get(doc, "records"), key, record) {
         is_sound &= check_key(key) == 0 && pfs_json_uint(record, "version") != 0 &&
                     json_is_object(json_object_get(record, "value"));
     }
@@ -246,8 +243,7 @@ static int list_shard(json_t *records, const char *group, const char *after, jso
 
     if (!keys)
         return pfs_fail(PFS_ENOMEM, "out of memory");
-    json_object_foreach(records, key, record)
-    {
+    json_object_foreach(records, key, record) {
         if ((!group || is_in_group(key, group)) && (!after || strcmp(key, after) > 0))
             keys[n++] = key;
     }

@@ -117,8 +117,7 @@ static int take_resolved(struct pfs_pageservers *ps, struct pfs_answer *answer)
         err = pfs_peer_error_take(error);
     else if (pfs_uuid_parse(pfs_json_string(doc, "uuid"), ps->own.uuid))
         err = pfs_answer_senseless();
-    json_array_foreach(json_object_get(doc, "pageservers"), i, address)
-    {
+    json_array_foreach(json_object_get(doc, "pageservers"), i, address) {
         if (!err && !ps->only_these && json_is_string(address))
             (void)pfs_pageservers_add(ps, json_string_value(address), &index);
     }

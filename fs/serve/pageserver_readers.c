@@ -30,8 +30,7 @@ static void take_list(struct pfs_pageservers *ps, const json_t *list)
     unsigned readers = 0, at;
     size_t i;
 
-    json_array_foreach(list, i, entry)
-    {
+    json_array_foreach(list, i, entry) {
         if (pfs_pageservers_add(ps, pfs_json_string(entry, "address"), &at))
             continue;
         set_zone(ps, at, pfs_json_string(entry, "zone"));

@@ -144,8 +144,7 @@ static const char *checked_out_at(const struct pfs_git_branches *all, const json
     const json_t *head;
     const char *name;
 
-    json_object_foreach(all->checked_out, name, head)
-    {
+    json_object_foreach(all->checked_out, name, head) {
         if (strcmp(json_string_value(head), commit) == 0 && is_among(candidates, name))
             return name;
     }

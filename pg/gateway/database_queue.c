@@ -34,8 +34,7 @@ static bool is_head(const struct pfs_db *db)
 {
     const struct pfs_db *other;
 
-    TAILQ_FOREACH(other, &db->all->queue, in_queue)
-    {
+    TAILQ_FOREACH(other, &db->all->queue, in_queue) {
         if (pfs_db_is_wanted(other))
             return other == db;
     }

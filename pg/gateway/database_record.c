@@ -76,8 +76,7 @@ int pfs_db_record_decode(json_t *json, struct pfs_db_record *out)
         pfs_db_record_release(out);
         return pfs_fail(PFS_ENOMEM, "out of memory");
     }
-    json_object_foreach(floors, id, lsn)
-    {
+    json_object_foreach(floors, id, lsn) {
         out->floors[out->n_floors++] = (struct pfs_db_floor){(uint32_t)strtoul(id, NULL, 10),
                                                              (uint64_t)json_integer_value(lsn)};
     }

@@ -121,8 +121,7 @@ static int complete(const struct pfs_operation *op, json_t *request, uint64_t no
     json_t *value;
     int err = 0;
 
-    json_object_foreach(request, key, value)
-    {
+    json_object_foreach(request, key, value) {
         if (!pfs_http_takes_field(op, key))
             return refuse_field(op, key);
     }

@@ -194,8 +194,7 @@ static int compare_all(struct database_diff *d, json_t *const names[2])
         return pfs_fail(PFS_ENOENT, "there is no database %s at either point",
                         d->request->database);
     for (unsigned side = 0; side < 2; side++) {
-        json_object_foreach(names[side], name, unused)
-        {
+        json_object_foreach(names[side], name, unused) {
             if (!err && !json_object_get(names[!side], name))
                 err = report_lone_database(d, name, side);
             else if (!err && side == 1)

@@ -310,8 +310,7 @@ static void forget_missing_extensions(struct pfs_dump *d)
     json_t *database;
     void *next;
 
-    json_object_foreach_safe(d->extensions, next, name, database)
-    {
+    json_object_foreach_safe(d->extensions, next, name, database) {
         json_t *one = json_pack("{s:O}", name, database);
 
         if (pfs_pg_check_extension_names(&d->im->from, one, false))

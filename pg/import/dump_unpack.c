@@ -197,13 +197,11 @@ static void drop_included(const struct pfs_dump *d, const char *dir, json_t *pat
     void *next;
 
     pfs_pg_owner_begin(&d->im->from);
-    json_object_foreach(paths, path, value)
-    {
+    json_object_foreach(paths, path, value) {
         note_includes(pfs_path("%s/%s", dir, path).s, included);
     }
     pfs_pg_owner_end();
-    json_object_foreach_safe(paths, next, path, value)
-    {
+    json_object_foreach_safe(paths, next, path, value) {
         if (json_object_get(included, basename(path)))
             json_object_del(paths, path);
     }

@@ -116,8 +116,7 @@ static int create_roles(const struct pfs_dump *d)
         err = pfs_pg_sql(source, pfs_dump_roles_sql, d->im->from.user, NULL, 0);
     if (!err && source)
         err = pfs_pg_sql_run(s, pfs_pg_sql_value(source, 0, 0), 0, NULL);
-    json_object_foreach(d->roles, name, is_superuser)
-    {
+    json_object_foreach(d->roles, name, is_superuser) {
         if (!err)
             err = pfs_dump_provide_role(s, name, json_is_true(is_superuser));
     }

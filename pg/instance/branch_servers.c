@@ -109,8 +109,7 @@ static bool has_lost(const json_t *lost, const char *root)
     const json_t *data;
     size_t i;
 
-    json_array_foreach(lost, i, data)
-    {
+    json_array_foreach(lost, i, data) {
         const char *text = json_string_value(data);
 
         if (strncmp(text, root, len) == 0 && (text[len] == '/' || !text[len]))

@@ -100,8 +100,7 @@ static void ease_contention(struct pfs_subscriber *s)
     json_t *count;
     void *next;
 
-    json_object_foreach_safe(s->contended, next, oid, count)
-    {
+    json_object_foreach_safe(s->contended, next, oid, count) {
         if (json_integer_value(count) < CONTENDED)
             json_object_del(s->contended, oid);
         else

@@ -83,8 +83,7 @@ static void check_sight(const struct pfs_pg_cluster *c, const json_t *status,
     const json_t *problem;
     size_t i;
 
-    json_array_foreach(json_object_get(status, "problems"), i, problem)
-    {
+    json_array_foreach(json_object_get(status, "problems"), i, problem) {
         if (strcmp(pfs_json_string(problem, "kind"), "unseen") == 0)
             note(need, PFS_PG_NEEDED, "the mount has had writes from a process that it can't see");
     }

@@ -85,8 +85,7 @@ unsigned pfs_pg_tune_count(const struct pfs_pg_tune *t, const char *state)
     unsigned n = 0;
     size_t i;
 
-    json_array_foreach(t->settings, i, one)
-    {
+    json_array_foreach(t->settings, i, one) {
         n += strcmp(pfs_json_string(one, "state"), state) == 0 && !pfs_json_bool(one, "applied");
     }
     return n;

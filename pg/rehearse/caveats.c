@@ -68,8 +68,7 @@ json_t *pfs_rehearsal_caveats(const json_t *report)
             caveats,
             pfs_path(
                 "Values that an UPDATE or a change of type overwrites don't count as destroyed."));
-    json_object_foreach(json_object_get(report, "tables"), name, table)
-    {
+    json_object_foreach(json_object_get(report, "tables"), name, table) {
         if (pfs_json_bool(table, "cold"))
             add_caveat(caveats, pfs_path("%s wasn't read first, so its times may be too long, and "
                                          "what it loses isn't counted.",

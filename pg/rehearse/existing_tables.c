@@ -78,8 +78,7 @@ char *pfs_rehearsal_key_list(const json_t *object)
     if (!f)
         return NULL;
     fputc('{', f);
-    json_object_foreach((json_t *)object, key, value)
-    {
+    json_object_foreach((json_t *)object, key, value) {
         fprintf(f, "%s%s", comma, key);
         comma = ",";
     }
@@ -281,7 +280,8 @@ static int read_tables(struct survey *s)
         return err;
     if (s->is_first && s->read_bytes >= NOTICE_BYTES)
         pfs_notice("Reading the copy's tables first; --warm limits that to some of them.");
-    json_object_foreach(s->counts, oid, query) read_table(s, oid, json_string_value(query));
+    json_object_foreach(s->counts, oid, query)
+        read_table(s, oid, json_string_value(query));
     return 0;
 }
 
@@ -311,8 +311,7 @@ static void add_traffic(struct survey *s, const json_t *traffic, uint64_t databa
     for (i = 0; i < s->r->n_tables; i++)
         if (!s->r->tables[i]->is_view)
             pfs_json_set_uint(s->r->tables[i]->facts, "production_writes", 0);
-    json_array_foreach(json_object_get(traffic, "tables"), i, entry)
-    {
+    json_array_foreach(json_object_get(traffic, "tables"), i, entry) {
         const struct pfs_existing_table *t = pfs_existing_table(s->r, pfs_json_uint(entry, "oid"));
 
         if (pfs_json_uint(entry, "database_oid") != database)

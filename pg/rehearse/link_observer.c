@@ -157,8 +157,7 @@ static void note_locks(struct pfs_link_observer *o, const json_t *locks, uint64_
     size_t i;
 
     add_tables(o);
-    json_array_foreach(locks, i, lock)
-    {
+    json_array_foreach(locks, i, lock) {
         char oid[24], key[64];
 
         snprintf(oid, sizeof(oid), "%" PRIu64, pfs_json_uint(lock, "oid"));
@@ -289,10 +288,10 @@ static void close_transaction(struct pfs_link_observer *o, const char *outcome, 
             json_array_append_new(json_object_get(o->transaction, "locks"), describe_lock(o, i));
         o->tables[i] = (struct table_locks){0};
     }
-    json_array_foreach(json_object_get(o->transaction, "statements"), i,
-                       statement) for (const char *const *sum = sums; *sum; sum++)
-        pfs_rehearsal_add(o->transaction, *sum,
-                          json_integer_value(json_object_get(statement, *sum)));
+    json_array_foreach(json_object_get(o->transaction, "statements"), i, statement)
+        for (const char *const *sum = sums; *sum; sum++)
+            pfs_rehearsal_add(o->transaction, *sum,
+                              json_integer_value(json_object_get(statement, *sum)));
     pfs_json_set_text(o->transaction, "outcome", outcome);
     pfs_json_set_uint(o->transaction, "time_ns", now_ns - o->begin_ns);
     pthread_mutex_unlock(&o->r->mu);

@@ -111,8 +111,7 @@ static void pass_cancel(struct pfs_migration_client *c, int pid)
         pfs_pg_number_at(c->peer.in.data + key_at) != cancel_key(c->r))
         return;
     pthread_mutex_lock(&c->r->mu);
-    LIST_FOREACH(other, &c->r->clients, entry)
-    {
+    LIST_FOREACH(other, &c->r->clients, entry) {
         if (other->server && pfs_pg_sql_pid(other->server) == pid)
             pfs_pg_sql_cancel(other->server);
     }
@@ -321,8 +320,7 @@ static void survey_again(struct pfs_rehearsal *r)
         list_databases(s, databases) || pfs_remaining_survey(r, s)) {
         pfs_rehearsal_give_up(r, pfs_path("looking at what is left: %s", pfs_err_message()).s);
     } else {
-        json_object_foreach(r->databases, name, value)
-        {
+        json_object_foreach(r->databases, name, value) {
             if (!json_object_get(databases, name))
                 pfs_rehearsal_give_up(r, pfs_path("database %s is gone", name).s);
         }

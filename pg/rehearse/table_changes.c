@@ -65,8 +65,9 @@ json_t *pfs_table_changes_entry(struct pfs_rehearsal *r, json_t *statement,
     json_t *tables = json_object_get(statement, "tables"), *entry;
     size_t i;
 
-    json_array_foreach(tables, i, entry) if (strcmp(pfs_json_string(entry, "table"),
-                                                    name ? name : "") == 0) return entry;
+    json_array_foreach(tables, i, entry)
+        if (strcmp(pfs_json_string(entry, "table"), name ? name : "") == 0)
+            return entry;
     entry = json_pack("{s:s?}", "table", name);
     json_array_append_new(tables, entry);
     return entry;
@@ -146,8 +147,7 @@ static void add_dropped_tables(struct pfs_table_changes *c, const struct pfs_tab
     const char *oid;
     json_t *value;
 
-    json_object_foreach(step->locked ? (json_t *)step->locked : c->r->sizes, oid, value)
-    {
+    json_object_foreach(step->locked ? (json_t *)step->locked : c->r->sizes, oid, value) {
         struct pfs_existing_table *t = existing(c, oid);
 
         if (json_object_get(tables, oid) || is_foreign(c, t) || !(t || step->locked))
@@ -166,8 +166,7 @@ static json_t *compare(struct pfs_table_changes *c, const struct pfs_table_step 
     json_t *changed = json_object(), *seen;
     const char *oid;
 
-    json_object_foreach(tables, oid, seen)
-    {
+    json_object_foreach(tables, oid, seen) {
         struct pfs_existing_table *t = existing(c, oid);
 
         if (is_foreign(c, t))
@@ -189,8 +188,7 @@ static void compare_sizes(struct pfs_table_changes *c, const struct pfs_table_st
     const char *oid;
     json_t *seen;
 
-    json_object_foreach(tables, oid, seen)
-    {
+    json_object_foreach(tables, oid, seen) {
         if (json_is_integer(json_object_get(seen, "bytes")))
             add_growth(c, step->statement, oid, pfs_json_uint(seen, "bytes"));
     }
@@ -234,8 +232,7 @@ static void take_as_is(struct pfs_table_changes *c, const json_t *tables, bool i
     json_t *old;
     void *next;
 
-    json_object_foreach_safe(c->counters, next, oid, old)
-    {
+    json_object_foreach_safe(c->counters, next, oid, old) {
         struct pfs_existing_table *t = existing(c, oid);
         json_t *seen = json_object_get(tables, oid);
 

@@ -284,15 +284,13 @@ static void judge_losses(struct judge *j)
     json_t *losses = pfs_rehearsal_losses(j->report), *totals = json_object(), *loss;
     const char *key;
 
-    json_object_foreach(losses, key, loss)
-    {
+    json_object_foreach(losses, key, loss) {
         const struct pfs_path loser = loser_of(j, loss);
 
         pfs_json_set_uint(totals, loser.s,
                           pfs_min64(pfs_json_uint(totals, loser.s) + count_of(loss), INT64_MAX));
     }
-    json_object_foreach(losses, key, loss)
-    {
+    json_object_foreach(losses, key, loss) {
         const bool is_exceeded = pfs_json_uint(totals, loser_of(j, loss).s) > j->limits->destroyed;
         const struct finding f = {"destroyed",
                                   is_exceeded ? ERROR : WARNING,

@@ -230,8 +230,7 @@ static void tidy(struct pfs_pg_relay *r)
 {
     struct pfs_pg_link *link;
 
-    LIST_FOREACH(link, &r->open, entry)
-    {
+    LIST_FOREACH(link, &r->open, entry) {
         if (queued(&link->client) == 0)
             pfs_conn_buf_free(&link->client.queue);
         if (queued(&link->server) == 0)

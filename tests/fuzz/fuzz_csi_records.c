@@ -38,7 +38,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
     if (pfs_records_parse("shard", text, len, &records))
         assert(pfs_err_message()[0]);
-    json_object_foreach(records, key, record) try_item(json_object_get(record, "value"));
+    json_object_foreach(records, key, record)
+        try_item(json_object_get(record, "value"));
     json_decref(records);
     free(text);
     return 0;

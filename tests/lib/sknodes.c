@@ -131,8 +131,9 @@ json_t *sknode_branch(json_t *report, uint32_t branch)
     json_t *b;
     size_t i;
 
-    json_array_foreach(list, i,
-                       b) if (json_integer_value(json_object_get(b, "branch")) == branch) return b;
+    json_array_foreach(list, i, b)
+        if (json_integer_value(json_object_get(b, "branch")) == branch)
+            return b;
     return NULL;
 }
 

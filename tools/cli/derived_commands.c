@@ -55,8 +55,7 @@ static void print_table(const json_t *list, bool script)
     unsigned n = 0;
     json_t *value;
 
-    json_object_foreach(json_array_get(list, 0), field, value)
-    {
+    json_object_foreach(json_array_get(list, 0), field, value) {
         if (n == CMD_COLUMNS_MAX)
             break;
         fields[n] = field;
@@ -77,8 +76,7 @@ static void print_any(const struct cmd_output *o)
     json_t *others = json_object(), *rows = json_pack("[o]", others), *value;
     const char *field;
 
-    json_object_foreach((json_t *)(uintptr_t)o->reply, field, value)
-    {
+    json_object_foreach((json_t *)(uintptr_t)o->reply, field, value) {
         if (json_is_object(json_array_get(value, 0)))
             print_table(value, o->script);
         else

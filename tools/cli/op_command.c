@@ -166,8 +166,7 @@ static json_t *what_is_sent(const json_t *request)
     json_t *sent = json_copy((json_t *)(uintptr_t)request), *value;
     const char *field;
 
-    json_object_foreach((json_t *)(uintptr_t)request, field, value)
-    {
+    json_object_foreach((json_t *)(uintptr_t)request, field, value) {
         if (field[0] == '.')
             json_object_del(sent, field);
     }

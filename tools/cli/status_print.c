@@ -52,8 +52,7 @@ void cmd_status_print_certificates(const json_t *j)
     const json_t *cert;
     size_t i;
 
-    json_array_foreach(json_object_get(j, "certificates"), i, cert)
-    {
+    json_array_foreach(json_object_get(j, "certificates"), i, cert) {
         const uint64_t end_s = pfs_json_uint(cert, "expires_s");
 
         printf("%-10s %s ",
@@ -220,8 +219,7 @@ static void print_requests(const json_t *j)
 
     if (!all)
         return;
-    json_object_foreach(requests, name, value)
-    {
+    json_object_foreach(requests, name, value) {
         if (json_is_integer(value) && json_integer_value(value) > 0)
             all[n++] = (struct request){name, (uint64_t)json_integer_value(value)};
     }
@@ -246,8 +244,7 @@ static void print_lost(const json_t *replication)
     const json_t *branch;
     size_t i;
 
-    json_array_foreach(json_object_get(replication, "branches"), i, branch)
-    {
+    json_array_foreach(json_object_get(replication, "branches"), i, branch) {
         const char *phase = string(branch, "phase");
 
         if (strcmp(phase, "fenced") != 0 && strcmp(phase, "lost") != 0)
@@ -273,8 +270,7 @@ static void print_replication(const json_t *j)
                ? "ok: the safekeepers have everything that fsync has acknowledged"
                : "MISSING: fsync waits until a majority of the safekeepers answers");
     print_lost(r);
-    json_array_foreach(json_object_get(r, "safekeepers"), i, sk)
-    {
+    json_array_foreach(json_object_get(r, "safekeepers"), i, sk) {
         printf("  %-8" PRIu64 " %-22s %s", pfs_json_uint(sk, "id"), string(sk, "address"),
                string(sk, "state"));
         if (pfs_json_uint(sk, "lag_bytes"))
@@ -440,8 +436,7 @@ void cmd_status_print_problems(FILE *f, const json_t *j)
     const json_t *p;
     size_t i;
 
-    json_array_foreach(json_object_get(j, "problems"), i, p)
-    {
+    json_array_foreach(json_object_get(j, "problems"), i, p) {
         fprintf(f, "PROBLEM    for %s: %s\n           %s\n",
                 duration(pfs_json_uint(p, "lasts_s")).s, string(p, "text"), string(p, "advice"));
     }
@@ -453,8 +448,7 @@ static void print_holders(const json_t *pageserver)
     const json_t *h;
     size_t i;
 
-    json_array_foreach(json_object_get(pageserver, "holders"), i, h)
-    {
+    json_array_foreach(json_object_get(pageserver, "holders"), i, h) {
         if (!json_is_true(json_object_get(h, "holds_back")))
             continue;
         printf("history    of %s is kept from %s on", string(h, "branch"), string(h, "lsn"));

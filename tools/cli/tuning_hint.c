@@ -52,8 +52,7 @@ static int look_at(void *ctx, const char *relative)
     pfs_pg_server_look(pfs_path("%s/%s", l->root.s, relative).s, &t.server);
     if ((!is_default && !t.server.pid) || pfs_pg_tune_look(&l->place, l->status, name, &o, &t))
         return 0;
-    json_array_foreach(t.settings, i, one)
-    {
+    json_array_foreach(t.settings, i, one) {
         if (strcmp(pfs_json_string(one, "state"), "unsafe") != 0)
             continue;
         printf("\nUNSAFE     %s is off on %s: %s\n", pfs_json_string(one, "name"), name,
@@ -118,8 +117,7 @@ static bool is_waiting(const json_t *status)
     const json_t *problem;
     size_t i;
 
-    json_array_foreach(json_object_get(status, "problems"), i, problem)
-    {
+    json_array_foreach(json_object_get(status, "problems"), i, problem) {
         const char *kind = pfs_json_string(problem, "kind");
 
         if (!strcmp(kind, "quorum") || !strcmp(kind, "pageserver") || !strcmp(kind, "store"))

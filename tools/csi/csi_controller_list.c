@@ -116,8 +116,7 @@ static int ask_overview(struct csi_session *s, json_t **out)
     const int err = csi_ask(s, NULL, json_pack("{s:s}", "op", "cluster.volumes"), &reply);
 
     *out = json_object();
-    json_array_foreach(json_object_get(reply, "volumes"), i, volume)
-    {
+    json_array_foreach(json_object_get(reply, "volumes"), i, volume) {
         json_object_set(*out, pfs_json_string(volume, "name"), volume);
     }
     json_decref(reply);

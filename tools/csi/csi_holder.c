@@ -187,8 +187,7 @@ static int enter(struct draft *d)
     const json_t *holder = json_object_get(d->value, "holder"), *entry;
     size_t i;
 
-    json_array_foreach(d->former, i, entry)
-    {
+    json_array_foreach(d->former, i, entry) {
         if (strcmp(uid_of(entry), uid_of(d->me->pod)) == 0)
             return refuse_gone(d);
     }
@@ -208,8 +207,7 @@ static struct pfs_path options_of(const struct draft *d)
 
     if (d->me->pod)
         options = pfs_path(",writer=%s", uid_of(d->me->pod));
-    json_array_foreach(d->former, i, entry)
-    {
+    json_array_foreach(d->former, i, entry) {
         options = pfs_path("%s%s%s", options.s,
                            i ? "+" : ",takeover_from=", pfs_escaped(uid_of(entry), ',').s);
     }

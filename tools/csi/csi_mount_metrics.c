@@ -41,8 +41,7 @@ void csi_mount_metrics(FILE *f)
     size_t i;
 
     (void)csi_mount_each(ask, mounts);
-    json_array_foreach(mounts, i, mount)
-    {
+    json_array_foreach(mounts, i, mount) {
         struct pollfd answer = {.fd = (int)pfs_json_uint(mount, "fd"), .events = POLLIN};
 
         if (poll(&answer, 1, pfs_timeout_ms(pfs_mono_ms(), until_ms)) != 1)

@@ -70,8 +70,7 @@ static int check_alone(struct csi_session *s, const struct csi_id *id, json_t *r
     size_t i;
     int err = csi_ask(s, id->volume, request, &reply);
 
-    json_array_foreach(json_object_get(reply, "branches"), i, branch)
-    {
+    json_array_foreach(json_object_get(reply, "branches"), i, branch) {
         const char *name = pfs_json_string(branch, "name");
 
         if (*name && strcmp(name, id->name) != 0)
@@ -124,8 +123,7 @@ static const char *parent_of(const json_t *ref)
     const json_t *ancestor;
     size_t i;
 
-    json_array_foreach(json_object_get(ref, "lineage"), i, ancestor)
-    {
+    json_array_foreach(json_object_get(ref, "lineage"), i, ancestor) {
         if (i > 0 && *pfs_json_string(ancestor, "name"))
             return pfs_json_string(ancestor, "name");
     }

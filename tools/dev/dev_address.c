@@ -65,8 +65,7 @@ static int each_address(address_cb *cb, void *ctx)
 
         if (dev_state_read(dir, &state))
             continue;
-        json_object_foreach(json_object_get(state, "addresses"), worktree, address)
-        {
+        json_object_foreach(json_object_get(state, "addresses"), worktree, address) {
             const int err = cb(ctx, dir, worktree, address);
 
             last = err ? err : last;
@@ -190,8 +189,7 @@ int dev_address_stop_all(const struct dev_project *p)
     const char *worktree;
     int err = 0;
 
-    json_object_foreach(json_object_get(p->state, "addresses"), worktree, unused)
-    {
+    json_object_foreach(json_object_get(p->state, "addresses"), worktree, unused) {
         if (!err)
             err = stop(p, worktree);
     }

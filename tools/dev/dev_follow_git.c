@@ -25,8 +25,7 @@ static struct found find_facts(struct dev_project *p, const json_t *database, js
     const json_t *branch;
     const char *name;
 
-    json_object_foreach(branches, name, branch)
-    {
+    json_object_foreach(branches, name, branch) {
         const bool has_it =
             pfs_json_uint(p->branches.records, name) == pfs_json_uint(database, "line_id");
 
@@ -152,8 +151,7 @@ static void untie_all(struct dev_project *p)
     json_t *record;
     const char *line;
 
-    json_object_foreach(json_object_get(p->state, "databases"), line, record)
-    {
+    json_object_foreach(json_object_get(p->state, "databases"), line, record) {
         if (pfs_json_uint(record, "tie") == PFS_DEV_TIED)
             json_object_del(record, "tie");
     }
@@ -193,8 +191,7 @@ static int read_git(struct dev_project *p)
         err = pfs_git_branches_read(pfs_json_string(p->state, "token"), &p->branches);
     if (!err && !p->branches.has_token)
         untie_all(p);
-    json_object_foreach(p->branches.rivals, name, lines)
-    {
+    json_object_foreach(p->branches.rivals, name, lines) {
         if (!err)
             settle_rivals(p, name, lines);
     }
@@ -208,12 +205,10 @@ static int follow_branches(struct dev_project *p)
     const char *name;
     int err = read_git(p);
 
-    json_object_foreach(p->branches.present, name, unused)
-    {
+    json_object_foreach(p->branches.present, name, unused) {
         json_object_set_new_nocheck(branches, name, json_string_nocheck(dev_branch_of(name).s));
     }
-    json_object_foreach(p->branches.checked_out, name, unused)
-    {
+    json_object_foreach(p->branches.checked_out, name, unused) {
         if (!err)
             err = follow_unrecorded_rename(p, name);
     }
@@ -267,13 +262,11 @@ static void drop_stale_records(struct dev_project *p)
     const char *key;
     void *next;
 
-    json_object_foreach_safe(databases, next, key, record)
-    {
+    json_object_foreach_safe(databases, next, key, record) {
         if (!has_line(p, strtoull(key, NULL, 10)))
             json_object_del(databases, key);
     }
-    json_object_foreach_safe(addresses, next, key, record)
-    {
+    json_object_foreach_safe(addresses, next, key, record) {
         bool exists;
 
         if (strcmp(key, "first") != 0 &&

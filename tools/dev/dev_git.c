@@ -92,8 +92,7 @@ static json_t *list_candidates(struct dev_project *p)
             json_object_set_new_nocheck(known, dev_name_of(pfs_json_string(branch, "name")).s,
                                         json_true());
     }
-    json_object_foreach(known, name, unused)
-    {
+    json_object_foreach(known, name, unused) {
         const uint64_t line = line_of(p, name);
         size_t i = 0;
 

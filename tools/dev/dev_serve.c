@@ -35,8 +35,7 @@ static int wake(struct dev_project *p, struct dev_target *t, struct pfs_pg_serve
     const char *role;
     int err = dev_target_provide(p, t, NULL);
 
-    json_object_foreach(json_object_get(dev_address(p), "roles"), role, unused)
-    {
+    json_object_foreach(json_object_get(dev_address(p), "roles"), role, unused) {
         struct dev_database db = {.branch = t->branch, .role = pfs_path("%s", role)};
 
         if (err)
@@ -209,8 +208,7 @@ static void watch_sleepers(struct serving *s, json_t *databases, bool stops_all)
     const char *line;
     unsigned n = 0;
 
-    json_object_foreach(databases, line, record)
-    {
+    json_object_foreach(databases, line, record) {
         const json_t *noted = json_object_get(record, "sleeper");
         const pid_t pid = (pid_t)pfs_json_uint(noted, "pid");
 

@@ -289,8 +289,8 @@ static bool has_received_journal(void *ctx)
     size_t i;
 
     list = json_object_get(status, "safekeepers");
-    json_array_foreach(list, i, one) bytes +=
-        json_integer_value(json_object_get(one, "received_bytes"));
+    json_array_foreach(list, i, one)
+        bytes += json_integer_value(json_object_get(one, "received_bytes"));
     json_decref(status);
     return bytes > 20000;
 }

@@ -260,8 +260,7 @@ static bool none_lags(void *ctx)
     size_t i;
 
     list = json_object_get(status, "safekeepers");
-    json_array_foreach(list, i, one)
-    {
+    json_array_foreach(list, i, one) {
         none &= strcmp(json_string_value(json_object_get(one, "state")), "open") == 0 &&
                 json_integer_value(json_object_get(one, "lag_bytes")) == 0;
     }

@@ -76,8 +76,7 @@ static int serve_record(const char *op, const json_t *request, json_t *reply)
         json_object_update(reply, record);
     } else if (is(op, "record.list")) {
         json_object_set_new(reply, "records", list = json_array());
-        json_object_foreach(all, key, record)
-        {
+        json_object_foreach(all, key, record) {
             if (strncmp(key, group, strlen(group)) == 0)
                 json_array_append(list, record);
         }
@@ -108,12 +107,10 @@ static void list_refs(json_t *volume, bool snapshots, json_t *reply)
     json_t *list = json_array(), *ref, *other;
     const char *name, *other_name;
 
-    json_object_foreach(volume, name, ref)
-    {
+    json_object_foreach(volume, name, ref) {
         json_t *its = json_array();
 
-        json_object_foreach(volume, other_name, other)
-        {
+        json_object_foreach(volume, other_name, other) {
             if (pfs_json_bool(other, "snapshot") && is(pfs_json_string(other, "parent"), name))
                 json_array_append_new(its, json_string(other_name));
         }
@@ -160,7 +157,8 @@ static int serve_volume(json_t *volume, const char *op, const json_t *request, j
         return pfs_fail(PFS_ENOENT, "no such branch");
     if (is(op, "branch.set"))
         return json_object_set(ref, "quota_bytes", json_object_get(request, "quota_bytes"));
-    json_object_foreach(volume, key, other) needed |= is(pfs_json_string(other, "parent"), name);
+    json_object_foreach(volume, key, other)
+        needed |= is(pfs_json_string(other, "parent"), name);
     if (is(op, "branch.lineage")) /* with a nameless ancestor, as a restore leaves one */
         return json_object_update(reply, ref) |
                json_object_update_new(reply,
@@ -183,8 +181,7 @@ static void check_ready(const char *kind)
     struct csi_id id;
     const char *key;
 
-    json_object_foreach(of_kind(kind), key, record)
-    {
+    json_object_foreach(of_kind(kind), key, record) {
         const json_t *value = json_object_get(record, "value");
 
         CHECK(csi_id_parse(pfs_json_string(value, "id"), &id) == 0);
@@ -407,7 +404,8 @@ static void run_seed(void)
     CHECK(!csi_item_each(&s, CSI_CLAIMS, NULL, delete_if_ready, &s));
     CHECK(!csi_item_each(&s, CSI_SNAPSHOTS, NULL, delete_if_ready, &s));
     CHECK(json_object_size(volumes) == 0);
-    json_object_foreach(records, kind, all) CHECK(json_object_size(all) == 0);
+    json_object_foreach(records, kind, all)
+        CHECK(json_object_size(all) == 0);
     csi_session_release(&s);
 }
 

@@ -139,8 +139,7 @@ static void test_gateway_api__records_keep_what_was_stored(void **state)
     assert_int_equal(pfs_db_record_floor(&r, "u", 7, NULL), UINT64_MAX);
     assert_int_equal(pfs_db_record_floor(&r, "u", 8, "m"), UINT64_MAX);
     again = pfs_db_record_encode(&r);
-    json_object_foreach(stored, key, value)
-    {
+    json_object_foreach(stored, key, value) {
         assert_true(json_equal(value, json_object_get(again, key)));
     }
     assert_null(json_object_get(again, "masked")); /* it was never ready */

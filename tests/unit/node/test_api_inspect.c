@@ -171,8 +171,7 @@ static void test_api_look__log(void **state)
     head = hist_head(x, 1);
     answer = good(x, "{'op': 'log'}");
     assert_string_equal(text_of(answer, "branch"), "main");
-    json_array_foreach(json_object_get(answer, "events"), i, event)
-    {
+    json_array_foreach(json_object_get(answer, "events"), i, event) {
         pfs_lsn lsn = lsn_of(event, "lsn");
 
         assert_true(lsn >= last);
@@ -210,8 +209,7 @@ static void test_api_look__log_of_a_branch(void **state)
 
     build(x);
     answer = good(x, "{'op': 'log', 'branch': 'dev'}");
-    json_array_foreach(json_object_get(answer, "events"), i, event)
-    {
+    json_array_foreach(json_object_get(answer, "events"), i, event) {
         if (strcmp(text_of(event, "kind"), "branch") == 0)
             fork = lsn_of(event, "lsn");
         own += fork && lsn_of(event, "lsn") > fork;

@@ -80,8 +80,7 @@ static struct pfs_path advice(const struct pfs_pg_cluster *c, const char *config
     pfs_pg_need_of_receivers(c, values, &need);
     pfs_pg_need_of_standbys(c, &(struct pfs_pg_server){0}, values, NULL, &need);
     list = pfs_pg_tuning_advise(c, values, &need);
-    json_array_foreach(list, i, one)
-    {
+    json_array_foreach(list, i, one) {
         const char *advised = pfs_json_string(one, "advised");
 
         assert_true(*pfs_json_string(one, "reason"));

@@ -131,8 +131,7 @@ static size_t count(void)
 
         OK(pfs_records_list(store, "kind", NULL, n ? after.s : NULL, list, &more));
         assert_in_range(json_array_size(list), 1, PFS_RECORDS_PAGE);
-        json_array_foreach(list, i, record)
-        {
+        json_array_foreach(list, i, record) {
             after = pfs_path("%s", pfs_json_string(record, "key"));
             n++;
         }
