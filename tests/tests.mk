@@ -244,7 +244,7 @@ list-tests:
 	@printf 'plain %s\n' $(patsubst $(OUT)/%,%,$(full_tests) $(integration_tests) $(MODEL_TESTS))
 	@printf 'plain %s\n' $(SOAK_TESTS)
 	@printf 'uring %s\n' $(URING_TESTS)
-	@printf 'sanitized %s\n' $(SANITIZED:$(OUT)/%=%)
+	@printf '$(SAN) %s\n' $(SANITIZED:$(OUT)/%=%)
 
 LISTED_FILES := $(foreach test,$(LISTED),$(if $(filter %.t,$(test)),,$(OUT)/)$(test))
 build-listed: $(if $(filter %.t,$(LISTED)),sh-programs) $(filter-out %.t,$(LISTED_FILES))

@@ -1,141 +1,58 @@
 #!/usr/bin/env python3
-"""Choose what .ci/run does besides `make check`, so that it fits its time and in the long run
-leaves out nothing. docs/design/testing.md explains the rules.
+"""Choose what .ci/run does besides `make check`: tests of what has changed, and those whose last
+pass is the oldest (docs/design/testing.md). It prints assignments for bash.
 
-    plan.py            print the plan as assignments for bash, and explain it on standard error
-    plan.py --costs F  renew costs.tsv from the results in F, such as build/test-results.tsv
+    plan.py [BUDGET]   the tests that fit into so many CPU seconds, explained on standard error
+    plan.py --setup    what is needed before that: the sanitizer, the seed, the files to analyse
 
-CI_SHARE chooses another share than today's, CI_BASE another commit than that of .ci/passed, and
-CI_BUDGET more CPU seconds.
+CI_BASE chooses another commit than that of .ci/passed.
 """
 
 import os
 import re
 import shlex
-import subprocess
 import sys
 import textwrap
-import time
 import zlib
-from dataclasses import dataclass
-from pathlib import Path
 
-TOP = Path(__file__).resolve().parents[2]
-COSTS = TOP / "tests/ci/costs.tsv"
+import changes
+from record import RECORD, SANITIZERS, TOP, Pass, list_runs, parse_record
 
-SHARES = 20
-SANITIZERS = ("address,undefined", "thread")  # of even and of odd shares
-
-# In CPU seconds. The budget is for all that is chosen here: the share, analysis, and changes.
-BUDGET = 1150
-LEAST_FOR_CHANGES = 300  # even if a large change has used up the budget for its analysis
-COST_OF_NEW_TEST = 15
+# All costs are in CPU seconds.
+USUAL_BUDGET = 1200
+LEAST_BUDGET = 200  # so that the tests take turns even on a machine that has no time left
 COST_OF_ANALYSIS = 0.6  # of one file
 COST_OF_ALL_SCRIPTS = 240  # which shellcheck reads if their library has changed
 SHELL_LIBRARY = {f"tests/sh/{name}.sh" for name in ("lib", "checks", "postgres")}
-COST_OF_PLANT = {"program": 3, "shell": 15}  # by the kind of its test
-SANITIZER_FACTOR = 2.5
-# What these tests need compiled beforehand isn't in their own time.
-COST_OF_BUILDS = {
-    "guides.t": 200,
-    "rolling_upgrade.t": 100,
-    "rolling_upgrade_from_0.2.t": 60,
-    "rolling_upgrade_from_0.3.t": 80,
-    "follow_logical.t": 100,
-    "sim_consensus_plants": 150,
-}
+# Guesses, until a run has passed once.
+COST_OF_NEW_SHELL_TEST = 25
+COST_OF_NEW_PROGRAM = 4
+# What has to be compiled beforehand isn't in a test's own time.
+COST_OF_PROGRAM_BUILD = 1
+COST_OF_PRODUCT_BUILD = 150
 
-# For each folder, those of tests/sh and tests/unit that test it. The longest match counts.
-TESTED_BY = {
-    "base": "base",
-    "wal": "wal power",
-    "net": "net cli",
-    "consensus": "consensus safekeeper",
-    "objstore": "objstore",
-    "fs/store": "store branches mount",
-    "fs/tree": "tree posix",
-    "fs/volume": "volume branches",
-    "fs/layout": "remote objstore",
-    "fs/publish": "remote objstore",
-    "fs/registry": "remote pageserver",
-    "fs/repair": "remote objstore",
-    "fs/remote": "remote objstore",
-    "fs/backup": "remote objstore",
-    "fs/serve": "serve pageserver",
-    "fs/node": "node pageserver",
-    "fs/mount": "mount posix",
-    "fs": "cli",
-    "pg/files": "pg history",
-    "pg/redo": "redo",
-    "pg/history": "history",
-    "pg/undo": "history",
-    "pg/logical": "follow",
-    "pg/follow": "follow",
-    "pg/replica": "failover",
-    "pg/ha": "failover",
-    "pg/roles": "gateway",
-    "pg/mask": "gateway",
-    "pg/gateway": "gateway",
-    "pg/wake": "gateway dev",
-    "pg/dev": "dev",
-    "pg/rehearse": "rehearse",
-    "pg": "pg postgres",
-    "tools/csi": "csi",
-    "tools/dev": "dev",
-    "tools": "cli",
-    "packaging": "docs csi",
-    "examples": "docs",
-    "docs/guides": "docs",
-    "man": "docs",
-    "tests/released": "upgrade",
-}
-
-
-@dataclass(frozen=True)
-class Run:
-    """One test in one way: plain, uring or sanitized."""
-
-    way: str
-    path: str
-
-    @property
-    def name(self):
-        return self.path.rsplit("/", 1)[-1]
-
-    def cost(self, costs):
-        factor = SANITIZER_FACTOR if self.way == "sanitized" else 1
-        return factor * costs.get(self.name, COST_OF_NEW_TEST)
+NEVER = Pass("", 0, 0)
 
 
 # ---- decisions -------------------------------------------------------------------------------
 
 
-def deal(costs):
-    """A share for each name, so that all shares cost about the same."""
-    load = [0] * SHARES
-    dealt = {}
-    for name in sorted(costs, key=lambda name: (-costs[name], name)):
-        dealt[name] = load.index(min(load))
-        load[dealt[name]] += costs[name]
-    return dealt
+def last_pass(run, record):
+    return record.get(run.key, NEVER)
 
 
-def share_of(name, dealt):
-    return dealt.get(name, zlib.crc32(name.encode()) % SHARES)
+def choose_sanitizer(record):
+    """There is time to build with only one, so they alternate."""
+
+    def last_used(sanitizer):
+        return max((last for (way, _), last in record.items() if way == sanitizer), default=NEVER)
+
+    return min(SANITIZERS, key=last_used)
 
 
-def is_in_share(run, share, dealt):
-    """A sanitized test runs in two neighbouring shares, which have different sanitizers."""
-    own = share_of(run.name, dealt)
-    return own // 2 == share // 2 if run.way == "sanitized" else own == share
-
-
-def folders_that_test(file):
-    parts = file.split("/")
-    if parts[:2] == ["tests", "sh"] and len(parts) == 4 and not file.endswith(".t"):
-        return [parts[2]]
-    matches = [folder for folder in TESTED_BY if file.startswith(folder + "/")]
-    return TESTED_BY[max(matches, key=len)].split() if matches else []
+def stalest_first(runs, record):
+    """Those that have never passed come first; among them, tests come before planted faults."""
+    return sorted(runs, key=lambda run: (last_pass(run, record).time, run.way == "plant", run.path))
 
 
 def runs_for_changes(changed, runs, costs):
@@ -144,166 +61,125 @@ def runs_for_changes(changed, runs, costs):
     Tests that have changed themselves come before all others. Then the folders take turns, each
     with its cheapest test, so that a large change has some tests in each of its folders.
     """
-    runs = sorted(runs, key=lambda run: (run.way != "plain", run.cost(costs), run.path))
+    runs = [run for run in runs if run.way != "plant"]
+    runs = sorted(runs, key=lambda run: (run.way != "plain", costs[run], run.path))
     tests = {file.removesuffix(".c") for file in changed}
     own = [run for run in runs if run.way == "plain" and run.path in tests]
-    folders = dict.fromkeys(folder for file in changed for folder in folders_that_test(file))
+    folders = dict.fromkeys(name for file in changed for name in changes.folders_that_test(file))
     queues = [[run for run in runs if run.path.split("/")[-2] == folder] for folder in folders]
     spent = []
     for position, queue in enumerate(queues):
         total = 0
         for run in queue:
-            total += run.cost(costs)
+            total += costs[run]
             spent.append((total * (position + 2), run))  # newer folders get more of the time
     return list(dict.fromkeys(own + [run for _, run in sorted(spent, key=lambda pair: pair[0])]))
 
 
-def fit(runs, seconds, costs):
-    """Those that fit into the time, and the others."""
-    taken, left = [], []
+def fit(runs, budget, costs):
+    """Take the runs in their order, passing over each one that costs more than is left."""
+    taken = []
     for run in runs:
-        fits = run.cost(costs) <= seconds
-        (taken if fits else left).append(run)
-        seconds -= run.cost(costs) if fits else 0
-    return taken, left
+        if costs[run] <= budget:
+            taken.append(run)
+            budget -= costs[run]
+    return taken
 
 
-def sources_to_analyse(changed, includes):
-    """The C files that have changed, or include a changed header, however indirectly."""
-    if {".clang-tidy", "tests/lint/analysis.sh"} & set(changed):
-        changed = includes
-    affected = set(changed) & set(includes)
-    while more := {file for file in includes if includes[file] & affected} - affected:
-        affected |= more
-    return sorted(file for file in affected if file.endswith(".c"))
+def choose(stalest, urgent, budget, costs):
+    """The runs for the changes, and those whose turn it is.
+
+    The stalest run is taken whatever it costs, or an expensive one would be passed over for good.
+    The changes get up to half of the rest. For example, with a budget of 1000 and a stalest run of
+    400, they get 300. If they need only 100, then 500 are left for the next stalest.
+    """
+    first, *others = stalest
+    budget -= costs[first]
+    for_changes = fit([run for run in urgent if run != first], budget / 2, costs)
+    budget -= sum(costs[run] for run in for_changes)
+    in_turn = fit([run for run in others if run not in for_changes], budget, costs)
+    return for_changes, [first] + in_turn
 
 
-# ---- facts -----------------------------------------------------------------------------------
+# ---- costs -----------------------------------------------------------------------------------
 
 
-def output(*command):
-    return subprocess.check_output(command, cwd=TOP, text=True).split("\n")[:-1]
+def cost_of(run, record):
+    test = run.test or run.path
+    if test.endswith(".t"):
+        guess = COST_OF_NEW_SHELL_TEST
+        commands_before = re.findall(r"^# before: ", (TOP / test).read_text(), re.M)
+        build = COST_OF_PRODUCT_BUILD * len(commands_before)
+    else:
+        guess = COST_OF_NEW_PROGRAM
+        build = COST_OF_PRODUCT_BUILD if test.endswith("_plants") else COST_OF_PROGRAM_BUILD
+    return build + (record[run.key].cpu_seconds if run.key in record else guess)
 
 
-def read_costs():
-    rows = (line.split("\t") for line in COSTS.read_text().splitlines() if line[0] != "#")
-    return {name: float(seconds) for name, seconds in rows}
-
-
-def renew_costs(results):
-    measured = {}
-    for line in Path(results).read_text().splitlines():
-        _, name, sanitizer, result, _, seconds = line.split("\t")
-        if (sanitizer, result) == ("plain", "passed"):
-            cost = float(seconds) + COST_OF_BUILDS.get(name, 0)
-            measured[name] = max(cost, measured.get(name, 0))  # a simulation runs in two tiers
-    costs = read_costs() | measured
-    names = {run.name for run in list_runs(SANITIZERS[0])}
-    comments = [line for line in COSTS.read_text().splitlines() if line[0] == "#"]
-    rows = [f"{name}\t{max(1, round(costs[name]))}" for name in sorted(names & set(costs))]
-    COSTS.write_text("\n".join(comments + rows) + "\n")
-
-
-def list_runs(sanitizer):
-    """All that `make check` doesn't run."""
-    lines = output("env", "MAKEFLAGS=", "make", "-s", "list-tests", f"SAN={sanitizer}")
-    return [Run(*line.split()) for line in lines]
-
-
-def list_plants():
-    sys.path.insert(0, str(TOP / "tests/plants"))
-    from table import read_tables
-
-    return read_tables()
-
-
-def all_files():
-    return output("git", "ls-files", "--cached", "--others", "--exclude-standard")
-
-
-def changed_since(base):
-    """Newest first. Where the base isn't known, as in a shallow clone, all have changed."""
-    known = subprocess.run(["git", "merge-base", "--is-ancestor", base, "HEAD"], cwd=TOP)
-    if known.returncode != 0:
-        return all_files()
-    files = output("git", "ls-files", "--others", "--exclude-standard")
-    files += output("git", "diff", "--name-only", "HEAD")
-    files += output("git", "log", "--format=", "--name-only", "--cc", f"{base}..HEAD")
-    return [file for file in dict.fromkeys(files) if (TOP / file).is_file()]
-
-
-def read_includes():
-    files = [file for file in all_files() if file[-2:] in (".c", ".h") and (TOP / file).is_file()]
-    return {file: set(re.findall(r'^#include "(.*)"', (TOP / file).read_text(), re.M))
-            for file in files}
+def cost_of_analysis(changed):
+    sources = changes.sources_to_analyse(changed, changes.read_includes())
+    scripts = COST_OF_ALL_SCRIPTS if SHELL_LIBRARY & set(changed) else 0
+    return len(sources) * COST_OF_ANALYSIS + scripts
 
 
 # ---- the plan --------------------------------------------------------------------------------
 
 
-def explain(title, words, most=1000):
-    text = f"{title} ({len(words)}): {' '.join(words[:most]) or 'none'}"
-    text += " and more" if len(words) > most else ""
-    print(textwrap.fill(text, 100, subsequent_indent="    ", break_on_hyphens=False), file=sys.stderr)
-
-
-def names(runs):
-    return [run.name + ("" if run.way == "plain" else f"[{run.way}]") for run in runs]
+def explain(title, runs, most=1000):
+    names = [run.name + ("" if run.way == "plain" else f"[{run.way}]") for run in runs]
+    text = f"{title} ({len(names)}): {' '.join(names[:most]) or 'none'}"
+    text += " and more" if len(names) > most else ""
+    lines = textwrap.fill(text, 100, subsequent_indent="    ", break_on_hyphens=False)
+    print(lines, file=sys.stderr)
 
 
 def assign(name, words):
     print(f"{name}={shlex.quote(' '.join(words))}")
 
 
-def main():
-    share = int(os.environ.get("CI_SHARE") or time.time() // 86400) % SHARES
-    base = os.environ.get("CI_BASE") or (TOP / ".ci/passed").read_text().split()[-1]
-    budget = float(os.environ.get("CI_BUDGET") or BUDGET)
-    sanitizer = SANITIZERS[share % 2]
-    costs = read_costs()
-    dealt = deal(costs)
-    changed = changed_since(base)
-
-    runs = list_runs(sanitizer)
-    todays = [run for run in runs if is_in_share(run, share, dealt)]
-    todays_plants = [plant for plant in list_plants() if share_of(plant.name, {}) == share]
-    plants = [f"{plant.table}/{plant.name}" for plant in todays_plants]
-    sources = sources_to_analyse(changed, read_includes())
-    budget -= sum(run.cost(costs) for run in todays)
-    budget -= sum(COST_OF_PLANT["shell" if plant.test.endswith(".t") else "program"]
-                  for plant in todays_plants)
-    budget -= len(sources) * COST_OF_ANALYSIS
-    budget -= COST_OF_ALL_SCRIPTS if SHELL_LIBRARY & set(changed) else 0
-    budget = max(budget, LEAST_FOR_CHANGES)
-    others = [run for run in runs if run not in todays]
-    for_changes, left_out = fit(runs_for_changes(changed, others, costs), budget, costs)
-
-    print(f"Share {share} of 0 to {SHARES - 1}, with the sanitizer {sanitizer}. To repeat this run:\n"
-          f"    CI_SHARE={share} CI_BASE={base[:12]} .ci/run", file=sys.stderr)
-    explain(f"For the {len(changed)} files that have changed", names(for_changes))
-    if left_out:
-        explain("No time for these, which wait for their share or CI_BUDGET=99999",
-                names(left_out), most=40)
-    explain("This share", names(todays))
-    explain("Its planted faults", plants)
-    print(f"Static analysis reads {len(sources)} C files.", file=sys.stderr)
-
-    assign("share", [str(share)])
-    assign("sanitizer", [sanitizer])
-    assign("sources", sources)
-    assign("scripts", [file for file in changed if is_script(file)])
-    assign("plants", plants)
-    for way in ("plain", "uring", "sanitized"):
-        # The long ones begin first, so that no core is idle at the end.
-        chosen = [run for run in for_changes + todays if run.way == way]
-        chosen.sort(key=lambda run: ("/soak/" not in run.path, -run.cost(costs)))
-        assign(way, [run.path for run in chosen])
+def print_setup(record, changed):
+    assign("sanitizer", [choose_sanitizer(record)])
+    # A checkout always has the same seed, and each new record brings another.
+    assign("seed", [str(1 + zlib.crc32(RECORD.read_bytes()) % 1000000)])
+    assign("sources", changes.sources_to_analyse(changed, changes.read_includes()))
+    assign("scripts", [file for file in changed if changes.is_script(file)])
 
 
-def is_script(file):
-    with open(TOP / file, "rb") as f:
-        return file.endswith((".sh", ".bash", ".shellcheckrc")) or f.readline() == b"#!/bin/bash\n"
+def print_tests(record, changed, budget):
+    variables = {"plain": "plain", "uring": "uring", "plant": "plants"}
+    variables[choose_sanitizer(record)] = "sanitized"
+    if not os.access("/sys/module/fuse/parameters/enable_uring", os.W_OK):
+        del variables["uring"]  # they can't pass here, and would stay in front of all others
+    runs = [run for run in list_runs() if run.way in variables]
+    costs = {run: cost_of(run, record) for run in runs}
+    stalest = stalest_first(runs, record)
+    urgent = runs_for_changes(changed, runs, costs)
+
+    print(f"To repeat this choice: CI_BUDGET={budget} .ci/run", file=sys.stderr)
+    budget = max(budget - cost_of_analysis(changed), LEAST_BUDGET)
+    for_changes, in_turn = choose(stalest, urgent, budget, costs)
+    chosen = for_changes + in_turn
+    explain(f"For the {len(changed)} files that have changed", for_changes)
+    explain("No time for these", [run for run in urgent if run not in chosen], most=40)
+    explain(f"The stalest, last passed {last_pass(in_turn[0], record).time or 'never'}", in_turn)
+
+    # The long ones begin first, so that no core is idle at the end.
+    chosen.sort(key=lambda run: -last_pass(run, record).seconds)
+    for way, variable in variables.items():
+        assign(variable, [run.path for run in chosen if run.way == way])
+
+
+def main(argument=str(USUAL_BUDGET)):
+    record = parse_record(RECORD.read_text())
+    base = os.environ.get("CI_BASE") or (TOP / ".ci/passed").read_text().strip()
+    changed = changes.changed_since(base)
+    if argument == "--setup":
+        print_setup(record, changed)
+    elif argument.isdigit():
+        print_tests(record, changed, int(argument))
+    else:
+        raise SystemExit(__doc__)
 
 
 if __name__ == "__main__":
-    renew_costs(sys.argv[2]) if sys.argv[1:2] == ["--costs"] else main()
+    main(*sys.argv[1:2])

@@ -39,6 +39,13 @@ def fails_anyway(test_and_variables):
         return trial.first_failure(*test_and_variables)
 
 
+def note_caught(plant, seconds):
+    """Add a result as tests/run-one does. A trial occupies a core, so its time is its cost."""
+    with open(TOP / os.environ["TEST_RESULTS"], "a") as results:
+        fields = time.strftime("%FT%T%z"), plant.name, "plant", "passed", seconds, seconds
+        print(*fields, sep="\t", file=results)
+
+
 def judge(plant, failure_without):
     """Whether the plant is caught, and what to say about it."""
     if failure_without:
@@ -51,7 +58,9 @@ def judge(plant, failure_without):
         return False, str(error)
     if not failure:
         return False, f"{plant.test} doesn't notice it"
-    return True, f"{plant.test} in {time.monotonic() - began:.0f} s: {failure.removeprefix('not ok ')}"
+    seconds = round(time.monotonic() - began)
+    note_caught(plant, seconds)
+    return True, f"{plant.test} in {seconds} s: {failure.removeprefix('not ok ')}"
 
 
 def check(plants):

@@ -12,6 +12,7 @@ must fail, and the variables are its environment. POSTGRES=17 runs it on that re
 
 import re
 from dataclasses import dataclass, field
+from functools import cache
 from pathlib import Path
 
 TOP = Path(__file__).resolve().parents[2]
@@ -76,6 +77,7 @@ def read_tables():
     return [plant for path in paths for plant in read_table(path)]
 
 
+@cache
 def find_test(name):
     """The path of a shell test, or of a test program below the build's directory."""
     for pattern in ("sh/*/{}", "unit/*/{}.c", "sim/{}.c", "fuzz/{}.c"):

@@ -1,0 +1,95 @@
+"""What has changed since CI last passed, and which tests and analyses that calls for."""
+
+import re
+import subprocess
+
+from record import TOP, output
+
+# For each folder, those of tests/sh and tests/unit that test it. The longest match counts.
+TESTED_BY = {
+    "base": "base",
+    "wal": "wal power",
+    "net": "net cli",
+    "consensus": "consensus safekeeper",
+    "objstore": "objstore",
+    "fs/store": "store branches mount",
+    "fs/tree": "tree posix",
+    "fs/volume": "volume branches",
+    "fs/layout": "remote objstore",
+    "fs/publish": "remote objstore",
+    "fs/registry": "remote pageserver",
+    "fs/repair": "remote objstore",
+    "fs/remote": "remote objstore",
+    "fs/backup": "remote objstore",
+    "fs/serve": "serve pageserver",
+    "fs/node": "node pageserver",
+    "fs/mount": "mount posix",
+    "fs": "cli",
+    "pg/files": "pg history",
+    "pg/redo": "redo",
+    "pg/history": "history",
+    "pg/undo": "history",
+    "pg/logical": "follow",
+    "pg/follow": "follow",
+    "pg/replica": "failover",
+    "pg/ha": "failover",
+    "pg/roles": "gateway",
+    "pg/mask": "gateway",
+    "pg/gateway": "gateway",
+    "pg/wake": "gateway dev",
+    "pg/dev": "dev",
+    "pg/rehearse": "rehearse",
+    "pg": "pg postgres",
+    "tools/csi": "csi",
+    "tools/dev": "dev",
+    "tools": "cli",
+    "packaging": "docs csi",
+    "examples": "docs",
+    "docs/guides": "docs",
+    "man": "docs",
+    "tests/released": "upgrade",
+}
+
+
+def folders_that_test(file):
+    parts = file.split("/")
+    if parts[:2] == ["tests", "sh"] and len(parts) == 4 and not file.endswith(".t"):
+        return [parts[2]]
+    matches = [folder for folder in TESTED_BY if file.startswith(folder + "/")]
+    return TESTED_BY[max(matches, key=len)].split() if matches else []
+
+
+def sources_to_analyse(changed, includes):
+    """The C files that have changed, or include a changed header, however indirectly."""
+    if {".clang-tidy", "tests/lint/analysis.sh"} & set(changed):
+        changed = includes
+    affected = set(changed) & set(includes)
+    while more := {file for file in includes if includes[file] & affected} - affected:
+        affected |= more
+    return sorted(file for file in affected if file.endswith(".c"))
+
+
+def all_files():
+    return output("git", "ls-files", "--cached", "--others", "--exclude-standard")
+
+
+def changed_since(base):
+    """Newest first. Where the base isn't known, as in a shallow clone, all have changed."""
+    known = subprocess.run(["git", "merge-base", "--is-ancestor", base, "HEAD"], cwd=TOP)
+    if known.returncode != 0:
+        return all_files()
+    files = output("git", "ls-files", "--others", "--exclude-standard")
+    files += output("git", "diff", "--name-only", "HEAD")
+    files += output("git", "log", "--format=", "--name-only", "--cc", f"{base}..HEAD")
+    return [file for file in dict.fromkeys(files) if (TOP / file).is_file()]
+
+
+def read_includes():
+    files = [file for file in all_files() if file[-2:] in (".c", ".h") and (TOP / file).is_file()]
+    return {file: set(re.findall(r'^#include "(.*)"', (TOP / file).read_text(), re.M))
+            for file in files}
+
+
+def is_script(file):
+    with open(TOP / file, "rb") as f:
+        return file.endswith((".sh", ".bash", ".shellcheckrc")) or f.readline() == b"#!/bin/bash\n"
