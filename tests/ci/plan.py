@@ -16,9 +16,9 @@ import textwrap
 import zlib
 
 import changes
-from record import RECORD, SANITIZERS, TOP, Pass, list_runs, parse_record
+from record import NEVER, RECORD, SANITIZERS, TOP, list_runs, parse_record
 
-# All costs are in CPU seconds.
+# All costs are in CPU seconds of the reference (speed.py).
 USUAL_BUDGET = 1200
 LEAST_BUDGET = 200  # so that the tests take turns even on a machine that has no time left
 COST_OF_ANALYSIS = 0.6  # of one file
@@ -30,8 +30,6 @@ COST_OF_NEW_PROGRAM = 4
 # What has to be compiled beforehand isn't in a test's own time.
 COST_OF_PROGRAM_BUILD = 1
 COST_OF_PRODUCT_BUILD = 150
-
-NEVER = Pass("", 0, 0)
 
 
 # ---- decisions -------------------------------------------------------------------------------

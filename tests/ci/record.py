@@ -14,6 +14,8 @@ from dataclasses import dataclass
 from datetime import datetime, timezone
 from pathlib import Path
 
+from speed import speed
+
 TOP = Path(__file__).resolve().parents[2]
 RECORD = TOP / "tests/ci/record.tsv"
 HEADING = "# Written by record.py: way, test, last pass (UTC), seconds, CPU seconds"
@@ -44,7 +46,10 @@ class Run:
 class Pass:
     time: str  # such as 2027-01-01T14:30, which sorts as text
     seconds: int
-    cpu_seconds: int
+    cpu_seconds: int  # on the reference of speed.py
+
+
+NEVER = Pass("", 0, 0)
 
 
 def output(*command):
@@ -77,7 +82,7 @@ def format_record(record):
     return "\n".join([HEADING] + rows) + "\n"
 
 
-def updated(record, results, runs):
+def updated(record, results, runs, machine_speed):
     """The record with the passes among the results of tests/run-one, for these runs alone.
 
     A test that has failed or skipped something keeps its old time, and so stays in front.
@@ -88,8 +93,10 @@ def updated(record, results, runs):
         if result != "passed":
             continue
         utc = datetime.strptime(time, "%Y-%m-%dT%H:%M:%S%z").astimezone(timezone.utc)
-        new = Pass(f"{utc:%Y-%m-%dT%H:%M}", round(float(seconds)), round(float(cpu_seconds)))
-        record[way, name] = max(new, record.get((way, name), new))
+        cost = round(float(cpu_seconds) * machine_speed)
+        new = Pass(f"{utc:%Y-%m-%dT%H:%M}", round(float(seconds)), cost)
+        if new.time > record.get((way, name), NEVER).time:
+            record[way, name] = new
     return {run.key: record[run.key] for run in runs if run.key in record}
 
 
@@ -99,7 +106,7 @@ def main(files):
     except OSError as error:
         raise SystemExit(f"Can't read {error.filename}: {error.strerror}. Run some tests first.")
     runs = list_runs()
-    record = updated(parse_record(RECORD.read_text()), results, runs)
+    record = updated(parse_record(RECORD.read_text()), results, runs, speed())
     RECORD.write_text(format_record(record))
     print(f"{RECORD.relative_to(TOP)} has a pass for {len(record)} of {len(runs)} runs.")
 

@@ -15,12 +15,12 @@ class Record(unittest.TestCase):
 
     def after(self, result):
         before = {self.a.key: self.old, ("plain", "deleted.t"): self.old}
-        after = record.updated(before, result.replace(" ", "\t"), [self.a, self.b])
+        after = record.updated(before, result.replace(" ", "\t"), [self.a, self.b], 2)
         return record.parse_record(record.format_record(after))
 
     def test_a_pass_brings_its_time_and_cost(self):
         self.assertEqual(self.after("2027-01-02T01:30:59+0200 a.t thread passed 9.700 4.2"),
-                         {self.a.key: self.old, self.b.key: Pass("2027-01-01T23:30", 10, 4)})
+                         {self.a.key: self.old, self.b.key: Pass("2027-01-01T23:30", 10, 8)})
 
     def test_nothing_else_counts(self):
         for result in ("2027-01-02T00:00:00+0000 a.t plain failed 1 1",
