@@ -33,6 +33,9 @@ unknown_options() {
     done <"$1"
 }
 
+is "$(printf '%s\n' "$released"/*/ | wc -l)" "$(grep -c '^## [0-9]' "$top/CHANGELOG.md")" \
+    'each release of the changelog is here'
+
 commands >"$T/commands"
 for kept in "$released"/*/; do
     kept=${kept%/}
