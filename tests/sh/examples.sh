@@ -11,3 +11,9 @@ examples() {
         $0 == "```sh" || (/^\.Bd / && section == "EXAMPLES") { inside = 1; n++ }' "${top:?}/$1" |
         sed 's/\\e$/\\/'
 }
+
+# from_readme COMMAND: run this line of shell, provided that the README has it.
+from_readme() {
+    grep -qF -- "$1" "${top:?}/README.md" || { echo "README.md lacks: $1" >&2 && return 127; }
+    eval "$1"
+}
