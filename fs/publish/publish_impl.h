@@ -210,6 +210,14 @@ const struct pub_layer *pfs_pub_find_layer(const struct pub_layers *layers, uint
 
 /* --- publish_slice.c; the caller holds round_mu --- */
 
+/* A branch of a slice. */
+struct pub_turn {
+    struct pub_branch *b;
+    bool is_production;
+};
+
+/* For qsort(): the order in which a slice uploads them. */
+int pfs_pub_compare_turns(const void *a, const void *b);
 /* Set how far a round that publishes this catalog must upload each branch. */
 int pfs_pub_plan_needs(struct pfs_publisher *p, const struct pfs_catalog *c,
                        uint32_t whole) PFS_MUST_USE;

@@ -87,14 +87,8 @@ void pfs_pub_note_names(struct pfs_publisher *p, const struct pfs_catalog *c)
     }
 }
 
-/* A branch of a slice. */
-struct turn {
-    struct pub_branch *b;
-    bool is_production;
-};
-
 /* The branches that may have changed, and that this catalog has. The caller frees *out. */
-static int list_turns(struct pfs_publisher *p, const struct pfs_catalog *c, struct turn **out,
+static int list_turns(struct pfs_publisher *p, const struct pfs_catalog *c, struct pub_turn **out,
                       unsigned *n_out)
 {
     uint32_t *ids;
@@ -108,7 +102,7 @@ static int list_turns(struct pfs_publisher *p, const struct pfs_catalog *c, stru
     *out = calloc(n + 1, sizeof(**out));
     for (unsigned i = 0; i < n && !err; i++) {
         const struct pfs_branch_ref *ref = pfs_catalog_branch(c, ids[i]);
-        struct turn turn;
+        struct pub_turn turn;
 
         if (!ref || !ref->made)
             continue;
@@ -126,7 +120,7 @@ static int list_turns(struct pfs_publisher *p, const struct pfs_catalog *c, stru
 int pfs_pub_plan_needs(struct pfs_publisher *p, const struct pfs_catalog *c, uint32_t whole)
 {
     const bool is_new = c->generation != p->root.catalog;
-    struct turn *turns;
+    struct pub_turn *turns;
     unsigned n;
     const int err = list_turns(p, c, &turns, &n);
 
@@ -145,9 +139,9 @@ int pfs_pub_plan_needs(struct pfs_publisher *p, const struct pfs_catalog *c, uin
 
 /* --- a slice ---------------------------------------------------------------------------------- */
 
-static int cmp_turn(const void *a, const void *b)
+int pfs_pub_compare_turns(const void *a, const void *b)
 {
-    const struct turn *x = a, *y = b;
+    const struct pub_turn *x = a, *y = b;
 
     if (x->is_production != y->is_production)
         return x->is_production ? -1 : 1;
@@ -164,14 +158,14 @@ int pfs_pub_send_slice(struct pfs_publisher *p, const struct pfs_catalog *c, boo
     const uint64_t until_ns =
         p->config.hold == PFS_HOLD_CLONE ? PFS_NEVER : pfs_mono_ns() + slice_ns(p);
     bool copies_had_one = false;
-    struct turn *turns;
+    struct pub_turn *turns;
     unsigned n;
     int err = list_turns(p, c, &turns, &n);
 
     *enough = true;
     p->has_more = false;
     if (n > 1)
-        qsort(turns, n, sizeof(*turns), cmp_turn);
+        qsort(turns, n, sizeof(*turns), pfs_pub_compare_turns);
     for (unsigned i = 0; i < n && !err; i++) {
         struct pub_branch *b = turns[i].b;
         const bool is_over = copies_had_one && pfs_mono_ns() >= until_ns;

@@ -117,6 +117,8 @@ static int walk_records(struct walk *w, int (*visit)(struct walk *w))
     else if (err == PFS_ETORN && pfs_reader_position(reader) < j->durable)
         snprintf(j->damage, sizeof(j->damage), "%.64s ends before LSN %s", journal_dir(j).s,
                  pfs_lsn_print(j->durable).s);
+    if (err == PFS_ETORN)
+        j->end = pfs_reader_position(reader);
     pfs_reader_destroy(reader);
     return err == PFS_ETORN || err == STOP ? 0 : err;
 }

@@ -15,6 +15,7 @@ struct pfs_unsent_journal {
 
     pfs_lsn first;      /* its oldest record begins here; 0: it has none */
     pfs_lsn durable;    /* its manifest says that it reaches this far */
+    pfs_lsn end;        /* its readable records end here */
     pfs_lsn common;     /* the volume has the records up to here */
     uint64_t oldest_ns; /* when the first record was written */
     uint64_t newest_ns; /* and the last that changes more than times */

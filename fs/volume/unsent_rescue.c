@@ -33,6 +33,7 @@ struct old_branch {
 struct rescue {
     struct pfs_volume *vol;
     struct pfs_volume_dir *dir;
+    bool is_brought; /* by the user, so it may be half a copy */
     struct pfs_catalog catalog;
     struct old_branch *branches; /* in that catalog's order */
     pfs_unsent_cb *cb;
@@ -57,6 +58,14 @@ static bool is_in_volume(struct pfs_volume *vol, const struct pfs_branch_ref *ol
     return yes;
 }
 
+/* Whether a branch has, at lsn, still the state with which it began. */
+static bool adds_nothing(const struct old_branch *b, pfs_lsn lsn)
+{
+    const bool has_whole_journal = b->journal.first == b->ref->start;
+
+    return lsn <= b->ref->start || (has_whole_journal && !b->journal.changed);
+}
+
 /* The point in the volume that has the state with which a branch began. */
 static int find_fork(struct rescue *r, struct old_branch *b, struct pfs_point *out)
 {
@@ -71,9 +80,7 @@ static int find_fork(struct rescue *r, struct old_branch *b, struct pfs_point *o
         lsn = child->fork;
         origin = pfs_catalog_branch(&r->catalog, child->parent);
         parent = &r->branches[origin - r->catalog.branches];
-    } while (parent->ref->parent &&
-             (lsn <= parent->ref->start ||
-              (parent->journal.first == parent->ref->start && !parent->journal.changed)));
+    } while (parent->ref->parent && adds_nothing(parent, lsn));
     if (parent->rescued && lsn > parent->journal.common) {
         b->journal.parent = &parent->journal;
         out->branch = parent->rescued;
@@ -220,6 +227,18 @@ static bool is_throwaway(const struct rescue *r, const struct pfs_branch_ref *re
            ref->purpose == PFS_FOR_CACHE;
 }
 
+/* A journal that ends where a missing segment would begin has almost certainly gone on in it. */
+static int check_last_segment(const struct rescue *r, const struct pfs_unsent_journal *j)
+{
+    const struct pfs_path dir = pfs_path("branches/%u/journal", j->id.branch);
+    char name[PFS_SEGMENT_NAME];
+
+    pfs_segment_name(name, dir.s, pfs_segment_start(&j->id, j->end));
+    if (j->end && !pfs_exists(pfs_volume_dir_path(r->dir), name))
+        return pfs_fail(PFS_ECORRUPT, "%s is missing: is the copy complete?", name);
+    return 0;
+}
+
 static int rescue_branch(struct rescue *r, struct old_branch *b)
 {
     const struct pfs_path dir = pfs_path("branches/%u", b->ref->id);
@@ -245,6 +264,8 @@ static int rescue_branch(struct rescue *r, struct old_branch *b)
     }
     if (!err && *b->journal.damage)
         err = pfs_fail(PFS_ECORRUPT, "what follows damage can't be rescued: %s", b->journal.damage);
+    if (!err && r->is_brought)
+        err = check_last_segment(r, &b->journal);
     return err;
 }
 
@@ -323,8 +344,8 @@ static int check_brought(const char *dir, const struct pfs_catalog *c)
 int pfs_unsent_rescue(struct pfs_volume *vol, const char *dir, pfs_unsent_cb *cb, void *ctx)
 {
     const char *uuid = pfs_volume_dir_info(vol->config.volume_dir)->uuid_text;
-    struct rescue r = {.vol = vol, .cb = cb, .ctx = ctx};
     const struct pfs_path own = own_name(vol, dir);
+    struct rescue r = {.vol = vol, .is_brought = !*own.s, .cb = cb, .ctx = ctx};
     int err = pfs_volume_dir_open(dir, PFS_VOLUME_READ, 0, &r.dir);
 
     if (err == PFS_ENOENT)
@@ -339,7 +360,7 @@ int pfs_unsent_rescue(struct pfs_volume *vol, const char *dir, pfs_unsent_cb *cb
     else
         err = pfs_volume_dir_catalog(r.dir, &r.catalog);
     if (!err) {
-        err = *own.s ? 0 : check_brought(dir, &r.catalog);
+        err = r.is_brought ? check_brought(dir, &r.catalog) : 0;
         if (!err)
             err = rescue_all(&r);
         pfs_catalog_release(&r.catalog);

@@ -131,6 +131,8 @@ for file in "$T"/damaged/branches/1/journal/*.seg; do flip "$file" 20; done
 fails 1 'header' 'a damaged journal is no success' pagefs branch rescue -V "$m" "$T/damaged"
 rm "$T"/damaged/branches/1/journal/*
 fails 1 'journal is missing' '... nor half a copy' pagefs branch rescue -V "$m" "$T/damaged"
+rm "$T"/damaged/branches/1/manifest
+fails 1 'has no manifest' '... nor one without a manifest' pagefs branch rescue -V "$m" "$T/damaged"
 rm -r "$T"/damaged/branches/*
 fails 1 'no data of any' '... nor an unused directory' pagefs branch rescue -V "$m" "$T/damaged"
 quietly pagefs retention -V "$m" --time 0 && quietly pagefs gc -V "$m"
@@ -140,4 +142,21 @@ ok '... which says why there is no branch' grep -q "no longer in the branch's hi
 outputs '... and the writes stay' directory names
 umount_vol "$m"
 says "UNSENT +$T/a/unsent/20" '... as status says without a mount, too' pagefs status "$T/a"
+
+# ---- the longest name, and a copy without the end of its journal ---------------------------------
+
+s=file://$T/second long=$(printf %0250d 0 | tr 0 x)
+mkdir "$T/second" && quietly mkfs.pagefs "$s" && on d "$m" -o "$unhurried" || bail 'no mount'
+mkdir "$b/$long" && quietly pagefs sync "$m"
+head -c 15M /dev/urandom >"$b/$long/sent" && quietly pagefs sync "$m"
+exec {lock}<"$T/second/.lock" && flock "$lock" # nothing more is uploaded
+head -c 2M /dev/urandom >"$b/$long/unsent"
+crash d
+exec {lock}<&-
+on e "$m" -o takeover || bail 'no takeover'
+says 'branch unsent-2-20' 'an id replaces a name that is too long' \
+    pagefs branch rescue -V "$m" "$T/d"
+printf '%s\n' "$T"/d/branches/2/journal/*.seg | tail -n+2 | xargs rm
+fails 1 'seg is missing' 'a copy that lacks its newest segment is no success' \
+    pagefs branch rescue -V "$m" "$T/d"
 done_testing

@@ -38,6 +38,15 @@ ok '... with its last commit' has_line 4
 fails 1 'No such file' '... and half a table never has the new name' in_bucket loaded/table
 lose a "$m"
 
+new_volume renamed
+on a "$m" -o branch=main,store_max_send=1M || bail 'no mount'
+mkdir "$copy.draft" && commit "$copy.draft/orders" 0 && mv "$copy.draft" "$copy"
+quietly pagefs sync "$m"
+noise "$copy/table" 120
+quietly pagefs branch restore -V "$m" main --to main
+ok 'a rename that the bucket has already holds nothing up' goes_first 5
+lose a "$m"
+
 # ---- the age is that of the data -----------------------------------------------------------------
 
 new_volume age
