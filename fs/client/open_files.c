@@ -14,6 +14,7 @@
 #include "base/clock.h"
 #include "base/human_text.h"
 #include "base/path.h"
+#include "base/proc_stat.h"
 #include "fs/tree/tree.h"
 
 #define PATIENCE_MS 2000 /* as long as the mount would wait */
@@ -89,36 +90,19 @@ static bool find_mapping(struct search *s, int pid, struct pfs_path *file)
     return found;
 }
 
-/* Returns its parent; 0 if it has ended. */
-static int read_process(int pid, char name[64])
-{
-    FILE *f = fopen(pfs_path("/proc/%d/stat", pid).s, "re");
-    char text[256] = "";
-    const char *first, *last;
-    int parent = 0;
-
-    if (f) {
-        (void)!fread(text, 1, sizeof(text) - 1, f);
-        fclose(f);
-    }
-    first = strchr(text, '(');
-    last = strrchr(text, ')');
-    *name = '\0';
-    if (first && last && sscanf(last, ") %*c %d", &parent) == 1)
-        snprintf(name, 64, "%.*s", (int)(last - first - 1), first + 1);
-    return parent;
-}
-
 /* A process that has ended meanwhile is no obstacle either. */
 static bool is_allowed(int pid, const pid_t *allowed, unsigned n)
 {
-    char name[64] = "";
+    struct pfs_proc_stat process;
 
-    for (; pid > 0; pid = read_process(pid, name))
+    for (; pid > 0; pid = process.parent) {
         for (unsigned i = 0; i < n; i++)
             if (pid == allowed[i])
                 return true;
-    return !*name;
+        if (!pfs_proc_stat_read(pid, &process))
+            return true;
+    }
+    return false;
 }
 
 static int check_once(struct search *s, const pid_t *allowed, unsigned n)
@@ -130,15 +114,15 @@ static int check_once(struct search *s, const pid_t *allowed, unsigned n)
     while (dir && !err && (entry = readdir(dir))) {
         const int pid = atoi(entry->d_name);
         struct pfs_path file = {""};
-        char name[64];
+        struct pfs_proc_stat process;
 
         if (pid <= 0 || !(find_descriptor(s, pid, &file) || find_mapping(s, pid, &file)) ||
             is_allowed(pid, allowed, n))
             continue;
-        read_process(pid, name);
+        pfs_proc_stat_read(pid, &process); /* if it has just ended, it has no name */
         file = pfs_path("%s", pfs_shown(file.s));
         err = pfs_fail(PFS_EBUSY, "branch '%s' is in use: process %d (%s) has %s open", s->name,
-                       pid, pfs_shown(name), file.s);
+                       pid, pfs_shown(process.name), file.s);
     }
     if (dir)
         closedir(dir);

@@ -19,6 +19,7 @@
 #include "base/epoch.h"
 #include "base/log.h"
 #include "base/priority.h"
+#include "base/proc_stat.h"
 
 #define YIELDS     200 /* looks at a running caller before there are pauses between them */
 #define PAUSE_NS   500000
@@ -94,16 +95,9 @@ static ssize_t read_syscall(uint32_t pid, char *text, size_t size)
 /* The thread's CPU time outside the kernel, in ticks; UINT64_MAX if that can't be read. */
 static uint64_t user_ticks(uint32_t pid)
 {
-    char name[48], text[512];
-    const char *rest;
-    uint64_t ticks;
+    struct pfs_proc_stat thread;
 
-    snprintf(name, sizeof(name), "task/%u/stat", pid);
-    rest = read_proc(pid, name, text, sizeof(text)) > 0 ? strrchr(text, ')') : NULL;
-    return rest && sscanf(rest, ") %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %" SCNu64, &ticks) ==
-                       1
-               ? ticks
-               : UINT64_MAX;
+    return pfs_proc_stat_read_thread((pid_t)pid, &thread) ? thread.user_ticks : UINT64_MAX;
 }
 
 static bool is_running(const char *text)

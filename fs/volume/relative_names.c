@@ -6,6 +6,7 @@
 
 #include "base/blocking.h"
 #include "base/clock.h"
+#include "base/proc_stat.h"
 #include "fs/volume/branches.h"
 
 void pfs_relative_init(struct pfs_relative_names *r)
@@ -39,20 +40,9 @@ pid_t pfs_relative_process(pid_t thread)
 /* When a process was started, in ticks since boot; 0: there is no such process. */
 static uint64_t start_of(pid_t process)
 {
-    char path[64], line[1024];
-    const char *at;
-    FILE *f;
+    struct pfs_proc_stat stat;
 
-    snprintf(path, sizeof(path), "/proc/%d/stat", (int)process);
-    f = fopen(path, "re");
-    if (!f)
-        return 0;
-    line[fread(line, 1, sizeof(line) - 1, f)] = '\0';
-    fclose(f);
-    at = strrchr(line, ')'); /* ends field 2; the start is field 22 */
-    for (int field = 2; field < 22 && at; field++)
-        at = strchr(at + 1, ' ');
-    return at ? strtoull(at, NULL, 10) : 0;
+    return pfs_proc_stat_read(process, &stat) ? stat.start_ticks : 0;
 }
 
 static bool path_has(const char *path, const char *name)

@@ -19,6 +19,7 @@
 #include "base/interrupt.h"
 #include "base/json.h"
 #include "base/path.h"
+#include "base/proc_stat.h"
 #include "base/progress.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/startup_error.h"
@@ -415,19 +416,13 @@ int pfs_pg_server_wait(const struct pfs_pg_cluster *c, const struct pfs_pg_child
 static bool is_gone(pid_t pid)
 {
     const pid_t reaped = waitpid(pid, NULL, WNOHANG);
-    char path[64], state = '?';
-    FILE *f;
+    struct pfs_proc_stat process;
 
     if (reaped >= 0)
         return reaped == pid;
-    snprintf(path, sizeof(path), "/proc/%d/stat", (int)pid);
-    f = fopen(path, "re");
-    if (!f)
+    if (!pfs_proc_stat_read(pid, &process))
         return errno == ENOENT || errno == ESRCH;
-    if (fscanf(f, "%*d (%*[^)]) %c", &state) != 1)
-        state = '?';
-    fclose(f);
-    return state == 'Z' || state == 'X';
+    return process.state == PFS_PROC_ZOMBIE || process.state == PFS_PROC_DEAD;
 }
 
 int pfs_pg_server_shut_down(pid_t pid, int signal)

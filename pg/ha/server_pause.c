@@ -7,31 +7,23 @@
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/child.h"
-#include "base/path.h"
+#include "base/proc_stat.h"
 
-#define GUARD_LOOK_MS 500
+#define GUARD_POLL_MS 500
 
 /* Returns false if the process is stopped, or doesn't exist. Allocates nothing, for the guard. */
 static bool runs(pid_t pid, pid_t *parent_out)
 {
-    const int fd = open(pfs_path("/proc/%d/stat", (int)pid).s, O_RDONLY | O_CLOEXEC);
-    char text[128] = "";
-    const char *fields;
+    struct pfs_proc_stat process;
 
-    if (fd < 0)
+    if (!pfs_proc_stat_read(pid, &process))
         return false;
-    (void)!read(fd, text, sizeof(text) - 1);
-    close(fd);
-    fields = strrchr(text, ')'); /* "PID (NAME) STATE PARENT" */
-    if (!fields || strlen(fields) < 4)
-        return false;
-    *parent_out = (pid_t)strtol(fields + 3, NULL, 10);
-    return fields[2] != 'T';
+    *parent_out = process.parent;
+    return process.state != PFS_PROC_STOPPED;
 }
 
 /* Stop the process if it is the server or its child. One that somebody else has stopped stays so.
@@ -67,7 +59,7 @@ static _Noreturn void guard(pid_t agent, int fd)
 
     dup2(fd, STDIN_FILENO);
     closefrom(STDOUT_FILENO);
-    while (poll(&hung_up, 1, GUARD_LOOK_MS) <= 0 && runs(agent, &pid))
+    while (poll(&hung_up, 1, GUARD_POLL_MS) <= 0 && runs(agent, &pid))
         continue;
     while (read(STDIN_FILENO, &pid, sizeof(pid)) == sizeof(pid))
         kill(pid, SIGCONT);

@@ -4,28 +4,23 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "base/beneath.h"
 #include "base/blocking.h"
 #include "base/bytes.h"
 #include "base/failpoint.h"
+#include "base/proc_stat.h"
 #include "pg/redo/lazy_impl.h"
 
 /* Find out whether a caller is a child of the server. A pid of 0 is from another namespace. */
 static int is_of_server(const struct pfs_lazy_recovery *z, pid_t caller, bool *out)
 {
-    char text[256] = "";
-    const char *name_end;
-    int fd;
+    struct pfs_proc_stat process;
 
     *out = false;
     if (!caller)
         return 0;
-    fd = open(pfs_path("/proc/%d/stat", (int)caller).s, O_RDONLY | O_CLOEXEC);
-    name_end = fd >= 0 && read(fd, text, sizeof(text) - 1) > 0 ? strrchr(text, ')') : NULL;
-    pfs_close_quietly(fd);
-    if (!name_end)
+    if (!pfs_proc_stat_read(caller, &process))
         return pfs_fail(PFS_EIO, "process %d can't be identified", (int)caller);
-    *out = atoi(name_end + strlen(") S ")) == z->server;
+    *out = process.parent == z->server;
     return 0;
 }
 
