@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/array.h"
+#include "pg/files/timeline_history.h"
 
 #define SPANS_MAX 1000000
 
@@ -50,21 +51,19 @@ static int add_span(struct pfs_pg_segments *s, uint32_t timeline, pfs_lsn end)
     return 0;
 }
 
-/* Each line has an ancestor, the LSN at which it was left, and a reason. */
 static int read_history(struct pfs_pg_segments *s, const char *name, FILE *f)
 {
-    char line[1024]; /* as long as Postgres reads them */
-    unsigned timeline, high, low;
+    char line[PFS_TIMELINE_LINE_BYTES];
     int err = 0;
 
     while (!err && fgets(line, sizeof(line), f)) {
-        const char first = line[strspn(line, " \t\r\n")];
+        struct pfs_timeline_fork fork;
+        const enum pfs_timeline_line kind = pfs_timeline_parse_line(line, &fork);
 
-        if (!first || first == '#')
-            continue;
-        err = sscanf(line, "%u %X/%X", &timeline, &high, &low) == 3
-                  ? add_span(s, timeline, (pfs_lsn)high << 32 | low)
-                  : pfs_fail(PFS_ECORRUPT, "%s/%s is not the history of a timeline", s->dir, name);
+        if (kind == PFS_TIMELINE_LINE_FORK)
+            err = add_span(s, fork.parent, fork.lsn);
+        else if (kind == PFS_TIMELINE_LINE_INVALID)
+            err = pfs_fail(PFS_ECORRUPT, "%s/%s is not the history of a timeline", s->dir, name);
     }
     return !err && ferror(f) ? pfs_fail_errno(errno, "%s/%s", s->dir, name) : err;
 }

@@ -10,6 +10,7 @@
 #include "pg/cluster/sql_bulk.h"
 #include "pg/cluster/sql_states.h"
 #include "pg/files/pg_segments.h"
+#include "pg/files/timeline_history.h"
 
 #define LOOK_TURNS     4   /* between two looks */
 #define DOWNLOAD_TURNS 300 /* between two downloads of a segment from an idle archive */
@@ -55,29 +56,12 @@ static int find_timeline(struct look *l)
     return 0;
 }
 
-/* Where a timeline's history leaves ours, and why; 0 if it doesn't descend from ours. */
-static pfs_lsn find_fork(const struct look *l, const char *history, char reason[128])
-{
-    for (const char *line = history; line; line = strchr(line + 1, '\n')) {
-        uint32_t timeline, high, low;
-
-        if (sscanf(line, "%" SCNu32 " %" SCNx32 "/%" SCNx32 " %127[^\n]", &timeline, &high, &low,
-                   reason) >= 3 &&
-            timeline == l->timeline)
-            return (pfs_lsn)high << 32 | low;
-        if (!*line)
-            break;
-    }
-    return 0;
-}
-
 /* --- streaming -------------------------------------------------------------------------------- */
 
 static int check_history(const struct look *l, struct pfs_pg_session *sender, uint64_t timeline)
 {
-    char reason[128];
     const int err = pfs_pg_sql_runf(sender, "TIMELINE_HISTORY %" PRIu64, timeline);
-    const pfs_lsn fork = find_fork(l, pfs_pg_sql_value(sender, 0, 1), reason);
+    const pfs_lsn fork = pfs_timeline_find_fork(pfs_pg_sql_value(sender, 0, 1), l->timeline).lsn;
 
     if (err || fork >= l->stall->at)
         return err;
@@ -230,17 +214,15 @@ static int check_timelines(const struct look *l)
     uint64_t newest =
         pfs_max64(pfs_max64(l->timeline, settings->timeline), settings->other_timeline);
     bool found, fails_over = false;
-    pfs_lsn fork = 0;
+    struct pfs_timeline_fork fork = {0};
     int err = 0;
 
     l->stall->doubted = 0;
     while (!err && !fails_over &&
            !(err = fetch(l, pfs_path("%08" PRIX64 ".history", newest + 1).s, &found)) && found) {
-        char reason[128] = "";
-
         l->stall->doubted = ++newest;
-        fork = find_fork(l, pfs_pg_sql_value(l->local, 0, 1), reason);
-        err = is_failover(l, fork, reason, &fails_over);
+        fork = pfs_timeline_find_fork(pfs_pg_sql_value(l->local, 0, 1), l->timeline);
+        err = is_failover(l, fork.lsn, fork.reason, &fails_over);
     }
     if (err || (!l->stall->doubted && !settings->is_timeline_chosen))
         return err;
@@ -254,7 +236,8 @@ static int check_timelines(const struct look *l)
                         ", perhaps from a restore drill. The follower stays on timeline %u, and "
                         "this warning clears with its next segment. If production is on the other "
                         "one, run: pagefs follow --timeline %" PRIu64 "%s %s",
-                        newest, l->timeline, newest, fork < l->stall->at ? " --resync" : "", dir.s);
+                        newest, l->timeline, newest, fork.lsn < l->stall->at ? " --resync" : "",
+                        dir.s);
     settings->is_timeline_chosen = false;
     l->stall->doubted = 0;
     return pfs_follow_save(l->f);

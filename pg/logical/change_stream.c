@@ -12,6 +12,7 @@
 #include "base/clock.h"
 #include "base/json_fields.h"
 #include "pg/cluster/sql_states.h"
+#include "pg/files/timeline_history.h"
 #include "pg/logical/subscriber_impl.h"
 
 #define START_TRIES   100 /* while the previous sender ends */
@@ -40,7 +41,7 @@ static int ask_fork(const struct pfs_subscriber *s, struct pfs_slot_facts *slot)
         return err;
     err = pfs_pg_sql_runf(sender, "TIMELINE_HISTORY %u", slot->timeline);
     if (!err)
-        slot->fork = pfs_slot_find_fork(pfs_pg_sql_value(sender, 0, 1), s->stored.timeline);
+        slot->fork = pfs_timeline_find_fork(pfs_pg_sql_value(sender, 0, 1), s->stored.timeline).lsn;
     else if (err == PFS_EIO && *pfs_pg_sql_state(sender))
         err = 0;
     pfs_pg_sql_close(&sender);

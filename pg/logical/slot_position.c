@@ -71,17 +71,3 @@ int pfs_slot_position_check(const struct pfs_slot_position *p, pfs_lsn applied,
                         pfs_lsn_print(accounted).s, pfs_lsn_print(slot->confirmed).s);
     return 0;
 }
-
-/* Each line has a timeline, the position at which it ends, and a reason. */
-pfs_lsn pfs_slot_find_fork(const char *history, uint32_t timeline)
-{
-    for (const char *line = history; *line; line += strspn(line, "\n")) {
-        uint32_t number, high, low;
-
-        if (sscanf(line, "%" SCNu32 " %" SCNx32 "/%" SCNx32, &number, &high, &low) == 3 &&
-            number == timeline)
-            return (pfs_lsn)high << 32 | low;
-        line += strcspn(line, "\n");
-    }
-    return 0;
-}

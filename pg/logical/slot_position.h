@@ -43,7 +43,4 @@ int pfs_slot_position_check(const struct pfs_slot_position *p, pfs_lsn applied,
 /* Returns PFS_ECHANGED, with its message. */
 int pfs_slot_refuse_rewound(pfs_lsn commit) PFS_MUST_USE;
 
-/* Where a timeline ends, according to the text of a later one's history; or 0. */
-pfs_lsn pfs_slot_find_fork(const char *history, uint32_t timeline);
-
 #endif

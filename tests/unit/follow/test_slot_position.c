@@ -49,17 +49,6 @@ static void test_slot_position__a_slot_must_continue_where_the_follower_is(void 
                      0);
 }
 
-static void test_slot_position__finds_the_fork(void **state)
-{
-    static const char history[] = "1\t0/3000158\tno recovery target specified\n\n"
-                                  "# a comment\n12\tA/FF000000\tbefore 2026-01-31 12:00:00+00\n";
-
-    (void)state;
-    assert_int_equal(pfs_slot_find_fork(history, 1), 0x3000158);
-    assert_int_equal(pfs_slot_find_fork(history, 12), 0xAFF000000);
-    assert_int_equal(pfs_slot_find_fork(history, 2), 0);
-}
-
 static void test_slot_position__a_damaged_file_matches_no_slot(void **state)
 {
     static const struct pfs_slot_facts slot = {300, true, 100, 1, 0};
@@ -89,7 +78,6 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_slot_position__a_slot_must_continue_where_the_follower_is),
-        cmocka_unit_test(test_slot_position__finds_the_fork),
         cmocka_unit_test(test_slot_position__a_damaged_file_matches_no_slot),
     };
 
