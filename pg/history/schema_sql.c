@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/json.h"
+#include "pg/cluster/sql_lexer.h"
 #include "pg/history/definition_text.h"
 #include "pg/history/sql_script.h"
 
@@ -27,15 +28,14 @@ static bool is_one_of(const struct pfs_pg_object *o, const char *kinds)
 /* The first place of `word` outside quotes; NULL if there is none. */
 static const char *find_bare(const char *sql, const char *word)
 {
-    char quote = 0;
+    while (*sql) {
+        const struct pfs_sql_token t = pfs_sql_token_at(sql, false);
 
-    for (; *sql; sql++) {
-        if (!quote && strncmp(sql, word, strlen(word)) == 0)
-            return sql;
-        if (*sql == quote)
-            quote = 0;
-        else if (!quote && (*sql == '"' || *sql == '\''))
-            quote = *sql;
+        /* It may begin within a token: " TO " begins with the last byte of some whitespace. */
+        for (const char *p = t.begin; p < t.end && !pfs_sql_token_is_quoted(&t); p++)
+            if (strncmp(p, word, strlen(word)) == 0)
+                return p;
+        sql = t.end;
     }
     return NULL;
 }

@@ -8,6 +8,7 @@
 
 #include "base/array.h"
 #include "base/interrupt.h"
+#include "pg/cluster/sql_lexer.h"
 
 #define STATEMENT_BYTES_MAX (1u << 30) /* as in Postgres */
 #define JUNK_BYTES_MAX      (1u << 20) /* a dump may have a few stray messages */
@@ -160,61 +161,30 @@ static void take(struct pfs_dump_script *s, size_t len)
     s->at += len;
 }
 
-static size_t word_len(const char *p, bool with_dollars)
-{
-    size_t n = 0;
-
-    while (isalnum((unsigned char)p[n]) || p[n] == '_' || (p[n] & 0x80) ||
-           (with_dollars && p[n] == '$'))
-        n++;
-    return n;
-}
-
-static void take_quoted(struct pfs_dump_script *s, char quote, bool has_escapes)
-{
-    const char special[] = {quote, has_escapes ? '\\' : '\0', '\0'};
-
-    take(s, 1);
-    for (const char *p; *(p = ahead(s));) {
-        const size_t plain = strcspn(p, special);
-
-        take(s, plain ? plain : p[1] && (*p != quote || p[1] == quote) ? 2 : 1);
-        if (*p == quote && p[1] != quote)
-            return;
-    }
-    cut_short(s);
-}
-
-static void take_dollar_quoted(struct pfs_dump_script *s, size_t tag_len)
-{
-    const size_t tag_at = s->text.len;
-
-    take(s, tag_len);
-    for (const char *p; *(p = ahead(s));) {
-        const size_t len = s->line.len - s->at;
-        const char *end = memmem(p, len, s->text.data + tag_at, tag_len);
-
-        take(s, end ? (size_t)(end - p) + tag_len : len);
-        if (end)
-            return;
-    }
-    cut_short(s);
-}
-
-static void take_token(struct pfs_dump_script *s, const char *p)
+/* Move a token into the statement, with all further lines that it spans. */
+static void take_whole(struct pfs_dump_script *s, struct pfs_sql_token *t)
 {
     const size_t at = s->text.len;
 
-    if ((*p == 'E' || *p == 'e') && p[1] == '\'') {
-        take(s, 1);
-        take_quoted(s, '\'', true);
-    } else if (*p == '\'' || *p == '"') {
-        take_quoted(s, *p, *p == '\'' && s->has_escapes);
-    } else if (*p == '$' && p[1 + word_len(p + 1, false)] == '$') {
-        take_dollar_quoted(s, word_len(p + 1, false) + 2);
-    } else {
-        take(s, word_len(p, true) ? word_len(p, true) : 1);
+    take(s, pfs_sql_token_len(t));
+    while (t->is_unterminated) {
+        const char *line = ahead(s);
+
+        if (!*line) {
+            cut_short(s);
+            return;
+        }
+        pfs_sql_token_resume(t, pfs_dump_sql(s) + at, line);
+        take(s, pfs_sql_token_len(t));
     }
+}
+
+/* The same, and add it to the statement's list of tokens. */
+static void take_token(struct pfs_dump_script *s, struct pfs_sql_token *t)
+{
+    const size_t at = s->text.len;
+
+    take_whole(s, t);
     if (s->n_tokens == TOKENS_MAX) {
         s->n_tokens--;
         s->tokens[s->n_tokens - 1] = s->tokens[s->n_tokens];
@@ -223,21 +193,6 @@ static void take_token(struct pfs_dump_script *s, const char *p)
         s->err = pfs_array_grow(&s->tokens, s->n_tokens, 1, sizeof(*s->tokens));
     if (!s->err)
         s->tokens[s->n_tokens++] = (struct pfs_dump_token){at, s->text.len - at};
-}
-
-static void take_block_comment(struct pfs_dump_script *s)
-{
-    int depth = 0;
-
-    for (const char *p; *(p = ahead(s));) {
-        const int step = !strncmp(p, "/*", 2) - !strncmp(p, "*/", 2);
-
-        take(s, step ? 2 : 1);
-        depth += step;
-        if (depth == 0)
-            return;
-    }
-    cut_short(s);
 }
 
 static void take_line_comment(struct pfs_dump_script *s, const char *p)
@@ -313,6 +268,8 @@ int pfs_dump_next(struct pfs_dump_script *s)
     s->err = pfs_dump_rows(s, NULL, 0);
     s->n_tokens = 0;
     for (const char *p; *(p = ahead(s));) {
+        struct pfs_sql_token t = pfs_sql_token_at(p, s->has_escapes);
+
         if (s->n_tokens == 0)
             s->text.len = 0;
         if (*p == ';' && depth <= 0 && !s->is_command) {
@@ -321,16 +278,16 @@ int pfs_dump_next(struct pfs_dump_script *s)
                 return end_statement(s);
         } else if (*p == '\\' && s->n_tokens && !s->is_command && s->is_sql) {
             return end_statement(s); /* as \gset and \gexec do */
-        } else if (isspace((unsigned char)*p) || (*p == ';' && s->is_command)) {
-            take(s, 1);
-        } else if (strncmp(p, "--", 2) == 0) {
+        } else if (t.kind == PFS_TOKEN_WHITESPACE || (*p == ';' && s->is_command)) {
+            take(s, pfs_sql_token_len(&t));
+        } else if (t.kind == PFS_TOKEN_LINE_COMMENT) {
             take_line_comment(s, p);
-        } else if (strncmp(p, "/*", 2) == 0) {
-            take_block_comment(s);
+        } else if (t.kind == PFS_TOKEN_BLOCK_COMMENT) {
+            take_whole(s, &t);
         } else {
             if (s->n_tokens == 0)
                 begin_statement(s, p);
-            take_token(s, p);
+            take_token(s, &t);
             depth += s->err ? 0 : nesting_step(s, &is_atomic);
         }
     }

@@ -1,176 +1,94 @@
-/* The rules are those of "Lexical Structure" in Postgres' manual. */
 #include "pg/rehearse/statement_text.h"
 
+#include <assert.h>
 #include <string.h>
 #include <strings.h>
 
-#define SHOWN_MAX 2000
-#define BLANKS    " \t\r\n\f\v"
+#include "pg/cluster/sql_lexer.h"
+
+#define SHOWN_MAX 2000 /* bytes */
 
 /* --- tokens ----------------------------------------------------------------------------------- */
 
-enum token_kind { END, WORD, VALUE, OTHER };
-
-struct token {
-    enum token_kind kind;
-    const char *begin, *end;
-};
-
-static bool is_digit(char c)
+/* A comment that doesn't end counts as a statement, since the server has to refuse it. */
+static bool is_ignored(struct pfs_sql_token t)
 {
-    return c >= '0' && c <= '9';
+    return t.kind == PFS_TOKEN_WHITESPACE || t.kind == PFS_TOKEN_LINE_COMMENT ||
+           (t.kind == PFS_TOKEN_BLOCK_COMMENT && !t.is_unterminated);
 }
 
-static bool is_letter(char c)
+static struct pfs_sql_token next_token(const char *text, bool escapes)
 {
-    return ((c | 0x20) >= 'a' && (c | 0x20) <= 'z') || c == '_' || (c & 0x80);
-}
+    struct pfs_sql_token t = pfs_sql_token_at(text, escapes);
 
-/* NULL: it doesn't end. */
-static const char *skip_nested_comment(const char *p)
-{
-    unsigned depth = 0;
-
-    do {
-        const bool opens = strncmp(p, "/*", 2) == 0, closes = strncmp(p, "*/", 2) == 0;
-
-        depth += (unsigned)opens - closes;
-        p += opens || closes ? 2 : 1;
-    } while (*p && depth > 0);
-    return depth > 0 ? NULL : p;
-}
-
-/* A comment that doesn't end stays, since the server has to refuse it. */
-static const char *skip_blanks(const char *p)
-{
-    for (const char *end;; p = end) {
-        p += strspn(p, BLANKS);
-        if (strncmp(p, "--", 2) == 0)
-            end = p + strcspn(p, "\r\n");
-        else if (strncmp(p, "/*", 2) != 0 || !(end = skip_nested_comment(p)))
-            return p;
-    }
-}
-
-/* A string goes on in another that follows after a line break. */
-static const char *skip_quoted(const char *p, bool escapes)
-{
-    const char quote = *p++;
-
-    while (*p) {
-        if (*p != quote) {
-            p += escapes && *p == '\\' && p[1] ? 2 : 1;
-            continue;
-        }
-        const size_t gap = quote == '\'' ? strspn(p + 1, BLANKS) : 0;
-
-        if (p[1 + gap] != quote || (gap > 0 && !memchr(p + 1, '\n', gap)))
-            return p + 1;
-        p += gap + 2;
-    }
-    return p;
-}
-
-/* NULL: no dollar quote begins here. */
-static const char *skip_dollar_quoted(const char *p)
-{
-    size_t len = 1;
-
-    while (is_letter(p[len]) || (len > 1 && is_digit(p[len])))
-        len++;
-    if (p[len++] != '$')
-        return NULL;
-    for (const char *end = p + len; (end = strchr(end, '$')); end++)
-        if (strncmp(end, p, len) == 0)
-            return end + len;
-    return p + strlen(p);
-}
-
-static const char *skip_word(const char *p, char also)
-{
-    do
-        p++;
-    while (is_letter(*p) || is_digit(*p) || *p == also);
-    return p;
-}
-
-static struct token token_at(const char *text, bool escapes)
-{
-    const char *p = skip_blanks(text), *end;
-
-    if (!*p)
-        return (struct token){END, p, p};
-    if (strncmp(p, "/*", 2) == 0)
-        return (struct token){VALUE, p, p + strlen(p)};
-    if ((*p | 0x20) == 'e' && p[1] == '\'')
-        return (struct token){VALUE, p, skip_quoted(p + 1, true)};
-    if (*p == '\'')
-        return (struct token){VALUE, p, skip_quoted(p, escapes)};
-    if (*p == '"')
-        return (struct token){OTHER, p, skip_quoted(p, false)};
-    if (*p == '$' && (end = skip_dollar_quoted(p)))
-        return (struct token){VALUE, p, end};
-    if (is_digit(*p))
-        return (struct token){VALUE, p, skip_word(p, '.')};
-    if (is_letter(*p) || *p == '$')
-        return (struct token){WORD, p, skip_word(p, '$')};
-    return (struct token){OTHER, p, p + 1};
+    while (is_ignored(t))
+        t = pfs_sql_token_at(t.end, escapes);
+    return t;
 }
 
 /* Whether it is one of these words, which have blanks between them. */
-static bool is(struct token t, const char *words)
+static bool is(struct pfs_sql_token t, const char *words)
 {
     for (size_t len; (len = strcspn(words, " ")) > 0; words += len + (words[len] == ' '))
-        if ((size_t)(t.end - t.begin) == len && strncasecmp(t.begin, words, len) == 0)
+        if (pfs_sql_token_len(&t) == len && strncasecmp(t.begin, words, len) == 0)
             return true;
     return false;
 }
 
-static struct token first_token(const char *sql, bool escapes)
+/* Skips empty statements. */
+static struct pfs_sql_token first_token(const char *sql, bool escapes)
 {
-    struct token t = token_at(sql, escapes);
+    struct pfs_sql_token t = next_token(sql, escapes);
 
     while (is(t, ";"))
-        t = token_at(t.end, escapes);
+        t = next_token(t.end, escapes);
     return t;
 }
 
 /* --- statements ------------------------------------------------------------------------------- */
 
-/* A semicolon ends nothing within parentheses, as in CREATE RULE, or within BEGIN ATOMIC. */
+/* A semicolon ends nothing within parentheses, or within BEGIN ATOMIC. Each of these is one
+ * statement:
+ *
+ *     CREATE RULE r AS ON INSERT TO t DO (NOTIFY a; NOTIFY b);
+ *     CREATE PROCEDURE p() BEGIN ATOMIC SELECT CASE WHEN a THEN t.end END FROM t; END; */
 size_t pfs_statement_len(const char *sql, bool escapes)
 {
-    struct token t = first_token(sql, escapes), before = t;
+    struct pfs_sql_token t = first_token(sql, escapes), before = t;
     const bool creates = is(t, "create");
     int parentheses = 0, blocks = 0;
 
-    if (t.kind == END)
+    if (t.kind == PFS_TOKEN_END)
         return 0;
-    while (t.kind != END && !(is(t, ";") && parentheses <= 0 && blocks == 0)) {
+    while (t.kind != PFS_TOKEN_END && !(is(t, ";") && parentheses <= 0 && blocks == 0)) {
         parentheses += is(t, "(") - is(t, ")");
+        /* CASE has an END of its own. After a dot or AS, both words are only names. */
         if (blocks > 0 && !is(before, ". as"))
             blocks += is(t, "case") - is(t, "end");
         else if (creates && parentheses == 0 && is(before, "begin") && is(t, "atomic"))
             blocks = 1;
         before = t;
-        t = token_at(t.end, escapes);
+        t = next_token(t.end, escapes);
     }
     return (size_t)(t.end - sql);
 }
 
-static bool has_word(struct token t, const char *word, bool escapes)
+static bool has_word(struct pfs_sql_token t, const char *word, bool escapes)
 {
-    while (t.kind != END && !is(t, word))
-        t = token_at(t.end, escapes);
-    return t.kind != END;
+    while (t.kind != PFS_TOKEN_END && !is(t, word))
+        t = next_token(t.end, escapes);
+    return t.kind != PFS_TOKEN_END;
 }
 
-static enum pfs_statement_kind kind_of_ending(struct token t, bool escapes)
+static enum pfs_statement_kind kind_of_ending(struct pfs_sql_token t, bool escapes)
 {
+    /* COMMIT PREPARED ends another transaction, not the session's. */
     if (has_word(t, "prepared", escapes))
         return PFS_STATEMENT_PLAIN;
+    /* ROLLBACK TO SAVEPOINT stays in the transaction. */
     if (has_word(t, "to", escapes))
         return PFS_STATEMENT_SAVEPOINT;
+    /* AND CHAIN begins the next transaction at once; AND NO CHAIN is the default. */
     if (has_word(t, "chain", escapes) && !has_word(t, "no", escapes))
         return PFS_STATEMENT_CHAIN;
     return PFS_STATEMENT_END;
@@ -178,15 +96,15 @@ static enum pfs_statement_kind kind_of_ending(struct token t, bool escapes)
 
 enum pfs_statement_kind pfs_statement_kind(const char *sql, bool escapes)
 {
-    const struct token t = first_token(sql, escapes);
+    const struct pfs_sql_token t = first_token(sql, escapes);
 
-    if (t.kind == END)
+    if (t.kind == PFS_TOKEN_END)
         return PFS_STATEMENT_EMPTY;
     if (is(t, "begin start"))
         return PFS_STATEMENT_BEGIN;
     if (is(t, "commit end rollback abort"))
         return kind_of_ending(t, escapes);
-    if (is(t, "prepare") && is(token_at(t.end, escapes), "transaction"))
+    if (is(t, "prepare") && is(next_token(t.end, escapes), "transaction"))
         return PFS_STATEMENT_END;
     if (is(t, "savepoint release"))
         return PFS_STATEMENT_SAVEPOINT;
@@ -199,28 +117,75 @@ enum pfs_statement_kind pfs_statement_kind(const char *sql, bool escapes)
     return PFS_STATEMENT_PLAIN;
 }
 
+bool pfs_statement_has(const char *sql, const char *words)
+{
+    struct pfs_sql_token t = first_token(sql, false);
+
+    for (const char *word = words; *word; t = next_token(t.end, false)) {
+        const size_t len = strcspn(word, " ");
+
+        if (pfs_sql_token_len(&t) == len && strncasecmp(t.begin, word, len) == 0)
+            word += len + (word[len] == ' ');
+        else if (word == words || t.kind == PFS_TOKEN_END)
+            return false;
+    }
+    return true;
+}
+
+/* --- showing a statement ---------------------------------------------------------------------- */
+
+/* A comment that doesn't end may contain anything, so it is hidden like a value. */
+static bool is_value(struct pfs_sql_token t)
+{
+    return t.kind == PFS_TOKEN_STRING || t.kind == PFS_TOKEN_DOLLAR_STRING ||
+           t.kind == PFS_TOKEN_NUMBER || t.kind == PFS_TOKEN_BLOCK_COMMENT;
+}
+
+/* Whether standard_conforming_strings decides where it ends. If the author of 'it\'s secret' took
+ * that setting to be off, but it is on, the tokens that follow are part of the secret. */
+static bool has_uncertain_end(struct pfs_sql_token t)
+{
+    return *t.begin == '\'' && memmem(t.begin, pfs_sql_token_len(&t), "\\'", 2);
+}
+
+/* Append as much of a token as fits, with one space for each run of whitespace in it. Returns the
+ * new length. */
+static size_t append_on_one_line(char *out, size_t len, struct pfs_sql_token t)
+{
+    for (const char *p = t.begin; p < t.end && len < SHOWN_MAX; p++) {
+        const bool is_space = strchr(PFS_SQL_WHITESPACE, *p) != NULL;
+
+        assert(!is_space || len > 0);
+        if (!is_space)
+            out[len++] = *p;
+        else if (out[len - 1] != ' ')
+            out[len++] = ' ';
+    }
+    return len;
+}
+
 struct pfs_path pfs_statement_shown(const char *sql, bool escapes, bool hides_values)
 {
-    struct token t = first_token(sql, escapes), before = {OTHER, t.begin, t.begin};
+    struct pfs_sql_token t = first_token(sql, escapes), before = {.begin = t.begin, .end = t.begin};
     struct pfs_path out = {""};
+    bool is_secret = false;
     size_t len = 0;
 
-    for (; t.kind != END && len < SHOWN_MAX; before = t, t = token_at(t.end, escapes)) {
-        const bool hides = t.kind == VALUE && (hides_values || is(before, "password connection"));
+    for (; t.kind != PFS_TOKEN_END && len < SHOWN_MAX; before = t, t = next_token(t.end, escapes)) {
+        const bool hides = is_value(t) && (hides_values || is_secret);
 
         if (t.begin != before.end)
             out.s[len++] = ' ';
         if (hides)
             out.s[len++] = '?';
-        if (hides && *t.begin == '\'' && memmem(t.begin, (size_t)(t.end - t.begin), "\\'", 2)) {
-            strcpy(out.s + len, " ..."); /* a setting decides where that string ends */
+        else
+            len = append_on_one_line(out.s, len, t);
+        if (hides && has_uncertain_end(t)) {
+            strcpy(out.s + len, " ...");
             return out;
         }
-        for (const char *p = t.begin; !hides && p < t.end && len < SHOWN_MAX; p++)
-            if (!strchr(BLANKS, *p))
-                out.s[len++] = *p;
-            else if (out.s[len - 1] != ' ')
-                out.s[len++] = ' ';
+        /* The CONNECTION of a subscription may have a password, too. */
+        is_secret = is(t, "password connection");
     }
     if (len >= SHOWN_MAX) {
         while (len > 0 && out.s[len - 1] & 0x80) /* it may be half a character */
@@ -230,19 +195,4 @@ struct pfs_path pfs_statement_shown(const char *sql, bool escapes, bool hides_va
         out.s[len - 1] = '\0';
     }
     return out;
-}
-
-bool pfs_statement_has(const char *sql, const char *words)
-{
-    struct token t = first_token(sql, false);
-
-    for (const char *word = words; *word; t = token_at(t.end, false)) {
-        const size_t len = strcspn(word, " ");
-
-        if ((size_t)(t.end - t.begin) == len && strncasecmp(t.begin, word, len) == 0)
-            word += len + (word[len] == ' ');
-        else if (word == words || t.kind == END)
-            return false;
-    }
-    return true;
 }

@@ -120,12 +120,26 @@ static void test_dump_script__commands_of_psql(void **state)
         assert_string_equal(outline(scripts[i][0]).s, scripts[i][1]);
 }
 
+static void test_dump_script__tokens_span_lines(void **state)
+{
+    static const char *const scripts[][2] = {
+        {"/* a;\n/* b; */\nc; */ select 'd;\ne;', \"f;\ng\"; end;", "select()end()"},
+        {"do $a$\n$$;\nb; $a$; end;", "do()end()"},
+        {"set standard_conforming_strings = off;\nselect '\n\\'; a'; end;", "set()select()end()"},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(scripts) / sizeof(*scripts); i++)
+        assert_string_equal(outline(scripts[i][0]).s, scripts[i][1]);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_dump_script__wrong_files_are_refused_early),
         cmocka_unit_test(test_dump_script__a_long_statement_keeps_few_tokens),
         cmocka_unit_test(test_dump_script__commands_of_psql),
+        cmocka_unit_test(test_dump_script__tokens_span_lines),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
