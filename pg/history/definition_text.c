@@ -3,34 +3,43 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "pg/cluster/sql_lexer.h"
+
 static bool begins(const char *text, const char *word)
 {
     return strncmp(text, word, strlen(word)) == 0;
 }
 
-static size_t ignored_len(const char *p)
+/* The number of bytes at p that don't count; p is outside quotes. */
+static size_t ignored_len(const char *p, bool reread)
 {
-    return *p == '(' || *p == ')' ? 1 : begins(p, "::text[]") ? 8 : begins(p, "::text") ? 6 : 0;
+    static const char *const rewordings[] = {"(", ")", "::text[]", "::text"};
+
+    /* Whether a column's line ends with a comma depends only on its place in the table. */
+    if (begins(p, ",\n"))
+        return 1;
+    for (size_t i = 0; reread && i < sizeof(rewordings) / sizeof(*rewordings); i++)
+        if (begins(p, rewordings[i]))
+            return strlen(rewordings[i]);
+    return 0;
 }
 
-/* Copy a line without what is ignored and its last comma, and return the next. */
+/* Copy a line without what is ignored, and return the next. Anything in quotes, such as the body of
+ * a function, is copied as it is, and a line break in it doesn't end the line. */
 static const char *copy_line(const char *p, unsigned flags, char *out)
 {
     const bool reread = flags & PFS_DEFINITION_REREAD ||
                         (flags & PFS_DEFINITION_REREAD_CHECKS && begins(p, "    CONSTRAINT "));
-    char quote = 0;
 
-    while (*p && (quote || *p != '\n')) {
-        const size_t skipped = quote ? 0 : begins(p, ",\n") ? 1 : reread ? ignored_len(p) : 0;
+    while (*p && *p != '\n') {
+        const struct pfs_sql_token t = pfs_sql_token_at(p, false);
+        const size_t skipped = ignored_len(p, reread);
+        /* Whitespace goes byte by byte, since the line may end within it. */
+        const size_t len = t.kind == PFS_TOKEN_WHITESPACE ? 1 : pfs_sql_token_len(&t);
 
-        if (*p == quote)
-            quote = 0;
-        else if (!quote && (*p == '"' || *p == '\''))
-            quote = *p;
-        if (skipped)
-            p += skipped;
-        else
-            *out++ = *p++;
+        if (!skipped)
+            out = mempcpy(out, p, len);
+        p += skipped ? skipped : len;
     }
     *out = '\0';
     return *p ? p + 1 : p;

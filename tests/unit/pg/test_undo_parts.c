@@ -41,6 +41,7 @@ static void test_undo_parts__only_wording_is_ignored(void **state)
         pfs_definition_is_same("(a + b) * c", "a + (b * c)", PFS_DEFINITION_REREAD_CHECKS));
     assert_true(pfs_definition_is_same("(\na,\nb\n)", "(\nb,\na\n)", PFS_DEFINITION_ANY_ORDER));
     assert_false(pfs_definition_is_same("'\na\nb\n'", "'\nb\na\n'", PFS_DEFINITION_ANY_ORDER));
+    assert_false(pfs_definition_is_same("AS $$select a,\nb$$;", "AS $$select a\nb$$;", 0));
 }
 
 int main(void)
