@@ -80,10 +80,10 @@ static const char *find_quoted_end(const char *p, char quote, bool escapes)
     return NULL;
 }
 
-/* Two strings are one if only whitespace with a line break is between them. The second has escapes
- * if the first has, so this is "it's":
+/* Two strings are one if a line break is between them, and otherwise only whitespace and line
+ * comments. The second has escapes if the first has, so this is "it's":
  *
- *     E'it'
+ *     E'it' -- a comment
  *     '\'s'
  *
  * Returns the opening quote of the second; NULL if there is none. */
@@ -91,7 +91,14 @@ static const char *find_continuation(const char *end)
 {
     const char *next = skip_whitespace(end);
 
-    return *next == '\'' && memchr(end, '\n', (size_t)(next - end)) ? next : NULL;
+    while (begins_with(next, "--"))
+        next = skip_whitespace(skip_line_comment(next));
+    if (*next != '\'')
+        return NULL;
+    for (const char *p = end; p < next; p++)
+        if (*p == '\n' || *p == '\r')
+            return next;
+    return NULL;
 }
 
 static const char *find_string_end(const char *p, bool escapes)

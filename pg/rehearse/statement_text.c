@@ -184,8 +184,9 @@ struct pfs_path pfs_statement_shown(const char *sql, bool escapes, bool hides_va
             strcpy(out.s + len, " ...");
             return out;
         }
-        /* The CONNECTION of a subscription may have a password, too. */
-        is_secret = is(t, "password connection");
+        /* The CONNECTION of a subscription may have a password, too. A string with Unicode escapes
+         * comes after two more tokens: PASSWORD U&'secret'. */
+        is_secret = is(t, "password connection") || (is_secret && is(t, "u &"));
     }
     if (len >= SHOWN_MAX) {
         while (len > 0 && out.s[len - 1] & 0x80) /* it may be half a character */

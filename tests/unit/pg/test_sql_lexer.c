@@ -48,6 +48,7 @@ static void test_sql_lexer__splits_a_text(void **state)
         {"u&\"\\0061\" x'f'", "word<u> <&> name<\"\\0061\"> word<x> string<'f'>"},
         /* Strings that are continued. */
         {"E'a' \n '\\''\n'b' 'c'", "string<E'a' \n '\\''\n'b'> string<'c'>"},
+        {"E'a' -- b'\n--\n'\\''\r'c' --'", "string<E'a' -- b'\n--\n'\\''\r'c'> line<--'>"},
         {"'a'/**/\n'b'", "string<'a'> block</**/> string<'b'>"},
         {"\"a\"\n\"b\"", "name<\"a\"> name<\"b\">"},
         /* Dollar quotes. */
