@@ -1,4 +1,21 @@
-/* Gathers the facts for expiry_rule.h, and removes the bundles of expired generations. */
+/* Gathers the facts for expiry_rule.h, and removes the bundles of expired generations. The numbered
+ * rules are those of expiry.h.
+ *
+ * An example. A backup with --keep 3d gets a clone each night at 02:00, with keys that can't delete.
+ * An expiry with other keys runs on 7 March at 14:00, when state 7 is current and complete:
+ *
+ *     generation  made     replaced  layers  verdict
+ *     1           1 March  2 March   A       stays: it is held
+ *     2           2 March  3 March   A B     expires
+ *     3           3 March  4 March   A B C   expires: it was replaced 3.5 days ago
+ *     4           4 March  5 March   C D     stays: it was still current 3 days ago
+ *     5           5 March  6 March   C D E   stays
+ *     6           6 March  7 March   E F     stays
+ *
+ * The expiry removes the bundles of 2 and 3, and remembers that they named A, B and C. Then it
+ * surveys the store again, and expiry_sweep.c removes B; generation 1 still needs A, and 4 needs C.
+ * The stamps of 2 and 3 go last. If a restore had been reading generation 3, that would have stayed
+ * until a later expiry, and B with it. */
 #include "fs/backup/expiry.h"
 
 #include <inttypes.h>
@@ -15,11 +32,15 @@
 #include "fs/layout/lease.h"
 #include "fs/layout/writer.h"
 
+/* The notes in .generations; see generations.h. */
 #define RULE   "rule"
 #define WHOLE  "whole"
 #define NEEDED "needed"
-#define TRIES  3
 
+#define TRIES 3 /* surveys of a backup that keeps changing */
+
+/* An object that is missing or damaged won't get better, so the caller goes on without it. Other
+ * errors may be temporary, and end the expiry. */
 static int unless_unreadable(int err)
 {
     return err == PFS_ENOENT || err == PFS_ECORRUPT ? 0 : err;
@@ -35,6 +56,8 @@ int pfs_expiry_remove(struct expiry_run *x, const char *const *names, unsigned n
     const struct pfs_obj_call call = {.cancel = pfs_cancel_flag()};
     const int err = x->how->dry_run ? 0 : pfs_obj_remove(x->store, &call, names, n);
 
+    /* A clone's keys may be unable to delete on purpose; run_expiry() decides if that is an
+     * error. */
     if (pfs_obj_is_denied(err))
         pfs_json_set_bool(x->report, "denied", true);
     return err;
@@ -110,7 +133,8 @@ static bool has_number(const json_t *numbers, uint64_t number)
 }
 
 /* Add to `numbers` those of the note that it may lack: all if it has a 0, and otherwise those after
- * its highest, which a backup of the prefix has added since it was made. */
+ * its highest, which a backup of the prefix has added since it was made. If the note has
+ * [3, 5, 8], then [5, 6] gains only 8, but [0, 5, 6] gains 3 and 8. */
 static int add_noted(struct pfs_objstore *store, json_t *numbers)
 {
     const bool is_partial = has_number(numbers, 0);
@@ -135,6 +159,7 @@ int pfs_expiry_note_needed(struct pfs_objstore *store, const json_t *also, uint6
 {
     json_t *note = json_pack("{s:o}", "numbers", json_deep_copy(also));
     json_t *numbers = json_object_get(note, "numbers");
+    /* A generation of the prefix that can't be read may need any number that was noted before. */
     int err = has_number(also, 0) ? unless_unreadable(add_noted(store, numbers)) : 0;
 
     if (!err && json_array_append_new(numbers, json_integer((json_int_t)current)))
@@ -172,6 +197,7 @@ static int read_current(struct pfs_objstore *store, struct expiry_survey *s)
         err = pfs_fetch_catalog(store, &call, &s->root, &c);
     }
     if (!err) {
+        /* A history that is limited only by size gives no time to go by. */
         const bool by_size = !c.retention_ns && c.retention_bytes;
 
         s->retention_ns = by_size ? PFS_RETENTION_NS_DEFAULT : c.retention_ns;
@@ -179,12 +205,14 @@ static int read_current(struct pfs_objstore *store, struct expiry_survey *s)
         pfs_catalog_release(&c);
         err = pfs_root_walk(store, &s->root, &walk);
     }
+    /* With a partial list, the sweep would take objects that are in use for garbage. */
     if (!err && !walk.is_partial)
         s->current = json_incref(walk.names);
     json_decref(walk.names);
     return unless_unreadable(err);
 }
 
+/* In a dry run their bundles are still listed, but the sweep must count what they would free. */
 static void leave_out_expired(struct expiry_run *x)
 {
     struct pfs_generations *all = &x->seen.all;
@@ -200,6 +228,9 @@ static void leave_out_expired(struct expiry_run *x)
     }
 }
 
+/* A live lease is for the current state, for a generation, or for one whose bundle is gone. In the
+ * last case nothing says which objects its reader needs, so all of them stay, unless the user is
+ * removing that very generation with --force. */
 static void note_readers(struct expiry_run *x)
 {
     struct expiry_survey *s = &x->seen;
@@ -226,6 +257,8 @@ int pfs_expiry_survey(struct expiry_run *x)
     int err = 0;
 
     release_survey(s);
+    /* The root comes before the listing (rule 2). The other way round, a state that a clone
+     * replaces in between would be in neither. A prefix has no root. */
     if (!x->how->is_prefix)
         err = read_current(x->store, s);
     if (!err)
@@ -241,6 +274,7 @@ int pfs_expiry_survey(struct expiry_run *x)
 
 /* --- the facts -------------------------------------------------------------------------------- */
 
+/* Keep all generations in this run, and tell the user why if there are any. */
 static void suspend(struct expiry_run *x, struct pfs_expiry_facts *facts, const char *until)
 {
     facts->is_suspended = true;
@@ -248,6 +282,8 @@ static void suspend(struct expiry_run *x, struct pfs_expiry_facts *facts, const 
         pfs_expiry_notice(x, pfs_path("nothing expires %s", until).s);
 }
 
+/* The time to keep is that of --keep; or else the one that was last given; or else the volume's
+ * retention. That can't stand in for a damaged rule, which may have been much longer. */
 static int find_rule(struct expiry_run *x, struct pfs_expiry_facts *facts)
 {
     const struct pfs_keep_rule *given = &x->how->keep;
@@ -260,6 +296,7 @@ static int find_rule(struct expiry_run *x, struct pfs_expiry_facts *facts)
     return unless_unreadable(err);
 }
 
+/* Mark the generations that the backup of the volume's prefix refers to. */
 static int find_needed(struct expiry_run *x, struct pfs_expiry_facts *facts)
 {
     json_t *numbers = x->how->keep.also ? json_deep_copy(x->how->keep.also) : json_array();
@@ -274,7 +311,8 @@ static int find_needed(struct expiry_run *x, struct pfs_expiry_facts *facts)
 }
 
 /* A reader of the current state may have been overtaken by clones. It then reads the last
- * generation that isn't later than its root, or any after that. */
+ * generation that isn't later than its root, or any after that. If the roots of generations 4, 5
+ * and 6 have the sequences 40, 50 and 60, a lease for sequence 51 protects 5 and 6. */
 static int find_overtaken_readers(struct expiry_run *x)
 {
     struct expiry_survey *s = &x->seen;
@@ -288,6 +326,8 @@ static int find_overtaken_readers(struct expiry_run *x)
     return err;
 }
 
+/* Whether each object of the current state is known, listed, not in cold storage, and not marked as
+ * incomplete. */
 static bool is_restorable(const struct expiry_survey *s)
 {
     const char *name;
@@ -307,6 +347,9 @@ static int find_volume_facts(struct expiry_run *x, struct pfs_expiry_facts *fact
     const struct pfs_root *root = &x->seen.root;
     int err = pfs_expiry_last_complete(x->store, &facts->keeps_from);
 
+    /* Generations may go only if the current state can take their place. If it lacks data, they may
+     * have the last good copy. If something other than a clone has written it, it is no longer a
+     * copy of the source. */
     if (!is_restorable(&x->seen))
         suspend(x, facts, "while the current state lacks data, or has some in cold storage");
     else if (!pfs_writer_is_clone(root))
@@ -326,6 +369,8 @@ static int find_facts(struct expiry_run *x, struct pfs_expiry_facts *facts)
         facts->keeps_from = all->at[all->n - 1].number - 1;
     if (!err && !x->how->is_prefix)
         err = find_volume_facts(x, facts);
+    /* Estimate the times of generations without a stamp, but store nothing: the disk may be
+     * full. */
     current.number = facts->keeps_from;
     return err ? err : pfs_generations_date(x->store, all, &current, false);
 }
@@ -339,6 +384,8 @@ static json_t *describe_verdict(const struct pfs_generation *g, enum pfs_verdict
                      pfs_verdict_text(verdict));
 }
 
+/* Maps each object of a generation to that generation's entry in the report, to which the sweep
+ * adds the bytes that it frees. */
 struct naming {
     json_t *named, *entry;
 };
@@ -358,12 +405,16 @@ static int remove_generation(struct expiry_run *x, const struct pfs_generation *
     const uint64_t bytes = pfs_object_list_find(&x->seen.objects, bundle.s)->size_bytes;
     struct naming naming = {x->named, describe_verdict(g, verdict)};
     struct pfs_needs_walk walk = {.use = add_named, .ctx = &naming};
+    /* Note its objects while the bundle is still there. One that is damaged can expire, too. */
     int err = unless_unreadable(pfs_generation_walk(x->store, g, &walk));
 
+    /* Only a removal by hand gets here with a hold, which must not outlive the bundle. */
     if (!err && g->held && !x->how->dry_run)
         err = pfs_generation_hold(x->store, g->number, false);
+    /* Remove the bundle. The stamp stays until the sweep is done (rule 1). */
     if (!err)
         err = pfs_expiry_remove(x, &(const char *){bundle.s}, 1);
+    /* Report it, so far with only the bundle's size. */
     pfs_json_set_uint(naming.entry, "bytes", bytes);
     if (!err && json_array_append(x->expired, naming.entry))
         err = pfs_fail(PFS_ENOMEM, "out of memory");
@@ -373,6 +424,8 @@ static int remove_generation(struct expiry_run *x, const struct pfs_generation *
     return err;
 }
 
+/* Apply the rule to each generation, oldest first. Of those that stay, a clone reports only the
+ * ones that a reader holds up. */
 static int remove_expired(struct expiry_run *x)
 {
     const struct pfs_generations *all = &x->seen.all;
@@ -391,6 +444,7 @@ static int remove_expired(struct expiry_run *x)
     return err;
 }
 
+/* The user has named the generation, so neither its age nor a hold protects it. A reader does. */
 static int remove_by_hand(struct expiry_run *x)
 {
     const struct pfs_generation *g = pfs_generations_find(&x->seen.all, x->how->only);
@@ -408,6 +462,8 @@ static int remove_by_hand(struct expiry_run *x)
     return remove_generation(x, g, PFS_EXPIRED_BY_HAND);
 }
 
+/* Once a bundle is gone, the first survey is outdated: a reader may have taken a lease just before
+ * that (rule 2). It is also outdated whenever a clone changes the root. */
 static int sweep(struct expiry_run *x)
 {
     int err = json_array_size(x->expired) > 0 ? PFS_ECHANGED : pfs_expiry_sweep(x);
@@ -422,15 +478,20 @@ static int sweep(struct expiry_run *x)
 
 static int run_expiry(struct expiry_run *x)
 {
+    /* Find out what the store has. Without a root or a generation, it isn't a backup. */
     int err = pfs_expiry_survey(x);
 
     if (!err && !x->how->is_prefix && !*x->seen.etag && x->seen.all.n == 0)
         return pfs_root_none(x->store, "");
+    /* At this point, a stamp without a bundle can only be that of another expiry. */
     x->resumes = x->seen.all.is_being_removed;
+    /* Protect the generations that are being read under a lease for the current state. */
     if (!err)
         err = find_overtaken_readers(x);
+    /* Remove the bundles, so that no new reader can open these generations. */
     if (!err)
         err = x->how->only ? remove_by_hand(x) : remove_expired(x);
+    /* Remove the objects that nothing needs any more, and then the stamps. */
     if (!err)
         err = sweep(x);
     /* After a clone, the next one has begun, or an expiry with other keys will do the rest. */
@@ -455,6 +516,7 @@ int pfs_expire(struct pfs_objstore *store, const struct pfs_expiry *how)
     /* The rule is stored last, because a full disk has room only now. */
     if (!err && !how->is_prefix)
         err = pfs_expiry_note_rule(store, how);
+    /* The caller learns what was removed, even after an error. */
     if (how->keep.report)
         json_object_update(how->keep.report, x.report);
     release_survey(&x.seen);

@@ -1,4 +1,18 @@
-/* Removes the objects of a backup that no state needs, by the rules in expiry.h. */
+/* Removes the objects of a backup that no state needs, by the rules in expiry.h. It first gives
+ * each listed object a fate, and then removes them fate by fate.
+ *
+ * In the example of expiry.c, generations 2 and 3 have just lost their bundles on 7 March. Say that
+ * the root names layer F, and that an interrupted clone has left layer X on 5 March:
+ *
+ *     object              at first       after reading the generations that stay
+ *     layers A and C      UNLESS_NEEDED  STAYS
+ *     layers B and X      UNLESS_NEEDED  GOES_AS_DATA
+ *     layer F             STAYS
+ *     an expired lease    GOES
+ *     stamps of 2 and 3   GOES_LAST
+ *
+ * While a clone is running, X can't be told from a layer that it has just sent. X is then
+ * UNFINISHED: it stays, and its size is reported. B goes all the same (rule 3). */
 #include <stdlib.h>
 #include <string.h>
 
@@ -19,7 +33,7 @@ enum object_fate {
     FATE_GOES_AS_DATA,  /* a layer or a piece, which a clone might want again */
     FATE_UNLESS_NEEDED, /* the same, unless a generation needs it */
     FATE_UNFINISHED,    /* unless one does, it may belong to an unfinished clone */
-    FATE_GOES_LAST,
+    FATE_GOES_LAST,     /* a stamp without a bundle */
 };
 
 struct backup_sweep {
@@ -40,6 +54,7 @@ static uint64_t sequence_of(const struct pfs_object_id *id)
     return strtoull(id->tag, NULL, 16);
 }
 
+/* The sequence of the newest copy of the root that isn't ahead of the root itself; or 0. */
 static uint64_t find_last_copy(const struct expiry_survey *s)
 {
     struct pfs_object_id id;
@@ -60,13 +75,19 @@ static enum object_fate fate_of_data(const struct backup_sweep *w, const char *n
     const struct pfs_root_branch *branch = pfs_root_find(&w->seen->root, id->branch);
     const bool has_expired_any = json_array_size(w->run->expired) > 0;
 
+    /* With keep_journal, pieces that are already in layers stay as a second copy of history. */
     if (id->kind == PFS_OBJECT_PIECE && w->seen->keeps_journal && branch &&
         id->piece.to <= branch->flushed)
         return FATE_STAYS;
+    /* An expired generation named it, so it isn't new data of a running clone. */
     if (json_object_get(w->run->named, name))
         return FATE_UNLESS_NEEDED;
+    /* Any other may belong to a clone or a reader (rule 3). Measuring those means reading the
+     * generations, which isn't done at the end of a clone. */
     if (!w->is_quiet)
         return w->run->how->ends_clone ? FATE_STAYS : FATE_UNFINISHED;
+    /* A clone that has left no garbage saves that reading, too. But what remains of a deleted
+     * branch may have lost its last generation just now. */
     return w->finds_leftovers || (has_expired_any && !branch) ? FATE_UNLESS_NEEDED : FATE_STAYS;
 }
 
@@ -76,14 +97,17 @@ static enum object_fate fate_of_part(const struct backup_sweep *w, const char *n
     struct pfs_object_id id;
 
     pfs_object_parse(name, &id);
+    /* Remove nothing on a guess, nothing that isn't ours, and nothing that each volume has. */
     if (!w->knows_states || id.kind == PFS_OBJECT_OTHER || id.kind == PFS_OBJECT_FIXED)
         return FATE_STAYS;
     if (json_object_get(w->seen->current, name))
         return FATE_STAYS;
     if (id.kind == PFS_OBJECT_LAYER || id.kind == PFS_OBJECT_PIECE)
         return fate_of_data(w, name, &id);
+    /* A lost root is recovered from its last copy. */
     if (id.kind == PFS_OBJECT_COPY && sequence_of(&id) >= w->copy)
         return FATE_STAYS;
+    /* It is an old manifest, catalog or copy of the root, unless a clone or a reader uses it. */
     return w->is_quiet ? FATE_GOES : FATE_STAYS;
 }
 
@@ -112,6 +136,7 @@ static enum object_fate fate_of(const struct backup_sweep *w, const struct pfs_l
     return fate_of_part(w, subject_of(o->name).s);
 }
 
+/* Whether the fate still depends on what the remaining generations need. */
 static bool is_open(enum object_fate fate)
 {
     return fate == FATE_UNLESS_NEEDED || fate == FATE_UNFINISHED;
@@ -132,10 +157,12 @@ static int ask_generations(struct backup_sweep *w)
 
     for (size_t i = 0; i < all->n && json_object_size(w->open) > 0 && !err; i++)
         err = pfs_generation_walk(w->run->store, &all->at[i], &walk);
+    /* A bundle has gone since the listing. */
     if (err == PFS_ENOENT)
         return pfs_fail(PFS_ECHANGED, "%s: another expiry is running", w->run->store->url);
     if (err != PFS_ECORRUPT && err != PFS_EVERSION)
         return err;
+    /* A generation that can't be read may need any of the objects, so all of them stay. */
     pfs_expiry_notice(w->run, pfs_path("%s; no space is freed until that generation expires or is "
                                        "removed",
                                        pfs_err_message())
@@ -150,14 +177,17 @@ static int decide_fates(struct backup_sweep *w)
     uint64_t unfinished_bytes = 0;
     int err = 0;
 
+    /* Decide what the survey alone can decide, and collect the other objects. */
     for (size_t i = 0; i < objects->n && !err; i++) {
         w->fates[i] = fate_of(w, &objects->at[i]);
         if (is_open(w->fates[i]) &&
             json_object_set_new(w->open, subject_of(objects->at[i].name).s, json_true()))
             err = pfs_fail(PFS_ENOMEM, "out of memory");
     }
+    /* Take out those that a generation needs. */
     if (!err)
         err = ask_generations(w);
+    /* These stay. The rest goes, or is counted as unfinished. */
     for (size_t i = 0; i < objects->n && !err; i++) {
         if (is_open(w->fates[i]) && !json_object_get(w->open, subject_of(objects->at[i].name).s))
             w->fates[i] = FATE_STAYS;
@@ -193,6 +223,7 @@ static void add_bytes(json_t *counter, uint64_t bytes)
         pfs_json_set_uint(counter, "bytes", pfs_json_uint(counter, "bytes") + bytes);
 }
 
+/* Remove one batch, and add its bytes to the total and to the generations that named them. */
 static int remove_some(struct backup_sweep *w, const char *const *names, unsigned n)
 {
     int err = check_same_root(w);
@@ -247,6 +278,8 @@ static int remove_data(struct backup_sweep *w)
 int pfs_expiry_sweep(struct expiry_run *x)
 {
     const struct expiry_survey *s = &x->seen;
+    /* With --force the user says that no clone is running. If a generation is named, it only
+     * overrides that generation's readers. */
     const bool has_clone = s->root.writer_id && !(x->how->force && !x->how->only);
     struct backup_sweep w = {.run = x,
                              .seen = s,
@@ -262,10 +295,13 @@ int pfs_expiry_sweep(struct expiry_run *x)
     if (s->has_reader_of_gone && !x->how->is_prefix)
         pfs_expiry_notice(x, "no space is freed while a removed generation is still being read");
     err = err ? pfs_fail(err, "out of memory") : decide_fates(&w);
+    /* First what no clone can want again, which needs no stamp. */
     if (!err)
         err = remove_all_with(&w, FATE_GOES);
+    /* Then layers and journal, while a stamp warns clones of that (rule 4). */
     if (!err)
         err = remove_data(&w);
+    /* Stamps go last, so that after a crash the next expiry sees that work is left (rule 1). */
     if (!err)
         err = remove_all_with(&w, FATE_GOES_LAST);
     free(w.fates);
