@@ -12,7 +12,7 @@
 #include "pg/files/pg_segments.h"
 #include "pg/files/timeline_history.h"
 
-#define LOOK_TURNS     4   /* between two looks */
+#define CHECK_TURNS    4   /* between two diagnoses */
 #define DOWNLOAD_TURNS 300 /* between two downloads of a segment from an idle archive */
 #define ARCHIVE_TURNS  60  /* for which the archive may fail before a base backup is taken */
 #define ANSWER_TRIES   50
@@ -22,7 +22,7 @@
 
 enum { SYSTEM_ID, NEWEST_TIMELINE, WAL_END }; /* the columns of IDENTIFY_SYSTEM */
 
-struct look {
+struct diagnosis {
     struct pfs_follow_stall *stall;
     struct pfs_follow *f;
     const struct pfs_pg_cluster *cluster;
@@ -30,42 +30,43 @@ struct look {
     uint32_t timeline, segment_bytes; /* of the last record that was replayed */
 };
 
-static struct pfs_path segment_at(const struct look *l, pfs_lsn lsn)
+static struct pfs_path segment_at(const struct diagnosis *d, pfs_lsn lsn)
 {
-    return pfs_pg_segment_name(l->timeline, lsn, l->segment_bytes);
+    return pfs_pg_segment_name(d->timeline, lsn, d->segment_bytes);
 }
 
 /* The control file lags behind a change of the timeline. */
-static int find_timeline(struct look *l)
+static int find_timeline(struct diagnosis *d)
 {
     struct pfs_pg_control control;
     glob_t files = {0};
     const int err =
-        pfs_pg_sql_runf(l->local, "select pg_size_bytes(current_setting('wal_segment_size'))");
+        pfs_pg_sql_runf(d->local, "select pg_size_bytes(current_setting('wal_segment_size'))");
 
-    if (err || pfs_pg_cluster_control(l->cluster, PFS_PG_CONTROL_HEAD, &control))
+    if (err || pfs_pg_cluster_control(d->cluster, PFS_PG_CONTROL_HEAD, &control))
         return PFS_EIO;
-    l->segment_bytes = (uint32_t)pfs_pg_sql_number(l->local, 0);
-    l->timeline = pfs_pg_control_timeline(&control);
-    if (glob(pfs_path("%s/pg_wal/????????%s", pfs_escaped(l->cluster->data, '[').s,
-                      segment_at(l, l->stall->at - 1).s + TIMELINE_DIGITS)
+    d->segment_bytes = (uint32_t)pfs_pg_sql_number(d->local, 0);
+    d->timeline = pfs_pg_control_timeline(&control);
+    if (glob(pfs_path("%s/pg_wal/????????%s", pfs_escaped(d->cluster->data, '[').s,
+                      segment_at(d, d->stall->at - 1).s + TIMELINE_DIGITS)
                  .s,
              0, NULL, &files) == 0)
-        sscanf(strrchr(files.gl_pathv[files.gl_pathc - 1], '/'), "/%8" SCNx32, &l->timeline);
+        sscanf(strrchr(files.gl_pathv[files.gl_pathc - 1], '/'), "/%8" SCNx32, &d->timeline);
     globfree(&files);
     return 0;
 }
 
 /* --- streaming -------------------------------------------------------------------------------- */
 
-static int check_history(const struct look *l, struct pfs_pg_session *sender, uint64_t timeline)
+static int check_history(const struct diagnosis *d, struct pfs_pg_session *sender,
+                         uint64_t timeline)
 {
     const int err = pfs_pg_sql_runf(sender, "TIMELINE_HISTORY %" PRIu64, timeline);
-    const pfs_lsn fork = pfs_timeline_find_fork(pfs_pg_sql_value(sender, 0, 1), l->timeline).lsn;
+    const pfs_lsn fork = pfs_timeline_find_fork(pfs_pg_sql_value(sender, 0, 1), d->timeline).lsn;
 
-    if (err || fork >= l->stall->at)
+    if (err || fork >= d->stall->at)
         return err;
-    l->stall->fork = fork;
+    d->stall->fork = fork;
     return pfs_fail(PFS_ESTALE,
                     "the source has failed over to timeline %" PRIu64
                     ", which lacks the follower's last commits",
@@ -73,12 +74,12 @@ static int check_history(const struct look *l, struct pfs_pg_session *sender, ui
 }
 
 /* Ask for what the standby asks for. */
-static int check_wal(const struct look *l, struct pfs_pg_session *sender)
+static int check_wal(const struct diagnosis *d, struct pfs_pg_session *sender)
 {
-    const pfs_lsn at = l->stall->at;
+    const pfs_lsn at = d->stall->at;
     struct pfs_pg_wal_message m = {0};
     int err = pfs_pg_sql_runf(sender, "START_REPLICATION %s TIMELINE %u",
-                              pfs_lsn_print(at - at % l->segment_bytes).s, l->timeline);
+                              pfs_lsn_print(at - at % d->segment_bytes).s, d->timeline);
 
     for (int i = 0; err >= 0 && !m.data && i < ANSWER_TRIES; i++)
         err = pfs_pg_sql_receive(sender, true, &m);
@@ -87,30 +88,30 @@ static int check_wal(const struct look *l, struct pfs_pg_session *sender)
                         "the follower gets no WAL that continues its own at %s; if the source has "
                         "gone back in time, it needs --resync",
                         pfs_lsn_print(at).s);
-    return pfs_fail(*l->f->settings.restore_command && l->stall->turns < ARCHIVE_TURNS ? PFS_EIO
+    return pfs_fail(*d->f->settings.restore_command && d->stall->turns < ARCHIVE_TURNS ? PFS_EIO
                                                                                        : PFS_ESTALE,
                     "the WAL after %s is lost: the source has removed it", pfs_lsn_print(at).s);
 }
 
-static int look_at_source(const struct look *l)
+static int diagnose_source(const struct diagnosis *d)
 {
     struct pfs_pg_session *sender;
     pfs_lsn end;
-    int err = pfs_pg_sql_open(l->cluster, pfs_path("%s replication=true", l->f->settings.source).s,
+    int err = pfs_pg_sql_open(d->cluster, pfs_path("%s replication=true", d->f->settings.source).s,
                               &sender);
 
     if (!err)
         err = pfs_pg_sql_runf(sender, "IDENTIFY_SYSTEM");
-    if (!err && strcmp(pfs_pg_sql_value(sender, 0, SYSTEM_ID), l->f->settings.system) != 0)
+    if (!err && strcmp(pfs_pg_sql_value(sender, 0, SYSTEM_ID), d->f->settings.system) != 0)
         err = pfs_fail(PFS_EIO, "another cluster answers at the source's address");
-    if (!err && pfs_pg_sql_number(sender, NEWEST_TIMELINE) > l->timeline)
-        err = check_history(l, sender, pfs_pg_sql_number(sender, NEWEST_TIMELINE));
-    else if (!err && l->stall->is_source_primary &&
+    if (!err && pfs_pg_sql_number(sender, NEWEST_TIMELINE) > d->timeline)
+        err = check_history(d, sender, pfs_pg_sql_number(sender, NEWEST_TIMELINE));
+    else if (!err && d->stall->is_source_primary &&
              !(err = pfs_lsn_parse(pfs_pg_sql_value(sender, 0, WAL_END), &end)) &&
-             end < l->stall->at)
+             end < d->stall->at)
         err = PFS_ECHANGED;
     if (!err)
-        err = check_wal(l, sender);
+        err = check_wal(d, sender);
     pfs_pg_sql_close(&sender);
     return err;
 }
@@ -122,12 +123,12 @@ bool pfs_follow_stall_has_forked(struct pfs_follow_stall *stall, struct pfs_foll
 
     if (pfs_pg_cluster_control(c, PFS_PG_CONTROL_ALL, &control))
         return false;
-    const struct look l = {
+    const struct diagnosis d = {
         stall, f, c, NULL, pfs_pg_control_timeline(&control), control.shape.segment_bytes};
 
     *stall =
         (struct pfs_follow_stall){.at = pfs_max64(control.min_recovery, control.checkpoint + 1)};
-    return look_at_source(&l) == PFS_ESTALE && stall->fork;
+    return diagnose_source(&d) == PFS_ESTALE && stall->fork;
 }
 
 /* --- an archive ------------------------------------------------------------------------------- */
@@ -150,81 +151,81 @@ static struct pfs_path command_for(const struct pfs_follow *f, const char *name)
 
 /* Have the server run its restore_command, in the same surroundings as for itself. The session's
  * result is then the exit code, and a history file's text or the command's last words. */
-static int fetch(const struct look *l, const char *name, bool *found)
+static int fetch(const struct diagnosis *d, const char *name, bool *found)
 {
-    const struct pfs_path answer = pfs_path("%s/fetched", l->f->server_dir.s);
+    const struct pfs_path answer = pfs_path("%s/fetched", d->f->server_dir.s);
     const struct pfs_path program = pfs_path(
         "exec >%s; mkdir -p base/pgsql_tmp; said=$( (%s\n) 2>&1); code=$?; echo $code; "
         "if test $code = 0; then %s " FETCHED
         "; else echo \"$said\" | head -n1; fi | tr -cd '\\t\\n -~'; rm -f " FETCHED,
-        pfs_shell_word(answer.s).s, command_for(l->f, name).s, strchr(name, '.') ? "cat" : ":");
+        pfs_shell_word(answer.s).s, command_for(d->f, name).s, strchr(name, '.') ? "cat" : ":");
     const int err = pfs_pg_sql_runf(
-        l->local,
+        d->local,
         "set log_min_error_statement = panic; copy (select where false) to program E'%s'; "
         "select split_part(t, E'\\n', 1), btrim(substr(t, strpos(t, E'\\n')), E'\\n') from "
         "pg_read_file(E'%s') t",
         pfs_escaped(program.s, '\'').s, pfs_escaped(answer.s, '\'').s);
 
-    *found = !err && strcmp(pfs_pg_sql_value(l->local, 0, 0), "0") == 0;
+    *found = !err && strcmp(pfs_pg_sql_value(d->local, 0, 0), "0") == 0;
     /* The server's message would quote the command, which may have a secret. */
     return err == PFS_EIO ? pfs_fail(err, "its server can't run the restore command") : err;
 }
 
 /* An exit code doesn't tell a missing file from a failure, unless the file is known to exist. */
-static int check_readable(const struct look *l)
+static int check_readable(const struct diagnosis *d)
 {
-    const pfs_lsn at = l->stall->at - 1;
-    pfs_lsn next = at + l->segment_bytes;
+    const pfs_lsn at = d->stall->at - 1;
+    pfs_lsn next = at + d->segment_bytes;
     bool has_last, has_later, has_next = true;
-    int err = fetch(l, segment_at(l, at).s, &has_last);
+    int err = fetch(d, segment_at(d, at).s, &has_last);
 
     if (!err && !has_last)
         return pfs_fail(PFS_EIO,
                         "the archive can't be read: fetching %s again fails with exit code %s: %s",
-                        segment_at(l, at).s, pfs_pg_sql_value(l->local, 0, 0),
-                        pfs_pg_sql_value(l->local, 0, 1));
-    if (!err && !(err = fetch(l, segment_at(l, next + l->segment_bytes).s, &has_later)) &&
+                        segment_at(d, at).s, pfs_pg_sql_value(d->local, 0, 0),
+                        pfs_pg_sql_value(d->local, 0, 1));
+    if (!err && !(err = fetch(d, segment_at(d, next + d->segment_bytes).s, &has_later)) &&
         has_later)
-        err = fetch(l, segment_at(l, next).s, &has_next);
+        err = fetch(d, segment_at(d, next).s, &has_next);
     return err || has_next ? err
                            : pfs_fail(PFS_EIO,
                                       "the archive lacks %s, and has later segments; a gap needs a "
                                       "newer backup and --resync",
-                                      segment_at(l, next).s);
+                                      segment_at(d, next).s);
 }
 
 /* A restored server has only WAL from the archive. One that was promoted within a segment that the
  * old primary never archived must have streamed from it. */
-static int is_failover(const struct look *l, pfs_lsn fork, const char *reason, bool *is)
+static int is_failover(const struct diagnosis *d, pfs_lsn fork, const char *reason, bool *is)
 {
     bool was_archived = true;
     int err = 0;
 
-    if (fork >= l->stall->at && fork % l->segment_bytes > sizeof(struct pfs_pg_segment_header) &&
+    if (fork >= d->stall->at && fork % d->segment_bytes > sizeof(struct pfs_pg_segment_header) &&
         strcmp(reason, "no recovery target specified") == 0)
-        err = fetch(l, segment_at(l, fork).s, &was_archived);
+        err = fetch(d, segment_at(d, fork).s, &was_archived);
     *is = !err && !was_archived;
-    return *is ? check_readable(l) : err;
+    return *is ? check_readable(d) : err;
 }
 
-static int check_timelines(const struct look *l)
+static int check_timelines(const struct diagnosis *d)
 {
-    struct pfs_follow_settings *settings = &l->f->settings;
-    const struct pfs_path dir = pfs_shell_word(l->f->dir.s);
+    struct pfs_follow_settings *settings = &d->f->settings;
+    const struct pfs_path dir = pfs_shell_word(d->f->dir.s);
     uint64_t newest =
-        pfs_max64(pfs_max64(l->timeline, settings->timeline), settings->other_timeline);
+        pfs_max64(pfs_max64(d->timeline, settings->timeline), settings->other_timeline);
     bool found, fails_over = false;
     struct pfs_timeline_fork fork = {0};
     int err = 0;
 
-    l->stall->doubted = 0;
+    d->stall->doubted = 0;
     while (!err && !fails_over &&
-           !(err = fetch(l, pfs_path("%08" PRIX64 ".history", newest + 1).s, &found)) && found) {
-        l->stall->doubted = ++newest;
-        fork = pfs_timeline_find_fork(pfs_pg_sql_value(l->local, 0, 1), l->timeline);
-        err = is_failover(l, fork.lsn, fork.reason, &fails_over);
+           !(err = fetch(d, pfs_path("%08" PRIX64 ".history", newest + 1).s, &found)) && found) {
+        d->stall->doubted = ++newest;
+        fork = pfs_timeline_find_fork(pfs_pg_sql_value(d->local, 0, 1), d->timeline);
+        err = is_failover(d, fork.lsn, fork.reason, &fails_over);
     }
-    if (err || (!l->stall->doubted && !settings->is_timeline_chosen))
+    if (err || (!d->stall->doubted && !settings->is_timeline_chosen))
         return err;
     if (settings->is_timeline_chosen)
         settings->other_timeline = newest;
@@ -236,19 +237,19 @@ static int check_timelines(const struct look *l)
                         ", perhaps from a restore drill. The follower stays on timeline %u, and "
                         "this warning clears with its next segment. If production is on the other "
                         "one, run: pagefs follow --timeline %" PRIu64 "%s %s",
-                        newest, l->timeline, newest, fork.lsn < l->stall->at ? " --resync" : "",
+                        newest, d->timeline, newest, fork.lsn < d->stall->at ? " --resync" : "",
                         dir.s);
     settings->is_timeline_chosen = false;
-    l->stall->doubted = 0;
-    return pfs_follow_save(l->f);
+    d->stall->doubted = 0;
+    return pfs_follow_save(d->f);
 }
 
-static int look_at_archive(const struct look *l)
+static int diagnose_archive(const struct diagnosis *d)
 {
-    const int err = check_timelines(l);
-    const bool is_due = l->stall->verdict || l->stall->turns % DOWNLOAD_TURNS == 2 * LOOK_TURNS;
+    const int err = check_timelines(d);
+    const bool is_due = d->stall->verdict || d->stall->turns % DOWNLOAD_TURNS == 2 * CHECK_TURNS;
 
-    return err || !is_due ? err : check_readable(l);
+    return err || !is_due ? err : check_readable(d);
 }
 
 /* --- both ------------------------------------------------------------------------------------- */
@@ -257,7 +258,7 @@ int pfs_follow_stall_check(struct pfs_follow_stall *stall, struct pfs_follow *f,
                            const struct pfs_pg_cluster *c, struct pfs_pg_session *local,
                            pfs_lsn replayed)
 {
-    struct look l = {.stall = stall, .f = f, .cluster = c, .local = local};
+    struct diagnosis d = {.stall = stall, .f = f, .cluster = c, .local = local};
 
     if (replayed != stall->at) {
         const uint64_t drill = replayed > stall->at ? stall->doubted : 0;
@@ -270,12 +271,12 @@ int pfs_follow_stall_check(struct pfs_follow_stall *stall, struct pfs_follow *f,
         f->settings.other_timeline = drill;
         return pfs_follow_save(f);
     }
-    if (stall->is_starved && ++stall->turns % LOOK_TURNS == 0) {
-        const int err = find_timeline(&l);
+    if (stall->is_starved && ++stall->turns % CHECK_TURNS == 0) {
+        const int err = find_timeline(&d);
 
         stall->verdict = err                             ? err
-                         : f->kind == PFS_FOLLOW_ARCHIVE ? look_at_archive(&l)
-                                                         : look_at_source(&l);
+                         : f->kind == PFS_FOLLOW_ARCHIVE ? diagnose_archive(&d)
+                                                         : diagnose_source(&d);
         stall->why = pfs_err_save();
     }
     return pfs_err_restore(stall->verdict, &stall->why);
