@@ -1,7 +1,7 @@
 /* Gathers the facts for expiry_rule.h, and removes the bundles of expired generations. The numbered
  * rules are those of expiry.h.
  *
- * An example. A backup with --keep 3d gets a clone each night at 02:00, with keys that can't delete.
+ * An example. A backup with --keep 3d gets a nightly clone at 02:00, with keys that can't delete.
  * An expiry with other keys runs on 7 March at 14:00, when state 7 is current and complete:
  *
  *     generation  made     replaced  layers  verdict

@@ -42,7 +42,7 @@ struct pfs_sql_token {
     size_t depth; /* the number of comments that are open */
 };
 
-/* Read the token at the start of a text. escapes: standard_conforming_strings is off, so all strings
+/* Read the token at the start of a text. escapes: standard_conforming_strings is off, so strings
  * in single quotes are read like E'...'. */
 struct pfs_sql_token pfs_sql_token_at(const char *text, bool escapes);
 

@@ -1,4 +1,4 @@
-/* Parses the history of a timeline: the file TIMELINE.history in pg_wal or an archive, which is also
+/* Parses the history of a timeline: the file TIMELINE.history in pg_wal or an archive, or
  * the answer to the replication command TIMELINE_HISTORY. It has a line for each ancestor, oldest
  * first, with tabs between the fields. For example, 00000004.history:
  *

@@ -1,5 +1,5 @@
 /* What a repair may take from a donor, and what it must refuse. branch_sketch.h explains the
- * notation. Unless a case says otherwise, both copies end with the same record and keep all states. */
+ * notation. By default, both copies end with the same record and keep all states. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
