@@ -145,10 +145,11 @@ static int provide_for_visit(struct dev_project *p, const struct dev_target *t, 
     const int err = pfs_pg_place_branch(&p->place, t->branch.s)
                         ? dev_branch_replace(p, t->branch.s, origin, &kept)
                         : dev_branch_create(p, t->branch.s, origin);
-    json_t *record = dev_record(p, pfs_pg_place_branch(&p->place, t->branch.s));
 
     if (err)
         return err;
+    json_t *record = dev_record(p, pfs_pg_place_branch(&p->place, t->branch.s));
+
     pfs_json_set_text(record, "visit", t->visit.s);
     pfs_json_set_text(record, "git_dir", p->git.dir.s);
     return dev_project_save(p);

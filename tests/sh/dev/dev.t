@@ -6,6 +6,9 @@ developer
 
 fails 1 'pagefs dev init' 'the first step is named' dev url
 fails 1 'creates nothing' 'a wrong file' dev init /dev/null
+git switch -q --detach
+fails 1 'no import is complete' '... leaves nothing to copy for a detached HEAD' dev diff
+git switch -q main
 early=$(now)
 says '^postgresql://the%20app:[0-9a-f]+@127.0.0.1:[0-9]+/postgres$' 'init' \
     dev init shop.dump || bail 'no database'
