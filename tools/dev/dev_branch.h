@@ -8,9 +8,6 @@
 /* While a dump is loaded, and after that has failed, this snapshot has the last complete import. */
 #define DEV_LAST_IMPORT DEV_IMPORTED "~last"
 
-/* The volume's branch for a database's name, and the reverse. */
-struct pfs_path dev_branch_of(const char *name);
-struct pfs_path dev_name_of(const char *branch);
 /* A branch's root directory. */
 struct pfs_path dev_root(const struct dev_project *p, const char *branch);
 

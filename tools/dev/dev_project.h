@@ -27,10 +27,10 @@
 
 #include "base/json.h"
 #include "pg/cluster/pg_place.h"
+#include "pg/dev/dev_names.h"
 #include "pg/dev/git_repo.h"
 
-#define DEV_IMPORTED "imported" /* the default branch */
-#define DEV_HOST     "127.0.0.1"
+#define DEV_HOST "127.0.0.1"
 
 struct dev_project {
     struct pfs_path dir, volume, mount;
