@@ -137,8 +137,8 @@ static int reset(struct dev_call *c)
         return err;
     pfs_notice("the previous data is kept until %.16s UTC, as %s",
                pfs_time(pfs_json_uint(pfs_pg_place_branch(&p->place, kept.s), "expires_ns")).s,
-               dev_name_of(kept.s).s);
-    pfs_json_set_text(c->answer, "kept_as", dev_name_of(kept.s).s);
+               pfs_dev_name_of(kept.s).s);
+    pfs_json_set_text(c->answer, "kept_as", pfs_dev_name_of(kept.s).s);
     return dev_call_print_url(c);
 }
 

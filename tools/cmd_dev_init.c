@@ -93,7 +93,8 @@ static int recall(const json_t *options, struct cmd_pg_options *o)
 
 int dev_call_keep_names(const struct dev_call *c)
 {
-    json_t *choices = dev_choices_load(&c->project, DEV_IMPORTED), *options = options_in(choices);
+    json_t *choices = dev_choices_load(&c->project, PFS_DEV_IMPORTED),
+           *options = options_in(choices);
     const size_t n_before = json_object_size(options);
     int err = 0;
 
@@ -102,7 +103,7 @@ int dev_call_keep_names(const struct dev_call *c)
     if (!json_object_get(options, "role"))
         remember_text(options, "role", c->db.role.s);
     if (json_object_size(options) > n_before)
-        err = dev_choices_save(&c->project, DEV_IMPORTED, choices);
+        err = dev_choices_save(&c->project, PFS_DEV_IMPORTED, choices);
     json_decref(choices);
     return err;
 }
@@ -142,10 +143,10 @@ static int write_empty_dump(const struct dev_project *p, json_t *choices, struct
 
 static int keep_last_import(struct dev_project *p, const json_t *choices)
 {
-    if (!json_object_get(choices, "secret") || strcmp(dev_import_point(p), DEV_IMPORTED) != 0)
+    if (!json_object_get(choices, "secret") || strcmp(dev_import_point(p), PFS_DEV_IMPORTED) != 0)
         return 0;
     return dev_change(p, json_pack("{s:s, s:s, s:s}", "op", "snapshot.create", "name",
-                                   DEV_LAST_IMPORT, "of", DEV_IMPORTED));
+                                   DEV_LAST_IMPORT, "of", PFS_DEV_IMPORTED));
 }
 
 static int publish(struct dev_project *p, json_t *choices, const struct pfs_dev_setup *setup)
@@ -162,7 +163,7 @@ static int publish(struct dev_project *p, json_t *choices, const struct pfs_dev_
     remember_text(choices, "role", setup->role);
     remember_text(choices, "database", setup->found.s);
     if (!err)
-        err = dev_choices_save(p, DEV_IMPORTED, choices);
+        err = dev_choices_save(p, PFS_DEV_IMPORTED, choices);
     if (!err && strcmp(dev_import_point(p), DEV_LAST_IMPORT) == 0)
         err = dev_change(p,
                          json_pack("{s:s, s:s}", "op", "snapshot.delete", "name", DEV_LAST_IMPORT));
@@ -189,7 +190,7 @@ static int load(struct dev_project *p, struct cmd_pg_options *o, const char *sou
 
 static int import(struct dev_project *p, struct cmd_pg_options *o, const char *source)
 {
-    json_t *old = dev_choices_load(p, DEV_IMPORTED), *choices = old ? old : json_object();
+    json_t *old = dev_choices_load(p, PFS_DEV_IMPORTED), *choices = old ? old : json_object();
     struct pfs_path empty;
     int lock_fd, err = dev_lock_take(p->dir.s, "load", &lock_fd);
 

@@ -59,7 +59,7 @@ static const char *note_on(const struct dev_call *c, const json_t *branch, enum 
     if (is_current(c, branch))
         return "checked out";
     if (kind == NAMED && present &&
-        !json_object_get(present, dev_name_of(pfs_json_string(branch, "name")).s))
+        !json_object_get(present, pfs_dev_name_of(pfs_json_string(branch, "name")).s))
         return "no git branch has this name";
     return kinds[kind].note;
 }
@@ -71,10 +71,10 @@ static json_t *describe(struct dev_call *c, const json_t *branch)
     json_t *j = json_object();
     struct pfs_pg_server server;
 
-    dev_server_look(&c->project, name, &server);
+    dev_server_status(&c->project, name, &server);
     if (!server.pid)
         server.port = (unsigned)pfs_json_uint(branch, "port");
-    pfs_json_set_text(j, "name", dev_name_of(name).s);
+    pfs_json_set_text(j, "name", pfs_dev_name_of(name).s);
     pfs_json_set_text(j, "branch", name);
     pfs_json_set_text(j, "state", server.pid && !server.lost ? "running" : "stopped");
     if (server.port)
@@ -171,7 +171,7 @@ static int check_childless(const struct dev_call *c)
         if (strcmp(pfs_json_string(branch, "parent"), c->target.branch.s) == 0 &&
             !dev_is_retired(branch))
             return pfs_fail(PFS_EBUSY, "%s was made from it: delete that first",
-                            dev_name_of(pfs_json_string(branch, "name")).s);
+                            pfs_dev_name_of(pfs_json_string(branch, "name")).s);
     }
     return 0;
 }
@@ -198,7 +198,7 @@ static bool is_unneeded(struct dev_call *c, const json_t *all, const json_t *bra
     struct pfs_pg_server server;
     enum kind kind = kind_of(c, branch);
 
-    dev_server_look(&c->project, pfs_json_string(branch, "name"), &server);
+    dev_server_status(&c->project, pfs_json_string(branch, "name"), &server);
     if ((kind == KEPT && server.pid) || is_current(c, branch) ||
         dev_server_is_pinned(&c->project, pfs_json_string(branch, "name")))
         return false;
@@ -222,9 +222,10 @@ static int prune_one(struct dev_call *c, const json_t *branch, json_t *deleted)
 
     if (err || dev_is_retired(branch))
         return err;
-    json_array_append_new(deleted, pfs_json_text(dev_name_of(name).s));
+    json_array_append_new(deleted, pfs_json_text(pfs_dev_name_of(name).s));
     if (!c->json)
-        printf("%s %s\n", c->dry_run ? "would delete" : "deleted", pfs_shown(dev_name_of(name).s));
+        printf("%s %s\n", c->dry_run ? "would delete" : "deleted",
+               pfs_shown(pfs_dev_name_of(name).s));
     return 0;
 }
 
@@ -257,7 +258,7 @@ static int drop_history(struct dev_project *p)
 /* A load that has filled the disk has left its files in the import's branch. */
 static int drop_failed_load(const struct dev_project *p)
 {
-    const struct pfs_path work = pfs_path("%s/.incomplete", dev_root(p, DEV_IMPORTED).s);
+    const struct pfs_path work = pfs_path("%s/.incomplete", dev_root(p, PFS_DEV_IMPORTED).s);
 
     if (dev_lock_holder(p->dir.s, "load"))
         return 0;

@@ -40,10 +40,10 @@ static int make_copy(struct dev_call *c, int *lock_fd)
     if (!err)
         err = find_source(c, &source);
     if (!err)
-        err = dev_branch_create(p, dev_branch_of(c->name).s, source.s);
+        err = dev_branch_create(p, pfs_dev_branch_of(c->name).s, source.s);
     if (err)
         return err;
-    const json_t *branch = pfs_pg_place_branch(&p->place, dev_branch_of(c->name).s);
+    const json_t *branch = pfs_pg_place_branch(&p->place, pfs_dev_branch_of(c->name).s);
 
     pfs_json_set_bool(dev_record(p, branch), "run", true);
     err = dev_lock_take(p->dir.s, dev_run_lock(branch).s, lock_fd);

@@ -23,7 +23,7 @@ static int up(struct dev_call *c)
     int err = dev_project_enter(p, false);
 
     if (!err)
-        err = dev_check_origin(p, DEV_IMPORTED);
+        err = dev_check_origin(p, PFS_DEV_IMPORTED);
     if (!err)
         err = dev_address_set(p, c->listen, c->idle_ns);
     if (!err)

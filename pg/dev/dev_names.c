@@ -13,7 +13,7 @@ static struct pfs_path escape(const char *name, bool is_strict)
     struct pfs_path out = {""};
 
     for (const unsigned char *at = (const unsigned char *)name; *at; at++) {
-        const bool is_taken = !*out.s && strcmp(name, DEV_IMPORTED) == 0;
+        const bool is_taken = !*out.s && strcmp(name, PFS_DEV_IMPORTED) == 0;
         const bool is_odd = is_strict && (*at >= 0x7f || *at <= ' ' || strchr("-.", *at));
 
         out = pfs_path(is_taken || is_odd || strchr("/@:%", *at) ? "%s%%%02X" : "%s%c", out.s, *at);
@@ -22,7 +22,7 @@ static struct pfs_path escape(const char *name, bool is_strict)
 }
 
 /* git allows names that a volume doesn't: longer ones, and those that aren't UTF-8. */
-struct pfs_path dev_branch_of(const char *name)
+struct pfs_path pfs_dev_branch_of(const char *name)
 {
     const struct pfs_error before = pfs_err_save();
     struct pfs_path branch = escape(name, false);
@@ -41,7 +41,7 @@ struct pfs_path dev_branch_of(const char *name)
     return branch;
 }
 
-struct pfs_path dev_name_of(const char *branch)
+struct pfs_path pfs_dev_name_of(const char *branch)
 {
     struct pfs_path name = {""};
 

@@ -4,10 +4,10 @@
 
 #include "base/path.h"
 
-#define DEV_IMPORTED "imported" /* the default branch */
+#define PFS_DEV_IMPORTED "imported" /* the default branch */
 
 /* The volume's branch for a database's name, and the reverse. */
-struct pfs_path dev_branch_of(const char *name);
-struct pfs_path dev_name_of(const char *branch);
+struct pfs_path pfs_dev_branch_of(const char *name);
+struct pfs_path pfs_dev_name_of(const char *branch);
 
 #endif

@@ -70,12 +70,12 @@ int dev_change(struct dev_project *p, json_t *request)
 const char *dev_import_point(const struct dev_project *p)
 {
     const json_t *names =
-        json_object_get(pfs_pg_place_branch(&p->place, DEV_IMPORTED), "snapshots");
+        json_object_get(pfs_pg_place_branch(&p->place, PFS_DEV_IMPORTED), "snapshots");
 
     for (size_t i = 0; i < json_array_size(names); i++)
         if (strcmp(json_string_value(json_array_get(names, i)), DEV_LAST_IMPORT) == 0)
             return DEV_LAST_IMPORT;
-    return DEV_IMPORTED;
+    return PFS_DEV_IMPORTED;
 }
 
 int dev_check_origin(const struct dev_project *p, const char *point)
@@ -84,7 +84,7 @@ int dev_check_origin(const struct dev_project *p, const char *point)
     char line[8];
     int err;
 
-    if (!pfs_exists(dev_root(p, DEV_IMPORTED).s, "dev.json"))
+    if (!pfs_exists(dev_root(p, PFS_DEV_IMPORTED).s, "dev.json"))
         return pfs_fail(PFS_ENOENT, "no import is complete yet: run `pagefs dev init DUMP`");
     err = pfs_client_ask_new(
         volume, json_pack("{s:s, s:o}", "op", "resolve", "point", pfs_json_text(point)), NULL);
@@ -93,7 +93,7 @@ int dev_check_origin(const struct dev_project *p, const char *point)
                    line, sizeof(line)))
         return err;
     return pfs_fail(PFS_ENOENT, "there was no database at %s: choose a time after the import",
-                    dev_name_of(point).s);
+                    pfs_dev_name_of(point).s);
 }
 
 /* Find the branch that had a database's name at a moment; with PFS_DEV_BEFORE_ALL, the first. */
@@ -161,7 +161,7 @@ int dev_past_point(struct dev_project *p, const char *branch, const char *when,
         return pfs_fail(PFS_ERANGE,
                         "%s was reset after %s, and its data of that time is no longer kept: "
                         "`pagefs dev list` shows what is",
-                        dev_name_of(branch).s, pfs_time_print(ns).s);
+                        pfs_dev_name_of(branch).s, pfs_time_print(ns).s);
     *point = pfs_path("%s@%s", pfs_json_string(then, "name"), pfs_time_print(ns).s);
     return 0;
 }
@@ -278,12 +278,12 @@ int dev_branch_set_aside(struct dev_project *p, const char *branch)
     int err;
 
     do
-        to = dev_branch_of(pfs_path("%s~%u", dev_name_of(branch).s, ++n).s);
+        to = pfs_dev_branch_of(pfs_path("%s~%u", pfs_dev_name_of(branch).s, ++n).s);
     while (pfs_pg_place_branch(&p->place, to.s));
     err = rename_stopped(p, branch, to.s);
     if (!err)
         pfs_notice("%s is another git branch now; the database of the earlier one is kept as %s",
-                   dev_name_of(branch).s, dev_name_of(to.s).s);
+                   pfs_dev_name_of(branch).s, pfs_dev_name_of(to.s).s);
     return err;
 }
 

@@ -6,7 +6,7 @@
 #include "tools/dev/dev_project.h"
 
 /* While a dump is loaded, and after that has failed, this snapshot has the last complete import. */
-#define DEV_LAST_IMPORT DEV_IMPORTED "~last"
+#define DEV_LAST_IMPORT PFS_DEV_IMPORTED "~last"
 
 /* A branch's root directory. */
 struct pfs_path dev_root(const struct dev_project *p, const char *branch);

@@ -39,7 +39,7 @@ void dev_forget_environment(void)
 
 /* --- the server ------------------------------------------------------------------------------- */
 
-void dev_server_look(const struct dev_project *p, const char *branch, struct pfs_pg_server *out)
+void dev_server_status(const struct dev_project *p, const char *branch, struct pfs_pg_server *out)
 {
     pfs_pg_server_look(pfs_path("%s/data", dev_root(p, branch).s).s, out);
 }
@@ -48,20 +48,20 @@ int dev_server_stop(const struct dev_project *p, const char *branch)
 {
     struct pfs_pg_server server;
 
-    dev_server_look(p, branch, &server);
+    dev_server_status(p, branch, &server);
     return server.pid ? pfs_pg_servers_stop(dev_root(p, branch).s, "/data", &server, SIGINT) : 0;
 }
 
 /* An address doesn't wait for the server that it puts to sleep. */
-static void look_when_settled(const struct dev_project *p, const char *branch,
-                              struct pfs_pg_server *out)
+static void wait_until_settled(const struct dev_project *p, const char *branch,
+                               struct pfs_pg_server *out)
 {
     const uint64_t deadline_ns = pfs_mono_ns() + SETTLE_S * PFS_NS_PER_S;
 
-    dev_server_look(p, branch, out);
+    dev_server_status(p, branch, out);
     while (out->pid && !out->ready && !out->lost && pfs_mono_ns() < deadline_ns) {
         pfs_pg_pause();
-        dev_server_look(p, branch, out);
+        dev_server_status(p, branch, out);
     }
 }
 
@@ -92,7 +92,7 @@ int dev_server_start(const struct dev_project *p, const char *branch, const char
     if (err)
         return err;
     out->cluster = found;
-    look_when_settled(p, branch, &out->server);
+    wait_until_settled(p, branch, &out->server);
     if (out->server.pid && !out->server.lost)
         return 0;
     out->server.pid = 0;
@@ -115,7 +115,7 @@ bool dev_server_is_pinned(struct dev_project *p, const char *branch)
     const json_t *record = dev_record(p, pfs_pg_place_branch(&p->place, branch));
     struct pfs_pg_server server;
 
-    dev_server_look(p, branch, &server);
+    dev_server_status(p, branch, &server);
     return server.ready &&
            pfs_json_uint(json_object_get(record, "sleeper"), "pid") != (uint64_t)server.pid;
 }

@@ -20,7 +20,7 @@ void dev_forget_environment(void);
 int dev_cluster_find(const struct dev_project *p, const char *branch, const char *bindir,
                      struct pfs_pg_cluster *c) PFS_MUST_USE;
 /* Look for its server. */
-void dev_server_look(const struct dev_project *p, const char *branch, struct pfs_pg_server *out);
+void dev_server_status(const struct dev_project *p, const char *branch, struct pfs_pg_server *out);
 /* Start it, unless it runs. */
 int dev_server_start(const struct dev_project *p, const char *branch, const char *bindir,
                      struct pfs_pg_started *out) PFS_MUST_USE;

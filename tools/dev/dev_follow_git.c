@@ -53,7 +53,7 @@ static void tie(struct dev_project *p, json_t *record, const char *name, uint64_
 
 static int rename_for(struct dev_project *p, const char *branch, const char *name)
 {
-    struct dev_database db = {.branch = dev_branch_of(name),
+    struct dev_database db = {.branch = pfs_dev_branch_of(name),
                               .pins = dev_server_is_pinned(p, branch)};
     json_t *record = dev_record(p, pfs_pg_place_branch(&p->place, branch));
     int err;
@@ -62,7 +62,8 @@ static int rename_for(struct dev_project *p, const char *branch, const char *nam
         pfs_json_set_text(record, "first_name", branch);
     if ((err = dev_project_save(p)) || (err = dev_branch_rename(p, branch, db.branch.s)))
         return err;
-    pfs_notice("the database of %s goes with its git branch, to %s", dev_name_of(branch).s, name);
+    pfs_notice("the database of %s goes with its git branch, to %s", pfs_dev_name_of(branch).s,
+               name);
     if (db.pins && dev_database_start(p, &db)) /* its own URL stays valid */
         pfs_notice("warning: %s", pfs_err_message());
     return 0;
@@ -121,14 +122,14 @@ static int settle_all(struct dev_project *p, json_t *branches, bool only_renames
 static int follow_unrecorded_rename(struct dev_project *p, const char *name)
 {
     if (json_object_get(p->branches.records, name) ||
-        pfs_pg_place_branch(&p->place, dev_branch_of(name).s))
+        pfs_pg_place_branch(&p->place, pfs_dev_branch_of(name).s))
         return 0;
     json_t *former = pfs_git_former_names(name);
     int err = 0;
 
     for (size_t i = 0; i < json_array_size(former); i++) {
         const char *old = json_string_value(json_array_get(former, i));
-        const struct pfs_path branch = dev_branch_of(old);
+        const struct pfs_path branch = pfs_dev_branch_of(old);
         const json_t *database = pfs_pg_place_branch(&p->place, branch.s);
         json_t *record = dev_record(p, database);
 
@@ -160,7 +161,7 @@ static void untie_all(struct dev_project *p)
 /* git keeps the record of a branch that it overwrites. The right one is that of another name. */
 static void settle_rivals(struct dev_project *p, const char *name, const json_t *lines)
 {
-    const json_t *namesake = pfs_pg_place_branch(&p->place, dev_branch_of(name).s);
+    const json_t *namesake = pfs_pg_place_branch(&p->place, pfs_dev_branch_of(name).s);
     uint64_t chosen = pfs_json_uint(namesake, "line_id");
 
     for (size_t i = 0; i < json_array_size(lines); i++) {
@@ -206,7 +207,7 @@ static int follow_branches(struct dev_project *p)
     int err = read_git(p);
 
     json_object_foreach(p->branches.present, name, unused) {
-        json_object_set_new_nocheck(branches, name, json_string_nocheck(dev_branch_of(name).s));
+        json_object_set_new_nocheck(branches, name, json_string_nocheck(pfs_dev_branch_of(name).s));
     }
     json_object_foreach(p->branches.checked_out, name, unused) {
         if (!err)
@@ -291,7 +292,7 @@ int dev_restore_retention(struct dev_project *p)
 int dev_follow_git(struct dev_project *p)
 {
     /* A project without an import has no databases, and is left as it is. */
-    if (!pfs_exists(dev_root(p, DEV_IMPORTED).s, "dev.json"))
+    if (!pfs_exists(dev_root(p, PFS_DEV_IMPORTED).s, "dev.json"))
         return 0;
     if (dev_restore_retention(p))
         pfs_notice("warning: the volume keeps no history: %s", pfs_err_message());

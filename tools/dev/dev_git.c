@@ -37,7 +37,7 @@ int dev_target_find(struct dev_project *p, const char *name, struct dev_target *
         if (!*t->checkout.branch.s)
             t->visit = pfs_git_visit();
     }
-    t->branch = dev_branch_of(t->name.s);
+    t->branch = pfs_dev_branch_of(t->name.s);
     t->exists = pfs_pg_place_branch(&p->place, t->branch.s) &&
                 (!*t->visit.s || is_of_visit(p, t->branch.s, t->visit.s));
     return 0;
@@ -63,7 +63,7 @@ int dev_point_named(struct dev_project *p, const struct dev_target *t, const cha
     for (;; len--) {
         if (text[len] && text[len] != '@')
             continue;
-        branch = len ? dev_branch_of(pfs_path("%.*s", (int)len, text).s) : t->branch;
+        branch = len ? pfs_dev_branch_of(pfs_path("%.*s", (int)len, text).s) : t->branch;
         if (len == strcspn(text, "@") || pfs_pg_place_branch(&p->place, branch.s))
             break;
     }
@@ -73,7 +73,7 @@ int dev_point_named(struct dev_project *p, const struct dev_target *t, const cha
 
 static uint64_t line_of(const struct dev_project *p, const char *name)
 {
-    const json_t *branch = pfs_pg_place_branch(&p->place, dev_branch_of(name).s);
+    const json_t *branch = pfs_pg_place_branch(&p->place, pfs_dev_branch_of(name).s);
 
     return dev_is_database(branch) ? pfs_json_uint(branch, "line_id") : 0;
 }
@@ -89,7 +89,7 @@ static json_t *list_candidates(struct dev_project *p)
         const json_t *branch = json_array_get(all, i);
 
         if (pfs_json_uint(dev_record(p, branch), "tie") == PFS_DEV_ORPHANED)
-            json_object_set_new_nocheck(known, dev_name_of(pfs_json_string(branch, "name")).s,
+            json_object_set_new_nocheck(known, pfs_dev_name_of(pfs_json_string(branch, "name")).s,
                                         json_true());
     }
     json_object_foreach(known, name, unused) {
@@ -122,7 +122,7 @@ static const char *original_of(const struct dev_project *p, const json_t *candid
 
 struct pfs_path dev_target_origin(struct dev_project *p, const struct dev_target *t)
 {
-    const struct pfs_path detached = dev_branch_of(detached_name(p).s);
+    const struct pfs_path detached = pfs_dev_branch_of(detached_name(p).s);
     json_t *candidates = list_candidates(p);
     struct pfs_git_origin origin = {pfs_path("%s", original_of(p, candidates, t->name.s)), {""}};
 
@@ -133,7 +133,8 @@ struct pfs_path dev_target_origin(struct dev_project *p, const struct dev_target
     json_decref(candidates);
     if (*origin.visit.s && is_of_visit(p, detached.s, origin.visit.s))
         return detached;
-    return *origin.branch.s ? dev_branch_of(origin.branch.s) : pfs_path("%s", dev_import_point(p));
+    return *origin.branch.s ? pfs_dev_branch_of(origin.branch.s)
+                            : pfs_path("%s", dev_import_point(p));
 }
 
 /* --- making it -------------------------------------------------------------------------------- */
@@ -173,6 +174,6 @@ int dev_target_provide(struct dev_project *p, struct dev_target *t, const char *
         return err;
     t->exists = true;
     pfs_notice("created a database for %s, from %s", *t->visit.s ? "this detached HEAD" : t->name.s,
-               strcmp(origin.s, dev_import_point(p)) ? dev_name_of(origin.s).s : "the import");
+               strcmp(origin.s, dev_import_point(p)) ? pfs_dev_name_of(origin.s).s : "the import");
     return dev_follow_git(p); /* which ties it to its git branch */
 }

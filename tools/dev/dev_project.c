@@ -202,11 +202,11 @@ static int name_default(struct dev_project *p)
 {
     const char *name = pfs_pg_place_default(&p->place);
 
-    if (strcmp(name, DEV_IMPORTED) == 0)
+    if (strcmp(name, PFS_DEV_IMPORTED) == 0)
         return 0;
     const int err = pfs_client_ask_new(
         p->place.volume,
-        json_pack("{s:s, s:s, s:s}", "op", "branch.rename", "name", name, "to", DEV_IMPORTED),
+        json_pack("{s:s, s:s, s:s}", "op", "branch.rename", "name", name, "to", PFS_DEV_IMPORTED),
         NULL);
 
     return err ? err : pfs_pg_place_refresh(&p->place);

@@ -67,7 +67,7 @@ int dev_resolve(bool wakes)
     if (!err && wakes)
         err = wake(&p, &t, &server);
     else if (!err && t.exists)
-        dev_server_look(&p, t.branch.s, &server);
+        dev_server_status(&p, t.branch.s, &server);
     err = dev_project_close(&p, err);
     if (err)
         printf("pagefs dev: %s", pfs_err_message());
@@ -192,12 +192,12 @@ static void put_to_sleep(const struct serving *s, const char *branch, pid_t pid)
     const uint64_t deadline_ns = pfs_mono_ns() + PFS_NS_PER_S;
     struct pfs_pg_server server;
 
-    dev_server_look(&s->project, branch, &server);
+    dev_server_status(&s->project, branch, &server);
     if (server.pid != pid || !server.ready || pfs_pg_server_shut_down(pid, SIGINT))
         return;
     while (server.ready && pfs_mono_ns() < deadline_ns) {
         pfs_pg_pause();
-        dev_server_look(&s->project, branch, &server);
+        dev_server_status(&s->project, branch, &server);
     }
 }
 

@@ -258,7 +258,7 @@ static int replace_by_upgrade(const struct upgrade *u, const char *branch, bool 
 
 static int upgrade_one(const struct upgrade *u, const char *branch, bool is_import, json_t *done)
 {
-    const struct pfs_path name = is_import ? pfs_path("the import") : dev_name_of(branch);
+    const struct pfs_path name = is_import ? pfs_path("the import") : pfs_dev_name_of(branch);
     struct dev_database db = {.branch = pfs_path("%s", branch),
                               .pins = dev_server_is_pinned(u->project, branch)};
     struct pfs_pg_cluster old;
@@ -273,7 +273,7 @@ static int upgrade_one(const struct upgrade *u, const char *branch, bool is_impo
     if (!err && db.pins)
         err = dev_database_start(u->project, &db);
     if (!err)
-        json_array_append_new(done, pfs_json_text(dev_name_of(branch).s));
+        json_array_append_new(done, pfs_json_text(pfs_dev_name_of(branch).s));
     return err ? pfs_context(err, "upgrading %s", name.s) : 0;
 }
 
@@ -281,7 +281,7 @@ int dev_upgrade(struct dev_project *p, const char *bindir, const char *old_bindi
 {
     struct upgrade u = {.project = p, .old_bindir = old_bindir};
     json_t *all = dev_branches(p);
-    int err = dev_check_origin(p, DEV_IMPORTED);
+    int err = dev_check_origin(p, PFS_DEV_IMPORTED);
 
     dev_forget_environment();
     if (!err && dev_lock_holder(p->dir.s, "load"))
@@ -289,7 +289,7 @@ int dev_upgrade(struct dev_project *p, const char *bindir, const char *old_bindi
     if (!err)
         err = find_programs(&u.programs, bindir);
     if (!err)
-        err = upgrade_one(&u, DEV_IMPORTED, true, done);
+        err = upgrade_one(&u, PFS_DEV_IMPORTED, true, done);
     for (size_t i = 0; !err && i < json_array_size(all); i++) {
         const json_t *branch = json_array_get(all, i);
 
