@@ -1,7 +1,10 @@
 /* pagefs dev: a database for each git branch, on a developer's machine and without root. */
 #include "tools/cmd_dev.h"
 
+#include <stdlib.h>
+
 #include "base/human_text.h"
+#include "base/json.h"
 #include "base/notice.h"
 #include "pg/cluster/run_tool.h"
 #include "tools/cmd_list.h"
@@ -24,12 +27,8 @@ int dev_call_start(struct dev_call *c)
     return err ? err : dev_database_start(p, &c->db);
 }
 
-static void print_url(struct dev_call *c)
+static void print_url(const struct dev_call *c)
 {
-    pfs_json_set_text(c->answer, "name", c->target.name.s);
-    pfs_json_set_text(c->answer, "url", c->db.url.s);
-    pfs_json_set_text(c->answer, "database", c->db.database.s);
-    pfs_json_set_text(c->answer, "role", c->db.role.s);
     if (!c->json)
         puts(c->db.url.s);
 }
@@ -47,13 +46,17 @@ int dev_call_print_url(struct dev_call *c)
     return err;
 }
 
-int dev_call_end(struct dev_call *c, char **argv, int err)
+int dev_call_end(struct dev_call *c, char **argv, dev_encode_fn *encode, int err)
 {
-    int code = dev_project_close(&c->project, err) ? cmd_fail(argv, CMD_FAILED) : CMD_OK;
+    json_t *answer = !err && c->json ? encode(c) : NULL; /* may need the open project */
+    int code = CMD_OK;
 
-    if (!err && c->json)
-        code = cmd_print_json(argv, json_incref(c->answer), false);
-    json_decref(c->answer);
+    if (dev_project_close(&c->project, err))
+        code = cmd_fail(argv, CMD_FAILED);
+    else if (c->json)
+        code = cmd_print_json(argv, answer, false);
+    pfs_text_list_release(&c->affected);
+    free(c->schema_diff);
     return code;
 }
 
@@ -82,10 +85,11 @@ int cmd_dev_verb(const struct cmd *cmd, int argc, char **argv)
     if (code >= 0)
         return code;
     c.name = optind < argc ? argv[optind] : NULL;
-    c.answer = json_object();
     err = verb->ignores_git && !c.name ? dev_project_open(&c.project, false)
-                                       : dev_project_enter(&c.project, false);
-    return dev_call_end(&c, argv, err ? err : verb->work(&c));
+                                       : dev_project_enter(&c.project);
+    if (!err)
+        err = verb->work(&c);
+    return dev_call_end(&c, argv, verb->encode, err);
 }
 
 /* --- the work --------------------------------------------------------------------------------- */
@@ -95,7 +99,7 @@ static int url(struct dev_call *c)
     const struct dev_target *t = &c->target;
     int err = dev_target_find(&c->project, c->name, &c->target);
 
-    if (!err && *t->visit.s && !t->exists && !dev_goes_by_identity(&c->project))
+    if (!err && *t->visit.s && !t->exists && !c->project.state.goes_by_identity)
         return pfs_fail(PFS_EINVAL,
                         "git isn't on a branch: run `pagefs dev up` for a database of this commit, "
                         "or name one, as in `pagefs dev url main`");
@@ -110,7 +114,7 @@ static int url(struct dev_call *c)
     return err;
 }
 
-/* With an address, users don't know whether a client has come yet, and made the database. */
+/* An address creates a database for its first client, so the user can't know whether it exists. */
 static int find_to_reset(struct dev_call *c)
 {
     const int err = dev_target_find(&c->project, c->name, &c->target);
@@ -124,7 +128,8 @@ static int reset(struct dev_call *c)
 {
     struct dev_project *p = &c->project;
     const char *branch = c->target.branch.s;
-    struct pfs_path origin = pfs_path("%s", dev_import_point(p)), kept;
+    struct pfs_path origin = pfs_path("%s", pfs_dev_import_point(&p->catalog)), kept;
+    struct pfs_dev_branch previous;
     int err = find_to_reset(c);
 
     if (!err && c->from)
@@ -133,23 +138,23 @@ static int reset(struct dev_call *c)
         return err;
     c->db.pins = dev_server_is_pinned(p, branch);
     err = dev_branch_replace(p, branch, origin.s, &kept);
+    if (!err)
+        err = dev_branch_get(p, kept.s, &previous);
     if (err)
         return err;
-    pfs_notice("the previous data is kept until %.16s UTC, as %s",
-               pfs_time(pfs_json_uint(pfs_pg_place_branch(&p->place, kept.s), "expires_ns")).s,
-               pfs_dev_name_of(kept.s).s);
-    pfs_json_set_text(c->answer, "kept_as", pfs_dev_name_of(kept.s).s);
+    c->kept_as = pfs_dev_name_of(kept.s);
+    pfs_notice("the previous data is kept until %.16s UTC, as %s", pfs_time(previous.expires_ns).s,
+               c->kept_as.s);
     return dev_call_print_url(c);
 }
 
 static int stop_all(struct dev_project *p)
 {
-    const json_t *branches = json_object_get(p->place.list, "branches");
-    int err = dev_address_stop_all(p);
+    int err = dev_address_stop_all(p); /* first, or a client could start a server again */
 
-    for (size_t i = 0; !err && i < json_array_size(branches); i++)
-        err = dev_server_stop(p, pfs_json_string(json_array_get(branches, i), "name"));
-    if (!err && dev_lock_holder(p->dir.s, "load"))
+    for (size_t i = 0; !err && i < p->catalog.n_branches; i++)
+        err = dev_server_stop(p, p->catalog.branches[i].name);
+    if (!err && dev_is_loading(p))
         return pfs_fail(PFS_EBUSY, "the volume stays mounted: `pagefs dev init` is loading a dump");
     return err ? err : pfs_pg_run_tool(NULL, PFS_ARGS(PFS_SELF, "umount", p->mount.s));
 }
@@ -158,8 +163,6 @@ static int stop(struct dev_call *c)
 {
     int err;
 
-    pfs_json_set_text(c->answer, "name", c->name);
-    pfs_json_set_text(c->answer, "state", "stopped");
     if (!c->name)
         return stop_all(&c->project);
     err = dev_target_find(&c->project, c->name, &c->target);
@@ -170,10 +173,45 @@ static int stop(struct dev_call *c)
 
 static int upgrade(struct dev_call *c)
 {
-    json_t *done = json_array();
+    return dev_upgrade(&c->project, c->bindir, c->old_bindir, &c->affected);
+}
 
-    json_object_set_new(c->answer, "upgraded", done);
-    return dev_upgrade(&c->project, c->bindir, c->old_bindir, done);
+/* --- for --json ------------------------------------------------------------------------------- */
+
+json_t *dev_encode_url(const struct dev_call *c)
+{
+    json_t *j = json_object();
+
+    if (*c->kept_as.s)
+        pfs_json_set_text(j, "kept_as", c->kept_as.s);
+    pfs_json_set_text(j, "name", c->target.name.s);
+    pfs_json_set_text(j, "url", c->db.url.s);
+    pfs_json_set_text(j, "database", c->db.database.s);
+    pfs_json_set_text(j, "role", c->db.role.s);
+    return j;
+}
+
+json_t *dev_encode_affected(const struct dev_call *c, const char *field)
+{
+    json_t *names = json_array();
+
+    for (size_t i = 0; i < c->affected.n; i++)
+        json_array_append_new(names, pfs_json_text(c->affected.items[i]));
+    return json_pack("{s:o}", field, names);
+}
+
+static json_t *encode_stop(const struct dev_call *c)
+{
+    json_t *j = json_object();
+
+    pfs_json_set_text(j, "name", c->name);
+    pfs_json_set_text(j, "state", "stopped");
+    return j;
+}
+
+static json_t *encode_upgrade(const struct dev_call *c)
+{
+    return dev_encode_affected(c, "upgraded");
 }
 
 /* --- the commands ----------------------------------------------------------------------------- */
@@ -187,7 +225,7 @@ static const struct cmd url_command = {
             "that of `pagefs dev up`, this URL doesn't follow `git switch`.\n",
     .shared_options = "from database role json",
     .run = cmd_dev_verb,
-    .data = &(const struct dev_verb){.work = url, .max_operands = 1},
+    .data = &(const struct dev_verb){.work = url, .encode = dev_encode_url, .max_operands = 1},
 };
 
 static const struct cmd reset_command = {
@@ -198,7 +236,7 @@ static const struct cmd reset_command = {
             "print its URL. --from @-10min takes it back in time, also to before a reset.\n",
     .shared_options = "from json",
     .run = cmd_dev_verb,
-    .data = &(const struct dev_verb){.work = reset, .max_operands = 1},
+    .data = &(const struct dev_verb){.work = reset, .encode = dev_encode_url, .max_operands = 1},
 };
 
 static const struct cmd stop_command = {
@@ -209,7 +247,9 @@ static const struct cmd stop_command = {
             "unmount the volume.\n",
     .shared_options = "json",
     .run = cmd_dev_verb,
-    .data = &(const struct dev_verb){.work = stop, .max_operands = 1, .ignores_git = true},
+    .data =
+        &(const struct dev_verb){
+            .work = stop, .encode = encode_stop, .max_operands = 1, .ignores_git = true},
 };
 
 static const struct cmd upgrade_command = {
@@ -221,7 +261,7 @@ static const struct cmd upgrade_command = {
             "kept as after a reset. After an error, run it again.\n",
     .shared_options = "pg-bindir old-pg-bindir json",
     .run = cmd_dev_verb,
-    .data = &(const struct dev_verb){.work = upgrade},
+    .data = &(const struct dev_verb){.work = upgrade, .encode = encode_upgrade},
 };
 
 const struct cmd *const cmd_dev[] = {

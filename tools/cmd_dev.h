@@ -16,18 +16,29 @@ struct dev_call {
     uint64_t idle_ns;
     bool script, json, history, dry_run;
 
-    json_t *answer; /* for --json */
+    /* Results, besides target and db. dev_call_end() frees them. */
+    struct pfs_path kept_as;       /* reset: the name of the previous data */
+    struct pfs_text_list affected; /* prune, upgrade: names of databases */
+    char *schema_diff;             /* diff */
 };
+
+/* Encode the results of a call that has succeeded, for --json. Ownership: the caller's. */
+typedef json_t *dev_encode_fn(const struct dev_call *c);
+/* The one for commands that print a URL. */
+dev_encode_fn dev_encode_url;
+/* An object that has c->affected as its only field. */
+json_t *dev_encode_affected(const struct dev_call *c, const char *field);
 
 /* A command that works on the open project. For cmd->data, with cmd_dev_verb() as cmd->run. */
 struct dev_verb {
     int (*work)(struct dev_call *c);
+    dev_encode_fn *encode;
     int min_operands, max_operands;
-    bool ignores_git;
+    bool ignores_git; /* unless a name is given, so that it works in a broken repository */
 };
 int cmd_dev_verb(const struct cmd *cmd, int argc, char **argv);
 /* Close the project, and print the error or the JSON. Returns the exit code. */
-int dev_call_end(struct dev_call *c, char **argv, int err);
+int dev_call_end(struct dev_call *c, char **argv, dev_encode_fn *encode, int err);
 
 /* Find c->name's database, create it if it is missing, and start it. */
 int dev_call_start(struct dev_call *c) PFS_MUST_USE;

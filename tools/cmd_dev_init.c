@@ -1,11 +1,12 @@
-/* pagefs dev init: loads a dump. The import's dev.json has, in "options", what the user has said so
- * far, and beside that what databases go by: secret, bindir, database and role. */
+/* pagefs dev init: loads a dump. The user's options are remembered with the import, so that
+ * loading a newer dump needs none. */
 #include <ctype.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/beneath.h"
+#include "base/json_fields.h"
 #include "base/notice.h"
 #include "pg/dev/dev_setup.h"
 #include "tools/cmd_dev.h"
@@ -17,121 +18,104 @@ static const char empty_dump[] = "-- PostgreSQL database dump\n"
 
 /* --- remembered options ----------------------------------------------------------------------- */
 
-static const char *text_or_null(const json_t *options, const char *field)
+static const char *text_or_null(const char *text)
 {
-    return json_string_value(json_object_get(options, field));
+    return *text ? text : NULL;
 }
 
-static void remember_text(json_t *options, const char *field, const char *text)
+/* An option that isn't given keeps its value. */
+static void remember_text(char option[PATH_MAX], const char *given)
 {
-    if (text && *text)
-        pfs_json_set_text(options, field, text);
+    if (given && *given)
+        pfs_set_text(option, PATH_MAX, given);
 }
 
-/* An earlier release has only recorded these three, and no guesses beside them. */
-static json_t *options_in(json_t *choices)
+/* Add the command line to the remembered options. */
+static int remember(struct pfs_dev_options *options, const struct cmd_pg_options *o)
 {
-    const bool is_old = !json_object_get(choices, "options");
-    json_t *options = dev_section(choices, "options");
-
-    for (const char *const *field = PFS_ARGS("bindir", "database", "role"); is_old && *field;
-         field++)
-        remember_text(options, *field, text_or_null(choices, *field));
-    return options;
-}
-
-static int remember(json_t *options, const struct cmd_pg_options *o)
-{
-    char real[PATH_MAX];
-
-    if (o->pg.bindir && !realpath(o->pg.bindir, real))
-        return pfs_fail_errno(errno, "%s/postgres", o->pg.bindir);
-    if (o->forget)
-        json_object_clear(options);
-    remember_text(options, "bindir", o->pg.bindir ? real : NULL);
-    remember_text(options, "database", o->database);
-    remember_text(options, "role", o->role);
-    remember_text(options, "locale", o->locale);
-    remember_text(options, "excluded_schemas", o->excluded_schemas.s);
-    remember_text(options, "excluded_extensions", o->excluded_extensions.s);
-    if (o->superuser)
-        pfs_json_set_bool(options, "superuser", true);
-    if (o->keep_going)
-        pfs_json_set_bool(options, "keep-going", true);
-    for (unsigned i = 0; i < o->pg.settings.n; i++) {
-        const char *setting = o->pg.settings.all[i], *equals = strchr(setting, '=');
-
-        pfs_json_set_text(dev_section(options, "settings"),
-                          pfs_path("%.*s", (int)(equals - setting), setting).s, equals + 1);
-    }
-    return 0;
-}
-
-/* *o then borrows from the options. */
-static int recall(const json_t *options, struct cmd_pg_options *o)
-{
-    const json_t *value;
-    const char *name;
+    char bindir[PATH_MAX] = "";
     int err = 0;
 
-    o->pg.bindir = text_or_null(options, "bindir");
-    o->database = text_or_null(options, "database");
-    o->role = text_or_null(options, "role");
-    o->locale = text_or_null(options, "locale");
-    o->excluded_schemas = pfs_path("%s", pfs_json_string(options, "excluded_schemas"));
-    o->excluded_extensions = pfs_path("%s", pfs_json_string(options, "excluded_extensions"));
-    o->superuser = pfs_json_bool(options, "superuser");
-    o->keep_going = pfs_json_bool(options, "keep-going");
+    if (o->pg.bindir && !realpath(o->pg.bindir, bindir))
+        return pfs_fail_errno(errno, "%s/postgres", o->pg.bindir);
+    if (o->forget)
+        pfs_dev_options_clear(options);
+    remember_text(options->bindir, bindir);
+    remember_text(options->database, o->database);
+    remember_text(options->role, o->role);
+    remember_text(options->locale, o->locale);
+    remember_text(options->excluded_schemas, o->excluded_schemas.s);
+    remember_text(options->excluded_extensions, o->excluded_extensions.s);
+    options->superuser |= o->superuser;
+    options->keep_going |= o->keep_going;
+    for (unsigned i = 0; !err && i < o->pg.settings.n; i++)
+        err = pfs_dev_options_set(options, o->pg.settings.all[i]);
+    return err;
+}
+
+/* The reverse. *o then borrows from the options. */
+static int recall(const struct pfs_dev_options *options, struct cmd_pg_options *o)
+{
+    int err = 0;
+
+    o->pg.bindir = text_or_null(options->bindir);
+    o->database = text_or_null(options->database);
+    o->role = text_or_null(options->role);
+    o->locale = text_or_null(options->locale);
+    o->excluded_schemas = pfs_path("%s", options->excluded_schemas);
+    o->excluded_extensions = pfs_path("%s", options->excluded_extensions);
+    o->superuser = options->superuser;
+    o->keep_going = options->keep_going;
     pfs_pg_settings_release(&o->pg.settings);
     o->pg.settings.n = 0;
-    json_object_foreach(json_object_get(options, "settings"), name, value) {
-        if (!err)
-            err = pfs_pg_settings_add(&o->pg.settings, "%s=%s", name, json_string_value(value));
-    }
+    for (size_t i = 0; !err && i < options->settings.n; i++)
+        err = pfs_pg_settings_add(&o->pg.settings, "%s", options->settings.items[i]);
     return err;
 }
 
 int dev_call_keep_names(const struct dev_call *c)
 {
-    json_t *choices = dev_choices_load(&c->project, PFS_DEV_IMPORTED),
-           *options = options_in(choices);
-    const size_t n_before = json_object_size(options);
-    int err = 0;
+    const struct pfs_path root = dev_root(&c->project, PFS_DEV_IMPORTED);
+    struct pfs_dev_choices choices;
+    int err = pfs_dev_choices_read(root.s, &choices);
+    struct pfs_dev_options *options = pfs_dev_choices_options(&choices);
+    const bool lacks_a_name = !*options->database || !*options->role;
 
-    if (!json_object_get(options, "database"))
-        remember_text(options, "database", c->db.database.s);
-    if (!json_object_get(options, "role"))
-        remember_text(options, "role", c->db.role.s);
-    if (json_object_size(options) > n_before)
-        err = dev_choices_save(&c->project, PFS_DEV_IMPORTED, choices);
-    json_decref(choices);
+    if (!*options->database)
+        remember_text(options->database, c->db.database.s);
+    if (!*options->role)
+        remember_text(options->role, c->db.role.s);
+    if (!err && lacks_a_name && *choices.secret) /* a damaged file is left to the next import */
+        err = pfs_dev_choices_save(root.s, &choices);
+    pfs_dev_choices_release(&choices);
     return err;
 }
 
 /* --- without a dump --------------------------------------------------------------------------- */
 
-/* The repository's name, so that SQL needn't quote it. */
+/* The repository's name, in a form that SQL needn't quote: My-Shop becomes my_shop. */
 static struct pfs_path name_for_database(const struct dev_project *p)
 {
     const char *dir = basename(p->dir.s);
     struct pfs_path name = pfs_path("%.*s", (int)(strrchr(dir, '-') - dir), dir);
 
-    name.s[63] = '\0';
+    name.s[63] = '\0'; /* Postgres' limit for a name */
     for (char *c = name.s; *c; c++)
         *c = isalnum((unsigned char)*c) ? (char)tolower(*c) : '_';
     return name;
 }
 
-static int write_empty_dump(const struct dev_project *p, json_t *choices, struct pfs_path *path)
+static int write_empty_dump(const struct dev_project *p, struct pfs_dev_choices *choices,
+                            struct pfs_path *path)
 {
-    json_t *options = options_in(choices);
+    struct pfs_dev_options *options = pfs_dev_choices_options(choices);
     FILE *f;
 
-    if (json_object_get(choices, "secret") && !pfs_json_bool(choices, "empty"))
+    if (pfs_dev_choices_have_dump(choices))
         return pfs_fail(PFS_EEXIST, "a dump was loaded already: name the one that is to replace "
                                     "it. `pagefs dev up` prints the URL");
-    if (!json_object_get(options, "database"))
-        remember_text(options, "database", name_for_database(p).s);
+    if (!*options->database)
+        remember_text(options->database, name_for_database(p).s);
     *path = pfs_path("%s/empty.sql", p->dir.s);
     f = fopen(path->s, "we");
     if (f)
@@ -141,38 +125,45 @@ static int write_empty_dump(const struct dev_project *p, json_t *choices, struct
 
 /* --- loading ---------------------------------------------------------------------------------- */
 
-static int keep_last_import(struct dev_project *p, const json_t *choices)
+static bool has_last_import(const struct dev_project *p)
 {
-    if (!json_object_get(choices, "secret") || strcmp(dev_import_point(p), PFS_DEV_IMPORTED) != 0)
-        return 0;
-    return dev_change(p, json_pack("{s:s, s:s, s:s}", "op", "snapshot.create", "name",
-                                   DEV_LAST_IMPORT, "of", PFS_DEV_IMPORTED));
+    return strcmp(pfs_dev_import_point(&p->catalog), PFS_DEV_LAST_IMPORT) == 0;
 }
 
-static int publish(struct dev_project *p, json_t *choices, const struct pfs_dev_setup *setup)
+/* Before the first import there is nothing to keep, and after a failed one it is kept already. */
+static int keep_last_import(struct dev_project *p, const struct pfs_dev_choices *choices)
 {
-    const json_t *options = options_in(choices);
-    struct pfs_pg_password secret;
-    int err = 0;
+    if (!*choices->secret || has_last_import(p))
+        return 0;
+    return dev_volume_snapshot(p, PFS_DEV_LAST_IMPORT, PFS_DEV_IMPORTED);
+}
 
-    if (!json_object_get(choices, "secret") && !(err = pfs_pg_password_make(&secret)))
-        remember_text(choices, "secret", secret.s);
-    json_object_del(choices, "bindir");
-    json_object_del(choices, "role");
-    remember_text(choices, "bindir", text_or_null(options, "bindir"));
-    remember_text(choices, "role", setup->role);
-    remember_text(choices, "database", setup->found.s);
-    if (!err)
-        err = dev_choices_save(p, PFS_DEV_IMPORTED, choices);
-    if (!err && strcmp(dev_import_point(p), DEV_LAST_IMPORT) == 0)
-        err = dev_change(p,
-                         json_pack("{s:s, s:s}", "op", "snapshot.delete", "name", DEV_LAST_IMPORT));
+/* Storing the choices completes the import. The secret stays, and with it every password. */
+static int publish(struct dev_project *p, struct pfs_dev_choices *choices,
+                   const struct pfs_dev_setup *setup)
+{
+    int err;
+
+    if (!*choices->secret) {
+        struct pfs_pg_password secret;
+
+        err = pfs_pg_password_make(&secret);
+        if (err)
+            return err;
+        PFS_SET_TEXT(choices->secret, secret.s);
+    }
+    PFS_SET_TEXT(choices->bindir, choices->options.bindir);
+    PFS_SET_TEXT(choices->role, choices->options.role);
+    remember_text(choices->database, setup->found.s);
+    err = pfs_dev_choices_save(dev_root(p, PFS_DEV_IMPORTED).s, choices);
+    if (!err && has_last_import(p))
+        err = dev_volume_delete_snapshot(p, PFS_DEV_LAST_IMPORT);
     return err;
 }
 
 /* Meanwhile the project is closed, and new databases begin with the last import. */
 static int load(struct dev_project *p, struct cmd_pg_options *o, const char *source,
-                json_t *choices)
+                struct pfs_dev_choices *choices)
 {
     struct pfs_dev_setup setup = {o->database, o->role, o->superuser, {""}};
     int err = dev_project_close(p, keep_last_import(p, choices));
@@ -190,23 +181,27 @@ static int load(struct dev_project *p, struct cmd_pg_options *o, const char *sou
 
 static int import(struct dev_project *p, struct cmd_pg_options *o, const char *source)
 {
-    json_t *old = dev_choices_load(p, PFS_DEV_IMPORTED), *choices = old ? old : json_object();
+    struct pfs_dev_choices choices;
     struct pfs_path empty;
-    int lock_fd, err = dev_lock_take(p->dir.s, "load", &lock_fd);
+    int lock_fd, err = dev_lock_take(p->dir.s, DEV_LOAD_LOCK, &lock_fd);
 
     if (err == PFS_EBUSY)
         pfs_fail(err, "another `pagefs dev init` is loading a dump: wait for that");
+    if (err)
+        return err;
+    err = pfs_dev_choices_read(dev_root(p, PFS_DEV_IMPORTED).s, &choices);
     if (!err)
-        err = remember(options_in(choices), o);
+        err = remember(pfs_dev_choices_options(&choices), o);
     if (!err && !source)
-        err = write_empty_dump(p, choices, &empty);
-    pfs_json_set_bool(choices, "empty", !source);
+        err = write_empty_dump(p, &choices, &empty);
+    choices.source = source ? PFS_DEV_SOURCE_DUMP : PFS_DEV_SOURCE_EMPTY;
     if (!err)
-        err = recall(options_in(choices), o);
+        err = recall(&choices.options, o);
     if (!err)
-        err = load(p, o, source ? source : empty.s, choices);
+        err = load(p, o, source ? source : empty.s, &choices);
+    o->pg.bindir = o->database = o->role = o->locale = NULL; /* they were borrowed */
+    pfs_dev_choices_release(&choices);
     pfs_close_quietly(lock_fd);
-    json_decref(choices);
     return err;
 }
 
@@ -232,7 +227,7 @@ static int init(struct dev_call *c, struct cmd_pg_options *o, const char *source
         err = dev_target_find(p, NULL, &c->target);
     if (!err)
         err = c->target.exists ? print_existing(c) : dev_call_print_url(c);
-    if (!err && !dev_goes_by_identity(p) && isatty(STDOUT_FILENO))
+    if (!err && !p->state.goes_by_identity && isatty(STDOUT_FILENO))
         pfs_notice("that URL leads only to this branch; `pagefs dev up` replaces it by one that "
                    "follows git");
     return err;
@@ -248,8 +243,7 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     if (code < 0) {
         const char *given = cmd_hide_argument(optind < argc ? argv[optind] : NULL, &source);
 
-        c.answer = json_object();
-        code = dev_call_end(&c, argv, init(&c, &o, given));
+        code = dev_call_end(&c, argv, dev_encode_url, init(&c, &o, given));
         if (code == CMD_OK && o.has_failures)
             code = CMD_IMPORT_INCOMPLETE;
     }

@@ -1,129 +1,111 @@
 /* pagefs dev list, delete and prune: what a project has, and getting rid of it. */
+#include <assert.h>
+#include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
+#include "base/clock.h"
 #include "base/human_text.h"
-#include "base/interrupt.h"
 #include "base/notice.h"
-#include "fs/client/client.h"
-#include "pg/cluster/run_tool.h"
-#include "pg/dev/dev_rules.h"
 #include "tools/cli/table.h"
 #include "tools/cmd_dev.h"
 #include "tools/dev/dev_address.h"
+#include "tools/dev/dev_cleanup.h"
 
-enum kind { NAMED, OF_BRANCH, ORPHANED, DETACHED, LEFT, OF_RUN, KEPT };
+/* --- list ------------------------------------------------------------------------------------- */
 
 static const struct {
     const char *name, *note;
 } kinds[] = {
-    [NAMED] = {"named", NULL},
-    [OF_BRANCH] = {"branch", NULL},
-    [ORPHANED] = {"orphaned", "its git branch is deleted"},
-    [DETACHED] = {"detached", "a detached HEAD"},
-    [LEFT] = {"orphaned", "its commit isn't checked out"},
-    [OF_RUN] = {"run", "for dev run"},
-    [KEPT] = {"kept", "before a reset"},
+    [PFS_DEV_KIND_NAMED] = {"named", NULL},
+    [PFS_DEV_KIND_BRANCH] = {"branch", NULL},
+    [PFS_DEV_KIND_ORPHANED] = {"orphaned", "its git branch is deleted"},
+    [PFS_DEV_KIND_DETACHED] = {"detached", "a detached HEAD"},
+    [PFS_DEV_KIND_LEFT] = {"orphaned", "its commit isn't checked out"},
+    [PFS_DEV_KIND_RUN] = {"run", "for dev run"},
+    [PFS_DEV_KIND_KEPT] = {"kept", "before a reset"},
 };
 
-static bool is_current(const struct dev_call *c, const json_t *branch)
+static bool is_listed(const struct pfs_dev_branch *branch)
 {
-    return c->target.exists && strcmp(c->target.branch.s, pfs_json_string(branch, "name")) == 0;
+    return *branch->name && !branch->is_default && !pfs_dev_is_retired(branch, pfs_wall_ns());
 }
 
-/* Another worktree's detached HEAD is taken to be there for as long as that worktree is. */
-static enum kind kind_of(struct dev_call *c, const json_t *branch)
+/* NULL: there is nothing to say. */
+static const char *note_on(const struct dev_project *p, const struct pfs_dev_usage *u)
 {
-    const json_t *record = dev_record(&c->project, branch);
-    const char *git_dir = pfs_json_string(record, "git_dir");
-    const uint64_t tie = pfs_json_uint(record, "tie");
+    const enum pfs_dev_kind kind = pfs_dev_kind_of(u);
 
-    if (strcmp(pfs_json_string(branch, "purpose"), "kept") == 0)
-        return KEPT;
-    if (pfs_json_bool(record, "run"))
-        return OF_RUN;
-    if (strcmp(git_dir, c->project.git.dir.s) == 0)
-        return is_current(c, branch) ? DETACHED : LEFT;
-    if (*git_dir)
-        return access(git_dir, F_OK) == 0 ? DETACHED : LEFT;
-    return tie == PFS_DEV_ORPHANED ? ORPHANED : tie == PFS_DEV_TIED ? OF_BRANCH : NAMED;
-}
-
-/* --- list ------------------------------------------------------------------------------------- */
-
-/* An earlier release hasn't noted whether a name was a git branch's, so such a one isn't pruned. */
-static const char *note_on(const struct dev_call *c, const json_t *branch, enum kind kind)
-{
-    const json_t *present = c->project.branches.present;
-
-    if (is_current(c, branch))
+    if (u->is_current)
         return "checked out";
-    if (kind == NAMED && present &&
-        !json_object_get(present, pfs_dev_name_of(pfs_json_string(branch, "name")).s))
+    /* Prune leaves such a database alone, though it may be a leftover from release 0.5. */
+    if (kind == PFS_DEV_KIND_NAMED && p->git.found &&
+        !pfs_git_branch_exists(&p->git_branches, pfs_dev_name_of(u->branch.name).s))
         return "no git branch has this name";
     return kinds[kind].note;
 }
 
-static json_t *describe(struct dev_call *c, const json_t *branch)
+static json_t *encode_database(const struct dev_call *c, const struct pfs_dev_branch *branch)
 {
-    const char *name = pfs_json_string(branch, "name");
-    const enum kind kind = kind_of(c, branch);
+    const struct pfs_dev_usage usage = dev_usage_of(&c->project, &c->target, branch);
     json_t *j = json_object();
     struct pfs_pg_server server;
+    uint64_t port;
 
-    dev_server_status(&c->project, name, &server);
-    if (!server.pid)
-        server.port = (unsigned)pfs_json_uint(branch, "port");
-    pfs_json_set_text(j, "name", pfs_dev_name_of(name).s);
-    pfs_json_set_text(j, "branch", name);
+    dev_server_status(&c->project, branch->name, &server);
+    port = server.pid ? server.port : branch->port;
+    pfs_json_set_text(j, "name", pfs_dev_name_of(branch->name).s);
+    pfs_json_set_text(j, "branch", branch->name);
     pfs_json_set_text(j, "state", server.pid && !server.lost ? "running" : "stopped");
-    if (server.port)
-        pfs_json_set_uint(j, "port", server.port);
-    pfs_json_set_uint(j, "created_ns", pfs_json_uint(branch, "created_ns"));
-    pfs_json_set_uint(j, "expires_ns", pfs_json_uint(branch, "expires_ns"));
-    pfs_json_set_text(j, "kind", kinds[kind].name);
-    pfs_json_set_bool(j, "current", is_current(c, branch));
-    pfs_json_set_text(j, "note", note_on(c, branch, kind));
+    if (port)
+        pfs_json_set_uint(j, "port", port);
+    pfs_json_set_uint(j, "created_ns", branch->created_ns);
+    pfs_json_set_uint(j, "expires_ns", branch->expires_ns);
+    pfs_json_set_text(j, "kind", kinds[pfs_dev_kind_of(&usage)].name);
+    pfs_json_set_bool(j, "current", usage.is_current);
+    pfs_json_set_text(j, "note", note_on(&c->project, &usage));
     return j;
 }
 
-static json_t *describe_addresses(const struct dev_project *p)
+static json_t *encode_databases(const struct dev_call *c)
 {
-    json_t *all = json_array();
-    const json_t *address;
-    const char *worktree;
+    const struct pfs_dev_catalog *all = &c->project.catalog;
+    json_t *databases = json_array();
 
-    json_object_foreach(json_object_get(p->state, "addresses"), worktree, address) {
-        const bool runs = dev_lock_holder(p->dir.s, dev_address_lock(worktree).s) != 0;
-
-        json_array_append_new(all, json_pack("{s:s, s:s, s:b}", "address",
-                                             dev_address_text(address).s, "worktree",
-                                             pfs_json_string(address, "dir"), "running", runs));
-    }
-    return all;
+    for (size_t i = 0; i < all->n_branches; i++)
+        if (is_listed(&all->branches[i]))
+            json_array_append_new(databases, encode_database(c, &all->branches[i]));
+    return databases;
 }
 
-static void print_footer(const struct dev_call *c, unsigned n_orphaned)
+static bool is_served(const struct dev_project *p, const struct pfs_dev_address *address)
 {
-    const json_t *addresses = json_object_get(c->answer, "addresses");
-
-    putchar('\n');
-    for (size_t i = 0; i < json_array_size(addresses); i++) {
-        const json_t *a = json_array_get(addresses, i);
-
-        printf("address: %s for %s%s\n", pfs_json_string(a, "address"),
-               pfs_shown(pfs_json_string(a, "worktree")),
-               pfs_json_bool(a, "running") ? "" : ", down until `pagefs dev up`");
-    }
-    printf("volume: %s\n", c->project.volume.s);
-    fflush(stdout);
-    if (n_orphaned)
-        pfs_notice("`pagefs dev prune` deletes the %u that git no longer needs", n_orphaned);
-    if (dev_disk_is_full(&c->project))
-        pfs_notice(DEV_FULL_DISK);
+    return dev_lock_holder(p->dir.s, dev_address_lock(address->worktree).s) != 0;
 }
 
-static int list(struct dev_call *c)
+static json_t *encode_address(const struct dev_project *p, const struct pfs_dev_address *address)
+{
+    json_t *j = json_object();
+
+    pfs_json_set_text(j, "address", dev_address_text(address).s);
+    pfs_json_set_text(j, "worktree", address->dir);
+    pfs_json_set_bool(j, "running", is_served(p, address));
+    return j;
+}
+
+static json_t *encode_list(const struct dev_call *c)
+{
+    const struct dev_project *p = &c->project;
+    json_t *j = json_object(), *addresses = json_array();
+
+    for (size_t i = 0; i < p->state.n_addresses; i++)
+        json_array_append_new(addresses, encode_address(p, &p->state.addresses[i]));
+    json_object_set_new(j, "databases", encode_databases(c));
+    json_object_set_new(j, "addresses", addresses);
+    pfs_json_set_text(j, "volume", p->volume.s);
+    return j;
+}
+
+static void print_table(const struct dev_call *c)
 {
     struct cmd_column columns[] = {{"NAME", cmd_table_text_of, "name"},
                                    {"STATE", cmd_table_text_of, "state"},
@@ -132,160 +114,165 @@ static int list(struct dev_call *c)
                                    {"EXPIRES", cmd_table_when_of, "expires_ns"},
                                    {"NOTE", cmd_table_text_of, "note"},
                                    {0}};
-    const json_t *branches = json_object_get(c->project.place.list, "branches");
-    const int err = dev_target_find(&c->project, NULL, &c->target);
-    json_t *databases = json_array();
-    unsigned n_orphaned = 0;
+    json_t *rows = encode_databases(c);
 
-    for (size_t i = 0; !err && i < json_array_size(branches); i++) {
-        const json_t *branch = json_array_get(branches, i);
-
-        if (pfs_json_bool(branch, "default") || dev_is_retired(branch) ||
-            !*pfs_json_string(branch, "name"))
-            continue;
-        json_array_append_new(databases, describe(c, branch));
-        n_orphaned += kind_of(c, branch) == ORPHANED || kind_of(c, branch) == LEFT;
-    }
-    json_object_set_new(c->answer, "databases", databases);
-    json_object_set_new(c->answer, "addresses", describe_addresses(&c->project));
-    pfs_json_set_text(c->answer, "volume", c->project.volume.s);
-    if (err || c->json)
-        return err;
     if (c->script) /* scripts rely on five columns */
         columns[5] = (struct cmd_column){0};
-    cmd_table_list(databases, columns, c->script);
+    cmd_table_list(rows, columns, c->script);
+    json_decref(rows);
+}
+
+static unsigned count_abandoned(const struct dev_call *c)
+{
+    const struct pfs_dev_catalog *all = &c->project.catalog;
+    unsigned n = 0;
+
+    for (size_t i = 0; i < all->n_branches; i++) {
+        if (!is_listed(&all->branches[i]))
+            continue;
+        const struct pfs_dev_usage usage = dev_usage_of(&c->project, &c->target, &all->branches[i]);
+
+        n += pfs_dev_is_abandoned(&usage);
+    }
+    return n;
+}
+
+static void print_footer(const struct dev_call *c)
+{
+    const struct dev_project *p = &c->project;
+    const unsigned n_abandoned = count_abandoned(c);
+
+    putchar('\n');
+    for (size_t i = 0; i < p->state.n_addresses; i++) {
+        const struct pfs_dev_address *a = &p->state.addresses[i];
+
+        printf("address: %s for %s%s\n", dev_address_text(a).s, pfs_shown(a->dir),
+               is_served(p, a) ? "" : ", down until `pagefs dev up`");
+    }
+    printf("volume: %s\n", p->volume.s);
+    fflush(stdout); /* before the notices, which go to stderr */
+    if (n_abandoned)
+        pfs_notice("`pagefs dev prune` deletes the %u that git no longer needs", n_abandoned);
+    if (dev_disk_is_full(p))
+        pfs_notice(DEV_FULL_DISK);
+}
+
+static int list(struct dev_call *c)
+{
+    const int err = dev_target_find(&c->project, NULL, &c->target);
+
+    if (err || c->json)
+        return err;
+    print_table(c);
     if (!c->script)
-        print_footer(c, n_orphaned);
+        print_footer(c);
     return 0;
 }
 
 /* --- delete ----------------------------------------------------------------------------------- */
 
-static int check_childless(const struct dev_call *c)
+static int check_childless(const struct pfs_dev_catalog *all, const char *parent)
 {
-    const json_t *branches = json_object_get(c->project.place.list, "branches");
+    for (size_t i = 0; i < all->n_branches; i++) {
+        const struct pfs_dev_branch *branch = &all->branches[i];
 
-    for (size_t i = 0; i < json_array_size(branches); i++) {
-        const json_t *branch = json_array_get(branches, i);
-
-        if (strcmp(pfs_json_string(branch, "parent"), c->target.branch.s) == 0 &&
-            !dev_is_retired(branch))
+        if (strcmp(branch->parent, parent) == 0 && !pfs_dev_is_retired(branch, pfs_wall_ns()))
             return pfs_fail(PFS_EBUSY, "%s was made from it: delete that first",
-                            pfs_dev_name_of(pfs_json_string(branch, "name")).s);
+                            pfs_dev_name_of(branch->name).s);
     }
     return 0;
 }
 
-/* With an address, databases are made from each other without anybody asking for that. */
 static int delete_database(struct dev_call *c)
 {
-    int err = dev_target_find(&c->project, c->name, &c->target);
+    struct dev_project *p = &c->project;
+    int err = dev_target_find(p, c->name, &c->target);
 
     if (!err)
         err = dev_target_check(&c->target);
-    if (!err && !dev_goes_by_identity(&c->project))
-        err = check_childless(c);
-    pfs_json_set_text(c->answer, "name", c->name);
-    pfs_json_set_bool(c->answer, "deleted", true);
-    return err ? err : dev_branch_remove(&c->project, c->target.branch.s);
+    /* An address makes databases from each other unasked, so there a child is no obstacle. */
+    if (!err && !p->state.goes_by_identity)
+        err = check_childless(&p->catalog, c->target.branch.s);
+    return err ? err : dev_branch_remove(p, c->target.branch.s);
+}
+
+static json_t *encode_delete(const struct dev_call *c)
+{
+    return json_pack("{s:o, s:b}", "name", pfs_json_text(c->name), "deleted", true);
 }
 
 /* --- prune ------------------------------------------------------------------------------------ */
 
-/* An earlier state goes with its database. One that has a server is being looked at. */
-static bool is_unneeded(struct dev_call *c, const json_t *all, const json_t *branch)
+static int report(struct dev_call *c, const char *verb, const char *branch)
 {
-    struct pfs_pg_server server;
-    enum kind kind = kind_of(c, branch);
+    const struct pfs_path name = pfs_dev_name_of(branch);
 
-    dev_server_status(&c->project, pfs_json_string(branch, "name"), &server);
-    if ((kind == KEPT && server.pid) || is_current(c, branch) ||
-        dev_server_is_pinned(&c->project, pfs_json_string(branch, "name")))
-        return false;
-    if (dev_is_retired(branch) || (kind == KEPT && c->history))
-        return true;
-    for (size_t i = 0; kind == KEPT && i < json_array_size(all); i++) {
-        const json_t *other = json_array_get(all, i);
-
-        if (dev_is_database(other) &&
-            pfs_json_uint(other, "line_id") == pfs_json_uint(branch, "line_id"))
-            kind = kind_of(c, other);
-    }
-    return kind == ORPHANED || kind == LEFT;
-}
-
-static int prune_one(struct dev_call *c, const json_t *branch, json_t *deleted)
-{
-    const char *name = pfs_json_string(branch, "name");
-    const bool is_there = pfs_pg_place_branch(&c->project.place, name); /* it may have expired */
-    const int err = c->dry_run || !is_there ? 0 : dev_branch_remove(&c->project, name);
-
-    if (err || dev_is_retired(branch))
-        return err;
-    json_array_append_new(deleted, pfs_json_text(pfs_dev_name_of(name).s));
     if (!c->json)
-        printf("%s %s\n", c->dry_run ? "would delete" : "deleted",
-               pfs_shown(pfs_dev_name_of(name).s));
-    return 0;
+        printf("%s %s\n", verb, pfs_shown(name.s));
+    return pfs_text_list_add(&c->affected, name.s);
 }
 
-/* Collect with no retention, and then keep history again. After a kill, the next command does. */
-static int drop_history(struct dev_project *p)
+/* The branch may have expired since the plan was made. */
+static int remove_if_there(struct dev_project *p, const char *branch)
 {
-    json_t *before = NULL;
-    int err = pfs_client_ask_new(p->place.volume, json_pack("{s:s}", "op", "keep"), &before);
+    return dev_branch_exists(p, branch) ? dev_branch_remove(p, branch) : 0;
+}
 
-    if (!err) {
-        json_object_set_new(p->state, "retention",
-                            json_pack("{s:I, s:I}", "keep_ns",
-                                      (json_int_t)pfs_json_uint(before, "keep_ns"), "keep_bytes",
-                                      (json_int_t)pfs_json_uint(before, "keep_bytes")));
-        if (dev_project_save(p)) /* the disk may be too full for that */
-            pfs_notice("warning: if this is killed, history stays off: %s", pfs_err_message());
-        pfs_catch_interrupts();
-        err = dev_change(p,
-                         json_pack("{s:s, s:i, s:i}", "op", "keep", "keep_ns", 0, "keep_bytes", 0));
+static int take_step(struct dev_call *c, const struct pfs_dev_prune_step *step)
+{
+    int err = 0;
+
+    switch (step->action) {
+    case PFS_DEV_PRUNE_NOTHING:
+        break;
+    case PFS_DEV_PRUNE_REPORT:
+        err = report(c, "would delete", step->branch);
+        break;
+    case PFS_DEV_PRUNE_DELETE:
+        err = remove_if_there(&c->project, step->branch);
+        if (!err)
+            err = report(c, "deleted", step->branch);
+        break;
+    case PFS_DEV_PRUNE_DELETE_RETIRED:
+        err = remove_if_there(&c->project, step->branch);
+        break;
+    case PFS_DEV_PRUNE_SNAPSHOTS:
+        err = dev_branch_drop_snapshots(&c->project, step->branch);
+        break;
     }
-    if (!err)
-        err = dev_change(p, json_pack("{s:s}", "op", "gc"));
-    const struct pfs_error why = pfs_err_save();
-    const int restore_err = dev_restore_retention(p);
-
-    json_decref(before);
-    return err ? pfs_err_restore(err, &why) : restore_err;
-}
-
-/* A load that has filled the disk has left its files in the import's branch. */
-static int drop_failed_load(const struct dev_project *p)
-{
-    const struct pfs_path work = pfs_path("%s/.incomplete", dev_root(p, PFS_DEV_IMPORTED).s);
-
-    if (dev_lock_holder(p->dir.s, "load"))
-        return 0;
-    return pfs_pg_run_tool(NULL, PFS_ARGS("rm", "-rf", work.s));
+    return err;
 }
 
 static int prune(struct dev_call *c)
 {
-    json_t *all = dev_branches(&c->project), *deleted = json_array();
-    const bool drops_history = c->history && !c->dry_run;
-    int err = dev_target_find(&c->project, NULL, &c->target);
+    const struct pfs_dev_prune_options options = {.history = c->history, .dry_run = c->dry_run};
+    struct dev_project *p = &c->project;
+    const size_t n = p->catalog.n_branches;
+    struct pfs_dev_prune_plan plan;
+    struct pfs_dev_usage *all;
+    int err = dev_target_find(p, NULL, &c->target);
 
-    json_object_set_new(c->answer, "deleted", deleted);
-    for (size_t i = json_array_size(all); !err && i-- > 0;) { /* children before their parents */
-        const json_t *branch = json_array_get(all, i);
-        const char *name = pfs_json_string(branch, "name");
-
-        if (*name && is_unneeded(c, all, branch))
-            err = prune_one(c, branch, deleted);
-        else if (drops_history && dev_is_database(branch))
-            err = dev_branch_drop_snapshots(&c->project, name);
-    }
-    json_decref(all);
-    if (err || !drops_history)
+    if (err)
         return err;
-    err = drop_failed_load(&c->project);
-    return err ? err : drop_history(&c->project);
+    assert(n > 0); /* the import is always there */
+    all = calloc(n, sizeof(*all));
+    if (!all)
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    for (size_t i = 0; i < n; i++)
+        all[i] = dev_usage_of(p, &c->target, &p->catalog.branches[i]);
+    err = pfs_dev_prune_plan(all, n, options, &plan);
+    for (size_t i = 0; !err && i < plan.n_steps; i++)
+        err = take_step(c, &plan.steps[i]);
+    if (!err && plan.drops_history)
+        err = dev_drop_history(p);
+    free(plan.steps);
+    free(all);
+    return err;
+}
+
+static json_t *encode_prune(const struct dev_call *c)
+{
+    return dev_encode_affected(c, "deleted");
 }
 
 /* --- the commands ----------------------------------------------------------------------------- */
@@ -298,7 +285,7 @@ const struct cmd cmd_dev_list = {
             "and print where its volume is.\n",
     .shared_options = "script json",
     .run = cmd_dev_verb,
-    .data = &(const struct dev_verb){.work = list},
+    .data = &(const struct dev_verb){.work = list, .encode = encode_list},
 };
 
 const struct cmd cmd_dev_delete = {
@@ -308,7 +295,9 @@ const struct cmd cmd_dev_delete = {
     .help = "Stop a database's server, and delete its data and history.\n",
     .shared_options = "json",
     .run = cmd_dev_verb,
-    .data = &(const struct dev_verb){.work = delete_database, .min_operands = 1, .max_operands = 1},
+    .data =
+        &(const struct dev_verb){
+            .work = delete_database, .encode = encode_delete, .min_operands = 1, .max_operands = 1},
 };
 
 const struct cmd cmd_dev_prune = {
@@ -320,5 +309,5 @@ const struct cmd cmd_dev_prune = {
             "present data, but lose their past, their snapshots and what resets have kept.\n",
     .shared_options = "history dry-run json",
     .run = cmd_dev_verb,
-    .data = &(const struct dev_verb){.work = prune},
+    .data = &(const struct dev_verb){.work = prune, .encode = encode_prune},
 };

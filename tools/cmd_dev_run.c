@@ -8,6 +8,7 @@
 #include "base/beneath.h"
 #include "base/human_text.h"
 #include "base/interrupt.h"
+#include "base/json.h"
 #include "base/notice.h"
 #include "pg/history/schema_diff.h"
 #include "pg/history/schema_dump.h"
@@ -15,6 +16,7 @@
 #include "tools/cli/rehearsal_command.h"
 #include "tools/cmd_dev.h"
 #include "tools/cmd_pg.h"
+#include "tools/dev/dev_cleanup.h"
 
 #define ARGS_MAX 256
 
@@ -24,18 +26,22 @@ static int find_source(struct dev_call *c, struct pfs_path *point)
 {
     const int err = dev_target_find(&c->project, NULL, &c->target);
 
-    if (err || c->from)
-        return err ? err : dev_point_named(&c->project, &c->target, c->from, point);
-    *point = c->target.exists ? c->target.branch : dev_target_origin(&c->project, &c->target);
+    if (err)
+        return err;
+    if (c->from)
+        return dev_point_named(&c->project, &c->target, c->from, point);
+    if (!c->target.exists) /* copy what it would begin with, rather than create it */
+        return dev_target_origin(&c->project, &c->target, point);
+    *point = c->target.branch;
     return 0;
 }
 
-/* It lasts as long as the lock: after that, the next command that looks removes it. */
+/* The copy lasts as long as the lock. After that, the next command removes it. */
 static int make_copy(struct dev_call *c, int *lock_fd)
 {
     struct dev_project *p = &c->project;
     struct pfs_path source;
-    int err = dev_project_enter(p, false);
+    int err = dev_project_enter(p);
 
     if (!err)
         err = find_source(c, &source);
@@ -43,10 +49,12 @@ static int make_copy(struct dev_call *c, int *lock_fd)
         err = dev_branch_create(p, pfs_dev_branch_of(c->name).s, source.s);
     if (err)
         return err;
-    const json_t *branch = pfs_pg_place_branch(&p->place, pfs_dev_branch_of(c->name).s);
+    struct pfs_dev_record *record = dev_record_named(p, pfs_dev_branch_of(c->name).s);
 
-    pfs_json_set_bool(dev_record(p, branch), "run", true);
-    err = dev_lock_take(p->dir.s, dev_run_lock(branch).s, lock_fd);
+    if (!record)
+        return pfs_fail(PFS_ENOENT, "another program has deleted %s", c->name);
+    record->run = true;
+    err = dev_lock_take(p->dir.s, dev_run_lock(record->line_id).s, lock_fd);
     if (!err)
         err = dev_project_save(p);
     return err ? err : dev_call_start(c);
@@ -68,14 +76,20 @@ static int run_on_copy(struct dev_call *c, const struct cmd_rehearsal *r, char *
 {
     const char *given = getenv("PGOPTIONS");
     const struct pfs_path options = pfs_path("%s", given ? given : "");
+    int err;
 
     if (r)
         setenv(PFS_PG_LAZY_REDO_VARIABLE, "off", 1);
     pfs_catch_interrupts();
-    if (dev_project_close(&c->project, make_copy(c, lock_fd)) || pfs_check_interrupt() ||
-        cmd_run_set_variables(c->name, c->db.url.s))
+    err = make_copy(c, lock_fd);
+    err = dev_project_close(&c->project, err);
+    if (!err)
+        err = pfs_check_interrupt();
+    if (!err)
+        err = cmd_run_set_variables(c->name, c->db.url.s);
+    if (err)
         return cmd_fail(argv, CMD_RUN_FAILED);
-    if (given)
+    if (given) /* it was removed for our own connections */
         setenv("PGOPTIONS", options.s, 1);
     cmd_run_catch_signals();
     return r ? rehearse(c, r, argv) : cmd_run_command(argv, NULL, NULL);
@@ -102,10 +116,10 @@ static int run(const struct cmd *cmd, int argc, char **argv)
     if (code >= 0)
         return code;
     code = run_on_copy(&c, cmd == &cmd_dev_run ? NULL : &r, argv, &lock_fd);
-    if (lock_fd >= 0) {
+    if (lock_fd >= 0) { /* without the lock, entering the project removes the copy */
         close(lock_fd);
         pfs_forget_interrupt();
-        if (dev_project_close(&c.project, dev_project_enter(&c.project, false)))
+        if (dev_project_close(&c.project, dev_project_enter(&c.project)))
             pfs_notice("%s stays until the next command: %s", name.s, pfs_err_message());
     }
     return cmd_run_exit_code(code);
@@ -137,29 +151,35 @@ static int compare(const char *volume, const char *const points[2], const struct
 static int diff(struct dev_call *c)
 {
     struct dev_project *p = &c->project;
-    char *text = NULL;
+    struct pfs_dev_branch branch;
     int err = dev_target_find(p, c->name, &c->target);
 
     if (!err && c->name)
         err = dev_target_check(&c->target);
     if (!err)
         err = dev_call_start(c);
+    if (!err)
+        err = dev_branch_get(p, c->db.branch.s, &branch);
     if (err)
         return err;
-    const json_t *branch = pfs_pg_place_branch(&p->place, c->db.branch.s);
-    const char *parent = pfs_json_string(branch, "parent");
     const struct pfs_path begin =
-        pfs_path("%s@%s", *parent ? parent : c->db.branch.s, pfs_json_string(branch, "fork"));
+        pfs_path("%s@%s", *branch.parent ? branch.parent : branch.name, branch.fork);
 
     (void)dev_project_close(p, 0); /* clients needn't wait */
     pfs_catch_interrupts();
-    err = compare(p->volume.s, PFS_ARGS(begin.s, c->db.branch.s), &c->db, &text);
-    pfs_json_set_text(c->answer, "name", c->target.name.s);
-    pfs_json_set_text(c->answer, "text", text);
+    err = compare(p->volume.s, PFS_ARGS(begin.s, c->db.branch.s), &c->db, &c->schema_diff);
     if (!err && !c->json)
-        cmd_print_schema_text(text);
-    free(text);
+        cmd_print_schema_text(c->schema_diff);
     return err;
+}
+
+static json_t *encode_diff(const struct dev_call *c)
+{
+    json_t *j = json_object();
+
+    pfs_json_set_text(j, "name", c->target.name.s);
+    pfs_json_set_text(j, "text", c->schema_diff);
+    return j;
 }
 
 /* --- other commands --------------------------------------------------------------------------- */
@@ -170,13 +190,15 @@ static int forward(char **argv, const char *const *ours, char *const *theirs)
     const char *args[ARGS_MAX + 1] = {0};
     struct pfs_child child = {.args = args, .keeps_files = true, .death_signal = SIGTERM};
     unsigned n = 0;
+    int err;
 
     while (*ours)
         args[n++] = *ours++;
     while (*theirs && n < ARGS_MAX)
         args[n++] = *theirs++;
     pfs_catch_interrupts();
-    if (*theirs ? pfs_fail(PFS_EINVAL, "too many arguments") : pfs_child_run(&child))
+    err = *theirs ? pfs_fail(PFS_EINVAL, "too many arguments") : pfs_child_run(&child);
+    if (err)
         return cmd_fail(argv, CMD_FAILED);
     return WIFEXITED(child.status) ? WEXITSTATUS(child.status) : CMD_FAILED;
 }
@@ -195,27 +217,30 @@ static int psql(const struct dev_database *db, char **argv)
 static int find_past(struct dev_call *c, const char *when, struct pfs_path *point)
 {
     struct dev_project *p = &c->project;
-    struct pfs_pg_cluster then;
+    struct pfs_dev_choices choices;
+    struct pfs_path branch;
     int err = dev_past_point(p, c->db.branch.s, when, point);
-    const struct pfs_path branch = pfs_path("%.*s", (int)strcspn(point->s, "@"), point->s);
-    json_t *choices = dev_choices_load(p, branch.s);
 
-    if (!err && *pfs_json_string(choices, "database"))
-        c->db.database = pfs_path("%s", pfs_json_string(choices, "database"));
-    if (!err && !(err = dev_cluster_find(p, branch.s, pfs_json_string(choices, "bindir"), &then)))
-        c->db.at.cluster = then;
-    json_decref(choices);
+    if (err)
+        return err;
+    branch = pfs_path("%.*s", (int)strcspn(point->s, "@"), point->s);
+    err = pfs_dev_choices_read(dev_root(p, branch.s).s, &choices);
+    if (*choices.database)
+        c->db.database = pfs_path("%s", choices.database);
+    if (!err)
+        err = dev_cluster_find(p, branch.s, choices.bindir, &c->db.at.cluster);
+    pfs_dev_choices_release(&choices);
     return err;
 }
 
 /* One log has the transactions since the last reset. */
-static void tell_of_reset(const struct dev_call *c)
+static void mention_reset(const struct dev_call *c)
 {
-    const json_t *branch = pfs_pg_place_branch(&c->project.place, c->db.branch.s);
+    const struct pfs_dev_branch *branch = pfs_dev_branch_named(&c->project.catalog, c->db.branch.s);
 
-    if (pfs_json_uint(branch, "line_id") != pfs_json_uint(branch, "id"))
+    if (branch && branch->line_id != branch->id)
         pfs_notice("it was reset at %s; `pagefs dev log @TIME` lists what came before",
-                   pfs_time(pfs_json_uint(branch, "created_ns")).s);
+                   pfs_time(branch->created_ns).s);
 }
 
 static int run_forwarded(const struct cmd *cmd, int argc, char **argv)
@@ -229,14 +254,14 @@ static int run_forwarded(const struct cmd *cmd, int argc, char **argv)
     if (argc == 2 &&
         (!strcmp(argv[1], "--help") || !strcmp(argv[1], "-h") || !strcmp(argv[1], "--version")))
         return cmd_options(cmd, argc, argv, (const struct pfs_option[]){{0}});
-    err = dev_project_enter(&c.project, false);
+    err = dev_project_enter(&c.project);
     if (!err)
         err = dev_call_start(&c);
     point = db->branch;
     if (!err && is_past)
         err = find_past(&c, argv[1] + 1, &point);
     else if (!err && cmd == &cmd_dev_log)
-        tell_of_reset(&c);
+        mention_reset(&c);
     if (dev_project_close(&c.project, err))
         return cmd_fail(argv, CMD_FAILED);
     setenv("PAGEFS_VOLUME", c.project.volume.s, 1);
@@ -291,7 +316,7 @@ const struct cmd cmd_dev_diff = {
             "has changed since it was made, reset or upgraded, in the style of diff -u.\n",
     .shared_options = "database json",
     .run = cmd_dev_verb,
-    .data = &(const struct dev_verb){.work = diff, .max_operands = 1},
+    .data = &(const struct dev_verb){.work = diff, .encode = encode_diff, .max_operands = 1},
 };
 
 const struct cmd cmd_dev_psql = {

@@ -5,7 +5,7 @@
 #include "tools/cmd_pg.h"
 #include "tools/dev/dev_address.h"
 
-static void tell_reach(const json_t *address)
+static void warn_if_exposed(const struct pfs_dev_address *address)
 {
     if (pfs_address_is_loopback(dev_address_text(address).s))
         return;
@@ -20,7 +20,7 @@ static void tell_reach(const json_t *address)
 static int up(struct dev_call *c)
 {
     struct dev_project *p = &c->project;
-    int err = dev_project_enter(p, false);
+    int err = dev_project_enter(p);
 
     if (!err)
         err = dev_check_origin(p, PFS_DEV_IMPORTED);
@@ -28,9 +28,13 @@ static int up(struct dev_call *c)
         err = dev_address_set(p, c->listen, c->idle_ns);
     if (!err)
         err = dev_call_print_url(c);
-    if (!err)
-        tell_reach(dev_address(p));
-    return err || c->database || c->role ? err : dev_call_keep_names(c);
+    if (err)
+        return err;
+    if (dev_address(p)) /* unless its worktree has just been removed */
+        warn_if_exposed(dev_address(p));
+    if (c->database || c->role) /* an additional URL, not the application's usual one */
+        return 0;
+    return dev_call_keep_names(c);
 }
 
 static int run(const struct cmd *cmd, int argc, char **argv)
@@ -65,11 +69,12 @@ static int run(const struct cmd *cmd, int argc, char **argv)
         return cmd_usage_error(cmd, argv, "--idle must be more than 0");
     if (resolves || wakes)
         return dev_resolve(wakes) ? CMD_FAILED : CMD_OK;
-    if (all || serves)
-        return (all ? dev_address_start_all() : dev_serve()) ? cmd_fail(argv, CMD_FAILED) : CMD_OK;
+    if (serves)
+        return dev_serve() ? cmd_fail(argv, CMD_FAILED) : CMD_OK;
+    if (all)
+        return dev_address_start_all() ? cmd_fail(argv, CMD_FAILED) : CMD_OK;
     c.idle_ns = c.idle_ns == UINT64_MAX ? 0 : c.idle_ns;
-    c.answer = json_object();
-    return dev_call_end(&c, argv, up(&c));
+    return dev_call_end(&c, argv, dev_encode_url, up(&c));
 }
 
 const struct cmd cmd_dev_up = {

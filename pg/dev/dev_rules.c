@@ -1,29 +1,24 @@
 #include "pg/dev/dev_rules.h"
 
-enum pfs_dev_fate pfs_dev_fate_of(const struct pfs_dev_facts *facts)
+#include <assert.h>
+
+enum pfs_dev_action pfs_dev_action_for(const struct pfs_dev_facts *facts)
 {
-    if (facts->namesake_has_it) /* any other branch that has it is a copy of this one */
-        return facts->tie == PFS_DEV_TIED ? PFS_DEV_STAYS : PFS_DEV_IS_CLAIMED;
-    if (facts->another_has_it)
-        return PFS_DEV_IS_RENAMED;
-    if (!facts->has_namesake)
-        return facts->tie == PFS_DEV_TIED ? PFS_DEV_IS_ORPHANED : PFS_DEV_STAYS;
+    assert(facts->same_name_exists || !facts->same_name_has_record);
+
+    /* Any other git branch with the record is a copy of this one. The state lags behind git if a
+     * command was killed after it had written the record. */
+    if (facts->same_name_has_record)
+        return facts->tie == PFS_DEV_TIED ? PFS_DEV_LEAVE : PFS_DEV_MARK_TIED;
+    if (facts->other_has_record)
+        return PFS_DEV_RENAME;
+
+    /* No git branch has the record. A database that the user has named never had one. */
+    if (!facts->same_name_exists)
+        return facts->tie == PFS_DEV_TIED ? PFS_DEV_ORPHAN : PFS_DEV_LEAVE;
+    /* The database is new, or the project goes by names alone. */
     if (facts->tie == PFS_DEV_UNTIED || !facts->goes_by_identity)
-        return PFS_DEV_GETS_RECORD;
-    return PFS_DEV_IS_SET_ASIDE;
-}
-
-int pfs_dev_era_at(const struct pfs_dev_era *eras, size_t n, uint64_t ns)
-{
-    bool has_first = false;
-    int latest = -1;
-
-    for (size_t i = 0; i < n; i++) {
-        has_first |= eras[i].is_first;
-        if (eras[i].begin_ns <= ns && (latest < 0 || eras[i].begin_ns > eras[latest].begin_ns))
-            latest = (int)i;
-    }
-    if (latest < 0)
-        return has_first ? PFS_DEV_BEFORE_ALL : PFS_DEV_NOT_KEPT;
-    return eras[latest].end_ns && eras[latest].end_ns <= ns ? PFS_DEV_NOT_KEPT : latest;
+        return PFS_DEV_TIE;
+    /* Its git branch was deleted, and an unrelated one has taken the name. */
+    return PFS_DEV_SET_ASIDE;
 }

@@ -24,8 +24,8 @@ static int connect_to(const struct pfs_pg_import *im, const char *database,
     return pfs_pg_sql_open_as(c, im->private_dir, PFS_DUMP_PORT, c->user, NULL, database, out);
 }
 
-/* Run the statement that a query makes of two names, if it makes one. */
-static int run_made(struct pfs_pg_session *s, const char *query, const char *a, const char *b)
+/* Run the statement that a query generates from two names, if it returns one. */
+static int run_generated(struct pfs_pg_session *s, const char *query, const char *a, const char *b)
 {
     const int err = pfs_pg_sql_run(s, query, 2, PFS_ARGS(a, b));
 
@@ -89,14 +89,21 @@ static int rename_database(struct pfs_pg_session *template1, const char *from, c
     int err = strcmp(to, "postgres") ? 0 : pfs_pg_sql_runf(template1, "drop database postgres");
 
     if (!err)
-        err = run_made(template1,
-                       "select format('alter database %I rename to %I', $1::text, $2::text)", from,
-                       to);
+        err = run_generated(template1,
+                            "select format('alter database %I rename to %I', $1::text, $2::text)",
+                            from, to);
     if (!err && strcmp(from, "postgres") == 0)
         err = pfs_pg_sql_runf(template1, "create database postgres");
     return err;
 }
 
+/* What --database does:
+ *
+ *     databases with tables   wanted     result
+ *     prod                    shop       prod is renamed to shop
+ *     prod                    postgres   prod replaces the empty postgres
+ *     prod, shop              shop       the URL names shop
+ *     prod, logs              shop       an error: either one could be meant */
 static int name_database(const struct pfs_pg_import *im, struct pfs_pg_session *template1,
                          struct pfs_dev_setup *setup)
 {
@@ -134,17 +141,18 @@ static int provide_role(struct pfs_pg_session *s, const struct pfs_dev_setup *se
     if (err)
         return err;
     *role = setup->role ? pfs_path("%s", setup->role) : owner;
-    err = run_made(s, create_role_sql, role->s, owner.s);
+    err = run_generated(s, create_role_sql, role->s, owner.s);
     if (!err && setup->superuser)
-        err = run_made(s, "select format('alter role %I %s', $1::text, $2::text)", role->s,
-                       "superuser");
+        err = run_generated(s, "select format('alter role %I %s', $1::text, $2::text)", role->s,
+                            "superuser");
     return err;
 }
 
 /* --- extensions ------------------------------------------------------------------------------- */
 
-/* Some, such as pg_cron, can exist in only one database. They are left out. A superuser needs none,
- * and could then not say CREATE EXTENSION without IF NOT EXISTS. */
+/* Create the dump's extensions in template1. Errors are ignored, since some extensions, such as
+ * pg_cron, can exist in only one database. A superuser gets none: it can create them itself, and
+ * its CREATE EXTENSION would fail if they existed. */
 static int provide_extensions(struct pfs_pg_session *s, struct pfs_pg_session *template1,
                               const char *role)
 {
@@ -157,7 +165,7 @@ static int provide_extensions(struct pfs_pg_session *s, struct pfs_pg_session *t
     err = pfs_pg_sql_run(s, dev_extensions_sql, 0, NULL);
     for (int i = 0; !err && i < pfs_pg_sql_rows(s); i++)
         (void)!pfs_pg_sql_run(template1, pfs_pg_sql_value(s, i, 0), 0, NULL);
-    /* A schema's dump has COMMENT ON EXTENSION, which takes the owner. */
+    /* A schema's dump has COMMENT ON EXTENSION, which only the owner may run. */
     return err ? err
                : pfs_pg_sql(template1,
                             "update pg_extension e set extowner = r.oid from pg_roles r "

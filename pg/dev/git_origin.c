@@ -1,5 +1,6 @@
 #include "pg/dev/git_origin.h"
 
+#include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -7,20 +8,20 @@
 #define HEAD_ENTRIES "-n1000"
 #define DEPTH_MAX    8 /* of branches that were made from each other and have no database */
 
-#define NAME "%1023s" /* no name of a branch has a blank */
+#define NAME "%1023s" /* for sscanf(): a branch's name has no spaces */
 
 /* --- reflogs ---------------------------------------------------------------------------------- */
 
 struct entry {
     unsigned long long time_s;
-    char commit[65];
+    char commit[PFS_GIT_COMMIT_BYTES];
     const char *message;
 };
 
 /* The newest entry first. A ref may have no log, or no commit yet. */
-static json_t *read_log(const char *ref, const char *limit)
+static struct pfs_text_list read_log(const char *ref, const char *limit)
 {
-    json_t *lines;
+    struct pfs_text_list lines;
 
     (void)!pfs_git_ask(PFS_ARGS("log", "-g", limit, "--no-show-signature", "--date=unix",
                                 "--format=%gd %H %gs", ref, "--"),
@@ -28,16 +29,15 @@ static json_t *read_log(const char *ref, const char *limit)
     return lines;
 }
 
-static json_t *log_of_branch(const char *branch)
+static struct pfs_text_list log_of_branch(const char *branch)
 {
     return read_log(pfs_path("refs/heads/%s", branch).s, "--max-count=-1");
 }
 
-/* A line is "REF@{TIME} COMMIT MESSAGE". */
-static struct entry entry_at(const json_t *log, size_t i)
+/* A line is "REF@{TIME} COMMIT MESSAGE". Beyond the end of the log, the entry is empty. */
+static struct entry entry_at(const struct pfs_text_list *log, size_t i)
 {
-    const char *line = json_string_value(json_array_get(log, i));
-    const char *at = line ? strstr(line, "@{") : NULL;
+    const char *at = strstr(pfs_text_list_at(log, i), "@{");
     struct entry e = {.message = ""};
     int len = 0;
 
@@ -46,83 +46,83 @@ static struct entry entry_at(const json_t *log, size_t i)
     return e;
 }
 
+static struct entry oldest_entry(const struct pfs_text_list *log)
+{
+    return entry_at(log, log->n > 0 ? log->n - 1 : 0);
+}
+
 static bool is_checkout(const struct entry *e, struct pfs_path *from, struct pfs_path *to)
 {
     return sscanf(e->message, "checkout: moving from " NAME " to " NAME, from->s, to->s) == 2;
 }
 
-static json_t *former_names_in(const json_t *log)
+static struct pfs_text_list former_names_in(const struct pfs_text_list *log)
 {
-    json_t *names = json_array();
+    struct pfs_text_list names = {0};
     struct pfs_path name;
 
-    for (size_t i = 0; i < json_array_size(log); i++) {
+    for (size_t i = 0; i < log->n; i++) {
         const char *message = entry_at(log, i).message;
 
-        if (sscanf(message, "Branch: copied " NAME, name.s) == 1) /* the rest is another's */
+        /* A copy inherits its original's log, with names that were never its own. */
+        if (sscanf(message, "Branch: copied " NAME, name.s) == 1)
             break;
-        if (sscanf(message, "Branch: renamed refs/heads/" NAME, name.s) == 1)
-            json_array_append_new(names, json_string_nocheck(name.s));
+        if (sscanf(message, "Branch: renamed refs/heads/" NAME, name.s) != 1)
+            continue;
+        if (pfs_text_list_add(&names, name.s)) /* as if the rest of the log had expired */
+            break;
     }
     return names;
 }
 
-json_t *pfs_git_former_names(const char *branch)
+struct pfs_text_list pfs_git_former_names(const char *branch)
 {
-    json_t *log = log_of_branch(branch), *names = former_names_in(log);
+    struct pfs_text_list log = log_of_branch(branch);
+    const struct pfs_text_list names = former_names_in(&log);
 
-    json_decref(log);
+    pfs_text_list_release(&log);
     return names;
 }
 
 /* The visit that was going on at this entry of HEAD's log. */
-static struct pfs_path visit_at(const json_t *log, size_t i)
+static struct pfs_path visit_at(const struct pfs_text_list *log, size_t i)
 {
     struct pfs_path from, to;
 
-    for (; i < json_array_size(log); i++) {
+    for (; i < log->n; i++) {
         const struct entry e = entry_at(log, i);
 
         if (is_checkout(&e, &from, &to))
             return pfs_path("%llu %.12s %s", e.time_s, from.s, e.commit);
     }
-    const struct entry first = entry_at(log, json_array_size(log) - 1); /* a new worktree's */
+    const struct entry first = oldest_entry(log); /* a new worktree's */
 
     return pfs_path("%llu %s", first.time_s, first.commit);
 }
 
 struct pfs_path pfs_git_visit(void)
 {
-    json_t *log = read_log("HEAD", HEAD_ENTRIES);
-    struct pfs_path visit =
-        json_array_size(log) ? visit_at(log, 0) : pfs_git_line(PFS_ARGS("rev-parse", "HEAD"));
+    struct pfs_text_list log = read_log("HEAD", HEAD_ENTRIES);
+    struct pfs_path visit = log.n ? visit_at(&log, 0) : pfs_git_line(PFS_ARGS("rev-parse", "HEAD"));
 
-    json_decref(log);
-    for (char *c = visit.s; *c; c++) /* it may have half a character of a name */
+    pfs_text_list_release(&log);
+    for (char *c = visit.s; *c; c++) /* the name may have been cut within a character */
         *c = *c & 0x80 ? '?' : *c;
     return visit;
 }
 
 /* --- by commits ------------------------------------------------------------------------------- */
 
-static bool is_among(const json_t *names, const char *name)
-{
-    for (size_t i = 0; i < json_array_size(names); i++)
-        if (strcmp(json_string_value(json_array_get(names, i)), name) == 0)
-            return true;
-    return false;
-}
-
 /* The candidate that lacks the fewest of a commit's ancestors, and the oldest of those. `preferred`
  * wins if it lacks none. only_ancestors: one that has other commits doesn't count. */
-static struct pfs_path nearest(const json_t *candidates, const char *commit, const char *preferred,
-                               bool only_ancestors)
+static struct pfs_path nearest(const struct pfs_text_list *candidates, const char *commit,
+                               const char *preferred, bool only_ancestors)
 {
     struct pfs_path best = {""};
     unsigned long fewest = ULONG_MAX, lacks, extra;
 
-    for (size_t i = 0; i < json_array_size(candidates); i++) {
-        const char *name = json_string_value(json_array_get(candidates, i));
+    for (size_t i = 0; i < candidates->n; i++) {
+        const char *name = candidates->items[i];
         const struct pfs_path counts =
             pfs_git_line(PFS_ARGS("rev-list", "--count", "--left-right",
                                   pfs_path("%s...refs/heads/%s", commit, name).s, "--"));
@@ -137,15 +137,17 @@ static struct pfs_path nearest(const json_t *candidates, const char *commit, con
     return best;
 }
 
-/* `git worktree add -b` leaves no trace of where it was run. */
-static const char *checked_out_at(const struct pfs_git_branches *all, const json_t *candidates,
-                                  const char *commit)
+/* `git worktree add -b` leaves no trace of where it was run, so find a candidate that some worktree
+ * has checked out at this commit; or "". */
+static const char *checked_out_at(const struct pfs_git_branches *all,
+                                  const struct pfs_text_list *candidates, const char *commit)
 {
-    const json_t *head;
-    const char *name;
+    for (size_t i = 0; i < all->checked_out.n; i++) {
+        const char *name = all->checked_out.items[i];
+        const struct pfs_git_branch *branch = pfs_git_branch_find(all, name);
 
-    json_object_foreach(all->checked_out, name, head) {
-        if (strcmp(json_string_value(head), commit) == 0 && is_among(candidates, name))
+        assert(branch);
+        if (strcmp(branch->head, commit) == 0 && pfs_text_list_has(candidates, name))
             return name;
     }
     return "";
@@ -154,112 +156,117 @@ static const char *checked_out_at(const struct pfs_git_branches *all, const json
 /* --- branches --------------------------------------------------------------------------------- */
 
 /* Today's name of a branch that a log mentions; or "". A deleted one may still have a database. */
-static const char *name_now(const struct pfs_git_branches *all, const json_t *candidates,
-                            const char *name)
+static const char *current_name(const struct pfs_git_branches *all,
+                                const struct pfs_text_list *candidates, const char *name)
 {
-    if (json_object_get(all->present, name) || is_among(candidates, name))
+    if (pfs_git_branch_exists(all, name) || pfs_text_list_has(candidates, name))
         return name;
-    for (size_t i = 0; i < json_array_size(candidates); i++) {
-        const char *candidate = json_string_value(json_array_get(candidates, i));
-        json_t *former = pfs_git_former_names(candidate);
-        const bool was_it = is_among(former, name);
+    for (size_t i = 0; i < candidates->n; i++) {
+        const char *candidate = candidates->items[i];
+        struct pfs_text_list former = pfs_git_former_names(candidate);
+        const bool had_name = pfs_text_list_has(&former, name);
 
-        json_decref(former);
-        if (was_it)
+        pfs_text_list_release(&former);
+        if (had_name)
             return candidate;
     }
     return "";
 }
 
 /* The local branch that a start point such as main or origin/main stands for; or "". */
-static struct pfs_path branch_meant(const struct pfs_git_branches *all, const json_t *candidates,
-                                    const char *start)
+static struct pfs_path resolve_start_point(const struct pfs_git_branches *all,
+                                           const struct pfs_text_list *candidates,
+                                           const char *start)
 {
     const struct pfs_path ref =
         pfs_git_line(PFS_ARGS("rev-parse", "--verify", "-q", "--symbolic-full-name", start));
     struct pfs_path name;
 
     if (sscanf(ref.s, "refs/remotes/%*[^/]/" NAME, name.s) == 1)
-        return pfs_path("%s", json_object_get(all->present, name.s) ? name.s : "");
+        return pfs_path("%s", pfs_git_branch_exists(all, name.s) ? name.s : "");
     if (sscanf(ref.s, "refs/heads/" NAME, name.s) == 1)
         return name;
-    return pfs_path("%s", name_now(all, candidates, start));
+    return pfs_path("%s", current_name(all, candidates, start));
 }
 
 /* For `git switch -c`: find the branch that HEAD has left for the new one, or else its visit. */
-static void find_switch(const struct pfs_git_branches *all, const json_t *candidates,
-                        const struct entry *birth, const char *name, struct pfs_git_origin *out)
+static void find_switch(const struct pfs_git_branches *all, const struct pfs_text_list *candidates,
+                        const struct entry *creation, const char *name, struct pfs_git_origin *out)
 {
-    json_t *log = read_log("HEAD", HEAD_ENTRIES);
+    struct pfs_text_list log = read_log("HEAD", HEAD_ENTRIES);
     struct pfs_path from, to;
 
-    for (size_t i = json_array_size(log); i-- > 0;) {
-        const struct entry e = entry_at(log, i);
+    for (size_t i = log.n; i-- > 0;) {
+        const struct entry e = entry_at(&log, i);
 
-        if (e.time_s < birth->time_s || strcmp(e.commit, birth->commit) != 0 ||
+        if (e.time_s < creation->time_s || strcmp(e.commit, creation->commit) != 0 ||
             !is_checkout(&e, &from, &to) || strcmp(to.s, name) != 0)
             continue;
-        if (strcmp(from.s, birth->commit) == 0)
-            out->visit = visit_at(log, i + 1);
+        if (strcmp(from.s, creation->commit) == 0) /* the log names a detached HEAD by its commit */
+            out->visit = visit_at(&log, i + 1);
         else
-            out->branch = pfs_path("%s", name_now(all, candidates, from.s));
+            out->branch = pfs_path("%s", current_name(all, candidates, from.s));
         break;
     }
-    json_decref(log);
+    pfs_text_list_release(&log);
 }
 
 /* Where the log says that the branch was made. False: it wasn't made from anything here, as the
  * first branch of a repository or of a clone. */
-static bool find_parent(const struct pfs_git_branches *all, const json_t *candidates,
-                        const json_t *log, const char *branch, struct pfs_git_origin *out)
+static bool find_parent(const struct pfs_git_branches *all, const struct pfs_text_list *candidates,
+                        const struct pfs_text_list *log, const char *branch,
+                        struct pfs_git_origin *out)
 {
-    const struct entry birth = entry_at(log, json_array_size(log) - 1);
+    const struct entry creation = oldest_entry(log);
     struct pfs_path start;
 
-    if (sscanf(birth.message, "branch: Created from " NAME, start.s) != 1)
+    if (sscanf(creation.message, "branch: Created from " NAME, start.s) != 1)
         return false;
     if (strcmp(start.s, "HEAD") != 0) {
-        out->branch = branch_meant(all, candidates, start.s);
+        out->branch = resolve_start_point(all, candidates, start.s);
         return true;
     }
-    json_t *names = former_names_in(log);
-    const char *first = json_string_value(json_array_get(names, json_array_size(names) - 1));
+    struct pfs_text_list names = former_names_in(log);
+    const char *first_name = names.n > 0 ? names.items[names.n - 1] : branch;
 
-    find_switch(all, candidates, &birth, first ? first : branch, out);
-    json_decref(names);
+    find_switch(all, candidates, &creation, first_name, out);
+    pfs_text_list_release(&names);
     return true;
 }
 
 /* One step back. *commit is where the branch began, or "" if the search ends here. */
-static struct pfs_git_origin step_back(const struct pfs_git_branches *all, const json_t *candidates,
-                                       const char *branch, struct pfs_path *commit)
+static struct pfs_git_origin step_back(const struct pfs_git_branches *all,
+                                       const struct pfs_text_list *candidates, const char *branch,
+                                       struct pfs_path *commit)
 {
-    json_t *log = log_of_branch(branch);
+    struct pfs_text_list log = log_of_branch(branch);
     struct pfs_git_origin origin = {0};
 
     *commit = (struct pfs_path){""};
-    if (json_array_size(log) == 0)
+    if (log.n == 0) /* reflogs are turned off, or this one has expired */
         origin.branch = nearest(candidates, pfs_path("refs/heads/%s", branch).s, "", true);
-    else if (find_parent(all, candidates, log, branch, &origin))
-        *commit = pfs_path("%s", entry_at(log, json_array_size(log) - 1).commit);
-    json_decref(log);
+    else if (find_parent(all, candidates, &log, branch, &origin))
+        *commit = pfs_path("%s", oldest_entry(&log).commit);
+    pfs_text_list_release(&log);
     return origin;
 }
 
 struct pfs_git_origin pfs_git_origin_of_branch(const struct pfs_git_branches *all,
-                                               const json_t *candidates, const char *branch)
+                                               const struct pfs_text_list *candidates,
+                                               const char *branch)
 {
     struct pfs_path at = pfs_path("%s", branch), commit;
     struct pfs_git_origin origin;
 
     for (unsigned depth = 0; depth < DEPTH_MAX; depth++) {
         origin = step_back(all, candidates, at.s, &commit);
-        if (!*commit.s || is_among(candidates, origin.branch.s))
+        if (!*commit.s || pfs_text_list_has(candidates, origin.branch.s))
             return origin;
         if (!*origin.branch.s || strcmp(origin.branch.s, at.s) == 0) /* as x from origin/x */
             break;
         at = origin.branch;
     }
+    /* The reflogs lead to no candidate, so the commits decide. */
     origin.branch = nearest(candidates, commit.s, checked_out_at(all, candidates, commit.s), false);
     return origin;
 }
@@ -267,31 +274,31 @@ struct pfs_git_origin pfs_git_origin_of_branch(const struct pfs_git_branches *al
 /* --- a detached HEAD -------------------------------------------------------------------------- */
 
 /* The candidate that HEAD was last detached at or from; or "". */
-static struct pfs_path last_branch(const json_t *candidates)
+static struct pfs_path last_branch(const struct pfs_text_list *candidates)
 {
-    json_t *log = read_log("HEAD", HEAD_ENTRIES);
+    struct pfs_text_list log = read_log("HEAD", HEAD_ENTRIES);
     struct pfs_path from, to, found = {""};
 
-    for (size_t i = 0; !*found.s && i < json_array_size(log); i++) {
-        const struct entry e = entry_at(log, i);
+    for (size_t i = 0; !*found.s && i < log.n; i++) {
+        const struct entry e = entry_at(&log, i);
 
         if (!is_checkout(&e, &from, &to))
             continue;
-        if (is_among(candidates, to.s))
+        if (pfs_text_list_has(candidates, to.s))
             found = to;
-        else if (is_among(candidates, from.s))
+        else if (pfs_text_list_has(candidates, from.s))
             found = from;
     }
-    json_decref(log);
+    pfs_text_list_release(&log);
     return found;
 }
 
 struct pfs_git_origin pfs_git_origin_of_head(const struct pfs_git_checkout *checkout,
-                                             const json_t *candidates)
+                                             const struct pfs_text_list *candidates)
 {
     struct pfs_git_origin origin = {.branch = checkout->bisected};
 
-    if (!is_among(candidates, origin.branch.s))
+    if (!pfs_text_list_has(candidates, origin.branch.s))
         origin.branch = nearest(candidates, "HEAD", last_branch(candidates).s, false);
     return origin;
 }

@@ -10,19 +10,26 @@ struct pfs_git_origin {
     struct pfs_path visit;  /* if it was made on a detached HEAD: which one; or "" */
 };
 
-/* candidates: an array with the names of the branches that have a database, the oldest first. Some
- * may have been deleted. */
+/* Find a branch's origin among the candidates: the branches that have a database, the oldest first.
+ * Some of them may have been deleted. With the candidates main and feature, and on feature:
+ *
+ *     git switch -c x                     feature, which HEAD has left
+ *     git switch -c x origin/main         main, the local branch of that name
+ *     git switch -c y; git switch -c x    feature, since y has no database
+ *     git switch -c x origin/x            the one that lacks the fewest of x's commits
+ *     git switch --orphan x               none */
 struct pfs_git_origin pfs_git_origin_of_branch(const struct pfs_git_branches *all,
-                                               const json_t *candidates, const char *branch);
+                                               const struct pfs_text_list *candidates,
+                                               const char *branch);
 /* The same for this worktree's detached HEAD. */
 struct pfs_git_origin pfs_git_origin_of_head(const struct pfs_git_checkout *checkout,
-                                             const json_t *candidates);
+                                             const struct pfs_text_list *candidates);
 
-/* A text that stands for this visit of a detached HEAD. Commits leave it as it is, and each
- * checkout, such as a step of a bisect, changes it. */
+/* Identify this *visit*: the time from one detached checkout to the next checkout. Commits leave
+ * the text as it is, while each step of a bisect changes it. It is ASCII, and under 100 bytes. */
 struct pfs_path pfs_git_visit(void);
 
-/* The names that a branch has had before, the latest first, in an array for the caller. */
-json_t *pfs_git_former_names(const char *branch) PFS_MUST_USE;
+/* The names that a branch has had before, the latest first. The caller releases them. */
+struct pfs_text_list pfs_git_former_names(const char *branch) PFS_MUST_USE;
 
 #endif

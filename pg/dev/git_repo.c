@@ -9,12 +9,14 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/array.h"
+
 #define ARGS_MAX 16
 #define HEADS    "refs/heads/"
 
 /* --- running it ------------------------------------------------------------------------------- */
 
-int pfs_git_ask(const char *const *args, json_t **lines)
+int pfs_git_ask(const char *const *args, struct pfs_text_list *lines)
 {
     const char *all[ARGS_MAX] = {"git"};
     struct pfs_child child = {
@@ -26,30 +28,25 @@ int pfs_git_ask(const char *const *args, json_t **lines)
         all[n] = args[n - 1];
     }
     if (lines)
-        *lines = json_array();
+        *lines = (struct pfs_text_list){0};
     if (pfs_child_run(&child))
         return PFS_EIO;
     if (child.status != 0)
         err = pfs_fail_lines(WEXITSTATUS(child.status) == 1 ? PFS_ENOENT : PFS_EIO,
                              pfs_path("git %s has failed:", *args).s, child.err_text);
     for (char *rest = child.out_text; !err && lines && rest && *rest;)
-        json_array_append_new(*lines, json_string_nocheck(strsep(&rest, "\n")));
+        err = pfs_text_list_add(lines, strsep(&rest, "\n"));
     pfs_child_release(&child);
     return err;
 }
 
-static const char *line_at(const json_t *lines, size_t i)
-{
-    return i < json_array_size(lines) ? json_string_value(json_array_get(lines, i)) : "";
-}
-
 struct pfs_path pfs_git_line(const char *const *args)
 {
-    json_t *lines;
+    struct pfs_text_list lines;
     const int err = pfs_git_ask(args, &lines);
-    const struct pfs_path line = pfs_path("%s", err ? "" : line_at(lines, 0));
+    const struct pfs_path line = pfs_path("%s", err ? "" : pfs_text_list_at(&lines, 0));
 
-    json_decref(lines);
+    pfs_text_list_release(&lines);
     return line;
 }
 
@@ -61,15 +58,15 @@ static const char *after(const char *text, const char *prefix)
 
 int pfs_git_find(struct pfs_git *git)
 {
-    json_t *lines;
+    struct pfs_text_list lines;
     bool resolved;
 
     git->found = pfs_git_ask(PFS_ARGS("rev-parse", "--git-common-dir", "--git-dir"), &lines) == 0;
-    resolved = realpath(git->found ? line_at(lines, 0) : ".", git->common.s) &&
-               realpath(git->found ? line_at(lines, 1) : ".", git->dir.s);
+    resolved = realpath(git->found ? pfs_text_list_at(&lines, 0) : ".", git->common.s) &&
+               realpath(git->found ? pfs_text_list_at(&lines, 1) : ".", git->dir.s);
     const int err = resolved ? 0 : pfs_fail_errno(errno, "the working directory");
 
-    json_decref(lines);
+    pfs_text_list_release(&lines);
     if (!err && !git->found)
         git->common = git->dir = pfs_path("%s/.git", git->dir.s);
     return err;
@@ -92,7 +89,8 @@ static int read_state(const struct pfs_git *git, const char *name, struct pfs_pa
     return 0;
 }
 
-/* No command of git tells these two for scripts; its own prompt reads the same files. */
+/* Find the branch that is being rebased or bisected. git has no command that tells scripts; its
+ * own shell prompt reads the same files. */
 static int find_detached(const struct pfs_git *git, struct pfs_path *ref, struct pfs_path *bisected)
 {
     int err = read_state(git, "rebase-merge/head-name", ref);
@@ -104,11 +102,11 @@ static int find_detached(const struct pfs_git *git, struct pfs_path *ref, struct
 
 int pfs_git_checkout(const struct pfs_git *git, struct pfs_git_checkout *out)
 {
-    json_t *lines;
+    struct pfs_text_list lines;
     int err = pfs_git_ask(PFS_ARGS("symbolic-ref", "-q", "HEAD"), &lines);
-    struct pfs_path ref = pfs_path("%s", line_at(lines, 0));
+    struct pfs_path ref = pfs_path("%s", pfs_text_list_at(&lines, 0));
 
-    json_decref(lines);
+    pfs_text_list_release(&lines);
     *out = (struct pfs_git_checkout){0};
     if (err == PFS_ENOENT)
         err = find_detached(git, &ref, &out->bisected);
@@ -119,74 +117,133 @@ int pfs_git_checkout(const struct pfs_git *git, struct pfs_git_checkout *out)
 
 /* --- branches --------------------------------------------------------------------------------- */
 
+struct pfs_git_branch *pfs_git_branch_find(const struct pfs_git_branches *b, const char *name)
+{
+    for (size_t i = 0; i < b->n; i++)
+        if (strcmp(b->items[i].name, name) == 0)
+            return &b->items[i];
+    return NULL;
+}
+
+bool pfs_git_branch_exists(const struct pfs_git_branches *b, const char *name)
+{
+    const struct pfs_git_branch *branch = pfs_git_branch_find(b, name);
+
+    return branch && branch->exists;
+}
+
+uint64_t pfs_git_branch_database(const struct pfs_git_branches *b, const char *name)
+{
+    const struct pfs_git_branch *branch = pfs_git_branch_find(b, name);
+
+    return branch ? branch->database : 0;
+}
+
+static int add_branch(struct pfs_git_branches *b, const char *name, bool exists)
+{
+    const int err = pfs_array_grow(&b->items, b->n, 1, sizeof(*b->items));
+
+    if (err)
+        return err;
+    b->items[b->n] = (struct pfs_git_branch){.name = strdup(name), .exists = exists};
+    if (!b->items[b->n].name)
+        return pfs_fail(PFS_ENOMEM, "out of memory");
+    b->n++;
+    return 0;
+}
+
+/* NULL: out of memory. */
+static struct pfs_git_branch *find_or_add(struct pfs_git_branches *b, const char *name)
+{
+    struct pfs_git_branch *branch = pfs_git_branch_find(b, name);
+
+    if (branch)
+        return branch;
+    return add_branch(b, name, false) ? NULL : &b->items[b->n - 1];
+}
+
 static int read_refs(struct pfs_git_branches *b)
 {
-    json_t *lines;
-    const int err =
-        pfs_git_ask(PFS_ARGS("for-each-ref", "--format=%(refname:lstrip=2)", HEADS), &lines);
+    struct pfs_text_list lines;
+    int err = pfs_git_ask(PFS_ARGS("for-each-ref", "--format=%(refname:lstrip=2)", HEADS), &lines);
 
-    for (size_t i = 0; i < json_array_size(lines); i++)
-        json_object_set_new_nocheck(b->present, line_at(lines, i), json_true());
-    json_decref(lines);
+    for (size_t i = 0; !err && i < lines.n; i++)
+        err = add_branch(b, lines.items[i], true);
+    pfs_text_list_release(&lines);
     return err;
+}
+
+static int add_checkout(struct pfs_git_branches *b, const char *name, const char *commit)
+{
+    struct pfs_git_branch *branch = find_or_add(b, name);
+
+    if (!branch)
+        return PFS_ENOMEM;
+    branch->exists = true; /* before its first commit, it has no ref */
+    snprintf(branch->head, sizeof(branch->head), "%s", commit);
+    return pfs_text_list_add_once(&b->checked_out, name);
 }
 
 /* Each worktree has a line "HEAD COMMIT", and then "branch REF" unless it is detached. */
 static int read_worktrees(struct pfs_git_branches *b)
 {
-    json_t *lines;
-    const int err = pfs_git_ask(PFS_ARGS("worktree", "list", "--porcelain"), &lines);
+    struct pfs_text_list lines;
+    int err = pfs_git_ask(PFS_ARGS("worktree", "list", "--porcelain"), &lines);
 
-    for (size_t i = 1; i < json_array_size(lines); i++) {
-        const char *commit = after(line_at(lines, i - 1), "HEAD ");
-        const char *branch = after(line_at(lines, i), "branch " HEADS);
+    for (size_t i = 1; !err && i < lines.n; i++) {
+        const char *commit = after(lines.items[i - 1], "HEAD ");
+        const char *name = after(lines.items[i], "branch " HEADS);
 
-        if (commit && branch) {
-            json_object_set_new_nocheck(b->present, branch, json_true());
-            json_object_set_new_nocheck(b->checked_out, branch, json_string_nocheck(commit));
-        }
+        if (commit && name)
+            err = add_checkout(b, name, commit);
     }
-    json_decref(lines);
+    pfs_text_list_release(&lines);
     return err;
 }
 
-static void add_record(struct pfs_git_branches *b, const char *name, json_int_t database)
+static int add_record(struct pfs_git_branches *b, const char *name, uint64_t database)
 {
-    json_t *earlier = json_object_get(b->records, name);
+    struct pfs_git_branch *branch = find_or_add(b, name);
+    int err;
 
-    if (earlier && !json_object_get(b->rivals, name))
-        json_object_set_new_nocheck(b->rivals, name, json_pack("[O]", earlier));
-    if (earlier)
-        json_array_append_new(json_object_get(b->rivals, name), json_integer(database));
-    json_object_set_new_nocheck(b->records, name, json_integer(database));
+    if (!branch)
+        return PFS_ENOMEM;
+    err = pfs_array_grow(&branch->records, branch->n_records, 1, sizeof(database));
+    if (err)
+        return err;
+    branch->records[branch->n_records++] = database;
+    branch->database = database;
+    return 0;
 }
 
 /* Lines such as "branch.fix/v1.2.pagefs-TOKEN 17", and "pagefs.project-TOKEN true". */
 static int read_records(const char *token, struct pfs_git_branches *b)
 {
     const struct pfs_path pattern = pfs_path("^(branch\\..*\\.pagefs|pagefs\\.project)-%s$", token);
-    json_t *lines;
-    const int err = pfs_git_ask(PFS_ARGS("config", "--local", "--get-regexp", pattern.s), &lines);
+    const struct pfs_path suffix = pfs_path(".pagefs-%s ", token);
+    struct pfs_text_list lines;
+    int err = pfs_git_ask(PFS_ARGS("config", "--local", "--get-regexp", pattern.s), &lines);
 
-    for (size_t i = 0; i < json_array_size(lines); i++) {
-        const char *name = after(line_at(lines, i), "branch.");
-        const char *end = name ? strstr(name, pfs_path(".pagefs-%s ", token).s) : NULL;
+    for (size_t i = 0; !err && i < lines.n; i++) {
+        const char *name = after(lines.items[i], "branch.");
+        const char *end = name ? strstr(name, suffix.s) : NULL;
 
-        b->has_token |= !name;
-        if (end)
-            add_record(b, pfs_path("%.*s", (int)(end - name), name).s,
-                       strtoll(strchr(end, ' '), NULL, 10));
+        if (!name)
+            b->has_token = true;
+        else if (end)
+            err = add_record(b, pfs_path("%.*s", (int)(end - name), name).s,
+                             strtoull(end + strlen(suffix.s), NULL, 10));
     }
-    json_decref(lines);
-    return err == PFS_ENOENT ? 0 : err;
+    pfs_text_list_release(&lines);
+    return err == PFS_ENOENT ? 0 : err; /* no variable matches */
 }
 
 int pfs_git_branches_read(const char *token, struct pfs_git_branches *out)
 {
     int err;
 
-    *out = (struct pfs_git_branches){json_object(), json_object(), json_object(), json_object(),
-                                     false};
+    assert(*token);
+    *out = (struct pfs_git_branches){0};
     err = read_refs(out);
     if (!err)
         err = read_worktrees(out);
@@ -195,10 +252,12 @@ int pfs_git_branches_read(const char *token, struct pfs_git_branches *out)
 
 void pfs_git_branches_release(struct pfs_git_branches *b)
 {
-    json_decref(b->present);
-    json_decref(b->records);
-    json_decref(b->rivals);
-    json_decref(b->checked_out);
+    for (size_t i = 0; i < b->n; i++) {
+        free(b->items[i].name);
+        free(b->items[i].records);
+    }
+    free(b->items);
+    pfs_text_list_release(&b->checked_out);
     *b = (struct pfs_git_branches){0};
 }
 
@@ -217,7 +276,8 @@ int pfs_git_record(const struct pfs_git *git, const char *token, const char *bra
     if (stat(pfs_path("%s/config", git->common.s).s, &st) != 0 || st.st_uid != geteuid())
         return pfs_fail(PFS_EACCES, "%s/config isn't yours", git->common.s);
     err = configure(pfs_path("pagefs.project-%s", token).s, "true");
-    return err ? err
-               : configure(pfs_path("branch.%s.pagefs-%s", branch, token).s,
-                           pfs_path("%llu", (unsigned long long)database).s);
+    if (err)
+        return err;
+    return configure(pfs_path("branch.%s.pagefs-%s", branch, token).s,
+                     pfs_path("%llu", (unsigned long long)database).s);
 }

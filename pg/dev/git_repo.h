@@ -6,10 +6,9 @@
 #ifndef PFS_PG_DEV_GIT_REPO_H
 #define PFS_PG_DEV_GIT_REPO_H
 
-#include <jansson.h>
-
 #include "base/child.h"
 #include "base/path.h"
+#include "pg/dev/text_list.h"
 
 struct pfs_git {
     bool found;
@@ -17,13 +16,13 @@ struct pfs_git {
     struct pfs_path dir;    /* this worktree's own files; the same for the first worktree */
 };
 
-/* Find the repository. That there is none is no error. */
+/* Find the repository. Succeeds outside one, too, with git->found false. */
 int pfs_git_find(struct pfs_git *git) PFS_MUST_USE;
 
-/* Run git with these arguments. *lines, unless that is NULL, gets an array of the lines that it has
+/* Run git with these arguments. *lines, unless that is NULL, gets the lines that it has
  * printed, which the caller releases in any case.
- * Errors: PFS_ENOENT it says no, by exit status 1; PFS_EIO, with its message. */
-int pfs_git_ask(const char *const *args, json_t **lines) PFS_MUST_USE;
+ * Errors: PFS_ENOENT its exit status is 1, which means "no"; PFS_EIO, with its message. */
+int pfs_git_ask(const char *const *args, struct pfs_text_list *lines) PFS_MUST_USE;
 /* The same for one line; "" after any failure. */
 struct pfs_path pfs_git_line(const char *const *args);
 
@@ -34,16 +33,36 @@ struct pfs_git_checkout {
 /* Find out what is checked out. */
 int pfs_git_checkout(const struct pfs_git *git, struct pfs_git_checkout *out) PFS_MUST_USE;
 
-struct pfs_git_branches {
-    json_t *present;     /* name: true. With those that are checked out and have no commit yet */
-    json_t *records;     /* name: number. While git renames a branch, the old name has it */
-    json_t *rivals;      /* name: all its numbers, if `git branch -M` or `-C` has left several */
-    json_t *checked_out; /* name: its commit */
-    bool has_token;      /* this repository has had records; a new clone hasn't */
+#define PFS_GIT_COMMIT_BYTES 65 /* a SHA-256 in hexadecimal, and a '\0' */
+
+struct pfs_git_branch {
+    char *name;
+    /* It has a commit, or is checked out. Otherwise there is only a record under this name, as
+     * while git renames a branch. */
+    bool exists;
+    char head[PFS_GIT_COMMIT_BYTES]; /* its commit, if a worktree has it checked out */
+    uint64_t database;               /* the line_id in its last record; 0: it has none */
+    uint64_t *records;               /* all of them: `git branch -M` and `-C` leave several */
+    size_t n_records;
 };
-/* Read all branches. The caller releases them in any case. */
+
+struct pfs_git_branches {
+    struct pfs_git_branch *items;
+    size_t n;
+    struct pfs_text_list checked_out; /* names, in the order of the worktrees */
+    bool has_token;                   /* this repository has had records; a new clone hasn't */
+};
+
+/* Read all branches. The caller releases them in any case. Errors: PFS_EIO; PFS_ENOMEM. */
 int pfs_git_branches_read(const char *token, struct pfs_git_branches *out) PFS_MUST_USE;
 void pfs_git_branches_release(struct pfs_git_branches *b);
+
+/* What is known under a name; or NULL. */
+struct pfs_git_branch *pfs_git_branch_find(const struct pfs_git_branches *b, const char *name);
+/* Whether a branch of this name exists. */
+bool pfs_git_branch_exists(const struct pfs_git_branches *b, const char *name);
+/* The line_id that is recorded under this name; or 0. */
+uint64_t pfs_git_branch_database(const struct pfs_git_branches *b, const char *name);
 
 /* Record a branch's database. Errors: PFS_EACCES the repository is another user's; PFS_EIO. */
 int pfs_git_record(const struct pfs_git *git, const char *token, const char *branch,

@@ -1,5 +1,6 @@
 #include "tools/dev/dev_address.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <glob.h>
@@ -11,6 +12,7 @@
 #include "base/beneath.h"
 #include "base/checksum.h"
 #include "base/clock.h"
+#include "base/json_fields.h"
 #include "base/notice.h"
 #include "net/address.h"
 #include "pg/policy/listening.h"
@@ -20,25 +22,24 @@
 #define IDLE_NS    (15 * 60 * PFS_NS_PER_S)
 #define WAIT_S     60 /* for its process to begin or end */
 
-json_t *dev_address(const struct dev_project *p)
+struct pfs_dev_address *dev_address(const struct dev_project *p)
 {
-    return json_object_get(json_object_get(p->state, "addresses"), p->worktree);
+    return pfs_dev_address_find(&p->state, p->worktree);
 }
 
-static struct pfs_path join(const char *host, const json_t *address)
+static struct pfs_path join(const char *host, const struct pfs_dev_address *address)
 {
-    return pfs_path(strchr(host, ':') ? "[%s]:%u" : "%s:%u", host,
-                    (unsigned)pfs_json_uint(address, "port"));
+    return pfs_path(strchr(host, ':') ? "[%s]:%u" : "%s:%u", host, (unsigned)address->port);
 }
 
-struct pfs_path dev_address_text(const json_t *address)
+struct pfs_path dev_address_text(const struct pfs_dev_address *address)
 {
-    return join(pfs_json_string(address, "host"), address);
+    return join(address->host, address);
 }
 
-bool dev_address_is_wildcard(const json_t *address)
+bool dev_address_is_wildcard(const struct pfs_dev_address *address)
 {
-    const char *host = pfs_json_string(address, "host");
+    const char *host = address->host;
 
     return strcmp(host, "*") == 0 || strcmp(host, "0.0.0.0") == 0 || strcmp(host, "::") == 0;
 }
@@ -50,55 +51,55 @@ struct pfs_path dev_address_lock(const char *worktree)
 
 /* --- all projects ----------------------------------------------------------------------------- */
 
-typedef int address_cb(void *ctx, const char *dir, const char *worktree, const json_t *address);
+typedef int address_cb(void *ctx, const char *dir, const struct pfs_dev_address *address);
 
 /* Goes on after an error, and returns the last one. */
 static int each_address(address_cb *cb, void *ctx)
 {
+    const struct pfs_path pattern = pfs_path("%s/*/" PFS_DEV_STATE_FILE, dev_projects_dir().s);
     glob_t found = {0};
     int last = 0;
 
-    (void)glob(pfs_path("%s/*/project.json", dev_projects_dir().s).s, GLOB_PERIOD, NULL, &found);
+    (void)glob(pattern.s, GLOB_PERIOD, NULL, &found);
     for (size_t i = 0; i < found.gl_pathc; i++) {
-        const char *dir = dirname(found.gl_pathv[i]), *worktree;
-        json_t *state, *address;
+        const char *dir = dirname(found.gl_pathv[i]);
+        struct pfs_dev_state state;
 
-        if (dev_state_read(dir, &state))
+        if (pfs_dev_state_read(dir, &state)) /* that project's own commands report it */
             continue;
-        json_object_foreach(json_object_get(state, "addresses"), worktree, address) {
-            const int err = cb(ctx, dir, worktree, address);
+        for (size_t k = 0; k < state.n_addresses; k++) {
+            const int err = cb(ctx, dir, &state.addresses[k]);
 
             last = err ? err : last;
         }
-        json_decref(state);
+        pfs_dev_state_release(&state);
     }
     globfree(&found);
     return last;
 }
 
-static int note_port(void *is_promised, const char *dir, const char *worktree,
-                     const json_t *address)
+static int note_port(void *is_reserved, const char *dir, const struct pfs_dev_address *address)
 {
-    const uint64_t i = pfs_json_uint(address, "port") - FIRST_PORT;
+    const uint64_t i = address->port - FIRST_PORT;
 
-    (void)dir, (void)worktree;
+    (void)dir;
     if (i < PORTS)
-        ((bool *)is_promised)[i] = true;
+        ((bool *)is_reserved)[i] = true;
     return 0;
 }
 
-/* A port is in some .env, so it stays its worktree's while nothing listens there. */
-static int choose_port(const struct dev_project *p, json_t *address)
+/* A port stays reserved even while nothing listens on it, since some .env file has it. */
+static int choose_port(const struct dev_project *p, struct pfs_dev_address *address)
 {
     const uint64_t start = pfs_checksum(p->git.dir.s, strlen(p->git.dir.s)) % PORTS;
-    bool is_promised[PORTS] = {false};
+    bool is_reserved[PORTS] = {false};
 
-    (void)each_address(note_port, is_promised);
+    (void)each_address(note_port, is_reserved);
     for (unsigned n = 0; n < PORTS; n++) {
         const unsigned i = (unsigned)((start + n) % PORTS);
 
-        if (!is_promised[i] && !pfs_pg_port_is_bound(FIRST_PORT + i)) {
-            pfs_json_set_uint(address, "port", FIRST_PORT + i);
+        if (!is_reserved[i] && !pfs_pg_port_is_bound(FIRST_PORT + i)) {
+            address->port = FIRST_PORT + i;
             return 0;
         }
     }
@@ -120,13 +121,13 @@ static int wait_until_served(const char *project_dir, const char *lock, pid_t pi
 }
 
 /* It must not keep our output open: a shell waits for the end of $(pagefs dev up). */
-int dev_address_start(const char *project_dir, const char *worktree, const json_t *address)
+int dev_address_start(const char *project_dir, const struct pfs_dev_address *address)
 {
-    const struct pfs_path lock = dev_address_lock(worktree);
+    const struct pfs_path lock = dev_address_lock(address->worktree);
     const struct pfs_path log = pfs_path("%s/%s.log", project_dir, lock.s);
     struct pfs_child child = {.args = PFS_ARGS("pagefs", "dev", "up", "--serve"),
                               .program = PFS_SELF,
-                              .dir = pfs_json_string(address, "dir"),
+                              .dir = address->dir,
                               .in = PFS_CHILD_NULL,
                               .group = PFS_CHILD_OWN_SESSION};
     int err;
@@ -146,12 +147,9 @@ int dev_address_start(const char *project_dir, const char *worktree, const json_
     return err ? err : wait_until_served(project_dir, lock.s, child.pid, log.s);
 }
 
-static int start_if_there(void *unused, const char *dir, const char *worktree,
-                          const json_t *address)
+static int start_if_there(void *unused, const char *dir, const struct pfs_dev_address *address)
 {
-    const int err = access(pfs_json_string(address, "dir"), F_OK) == 0
-                        ? dev_address_start(dir, worktree, address)
-                        : 0;
+    const int err = access(address->dir, F_OK) == 0 ? dev_address_start(dir, address) : 0;
 
     (void)unused;
     if (err)
@@ -185,37 +183,44 @@ static int stop(const struct dev_project *p, const char *worktree)
 
 int dev_address_stop_all(const struct dev_project *p)
 {
-    const json_t *unused;
-    const char *worktree;
     int err = 0;
 
-    json_object_foreach(json_object_get(p->state, "addresses"), worktree, unused) {
-        if (!err)
-            err = stop(p, worktree);
-    }
+    for (size_t i = 0; !err && i < p->state.n_addresses; i++)
+        err = stop(p, p->state.addresses[i].worktree);
     return err;
 }
 
 /* --- its record ------------------------------------------------------------------------------- */
 
-static int set_listen(json_t *address, const char *listen)
+/* Complete --listen with what the address has. For one at 127.0.0.1:15500:
+ *
+ *     6000         127.0.0.1:6000
+ *     172.17.0.1   172.17.0.1:15500
+ *     [::1]        [::1]:15500
+ *     [::1]:6000   [::1]:6000 */
+static struct pfs_path complete_listen(const struct pfs_dev_address *address, const char *listen)
 {
     const bool is_port = !listen[strspn(listen, "0123456789")];
     const bool has_port = strchr(listen, ':') && listen[strlen(listen) - 1] != ']';
-    const struct pfs_path whole =
-        is_port    ? pfs_path("[%s]:%s", pfs_json_string(address, "host"), listen)
-        : has_port ? pfs_path("%s", listen)
-                   : pfs_path("%s:%u", listen, (unsigned)pfs_json_uint(address, "port"));
-    char host[PFS_HOST_MAX], port[8];
 
-    if (pfs_address_split(whole.s, host, port) || atoi(port) < 1 || atoi(port) > UINT16_MAX)
+    if (is_port)
+        return pfs_path("[%s]:%s", address->host, listen);
+    return has_port ? pfs_path("%s", listen) : pfs_path("%s:%u", listen, (unsigned)address->port);
+}
+
+static int set_listen(struct pfs_dev_address *address, const char *listen)
+{
+    char host[PFS_HOST_MAX], port[8];
+    const int err = pfs_address_split(complete_listen(address, listen).s, host, port);
+
+    if (err || atoi(port) < 1 || atoi(port) > UINT16_MAX)
         return pfs_fail(PFS_EINVAL, "--listen %s: must be HOST, PORT or HOST:PORT", listen);
-    pfs_json_set_text(address, "host", host);
-    pfs_json_set_uint(address, "port", (uint64_t)atoi(port));
+    PFS_SET_TEXT(address->host, host);
+    address->port = (uint64_t)atoi(port);
     return 0;
 }
 
-static int set_place(const struct dev_project *p, json_t *address)
+static int set_place(const struct dev_project *p, struct pfs_dev_address *address)
 {
     struct pfs_path top = pfs_git_line(PFS_ARGS("rev-parse", "--show-toplevel"));
 
@@ -223,76 +228,104 @@ static int set_place(const struct dev_project *p, json_t *address)
         top = pfs_path("%.*s", (int)(strlen(p->git.dir.s) - strlen("/.git")), p->git.dir.s);
     if (!*top.s)
         return pfs_fail(PFS_EINVAL, "an address belongs to a worktree: run this in one");
-    if (json_object_set_new(address, "dir", json_string(top.s)) ||
-        json_object_set_new(address, "git_dir", json_string(p->git.dir.s)))
+    if (!pfs_dev_state_can_store(top.s) || !pfs_dev_state_can_store(p->git.dir.s))
         return pfs_fail(PFS_EINVAL, "the worktree's path isn't UTF-8: rename it");
+    PFS_SET_TEXT(address->dir, top.s);
+    PFS_SET_TEXT(address->git_dir, p->git.dir.s);
     return 0;
 }
 
-static int make_new(const struct dev_project *p, json_t *address)
+static int make_new(const struct dev_project *p, struct pfs_dev_address *address)
 {
     struct pfs_pg_password secret;
     const int err = pfs_pg_password_make(&secret);
 
     if (err)
         return err;
-    pfs_json_set_text(address, "secret", secret.s);
-    pfs_json_set_text(address, "host", DEV_HOST);
-    pfs_json_set_uint(address, "idle_ns", IDLE_NS);
+    PFS_SET_TEXT(address->worktree, p->worktree);
+    PFS_SET_TEXT(address->secret, secret.s);
+    PFS_SET_TEXT(address->host, DEV_HOST);
+    address->idle_ns = IDLE_NS;
     return choose_port(p, address);
 }
 
-/* Its old process may have the port, so that ends first. */
-static int replace(struct dev_project *p, json_t *address)
+static bool has_same_settings(const struct pfs_dev_address *a, const struct pfs_dev_address *b)
 {
-    int fd, err = stop(p, p->worktree);
+    return strcmp(a->host, b->host) == 0 && a->port == b->port && a->idle_ns == b->idle_ns &&
+           strcmp(a->dir, b->dir) == 0 && strcmp(a->git_dir, b->git_dir) == 0;
+}
+
+static int check_can_listen(const struct pfs_dev_address *address)
+{
+    int fd;
+    const int err = pfs_address_listen(dev_address_text(address).s, &fd);
 
     if (!err)
-        err = pfs_address_listen(dev_address_text(address).s, &fd);
-    if (!err) {
         close(fd);
-        json_object_set(dev_section(p->state, "addresses"), p->worktree, address);
+    return err;
+}
+
+/* The old process may have the port, so it ends first. If the new address doesn't work, the old one
+ * is served again. */
+static int replace(struct dev_project *p, const struct pfs_dev_address *address)
+{
+    int err = stop(p, p->worktree);
+
+    if (!err)
+        err = check_can_listen(address);
+    if (!err)
+        err = pfs_dev_address_put(&p->state, address);
+    if (!err)
         return dev_project_save(p);
-    }
     const struct pfs_error why = pfs_err_save();
 
     if (dev_address(p))
-        (void)!dev_address_start(p->dir.s, p->worktree, dev_address(p));
+        (void)!dev_address_start(p->dir.s, dev_address(p));
     return pfs_err_restore(err, &why);
 }
 
 int dev_address_set(struct dev_project *p, const char *listen, uint64_t idle_ns)
 {
-    const json_t *old = dev_address(p);
-    json_t *address = old ? json_deep_copy(old) : json_object();
-    int err = old ? 0 : make_new(p, address);
+    const struct pfs_dev_address *old = dev_address(p);
+    struct pfs_dev_address address = {0};
+    int err = 0;
 
+    if (old)
+        address = *old;
+    else
+        err = make_new(p, &address);
     if (!err)
-        err = set_place(p, address);
+        err = set_place(p, &address);
     if (!err && listen)
-        err = set_listen(address, listen);
+        err = set_listen(&address, listen);
+    if (err)
+        return err;
     if (idle_ns)
-        pfs_json_set_uint(address, "idle_ns", idle_ns);
-    if (!err && !json_equal(address, old))
-        err = replace(p, address);
-    json_decref(address);
-    return err;
+        address.idle_ns = idle_ns;
+    if (old && has_same_settings(old, &address)) /* its clients stay connected */
+        return 0;
+    return replace(p, &address);
 }
 
 int dev_address_url(struct dev_project *p, struct dev_database *db)
 {
-    json_t *address = dev_address(p);
-    const char *host =
-        dev_address_is_wildcard(address) ? DEV_HOST : pfs_json_string(address, "host");
+    struct pfs_dev_address *address = dev_address(p);
     struct pfs_pg_password password;
-    int err = dev_login_by_socket(&db->at, db->role.s);
+    const char *host;
+    int err;
 
-    pfs_json_set_bool(dev_section(address, "roles"), db->role.s, true);
-    snprintf(password.s, sizeof(password.s), "%s", pfs_json_string(address, "secret"));
+    assert(address);
+    host = dev_address_is_wildcard(address) ? DEV_HOST : address->host;
+    PFS_SET_TEXT(password.s, address->secret);
+    err = pfs_text_list_add_once(&address->roles, db->role.s);
+    if (!err)
+        err = dev_login_by_socket(&db->at, db->role.s);
     if (!err)
         err = pfs_pg_password_mix(&password, db->role.s);
     if (!err)
         err = dev_project_save(p);
+    if (err)
+        return err;
     db->url = dev_url(db, password.s, join(host, address).s);
-    return err ? err : dev_address_start(p->dir.s, p->worktree, address);
+    return dev_address_start(p->dir.s, address);
 }

@@ -7,12 +7,12 @@
 
 #define DEV_LISTENER_FD 3 /* of that process */
 
-/* This worktree's record in the state; NULL if it has no address. */
-json_t *dev_address(const struct dev_project *p);
+/* This worktree's address; or NULL. */
+struct pfs_dev_address *dev_address(const struct dev_project *p);
 /* Where it listens, as HOST:PORT. */
-struct pfs_path dev_address_text(const json_t *address);
+struct pfs_path dev_address_text(const struct pfs_dev_address *address);
 /* Whether it listens on all addresses of this machine. */
-bool dev_address_is_wildcard(const json_t *address);
+bool dev_address_is_wildcard(const struct pfs_dev_address *address);
 /* The name of the lock that its process holds. */
 struct pfs_path dev_address_lock(const char *worktree);
 
@@ -23,8 +23,7 @@ int dev_address_set(struct dev_project *p, const char *listen, uint64_t idle_ns)
 int dev_address_url(struct dev_project *p, struct dev_database *db) PFS_MUST_USE;
 
 /* Start the process of any project's address, unless it runs. */
-int dev_address_start(const char *project_dir, const char *worktree,
-                      const json_t *address) PFS_MUST_USE;
+int dev_address_start(const char *project_dir, const struct pfs_dev_address *address) PFS_MUST_USE;
 /* Start those of all projects, without mounting them. */
 int dev_address_start_all(void) PFS_MUST_USE;
 /* End the processes of all worktrees of this project. */
@@ -32,9 +31,9 @@ int dev_address_stop_all(const struct dev_project *p) PFS_MUST_USE;
 
 /* --- dev_serve.c ------------------------------------------------------------------------------ */
 
-/* Be that process, for the working directory. */
+/* Serve the working directory's address, until a signal arrives or the worktree is gone. */
 int dev_serve(void) PFS_MUST_USE;
-/* Be its child, which finds the server of what is checked out, and prints the answer for it.
+/* In a child of that process: find the server of what is checked out, and print the route.
  * wakes: create and start it if necessary. */
 int dev_resolve(bool wakes) PFS_MUST_USE;
 

@@ -1,6 +1,7 @@
 #include "tools/dev/dev_branch.h"
 
-#include <stdlib.h>
+#include <assert.h>
+#include <inttypes.h>
 #include <string.h>
 
 #include "base/bytes.h"
@@ -8,15 +9,14 @@
 #include "base/clock.h"
 #include "base/notice.h"
 #include "base/timetext.h"
-#include "fs/client/client.h"
 #include "pg/cluster/run_tool.h"
-#include "pg/dev/dev_rules.h"
 #include "pg/policy/listening.h"
 #include "tools/cli/moment.h"
 #include "tools/dev/dev_database.h"
 
 #define FIRST_PORT 5500 /* these are among the ports that `pg start` lets a branch keep */
 #define PORTS      500
+#define RETIRED_NS (60 * PFS_NS_PER_S) /* until a retired branch expires */
 #define DAY_NS     (86400 * PFS_NS_PER_S)
 
 /* --- names ------------------------------------------------------------------------------------ */
@@ -26,154 +26,92 @@ struct pfs_path dev_root(const struct dev_project *p, const char *branch)
     return pfs_path("%s/branches/%s", p->mount.s, branch);
 }
 
-/* --- kinds of branches ------------------------------------------------------------------------ */
-
-json_t *dev_branches(const struct dev_project *p)
+bool dev_branch_exists(const struct dev_project *p, const char *branch)
 {
-    return json_incref(json_object_get(p->place.list, "branches"));
+    return pfs_dev_branch_named(&p->catalog, branch) != NULL;
 }
 
-bool dev_is_database(const json_t *branch)
+int dev_branch_get(const struct dev_project *p, const char *branch, struct pfs_dev_branch *out)
 {
-    return strcmp(pfs_json_string(branch, "purpose"), "user") == 0 &&
-           !pfs_json_bool(branch, "default") && !pfs_json_uint(branch, "expires_ns");
-}
+    const struct pfs_dev_branch *found = pfs_dev_branch_named(&p->catalog, branch);
 
-bool dev_is_retired(const json_t *branch)
-{
-    const uint64_t expires_ns = pfs_json_uint(branch, "expires_ns");
-
-    return expires_ns && (*pfs_json_string(branch, "name") == '~' || expires_ns <= pfs_wall_ns());
-}
-
-static struct pfs_path key_of(const json_t *branch, const char *field)
-{
-    return pfs_path("%llu", (unsigned long long)pfs_json_uint(branch, field));
-}
-
-json_t *dev_record(struct dev_project *p, const json_t *branch)
-{
-    if (!dev_is_database(branch))
-        return NULL;
-    return dev_section(dev_section(p->state, "databases"), key_of(branch, "line_id").s);
-}
-
-int dev_change(struct dev_project *p, json_t *request)
-{
-    const int err = pfs_client_ask_new(p->place.volume, request, NULL);
-
-    return err ? err : pfs_pg_place_refresh(&p->place);
+    *out = found ? *found : (struct pfs_dev_branch){0};
+    return found ? 0 : pfs_fail(PFS_ENOENT, "there is no branch %s", branch);
 }
 
 /* --- points ----------------------------------------------------------------------------------- */
 
-const char *dev_import_point(const struct dev_project *p)
+/* An import stores its choices last. */
+bool dev_has_import(const struct dev_project *p)
 {
-    const json_t *names =
-        json_object_get(pfs_pg_place_branch(&p->place, PFS_DEV_IMPORTED), "snapshots");
+    return pfs_exists(dev_root(p, PFS_DEV_IMPORTED).s, PFS_DEV_CHOICES_FILE);
+}
 
-    for (size_t i = 0; i < json_array_size(names); i++)
-        if (strcmp(json_string_value(json_array_get(names, i)), DEV_LAST_IMPORT) == 0)
-            return DEV_LAST_IMPORT;
-    return PFS_DEV_IMPORTED;
+static bool had_import_at(const struct dev_project *p, const char *point)
+{
+    const struct pfs_path file = pfs_path("%s:" PFS_DEV_CHOICES_FILE, point);
+    char line[8];
+
+    return pfs_pg_tool_last_line(NULL, PFS_ARGS(PFS_SELF, "cat", "-V", p->place.volume, file.s),
+                                 line, sizeof(line));
 }
 
 int dev_check_origin(const struct dev_project *p, const char *point)
 {
-    const char *volume = p->place.volume;
-    char line[8];
     int err;
 
-    if (!pfs_exists(dev_root(p, PFS_DEV_IMPORTED).s, "dev.json"))
+    if (!dev_has_import(p))
         return pfs_fail(PFS_ENOENT, "no import is complete yet: run `pagefs dev init DUMP`");
-    err = pfs_client_ask_new(
-        volume, json_pack("{s:s, s:o}", "op", "resolve", "point", pfs_json_text(point)), NULL);
-    if (err || pfs_pg_tool_last_line(
-                   NULL, PFS_ARGS(PFS_SELF, "cat", "-V", volume, pfs_path("%s:dev.json", point).s),
-                   line, sizeof(line)))
+    err = dev_volume_resolve(p, point);
+    if (err)
         return err;
-    return pfs_fail(PFS_ENOENT, "there was no database at %s: choose a time after the import",
-                    pfs_dev_name_of(point).s);
+    if (!had_import_at(p, point))
+        return pfs_fail(PFS_ENOENT, "there was no database at %s: choose a time after the import",
+                        pfs_dev_name_of(point).s);
+    return 0;
 }
 
-/* Find the branch that had a database's name at a moment; with PFS_DEV_BEFORE_ALL, the first. */
-static int find_holder(const struct dev_project *p, const json_t *of, uint64_t ns,
-                       const json_t **holder)
+/* Parse "-10min" or an absolute time. False for a transaction or an LSN. */
+static bool parse_time(const char *text, uint64_t now_ns, uint64_t *time_ns)
 {
-    const json_t *all = json_object_get(p->place.list, "branches");
-    const json_t *record =
-        json_object_get(json_object_get(p->state, "databases"), key_of(of, "line_id").s);
-    const uint64_t line = pfs_json_uint(of, "line_id");
-    struct pfs_dev_era *eras = calloc(json_array_size(all), sizeof(*eras));
+    uint64_t age_ns;
 
-    for (size_t i = 0; eras && i < json_array_size(all); i++) {
-        const json_t *b = json_array_get(all, i);
-
-        eras[i].begin_ns = UINT64_MAX;
-        if (pfs_json_uint(b, "line_id") == line && *pfs_json_string(b, "name"))
-            eras[i] = (struct pfs_dev_era){
-                .begin_ns = pfs_json_uint(b, "created_ns"),
-                .end_ns = pfs_json_uint(json_object_get(record, "ended"), key_of(b, "id").s),
-                .is_first = pfs_json_uint(b, "id") == line};
+    if (*text == '-' && pfs_duration_parse(text + 1, 0, &age_ns) == 0) {
+        *time_ns = now_ns - pfs_min64(age_ns, now_ns);
+        return true;
     }
-    const int i = eras ? pfs_dev_era_at(eras, json_array_size(all), ns) : PFS_DEV_NOT_KEPT;
-
-    *holder = i >= 0 ? json_array_get(all, (size_t)i) : pfs_pg_place_branch_by_id(&p->place, line);
-    free(eras);
-    return i;
+    return pfs_time_parse(text, time_ns) == 0;
 }
 
-/* Before a database was made, its past is its parent's, which may have been reset, too. */
-static const json_t *holder_at(const struct dev_project *p, const json_t *branch, uint64_t ns)
-{
-    const json_t *holder, *parent;
-    int era;
-
-    while ((era = find_holder(p, branch, ns, &holder)) == PFS_DEV_BEFORE_ALL) {
-        parent = pfs_pg_place_branch_by_id(&p->place, pfs_json_uint(holder, "parent_id"));
-        if (!parent || pfs_json_uint(parent, "created_ns") <= ns)
-            break;
-        branch = parent;
-    }
-    return era == PFS_DEV_NOT_KEPT ? NULL : holder;
-}
-
-int dev_past_point(struct dev_project *p, const char *branch, const char *when,
+int dev_past_point(const struct dev_project *p, const char *branch, const char *when,
                    struct pfs_path *point)
 {
-    const json_t *now = pfs_pg_place_branch(&p->place, branch), *then;
+    const struct pfs_dev_branch *now = pfs_dev_branch_named(&p->catalog, branch), *then;
     const uint64_t now_ns = pfs_wall_ns();
-    struct pfs_path plain;
     uint64_t ns;
     const int err = cmd_point(p->place.volume, pfs_path("%s@%s", branch, when).s, "", false, point);
 
     if (err || !now)
         return err;
-    plain = pfs_path("%s", point->s + strlen(branch) + 1);
-    if (*plain.s == '-' && pfs_duration_parse(plain.s + 1, 0, &ns) == 0)
-        ns = now_ns - pfs_min64(ns, now_ns);
-    else if (pfs_time_parse(plain.s, &ns)) /* a transaction or an LSN */
+    /* Only a time before this branch was made can lead to another one. */
+    if (!parse_time(point->s + strlen(branch) + strlen("@"), now_ns, &ns) || ns >= now->created_ns)
         return 0;
-    if (ns >= pfs_json_uint(now, "created_ns"))
-        return 0;
-    then = holder_at(p, now, ns);
+    then = pfs_dev_branch_at(&p->catalog, &p->state, now->line_id, ns);
     if (!then)
         return pfs_fail(PFS_ERANGE,
                         "%s was reset after %s, and its data of that time is no longer kept: "
                         "`pagefs dev list` shows what is",
                         pfs_dev_name_of(branch).s, pfs_time_print(ns).s);
-    *point = pfs_path("%s@%s", pfs_json_string(then, "name"), pfs_time_print(ns).s);
+    *point = pfs_path("%s@%s", then->name, pfs_time_print(ns).s);
     return 0;
 }
 
 /* --- making and replacing --------------------------------------------------------------------- */
 
-static bool is_promised(const struct dev_project *p, unsigned port)
+static bool is_reserved(const struct dev_project *p, unsigned port)
 {
-    const json_t *branches = json_object_get(p->place.list, "branches");
-
-    for (size_t i = 0; i < json_array_size(branches); i++)
-        if (pfs_json_uint(json_array_get(branches, i), "port") == port)
+    for (size_t i = 0; i < p->catalog.n_branches; i++)
+        if (p->catalog.branches[i].port == port)
             return true;
     return false;
 }
@@ -186,16 +124,10 @@ static unsigned new_port(const struct dev_project *p)
     for (unsigned i = 0; i < PORTS; i++) {
         const unsigned port = FIRST_PORT + (start + i) % PORTS;
 
-        if (!is_promised(p, port) && !pfs_pg_port_is_bound(port))
+        if (!is_reserved(p, port) && !pfs_pg_port_is_bound(port))
             return port;
     }
     return 0;
-}
-
-static int set_number(struct dev_project *p, const char *branch, const char *field, uint64_t value)
-{
-    return dev_change(p, json_pack("{s:s, s:s, s:I}", "op", "branch.set", "name", branch, field,
-                                   (json_int_t)value));
 }
 
 int dev_branch_create(struct dev_project *p, const char *branch, const char *from)
@@ -203,48 +135,47 @@ int dev_branch_create(struct dev_project *p, const char *branch, const char *fro
     int err = dev_check_origin(p, from);
 
     if (!err)
-        err = dev_change(p, json_pack("{s:s, s:o, s:o}", "op", "branch.create", "name",
-                                      pfs_json_text(branch), "from", pfs_json_text(from)));
-    return err ? err : set_number(p, branch, "port", new_port(p));
+        err = dev_volume_create(p, branch, from, 0);
+    return err ? err : dev_volume_set_port(p, branch, new_port(p));
 }
 
 /* A database's past lasts as long as the volume's history, but at least a day, at most a year. */
-static uint64_t kept_span(const struct dev_project *p)
+static uint64_t kept_span_ns(const struct dev_project *p)
 {
-    json_t *reply = NULL;
-    const int err = pfs_client_ask_new(p->place.volume, json_pack("{s:s}", "op", "keep"), &reply);
-    const uint64_t ns = err ? 0 : pfs_json_uint(reply, "keep_ns");
+    struct pfs_dev_retention retention;
 
-    json_decref(reply);
-    return pfs_min64(pfs_max64(ns, DAY_NS), 365 * DAY_NS);
+    if (dev_volume_retention(p, &retention))
+        return DAY_NS;
+    return pfs_min64(pfs_max64(retention.keep_ns, DAY_NS), 365 * DAY_NS);
+}
+
+/* The old branch ended when the new one began. The catalog forgets that time when the new one is
+ * deleted in its turn, and pfs_dev_branch_at() needs it then. */
+static int record_reset(const struct dev_project *p, const char *branch, uint64_t old_id)
+{
+    const struct pfs_dev_branch *now = pfs_dev_branch_named(&p->catalog, branch);
+    struct pfs_dev_record *record = dev_record_of(p, now);
+
+    if (!record) /* as when the import is upgraded */
+        return 0;
+    return pfs_dev_record_add_reset(record, (struct pfs_dev_reset){old_id, now->created_ns});
 }
 
 static int replace(struct dev_project *p, const char *branch, const char *from, bool adopts,
                    struct pfs_path *kept)
 {
-    const struct pfs_path old_id = key_of(pfs_pg_place_branch(&p->place, branch), "id");
-    json_t *reply = NULL;
-    int err = dev_check_origin(p, from);
+    struct pfs_dev_branch old;
+    int err = dev_branch_get(p, branch, &old);
 
+    if (!err) /* before the server stops, so that a wrong point changes nothing */
+        err = dev_check_origin(p, from);
     if (!err)
         err = dev_server_stop(p, branch);
     if (!err)
-        err = pfs_client_ask_new(p->place.volume,
-                                 json_pack("{s:s, s:s, s:o, s:b}", "op", "branch.reset", "name",
-                                           branch, "to", pfs_json_text(from), "adopt", adopts),
-                                 &reply);
-    *kept = pfs_path("%s", pfs_json_string(reply, "kept_as"));
-    json_decref(reply);
+        err = dev_volume_reset(p, branch, from, adopts, kept);
     if (!err)
-        err = set_number(p, kept->s, "expires_ns", pfs_wall_ns() + kept_span(p));
-    if (err)
-        return err;
-    const json_t *now = pfs_pg_place_branch(&p->place, branch);
-
-    if (dev_is_database(now))
-        pfs_json_set_uint(dev_section(dev_record(p, now), "ended"), old_id.s,
-                          pfs_json_uint(now, "created_ns"));
-    return 0;
+        err = dev_volume_expire(p, kept->s, pfs_wall_ns() + kept_span_ns(p));
+    return err ? err : record_reset(p, branch, old.id);
 }
 
 int dev_branch_replace(struct dev_project *p, const char *branch, const char *from,
@@ -266,9 +197,7 @@ static int rename_stopped(struct dev_project *p, const char *branch, const char 
 {
     const int err = dev_server_stop(p, branch);
 
-    return err ? err
-               : dev_change(p, json_pack("{s:s, s:s, s:s}", "op", "branch.rename", "name", branch,
-                                         "to", to));
+    return err ? err : dev_volume_rename(p, branch, to);
 }
 
 int dev_branch_set_aside(struct dev_project *p, const char *branch)
@@ -279,7 +208,7 @@ int dev_branch_set_aside(struct dev_project *p, const char *branch)
 
     do
         to = pfs_dev_branch_of(pfs_path("%s~%u", pfs_dev_name_of(branch).s, ++n).s);
-    while (pfs_pg_place_branch(&p->place, to.s));
+    while (dev_branch_exists(p, to.s));
     err = rename_stopped(p, branch, to.s);
     if (!err)
         pfs_notice("%s is another git branch now; the database of the earlier one is kept as %s",
@@ -289,53 +218,54 @@ int dev_branch_set_aside(struct dev_project *p, const char *branch)
 
 int dev_branch_rename(struct dev_project *p, const char *branch, const char *to)
 {
-    const int err = pfs_pg_place_branch(&p->place, to) ? dev_branch_set_aside(p, to) : 0;
+    const int err = dev_branch_exists(p, to) ? dev_branch_set_aside(p, to) : 0;
 
     return err ? err : rename_stopped(p, branch, to);
 }
 
-/* Each undo leaves one. */
 int dev_branch_drop_snapshots(struct dev_project *p, const char *branch)
 {
-    json_t *names =
-        json_incref(json_object_get(pfs_pg_place_branch(&p->place, branch), "snapshots"));
-    int err = 0;
+    struct pfs_dev_catalog all;
+    int err = pfs_dev_catalog_copy(&p->catalog, &all);
+    const struct pfs_dev_branch *of = pfs_dev_branch_named(&all, branch);
 
-    for (size_t i = 0; !err && i < json_array_size(names); i++)
-        err = dev_change(
-            p, json_pack("{s:s, s:O}", "op", "snapshot.delete", "name", json_array_get(names, i)));
-    json_decref(names);
+    for (size_t i = 0; !err && of && i < all.n_snapshots; i++)
+        if (all.snapshots[i].branch_id == of->id)
+            err = dev_volume_delete_snapshot(p, all.snapshots[i].name);
+    pfs_dev_catalog_release(&all);
     return err;
 }
 
-/* It keeps no history, and the volume deletes it as soon as nothing depends on it. No name of a git
- * branch has a tilde. */
+/* The volume deletes it as soon as nothing depends on it. Until then it has a name such as "~17",
+ * which no git branch can have. */
 static int retire(struct dev_project *p, const char *branch)
 {
-    const struct pfs_path name =
-        pfs_path("~%s", key_of(pfs_pg_place_branch(&p->place, branch), "id").s);
-    const int err = dev_change(
-        p, json_pack("{s:s, s:s, s:I, s:i, s:i}", "op", "branch.set", "name", branch, "expires_ns",
-                     (json_int_t)(pfs_wall_ns() + 60 * PFS_NS_PER_S), "keep_ns", 1, "port", 0));
+    struct pfs_dev_branch b;
+    struct pfs_path name;
+    int err = dev_branch_get(p, branch, &b);
 
-    return err || strcmp(name.s, branch) == 0 ? err : rename_stopped(p, branch, name.s);
+    if (!err)
+        err = dev_volume_retire(p, branch, pfs_wall_ns() + RETIRED_NS);
+    if (err)
+        return err;
+    name = pfs_path("~%" PRIu64, b.id);
+    if (strcmp(name.s, branch) == 0) /* it was retired before */
+        return 0;
+    return rename_stopped(p, branch, name.s);
 }
 
 int dev_branch_remove(struct dev_project *p, const char *branch)
 {
-    json_t *lineage = NULL;
-    int err = dev_server_stop(p, branch);
+    bool is_needed;
+    int err;
 
+    assert(strcmp(branch, PFS_DEV_IMPORTED) != 0); /* no database's name leads to it */
+    err = dev_server_stop(p, branch);
     if (!err)
         err = dev_branch_drop_snapshots(p, branch);
     if (!err)
-        err = pfs_client_ask_new(p->place.volume,
-                                 json_pack("{s:s, s:s}", "op", "branch.lineage", "name", branch),
-                                 &lineage);
-    const bool is_needed = pfs_json_bool(lineage, "needed");
-
-    json_decref(lineage);
-    if (err || is_needed)
-        return err ? err : retire(p, branch);
-    return dev_change(p, json_pack("{s:s, s:s}", "op", "branch.delete", "name", branch));
+        err = dev_volume_is_needed(p, branch, &is_needed);
+    if (err)
+        return err;
+    return is_needed ? retire(p, branch) : dev_volume_delete(p, branch);
 }

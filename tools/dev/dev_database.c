@@ -5,21 +5,25 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/json_fields.h"
 #include "pg/instance/branch_servers.h"
 
 #define SETTLE_S 120 /* for a server that is starting or stopping */
 
-json_t *dev_choices_load(const struct dev_project *p, const char *branch)
+int dev_choices_require(const struct dev_project *p, const char *branch,
+                        struct pfs_dev_choices *out)
 {
-    return json_load_file(pfs_path("%s/dev.json", dev_root(p, branch).s).s, 0, NULL);
+    const struct pfs_path root = dev_root(p, branch);
+    const int err = pfs_dev_choices_read(root.s, out);
+
+    if (err || *out->secret)
+        return err;
+    return pfs_fail(PFS_EINVAL, "%s/%s can't be read: run `pagefs dev reset`", root.s,
+                    PFS_DEV_CHOICES_FILE);
 }
 
-int dev_choices_save(const struct dev_project *p, const char *branch, const json_t *choices)
-{
-    return dev_json_write(dev_root(p, branch).s, "dev.json", choices);
-}
-
-/* Root's own directory may be closed to the cluster's owner. */
+/* Root's own directory may be closed to the cluster's owner. A socket's path is limited to 107
+ * bytes, and Postgres parses the setting as a list. */
 const char *dev_socket_dir(void)
 {
     const char *dir = geteuid() == 0 ? NULL : getenv("TMPDIR");
@@ -52,7 +56,7 @@ int dev_server_stop(const struct dev_project *p, const char *branch)
     return server.pid ? pfs_pg_servers_stop(dev_root(p, branch).s, "/data", &server, SIGINT) : 0;
 }
 
-/* An address doesn't wait for the server that it puts to sleep. */
+/* An address doesn't wait for an idle server to stop, so that may still be shutting down. */
 static void wait_until_settled(const struct dev_project *p, const char *branch,
                                struct pfs_pg_server *out)
 {
@@ -71,8 +75,10 @@ int dev_cluster_find(const struct dev_project *p, const char *branch, const char
 {
     const int err = pfs_pg_cluster_find(dev_root(p, branch).s, "data", c);
 
-    if (err || (*bindir && pfs_pg_cluster_programs(c, bindir) == 0))
+    if (err)
         return err;
+    if (*bindir && pfs_pg_cluster_programs(c, bindir) == 0)
+        return 0;
     if (pfs_pg_cluster_programs(c, NULL) == 0)
         return 0;
     return pfs_fail(
@@ -96,7 +102,7 @@ int dev_server_start(const struct dev_project *p, const char *branch, const char
     if (out->server.pid && !out->server.lost)
         return 0;
     out->server.pid = 0;
-    err = dev_server_stop(p, branch);
+    err = dev_server_stop(p, branch); /* one that has lost its mount */
     if (!err)
         err = pfs_pg_settings_add_list(
             &o.settings, PFS_ARGS(("listen_addresses=" DEV_HOST),
@@ -110,53 +116,64 @@ int dev_server_start(const struct dev_project *p, const char *branch, const char
     return err;
 }
 
-bool dev_server_is_pinned(struct dev_project *p, const char *branch)
+bool dev_server_is_pinned(const struct dev_project *p, const char *branch)
 {
-    const json_t *record = dev_record(p, pfs_pg_place_branch(&p->place, branch));
+    const struct pfs_dev_record *record = dev_record_named(p, branch);
     struct pfs_pg_server server;
 
     dev_server_status(p, branch, &server);
-    return server.ready &&
-           pfs_json_uint(json_object_get(record, "sleeper"), "pid") != (uint64_t)server.pid;
+    if (!server.ready)
+        return false;
+    return !record || record->on_demand.pid != (uint64_t)server.pid;
 }
 
 /* --- the database ----------------------------------------------------------------------------- */
 
-static void note_sleeper(struct dev_project *p, const struct dev_database *db, bool is_pinned)
+/* Note whether this worktree's address may stop the server when it is idle. */
+static void record_server(const struct dev_project *p, const struct dev_database *db,
+                          bool is_pinned, struct pfs_dev_on_demand *out)
 {
-    json_t *record = dev_record(p, pfs_pg_place_branch(&p->place, db->branch.s));
-
+    *out = (struct pfs_dev_on_demand){0};
     if (is_pinned)
-        json_object_del(record, "sleeper");
-    else
-        json_object_set_new(record, "sleeper",
-                            json_pack("{s:s, s:s, s:i}", "worktree", p->worktree, "branch",
-                                      db->branch.s, "pid", (int)db->at.server.pid));
+        return;
+    PFS_SET_TEXT(out->worktree, p->worktree);
+    PFS_SET_TEXT(out->branch, db->branch.s);
+    out->pid = (uint64_t)db->at.server.pid;
+}
+
+/* A name that had to be guessed is stored, so that the URL stays the same. */
+static int log_in(const struct dev_project *p, struct dev_database *db,
+                  struct pfs_dev_choices *choices)
+{
+    const bool guesses_database = !*db->database.s && !*choices->database;
+    const bool guesses_role = !*db->role.s && !*choices->role;
+    int err = dev_login(&db->at, choices, db);
+
+    if (guesses_database)
+        PFS_SET_TEXT(choices->database, db->database.s);
+    if (guesses_role)
+        PFS_SET_TEXT(choices->role, db->role.s);
+    if (!err && (guesses_database || guesses_role))
+        err = pfs_dev_choices_save(dev_root(p, db->branch.s).s, choices);
+    return err;
 }
 
 int dev_database_start(struct dev_project *p, struct dev_database *db)
 {
     const char *branch = db->branch.s;
     const bool is_pinned = db->pins || dev_server_is_pinned(p, branch);
-    const char *first_name =
-        pfs_json_string(dev_record(p, pfs_pg_place_branch(&p->place, branch)), "first_name");
-    json_t *choices = dev_choices_load(p, branch);
-    const size_t n_recorded = json_object_size(choices);
-    int err = 0;
+    struct pfs_dev_record *record = dev_record_named(p, branch); /* a kept state has none */
+    struct pfs_dev_choices choices;
+    int err = dev_choices_require(p, branch, &choices);
 
-    db->first_name = pfs_path("%s", *first_name ? first_name : branch);
+    db->first_name = pfs_path("%s", record && *record->first_name ? record->first_name : branch);
     dev_forget_environment();
-    if (!*pfs_json_string(choices, "secret"))
-        err = pfs_fail(PFS_EINVAL, "%s/dev.json can't be read: run `pagefs dev reset`",
-                       dev_root(p, branch).s);
     if (!err)
-        err = dev_server_start(p, branch, pfs_json_string(choices, "bindir"), &db->at);
-    if (!err) {
-        note_sleeper(p, db, is_pinned);
-        err = dev_login(&db->at, choices, db);
-    }
-    if (!err && json_object_size(choices) > n_recorded)
-        err = dev_choices_save(p, branch, choices);
-    json_decref(choices);
+        err = dev_server_start(p, branch, choices.bindir, &db->at);
+    if (!err && record)
+        record_server(p, db, is_pinned, &record->on_demand);
+    if (!err)
+        err = log_in(p, db, &choices);
+    pfs_dev_choices_release(&choices);
     return err;
 }

@@ -3,13 +3,14 @@
 #define PFS_TOOLS_DEV_DEV_DATABASE_H
 
 #include "pg/cluster/passwords.h"
+#include "pg/dev/dev_choices.h"
 #include "pg/instance/branch_start.h"
 #include "tools/dev/dev_branch.h"
 
-/* A branch's dev.json, which the caller releases; or NULL. And the reverse. */
-json_t *dev_choices_load(const struct dev_project *p, const char *branch);
-int dev_choices_save(const struct dev_project *p, const char *branch,
-                     const json_t *choices) PFS_MUST_USE;
+/* Read the choices of a branch that must have some. Release them in any case.
+ * Errors: PFS_EINVAL they are missing or damaged. */
+int dev_choices_require(const struct dev_project *p, const char *branch,
+                        struct pfs_dev_choices *out) PFS_MUST_USE;
 
 /* A directory for sockets, with a short path. */
 const char *dev_socket_dir(void);
@@ -19,7 +20,7 @@ void dev_forget_environment(void);
 /* Find a branch's cluster, with its programs: in bindir if they are there, and else anywhere. */
 int dev_cluster_find(const struct dev_project *p, const char *branch, const char *bindir,
                      struct pfs_pg_cluster *c) PFS_MUST_USE;
-/* Look for its server. */
+/* Find out whether it has a server, and in which state. */
 void dev_server_status(const struct dev_project *p, const char *branch, struct pfs_pg_server *out);
 /* Start it, unless it runs. */
 int dev_server_start(const struct dev_project *p, const char *branch, const char *bindir,
@@ -27,12 +28,12 @@ int dev_server_start(const struct dev_project *p, const char *branch, const char
 /* Stop it, if it has one. */
 int dev_server_stop(const struct dev_project *p, const char *branch) PFS_MUST_USE;
 /* Whether it has one that runs until the user stops it. */
-bool dev_server_is_pinned(struct dev_project *p, const char *branch);
+bool dev_server_is_pinned(const struct dev_project *p, const char *branch);
 
 struct dev_database {
     struct pfs_path branch;
     struct pfs_path database, role; /* "": the recorded ones, or else guessed */
-    bool pins; /* its own URL is given out, so no address may put its server to sleep */
+    bool pins; /* its own URL is given out, so no address may stop its idle server */
 
     /* Results. */
     struct pfs_path first_name; /* of its branch; the password depends on it */
@@ -46,9 +47,9 @@ int dev_database_start(struct dev_project *p, struct dev_database *db) PFS_MUST_
 
 /* --- dev_login.c ------------------------------------------------------------------------------ */
 
-/* Find the database and the role, give that its password, and make the URL. What is guessed is
- * added to the choices. */
-int dev_login(const struct pfs_pg_started *at, json_t *choices,
+/* Give the role its password, and make the URL. A name that db lacks is taken from the choices, or
+ * else guessed from the data. */
+int dev_login(const struct pfs_pg_started *at, const struct pfs_dev_choices *choices,
               struct dev_database *db) PFS_MUST_USE;
 /* Let this user log in as a role by the server's socket, without a password. */
 int dev_login_by_socket(const struct pfs_pg_started *at, const char *role) PFS_MUST_USE;

@@ -1,310 +1,268 @@
-/* Gathers the facts about each database, and does what pg/dev/dev_rules.h decides. git tells nobody
- * of a change, so each command, and each address, begins with this. */
-#include <stdlib.h>
+/* Gathers the facts about each database, and does what pg/dev/dev_rules.h decides. git doesn't
+ * announce its changes, so every command, and every search for an address's route, begins here. */
+#include <assert.h>
 #include <string.h>
-#include <unistd.h>
 
+#include "base/json_fields.h"
 #include "base/notice.h"
-#include "pg/dev/dev_rules.h"
 #include "pg/dev/git_origin.h"
+#include "tools/dev/dev_cleanup.h"
 #include "tools/dev/dev_database.h"
-#include "tools/dev/dev_git.h"
 
-/* --- git branches ----------------------------------------------------------------------------- */
+/* --- reading git ------------------------------------------------------------------------------ */
 
-struct found {
-    struct pfs_dev_facts facts;
-    const char *namesake, *other; /* names of git branches */
-};
-
-/* branches: for each git branch's name, that of its branch in the volume. */
-static struct found find_facts(struct dev_project *p, const json_t *database, json_t *branches)
+static int provide_token(struct pfs_dev_state *state)
 {
-    struct found f = {.facts = {.tie = pfs_json_uint(dev_record(p, database), "tie"),
-                                .goes_by_identity = dev_goes_by_identity(p)}};
-    const json_t *branch;
-    const char *name;
-
-    json_object_foreach(branches, name, branch) {
-        const bool has_it =
-            pfs_json_uint(p->branches.records, name) == pfs_json_uint(database, "line_id");
-
-        if (json_equal(branch, json_object_get(database, "name"))) {
-            f.namesake = name;
-            f.facts.namesake_has_it = has_it;
-        } else if (has_it) {
-            f.other = name;
-        }
-    }
-    f.facts.has_namesake = f.namesake != NULL;
-    f.facts.another_has_it = f.other != NULL;
-    return f;
-}
-
-/* If git's configuration can't be written, the name alone has to do. */
-static void tie(struct dev_project *p, json_t *record, const char *name, uint64_t line)
-{
-    const bool is_tied =
-        dev_project_save(p) == 0 &&
-        pfs_git_record(&p->git, pfs_json_string(p->state, "token"), name, line) == 0;
-
-    pfs_json_set_uint(record, "tie", is_tied ? PFS_DEV_TIED : PFS_DEV_UNTIED);
-}
-
-static int rename_for(struct dev_project *p, const char *branch, const char *name)
-{
-    struct dev_database db = {.branch = pfs_dev_branch_of(name),
-                              .pins = dev_server_is_pinned(p, branch)};
-    json_t *record = dev_record(p, pfs_pg_place_branch(&p->place, branch));
+    struct pfs_pg_password random;
     int err;
 
-    if (!json_object_get(record, "first_name"))
-        pfs_json_set_text(record, "first_name", branch);
-    if ((err = dev_project_save(p)) || (err = dev_branch_rename(p, branch, db.branch.s)))
-        return err;
-    pfs_notice("the database of %s goes with its git branch, to %s", pfs_dev_name_of(branch).s,
-               name);
-    if (db.pins && dev_database_start(p, &db)) /* its own URL stays valid */
-        pfs_notice("warning: %s", pfs_err_message());
-    return 0;
-}
-
-static int carry_out(struct dev_project *p, const json_t *database, const struct found *f)
-{
-    const struct pfs_path branch = pfs_path("%s", pfs_json_string(database, "name"));
-    json_t *record = dev_record(p, database);
-    int err = 0;
-
-    switch (pfs_dev_fate_of(&f->facts)) {
-    case PFS_DEV_STAYS:
-        break;
-    case PFS_DEV_IS_CLAIMED:
-        pfs_json_set_uint(record, "tie", PFS_DEV_TIED);
-        break;
-    case PFS_DEV_GETS_RECORD:
-        tie(p, record, f->namesake, pfs_json_uint(database, "line_id"));
-        break;
-    case PFS_DEV_IS_RENAMED:
-        return rename_for(p, branch.s, f->other);
-    case PFS_DEV_IS_ORPHANED:
-    case PFS_DEV_IS_SET_ASIDE:
-        err = f->namesake ? dev_branch_set_aside(p, branch.s) : dev_server_stop(p, branch.s);
-        if (!err)
-            pfs_json_set_uint(record, "tie", PFS_DEV_ORPHANED);
-        break;
-    }
-    return err;
-}
-
-static int settle_all(struct dev_project *p, json_t *branches, bool only_renames)
-{
-    json_t *all = dev_branches(p);
-    int err = 0;
-
-    for (size_t i = 0; !err && i < json_array_size(all); i++) {
-        /* It may have been set aside for an earlier one. */
-        const json_t *database =
-            pfs_pg_place_branch_by_id(&p->place, pfs_json_uint(json_array_get(all, i), "id"));
-
-        if (!dev_is_database(database))
-            continue;
-        const struct found f = find_facts(p, database, branches);
-
-        if (!only_renames || pfs_dev_fate_of(&f.facts) == PFS_DEV_IS_RENAMED)
-            err = carry_out(p, database, &f);
-    }
-    json_decref(all);
-    return err;
-}
-
-/* Without a record, the reflog tells of a rename: for a database of an earlier release, and while
- * git has renamed the branch but not yet its record. */
-static int follow_unrecorded_rename(struct dev_project *p, const char *name)
-{
-    if (json_object_get(p->branches.records, name) ||
-        pfs_pg_place_branch(&p->place, pfs_dev_branch_of(name).s))
+    if (*state->token)
         return 0;
-    json_t *former = pfs_git_former_names(name);
-    int err = 0;
-
-    for (size_t i = 0; i < json_array_size(former); i++) {
-        const char *old = json_string_value(json_array_get(former, i));
-        const struct pfs_path branch = pfs_dev_branch_of(old);
-        const json_t *database = pfs_pg_place_branch(&p->place, branch.s);
-        json_t *record = dev_record(p, database);
-
-        if (!record || json_object_get(p->branches.present, old))
-            continue;
-        if (pfs_json_uint(record, "tie") == PFS_DEV_UNTIED ||
-            pfs_json_uint(p->branches.records, old) == pfs_json_uint(database, "line_id")) {
-            json_object_del(record, "tie");
-            err = rename_for(p, branch.s, name);
-            break;
-        }
-    }
-    json_decref(former);
+    err = pfs_pg_password_make(&random);
+    if (!err)
+        snprintf(state->token, sizeof(state->token), "%.8s", random.s);
     return err;
 }
 
 /* A new clone in the old one's place has no records, though nobody has deleted its branches. */
-static void untie_all(struct dev_project *p)
+static void untie_all(const struct pfs_dev_state *state)
 {
-    json_t *record;
-    const char *line;
-
-    json_object_foreach(json_object_get(p->state, "databases"), line, record) {
-        if (pfs_json_uint(record, "tie") == PFS_DEV_TIED)
-            json_object_del(record, "tie");
-    }
+    for (struct pfs_dev_record *record = state->records; record; record = record->next)
+        if (record->tie == PFS_DEV_TIED)
+            record->tie = PFS_DEV_UNTIED;
 }
 
-/* git keeps the record of a branch that it overwrites. The right one is that of another name. */
-static void settle_rivals(struct dev_project *p, const char *name, const json_t *lines)
+/* git keeps the record of a branch that it overwrites. After `git branch -M old new`, new has two,
+ * and the right one is that of the database which isn't called new yet. */
+static void keep_one_record(const struct dev_project *p, struct pfs_git_branch *git)
 {
-    const json_t *namesake = pfs_pg_place_branch(&p->place, pfs_dev_branch_of(name).s);
-    uint64_t chosen = pfs_json_uint(namesake, "line_id");
+    const struct pfs_dev_branch *same_name =
+        pfs_dev_branch_named(&p->catalog, pfs_dev_branch_of(git->name).s);
+    const uint64_t overwritten = same_name ? same_name->line_id : 0;
 
-    for (size_t i = 0; i < json_array_size(lines); i++) {
-        const uint64_t line = (uint64_t)json_integer_value(json_array_get(lines, i));
-        const json_t *record = json_object_get(json_object_get(p->state, "databases"),
-                                               pfs_path("%llu", (unsigned long long)line).s);
+    git->database = overwritten;
+    for (size_t i = 0; i < git->n_records; i++) {
+        const struct pfs_dev_record *record = pfs_dev_record_find(&p->state, git->records[i]);
 
-        if (line != pfs_json_uint(namesake, "line_id") &&
-            pfs_json_uint(record, "tie") == PFS_DEV_TIED)
-            chosen = line;
+        if (record && record->line_id != overwritten && record->tie == PFS_DEV_TIED)
+            git->database = record->line_id;
     }
-    json_object_set_new_nocheck(p->branches.records, name, json_integer((json_int_t)chosen));
-    if (pfs_git_record(&p->git, pfs_json_string(p->state, "token"), name, chosen))
+    if (pfs_git_record(&p->git, p->state.token, git->name, git->database))
         pfs_notice("warning: %s", pfs_err_message());
 }
 
 static int read_git(struct dev_project *p)
 {
-    struct pfs_pg_password random;
-    const json_t *lines;
-    const char *name;
+    struct pfs_git_branches *all = &p->git_branches;
+    int err = provide_token(&p->state);
+
+    pfs_git_branches_release(all);
+    if (!err)
+        err = pfs_git_branches_read(p->state.token, all);
+    if (err)
+        return err;
+    if (!all->has_token)
+        untie_all(&p->state);
+    for (size_t i = 0; i < all->n; i++)
+        if (all->items[i].n_records > 1)
+            keep_one_record(p, &all->items[i]);
+    return 0;
+}
+
+/* --- one database ----------------------------------------------------------------------------- */
+
+struct decision {
+    enum pfs_dev_action action;
+    const char *same_name; /* the git branch that has the database's name; or NULL */
+    const char *other;     /* another one that has its record; or NULL */
+};
+
+/* escaped: for each of p->git_branches, the name that its database would have in the volume. */
+static struct decision decide(const struct dev_project *p, const struct pfs_dev_branch *database,
+                              const struct pfs_text_list *escaped)
+{
+    struct pfs_dev_facts facts = {.tie = dev_record_of(p, database)->tie,
+                                  .goes_by_identity = p->state.goes_by_identity};
+    struct decision d = {0};
+
+    assert(escaped->n == p->git_branches.n);
+    for (size_t i = 0; i < escaped->n; i++) {
+        const struct pfs_git_branch *git = &p->git_branches.items[i];
+        const bool has_record = git->database == database->line_id;
+
+        if (!git->exists)
+            continue;
+        if (strcmp(escaped->items[i], database->name) == 0) {
+            d.same_name = git->name;
+            facts.same_name_exists = true;
+            facts.same_name_has_record = has_record;
+        } else if (has_record) {
+            d.other = git->name;
+            facts.other_has_record = true;
+        }
+    }
+    d.action = pfs_dev_action_for(&facts);
+    return d;
+}
+
+/* The token is stored before git gets a record with it. If git's configuration can't be written,
+ * the database stays untied, and is found by its name alone. */
+static void tie(struct dev_project *p, struct pfs_dev_record *record, const char *name)
+{
+    int err = dev_project_save(p);
+
+    if (!err)
+        err = pfs_git_record(&p->git, p->state.token, name, record->line_id);
+    record->tie = err ? PFS_DEV_UNTIED : PFS_DEV_TIED;
+    record->tie_failed = err != 0;
+}
+
+/* The database's own URL stays valid: it keeps its password, and a pinned server is restarted. */
+static int rename_database(struct dev_project *p, const char *branch, const char *name)
+{
+    struct dev_database db = {.branch = pfs_dev_branch_of(name),
+                              .pins = dev_server_is_pinned(p, branch)};
+    struct pfs_dev_record *record = dev_record_named(p, branch);
+    int err;
+
+    assert(record);
+    if (!*record->first_name)
+        PFS_SET_TEXT(record->first_name, branch);
+    err = dev_project_save(p);
+    if (!err)
+        err = dev_branch_rename(p, branch, db.branch.s);
+    if (err)
+        return err;
+    pfs_notice("the database of %s goes with its git branch, to %s", pfs_dev_name_of(branch).s,
+               name);
+    if (db.pins && dev_database_start(p, &db))
+        pfs_notice("warning: %s", pfs_err_message());
+    return 0;
+}
+
+static int carry_out(struct dev_project *p, const struct pfs_dev_branch *database,
+                     const struct decision *d)
+{
+    const struct pfs_path branch = pfs_path("%s", database->name); /* outlasts the catalog */
+    struct pfs_dev_record *record = dev_record_of(p, database);
     int err = 0;
 
-    if (!json_object_get(p->state, "token") && !(err = pfs_pg_password_make(&random)))
-        pfs_json_set_text(p->state, "token", pfs_path("%.8s", random.s).s);
-    pfs_git_branches_release(&p->branches);
-    if (!err)
-        err = pfs_git_branches_read(pfs_json_string(p->state, "token"), &p->branches);
-    if (!err && !p->branches.has_token)
-        untie_all(p);
-    json_object_foreach(p->branches.rivals, name, lines) {
+    switch (d->action) {
+    case PFS_DEV_LEAVE:
+        break;
+    case PFS_DEV_MARK_TIED:
+        record->tie = PFS_DEV_TIED;
+        break;
+    case PFS_DEV_TIE:
+        assert(d->same_name);
+        tie(p, record, d->same_name);
+        break;
+    case PFS_DEV_RENAME:
+        assert(d->other);
+        err = rename_database(p, branch.s, d->other);
+        break;
+    case PFS_DEV_ORPHAN:
+        err = dev_server_stop(p, branch.s);
         if (!err)
-            settle_rivals(p, name, lines);
+            record->tie = PFS_DEV_ORPHANED;
+        break;
+    case PFS_DEV_SET_ASIDE:
+        err = dev_branch_set_aside(p, branch.s);
+        if (!err)
+            record->tie = PFS_DEV_ORPHANED;
+        break;
     }
+    return err;
+}
+
+/* --- all databases ---------------------------------------------------------------------------- */
+
+enum pass { ONLY_RENAMES, ALL_ACTIONS };
+
+static int reconcile(struct dev_project *p, const struct pfs_text_list *escaped, enum pass pass)
+{
+    struct pfs_dev_catalog all;
+    int err = pfs_dev_catalog_copy(&p->catalog, &all);
+
+    for (size_t i = 0; !err && i < all.n_branches; i++) {
+        /* An earlier step may have set it aside, so get its present name. */
+        const struct pfs_dev_branch *branch = pfs_dev_branch_by_id(&p->catalog, all.branches[i].id);
+
+        if (!pfs_dev_is_database(branch))
+            continue;
+        const struct decision d = decide(p, branch, escaped);
+
+        if (pass == ALL_ACTIONS || d.action == PFS_DEV_RENAME)
+            err = carry_out(p, branch, &d);
+    }
+    pfs_dev_catalog_release(&all);
+    return err;
+}
+
+/* Only the reflog shows a rename if the database is from release 0.5, which kept no records, or if
+ * git has renamed the branch but not yet its record. */
+static int follow_unrecorded_rename(struct dev_project *p, const char *name)
+{
+    const struct pfs_git_branch *git = pfs_git_branch_find(&p->git_branches, name);
+    struct pfs_text_list former;
+    int err = 0;
+
+    assert(git);
+    if (git->n_records > 0 || dev_branch_exists(p, pfs_dev_branch_of(name).s))
+        return 0;
+    former = pfs_git_former_names(name);
+    for (size_t i = 0; i < former.n; i++) {
+        const char *old = former.items[i];
+        const struct pfs_path branch = pfs_dev_branch_of(old);
+        struct pfs_dev_record *record = dev_record_named(p, branch.s);
+
+        /* If the old name is in use again, the database may be that git branch's. */
+        if (!record || pfs_git_branch_exists(&p->git_branches, old))
+            continue;
+        if (record->tie == PFS_DEV_UNTIED ||
+            pfs_git_branch_database(&p->git_branches, old) == record->line_id) {
+            record->tie = PFS_DEV_UNTIED; /* so that it gets a record under its new name */
+            err = rename_database(p, branch.s, name);
+            break;
+        }
+    }
+    pfs_text_list_release(&former);
     return err;
 }
 
 static int follow_branches(struct dev_project *p)
 {
-    json_t *branches = json_object();
-    const json_t *unused;
-    const char *name;
+    const struct pfs_git_branches *git = &p->git_branches;
+    struct pfs_text_list escaped = {0};
     int err = read_git(p);
 
-    json_object_foreach(p->branches.present, name, unused) {
-        json_object_set_new_nocheck(branches, name, json_string_nocheck(pfs_dev_branch_of(name).s));
-    }
-    json_object_foreach(p->branches.checked_out, name, unused) {
-        if (!err)
-            err = follow_unrecorded_rename(p, name);
-    }
-    if (!err) /* first, so that none is tied to a name that another is about to get */
-        err = settle_all(p, branches, true);
+    for (size_t i = 0; !err && i < git->n; i++)
+        err = pfs_text_list_add(&escaped, pfs_dev_branch_of(git->items[i].name).s);
+    for (size_t i = 0; !err && i < git->checked_out.n; i++)
+        err = follow_unrecorded_rename(p, git->checked_out.items[i]);
+    /* Renames come first, so that no database is tied to a name that another is about to get. */
     if (!err)
-        err = settle_all(p, branches, false);
-    json_decref(branches);
-    return err;
-}
-
-/* --- what is left over ------------------------------------------------------------------------ */
-
-struct pfs_path dev_run_lock(const json_t *branch)
-{
-    return pfs_path("run-%llu", (unsigned long long)pfs_json_uint(branch, "line_id"));
-}
-
-static int remove_ended_runs(struct dev_project *p)
-{
-    json_t *all = dev_branches(p);
-    int err = 0;
-
-    for (size_t i = json_array_size(all); !err && i-- > 0;) {
-        const json_t *branch = json_array_get(all, i);
-
-        if (!pfs_json_bool(dev_record(p, branch), "run") ||
-            dev_lock_holder(p->dir.s, dev_run_lock(branch).s))
-            continue;
-        err = dev_branch_remove(p, pfs_json_string(branch, "name"));
-        (void)unlink(pfs_path("%s/%s.lock", p->dir.s, dev_run_lock(branch).s).s);
-    }
-    json_decref(all);
-    return err;
-}
-
-static bool has_line(const struct dev_project *p, uint64_t line)
-{
-    const json_t *all = json_object_get(p->place.list, "branches");
-
-    for (size_t i = 0; i < json_array_size(all); i++)
-        if (pfs_json_uint(json_array_get(all, i), "line_id") == line)
-            return true;
-    return false;
-}
-
-static void drop_stale_records(struct dev_project *p)
-{
-    json_t *databases = json_object_get(p->state, "databases"), *record;
-    json_t *addresses = json_object_get(p->state, "addresses");
-    const char *key;
-    void *next;
-
-    json_object_foreach_safe(databases, next, key, record) {
-        if (!has_line(p, strtoull(key, NULL, 10)))
-            json_object_del(databases, key);
-    }
-    json_object_foreach_safe(addresses, next, key, record) {
-        bool exists;
-
-        if (strcmp(key, "first") != 0 &&
-            pfs_look_for(pfs_json_string(record, "git_dir"), "HEAD", &exists) == 0 && !exists)
-            json_object_del(addresses, key);
-    }
-}
-
-int dev_restore_retention(struct dev_project *p)
-{
-    json_t *request = json_copy(json_object_get(p->state, "retention"));
-    int err;
-
-    if (!request)
-        return 0;
-    pfs_json_set_text(request, "op", "keep");
-    if (!(err = dev_change(p, request)))
-        json_object_del(p->state, "retention");
+        err = reconcile(p, &escaped, ONLY_RENAMES);
+    if (!err)
+        err = reconcile(p, &escaped, ALL_ACTIONS);
+    pfs_text_list_release(&escaped);
     return err;
 }
 
 int dev_follow_git(struct dev_project *p)
 {
+    const int err = dev_project_add_records(p);
+
     /* A project without an import has no databases, and is left as it is. */
-    if (!pfs_exists(dev_root(p, PFS_DEV_IMPORTED).s, "dev.json"))
-        return 0;
-    if (dev_restore_retention(p))
-        pfs_notice("warning: the volume keeps no history: %s", pfs_err_message());
-    if (remove_ended_runs(p))
-        pfs_notice("warning: the database of a `pagefs dev run` stays: %s", pfs_err_message());
-    drop_stale_records(p);
+    if (err || !dev_has_import(p))
+        return err;
+    dev_clean_up(p);
     return p->git.found ? follow_branches(p) : 0;
 }
 
-int dev_project_enter(struct dev_project *p, bool creates)
+int dev_project_enter(struct dev_project *p)
 {
-    const int err = dev_project_open(p, creates);
+    const int err = dev_project_open(p, false);
 
     return err ? err : dev_follow_git(p);
 }

@@ -1,9 +1,10 @@
 #include "tools/dev/dev_git.h"
 
+#include <assert.h>
 #include <string.h>
 
+#include "base/json_fields.h"
 #include "base/notice.h"
-#include "pg/dev/dev_rules.h"
 #include "pg/dev/git_origin.h"
 
 /* --- finding it ------------------------------------------------------------------------------- */
@@ -16,11 +17,11 @@ static struct pfs_path detached_name(const struct dev_project *p)
     return pfs_path("detached~%s", is_first ? "HEAD" : basename(p->git.dir.s));
 }
 
-static bool is_of_visit(struct dev_project *p, const char *branch, const char *visit)
+static bool is_of_visit(const struct dev_project *p, const char *branch, const char *visit)
 {
-    const json_t *record = dev_record(p, pfs_pg_place_branch(&p->place, branch));
+    const struct pfs_dev_record *record = dev_record_named(p, branch);
 
-    return strcmp(pfs_json_string(record, "visit"), visit) == 0;
+    return record && strcmp(record->visit, visit) == 0;
 }
 
 int dev_target_find(struct dev_project *p, const char *name, struct dev_target *t)
@@ -38,8 +39,10 @@ int dev_target_find(struct dev_project *p, const char *name, struct dev_target *
             t->visit = pfs_git_visit();
     }
     t->branch = pfs_dev_branch_of(t->name.s);
-    t->exists = pfs_pg_place_branch(&p->place, t->branch.s) &&
-                (!*t->visit.s || is_of_visit(p, t->branch.s, t->visit.s));
+    if (*t->visit.s)
+        t->exists = is_of_visit(p, t->branch.s, t->visit.s);
+    else
+        t->exists = dev_branch_exists(p, t->branch.s);
     return 0;
 }
 
@@ -53,7 +56,8 @@ int dev_target_check(const struct dev_target *t)
 
 /* --- where it begins -------------------------------------------------------------------------- */
 
-/* A git branch's name may have an @, too. So the longest name of a database counts. */
+/* A git branch's name may have an @, too. So the longest name of a database counts: "fix@2@-1h"
+ * is fix@2 an hour ago if that exists. Otherwise the name ends at the first @. */
 int dev_point_named(struct dev_project *p, const struct dev_target *t, const char *text,
                     struct pfs_path *point)
 {
@@ -64,77 +68,96 @@ int dev_point_named(struct dev_project *p, const struct dev_target *t, const cha
         if (text[len] && text[len] != '@')
             continue;
         branch = len ? pfs_dev_branch_of(pfs_path("%.*s", (int)len, text).s) : t->branch;
-        if (len == strcspn(text, "@") || pfs_pg_place_branch(&p->place, branch.s))
+        if (len == strcspn(text, "@") || dev_branch_exists(p, branch.s))
             break;
     }
     *point = branch;
     return text[len] ? dev_past_point(p, branch.s, text + len + 1, point) : 0;
 }
 
+/* The line_id of the database of this name; or 0. */
 static uint64_t line_of(const struct dev_project *p, const char *name)
 {
-    const json_t *branch = pfs_pg_place_branch(&p->place, pfs_dev_branch_of(name).s);
+    const struct pfs_dev_record *record = dev_record_named(p, pfs_dev_branch_of(name).s);
 
-    return dev_is_database(branch) ? pfs_json_uint(branch, "line_id") : 0;
+    return record ? record->line_id : 0;
 }
 
-/* The git branches that have a database, also deleted ones; the oldest database first. */
-static json_t *list_candidates(struct dev_project *p)
+/* Add a name if it has a database, and keep the list sorted by the databases' age. */
+static int add_candidate(const struct dev_project *p, const char *name, struct pfs_text_list *names)
 {
-    json_t *names = json_array(), *all = dev_branches(p), *known = json_copy(p->branches.present);
-    const json_t *unused;
-    const char *name;
+    const uint64_t line_id = line_of(p, name);
+    int err;
 
-    for (size_t i = 0; i < json_array_size(all); i++) {
-        const json_t *branch = json_array_get(all, i);
+    if (!line_id || pfs_text_list_has(names, name))
+        return 0;
+    err = pfs_text_list_add(names, name);
+    if (err)
+        return err;
+    for (size_t i = names->n - 1; i > 0 && line_of(p, names->items[i - 1]) >= line_id; i--) {
+        char *newer = names->items[i - 1];
 
-        if (pfs_json_uint(dev_record(p, branch), "tie") == PFS_DEV_ORPHANED)
-            json_object_set_new_nocheck(known, pfs_dev_name_of(pfs_json_string(branch, "name")).s,
-                                        json_true());
+        names->items[i - 1] = names->items[i];
+        names->items[i] = newer;
     }
-    json_object_foreach(known, name, unused) {
-        const uint64_t line = line_of(p, name);
-        size_t i = 0;
-
-        while (line && i < json_array_size(names) &&
-               line_of(p, json_string_value(json_array_get(names, i))) < line)
-            i++;
-        if (line)
-            json_array_insert_new(names, i, json_string_nocheck(name));
-    }
-    json_decref(known);
-    json_decref(all);
-    return names;
+    return 0;
 }
 
-/* `git branch --copy` copies the record of its original's database. */
-static const char *original_of(const struct dev_project *p, const json_t *candidates,
-                               const char *name)
+/* The git branches that have a database, including deleted ones; the oldest database first. */
+static int list_candidates(const struct dev_project *p, struct pfs_text_list *names)
 {
-    for (size_t i = 0; i < json_array_size(candidates); i++) {
-        const char *candidate = json_string_value(json_array_get(candidates, i));
+    int err = 0;
 
-        if (line_of(p, candidate) == pfs_json_uint(p->branches.records, name))
-            return candidate;
+    for (size_t i = 0; !err && i < p->git_branches.n; i++)
+        if (p->git_branches.items[i].exists)
+            err = add_candidate(p, p->git_branches.items[i].name, names);
+    for (size_t i = 0; !err && i < p->catalog.n_branches; i++) {
+        const struct pfs_dev_branch *branch = &p->catalog.branches[i];
+        const struct pfs_dev_record *record = dev_record_of(p, branch);
+
+        if (record && record->tie == PFS_DEV_ORPHANED)
+            err = add_candidate(p, pfs_dev_name_of(branch->name).s, names);
     }
-    return "";
+    return err;
 }
 
-struct pfs_path dev_target_origin(struct dev_project *p, const struct dev_target *t)
+static struct pfs_git_origin origin_in_git(const struct dev_project *p, const struct dev_target *t,
+                                           const struct pfs_text_list *candidates)
 {
-    const struct pfs_path detached = pfs_dev_branch_of(detached_name(p).s);
-    json_t *candidates = list_candidates(p);
-    struct pfs_git_origin origin = {pfs_path("%s", original_of(p, candidates, t->name.s)), {""}};
+    const uint64_t recorded = pfs_git_branch_database(&p->git_branches, t->name.s);
 
     if (*t->visit.s)
-        origin = pfs_git_origin_of_head(&t->checkout, candidates);
-    else if (!*origin.branch.s && json_object_get(p->branches.present, t->name.s))
-        origin = pfs_git_origin_of_branch(&p->branches, candidates, t->name.s);
-    json_decref(candidates);
+        return pfs_git_origin_of_head(&t->checkout, candidates);
+    /* `git branch --copy` copies the record of its original's database. */
+    for (size_t i = 0; i < candidates->n; i++)
+        if (line_of(p, candidates->items[i]) == recorded)
+            return (struct pfs_git_origin){.branch = pfs_path("%s", candidates->items[i])};
+    if (pfs_git_branch_exists(&p->git_branches, t->name.s))
+        return pfs_git_origin_of_branch(&p->git_branches, candidates, t->name.s);
+    return (struct pfs_git_origin){0}; /* the user has made up the name */
+}
+
+int dev_target_origin(const struct dev_project *p, const struct dev_target *t,
+                      struct pfs_path *point)
+{
+    const struct pfs_path detached = pfs_dev_branch_of(detached_name(p).s);
+    struct pfs_text_list candidates = {0};
+    struct pfs_git_origin origin;
+    const int err = list_candidates(p, &candidates);
+
+    if (!err)
+        origin = origin_in_git(p, t, &candidates);
+    pfs_text_list_release(&candidates);
+    if (err)
+        return err;
+    /* A git branch that was made on a detached HEAD continues with that visit's data. */
     if (*origin.visit.s && is_of_visit(p, detached.s, origin.visit.s))
-        return detached;
-    return *origin.branch.s ? pfs_dev_branch_of(origin.branch.s)
-                            : pfs_path("%s", dev_import_point(p));
+        *point = detached;
+    else if (*origin.branch.s)
+        *point = pfs_dev_branch_of(origin.branch.s);
+    else
+        *point = pfs_path("%s", pfs_dev_import_point(&p->catalog));
+    return 0;
 }
 
 /* --- making it -------------------------------------------------------------------------------- */
@@ -143,37 +166,42 @@ struct pfs_path dev_target_origin(struct dev_project *p, const struct dev_target
 static int provide_for_visit(struct dev_project *p, const struct dev_target *t, const char *origin)
 {
     struct pfs_path kept;
-    const int err = pfs_pg_place_branch(&p->place, t->branch.s)
+    const int err = dev_branch_exists(p, t->branch.s)
                         ? dev_branch_replace(p, t->branch.s, origin, &kept)
                         : dev_branch_create(p, t->branch.s, origin);
 
     if (err)
         return err;
-    json_t *record = dev_record(p, pfs_pg_place_branch(&p->place, t->branch.s));
+    struct pfs_dev_record *record = dev_record_named(p, t->branch.s);
 
-    pfs_json_set_text(record, "visit", t->visit.s);
-    pfs_json_set_text(record, "git_dir", p->git.dir.s);
+    if (!record) /* the user has given the branch an expiry or another purpose */
+        return 0;
+    assert(strlen(t->visit.s) < sizeof(record->visit));
+    PFS_SET_TEXT(record->visit, t->visit.s);
+    PFS_SET_TEXT(record->git_dir, p->git.dir.s);
     return dev_project_save(p);
 }
 
 int dev_target_provide(struct dev_project *p, struct dev_target *t, const char *from)
 {
-    struct pfs_path origin = pfs_path("%s", dev_import_point(p));
+    struct pfs_path origin = pfs_path("%s", pfs_dev_import_point(&p->catalog));
     int err = 0;
 
     if (t->exists)
         return 0;
     if (from)
         err = dev_point_named(p, t, from, &origin);
-    else if (dev_goes_by_identity(p) || *t->visit.s)
-        origin = dev_target_origin(p, t);
+    else if (p->state.goes_by_identity || *t->visit.s)
+        err = dev_target_origin(p, t, &origin);
     if (!err)
         err = *t->visit.s ? provide_for_visit(p, t, origin.s)
                           : dev_branch_create(p, t->branch.s, origin.s);
     if (err)
         return err;
     t->exists = true;
+    const bool is_from_import = strcmp(origin.s, pfs_dev_import_point(&p->catalog)) == 0;
+
     pfs_notice("created a database for %s, from %s", *t->visit.s ? "this detached HEAD" : t->name.s,
-               strcmp(origin.s, dev_import_point(p)) ? pfs_dev_name_of(origin.s).s : "the import");
+               is_from_import ? "the import" : pfs_dev_name_of(origin.s).s);
     return dev_follow_git(p); /* which ties it to its git branch */
 }

@@ -9,12 +9,8 @@
 /* Catch up with what has happened since the last command: branches that were renamed or deleted,
  * worktrees that are gone, and a `dev run` that was killed. */
 int dev_follow_git(struct dev_project *p) PFS_MUST_USE;
-/* dev_project_open(), and then that. */
-int dev_project_enter(struct dev_project *p, bool creates) PFS_MUST_USE;
-/* Turn history on again, if `dev prune --history` has turned it off. */
-int dev_restore_retention(struct dev_project *p) PFS_MUST_USE;
-/* The name of the lock that a `dev run` holds on its branch. */
-struct pfs_path dev_run_lock(const json_t *branch);
+/* Open the existing project, and then do that. Close it in any case. */
+int dev_project_enter(struct dev_project *p) PFS_MUST_USE;
 
 /* --- dev_git.c -------------------------------------------------------------------------------- */
 
@@ -35,7 +31,8 @@ int dev_target_check(const struct dev_target *t) PFS_MUST_USE;
 int dev_point_named(struct dev_project *p, const struct dev_target *t, const char *text,
                     struct pfs_path *point) PFS_MUST_USE;
 /* The point that it would begin with: the database of where it came from, or the import. */
-struct pfs_path dev_target_origin(struct dev_project *p, const struct dev_target *t);
+int dev_target_origin(const struct dev_project *p, const struct dev_target *t,
+                      struct pfs_path *point) PFS_MUST_USE;
 /* Create it, unless it exists. from: what the user has named; or NULL. */
 int dev_target_provide(struct dev_project *p, struct dev_target *t, const char *from) PFS_MUST_USE;
 

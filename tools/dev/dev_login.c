@@ -25,21 +25,20 @@ static const char largest_database[] =
     "select datname from pg_database where not datistemplate and datallowconn "
     "order by pg_database_size(oid) desc, oid desc";
 
-/* Fill in what the user hasn't said. A guess is recorded, so that the URL stays the same. */
+/* Fill in what the user hasn't said: the recorded name, or else the result of the query `guess`. */
 static int choose(const struct pfs_pg_started *at, const char *database, const char *guess,
-                  json_t *choices, const char *key, struct pfs_path *value)
+                  const char *recorded, struct pfs_path *value)
 {
     struct pfs_pg_session *s;
     int err;
 
     if (!*value->s)
-        *value = pfs_path("%s", pfs_json_string(choices, key));
+        *value = pfs_path("%s", recorded);
     if (*value->s)
         return 0;
     err = open_as_owner(at, database, &s);
     if (!err)
         err = pfs_pg_sql(s, guess, NULL, value->s, sizeof(value->s));
-    pfs_json_set_text(choices, key, value->s);
     pfs_pg_sql_close(&s);
     return err;
 }
@@ -87,16 +86,17 @@ struct pfs_path dev_url(const struct dev_database *db, const char *password, con
 }
 
 /* Each branch has its own password, so an outdated URL never reaches another database. */
-int dev_login(const struct pfs_pg_started *at, json_t *choices, struct dev_database *db)
+int dev_login(const struct pfs_pg_started *at, const struct pfs_dev_choices *choices,
+              struct dev_database *db)
 {
-    int err = choose(at, "postgres", largest_database, choices, "database", &db->database);
+    int err = choose(at, "postgres", largest_database, choices->database, &db->database);
 
-    snprintf(db->password.s, sizeof(db->password.s), "%s", pfs_json_string(choices, "secret"));
+    snprintf(db->password.s, sizeof(db->password.s), "%s", choices->secret);
     if (!err)
-        err = choose(at, db->database.s, pfs_dev_main_role_sql, choices, "role", &db->role);
+        err = choose(at, db->database.s, pfs_dev_main_role_sql, choices->role, &db->role);
     if (!err)
         err = pfs_pg_password_mix(&db->password, pfs_path("%s/%s", db->first_name.s, db->role.s).s);
-    if (!err && try_login(at, db))
+    if (!err && try_login(at, db)) /* a new copy still has its original's password */
         err = allow_login(at, db);
     db->url = dev_url(db, db->password.s, pfs_path(DEV_HOST ":%u", at->server.port).s);
     return err ? pfs_context(err, "logging in (see --database and --role of `pagefs dev url`)") : 0;

@@ -1,5 +1,6 @@
 #include "tools/dev/dev_project.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -12,14 +13,12 @@
 #include "base/beneath.h"
 #include "base/checksum.h"
 #include "base/clock.h"
-#include "base/durable.h"
 #include "base/notice.h"
 #include "base/user_dir.h"
-#include "fs/client/client.h"
 #include "fs/client/mount_launch.h"
 #include "pg/cluster/run_tool.h"
+#include "tools/dev/dev_volume.h"
 
-#define STATE      "project.json"
 #define ROOM_BYTES (48 << 20) /* a start may need two segments of WAL, and their journal */
 
 /* --- its directory ---------------------------------------------------------------------------- */
@@ -40,7 +39,7 @@ static unsigned hash_of(const char *text)
 /* All worktrees of a repository share one project. */
 int dev_project_find(struct dev_project *p)
 {
-    *p = (struct dev_project){.lock_fd = -1, .worktree = "first"};
+    *p = (struct dev_project){.lock_fd = -1, .worktree = PFS_DEV_FIRST_WORKTREE};
     const int err = pfs_git_find(&p->git);
     struct pfs_path top = p->git.common;
 
@@ -65,7 +64,7 @@ static int lock(struct dev_project *p)
                         p->git.found ? "repository" : "directory", p->dir.s);
     if (p->lock_fd < 0)
         return pfs_fail_errno(errno, "%s", p->dir.s);
-    /* An address takes it for moments, which are not worth a notice. */
+    /* An address holds the lock briefly and often, which isn't worth a notice. */
     for (const uint64_t end_ms = pfs_mono_ms() + 1000; pfs_mono_ms() < end_ms; pfs_pg_pause())
         if (flock(p->lock_fd, LOCK_EX | LOCK_NB) == 0)
             return 0;
@@ -103,58 +102,49 @@ pid_t dev_lock_holder(const char *dir, const char *name)
     return is_known && all.l_pid > 0 ? all.l_pid : -1;
 }
 
+bool dev_is_loading(const struct dev_project *p)
+{
+    return dev_lock_holder(p->dir.s, DEV_LOAD_LOCK) != 0;
+}
+
 /* --- its state -------------------------------------------------------------------------------- */
 
-int dev_state_read(const char *dir, json_t **out)
+bool dev_project_is_open(const struct dev_project *p)
 {
-    const struct pfs_path path = pfs_path("%s/" STATE, dir);
-    json_error_t why;
-    bool exists;
-    const int err = pfs_look_for(dir, STATE, &exists);
-
-    *out = err ? NULL : exists ? json_load_file(path.s, 0, &why) : json_object();
-    if (err || *out)
-        return err;
-    return pfs_fail(PFS_ECORRUPT,
-                    "%s can't be read (%s): remove it. The data stays, but `pagefs dev up` then "
-                    "prints a new URL",
-                    path.s, why.text);
-}
-
-int dev_json_write(const char *dir, const char *name, const json_t *json)
-{
-    const struct pfs_path path = pfs_path("%s/%s", dir, name), draft = pfs_path("%s.new", path.s);
-    const int fd = open(draft.s, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-    bool is_done = fd >= 0 && json_dumpfd(json, fd, JSON_INDENT(2)) == 0 && fsync(fd) == 0;
-
-    is_done = is_done && rename(draft.s, path.s) == 0 && pfs_sync_dir(dir) == 0;
-    pfs_close_quietly(fd);
-    return is_done ? 0 : pfs_fail_errno(errno, "%s", path.s);
-}
-
-json_t *dev_section(json_t *object, const char *field)
-{
-    if (!json_is_object(json_object_get(object, field)))
-        json_object_set_new(object, field, json_object());
-    return json_object_get(object, field);
+    return p->lock_fd >= 0;
 }
 
 int dev_project_save(struct dev_project *p)
 {
-    if (!p->state || json_equal(p->state, p->saved))
-        return 0;
-    const int err = dev_json_write(p->dir.s, STATE, p->state);
+    assert(dev_project_is_open(p));
+    return pfs_dev_state_save(p->dir.s, &p->state);
+}
 
-    if (!err) {
-        json_decref(p->saved);
-        p->saved = json_deep_copy(p->state);
-    }
+int dev_project_add_records(struct dev_project *p)
+{
+    int err = 0;
+
+    for (size_t i = p->catalog.n_branches; !err && i-- > 0;)
+        if (pfs_dev_is_database(&p->catalog.branches[i]))
+            err = pfs_dev_record_add(&p->state, p->catalog.branches[i].line_id);
     return err;
 }
 
-bool dev_goes_by_identity(const struct dev_project *p)
+struct pfs_dev_record *dev_record_of(const struct dev_project *p,
+                                     const struct pfs_dev_branch *branch)
 {
-    return json_object_get(p->state, "addresses") != NULL;
+    struct pfs_dev_record *record;
+
+    if (!pfs_dev_is_database(branch))
+        return NULL;
+    record = pfs_dev_record_find(&p->state, branch->line_id);
+    assert(record);
+    return record;
+}
+
+struct pfs_dev_record *dev_record_named(const struct dev_project *p, const char *branch)
+{
+    return dev_record_of(p, pfs_dev_branch_named(&p->catalog, branch));
 }
 
 /* --- its volume ------------------------------------------------------------------------------- */
@@ -165,7 +155,7 @@ static int launch_mount(const struct dev_project *p)
     const struct pfs_path path = pfs_path("%s/log", p->dir.s);
     const int log = open(path.s, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     struct pfs_child child = {.out = log, .err = log};
-    char said[1024] = "";
+    char output[1024] = "";
     int err;
 
     if (log < 0)
@@ -174,8 +164,8 @@ static int launch_mount(const struct dev_project *p)
     if (!err)
         err = pfs_child_wait(&child);
     if (!err && child.status != 0) {
-        (void)!pread(log, said, sizeof(said) - 1, 0);
-        err = pfs_fail_lines(PFS_EIO, "the volume can't be mounted:", said);
+        (void)!pread(log, output, sizeof(output) - 1, 0);
+        err = pfs_fail_lines(PFS_EIO, "the volume can't be mounted:", output);
     }
     close(log);
     return err;
@@ -197,19 +187,16 @@ static int mount_volume(const struct dev_project *p)
     return err ? err : launch_mount(p);
 }
 
-/* The name main is for git's branch. */
-static int name_default(struct dev_project *p)
+/* A new volume calls its default branch main, but the database of git's main needs that name. */
+static int rename_default(struct dev_project *p)
 {
-    const char *name = pfs_pg_place_default(&p->place);
+    for (size_t i = 0; i < p->catalog.n_branches; i++) {
+        const struct pfs_dev_branch branch = p->catalog.branches[i];
 
-    if (strcmp(name, PFS_DEV_IMPORTED) == 0)
-        return 0;
-    const int err = pfs_client_ask_new(
-        p->place.volume,
-        json_pack("{s:s, s:s, s:s}", "op", "branch.rename", "name", name, "to", PFS_DEV_IMPORTED),
-        NULL);
-
-    return err ? err : pfs_pg_place_refresh(&p->place);
+        if (branch.is_default && strcmp(branch.name, PFS_DEV_IMPORTED) != 0)
+            return dev_volume_rename(p, branch.name, PFS_DEV_IMPORTED);
+    }
+    return 0;
 }
 
 int dev_project_open(struct dev_project *p, bool creates)
@@ -224,16 +211,15 @@ int dev_project_open(struct dev_project *p, bool creates)
     if (!err)
         err = lock(p);
     if (!err)
-        err = dev_state_read(p->dir.s, &p->state);
-    p->saved = json_deep_copy(p->state);
+        err = pfs_dev_state_read(p->dir.s, &p->state);
     if (!err)
         err = mount_volume(p);
     if (!err)
-        err = pfs_pg_place_open(p->volume.s, &p->place);
-    return err ? err : name_default(p);
+        err = dev_volume_connect(p);
+    return err ? err : rename_default(p);
 }
 
-/* The mount tells what the volume's reserve leaves. */
+/* Ask the mount rather than the disk, since it subtracts the volume's reserve. */
 bool dev_disk_is_full(const struct dev_project *p)
 {
     struct statfs st;
@@ -245,17 +231,17 @@ bool dev_disk_is_full(const struct dev_project *p)
 int dev_project_close(struct dev_project *p, int err)
 {
     const struct pfs_error why = pfs_err_save();
-    const bool is_full = err && p->lock_fd >= 0 && (err == PFS_ENOSPC || dev_disk_is_full(p));
+    const bool is_open = dev_project_is_open(p);
+    const bool is_full = err && is_open && (err == PFS_ENOSPC || dev_disk_is_full(p));
 
-    if (dev_project_save(p))
+    if (is_open && dev_project_save(p))
         pfs_notice("warning: %s", pfs_err_message());
     pfs_pg_place_close(&p->place);
-    pfs_git_branches_release(&p->branches);
-    json_decref(p->state);
-    json_decref(p->saved);
+    pfs_git_branches_release(&p->git_branches);
+    pfs_dev_catalog_release(&p->catalog);
+    pfs_dev_state_release(&p->state);
     pfs_close_quietly(p->lock_fd);
     p->place = (struct pfs_pg_place){0};
-    p->state = p->saved = NULL;
     p->lock_fd = -1;
     err = pfs_err_restore(err, &why);
     return is_full ? pfs_context(err, DEV_FULL_DISK ". It has failed like this") : err;

@@ -3,30 +3,16 @@
  *     DATA/pagefs/dev/NAME-HASH/volume         the hash is that of the repository's path
  *                              /mount          where it is mounted while it is needed
  *                              /log            of that mount
- *                              /project.json   the state, below
+ *                              /project.json   its state (pg/dev/dev_state.h)
  *                              /NAME.lock      locked by a process for as long as it does NAME
  *
- * The default branch has the import, and never runs a server, so it can always be replaced. Each
- * other branch is one database, or an earlier state of one. A database is known by its line_id,
- * which neither a reset nor a new name changes. In the root of every branch, dev.json has the
- * choices that suit its data, and the secret of the passwords.
- *
- * The state has what a reset must not change. A project may have none yet.
- *
- *     token                of the records in git (pg/dev/git_repo.h)
- *     retention            keep_ns and keep_bytes, while `dev prune --history` has turned them off
- *     databases.LINE_ID    tie      an enum pfs_dev_tie
- *                          ended    for each branch that a reset has replaced, by its id: when
- *                          sleeper  worktree, branch and pid of a server that may be stopped
- *                          first_name   of its branch, if that was renamed
- *                          visit, git_dir   of a detached HEAD
- *                          run      it is that of a `dev run`
- *     addresses.WORKTREE   dir, git_dir, host, port, secret, idle_ns, roles */
+ * The default branch has the import, and never runs a server, so it can always be replaced. The
+ * other branches are described in pg/dev/dev_catalog.h. */
 #ifndef PFS_TOOLS_DEV_DEV_PROJECT_H
 #define PFS_TOOLS_DEV_DEV_PROJECT_H
 
-#include "base/json.h"
 #include "pg/cluster/pg_place.h"
+#include "pg/dev/dev_catalog.h"
 #include "pg/dev/dev_names.h"
 #include "pg/dev/git_repo.h"
 
@@ -35,13 +21,14 @@
 struct dev_project {
     struct pfs_path dir, volume, mount;
     struct pfs_git git;
-    char worktree[16]; /* this one's key in the state */
+    char worktree[PFS_DEV_WORKTREE_BYTES]; /* this one's key in the state */
 
     /* While it is open. */
     int lock_fd;
     struct pfs_pg_place place;
-    json_t *state, *saved;
-    struct pfs_git_branches branches; /* after dev_follow_git() */
+    struct pfs_dev_catalog catalog;
+    struct pfs_dev_state state;
+    struct pfs_git_branches git_branches; /* after dev_follow_git() */
 };
 
 /* The directory of all projects. */
@@ -52,21 +39,22 @@ int dev_project_find(struct dev_project *p) PFS_MUST_USE;
 /* Find it, wait for other commands on it, and mount it. Close it in any case.
  * Errors: PFS_ENOENT there is none, and `creates` is false. */
 int dev_project_open(struct dev_project *p, bool creates) PFS_MUST_USE;
+/* Whether this process has it locked. */
+bool dev_project_is_open(const struct dev_project *p);
 /* Store its state, if that has changed. */
 int dev_project_save(struct dev_project *p) PFS_MUST_USE;
 /* Save it, and let other commands in. Returns err, and says what to do if the disk is full. May be
  * called again. */
 int dev_project_close(struct dev_project *p, int err);
 
-/* Read the state in a project's directory. The caller releases it. */
-int dev_state_read(const char *dir, json_t **out) PFS_MUST_USE;
-/* Replace a file of JSON, durably. */
-int dev_json_write(const char *dir, const char *name, const json_t *json) PFS_MUST_USE;
-/* The object in a field, which is added if it is missing. */
-json_t *dev_section(json_t *object, const char *field);
+/* Give each database in the catalog a record, unless it has one. dev_follow_git() and each change
+ * of the volume do this, and the two functions below rely on it. Errors: PFS_ENOMEM. */
+int dev_project_add_records(struct dev_project *p) PFS_MUST_USE;
+/* A database's record. NULL if there is no such branch, or it isn't a database. */
+struct pfs_dev_record *dev_record_of(const struct dev_project *p,
+                                     const struct pfs_dev_branch *branch);
+struct pfs_dev_record *dev_record_named(const struct dev_project *p, const char *branch);
 
-/* Whether `dev up` was ever run on it. Then a new git branch begins with its parent's data. */
-bool dev_goes_by_identity(const struct dev_project *p);
 /* Whether the disk has too little room for a server to work. */
 bool dev_disk_is_full(const struct dev_project *p);
 #define DEV_FULL_DISK                                                                              \
@@ -77,5 +65,9 @@ int dev_lock_take(const char *dir, const char *name, int *fd) PFS_MUST_USE;
 /* The process that holds one: 0 if none does, and -1 if it is unknown. Asking gives up a lock that
  * this process has itself. */
 pid_t dev_lock_holder(const char *dir, const char *name);
+
+/* Whether a `dev init` is loading a dump. It holds this lock, but not the project's. */
+#define DEV_LOAD_LOCK "load"
+bool dev_is_loading(const struct dev_project *p);
 
 #endif

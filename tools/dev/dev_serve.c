@@ -4,6 +4,7 @@
  * still as they were before the child began.
  *
  * The child prints "PID BRANCH", with 0 if no server runs; or it fails, and prints why. */
+#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
@@ -23,23 +24,21 @@
 #include "tools/dev/dev_address.h"
 #include "tools/dev/dev_git.h"
 
-#define TICK_MS      500
-#define SLEEPERS_MAX 64
+#define TICK_MS     500
+#define WATCHED_MAX 64
 
 /* --- the child -------------------------------------------------------------------------------- */
 
 /* A login that fails is for Postgres to report: the client may have come to create the database. */
 static int wake(struct dev_project *p, struct dev_target *t, struct pfs_pg_server *server)
 {
-    const json_t *unused;
-    const char *role;
     int err = dev_target_provide(p, t, NULL);
+    const struct pfs_dev_address *address = dev_address(p); /* NULL: the worktree has just gone */
 
-    json_object_foreach(json_object_get(dev_address(p), "roles"), role, unused) {
+    for (size_t i = 0; !err && address && i < address->roles.n; i++) {
+        const char *role = address->roles.items[i];
         struct dev_database db = {.branch = t->branch, .role = pfs_path("%s", role)};
 
-        if (err)
-            break;
         err = dev_database_start(p, &db);
         if (err && db.at.server.pid && !dev_disk_is_full(p)) {
             pfs_notice("%s", pfs_err_message());
@@ -57,9 +56,9 @@ int dev_resolve(bool wakes)
     struct pfs_pg_server server = {0};
     struct dev_project p;
     struct dev_target t;
-    int err = dev_project_enter(&p, false);
+    int err = dev_project_enter(&p);
 
-    /* Outside git, the database would be main's. */
+    /* A repository that git can't read must not pass for a plain directory, which uses main. */
     if (!err && (!dev_address(&p) || (!p.git.found && access(p.git.dir.s, F_OK) == 0)))
         err = pfs_fail(PFS_EIO, "git doesn't tell what is checked out: try `git status`");
     if (!err)
@@ -78,7 +77,8 @@ int dev_resolve(bool wakes)
 
 /* --- finding the route ------------------------------------------------------------------------ */
 
-struct sleeper {
+/* An on-demand server, and when it was last used. */
+struct watched_server {
     pid_t pid;
     struct pfs_pg_use use;
 };
@@ -92,8 +92,8 @@ struct serving {
     pid_t routed;     /* the server that clients go to */
     uint64_t used_ns; /* when that last had one */
     uint64_t idle_ns;
-    struct sleeper sleepers[SLEEPERS_MAX];
-    unsigned n_sleepers;
+    struct watched_server watched[WATCHED_MAX];
+    unsigned n_watched;
 };
 
 static bool is_current(void *ctx)
@@ -112,6 +112,9 @@ static void fail(struct serving *s, const char *why)
 
 static void ask(struct serving *s, bool wakes)
 {
+    int err;
+
+    assert(!s->child.pid);
     pfs_switchboard_doubt(s->board);
     pfs_git_stamp_take(&s->stamp, &s->project.git);
     s->child_wakes = wakes;
@@ -120,29 +123,30 @@ static void ask(struct serving *s, bool wakes)
                            .program = PFS_SELF,
                            .out = memfd_create("route", MFD_CLOEXEC),
                            .death_signal = SIGTERM};
-    if (s->child.out < 0 ? pfs_fail_errno(errno, "memfd_create") : pfs_child_start(&s->child)) {
+    err = s->child.out < 0 ? pfs_fail_errno(errno, "memfd_create") : pfs_child_start(&s->child);
+    if (err) {
         pfs_close_quietly(s->child.out);
         s->child.pid = 0;
         fail(s, pfs_err_message());
     }
-    s->child.args = NULL; /* they end here */
+    s->child.args = NULL; /* they are on this stack */
 }
 
 static void take_answer(struct serving *s)
 {
     const bool has_failed = pfs_child_wait(&s->child) || s->child.status != 0;
     struct pfs_switchboard_route route = {.takes_logins = s->child_wakes};
-    struct pfs_path said = {""};
+    struct pfs_path output = {""};
     char *branch;
 
-    (void)!pread(s->child.out, said.s, sizeof(said.s) - 1, 0);
+    (void)!pread(s->child.out, output.s, sizeof(output.s) - 1, 0);
     close(s->child.out);
     s->child.pid = 0;
-    if (!is_current(s))
+    if (!is_current(s)) /* git has changed meanwhile, so the route stays in doubt */
         return;
-    route.pid = (pid_t)strtol(said.s, &branch, 10);
+    route.pid = (pid_t)strtol(output.s, &branch, 10);
     if (has_failed || *branch != ' ') {
-        fail(s, *said.s ? said.s : "pagefs dev: the search for the database was killed");
+        fail(s, *output.s ? output.s : "pagefs dev: the search for the database was killed");
         return;
     }
     route.data = pfs_path("%s/data", dev_root(&s->project, branch + 1).s);
@@ -166,34 +170,36 @@ static void ask_if_needed(struct serving *s, bool is_tick)
         ask(s, true);
 }
 
-/* --- sleep ------------------------------------------------------------------------------------ */
+/* --- idle servers ----------------------------------------------------------------------------- */
 
 /* A pool's idle connection counts as use: its application wouldn't expect to lose it. */
-static bool is_idle(struct serving *s, struct sleeper *sleeper)
+static bool is_idle(struct serving *s, struct watched_server *server)
 {
-    if (sleeper->pid == s->routed && s->used_ns > sleeper->use.used_ns)
-        sleeper->use.used_ns = s->used_ns;
-    if (pfs_pg_activity_look(sleeper->pid, 0).n[PFS_PG_PROCESS_IDLE])
-        sleeper->use.used_ns = pfs_mono_ns();
-    return pfs_pg_is_idle(&sleeper->use, sleeper->pid, s->idle_ns);
+    if (server->pid == s->routed && s->used_ns > server->use.used_ns)
+        server->use.used_ns = s->used_ns;
+    if (pfs_pg_activity_look(server->pid, 0).n[PFS_PG_PROCESS_IDLE])
+        server->use.used_ns = pfs_mono_ns();
+    return pfs_pg_is_idle(&server->use, server->pid, s->idle_ns);
 }
 
-static struct sleeper find_sleeper(const struct serving *s, pid_t pid)
+static struct watched_server find_watched(const struct serving *s, pid_t pid)
 {
-    for (unsigned i = 0; i < s->n_sleepers; i++)
-        if (s->sleepers[i].pid == pid)
-            return s->sleepers[i];
-    return (struct sleeper){pid, {.used_ns = pfs_mono_ns()}};
+    for (unsigned i = 0; i < s->n_watched; i++)
+        if (s->watched[i].pid == pid)
+            return s->watched[i];
+    return (struct watched_server){pid, {.used_ns = pfs_mono_ns()}};
 }
 
 /* The next command, or client, must find that it is no longer ready. */
-static void put_to_sleep(const struct serving *s, const char *branch, pid_t pid)
+static void begin_shutdown(const struct serving *s, const char *branch, pid_t pid)
 {
     const uint64_t deadline_ns = pfs_mono_ns() + PFS_NS_PER_S;
     struct pfs_pg_server server;
 
     dev_server_status(&s->project, branch, &server);
-    if (server.pid != pid || !server.ready || pfs_pg_server_shut_down(pid, SIGINT))
+    if (server.pid != pid || !server.ready) /* the pid may have been reused */
+        return;
+    if (pfs_pg_server_shut_down(pid, SIGINT))
         return;
     while (server.ready && pfs_mono_ns() < deadline_ns) {
         pfs_pg_pause();
@@ -201,26 +207,26 @@ static void put_to_sleep(const struct serving *s, const char *branch, pid_t pid)
     }
 }
 
-static void watch_sleepers(struct serving *s, json_t *databases, bool stops_all)
+/* Stop this worktree's on-demand servers that are idle, or all of them. */
+static void stop_idle_servers(struct serving *s, const struct pfs_dev_state *state, bool stops_all)
 {
-    struct sleeper now[SLEEPERS_MAX];
-    const json_t *record;
-    const char *line;
+    struct watched_server now[WATCHED_MAX];
     unsigned n = 0;
 
-    json_object_foreach(databases, line, record) {
-        const json_t *noted = json_object_get(record, "sleeper");
-        const pid_t pid = (pid_t)pfs_json_uint(noted, "pid");
+    for (const struct pfs_dev_record *r = state->records; r && n < WATCHED_MAX; r = r->next) {
+        const pid_t pid = (pid_t)r->on_demand.pid;
 
-        if (strcmp(pfs_json_string(noted, "worktree"), s->project.worktree) != 0 ||
-            n == SLEEPERS_MAX || kill(pid, 0) != 0)
+        if (strcmp(r->on_demand.worktree, s->project.worktree) != 0)
             continue;
-        now[n] = find_sleeper(s, pid);
-        if (is_idle(s, &now[n++]) || stops_all)
-            put_to_sleep(s, pfs_json_string(noted, "branch"), pid);
+        if (kill(pid, 0) != 0) /* it has stopped */
+            continue;
+        now[n] = find_watched(s, pid);
+        if (is_idle(s, &now[n]) || stops_all)
+            begin_shutdown(s, r->on_demand.branch, pid);
+        n++;
     }
-    memcpy(s->sleepers, now, n * sizeof(*now));
-    s->n_sleepers = n;
+    memcpy(s->watched, now, n * sizeof(*now));
+    s->n_watched = n;
 }
 
 static bool worktree_is_gone(const struct serving *s)
@@ -231,20 +237,22 @@ static bool worktree_is_gone(const struct serving *s)
            (s->project.git.found && access(s->project.git.dir.s, F_OK) != 0 && errno == ENOENT);
 }
 
-/* Returns false when there is nothing left to serve. While a command is at work, this waits. */
-static bool tend(struct serving *s)
+/* Returns false when there is nothing left to serve. While a command has the project locked, the
+ * work is left to a later tick. */
+static bool tick(struct serving *s)
 {
     const int fd = open(s->project.dir.s, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    bool is_over = fd < 0 && errno == ENOENT;
-    json_t *state = NULL;
+    struct pfs_dev_state state;
+    bool is_over = false;
 
-    if (fd >= 0 && flock(fd, LOCK_EX | LOCK_NB) == 0 && !dev_state_read(s->project.dir.s, &state)) {
-        is_over = worktree_is_gone(s) ||
-                  !json_object_get(json_object_get(state, "addresses"), s->project.worktree);
-        watch_sleepers(s, json_object_get(state, "databases"), is_over);
+    if (fd < 0)
+        return errno != ENOENT;
+    if (flock(fd, LOCK_EX | LOCK_NB) == 0 && pfs_dev_state_read(s->project.dir.s, &state) == 0) {
+        is_over = worktree_is_gone(s) || !pfs_dev_address_find(&state, s->project.worktree);
+        stop_idle_servers(s, &state, is_over);
+        pfs_dev_state_release(&state);
     }
-    json_decref(state);
-    pfs_close_quietly(fd);
+    close(fd);
     return !is_over;
 }
 
@@ -266,7 +274,7 @@ static void serve(struct serving *s)
 
         if (is_tick)
             tick_ms = pfs_mono_ms() + TICK_MS;
-        if (is_tick && !tend(s))
+        if (is_tick && !tick(s))
             return;
         ask_if_needed(s, is_tick);
     }
@@ -274,17 +282,22 @@ static void serve(struct serving *s)
 
 static int read_address(struct serving *s, struct pfs_pg_password *secret)
 {
-    struct dev_project *p = &s->project;
-    int err = dev_project_find(p);
+    const struct pfs_dev_address *address;
+    struct pfs_dev_state state;
+    int err = dev_project_find(&s->project);
 
     if (!err)
-        err = dev_state_read(p->dir.s, &p->state);
-    if (!err && !*pfs_json_string(dev_address(p), "secret"))
+        err = pfs_dev_state_read(s->project.dir.s, &state);
+    if (err)
+        return err;
+    address = pfs_dev_address_find(&state, s->project.worktree);
+    if (address && *address->secret) {
+        snprintf(secret->s, sizeof(secret->s), "%s", address->secret);
+        s->idle_ns = address->idle_ns;
+    } else {
         err = pfs_fail(PFS_ENOENT, "this worktree has no address: run `pagefs dev up`");
-    snprintf(secret->s, sizeof(secret->s), "%s", pfs_json_string(dev_address(p), "secret"));
-    s->idle_ns = pfs_json_uint(dev_address(p), "idle_ns");
-    json_decref(p->state);
-    p->state = NULL;
+    }
+    pfs_dev_state_release(&state);
     return err;
 }
 

@@ -10,6 +10,7 @@
 
 #include "base/clock.h"
 #include "base/interrupt.h"
+#include "base/json_fields.h"
 #include "base/notice.h"
 #include "pg/cluster/owner.h"
 #include "pg/cluster/run_tool.h"
@@ -42,7 +43,7 @@ static int find_programs(struct pfs_pg_cluster *c, const char *bindir)
 
 /* --- one cluster ------------------------------------------------------------------------------ */
 
-/* As the import has made it. Since Postgres 18, initdb turns checksums on. */
+/* Create the new cluster as an import does. Since Postgres 18, initdb turns checksums on. */
 static int make_cluster(const struct pfs_pg_cluster *old, const struct pfs_pg_cluster *new)
 {
     char checksums[8];
@@ -65,7 +66,7 @@ static int make_cluster(const struct pfs_pg_cluster *old, const struct pfs_pg_cl
     return err;
 }
 
-/* It wants to write in its working directory. */
+/* pg_upgrade writes files in its working directory. */
 static int run_pg_upgrade(const struct pfs_pg_cluster *old, const struct pfs_pg_transfer *t,
                           const char *sockets)
 {
@@ -129,7 +130,8 @@ static int dump_and_load(const struct pfs_pg_cluster *old, const struct pfs_pg_t
     if (!err)
         err = pfs_pg_run_tool(old, PFS_ARGS("pg_dumpall", "--clean", "--if-exists", "--no-sync",
                                             "-h", sockets, "-p1", "-f", dump.s));
-    if ((err = stop_privately(old, err)))
+    err = stop_privately(old, err);
+    if (err)
         return err;
     err = start_privately(&t->to, sockets, "2");
     if (!err)
@@ -151,7 +153,10 @@ static int carry_over(const struct pfs_pg_cluster *old, const struct pfs_pg_tran
 {
     int err = begin_anew(old, t);
 
-    if (err || (err = run_pg_upgrade(old, t, sockets)) != PFS_EIO)
+    if (err)
+        return err;
+    err = run_pg_upgrade(old, t, sockets);
+    if (err != PFS_EIO) /* it has succeeded, or was interrupted */
         return err;
     pfs_notice(
         "pg_upgrade can't convert it, so it is dumped and loaded, which takes its full size");
@@ -159,8 +164,8 @@ static int carry_over(const struct pfs_pg_cluster *old, const struct pfs_pg_tran
     return err ? err : dump_and_load(old, t, sockets);
 }
 
-/* pg_upgrade has reset the WAL, and `pg log` can't read across that. It takes another directory for
- * another cluster, whose history begins here. */
+/* pg_upgrade has reset the WAL, and `pg log` can't read across that. It treats a new directory as a
+ * new cluster, whose history begins here, so move the files into one. */
 static int renew_directory(const struct pfs_pg_transfer *t)
 {
     const struct pfs_path used = pfs_path("%s/used", t->work.s);
@@ -195,10 +200,10 @@ static int convert(const struct upgrade *u, const struct pfs_pg_cluster *old)
 }
 
 /* pg_upgrade wants a cluster that was shut down, and leaves one without statistics. */
-static int upgrade_work(const struct upgrade *u, json_t *choices)
+static int upgrade_work(const struct upgrade *u, struct pfs_dev_choices *choices)
 {
     const struct dev_project *p = u->project;
-    const char *old_bindir = u->old_bindir ? u->old_bindir : pfs_json_string(choices, "bindir");
+    const char *old_bindir = u->old_bindir ? u->old_bindir : choices->bindir;
     struct pfs_pg_started at = {0};
     int err = dev_server_start(p, WORK, old_bindir, &at);
 
@@ -215,39 +220,42 @@ static int upgrade_work(const struct upgrade *u, json_t *choices)
         err = dev_server_stop(p, WORK);
     if (!err) /* so that a newer dump may replace an import */
         err = pfs_pg_remove_as_owner(&at.cluster, "postmaster.opts");
-    pfs_json_set_text(choices, "bindir", u->programs.bindir);
-    if (json_object_get(json_object_get(choices, "options"), "bindir"))
-        pfs_json_set_text(json_object_get(choices, "options"), "bindir", u->programs.bindir);
-    return err ? err : dev_choices_save(p, WORK, choices);
+    if (err)
+        return err;
+    PFS_SET_TEXT(choices->bindir, u->programs.bindir);
+    if (*choices->options.bindir) /* or the next import would go back to the old version */
+        PFS_SET_TEXT(choices->options.bindir, u->programs.bindir);
+    return pfs_dev_choices_save(dev_root(p, WORK).s, choices);
 }
 
 /* --- one database ----------------------------------------------------------------------------- */
 
 static int remove_work(struct dev_project *p)
 {
-    return pfs_pg_place_branch(&p->place, WORK) ? dev_branch_remove(p, WORK) : 0;
+    return dev_branch_exists(p, WORK) ? dev_branch_remove(p, WORK) : 0;
 }
 
 static int replace_by_upgrade(const struct upgrade *u, const char *branch, bool is_import)
 {
     struct dev_project *p = u->project;
-    json_t *choices = dev_choices_load(p, branch);
+    const char *from = is_import ? pfs_dev_import_point(&p->catalog) : branch;
+    struct pfs_dev_choices choices;
     struct pfs_path kept;
-    int err = remove_work(p);
+    int err = dev_choices_require(p, branch, &choices);
 
+    if (!err) /* an upgrade that was killed has left it */
+        err = remove_work(p);
     if (!err)
         err = dev_server_stop(p, branch);
     if (!err)
-        err = dev_change(p, json_pack("{s:s, s:s, s:s, s:I}", "op", "branch.create", "name", WORK,
-                                      "from", is_import ? dev_import_point(p) : branch,
-                                      "expires_ns", (json_int_t)(pfs_wall_ns() + WORK_NS)));
+        err = dev_volume_create(p, WORK, from, pfs_wall_ns() + WORK_NS);
     if (!err)
-        err = upgrade_work(u, choices);
+        err = upgrade_work(u, &choices);
     if (!err)
         err = dev_branch_adopt(p, branch, WORK, &kept);
-    if (!err && is_import)
+    if (!err && is_import) /* it has no work of the user to keep */
         err = dev_branch_remove(p, kept.s);
-    json_decref(choices);
+    pfs_dev_choices_release(&choices);
     const struct pfs_error why = pfs_err_save();
 
     pfs_forget_interrupt();
@@ -256,7 +264,8 @@ static int replace_by_upgrade(const struct upgrade *u, const char *branch, bool 
     return pfs_err_restore(err, &why);
 }
 
-static int upgrade_one(const struct upgrade *u, const char *branch, bool is_import, json_t *done)
+static int upgrade_one(const struct upgrade *u, const char *branch, bool is_import,
+                       struct pfs_text_list *done)
 {
     const struct pfs_path name = is_import ? pfs_path("the import") : pfs_dev_name_of(branch);
     struct dev_database db = {.branch = pfs_path("%s", branch),
@@ -273,32 +282,35 @@ static int upgrade_one(const struct upgrade *u, const char *branch, bool is_impo
     if (!err && db.pins)
         err = dev_database_start(u->project, &db);
     if (!err)
-        json_array_append_new(done, pfs_json_text(pfs_dev_name_of(branch).s));
+        err = pfs_text_list_add(done, pfs_dev_name_of(branch).s);
     return err ? pfs_context(err, "upgrading %s", name.s) : 0;
 }
 
-int dev_upgrade(struct dev_project *p, const char *bindir, const char *old_bindir, json_t *done)
+int dev_upgrade(struct dev_project *p, const char *bindir, const char *old_bindir,
+                struct pfs_text_list *done)
 {
     struct upgrade u = {.project = p, .old_bindir = old_bindir};
-    json_t *all = dev_branches(p);
+    struct pfs_dev_catalog all = {0};
     int err = dev_check_origin(p, PFS_DEV_IMPORTED);
 
     dev_forget_environment();
-    if (!err && dev_lock_holder(p->dir.s, "load"))
+    if (!err && dev_is_loading(p))
         err = pfs_fail(PFS_EBUSY, "`pagefs dev init` is loading a dump: wait for that");
     if (!err)
         err = find_programs(&u.programs, bindir);
     if (!err)
+        err = pfs_dev_catalog_copy(&p->catalog, &all);
+    if (!err)
         err = upgrade_one(&u, PFS_DEV_IMPORTED, true, done);
-    for (size_t i = 0; !err && i < json_array_size(all); i++) {
-        const json_t *branch = json_array_get(all, i);
+    for (size_t i = 0; !err && i < all.n_branches; i++) {
+        const struct pfs_dev_record *record = dev_record_of(p, &all.branches[i]);
 
-        if (dev_is_database(branch) && !pfs_json_bool(dev_record(p, branch), "run"))
-            err = upgrade_one(&u, pfs_json_string(branch, "name"), false, done);
+        if (record && !record->run) /* a run's copy is in use, and soon gone */
+            err = upgrade_one(&u, all.branches[i].name, false, done);
     }
-    if (!err && json_array_size(done) == 0)
+    if (!err && done->n == 0)
         pfs_notice("nothing is older than Postgres %s, in %s; --pg-bindir names another one",
                    u.programs.version, u.programs.bindir);
-    json_decref(all);
+    pfs_dev_catalog_release(&all);
     return err;
 }

@@ -8,6 +8,6 @@
  * theirs are. Either may be NULL, to look for them. The names of those that were upgraded are added
  * to `done`. After an error each is wholly old or new, and this can be repeated. */
 int dev_upgrade(struct dev_project *p, const char *bindir, const char *old_bindir,
-                json_t *done) PFS_MUST_USE;
+                struct pfs_text_list *done) PFS_MUST_USE;
 
 #endif

@@ -81,7 +81,7 @@ static void test_git_origin__is_the_branch_that_it_came_from(void **state)
         {"git switch --detach main; c x; git tag t; git switch feature; git checkout t", "main"},
         {"git bisect start feature main~", "feature"},
     };
-    json_t *candidates = json_pack("[s, s]", "main", "feature");
+    const struct pfs_text_list candidates = {(char *[]){"main", "feature"}, 2};
 
     (void)state;
     for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++) {
@@ -91,19 +91,18 @@ static void test_git_origin__is_the_branch_that_it_came_from(void **state)
         assert_int_equal(pfs_git_branches_read("t", &all), 0);
         const struct pfs_git_checkout now = checkout();
         const struct pfs_git_origin origin = *now.branch.s
-                                                 ? pfs_git_origin_of_branch(&all, candidates, "x")
-                                                 : pfs_git_origin_of_head(&now, candidates);
+                                                 ? pfs_git_origin_of_branch(&all, &candidates, "x")
+                                                 : pfs_git_origin_of_head(&now, &candidates);
 
         if (strcmp(origin.branch.s, cases[i][1]) != 0)
             fail_msg("%s: '%s'", cases[i][0], origin.branch.s);
         pfs_git_branches_release(&all);
     }
-    json_decref(candidates);
 }
 
 static void test_git_origin__a_visit_lasts_until_the_next_checkout(void **state)
 {
-    json_t *none = json_array();
+    const struct pfs_text_list none = {0};
     struct pfs_git_branches all;
 
     (void)state;
@@ -118,7 +117,7 @@ static void test_git_origin__a_visit_lasts_until_the_next_checkout(void **state)
     assert_string_equal(pfs_git_visit().s, second.s);
     shell("git switch -c x");
     assert_int_equal(pfs_git_branches_read("t", &all), 0);
-    assert_string_equal(pfs_git_origin_of_branch(&all, none, "x").visit.s, second.s);
+    assert_string_equal(pfs_git_origin_of_branch(&all, &none, "x").visit.s, second.s);
     shell("git worktree add --detach w main; git worktree add --detach v feature");
     assert_int_equal(chdir("w"), 0);
     const struct pfs_path in_worktree = pfs_git_visit();
@@ -126,7 +125,6 @@ static void test_git_origin__a_visit_lasts_until_the_next_checkout(void **state)
     assert_int_equal(chdir("../v"), 0);
     assert_string_not_equal(pfs_git_visit().s, in_worktree.s);
     pfs_git_branches_release(&all);
-    json_decref(none);
 }
 
 static void test_git_origin__the_stamp_ends_with_each_change(void **state)

@@ -1,0 +1,171 @@
+#include "tools/dev/dev_volume.h"
+
+#include <assert.h>
+
+#include "fs/client/client.h"
+#include "pg/dev/dev_json.h"
+
+/* --- sending ---------------------------------------------------------------------------------- */
+
+/* Take the request, send it, and decode these fields of the reply into *out. */
+static int ask(const struct dev_project *p, json_t *request, const struct pfs_json_field *fields,
+               void *out)
+{
+    json_t *reply = NULL;
+    int err;
+
+    assert(dev_project_is_open(p));
+    err = pfs_client_ask_new(p->place.volume, request, &reply);
+    if (!err && fields)
+        err = pfs_dev_json_read_reply(fields, reply, out);
+    json_decref(reply);
+    return err;
+}
+
+/* After an error the old catalog stays: an empty one would make every record look stale. */
+static int refresh(struct dev_project *p)
+{
+    struct pfs_dev_catalog catalog;
+    int err = pfs_pg_place_refresh(&p->place);
+
+    if (!err)
+        err = pfs_dev_catalog_decode(p->place.list, &catalog);
+    if (err)
+        return err;
+    pfs_dev_catalog_release(&p->catalog);
+    p->catalog = catalog;
+    return dev_project_add_records(p);
+}
+
+/* Take a request that changes the volume, and send it. */
+static int change(struct dev_project *p, json_t *request)
+{
+    const int err = ask(p, request, NULL, NULL);
+
+    return err ? err : refresh(p);
+}
+
+int dev_volume_connect(struct dev_project *p)
+{
+    const int err = pfs_pg_place_open(p->volume.s, &p->place);
+
+    return err ? err : pfs_dev_catalog_decode(p->place.list, &p->catalog);
+}
+
+/* --- branches --------------------------------------------------------------------------------- */
+
+int dev_volume_resolve(const struct dev_project *p, const char *point)
+{
+    json_t *request = json_pack("{s:s, s:o}", "op", "resolve", "point", pfs_json_text(point));
+
+    return ask(p, request, NULL, NULL);
+}
+
+int dev_volume_is_needed(const struct dev_project *p, const char *branch, bool *is_needed)
+{
+    json_t *request = json_pack("{s:s, s:s}", "op", "branch.lineage", "name", branch);
+    json_t *reply = NULL;
+    const int err = pfs_client_ask_new(p->place.volume, request, &reply);
+
+    *is_needed = pfs_json_bool(reply, "needed"); /* absent if there is no such branch */
+    json_decref(reply);
+    return err;
+}
+
+int dev_volume_create(struct dev_project *p, const char *branch, const char *from,
+                      uint64_t expires_ns)
+{
+    json_t *request = json_pack("{s:s}", "op", "branch.create");
+
+    pfs_json_set_text(request, "name", branch);
+    pfs_json_set_text(request, "from", from);
+    if (expires_ns)
+        pfs_json_set_uint(request, "expires_ns", expires_ns);
+    return change(p, request);
+}
+
+int dev_volume_reset(struct dev_project *p, const char *branch, const char *to, bool adopts,
+                     struct pfs_path *kept)
+{
+    struct reset {
+        char kept_as[PFS_REF_NAME_MAX + 1];
+    } reply = {""};
+    static const struct pfs_json_field fields[] = {PFS_JSON_FIELD(struct reset, kept_as), {0}};
+    json_t *request = json_pack("{s:s, s:s, s:o, s:b}", "op", "branch.reset", "name", branch, "to",
+                                pfs_json_text(to), "adopt", adopts);
+    const int err = ask(p, request, fields, &reply);
+
+    *kept = pfs_path("%s", reply.kept_as);
+    return err ? err : refresh(p);
+}
+
+int dev_volume_rename(struct dev_project *p, const char *branch, const char *to)
+{
+    return change(p, json_pack("{s:s, s:s, s:s}", "op", "branch.rename", "name", branch, "to", to));
+}
+
+int dev_volume_delete(struct dev_project *p, const char *branch)
+{
+    return change(p, json_pack("{s:s, s:s}", "op", "branch.delete", "name", branch));
+}
+
+static json_t *request_to_set(const char *branch, const char *field, uint64_t value)
+{
+    return json_pack("{s:s, s:s, s:I}", "op", "branch.set", "name", branch, field,
+                     (json_int_t)value);
+}
+
+int dev_volume_set_port(struct dev_project *p, const char *branch, unsigned port)
+{
+    return change(p, request_to_set(branch, "port", port));
+}
+
+int dev_volume_expire(struct dev_project *p, const char *branch, uint64_t time_ns)
+{
+    return change(p, request_to_set(branch, "expires_ns", time_ns));
+}
+
+int dev_volume_retire(struct dev_project *p, const char *branch, uint64_t time_ns)
+{
+    json_t *request = request_to_set(branch, "expires_ns", time_ns);
+
+    pfs_json_set_uint(request, "keep_ns", 1); /* 0 would mean the volume's retention */
+    pfs_json_set_uint(request, "port", 0);
+    return change(p, request);
+}
+
+/* --- history ---------------------------------------------------------------------------------- */
+
+int dev_volume_snapshot(struct dev_project *p, const char *name, const char *of)
+{
+    return change(p, json_pack("{s:s, s:s, s:s}", "op", "snapshot.create", "name", name, "of", of));
+}
+
+int dev_volume_delete_snapshot(struct dev_project *p, const char *name)
+{
+    return change(p, json_pack("{s:s, s:s}", "op", "snapshot.delete", "name", name));
+}
+
+static const struct pfs_json_field retention_fields[] = {
+    PFS_JSON_FIELD(struct pfs_dev_retention, keep_ns),
+    PFS_JSON_FIELD(struct pfs_dev_retention, keep_bytes),
+    {0},
+};
+
+int dev_volume_retention(const struct dev_project *p, struct pfs_dev_retention *out)
+{
+    return ask(p, json_pack("{s:s}", "op", "keep"), retention_fields, out);
+}
+
+int dev_volume_set_retention(struct dev_project *p, struct pfs_dev_retention r)
+{
+    json_t *request = pfs_json_fields_write(retention_fields, &r);
+
+    pfs_json_set_text(request, "op", "keep");
+    return change(p, request);
+}
+
+int dev_volume_collect(struct dev_project *p)
+{
+    return change(p, json_pack("{s:s}", "op", "gc"));
+}
