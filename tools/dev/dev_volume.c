@@ -84,16 +84,22 @@ int dev_volume_create(struct dev_project *p, const char *branch, const char *fro
     return change(p, request);
 }
 
+struct reset_reply {
+    char kept_as[PFS_REF_NAME_MAX + 1];
+};
+
+static const struct pfs_json_field reset_fields[] = {
+    PFS_JSON_FIELD(struct reset_reply, kept_as),
+    {0},
+};
+
 int dev_volume_reset(struct dev_project *p, const char *branch, const char *to, bool adopts,
                      struct pfs_path *kept)
 {
-    struct reset {
-        char kept_as[PFS_REF_NAME_MAX + 1];
-    } reply = {""};
-    static const struct pfs_json_field fields[] = {PFS_JSON_FIELD(struct reset, kept_as), {0}};
+    struct reset_reply reply = {""};
     json_t *request = json_pack("{s:s, s:s, s:o, s:b}", "op", "branch.reset", "name", branch, "to",
                                 pfs_json_text(to), "adopt", adopts);
-    const int err = ask(p, request, fields, &reply);
+    const int err = ask(p, request, reset_fields, &reply);
 
     *kept = pfs_path("%s", reply.kept_as);
     return err ? err : refresh(p);
