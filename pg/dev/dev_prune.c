@@ -53,11 +53,11 @@ static bool is_in_use(const struct pfs_dev_usage *u)
     return u->branch.purpose == PFS_FOR_KEPT && u->has_server;
 }
 
-static bool database_is_abandoned(const struct pfs_dev_usage *all, size_t n, uint64_t line_id)
+static bool database_is_pruned(const struct pfs_dev_usage *all, size_t n, uint64_t line_id)
 {
     for (size_t i = 0; i < n; i++)
         if (pfs_dev_is_database(&all[i].branch) && all[i].branch.line_id == line_id)
-            return pfs_dev_is_abandoned(&all[i]);
+            return pfs_dev_is_abandoned(&all[i]) && !is_in_use(&all[i]);
     return false;
 }
 
@@ -69,7 +69,7 @@ static bool is_unneeded(const struct pfs_dev_usage *all, size_t n, const struct 
     if (u->is_retired) /* this prune may delete the last branch that depends on it */
         return true;
     if (u->branch.purpose == PFS_FOR_KEPT) /* an earlier state goes with its database */
-        return history || database_is_abandoned(all, n, u->branch.line_id);
+        return history || database_is_pruned(all, n, u->branch.line_id);
     return pfs_dev_is_abandoned(u);
 }
 

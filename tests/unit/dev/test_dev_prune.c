@@ -34,6 +34,7 @@ static const struct {
     {"----", {KEPT("being examined", 4), .has_server = true}},
     {"DDww", {DATABASE("deleted", 4), .tie = PFS_DEV_ORPHANED}},
     {"DDww", {DATABASE("on demand", 5), .tie = PFS_DEV_ORPHANED, .has_server = true}},
+    {"-D-w", {KEPT("pinned before", 6)}},
     {"-S--", {DATABASE("pinned", 6), .tie = PFS_DEV_ORPHANED, .is_pinned = true}},
     {"-S--", {DATABASE("checked out", 7), .tie = PFS_DEV_ORPHANED, .is_current = true}},
     {"-S--", {DATABASE("run", 8), .is_run = true}},
