@@ -33,13 +33,14 @@ PAGEFS_FAILPOINT=$hold spawn pagefs-pageserver "file://$T/store" --listen "127.0
     -o "local=$T/owner,cache_dir=$T/cache,cache_size=16,safekeepers=$keeper"
 wait_for 60 grep -q 'serves the volume' "$T/spawn.$!.log" || bail 'no pageserver'
 mount.pagefs "pagefs://127.0.0.1:$port" "$T/served" -o "branch=main,local=$T/compute,log=$T/log" \
-    </dev/null && echo 1 >"$T/served/file" || bail 'no served mount'
+    -o nosupervise </dev/null && echo 1 >"$T/served/file" || bail 'no served mount'
 start_gc served "$T/served"
-start_gc url "pagefs://127.0.0.1:$port" "${own_mounts[@]}" # or it would ask the mount
 
 ok 'without a mount' says unmounted "$doing"
 ok 'in a mount' says mounted "the mount: $doing"
 ok 'through a served mount' says served "the mount: $doing"
+# Only now has the write reached the pageserver. Earlier, this gc could find nothing to do, and end.
+start_gc url "pagefs://127.0.0.1:$port" "${own_mounts[@]}" # or it would ask the mount
 ok 'at a pageserver' says url "the pageserver: $doing"
 for name in "${!command[@]}"; do
     unlike "$(<"$T/spawn.${command[$name]}.log")" 'safekeepers|missing' "$name: nothing is blamed"

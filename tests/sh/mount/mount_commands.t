@@ -85,7 +85,7 @@ mv "$T/store/branches" "$T/away"
 kill -CONT "${daemon_of[$r]}"
 echo y >"$r/y"
 run umount "$s"
-is "$code" 0 'the store takes nothing: unmounted'
+is "$code" 16 'the store takes nothing: unmounted, but not saved'
 like "$err" "some writes couldn't be uploaded to $s. They stay in $T/a, .*: Not a dir" \
     '... and told what of it'
 rm "$T/store/branches" && mv "$T/away" "$T/store/branches"
