@@ -1,4 +1,4 @@
-/* A connection goes through the stages below. After the first packet (pg/gateway/startup.h), a
+/* A connection goes through the stages below. After the first packet (pg/wire/startup.h), a
  * message is a letter, a u32 with the length of that number and of the rest, and the rest:
  *
  *     we      'R'  u32 10, the names of mechanisms
@@ -21,8 +21,8 @@
 #include "base/clock.h"
 #include "pg/cluster/server.h"
 #include "pg/dev/scram_server.h"
-#include "pg/gateway/startup.h"
-#include "pg/wake/relay.h"
+#include "pg/wire/relay.h"
+#include "pg/wire/startup.h"
 
 #define CONNECTIONS_MAX 1000
 #define LOGIN_S         60 /* as in Postgres */

@@ -27,8 +27,8 @@
 #include "base/metrics.h"
 #include "base/thread.h"
 #include "pg/gateway/port_guests.h"
-#include "pg/gateway/startup.h"
-#include "pg/wake/relay.h"
+#include "pg/wire/relay.h"
+#include "pg/wire/startup.h"
 
 #define SESSIONS_MAX 10000
 #define POLL_MS      3

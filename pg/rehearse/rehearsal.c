@@ -12,8 +12,8 @@
 #include "net/address.h"
 #include "pg/cluster/sql_raw.h"
 #include "pg/cluster/url_part.h"
-#include "pg/gateway/startup.h"
 #include "pg/rehearse/rehearsal_impl.h"
+#include "pg/wire/startup.h"
 
 #define CLIENTS_MAX   256 /* at a time */
 #define WAIT_MS       20

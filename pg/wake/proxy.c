@@ -13,7 +13,7 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "pg/wake/relay.h"
+#include "pg/wire/relay.h"
 
 #define STARTUP_MAX     10004 /* as in Postgres */
 #define TLS_RECORD_MAX  16384

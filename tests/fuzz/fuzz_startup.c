@@ -3,7 +3,7 @@
 #include <assert.h>
 #include <string.h>
 
-#include "pg/gateway/startup.h"
+#include "pg/wire/startup.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -26,14 +26,20 @@ room fs/repair "${sees["fs/registry"]}"
 room fs/remote "${sees["fs/repair"]}" fs/publish
 room fs/backup "${sees["fs/remote"]}"
 room fs/serve base wal net consensus consensus/link consensus/client objstore fs/store fs/volume
+
 # From here on, each sees all before it but the safekeeper's server.
-for name in fs/node fs/api fs/mount fs/client \
-    pg/cluster pg/policy pg/replica pg/instance pg/copy pg/import pg/logical pg/follow \
-    pg/wake pg/ha pg/history pg/undo pg/roles pg/mask pg/gateway pg/dev pg/rehearse \
-    tools/cli tools/dev tools/cluster_init tools/dev_cluster tools/csi; do
-    before=" ${!sees[*]} "
-    room "$name" "${before/ consensus\/safekeeper / }"
-done
+rooms_in_order() {
+    local name before
+    for name; do
+        before=" ${!sees[*]} "
+        room "$name" "${before/ consensus\/safekeeper / }"
+    done
+}
+rooms_in_order fs/node fs/api fs/mount fs/client
+room pg/wire base net # only the protocol: it knows neither volumes nor libpq
+rooms_in_order pg/cluster pg/policy pg/replica pg/instance pg/copy pg/import pg/logical pg/follow \
+    pg/wake pg/ha pg/history pg/undo pg/roles pg/mask pg/dev pg/rehearse pg/gateway \
+    tools/cli tools/dev tools/cluster_init tools/dev_cluster tools/csi
 room tools "${!sees[@]}"
 
 declare -A knows=([fuse]=fs/mount [curl]=net [libpq]=pg/cluster [curses]=tools [gnutls]=net

@@ -14,8 +14,8 @@
 #include "pg/gateway/gateway.h"
 #include "pg/gateway/http_limits.h"
 #include "pg/gateway/http_request.h"
-#include "pg/gateway/startup.h"
 #include "pg/gateway/token_store.h"
+#include "pg/wire/startup.h"
 
 static void test_gateway_api__routes(void **state)
 {

@@ -1,4 +1,4 @@
-#include "pg/wake/relay.h"
+#include "pg/wire/relay.h"
 
 #include <assert.h>
 #include <errno.h>

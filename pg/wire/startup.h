@@ -8,8 +8,8 @@
  *
  * Each message of a server is a letter, then a u32 with the length of that number and of the rest.
  * 'R' is about authentication; its rest begins with a u32, which is 0 if the client is admitted. */
-#ifndef PFS_PG_GATEWAY_STARTUP_H
-#define PFS_PG_GATEWAY_STARTUP_H
+#ifndef PFS_PG_WIRE_STARTUP_H
+#define PFS_PG_WIRE_STARTUP_H
 
 #include <stdbool.h>
 #include <stddef.h>

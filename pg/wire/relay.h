@@ -6,8 +6,8 @@
  * the other's queue is empty, so a slow receiver slows its sender down and nobody else. No queue
  * holds more than PFS_PG_RELAY_QUEUE_MAX, and those of an idle connection are freed.
  * Threads: one. */
-#ifndef PFS_PG_WAKE_RELAY_H
-#define PFS_PG_WAKE_RELAY_H
+#ifndef PFS_PG_WIRE_RELAY_H
+#define PFS_PG_WIRE_RELAY_H
 
 #include <sys/queue.h>
 #include <sys/socket.h>

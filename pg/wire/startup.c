@@ -1,4 +1,4 @@
-#include "pg/gateway/startup.h"
+#include "pg/wire/startup.h"
 
 #include <arpa/inet.h>
 #include <stdio.h>
