@@ -1,6 +1,5 @@
 #include "pg/cluster/sql_bulk.h"
 
-#include <endian.h>
 #include <poll.h>
 #include <stdarg.h>
 #include <stdlib.h>
@@ -227,33 +226,23 @@ int pfs_pg_sql_copy(struct pfs_pg_session *from, struct pfs_pg_session *to, cons
     return err ? pfs_err_restore(err, &why) : ended;
 }
 
-/* The messages are those of "Streaming Replication Protocol" in Postgres' manual. */
 int pfs_pg_sql_receive(struct pfs_pg_session *s, bool waits, struct pfs_pg_wal_message *out)
 {
-    enum { KEEPALIVE_BYTES = 18, DATA_AT = 25 };
-    uint64_t lsn;
     int len;
     const int err = take_message(s, waits ? LOOK_MS : 0, &len);
 
     if (err || len == 0)
         return err;
-    if (len < KEEPALIVE_BYTES)
+    if (len < 0 || !pfs_wal_stream_decode(s->message, (size_t)len, out))
         return pfs_fail(PFS_EIO, "the source has ended the replication stream");
-    memcpy(&lsn, s->message + 1, sizeof(lsn));
-    *out = (struct pfs_pg_wal_message){.lsn = be64toh(lsn)};
-    if (*s->message == 'w' && len >= DATA_AT) {
-        out->data = s->message + DATA_AT;
-        out->len_bytes = (size_t)len - DATA_AT;
-    }
     return 1;
 }
 
 int pfs_pg_sql_confirm(struct pfs_pg_session *s, pfs_lsn lsn)
 {
-    const uint64_t positions[] = {htobe64(lsn), htobe64(lsn), htobe64(lsn)};
-    char message[34] = {'r', [33] = 1};
+    char message[PFS_WAL_STREAM_STATUS_BYTES];
 
-    memcpy(message + 1, positions, sizeof(positions));
+    pfs_wal_stream_build_status(message, lsn);
     return PQputCopyData(s->conn, message, sizeof(message)) == 1 && PQflush(s->conn) == 0
                ? 0
                : fail(s->conn);

@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #include "pg/cluster/sql.h"
+#include "pg/wire/wal_stream.h"
 #include "wal/lsn.h"
 
 /* pfs_pg_sql_run() for a formatted text of any length. Its parts may be from the last result. */
@@ -34,14 +35,9 @@ int pfs_pg_sql_put_rows(struct pfs_pg_session *s, const void *rows, size_t len_b
 
 /* --- after START_REPLICATION ------------------------------------------------------------------ */
 
-struct pfs_pg_wal_message {
-    pfs_lsn lsn; /* of the data; without data, how far the server has sent */
-    char *data;  /* followed by a '\0', and valid until the next message; NULL in a keepalive */
-    size_t len_bytes;
-};
-
 /* Take a message, perhaps after a brief wait. Returns 1 if there is one, and otherwise 0. Errors:
- * also the stream has ended; pfs_pg_sql_state() may say why. */
+ * also the stream has ended; pfs_pg_sql_state() may say why. The data is followed by a '\0', and
+ * is valid until the next message. */
 int pfs_pg_sql_receive(struct pfs_pg_session *s, bool waits,
                        struct pfs_pg_wal_message *out) PFS_MUST_USE;
 /* Tell the server that it needn't keep the WAL before this position, and ask for a keepalive. */

@@ -1,35 +1,34 @@
-/* A connection goes through the stages below. After the first packet (pg/wire/startup.h), a
- * message is a letter, a u32 with the length of that number and of the rest, and the rest:
+/* A connection goes through these stages:
  *
- *     we      'R'  u32 10, the names of mechanisms
- *     client  'p'  the mechanism's name, a zero byte, a u32 length, SCRAM's first message
- *     we      'R'  u32 11, the challenge
- *     client  'p'  the proof
- *     we      'R'  u32 12, our signature
+ *     stage      waits for                            and then sends
+ *     GREETING   StartupMessage                       AuthenticationSASL
+ *     CHALLENGE  SASLInitialResponse                  AuthenticationSASLContinue: the challenge
+ *     PROOF      SASLResponse with the proof          AuthenticationSASLFinal: our signature
+ *     WAITING    a route whose server takes logins    the StartupMessage, to that server
+ *     SESSION    begins with the server's AuthenticationOk, which tells the client that it is in
  *
- * Then the server gets the first packet, and its 'R' with 0 tells the client that it is in. */
+ * A CancelRequest goes from GREETING to CANCEL, where it waits for the server to hang up. */
 #include "pg/dev/switchboard.h"
 
-#include <arpa/inet.h>
+#include <assert.h>
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/un.h>
 
-#include "base/bytes.h"
 #include "base/clock.h"
 #include "pg/cluster/server.h"
 #include "pg/dev/scram_server.h"
+#include "pg/wire/message_build.h"
+#include "pg/wire/message_decode.h"
 #include "pg/wire/relay.h"
 #include "pg/wire/startup.h"
 
 #define CONNECTIONS_MAX 1000
 #define LOGIN_S         60 /* as in Postgres */
-#define HEAD_BYTES      5
 #define MECHANISM       "SCRAM-SHA-256"
 
-enum { AUTH_SASL = 10, AUTH_SASL_CONTINUE, AUTH_SASL_FINAL };
 enum stage { GREETING, CHALLENGE, PROOF, WAITING, SESSION, CANCEL, STAGES };
 
 struct caller {
@@ -39,8 +38,7 @@ struct caller {
     struct pfs_conn_buf first; /* its first packet, until then */
     char role[64];
     struct pfs_scram scram;
-    unsigned char head[HEAD_BYTES]; /* of the server's current message */
-    uint64_t seen;                  /* bytes of that; 0: it is between two */
+    struct pfs_pg_framer framer; /* of the server's messages */
 };
 
 struct pfs_switchboard {
@@ -57,26 +55,17 @@ struct pfs_switchboard {
 
 static void enter(struct pfs_switchboard *b, struct caller *c, enum stage stage)
 {
+    assert(stage > c->stage && b->n[c->stage] > 0);
     b->n[c->stage]--;
     b->n[stage]++;
     c->stage = stage;
 }
 
-static uint32_t length_in(const unsigned char *head)
-{
-    uint32_t len;
-
-    memcpy(&len, head + 1, sizeof(len));
-    return ntohl(len);
-}
-
-/* Returns false, which closes the connection. Within a server's message nothing can be said. */
+/* Returns false, which closes the connection. An error can't interrupt a server's message. */
 static bool refuse(struct caller *c, const char *sqlstate, const char *text)
 {
-    unsigned char packet[PFS_STARTUP_ERROR_MAX];
-
-    if (c->seen == 0)
-        (void)pfs_pg_link_say(&c->link, packet, pfs_startup_error(packet, sqlstate, text));
+    if (pfs_pg_framer_at_boundary(&c->framer))
+        pfs_pg_send_fatal(&c->link.client, sqlstate, text, PFS_PG_REFUSAL_MAX);
     return false;
 }
 
@@ -111,79 +100,43 @@ static bool wait_for_server(struct pfs_switchboard *b, struct caller *c)
     if (dial(b, c))
         enter(b, c, SESSION);
     else if (b->is_fresh)
-        return refuse(c, "57P03", "pagefs dev: the server takes no connection now: try again");
+        return refuse(c, PFS_SQLSTATE_CANNOT_CONNECT_NOW,
+                      "pagefs dev: the server takes no connection now: try again");
     return true;
 }
 
-/* The size of the ErrorResponse that begins here, if it is whole and says disk_full; or 0. */
-static size_t disk_full_at(const unsigned char *bytes, size_t len)
+/* Whether these bytes begin with a complete ErrorResponse about a full disk. */
+static bool is_disk_full_error(const unsigned char *bytes, size_t len, struct pfs_pg_message *m)
 {
-    static const char code[] = "\0C53100";
-    const size_t size = len > HEAD_BYTES && *bytes == 'E' ? (size_t)length_in(bytes) + 1 : 0;
-
-    return size <= len && memmem(bytes, size, code, sizeof(code)) ? size : 0;
+    if (pfs_pg_frame(bytes, len, m) != PFS_FRAME_COMPLETE || m->type != PFS_BE_ERROR_RESPONSE)
+        return false;
+    return strcmp(pfs_pg_decode_error_field(m, PFS_PG_FIELD_SQLSTATE), PFS_SQLSTATE_DISK_FULL) == 0;
 }
 
-/* Its fields are each a letter and a text, and a zero byte follows the last. Clients take the last
- * of two hints. */
-static bool say_with_hint(struct caller *c, const unsigned char *error, size_t size,
-                          const char *hint)
-{
-    const struct pfs_path field = pfs_path("H%s", hint);
-    const uint32_t len = htonl(length_in(error) + (uint32_t)strlen(field.s) + 1);
-
-    return pfs_pg_link_say(&c->link, "E", 1) && pfs_pg_link_say(&c->link, &len, sizeof(len)) &&
-           pfs_pg_link_say(&c->link, error + HEAD_BYTES, size - HEAD_BYTES - 1) &&
-           pfs_pg_link_say(&c->link, field.s, strlen(field.s) + 1) &&
-           pfs_pg_link_say(&c->link, "", 1);
-}
-
-/* Count off some of these bytes against the server's current message, and return how many. */
-static size_t follow(struct caller *c, const unsigned char *bytes, size_t len)
-{
-    size_t n = 1;
-
-    if (c->seen < HEAD_BYTES)
-        c->head[c->seen] = *bytes;
-    else
-        n = pfs_min64(len, length_in(c->head) - c->seen + 1);
-    c->seen += n;
-    if (c->seen >= HEAD_BYTES && c->seen > length_in(c->head))
-        c->seen = 0;
-    return n;
-}
-
-static bool overhear(void *ctx, struct pfs_pg_link *link, const unsigned char *bytes, size_t len)
+/* Nothing is held back, so an error that arrives in two reads gets no hint. */
+static bool on_server_data(void *ctx, struct pfs_pg_link *link, const unsigned char *bytes,
+                           size_t len)
 {
     const struct pfs_switchboard *b = ctx;
-    struct caller *c = (struct caller *)link;
-    size_t said = 0;
+    struct pfs_pg_framer *framer = &((struct caller *)link)->framer;
+    struct pfs_pg_message m;
+    size_t forwarded = 0;
 
     for (size_t at = 0; at < len;) {
-        const size_t size = c->seen == 0 ? disk_full_at(bytes + at, len - at) : 0;
-
-        if (size == 0) {
-            at += follow(c, bytes + at, len - at);
+        if (!pfs_pg_framer_at_boundary(framer) || !is_disk_full_error(bytes + at, len - at, &m)) {
+            at += pfs_pg_framer_advance(framer, bytes + at, len - at);
             continue;
         }
-        if (!pfs_pg_link_say(link, bytes + said, at - said) ||
-            !say_with_hint(c, bytes + at, size, b->config.full_disk_hint))
+        if (!pfs_pg_end_put(&link->client, bytes + forwarded, at - forwarded))
             return false;
-        said = at += size;
+        pfs_pg_forward_with_hint(&link->client, &m, b->config.full_disk_hint);
+        at += pfs_pg_message_size(&m);
+        forwarded = at;
     }
-    return pfs_pg_link_say(link, bytes + said, len - said);
+    return pfs_pg_end_put(&link->client, bytes + forwarded, len - forwarded);
 }
 
 /* --- logging in ------------------------------------------------------------------------------- */
-
-static bool say_auth(struct caller *c, uint32_t kind, const char *text, size_t len)
-{
-    const uint32_t numbers[] = {htonl(8 + (uint32_t)len), htonl(kind)};
-
-    return pfs_pg_link_say(&c->link, "R", 1) &&
-           pfs_pg_link_say(&c->link, numbers, sizeof(numbers)) &&
-           pfs_pg_link_say(&c->link, text, len);
-}
 
 static bool find_verifier(struct pfs_switchboard *b, struct caller *c)
 {
@@ -203,12 +156,15 @@ static bool find_verifier(struct pfs_switchboard *b, struct caller *c)
 static bool ask_for_password(struct pfs_switchboard *b, struct caller *c, const char *role)
 {
     if (strlen(role) >= sizeof(c->role))
-        return refuse(c, "28000", "the role's name is too long");
+        return refuse(c, PFS_SQLSTATE_INVALID_AUTHORIZATION, "the role's name is too long");
     strcpy(c->role, role);
     c->first = c->link.server.queue;
     c->link.server.queue = (struct pfs_conn_buf){0};
     enter(b, c, CHALLENGE);
-    return find_verifier(b, c) && say_auth(c, AUTH_SASL, MECHANISM "\0", sizeof(MECHANISM) + 1);
+    if (!find_verifier(b, c))
+        return false;
+    pfs_pg_send_authentication(&c->link.client, PFS_AUTHENTICATION_SASL, MECHANISM);
+    return true;
 }
 
 static bool greet(struct pfs_switchboard *b, struct caller *c)
@@ -222,14 +178,15 @@ static bool greet(struct pfs_switchboard *b, struct caller *c)
     switch (s.kind) {
     case PFS_STARTUP_PARTIAL:
         return true;
-    case PFS_STARTUP_TLS:
-    case PFS_STARTUP_GSSAPI:
+    case PFS_STARTUP_SSL_REQUEST:
+    case PFS_STARTUP_GSSENC_REQUEST:
         pfs_conn_buf_free(in);
-        return pfs_pg_link_say(&c->link, "N", 1);
-    case PFS_STARTUP_CANCEL: /* the server checks its key */
+        pfs_pg_send_encryption_answer(&c->link.client, PFS_PG_ENCRYPTION_DECLINED);
+        return true;
+    case PFS_STARTUP_CANCEL_REQUEST: /* the server checks its key */
         enter(b, c, CANCEL);
         return dial(b, c);
-    case PFS_STARTUP_LOGIN:
+    case PFS_STARTUP_MESSAGE:
         return ask_for_password(b, c, s.user);
     case PFS_STARTUP_INVALID:
         return refuse(c, s.sqlstate, s.why);
@@ -238,56 +195,60 @@ static bool greet(struct pfs_switchboard *b, struct caller *c)
     }
 }
 
-static bool challenge(struct pfs_switchboard *b, struct caller *c, const char *body, size_t len)
+static bool challenge(struct pfs_switchboard *b, struct caller *c, const struct pfs_pg_message *m)
 {
-    const size_t skipped = sizeof(MECHANISM) + sizeof(uint32_t);
+    size_t len;
+    const char *data = pfs_pg_decode_sasl_initial_response(m, MECHANISM, &len);
     struct pfs_pg_password nonce;
 
-    if (len < skipped || strcmp(body, MECHANISM) != 0 || pfs_pg_password_make(&nonce) ||
-        !pfs_scram_challenge(&c->scram, body + skipped, nonce.s))
-        return refuse(c, "08P01", "malformed SCRAM message");
+    if (!data || pfs_pg_password_make(&nonce) ||
+        !pfs_scram_challenge(&c->scram, pfs_path("%.*s", (int)len, data).s, nonce.s))
+        return refuse(c, PFS_SQLSTATE_PROTOCOL_VIOLATION, "malformed SCRAM message");
+    pfs_conn_buf_free(&c->link.server.queue);
     enter(b, c, PROOF);
-    return say_auth(c, AUTH_SASL_CONTINUE, c->scram.answer, strlen(c->scram.answer));
+    pfs_pg_send_authentication(&c->link.client, PFS_AUTHENTICATION_SASL_CONTINUE, c->scram.answer);
+    return true;
 }
 
-static bool check_proof(struct pfs_switchboard *b, struct caller *c, const char *body)
+static bool check_proof(struct pfs_switchboard *b, struct caller *c, const struct pfs_pg_message *m)
 {
-    if (!pfs_scram_check(&c->scram, body))
-        return refuse(c, "28P01",
+    if (!pfs_scram_check(&c->scram, pfs_path("%.*s", (int)m->len, m->body).s))
+        return refuse(c, PFS_SQLSTATE_INVALID_PASSWORD,
                       pfs_path("password authentication failed for user \"%s\": `pagefs dev up "
                                "--role` prints the URL for a role",
                                c->role)
                           .s);
+    pfs_conn_buf_free(&c->link.server.queue);
     c->link.server.queue = c->first;
     c->first = (struct pfs_conn_buf){0};
     enter(b, c, WAITING);
-    return say_auth(c, AUTH_SASL_FINAL, c->scram.answer, strlen(c->scram.answer));
+    pfs_pg_send_authentication(&c->link.client, PFS_AUTHENTICATION_SASL_FINAL, c->scram.answer);
+    return true;
 }
 
 static bool authenticate(struct pfs_switchboard *b, struct caller *c)
 {
-    struct pfs_conn_buf *in = &c->link.server.queue;
-    char body[PFS_SCRAM_MESSAGE_MAX] = "";
+    const struct pfs_conn_buf *in = &c->link.server.queue;
     const size_t got = pfs_conn_buf_len(in);
+    struct pfs_pg_message m;
 
-    if (got < HEAD_BYTES)
+    if (got < PFS_PG_HEADER_BYTES)
         return true;
-    const unsigned char *message = in->data + in->begin;
-    const size_t size = (size_t)length_in(message) + 1;
+    const enum pfs_pg_frame_result result = pfs_pg_frame(in->data + in->begin, got, &m);
+    const size_t size = pfs_pg_message_size(&m);
+    const bool is_response = result != PFS_FRAME_INVALID && m.type == PFS_FE_SASL_RESPONSE;
 
-    if (*message != 'p' || got > size || size >= sizeof(body))
-        return refuse(c, "08P01", "expected a SASL response");
-    if (got < size)
+    /* The client has to wait for our answer, so nothing may follow its message. */
+    if (!is_response || got > size || size >= PFS_SCRAM_MESSAGE_MAX)
+        return refuse(c, PFS_SQLSTATE_PROTOCOL_VIOLATION, "expected a SASL response");
+    if (result != PFS_FRAME_COMPLETE)
         return true;
-    memcpy(body, message + HEAD_BYTES, size - HEAD_BYTES);
-    pfs_conn_buf_free(in);
-    return c->stage == CHALLENGE ? challenge(b, c, body, size - HEAD_BYTES)
-                                 : check_proof(b, c, body);
+    return c->stage == CHALLENGE ? challenge(b, c, &m) : check_proof(b, c, &m);
 }
 
 /* --- one connection --------------------------------------------------------------------------- */
 
-static bool look(void *ctx, struct pfs_pg_link *link)
+static bool on_event(void *ctx, struct pfs_pg_link *link)
 {
     struct pfs_switchboard *b = ctx;
     struct caller *c = (struct caller *)link;
@@ -305,7 +266,7 @@ static bool look(void *ctx, struct pfs_pg_link *link)
     return c->stage != WAITING || link->client.at_eof || wait_for_server(b, c);
 }
 
-static bool accepted(void *ctx, struct pfs_pg_link *link, const struct sockaddr_storage *from)
+static bool on_accept(void *ctx, struct pfs_pg_link *link, const struct sockaddr_storage *from)
 {
     struct pfs_switchboard *b = ctx;
 
@@ -315,7 +276,7 @@ static bool accepted(void *ctx, struct pfs_pg_link *link, const struct sockaddr_
     return true;
 }
 
-static void closed(void *ctx, struct pfs_pg_link *link)
+static void on_close(void *ctx, struct pfs_pg_link *link)
 {
     struct pfs_switchboard *b = ctx;
     struct caller *c = (struct caller *)link;
@@ -334,16 +295,19 @@ static void visit_all(struct pfs_switchboard *b)
     }
 }
 
-/* Pools take 57P01, admin_shutdown, as a reason to connect again. */
+/* Pools take admin_shutdown as a reason to connect again. */
 static void disconnect(struct pfs_switchboard *b, enum stage stage, const char *why)
 {
+    const char *sqlstate =
+        stage == SESSION ? PFS_SQLSTATE_ADMIN_SHUTDOWN : PFS_SQLSTATE_CANNOT_CONNECT_NOW;
+
     for (struct pfs_pg_link *link = LIST_FIRST(&b->relay.open), *next; link; link = next) {
         struct caller *c = (struct caller *)link;
 
         next = LIST_NEXT(link, entry);
         if (c->stage != stage)
             continue;
-        (void)refuse(c, stage == SESSION ? "57P01" : "57P03", why);
+        (void)refuse(c, sqlstate, why);
         pfs_pg_relay_close(&b->relay, link);
     }
 }
@@ -395,7 +359,12 @@ int pfs_switchboard_create(const struct pfs_switchboard_config *config,
                            struct pfs_switchboard **out)
 {
     static const struct pfs_pg_relay_owner owner = {
-        sizeof(struct caller), accepted, look, overhear, closed, .passes_on = true};
+        .link_bytes = sizeof(struct caller),
+        .on_accept = on_accept,
+        .on_event = on_event,
+        .on_server_data = on_server_data,
+        .on_close = on_close,
+    };
     struct pfs_switchboard *b = calloc(1, sizeof(*b));
     int err;
 

@@ -27,6 +27,8 @@
 #include "base/metrics.h"
 #include "base/thread.h"
 #include "pg/gateway/port_guests.h"
+#include "pg/wire/login_progress.h"
+#include "pg/wire/message_build.h"
 #include "pg/wire/relay.h"
 #include "pg/wire/startup.h"
 
@@ -87,19 +89,19 @@ static void enter(struct pfs_port *p, struct client *c, enum stage stage, unsign
 /* Returns false, which closes the connection. */
 static bool refuse(struct pfs_port *p, struct client *c, const char *sqlstate, const char *text)
 {
-    unsigned char packet[PFS_STARTUP_ERROR_MAX];
-
     p->values[REFUSALS]++;
     pfs_log_debug("port", "refused a connection: %s", text);
     pfs_conn_buf_free(&c->link.server.queue);
     if (!c->link.tls.ssl || SSL_is_init_finished(c->link.tls.ssl))
-        (void)pfs_pg_link_say(&c->link, packet, pfs_startup_error(packet, sqlstate, text));
+        pfs_pg_send_fatal(&c->link.client, sqlstate, text, PFS_PG_REFUSAL_MAX);
     return false;
 }
 
 static bool refuse_route(struct pfs_port *p, struct client *c, int err)
 {
-    return refuse(p, c, err == PFS_EAGAIN ? "53300" : "57P03", pfs_err_message());
+    if (err == PFS_EAGAIN)
+        return refuse(p, c, PFS_SQLSTATE_TOO_MANY_CONNECTIONS, pfs_err_message());
+    return refuse(p, c, PFS_SQLSTATE_CANNOT_CONNECT_NOW, pfs_err_message());
 }
 
 /* Whoever could put a symbolic link in the socket's place would have the gateway talk to any socket
@@ -145,15 +147,17 @@ static bool begin_login(struct pfs_port *p, struct client *c, const char *user)
     int err;
 
     if (!c->link.tls.ssl && !c->guest.local)
-        return refuse(p, c, "28000", "the gateway requires TLS: connect with sslmode=require");
+        return refuse(p, c, PFS_SQLSTATE_INVALID_AUTHORIZATION,
+                      "the gateway requires TLS: connect with sslmode=require");
     if (p->values[SESSIONS] >= p->config.sessions_max)
-        return refuse(p, c, "53300", "sorry, the gateway has too many clients already");
+        return refuse(p, c, PFS_SQLSTATE_TOO_MANY_CONNECTIONS,
+                      "sorry, the gateway has too many clients already");
     err = p->config.servers->route(p->config.ctx, user, &c->route);
     if (err)
         c->route = NULL;
     if (err == PFS_ENOENT) {
         (void)pfs_fail(err, "password authentication failed for user \"%.63s\"", user);
-        return refuse(p, c, "28P01", pfs_err_message());
+        return refuse(p, c, PFS_SQLSTATE_INVALID_PASSWORD, pfs_err_message());
     }
     if (err)
         return refuse_route(p, c, err);
@@ -177,13 +181,15 @@ static bool begin_cancel(struct pfs_port *p, struct client *c, pid_t pid)
     return true;
 }
 
-static bool answer_request(struct pfs_port *p, struct client *c, bool *asked, const char *answer)
+static bool answer_request(struct pfs_port *p, struct client *c, bool *asked,
+                           enum pfs_pg_encryption_answer answer)
 {
     if (*asked || c->link.tls.ssl)
-        return refuse(p, c, "08P01", "encryption was already negotiated");
+        return refuse(p, c, PFS_SQLSTATE_PROTOCOL_VIOLATION, "encryption was already negotiated");
     *asked = true;
     pfs_conn_buf_free(&c->link.server.queue);
-    return pfs_pg_link_say(&c->link, answer, 1);
+    pfs_pg_send_encryption_answer(&c->link.client, answer);
+    return true;
 }
 
 static bool greet(struct pfs_port *p, struct client *c)
@@ -195,35 +201,37 @@ static bool greet(struct pfs_port *p, struct client *c)
     if (pfs_conn_buf_len(in) == 0)
         return true;
     if (!c->counts && pfs_guest_is_barred(&c->guest, pfs_mono_ns()))
-        return refuse(p, c, "53300",
+        return refuse(p, c, PFS_SQLSTATE_TOO_MANY_CONNECTIONS,
                       "too many connections from your address have failed: try again later");
     c->counts = true;
     /* As in Postgres: without ALPN, this may be a client that was sent here to speak HTTPS. */
     if (link->tls.ssl && !c->asked_tls && !pfs_tls_has_protocol(&link->tls))
-        return refuse(p, c, "08P01", "direct TLS needs the ALPN protocol \"postgresql\"");
+        return refuse(p, c, PFS_SQLSTATE_PROTOCOL_VIOLATION,
+                      "direct TLS needs the ALPN protocol \"postgresql\"");
     s = pfs_startup_decode(in->data + in->begin, pfs_conn_buf_len(in));
     switch (s.kind) {
     case PFS_STARTUP_PARTIAL:
         return true;
-    case PFS_STARTUP_HELLO:
+    case PFS_STARTUP_DIRECT_TLS:
         if (link->tls.ssl || c->asked_gssapi)
-            return refuse(p, c, "08P01", "invalid length of startup packet");
+            return refuse(p, c, PFS_SQLSTATE_PROTOCOL_VIOLATION,
+                          "invalid length of startup packet");
         return pfs_pg_relay_start_tls(&p->relay, link, p->config.tls);
-    case PFS_STARTUP_TLS:
-        return answer_request(p, c, &c->asked_tls, "S") &&
+    case PFS_STARTUP_SSL_REQUEST:
+        return answer_request(p, c, &c->asked_tls, PFS_PG_TLS_ACCEPTED) &&
                pfs_pg_relay_start_tls(&p->relay, link, p->config.tls);
-    case PFS_STARTUP_GSSAPI:
-        return answer_request(p, c, &c->asked_gssapi, "N");
-    case PFS_STARTUP_CANCEL:
+    case PFS_STARTUP_GSSENC_REQUEST:
+        return answer_request(p, c, &c->asked_gssapi, PFS_PG_ENCRYPTION_DECLINED);
+    case PFS_STARTUP_CANCEL_REQUEST:
         return begin_cancel(p, c, s.pid);
-    case PFS_STARTUP_LOGIN:
+    case PFS_STARTUP_MESSAGE:
         return begin_login(p, c, s.user);
     default:
         return refuse(p, c, s.sqlstate, s.why);
     }
 }
 
-static bool look(void *ctx, struct pfs_pg_link *link)
+static bool on_event(void *ctx, struct pfs_pg_link *link)
 {
     struct pfs_port *p = ctx;
     struct client *c = (struct client *)link;
@@ -232,11 +240,13 @@ static bool look(void *ctx, struct pfs_pg_link *link)
     if (c->stage == GREETING)
         return greet(p, c);
     if (c->login.stage == PFS_LOGIN_BEGUN && sent != (c->stage == WAITING ? c->packet_len : 0))
-        return refuse(p, c, "08P01", "received data before the first packet was answered");
+        return refuse(p, c, PFS_SQLSTATE_PROTOCOL_VIOLATION,
+                      "received data before the first packet was answered");
     return c->stage != WAITING || link->client.at_eof || wait_for_server(p, c);
 }
 
-static bool overhear(void *ctx, struct pfs_pg_link *link, const unsigned char *bytes, size_t len)
+static bool on_server_data(void *ctx, struct pfs_pg_link *link, const unsigned char *bytes,
+                           size_t len)
 {
     struct pfs_port *p = ctx;
     struct client *c = (struct client *)link;
@@ -245,7 +255,7 @@ static bool overhear(void *ctx, struct pfs_pg_link *link, const unsigned char *b
         return false;
     pfs_login_follow(&c->login, bytes, len);
     if (c->login.stage == PFS_LOGIN_UNASKED)
-        return refuse(p, c, "28000",
+        return refuse(p, c, PFS_SQLSTATE_INVALID_AUTHORIZATION,
                       "the server asks for no password, which the gateway doesn't allow: its "
                       "pg_hba.conf was changed");
     if (c->login.stage == PFS_LOGIN_ADMITTED) {
@@ -256,7 +266,7 @@ static bool overhear(void *ctx, struct pfs_pg_link *link, const unsigned char *b
         p->values[LOGINS]++;
         p->config.servers->logged_in(c->route);
     }
-    return true;
+    return pfs_pg_end_put(&link->client, bytes, len);
 }
 
 static void drop(struct pfs_port *p, struct client *c, const char *sqlstate, const char *why)
@@ -267,19 +277,20 @@ static void drop(struct pfs_port *p, struct client *c, const char *sqlstate, con
     pfs_pg_relay_close(&p->relay, &c->link);
 }
 
-static bool accepted(void *ctx, struct pfs_pg_link *link, const struct sockaddr_storage *from)
+static bool on_accept(void *ctx, struct pfs_pg_link *link, const struct sockaddr_storage *from)
 {
     struct pfs_port *p = ctx;
     struct client *c = (struct client *)link;
-    struct pfs_guest *loser = pfs_guests_add(&p->guests, &c->guest, from, pfs_mono_ns());
+    struct pfs_guest *evicted = pfs_guests_add(&p->guests, &c->guest, from, pfs_mono_ns());
 
     enter(p, c, GREETING, PFS_GUEST_GREETING_S);
-    if (loser)
-        drop(p, client_of(loser), "53300", "too many connections from your address are waiting");
+    if (evicted)
+        drop(p, client_of(evicted), PFS_SQLSTATE_TOO_MANY_CONNECTIONS,
+             "too many connections from your address are waiting");
     return true;
 }
 
-static void closed(void *ctx, struct pfs_pg_link *link)
+static void on_close(void *ctx, struct pfs_pg_link *link)
 {
     struct pfs_port *p = ctx;
     struct client *c = (struct client *)link;
@@ -302,7 +313,8 @@ static void sweep(struct pfs_port *p, uint64_t now_ns)
 
         next = TAILQ_NEXT(g, entry);
         if (now_ns > c->deadline_ns)
-            drop(p, c, "57P03", "the database is still starting up: try again");
+            drop(p, c, PFS_SQLSTATE_CANNOT_CONNECT_NOW,
+                 "the database is still starting up: try again");
         else if (c->stage == WAITING && pfs_guest_has_turn(g))
             pfs_pg_relay_visit(&p->relay, &c->link);
     }
@@ -343,8 +355,13 @@ static unsigned links_allowed(void)
 
 int pfs_port_start(const struct pfs_port_config *config, struct pfs_port **out)
 {
-    static const struct pfs_pg_relay_owner owner = {sizeof(struct client), accepted, look, overhear,
-                                                    .closed = closed};
+    static const struct pfs_pg_relay_owner owner = {
+        .link_bytes = sizeof(struct client),
+        .on_accept = on_accept,
+        .on_event = on_event,
+        .on_server_data = on_server_data,
+        .on_close = on_close,
+    };
     const unsigned links = links_allowed();
     const unsigned guests = (unsigned)pfs_min64(links / 4, PFS_GUESTS_MAX);
     struct pfs_port *p = calloc(1, sizeof(*p));

@@ -58,7 +58,7 @@ void pfs_guests_init(struct pfs_guests *g, unsigned max)
 struct pfs_guest *pfs_guests_add(struct pfs_guests *g, struct pfs_guest *guest,
                                  const struct sockaddr_storage *from, uint64_t now_ns)
 {
-    struct pfs_guest *loser = NULL;
+    struct pfs_guest *evicted = NULL;
     unsigned char key[16];
 
     assert(g->n <= g->max);
@@ -69,10 +69,10 @@ struct pfs_guest *pfs_guests_add(struct pfs_guests *g, struct pfs_guest *guest,
     if (++g->n <= g->max)
         return NULL;
     for (struct pfs_guest *at = TAILQ_FIRST(&g->all); at; at = TAILQ_NEXT(at, entry))
-        if (!loser || at->source->guests > loser->source->guests)
-            loser = at;
-    assert(loser != guest);
-    return loser;
+        if (!evicted || at->source->guests > evicted->source->guests)
+            evicted = at;
+    assert(evicted != guest);
+    return evicted;
 }
 
 void pfs_guests_remove(struct pfs_guests *g, struct pfs_guest *guest, bool failed, uint64_t now_ns)

@@ -353,7 +353,7 @@ void pfs_link_observer_begin(struct pfs_link_observer *o, const char *shown,
 void pfs_link_observer_tick(struct pfs_link_observer *o)
 {
     if (!o || !o->statement ||
-        now(o) - pfs_max64(o->look_ns, o->tick_ns) < PFS_REHEARSAL_LOOK_MS * PFS_NS_PER_S / 1000)
+        now(o) - pfs_max64(o->look_ns, o->tick_ns) < PFS_REHEARSAL_SAMPLE_MS * PFS_NS_PER_S / 1000)
         return;
     if (look(o, now(o)) || json_object_size(o->locked) > 0)
         drop_snapshot(o);
@@ -449,15 +449,15 @@ void pfs_link_observer_end(struct pfs_link_observer *o, const char *tag)
 }
 
 /* An error's message may quote a row. */
-void pfs_link_observer_fail(struct pfs_link_observer *o, const struct pfs_pg_message *error)
+void pfs_link_observer_fail(struct pfs_link_observer *o, const char *sqlstate, const char *message)
 {
     if (!o || !o->statement)
         return;
     const bool hides = o->r->config->hides_values;
     json_t *j = json_object();
 
-    pfs_json_set_text(j, "sqlstate", pfs_pg_message_field(error, 'C'));
-    pfs_json_set_text(j, "message", hides ? NULL : pfs_pg_message_field(error, 'M'));
+    pfs_json_set_text(j, "sqlstate", sqlstate);
+    pfs_json_set_text(j, "message", hides ? NULL : message);
     pthread_mutex_lock(&o->r->mu);
     json_object_set_new(o->statement, "error", j);
     pthread_mutex_unlock(&o->r->mu);
@@ -467,38 +467,40 @@ void pfs_link_observer_fail(struct pfs_link_observer *o, const struct pfs_pg_mes
 }
 
 /* Without a COMMIT, the time for committing is that of the last statement. */
-void pfs_link_observer_ready(struct pfs_link_observer *o, char status)
+void pfs_link_observer_ready(struct pfs_link_observer *o, enum pfs_pg_transaction_status status)
 {
-    if (!o || status == 'T')
+    if (!o || status == PFS_PG_STATUS_IN_BLOCK)
         return;
     const uint64_t now_ns = now(o);
 
     if (o->statement)
         (void)look(o, now_ns);
-    if (o->statement && status == 'I') {
+    if (o->statement && status == PFS_PG_STATUS_IDLE) {
         stop_statement(o, now_ns, true);
         close_transaction(o, o->has_failed ? "rolled back" : "committed", now_ns);
     }
-    if (status == 'I')
+    if (status == PFS_PG_STATUS_IDLE)
         settle(o, true);
     resume(o, now_ns);
 }
 
 /* --- the observer ----------------------------------------------------------------------------- */
 
-struct pfs_link_observer *pfs_link_observer_create(struct pfs_table_changes changes,
-                                                   const char *conninfo, int pid)
+struct pfs_link_observer *pfs_link_observer_create(const struct pfs_migration_client *c,
+                                                   struct pfs_migration_session *session,
+                                                   const char *conninfo)
 {
     struct pfs_link_observer *o = calloc(1, sizeof(*o));
-    struct pfs_rehearsal *r = changes.r;
+    struct pfs_rehearsal *r = c->r;
 
     if (!o) {
         pfs_rehearsal_give_up(r, "out of memory");
         return NULL;
     }
-    *o = (struct pfs_link_observer){.r = r, .changes = changes, .locked = json_object()};
+    *o = (struct pfs_link_observer){
+        .r = r, .changes = {r, session, c->number}, .locked = json_object()};
     o->changes.counters = json_object();
-    snprintf(o->pid, sizeof(o->pid), "%d", pid);
+    snprintf(o->pid, sizeof(o->pid), "%d", pfs_pg_sql_pid(c->server));
     if (pfs_pg_sql_open_plain(conninfo, &o->watcher)) {
         pfs_rehearsal_give_up(r, pfs_err_message());
         pfs_link_observer_destroy(o);

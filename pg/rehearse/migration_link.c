@@ -1,412 +1,324 @@
-/* Passes one connection's messages on, a statement at a time, so that the observer can look before
- * the statement's locks are released. "Message Flow" in Postgres' manual has the rules.
+/* Passes one connection's requests on, a statement at a time, so that the observer can read each
+ * statement's locks before they are released. "Message Flow" in Postgres' manual has the rules.
  *
- * 1. After Execute, the server commits only at Sync. So a client's Sync waits until we have looked.
+ * 1. After Execute, the server commits only at Sync. So a client's Sync waits for the observer.
  * 2. A Query outside a transaction block would commit at once. It is sent as Parse, Bind, Describe
  *    and Execute, which need no block either, so CONCURRENTLY and COMMIT in a routine still work.
  * 3. A Query with several statements is sent piece by piece, within a block of ours wherever the
  *    server would have had an implicit one.
- * 4. The client gets ReadyForQuery only when the observer is done. */
-#include <poll.h>
+ * 4. The client gets ReadyForQuery only when the observer is done.
+ *
+ * For example, with a star where the observer reads the locks:
+ *
+ *     the client sends               the server gets
+ *     Parse, Bind, Execute, Sync     Parse, Bind, Execute, Flush * Sync
+ *     Query "A"                      Parse "A", Bind, Describe, Execute, Flush * Sync
+ *     Query "A; B"                   Query "begin", Query "A" * Query "B" * Query "commit" */
+#include <assert.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "pg/cluster/sql_raw.h"
-#include "pg/rehearse/rehearsal_impl.h"
+#include "pg/rehearse/migration_session.h"
+#include "pg/rehearse/name_map.h"
+#include "pg/wire/message_build.h"
+#include "pg/wire/message_decode.h"
 
-#define OWN_NAME "pagefs_rehearsal" /* of our statement and its portal */
+#define UNNAMED "" /* statement or portal */
 
-/* Whose answers are expected. */
-enum listener {
-    CLIENT, /* it gets all */
-    PIECE,  /* it gets those of a Query; CommandComplete is held back, since the commit may fail */
-    OURS,   /* it gets only errors, and news of its session */
+struct prepared {
+    enum pfs_statement_kind kind;
+    char sql[]; /* as the report shows it */
 };
 
-struct pfs_migration_link {
-    struct pfs_rehearsal *r;
-    struct pfs_pg_peer *client, server;
-    struct pfs_link_observer *observer;
-    json_t *prepared, *portals; /* by name: a statement's text and kind */
-    json_t *parsed;             /* the last of those, if it hasn't been executed since */
-
-    char status;       /* of the last ReadyForQuery */
-    bool is_synced;    /* nothing was sent since then */
-    bool has_failed;   /* after an error, the server skips all up to Sync */
-    bool is_copying;   /* the server waits for CopyData */
-    bool escapes;      /* standard_conforming_strings is off */
-    bool is_over;      /* an end has closed */
-    bool drops_notice; /* the one that a transaction is in progress */
-    char tag[80];      /* of the last CommandComplete */
-    json_t *value;     /* of our last query */
+/* What the client has prepared and bound. Each value is a struct prepared. */
+struct client_names {
+    struct pfs_name_map statements, portals;
 };
 
-/* --- messages --------------------------------------------------------------------------------- */
+/* --- telling the observer --------------------------------------------------------------------- */
 
-static short events_of(const struct pfs_pg_peer *p, bool reads)
+static struct pfs_path shown(const struct pfs_migration_session *s, const char *sql)
 {
-    return (short)((reads ? POLLIN : 0) | (p->out.len > 0 ? POLLOUT : 0));
+    return pfs_statement_shown(sql, s->escapes, s->r->config->hides_values);
 }
 
-/* Wait for a message, and return who has sent it; NULL: the link is over. An end is read only while
- * the other has taken all, which bounds the queues. */
-static struct pfs_pg_peer *next(struct pfs_migration_link *l, bool hears_client, bool is_watched,
-                                struct pfs_pg_message *m)
+static void begin_statement(struct pfs_migration_session *s, const char *shown_sql,
+                            enum pfs_statement_kind kind)
 {
-    while (!l->is_over) {
-        if (pfs_pg_peer_take(&l->server, m))
-            return &l->server;
-        if (hears_client && pfs_pg_peer_take(l->client, m))
-            return l->client;
-        const bool reads_client = pfs_pg_peer_send(&l->server) && hears_client;
-        const bool reads_server = pfs_pg_peer_send(l->client);
-        struct pollfd ends[] = {{l->server.fd, events_of(&l->server, reads_server), 0},
-                                {l->client->fd, events_of(l->client, reads_client), 0}};
-
-        if ((reads_server && pfs_pg_peer_receive(&l->server)) ||
-            (reads_client && pfs_pg_peer_receive(l->client))) {
-            if (is_watched)
-                pfs_link_observer_tick(l->observer);
-            l->is_over = is_watched && atomic_load(&l->r->is_ending);
-            continue;
-        }
-        l->is_over = l->server.has_ended || (hears_client && l->client->has_ended) ||
-                     atomic_load(&l->r->is_ending);
-        ends[1].fd = ends[1].events ? ends[1].fd : -1; /* or its hangup would keep waking us */
-        if (!l->is_over && poll(ends, 2, PFS_REHEARSAL_LOOK_MS) == 0 && is_watched)
-            pfs_link_observer_tick(l->observer);
-    }
-    return NULL;
+    *s->tag = '\0';
+    s->unexecuted_sql = NULL;
+    pfs_link_observer_begin(s->observer, shown_sql, kind);
 }
 
-static void pass(struct pfs_pg_peer *to, const struct pfs_pg_message *m)
+static void end_statement(struct pfs_migration_session *s)
 {
-    pfs_pg_peer_put(to, m->type, m->body, m->len);
+    if (pfs_migration_is_ok(s))
+        pfs_link_observer_end(s->observer, s->tag);
 }
 
-/* A statement that can't be prepared is never executed. */
-static void see_error(struct pfs_migration_link *l, const struct pfs_pg_message *m)
+/* After ReadyForQuery. Returns whether all has succeeded since the last call. */
+static bool end_cycle(struct pfs_migration_session *s)
 {
-    if (l->parsed)
-        pfs_link_observer_begin(l->observer, pfs_json_string(l->parsed, "sql"),
-                                PFS_STATEMENT_PLAIN);
-    l->parsed = NULL;
-    l->has_failed = true;
-    l->is_copying = false;
-    pfs_link_observer_fail(l->observer, m);
-}
+    const bool succeeded = pfs_migration_is_ok(s);
 
-static void see_answer(struct pfs_migration_link *l, const struct pfs_pg_message *m,
-                       enum listener listener)
-{
-    static const char *const dropped[] = {[CLIENT] = "Z", [PIECE] = "ZC12n", [OURS] = "ZC123DN"};
-    const size_t row_head = 6; /* the number of values, and the length of the first */
-
-    if (m->type == 'C' && listener != OURS)
-        snprintf(l->tag, sizeof(l->tag), "%s", pfs_pg_message_string(m, 0));
-    else if (m->type == 'D' && listener == OURS && m->len > row_head && !l->value)
-        l->value = json_loadb(m->body + row_head, m->len - row_head, 0, NULL);
-    else if (m->type == 'E')
-        see_error(l, m);
-    else if (m->type == 'G')
-        l->is_copying = true;
-    else if (m->type == 'S' && !strcmp(pfs_pg_message_string(m, 0), "standard_conforming_strings"))
-        l->escapes = strcmp(pfs_pg_message_string(m, 1), "off") == 0;
-    else if (m->type == 'Z' && m->len > 0)
-        l->status = *m->body;
-    if (!strchr(dropped[listener], m->type) && !(m->type == 'N' && l->drops_notice))
-        pass(l->client, m);
-}
-
-/* The server ignores Sync and Flush during a COPY, and needs another Flush after it. */
-static void pass_copy_data(struct pfs_migration_link *l, const struct pfs_pg_message *m)
-{
-    if (m->type == 'S' || m->type == 'H')
-        return;
-    pass(&l->server, m);
-    l->is_copying = m->type == 'd';
-    if (!l->is_copying)
-        pfs_pg_peer_say(&l->server, 'H', "");
-}
-
-/* Handle answers up to one of these types. is_watched: the client's statement is running. */
-static void await(struct pfs_migration_link *l, const char *types, enum listener listener,
-                  bool is_watched)
-{
-    const struct pfs_pg_peer *from;
-    struct pfs_pg_message m;
-
-    l->is_synced = false;
-    while ((from = next(l, l->is_copying, is_watched, &m))) {
-        if (from == l->client) {
-            pass_copy_data(l, &m);
-            continue;
-        }
-        see_answer(l, &m, listener);
-        l->is_synced = m.type == 'Z';
-        if (strchr(types, m.type))
-            return;
-    }
-}
-
-static bool has_succeeded(const struct pfs_migration_link *l)
-{
-    return !l->has_failed && !l->is_over;
-}
-
-/* Returns whether all has succeeded since the last time. */
-static bool tell_ready(struct pfs_migration_link *l)
-{
-    const bool succeeded = has_succeeded(l);
-
-    l->has_failed = false;
-    l->parsed = NULL;
-    if (!l->is_over)
-        pfs_link_observer_ready(l->observer, l->status);
+    assert(s->is_synced || s->is_over);
+    s->has_failed = false;
+    s->unexecuted_sql = NULL;
+    if (!s->is_over)
+        pfs_link_observer_ready(s->observer, s->status);
     return succeeded;
 }
 
-/* A client must not take a lost server for a success. */
-static void pass_ready(struct pfs_migration_link *l)
+/* Rule 4. A client must not take a lost server for a success. */
+static void send_ready(struct pfs_migration_session *s)
 {
-    if (!l->is_over)
-        pfs_pg_peer_say(l->client, 'Z', "c", l->status);
-}
-
-/* --- our own queries -------------------------------------------------------------------------- */
-
-static void close_own(struct pfs_migration_link *l)
-{
-    pfs_pg_peer_say(&l->server, 'C', "cs", 'P', OWN_NAME);
-    pfs_pg_peer_say(&l->server, 'C', "cs", 'S', OWN_NAME);
-}
-
-/* A Query would destroy the client's unnamed statement and portal. If ours fails, so does the
- * client's transaction, and the client gets the error. */
-json_t *pfs_migration_link_ask(struct pfs_migration_link *l, const char *sql, bool syncs)
-{
-    json_t *value;
-
-    if (!has_succeeded(l))
-        return NULL;
-    syncs |= l->is_synced;
-    close_own(l);
-    pfs_pg_peer_say(&l->server, 'P', "ssh", OWN_NAME, sql, 0);
-    pfs_pg_peer_say(&l->server, 'B', "sshhh", OWN_NAME, OWN_NAME, 0, 0, 0);
-    pfs_pg_peer_say(&l->server, 'E', "si", OWN_NAME, 0);
-    close_own(l);
-    pfs_pg_peer_say(&l->server, syncs ? 'S' : 'H', "");
-    await(l, syncs ? "Z" : "CE", OURS, false);
-    for (unsigned i = 0; i < 2 && !syncs && has_succeeded(l); i++)
-        await(l, "3E", OURS, false);
-    if (l->has_failed)
-        pfs_rehearsal_give_up(l->r, "a query of ours has failed in the migration's session");
-    l->has_failed &= !l->is_synced;
-    value = l->value;
-    l->value = NULL;
-    return value;
-}
-
-static void run_own(struct pfs_migration_link *l, const char *sql)
-{
-    pfs_pg_peer_say(&l->server, 'Q', "s", sql);
-    await(l, "Z", OURS, true);
+    if (!s->is_over)
+        pfs_pg_send_ready_for_query(&s->link->client, s->status);
 }
 
 /* --- Query ------------------------------------------------------------------------------------ */
 
-static struct pfs_path shown(const struct pfs_migration_link *l, const char *sql)
+static void run_own(struct pfs_migration_session *s, const char *sql)
 {
-    return pfs_statement_shown(sql, l->escapes, l->r->config->hides_values);
+    pfs_pg_send_query(&s->link->server, sql);
+    pfs_migration_await_ready(s, PFS_FROM_REHEARSAL);
 }
 
-static bool run_statement(struct pfs_migration_link *l, const char *sql, enum listener listener)
+/* Returns whether it has succeeded. */
+static bool run_statement(struct pfs_migration_session *s, const char *sql,
+                          enum pfs_request_origin origin)
 {
-    const bool is_converted = listener == PIECE && l->status == 'I';
+    struct pfs_pg_end *server = &s->link->server;
 
-    *l->tag = '\0';
-    l->parsed = NULL;
-    pfs_link_observer_begin(l->observer, shown(l, sql).s, pfs_statement_kind(sql, l->escapes));
-    if (is_converted) {
-        pfs_pg_peer_say(&l->server, 'P', "ssh", "", sql, 0);
-        pfs_pg_peer_say(&l->server, 'B', "sshhh", "", "", 0, 0, 0);
-        pfs_pg_peer_say(&l->server, 'D', "cs", 'P', "");
-        pfs_pg_peer_say(&l->server, 'E', "si", "", 0);
-        pfs_pg_peer_say(&l->server, 'H', "");
+    begin_statement(s, shown(s, sql).s, pfs_statement_kind(sql, s->escapes));
+    if (origin == PFS_FROM_SPLIT_QUERY && s->status == PFS_PG_STATUS_IDLE) {
+        /* Rule 2. Describe gives the RowDescription that a Query would have given. */
+        pfs_pg_send_parse(server, UNNAMED, sql);
+        pfs_pg_send_bind(server, UNNAMED, UNNAMED);
+        pfs_pg_send_describe(server, PFS_PG_TARGET_PORTAL, UNNAMED);
+        pfs_pg_send_execute(server, UNNAMED);
+        pfs_pg_send_flush(server);
+        pfs_migration_await_executed(s, origin);
     } else {
-        pfs_pg_peer_say(&l->server, 'Q', "s", sql);
+        pfs_pg_send_query(server, sql);
+        pfs_migration_await_ready(s, origin);
     }
-    await(l, is_converted ? "CEI" : "Z", listener, true);
-    if (has_succeeded(l))
-        pfs_link_observer_end(l->observer, l->tag);
-    if (!l->is_synced) {
-        pfs_pg_peer_say(&l->server, 'S', "");
-        await(l, "Z", listener, true);
+    end_statement(s);
+    if (!s->is_synced) {
+        pfs_pg_send_sync(server);
+        pfs_migration_await_ready(s, origin);
     }
-    return tell_ready(l);
+    return end_cycle(s);
 }
 
-/* Rule 3. *is_ours: the open block is. What needs a real block must fail, as it would have. */
-static bool run_piece(struct pfs_migration_link *l, const char *sql, bool *is_ours)
+/* Rule 3. *in_own_block: the open block is ours, and stands for an implicit one. */
+static bool run_piece(struct pfs_migration_session *s, const char *sql, bool *in_own_block)
 {
-    const enum pfs_statement_kind kind = pfs_statement_kind(sql, l->escapes);
+    const enum pfs_statement_kind kind = pfs_statement_kind(sql, s->escapes);
     bool succeeded;
 
-    if (l->status == 'I' && kind < PFS_STATEMENT_BEGIN) {
-        run_own(l, "begin");
-        *is_ours = true;
+    if (s->status == PFS_PG_STATUS_IDLE && kind < PFS_STATEMENT_BEGIN) {
+        run_own(s, "begin");
+        *in_own_block = true;
     }
-    if (*is_ours && (kind == PFS_STATEMENT_SAVEPOINT || kind == PFS_STATEMENT_CHAIN))
-        run_own(l, "rollback");
-    l->drops_notice = *is_ours && kind == PFS_STATEMENT_BEGIN;
-    succeeded = run_statement(l, sql, PIECE);
-    l->drops_notice = false;
-    if (l->status == 'I' || (succeeded && kind == PFS_STATEMENT_BEGIN))
-        *is_ours = false;
+    /* In an implicit block these fail, and roll it back. Outside any, they give the same error. */
+    if (*in_own_block && (kind == PFS_STATEMENT_SAVEPOINT || kind == PFS_STATEMENT_CHAIN))
+        run_own(s, "rollback");
+    /* BEGIN takes over an implicit block, without the warning that one is in progress. */
+    s->drops_notices = *in_own_block && kind == PFS_STATEMENT_BEGIN;
+    succeeded = run_statement(s, sql, PFS_FROM_SPLIT_QUERY);
+    s->drops_notices = false;
+    if (s->status == PFS_PG_STATUS_IDLE || (succeeded && kind == PFS_STATEMENT_BEGIN))
+        *in_own_block = false;
     return succeeded;
 }
 
-static void pass_tag(struct pfs_migration_link *l)
+static void send_held_tag(struct pfs_migration_session *s)
 {
-    if (*l->tag)
-        pfs_pg_peer_say(l->client, 'C', "s", l->tag);
-    *l->tag = '\0';
+    if (*s->tag)
+        pfs_pg_send_command_complete(&s->link->client, s->tag);
+    *s->tag = '\0';
 }
 
-static bool run_pieces(struct pfs_migration_link *l, char *sql)
+static bool run_pieces(struct pfs_migration_session *s, char *sql)
 {
-    const bool escapes = l->escapes;
-    bool succeeded = true, is_ours = false;
+    const bool escapes = s->escapes;
+    bool succeeded = true, in_own_block = false;
 
-    *l->tag = '\0';
+    *s->tag = '\0';
     for (size_t len; succeeded && (len = pfs_statement_len(sql, escapes)) > 0; sql += len) {
         const char following = sql[len];
 
-        pass_tag(l);
+        send_held_tag(s);
         sql[len] = '\0';
-        if (l->escapes != escapes && strchr(sql, '\\')) /* the server would have read it earlier */
-            pfs_rehearsal_give_up(l->r, "a query changes standard_conforming_strings, and then has "
+        /* The server would have parsed the whole Query with the setting that it had at first. */
+        if (s->escapes != escapes && strchr(sql, '\\'))
+            pfs_rehearsal_give_up(s->r, "a query changes standard_conforming_strings, and then has "
                                         "a backslash; send the SET by itself");
-        succeeded = run_piece(l, sql, &is_ours);
+        succeeded = run_piece(s, sql, &in_own_block);
         sql[len] = following;
     }
-    if (!is_ours)
+    if (!in_own_block)
         return succeeded;
-    run_own(l, succeeded ? "commit" : "rollback");
-    return tell_ready(l) && succeeded;
+    run_own(s, succeeded ? "commit" : "rollback");
+    return end_cycle(s) && succeeded;
 }
 
-/* After messages of the extended protocol and before their Sync, it can only be sent as it is. */
-static void run_query(struct pfs_migration_link *l, const struct pfs_pg_message *m)
+static bool run_split(struct pfs_migration_session *s, char *sql)
 {
-    char *sql = strdup(pfs_pg_message_string(m, 0)); /* a COPY overwrites the message */
-    const size_t len = sql ? pfs_statement_len(sql, l->escapes) : 0;
+    const char *rest = sql + pfs_statement_len(sql, s->escapes);
 
-    if (!sql)
-        l->is_over = true;
-    else if (!l->is_synced)
-        (void)run_statement(l, sql, CLIENT);
-    else if (pfs_statement_len(sql + len, l->escapes) > 0 ? run_pieces(l, sql)
-                                                          : run_statement(l, sql, PIECE))
-        pass_tag(l);
+    if (pfs_statement_len(rest, s->escapes) > 0)
+        return run_pieces(s, sql);
+    return run_statement(s, sql, PFS_FROM_SPLIT_QUERY);
+}
+
+static void run_query(struct pfs_migration_session *s, const struct pfs_pg_message *m)
+{
+    char *sql = strdup(pfs_pg_decode_query(m)); /* a COPY overwrites the message */
+
+    if (!sql) {
+        s->is_over = true;
+        return;
+    }
+    /* Between messages of the extended protocol and their Sync, it can only be sent as it is. */
+    if (!s->is_synced)
+        (void)run_statement(s, sql, PFS_FROM_CLIENT);
+    else if (run_split(s, sql))
+        send_held_tag(s);
     free(sql);
+    send_ready(s);
 }
 
 /* --- the extended protocol -------------------------------------------------------------------- */
 
-static void remember(struct pfs_migration_link *l, const struct pfs_pg_message *m)
+/* Returns the map's copy of the text. */
+static const char *remember(struct pfs_migration_session *s, struct pfs_name_map *map,
+                            const char *name, const char *sql, enum pfs_statement_kind kind)
 {
-    const char *name = pfs_pg_message_string(m, 0), *second = pfs_pg_message_string(m, 1);
+    struct prepared *p = pfs_name_map_put(map, name, sizeof(*p) + strlen(sql) + 1);
 
-    if (m->type == 'P') {
-        l->parsed = json_pack("{s:o, s:i}", "sql", json_string_nocheck(shown(l, second).s), "kind",
-                              (int)pfs_statement_kind(second, l->escapes));
-        json_object_set_new_nocheck(l->prepared, name, l->parsed);
-    } else if (m->type == 'B') {
-        l->parsed = json_object_get(l->prepared, second);
-        json_object_del(l->portals, name);
-        json_object_set_nocheck(l->portals, name, l->parsed);
-    } else if (m->type == 'C' && *name) {
-        l->parsed = NULL;
-        json_object_del(*name == 'S' ? l->prepared : l->portals, name + 1);
+    if (!p) {
+        pfs_rehearsal_give_up(s->r, "out of memory");
+        return NULL;
     }
+    p->kind = kind;
+    return strcpy(p->sql, sql);
 }
 
-/* A portal may also come from DECLARE or PREPARE. */
-static void execute(struct pfs_migration_link *l, const struct pfs_pg_message *m)
+static void note_parse(struct pfs_migration_session *s, struct client_names *names,
+                       struct pfs_pg_parse m)
 {
-    const json_t *known = json_object_get(l->portals, pfs_pg_message_string(m, 0));
+    const enum pfs_statement_kind kind = pfs_statement_kind(m.sql, s->escapes);
 
-    *l->tag = '\0';
-    l->parsed = NULL;
-    pfs_link_observer_begin(l->observer, known ? pfs_json_string(known, "sql") : "EXECUTE",
-                            known ? (enum pfs_statement_kind)pfs_json_uint(known, "kind")
-                                  : PFS_STATEMENT_PLAIN);
-    pfs_pg_peer_say(&l->server, 'H', "");
-    await(l, "CEIs", CLIENT, true);
-    if (has_succeeded(l))
-        pfs_link_observer_end(l->observer, l->tag);
+    s->unexecuted_sql = remember(s, &names->statements, m.statement, shown(s, m.sql).s, kind);
+}
+
+static void note_bind(struct pfs_migration_session *s, struct client_names *names,
+                      struct pfs_pg_bind m)
+{
+    const struct prepared *p = pfs_name_map_get(&names->statements, m.statement);
+
+    s->unexecuted_sql = NULL;
+    if (p)
+        s->unexecuted_sql = remember(s, &names->portals, m.portal, p->sql, p->kind);
+    else
+        pfs_name_map_remove(&names->portals, m.portal);
+}
+
+static void note_close(struct pfs_migration_session *s, struct client_names *names,
+                       struct pfs_pg_close m)
+{
+    const bool is_statement = m.kind == PFS_PG_TARGET_STATEMENT;
+
+    if (!m.name)
+        return;
+    s->unexecuted_sql = NULL;
+    pfs_name_map_remove(is_statement ? &names->statements : &names->portals, m.name);
+}
+
+/* Rule 1. p is NULL if the portal comes from SQL's DECLARE or PREPARE. */
+static void run_execute(struct pfs_migration_session *s, const struct prepared *p)
+{
+    begin_statement(s, p ? p->sql : "EXECUTE", p ? p->kind : PFS_STATEMENT_PLAIN);
+    pfs_pg_send_flush(&s->link->server);
+    pfs_migration_await_executed(s, PFS_FROM_CLIENT);
+    end_statement(s);
 }
 
 /* --- the link --------------------------------------------------------------------------------- */
 
-/* FunctionCall, which large objects use, ends as Sync does. */
-static void handle(struct pfs_migration_link *l, const struct pfs_pg_message *m)
+/* Follow up on a request that was queued for the server. */
+static void track_request(struct pfs_migration_session *s, struct client_names *names,
+                          const struct pfs_pg_message *m)
 {
-    const bool is_skipped = l->has_failed && m->type != 'S';
-
-    if (m->type == 'Q' && !is_skipped) {
-        run_query(l, m);
-        pass_ready(l);
-        return;
-    }
-    pass(&l->server, m);
-    l->is_over |= m->type == 'X';
-    if (is_skipped || !strchr("PBDCESF", m->type))
-        return;
-    l->is_synced = false;
-    if (m->type == 'E') {
-        execute(l, m);
-    } else if (m->type == 'S' || m->type == 'F') {
-        await(l, "Z", CLIENT, true);
-        (void)tell_ready(l);
-        pass_ready(l);
-    } else {
-        remember(l, m);
+    switch (m->type) {
+    case PFS_FE_PARSE:
+        s->is_synced = false;
+        note_parse(s, names, pfs_pg_decode_parse(m));
+        break;
+    case PFS_FE_BIND:
+        s->is_synced = false;
+        note_bind(s, names, pfs_pg_decode_bind(m));
+        break;
+    case PFS_FE_CLOSE:
+        s->is_synced = false;
+        note_close(s, names, pfs_pg_decode_close(m));
+        break;
+    case PFS_FE_DESCRIBE: /* it changes nothing, but its answer is due */
+        s->is_synced = false;
+        break;
+    case PFS_FE_EXECUTE:
+        run_execute(s, pfs_name_map_get(&names->portals, pfs_pg_decode_execute(m)));
+        break;
+    case PFS_FE_SYNC:
+    case PFS_FE_FUNCTION_CALL: /* large objects use it; it commits and ends as Sync does */
+        pfs_migration_await_ready(s, PFS_FROM_CLIENT);
+        (void)end_cycle(s);
+        send_ready(s);
+        break;
+    default: /* Flush has no answer, nor has the rest of a COPY that has failed */
+        break;
     }
 }
 
-void pfs_migration_link_run(struct pfs_rehearsal *r, struct pfs_pg_peer *client,
-                            struct pfs_pg_session *server, uint64_t connection,
-                            const char *watcher_conninfo)
+static void handle_request(struct pfs_migration_session *s, struct client_names *names,
+                           const struct pfs_pg_message *m)
 {
-    const char *strings = pfs_pg_sql_reported(server, "standard_conforming_strings");
-    struct pfs_migration_link l = {.r = r,
-                                   .client = client,
-                                   .prepared = json_object(),
-                                   .portals = json_object(),
-                                   .status = 'I',
-                                   .is_synced = true,
-                                   .escapes = strings && strcmp(strings, "off") == 0};
-    const struct pfs_pg_peer *from;
+    /* The server discards such a message, so we must not wait for an answer. */
+    const bool is_skipped = s->has_failed && m->type != PFS_FE_SYNC;
+
+    if (m->type == PFS_FE_QUERY && !is_skipped) {
+        run_query(s, m);
+        return;
+    }
+    pfs_pg_forward(&s->link->server, m);
+    if (m->type == PFS_FE_TERMINATE)
+        s->is_over = true;
+    else if (!is_skipped)
+        track_request(s, names, m);
+}
+
+void pfs_migration_link_run(struct pfs_migration_client *c, const char *watcher_conninfo)
+{
+    const char *strings = pfs_pg_sql_reported(c->server, "standard_conforming_strings");
+    struct pfs_migration_session s = {.r = c->r,
+                                      .link = &c->link,
+                                      .status = PFS_PG_STATUS_IDLE,
+                                      .is_synced = true,
+                                      .escapes = strings && strcmp(strings, "off") == 0};
+    struct client_names names = {0};
     struct pfs_pg_message m;
 
-    pfs_pg_peer_init(&l.server, pfs_pg_sql_socket(server), server);
-    l.observer = pfs_link_observer_create(
-        (struct pfs_table_changes){.r = r, .link = &l, .connection = connection}, watcher_conninfo,
-        pfs_pg_sql_pid(server));
-    (void)tell_ready(&l);
-    pass_ready(&l);
-    while ((from = next(&l, true, false, &m)))
-        if (from == client)
-            handle(&l, &m);
-        else
-            see_answer(&l, &m, CLIENT);
-    pfs_link_observer_destroy(l.observer);
-    if (!l.is_synced)
-        pfs_pg_sql_cancel(server);
-    pfs_pg_peer_release(&l.server);
-    json_decref(l.prepared);
-    json_decref(l.portals);
-    json_decref(l.value);
+    s.observer = pfs_link_observer_create(c, &s, watcher_conninfo);
+    (void)end_cycle(&s);
+    send_ready(&s); /* this completes the login */
+    while (pfs_migration_next_request(&s, &m))
+        handle_request(&s, &names, &m);
+    pfs_link_observer_destroy(s.observer);
+    /* A statement that is running wouldn't notice that its connection is closed. */
+    if (!s.is_synced)
+        pfs_pg_sql_cancel(c->server);
+    pfs_name_map_release(&names.statements);
+    pfs_name_map_release(&names.portals);
 }

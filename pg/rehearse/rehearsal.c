@@ -1,53 +1,17 @@
-/* Accepts the migration's connections, and logs each in at the copy. Other users of this machine
- * can reach the port, so it has a password of its own. */
-#include <openssl/crypto.h>
+/* A rehearsal from start to finish: the surveys, and a thread for each connection between them. */
 #include <poll.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#include "base/clock.h"
 #include "base/thread.h"
 #include "net/address.h"
 #include "pg/cluster/sql_raw.h"
 #include "pg/cluster/url_part.h"
 #include "pg/rehearse/rehearsal_impl.h"
-#include "pg/wire/startup.h"
 
-#define CLIENTS_MAX   256 /* at a time */
-#define WAIT_MS       20
-#define STARTUP_HEAD  8
-#define PROTOCOL_3_0  0x30000
-#define ASK_CLEARTEXT 3
-
-struct pfs_migration_client {
-    LIST_ENTRY(pfs_migration_client) entry;
-    struct pfs_rehearsal *r;
-    pthread_t thread;
-    atomic_bool is_done;
-    uint64_t number;
-    struct pfs_pg_peer peer;
-    struct pfs_pg_session *server; /* changed under mu */
-};
-
-/* What "Asynchronous Operations" in Postgres' manual lists. */
-static const char *const reported[] = {"application_name",
-                                       "client_encoding",
-                                       "DateStyle",
-                                       "default_transaction_read_only",
-                                       "in_hot_standby",
-                                       "integer_datetimes",
-                                       "IntervalStyle",
-                                       "is_superuser",
-                                       "scram_iterations",
-                                       "search_path",
-                                       "server_encoding",
-                                       "server_version",
-                                       "session_authorization",
-                                       "standard_conforming_strings",
-                                       "TimeZone",
-                                       NULL};
+#define CLIENTS_MAX 256 /* at a time */
 
 void pfs_rehearsal_give_up(struct pfs_rehearsal *r, const char *why)
 {
@@ -72,155 +36,20 @@ static struct pfs_path own_conninfo(const struct pfs_rehearsal *r, const char *d
         r->version >= 17 ? " -c transaction_timeout=0" : "");
 }
 
-/* --- logging in ------------------------------------------------------------------------------- */
-
-/* Wait for more from a client that hasn't logged in. False: it won't. */
-static bool hear(struct pfs_migration_client *c)
-{
-    const uint64_t until_ns = pfs_mono_ns() + 30 * PFS_NS_PER_S;
-
-    while (pfs_pg_peer_send(&c->peer) && c->peer.in.len <= PFS_STARTUP_MAX) {
-        if (pfs_pg_peer_receive(&c->peer))
-            return true;
-        if (c->peer.has_ended || atomic_load(&c->r->is_ending) || pfs_mono_ns() > until_ns)
-            break;
-        (void)poll(&(struct pollfd){c->peer.fd, POLLIN, 0}, 1, WAIT_MS);
-    }
-    return false;
-}
-
-static bool refuse(struct pfs_migration_client *c, const char *sqlstate, const char *why)
-{
-    pfs_pg_peer_say(&c->peer, 'E', "cscscscsc", 'S', "FATAL", 'V', "FATAL", 'C', sqlstate, 'M', why,
-                    0);
-    return false;
-}
-
-/* Any part of the password will do as a key: all clients know it. */
-static uint32_t cancel_key(const struct pfs_rehearsal *r)
-{
-    return (uint32_t)strtoul(pfs_path("%.8s", r->password.s).s, NULL, 16);
-}
-
-static void pass_cancel(struct pfs_migration_client *c, int pid)
-{
-    const size_t key_at = 12;
-    struct pfs_migration_client *other;
-
-    if (c->peer.in.len < key_at + 4 ||
-        pfs_pg_number_at(c->peer.in.data + key_at) != cancel_key(c->r))
-        return;
-    pthread_mutex_lock(&c->r->mu);
-    LIST_FOREACH(other, &c->r->clients, entry) {
-        if (other->server && pfs_pg_sql_pid(other->server) == pid)
-            pfs_pg_sql_cancel(other->server);
-    }
-    pthread_mutex_unlock(&c->r->mu);
-}
-
-/* True: the client's queue has a packet to log in. */
-static bool hear_startup(struct pfs_migration_client *c)
-{
-    while (hear(c)) {
-        const struct pfs_startup s = pfs_startup_decode(c->peer.in.data, c->peer.in.len);
-
-        if (s.kind == PFS_STARTUP_LOGIN)
-            return true;
-        if (s.kind == PFS_STARTUP_CANCEL)
-            pass_cancel(c, s.pid);
-        if (s.kind == PFS_STARTUP_PARTIAL)
-            continue;
-        if ((s.kind != PFS_STARTUP_TLS && s.kind != PFS_STARTUP_GSSAPI) ||
-            pfs_buf_add(&c->peer.out, "N", 1))
-            return false;
-        c->peer.in.len = 0;
-    }
-    return false;
-}
-
-/* The connection string for what a startup packet asks for. */
-static struct pfs_path read_startup(struct pfs_migration_client *c)
-{
-    const struct pfs_pg_message m = {0, (char *)c->peer.in.data + STARTUP_HEAD,
-                                     c->peer.in.len - STARTUP_HEAD};
-    struct pfs_path conninfo = c->r->conninfo, options = {""};
-    const char *name;
-
-    for (unsigned i = 0; *(name = pfs_pg_message_string(&m, i)); i += 2) {
-        const char *value = pfs_pg_message_string(&m, i + 1);
-
-        if (strcmp(name, "database") == 0) {
-            pfs_pg_conninfo_add(&conninfo, "dbname", value);
-        } else if (!strcmp(name, "user") || !strcmp(name, "application_name") ||
-                   !strcmp(name, "client_encoding")) {
-            pfs_pg_conninfo_add(&conninfo, name, value);
-        } else if (strcmp(name, "options") == 0) {
-            options = pfs_path("%s %s", value, options.s);
-        } else if (strncmp(name, "_pq_.", 5) != 0) {
-            options = pfs_path("%s -c %s=%s", options.s, name, pfs_escaped(value, ' ').s);
-        }
-    }
-    pfs_pg_conninfo_add(&conninfo, "options", options.s);
-    if (pfs_pg_number_at(c->peer.in.data + 4) != PROTOCOL_3_0)
-        pfs_pg_peer_say(&c->peer, 'v', "ii", PROTOCOL_3_0, 0);
-    c->peer.in.len = 0;
-    return conninfo;
-}
-
-static bool check_password(struct pfs_migration_client *c)
-{
-    const struct pfs_pg_password *password = &c->r->password;
-    struct pfs_pg_message m;
-
-    pfs_pg_peer_say(&c->peer, 'R', "i", ASK_CLEARTEXT);
-    while (!pfs_pg_peer_take(&c->peer, &m))
-        if (!hear(c))
-            return false;
-    if (m.type == 'p' && m.len == sizeof(password->s) && !CRYPTO_memcmp(m.body, password->s, m.len))
-        return true;
-    return refuse(c, "28P01", "a rehearsal's password is in DATABASE_URL and PGPASSWORD");
-}
-
-static bool log_in(struct pfs_migration_client *c, const char *conninfo)
-{
-    struct pfs_pg_session *server;
-
-    if (pfs_pg_sql_open_plain(conninfo, &server))
-        return refuse(c, "08004", pfs_err_message());
-    pfs_pg_peer_say(&c->peer, 'R', "i", 0);
-    for (const char *const *name = reported; *name; name++)
-        if (pfs_pg_sql_reported(server, *name))
-            pfs_pg_peer_say(&c->peer, 'S', "ss", *name, pfs_pg_sql_reported(server, *name));
-    pfs_pg_peer_say(&c->peer, 'K', "ii", pfs_pg_sql_pid(server), cancel_key(c->r));
-    const bool is_elsewhere = strcmp(pfs_pg_sql_database(server), c->r->database.s) != 0;
-
-    pthread_mutex_lock(&c->r->mu);
-    c->server = server;
-    pfs_rehearsal_add(c->r->facts, is_elsewhere ? "other_connections" : "connections", 1);
-    c->number = ++c->r->n_clients;
-    pthread_mutex_unlock(&c->r->mu);
-    return true;
-}
-
 /* --- clients ---------------------------------------------------------------------------------- */
 
 static void *serve(void *client)
 {
     struct pfs_migration_client *c = client;
 
-    if (hear_startup(c)) {
-        const struct pfs_path conninfo = read_startup(c);
-
-        if (check_password(c) && log_in(c, conninfo.s))
-            pfs_migration_link_run(c->r, &c->peer, c->server, c->number,
-                                   own_conninfo(c->r, pfs_pg_sql_database(c->server)).s);
-    }
+    if (pfs_migration_log_in(c))
+        pfs_migration_link_run(c, own_conninfo(c->r, pfs_pg_sql_database(c->server)).s);
     pthread_mutex_lock(&c->r->mu);
     pfs_pg_sql_close(&c->server);
     pthread_mutex_unlock(&c->r->mu);
-    (void)pfs_pg_peer_send(&c->peer);
-    close(c->peer.fd);
-    pfs_pg_peer_release(&c->peer);
+    (void)pfs_pg_end_flush(&c->link.client);
+    close(c->link.client.fd);
+    pfs_pg_link_release(&c->link);
     atomic_store(&c->is_done, true);
     return NULL;
 }
@@ -233,7 +62,7 @@ static void take_client(struct pfs_rehearsal *r)
     if (c) {
         c->r = r;
         pfs_address_tune(fd);
-        pfs_pg_peer_init(&c->peer, fd, NULL);
+        pfs_pg_link_init(&c->link, fd);
     }
     pthread_mutex_lock(&r->mu);
     if (c && pfs_thread_start(&c->thread, "rehearse-link", serve, c) == 0) {
@@ -272,7 +101,7 @@ static void *accept_clients(void *rehearsal)
     while (!atomic_load(&r->is_ending)) {
         const bool has_room = collect_clients(r, false) < CLIENTS_MAX;
 
-        if (poll(&(struct pollfd){r->listener, POLLIN, 0}, has_room, WAIT_MS) > 0)
+        if (poll(&(struct pollfd){r->listener, POLLIN, 0}, has_room, PFS_REHEARSAL_WAIT_MS) > 0)
             take_client(r);
     }
     (void)collect_clients(r, true);

@@ -8,12 +8,14 @@
 #include <sys/queue.h>
 
 #include "pg/cluster/passwords.h"
+#include "pg/cluster/sql.h"
 #include "pg/rehearse/lock_spans.h"
-#include "pg/rehearse/pg_messages.h"
 #include "pg/rehearse/rehearsal.h"
 #include "pg/rehearse/statement_text.h"
+#include "pg/wire/relay_link.h"
 
-#define PFS_REHEARSAL_LOOK_MS 10 /* between two looks at a statement that is running */
+#define PFS_REHEARSAL_SAMPLE_MS 10 /* between two samples of a running statement's locks */
+#define PFS_REHEARSAL_WAIT_MS   20 /* after this, a thread that waits checks is_ending */
 
 /* A table or view that production's queries can meet: the copy had it at the start, or it has since
  * taken the name of such a one, or become its partition. Guarded by mu. */
@@ -92,25 +94,35 @@ char *pfs_rehearsal_key_list(const json_t *object);
 /* Add to the tables' facts what is left of them. */
 int pfs_remaining_survey(struct pfs_rehearsal *r, struct pfs_pg_session *s) PFS_MUST_USE;
 
-/* --- migration_link.c ------------------------------------------------------------------------- */
+/* --- migration_login.c and migration_link.c --------------------------------------------------- */
 
-struct pfs_migration_link;
+struct pfs_migration_session;
 
-/* Pass messages between a client that has logged in and its server, until either ends, or the
- * rehearsal. watcher_conninfo: for the same database. */
-void pfs_migration_link_run(struct pfs_rehearsal *r, struct pfs_pg_peer *client,
-                            struct pfs_pg_session *server, uint64_t connection,
-                            const char *watcher_conninfo);
-/* Run a query that gives one JSON value in the client's own session, unnoticed by it. With `syncs`,
- * no transaction is open, and none will be afterwards. NULL: it has failed. */
-json_t *pfs_migration_link_ask(struct pfs_migration_link *l, const char *sql, bool syncs);
+/* One connection of the migration. */
+struct pfs_migration_client {
+    LIST_ENTRY(pfs_migration_client) entry;
+    struct pfs_rehearsal *r;
+    pthread_t thread;
+    atomic_bool is_done;
+    struct pfs_pg_link link;
+
+    /* Once it has logged in. */
+    uint64_t number;               /* from 1 */
+    struct pfs_pg_session *server; /* changed under mu */
+};
+
+/* Check a new client's password, and connect it to the copy. False: close its connection. */
+bool pfs_migration_log_in(struct pfs_migration_client *c);
+/* Then pass on its messages until the client, its server or the rehearsal ends. watcher_conninfo:
+ * for the same database. */
+void pfs_migration_link_run(struct pfs_migration_client *c, const char *watcher_conninfo);
 
 /* --- table_changes.c -------------------------------------------------------------------------- */
 
 /* What one connection has done to tables. The caller sets the first three. */
 struct pfs_table_changes {
     struct pfs_rehearsal *r;
-    struct pfs_migration_link *link;
+    struct pfs_migration_session *session;
     uint64_t connection;
 
     json_t *counters;  /* by oid: the last look at each table that it has touched */
@@ -142,8 +154,9 @@ json_t *pfs_table_changes_entry(struct pfs_rehearsal *r, json_t *statement,
 struct pfs_link_observer;
 
 /* NULL if that fails, which the facts then say. */
-struct pfs_link_observer *pfs_link_observer_create(struct pfs_table_changes changes,
-                                                   const char *conninfo, int pid);
+struct pfs_link_observer *pfs_link_observer_create(const struct pfs_migration_client *c,
+                                                   struct pfs_migration_session *session,
+                                                   const char *conninfo);
 /* The connection has ended. */
 void pfs_link_observer_destroy(struct pfs_link_observer *o);
 
@@ -155,8 +168,8 @@ void pfs_link_observer_tick(struct pfs_link_observer *o);
 /* It has succeeded, with this command tag. Unless it has committed, its locks are still held. */
 void pfs_link_observer_end(struct pfs_link_observer *o, const char *tag);
 /* The server has sent an error: for the last statement, or for committing it. */
-void pfs_link_observer_fail(struct pfs_link_observer *o, const struct pfs_pg_message *error);
+void pfs_link_observer_fail(struct pfs_link_observer *o, const char *sqlstate, const char *message);
 /* The server has sent ReadyForQuery. */
-void pfs_link_observer_ready(struct pfs_link_observer *o, char status);
+void pfs_link_observer_ready(struct pfs_link_observer *o, enum pfs_pg_transaction_status status);
 
 #endif

@@ -9,7 +9,7 @@
 #include <string.h>
 
 #include "base/embed.h"
-#include "pg/rehearse/rehearsal_impl.h"
+#include "pg/rehearse/migration_session.h"
 
 PFS_EMBED(look_at_tables, "pg/rehearse/table_changes.sql");
 
@@ -37,7 +37,10 @@ static json_t *look(struct pfs_table_changes *c, const json_t *oids, unsigned ho
         pfs_rehearsal_give_up(c->r, "out of memory");
         return NULL;
     }
-    answer = pfs_migration_link_ask(c->link, sql, how & AND_SYNC);
+    char *text = pfs_migration_ask(c->session, sql, how & AND_SYNC);
+
+    answer = json_loads(text, 0, NULL);
+    free(text);
     free(sql);
     c->xact = pfs_json_uint(answer, "xact");
     c->is_impatient = pfs_json_bool(answer, "impatient");

@@ -1,22 +1,12 @@
-/* A client's first packet, with numbers in network byte order:
- *
- *     0   u32   its length
- *     4   u16   the protocol's major version, or 1234 for a request
- *     6   u16   the minor version; or 5678 cancel, 5679 TLS, 5680 GSSAPI
- *
- * Since Postgres 17 it may also be a TLS record, whose ClientHello names the protocol
- * "postgresql". */
 #include "pg/wake/proxy.h"
 
 #include <netinet/in.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "base/clock.h"
 #include "pg/wire/relay.h"
+#include "pg/wire/startup.h"
 
-#define STARTUP_MAX     10004 /* as in Postgres */
-#define TLS_RECORD_MAX  16384
 #define CONNECTIONS_MAX 10000
 #define GREETING_S      10 /* for the rest of a first packet */
 
@@ -34,51 +24,16 @@ struct pfs_pg_proxy {
     uint64_t sweep_ns; /* when sweep() is due */
 };
 
-/* --- who is calling --------------------------------------------------------------------------- */
-
-static size_t u16_at(const unsigned char *at)
-{
-    return (size_t)at[0] << 8 | at[1];
-}
-
-enum pfs_pg_caller pfs_pg_caller_of(const unsigned char *bytes, size_t len)
-{
-    static const char protocol[] = "\012postgresql";
-    size_t size, major, minor;
-
-    if (len > 0 && bytes[0] != 0 && bytes[0] != 0x16)
-        return PFS_PG_CALLER_STRANGER;
-    if (len < 8)
-        return PFS_PG_CALLER_UNKNOWN;
-    if (bytes[0] == 0x16) {
-        size = u16_at(bytes + 3);
-        if (memmem(bytes, len, protocol, strlen(protocol)))
-            return PFS_PG_CALLER_CLIENT;
-        return size <= TLS_RECORD_MAX && len < 5 + size ? PFS_PG_CALLER_UNKNOWN
-                                                        : PFS_PG_CALLER_STRANGER;
-    }
-    size = u16_at(bytes) << 16 | u16_at(bytes + 2);
-    major = u16_at(bytes + 4);
-    minor = u16_at(bytes + 6);
-    if (size < 8 || size > STARTUP_MAX)
-        return PFS_PG_CALLER_STRANGER;
-    if (major == 1234 && minor == 5678)
-        return PFS_PG_CALLER_CANCEL;
-    return major == 2 || major == 3 || (major == 1234 && (minor == 5679 || minor == 5680))
-               ? PFS_PG_CALLER_CLIENT
-               : PFS_PG_CALLER_STRANGER;
-}
-
 /* --- one connection --------------------------------------------------------------------------- */
 
-static bool accepted(void *ctx, struct pfs_pg_link *link, const struct sockaddr_storage *from)
+static bool on_accept(void *ctx, struct pfs_pg_link *link, const struct sockaddr_storage *from)
 {
     (void)ctx, (void)from;
     ((struct connection *)link)->deadline_ns = pfs_mono_ns() + GREETING_S * PFS_NS_PER_S;
     return true;
 }
 
-static bool look(void *ctx, struct pfs_pg_link *link)
+static bool on_event(void *ctx, struct pfs_pg_link *link)
 {
     struct pfs_pg_proxy *p = ctx;
     struct connection *c = (struct connection *)link;
@@ -96,13 +51,14 @@ static bool look(void *ctx, struct pfs_pg_link *link)
         return pfs_mono_ns() <= c->deadline_ns;
     if (link->client.at_eof || c->caller == PFS_PG_CALLER_STRANGER)
         return false;
+    /* Without a server, a client waits for one, and there is nothing to cancel. */
     if (!p->port)
         return c->caller == PFS_PG_CALLER_CLIENT;
     link->settled = true;
     return pfs_pg_link_dial(link, &to, sizeof(to));
 }
 
-static void closed(void *ctx, struct pfs_pg_link *link)
+static void on_close(void *ctx, struct pfs_pg_link *link)
 {
     struct pfs_pg_proxy *p = ctx;
 
@@ -157,8 +113,12 @@ void pfs_pg_proxy_drop_clients(struct pfs_pg_proxy *p)
 
 int pfs_pg_proxy_create(int listener, struct pfs_pg_proxy **out)
 {
-    static const struct pfs_pg_relay_owner owner = {sizeof(struct connection), accepted, look,
-                                                    .closed = closed};
+    static const struct pfs_pg_relay_owner owner = {
+        .link_bytes = sizeof(struct connection),
+        .on_accept = on_accept,
+        .on_event = on_event,
+        .on_close = on_close,
+    };
     struct pfs_pg_proxy *p = calloc(1, sizeof(*p));
     const int err = p ? pfs_pg_relay_init(&p->relay, listener, CONNECTIONS_MAX, &owner, p)
                       : pfs_fail(PFS_ENOMEM, "out of memory");

@@ -1,23 +1,12 @@
 /* Takes connections from a listening socket, and passes those of Postgres' clients on to a server
  * on 127.0.0.1. Nothing is passed on before the first packet has shown who is calling, and nothing
- * behind that packet is looked at. Threads: one. */
+ * after that packet is looked at. Threads: one. */
 #ifndef PFS_PG_WAKE_PROXY_H
 #define PFS_PG_WAKE_PROXY_H
 
 #include <stdbool.h>
-#include <stddef.h>
 
 #include "base/err.h"
-
-enum pfs_pg_caller {
-    PFS_PG_CALLER_UNKNOWN,  /* more bytes are needed */
-    PFS_PG_CALLER_STRANGER, /* it speaks another protocol */
-    PFS_PG_CALLER_CANCEL,   /* it wants a statement to be cancelled */
-    PFS_PG_CALLER_CLIENT,   /* it wants to log in; so does pg_isready */
-};
-
-/* Tell from the first bytes of a connection who is calling. */
-enum pfs_pg_caller pfs_pg_caller_of(const unsigned char *bytes, size_t len);
 
 struct pfs_pg_proxy;
 

@@ -9,18 +9,12 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "pg/wire/startup.h"
 
-/* A client without a server is read until it has sent more than any first packet. One more read,
- * with the rest of a TLS record, still fits into a queue. */
-#define GREETING_MAX (PFS_TLS_RECORD + 5)
-#define READ_BYTES   (PFS_PG_RELAY_QUEUE_MAX / 2 - 512) /* leaves room for what TLS adds */
+/* After the longest first packet, one more read with the rest of a TLS record fits into a queue. */
+#define READ_BYTES (PFS_PG_RELAY_QUEUE_MAX / 2 - 512) /* leaves room for what TLS adds */
 
 /* --- one connection --------------------------------------------------------------------------- */
-
-static size_t queued(const struct pfs_pg_end *e)
-{
-    return pfs_conn_buf_len(&e->queue);
-}
 
 static bool watch(struct pfs_pg_relay *r, struct pfs_pg_end *e, uint32_t events)
 {
@@ -57,12 +51,6 @@ bool pfs_pg_link_dial(struct pfs_pg_link *link, const void *address, socklen_t l
     return false;
 }
 
-bool pfs_pg_link_say(struct pfs_pg_link *link, const void *bytes, size_t len)
-{
-    return link->tls.ssl ? pfs_tls_write(&link->tls, bytes, len) == PFS_TLS_DONE
-                         : pfs_conn_buf_put(&link->client.queue, bytes, len);
-}
-
 /* Each read takes a whole record, so nothing is left inside OpenSSL when the input is used up. TLS
  * answers some records by itself, also to a client that doesn't read. */
 static bool decrypt(struct pfs_pg_relay *r, struct pfs_pg_link *link, const unsigned char *bytes,
@@ -83,7 +71,7 @@ static bool decrypt(struct pfs_pg_relay *r, struct pfs_pg_link *link, const unsi
     link->client.at_eof |= result == PFS_TLS_ENDED;
     if (result == PFS_TLS_FAILED)
         pfs_tls_end(s);
-    return result != PFS_TLS_FAILED && queued(&link->client) <= PFS_PG_RELAY_QUEUE_MAX;
+    return result != PFS_TLS_FAILED && pfs_pg_end_queued(&link->client) <= PFS_PG_RELAY_QUEUE_MAX;
 }
 
 bool pfs_pg_relay_start_tls(struct pfs_pg_relay *r, struct pfs_pg_link *link, struct pfs_tls *tls)
@@ -92,7 +80,7 @@ bool pfs_pg_relay_start_tls(struct pfs_pg_relay *r, struct pfs_pg_link *link, st
     bool good = pfs_tls_begin(&link->tls, tls, NULL, &link->client.queue);
 
     link->server.queue = (struct pfs_conn_buf){0};
-    link->tls.protocol = "postgresql";
+    link->tls.protocol = PFS_PG_ALPN;
     if (good && pfs_conn_buf_len(&hello) > 0)
         good = decrypt(r, link, hello.data + hello.begin, pfs_conn_buf_len(&hello));
     pfs_conn_buf_free(&hello);
@@ -103,44 +91,33 @@ bool pfs_pg_relay_start_tls(struct pfs_pg_relay *r, struct pfs_pg_link *link, st
 static bool receive(struct pfs_pg_relay *r, struct pfs_pg_end *e)
 {
     struct pfs_pg_link *link = e->of;
-    const ssize_t n = recv(e->fd, r->received, READ_BYTES, 0);
+    const size_t n = pfs_pg_end_receive(e, r->received, READ_BYTES);
 
-    if (n <= 0) {
-        e->at_eof = n == 0 || (errno != EAGAIN && errno != EINTR);
+    if (n == 0)
         return true;
-    }
+    if (e == &link->client && link->tls.ssl)
+        return decrypt(r, link, r->received, n);
     if (e == &link->client)
-        return link->tls.ssl ? decrypt(r, link, r->received, (size_t)n)
-                             : pfs_conn_buf_put(&link->server.queue, r->received, (size_t)n);
-    const bool is_overheard = !link->settled && r->owner->overhear;
-
-    if (is_overheard && !r->owner->overhear(r->ctx, link, r->received, (size_t)n))
-        return false;
-    return (is_overheard && r->owner->passes_on) || pfs_pg_link_say(link, r->received, (size_t)n);
+        return pfs_pg_end_put(&link->server, r->received, n);
+    if (!link->settled && r->owner->on_server_data)
+        return r->owner->on_server_data(r->ctx, link, r->received, n);
+    return pfs_pg_end_put(&link->client, r->received, n);
 }
 
-/* What a closed end can't take is dropped: its last words may still have to be passed on. */
+/* If the receiver has gone, stop reading from the sender. The link stays open, since the receiver's
+ * last message may still have to be passed on. */
 static void flush(struct pfs_pg_end *to, struct pfs_pg_end *from)
 {
-    ssize_t n;
-
-    if (queued(to) == 0 || to->fd < 0)
-        return;
-    n = send(to->fd, to->queue.data + to->queue.begin, queued(to), MSG_NOSIGNAL);
-    if (n >= 0) {
-        pfs_conn_buf_drop(&to->queue, (size_t)n);
-    } else if (errno != EAGAIN && errno != EINTR) {
-        pfs_conn_buf_drop(&to->queue, queued(to));
+    if (!pfs_pg_end_send(to))
         from->at_eof = true;
-    }
 }
 
-static uint32_t events_of(const struct pfs_pg_end *e, const struct pfs_pg_end *other)
+static uint32_t events_of(const struct pfs_pg_end *e)
 {
-    const bool reads = !e->at_eof && queued(other) <= (other->fd < 0 ? GREETING_MAX : 0);
-    const bool writes = queued(e) && !(e->of->held && e == &e->of->server);
+    const bool is_held = e->of->held && e == &e->of->server;
+    const bool writes = pfs_pg_end_queued(e) > 0 && !is_held;
 
-    return (reads ? EPOLLIN : 0U) | (writes ? EPOLLOUT : 0U);
+    return (pfs_pg_end_may_read(e) ? EPOLLIN : 0U) | (writes ? EPOLLOUT : 0U);
 }
 
 /* Do what can be done after an event. False: the connection is over. */
@@ -148,17 +125,18 @@ static bool advance(struct pfs_pg_relay *r, struct pfs_pg_link *link)
 {
     struct pfs_pg_end *client = &link->client, *server = &link->server;
 
-    if (!link->settled && !r->owner->look(r->ctx, link))
+    if (!link->settled && !r->owner->on_event(r->ctx, link))
         return false;
     if (!link->held)
         flush(server, client);
     flush(client, server);
     if (client->at_eof && server->fd < 0)
         return false;
-    if (client->at_eof && queued(server) == 0)
+    if (client->at_eof && pfs_pg_end_queued(server) == 0)
         (void)shutdown(server->fd, SHUT_WR);
-    return !server->at_eof && watch(r, client, events_of(client, server)) &&
-           watch(r, server, events_of(server, client));
+    if (server->at_eof)
+        return false;
+    return watch(r, client, events_of(client)) && watch(r, server, events_of(server));
 }
 
 /* A child process may hold a copy of the socket for a moment, which would keep it in the poller. */
@@ -167,19 +145,18 @@ static void close_end(struct pfs_pg_relay *r, struct pfs_pg_end *e)
     (void)watch(r, e, 0);
     if (e->fd >= 0)
         close(e->fd);
-    pfs_conn_buf_free(&e->queue);
 }
 
 void pfs_pg_relay_close(struct pfs_pg_relay *r, struct pfs_pg_link *link)
 {
     assert(!link->closed);
-    r->owner->closed(r->ctx, link);
+    r->owner->on_close(r->ctx, link);
     if (link->tls.ssl)
         pfs_tls_say_goodbye(&link->tls);
     flush(&link->client, &link->server);
-    pfs_tls_end(&link->tls);
     close_end(r, &link->client);
     close_end(r, &link->server);
+    pfs_pg_link_release(link);
     r->links--;
     link->closed = true;
     LIST_REMOVE(link, entry);
@@ -218,11 +195,11 @@ static void take_connection(struct pfs_pg_relay *r)
         return;
     }
     tune(fd);
-    link->client = (struct pfs_pg_end){.of = link, .fd = fd};
-    link->server = (struct pfs_pg_end){.of = link, .fd = -1};
+    pfs_pg_link_init(link, fd);
     LIST_INSERT_HEAD(&r->open, link, entry);
     r->links++;
-    if (!r->owner->accepted(r->ctx, link, &from) || !receive(r, &link->client) || !advance(r, link))
+    if (!r->owner->on_accept(r->ctx, link, &from) || !receive(r, &link->client) ||
+        !advance(r, link))
         pfs_pg_relay_close(r, link);
 }
 
@@ -231,9 +208,9 @@ static void tidy(struct pfs_pg_relay *r)
     struct pfs_pg_link *link;
 
     LIST_FOREACH(link, &r->open, entry) {
-        if (queued(&link->client) == 0)
+        if (pfs_pg_end_queued(&link->client) == 0)
             pfs_conn_buf_free(&link->client.queue);
-        if (queued(&link->server) == 0)
+        if (pfs_pg_end_queued(&link->server) == 0)
             pfs_conn_buf_free(&link->server.queue);
     }
     (void)watch(r, &r->listener, EPOLLIN);

@@ -2,49 +2,29 @@
  * owner looks at a client's first bytes, and chooses the server. TLS, if the owner starts it, ends
  * here.
  *
- * Each end has a queue of bytes to be sent to it. Once there is a server, an end is read only while
- * the other's queue is empty, so a slow receiver slows its sender down and nobody else. No queue
- * holds more than PFS_PG_RELAY_QUEUE_MAX, and those of an idle connection are freed.
+ * Until a link has a server, its client's bytes gather in server.queue. No queue holds more than
+ * PFS_PG_RELAY_QUEUE_MAX, and those of an idle connection are freed.
  * Threads: one. */
 #ifndef PFS_PG_WIRE_RELAY_H
 #define PFS_PG_WIRE_RELAY_H
 
-#include <sys/queue.h>
 #include <sys/socket.h>
 
 #include "net/poller.h"
-#include "net/tls_impl.h"
+#include "pg/wire/relay_link.h"
 
 #define PFS_PG_RELAY_QUEUE_MAX 65536
-
-struct pfs_pg_end {
-    struct pfs_pg_link *of;
-    int fd;           /* -1: there is no server yet */
-    uint32_t watched; /* its events in the poller */
-    bool at_eof;
-    struct pfs_conn_buf queue;
-};
-
-/* One client's connection. Until it has a server, the client's bytes gather in server.queue. */
-struct pfs_pg_link {
-    LIST_ENTRY(pfs_pg_link) entry;
-    struct pfs_pg_end client, server;
-    struct pfs_tls_stream tls; /* with the client */
-    bool settled;              /* set by the owner: look() and overhear() are no longer needed */
-    bool held;                 /* set by look(): what the client has sent isn't passed on yet */
-    bool closed;               /* events may still point to it */
-};
 
 /* The functions that return false have the connection closed, after a last attempt to send. */
 struct pfs_pg_relay_owner {
     size_t link_bytes; /* of the owner's structure, which begins with the link; zeroed at first */
-    bool (*accepted)(void *ctx, struct pfs_pg_link *link, const struct sockaddr_storage *from);
+    bool (*on_accept)(void *ctx, struct pfs_pg_link *link, const struct sockaddr_storage *from);
     /* Something may have happened. What the client has just sent isn't passed on yet. */
-    bool (*look)(void *ctx, struct pfs_pg_link *link);
-    /* These bytes of the server are about to be passed on. May be NULL. */
-    bool (*overhear)(void *ctx, struct pfs_pg_link *link, const unsigned char *bytes, size_t len);
-    void (*closed)(void *ctx, struct pfs_pg_link *link);
-    bool passes_on; /* overhear() does that itself, by pfs_pg_link_say() */
+    bool (*on_event)(void *ctx, struct pfs_pg_link *link);
+    /* Queue these bytes of the server for the client. NULL: the relay does that. */
+    bool (*on_server_data)(void *ctx, struct pfs_pg_link *link, const unsigned char *bytes,
+                           size_t len);
+    void (*on_close)(void *ctx, struct pfs_pg_link *link);
 };
 
 struct pfs_pg_relay {
@@ -74,8 +54,6 @@ void pfs_pg_relay_close(struct pfs_pg_relay *r, struct pfs_pg_link *link);
 
 /* Begin to connect to the link's server. False, with errno: it still has none. */
 bool pfs_pg_link_dial(struct pfs_pg_link *link, const void *address, socklen_t len);
-/* Queue bytes for the client. */
-bool pfs_pg_link_say(struct pfs_pg_link *link, const void *bytes, size_t len);
 /* From here on, the client speaks TLS; what is in server.queue is the beginning of that. */
 bool pfs_pg_relay_start_tls(struct pfs_pg_relay *r, struct pfs_pg_link *link, struct pfs_tls *tls);
 

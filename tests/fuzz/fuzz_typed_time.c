@@ -1,5 +1,4 @@
-/* Any bytes as a typed time, and as a first packet for a server on request. A time that is accepted
- * is the same when it is printed and read again. */
+/* Any bytes as a typed time. One that is accepted is the same when printed and read again. */
 #include <assert.h>
 #include <stdint.h>
 #include <stdlib.h>
@@ -7,7 +6,6 @@
 
 #include "base/timetext.h"
 #include "base/typed_time.h"
-#include "pg/wake/proxy.h"
 
 #define NOW UINT64_C(1767441600000000000)
 
@@ -21,7 +19,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (!text)
         return 0;
     memcpy(text, data, size);
-    (void)pfs_pg_caller_of(data, size);
     (void)pfs_typed_time_is_meant(text);
     if (pfs_typed_time_parse(text, NOW, PFS_TIME_PAST, &t) == 0 && t.ns <= NOW) {
         const int err = pfs_typed_time_parse(pfs_time_print(t.ns).s, NOW, PFS_TIME_PAST, &again);

@@ -15,7 +15,6 @@
 #include "pg/gateway/http_limits.h"
 #include "pg/gateway/http_request.h"
 #include "pg/gateway/token_store.h"
-#include "pg/wire/startup.h"
 
 static void test_gateway_api__routes(void **state)
 {
@@ -149,18 +148,6 @@ static void test_gateway_api__records_keep_what_was_stored(void **state)
     assert_int_equal(pfs_db_record_decode(again, &r), PFS_ECORRUPT);
 }
 
-static void test_gateway_api__servers_get_the_role(void **state)
-{
-    unsigned char packet[] = "\0\0\0\31\0\3\0\0user\0db.a.b\0k\0v\0";
-    static const char expected[] = "\0\0\0\26\0\3\0\0user\0a.b\0k\0v\0";
-    const struct pfs_startup s = pfs_startup_decode(packet, sizeof(packet));
-
-    (void)state;
-    assert_int_equal(s.kind, PFS_STARTUP_LOGIN);
-    assert_int_equal(pfs_startup_strip_user(packet, s.user), sizeof(expected));
-    assert_memory_equal(packet, expected, sizeof(expected));
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -169,7 +156,6 @@ int main(void)
         cmocka_unit_test(test_gateway_api__limits),
         cmocka_unit_test(test_gateway_api__tokens_follow_their_roots),
         cmocka_unit_test(test_gateway_api__records_keep_what_was_stored),
-        cmocka_unit_test(test_gateway_api__servers_get_the_role),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

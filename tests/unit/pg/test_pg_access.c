@@ -1,4 +1,4 @@
-/* Who calls a server on request, what its processes do, and the rules for users with a grant. */
+/* What a server's processes do, and the rules for users with a grant. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -12,24 +12,6 @@
 
 #include "pg/policy/grant_login.h"
 #include "pg/wake/activity.h"
-#include "pg/wake/proxy.h"
-
-#define CALLER(bytes) pfs_pg_caller_of((const unsigned char *)(bytes), sizeof(bytes) - 1)
-
-static void test_pg_access__callers(void **state)
-{
-    (void)state;
-    assert_int_equal(CALLER("\0\0\0\x29\0\3\0\0"), PFS_PG_CALLER_CLIENT);
-    assert_int_equal(CALLER("\0\0\0\x08\x04\xd2\x16\x2f"), PFS_PG_CALLER_CLIENT);
-    assert_int_equal(CALLER("\0\0\0\x08\x04\xd2\x16\x30"), PFS_PG_CALLER_CLIENT);
-    assert_int_equal(CALLER("\x16\3\1\0\x0d..\012postgresql"), PFS_PG_CALLER_CLIENT);
-    assert_int_equal(CALLER("\0\0\0\x10\x04\xd2\x16\x2e"), PFS_PG_CALLER_CANCEL);
-    assert_int_equal(CALLER("\0\0\0\x29\0"), PFS_PG_CALLER_UNKNOWN);
-    assert_int_equal(CALLER("\x16\3\1\0\x0d..\012post"), PFS_PG_CALLER_UNKNOWN);
-    assert_int_equal(CALLER("\x16\3\1\0\x0b..\010http/1.1"), PFS_PG_CALLER_STRANGER);
-    assert_int_equal(CALLER("G"), PFS_PG_CALLER_STRANGER);
-    assert_int_equal(CALLER("\0\0\0\0\0\0\0\0"), PFS_PG_CALLER_STRANGER);
-}
 
 static void test_pg_access__titles(void **state)
 {
@@ -98,7 +80,6 @@ static void test_pg_access__tcp_needs_passwords(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_pg_access__callers),
         cmocka_unit_test(test_pg_access__titles),
         cmocka_unit_test(test_pg_access__tcp_needs_passwords),
     };

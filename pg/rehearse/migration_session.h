@@ -1,0 +1,53 @@
+/* The server's side of one of the migration's connections. The client and the observer share this
+ * session, so each answer has to go to the one who asked. Threads: the connection's. */
+#ifndef PFS_PG_REHEARSE_MIGRATION_SESSION_H
+#define PFS_PG_REHEARSE_MIGRATION_SESSION_H
+
+#include "pg/rehearse/rehearsal_impl.h"
+
+/* Whose request the server is answering. */
+enum pfs_request_origin {
+    PFS_FROM_CLIENT,      /* the client's, as it was sent */
+    PFS_FROM_SPLIT_QUERY, /* one statement of the client's Query, which we have sent in our way */
+    PFS_FROM_REHEARSAL,   /* ours */
+};
+
+struct pfs_migration_session {
+    struct pfs_rehearsal *r;
+    struct pfs_pg_link *link;
+    struct pfs_link_observer *observer;
+
+    /* The statement that was last parsed or bound, unless it has been executed since; or NULL. */
+    const char *unexecuted_sql;
+    bool drops_notices;
+
+    enum pfs_pg_transaction_status status; /* of the last ReadyForQuery */
+    bool is_synced;                        /* nothing was sent since then */
+    bool has_failed;                       /* after an error, the server skips all up to Sync */
+    bool is_copying;                       /* the server waits for CopyData */
+    bool escapes;                          /* standard_conforming_strings is off */
+    bool is_over;                          /* an end has closed, or the rehearsal is ending */
+    char tag[80];                          /* of the last CommandComplete for the client */
+
+    bool is_asking; /* a query of the observer is running */
+    char *answer;   /* its value */
+};
+
+static inline bool pfs_migration_is_ok(const struct pfs_migration_session *s)
+{
+    return !s->has_failed && !s->is_over;
+}
+
+/* Wait for the client's next message, and pass on the server's meanwhile. False: it is over. */
+bool pfs_migration_next_request(struct pfs_migration_session *s, struct pfs_pg_message *m);
+
+/* Handle answers up to ReadyForQuery; or up to the last one to an Execute. The observer samples
+ * locks meanwhile. Both invalidate the client's last message, since a COPY reads further ones. */
+void pfs_migration_await_ready(struct pfs_migration_session *s, enum pfs_request_origin origin);
+void pfs_migration_await_executed(struct pfs_migration_session *s, enum pfs_request_origin origin);
+
+/* Run a query that gives one value, unnoticed by the client. With `syncs`, no transaction is open,
+ * and none will be afterwards. Ownership: the caller frees the value. NULL: the query has failed. */
+char *pfs_migration_ask(struct pfs_migration_session *s, const char *sql, bool syncs);
+
+#endif

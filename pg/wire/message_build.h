@@ -1,0 +1,48 @@
+/* Builds messages, and queues them for one end of a link.
+ * Errors: without memory, the end is shut down (pfs_pg_end_abort()). The link then ends as if the
+ * peer had gone, so callers check nothing. */
+#ifndef PFS_PG_WIRE_MESSAGE_BUILD_H
+#define PFS_PG_WIRE_MESSAGE_BUILD_H
+
+#include "pg/wire/relay_link.h"
+
+/* Queue a message that was received, unchanged. */
+void pfs_pg_forward(struct pfs_pg_end *to, const struct pfs_pg_message *m);
+
+/* --- to a server ------------------------------------------------------------------------------ */
+
+/* The messages with these names. Statements have no parameters, and give all their rows as text. */
+void pfs_pg_send_query(struct pfs_pg_end *to, const char *sql);
+void pfs_pg_send_parse(struct pfs_pg_end *to, const char *statement, const char *sql);
+void pfs_pg_send_bind(struct pfs_pg_end *to, const char *portal, const char *statement);
+void pfs_pg_send_describe(struct pfs_pg_end *to, enum pfs_pg_target_kind kind, const char *name);
+void pfs_pg_send_execute(struct pfs_pg_end *to, const char *portal);
+void pfs_pg_send_close(struct pfs_pg_end *to, enum pfs_pg_target_kind kind, const char *name);
+void pfs_pg_send_flush(struct pfs_pg_end *to);
+void pfs_pg_send_sync(struct pfs_pg_end *to);
+
+/* --- to a client ------------------------------------------------------------------------------ */
+
+/* Answer SSLRequest or GSSENCRequest. */
+void pfs_pg_send_encryption_answer(struct pfs_pg_end *to, enum pfs_pg_encryption_answer answer);
+/* data: the only mechanism for SASL, that mechanism's message for its later steps, or else "". */
+void pfs_pg_send_authentication(struct pfs_pg_end *to, enum pfs_pg_authentication kind,
+                                const char *data);
+
+/* The messages with these names. */
+void pfs_pg_send_negotiate_protocol_version(struct pfs_pg_end *to, uint32_t version);
+void pfs_pg_send_parameter_status(struct pfs_pg_end *to, const char *name, const char *value);
+void pfs_pg_send_backend_key_data(struct pfs_pg_end *to, int32_t pid, uint32_t key);
+void pfs_pg_send_command_complete(struct pfs_pg_end *to, const char *tag);
+void pfs_pg_send_ready_for_query(struct pfs_pg_end *to, enum pfs_pg_transaction_status status);
+
+#define PFS_PG_REFUSAL_MAX 600 /* the usual text_max */
+
+/* An ErrorResponse that ends the session. The text is cut after text_max bytes. */
+void pfs_pg_send_fatal(struct pfs_pg_end *to, const char *sqlstate, const char *text,
+                       size_t text_max);
+/* A server's ErrorResponse with a hint added. If it has one already, clients show the new one. */
+void pfs_pg_forward_with_hint(struct pfs_pg_end *to, const struct pfs_pg_message *error,
+                              const char *hint);
+
+#endif

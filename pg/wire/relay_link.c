@@ -1,0 +1,166 @@
+#include "pg/wire/relay_link.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <poll.h>
+#include <sys/socket.h>
+
+/* A client without a server is read until it has sent more than any first packet, of which the
+ * longest is a TLS record with its header. */
+#define GREETING_MAX (PFS_TLS_RECORD + 5)
+
+#define INBOX_READ_BYTES 65536
+#define INBOX_MAX        (((size_t)1 << 30) + (1 << 20)) /* Postgres takes no longer message */
+
+void pfs_pg_link_init(struct pfs_pg_link *link, int client_fd)
+{
+    *link = (struct pfs_pg_link){.client = {.of = link, .fd = client_fd},
+                                 .server = {.of = link, .fd = -1}};
+}
+
+void pfs_pg_link_release(struct pfs_pg_link *link)
+{
+    pfs_tls_end(&link->tls);
+    pfs_conn_buf_free(&link->client.queue);
+    pfs_conn_buf_free(&link->client.inbox);
+    pfs_conn_buf_free(&link->server.queue);
+    pfs_conn_buf_free(&link->server.inbox);
+}
+
+/* --- bytes ------------------------------------------------------------------------------------ */
+
+static bool is_client(const struct pfs_pg_end *e)
+{
+    return e == &e->of->client;
+}
+
+static bool is_temporary(int errnum)
+{
+    return errnum == EAGAIN || errnum == EINTR;
+}
+
+bool pfs_pg_end_may_read(const struct pfs_pg_end *e)
+{
+    const struct pfs_pg_end *other = is_client(e) ? &e->of->server : &e->of->client;
+
+    if (e->fd < 0 || e->at_eof)
+        return false;
+    if (other->fd < 0)
+        return pfs_pg_end_queued(other) <= GREETING_MAX;
+    return pfs_pg_end_queued(other) == 0;
+}
+
+size_t pfs_pg_end_receive(struct pfs_pg_end *e, void *buf, size_t size)
+{
+    const struct pfs_pg_transport *t = &e->transport;
+    const ssize_t n = t->receive ? t->receive(t->ctx, buf, size) : recv(e->fd, buf, size, 0);
+
+    if (n > 0)
+        return (size_t)n;
+    e->at_eof = n == 0 || !is_temporary(errno);
+    return 0;
+}
+
+bool pfs_pg_end_put(struct pfs_pg_end *e, const void *bytes, size_t len)
+{
+    if (is_client(e) && e->of->tls.ssl)
+        return pfs_tls_write(&e->of->tls, bytes, len) == PFS_TLS_DONE;
+    return pfs_conn_buf_put(&e->queue, bytes, len);
+}
+
+bool pfs_pg_end_send(struct pfs_pg_end *e)
+{
+    const struct pfs_pg_transport *t = &e->transport;
+    const size_t len = pfs_pg_end_queued(e);
+
+    if (len == 0 || e->fd < 0)
+        return true;
+    const unsigned char *bytes = e->queue.data + e->queue.begin;
+    const ssize_t n = t->send ? t->send(t->ctx, bytes, len) : send(e->fd, bytes, len, MSG_NOSIGNAL);
+
+    if (n < 0 && is_temporary(errno))
+        return true;
+    pfs_conn_buf_drop(&e->queue, n < 0 ? len : (size_t)n);
+    return n >= 0;
+}
+
+bool pfs_pg_end_flush(struct pfs_pg_end *e)
+{
+    while (pfs_pg_end_queued(e) > 0) {
+        const size_t before = pfs_pg_end_queued(e);
+
+        (void)pfs_pg_end_send(e);
+        if (pfs_pg_end_queued(e) == before)
+            return false;
+    }
+    return true;
+}
+
+void pfs_pg_end_abort(struct pfs_pg_end *e)
+{
+    (void)shutdown(e->fd, SHUT_RDWR);
+}
+
+/* --- message by message ----------------------------------------------------------------------- */
+
+static bool fill_inbox(struct pfs_pg_end *e)
+{
+    struct pfs_conn_buf *in = &e->inbox;
+
+    if (!pfs_pg_end_may_read(e))
+        return false;
+    if (pfs_conn_buf_len(in) > INBOX_MAX || !pfs_conn_buf_reserve(in, INBOX_READ_BYTES)) {
+        e->at_eof = true;
+        return false;
+    }
+    const size_t n = pfs_pg_end_receive(e, in->data + in->end, INBOX_READ_BYTES);
+
+    in->end += n;
+    return n > 0;
+}
+
+bool pfs_pg_link_transfer(struct pfs_pg_link *link, bool wants_client)
+{
+    assert(!link->tls.ssl); /* only the event loop decrypts */
+    (void)pfs_pg_end_flush(&link->server);
+    (void)pfs_pg_end_flush(&link->client);
+    if (fill_inbox(&link->server))
+        return true;
+    return wants_client && fill_inbox(&link->client);
+}
+
+static struct pollfd poll_entry(const struct pfs_pg_end *e, bool is_wanted)
+{
+    short events = 0;
+
+    if (is_wanted && pfs_pg_end_may_read(e))
+        events |= POLLIN;
+    if (pfs_pg_end_queued(e) > 0)
+        events |= POLLOUT;
+    /* poll() reports a hangup even without events, which would keep waking the caller. */
+    return (struct pollfd){.fd = events ? e->fd : -1, .events = events};
+}
+
+bool pfs_pg_link_wait(const struct pfs_pg_link *link, bool wants_client, int timeout_ms)
+{
+    struct pollfd ends[] = {poll_entry(&link->server, true),
+                            poll_entry(&link->client, wants_client)};
+
+    return poll(ends, 2, timeout_ms) != 0;
+}
+
+bool pfs_pg_end_take(struct pfs_pg_end *e, struct pfs_pg_message *out)
+{
+    struct pfs_conn_buf *in = &e->inbox;
+
+    if (pfs_conn_buf_len(in) == 0)
+        return false;
+    const enum pfs_pg_frame_result result =
+        pfs_pg_frame(in->data + in->begin, pfs_conn_buf_len(in), out);
+
+    e->at_eof |= result == PFS_FRAME_INVALID;
+    if (result != PFS_FRAME_COMPLETE)
+        return false;
+    pfs_conn_buf_drop(in, pfs_pg_message_size(out));
+    return true;
+}
